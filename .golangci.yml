@@ -51,7 +51,7 @@ linters:
       - linters: [forbidigo]
         text: controls this tree
         path-except: "^(\
-          staging/(baseline|changes|collect|environments|materialize|reset|walk|workspace)\\.go|\
+          staging/(changelist|collect|environments|harvest|inputs|materialize|restore|workspace)\\.go|\
           staging/(changes|snapshot|tree)/|\
           pilot/compat/(batchjob/directory|mpi/(plan|socket))\\.go|\
           pilot/executor/(home|image|inputs|packages|result|resume|searchpaths|siteinputs|submitted|taskrunner|tasks|worker)\\.go|\

@@ -61,6 +61,7 @@ func (n *node) newWorkers(ctx context.Context) (*workers, error) {
 		Account:     n.allocation.account,
 
 		Sandbox: n.boot.Sandbox,
+		Overlay: n.boot.Overlay,
 	}
 	if g := n.boot.Guest; g != nil {
 		limits := quota.LimitsOf(offer)

@@ -14,6 +14,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/staging/changes"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
@@ -290,15 +291,15 @@ func (b *builder) entries(n int) iter.Seq2[*sourceEntry, error] {
 		}
 		defer root.Close()
 		stopped := errors.New("stopped")
-		part := func(f *walkEntry) Part {
+		part := func(f *changes.Entry) Part {
 			if t.part == nil {
 				return Whole
 			}
-			return t.part(strings.TrimPrefix(f.path[len(t.dst):], "/"))
+			return t.part(strings.TrimPrefix(f.Path[len(t.dst):], "/"))
 		}
-		w := walker{enter: func(f *walkEntry) bool { return part(f) == Whole }, visit: func(f *walkEntry) error {
+		w := changes.Walker{Prefix: t.dst, Enter: func(f *changes.Entry) bool { return part(f) == Whole }, Visit: func(f *changes.Entry) error {
 			p := part(f)
-			if p == None || p == Empty && !f.info.IsDir() {
+			if p == None || p == Empty && !f.Info.IsDir() {
 				return fs.SkipDir
 			}
 			g, err := b.entry(uint32(n), f)
@@ -313,7 +314,7 @@ func (b *builder) entries(n int) iter.Seq2[*sourceEntry, error] {
 			}
 			return nil
 		}}
-		if err := w.walk(b.ctx, root, t.dst); err != nil && !errors.Is(err, stopped) {
+		if err := w.Walk(b.ctx, root); err != nil && !errors.Is(err, stopped) {
 			yield(nil, fmt.Errorf("input %s: %w", t.name, err))
 		}
 	}
@@ -332,47 +333,47 @@ func directory(at string, fi fs.FileInfo, input uint32) *sourceEntry {
 }
 
 // entry converts a file found by a walk to an entry. It returns nil if the file is not sent.
-func (b *builder) entry(n uint32, f *walkEntry) (*sourceEntry, error) {
-	if f.err != nil {
-		return nil, fmt.Errorf("%s: %w", b.name(n, f.path), f.err)
+func (b *builder) entry(n uint32, f *changes.Entry) (*sourceEntry, error) {
+	if f.Err != nil {
+		return nil, fmt.Errorf("%s: %w", b.name(n, f.Path), f.Err)
 	}
-	if len(f.path) > wire.MaxPath {
-		return nil, fmt.Errorf("%.200s...: the path is longer than %d bytes", b.name(n, f.path), wire.MaxPath)
+	if len(f.Path) > wire.MaxPath {
+		return nil, fmt.Errorf("%.200s...: the path is longer than %d bytes", b.name(n, f.Path), wire.MaxPath)
 	}
 	switch {
-	case (f.info.IsDir() || f.info.Mode()&fs.ModeSymlink != 0) && b.exclude != nil && b.exclude(b.local(n, f.path)):
+	case (f.Info.IsDir() || f.Info.Mode()&fs.ModeSymlink != 0) && b.exclude != nil && b.exclude(b.local(n, f.Path)):
 		return nil, nil
-	case f.info.IsDir():
-		return directory(f.path, f.info, n), nil
-	case f.info.Mode()&fs.ModeSymlink != 0:
-		target, err := f.dir.Readlink(f.base)
+	case f.Info.IsDir():
+		return directory(f.Path, f.Info, n), nil
+	case f.Info.Mode()&fs.ModeSymlink != 0:
+		target, err := f.Dir.Readlink(f.Base)
 		if errors.Is(err, fs.ErrNotExist) {
 			return nil, nil
 		} else if err != nil {
-			return nil, fmt.Errorf("%s: %w", b.name(n, f.path), err)
+			return nil, fmt.Errorf("%s: %w", b.name(n, f.Path), err)
 		}
-		to, inside := b.target(n, f.path, target)
+		to, inside := b.target(n, f.Path, target)
 		if !inside && len(b.out.Outside) < maxSkipped {
-			b.out.Outside = append(b.out.Outside, b.userPath(n, f.path)+" -> "+to)
+			b.out.Outside = append(b.out.Outside, b.userPath(n, f.Path)+" -> "+to)
 		}
-		return &sourceEntry{entry: entry{file: wire.File{Path: f.path, Mode: wire.ModeLink | 0o777, Link: to}, input: n}, info: f.info}, nil
-	case f.info.Mode()&fs.ModeNamedPipe != 0: // reject a named pipe, because a worker that opens it would wait for ever
-		err := fmt.Errorf("%s is a named pipe, which cannot be sent to workers", b.name(n, f.path))
+		return &sourceEntry{entry: entry{file: wire.File{Path: f.Path, Mode: wire.ModeLink | 0o777, Link: to}, input: n}, info: f.Info}, nil
+	case f.Info.Mode()&fs.ModeNamedPipe != 0: // reject a named pipe, because a worker that opens it would wait for ever
+		err := fmt.Errorf("%s is a named pipe, which cannot be sent to workers", b.name(n, f.Path))
 		return nil, hint.Errorf(err, "remove the pipe, or replace it with a regular file")
-	case !f.info.Mode().IsRegular():
+	case !f.Info.Mode().IsRegular():
 		if len(b.out.Skipped) < maxSkipped {
-			b.out.Skipped = append(b.out.Skipped, fmt.Sprintf("%s (%s)", b.userPath(n, f.path), absenceOf(f.info.Mode())))
+			b.out.Skipped = append(b.out.Skipped, fmt.Sprintf("%s (%s)", b.userPath(n, f.Path), absenceOf(f.Info.Mode())))
 		}
 		return nil, nil
 	}
-	info := f.info
+	info := f.Info
 	if len(b.replacements) > 0 {
 		var err error
-		if info, err = os.Stat(b.local(n, f.path)); err != nil {
-			return nil, fmt.Errorf("%s: %w", b.name(n, f.path), err)
+		if info, err = os.Stat(b.local(n, f.Path)); err != nil {
+			return nil, fmt.Errorf("%s: %w", b.name(n, f.Path), err)
 		}
 	}
-	return regular(f.path, info, n), nil
+	return regular(f.Path, info, n), nil
 }
 
 // changeTries is the number of attempts to read a file that keeps changing.

@@ -1,7 +1,6 @@
 package staging
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,20 +10,17 @@ import (
 	"strings"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/staging/changes"
 	"github.com/zorilla-grid/zorilla/staging/disk"
-	"github.com/zorilla-grid/zorilla/staging/glob"
+	"github.com/zorilla-grid/zorilla/staging/tree"
 )
 
 // Collected is the result of [Collect].
 type Collected struct {
-	// Set contains the collected files, and is empty if nothing matched. It reads them through the root
+	// Set contains the collected files, and is empty if there are none. It reads them through the root
 	// passed to Collect, which must stay open while the file set is served.
 	Set *Set
-	// Unmatched are the output globs that matched no new or changed file.
-	Unmatched []string
-	// Environments are the directories that were left out because they hold installed packages.
-	Environments []string
-	// Skipped lists up to 10,000 entries that matched but cannot be transferred, in name order.
+	// Skipped lists up to 10,000 entries that cannot be transferred, in name order.
 	// SkippedCount counts all such entries. Lost counts those whose content the launcher will lack: see
 	// [wire.Absence.Lost].
 	Skipped      []Skipped
@@ -42,13 +38,11 @@ type Skipped struct {
 // maxSkipped bounds the list of entries that cannot be transferred.
 const maxSkipped = 10_000
 
-// Collect makes a set of the files in a working directory that are new or changed since before. If there
-// are globs, it takes only the files that match at least one. If before is nil, all files count as new.
-// Otherwise environments that the program created are left out, unless a glob names them.
+// Collect makes a set of the files in a directory of results.
 //
 // If the mode of one of the user's files or directories prevents reading, Collect changes the mode on disk
-// and records the original mode in the file set. Hard links are preserved. So are symbolic links that point
-// inside the directory, and absolute ones are made relative.
+// and records the original mode in the file set. Hard links are preserved. So are relative symbolic links
+// that point inside the directory.
 //
 // Entries that cannot be transferred are listed in the result and are not an error. These are links that
 // point outside, sockets, devices, named pipes, mounted file systems, and unreadable files. Collect never
@@ -56,19 +50,8 @@ const maxSkipped = 10_000
 //
 // The program must have ended. A file that is still being written is read up to [changeTries] times, and
 // then listed as skipped.
-func Collect(ctx context.Context, root *os.Root, globs []string, before *Baseline) (*Collected, error) {
-	list, err := glob.ParseList(globs)
-	if err != nil {
-		return nil, err
-	}
-	c := &collector{
-		root:     root,
-		dirCache: new(disk.DirCache),
-		before:   cmp.Or(before, new(Baseline)),
-		envs:     newEnvironments(list),
-		keepEnvs: before == nil,
-		outputs:  newOutputGlobs(list),
-	}
+func Collect(ctx context.Context, root *os.Root) (*Collected, error) {
+	c := &collector{root: root, dirCache: new(disk.DirCache)}
 	defer func() {
 		c.dirCache.Close()
 		c.dirCache = nil
@@ -84,8 +67,6 @@ func Collect(ctx context.Context, root *os.Root, globs []string, before *Baselin
 	}
 	return &Collected{
 		Set:          set,
-		Unmatched:    c.outputs.unmatched(),
-		Environments: c.envs.leftOut,
 		Skipped:      c.skipped.list,
 		SkippedCount: c.skipped.count,
 		Lost:         c.skipped.lost,
@@ -97,12 +78,7 @@ func Collect(ctx context.Context, root *os.Root, globs []string, before *Baselin
 type collector struct {
 	root     *os.Root
 	dirCache *disk.DirCache // recently used directories, kept open while the file set is built; nil afterwards
-	names    []string       // the absolute paths under which the working directory can be reached
-	before   *Baseline
-	outputs  *outputGlobs
-	envs     *environments
-	keepEnvs bool   // collect environments too
-	device   uint64 // device number of the file system that contains the working directory
+	device   uint64         // device number of the file system that contains the working directory
 	maker    *maker
 	dirs     []parentDir // the directories that contain the current entry
 	skipped  skippedList
@@ -146,100 +122,55 @@ func (c *collector) open(_ uint32, path string) (*os.File, error) {
 
 func (c *collector) name(_ uint32, path string) string { return "output " + path }
 
-// openTop makes sure that a working directory can be listed, and returns its file info.
-func openTop(root *os.Root) (fs.FileInfo, error) {
-	top, err := root.Stat(".")
-	if err == nil && top.Mode().Perm()&0o500 == 0o500 {
-		return top, nil
-	}
-	if cerr := unlockTop(root); cerr != nil {
-		return nil, errors.Join(err, cerr)
-	}
-	return root.Stat(".")
-}
-
-// unlockTop gives the owner full access to the directory of root. It goes through the parent, because [os.Root]
-// cannot change the mode of its own directory without search permission.
-func unlockTop(root *os.Root) error {
-	dir := filepath.Clean(root.Name())
-	above, err := disk.OpenRoot(filepath.Dir(dir))
-	if err != nil {
-		return err
-	}
-	defer above.Close()
-	return disk.Chmod(above, filepath.Base(dir), 0o700)
-}
-
 func (c *collector) walk(ctx context.Context) error {
-	top, err := openTop(c.root)
+	top, err := c.root.Stat(".")
 	if err != nil {
 		return err
 	}
 	c.device = disk.DeviceOf(top)
-	c.names = []string{filepath.Clean(c.root.Name())}
-	if c.before.Alias != "" {
-		c.names = append(c.names, c.before.Alias)
-	}
-	if real, err := filepath.EvalSymlinks(c.root.Name()); err == nil { //nolint:forbidigo // only compared with the targets of links
-		c.names = append(c.names, real)
-	}
-	w := walker{visit: c.visit, enter: func(f *walkEntry) bool {
-		c.makeReadable(f, 0o500)
-		return disk.DeviceOf(f.info) == c.device
+
+	w := changes.Walker{Visit: c.visit, Enter: func(f *changes.Entry) bool {
+		makeReadable(f, 0o500)
+		return disk.DeviceOf(f.Info) == c.device
 	}}
-	return w.walk(ctx, c.root, "")
+	return w.Walk(ctx, c.root)
 }
 
-func (c *collector) visit(f *walkEntry) error {
-	for n := len(c.dirs); n > 0 && !isBelow(f.path, c.dirs[n-1].file.Path); n-- {
+func (c *collector) visit(f *changes.Entry) error {
+	for n := len(c.dirs); n > 0 && !isBelow(f.Path, c.dirs[n-1].file.Path); n-- {
 		c.dirs = c.dirs[:n-1]
 	}
-	old, known := c.before.files[f.path]
-	if !c.keepEnvs && c.envs.leavesOut(f, known && old.mode.IsDir() == f.info.IsDir()) {
-		return fs.SkipDir
-	}
-	mode := c.modeOf(f)
-	e := entry{file: wire.File{Path: f.path, Mode: mode}, mtime: nanos(f.info.ModTime())}
-	isDir := f.info.IsDir() && f.err == nil && disk.DeviceOf(f.info) == c.device
+	e := entry{file: wire.File{Path: f.Path, Mode: uint32(f.Info.Mode().Perm())}, mtime: nanos(f.Info.ModTime())}
+	isDir := f.Info.IsDir() && f.Err == nil && disk.DeviceOf(f.Info) == c.device
 	if isDir {
 		e.file.Mode |= wire.ModeDir
 		c.dirs = append(c.dirs, parentDir{entry: e})
 	}
-	if f.path != ChangesName && !c.outputs.selects(f.path, f.info.IsDir()) {
-		return nil
-	}
-	if known && old == stampOf(f.info) {
-		return nil
-	}
 	switch {
-	case len(f.path) > wire.MaxPath:
-		c.skipped.add(f.path, wire.AbsentName, "")
+	case len(f.Path) > wire.MaxPath:
+		c.skipped.add(f.Path, wire.AbsentName, "")
 		return fs.SkipDir
-	case f.err != nil:
-		return c.absent(f, wire.AbsentRefused, errorText(f.err))
+	case f.Err != nil:
+		return c.absent(f, wire.AbsentRefused, errorText(f.Err))
 	case isDir:
-		c.outputs.record(f.path, f.info.IsDir())
 		return c.addParentDirs()
-	case f.info.IsDir():
+	case f.Info.IsDir():
 		return c.absent(f, wire.AbsentMount, "")
-	case f.info.Mode()&fs.ModeSymlink != 0:
-		target, err := f.dir.Readlink(f.base)
+	case f.Info.Mode()&fs.ModeSymlink != 0:
+		target, err := f.Dir.Readlink(f.Base)
 		if err != nil {
 			return c.absent(f, wire.AbsentRefused, errorText(err))
 		}
-		to, inside := c.target(f.path, target)
-		if !inside {
-			c.skipped.add(f.path, wire.AbsentLink, target)
+		to := filepath.ToSlash(target)
+		if filepath.IsAbs(target) || !tree.IsInnerLink(f.Path, to) {
+			c.skipped.add(f.Path, wire.AbsentLink, target)
 		}
 		e.file.Mode, e.file.Link, e.mtime = wire.ModeLink|0o777, to, 0
-	case f.info.Mode().IsRegular():
-		e.file.Size, e.file.Inode = f.info.Size(), c.inodes.number(f.info)
-		c.makeReadable(f, 0o400)
+	case f.Info.Mode().IsRegular():
+		e.file.Size, e.file.Inode = f.Info.Size(), c.inodes.number(f.Info)
+		makeReadable(f, 0o400)
 	default:
-		return c.absent(f, absenceOf(f.info.Mode()), "")
-	}
-	if f.path != ChangesName {
-		c.outputs.record(f.path, f.info.IsDir())
+		return c.absent(f, absenceOf(f.Info.Mode()), "")
 	}
 	if err := c.addParentDirs(); err != nil {
 		return err
@@ -249,12 +180,12 @@ func (c *collector) visit(f *walkEntry) error {
 
 // absent records that an entry cannot be transferred. It adds the entry to the list of skipped files, and
 // a placeholder with the reason to the file set.
-func (c *collector) absent(f *walkEntry, why wire.Absence, detail string) error {
-	c.skipped.add(f.path, why, detail)
+func (c *collector) absent(f *changes.Entry, why wire.Absence, detail string) error {
+	c.skipped.add(f.Path, why, detail)
 	if err := c.addParentDirs(); err != nil {
 		return err
 	}
-	if err := c.maker.add(entry{file: wire.File{Path: f.path, Absent: why, Link: detail}}); err != nil {
+	if err := c.maker.add(entry{file: wire.File{Path: f.Path, Absent: why, Link: detail}}); err != nil {
 		return err
 	}
 	return fs.SkipDir
@@ -295,26 +226,11 @@ func (c *collector) handleReadError(e *entry, tries int) (again bool, err error)
 	return false, nil
 }
 
-// makeReadable gives the owner of a file the permission bits needed to read it. A failure is ignored here,
-// because opening the file will report it.
-func (c *collector) makeReadable(f *walkEntry, need fs.FileMode) {
-	mode := f.info.Mode().Perm()
-	if mode&need == need || disk.Chmod(f.dir, f.base, mode|need) != nil {
-		return
+// makeReadable gives the owner of a file the permission bits needed to read it.
+func makeReadable(f *changes.Entry, need fs.FileMode) {
+	if mode := f.Info.Mode().Perm(); mode&need != need {
+		disk.Chmod(f.Dir, f.Base, mode|need) //nolint:errcheck // opening the file reports a lack of permission
 	}
-	if c.before.originalModes == nil {
-		c.before.originalModes = make(map[string]fs.FileMode)
-	}
-	c.before.originalModes[f.path] = mode
-}
-
-// modeOf returns the mode that the program gave a file.
-func (c *collector) modeOf(f *walkEntry) uint32 {
-	mode := f.info.Mode().Perm()
-	if old, ok := c.before.originalModes[f.path]; ok && (mode == old|0o400 || mode == old|0o500) {
-		return uint32(old)
-	}
-	return uint32(mode)
 }
 
 // absenceOf returns the reason why a socket, named pipe or device cannot be transferred.

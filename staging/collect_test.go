@@ -11,6 +11,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/zeebo/blake3"
+
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/staging"
 	"github.com/zorilla-grid/zorilla/staging/glob"
@@ -29,32 +30,27 @@ func TestCheckGlob(t *testing.T) {
 	}
 }
 
-// collect prepares a working directory with the inputs input.txt and sub/old, calls make to write results
-// into it, and runs Collect.
-func collect(t *testing.T, globs []string, make func(dir string)) *staging.Collected {
+// collected is the outcome of [collect].
+type collected struct {
+	*staging.Collected
+	staging.Moved
+}
+
+// collect prepares a workspace with the inputs input.txt and sub/old, calls make to write results into the project,
+// and collects them.
+func collect(t *testing.T, globs []string, make func(dir string)) collected {
 	t.Helper()
-	src, dir := t.TempDir(), t.TempDir()
+	src, to := t.TempDir(), t.TempDir()
 	write(t, src+"/input.txt", []byte("input"), 0o644)
 	write(t, src+"/sub/old", []byte("old"), 0o644)
-	set := build(t, staging.Input{Src: src, Dst: "."})
-	store := openStore(t, 0)
-	if err := store.Fetch(t.Context(), request(serving(t, set), set.Name())); err != nil {
-		t.Fatal(err)
-	}
-	root := openRoot(t, dir)
-	if err := staging.Materialize(t.Context(), set.Name(), store, root); err != nil {
-		t.Fatal(err)
-	}
-	before, err := staging.TakeBaseline(t.Context(), root)
-	if err != nil {
-		t.Fatal(err)
-	}
-	make(dir)
-	c, err := staging.Collect(t.Context(), root, globs, before)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return c
+	s := newSpace(t, byScan, src, "")
+	make(s.project)
+
+	moved, err := s.Finish(t.Context(), to, selecting(t, globs...))
+	must(t, err)
+	found, err := staging.Collect(t.Context(), openRoot(t, to))
+	must(t, err)
+	return collected{found, moved}
 }
 
 func TestCollect(t *testing.T) {
@@ -147,41 +143,20 @@ func TestCollectSkips(t *testing.T) {
 	}
 }
 
-// Files without read permission are still collected. They have their original mode in the set, even when
-// they are collected twice.
+// Files without read permission are still collected, and have their original mode in the set.
 func TestCollectReadsUnreadableFiles(t *testing.T) {
-	dir := t.TempDir()
+	dir := scratch(t)
 	write(t, dir+"/d/answer", []byte("42"), 0)
-	for _, name := range []string{dir + "/d", dir} {
-		if err := os.Chmod(name, 0); err != nil {
-			t.Fatal(err)
-		}
+	must(t, os.Chmod(dir+"/d", 0))
+
+	c, err := staging.Collect(t.Context(), openRoot(t, dir))
+	must(t, err)
+	if diff := cmp.Diff([]string{"0 d/", "0 d/answer 2"}, list(c.Set)); diff != "" || c.SkippedCount != 0 {
+		t.Error(diff, c.Skipped)
 	}
-	root, err := os.OpenRoot(dir)
-	if err != nil { // only the root user can open a directory with mode 0
-		if err = os.Chmod(dir, 0o700); err == nil {
-			root, err = os.OpenRoot(dir)
-		}
-		if err != nil {
-			t.Fatal(err)
-		}
-		os.Chmod(dir, 0)
-	}
-	defer root.Close()
-	defer os.Chmod(dir+"/d", 0o700) // so that it can be removed
-	before := new(staging.Baseline)
-	for range 2 {
-		c, err := staging.Collect(t.Context(), root, nil, before)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if diff := cmp.Diff([]string{"0 d/", "0 d/answer 2"}, list(c.Set)); diff != "" || c.SkippedCount != 0 {
-			t.Error(diff, c.Skipped)
-		}
-		b, err := c.Set.Blob(t.Context(), chunkOf(c.Set), nil)
-		if string(b) != "42" {
-			t.Errorf("%q %v", b, err)
-		}
+	b, err := c.Set.Blob(t.Context(), chunkOf(c.Set), nil)
+	if string(b) != "42" {
+		t.Errorf("%q %v", b, err)
 	}
 }
 

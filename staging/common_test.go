@@ -16,7 +16,7 @@ import (
 	"github.com/zorilla-grid/zorilla/staging"
 )
 
-func must(t *testing.T, errs ...error) {
+func must(t testing.TB, errs ...error) {
 	t.Helper()
 	if err := errors.Join(errs...); err != nil {
 		t.Fatal(err)

@@ -9,8 +9,8 @@
 //	                                                                               │
 //	Results ◄════════stream══════ Serve ◄── Set ◄────────── Collect ◄──────────────┘
 //
-// The tasks of a sweep run one after the other in a [Workspace]. It moves the results of each task
-// away and restores the inputs that the task has changed.
+// Programs run in a [Workspace]. It moves the results of each program to a directory of their own, which
+// [Collect] reads. Between the tasks of a sweep it restores the inputs that a task has changed.
 //
 // # File sets
 //
@@ -42,6 +42,7 @@
 //
 //	store      chunks on a host, with reference counts and a cache between runs
 //	tree       writes manifests to a directory
+//	changes    finds the files that a program has changed
 //	disk       safe removal, private directories, holes, umasks, durable writes
 //	swarm      pilots pass large sets on to each other
 //	snapshot   files of a running program: checkpoints and live copies

@@ -3,6 +3,7 @@ package staging
 import (
 	"slices"
 
+	"github.com/zorilla-grid/zorilla/staging/changes"
 	"github.com/zorilla-grid/zorilla/staging/envdir"
 	"github.com/zorilla-grid/zorilla/staging/glob"
 )
@@ -19,19 +20,19 @@ func newEnvironments(globs glob.List) *environments {
 	return &environments{filter: envdir.Filter{Globs: globs}}
 }
 
-// leavesOut reports whether to leave out an entry and everything below it. An input is never left out, so
+// leavesOut reports whether to leave out an entry, whose path in the project is name, and everything below it. An input is never left out, so
 // that changes to it are returned. It must be called for each entry of a sequential walk.
-func (e *environments) leavesOut(f *walkEntry, isInput bool) bool {
-	i := slices.IndexFunc(e.inputs, func(dir string) bool { return isBelow(f.path, dir) })
-	isEnvironment := i < 0 && f.info.IsDir() && e.filter.LeavesOut(f.path, f.has)
+func (e *environments) leavesOut(name string, f *changes.Entry, isInput bool) bool {
+	i := slices.IndexFunc(e.inputs, func(dir string) bool { return isBelow(name, dir) })
+	isEnvironment := i < 0 && f.Info.IsDir() && e.filter.LeavesOut(name, f.Has)
 	switch {
 	case isEnvironment && isInput:
-		e.inputs = append(e.inputs, f.path)
+		e.inputs = append(e.inputs, name)
 	case isEnvironment:
-		e.record(f.path)
+		e.record(name)
 		return true
 	case i >= 0 && !isInput:
-		if !envdir.IsBookkeeping(f.path) {
+		if !envdir.IsBookkeeping(name) {
 			e.record(e.inputs[i])
 		}
 		return true

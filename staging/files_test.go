@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/zorilla-grid/zorilla/staging"
+	"github.com/zorilla-grid/zorilla/staging/changes"
 )
 
 // BenchmarkFiles sends 5,000 small files, or one large file, to a worker and back to the launcher.
@@ -30,14 +31,14 @@ func BenchmarkFiles(b *testing.B) {
 				if err := staging.Materialize(b.Context(), set.Name(), store, root); err != nil {
 					b.Fatal(err)
 				}
-				if _, err := staging.TakeBaseline(b.Context(), root); err != nil {
+				if _, err := changes.Take(b.Context(), root, nil); err != nil {
 					b.Fatal(err)
 				}
 			}
 		})
 		b.Run(name+"/out", func(b *testing.B) {
 			for b.Loop() {
-				c, err := staging.Collect(b.Context(), openRoot(b, src), []string{"*"}, nil)
+				c, err := staging.Collect(b.Context(), openRoot(b, src))
 				if err != nil {
 					b.Fatal(err)
 				}

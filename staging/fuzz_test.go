@@ -2,7 +2,6 @@ package staging_test
 
 import (
 	"bytes"
-	"context"
 	"io"
 	"os"
 	"path/filepath"
@@ -130,29 +129,21 @@ func FuzzMaterialize(f *testing.F) {
 	})
 }
 
-// FuzzGlob checks that Collect accepts exactly the globs that glob.Check accepts.
+// FuzzGlob checks that ParseList accepts exactly the globs that glob.Check accepts, and that a match is entered.
 func FuzzGlob(f *testing.F) {
 	for _, s := range []string{"*", "**/x", "a/**/b/**", "[a-z]", "\\*", "a//b/."} {
 		f.Add(s)
 	}
-	dir := f.TempDir()
-	write(f, dir+"/a/b/x", nil, 0o644)
-	root, err := os.OpenRoot(dir)
-	if err != nil {
-		f.Fatal(err)
-	}
-	f.Cleanup(func() { root.Close() })
 	f.Fuzz(func(t *testing.T, pattern string) {
 		if strings.HasPrefix(pattern, "!") {
 			t.Skip("an exclusion needs another pattern")
 		}
-		bad := glob.Check(pattern)
-		c, err := staging.Collect(context.Background(), root, []string{pattern}, nil)
-		if (bad == nil) != (err == nil) {
-			t.Fatalf("%q: Check returned %v, but Collect returned %v", pattern, bad, err)
+		list, err := glob.ParseList([]string{pattern})
+		if bad := glob.Check(pattern); (bad == nil) != (err == nil) {
+			t.Fatalf("%q: Check returned %v, but ParseList returned %v", pattern, bad, err)
 		}
-		if err == nil && (c.Set.Len() == 0) != (len(c.Unmatched) == 1) {
-			t.Errorf("%q: %d files, unmatched %q", pattern, c.Set.Len(), c.Unmatched)
+		if list.Match("a/b/x") && !list.Enters("a/b") {
+			t.Errorf("%q matches a/b/x, but does not enter a/b", pattern)
 		}
 	})
 }

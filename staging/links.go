@@ -132,22 +132,6 @@ func relative(from, to string) string {
 	}
 }
 
-// target returns the target of a link, and whether it is inside the working directory. A target inside is
-// made relative to the link.
-func (c *collector) target(name, target string) (to string, inside bool) {
-	if slashed := filepath.ToSlash(target); tree.IsInnerLink(name, slashed) && !filepath.IsAbs(target) {
-		return slashed, true
-	}
-	if filepath.IsAbs(target) {
-		for _, dir := range c.names {
-			if rel, ok := below(dir, target); ok {
-				return relative(name, filepath.ToSlash(rel)), true
-			}
-		}
-	}
-	return filepath.ToSlash(target), false
-}
-
 // below returns name relative to dir, and reports whether name is inside dir.
 func below(dir, name string) (string, bool) {
 	rel, err := filepath.Rel(dir, name)

@@ -219,3 +219,14 @@ func (s *Store) Files(ctx context.Context, set Name) iter.Seq2[*wire.File, error
 func isBelow(path, dir string) bool {
 	return len(path) > len(dir) && path[len(dir)] == '/' && strings.HasPrefix(path, dir)
 }
+
+// join adds a name to a slash-separated path.
+func join(dir, base string) string {
+	if dir == "" {
+		return base
+	}
+	return dir + "/" + base
+}
+
+// parent returns the directory part of a slash-separated path, or "" for a path at the top.
+func parent(path string) string { return path[:max(0, strings.LastIndexByte(path, '/'))] }

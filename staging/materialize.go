@@ -23,7 +23,7 @@ import (
 // full access to a directory. Existing files with the same names are replaced.
 //
 // A file without a known time gets one slightly in the past, so that everything the program writes
-// is newer: see [TakeBaseline].
+// is newer.
 func Materialize(ctx context.Context, set Name, store *Store, root *os.Root) error {
 	return store.materialize(ctx, set, root, inputPolicy(), func(*wire.File) bool { return true })
 }
@@ -41,12 +41,24 @@ func inputPolicy() tree.Policy {
 
 // materialize writes the entries of a file set for which wanted returns true.
 func (s *Store) materialize(ctx context.Context, set Name, root *os.Root, policy tree.Policy, wanted func(*wire.File) bool) error {
+	var adopt adoptFunc
+	if policy.ReadOnly { // nothing will write to the files, so they need not be copies
+		adopt = s.LinkTo
+	}
+	return s.materializeWith(ctx, set, root, policy, wanted, adopt)
+}
+
+// An adoptFunc puts the store's own copy of a large file at path, and reports whether it could.
+type adoptFunc func(path string, f *wire.File) bool
+
+// materializeWith is [Store.materialize] with a function that avoids copies, or nil.
+func (s *Store) materializeWith(ctx context.Context, set Name, root *os.Root, policy tree.Policy, wanted func(*wire.File) bool, adopt adoptFunc) error {
 	err := s.withRepair(ctx, set, func() error {
 		m := materializer{
-			store:    s,
-			writer:   &tree.Writer{Root: root, Policy: policy},
-			wanted:   wanted,
-			readOnly: policy.ReadOnly,
+			store:  s,
+			writer: &tree.Writer{Root: root, Policy: policy},
+			wanted: wanted,
+			adopt:  adopt,
 		}
 		defer m.writer.Close()
 		return disk.Error(m.writeSet(ctx, set))
@@ -66,10 +78,10 @@ const (
 
 // A materializer copies the files of a file set from a store to a directory, using a [tree.Writer].
 type materializer struct {
-	store    *Store
-	writer   *tree.Writer
-	wanted   func(*wire.File) bool
-	readOnly bool // nothing will write to the files, so they need not be copies
+	store  *Store
+	writer *tree.Writer
+	wanted func(*wire.File) bool
+	adopt  adoptFunc // may be nil
 }
 
 func (m *materializer) writeSet(ctx context.Context, set Name) error {
@@ -165,8 +177,8 @@ func (m *materializer) writeFile(e *tree.Entry, small *store.SmallReader, buf []
 			return err
 		}
 		return m.writer.WriteBytes(e, data)
-	case m.readOnly:
-		adopted, err := m.writer.Adopt(e, func(path string) bool { return m.store.LinkTo(path, f) })
+	case m.adopt != nil:
+		adopted, err := m.writer.Adopt(e, func(path string) bool { return m.adopt(path, f) })
 		if adopted || err != nil {
 			return err
 		}

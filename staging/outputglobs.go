@@ -1,6 +1,10 @@
 package staging
 
-import "github.com/zorilla-grid/zorilla/staging/glob"
+import (
+	"slices"
+
+	"github.com/zorilla-grid/zorilla/staging/glob"
+)
 
 // outputGlobs selects the result files of a program, and records which globs have matched.
 type outputGlobs struct {
@@ -33,4 +37,9 @@ func (o *outputGlobs) unmatched() []string {
 		}
 	}
 	return patterns
+}
+
+// excludes reports whether a glob that begins with "!" matches a file.
+func (o *outputGlobs) excludes(name string) bool {
+	return slices.ContainsFunc(o.globs, func(g *glob.Glob) bool { return g.Excludes && g.Match(name, false) })
 }

@@ -28,48 +28,36 @@ func TestRunningProcessCannotRedirect(t *testing.T) {
 		"pipe": func(path, _ string) error { return unix.Mkfifo(path, 0o600) },
 	}
 	// Each operation gets a workspace with the input directory d, which holds new files.
-	operations := map[string]struct {
-		globs []string
-		run   func(t *testing.T, w *staging.Workspace, dir, other string)
-	}{
-		"move":   {nil, func(t *testing.T, w *staging.Workspace, _, other string) { w.Reset(t.Context(), other) }},
-		"remove": {[]string{"none"}, func(t *testing.T, w *staging.Workspace, _, other string) { w.Reset(t.Context(), other) }},
-		"add inputs": {nil, func(t *testing.T, w *staging.Workspace, _, other string) {
+	operations := map[string]func(t *testing.T, s *testSpace, other string){
+		"move":   func(t *testing.T, s *testSpace, other string) { s.Reset(t.Context(), other, staging.Selection{}) },
+		"remove": func(t *testing.T, s *testSpace, other string) { s.Reset(t.Context(), other, selecting(t, "none")) },
+		"add inputs": func(t *testing.T, s *testSpace, other string) {
 			fill(t, other, "input")
-			w.AddTaskInputs(t.Context(), other)
-		}},
-		"collect": {nil, func(t *testing.T, _ *staging.Workspace, dir, _ string) {
-			staging.Collect(t.Context(), openRoot(t, dir), nil, nil)
-		}},
+			s.AddTaskInputs(t.Context(), other)
+		},
+		"collect": func(t *testing.T, s *testSpace, _ string) { staging.Collect(t.Context(), openRoot(t, s.project)) },
 	}
 
 	for decoy, create := range decoys {
 		for name, op := range operations {
 			t.Run(name+" with "+decoy, func(t *testing.T) {
-				private, store := t.TempDir(), openStore(t, 0)
+				private := t.TempDir()
 				fill(t, private, "private")
-				want := contents(t, private)
+				want := listing(t, private)
 
 				for range 20 {
-					dir, spare := t.TempDir(), filepath.Join(t.TempDir(), "decoy")
-					if err := os.Mkdir(dir+"/d", 0o700); err != nil {
-						t.Fatal(err)
-					}
-					w, err := staging.NewWorkspace(t.Context(), dir, op.globs, staging.Name{}, store)
-					if err != nil {
-						t.Fatal(err)
-					}
+					s := newSpace(t, byScan, t.TempDir(), "mkdir d")
+					dir, spare := s.project, filepath.Join(t.TempDir(), "decoy")
 					fill(t, dir, "result")
 					if err := create(spare, private); err != nil {
 						t.Fatal(err)
 					}
 
 					stop := keepExchanging(dir+"/d", spare)
-					op.run(t, w, dir, t.TempDir())
+					op(t, s, t.TempDir())
 					stop()
-					w.Close()
 				}
-				if diff := cmp.Diff(want, contents(t, private)); diff != "" {
+				if diff := cmp.Diff(want, listing(t, private)); diff != "" {
 					t.Errorf("the private directory has changed (-want +got):\n%s", diff)
 				}
 			})

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"os"
-	"path/filepath"
 	"slices"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -51,22 +50,6 @@ func MaterializeReadOnly(ctx context.Context, set Name, store *Store, root *os.R
 	policy.HardLinks = false
 	policy.ReadOnly = true
 	return store.materialize(ctx, set, root, policy, func(*wire.File) bool { return true })
-}
-
-// MaterializeWithReadOnly is like [Materialize], but for each of the paths it creates a symbolic
-// link into dir, which is the result of [Store.ReadOnlyTree].
-func MaterializeWithReadOnly(ctx context.Context, set Name, store *Store, root *os.Root, paths []string, dir string) error {
-	writable := func(f *wire.File) bool { return !isReadOnly(f.Path, paths) }
-	if err := store.materialize(ctx, set, root, inputPolicy(), writable); err != nil {
-		return err
-	}
-	for _, p := range paths {
-		name := filepath.FromSlash(p)
-		if err := root.Symlink(filepath.Join(dir, name), name); err != nil {
-			return err
-		}
-	}
-	return nil
 }
 
 func isReadOnly(path string, paths []string) bool {

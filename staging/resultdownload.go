@@ -226,14 +226,14 @@ func (a *resultDownload) charge(f *wire.File, isHardLink bool) error {
 }
 
 func (a *resultDownload) isWanted(f *wire.File) bool {
-	if f.Mode&wire.ModeDir != 0 || len(a.wanted) == 0 || isChanges(f.Path) || a.isOutside(f) {
+	if f.Mode&wire.ModeDir != 0 || len(a.wanted) == 0 || isChanges(f.Path) {
 		return true
 	}
 	if !a.nested {
-		return a.wanted.Match(f.Path)
+		return a.wanted.Match(f.Path) || IsSetAside(f.Path)
 	}
 	_, name, isOfProgram := strings.Cut(f.Path, "/")
-	return !isOfProgram || a.isOutput(f) || a.wanted.Match(name)
+	return !isOfProgram || a.isOutput(f) || a.wanted.Match(name) || IsSetAside(name)
 }
 
 // isOutput reports whether an entry is the stdout or stderr of a task. The launcher prints these

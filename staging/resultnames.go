@@ -63,3 +63,14 @@ func OutsidePath(resultName string) (relativePath string, ok bool) {
 	}
 	return "", false
 }
+
+// UnmatchedName is the directory among the results for the files of [Selection.KeepUnmatched].
+const UnmatchedName = "zorilla-unmatched"
+
+// IsSetAside reports whether a result is at or below [UnmatchedName] or an [OutsideName]. No output glob has selected
+// it, and it must never be put into the user's project.
+func IsSetAside(resultName string) bool {
+	top, _, _ := strings.Cut(resultName, "/")
+	_, isOutside := OutsidePath(top)
+	return isOutside || top == UnmatchedName
+}

@@ -11,6 +11,7 @@ import (
 	"syscall"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/staging/changes"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
@@ -220,11 +221,11 @@ func (k *rankDir) clear(worker *os.Root, attempt uint32, downloaded func() error
 
 // install moves the completely fetched files into the worker's directory.
 func (k *rankDir) install(dir, root, worker *os.Root, part, to string) error {
-	names, err := list(root)
+	names, err := changes.List(root)
 	if err != nil {
 		return err
 	}
-	existing, err := list(worker)
+	existing, err := changes.List(worker)
 	if err != nil {
 		return err
 	}

@@ -83,7 +83,8 @@ func TestResults(t *testing.T) {
 	want := map[string]string{
 		"Stderr.file": "directory", "Stderr.file/x": "-rw-r--r-- x", "big": "-rwxr-xr-x " + string(big[:20]), "d": "-> ..", "d~2": "directory", "d~2/e": "-r--r--r-- e",
 		"link": "-> d/e", "none": "-rw-r--r-- the user's own", "none~2": "-rw-r--r-- ", "r\xe9sultat": "-rw-r--r-- 42", "secret": "-r-------- s",
-		"stdout": "-rw-r--r-- the stream", "stdout.file": "-rw-r--r-- not the stream",
+		staging.ChangesName: "-rw-r--r-- mode 0000 \"secret\"\n",
+		"stdout":            "-rw-r--r-- the stream", "stdout.file": "-rw-r--r-- not the stream",
 	}
 	if diff := cmp.Diff(want, tree(t, outDir+"/worker-3")); diff != "" {
 		t.Error(diff)
@@ -104,7 +105,7 @@ func TestResults(t *testing.T) {
 	if diff := cmp.Diff(less(changed), less(got.Changed)); diff != "" || got.ChangedCount != len(changed) {
 		t.Error(diff)
 	}
-	if diff := cmp.Diff([]staging.Skipped{{"out", wire.AbsentLink, "/etc/passwd"}}, got.Skipped); diff != "" || got.SkippedCount != 1 || got.Files != 7 {
+	if diff := cmp.Diff([]staging.Skipped{{"out", wire.AbsentLink, "/etc/passwd"}}, got.Skipped); diff != "" || got.SkippedCount != 1 || got.Files != 8 {
 		t.Error(diff, got)
 	}
 	if entries, _ := os.ReadDir(outDir); len(entries) != 1 {

@@ -4,10 +4,11 @@ import (
 	"testing"
 
 	"github.com/zorilla-grid/zorilla/staging"
+	"github.com/zorilla-grid/zorilla/staging/changes"
 )
 
 // BenchmarkSmallSet measures the staging work between a grant and the start of a small program: Build,
-// Fetch, Materialize and TakeBaseline.
+// Fetch, Materialize and the baseline.
 func BenchmarkSmallSet(b *testing.B) {
 	app := write(b, b.TempDir()+"/hello.sh", []byte("#!/bin/sh\necho hello\n"), 0o755)
 	for b.Loop() {
@@ -20,7 +21,7 @@ func BenchmarkSmallSet(b *testing.B) {
 		if err := staging.Materialize(b.Context(), set.Name(), store, root); err != nil {
 			b.Fatal(err)
 		}
-		if _, err := staging.TakeBaseline(b.Context(), root); err != nil {
+		if _, err := changes.Take(b.Context(), root, nil); err != nil {
 			b.Fatal(err)
 		}
 	}

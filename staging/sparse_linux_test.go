@@ -57,7 +57,7 @@ func TestHugeHoles(t *testing.T) {
 			if err := staging.Materialize(t.Context(), in.Name(), store, workDir); err != nil {
 				t.Fatal(err)
 			}
-			out, err := staging.Collect(t.Context(), workDir, nil, nil)
+			out, err := staging.Collect(t.Context(), workDir)
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -4,86 +4,110 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"os"
-	"path/filepath"
-	"slices"
+	"path"
+	"strings"
 
+	"github.com/zorilla-grid/zorilla/staging/changes"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 	"github.com/zorilla-grid/zorilla/staging/glob"
 )
 
-// A Workspace is a worker's directory in which programs run one after another, each finding the same
-// initial contents. After each program, the files that it created or changed are moved away, and the
-// inputs that it changed or removed are restored. Unchanged files are not copied again.
-type Workspace struct {
-	dir        string      // absolute path
-	mode       fs.FileMode // original mode of dir
-	info       fs.FileInfo
-	above      *os.Root // the parent of dir, which is the pilot's
-	root       *os.Root
-	top        *os.File // the working directory, opened for listing
-	set        Name
-	store      *Store
-	globs      glob.List
-	before     *Baseline
-	taskInputs map[string]stamp // metadata of the input files that only the next task gets, by path
+// ProjectDir is the path of the job's files in a workspace. The directories above it belong to the workspace too, so
+// that the files that a program writes to ../results are found.
+const ProjectDir = "_/_/zorilla"
+
+// A WorkspaceConfig describes a [Workspace].
+type WorkspaceConfig struct {
+	// Dir is the directory that receives the programs' writes. It has the inputs below [ProjectDir], unless Lower is set.
+	Dir string
+	// Lower, if not nil, has the inputs. The programs then run on an overlay, and Dir is its upper layer.
+	Lower *Lower
+	// Inputs restores the files that a program has changed. Directories and links are restored even if it lacks them.
+	Inputs *Inputs
+	// Aliases are the absolute paths under which programs see [ProjectDir]. Links to files below them are made relative.
+	Aliases []string
+	// Umask is the programs' umask. New files with permissions that it would remove are listed in the file [ChangesName].
+	Umask disk.Umask
+	// Notifier, if not nil, is used to find the changes without examining all inputs.
+	Notifier *changes.Notifier
 }
 
-// NewWorkspace creates a workspace from a directory that contains the files of set. Call it before the
-// first program starts. After each program, [Workspace.Reset] restores the directory's initial contents.
-// This includes directories and links that are not in the file set, but not regular files that are not in the
-// set. If there are globs, only the files that match one of them are results, and all other files that a
-// program writes are removed.
-func NewWorkspace(ctx context.Context, dir string, globs []string, set Name, store *Store) (*Workspace, error) {
-	list, err := glob.ParseList(globs)
+// A Lower is a directory with the inputs of a job below [ProjectDir]. Many workspaces can share it as the lower layer of
+// their overlays. It must not change.
+type Lower struct {
+	Root     *os.Root
+	Baseline *changes.Baseline
+}
+
+// A Workspace is the directory in which a worker's program runs, or the tasks of a sweep one after another. It moves the
+// files that a program has created or changed to a directory of results, and restores the inputs for the next program.
+//
+// A process that changes the workspace meanwhile can make its methods fail, but cannot make them touch other files.
+// After an error the workspace cannot be used.
+type Workspace struct {
+	cfg        WorkspaceConfig
+	root       *os.Root
+	top        fs.FileInfo
+	tracker    changes.Tracker
+	taskInputs changes.Baseline // the files that only the current task has
+}
+
+// NewWorkspace records the contents of a workspace. Call it before the first program starts.
+func NewWorkspace(ctx context.Context, cfg WorkspaceConfig) (*Workspace, error) {
+	root, err := disk.OpenRoot(cfg.Dir)
 	if err != nil {
+		return nil, fmt.Errorf("open the working directory: %w", err)
+	}
+	w := &Workspace{cfg: cfg, root: root}
+	w.tracker = changes.Tracker{Root: root, Enter: w.enter}
+
+	w.top, err = root.Stat(".")
+	switch {
+	case err != nil:
+	case cfg.Lower != nil:
+		w.tracker.Lower, w.tracker.Baseline = cfg.Lower.Root, cfg.Lower.Baseline
+	default:
+		w.tracker.Baseline, err = changes.Take(ctx, root, nil)
+	}
+	if err != nil {
+		root.Close()
 		return nil, err
 	}
-	w := &Workspace{dir: dir, set: set, store: store, globs: list}
-	if w.above, err = disk.OpenRoot(filepath.Dir(dir)); err == nil {
-		err = w.open()
-	}
-	if err == nil {
-		w.mode = w.info.Mode()
-		w.before, err = TakeBaseline(ctx, w.root)
-	}
-	if err != nil {
-		w.Close()
-		return nil, fmt.Errorf("prepare the task directory: %w", err)
+
+	if cfg.Lower == nil && cfg.Notifier != nil {
+		w.tracker.Watch = cfg.Notifier.Watch(cfg.Dir, w.tracker.Baseline, ProjectDir)
 	}
 	return w, nil
 }
 
-// SetUmask records the umask of the programs; see [Baseline.Umask].
-func (w *Workspace) SetUmask(umask disk.Umask) { w.before.Umask = umask }
-
-func (w *Workspace) open() (err error) {
-	if w.root, err = disk.OpenRoot(w.dir); err == nil {
-		w.top, err = w.root.OpenFile(".", disk.ReadFlags, 0)
-	}
-	if err == nil {
-		w.info, err = w.top.Stat()
-	}
-	return err
-}
-
 // Close closes the directory and leaves its contents unchanged.
 func (w *Workspace) Close() {
-	w.closeTop()
-	if w.above != nil {
-		w.above.Close()
-	}
+	w.tracker.Watch.Close()
+	w.root.Close()
 }
 
-func (w *Workspace) closeTop() {
-	if w.top != nil {
-		w.top.Close()
+// IsPristine reports whether nothing has been written to the upper layer of a workspace with an overlay.
+func (w *Workspace) IsPristine() bool {
+	names, err := changes.List(w.root)
+	return err == nil && len(names) == 0
+}
+
+// enter reports whether to descend into a directory. It gives the owner the permissions needed to list the
+// directory and move its entries.
+func (w *Workspace) enter(e *changes.Entry) bool {
+	if w.isMount(e) {
+		return false
 	}
-	if w.root != nil {
-		w.root.Close()
+	if mode := e.Info.Mode().Perm(); mode&0o700 != 0o700 {
+		disk.Chmod(e.Dir, e.Base, mode|0o700) //nolint:errcheck // opening the directory reports a lack of permission
 	}
+	return true
+}
+
+func (w *Workspace) isMount(e *changes.Entry) bool {
+	return e.Info.IsDir() && disk.DeviceOf(e.Info) != disk.DeviceOf(w.top)
 }
 
 // AddTaskInputs moves the contents of the directory from into the workspace, for the next program only. Both
@@ -97,87 +121,133 @@ func (w *Workspace) AddTaskInputs(ctx context.Context, from string) error {
 	mover := disk.Mover{From: src, To: w.root}
 	defer mover.Close()
 
-	w.taskInputs = make(map[string]stamp)
-	walk := walker{visit: func(f *walkEntry) error {
-		if f.err != nil {
-			return f.err
+	var added []string
+	walker := changes.Walker{Visit: func(e *changes.Entry) error {
+		name := join(ProjectDir, e.Path)
+		old := w.tracker.Baseline.Lookup(name)
+		if e.Err != nil || e.Info.IsDir() && old != nil && old.Mode.IsDir() {
+			return e.Err
 		}
-		if f.info.IsDir() {
-			if info, err := w.root.Lstat(f.path); err == nil && info.IsDir() { // files must not be moved through a link
-				return nil
-			}
-			w.taskInputs[f.path] = stampOf(f.info)
-			return w.root.Mkdir(f.path, 0o700)
+		if e.Info.IsDir() && old != nil { // files must not be moved through a link
+			return &fs.PathError{Op: "mkdir", Path: e.Path, Err: fs.ErrExist}
 		}
-		if err := mover.Move(f.path, f.path); err != nil {
+
+		added = append(added, name)
+		if err := w.copyUp(parent(name)); err != nil {
 			return err
 		}
-		info, err := w.root.Lstat(f.path)
-		if err == nil {
-			w.taskInputs[f.path] = stampOf(info)
+		if e.Info.IsDir() {
+			return w.root.Mkdir(name, 0o700)
 		}
-		return err
+		return mover.Move(e.Path, name)
 	}}
-	if err := walk.walk(ctx, src, ""); err != nil {
+	if err := errors.Join(walker.Walk(ctx, src), w.taskInputs.Update(ctx, w.root, added)); err != nil {
 		return fmt.Errorf("move the task's own input files into its directory: %w", err)
 	}
 	return nil
 }
 
-// Reset moves the files that were made or changed since the last call to another directory on the
-// same file system, and restores the workspace. The files keep their paths, but stdout and stderr at
-// the top are renamed as [Results.Fetch] renames them. Python's __pycache__ directories and new
-// environments are removed, unless a glob names them.
-//
-// A process that changes the workspace meanwhile can make Reset fail, but cannot make it touch other files.
-// After an error the workspace cannot be used.
-func (w *Workspace) Reset(ctx context.Context, to string) (ResetResult, error) {
-	r := &reset{
-		Workspace: w,
-		toRestore: make(map[string]bool),
-		outputs:   newOutputGlobs(w.globs),
-		envs:      newEnvironments(w.globs),
+// copyUp creates a directory of the inputs in the upper layer of an overlay, so that files can be put into it.
+func (w *Workspace) copyUp(dir string) error {
+	old := w.tracker.Baseline.Lookup(dir)
+	if w.cfg.Lower == nil || dir == "" || old == nil {
+		return nil
 	}
-	if err := r.run(ctx, to); err != nil {
-		return ResetResult{}, fmt.Errorf("reset the task directory %s: %w", w.dir, disk.Error(err))
+	if _, err := w.root.Lstat(dir); err == nil {
+		return nil
 	}
-	return ResetResult{
-		Any:          len(r.toMove)+len(r.createdDirs)+len(r.changes.list) > 0,
-		Unmatched:    r.outputs.unmatched(),
-		Environments: r.envs.leftOut,
-	}, nil
+
+	if err := w.copyUp(parent(dir)); err != nil {
+		return err
+	}
+	return makeDir(w.root, dir, old.Mode)
 }
 
-// ResetResult describes the files that [Workspace.Reset] has moved.
-type ResetResult struct {
+// makeDir creates a directory with exactly the given mode.
+func makeDir(root *os.Root, name string, mode fs.FileMode) error {
+	if err := root.Mkdir(name, 0o700); err != nil { // Chmod would follow a link that is already there
+		return err
+	}
+	return disk.Chmod(root, name, mode)
+}
+
+// RestoreOutside moves the files that an earlier attempt wrote outside the project back to their places. They must be in
+// the project under their names as results; see [OutsideName].
+func (w *Workspace) RestoreOutside() error {
+	mover := disk.Mover{From: w.root, To: w.root}
+	defer mover.Close()
+
+	to := ProjectDir
+	for level := 1; to != ""; level++ {
+		to = parent(to)
+		from := join(ProjectDir, OutsideName(level))
+		entries, err := fs.ReadDir(disk.FS{Dir: w.root}, from)
+		if errors.Is(err, fs.ErrNotExist) {
+			continue
+		}
+		for _, e := range entries {
+			err = errors.Join(err, mover.Move(join(from, e.Name()), join(to, e.Name())))
+		}
+		if err := errors.Join(err, w.root.Remove(from)); err != nil {
+			return fmt.Errorf("restore the files outside the project: %w", err)
+		}
+	}
+	return nil
+}
+
+// A Selection chooses the results among the files that a program has created or changed in the project. Python's
+// __pycache__ directories and new environments are results only if a glob names them.
+type Selection struct {
+	// Globs select the results. Without globs, every file is one.
+	Globs glob.List
+	// KeepUnmatched protects against a mistake in a glob. If some glob matches nothing, the files that are not selected
+	// are put into the directory [UnmatchedName] of the results.
+	KeepUnmatched bool
+}
+
+// Moved describes the results that were moved out of a workspace.
+type Moved struct {
 	Any          bool     // at least one file or directory was moved or created among the results
 	Unmatched    []string // the globs that matched nothing
+	Kept         bool     // there are files in [UnmatchedName]
 	Environments []string // the directories that were left out because they hold installed packages
 }
 
-// listTop returns the sorted names at the top of the workspace. It first restores the directory's mode, and reopens a
-// directory that the program has recreated.
-func (w *Workspace) listTop() ([]string, error) {
-	now, err := w.above.Lstat(filepath.Base(w.dir))
-	if err != nil || !now.IsDir() {
-		return nil, errors.Join(err, errors.New("a task removed its working directory"))
+// Finish moves the results of the last program to the directory to, which must be on the same file system. The files keep
+// their paths, except those outside the project; see [OutsideName]. Removals are listed in the file [ChangesName].
+func (w *Workspace) Finish(ctx context.Context, to string, sel Selection) (Moved, error) {
+	h := newHarvest(w, to, sel, func(name string) string { return name })
+	if err := h.run(ctx); err != nil {
+		return Moved{}, fmt.Errorf("move the output files out of %s: %w", w.cfg.Dir, disk.Error(err))
 	}
-	if now.Mode() != w.mode {
-		if err := disk.Chmod(w.above, filepath.Base(w.dir), w.mode); err != nil {
-			return nil, err
-		}
-	}
-	if !os.SameFile(w.info, now) {
-		w.closeTop()
-		if err := w.open(); err != nil {
-			return nil, err
-		}
-	}
+	return h.Moved, nil
+}
 
-	if _, err := w.top.Seek(0, io.SeekStart); err != nil {
-		return nil, err
+// Reset is like [Workspace.Finish], but then restores the workspace for the next program. The results get the names of
+// [ResultName].
+func (w *Workspace) Reset(ctx context.Context, to string, sel Selection) (Moved, error) {
+	h := newHarvest(w, to, sel, ResultName)
+	err := h.run(ctx)
+	if err == nil {
+		err = w.restore(ctx, h.unwanted, h.changedInputs)
 	}
-	names, err := w.top.Readdirnames(-1)
-	slices.Sort(names)
-	return names, err
+	if err != nil {
+		return Moved{}, fmt.Errorf("reset the task directory %s: %w", w.cfg.Dir, disk.Error(err))
+	}
+	return h.Moved, nil
+}
+
+// inProject returns the path in the project of a path of a workspace, and reports whether there is one.
+func inProject(name string) (string, bool) { return strings.CutPrefix(name, ProjectDir+"/") }
+
+// containsProject reports whether a path of a workspace is [ProjectDir] or a directory above it.
+func containsProject(name string) bool { return name == ProjectDir || isBelow(ProjectDir, name) }
+
+// outsideResult returns the name among the results for a path of a workspace that is not in the project.
+func outsideResult(name string) string {
+	level, dir := 1, parent(ProjectDir)
+	for dir != "" && !isBelow(name, dir) {
+		level, dir = level+1, parent(dir)
+	}
+	return path.Join(OutsideName(level), name[len(dir):])
 }

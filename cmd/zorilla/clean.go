@@ -20,7 +20,6 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/results"
 	"github.com/zorilla-grid/zorilla/launcher/results/inplace"
-	"github.com/zorilla-grid/zorilla/staging"
 )
 
 const cleanHelp = `Lists the output directories in ./zorilla-runs, or only those of the given runs, and asks
@@ -307,8 +306,8 @@ func onlyCopies(o record.Output, runs []record.RunInfo) (list []string) {
 	if hasFiles("checkpoints") {
 		list = append(list, "the checkpoints of unfinished work, in checkpoints/")
 	}
-	if results.HasOutside(o.Path) {
-		list = append(list, "files that the program wrote outside the project, in */"+staging.OutsideName(1)+"*/")
+	if results.HasSetAside(o.Path) {
+		list = append(list, "files from outside the project or that no --output pattern selects, in */zorilla-*/")
 	}
 	if len(runs) > 0 {
 		_, err := inplace.Open(runs[len(runs)-1].Path)

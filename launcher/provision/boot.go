@@ -43,6 +43,7 @@ func (c *Config) bootRecord(r *sites.PilotRequest, role wire.Role) boot.Record {
 		rec.Setup, rec.SetupAt = site.Setup, site.SetupAt
 		rec.GPUModel = r.GPUModel
 		rec.Sandbox = site.Sandbox
+		rec.Overlay = site.Overlay
 		rec.Cache = site.Cache
 		rec.CacheFiles = site.KeepsFiles()
 		rec.CachePackages = site.KeepsFiles() && c.PackageDir != ""

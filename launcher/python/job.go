@@ -67,7 +67,7 @@ func (j *job) run(ctx context.Context, workers int, env []string) error {
 	}
 	p.notify("started", j.number, root)
 	defer func() {
-		if !results.HasOutside(out) { // a warning has named those files, and they have no other copy
+		if !results.HasSetAside(out) { // a warning has named those files, and they have no other copy
 			_ = disk.Remove(out) // the directory holds only temporary files
 		}
 	}()

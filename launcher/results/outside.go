@@ -6,6 +6,7 @@ import (
 	"os"
 	"path"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/zorilla-grid/zorilla/gat/hint"
@@ -29,8 +30,9 @@ func (o *Outputs) warnOutside(name string) {
 	o.cfg.Events.Emit(record.Warned{Text: hint.Add(text, "write inside the project, or pass the path as an argument of the command")})
 }
 
-// HasOutside reports whether an output directory has files that a program wrote above its working directory.
-func HasOutside(out string) bool {
-	found, _ := fs.Glob(os.DirFS(out), "*/"+staging.OutsideName(1)+"*") // the pattern is valid
-	return len(found) > 0
+// HasSetAside reports whether an output directory has files that belong nowhere in the project; see
+// [staging.IsSetAside].
+func HasSetAside(out string) bool {
+	found, _ := fs.Glob(os.DirFS(out), "*/zorilla-*") // the pattern is valid
+	return slices.ContainsFunc(found, func(name string) bool { return staging.IsSetAside(path.Base(name)) })
 }

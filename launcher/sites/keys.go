@@ -20,6 +20,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/software"
+	"github.com/zorilla-grid/zorilla/pilot/boot"
 )
 
 // hubKeys are the keys that configure a hub. They are valid only for sites that may have one.
@@ -206,6 +207,15 @@ func (f *siteField) dataStaysAtSite() bool {
 		f.hintf("write %s (the default) or %s", f.assignment("anywhere"), f.assignment("here"))
 	}
 	return s == "here"
+}
+
+func (f *siteField) overlay() boot.Overlay {
+	s, ok := f.text("never")
+	if ok && s != "auto" && s != string(boot.OverlayAlways) && s != string(boot.OverlayNever) {
+		f.errorf("unknown value %q", s)
+		f.hintf("write %s (the default), %s or %s", f.assignment("auto"), f.assignment("always"), f.assignment("never"))
+	}
+	return boot.Overlay(strings.TrimPrefix(s, "auto"))
 }
 
 func (f *siteField) hub() (none, public bool) {

@@ -267,6 +267,16 @@ var keys = []Key{
 		read:    func(f *siteField, s *Site) { s.Scratch = f.absolute() },
 	},
 	{
+		Name:    "overlay",
+		Type:    Text,
+		Example: "never",
+		Choices: []string{"auto", "always", "never"},
+		Default: "auto",
+		For:     forAll,
+		Doc:     `Whether the workers of a host share one copy of the inputs through an overlay mount. With "auto" they do if copying is expensive.`,
+		read:    func(f *siteField, s *Site) { s.Overlay = f.overlay() },
+	},
+	{
 		Name:    "keep",
 		Type:    Boolean,
 		Example: "true",

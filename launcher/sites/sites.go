@@ -11,6 +11,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/pilot/boot"
 )
 
 // File is the content of a sites file.
@@ -57,6 +58,8 @@ type Site struct {
 	UseAll bool
 	// Sandbox runs the workers of all jobs in a sandbox.
 	Sandbox bool
+	// Overlay says when the workers of a host share their inputs through an overlay mount.
+	Overlay boot.Overlay
 
 	// Walltime is the maximum age of a pilot, and the wall time requested from a queueing system. Zero
 	// means no limit, or the queue's default.

@@ -48,4 +48,6 @@ type Unfit uint8
 const (
 	UnfitPilot Unfit = 1
 	UnfitSite  Unfit = 2
+	// UnfitFurther means that the pilot has room only for the sweep's other workers.
+	UnfitFurther Unfit = 3
 )

@@ -130,7 +130,8 @@ type Record struct {
 	// Container means that the pilot runs in a container. Workers get its environment, not that of a login shell.
 	Container bool `json:"container,omitempty"`
 	// Sandbox means that the workers of all jobs run in a sandbox.
-	Sandbox bool `json:"sandbox,omitempty"`
+	Sandbox bool    `json:"sandbox,omitempty"`
+	Overlay Overlay `json:"overlay,omitempty"`
 
 	// Guest is set if the host's owner has started the pilot with an invitation.
 	Guest *Guest `json:"guest,omitempty"`
@@ -286,3 +287,13 @@ func SplitAddress(s string) (network, address string, err error) {
 	}
 	return network, address, nil
 }
+
+// Overlay says when the workers of a pilot share their inputs through an overlay mount. The zero value means that they
+// do if copying is expensive.
+type Overlay string
+
+// The values of the site key "overlay", besides "auto".
+const (
+	OverlayAlways Overlay = "always" // whenever the host and the job allow it
+	OverlayNever  Overlay = "never"
+)

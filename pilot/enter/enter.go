@@ -120,10 +120,12 @@ func (s Spec) hasLimits() bool { return s.Sandbox != "" && s.Limits != Limits{} 
 // allMounts returns the host's files that an isolated program can use.
 func (s Spec) allMounts() []mountns.Bind { return slices.Concat(s.System, s.Mounts, s.Binds) }
 
-// Namespaces names the user, network and UTS namespaces of a running process.
+// Namespaces names the namespaces of a running process.
 type Namespaces struct {
-	Proc    string // the directory of the process in /proc
-	NSEnter string // the path of nsenter(1)
+	Proc    string   // the directory of the process in /proc
+	Kinds   []string // the namespaces to join, as nsenter(1) names them: user, mount, net or uts
+	NSEnter string   // the path of nsenter(1)
+	Program string   // a path of this binary that is valid in the namespaces
 }
 
 // Subcommand is the first argument with which the pilot's binary must call [Main].
@@ -143,8 +145,13 @@ func (s Spec) Apply(p *process.Spec) {
 		p.Env = s.Environ(slices.Concat(p.Common, p.Env))
 		p.Common = nil
 	}
-	if s.Namespaces != nil || !s.needsUserNamespace() {
+	if s.Namespaces != nil {
 		p.Argv = s.Command(p.Argv)
+		return
+	}
+	if !s.needsUserNamespace() {
+		p.Argv = s.Command(p.Argv)
+		p.Program = "/proc/self/exe" // a guard with a user namespace cannot follow the pilot's links in /proc
 		return
 	}
 	// Let the guard create the namespaces, which saves one start of this binary.
@@ -170,9 +177,11 @@ func (r request) command() []string {
 		argv = append([]string{s.Program(), Subcommand}, r.args()...)
 	}
 	if n := s.Namespaces; n != nil {
-		dir := n.Proc + "/ns/"
-		nsenter := []string{n.NSEnter, "--user=" + dir + "user", "--net=" + dir + "net", "--uts=" + dir + "uts", "--preserve-credentials", "--no-fork", "--"}
-		argv = append(nsenter, argv...)
+		nsenter := []string{n.NSEnter}
+		for _, kind := range n.Kinds {
+			nsenter = append(nsenter, "--"+kind+"="+n.Proc+"/ns/"+strings.Replace(kind, "mount", "mnt", 1))
+		}
+		argv = slices.Concat(nsenter, []string{"--preserve-credentials", "--no-fork", "--"}, argv)
 	}
 	return argv
 }
@@ -189,7 +198,7 @@ func (s Spec) Environ(env []string) []string {
 // removed. The path is not valid in the new user and mount namespaces that are created for s.Binds.
 func (s Spec) Program() string {
 	if s.Namespaces != nil {
-		return s.Namespaces.Proc + "/exe"
+		return s.Namespaces.Program
 	}
 	return procDir() + "/exe"
 }

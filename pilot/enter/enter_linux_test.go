@@ -37,7 +37,7 @@ func command(t *testing.T, s enter.Spec, argv ...string) *exec.Cmd {
 
 func TestCommand(t *testing.T) {
 	self := enter.Spec{}.Program()
-	namespaces := &enter.Namespaces{Proc: "/proc/7", NSEnter: "nsenter"}
+	namespaces := &enter.Namespaces{Proc: "/proc/7", Kinds: []string{"user", "net", "uts"}, NSEnter: "nsenter", Program: "/proc/7/exe"}
 	const nsenter = "nsenter --user=/proc/7/ns/user --net=/proc/7/ns/net --uts=/proc/7/ns/uts --preserve-credentials --no-fork -- "
 	binds := []mountns.Bind{{Path: "/a", Real: "/b"}}
 	for _, test := range []struct {

@@ -23,6 +23,8 @@ type attempt struct {
 	log        *slog.Logger
 	tasks      *tasks // the job's queue of tasks; nil unless the job is a sweep
 	siteInputs []*siteInput
+	// peersOnPilot is the number of the job's workers on this pilot when this one was started, including itself.
+	peersOnPilot int
 
 	ctx    context.Context // ends when the attempt is discarded
 	cancel context.CancelFunc
@@ -34,6 +36,7 @@ type attempt struct {
 
 	// The following fields remain valid after the worker has exited.
 	workDir   *process.WorkDir
+	resultDir *process.WorkDir // receives the result files of a worker that is not a sweep's
 	results   *resultSet
 	collected atomic.Bool // set when all result files have been collected
 }
@@ -81,11 +84,12 @@ func (t *attempt) run(ctx context.Context) {
 	result, err := t.execute(ctx)
 	if err != nil {
 		result = t.startFailure(err)
+		t.remove(t.workDir) // an incomplete copy of the inputs may fill the disk
 	}
 	t.awaitInventory()
 	t.collected.Store(true)
 	if result.Exit.Reason == wire.ExitProgram && !result.Root.IsZero() {
-		os.Symlink(t.workDir.Path(), t.x.Dir.Finished(t.start.Key)) //nolint:errcheck // not every file system has links
+		os.Symlink(t.resultDir.Path(), t.x.Dir.Finished(t.start.Key)) //nolint:errcheck // not every file system has links
 	}
 	t.x.Agent.Do(func(now time.Duration, n *core.Node) { n.Exited(now, t.start.Key, result) })
 }
@@ -95,6 +99,11 @@ func (t *attempt) run(ctx context.Context) {
 func (t *attempt) execute(ctx context.Context) (wire.Result, error) {
 	l := t.newLaunch()
 	undo, err := t.x.pipeline.prepare(ctx, l)
+	if errors.Is(err, errNeedsCopies) {
+		t.remove(t.workDir)
+		l = t.newLaunch()
+		undo, err = t.x.pipeline.prepare(ctx, l)
+	}
 	if err != nil {
 		return wire.Result{}, err
 	}
@@ -146,10 +155,17 @@ func (t *attempt) discard() {
 	<-t.done
 	t.results.withdraw()
 	os.Remove(t.x.Dir.Finished(t.start.Key))
-	if t.workDir != nil {
-		if err := t.workDir.Remove(); err != nil {
-			t.log.Warn("cannot remove working directory", "error", err)
-		}
+	t.remove(t.workDir)
+	t.remove(t.resultDir)
+}
+
+// remove removes one of the attempt's directories, which may be nil.
+func (t *attempt) remove(dir *process.WorkDir) {
+	if dir == nil {
+		return
+	}
+	if err := dir.Remove(); err != nil {
+		t.log.Warn("cannot remove working directory", "error", err)
 	}
 }
 

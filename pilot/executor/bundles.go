@@ -268,7 +268,7 @@ func (b *bundle) collect() (err error) {
 	if b.root, err = os.OpenRoot(b.dir); err != nil {
 		return err
 	}
-	found, err := staging.Collect(b.set.ctx, b.root, nil, nil)
+	found, err := staging.Collect(b.set.ctx, b.root)
 	if err != nil {
 		return err
 	}

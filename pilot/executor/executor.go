@@ -16,6 +16,7 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/access"
 	"github.com/zorilla-grid/zorilla/pilot/agent"
+	"github.com/zorilla-grid/zorilla/pilot/boot"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 	"github.com/zorilla-grid/zorilla/pilot/executor/install"
 	"github.com/zorilla-grid/zorilla/pilot/executor/runtimes"
@@ -26,6 +27,7 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/network"
 	"github.com/zorilla-grid/zorilla/pilot/process"
 	"github.com/zorilla-grid/zorilla/staging"
+	"github.com/zorilla-grid/zorilla/staging/changes"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 	"github.com/zorilla-grid/zorilla/staging/replica"
 	"github.com/zorilla-grid/zorilla/staging/store"
@@ -54,6 +56,8 @@ type Config struct {
 
 	// Sandbox confines the workers of all jobs, as the site's key in the sites file asks.
 	Sandbox bool
+	// Overlay says when workers share their inputs through an overlay mount.
+	Overlay boot.Overlay
 	// Policy holds the rules of the host's owner. If it has limits, the executor also enforces those of Offer; see
 	// [Executor.EnforceLimits].
 	Policy isolation.Policy
@@ -90,6 +94,8 @@ type Executor struct {
 	submitPaths   submitPaths
 	channels      channels
 	kvm           kvmTrials
+	overlays      overlayTrial
+	notifier      changes.Notifier
 	shellSlots    chan int                     // the numbers of the free slots for "zorilla shell" sessions
 	programFile   func() (string, error)       // returns the path of a copy of the pilot's binary; calls copyProgram once
 	sandbox       func() (wire.Sandbox, error) // returns the host's strongest sandbox; calls probeSandbox once
@@ -150,6 +156,7 @@ func New(cfg Config) (*Executor, error) {
 		temps:      tempDirs{cfg.Dir.Temporary()},
 		files: fileSets{
 			store:   files,
+			dir:     cfg.Dir.Own("project"),
 			library: cfg.Agent.Library(),
 			open: func(ctx context.Context, holder wire.NodeID) (staging.Stream, error) {
 				return cfg.Agent.OpenStream(ctx, holder, wire.StreamFetch)
@@ -244,12 +251,14 @@ func (x *Executor) applyToJobs(ctx context.Context, fx core.Effects) {
 	for _, s := range fx.Quotas {
 		x.tasksOf(ctx, s.Job).setQuota(s.Workers)
 	}
+	workers := countWorkers(x.attempts, fx.Starts)
 	for _, s := range fx.Starts {
 		t, starting := newAttempt(ctx, x, s)
 		t.siteInputs = x.fetchSiteInputs(ctx, s)
 		if s.Program.Table != "" {
 			t.tasks = x.tasksOf(ctx, s.Key.Job)
 		}
+		t.peersOnPilot = workers[s.Key.Job]
 		x.attempts[s.Key] = t
 		x.running.Go(func() { t.run(starting) })
 	}
@@ -282,6 +291,22 @@ func (x *Executor) applyToJobs(ctx context.Context, fx core.Effects) {
 			x.Agent.Go(remove)
 		}
 	}
+}
+
+// countWorkers returns the number of workers of each job, including those that are about to start. It returns nil if none
+// is about to start.
+func countWorkers(attempts map[wire.Key]*attempt, starts []core.Start) map[wire.JobID]int {
+	if len(starts) == 0 {
+		return nil
+	}
+	workers := make(map[wire.JobID]int)
+	for key := range attempts {
+		workers[key.Job]++
+	}
+	for _, s := range starts {
+		workers[s.Key.Job]++
+	}
+	return workers
 }
 
 func (x *Executor) fetch(f core.Fetch, fetch func() error) {
@@ -333,10 +358,11 @@ func (x *Executor) clean() error {
 		x.Log.Warn("timed out waiting for workers to exit")
 	}
 	x.installs.close()
+	x.notifier.Close()
 	x.removeApptainerConfig()
 	x.Environment.End() // end the login shells before the supervisor kills them as leftover processes
 	// The engines close before the supervisor, which would kill the process that removes an image from Docker.
-	err := errors.Join(x.engines.close(), x.supervisor.Close(), x.temps.close(), disk.Remove(x.scriptsDir()), x.files.store.Close())
+	err := errors.Join(x.engines.close(), x.supervisor.Close(), x.temps.close(), disk.Remove(x.scriptsDir()), x.files.close())
 	if err != nil {
 		x.Log.Warn("cannot remove all files and processes of workers", "error", err)
 	}

@@ -2,7 +2,11 @@ package executor
 
 import (
 	"context"
+	"crypto/rand"
+	"errors"
 	"log/slog"
+	"maps"
+	"slices"
 	"sync"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -15,6 +19,7 @@ import (
 // to other nodes, until the job is dropped.
 type fileSets struct {
 	store   *staging.Store
+	dir     string // the prefix of the directory of each [jobInputs]
 	library *staging.Library
 	open    func(ctx context.Context, holder wire.NodeID) (staging.Stream, error)
 	site    string
@@ -37,6 +42,7 @@ type jobFiles struct {
 	cacheInputs     sync.Once             // ensures that only the job's first file set, its inputs, is cached; the inputs of tasks are of no use to other runs
 	holders         []wire.NodeID         // nodes that have the files, according to the first fetch
 	sets            map[staging.Name]bool // file sets that have been fetched
+	inputs          map[staging.Name]*jobInputs
 }
 
 // expect registers a fetch and returns a function that performs it. The function fails if the job has been
@@ -57,7 +63,7 @@ func (s *fileSets) expectOver(ctx context.Context, f core.Fetch, open opener) (f
 	}
 	j := s.jobs[f.Job]
 	if j == nil {
-		j = &jobFiles{previousRemoved: s.removing[f.Job], sets: make(map[staging.Name]bool), holders: f.From}
+		j = &jobFiles{previousRemoved: s.removing[f.Job], sets: make(map[staging.Name]bool), inputs: make(map[staging.Name]*jobInputs), holders: f.From}
 		j.ctx, j.cancel = context.WithCancel(ctx)
 		s.jobs[f.Job] = j
 	}
@@ -116,12 +122,28 @@ func (s *fileSets) holders(job wire.JobID) []wire.NodeID {
 	return nil
 }
 
-// has reports whether a file set was fetched for a job.
-func (s *fileSets) has(job wire.JobID, set staging.Name) bool {
+// inputsOf returns the shared state of a job's input files, which must have been fetched. The set is zero for a job
+// without files.
+func (s *fileSets) inputsOf(job wire.JobID, set staging.Name) (*jobInputs, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	j := s.jobs[job]
-	return j != nil && j.sets[set]
+	if j != nil && j.inputs[set] != nil {
+		return j.inputs[set], nil
+	}
+	if !set.Root.IsZero() && (j == nil || !j.sets[set]) {
+		return nil, errors.New("the job's input files are missing on this host")
+	}
+
+	in := &jobInputs{
+		files: &staging.Inputs{Store: s.store, Job: job, Set: set},
+		dir:   s.dir + "-" + rand.Text()[:8],
+		pacer: copyPacer{turns: newTurns()},
+	}
+	if j != nil {
+		j.inputs[set] = in
+	}
+	return in, nil
 }
 
 // drop unregisters a job's files immediately. It returns a function that removes them from the disk, which
@@ -144,7 +166,11 @@ func (s *fileSets) drop(job wire.JobID) (remove func()) {
 	s.removing[job] = gone
 	return func() {
 		j.fetching.Wait() // a running fetch could add files after the removal
-		if err := s.store.Drop(job); err != nil {
+		var err error
+		for _, in := range j.inputs {
+			err = errors.Join(err, in.close())
+		}
+		if err := errors.Join(err, s.store.Drop(job)); err != nil {
 			s.log.Warn("cannot remove input files", "job", job.Short(), "error", err)
 		}
 		s.mu.Lock()
@@ -154,4 +180,19 @@ func (s *fileSets) drop(job wire.JobID) (remove func()) {
 			delete(s.removing, job)
 		}
 	}
+}
+
+// close removes the files of all jobs.
+func (s *fileSets) close() (err error) {
+	s.mu.Lock()
+	var inputs []*jobInputs
+	for _, j := range s.jobs {
+		inputs = slices.AppendSeq(inputs, maps.Values(j.inputs))
+	}
+	s.mu.Unlock()
+
+	for _, in := range inputs {
+		err = errors.Join(err, in.close())
+	}
+	return errors.Join(err, s.store.Close())
 }

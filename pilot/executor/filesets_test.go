@@ -69,7 +69,7 @@ func TestRefetchAfterDrop(t *testing.T) {
 	if err := <-ended; !errors.Is(err, context.Canceled) {
 		t.Errorf("the fetch of a dropped job ended with %v", err)
 	}
-	if s.has(id, set.Name()) {
+	if _, err := s.inputsOf(id, set.Name()); err == nil {
 		t.Error("a dropped job has files")
 	}
 	select {
@@ -82,13 +82,13 @@ func TestRefetchAfterDrop(t *testing.T) {
 	if err := <-again; err != nil {
 		t.Fatalf("second fetch: %v", err)
 	}
-	if !s.has(id, set.Name()) {
+	if _, err := s.inputsOf(id, set.Name()); err != nil {
 		t.Error("the job has no files after the second fetch")
 	}
 	if _, err := library.Lookup(id); err != nil {
 		t.Errorf("the files are not served: %v", err)
 	}
-	if s.has(wire.JobID{2}, set.Name()) {
+	if _, err := s.inputsOf(wire.JobID{2}, set.Name()); err == nil {
 		t.Error("another job has the files")
 	}
 	if store.Used() == 0 {

@@ -24,6 +24,7 @@ const (
 // reports afterwards if the program has treated the path differently.
 type hostPaths struct {
 	workDir  string
+	written  string // the directory in which the pilot sees the files that are created in workDir
 	home     string
 	isolated bool // the process sees only those files of the host that are in binds
 	binds    []mountns.Bind
@@ -35,7 +36,7 @@ type hostPaths struct {
 
 // expandArgs replaces the placeholders for paths in the arguments of l's process.
 func expandArgs(l *launch, argv []string) []string {
-	l.hostPaths = hostPaths{workDir: l.dir.Path(), isolated: l.plan.Root.IsIsolated(), binds: l.binds}
+	l.hostPaths = hostPaths{workDir: l.dir.Path(), written: writtenDir(l), isolated: l.plan.Root.IsIsolated(), binds: l.binds}
 	base := func(p wire.HostPath) string {
 		l.hostPaths.home = cmp.Or(valueOf(l.spec.Env, "HOME"), valueOf(l.spec.Common, "HOME"))
 		l.hostPaths.userHome = l.x.Environment.getenv("HOME")
@@ -107,7 +108,7 @@ func (h *hostPaths) warnings(mustCreate bool) (list []string) {
 // countSiblings returns the number of entries in the worker's directory for the output p. A program may derive
 // the names of its files from p, so any new entry counts as that output.
 func (h *hostPaths) countSiblings(p wire.HostPath) int {
-	entries, _ := os.ReadDir(filepath.Dir(filepath.Join(h.workDir, p.Base, p.Rest()))) // a missing directory is empty
+	entries, _ := os.ReadDir(filepath.Dir(filepath.Join(h.written, p.Base, p.Rest()))) // a missing directory is empty
 	return len(entries)
 }
 

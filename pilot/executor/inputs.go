@@ -14,49 +14,30 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
-// makeWorkDir creates the worker's directory. It returns no undo function, because the directory holds the
-// results and is removed only when they are discarded.
-func makeWorkDir(_ context.Context, l *launch) (func(), error) {
-	dir, err := l.x.supervisor.NewWorkDir(l.spec.Slot, l.spec.ID)
-	if err != nil {
-		return nil, err
-	}
-	l.dir = dir
-	l.root = dir.Path()
-	l.expose(l.root, readWrite)
-	t := l.attempt
-	t.workDir = dir
-	t.results.dir = dir
-	return nil, nil
-}
-
-// writeInputs writes the job's files into the worker's directory.
-func writeInputs(ctx context.Context, l *launch) (func(), error) {
-	p := l.program
+// openInputs finds the job's files on this host, and reads those that are meant for the pilot.
+func openInputs(ctx context.Context, l *launch) (_ func(), err error) {
+	t, p := l.attempt, l.program
 	set := staging.Name{Root: p.Root, Times: p.Times}
 	if l.submitted() != nil {
-		var err error
-		set, err = l.attempt.fetchSubmittedInputs(ctx)
-		if err != nil {
+		if set, err = t.fetchSubmittedInputs(ctx); err != nil {
 			return nil, err
 		}
 	}
-	if set.Root.IsZero() {
-		return nil, nil
-	}
-	job, files := l.attempt.start.Key.Job, &l.x.files
-	if !files.has(job, set) {
-		return nil, errors.New("the job's input files are missing on this host")
-	}
-	if len(p.ReadOnly) == 0 {
-		return nil, staging.Materialize(ctx, set, files.store, l.dir.Root())
-	}
-	shared, err := files.store.ReadOnlyTree(ctx, job, set, p.ReadOnly)
-	if err != nil {
+	if l.inputs, err = l.x.files.inputsOf(t.start.Key.Job, set); err != nil {
 		return nil, err
 	}
-	l.expose(shared, readOnly)
-	return nil, staging.MaterializeWithReadOnly(ctx, set, files.store, l.dir.Root(), p.ReadOnly, shared)
+	if err := l.inputs.open(ctx, p); err != nil {
+		return nil, err
+	}
+	if l.inputs.internal == nil && p.Table+p.ArgumentsFile != "" {
+		return nil, errors.New("the file with the job's arguments is missing")
+	}
+	l.expose(l.inputs.files.ReadOnlyDir, readOnly)
+
+	if t.tasks != nil {
+		return nil, t.tasks.open(l.inputs.internal, p.Table)
+	}
+	return nil, nil
 }
 
 // readLongArguments adds the arguments and variables that were too long for a message, and so came as a file.
@@ -64,11 +45,8 @@ func readLongArguments(_ context.Context, l *launch) (func(), error) {
 	if l.program.ArgumentsFile == "" {
 		return nil, nil
 	}
-	p, root := *l.program, l.dir.Root()
-	data, err := disk.ReadSmall(disk.FS{Dir: root}, p.ArgumentsFile)
-	if err == nil {
-		err = root.Remove(p.ArgumentsFile)
-	}
+	p := *l.program
+	data, err := disk.ReadSmall(disk.FS{Dir: l.inputs.internal}, p.ArgumentsFile)
 	if err != nil {
 		return nil, fmt.Errorf("read the file with the long argument list: %w", err)
 	}
@@ -82,18 +60,78 @@ func readLongArguments(_ context.Context, l *launch) (func(), error) {
 	return nil, nil
 }
 
-// takeBaseline records the state of the worker's directory. Files that differ from it afterwards are results.
-func takeBaseline(ctx context.Context, l *launch) (func(), error) {
-	baseline, err := staging.TakeBaseline(ctx, l.dir.Root())
+// makeWorkDir creates the worker's directory with the job's files: an overlay on the pilot's one copy of them, or a copy
+// of its own. The directory is removed when the attempt is discarded.
+func makeWorkDir(ctx context.Context, l *launch) (undo func(), err error) {
+	supervisor, slot, id := l.x.supervisor, l.spec.Slot, l.spec.ID
+	newDir := supervisor.NewOverlayDir
+	switch {
+	case usesOtherWorkersDir(l):
+		newDir = supervisor.NewViewDir
+	case !wantsOverlay(ctx, l):
+		if l.dir, err = supervisor.NewWorkDir(slot, id); err != nil {
+			return nil, err
+		}
+		if err := errors.Join(l.dir.Root().MkdirAll(staging.ProjectDir, 0o700), enterWorkDir(l)); err != nil {
+			return nil, err
+		}
+		return copyInputs(ctx, l)
+	}
+
+	lower, err := l.inputs.lowerDir(ctx)
 	if err != nil {
 		return nil, err
 	}
-	baseline.Umask = disk.Umask(l.program.Umask)
-	if s := l.submitted(); s != nil {
-		baseline.Alias = s.Root
+	if l.dir, err = newDir(slot, id, lower); err != nil {
+		return nil, err
 	}
-	l.baseline = baseline
-	return nil, nil
+	return nil, enterWorkDir(l)
+}
+
+// enterWorkDir makes the project in the worker's new directory the one in which its processes start.
+func enterWorkDir(l *launch) error {
+	l.attempt.workDir = l.dir
+	if err := l.dir.Chdir(staging.ProjectDir); err != nil {
+		return err
+	}
+
+	l.root = l.dir.Path()
+	if l.plan.IsSandboxed() || l.plan.Root.HasKernel() { // the pilot trusts the directories above the project
+		l.expose(l.root, readWrite)
+	} else {
+		l.expose(l.dir.Top(), readWrite)
+	}
+	return nil
+}
+
+// openWorkspace records the state of the worker's directory. Files that differ from it afterwards are results.
+func openWorkspace(ctx context.Context, l *launch) (_ func(), err error) {
+	cfg := staging.WorkspaceConfig{
+		Dir:     l.dir.Own(),
+		Inputs:  l.inputs.files,
+		Aliases: []string{l.dir.Path(), realPath(l.dir.Path())},
+		Umask:   disk.Umask(l.program.Umask),
+	}
+	if s := l.submitted(); s != nil {
+		cfg.Aliases = append(cfg.Aliases, s.Root)
+	}
+	if l.kind == kindSweep {
+		cfg.Notifier = &l.x.notifier
+	}
+	if l.dir.Top() != l.dir.Own() {
+		if cfg.Lower, err = l.inputs.recordLower(ctx); err != nil {
+			return nil, err
+		}
+	}
+
+	if l.space, err = staging.NewWorkspace(ctx, cfg); err != nil {
+		return nil, err
+	}
+	if cfg.Lower != nil && !l.space.IsPristine() { // the files would be lost with the results of the first task
+		l.inputs.needsCopies.Store(true)
+		return l.space.Close, errNeedsCopies
+	}
+	return l.space.Close, nil
 }
 
 // connectStdin connects the standard input to one of the job's files, or to a channel to the launcher.

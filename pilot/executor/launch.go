@@ -39,7 +39,8 @@ type launch struct {
 	home       *home
 	warnings   []string // added to the result of the worker, or of each task
 	layers     []layer  // the packages, in the order of activation
-	baseline   *staging.Baseline
+	inputs     *jobInputs
+	space      *staging.Workspace
 	follower   *replica.Follower
 	peers      *peers
 	began      time.Time

@@ -17,6 +17,7 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/executor/runtimes"
 	"github.com/zorilla-grid/zorilla/pilot/process"
 	"github.com/zorilla-grid/zorilla/pilot/process/mountns"
+	"github.com/zorilla-grid/zorilla/staging"
 )
 
 // runWorker runs one worker of a program and waits for its result.
@@ -157,6 +158,7 @@ func TestJobScriptWalltime(t *testing.T) {
 	p.Walltime = time.Hour
 	a, ctx := newAttempt(t.Context(), x, core.Start{Slots: []int{0}, Program: p, From: wire.From{Used: time.Minute}})
 	l := a.newLaunch()
+	l.inputs = &jobInputs{files: new(staging.Inputs)}
 	if _, err := makeWorkDir(ctx, l); err != nil {
 		t.Fatal(err)
 	}

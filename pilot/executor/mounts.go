@@ -110,7 +110,7 @@ func prepareSource(dir *os.Root, source string) error {
 		info, err := dir.Lstat(name)
 		switch {
 		case errors.Is(err, fs.ErrNotExist):
-			err = dir.Mkdir(name, 0o777)
+			err = dir.MkdirAll(name, 0o777) // another worker on the same lower layer may create it too
 		case err == nil && info.Mode()&fs.ModeSymlink != 0:
 			err = hint.Errorf(fmt.Errorf("%s is a symbolic link or a read-only input", name), "bind a directory or file of the project")
 		}

@@ -26,6 +26,7 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/enter"
 	"github.com/zorilla-grid/zorilla/pilot/process"
 	"github.com/zorilla-grid/zorilla/pilot/process/mountns"
+	"github.com/zorilla-grid/zorilla/staging"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
@@ -290,9 +291,12 @@ func (o *once) attend(ctx context.Context, offer mpi.Offer) error {
 // isWorkerDir reports whether dir can be the directory of a worker of a job, given that own is one. It may belong to
 // another pilot of the session on this host. Worker 0 must not be able to add other files to a sandbox.
 func isWorkerDir(dir, own string, job wire.JobID) bool {
+	top, isProject := strings.CutSuffix(dir, "/"+staging.ProjectDir)
+	ownTop := strings.TrimSuffix(own, "/"+staging.ProjectDir)
+
 	const session = "../../.." // from a worker's directory, through those of its slot and its pilot
-	isInSession := filepath.Base(filepath.Join(dir, session)) == filepath.Base(filepath.Join(own, session))
-	return dir == realPath(filepath.Clean(dir)) && isInSession && strings.HasPrefix(filepath.Base(dir), job.Short()+"-")
+	isInSession := filepath.Base(filepath.Join(top, session)) == filepath.Base(filepath.Join(ownTop, session))
+	return isProject && dir == realPath(filepath.Clean(dir)) && isInSession && strings.HasPrefix(filepath.Base(top), job.Short()+"-")
 }
 
 // firstSite returns the site of worker 0, and whether this pilot is at the same site.

@@ -144,7 +144,7 @@ func installPackages(ctx context.Context, l *launch) (_ func(), err error) {
 	for _, layer := range l.layers {
 		l.expose(layer.dir, readOnly)
 		for _, link := range layer.links {
-			if err := createLink(l.dir.Root(), link); err != nil {
+			if err := l.inputs.addLink(l.dir.Root(), link); err != nil && !errors.Is(err, fs.ErrExist) {
 				return nil, fmt.Errorf("link packages into the working directory: %w", err)
 			}
 		}
@@ -154,16 +154,22 @@ func installPackages(ctx context.Context, l *launch) (_ func(), err error) {
 
 // createLink creates a link in root, unless one of the job's files has its path.
 func createLink(root *os.Root, link wire.Link) error {
+	if err := replaceWithLink(root, link); !errors.Is(err, fs.ErrExist) {
+		return err
+	}
+	return nil
+}
+
+// replaceWithLink creates a link in root. It replaces another link, or the empty placeholder directory that the job's
+// files may have there.
+func replaceWithLink(root *os.Root, link wire.Link) error {
 	if info, err := root.Lstat(link.Path); err == nil && !info.Mode().IsRegular() {
-		_ = root.Remove(link.Path) // the job's files may have an empty placeholder directory here
+		_ = root.Remove(link.Path)
 	}
 	if err := root.MkdirAll(filepath.Dir(link.Path), 0o777); err != nil {
 		return err
 	}
-	if err := root.Symlink(link.Target, link.Path); err != nil && !errors.Is(err, fs.ErrExist) {
-		return err
-	}
-	return nil
+	return root.Symlink(link.Target, link.Path)
 }
 
 // activatePackages adds the job's packages to the environment.
@@ -338,7 +344,7 @@ func (t installer) installSet(ctx context.Context, place *install.Place, want *w
 	}
 	in.expose(workDir.Path(), readWrite)
 	if image := t.imageInput(want.Layer); image != nil {
-		if err := image.link(ctx, workDir.Root()); err != nil {
+		if err := image.link(ctx, workDir.Root(), replaceWithLink); err != nil {
 			return err
 		}
 		in.expose(image.dir, readOnly)

@@ -14,19 +14,19 @@ func newPipeline() pipeline {
 		shell  = kindShell
 	)
 	return pipeline{
-		// The plan, and the resources of the host.
+		// The plan, the resources of the host, and the job's files.
 		{worker | sweep, checkRuntime},
 		{worker, awaitRoster},
 		{worker | sweep, planIsolation},
 		{worker | sweep, reserveGPUs},
+		{worker | sweep, openInputs},
+		{worker | sweep, readLongArguments},
 		{worker | sweep, makeWorkDir},
 		{shell, reserveShellSlot},
 		{worker | sweep | shell, trackUsage},
 
-		// The job's files, the network and the root directory.
-		{worker | sweep, writeInputs},
+		// Inputs from sites, the network and the root directory.
 		{worker | sweep, linkSiteInputs},
-		{worker | sweep, readLongArguments},
 		{worker | sweep, installImage},
 		{worker | sweep, joinNetwork},
 		{worker | sweep, openDriver},
@@ -36,7 +36,7 @@ func newPipeline() pipeline {
 		{worker | sweep, exposeBinds},
 		{worker | sweep, hideSockets},
 		{worker, exposeSubmitPaths},
-		{worker, takeBaseline}, // files that later stages write count as results
+		{worker, openWorkspace}, // files that later stages write count as results
 		{worker, restoreAndFollowFiles},
 		{worker, writeHostsFile},
 		{worker, startClock},
@@ -58,6 +58,7 @@ func newPipeline() pipeline {
 		{worker | sweep, exposeGPUs},
 		{worker | sweep, connectStdin},
 		{worker | sweep, reportDiscardedFiles},
+		{worker | sweep, explainOverlay},
 
 		// The following five stages register functions that change a worker's result when it exits. The
 		// functions run in this order.
@@ -68,6 +69,7 @@ func newPipeline() pipeline {
 		{worker, meetWorkers}, // may replace the command by a server that runs commands for worker 0
 
 		{shell, runCommandServer},
+		{sweep, openWorkspace},
 		{sweep, openTaskSlot}, // prepares the state that all tasks of the worker share
 
 		// The following stages run for every task, so they must be cheap.

@@ -14,44 +14,26 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/process"
 	"github.com/zorilla-grid/zorilla/pilot/vm"
 	"github.com/zorilla-grid/zorilla/staging"
+	"github.com/zorilla-grid/zorilla/staging/glob"
 )
 
-// collect finds the worker's result files and makes them available for download. If all is set, it takes
-// every changed file, for the next attempt, or none if any of them cannot be read.
+// resultsSuffix turns the name of a worker's directory into that of its results.
+const resultsSuffix = "-results"
+
+// collect moves the worker's result files to a directory of their own, and makes them available for download. If all is
+// set, it takes every changed file, for the next attempt, or none if any of them cannot be read.
 func (t *attempt) collect(l *launch, all bool, result *wire.Result) {
 	if t.ctx.Err() != nil {
 		return
 	}
-	globs := l.program.Outputs
-	err := l.dir.Renew()
-	if err == nil {
-		err = l.baseline.WriteChanges(t.ctx, l.dir.Root())
-	}
-	if all && err == nil {
-		// The other globs add only the environments that they name.
-		globs = slices.Concat(globs, l.program.Checkpoint, []string{"**"})
-		// Complete removes the files of an incomplete checkpoint, which may include a partly overwritten
-		// input. The input is not listed as removed, so the next attempt gets the original.
-		var removed bool
-		removed, err = l.follower.Complete(t.ctx)
-		if removed {
-			result.Warnings = append(result.Warnings, "the worker was killed by a signal before its newest checkpoint was complete, so the previous checkpoint is used")
-		}
-	}
-	var found *staging.Collected
-	if err == nil {
-		found, err = staging.Collect(t.ctx, l.dir.Root(), globs, l.baseline)
-	}
+	found, err := t.moveResults(l, all, result)
 	if err != nil {
 		t.log.Warn("output files not collected", "error", err)
 		result.Warnings = append(result.Warnings, "output files not collected: "+err.Error())
 		result.Missing = 1
 		return
 	}
-	if all || l.program.Channel {
-		found.Unmatched = nil // the next attempt may still write these files, or the channel has carried them
-	}
-	result.Warnings = append(result.Warnings, outputWarnings(found.Unmatched, found.Environments)...)
+
 	result.Missing = uint32(min(found.Lost, math.MaxInt32))
 	for _, s := range found.Skipped {
 		if s.Reason.Lost() && len(result.Warnings) < wire.MaxWarnings {
@@ -62,6 +44,44 @@ func (t *attempt) collect(l *launch, all bool, result *wire.Result) {
 		set := t.results.offer(found)
 		result.Root, result.Times = set.Root, set.Times
 	}
+}
+
+// moveResults moves the files for [attempt.collect], and adds the warnings about them to result.
+func (t *attempt) moveResults(l *launch, all bool, result *wire.Result) (*staging.Collected, error) {
+	patterns := l.program.Outputs
+	if all {
+		// The other globs add only the environments that they name.
+		patterns = slices.Concat(patterns, l.program.Checkpoint, []string{"**"})
+		// Complete removes the files of an incomplete checkpoint, which may include a partly overwritten
+		// input. The input is not listed as removed, so the next attempt gets the original.
+		removed, err := l.follower.Complete(t.ctx)
+		if err != nil {
+			return nil, err
+		}
+		if removed {
+			result.Warnings = append(result.Warnings, "the worker was killed by a signal before its newest checkpoint was complete, so the previous checkpoint is used")
+		}
+	}
+	globs, err := glob.ParseList(patterns)
+	if err != nil {
+		return nil, err
+	}
+
+	if t.resultDir, err = t.x.supervisor.NewWorkDir(l.spec.Slot, l.spec.ID+resultsSuffix); err != nil {
+		return nil, err
+	}
+	t.results.dir = t.resultDir
+	// The next attempt may still write the unmatched files, and a channel has carried them.
+	expectsMatches := !all && !l.program.Channel
+	moved, err := l.space.Finish(t.ctx, t.resultDir.Path(), staging.Selection{Globs: globs, KeepUnmatched: expectsMatches && result.Exit.OK()})
+	if err != nil {
+		return nil, err
+	}
+	if !expectsMatches {
+		moved.Unmatched = nil
+	}
+	result.Warnings = append(result.Warnings, outputWarnings(moved)...)
+	return staging.Collect(t.ctx, t.resultDir.Root())
 }
 
 // sharedMemoryWarning returns the warning about shared memory objects that appeared while a worker ran and

@@ -82,10 +82,16 @@ const maxShownEnvironments = 4
 
 // outputWarnings returns the warnings about the patterns of --output that match no output file, and about
 // the environments that were left out of the results.
-func outputWarnings(unmatched, environments []string) (warnings []string) {
-	for _, pattern := range unmatched {
-		warnings = append(warnings, fmt.Sprintf("--output %s matches no file", pattern))
+func outputWarnings(moved staging.Moved) (warnings []string) {
+	for _, pattern := range moved.Unmatched {
+		text := fmt.Sprintf("--output %s matches no file", pattern)
+		if moved.Kept {
+			text = hint.Add(text+", so the files that no pattern selects are in the folder "+staging.UnmatchedName+" of the results", "correct or remove the pattern")
+		}
+		warnings = append(warnings, text)
 	}
+
+	environments := moved.Environments
 	if len(environments) == 0 {
 		return warnings
 	}

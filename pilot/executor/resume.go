@@ -46,6 +46,9 @@ func (l *launch) restoreSavedFiles(ctx context.Context) error {
 		}
 		dropped = append(dropped, f.Path)
 	}
+	if err := l.space.RestoreOutside(); err != nil {
+		return err
+	}
 	if len(dropped) > 0 {
 		warning := wire.Text("saved symbolic links that point outside the working directory were not restored: " + strings.Join(dropped, ", "))
 		l.onExit(func(o *outcome) { o.Warnings = append(o.Warnings, warning) })

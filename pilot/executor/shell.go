@@ -36,6 +36,11 @@ func (t *attempt) serveShell(c net.Conn) error {
 
 	ctx := t.gate.alive
 	l := newShellLaunch(t.gate.launch)
+	if dir := t.gate.launch.dir; dir.HasOverlay() {
+		if err := joinOverlay(l, dir); err != nil {
+			return err
+		}
+	}
 	undo, err := t.x.pipeline.prepare(ctx, l)
 	if err != nil {
 		return err

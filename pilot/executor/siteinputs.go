@@ -87,7 +87,7 @@ func linkSiteInputs(ctx context.Context, l *launch) (func(), error) {
 		if in.isImage() {
 			continue
 		}
-		if err := in.link(ctx, l.dir.Root()); err != nil {
+		if err := in.link(ctx, l.dir.Root(), l.inputs.addLink); err != nil {
 			return nil, fmt.Errorf("input %s: %w", in.Path, err)
 		}
 		l.expose(in.dir, readOnly)
@@ -95,8 +95,8 @@ func linkSiteInputs(ctx context.Context, l *launch) (func(), error) {
 	return nil, nil
 }
 
-// link waits until the input is on this host, and links to it from root.
-func (in *siteInput) link(ctx context.Context, root *os.Root) error {
+// link waits until the input is on this host, and links to it from root with create.
+func (in *siteInput) link(ctx context.Context, root *os.Root, create func(*os.Root, wire.Link) error) error {
 	in.start()
 	select {
 	case <-in.done:
@@ -107,9 +107,5 @@ func (in *siteInput) link(ctx context.Context, root *os.Root) error {
 		return in.err
 	}
 	name := filepath.FromSlash(in.Path)
-	_ = root.Remove(name) // the job's files may have an empty placeholder directory here
-	if err := root.MkdirAll(filepath.Dir(name), 0o777); err != nil {
-		return err
-	}
-	return root.Symlink(filepath.Join(in.dir, name), name)
+	return create(root, wire.Link{Path: name, Target: filepath.Join(in.dir, name)})
 }

@@ -115,13 +115,13 @@ func (o *taskOutputs) open() error {
 
 // take returns the output of a task that has ended, whose files are in the directory. The caller
 // moves the directory of the result away.
-func (o *taskOutputs) take(k task, files staging.ResetResult) (taskResult, error) {
+func (o *taskOutputs) take(k task, files staging.Moved) (taskResult, error) {
 	var result taskResult
 	if files.Any || o.stdout.file != nil || o.stderr.file != nil {
 		result.dir = o.dir
 		o.created = false
 	}
-	result.warnings = outputWarnings(files.Unmatched, files.Environments)
+	result.warnings = outputWarnings(files)
 	stdout, stdoutErr := o.stdout.finish()
 	stderr, stderrErr := o.stderr.finish()
 	packed := sweep.Output{Index: k.index, Attempt: k.attempt, Stdout: stdout, Stderr: stderr}

@@ -19,6 +19,7 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/process"
 	"github.com/zorilla-grid/zorilla/staging"
 	"github.com/zorilla-grid/zorilla/staging/disk"
+	"github.com/zorilla-grid/zorilla/staging/glob"
 )
 
 // taskVariables are the names of the variables that identify a task.
@@ -26,17 +27,16 @@ var taskVariables = []string{"ZORILLA_TASK", "SLURM_ARRAY_TASK_ID", "SGE_TASK_ID
 
 // A taskSlot holds the state that a sweep's worker reuses for each task, such as the working directory.
 type taskSlot struct {
-	table   *sweep.Table
-	space   *staging.Workspace
+	globs   glob.List // of --output
 	temp    taskTemp
 	outputs *taskOutputs
 }
 
 // openTaskSlot does the work that all tasks of a worker have in common, so that a task only adds
 // its own arguments, variables and files.
-func openTaskSlot(ctx context.Context, l *launch) (func(), error) {
+func openTaskSlot(_ context.Context, l *launch) (func(), error) {
 	t, p := l.attempt, l.program
-	table, err := t.tasks.open(l.dir.Root(), filepath.FromSlash(p.Table))
+	globs, err := glob.ParseList(p.Outputs)
 	if err != nil {
 		return nil, err
 	}
@@ -44,15 +44,9 @@ func openTaskSlot(ctx context.Context, l *launch) (func(), error) {
 	if err := bundles.ready(); err != nil {
 		return nil, err
 	}
-	space, err := staging.NewWorkspace(ctx, l.dir.Path(), p.Outputs, staging.Name{Root: p.Root, Times: p.Times}, l.x.files.store)
-	if err != nil {
-		return nil, err
-	}
 	umask := disk.Umask(p.Umask)
-	space.SetUmask(umask)
 	l.slot = &taskSlot{
-		table:   table,
-		space:   space,
+		globs:   globs,
 		temp:    taskTemp{path: l.temp},
 		outputs: newTaskOutputs(filepath.Join(bundles.dir, "of-"+l.spec.ID), umask),
 	}
@@ -63,13 +57,7 @@ func openTaskSlot(ctx context.Context, l *launch) (func(), error) {
 	l.spec.Env = nil
 	// Ignore the error: each task reports a missing program.
 	l.spec.Program, _ = process.Find(l.spec.Argv[0], l.startDir(), l.spec.Common)
-	return func() {
-		space.Close()
-		if err := l.dir.Renew(); err != nil {
-			t.log.Warn("cannot restore the working directory", "error", err)
-		}
-		t.discardTaskOutput(l.slot)
-	}, nil
+	return func() { t.discardTaskOutput(l.slot) }, nil
 }
 
 // runTasks runs one task after another, until the worker is killed or its job has more workers than its
@@ -93,6 +81,7 @@ func (t *attempt) runTasks(ctx context.Context, worker *launch) (wire.Result, er
 		began := time.Now()
 		end.Exit, err = t.runTask(ctx, l)
 		end.Took = time.Since(began)
+		t.tasks.ran(end.Took)
 		end.CPU, end.Memory = l.cpu, l.peakMemory
 		t.awaitInventory()
 		if err := t.finishTask(ctx, l, end, err); err != nil {
@@ -197,7 +186,7 @@ func (t *attempt) runTaskProcess(ctx context.Context, l *launch) (wire.Exit, err
 // current result bundle. runErr is the error of runTask. An error means that the worker cannot run further
 // tasks.
 func (t *attempt) finishTask(ctx context.Context, l *launch, end wire.TaskEnd, runErr error) error {
-	files, err := l.resetSlot(ctx)
+	files, err := l.resetSlot(ctx, end.Exit)
 	err = errors.Join(runErr, err)
 	killed := t.killer.wasKilled()
 	if err == nil && !killed {
@@ -226,17 +215,17 @@ func (t *attempt) discardTaskOutput(slot *taskSlot) {
 
 // resetSlot moves the files that a task has written to its results, and restores the directory for
 // the next task. It does so even if ctx has ended.
-func (l *launch) resetSlot(ctx context.Context) (staging.ResetResult, error) {
+func (l *launch) resetSlot(ctx context.Context, exit wire.Exit) (staging.Moved, error) {
 	slot := l.slot
 	if err := errors.Join(slot.temp.clear(), l.home.reset()); err != nil {
-		return staging.ResetResult{}, fmt.Errorf("empty the directory for temporary files: %w", err)
+		return staging.Moved{}, fmt.Errorf("empty the directory for temporary files: %w", err)
 	}
-	if l.program.Stdin != "" {
-		if err := l.dir.Renew(); err != nil {
-			return staging.ResetResult{}, err
-		}
+
+	moved, err := l.space.Reset(context.WithoutCancel(ctx), slot.outputs.dir, staging.Selection{Globs: slot.globs, KeepUnmatched: exit.OK()})
+	if err == nil && (l.program.Stdin != "" || len(l.binds) > 0) { // the stages of the next task open these files
+		err = l.dir.Chdir(staging.ProjectDir)
 	}
-	return slot.space.Reset(context.WithoutCancel(ctx), slot.outputs.dir)
+	return moved, err
 }
 
 // captureTaskOutput directs a task's stdout and stderr to the slot's buffers.
@@ -253,7 +242,7 @@ func addTaskInputs(ctx context.Context, l *launch) (func(), error) {
 	if inputs == nil {
 		return nil, nil
 	}
-	err := inputs.addTo(ctx, l.task.index, l.slot.space)
+	err := inputs.addTo(ctx, l.task.index, l.space)
 	if _, ok := errors.AsType[refusal](err); ok {
 		return nil, taskFailure{wire.Exit{Reason: wire.ExitProgram, Code: sweep.RefusalStatus, Why: wire.ReasonOf(err)}}
 	}
@@ -265,7 +254,7 @@ func addTaskInputs(ctx context.Context, l *launch) (func(), error) {
 
 // buildTaskCommand adds a task's arguments and variables to the command of its worker.
 func buildTaskCommand(ctx context.Context, l *launch) (func(), error) {
-	p, spec, table := l.program, &l.spec, l.slot.table
+	p, spec, table := l.program, &l.spec, l.attempt.tasks.table
 	row, err := table.Task(int(l.task.index))
 	if err != nil {
 		return nil, err

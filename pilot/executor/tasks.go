@@ -8,6 +8,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
@@ -30,7 +31,8 @@ type tasks struct {
 	file    *os.File       // the file with the tasks' arguments; nil until a worker has the job's files
 	table   *sweep.Table
 	workers map[wire.Key]bool // workers that take tasks; true once the worker has had a task
-	quota   int               // limit on workers, or -1 for none; see [core.Quota]
+	pace    taskPace
+	quota   int // limit on workers, or -1 for none; see [core.Quota]
 }
 
 // waitingTasks is a range of consecutive tasks in the queue.
@@ -179,6 +181,13 @@ func (s *tasks) next(ctx context.Context, worker wire.Key) (task, error) {
 	return task{}, context.Cause(ctx)
 }
 
+// ran records that a task's program has run for the given time.
+func (s *tasks) ran(took time.Duration) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.pace.add(time.Now(), took)
+}
+
 // ended adds the exit and the results of a task to the open bundle.
 func (s *tasks) ended(t task, end wire.TaskEnd, result taskResult) {
 	if t.inputs != nil {
@@ -190,31 +199,59 @@ func (s *tasks) ended(t task, end wire.TaskEnd, result taskResult) {
 	s.results.add(end, result)
 }
 
-// open returns the table with the tasks' arguments, and opens it from path in root on the first call. It removes
-// the file from the worker's directory, because the job's program need not see it.
-func (s *tasks) open(root *os.Root, path string) (*sweep.Table, error) {
+// open opens the file with the tasks' arguments, unless it is already open.
+func (s *tasks) open(root *os.Root, path string) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.table != nil {
-		return s.table, root.Remove(path)
+		return nil
 	}
+
 	f, err := disk.FS{Dir: root}.OpenRegular(path)
 	if err != nil {
-		return nil, fmt.Errorf("open the task table: %w", err)
+		return fmt.Errorf("open the task table: %w", err)
 	}
 	info, err := f.Stat()
 	if err == nil {
 		s.table, err = sweep.OpenTable(f, info.Size())
 	}
-	if err == nil {
-		err = root.Remove(path) // the open file remains readable
-	}
 	if err != nil {
 		f.Close()
-		return nil, fmt.Errorf("open the task table: %w", err)
+		return fmt.Errorf("open the task table: %w", err)
 	}
 	s.file = f
-	return s.table, nil
+	return nil
+}
+
+// backlog returns the number of queued tasks, and the usual time between the ends of two tasks. While no task ends, that
+// time grows.
+func (s *tasks) backlog() (waiting int, interval time.Duration) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, w := range s.waiting {
+		waiting += int(w.Count)
+	}
+	if s.pace.last.IsZero() {
+		return waiting, time.Hour
+	}
+	return waiting, max(s.pace.interval, time.Since(s.pace.last))
+}
+
+// A taskPace is a moving average of the time between the ends of tasks.
+type taskPace struct {
+	last     time.Time
+	interval time.Duration
+}
+
+// add records the end of a task that has run for the given time.
+func (p *taskPace) add(now time.Time, took time.Duration) {
+	const samples = 16
+	if p.last.IsZero() {
+		p.interval = took
+	} else {
+		p.interval += (now.Sub(p.last) - p.interval) / samples
+	}
+	p.last = now
 }
 
 // close removes the tasks' results and closes the file with their arguments. The job's workers must have

@@ -65,14 +65,11 @@ func (g *guardState) launch(l launch) error {
 	}
 	var pid int
 	var err error
-	for range textBusyTries {
-		// Retry on ETXTBSY. Another Zorilla process may have been forked while the program was being
-		// written, and then holds the file open until its own exec.
-		l.umask.During(func() { pid, err = forkIn(l.group, l.program, l.argv, attr) })
-		if !errors.Is(err, syscall.ETXTBSY) {
-			break
-		}
-		time.Sleep(5 * time.Millisecond) //nolint:forbidigo // no event reports that a fork has closed the file
+	if l.overlay.Upper != "" {
+		err = g.mount.prepare(l.overlay)
+	}
+	if err == nil {
+		pid, err = l.fork(attr)
 	}
 	for _, fd := range g.fds[:want] {
 		unix.Close(fd)
@@ -92,6 +89,20 @@ func (g *guardState) launch(l launch) error {
 	g.out = numbers(g.out, frameStarted, l.seq, uint64(pid))
 	g.reportAt = time.Now().Add(startReportDelay)
 	return nil
+}
+
+// fork starts the worker's process.
+func (l launch) fork(attr *syscall.ProcAttr) (pid int, err error) {
+	for range textBusyTries {
+		// Retry on ETXTBSY. Another Zorilla process may have been forked while the program was being
+		// written, and then holds the file open until its own exec.
+		l.umask.During(func() { pid, err = forkIn(l.group, l.program, l.argv, attr) })
+		if !errors.Is(err, syscall.ETXTBSY) {
+			break
+		}
+		time.Sleep(5 * time.Millisecond) //nolint:forbidigo // no event reports that a fork has closed the file
+	}
+	return pid, err
 }
 
 // watch creates g.ended on kernels without pidfds (before Linux 5.3). A thread waits for the worker
@@ -166,6 +177,7 @@ func (g *guardState) report(more bool) error {
 	if g.ended >= 0 {
 		unix.Close(g.ended)
 	}
+	g.mount.exited()
 	g.exit.killed = g.killed
 	if g.isInherited(g.exit.maxRSS) {
 		g.exit.maxRSS = 0

@@ -12,6 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/zorilla-grid/zorilla/pilot/process/mountns"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
@@ -31,8 +32,8 @@ const (
 )
 
 // guardArgs returns the arguments that follow a guard's command.
-func guardArgs(root string, slot int, shielded bool) []string {
-	return []string{root, strconv.Itoa(slot), strconv.FormatBool(shielded)}
+func guardArgs(root string, slot int, shielded, overlay bool) []string {
+	return []string{root, strconv.Itoa(slot), strconv.FormatBool(shielded), strconv.FormatBool(overlay)}
 }
 
 // GuardMain is the main function of a guard, the process that starts a slot's workers and cleans up after
@@ -48,8 +49,8 @@ func GuardMain(args []string) int {
 }
 
 func guardMain(args []string, pidfd bool) error {
-	if len(args) != 3 {
-		return errors.New("expected three arguments: only the pilot should run this command")
+	if len(args) != 4 {
+		return errors.New("expected four arguments: only the pilot should run this command")
 	}
 	slot, err := strconv.Atoi(args[1])
 	if err != nil {
@@ -64,6 +65,11 @@ func guardMain(args []string, pidfd bool) error {
 		unix.SIGUSR1, unix.SIGUSR2, unix.SIGXCPU, unix.SIGPIPE)
 	if args[2] == "true" {
 		signal.Ignore(unix.SIGUSR1, unix.SIGUSR2) // workers inherit the ignored signals; see Config.Shielded
+	}
+	if args[3] == "true" {
+		if err := mountns.PrepareForOverlay(); err != nil {
+			return err
+		}
 	}
 	if err := inheritOrphans(); err != nil {
 		return err
@@ -143,6 +149,7 @@ type guardState struct {
 	common []string // environment variables that the last worker got as Spec.Common, which the next may reuse
 	limits []Limit  // the limits that this process has set last
 
+	mount guardMount
 	leave bool // the pilot is exiting cleanly
 
 	ownPeak uint64 // the guard's own peak resident set in bytes, when it was last read

@@ -405,36 +405,27 @@ func TestRemove(t *testing.T) {
 	}
 }
 
-// After Renew, Root refers to the directory now at the worker's path, even if the program replaced it. The
-// slot's next worker sees none of those files.
-func TestRenew(t *testing.T) {
+// After Chdir, Root refers to the directory now at that path, even if the program replaced it.
+func TestChdir(t *testing.T) {
 	sup := open(t, 1)
-	for i, c := range []struct{ does, left string }{
-		{"touch here", "here"},
-		{"touch gone; rm -r $PWD", ""},
-		{"touch gone; rm -r $PWD; mkdir $PWD; touch $PWD/new", "new"},
-		{"touch gone; mv $PWD $PWD.old; mkdir $PWD; touch $PWD/new", "new"},
-		{"true", ""},
+	for i, c := range []struct {
+		does string
+		ok   bool
+	}{
+		{"mkdir d; touch d/new", true},
+		{"ln -s / d", false},
+		{"rm -r $PWD; ln -s / $PWD", false},
 	} {
 		p := start(t, sup, sh("w"+strconv.Itoa(i), c.does))
 		drain(p)
 		exit(t, p)
-		if err := p.WorkDir.Renew(); err != nil {
-			t.Fatalf("%s: %v", c.does, err)
+		err := p.WorkDir.Chdir("d")
+		if err == nil {
+			_, err = p.WorkDir.Root().Stat("new")
 		}
-		names, err := fs.Glob(p.WorkDir.Root().FS(), "*")
-		if left := strings.Join(names, " "); err != nil || left != c.left {
-			t.Errorf("%s: the directory contains %q, %v; want %q", c.does, left, err, c.left)
+		if (err == nil) != c.ok {
+			t.Errorf("%s: got %v", c.does, err)
 		}
-		if err := p.WorkDir.Remove(); err != nil {
-			t.Errorf("%s: %v", c.does, err)
-		}
-	}
-	p := start(t, sup, sh("w", "rm -r $PWD; ln -s / $PWD"))
-	drain(p)
-	exit(t, p)
-	if err := p.WorkDir.Renew(); err == nil {
-		t.Error("Renew followed a symbolic link that replaced the directory")
 	}
 }
 

@@ -81,6 +81,7 @@ func (k *spawner) launch(ctx context.Context, p *Process, program, dir string) e
 	g, err := k.order(ctx, p, launch{
 		stdin:   p.spec.Stdin != nil,
 		unshare: p.spec.Unshare,
+		overlay: p.WorkDir.overlay,
 		umask:   p.spec.Umask,
 		limits:  p.spec.Limits,
 		program: program,
@@ -150,7 +151,7 @@ func (k *spawner) lost(ctx context.Context, g *guard, err error) error {
 // once with a new guard.
 func (k *spawner) order(ctx context.Context, p *Process, l launch, rights []byte) (*guard, error) {
 	for try := 0; ; try++ {
-		g, err := k.guard(p.spec.Slot)
+		g, err := k.guard(p.spec.Slot, p.WorkDir.HasOverlay())
 		if err != nil {
 			return nil, err
 		}

@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/zorilla-grid/zorilla/gat/procstat"
+	"github.com/zorilla-grid/zorilla/pilot/process/mountns"
 )
 
 const hasGuards = true
@@ -36,8 +37,9 @@ type spawner struct {
 }
 
 type guardSlot struct {
-	mu sync.Mutex // held while the slot's guard is started
-	g  *guard
+	mu      sync.Mutex // held while one of the slot's guards is started
+	plain   *guard
+	overlay *guard // has its own namespaces, in which it mounts overlays
 }
 
 func newSpawner(sup *Supervisor) (*spawner, error) {
@@ -67,41 +69,57 @@ func inheritOrphans() error {
 }
 
 // ready starts the slot's guard unless it is already running.
-func (k *spawner) ready(slot int) error {
-	_, err := k.guard(slot)
+func (k *spawner) ready(slot int, overlay bool) error {
+	_, err := k.guard(slot, overlay)
 	return err
 }
 
-func (k *spawner) guard(slot int) (*guard, error) {
+func (k *spawner) guard(slot int, overlay bool) (*guard, error) {
 	s := &k.slots[slot]
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.g != nil {
+	current := &s.plain
+	if overlay {
+		current = &s.overlay
+	}
+	if g := *current; g != nil {
 		select {
-		case <-s.g.gone:
+		case <-g.gone:
 		default:
-			return s.g, nil
+			return g, nil
 		}
 	}
-	g, err := k.fork(slot)
+
+	g, err := k.fork(slot, overlay)
 	if err != nil {
 		return nil, fmt.Errorf("start guard of slot %d: %w", slot, err)
 	}
-	s.g = g
+	*current = g
 	return g, nil
+}
+
+// overlayGuard returns the process ID of the slot's guard for overlays, or 0.
+func (k *spawner) overlayGuard(slot int) int {
+	s := &k.slots[slot]
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.overlay == nil {
+		return 0
+	}
+	return s.overlay.cmd.Process.Pid
 }
 
 // guardProcs limits a guard's threads. With only one processor, the Go scheduler would take it away during each wait
 // for a worker, which makes a trivial task about 5 % more expensive.
 const guardProcs = "GOMAXPROCS=2"
 
-func (k *spawner) fork(slot int) (*guard, error) {
+func (k *spawner) fork(slot int, overlay bool) (*guard, error) {
 	g, theirs, err := newGuard(k.sup.cfg.StartTimeout)
 	if err != nil {
 		return nil, err
 	}
 	defer closeAll(theirs)
-	argv := append(append([]string(nil), k.sup.cfg.Guard...), guardArgs(k.sup.path, slot, k.sup.cfg.Shielded)...)
+	argv := append(append([]string(nil), k.sup.cfg.Guard...), guardArgs(k.sup.path, slot, k.sup.cfg.Shielded, overlay)...)
 	cmd := &exec.Cmd{
 		Path:        cmp.Or(k.sup.cfg.Program, argv[0]),
 		Args:        argv,
@@ -111,6 +129,11 @@ func (k *spawner) fork(slot int) (*guard, error) {
 		ExtraFiles:  append(theirs, k.sup.pilot, k.sup.use),
 		SysProcAttr: &syscall.SysProcAttr{Setsid: true},
 	}
+	if overlay {
+		mountns.UnshareForOverlay(cmd.SysProcAttr)
+		cmd.Path = "/proc/self/exe" // from a new user namespace, the links of the pilot in /proc cannot be followed
+	}
+
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if k.closed {

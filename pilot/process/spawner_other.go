@@ -38,7 +38,14 @@ type link struct {
 
 func newSpawner(sup *Supervisor) (*spawner, error) { return &spawner{sup: sup}, nil }
 
-func (k *spawner) ready(int) error { return nil }
+func (k *spawner) ready(_ int, overlay bool) error {
+	if overlay {
+		return errors.New("overlays need Linux")
+	}
+	return nil
+}
+
+func (k *spawner) overlayGuard(int) int { return 0 }
 
 func (k *spawner) setBatch(bool) {}
 

@@ -16,6 +16,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat/backoff"
 	"github.com/zorilla-grid/zorilla/gat/hint"
+	"github.com/zorilla-grid/zorilla/pilot/process/mountns"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
@@ -36,9 +37,8 @@ type Supervisor struct {
 
 // slot is the state of one slot. It is guarded by Supervisor.mu.
 type slot struct {
-	dir   *os.Root // nil until the directory is created
-	spare spare
-	proc  *Process // the process that is starting or running, or nil
+	dir  *os.Root // nil until the directory is created
+	proc *Process // the process that is starting or running, or nil
 }
 
 // Open creates a supervisor in cfg.Root, and removes any leftovers of a dead pilot there. On Linux it
@@ -131,7 +131,6 @@ func (sup *Supervisor) claim() (err error) {
 func (sup *Supervisor) release() {
 	for i := range sup.slots {
 		s := &sup.slots[i]
-		s.spare.close()
 		if s.dir != nil {
 			s.dir.Close()
 		}
@@ -149,13 +148,41 @@ func (sup *Supervisor) release() {
 // is in use, the error wraps fs.ErrExist. The slot's guard is started first, so that the directory is
 // removed even if this process is killed.
 func (sup *Supervisor) NewWorkDir(slot int, id string) (*WorkDir, error) {
+	return sup.newWorkDir(slot, id, false)
+}
+
+// NewOverlayDir is like [Supervisor.NewWorkDir], but the worker's processes see an overlay at the path lower, and the new
+// directory is its upper layer. This process sees only the lower layer there. The error may also come from Start, if the
+// host allows no overlays. Call [WorkDir.Chdir] afterwards.
+func (sup *Supervisor) NewOverlayDir(slot int, id, lower string) (*WorkDir, error) {
+	s, err := sup.newWorkDir(slot, id, true)
+	if err != nil {
+		return nil, err
+	}
+	s.overlay = mountns.Overlay{Lower: lower, Upper: s.own, Work: s.own + workSuffix}
+	if err := s.parent.Mkdir(id+workSuffix, 0o700); err != nil {
+		return nil, errors.Join(err, s.Remove())
+	}
+	return s, nil
+}
+
+// NewViewDir is like [Supervisor.NewOverlayDir] without the mount, for a worker that only reads the directory lower.
+func (sup *Supervisor) NewViewDir(slot int, id, lower string) (*WorkDir, error) {
+	s, err := sup.newWorkDir(slot, id, false)
+	if err == nil {
+		s.overlay.Lower = lower
+	}
+	return s, err
+}
+
+func (sup *Supervisor) newWorkDir(slot int, id string, overlay bool) (*WorkDir, error) {
 	if slot < 0 || slot >= len(sup.slots) {
 		return nil, fmt.Errorf("create working directory %s: slot %d does not exist (there are %d)", id, slot, len(sup.slots))
 	}
 	if err := validID(id); err != nil {
 		return nil, fmt.Errorf("create working directory: %w", err)
 	}
-	if err := sup.spawner.ready(slot); err != nil {
+	if err := sup.spawner.ready(slot, overlay); err != nil {
 		return nil, fmt.Errorf("create working directory %s: %w", id, explainLimit(err))
 	}
 	sup.mu.Lock()
@@ -170,18 +197,12 @@ func (sup *Supervisor) NewWorkDir(slot int, id string) (*WorkDir, error) {
 	if err := sup.makeSlot(slot); err != nil {
 		return nil, fmt.Errorf("create working directory %s: %w", id, err)
 	}
-	s := &WorkDir{supervisor: sup, id: id, slot: slot, parent: sl.dir, path: filepath.Join(sup.path, slotDir(slot), id)}
-	s.list = sl.spare.take(id)
-	if s.list == nil {
-		if err := sl.dir.Mkdir(id, 0o700); err != nil {
-			return nil, fmt.Errorf("create working directory %s: %w", id, err)
-		}
+	s := &WorkDir{supervisor: sup, id: id, slot: slot, parent: sl.dir, own: filepath.Join(sup.path, slotDir(slot), id)}
+	if err := sl.dir.Mkdir(id, 0o700); err != nil {
+		return nil, fmt.Errorf("create working directory %s: %w", id, err)
 	}
 	var err error
 	if s.dir, err = sl.dir.OpenRoot(id); err != nil {
-		if s.list != nil {
-			s.list.Close()
-		}
 		return nil, fmt.Errorf("create working directory %s: %w", id, err)
 	}
 	sup.workDirs[id] = s
@@ -262,7 +283,7 @@ func (sup *Supervisor) start(ctx context.Context, spec Spec) (_ *Process, err er
 	if sb.slot != spec.Slot {
 		return nil, fmt.Errorf("the worker's directory belongs to slot %d, not %d", sb.slot, spec.Slot)
 	}
-	dir := sb.path
+	dir := sb.Path()
 	if spec.OutsideDir != "" {
 		dir = spec.OutsideDir
 	} else if spec.Dir != "" && spec.Dir != "." {
@@ -310,9 +331,6 @@ func (sup *Supervisor) releaseSlot(slot int, p *Process) {
 	defer sup.mu.Unlock()
 	if sup.slots[slot].proc == p {
 		sup.slots[slot].proc = nil
-	}
-	if p.exit.Left > 0 || p.exit.Err != nil {
-		p.WorkDir.tainted = true
 	}
 }
 

@@ -2,8 +2,6 @@
 
 package process
 
-import "os"
-
 // This file has stubs for features that only Linux supports.
 
 // CheckStartupLimit always returns nil on this system.
@@ -14,15 +12,6 @@ func CheckProcessLimit(int) error { return nil }
 
 // CheckAddressSpace always returns nil on this system.
 func CheckAddressSpace() error { return nil }
-
-// spare is a stub. On this system a used working directory is never reused.
-type spare struct{}
-
-func (*spare) take(string) *os.File                 { return nil }
-func (*spare) keep(*os.Root, string, *os.File) bool { return false }
-func (*spare) close()                               {}
-
-func empty(*os.File) bool { return false }
 
 // SharedMemory is the set of a user's shared memory objects. On this system it is always empty.
 type SharedMemory struct{}

@@ -1,134 +1,105 @@
 package process
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
-	"io/fs"
 	"os"
+	"path/filepath"
 	"strconv"
 	"strings"
 	"sync"
 
+	"github.com/zorilla-grid/zorilla/pilot/process/mountns"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
-// WorkDir is the working directory of one worker. It is created before the worker starts, so that inputs
+// WorkDir is the directory of one worker. It is created before the worker starts, so that inputs
 // can be written to it. It remains after the worker has ended, until Remove is called.
 type WorkDir struct {
-	path       string
+	own        string
 	parent     *os.Root // the slot's directory
-	dir        *os.Root
-	list       *os.File // the same directory as dir, opened for listing; nil until needed
 	supervisor *Supervisor
 	id         string // name of the directory in parent
 	slot       int
+	overlay    mountns.Overlay // has only Lower for a view, and is zero for a plain directory
 
-	once    sync.Once
-	err     error
-	tainted bool // a process that could not be killed may still use the directory; guarded by Supervisor.mu
+	name string   // the working directory's path in own, or in the overlay
+	dir  *os.Root // the working directory
+
+	once sync.Once
+	err  error
 }
 
-// Root returns a handle that gives access only to the files inside the directory. Remove closes it.
+// Own returns the absolute path of the directory that belongs to the worker.
+func (s *WorkDir) Own() string { return s.own }
+
+// Top returns the absolute path at which the worker sees its directory. It differs from Own for an overlay or a view.
+func (s *WorkDir) Top() string { return cmp.Or(s.overlay.Lower, s.own) }
+
+// Path returns the absolute path of the working directory. That is Top, unless [WorkDir.Chdir] was called.
+func (s *WorkDir) Path() string { return filepath.Join(s.Top(), s.name) }
+
+// Root returns a handle that gives access only to the files inside Path. Chdir and Remove close it.
 func (s *WorkDir) Root() *os.Root { return s.dir }
 
-// Path returns the absolute path of the working directory.
-func (s *WorkDir) Path() string { return s.path }
+// Chdir makes the directory name below Top the working directory. Call it again after a program that may have replaced
+// that directory.
+func (s *WorkDir) Chdir(name string) error {
+	top, err := disk.OpenRoot(s.Top())
+	if err != nil {
+		return err
+	}
+	defer top.Close()
+	dir, err := disk.OpenDir(top, name)
+	if err != nil {
+		return fmt.Errorf("open the working directory: %w", err)
+	}
 
-// Renew ensures that Root refers to the directory that is now at Path, and recreates the directory if it
-// is missing. Call it after the worker has ended, because a program may remove or replace its working
-// directory.
-func (s *WorkDir) Renew() error {
-	now, err := s.parent.Lstat(s.id)
-	switch {
-	case errors.Is(err, fs.ErrNotExist):
-		err = s.parent.Mkdir(s.id, 0o700)
-	case err == nil && !now.IsDir():
-		err = errors.New("the program replaced its working directory with a file or link")
-	case err == nil:
-		if old, err := s.dir.Stat("."); err != nil || os.SameFile(old, now) {
-			return nil // a directory without search permission is assumed to be unchanged
-		}
-	}
-	if err != nil {
-		return fmt.Errorf("working directory %s: %w", s.path, err)
-	}
-	dir, err := disk.OpenDir(s.parent, s.id)
-	if err != nil {
-		return fmt.Errorf("working directory %s: %w", s.path, err)
-	}
 	s.dir.Close()
-	s.dir = dir
-	if s.list != nil {
-		s.list.Close()
-		s.list = nil
-	}
+	s.dir, s.name = dir, name
 	return nil
 }
 
-// Remove deletes the working directory and its contents, as [disk.Remove] does. No worker may be running
+// workSuffix ends the name of the work directory of an overlay.
+const workSuffix = "+overlay"
+
+// HasOverlay reports whether the directory is the upper layer of an overlay; see [Supervisor.NewOverlayDir].
+func (s *WorkDir) HasOverlay() bool { return s.overlay.Upper != "" }
+
+// OverlayPID returns the ID of a process whose namespaces have the overlay, or 0.
+func (s *WorkDir) OverlayPID() int { return s.supervisor.spawner.overlayGuard(s.slot) }
+
+// Remove deletes the directory and its contents, as [disk.Remove] does. No worker may be running
 // in it. Further calls return the result of the first.
 func (s *WorkDir) Remove() error {
 	s.once.Do(func() {
-		if s.recycle() {
-			return
-		}
 		s.dir.Close()
-		if s.list != nil {
-			s.list.Close()
+		err := disk.RemoveBelow(s.parent, s.id)
+		if s.HasOverlay() {
+			err = errors.Join(err, disk.RemoveBelow(s.parent, s.id+workSuffix))
 		}
-		if err := disk.RemoveBelow(s.parent, s.id); err != nil {
-			s.err = fmt.Errorf("remove working directory %s: %w", s.path, err)
+		if err != nil {
+			s.err = fmt.Errorf("remove working directory %s: %w", s.own, err)
 		}
 		s.supervisor.forget(s)
 	})
 	return s.err
 }
 
-// MoveTo renames the working directory to path and releases it from the supervisor. path must not exist,
+// MoveTo renames the directory to path and releases it from the supervisor. path must not exist,
 // and must be on the same file system. No worker may be running in the directory. Remove does nothing
 // after MoveTo.
 func (s *WorkDir) MoveTo(path string) error {
 	err := os.ErrClosed
 	s.once.Do(func() {
-		if err = os.Rename(s.path, path); err != nil { //nolint:forbidigo // both parents are the pilot's
-			err = fmt.Errorf("move working directory: %w", err)
-		}
 		s.dir.Close()
-		if s.list != nil {
-			s.list.Close()
+		if err = os.Rename(s.own, path); err != nil { //nolint:forbidigo // both parents are the pilot's
+			err = fmt.Errorf("move working directory: %w", err)
 		}
 		s.supervisor.forget(s)
 	})
 	return err
-}
-
-// recycle empties the working directory and keeps it for the slot's next worker, if it is equivalent to a
-// new directory and the slot has not kept one yet. It reports whether it kept the directory.
-func (s *WorkDir) recycle() bool {
-	sup := s.supervisor
-	sup.mu.Lock()
-	no := sup.closed || s.tainted
-	sup.mu.Unlock()
-	if no {
-		return false
-	}
-	if s.list == nil {
-		var err error
-		if s.list, err = s.dir.OpenFile(".", disk.ReadFlags, 0); err != nil {
-			return false
-		}
-	}
-	if !empty(s.list) {
-		return false
-	}
-	sup.mu.Lock()
-	defer sup.mu.Unlock()
-	if sup.closed || !sup.slots[s.slot].spare.keep(s.parent, s.id, s.list) {
-		return false
-	}
-	s.dir.Close()
-	delete(sup.workDirs, s.id)
-	return true
 }
 
 func slotDir(slot int) string { return slotPrefix + strconv.Itoa(slot) }

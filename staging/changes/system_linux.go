@@ -82,7 +82,11 @@ func openInotify() (*inotify, int) {
 	return &inotify{fd: fd, buf: make([]byte, 16<<10)}, limit / 2 // the user's programs need watches too
 }
 
-func (in *inotify) close() { unix.Close(in.fd) }
+// close releases the instance. Later calls of all methods fail.
+func (in *inotify) close() {
+	unix.Close(in.fd)
+	in.fd = -1
+}
 
 // add watches a file, and returns its watch descriptor.
 func (in *inotify) add(path string, isDir bool) (descriptor int32, ok bool) {

@@ -71,7 +71,7 @@ type scan struct {
 func (s *scan) choose(dir *Entry) (err error) {
 	dir.known = s.Baseline.Lookup(dir.Path)
 	if !dir.known.isDir() {
-		dir.names, err = list(dir.self)
+		dir.names, err = List(dir.self)
 		return err
 	}
 
@@ -83,12 +83,12 @@ func (s *scan) choose(dir *Entry) (err error) {
 			return nil
 		}
 
-		present, err := list(dir.self)
+		present, err := List(dir.self)
 		dir.names = union(dir.names, slices.DeleteFunc(present, dir.known.has))
 		return err
 	}
 
-	dir.names, err = list(dir.self)
+	dir.names, err = List(dir.self)
 	dir.partial = inPartial && s.Lower != nil && !isOpaque(dir.self)
 	if !dir.partial {
 		dir.names = union(dir.names, dir.known.names)

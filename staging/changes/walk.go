@@ -55,6 +55,8 @@ type Walker struct {
 	// Select, if not nil, reports whether to visit a path. The other entries cost no system call, and
 	// [Entry.Has] does not know them.
 	Select func(path string, isDir bool) bool
+	// Prefix is the path of the directory in which the walk starts.
+	Prefix string
 
 	choose  func(dir *Entry) error // sets the names of an open directory; nil means all
 	missing func(*Entry) error     // called instead of Visit for a name that does not exist; may be nil
@@ -63,7 +65,7 @@ type Walker struct {
 
 // Walk visits the entries below root.
 func (w Walker) Walk(ctx context.Context, root *os.Root) error {
-	top := &Entry{self: root}
+	top := &Entry{Path: w.Prefix, self: root}
 	if err := w.list(top); err != nil {
 		return err
 	}
@@ -84,7 +86,7 @@ func (w Walker) list(dir *Entry) (err error) {
 	case w.Select != nil:
 		return w.listSelected(dir)
 	}
-	dir.names, err = list(dir.self)
+	dir.names, err = List(dir.self)
 	return err
 }
 
@@ -172,8 +174,8 @@ func (e *Entry) isReplaced() bool {
 	return err == nil && !info.IsDir()
 }
 
-// list returns the sorted names in a directory.
-func list(dir *os.Root) ([]string, error) {
+// List returns the sorted names in a directory.
+func List(dir *os.Root) ([]string, error) {
 	d, err := dir.OpenFile(".", disk.ReadFlags, 0) // these flags save package os four system calls
 	if err != nil {
 		return nil, err

@@ -108,13 +108,12 @@ func (n *Notifier) reserve(w *Watch, files int) bool {
 	return true
 }
 
-// Close releases the inotify instance. All watches must be closed.
+// Close releases the inotify instance. Watches that are still open then report that every file may have changed.
 func (n *Notifier) Close() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.instance != nil {
 		n.instance.close()
-		n.instance = nil
 	}
 }
 
@@ -193,13 +192,13 @@ func (w *Watch) Restart(restored []string) {
 // add watches the file that is now at path, and reports whether it can.
 func (w *Watch) add(path string) bool {
 	n, file := w.notifier, w.baseline.Lookup(path)
+	n.mu.Lock()
+	defer n.mu.Unlock()
 	descriptor, ok := n.instance.add(filepath.Join(w.dir, path), file.isDir())
 	if !ok {
 		return false
 	}
 
-	n.mu.Lock()
-	defer n.mu.Unlock()
 	if old, ok := w.descriptors[path]; ok && old != descriptor && n.targets[old].path == path {
 		n.remove(old)
 	}

@@ -50,7 +50,7 @@ const maxBlob = max(wire.MaxChunk, wire.MaxManifest)
 type stamp struct{ size, modified int64 }
 
 func stampOf(path string) stamp {
-	info, err := os.Lstat(path)
+	info, err := os.Stat(path) // the path may be a link; see [Loan]
 	if err != nil {
 		return stamp{}
 	}

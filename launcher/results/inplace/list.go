@@ -77,11 +77,9 @@ var (
 )
 
 // isIgnored reports whether a name in a worker's directory is a cache, a file of Zorilla's own, or a file
-// that was written beside the project. The last kind stays in the output directory, because a site must
-// not write outside the project.
+// that stays in the output directory; see [staging.IsSetAside].
 func isIgnored(name string) bool {
-	_, isOutside := staging.OutsidePath(name)
-	return isOutside || strings.Contains("/"+name+"/", "/__pycache__/") || name == staging.ChangesName
+	return staging.IsSetAside(name) || strings.Contains("/"+name+"/", "/__pycache__/") || name == staging.ChangesName
 }
 
 // list returns the results that may be applied, each directory before its contents.

@@ -41,6 +41,10 @@ func (p *Primary) Claim(now time.Duration, from wire.NodeID, site string, c *wir
 		n = min(n, p.guestRoom(now, m))
 		pause = guestPause
 	}
+	if m.maxWorkers > 0 && n > 0 {
+		n = max(0, min(n, m.maxWorkers-p.ranks.occupying(m)-m.claimed()))
+		pause = otherSitePause
+	}
 	switch {
 	case m.shunned:
 		p.refuse(m, c.Seq, p.spec.Lease, fx)

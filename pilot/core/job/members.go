@@ -26,6 +26,7 @@ type member struct {
 
 	involved     bool // the pilot must be notified of the job's end
 	failedStarts int  // number of consecutive failed starts
+	maxWorkers   int  // the most workers for which the pilot has room; 0 means no limit
 	shunned      bool // the pilot gets no more workers
 	gone         bool // the pilot is dead or has dropped its workers, so it gets no Stop messages
 
@@ -208,6 +209,8 @@ func (p *Primary) checkStart(now time.Duration, m *member, res *wire.Result, fx 
 				p.shun(now, other, why, fx)
 			}
 		}
+	case res.Unfit == wire.UnfitFurther:
+		m.maxWorkers = max(1, p.ranks.occupying(m))
 	case res.Unfit != 0:
 		p.shun(now, m, why, fx)
 	case res.Exit.Reason == wire.ExitStartFailed || res.Exit.Reason == wire.ExitStagingFailed:

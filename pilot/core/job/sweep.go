@@ -167,6 +167,10 @@ func (s *Sweep) exited(now time.Duration, m *member, i uint32, fx *Effects) {
 	}
 	res := p.ranks.all[i].result
 	p.checkStart(now, m, res, fx)
+	if res.Unfit == wire.UnfitFurther {
+		p.restart(now, i, Stopped, res.Exit.Why, fx)
+		return
+	}
 	p.lose(now, i, res.Exit, fx)
 }
 

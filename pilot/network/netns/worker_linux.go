@@ -120,7 +120,8 @@ func (w *Worker) Close() {
 
 // Entry returns the specification that package enter needs to start a program in the namespaces.
 func (w *Worker) Entry() enter.Spec {
-	return enter.Spec{Namespaces: &enter.Namespaces{Proc: w.proc, NSEnter: w.nsenter}}
+	kinds := []string{"user", "net", "uts"}
+	return enter.Spec{Namespaces: &enter.Namespaces{Proc: w.proc, Kinds: kinds, NSEnter: w.nsenter, Program: w.proc + "/exe"}}
 }
 
 func (w *Worker) outerSocket() (int, error) {

@@ -28,6 +28,13 @@ func (b Bind) CoveredBy(binds []Bind) bool {
 	})
 }
 
+// An Overlay gives a process a writable view of the directory Lower, at the same path, without changing that directory.
+// The process's changes go to Upper. Work is an empty directory for the kernel, on the same file system as Upper.
+type Overlay struct{ Lower, Upper, Work string }
+
+// NeedsUserNamespace reports whether this user can mount an [Overlay] only in a user namespace.
+func NeedsUserNamespace() bool { return os.Geteuid() != 0 }
+
 // Devices returns the paths of the devices that every program may use.
 func Devices() []string {
 	return []string{"/dev/null", "/dev/zero", "/dev/full", "/dev/random", "/dev/urandom", "/dev/tty"}

@@ -1,5 +1,3 @@
-//go:build unix
-
 package staging_test
 
 import (
@@ -7,6 +5,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"testing"
 
@@ -16,8 +15,11 @@ import (
 	"github.com/zorilla-grid/zorilla/staging"
 )
 
-func shell(t *testing.T, dir, script string) {
+func shell(t testing.TB, dir, script string) {
 	t.Helper()
+	if runtime.GOOS == "windows" {
+		t.Skip("the test needs a POSIX shell")
+	}
 	cmd := exec.CommandContext(t.Context(), "sh", "-ec", script)
 	cmd.Dir = dir
 	if out, err := cmd.CombinedOutput(); err != nil {
@@ -47,9 +49,8 @@ func TestChanges(t *testing.T) {
 	const inputs = `umask 022; mkdir -p d/e other/e; touch a d/b d/e/c other/b "$(printf 'odd\n\351')"; ln -s a link`
 	src := t.TempDir()
 	shell(t, src, inputs)
-	space, slot := workspace(t, src)
 	wholeDir := []string{`removed "d"`, `removed "d/b"`, `removed "d/e"`, `removed "d/e/c"`}
-	for _, tt := range []struct {
+	cases := []struct {
 		program string
 		want    []string
 	}{
@@ -61,87 +62,63 @@ func TestChanges(t *testing.T) {
 		{"chmod 750 d; mkdir -m 500 new; chmod 200 a", []string{`mode 0200 "a"`, `mode 0750 "d"`, `mode 0500 "new"`}},
 		{"chmod 755 a", []string{`mode 0755 "a"`}},
 		{"touch new; rm new; echo x >a; rm link; touch link", nil},
-	} {
-		to := t.TempDir()
-		shell(t, slot, tt.program)
-		if _, err := space.Reset(t.Context(), to); err != nil {
-			t.Fatal(err)
-		}
-		if diff := cmp.Diff(tt.want, changesIn(t, to)); diff != "" {
-			t.Errorf("task %q (-want +got):\n%s", tt.program, diff)
-		}
-
-		dir := t.TempDir()
-		shell(t, dir, inputs)
-		root := openRoot(t, dir)
-		before, err := staging.TakeBaseline(t.Context(), root)
-		if err != nil {
-			t.Fatal(err)
-		}
-		shell(t, dir, tt.program)
-		if err := before.WriteChanges(t.Context(), root); err != nil {
-			t.Fatal(err)
-		}
-		if diff := cmp.Diff(tt.want, changesIn(t, dir)); diff != "" {
-			t.Errorf("worker %q (-want +got):\n%s", tt.program, diff)
-		}
-
-		found, err := staging.Collect(t.Context(), root, nil, before)
-		if err != nil {
-			t.Fatal(err)
-		}
-		store, next := openStore(t, 0), t.TempDir()
-		if err := store.Fetch(t.Context(), request(serving(t, found.Set), found.Set.Name())); err != nil {
-			t.Fatal(err)
-		}
-		shell(t, next, inputs)
-		if err := staging.MaterializeChanges(t.Context(), found.Set.Name(), store, openRoot(t, next)); err != nil {
-			t.Fatal(err)
-		}
-		shell(t, next, "chmod u+r * || true")
-		want := contents(t, dir)
-		delete(want, staging.ChangesName)
-		if diff := cmp.Diff(want, contents(t, next)); diff != "" {
-			t.Errorf("files of the next attempt after %q (-want +got):\n%s", tt.program, diff)
-		}
 	}
+
+	forEachMethod(t, func(t *testing.T, method string) {
+		tasks := newSpace(t, method, src, "")
+		for _, tt := range cases {
+			tasks.run(tt.program)
+			to, _ := tasks.reset(staging.Selection{})
+			if diff := cmp.Diff(tt.want, changesIn(t, to)); diff != "" {
+				t.Errorf("task %q (-want +got):\n%s", tt.program, diff)
+			}
+
+			worker, to := newSpace(t, method, src, ""), scratch(t)
+			worker.run(tt.program)
+			_, err := worker.Finish(t.Context(), to, staging.Selection{})
+			must(t, err)
+			if diff := cmp.Diff(tt.want, changesIn(t, to)); diff != "" {
+				t.Errorf("worker %q (-want +got):\n%s", tt.program, diff)
+			}
+		}
+	})
 }
 
 // An input that is moved to the results inside a renamed directory must not remain hard-linked to a file
 // that the next task can change.
 func TestLinkedInputsOfTasks(t *testing.T) {
-	src, to := t.TempDir(), t.TempDir()
+	src := t.TempDir()
 	shell(t, src, "mkdir d; echo old >a; ln a d/b")
-	space, slot := workspace(t, src)
-	shell(t, slot, "test a -ef d/b; mv d moved")
-	if _, err := space.Reset(t.Context(), to); err != nil {
-		t.Fatal(err)
+	for _, method := range []string{byScan, byWatch} {
+		s := newSpace(t, method, src, "")
+		s.run("test a -ef d/b; mv d moved")
+		to, _ := s.reset(staging.Selection{})
+		s.run("test a -ef d/b; echo new >a")
+		shell(t, to, "grep old moved/b; test a -ef moved/b")
+
+		to, _ = s.reset(staging.Selection{})
+		shell(t, to, "grep new d/b; test a -ef d/b")
 	}
-	shell(t, slot, "test a -ef d/b; echo new >a")
-	shell(t, to, "grep old moved/b; test a -ef moved/b")
 }
 
 func TestTaskRemovesItsOwnInput(t *testing.T) {
-	space, slot := workspace(t, t.TempDir())
-	own, to := t.TempDir(), t.TempDir()
-	shell(t, own, "mkdir in; touch in/1")
-	if err := space.AddTaskInputs(t.Context(), own); err != nil {
-		t.Fatal(err)
-	}
-	shell(t, slot, "rm in/1")
-	if _, err := space.Reset(t.Context(), to); err != nil {
-		t.Fatal(err)
-	}
-	if diff := cmp.Diff([]string{`removed "in/1"`}, changesIn(t, to)); diff != "" {
-		t.Errorf("(-want +got):\n%s", diff)
-	}
+	forEachMethod(t, func(t *testing.T, method string) {
+		s, own := newSpace(t, method, t.TempDir(), ""), t.TempDir()
+		shell(t, own, "mkdir in; touch in/1")
+		must(t, s.AddTaskInputs(t.Context(), own))
+		s.run("rm in/1")
+		to, _ := s.reset(staging.Selection{})
+		if diff := cmp.Diff([]string{`removed "in/1"`}, changesIn(t, to)); diff != "" {
+			t.Errorf("(-want +got):\n%s", diff)
+		}
+	})
 }
 
 // Both Gathered.Fetch and Materialize preserve hard links.
 func TestHardLinks(t *testing.T) {
 	src := t.TempDir()
 	shell(t, src, "mkdir d; echo x >a; ln a d/b; ln a z; cp a copy; touch empty; ln empty empty2")
-	found, err := staging.Collect(t.Context(), openRoot(t, src), nil, nil)
+	found, err := staging.Collect(t.Context(), openRoot(t, src))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -160,7 +137,7 @@ func TestHardLinks(t *testing.T) {
 	}
 	for _, dir := range []string{arrived, materialized} {
 		shell(t, dir, "test a -ef d/b; test a -ef z; test empty -ef empty2; test ! a -ef copy; cmp a copy")
-		if diff := cmp.Diff(contents(t, src), contents(t, dir)); diff != "" {
+		if diff := cmp.Diff(listing(t, src), listing(t, dir)); diff != "" {
 			t.Errorf("(-want +got):\n%s", diff)
 		}
 	}
@@ -181,27 +158,15 @@ func FuzzReadChanges(f *testing.F) {
 
 // A program can leave a link with the name of the changes file, in a directory where it cannot be removed.
 func TestChangesFollowNoLink(t *testing.T) {
-	dir, outside := t.TempDir(), filepath.Join(t.TempDir(), "file")
+	outside := filepath.Join(t.TempDir(), "file")
 	write(t, outside, nil, 0o600)
-	root, err := os.OpenRoot(dir)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer root.Close()
-	before, err := staging.TakeBaseline(t.Context(), root)
-	if err != nil {
-		t.Fatal(err)
-	}
-	symlink(t, outside, filepath.Join(dir, staging.ChangesName))
-	shell(t, dir, "touch new; chmod 200 new; chmod 555 .")
-	defer os.Chmod(dir, 0o700)
-	if err := before.WriteChanges(t.Context(), root); err != nil {
-		t.Error(err)
-	}
+	s := newSpace(t, byScan, t.TempDir(), "")
+	s.run("ln -s " + outside + " " + staging.ChangesName + "; touch new; chmod 200 new; chmod 555 .")
+	to, _ := s.reset(staging.Selection{})
 	if data, err := os.ReadFile(outside); err != nil || len(data) > 0 {
 		t.Errorf("the file outside the directory has the content %q (%v)", data, err)
 	}
-	if diff := cmp.Diff([]string{`mode 0200 "new"`}, changesIn(t, dir)); diff != "" {
+	if diff := cmp.Diff([]string{`mode 0200 "new"`}, changesIn(t, to)); diff != "" {
 		t.Error(diff)
 	}
 }

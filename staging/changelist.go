@@ -8,15 +8,13 @@ import (
 	"io"
 	"io/fs"
 	"iter"
-	"maps"
 	"os"
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
-	"syscall"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/staging/changes"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
@@ -111,36 +109,9 @@ func parseChange(line string) (c Change, ok bool) {
 	return c, err == nil && wire.ValidPath(c.Path)
 }
 
-// WriteChanges compares a working directory with the baseline, and writes the file [ChangesName] into it
-// if there is anything to list. Call it after the program has ended and before [Collect].
-func (s *Baseline) WriteChanges(ctx context.Context, root *os.Root) error {
-	top, err := openTop(root)
-	if err != nil {
-		return err
-	}
-	changes := changeList{before: s}
-	var mu sync.Mutex
-	w := walker{
-		enter: func(f *walkEntry) bool {
-			return disk.DeviceOf(f.info) == disk.DeviceOf(top) && f.info.Mode()&0o500 == 0o500
-		},
-		visit: func(f *walkEntry) error {
-			mu.Lock()
-			defer mu.Unlock()
-			changes.visit(f)
-			return nil
-		},
-	}
-	if err := w.walkParallel(ctx, root); err != nil {
-		return err
-	}
-	changes.findRemoved(root)
-	return changes.write(root)
-}
-
-// MaterializeChanges is [Materialize] for a file set that [Collect] made after [Baseline.WriteChanges]. The
-// directory root must contain the inputs of that baseline. The inputs that the set lists as removed are
-// removed first.
+// MaterializeChanges is [Materialize] for a file set with the results of [Workspace.Finish]. The
+// directory root must contain the same inputs as that workspace. The inputs that the set lists as removed
+// are removed first.
 func MaterializeChanges(ctx context.Context, set Name, store *Store, root *os.Root) error {
 	isList := func(f *wire.File) bool { return f.Path == ChangesName }
 	if err := store.materialize(ctx, set, root, inputPolicy(), isList); err != nil {
@@ -174,94 +145,43 @@ func MaterializeChanges(ctx context.Context, set Name, store *Store, root *os.Ro
 	return root.Remove(ChangesName)
 }
 
-// A changeList collects the changes in a working directory during a walk.
+// A changeList collects the lines of a file [ChangesName].
 type changeList struct {
-	before     *Baseline
-	taskInputs map[string]stamp // input files of the current task only, in addition to the job's input files in the field before
-	present    int              // number of input files and directories that still exist, as found by the walk so far
-	list       []Change
+	umask     disk.Umask
+	inherited fs.FileMode // [fs.ModeSetgid] if the workspace passes that bit on to new directories
+	changes   []Change
 }
 
-// input returns the metadata that a path had when the program started, and whether the path existed then.
-func (c *changeList) input(path string) (stamp, bool) {
-	if s, ok := c.taskInputs[path]; ok {
-		return s, true
-	}
-	s, ok := c.before.files[path]
-	return s, ok
+func (c *changeList) addRemoval(path string) {
+	c.changes = append(c.changes, Change{Path: path, Removed: true})
 }
 
-// visit records a change if the entry's mode must be listed in [ChangesName], and counts the inputs that
-// still exist. It must be called for each entry of the working directory.
-func (c *changeList) visit(f *walkEntry) {
-	old, known := c.input(f.path)
-	if known && old.mode.IsDir() == f.info.IsDir() {
-		c.present++
+// addMode lists the mode of an entry if that is necessary; see [Change.Mode]. The argument old is nil for a new entry.
+func (c *changeList) addMode(path string, full fs.FileMode, old *changes.File) {
+	mode, needed := full&^fs.ModeType, fs.FileMode(0o400)
+	if full.IsDir() {
+		mode, needed = mode&^c.inherited, 0o700
 	}
-	mode := f.info.Mode() &^ fs.ModeType
-	if f.info.IsDir() {
-		mode &^= c.before.inherited
+
+	var listed bool
+	switch {
+	case !full.IsDir() && !full.IsRegular() || len(path) > wire.MaxPath:
+	case old != nil && old.Mode.Type() == full.Type():
+		listed = mode != old.Mode.Perm()
+	default:
+		listed = mode&needed != needed || c.umask.Limit(mode) != mode
 	}
-	limited := c.before.Umask.Limit(mode) != mode
-	changed := false
-	if oldMode, ok := c.before.dirModes[f.path]; ok && f.info.IsDir() {
-		changed = mode != oldMode
-	} else if f.info.IsDir() {
-		changed = mode&0o700 != 0o700 || limited
-	} else if f.info.Mode().IsRegular() && known && old.mode.IsRegular() {
-		changed = mode != old.mode.Perm()
-	} else if f.info.Mode().IsRegular() {
-		changed = mode&0o400 == 0 || limited
-	}
-	if changed && len(f.path) <= wire.MaxPath {
-		c.list = append(c.list, Change{Path: f.path, Mode: mode})
+	if listed {
+		c.changes = append(c.changes, Change{Path: path, Mode: mode})
 	}
 }
 
-// findRemoved adds a change for each input that no longer exists. It does no I/O if the walk found all
-// inputs.
-func (c *changeList) findRemoved(root *os.Root) {
-	var onlyTaskInputs []string
-	for name := range c.taskInputs {
-		if _, ok := c.before.files[name]; !ok {
-			onlyTaskInputs = append(onlyTaskInputs, name)
-		}
-	}
-	if c.present == len(c.before.files)+len(onlyTaskInputs) {
-		return
-	}
-	names := slices.AppendSeq(onlyTaskInputs, maps.Keys(c.before.files))
-	slices.Sort(names) // a directory comes before its contents
-	removed := make(map[string]bool)
-	for _, name := range names {
-		if !removed[parent(name)] {
-			old, _ := c.input(name)
-			info, err := root.Lstat(name)
-			missing := errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR)
-			if !missing && (err != nil || info.IsDir() == old.mode.IsDir()) {
-				continue
-			}
-		}
-		removed[name] = true
-		c.list = append(c.list, Change{Path: name, Removed: true})
-	}
-}
-
-// write writes the file [ChangesName] into dir, unless the list is empty.
-func (c *changeList) write(dir *os.Root) error {
-	if len(c.list) == 0 {
-		return nil
-	}
-	slices.SortStableFunc(c.list, func(a, b Change) int { return wire.ComparePaths(a.Path, b.Path) })
-	var text []byte
-	for _, change := range c.list {
+func (c *changeList) text() (text []byte) {
+	slices.SortStableFunc(c.changes, func(a, b Change) int { return wire.ComparePaths(a.Path, b.Path) })
+	for _, change := range c.changes {
 		text = fmt.Appendln(text, change)
 	}
-	err := disk.ReplaceFile(dir, ChangesName, text, 0o644)
-	if err != nil && unlockTop(dir) == nil { // the program may have made its directory read-only
-		err = disk.ReplaceFile(dir, ChangesName, text, 0o644)
-	}
-	return err
+	return text
 }
 
 // isChanges reports whether a path in a set of results names a file [ChangesName]. In a file set with

@@ -1,0 +1,171 @@
+package executor
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/staging"
+	"github.com/zorilla-grid/zorilla/staging/changes"
+	"github.com/zorilla-grid/zorilla/staging/disk"
+)
+
+// jobInputs is the state of a job's input files that its workers on this pilot share. Its directory contains:
+//
+//	internal/   the files that are meant for the pilot: the table of tasks, and long arguments
+//	lower/      the one copy of the inputs for workers that use an overlay
+type jobInputs struct {
+	files *staging.Inputs
+	dir   string
+	size  inputSize
+	pacer copyPacer
+	// needsCopies is set when the job turns out to be unsuitable for an overlay.
+	needsCopies atomic.Bool
+
+	mu       sync.Mutex // also held while the pilot adds files to lower
+	opened   bool
+	internal *os.Root       // nil if there are no such files
+	lower    *staging.Lower // nil until it is needed; its baseline is nil until the first worker is ready
+	giveBack func()
+}
+
+// open examines the inputs and writes the internal files, unless an earlier call has done that.
+func (in *jobInputs) open(ctx context.Context, p *wire.Program) (err error) {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	files := in.files
+	if in.opened || files.Set.Root.IsZero() {
+		return nil
+	}
+
+	files.Internal = slices.DeleteFunc([]string{p.Table, p.ArgumentsFile}, func(name string) bool { return name == "" })
+	files.ReadOnly = p.ReadOnly
+	if len(p.ReadOnly) > 0 {
+		if files.ReadOnlyDir, err = files.Store.ReadOnlyTree(ctx, files.Job, files.Set, p.ReadOnly); err != nil {
+			return err
+		}
+	}
+	if len(files.Internal) > 0 {
+		if err := in.writeInternal(ctx); err != nil {
+			return err
+		}
+	}
+
+	in.size, err = measureInputs(ctx, files, p.Dir)
+	if err == nil && in.size.large > 0 && sharesBlocks(filepath.Dir(in.dir)) {
+		in.size.discountLargeFiles()
+	}
+	in.opened = err == nil
+	return err
+}
+
+func (in *jobInputs) writeInternal(ctx context.Context) (err error) {
+	if in.internal == nil {
+		if in.internal, err = makeRoot(filepath.Join(in.dir, "internal")); err != nil {
+			return err
+		}
+	}
+	return in.files.CopyInternal(ctx, in.internal)
+}
+
+// makeRoot creates a private directory with its parents, and opens it.
+func makeRoot(dir string) (*os.Root, error) {
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return nil, err
+	}
+	return os.OpenRoot(dir)
+}
+
+// lowerDir returns the directory with the one copy of the inputs. The first call writes it.
+func (in *jobInputs) lowerDir(ctx context.Context) (string, error) {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	dir := filepath.Join(in.dir, "lower")
+	if in.lower != nil {
+		return dir, nil
+	}
+
+	project, err := makeRoot(filepath.Join(dir, staging.ProjectDir))
+	if err != nil {
+		return "", err
+	}
+	defer project.Close()
+	in.giveBack, err = in.files.Lend(ctx, project)
+	var root *os.Root
+	if err == nil {
+		root, err = os.OpenRoot(dir)
+	}
+	if err != nil {
+		return "", errors.Join(err, in.removeLower())
+	}
+	in.lower = &staging.Lower{Root: root}
+	return dir, nil
+}
+
+// recordLower returns the lower layer. The first call records its contents, so the pilot must have added its links.
+func (in *jobInputs) recordLower(ctx context.Context) (_ *staging.Lower, err error) {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	if in.lower.Baseline == nil {
+		in.lower.Baseline, err = changes.TakeConstant(ctx, in.lower.Root, nil)
+	}
+	return in.lower, err
+}
+
+// addLink creates a link among the inputs in root, unless a file or a directory with entries has its path. The error
+// then matches [fs.ErrExist]. Workers that share the inputs all add the same links, and only the first changes anything.
+func (in *jobInputs) addLink(root *os.Root, link wire.Link) error {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	if target, err := root.Readlink(link.Path); err == nil && target == link.Target {
+		return nil
+	}
+	return replaceWithLink(root, link)
+}
+
+func (in *jobInputs) removeLower() error {
+	if in.giveBack != nil {
+		in.giveBack()
+		in.giveBack = nil
+	}
+	return disk.Remove(filepath.Join(in.dir, "lower"))
+}
+
+// close removes the directory. It must be called before the job's files are removed from the store.
+func (in *jobInputs) close() error {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	if in.internal != nil {
+		in.internal.Close()
+	}
+	if in.lower != nil {
+		in.lower.Root.Close()
+	}
+	if err := errors.Join(in.removeLower(), disk.Remove(in.dir)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("remove the shared input files: %w", err)
+	}
+	return nil
+}
+
+// sharesBlocks reports whether copies of a file in dir can share its blocks, as on XFS and Btrfs.
+func sharesBlocks(dir string) bool {
+	var files [2]*os.File
+	for i := range files {
+		f, err := os.CreateTemp(dir, "clone-")
+		if err != nil {
+			return false
+		}
+		defer os.Remove(f.Name())
+		defer f.Close()
+		files[i] = f
+	}
+	_, err := files[0].Write(make([]byte, 64<<10))
+	return err == nil && disk.ShareBlocks(files[1], files[0], 0)
+}

@@ -1,0 +1,225 @@
+package executor
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"sync"
+
+	"github.com/zorilla-grid/zorilla/gat/hint"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/agent/roster"
+	"github.com/zorilla-grid/zorilla/pilot/boot"
+	"github.com/zorilla-grid/zorilla/pilot/core/sweep"
+	"github.com/zorilla-grid/zorilla/pilot/enter"
+	"github.com/zorilla-grid/zorilla/pilot/isolation"
+	"github.com/zorilla-grid/zorilla/pilot/process"
+	"github.com/zorilla-grid/zorilla/pilot/process/mountns"
+	"github.com/zorilla-grid/zorilla/staging"
+	"github.com/zorilla-grid/zorilla/staging/changes"
+	"github.com/zorilla-grid/zorilla/staging/disk"
+)
+
+// wantsOverlay reports whether a worker gets an overlay instead of its own copy of the inputs. An overlay differs from a
+// copy in ways that a program can notice, so by default it is used only where copying is expensive.
+func wantsOverlay(ctx context.Context, l *launch) bool {
+	x := l.x
+	if x.Overlay == boot.OverlayNever || x.Overlay != boot.OverlayAlways && !l.inputs.size.isExpensive(l.attempt.peersOnPilot) {
+		return false
+	}
+
+	err := checkOverlay(l)
+	if err == nil {
+		err = x.overlays.check(ctx, x, l.spec.Slot)
+	}
+	if err == nil {
+		return true
+	}
+	l.attempt.log.Info("the worker gets a copy of the inputs instead of an overlay", "reason", err)
+	if x.Overlay == boot.OverlayAlways {
+		l.warn("the inputs were copied, although the site has overlay = always: " + err.Error())
+	}
+	return false
+}
+
+// checkOverlay returns the reason why a job cannot run on an overlay, or nil.
+func checkOverlay(l *launch) error {
+	p, plan := l.program, &l.plan
+	hasOwnNetwork := plan.Network.Kind == isolation.JobNetwork || plan.Network.Kind == isolation.PrivateNetwork
+	hasOwnHelper := plan.Sandbox.Level != "" && plan.Sandbox.Level != wire.SandboxFull
+
+	switch {
+	case l.inputs.size.hardLinks:
+		return errors.New("an overlay would separate the hard links among the inputs")
+	case p.Once != nil:
+		return errors.New("the ranks of an MPI program could not share memory")
+	case len(l.gpus) > 0 && exists("/dev/nvidiactl") && !exists("/dev/nvidia-uvm"):
+		return errors.New("CUDA would need a setuid program to load its driver")
+	case plan.Driver != isolation.Native || hasOwnNetwork || hasOwnHelper || l.submitted() != nil:
+		return errors.New("the job needs namespaces of its own")
+	case l.x.watchdog != nil || l.x.Observer != nil:
+		return errors.New("the host is a guest")
+	case p.Stdin != "":
+		return errors.New("the standard input is one of the input files")
+	case len(p.Live)+len(p.Checkpoint) > 0:
+		return errors.New("the job has checkpoints or live files")
+	case !l.attempt.start.From.Root.IsZero():
+		return errors.New("the worker continues from saved files")
+	case l.attempt.tasks != nil && hasProgramPerTask(l.attempt.tasks.table):
+		return errors.New("each task has its own program")
+	case l.inputs.needsCopies.Load():
+		return errNeedsCopies
+	}
+	return nil
+}
+
+// errNeedsCopies makes a worker start again with a copy of the inputs.
+var errNeedsCopies = errors.New("activating the packages changes the working directory")
+
+// hasProgramPerTask reports whether the tasks name their programs, which may then be among their own inputs. The pilot
+// would not find those in the lower layer.
+func hasProgramPerTask(table *sweep.Table) bool {
+	first, err := table.Task(0)
+	return err != nil || slices.ContainsFunc(first.Args, func(a sweep.Arg) bool { return a.At == 0 })
+}
+
+// usesOtherWorkersDir reports whether the worker only starts processes in the directory of another worker of its pilot,
+// as most workers of an MPI job do. It then needs no copy of the inputs.
+func usesOtherWorkersDir(l *launch) bool {
+	if l.program.Once == nil || l.peers == nil || l.plan.Root.IsIsolated() || l.submitted() != nil {
+		return false
+	}
+	key, members := l.attempt.start.Key, l.peers.table.Members
+	isHere := func(m roster.Member) bool { return m.Node == l.peers.roster.Self() && m.Attempt == key.Attempt }
+	return l.inputs.size.isExpensive(l.attempt.peersOnPilot-1) && slices.ContainsFunc(members[:key.Rank], isHere)
+}
+
+// An overlayTrial finds out once whether overlays work in the pilot's directory. The version of Linux would be a poor
+// guide, because the answer also depends on security modules and on the file system.
+type overlayTrial struct {
+	mu   sync.Mutex
+	done bool
+	err  error
+}
+
+func (o *overlayTrial) check(ctx context.Context, x *Executor, slot int) error {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if !o.done {
+		if err := tryOverlay(ctx, x, slot); err != nil {
+			o.err = fmt.Errorf("this host cannot mount one: %w", err)
+		}
+		o.done = ctx.Err() == nil
+	}
+	return o.err
+}
+
+// tryOverlay changes files on an overlay, and checks that the upper layer shows all the changes.
+func tryOverlay(ctx context.Context, x *Executor, slot int) error {
+	lower := x.Dir.Own("overlay-trial")
+	defer disk.Remove(lower) //nolint:errcheck // a leftover is removed with the session's directory
+	err := errors.Join(os.MkdirAll(filepath.Join(lower, "d", "e"), 0o700), os.WriteFile(filepath.Join(lower, "f"), nil, 0o600))
+	if err != nil {
+		return err
+	}
+	dir, err := x.supervisor.NewOverlayDir(slot, "overlay-trial", lower)
+	if err != nil {
+		return err
+	}
+	defer dir.Remove() //nolint:errcheck // the supervisor retries and reports the error
+
+	tracker := changes.Tracker{Root: dir.Root()}
+	if tracker.Lower, err = os.OpenRoot(lower); err != nil {
+		return err
+	}
+	defer tracker.Lower.Close()
+	if tracker.Baseline, err = changes.TakeConstant(ctx, tracker.Lower, nil); err != nil {
+		return err
+	}
+
+	host := enclosure{x: x, driver: nativeDriver{}}
+	script := []string{"/bin/sh", "-c", "echo >>f && rmdir d/e d && mkdir -m 700 d"}
+	if _, err := host.output(ctx, process.Spec{Slot: slot, ID: "overlay-trial", Argv: script, Env: []string{"PATH=/usr/bin:/bin"}}); err != nil {
+		return err
+	}
+
+	var found []changes.Kind
+	err = tracker.Scan(ctx, func(c changes.Change) error {
+		found = append(found, c.Kind)
+		return nil
+	})
+	if err == nil && !slices.Equal(found, []changes.Kind{changes.Unchanged, changes.Removed, changes.Modified}) {
+		return errors.New("its upper layer does not show all changes")
+	}
+	return err
+}
+
+// joinOverlay makes a shell start in the namespaces in which its worker's overlay is mounted.
+func joinOverlay(l *launch, worker *process.WorkDir) error {
+	nsenter, err := exec.LookPath("nsenter")
+	if err != nil {
+		return hint.Errorf(fmt.Errorf("the worker runs on an overlay mount, and entering it needs nsenter: %w", err), "%s", overlayHint(l.x))
+	}
+	program, err := l.staticPilot()
+	if err != nil {
+		return err
+	}
+
+	proc := "/proc/" + strconv.Itoa(worker.OverlayPID())
+	if (mountns.Bind{Path: proc + "/root" + worker.Top(), Real: worker.Top()}).InEffect() {
+		return errors.New("the worker has not started a task yet")
+	}
+	l.entry.Namespaces = &enter.Namespaces{Proc: proc, Kinds: []string{"mount"}, NSEnter: nsenter, Program: program}
+	if mountns.NeedsUserNamespace() {
+		l.entry.Namespaces.Kinds = []string{"user", "mount"}
+	}
+	return nil
+}
+
+func overlayHint(x *Executor) string {
+	return fmt.Sprintf("to give each worker its own copy of the inputs, add --set %s.overlay=never", x.Site)
+}
+
+// explainOverlay warns about a program that may have failed because of its overlay.
+func explainOverlay(_ context.Context, l *launch) (func(), error) {
+	if !l.dir.HasOverlay() {
+		return nil, nil
+	}
+	l.reviews = append(l.reviews, func(exit wire.Exit) []string {
+		var stderr []byte // a worker's has already been sent
+		if l.slot != nil {
+			stderr, _ = l.slot.outputs.stderr.tail()
+		}
+		if !mayBeCausedByOverlay(exit, stderr) {
+			return nil
+		}
+		const text = "the program ran on an overlay mount, where it cannot rename an input directory or use setuid programs"
+		return []string{hint.Add(text, overlayHint(l.x))}
+	})
+	return nil, nil
+}
+
+// mayBeCausedByOverlay reports whether the exit and the error output of a program fit one of the limits of an overlay.
+func mayBeCausedByOverlay(exit wire.Exit, stderr []byte) bool {
+	stderr = bytes.ToLower(stderr)
+	mentions := func(words ...string) bool {
+		return slices.ContainsFunc(words, func(word string) bool { return bytes.Contains(stderr, []byte(word)) })
+	}
+
+	switch {
+	case mentions("cross-device", "exdev", "errno 18]", "os error 18)"): // R only warns, and exits with status 0
+		return true
+	case exit.Reason != wire.ExitProgram || exit.OK():
+		return false
+	}
+	return len(stderr) == 0 || mentions("setuid", "suid", "uid 0", "effective uid", "owned by", "bad owner", "nogroup", "not permitted")
+}
+
+// writtenDir returns the directory in which the pilot sees the files that a worker creates in its project.
+func writtenDir(l *launch) string { return filepath.Join(l.dir.Own(), staging.ProjectDir) }

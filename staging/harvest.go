@@ -1,0 +1,307 @@
+package staging
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"github.com/zorilla-grid/zorilla/staging/changes"
+	"github.com/zorilla-grid/zorilla/staging/disk"
+)
+
+// cacheName is the directory in which Python stores compiled modules. It is not a result. It must also be
+// removed before the next program starts, because Python trusts a compiled module if its source has the
+// same size and the same modification time in seconds.
+const cacheName = "__pycache__"
+
+// A harvest moves the results of one program out of a workspace. It first lists the changes, because the globs that
+// match nothing decide what happens to the other files. All its paths are those of the workspace.
+type harvest struct {
+	Moved
+	space   *Workspace
+	sel     Selection
+	outputs *outputGlobs
+	envs    *environments
+	results resultDir
+
+	found         []output        // the new and changed entries, in the order of the walk
+	unwanted      []string        // entries that remain in the workspace and are not inputs, in the same order
+	changedInputs map[string]bool // the inputs that must be restored
+	taskInputs    map[string]bool // the task's own inputs that still exist
+	list          changeList
+}
+
+// An output is an entry that a program has created or changed.
+type output struct {
+	path  string
+	isDir bool
+	// whole is set if the entry is moved with all its contents, and omitted if it must not be among the results.
+	whole, omitted bool
+}
+
+func newHarvest(w *Workspace, to string, sel Selection, rename func(string) string) *harvest {
+	return &harvest{
+		space:         w,
+		sel:           sel,
+		outputs:       newOutputGlobs(sel.Globs),
+		envs:          newEnvironments(sel.Globs),
+		results:       resultDir{path: to, from: w.root, umask: w.cfg.Umask, rename: rename},
+		changedInputs: make(map[string]bool),
+		taskInputs:    make(map[string]bool),
+		list:          changeList{umask: w.cfg.Umask, inherited: w.top.Mode() & fs.ModeSetgid},
+	}
+}
+
+func (h *harvest) run(ctx context.Context) error {
+	defer h.results.close()
+	if err := h.space.tracker.Scan(ctx, h.visit); err != nil {
+		return err
+	}
+	h.findRemovedTaskInputs()
+	h.addHardLinks()
+	h.Unmatched, h.Environments = h.outputs.unmatched(), h.envs.leftOut
+
+	if err := h.moveAll(); err != nil {
+		return err
+	}
+	if len(h.list.changes) > 0 {
+		if err := h.results.writeChanges(&h.list); err != nil {
+			return err
+		}
+	}
+	h.Any = h.results.root != nil
+	return nil
+}
+
+func (h *harvest) visit(c changes.Change) error {
+	name, isInProject := inProject(c.Path)
+	if c.Old != nil && c.Kind != changes.Unchanged {
+		h.changedInputs[c.Path] = true
+	}
+
+	switch {
+	case c.Kind == changes.Removed:
+		if isInProject {
+			h.list.addRemoval(name)
+		}
+		return nil
+	case containsProject(c.Path) && c.Kind == changes.Created:
+		return errors.New("the program replaced its working directory with a file or link")
+	case containsProject(c.Path):
+		return c.Err
+	case h.space.isMount(c.Entry) && c.Old == nil:
+		return h.omit(c)
+	case !isInProject:
+		h.found = append(h.found, output{path: c.Path, isDir: c.Info.IsDir(), whole: true})
+		return fs.SkipDir
+	}
+	return h.visitInProject(c, name)
+}
+
+// visitInProject handles an existing entry of the project, whose path there is name.
+func (h *harvest) visitInProject(c changes.Change, name string) error {
+	old, isDir := c.Old, c.Info.IsDir()
+	own := h.space.taskInputs.Lookup(c.Path)
+	if own != nil && own.Mode.IsDir() == isDir {
+		old = own
+		h.taskInputs[c.Path] = true
+	}
+
+	isCache := isDir && old == nil && c.Base == cacheName && len(h.sel.Globs) == 0
+	if h.envs.leavesOut(name, c.Entry, old != nil) || isCache {
+		return h.omit(c)
+	}
+	h.list.addMode(name, c.Info.Mode(), old)
+
+	switch {
+	case isDir && c.Old != nil:
+		return c.Err
+	case old == own && own != nil && h.space.taskInputs.Matches(c.Entry):
+		h.found = append(h.found, output{path: c.Path, isDir: isDir, omitted: true})
+		return c.Err
+	}
+
+	h.outputs.record(name, isDir)
+	whole := !isDir || c.Err != nil || len(h.sel.Globs) == 0 && old == nil
+	h.found = append(h.found, output{path: c.Path, isDir: isDir, whole: whole})
+	if c.Info.Mode()&fs.ModeSymlink != 0 {
+		return h.relink(c.Entry, name)
+	}
+	return nil
+}
+
+// omit leaves an entry and its contents out of the results.
+func (h *harvest) omit(c changes.Change) error {
+	if dir := h.space.tracker.Baseline.Lookup(parent(c.Path)); dir == nil || !dir.Mode.IsDir() { // the parent may be moved as a whole
+		if err := disk.RemoveBelow(c.Dir, c.Base); err != nil {
+			return err
+		}
+	}
+	h.found = append(h.found, output{path: c.Path, omitted: true})
+	return fs.SkipDir
+}
+
+// relink makes a symbolic link relative if its target is an absolute path inside the project.
+func (h *harvest) relink(e *changes.Entry, name string) error {
+	target, err := e.Dir.Readlink(e.Base)
+	if err != nil || !filepath.IsAbs(target) {
+		return err
+	}
+	for _, dir := range h.space.cfg.Aliases {
+		if rel, inside := below(dir, target); inside {
+			if err := e.Dir.Remove(e.Base); err != nil {
+				return err
+			}
+			return e.Dir.Symlink(filepath.FromSlash(relative(name, filepath.ToSlash(rel))), e.Base)
+		}
+	}
+	return nil
+}
+
+// findRemovedTaskInputs lists the task's own inputs that no longer exist. The tracker knows only those of the job.
+func (h *harvest) findRemovedTaskInputs() {
+	for path := range h.space.taskInputs.All() {
+		if !h.taskInputs[path] && h.space.tracker.Baseline.Lookup(path) == nil {
+			name, _ := inProject(path)
+			h.list.addRemoval(name)
+		}
+	}
+}
+
+// addHardLinks treats all hard links of an input as changed if one of them is. Renaming a directory does
+// not change the metadata of a file in it, and the next program must not share a file with the previous
+// one's results.
+func (h *harvest) addHardLinks() {
+	baseline := h.space.tracker.Baseline
+	linked := make(map[uint64]bool) // inode numbers of the changed inputs that have several hard links
+	for path := range h.changedInputs {
+		if old := baseline.Lookup(path); old.Links > 1 && old.Inode != 0 {
+			linked[old.Inode] = true
+		}
+	}
+	if len(linked) == 0 {
+		return
+	}
+
+	for path, old := range baseline.All() {
+		if old.Links > 1 && linked[old.Inode] && !h.changedInputs[path] {
+			h.changedInputs[path] = true
+			h.found = append(h.found, output{path: path, whole: true, omitted: len(h.sel.Globs) > 0})
+		}
+	}
+}
+
+// moveAll moves the results out of the workspace, and lists the other entries as unwanted.
+func (h *harvest) moveAll() error {
+	moved := "" // the last entry that was moved as a whole
+	for _, o := range h.found {
+		if moved != "" && isBelow(o.path, moved) {
+			continue
+		}
+
+		var err error
+		switch name := h.destination(o); {
+		case name == "":
+			h.unwanted = append(h.unwanted, o.path)
+		case o.whole:
+			moved = o.path
+			err = h.results.move(o.path, name)
+		default:
+			h.unwanted = append(h.unwanted, o.path)
+			err = h.results.makeDirs(o.path, name)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// destination returns the path of an entry among the results, or "" if it is not one.
+func (h *harvest) destination(o output) string {
+	name, isInProject := inProject(o.path)
+	switch {
+	case o.omitted:
+		return ""
+	case !isInProject:
+		return outsideResult(o.path)
+	case h.outputs.selects(name, o.isDir):
+		return h.results.rename(name)
+	case !o.whole || !h.sel.KeepUnmatched || len(h.Unmatched) == 0 || h.outputs.excludes(name) || filepath.Base(parent(name)) == cacheName:
+		return ""
+	}
+
+	h.Kept = true
+	return join(UnmatchedName, name)
+}
+
+// A resultDir receives the results of a program. It is opened when it gets its first entry.
+type resultDir struct {
+	path   string
+	from   *os.Root
+	umask  disk.Umask
+	rename func(name string) string // returns the name of a selected file
+
+	root    *os.Root
+	mover   disk.Mover
+	created map[string]bool // directories, by their names among the results
+}
+
+func (d *resultDir) open() (err error) {
+	if d.root != nil {
+		return nil
+	}
+	d.root, err = disk.OpenRoot(d.path)
+	d.mover = disk.Mover{From: d.from, To: d.root}
+	d.created = make(map[string]bool)
+	return err
+}
+
+func (d *resultDir) close() {
+	if d.root != nil {
+		d.mover.Close()
+		d.root.Close()
+	}
+}
+
+// move moves a path of the workspace to the results.
+func (d *resultDir) move(path, name string) error {
+	if err := d.makeDirs(parent(path), parent(name)); err != nil {
+		return err
+	}
+	return d.mover.Move(path, name)
+}
+
+// makeDirs creates the directory name and its parents among the results. They get the modes of the workspace's directory
+// path and its parents.
+func (d *resultDir) makeDirs(path, name string) error {
+	if err := d.open(); err != nil || name == "" || d.created[name] {
+		return err
+	}
+	d.created[name] = true
+	if path == "" || containsProject(path) {
+		return d.umask.Mkdir(d.root, name, 0o777)
+	}
+
+	if err := d.makeDirs(parent(path), parent(name)); err != nil {
+		return err
+	}
+	info, err := d.from.Lstat(path)
+	if err != nil {
+		return err
+	}
+	if !info.IsDir() { // a path of the baseline may now lead through a link
+		return fmt.Errorf("%s is no longer a directory", path)
+	}
+	return makeDir(d.root, name, info.Mode().Perm()|0o700)
+}
+
+func (d *resultDir) writeChanges(list *changeList) error {
+	if err := d.open(); err != nil {
+		return err
+	}
+	return disk.ReplaceFile(d.root, ChangesName, list.text(), 0o644)
+}

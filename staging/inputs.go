@@ -1,0 +1,128 @@
+package staging
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"sync"
+
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/staging/disk"
+	"github.com/zorilla-grid/zorilla/staging/tree"
+)
+
+// Inputs are the files that the workers of a job find in their directories. Its methods are safe for concurrent use.
+type Inputs struct {
+	Store *Store // holds Set
+	Job   wire.JobID
+	Set   Name // zero if there are no files
+	// Internal lists files of the set that are meant for the pilot; see [Inputs.CopyInternal].
+	Internal []string
+	// ReadOnly lists the paths that become symbolic links into ReadOnlyDir, the result of [Store.ReadOnlyTree].
+	ReadOnly    []string
+	ReadOnlyDir string
+
+	mu      sync.Mutex
+	entries *leaf // the whole set; nil until an input is restored
+}
+
+// Contains reports whether a file of the set is written to a worker's directory.
+func (in *Inputs) Contains(f *wire.File) bool {
+	return !slices.Contains(in.Internal, f.Path) && !isReadOnly(f.Path, in.ReadOnly)
+}
+
+// Copy writes the inputs into root, as [Materialize] does.
+func (in *Inputs) Copy(ctx context.Context, root *os.Root) error { return in.write(ctx, root, nil) }
+
+// Lend is like [Inputs.Copy] for a directory that nothing will write to. It moves large files out of the store where
+// that is possible, and the store reads them in root. The caller must call giveBack before it removes the files, also
+// after an error.
+func (in *Inputs) Lend(ctx context.Context, root *os.Root) (giveBack func(), err error) {
+	loan := in.Store.NewLoan(in.Job)
+	return loan.End, in.write(ctx, root, loan.Move)
+}
+
+func (in *Inputs) write(ctx context.Context, root *os.Root, adopt adoptFunc) error {
+	if in.Set.Root.IsZero() {
+		return nil
+	}
+	if err := in.Store.materializeWith(ctx, in.Set, root, inputPolicy(), in.Contains, adopt); err != nil {
+		return err
+	}
+
+	for _, p := range in.ReadOnly {
+		name := filepath.FromSlash(p)
+		if err := root.Symlink(filepath.Join(in.ReadOnlyDir, name), name); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// CopyInternal writes the files that in.Internal lists into root.
+func (in *Inputs) CopyInternal(ctx context.Context, root *os.Root) error {
+	isInternal := func(f *wire.File) bool { return slices.Contains(in.Internal, f.Path) }
+	return in.Store.materialize(ctx, in.Set, root, inputPolicy(), isInternal)
+}
+
+// restore writes those of the given paths into root that are regular files of the set. They must be in the order of
+// [wire.ComparePaths], and their directories must exist.
+func (in *Inputs) restore(ctx context.Context, root *os.Root, paths []string) error {
+	if len(paths) == 0 || in.Set.Root.IsZero() {
+		return nil
+	}
+
+	return in.Store.withRepair(ctx, in.Set, func() error {
+		all, err := in.list(ctx)
+		if err != nil {
+			return err
+		}
+		var chosen leaf
+		for _, path := range paths {
+			i, found := slices.BinarySearchFunc(all.files, path, func(f wire.File, path string) int { return wire.ComparePaths(f.Path, path) })
+			if found && all.files[i].Mode&(wire.ModeDir|wire.ModeLink) == 0 {
+				chosen.files = append(chosen.files, all.files[i])
+				chosen.times = append(chosen.times, all.times[i])
+			}
+		}
+
+		m := materializer{store: in.Store, writer: &tree.Writer{Root: root, Policy: inputPolicy()}, wanted: in.Contains}
+		defer m.writer.Close()
+		if err := m.writeLeaf(ctx, &chosen); err != nil {
+			return fmt.Errorf("restore an input file: %w", disk.Error(err))
+		}
+		return m.writer.Finish()
+	})
+}
+
+// list returns all entries of the set. They are decoded once, so that the cost of restoring a file does not depend on
+// the size of the set.
+func (in *Inputs) list(ctx context.Context) (*leaf, error) {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	if in.entries != nil {
+		return in.entries, nil
+	}
+
+	manifests, err := openInputs(ctx, in.Set, in.Store.lists)
+	if err != nil {
+		return nil, err
+	}
+	all := new(leaf)
+	for {
+		next, err := manifests.next(ctx)
+		if err != nil {
+			return nil, err
+		}
+		if next == nil {
+			in.entries = all
+			return all, nil
+		}
+		all.files = append(all.files, next.files...)
+		for i := range next.files {
+			all.times = append(all.times, next.time(i))
+		}
+	}
+}
