@@ -1,6 +1,7 @@
 package runner
 
 import (
+	"cmp"
 	"fmt"
 	"path"
 	"path/filepath"
@@ -89,7 +90,7 @@ func (j *jobRun) remotePaths() []string {
 func (j *jobRun) readOnlyInputs() (list []string) {
 	for _, in := range j.job.Inputs {
 		if in.ReadOnly && in.Site == "" {
-			list = append(list, path.Clean(filepath.ToSlash(in.Dst)))
+			list = append(list, path.Clean(filepath.ToSlash(cmp.Or(in.Dst, filepath.Base(in.Src)))))
 		}
 	}
 	return list

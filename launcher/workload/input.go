@@ -1,6 +1,7 @@
 package workload
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net/url"
@@ -45,19 +46,20 @@ func (in Input) String() string {
 	return in.Src + ":" + in.Dst
 }
 
-// ParseInput parses a value of --input: SRC[:DST[:ro]], where SRC may be SITE:/PATH or
+// ParseInput parses a value of --input: SRC[:DST][:ro], where SRC may be SITE:/PATH or
 // URL#sha256=DIGEST. A colon may also be part of a file name, so the result depends on the files in
 // directory dir.
 func ParseInput(dir, text string) (Input, error) {
 	isFile := func(name string) bool { return exists(format.PathIn(dir, name)) }
 	rest, readOnly := strings.CutSuffix(text, ":ro")
-	if readOnly && !isFile(text) && !isFile(rest) {
+	if readOnly && !isFile(text) {
 		in, err := ParseInput(dir, rest)
 		if err != nil {
 			return in, err
 		}
 		in.ReadOnly = true
-		if strings.HasSuffix(in.Dst, "/") || filepath.Clean(in.Dst) == "." {
+		name := filepath.Clean(cmp.Or(in.Dst, filepath.Base(in.Src)))
+		if strings.HasSuffix(in.Dst, "/") || name == "." || name == ".." {
 			return in, hint.Errorf(errors.New("a read-only input needs a destination name"), "use --input SRC:NAME:ro")
 		}
 		return in, nil

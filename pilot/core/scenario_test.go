@@ -178,7 +178,7 @@ func (s *stage) command(line string) {
 		for _, a := range args[2:] {
 			n.Started(s.now, key(arg(1), a), 100, wire.Sandbox{})
 		}
-	case "exit": // NAME JOB RANK.ATTEMPT... [code=] [signal=] [reason=start-failed] [root=NUMBER] [whole=yes]
+	case "exit": // NAME JOB RANK.ATTEMPT... [code=] [signal=] [reason=start-failed] [root=NUMBER] [whole=yes] [unfit=NUMBER]
 		exit := wire.Exit{Reason: wire.ExitProgram, Code: int32(number(opt["code"])), Signal: uint8(number(opt["signal"]))}
 		for r := wire.ExitProgram; r <= wire.ExitLimit; r++ {
 			if opt["reason"] == r.String() {
@@ -186,7 +186,12 @@ func (s *stage) command(line string) {
 			}
 		}
 		for _, a := range args[2:] {
-			n.Exited(s.now, key(arg(1), a), wire.Result{Exit: exit, Root: wire.Digest{byte(number(opt["root"]))}, FullWalltime: opt["whole"] != ""})
+			n.Exited(s.now, key(arg(1), a), wire.Result{
+				Exit:         exit,
+				Root:         wire.Digest{byte(number(opt["root"]))},
+				FullWalltime: opt["whole"] != "",
+				Unfit:        wire.Unfit(number(opt["unfit"])),
+			})
 		}
 	case "collected": // NAME JOB RANK.ATTEMPT... [error=]
 		for _, a := range args[2:] {

@@ -111,10 +111,8 @@ func (s *inputSize) readOnlyHint(start string) string {
 // copyInputs gives a worker its own copy of the job's inputs.
 func copyInputs(ctx context.Context, l *launch) (undo func(), err error) {
 	in, t := l.inputs, l.attempt
-	isExpensive := in.size.isExpensive(t.peersOnPilot) && t.peersOnPilot > 1
-	if advice := in.size.readOnlyHint(l.program.Dir); isExpensive && advice != "" {
-		text := fmt.Sprintf("each worker needs its own copy of %d input files (%s)", in.size.entries, bytesize.Format(in.size.bytes))
-		l.warn(hint.Add(text, advice))
+	if t.peersOnPilot > 1 && in.size.isExpensive(t.peersOnPilot) {
+		l.reviews = append(l.reviews, func(wire.Exit) []string { return adviseReadOnly(in, l.program.Dir) })
 	}
 
 	write := func() error { return in.files.Copy(ctx, l.dir.Root()) }
@@ -135,6 +133,18 @@ func copyInputs(ctx context.Context, l *launch) (undo func(), err error) {
 		return nil, err
 	}
 	return func() { in.pacer.copies.Add(-1) }, nil
+}
+
+// adviseReadOnly returns the warning about expensive copies, once for each pilot.
+func adviseReadOnly(in *jobInputs, start string) []string {
+	if in.advised.Swap(true) {
+		return nil
+	}
+	advice := in.size.readOnlyHint(start)
+	if advice == "" {
+		return nil
+	}
+	return []string{hint.Add(fmt.Sprintf("each worker needs its own copy of the inputs (%s)", bytesize.Format(in.size.bytes)), advice)}
 }
 
 // errNoRoom ends a worker of a sweep whose other workers on the pilot continue.

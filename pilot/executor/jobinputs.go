@@ -28,6 +28,7 @@ type jobInputs struct {
 	pacer copyPacer
 	// needsCopies is set when the job turns out to be unsuitable for an overlay.
 	needsCopies atomic.Bool
+	advised     atomic.Bool // see [adviseReadOnly]
 
 	mu       sync.Mutex // also held while the pilot adds files to lower
 	opened   bool

@@ -142,21 +142,18 @@ func (b *Baseline) Matches(e *Entry) bool {
 	return true
 }
 
-const (
-	// maxHashed is the number of bytes above which waiting for the next clock tick is faster than hashing.
-	maxHashed = 16 << 20
-	// maxTick is the longest clock tick of a file system. FAT counts in units of two seconds.
-	maxTick = 3 * time.Second
-)
+// hashTime is the time per byte for hashing a file twice: when it is recorded, and when it is compared.
+const hashTime = 2 * time.Nanosecond
 
-// hashRecent stores the digests of those of the given files whose stamps are recent.
+// hashRecent stores the digests of those of the given files whose stamps are recent. It first waits for the next tick
+// of the file system's clock, but no longer than hashing them would take.
 func (b *Baseline) hashRecent(ctx context.Context, root *os.Root, paths iter.Seq[string]) error {
 	recent := slices.DeleteFunc(slices.Collect(paths), func(name string) bool {
 		f := b.files[name]
 		return !f.Mode.IsRegular() || f.Size == 0
 	})
 
-	deadline := time.Now().Add(maxTick)
+	began := time.Now()
 	for pause := tickPolling.First; len(recent) > 0; pause = tickPolling.Next(pause) {
 		now := Now(root)
 		recent = slices.DeleteFunc(recent, func(name string) bool { return !b.files[name].IsRecent(now) })
@@ -165,7 +162,7 @@ func (b *Baseline) hashRecent(ctx context.Context, root *os.Root, paths iter.Seq
 		for _, name := range recent {
 			size += b.files[name].Size
 		}
-		if size <= maxHashed || time.Now().After(deadline) {
+		if time.Since(began)+pause > time.Duration(size)*hashTime {
 			break
 		}
 		if !backoff.Sleep(ctx, pause) {

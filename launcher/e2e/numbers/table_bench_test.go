@@ -40,6 +40,8 @@ func BenchmarkTable(b *testing.B) {
 		measure func(*testing.B) []timing // Zorilla's timing comes first
 	}{
 		{"sweep", fmt.Sprintf("%d tasks of `/bin/echo`, outputs kept", scaled(sweepTasks)), t.sweep},
+		{"project-files", manyFiles.work(), t.project(manyFiles)},
+		{"project-large", largeFile.work(), t.project(largeFile)},
 		{"calls", fmt.Sprintf("%d empty Python calls", scaled(10_000)), t.calls("empty", 10_000, 0)},
 		{"arguments-1MB", fmt.Sprintf("%d numpy arguments of 1 MB", scaled(300)), t.calls("arguments", 300, 1e6)},
 		{"arguments-100MB", fmt.Sprintf("%d numpy arguments of 100 MB", scaled(10)), t.calls("arguments", 10, 100e6)},

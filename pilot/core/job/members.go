@@ -209,8 +209,6 @@ func (p *Primary) checkStart(now time.Duration, m *member, res *wire.Result, fx 
 				p.shun(now, other, why, fx)
 			}
 		}
-	case res.Unfit == wire.UnfitFurther:
-		m.maxWorkers = max(1, p.ranks.occupying(m))
 	case res.Unfit != 0:
 		p.shun(now, m, why, fx)
 	case res.Exit.Reason == wire.ExitStartFailed || res.Exit.Reason == wire.ExitStagingFailed:

@@ -166,11 +166,12 @@ func (s *Sweep) exited(now time.Duration, m *member, i uint32, fx *Effects) {
 		return
 	}
 	res := p.ranks.all[i].result
-	p.checkStart(now, m, res, fx)
-	if res.Unfit == wire.UnfitFurther {
+	if res.Unfit == wire.UnfitFurther && p.ranks.occupying(m) > 1 {
 		p.restart(now, i, Stopped, res.Exit.Why, fx)
+		m.maxWorkers = p.ranks.occupying(m)
 		return
 	}
+	p.checkStart(now, m, res, fx)
 	p.lose(now, i, res.Exit, fx)
 }
 
