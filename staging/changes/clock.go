@@ -96,3 +96,10 @@ func (b *Baseline) Verify(e *Entry, clock *Clock) bool {
 	}
 	return matches
 }
+
+const (
+	// maxHashed is the number of bytes above which waiting for the next clock tick is faster than hashing.
+	maxHashed = 16 << 20
+	// maxTick is the longest clock tick of a file system. FAT counts in units of two seconds.
+	maxTick = 3 * time.Second
+)
