@@ -154,7 +154,7 @@ func (k *verifier) save(key gossh.PublicKey) error {
 	// in one write, which is all that ssh itself relies on.
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()
-	filelock.Wait(ctx, f, filelock.Exclusive) //nolint:errcheck // see above
+	filelock.WaitSystem(ctx, f, filelock.Exclusive) //nolint:errcheck // see above
 	line := []byte(knownhosts.Line([]string{name}, key) + "\n")
 	if end, err := f.Stat(); err != nil {
 		return err

@@ -120,7 +120,7 @@ func install(ctx context.Context, wanted []string) error {
 		return fmt.Errorf("lock the installation: %w", err)
 	}
 	defer lock.Close()
-	if err := filelock.Wait(ctx, lock, filelock.Exclusive); err != nil {
+	if err := filelock.WaitSystem(ctx, lock, filelock.Exclusive); err != nil {
 		return fmt.Errorf("wait for another installation: %w", err)
 	}
 	absent, err := missing(ctx, wanted)

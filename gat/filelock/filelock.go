@@ -5,8 +5,12 @@
 // last descriptor is closed, so a process that dies leaves no lock behind.
 //
 // On Unix the lock is flock(2). On NFS a shared lock needs a file that is open for reading, and
-// an exclusive lock one that is open for writing. Some file systems have no locks at all: there
-// the functions return an error other than [ErrLocked].
+// an exclusive lock one that is open for writing.
+//
+// Some file systems have no locks, such as Lustre without the option flock. There locks are
+// emulated with records in the lock file, so that file must not be used for anything else. An
+// emulated lock differs in two ways. A child that inherits the descriptor does not hold it. And if
+// the holder dies or is suspended, other hosts see the lock end only after ten minutes.
 package filelock
 
 import (
@@ -30,7 +34,7 @@ const (
 // ErrLocked means that another open file holds a conflicting lock.
 var ErrLocked = errors.New("another process has the lock")
 
-// Try locks f without waiting. If f is locked already, Try changes the mode. That change is not
+// Try locks the lock file f without waiting. If f is locked already, Try changes the mode. That change is not
 // atomic: if it fails, f may have lost its lock.
 func Try(f *os.File, mode Mode) error {
 	if err := lock(f, mode); err != nil {
@@ -39,9 +43,18 @@ func Try(f *os.File, mode Mode) error {
 	return nil
 }
 
-// Wait is like [Try], but waits for the lock. If ctx ends first, it returns the cause of ctx.
-func Wait(ctx context.Context, f *os.File, mode Mode) error {
-	return poll(ctx, func() error { return Try(f, mode) })
+// TrySystem is like [Try], but never emulates the lock. It is for directories, and for files that have
+// content. On a file system without locks it returns an error other than [ErrLocked].
+func TrySystem(f *os.File, mode Mode) error {
+	if err := systemLock(f, mode); err != nil {
+		return &fs.PathError{Op: "lock", Path: f.Name(), Err: err}
+	}
+	return nil
+}
+
+// WaitSystem is like [TrySystem], but waits for the lock. If ctx ends first, it returns the cause of ctx.
+func WaitSystem(ctx context.Context, f *os.File, mode Mode) error {
+	return poll(ctx, func() error { return TrySystem(f, mode) })
 }
 
 // TryPath opens the file at path for reading and writing, and locks it without waiting. It creates

@@ -26,7 +26,9 @@ var (
 // the byte lies far beyond the end of the file, where it blocks no reader or writer.
 func lockedByte() *syscall.Overlapped { return &syscall.Overlapped{OffsetHigh: 1 << 30} }
 
-func lock(f *os.File, mode Mode) error {
+func lock(f *os.File, mode Mode) error { return systemLock(f, mode) }
+
+func systemLock(f *os.File, mode Mode) error {
 	unlock(f) // release any existing lock first, because Windows cannot change the mode of a lock
 	flags := uintptr(failImmediately)
 	if mode == Exclusive {

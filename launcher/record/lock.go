@@ -25,7 +25,7 @@ func lockDir(path string) (*os.File, error) {
 	if err != nil {
 		return nil, err
 	}
-	err = filelock.Try(d, filelock.Exclusive)
+	err = filelock.TrySystem(d, filelock.Exclusive)
 	if err == nil {
 		return d, nil
 	}

@@ -80,13 +80,14 @@ func (s *PollStore) Refresh() {
 func (s *PollStore) Poll(ctx context.Context, key string, every time.Duration, ask func(context.Context) ([]byte, error)) ([]byte, time.Time, error) {
 	sum := sha256.Sum256([]byte(key))
 	name := filepath.Join(s.dir, hex.EncodeToString(sum[:16]))
-	f, err := filelock.WaitPath(ctx, name, filelock.Exclusive)
+	lock, err := filelock.WaitPath(ctx, name+".lock", filelock.Exclusive)
+	defer filelock.Release(lock)
 	if ctx.Err() != nil {
 		return nil, time.Time{}, ctx.Err()
 	}
-	if err != nil { // fall back to memory if the state directory is unusable
-		f = nil
-	} else {
+	var f *os.File // remains nil if the state directory is unusable, and answers are then stored in memory
+	if err == nil {
+		f, _ = os.OpenFile(name, os.O_RDWR|os.O_CREATE, 0o600)
 		defer f.Close()
 	}
 	p := s.load(f, key)

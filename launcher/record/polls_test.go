@@ -59,8 +59,8 @@ func TestPollsShared(t *testing.T) {
 		t.Error("Poll returned an answer from before Refresh")
 	}
 	files, err := os.ReadDir(filepath.Join(dir, pollsName))
-	if err != nil || len(files) != 2 {
-		t.Fatalf("%d files, error %v; want one for each key", len(files), err)
+	if err != nil || len(files) != 4 {
+		t.Fatalf("%d files, error %v; want an answer and a lock for each key", len(files), err)
 	}
 	for _, f := range files {
 		if info, err := f.Info(); err != nil || info.Mode().Perm() != 0o600 {
@@ -100,7 +100,7 @@ func TestPollsFail(t *testing.T) {
 		}
 	}
 	files, err := filepath.Glob(filepath.Join(dir, pollsName, "*"))
-	if err != nil || len(files) != 1 {
+	if err != nil || len(files) != 2 { // the answer, and then its lock
 		t.Fatalf("%d files, error %v", len(files), err)
 	}
 	for _, text := range []string{"", "{", "null\n", `{"v":2}` + "\n", `{"v":1,"asked":"` + time.Now().Format(time.RFC3339) + `","size":9}` + "\nshort"} {

@@ -35,6 +35,7 @@ const (
 	NodeSocket    = "node.sock"    // socket of the launcher's node, to which pilots on this machine connect
 	AccessSocket  = "access.sock"  // socket through which zorilla forward and zorilla shell reach workers
 	SavedPrefix   = "saved-"       // prefix of directories with the saved files of stopped workers
+	heartbeatName = "heartbeat"
 	lockName      = "lock"
 )
 
@@ -111,15 +112,18 @@ type Dir struct {
 	stopHeartbeat func() // stops the heartbeat; nil if there is none
 }
 
-// heartbeatInterval is how often a launcher writes to its run's lock file, to show other machines that it
+// heartbeatInterval is how often a launcher writes its run's heartbeat file, to show other machines that it
 // is alive.
 const heartbeatInterval = 15 * time.Second
 
-// startHeartbeat starts a heartbeat that lasts until r is closed. The heartbeat writes to the lock file, because the
-// lock itself may be visible only on this machine.
+// startHeartbeat starts a heartbeat that lasts until r is closed. It is needed because the run's lock may be
+// visible only on this machine.
 func (r *Dir) startHeartbeat() {
 	stop, over := make(chan struct{}), make(chan struct{})
-	lock := r.lock
+	beat := func() {
+		os.WriteFile(filepath.Join(r.Path, heartbeatName), []byte("alive\n"), 0o600) //nolint:errcheck // the next heartbeat tries again
+	}
+	beat()
 	go func() {
 		defer close(over)
 		tick := time.NewTicker(heartbeatInterval)
@@ -130,9 +134,7 @@ func (r *Dir) startHeartbeat() {
 			case <-stop:
 				return
 			}
-			if _, err := lock.WriteAt([]byte("alive\n"), 0); err == nil {
-				_ = lock.Sync() // ignore errors: the next heartbeat tries again
-			}
+			beat()
 			disk.Sync(filepath.Join(r.Path, operationsName)) //nolint:errcheck // attach reads the hubs' addresses from this file, but works without them
 		}
 	}()
@@ -215,7 +217,7 @@ func (s *State) Adopt(name string) (*Dir, error) {
 	return r, nil
 }
 
-// TakeOver is like [State.Adopt], but also starts writing to the lock file periodically, to show that the
+// TakeOver is like [State.Adopt], but also starts the heartbeat, to show that the
 // run has a launcher again.
 func (s *State) TakeOver(name string) (*Dir, error) {
 	r, err := s.Adopt(name)
@@ -227,7 +229,7 @@ func (s *State) TakeOver(name string) (*Dir, error) {
 
 // lastAlive returns the time of the launcher's last heartbeat, or zero if that is unknown.
 func (r RunInfo) lastAlive() time.Time {
-	info, err := os.Stat(filepath.Join(r.Path, lockName))
+	info, err := os.Stat(filepath.Join(r.Path, heartbeatName))
 	if err != nil {
 		return time.Time{}
 	}
@@ -318,14 +320,13 @@ func (e *elsewhereError) Is(target error) bool { return target == ErrRunning }
 const heartbeatSlack = heartbeatInterval + time.Minute
 
 // presumedAliveUntil returns the time until which a launcher is presumed alive although its lock is free. It returns
-// zero if the free lock proves that the launcher is dead. The modification time of the lock file is the
-// last heartbeat.
+// zero if the free lock proves that the launcher is dead.
 func presumedAliveUntil(b Header, path string) time.Time {
 	here := OnThisMachine()
 	if b.On == nil || *b.On == here || b.On.MayBe(here) && !isSharedFileSystem(path) {
 		return time.Time{}
 	}
-	info, err := os.Stat(filepath.Join(path, lockName))
+	info, err := os.Stat(filepath.Join(path, heartbeatName))
 	if err != nil {
 		return time.Time{}
 	}

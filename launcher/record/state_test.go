@@ -239,7 +239,7 @@ func TestRunOfAnotherMachine(t *testing.T) {
 				t.Errorf("Prune removed %d runs, error %v", n, err)
 			}
 			old := time.Now().Add(-20 * time.Minute)
-			if err := os.Chtimes(filepath.Join(path, "lock"), old, old); err != nil {
+			if err := os.Chtimes(filepath.Join(path, "heartbeat"), old, old); err != nil {
 				t.Fatal(err)
 			}
 			if info, err := s.Run(run); err != nil || info.Running {

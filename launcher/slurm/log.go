@@ -68,7 +68,7 @@ func CreateLog(logsDir string) (_ *Log, err error) {
 		l.file, err = os.OpenFile(filepath.Join(l.Dir, jobsName), os.O_WRONLY|os.O_CREATE, 0o600)
 	}
 	if err != nil {
-		l.lock.Close()
+		filelock.Release(l.lock)
 		return nil, errors.Join(err, disk.Remove(l.Dir))
 	}
 	return l, nil
@@ -76,7 +76,13 @@ func CreateLog(logsDir string) (_ *Log, err error) {
 
 // reserveNumbers returns the first of n consecutive job numbers that no queue has used.
 func (l *Log) reserveNumbers(n int) (first int, err error) {
-	f, err := record.Lock(filepath.Join(filepath.Dir(l.Dir), lastName))
+	path := filepath.Join(filepath.Dir(l.Dir), lastName)
+	lock, err := record.Lock(path + ".lock")
+	if err != nil {
+		return 0, err
+	}
+	defer filelock.Release(lock)
+	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o600)
 	if err != nil {
 		return 0, err
 	}

@@ -162,10 +162,7 @@ func removeIfStale(path string) (bool, error) {
 		return false, err
 	}
 	defer pilot.Close()
-	use, err := lockFile(dir, useLock, false)
-	if errors.Is(err, ErrInUse) {
-		use, err = killOrphansOf(dir)
-	}
+	use, err := killOrphansOf(dir) // a free lock proves nothing, because workers do not inherit an emulated one
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return false, err
 	}

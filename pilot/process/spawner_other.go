@@ -141,8 +141,8 @@ func (k *spawner) close() error {
 // AdoptOrphans does nothing on this system.
 func AdoptOrphans() error { return nil }
 
-// killOrphansOf returns [ErrInUse], because it cannot identify the processes of a dead pilot on this system.
-func killOrphansOf(*os.Root) (*os.File, error) { return nil, ErrInUse }
+// killOrphansOf only tries the use lock, because it cannot identify the processes of a dead pilot on this system.
+func killOrphansOf(root *os.Root) (*os.File, error) { return lockFile(root, useLock, false) }
 
 // GuardMain is the main function of a guard, which this system does not have.
 func GuardMain([]string) int {

@@ -22,7 +22,7 @@ func Shield(dir string) (io.Closer, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := filelock.Try(f, filelock.Shared); err != nil {
+	if err := filelock.TrySystem(f, filelock.Shared); err != nil {
 		f.Close()
 		return nil, err
 	}

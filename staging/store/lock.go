@@ -19,11 +19,14 @@ const (
 	lockTimeout   = 30 * time.Second
 )
 
+// doneSuffix is added to the name of a lock file for the file that marks its work as done.
+const doneSuffix = ".done"
+
 // lockBackoff paces the attempts to take a lock.
 var lockBackoff = backoff.Policy{First: 2 * time.Millisecond, Max: 250 * time.Millisecond, Factor: 1.25}
 
-// awaitLock waits for the lock on a file. It returns nil if the file is not empty, which marks the
-// work as done, if the holder has timed out, if the file system has no locks, or if ctx ends.
+// awaitLock waits for the lock on a file. It returns nil if the work is marked as done, if the holder has
+// timed out, if locking fails, or if ctx ends.
 func awaitLock(ctx context.Context, path string, mode filelock.Mode) *os.File {
 	if runtime.GOOS == "windows" {
 		return nil // on Windows, stores share no files, because open files cannot be removed
@@ -33,11 +36,10 @@ func awaitLock(ctx context.Context, path string, mode filelock.Mode) *os.File {
 	for pause := lockBackoff.First; time.Since(lastActive) < lockTimeout; pause = lockBackoff.Next(pause) {
 		f, err := filelock.TryPath(path, mode)
 		info, _ := os.Stat(path)
+		_, doneErr := os.Lstat(path + doneSuffix)
 		switch {
-		case info != nil && info.Size() > 0:
-			if f != nil {
-				filelock.Release(f)
-			}
+		case doneErr == nil:
+			filelock.Release(f)
 			return nil
 		case !errors.Is(err, filelock.ErrLocked):
 			return f
@@ -76,7 +78,7 @@ func runFirstExclusively(ctx context.Context, path string, work func() error) er
 	})
 	err := work()
 	if err == nil {
-		f.Truncate(1) //nolint:errcheck // on failure other processes only take the lock in turn
+		os.WriteFile(path+doneSuffix, nil, 0o600) //nolint:errcheck // on failure other processes only take the lock in turn
 	}
 	return err
 }

@@ -12,6 +12,9 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/zorilla-grid/zorilla/gat/filelock"
+	"github.com/zorilla-grid/zorilla/gat/hint"
 )
 
 // The processes of srun hold record locks (fcntl(2)). Such a lock survives exec, and is released when its
@@ -43,7 +46,10 @@ func (j *Allocation) registerTask() error {
 	if err != nil {
 		return err
 	}
-	return lockByte(fd, unix.F_SETLK, unix.F_WRLCK, 0)
+	if err := lockByte(fd, unix.F_SETLK, unix.F_WRLCK, 0); !filelock.Unsupported(err) {
+		return err
+	}
+	return nil // without locks, the process runs but gets no such signals
 }
 
 // taskProcesses lists the processes of srun that run now.
@@ -76,6 +82,18 @@ func (j *Allocation) reserve(allowed []int, nodes, cores, gpus, devices int, got
 	fd, err := openForLocks(j.file("reserved"))
 	if err == nil {
 		err = lockByte(fd, unix.F_SETLKW, unix.F_WRLCK, 0)
+	}
+	if filelock.Unsupported(err) {
+		fmt.Fprintln(os.Stderr, hint.Add("srun: the scratch directory has no file locks, so steps do not wait for free cores or GPUs, and get no signals from scancel",
+			"choose another directory with --set scratch=DIR"))
+		var first []int
+		for gpu := range min(gpus, devices) {
+			first = append(first, gpu)
+		}
+		for i, node := range allowed[:min(nodes, len(allowed))] {
+			got(i, node, first)
+		}
+		return nil
 	}
 	if err != nil {
 		return err
