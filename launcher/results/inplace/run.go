@@ -78,12 +78,10 @@ const recordName = "inplace.gob"
 // Begin records the start of a run in its state directory. It must be called before the run's inputs are
 // read. If the run continues an earlier one, earlier is that run's state directory.
 func Begin(r Run, state, earlier string) (*Run, error) {
-	info, err := os.Stat(r.Out) // the output directory was just written, so its change time is the file system's current time
-	if err != nil {
+	r.Out, r.state, r.mu = project.Real(r.Out), state, new(sync.Mutex)
+	if err := r.StartsNow(); err != nil {
 		return nil, err
 	}
-	r.Out, r.mu = project.Real(r.Out), new(sync.Mutex)
-	r.state, r.Since, r.SinceHere = state, changeTime(info), time.Now()
 	if own, err := os.Stat(filepath.Join(r.Out, ".gitignore")); err == nil { // every output directory has this file
 		r.NoModes = own.Mode()&0o100 != 0
 	}
@@ -122,17 +120,35 @@ func merged[V any](a, b map[string]V) map[string]V {
 // trustsAll reports whether all code in the results is put in place.
 func (r *Run) trustsAll() bool { return r.AllLocal || r.Watched }
 
-// StartsNow resets the start time of a run that had to wait. It must be called before the run's inputs are
-// read.
+// StartsNow sets the start time of the run. It must be called before the run's inputs are read.
+//
+// If the file system stores whole seconds, StartsNow waits until the next one begins. Otherwise a file that
+// was written just before the run could not be told from one that is edited just after its start.
 func (r *Run) StartsNow() error {
-	if err := os.Chtimes(r.Out, time.Time{}, time.Now()); err != nil {
-		return err
+	first, err := r.fileSystemTime()
+	now := first
+	for end := time.Now().Add(maxTickWait); err == nil && now.Nanosecond() == 0 && now.Equal(first) && time.Now().Before(end); {
+		time.Sleep(tickPollInterval) //nolint:forbidigo // the clock may be a server's, so it can only be polled
+		now, err = r.fileSystemTime()
 	}
-	info, err := os.Stat(r.Out)
-	if err == nil {
-		r.Since, r.SinceHere = changeTime(info), time.Now()
-	}
+	r.Since, r.SinceHere = now, time.Now()
 	return err
+}
+
+// Timing of the wait for a file system's clock. FAT has the longest ticks, of two seconds.
+const (
+	maxTickWait      = 3 * time.Second
+	tickPollInterval = 20 * time.Millisecond
+)
+
+// fileSystemTime returns the current time on the clock of the output directory's file system.
+func (r *Run) fileSystemTime() (time.Time, error) {
+	os.Chtimes(r.Out, time.Time{}, time.Now()) //nolint:errcheck // some shares refuse this; an earlier time only makes more files count as edited
+	info, err := os.Stat(r.Out)
+	if err != nil {
+		return time.Time{}, err
+	}
+	return changeTime(info), nil
 }
 
 // Open reads the Run that is stored in a state directory. The error matches [fs.ErrNotExist] if the run
@@ -193,8 +209,11 @@ func (r *Run) edited(path string, info fs.FileInfo) bool {
 	if !within(r.Layout.Root, path) && r.SinceHere.Before(since) {
 		since = r.SinceHere
 	}
-	if changed.Nanosecond() == 0 { // the file system's timestamps have a resolution of 1 s, or 2 s on FAT
+	switch {
+	case changed.Nanosecond() != 0:
+		return changed.After(since)
+	case since.Nanosecond() != 0 || !within(r.Layout.Root, path): // another file system, with ticks of 1 s or 2 s
 		return !changed.Before(since.Truncate(2 * time.Second))
 	}
-	return changed.After(since)
+	return !changed.Before(since)
 }

@@ -28,4 +28,13 @@ func TestEditedWithImpreciseClocks(t *testing.T) {
 			t.Errorf("%+v: got %v", c, got)
 		}
 	}
+
+	// On a file system with whole seconds, the run starts at the beginning of a second.
+	r.Since = time.Unix(101, 0)
+	for second, want := range map[int64]bool{100: false, 101: true} {
+		info, _ := fstest.MapFS{"x": {Sys: &syscall.Stat_t{Ctim: syscall.Timespec{Sec: second}}}}.Stat("x")
+		if got := r.edited("/project/x", info); got != want {
+			t.Errorf("changed in second %d: got %v", second, got)
+		}
+	}
 }
