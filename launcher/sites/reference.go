@@ -263,8 +263,9 @@ var keys = []Key{
 		Example: "/scratch/me",
 		Default: "the first usable of $TMPDIR, /tmp, /var/tmp and /dev/shm",
 		For:     forAll &^ ForCloud,
-		Doc:     "The directory for all of Zorilla's files at the site. It must be an absolute path, and variables are not expanded.",
-		read:    func(f *siteField, s *Site) { s.Scratch = f.absolute() },
+		Doc: "The directory for all of Zorilla's files at the site. It must be an absolute path, and variables are not expanded. " +
+			"Programs build patterns and commands from the path of their directory, so a directory with spaces, brackets or other special characters in its path is not usable.",
+		read: func(f *siteField, s *Site) { s.Scratch = f.absolute() },
 	},
 	{
 		Name:    "overlay",

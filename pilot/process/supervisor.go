@@ -380,6 +380,7 @@ wait:
 	}
 	err = errors.Join(err, cleanRoot(sup.root))
 	sup.release()
+	os.Remove(sup.path) // on NFS, the directory is not empty until the lock files are closed
 	return err
 }
 

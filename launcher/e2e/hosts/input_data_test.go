@@ -24,7 +24,7 @@ func TestSpecialCharacters(t *testing.T) {
 	t.Parallel()
 	farm := testbed.SSH(t)
 	b := e2e.NewBench(t, farm)
-	const scratch = `/my "odd" $HOME's dir; é !`
+	const scratch = "/é#~%+,=@" // other special characters are refused
 	for _, h := range []*testbed.Host{farm.Plain, farm.Bastion, farm.Inner1} {
 		h.Scratch(t, scratch, 64<<20, false)
 	}

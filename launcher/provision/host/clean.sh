@@ -77,17 +77,22 @@ while [ -n "$(strays)" ] && [ $tries -lt 20 ]; do
 	sleep 0.1 2>/dev/null || sleep 1
 	tries=$((tries + 1))
 done
-# An agent adds a suffix to the directory's name before it removes it, and may have been killed since.
 tries=0 left=
-for d in "$dir" "$dir".*; do
-	while [ -e "$d" ]; do
-		why=$(gat_remove "$d")
-		[ -e "$d" ] || break
-		tries=$((tries + 1))
-		[ $tries -lt 20 ] || { left=$left$(printf '%s\n.' "${why:-$d}"); left=${left%.}; break; }
-		sleep 0.1 2>/dev/null || sleep 1
+remove() {
+	for d; do
+		while [ -e "$d" ]; do
+			why=$(gat_remove "$d")
+			[ -e "$d" ] || break
+			tries=$((tries + 1))
+			[ $tries -lt 20 ] || { left=$left$(printf '%s\n.' "${why:-$d}"); left=${left%.}; break; }
+			sleep 0.1 2>/dev/null || sleep 1
+		done
 	done
-done
+}
+remove "$dir"
+# An agent adds a suffix to the directory's name before it removes it. It may have done so just now, and on
+# NFS it cannot remove a directory that contains its own program.
+remove "$dir".*
 [ -n "$binary" ] && rm -f "$binary"
 rmdir "$base" 2>/dev/null
 tries=0

@@ -27,6 +27,13 @@ watch() {
 		rmdir "${dir%/*}"
 		idle=0 tries=$((tries + 1))
 	done
+	# The last agent renames the directory to remove it. On NFS that fails while its program is in there.
+	for renamed in "$dir".*; do
+		[ -d "$renamed" ] || continue
+		sleep $tick
+		gat_remove "$renamed"
+		rmdir "${dir%/*}"
+	done
 }
 
 # used succeeds if an agent is running in the directory. Each agent holds a lock and records its
@@ -43,7 +50,9 @@ used() {
 		set -- ${stat##*) }
 		[ "$1" = Z ] || [ "${20}" != "$started" ] || return 0
 	done
-	[ -f "$dir/lock" ] && command -v flock && ! flock -xn "$dir/lock" true
+	[ -f "$dir/lock" ] && command -v flock || return
+	flock -xn "$dir/lock" true
+	[ $? = 1 ] # another status means that the file system has no locks
 }
 
 watch "$@" </dev/null >/dev/null 2>&1

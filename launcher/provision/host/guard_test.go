@@ -49,6 +49,12 @@ func TestGuard(t *testing.T) {
 			}
 			return ""
 		}, false},
+		"agent renamed the directory": {func(t *testing.T, dir string) string {
+			if err := os.MkdirAll(dir+".ABCDEFGH", 0o700); err != nil {
+				t.Fatal(err)
+			}
+			return ""
+		}, false},
 		"agent running":            {func(t *testing.T, dir string) string { startAgent(t, dir, host); return "" }, true},
 		"agent on another host":    {func(t *testing.T, dir string) string { startAgent(t, dir, "another"); return "" }, true},
 		"linked directory exists":  {func(t *testing.T, dir string) string { return t.TempDir() }, true},

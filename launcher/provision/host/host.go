@@ -81,7 +81,7 @@ func seconds(lease time.Duration) string {
 }
 
 // ScratchHint is the hint for errors about an unusable scratch directory.
-const ScratchHint = "add --set scratch=DIR with a directory of yours that has free space and allows running programs"
+const ScratchHint = "add --set scratch=DIR with a directory of yours that has a plain path and free space, and allows running programs"
 
 // MinFree is the free scratch space, in bytes, below which a failure is attributed to a full disk.
 const MinFree = 1 << 20

@@ -48,10 +48,18 @@ intact() {
 	[ "${sum%% *}" = "$digest" ]
 } 2>/dev/null
 
+# plain PATH succeeds if PATH has none of the characters that package sessiondir counts as special.
+plain() {
+	[ "$(printf %s "$1" | LC_ALL=C tr -d '\001-\042$&-*:;<>?\133-\136`{|}\177')" = "$1" ]
+}
+
 # own PARENT creates the user's directory below PARENT and prints "base DIR", or prints why
 # it cannot. If another user owns the usual name, it adds a random suffix.
 own() {
 	[ -d "$1" ] || { echo "$1: no such directory"; return; }
+	for name in "$1" "$(cd "$1" 2>/dev/null && pwd -P)"; do
+		plain "$name" || { echo "$name: the path has a character that is special in shell commands or patterns"; return; }
+	done
 	why=$(gat_open "$1")
 	[ -z "$why" ] || { echo "$why"; return; }
 	base=${1%/}/zorilla-$uid probe=

@@ -6,10 +6,12 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"syscall"
 	"testing"
 
 	"github.com/zorilla-grid/zorilla/gat/gattest"
+	"github.com/zorilla-grid/zorilla/pilot/host/sessiondir"
 )
 
 // A probe that is interrupted while it tests a directory leaves no files behind.
@@ -56,6 +58,39 @@ func interruptProbe(t *testing.T, sig syscall.Signal) {
 	if left, _ := filepath.Glob(filepath.Join(scratch, "*")); len(left) > 0 {
 		t.Errorf("files left behind: %q", left)
 	}
+}
+
+// The probe and the pilot refuse the same special characters in the path of a scratch directory, also if a link hides them.
+func TestScratchPathIsPlain(t *testing.T) {
+	t.Parallel()
+	parent := t.TempDir()
+	check := func(scratch string, want bool) {
+		out, err := exec.Command("/bin/sh", "-c", ProbeScript, "sh", InspectOnly, scratch, "0", "").Output()
+		if err != nil {
+			t.Fatal(err)
+		}
+		facts, err := ParseFacts(out)
+		if err != nil {
+			t.Fatal(err)
+		}
+		_, err = sessiondir.TryScratch(t.Context(), scratch)
+		if (facts.Base != "") != want || (err == nil) != want {
+			t.Errorf("%q: the probe chose %q, and TryScratch returned %v; want usable = %t", scratch, facts.Base, err, want)
+		}
+	}
+
+	const plain = "a-Z_0.9#%+,=@~é"
+	for _, name := range append(strings.Split("\t\n\x7f !\"$&'()*:;<>?[\\]^`{|}", ""), plain) {
+		scratch := filepath.Join(parent, "a"+name+"b")
+		if err := os.Mkdir(scratch, 0o700); err != nil {
+			t.Fatal(err)
+		}
+		check(scratch, name == plain)
+	}
+	if err := os.Symlink("a[b", filepath.Join(parent, "link")); err != nil {
+		t.Fatal(err)
+	}
+	check(filepath.Join(parent, "link"), false)
 }
 
 func pipe(t *testing.T) (r, w *os.File) {

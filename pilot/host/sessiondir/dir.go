@@ -111,14 +111,14 @@ func (d *Dir) WritePIDFile() (path string, err error) {
 // Leave releases the session's directory. The last pilot or hub to leave removes the directory with its
 // contents, and the base directory too if that is then empty.
 func (d *Dir) Leave() error {
-	defer d.lock.Close()
+	defer filelock.Release(d.lock)
 	if d.shield != nil {
 		defer d.shield.Close()
 	}
 	if err := filelock.Try(d.lock, filelock.Exclusive); err != nil {
 		return nil // other agents still use the directory
 	}
-	err := removeLocked(d.Path)
+	err := removeLocked(d.Path, d.lock)
 	os.Remove(d.base) // succeeds only if the directory is empty
 	return err
 }
@@ -126,7 +126,7 @@ func (d *Dir) Leave() error {
 // removeLocked removes a session directory whose lock this process holds. An agent that starts meanwhile
 // finds the directory locked, or creates a new one. If a file cannot be removed, the directory is not
 // renamed, so that [RemoveStale] finds it later.
-func removeLocked(path string) error {
+func removeLocked(path string, lock *os.File) error {
 	entries, err := os.ReadDir(path)
 	if err != nil {
 		return err
@@ -144,6 +144,7 @@ func removeLocked(path string) error {
 	if err := os.Rename(path, gone); err != nil {
 		return err
 	}
+	filelock.Release(lock) // NFS cannot remove a directory with an open file
 	return disk.Remove(gone)
 }
 
@@ -221,9 +222,9 @@ func removeAbandoned(path string) (bool, error) {
 	if err != nil {
 		return false, nil
 	}
-	defer f.Close() // unlock after the removal, so that a starting agent waits
+	defer filelock.Release(f) // unlock after the removal, so that a starting agent waits
 	_, err = process.RemoveStale(filepath.Join(path, LockName))
-	if err := errors.Join(err, removeLocked(path)); err != nil {
+	if err := errors.Join(err, removeLocked(path, f)); err != nil {
 		return false, fmt.Errorf("remove a stale session directory: %w", err)
 	}
 	return true, nil

@@ -8,6 +8,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -29,6 +30,9 @@ func ScratchPlaces(getenv func(string) string) []string {
 		}
 	}
 	add(getenv("TMPDIR"))
+	if temp := filepath.Clean(getenv("TMPDIR")); strings.ContainsFunc(filepath.Base(temp), isSpecial) {
+		add(filepath.Dir(temp)) // PBS names the directory after the job, as in pbs.16[1].head; prefer its disk
+	}
 	add("/local")
 	if user := getenv("USER"); user != "" && user != "." && user != ".." && !strings.ContainsAny(user, "/\x00") {
 		add("/scratch/" + user)
@@ -53,7 +57,7 @@ func isHome(dir, home string) bool {
 func FindBase(ctx context.Context, places []string) (base string, err error) {
 	var errs []error
 	for i, dir := range places {
-		if contains(places[:i], dir) {
+		if slices.Contains(places[:i], dir) {
 			continue
 		}
 		base, err := TryScratch(ctx, dir)
@@ -66,23 +70,17 @@ func FindBase(ctx context.Context, places []string) (base string, err error) {
 	return "", hint.Errorf(fmt.Errorf("no usable scratch directory on %s: %w", host, errors.Join(errs...)), "choose a directory with --set scratch=DIR")
 }
 
-func contains(list []string, s string) bool {
-	for _, v := range list {
-		if v == s {
-			return true
-		}
-	}
-	return false
-}
-
-// TryScratch creates the user's base directory in dir, and checks that it is safe, has enough free space,
-// and allows programs to run. If a check fails, it removes the directory again. The script probe.sh
-// applies the same rules on hosts that the launcher logs in to.
+// TryScratch creates the user's base directory in dir, and checks that it is safe, has a plain path and
+// enough free space, and allows programs to run. If a check fails, it removes the directory again. The script
+// probe.sh applies the same rules on hosts that the launcher logs in to.
 func TryScratch(ctx context.Context, dir string) (base string, err error) {
 	if info, err := os.Stat(dir); err != nil {
 		return "", fmt.Errorf("%s: %w", dir, reasonOf(err))
 	} else if !info.IsDir() {
 		return "", fmt.Errorf("%s: not a directory", dir)
+	}
+	if err := checkPlain(dir); err != nil {
+		return "", err
 	}
 	made, err := disk.OwnDir(dir)
 	if errors.Is(err, os.ErrPermission) {
@@ -96,6 +94,29 @@ func TryScratch(ctx context.Context, dir string) (base string, err error) {
 		return "", err
 	}
 	return made, nil
+}
+
+// checkPlain returns an error if the path of dir has a special character, before or after links are resolved.
+// Workers see that path in $PWD, $TMPDIR and $PATH, and programs build patterns and commands from those.
+func checkPlain(dir string) error {
+	if runtime.GOOS == "windows" {
+		return nil // the usual directories there have spaces
+	}
+	real, err := filepath.EvalSymlinks(dir)
+	if err != nil {
+		return err
+	}
+	for _, path := range []string{dir, real} {
+		if strings.ContainsFunc(path, isSpecial) {
+			return fmt.Errorf("%q: the path has a character that is special in shell commands or patterns", path)
+		}
+	}
+	return nil
+}
+
+// isSpecial reports whether shells, patterns or search paths give a character a meaning inside a word.
+func isSpecial(r rune) bool {
+	return r <= ' ' || r == 0x7f || strings.ContainsRune("!\"$&'()*:;<>?[\\]^`{|}", r)
 }
 
 // checkScratch checks that a directory has enough free space and that programs can run there.

@@ -26,6 +26,7 @@ func TestScratchPlaces(t *testing.T) {
 		"TMPDIR inside HOME":      {[]string{"TMPDIR", "/home/ann/tmp", "HOME", "/home/ann/"}, usual},
 		"TMPDIR is HOME":          {[]string{"TMPDIR", "/home/ann", "HOME", "/home/ann"}, usual},
 		"TMPDIR starts like HOME": {[]string{"TMPDIR", "/home/anna", "HOME", "/home/ann"}, append([]string{"/home/anna"}, usual...)},
+		"TMPDIR of a PBS array":   {[]string{"TMPDIR", "/jobs/pbs.1[2].head"}, append([]string{"/jobs/pbs.1[2].head", "/jobs"}, usual...)},
 		"HOME is /":               {[]string{"HOME", "/"}, usual},
 		"HOME is /tmp":            {[]string{"HOME", "/tmp"}, []string{"/local", "/var/tmp", "/dev/shm"}},
 		"relative":                {[]string{"TMPDIR", "tmp", "HOME", "x"}, usual},

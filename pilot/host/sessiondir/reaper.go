@@ -38,7 +38,8 @@ func ReaperMain(pipe io.Reader, dir, suffix string) error {
 	}
 	var err error
 	for deadline := time.Now().Add(reaperTimeout); time.Now().Before(deadline); time.Sleep(reaperPollInterval) { //nolint:forbidigo // this loop polls other processes until the deadline
-		if _, err = os.Lstat(filepath.Join(dir, "workers-"+suffix)); err == nil {
+		// On NFS, the guards leave their directory empty, because they have its lock files open.
+		if err = os.Remove(filepath.Join(dir, "workers-"+suffix)); errors.Is(err, os.ErrExist) {
 			process.RemoveStale(filepath.Join(dir, LockName)) //nolint:errcheck // the next iteration checks again
 			err = errors.New("some worker processes of the killed agent are still running")
 			continue
@@ -61,7 +62,7 @@ func removeDead(dir, suffix string) error {
 	if err != nil {
 		return err
 	}
-	defer f.Close()
+	defer filelock.Release(f)
 	if err := filelock.Try(f, filelock.Exclusive); err != nil {
 		own, _ := filepath.Glob(filepath.Join(dir, "*-"+suffix))
 		own = append(own, filepath.Join(dir, temporaryName(suffix)))
@@ -70,7 +71,7 @@ func removeDead(dir, suffix string) error {
 		}
 		return err
 	}
-	err = removeLocked(dir)
+	err = removeLocked(dir, f)
 	os.Remove(filepath.Dir(dir)) // succeeds only if the directory is empty
 	return err
 }
