@@ -50,6 +50,10 @@ func EnginesOnly(name string) Oddity {
 	return filteredByRoot(name, denyIf(unix.SYS_PRCTL, unix.BPF_JEQ, unix.PR_CAP_AMBIENT))
 }
 
+// WithoutFlock returns a command prefix for root, under which flock(2) fails as it does on Lustre without the
+// option flock.
+func WithoutFlock() []string { return filteredByRoot("", denyCall(unix.SYS_FLOCK, unix.ENOSYS)).start }
+
 // filteredByRoot returns a host whose sshd runs with a seccomp filter that consists of deny, and allows all other calls.
 func filteredByRoot(name string, deny []unix.SockFilter) Oddity {
 	program := append(deny, allowCall)

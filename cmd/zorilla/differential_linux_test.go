@@ -37,13 +37,15 @@ const (
 // of the classes in [permitted] and Zorilla has reported it.
 func TestDifferential(t *testing.T) {
 	t.Parallel()
+	first, last := seedRange(t)
 	t.Run("local", func(t *testing.T) {
-		newLab(t, nil, "url = 'local:'").test(t)
+		newLab(t, labSetup{home: t.TempDir(), site: "url = 'local:'"}).test(t, first, last)
 	})
 	t.Run("ssh", func(t *testing.T) {
 		hosts := testbed.OddHosts(t, testbed.Oddity{Name: "lab"})
 		host := hosts.Host("lab")
-		newLab(t, hosts.Net, fmt.Sprintf("url = 'ssh://%s@%s'\nkeep = true\nuse = 'all'", host.User, host.Addr)).test(t)
+		site := fmt.Sprintf("url = 'ssh://%s@%s'\nkeep = true\nuse = 'all'", host.User, host.Addr)
+		newLab(t, labSetup{home: t.TempDir(), site: site, net: hosts.Net}).test(t, first, last)
 	})
 }
 
@@ -96,10 +98,17 @@ func (m mode) inSession() mode {
 	return m
 }
 
+// A labSetup describes the machines of a [lab].
+type labSetup struct {
+	home   string       // an empty directory for all of the user's files
+	site   string       // the site's keys in the sites file
+	net    *testbed.Net // nil for the local site
+	prefix []string     // a command that starts each of the user's commands
+}
+
 // A lab is a user with one site, and a session on that site.
 type lab struct {
-	net   *testbed.Net // nil for the local site
-	home  string
+	labSetup
 	sites string // the path of the sites file
 	env   []string
 
@@ -110,23 +119,24 @@ type lab struct {
 	found    map[string]int // number of runs with each class of permitted difference
 }
 
-func newLab(t *testing.T, net *testbed.Net, site string) *lab {
-	home, err := filepath.EvalSymlinks(t.TempDir())
+func newLab(t *testing.T, setup labSetup) *lab {
+	home, err := filepath.EvalSymlinks(setup.home)
 	if err != nil {
 		t.Fatal(err)
 	}
-	l := &lab{net: net, home: home, sites: filepath.Join(home, "sites.toml"), found: make(map[string]int)}
+	setup.home = home
+	l := &lab{labSetup: setup, sites: filepath.Join(home, "sites.toml"), found: make(map[string]int)}
 	tmp := filepath.Join(home, "tmp")
 	l.env = []string{"PATH=" + os.Getenv("PATH"), "GORACE=" + os.Getenv("GORACE"), "HOME=" + home, "TMPDIR=" + tmp}
 	if err := os.Mkdir(tmp, 0o700); err != nil {
 		t.Fatal(err)
 	}
-	text := fmt.Sprintf("[site.lab]\n%s\ncores = %d\nslots = %[2]d\n", site, parallelSeeds)
+	text := fmt.Sprintf("[site.lab]\n%s\ncores = %d\nslots = %[2]d\n", l.site, parallelSeeds)
 	if err := os.WriteFile(l.sites, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if net != nil {
-		net.InstallKeys(t, home)
+	if l.net != nil {
+		l.net.InstallKeys(t, home)
 		finder := binary.New(binary.Options{})
 		t.Cleanup(func() { finder.Close() })
 		pilot, err := finder.Find(t.Context(), "linux/"+runtime.GOARCH)
@@ -141,7 +151,12 @@ func newLab(t *testing.T, net *testbed.Net, site string) *lab {
 			t.Fatalf("zorilla %s: exit status %d, %v\n%s", args[0], out.status, err, out.stderr)
 		}
 	}
-	t.Cleanup(func() { zorilla("down", "-y", "--now") })
+	t.Cleanup(func() {
+		zorilla("down", "-y", "--now")
+		if left, _ := filepath.Glob(filepath.Join(tmp, "*", "*")); len(left) > 0 {
+			t.Errorf("files remain in the scratch directory: %q", left)
+		}
+	})
 	zorilla("up", "--sites", l.sites)
 	return l
 }
@@ -162,6 +177,7 @@ func (l *lab) execute(dir, state string, umask fs.FileMode, argv []string) (outc
 		const caps = "-dac_override,-dac_read_search"
 		argv = append([]string{"setpriv", "--inh-caps=" + caps, "--bounding-set=" + caps}, argv...)
 	}
+	argv = slices.Concat(l.prefix, argv)
 	cmd := exec.CommandContext(ctx, argv[0], argv[1:]...)
 	if l.net != nil {
 		cmd = l.net.Command(ctx, argv...)
@@ -183,9 +199,8 @@ func (l *lab) execute(dir, state string, umask fs.FileMode, argv []string) (outc
 	return out, nil
 }
 
-// test runs all seeds, and logs how often each class of difference was found.
-func (l *lab) test(t *testing.T) {
-	first, last := seedRange(t)
+// test runs a range of seeds, and logs how often each class of difference was found.
+func (l *lab) test(t *testing.T, first, last uint64) {
 	seeds := make(chan uint64)
 	var wg sync.WaitGroup
 	for range parallelSeeds {
@@ -239,8 +254,8 @@ func (l *lab) record(t *testing.T, p *program, m mode, c *comparison) {
 		return
 	}
 	replay := fmt.Sprintf("%s=%d go test ./cmd/zorilla -run '^%s$'", seedsVariable, p.seed, t.Name())
-	if l.net != nil {
-		replay = testbed.Env + "=install " + replay
+	if os.Getenv(testbed.Env) != "" {
+		replay = "ZORILLA_LONG=1 " + testbed.Env + "=install " + replay
 	}
 	text := fmt.Sprintf("seed %d, %s:\n%s\nreplay: %s", p.seed, m.name, strings.Join(c.faults, "\n"), replay)
 	l.failures++

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 
 	"github.com/zorilla-grid/zorilla/gat/shellquote"
 )
@@ -72,8 +73,13 @@ func generate(seed uint64) *program {
 	g := &generator{Rand: rand.New(rand.NewPCG(seed, 0))}
 	p := &program{seed: seed, umask: pick(g, 0o022, 0o022, 0o002, 0o027, fs.FileMode(0o077))}
 	g.project(p)
+	g.printInputs(p)
 	for range 3 + g.IntN(10) {
-		g.step(p)
+		if g.oneIn(4) {
+			g.hiddenStep()
+		} else {
+			g.step(p)
+		}
 	}
 	// A link with ".." comes last. After a rename, a write through it could leave the project.
 	// The dots are hidden, because Zorilla sends the parent directory if a job script names it.
@@ -230,6 +236,46 @@ func (g *generator) step(p *program) {
 		g.lines = append(g.lines, pick(g, "echo "+text, "printf "+text, `printf '\r\0\377\n'`, "seq 20000")+pick(g, "", " >&2"))
 	case 25:
 		g.try("%s", pick(g, "umask", "cat", "mkfifo fifo", "touch notes.txt", "test -t 1", "test -p /dev/stdout"))
+	}
+}
+
+// printInputs adds a step that shows the state of the project, and thus what an earlier task has left there.
+func (g *generator) printInputs(p *program) {
+	files := slices.DeleteFunc(slices.Clone(g.files), func(name string) bool { return slices.Contains(p.ignored, name) })
+	g.try(`stat -c '%%n %%a %%F' %s %[2]s; ls -A data; cat %[2]s`, strings.Join(g.dirs, " "), strings.Join(files, " "))
+}
+
+// mapScript changes the first byte of a file through a shared mapping, after it has closed the file.
+var mapScript = fmt.Sprintf(`open F, "+<", shift or exit 1; -s F or exit 1; $at = syscall(%d, 0, 1, 3, 1, fileno F, 0); close F; `+
+	`pipe R, W; syswrite W, "M"; exit(syscall(%d, fileno R, $at, 1) != 1)`, syscall.SYS_MMAP, syscall.SYS_READ)
+
+// hiddenStep adds a step that is hard to follow for inotify, an overlay mount or a comparison of file times.
+func (g *generator) hiddenStep() {
+	text := fmt.Sprintf("text%d", len(g.lines)+1)
+	file, dir := local(g.oldName(g.files)), local(g.oldName(g.dirs))
+	switch g.IntN(11) {
+	case 0:
+		g.try("test -f %[1]s && ln -L %[1]s second-name && echo %s >>second-name; rm second-name", file, text)
+	case 1: // the temporary directory may be on another file system
+		g.try(`test -f %[1]s && { f=$(mktemp -u); ln -L %[1]s "$f" || ln -s "$PWD"/%[1]s "$f"; echo %s >>"$f"; rm "$f"; }`, file, text)
+	case 2:
+		g.try("test -f %[1]s && perl -e %s %[1]s", file, shellquote.Word(mapScript))
+	case 3:
+		g.try("%s %s", pick(g, "truncate -c -s 2", "truncate -c -s 5000", `perl -e 'exit !truncate shift, 1'`), file)
+	case 4, 5:
+		g.try(`test -f %[1]s && f=$(stat -Lc %%y %[1]s) && printf X 1<>%[1]s && touch -d "$f" %[1]s`, file)
+	case 6:
+		g.try("test -f %[1]s && %s%[1]s", file, pick(g, "true >>", "true <>", "touch "))
+	case 7:
+		name := g.take(g.dirs)
+		g.dirs = append(g.dirs, name)
+		g.try("rm -rf %[1]s && mkdir %[1]s%s", local(name), pick(g, "", " && echo 5,6 >"+local(name+"/input.csv")))
+	case 8:
+		g.try("test -d %[1]s && mv -T %[1]s moved && { echo %s >>moved/input.csv; mv -T moved %[1]s; }", dir, text)
+	case 9:
+		g.try("mv -T %[1]s moved && { mv -T %[2]s %[1]s; mv -T moved %[2]s; }", file, local(g.oldName(g.files)))
+	case 10:
+		g.try("f=$(stat -Lc %%a %[1]s) && chmod 700 %[1]s && { echo %s >%[1]s/inner; chmod $f %[1]s; }", dir, text)
 	}
 }
 
