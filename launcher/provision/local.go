@@ -182,7 +182,8 @@ func agentsLeave(ctx context.Context, h *siteHost) bool {
 	began := time.Now()
 	for {
 		if _, err := os.Lstat(h.dir()); errors.Is(err, fs.ErrNotExist) && !agentsRun(ctx, h) {
-			return true
+			renamed, _ := filepath.Glob(h.dir() + ".*") // remains on NFS, because it held the pilot's open stderr
+			return len(renamed) == 0
 		}
 		if time.Since(began) > leaveTimeout/6 {
 			if files, _ := filepath.Glob(filepath.Join(h.dir(), "agent-*")); len(files) == 0 {

@@ -91,7 +91,7 @@ remove() {
 }
 remove "$dir"
 # An agent adds a suffix to the directory's name before it removes it. It may have done so just now, and on
-# NFS it cannot remove a directory that contains its own program.
+# NFS it cannot remove a directory that contains its own program or standard error.
 remove "$dir".*
 [ -n "$binary" ] && rm -f "$binary"
 rmdir "$base" 2>/dev/null

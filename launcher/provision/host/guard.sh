@@ -27,7 +27,7 @@ watch() {
 		rmdir "${dir%/*}"
 		idle=0 tries=$((tries + 1))
 	done
-	# The last agent renames the directory to remove it. On NFS that fails while its program is in there.
+	# The last agent renames the directory to remove it. On NFS that fails while it has files open there.
 	for renamed in "$dir".*; do
 		[ -d "$renamed" ] || continue
 		sleep $tick
