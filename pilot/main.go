@@ -79,6 +79,8 @@ func mainWithPolicy(path string, args []string) int {
 		return network.Main(rest)
 	case command == install.UnpackCommand && len(rest) == 4:
 		return unpackMain(wire.ImageKind(rest[0]), rest[1], rest[2], rest[3])
+	case command == install.NoLocksCommand && len(rest) > 0:
+		err = install.NoLocksMain(rest)
 	case command == "reaper" && len(rest) == 2:
 		sessiondir.IgnoreSignals()
 		err = sessiondir.ReaperMain(os.Stdin, rest[0], rest[1])

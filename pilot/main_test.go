@@ -22,7 +22,7 @@ import (
 func TestMain(m *testing.M) {
 	if len(os.Args) > 1 {
 		switch os.Args[1] {
-		case "agent", "guard", "reaper", "attach", "enter", "network", "unpack":
+		case "agent", "guard", "reaper", "attach", "enter", "network", "unpack", "nolocks":
 			os.Exit(mainWithPolicy(cmp.Or(os.Getenv(testPolicy), policy.Path), os.Args))
 		}
 	}

@@ -125,7 +125,7 @@ func (d *daemon) packageStore() install.Store {
 	switch {
 	case d.boot.Guest != nil:
 		return install.Store{Dir: filepath.Join(d.dir.Path, "packages"), MaxBytes: d.boot.Disk / guestCacheShare}
-	case d.boot.Packages != "":
+	case d.boot.Packages != "" && sessiondir.CheckPlain(filepath.Dir(d.boot.Packages)) == nil:
 		return install.Store{Dir: d.boot.Packages, MaxBytes: install.MaxCacheBytes}
 	case d.boot.CachePackages:
 		return install.Store{

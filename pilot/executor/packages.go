@@ -368,6 +368,9 @@ func (t installer) installSet(ctx context.Context, place *install.Place, want *w
 	}
 	return place.Install(ctx, recipe, workDir.Path(), func(ctx context.Context, argv, more []string) error {
 		in.expose(place.Dir(), readWrite) // Install has just created it
+		if argv[0] != install.Pilot && install.LacksLocks(workDir.Root()) {
+			argv = append([]string{install.Pilot, install.NoLocksCommand}, argv...)
+		}
 		spec := process.Spec{Slot: slot, ID: id, Argv: argv, Env: install.Environ(env, more)}
 		if argv[0] == install.Pilot {
 			spec.Program = t.x.Program

@@ -23,6 +23,11 @@ const (
 // Pilot is the placeholder for the pilot's own binary. It is valid only as the program of a [Step].
 const Pilot = "{pilot}"
 
+// NoLocksCommand is the pilot's subcommand that executes its arguments with a filter that makes every call of
+// flock(2) succeed. Without it, uv fails on a file system that has no locks. The steps of a recipe need no
+// locks, because they run one at a time in directories of their own.
+const NoLocksCommand = "nolocks"
+
 // UnpackCommand is the pilot's subcommand that unpacks an image. Its arguments are the image's kind, its path,
 // [Tree] and [Temp].
 const UnpackCommand = "unpack"

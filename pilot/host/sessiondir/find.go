@@ -79,7 +79,7 @@ func TryScratch(ctx context.Context, dir string) (base string, err error) {
 	} else if !info.IsDir() {
 		return "", fmt.Errorf("%s: not a directory", dir)
 	}
-	if err := checkPlain(dir); err != nil {
+	if err := CheckPlain(dir); err != nil {
 		return "", err
 	}
 	made, err := disk.OwnDir(dir)
@@ -96,9 +96,9 @@ func TryScratch(ctx context.Context, dir string) (base string, err error) {
 	return made, nil
 }
 
-// checkPlain returns an error if the path of dir has a special character, before or after links are resolved.
+// CheckPlain returns an error if the path of dir has a special character, before or after links are resolved.
 // Workers see that path in $PWD, $TMPDIR and $PATH, and programs build patterns and commands from those.
-func checkPlain(dir string) error {
+func CheckPlain(dir string) error {
 	if runtime.GOOS == "windows" {
 		return nil // the usual directories there have spaces
 	}
