@@ -4,12 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"path"
 	"path/filepath"
 	"slices"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/access"
 	"github.com/zorilla-grid/zorilla/pilot/process"
+	"github.com/zorilla-grid/zorilla/pilot/process/mountns"
 	"github.com/zorilla-grid/zorilla/staging"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
@@ -96,10 +98,20 @@ func enterWorkDir(l *launch) error {
 	}
 
 	l.root = l.dir.Path()
-	if l.plan.IsSandboxed() || l.plan.Root.HasKernel() { // the pilot trusts the directories above the project
+	if l.plan.Root.HasKernel() || !l.plan.Root.IsOwn() {
 		l.expose(l.root, readWrite)
-	} else {
-		l.expose(l.dir.Top(), readWrite)
+		return nil
+	}
+
+	// The pilot uses the project's path, so a sandboxed job must not replace a directory on it. A mount point cannot be
+	// renamed or removed.
+	top := l.dir.Top()
+	l.expose(top, readWrite)
+	for dir := staging.ProjectDir; dir != "." && l.plan.IsSandboxed(); dir = path.Dir(dir) {
+		real := filepath.Join(realPath(top), dir)
+		for _, at := range slices.Compact([]string{real, filepath.Join(top, dir)}) {
+			l.mount(mountns.Bind{Path: at, Real: real})
+		}
 	}
 	return nil
 }

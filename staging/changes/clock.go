@@ -9,6 +9,13 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/backoff"
 )
 
+const (
+	// maxHashed is the number of bytes above which waiting for the next clock tick is faster than hashing.
+	maxHashed = 16 << 20
+	// maxTick is the longest clock tick of a file system. FAT counts in units of two seconds.
+	maxTick = 3 * time.Second
+)
+
 // tickPolling paces the wait for the next tick of a file system's clock.
 var tickPolling = backoff.Policy{First: time.Millisecond, Max: 50 * time.Millisecond}
 
@@ -96,10 +103,3 @@ func (b *Baseline) Verify(e *Entry, clock *Clock) bool {
 	}
 	return matches
 }
-
-const (
-	// maxHashed is the number of bytes above which waiting for the next clock tick is faster than hashing.
-	maxHashed = 16 << 20
-	// maxTick is the longest clock tick of a file system. FAT counts in units of two seconds.
-	maxTick = 3 * time.Second
-)
