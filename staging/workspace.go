@@ -133,7 +133,7 @@ func (w *Workspace) AddTaskInputs(ctx context.Context, from string) error {
 		}
 
 		added = append(added, name)
-		if err := w.copyUp(parent(name)); err != nil {
+		if err := w.CopyUp(parent(e.Path)); err != nil {
 			return err
 		}
 		if e.Info.IsDir() {
@@ -147,20 +147,31 @@ func (w *Workspace) AddTaskInputs(ctx context.Context, from string) error {
 	return nil
 }
 
-// copyUp creates a directory of the inputs in the upper layer of an overlay, so that files can be put into it.
-func (w *Workspace) copyUp(dir string) error {
-	old := w.tracker.Baseline.Lookup(dir)
-	if w.cfg.Lower == nil || dir == "" || old == nil {
-		return nil
-	}
-	if _, err := w.root.Lstat(dir); err == nil {
+// CopyUp creates those directories on a path of the project in the upper layer of an overlay that are inputs, so that
+// files can be put into them. It undoes the removal of an input on that path.
+func (w *Workspace) CopyUp(dir string) error {
+	if w.cfg.Lower == nil {
 		return nil
 	}
 
-	if err := w.copyUp(parent(dir)); err != nil {
-		return err
+	name := ""
+	for elem := range strings.SplitSeq(path.Join(ProjectDir, dir), "/") {
+		name = join(name, elem)
+		info, err := w.root.Lstat(name)
+		if err == nil && info.Mode()&fs.ModeCharDevice == 0 {
+			continue
+		}
+		w.root.Remove(name) // a device marks a removed input
+
+		old := w.tracker.Baseline.Lookup(name)
+		if old == nil || !old.Mode.IsDir() {
+			return nil
+		}
+		if err := makeDir(w.root, name, old.Mode); err != nil {
+			return err
+		}
 	}
-	return makeDir(w.root, dir, old.Mode)
+	return nil
 }
 
 // makeDir creates a directory with exactly the given mode.

@@ -6,6 +6,7 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 	"github.com/zorilla-grid/zorilla/staging/replica"
+	"github.com/zorilla-grid/zorilla/staging/snapshot"
 )
 
 // restoreAndFollowFiles restores the saved files and the checkpoint of a worker's previous attempt. It
@@ -57,13 +58,22 @@ func (l *launch) newFollower(ctx context.Context, rank, attempt uint32) (err err
 	// If another launcher has taken over, always look for a checkpoint: the program description from the
 	// first launcher does not list the newer ones.
 	takenOver := t.primary().Launcher != t.firstLauncher()
+
+	var overlay *snapshot.Overlay
+	if l.dir.HasOverlay() {
+		overlay = &snapshot.Overlay{Lower: l.dir.Path(), CopyUp: l.space.CopyUp}
+		if err := l.space.CopyUp(""); err != nil {
+			return err
+		}
+	}
 	l.follower, err = l.x.Replicas.Follow(ctx, replica.Program{
 		Job:        t.start.Key.Job,
 		Of:         wire.Attempt{Rank: rank, Attempt: attempt},
 		Workers:    workers,
 		Task:       l.kind == kindTask,
 		Resume:     rank < p.ResumeBelow || takenOver,
-		Dir:        l.dir.Path(),
+		Dir:        writtenDir(l),
+		Overlay:    overlay,
 		Umask:      disk.Umask(p.Umask),
 		Live:       p.Live,
 		Checkpoint: p.Checkpoint,

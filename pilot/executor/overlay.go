@@ -24,6 +24,7 @@ import (
 	"github.com/zorilla-grid/zorilla/staging"
 	"github.com/zorilla-grid/zorilla/staging/changes"
 	"github.com/zorilla-grid/zorilla/staging/disk"
+	"github.com/zorilla-grid/zorilla/staging/snapshot"
 )
 
 // wantsOverlay reports whether a worker gets an overlay instead of its own copy of the inputs. An overlay differs from a
@@ -36,7 +37,7 @@ func wantsOverlay(ctx context.Context, l *launch) bool {
 
 	err := checkOverlay(l)
 	if err == nil {
-		err = x.overlays.check(ctx, x, l.spec.Slot)
+		err = x.overlays.check(ctx, l)
 	}
 	if err == nil {
 		return true
@@ -67,8 +68,6 @@ func checkOverlay(l *launch) error {
 		return errors.New("the host is a guest")
 	case p.Stdin != "":
 		return errors.New("the standard input is one of the input files")
-	case len(p.Live)+len(p.Checkpoint) > 0:
-		return errors.New("the job has checkpoints or live files")
 	case !l.attempt.start.From.Root.IsZero():
 		return errors.New("the worker continues from saved files")
 	case l.attempt.tasks != nil && hasProgramPerTask(l.attempt.tasks.table):
@@ -103,25 +102,29 @@ func usesOtherWorkersDir(l *launch) bool {
 // An overlayTrial finds out once whether overlays work in the pilot's directory. The version of Linux would be a poor
 // guide, because the answer also depends on security modules and on the file system.
 type overlayTrial struct {
-	mu   sync.Mutex
-	done bool
-	err  error
+	mu            sync.Mutex
+	done          bool
+	err           error
+	reportsWrites bool // see [snapshot.ReportsWrites]
 }
 
-func (o *overlayTrial) check(ctx context.Context, x *Executor, slot int) error {
+func (o *overlayTrial) check(ctx context.Context, l *launch) error {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if !o.done {
-		if err := tryOverlay(ctx, x, slot); err != nil {
+		if err := o.try(ctx, l.x, l.spec.Slot); err != nil {
 			o.err = fmt.Errorf("this host cannot mount one: %w", err)
 		}
 		o.done = ctx.Err() == nil
 	}
+	if o.err == nil && !o.reportsWrites && len(l.program.Checkpoint) > 0 {
+		return errors.New("checkpoints need inotify events, and this host reports none for an overlay")
+	}
 	return o.err
 }
 
-// tryOverlay changes files on an overlay, and checks that the upper layer shows all the changes.
-func tryOverlay(ctx context.Context, x *Executor, slot int) error {
+// try changes files on an overlay, and checks that the upper layer shows all the changes.
+func (o *overlayTrial) try(ctx context.Context, x *Executor, slot int) error {
 	lower := x.Dir.Own("overlay-trial")
 	defer disk.Remove(lower) //nolint:errcheck // a leftover is removed with the session's directory
 	err := errors.Join(os.MkdirAll(filepath.Join(lower, "d", "e"), 0o700), os.WriteFile(filepath.Join(lower, "f"), nil, 0o600))
@@ -144,10 +147,14 @@ func tryOverlay(ctx context.Context, x *Executor, slot int) error {
 	}
 
 	host := enclosure{x: x, driver: nativeDriver{}}
-	script := []string{"/bin/sh", "-c", "echo >>f && rmdir d/e d && mkdir -m 700 d"}
-	if _, err := host.output(ctx, process.Spec{Slot: slot, ID: "overlay-trial", Argv: script, Env: []string{"PATH=/usr/bin:/bin"}}); err != nil {
+	run := func(script string) error {
+		_, err := host.output(ctx, process.Spec{Slot: slot, ID: "overlay-trial", Argv: []string{"/bin/sh", "-c", script}, Env: []string{"PATH=/usr/bin:/bin"}})
 		return err
 	}
+	if err := run("echo >>f && rmdir d/e d && mkdir -m 700 d"); err != nil {
+		return err
+	}
+	o.reportsWrites = snapshot.ReportsWrites(dir.Own(), func() { _ = run("echo >>f") }) // a failure causes no event
 
 	var found []changes.Kind
 	err = tracker.Scan(ctx, func(c changes.Change) error {

@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"maps"
 	"os"
+	"path"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -367,17 +368,31 @@ func (c *Checkpoints) Restore(ctx context.Context, v *Version, replaceInputs boo
 			r.Removed = r.Removed || !isDir
 		}
 	}
+	lower, err := disk.OpenRoot(c.seenAs)
+	if err != nil {
+		return r, err
+	}
+	defer lower.Close()
 	var missing []File
 	for _, f := range v.Files {
 		switch {
 		case present[f.Path]:
-		case tree.IsBelowLink(root, f.Path):
+		case tree.IsBelowLink(root, f.Path), c.Overlay != nil && usesInputLink(root, lower, v, &f):
 			r.Links = append(r.Links, f.Path)
-		case !replaceInputs && c.replacesInput(root, &f):
+		case !replaceInputs && (c.replacesInput(root, &f) || c.replacesInput(lower, &f)):
 			r.Inputs = append(r.Inputs, f.Path)
 		default:
 			root.Remove(f.Path) // an input may have this name; if it cannot be removed, WriteFiles fails
 			missing = append(missing, f)
+		}
+	}
+	for i := 0; c.Overlay != nil && i < len(missing); i++ {
+		dir := missing[i].Path
+		if missing[i].Mode&wire.ModeDir == 0 {
+			dir = path.Dir(dir)
+		}
+		if err := c.Overlay.CopyUp(dir); err != nil {
+			return r, err
 		}
 	}
 	links, err := WriteFiles(ctx, v, missing, root, c.Umask)

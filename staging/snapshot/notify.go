@@ -18,6 +18,9 @@ type history struct {
 	count    uint64
 	last     map[string]event
 	pending  bool // a relevant event has occurred since the last wait
+	// onOverlay is set for the upper layer of an overlay. The kernel renames files into it when it copies them up, so
+	// only a rename from a watched directory counts as the program's.
+	onOverlay bool
 }
 
 type event struct {
@@ -29,6 +32,20 @@ type event struct {
 func (h *history) writtenAfter(name, other string) bool {
 	e, ok := h.last[other]
 	return ok && h.last[name].seq > e.seq
+}
+
+// ReportsWrites calls write, which must write to an existing file in dir, and reports whether inotify has noticed. Old
+// versions of Linux report no writes for the upper layer of an overlay, and checkpoints depend on their order.
+func ReportsWrites(dir string, write func()) bool {
+	var n notifier
+	n.relevant = func(string, bool) bool { return true }
+	n.open()
+	defer n.close()
+	n.add(dir, "")
+
+	write()
+	n.drain()
+	return n.count > 0
 }
 
 // renamed reports whether a file, or a directory above it, is known to have been renamed into

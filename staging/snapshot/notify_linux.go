@@ -25,6 +25,8 @@ type notifier struct {
 	fd   int
 	dirs map[int32]string // watched directories, by watch descriptor
 	buf  []byte
+	// cookie identifies the last rename out of a watched directory.
+	cookie uint32
 }
 
 const (
@@ -90,7 +92,12 @@ func (n *notifier) take(b []byte) {
 		wd, mask := int32(binary.NativeEndian.Uint32(b)), binary.NativeEndian.Uint32(b[4:])
 		end := unix.SizeofInotifyEvent + int(binary.NativeEndian.Uint32(b[12:]))
 		name := path.Join(n.dirs[wd], unix.ByteSliceToString(b[unix.SizeofInotifyEvent:end]))
+		cookie := binary.NativeEndian.Uint32(b[8:])
 		b = b[end:]
+
+		if mask&unix.IN_MOVED_FROM != 0 {
+			n.cookie = cookie
+		}
 		switch {
 		case mask&unix.IN_Q_OVERFLOW != 0, len(n.last) > 2*maxFiles:
 			clear(n.last)
@@ -102,7 +109,7 @@ func (n *notifier) take(b []byte) {
 			delete(n.last, name)
 		case mask&writes != 0:
 			n.count++
-			n.last[name] = event{n.count, mask&unix.IN_MOVED_TO != 0}
+			n.last[name] = event{n.count, mask&unix.IN_MOVED_TO != 0 && (!n.onOverlay || cookie == n.cookie)}
 		}
 		n.pending = true
 	}
@@ -116,19 +123,24 @@ func (n *notifier) close() {
 }
 
 // BeingWritten returns a function that reports whether one of the processes has a given file below dir
-// open for writing.
-func BeingWritten(dir string, pids []int) func(fs.FileInfo) bool {
+// open for writing. The processes see dir under the path seenAs.
+func BeingWritten(dir, seenAs string, pids []int) func(fs.FileInfo) bool {
 	inodes := make(map[uint64]bool)
 	for _, pid := range pids {
 		fds := "/proc/" + strconv.Itoa(pid) + "/fd/"
 		entries, _ := os.ReadDir(fds) // the process may have ended
 		for _, e := range entries {
 			// Do not stat files outside dir, because their file server may hang.
-			if target, _ := os.Readlink(fds + e.Name()); !strings.HasPrefix(target, dir) {
+			target, _ := os.Readlink(fds + e.Name())
+			rest, inside := strings.CutPrefix(target, seenAs)
+			var link, file unix.Stat_t
+			if !inside || unix.Lstat(fds+e.Name(), &link) != nil || link.Mode&unix.S_IWUSR == 0 {
 				continue
 			}
-			var link, file unix.Stat_t
-			if unix.Lstat(fds+e.Name(), &link) == nil && link.Mode&unix.S_IWUSR != 0 && unix.Stat(fds+e.Name(), &file) == nil {
+			if unix.Stat(fds+e.Name(), &file) == nil {
+				inodes[file.Ino] = true
+			}
+			if seenAs != dir && unix.Lstat(dir+rest, &file) == nil { // an overlay shows the inode number of the lower file
 				inodes[file.Ino] = true
 			}
 		}

@@ -1,6 +1,7 @@
 package snapshot_test
 
 import (
+	"fmt"
 	"maps"
 	"os"
 	"path/filepath"
@@ -106,5 +107,37 @@ func TestCheckpointLinks(t *testing.T) {
 				p.Errorf("reading the link %s -> %s: got %q, %v", name, target, got, err)
 			}
 		}
+	})
+}
+
+// The upper layer of an overlay lacks the inputs, but a restore must treat them as it does in a copy.
+func TestRestoreIntoUpperLayer(t *testing.T) {
+	withInotifyAndPolling(t, func(p *program) {
+		p.write("d/input", "changed")
+		p.write("d/state", "1")
+		p.must(os.Mkdir("d/shared", 0o700))
+		p.write("d/shared/below", "2")
+		p.must(os.Symlink("shared/below", "d/through"))
+		v, err := snapshot.ReadCheckpoint(p.Context(), p.Config)
+		p.must(err)
+		defer v.Release()
+
+		lower := p.TempDir()
+		p.must(os.Mkdir(lower+"/d", 0o700))
+		p.write(lower+"/d/input", "unchanged")
+		p.must(os.Symlink(p.TempDir(), lower+"/d/shared"))
+		p.Dir = p.TempDir()
+		p.Overlay = &snapshot.Overlay{Lower: lower, CopyUp: func(string) error { return nil }}
+		c, err := snapshot.NewCheckpoints(p.Context(), p.Config)
+		p.must(err)
+		defer c.Close()
+
+		r, err := c.Restore(p.Context(), v, false)
+		p.must(err)
+		if got, want := fmt.Sprint(r.Inputs, r.Links), "[d/input d/shared] [d/shared/below d/through]"; got != want {
+			p.Errorf("the skipped inputs and links are %s, want %s", got, want)
+		}
+		_, err = os.Stat(p.Dir + "/d/state")
+		p.must(err)
 	})
 }

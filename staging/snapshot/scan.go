@@ -37,11 +37,14 @@ type Config struct {
 	Poll bool
 	// Umask is the program's umask. Restored files and their directories are created under it.
 	Umask disk.Umask
+	// Overlay is nil unless the program runs on an overlay mount.
+	Overlay *Overlay
 }
 
 // A scanner finds and reads the files that a program has created or changed.
 type scanner struct {
 	Config
+	seenAs  string // the path under which the program sees Dir
 	matches func(name string) bool
 	inputs  changes.Baseline // files that existed before the program started
 	clock   *changes.Clock
@@ -84,7 +87,13 @@ func newScanner(cfg Config, matches func(string) bool) (t *scanner, err error) {
 	if cfg.Dir, err = filepath.EvalSymlinks(cfg.Dir); err != nil { //nolint:forbidigo // the program has not started yet
 		return nil, err
 	}
-	t = &scanner{Config: cfg, matches: matches, clock: changes.NewClock(cfg.Dir)}
+	t = &scanner{Config: cfg, seenAs: cfg.Dir, matches: matches, clock: changes.NewClock(cfg.Dir)}
+	if cfg.Overlay != nil {
+		if t.seenAs, err = filepath.EvalSymlinks(cfg.Overlay.Lower); err != nil { //nolint:forbidigo // likewise
+			return nil, err
+		}
+		t.events.onOverlay = true
+	}
 	t.events.relevant = func(name string, isDir bool) bool { return matches(name) || isDir && cfg.Globs.Enters(name) }
 	return t, nil
 }
@@ -172,7 +181,7 @@ func (t *scanner) scan(ctx context.Context, captured map[string]capturedFile) (m
 // verify compares a captured file with the entry that has its path and stamp, and returns the updated record.
 func (t *scanner) verify(f capturedFile, e *changes.Entry) capturedFile {
 	if f.Link != "" {
-		if target, _ := e.Dir.Readlink(e.Base); portableTarget(t.Dir, e.Path, target) != f.Link {
+		if target, _ := e.Dir.Readlink(e.Base); t.linkTarget(e.Path, target) != f.Link {
 			f.stamp.Changed = 0
 		}
 	}
@@ -218,7 +227,7 @@ func (t *scanner) each(names []string, visit func([]*entry) error) error {
 	for some := range slices.Chunk(names, maxOpen) {
 		var list []*entry
 		for _, name := range some {
-			if e, failed := openEntry(root, name); failed == nil {
+			if e, failed := t.openEntry(root, name); failed == nil {
 				list = append(list, e)
 			} else if !errors.Is(failed, fs.ErrNotExist) {
 				err = failed
@@ -239,7 +248,7 @@ func (t *scanner) each(names []string, visit func([]*entry) error) error {
 	return nil
 }
 
-func openEntry(root *os.Root, name string) (e *entry, err error) {
+func (t *scanner) openEntry(root *os.Root, name string) (e *entry, err error) {
 	e = new(entry)
 	if e.info, err = root.Lstat(name); err != nil {
 		return nil, err
@@ -251,7 +260,7 @@ func openEntry(root *os.Root, name string) (e *entry, err error) {
 	case !e.info.Mode().IsRegular():
 		e.Mode |= wire.ModeLink
 		e.Link, err = root.Readlink(name)
-		e.Link = portableTarget(filepath.Clean(root.Name()), name, e.Link)
+		e.Link = t.linkTarget(name, e.Link)
 	default:
 		if e.file, err = root.OpenFile(name, disk.ReadFlags, 0); err != nil {
 			return nil, err
@@ -299,7 +308,7 @@ const clockTick = 10 * time.Millisecond
 func (t *scanner) findWriters(ctx context.Context, list []*entry) {
 	backoff.Sleep(ctx, clockTick) // few stamps are recent after this, so few chunks must be read again
 	pids := t.Processes()
-	written := BeingWritten(t.Dir, pids)
+	written := BeingWritten(t.Dir, t.seenAs, pids)
 	for _, e := range list {
 		e.complete = e.file == nil || len(pids) > 0 && !written(e.info)
 	}

@@ -1,0 +1,53 @@
+package snapshot
+
+import (
+	"errors"
+	"os"
+	"path"
+	"strings"
+	"syscall"
+
+	"github.com/zorilla-grid/zorilla/staging/tree"
+)
+
+// An Overlay describes the mount on which a program runs. [Config.Dir] is then in its upper layer, and has only the files
+// that the program has created or opened for writing.
+type Overlay struct {
+	// Lower is the path under which the program sees the directory. This process finds only the inputs there.
+	Lower string
+	// CopyUp creates those directories on a slash-separated path in the upper layer that exist in the lower one.
+	CopyUp func(dir string) error
+}
+
+// linkTarget returns the target that a link of the program has in a snapshot; see [portableTarget].
+func (t *scanner) linkTarget(name, target string) string {
+	inDir := target
+	if rest, ok := strings.CutPrefix(target, t.seenAs+"/"); ok {
+		inDir = t.Dir + "/" + rest
+	}
+	if portable := portableTarget(t.Dir, name, inDir); portable != inDir {
+		return portable
+	}
+	return portableTarget(t.seenAs, name, target)
+}
+
+// usesInputLink reports whether an entry of the checkpoint v is below a link in the lower layer, or is a link that may
+// lead out of the directory through one. A [tree.Writer] checks that only for the upper layer.
+func usesInputLink(upper, lower *os.Root, v *Version, f *File) bool {
+	if _, err := upper.Lstat(path.Dir(f.Path)); err != nil && tree.IsBelowLink(lower, f.Path) {
+		return true
+	}
+	if f.Link == "" {
+		return false
+	}
+
+	target := path.Join(path.Dir(f.Path), f.Link)
+	for dir := path.Dir(target); dir != "."; dir = path.Dir(dir) {
+		if other := v.Find(dir); other != nil && other.Link != "" {
+			return true
+		}
+	}
+	_, err := lower.Stat(target)
+	_, isSystem := errors.AsType[syscall.Errno](err) // os.Root has its own error for a path that leads out
+	return err != nil && !isSystem
+}
