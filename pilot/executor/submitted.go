@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 
@@ -16,6 +17,7 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/enter"
 	"github.com/zorilla-grid/zorilla/pilot/process/mountns"
 	"github.com/zorilla-grid/zorilla/staging"
+	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 // submitPaths is a pilot's state for jobs from zorilla's sbatch. Such jobs see their files at the same
@@ -79,6 +81,9 @@ func exposeSubmitPaths(ctx context.Context, l *launch) (func(), error) {
 		if !l.plan.Root.IsOwn() {
 			paths.checked.Store(s.Root, true)
 		}
+		if err := bindMissingParent(l, s.Root); err != nil {
+			return nil, err
+		}
 		for _, b := range binds {
 			l.bind(b)
 		}
@@ -93,6 +98,24 @@ func exposeSubmitPaths(ctx context.Context, l *launch) (func(), error) {
 	}
 	undo, err := paths.link(ctx, binds)
 	return undo.run, err
+}
+
+// bindMissingParent mounts the directory above the worker's project at the parent of root, if the host lacks that parent.
+// Files that the job writes to ../results are then results. Otherwise they would be written to a tmpfs.
+func bindMissingParent(l *launch, root string) error {
+	parent := filepath.Dir(root)
+	hidesBind := slices.ContainsFunc(l.entry.Binds, func(b mountns.Bind) bool { return isBelow(b.Path, parent) })
+	if l.plan.Root.IsIsolated() || exists(parent) || hidesBind {
+		return nil
+	}
+
+	above, err := disk.OpenRoot(filepath.Dir(l.dir.Path()))
+	if err != nil {
+		return err
+	}
+	defer above.Close()
+	l.bind(mountns.Bind{Path: parent, Real: filepath.Dir(l.dir.Path())})
+	return above.MkdirAll(filepath.Base(root), 0o700) // the mount point of the project
 }
 
 // resolveSource returns the directory to mount for b. A sandbox must already contain it, because the job's links and
