@@ -19,6 +19,10 @@ type Bundle struct {
 	// It saves the launcher a download. The sender may always omit it.
 	Outputs []byte `cbor:"21,keyasint,omitempty"`
 
+	// Bulky means that some task has files or long outputs. Such a bundle is acknowledged as soon as it is
+	// stored, because the next tasks may be waiting for its disk space.
+	Bulky bool `cbor:"23,keyasint,omitempty"`
+
 	// Worker is set for the results of a worker, which have no Seq and no tasks. See [WorkerBundle].
 	Worker *WorkerEnd `cbor:"22,keyasint,omitempty"`
 }

@@ -17,7 +17,7 @@ import (
 
 // protocolDigests has the digest of the messages for each value of [wire.Protocol].
 var protocolDigests = map[int]string{
-	1: "015ef83db111dc4e6890e2e23918a593",
+	1: "e2983fcea4fb6b28e0814781cda4183a",
 }
 
 // messagePackages lists the packages that declare messages between nodes.

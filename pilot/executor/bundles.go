@@ -14,7 +14,6 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/zorilla-grid/zorilla/gat/backoff"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core/sweep"
 	"github.com/zorilla-grid/zorilla/pilot/host/sessiondir"
@@ -32,19 +31,18 @@ type bundles struct {
 	dir string
 	log *slog.Logger
 
+	backlog  *backlog
 	removing sync.Mutex // held while a bundle is removed, because thousands may be discarded at once
 
-	mu            sync.Mutex
-	err           error              // error from creating dir
-	created       bool               // creation of dir has been attempted
-	first         time.Time          // when the first task ended
-	current       *bundle            // the bundle to which new results are added, or nil
-	last          uint64             // number of the newest bundle
-	closed        []*bundle          // completed bundles not yet reported to the node's state machine, in order
-	reporting     bool               // a goroutine is running reportClosed
-	reported      map[uint64]*bundle // reported bundles that the launcher has not stored yet, by number
-	lastDiskCheck time.Time          // time of the last disk check
-	diskFull      bool               // the disk was full at the last check
+	mu        sync.Mutex
+	err       error              // error from creating dir
+	created   bool               // creation of dir has been attempted
+	first     time.Time          // when the first task ended
+	current   *bundle            // the bundle to which new results are added, or nil
+	last      uint64             // number of the newest bundle
+	closed    []*bundle          // completed bundles not yet reported to the node's state machine, in order
+	reporting bool               // a goroutine is running reportClosed
+	reported  map[uint64]*bundle // reported bundles that the launcher has not stored yet, by number
 }
 
 // bundle holds the results of tasks that ended at about the same time.
@@ -53,6 +51,7 @@ type bundle struct {
 	set        *resultSet
 	dir        string
 	created    bool        // dir exists
+	taskDirs   int         // number of tasks that had a directory
 	root       *os.Root    // the open directory dir; open while its files can be downloaded
 	times      []time.Time // end time of each task
 	packed     []byte      // short stdout and stderr of the tasks, in the format of [sweep.Output]
@@ -60,7 +59,7 @@ type bundle struct {
 }
 
 func newBundles(ctx context.Context, x *Executor, job wire.JobID) *bundles {
-	return &bundles{
+	s := &bundles{
 		x:        x,
 		job:      job,
 		ctx:      ctx,
@@ -68,6 +67,8 @@ func newBundles(ctx context.Context, x *Executor, job wire.JobID) *bundles {
 		log:      x.Log.With("job", job.Short()),
 		reported: make(map[uint64]*bundle),
 	}
+	s.backlog = newBacklog(s.dir, x.diskFree, s.log)
+	return s
 }
 
 // ready creates the directory for the bundles on the first call. Every call returns the error from
@@ -79,41 +80,6 @@ func (s *bundles) ready() error {
 		s.created, s.err = true, os.Mkdir(s.dir, 0o700)
 	}
 	return s.err
-}
-
-// minFreeBytes is the number of bytes that must remain free on the disk while results wait for the launcher.
-const minFreeBytes = 512 << 20
-
-const diskCheckInterval = time.Second // interval between disk checks
-
-// awaitDiskSpace blocks while there are undelivered results and less than minFreeBytes is free on the disk.
-func (s *bundles) awaitDiskSpace(ctx context.Context) {
-	for logged := false; ; logged = true {
-		s.mu.Lock()
-		check := len(s.reported) > 0 && time.Since(s.lastDiskCheck) >= diskCheckInterval
-		if check {
-			s.lastDiskCheck = time.Now()
-		}
-		s.diskFull = s.diskFull && len(s.reported) > 0
-		full := s.diskFull
-		s.mu.Unlock()
-		if check {
-			free, err := s.x.diskFree(s.dir)
-			full = err == nil && free < minFreeBytes
-			s.mu.Lock()
-			s.diskFull = full
-			s.mu.Unlock()
-		}
-		if !full {
-			return
-		}
-		if !logged {
-			s.log.Warn("disk is full of undelivered results, pausing new tasks")
-		}
-		if !backoff.Sleep(ctx, diskCheckInterval) {
-			return
-		}
-	}
 }
 
 // taskResult is the output of one task.
@@ -141,7 +107,10 @@ func (s *bundles) add(end wire.TaskEnd, result taskResult) {
 	}
 	b.packed = append(b.packed, result.packed...)
 	end.Warnings = result.warnings
+	s.backlog.add(result.dir != "")
 	if result.dir != "" {
+		b.taskDirs++
+		b.Bulky = true
 		if err := b.take(result.dir, end.Index); err != nil {
 			s.log.Warn("cannot store task results", "task", end.Index, "error", err)
 			end.Exit = wire.Exit{Reason: wire.ExitLost, Why: wire.Reason{Code: wire.ReasonResultsNotStored, Detail: wire.Text(err.Error())}}
@@ -338,6 +307,7 @@ func (s *bundles) remove(b *bundle) {
 	if b.created {
 		err = errors.Join(err, disk.Remove(b.dir))
 	}
+	s.backlog.remove(len(b.Ended), b.taskDirs)
 	if err != nil {
 		s.log.Warn("cannot remove delivered results", "error", err)
 	}

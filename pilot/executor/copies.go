@@ -154,11 +154,8 @@ var errNoRoom = unfitError{errors.New("the host has no room for another copy of 
 // quarters of the space and the inodes that would otherwise be free. The rest is for the results.
 func hasRoom(x *Executor, size *inputSize, copies int64) bool {
 	fits := func(free, each int64) bool { return free-each >= (free+copies*each)/4 }
-	if free, err := x.diskFree(x.Dir.Path); err == nil && !fits(free, size.bytes) {
-		return false
-	}
-	free, isLimited := disk.FreeInodes(x.Dir.Path)
-	return !isLimited || fits(free, size.entries)
+	bytes, inodes := x.diskFree(x.Dir.Path)
+	return fits(bytes, size.bytes) && fits(inodes, size.entries)
 }
 
 // A copyPacer makes the copies of the inputs for a sweep's workers a few at a time. The first workers can then run tasks

@@ -114,7 +114,7 @@ type Executor struct {
 	siteInputs map[wire.JobID][]*siteInput
 
 	// Tests replace the following functions.
-	diskFree   func(path string) (int64, error)
+	diskFree   func(dir string) (bytes, inodes int64)
 	features   func() []string               // returns the features of the host's processor
 	tasksEnded func(wire.JobID, wire.Bundle) // reports a bundle of task results to the node's state machine
 
@@ -187,7 +187,7 @@ func New(cfg Config) (*Executor, error) {
 		tasks:        make(map[wire.JobID]*tasks),
 		siteInputs:   make(map[wire.JobID][]*siteInput),
 		watchdog:     watchdog,
-		diskFree:     disk.Free,
+		diskFree:     diskFree,
 		tasksEnded: func(job wire.JobID, b wire.Bundle) {
 			cfg.Agent.Do(func(now time.Duration, n *core.Node) { n.TasksEnded(now, job, b) })
 		},

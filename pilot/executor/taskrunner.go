@@ -66,6 +66,7 @@ func (t *attempt) runTasks(ctx context.Context, worker *launch) (wire.Result, er
 	t.started(worker, os.Getpid())
 	defer t.tasks.leave(t.start.Key)
 	l := new(launch) // reused, to save an allocation for each task
+	backlog := t.tasks.results.backlog
 	for {
 		next, err := t.tasks.next(ctx, t.start.Key)
 		if err != nil {
@@ -78,10 +79,13 @@ func (t *attempt) runTasks(ctx context.Context, worker *launch) (wire.Result, er
 		}
 		l.initTask(worker, next)
 		end := wire.TaskEnd{Start: clock.Now()}
-		began := time.Now()
+		began, mark := time.Now(), backlog.mark()
 		end.Exit, err = t.runTask(ctx, l)
 		end.Took = time.Since(began)
 		t.tasks.ran(end.Took)
+		if backlog.starved(mark, err != nil || !end.Exit.OK(), &l.slot.outputs.stderr) {
+			end.Exit = wire.Exit{Reason: wire.ExitDrained} // the task is queued again
+		}
 		end.CPU, end.Memory = l.cpu, l.peakMemory
 		t.awaitInventory()
 		if err := t.finishTask(ctx, l, end, err); err != nil {
@@ -188,8 +192,8 @@ func (t *attempt) runTaskProcess(ctx context.Context, l *launch) (wire.Exit, err
 func (t *attempt) finishTask(ctx context.Context, l *launch, end wire.TaskEnd, runErr error) error {
 	files, err := l.resetSlot(ctx, end.Exit)
 	err = errors.Join(runErr, err)
-	killed := t.killer.wasKilled()
-	if err == nil && !killed {
+	drained := t.killer.wasKilled() || end.Exit.Reason == wire.ExitDrained
+	if err == nil && !drained {
 		var result taskResult
 		result, err = l.slot.outputs.take(l.task, files)
 		if err == nil {
@@ -199,7 +203,7 @@ func (t *attempt) finishTask(ctx context.Context, l *launch, end wire.TaskEnd, r
 		}
 	}
 	end.Exit = wire.Exit{Reason: wire.ExitDrained}
-	if !killed {
+	if !drained {
 		end.Exit = wire.Exit{Reason: wire.ExitLost, Why: wire.ReasonOf(err)}
 	}
 	t.discardTaskOutput(l.slot)

@@ -147,7 +147,7 @@ var errOverQuota = errors.New("the slot was given to another job")
 // workers start slowly would replace each other's workers without running any task.
 func (s *tasks) next(ctx context.Context, worker wire.Key) (task, error) {
 	for ctx.Err() == nil {
-		s.results.awaitDiskSpace(ctx)
+		s.results.backlog.await(ctx, s.results.idle)
 		s.mu.Lock()
 		worked := s.workers[worker]
 		s.workers[worker] = worked || len(s.waiting) > 0

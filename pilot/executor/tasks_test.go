@@ -530,13 +530,18 @@ func TestTasksWalltime(t *testing.T) {
 	}
 }
 
-// No task starts while undelivered results fill the disk. Tasks resume when the launcher has stored the
-// results.
+// A task that runs out of space beside undelivered results is returned to the queue. No task starts until the
+// launcher has stored those results. If the task then fails again, its exit counts.
 func TestTasksWaitForDiskSpace(t *testing.T) {
-	s := newSweep(t, 1, nil, wire.Program{Argv: []string{"/bin/true"}}, &sweep.Task{}, &sweep.Task{})
-	s.x.diskFree = func(string) (int64, error) { return minFreeBytes - 1, nil }
+	s := newSweep(t, 1, nil, wire.Program{Argv: []string{"/bin/sh", "-c", "?"}}, taskWithArgs("echo >result"), taskWithArgs("echo >partial; echo 'Disk quota exceeded, No space left on device' >&2; exit 1"))
 	s.sendBatch(false, 0, 1)
 	s.awaitEnds(1)
+	s.sendBatch(false, 1, 1)
+	ends, places := s.awaitEnds(1)
+	if _, err := os.Stat(places[1]); ends[0].Exit.Reason != wire.ExitDrained || err == nil {
+		t.Fatalf("the task ended as %s, and the error for its directory is %v; want it drained, without results", exits(ends), err)
+	}
+
 	s.sendBatch(false, 1, 1)
 	select {
 	case b := <-s.bundles:
@@ -544,7 +549,9 @@ func TestTasksWaitForDiskSpace(t *testing.T) {
 	case <-time.After(diskCheckInterval / 4): // a task that is not held back ends within milliseconds
 	}
 	s.x.Apply(t.Context(), core.Effects{Discards: []wire.BundleID{{Job: s.job, Seq: 1}}})
-	s.awaitEnds(1)
+	if ends, _ := s.awaitEnds(1); exits(ends) != "1:exited:1" {
+		t.Errorf("the task ended as %s, want its own exit status", exits(ends))
+	}
 }
 
 // BenchmarkTasks runs tasks that do nothing, two at a time.

@@ -202,13 +202,14 @@ func (x *Executor) watchDisk(ctx context.Context, evicted func(wire.JobID, error
 	}
 }
 
-// diskFree is like [disk.Free], but reports a full disk when three quarters of the limit are in use. A sweep then
-// waits for its results to be delivered, and is not evicted.
-func (w *watchdog) diskFree(path string) (int64, error) {
+// diskFree is like the function [diskFree], but reports a full disk when three quarters of the limit are in use. A
+// sweep then waits for its results to be delivered, and is not evicted.
+func (w *watchdog) diskFree(dir string) (bytes, inodes int64) {
+	bytes, inodes = diskFree(dir)
 	if w.diskUsed.Load() > w.limits[quota.Disk]/4*3 {
-		return 0, nil
+		bytes = 0
 	}
-	return disk.Free(path)
+	return bytes, inodes
 }
 
 // programSize returns the size of the pilot's copy of its binary. The session does not cause that file, so it does

@@ -123,6 +123,7 @@ type pilot struct {
 	excused map[uint32]bool // on a guest: the tasks that it has lost once; see [pilot.excuses]
 
 	known, delivered, announced uint64 // numbers of the newest result bundle that was reported, delivered, and announced to the pilot as delivered
+	bulky                       uint64 // number of the newest bundle that is [wire.Bundle.Bulky]
 	gathers                     []gather
 	unrecorded                  []uint64 // downloaded result bundles that wait for [Dispatcher.Recorded]
 

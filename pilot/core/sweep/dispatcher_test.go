@@ -47,6 +47,28 @@ func TestWorkersStayBusy(t *testing.T) {
 	}
 }
 
+// A pilot may delete results with files as soon as they are stored, because its next tasks may need the space.
+func TestBulkyBundleIsAcknowledgedAtOnce(t *testing.T) {
+	w := newWorld(t, sweep.Spec{Tasks: 2})
+	w.bulky, w.rtt = true, time.Millisecond
+	w.took = func(*machine, uint32) time.Duration { return time.Minute }
+	m := w.add("a", 1)
+	var stored time.Duration
+	w.fetch = func(*machine) string {
+		if stored == 0 {
+			stored = w.now
+			w.after(100*time.Millisecond, func() {
+				if len(m.kept) > 0 {
+					t.Errorf("the pilot still has the bundle %v after its download", w.now-stored)
+				}
+			})
+		}
+		return ""
+	}
+	w.run(time.Hour)
+	w.complete(2)
+}
+
 // Tasks that wait at a slow pilot are moved to an idle pilot.
 func TestLastTasksMoveToIdlePilot(t *testing.T) {
 	w := newWorld(t, sweep.Spec{Tasks: 400})

@@ -58,7 +58,7 @@ func (d *Dispatcher) Report(now time.Duration, from wire.NodeID, rep *wire.TaskR
 		if p.incarnation != 0 {
 			d.Lost(from)
 		}
-		p.incarnation, p.known, p.delivered, p.announced, p.replay = rep.Life, 0, 0, 0, 0
+		p.incarnation, p.known, p.delivered, p.announced, p.bulky, p.replay = rep.Life, 0, 0, 0, 0, 0
 	}
 	if rep.Term < p.term {
 		d.send(now, p, fx)
@@ -77,6 +77,9 @@ func (d *Dispatcher) Report(now time.Duration, from wire.NodeID, rep *wire.TaskR
 	for i := range rep.Bundles {
 		if b := &rep.Bundles[i]; b.Seq == p.known+1 {
 			p.known = b.Seq
+			if b.Bulky {
+				p.bulky = b.Seq
+			}
 			d.take(now, p, b.Shifted(p.clock.offset, now), fx)
 			if b.Seq <= p.replay && !p.guest {
 				d.extendRollCall(now)
@@ -300,7 +303,7 @@ func (p *pilot) settle(now time.Duration) {
 	}
 	switch {
 	case p.delivered <= p.announced:
-	case p.slots == 0: // acknowledge at once, because the pilot may be waiting to exit
+	case p.slots == 0, p.announced < p.bulky: // acknowledge at once, because the pilot may be waiting to exit, or for disk space
 		p.ackAt = max(now, 1)
 	case p.ackAt == 0:
 		p.ackAt = now + quietPause

@@ -15,6 +15,8 @@ import (
 // world simulates a dispatcher, the queues of its pilots, and their environment: a network, executors that
 // run tasks, and a launcher that collects results.
 type world struct {
+	bulky bool // the tasks have files
+
 	t    *testing.T
 	d    *sweep.Dispatcher
 	now  time.Duration
@@ -317,7 +319,7 @@ func (w *world) flush(m *machine) {
 		return
 	}
 	m.seq++
-	b := wire.Bundle{Seq: m.seq, Ended: m.bundle[:min(len(m.bundle), wire.MaxEnded)], Root: wire.Digest{1, byte(m.life)}}
+	b := wire.Bundle{Seq: m.seq, Ended: m.bundle[:min(len(m.bundle), wire.MaxEnded)], Root: wire.Digest{1, byte(m.life)}, Bulky: w.bulky}
 	m.bundle = slices.Clone(m.bundle[len(b.Ended):])
 	m.kept[b.Seq] = b
 	w.pilot(m, func(fx *sweep.Effects) { m.q.Ended(w.now, b, fx) })
