@@ -32,12 +32,41 @@ type resultDownload struct {
 	wanted  glob.List      // the output globs, parsed from request.Wanted
 	writer  tree.Writer
 	budget  budget
+	local   localFiles
 	list    *listing     // nil until the root manifest has been read
 	leaf    *pendingLeaf // the manifest whose files are being downloaded; nil between two manifests
 
 	mu          sync.Mutex // guards the fields out, done and total, and also leaf.targets and leaf.remaining, while chunks arrive
 	out         Arrived
 	done, total int64 // bytes of file content received so far, and expected in total
+}
+
+// localFiles are the files of a set in the directory that [ResultRequest.Local] opens.
+type localFiles struct {
+	root *os.Root // nil if the files are on another machine
+	dirs disk.DirCache
+}
+
+// link creates a file as a hard link to its original, and reports whether it did. A file with several names is
+// never linked, because one of them may be outside the results.
+func (l *localFiles) link(w *tree.Writer, e *tree.Entry) bool {
+	if l.root == nil || e.File.Inode != 0 {
+		return false
+	}
+	dir, err := l.dirs.Open(l.root, parent(e.File.Path))
+	if err != nil {
+		return false
+	}
+	defer dir.Release()
+	return w.Link(e, dir)
+}
+
+func (l *localFiles) close() {
+	l.dirs.Close()
+	if l.root != nil {
+		l.root.Close()
+		l.root = nil
+	}
 }
 
 // errNotRequested means that a file set contains a file that matches none of the job's output globs.
@@ -63,6 +92,10 @@ func (a *resultDownload) fetch(ctx context.Context, r *ResultRequest, root *os.R
 	f := newFetcher(&r.Request)
 	defer f.close()
 	defer a.writer.Close()
+	if r.Local != nil {
+		a.local.root = r.Local()
+		defer a.local.close()
+	}
 	if err := a.resume(ctx, r, root, f); err != nil {
 		return err
 	}
@@ -150,6 +183,7 @@ func (a *resultDownload) fetchLeaf(ctx context.Context, f *fetcher) error {
 			return err
 		}
 	}
+	a.reportProgress() // linked files are complete
 	for i, e := range l.entries {
 		if err := a.prepare(e, l.remaining[i]); err != nil {
 			return writeError(e.File, err)
@@ -198,7 +232,11 @@ func (a *resultDownload) add(i int) error {
 		a.out.Files++
 		a.out.Bytes += f.Size
 		a.reportIfLimited(f)
-		a.leaf.expect(i, e)
+		if a.local.link(&a.writer, e) {
+			a.done += storedBytes(f)
+		} else {
+			a.leaf.expect(i, e)
+		}
 	}
 	if a.out.Outside == "" && f.Mode&wire.ModeDir == 0 && a.isOutside(f) {
 		a.out.Outside = f.Path

@@ -59,6 +59,10 @@ type ResultRequest struct {
 	// the field Place, which returns the final local path of a result file.
 	Seen  *Seen
 	Place func(name string) string
+	// Local, if not nil, opens the directory on this machine that holds the files of the set, or returns nil. No
+	// program may use that directory any more. Where possible, its files become hard links in the destination, and
+	// are neither copied nor verified. The holder completes the move when it removes the directory.
+	Local func() *os.Root
 	// Downloaded, if not nil, is called by [Results.Fetch] when all files have arrived, before they are
 	// moved into the worker's directory.
 	Downloaded func() error

@@ -35,6 +35,16 @@ func (localKind) traits(site *sites.Site) Traits {
 	}
 }
 
+// LocalDir returns the session's directory if the launcher itself starts the site's pilots on this machine.
+// Otherwise it returns "".
+func (s *Site) LocalDir() string {
+	hosts := s.allHosts()
+	if _, ok := s.driver.(localDriver); !ok || len(hosts) == 0 {
+		return ""
+	}
+	return hosts[0].dir()
+}
+
 // maxWorkersPerCore limits how many workers share one core of this machine.
 const maxWorkersPerCore = 8
 

@@ -13,6 +13,9 @@
 // or if the pilot cannot send some files, the set is parked: its host stores it until a lease expires, and
 // the run's ledger records where.
 //
+// At the local site, Receive creates hard links to the pilot's files where it can, and downloads the others. The
+// pilot's copy thus remains complete until the launcher has synced its own.
+//
 // The stdout and stderr of a worker arrive while it runs. [Outputs] accepts them only from the pilot that
 // has the rank's newest attempt. [Saves] stores the files of a stopped worker for its next attempt.
 //

@@ -40,6 +40,10 @@ type Config struct {
 	InPlace bool     // the results go to the user's directory, by --out .
 	Start   string   // the slash-separated directory in which programs start, below their working directory
 
+	// Copy forbids taking results from a pilot on this machine as hard links. Such a file's change time is updated
+	// when the pilot removes its own link.
+	Copy bool
+
 	Holders Holders
 	Library *staging.Library // serves saved files to the next attempt of a worker
 	Ledger  *record.Ledger   // records where undelivered results are stored on hosts
@@ -64,6 +68,7 @@ type Location struct {
 	Role   wire.Role
 	Site   *sites.Site
 	Local  bool          // the site is the launcher's machine
+	Dir    string        // the session's directory at the site "local:"; empty at any other site
 	Behind string        // the node's host; empty for the host that the launcher logs in to
 	Lease  time.Duration // lease of the workers at the site
 }

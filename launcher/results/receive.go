@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"path/filepath"
 	"sync"
 
@@ -12,6 +13,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
+	"github.com/zorilla-grid/zorilla/pilot/host/sessiondir"
 	"github.com/zorilla-grid/zorilla/staging"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
@@ -80,6 +82,7 @@ func (o *Outputs) Receive(ctx context.Context, set *ResultSet, store func(contex
 		Umask:   o.cfg.Out.Umask,
 		Limited: o.warnLimited,
 		Seen:    &o.Seen,
+		Local:   func() *os.Root { return o.openLocal(receiving, set) },
 	}
 	err := o.Retry(receiving, func() (int64, error) {
 		for receiving.Err() == nil {
@@ -106,6 +109,18 @@ func (o *Outputs) Receive(ctx context.Context, set *ResultSet, store func(contex
 		return &ParkedError{o.Park(ctx, set, err)}
 	}
 	return err
+}
+
+// openLocal opens the directory of a result set whose pilot is at the local site, or returns nil.
+func (o *Outputs) openLocal(ctx context.Context, set *ResultSet) *os.Root {
+	if o.cfg.Copy {
+		return nil
+	}
+	where, err := o.cfg.Holders.Locate(ctx, o.holder(set))
+	if err != nil || where.Dir == "" {
+		return nil
+	}
+	return sessiondir.OpenOffered(where.Dir, set.ID, set.Files.Root)
 }
 
 // NotWritten returns the reason for leaving results on their host after an error of this machine's disk.

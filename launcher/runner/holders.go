@@ -42,6 +42,7 @@ func (h holders) Locate(ctx context.Context, node wire.NodeID) (results.Location
 		Role:   peer.Role,
 		Site:   config,
 		Local:  !site.Traits().Remote,
+		Dir:    site.LocalDir(),
 		Behind: site.Behind(peer),
 		Lease:  h.leases.At(config),
 	}, nil

@@ -155,6 +155,7 @@ func (r *Runner) enter(ctx context.Context, j *jobRun) {
 		Wanted:  j.job.Outputs,
 		InPlace: j.job.InPlace,
 		Start:   start,
+		Copy:    j.job.InPlace && !j.sharesRecord(), // the session's next job would see a new change time as an edit
 		Holders: holders{r.agent, r.session, r.cfg.leases()},
 		Library: j.agent.Library(),
 		Ledger:  r.dir.Ledger,

@@ -52,7 +52,7 @@ func newAttempt(ctx context.Context, x *Executor, s core.Start) (*attempt, conte
 	}
 	t.ctx, t.cancel = context.WithCancel(ctx)
 	t.gate = newGate(t.ctx)
-	t.results = x.newResultSet(t.ctx, s.Key.Job, t.log, t.discard)
+	t.results = x.newResultSet(t.ctx, s.Key.Bundle(), t.log, t.discard)
 	starting, cancelStart := context.WithCancel(t.ctx)
 	t.killer.cancelStart = cancelStart
 	return t, starting

@@ -101,7 +101,7 @@ func (s *bundles) add(end wire.TaskEnd, result taskResult) {
 	if b == nil {
 		s.last++
 		b = &bundle{Bundle: wire.Bundle{Seq: s.last}, dir: filepath.Join(s.dir, strconv.FormatUint(s.last, 10))}
-		b.set = s.x.newResultSet(s.ctx, s.job, s.log.With("bundle", b.Seq), func() { s.remove(b) })
+		b.set = s.x.newResultSet(s.ctx, wire.BundleID{Job: s.job, Seq: b.Seq}, s.log.With("bundle", b.Seq), func() { s.remove(b) })
 		b.closeTimer = time.AfterFunc(sweep.BundleWait(now.Sub(s.first)), func() { s.finish(b) })
 		s.current = b
 	}

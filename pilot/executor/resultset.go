@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"os"
 	"strings"
 	"time"
 
@@ -25,7 +26,7 @@ import (
 // over to a hub, or parked: retained in a directory on a host for a later download.
 type resultSet struct {
 	x       *Executor
-	job     wire.JobID
+	id      wire.BundleID
 	log     *slog.Logger
 	ctx     context.Context // ends when the set is withdrawn
 	cancel  context.CancelFunc
@@ -35,11 +36,12 @@ type resultSet struct {
 	// change afterwards.
 	dir     sessiondir.Movable // contains the files; nil if there is no directory
 	files   *staging.Collected // nil if there are no files
+	link    string             // leads a launcher on this host to dir; empty if there is none
 	outputs []*output          // a worker's stdout and stderr; those of tasks are among the files
 }
 
-func (x *Executor) newResultSet(ctx context.Context, job wire.JobID, log *slog.Logger, discard func()) *resultSet {
-	r := &resultSet{x: x, job: job, log: log, discard: discard}
+func (x *Executor) newResultSet(ctx context.Context, id wire.BundleID, log *slog.Logger, discard func()) *resultSet {
+	r := &resultSet{x: x, id: id, log: log, discard: discard}
 	r.ctx, r.cancel = context.WithCancel(ctx)
 	return r
 }
@@ -47,7 +49,8 @@ func (x *Executor) newResultSet(ctx context.Context, job wire.JobID, log *slog.L
 // offer lets the launcher and the site's hub fetch the files, and returns the name of their set.
 func (r *resultSet) offer(files *staging.Collected) staging.Name {
 	r.files = files
-	r.x.Agent.Library().Add(r.job, files.Set)
+	r.x.Agent.Library().Add(r.id.Job, files.Set)
+	r.link = r.x.Dir.Offer(r.id, files.Set.Root(), r.dir.Path())
 	return files.Set.Name()
 }
 
@@ -55,7 +58,10 @@ func (r *resultSet) offer(files *staging.Collected) staging.Name {
 func (r *resultSet) withdraw() {
 	r.cancel()
 	if r.files != nil {
-		r.x.Agent.Library().Remove(r.job, r.files.Set)
+		r.x.Agent.Library().Remove(r.id.Job, r.files.Set)
+	}
+	if r.link != "" {
+		os.Remove(r.link)
 	}
 }
 
@@ -132,7 +138,7 @@ func (r *resultSet) handOver(h core.Handover) {
 
 	r.x.Agent.Do(func(now time.Duration, n *core.Node) {
 		if r.ctx.Err() == nil { // otherwise the hub may lack the set, or a new set may have the same identity
-			n.Handed(now, m.Bundle.ID(r.job))
+			n.Handed(now, r.id)
 		}
 	})
 }

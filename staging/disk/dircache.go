@@ -113,6 +113,18 @@ func (d *CachedDir) Release() {
 // nanoseconds since 1970 unless that is 0. If WriteSmall returns false, no file was created. The caller
 // must then retry with package os, which returns a proper error.
 func (d *CachedDir) WriteSmall(base string, data []byte, perm fs.FileMode, mtime int64) bool {
+	return d.openSmall() && d.small.write(base, data, perm, mtime)
+}
+
+// LinkFrom is like [CachedDir.WriteSmall], but makes base a hard link to the file old in the directory from. This
+// process must have created d. LinkFrom succeeds only on Linux, and only if the link is equivalent to a copy once
+// old is removed. The file must be regular and have the given size and modification time. It must have no other
+// name, no extended attributes, and the user and group of a new file in d.
+func (d *CachedDir) LinkFrom(from *CachedDir, old, base string, size int64, perm fs.FileMode, mtime int64) bool {
+	return d.openSmall() && from.openSmall() && d.small.link(d.Name(), base, from.small, old, size, perm, mtime)
+}
+
+func (d *CachedDir) openSmall() bool {
 	d.smallOnce.Do(func() { d.small = newSmallWriter(d.Root) })
-	return d.small != nil && d.small.write(base, data, perm, mtime)
+	return d.small != nil
 }

@@ -5,6 +5,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"sync"
 	"sync/atomic"
 	"unsafe"
 
@@ -51,13 +52,14 @@ func (r *SmallReader) Read(path string, buf []byte, mtime int64) bool {
 		st.Mode&unix.S_IFMT == unix.S_IFREG && st.Size == int64(n) && st.Mtim.Nano() == mtime
 }
 
-// A smallWriter implements [CachedDir.WriteSmall].
+// A smallWriter implements [CachedDir.WriteSmall] and [CachedDir.LinkFrom].
 type smallWriter struct {
 	dir *os.File
 	fd  int
 	// allowed holds the permissions that a new file was seen to get. Neither the umask nor an ACL
 	// removes them, so they need no chmod.
 	allowed atomic.Uint32
+	owner   func() *unix.Stat_t // calls inheritedOwner once
 }
 
 // newSmallWriter returns nil if it cannot open the directory.
@@ -66,7 +68,8 @@ func newSmallWriter(root *os.Root) *smallWriter {
 	if err != nil {
 		return nil
 	}
-	return &smallWriter{dir: dir, fd: int(dir.Fd())}
+	fd := int(dir.Fd())
+	return &smallWriter{dir: dir, fd: fd, owner: sync.OnceValue(func() *unix.Stat_t { return inheritedOwner(fd) })}
 }
 
 func (w *smallWriter) close() { w.dir.Close() }

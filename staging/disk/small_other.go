@@ -24,3 +24,7 @@ func newSmallWriter(*os.Root) *smallWriter { return nil }
 func (*smallWriter) close() {}
 
 func (*smallWriter) write(string, []byte, fs.FileMode, int64) bool { return false }
+
+func (*smallWriter) link(string, string, *smallWriter, string, int64, fs.FileMode, int64) bool {
+	return false
+}

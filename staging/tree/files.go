@@ -64,6 +64,23 @@ func (w *Writer) Adopt(e *Entry, link func(path string) bool) (adopted bool, err
 	return true, w.Complete(e)
 }
 
+// Link creates e as a hard link to its original in the directory from, and reports whether it did. If not, the
+// caller must write the file in another way. See [disk.CachedDir.LinkFrom] for the conditions.
+func (w *Writer) Link(e *Entry, from *disk.CachedDir) bool {
+	dir, err := w.cache.Open(w.Root, e.dir)
+	if err != nil {
+		return false
+	}
+	defer dir.Release()
+
+	_, old := split(e.File.Path)
+	linked := checkName(e.base) == nil && dir.LinkFrom(from, old, e.base, e.File.Size, w.Policy.FileMode(e.File), e.modified)
+	if linked {
+		w.named(e, e.base)
+	}
+	return linked
+}
+
 // Allocate creates a regular file as one hole of its final size. The caller then passes its chunks
 // to [Writer.WriteAt], in any order, and calls [Writer.Complete].
 func (w *Writer) Allocate(e *Entry) error {
