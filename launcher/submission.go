@@ -9,6 +9,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/provision"
+	"github.com/zorilla-grid/zorilla/launcher/provision/cleanup"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/results/inplace"
 	"github.com/zorilla-grid/zorilla/launcher/runner"
@@ -224,4 +225,10 @@ func killedSession(cfg Config, state *record.State, name string) (runner.Config,
 // remain or if tasks have to run first. Its parameters are not part of the stable API.
 func FinishInPlace(run record.RunInfo, report func(inplace.Line)) (bool, error) {
 	return runner.FinishInPlace(run, report)
+}
+
+// PlaceFetched moves the results that "zorilla gc" has fetched to where their jobs would have put them. Its
+// parameters are not part of the stable API.
+func PlaceFetched(ctx context.Context, state *record.State, gc cleanup.RunReport, report func(inplace.Line)) {
+	runner.PlaceFetched(ctx, state, gc, report)
 }

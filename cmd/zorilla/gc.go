@@ -15,10 +15,12 @@ import (
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/bytesize"
 	"github.com/zorilla-grid/zorilla/gat/hint"
+	"github.com/zorilla-grid/zorilla/launcher"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/provision"
 	"github.com/zorilla-grid/zorilla/launcher/provision/cleanup"
 	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/results/inplace"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/software"
 )
@@ -109,6 +111,11 @@ func gc(c *cli.Context, stdout, stderr *os.File) error {
 	}
 	var result gcResult
 	result.Report, result.err = cleanup.Run(ctx, opts)
+	if state, err := openState(); err == nil {
+		for _, run := range result.Runs {
+			launcher.PlaceFetched(ctx, state, run, func(l inplace.Line) { screen.Printf("%s", inPlaceText(l)) })
+		}
+	}
 	if len(opts.Runs) == 0 {
 		clouds := slices.DeleteFunc(slices.Clone(list), func(s *sites.Site) bool { return !provision.TraitsOf(s).Paid })
 		result.clouds, err = cleanup.Clouds(ctx, opts, clouds)

@@ -177,10 +177,8 @@ func canRerun(r record.RunInfo) bool {
 // task has to run again. It reports whether it did so.
 func finishInPlace(c *cli.Context, info record.RunInfo, stderr *os.File) (bool, error) {
 	put, err := launcher.FinishInPlace(info, func(l inplace.Line) {
-		if l.Warning {
-			fmt.Fprintf(stderr, "zorilla: warning: %s\n", l.Text)
-		} else if !c.Bool("quiet") {
-			fmt.Fprintf(stderr, "zorilla: %s\n", l.Text)
+		if l.Warning || !c.Bool("quiet") {
+			fmt.Fprintf(stderr, "zorilla: %s\n", inPlaceText(l))
 		}
 	})
 	if !put || err != nil {
@@ -192,6 +190,13 @@ func finishInPlace(c *cli.Context, info record.RunInfo, stderr *os.File) (bool, 
 		return true, hint.Errorf(err, "start the job again with zorilla run")
 	}
 	return true, nil
+}
+
+func inPlaceText(l inplace.Line) string {
+	if l.Warning {
+		return "warning: " + l.Text
+	}
+	return l.Text
 }
 
 // chosenRun returns the run that the first argument names, or else the newest run for which match returns

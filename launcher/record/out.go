@@ -91,6 +91,15 @@ func OpenOut(path string, umask disk.Umask) (*Out, error) {
 	if _, err := os.Stat(filepath.Join(path, tasks.TableName)); err != nil {
 		return nil, fmt.Errorf("the results of the sweep no longer exist: %w", err)
 	}
+	o, err := LockOut(path, umask)
+	if err == nil {
+		o.becomeLast()
+	}
+	return o, err
+}
+
+// LockOut opens an existing output directory, and locks it against other runs.
+func LockOut(path string, umask disk.Umask) (*Out, error) {
 	_, run := SplitOut(path)
 	o := &Out{Path: path, Umask: umask, named: run == ""}
 	var err error
@@ -101,7 +110,6 @@ func OpenOut(path string, umask disk.Umask) (*Out, error) {
 		filelock.Release(o.lock)
 		return nil, fmt.Errorf("output directory: %w", err)
 	}
-	o.becomeLast()
 	return o, nil
 }
 

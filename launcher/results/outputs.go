@@ -268,6 +268,17 @@ func (o *Outputs) Undelivered(key wire.Key) *record.Undelivered {
 	return o.undelivered[key]
 }
 
+// UndeliveredDirs returns the names of the directories of the workers that have undelivered results.
+func (o *Outputs) UndeliveredDirs() map[string]bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	dirs := make(map[string]bool)
+	for key := range o.undelivered {
+		dirs[record.WorkerName(int(key.Rank))] = true
+	}
+	return dirs
+}
+
 // awaitStreams waits until a worker's stdout and stderr are in their files.
 func (o *Outputs) awaitStreams(ctx context.Context, c core.Collect) error {
 	w := c.Bundle.Worker

@@ -127,27 +127,12 @@ func (v *Saves) export(saved savedSet, dir string) error {
 	}
 	defer root.Close()
 	request := staging.ResultRequest{
-		Request: v.request(ctx, saved),
+		Request: localRequest(ctx, saved.store, saved.set),
 		Room:    v.outputs.Room(),
 		Umask:   v.cfg.Out.Umask,
 	}
 	_, err = new(staging.Gathered).Fetch(ctx, request, root)
 	return err
-}
-
-// request returns a request that reads a saved set from its store.
-func (v *Saves) request(ctx context.Context, saved savedSet) staging.Request {
-	return staging.Request{
-		Job:     v.cfg.Job,
-		Set:     saved.set,
-		Holders: []wire.NodeID{v.cfg.Self},
-		Log:     v.cfg.Log,
-		Open: func(context.Context, wire.NodeID) (staging.Stream, error) {
-			here, there := newPipe()
-			go staging.Serve(ctx, there, func(wire.JobID) (staging.Source, error) { return saved.store, nil }) //nolint:errcheck // the reader gets the error
-			return here, nil
-		},
-	}
 }
 
 // maxNamed is the number of saved files that are named in a message when a worker resumes.
@@ -186,7 +171,7 @@ func (v *Saves) Close() {
 	for rank, sets := range v.sets {
 		last := sets[len(sets)-1]
 		request := staging.ResultRequest{
-			Request:    v.request(ctx, last),
+			Request:    localRequest(ctx, last.store, last.set),
 			Umask:      v.cfg.Out.Umask,
 			Downloaded: func() error { return v.outputs.live.Clear(rank) },
 		}

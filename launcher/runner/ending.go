@@ -117,17 +117,16 @@ func (j *jobRun) putInPlace() error {
 	if j.inPlace == nil || j.out.Removed() {
 		return nil
 	}
-	failed := make(map[string]bool)
+	var failed map[string]bool
 	if s := j.sweep; s != nil {
-		if s.dir.Count(tasks.Waiting) > 0 {
+		var ended bool
+		failed, ended = failedTasks(s.dir, s.tasks)
+		if !ended {
 			j.events.Emit(record.Warned{Text: hint.Add("result files are moved into place only after all tasks have ended", fmt.Sprintf("run zorilla rerun %s", j.name))})
 			return nil
 		}
-		for i := range s.tasks.Count() {
-			if s.dir.Row(i).State == tasks.Failed {
-				failed[tasks.Name(s.tasks.Number(i))] = true
-			}
-		}
+	} else if j.sink != nil {
+		failed = j.sink.UndeliveredDirs() // "zorilla gc" may add their results later
 	}
 	j.inPlace.Local = j.localDirs()
 	err := j.inPlace.Put(failed, func(l inplace.Line) {
@@ -141,6 +140,20 @@ func (j *jobRun) putInPlace() error {
 		return hint.Errorf(err, "fix the problem, then run zorilla rerun %s", j.name)
 	}
 	return err
+}
+
+// failedTasks returns the names of the failed tasks' directories, if all tasks of a sweep have ended.
+func failedTasks(dir *results.Dir, sweep *tasks.Sweep) (failed map[string]bool, ended bool) {
+	if dir.Count(tasks.Waiting) > 0 {
+		return nil, false
+	}
+	failed = make(map[string]bool)
+	for i := range sweep.Count() {
+		if dir.Row(i).State == tasks.Failed {
+			failed[tasks.Name(sweep.Number(i))] = true
+		}
+	}
+	return failed, true
 }
 
 // FinishInPlace moves into place the results that a run could not move, because it was killed or the disk was

@@ -62,11 +62,18 @@ func destinationError(err error) error {
 	return staging.DestinationError(err)
 }
 
-// numbers returns the indices and the numbers of tasks.
+// numbers returns the indices, numbers and ends of tasks.
 func (s *sweepRun) numbers(ended []wire.TaskEnd) []wire.TaskNumber {
 	list := make([]wire.TaskNumber, len(ended))
 	for i, t := range ended {
-		list[i] = wire.TaskNumber{Index: t.Index, Number: uint32(s.tasks.Number(int(t.Index)))}
+		list[i] = wire.TaskNumber{
+			Index:  t.Index,
+			Number: uint32(s.tasks.Number(int(t.Index))),
+			Status: int32(exitOf(t.Exit)),
+			Took:   t.Took,
+			CPU:    t.CPU,
+			Memory: t.Memory,
+		}
 	}
 	return list
 }

@@ -49,10 +49,16 @@ type Retain struct {
 	Size    int64         `cbor:"8,keyasint,omitempty"` // size of the result files in bytes; set by a pilot for its hub
 }
 
-// TaskNumber gives the number by which the user knows a task.
+// TaskNumber gives the number by which the user knows a task, and how the task ended. A host retains it with the
+// results, so that "zorilla gc" can complete the task table.
 type TaskNumber struct {
 	Index  uint32 `cbor:"1,keyasint,omitempty"`
 	Number uint32 `cbor:"2,keyasint,omitempty"`
+
+	Status int32         `cbor:"3,keyasint,omitempty"` // exit status as a shell reports it
+	Took   time.Duration `cbor:"4,keyasint,omitempty"`
+	CPU    time.Duration `cbor:"5,keyasint,omitempty"`
+	Memory int64         `cbor:"6,keyasint,omitempty"`
 }
 
 // Kind implements [Message].

@@ -17,7 +17,7 @@ import (
 
 // protocolDigests has the digest of the messages for each value of [wire.Protocol].
 var protocolDigests = map[int]string{
-	1: "e2983fcea4fb6b28e0814781cda4183a",
+	1: "01c0bea4c35ff388171bf280b617f5ab",
 }
 
 // messagePackages lists the packages that declare messages between nodes.

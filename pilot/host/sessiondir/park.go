@@ -26,7 +26,11 @@ func IsPlace(place string, session wire.SessionID) bool {
 const placePrefix = "parked-"
 
 // WorkerName returns the name of a worker's subdirectory in the directory that [Results.Park] returns.
-func WorkerName(a wire.Attempt) string { return fmt.Sprintf("worker-%d-%d", a.Rank, a.Attempt) }
+func WorkerName(a wire.Attempt) string { return fmt.Sprintf(workerFormat, a.Rank, a.Attempt) }
+
+const workerFormat = "worker-%d-%d"
+
+func taskName(t wire.TaskNumber) string { return fmt.Sprintf("task-%d", t.Number) }
 
 // Park stores results that cannot be delivered to the launcher. It moves them from the directory of a
 // worker, or of a bundle of finished tasks, to the job's directory for such results, and returns the path
@@ -46,7 +50,7 @@ func (s *Results) Park(from Movable, m *wire.Retain) (place string, err error) {
 		return "", err
 	}
 	for _, t := range m.Tasks {
-		to := filepath.Join(place, fmt.Sprintf("task-%d", t.Number))
+		to := filepath.Join(place, taskName(t))
 		if err := disk.Remove(to); err != nil { // remove the results of an earlier attempt
 			return "", err
 		}
@@ -55,6 +59,7 @@ func (s *Results) Park(from Movable, m *wire.Retain) (place string, err error) {
 			return "", err
 		}
 	}
+	appendEnds(place, m.Tasks) //nolint:errcheck // the results are safe; without the record, gc leaves them in a directory of their own
 	return place, nil
 }
 

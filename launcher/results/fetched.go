@@ -1,0 +1,107 @@
+package results
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/core/sweep"
+	"github.com/zorilla-grid/zorilla/staging"
+	"github.com/zorilla-grid/zorilla/staging/disk"
+)
+
+// A Placer stores the results that "zorilla gc" has fetched in their run's output directory. The files take the
+// path of a download, so the same rules apply to them. The caller syncs them, and then removes the originals.
+type Placer struct {
+	Out    *record.Out
+	Wanted []string // see [staging.ResultRequest]
+}
+
+// Task makes the files in from the results of a task. If from does not exist, the task has no output.
+func (p Placer) Task(ctx context.Context, d *Dir, index int, from string) error {
+	part, err := d.Part()
+	if err != nil {
+		return err
+	}
+	dir := filepath.Join(part, "task")
+	if err := p.Out.Umask.Mkdir(disk.Paths{}, dir, 0o777); err != nil {
+		return err
+	}
+	into, err := os.OpenRoot(dir)
+	if err != nil {
+		return err
+	}
+
+	if _, err = os.Lstat(from); errors.Is(err, fs.ErrNotExist) {
+		err = nil
+	} else {
+		err = p.receive(ctx, from, func(r staging.ResultRequest) error {
+			if len(r.Wanted) > 0 {
+				r.Wanted = append([]string{"stdout", "stderr"}, r.Wanted...)
+			}
+			_, err := new(staging.Gathered).Fetch(ctx, r, into)
+			return err
+		})
+	}
+	if err := errors.Join(err, into.Close()); err != nil {
+		return err
+	}
+	if err := WriteOutput(dir, sweep.Output{}, p.Out.Umask); err != nil {
+		return err
+	}
+	return d.Place(index, dir)
+}
+
+// Worker adds the files in from to the directory of a worker. They replace its live files, and the files of an
+// incomplete download.
+func (p Placer) Worker(ctx context.Context, worker wire.Attempt, from string) error {
+	entries, err := os.ReadDir(from)
+	if err != nil {
+		return err
+	}
+	removeOlder := func() (err error) {
+		for _, e := range entries {
+			name := filepath.Join(p.Out.Path, record.WorkerName(int(worker.Rank)), staging.ResultName(e.Name()))
+			err = errors.Join(err, disk.Remove(name))
+		}
+		return err
+	}
+
+	sets := staging.NewResults(p.Out.Root)
+	defer sets.Close()
+	return p.receive(ctx, from, func(r staging.ResultRequest) error {
+		r.Downloaded = removeOlder
+		_, err := sets.Fetch(ctx, r, worker.Rank, worker.Attempt)
+		return err
+	})
+}
+
+// receive calls store with a request for the files in a directory of this machine.
+func (p Placer) receive(ctx context.Context, dir string, store func(staging.ResultRequest) error) error {
+	root, err := disk.OpenRoot(dir)
+	if err != nil {
+		return err
+	}
+	defer root.Close()
+	found, err := staging.Collect(ctx, root)
+	if err != nil {
+		return err
+	}
+	if found.Lost > 0 {
+		return NotSent(uint32(found.Lost))
+	}
+
+	return store(staging.ResultRequest{
+		Request: localRequest(ctx, found.Set, found.Set.Name()),
+		Wanted:  p.Wanted,
+		Umask:   p.Out.Umask,
+		Local: func() *os.Root {
+			again, _ := root.OpenRoot(".") // without it the files are copied
+			return again
+		},
+	})
+}
