@@ -90,7 +90,7 @@ func (l *launch) describeJobScript() *batchjob.Allocation {
 // pilotProgram returns a path by which the worker's processes can execute the pilot's binary.
 func (l *launch) pilotProgram() (string, error) {
 	switch {
-	case l.program.Once != nil || l.submitted() != nil || l.plan.Root.IsIsolated():
+	case l.program.Once != nil || l.submitted() != nil || l.plan.Root.IsIsolated() || l.dir.HasOverlay():
 		return l.pilotFile() // the worker may get a mount namespace
 	case strings.HasPrefix(l.x.Program, "/proc/self/"): // in a worker, /proc/self refers to the worker's own process
 		return l.entry.Program(), nil
