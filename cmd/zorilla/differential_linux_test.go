@@ -98,6 +98,12 @@ func (m mode) inSession() mode {
 	return m
 }
 
+// overlaySettings are the values of the site key overlay that select each kind of working directory.
+var overlaySettings = []string{"always", "never"}
+
+// overlayOf returns the setting for a seed. It changes slowly enough to be combined with all [modes].
+func overlayOf(seed uint64) string { return overlaySettings[seed/4%2] }
+
 // A labSetup describes the machines of a [lab].
 type labSetup struct {
 	home   string       // an empty directory for all of the user's files
@@ -106,7 +112,7 @@ type labSetup struct {
 	prefix []string     // a command that starts each of the user's commands
 }
 
-// A lab is a user with one site, and a session on that site.
+// A lab is a user with one site, and a session on that site for each of the [overlaySettings].
 type lab struct {
 	labSetup
 	sites string // the path of the sites file
@@ -125,6 +131,7 @@ func newLab(t *testing.T, setup labSetup) *lab {
 		t.Fatal(err)
 	}
 	setup.home = home
+	setup.prefix = slices.Concat(setup.prefix, withoutPrivileges(setup.net == nil))
 	l := &lab{labSetup: setup, sites: filepath.Join(home, "sites.toml"), found: make(map[string]int)}
 	tmp := filepath.Join(home, "tmp")
 	l.env = []string{"PATH=" + os.Getenv("PATH"), "GORACE=" + os.Getenv("GORACE"), "HOME=" + home, "TMPDIR=" + tmp}
@@ -152,13 +159,29 @@ func newLab(t *testing.T, setup labSetup) *lab {
 		}
 	}
 	t.Cleanup(func() {
-		zorilla("down", "-y", "--now")
 		if left, _ := filepath.Glob(filepath.Join(tmp, "*", "*")); len(left) > 0 {
 			t.Errorf("files remain in the scratch directory: %q", left)
 		}
 	})
-	zorilla("up", "--sites", l.sites)
+	for _, overlay := range overlaySettings {
+		t.Cleanup(func() { zorilla("down", "-y", "--now", overlay) })
+		zorilla("up", "--name", overlay, "--sites", l.sites, "--set", "overlay="+overlay)
+	}
 	return l
+}
+
+// withoutPrivileges returns a command prefix that makes root obey permissions, like the user at the site. A local site
+// needs another user ID for that, because root cannot use an overlay without its capabilities.
+func withoutPrivileges(isLocal bool) []string {
+	const caps = "-dac_override,-dac_read_search"
+	asNobody := []string{"unshare", "--map-user=65534", "--map-group=65534"}
+	switch {
+	case os.Geteuid() != 0:
+		return nil
+	case isLocal && exec.Command(asNobody[0], append(asNobody[1:], "true")...).Run() == nil:
+		return asNobody
+	}
+	return []string{"setpriv", "--inh-caps=" + caps, "--bounding-set=" + caps}
 }
 
 // An outcome is what a command printed, and how it ended.
@@ -173,10 +196,6 @@ func (l *lab) execute(dir, state string, umask fs.FileMode, argv []string) (outc
 	ctx, cancel := context.WithTimeout(context.Background(), commandTimeout)
 	defer cancel()
 	argv = append([]string{"sh", "-c", fmt.Sprintf(`umask %o && exec "$@"`, uint32(umask)), "sh"}, argv...)
-	if os.Geteuid() == 0 { // root must obey permissions, like the user at the site
-		const caps = "-dac_override,-dac_read_search"
-		argv = append([]string{"setpriv", "--inh-caps=" + caps, "--bounding-set=" + caps}, argv...)
-	}
 	argv = slices.Concat(l.prefix, argv)
 	cmd := exec.CommandContext(ctx, argv[0], argv[1:]...)
 	if l.net != nil {
@@ -257,7 +276,7 @@ func (l *lab) record(t *testing.T, p *program, m mode, c *comparison) {
 	if os.Getenv(testbed.Env) != "" {
 		replay = "ZORILLA_LONG=1 " + testbed.Env + "=install " + replay
 	}
-	text := fmt.Sprintf("seed %d, %s:\n%s\nreplay: %s", p.seed, m.name, strings.Join(c.faults, "\n"), replay)
+	text := fmt.Sprintf("seed %d, %s, overlay %s:\n%s\nreplay: %s", p.seed, m.name, overlayOf(p.seed), strings.Join(c.faults, "\n"), replay)
 	l.failures++
 	if l.failures <= detailedReports {
 		text += fmt.Sprintf("\n%s# zorilla run --out . %s\n%s", p, strings.Join(m.args, " "), c.report)
@@ -321,9 +340,9 @@ func (s *subject) runDirectly(omit []string) (r *result, err error) {
 
 // compare runs the program in one mode and compares the result with that of a direct run.
 func (s *subject) compare(m mode) (*comparison, error) {
-	state, site := s.dir, []string{"--sites", s.sites}
+	state, site := s.dir, []string{"--sites", s.sites, "--set", "overlay=" + overlayOf(s.seed)}
 	if m.session {
-		state, site = s.home, []string{"--in", "default"}
+		state, site = s.home, []string{"--in", overlayOf(s.seed)}
 	}
 	got, err := s.run(state, nil, slices.Concat([]string{"zorilla", "run", "--out", "."}, site, m.args)...)
 	if err != nil {
