@@ -73,11 +73,9 @@ func TestChanges(t *testing.T) {
 				t.Errorf("task %q (-want +got):\n%s", tt.program, diff)
 			}
 
-			worker, to := newSpace(t, method, src, ""), scratch(t)
+			worker := newSpace(t, method, src, "")
 			worker.run(tt.program)
-			_, err := worker.Finish(t.Context(), to, staging.Selection{})
-			must(t, err)
-			if diff := cmp.Diff(tt.want, changesIn(t, to)); diff != "" {
+			if diff := cmp.Diff(tt.want, changesIn(t, worker.finish(staging.Selection{}))); diff != "" {
 				t.Errorf("worker %q (-want +got):\n%s", tt.program, diff)
 			}
 		}

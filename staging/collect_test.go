@@ -46,8 +46,11 @@ func collect(t *testing.T, globs []string, make func(dir string)) collected {
 	s := newSpace(t, byScan, src, "")
 	make(s.project)
 
-	moved, err := s.Finish(t.Context(), to, selecting(t, globs...))
+	moved, err := s.Finish(t.Context(), selecting(t, globs...))
 	must(t, err)
+	if moved.Any {
+		to = s.results
+	}
 	found, err := staging.Collect(t.Context(), openRoot(t, to))
 	must(t, err)
 	return collected{found, moved}

@@ -9,7 +9,7 @@
 //	                                                                               │
 //	Results ◄════════stream══════ Serve ◄── Set ◄────────── Collect ◄──────────────┘
 //
-// Programs run in a [Workspace]. It moves the results of each program to a directory of their own, which
+// Programs run in a [Workspace]. It leaves the results of each program in a directory of their own, which
 // [Collect] reads. Between the tasks of a sweep it restores the inputs that a task has changed.
 //
 // # File sets

@@ -3,9 +3,7 @@ package staging
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io/fs"
-	"os"
 	"path/filepath"
 
 	"github.com/zorilla-grid/zorilla/staging/changes"
@@ -17,7 +15,7 @@ import (
 // same size and the same modification time in seconds.
 const cacheName = "__pycache__"
 
-// A harvest moves the results of one program out of a workspace. It first lists the changes, because the globs that
+// A harvest separates the results of one program from the other files of a workspace. It first lists the changes, because the globs that
 // match nothing decide what happens to the other files. All its paths are those of the workspace.
 type harvest struct {
 	Moved
@@ -36,19 +34,19 @@ type harvest struct {
 
 // An output is an entry that a program has created or changed.
 type output struct {
-	path  string
-	isDir bool
-	// whole is set if the entry is moved with all its contents, and omitted if it must not be among the results.
-	whole, omitted bool
+	path    string
+	isDir   bool
+	whole   bool // the entry is a file, or a directory that is moved with all its contents
+	omitted bool // the entry must not be among the results
 }
 
-func newHarvest(w *Workspace, to string, sel Selection, rename func(string) string) *harvest {
+func newHarvest(w *Workspace, sel Selection) *harvest {
 	return &harvest{
 		space:         w,
 		sel:           sel,
 		outputs:       newOutputGlobs(sel.Globs),
 		envs:          newEnvironments(sel.Globs),
-		results:       resultDir{path: to, from: w.root, umask: w.cfg.Umask, rename: rename},
+		results:       resultDir{from: w.root, umask: w.cfg.Umask},
 		changedInputs: make(map[string]bool),
 		taskInputs:    make(map[string]bool),
 		list:          changeList{umask: w.cfg.Umask, inherited: w.top.Mode() & fs.ModeSetgid},
@@ -67,10 +65,8 @@ func (h *harvest) run(ctx context.Context) error {
 	if err := h.moveAll(); err != nil {
 		return err
 	}
-	if len(h.list.changes) > 0 {
-		if err := h.results.writeChanges(&h.list); err != nil {
-			return err
-		}
+	if err := h.results.finish(ctx, &h.list); err != nil {
+		return err
 	}
 	h.Any = h.results.root != nil
 	return nil
@@ -83,6 +79,11 @@ func (h *harvest) visit(c changes.Change) error {
 	}
 
 	switch {
+	case c.Path == TempDir && h.space.cfg.Lower != nil:
+		if err := disk.RemoveBelow(h.space.root, TempDir); err != nil { // the results may need the space
+			return err
+		}
+		return fs.SkipDir
 	case c.Kind == changes.Removed:
 		if isInProject {
 			h.list.addRemoval(name)
@@ -103,7 +104,7 @@ func (h *harvest) visit(c changes.Change) error {
 
 // visitInProject handles an existing entry of the project, whose path there is name.
 func (h *harvest) visitInProject(c changes.Change, name string) error {
-	old, isDir := c.Old, c.Info.IsDir()
+	old, isDir := c.Old, c.Info.IsDir() // old is the input that the program found, whether of the job or of the task
 	own := h.space.taskInputs.Lookup(c.Path)
 	if own != nil && own.Mode.IsDir() == isDir {
 		old = own
@@ -119,12 +120,14 @@ func (h *harvest) visitInProject(c changes.Change, name string) error {
 	switch {
 	case isDir && c.Old != nil:
 		return c.Err
-	case old == own && own != nil && h.space.taskInputs.Matches(c.Entry):
+	case h.taskInputs[c.Path] && h.space.taskInputs.Matches(c.Entry):
 		h.found = append(h.found, output{path: c.Path, isDir: isDir, omitted: true})
 		return c.Err
 	}
 
-	h.outputs.record(name, isDir)
+	if !isDir || c.Err != nil { // an empty directory is no sign that a glob is right
+		h.outputs.record(name, isDir)
+	}
 	whole := !isDir || c.Err != nil || len(h.sel.Globs) == 0 && old == nil
 	h.found = append(h.found, output{path: c.Path, isDir: isDir, whole: whole})
 	if c.Info.Mode()&fs.ModeSymlink != 0 {
@@ -229,79 +232,11 @@ func (h *harvest) destination(o output) string {
 	case !isInProject:
 		return outsideResult(o.path)
 	case h.outputs.selects(name, o.isDir):
-		return h.results.rename(name)
+		return h.results.nameOf(name)
 	case !o.whole || !h.sel.KeepUnmatched || len(h.Unmatched) == 0 || h.outputs.excludes(name) || filepath.Base(parent(name)) == cacheName:
 		return ""
 	}
 
 	h.Kept = true
 	return join(UnmatchedName, name)
-}
-
-// A resultDir receives the results of a program. It is opened when it gets its first entry.
-type resultDir struct {
-	path   string
-	from   *os.Root
-	umask  disk.Umask
-	rename func(name string) string // returns the name of a selected file
-
-	root    *os.Root
-	mover   disk.Mover
-	created map[string]bool // directories, by their names among the results
-}
-
-func (d *resultDir) open() (err error) {
-	if d.root != nil {
-		return nil
-	}
-	d.root, err = disk.OpenRoot(d.path)
-	d.mover = disk.Mover{From: d.from, To: d.root}
-	d.created = make(map[string]bool)
-	return err
-}
-
-func (d *resultDir) close() {
-	if d.root != nil {
-		d.mover.Close()
-		d.root.Close()
-	}
-}
-
-// move moves a path of the workspace to the results.
-func (d *resultDir) move(path, name string) error {
-	if err := d.makeDirs(parent(path), parent(name)); err != nil {
-		return err
-	}
-	return d.mover.Move(path, name)
-}
-
-// makeDirs creates the directory name and its parents among the results. They get the modes of the workspace's directory
-// path and its parents.
-func (d *resultDir) makeDirs(path, name string) error {
-	if err := d.open(); err != nil || name == "" || d.created[name] {
-		return err
-	}
-	d.created[name] = true
-	if path == "" || containsProject(path) {
-		return d.umask.Mkdir(d.root, name, 0o777)
-	}
-
-	if err := d.makeDirs(parent(path), parent(name)); err != nil {
-		return err
-	}
-	info, err := d.from.Lstat(path)
-	if err != nil {
-		return err
-	}
-	if !info.IsDir() { // a path of the baseline may now lead through a link
-		return fmt.Errorf("%s is no longer a directory", path)
-	}
-	return makeDir(d.root, name, info.Mode().Perm()|0o700)
-}
-
-func (d *resultDir) writeChanges(list *changeList) error {
-	if err := d.open(); err != nil {
-		return err
-	}
-	return disk.ReplaceFile(d.root, ChangesName, list.text(), 0o644)
 }

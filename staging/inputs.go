@@ -1,8 +1,10 @@
 package staging
 
 import (
+	"bytes"
 	"context"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"slices"
@@ -81,8 +83,7 @@ func (in *Inputs) restore(ctx context.Context, root *os.Root, paths []string) er
 		}
 		var chosen leaf
 		for _, path := range paths {
-			i, found := slices.BinarySearchFunc(all.files, path, func(f wire.File, path string) int { return wire.ComparePaths(f.Path, path) })
-			if found && all.files[i].Mode&(wire.ModeDir|wire.ModeLink) == 0 {
+			if i, found := all.findRegular(path); found {
 				chosen.files = append(chosen.files, all.files[i])
 				chosen.times = append(chosen.times, all.times[i])
 			}
@@ -95,6 +96,42 @@ func (in *Inputs) restore(ctx context.Context, root *os.Root, paths []string) er
 		}
 		return m.writer.Finish()
 	})
+}
+
+// matches reports whether a file has the content that the set lists for path. A path that the set lacks has any content.
+func (in *Inputs) matches(ctx context.Context, path string, file io.Reader) bool {
+	if in.Set.Root.IsZero() {
+		return true
+	}
+	all, err := in.list(ctx)
+	if err != nil {
+		return false
+	}
+	i, found := all.findRegular(path)
+	if !found {
+		return true
+	}
+
+	f := &all.files[i]
+	if f.Grouped() {
+		want, err := in.Store.NewSmallReader().Read(f)
+		got, readErr := io.ReadAll(io.LimitReader(file, f.Size))
+		return err == nil && readErr == nil && bytes.Equal(got, want)
+	}
+	var buf []byte
+	for _, c := range f.Chunks {
+		buf = slices.Grow(buf[:0], int(c.Size))[:c.Size]
+		if _, err := io.ReadFull(file, buf); err != nil || ChunkOf(buf) != c {
+			return false
+		}
+	}
+	return true
+}
+
+// findRegular returns the index of a regular file.
+func (l *leaf) findRegular(path string) (i int, found bool) {
+	i, found = slices.BinarySearchFunc(l.files, path, func(f wire.File, path string) int { return wire.ComparePaths(f.Path, path) })
+	return i, found && l.files[i].Mode&(wire.ModeDir|wire.ModeLink) == 0
 }
 
 // list returns all entries of the set. They are decoded once, so that the cost of restoring a file does not depend on

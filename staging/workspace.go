@@ -30,19 +30,14 @@ type WorkspaceConfig struct {
 	Aliases []string
 	// Umask is the programs' umask. New files with permissions that it would remove are listed in the file [ChangesName].
 	Umask disk.Umask
-	// Notifier, if not nil, is used to find the changes without examining all inputs.
+	// Notifier, if not nil, is used to find the changes without examining all inputs. That pays off only if Reused is set.
 	Notifier *changes.Notifier
+	// Reused is set if several programs will run.
+	Reused bool
 }
 
-// A Lower is a directory with the inputs of a job below [ProjectDir]. Many workspaces can share it as the lower layer of
-// their overlays. It must not change.
-type Lower struct {
-	Root     *os.Root
-	Baseline *changes.Baseline
-}
-
-// A Workspace is the directory in which a worker's program runs, or the tasks of a sweep one after another. It moves the
-// files that a program has created or changed to a directory of results, and restores the inputs for the next program.
+// A Workspace is the directory in which a worker's program runs, or the tasks of a sweep one after another. It separates
+// the files that a program has created or changed from the inputs, and restores the inputs for the next program.
 //
 // A process that changes the workspace meanwhile can make its methods fail, but cannot make them touch other files.
 // After an error the workspace cannot be used.
@@ -67,7 +62,7 @@ func NewWorkspace(ctx context.Context, cfg WorkspaceConfig) (*Workspace, error) 
 	switch {
 	case err != nil:
 	case cfg.Lower != nil:
-		w.tracker.Lower, w.tracker.Baseline = cfg.Lower.Root, cfg.Lower.Baseline
+		w.tracker.Lower, w.tracker.Baseline = cfg.Lower.tracker.Root, cfg.Lower.tracker.Baseline
 	default:
 		w.tracker.Baseline, err = changes.Take(ctx, root, nil)
 	}
@@ -76,7 +71,8 @@ func NewWorkspace(ctx context.Context, cfg WorkspaceConfig) (*Workspace, error) 
 		return nil, err
 	}
 
-	if cfg.Lower == nil && cfg.Notifier != nil {
+	if cfg.Lower == nil && cfg.Notifier != nil && (cfg.Reused || changes.MissesMappedWrites(cfg.Dir)) {
+		w.tracker.IsOriginal = func(e *changes.Entry) bool { return w.isOriginal(ctx, e) }
 		w.tracker.Watch = cfg.Notifier.Watch(cfg.Dir, w.tracker.Baseline, ProjectDir)
 	}
 	return w, nil
@@ -88,10 +84,10 @@ func (w *Workspace) Close() {
 	w.root.Close()
 }
 
-// IsPristine reports whether nothing has been written to the upper layer of a workspace with an overlay.
+// IsPristine reports whether nothing but temporary files has been written to the upper layer of an overlay.
 func (w *Workspace) IsPristine() bool {
 	names, err := changes.List(w.root)
-	return err == nil && len(names) == 0
+	return err == nil && (len(names) == 0 || len(names) == 1 && names[0] == TempDir)
 }
 
 // enter reports whether to descend into a directory. It gives the owner the permissions needed to list the
@@ -108,6 +104,17 @@ func (w *Workspace) enter(e *changes.Entry) bool {
 
 func (w *Workspace) isMount(e *changes.Entry) bool {
 	return e.Info.IsDir() && disk.DeviceOf(e.Info) != disk.DeviceOf(w.top)
+}
+
+// isOriginal reports whether an input file still has the content that was sent.
+func (w *Workspace) isOriginal(ctx context.Context, e *changes.Entry) bool {
+	f, err := disk.FS{Dir: e.Dir}.OpenRegular(e.Base)
+	if err != nil {
+		return false
+	}
+	defer f.Close()
+	name, _ := inProject(e.Path)
+	return w.cfg.Inputs.matches(context.WithoutCancel(ctx), name, f)
 }
 
 // AddTaskInputs moves the contents of the directory from into the workspace, for the next program only. Both
@@ -216,7 +223,7 @@ type Selection struct {
 	KeepUnmatched bool
 }
 
-// Moved describes the results that were moved out of a workspace.
+// Moved describes the results that a workspace has found.
 type Moved struct {
 	Any          bool     // at least one file or directory was moved or created among the results
 	Unmatched    []string // the globs that matched nothing
@@ -224,20 +231,24 @@ type Moved struct {
 	Environments []string // the directories that were left out because they hold installed packages
 }
 
-// Finish moves the results of the last program to the directory to, which must be on the same file system. The files keep
-// their paths, except those outside the project; see [OutsideName]. Removals are listed in the file [ChangesName].
-func (w *Workspace) Finish(ctx context.Context, to string, sel Selection) (Moved, error) {
-	h := newHarvest(w, to, sel, func(name string) string { return name })
+// Finish reduces the directory [ProjectDir] to the results of the last program, unless there are none. The files keep their
+// paths, except those outside the project; see [OutsideName]. Removals are listed in the file [ChangesName].
+//
+// Finish normally needs no free space. After an error the directory still has all results that were in it.
+func (w *Workspace) Finish(ctx context.Context, sel Selection) (Moved, error) {
+	h := newHarvest(w, sel)
+	h.results.inPlace = true
 	if err := h.run(ctx); err != nil {
-		return Moved{}, fmt.Errorf("move the output files out of %s: %w", w.cfg.Dir, disk.Error(err))
+		return Moved{}, fmt.Errorf("find the output files in %s: %w", w.cfg.Dir, disk.Error(err))
 	}
 	return h.Moved, nil
 }
 
-// Reset is like [Workspace.Finish], but then restores the workspace for the next program. The results get the names of
-// [ResultName].
+// Reset is like [Workspace.Finish], but moves the results to the directory to, and then restores the workspace for the next
+// program. That directory must be on the same file system. The results get the names of [ResultName].
 func (w *Workspace) Reset(ctx context.Context, to string, sel Selection) (Moved, error) {
-	h := newHarvest(w, to, sel, ResultName)
+	h := newHarvest(w, sel)
+	h.results.path = to
 	err := h.run(ctx)
 	if err == nil {
 		err = w.restore(ctx, h.unwanted, h.changedInputs)

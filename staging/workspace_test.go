@@ -32,6 +32,7 @@ type testSpace struct {
 	*staging.Workspace
 	t       testing.TB
 	project string // the directory in which the scripts start
+	results string // the directory in which Finish leaves the results
 	mount   string // the command that mounts the overlay, or ""
 }
 
@@ -59,18 +60,20 @@ func newSpace(t testing.TB, method, src, setup string) *testSpace {
 
 	switch method {
 	case byWatch:
-		cfg.Notifier = new(changes.Notifier)
+		cfg.Notifier, cfg.Reused = new(changes.Notifier), true
 		t.Cleanup(cfg.Notifier.Close)
 	case byOverlay:
 		if err := overlaysWork(); err != nil {
 			t.Skip("this host allows no overlays:", err)
 		}
-		cfg.Dir, cfg.Lower = scratch(t), &staging.Lower{Root: openRoot(t, top)}
-		cfg.Lower.Baseline, err = changes.TakeConstant(t.Context(), cfg.Lower.Root, nil)
+		cfg.Dir = scratch(t)
+		cfg.Lower, err = staging.OpenLower(t.Context(), top, nil)
 		must(t, err)
+		t.Cleanup(cfg.Lower.Close)
 		s.mount = mountCommand(top, cfg.Dir, scratch(t))
 	}
 
+	s.results = filepath.Join(cfg.Dir, staging.ProjectDir)
 	s.Workspace, err = staging.NewWorkspace(t.Context(), cfg)
 	must(t, err)
 	t.Cleanup(s.Close)
@@ -128,6 +131,17 @@ func (s *testSpace) reset(sel staging.Selection) (string, staging.Moved) {
 	moved, err := s.Reset(s.t.Context(), to, sel)
 	must(s.t, err)
 	return to, moved
+}
+
+// finish returns the directory with the results of a worker.
+func (s *testSpace) finish(sel staging.Selection) string {
+	s.t.Helper()
+	moved, err := s.Finish(s.t.Context(), sel)
+	must(s.t, err)
+	if !moved.Any {
+		return s.t.TempDir()
+	}
+	return s.results
 }
 
 func selecting(t testing.TB, patterns ...string) staging.Selection {
@@ -194,11 +208,11 @@ func TestWorkspaceReset(t *testing.T) {
 		"cache":                       {script: `mkdir __pycache__ sub/__pycache__; echo 1 > __pycache__/a.pyc`},
 		"cache by name":               {script: `mkdir __pycache__; echo 1 > __pycache__/a.pyc`, globs: []string{"**/*.pyc"}, want: map[string]string{"__pycache__": "/", "__pycache__/a.pyc": "1\n"}},
 		"reserved names":              {script: `echo 1 > stdout; echo 2 > stdout.file; mkdir stderr`, want: map[string]string{"stdout.file": "1\n", "stdout.file.file": "2\n", "stderr.file": "/"}},
-		"unmatched":                   {script: `mkdir empty`, globs: []string{"empty", "*.csv"}, unmatched: []string{"*.csv"}, want: map[string]string{"empty": "/"}},
+		"unmatched":                   {script: `mkdir empty`, globs: []string{"empty", "*.csv"}, unmatched: []string{"empty", "*.csv"}, want: map[string]string{"empty": "/"}},
 		"read-only top":               {script: `echo 1 > a; chmod 500 .`, want: map[string]string{"a": "1\n"}},
 		"cache of a new module":       {script: `mkdir -p new/__pycache__; echo 1 > new/__pycache__/a`, want: map[string]string{"new": "/"}},
 		"environment":                 {script: `mkdir -p new/env/lib node_modules; : > new/env/pyvenv.cfg; echo 1 > new/a`, want: map[string]string{"new": "/", "new/a": "1\n"}},
-		"environment by name":         {script: `mkdir -p .pixi/a/conda-meta node_modules`, globs: []string{"**", ".pixi"}, want: map[string]string{".pixi": "/", ".pixi/a": "/", ".pixi/a/conda-meta": "/"}},
+		"environment by name":         {script: `mkdir -p .pixi/a/conda-meta node_modules`, globs: []string{"**", ".pixi"}, unmatched: []string{"**", ".pixi"}, want: map[string]string{".pixi": "/", ".pixi/a": "/", ".pixi/a/conda-meta": "/"}},
 		"environment in an input":     {script: `: > sub/pyvenv.cfg; mkdir sub/lib; echo 1 > sub/old`, want: map[string]string{"sub": "/", "sub/old": "1\n"}},
 		"environment replaces a link": {script: `rm packages; mkdir -p packages/conda-meta`},
 		"own inputs": {script: `cat data/x data/y input.txt > out; cat out > data/out; echo new > data/y`, lend: map[string]string{"data/x": "x ", "data/y": "y ", "input.txt": "other"},
@@ -220,6 +234,18 @@ func TestWorkspaceReset(t *testing.T) {
 		s := newSpace(t, method, src, "ln -s /usr/lib packages")
 		original := s.view()
 		for name, c := range cases {
+			sel := selecting(t, c.globs...)
+			sel.KeepUnmatched = c.keep
+			if c.lend == nil && name != "reserved names" && name != "new" { // only a task's files are renamed on its host
+				worker := newSpace(t, method, src, "ln -s /usr/lib packages")
+				worker.run(c.script)
+				results := listing(t, worker.finish(sel))
+				delete(results, staging.ChangesName)
+				if d := cmp.Diff(c.want, results); d != "" && len(c.want)+len(results) > 0 {
+					t.Errorf("%s: results of a worker (-want +got):\n%s", name, d)
+				}
+			}
+
 			if c.lend != nil {
 				from := t.TempDir()
 				for name, text := range c.lend {
@@ -228,8 +254,6 @@ func TestWorkspaceReset(t *testing.T) {
 				must(t, s.AddTaskInputs(t.Context(), from))
 			}
 			s.run(c.script)
-			sel := selecting(t, c.globs...)
-			sel.KeepUnmatched = c.keep
 			to, moved := s.reset(sel)
 
 			if !slices.Equal(moved.Unmatched, c.unmatched) {
@@ -274,6 +298,12 @@ func TestRandomPrograms(t *testing.T) {
 			script += "\ntrue"
 			direct := t.TempDir()
 			shell(t, direct, inputs+"; "+script)
+
+			worker := newSpace(t, method, src, "")
+			worker.run(script)
+			if d := cmp.Diff(listing(t, direct), listing(t, applied(t, inputs, worker.finish(staging.Selection{})))); d != "" {
+				t.Fatalf("%s\nresults of a worker (-want +got):\n%s", script, d)
+			}
 
 			s.run(script)
 			to, _ := s.reset(staging.Selection{})

@@ -35,10 +35,10 @@ type attempt struct {
 	reported <-chan struct{} // see [installation]; nil if the attempt need not wait for it
 
 	// The following fields remain valid after the worker has exited.
-	workDir   *process.WorkDir
-	resultDir *process.WorkDir // receives the result files of a worker that is not a sweep's
-	results   *resultSet
-	collected atomic.Bool // set when all result files have been collected
+	workDir    *process.WorkDir
+	resultRoot *os.Root // the open directory with the result files, or nil
+	results    *resultSet
+	collected  atomic.Bool // set when all result files have been collected
 }
 
 // newAttempt returns an attempt and the context for its run method, which ends if the worker is
@@ -84,12 +84,12 @@ func (t *attempt) run(ctx context.Context) {
 	result, err := t.execute(ctx)
 	if err != nil {
 		result = t.startFailure(err)
-		t.remove(t.workDir) // an incomplete copy of the inputs may fill the disk
+		t.removeWorkDir() // an incomplete copy of the inputs may fill the disk
 	}
 	t.awaitInventory()
 	t.collected.Store(true)
 	if result.Exit.Reason == wire.ExitProgram && !result.Root.IsZero() {
-		os.Symlink(t.resultDir.Path(), t.x.Dir.Finished(t.start.Key)) //nolint:errcheck // not every file system has links
+		os.Symlink(t.results.dir.Path(), t.x.Dir.Finished(t.start.Key)) //nolint:errcheck // not every file system has links
 	}
 	t.x.Agent.Do(func(now time.Duration, n *core.Node) { n.Exited(now, t.start.Key, result) })
 }
@@ -100,7 +100,7 @@ func (t *attempt) execute(ctx context.Context) (wire.Result, error) {
 	l := t.newLaunch()
 	undo, err := t.x.pipeline.prepare(ctx, l)
 	if errors.Is(err, errNeedsCopies) {
-		t.remove(t.workDir)
+		t.removeWorkDir()
 		l = t.newLaunch()
 		undo, err = t.x.pipeline.prepare(ctx, l)
 	}
@@ -155,16 +155,17 @@ func (t *attempt) discard() {
 	<-t.done
 	t.results.withdraw()
 	os.Remove(t.x.Dir.Finished(t.start.Key))
-	t.remove(t.workDir)
-	t.remove(t.resultDir)
+	if t.resultRoot != nil {
+		t.resultRoot.Close()
+	}
+	t.removeWorkDir()
 }
 
-// remove removes one of the attempt's directories, which may be nil.
-func (t *attempt) remove(dir *process.WorkDir) {
-	if dir == nil {
+func (t *attempt) removeWorkDir() {
+	if t.workDir == nil {
 		return
 	}
-	if err := dir.Remove(); err != nil {
+	if err := t.workDir.Remove(); err != nil {
 		t.log.Warn("cannot remove working directory", "error", err)
 	}
 }

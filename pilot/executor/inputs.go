@@ -119,28 +119,30 @@ func enterWorkDir(l *launch) error {
 // openWorkspace records the state of the worker's directory. Files that differ from it afterwards are results.
 func openWorkspace(ctx context.Context, l *launch) (_ func(), err error) {
 	cfg := staging.WorkspaceConfig{
-		Dir:     l.dir.Own(),
-		Inputs:  l.inputs.files,
-		Aliases: []string{l.dir.Path(), realPath(l.dir.Path())},
-		Umask:   disk.Umask(l.program.Umask),
+		Dir:      l.dir.Own(),
+		Inputs:   l.inputs.files,
+		Aliases:  []string{l.dir.Path(), realPath(l.dir.Path())},
+		Umask:    disk.Umask(l.program.Umask),
+		Notifier: &l.x.notifier,
+		Reused:   l.kind == kindSweep,
 	}
 	if s := l.submitted(); s != nil {
 		cfg.Aliases = append(cfg.Aliases, s.Root)
 	}
-	if l.kind == kindSweep {
-		cfg.Notifier = &l.x.notifier
-	}
 	if l.dir.Top() != l.dir.Own() {
-		if cfg.Lower, err = l.inputs.recordLower(ctx); err != nil {
+		if cfg.Lower, err = l.inputs.openLower(ctx, cfg.Notifier); err != nil {
 			return nil, err
 		}
 	}
 
+	if l.dir.HasOverlay() {
+		l.lower = cfg.Lower
+	}
 	if l.space, err = staging.NewWorkspace(ctx, cfg); err != nil {
 		return nil, err
 	}
 	if cfg.Lower != nil && !l.space.IsPristine() { // the files would be lost with the results of the first task
-		l.inputs.needsCopies.Store(true)
+		l.inputs.needsCopies.Store(&errNeedsCopies)
 		return l.space.Close, errNeedsCopies
 	}
 	return l.space.Close, nil

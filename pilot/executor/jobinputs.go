@@ -26,15 +26,15 @@ type jobInputs struct {
 	dir   string
 	size  inputSize
 	pacer copyPacer
-	// needsCopies is set when the job turns out to be unsuitable for an overlay.
-	needsCopies atomic.Bool
+	// needsCopies holds the reason why the job has turned out to be unsuitable for an overlay, or nil.
+	needsCopies atomic.Pointer[error]
 	advised     atomic.Bool // see [adviseReadOnly]
 
 	mu       sync.Mutex // also held while the pilot adds files to lower
 	opened   bool
 	internal *os.Root       // nil if there are no such files
-	lower    *staging.Lower // nil until it is needed; its baseline is nil until the first worker is ready
-	giveBack func()
+	lower    *staging.Lower // nil until the first worker with an overlay is ready
+	giveBack func()         // nil until the directory lower is written
 }
 
 // open examines the inputs and writes the internal files, unless an earlier call has done that.
@@ -89,7 +89,7 @@ func (in *jobInputs) lowerDir(ctx context.Context) (string, error) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	dir := filepath.Join(in.dir, "lower")
-	if in.lower != nil {
+	if in.giveBack != nil {
 		return dir, nil
 	}
 
@@ -99,23 +99,21 @@ func (in *jobInputs) lowerDir(ctx context.Context) (string, error) {
 	}
 	defer project.Close()
 	in.giveBack, err = in.files.Lend(ctx, project)
-	var root *os.Root
 	if err == nil {
-		root, err = os.OpenRoot(dir)
+		err = os.Mkdir(filepath.Join(dir, staging.TempDir), 0o700)
 	}
 	if err != nil {
 		return "", errors.Join(err, in.removeLower())
 	}
-	in.lower = &staging.Lower{Root: root}
 	return dir, nil
 }
 
-// recordLower returns the lower layer. The first call records its contents, so the pilot must have added its links.
-func (in *jobInputs) recordLower(ctx context.Context) (_ *staging.Lower, err error) {
+// openLower returns the lower layer. The first call records its contents, so the pilot must have added its links.
+func (in *jobInputs) openLower(ctx context.Context, notifier *changes.Notifier) (_ *staging.Lower, err error) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
-	if in.lower.Baseline == nil {
-		in.lower.Baseline, err = changes.TakeConstant(ctx, in.lower.Root, nil)
+	if in.lower == nil {
+		in.lower, err = staging.OpenLower(ctx, filepath.Join(in.dir, "lower"), notifier)
 	}
 	return in.lower, err
 }
@@ -147,7 +145,7 @@ func (in *jobInputs) close() error {
 		in.internal.Close()
 	}
 	if in.lower != nil {
-		in.lower.Root.Close()
+		in.lower.Close()
 	}
 	if err := errors.Join(in.removeLower(), disk.Remove(in.dir)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("remove the shared input files: %w", err)

@@ -40,6 +40,7 @@ type launch struct {
 	warnings   []string // added to the result of the worker, or of each task
 	layers     []layer  // the packages, in the order of activation
 	inputs     *jobInputs
+	lower      *staging.Lower // nil without an overlay
 	space      *staging.Workspace
 	follower   *replica.Follower
 	peers      *peers

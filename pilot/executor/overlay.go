@@ -43,7 +43,10 @@ func wantsOverlay(ctx context.Context, l *launch) bool {
 		return true
 	}
 	l.attempt.log.Info("the worker gets a copy of the inputs instead of an overlay", "reason", err)
-	if x.Overlay == boot.OverlayAlways {
+	switch {
+	case errors.Is(err, staging.ErrLowerChanged):
+		l.warn(hint.Add(err.Error()+", so the work was repeated with a copy of the inputs", overlayHint(x)))
+	case x.Overlay == boot.OverlayAlways:
 		l.warn("the inputs were copied, although the site has overlay = always: " + err.Error())
 	}
 	return false
@@ -72,14 +75,28 @@ func checkOverlay(l *launch) error {
 		return errors.New("the worker continues from saved files")
 	case l.attempt.tasks != nil && hasProgramPerTask(l.attempt.tasks.table):
 		return errors.New("each task has its own program")
-	case l.inputs.needsCopies.Load():
-		return errNeedsCopies
+	}
+	if reason := l.inputs.needsCopies.Load(); reason != nil {
+		return *reason
 	}
 	return nil
 }
 
 // errNeedsCopies makes a worker start again with a copy of the inputs.
 var errNeedsCopies = errors.New("activating the packages changes the working directory")
+
+// checkLower returns an error if the shared inputs under a worker's overlay have changed. Its program may then have lost
+// results or seen those of another, and must run again. The job's later workers on this pilot get copies.
+func checkLower(ctx context.Context, l *launch) error {
+	if l.lower == nil {
+		return nil
+	}
+	err := l.lower.Check(context.WithoutCancel(ctx))
+	if err != nil {
+		l.inputs.needsCopies.Store(new(err))
+	}
+	return err
+}
 
 // hasProgramPerTask reports whether the tasks name their programs, which may then be among their own inputs. The pilot
 // would not find those in the lower layer.
@@ -206,7 +223,7 @@ func explainOverlay(_ context.Context, l *launch) (func(), error) {
 		if !mayBeCausedByOverlay(exit, stderr) {
 			return nil
 		}
-		const text = "the program ran on an overlay mount, where it cannot rename an input directory or use setuid programs"
+		const text = "the program ran on an overlay mount, where it cannot use setuid programs, rename an input directory, or rename files from elsewhere"
 		return []string{hint.Add(text, overlayHint(l.x))}
 	})
 	return nil, nil

@@ -11,26 +11,28 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/host/sessiondir"
 	"github.com/zorilla-grid/zorilla/pilot/process"
 	"github.com/zorilla-grid/zorilla/pilot/vm"
 	"github.com/zorilla-grid/zorilla/staging"
+	"github.com/zorilla-grid/zorilla/staging/disk"
 	"github.com/zorilla-grid/zorilla/staging/glob"
 )
 
-// resultsSuffix turns the name of a worker's directory into that of its results.
-const resultsSuffix = "-results"
-
-// collect moves the worker's result files to a directory of their own, and makes them available for download. If all is
+// collect finds the worker's result files and makes them available for download. If all is
 // set, it takes every changed file, for the next attempt, or none if any of them cannot be read.
 func (t *attempt) collect(l *launch, all bool, result *wire.Result) {
 	if t.ctx.Err() != nil {
 		return
 	}
-	found, err := t.moveResults(l, all, result)
+	t.results.dir = sessiondir.Folder(writtenDir(l)) // after an error, the launcher can have it parked
+	found, err := t.findResults(l, all, result)
 	if err != nil {
 		t.log.Warn("output files not collected", "error", err)
 		result.Warnings = append(result.Warnings, "output files not collected: "+err.Error())
 		result.Missing = 1
+	}
+	if found == nil {
 		return
 	}
 
@@ -46,8 +48,9 @@ func (t *attempt) collect(l *launch, all bool, result *wire.Result) {
 	}
 }
 
-// moveResults moves the files for [attempt.collect], and adds the warnings about them to result.
-func (t *attempt) moveResults(l *launch, all bool, result *wire.Result) (*staging.Collected, error) {
+// findResults reduces the project to the files for [attempt.collect], and adds the warnings about them to result.
+// It returns nil if there are none.
+func (t *attempt) findResults(l *launch, all bool, result *wire.Result) (*staging.Collected, error) {
 	patterns := l.program.Outputs
 	if all {
 		// The other globs add only the environments that they name.
@@ -67,13 +70,9 @@ func (t *attempt) moveResults(l *launch, all bool, result *wire.Result) (*stagin
 		return nil, err
 	}
 
-	if t.resultDir, err = t.x.supervisor.NewWorkDir(l.spec.Slot, l.spec.ID+resultsSuffix); err != nil {
-		return nil, err
-	}
-	t.results.dir = t.resultDir
 	// The next attempt may still write the unmatched files, and a channel has carried them.
 	expectsMatches := !all && !l.program.Channel
-	moved, err := l.space.Finish(t.ctx, t.resultDir.Path(), staging.Selection{Globs: globs, KeepUnmatched: expectsMatches && result.Exit.OK()})
+	moved, err := l.space.Finish(t.ctx, staging.Selection{Globs: globs, KeepUnmatched: expectsMatches && result.Exit.OK()})
 	if err != nil {
 		return nil, err
 	}
@@ -81,7 +80,15 @@ func (t *attempt) moveResults(l *launch, all bool, result *wire.Result) (*stagin
 		moved.Unmatched = nil
 	}
 	result.Warnings = append(result.Warnings, outputWarnings(moved)...)
-	return staging.Collect(t.ctx, t.resultDir.Root())
+	if !moved.Any {
+		t.results.dir = nil
+		return nil, nil
+	}
+
+	if t.resultRoot, err = disk.OpenRoot(t.results.dir.Path()); err != nil {
+		return nil, err
+	}
+	return staging.Collect(t.ctx, t.resultRoot)
 }
 
 // sharedMemoryWarning returns the warning about shared memory objects that appeared while a worker ran and

@@ -88,6 +88,12 @@ func (t *attempt) runTasks(ctx context.Context, worker *launch) (wire.Result, er
 		}
 		end.CPU, end.Memory = l.cpu, l.peakMemory
 		t.awaitInventory()
+		if err := checkLower(ctx, l); err != nil {
+			t.discardTaskOutput(l.slot)
+			end.Exit = wire.Exit{Reason: wire.ExitDrained} // the task is queued again
+			t.tasks.ended(l.task, end, taskResult{})
+			return wire.Result{Exit: wire.Exit{Reason: wire.ExitLost, Why: wire.ReasonOf(err)}}, nil
+		}
 		if err := t.finishTask(ctx, l, end, err); err != nil {
 			return wire.Result{}, err
 		}

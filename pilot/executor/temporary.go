@@ -14,6 +14,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/process/mountns"
+	"github.com/zorilla-grid/zorilla/staging"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
@@ -34,6 +35,9 @@ func makeTempDir(_ context.Context, l *launch) (func(), error) {
 	if len(path) > MaxTemporary {
 		shortenTempDir(l)
 	}
+	if l.dir.HasOverlay() && !l.plan.Root.IsIsolated() {
+		moveTempDirToOverlay(l)
+	}
 
 	empty := sync.OnceFunc(func() {
 		if err := temps.clear(slot); err != nil {
@@ -43,6 +47,17 @@ func makeTempDir(_ context.Context, l *launch) (func(), error) {
 	// Remove the temporary files at exit, because collecting the results may need the disk space.
 	l.onExit(func(*outcome) { empty() })
 	return empty, nil
+}
+
+// moveTempDirToOverlay lets a worker rename its temporary files into the project. A link keeps their path short.
+func moveTempDirToOverlay(l *launch) {
+	link := l.temp + "o"
+	if path := filepath.Join(link, staging.TempDir); l.temp != "" && len(path) <= MaxTemporary {
+		os.Remove(link)
+		if os.Symlink(l.dir.Top(), link) == nil {
+			l.tempDir = path
+		}
+	}
 }
 
 // shortTempDir is the directory for temporary files in a worker's own root, if the host's path is too long.

@@ -73,7 +73,6 @@ func trackUsage(_ context.Context, l *launch) (func(), error) {
 	defer w.mu.Unlock()
 	w.slots[l.spec.Slot] = job
 	w.dirs[l.dir.Own()] = job
-	w.dirs[l.dir.Own()+resultsSuffix] = job
 	w.dirs[l.x.temps.of(l.spec.Slot)] = job
 	w.dirs[l.x.temps.homeOf(l.spec.Slot)] = job
 	if tasks := l.attempt.tasks; tasks != nil {

@@ -33,6 +33,9 @@ func (t *attempt) runWorker(ctx context.Context, l *launch) (wire.Result, error)
 		ran:    time.Since(l.began),
 	}
 	o.Warnings = l.review(o.Exit)
+	if err := checkLower(ctx, l); err != nil && o.Exit.Reason == wire.ExitProgram {
+		o.Exit = wire.Exit{Reason: wire.ExitLost, Why: wire.ReasonOf(err)}
+	}
 	l.runExitHooks(&o)
 	o.Warnings = append(o.Warnings, l.hostPaths.warnings(o.Exit.OK() && t.start.Key.Rank == 0)...)
 

@@ -40,7 +40,8 @@ func (s *WorkDir) Top() string { return cmp.Or(s.overlay.Lower, s.own) }
 // Path returns the absolute path of the working directory. That is Top, unless [WorkDir.Chdir] was called.
 func (s *WorkDir) Path() string { return filepath.Join(s.Top(), s.name) }
 
-// Root returns a handle that gives access only to the files inside Path. Chdir and Remove close it.
+// Root returns a handle that gives access only to the files inside Path. Chdir and Remove close it. With an overlay, both
+// refer to the lower layer, which other workers share.
 func (s *WorkDir) Root() *os.Root { return s.dir }
 
 // Chdir makes the directory name below Top the working directory. Call it again after a program that may have replaced
@@ -85,21 +86,6 @@ func (s *WorkDir) Remove() error {
 		s.supervisor.forget(s)
 	})
 	return s.err
-}
-
-// MoveTo renames the directory to path and releases it from the supervisor. path must not exist,
-// and must be on the same file system. No worker may be running in the directory. Remove does nothing
-// after MoveTo.
-func (s *WorkDir) MoveTo(path string) error {
-	err := os.ErrClosed
-	s.once.Do(func() {
-		s.dir.Close()
-		if err = os.Rename(s.own, path); err != nil { //nolint:forbidigo // both parents are the pilot's
-			err = fmt.Errorf("move working directory: %w", err)
-		}
-		s.supervisor.forget(s)
-	})
-	return err
 }
 
 func slotDir(slot int) string { return slotPrefix + strconv.Itoa(slot) }

@@ -62,6 +62,13 @@ func isLocal(dir string) bool {
 	return false
 }
 
+// MissesMappedWrites reports whether a write through a memory mapping can leave a file's times unchanged in dir. That
+// happens on tmpfs, if the program reads a page before it writes to it.
+func MissesMappedWrites(dir string) bool {
+	var st unix.Statfs_t
+	return unix.Statfs(dir, &st) == nil && st.Type == unix.TMPFS_MAGIC
+}
+
 // An inotify is an instance of inotify(7) that does not block.
 type inotify struct {
 	fd  int

@@ -23,3 +23,6 @@ func (*inotify) close()                         {}
 func (*inotify) add(string, bool) (int32, bool) { return 0, false }
 func (*inotify) remove(int32)                   {}
 func (*inotify) read(func(int32, string)) bool  { return false }
+
+// MissesMappedWrites returns false on this system.
+func MissesMappedWrites(string) bool { return false }

@@ -20,6 +20,9 @@ type Tracker struct {
 
 	// Watch, if not nil, limits the comparison to the entries for which it has received events.
 	Watch *Watch
+	// IsOriginal, if not nil, reports whether a regular file still has its recorded content. It is called for a file
+	// that may have been written without a new stamp; see [MissesMappedWrites]. That needs a Watch.
+	IsOriginal func(*Entry) bool
 	// Lower, if not nil, is the lower layer of an overlay, which Baseline records. Root is then its upper layer.
 	// The overlay must have the option userxattr.
 	Lower *os.Root
@@ -47,7 +50,8 @@ type Change struct {
 // Scan calls visit for each changed entry, and for the directories above it, in the order of a [Walker]. It may also
 // report other unchanged directories. If visit returns [fs.SkipDir] for a directory that exists, its entries are skipped.
 func (t *Tracker) Scan(ctx context.Context, visit func(Change) error) error {
-	s := &scan{Tracker: t, report: visit, events: t.Watch.take()}
+	s := &scan{Tracker: t, report: visit}
+	s.events, s.opened = t.Watch.take()
 	if s.events != nil && len(s.events) == 0 {
 		return nil
 	}
@@ -63,8 +67,9 @@ func (t *Tracker) Scan(ctx context.Context, visit func(Change) error) error {
 type scan struct {
 	*Tracker
 	report func(Change) error
-	events events // nil if any entry may have changed
-	now    int64  // see [Now]; 0 if no stamp is recent
+	events events          // nil if any entry may have changed
+	opened map[string]bool // see Watch.opened
+	now    int64           // see [Now]; 0 if no stamp is recent
 }
 
 // choose selects the entries of a directory that may have changed.
@@ -132,7 +137,8 @@ func (s *scan) compare(e *Entry) error {
 
 func (s *scan) isUnchanged(e *Entry, old *File) bool {
 	if s.Lower == nil || old.isDir() {
-		return s.Baseline.Matches(e)
+		mayBeWritten := s.IsOriginal != nil && s.opened[e.Path] && old.Mode.IsRegular()
+		return s.Baseline.Matches(e) && (!mayBeWritten || s.IsOriginal(e))
 	}
 
 	// An overlay copies a file to its upper layer when the file is opened for writing, even if nothing is written.
@@ -140,11 +146,17 @@ func (s *scan) isUnchanged(e *Entry, old *File) bool {
 	if !now.Mode.IsRegular() || now.Mode != old.Mode || now.Size != old.Size || now.Modified != old.Modified || now.Links > 1 {
 		return false
 	}
-	upper, upperErr := disk.FS{Dir: e.Dir}.OpenRegular(e.Base)
+	upper, err := disk.FS{Dir: e.Dir}.OpenRegular(e.Base)
+	if err != nil {
+		return false
+	}
 	defer upper.Close()
-	lower, lowerErr := disk.FS{Dir: s.Lower}.OpenRegular(e.Path)
+	lower, err := disk.FS{Dir: s.Lower}.OpenRegular(e.Path)
+	if err != nil {
+		return false
+	}
 	defer lower.Close()
-	return upperErr == nil && lowerErr == nil && disk.Equal(upper, lower, now.Size)
+	return disk.Equal(upper, lower, now.Size)
 }
 
 // removed reports the removal of e's path and of everything below it, as far as the baseline has them.

@@ -1,6 +1,7 @@
 package changes
 
 import (
+	"maps"
 	"path/filepath"
 	"sync"
 	"time"
@@ -55,6 +56,8 @@ type Watch struct {
 	descriptors map[string]int32 // by path
 	scanned     []string         // directories that may have been replaced, and must be watched anew
 	pending     events           // nil after events were lost; guarded by notifier.mu
+	// opened has the files that were open for writing, if [MissesMappedWrites]. It is guarded by notifier.mu.
+	opened map[string]bool
 
 	// The following fields are set on a file system that other hosts can write to.
 	listed string // the directory that is listed by each scan
@@ -77,6 +80,9 @@ func (n *Notifier) Watch(dir string, baseline *Baseline, main string) *Watch {
 	w := &Watch{notifier: n, dir: dir, baseline: baseline, descriptors: make(map[string]int32), listed: main}
 	if isLocal(dir) {
 		w.listed = notListed
+	}
+	if MissesMappedWrites(dir) {
+		w.opened = make(map[string]bool)
 	}
 	if !n.reserve(w, len(baseline.files)) {
 		return nil
@@ -121,6 +127,9 @@ func (n *Notifier) Close() {
 func (n *Notifier) receive() {
 	complete := n.instance.read(func(descriptor int32, name string) {
 		t, ok := n.targets[descriptor]
+		if ok && name == "" && t.watch.opened != nil {
+			t.watch.opened[t.path] = true
+		}
 		switch {
 		case !ok || t.watch.pending == nil:
 		case t.linked:
@@ -145,21 +154,22 @@ func (n *Notifier) receive() {
 // maxPendingNames limits the names of a directory that a watch stores. A program can create and remove any number.
 const maxPendingNames = 1 << 16
 
-// take returns the events since the last call of Restart, or nil if any file may have changed.
-func (w *Watch) take() events {
+// take returns the events since the last call of take or Restart, or nil if any file may have changed. It also returns a copy
+// of w.opened.
+func (w *Watch) take() (events, map[string]bool) {
 	if w == nil || w.size == 0 || w.listed != notListed && time.Since(w.since) >= remoteWriteTime {
-		return nil
+		return nil, nil
 	}
 	w.notifier.mu.Lock()
 	defer w.notifier.mu.Unlock()
 	w.notifier.receive()
 
 	taken := w.pending
-	w.pending = nil
+	w.pending = make(events)
 	if taken != nil && w.listed != notListed {
 		taken.add(w.listed, false)
 	}
-	return taken
+	return taken, maps.Clone(w.opened)
 }
 
 func (w *Watch) noteScanned(dir string) {
@@ -168,7 +178,7 @@ func (w *Watch) noteScanned(dir string) {
 	}
 }
 
-// Restart discards all events. Call it after each scan, when the directory matches its baseline again. The argument
+// Restart discards all events. Call it after a scan that has found changes, when the directory matches its baseline again. The argument
 // lists the paths that were created anew for that. If a file cannot be watched, Restart closes the watch.
 func (w *Watch) Restart(restored []string) {
 	if w == nil || w.size == 0 {
@@ -186,6 +196,7 @@ func (w *Watch) Restart(restored []string) {
 	defer w.notifier.mu.Unlock()
 	w.notifier.receive()
 	w.pending = make(events)
+	clear(w.opened)
 	w.since = time.Now()
 }
 

@@ -134,6 +134,7 @@ func parseChoice(pattern string) (choice, error) {
 		case "..":
 			return choice{}, errors.New("the pattern points outside the worker's directory")
 		}
+		elem = namedClasses.Replace(elem)
 		elem = bracketOrEscape.ReplaceAllStringFunc(elem, withCaret)
 		if _, err := path.Match(elem, ""); errors.Is(err, path.ErrBadPattern) {
 			return choice{}, hint.Errorf(errors.New("the pattern is malformed"), `to match a literal [ or \, write \[ or \\`)
@@ -157,6 +158,11 @@ func parseChoice(pattern string) (choice, error) {
 	}
 	return c, nil
 }
+
+// namedClasses expands the POSIX classes that may occur inside brackets.
+var namedClasses = strings.NewReplacer(
+	"[:alnum:]", "a-zA-Z0-9", "[:alpha:]", "a-zA-Z", "[:digit:]", "0-9", "[:lower:]", "a-z", "[:upper:]", "A-Z",
+	"[:xdigit:]", "0-9a-fA-F", "[:blank:]", " \t", "[:space:]", " \t-\r")
 
 // bracketOrEscape matches an escaped character or a character class.
 var bracketOrEscape = regexp.MustCompile(`\\.|\[(\\.|[^]\\])*\]`)

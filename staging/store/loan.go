@@ -55,7 +55,7 @@ func (l *Loan) Move(path string, f *wire.File) (moved bool) {
 func removeOtherName(path, other string) bool {
 	names := func() uint64 {
 		info, err := os.Lstat(path)
-		if err != nil || info.Mode() != 0o600 {
+		if err != nil || info.Mode() != 0o600 { // the file is already lent, or linked into a read-only tree
 			return 0
 		}
 		_, n := disk.HardLinks(info)
