@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"syscall"
@@ -80,8 +81,11 @@ func (t *attempt) findResults(l *launch, all bool, result *wire.Result) (*stagin
 		moved.Unmatched = nil
 	}
 	result.Warnings = append(result.Warnings, outputWarnings(moved)...)
-	if !moved.Any {
-		t.results.dir = nil
+	if !moved.Any { // the worker's stdout and stderr can be parked too, and need a directory without the inputs
+		t.results.dir = sessiondir.Folder(filepath.Join(l.dir.Own(), "results"))
+		if os.Mkdir(t.results.dir.Path(), 0o700) != nil { //nolint:forbidigo // Mkdir follows no link, and the parent is the pilot's
+			t.results.dir = nil
+		}
 		return nil, nil
 	}
 
