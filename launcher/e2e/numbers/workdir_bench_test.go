@@ -57,9 +57,10 @@ func (s *projectSweep) run(script string, args ...string) time.Duration {
 	return took
 }
 
+// at returns Zorilla's contender for the flags that choose a site.
 func (s *projectSweep) at(site string) contender {
 	return contender{zorilla, func() time.Duration {
-		const script = `"$3" run --quiet --site "$4" --set slots=$1 --set use=all --out "$5" --array 1-$TASKS sh -c "$2"`
+		const script = `"$3" run --quiet $4 --set slots=$1 --out "$5" --array 1-$TASKS sh -c "$2"`
 		return s.run(script, s.zorilla, site, filepath.Join(s.b.TempDir(), "out"))
 	}}
 }
@@ -76,7 +77,7 @@ func (s *projectSweep) parallel() time.Duration {
 func (t *tableRun) project(shape projectShape) func(*testing.B) []timing {
 	return func(b *testing.B) []timing {
 		s := newProjectSweep(b, t.programs, e2e.NewBench(b, testbed.SSH(b)), shape)
-		list := []contender{s.at("local:")}
+		list := []contender{s.at("--site local:")}
 		if t.debian(b, "GNU parallel", "parallel") {
 			list = append(list, contender{"GNU parallel", s.parallel})
 		}
@@ -103,7 +104,7 @@ func BenchmarkProjectOverSSH(b *testing.B) {
 			s := newProjectSweep(b, p, bench, shape)
 			list := []contender{{"xargs", s.xargs}}
 			for _, host := range hosts {
-				list = append(list, contender{host.Name, s.at(bench.URL(bench.Net.Host(host.Name))).run})
+				list = append(list, contender{host.Name, s.at("--set use=all --site " + bench.URL(bench.Net.Host(host.Name))).run})
 			}
 
 			for b.Loop() {
