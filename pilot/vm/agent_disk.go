@@ -1,11 +1,16 @@
 package vm
 
 import (
+	"bytes"
+	"path/filepath"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/pilot/isolation/discarded"
+	"github.com/zorilla-grid/zorilla/staging"
+	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 // searchPause is the pause after a search of the guest's disk, as a multiple of that search's duration. Searches
@@ -55,8 +60,29 @@ func (w *diskWatch) report() []byte {
 	}
 
 	// The guest's services write to /etc at any time.
-	report := discarded.ReportRoot(w.root, w.since, append([]string{"/etc"}, w.ignored...))
+	report := append(w.reportBesideProject(), discarded.ReportRoot(w.root, w.since, append([]string{"/etc"}, w.ignored...))...)
 	w.since = time.Time{}
 	w.next = time.Now().Add(searchPause * time.Since(began))
 	return report
+}
+
+// reportBesideProject returns a report of the files in the directories above a worker's project, such as ../results. Those
+// directories are usually below /tmp, which the search of the whole disk omits.
+func (w *diskWatch) reportBesideProject() []byte {
+	var report bytes.Buffer
+	for _, project := range w.ignored {
+		top, isProject := strings.CutSuffix(project, "/"+staging.ProjectDir)
+		if !isProject {
+			continue
+		}
+		root, err := disk.OpenRoot(filepath.Join(w.root, top))
+		if err != nil {
+			continue
+		}
+
+		files := discarded.Find(disk.FS{Dir: root}, top, w.since, func(name string) bool { return name == project })
+		_ = discarded.Write(&report, files) // a buffer does not fail
+		root.Close()
+	}
+	return report.Bytes()
 }

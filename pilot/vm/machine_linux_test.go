@@ -21,6 +21,7 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/command"
 	"github.com/zorilla-grid/zorilla/pilot/isolation/discarded"
 	"github.com/zorilla-grid/zorilla/pilot/process"
+	"github.com/zorilla-grid/zorilla/staging"
 )
 
 // TestMain lets the test binary act as a guard and as a stub.
@@ -146,6 +147,19 @@ func TestDiskWatchCatchesUp(t *testing.T) {
 	w.begin()
 	if got := string(w.report()); got != "/first\x00" {
 		t.Errorf("got %q after the pause", got)
+	}
+}
+
+func TestDiskWatchFindsFilesBesideProject(t *testing.T) {
+	w := &diskWatch{root: t.TempDir()}
+	project := "/tmp/worker/" + staging.ProjectDir
+	w.ignore(project)
+	w.begin()
+	check(t, os.MkdirAll(w.root+project, 0o700))
+	check(t, os.WriteFile(w.root+project+"/result", []byte("data"), 0o600))
+	check(t, os.WriteFile(w.root+"/tmp/worker/beside", []byte("data"), 0o600))
+	if got := string(w.report()); got != "/tmp/worker/beside\x00" {
+		t.Errorf("got the report %q", got)
 	}
 }
 
