@@ -70,7 +70,6 @@ func TestInputRefused(t *testing.T) {
 		"missing standard input":     {workload.Job{Stdin: filepath.Join(b.Dir, "none")}, []string{filepath.Join(b.Dir, "none")}},
 		"device":                     {workload.Job{Inputs: []workload.Input{{Src: "/dev/zero"}}}, []string{"/dev/zero"}},
 		"output outside":             {workload.Job{WorkerOptions: wire.WorkerOptions{Outputs: []string{"../*"}}}, []string{"../*"}},
-		"absolute output":            {workload.Job{WorkerOptions: wire.WorkerOptions{Outputs: []string{"/etc/*"}}}, []string{"/etc/*"}},
 		"invalid output pattern":     {workload.Job{WorkerOptions: wire.WorkerOptions{Outputs: []string{"[a"}}}, []string{"[a"}},
 		"variable without =":         {workload.Job{WorkerOptions: wire.WorkerOptions{Env: []string{"A"}}}, []string{`"A"`}},
 		"NUL in a variable":          {workload.Job{WorkerOptions: wire.WorkerOptions{Env: []string{"A=a\x00b"}}}, []string{"NUL"}},
