@@ -74,17 +74,19 @@ func makeWorkDir(ctx context.Context, l *launch) (undo func(), err error) {
 		if l.dir, err = supervisor.NewWorkDir(slot, id); err != nil {
 			return nil, err
 		}
+		l.attempt.workDir = l.dir
 		if err := errors.Join(l.dir.Root().MkdirAll(staging.ProjectDir, 0o700), enterWorkDir(l)); err != nil {
 			return nil, err
 		}
 		return copyInputs(ctx, l)
 	}
 
-	lower, err := l.inputs.lowerDir(ctx)
-	if err != nil {
+	// The directory comes first, so that the workers' guards start while one worker writes the lower layer.
+	if l.dir, err = newDir(slot, id, l.inputs.lowerDir()); err != nil {
 		return nil, err
 	}
-	if l.dir, err = newDir(slot, id, lower); err != nil {
+	l.attempt.workDir = l.dir
+	if err := l.inputs.writeLower(ctx); err != nil {
 		return nil, err
 	}
 	return nil, enterWorkDir(l)
@@ -92,7 +94,6 @@ func makeWorkDir(ctx context.Context, l *launch) (undo func(), err error) {
 
 // enterWorkDir makes the project in the worker's new directory the one in which its processes start.
 func enterWorkDir(l *launch) error {
-	l.attempt.workDir = l.dir
 	if err := l.dir.Chdir(staging.ProjectDir); err != nil {
 		return err
 	}

@@ -84,28 +84,30 @@ func makeRoot(dir string) (*os.Root, error) {
 	return os.OpenRoot(dir)
 }
 
-// lowerDir returns the directory with the one copy of the inputs. The first call writes it.
-func (in *jobInputs) lowerDir(ctx context.Context) (string, error) {
+// lowerDir returns the directory for the one copy of the inputs.
+func (in *jobInputs) lowerDir() string { return filepath.Join(in.dir, "lower") }
+
+// writeLower fills that directory, unless an earlier call has done so.
+func (in *jobInputs) writeLower(ctx context.Context) error {
 	in.mu.Lock()
 	defer in.mu.Unlock()
-	dir := filepath.Join(in.dir, "lower")
 	if in.giveBack != nil {
-		return dir, nil
+		return nil
 	}
 
-	project, err := makeRoot(filepath.Join(dir, staging.ProjectDir))
+	project, err := makeRoot(filepath.Join(in.lowerDir(), staging.ProjectDir))
 	if err != nil {
-		return "", err
+		return err
 	}
 	defer project.Close()
 	in.giveBack, err = in.files.Lend(ctx, project)
 	if err == nil {
-		err = os.Mkdir(filepath.Join(dir, staging.TempDir), 0o700)
+		err = os.Mkdir(filepath.Join(in.lowerDir(), staging.TempDir), 0o700)
 	}
 	if err != nil {
-		return "", errors.Join(err, in.removeLower())
+		return errors.Join(err, in.removeLower())
 	}
-	return dir, nil
+	return nil
 }
 
 // openLower returns the lower layer. The first call records its contents, so the pilot must have added its links.
@@ -113,7 +115,7 @@ func (in *jobInputs) openLower(ctx context.Context, notifier *changes.Notifier) 
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	if in.lower == nil {
-		in.lower, err = staging.OpenLower(ctx, filepath.Join(in.dir, "lower"), notifier)
+		in.lower, err = staging.OpenLower(ctx, in.lowerDir(), notifier)
 	}
 	return in.lower, err
 }
@@ -134,7 +136,7 @@ func (in *jobInputs) removeLower() error {
 		in.giveBack()
 		in.giveBack = nil
 	}
-	return disk.Remove(filepath.Join(in.dir, "lower"))
+	return disk.Remove(in.lowerDir())
 }
 
 // close removes the directory. It must be called before the job's files are removed from the store.
