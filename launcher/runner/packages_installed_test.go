@@ -43,7 +43,13 @@ func newListsTest(t *testing.T, dirs ...string) *listsTest {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { rec.dir.Close() })
-	x.j = &jobRun{jobFiles: jobFiles{record: rec.dir, events: rec.events, out: &record.Out{Path: "out"}}}
+
+	out := &record.Out{Path: "out"}
+	if out.Root, err = os.OpenRoot(t.TempDir()); err != nil { // a session checks periodically that the directory exists
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { out.Root.Close() })
+	x.j = &jobRun{jobFiles: jobFiles{record: rec.dir, events: rec.events, out: out}}
 	return x
 }
 
