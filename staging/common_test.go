@@ -4,7 +4,6 @@ package staging_test
 
 import (
 	"bytes"
-	"errors"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -15,13 +14,6 @@ import (
 
 	"github.com/zorilla-grid/zorilla/staging"
 )
-
-func must(t testing.TB, errs ...error) {
-	t.Helper()
-	if err := errors.Join(errs...); err != nil {
-		t.Fatal(err)
-	}
-}
 
 // A host is a machine with several pilots that fetch the same project.
 type host struct {

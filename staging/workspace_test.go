@@ -1,6 +1,7 @@
 package staging_test
 
 import (
+	"errors"
 	"fmt"
 	"io/fs"
 	"math/rand/v2"
@@ -425,5 +426,12 @@ func BenchmarkWorkspace(b *testing.B) {
 				})
 			}
 		}
+	}
+}
+
+func must(t testing.TB, errs ...error) {
+	t.Helper()
+	if err := errors.Join(errs...); err != nil {
+		t.Fatal(err)
 	}
 }
