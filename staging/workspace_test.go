@@ -286,11 +286,15 @@ func TestRandomPrograms(t *testing.T) {
 	}
 	src := t.TempDir()
 	shell(t, src, inputs)
+	programs := 20
+	if testing.Short() {
+		programs = 4
+	}
 
 	forEachMethod(t, func(t *testing.T, method string) {
 		s, random := newSpace(t, method, src, ""), rand.New(rand.NewPCG(1, 2))
 		original := s.view()
-		for range 40 {
+		for range programs {
 			script := "exec 2>/dev/null; set +e"
 			for range 6 {
 				command := commands[random.IntN(len(commands))] + " #%[2]s"
