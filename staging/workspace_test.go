@@ -89,8 +89,13 @@ func scratch(t testing.TB) string {
 	return dir
 }
 
+// mountCommand returns a shell command that mounts an overlay on lower. When the shell exits, it removes the marker of
+// the option volatile, which would prevent the next mount.
 func mountCommand(lower, upper, work string) string {
-	return fmt.Sprintf("mount -t overlay -o 'userxattr,volatile,lowerdir=%s,upperdir=%s,workdir=%s' overlay '%[1]s'; trap \"rm -f '%[3]s'/work/incompat/volatile/dirty; rmdir '%[3]s'/work/incompat/volatile '%[3]s'/work/incompat\" EXIT", lower, upper, work)
+	marker := filepath.Join(work, "work", "incompat")
+	mount := fmt.Sprintf("mount -t overlay -o 'userxattr,volatile,lowerdir=%s,upperdir=%s,workdir=%s' overlay '%[1]s'", lower, upper, work)
+	unmark := fmt.Sprintf("rm -f '%s/volatile/dirty'; rmdir '%[1]s/volatile' '%[1]s'", marker)
+	return mount + `; trap "` + unmark + `" EXIT`
 }
 
 var overlaysWork = sync.OnceValue(func() error {
