@@ -111,7 +111,7 @@ func (s *inputSize) readOnlyHint(start string) string {
 // copyInputs gives a worker its own copy of the job's inputs.
 func copyInputs(ctx context.Context, l *launch) (undo func(), err error) {
 	in, t := l.inputs, l.attempt
-	if t.peersOnPilot > 1 && in.size.isExpensive(t.peersOnPilot) {
+	if t.peersOnPilot > 1 && in.size.isExpensive(t.peersOnPilot) && !sharesFirstWorkersDir(l) {
 		l.reviews = append(l.reviews, func(wire.Exit) []string { return adviseReadOnly(in, l.program.Dir) })
 	}
 

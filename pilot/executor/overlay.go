@@ -105,10 +105,15 @@ func hasProgramPerTask(table *sweep.Table) bool {
 	return err != nil || slices.ContainsFunc(first.Args, func(a sweep.Arg) bool { return a.At == 0 })
 }
 
+// sharesFirstWorkersDir reports whether only the job's first worker on this pilot needs a copy of the inputs.
+func sharesFirstWorkersDir(l *launch) bool {
+	return l.program.Once != nil && l.peers != nil && !l.plan.Root.IsIsolated() && l.submitted() == nil
+}
+
 // usesOtherWorkersDir reports whether the worker only starts processes in the directory of another worker of its pilot,
 // as most workers of an MPI job do. It then needs no copy of the inputs.
 func usesOtherWorkersDir(l *launch) bool {
-	if l.program.Once == nil || l.peers == nil || l.plan.Root.IsIsolated() || l.submitted() != nil {
+	if !sharesFirstWorkersDir(l) {
 		return false
 	}
 	key, members := l.attempt.start.Key, l.peers.table.Members
