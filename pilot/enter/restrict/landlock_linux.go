@@ -23,8 +23,10 @@ func ABI() int {
 
 // KernelIsAtLeast reports whether the host runs the given version of Linux or a later one.
 func KernelIsAtLeast(major, minor int) bool {
+	// A job's network intercepts uname. Unlike unix.Uname, Syscall lets other goroutines and the garbage collector
+	// run while the call waits for the answer.
 	var name unix.Utsname
-	if unix.Uname(&name) != nil {
+	if _, _, errno := unix.Syscall(unix.SYS_UNAME, uintptr(unsafe.Pointer(&name)), 0, 0); errno != 0 {
 		return false
 	}
 	version := make([]int, 2)

@@ -27,8 +27,9 @@ func check(t testing.TB, errs ...error) {
 	}
 }
 
-// onThread calls confine and then f on a thread that ends afterwards. The supervisor is in the same process, so f
-// must not make an intercepted call with RawSyscall, as unix.Getsockname does. That would block the garbage collector.
+// onThread calls confine and then f on a thread that ends afterwards. The supervisor is in the same process, so neither
+// may make an intercepted call with RawSyscall, as unix.Getsockname does. Such a call deadlocks if a garbage
+// collection begins meanwhile. With go test -cpu 1, it always deadlocks.
 func onThread(t testing.TB, confine func() error, f func()) {
 	t.Helper()
 	if !restrict.KernelIsAtLeast(5, 9) {
