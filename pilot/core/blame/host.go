@@ -1,0 +1,183 @@
+package blame
+
+import (
+	"slices"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/gat/backoff"
+)
+
+const (
+	minStreak    = 3       // the number of consecutive failures after which a host is first suspected
+	maxUndecided = 100_000 // limit on the undecided failures of a host; older ones count against their tasks
+)
+
+// A Host is a machine that runs tasks. The caller keeps Workers and Untrusted up to date.
+type Host struct {
+	Name      string
+	Workers   int  // the number of tasks that the host can run at once; 0 while it is unavailable
+	Untrusted bool // the host's results prove nothing about other hosts
+
+	proven    bool // a task has succeeded here
+	faulty    bool // the host was convicted, and no task has succeeded here since
+	recovered bool // the host is no longer faulty, which has yet to be reported
+
+	// The streak consists of the failures since the last success. It omits tasks that had failed before.
+	streak    int
+	timeouts  int  // like streak, for tasks that reached their time limit
+	threshold int  // the length of the streak at which the host is suspected
+	tried     bool // a trial has covered the whole streak
+
+	open   []*failure // undecided failures that no trial covers, oldest first
+	trial  []*failure // the failures that the current trial decides, oldest first; empty if there is no trial
+	chosen []*failure // the trial's evidence, once a comparison has started
+
+	probe prober
+}
+
+// Faulty reports whether the host was convicted, and no task has succeeded on it since.
+func (h *Host) Faulty() bool { return h.faulty }
+
+// Doubtful reports whether the host has not had a success yet, or its latest task has failed.
+func (h *Host) Doubtful() bool { return !h.proven || h.faulty || h.failing() }
+
+// Streak returns the number of consecutive failures since the host's last success.
+func (h *Host) Streak() int { return h.streak + h.timeouts }
+
+func (h *Host) failing() bool { return h.Streak() > 0 }
+
+// failsOnTrial reports whether the streak that has led to a trial still lasts.
+func (h *Host) failsOnTrial() bool { return len(h.trial) > 0 && len(h.open) == 0 && h.failing() }
+
+// hangs reports whether all workers have timed out. Timeouts alone mean little, because the longest tasks end last.
+func (h *Host) hangs(threshold int) bool { return h.timeouts >= max(threshold, h.Workers) }
+
+// credible reports whether a failure on h is evidence against the task.
+func (h *Host) credible() bool {
+	return !h.Untrusted && !h.faulty && h.streak < minStreak && !h.hangs(minStreak)
+}
+
+func (h *Host) isReference() bool { return h.Workers > 0 && h.credible() }
+
+func (h *Host) isSuspect() bool {
+	return !h.faulty && !h.tried && (h.streak >= h.threshold || h.hangs(h.threshold))
+}
+
+// succeeded ends the streak. The threshold shrinks again, because tasks that fail are often neighbours.
+func (h *Host) succeeded() {
+	h.proven = true
+	h.recovered = h.recovered || h.faulty
+	h.faulty = false
+	h.streak, h.timeouts = 0, 0
+	h.threshold = max(minStreak, h.threshold-1)
+	h.probe = prober{}
+}
+
+// add adds an undecided failure, and returns the old ones that exceed the limit.
+func (h *Host) add(f *failure, timedOut bool) (dropped []*failure) {
+	list := &h.open
+	if h.failsOnTrial() {
+		list = &h.trial
+	}
+	*list = append(*list, f)
+	extra := max(0, len(*list)-maxUndecided)
+	dropped, *list = (*list)[:extra], (*list)[extra:]
+
+	if f.first {
+		h.tried = false
+		if timedOut {
+			h.timeouts++
+		} else {
+			h.streak++
+		}
+	}
+	return dropped
+}
+
+// startTrial begins a trial of the open failures, or adds them to the current one.
+func (h *Host) startTrial(now time.Duration) {
+	h.trial = append(h.trial, h.open...)
+	h.open = nil
+	if h.probe.size == 0 {
+		h.probe = newProber(now)
+	}
+}
+
+// evidence returns the failures whose comparison decides the trial. They are the newest ones.
+func (h *Host) evidence() []*failure {
+	if h.chosen != nil {
+		return h.chosen
+	}
+	var list []*failure
+	for _, f := range slices.Backward(h.trial) {
+		if len(list) == 2*majority-1 {
+			break
+		}
+		if f.first {
+			list = append(list, f)
+		}
+	}
+	return list
+}
+
+// keepEvidence prevents later failures from replacing the evidence.
+func (h *Host) keepEvidence() { h.chosen = h.evidence() }
+
+// acquit ends the trial in favour of the host, and returns the failures that are now decided. While the streak
+// lasts, none is: the next trial may end differently.
+func (h *Host) acquit() (decided []*failure) {
+	h.threshold = max(h.threshold, 2*len(h.trial))
+	h.probe = prober{}
+	if h.failsOnTrial() {
+		h.open, h.tried = h.trial, true
+	} else {
+		decided = h.trial
+	}
+	h.trial, h.chosen = nil, nil
+	return decided
+}
+
+// convict ends the trial against the host, and returns the failures that the host has caused. A host that has had a
+// success meanwhile is not paused.
+func (h *Host) convict() (spoiled []*failure) {
+	spoiled = h.trial
+	h.faulty = h.failsOnTrial()
+	h.trial, h.chosen = nil, nil
+	h.threshold = minStreak
+	return spoiled
+}
+
+// probeBackoff paces the probes of a paused host.
+var probeBackoff = backoff.Policy{First: 2 * time.Second, Max: 5 * time.Minute}
+
+// A prober schedules the probes of a paused host. A task that succeeds may take hours, so the probes double in size as
+// long as they run for longer than the failed tasks did.
+type prober struct {
+	at    time.Duration // when the next probe is due
+	size  int           // the number of tasks in the next probe; 0 if the host was not suspected
+	delay time.Duration
+	took  time.Duration // the run time of the latest failure
+	sent  bool          // a probe was started, and none has failed since
+}
+
+func newProber(now time.Duration) prober {
+	return prober{at: now + probeBackoff.First, size: 1, delay: probeBackoff.First}
+}
+
+const maxProbe = 1 << 16 // limit on the tasks of one probe
+
+func (p *prober) started(now time.Duration) {
+	p.at = now + max(p.delay, 2*p.took)
+	p.size = min(2*p.size, maxProbe)
+	p.sent = true
+}
+
+func (p *prober) failed(now time.Duration, a Attempt) {
+	if p.size == 0 {
+		return
+	}
+	if p.sent {
+		p.delay = probeBackoff.Next(p.delay)
+	}
+	*p = prober{at: now + p.delay, size: 1, delay: p.delay, took: a.End - a.Start}
+}
