@@ -43,6 +43,11 @@ func TestPythonPool(t *testing.T) {
 	pythonTests(t, "test_pool.py", "python3-numpy")
 }
 
+func TestPythonPoolBlamesHosts(t *testing.T) {
+	t.Parallel()
+	pythonTests(t, "test_hosts.py")
+}
+
 func TestPythonPoolPassesCPythonTests(t *testing.T) {
 	longTest(t)
 	pythonTests(t, "test_cpython.py", "libpython3.11-testsuite")
@@ -97,6 +102,10 @@ pool.shutdown(cancel_futures=True)`), "(?m)^between$")
         open("/tmp/runs", "w"); print("at b"); time.sleep(1000)
     return time.sleep(0.2) or i
 print(sum(pool.map(call, range(50))))`), "(?sm)at b.*^1225$")
+}
+
+func TestPythonPoolOnBrokenHosts(t *testing.T) {
+	pythonUser(t).run("/usr/bin/python3 "+pythonPath("tests", "test_hosts.py")+" -v", "")
 }
 
 // inEnvironment runs a shell command in a new virtual environment with cloudpickle and the given packages.

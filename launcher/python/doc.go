@@ -8,10 +8,13 @@
 // number of its worker (4 bytes), its length (8 bytes, both little-endian) and its data. A frame on a
 // channel has no number. Worker 0 is the Pool itself, whose messages are JSON:
 //
-//	from Python   start JOB WORKERS ENV, stop JOB, close WORKER, list, quit
+//	from Python   start JOB WORKERS ENV SITES, stop JOB, close WORKER, list, report REPORT, quit
 //	to Python     status, once a second; started JOB ROOT; fewer JOB; ended JOB ERROR
 //	              opened WORKER JOB SITE HOST; closed WORKER DEATH; print STREAM TEXT
-//	              listed FILES; failure ERROR
+//	              listed FILES; ruling RULING; failure ERROR
+//
+// With several hosts, the Executor reports failed calls and holds their exceptions. The Pool decides whether the call
+// or its host is at fault, by the same policy as a sweep: see hosts.go and _hosts.py.
 //
 // Calls see the project as it is when they are submitted. Their changes to files are applied on the user's
 // machine before their results are returned. The Pool only lists the files. The Executor and the workers

@@ -47,8 +47,9 @@ type attempt struct {
 	exitText  string // the exit status or signal, if the process exited by itself; set before ended is closed
 }
 
-// run runs the job and returns when its workers have ended. It stops them when ctx ends.
-func (j *job) run(ctx context.Context, workers int, env []string) error {
+// run runs the job and returns when its workers have ended. It stops them when ctx ends. If sites is not empty,
+// the workers start only there.
+func (j *job) run(ctx context.Context, workers int, env, sites []string) error {
 	p := j.pool
 	out := filepath.Join(p.dir, strconv.Itoa(j.number))
 	channel := out + ".sock"
@@ -56,6 +57,9 @@ func (j *job) run(ctx context.Context, workers int, env []string) error {
 	spec.Workers, spec.Min = workers, 1
 	spec.Out = out
 	spec.Pool.Channel = channel
+	if needs := (wire.Requirements{Sites: sites}); needs.Validate() == nil { // a job can name only a few sites
+		spec.Pool.Sites = sites
+	}
 	submission, err := p.Session.Prepare(spec)
 	if err != nil {
 		p.notify("started", j.number, p.dir)
@@ -162,7 +166,7 @@ func (j *job) serve(ctx context.Context, c net.Conn) {
 		return
 	}
 	w := j.pool.add(c)
-	j.pool.notify("opened", w.number, j.number, identity.Site, identity.Host)
+	j.pool.notify("opened", w.number, j.number, identity.Site, hostName(identity.Site, identity.Host))
 	j.pool.relay(w, a.ended)
 	exitText := ""
 	select {

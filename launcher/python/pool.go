@@ -22,6 +22,9 @@ import (
 // waiting.
 const maxYieldInterval = time.Minute
 
+// rulingDelay is how long reports are collected for one ruling, whose cost grows with the number of held calls.
+const rulingDelay = 5 * time.Millisecond
+
 // A Pool runs the workers of one Executor, the object in the user's Python process to which function calls
 // are submitted.
 type Pool struct {
@@ -65,12 +68,28 @@ func (p *Pool) Serve(ctx context.Context, in io.Reader, out io.Writer) (err erro
 	var others yielder
 	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
-	for p.sendStatus(ctx, &others); ; {
+
+	hosts, began := newReferee(), time.Now()
+	var rulingDue <-chan time.Time
+	for p.sendStatus(ctx, &others, hosts); ; {
 		select {
 		case q := <-requests:
-			p.handle(ctx, q)
+			if q.Do != "report" {
+				p.handle(ctx, q)
+				continue
+			}
+			for _, e := range hosts.record(time.Since(began), q.Report) {
+				p.Events(e)
+			}
+			if rulingDue == nil {
+				rulingDue = time.After(rulingDelay)
+			}
+		case <-rulingDue:
+			rulingDue = nil
+			p.notify("ruling", hosts.rule(time.Since(began)))
 		case <-tick.C:
-			p.sendStatus(ctx, &others)
+			p.sendStatus(ctx, &others, hosts)
+			p.notify("ruling", hosts.rule(time.Since(began)))
 		case <-ctx.Done():
 			return nil
 		}
@@ -95,7 +114,8 @@ func (p *Pool) workerSpec(env []string) launcher.Spec {
 type request struct {
 	Do              string
 	Number, Workers int
-	Env             []string
+	Env, Sites      []string
+	Report          report
 }
 
 // read reads messages from the user's Python process, and passes each to its worker or to the requests
@@ -143,7 +163,7 @@ func (p *Pool) handle(ctx context.Context, q request) {
 		p.stops[q.Number] = stop
 		p.wg.Go(func() {
 			text := ""
-			if err := (&job{pool: p, number: q.Number}).run(ctx, q.Workers, q.Env); err != nil && ctx.Err() == nil {
+			if err := (&job{pool: p, number: q.Number}).run(ctx, q.Workers, q.Env, q.Sites); err != nil && ctx.Err() == nil {
 				text = err.Error()
 			}
 			p.notify("ended", q.Number, text)
@@ -179,11 +199,17 @@ func (p *Pool) notify(message ...any) {
 // them from all other jobs.
 func command() []string { return []string{"python", "pool", strconv.Itoa(os.Getpid())} }
 
-func (p *Pool) sendStatus(ctx context.Context, others *yielder) {
+func (p *Pool) sendStatus(ctx context.Context, others *yielder, hosts *referee) {
 	info, err := p.Session.Info(ctx)
 	if err != nil {
 		return // skip this status message; the pool's jobs report the session's failure
 	}
+	for _, site := range info.PackageSites { // a site that has just been added has no state yet
+		if !slices.ContainsFunc(info.Sites, func(s record.SiteChanged) bool { return s.Site == site.Name }) {
+			info.Sites = append(info.Sites, record.SiteChanged{Site: site.Name, State: record.SiteConnecting})
+		}
+	}
+
 	slots, sites := 0, []string{}
 	for _, site := range info.Sites {
 		slots += site.Slots
@@ -192,7 +218,13 @@ func (p *Pool) sendStatus(ctx context.Context, others *yielder) {
 		}
 	}
 	local := !info.Remote && !p.Spec.WantsGuests()
-	p.notify("status", map[string]any{"slots": slots, "sites": sites, "local": local, "yield": others.due(time.Now(), info.Jobs)})
+	p.notify("status", map[string]any{
+		"slots": slots,
+		"sites": sites,
+		"hosts": hosts.survey(info),
+		"local": local,
+		"yield": others.due(time.Now(), info.Jobs),
+	})
 }
 
 // A yielder decides when a pool releases a worker for other jobs of its session. Without it, the pool's

@@ -39,7 +39,7 @@ func TestHostileFrames(t *testing.T) {
 			j.serve(t.Context(), ours)
 		}
 		p.wg.Wait()
-		if diff := cmp.Diff(from(0, `["opened",1,0,"s","\"]"]`)+from(1, "good")+from(0, `["closed",1,""]`), got.String()); diff != "" {
+		if diff := cmp.Diff(from(0, `["opened",1,0,"s","\"] (site s)"]`)+from(1, "good")+from(0, `["closed",1,""]`), got.String()); diff != "" {
 			t.Errorf("length %d (-want +got):\n%s", length, diff)
 		}
 	}

@@ -16,6 +16,8 @@ type Pool struct {
 	Env []string `json:"env,omitempty"`
 	// Channel is the path of the Unix socket to which each worker's standard input is connected.
 	Channel string `json:"channel,omitempty"`
+	// Sites restricts the workers to some of the pool's sites. Empty means all.
+	Sites []string `json:"sites,omitempty"`
 	// TrustWorkers is required if the workers have a sandbox, because their results can run code in the Python
 	// program. Spec.TrustGuests implies it.
 	TrustWorkers bool `json:"trust_workers,omitempty"`
@@ -25,6 +27,9 @@ type Pool struct {
 func (r *resolver) resolvePool() {
 	j, pool, remote := r.job, r.spec.Pool, r.target.Remote
 	j.Channel = pool.Channel
+	if len(pool.Sites) > 0 {
+		j.Sites = pool.Sites
+	}
 	j.App = "python3" // the worker script looks for the right version
 	var env []string
 	remote = remote || r.hasImage() // an image lacks the files of this machine

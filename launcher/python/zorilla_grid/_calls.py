@@ -91,7 +91,7 @@ class Call:
         return True
 
     def finish(self, data, buffers, traceback, where):
-        """Completes the future. data is a pickled result, or a pickled exception if traceback is not None."""
+        """Completes the future with a pickled result. If traceback is not None, it returns the pickled exception instead."""
         try:
             value = _buffers.loads(data, buffers)
         except BaseException as e:
@@ -99,10 +99,12 @@ class Call:
         else:
             if traceback is None:
                 self.future.set_result(value)
-                return
-        if traceback is not None:
-            value.__cause__ = RemoteTraceback(f"on {where}\n{traceback.rstrip()}")
-        self.future.set_exception(value)
+                return None
+        if traceback is None:
+            self.future.set_exception(value)
+            return None
+        value.__cause__ = RemoteTraceback(f"on {where}\n{traceback.rstrip()}")
+        return value
 
     def fail(self, error):
         if self.future.running() or self.future.set_running_or_notify_cancel():

@@ -107,6 +107,9 @@ class Executor(concurrent.futures.Executor):
     If a host dies, its calls run again. A call that exits its process raises WorkerDied. After a module of the
     project is edited, the next call runs in new processes with the new files.
 
+    With several hosts, a call that fails may run again on another one, because its host may be broken.
+    A broken host is paused, and a warning names it.
+
     A call sees the project's files as they were when it was submitted, or newer. Its changes to files are
     applied on this machine before its result is returned. The call raises WriteError if that is impossible:
     if the file was changed concurrently, or was written by an absolute path on another machine.

@@ -14,6 +14,7 @@ from concurrent.futures import CancelledError
 from . import _buffers
 from ._calls import BrokenPool, Call, RemoteTraceback, WorkerDied, WriteError
 from ._files import Conflict, Files, is_lost, new_content
+from ._hosts import Hosts
 from ._program import Program, show
 from ._sources import Sources
 
@@ -24,15 +25,16 @@ MAX_AHEAD_LARGE = 16  # the same limit for calls with large buffers, which are h
 MAX_AHEAD_SHARED = 4  # replaces MAX_AHEAD_LARGE for a worker that shares memory with the pool
 AHEAD_BYTES = 16 << 20  # limit on the large buffers of those calls, except that two calls are always allowed
 REQUEST_WAIT = 0.01  # seconds to wait for a worker to request a large argument, before the next call is copied
-MAX_LOSSES = 5  # limit on the lost hosts of one call, and on consecutive workers that fail to start
+MAX_LOSSES = 5  # limit on the lost hosts of one call, and on consecutive workers that fail to start on a host
+MAX_UNUSABLE = 3  # number of hosts that must be unusable before the pool fails, if it has that many
 IDLE_TIMEOUT = 600  # seconds without a call, after which the workers end
 MAX_WRITE_ERRORS = 5  # limit on the failed writes that are reported for one call
 FINAL_CALL_TIMEOUT = 60  # seconds that a worker may be silent while it returns its last files
 
 
 class Worker:
-    def __init__(self, number, job, site, host):
-        self.number, self.job, self.site, self.where = number, job, site, f"{host} (site {site})"
+    def __init__(self, number, job, site, where):
+        self.number, self.job, self.site, self.where = number, job, site, where
         self.calls = {}  # assigned calls by number; the first one is running
         self.capacity = 0  # how many calls the worker may hold; 0 until it is ready
         self.retired = False  # the worker will be closed when its calls have ended
@@ -77,8 +79,10 @@ class Scheduler:
         self._jobs = {}  # maps each job to its number of workers, including those not started yet
         self._outdated = set()  # jobs whose workers must be replaced
         self._next_job_at = 0  # earliest time at which the next job may start
-        self._failures = 0
-        self._unusable = {}  # maps each unusable site to the reason
+        self._search_job = None  # the latest job that was started to get a worker on another host
+        self._hosts = Hosts()
+        self._early_deaths = collections.Counter()  # consecutive workers that ended before they were ready, by host
+        self._unusable = {}  # maps each host whose workers fail to start to its site, the reason and the cause
         self._sources = Sources()
         self._environment = environment
         self._files = Files()
@@ -97,7 +101,7 @@ class Scheduler:
         self._events.put((name, arguments))
 
     def _run(self):
-        while not self._closing or self._waiting or self._running() or any(w.used for w in self._workers.values()):
+        while not self._closing or self._has_calls() or any(w.used for w in self._workers.values()):
             try:
                 for _ in range(max(1, self._events.qsize())):
                     self._handle(*self._events.get())
@@ -106,6 +110,8 @@ class Scheduler:
                     self._renew()
                     self._assign()
                     self._grow()
+                    if report := self._hosts.report(self._workers.values(), bool(self._waiting)):
+                        self._program.request("report", report=report)
             except BaseException as e:  # from a future's callback or a bug; fail all futures so that no caller hangs
                 self.on_failure(f"the pool's scheduler thread failed: {e!r}", e)
             self._program.flush()
@@ -119,6 +125,9 @@ class Scheduler:
 
     def _running(self):
         return sum(len(w.calls) for w in self._workers.values())
+
+    def _has_calls(self):
+        return self._waiting or self._hosts.held or self._running()
 
     def _send(self, worker, *message):
         self._program.send(worker.number, pickle.dumps(message, 4))
@@ -158,11 +167,11 @@ class Scheduler:
         if self._check and self._sources.edited():
             self._outdated.update(self._jobs)
         self._check = False
-        ending = self._closing and not self._waiting and not any(w.unfinished() for w in self._workers.values())
+        ending = self._closing and not self._waiting and not self._hosts.held and not any(w.unfinished() for w in self._workers.values())
         for w in list(self._workers.values()):
             w.retired |= ending or w.job in self._outdated
             if w.retired and not w.calls and w.used:
-                w.used, w.last_call, w.last_data_at = False, Call(int, (), {}), time.monotonic()
+                w.last_call, w.last_data_at = Call(int, (), {}), time.monotonic()
                 self._start(w, w.last_call)
             elif w.retired and not w.calls:
                 self._close(w)
@@ -174,7 +183,45 @@ class Scheduler:
     def _close(self, worker):
         self._program.request("close", number=worker.number)
         del self._workers[worker.number]
-        self._waiting.extendleft(reversed(worker.unfinished()))
+        self._requeue(worker.unfinished())
+
+    def _requeue(self, calls):
+        for call in reversed(calls):
+            if call in self._hosts.held:
+                self._hosts.repeat(call)
+            else:
+                self._waiting.appendleft(call)
+
+    def _fail(self, w, call, seconds, error, summary):
+        """Fails a call, or holds the error if the call may succeed on another host."""
+        if self.status["hosts"] > 1 or call in self._hosts.held or any(other.where != w.where for other in self._workers.values()):
+            self._hosts.failed(w.where, call, seconds, error, summary)
+            w.capacity = 1
+        else:
+            call.fail(error)
+
+    def _free(self, workers):
+        """Returns the workers that have room for a call. After failures the pool may have more than max_workers."""
+        free = [w for w in workers if len(w.calls) < w.capacity and not w.retired]
+        if self._most and len(self._workers) > self._most:
+            room = self._most - sum(bool(w.calls) for w in self._workers.values())
+            free = [w for w in free if w.calls or (room := room - 1) >= 0]
+        return free
+
+    def _assign_repeats(self, ready):
+        while repeat := self._hosts.next_repeat(ready, lambda hosts: self._free(w for w in ready if w.where in hosts)):
+            call, w = repeat
+            if self._update(w, call.version):
+                self._start(w, call)
+            else:
+                self._hosts.repeat(call)
+
+    def _assign_probes(self, ready):
+        for w in ready:
+            if self._hosts.paused.get(w.where) and not w.calls and self._is_due() and self._free([w]):
+                if self._update(w, self._waiting[0].version):
+                    self._start(w, self._waiting.popleft())
+                    self._hosts.probed(w.where)
 
     def _assign(self):
         """Assigns waiting calls in rounds, starting with the workers that have the fewest.
@@ -183,11 +230,14 @@ class Scheduler:
         would be idle until the calls of all workers are copied, because this thread also serves the downloads.
         """
         free = [w for w in self._workers.values() if w.takes_calls()]
-        while self._is_due() and (free := [w for w in free if len(w.calls) < w.capacity and not w.retired]):
+        if self._hosts.held or self._hosts.paused:
+            self._assign_repeats(free)
+            self._assign_probes(free)
+            free = [w for w in free if w.where not in self._hosts.paused]
+        while self._is_due() and (free := self._free(free)):
             fewest = min(len(w.calls) for w in free)
             for w in free:
                 if self._is_due() and len(w.calls) == fewest and self._update(w, self._waiting[0].version):
-                    w.used = True
                     call = self._waiting.popleft()
                     self._start(w, call)
                     if call.copied > AHEAD_BYTES and not w.shares_memory:
@@ -200,6 +250,7 @@ class Scheduler:
         return self._waiting and self._waiting[0].version is not None
 
     def _start(self, w, call):
+        w.used = call is not w.last_call
         if call.start(self._segments):
             number = next(self._numbers)
             w.calls[number] = call
@@ -211,17 +262,47 @@ class Scheduler:
     def _grow(self):
         while self._waiting and self._waiting[0].future.cancelled():
             self._waiting.popleft().cancel()
-        if not self._is_due() or time.monotonic() < self._next_job_at:
+        repeats = self._hosts.count_repeats()
+        if not (self._is_due() or repeats) or time.monotonic() < self._next_job_at:
             return
         most = self._most or max(FIRST_WORKERS, 2 * len(self._workers))
-        want = min(most, len(self._waiting) + self._running())
+        want = min(most, len(self._waiting) + repeats + self._running())
         have = sum(n for job, n in self._jobs.items() if job not in self._outdated)
         have += sum(w.job in self._outdated for w in self._workers.values())
+        if self._hosts.paused:  # these workers hold their slots, so that new ones start elsewhere
+            have -= sum(w.where in self._hosts.paused for w in self._workers.values())
         if have < want and (self._most or have <= 1.5 * len(self._workers) or 2 * have <= want):
-            job, more = next(self._numbers), min(most - have, max(want - have, have // 2))  # prefer a few large jobs
-            self._jobs[job], self._next_job_at = more, float("inf")
-            self._versions[job] = self._files.version
-            self._program.request("start", number=job, workers=more, env=self._environment)
+            stuck = self._unusable and not any(w.capacity for w in self._workers.values())
+            self._start_job(min(most - have, max(want - have, have // 2)), self._usable_sites() if stuck else [])  # prefer a few large jobs
+
+    def _search(self):
+        """Requests workers on another host, where failed calls can run again."""
+        job, sites = self._search_job, self._hosts.search
+        workers = [w for w in self._workers.values() if w.job == job]
+        if not sites:
+            self._search_job = None
+            if job in self._jobs and not workers:
+                self._outdated.add(job)
+        elif sum(w.capacity > 0 for w in workers) >= self._jobs.get(job, 0) and time.monotonic() >= self._next_job_at:
+            # A site may offer the other slots of the same host first, so the number doubles.
+            self._search_job = self._start_job(max(1, sum(w.site in sites for w in self._workers.values())), sites)
+
+    def _start_job(self, workers, sites):
+        job = next(self._numbers)
+        self._jobs[job], self._next_job_at = workers, float("inf")
+        self._versions[job] = self._files.version
+        self._program.request("start", number=job, workers=workers, env=self._environment, sites=sites)
+        return job
+
+    def _usable_sites(self):
+        return sorted(set(self.status["sites"]) - {site for site, _, _ in self._unusable.values()})
+
+    def _reject(self, w, why, cause=None):
+        """Records that a host's workers fail to start. on_status fails the pool if no other host is left."""
+        if w.where not in self._unusable:
+            detail = f": {str(cause).splitlines()[-1]}" if cause else ""
+            show("stderr", f"zorilla: warning: {why}{detail}\n")
+        self._unusable[w.where] = w.site, why, cause
 
     # From the executor.
 
@@ -247,6 +328,8 @@ class Scheduler:
             if any(futures is None or c.future in futures for c in w.calls.values()):
                 self._close(w)
                 self._outdated.add(w.job)  # a call that holds the interpreter's lock can be stopped only with its job
+        for call in [call for call in self._hosts.held if futures is None or call.future in futures]:
+            self._hosts.release(call)
         waiting, self._waiting = self._waiting, collections.deque()
         for call in waiting:
             if futures is not None and call.future not in futures:
@@ -267,6 +350,8 @@ class Scheduler:
         for w in list(self._workers.values()):
             self._close(w)
         self._program.request("quit")
+        for call in list(self._hosts.held):
+            self._hosts.release(call)
         error = BrokenPool(self.broken)
         error.__cause__ = cause
         while self._waiting:
@@ -281,14 +366,20 @@ class Scheduler:
                 show("stderr", f"zorilla: warning: {w.where} is not responding, so files that it wrote after its last call may be missing\n")
                 self._close(w)
         ready = [w for w in self._workers.values() if w.takes_calls()]
-        if self._waiting or self._running():
+        if self._has_calls():
             self._used = time.monotonic()
             if status["yield"] and ready:
                 min(ready, key=lambda w: len(w.calls)).retired = True
         elif status["yield"] or time.monotonic() - self._used > IDLE_TIMEOUT:
             self._outdated.update(self._jobs)
-        if self._unusable and not ready and self._unusable.keys() >= set(status["sites"]):
-            self.on_failure("\n".join(self._unusable.values()))
+        if self._unusable and not ready and not self._usable_sites() and len(self._unusable) >= min(status["hosts"], MAX_UNUSABLE):
+            _, reasons, causes = zip(*self._unusable.values())
+            self.on_failure("\n".join(reasons[:MAX_UNUSABLE]), causes[0])
+
+    def on_ruling(self, ruling):
+        self._hosts.obey(**ruling)
+        if not self.broken:
+            self._search()
 
     def on_listed(self, files):
         self._files.set_list(files)
@@ -301,15 +392,15 @@ class Scheduler:
         self._versions.pop(job, None)
         if self._jobs.pop(job, None) is not None and error:
             self._next_job_at = time.monotonic() + 10
-            if not self._workers:
+            if not self._workers and job != self._search_job:
                 self.on_failure(error)
 
     def on_fewer(self, job):
         if job in self._jobs:
             self._jobs[job] -= 1
 
-    def on_opened(self, number, job, site, host):
-        self._workers[number] = w = Worker(number, job, site, host)
+    def on_opened(self, number, job, site, where):
+        self._workers[number] = w = Worker(number, job, site, where)
         w.retired, w.version = job not in self._jobs, self._versions.get(job, 0)
 
     def on_closed(self, number, death):
@@ -318,18 +409,21 @@ class Scheduler:
         if w is None:
             return
         calls = w.unfinished()
-        if calls:
+        subject = f"the worker process for this call on {w.where}"
+        if calls and death:
+            self._fail(w, calls.popleft(), 0, WorkerDied(f"{subject} ended with {death}"), f"the worker ended with {death}")
+        elif calls:
             calls[0].losses += 1
-            if death or calls[0].losses >= MAX_LOSSES:
-                how = f"ended with {death}" if death else f"was lost, like the {MAX_LOSSES - 1} previous ones"
-                calls.popleft().fail(WorkerDied(f"the worker process for this call on {w.where} {how}"))
-        self._waiting.extendleft(reversed(calls))
+            if calls[0].losses >= MAX_LOSSES:
+                self._hosts.release(calls.popleft(), WorkerDied(f"{subject} was lost, like the {MAX_LOSSES - 1} previous ones"))
+        self._requeue(calls)
+
         if death and not w.capacity:
-            self._failures += 1
-            if self._failures >= MAX_LOSSES and any(other.capacity for other in self._workers.values()):
-                self._next_job_at = time.monotonic() + 60
-            elif self._failures >= MAX_LOSSES:
-                self.on_failure(f"the pool's workers fail to start: the last one ended with {death} on {w.where}")
+            self._early_deaths[w.where] += 1
+            if self._early_deaths[w.where] >= MAX_LOSSES:
+                self._reject(w, f"the pool's workers fail to start: the last one ended with {death} on {w.where}")
+                if any(other.capacity for other in self._workers.values()):
+                    self._next_job_at = time.monotonic() + 60
 
     def on_message(self, number, name, arguments):
         if number in self._workers:
@@ -345,13 +439,12 @@ class Scheduler:
         here = "%d.%d" % sys.version_info[:2]
         if version != here:
             self.on_fewer(w.job)  # the worker holds its slot, so that the next worker starts elsewhere
-            if w.site not in self._unusable:
-                self._unusable[w.site] = (
-                    f"{w.where} has Python {version} and gets no calls, because this program uses Python {here}\n"
-                    f"hint: run this program in a virtual environment, which is sent to the workers, "
-                    f"or put python{here} on the workers' PATH with Executor(set={{'setup': ['COMMAND']}})"
-                )
-                show("stderr", f"zorilla: warning: {self._unusable[w.site]}\n")
+            self._reject(
+                w,
+                f"{w.where} has Python {version} and gets no calls, because this program uses Python {here}\n"
+                f"hint: run this program in a virtual environment, which is sent to the workers, "
+                f"or put python{here} on the workers' PATH with Executor(set={{'setup': ['COMMAND']}})",
+            )
             return
         self._sources.add(files)
         self._check = True
@@ -364,9 +457,15 @@ class Scheduler:
         self._send(w, "setup", path, self._initializer, self._segments.probe())
 
     def worker_ready(self, w, traceback, shares_memory):
-        if traceback:
+        if not traceback:
+            w.capacity, w.shares_memory = 1, shares_memory
+            self._early_deaths.pop(w.where, None)
+            self._unusable.pop(w.where, None)
+        elif self.status["hosts"] > 1:
+            self.on_fewer(w.job)  # the worker holds its slot, as in worker_hello
+            self._reject(w, f"the pool's initializer failed on {w.where}", RemoteTraceback(traceback))
+        else:
             self.on_failure(f"the pool's initializer failed on {w.where}", RemoteTraceback(traceback))
-        w.capacity, w.shares_memory, self._failures = 1, shares_memory, 0
 
     def worker_need(self, w, number, index):
         blob = w.calls[number].blobs[index]
@@ -385,7 +484,7 @@ class Scheduler:
 
     def worker_back(self, w, numbers):
         w.capacity = 1
-        self._waiting.extendleft(w.calls.pop(n) for n in reversed(numbers))
+        self._requeue([w.calls.pop(n) for n in numbers])
 
     def worker_data(self, w, data):
         w.last_data_at = time.monotonic()
@@ -423,10 +522,15 @@ class Scheduler:
         w.capacity = min(w.capacity + 1, 1 + int(AHEAD / max(seconds, 1e-6)), w.most_calls(size))
         lost, w.lost = w.lost, []
         if lost and call is not w.last_call and traceback is None:
-            call.fail(WriteError("\n".join(lost[:MAX_WRITE_ERRORS])))
+            self._hosts.release(call, WriteError("\n".join(lost[:MAX_WRITE_ERRORS])))
             return
         for text in lost[:MAX_WRITE_ERRORS]:
             show("stderr", f"zorilla: error: {text}\n")
         if call is w.last_call:
             self.lost += lost[:MAX_WRITE_ERRORS]
-        call.finish(data, buffers, traceback, w.where)
+            return
+        error = call.finish(data, buffers, traceback, w.where)
+        if error is None:
+            self._hosts.succeeded(w.where, call, seconds)
+        else:
+            self._fail(w, call, seconds, error, traceback.rstrip().rpartition("\n")[2])
