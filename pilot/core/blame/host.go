@@ -103,17 +103,15 @@ func (h *Host) startTrial(now time.Duration) {
 	}
 }
 
-// evidence returns the failures whose comparison decides the trial. They are the newest ones.
+// evidence returns the failures whose comparison decides the trial. They are those that were chosen before, and
+// then the newest ones.
 func (h *Host) evidence() []*failure {
-	if h.chosen != nil {
-		return h.chosen
-	}
-	var list []*failure
+	list := slices.Clone(h.chosen)
 	for _, f := range slices.Backward(h.trial) {
 		if len(list) == 2*majority-1 {
 			break
 		}
-		if f.first {
+		if f.first && !slices.Contains(list, f) {
 			list = append(list, f)
 		}
 	}

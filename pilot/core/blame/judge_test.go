@@ -124,6 +124,15 @@ func TestOneFlakyTask(t *testing.T) {
 	c.want("compare a [1]", "")
 }
 
+// A trial that began with one failure also considers those that follow.
+func TestFailuresJoinTrial(t *testing.T) {
+	c := newCourt(t, "a", "b")
+	c.finished = true
+	c.fail("a", 1, 2, 3)
+	c.succeed("b", 1, 2)
+	c.want("compare a [1]; compare a [2]; convict a [3]", "a")
+}
+
 func TestLastTaskIsComparedOnce(t *testing.T) {
 	c := newCourt(t, "a", "b", "c")
 	c.finished = true
