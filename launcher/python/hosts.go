@@ -257,7 +257,7 @@ func (r *referee) ruleOnCall(now time.Duration, id uint32, weight int, out *ruli
 		}
 	}
 	var sites []string
-	if !promising && (c.runs() < 2 || last.Streak() >= manyFailures) {
+	if !promising {
 		sites = r.untriedSites(c.hosts)
 	}
 
