@@ -37,9 +37,9 @@ func (c *Config) bootRecord(r *sites.PilotRequest, role wire.Role) boot.Record {
 	rec.Idle = boot.Duration(c.Idle)
 	rec.Lease = boot.Duration(c.agentLeaseAt(site))
 	rec.Alone = boot.Duration(c.leaseAt(site))
-	rec.StopBefore = boot.Duration(r.StopBefore)
-	rec.Walltime = boot.Duration(site.Walltime)
-	if role == wire.RolePilot {
+	if role == wire.RolePilot { // a hub outlives the wall time of pilots
+		rec.StopBefore = boot.Duration(r.StopBefore)
+		rec.Walltime = boot.Duration(site.Walltime)
 		rec.Setup, rec.SetupAt = site.Setup, site.SetupAt
 		rec.GPUModel = r.GPUModel
 		rec.Sandbox = site.Sandbox

@@ -45,6 +45,9 @@ func (cloudKind) size(r *sites.PilotRequest, job sizing) {
 		if job.Elastic {
 			r.MaxWorkers = max(1, MaxElasticCores/max(1, job.Cores))
 		}
+		if job.Elastic && job.Workers > r.MaxWorkers {
+			r.UsefulPilots = r.Pilots
+		}
 	}
 }
 

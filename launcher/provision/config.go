@@ -119,6 +119,11 @@ type Workload struct {
 	// Required is the longest wall time that the user has asked for. With SoftWalltime, only this time is a
 	// reason to leave the default queue.
 	Required time.Duration
+
+	// OnlySweep is set if the session exists for one sweep, and that has begun. Unplaced is then the number of
+	// its remaining tasks that could run now, but have no worker.
+	OnlySweep bool
+	Unplaced  int
 }
 
 // An Observer is notified of changes in the supply of pilots. No site's lock is held during a call.

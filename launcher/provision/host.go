@@ -40,6 +40,7 @@ type siteHost struct {
 	hasPilot     bool            // a pilot has started or is about to start on this host, so its cores count towards the site's capacity
 	direct       map[string]bool // the sockets of pilots to which the launcher has a direct connection for bulk data
 	losses       losses
+	filesExpired bool // the last pilot to exit had reached its time limit, so it may have removed the session's files
 
 	restoring       sync.Mutex // held while the host is prepared again
 	joinedAtRestore int        // how many pilots of the site had joined when this host was last prepared again

@@ -77,9 +77,15 @@ func (u remoteMaintainer) restore(ctx context.Context, h *siteHost) error {
 	}
 	s.mu.Lock()
 	losses := h.recentLosses()
-	joined, before := s.joined, losses.files
-	losses.files++
+	joined, before, expired := s.joined, losses.files, h.filesExpired
+	if !expired {
+		losses.files++
+	}
 	s.mu.Unlock()
+	if expired {
+		return h.reinstall(ctx)
+	}
+
 	// Missing files are normal here, because the last idle pilot removes the directory.
 	expected := s.waitsForWork() && s.config.NoHub
 	if !expected && (before > maxRestarts || before > 0 && joined > h.joinedAtRestore) {

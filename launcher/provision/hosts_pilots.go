@@ -305,10 +305,16 @@ func (d *hostsDriver) pilotDown(p wire.Peer, reason wire.Reason) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	h, start := d.hostOf(p), d.starts[p.Start]
+	planned := reason.Code == wire.ReasonWalltime && d.config.Walltime > 0
+	if h != nil {
+		h.filesExpired = planned || reason.Code == wire.ReasonLifetime
+	}
 	switch {
 	case h == nil, start != nil && start.replaced:
 	case idle && !d.status.is(record.SiteFailed):
 		d.idleHosts = append(d.idleHosts, h)
+	case planned && !d.finishing && !d.deps.Demand.Over():
+		d.restartPilot(h) // a planned end is no loss
 	default:
 		d.replacePilot(h, goneText(p, reason))
 	}

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/pilot/boot"
@@ -122,9 +123,10 @@ const MaxElasticCores = 64
 // sizing is the input for choosing the number and size of pilots.
 type sizing struct {
 	sites.Needs
-	node        nodeSize // the scheduler's largest node, which is known only after the login
-	hasUnpaid   bool     // the session has a site that costs nothing
-	sharedCores int      // the cores of this machine if [sites.SharesCores], and otherwise 0
+	node        nodeSize         // the scheduler's largest node, which is known only after the login
+	queues      []gat.QueueState // the queues whose size limits the number of pilots; nil means no limit
+	hasUnpaid   bool             // the session has a site that costs nothing
+	sharedCores int              // the cores of this machine if [sites.SharesCores], and otherwise 0
 }
 
 // Requests returns the pilots to request at each site for a job.

@@ -2,8 +2,13 @@ package provision
 
 import (
 	"cmp"
+	"fmt"
+	"strconv"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/hint"
+	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/overlay/flood"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
@@ -33,4 +38,54 @@ func (s *Site) UpdateLimit() {
 		s.maxWorkers.Store(int64(workers))
 		s.deps.Node.Do(func(_ time.Duration, n *core.Node) { n.Allot(s.Name(), workers) })
 	}
+}
+
+// sized returns the request for the site's next pilots. The caller must not change it.
+func (s *Site) sized() *sites.PilotRequest { return cmp.Or(s.fitted.Load(), &s.request) }
+
+// Tick notifies the user of each site at which [MaxElasticCores] slows a sweep down. One goroutine calls it
+// about once a second.
+func (p *Provisioner) Tick(now time.Time) {
+	load := p.deps.Demand.Workload()
+	for _, s := range p.Sites() {
+		r := s.sized()
+		if s.limitNotice.due(now, load.Unplaced > 0 && atDefaultLimit(r, s.status.get())) {
+			s.status.note(defaultLimitText(r))
+		}
+	}
+}
+
+// atDefaultLimit reports whether a site has all the pilots that [MaxElasticCores] allows, and could provide more.
+func atDefaultLimit(r *sites.PilotRequest, status record.SiteChanged) bool {
+	hasAll := status.Up >= r.Count() || r.MaxWorkers > 0 && status.Slots >= MaxElasticCores
+	return r.UsefulPilots > 0 && hasAll
+}
+
+func defaultLimitText(r *sites.PilotRequest) string {
+	flags := sites.SetFlag(r.Site.Name, "pilots", strconv.Itoa(r.UsefulPilots))
+	if r.Cores > 0 && r.Site.Cores == 0 { // Zorilla chooses the cores only together with the number
+		flags += " " + sites.SetFlag(r.Site.Name, "cores", strconv.Itoa(r.Cores))
+	}
+	text := fmt.Sprintf("tasks are waiting, because a sweep uses at most %d cores of a site by default", MaxElasticCores)
+	return hint.Add(text, "to use more, add "+flags)
+}
+
+// limitNoticeAfter is how long tasks wait before the default limit is worth a notice.
+const limitNoticeAfter = 10 * time.Second
+
+// A limitNotice decides when to notify the user of a limit.
+type limitNotice struct {
+	since time.Time // when the limit began to delay tasks; zero while it does not
+	given bool
+}
+
+// due reports true once, when the limit has delayed tasks for limitNoticeAfter without a pause.
+func (n *limitNotice) due(now time.Time, delays bool) bool {
+	if !delays || n.given {
+		n.since = time.Time{}
+		return false
+	}
+	n.since = cmp.Or(n.since, now)
+	n.given = now.Sub(n.since) >= limitNoticeAfter
+	return n.given
 }

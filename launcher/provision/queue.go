@@ -34,10 +34,10 @@ func (queueKind) traits(site *sites.Site) Traits {
 	}
 }
 
-// configure lets the hub serve the pilot binary and outlive the wall time of pilots.
+// configure lets the hub serve the pilot binary.
 func (queueKind) configure(rec *boot.Record, cfg *Config, _ *sites.Site) {
 	if rec.Role == wire.RoleHub {
-		rec.Program, rec.StopBefore, rec.Walltime = cfg.BinaryName, 0, 0
+		rec.Program = cfg.BinaryName
 	}
 }
 
@@ -90,12 +90,11 @@ type queueDriver struct {
 	shared    *host.Host // the directory that nodes share with the head node, or nil
 	addresses []string   // where the hub listens for pilots, as HOST:PORT
 
-	fitted      sites.PilotRequest // the site's request, sized for the scheduler's nodes
-	resources   gat.Resources      // the resources that are requested from the scheduler for each pilot
-	gpusChosen  bool               // the scheduler grants GPUs of the requested model, so pilots need not check
-	maxWalltime time.Duration      // wall time limit of the chosen queue; 0 means none or unknown
-	info        gat.QueueInfo      // the scheduler's description of its queues
-	longer      []gat.QueueState   // queues that allow more wall time than the default queue; see [longerQueues]
+	resources   gat.Resources    // the request for each pilot before it is fitted; see [queueDriver.fittedResources]
+	gpusChosen  bool             // the scheduler grants GPUs of the requested model, so pilots need not check
+	maxWalltime time.Duration    // wall time limit of the chosen queue; 0 means none or unknown
+	info        gat.QueueInfo    // the scheduler's description of its queues
+	longer      []gat.QueueState // queues that allow more wall time than the default queue; see [longerQueues]
 
 	notedQueues sync.Map // names of the queues whose automatic choice has been reported to the user
 
@@ -103,7 +102,6 @@ type queueDriver struct {
 	growing      atomic.Bool  // more pilots may still join
 	lastWalltime atomic.Int64 // the wall time of the latest submission
 	nodeCores    atomic.Int64 // the cores of the largest node; 0 means unknown
-	fittedPilots atomic.Int64 // number of pilots in fitted; 0 until the nodes are known
 }
 
 // newQueueDriver returns a driver and starts its loop, which ends with the provisioner's context.
@@ -148,10 +146,11 @@ func (d *queueDriver) deploy(ctx context.Context) error {
 	if err := d.addNames(ctx); err != nil {
 		return err
 	}
-	d.maxWalltime = d.chosenQueue(info()).MaxWalltime
-	d.fitNodes(info())
 	d.info = info()
-	d.longer = longerQueues(d.info, pilotJob(d.cfg.Session, d.resources, d.fitted.Count()).Resources)
+	d.maxWalltime = d.chosenQueue(d.info).MaxWalltime
+	d.nodeCores.Store(int64(largestNode(d.info.Queues...).cores))
+	d.call(func(l *queueLoop) { l.fit(d.cfg.Needs) })
+	d.longer = longerQueues(d.info, pilotJob(d.cfg.Session, d.fittedResources(), d.sized().Count()).Resources)
 	d.publishLimits()
 	d.UpdateLimit()
 	if d.earlier != nil && !d.adoptJobs(ctx) {
@@ -199,22 +198,6 @@ func (d *queueDriver) describe(ctx context.Context) gat.QueueInfo {
 		d.log.Info("cannot list the scheduler's queues and nodes", "error", err)
 	}
 	return info
-}
-
-// fitNodes sizes the pilots again, now that the scheduler has described its nodes.
-func (d *queueDriver) fitNodes(info gat.QueueInfo) {
-	largest := largestNode(info.Queues...)
-	d.nodeCores.Store(int64(largest.cores))
-	node := cmp.Or(largestNode(d.chosenQueue(info)), largest) // if the queue is unknown, any node may be chosen
-
-	d.fitted = sizePilots(d.config, sizing{Needs: d.cfg.Needs, node: node})
-	pilots, cores := d.fitted.Count(), d.fitted.RequestedCores()
-	d.fittedPilots.Store(int64(pilots))
-	d.resources.Cores, d.resources.Memory, d.resources.Disk = cores, d.fitted.Memory, d.fitted.Disk
-	d.call(func(l *queueLoop) { l.queue.Resize(pilots, cores) })
-	if pilots != d.request.Count() {
-		d.status.change(func(c *record.SiteChanged) { c.Wanted = pilots })
-	}
 }
 
 // hostName returns the name of a compute node. The launcher has no login there.
@@ -273,7 +256,7 @@ func (d *queueDriver) adoptJobs(ctx context.Context) bool {
 	}
 	each := 1
 	if d.config.Shape == gat.Multi {
-		each = d.fitted.Count()
+		each = d.sized().Count()
 	}
 	d.call(func(l *queueLoop) {
 		l.issued, l.growth.jobs = d.earlier.PilotTokens, ids

@@ -81,7 +81,7 @@ func (d *queueDriver) noteQueue(r gat.Resources) {
 func (d *queueDriver) explainRefusal(err error, n int) error {
 	refusal, ok := errors.AsType[*gat.Error](err)
 	if !ok || refusal.Key != "walltime" {
-		return d.fitted.Located(err)
+		return d.sized().Located(err)
 	}
 	r := d.job(n).Resources
 	if r.Queue == "" {
@@ -89,7 +89,7 @@ func (d *queueDriver) explainRefusal(err error, n int) error {
 	}
 	advice := queueHint("--set", d.Name(), d.info, r)
 	if advice == "" {
-		return d.fitted.Located(err)
+		return d.sized().Located(err)
 	}
 	return refusal.WithKeyHint(advice)
 }
@@ -103,7 +103,7 @@ type queueLimits struct {
 
 // publishLimits makes the description of the queues available to other goroutines.
 func (d *queueDriver) publishLimits() {
-	limits := &queueLimits{info: d.info, pilot: d.resources, longest: d.chosenQueue(d.info)}
+	limits := &queueLimits{info: d.info, pilot: d.fittedResources(), longest: d.chosenQueue(d.info)}
 	if n := len(d.longer); n > 0 {
 		limits.longest = d.longer[n-1]
 	}

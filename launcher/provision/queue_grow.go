@@ -94,7 +94,7 @@ func (d *queueDriver) hubPilots() int {
 		return 0 // a hub cannot enforce a limit on core hours or track jobs with several pilots, so it may submit none
 	}
 	walltime := cmp.Or(d.config.Walltime, min(time.Duration(d.lastWalltime.Load()), time.Hour), time.Hour)
-	pilots := max(d.request.Count(), int(d.fittedPilots.Load()))
+	pilots := max(d.request.Count(), d.sized().Count())
 	return min(wire.MaxGrowJobs, pilots*(3+int(d.login.lease/walltime)))
 }
 

@@ -160,9 +160,11 @@ func (l *queueLoop) updateDemand(now time.Time) {
 	if d.waitsForWork() && l.submissions == 0 {
 		wanted = true // submit the first pilots even before there is work for them
 	}
+	waiting := maxWaiting(d.sized(), d.deps.Demand.Workload())
 	if (d.waitsForWork() || d.runsTasks()) && d.deps.Cloud.Renting() {
-		wanted = true // keep pilots queued, so that later jobs and tasks can run here instead of on paid cloud instances
+		wanted, waiting = true, -1 // keep pilots queued, so that later jobs and tasks can run here instead of on paid cloud instances
 	}
+	l.queue.LimitWaiting(waiting)
 	l.queue.Full(now, !wanted)
 	l.queue.Ending(ending)
 }

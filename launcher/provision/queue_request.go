@@ -72,7 +72,7 @@ var (
 
 // job returns a submission of n pilots, without its command.
 func (d *queueDriver) job(n int) gat.JobSpec {
-	spec := pilotJob(d.cfg.Session, d.resources, n)
+	spec := pilotJob(d.cfg.Session, d.fittedResources(), n)
 	load := d.deps.Demand.Workload()
 	wanted, limit := load.Walltime, d.maxWalltime
 	required := wanted

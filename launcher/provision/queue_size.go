@@ -65,10 +65,15 @@ func (queueKind) size(r *sites.PilotRequest, job sizing) {
 	}
 
 	cores := max(1, r.RequestedCores())
+	r.WorkersEach = share.workers()
 	if choosesCount {
-		r.Pilots = min(divideUp(job.concurrent(), share.workers()), sites.MaxPilots)
+		useful := min(divideUp(max(1, job.Workers), share.workers()), roomFor(r, job.queues))
+		r.Pilots = min(useful, divideUp(job.concurrent(), share.workers()))
 		if job.Elastic {
 			r.Pilots = min(r.Pilots, max(1, MaxElasticCores/cores))
+		}
+		if useful > r.Pilots {
+			r.UsefulPilots = useful
 		}
 	}
 	// A resumed sweep reuses its multi-node batch jobs, which have the original size.
@@ -80,6 +85,29 @@ func (queueKind) size(r *sites.PilotRequest, job sizing) {
 	if choosesCores || choosesCount && r.Pilots > 1 {
 		r.Note = fmt.Sprintf("asks %s for %d %s", site.Kind.Queue, r.Pilots*cores, format.Plural(r.Pilots*cores, "core"))
 	}
+}
+
+// roomFor returns how many pilots could run at once in the largest of the queues, if it had no other jobs. The
+// result is from 1 to [sites.MaxPilots]. An amount that is unknown does not limit it.
+func roomFor(r *sites.PilotRequest, queues []gat.QueueState) int {
+	if len(queues) == 0 {
+		return sites.MaxPilots
+	}
+
+	most := 1 // the scheduler explains why not even one pilot fits
+	for _, q := range queues {
+		room := int64(sites.MaxPilots)
+		limit := func(nodes int, have, need int64) {
+			if nodes > 0 && have > 0 && need > 0 {
+				room = min(room, min(int64(nodes), room)*min(have/need, room))
+			}
+		}
+		limit(1, int64(q.Slots), int64(max(1, r.RequestedCores())))
+		limit(q.Nodes, q.NodeMemory, r.Memory)
+		limit(q.Nodes, int64(q.NodeGPUs), int64(r.GPUs))
+		most = max(most, int(room))
+	}
+	return most
 }
 
 // These match the flags of Slurm, PBS, Grid Engine and HTCondor that decide a pilot's memory or GPUs.

@@ -132,7 +132,7 @@ func (d *queueDriver) addPilotCommand(ctx context.Context, spec *gat.JobSpec, t 
 		return err
 	}
 	spec.Resources.Inside = inside
-	rec := d.cfg.bootRecord(&d.fitted, wire.RolePilot)
+	rec := d.cfg.bootRecord(d.sized(), wire.RolePilot)
 	rec.Scratch = d.config.Scratch
 	if d.gpusChosen {
 		rec.GPUModel = ""

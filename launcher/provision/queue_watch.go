@@ -113,7 +113,7 @@ func (d *queueDriver) explain(err error, st gat.JobStatus, output string) error 
 	if unreachable && d.traits.NeedsPublicHub && d.cfg.Listen != "" {
 		err = hint.Errorf(err, "check that the firewalls of this machine and of its router let the site's nodes connect to %s", d.cfg.Listen)
 	}
-	return d.fitted.Located(err)
+	return d.sized().Located(err)
 }
 
 // cancel cancels jobs that are no longer wanted. It retries until it succeeds or ctx ends.

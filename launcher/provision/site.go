@@ -51,8 +51,11 @@ type Site struct {
 
 	wg         sync.WaitGroup // goroutines that monitor the site's hub and pilots
 	maxWorkers atomic.Int64
-	publicPort atomic.Int32                // 0, portOpen or portFailed
-	queues     atomic.Pointer[queueLimits] // nil until the site's scheduler has described its queues
+	publicPort atomic.Int32                       // 0, portOpen or portFailed
+	queues     atomic.Pointer[queueLimits]        // nil until the site's scheduler has described its queues
+	fitted     atomic.Pointer[sites.PilotRequest] // see [Site.sized]; nil until the site's scheduler has described its nodes
+
+	limitNotice limitNotice // used only by [Provisioner.Tick]
 
 	// mu guards the following fields, and the mutable fields of the site's [siteHost] values and of a
 	// [hostsDriver].

@@ -186,6 +186,7 @@ func (s *Session) tick() {
 		}
 		s.jobs.Tick()
 		s.Supply.tick()
+		s.provisioner.Tick(time.Now())
 		unsaved += time.Second
 		if unsaved >= s.saveInterval() {
 			unsaved = 0

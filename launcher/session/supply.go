@@ -125,13 +125,17 @@ func (u *Supply) Workload() provision.Workload {
 			required = max(required, d.job.Walltime)
 		}
 	}
-	return provision.Workload{
+	load := provision.Workload{
 		Jobs:         len(u.demands),
 		Cores:        u.minCores(),
 		Walltime:     u.longestWalltime(),
 		SoftWalltime: u.walltime > 0,
 		Required:     required,
 	}
+	if !u.renews() && len(u.demands) == 1 && u.demands[0].tasks > 0 {
+		load.OnlySweep, load.Unplaced = !u.demands[0].lacksOwnPilot(), u.demands[0].unplaced()
+	}
+	return load
 }
 
 // allSites returns the sites.

@@ -143,15 +143,25 @@ func (u *Supply) pilotTime() time.Duration {
 // Tasks records the number of a sweep's tasks that have not ended.
 func (d *Demand) Tasks(left int) {
 	d.u.mu.Lock()
-	defer d.u.mu.Unlock()
+	changed := left != d.left
 	d.tasks, d.left = max(d.tasks, left), left
+	d.u.mu.Unlock()
+
+	if changed {
+		d.u.nudge()
+	}
 }
 
 // Waits reports whether the job wants more slots than it has.
 func (d *Demand) Waits() bool {
 	d.u.mu.Lock()
 	defer d.u.mu.Unlock()
-	return d.opened && !d.over && d.count(job.Granted, job.Staging, job.Running) < min(d.work(), d.job.Workers)
+	return d.opened && !d.over && d.unplaced() > 0
+}
+
+// unplaced returns the number of further workers that the job could use.
+func (d *Demand) unplaced() int {
+	return max(0, min(d.work(), d.job.Workers)-d.count(job.Granted, job.Staging, job.Running))
 }
 
 // work returns the number of workers, or tasks in a sweep, that have not ended.

@@ -60,6 +60,11 @@ type PilotRequest struct {
 	MinCores       int  // the fewest cores to request from a scheduler; unlike Cores, it does not limit a pilot
 	MaxWorkers     int  // the maximum number of workers that run at a time on rented hosts; 0 means no limit
 
+	WorkersEach int // the number of the job's workers that fit on a pilot from a scheduler
+	// UsefulPilots is the number of pilots that the job could use if a default limit holds it to fewer. Otherwise it
+	// is 0.
+	UsefulPilots int
+
 	// FromJob is true for the keys cores, memory and gpus if a pilot needs that resource for a single worker.
 	FromJob map[string]bool
 

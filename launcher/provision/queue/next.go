@@ -86,7 +86,7 @@ func (q *Queue) Next(now time.Time) (d Actions) {
 		q.cancelSurplus(&d)
 	}
 	q.cancel(&d, func(j *job) bool { return j.failed || j.outdated && len(j.up) == 0 })
-	if n := q.shortfall(); n > 0 && q.submitting == 0 && !q.full && due(q.pausedUntil) {
+	if n := min(q.shortfall(), q.maxWaiting-q.pendingPilots()); n > 0 && q.submitting == 0 && !q.full && due(q.pausedUntil) {
 		if q.maxBatch > 0 {
 			n = min(n, q.maxBatch)
 		}
@@ -125,7 +125,7 @@ func (q *Queue) cancel(d *Actions, which func(*job) bool) {
 // cancelSurplus cancels the newest waiting jobs while there are more pilots than wanted. That happens, for
 // example, when the scheduler reruns a job whose pilot has already been replaced.
 func (q *Queue) cancelSurplus(d *Actions) {
-	surplus := q.live() + q.pendingPilots() - q.lim.Pilots - q.ending
+	surplus := q.pendingPilots() - min(q.lim.Pilots+q.ending-q.live(), q.maxWaiting)
 	for i := len(q.order) - 1; i >= 0 && surplus > 0; i-- {
 		j := q.order[i]
 		if n := j.pending(); n > 0 && n <= surplus && len(j.up) == 0 && j.state < gat.Running {

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 	"time"
 
@@ -59,6 +60,8 @@ type Queue struct {
 	closed      error     // why nothing is submitted any more
 	lastErr     error     // the last refusal or failure since a pilot connected
 
+	maxWaiting int // see [Queue.LimitWaiting]
+
 	ending int       // pilots that will exit soon and need successors now
 	full   bool      // the application has all the workers it wants
 	fullAt time.Time // when the application got all the workers it wants
@@ -100,7 +103,7 @@ type pilot struct {
 
 // New returns an empty queue.
 func New(l Limits) *Queue {
-	return &Queue{lim: l, jobs: make(map[gat.JobID]*job)}
+	return &Queue{lim: l, jobs: make(map[gat.JobID]*job), maxWaiting: math.MaxInt}
 }
 
 // pending returns how many pilots of the job may still connect for the first time.
@@ -396,6 +399,15 @@ func (q *Queue) Full(now time.Time, full bool) {
 // Ending records how many connected pilots will end before the work is done, so that their successors are
 // submitted now.
 func (q *Queue) Ending(pilots int) { q.ending = min(pilots, q.lim.Pilots) }
+
+// LimitWaiting limits the pilots that are submitted and not yet connected, because the remaining work could not
+// use more. A negative number removes the limit.
+func (q *Queue) LimitWaiting(pilots int) {
+	q.maxWaiting = pilots
+	if pilots < 0 {
+		q.maxWaiting = math.MaxInt
+	}
+}
 
 // Err returns the reason why no more pilots are submitted: the queue was given up, or too many pilots were
 // lost. Otherwise it returns nil.
