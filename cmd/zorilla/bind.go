@@ -130,6 +130,16 @@ func bindParsed[T any](field *T, parse func(string) (T, error), f *cli.StringFla
 	}}
 }
 
+// bindMemory binds a flag whose value is a size or a range of sizes.
+func bindMemory(s *workload.Spec, f *cli.StringFlag) boundFlag {
+	return boundFlag{f, func(c *cli.Context) (err error) {
+		if s.Memory, s.MaxMemory, err = workload.ParseMemory(c.String(f.Name)); err != nil {
+			return fmt.Errorf("--%s: %w", f.Name, err)
+		}
+		return nil
+	}}
+}
+
 // bindPorts binds a flag whose values are lists of ports, separated by commas.
 func bindPorts(field *[]uint16, f *cli.StringSliceFlag) boundFlag {
 	return boundFlag{f, func(c *cli.Context) error {
@@ -160,6 +170,9 @@ func bindInputs(s *workload.Spec, f *cli.StringSliceFlag) boundFlag {
 
 // parseSize parses a size that is more than zero.
 func parseSize(text string) (int64, error) {
+	if strings.Contains(text, "..") {
+		return 0, hint.Errorf(errors.New("only the --memory of a sweep can be a range"), "give one size")
+	}
 	n, err := bytesize.Parse(text)
 	if err == nil && n <= 0 {
 		err = errors.New("the size must be greater than zero")

@@ -58,7 +58,7 @@ func jobFlags(r *workload.Request) boundFlags {
 		notEmpty(bindString(&s.OnFailure, &cli.StringFlag{Name: "on-failure", Value: string(job.Replace), Category: groupParallel, Usage: "`ACTION` for a lost worker: replace, ignore or cancel"})),
 
 		bindInt(&s.Cores, workload.CheckCores, &cli.IntFlag{Name: "cores", Category: groupResources, Usage: "request `N` cores", DefaultText: "one slot"}),
-		bindParsed(&s.Memory, parseSize, &cli.StringFlag{Name: "memory", Category: groupResources, Usage: "request and enforce `SIZE` of memory, such as 4GB"}),
+		bindMemory(s, &cli.StringFlag{Name: "memory", Category: groupResources, Usage: "request and enforce `SIZE`: 4GB, or a range 2GB..16GB"}),
 		bindIntOrNone(&s.GPUs, workload.CheckGPUs, &cli.IntFlag{Name: "gpus", Category: groupResources, Usage: "request `N` GPUs"}),
 		bindParsed(&s.Disk, parseSize, &cli.StringFlag{Name: "disk", Category: groupResources, Usage: "request `SIZE` of scratch space"}),
 		bindParsed(&s.Walltime, atLeast(time.Second), &cli.StringFlag{Name: "walltime", Category: groupResources, Usage: "stop after `TIME`, such as 1h30m or 01:30:00"}),

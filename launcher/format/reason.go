@@ -125,6 +125,9 @@ func Reason(r wire.Reason) string {
 		return "the wall time limit was reached"
 	case wire.ReasonOverMemory:
 		limit := strings.ReplaceAll(bytesize.FormatPrecise(r.Total), " ", "")
+		if r.Number == 0 { // the amount is unknown
+			return "needed more than --memory " + limit
+		}
 		return fmt.Sprintf("used %s of --memory %s", bytesize.FormatPrecise(r.Number), limit)
 	case wire.ReasonScriptRequeued:
 		return "the job script requeued itself"

@@ -7,6 +7,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/boot"
+	"github.com/zorilla-grid/zorilla/pilot/core"
 )
 
 // hubNice is the nice value of hub processes, which gives them the lowest CPU priority.
@@ -35,6 +36,9 @@ func (c *Config) bootRecord(r *sites.PilotRequest, role wire.Role) boot.Record {
 		rec.Cores = 0 // the pilot offers all cores that the scheduler grants
 	}
 	rec.Idle = boot.Duration(c.Idle)
+	if c.Stay {
+		rec.Idle = boot.Duration(core.Forever)
+	}
 	rec.Lease = boot.Duration(c.agentLeaseAt(site))
 	rec.Alone = boot.Duration(c.leaseAt(site))
 	if role == wire.RolePilot { // a hub outlives the wall time of pilots

@@ -36,6 +36,8 @@ type Config struct {
 	// Idle is how long a pilot waits for more work. A pilot that has left after this time is
 	// started again when there is work. With zero, a pilot leaves as soon as its work is done.
 	Idle time.Duration
+	// Stay makes pilots without an Idle time run until the session ends.
+	Stay bool
 
 	// Poll is the minimum time between two queries to a scheduler. Zero selects the backend's default.
 	Poll time.Duration

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
@@ -38,6 +39,8 @@ type Provisioner struct {
 	life context.Context // when this context ends, the connections to hubs and pilots are closed
 	work context.Context // when this context ends, all operations that create remote resources are cancelled
 	halt context.CancelFunc
+
+	resized atomic.Pointer[sites.Needs] // the argument of the last call of Resize, or nil
 
 	hurried chan struct{} // closed by Hurry
 	hurry   sync.Once

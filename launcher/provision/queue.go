@@ -222,7 +222,9 @@ func (d *queueDriver) pilotUp(p wire.Peer) {
 }
 
 func (d *queueDriver) pilotDown(p wire.Peer, reason wire.Reason) {
-	if d.needed() && !d.leftIdle(reason) {
+	cancelled := false
+	d.call(func(l *queueLoop) { cancelled = l.resized != nil && l.queue.Dropped(gat.JobID(p.Job)) })
+	if d.needed() && !d.leftIdle(reason) && !cancelled {
 		d.status.warn(goneText(p, reason))
 	}
 	d.call(func(l *queueLoop) { l.pilotDown(p, reason) })

@@ -37,6 +37,35 @@ func (l *queueLoop) fit(needs sites.Needs) {
 	l.queue.Resize(pilots, fitted.RequestedCores())
 }
 
+// Resize sizes the next pilots of all queues for another job. Pilots with too little memory for one of its
+// workers are replaced. No other job may be running.
+func (p *Provisioner) Resize(needs sites.Needs) {
+	p.resized.Store(&needs)
+	for _, s := range p.Sites() {
+		if d, ok := s.driver.(*queueDriver); ok {
+			d.call(func(*queueLoop) {}) // wait for a step, so that [Site.MayGrow] is up to date
+		}
+	}
+}
+
+// resize carries out [Provisioner.Resize], as soon as no submission is in progress.
+func (l *queueLoop) resize() {
+	needs := l.d.owner.resized.Load()
+	if needs == l.resized || l.submitting {
+		return
+	}
+	before := l.d.sized().Memory
+	l.fit(*needs)
+	l.resized, l.growth.script = needs, nil
+
+	if before < needs.Memory && before < l.d.sized().Memory {
+		tooSmall := l.queue.Useful()
+		l.queue.Drop(tooSmall)
+		l.withdraw(tooSmall)
+		l.unwanted = append(l.unwanted, tooSmall...)
+	}
+}
+
 // fittedResources returns the resources that the next pilots request from the scheduler.
 func (d *queueDriver) fittedResources() gat.Resources {
 	r := d.resources

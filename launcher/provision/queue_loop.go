@@ -13,6 +13,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/provision/queue"
 	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
@@ -25,8 +26,9 @@ import (
 type queueLoop struct {
 	d *queueDriver
 
-	phase phase
-	queue *queue.Queue
+	phase   phase
+	queue   *queue.Queue
+	resized *sites.Needs // the value of Provisioner.resized that the pilots are sized for
 
 	submitting  bool // a submission is in progress
 	submissions int
@@ -138,6 +140,7 @@ func (l *queueLoop) step() <-chan time.Time {
 	}
 	now := time.Now()
 	l.checkHubs()
+	l.resize()
 	l.updateDemand(now)
 	decision := l.queue.Next(now)
 	l.do(decision)

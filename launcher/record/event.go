@@ -28,7 +28,7 @@ type RunStarted struct {
 	Workers int      `json:"workers"`            // number of workers requested
 	Min     int      `json:"min"`                // smallest number of workers with which the job can start
 	Cores   int      `json:"cores,omitempty"`    // cores of each worker; omitted if each worker gets one slot
-	Memory  int64    `json:"memory,omitempty"`   // memory requested for each worker or task in bytes; omitted if none was requested
+	Memory  int64    `json:"memory,omitempty"`   // memory requested for each worker or task in bytes; omitted if none was requested, or a range
 	Once    bool     `json:"once,omitempty"`     // true if only worker 0 runs the command, which starts processes in the other workers
 	MaxCost float64  `json:"max_usd,omitempty"`  // cap on the cost of all clouds together in US dollars
 	InPlace bool     `json:"in_place,omitempty"` // true if the result files are moved to the command's directory at the end, as with --out .

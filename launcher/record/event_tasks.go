@@ -57,6 +57,8 @@ type TasksAgain struct {
 
 	Verify bool `json:"verify,omitempty"` // true if the task has run again for --verify; the next "tasks" event with it has the new result
 
+	MoreMemory int64 `json:"more_memory,omitempty"` // if the tasks ran out of memory, the bytes that each gets next
+
 	Attempts []TaskEnded `json:"attempts,omitempty"` // the failed attempts that no "tasks" event has reported, because they are retried
 }
 

@@ -133,7 +133,11 @@ func (t *Tally) Add(e Event) {
 		if t.tasks != nil {
 			t.tasks.again(d)
 			for _, attempt := range d.Attempts {
-				t.site(d.Site).Usage.add(t.run.usage(attempt))
+				usage := t.run.usage(attempt)
+				if d.MoreMemory > 0 {
+					usage.Killed = 0 // the next attempt shows what the task needs
+				}
+				t.site(d.Site).Usage.add(usage)
 			}
 		}
 	case TaskVerified:

@@ -22,6 +22,9 @@ import (
 // prepareEnd saves in the state directory the actions to take on this machine when the run ends: the
 // --on-end command, and moving the results into place for "--out .".
 func (j *jobRun) prepareEnd() (err error) {
+	if isLaterPass(j) {
+		return nil
+	}
 	earlier := ""
 	if j.job.EarlierRun != "" {
 		earlier = filepath.Join(filepath.Dir(j.dir), j.job.EarlierRun)

@@ -56,7 +56,7 @@ type jobRun struct {
 	followed
 
 	history   workerHistory
-	meter     session.Meter
+	meter     *session.Meter
 	warnings  warningCounts
 	explainer *failure.Explainer
 	managers  managers
@@ -66,6 +66,7 @@ type jobRun struct {
 	started   atomic.Bool        // the program of some worker has started
 	isOver    atomic.Bool        // the job has ended
 	resumable bool               // another launcher can take the job over
+	continued bool               // another pass follows, which needs the snapshot of the inputs
 	stalled   bool               // the user knows that the job waits for guests; used only by [jobTable.Tick]
 }
 
@@ -130,6 +131,7 @@ func newJobRun(cfg *Config, sessionID, name string, want workload.Job, opts Opti
 		opts:      opts,
 		began:     time.Now(),
 		history:   newWorkerHistory(),
+		meter:     new(session.Meter),
 		requests:  newStopRequests(),
 		ended:     make(chan core.JobEnded, 1),
 	}
@@ -291,6 +293,9 @@ func (j *jobRun) announce(notes []record.Noted) {
 		Sites:   sites.Names(j.cfg.Sites),
 		Inputs:  j.describeInputs(),
 	}
+	if j.job.MaxMemory > 0 {
+		began.Memory = 0
+	}
 	if j.sharesRecord() { // otherwise the cap belongs to the session
 		began.MaxCost = j.cfg.MaxCost.Dollars()
 	}
@@ -348,6 +353,9 @@ func (j *jobRun) submit(ctx context.Context) error {
 	j.lists.reading.Go(j.reportInPlace)
 	j.countTasks()
 	j.demand.Open()
+	if isLaterPass(j) {
+		return nil
+	}
 	standby := sites.NamesOf(j.cfg.Sites, func(s *sites.Site) bool { return provision.TraitsOf(s).Deferred })
 	j.events.Emit(record.JobSubmitted{Standby: standby})
 	j.announceGuests()
@@ -361,10 +369,11 @@ func (j *jobRun) countTasks() {
 		return
 	}
 	dir := j.sweep.dir
-	left := dir.Count(tasks.Waiting)
+	deferred, _ := j.sweep.pass.counts()
+	left := max(0, dir.Count(tasks.Waiting)-deferred)
 	// In a rerun, also count the tasks that the task table still lists as failed, because they will run
 	// again.
-	if j.job.EarlierRun != "" {
+	if j.job.EarlierRun != "" && !isLaterPass(j) {
 		left += dir.Count(tasks.Failed)
 	}
 	j.demand.Tasks(left)
@@ -402,7 +411,7 @@ func (j *jobRun) close() {
 		if err := j.snapshot.Close(); err != nil {
 			j.log.Warn("cannot remove the input snapshot", "error", err)
 		}
-		if j.sweep != nil {
+		if j.sweep != nil && !j.continued {
 			j.sweep.removeSnapshot()
 		}
 	}

@@ -73,7 +73,7 @@ func Run(ctx context.Context, cfg Config, job workload.Job, opts Options, stop S
 	if err != nil {
 		return j.refuse(record.OutcomeUsage, record.ExitUsage, err)
 	}
-	defer j.release()
+	defer func() { j.release() }() // j changes with each pass
 	j.announce(notes)
 
 	r, err := newRunner(ctx, cfg, pilots, rec, newJobTable())
@@ -81,7 +81,7 @@ func Run(ctx context.Context, cfg Config, job workload.Job, opts Options, stop S
 		j.closeSweep()
 		return j.conclude(core.JobEnded{}, err, nil)
 	}
-	end, err := r.executeLast(ctx, j, stop)
+	j, end, err := r.executeLast(ctx, j, stop)
 	return r.downAfter(j, end, err, stop)
 }
 
@@ -95,6 +95,7 @@ func (j *jobRun) dedicatedPilots() session.Pilots {
 		PackageDir: j.job.Packages.StoreDir(),
 		JobNetwork: mayHaveNetwork(&j.job, j.cfg.Sites),
 		Cloud:      j.account(),
+		Stay:       j.job.MaxMemory > 0,
 	}
 	pilots.Needs.Image = j.moveImageToPilots()
 	if j.sweep != nil {
@@ -103,11 +104,13 @@ func (j *jobRun) dedicatedPilots() session.Pilots {
 	return pilots
 }
 
-// executeLast adds the session's last job, and waits for that job to end.
-func (r *Runner) executeLast(ctx context.Context, j *jobRun, stop Stopper) (core.JobEnded, error) {
+// executeLast adds the session's last job, and waits for that job to end. It returns the job's last pass.
+func (r *Runner) executeLast(ctx context.Context, j *jobRun, stop Stopper) (*jobRun, core.JobEnded, error) {
 	r.enter(ctx, j)
-	r.supply.Drain()
-	return r.execute(ctx, j, stop)
+	if j.job.MaxMemory == 0 {
+		r.supply.Drain()
+	}
+	return r.executePasses(ctx, j, stop)
 }
 
 // downAfter shuts the session down after its last job. It concludes the job afterwards, so that the job's

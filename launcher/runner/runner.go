@@ -197,8 +197,10 @@ func (r *Runner) Exhausted() (changed <-chan struct{}, err error) {
 func (r *Runner) serveControl(dir *record.Dir, cancel func(now bool), sweep *sweepRun) (*control.Server, error) {
 	actions := control.RunActions{Cancel: cancel, Redial: r.session.Redial, Overlay: r.session.Overlay, Guests: r.session.Guests}
 	if sweep != nil {
-		actions.RunningTasks = sweep.runningTasks
-		actions.Tail = sweep.tail
+		actions.RunningTasks = func(ctx context.Context) ([]control.RunningTask, error) { return sweep.latest().runningTasks(ctx) }
+		actions.Tail = func(ctx context.Context, request control.TailRequest) (control.Tail, error) {
+			return sweep.latest().tail(ctx, request)
+		}
 	}
 	return control.ServeRun(dir, actions)
 }

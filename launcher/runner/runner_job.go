@@ -43,7 +43,7 @@ func (r *Runner) RunJob(ctx context.Context, job workload.Job, opts Options, sto
 	if err := j.open(func() error { return r.createJobRecord(j) }); err != nil {
 		return j.refuse(record.OutcomeUsage, record.ExitUsage, err)
 	}
-	defer j.release()
+	defer func() { j.release() }() // j changes with each pass
 	if paths := j.remotePaths(); len(paths) > 0 {
 		j.job.Warnings = append(slices.Clip(job.Warnings), hint.Add(fmt.Sprintf("every host of the session must have %s", formatFirstFew(paths)), "to use only the hosts that do, add --new"))
 	}
@@ -51,7 +51,7 @@ func (r *Runner) RunJob(ctx context.Context, job workload.Job, opts Options, sto
 
 	r.enter(ctx, j)
 	r.session.UpdateLimits()
-	end, err := r.execute(ctx, j, stop)
+	j, end, err := r.executePasses(ctx, j, stop)
 	r.remove(j)
 	r.forgetSweep(j.name)
 
@@ -180,7 +180,7 @@ func (r *Runner) enter(ctx context.Context, j *jobRun) {
 
 // execute submits a job that has entered the session, and waits for its end.
 func (r *Runner) execute(ctx context.Context, j *jobRun, stop Stopper) (end core.JobEnded, err error) {
-	if !j.job.Unlisted {
+	if !j.job.Unlisted && !isLaterPass(j) {
 		j.control, err = r.serveControl(j.record, j.cancel, j.sweep)
 		if err != nil {
 			j.events.Emit(record.Warned{Text: err.Error()})
@@ -225,8 +225,11 @@ func (r *Runner) moveStdin(j *jobRun) error {
 }
 
 // remove takes a job out of the session, and writes its last results. It cancels the job first if
-// that is still running.
+// that is still running. Only the first call has an effect.
 func (r *Runner) remove(j *jobRun) {
+	if r.jobs.get(j.jobID) == nil {
+		return
+	}
 	j.interrupt()
 	j.halt()
 	r.jobs.remove(j)

@@ -37,6 +37,7 @@ type sweepRun struct {
 	run       []wire.Range // the tasks to run, by index
 	remaining int          // number of tasks that an earlier run left unfinished, at least 1; 0 in a first run
 	before    int          // number of tasks that an earlier run completed
+	pass      *pass
 
 	saved     *results.SavedTable // the rows of an earlier run, until dir is opened; nil in a first run
 	discarded map[int]tasks.Row   // new rows for the tasks of the guests that a rerun distrusts
@@ -61,6 +62,7 @@ type sweepRun struct {
 	parts  map[bundleKey]*receivedBundle // downloaded bundles of task results, until the node that manages the job decides which of their tasks to accept
 	queue  []core.Event                  // events waiting to be written to the table and emitted
 	wake   chan struct{}                 // signals that queue is not empty; capacity 1
+	flush  chan chan struct{}            // see [sweepRun.awaitEvents]
 	over   chan struct{}
 	closed chan struct{}  // closed when the sweep is over and every task that has ended is in the task table
 	wg     sync.WaitGroup // waits for the goroutine that runs processEvents
@@ -76,7 +78,7 @@ const maxSweepWorkers = 65_536
 // checkSweep validates the job's sweep before anything is created, and sets j.sweep.
 func (j *jobRun) checkSweep() (err error) {
 	want := &j.job
-	s := &sweepRun{j: j, tasks: want.Sweep, parts: make(map[bundleKey]*receivedBundle), wake: make(chan struct{}, 1), over: make(chan struct{}), closed: make(chan struct{})}
+	s := &sweepRun{j: j, tasks: want.Sweep, pass: newPass(), parts: make(map[bundleKey]*receivedBundle), wake: make(chan struct{}, 1), flush: make(chan chan struct{}), over: make(chan struct{}), closed: make(chan struct{})}
 	if err := s.tasks.Check(); err != nil {
 		return err
 	}
@@ -135,14 +137,8 @@ func (s *sweepRun) findInputs() error {
 
 // open opens the results directory, which may hold results of an earlier run, and determines which tasks
 // to run.
-func (s *sweepRun) open() (err error) {
-	if s.saved != nil {
-		s.dir, err = s.saved.Open(s.j.out.Path, s.j.job.Umask)
-		s.saved = nil
-	} else {
-		s.dir, err = results.Open(s.j.out.Path, s.tasks, s.j.job.Umask)
-	}
-	if err != nil {
+func (s *sweepRun) open() error {
+	if err := s.openTable(); err != nil {
 		return err
 	}
 	if len(s.discarded) > 0 {
@@ -169,6 +165,17 @@ func (s *sweepRun) open() (err error) {
 		return err
 	}
 	return nil
+}
+
+// openTable sets s.dir.
+func (s *sweepRun) openTable() (err error) {
+	if s.saved != nil {
+		s.dir, err = s.saved.Open(s.j.out.Path, s.j.job.Umask)
+		s.saved = nil
+	} else {
+		s.dir, err = results.Open(s.j.out.Path, s.tasks, s.j.job.Umask)
+	}
+	return err
 }
 
 // first returns the command of a task as the user would have typed it.
@@ -212,7 +219,7 @@ func (s *sweepRun) writeTable() (err error) {
 
 // spec returns the specification of the sweep for the node that schedules its tasks.
 func (s *sweepRun) spec() *sweep.Spec {
-	return &sweep.Spec{
+	spec := &sweep.Spec{
 		Tasks:       s.tasks.Count(),
 		Inputs:      s.hasOwnInputs(),
 		Run:         s.run,
@@ -222,6 +229,11 @@ func (s *sweepRun) spec() *sweep.Spec {
 		OwnSites:    s.hasOwnSites(),
 		AwaitRecord: true,
 	}
+	if isLaterPass(s.j) {
+		_, failed := s.pass.counts()
+		spec.Run, spec.MaxFails = s.pass.repeats, max(0, spec.MaxFails-failed)
+	}
+	return spec
 }
 
 // Effects implements [session.Jobs]. It prepares the inputs of tasks.
@@ -263,8 +275,10 @@ func (s *sweepRun) processEvents() {
 	defer tick.Stop()
 	for {
 		over := false
+		var applied chan struct{}
 		select {
 		case <-s.wake:
+		case applied = <-s.flush:
 		case <-tick.C:
 			s.logTable(s.dir.SaveDue())
 			s.requireOwnSites()
@@ -303,9 +317,22 @@ func (s *sweepRun) processEvents() {
 		s.mu.Lock()
 		s.applying = nil
 		s.mu.Unlock()
+		if applied != nil {
+			close(applied)
+		}
 		if over {
 			return
 		}
+	}
+}
+
+// awaitEvents waits until [sweepRun.processEvents] has applied the queued events, or the job is halted.
+func (s *sweepRun) awaitEvents() {
+	applied := make(chan struct{})
+	select {
+	case s.flush <- applied:
+		<-applied
+	case <-s.j.work.Done():
 	}
 }
 
@@ -337,6 +364,7 @@ func (s *sweepRun) commit(list []core.TasksDone) {
 		if syncErr != nil {
 			s.park(b, results.NotWritten(syncErr))
 		}
+		s.deferTasks(&list[i], rows)
 		events[i] = s.ended(list[i], b, rows)
 	}
 	s.setRows(rows)
@@ -348,7 +376,9 @@ func (s *sweepRun) commit(list []core.TasksDone) {
 			}
 		}
 		for _, part := range splitEnded(events[i]) {
-			s.j.events.Emit(part)
+			if len(e.Bundle.Ended) > 0 {
+				s.j.events.Emit(part)
+			}
 		}
 		if !s.j.job.HideTaskOutput && bundles[i].undelivered == nil {
 			s.print(e, bundles[i])
@@ -419,7 +449,7 @@ func (s *sweepRun) ended(e core.TasksDone, b *receivedBundle, rows map[int]tasks
 			s.j.warnings.add(s.j.events, warning{aboutTask, text}, one.Task, e.Peer.Site)
 		}
 		switch {
-		case !t.Exit.OK():
+		case one.Exit != 0:
 			row.State = tasks.Failed
 			if script := s.j.job.Script; script != nil && script.Join && text.lastError == "" {
 				text.lastError, text.errorEnd = text.result, []byte(text.result)
@@ -491,6 +521,7 @@ func (s *sweepRun) requeue(e core.TasksAgain) {
 	if e.Reason.Code == wire.ReasonFailedAtGuest {
 		s.warnFailedAtGuest(e)
 	}
+	s.pass.forget(e.Ended)
 	event := record.TasksAgain{Site: e.Peer.Site, Host: e.Peer.Name, Tasks: len(e.Ended), Reason: format.Reason(e.Reason)}
 	rows := make(map[int]tasks.Row, len(e.Ended))
 	for i := range e.Ended {
@@ -511,11 +542,16 @@ func (s *sweepRun) requeue(e core.TasksAgain) {
 	s.j.events.Emit(event)
 }
 
+// exitKilled is the exit status of a program that got SIGKILL.
+const exitKilled = 128 + 9
+
 // exitOf returns the exit status of a task, following the conventions of a shell.
 func exitOf(e wire.Exit) int {
 	switch {
 	case e.Signal != 0:
 		return 128 + int(e.Signal)
+	case e.OK() && e.Why.Code == wire.ReasonOverMemory: // see [wire.WorkerOptions.Defers]
+		return exitKilled
 	case e.Reason == wire.ExitProgram:
 		return int(e.Code)
 	case e.Reason == wire.ExitLimit:

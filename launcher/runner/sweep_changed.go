@@ -51,6 +51,9 @@ func contents(set *staging.Set) map[string]string {
 // compare records the tasks' input files in the state directory. If this run continues an earlier one,
 // compare also emits an event with the files that have changed since that run.
 func (s *sweepRun) compare(set *staging.Set) error {
+	if isLaterPass(s.j) {
+		return nil
+	}
 	now := contents(set)
 	if !s.j.job.Resume { // a resumed run wrote the list when it first started
 		if err := s.writeContents(now); err != nil || s.j.job.EarlierRun == "" {

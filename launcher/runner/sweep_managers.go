@@ -45,7 +45,10 @@ func (s *sweepRun) manage(spec *job.Spec) error {
 		return nil
 	}
 	keys := j.keys
-	spec.Epoch, spec.Sweep.Earlier = keys.Epoch, j.session.EarlierSites()
+	spec.Epoch = keys.Epoch
+	if !isLaterPass(j) {
+		spec.Sweep.Earlier = j.session.EarlierSites()
+	}
 	if !j.job.Resume {
 		command, err := j.encodeSaved()
 		if err != nil {

@@ -92,7 +92,7 @@ func takeOver(ctx context.Context, cfg Config, job workload.Job, opts Options, s
 	if err != nil {
 		return j.refuse(record.OutcomeUsage, record.ExitUsage, err)
 	}
-	defer j.release()
+	defer func() { j.release() }() // j changes with each pass
 	var server *control.Server
 	if !j.sharesRecord() {
 		defer func() { rec.closeRecord(server) }()
@@ -114,7 +114,7 @@ func takeOver(ctx context.Context, cfg Config, job workload.Job, opts Options, s
 			return j.abandon(err)
 		}
 	}
-	end, err := r.executeLast(ctx, j, stop)
+	j, end, err := r.executeLast(ctx, j, stop)
 	switch {
 	case ctx.Err() != nil && !j.isOver.Load(), end.Outcome == "":
 		r.leave()

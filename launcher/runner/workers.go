@@ -29,6 +29,9 @@ type workerHistory struct {
 	lost      map[uint32]wire.ExitReason // why the last attempt of a rank was lost
 	pilots    map[wire.NodeID]wire.Peer  // the pilots that have had workers
 	placement job.Placement              // network placement of the worker that was most recently assigned to a pilot
+
+	// Events number the attempts of a pass after those of the earlier passes.
+	earlierAttempts, lastAttempt int
 }
 
 func newWorkerHistory() workerHistory {
@@ -126,11 +129,12 @@ func (j *jobRun) worker(e core.WorkerChanged) {
 		Resumes:     !e.From.Root.IsZero(),
 		Undelivered: undelivered,
 		Rank:        int(e.Key.Rank),
-		Attempt:     int(e.Key.Attempt),
+		Attempt:     j.history.earlierAttempts + int(e.Key.Attempt),
 		Site:        e.Peer.Site,
 		Host:        e.Peer.Name,
 		State:       workerStates[e.Change],
 	}
+	j.history.lastAttempt = max(j.history.lastAttempt, w.Attempt)
 	if e.Peer.Role == wire.RoleHub {
 		w.Host = "" // omit the host: the hub only stores the results, and an earlier event reported where the worker ran
 	} else if !e.Peer.ID.IsZero() {

@@ -52,6 +52,8 @@ type Pilots struct {
 	// a pilot that has exited is started again when there is work. Zero means that pilots exit with their
 	// last job.
 	Idle time.Duration
+	// Stay makes pilots without an Idle time run until the session ends, because another job may follow.
+	Stay bool
 	// Walltime is the minimum wall time to request from queues. Zero means exactly the time that the
 	// current jobs need.
 	Walltime time.Duration
@@ -75,6 +77,7 @@ func (p *Pilots) Settings(id wire.SessionID, leases Leases) provision.Config {
 		Lease:      leases.Worker,
 		AgentLease: leases.Agent,
 		Idle:       p.Idle,
+		Stay:       p.Stay,
 		Boot:       boot.Record{Programs: p.Programs, JobNetwork: p.JobNetwork},
 		Paths:      p.Paths,
 		PackageDir: p.PackageDir,

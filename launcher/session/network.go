@@ -45,7 +45,7 @@ func (s *Session) runNode(identity *ca.Identity) {
 	node.Lease = s.cfg.Leases.Agent
 	node.Alone = s.cfg.Leases.Worker
 	node.PublicHub = s.cfg.Listen != ""
-	node.TakeTurns = s.cfg.Pilots.Idle > 0
+	node.TakeTurns = s.cfg.Pilots.Idle > 0 || s.cfg.Pilots.Stay
 	if err := s.Agent.Run(s.life, s.Endpoint, node); err != nil && s.life.Err() == nil {
 		s.log.Error("the launcher's node has stopped", "error", err)
 	}

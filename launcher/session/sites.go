@@ -86,6 +86,10 @@ func (s *Session) UpdateLimits() {
 	}
 }
 
+// Resize makes queues provide pilots for a job with other needs than the session's first; see
+// [provision.Provisioner.Resize].
+func (s *Session) Resize(needs sites.Needs) { s.provisioner.Resize(needs) }
+
 // Hubs returns a handle for using the hubs of the session's current sites.
 func (s *Session) Hubs() Hubs {
 	failure := func(name string) error {

@@ -248,7 +248,7 @@ func (r *resolver) checkNumbers() error {
 	if j.Sweep == nil {
 		errs = append(errs, CheckWorkers(j.Workers))
 	}
-	errs = append(errs, CheckCores(cmp.Or(j.Cores, 1)), CheckGPUs(j.GPUs))
+	errs = append(errs, CheckCores(cmp.Or(j.Cores, 1)), CheckGPUs(j.GPUs), checkMemoryRange(j))
 	if j.Min != 0 {
 		errs = append(errs, CheckMin(j.Min, j.Workers))
 	}

@@ -18,6 +18,8 @@ type WorkerOptions struct {
 
 	// Memory is how many bytes a worker may use. Zero means the share of its slots.
 	Memory int64 `cbor:"10,keyasint,omitempty" json:"memory,omitempty"`
+	// MaxMemory is the upper bound of a range of memory, or zero. See [WorkerOptions.Defers].
+	MaxMemory int64 `cbor:"120,keyasint,omitempty" json:"max_memory,omitempty"`
 	// Walltime is how long a worker may run. Zero means no limit.
 	Walltime time.Duration `cbor:"15,keyasint,omitempty" json:"walltime,omitempty"`
 
@@ -43,6 +45,12 @@ type WorkerOptions struct {
 	Entrypoint []string `cbor:"110,keyasint,omitempty" json:"entrypoint,omitempty"`
 }
 
+// Defers reports whether a task with the given exit is left to a later job, which has more memory. Such an exit is
+// no failure of this job. A pilot therefore reports it with status 0, and only Exit.Why tells it from a success.
+func (o *WorkerOptions) Defers(e Exit) bool {
+	return e.Why.Code == ReasonOverMemory && o.Memory < o.MaxMemory
+}
+
 // textSize returns the bytes of text that count towards [MaxProgram].
 func (o *WorkerOptions) textSize() int {
 	return textSize(o.Env, o.JVM, o.Outputs, o.Live, o.Checkpoint, o.Binds, o.Entrypoint)
@@ -66,6 +74,9 @@ func (o *WorkerOptions) validate() error {
 	}
 	if o.Memory < 0 || o.Memory > MaxBytes {
 		return invalidf("memory limit of %d bytes is out of range", o.Memory)
+	}
+	if o.MaxMemory != 0 && (o.Memory == 0 || o.MaxMemory < o.Memory || o.MaxMemory > MaxBytes) {
+		return invalidf("memory range from %d to %d bytes is invalid", o.Memory, o.MaxMemory)
 	}
 	for _, text := range o.Binds {
 		if _, err := ParseBind(text); err != nil {

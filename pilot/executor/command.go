@@ -94,6 +94,9 @@ func (l *launch) workerVariables() []string {
 		"ZORILLA_SCRATCH=" + dir,
 		"PWD=" + filepath.Join(dir, filepath.FromSlash(l.program.Dir)),
 	}
+	if l.program.Memory > 0 {
+		env = append(env, "ZORILLA_MEMORY="+strconv.FormatInt(l.program.Memory, 10))
+	}
 	if len(l.program.Checkpoint) > 0 { // the program creates this file when its checkpoint is complete
 		env = append(env, "ZORILLA_CHECKPOINT="+filepath.Join(dir, snapshot.MarkerName))
 	}

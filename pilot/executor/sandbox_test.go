@@ -44,7 +44,7 @@ var guestFields = map[string]string{
 	"it has no effect with namespaces, and the job is refused without them": "Submitted.Link",
 	"only the offered resources can be reserved":                            "Program.GPUs Script.Exclusive",
 	"it names no file, program or address": `Program.Java Program.KillGrace Program.ResumeBelow Program.Swarm Program.Size Program.Locale Program.Cores
-		WorkerOptions.Memory WorkerOptions.Walltime WorkerOptions.Sandbox Layer.Sites Layer.Except Layer.BootTimeout Needs.Java
+		WorkerOptions.Memory WorkerOptions.MaxMemory WorkerOptions.Walltime WorkerOptions.Sandbox Layer.Sites Layer.Except Layer.BootTimeout Needs.Java
 		Needs.Features Needs.Lenient Grant.Job Grant.Epoch Grant.Seq Grant.Lease Grant.Size Grant.Workers From.Used Batch.Seq
 		Batch.Attempt Batch.Ranges Batch.Recall Recipe.Image Step.Lacks Script.Cores Script.Processes Script.PerHost
 		Script.ProcessCores Script.ProcessGPUs Script.MemoryPerCore Script.Hosts Script.AllProcesses Submitted.Number

@@ -1,6 +1,7 @@
 package executor
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -185,11 +186,22 @@ func (t *attempt) runTaskProcess(ctx context.Context, l *launch) (wire.Exit, err
 	if err := l.checkInstructions(exit); err != nil {
 		return wire.Exit{}, err
 	}
+	if l.program.MaxMemory > 0 && exit.Code != 0 && exit.Why.IsZero() && filledJavaHeap(&l.slot.outputs.stderr) {
+		exit.Why = wire.Reason{Code: wire.ReasonOverMemory, Total: l.program.Memory}
+	}
 	if timedOut.Load() && end.Killed {
 		exit.Reason = wire.ExitLimit
 		exit.Why = wire.Reason{Code: wire.ReasonOverTime}
 	}
 	return exit, nil
+}
+
+// filledJavaHeap reports whether Java has run out of heap space. The heap is smaller than the memory limit, so
+// Java stops before it can be killed.
+func filledJavaHeap(stderr *taskStream) bool {
+	tail, _ := stderr.tail()
+	return bytes.Contains(tail, []byte("java.lang.OutOfMemoryError: Java heap space")) ||
+		bytes.Contains(tail, []byte("java.lang.OutOfMemoryError: GC overhead limit exceeded"))
 }
 
 // finishTask resets the worker's directory after a task, and adds the task's exit and results to the
@@ -200,6 +212,9 @@ func (t *attempt) finishTask(ctx context.Context, l *launch, end wire.TaskEnd, r
 	err = errors.Join(runErr, err)
 	drained := t.killer.wasKilled() || end.Exit.Reason == wire.ExitDrained
 	if err == nil && !drained {
+		if l.program.Defers(end.Exit) {
+			end.Exit.Code, end.Exit.Signal = 0, 0
+		}
 		var result taskResult
 		result, err = l.slot.outputs.take(l.task, files)
 		if err == nil {

@@ -125,7 +125,7 @@ func (q *Queue) cancel(d *Actions, which func(*job) bool) {
 // cancelSurplus cancels the newest waiting jobs while there are more pilots than wanted. That happens, for
 // example, when the scheduler reruns a job whose pilot has already been replaced.
 func (q *Queue) cancelSurplus(d *Actions) {
-	surplus := q.pendingPilots() - min(q.lim.Pilots+q.ending-q.live(), q.maxWaiting)
+	surplus := q.pendingPilots() - min(q.lim.Pilots+q.ending-q.staying(), q.maxWaiting)
 	for i := len(q.order) - 1; i >= 0 && surplus > 0; i-- {
 		j := q.order[i]
 		if n := j.pending(); n > 0 && n <= surplus && len(j.up) == 0 && j.state < gat.Running {

@@ -361,10 +361,12 @@ func (q *Queue) Adopt(now time.Time, ids []gat.JobID) {
 	q.assignPilots()
 }
 
-// Resize sets the number of pilots wanted and the cores that each is charged for. Call it before any pilot
-// exists.
+// Resize sets the number of pilots wanted and the cores that each new one is charged for. It does not change
+// whether too many pilots were lost.
 func (q *Queue) Resize(pilots, cores int) {
-	q.lim.Lost = q.lim.Lost / max(1, q.lim.Pilots) * pilots
+	if !q.tooManyLost() {
+		q.lim.Lost = max(q.lost, q.lim.Lost/max(1, q.lim.Pilots)*pilots)
+	}
 	q.lim.Pilots, q.lim.Cores = pilots, cores
 }
 
@@ -432,6 +434,16 @@ func (q *Queue) live() (n int) {
 	return n
 }
 
+// staying returns the number of connected pilots whose jobs are not being cancelled.
+func (q *Queue) staying() (n int) {
+	for _, j := range q.order {
+		if !j.cancelled {
+			n += len(j.up)
+		}
+	}
+	return n
+}
+
 // pendingPilots returns the number of pilots that may still connect.
 func (q *Queue) pendingPilots() (n int) {
 	for _, j := range q.order {
@@ -445,7 +457,7 @@ func (q *Queue) shortfall() int {
 	if q.closed != nil || q.tooManyLost() {
 		return 0
 	}
-	return max(0, q.lim.Pilots+q.ending-q.live()-q.pendingPilots()-q.submitting)
+	return max(0, q.lim.Pilots+q.ending-q.staying()-q.pendingPilots()-q.submitting)
 }
 
 // MayGrow reports whether more pilots may still connect.
