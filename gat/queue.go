@@ -111,6 +111,7 @@ type QueueInfo struct {
 	AccountNeeded bool     // jobs without an account are refused
 	Accounts      []string // accounts that the user may charge, if known
 	Nodes         []string // host names of compute nodes, at most 16
+	GPUModels     []string // the scheduler's names for the models of all its GPUs, if known; "" stands for unnamed ones
 	Notes         []string // further information for the user, one sentence each
 }
 

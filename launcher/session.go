@@ -140,7 +140,8 @@ func (s *Session) target() workload.Target {
 		}
 	}
 	t.Cores = s.first.Cores
-	t.GPUs = s.first.GPUs
+	t.GPUs = workload.GPURequest{Count: s.first.GPUs, PerGPU: s.first.PerGPU, Model: s.first.GPUModel}
+	t.Running = true
 	t.Packages = &s.packages
 	return t
 }

@@ -189,7 +189,7 @@ func resolveTakeOver(cfg Config, spec Spec) (job soleJob, err error) {
 	target := cfg.target(job.session.Sites)
 	target.SamePath = false
 	target.Cores = job.session.Size.Cores
-	target.GPUs = job.session.Size.GPUs
+	target.GPUs = job.session.Size.GPURequest()
 	job.saved = runner.ReadSavedJob(run)
 	if job.saved == nil {
 		if run.Session != "" && len(cfg.Sites) > 0 {

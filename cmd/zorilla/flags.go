@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -59,7 +60,9 @@ func jobFlags(r *workload.Request) boundFlags {
 
 		bindInt(&s.Cores, workload.CheckCores, &cli.IntFlag{Name: "cores", Category: groupResources, Usage: "request `N` cores", DefaultText: "one slot"}),
 		bindMemory(s, &cli.StringFlag{Name: "memory", Category: groupResources, Usage: "request and enforce `SIZE`: 4GB, or a range 2GB..16GB"}),
-		bindIntOrNone(&s.GPUs, workload.CheckGPUs, &cli.IntFlag{Name: "gpus", Category: groupResources, Usage: "request `N` GPUs"}),
+		gpusFlag(func(g workload.GPURequest) {
+			s.GPUs, s.PerGPU, s.GPUModel = cmp.Or(g.Count, workload.None), g.PerGPU, g.Model
+		}),
 		bindParsed(&s.Disk, parseSize, &cli.StringFlag{Name: "disk", Category: groupResources, Usage: "request `SIZE` of scratch space"}),
 		bindParsed(&s.Walltime, atLeast(time.Second), &cli.StringFlag{Name: "walltime", Category: groupResources, Usage: "stop after `TIME`, such as 1h30m or 01:30:00"}),
 		bindIntOrNone(&s.Retries, workload.CheckRetries, &cli.IntFlag{Name: "retries", Category: groupResources, Usage: "restart a failed program up to `N` times"}),
@@ -96,6 +99,16 @@ func jobFlags(r *workload.Request) boundFlags {
 // parseEntrypoint parses the value of --entrypoint, which is one word, as in Docker.
 func parseEntrypoint(program string) ([]string, error) { return []string{program}, nil }
 
+// gpusFlag returns --gpus, which passes its value to store.
+func gpusFlag(store func(workload.GPURequest)) boundFlag {
+	f := &cli.StringFlag{Name: "gpus", Category: groupResources, Usage: "request `N` GPUs, such as 1, 0.25 or a100:2"}
+	return boundFlag{f, func(c *cli.Context) error {
+		request, err := workload.ParseGPUs(c.String(f.Name))
+		store(request)
+		return err
+	}}
+}
+
 // setFlag returns the definition of --set.
 func setFlag() *cli.StringSliceFlag {
 	return &cli.StringSliceFlag{Name: "set", Category: groupSites, Usage: "override a site's `KEY=VALUE`, as in das.queue=long"}
@@ -129,7 +142,7 @@ func machineFlags(r *workload.Request) boundFlags {
 		bindParsed(&size.Walltime, atLeast(time.Second), &cli.StringFlag{Name: "walltime", Category: groupResources, Usage: "request batch jobs of `TIME`", DefaultText: "1h"}),
 		bindParsed(&m.Idle, atLeast(time.Second), &cli.StringFlag{Name: "idle", Category: groupSites, Usage: "stop a pilot after `TIME` without work", DefaultText: "10m"}),
 		bindInt(&size.Cores, workload.CheckCores, &cli.IntFlag{Name: "cores", Category: groupResources, Usage: "request `N` cores", DefaultText: "one slot"}),
-		bindInt(&size.GPUs, workload.CheckGPUs, &cli.IntFlag{Name: "gpus", Category: groupResources, Usage: "request `N` GPUs"}),
+		gpusFlag(func(g workload.GPURequest) { size.GPUs, size.PerGPU, size.GPUModel = g.Count, g.PerGPU, g.Model }),
 		bindParsed(&size.Disk, parseSize, &cli.StringFlag{Name: "disk", Category: groupResources, Usage: "request `SIZE` of scratch space"}),
 	})
 }

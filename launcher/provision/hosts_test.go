@@ -245,6 +245,20 @@ func TestLostHubIsReplacedThreeTimes(t *testing.T) {
 	})
 }
 
+func TestPlannedEndOfPilotIsNoLoss(t *testing.T) {
+	withHubAndWithout(t, func(t *testing.T, w *world, site *sites.Site, _ *hosttest.Host) {
+		site.Walltime = time.Hour
+		w.start(site)
+		for range 6 {
+			pass(time.Second)
+			w.want("lab", record.SiteUp, 1)
+			w.last(wire.RolePilot).leave(wire.ReasonWalltime)
+		}
+		pass(time.Second)
+		w.endClean()
+	})
+}
+
 func TestWipedHostIsPreparedAgainOnce(t *testing.T) {
 	withHubAndWithout(t, func(t *testing.T, w *world, site *sites.Site, h *hosttest.Host) {
 		w.start(site)

@@ -149,8 +149,9 @@ func Requests(list []*sites.Site, needs sites.Needs) []sites.PilotRequest {
 // sizePilots returns the number and size of the pilots at a site. It is a pure function.
 func sizePilots(site *sites.Site, job sizing) sites.PilotRequest {
 	r := site.Request()
+	r.GPUModel = job.GPUModel
 	if script := job.Script; script != nil {
-		r.FromScript, r.GPUModel = true, script.GPUModel
+		r.FromScript = true
 		// Double the script's warning time, because a worker gets only half of StopBefore.
 		r.StopBefore = cmp.Or(r.StopBefore, 2*max(0, script.Warning.Before))
 	}

@@ -143,10 +143,10 @@ func (d *queueDriver) deploy(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	d.info = info()
 	if err := d.addNames(ctx); err != nil {
 		return err
 	}
-	d.info = info()
 	d.maxWalltime = d.chosenQueue(d.info).MaxWalltime
 	d.nodeCores.Store(int64(largestNode(d.info.Queues...).cores))
 	d.call(func(l *queueLoop) { l.fit(d.cfg.Needs) })

@@ -33,6 +33,7 @@ func (l *queueLoop) fit(needs sites.Needs) {
 	if pilots != d.sized().Count() {
 		d.status.change(func(c *record.SiteChanged) { c.Wanted = pilots })
 	}
+	l.leastMemory = min(cmp.Or(l.leastMemory, fitted.Memory), fitted.Memory)
 	d.fitted.Store(&fitted)
 	l.queue.Resize(pilots, fitted.RequestedCores())
 }
@@ -54,11 +55,11 @@ func (l *queueLoop) resize() {
 	if needs == l.resized || l.submitting {
 		return
 	}
-	before := l.d.sized().Memory
 	l.fit(*needs)
 	l.resized, l.growth.script = needs, nil
 
-	if before < needs.Memory && before < l.d.sized().Memory {
+	if memory := l.d.sized().Memory; l.leastMemory < min(needs.Memory, memory) {
+		l.leastMemory = memory
 		tooSmall := l.queue.Useful()
 		l.queue.Drop(tooSmall)
 		l.withdraw(tooSmall)

@@ -81,3 +81,21 @@ func TestHubHasNoWalltime(t *testing.T) {
 		t.Errorf("the hub has the wall time %v and the pilot %v; want one only for the pilot", hub.Walltime, pilot.Walltime)
 	}
 }
+
+func TestSchedulerModel(t *testing.T) {
+	for _, c := range []struct {
+		names []string
+		want  string
+		ok    bool
+	}{
+		{nil, "a100", true},
+		{[]string{"a100_80gb", "A100"}, "A100", true},
+		{[]string{"a1000", "nvidia_a100_80gb"}, "nvidia_a100_80gb", true},
+		{[]string{"v100", ""}, "a100", true},
+		{[]string{"v100", "a1000"}, "a100", false},
+	} {
+		if got, ok := schedulerModel(c.names, "a100"); got != c.want || ok != c.ok {
+			t.Errorf("schedulerModel(%q, a100) = %q, %v; want %q, %v", c.names, got, ok, c.want, c.ok)
+		}
+	}
+}

@@ -26,9 +26,11 @@ import (
 type queueLoop struct {
 	d *queueDriver
 
-	phase   phase
-	queue   *queue.Queue
-	resized *sites.Needs // the value of Provisioner.resized that the pilots are sized for
+	phase phase
+	queue *queue.Queue
+
+	resized     *sites.Needs // the value of Provisioner.resized that the next pilots are sized for
+	leastMemory int64        // the memory request of the smallest pilots that may still run
 
 	submitting  bool // a submission is in progress
 	submissions int
@@ -167,7 +169,7 @@ func (l *queueLoop) updateDemand(now time.Time) {
 	if (d.waitsForWork() || d.runsTasks()) && d.deps.Cloud.Renting() {
 		wanted, waiting = true, -1 // keep pilots queued, so that later jobs and tasks can run here instead of on paid cloud instances
 	}
-	l.queue.LimitWaiting(waiting)
+	l.queue.LimitWaiting(now, waiting)
 	l.queue.Full(now, !wanted)
 	l.queue.Ending(ending)
 }

@@ -4,14 +4,18 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
+	"github.com/zorilla-grid/zorilla/launcher/provision/host"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
+	hostload "github.com/zorilla-grid/zorilla/pilot/host/load"
 )
 
 // namesTimeout limits the query for the names, such as queues and accounts, that a scheduler knows.
@@ -23,13 +27,22 @@ const namesTimeout = 2 * time.Minute
 func (d *queueDriver) addNames(ctx context.Context) error {
 	request := &d.request
 	d.resources = pilotResources(request)
-	if len(request.Names) == 0 {
+	names := request.Names
+	if request.GPUModel != "" && request.GPUs > 0 {
+		model, ok := schedulerModel(d.info.GPUModels, request.GPUModel)
+		if !ok && !request.FromScript { // a script's model may be the name at another cluster, so let the pilots check it
+			err := fmt.Errorf("the cluster has %w %s, only %s", host.ErrNoGPUModel, request.GPUModel, strings.Join(d.info.GPUModels, ", "))
+			return gat.AtSite(d.Name(), hint.Errorf(err, "use --gpus %s:N, or --gpus N for any model", d.info.GPUModels[0]))
+		}
+		names = append(slices.Clip(names), gat.Name{Kind: gat.GPUName, Value: model, Scheduler: d.config.Kind.Queue})
+	}
+	if len(names) == 0 {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, namesTimeout)
 	defer cancel()
 	defer d.expectAnswer()()
-	resources, known, err := d.login.AddNames(ctx, d.resources, request.Names)
+	resources, known, err := d.login.AddNames(ctx, d.resources, names)
 	if err == nil {
 		d.resources = resources
 	} else if !errors.Is(err, gat.ErrCannot) {
@@ -38,6 +51,19 @@ func (d *queueDriver) addNames(ctx context.Context) error {
 	d.gpusChosen = slices.ContainsFunc(known, func(n gat.Name) bool { return n.Kind == gat.GPUName })
 	d.status.note(namesText(request.Names, known))
 	return nil
+}
+
+// schedulerModel returns the scheduler's name for a model of GPU, given all its names, or else the model itself.
+// It reports false if the scheduler is known to have no such GPU.
+func schedulerModel(names []string, model string) (string, bool) {
+	i := slices.IndexFunc(names, func(name string) bool { return strings.EqualFold(name, model) })
+	if i < 0 {
+		i = slices.IndexFunc(names, func(name string) bool { return hostload.IsModel(name, model) })
+	}
+	if i < 0 {
+		return model, len(names) == 0 || slices.Contains(names, "")
+	}
+	return names[i], true
 }
 
 // chosenQueue returns the queue that pilots go to, or the first of several. It returns the zero value

@@ -177,7 +177,7 @@ func chooseWorkers(r *sites.PilotRequest, job sizing) int {
 	}
 	limit(cmp.Or(r.Memory, nativeMemoryOf(r.Site), min(cmp.Or(job.node.memory, maxSharedMemory), maxSharedMemory)), job.Memory)
 	limit(r.Disk, job.Disk)
-	limit(int64(r.GPUs), int64(job.GPUs))
+	limit(int64(r.GPUs*max(1, job.PerGPU)), int64(job.GPUs))
 
 	// Make all pilots about the same size.
 	pilots := divideUp(job.concurrent(), max(1, int(most)))
@@ -204,6 +204,7 @@ func shareOf(r *sites.PilotRequest, job sizing) workerShare {
 		Memory:    job.Memory,
 		Disk:      job.Disk,
 		GPUs:      uint32(job.GPUs),
+		PerGPU:    uint32(job.PerGPU),
 		Exclusive: job.Script != nil && job.Script.Exclusive,
 	}
 	taken, fits := flood.PerWorker(&offer, &needs)
@@ -290,7 +291,7 @@ func namesText(names, used []gat.Name) string {
 	for _, n := range names {
 		if slices.Contains(used, n) {
 			known = append(known, n.String())
-		} else if n.Kind != gat.GPUName { // a GPU model is not ignored, because pilots check it themselves
+		} else {
 			unknown = append(unknown, n.String())
 		}
 	}

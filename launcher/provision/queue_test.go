@@ -552,3 +552,29 @@ func outline(spec gat.JobSpec) []any {
 	}
 	return parts
 }
+
+func TestResizeReplacesSmallPilots(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		w.cfg.Needs = sites.Needs{Workers: 2, Elastic: true, Memory: 1 << 30}
+		site, q := w.queueSite("das", 0)
+		site.Cores = 0
+		w.start(site)
+		pass(time.Second)
+		q.start(0)
+
+		w.p.Resize(sites.Needs{Workers: 2, Elastic: true, Memory: 2 << 30})
+		pass(time.Second)
+		q.wantSubmissions(1) // one worker still fits
+
+		w.p.Resize(sites.Needs{Workers: 1, Elastic: true, Memory: 4 << 30})
+		if !w.p.Site("das").MayGrow() {
+			t.Error("MayGrow() = false, so the job would end before its pilot arrives")
+		}
+		pass(time.Second)
+		q.wantSubmissions(1, 1)
+		if got := q.submitted()[1].Resources.Memory; got != 4<<30 {
+			t.Errorf("the new pilot asks for %d bytes, want 4 GiB", got)
+		}
+		w.endClean()
+	})
+}

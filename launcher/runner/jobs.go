@@ -70,7 +70,9 @@ func (t *jobTable) remove(j *jobRun) {
 	t.mu.Lock()
 	e := t.jobs[j.jobID]
 	delete(t.jobs, j.jobID)
-	t.ended++
+	if !j.continued {
+		t.ended++
+	}
 	t.mu.Unlock()
 	e.unlist()
 	e.users.Wait()

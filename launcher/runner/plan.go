@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/zorilla-grid/zorilla/gat/bytesize"
 	"github.com/zorilla-grid/zorilla/launcher/provision"
 	"github.com/zorilla-grid/zorilla/launcher/provision/binary"
 	"github.com/zorilla-grid/zorilla/launcher/session"
@@ -50,6 +51,13 @@ func PlanRun(ctx context.Context, cfg Config, job workload.Job, opts Options) (*
 	p.Notes = job.Remarks
 	if job.Script != nil {
 		p.Kind, p.Directives = "job script", job.Script.Directives
+	}
+	if job.MaxMemory > 0 {
+		p.Notes = append(p.Notes, fmt.Sprintf("tasks start with %s of memory; those that run out of it are repeated with twice as much, up to %s",
+			bytesize.FormatPrecise(job.Memory), bytesize.FormatPrecise(job.MaxMemory)))
+	}
+	if job.GPUModel != "" {
+		p.Notes = append(p.Notes, "pilots use only GPUs of model "+job.GPUModel)
 	}
 	if job.Once != nil {
 		p.Notes = append(p.Notes, "the command runs once, in worker 0, and starts processes in the others")

@@ -237,6 +237,8 @@ func (r *Runner) forgetSweep(run string) {
 type Info struct {
 	Name, Run    string
 	Cores, GPUs  int      // resources per worker that the session was started with
+	PerGPU       int      // see [workload.Size]
+	GPUModel     string   // see [workload.Size]
 	Remote       bool     // some site is another machine
 	RemoteSites  []string // the names of the sites that are other machines
 	Sites        []record.SiteChanged
@@ -282,6 +284,7 @@ func (r *Runner) Info() Info {
 		Remote: hasRemoteSite(list),
 		Pilots: r.supply.Pilots(),
 	}
+	info.PerGPU, info.GPUModel = r.cfg.Size.PerGPU, r.cfg.Size.GPUModel
 	info.Installed = r.installed.bySite(info.Pilots)
 	info.PackageSites = PackageSites(list)
 	info.Addresses = sites.Addresses(list)

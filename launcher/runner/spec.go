@@ -186,6 +186,7 @@ func (j *jobRun) needs() wire.Requirements {
 		Memory:    j.job.Memory,
 		Disk:      j.job.Disk,
 		GPUs:      uint32(j.job.GPUs),
+		PerGPU:    uint32(j.job.PerGPU),
 		Platforms: platformsOf(j.app),
 		Exclusive: j.job.Exclusive(),
 		Runtime:   j.app.Kind.String(),

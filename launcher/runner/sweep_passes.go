@@ -127,7 +127,7 @@ func endOfPasses(last core.JobEnded, failed map[uint32]wire.Exit, total int) cor
 // pass, which the caller must remove and conclude.
 func (r *Runner) executePasses(ctx context.Context, j *jobRun, stop Stopper) (*jobRun, core.JobEnded, error) {
 	end, err := r.execute(ctx, j, stop)
-	if j.job.MaxMemory == 0 {
+	if j.sweep == nil || j.job.MaxMemory == 0 {
 		return j, end, err
 	}
 

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/launcher/provision/host"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 	"github.com/zorilla-grid/zorilla/pilot/core/job"
@@ -36,7 +37,11 @@ func (j *jobRun) wait(ctx context.Context, stop Stopper) (core.JobEnded, error) 
 	for {
 		select {
 		case over := <-j.ended:
-			return over, j.demand.Cause(over)
+			err := j.demand.Cause(over)
+			if err != nil && j.job.Request.Spec.GPUModel != "" && !j.started.Load() && j.demand.AllFailedWith(host.ErrNoGPUModel) {
+				err = &usageError{err}
+			}
+			return over, err
 		case <-graceful:
 			graceful = nil
 			end()

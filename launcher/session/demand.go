@@ -313,6 +313,13 @@ func (d *Demand) Cause(end core.JobEnded) error {
 	return nil
 }
 
+// AllFailedWith reports whether each site that the job may use has failed with an error that matches target.
+func (d *Demand) AllFailedWith(target error) bool {
+	d.u.mu.Lock()
+	defer d.u.mu.Unlock()
+	return !d.allowsAny(func(r source) bool { return !errors.Is(r.Failure(), target) })
+}
+
 // WalltimeMargin is the amount by which a pilot's remaining time may fall short of a job's wall time, and
 // still count as enough for the job.
 const WalltimeMargin = time.Minute

@@ -25,6 +25,7 @@ type Wanted struct {
 	Memory    int64 // bytes
 	Disk      int64 // bytes
 	GPUs      int
+	PerGPU    int // the workers that share one GPU; 0 means 1
 	Walltime  time.Duration
 	Exclusive bool // a worker takes all slots of a pilot
 }
@@ -102,7 +103,7 @@ func siteCapacity(job Wanted, r PilotRequest) SiteCapacity {
 	// A worker takes as many slots of one pilot as it needs. A resource whose size is not declared is
 	// assumed to be sufficient.
 	offer := wire.Offer{Slots: uint32(c.Slots), Cores: uint32(r.Cores), Memory: r.Memory, Disk: s.Disk, GPUs: uint32(r.GPUs)}
-	needs := wire.Requirements{Memory: job.Memory, Disk: job.Disk, GPUs: uint32(job.GPUs), Exclusive: job.Exclusive}
+	needs := wire.Requirements{Memory: job.Memory, Disk: job.Disk, GPUs: uint32(job.GPUs), PerGPU: uint32(job.PerGPU), Exclusive: job.Exclusive}
 	if r.Cores > 0 {
 		needs.Cores = uint32(job.Cores)
 	}

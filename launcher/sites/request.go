@@ -24,6 +24,9 @@ type Needs struct {
 	Memory  int64 // bytes per worker
 	Disk    int64 // bytes of scratch space per worker
 
+	PerGPU   int    // the workers that share one GPU; 0 means 1
+	GPUModel string // empty means any
+
 	// Remaining is the number of unfinished tasks of a sweep that is run again or taken over, or 0. Queues
 	// get no more pilots than these tasks can use, even if the site sets a larger number.
 	Remaining int

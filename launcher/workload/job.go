@@ -67,6 +67,8 @@ type Job struct {
 	GPUs    int   // per worker
 	Disk    int64 // bytes of scratch space per worker
 
+	GPUModel string // the model of the GPUs; empty means any
+
 	// Sites restricts the job to these sites of its session. Empty means all sites.
 	Sites []string
 	// Guests lets the job also run at guests, whatever Sites contains.
@@ -155,6 +157,7 @@ func (j *Job) Wanted() sites.Wanted {
 		Memory:    j.Memory,
 		Disk:      j.Disk,
 		GPUs:      j.GPUs,
+		PerGPU:    j.PerGPU,
 		Walltime:  j.Walltime,
 		Exclusive: j.Exclusive(),
 		Whole:     j.Once != nil,
@@ -164,14 +167,16 @@ func (j *Job) Wanted() sites.Wanted {
 // Needs returns the description of the job from which the size of its pilots is chosen.
 func (j *Job) Needs() sites.Needs {
 	return sites.Needs{
-		Workers: j.Workers,
-		Elastic: j.Sweep != nil,
-		MPI:     j.Once != nil && j.Script == nil,
-		Cores:   j.Cores,
-		GPUs:    j.GPUs,
-		Memory:  j.Memory,
-		Disk:    j.Disk,
-		Script:  j.Script,
+		Workers:  j.Workers,
+		Elastic:  j.Sweep != nil,
+		MPI:      j.Once != nil && j.Script == nil,
+		Cores:    j.Cores,
+		GPUs:     j.GPUs,
+		PerGPU:   j.PerGPU,
+		GPUModel: j.GPUModel,
+		Memory:   j.Memory,
+		Disk:     j.Disk,
+		Script:   j.Script,
 	}
 }
 

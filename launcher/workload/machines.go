@@ -54,18 +54,31 @@ type Machines struct {
 
 // Size is the number of workers that a session is sized for, and what each of them needs.
 type Size struct {
-	Workers  int           `json:"workers,omitempty"`  // 0 means 1
-	Cores    int           `json:"cores,omitempty"`    // per worker; 0 means one slot
-	GPUs     int           `json:"gpus,omitempty"`     // per worker
-	Memory   int64         `json:"memory,omitempty"`   // bytes per worker; 0 means the memory that comes with a slot
-	Disk     int64         `json:"disk,omitempty"`     // bytes of scratch space
-	Walltime time.Duration `json:"walltime,omitempty"` // wall time to request from queues; 0 means an hour
+	Workers  int           `json:"workers,omitempty"`   // 0 means 1
+	Cores    int           `json:"cores,omitempty"`     // per worker; 0 means one slot
+	GPUs     int           `json:"gpus,omitempty"`      // per worker
+	PerGPU   int           `json:"per_gpu,omitempty"`   // the workers that share one GPU; 0 means 1
+	GPUModel string        `json:"gpu_model,omitempty"` // empty means any
+	Memory   int64         `json:"memory,omitempty"`    // bytes per worker; 0 means the memory that comes with a slot
+	Disk     int64         `json:"disk,omitempty"`      // bytes of scratch space
+	Walltime time.Duration `json:"walltime,omitempty"`  // wall time to request from queues; 0 means an hour
 }
 
 // Needs returns the description from which the size of the session's pilots is chosen.
 func (s Size) Needs() sites.Needs {
-	return sites.Needs{Workers: max(s.Workers, 1), Cores: s.Cores, GPUs: s.GPUs, Memory: s.Memory, Disk: s.Disk}
+	return sites.Needs{
+		Workers:  max(s.Workers, 1),
+		Cores:    s.Cores,
+		GPUs:     s.GPUs,
+		PerGPU:   s.PerGPU,
+		GPUModel: s.GPUModel,
+		Memory:   s.Memory,
+		Disk:     s.Disk,
+	}
 }
+
+// GPURequest returns the GPUs of each worker.
+func (s Size) GPURequest() GPURequest { return GPURequest{s.GPUs, s.PerGPU, s.GPUModel} }
 
 // Wanted returns the resources that the sites must be able to provide.
 func (s Size) Wanted() sites.Wanted {
@@ -76,6 +89,7 @@ func (s Size) Wanted() sites.Wanted {
 		Memory:   s.Memory,
 		Disk:     s.Disk,
 		GPUs:     s.GPUs,
+		PerGPU:   s.PerGPU,
 		Walltime: s.Walltime,
 	}
 }
@@ -88,7 +102,7 @@ func (m *Machines) Check() error {
 	if err := CheckListen(m.Listen); err != nil {
 		return err
 	}
-	return cmp.Or(CheckWorkers(cmp.Or(m.Size.Workers, 1)), CheckCores(cmp.Or(m.Size.Cores, 1)), CheckGPUs(m.Size.GPUs))
+	return cmp.Or(CheckWorkers(cmp.Or(m.Size.Workers, 1)), CheckCores(cmp.Or(m.Size.Cores, 1)), m.Size.GPURequest().check())
 }
 
 // CheckListen returns an error if address is not valid for [Machines].Listen.

@@ -49,7 +49,10 @@ type Target struct {
 	// Sites restricts the job to the named sites of the background session. Empty means all sites.
 	Sites []string
 	// Cores and GPUs are the session's resources per worker, and the defaults for the job.
-	Cores, GPUs int
+	Cores int
+	GPUs  GPURequest
+	// Running is set if the session's pilots were requested before this job.
+	Running bool
 
 	// OwnDirs are Zorilla's state and cache directories. They are never sent to workers.
 	OwnDirs []string
@@ -169,6 +172,7 @@ func (r *resolver) begin() error {
 		Min:           spec.Min,
 		Cores:         spec.Cores,
 		GPUs:          count(spec.GPUs),
+		GPUModel:      spec.GPUModel,
 		Disk:          spec.Disk,
 		GangWait:      spec.GangWait,
 		OnFailure:     spec.OnFailure,
@@ -248,7 +252,8 @@ func (r *resolver) checkNumbers() error {
 	if j.Sweep == nil {
 		errs = append(errs, CheckWorkers(j.Workers))
 	}
-	errs = append(errs, CheckCores(cmp.Or(j.Cores, 1)), CheckGPUs(j.GPUs), checkMemoryRange(j))
+	errs = append(errs, CheckCores(cmp.Or(j.Cores, 1)), GPURequest{j.GPUs, j.PerGPU, j.GPUModel}.check())
+	errs = append(errs, checkGPUModel(j.GPUModel, &r.spec, &r.target), checkMemoryRange(j))
 	if j.Min != 0 {
 		errs = append(errs, CheckMin(j.Min, j.Workers))
 	}
@@ -273,7 +278,7 @@ func CheckReversePorts(ports []uint16) error {
 }
 
 // hasGPUs reports whether the workers get GPUs, by the job's own request or that of its session.
-func (r *resolver) hasGPUs() bool { return r.job.GPUs > 0 || r.target.GPUs > 0 }
+func (r *resolver) hasGPUs() bool { return r.job.GPUs > 0 || r.target.GPUs.Count > 0 }
 
 // findPackages finds the packages that the command needs.
 func (r *resolver) findPackages() (err error) {
@@ -331,9 +336,9 @@ func (r *resolver) adoptSessionSize() {
 		j.Cores = target.Cores
 		remark += fmt.Sprintf(", with its --cores %d", j.Cores)
 	}
-	if j.Script == nil && r.spec.GPUs == 0 && target.GPUs > 0 {
-		j.GPUs = target.GPUs
-		remark += fmt.Sprintf(", with its --gpus %d", j.GPUs)
+	if j.Script == nil && r.spec.GPUs == 0 && target.GPUs.Count > 0 {
+		j.GPUs, j.PerGPU = target.GPUs.Count, target.GPUs.PerGPU
+		remark += fmt.Sprintf(", with its --gpus %v", target.GPUs)
 	}
 	if target.Session != "" && !j.Unlisted {
 		j.Remarks = append(j.Remarks, hint.Add(remark, "add --new to use other machines"))

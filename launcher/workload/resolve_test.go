@@ -71,6 +71,7 @@ func TestResolveUsesEveryField(t *testing.T) {
 		Once:         true,
 		Cores:        2,
 		GPUs:         1,
+		GPUModel:     "a100",
 		Disk:         1,
 		Array:        []string{"3"},
 		Each:         []string{"@list"},
@@ -111,6 +112,8 @@ func TestResolveUsesEveryField(t *testing.T) {
 			continue
 		case "WorkerOptions":
 			base.Image = samples.Image
+		case "GPUModel":
+			base.GPUs = 1
 		case "Array", "Each", "Grid":
 			base.Workers = 0
 		case "Verify":
@@ -218,7 +221,7 @@ func TestDefaults(t *testing.T) {
 		{"job.slurm", 3, 3, 3},
 	} {
 		spec := workload.Spec{Dir: dir, Command: []string{tt.program}, GPUs: tt.given, Retries: tt.given}
-		job := resolve(t, spec, workload.Target{GPUs: 4})
+		job := resolve(t, spec, workload.Target{GPUs: workload.GPURequest{Count: 4}})
 		if job.GPUs != tt.wantGPUs || job.Retries != tt.wantRetries {
 			t.Errorf("%+v: got %d GPUs and %d retries", tt, job.GPUs, job.Retries)
 		}

@@ -3,10 +3,13 @@ package workload
 import (
 	"errors"
 	"fmt"
+	"math"
+	"strconv"
 	"strings"
 
 	"github.com/zorilla-grid/zorilla/gat/bytesize"
 	"github.com/zorilla-grid/zorilla/gat/hint"
+	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
@@ -45,13 +48,85 @@ func ParseMemory(text string) (low, high int64, err error) {
 // checkMemoryRange returns an error if the job has a range of memory, but cannot repeat tasks.
 func checkMemoryRange(j *Job) error {
 	switch {
-	case j.MaxMemory == 0:
+	case j.MaxMemory == 0, j.MaxMemory == j.Memory:
 	case j.Memory <= 0 || j.MaxMemory < j.Memory:
 		return fmt.Errorf("the range of memory from %d to %d bytes is invalid", j.Memory, j.MaxMemory)
 	case j.Sweep == nil:
 		return hint.Errorf(errors.New("a range for --memory applies only to a sweep"), "give one size, or add --array 1 to run the command as one task")
 	case j.Verify != 0:
 		return hint.Errorf(errors.New("--verify cannot check tasks whose memory grows"), "give one size for --memory, or omit --verify")
+	}
+	return nil
+}
+
+// A GPURequest is the value of --gpus.
+type GPURequest struct {
+	Count  int    // the devices that a worker sees
+	PerGPU int    // see [wire.WorkerOptions.PerGPU]
+	Model  string // empty means any
+}
+
+// The parts of the value of --gpus.
+var (
+	gpuModel  = lazyregexp.New(`^[A-Za-z0-9][A-Za-z0-9_.-]{0,62}$`)
+	gpuAmount = lazyregexp.New(`^([0-9]+|0?\.[0-9]+)$`)
+)
+
+// ParseGPUs parses the value of --gpus: a number or a fraction of one, optionally after a model, as in "a100:0.5".
+// A fraction is rounded up to the next equal share of a device.
+func ParseGPUs(text string) (GPURequest, error) {
+	var r GPURequest
+	model, amount, hasModel := strings.Cut(text, ":")
+	if hasModel {
+		r.Model = model
+	} else {
+		amount = text
+	}
+
+	n, _ := strconv.ParseFloat(amount, 64)
+	isFraction := strings.Contains(amount, ".")
+	switch {
+	case !gpuAmount.MatchString(amount), hasModel && (model == "" || n == 0):
+		return r, hint.Errorf(fmt.Errorf("--gpus %q is not a request for GPUs", text), "write a number, a fraction below 1, or MODEL:N, such as 2, 0.25 or a100:1")
+	case isFraction && n*wire.MaxPerGPU < 1:
+		return r, hint.Errorf(fmt.Errorf("--gpus %s is less than the smallest fraction, %v", text, 1.0/wire.MaxPerGPU), "to run without a GPU, write --gpus 0")
+	case isFraction:
+		r.Count, r.PerGPU = 1, int(1/n+1e-9)
+	default:
+		r.Count = int(min(n, math.MaxInt32))
+	}
+	return r, r.check()
+}
+
+// check returns an error if the fields are out of range or contradict each other.
+func (r GPURequest) check() error {
+	switch {
+	case r.Model != "" && (!gpuModel.MatchString(r.Model) || r.Count == 0):
+		return hint.Errorf(fmt.Errorf("--gpus: %q is not a model of GPU with a number", r.Model), "write a word of the name that nvidia-smi shows, as in --gpus a100:1")
+	case r.PerGPU < 0, r.PerGPU > wire.MaxPerGPU, r.PerGPU > 1 && r.Count != 1:
+		return fmt.Errorf("%d workers cannot share %d GPUs", r.PerGPU, r.Count)
+	}
+	return CheckGPUs(r.Count)
+}
+
+// String returns the request in the form of --gpus.
+func (r GPURequest) String() string {
+	amount := strconv.Itoa(r.Count)
+	if r.PerGPU > 1 {
+		amount = strconv.FormatFloat(float64(1000/r.PerGPU)/1000, 'f', -1, 64)
+	}
+	return strings.TrimPrefix(r.Model+":"+amount, ":")
+}
+
+// checkGPUModel returns an error if the job names a model of GPU that its pilots do not select. Pilots select
+// their devices when they start.
+func checkGPUModel(model string, spec *Spec, target *Target) error {
+	switch {
+	case model == "":
+	case spec.WantsGuests():
+		return hint.Errorf(fmt.Errorf("guests cannot be limited to GPUs of model %s", model), "use --gpus without a model, or omit --guests")
+	case target.Running && !strings.EqualFold(model, target.GPUs.Model):
+		return hint.Errorf(fmt.Errorf("the session was not started for GPUs of model %s", model), "add --new, or start a session with zorilla up --gpus %s:1", model)
 	}
 	return nil
 }

@@ -23,3 +23,36 @@ func TestParseMemory(t *testing.T) {
 		}
 	}
 }
+
+func TestParseGPUs(t *testing.T) {
+	for text, want := range map[string]workload.GPURequest{
+		"0":             {},
+		"2":             {Count: 2},
+		"0.25":          {Count: 1, PerGPU: 4},
+		".1":            {Count: 1, PerGPU: 10},
+		"0.3":           {Count: 1, PerGPU: 3},
+		"0.01":          {Count: 1, PerGPU: 100},
+		"a100:0.5":      {Count: 1, PerGPU: 2, Model: "a100"},
+		"a100_1g.5gb:1": {Count: 1, Model: "a100_1g.5gb"},
+		"2080ti:4":      {Count: 4, Model: "2080ti"},
+	} {
+		if got, err := workload.ParseGPUs(text); err != nil || got != want {
+			t.Errorf("ParseGPUs(%q) = %+v, %v; want %+v", text, got, err, want)
+		}
+	}
+	for _, text := range []string{"", ":", ":1", "a100", "a100:", "a100:0", "1.5", "0.0", "0.001", "-1", "-0.5", "NaN", "Inf", "1e0", "0x1", "65", "a b:1", "-x:1", "$(id):1", "gpu:a100:1"} {
+		if got, err := workload.ParseGPUs(text); err == nil {
+			t.Errorf("ParseGPUs(%q) = %+v, want an error", text, got)
+		}
+	}
+}
+
+func TestGPUModelNeedsItsOwnPilots(t *testing.T) {
+	spec := workload.Spec{Dir: t.TempDir(), Command: []string{"true"}, GPUs: 1, GPUModel: "a100"}
+	for model, ok := range map[string]bool{"": false, "v100": false, "A100": true} {
+		_, err := workload.Resolve(spec, workload.Target{Running: true, GPUs: workload.GPURequest{Count: 1, Model: model}})
+		if (err == nil) != ok {
+			t.Errorf("in a session with the model %q: error %v, want success: %v", model, err, ok)
+		}
+	}
+}

@@ -118,6 +118,9 @@ func (r *resolver) applyScript() (err error) {
 		return err
 	}
 	j.useScript(s.Script)
+	if checkGPUModel(s.GPUModel, spec, &r.target) != nil {
+		s.warn(hint.Add("the workers may get GPUs of other models than %s", "add --new, and omit --guests"), s.GPUModel)
+	}
 	if s.Requeue {
 		j.Retries = 1
 	}
@@ -166,6 +169,7 @@ func (j *Job) useScript(s *jobscript.Script) {
 	j.Script = s
 	j.Cores = s.Cores
 	j.GPUs = s.GPUs
+	j.GPUModel = cmp.Or(j.GPUModel, s.GPUModel)
 	j.Memory = s.Memory
 	j.Walltime = s.Walltime
 	j.Disk = cmp.Or(j.Disk, s.Disk)

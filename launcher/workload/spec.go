@@ -41,6 +41,8 @@ type Spec struct {
 	// GPUs is the number of GPUs of each worker. Zero means what the job script or the session
 	// asks for. [None] means no GPU.
 	GPUs int `json:"gpus,omitempty"`
+	// GPUModel restricts the GPUs to one model, such as "a100". For a fraction of a GPU, set GPUs to 1, and PerGPU.
+	GPUModel string `json:"gpu_model,omitempty"`
 	// Disk is the scratch space of each worker, in bytes.
 	Disk int64 `json:"disk,omitempty"`
 

@@ -156,14 +156,12 @@ func (r *resolver) allowedStdin(name string) (string, error) {
 }
 
 // dropNames removes the script's queue, account and other options, which would become settings of the pilots. They could
-// charge any of the user's accounts, or run a program outside the sandbox. A GPU model only describes the worker.
+// charge any of the user's accounts, or run a program outside the sandbox.
 func (s *scriptFile) dropNames() {
 	keys := map[gat.NameKind]string{gat.QueueName: "queue", gat.AccountName: "account", gat.ProjectName: "account", gat.ConstraintName: "constraint"}
 	s.Names = slices.DeleteFunc(s.Names, func(n gat.Name) bool {
 		setting := "SITE.native=OPTION"
 		switch {
-		case n.Kind == gat.GPUName:
-			return false
 		case n.Kind == gat.OptionName:
 			setting = "SITE.native=" + n.Value
 		case keys[n.Kind] != "":

@@ -96,6 +96,7 @@ func (m *Advert) AppendSigned(b []byte) []byte {
 	for _, p := range m.Needs.Platforms {
 		s = s.text(p)
 	}
+	s = s.number(uint64(m.Needs.PerGPU))
 	const exclusive, hasPlacement, guests = 1, 2, 4
 	var flags byte
 	if m.Needs.Exclusive {

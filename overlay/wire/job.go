@@ -56,7 +56,12 @@ type Requirements struct {
 	Gang uint32 `cbor:"10,keyasint,omitempty"`
 	// Guests lets the workers run at guests too, whatever Sites contains.
 	Guests bool `cbor:"11,keyasint,omitempty"`
+	// PerGPU is the number of workers that share one GPU. 0 means 1.
+	PerGPU uint32 `cbor:"20,keyasint,omitempty"`
 }
+
+// MaxPerGPU is the largest number of workers that share one GPU.
+const MaxPerGPU = 100
 
 // Limits of [Requirements.Sites]. They are small because a [Welcome] message carries the requirements of
 // many jobs and must fit into one frame.
@@ -80,6 +85,9 @@ func (r *Requirements) Validate() error {
 	}
 	if n := len(strings.Join(r.Sites, "")); n > MaxJobSiteBytes {
 		return invalidf("site names in the requirements are too long: %d bytes", n)
+	}
+	if r.PerGPU > MaxPerGPU {
+		return invalidf("too many workers share a GPU: %d", r.PerGPU)
 	}
 	if r.Gang > MaxRanks {
 		return invalidf("too many workers must start together: %d", r.Gang)

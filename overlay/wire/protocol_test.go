@@ -17,7 +17,7 @@ import (
 
 // protocolDigests has the digest of the messages for each value of [wire.Protocol].
 var protocolDigests = map[int]string{
-	1: "01c0bea4c35ff388171bf280b617f5ab",
+	1: "0345082b78be533a748c3c62b6a3a769",
 }
 
 // messagePackages lists the packages that declare messages between nodes.

@@ -20,6 +20,8 @@ type WorkerOptions struct {
 	Memory int64 `cbor:"10,keyasint,omitempty" json:"memory,omitempty"`
 	// MaxMemory is the upper bound of a range of memory, or zero. See [WorkerOptions.Defers].
 	MaxMemory int64 `cbor:"120,keyasint,omitempty" json:"max_memory,omitempty"`
+	// PerGPU is the number of workers that share one GPU, if each has a fraction of one. Otherwise it is zero.
+	PerGPU int `cbor:"121,keyasint,omitempty" json:"per_gpu,omitempty"`
 	// Walltime is how long a worker may run. Zero means no limit.
 	Walltime time.Duration `cbor:"15,keyasint,omitempty" json:"walltime,omitempty"`
 
@@ -77,6 +79,9 @@ func (o *WorkerOptions) validate() error {
 	}
 	if o.MaxMemory != 0 && (o.Memory == 0 || o.MaxMemory < o.Memory || o.MaxMemory > MaxBytes) {
 		return invalidf("memory range from %d to %d bytes is invalid", o.Memory, o.MaxMemory)
+	}
+	if o.PerGPU < 0 || o.PerGPU > MaxPerGPU {
+		return invalidf("number of workers on a GPU is out of range: %d", o.PerGPU)
 	}
 	for _, text := range o.Binds {
 		if _, err := ParseBind(text); err != nil {

@@ -18,17 +18,21 @@ func reserveGPUs(_ context.Context, l *launch) (func(), error) {
 	if p.Script != nil && p.Script.Exclusive {
 		want = max(want, allocator.free())
 	}
-	gpus, err := allocator.reserve(want)
+	part := wholeGPU / max(1, p.PerGPU)
+	gpus, err := allocator.reserve(want, part)
 	if err != nil {
 		return nil, err
 	}
 	l.gpus = gpus
-	return func() { allocator.release(gpus) }, nil
+	return func() { allocator.release(gpus, part) }, nil
 }
 
 // exposeGPUs sets the variables that restrict the worker to its own GPUs.
 func exposeGPUs(_ context.Context, l *launch) (func(), error) {
 	l.spec.Env = l.x.gpus.environ(l.spec.Env, l.gpus)
+	if l.program.PerGPU > 1 { // otherwise TensorFlow and JAX take most of a device's memory at their start
+		l.spec.Env = mergeEnv([]string{"TF_FORCE_GPU_ALLOW_GROWTH=true", "XLA_PYTHON_CLIENT_PREALLOCATE=false"}, l.spec.Env)
+	}
 	if l.plan.Mounts.Anonymous && len(l.gpus) > 0 { // CUDA numbers only the devices that it can open
 		numbers := make([]string, len(l.gpus))
 		for i := range numbers {
@@ -39,38 +43,51 @@ func exposeGPUs(_ context.Context, l *launch) (func(), error) {
 	return nil, nil
 }
 
-// A gpuAllocator holds the GPUs of one pilot. Each GPU belongs to one worker at a time, from
+// wholeGPU is the number of parts into which a device is divided.
+const wholeGPU = 1 << 20
+
+// A gpuAllocator holds the GPUs of one pilot. Each part of a GPU belongs to one worker at a time, from
 // before its process starts until all of its processes have ended.
 type gpuAllocator struct {
 	all []process.GPU
 
 	mu   sync.Mutex
-	used []bool // whether each GPU is reserved by a worker; same indexes as the field all
+	used []int  // the parts of each GPU that workers have reserved; same indexes as the field all
 	busy []bool // whether each GPU is in use according to SetBusyGPUs; nil means none
 }
 
 func newGPUAllocator(all []process.GPU) *gpuAllocator {
-	return &gpuAllocator{all: all, used: make([]bool, len(all))}
+	return &gpuAllocator{all: all, used: make([]int, len(all))}
 }
 
-// reserve reserves n free devices for a worker and returns their indexes. The pilot has enough devices for
-// all workers to which it has promised slots.
-func (p *gpuAllocator) reserve(n int) ([]int, error) {
+// reserve reserves the given parts of each of n devices for a worker, and returns the devices' indexes. It prefers
+// the fullest devices, so that others stay free. The pilot has enough devices for all workers to which it has
+// promised slots.
+func (p *gpuAllocator) reserve(n, parts int) ([]int, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	var got []int
-	for i, used := range p.used {
-		if len(got) < n && !used && (p.busy == nil || !p.busy[i]) {
-			got = append(got, i)
-		}
-	}
+	got := p.withRoom(parts)
 	if len(got) < n {
 		return nil, fmt.Errorf("%d of %d GPUs are free, the worker needs %d", len(got), len(p.all), n)
 	}
-	for _, i := range got {
-		p.used[i] = true
+
+	slices.SortStableFunc(got, func(a, b int) int { return p.used[b] - p.used[a] })
+	for _, i := range got[:n] {
+		p.used[i] += parts
 	}
-	return got, nil
+	return got[:n], nil
+}
+
+// withRoom returns the devices that have the given parts free. A device that the pilot's own workers keep busy
+// can take more of them. The caller holds p.mu.
+func (p *gpuAllocator) withRoom(parts int) (devices []int) {
+	for i, used := range p.used {
+		usedByOthers := used == 0 && p.busy != nil && p.busy[i]
+		if used+parts <= wholeGPU && !usedByOthers {
+			devices = append(devices, i)
+		}
+	}
+	return devices
 }
 
 // SetBusyGPUs records which of the pilot's devices are in use, so that they are not given to workers. It
@@ -81,7 +98,7 @@ func (x *Executor) SetBusyGPUs(inUse []bool) (n int) {
 	defer p.mu.Unlock()
 	p.busy = inUse
 	for i, is := range inUse {
-		if is && !p.used[i] {
+		if is && p.used[i] == 0 {
 			n++
 		}
 	}
@@ -89,23 +106,18 @@ func (x *Executor) SetBusyGPUs(inUse []bool) (n int) {
 }
 
 // free returns the number of devices available to workers.
-func (p *gpuAllocator) free() (n int) {
+func (p *gpuAllocator) free() int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for i, used := range p.used {
-		if !used && (p.busy == nil || !p.busy[i]) {
-			n++
-		}
-	}
-	return n
+	return len(p.withRoom(wholeGPU))
 }
 
 // release releases a worker's devices.
-func (p *gpuAllocator) release(devices []int) {
+func (p *gpuAllocator) release(devices []int, parts int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, i := range devices {
-		p.used[i] = false
+		p.used[i] -= parts
 	}
 }
 

@@ -15,9 +15,12 @@ var (
 	versionForm = lazyregexp.New(`([0-9]+\.[0-9]+(?:\.[0-9A-Za-z-]+)*)`)
 	setting     = lazyregexp.New(`^([A-Za-z]+)\s*=\s*(.*)$`)
 	scriptSize  = lazyregexp.New(`(?:^|,)max_script_size=([0-9]+)`)
-	gpuCount    = lazyregexp.New(`\bgpu:(?:[^:,(]+:)*([0-9]+)`)
+	gpuCount    = lazyregexp.New(`\bgpu:((?:[^:,(]+:)*)([0-9]+)`)
 	assignment  = lazyregexp.New(`(?:^| )([A-Za-z]+)=(\S*)`)
 )
+
+// maxGPUModels is more than the models of GPU that any cluster has.
+const maxGPUModels = 100
 
 // facts parses the output of probe.sh.
 func facts(out string) (*batch.Facts, error) {
@@ -131,8 +134,12 @@ func size(f *batch.Facts, p []string) {
 	n := f.Largest[name]
 	gpus := 0
 	for _, m := range gpuCount.FindAllStringSubmatch(strings.Join(p[3:], ""), -1) {
-		count, _ := batch.Number(m[1])
+		count, _ := batch.Number(m[2])
 		gpus += count
+		model, _, _ := strings.Cut(m[1], ":")
+		if !slices.Contains(f.Info.GPUModels, model) && len(f.Info.GPUModels) < maxGPUModels {
+			f.Info.GPUModels = append(f.Info.GPUModels, model)
+		}
 	}
 	f.Largest[name] = batch.Node{GPUs: max(n.GPUs, gpus), Cores: max(n.Cores, cores), Memory: max(n.Memory, int64(mib)<<20)}
 }

@@ -105,7 +105,7 @@ func (a *Account) offerOf(r *sites.PilotRequest, cat iaas.Catalogue) (offer, err
 	}
 	scratch := cmp.Or(site.Disk, max(defaultScratch, 2*job.Disk))
 	o.gib += int(scratch>>30) + 1
-	needs := wire.Requirements{Cores: uint32(job.Cores), Memory: job.Memory, Disk: job.Disk, GPUs: uint32(job.GPUs)}
+	needs := wire.Requirements{Cores: uint32(job.Cores), Memory: job.Memory, Disk: job.Disk, GPUs: uint32(job.GPUs), PerGPU: uint32(job.PerGPU)}
 	err = hint.Errorf(errors.New("no instance type with a known price fits the job"), "add --set %[1]s.type=TYPE --set %[1]s.price=DOLLARS_PER_HOUR, or choose another region", site.Name)
 	priceHint := "add --set " + site.Name + ".price=DOLLARS_PER_HOUR"
 	for _, t := range types {

@@ -26,6 +26,13 @@ func (e *DeniedError) Unwrap() error {
 	return &gat.Error{Class: gat.Denied, Op: "start", Site: e.Site, Err: e.Denial}
 }
 
+// ErrNoGPUModel matches the error of a site that has no GPU of the requested model.
+var ErrNoGPUModel = errors.New("no GPU of model")
+
+type noGPUModel struct{ error }
+
+func (noGPUModel) Is(target error) bool { return target == ErrNoGPUModel }
+
 // Denied returns an error if a host can never run a hub or pilot: its policy forbids them, a setup command
 // failed, or a program or a GPU is missing. The arguments reason and exit describe how a hub or pilot
 // exited there. Denied returns nil for any other cause.
@@ -38,6 +45,7 @@ func Denied(site, host string, reason wire.Reason, exit int) error {
 		e.Err = errors.New(format.NotOnPath(reason.Name))
 		e.Hint = command.MissingProgramHint(reason.Name, reason.Detail, site)
 	case reason.Code == wire.ReasonMissingGPU:
+		e.Err = noGPUModel{e.Err}
 		e.Hint = "--gpus N accepts GPUs of any model, and --gpus 0 runs without a GPU"
 	case reason.Code == wire.ReasonDenied:
 		return &DeniedError{site, &policy.Denial{Host: reason.Name, Message: reason.Detail}}

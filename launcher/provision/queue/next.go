@@ -83,7 +83,11 @@ func (q *Queue) Next(now time.Time) (d Actions) {
 		// scheduler may rerun them.
 		q.cancel(&d, func(j *job) bool { return len(j.up) == 0 })
 	case !q.full:
-		q.cancelSurplus(&d)
+		waiting := q.lim.Pilots + q.ending - q.staying()
+		if q.maxWaiting < min(waiting, q.pendingPilots()) && due(q.maxWaitingAt.Add(surplusGrace)) {
+			waiting = q.maxWaiting
+		}
+		q.cancelSurplus(&d, waiting)
 	}
 	q.cancel(&d, func(j *job) bool { return j.failed || j.outdated && len(j.up) == 0 })
 	if n := min(q.shortfall(), q.maxWaiting-q.pendingPilots()); n > 0 && q.submitting == 0 && !q.full && due(q.pausedUntil) {
@@ -122,10 +126,10 @@ func (q *Queue) cancel(d *Actions, which func(*job) bool) {
 	})...)
 }
 
-// cancelSurplus cancels the newest waiting jobs while there are more pilots than wanted. That happens, for
+// cancelSurplus cancels the newest waiting jobs while more pilots are waiting than wanted. That happens, for
 // example, when the scheduler reruns a job whose pilot has already been replaced.
-func (q *Queue) cancelSurplus(d *Actions) {
-	surplus := q.pendingPilots() - min(q.lim.Pilots+q.ending-q.staying(), q.maxWaiting)
+func (q *Queue) cancelSurplus(d *Actions, wanted int) {
+	surplus := q.pendingPilots() - wanted
 	for i := len(q.order) - 1; i >= 0 && surplus > 0; i-- {
 		j := q.order[i]
 		if n := j.pending(); n > 0 && n <= surplus && len(j.up) == 0 && j.state < gat.Running {

@@ -22,9 +22,10 @@ const (
 
 // Delays and thresholds of the queue's decisions.
 const (
-	endGrace     = 3 * time.Second // time for a pilot to connect after its job is reported as ended
-	settle       = 2 * time.Second // minimum time for which the application must have all its workers before queued jobs are cancelled
-	minPilotLife = time.Minute     // a pilot that reaches its wall time sooner than this counts as lost
+	endGrace     = 3 * time.Second  // time for a pilot to connect after its job is reported as ended
+	settle       = 2 * time.Second  // minimum time for which the application must have all its workers before queued jobs are cancelled
+	surplusGrace = 10 * time.Second // see [Queue.LimitWaiting]
+	minPilotLife = time.Minute      // a pilot that reaches its wall time sooner than this counts as lost
 )
 
 // submitBackoff delays the next submission after a refusal or a failed start.
@@ -60,7 +61,8 @@ type Queue struct {
 	closed      error     // why nothing is submitted any more
 	lastErr     error     // the last refusal or failure since a pilot connected
 
-	maxWaiting int // see [Queue.LimitWaiting]
+	maxWaiting   int       // see [Queue.LimitWaiting]
+	maxWaitingAt time.Time // when maxWaiting was last lowered
 
 	ending int       // pilots that will exit soon and need successors now
 	full   bool      // the application has all the workers it wants
@@ -403,12 +405,16 @@ func (q *Queue) Full(now time.Time, full bool) {
 func (q *Queue) Ending(pilots int) { q.ending = min(pilots, q.lim.Pilots) }
 
 // LimitWaiting limits the pilots that are submitted and not yet connected, because the remaining work could not
-// use more. A negative number removes the limit.
-func (q *Queue) LimitWaiting(pilots int) {
-	q.maxWaiting = pilots
+// use more. A negative number removes the limit. Surplus jobs are cancelled only after a delay, because a new pilot
+// may get its work before the queue learns that it has connected.
+func (q *Queue) LimitWaiting(now time.Time, pilots int) {
 	if pilots < 0 {
-		q.maxWaiting = math.MaxInt
+		pilots = math.MaxInt
 	}
+	if pilots < q.maxWaiting {
+		q.maxWaitingAt = now
+	}
+	q.maxWaiting = pilots
 }
 
 // Err returns the reason why no more pilots are submitted: the queue was given up, or too many pilots were

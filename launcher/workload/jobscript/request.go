@@ -6,7 +6,6 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
@@ -68,9 +67,6 @@ func (r *reader) total() {
 	r.Memory = max(r.Memory, r.minMemory, times(r.MemoryPerCore, r.Cores), times(r.memoryPerGPU, r.GPUs))
 	if r.GPUs == 0 {
 		r.GPUModel = ""
-	}
-	if r.GPUModel != "" {
-		r.Names = append(r.Names, gat.Name{Kind: gat.GPUName, Value: r.GPUModel, Scheduler: r.scheduler})
 	}
 	if r.maxConcurrent > 0 && r.Tasks != "" && !strings.Contains(r.Tasks, "%") {
 		r.Tasks += "%" + strconv.Itoa(r.maxConcurrent)

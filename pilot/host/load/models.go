@@ -28,7 +28,7 @@ func GPUsOfModel(ctx context.Context, all []process.GPU, model string) (found []
 				name = value
 			}
 		}
-		if isModel(name, model) {
+		if IsModel(name, model) {
 			found = append(found, g)
 		} else if name != "" && !slices.Contains(others, name) {
 			others = append(others, name)
@@ -37,10 +37,10 @@ func GPUsOfModel(ctx context.Context, all []process.GPU, model string) (found []
 	return found, others
 }
 
-// isModel reports whether each word of model equals a word of the device's name, or several consecutive
+// IsModel reports whether each word of model equals a word of the device's name, or several consecutive
 // words joined together. For example, "a100_80gb" matches "NVIDIA A100-SXM4-80GB" and "rtx2080ti" matches
 // "GeForce RTX 2080 Ti", but "a100" does not match "RTX A1000".
-func isModel(name, model string) bool {
+func IsModel(name, model string) bool {
 	words := func(text string) []string {
 		return strings.FieldsFunc(strings.ToLower(text), func(r rune) bool { return !unicode.IsLetter(r) && !unicode.IsDigit(r) })
 	}
