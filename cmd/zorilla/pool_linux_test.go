@@ -136,6 +136,19 @@ with joblib.parallel_config("zorilla"):
 END`)
 }
 
+func TestPythonPoolMatchesProcessPool(t *testing.T) {
+	longTest(t)
+	env := append(os.Environ(), "XDG_STATE_HOME="+t.TempDir(), "TESTS="+pythonPath("tests"))
+	// Without compiled modules, most of the time would be spent on imports.
+	inEnvironment(t, t.TempDir(), env, "--compile scikit-learn pandas ipython", `python "$TESTS/test_differential.py"`)
+}
+
+func TestPythonPoolMatchesProcessPoolOnHosts(t *testing.T) {
+	u := pythonUser(t)
+	testbed.Require(t, "python3-numpy")
+	u.run("SITE=a /usr/bin/python3 "+pythonPath("tests", "test_differential.py"), "")
+}
+
 func TestPythonPoolWithPrograms(t *testing.T) {
 	longTest(t)
 	env := append(os.Environ(), "XDG_STATE_HOME="+t.TempDir(), "TESTS="+pythonPath("tests"))

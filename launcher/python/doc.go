@@ -20,6 +20,9 @@
 // machine before their results are returned. The Pool only lists the files. The Executor and the workers
 // send each other the changes: see _files.py and _directory.py.
 //
+// Each worker has a lasting __main__, with the globals of the user's program that its calls have used: see
+// _globals.py. _settings.py finds the program's other state.
+//
 // Workers on the user's machine exchange large buffers with the Executor in shared memory, so those bytes
 // do not pass through the Pool: see _buffers.py.
 //

@@ -59,12 +59,12 @@ class Calls(unittest.TestCase):
         self.assertIn("in divide_there", "".join(traceback.format_exception(type(e), e, None)))
 
     def test_unpicklable_values(self):
-        lock = threading.Lock()
+        numbers = (i for i in range(3))
 
         def raises():
             raise ValueError(threading.Lock())
 
-        for fn in lambda: lock.locked(), threading.Lock, raises:
+        for fn in lambda: next(numbers), threading.Lock, raises:
             self.assertRaisesRegex((TypeError, RuntimeError), "pickle", self.call, fn)
 
     def test_exit_fails_only_its_own_call(self):
@@ -76,7 +76,7 @@ class Calls(unittest.TestCase):
 
     def test_invalid_message_fails_only_its_own_call(self):
         def send_invalid_message():
-            sys.stdout._channel._socket.sendall((4).to_bytes(8, "little") + b"\xff" * 4)
+            sys.stdout.buffer._channel._socket.sendall((4).to_bytes(8, "little") + b"\xff" * 4)
 
         self.assertRaisesRegex(WorkerDied, "invalid message", self.call, send_invalid_message)
         self.assertEqual(self.call(abs, -1), 1)
@@ -87,7 +87,7 @@ class Calls(unittest.TestCase):
             self.assertEqual(out.getvalue(), "hello")
             self.call(lambda: [print("x" * 999_999) for _ in range(1000)])
         self.assertLess(len(out.getvalue()), 20e6)
-        self.assertIn("983222784 more characters", errors.getvalue())
+        self.assertIn("983222784 more bytes", errors.getvalue())
 
     def test_calls_do_not_wait_behind_a_long_one(self):
         gate = pathlib.Path("gate").absolute()
@@ -245,6 +245,7 @@ class LargeValues:
 
 class SharedMemory(LargeValues, unittest.TestCase):
     def test_buffers_bypass_the_channel(self):
+        self.call(int)
         with sent_sizes() as sizes, mock.patch.object(_program, "allocate", side_effect=MemoryError):
             self.assertEqual(self.call(lambda a: a, numpy.ones(10**6)).sum(), 10**6)
         self.assertLess(sum(sizes), 10**5)
@@ -306,7 +307,7 @@ class ChannelOnly(LargeValues, unittest.TestCase):
             for large in os.urandom(10**6), [os.urandom(1000) for _ in range(1000)]:
                 self.assertEqual(set(pool.map(len, itertools.repeat(large, 50))), {len(large)})
                 self.assertEqual(pool.submit(lambda x: x, large).result(), large)
-        self.assertAlmostEqual(sum(sizes), 2.05e6, delta=0.05e6)
+        self.assertAlmostEqual(sum(sizes), 2.1e6, delta=0.1e6)
 
     def test_full_disk(self):
         def limit_files():
@@ -333,8 +334,8 @@ class ChannelOnly(LargeValues, unittest.TestCase):
 
     def test_false_sizes_fail_only_their_own_call(self):
         def announce(size):
-            sys.stdout._channel.send("pieces", size)
-            sys.stdout._channel._socket.sendall((9).to_bytes(8, "little") + bytes(9))
+            sys.stdout.buffer._channel.send("pieces", size)
+            sys.stdout.buffer._channel._socket.sendall((9).to_bytes(8, "little") + bytes(9))
 
         for size in 1 << 62, 4:
             self.assertRaisesRegex(WorkerDied, "invalid message", self.call, announce, size)

@@ -66,7 +66,7 @@ def _pickler():
     return Pickler
 
 
-def dumps(value):
+def dumps(value, pickler=None):
     """Returns a value's pickle, and views of its large buffers. A large pickle becomes the first buffer, and None takes its place."""
     if type(value) in (int, float, bool, type(None)):
         return pickle.dumps(value, 5), []
@@ -84,7 +84,7 @@ def dumps(value):
         data = pickle.dumps(value, 5)
     else:
         file = io.BytesIO()
-        _pickler()(file, 5, buffer_callback=in_band).dump(value)
+        (pickler or _pickler())(file, 5, buffer_callback=in_band).dump(value)
         data = file.getvalue()
     return (data, buffers) if len(data) < LARGE else (None, [memoryview(data), *buffers])
 

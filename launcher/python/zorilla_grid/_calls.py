@@ -5,6 +5,7 @@ import hashlib
 from concurrent.futures import BrokenExecutor, Future
 
 from . import _buffers
+from ._settings import add_hint
 
 PLAIN = (int, float, bool, type(None))
 
@@ -52,43 +53,58 @@ class Blob:
 class Call:
     """One call of a function. It is pickled when a worker has room for it."""
 
-    __slots__ = ("future", "values", "keywords", "memo", "packed", "blobs", "copied", "losses", "version")
+    __slots__ = ("future", "values", "keywords", "memo", "snapshot", "packed", "bindings", "blobs", "copied", "losses", "version")
 
     def __init__(self, fn, args, kwargs, memo=None):
         """The calls of one map share a memo, so that common arguments are pickled only once."""
         self.future = Future()
         self.values, self.keywords = (fn, *args, *kwargs.values()), tuple(kwargs)
         self.memo = memo
-        self.packed = self.blobs = None
+        self.snapshot = {}, 0  # the result of Globals.snapshot when the call was submitted
+        self.packed = self.bindings = self.blobs = None
         self.copied = 0  # bytes of the blobs that were made for this call, and not taken from the memo
         self.losses = 0
         self.version = None  # version of the files that the call needs; None until the files are checked
 
-    def start(self, segments):
-        """Pickles the call if necessary. Returns False if it was cancelled or cannot be pickled."""
+    def start(self, segments, scope, needs=frozenset()):
+        """Pickles the call if necessary. Returns False if it was cancelled or cannot be pickled.
+
+        scope is the pool's Globals. needs names globals to send besides those that the call uses.
+        """
         if self.packed is not None:
             return True
         if not self.future.set_running_or_notify_cancel():
             return False
         memo = {} if self.memo is None else self.memo
         self.packed, self.blobs = [], []
+
+        def make_blob(view):
+            self.copied += len(view)
+            return Blob(view, segments)
+
         try:
+            scope.select(self.snapshot, make_blob)
             for place, value in enumerate(self.values):
                 if type(value) not in PLAIN:
                     if place not in memo or memo[place][0] is not value:
-                        data, views = _buffers.dumps(value)
-                        memo[place] = value, data, [Blob(view, segments) for view in views]
-                        self.copied += sum(map(len, views))
-                    _, data, blobs = memo[place]
-                    value = data, len(self.blobs), len(blobs)
-                    self.blobs += blobs
+                        data, views, names = scope.dumps(value, is_function=place == 0)
+                        memo[place] = value, data, list(map(make_blob, views)), names
+                    _, data, blobs, names = memo[place]
+                    value = data, self._add(blobs)
+                    needs = needs | names
                 self.packed.append(value)
+            self.bindings = [(b.name, b.version, b.substitute, b.failure, b.data, self._add(b.blobs)) for b in scope.reachable(needs)]
         except BaseException as e:
             self.future.set_exception(e)
             return False
         finally:
-            self.values = self.memo = None
+            self.values = self.memo = self.snapshot = None
         return True
+
+    def _add(self, blobs):
+        """Adds blobs to the call, and returns the range of their indexes."""
+        self.blobs += blobs
+        return len(self.blobs) - len(blobs), len(self.blobs)
 
     def finish(self, data, buffers, traceback, where):
         """Completes the future with a pickled result. If traceback is not None, it returns the pickled exception instead."""
@@ -103,6 +119,7 @@ class Call:
         if traceback is None:
             self.future.set_exception(value)
             return None
+        add_hint(value)
         value.__cause__ = RemoteTraceback(f"on {where}\n{traceback.rstrip()}")
         return value
 

@@ -12,7 +12,9 @@ import threading
 import time
 import weakref
 
+from . import _settings
 from ._calls import BrokenPool, Call, WriteError
+from ._globals import Globals
 from ._scheduler import FIRST_WORKERS, Scheduler
 
 # Flags of "zorilla run" and "zorilla up" that Executor accepts as keyword arguments.
@@ -96,7 +98,8 @@ class Executor(concurrent.futures.Executor):
     else this machine. Each process starts in its own copy of the project, with the packages of this environment.
 
     max_workers limits the number of processes. By default there is one for each slot, and 64 cores are
-    requested from a scheduler. initializer(*initargs) runs once in each process.
+    requested from a scheduler. initializer(*initargs) runs once in each process. A process is replaced after
+    max_tasks_per_child calls. mp_context is ignored.
 
     Other keywords are flags of "zorilla run", such as site=["lab", "das"], gpus=1, memory="4GB",
     env=["TOKEN"] or max_cost=5. session="NAME" stands for --in NAME, and with_=["r-base"] for --with r-base.
@@ -114,15 +117,17 @@ class Executor(concurrent.futures.Executor):
     applied on this machine before its result is returned. The call raises WriteError if that is impossible:
     if the file was changed concurrently, or was written by an absolute path on another machine.
 
-    Workers get the variables that this program has set in os.environ before it opened the pool. Variables
+    Workers get the variables that this program has set in os.environ before its first call. Variables
     that contain secrets or absolute paths are sent to remote sites only if env lists them.
     """
 
-    def __init__(self, max_workers=None, *, initializer=None, initargs=(), **options):
-        import cloudpickle  # imported late, so that the command line works without cloudpickle
+    _sends_settings = True
 
+    def __init__(self, max_workers=None, mp_context=None, initializer=None, initargs=(), *, max_tasks_per_child=None, **options):
         if max_workers is not None and max_workers <= 0:
             raise ValueError("max_workers must be greater than 0")
+        if max_tasks_per_child is not None and max_tasks_per_child <= 0:
+            raise ValueError("max_tasks_per_child must be greater than 0")
         if initializer is not None and not callable(initializer):
             raise TypeError("initializer must be a callable")
         if "ZORILLA_CHANNEL_DIR" in os.environ:
@@ -131,7 +136,11 @@ class Executor(concurrent.futures.Executor):
         self._max_workers = max_workers
         self._lock = threading.Lock()
         self._closed = False
-        self._scheduler = Scheduler(flags, max_workers, initializer and cloudpickle.dumps((initializer, initargs)), _changed_variables())
+        self._directory = os.getcwd()
+        self._initializer = Call(initializer, initargs, {}) if initializer else Call(int, (), {})
+        self._cells = None  # the number of cells that the notebook had run at the latest call; 0 in a script
+        self._globals = Globals(self._sends_settings, max_workers == 1)
+        self._scheduler = Scheduler(flags, max_workers, max_tasks_per_child, self._globals)
         _schedulers.add(self._scheduler)
         weakref.finalize(self, self._scheduler.post, "shutdown", False).atexit = False
 
@@ -176,8 +185,27 @@ class Executor(concurrent.futures.Executor):
                 raise RuntimeError("cannot schedule new futures after shutdown")
             if self._broken:
                 raise BrokenPool(self._broken)
+            snapshot = self._globals.snapshot()
+            self._set_up(snapshot)
+            for call in calls:
+                call.snapshot = snapshot
             self._scheduler.post("calls", calls, dependent)
         return [call.future for call in calls]
+
+    def _set_up(self, snapshot):
+        """Describes the program at its first call, which is when ProcessPoolExecutor starts its processes.
+
+        A notebook is described again at the first call of each cell.
+        """
+        cells = len(snapshot[0].get("_ih", ()))
+        if cells == self._cells:
+            return
+        setup = _settings.program(self._directory, self._max_workers == 1 and not cells, self._sends_settings)
+        initializer, self._initializer, self._cells = self._initializer, None, cells
+        if initializer:
+            initializer.snapshot = snapshot
+        self._renew_environment()
+        self._scheduler.post("setup", setup, initializer)
 
     def _results(self, futures, more, deadline):
         try:

@@ -17,6 +17,10 @@ def register():
         joblib.register_parallel_backend("zorilla", Backend)
 
 
+class _Pool(Executor):
+    _sends_settings = False  # as in joblib's own backend
+
+
 class Backend(AutoBatchingMixin, ParallelBackendBase):
     """Passes the keywords of parallel_config to Executor. executor=POOL selects an existing pool."""
 
@@ -34,7 +38,7 @@ class Backend(AutoBatchingMixin, ParallelBackendBase):
             if self._executor is None:
                 key = repr(sorted(self._options.items()))
                 if key not in _pools or _pools[key]._broken:
-                    _pools[key] = Executor(**self._options)
+                    _pools[key] = _Pool(**self._options)
                 self._executor = _pools[key]
         return self._executor
 

@@ -32,8 +32,14 @@ def find_program():
 
 
 def show(stream, text):
+    """Writes a string, or the bytes that a call has printed, to sys.stdout or sys.stderr."""
     with contextlib.suppress(OSError, ValueError, AttributeError):  # the stream is closed or None
         to = getattr(sys, stream)
+        if isinstance(text, bytes):
+            try:
+                text = text.decode()
+            except UnicodeDecodeError:
+                to, text = (to.buffer, text) if hasattr(to, "buffer") else (to, text.decode(errors="replace"))
         to.write(text)
         to.flush()
 

@@ -45,6 +45,7 @@ class Worker:
         self.content = None  # buffer for the file that the worker is sending
         self.content_error = None
         self.lost = []  # errors for the current call's writes that could not be applied
+        self.finished = 0  # the number of calls that the worker has run
         self.used = False  # the worker has run a call, which may have left a thread or process that writes
         self.last_call = None  # an empty call that collects such late writes before the worker is closed
         self.last_data_at = 0  # time at which the worker last sent file data
@@ -66,12 +67,14 @@ class Worker:
 class Scheduler:
     """One thread owns all state. post(NAME, ...) makes that thread run the method on_NAME."""
 
-    def __init__(self, flags, most, initializer, environment):
+    def __init__(self, flags, most, most_calls, scope):
         self.broken = None  # the error message, once the pool has failed
         self.status = None  # the latest status of the session
         self.lost = []  # messages about writes that failed after their calls had returned
         self.has_status = threading.Event()
-        self._most, self._initializer = most, initializer
+        self._most, self._most_calls, self._globals = most, most_calls, scope
+        self._setup = None  # the description of the user's program, from its first call
+        self._initializer = None  # the call that each worker runs before it is ready; its number is 0
         self._events = queue.SimpleQueue()
         self._numbers = itertools.count(1)
         self._waiting = collections.deque()
@@ -84,7 +87,7 @@ class Scheduler:
         self._early_deaths = collections.Counter()  # consecutive workers that ended before they were ready, by host
         self._unusable = {}  # maps each host whose workers fail to start to its site, the reason and the cause
         self._sources = Sources()
-        self._environment = environment
+        self._environment = None
         self._files = Files()
         self._needed = 0  # the version of the files that the newest call needs
         self._versions = {}  # maps each job to the version of the files that it started with
@@ -251,13 +254,16 @@ class Scheduler:
 
     def _start(self, w, call):
         w.used = call is not w.last_call
-        if call.start(self._segments):
+        if call.start(self._segments, self._globals):
             number = next(self._numbers)
             w.calls[number] = call
-            self._send(w, "call", number, call.packed, call.keywords, [blob.describe(w.shares_memory) for blob in call.blobs])
+            self._send_call(w, number, call)
             if call.copied:
                 w.capacity = min(w.capacity, w.most_calls(call.copied))
                 self._program.flush()  # the worker need not wait until the next call is copied
+
+    def _send_call(self, w, number, call):
+        self._send(w, "call", number, call.packed, call.keywords, call.bindings, [blob.describe(w.shares_memory) for blob in call.blobs])
 
     def _grow(self):
         while self._waiting and self._waiting[0].future.cancelled():
@@ -313,6 +319,22 @@ class Scheduler:
         if environment != self._environment:
             self._environment = environment
             self._outdated.update(self._jobs)
+
+    def on_setup(self, setup, initializer):
+        """Stores what new workers need. initializer is a Call the first time, and None for a later cell of a notebook."""
+        if not initializer:
+            if setup["settings"] != self._setup["settings"]:
+                self._setup["settings"] = setup["settings"]
+                self._outdated.update(self._jobs)
+            return
+
+        self._setup, self._initializer = setup, initializer
+        needs = self._globals.first_needs(initializer.snapshot, initializer.values[0] is not int, bool(setup["preamble"]))
+        if not initializer.start(self._segments, self._globals, needs):
+            error = initializer.future.exception()
+            hint = "create the object in the initializer; to share a value between calls, return it"
+            self.on_failure(f"the pool's initializer or its arguments cannot be pickled: {error}\nhint: {hint}", error)
+        self._globals.initializing = False
 
     def on_calls(self, calls, dependent):
         """Queues new calls. Dependent calls must also see the files that earlier calls have written."""
@@ -372,6 +394,8 @@ class Scheduler:
                 min(ready, key=lambda w: len(w.calls)).retired = True
         elif status["yield"] or time.monotonic() - self._used > IDLE_TIMEOUT:
             self._outdated.update(self._jobs)
+        else:
+            self._globals.release()
         if self._unusable and not ready and not self._usable_sites() and len(self._unusable) >= min(status["hosts"], MAX_UNUSABLE):
             _, reasons, causes = zip(*self._unusable.values())
             self.on_failure("\n".join(reasons[:MAX_UNUSABLE]), causes[0])
@@ -454,11 +478,21 @@ class Scheduler:
                 path.append(below)
             if self.status["local"]:
                 path.append(os.path.abspath(entry))
-        self._send(w, "setup", path, self._initializer, self._segments.probe())
+        file = self._setup["file"]
+        if file and not self.status["local"]:
+            file = self._sources.below(file) or file
+        self._send(w, "setup", path, {**self._setup, "file": file, "root": self._sources.root}, self._segments.probe())
 
-    def worker_ready(self, w, traceback, shares_memory):
+    def worker_started(self, w, shares_memory):
+        w.shares_memory = shares_memory
+        self._send_call(w, 0, self._initializer)
+
+    def worker_warning(self, w, text):
+        self._globals.warn(text)
+
+    def worker_ready(self, w, traceback):
         if not traceback:
-            w.capacity, w.shares_memory = 1, shares_memory
+            w.capacity = 1
             self._early_deaths.pop(w.where, None)
             self._unusable.pop(w.where, None)
         elif self.status["hosts"] > 1:
@@ -468,7 +502,7 @@ class Scheduler:
             self.on_failure(f"the pool's initializer failed on {w.where}", RemoteTraceback(traceback))
 
     def worker_need(self, w, number, index):
-        blob = w.calls[number].blobs[index]
+        blob = (w.calls[number] if number else self._initializer).blobs[index]
         self._send(w, "blob", number, index, blob.size)
         for piece in _buffers.pieces(blob.data()):
             self._program.send(w.number, piece)
@@ -520,6 +554,10 @@ class Scheduler:
             buffers = (_buffers.read(leases[i].address, leases[i].size) if flag else next(sent) for i, flag in enumerate(shared))
             w.leases, w.buffers = [], []
         w.capacity = min(w.capacity + 1, 1 + int(AHEAD / max(seconds, 1e-6)), w.most_calls(size))
+        w.finished += 1
+        if self._most_calls:
+            w.capacity = min(w.capacity, self._most_calls - w.finished)
+            w.retired |= w.finished >= self._most_calls
         lost, w.lost = w.lost, []
         if lost and call is not w.last_call and traceback is None:
             self._hosts.release(call, WriteError("\n".join(lost[:MAX_WRITE_ERRORS])))

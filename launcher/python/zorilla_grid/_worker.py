@@ -5,13 +5,16 @@ a version mismatch.
 
     worker                                            pool
     hello VERSION FILES                         -->
-                                                <--   setup PATH INITIALIZER PROBE
-    ready TRACEBACK SHARES_MEMORY               -->
-                                                <--   call NUMBER VALUES KEYWORDS BLOBS
+                                                <--   setup PATH PROGRAM PROBE
+    warning TEXT                                -->
+    started SHARES_MEMORY                       -->
+                                                <--   call 0, of the initializer
+    ready TRACEBACK                             -->
+                                                <--   call NUMBER VALUES KEYWORDS BINDINGS BLOBS
                                                 <--   update VERSION ENTRIES
     need NUMBER INDEX                           -->
                                                 <--   blob NUMBER INDEX SIZE, and frames with its bytes
-    print STREAM TEXT                           -->
+    print STREAM BYTES                          -->
     data BYTES, of the next file                -->
     wrote NAME HOW DETAIL VERSION               -->
     elsewhere PATH MODIFIED                     -->
@@ -22,6 +25,7 @@ a version mismatch.
     result NUMBER DATA SHARED TRACEBACK SECONDS -->
 
 A blob is a large buffer in an argument. _buffers.py explains how buffers are passed in shared memory.
+A binding is a global of the user's program: see _globals.py.
 """
 
 import collections
@@ -46,7 +50,7 @@ _buffers = None  # the module, which main imports when the version of Python is 
 LENGTH = struct.Struct("<Q")
 DISCONNECTED = 75  # exit status when the channel closes; the pool does not blame a call for it
 SLOW = 0.3  # seconds after which the calls queued behind a running call are returned to the pool
-MAX_PRINTED = 16 << 20  # limit on the characters that one call prints, and on those of its traceback
+MAX_PRINTED = 16 << 20  # limit on the bytes that one call prints, and on the characters of its traceback
 MAX_CACHED = 256 << 20  # bytes of blobs that a worker caches in addition to those of its latest calls
 MIN_CACHED = 8  # number of blobs that a worker caches despite MAX_CACHED, if the disk has room
 MAX_DOWNLOADS = 64  # limit on the blobs that a worker requests in advance; each takes a file descriptor
@@ -95,16 +99,17 @@ class Channel:
         os._exit(DISCONNECTED)  # exit even if a call has left threads running
 
 
-class Printer(io.TextIOBase):
-    """Sends a call's output to the pool line by line, before the call's result."""
+class Printer(io.BufferedIOBase):
+    """The buffer of sys.stdout or sys.stderr. It sends a call's output to the pool, before the call's result."""
 
-    encoding = "utf-8"
-
-    def __init__(self, channel, name):
-        self._channel, self._name, self._real = channel, name, getattr(sys, name)
-        self.buffer = self._real.buffer
+    def __init__(self, channel, stream):
+        self._channel, self._stream, self._real = channel, stream, getattr(sys, stream)
         self._pid = os.getpid()
-        self._text, self._count = "", 0
+        self._count = 0
+        self.name, self.mode = "<%s>" % stream, "wb"
+        self.muted = False
+        self.text = io.TextIOWrapper(self, "utf-8", "backslashreplace", line_buffering=True)
+        setattr(sys, stream, self.text)
 
     def writable(self):
         return True
@@ -112,26 +117,29 @@ class Printer(io.TextIOBase):
     def fileno(self):
         return self._real.fileno()
 
-    def write(self, text):
-        if os.getpid() != self._pid:  # a forked child must not use the channel
-            return self._real.write(text)
-        self._text += text[: max(0, MAX_PRINTED - self._count)]
-        self._count += len(text)
-        if "\n" in text or "\r" in text or len(self._text) > 8192:
-            self.flush()
-        return len(text)
+    def close(self):
+        """Does nothing, because later calls print too."""
 
-    def flush(self):
-        self._real.flush()
-        text, self._text = self._text, ""
-        if text and os.getpid() == self._pid:
-            self._channel.send("print", self._name, text)
+    def write(self, data):
+        data = bytes(data)
+        if os.getpid() != self._pid:  # a forked child must not use the channel
+            self._real.buffer.write(data)
+            self._real.flush()
+        elif not self.muted:
+            if self._count < MAX_PRINTED:
+                self._channel.send("print", self._stream, data[: MAX_PRINTED - self._count])
+            self._count += len(data)
+        return len(data)
 
     def end_call(self):
-        self.flush()
+        for text in self.text, self._real, getattr(sys, self._stream):  # a call may have replaced the stream
+            try:
+                text.flush()
+            except Exception:  # or closed it
+                pass
         over, self._count = self._count - MAX_PRINTED, 0
         if over > 0:
-            self._channel.send("print", "stderr", "\nzorilla: a call printed %d more characters, which are not shown\n" % over)
+            self._channel.send("print", "stderr", "\nzorilla: a call printed %d more bytes, which are not shown\n" % over)
 
 
 class Blobs:
@@ -242,12 +250,12 @@ class Blobs:
 
 
 class Worker:
-    def __init__(self, channel, directory, shares_memory):
-        self._channel, self._directory, self._shares_memory = channel, directory, shares_memory
+    def __init__(self, channel, directory, main, shares_memory):
+        self._channel, self._directory, self._main, self._shares_memory = channel, directory, main, shares_memory
         self._updates = collections.deque()
         self._calls, self._leased = queue.SimpleQueue(), queue.SimpleQueue()
         self._blobs = Blobs(channel)
-        self._printers = sys.stdout, sys.stderr = Printer(channel, "stdout"), Printer(channel, "stderr")
+        self._printers = Printer(channel, "stdout"), Printer(channel, "stderr")
         self._began = None  # time at which the running call had its arguments, or None
         self._returning = threading.Lock()  # no call may start while calls are returned: the pool blames a crash on the first call
         for target in self._read, self._return_queued_calls:
@@ -281,19 +289,26 @@ class Worker:
                 if numbers:
                     self._channel.send("back", numbers)
 
-    def _call(self, number, values, keywords, blobs):
+    def _load(self, number, values, keywords, bindings, blobs):
+        """Updates the globals for a call, and returns its function, its arguments and its keyword arguments."""
+        bindings = [binding for binding in bindings if self._main.is_new(binding)]
+        places = (value[-1] for value in values + bindings if type(value) is tuple) if blobs else ()
+        buffers = {index: self._blobs.get(number, index, *blobs[index]) for place in places for index in range(*place)}
+        self._began = time.monotonic()
+        for binding in bindings:
+            self._main.bind(binding, buffers)
+        fn, *args = [_buffers.loads(v[0], map(buffers.get, range(*v[1]))) if type(v) is tuple else v for v in values]
+        named = len(args) - len(keywords)
+        return fn, args[:named], dict(zip(keywords, args[named:]))
+
+    def _call(self, *call):
         """Returns the pickle and the buffers of a result, or those of an exception and its traceback."""
         try:
-            buffers = [self._blobs.get(number, index, *blob) for index, blob in enumerate(blobs)]
-            self._began = time.monotonic()
-            fn, *args = [_buffers.loads(v[0], buffers[v[1] : v[1] + v[2]]) if type(v) is tuple else v for v in values]
-            del buffers  # free those that unpickling has copied
-            named = len(args) - len(keywords)
-            return _buffers.dumps(fn(*args[:named], **dict(zip(keywords, args[named:])))), None
+            return self._main.dumps(self._main.call(*self._load(*call))), None
         except BaseException as e:
             text = "".join(traceback.format_exception(type(e), e, e.__traceback__.tb_next))[:MAX_PRINTED]
             try:
-                pickled = _buffers.dumps(e)
+                pickled = self._main.dumps(e)
                 _buffers.loads(*pickled)
             except BaseException:
                 pickled = _buffers.dumps(RuntimeError("the call raised an exception that cannot be pickled: " + text.splitlines()[-1]))
@@ -315,15 +330,28 @@ class Worker:
         self._channel.send_buffer(view)
         return False
 
-    def serve(self, initializer):
-        failure, pid = None, os.getpid()
+    def _set_up(self, program):
+        """Makes this process like the user's. Returns the traceback of the initializer if that fails."""
+        for printer in self._printers:
+            printer.muted = True
+        failures = self._main.run_preamble(program["preamble"], self._directory)
+        for printer in self._printers:
+            printer.end_call()
+            printer.muted = False
+        for failure in failures + self._main.apply_settings(program["settings"]):
+            self._channel.send("warning", failure)
+        self._channel.send("started", self._shares_memory)
         try:
-            if initializer:
-                fn, args = pickle.loads(initializer)
-                fn(*args)
+            self._main.initialize(*self._load(*self._calls.get()))
         except BaseException:
-            failure = traceback.format_exc()
-        self._channel.send("ready", failure, self._shares_memory)
+            return traceback.format_exc()
+        finally:
+            self._began = None
+        return None
+
+    def serve(self, program):
+        pid = os.getpid()
+        self._channel.send("ready", self._set_up(program))
         while True:
             call = self._calls.get()
             while self._updates:
@@ -354,13 +382,14 @@ def main():
         os.execlp(sys.argv[1], sys.argv[1], "-B", sys.argv[0])
     root, channel = os.environ["ZORILLA_SCRATCH"], Channel()
     channel.send("hello", version, list(itertools.islice(python_files(root), MAX_FILES)))
-    _, path, initializer, probe = pickle.loads(channel.receive())
+    _, path, program, probe = pickle.loads(channel.receive())
     import _buffers  # imported late, because these modules need the pool's version of Python
     from _directory import Directory
+    from _main import Main
 
     own = os.path.dirname(os.path.realpath(__file__))
     sys.path[:] = [os.path.dirname(own)] + [os.path.join(root, p) for p in path] + [p for p in sys.path if p != own]
-    Worker(channel, Directory(root, channel.send), _buffers.is_available(probe)).serve(initializer)
+    Worker(channel, Directory(root, channel.send), Main(program, root), _buffers.is_available(probe)).serve(program)
 
 
 if __name__ == "__main__":
