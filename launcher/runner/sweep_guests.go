@@ -32,7 +32,7 @@ func (s *sweepRun) watchOwnSites() {
 	j.agent.Do(func(now time.Duration, n *core.Node) {
 		n.SetOwnSites(now, j.jobID, available)
 		if d := n.Dispatcher(j.jobID); d != nil {
-			j.demand.NeedOwnSite(d.WaitsForOwnSite())
+			j.demand.NeedOwnSite(d.Guests.WaitsForOwnSite())
 		}
 	})
 }

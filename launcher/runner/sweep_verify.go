@@ -160,7 +160,7 @@ func (s *sweepRun) requireOwnSites() {
 	}
 	s.j.agent.Do(func(_ time.Duration, n *core.Node) {
 		if d := n.Dispatcher(s.j.jobID); d != nil {
-			s.j.demand.AllowGuests(!d.OnlyChecksLeft())
+			s.j.demand.AllowGuests(!d.Checks.OnlyChecksLeft())
 		}
 	})
 }
@@ -169,7 +169,7 @@ func (s *sweepRun) requireOwnSites() {
 func (j *jobRun) isCheck(ctx context.Context, index uint32) bool {
 	return j.job.Verify > 0 && queryNode(ctx, j.agent, func(n *core.Node) bool {
 		d := n.Dispatcher(j.jobID)
-		return d != nil && d.IsCheck(index)
+		return d != nil && d.Checks.IsCheck(index)
 	})
 }
 

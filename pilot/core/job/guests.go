@@ -49,7 +49,7 @@ func (s *pilotSet) guestOf(m *member) *guest {
 func (p *Primary) guestRoom(now time.Duration, m *member) int {
 	recent := max(0, p.pilots.guestOf(m).startsFull-now) / guestStartInterval
 	room := min(MaxGuestWorkers-p.WorkersAt(m.site), guestStartBurst-int(recent))
-	if s := p.Sweep(); s != nil && s.tasks.HasOwnSites() { // leave one rank, in which the user's sites can run backups
+	if s := p.Sweep(); s != nil && s.tasks.Guests.HasOwnSites() { // leave one rank, in which the user's sites can run backups
 		room = min(room, p.spec.Want-1-p.guestWorkers())
 	}
 	return max(0, room)

@@ -26,7 +26,7 @@ func newSweep(now time.Duration, p *Primary) (*Sweep, error) {
 	}
 	s := &Sweep{p: p, tasks: tasks}
 	if s.IsManager() || p.epoch > 1 {
-		tasks.TakeOver(now)
+		tasks.Takeover.Begin(now)
 	}
 	return s, nil
 }
@@ -43,8 +43,8 @@ func (s *Sweep) Spare(now time.Duration, id wire.NodeID) {
 	s.p.replan(now)
 }
 
-// SetOwnSites calls [sweep.Dispatcher.SetOwnSites].
-func (s *Sweep) SetOwnSites(available bool) { s.tasks.SetOwnSites(available) }
+// SetOwnSites calls [sweep.Guests.SetOwnSites].
+func (s *Sweep) SetOwnSites(available bool) { s.tasks.Guests.SetOwnSites(available) }
 
 // Report handles a report about tasks. If a hub reports for pilots that had to leave, hubSite is
 // the hub's site. If a pilot reports for itself, hubSite is empty.
@@ -140,9 +140,9 @@ func (s *Sweep) wanted() int { return s.tasks.Wanted(len(s.p.ranks.open)) }
 
 // acceptsClaims returns false while pilots report their existing work after a takeover (the roll call), so
 // that running workers get their ranks first.
-func (s *Sweep) acceptsClaims() bool { return !s.tasks.InRollCall() }
+func (s *Sweep) acceptsClaims() bool { return !s.tasks.Takeover.InRollCall() }
 
-func (s *Sweep) needsOwnSite() bool { return s.tasks.OnlyOwnTasksWait() }
+func (s *Sweep) needsOwnSite() bool { return s.tasks.Guests.OnlyOwnTasksWait() }
 
 func (s *Sweep) remaining() int {
 	if !s.tasks.Stopped().IsZero() {
@@ -222,7 +222,7 @@ func (s *Sweep) postponeFailure(now time.Duration) bool {
 		return false
 	}
 	s.starved = true
-	s.tasks.AwaitNoSites()
+	s.tasks.Takeover.AwaitNoSites()
 	return true
 }
 

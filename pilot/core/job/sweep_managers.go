@@ -39,11 +39,11 @@ func (s *Sweep) IsManager() bool { return s.p.spec.Sweep.Manager }
 
 // InRollCall reports whether this node has taken over the sweep and still waits for pilots to report their
 // existing tasks and results.
-func (s *Sweep) InRollCall() bool { return s.tasks.InRollCall() }
+func (s *Sweep) InRollCall() bool { return s.tasks.Takeover.InRollCall() }
 
 // PartitionsStale reports whether so many tasks were assigned that each site's share of the remaining
 // tasks should be recomputed soon.
-func (s *Sweep) PartitionsStale() bool { return s.tasks.Stale() }
+func (s *Sweep) PartitionsStale() bool { return s.tasks.Shares.Stale() }
 
 // RunsOn reports whether a worker runs on a pilot, which therefore has the job's files and packages.
 func (s *Sweep) RunsOn(pilot wire.NodeID) bool {
@@ -80,7 +80,7 @@ func (s *Sweep) Appointments(sites []ManagedSite, near []string) []wire.Appointm
 	}
 	sum := spec.Program.Sum()
 	var list []wire.Appointment
-	for i, partition := range s.tasks.Partitions(names, weights, near) {
+	for i, partition := range s.tasks.Shares.Partitions(names, weights, near) {
 		list = append(list, wire.Appointment{
 			Mandate: wire.Mandate{
 				Job:     spec.ID,
@@ -100,7 +100,7 @@ func (s *Sweep) Appointments(sites []ManagedSite, near []string) []wire.Appointm
 			Partition:   wire.TaskSetOf(partition),
 			Inputs:      spec.Sweep.Inputs,
 			Retries:     uint32(spec.Sweep.Retries),
-			MaxFails:    uint32(s.tasks.FailsLeft()),
+			MaxFails:    uint32(s.tasks.Shares.FailsLeft()),
 		})
 	}
 	return list
@@ -162,7 +162,7 @@ func (s *Sweep) Rejoin(now time.Duration, from wire.NodeID, site string, r *wire
 		return
 	}
 	s.tasks.Locate(from, site)
-	term, isNew := s.tasks.Rejoin(now, from, s.hostOf(from), r)
+	term, isNew := s.tasks.Takeover.Rejoin(now, from, s.hostOf(from), r)
 	if term == 0 {
 		return
 	}

@@ -86,7 +86,7 @@ func (d *Dispatcher) prefetch(now time.Duration, p *pilot) (most, least int) {
 
 // feed assigns tasks to p until it has its target number.
 func (d *Dispatcher) feed(now time.Duration, p *pilot, fx *Effects) {
-	if d.queueFor(p).n+len(d.overdue) == 0 || d.InRollCall() || !d.stopped.IsZero() || len(p.gathers) >= maxGathers || !d.canRun(p) {
+	if d.queueFor(p).n+len(d.Guests.overdue) == 0 || d.Takeover.InRollCall() || !d.stopped.IsZero() || len(p.gathers) >= maxGathers || !d.canRun(p) {
 		return
 	}
 	most, least := d.prefetch(now, p)
@@ -94,7 +94,7 @@ func (d *Dispatcher) feed(now time.Duration, p *pilot, fx *Effects) {
 	if n <= 0 || p.assigned >= p.slots+least && n < most/2 {
 		return
 	}
-	d.queueBackups(now, p, min(n, p.slots))
+	d.Guests.queueBackups(now, p, min(n, p.slots))
 	for n > 0 && d.queueFor(p).n > 0 && len(p.batches) < wire.MaxBatches/2 && p.ranges()+batchRanges <= wire.MaxTaskRanges/2 {
 		most := n
 		if d.spec.Inputs {
@@ -153,10 +153,9 @@ func (d *Dispatcher) next(now time.Duration, p *pilot, n int) wire.Batch {
 		}
 		p.order = append(p.order, i)
 		p.assigned++
-		d.moved++
-		t.sites |= p.site
 		n--
 	}
+	d.Shares.assigned(p, b)
 	return b
 }
 
@@ -186,7 +185,7 @@ func (d *Dispatcher) recall(now time.Duration) {
 			d.recallNewest(now, p, p.assigned-p.recalled)
 			continue
 		}
-		if d.InRollCall() {
+		if d.Takeover.InRollCall() {
 			continue
 		}
 		most, least := d.prefetch(now, p)

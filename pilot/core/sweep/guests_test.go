@@ -105,7 +105,7 @@ func TestGuestFailsWithoutOwnSites(t *testing.T) {
 		return succeeds
 	}
 	w.addAt("guest-1", 2)
-	w.after(time.Minute, func() { w.d.SetOwnSites(false) })
+	w.after(time.Minute, func() { w.d.Guests.SetOwnSites(false) })
 	w.run(time.Hour)
 	w.complete(10)
 	if s := w.d.Summary(); s.Failed != 1 || w.runs != 11 {
@@ -116,16 +116,16 @@ func TestGuestFailsWithoutOwnSites(t *testing.T) {
 // After a takeover, a guest can neither take tasks that it names nor keep other pilots waiting.
 func TestGuestCannotClaimTasksByRejoining(t *testing.T) {
 	w := newWorld(t, sweep.Spec{Tasks: 10})
-	w.d.TakeOver(0)
+	w.d.Takeover.Begin(0)
 	now := 10 * time.Minute
 	w.d.Tick(now, new(sweep.Effects))
 	guest := wire.NodeID{1}
 	w.d.Locate(guest, "guest-1")
 	held := []wire.HeldTasks{{Tasks: wire.Range{Count: 5}, Attempt: 1}}
-	term, _ := w.d.Rejoin(now, guest, "pc", &wire.Rejoin{Life: 1, Last: 1, Held: held})
+	term, _ := w.d.Takeover.Rejoin(now, guest, "pc", &wire.Rejoin{Life: 1, Last: 1, Held: held})
 	result := wire.Bundle{Seq: 1, Ended: []wire.TaskEnd{{Index: 7, Attempt: 1, Exit: succeeds}}}
 	w.d.Report(now, guest, &wire.TaskReport{Life: 1, Term: term, Bundles: []wire.Bundle{result}}, new(sweep.Effects))
-	if s := w.d.Summary(); s.Waiting != 10 || w.d.InRollCall() {
-		t.Errorf("got %+v and a roll call: %v; want all tasks to wait", s, w.d.InRollCall())
+	if s := w.d.Summary(); s.Waiting != 10 || w.d.Takeover.InRollCall() {
+		t.Errorf("got %+v and a roll call: %v; want all tasks to wait", s, w.d.Takeover.InRollCall())
 	}
 }

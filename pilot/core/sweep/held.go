@@ -15,12 +15,3 @@ func (d *Dispatcher) AddHolder(hub wire.NodeID, managers bool) {
 	}
 	d.index[hub].rejoined = managers
 }
-
-// ranBy returns the pilot that ran the tasks of bundle b. The parameter at is the node that stores the
-// bundle. It returns nil if the pilot is unknown.
-func (d *Dispatcher) ranBy(at *pilot, b *wire.Bundle) *pilot {
-	if b.Of.IsZero() {
-		return at
-	}
-	return d.index[b.Of]
-}

@@ -24,21 +24,12 @@ type host struct {
 	guest     bool
 }
 
-func (d *Dispatcher) hostOf(name string) *host {
-	h := d.hosts[name]
-	if h == nil {
-		h = new(host)
-		d.hosts[name] = h
-	}
-	return h
-}
-
 func (h *host) suspect() bool { return !h.succeeded && !h.broken && len(h.failed) >= suspectAfter }
 
 // isOnlyHost reports whether no other host has workers. The user's hosts do not rely on guests, which may
 // never finish a task. A guest is never the only host while the user's own sites can run tasks.
 func (d *Dispatcher) isOnlyHost(h *host) bool {
-	if !d.ownSites {
+	if !d.Guests.ownSites {
 		return h.slots == d.slots
 	}
 	return !h.guest && h.slots == d.slots-d.guestSlots
@@ -62,7 +53,7 @@ func (h *host) markSucceeded() { h.succeeded, h.failed = true, nil }
 // checkHosts marks hosts on which all tasks have failed as broken, if a task has succeeded elsewhere. It
 // stops the sweep if all hosts are failing.
 func (d *Dispatcher) checkHosts(fx *Effects) {
-	if !d.hasSuspects || d.InRollCall() || !d.stopped.IsZero() {
+	if !d.hasSuspects || d.Takeover.InRollCall() || !d.stopped.IsZero() {
 		return
 	}
 	anySucceeded, suspects, slots := false, 0, 0
@@ -82,7 +73,7 @@ func (d *Dispatcher) checkHosts(fx *Effects) {
 				d.breakHost(p, fx)
 			}
 		}
-	case d.ownSites && d.slots == d.guestSlots: // guests alone cannot stop the sweep
+	case d.Guests.ownSites && d.slots == d.guestSlots: // guests alone cannot stop the sweep
 	case slots == d.slots && slots > 0 && (suspects > 1 || d.failedAlone()):
 		d.Stop(wire.Reason{Code: wire.ReasonAllHostsFailed})
 	}

@@ -7,8 +7,8 @@ import "github.com/zorilla-grid/zorilla/overlay/wire"
 // answers.
 
 // Pilots returns the pilots that have workers or assigned tasks.
-func (d *Dispatcher) Pilots() (list []wire.NodeID) {
-	for _, p := range d.active {
+func (s *state) Pilots() (list []wire.NodeID) {
+	for _, p := range s.active {
 		if p.slots > 0 || p.assigned > 0 {
 			list = append(list, p.id)
 		}
@@ -17,20 +17,33 @@ func (d *Dispatcher) Pilots() (list []wire.NodeID) {
 }
 
 // Assignment returns the pilot and the attempt of a task that is assigned and has not ended.
-func (d *Dispatcher) Assignment(index uint32) (node wire.NodeID, attempt uint32, ok bool) {
-	if int(index) >= len(d.tasks) || d.tasks[index].state != taskAssigned {
+func (s *state) Assignment(index uint32) (node wire.NodeID, attempt uint32, ok bool) {
+	if int(index) >= len(s.tasks) || s.tasks[index].state != taskAssigned {
 		return wire.NodeID{}, 0, false
 	}
-	t := &d.tasks[index]
-	return d.pilots[t.pilot].id, t.attempt, true
+	t := &s.tasks[index]
+	return s.pilots[t.pilot].id, t.attempt, true
 }
 
 // AwaitsResult is like [Dispatcher.Runs], but also returns true while the results of the attempt are being
 // collected.
-func (d *Dispatcher) AwaitsResult(node wire.NodeID, index, attempt uint32) bool {
-	if int(index) >= len(d.tasks) {
+func (s *state) AwaitsResult(node wire.NodeID, index, attempt uint32) bool {
+	if int(index) >= len(s.tasks) {
 		return false
 	}
-	t := &d.tasks[index]
-	return (t.state == taskAssigned || t.state == taskCollecting) && t.attempt == attempt && d.pilots[t.pilot].id == node
+	t := &s.tasks[index]
+	return (t.state == taskAssigned || t.state == taskCollecting) && t.attempt == attempt && s.pilots[t.pilot].id == node
+}
+
+// Runs reports whether the given attempt of a task is the one that counts, is assigned to node, and has
+// not ended.
+func (s *state) Runs(node wire.NodeID, index, attempt uint32) bool {
+	p := s.index[node]
+	return p != nil && int(index) < len(s.tasks) && s.has(p, index) && s.tasks[index].attempt == attempt
+}
+
+// Busy reports whether a pilot has tasks or undelivered results.
+func (s *state) Busy(id wire.NodeID) bool {
+	p := s.index[id]
+	return p != nil && (p.assigned > 0 || len(p.gathers) > 0 || len(p.unrecorded) > 0 || p.holds)
 }

@@ -82,7 +82,7 @@ func (d *Dispatcher) Report(now time.Duration, from wire.NodeID, rep *wire.TaskR
 			}
 			d.take(now, p, b.Shifted(p.clock.offset, now), fx)
 			if b.Seq <= p.replay && !p.guest {
-				d.extendRollCall(now)
+				d.Takeover.extendRollCall(now)
 			}
 		}
 	}
@@ -130,7 +130,7 @@ func (d *Dispatcher) take(now time.Duration, p *pilot, b *wire.Bundle, fx *Effec
 		if d.spec.Manager && t.state == taskDone && t.holder != 0 && at != p && t.pilot == p.index && t.attempt == e.Attempt {
 			t.setHolder(at) // prefer the hub's copy of the result, because the hub outlives the pilot
 		}
-		if t.state != taskAssigned && t.state != taskWaiting || d.ignores(p, t, &e) {
+		if t.state != taskAssigned && t.state != taskWaiting || d.Guests.ignores(p, t, &e) {
 			continue
 		}
 		switch old := b.Seq <= at.replay; {
@@ -138,7 +138,7 @@ func (d *Dispatcher) take(now time.Duration, p *pilot, b *wire.Bundle, fx *Effec
 			d.release(e.Index, nil) // the lost pilot has returned with the result first
 			t.pilot, t.attempt = p.index, e.Attempt
 		case !old && t.pilot == p.index && t.attempt == e.Attempt:
-		case !at.rejoined || !d.mayHave(at, t) || !d.adopt(p, e):
+		case !at.rejoined || !d.Takeover.mayHave(at, t) || !d.Takeover.adopt(p, e):
 			continue // the pilot was not given this task, or another attempt counts
 		}
 		if t.state == taskAssigned {
@@ -153,14 +153,15 @@ func (d *Dispatcher) take(now time.Duration, p *pilot, b *wire.Bundle, fx *Effec
 		}
 		p.took, d.took = max(mean(p.took, e.Took), 1), max(mean(d.took, e.Took), 1)
 		excused := p.excuses(e.Index, e.Exit.Reason)
-		if d.distrusts(p) && !excused && (!e.Exit.OK() || e.Missing > 0) {
+		if d.Guests.distrusts(p) && !excused && (!e.Exit.OK() || e.Missing > 0) {
 			d.failedAt(p.host, e.Index)
-			d.reserve(e.Index)
+			d.Guests.reserve(e.Index)
 			reserved = append(reserved, e)
 			continue
 		}
 		if e.Exit.OK() {
-			d.succeededAt(p, t, e.Took, fx)
+			p.host.markSucceeded()
+			d.Guests.succeeded(p, t, e.Took, fx)
 		} else {
 			d.failedAt(p.host, e.Index)
 			if excused || d.retry(t, e.Exit.Reason) {
@@ -200,18 +201,6 @@ func (d *Dispatcher) take(now time.Duration, p *pilot, b *wire.Bundle, fx *Effec
 	c.request(fx)
 }
 
-// succeededAt records that an attempt of t has succeeded on p.
-func (d *Dispatcher) succeededAt(p *pilot, t *task, took time.Duration, fx *Effects) {
-	p.host.markSucceeded()
-	if p.guest {
-		return
-	}
-	d.ownTook = max(mean(d.ownTook, took), 1)
-	if guest := d.rival(t); guest != nil {
-		d.dismissGuest(guest, fx)
-	}
-}
-
 // A collector limits the concurrent downloads of results.
 type collector struct {
 	queue   []Collect // requests that wait until earlier ones are answered
@@ -246,20 +235,6 @@ func (d *Dispatcher) retry(t *task, why wire.ExitReason) bool {
 	}
 	t.losses++
 	return t.losses < maxLosses
-}
-
-// excuses reports whether the loss of task i on p does not count against the task, and records the loss.
-// Guests come and go, so any number of them may lose a task. A second loss at the same guest counts,
-// because the task may be its cause.
-func (p *pilot) excuses(i uint32, why wire.ExitReason) bool {
-	if !p.guest || why != wire.ExitLost && why != wire.ExitLease || p.excused[i] {
-		return false
-	}
-	if p.excused == nil {
-		p.excused = make(map[uint32]bool)
-	}
-	p.excused[i] = true
-	return true
 }
 
 // appendAgain appends the failed attempt e of t to the list for an [Again]. It omits a check, because the
@@ -349,7 +324,7 @@ func (d *Dispatcher) giveUp(p *pilot, b wire.Batch, why wire.Reason, fx *Effects
 	for part := range slices.Chunk(ended, wire.MaxEnded) {
 		fx.Done = append(fx.Done, d.done(p, wire.Bundle{Ended: part}))
 	}
-	d.roundUpChecks()
+	d.Checks.roundUp()
 }
 
 // Collected records that the launcher has fetched the results of a bundle. If err is not empty, the fetch
@@ -376,7 +351,7 @@ func (d *Dispatcher) gathered(p *pilot, g *gather, err string, fx *Effects) {
 	for _, e := range g.bundle.Ended {
 		t := &d.tasks[e.Index]
 		if err == "" {
-			d.cancelBackup(ran, &e)
+			d.Guests.cancelBackup(ran, &e)
 		}
 		if t.pilot != ran.index || t.attempt != e.Attempt || t.state != taskCollecting {
 			continue // the task is running again
@@ -388,8 +363,8 @@ func (d *Dispatcher) gathered(p *pilot, g *gather, err string, fx *Effects) {
 		if err != "" {
 			d.uncountFailure(e.Index)
 			excused := p.excuses(e.Index, wire.ExitLost)
-			if d.distrusts(p) && !excused {
-				d.reserve(e.Index)
+			if d.Guests.distrusts(p) && !excused {
+				d.Guests.reserve(e.Index)
 				again = append(again, e)
 				continue
 			}
@@ -416,8 +391,8 @@ func (d *Dispatcher) gathered(p *pilot, g *gather, err string, fx *Effects) {
 			p.unrecorded = append(p.unrecorded, b.Seq)
 			d.unrecorded++
 		}
-		d.sampleResults(ran, done)
-		d.roundUpChecks()
+		d.Checks.sampleResults(ran, done)
+		d.Checks.roundUp()
 	}
 }
 

@@ -24,7 +24,7 @@ type Spec struct {
 	MaxFails int          // number of failed tasks that stops the sweep; 0 means no limit
 	Verify   Verify
 
-	// OwnSites is the initial value for [Dispatcher.SetOwnSites].
+	// OwnSites is the initial value for [Guests.SetOwnSites].
 	OwnSites bool
 	// AwaitRecord makes nodes keep their copy of a result until the launcher has it on its disk,
 	// see [Dispatcher.Recorded].

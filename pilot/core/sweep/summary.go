@@ -2,23 +2,11 @@ package sweep
 
 import "github.com/zorilla-grid/zorilla/overlay/wire"
 
-// failed reports whether t has ended unsuccessfully.
-func (t *task) failed() bool {
-	return t.state >= taskCollecting && (t.status != 0 || t.reason != wire.ExitProgram)
-}
-
-// uncountFailure removes task i from the count of failures, if the task has failed.
-func (d *Dispatcher) uncountFailure(i uint32) {
-	if d.tasks[i].failed() {
-		d.fails--
-	}
-}
-
 // Unanswered returns the number of tasks that wait or are assigned. Unlike [Dispatcher.Summary], it does not
 // visit every task.
-func (d *Dispatcher) Unanswered() int {
-	n := d.waiting()
-	for _, p := range d.active {
+func (s *state) Unanswered() int {
+	n := s.waiting()
+	for _, p := range s.active {
 		n += p.assigned
 	}
 	return n
@@ -36,32 +24,32 @@ type Summary struct {
 }
 
 // Summary returns the progress of the sweep.
-func (d *Dispatcher) Summary() Summary {
-	s := Summary{Waiting: d.waiting(), Failed: d.fails}
-	for i := range d.tasks {
-		switch d.tasks[i].state {
+func (s *state) Summary() Summary {
+	sum := Summary{Waiting: s.waiting(), Failed: s.fails}
+	for i := range s.tasks {
+		switch s.tasks[i].state {
 		case taskExcluded:
 			continue
 		case taskAssigned:
-			s.Assigned++
+			sum.Assigned++
 		case taskCollecting:
-			s.Collecting++
+			sum.Collecting++
 		case taskDone:
-			s.Done++
+			sum.Done++
 		case taskGivenUp:
-			s.GivenUp++
+			sum.GivenUp++
 		}
-		s.Tasks++
+		sum.Tasks++
 	}
-	return s
+	return sum
 }
 
 // Status returns the common exit status of the tasks whose program failed. It is 1 if their statuses
 // differ, and 0 if there are no such tasks. limit reports whether a task was killed for exceeding its wall
 // time.
-func (d *Dispatcher) Status() (status int, limit bool) {
-	for i := range d.tasks {
-		t := &d.tasks[i]
+func (s *state) Status() (status int, limit bool) {
+	for i := range s.tasks {
+		t := &s.tasks[i]
 		if !t.failed() {
 			continue
 		}

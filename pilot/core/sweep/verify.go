@@ -37,8 +37,9 @@ func ChecksFor(percent float64, n int) int {
 	return max(min(n, 1), int(math.Ceil(percent*float64(n)/100-roundingError)))
 }
 
-// A sampler chooses the tasks to check.
-type sampler struct {
+// Checks is the part of a [Dispatcher] that chooses the tasks to check.
+type Checks struct {
+	*state
 	rand   *rand.Rand
 	guests map[string]*sample // by site, because a guest that wakes up is a new node
 	due    bool               // results have arrived since the checks were last rounded up
@@ -51,50 +52,52 @@ type sample struct {
 
 func (s *sample) total() int { return s.Checked + len(s.Unchecked) }
 
-func newSampler(v *Verify) sampler {
-	s := sampler{rand: rand.New(rand.NewChaCha8(v.Secret)), guests: make(map[string]*sample), due: true}
+func newChecks(s *state) *Checks {
+	v := &s.spec.Verify
+	c := &Checks{state: s, rand: rand.New(rand.NewChaCha8(v.Secret)), guests: make(map[string]*sample), due: v.Percent > 0}
 	for site, earlier := range v.Earlier {
 		earlier.Unchecked = slices.Clone(earlier.Unchecked)
-		s.guests[site] = &sample{GuestResults: earlier}
+		c.guests[site] = &sample{GuestResults: earlier}
 	}
-	return s
+	c.roundUp()
+	return c
 }
 
 // sampleResults records the results of p that have reached the launcher, and queues the checks that are due.
-func (d *Dispatcher) sampleResults(p *pilot, done []wire.TaskEnd) {
-	if d.spec.Verify.Percent == 0 || !p.guest {
+func (c *Checks) sampleResults(p *pilot, done []wire.TaskEnd) {
+	if c.spec.Verify.Percent == 0 || !p.guest {
 		return
 	}
-	site := d.sites[p.id]
-	s := d.sampler.guests[site]
+	site := c.sites[p.id]
+	s := c.guests[site]
 	if s == nil {
 		s = new(sample)
-		d.sampler.guests[site] = s
+		c.guests[site] = s
 	}
 	for _, e := range done {
 		if e.Exit.Reason != wire.ExitProgram {
 			continue // the task has no result to compare, and counts as failed
 		}
 		s.Unchecked = append(s.Unchecked, e.Index)
-		d.sampler.due = true
-		d.choose(site, int(d.spec.Verify.Percent*float64(s.total())/100+roundingError))
+		c.due = true
+		c.choose(site, int(c.spec.Verify.Percent*float64(s.total())/100+roundingError))
 	}
 }
 
-// roundUpChecks queues the last check of each guest, once all other tasks are done.
-func (d *Dispatcher) roundUpChecks() {
-	if d.left > d.openChecks || !d.sampler.due {
+// roundUp queues the last check of each guest, once all other tasks are done.
+func (c *Checks) roundUp() {
+	if c.left > c.openChecks || !c.due {
 		return
 	}
-	d.sampler.due = false
-	for _, site := range slices.Sorted(maps.Keys(d.sampler.guests)) {
-		d.choose(site, ChecksFor(d.spec.Verify.Percent, d.sampler.guests[site].total()))
+	c.due = false
+	for _, site := range slices.Sorted(maps.Keys(c.guests)) {
+		c.choose(site, ChecksFor(c.spec.Verify.Percent, c.guests[site].total()))
 	}
 }
 
 // choose queues checks until the guest at site has the wanted number.
-func (d *Dispatcher) choose(site string, wanted int) {
-	s := d.sampler.guests[site]
+func (c *Checks) choose(site string, wanted int) {
+	s := c.guests[site]
 	if s.Checked >= wanted {
 		return
 	}
@@ -103,12 +106,12 @@ func (d *Dispatcher) choose(site string, wanted int) {
 			s.block = 0
 		}
 		last := len(s.Unchecked) - 1
-		at := s.block + d.sampler.rand.IntN(len(s.Unchecked)-s.block)
+		at := s.block + c.rand.IntN(len(s.Unchecked)-s.block)
 		i := s.Unchecked[at]
 		s.Unchecked[at] = s.Unchecked[last]
 		s.Unchecked = s.Unchecked[:last]
-		if d.hasResultOf(site, i) {
-			d.queueCheck(i)
+		if c.hasResultOf(site, i) {
+			c.queueCheck(i)
 			s.Checked++
 		}
 	}
@@ -117,27 +120,27 @@ func (d *Dispatcher) choose(site string, wanted int) {
 
 // hasResultOf reports whether the result of task i is still the one from the guest at site. The failed
 // tasks of a broken host have run again.
-func (d *Dispatcher) hasResultOf(site string, i uint32) bool {
-	t := &d.tasks[i]
-	return t.state == taskExcluded || t.state == taskDone && d.sites[d.pilots[t.pilot].id] == site
+func (c *Checks) hasResultOf(site string, i uint32) bool {
+	t := &c.tasks[i]
+	return t.state == taskExcluded || t.state == taskDone && c.sites[c.pilots[t.pilot].id] == site
 }
 
-func (d *Dispatcher) queueCheck(i uint32) {
-	d.uncountFailure(i)
-	t := &d.tasks[i]
+func (c *Checks) queueCheck(i uint32) {
+	c.uncountFailure(i)
+	t := &c.tasks[i]
 	t.check = true
 	t.earlier = 0
 	t.retries = 0
 	t.retried = 0
 	t.losses = 0
-	d.queue(i)
-	d.countLeft(i, +1)
+	c.queue(i)
+	c.countLeft(i, +1)
 }
 
 // IsCheck reports whether a task was chosen to run again after a guest had finished it.
-func (d *Dispatcher) IsCheck(index uint32) bool {
-	return int(index) < len(d.tasks) && d.tasks[index].check
+func (c *Checks) IsCheck(index uint32) bool {
+	return int(index) < len(c.tasks) && c.tasks[index].check
 }
 
 // OnlyChecksLeft reports whether the sweep has unfinished tasks, and guests may run none of them.
-func (d *Dispatcher) OnlyChecksLeft() bool { return d.left > 0 && d.left == d.openChecks }
+func (c *Checks) OnlyChecksLeft() bool { return c.left > 0 && c.left == c.openChecks }

@@ -81,7 +81,7 @@ func TestGuestCannotAnswerCheck(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	d.TakeOver(0) // a new launcher accepts tasks that it has not assigned
+	d.Takeover.Begin(0) // a new launcher accepts tasks that it has not assigned
 	guest, now := wire.NodeID{1}, time.Hour
 	var fx sweep.Effects
 	d.Locate(guest, "guest-1")
@@ -93,10 +93,10 @@ func TestGuestCannotAnswerCheck(t *testing.T) {
 	}
 	report(1, 1, 1, 1)
 	report(1, 1, 2, 1)
-	term, _ := d.Rejoin(now, guest, "host", &wire.Rejoin{Life: 2, Held: []wire.HeldTasks{{Tasks: wire.Range{Count: 1}, Attempt: 2}}})
+	term, _ := d.Takeover.Rejoin(now, guest, "host", &wire.Rejoin{Life: 2, Held: []wire.HeldTasks{{Tasks: wire.Range{Count: 1}, Attempt: 2}}})
 	report(2, term, 1, 2)
 	d.Tick(2*now, &fx)
-	if s := d.Summary(); len(fx.Done) != 1 || s.Waiting != 1 || d.Ended() || !d.OnlyChecksLeft() {
+	if s := d.Summary(); len(fx.Done) != 1 || s.Waiting != 1 || d.Ended() || !d.Checks.OnlyChecksLeft() {
 		t.Errorf("%d results were accepted, want 1 and a waiting check: %+v", len(fx.Done), s)
 	}
 	if got := d.Unused(2 * now); !slices.Equal(got, []wire.NodeID{guest}) {

@@ -15,7 +15,7 @@ func partitioned(t *testing.T, retries int) *sweep.Dispatcher {
 	if err != nil {
 		t.Fatal(err)
 	}
-	got := d.Partitions([]string{"a", "b"}, []int{7, 3}, nil)
+	got := d.Shares.Partitions([]string{"a", "b"}, []int{7, 3}, nil)
 	if want := []wire.Range{{First: 3, Count: 7}, {Count: 3}}; !slices.Equal(slices.Concat(got...), want) {
 		t.Fatalf("partitions %v, want %v", got, want)
 	}
@@ -26,7 +26,7 @@ func partitioned(t *testing.T, retries int) *sweep.Dispatcher {
 func rejoinAndReport(d *sweep.Dispatcher, pilot byte, held []wire.HeldTasks, ended ...wire.TaskEnd) {
 	id := wire.NodeID{pilot}
 	d.Locate(id, "b")
-	term, _ := d.Rejoin(time.Second, id, "host", &wire.Rejoin{Life: 1, Last: 1, Held: held})
+	term, _ := d.Takeover.Rejoin(time.Second, id, "host", &wire.Rejoin{Life: 1, Last: 1, Held: held})
 	d.Report(time.Second, id, &wire.TaskReport{Term: term, Life: 1, Bundles: []wire.Bundle{{Seq: 1, Ended: ended}}}, new(sweep.Effects))
 }
 
@@ -61,7 +61,7 @@ func TestPartitionsOfHeldTasks(t *testing.T) {
 		d.Locate(wire.NodeID{byte(i + 1)}, site)
 		d.Slots(time.Second, wire.NodeID{byte(i + 1)}, site, 2, new(sweep.Effects))
 	}
-	got := d.Partitions([]string{"a", "b"}, []int{0, 1}, []string{"here"})
+	got := d.Shares.Partitions([]string{"a", "b"}, []int{0, 1}, []string{"here"})
 	if !slices.Equal(got[0], []wire.Range{{Count: 2}}) || !slices.Equal(got[1], []wire.Range{{First: 2, Count: 2}, {First: 6, Count: 4}}) {
 		t.Errorf("unexpected partitions %v", got)
 	}
@@ -73,7 +73,7 @@ func TestStartTimes(t *testing.T) {
 	d := partitioned(t, 0)
 	id := wire.NodeID{1}
 	d.Locate(id, "b")
-	term, _ := d.Rejoin(now, id, "host", &wire.Rejoin{Life: 1, Last: 1})
+	term, _ := d.Takeover.Rejoin(now, id, "host", &wire.Rejoin{Life: 1, Last: 1})
 	ended := []wire.TaskEnd{exited(0, 1, 0), exited(1, 1, 0), exited(2, 1, 0)}
 	ended[0].Start = pilotNow - 3*time.Hour
 	ended[1].Start = pilotNow + time.Hour // in the future

@@ -1,0 +1,126 @@
+package sweep
+
+import (
+	"slices"
+
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+)
+
+// Shares is the part of a [Dispatcher] that divides the tasks among the sites, for the time when the launcher is
+// offline.
+type Shares struct {
+	*state
+	bits  map[string]uint32
+	moved int // tasks assigned since the last call of Partitions
+}
+
+// bitOf returns the bit for the site of p in task.sites. A guest has none: it gets no share of the tasks, and
+// thousands of guests would share all bits with other sites.
+func (sh *Shares) bitOf(p *pilot) uint32 {
+	if p.guest {
+		return 0
+	}
+	return sh.siteBit(sh.sites[p.id])
+}
+
+// assigned records that p has got the tasks of batch b.
+func (sh *Shares) assigned(p *pilot, b wire.Batch) {
+	bit := sh.bitOf(p)
+	for _, r := range b.Ranges {
+		sh.moved += int(r.Count)
+		sh.each(r, func(i uint32) { sh.tasks[i].sites |= bit })
+	}
+}
+
+// siteBit returns the bit for site in task.sites. With more than 32 sites, some share a bit.
+func (sh *Shares) siteBit(site string) uint32 {
+	if sh.bits[site] == 0 {
+		sh.bits[site] = 1 << (len(sh.bits) % 32)
+	}
+	return sh.bits[site]
+}
+
+// Partitions divides the unfinished tasks among the named sites, which must be in the same order in every
+// call. Each site gets the tasks that its pilots already have, plus a part of the free tasks in proportion
+// to its weight. Pilots of the sites in near stop together with the launcher, so their tasks count as
+// free.
+func (sh *Shares) Partitions(names []string, weights []int, near []string) [][]wire.Range {
+	sh.moved = 0
+	shares := make([][]wire.Range, len(weights))
+	if !sh.stopped.IsZero() {
+		return shares
+	}
+	const stopsWithLauncher = -2
+	sites, free := make([]int, len(sh.pilots)), sh.waiting()
+	for i, p := range sh.pilots {
+		sites[i] = slices.Index(names, sh.sites[p.id])
+		if slices.Contains(near, sh.sites[p.id]) {
+			sites[i] = stopsWithLauncher
+			free += p.assigned
+		}
+	}
+	// A task stays in its site's share if there is room, because its input files may already be at that
+	// site.
+	room := Divide(free, weights)
+	for i := len(sh.tasks) - 1; i >= 0; i-- {
+		switch t := &sh.tasks[i]; {
+		case t.state == taskAssigned && sites[t.pilot] != stopsWithLauncher:
+			t.partition = uint16(sites[t.pilot] + 1)
+		case t.state != taskAssigned && t.state != taskWaiting:
+			t.partition = 0
+		case t.partition > 0 && room[t.partition-1] > 0:
+			room[t.partition-1]--
+		default:
+			t.partition = 0
+		}
+	}
+	next := len(sh.tasks) - 1
+	for site, n := range room {
+		for ; n > 0 && next >= 0; next-- {
+			t := &sh.tasks[next]
+			isFree := t.state == taskWaiting || t.state == taskAssigned && sites[t.pilot] == stopsWithLauncher
+			if isFree && t.partition == 0 {
+				t.partition = uint16(site + 1)
+				n--
+			}
+		}
+	}
+	var bits []uint32
+	for _, name := range names {
+		bits = append(bits, sh.siteBit(name))
+	}
+	for i := range sh.tasks {
+		if s := sh.tasks[i].partition; s > 0 {
+			sh.tasks[i].sites |= bits[s-1]
+			shares[s-1] = appendIndex(shares[s-1], uint32(i))
+		}
+	}
+	return shares
+}
+
+// Stale reports whether many tasks were assigned since the last call of [Shares.Partitions].
+func (sh *Shares) Stale() bool { return sh.moved > sh.slots+sh.left/20 }
+
+// FailsLeft returns how many more tasks may fail; 0 means no limit.
+func (sh *Shares) FailsLeft() int {
+	if sh.spec.MaxFails == 0 {
+		return 0
+	}
+	return max(1, sh.spec.MaxFails-sh.fails)
+}
+
+// Divide splits a number in proportion to weights. A weight of 0 gets nothing.
+func Divide(n int, weights []int) []int {
+	sum := 0
+	for _, w := range weights {
+		sum += w
+	}
+	parts := make([]int, len(weights))
+	for i, w := range weights {
+		if w > 0 {
+			parts[i] = (n*w + sum/2) / sum
+			n, sum = n-parts[i], sum-w
+		}
+	}
+	return parts
+}

@@ -1,0 +1,294 @@
+package sweep
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+)
+
+// state is the table of a sweep's tasks and pilots. The [Dispatcher] and its parts share it.
+type state struct {
+	spec  Spec
+	tasks []task
+	left  int // number of tasks that are not done
+	fails int // number of tasks that currently count as failed
+
+	// Each waiting task is in one of these sets; see [state.queueOf].
+	wait     pending
+	reserved pending // for the user's own sites; see [Guests]
+	checks   pending // see [Verify]
+
+	openChecks int // number of checks among the tasks that are not done
+
+	pilots []*pilot // indexed by pilot.index
+	active []*pilot // the pilots that are not dormant, in the same order; see [state.activate]
+	index  map[wire.NodeID]*pilot
+	sites  map[wire.NodeID]string
+	hosts  map[string]*host
+	slots  int // total slots of all pilots
+
+	stopped wire.Reason // why dispatching has stopped; zero if it has not
+}
+
+func newState(spec Spec) *state {
+	s := &state{
+		spec:     spec,
+		tasks:    make([]task, spec.Tasks),
+		wait:     newPending(spec.Tasks),
+		reserved: newPending(spec.Tasks),
+		checks:   newPending(spec.Tasks),
+		index:    make(map[wire.NodeID]*pilot),
+		sites:    make(map[wire.NodeID]string),
+		hosts:    make(map[string]*host),
+	}
+
+	run := spec.Run
+	if run == nil && !spec.Manager {
+		run = []wire.Range{{Count: uint32(spec.Tasks)}}
+	}
+	for _, r := range run {
+		s.each(r, s.queue)
+	}
+	s.left = s.wait.n
+	return s
+}
+
+type taskState uint8
+
+const (
+	taskExcluded   taskState = iota // not to be run
+	taskWaiting                     // waiting for a pilot
+	taskAssigned                    // assigned to a pilot
+	taskCollecting                  // ended, and the result is being collected
+	taskDone                        // the result has been delivered
+	taskGivenUp                     // given up without a result
+)
+
+type task struct {
+	newest    uint32 // number of the newest attempt
+	attempt   uint32 // the attempt that counts; pilot is the index of its pilot
+	pilot     int32
+	earlier   uint32 // attempt on a lost pilot, which may still return a result first; 0 means none
+	owner     int32  // index of the lost pilot that has the attempt in the field earlier
+	since     uint32 // when the task was assigned, or its result was reported, in seconds
+	state     taskState
+	race      race
+	reserved  bool // guests get the task only if the user's own sites cannot run it
+	recalled  bool
+	check     bool            // a guest has finished the task, and it runs again at a site of the user
+	lost      bool            // the task's pilot was lost before it answered
+	heldByHub bool            // a hub has the result, and the pilot may also have it
+	reason    wire.ExitReason // why the task ended
+	losses    uint8
+	retries   uint16
+	status    int32  // exit status of the program
+	retried   uint16 // bit set of the attempts counted in retries; see attemptBit
+	partition uint16 // 1 + index of the site that runs the task if the launcher goes offline; 0 means none
+	sites     uint32 // bit set of the sites that have had the task; see siteBit
+	holder    int32  // when standing in for the launcher: 1 + index of the node that stores the result; 0 means the launcher
+}
+
+// pilot is the dispatcher's state of one node.
+type pilot struct {
+	id    wire.NodeID
+	index int32
+	host  *host
+	slots int // number of workers that run tasks
+
+	guest  bool
+	silent bool // the pilot appears to be disconnected
+	spared bool // the pilot will leave when its tasks have ended
+
+	rejoined bool   // the pilot may have results of tasks that the sweep's previous managing node assigned
+	replay   uint64 // number of the last result bundle that the pilot completed before it switched to this dispatcher
+	holds    bool   // when standing in for the launcher: the pilot stores results
+
+	incarnation    uint64 // incarnation of the pilot's Queue; 0 until it has reported
+	term           uint32
+	seen           uint64 // newest batch that the pilot has acknowledged
+	batches        []batch
+	assigned       int // number of assigned tasks that are unanswered
+	recalled       int // number of assigned tasks that are recalled and expected back
+	recallDeadline time.Duration
+	obsolete       []uint32 // tasks that another pilot has finished in the meantime
+	order          []uint32 // tasks in order of assignment, including some that have ended
+
+	races   []uint32        // on a guest: the tasks that have a backup; see [Guests.isRacing]
+	excused map[uint32]bool // on a guest: the tasks that it has lost once; see [pilot.excuses]
+
+	known, delivered, announced uint64 // numbers of the newest result bundle that was reported, delivered, and announced to the pilot as delivered
+	bulky                       uint64 // number of the newest bundle that is [wire.Bundle.Bulky]
+	gathers                     []gather
+	unrecorded                  []uint64 // downloaded result bundles that wait for [Dispatcher.Recorded]
+
+	clock   clockOffset
+	rtt     time.Duration
+	took    time.Duration // average duration of a task on this pilot; 0 until one has ended
+	pace    time.Duration // assumed duration of a task on this pilot; 0 means unknown
+	since   time.Duration // when the pilot was first able to run tasks
+	due     time.Duration // when unacknowledged batches are retransmitted
+	backoff time.Duration
+	ackAt   time.Duration // when to acknowledge delivered bundles; 0 if the pilot is up to date
+	idleAt  time.Duration // when the idle workers are released; 0 if they are needed
+}
+
+type batch struct {
+	wire.Batch
+	sent      time.Duration // time of sending; 0 if not yet sent
+	again     bool          // the batch was sent more than once
+	preparing bool
+}
+
+type gather struct {
+	bundle wire.Bundle
+	ended  bool
+}
+
+// queue marks task i as waiting for a pilot.
+func (s *state) queue(i uint32) {
+	s.tasks[i].state, s.tasks[i].recalled, s.tasks[i].lost = taskWaiting, false, false
+	s.queueOf(i).add(i)
+}
+
+// queueOf returns the set that holds task i while it waits.
+func (s *state) queueOf(i uint32) *pending {
+	if s.tasks[i].check {
+		return &s.checks
+	}
+	if s.tasks[i].reserved {
+		return &s.reserved
+	}
+	return &s.wait
+}
+
+// waiting returns the number of tasks that wait for a pilot.
+func (s *state) waiting() int { return s.wait.n + s.checks.n + s.reserved.n }
+
+// countLeft adds n to the counts of unfinished tasks that include task i.
+func (s *state) countLeft(i uint32, n int) {
+	s.left += n
+	if s.tasks[i].check {
+		s.openChecks += n
+	}
+}
+
+func (s *state) add(id wire.NodeID, h *host) *pilot {
+	p := &pilot{id: id, index: int32(len(s.pilots)), term: 1, host: h, guest: wire.IsGuest(s.sites[id])}
+	h.guest = p.guest
+	s.pilots = append(s.pilots, p)
+	s.index[id] = p
+	return p
+}
+
+// activate makes Tick attend to p, until p is dormant again. It must be called before p gets workers, tasks
+// or an acknowledgement. Guests come and go, so most pilots of a long sweep may be dormant.
+func (s *state) activate(p *pilot) {
+	i, found := slices.BinarySearchFunc(s.active, p, func(a, b *pilot) int { return cmp.Compare(a.index, b.index) })
+	if !found {
+		s.active = slices.Insert(s.active, i, p)
+	}
+}
+
+func (s *state) lose(p *pilot) {
+	for _, i := range p.order {
+		if s.has(p, i) {
+			s.queue(i)
+			s.tasks[i].lost = true
+		}
+	}
+	p.term++
+	p.seen, p.batches, p.order, p.assigned, p.recalled = 0, nil, nil, 0, 0
+}
+
+// has reports whether task i is assigned to p and unanswered.
+func (s *state) has(p *pilot, i uint32) bool {
+	return s.tasks[i].state == taskAssigned && s.tasks[i].pilot == p.index
+}
+
+// dormant reports whether p has no workers, tasks, results or pending messages.
+func (p *pilot) dormant() bool {
+	return p.slots == 0 && p.assigned == 0 && p.ackAt == 0 && p.idleAt == 0 &&
+		len(p.batches)+len(p.obsolete)+len(p.gathers)+len(p.unrecorded) == 0
+}
+
+// each calls f for each task in r that exists in the table.
+func (s *state) each(r wire.Range, f func(i uint32)) {
+	for i := r.First; i < min(r.First+r.Count, uint32(len(s.tasks))); i++ {
+		f(i)
+	}
+}
+
+// release unassigns the unfinished task i. The caller sets its next state. The task's pilot gets a recall,
+// unless that pilot is newOwner.
+func (s *state) release(i uint32, newOwner *pilot) {
+	t := &s.tasks[i]
+	if t.state == taskAssigned {
+		p := s.pilots[t.pilot]
+		p.assigned--
+		if t.recalled && p.recalled > 0 {
+			p.recalled--
+		}
+		if p != newOwner {
+			p.obsolete = append(p.obsolete, i)
+		}
+	}
+	s.queueOf(i).remove(i)
+	t.state, t.earlier, t.recalled, t.lost, t.heldByHub = taskWaiting, 0, false, false, false
+}
+
+// loseResults requeues the tasks whose results were stored only on the lost node p. It applies only on a
+// node that stands in for the launcher.
+func (s *state) loseResults(p *pilot) {
+	if !p.holds {
+		return
+	}
+	p.holds = false
+	for i := range uint32(len(s.tasks)) {
+		if t := &s.tasks[i]; t.state == taskDone && t.holder == p.index+1 {
+			s.uncountFailure(i)
+			s.queue(i)
+			s.left++
+		}
+	}
+}
+
+// setHolder records, on a node that stands in for the launcher, that p stores the result of t.
+func (t *task) setHolder(p *pilot) { t.holder, p.holds = p.index+1, true }
+
+// uncountFailure removes task i from the count of failures, if the task has failed.
+func (s *state) uncountFailure(i uint32) {
+	if s.tasks[i].failed() {
+		s.fails--
+	}
+}
+
+// failed reports whether t has ended unsuccessfully.
+func (t *task) failed() bool {
+	return t.state >= taskCollecting && (t.status != 0 || t.reason != wire.ExitProgram)
+}
+
+func (s *state) hostOf(name string) *host {
+	h := s.hosts[name]
+	if h == nil {
+		h = new(host)
+		s.hosts[name] = h
+	}
+	return h
+}
+
+// ranBy returns the pilot that ran the tasks of bundle b. The parameter at is the node that stores the
+// bundle. It returns nil if the pilot is unknown.
+func (s *state) ranBy(at *pilot, b *wire.Bundle) *pilot {
+	if b.Of.IsZero() {
+		return at
+	}
+	return s.index[b.Of]
+}
+
+// Locate records the site of a node. It must be called before the node receives or reports tasks.
+func (s *state) Locate(node wire.NodeID, site string) { s.sites[node] = site }
+
+// Site returns the site recorded by [Dispatcher.Locate], or "" for an unknown node.
+func (s *state) Site(node wire.NodeID) string { return s.sites[node] }
