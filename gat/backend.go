@@ -163,7 +163,19 @@ type JobStatus struct {
 
 	// Start is the middleware's estimate of when a queued job will start, or zero if there is none.
 	Start time.Time
+
+	// Exceeded is the limit for which the middleware has killed a failed job, if that is known.
+	Exceeded Limit
 }
+
+// A Limit is a resource that the middleware limits for each job. The zero value means none.
+type Limit uint8
+
+// The limits.
+const (
+	MemoryLimit Limit = iota + 1
+	TimeLimit
+)
 
 // Runner is the ability to run a command with access to its standard streams.
 type Runner interface {

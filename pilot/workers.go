@@ -96,7 +96,9 @@ func (n *node) startPilot(ctx context.Context, cfg *core.Config) {
 	cfg.Part = n.allocation.part
 	cfg.Start = n.boot.Start
 	if limit, _ := n.limit(); limit > 0 {
-		cfg.Until = clock.Now() + limit - time.Since(n.started)
+		left := limit - time.Since(n.started)
+		runTime, _ := stopTime(left, time.Duration(n.boot.StopBefore))
+		cfg.Until, cfg.StopAt = clock.Now()+left, clock.Now()+runTime
 	}
 	if c := n.loadMonitor; c != nil {
 		cfg.Borrow = true

@@ -224,6 +224,9 @@ func podStatus(st *gat.JobStatus, p *pod, lastWarning func(metadata) event) {
 		lastLine := output[strings.LastIndexByte(output, '\n')+1:]
 		st.State, st.Exit = gat.Failed, end.ExitCode
 		st.Reason = joinReason(cmp.Or(p.Status.Reason, end.Reason), cmp.Or(p.Status.Message, lastLine))
+		if end.Reason == "OOMKilled" {
+			st.Exceeded = gat.MemoryLimit
+		}
 	case p.Status.Phase == "Failed":
 		st.State, st.Reason = gat.Failed, joinReason(p.Status.Reason, p.Status.Message)
 	case state.Running != nil:

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"strings"
+	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/bytesize"
 	"github.com/zorilla-grid/zorilla/gat/hint"
@@ -151,14 +152,41 @@ func Reason(r wire.Reason) string {
 		return "the task failed at a guest, so it runs again at your own sites"
 	case wire.ReasonGuestOverdue:
 		return "it took so long for a task that your own sites finished that task first"
+	case wire.ReasonCompared:
+		return "another host will show whether this one is at fault"
 	case wire.ReasonHostBroken:
-		return "tasks keep failing on this host"
-	case wire.ReasonFirstTasksFailed:
-		return fmt.Sprintf("the first %d tasks on this host all failed, while tasks succeed on other hosts", r.Number)
+		return "tasks fail on this host, but succeed on others"
+	case wire.ReasonKillsPilots:
+		text := fmt.Sprintf("%d pilots died while they ran this task%s", r.Number, optional(": ", r.Detail))
+		has := ""
+		if r.Total > 0 {
+			has = " (" + bytesize.Format(r.Total) + ")"
+		}
+		return hint.Add(text, "the usual cause is that it needs more memory than a pilot has"+has+"; request more with --memory SIZE")
+	case wire.ReasonPilotMemory:
+		text := fmt.Sprintf("the scheduler killed %d pilots because this task ran out of memory%s", r.Number, optional(": ", r.Detail))
+		return hint.Add(text, "request more with --memory SIZE, or a range such as --memory 4GB..32GB")
+	case wire.ReasonOutlastsPilots:
+		text := fmt.Sprintf("the wall time of %d pilots ended before this task did%s", r.Number, optional(": ", r.Detail))
+		if r.Time > 0 {
+			text = fmt.Sprintf("stopped after %v: %s", r.Time.Round(time.Second), text)
+		}
+		return hint.Add(text, "request longer pilots with --walltime DURATION, or save the task's state with --checkpoint")
+
+	// Decisions of a sweep.
+	case wire.ReasonHostPaused:
+		return "tasks fail on " + r.Name + " but succeed on other hosts, so it is paused and will be tried again later"
+	case wire.ReasonHostRecovered:
+		return "tasks succeed on " + r.Name + " again"
+	case wire.ReasonAwaitingHosts:
+		text := fmt.Sprintf("tasks fail on every host so far; waiting up to %v for a host that has not been tried", r.Time)
+		return hint.Add(text, "if the command is at fault, press Ctrl-C")
+	case wire.ReasonIsolating:
+		return fmt.Sprintf("isolating %d %s that ran in two pilots that have died", r.Number, Plural(int(r.Number), "task"))
 
 	// Reasons why a sweep starts no more tasks.
 	case wire.ReasonAllHostsFailed:
-		return "the first tasks failed on every host"
+		return hint.Add("the first tasks and a sample of the others failed on every host", "to run them all anyway, add --max-fails N with a large N")
 	case wire.ReasonMaxFails:
 		return fmt.Sprintf("%d tasks have failed", r.Number)
 

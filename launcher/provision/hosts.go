@@ -149,12 +149,12 @@ func (d *hostsDriver) deploy(ctx context.Context) error {
 }
 
 // idleJoins is how many times each pilot may be started and join again after it has exited for lack of
-// work.
+// work, or a task has killed it.
 const idleJoins = 1000
 
 // newPilotToken returns a join token that admits all pilots of the site and their replacements.
 func (d *hostsDriver) newPilotToken() wire.Token {
-	if d.waitsForWork() {
+	if d.waitsForWork() || d.runsTasks() {
 		return newToken(wire.RolePilot, idleJoins*d.request.Count())
 	}
 	return newToken(wire.RolePilot, 3*d.request.Count()+maxRestarts)

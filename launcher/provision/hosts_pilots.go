@@ -334,6 +334,11 @@ func (d *hostsDriver) pilotDenied(p wire.Peer, err error) {
 // replacePilot starts a pilot to replace a lost one, unless that has happened too often on the host. It
 // reports whether it started one. The caller holds the site's lock.
 func (d *hostsDriver) replacePilot(h *siteHost, gone string) bool {
+	if d.productive.Swap(false) {
+		for _, h := range d.hosts {
+			h.losses.pilots = -lossesForTasks
+		}
+	}
 	losses := h.recentLosses()
 	if losses.pilots >= maxRestarts || d.finishing || d.deps.Demand.Over() {
 		return false

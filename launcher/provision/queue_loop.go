@@ -15,6 +15,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/core"
 )
 
 // A queueLoop owns the mutable state of a site with a scheduler. One goroutine runs all its methods, so it
@@ -181,8 +182,8 @@ func (l *queueLoop) do(next queue.Actions) {
 		d.status.warn(fmt.Sprintf("the limit of %g core hours (max_core_hours) is reached, so the site's pilots are stopped", d.config.MaxCoreHours))
 		next.Cancel = l.queue.Unfinished()
 	}
-	for _, st := range next.Stopped {
-		d.status.warn(fmt.Sprintf("job %s lost its pilot: %s", st.ID, st.Reason))
+	for _, loss := range next.Losses {
+		l.reportLoss(loss)
 	}
 	l.withdraw(slices.Concat(next.Cancel, next.Ended))
 	if !l.inside { // otherwise a job is late as soon as it is time to connect to its pilot
@@ -225,6 +226,29 @@ func (l *queueLoop) do(next queue.Actions) {
 	}
 }
 
+// reportLoss passes the scheduler's reason for lost pilots to the user, and to the sweeps that had tasks there.
+func (l *queueLoop) reportLoss(loss queue.JobLoss) {
+	cause := wire.Reason{Code: wire.ReasonKillsPilots}
+	switch loss.Exceeded {
+	case gat.MemoryLimit:
+		cause.Code = wire.ReasonPilotMemory
+	case gat.TimeLimit:
+		cause.Code = wire.ReasonOutlastsPilots
+	}
+	if loss.Exceeded != 0 || loss.State == gat.Failed && loss.Exit < 0 && loss.Reason != "" {
+		cause.Detail = loss.Reason
+		l.d.status.warn(fmt.Sprintf("job %s lost its pilot: %s", loss.ID, loss.Reason))
+	} else if loss.Exit > 0 {
+		cause.Detail = fmt.Sprintf("the scheduler reports exit status %d for job %s", loss.Exit, loss.ID)
+	}
+
+	l.d.deps.Node.Do(func(now time.Duration, n *core.Node) {
+		for _, pilot := range loss.Pilots {
+			n.ExplainLoss(now, pilot, cause)
+		}
+	})
+}
+
 func (l *queueLoop) pilotUp(p wire.Peer) {
 	d := l.d
 	l.reached = l.reached || !l.inside
@@ -242,6 +266,9 @@ func (l *queueLoop) pilotUp(p wire.Peer) {
 
 func (l *queueLoop) pilotDown(p wire.Peer, reason wire.Reason) {
 	d := l.d
+	if d.productive.Swap(false) {
+		l.queue.Forgive(lossesForTasks)
+	}
 	why := queue.Lost
 	if d.login.recentlyDisconnected() {
 		why = queue.Expired

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 	"time"
@@ -113,6 +114,9 @@ func (d *queueDriver) job(n int) gat.JobSpec {
 		// Stay within the queue's limit, because a rejected submission would make the site fail for all
 		// jobs.
 		wanted = min(wanted, limit)
+	}
+	if limit == 0 && d.chosenQueue(d.info).Name != "" { // the queue is known to have no limit
+		limit = math.MaxInt64
 	}
 	spec.Resources.Walltime = pilotWalltime(&d.request, wanted, limit, d.runsTasks())
 	return spec

@@ -26,6 +26,10 @@ import (
 // maxRestarts is the maximum number of times that a dead pilot or hub is replaced on one host.
 const maxRestarts = 3
 
+// lossesForTasks is how many more pilots a site may lose after [Site.Forgive]. A sweep needs three deaths to name a
+// task that kills its pilots, or more if they have many slots.
+const lossesForTasks = 5
+
 // A Site is one site in a running session. It holds the state that all kinds of sites have, and
 // leaves the rest to its driver. Its methods are safe for concurrent use.
 type Site struct {
@@ -51,6 +55,7 @@ type Site struct {
 
 	wg         sync.WaitGroup // goroutines that monitor the site's hub and pilots
 	maxWorkers atomic.Int64
+	productive atomic.Bool                        // Forgive was called since a pilot was last lost
 	publicPort atomic.Int32                       // 0, portOpen or portFailed
 	queues     atomic.Pointer[queueLimits]        // nil until the site's scheduler has described its queues
 	fitted     atomic.Pointer[sites.PilotRequest] // see [Site.sized]; nil until the site's scheduler has described its nodes
@@ -165,6 +170,9 @@ func (s *Site) PilotDown(p wire.Peer, reason wire.Reason) {
 	}
 	s.driver.pilotDown(p, reason)
 }
+
+// Forgive forgets the pilots that the site has lost so far, because it runs tasks in spite of them. It does not block.
+func (s *Site) Forgive() { s.productive.Store(true) }
 
 // Behind returns the name of the host on which a node runs. It is empty for the host that the launcher
 // logs in to.

@@ -242,6 +242,10 @@ func (t *jobTable) Event(e core.Event) {
 		if j := t.get(e.Job); j != nil && j.sweep != nil {
 			j.sweep.event(e)
 		}
+	case core.SweepNotice:
+		if j := t.get(e.Job); j != nil && j.sweep != nil {
+			j.sweep.event(e)
+		}
 	case core.JobEnded:
 		if j := t.get(e.Job); j != nil {
 			j.end(e)

@@ -51,6 +51,8 @@ type sweepRun struct {
 	stale    string // why no task can run with the sweep's original inputs; usually empty
 
 	// Only the goroutine that runs [sweepRun.processEvents] uses the fields in this group.
+	hosts    sweepHosts
+	failed   map[int]bool // by index, the tasks that have failed in this run; the table also has those of earlier runs
 	parked   []*parkedTasks
 	tableErr error               // error from the final write of the task table
 	verified record.Verification // the comparisons of --verify, including those of earlier launchers
@@ -91,6 +93,8 @@ func (j *jobRun) checkSweep() (err error) {
 	want.Min = 1
 	s.command = s.tasks.Command(append([]string{want.App}, want.Args...))
 	s.command.Own = s.own
+	s.failed = make(map[int]bool)
+	s.hosts = sweepHosts{j: j, tried: make(map[string][]string)}
 	j.sweep = s
 	if want.EarlierRun == "" {
 		return s.findInputs()
@@ -228,6 +232,7 @@ func (s *sweepRun) spec() *sweep.Spec {
 		Verify:      s.verifySpec(),
 		OwnSites:    s.hasOwnSites(),
 		AwaitRecord: true,
+		Expected:    initialWait,
 	}
 	if isLaterPass(s.j) {
 		_, failed := s.pass.counts()
@@ -254,7 +259,8 @@ func (t *jobTable) Effects(ctx context.Context, a *agent.Agent, fx core.Effects)
 	}
 }
 
-// event queues a [core.TasksDone] or [core.TasksAgain] event for [sweepRun.processEvents]. It does not block.
+// event queues a [core.TasksDone], [core.TasksAgain] or [core.SweepNotice] event for [sweepRun.processEvents]. It
+// does not block.
 func (s *sweepRun) event(e core.Event) {
 	s.mu.Lock()
 	s.queue = append(s.queue, e)
@@ -283,6 +289,7 @@ func (s *sweepRun) processEvents() {
 			s.logTable(s.dir.SaveDue())
 			s.requireOwnSites()
 			s.watchOwnSites()
+			s.hosts.update()
 		case <-s.over:
 			over = true
 		}
@@ -302,17 +309,24 @@ func (s *sweepRun) processEvents() {
 					s.commit(done)
 					done = nil
 				}
+				s.hosts.ended(e.Peer, e.Bundle.Ended)
 				done = append(done, e)
 			}
 			s.commit(done)
-			if len(list) > 0 {
-				again := list[0].(core.TasksAgain)
-				for part := range slices.Chunk(again.Ended, maxEventNumbers) {
-					again.Ended = part
-					s.requeue(again)
-				}
-				list = list[1:]
+			if len(list) == 0 {
+				break
 			}
+
+			switch e := list[0].(type) {
+			case core.TasksAgain:
+				for part := range slices.Chunk(e.Ended, maxEventNumbers) {
+					e.Ended = part
+					s.requeue(e)
+				}
+			case core.SweepNotice:
+				s.hosts.notice(e)
+			}
+			list = list[1:]
 		}
 		s.mu.Lock()
 		s.applying = nil
@@ -470,6 +484,9 @@ func (s *sweepRun) ended(e core.TasksDone, b *receivedBundle, rows map[int]tasks
 		if t.Missing > 0 && b.incomplete != nil {
 			s.noteParked(e.Peer.Site, *b.incomplete, s.numbers(e.Bundle.Ended[i:i+1]))
 		}
+		if row.State == tasks.Failed {
+			s.failed[index] = true
+		}
 		rows[index] = row
 		event.Tasks = append(event.Tasks, one)
 	}
@@ -531,7 +548,9 @@ func (s *sweepRun) requeue(e core.TasksAgain) {
 		case tasks.Done:
 			event.Done++
 		case tasks.Failed:
-			event.Failed++
+			if s.failed[index] {
+				event.Failed++
+			}
 		}
 		if e.Reason.Code == wire.ReasonRetry {
 			event.Attempts = append(event.Attempts, s.attempt(&e.Ended[i], clock.Origin()))

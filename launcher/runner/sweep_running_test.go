@@ -24,8 +24,10 @@ func TestListRunning(t *testing.T) {
 		t.Fatal(err)
 	}
 	var fx sweep.Effects
-	d.Slots(time.Second, a, "a", 2, &fx) // gets the indices 0 and 1
-	d.Slots(time.Second, b, "b", 1, &fx) // gets index 2
+	d.Meet(time.Second, sweep.Pilot{ID: a, Host: "a"})
+	d.Slots(time.Second, a, 2, &fx) // gets the indices 0 and 1
+	d.Meet(time.Second, sweep.Pilot{ID: b, Host: "b"})
+	d.Slots(time.Second, b, 1, &fx) // gets index 2
 	s := &sweepRun{tasks: &tasks.Sweep{Numbers: []int{10, 20, 30}}}
 	s.watcher.pilots = map[wire.NodeID]*watchedPilot{
 		a: {host: "a", tasks: make(map[taskAttempt]watchedTask)},
@@ -58,7 +60,7 @@ func TestListRunning(t *testing.T) {
 	report(a, time.Hour, wire.RunningTask{Index: 0, Attempt: 1, Elapsed: 2 * time.Second})
 	check("a list was delayed", first, third)
 
-	d.Lost(b)
+	d.Lost(time.Second, b, wire.Reason{}, &fx)
 	check("b is lost", first)
 
 	report(a, time.Hour)

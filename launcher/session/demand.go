@@ -36,6 +36,7 @@ type Demand struct {
 	ranks    map[uint32]job.Change  // state of the newest attempt of each rank
 	failed   error                  // why the job was ended for lack of pilots
 
+	needsHost    bool      // see [Demand.NeedAnotherHost]
 	needsOwn     bool      // see [Demand.NeedOwnSite]
 	awaitsGuests bool      // the job has no room, and only guests can provide some
 	noRoomSince  time.Time // when the job first had no room and no site could provide more; zero before that

@@ -48,6 +48,7 @@ type source interface {
 	MayGrow() bool   // more pilots may still come up
 	MaxWorkers() int // the limit on the number of workers at the site; 0 if none is known
 	Failure() error  // returns why the site provided fewer pilots than requested, or nil
+	Forgive()        // see [provision.Site.Forgive]
 	Nudge()          // makes the site check soon whether more pilots are needed
 
 	WalltimeLimit(needed time.Duration) string // see [provision.Site.WalltimeLimit]

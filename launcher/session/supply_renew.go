@@ -166,6 +166,9 @@ func (d *Demand) unplaced() int {
 
 // work returns the number of workers, or tasks in a sweep, that have not ended.
 func (d *Demand) work() int {
+	if d.needsHost {
+		return max(d.left, 1+d.count(job.Granted, job.Staging, job.Running))
+	}
 	if d.tasks > 0 {
 		return d.left
 	}

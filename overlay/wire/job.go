@@ -169,6 +169,8 @@ type Claim struct {
 	// LowPriority means that other users occupy the offered slots, so the workers would run at the lowest
 	// CPU priority.
 	LowPriority bool `cbor:"21,keyasint,omitempty"`
+
+	Lifetime Lifetime `cbor:"22,keyasint,omitzero"`
 }
 
 // Kind implements [Message].
@@ -179,7 +181,17 @@ func (m *Claim) Validate() error {
 	if m.Workers == 0 || m.Workers > MaxSlots {
 		return invalidf("number of workers in a pilot's offer of slots is out of range: %d", m.Workers)
 	}
-	return firstError(checkTime("lifetime of an offer of slots", m.TTL), checkHubs(NodeID{}, m.Hubs), checkText("reason", m.NoNetwork, MaxReason))
+	return firstError(checkTime("lifetime of an offer of slots", m.TTL), checkHubs(NodeID{}, m.Hubs), checkText("reason", m.NoNetwork, MaxReason), m.Lifetime.validate())
+}
+
+// A Lifetime is the time for which a pilot can run workers. The zero value means that no limit is known.
+type Lifetime struct {
+	Left  time.Duration `cbor:"1,keyasint"` // time until the pilot stops its workers
+	Total time.Duration `cbor:"2,keyasint"` // the value of Left when the pilot started
+}
+
+func (l Lifetime) validate() error {
+	return firstError(checkTime("pilot's remaining time", l.Left), checkTime("pilot's total time", l.Total))
 }
 
 // Hold answers a pilot's offer of slots (a [Claim]) while the job waits for more slots, because its
@@ -277,13 +289,19 @@ type Refuse struct {
 	Epoch   uint32        `cbor:"2,keyasint"`
 	Seq     uint64        `cbor:"3,keyasint"`           // Seq of the pilot's offer of slots (the [Claim]) that is rejected
 	Backoff time.Duration `cbor:"4,keyasint,omitempty"` // the pilot must not offer slots to this job again before this time has passed
+
+	// Final, if set, is why the job will never use this pilot again. A pilot that no other job needs then leaves.
+	// Such a message may also come without an offer.
+	Final Reason `cbor:"5,keyasint,omitzero"`
 }
 
 // Kind implements [Message].
 func (*Refuse) Kind() Kind { return KindRefuse }
 
 // Validate implements [Message].
-func (m *Refuse) Validate() error { return checkTime("backoff", m.Backoff) }
+func (m *Refuse) Validate() error {
+	return firstError(checkTime("backoff", m.Backoff), m.Final.Validate())
+}
 
 // Release withdraws a pilot's offer of slots (a [Claim]) because an older job needs the slots (see the Ask
 // field), the offer has expired, or the pilot is leaving. It also answers a [Hold] or [Grant] message for

@@ -66,6 +66,7 @@ type Rejoin struct {
 	Last      uint64      `cbor:"6,keyasint,omitempty"` // number of the newest [Bundle] of task results
 	Held      []HeldTasks `cbor:"7,keyasint,omitempty"` // the tasks that the pilot is running, followed by those that wait to start
 	Done      TaskSet     `cbor:"8,keyasint,omitempty"` // the latest tasks whose results reached the launcher
+	Lifetime  Lifetime    `cbor:"9,keyasint,omitzero"`
 }
 
 // HeldTasks is a range of tasks for which a pilot has not yet reported results.
@@ -92,7 +93,7 @@ func (m *Rejoin) Validate() error {
 			return invalidf("pilot's report to a sweep's new managing node has invalid attempt %d or too many tasks (%d)", h.Attempt, tasks)
 		}
 	}
-	return m.Done.validate()
+	return firstError(m.Done.validate(), m.Lifetime.validate())
 }
 
 // Rejoined answers a [Rejoin] with new ranks for the pilot's workers. Workers that get no rank are

@@ -17,7 +17,7 @@ import (
 
 // protocolDigests has the digest of the messages for each value of [wire.Protocol].
 var protocolDigests = map[int]string{
-	1: "0345082b78be533a748c3c62b6a3a769",
+	1: "d3a5c0d12efd33dbfcd9468264b6fc60",
 }
 
 // messagePackages lists the packages that declare messages between nodes.

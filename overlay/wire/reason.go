@@ -199,15 +199,26 @@ const (
 	ReasonResultsUnreadable ReasonCode = "results-unreadable" // the pilot could not read the task's results; Reason.Detail holds the error
 	ReasonResultsLost       ReasonCode = "results-lost"       // the task's results could not be fetched; Reason.Detail holds the error
 	ReasonRetry             ReasonCode = "retry"              // the task failed and has a retry left
-	ReasonHostBroken        ReasonCode = "host-broken"        // tasks have failed on the pilot's host before
-	ReasonFirstTasksFailed  ReasonCode = "first-tasks-failed" // the first tasks failed on this host, but not on other hosts; Reason.Number counts them
+	ReasonCompared          ReasonCode = "compared"           // the task runs on another host, to find out whether its host is at fault
+	ReasonHostBroken        ReasonCode = "host-broken"        // tasks fail on the pilot's host, but succeed on other hosts
+	ReasonKillsPilots       ReasonCode = "kills-pilots"       // pilots died while they ran the task; Reason.Number counts them, Reason.Total holds the memory of one, and Reason.Detail the scheduler's reason, if known
+	ReasonPilotMemory       ReasonCode = "pilot-memory"       // like ReasonKillsPilots, when the pilots exceeded the scheduler's memory limit
+	ReasonOutlastsPilots    ReasonCode = "outlasts-pilots"    // the wall time of its pilots stopped the task; Reason.Number counts them, and Reason.Time holds its longest run time
 	ReasonFailedAtGuest     ReasonCode = "failed-at-guest"    // the task failed at a guest, and runs again at the user's own sites
 	ReasonGuestOverdue      ReasonCode = "guest-overdue"      // a task that the guest had for too long was finished elsewhere first
 )
 
+// Decisions of a sweep that the user should know about.
+const (
+	ReasonHostPaused    ReasonCode = "host-paused"    // tasks fail on the host in Reason.Name, so it only gets probes
+	ReasonHostRecovered ReasonCode = "host-recovered" // a task has succeeded on the paused host in Reason.Name
+	ReasonAwaitingHosts ReasonCode = "awaiting-hosts" // tasks fail on all hosts, and the sweep waits for another, for at most Reason.Time
+	ReasonIsolating     ReasonCode = "isolating"      // two pilots died while they ran the same tasks, which now run separately; Reason.Number counts the tasks
+)
+
 // Reasons why a sweep starts no more tasks.
 const (
-	ReasonAllHostsFailed ReasonCode = "all-hosts-failed" // the first tasks failed on every host
+	ReasonAllHostsFailed ReasonCode = "all-hosts-failed" // the first tasks and a sample of the others failed on every host
 	ReasonMaxFails       ReasonCode = "max-fails"        // the limit on failed tasks is reached; Reason.Number counts them
 )
 

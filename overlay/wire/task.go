@@ -33,8 +33,9 @@ type Batch struct {
 	Attempt uint32  `cbor:"2,keyasint,omitempty"` // attempt number of the tasks, starting at 1; 0 if Recall is set
 	Ranges  []Range `cbor:"3,keyasint"`           // indices of the tasks, ascending
 	Recall  bool    `cbor:"4,keyasint,omitempty"`
-	Root    Digest  `cbor:"5,keyasint,omitzero"` // manifest of the per-task inputs, in one directory INDEX per task; zero means none
-	Times   Digest  `cbor:"6,keyasint,omitzero"` // digest of the modification times of the per-task inputs in the manifest Root
+	Root    Digest  `cbor:"5,keyasint,omitzero"`  // manifest of the per-task inputs, in one directory INDEX per task; zero means none
+	Times   Digest  `cbor:"6,keyasint,omitzero"`  // digest of the modification times of the per-task inputs in the manifest Root
+	First   bool    `cbor:"7,keyasint,omitempty"` // the tasks start before those that already wait
 }
 
 // Tasks sends a pilot its work in a sweep. It contains every batch of tasks that the pilot has not
@@ -113,6 +114,9 @@ type TaskEnd struct {
 	// Start is when the task started; 0 if unknown. It is a time on the monotonic clock of the node that has
 	// this value. A node that receives it converts it with [Bundle.Shifted], which can make it negative.
 	Start time.Duration `cbor:"9,keyasint,omitempty"`
+
+	// Saved reports that the attempt has written a checkpoint.
+	Saved bool `cbor:"10,keyasint,omitempty"`
 }
 
 // maxClock limits the readings of a node's monotonic clock, so that sums of a few cannot overflow. It is

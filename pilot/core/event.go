@@ -10,7 +10,7 @@ import (
 
 // An Event is a notification for the user of a node. It is one of [PeerUp], [PeersDown], [Remains],
 // [Misbehaved], [WorkerChanged], [PilotShunned], [PilotSandboxed], [GangDispersed], [SlotsBorrowed], [TasksDone],
-// [TasksAgain] and [JobEnded].
+// [TasksAgain], [SweepNotice] and [JobEnded].
 type Event any
 
 // A node's view of the overlay, and the overlay's events.
@@ -73,6 +73,13 @@ type TasksAgain struct {
 	Job    wire.JobID
 	Peer   wire.Peer
 	Ended  []wire.TaskEnd
+	Reason wire.Reason
+}
+
+// A SweepNotice reports a decision of a sweep that the user should know about.
+type SweepNotice struct {
+	Job    wire.JobID
+	Peer   wire.Peer // the pilot that the decision concerns, if any
 	Reason wire.Reason
 }
 

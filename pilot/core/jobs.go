@@ -316,13 +316,19 @@ func (js *jobs) absorbJob(now time.Duration, p *primary) {
 	if d := jx.Dispersed; d != nil {
 		js.emit(GangDispersed{Job: p.id, Held: d.Held, Missing: d.Missing, Waited: d.Waited, Pause: d.Pause, Idle: p.Counts().Idle})
 	}
-	for _, a := range jx.TasksAgain {
-		js.emit(TasksAgain{p.id, js.overlay.Describe(a.Node), a.Ended, a.Reason})
-	}
 	for _, d := range jx.TasksDone {
 		peer := js.overlay.Describe(d.Node)
 		peer.Site = cmp.Or(peer.Site, d.Site) // the overlay forgets a guest that has left
 		js.emit(TasksDone{p.id, peer, d.Bundle, d.Checks})
+	}
+	for _, n := range jx.Notices {
+		peer := js.overlay.Describe(n.Node)
+		peer.Site = cmp.Or(peer.Site, p.Sweep().Dispatcher().Site(n.Node))
+		js.emit(SweepNotice{p.id, peer, n.Reason})
+	}
+	jx.Notices = nil
+	for _, a := range jx.TasksAgain { // a verdict may take back a failure that was reported just now
+		js.emit(TasksAgain{p.id, js.overlay.Describe(a.Node), a.Ended, a.Reason})
 	}
 	end := jx.Ended
 	jx.Adverts, jx.Updates, jx.Shunned, jx.Ended, jx.Dispersed, jx.TasksAgain, jx.TasksDone = nil, nil, nil, nil, nil, nil, nil

@@ -171,6 +171,9 @@ func (x *leaving) checkLease(now time.Duration) {
 	if x.idleAt != 0 && now >= x.idleAt && x.reason.IsZero() {
 		x.drain(now, wire.Reason{Code: wire.ReasonNoWork}, 0, 0)
 	}
+	if why := x.jobs.slots.released(); !why.IsZero() && x.reason.IsZero() && x.jobs.unused() {
+		x.drain(now, why, 0, 0)
+	}
 	if !x.reason.IsZero() {
 		x.tick(now)
 	}
@@ -189,7 +192,7 @@ func (x *leaving) tick(now time.Duration) {
 		x.giveUpAt = now + reconnectTime
 	}
 	for _, c := range slices.Clone(x.jobs.hosted) {
-		idle := !c.Closing() && c.Recall(x.jobs.jobEffects())
+		idle := !c.Closing() && c.Recall(x.reason, x.jobs.jobEffects())
 		switch {
 		case c.Closing():
 		case over, x.stranded(c) && now >= x.giveUpAt:

@@ -1,6 +1,7 @@
 package core
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -28,6 +29,9 @@ type Config struct {
 	// limit. The node offers no slots to a job whose workers may run longer. The caller is responsible for
 	// leaving in time, with [Node.Drain].
 	Until time.Duration
+	// StopAt is the time at which the caller will stop the workers, so that they can save their state before Until.
+	// 0 means Until.
+	StopAt time.Duration
 
 	// Idle is how long a pilot waits for a new job after it has had one. 0 means that it leaves when its
 	// last job ends, and [Forever] that it never leaves for lack of work.
@@ -183,6 +187,7 @@ func New(cfg Config, now time.Duration) *Node {
 	n.exit.overlay, n.exit.jobs = n.overlay, &n.jobs
 	n.slots.jobs = &n.jobs
 	n.slots.until, n.slots.runtimes, n.jobs.blind, n.exit.idle = cfg.Until, cfg.Runtimes, cfg.Blind, cfg.Idle
+	n.slots.span = job.Span{Start: now, End: cmp.Or(cfg.StopAt, cfg.Until)}
 	n.slots.borrows = cfg.Borrow
 	n.slots.noNetwork = clip(cfg.NoNetwork)
 	n.jobs.next, n.jobs.takesTurns = now+time.Hour, cfg.TakeTurns
@@ -329,11 +334,11 @@ func (n *Node) Submit(now time.Duration, spec job.Spec) error {
 // lead makes this node the managing node (primary) of a job.
 func (js *jobs) lead(now time.Duration, spec job.Spec) error {
 	p, err := job.NewPrimary(now, spec, job.View{
-		Self:  js.overlay.Config.ID,
-		Order: js.overlay.Board.NextOrder(),
-		Host:  js.hostOf,
-		Cores: func(pilot wire.NodeID) int { return js.coresOf(pilot, &spec.Needs) },
-		Place: js.slots.placeOf,
+		Self:     js.overlay.Config.ID,
+		Order:    js.overlay.Board.NextOrder(),
+		Describe: js.overlay.Describe,
+		Cores:    func(pilot wire.NodeID) int { return js.coresOf(pilot, &spec.Needs) },
+		Place:    js.slots.placeOf,
 	})
 	if err != nil {
 		return fmt.Errorf("submit job %s: %w", spec.ID.Short(), err)

@@ -7,6 +7,7 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/flood"
 	"github.com/zorilla-grid/zorilla/overlay/member"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/core/job"
 )
 
 // slots matches jobs with slots. It offers this node's slots to jobs that request some, and tracks which
@@ -20,9 +21,10 @@ type slots struct {
 	leaving   bool          // the node is leaving and offers no slots
 	paused    bool          // see [Node.Pause]
 	until     time.Duration // see Config.Until
-	runtimes  []string      // see Config.Runtimes
-	noNetwork string        // see Config.NoNetwork
-	interests []*interest   // state of the offers to each job, in order of discovery
+	span      job.Span
+	runtimes  []string    // see Config.Runtimes
+	noNetwork string      // see Config.NoNetwork
+	interests []*interest // state of the offers to each job, in order of discovery
 	tables    tables
 }
 
@@ -33,6 +35,7 @@ type interest struct {
 	tried        uint64        // Seq of the job's last request for slots (advert) that the pilot has handled
 	retryAt      time.Duration // when to offer slots again for the same request; 0 means never
 	refusedUntil time.Duration
+	final        wire.Reason // why the job will never use this pilot again; see [wire.Refuse]
 	backoff      time.Duration
 	borrowAt     time.Duration // when the job may use slots that other users of the host occupy; 0 unless it waits for them
 	claim        uint64        // Seq of the unanswered offer of slots; 0 if there is none
@@ -138,7 +141,7 @@ func (ss *slots) fits(now time.Duration, needs *wire.Requirements) (per int, ok 
 
 func (ss *slots) sendClaim(now time.Duration, c *flood.Claim, s *interest) {
 	s.sendAt, s.linked = now+claimEvery, ss.overlay.Link(c.Primary) != nil
-	ss.overlay.Send(c.Primary, &wire.Claim{Job: c.Job, Epoch: c.Epoch, Seq: c.Seq, Workers: s.workers, TTL: max(0, c.Expires-now), Hubs: ss.overlay.Hubs(), NoNetwork: ss.noNetwork, LowPriority: c.Borrowed})
+	ss.overlay.Send(c.Primary, &wire.Claim{Job: c.Job, Epoch: c.Epoch, Seq: c.Seq, Workers: s.workers, TTL: max(0, c.Expires-now), Hubs: ss.overlay.Hubs(), NoNetwork: ss.noNetwork, LowPriority: c.Borrowed, Lifetime: ss.span.At(now)})
 }
 
 // claimAgain repeats the unanswered offers of slots to a node that is reachable again.
@@ -192,6 +195,9 @@ func (ss *slots) claimOf(from wire.NodeID, id wire.JobID, seq uint64) *flood.Cla
 }
 
 func (ss *slots) refuse(now time.Duration, from wire.NodeID, m *wire.Refuse) {
+	if ad := ss.overlay.Board.Advert(m.Job); ad != nil && ad.Primary == from && !m.Final.IsZero() {
+		ss.interest(m.Job).final = m.Final
+	}
 	c := ss.claimOf(from, m.Job, m.Seq)
 	if c == nil {
 		return
@@ -203,6 +209,20 @@ func (ss *slots) refuse(now time.Duration, from wire.NodeID, m *wire.Refuse) {
 	s.backoff = claimEvery
 	s.refusedUntil = now + max(m.Backoff, claimEvery)
 	ss.retry(m.Job)
+}
+
+// released returns why the pilot should leave, if every job has refused it for good. Otherwise it returns the zero Reason.
+func (ss *slots) released() (why wire.Reason) {
+	if !slices.ContainsFunc(ss.interests, func(s *interest) bool { return !s.final.IsZero() }) {
+		return why
+	}
+	for _, ad := range ss.overlay.Board.All() {
+		why = ss.interest(ad.Job).final
+		if why.IsZero() {
+			return why
+		}
+	}
+	return why
 }
 
 // Occupy reserves the given numbers of slots and GPUs for other users of the host. Free slots are withheld

@@ -62,11 +62,24 @@ func (n *Node) Dispatcher(id wire.JobID) *sweep.Dispatcher {
 // Describe returns the known information about another node.
 func (n *Node) Describe(id wire.NodeID) wire.Peer { return n.overlay.Describe(id) }
 
-// hostOf names the host of a pilot.
-func (js *jobs) hostOf(pilot wire.NodeID) string {
-	p := js.overlay.Describe(pilot)
-	if p.Name == "" {
-		return ""
+// ExpectHosts sets how long a sweep that this node manages waits for hosts that have not been tried, if its tasks
+// fail on all others.
+func (n *Node) ExpectHosts(now time.Duration, id wire.JobID, wait time.Duration) {
+	if p := n.jobs.primary(id); p != nil && p.Sweep() != nil {
+		p.Sweep().ExpectHosts(wait)
+		n.jobs.tickSoon(now)
 	}
-	return p.Site + " " + p.Name
+	n.settle(now)
+}
+
+// ExplainLoss passes the scheduler's reason for the end of a pilot to the sweeps that this node manages. See
+// [sweep.Deaths.Explain].
+func (n *Node) ExplainLoss(now time.Duration, pilot wire.NodeID, cause wire.Reason) {
+	for _, p := range n.jobs.primaries {
+		if p.Sweep() != nil {
+			p.Sweep().ExplainLoss(now, pilot, cause.Clip(wire.MaxReason), n.jobs.jobEffects())
+			n.jobs.absorbJob(now, p)
+		}
+	}
+	n.settle(now)
 }

@@ -68,7 +68,7 @@ func (js *jobs) takeTurns(now time.Duration) []*wire.Advert {
 	if len(sweeps) == 0 {
 		return ads
 	}
-	js.turnAt = now + time.Second // no message signals the end of a turn or wall time, so poll
+	js.turnAt = now + time.Second // no message signals the end of a turn, so poll
 	slices.SortStableFunc(sweeps, func(a, b *hostedJob) int { return cmp.Compare(turns[b.id].slots, turns[a.id].slots) })
 
 	var keep map[wire.JobID]int
@@ -90,9 +90,7 @@ func (js *jobs) takeTurns(now time.Duration) []*wire.Advert {
 	}
 	for _, c := range sweeps {
 		most, bounded := keep[c.id]
-		if !flood.HasTimeFor(&ss.overlay.Board.Advert(c.id).Needs, ss.timeLeft(now, ss.until)) {
-			most = 0 // another task could not finish in time
-		} else if !bounded {
+		if !bounded {
 			most = -1
 		}
 		if c.SetQuota(most) {

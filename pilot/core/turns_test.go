@@ -104,16 +104,6 @@ func TestTurnOfALargeWorker(t *testing.T) {
 	p.want("s keeps -1, large gets 1")
 }
 
-func TestTurnEndsBeforeTheWalltime(t *testing.T) {
-	p := newSharedPilot(t, 1, time.Hour+3*time.Second)
-	p.advertise("s", 99, wire.Requirements{Walltime: time.Hour})
-	p.want("s gets 1")
-	p.pass(3 * time.Second)
-	p.want("s keeps 0")
-	p.exit("s", 0)
-	p.want("")
-}
-
 func TestIdlePilotLeavesWhileOtherJobsAreOpen(t *testing.T) {
 	p := newSharedPilot(t, 1, 0)
 	p.advertise("gpu", 1, wire.Requirements{GPUs: 1})

@@ -148,6 +148,7 @@ func (js *jobs) grant(now time.Duration, from wire.NodeID, m *wire.Grant) {
 	if w == nil {
 		w = &hostedJob{Pilot: job.NewPilot(now, from, m), id: m.Job}
 		w.SetLease(js.workerLease(m.Lease))
+		w.SetSpan(js.slots.span)
 		if c.Mandate.ForSite() {
 			w.SetManager(js.leader(from, c.Order, c.Mandate), js.jobEffects())
 		}

@@ -87,7 +87,7 @@ func (t *attempt) runTasks(ctx context.Context, worker *launch) (wire.Result, er
 		if backlog.starved(mark, err != nil || !end.Exit.OK(), &l.slot.outputs.stderr) {
 			end.Exit = wire.Exit{Reason: wire.ExitDrained} // the task is queued again
 		}
-		end.CPU, end.Memory = l.cpu, l.peakMemory
+		end.CPU, end.Memory, end.Saved = l.cpu, l.peakMemory, l.follower.Saved()
 		t.awaitInventory()
 		if err := checkLower(ctx, l); err != nil {
 			t.discardTaskOutput(l.slot)

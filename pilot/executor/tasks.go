@@ -92,8 +92,12 @@ func (s *tasks) applyBatch(h core.TaskBatch, holders []wire.NodeID) {
 		}
 		return
 	}
-	for _, r := range h.Batch.Ranges {
-		s.waiting = append(s.waiting, waitingTasks{r, h.Batch.Attempt, inputs})
+	at := len(s.waiting)
+	if h.Batch.First {
+		at = 0
+	}
+	for i, r := range h.Batch.Ranges {
+		s.waiting = slices.Insert(s.waiting, at+i, waitingTasks{r, h.Batch.Attempt, inputs})
 	}
 	s.wake()
 }

@@ -72,10 +72,11 @@ func (s *shell) tasksOf(id wire.JobID) *pilotTasks {
 // of its tasks that have not started.
 func (w *world) queueTasks(n *node, h core.TaskBatch) {
 	t := n.tasksOf(h.Job)
+	var added []wire.TaskEnd
 	for _, r := range h.Batch.Ranges {
 		if !h.Batch.Recall {
 			for i := r.First; i < r.First+r.Count; i++ {
-				t.waiting = append(t.waiting, wire.TaskEnd{Index: i, Attempt: h.Batch.Attempt})
+				added = append(added, wire.TaskEnd{Index: i, Attempt: h.Batch.Attempt})
 			}
 			continue
 		}
@@ -93,6 +94,11 @@ func (w *world) queueTasks(n *node, h core.TaskBatch) {
 	if h.Batch.Recall {
 		w.k.After(0, func() { w.closeBundle(n, h.Job, t) })
 		return
+	}
+	if h.Batch.First {
+		t.waiting = append(added, t.waiting...)
+	} else {
+		t.waiting = append(t.waiting, added...)
 	}
 	for len(t.idle) > 0 && len(t.waiting) > 0 {
 		p := t.idle[0]

@@ -213,6 +213,9 @@ func (f *Follower) Finish(ctx context.Context, again bool) {
 	}
 }
 
+// Saved reports whether the program has written a checkpoint. Call it after Finish.
+func (f *Follower) Saved() bool { return f != nil && f.count > 0 }
+
 // sendOtherFiles sends the launcher the files of an ended program that a restart from its checkpoint would
 // lose. They are sent as a last update of the --live files. It does not wait for a launcher that is
 // disconnected.

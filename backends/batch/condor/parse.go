@@ -26,6 +26,9 @@ const (
 // holdSpooling is the HoldReasonCode of a job whose script condor_submit is still sending.
 const holdSpooling = 16
 
+// holdMemory is the HoldReasonCode of a job that has exceeded its memory limit.
+const holdMemory = 34
+
 // maxReason is the maximum length of a reason, in characters.
 const maxReason = 400
 
@@ -44,6 +47,7 @@ type jobAd struct {
 
 	HoldReasonCode     int
 	HoldReason         string
+	LastHoldReasonCode int
 	LastHoldReason     string
 	RemoveReason       string
 	LastRejMatchReason string
@@ -51,7 +55,7 @@ type jobAd struct {
 
 // asJSON holds the flags with which condor_q and condor_history print a list of [jobAd].
 const asJSON = "-json -attributes ClusterId,ProcId,JobStatus,JobBatchName,NumJobStarts,ExitCode,ExitBySignal,ExitSignal," +
-	"HoldReasonCode,HoldReason,LastHoldReason,RemoveReason,LastRejMatchReason"
+	"HoldReasonCode,HoldReason,LastHoldReasonCode,LastHoldReason,RemoveReason,LastRejMatchReason"
 
 func status([]gat.JobID) string { return `condor_q "$(id -un)" ` + asJSON + "\n" }
 
@@ -106,6 +110,9 @@ func (ad jobAd) status() (gat.JobStatus, error) {
 		st.State, st.Reason = ad.removal()
 	default:
 		return st, fmt.Errorf("job %s has the unknown status %d", st.ID, ad.JobStatus)
+	}
+	if st.State == gat.Failed && cmp.Or(ad.HoldReasonCode, ad.LastHoldReasonCode) == holdMemory {
+		st.Exceeded = gat.MemoryLimit
 	}
 	return st, nil
 }

@@ -137,6 +137,9 @@ func state(a map[string]string) (gat.JobStatus, error) {
 	return st, nil
 }
 
+// limits holds the values of Exit_status for jobs that PBS has killed for exceeding a limit.
+var limits = map[string]gat.Limit{"-26": gat.MemoryLimit, "-27": gat.MemoryLimit, "-28": gat.TimeLimit, "-29": gat.TimeLimit}
+
 // ended returns the status of a finished job. A job that never started has no Exit_status. For a job that
 // PBS killed, Exit_status is negative or 256 plus the signal number.
 func ended(a map[string]string) gat.JobStatus {
@@ -148,6 +151,7 @@ func ended(a map[string]string) gat.JobStatus {
 	case !has:
 		st.State = gat.Cancelled
 	case !ok || negative:
+		st.Exceeded = limits[text]
 	case code == 0:
 		st.State, st.Exit, st.Reason = gat.Done, 0, ""
 	case code > 256:

@@ -77,7 +77,7 @@ func TestHistory(t *testing.T) {
 	batchtest.Expect(t, l, map[gat.JobID]gat.JobStatus{
 		"0.pbs0": {State: gat.Done},
 		"3.pbs0": {State: gat.Failed, Exit: 7, Reason: "Job run at Sun Nov 22 at 11:45 on (p1:ncpus=1) and failed"},
-		"4.pbs0": {State: gat.Failed, Exit: -1, Reason: "Job run at Sun Nov 22 at 11:45 on (p2:ncpus=1) and exceeded resource walltime"},
+		"4.pbs0": {State: gat.Failed, Exit: -1, Reason: "Job run at Sun Nov 22 at 11:45 on (p2:ncpus=1) and exceeded resource walltime", Exceeded: gat.TimeLimit},
 		"9.pbs0": {State: gat.Cancelled, Exit: -1, Reason: "Not Running: Not enough free nodes available and terminated"},
 	})
 	l, err = pbs.Dialect().Accounts("Job Id: 7.pbs0\n    job_state = F\n    Exit_status = 265\n")

@@ -161,9 +161,13 @@ func state(text, reason string) gat.JobStatus {
 		if word != "FAILED" || st.Reason == "" {
 			st.Reason = join(word, st.Reason)
 		}
+		st.Exceeded = limits[word]
 	}
 	return st
 }
+
+// limits holds the states of jobs that were killed for exceeding a limit.
+var limits = map[string]gat.Limit{"OUT_OF_MEMORY": gat.MemoryLimit, "TIMEOUT": gat.TimeLimit}
 
 func join(a, b string) string {
 	if b == "" {

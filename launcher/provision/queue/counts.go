@@ -103,7 +103,7 @@ func (q *Queue) Status(id gat.JobID) gat.JobStatus {
 	if j == nil {
 		return gat.JobStatus{ID: id, Exit: -1}
 	}
-	return gat.JobStatus{ID: id, State: j.state, Exit: j.exit, Reason: j.reason}
+	return gat.JobStatus{ID: id, State: j.state, Exit: j.exit, Reason: j.reason, Exceeded: j.limit}
 }
 
 // Unfinished lists the jobs that may still be in the queue, in the order of

@@ -6,6 +6,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/hint"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
 // Actions lists the actions that the caller of [Queue.Next] must perform now.
@@ -25,9 +26,8 @@ type Actions struct {
 	// extra time of [Limits.Setup]. Each is reported again after every [Limits.Join].
 	Slow []gat.JobID
 
-	// Stopped lists jobs that lost a pilot because the scheduler stopped them, with the scheduler's reason.
-	// Each job is reported once.
-	Stopped []gat.JobStatus
+	// Losses lists the jobs that have ended after losing pilots. Each job is reported once.
+	Losses []JobLoss
 
 	// Drain is set, once, when the connected pilots must leave.
 	Drain bool
@@ -35,6 +35,12 @@ type Actions struct {
 	// Next is the latest time at which to call [Queue.Next] again if no event occurs first. Zero means no
 	// deadline.
 	Next time.Time
+}
+
+// A JobLoss is the final status of a job, which explains why its pilots were lost.
+type JobLoss struct {
+	gat.JobStatus
+	Pilots []wire.NodeID
 }
 
 // Next returns the actions to perform now.
@@ -55,9 +61,9 @@ func (q *Queue) Next(now time.Time) (d Actions) {
 	}
 	for _, j := range q.order {
 		switch {
-		case j.lostPilot && j.state == gat.Failed && j.exit < 0 && j.reason != "" && !j.cancelled:
-			j.lostPilot = false
-			d.Stopped = append(d.Stopped, q.Status(j.id))
+		case len(j.lost) > 0 && j.state.Final() && !j.cancelled:
+			d.Losses = append(d.Losses, JobLoss{q.Status(j.id), j.lost})
+			j.lost = nil
 		case j.pending() == 0 || j.late || len(j.up) > 0:
 		case j.state == gat.Held && due(j.since.Add(q.lim.Hold)):
 			err := fmt.Errorf("the scheduler held job %s for %v: %s", j.id, q.lim.Hold, orUnknown(j.reason))

@@ -81,6 +81,7 @@ type job struct {
 
 	state  gat.State // state reported by the scheduler
 	reason string
+	limit  gat.Limit
 	exit   int       // exit status; -1 if unknown
 	since  time.Time // when the job's current state was first seen
 	start  time.Time // start time that the scheduler expects; zero if unknown
@@ -89,11 +90,11 @@ type job struct {
 	slow   time.Time // when the job was last reported in Actions.Slow
 
 	up     map[wire.NodeID]pilot
-	joined int // number of the job's pilots that have connected; never more than the field pilots
+	joined int           // number of the job's pilots that have connected; never more than the field pilots
+	lost   []wire.NodeID // the lost pilots that are not yet in Actions.Losses
 
 	cancelled bool // the launcher or the hub has cancelled the job
 	failed    bool // the job produced no pilot
-	lostPilot bool // a pilot of the job was lost, and the job is not yet in Actions.Stopped
 	outdated  bool // the job's pilots can no longer reach a hub; see [Queue.Outdate]
 }
 
@@ -228,6 +229,7 @@ func (q *Queue) UpdateStatus(now time.Time, st gat.JobStatus) {
 		j.since = now // time spent suspended does not count towards the join timeout
 	}
 	j.state, j.reason, j.exit, j.start = st.State, st.Reason, st.Exit, st.Start
+	j.limit = st.Exceeded
 	j.gone = st.State == gat.Failed && st.Exit < 0
 }
 
@@ -301,8 +303,8 @@ func (q *Queue) Down(now time.Time, node wire.NodeID, why Loss) {
 		switch {
 		case j.cancelled || q.drained:
 		case why == Unneeded, why == Expired && now.Sub(p.since) >= minPilotLife:
-			if !q.tooManyLost() { // a normal exit cancels out one earlier loss, so that losses do not add up over days
-				q.lost = max(0, q.lost-1)
+			if q.lost > 0 && !q.tooManyLost() { // a normal exit cancels out one earlier loss, so that losses do not add up over days
+				q.lost--
 			}
 		case why == Restarted && len(j.up) == j.pilots: // the new pilot has connected already
 		case why == Restarted:
@@ -310,9 +312,17 @@ func (q *Queue) Down(now time.Time, node wire.NodeID, why Loss) {
 			j.since, j.late = now, false
 		default:
 			q.lost++
-			j.lostPilot = true
+			j.lost = append(j.lost, node)
 		}
 		return
+	}
+}
+
+// Forgive forgets the pilots that were lost so far, and tolerates extra further losses. It does nothing once too many
+// pilots were lost.
+func (q *Queue) Forgive(extra int) {
+	if !q.tooManyLost() {
+		q.lost = -extra
 	}
 }
 

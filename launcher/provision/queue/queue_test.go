@@ -534,6 +534,24 @@ func TestReasonOfLostPilot(t *testing.T) {
 	for _, id := range ids {
 		x.UpdateStatus(x.now, gat.JobStatus{ID: id, State: gat.Failed, Exit: -1, Reason: "disk"})
 	}
-	x.want(queue.Actions{Stopped: []gat.JobStatus{{ID: ids[0], State: gat.Failed, Exit: -1, Reason: "disk"}}})
+	x.want(queue.Actions{Losses: []queue.JobLoss{{JobStatus: x.Status(ids[0]), Pilots: []wire.NodeID{node(1)}}}})
 	x.want(queue.Actions{})
+}
+
+// A site that runs tasks is not given up for the pilots that some of them kill.
+func TestForgive(t *testing.T) {
+	x := begin(t, queue.Limits{Pilots: 1, Lost: 1})
+	for i := range byte(5) {
+		if err := x.Err(); err != nil {
+			t.Fatalf("after %d losses: %v", i, err)
+		}
+		if i == 1 {
+			x.Forgive(2)
+		}
+		x.Up(x.now, x.submit(1)[0], node(i), 1)
+		x.Down(x.now, node(i), queue.Lost)
+	}
+	if x.Err() == nil {
+		t.Error("the queue tolerates more losses than were forgiven")
+	}
 }

@@ -38,8 +38,11 @@ type Host struct {
 // Faulty reports whether the host was convicted, and no task has succeeded on it since.
 func (h *Host) Faulty() bool { return h.faulty }
 
-// Doubtful reports whether the host has not had a success yet, or its latest task has failed.
-func (h *Host) Doubtful() bool { return !h.proven || h.faulty || h.failing() }
+// Proven reports whether a task has succeeded on the host.
+func (h *Host) Proven() bool { return h.proven }
+
+// Suspicious reports whether so many tasks have failed in a row that the host is no reference for others.
+func (h *Host) Suspicious() bool { return h.faulty || h.streak >= minStreak || h.hangs(minStreak) }
 
 // Streak returns the number of consecutive failures since the host's last success.
 func (h *Host) Streak() int { return h.streak + h.timeouts }
@@ -53,9 +56,7 @@ func (h *Host) failsOnTrial() bool { return len(h.trial) > 0 && len(h.open) == 0
 func (h *Host) hangs(threshold int) bool { return h.timeouts >= max(threshold, h.Workers) }
 
 // credible reports whether a failure on h is evidence against the task.
-func (h *Host) credible() bool {
-	return !h.Untrusted && !h.faulty && h.streak < minStreak && !h.hangs(minStreak)
-}
+func (h *Host) credible() bool { return !h.Untrusted && !h.Suspicious() }
 
 func (h *Host) isReference() bool { return h.Workers > 0 && h.credible() }
 

@@ -247,7 +247,7 @@ func (j *Judge) HasReference(h *Host) bool {
 
 // Paused reports whether h may only get probes.
 func (j *Judge) Paused(h *Host) bool {
-	return h.faulty || h.failsOnTrial() && j.HasReference(h)
+	return h.faulty || h.failsOnTrial() && !h.credible() && j.HasReference(h)
 }
 
 // Probes returns how many tasks a paused host may start now. The caller must report them with [Judge.Probed].

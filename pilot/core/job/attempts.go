@@ -81,7 +81,7 @@ func (p *Primary) status(now time.Duration, m *member, s *wire.Status, fx *Effec
 		r.state = rankStaging
 		p.update(fx, a.Rank, Staging, wire.Reason{})
 	case wire.WorkerRunning:
-		m.failedStarts = 0
+		m.failedStarts, m.ranWorker = 0, true
 		r.state = rankRunning
 		r.began = now
 		p.update(fx, a.Rank, Running, wire.Reason{}).PID = int(s.PID)

@@ -27,6 +27,7 @@ func (p *Primary) Claim(now time.Duration, from wire.NodeID, site string, c *wir
 	}
 	m.claim = c.Seq
 
+	refusal := p.policy.refusal(now, m, c, fx)
 	room := p.room(now)
 	running := func() bool { return p.ranks.has(rankGranted, rankRunning) }
 	if why, unfit := p.pilots.unfitSites[site]; unfit {
@@ -48,6 +49,9 @@ func (p *Primary) Claim(now time.Duration, from wire.NodeID, site string, c *wir
 	switch {
 	case m.shunned:
 		p.refuse(m, c.Seq, p.spec.Lease, fx)
+		return 0
+	case refusal > 0:
+		p.refuse(m, c.Seq, refusal, fx)
 		return 0
 	case p.network.excludes(site) && running(), wire.IsGuest(site) && p.policy.needsOwnSite():
 		p.refuse(m, c.Seq, otherSitePause, fx)
@@ -299,7 +303,7 @@ func (p *Primary) Release(now time.Duration, from wire.NodeID, rel *wire.Release
 		m.claim = max(m.claim, rel.Seq)
 		m.stops = nil
 		if len(m.live) == 0 && p.end == nil {
-			p.policy.pilotLost(m)
+			p.policy.pilotLost(now, m, wire.Reason{}, fx)
 		}
 	default:
 		p.gathering.drop(now, m, rel.Seq, rel.Seq)

@@ -118,6 +118,7 @@ type Effects struct {
 	InputRequests  []sweep.InputRequest
 	TasksDone      []sweep.Done
 	TasksAgain     []sweep.Again
+	Notices        []sweep.Notice
 }
 
 func (fx *Effects) send(to wire.NodeID, m wire.Message) {

@@ -46,12 +46,14 @@ func (g *Gang) runs(node wire.NodeID, a wire.Attempt) bool {
 
 // The following policy methods have nothing to do for a Gang, whose only state on pilots is its workers.
 // The Primary tracks those.
-func (g *Gang) workersChanged(time.Duration, *member, *Effects) {}
-func (g *Gang) pilotUp(time.Duration, *member)                  {}
-func (g *Gang) pilotLost(*member)                               {}
-func (g *Gang) stop(wire.Reason)                                {}
-func (g *Gang) waitsForPilots() bool                            { return false }
-func (g *Gang) postponeFailure(time.Duration) bool              { return false }
+func (g *Gang) workersChanged(time.Duration, *member, *Effects)         {}
+func (g *Gang) pilotUp(time.Duration, *member)                          {}
+func (g *Gang) pilotLost(time.Duration, *member, wire.Reason, *Effects) {}
+func (g *Gang) stop(wire.Reason)                                        {}
+func (g *Gang) waitsForPilots() bool                                    { return false }
+func (g *Gang) postponeFailure(time.Duration) bool                      { return false }
+
+func (g *Gang) refusal(time.Duration, *member, *wire.Claim, *Effects) time.Duration { return 0 }
 
 func (g *Gang) tick(now time.Duration, fx *Effects) {
 	if at, ok := g.next(); ok && now >= at {

@@ -24,6 +24,7 @@ type member struct {
 	early      *wire.Claim // an offer of slots that arrived before the slots were reported free; see [Primary.Postpone]
 	earlyUntil time.Duration
 
+	ranWorker    bool // a worker has started on the pilot
 	involved     bool // the pilot must be notified of the job's end
 	failedStarts int  // number of consecutive failed starts
 	maxWorkers   int  // the most workers for which the pilot has room; 0 means no limit
@@ -157,7 +158,7 @@ func (p *Primary) PilotsDown(now time.Duration, ids []wire.NodeID, reason wire.R
 		m.gone = true
 		p.loseWhere(now, m, reason, fx, func(*rank) bool { return true })
 		if p.end == nil {
-			p.policy.pilotLost(m)
+			p.policy.pilotLost(now, m, reason, fx)
 		}
 		m.gone = false
 		m.involved = false

@@ -21,6 +21,7 @@ type Pilot struct {
 	ended       bool          // the lease has expired and the workers were stopped
 	first       uint64        // lowest number of this pilot's offers of slots (claims) that the job has accepted
 	size        int
+	span        Span
 	program     *wire.Program // the program from the latest Grant message; never modified
 	files       fileState
 	workers     []*worker     // sorted by rank and attempt
@@ -84,6 +85,21 @@ func NewPilot(now time.Duration, primary wire.NodeID, g *wire.Grant) *Pilot {
 	}
 	return c
 }
+
+// A Span is the time in which a pilot can run workers, on its own clock. End is 0 if there is no limit.
+type Span struct{ Start, End time.Duration }
+
+// At returns the span as other nodes learn it.
+func (s Span) At(now time.Duration) wire.Lifetime {
+	if s.End == 0 {
+		return wire.Lifetime{}
+	}
+	bounded := func(d time.Duration) time.Duration { return min(max(d, 1), wire.MaxTime) }
+	return wire.Lifetime{Left: bounded(s.End - now), Total: bounded(s.End - s.Start)}
+}
+
+// SetSpan records the time in which the pilot can run workers.
+func (c *Pilot) SetSpan(s Span) { c.span = s }
 
 // Primary returns the node that manages the job.
 func (c *Pilot) Primary() wire.NodeID { return c.primary }

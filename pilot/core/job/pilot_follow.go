@@ -128,6 +128,7 @@ func (c *Pilot) Follow(now time.Duration, l Leader, ad *wire.Advert, fx *Effects
 func (c *Pilot) rejoin(now time.Duration, fx *Effects) {
 	m := c.queue.Rejoin()
 	m.Claim, m.Workers = c.first, uint32(len(c.offered))
+	m.Lifetime = c.span.At(now)
 	c.due = now + c.backoff
 	fx.send(c.primary, m)
 }

@@ -48,7 +48,7 @@ func (c *Pilot) Close(now time.Duration, why wire.ExitReason, fx *Effects) {
 // Drain stops the running workers because the pilot is leaving. They have the duration grace to save their
 // state; 0 means the program's own grace period.
 func (c *Pilot) Drain(now time.Duration, reason wire.Reason, grace time.Duration, fx *Effects) {
-	c.Recall(fx)
+	c.Recall(reason, fx)
 	c.Pause(now, reason, grace, fx)
 }
 
@@ -69,7 +69,7 @@ func (c *Pilot) Evict(now time.Duration, reason wire.Reason, fx *Effects) time.D
 	if c.evictedAt == 0 {
 		c.evictedAt = max(now, 1)
 	}
-	c.Recall(fx)
+	c.Recall(reason, fx)
 	for _, w := range slices.Clone(c.workers) {
 		if w.state < wire.WorkerExited {
 			c.end(now, w, false, wire.ExitKilled, 0, reason, fx)

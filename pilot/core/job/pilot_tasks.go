@@ -38,8 +38,8 @@ func (c *Pilot) TasksEnded(now time.Duration, b wire.Bundle, fx *Effects) {
 
 // Recall withdraws the tasks that have not started, because the pilot is leaving. It reports whether the
 // job is a sweep whose workers are now idle.
-func (c *Pilot) Recall(fx *Effects) bool {
-	c.withQueue(fx, func(sx *sweep.Effects) { c.queue.Drain(sx) })
+func (c *Pilot) Recall(why wire.Reason, fx *Effects) bool {
+	c.withQueue(fx, func(sx *sweep.Effects) { c.queue.Drain(why, sx) })
 	return c.queue != nil && c.queue.Idle()
 }
 

@@ -20,6 +20,8 @@ type demand interface {
 	wanted() int
 	// acceptsClaims reports whether the job accepts pilots' offers of slots now.
 	acceptsClaims() bool
+	// refusal returns for how long the pilot that has sent c gets no workers, or 0 if it may have some.
+	refusal(now time.Duration, m *member, c *wire.Claim, fx *Effects) time.Duration
 	// needsOwnSite reports whether guests may not run any of the work that waits for workers.
 	needsOwnSite() bool
 	// remaining, uses and runs implement the methods of [Primary] with these names.
@@ -45,8 +47,8 @@ type pilotObserver interface {
 	workersChanged(now time.Duration, m *member, fx *Effects)
 	// pilotUp is called when a pilot can be reached again.
 	pilotUp(now time.Duration, m *member)
-	// pilotLost is called when a pilot has died or has forgotten the job.
-	pilotLost(m *member)
+	// pilotLost is called when a pilot is gone for the given reason. The reason is zero if it has forgotten the job.
+	pilotLost(now time.Duration, m *member, why wire.Reason, fx *Effects)
 }
 
 // lifetime decides when and how a job ends.

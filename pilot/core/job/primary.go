@@ -69,8 +69,8 @@ type View struct {
 	Self  wire.NodeID
 	Order uint64 // the job's age, see [wire.Advert]
 
-	// Host returns the name of a pilot's host. By default each pilot has its own host.
-	Host func(pilot wire.NodeID) string
+	// Describe returns the known information about a pilot. By default each pilot has its own host.
+	Describe func(pilot wire.NodeID) wire.Peer
 	// Cores returns the cores that one worker occupies on a pilot. The default is the job's request.
 	Cores func(pilot wire.NodeID) int
 	// Place returns the network position of a hub and its pilots. By default all are equally near.

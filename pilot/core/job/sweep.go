@@ -1,7 +1,6 @@
 package job
 
 import (
-	"cmp"
 	"slices"
 	"time"
 
@@ -20,7 +19,12 @@ type Sweep struct {
 }
 
 func newSweep(now time.Duration, p *Primary) (*Sweep, error) {
-	tasks, err := sweep.New(p.spec.ID, *p.spec.Sweep, p.spec.Lease)
+	spec := *p.spec.Sweep
+	program := &p.spec.Program
+	spec.Walltime = program.Walltime
+	spec.Checkpoints = len(program.Checkpoint) > 0
+	spec.MoreMemory = program.Memory < program.MaxMemory
+	tasks, err := sweep.New(p.spec.ID, spec, p.spec.Lease)
 	if err != nil {
 		return nil, err
 	}
@@ -111,11 +115,18 @@ func (s *Sweep) dispatch(now time.Duration, fx *Effects, do func(*sweep.Effects)
 	if !s.IsManager() { // only the launcher records results
 		fx.TasksAgain = append(fx.TasksAgain, sx.Again...)
 		fx.TasksDone = append(fx.TasksDone, sx.Done...)
+		fx.Notices = append(fx.Notices, sx.Notices...)
 	}
 	for _, b := range sx.Broken {
 		if m := p.pilots.byID[b.Node]; m != nil {
 			p.shun(now, m, b.Reason, fx)
 			s.dismiss(now, m, b.Reason, fx)
+		}
+	}
+	for _, r := range sx.Released {
+		if m := p.pilots.byID[r.Node]; m != nil {
+			s.dismiss(now, m, r.Reason, fx)
+			fx.send(m.id, &wire.Refuse{Job: p.spec.ID, Epoch: p.epoch, Backoff: p.spec.Lease, Final: r.Reason})
 		}
 	}
 }
@@ -127,13 +138,21 @@ func (s *Sweep) dismiss(now time.Duration, m *member, why wire.Reason, fx *Effec
 	}
 }
 
-// hostOf returns the name of a pilot's host.
-func (s *Sweep) hostOf(pilot wire.NodeID) string {
-	host := s.p.view.Host
-	if host == nil {
-		return pilot.String()
+// meet introduces a pilot to the dispatcher.
+func (s *Sweep) meet(now time.Duration, id wire.NodeID, site string, life wire.Lifetime) {
+	about := sweep.Pilot{ID: id, Site: site, Host: id.String(), Lifetime: life}
+	if describe := s.p.view.Describe; describe != nil {
+		if peer := describe(id); peer.Name != "" {
+			about.Host, about.InBatchJob, about.Memory = site+" "+peer.Name, peer.Job != "", peer.Offer.Memory
+		}
 	}
-	return cmp.Or(host(pilot), pilot.String())
+	s.tasks.Meet(now, about)
+}
+
+func (s *Sweep) refusal(now time.Duration, m *member, c *wire.Claim, fx *Effects) (pause time.Duration) {
+	s.meet(now, m.id, m.site, c.Lifetime)
+	s.dispatch(now, fx, func(sx *sweep.Effects) { pause = s.tasks.Refusal(now, m.id, sx) })
+	return pause
 }
 
 func (s *Sweep) wanted() int { return s.tasks.Wanted(len(s.p.ranks.open)) }
@@ -145,7 +164,7 @@ func (s *Sweep) acceptsClaims() bool { return !s.tasks.Takeover.InRollCall() }
 func (s *Sweep) needsOwnSite() bool { return s.tasks.Guests.OnlyOwnTasksWait() }
 
 func (s *Sweep) remaining() int {
-	if !s.tasks.Stopped().IsZero() {
+	if !s.tasks.Stopped().IsZero() || s.tasks.Hosts.Awaiting() { // no machine is rented only to try a failing command
 		return 0
 	}
 	return min(s.p.spec.Want, s.tasks.Unanswered())
@@ -182,14 +201,27 @@ func (s *Sweep) workersChanged(now time.Duration, m *member, fx *Effects) {
 		return
 	}
 	workers := s.p.ranks.occupying(m)
-	s.tasks.Locate(m.id, m.site)
-	s.dispatch(now, fx, func(sx *sweep.Effects) { s.tasks.Slots(now, m.id, s.hostOf(m.id), workers, sx) })
+	s.dispatch(now, fx, func(sx *sweep.Effects) { s.tasks.Slots(now, m.id, workers, sx) })
 }
 
 func (s *Sweep) pilotUp(now time.Duration, m *member) { s.tasks.Up(now, m.id) }
-func (s *Sweep) pilotLost(m *member)                  { s.tasks.Lost(m.id) }
 func (s *Sweep) stop(why wire.Reason)                 { s.tasks.Stop(why) }
 func (s *Sweep) next() (time.Duration, bool)          { return s.tasks.Next() }
+
+func (s *Sweep) pilotLost(now time.Duration, m *member, why wire.Reason, fx *Effects) {
+	if !m.ranWorker && !why.IsZero() {
+		why = wire.Reason{Code: wire.ReasonUnknownAttempt} // no task has started, so none can be the cause
+	}
+	s.dispatch(now, fx, func(sx *sweep.Effects) { s.tasks.Lost(now, m.id, why, sx) })
+}
+
+// ExplainLoss calls [sweep.Deaths.Explain].
+func (s *Sweep) ExplainLoss(now time.Duration, pilot wire.NodeID, cause wire.Reason, fx *Effects) {
+	s.dispatch(now, fx, func(sx *sweep.Effects) { s.tasks.Deaths.Explain(now, pilot, cause, sx) })
+}
+
+// ExpectHosts calls [sweep.Hosts.Expect].
+func (s *Sweep) ExpectHosts(wait time.Duration) { s.tasks.Hosts.Expect(wait) }
 
 // tick runs the task dispatcher's timers, detects silent pilots, and ends the workers for which no tasks
 // are left.
@@ -204,7 +236,7 @@ func (s *Sweep) tick(now time.Duration, fx *Effects) {
 	if !p.active() {
 		return
 	}
-	for _, id := range s.tasks.Unused(now) {
+	for _, id := range s.tasks.Unused(now, len(p.ranks.open) == 0) {
 		if m := p.pilots.byID[id]; m != nil {
 			s.dismiss(now, m, wire.Reason{Code: wire.ReasonNoMoreTasks}, fx)
 		}
@@ -212,7 +244,7 @@ func (s *Sweep) tick(now time.Duration, fx *Effects) {
 }
 
 // waitsForPilots returns true once a task has succeeded, because the program then works on some host.
-func (s *Sweep) waitsForPilots() bool { return s.IsManager() || s.tasks.AnySucceeded() }
+func (s *Sweep) waitsForPilots() bool { return s.IsManager() || s.tasks.Hosts.AnySucceeded() }
 
 // postponeFailure returns true while hubs may still deliver results: some are in transit, or the
 // launcher has only just woken up.

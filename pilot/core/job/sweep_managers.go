@@ -161,8 +161,8 @@ func (s *Sweep) Rejoin(now time.Duration, from wire.NodeID, site string, r *wire
 	if m == nil {
 		return
 	}
-	s.tasks.Locate(from, site)
-	term, isNew := s.tasks.Takeover.Rejoin(now, from, s.hostOf(from), r)
+	s.meet(now, from, site, r.Lifetime)
+	term, isNew := s.tasks.Takeover.Rejoin(now, from, r)
 	if term == 0 {
 		return
 	}

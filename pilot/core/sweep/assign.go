@@ -2,6 +2,7 @@ package sweep
 
 import (
 	"cmp"
+	"math"
 	"slices"
 	"time"
 
@@ -20,6 +21,8 @@ const (
 	maxCollecting = 64                     // limit on result bundles that are downloaded concurrently
 	maxGathers    = 64                     // a pilot with this many undelivered result bundles gets no more tasks
 
+	maxPassedOver = 256 // limit on the waiting tasks that are examined in vain for one batch
+
 	batchRanges  = 256
 	recallRanges = 32
 )
@@ -27,9 +30,9 @@ const (
 // refillTime returns the time from the end of a task until a replacement task arrives at the pilot.
 func (p *pilot) refillTime() time.Duration { return cmp.Or(p.rtt, firstRTT) + tickPause }
 
-// canRun reports whether a pilot can run tasks.
+// canRun reports whether a pilot can run tasks other than probes.
 func (d *Dispatcher) canRun(p *pilot) bool {
-	return p.slots > 0 && !p.silent && !p.spared && d.mayRun(p.host)
+	return p.available() && !d.Hosts.paused(p) && !d.Hosts.withholds(p)
 }
 
 // waits estimates how many of the pilot's tasks have not started.
@@ -40,7 +43,7 @@ func (d *Dispatcher) estimate(now time.Duration) {
 	d.idle, d.ahead = 0, d.wait.n
 	rate := 0.0 // tasks per second
 	for _, p := range d.active {
-		if !d.canRun(p) {
+		if !d.canRun(p) || p.isolating() {
 			continue
 		}
 		if p.since == 0 {
@@ -49,6 +52,12 @@ func (d *Dispatcher) estimate(now time.Duration) {
 		p.pace = cmp.Or(p.took, d.took)
 		if p.pace == 0 && now-p.since >= trialTime {
 			p.pace = now - p.since // no task has ended yet, so the elapsed time is a lower bound on a task's duration
+		}
+		if p.pace > 0 && p.waits() > 0 {
+			// The running tasks may hang, or be much longer than the earlier ones.
+			overdue := p.activeAt + BundleWait(now-p.since) + p.refillTime()
+			p.pace = max(p.pace, now-overdue)
+			d.wakeAt(now, max(overdue, now)+max(p.pace, p.refillTime()))
 		}
 		if p.pace > 0 {
 			rate += float64(p.slots) / p.pace.Seconds()
@@ -66,11 +75,14 @@ func (d *Dispatcher) estimate(now time.Duration) {
 // fewer than least, p would run out of tasks before more arrive.
 func (d *Dispatcher) prefetch(now time.Duration, p *pilot) (most, least int) {
 	long := p.pace > 50*p.refillTime()
-	if p.pace == 0 || !p.host.succeeded && (len(p.host.failed) > 0 || now-p.since < trialTime) || long && d.ahead < d.slots {
+	if p.pace == 0 || !p.host.Proven() && (p.host.Streak() > 0 || now-p.since < trialTime) || long && d.ahead < d.slots {
 		return 0, 0
 	}
 	n := func(t time.Duration) int { return int(float64(p.slots) * float64(t) / float64(p.pace)) }
 	most = n(d.horizon)
+	if p.life.limited() {
+		most = min(most, max(0, n(d.timing.lastStart(p)-now)))
+	}
 	if d.spec.Inputs {
 		most = min(most, 4*p.slots+n(p.refillTime()+maxBundleWait)) // prefetch less, as input files must be transferred
 	}
@@ -84,29 +96,92 @@ func (d *Dispatcher) prefetch(now time.Duration, p *pilot) (most, least int) {
 	return most, min(least, most)
 }
 
+// queuesFor returns the sets from which p gets tasks, in order of priority. Those that p may not use are nil.
+func (d *Dispatcher) queuesFor(p *pilot) [4]*pending {
+	sets := [...]*pending{&d.checks, &d.reserved, &d.again, &d.wait}
+	if p.guest {
+		sets[0] = nil
+	}
+	if d.Guests.distrusts(p) {
+		sets[1] = nil
+	}
+	return sets
+}
+
+// hasTasksFor reports whether tasks wait in a set that p may use.
+func (d *Dispatcher) hasTasksFor(p *pilot) bool {
+	sets := d.queuesFor(p)
+	return slices.ContainsFunc(sets[:], func(s *pending) bool { return s != nil && s.n > 0 })
+}
+
 // feed assigns tasks to p until it has its target number.
 func (d *Dispatcher) feed(now time.Duration, p *pilot, fx *Effects) {
-	if d.queueFor(p).n+len(d.Guests.overdue) == 0 || d.Takeover.InRollCall() || !d.stopped.IsZero() || len(p.gathers) >= maxGathers || !d.canRun(p) {
+	if !d.hasTasksFor(p) && len(d.Guests.overdue) == 0 || d.Takeover.InRollCall() || !d.stopped.IsZero() {
 		return
 	}
+	if len(p.gathers) >= maxGathers || !p.available() || d.timing.isLate(now, p) || d.Hosts.withholds(p) {
+		return
+	}
+	if d.Hosts.paused(p) {
+		if d.assign(now, p, d.probesDue(now, p), true, fx) > 0 {
+			d.judge.Probed(now, p.host.Host)
+		}
+		return
+	}
+
 	most, least := d.prefetch(now, p)
 	n := p.slots + most - p.assigned
-	if n <= 0 || p.assigned >= p.slots+least && n < most/2 {
-		return
+	if n > 0 && (p.assigned < p.slots+least || n >= most/2) {
+		d.Guests.queueBackups(now, p, min(n, p.slots))
+		d.assign(now, p, n, d.Hosts.opening.samples(), fx)
+	} else if most > 0 {
+		// Tasks that run again do not wait until the pilot needs more, which may take hours.
+		d.assignFrom(now, p, &d.again, min(p.slots, n+p.slots), false, fx)
 	}
-	d.Guests.queueBackups(now, p, min(n, p.slots))
-	for n > 0 && d.queueFor(p).n > 0 && len(p.batches) < wire.MaxBatches/2 && p.ranges()+batchRanges <= wire.MaxTaskRanges/2 {
-		most := n
-		if d.spec.Inputs {
-			most = min(n, p.slots) // small batches let the first tasks start soon
+}
+
+// probesDue returns how many tasks p should get now to test its paused host.
+func (d *Dispatcher) probesDue(now time.Duration, p *pilot) int {
+	if !p.available() || !d.Hosts.paused(p) {
+		return 0
+	}
+	n, next := d.judge.Probes(now, p.host.Host)
+	d.wakeAt(now, next)
+	return max(0, min(n, p.slots-p.assigned))
+}
+
+// assign assigns up to n waiting tasks to p, and returns their number. If sample is set, new tasks are taken from all
+// over the sweep instead of in order.
+func (d *Dispatcher) assign(now time.Duration, p *pilot, n int, sample bool, fx *Effects) (assigned int) {
+	for _, from := range d.queuesFor(p) {
+		if from != nil {
+			assigned += d.assignFrom(now, p, from, n-assigned, sample && from == &d.wait, fx)
 		}
-		b := d.next(now, p, most)
-		n -= count(b.Ranges)
+	}
+	return assigned
+}
+
+// assignFrom is like assign, for one set of tasks.
+func (d *Dispatcher) assignFrom(now time.Duration, p *pilot, from *pending, n int, sample bool, fx *Effects) (assigned int) {
+	for assigned < n && from.n > 0 && len(p.batches) < wire.MaxBatches/2 && p.ranges()+batchRanges <= wire.MaxTaskRanges/2 {
+		most := n - assigned
+		if d.spec.Inputs {
+			most = min(most, p.slots) // small batches let the first tasks start soon
+		}
+		b := d.next(now, p, from, most, sample)
+		if len(b.Ranges) == 0 {
+			break
+		}
+
+		d.seq++
+		b.Seq, b.First = d.seq, from == &d.again
+		assigned += count(b.Ranges)
 		p.batches = append(p.batches, batch{Batch: b, preparing: d.spec.Inputs})
 		if d.spec.Inputs {
 			fx.InputRequests = append(fx.InputRequests, InputRequest{d.job, b})
 		}
 	}
+	return assigned
 }
 
 func count(list []wire.Range) (n int) {
@@ -116,51 +191,101 @@ func count(list []wire.Range) (n int) {
 	return n
 }
 
-// next assigns up to n waiting tasks to p and returns them as a batch. All tasks of a batch have the same
+// next assigns up to n tasks of a set to p and returns them as a batch. All tasks of a batch have the same
 // attempt number.
-func (d *Dispatcher) next(now time.Duration, p *pilot, n int) wire.Batch {
-	d.seq++
-	b := wire.Batch{Seq: d.seq}
-	from := d.queueFor(p)
-	for at := uint32(0); n > 0; at++ {
-		i, ok := from.next(at)
-		if !ok {
-			break
-		}
-		at = i
+func (d *Dispatcher) next(now time.Duration, p *pilot, from *pending, n int, sample bool) (b wire.Batch) {
+	first, gap := 0, 0
+	if sample {
+		// Steps of the golden ratio spread consecutive samples evenly, whatever the period of a grid.
+		_, d.spread = math.Modf(d.spread + math.Phi)
+		gap = max(0, from.n/n-1)
+		first = int(d.spread * float64(gap+1))
+	}
+
+	passedOver := 0
+	for i, ok := from.skip(0, first); ok && n > 0 && passedOver < maxPassedOver; i, ok = from.skip(i+1, gap) {
 		t := &d.tasks[i]
-		if b.Attempt == 0 {
-			b.Attempt = t.newest + 1
-		}
-		if t.newest+1 != b.Attempt {
+		if b.Attempt != 0 && t.newest+1 != b.Attempt {
 			continue
 		}
+		if !d.mayTake(now, p, i) {
+			passedOver++
+			continue
+		}
+		b.Attempt = t.newest + 1
 		b.Ranges = appendIndex(b.Ranges, i)
 		if len(b.Ranges) > batchRanges {
 			b.Ranges = b.Ranges[:batchRanges]
 			break
 		}
 		from.remove(i)
-		t.earlier = 0
-		if t.lost {
-			t.earlier, t.owner = t.attempt, t.pilot
-		}
-		t.state, t.pilot, t.attempt, t.newest, t.recalled, t.lost, t.heldByHub = taskAssigned, p.index, b.Attempt, b.Attempt, false, false, false
-		t.since = seconds(now)
-		t.reserved = t.reserved || p.guest && b.Attempt >= maxGuestAttempts
-		if p.guest {
-			t.race = noRace
-		}
-		p.order = append(p.order, i)
-		p.assigned++
+		d.give(now, p, i)
 		n--
 	}
 	d.Shares.assigned(p, b)
 	return b
 }
 
+// mayTake reports whether p may get the waiting task i.
+func (d *Dispatcher) mayTake(now time.Duration, p *pilot, i uint32) bool {
+	if !d.tasks[i].again {
+		return !p.isolating()
+	}
+	if !d.Deaths.allows(p, i) || d.avoids(p, i) {
+		return false
+	}
+	o, wasCutOff := d.timing.overruns[i]
+	switch {
+	case !wasCutOff || !p.life.limited():
+		return true
+	case p.assigned >= p.slots: // the task would not start now
+		return false
+	}
+	return p.life.lasts(now, o.needs()) || p.life.fresh(now) && !d.lastsElsewhere(now, p, i)
+}
+
+// avoids reports whether task i has failed, and another host than that of p should run it. Only the user's own hosts
+// can run a check, so it cannot rely on others.
+func (d *Dispatcher) avoids(p *pilot, i uint32) bool {
+	return !d.tasks[i].check && d.judge.Avoids(p.host.Host, i)
+}
+
+// lastsElsewhere reports whether another site than that of p has a pilot with more time than task i has had.
+func (d *Dispatcher) lastsElsewhere(now time.Duration, p *pilot, i uint32) bool {
+	needs := d.timing.overruns[i].needs()
+	return slices.ContainsFunc(d.active, func(other *pilot) bool {
+		return d.sites[other.id] != d.sites[p.id] && !other.guest && d.canRun(other) && other.life.lasts(now, needs) && !d.avoids(other, i)
+	})
+}
+
+// give starts the next attempt of task i, on p.
+func (d *Dispatcher) give(now time.Duration, p *pilot, i uint32) {
+	t := &d.tasks[i]
+	d.Hosts.opening.assigned(p, t)
+	d.Deaths.assigned(p, i)
+	d.timing.assigned(now, p, i)
+
+	t.earlier = 0
+	if t.lost {
+		t.earlier, t.owner = t.attempt, t.pilot
+	}
+	t.newest++
+	t.state, t.pilot, t.attempt, t.since = taskAssigned, p.index, t.newest, seconds(now)
+	t.recalled, t.lost, t.heldByHub = false, false, false
+	if p.guest {
+		t.reserved = t.reserved || t.attempt >= maxGuestAttempts
+		t.race = noRace
+	}
+
+	if p.assigned == 0 {
+		p.activeAt = now
+	}
+	p.order = append(p.order, i)
+	p.assigned++
+}
+
 // recall withdraws all tasks from pilots that must not start any. It also withdraws surplus tasks when
-// other pilots are running out of tasks.
+// other pilots are running out of tasks, or need some as probes.
 func (d *Dispatcher) recall(now time.Duration) {
 	need := -d.wait.n
 	type victim struct {
@@ -168,6 +293,8 @@ func (d *Dispatcher) recall(now time.Duration) {
 		over int
 	}
 	var list []victim
+	var richest *pilot // the pilot with the most waiting tasks
+	probes := 0
 	for _, p := range d.active {
 		if now >= p.recallDeadline {
 			p.recalled = 0 // the recalled tasks had already started
@@ -181,13 +308,22 @@ func (d *Dispatcher) recall(now time.Duration) {
 			p.obsolete = slices.DeleteFunc(slices.Compact(p.obsolete), func(i uint32) bool { return d.has(p, i) })
 			p.obsolete = p.obsolete[:len(p.obsolete)-len(d.queueRecall(p, p.obsolete))]
 		}
-		if !d.stopped.IsZero() || !d.canRun(p) {
+		if !d.stopped.IsZero() || p.slots == 0 || p.spared || p.gone {
 			d.recallNewest(now, p, p.assigned-p.recalled)
 			continue
 		}
-		if d.Takeover.InRollCall() {
+		if !d.canRun(p) { // a probe, or the first task of a fresh pilot, may wait for its worker to start
+			d.recallNewest(now, p, p.waits())
+			probes += d.probesDue(now, p)
 			continue
 		}
+		if d.Takeover.InRollCall() || p.isolating() {
+			continue
+		}
+		if richest == nil || p.waits() > richest.waits() {
+			richest = p
+		}
+
 		most, least := d.prefetch(now, p)
 		if has := p.assigned - p.slots; has < least || has < 0 {
 			need += most - has
@@ -202,6 +338,9 @@ func (d *Dispatcher) recall(now time.Duration) {
 		if over > tolerated && time.Duration(p.waits())*cmp.Or(p.pace, time.Hour)/time.Duration(p.slots) > 2*p.refillTime() {
 			list = append(list, victim{p, over})
 		}
+	}
+	if richest != nil && richest.recalled == 0 && d.wait.n == 0 {
+		d.recallNewest(now, richest, min(probes, richest.waits()))
 	}
 	slices.SortStableFunc(list, func(a, b victim) int { return cmp.Compare(b.over, a.over) })
 	for _, v := range list {
@@ -220,10 +359,12 @@ func (d *Dispatcher) recallNewest(now time.Duration, p *pilot, n int) int {
 	// A surplus check or reserved task is not recalled, because the pilots that lack tasks may all be guests.
 	keepOwn := d.stopped.IsZero() && d.canRun(p)
 	var list []uint32
-	for at := len(p.order) - 1; at >= 0 && len(list) < n; at-- {
-		i := p.order[at]
-		if t := &d.tasks[i]; d.has(p, i) && !t.recalled && (!t.check && !t.reserved || !keepOwn) {
-			list = append(list, i)
+	for _, again := range []bool{false, true} { // tasks that run again are at the front of the pilot's queue
+		for at := len(p.order) - 1; at >= 0 && len(list) < n; at-- {
+			i := p.order[at]
+			if t := &d.tasks[i]; t.again == again && d.has(p, i) && !t.recalled && (!t.check && !t.reserved || !keepOwn) {
+				list = append(list, i)
+			}
 		}
 	}
 	taken := d.queueRecall(p, list)

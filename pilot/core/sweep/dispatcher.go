@@ -17,6 +17,8 @@ const unusedPause = 10 * time.Second // delay before idle workers are released, 
 // Dispatcher is the state of a sweep on the node that manages it (the primary). It assigns tasks to pilots, and
 // accepts their results. Its exported fields are the parts with rules of their own.
 type Dispatcher struct {
+	Hosts    *Hosts
+	Deaths   *Deaths
 	Guests   *Guests
 	Checks   *Checks
 	Takeover *Takeover
@@ -27,8 +29,9 @@ type Dispatcher struct {
 	lease time.Duration // how long pilots continue without the sweep's managing node
 	seq   uint64        // sequence number of the newest batch
 
-	hasSuspects bool // some host may have had only failed tasks; see [host.suspect]
-	guestSlots  int  // total slots of all guests
+	timing timing
+	spread float64       // position of the next sample within its stride, from 0 to 1
+	wake   time.Duration // when a policy needs the next Tick; 0 if none does
 
 	// Estimates from the latest Tick.
 	idle    int           // slots without a task
@@ -50,10 +53,13 @@ func New(job wire.JobID, spec Spec, lease time.Duration) (*Dispatcher, error) {
 
 	s := newState(spec)
 	d := &Dispatcher{
+		Hosts:  &Hosts{state: s, expected: spec.Expected},
+		Deaths: &Deaths{state: s, suspects: make(map[uint32]*suspect)},
 		Guests: &Guests{state: s, ownSites: spec.OwnSites},
 		Checks: newChecks(s),
 		Shares: &Shares{state: s, bits: make(map[string]uint32)},
 		state:  s,
+		timing: timing{limit: spec.Walltime, checkpoints: spec.Checkpoints, overruns: make(map[uint32]overrun)},
 		job:    job,
 		lease:  lease,
 	}
@@ -61,62 +67,153 @@ func New(job wire.JobID, spec Spec, lease time.Duration) (*Dispatcher, error) {
 	return d, nil
 }
 
-// queueFor returns the set from which p gets its next tasks.
-func (d *Dispatcher) queueFor(p *pilot) *pending {
-	if d.checks.n > 0 && !p.guest {
-		return &d.checks
-	}
-	if d.reserved.n > 0 && !d.Guests.distrusts(p) {
-		return &d.reserved
-	}
-	return &d.wait
+// A Pilot describes a pilot that offers workers to the sweep.
+type Pilot struct {
+	ID         wire.NodeID
+	Site, Host string
+	Lifetime   wire.Lifetime
+	Memory     int64 // in bytes; 0 if unknown
+	InBatchJob bool  // a scheduler can explain the pilot's end; see [Deaths.Explain]
 }
 
-// Slots sets the number of the job's workers on a pilot, and assigns tasks to new workers. host is the
-// pilot's host name.
-func (d *Dispatcher) Slots(now time.Duration, id wire.NodeID, host string, slots int, fx *Effects) {
+// Meet records a pilot that offers workers. It must be called before the pilot gets any.
+func (d *Dispatcher) Meet(now time.Duration, about Pilot) {
+	d.Locate(about.ID, about.Site)
+	p := d.index[about.ID]
+	if p == nil {
+		p = d.add(about.ID, d.hostOf(about.Host))
+	}
+	p.host.Untrusted = d.Guests.distrusts(p)
+	p.inBatchJob, p.memory = about.InBatchJob, about.Memory
+	if !p.guest {
+		p.life.set(now, about.Lifetime)
+	}
+	p.gone = p.excluded
+	p.recount()
+	d.Deaths.returned(p)
+}
+
+// Refusal returns for how long a pilot should get no workers, or 0 if it may have some now. If the pilot will never be
+// of use again, Refusal also adds it to fx.
+func (d *Dispatcher) Refusal(now time.Duration, id wire.NodeID, fx *Effects) time.Duration {
+	p := d.index[id]
+	if !p.released.IsZero() { // the pilot may have missed the first message
+		fx.Released = append(fx.Released, Released{id, p.released})
+	}
+	d.checkPilot(now, p, fx)
+	switch {
+	case p.excluded, p.late:
+		return d.lease
+	case d.Hosts.withholds(p):
+		return standbyWait
+	case d.Hosts.paused(p):
+		_, next := d.judge.Probes(now, p.host.Host)
+		return next - now
+	}
+	return 0
+}
+
+// Slots sets the number of the job's workers on a pilot, and assigns tasks to new workers.
+func (d *Dispatcher) Slots(now time.Duration, id wire.NodeID, slots int, fx *Effects) {
 	p := d.index[id]
 	if p == nil {
-		if slots == 0 {
-			return
-		}
-		p = d.add(id, d.hostOf(host))
+		return
 	}
 	d.activate(p)
 	more := slots > p.slots
 	d.slots += slots - p.slots
-	p.host.slots += slots - p.slots
-	if p.guest {
-		d.guestSlots += slots - p.slots
+	p.slots, p.mostSlots = slots, max(p.mostSlots, slots)
+	p.recount()
+	if !more {
+		return
 	}
-	p.slots = slots
+
+	p.life.begin(now)
+	d.review(now, fx)
+	d.feed(now, p, fx)
+	if p.unsent() {
+		d.send(now, p, fx)
+	}
+}
+
+// Lost records that a pilot is gone for the given reason, or has forgotten the job, and requeues its tasks. A result
+// that the pilot reports later still counts if the task has not started elsewhere.
+func (d *Dispatcher) Lost(now time.Duration, id wire.NodeID, why wire.Reason, fx *Effects) {
+	p := d.index[id]
+	if p == nil {
+		return
+	}
+	if !why.IsZero() {
+		p.retire()
+	}
+	d.Deaths.lost(now, p, why, cmp.Or(p.took, d.took), fx)
+	d.lose(p)
+	d.loseResults(p)
+}
+
+// review applies the policies for failed tasks, unless the sweep's state is incomplete or no longer matters.
+func (d *Dispatcher) review(now time.Duration, fx *Effects) {
+	if d.stopped.IsZero() && !d.Takeover.InRollCall() {
+		d.Hosts.review(now, fx)
+	}
+}
+
+// checkFailures stops the sweep if too many tasks have failed.
+func (d *Dispatcher) checkFailures(now time.Duration, fx *Effects) {
+	if d.stopped.IsZero() && !d.Takeover.InRollCall() {
+		d.Hosts.checkFailures(now, fx)
+	}
+}
+
+// checkPilot releases p if it is idle and can take no more tasks, because of its wall time or its host.
+func (d *Dispatcher) checkPilot(now time.Duration, p *pilot, fx *Effects) {
+	p.late = d.timing.isLate(now, p)
+	p.recount()
+	if p.life.limited() {
+		d.wakeAt(now, p.life.freshUntil)
+		d.wakeAt(now, d.timing.lastStart(p))
+	}
+	brokenAt, broken := d.Hosts.givesUpAt(p)
+	d.wakeAt(now, brokenAt)
+	if p.excluded || p.assigned > 0 && !p.guest {
+		return
+	}
+
+	var why wire.Reason
 	switch {
-	case more && p.host.broken:
-		fx.Broken = append(fx.Broken, Broken{id, wire.Reason{Code: wire.ReasonHostBroken}})
-	case more:
-		d.feed(now, p, fx)
-		if p.unsent() {
-			d.send(now, p, fx)
-		}
+	case broken && now >= brokenAt:
+		why.Code = wire.ReasonHostBroken
+		fx.Broken = append(fx.Broken, Broken{p.id, why})
+	case p.late || d.onlyLongerTasksWait(now, p):
+		why.Code = wire.ReasonWalltime
+	default:
+		return
 	}
+	if p.life.limited() {
+		p.released = why
+		fx.Released = append(fx.Released, Released{p.id, why})
+	}
+	p.excluded = true
+	p.retire()
 }
 
-// AnySucceeded reports whether a task has succeeded on any host.
-func (d *Dispatcher) AnySucceeded() bool {
-	for _, h := range d.hosts {
-		if h.succeeded {
-			return true
+// onlyLongerTasksWait reports whether tasks wait, and all have already run for longer than p can.
+func (d *Dispatcher) onlyLongerTasksWait(now time.Duration, p *pilot) bool {
+	if d.again.n == 0 || d.again.n < d.waiting() || p.life.fresh(now) {
+		return false
+	}
+	for i := range d.again.all {
+		if o, ok := d.timing.overruns[i]; !ok || p.life.lasts(now, o.needs()) {
+			return false
 		}
 	}
-	return false
+	return true
 }
 
-// Lost records that a pilot is gone or has forgotten the job, and requeues its tasks. A result that the
-// pilot reports later still counts if the task has not started elsewhere.
-func (d *Dispatcher) Lost(id wire.NodeID) {
-	if p := d.index[id]; p != nil {
-		d.lose(p)
-		d.loseResults(p)
+// wakeAt requests a Tick at the time t, if that is in the future.
+func (d *Dispatcher) wakeAt(now, t time.Duration) {
+	if t > now && (d.wake == 0 || t < d.wake) {
+		d.wake = t
 	}
 }
 
@@ -124,12 +221,21 @@ func (d *Dispatcher) Lost(id wire.NodeID) {
 // at the time that [Dispatcher.Next] returns, and soon after every change.
 func (d *Dispatcher) Tick(now time.Duration, fx *Effects) {
 	d.Takeover.tick(now)
-	d.checkHosts(fx)
+	d.wake = 0
+	d.wakeAt(now, d.Deaths.convict(now, func(i uint32, exit wire.Exit) { d.fail(i, exit, fx) }))
+	for _, p := range d.active {
+		d.checkPilot(now, p, fx)
+	}
+	d.review(now, fx)
+
 	d.Guests.findOverdue(now)
 	d.estimate(now)
 	for _, p := range d.active {
 		d.feed(now, p, fx)
 	}
+	d.checkFailures(now, fx)
+	d.wakeAt(now, d.Hosts.next(now))
+
 	d.estimate(now)
 	if d.idle > 0 && d.wait.n == 0 {
 		for _, p := range d.active {
@@ -157,6 +263,9 @@ func (d *Dispatcher) Next() (next time.Duration, some bool) {
 	if d.Takeover.InRollCall() {
 		at(d.Takeover.roll.end())
 	}
+	if d.wake != 0 {
+		at(d.wake)
+	}
 	for _, p := range d.active {
 		if p.sendable() > 0 {
 			at(p.due)
@@ -176,6 +285,7 @@ func (d *Dispatcher) Next() (next time.Duration, some bool) {
 func (d *Dispatcher) Silent(id wire.NodeID, silent bool) {
 	if p := d.index[id]; p != nil {
 		p.silent = silent
+		p.recount()
 	}
 }
 
@@ -183,6 +293,7 @@ func (d *Dispatcher) Silent(id wire.NodeID, silent bool) {
 func (d *Dispatcher) Spare(id wire.NodeID) {
 	if p := d.index[id]; p != nil {
 		p.spared = true
+		p.recount()
 	}
 }
 
@@ -200,18 +311,30 @@ func (d *Dispatcher) Wanted(most int) int {
 		return 0
 	}
 	n := d.waiting() + len(d.Guests.overdue)
+	if d.Hosts.Awaiting() {
+		n++
+	}
 	for i := 0; i < len(d.active) && n < most; i++ {
 		n += max(0, d.active[i].assigned-d.active[i].slots)
 	}
 	return min(n, most)
 }
 
-// Unused returns the pilots whose workers have been idle for unusedPause while no task waits. These
-// workers could do other work or exit.
-func (d *Dispatcher) Unused(now time.Duration) (list []wire.NodeID) {
+// Unused returns the pilots whose workers have been idle for unusedPause while no task waits for them. These
+// workers could do other work or exit. If scarce is set, the job can have no more workers, so those of failing hosts
+// must make room for other hosts.
+func (d *Dispatcher) Unused(now time.Duration, scarce bool) (list []wire.NodeID) {
 	for _, p := range d.active {
+		needed := d.hasTasksFor(p) || d.Guests.isRacing(p)
+		if d.Hosts.paused(p) {
+			needed = !scarce && (needed || d.ahead > 0)
+		}
 		switch {
-		case p.slots == 0 || p.assigned > 0 || d.stopped.IsZero() && (d.queueFor(p).n > 0 || p.host.suspect() || d.Guests.isRacing(p)):
+		case p.slots == 0 || p.assigned > 0:
+			p.idleAt = 0
+		case scarce && d.Hosts.withholds(p):
+			list = append(list, p.id)
+		case needed && d.stopped.IsZero():
 			p.idleAt = 0
 		case p.guest && d.Checks.OnlyChecksLeft(): // the job may have no other workers to give to the checks
 			list = append(list, p.id)
@@ -239,7 +362,7 @@ func (d *Dispatcher) Ended() bool {
 		return false
 	}
 	if d.stopped.IsZero() {
-		return d.left == 0
+		return d.left == 0 && !d.Hosts.Awaiting()
 	}
 	for _, p := range d.active {
 		if p.assigned > 0 || len(p.gathers) > 0 {

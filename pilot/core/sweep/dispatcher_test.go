@@ -230,95 +230,6 @@ func TestStatus(t *testing.T) {
 	}
 }
 
-// TestBrokenHost checks the handling of hosts on which every task fails.
-func TestBrokenHost(t *testing.T) {
-	at := func(hosts ...string) func(*machine, uint32, uint32) wire.Exit {
-		return func(m *machine, _, _ uint32) wire.Exit {
-			if slices.Contains(hosts, m.host) {
-				return fails
-			}
-			return wire.Exit{Reason: wire.ExitProgram}
-		}
-	}
-	quick := func(hosts ...string) func(*machine, uint32) time.Duration {
-		return func(m *machine, _ uint32) time.Duration {
-			if slices.Contains(hosts, m.host) {
-				return 10 * time.Millisecond
-			}
-			return 10 * time.Second
-		}
-	}
-	t.Run("one of two hosts", func(t *testing.T) {
-		w := newWorld(t, sweep.Spec{Tasks: 300})
-		w.exit, w.took = at("bad"), quick("bad")
-		w.add("bad", 2)
-		w.add("good", 8)
-		w.run(time.Hour)
-		w.complete(300)
-		if s := w.d.Summary(); s.Failed != 0 || !slices.Equal(w.bad, []string{"bad"}) || len(w.again) != 1 || w.runs > 308 {
-			t.Errorf("%+v, broken %q, again %q, %d runs", s, w.bad, w.again, w.runs)
-		}
-	})
-	t.Run("alone", func(t *testing.T) {
-		w := newWorld(t, sweep.Spec{Tasks: 300})
-		w.exit, w.took = at("bad"), quick("bad")
-		w.add("bad", 2)
-		w.run(time.Hour)
-		if s := w.d.Summary(); s.Failed < 20 || s.Failed > 24 || w.d.Stopped().IsZero() {
-			t.Errorf("%+v, stopped: %q", s, w.d.Stopped())
-		}
-	})
-	t.Run("alone, and later tasks succeed", func(t *testing.T) {
-		w := newWorld(t, sweep.Spec{Tasks: 300})
-		w.exit = func(_ *machine, task, _ uint32) wire.Exit {
-			if task < 19 {
-				return fails
-			}
-			return wire.Exit{Reason: wire.ExitProgram}
-		}
-		w.add("a", 1)
-		w.run(time.Hour)
-		w.complete(300)
-		if s := w.d.Summary(); s.Failed != 19 {
-			t.Errorf("%+v", s)
-		}
-	})
-	t.Run("all hosts", func(t *testing.T) {
-		w := newWorld(t, sweep.Spec{Tasks: 300})
-		w.exit, w.took = at("a", "b", "c"), quick("a", "b")
-		w.add("a", 2)
-		w.add("b", 2)
-		w.add("c", 2)
-		w.run(time.Hour)
-		if s := w.d.Summary(); s.Failed < 15 || s.Failed > 25 || w.d.Stopped().IsZero() {
-			t.Errorf("%+v, stopped: %q", s, w.d.Stopped())
-		}
-	})
-	t.Run("the other host leaves", func(t *testing.T) {
-		w := newWorld(t, sweep.Spec{Tasks: 30})
-		w.exit = func(m *machine, task, _ uint32) wire.Exit {
-			if task < 10 {
-				return fails
-			}
-			return wire.Exit{Reason: wire.ExitProgram}
-		}
-		w.took = quick("a")
-		w.add("a", 1)
-		b := w.add("b", 1)
-		w.after(5*time.Second, func() { w.end(b, time.Second) })
-		w.run(time.Hour)
-		w.complete(30)
-	})
-	t.Run("with MaxFails", func(t *testing.T) {
-		w := newWorld(t, sweep.Spec{Tasks: 300, MaxFails: 3})
-		w.exit, w.took = at("bad"), quick("bad")
-		w.add("bad", 2)
-		w.add("good", 8)
-		w.run(time.Hour)
-		w.complete(300)
-	})
-}
-
 // A pilot can report results only for tasks that were assigned to it.
 func TestClaimedResults(t *testing.T) {
 	w := newWorld(t, sweep.Spec{Tasks: 100})
@@ -388,7 +299,7 @@ func TestFaults(t *testing.T) {
 				case 2: // the pilot is disconnected, and the primary may consider it lost
 					m.cut = true
 					if r.IntN(2) == 0 {
-						w.after(5*time.Second, func() { w.d.Lost(m.id) })
+						w.after(5*time.Second, func() { w.lose(m, wire.ReasonSilent) })
 					}
 					w.after(time.Duration(r.IntN(20))*time.Second, func() { m.cut = false })
 				}

@@ -26,11 +26,19 @@
 // Dispatcher collects no results. It records which node has each result, and runs the task again if that
 // node dies.
 //
+// The Dispatcher leaves these decisions to parts of its own:
+//
+//   - [Hosts] pauses hosts on which tasks fail (see package blame), and stops a sweep in which all tasks fail.
+//   - [Deaths] finds tasks that kill their pilots.
+//   - timing.go keeps tasks away from pilots that would end first, and ends tasks that outlast every pilot.
+//   - [Guests] and [Checks] protect the sweep from guests.
+//   - [Takeover] and [Shares] let other nodes manage the sweep.
+//
 // A guest can neither fail a task nor keep it forever while the user's own sites can run it; see guests.go.
 // A share of the tasks that guests have finished may run again at the user's own sites; see [Verify].
 //
 // The executor's contract is as follows. A [TaskBatch] is a batch of tasks that the job's workers on the
-// pilot run in order. With Recall set, it withdraws those of the listed tasks that have not started. The
+// pilot run in order, after those that wait unless First is set. With Recall set, it withdraws those of the listed tasks that have not started. The
 // executor answers every task that it received exactly once, with a [wire.TaskEnd] in some bundle. A task
 // that was recalled, or whose worker was asked to stop, has the exit reason [wire.ExitDrained]. Such a
 // task runs elsewhere, and its answer is sent without waiting for other tasks. Bundles are numbered

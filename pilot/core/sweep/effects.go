@@ -61,8 +61,20 @@ type Again struct {
 	Reason wire.Reason
 }
 
-// Broken reports that a host gets no more tasks.
+// Broken reports that a pilot gets no more tasks.
 type Broken struct {
+	Node   wire.NodeID
+	Reason wire.Reason
+}
+
+// Released reports that a pilot is of no further use to the sweep, and should leave.
+type Released struct {
+	Node   wire.NodeID
+	Reason wire.Reason
+}
+
+// A Notice tells the user about a decision. Node is zero if the decision concerns no single host.
+type Notice struct {
 	Node   wire.NodeID
 	Reason wire.Reason
 }
@@ -82,6 +94,8 @@ type Effects struct {
 	Done          []Done
 	Again         []Again
 	Broken        []Broken
+	Released      []Released
+	Notices       []Notice
 
 	Reports     []*wire.TaskReport // messages for the sweep's managing node
 	TaskBatches []TaskBatch

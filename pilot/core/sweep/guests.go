@@ -44,7 +44,15 @@ const (
 
 // SetOwnSites records whether the user's own sites can run tasks, now or later. If they cannot, a guest is
 // treated like any other pilot.
-func (g *Guests) SetOwnSites(available bool) { g.ownSites = available }
+func (g *Guests) SetOwnSites(available bool) {
+	if available == g.ownSites {
+		return
+	}
+	g.ownSites = available
+	for _, h := range g.hosts {
+		h.Untrusted = h.guest && available
+	}
+}
 
 // HasOwnSites returns the value that [Guests.SetOwnSites] has recorded.
 func (g *Guests) HasOwnSites() bool { return g.ownSites }
@@ -59,7 +67,7 @@ func (g *Guests) WaitsForOwnSite() bool {
 
 // OnlyOwnTasksWait reports whether tasks need a worker, and guests may run none of them.
 func (g *Guests) OnlyOwnTasksWait() bool {
-	return g.wait.n == 0 && (g.ownSites || g.reserved.n == 0) && g.WaitsForOwnSite()
+	return g.wait.n+g.again.n == 0 && (g.ownSites || g.reserved.n == 0) && g.WaitsForOwnSite()
 }
 
 // reserve requeues task i, whose attempt at a guest has no usable result, for the user's own sites.
@@ -116,7 +124,7 @@ func (g *Guests) findOverdue(now time.Duration) {
 // queueBackups requeues up to n overdue tasks, which p is about to get. A host that may be broken gets none,
 // because its failures would replace the results of honest guests.
 func (g *Guests) queueBackups(now time.Duration, p *pilot, n int) {
-	if p.guest || len(p.host.failed) > 0 {
+	if p.guest || p.host.Streak() > 0 {
 		return
 	}
 	for n > g.reserved.n+g.checks.n && len(g.overdue) > 0 {
@@ -191,10 +199,11 @@ func (g *Guests) succeeded(p *pilot, t *task, took time.Duration, fx *Effects) {
 
 // dismiss requeues the tasks of a guest that was slower than a backup, and gives it no more.
 func (g *Guests) dismiss(p *pilot, fx *Effects) {
-	if p.host.broken {
+	if p.excluded {
 		return
 	}
-	p.host.broken = true
+	p.excluded = true
+	p.retire()
 	g.lose(p)
 	fx.Broken = append(fx.Broken, Broken{p.id, wire.Reason{Code: wire.ReasonGuestOverdue}})
 }

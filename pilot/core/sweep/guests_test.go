@@ -82,7 +82,7 @@ func TestGuestRacesBackup(t *testing.T) {
 		w.addAt("own", 1)
 		for _, at := range []time.Duration{2 * time.Minute, 3 * time.Minute} {
 			w.after(at, func() {
-				if slices.Contains(w.d.Unused(w.now), guest.id) {
+				if slices.Contains(w.d.Unused(w.now, false), guest.id) {
 					t.Error("the guest's worker is released while it runs the task")
 				}
 			})
@@ -120,9 +120,9 @@ func TestGuestCannotClaimTasksByRejoining(t *testing.T) {
 	now := 10 * time.Minute
 	w.d.Tick(now, new(sweep.Effects))
 	guest := wire.NodeID{1}
-	w.d.Locate(guest, "guest-1")
+	w.d.Meet(now, sweep.Pilot{ID: guest, Site: "guest-1", Host: "pc"})
 	held := []wire.HeldTasks{{Tasks: wire.Range{Count: 5}, Attempt: 1}}
-	term, _ := w.d.Takeover.Rejoin(now, guest, "pc", &wire.Rejoin{Life: 1, Last: 1, Held: held})
+	term, _ := w.d.Takeover.Rejoin(now, guest, &wire.Rejoin{Life: 1, Last: 1, Held: held})
 	result := wire.Bundle{Seq: 1, Ended: []wire.TaskEnd{{Index: 7, Attempt: 1, Exit: succeeds}}}
 	w.d.Report(now, guest, &wire.TaskReport{Life: 1, Term: term, Bundles: []wire.Bundle{result}}, new(sweep.Effects))
 	if s := w.d.Summary(); s.Waiting != 10 || w.d.Takeover.InRollCall() {

@@ -1,141 +1,202 @@
 package sweep
 
 import (
+	"cmp"
 	"slices"
+	"time"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/core/blame"
 )
 
-// A broken host, on which every task fails within a second, would consume a whole sweep, because it is
-// always the first to have room for more tasks. Each host must therefore prove that tasks can succeed on
-// it. A host whose first tasks all fail is paused until a task has succeeded on another host. It is then
-// considered broken: it gets no more tasks, and its failed tasks run again elsewhere. If all hosts fail in
-// this way, the program is at fault and the sweep stops.
 const (
-	suspectAfter     = 5
-	onlyHostFailures = 20 // number of failed tasks without a success that stops the sweep if there is only one host
+	// brokenTimeout is how long a pilot is probed on a host that is at fault, if it uses up an allocation or there is
+	// no other host.
+	brokenTimeout = 10 * time.Minute
+
+	// standbyWait is how long a sweep waits for a pilot whose workers it has released, to compare a host with.
+	standbyWait = 10 * time.Second
 )
 
-type host struct {
-	slots     int
-	succeeded bool     // a task has succeeded on the host
-	failed    []uint32 // failed tasks, recorded until the first success
-	broken    bool
-	guest     bool
+// Hosts is the part of a [Dispatcher] that applies the verdicts of a [blame.Judge], and decides when failures stop
+// the sweep.
+type Hosts struct {
+	*state
+	opening opening
+
+	expected  time.Duration // see [Hosts.Expect]
+	stalledAt time.Duration // since when the sweep needs a host that has not been tried; 0 if it does not
+	waitUntil time.Duration // until when it waits for that host; 0 if it does not wait
+	announced bool          // the user knows about the wait
 }
 
-func (h *host) suspect() bool { return !h.succeeded && !h.broken && len(h.failed) >= suspectAfter }
+// Expect sets how long the sweep waits for hosts that have not been tried, if tasks fail on all others. It is 0 if no
+// such hosts are expected.
+func (hs *Hosts) Expect(wait time.Duration) { hs.expected = wait }
 
-// isOnlyHost reports whether no other host has workers. The user's hosts do not rely on guests, which may
-// never finish a task. A guest is never the only host while the user's own sites can run tasks.
-func (d *Dispatcher) isOnlyHost(h *host) bool {
-	if !d.Guests.ownSites {
-		return h.slots == d.slots
-	}
-	return !h.guest && h.slots == d.slots-d.guestSlots
+// Awaiting reports whether the sweep waits for a host that has not been tried, before it gives up.
+func (hs *Hosts) Awaiting() bool { return hs.waitUntil != 0 }
+
+// AnySucceeded reports whether a task has succeeded on any host.
+func (hs *Hosts) AnySucceeded() bool { return hs.opening.over }
+
+// attemptOf describes the end e of an attempt to the judge.
+func attemptOf(now time.Duration, e *wire.TaskEnd) blame.Attempt {
+	start := cmp.Or(e.Start, now-e.Took)
+	return blame.Attempt{Task: e.Index, Start: start, End: start + e.Took, TimedOut: e.Exit.Reason == wire.ExitLimit}
 }
 
-// mayRun reports whether h may receive tasks.
-func (d *Dispatcher) mayRun(h *host) bool { return !h.broken && (!h.suspect() || d.isOnlyHost(h)) }
+// succeeded records that the attempt e has succeeded on p.
+func (hs *Hosts) succeeded(now time.Duration, p *pilot, e *wire.TaskEnd) {
+	hs.opening.over = true
+	hs.judge.Succeeded(p.host.Host, attemptOf(now, e))
+}
 
-// failedAt counts the failure of task i against h.
-func (d *Dispatcher) failedAt(h *host, i uint32) {
-	if h.succeeded {
+// failed records that the attempt e has failed on p. final is set if the task has no retries left.
+func (hs *Hosts) failed(now time.Duration, p *pilot, e *wire.TaskEnd, final bool) {
+	hs.opening.failed(&hs.tasks[e.Index], final)
+	if e.Exit.Why.Code == wire.ReasonOverMemory { // the limit is the same on every host
+		hs.judge.Drop(e.Index)
 		return
 	}
-	h.failed = append(h.failed, i)
-	d.hasSuspects = d.hasSuspects || len(h.failed) >= suspectAfter
+	a := attemptOf(now, e)
+	a.Final = final
+	p.host.latest = p
+	hs.judge.Failed(now, p.host.Host, a)
 }
 
-// markSucceeded records that a task has succeeded on h, which clears any suspicion.
-func (h *host) markSucceeded() { h.succeeded, h.failed = true, nil }
+// paused reports whether p may only get probes.
+func (hs *Hosts) paused(p *pilot) bool { return hs.judge.Paused(p.host.Host) }
 
-// checkHosts marks hosts on which all tasks have failed as broken, if a task has succeeded elsewhere. It
-// stops the sweep if all hosts are failing.
-func (d *Dispatcher) checkHosts(fx *Effects) {
-	if !d.hasSuspects || d.Takeover.InRollCall() || !d.stopped.IsZero() {
-		return
-	}
-	anySucceeded, suspects, slots := false, 0, 0
-	for _, h := range d.hosts {
-		anySucceeded = anySucceeded || h.succeeded
-		if h.suspect() {
-			suspects++
-			slots += h.slots
+// withholds reports whether p gets no tasks, because the sweep waits for another host.
+func (hs *Hosts) withholds(p *pilot) bool { return hs.Awaiting() && p.host.Streak() > 0 }
+
+// review carries out the judge's verdicts.
+func (hs *Hosts) review(now time.Duration, fx *Effects) {
+	for _, v := range hs.judge.Review(now, hs.hasFinished) {
+		h := hs.hosts[v.Host.Name]
+		switch v.Kind {
+		case blame.Compare:
+			hs.repeat(h, v.Tasks, wire.ReasonCompared, fx)
+		case blame.Convict:
+			hs.convict(now, h, v.Tasks, fx)
+		case blame.Recover:
+			fx.Notices = append(fx.Notices, Notice{h.latest.id, wire.Reason{Code: wire.ReasonHostRecovered}})
 		}
-	}
-	switch {
-	case suspects == 0:
-		d.hasSuspects = false
-	case anySucceeded:
-		for _, p := range d.pilots { // iterate over pilots for a deterministic order
-			if p.host.suspect() {
-				d.breakHost(p, fx)
-			}
-		}
-	case d.Guests.ownSites && d.slots == d.guestSlots: // guests alone cannot stop the sweep
-	case slots == d.slots && slots > 0 && (suspects > 1 || d.failedAlone()):
-		d.Stop(wire.Reason{Code: wire.ReasonAllHostsFailed})
 	}
 }
 
-// failedAlone reports whether some host has had onlyHostFailures failed tasks and no successful one.
-func (d *Dispatcher) failedAlone() bool {
-	for _, h := range d.hosts {
-		if h.suspect() && len(h.failed) >= onlyHostFailures {
-			return true
-		}
-	}
-	return false
+// hasFinished reports whether h has no tasks, and no task waits anywhere.
+func (hs *Hosts) hasFinished(h *blame.Host) bool {
+	busy := func(p *pilot) bool { return p.waits() > 0 || p.host.Host == h && p.assigned > 0 }
+	return hs.wait.n == 0 && !slices.ContainsFunc(hs.active, busy)
 }
 
-// breakHost marks the host of p as broken and requeues the tasks that failed on it.
-func (d *Dispatcher) breakHost(p *pilot, fx *Effects) {
-	h := p.host
-	h.broken = true
+// convict repeats the tasks that h has spoiled, and gives them their retries back.
+func (hs *Hosts) convict(now time.Duration, h *host, spoiled []uint32, fx *Effects) {
+	for _, i := range spoiled {
+		t := &hs.tasks[i]
+		t.retries -= min(t.retries, 1)
+		t.losses -= min(t.losses, 1)
+	}
+	if h.Faulty() && !h.guest {
+		fx.Notices = append(fx.Notices, Notice{h.latest.id, wire.Reason{Code: wire.ReasonHostPaused}})
+	}
+	h.faultySince = now
+	hs.repeat(h, spoiled, wire.ReasonHostBroken, fx)
+}
+
+// repeat requeues those of the listed tasks that have ended with a failure.
+func (hs *Hosts) repeat(h *host, list []uint32, why wire.ReasonCode, fx *Effects) {
 	var again []wire.TaskEnd
-	for _, i := range h.failed {
-		t := &d.tasks[i]
-		if d.pilots[t.pilot].host != h || t.state != taskCollecting && t.state != taskDone && t.state != taskGivenUp {
+	for _, i := range slices.Sorted(slices.Values(list)) {
+		t := &hs.tasks[i]
+		if !t.failed() {
 			continue
 		}
 		again = append(again, wire.TaskEnd{Index: i, Attempt: t.attempt, Exit: wire.Exit{Reason: t.reason, Code: t.status}})
 		if t.state != taskCollecting {
-			d.countLeft(i, +1)
+			hs.countLeft(i, +1)
 		}
-		d.uncountFailure(i)
-		d.queue(i)
+		hs.uncountFailure(i)
+		hs.markAgain(i)
+		hs.queue(i)
 	}
-	h.failed = nil
-	why := wire.Reason{Code: wire.ReasonFirstTasksFailed, Number: int64(max(len(again), suspectAfter))}
 	if len(again) > 0 {
-		slices.SortFunc(again, func(a, b wire.TaskEnd) int { return int(a.Index) - int(b.Index) })
-		fx.Again = append(fx.Again, Again{p.id, again, why})
-	}
-	for _, q := range d.pilots {
-		if q.host == h {
-			fx.Broken = append(fx.Broken, Broken{q.id, why})
-		}
+		fx.Again = append(fx.Again, Again{h.latest.id, again, wire.Reason{Code: why}})
 	}
 }
 
-// checkFails stops the sweep when the number of failed tasks reaches MaxFails. Failures on a host that may
-// be broken do not count, as long as there is another host.
-func (d *Dispatcher) checkFails() {
-	if d.spec.MaxFails == 0 || d.fails < d.spec.MaxFails || !d.stopped.IsZero() {
-		return
+// givesUpAt returns when p is excluded because its host is at fault, or false if it is not.
+func (hs *Hosts) givesUpAt(p *pilot) (time.Duration, bool) {
+	switch h := p.host; {
+	case !h.Faulty() || p.excluded:
+		return 0, false
+	case p.guest:
+		return h.faultySince, true
+	case p.life.limited() || !hs.judge.HasReference(h.Host):
+		return max(h.faultySince, p.life.start) + brokenTimeout, true
 	}
-	n := d.fails
-	for _, h := range d.hosts {
-		if !h.succeeded && !d.isOnlyHost(h) {
-			for _, i := range h.failed {
-				if d.tasks[i].failed() {
-					n--
-				}
-			}
+	return 0, false
+}
+
+// checkFailures stops the sweep if too many tasks have failed. First it waits for hosts that have not been tried.
+func (hs *Hosts) checkFailures(now time.Duration, fx *Effects) {
+	if limit := hs.spec.MaxFails; limit > 0 && hs.fails >= limit {
+		if n := hs.fails - hs.judge.Disputed(); n >= limit {
+			hs.stopped = wire.Reason{Code: wire.ReasonMaxFails, Number: int64(n)}
+			return
 		}
 	}
-	if n >= d.spec.MaxFails {
-		d.Stop(wire.Reason{Code: wire.ReasonMaxFails, Number: int64(n)})
+
+	hopeless := hs.spec.MaxFails == 0 && hs.opening.hopeless(hs.state)
+	wait, stalled := hs.waitForHosts(hopeless)
+	if !stalled {
+		hs.stalledAt, hs.waitUntil = 0, 0
+		return
 	}
+	hs.stalledAt = cmp.Or(hs.stalledAt, max(now, 1))
+	hs.waitUntil = hs.stalledAt + wait
+
+	switch {
+	case now >= hs.waitUntil || wait == 0:
+		hs.waitUntil = 0
+		if hopeless {
+			hs.stopped = wire.Reason{Code: wire.ReasonAllHostsFailed}
+		}
+	case !hs.announced && wait > standbyWait && now >= hs.stalledAt+announceDelay:
+		hs.announced = true
+		fx.Notices = append(fx.Notices, Notice{Reason: wire.Reason{Code: wire.ReasonAwaitingHosts, Time: wait}})
+	}
+}
+
+// announceDelay is how long a wait for other hosts lasts before the user is told.
+const announceDelay = 2 * time.Second
+
+// waitForHosts reports whether only another host can help the sweep, and returns how long to wait for one.
+func (hs *Hosts) waitForHosts(hopeless bool) (wait time.Duration, stalled bool) {
+	suspects := hs.judge.Stalled()
+	if !hopeless && (len(suspects) == 0 || hs.Unanswered() > 0) {
+		return 0, false
+	}
+
+	if !hs.AnySucceeded() || slices.ContainsFunc(suspects, (*blame.Host).Suspicious) {
+		wait = hs.expected
+	}
+	onStandby := func(p *pilot) bool {
+		h := p.host
+		return p.life.start != 0 && !p.gone && !p.silent && !h.Untrusted && h.Streak() == 0 && !slices.Contains(suspects, h.Host)
+	}
+	if slices.ContainsFunc(hs.pilots, onStandby) {
+		wait = max(wait, standbyWait)
+	}
+	return wait, true
+}
+
+// next returns when [Hosts.checkFailures] is due, or 0.
+func (hs *Hosts) next(now time.Duration) time.Duration {
+	if at := hs.stalledAt + announceDelay; hs.Awaiting() && now < at {
+		return min(at, hs.waitUntil)
+	}
+	return hs.waitUntil
 }

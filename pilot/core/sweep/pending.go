@@ -57,3 +57,31 @@ func appendIndex(list []wire.Range, i uint32) []wire.Range {
 	}
 	return append(list, wire.Range{First: i, Count: 1})
 }
+
+// skip returns the task that follows n others, counted from the lowest one that is at least i. It returns false if
+// there is none.
+func (s *pending) skip(i uint32, n int) (uint32, bool) {
+	i, ok := s.next(i)
+	if !ok || n == 0 {
+		return i, ok
+	}
+	for at, mask := int(i/64), ^uint64(0)<<(i%64); at < len(s.words); at, mask = at+1, ^uint64(0) {
+		w := s.words[at] & mask
+		if count := bits.OnesCount64(w); n >= count {
+			n -= count
+			continue
+		}
+		for range n {
+			w &= w - 1
+		}
+		return uint32(64*at + bits.TrailingZeros64(w)), true
+	}
+	return 0, false
+}
+
+// all iterates over the tasks in ascending order.
+func (s *pending) all(yield func(uint32) bool) {
+	for i, ok := s.next(0); ok && yield(i); {
+		i, ok = s.next(i + 1)
+	}
+}

@@ -1,6 +1,7 @@
 package sweep
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -30,7 +31,7 @@ type Queue struct {
 	seenAt      time.Duration // when the newest batch arrived
 	ackAt       time.Duration // when to acknowledge the newest batch; 0 if no acknowledgement is pending
 	running     int           // number of tasks whose end the executor has not reported
-	leaving     bool
+	leaving     wire.Reason   // why the pilot is leaving; zero if it is not
 
 	record
 	joining  bool // see [Queue.Joining]
@@ -80,7 +81,7 @@ func (q *Queue) Tasks(now time.Duration, m *wire.Tasks, fx *Effects) {
 		if b.Seq > q.seen {
 			q.seen, q.seenAt = b.Seq, now
 			q.take(b, fx)
-			if q.leaving {
+			if !q.leaving.IsZero() {
 				q.Recall(fx)
 			}
 		}
@@ -125,6 +126,11 @@ func (q *Queue) Ended(now time.Duration, b wire.Bundle, fx *Effects) {
 		return
 	}
 	b.Ended = slices.Clone(b.Ended) // the executor may still read the original
+	for i := range b.Ended {
+		if e := &b.Ended[i]; e.Exit.Reason == wire.ExitDrained && e.Took > 0 && !q.leaving.IsZero() {
+			e.Exit.Why = wire.Reason{Code: q.leaving.Code}
+		}
+	}
 	b.Clip()
 	q.last = b.Seq
 	q.running -= len(b.Ended)
@@ -146,10 +152,11 @@ func (q *Queue) Hold(now time.Duration, pilot wire.NodeID, b wire.Bundle, fx *Ef
 	return b.Seq
 }
 
-// Drain recalls all tasks that have not started, now and in later batches, because the pilot is leaving.
-func (q *Queue) Drain(fx *Effects) {
-	if !q.leaving {
-		q.leaving = true
+// Drain recalls all tasks that have not started, now and in later batches, because the pilot is leaving. The tasks
+// that are stopped from now on are reported with the code of why.
+func (q *Queue) Drain(why wire.Reason, fx *Effects) {
+	if q.leaving.IsZero() {
+		q.leaving = cmp.Or(why, wire.Reason{Code: wire.ReasonDrained})
 		q.Recall(fx)
 	}
 }

@@ -51,12 +51,13 @@ func (d *Dispatcher) Report(now time.Duration, from wire.NodeID, rep *wire.TaskR
 		return
 	}
 	d.activate(p)
+	d.Deaths.returned(p)
 	if rep.Life > p.incarnation {
 		if len(p.gathers) > 0 {
 			return // wait until the downloads from the pilot's previous queue have failed
 		}
 		if p.incarnation != 0 {
-			d.Lost(from)
+			d.Lost(now, from, wire.Reason{}, fx)
 		}
 		p.incarnation, p.known, p.delivered, p.announced, p.bulky, p.replay = rep.Life, 0, 0, 0, 0, 0
 	}
@@ -90,12 +91,12 @@ func (d *Dispatcher) Report(now time.Duration, from wire.NodeID, rep *wire.TaskR
 	if len(p.order) > 2*p.assigned+64 {
 		p.order = slices.DeleteFunc(p.order, func(i uint32) bool { return !d.has(p, i) })
 	}
-	d.checkHosts(fx)
+	d.review(now, fx)
 	if p.pace == 0 && p.took > 0 { // first result: compute the pilot's share without waiting for a Tick
 		d.estimate(now)
 	}
 	d.feed(now, p, fx)
-	d.checkFails()
+	d.checkFailures(now, fx)
 	if len(rep.Bundles) > 0 || rep.Seen == 0 || p.unsent() {
 		d.send(now, p, fx)
 	}
@@ -141,36 +142,19 @@ func (d *Dispatcher) take(now time.Duration, p *pilot, b *wire.Bundle, fx *Effec
 		case !at.rejoined || !d.Takeover.mayHave(at, t) || !d.Takeover.adopt(p, e):
 			continue // the pilot was not given this task, or another attempt counts
 		}
-		if t.state == taskAssigned {
-			p.assigned--
-			if t.recalled && p.recalled > 0 {
-				p.recalled--
-			}
-		}
+		d.answered(p, e.Index)
 		if e.Exit.Reason == wire.ExitDrained {
-			d.queue(e.Index)
+			d.interrupted(now, p, &e, fx)
 			continue
 		}
-		p.took, d.took = max(mean(p.took, e.Took), 1), max(mean(d.took, e.Took), 1)
-		excused := p.excuses(e.Index, e.Exit.Reason)
-		if d.Guests.distrusts(p) && !excused && (!e.Exit.OK() || e.Missing > 0) {
-			d.failedAt(p.host, e.Index)
-			d.Guests.reserve(e.Index)
+
+		switch d.judgeEnd(now, p, &e, fx) {
+		case wire.ReasonFailedAtGuest:
 			reserved = append(reserved, e)
 			continue
-		}
-		if e.Exit.OK() {
-			p.host.markSucceeded()
-			d.Guests.succeeded(p, t, e.Took, fx)
-		} else {
-			d.failedAt(p.host, e.Index)
-			if excused || d.retry(t, e.Exit.Reason) {
-				t.retried |= attemptBit(e.Attempt)
-				d.queue(e.Index)
-				again = t.appendAgain(again, e)
-				continue
-			}
-			d.fails++
+		case wire.ReasonRetry:
+			again = t.appendAgain(again, e)
+			continue
 		}
 		d.queueOf(e.Index).remove(e.Index)
 		t.state, t.reason, t.status = taskCollecting, e.Exit.Reason, statusOf(e.Exit)
@@ -199,6 +183,61 @@ func (d *Dispatcher) take(now time.Duration, p *pilot, b *wire.Bundle, fx *Effec
 	c := d.collectorOf(at)
 	c.queue = append(c.queue, Collect{Job: d.job, Node: at.id, Bundle: g.bundle})
 	c.request(fx)
+}
+
+// interrupted handles an attempt that was recalled, or stopped because its pilot is leaving.
+func (d *Dispatcher) interrupted(now time.Duration, p *pilot, e *wire.TaskEnd, fx *Effects) {
+	if e.Took == 0 || p.guest {
+		return
+	}
+	switch e.Exit.Why.Code {
+	case wire.ReasonSignal:
+		d.Spare(p.id)
+		d.Deaths.interrupted(p, e.Index)
+	case wire.ReasonWalltime, wire.ReasonLifetime:
+		d.Spare(p.id)
+		o := d.timing.cutOff(now, p, e)
+		d.markAgain(e.Index)
+		if o.fullRuns >= 2*maxFullRuns || o.fullRuns >= maxFullRuns && !d.lastsElsewhere(now, p, e.Index) {
+			why := wire.Reason{Code: wire.ReasonOutlastsPilots, Number: int64(o.fullRuns), Time: o.took}
+			d.fail(e.Index, wire.Exit{Reason: wire.ExitLimit, Why: why}, fx)
+		}
+	}
+}
+
+// judgeEnd records the outcome of an attempt that has run on p. It returns why the task runs again, or "" if the
+// attempt is its result.
+func (d *Dispatcher) judgeEnd(now time.Duration, p *pilot, e *wire.TaskEnd, fx *Effects) wire.ReasonCode {
+	t := &d.tasks[e.Index]
+	p.took, d.took = max(mean(p.took, e.Took), 1), max(mean(d.took, e.Took), 1)
+	p.activeAt = now
+	d.Deaths.cleared(e.Index)
+
+	excused := p.excuses(e.Index, e.Exit.Reason)
+	switch {
+	case d.Guests.distrusts(p) && !excused && (!e.Exit.OK() || e.Missing > 0):
+		d.Hosts.failed(now, p, e, false)
+		d.Guests.reserve(e.Index)
+		return wire.ReasonFailedAtGuest
+	case e.Exit.OK():
+		d.Hosts.succeeded(now, p, e)
+		d.Guests.succeeded(p, t, e.Took, fx)
+		if !p.guest && e.Exit.Why.IsZero() {
+			d.timing.succeeded(e.Index, e.Took)
+		}
+		return ""
+	}
+
+	spoiled := p.host.Faulty() && e.Exit.Why.Code != wire.ReasonOverMemory
+	final := !spoiled && !excused && !d.retry(t, e.Exit.Reason)
+	d.Hosts.failed(now, p, e, final)
+	if final {
+		d.fails++
+		return ""
+	}
+	t.retried |= attemptBit(e.Attempt)
+	d.markAgain(e.Index)
+	return wire.ReasonRetry
 }
 
 // A collector limits the concurrent downloads of results.
@@ -296,34 +335,38 @@ func (d *Dispatcher) Prepared(now time.Duration, seq uint64, root, times wire.Di
 		b := &p.batches[i]
 		b.preparing, b.Root, b.Times = false, root, times
 		if err != "" {
-			d.giveUp(p, b.Batch, wire.ErrorReason(err), fx)
+			d.giveUpBatch(p, b.Batch, wire.ErrorReason(err), fx)
 			p.batches = slices.Delete(p.batches, i, i+1)
 		}
 		return
 	}
 }
 
-// giveUp ends the tasks of a batch that was never sent.
-func (d *Dispatcher) giveUp(p *pilot, b wire.Batch, why wire.Reason, fx *Effects) {
+// giveUpBatch ends the tasks of a batch that was never sent.
+func (d *Dispatcher) giveUpBatch(p *pilot, b wire.Batch, why wire.Reason, fx *Effects) {
 	var ended []wire.TaskEnd
 	for _, r := range b.Ranges {
-		for i := r.First; i < r.First+r.Count; i++ {
-			if t := &d.tasks[i]; d.has(p, i) {
-				t.state, t.reason = taskGivenUp, wire.ExitStagingFailed
-				p.assigned--
-				d.countLeft(i, -1)
-				// On a node that stands in for the launcher this is no failure, because the launcher runs
-				// the task later.
-				if !d.spec.Manager {
-					d.fails++
-				}
-				ended = append(ended, wire.TaskEnd{Index: i, Attempt: t.attempt, Exit: wire.Exit{Reason: t.reason, Why: why}})
+		d.each(r, func(i uint32) {
+			if d.has(p, i) {
+				d.answered(p, i)
+				ended = append(ended, d.giveUp(i, wire.Exit{Reason: wire.ExitStagingFailed, Why: why}))
 			}
-		}
+		})
 	}
 	for part := range slices.Chunk(ended, wire.MaxEnded) {
 		fx.Done = append(fx.Done, d.done(p, wire.Bundle{Ended: part}))
 	}
+	d.Checks.roundUp()
+}
+
+// fail ends task i, which no pilot can finish.
+func (d *Dispatcher) fail(i uint32, exit wire.Exit, fx *Effects) {
+	t := &d.tasks[i]
+	end := d.giveUp(i, exit)
+	end.Took = exit.Why.Time
+	delete(d.timing.overruns, i)
+	d.Hosts.opening.failed(t, true)
+	fx.Done = append(fx.Done, d.done(d.pilots[t.pilot], wire.Bundle{Ended: []wire.TaskEnd{end}}))
 	d.Checks.roundUp()
 }
 

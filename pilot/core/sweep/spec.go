@@ -2,6 +2,7 @@ package sweep
 
 import (
 	"fmt"
+	"time"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
@@ -23,6 +24,13 @@ type Spec struct {
 	Retries  int          // how often a task is restarted after its program failed
 	MaxFails int          // number of failed tasks that stops the sweep; 0 means no limit
 	Verify   Verify
+
+	Walltime    time.Duration // time limit of each task; 0 means none
+	Checkpoints bool          // a task that is stopped can continue from its checkpoint
+	MoreMemory  bool          // a later job repeats the tasks that run out of memory; see [wire.WorkerOptions.Defers]
+
+	// Expected is the initial value for [Hosts.Expect].
+	Expected time.Duration
 
 	// OwnSites is the initial value for [Guests.SetOwnSites].
 	OwnSites bool

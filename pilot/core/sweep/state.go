@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/core/blame"
 )
 
 // state is the table of a sweep's tasks and pilots. The [Dispatcher] and its parts share it.
@@ -17,6 +18,7 @@ type state struct {
 
 	// Each waiting task is in one of these sets; see [state.queueOf].
 	wait     pending
+	again    pending // tasks that have failed or were interrupted, and that not every pilot may take
 	reserved pending // for the user's own sites; see [Guests]
 	checks   pending // see [Verify]
 
@@ -26,8 +28,10 @@ type state struct {
 	active []*pilot // the pilots that are not dormant, in the same order; see [state.activate]
 	index  map[wire.NodeID]*pilot
 	sites  map[wire.NodeID]string
-	hosts  map[string]*host
 	slots  int // total slots of all pilots
+
+	hosts map[string]*host
+	judge blame.Judge
 
 	stopped wire.Reason // why dispatching has stopped; zero if it has not
 }
@@ -37,6 +41,7 @@ func newState(spec Spec) *state {
 		spec:     spec,
 		tasks:    make([]task, spec.Tasks),
 		wait:     newPending(spec.Tasks),
+		again:    newPending(spec.Tasks),
 		reserved: newPending(spec.Tasks),
 		checks:   newPending(spec.Tasks),
 		index:    make(map[wire.NodeID]*pilot),
@@ -76,6 +81,8 @@ type task struct {
 	state     taskState
 	race      race
 	reserved  bool // guests get the task only if the user's own sites cannot run it
+	again     bool // see [state.markAgain]
+	sample    sampleKind
 	recalled  bool
 	check     bool            // a guest has finished the task, and it runs again at a site of the user
 	lost      bool            // the task's pilot was lost before it answered
@@ -95,11 +102,25 @@ type pilot struct {
 	id    wire.NodeID
 	index int32
 	host  *host
-	slots int // number of workers that run tasks
 
-	guest  bool
-	silent bool // the pilot appears to be disconnected
-	spared bool // the pilot will leave when its tasks have ended
+	slots      int // number of workers that run tasks
+	mostSlots  int // the highest value of slots so far
+	usable     int // the part of slots that counts among the host's workers
+	inBatchJob bool
+	memory     int64
+
+	guest    bool
+	silent   bool // the pilot appears to be disconnected
+	spared   bool // the pilot will leave when its tasks have ended
+	late     bool // the pilot will end before another task could
+	gone     bool // the pilot is lost, or gets no more tasks for another reason
+	excluded bool // the pilot is gone for good, even if it offers workers again
+
+	released wire.Reason // see [Released]; zero if the pilot was not
+
+	life     lifetime
+	loss     *loss // the tasks that the pilot's end has interrupted; nil if there are none
+	isolates int   // while the pilot runs suspects of [Deaths]: the most that it may have at once
 
 	rejoined bool   // the pilot may have results of tasks that the sweep's previous managing node assigned
 	replay   uint64 // number of the last result bundle that the pilot completed before it switched to this dispatcher
@@ -123,15 +144,16 @@ type pilot struct {
 	gathers                     []gather
 	unrecorded                  []uint64 // downloaded result bundles that wait for [Dispatcher.Recorded]
 
-	clock   clockOffset
-	rtt     time.Duration
-	took    time.Duration // average duration of a task on this pilot; 0 until one has ended
-	pace    time.Duration // assumed duration of a task on this pilot; 0 means unknown
-	since   time.Duration // when the pilot was first able to run tasks
-	due     time.Duration // when unacknowledged batches are retransmitted
-	backoff time.Duration
-	ackAt   time.Duration // when to acknowledge delivered bundles; 0 if the pilot is up to date
-	idleAt  time.Duration // when the idle workers are released; 0 if they are needed
+	clock    clockOffset
+	rtt      time.Duration
+	took     time.Duration // average duration of a task on this pilot; 0 until one has ended
+	pace     time.Duration // assumed duration of a task on this pilot; 0 means unknown
+	since    time.Duration // when the pilot was first able to run tasks
+	activeAt time.Duration // when a task last ended, or the idle pilot got one
+	due      time.Duration // when unacknowledged batches are retransmitted
+	backoff  time.Duration
+	ackAt    time.Duration // when to acknowledge delivered bundles; 0 if the pilot is up to date
+	idleAt   time.Duration // when the idle workers are released; 0 if they are needed
 }
 
 type batch struct {
@@ -160,11 +182,38 @@ func (s *state) queueOf(i uint32) *pending {
 	if s.tasks[i].reserved {
 		return &s.reserved
 	}
+	if s.tasks[i].again {
+		return &s.again
+	}
 	return &s.wait
 }
 
+// markAgain gives task i priority, and subjects it to the rules for tasks that have run before.
+func (s *state) markAgain(i uint32) {
+	s.queueOf(i).remove(i)
+	s.tasks[i].again = true
+	if s.tasks[i].state == taskWaiting {
+		s.queueOf(i).add(i)
+	}
+}
+
+// giveUp ends the unfinished task i without a result.
+func (s *state) giveUp(i uint32, exit wire.Exit) wire.TaskEnd {
+	s.release(i, nil)
+	t := &s.tasks[i]
+	t.state, t.reason, t.status = taskGivenUp, exit.Reason, statusOf(exit)
+	s.countLeft(i, -1)
+	s.judge.Drop(i)
+
+	// On a node that stands in for the launcher this is no failure, because the launcher runs the task later.
+	if !s.spec.Manager && !exit.OK() {
+		s.fails++
+	}
+	return wire.TaskEnd{Index: i, Attempt: t.attempt, Exit: exit}
+}
+
 // waiting returns the number of tasks that wait for a pilot.
-func (s *state) waiting() int { return s.wait.n + s.checks.n + s.reserved.n }
+func (s *state) waiting() int { return s.wait.n + s.again.n + s.checks.n + s.reserved.n }
 
 // countLeft adds n to the counts of unfinished tasks that include task i.
 func (s *state) countLeft(i uint32, n int) {
@@ -269,13 +318,40 @@ func (t *task) failed() bool {
 	return t.state >= taskCollecting && (t.status != 0 || t.reason != wire.ExitProgram)
 }
 
+// A host is a machine on which one or more pilots run.
+type host struct {
+	*blame.Host
+	guest       bool
+	latest      *pilot // the pilot on which a task has last failed
+	faultySince time.Duration
+}
+
 func (s *state) hostOf(name string) *host {
 	h := s.hosts[name]
 	if h == nil {
-		h = new(host)
+		h = &host{Host: s.judge.Host(name)}
 		s.hosts[name] = h
 	}
 	return h
+}
+
+// available reports whether p could start tasks if its host were healthy.
+func (p *pilot) available() bool { return p.slots > 0 && !p.silent && !p.spared && !p.late && !p.gone }
+
+// recount updates the number of the host's workers after a change that affects [pilot.available].
+func (p *pilot) recount() {
+	p.host.Workers -= p.usable
+	p.usable = 0
+	if p.available() {
+		p.usable = p.slots
+	}
+	p.host.Workers += p.usable
+}
+
+// retire marks p as gone.
+func (p *pilot) retire() {
+	p.gone = true
+	p.recount()
 }
 
 // ranBy returns the pilot that ran the tasks of bundle b. The parameter at is the node that stores the
@@ -292,3 +368,15 @@ func (s *state) Locate(node wire.NodeID, site string) { s.sites[node] = site }
 
 // Site returns the site recorded by [Dispatcher.Locate], or "" for an unknown node.
 func (s *state) Site(node wire.NodeID) string { return s.sites[node] }
+
+// answered records that p has reported the end of task i. The task then waits, until the caller decides otherwise.
+func (s *state) answered(p *pilot, i uint32) {
+	t := &s.tasks[i]
+	if t.state == taskAssigned {
+		p.assigned--
+		if t.recalled && p.recalled > 0 {
+			p.recalled--
+		}
+	}
+	s.queue(i)
+}

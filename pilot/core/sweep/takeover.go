@@ -68,12 +68,9 @@ func (o *Takeover) extendRollCall(now time.Duration) {
 
 // Rejoin takes over the tasks of a node that has worked for the sweep's previous managing node. It returns
 // the node's term, a counter that grows each time the node's tasks are requeued, and whether the message
-// was new. A term of 0 means that the node gets no answer now.
-func (o *Takeover) Rejoin(now time.Duration, id wire.NodeID, host string, m *wire.Rejoin) (term uint32, isNew bool) {
+// was new. A term of 0 means that the node gets no answer now. [Dispatcher.Meet] must be called first.
+func (o *Takeover) Rejoin(now time.Duration, id wire.NodeID, m *wire.Rejoin) (term uint32, isNew bool) {
 	p := o.index[id]
-	if p == nil {
-		p = o.add(id, o.hostOf(host))
-	}
 	o.activate(p)
 	if m.Life == p.incarnation {
 		return p.term, false

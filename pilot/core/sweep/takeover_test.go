@@ -25,8 +25,8 @@ func partitioned(t *testing.T, retries int) *sweep.Dispatcher {
 // rejoinAndReport makes a new pilot of site b rejoin with the held tasks, and report the ended ones.
 func rejoinAndReport(d *sweep.Dispatcher, pilot byte, held []wire.HeldTasks, ended ...wire.TaskEnd) {
 	id := wire.NodeID{pilot}
-	d.Locate(id, "b")
-	term, _ := d.Takeover.Rejoin(time.Second, id, "host", &wire.Rejoin{Life: 1, Last: 1, Held: held})
+	d.Meet(time.Second, sweep.Pilot{ID: id, Site: "b", Host: "host"})
+	term, _ := d.Takeover.Rejoin(time.Second, id, &wire.Rejoin{Life: 1, Last: 1, Held: held})
 	d.Report(time.Second, id, &wire.TaskReport{Term: term, Life: 1, Bundles: []wire.Bundle{{Seq: 1, Ended: ended}}}, new(sweep.Effects))
 }
 
@@ -58,8 +58,8 @@ func TestFailuresUnderAManager(t *testing.T) {
 func TestPartitionsOfHeldTasks(t *testing.T) {
 	d := partitioned(t, 0)
 	for i, site := range []string{"a", "here", "cloud"} {
-		d.Locate(wire.NodeID{byte(i + 1)}, site)
-		d.Slots(time.Second, wire.NodeID{byte(i + 1)}, site, 2, new(sweep.Effects))
+		d.Meet(time.Second, sweep.Pilot{ID: wire.NodeID{byte(i + 1)}, Site: site, Host: site})
+		d.Slots(time.Second, wire.NodeID{byte(i + 1)}, 2, new(sweep.Effects))
 	}
 	got := d.Shares.Partitions([]string{"a", "b"}, []int{0, 1}, []string{"here"})
 	if !slices.Equal(got[0], []wire.Range{{Count: 2}}) || !slices.Equal(got[1], []wire.Range{{First: 2, Count: 2}, {First: 6, Count: 4}}) {
@@ -72,8 +72,8 @@ func TestStartTimes(t *testing.T) {
 	const now, pilotNow = time.Hour, 500 * 24 * time.Hour
 	d := partitioned(t, 0)
 	id := wire.NodeID{1}
-	d.Locate(id, "b")
-	term, _ := d.Takeover.Rejoin(now, id, "host", &wire.Rejoin{Life: 1, Last: 1})
+	d.Meet(now, sweep.Pilot{ID: id, Site: "b", Host: "host"})
+	term, _ := d.Takeover.Rejoin(now, id, &wire.Rejoin{Life: 1, Last: 1})
 	ended := []wire.TaskEnd{exited(0, 1, 0), exited(1, 1, 0), exited(2, 1, 0)}
 	ended[0].Start = pilotNow - 3*time.Hour
 	ended[1].Start = pilotNow + time.Hour // in the future

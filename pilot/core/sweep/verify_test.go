@@ -11,8 +11,7 @@ import (
 
 // addAt starts a pilot that is the only one of its site.
 func (w *world) addAt(site string, slots int) *machine {
-	w.d.Locate(wire.NodeID{byte(len(w.nodes) + 1)}, site)
-	return w.add(site, slots)
+	return w.start(&machine{site: site, host: site, slots: slots})
 }
 
 func verifying(tasks int, percent float64, secret byte) sweep.Spec {
@@ -84,8 +83,8 @@ func TestGuestCannotAnswerCheck(t *testing.T) {
 	d.Takeover.Begin(0) // a new launcher accepts tasks that it has not assigned
 	guest, now := wire.NodeID{1}, time.Hour
 	var fx sweep.Effects
-	d.Locate(guest, "guest-1")
-	d.Slots(now, guest, "host", 1, &fx)
+	d.Meet(now, sweep.Pilot{ID: guest, Site: "guest-1", Host: "host"})
+	d.Slots(now, guest, 1, &fx)
 	d.Tick(now, &fx)
 	report := func(life uint64, term uint32, bundle uint64, attempt uint32) {
 		ended := []wire.TaskEnd{{Attempt: attempt, Exit: wire.Exit{Reason: wire.ExitProgram}}}
@@ -93,13 +92,13 @@ func TestGuestCannotAnswerCheck(t *testing.T) {
 	}
 	report(1, 1, 1, 1)
 	report(1, 1, 2, 1)
-	term, _ := d.Takeover.Rejoin(now, guest, "host", &wire.Rejoin{Life: 2, Held: []wire.HeldTasks{{Tasks: wire.Range{Count: 1}, Attempt: 2}}})
+	term, _ := d.Takeover.Rejoin(now, guest, &wire.Rejoin{Life: 2, Held: []wire.HeldTasks{{Tasks: wire.Range{Count: 1}, Attempt: 2}}})
 	report(2, term, 1, 2)
 	d.Tick(2*now, &fx)
 	if s := d.Summary(); len(fx.Done) != 1 || s.Waiting != 1 || d.Ended() || !d.Checks.OnlyChecksLeft() {
 		t.Errorf("%d results were accepted, want 1 and a waiting check: %+v", len(fx.Done), s)
 	}
-	if got := d.Unused(2 * now); !slices.Equal(got, []wire.NodeID{guest}) {
+	if got := d.Unused(2*now, false); !slices.Equal(got, []wire.NodeID{guest}) {
 		t.Errorf("unused pilots are %v, want the guest, whose worker the check may need", got)
 	}
 }
@@ -114,7 +113,7 @@ func TestCheckReplacesFailure(t *testing.T) {
 		return wire.Exit{Reason: wire.ExitProgram}
 	}
 	w.addAt("guest-1", 1)
-	w.addAt("own", 1)
+	w.after(time.Minute, func() { w.addAt("own", 1) })
 	w.run(time.Hour)
 	w.complete(2)
 	if s := w.d.Summary(); s.Failed != 0 || len(w.checks) == 0 {
@@ -150,7 +149,7 @@ func TestLossesAtGuests(t *testing.T) {
 				return ""
 			}
 			if leaves {
-				w.d.Slots(w.now, m.id, m.host, 0, new(sweep.Effects))
+				w.d.Slots(w.now, m.id, 0, new(sweep.Effects))
 				w.end(m, 0)
 				w.addAt(wire.GuestSite(len(w.nodes)+1), 1)
 			}

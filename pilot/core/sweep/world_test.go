@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
+	corejob "github.com/zorilla-grid/zorilla/pilot/core/job"
 	"github.com/zorilla-grid/zorilla/pilot/core/sweep"
 )
 
@@ -16,6 +17,7 @@ import (
 // run tasks, and a launcher that collects results.
 type world struct {
 	bulky bool // the tasks have files
+	saves bool // the tasks write checkpoints
 
 	t    *testing.T
 	d    *sweep.Dispatcher
@@ -38,31 +40,46 @@ type world struct {
 	done  map[uint32]wire.TaskEnd // results that have reached the launcher
 	again []string
 	bad   []string // hosts that are broken
-	most  int      // most tasks that ran at once
 	runs  int
 
 	finished map[string][]uint32 // by site, the tasks whose results have reached the launcher
 	checks   []uint32            // the tasks whose checks have ended
+
+	notices  []wire.ReasonCode
+	spent    map[uint32]time.Duration // by task, the core time of all its attempts
+	starts   map[uint32]int
+	kills    func(task uint32) bool // the task kills its pilot instead of ending; may be nil
+	gone     func(*machine)         // called when a pilot has ended; may be nil
+	nextTick time.Duration
 
 	coming int // bundles that are being fetched
 }
 
 // machine is a pilot with its executor.
 type machine struct {
-	id      wire.NodeID
-	host    string
-	slots   int
-	q       *sweep.Queue
-	life    int // incarnation number; events of an earlier incarnation are ignored
-	waiting []wire.TaskEnd
-	running int
-	bundle  []wire.TaskEnd
-	first   time.Duration
-	seq     uint64
-	kept    map[uint64]wire.Bundle // bundles that are not acknowledged yet
-	ticking time.Duration
-	busy    time.Duration // total time that the workers spent on tasks
-	cut     bool
+	id         wire.NodeID
+	site, host string
+	span       corejob.Span
+	dismissed  bool // the pilot has no workers
+	claiming   bool // the pilot will offer its slots again
+	slots      int
+	q          *sweep.Queue
+	life       int // incarnation number; events of an earlier incarnation are ignored
+	waiting    []wire.TaskEnd
+	running    []*run
+	bundle     []wire.TaskEnd
+	first      time.Duration
+	seq        uint64
+	kept       map[uint64]wire.Bundle // bundles that are not acknowledged yet
+	ticking    time.Duration
+	busy       time.Duration // total time that the workers spent on tasks
+	cut        bool
+}
+
+// A run is a task that has started.
+type run struct {
+	wire.TaskEnd
+	began time.Duration
 }
 
 type event struct {
@@ -92,6 +109,7 @@ func newWorld(t *testing.T, spec sweep.Spec) *world {
 		t.Fatal(err)
 	}
 	return &world{t: t, d: d, rand: rand.New(rand.NewPCG(1, 2)), rtt: 2 * time.Millisecond, done: make(map[uint32]wire.TaskEnd), finished: make(map[string][]uint32),
+		spent: make(map[uint32]time.Duration), starts: make(map[uint32]int),
 		took: func(*machine, uint32) time.Duration { return time.Second }}
 }
 
@@ -102,8 +120,15 @@ func (w *world) after(d time.Duration, do func()) {
 
 // add starts a pilot.
 func (w *world) add(host string, slots int) *machine {
-	m := &machine{id: wire.NodeID{byte(len(w.nodes) + 1), byte((len(w.nodes) + 1) >> 8)}, host: host, slots: slots}
+	return w.start(&machine{host: host, slots: slots})
+}
+
+func (w *world) start(m *machine) *machine {
+	m.id = wire.NodeID{byte(len(w.nodes) + 1), byte((len(w.nodes) + 1) >> 8)}
 	w.nodes = append(w.nodes, m)
+	if m.span.End != 0 {
+		w.after(m.span.End-w.now, func() { w.stop(m, wire.ReasonWalltime) })
+	}
 	w.begin(m)
 	return m
 }
@@ -111,17 +136,84 @@ func (w *world) add(host string, slots int) *machine {
 // begin gives a pilot its workers.
 func (w *world) begin(m *machine) {
 	m.life++
-	m.q, m.seq, m.waiting, m.bundle, m.running, m.kept = sweep.NewQueue(job, uint64(m.life)), 0, nil, nil, 0, make(map[uint64]wire.Bundle)
-	w.primary(func(fx *sweep.Effects) { w.d.Slots(w.now, m.id, m.host, m.slots, fx) })
+	m.q, m.seq, m.waiting, m.bundle, m.running, m.kept = sweep.NewQueue(job, uint64(m.life)), 0, nil, nil, nil, make(map[uint64]wire.Bundle)
+	w.claim(m)
+}
+
+// claim offers the slots of a pilot to the dispatcher, and repeats the offer after a refusal.
+func (w *world) claim(m *machine) {
+	if m.q == nil {
+		return
+	}
+	about := sweep.Pilot{ID: m.id, Site: m.site, Host: m.host, InBatchJob: m.span.End != 0, Lifetime: m.span.At(w.now)}
+	w.d.Meet(w.now, about)
+	var pause time.Duration
+	w.primary(func(fx *sweep.Effects) { pause = w.d.Refusal(w.now, m.id, fx) })
+	if pause > 0 {
+		w.claimAfter(pause, m)
+		return
+	}
+	m.dismissed = false
+	w.primary(func(fx *sweep.Effects) { w.d.Slots(w.now, m.id, m.slots, fx) })
+}
+
+func (w *world) claimAfter(pause time.Duration, m *machine) {
+	m.claiming = true
+	w.after(pause, func() {
+		m.claiming = false
+		w.claim(m)
+	})
+}
+
+// exitWhenEmpty makes a pilot leave as soon as its results are delivered.
+func (w *world) exitWhenEmpty(m *machine, why wire.ReasonCode) {
+	switch {
+	case m.q == nil:
+	case m.q.Empty():
+		w.vanish(m, why, time.Second)
+	default:
+		w.after(time.Second, func() { w.exitWhenEmpty(m, why) })
+	}
+}
+
+// stop makes a pilot stop its tasks and leave.
+func (w *world) stop(m *machine, why wire.ReasonCode) {
+	if m.q == nil {
+		return
+	}
+	w.pilot(m, func(fx *sweep.Effects) { m.q.Drain(wire.Reason{Code: why}, fx) })
+	for _, r := range m.running {
+		e := r.TaskEnd
+		e.Took, e.Exit, e.Saved = w.now-r.began, wire.Exit{Reason: wire.ExitDrained}, w.saves
+		w.spent[e.Index] += e.Took
+		m.bundle = append(m.bundle, e)
+	}
+	m.running = nil
+	w.flush(m)
+	w.after(time.Second, func() { w.dismiss(m) })
+	w.exitWhenEmpty(m, why)
+}
+
+func (w *world) lose(m *machine, why wire.ReasonCode) {
+	w.primary(func(fx *sweep.Effects) { w.d.Lost(w.now, m.id, wire.Reason{Code: why}, fx) })
 }
 
 // end kills a pilot. The primary learns of that after the delay until.
-func (w *world) end(m *machine, until time.Duration) {
+func (w *world) end(m *machine, until time.Duration) { w.vanish(m, wire.ReasonDisconnected, until) }
+
+func (w *world) vanish(m *machine, why wire.ReasonCode, until time.Duration) {
+	for _, r := range m.running {
+		w.spent[r.Index] += w.now - r.began
+	}
 	m.life++
-	m.q = nil
+	m.q, m.running = nil, nil
 	w.after(until, func() {
-		w.primary(func(fx *sweep.Effects) { w.d.Slots(w.now, m.id, m.host, 0, fx) })
-		w.d.Lost(m.id)
+		w.dismiss(m)
+		m.dismissed = false
+		w.lose(m, why)
+		if w.gone != nil {
+			w.gone(m)
+		}
 	})
 }
 
@@ -144,9 +236,54 @@ func (w *world) carry(m *machine, do func()) {
 func (w *world) primary(f func(fx *sweep.Effects)) {
 	var fx sweep.Effects
 	f(&fx)
+	w.tickAt(w.now + 50*time.Millisecond)
+	w.apply(&fx)
+}
+
+// tickAt makes the dispatcher's next Tick come no later than t.
+func (w *world) tickAt(t time.Duration) {
+	if w.nextTick != 0 && w.nextTick <= t {
+		return
+	}
+	w.nextTick = t
+	w.after(t-w.now, func() {
+		if w.nextTick == t {
+			w.nextTick = 0
+			w.tick()
+		}
+	})
+}
+
+// tick does the work of the job's primary: it runs the dispatcher's timers, and stops and starts workers.
+func (w *world) tick() {
+	var fx sweep.Effects
+	w.d.Tick(w.now, &fx)
+	w.apply(&fx)
+	for _, id := range w.d.Unused(w.now, false) {
+		w.dismiss(w.machine(id))
+	}
+	if next, ok := w.d.Next(); ok {
+		w.tickAt(max(next, w.now+time.Millisecond))
+	}
+	for _, m := range w.nodes {
+		if m.dismissed && !m.claiming && w.d.Wanted(1) > 0 {
+			w.claimAfter(time.Second, m)
+		}
+	}
+}
+
+func (w *world) machine(id wire.NodeID) *machine { return w.nodes[int(id[0])+int(id[1])<<8-1] }
+
+// dismiss stops the workers of a pilot.
+func (w *world) dismiss(m *machine) {
+	m.dismissed = true
+	w.primary(func(fx *sweep.Effects) { w.d.Slots(w.now, m.id, 0, fx) })
+}
+
+func (w *world) apply(fx *sweep.Effects) {
 	for _, o := range fx.Orders {
 		w.orders++
-		m := w.nodes[int(o.To[0])+int(o.To[1])<<8-1]
+		m := w.machine(o.To)
 		b := wire.Encode(o.Msg)
 		w.carry(m, func() {
 			msg, err := wire.Decode(b)
@@ -168,7 +305,7 @@ func (w *world) primary(f func(fx *sweep.Effects)) {
 		w.gather(g)
 	}
 	for _, x := range fx.Again {
-		w.again = append(w.again, fmt.Sprintf("%d at %s: %s", len(x.Ended), w.nodes[int(x.Node[0])+int(x.Node[1])<<8-1].host, x.Reason))
+		w.again = append(w.again, fmt.Sprintf("%d at %s: %s", len(x.Ended), w.machine(x.Node).host, x.Reason))
 		for _, e := range x.Ended {
 			delete(w.done, e.Index)
 		}
@@ -187,12 +324,20 @@ func (w *world) primary(f func(fx *sweep.Effects)) {
 		}
 	}
 	for _, x := range fx.Broken {
-		w.bad = append(w.bad, w.nodes[int(x.Node[0])+int(x.Node[1])<<8-1].host)
+		w.bad = append(w.bad, w.machine(x.Node).host)
+	}
+	for _, x := range fx.Released {
+		m := w.machine(x.Node)
+		w.dismiss(m)
+		w.exitWhenEmpty(m, x.Reason.Code)
+	}
+	for _, x := range fx.Notices {
+		w.notices = append(w.notices, x.Reason.Code)
 	}
 }
 
 func (w *world) gather(g sweep.Collect) {
-	m := w.nodes[int(g.Node[0])+int(g.Node[1])<<8-1]
+	m := w.machine(g.Node)
 	if m == w.stalls {
 		return
 	}
@@ -232,10 +377,15 @@ func (w *world) pilot(m *machine, f func(fx *sweep.Effects)) {
 		})
 	}
 	for _, h := range fx.TaskBatches {
+		at := len(m.waiting)
+		if h.Batch.First {
+			at = 0
+		}
 		for _, r := range h.Batch.Ranges {
 			if !h.Batch.Recall {
 				for i := r.First; i < r.First+r.Count; i++ {
-					m.waiting = append(m.waiting, wire.TaskEnd{Index: i, Attempt: h.Batch.Attempt})
+					m.waiting = slices.Insert(m.waiting, at, wire.TaskEnd{Index: i, Attempt: h.Batch.Attempt})
+					at++
 				}
 				continue
 			}
@@ -268,19 +418,26 @@ func (w *world) pilot(m *machine, f func(fx *sweep.Effects)) {
 
 // work starts tasks.
 func (w *world) work(m *machine) {
-	for m.running < m.slots && len(m.waiting) > 0 {
+	for len(m.running) < m.slots && len(m.waiting) > 0 {
 		e := m.waiting[0]
 		m.waiting = m.waiting[1:]
-		m.running++
+		r := &run{e, w.now}
+		m.running = append(m.running, r)
 		w.runs++
-		life := m.life
+		w.starts[e.Index]++
 		e.Took = w.took(m, e.Index)
 		m.busy += e.Took
 		w.after(e.Took, func() {
-			if m.life != life {
+			at := slices.Index(m.running, r)
+			if at < 0 {
 				return
 			}
-			m.running--
+			if w.kills != nil && w.kills(e.Index) {
+				w.end(m, 5*time.Second)
+				return
+			}
+			m.running = slices.Delete(m.running, at, at+1)
+			w.spent[e.Index] += e.Took
 			e.Exit = wire.Exit{Reason: wire.ExitProgram}
 			if w.exit != nil {
 				e.Exit = w.exit(m, e.Index, e.Attempt)
@@ -289,11 +446,6 @@ func (w *world) work(m *machine) {
 			w.work(m)
 		})
 	}
-	all := 0
-	for _, x := range w.nodes {
-		all += x.running
-	}
-	w.most = max(w.most, all)
 }
 
 // ended adds a task to the current bundle, and closes the bundle when that is due.
@@ -329,21 +481,19 @@ func (w *world) flush(m *machine) {
 // run advances time until the sweep has ended. It fails the test if that takes longer than most.
 func (w *world) run(most time.Duration) {
 	w.t.Helper()
-	var tick func()
-	tick = func() {
-		w.primary(func(fx *sweep.Effects) { w.d.Tick(w.now, fx) })
-		w.after(50*time.Millisecond, tick)
-	}
-	w.after(0, tick)
 	var renew func()
 	renew = func() {
 		for _, m := range w.nodes {
+			if m.q == nil {
+				continue
+			}
 			w.carry(m, func() {
 				if m.q != nil {
 					w.pilot(m, func(fx *sweep.Effects) { m.q.Renewed(w.now, fx) })
 				}
 			})
 		}
+		w.tickAt(w.now + 1)
 		w.after(10*time.Second, renew)
 	}
 	w.after(0, renew)
