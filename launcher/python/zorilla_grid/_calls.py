@@ -98,7 +98,7 @@ class Call:
             self.future.set_exception(e)
             return False
         finally:
-            self.values = self.memo = self.snapshot = None
+            self.values = self.memo = self.snapshot = scope.make_blob = None  # make_blob would keep the result in memory
         return True
 
     def _add(self, blobs):

@@ -233,6 +233,7 @@ class Globals:
         self.values = {}  # the globals for the current call, by name
         self.names = {}  # the names of those that have an identity, by id
         self.unfinished = set()  # the names of the bindings that are being pickled
+        self.make_blob = None  # copies a buffer for the current call
         self.initializing = True  # the current call is the initializer
         self.sends_settings, self._one_worker = sends_settings, one_worker
         self._warnings = set()  # those that were shown
@@ -242,7 +243,6 @@ class Globals:
         self._bindings = {}
         self._reached = ()  # of the latest call of reachable: the needs, the time of the oldest check, and the result
         self._resets = collections.Counter()  # calls of _reset, by global
-        self._make_blob = None
 
     def snapshot(self):
         """Returns the first argument of select for calls that are submitted now."""
@@ -253,7 +253,7 @@ class Globals:
 
     def select(self, submission, make_blob):
         """Prepares for the pickling of a call."""
-        (snapshot, self._submitted), self._make_blob = submission, make_blob
+        (snapshot, self._submitted), self.make_blob = submission, make_blob
         if self._modules_checked < self._submitted:
             self._modules_checked, self._snapshot = next(_clock), None
             self._modules.check(snapshot)
@@ -333,7 +333,7 @@ class Globals:
         for part in (new.data or b"", *views):
             digest.update(part)
         new.version = digest.digest()[:12]
-        new.blobs = old.blobs if old and old.version == new.version else [self._make_blob(view) for view in views]
+        new.blobs = old.blobs if old and old.version == new.version else [self.make_blob(view) for view in views]
 
         if old and old.value is not new.value and isinstance(new.value, types.FunctionType):
             self._reset(_global_names(new.value.__code__)[1])  # the old definition may have assigned them

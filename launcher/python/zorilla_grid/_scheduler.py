@@ -362,6 +362,9 @@ class Scheduler:
     def on_shutdown(self, cancel):
         self._closing = True
         if cancel:
+            self._check_files()
+            self._renew()
+            self._assign()  # as in ProcessPoolExecutor, calls that an idle worker can take are not cancelled
             self._waiting = collections.deque(c for c in self._waiting if not c.cancel())
 
     # From the zorilla process.
