@@ -108,6 +108,24 @@ func TestPythonPoolOnBrokenHosts(t *testing.T) {
 	pythonUser(t).run("/usr/bin/python3 "+pythonPath("tests", "test_hosts.py")+" -v", "")
 }
 
+// Remote workers get read-only copies of mapped arrays. Several pools share a few file descriptors.
+func TestPythonPoolWithArraysOnHosts(t *testing.T) {
+	u := pythonUser(t)
+	testbed.Require(t, "python3-numpy")
+	u.run("ulimit -n 256; "+inPool(`site="a"`, `import numpy
+m = numpy.memmap("out.bin", int, "w+", shape=(400, 100))
+for value in 1, 2:
+    m[:] = value
+    assert pool.submit(numpy.sum, m[:, ::2]).result() == value * 20_000
+print(repr(pool.submit(lambda row: row.fill(0), m[3]).exception()))
+
+pools = [pool, zorilla_grid.Executor(site="b"), *(zorilla_grid.Executor(1, site="local:") for _ in "cd")]
+arrays = [numpy.full(10_000, i) for i in range(400)]
+for future in [p.submit(lambda x: x, arrays) for p in pools]:
+    assert [a[0] for a in future.result()] == list(range(400))
+files = [open(os.devnull) for _ in range(180)]`), "ValueError.*read-only.*memmap")
+}
+
 // inEnvironment runs a shell command in a new virtual environment with cloudpickle and the given packages.
 func inEnvironment(t *testing.T, dir string, env []string, packages, line string) {
 	testbed.Require(t, "python3-venv")

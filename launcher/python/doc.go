@@ -24,7 +24,7 @@
 // _globals.py. _settings.py finds the program's other state.
 //
 // Workers on the user's machine exchange large buffers with the Executor in shared memory, so those bytes
-// do not pass through the Pool: see _buffers.py.
+// do not pass through the Pool: see _buffers.py. They also map the files of mapped arrays: see _mappings.py.
 //
 // Workers send pickles, which can run code in the user's Python process. A user who opens a pool therefore
 // trusts its sites with access to this machine.

@@ -6,10 +6,12 @@ import io
 import itertools
 import os
 import pathlib
+import resource
 import shutil
 import signal
 import subprocess
 import sys
+import tempfile
 import threading
 import time
 import traceback
@@ -180,6 +182,56 @@ class LargeValues:
             self.assertTrue(type(echo) is type(value) and echo == value, type(value))
         self.assertTrue(self.pool.submit(lambda: {}[data]).exception().args == (data,))
 
+    def test_subclasses(self):
+        a = numpy.arange(120_000.0).reshape(300, 400)
+        masked = numpy.ma.masked_greater(a, 5)
+        masked.fill_value = 7
+        for value in masked, masked[::2], numpy.ma.array(a), a.view(numpy.matrix), numpy.rec.fromarrays([a, a]):
+            self.assertIsNotNone(_buffers.dumps(value)[0])  # the pickle is small
+            echo = self.call(lambda x: x, value)
+            self.assertEqual((type(echo), echo.tolist()), (type(value), value.tolist()))
+        self.assertEqual(self.call(lambda x: x.filled()[1, 0], masked), 7)
+
+    def memmap(self, name=None):
+        path = name or tempfile.TemporaryFile()
+        self.addCleanup(os.remove, name) if name else self.addCleanup(path.close)
+        m = numpy.memmap(path, float, "w+", offset=5000, shape=(300, 400))
+        m[:] = numpy.arange(m.size).reshape(m.shape)
+        return m
+
+    def test_memmaps_are_read(self):
+        m = self.memmap("read.bin")
+        private = numpy.memmap("read.bin", float, "c", 5000)
+        private[0] = 9
+        views = m, m.T, m[7:, ::-3], m[5, 5:6], m[:0], numpy.asarray(m)[2:], m.view("i4,i4"), m.view("M8[s]"), numpy.ma.masked_less(m, 5, copy=False)
+        values = [*views, private, numpy.memmap("read.bin", float, "r", 5008), self.memmap()]
+        for value, echo in zip(values, self.call(lambda x: x["in"], {"in": values})):
+            self.assertEqual((type(echo), echo.dtype, echo.tolist()), (type(value), value.dtype, value.tolist()))
+
+    def test_memmap_of_a_replaced_file(self):
+        m = self.memmap("replaced.bin")
+        os.remove("replaced.bin")
+        numpy.memmap("replaced.bin", float, "w+", 5000, m.shape)
+        self.assertEqual(self.call(lambda x: x[1, 1], m), 401)
+
+    def test_few_descriptors(self):
+        soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
+        self.addCleanup(resource.setrlimit, resource.RLIMIT_NOFILE, (soft, hard))
+        arrays = [numpy.full(10**4, i) for i in range(100)]
+        self.call(len, arrays)
+        for free in 30, 0:
+            resource.setrlimit(resource.RLIMIT_NOFILE, (256, hard))
+            with contextlib.ExitStack() as files:
+                with contextlib.suppress(OSError):
+                    opened = []
+                    while True:
+                        opened.append(files.enter_context(open(os.devnull)))
+                for file in opened[:free]:
+                    file.close()
+                self.assertEqual([a[0] for a in self.call(lambda x: x, arrays)], list(range(100)))
+                for _ in range(free - 5):
+                    files.enter_context(open(os.devnull))
+
     def test_changes_are_private(self):
         def increment(a):
             a += 1
@@ -250,6 +302,30 @@ class SharedMemory(LargeValues, unittest.TestCase):
             self.assertEqual(self.call(lambda a: a, numpy.ones(10**6)).sum(), 10**6)
         self.assertLess(sum(sizes), 10**5)
 
+    def test_memmaps_are_shared(self):
+        for m in self.memmap("shared.bin"), self.memmap():
+            views = m[1], m.T[::-1][0], numpy.asarray(m)[3:], numpy.ma.array(m)[2]
+            list(self.pool.map(lambda view: view.__setitem__(0, -1), views))
+            self.assertEqual([m[1, 0], m[0, -1], m[3, 9], m[2, 0], (m < 0).sum()], [-1, -1, -1, -1, 403])
+
+    def test_memmaps_as_globals(self):
+        script = """if True:
+            import numpy, zorilla_grid
+            out = numpy.memmap("global.bin", int, "w+", shape=(2, 4))
+            def start(row): global own; own = row
+            def fill(i): out[0, i] = own[i] = i + 1
+            with zorilla_grid.Executor(1, quiet=True, initializer=start, initargs=(out[1],)) as pool:
+                for i in range(4): pool.submit(fill, i).result()
+            assert out.tolist() == [[1, 2, 3, 4]] * 2, out
+        """
+        subprocess.run([sys.executable, "-c", script], check=True)
+
+    def test_memmap_larger_than_memory(self):
+        with tempfile.NamedTemporaryFile() as f:
+            f.truncate(1 << 40)
+            m = numpy.memmap(f.name, "u1", "r")
+            self.assertEqual(self.call(lambda x: (x[0][-1], x[0].flags.writeable, len(x)), [m[i:] for i in range(2000)]), (0, False, 2000))
+
     def test_segments_are_reused_and_expire(self):
         segments = _buffers.Segments()
         self.addCleanup(segments.close)
@@ -309,10 +385,14 @@ class ChannelOnly(LargeValues, unittest.TestCase):
                 self.assertEqual(pool.submit(lambda x: x, large).result(), large)
         self.assertAlmostEqual(sum(sizes), 2.1e6, delta=0.1e6)
 
+    def test_memmaps_are_read_only(self):
+        self.assertRaisesRegex(ValueError, "memmap", self.call, lambda m: m[1].fill(0), self.memmap())
+        with tempfile.TemporaryFile() as f:
+            f.truncate(1 << 40)
+            self.assertRaisesRegex(MemoryError, "slice", self.call, len, numpy.memmap(f, "u1", "r"))
+
     def test_full_disk(self):
         def limit_files():
-            import resource
-
             resource.setrlimit(resource.RLIMIT_FSIZE, (1 << 20, 1 << 20))
 
         with Executor(1, quiet=True, initializer=limit_files) as pool:

@@ -16,6 +16,7 @@ New memory costs several times more than a copy, so the pool reuses segments. Tw
 """
 
 import contextlib
+import copyreg
 import functools
 import io
 import mmap
@@ -28,6 +29,10 @@ import weakref
 with contextlib.suppress(ImportError):  # without these modules there are no segments
     import ctypes
     import fcntl
+    import resource
+
+if __package__:  # a worker imports this module from the directory of its script, and copies the arrays in its results
+    from . import _mappings
 
 LARGE = 64 << 10  # buffers and pickles of this many bytes or more are sent separately
 MAPPED = 4 << 20  # buffers of this many bytes or more get a mapping of their own; smaller ones are copied
@@ -35,11 +40,14 @@ PIECE = 1 << 20  # bytes of a buffer in one frame on a channel
 PIECE_MARK = b"\0"  # starts a worker's frame that holds a piece; no pickle starts with it
 HEADER = 4096  # bytes of a segment before its data
 HUGE_PAGE = 2 << 20
-MAX_SEGMENTS = 256  # each takes a file descriptor
+MAX_SEGMENTS = 256  # in all pools of a process; each takes a file descriptor
+DESCRIPTOR_SHARE = 8  # segments or downloads take at most 1/DESCRIPTOR_SHARE of the process's file descriptors
 SPARE_SHARE = 10  # segments that wait for reuse take at most 1/SPARE_SHARE of the machine's memory
 SPARE_TIMEOUT = 60  # seconds for which a segment waits for reuse
 SEGMENT_NAME = "zorilla-pool"
 MAP_FIXED, MADV_COLLAPSE = 0x10, 25  # Linux's values, which the mmap module lacks
+
+_open_segments = set()  # the files of the segments of all pools
 
 
 class _OutOfBand:
@@ -52,15 +60,27 @@ class _OutOfBand:
         return type(self._value), (pickle.PickleBuffer(self._value),)
 
 
+def _reduce_array(value):
+    """Returns a reduction that leaves an array's data out of the pickle, or None if numpy's own is right."""
+    kind, plain = type(value), sys.modules["numpy"].ndarray
+    if kind is plain:  # with protocol 5 a read-only array would stay read-only, and a strided one would be in the pickle
+        return None if value.flags.writeable and value.flags.forc else value.copy("A").__reduce_ex__(5)
+    if kind is getattr(sys.modules.get("numpy.ma"), "MaskedArray", None):
+        return functools.partial(kind, fill_value=value._fill_value, hard_mask=value.hardmask), (value.data, value.mask)
+    if all(getattr(kind, name) is getattr(plain, name) for name in ("__reduce__", "__reduce_ex__", "__setstate__")):
+        return None if kind in copyreg.dispatch_table else (plain.view, (plain.view(value, plain), kind))
+    return None
+
+
 @functools.lru_cache(None)
 def _pickler():
     import cloudpickle  # imported late, so that the command line works without cloudpickle
 
     class Pickler(cloudpickle.CloudPickler):
         def reducer_override(self, value):
-            # With protocol 5 a read-only array would stay read-only, and a strided one would be in the pickle.
-            if type(value) is getattr(sys.modules.get("numpy"), "ndarray", None) and not (value.flags.writeable and value.flags.forc):
-                return value.copy("A").__reduce_ex__(5)
+            if issubclass(type(value), getattr(sys.modules.get("numpy"), "ndarray", ())):
+                if reduced := __package__ and _mappings.reduce(value) or _reduce_array(value):
+                    return reduced
             return super().reducer_override(value)
 
     return Pickler
@@ -74,9 +94,10 @@ def dumps(value, pickler=None):
 
     def in_band(buffer):
         view = buffer.raw()
-        if len(view) >= LARGE:
-            buffers.append(view)
-        return len(view) < LARGE
+        if len(view) < LARGE and not hasattr(view.obj, "out_of_band"):
+            return True
+        buffers.append(view)
+        return False
 
     if type(value) in (bytes, bytearray) and len(value) >= LARGE:
         value = _OutOfBand(value)
@@ -177,11 +198,36 @@ def is_available(address):
         return False
 
 
+def descriptor_limit():
+    return resource.getrlimit(resource.RLIMIT_NOFILE)[0] % sys.maxsize  # no limit is -1
+
+
+def _may_add_segment():
+    """Returns whether another segment would leave the program enough file descriptors."""
+    limit = descriptor_limit()
+    if len(_open_segments) >= min(MAX_SEGMENTS, limit // DESCRIPTOR_SHARE):
+        return False
+    try:
+        return len(os.listdir("/proc/self/fd")) < limit - limit // DESCRIPTOR_SHARE
+    except OSError:
+        return False
+
+
 class Lease:
     """The right to use a segment for a buffer of some size. It ends when this object is deleted."""
 
-    def __init__(self, address, size):
-        self.address, self.size = address, size
+    def __init__(self, address, size, fd):
+        self.address, self.size, self._fd = address, size, fd
+
+    def read(self):
+        """Works like the function read, even if the process has no free file descriptor."""
+        with contextlib.suppress(OSError):
+            return read(self.address, self.size)
+        buffer = allocate(self.size)
+        for index, piece in enumerate(pieces(buffer)):
+            if os.preadv(self._fd, [piece], HEADER + index * PIECE) < len(piece):
+                raise OSError("the segment is too short")
+        return buffer
 
 
 class _Segment:
@@ -191,6 +237,11 @@ class _Segment:
         self.file = open(os.memfd_create(SEGMENT_NAME), "r+b", 0)
         self.lease = lambda: None  # a weak reference to the current Lease
         self.used = 0  # time at which the latest lease began
+        _open_segments.add(self.file)
+
+    def close(self):
+        _open_segments.discard(self.file)
+        self.file.close()
 
     def allocate(self):
         """Allocates the memory now, so that it does not count towards the memory limit of a worker."""
@@ -213,7 +264,7 @@ class _Segment:
             return None
         os.pwrite(fd, token, 0)
         fcntl.flock(fd, fcntl.LOCK_UN)
-        lease = Lease((f"/proc/{os.getpid()}/fd/{fd}", token), size)
+        lease = Lease((f"/proc/{os.getpid()}/fd/{fd}", token), size, fd)
         self.lease, self.used = weakref.ref(lease), time.monotonic()
         return lease
 
@@ -249,8 +300,12 @@ class Segments:
                 self._segments.append(segment)
                 return lease
         self.trim()
-        if len(self._segments) >= MAX_SEGMENTS or needed + sum(s.size for s in self._segments if s.lease()) > self._memory // 2:
+        if needed + sum(s.size for s in self._segments if s.lease()) > self._memory // 2:
             return None
+        if not _may_add_segment():
+            self._close([s for s in self._segments if not s.lease()][:1])
+            if not _may_add_segment():
+                return None
         try:
             segment = _Segment(needed)
             self._segments.append(segment)
@@ -265,16 +320,16 @@ class Segments:
         spare = [s for s in self._segments if not s.lease()]
         excess = sum(s.size for s in spare) - self._memory // SPARE_SHARE
         for segment in spare:
-            if excess > 0 or len(self._segments) >= MAX_SEGMENTS or time.monotonic() - segment.used > SPARE_TIMEOUT:
+            if excess > 0 or time.monotonic() - segment.used > SPARE_TIMEOUT:
                 excess -= segment.size
                 self._close([segment])
 
     def close(self):
         for segment in self._segments:
-            segment.file.close()
+            segment.close()
 
     def _close(self, segments):
         """Closes those of the given segments that have no lease."""
         for segment in [s for s in segments if not s.lease()]:
             self._segments.remove(segment)
-            segment.file.close()
+            segment.close()

@@ -5,6 +5,7 @@ import hashlib
 from concurrent.futures import BrokenExecutor, Future
 
 from . import _buffers
+from ._mappings import Mapping
 from ._settings import add_hint
 
 PLAIN = (int, float, bool, type(None))
@@ -27,12 +28,21 @@ class RemoteTraceback(Exception):
 
 
 class Blob:
-    """A copy of a large buffer in an argument. The caller may change the original afterwards."""
+    """A copy of a large buffer in an argument. The caller may change the original afterwards.
+
+    A mapped array is copied only when a worker cannot map its file.
+    """
 
     def __init__(self, view, segments):
-        self.size, self._digest = len(view), None
-        self._lease = self._data = None
-        if lease := segments.lease(self.size):
+        self._segments = segments
+        self._lease = self._data = self._digest = None
+        self.mapping = view.obj if type(view.obj) is Mapping else None
+        self.size = self.mapping.array.nbytes if self.mapping else len(view)
+        if not self.mapping:
+            self._copy(view)
+
+    def _copy(self, view):
+        if lease := self._segments.lease(self.size):
             with contextlib.suppress(OSError):
                 _buffers.write(lease.address, view)
                 self._lease = lease
@@ -40,14 +50,23 @@ class Blob:
             self._data = view.obj if type(view.obj) is bytes and len(view.obj) == self.size else bytes(view)
 
     def data(self):
-        return self._data or _buffers.read(self._lease.address, self.size)
+        if not self._data and not self._lease:
+            self._copy(self.mapping.data())
+        return self._data or self._lease.read()
 
-    def describe(self, shares_memory):
-        """Returns the size, and either the address of the segment or the digest by which a host caches the blob."""
-        if shares_memory and self._lease:
-            return self.size, self._lease.address, None
+    def describe(self, is_local):
+        """Returns the size, the address, the digest, and the layout of a mapped array.
+
+        A local worker gets the address of the segment or the file. Others get the digest by which a host caches the blob.
+        """
+        layout, source = self.mapping and self.mapping.layout, self.mapping or self._lease
+        if is_local and source and source.address:
+            return self.size, source.address, None, layout
         self._digest = self._digest or hashlib.sha256(self.data()).hexdigest()
-        return self.size, None, self._digest
+        return self.size, None, self._digest, layout
+
+    def is_copied(self):
+        return bool(self._data or self._lease)
 
 
 class Call:
@@ -105,6 +124,16 @@ class Call:
         """Adds blobs to the call, and returns the range of their indexes."""
         self.blobs += blobs
         return len(self.blobs) - len(blobs), len(self.blobs)
+
+    def describe_blobs(self, is_local):
+        """Returns the descriptions of the blobs for a worker. Raises MemoryError if a mapped array is too large to copy."""
+        descriptions = []
+        for blob in self.blobs:
+            was_copied = blob.is_copied()
+            descriptions.append(blob.describe(is_local))
+            if blob.is_copied() and not was_copied:
+                self.copied += blob.size
+        return descriptions
 
     def finish(self, data, buffers, traceback, where):
         """Completes the future with a pickled result. If traceback is not None, it returns the pickled exception instead."""

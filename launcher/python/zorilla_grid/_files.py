@@ -9,6 +9,7 @@ import stat
 import tempfile
 import time
 
+from ._mappings import is_mapped
 from ._stamps import COARSE_RESOLUTION, RESOLUTION, Stamps
 
 MAX_SENT = 64 << 20  # bytes in one update; a larger change starts new workers, which share the transfer
@@ -76,7 +77,7 @@ class Files:
         stale = not self.listed or with_created and self._created
         for name, path in self._paths.items():
             if path and self._stamps.changed(path):
-                self._log(name)
+                self._log(name, by_call=is_mapped(path))
                 stale |= name.endswith((".gitignore", ".zorillaignore")) or stat.S_ISLNK(self._stamps.get(path)[0])
         for path, old in self._directories.items():
             self._directories[path] = _names(path)

@@ -254,16 +254,23 @@ class Scheduler:
 
     def _start(self, w, call):
         w.used = call is not w.last_call
-        if call.start(self._segments, self._globals):
-            number = next(self._numbers)
-            w.calls[number] = call
+        if not call.start(self._segments, self._globals):
+            return
+        number = next(self._numbers)
+        try:
             self._send_call(w, number, call)
-            if call.copied:
-                w.capacity = min(w.capacity, w.most_calls(call.copied))
-                self._program.flush()  # the worker need not wait until the next call is copied
+        except MemoryError as e:
+            self._fail(w, call, 0, e, str(e).partition("\n")[0])
+            return
+
+        w.calls[number] = call
+        if call.copied:
+            w.capacity = min(w.capacity, w.most_calls(call.copied))
+            self._program.flush()  # the worker need not wait until the next call is copied
 
     def _send_call(self, w, number, call):
-        self._send(w, "call", number, call.packed, call.keywords, call.bindings, [blob.describe(w.shares_memory) for blob in call.blobs])
+        is_local = w.shares_memory or self.status["local"] and not self._segments.probe()
+        self._send(w, "call", number, call.packed, call.keywords, call.bindings, call.describe_blobs(is_local))
 
     def _grow(self):
         while self._waiting and self._waiting[0].future.cancelled():
@@ -554,7 +561,7 @@ class Scheduler:
         if shared:
             leases, sent = w.leases, iter(w.buffers)
             size += sum(lease.size for lease in leases if lease) + sum(map(len, w.buffers))
-            buffers = (_buffers.read(leases[i].address, leases[i].size) if flag else next(sent) for i, flag in enumerate(shared))
+            buffers = (leases[i].read() if flag else next(sent) for i, flag in enumerate(shared))
             w.leases, w.buffers = [], []
         w.capacity = min(w.capacity + 1, 1 + int(AHEAD / max(seconds, 1e-6)), w.most_calls(size))
         w.finished += 1

@@ -45,7 +45,7 @@ import threading
 import time
 import traceback
 
-_buffers = None  # the module, which main imports when the version of Python is known to match
+_buffers = _mappings = None  # the modules, which main imports when the version of Python is known to match
 
 LENGTH = struct.Struct("<Q")
 DISCONNECTED = 75  # exit status when the channel closes; the pool does not blame a call for it
@@ -154,32 +154,46 @@ class Blobs:
         self._own = collections.OrderedDict()  # size and latest call of each blob that this worker wrote, least recently used first
         self._bytes = 0
         self._paused_until = 0
+        self._most_downloads = min(MAX_DOWNLOADS, _buffers.descriptor_limit() // _buffers.DESCRIPTOR_SHARE)
         self._most_free = 0  # the most free disk space seen so far, in bytes
 
     def prefetch(self, number, blobs):
         """Starts the downloads for a queued call, so that the link stays busy while earlier calls run."""
-        for index, (size, _, digest) in enumerate(blobs):
-            if digest and len(self._downloads) < MAX_DOWNLOADS:
+        for index, (size, _, digest, _) in enumerate(blobs):
+            if digest and len(self._downloads) < self._most_downloads:
                 self._request(number, index, size, digest)
 
-    def get(self, number, index, size, address, digest):
-        """Returns a private, writable copy of a blob."""
+    def get(self, number, index, size, address, digest, layout):
+        """Returns a private, writable copy of a blob. With a layout it returns a mapped array instead."""
+        if not layout:
+            return self._copy(number, index, size, address, digest)
+        if address:
+            with contextlib.suppress(OSError):
+                return _mappings.map_file(layout, *address)
+        return _mappings.load_copy(layout, self._copy(number, index, size, None, digest))
+
+    def _copy(self, number, index, size, address, digest):
         self._running = number
         with contextlib.suppress(OSError):
             if address:
                 return _buffers.read(address, size)
-            self._request(number, index, size, digest)
-            with open(os.path.join(self._dir, digest), "rb") as f:
-                fcntl.flock(f, fcntl.LOCK_SH)  # waits for the download
-                fcntl.flock(f, fcntl.LOCK_UN)  # a memory map would hold the file open, and with it the lock
-                if os.fstat(f.fileno()).st_size == size:
-                    if size > 16 << 20:
-                        return mmap.mmap(f.fileno(), size, access=mmap.ACCESS_COPY)
-                    buffer = bytearray(size)
-                    f.readinto(buffer)
-                    return buffer
+            if digest:
+                self._request(number, index, size, digest)
+                return self._read_cached(size, digest)
         self._channel.send("need", number, index)  # the disk is full, or the worker that was downloading it has died
         return self._uncached.get()
+
+    def _read_cached(self, size, digest):
+        with open(os.path.join(self._dir, digest), "rb") as f:
+            fcntl.flock(f, fcntl.LOCK_SH)  # waits for the download
+            fcntl.flock(f, fcntl.LOCK_UN)  # a memory map would hold the file open, and with it the lock
+            if os.fstat(f.fileno()).st_size != size:
+                raise OSError("the download is incomplete")
+            if size > 16 << 20 and f.fileno() < _buffers.descriptor_limit() // 2:  # the map takes a descriptor
+                return mmap.mmap(f.fileno(), size, access=mmap.ACCESS_COPY)
+            buffer = bytearray(size)
+            f.readinto(buffer)
+            return buffer
 
     def receive(self, number, index, size):
         """Reads a requested blob from the channel."""
@@ -306,6 +320,7 @@ class Worker:
         try:
             return self._main.dumps(self._main.call(*self._load(*call))), None
         except BaseException as e:
+            _mappings.explain(e)
             text = "".join(traceback.format_exception(type(e), e, e.__traceback__.tb_next))[:MAX_PRINTED]
             try:
                 pickled = self._main.dumps(e)
@@ -376,7 +391,7 @@ def python_files(root):
 
 
 def main():
-    global _buffers
+    global _buffers, _mappings
     version = "%d.%d" % sys.version_info[:2]
     if sys.argv[1:] and sys.argv[1] != "python" + version and shutil.which(sys.argv[1]):
         os.execlp(sys.argv[1], sys.argv[1], "-B", sys.argv[0])
@@ -384,6 +399,7 @@ def main():
     channel.send("hello", version, list(itertools.islice(python_files(root), MAX_FILES)))
     _, path, program, probe = pickle.loads(channel.receive())
     import _buffers  # imported late, because these modules need the pool's version of Python
+    import _mappings
     from _directory import Directory
     from _main import Main
 
