@@ -179,7 +179,7 @@ func Reason(r wire.Reason) string {
 	case wire.ReasonHostRecovered:
 		return "tasks succeed on " + r.Name + " again"
 	case wire.ReasonAwaitingHosts:
-		text := fmt.Sprintf("tasks fail on every host so far; waiting up to %v for a host that has not been tried", r.Time)
+		text := fmt.Sprintf("tasks fail on every host so far; waiting up to %v for another host", r.Time)
 		return hint.Add(text, "if the command is at fault, press Ctrl-C")
 	case wire.ReasonIsolating:
 		return fmt.Sprintf("isolating %d %s that ran in two pilots that have died", r.Number, Plural(int(r.Number), "task"))

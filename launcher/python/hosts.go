@@ -142,12 +142,12 @@ func (r *referee) record(now time.Duration, news report) []record.Event {
 		if _, ok := r.hosts[h]; !ok {
 			r.hosts[h] = ""
 		}
-		if h.Workers == 0 && h.Streak() == 0 {
+		if h.Workers() == 0 && h.Streak() == 0 {
 			r.searched = 0
 		}
 	}
 	for h := range r.hosts {
-		h.Workers = news.Workers[h.Name]
+		h.SetWorkers(news.Workers[h.Name])
 	}
 
 	for _, name := range news.Probed {
@@ -251,7 +251,7 @@ func (r *referee) ruleOnCall(now time.Duration, id uint32, weight int, out *ruli
 
 	var possible, promising bool
 	for h := range r.hosts {
-		if h.Workers > 0 && !h.Faulty() && !slices.Contains(c.hosts, h) {
+		if h.Workers() > 0 && !h.Faulty() && !slices.Contains(c.hosts, h) {
 			possible = true
 			promising = promising || h.Streak() < manyFailures
 		}
@@ -286,7 +286,7 @@ func (r *referee) ruleOnHost(now time.Duration, h *blame.Host, held int, out *ru
 
 	replaced := false
 	for other := range r.hosts {
-		replaced = replaced || !stalled && other.Workers > 0 && !r.judge.Paused(other)
+		replaced = replaced || !stalled && other.Workers() > 0 && !r.judge.Paused(other)
 	}
 	if !replaced {
 		sites := r.untriedSites([]*blame.Host{h})
@@ -309,7 +309,7 @@ func (r *referee) untriedSites(excluded []*blame.Host) []string {
 	sites := slices.Compact(slices.Clone(r.starting))
 	for name, site := range r.pilots {
 		h := r.judge.Host(name)
-		if h.Workers == 0 && !h.Faulty() && !slices.Contains(excluded, h) && !slices.Contains(sites, site) {
+		if h.Workers() == 0 && !h.Faulty() && !slices.Contains(excluded, h) && !slices.Contains(sites, site) {
 			sites = append(sites, site)
 		}
 	}

@@ -94,7 +94,7 @@ func (j *jobRun) checkSweep() (err error) {
 	s.command = s.tasks.Command(append([]string{want.App}, want.Args...))
 	s.command.Own = s.own
 	s.failed = make(map[int]bool)
-	s.hosts = sweepHosts{j: j, tried: make(map[string][]string)}
+	s.hosts = sweepHosts{j: j, tried: make(map[string][]string), proven: make(map[string]bool)}
 	j.sweep = s
 	if want.EarlierRun == "" {
 		return s.findInputs()
@@ -237,6 +237,7 @@ func (s *sweepRun) spec() *sweep.Spec {
 	if isLaterPass(s.j) {
 		_, failed := s.pass.counts()
 		spec.Run, spec.MaxFails = s.pass.repeats, max(0, spec.MaxFails-failed)
+		spec.Proven = true
 	}
 	return spec
 }

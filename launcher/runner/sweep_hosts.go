@@ -16,6 +16,7 @@ import (
 type sweepHosts struct {
 	j        *jobRun
 	tried    map[string][]string // the first two hosts of each site that have ended a task
+	proven   map[string]bool     // the sites at which a task has succeeded
 	isolates bool                // the sweep has begun to isolate tasks that may kill pilots
 }
 
@@ -24,6 +25,7 @@ const initialWait = 5 * time.Second
 
 // ended records that tasks have ended on a pilot.
 func (h *sweepHosts) ended(p wire.Peer, list []wire.TaskEnd) {
+	h.proven[p.Site] = h.proven[p.Site] || slices.ContainsFunc(list, func(e wire.TaskEnd) bool { return e.Exit.OK() })
 	if slices.ContainsFunc(list, func(e wire.TaskEnd) bool { return e.Exit.OK() || e.Exit.Why.IsZero() }) {
 		h.j.demand.Forgive(p.Site)
 	}
@@ -36,7 +38,7 @@ func (h *sweepHosts) ended(p wire.Peer, list []wire.TaskEnd) {
 // update tells the dispatcher which hosts are yet to come, and tells the sites whether it waits for one.
 func (h *sweepHosts) update() {
 	j := h.j
-	wait := j.demand.Untried(h.tried)
+	wait := j.demand.Untried(h.tried, h.proven)
 	j.agent.Do(func(now time.Duration, n *core.Node) {
 		n.ExpectHosts(now, j.jobID, wait)
 		if d := n.Dispatcher(j.jobID); d != nil {

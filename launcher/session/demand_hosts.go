@@ -11,12 +11,13 @@ import (
 const (
 	untriedSiteWait = 2 * time.Minute
 	untriedHostWait = 30 * time.Second // for a second host at a site that has only been tried on one
+	returningWait   = 30 * time.Minute // for the next pilot of a site at which tasks have succeeded
 )
 
 // Untried returns how long it is worth waiting for hosts that have not run the job yet, or 0 if none is expected.
-// tried holds the names of the hosts that have, by site. No machine is rented for that, so a paid site counts only
-// with the pilots that it already has.
-func (d *Demand) Untried(tried map[string][]string) (wait time.Duration) {
+// tried holds the names of the hosts that have, by site, and proven the sites at which tasks have succeeded. No
+// machine is rented for that, so a paid site counts only with the pilots that it already has.
+func (d *Demand) Untried(tried map[string][]string, proven map[string]bool) (wait time.Duration) {
 	d.u.mu.Lock()
 	defer d.u.mu.Unlock()
 	if d.u.undetected > 0 {
@@ -26,19 +27,24 @@ func (d *Demand) Untried(tried map[string][]string) (wait time.Duration) {
 	expect := func(site string) {
 		switch len(tried[site]) {
 		case 0:
-			wait = untriedSiteWait
+			wait = max(wait, untriedSiteWait)
 		case 1:
 			wait = max(wait, untriedHostWait)
 		}
 	}
-	for _, r := range d.u.sites {
-		if !r.Paid() && r.MayGrow() && d.mayFit(r.Name()) {
-			expect(r.Name())
-		}
-	}
+	up := make(map[string]bool)
 	for id, p := range d.u.peers {
+		up[p.Site] = true
 		if !wire.IsGuest(p.Site) && d.excluded[id] == "" && d.fit(p) > 0 && !slices.Contains(tried[p.Site], p.Name) {
 			expect(p.Site)
+		}
+	}
+	for _, r := range d.u.sites {
+		if name := r.Name(); !r.Paid() && r.MayGrow() && d.mayFit(name) {
+			expect(name)
+			if proven[name] && !up[name] {
+				wait = returningWait
+			}
 		}
 	}
 	return wait

@@ -12,11 +12,15 @@ const (
 	maxUndecided = 100_000 // limit on the undecided failures of a host; older ones count against their tasks
 )
 
-// A Host is a machine that runs tasks. The caller keeps Workers and Untrusted up to date.
+// A Host is a machine that runs tasks.
 type Host struct {
-	Name      string
-	Workers   int  // the number of tasks that the host can run at once; 0 while it is unavailable
-	Untrusted bool // the host's results prove nothing about other hosts
+	Name string
+
+	judge     *Judge
+	workers   int
+	untrusted bool
+	counted   int  // the part of workers that is included in judge.referenceWorkers
+	doubtful  bool // the host is in judge.doubtful
 
 	proven    bool // a task has succeeded here
 	faulty    bool // the host was convicted, and no task has succeeded here since
@@ -33,6 +37,34 @@ type Host struct {
 	chosen []*failure // the trial's evidence, once a comparison has started
 
 	probe prober
+}
+
+// Workers returns the number of tasks that the host can run at once. It is 0 while the host is unavailable.
+func (h *Host) Workers() int { return h.workers }
+
+// SetWorkers sets the value of [Host.Workers].
+func (h *Host) SetWorkers(n int) {
+	h.workers = n
+	h.recount()
+}
+
+// Untrusted reports whether the host's results prove nothing about other hosts.
+func (h *Host) Untrusted() bool { return h.untrusted }
+
+// SetUntrusted sets the value of [Host.Untrusted].
+func (h *Host) SetUntrusted(untrusted bool) {
+	h.untrusted = untrusted
+	h.recount()
+}
+
+// recount updates the judge's count of workers after a change that affects [Host.isReference].
+func (h *Host) recount() {
+	h.judge.referenceWorkers -= h.counted
+	h.counted = 0
+	if h.isReference() {
+		h.counted = h.workers
+	}
+	h.judge.referenceWorkers += h.counted
 }
 
 // Faulty reports whether the host was convicted, and no task has succeeded on it since.
@@ -53,12 +85,12 @@ func (h *Host) failing() bool { return h.Streak() > 0 }
 func (h *Host) failsOnTrial() bool { return len(h.trial) > 0 && len(h.open) == 0 && h.failing() }
 
 // hangs reports whether all workers have timed out. Timeouts alone mean little, because the longest tasks end last.
-func (h *Host) hangs(threshold int) bool { return h.timeouts >= max(threshold, h.Workers) }
+func (h *Host) hangs(threshold int) bool { return h.timeouts >= max(threshold, h.workers) }
 
 // credible reports whether a failure on h is evidence against the task.
-func (h *Host) credible() bool { return !h.Untrusted && !h.Suspicious() }
+func (h *Host) credible() bool { return !h.untrusted && !h.Suspicious() }
 
-func (h *Host) isReference() bool { return h.Workers > 0 && h.credible() }
+func (h *Host) isReference() bool { return h.workers > 0 && h.credible() }
 
 func (h *Host) isSuspect() bool {
 	return !h.faulty && !h.tried && (h.streak >= h.threshold || h.hangs(h.threshold))
@@ -72,6 +104,7 @@ func (h *Host) succeeded() {
 	h.streak, h.timeouts = 0, 0
 	h.threshold = max(minStreak, h.threshold-1)
 	h.probe = prober{}
+	h.recount()
 }
 
 // add adds an undecided failure, and returns the old ones that exceed the limit.
@@ -91,6 +124,7 @@ func (h *Host) add(f *failure, timedOut bool) (dropped []*failure) {
 		} else {
 			h.streak++
 		}
+		h.recount()
 	}
 	return dropped
 }
@@ -143,6 +177,7 @@ func (h *Host) convict() (spoiled []*failure) {
 	h.faulty = h.failsOnTrial()
 	h.trial, h.chosen = nil, nil
 	h.threshold = minStreak
+	h.recount()
 	return spoiled
 }
 

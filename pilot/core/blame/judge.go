@@ -13,6 +13,8 @@ type Judge struct {
 	tasks  map[uint32]*task // the tasks that have undecided failures, or that have failed and will run again
 
 	doubtful []*Host // the hosts that Review must examine, in a deterministic order
+
+	referenceWorkers int // the workers of all hosts with which others can be compared
 }
 
 // An Attempt is one run of a task. Its times are on the clock of the Judge's caller.
@@ -40,6 +42,7 @@ type failure struct {
 
 	first     bool // the task had not failed before
 	decided   bool
+	spoiled   bool // the host was at fault
 	compared  bool // the task was sent to another host because of this failure
 	elsewhere outcome
 }
@@ -83,7 +86,7 @@ func (j *Judge) Host(name string) *Host {
 		if j.byName == nil {
 			j.byName, j.tasks = make(map[string]*Host), make(map[uint32]*task)
 		}
-		h = &Host{Name: name, threshold: minStreak}
+		h = &Host{Name: name, judge: j, threshold: minStreak}
 		j.byName[name] = h
 		j.hosts = append(j.hosts, h)
 	}
@@ -95,7 +98,7 @@ func (j *Judge) Succeeded(h *Host, a Attempt) {
 	if t := j.tasks[a.Task]; t != nil {
 		delete(j.tasks, a.Task)
 		for _, f := range t.failures {
-			f.setOutcome(f.host != h && !h.Untrusted)
+			f.setOutcome(f.host != h && !h.untrusted)
 		}
 	}
 
@@ -129,14 +132,14 @@ func (j *Judge) Failed(now time.Duration, h *Host, a Attempt) (spoiled bool) {
 		t = &task{id: a.Task}
 		j.tasks[a.Task] = t
 	}
-	first := !slices.ContainsFunc(t.failures, func(f *failure) bool { return !f.host.faulty })
+	first := !slices.ContainsFunc(t.failures, func(f *failure) bool { return !f.spoiled })
 	for _, f := range t.failures {
 		if f.elsewhere == unknown && (f.compared || f.host != h && h.credible()) {
 			f.elsewhere = failed
 		}
 	}
 
-	f := &failure{task: t, host: h, end: a.End, first: first, decided: h.faulty}
+	f := &failure{task: t, host: h, end: a.End, first: first, decided: h.faulty, spoiled: h.faulty}
 	t.failures = append(t.failures, f)
 	t.final = a.Final && !h.faulty
 	h.probe.failed(now, a)
@@ -145,7 +148,8 @@ func (j *Judge) Failed(now time.Duration, h *Host, a Attempt) (spoiled bool) {
 	}
 
 	j.decide(h.add(f, a.TimedOut))
-	if !slices.Contains(j.doubtful, h) {
+	if !h.doubtful {
+		h.doubtful = true
 		j.doubtful = append(j.doubtful, h)
 	}
 	return false
@@ -189,7 +193,10 @@ func (j *Judge) Review(now time.Duration, finished func(*Host) bool) (list []Ver
 			list = j.try(h, list)
 		}
 	}
-	j.doubtful = slices.DeleteFunc(j.doubtful, func(h *Host) bool { return !h.faulty && !h.failing() && len(h.trial) == 0 })
+	j.doubtful = slices.DeleteFunc(j.doubtful, func(h *Host) bool {
+		h.doubtful = h.faulty || h.failing() || len(h.trial) > 0
+		return !h.doubtful
+	})
 	return list
 }
 
@@ -231,6 +238,7 @@ func (j *Judge) try(h *Host, list []Verdict) []Verdict {
 func (j *Judge) convict(h *Host) (tasks []uint32) {
 	spoiled := h.convict()
 	for _, f := range spoiled {
+		f.spoiled = true
 		if j.tasks[f.task.id] == f.task { // otherwise the task has succeeded meanwhile
 			f.task.final = false
 			tasks = append(tasks, f.task.id)
@@ -241,9 +249,10 @@ func (j *Judge) convict(h *Host) (tasks []uint32) {
 }
 
 // HasReference reports whether there is another host with which h can be compared.
-func (j *Judge) HasReference(h *Host) bool {
-	return slices.ContainsFunc(j.hosts, func(other *Host) bool { return other != h && other.isReference() })
-}
+func (j *Judge) HasReference(h *Host) bool { return j.ReferenceWorkers(h) > 0 }
+
+// ReferenceWorkers returns the number of workers on the other hosts with which h can be compared.
+func (j *Judge) ReferenceWorkers(h *Host) int { return j.referenceWorkers - h.counted }
 
 // Paused reports whether h may only get probes.
 func (j *Judge) Paused(h *Host) bool {
@@ -270,12 +279,18 @@ func (j *Judge) Avoids(h *Host, id uint32) bool {
 		return false
 	}
 	suits := func(h *Host) bool {
-		return h.isReference() && !slices.ContainsFunc(t.failures, func(f *failure) bool { return f.host == h })
+		return h.isReference() && !slices.ContainsFunc(t.failures, func(f *failure) bool { return f.host == h && !f.spoiled })
 	}
-	if suits(h) {
+	if suits(h) || !j.HasReference(h) {
 		return false
 	}
-	return slices.ContainsFunc(j.hosts, suits) || !h.isReference() && j.HasReference(h)
+	return !h.isReference() || slices.ContainsFunc(j.hosts, suits)
+}
+
+// Compares reports whether a trial waits for the outcome of a task.
+func (j *Judge) Compares(id uint32) bool {
+	t := j.tasks[id]
+	return t != nil && slices.ContainsFunc(t.failures, func(f *failure) bool { return f.compared && f.elsewhere == unknown })
 }
 
 // Undecided reports whether a verdict may still ask for a failed task to run again.

@@ -22,7 +22,7 @@ type court struct {
 func newCourt(t *testing.T, hosts ...string) *court {
 	c := &court{t: t}
 	for _, name := range hosts {
-		c.Host(name).Workers = 4
+		c.Host(name).SetWorkers(4)
 	}
 	return c
 }
@@ -152,7 +152,7 @@ func TestOnlyHost(t *testing.T) {
 
 	// The failures are remembered, although the host works again.
 	c.succeed("a", 6)
-	c.Host("b").Workers = 1
+	c.Host("b").SetWorkers(1)
 	c.review()
 	c.succeed("b", 4, 5)
 	c.want("compare a [4 5]; convict a [1 2 3]", "")
@@ -174,7 +174,7 @@ func TestTwoHostsBreakTogether(t *testing.T) {
 
 func TestUntrustedHostIsNoReference(t *testing.T) {
 	c := newCourt(t, "a", "b")
-	c.Host("b").Untrusted = true
+	c.Host("b").SetUntrusted(true)
 	c.fail("a", 1, 2, 3)
 	c.succeed("b", 2, 3)
 	c.want("", "")

@@ -18,9 +18,11 @@ const (
 	firstRTT      = 200 * time.Millisecond // round-trip time assumed until it is measured
 	tickPause     = 50 * time.Millisecond  // longest delay between a change and the next Tick
 	trialTime     = time.Minute            // a host without failures for this long may prefetch tasks
+	maxRetryWait  = time.Minute            // see [Dispatcher.avoids]
 	maxCollecting = 64                     // limit on result bundles that are downloaded concurrently
 	maxGathers    = 64                     // a pilot with this many undelivered result bundles gets no more tasks
 
+	fewPilots     = 64  // up to this many pilots, hosts are reviewed after each report
 	maxPassedOver = 256 // limit on the waiting tasks that are examined in vain for one batch
 
 	batchRanges  = 256
@@ -244,17 +246,29 @@ func (d *Dispatcher) mayTake(now time.Duration, p *pilot, i uint32) bool {
 	return p.life.lasts(now, o.needs()) || p.life.fresh(now) && !d.lastsElsewhere(now, p, i)
 }
 
-// avoids reports whether task i has failed, and another host than that of p should run it. Only the user's own hosts
-// can run a check, so it cannot rely on others.
+// avoids reports whether task i has failed, and another host than that of p should run it.
 func (d *Dispatcher) avoids(p *pilot, i uint32) bool {
-	return !d.tasks[i].check && d.judge.Avoids(p.host.Host, i)
+	h := p.host.Host
+	switch {
+	case d.tasks[i].check && !d.Guests.ownSites: // the other hosts may be guests, which cannot run it
+		return false
+	case !d.judge.Avoids(h, i):
+		return false
+	case d.wait.n > 0 || !h.Proven() || h.Suspicious() || h.Untrusted() || d.judge.Compares(i):
+		return true
+	}
+
+	// A healthy host does not stay idle while the others would need long for the retries.
+	rounds := max(2, int(maxRetryWait/max(d.took, time.Millisecond)))
+	return d.again.n <= rounds*d.judge.ReferenceWorkers(h)
 }
 
 // lastsElsewhere reports whether another site than that of p has a pilot with more time than task i has had.
 func (d *Dispatcher) lastsElsewhere(now time.Duration, p *pilot, i uint32) bool {
 	needs := d.timing.overruns[i].needs()
-	return slices.ContainsFunc(d.active, func(other *pilot) bool {
-		return d.sites[other.id] != d.sites[p.id] && !other.guest && d.canRun(other) && other.life.lasts(now, needs) && !d.avoids(other, i)
+	return slices.ContainsFunc(d.pilots, func(other *pilot) bool {
+		usable := other.life.start != 0 && !other.guest && !other.gone && !other.silent && !other.spared && !other.host.Suspicious()
+		return usable && d.sites[other.id] != d.sites[p.id] && other.life.lasts(now, needs) && !d.avoids(other, i)
 	})
 }
 

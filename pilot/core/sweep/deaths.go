@@ -7,16 +7,19 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/core/blame"
 )
 
 // A task can kill its pilot, for example by exceeding the memory of the batch job. The tasks that were running are
 // then suspects. Those that are present at a second death run in small groups, and finally alone. A task is guilty
-// if yet another pilot dies while it runs alone. More deaths are required where pilots also die by chance.
+// if yet another pilot dies while it runs alone, on another host if there is one. More deaths are required where pilots also die by chance.
 const (
 	deathsToIsolate = 2
 	deathsToConvict = 3
 	maxDeaths       = 6 // a task that has run alone is guilty after this many deaths, whatever the chance
 	groupDivisor    = 8 // each death makes the groups of suspects this many times smaller
+
+	progressTime = time.Hour // see [Deaths.maySuspect]
 
 	// causeTimeout is how long a guilty task waits for the scheduler's reason. Schedulers are polled once a minute.
 	causeTimeout = 75 * time.Second
@@ -39,6 +42,7 @@ type suspect struct {
 
 // A loss is the end of a pilot that was running tasks.
 type loss struct {
+	host      *host
 	tasks     []uint32
 	suspects  int  // the number of those tasks that are not cleared
 	counted   bool // the loss counts as a death
@@ -63,7 +67,7 @@ func (ds *Deaths) interrupted(p *pilot, i uint32) {
 		return
 	}
 	if p.loss == nil {
-		p.loss = &loss{scheduled: p.inBatchJob, memory: p.memory}
+		p.loss = &loss{host: p.host, scheduled: p.inBatchJob, memory: p.memory}
 	}
 	p.loss.tasks = append(p.loss.tasks, i)
 }
@@ -113,7 +117,7 @@ func (ds *Deaths) count(now time.Duration, p *pilot, fx *Effects) {
 
 	isolated := 0
 	for _, i := range l.tasks {
-		if ds.tasks[i].state > taskAssigned {
+		if !ds.maySuspect(now, l, i) {
 			continue
 		}
 		s := ds.suspects[i]
@@ -132,9 +136,22 @@ func (ds *Deaths) count(now time.Duration, p *pilot, fx *Effects) {
 			ds.guilty = append(ds.guilty, i)
 		}
 	}
+	if i := l.tasks[0]; ds.suspects[i] != nil { // the host may be the cause too; one death is one failure
+		p.host.latest = p
+		ds.judge.Failed(now, p.host.Host, blame.Attempt{Task: i, Start: now, End: now})
+		ds.markAgain(i)
+	}
 	if isolated > 0 {
 		fx.Notices = append(fx.Notices, Notice{p.id, wire.Reason{Code: wire.ReasonIsolating, Number: int64(isolated)}})
 	}
+}
+
+// maySuspect reports whether loss l counts against task i. A task with checkpoints that has run for long has probably
+// made progress, and would meet many deaths in its life.
+func (ds *Deaths) maySuspect(now time.Duration, l *loss, i uint32) bool {
+	t := &ds.tasks[i]
+	progressed := ds.spec.Checkpoints && seconds(now)-t.since > seconds(progressTime)
+	return t.state <= taskAssigned && (!progressed || !l.cause.IsZero())
 }
 
 // returned records that p is alive. If it was considered dead, only its connection had failed.
@@ -193,7 +210,7 @@ func (ds *Deaths) groupSize(i uint32) int {
 func (ds *Deaths) allows(p *pilot, i uint32) bool {
 	size := ds.groupSize(i)
 	switch {
-	case ds.suspects[i].isGuilty(), size > 0 && p.host.Untrusted:
+	case ds.suspects[i].isGuilty(), size > 0 && (p.host.Untrusted() || ds.needsOtherHost(p, i)):
 		return false
 	case p.assigned == 0:
 		return true
@@ -201,6 +218,13 @@ func (ds *Deaths) allows(p *pilot, i uint32) bool {
 		return p.isolates == 0
 	}
 	return p.assigned < min(size, p.isolates)
+}
+
+// needsOtherHost reports whether all deaths of task i were on the host of p, and another host could tell whether
+// that was their cause.
+func (ds *Deaths) needsOtherHost(p *pilot, i uint32) bool {
+	elsewhere := func(l *loss) bool { return l.host != p.host }
+	return !slices.ContainsFunc(ds.suspects[i].losses, elsewhere) && ds.judge.HasReference(p.host.Host)
 }
 
 // assigned records that p is about to get task i.

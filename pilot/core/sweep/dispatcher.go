@@ -53,7 +53,7 @@ func New(job wire.JobID, spec Spec, lease time.Duration) (*Dispatcher, error) {
 
 	s := newState(spec)
 	d := &Dispatcher{
-		Hosts:  &Hosts{state: s, expected: spec.Expected},
+		Hosts:  &Hosts{state: s, expected: spec.Expected, opening: opening{over: spec.Proven}},
 		Deaths: &Deaths{state: s, suspects: make(map[uint32]*suspect)},
 		Guests: &Guests{state: s, ownSites: spec.OwnSites},
 		Checks: newChecks(s),
@@ -83,10 +83,11 @@ func (d *Dispatcher) Meet(now time.Duration, about Pilot) {
 	if p == nil {
 		p = d.add(about.ID, d.hostOf(about.Host))
 	}
-	p.host.Untrusted = d.Guests.distrusts(p)
+	p.host.SetUntrusted(d.Guests.distrusts(p))
 	p.inBatchJob, p.memory = about.InBatchJob, about.Memory
 	if !p.guest {
-		p.life.set(now, about.Lifetime)
+		d.timing.began = cmp.Or(d.timing.began, max(now, 1))
+		p.life.set(now, about.Lifetime, d.timing.began)
 	}
 	p.gone = p.excluded
 	p.recount()
@@ -129,7 +130,6 @@ func (d *Dispatcher) Slots(now time.Duration, id wire.NodeID, slots int, fx *Eff
 	}
 
 	p.life.begin(now)
-	d.review(now, fx)
 	d.feed(now, p, fx)
 	if p.unsent() {
 		d.send(now, p, fx)
@@ -168,12 +168,11 @@ func (d *Dispatcher) checkFailures(now time.Duration, fx *Effects) {
 // checkPilot releases p if it is idle and can take no more tasks, because of its wall time or its host.
 func (d *Dispatcher) checkPilot(now time.Duration, p *pilot, fx *Effects) {
 	p.late = d.timing.isLate(now, p)
-	p.recount()
 	if p.life.limited() {
 		d.wakeAt(now, p.life.freshUntil)
 		d.wakeAt(now, d.timing.lastStart(p))
 	}
-	brokenAt, broken := d.Hosts.givesUpAt(p)
+	brokenAt, broken := d.Hosts.givesUpAt(now, p)
 	d.wakeAt(now, brokenAt)
 	if p.excluded || p.assigned > 0 && !p.guest {
 		return
@@ -183,6 +182,7 @@ func (d *Dispatcher) checkPilot(now time.Duration, p *pilot, fx *Effects) {
 	switch {
 	case broken && now >= brokenAt:
 		why.Code = wire.ReasonHostBroken
+		p.host.exclusions++
 		fx.Broken = append(fx.Broken, Broken{p.id, why})
 	case p.late || d.onlyLongerTasksWait(now, p):
 		why.Code = wire.ReasonWalltime

@@ -50,7 +50,7 @@ func (g *Guests) SetOwnSites(available bool) {
 	}
 	g.ownSites = available
 	for _, h := range g.hosts {
-		h.Untrusted = h.guest && available
+		h.SetUntrusted(h.guest && available)
 	}
 }
 

@@ -1,9 +1,6 @@
 package sweep
 
-import (
-	"github.com/zorilla-grid/zorilla/overlay/wire"
-	"github.com/zorilla-grid/zorilla/pilot/core/blame"
-)
+import "github.com/zorilla-grid/zorilla/overlay/wire"
 
 // A pilot that must leave before all its results are delivered hands them over to the hub of its site. The
 // hub stores them in a [Queue] and reports the bundles as its own. Each bundle names the pilot that ran
@@ -14,7 +11,7 @@ import (
 // dispatcher never knew.
 func (d *Dispatcher) AddHolder(hub wire.NodeID, managers bool) {
 	if d.index[hub] == nil {
-		d.add(hub, &host{Host: new(blame.Host)}) // no task runs on a hub
+		d.add(hub, d.hostOf("")) // no task runs on a hub
 	}
 	d.index[hub].rejoined = managers
 }

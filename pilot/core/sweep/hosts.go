@@ -11,8 +11,9 @@ import (
 
 const (
 	// brokenTimeout is how long a pilot is probed on a host that is at fault, if it uses up an allocation or there is
-	// no other host.
+	// no other host. It doubles with each exclusion, because a scheduler starts the replacement on the same idle node.
 	brokenTimeout = 10 * time.Minute
+	maxDoublings  = 8
 
 	// standbyWait is how long a sweep waits for a pilot whose workers it has released, to compare a host with.
 	standbyWait = 10 * time.Second
@@ -73,7 +74,7 @@ func (hs *Hosts) withholds(p *pilot) bool { return hs.Awaiting() && p.host.Strea
 
 // review carries out the judge's verdicts.
 func (hs *Hosts) review(now time.Duration, fx *Effects) {
-	for _, v := range hs.judge.Review(now, hs.hasFinished) {
+	for _, v := range hs.judge.Review(now, hs.finishedHosts()) {
 		h := hs.hosts[v.Host.Name]
 		switch v.Kind {
 		case blame.Compare:
@@ -86,10 +87,20 @@ func (hs *Hosts) review(now time.Duration, fx *Effects) {
 	}
 }
 
-// hasFinished reports whether h has no tasks, and no task waits anywhere.
-func (hs *Hosts) hasFinished(h *blame.Host) bool {
-	busy := func(p *pilot) bool { return p.waits() > 0 || p.host.Host == h && p.assigned > 0 }
-	return hs.wait.n == 0 && !slices.ContainsFunc(hs.active, busy)
+// finishedHosts returns a function that reports whether a host has no tasks, and no task waits anywhere.
+func (hs *Hosts) finishedHosts() func(*blame.Host) bool {
+	var busy map[*blame.Host]bool
+	waiting := hs.wait.n > 0
+	return func(h *blame.Host) bool {
+		if busy == nil && !waiting {
+			busy = make(map[*blame.Host]bool)
+			for _, p := range hs.active {
+				busy[p.host.Host] = busy[p.host.Host] || p.assigned > 0
+				waiting = waiting || p.waits() > 0
+			}
+		}
+		return !waiting && !busy[h]
+	}
 }
 
 // convict repeats the tasks that h has spoiled, and gives them their retries back.
@@ -128,16 +139,24 @@ func (hs *Hosts) repeat(h *host, list []uint32, why wire.ReasonCode, fx *Effects
 }
 
 // givesUpAt returns when p is excluded because its host is at fault, or false if it is not.
-func (hs *Hosts) givesUpAt(p *pilot) (time.Duration, bool) {
-	switch h := p.host; {
+func (hs *Hosts) givesUpAt(now time.Duration, p *pilot) (time.Duration, bool) {
+	h := p.host
+	switch {
 	case !h.Faulty() || p.excluded:
 		return 0, false
 	case p.guest:
 		return h.faultySince, true
-	case p.life.limited() || !hs.judge.HasReference(h.Host):
-		return max(h.faultySince, p.life.start) + brokenTimeout, true
+	case p.life.start == 0: // a new pilot is probed first
+		return 0, false
+	case p.life.limited():
+		return max(h.faultySince, p.life.start) + brokenTimeout<<min(h.exclusions, maxDoublings), true
 	}
-	return 0, false
+
+	if hs.judge.HasReference(h.Host) {
+		h.accompaniedAt = now
+		return 0, false
+	}
+	return max(h.faultySince, h.accompaniedAt) + max(brokenTimeout, hs.expected), true
 }
 
 // checkFailures stops the sweep if too many tasks have failed. First it waits for hosts that have not been tried.
@@ -185,7 +204,7 @@ func (hs *Hosts) waitForHosts(hopeless bool) (wait time.Duration, stalled bool) 
 	}
 	onStandby := func(p *pilot) bool {
 		h := p.host
-		return p.life.start != 0 && !p.gone && !p.silent && !h.Untrusted && h.Streak() == 0 && !slices.Contains(suspects, h.Host)
+		return p.life.start != 0 && !p.gone && !p.silent && !h.Untrusted() && h.Streak() == 0 && h.Workers() == 0
 	}
 	if slices.ContainsFunc(hs.pilots, onStandby) {
 		wait = max(wait, standbyWait)

@@ -1,6 +1,7 @@
 package sweep_test
 
 import (
+	"cmp"
 	"slices"
 	"testing"
 	"time"
@@ -9,13 +10,13 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/core/sweep"
 )
 
-// failWhen makes the tasks for which bad returns true fail at once. The others take ten seconds.
+// failWhen makes the tasks for which bad returns true fail at once. The others take w.usual, or ten seconds.
 func (w *world) failWhen(bad func(m *machine, task uint32) bool) {
 	w.took = func(m *machine, task uint32) time.Duration {
 		if bad(m, task) {
 			return 10 * time.Millisecond
 		}
-		return 10 * time.Second
+		return cmp.Or(w.usual, 10*time.Second)
 	}
 	w.exit = func(m *machine, task, _ uint32) wire.Exit {
 		if bad(m, task) {
@@ -165,6 +166,79 @@ func TestBrokenPilotIsReleased(t *testing.T) {
 	w.want(0, 220)
 	if bad.q != nil {
 		t.Error("the pilot is still there")
+	}
+}
+
+// Healthy hosts remain the reference while their pilots are ending, or wait in the queue.
+func TestHostBreaksBetweenPilots(t *testing.T) {
+	w := newWorld(t, sweep.Spec{Tasks: 100})
+	w.usual = 3 * time.Hour
+	w.failWhen(func(m *machine, _ uint32) bool { return m.host == "bad" })
+	w.resubmit(aMinute)
+	w.submit("a", 8, 4*time.Hour)
+	w.after(5*time.Hour, func() { w.submit("bad", 4, 4*time.Hour) })
+	w.run(100 * time.Hour)
+	w.want(0, 1500)
+	if len(w.bad) > 10 {
+		t.Errorf("%d pilots were submitted for the broken node", len(w.bad))
+	}
+
+	w = newWorld(t, sweep.Spec{Tasks: 1000, Expected: 30 * time.Minute})
+	w.usual = time.Minute
+	w.failWhen(func(m *machine, _ uint32) bool { return m.host == "lab" && w.now > 62*time.Minute })
+	w.resubmit(func() time.Duration { return 10 * time.Minute })
+	w.submit("a", 4, time.Hour)
+	w.add("lab", 4)
+	w.run(10 * time.Hour)
+	w.want(0, 2000)
+}
+
+// A large host that was broken for a quarter of an hour is used again, whether or not it is a batch node.
+func TestHealedHostIsUsedAgain(t *testing.T) {
+	for _, walltime := range []time.Duration{0, 4 * time.Hour} {
+		w := newWorld(t, sweep.Spec{Tasks: 3000})
+		w.usual = time.Minute
+		w.failWhen(func(m *machine, _ uint32) bool {
+			return m.host == "large" && w.now > 45*time.Minute && w.now < 62*time.Minute
+		})
+		w.resubmit(func() time.Duration { return 5 * time.Minute })
+		w.submit("small", 2, time.Hour)
+		if walltime == 0 {
+			w.add("large", 32)
+		} else {
+			w.submit("large", 32, walltime)
+		}
+		w.run(2*time.Hour + 10*time.Minute)
+		w.want(0, 6000)
+	}
+}
+
+// The retries of a large host do not all wait for a small one.
+func TestRetriesDoNotQueueAtSmallHost(t *testing.T) {
+	w := newWorld(t, sweep.Spec{Tasks: 640, Retries: 5})
+	w.took = func(*machine, uint32) time.Duration { return 10 * time.Minute }
+	w.exit = func(*machine, uint32, uint32) wire.Exit {
+		if w.rand.IntN(10) == 0 {
+			return fails
+		}
+		return succeeds
+	}
+	w.add("large", 64)
+	w.add("laptop", 1)
+	w.run(3 * time.Hour)
+	w.want(0, 750)
+}
+
+// A check that fails on a broken host is not reported, because that would accuse the guest.
+func TestCheckOnBrokenHost(t *testing.T) {
+	w := newWorld(t, sweep.Spec{Tasks: 200, OwnSites: true, Verify: sweep.Verify{Percent: 50}})
+	w.failWhen(func(m *machine, _ uint32) bool { return m.host == "bad" && w.now > time.Minute })
+	w.addAt("bad", 2)
+	w.addAt("good", 2)
+	w.addAt(wire.GuestSite(1), 8)
+	w.run(time.Hour)
+	if once := slices.Compact(slices.Sorted(slices.Values(w.checks))); len(once) != len(w.checks) || w.d.Summary().Failed > 0 {
+		t.Errorf("%d reports for %d checks: %+v", len(w.checks), len(once), w.d.Summary())
 	}
 }
 

@@ -72,6 +72,48 @@ func TestPilotsDieByChance(t *testing.T) {
 	w.want(0, math.MaxInt)
 }
 
+// No task is blamed for a host that kills its pilots.
+func TestHostKillsPilots(t *testing.T) {
+	w := newWorld(t, sweep.Spec{Tasks: 100})
+	w.took = func(*machine, uint32) time.Duration { return 30 * time.Minute }
+	crash := func() {
+		m := w.submit("bad", 1, 24*time.Hour)
+		w.after(time.Minute, func() { w.end(m, 5*time.Second) })
+	}
+	w.gone = func(*machine) { w.after(time.Minute, crash) }
+	crash()
+	for host := range 4 {
+		w.submit(fmt.Sprint(host), 1, 24*time.Hour)
+	}
+	w.run(14 * time.Hour)
+	w.want(0, math.MaxInt)
+}
+
+// A task that continues from its checkpoints may meet any number of deaths.
+func TestCheckpointedTaskSurvivesDeaths(t *testing.T) {
+	w := newWorld(t, sweep.Spec{Tasks: 1, Checkpoints: true})
+	w.took = func(*machine, uint32) time.Duration { return 20*time.Hour - w.spent[0] }
+	w.gone = func(*machine) {
+		m := w.add("a", 1)
+		w.after(2*time.Hour, func() { w.end(m, time.Minute) })
+	}
+	w.gone(nil)
+	w.run(24 * time.Hour)
+	w.want(0, 11)
+}
+
+// Pilots that need long to join still try a task, instead of being replaced for ever.
+func TestSlowPilotMayTry(t *testing.T) {
+	w := newWorld(t, sweep.Spec{Tasks: 4, Walltime: 50 * time.Minute})
+	w.gone = func(*machine) {
+		w.after(14*time.Minute, func() {
+			w.start(&machine{host: "a", slots: 4, span: corejob.Span{Start: w.now - 13*time.Minute, End: w.now + 47*time.Minute}})
+		})
+	}
+	w.gone(nil)
+	w.run(time.Hour)
+}
+
 // A pilot that gets a signal was killed by its task only if the scheduler says so.
 func TestSchedulerExplainsLoss(t *testing.T) {
 	for _, cause := range []wire.ReasonCode{wire.ReasonPilotMemory, wire.ReasonKillsPilots} {

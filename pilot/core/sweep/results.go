@@ -91,12 +91,20 @@ func (d *Dispatcher) Report(now time.Duration, from wire.NodeID, rep *wire.TaskR
 	if len(p.order) > 2*p.assigned+64 {
 		p.order = slices.DeleteFunc(p.order, func(i uint32) bool { return !d.has(p, i) })
 	}
-	d.review(now, fx)
+
+	// With many pilots, the next Tick reviews the hosts for all their reports together. That is too late for the last
+	// task, because the sweep would have ended.
+	urgent := len(d.active) <= fewPilots || d.waiting() == 0 && p.assigned == 0 && d.Unanswered() == 0
+	if urgent {
+		d.review(now, fx)
+	}
 	if p.pace == 0 && p.took > 0 { // first result: compute the pilot's share without waiting for a Tick
 		d.estimate(now)
 	}
 	d.feed(now, p, fx)
-	d.checkFailures(now, fx)
+	if urgent {
+		d.checkFailures(now, fx)
+	}
 	if len(rep.Bundles) > 0 || rep.Seen == 0 || p.unsent() {
 		d.send(now, p, fx)
 	}
@@ -230,6 +238,9 @@ func (d *Dispatcher) judgeEnd(now time.Duration, p *pilot, e *wire.TaskEnd, fx *
 
 	spoiled := p.host.Faulty() && e.Exit.Why.Code != wire.ReasonOverMemory
 	final := !spoiled && !excused && !d.retry(t, e.Exit.Reason)
+	if final && t.check && int(t.retries) == d.spec.Retries+1 && d.Guests.ownSites && d.judge.HasReference(p.host.Host) {
+		final = false // a broken host must not get a guest accused
+	}
 	d.Hosts.failed(now, p, e, final)
 	if final {
 		d.fails++

@@ -29,6 +29,8 @@ type Spec struct {
 	Checkpoints bool          // a task that is stopped can continue from its checkpoint
 	MoreMemory  bool          // a later job repeats the tasks that run out of memory; see [wire.WorkerOptions.Defers]
 
+	// Proven is set if the command is known to work, so that the sweep never stops because all its tasks fail.
+	Proven bool
 	// Expected is the initial value for [Hosts.Expect].
 	Expected time.Duration
 

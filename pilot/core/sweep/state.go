@@ -321,9 +321,11 @@ func (t *task) failed() bool {
 // A host is a machine on which one or more pilots run.
 type host struct {
 	*blame.Host
-	guest       bool
-	latest      *pilot // the pilot on which a task has last failed
-	faultySince time.Duration
+	guest         bool
+	latest        *pilot // the pilot on which a task has last failed
+	faultySince   time.Duration
+	exclusions    int           // the pilots that were excluded because of the host
+	accompaniedAt time.Duration // when the faulty host was last seen not to be the only one
 }
 
 func (s *state) hostOf(name string) *host {
@@ -336,16 +338,16 @@ func (s *state) hostOf(name string) *host {
 }
 
 // available reports whether p could start tasks if its host were healthy.
-func (p *pilot) available() bool { return p.slots > 0 && !p.silent && !p.spared && !p.late && !p.gone }
+func (p *pilot) available() bool { return p.usable > 0 && !p.late }
 
-// recount updates the number of the host's workers after a change that affects [pilot.available].
+// recount updates the number of the host's workers. A late pilot counts, because it will be replaced.
 func (p *pilot) recount() {
-	p.host.Workers -= p.usable
-	p.usable = 0
-	if p.available() {
-		p.usable = p.slots
+	usable := 0
+	if !p.silent && !p.spared && !p.gone {
+		usable = p.slots
 	}
-	p.host.Workers += p.usable
+	p.host.SetWorkers(p.host.Workers() + usable - p.usable)
+	p.usable = usable
 }
 
 // retire marks p as gone.

@@ -16,10 +16,9 @@ const (
 
 	maxFullRuns = 2 // a task fails when it has outlasted this many whole pilots, unless another site has more time
 
-	// A pilot is fresh for the first tenth of its time. It may have needed freshSlack, or a fifth of its time, to
-	// join the sweep.
+	// A pilot is fresh for a tenth of its time, from its first worker on. A pilot that is older than the sweep must
+	// not have used more than twice that time before.
 	freshShare = 10
-	freshSlack = 30 * time.Second
 )
 
 // A lifetime is the time in which a pilot can run tasks, on the dispatcher's clock.
@@ -27,16 +26,20 @@ type lifetime struct {
 	start      time.Duration // when the pilot got its first worker; 0 until then
 	end        time.Duration // 0 if no limit is known
 	total      time.Duration // the time that the pilot had at its own start
+	young      bool          // the pilot has joined the sweep as early as it could
 	freshUntil time.Duration
 }
 
 func (l *lifetime) limited() bool { return l.end != 0 }
 
-// set records the time that the pilot has reported.
-func (l *lifetime) set(now time.Duration, reported wire.Lifetime) {
-	if reported.Total > 0 && !l.limited() {
-		l.end, l.total = max(now+reported.Left, 1), reported.Total
+// set records the time that the pilot has reported. The sweep has had pilots since began.
+func (l *lifetime) set(now time.Duration, reported wire.Lifetime, began time.Duration) {
+	if reported.Total == 0 || l.limited() {
+		return
 	}
+	l.end, l.total = max(now+reported.Left, 1), reported.Total
+	used := reported.Total - reported.Left
+	l.young = used <= 2*l.total/freshShare || now-used >= began && used <= l.total/2
 }
 
 // begin records that the pilot has workers.
@@ -45,7 +48,7 @@ func (l *lifetime) begin(now time.Duration) {
 		return
 	}
 	l.start = max(now, 1)
-	if used := l.total - (l.end - now); used <= max(l.total/5, freshSlack) {
+	if l.young {
 		l.freshUntil = l.start + l.total/freshShare
 	}
 }
@@ -64,6 +67,7 @@ func (l *lifetime) lasts(now, d time.Duration) bool { return !l.limited() || now
 type timing struct {
 	limit       time.Duration // see Spec.Walltime
 	checkpoints bool
+	began       time.Duration // when the first pilot offered workers
 
 	recent   []time.Duration // durations of the latest successful tasks
 	observed time.Duration   // their percentile; 0 if it must be computed again

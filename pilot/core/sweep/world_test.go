@@ -50,6 +50,7 @@ type world struct {
 	starts   map[uint32]int
 	kills    func(task uint32) bool // the task kills its pilot instead of ending; may be nil
 	gone     func(*machine)         // called when a pilot has ended; may be nil
+	usual    time.Duration          // see [world.failWhen]
 	nextTick time.Duration
 
 	coming int // bundles that are being fetched
