@@ -136,7 +136,7 @@ func (d *Dispatcher) feed(now time.Duration, p *pilot, fx *Effects) {
 	if n > 0 && (p.assigned < p.slots+least || n >= most/2) {
 		d.Guests.queueBackups(now, p, min(n, p.slots))
 		d.assign(now, p, n, d.Hosts.opening.samples(), fx)
-	} else if most > 0 {
+	} else if most > 0 && now >= p.recallDeadline {
 		// Tasks that run again do not wait until the pilot needs more, which may take hours.
 		d.assignFrom(now, p, &d.again, min(p.slots, n+p.slots), false, fx)
 	}
@@ -354,7 +354,7 @@ func (d *Dispatcher) recall(now time.Duration) {
 		}
 	}
 	if richest != nil && richest.recalled == 0 && d.wait.n == 0 {
-		d.recallNewest(now, richest, min(probes, richest.waits()))
+		d.recallTasks(now, richest, d.newest(richest, min(probes, richest.waits()), false))
 	}
 	slices.SortStableFunc(list, func(a, b victim) int { return cmp.Compare(b.over, a.over) })
 	for _, v := range list {
@@ -365,22 +365,29 @@ func (d *Dispatcher) recall(now time.Duration) {
 	}
 }
 
-// recallNewest recalls up to n of the tasks most recently assigned to p, and returns how many it recalled.
+// recallNewest recalls up to n of the tasks that would start last on p, and returns how many it recalled.
 func (d *Dispatcher) recallNewest(now time.Duration, p *pilot, n int) int {
-	if n <= 0 {
-		return 0
-	}
+	list := d.newest(p, n, false)
+	list = append(list, d.newest(p, n-len(list), true)...) // tasks that run again are at the front of the pilot's queue
+	return d.recallTasks(now, p, list)
+}
+
+// newest returns up to n of the tasks most recently assigned to p that can be recalled. It selects either tasks that
+// run again, or the others.
+func (d *Dispatcher) newest(p *pilot, n int, again bool) (list []uint32) {
 	// A surplus check or reserved task is not recalled, because the pilots that lack tasks may all be guests.
 	keepOwn := d.stopped.IsZero() && d.canRun(p)
-	var list []uint32
-	for _, again := range []bool{false, true} { // tasks that run again are at the front of the pilot's queue
-		for at := len(p.order) - 1; at >= 0 && len(list) < n; at-- {
-			i := p.order[at]
-			if t := &d.tasks[i]; t.again == again && d.has(p, i) && !t.recalled && (!t.check && !t.reserved || !keepOwn) {
-				list = append(list, i)
-			}
+	for at := len(p.order) - 1; at >= 0 && len(list) < n; at-- {
+		i := p.order[at]
+		if t := &d.tasks[i]; t.again == again && d.has(p, i) && !t.recalled && (!t.check && !t.reserved || !keepOwn) {
+			list = append(list, i)
 		}
 	}
+	return list
+}
+
+// recallTasks recalls the listed tasks from p, and returns how many it recalled.
+func (d *Dispatcher) recallTasks(now time.Duration, p *pilot, list []uint32) int {
 	taken := d.queueRecall(p, list)
 	for _, i := range taken {
 		d.tasks[i].recalled = true

@@ -87,6 +87,9 @@ func TestHostKillsPilots(t *testing.T) {
 	}
 	w.run(14 * time.Hour)
 	w.want(0, math.MaxInt)
+	if w.orders > 5000 {
+		t.Errorf("%d messages: tasks are recalled for probes that cannot use them", w.orders)
+	}
 }
 
 // A task that continues from its checkpoints may meet any number of deaths.
