@@ -1,6 +1,7 @@
 """Finds the state outside __main__ that the user's program has set up, so that workers can do the same."""
 
 import ast
+import collections
 import contextlib
 import functools
 import logging
@@ -175,6 +176,15 @@ def _modified(path):
     return 0
 
 
+def _assigned_globals(function):
+    """Yields the names that a function declares global, and those whose items it assigns."""
+    for node in ast.walk(function):
+        if isinstance(node, ast.Global):
+            yield from node.names
+        elif isinstance(node, ast.Subscript) and isinstance(node.ctx, ast.Store) and isinstance(node.value, ast.Name):
+            yield node.value.id
+
+
 class _Source:
     """The names that the source of one of the user's modules assigns at import. NAME.ATTRIBUTE is an attribute of a class."""
 
@@ -186,7 +196,15 @@ class _Source:
         self.literals = {}  # the constants that are assigned to each name
         self.computed = set()  # the names that get any other value; * stands for an import of all names
         self.changed = set()  # the names that the program has changed
-        self._scan(ast.parse(_read(self._path)), "")
+        self.setters = {}  # the globals that each function assigns, by its name
+        tree = ast.parse(_read(self._path))
+        self._scan(tree, "")
+
+        self.foreign = []  # each use of a global of another of the user's modules: that module, the name, and whether it assigns
+        for node in ast.walk(tree):
+            other = vars(module).get(getattr(node.value, "id", "")) if isinstance(node, ast.Attribute) else None
+            if _file(other) and not is_library(other):
+                self.foreign.append((other, node.attr, isinstance(node.ctx, ast.Store)))
 
     def _scan(self, parent, prefix):
         for node in ast.iter_child_nodes(parent):
@@ -203,7 +221,9 @@ class _Source:
                 self.computed.add(prefix + (node.asname or node.name.partition(".")[0]))
             elif isinstance(node, (ast.FunctionDef, ast.AsyncFunctionDef, ast.ClassDef)):
                 self.computed.add(prefix + node.name)
-            if not isinstance(node, (ast.FunctionDef, ast.AsyncFunctionDef)):
+            if isinstance(node, (ast.FunctionDef, ast.AsyncFunctionDef)):
+                self.setters.setdefault(node.name, set()).update(_assigned_globals(node))
+            else:
                 self._scan(node, f"{prefix}{node.name}." if isinstance(node, ast.ClassDef) else prefix)
 
     def is_changed(self, name, value, assigned, mentioned):
@@ -233,7 +253,10 @@ class Modules:
         self._count = 0  # of all imported modules
         self._own = []
         self._assigned = set()  # the attributes of imported objects that the main program assigns
-        self._mentioned = set()  # the attributes that it uses at all, and the names that it imports
+        self._mentioned = set()  # the attributes that it uses at all, and the names that it imports or calls
+        self._patched = set()  # the globals that it passes to setattr or vars
+        self._set_by_modules = collections.defaultdict(set)  # the globals of a module that other modules assign, by its id
+        self._used_by_modules = collections.defaultdict(set)  # those that they read or call
         self.reassigned = set()  # the globals that the main program may have assigned since the previous check
         self.loop_variables = set()  # the globals that the main program's for statements assign
         self._parts_read = 0  # of the main program: its cells, or 1 for a script
@@ -249,16 +272,25 @@ class Modules:
         for prefix, module in self._own:
             if prefix not in self._sources or self._sources[prefix].spec is not vars(module).get("__spec__"):  # a reload makes a new spec
                 self._sources[prefix] = _Source(module)
+                for other, name, assigns in self._sources[prefix].foreign:
+                    (self._set_by_modules if assigns else self._used_by_modules)[id(other)].add(name)
+
+        for prefix, module in self._own:
             source = self._sources[prefix]
             entries = dict(vars(module))
             for name, value in list(entries.items()):
                 if type(value) is type and value.__module__ == prefix:
                     known = (key for key in list(vars(value)) if f"{name}.{key}" in source.literals or key in self._assigned)
                     entries.update((f"{name}.{key}", vars(value)[key]) for key in known)
+
+            called = source.setters.keys() & (self._mentioned | self._used_by_modules[id(module)])
+            assigned = self._assigned.union(self._set_by_modules[id(module)], *map(source.setters.get, called))
+            if any(main.get(name) is module for name in self._patched):
+                assigned.update(entries)
             for name, value in entries.items():
                 if not name.endswith("__") and not issubclass(type(value), types.ModuleType):
                     self.values[f"{prefix}:{name}"] = value
-                    if name in source.changed or source.is_changed(name, value, self._assigned, self._mentioned):
+                    if name in source.changed or source.is_changed(name, value, assigned, self._mentioned):
                         source.changed.add(name)  # workers must also see a change back
                         self.changed.append(f"{prefix}:{name}")
                     elif name in source.literals and name not in source.computed:
@@ -283,6 +315,10 @@ class Modules:
                         self._mentioned.add(node.name if isinstance(node, ast.alias) else node.attr)
                     if isinstance(node, ast.Attribute) and isinstance(node.ctx, ast.Store) and getattr(node.value, "id", "") != "self":
                         self._assigned.add(node.attr)
+                    if isinstance(node, ast.Call) and isinstance(node.func, ast.Name):
+                        self._mentioned.add(node.func.id)
+                        if node.func.id in ("setattr", "vars") and node.args:
+                            self._patched.add(getattr(node.args[0], "id", ""))
         return stored
 
 
