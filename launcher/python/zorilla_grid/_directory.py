@@ -19,7 +19,7 @@ CHANGING_EVENTS = frozenset(
     "open os.rename os.remove os.rmdir os.mkdir os.link os.symlink os.chmod os.truncate "
     "os.system os.posix_spawn os.fork subprocess.Popen sqlite3.connect".split()
 )
-OUTWARD_EVENTS = CHANGING_EVENTS - {"os.mkdir"} | {"os.chdir", "os.exec", "os.kill", "socket.connect"}
+OUTWARD_EVENTS = CHANGING_EVENTS - {"os.mkdir"} | {"os.chdir", "os.exec", "os.kill", "socket.connect", "builtins.input", "zorilla.thread"}
 
 
 class Refused(BaseException):
@@ -76,12 +76,14 @@ class Directory:
 
     @contextlib.contextmanager
     def read_only(self):
-        """Makes Python raise Refused when the body writes a file, starts a process or connects, except during an import."""
+        """Makes Python raise Refused when the body acts outside this process, asks for input or starts a thread, except during an import."""
+        start = threading.Thread.start  # not every version of Python has an audit event for it
+        threading.Thread.start = lambda thread: self._audit("zorilla.thread", ()) or start(thread)
         self._reader = threading.get_ident()
         try:
             yield
         finally:
-            self._reader = None
+            self._reader, threading.Thread.start = None, start
 
     def _walk(self, directory):
         try:

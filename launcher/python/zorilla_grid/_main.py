@@ -53,6 +53,15 @@ def _only_binds(statement):
     return isinstance(statement, (ast.Import, ast.ImportFrom))
 
 
+def _statements(text):
+    """Parses a script. Its bare except clauses do not catch Refused, because a loop might then try again for ever."""
+    tree = ast.parse(text)
+    for node in ast.walk(tree):
+        if isinstance(node, ast.ExceptHandler) and not node.type:
+            node.type = ast.copy_location(ast.Name("Exception", ast.Load()), node)
+    return tree.body
+
+
 @contextlib.contextmanager
 def _without_log_files():
     """Discards the records for the log files that the body opens. Afterwards those are opened for appending."""
@@ -96,7 +105,7 @@ class Main:
         failures, flags, path = [], 0, self._module.__file__
         search_path, environment = list(sys.path), dict(os.environ)
         self._globals["__name__"] = "__mp_main__"
-        for statement in ast.parse(text).body:
+        for statement in _statements(text):
             code = compile(ast.Module([statement], []), path, "exec", flags, dont_inherit=True)
             flags |= code.co_flags & __future__.annotations.compiler_flag
             try:
