@@ -108,8 +108,16 @@ class Printer(io.BufferedIOBase):
         self._count = 0
         self.name, self.mode = "<%s>" % stream, "wb"
         self.muted = False
-        self.text = io.TextIOWrapper(self, "utf-8", "backslashreplace", line_buffering=True)
-        setattr(sys, stream, self.text)
+        self.text = self._replaced = None
+        self.install()
+
+    def install(self):
+        """Sets the stream in sys. It replaces a wrapper that the script has set, because the pool prints through that too."""
+        current = getattr(sys, self._stream)
+        if self.text is None or current is not self.text:
+            self._replaced = current  # freeing it could close the descriptor
+            self.text = io.TextIOWrapper(self, "utf-8", "backslashreplace", line_buffering=True)
+            setattr(sys, self._stream, self.text)
 
     def writable(self):
         return True
@@ -352,6 +360,7 @@ class Worker:
         failures = self._main.run_preamble(program["preamble"], self._directory)
         for printer in self._printers:
             printer.end_call()
+            printer.install()
             printer.muted = False
         for failure in failures + self._main.apply_settings(program["settings"]):
             self._channel.send("warning", failure)
