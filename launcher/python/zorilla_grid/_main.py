@@ -93,6 +93,7 @@ class Main:
         self._initialized = set()  # the globals that the initializer has changed; they ignore new versions
         self._roots = root, program["root"]  # of the project, here and on the user's machine
         self._pickler = None
+        self.line = 0  # of the statement that run_preamble has reached
 
     def run_preamble(self, text, directory):
         """Runs the start of the script, as a process of multiprocessing does. Returns a message for each failed statement.
@@ -106,6 +107,7 @@ class Main:
         search_path, environment = list(sys.path), dict(os.environ)
         self._globals["__name__"] = "__mp_main__"
         for statement in _statements(text):
+            self.line = statement.lineno
             code = compile(ast.Module([statement], []), path, "exec", flags, dont_inherit=True)
             flags |= code.co_flags & __future__.annotations.compiler_flag
             try:

@@ -50,6 +50,7 @@ _buffers = _mappings = None  # the modules, which main imports when the version 
 LENGTH = struct.Struct("<Q")
 DISCONNECTED = 75  # exit status when the channel closes; the pool does not blame a call for it
 SLOW = 0.3  # seconds after which the calls queued behind a running call are returned to the pool
+SLOW_PREAMBLE = 60  # seconds after which the user is told that the start of the script has not ended
 MAX_PRINTED = 16 << 20  # limit on the bytes that one call prints, and on the characters of its traceback
 MAX_CACHED = 256 << 20  # bytes of blobs that a worker caches in addition to those of its latest calls
 MIN_CACHED = 8  # number of blobs that a worker caches despite MAX_CACHED, if the disk has room
@@ -357,7 +358,10 @@ class Worker:
         """Makes this process like the user's. Returns the traceback of the initializer if that fails."""
         for printer in self._printers:
             printer.muted = True
+        timer = threading.Timer(SLOW_PREAMBLE, self._warn_of_slow_preamble)
+        timer.start()
         failures = self._main.run_preamble(program["preamble"], self._directory)
+        timer.cancel()
         for printer in self._printers:
             printer.end_call()
             printer.install()
@@ -372,6 +376,10 @@ class Worker:
         finally:
             self._began = None
         return None
+
+    def _warn_of_slow_preamble(self):
+        hint = 'if calls do not depend on that line, move it under if __name__ == "__main__":'
+        self._channel.send("warning", "workers run the start of the script again, and are still at line %d\n  hint: %s" % (self._main.line, hint))
 
     def serve(self, program):
         pid = os.getpid()
