@@ -336,7 +336,8 @@ class Scheduler:
             return
 
         self._setup, self._initializer = setup, initializer
-        needs = self._globals.first_needs(initializer.snapshot, initializer.values[0] is not int, bool(setup["preamble"]))
+        self._globals.initializing = has_initializer = initializer.values[0] is not int
+        needs = self._globals.first_needs(initializer.snapshot, has_initializer, bool(setup["preamble"]))
         if not initializer.start(self._segments, self._globals, needs):
             error = initializer.future.exception()
             hint = "create the object in the initializer; to share a value between calls, return it"
