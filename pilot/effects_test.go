@@ -29,7 +29,7 @@ var effectHandlers = map[string][]string{
 // a function that takes the effects and reads the field. No role may read a field that does not name it.
 func TestEffectsAreHandled(t *testing.T) {
 	t.Parallel()
-	documented := documentedRoles(t, "core", "../overlay/member")
+	documented := documentedRoles(t, "core", "core/job", "core/sweep", "../overlay/member")
 	handled := make(map[string]map[string]bool)
 	for role, dirs := range effectHandlers {
 		handled[role] = effectsReadIn(t, dirs...)
@@ -56,13 +56,13 @@ func TestEffectsAreHandled(t *testing.T) {
 	}
 }
 
-// documentedRoles returns the roles in the field comments of the types named Effects.
+// documentedRoles returns the roles in the field comments of core.Effects and the types that it embeds.
 func documentedRoles(t *testing.T, dirs ...string) map[string][]string {
 	line := regexp.MustCompile(`(?m)^Roles: (.*)\.$`)
 	roles := make(map[string][]string)
 	for node := range syntax(t, dirs) {
 		spec, ok := node.(*ast.TypeSpec)
-		if !ok || spec.Name.Name != "Effects" {
+		if !ok || !slices.Contains([]string{"Effects", "Work", "Transfers"}, spec.Name.Name) {
 			continue
 		}
 		for _, field := range spec.Type.(*ast.StructType).Fields.List {

@@ -11,6 +11,7 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core/job"
 	"github.com/zorilla-grid/zorilla/pilot/core/membership"
+	"github.com/zorilla-grid/zorilla/pilot/core/sweep"
 )
 
 // MaxJobs is how many jobs one node can manage at a time.
@@ -25,9 +26,8 @@ type jobs struct {
 	overlay *member.Node
 	slots   *slots
 
-	fx           *Effects     // pending effects of the node; see [jobs.effects]
-	jobFx        *job.Effects // pending effects of its jobs; see [jobs.jobEffects]
-	primaries    []*primary   // jobs that this node manages, in order of submission
+	fx           *buffer    // nil on an idle node, which saves memory
+	primaries    []*primary // jobs that this node manages, in order of submission
 	next         time.Duration
 	hosted       []*hostedJob  // jobs for which this node runs workers or stores results, in order of arrival
 	turnAt       time.Duration // when takeTurns is due; 0 means never
@@ -316,7 +316,7 @@ func (js *jobs) absorbJob(now time.Duration, p *primary) {
 	if d := jx.Dispersed; d != nil {
 		js.emit(GangDispersed{Job: p.id, Held: d.Held, Missing: d.Missing, Waited: d.Waited, Pause: d.Pause, Idle: p.Counts().Idle})
 	}
-	for _, d := range jx.TasksDone {
+	for _, d := range jx.Done {
 		peer := js.overlay.Describe(d.Node)
 		peer.Site = cmp.Or(peer.Site, d.Site) // the overlay forgets a guest that has left
 		js.emit(TasksDone{p.id, peer, d.Bundle, d.Checks})
@@ -327,11 +327,11 @@ func (js *jobs) absorbJob(now time.Duration, p *primary) {
 		js.emit(SweepNotice{p.id, peer, n.Reason})
 	}
 	jx.Notices = nil
-	for _, a := range jx.TasksAgain { // a verdict may take back a failure that was reported just now
+	for _, a := range jx.Again { // a verdict may take back a failure that was reported just now
 		js.emit(TasksAgain{p.id, js.overlay.Describe(a.Node), a.Ended, a.Reason})
 	}
 	end := jx.Ended
-	jx.Adverts, jx.Updates, jx.Shunned, jx.Ended, jx.Dispersed, jx.TasksAgain, jx.TasksDone = nil, nil, nil, nil, nil, nil, nil
+	jx.Adverts, jx.Updates, jx.Shunned, jx.Ended, jx.Dispersed, jx.Again, jx.Done = nil, nil, nil, nil, nil, nil, nil
 	for _, ad := range adverts {
 		js.advertise(now, p, ad)
 	}
@@ -346,8 +346,8 @@ func (js *jobs) absorbJob(now time.Duration, p *primary) {
 	}
 }
 
-// absorb moves into the node's effects the pending job effects that need no conversion. They include all
-// effects of the jobs for which this node runs workers.
+// absorb acts on the pending effects that any job can have. They include all effects of the jobs for which
+// this node runs workers.
 func (js *jobs) absorb(now time.Duration) {
 	jx := js.jobEffects()
 	for _, s := range jx.Sends {
@@ -358,56 +358,62 @@ func (js *jobs) absorb(now time.Duration) {
 		}
 		js.overlay.Send(s.To, s.Msg)
 	}
+
 	fx := js.effects()
-	fx.RosterWatches = append(fx.RosterWatches, jx.RosterWatches...)
-	fx.Fetches = append(fx.Fetches, jx.Fetches...)
 	for _, start := range jx.Starts {
 		start.LowPriority = js.slots.borrows && js.slots.own.Contended()
 		fx.Starts = append(fx.Starts, start)
 	}
-	fx.Kills = append(fx.Kills, jx.Kills...)
-	fx.Collects = append(fx.Collects, jx.Collects...)
-	fx.Discards = append(fx.Discards, jx.Discards...)
-	fx.Handovers = append(fx.Handovers, jx.Handovers...)
-	fx.PrimaryChanges = append(fx.PrimaryChanges, jx.PrimaryChanges...)
-	fx.TaskBatches = append(fx.TaskBatches, jx.TaskBatches...)
-	fx.InputRequests = append(fx.InputRequests, jx.InputRequests...)
-	fx.DroppedJobs = append(fx.DroppedJobs, jx.DroppedJobs...)
 	if len(jx.Freed) > 0 {
 		js.slots.own.Free(jx.Freed)
 		js.slots.retry(wire.JobID{})
 	}
 	for _, id := range jx.DroppedJobs {
 		js.hosted = slices.DeleteFunc(js.hosted, func(c *hostedJob) bool { return c.id == id })
+		fx.DroppedJobs = append(fx.DroppedJobs, id)
 	}
-	*jx = job.Effects{}
-	if len(js.hosted) == 0 && len(js.primaries) == 0 {
-		js.jobFx = nil
-	}
+	jx.Sends, jx.Starts, jx.Freed, jx.DroppedJobs = nil, nil, nil, nil
 }
 
-// effects returns the node's pending effects, which [Node.Ready] returns to its caller. They are allocated
-// on demand, so that an idle node uses no memory for them.
-func (js *jobs) effects() *Effects {
+// A buffer collects a node's effects until [Node.Ready] returns them.
+type buffer struct {
+	node Effects
+	jobs job.Effects
+}
+
+func (js *jobs) buffer() *buffer {
 	if js.fx == nil {
-		js.fx = new(Effects)
+		js.fx = new(buffer)
 	}
 	return js.fx
+}
+
+// effects returns the part of the buffer to which this package appends.
+func (js *jobs) effects() *Effects { return &js.buffer().node }
+
+// jobEffects returns the part of the buffer to which the jobs' state machines append.
+func (js *jobs) jobEffects() *job.Effects { return &js.buffer().jobs }
+
+// takeEffects removes and returns the effects for the shell.
+func (js *jobs) takeEffects() (fx Effects) {
+	b := js.fx
+	if b == nil {
+		return fx
+	}
+
+	fx, b.node = b.node, Effects{}
+	fx.Work, b.jobs.Work = b.jobs.Work, job.Work{}
+	fx.Transfers, b.jobs.Transfers = b.jobs.Transfers, sweep.Transfers{}
+	if len(js.hosted) == 0 && len(js.primaries) == 0 {
+		js.fx = nil
+	}
+	return fx
 }
 
 // emit emits an event for the user of the node.
 func (js *jobs) emit(e Event) {
 	fx := js.effects()
 	fx.Events = append(fx.Events, e)
-}
-
-// jobEffects returns the buffer to which the jobs' state machines append their effects. It is allocated on
-// demand, so that an idle node uses no memory for it.
-func (js *jobs) jobEffects() *job.Effects {
-	if js.jobFx == nil {
-		js.jobFx = new(job.Effects)
-	}
-	return js.jobFx
 }
 
 // Cancel ends a job that this node manages, with the given outcome. If graceful is true, the workers get

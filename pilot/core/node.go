@@ -12,6 +12,7 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core/job"
 	"github.com/zorilla-grid/zorilla/pilot/core/membership"
+	"github.com/zorilla-grid/zorilla/pilot/core/sweep"
 )
 
 // Defaults of a Config.
@@ -76,8 +77,9 @@ type Leave struct {
 // before the next input. It must not block: slow work runs in the background and reports its outcome with
 // the method that the field's comment names.
 //
-// The shell handles the fields in the order of their declaration, and the elements of a slice in their
-// order. The one exception is RosterWatches.
+// The shell handles the elements of a slice in their order. It handles RosterWatches first, and then the
+// effects of the overlay. A pilot continues with Fetches, PrimaryChanges, TaskBatches, Quotas, Starts, Kills,
+// Discards, Handovers, Membership, DroppedJobs and Clean, in this order. Leave is last.
 //
 // Each comment ends with the roles whose shell must handle the field. "all" means that package agent
 // handles it for every role. A test in package pilot checks these lines against the code.
@@ -85,24 +87,9 @@ type Effects struct {
 	// The effects of the overlay come first: routes, links and messages.
 	member.Effects
 
-	// RosterWatches are the jobs whose worker locations the node must track until the job is dropped.
-	// The shell handles them before it sends any message. Only a pilot gets them.
-	// Roles: all.
-	RosterWatches []job.RosterWatch
-
-	// Fetches are the file sets to download for jobs. Each is answered with [Node.Fetched].
-	// Roles: pilot.
-	Fetches []Fetch
-
-	// PrimaryChanges name the nodes that manage a sweep from now on. Later requests for the
-	// sweep's files, packages and reverse ports go to them.
-	// Roles: pilot.
-	PrimaryChanges []PrimaryChange
-
-	// TaskBatches are the tasks to queue for a sweep's workers, or to take back from that queue.
-	// Each queued task is answered once, in a bundle passed to [Node.TasksEnded].
-	// Roles: pilot.
-	TaskBatches []TaskBatch
+	// The state machines of jobs and sweeps append these effects themselves.
+	job.Work
+	sweep.Transfers
 
 	// Quotas limit the number of a sweep's workers. Those over the limit exit between two tasks.
 	// Roles: pilot.
@@ -112,20 +99,6 @@ type Effects struct {
 	// starts, and in any case with [Node.Exited].
 	// Roles: pilot.
 	Starts []Start
-
-	// Kills are the workers to stop. Their exit is reported with [Node.Exited], like any other.
-	// Roles: pilot.
-	Kills []Kill
-
-	// Discards are the bundles that are no longer needed. The shell removes them, and for a worker also its
-	// working directory. Every worker that was started is discarded once it has exited.
-	// Roles: pilot, hub.
-	Discards []wire.BundleID
-
-	// Handovers are the bundles to give to the site's hub. The shell retries until the hub has
-	// them or they are discarded. Each is answered with [Node.Handed].
-	// Roles: pilot.
-	Handovers []Handover
 
 	// Membership holds the membership events and answers to pass to the workers on this node.
 	// Roles: pilot.
@@ -147,19 +120,9 @@ type Effects struct {
 	// Roles: hub.
 	Appointments []Appointment
 
-	// InputRequests ask for the file set with the inputs of a batch of tasks. Each is answered
-	// with [Node.Prepared].
-	// Roles: launcher, hub.
-	InputRequests []InputRequest
-
 	// Takeovers are the sweeps that this node now manages in place of their launcher. The shell logs them.
 	// Roles: all.
 	Takeovers []wire.JobID
-
-	// Collects are the bundles to download. Each is answered with [Node.Collected] or
-	// [Node.Retained]. Only the primary of a job gets them.
-	// Roles: all.
-	Collects []Collect
 
 	// Events are to be reported to the user of this node.
 	// Roles: all.
@@ -202,13 +165,7 @@ func New(cfg Config, now time.Duration) *Node {
 
 // Ready returns the effects that have accumulated since the last call of Ready.
 func (n *Node) Ready() Effects {
-	var fx Effects
-	if n.jobs.fx != nil {
-		fx, *n.jobs.fx = *n.jobs.fx, Effects{}
-		if n.jobs.jobFx == nil {
-			n.jobs.fx = nil
-		}
-	}
+	fx := n.jobs.takeEffects()
 	fx.Effects = n.overlay.Ready()
 	return fx
 }

@@ -24,6 +24,7 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/agent"
 	"github.com/zorilla-grid/zorilla/pilot/core"
+	"github.com/zorilla-grid/zorilla/pilot/core/job"
 	"github.com/zorilla-grid/zorilla/pilot/core/sweep"
 	"github.com/zorilla-grid/zorilla/pilot/executor/install"
 	"github.com/zorilla-grid/zorilla/pilot/host/sessiondir"
@@ -151,7 +152,7 @@ func (s *sweepTest) key(slot int) wire.Key {
 func (s *sweepTest) sendBatch(recall bool, first, count int) {
 	s.batches++
 	b := wire.Batch{Seq: s.batches, Attempt: 1, Recall: recall, Ranges: []wire.Range{{First: uint32(first), Count: uint32(count)}}}
-	s.x.Apply(s.Context(), core.Effects{TaskBatches: []core.TaskBatch{{Job: s.job, Batch: b}}})
+	s.x.Apply(s.Context(), core.Effects{Transfers: sweep.Transfers{TaskBatches: []core.TaskBatch{{Job: s.job, Batch: b}}}})
 }
 
 // awaitEnds waits until n tasks have ended. It returns them sorted by index, and the result directory of each.
@@ -374,7 +375,7 @@ func TestTasksRecalled(t *testing.T) {
 	if got, want := exits(ends), "2:drained:0 3:drained:0"; got != want {
 		t.Errorf("recalled tasks ended as %s, want %s", got, want)
 	}
-	s.x.Apply(t.Context(), core.Effects{Kills: []core.Kill{{Key: s.key(0)}}})
+	s.x.Apply(t.Context(), core.Effects{Work: job.Work{Kills: []core.Kill{{Key: s.key(0)}}}})
 	ends, places := s.awaitEnds(1)
 	if got, want := exits(ends), "0:drained:0"; got != want {
 		t.Errorf("the task that ran ended as %s, want %s", got, want)
@@ -436,7 +437,7 @@ func TestTasksFiles(t *testing.T) {
 	}
 	s.library.Add(s.job, set)
 	own := wire.Batch{Seq: 1, Attempt: 1, Ranges: []wire.Range{{Count: 2}}, Root: set.Name().Root, Times: set.Name().Times}
-	s.x.Apply(t.Context(), core.Effects{TaskBatches: []core.TaskBatch{{Job: s.job, Batch: own}}})
+	s.x.Apply(t.Context(), core.Effects{Transfers: sweep.Transfers{TaskBatches: []core.TaskBatch{{Job: s.job, Batch: own}}}})
 	s.sendBatch(false, 2, 1)
 	ends, places := s.awaitEnds(3)
 	if got, want := exits(ends), "0:exited:0 1:exited:0 2:exited:0"; got != want {
@@ -548,7 +549,7 @@ func TestTasksWaitForDiskSpace(t *testing.T) {
 		t.Fatalf("a task ran although the disk is full: %+v", b)
 	case <-time.After(diskCheckInterval / 4): // a task that is not held back ends within milliseconds
 	}
-	s.x.Apply(t.Context(), core.Effects{Discards: []wire.BundleID{{Job: s.job, Seq: 1}}})
+	s.x.Apply(t.Context(), core.Effects{Transfers: sweep.Transfers{Discards: []wire.BundleID{{Job: s.job, Seq: 1}}}})
 	if ends, _ := s.awaitEnds(1); exits(ends) != "1:exited:1" {
 		t.Errorf("the task ended as %s, want its own exit status", exits(ends))
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/agent"
 	"github.com/zorilla-grid/zorilla/pilot/core"
+	"github.com/zorilla-grid/zorilla/pilot/core/sweep"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
@@ -32,7 +33,7 @@ func TestHolderRemovesStoreWithLastBundle(t *testing.T) {
 	worker := wire.Key{Job: job, Attempt: 1}.Bundle()
 	first, second := wire.BundleID{Job: job, Seq: 1}, wire.BundleID{Job: job, Seq: 2}
 	for name, last := range map[string]core.Effects{
-		"discarded": {Discards: []wire.BundleID{second}},
+		"discarded": {Transfers: sweep.Transfers{Discards: []wire.BundleID{second}}},
 		"dropped":   {DroppedJobs: []wire.JobID{job}},
 	} {
 		k := &holder{ctx: t.Context(), dir: t.TempDir(), agent: agent.New(nil, nil), jobs: make(map[wire.JobID]*heldJob)}
@@ -45,7 +46,7 @@ func TestHolderRemovesStoreWithLastBundle(t *testing.T) {
 		}
 		release()
 
-		k.apply(core.Effects{Discards: []wire.BundleID{worker, first, first}})
+		k.apply(core.Effects{Transfers: sweep.Transfers{Discards: []wire.BundleID{worker, first, first}}})
 		k.busy.Wait()
 		if _, err := os.Stat(j.dir); err != nil {
 			t.Errorf("%s: the store is gone although a bundle is undelivered: %v", name, err)

@@ -119,7 +119,7 @@ func (w *world) notify(rank uint32, e core.WorkerChanged) {
 func (w *world) worker(p *member, rank uint32) *Worker {
 	ctx := w.t.Context()
 	w.notify(rank, core.WorkerChanged{Change: jobs.Granted, Peer: wire.Peer{ID: p.ep.ID()}, Placement: jobs.Placement{Network: wire.NetworkJob, Size: 3}})
-	p.rosters.Apply(ctx, p.ep, &core.Effects{RosterWatches: []jobs.RosterWatch{{Job: testJob, Primary: w.primary.ep.ID()}}})
+	p.rosters.Apply(ctx, p.ep, &core.Effects{Work: jobs.Work{RosterWatches: []jobs.RosterWatch{{Job: testJob, Primary: w.primary.ep.ID()}}}})
 	r := p.rosters.Job(testJob)
 	must(r.Wait(ctx, func(t *roster.Table) bool { return t.Member(int(rank)).State == roster.Live }))
 	worker := must(p.Join(r, wire.Attempt{Rank: rank, Attempt: 1}, Options{}))

@@ -118,7 +118,7 @@ func (w *world) start() {
 		w.grant(rank, p, "das")
 	}
 	for _, p := range w.pilots {
-		p.Apply(w.t.Context(), p.ep, &core.Effects{RosterWatches: []job.RosterWatch{{Job: testJob, Primary: w.primary.ep.ID()}}})
+		p.Apply(w.t.Context(), p.ep, &core.Effects{Work: job.Work{RosterWatches: []job.RosterWatch{{Job: testJob, Primary: w.primary.ep.ID()}}}})
 		<-time.After(time.Millisecond)
 	}
 }

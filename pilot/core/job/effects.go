@@ -7,13 +7,6 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/core/sweep"
 )
 
-// Send is a message to pass to the transport. If there is no link to To, the agent opens one, directly or
-// through hubs, and reports it to the node. Until then the agent may drop messages for To.
-type Send struct {
-	To  wire.NodeID
-	Msg wire.Message // must not be modified: other Sends may share it
-}
-
 // Fetch asks the agent to download a job's files. The agent reports the outcome once.
 type Fetch struct {
 	Job   wire.JobID
@@ -91,36 +84,51 @@ type Dispersed struct {
 	Pause   time.Duration // delay before the gang retries
 }
 
-// Effects lists the actions that a state machine of this package requests. Methods append to the Effects
-// that they are given.
-type Effects struct {
-	Sends         []Send
+// Work holds the effects of a [Pilot] that reach the node's shell unchanged, as a part of core.Effects, which
+// explains the lines about roles.
+type Work struct {
+	// RosterWatches are the jobs whose worker locations the node must track until the job is dropped.
+	// The shell handles them before it sends any message. Only a pilot gets them.
+	// Roles: all.
 	RosterWatches []RosterWatch
-	Fetches       []Fetch
-	Starts        []Start
-	Kills         []Kill
-	Collects      []Collect
-	Discards      []wire.BundleID
-	DroppedJobs   []wire.JobID   // jobs whose files can be removed
-	Freed         []int          // slots that workers no longer use
-	Adverts       []*wire.Advert // requests for slots to send
-	Updates       []Update
-	Shunned       []Shunned
-	Sandboxed     []Sandboxed
-	Ended         *End
 
-	Dispersed *Dispersed
-	Handovers []Handover
+	// Fetches are the file sets to download for jobs. Each is answered with Node.Fetched.
+	// Roles: pilot.
+	Fetches []Fetch
 
-	// The following effects concern sweeps.
+	// PrimaryChanges name the nodes that manage a sweep from now on. Later requests for the
+	// sweep's files, packages and reverse ports go to them.
+	// Roles: pilot.
 	PrimaryChanges []PrimaryChange
-	TaskBatches    []sweep.TaskBatch
-	InputRequests  []sweep.InputRequest
-	TasksDone      []sweep.Done
-	TasksAgain     []sweep.Again
-	Notices        []sweep.Notice
+
+	// Kills are the workers to stop. Their exit is reported with Node.Exited, like any other.
+	// Roles: pilot.
+	Kills []Kill
+
+	// Handovers are the bundles to give to the site's hub. The shell retries until the hub has
+	// them or they are discarded. Each is answered with Node.Handed.
+	// Roles: pilot.
+	Handovers []Handover
+}
+
+// Effects lists the actions that a state machine of this package requests. Methods append to the Effects
+// that they are given, and pass the same buffer on to package sweep. The node acts on all fields other than
+// those of [Work] and [sweep.Transfers].
+type Effects struct {
+	Work
+	sweep.Effects
+
+	Starts      []Start
+	DroppedJobs []wire.JobID   // jobs whose files can be removed
+	Freed       []int          // slots that workers no longer use
+	Adverts     []*wire.Advert // adverts to sign and send
+	Updates     []Update
+	Shunned     []Shunned
+	Sandboxed   []Sandboxed
+	Dispersed   *Dispersed
+	Ended       *End
 }
 
 func (fx *Effects) send(to wire.NodeID, m wire.Message) {
-	fx.Sends = append(fx.Sends, Send{to, m})
+	fx.Sends = append(fx.Sends, sweep.Send{To: to, Msg: m})
 }

@@ -13,19 +13,18 @@ func (c *Pilot) Tasks(now time.Duration, m *wire.Tasks, fx *Effects) {
 	c.withQueue(fx, func(sx *sweep.Effects) { c.queue.Tasks(now, m, sx) })
 }
 
-// withQueue calls do, which operates on the task queue, and adds its effects to fx. It does nothing if the
+// withQueue calls do, which operates on the task queue, and sends its reports. It does nothing if the
 // job is not a sweep.
 func (c *Pilot) withQueue(fx *Effects, do func(sx *sweep.Effects)) {
 	if c.queue == nil {
 		return
 	}
-	var sx sweep.Effects
-	do(&sx)
-	for _, r := range sx.Reports {
+
+	do(&fx.Effects)
+	for _, r := range fx.Reports {
 		fx.send(c.primary, r)
 	}
-	fx.TaskBatches = append(fx.TaskBatches, sx.TaskBatches...)
-	fx.Discards = append(fx.Discards, sx.Discards...)
+	fx.Reports = nil
 }
 
 // TasksEnded records the executor's next bundle of task results.

@@ -105,25 +105,22 @@ func (s *Sweep) dispatch(now time.Duration, fx *Effects, do func(*sweep.Effects)
 	if p.end != nil {
 		return
 	}
-	var sx sweep.Effects
-	do(&sx)
-	for _, o := range sx.Orders {
-		fx.send(o.To, o.Msg)
+
+	do(&fx.Effects)
+	if s.IsManager() { // only the launcher records results
+		fx.Again, fx.Done, fx.Notices = nil, nil, nil
 	}
-	fx.InputRequests = append(fx.InputRequests, sx.InputRequests...)
-	fx.Collects = append(fx.Collects, sx.Collects...)
-	if !s.IsManager() { // only the launcher records results
-		fx.TasksAgain = append(fx.TasksAgain, sx.Again...)
-		fx.TasksDone = append(fx.TasksDone, sx.Done...)
-		fx.Notices = append(fx.Notices, sx.Notices...)
-	}
-	for _, b := range sx.Broken {
+
+	// Dismissing a pilot calls dispatch again.
+	broken, released := fx.Broken, fx.Released
+	fx.Broken, fx.Released = nil, nil
+	for _, b := range broken {
 		if m := p.pilots.byID[b.Node]; m != nil {
 			p.shun(now, m, b.Reason, fx)
 			s.dismiss(now, m, b.Reason, fx)
 		}
 	}
-	for _, r := range sx.Released {
+	for _, r := range released {
 		if m := p.pilots.byID[r.Node]; m != nil {
 			s.dismiss(now, m, r.Reason, fx)
 			fx.send(m.id, &wire.Refuse{Job: p.spec.ID, Epoch: p.epoch, Backoff: p.spec.Lease, Final: r.Reason})

@@ -246,7 +246,7 @@ func TestClaimedResults(t *testing.T) {
 		stranger := wire.NodeID{77}
 		rep := &wire.TaskReport{Job: job, Term: 1, Life: 1, Bundles: []wire.Bundle{{Seq: 1, Ended: forged}}}
 		w.d.Report(w.now, stranger, rep, &fx)
-		if len(fx.Collects)+len(fx.Done)+len(fx.Orders) > 0 {
+		if len(fx.Collects)+len(fx.Done)+len(fx.Sends) > 0 {
 			t.Errorf("the report of an unknown node had effects: %+v", fx)
 		}
 		w.d.Report(w.now, liar.id, rep, &fx)

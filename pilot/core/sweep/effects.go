@@ -79,25 +79,47 @@ type Notice struct {
 	Reason wire.Reason
 }
 
-// Order is a message to a pilot.
-type Order struct {
+// Send is a message to pass to the transport. If there is no link to To, the agent opens one, directly or
+// through hubs, and reports it to the node. Until then the agent may drop messages for To.
+type Send struct {
 	To  wire.NodeID
-	Msg *wire.Tasks
+	Msg wire.Message // must not be modified: other Sends may share it
+}
+
+// Transfers are the effects that move tasks and results. They reach the node's shell unchanged, as a part of
+// core.Effects, which explains the lines about roles.
+type Transfers struct {
+	// TaskBatches are the tasks to queue for a sweep's workers, or to take back from that queue.
+	// Each queued task is answered once, in a bundle passed to Node.TasksEnded.
+	// Roles: pilot.
+	TaskBatches []TaskBatch
+
+	// Discards are the bundles that are no longer needed. The shell removes them, and for a worker also its
+	// working directory. Every worker that was started is discarded once it has exited.
+	// Roles: pilot, hub.
+	Discards []wire.BundleID
+
+	// InputRequests ask for the file set with the inputs of a batch of tasks. Each is answered
+	// with Node.Prepared.
+	// Roles: launcher, hub.
+	InputRequests []InputRequest
+
+	// Collects are the bundles to download. Each is answered with Node.Collected or
+	// Node.Retained. Only the primary of a job gets them.
+	// Roles: all.
+	Collects []Collect
 }
 
 // Effects holds the actions that a [Dispatcher] or a [Queue] requests. Their methods append to the Effects
 // that the caller passes.
 type Effects struct {
-	Orders        []Order
-	InputRequests []InputRequest
-	Collects      []Collect
-	Done          []Done
-	Again         []Again
-	Broken        []Broken
-	Released      []Released
-	Notices       []Notice
+	Transfers
 
-	Reports     []*wire.TaskReport // messages for the sweep's managing node
-	TaskBatches []TaskBatch
-	Discards    []wire.BundleID // bundles that the launcher has stored
+	Sends    []Send
+	Reports  []*wire.TaskReport // messages for the sweep's primary
+	Done     []Done
+	Again    []Again
+	Broken   []Broken
+	Released []Released
+	Notices  []Notice
 }

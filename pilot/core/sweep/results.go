@@ -41,7 +41,7 @@ func (d *Dispatcher) send(now time.Duration, p *pilot, fx *Effects) {
 	}
 	p.due = now + p.backoff
 	p.announced, p.ackAt = p.delivered, 0
-	fx.Orders = append(fx.Orders, Order{p.id, m})
+	fx.Sends = append(fx.Sends, Send{p.id, m})
 }
 
 // Report handles a pilot's report and answers it.

@@ -282,7 +282,7 @@ func (w *world) dismiss(m *machine) {
 }
 
 func (w *world) apply(fx *sweep.Effects) {
-	for _, o := range fx.Orders {
+	for _, o := range fx.Sends {
 		w.orders++
 		m := w.machine(o.To)
 		b := wire.Encode(o.Msg)
