@@ -17,5 +17,8 @@
 // Only the primary writes the table, so pilots use it to decide which nodes belong to the job.
 // While the primary is unreachable, the last table stays valid.
 //
+// The primary of a running job can change, and may itself run workers. A new primary starts with an empty table.
+// Workers keep the entry of each rank, and the address of each pilot, until the new table has them.
+//
 // Sweeps and jobs of one worker have no roster.
 package roster

@@ -11,7 +11,7 @@ import (
 func TestHostilePrimary(t *testing.T) {
 	for _, m := range hostile.Messages(t) {
 		c := hostile.NewConn(m, m)
-		new(Roster).receive(t.Context(), c)
+		new(source).receive(t.Context(), c)
 		if _, err := wire.ReadFrame(c, 0); err != nil {
 			t.Errorf("receive continued to read after a %T", m)
 		}

@@ -2,7 +2,7 @@ package roster
 
 import (
 	"context"
-	"strings"
+	"slices"
 	"sync"
 
 	"github.com/zorilla-grid/zorilla/overlay/transport"
@@ -37,32 +37,60 @@ func (n *Node) Apply(ctx context.Context, ep *transport.Endpoint, fx *core.Effec
 		switch e := e.(type) {
 		case core.WorkerChanged:
 			if e.Placement.Network != "" {
-				n.add(ctx, ep, e.Key.Job).granted(e)
-			} else if j := n.Job(e.Key.Job); j != nil && e.Change >= job.Exited {
-				j.ended(e)
+				j := n.add(ctx, ep, e.Key.Job)
+				n.setPrimary(j, ep.ID())
+				j.currentSource().granted(e)
+			} else if j := n.Job(e.Key.Job); j != nil && j.leading && e.Change >= job.Exited {
+				j.currentSource().ended(e)
 			}
 		case core.JobEnded:
-			n.drop(e.Job)
-		}
-	}
-	for _, f := range fx.RosterWatches {
-		j := n.add(ctx, ep, f.Job)
-		if j.unfollow != nil {
-			if j.Primary() == f.Primary {
-				continue
+			if j := n.Job(e.Job); j != nil && j.watched {
+				j.leading = false
+			} else {
+				n.drop(e.Job)
 			}
-			j.unfollow()
 		}
-		j.setPrimary(f.Primary)
-		ctx, cancel := context.WithCancel(j.ctx)
-		j.unfollow = cancel
-		n.following.Go(func() { j.follow(ctx, f.Primary, n.hello(j)) })
 	}
+
+	for i, w := range fx.RosterWatches {
+		superseded := slices.ContainsFunc(fx.RosterWatches[i+1:], func(later job.RosterWatch) bool { return later.Job == w.Job })
+		if superseded {
+			continue
+		}
+		j := n.add(ctx, ep, w.Job)
+		n.setPrimary(j, w.Primary)
+		if !j.watched {
+			j.watched = true
+			n.follow(j)
+		}
+	}
+
 	for _, id := range fx.DroppedJobs {
-		if j := n.Job(id); j != nil && j.Primary() != ep.ID() {
+		if j := n.Job(id); j != nil && j.watched && j.leading {
+			j.watched = false // the other pilots still need the table
+		} else {
 			n.drop(id)
 		}
 	}
+}
+
+// setPrimary makes a roster take its table from a primary, which may be this node.
+func (n *Node) setPrimary(j *Roster, primary wire.NodeID) {
+	j.leading = primary == j.Self()
+	if j.Primary() == primary {
+		return
+	}
+
+	j.replaceSource(primary)
+	if j.watched {
+		n.follow(j)
+	}
+}
+
+// follow starts to receive the table from the roster's current primary.
+func (n *Node) follow(j *Roster) {
+	src := j.currentSource()
+	n.following.Go(func() { src.follow(j.hello()) })
 }
 
 // Wait waits for the goroutines that Apply started. The context passed to Apply must have ended.
@@ -76,9 +104,8 @@ func (n *Node) add(ctx context.Context, ep *transport.Endpoint, id wire.JobID) *
 	}
 	j := n.jobs[id]
 	if j == nil {
-		j = newRoster(id)
-		j.ep, j.primary = ep, ep.ID()
-		j.ctx, j.cancel = context.WithCancel(ctx)
+		j = newRoster(ctx, ep, id)
+		j.hello = sync.OnceValue(func() hello { return n.hello(j) })
 		n.jobs[id] = j
 	}
 	return j
@@ -91,45 +118,4 @@ func (n *Node) drop(id wire.JobID) {
 		j.cancel()
 		delete(n.jobs, id)
 	}
-}
-
-// granted records that a worker was assigned to a pilot. It runs on the node that manages the job.
-func (j *Roster) granted(e core.WorkerChanged) {
-	j.change(func() bool {
-		j.network = e.Placement.Network
-		j.members = grow(j.members, e.Placement.Size)
-		p := j.pilots[e.Peer.ID]
-		if p == nil {
-			p = &Pilot{Node: e.Peer.ID, Hub: e.Placement.Hub, Site: e.Peer.Site, Host: hostName(e.Peer.Name)}
-			j.pilots[p.Node] = p
-		}
-		j.members[e.Key.Rank] = Member{e.Key.Attempt, Live, p}
-		return true
-	})
-}
-
-// hostName sanitizes a host name reported by a pilot, so that it is safe in the files and variables of
-// other sites.
-func hostName(name string) string {
-	return strings.Map(func(r rune) rune {
-		if r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || r == '.' || r == '-' {
-			return r
-		}
-		return '_'
-	}, strings.TrimLeft(name, "-"))
-}
-
-// ended records that a worker has ended or was lost. It runs on the node that manages the job.
-func (j *Roster) ended(e core.WorkerChanged) {
-	j.change(func() bool {
-		switch m := &j.members[e.Key.Rank]; {
-		case m.State != Live || m.Attempt != e.Key.Attempt:
-		case e.Change == job.Lost:
-			m.State = Lost
-			j.dismissRelay(m.Pilot)
-		default:
-			m.State = Ended
-		}
-		return e.Change == job.Lost // after a normal end, the worker's own pilot refuses connections to it
-	})
 }

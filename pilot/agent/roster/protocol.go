@@ -67,50 +67,55 @@ func (n *Node) Serve(ctx context.Context, s *transport.Stream, h *hello) {
 	if j == nil {
 		return
 	}
+
+	src := j.currentSource()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	defer context.AfterFunc(j.ctx, s.Reset)()
+	defer context.AfterFunc(src.ctx, s.Reset)()
 	reading.Go(func() {
 		defer cancel()
 		_, _ = s.Read(make([]byte, 1)) // blocks until the stream ends
 	})
-	if j.Primary() != j.Self() {
-		if j.mayRelayTo(ctx, peer) {
-			j.send(ctx, s, false)
+
+	if src.primary != j.Self() {
+		forRelay := h.Address == "" // otherwise the peer takes this node for the primary
+		if forRelay && src.mayRelayTo(ctx, peer) {
+			src.send(ctx, s, false)
 		}
 		return
 	}
-	if !j.recordHello(peer.ID, *h) {
+
+	if !src.recordHello(peer.ID, *h) {
 		return
 	}
 	toGuest := wire.IsGuest(peer.Site)
-	f := j.addFollower(ctx, peer.ID, h.Direct || toGuest)
-	defer j.removeFollower(f)
+	f := src.addFollower(ctx, peer.ID, h.Direct || toGuest)
+	defer src.removeFollower(f)
 	if f.relay != nil {
-		j.refer(f, s)
+		src.refer(f, s)
 	} else {
-		j.send(f.ctx, s, toGuest)
+		src.send(f.ctx, s, toGuest)
 	}
 }
 
 // recordHello records the address, port and host name that a pilot reports. It returns false if the address is
 // invalid or the pilot was never granted a worker.
-func (j *Roster) recordHello(node wire.NodeID, h hello) (known bool) {
+func (src *source) recordHello(node wire.NodeID, h hello) (known bool) {
 	if a, err := netip.ParseAddr(h.Address); err != nil || a.Zone() != "" {
 		return false
 	}
-	j.change(func() bool {
-		old := j.pilots[node]
+	src.change(func() bool {
+		old := src.pilots[node]
 		known = old != nil
 		if !known || old.Address != "" {
 			return false
 		}
 		p := *old
 		p.Address, p.Port, p.Host = h.Address, h.Port, cmp.Or(p.Host, hostName(wire.Clip(h.Host, wire.MaxName)))
-		j.pilots[node] = &p
-		for i := range j.members {
-			if j.members[i].Pilot == old {
-				j.members[i].Pilot = &p
+		src.pilots[node] = &p
+		for i := range src.members {
+			if src.members[i].Pilot == old {
+				src.members[i].Pilot = &p
 			}
 		}
 		return true
@@ -119,15 +124,17 @@ func (j *Roster) recordHello(node wire.NodeID, h hello) (known bool) {
 }
 
 // send writes the table, and then each change of it, until ctx ends. A guest gets no addresses.
-func (j *Roster) send(ctx context.Context, w io.Writer, toGuest bool) {
+func (src *source) send(ctx context.Context, w io.Writer, toGuest bool) {
 	sentTable := new(Table)
 	for {
-		t, changed := j.Table()
-		if t.version != sentTable.version && writeTable(w, sentTable, t, toGuest) != nil {
-			return
+		t, changed := src.Table()
+		if t != sentTable && t.Network != "" {
+			if writeTable(w, sentTable, t, toGuest) != nil {
+				return
+			}
+			sentTable = t
 		}
-		sentTable = t
-		backoff.Sleep(ctx, j.betweenUpdates())
+		backoff.Sleep(ctx, src.betweenUpdates())
 		select {
 		case <-changed:
 		case <-ctx.Done():
@@ -171,13 +178,13 @@ func hideAddresses(list []entry) {
 
 // betweenUpdates returns the pause after an update. A relay needs none, because the primary has paced the
 // updates.
-func (j *Roster) betweenUpdates() time.Duration {
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	if j.signature != nil {
+func (src *source) betweenUpdates() time.Duration {
+	src.mu.Lock()
+	defer src.mu.Unlock()
+	if src.received != nil {
 		return 0
 	}
-	return min(time.Duration(len(j.pilots))*(pausePerPilot+time.Duration(len(j.members))*pausePerRank), maxPause)
+	return min(time.Duration(len(src.pilots))*(pausePerPilot+time.Duration(len(src.members))*pausePerRank), maxPause)
 }
 
 // difference returns the entries that have changed between two tables.
@@ -206,19 +213,23 @@ func (n *Node) hello(j *Roster) hello {
 	return h
 }
 
-// follow keeps the local table of worker locations equal to the table on the job's managing node, until
-// ctx ends.
-func (j *Roster) follow(ctx context.Context, primary wire.NodeID, h hello) {
-	if primary == j.Self() {
-		j.recordHello(primary, h)
+// follow reports this pilot's address to the primary, and keeps the table equal to the primary's until the
+// source is closed.
+func (src *source) follow(h hello) {
+	ctx, primary := src.ctx, src.primary
+	if primary == src.ep.ID() {
+		if _, err := src.Wait(ctx, func(*Table) bool { return src.pilot(primary) != nil }); err == nil {
+			src.recordHello(primary, h)
+		}
 		return
 	}
+
 	for wait := followBackoff.First; ctx.Err() == nil; wait = followBackoff.Next(wait) {
-		s, err := transport.Send(ctx, j.ep, primary, wire.StreamRoster, &h)
+		s, err := transport.Send(ctx, src.ep, primary, wire.StreamRoster, &h)
 		if err == nil {
 			opened := time.Now()
 			stop := context.AfterFunc(ctx, s.Reset)
-			h.Direct = errors.Is(j.receive(ctx, s), errRelayFailed)
+			h.Direct = errors.Is(src.receive(ctx, s), errRelayFailed)
 			stop()
 			s.Reset()
 			if h.Direct {
@@ -234,13 +245,13 @@ func (j *Roster) follow(ctx context.Context, primary wire.NodeID, h hello) {
 
 // receive handles the primary's updates until its stream ends or an update is invalid. The only error is
 // errRelayFailed.
-func (j *Roster) receive(ctx context.Context, primary io.Reader) error {
+func (src *source) receive(ctx context.Context, primary io.Reader) error {
 	t, referred := readTable(primary, new(Table), wire.MaxRanks)
 	if referred != nil {
-		return j.followRelay(ctx, primary, *referred)
+		return src.followRelay(ctx, primary, *referred)
 	}
 	for t != nil {
-		j.install(ctx, t)
+		src.install(t)
 		t, _ = readTable(primary, t, wire.MaxRanks)
 	}
 	return nil
@@ -274,22 +285,4 @@ func readTable(r io.Reader, old *Table, maxSize uint32) (*Table, *referral) {
 		members[e.Rank] = Member{e.Attempt, e.State, p}
 	}
 	return &Table{Network: u.Network, Members: members, version: u.Version, signature: func() []byte { return u.Signature }}, nil
-}
-
-// install makes a received table the current one. It does nothing if ctx has ended, because the job may then
-// have another primary.
-func (j *Roster) install(ctx context.Context, t *Table) {
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	if ctx.Err() != nil {
-		return
-	}
-	for rank, m := range t.Members {
-		if m.State != Waiting && (rank >= len(j.members) || m.Pilot != j.members[rank].Pilot) {
-			j.pilots[m.Node] = m.Pilot
-		}
-	}
-	j.network, j.members = t.Network, slices.Clone(t.Members)
-	j.version, j.signature = t.version, t.signature
-	j.notify()
 }

@@ -13,7 +13,7 @@ import (
 // Two pilots on one host must have the same host name in the table. Otherwise MPI starts two daemons
 // there, which take each other's memory.
 func TestPilotWithoutNameAtItsGrant(t *testing.T) {
-	j := newRoster(wire.JobID{})
+	j := newSource(t.Context(), nil, testJob, wire.NodeID{})
 	for rank, name := range []string{"node1", ""} {
 		pilot := wire.Peer{ID: wire.NodeID{byte(rank + 1)}, Site: "das", Name: name}
 		j.granted(core.WorkerChanged{Key: wire.Key{Rank: uint32(rank), Attempt: 1}, Peer: pilot, Placement: job.Placement{Network: wire.NetworkHost, Size: 2}})
@@ -29,7 +29,7 @@ func TestPilotWithoutNameAtItsGrant(t *testing.T) {
 
 func TestGuestGetsNoAddresses(t *testing.T) {
 	const address = "10.1.2.3"
-	j := newRoster(wire.JobID{})
+	j := newSource(t.Context(), nil, testJob, wire.NodeID{})
 	pilot := wire.Peer{ID: wire.NodeID{1}, Site: "das"}
 	j.granted(core.WorkerChanged{Key: wire.Key{Attempt: 1}, Peer: pilot, Placement: job.Placement{Network: wire.NetworkJob, Size: 1}})
 	j.recordHello(pilot.ID, hello{Address: address})

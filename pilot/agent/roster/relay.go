@@ -47,16 +47,16 @@ type follower struct {
 	ctx      context.Context // ends with the stream
 	cancel   context.CancelFunc
 	relay    *follower // nil if the primary sends the table itself
-	children int       // number of followers whose relay this is; guarded by Roster.mu
+	children int       // number of followers whose relay this is; guarded by source.mu
 }
 
 // addFollower places a pilot in a tree of its site. If direct is set, the pilot gets no relay.
-func (j *Roster) addFollower(ctx context.Context, node wire.NodeID, direct bool) *follower {
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	f := &follower{pilot: j.pilots[node]}
+func (src *source) addFollower(ctx context.Context, node wire.NodeID, direct bool) *follower {
+	src.mu.Lock()
+	defer src.mu.Unlock()
+	f := &follower{pilot: src.pilots[node]}
 	f.ctx, f.cancel = context.WithCancel(ctx)
-	site := j.followers[f.pilot.Site]
+	site := src.followers[f.pilot.Site]
 	if !direct && len(site) >= fanout {
 		i := slices.IndexFunc(site, func(relay *follower) bool { return relay.children < fanout && relay.canServe(node) })
 		if i >= 0 {
@@ -64,7 +64,7 @@ func (j *Roster) addFollower(ctx context.Context, node wire.NodeID, direct bool)
 			f.relay.children++
 		}
 	}
-	j.followers[f.pilot.Site] = append(site, f)
+	src.followers[f.pilot.Site] = append(site, f)
 	return f
 }
 
@@ -74,20 +74,20 @@ func (f *follower) canServe(node wire.NodeID) bool {
 	return f == nil || f.ctx.Err() == nil && f.pilot.Node != node && f.relay.canServe(node)
 }
 
-func (j *Roster) removeFollower(f *follower) {
+func (src *source) removeFollower(f *follower) {
 	f.cancel()
-	j.mu.Lock()
-	defer j.mu.Unlock()
+	src.mu.Lock()
+	defer src.mu.Unlock()
 	if f.relay != nil {
 		f.relay.children--
 	}
-	j.followers[f.pilot.Site] = slices.DeleteFunc(j.followers[f.pilot.Site], func(other *follower) bool { return other == f })
+	src.followers[f.pilot.Site] = slices.DeleteFunc(src.followers[f.pilot.Site], func(other *follower) bool { return other == f })
 }
 
 // dismissRelay ends a pilot's stream if the pilot is a relay. The pilots below it then reconnect, and get other
-// relays. j.mu must be held.
-func (j *Roster) dismissRelay(p *Pilot) {
-	for _, f := range j.followers[p.Site] {
+// relays. src.mu must be held.
+func (src *source) dismissRelay(p *Pilot) {
+	for _, f := range src.followers[p.Site] {
 		if f.pilot.Node == p.Node && f.children > 0 {
 			f.cancel()
 		}
@@ -95,12 +95,12 @@ func (j *Roster) dismissRelay(p *Pilot) {
 }
 
 // refer writes referrals to a follower, until its stream or that of its relay ends.
-func (j *Roster) refer(f *follower, w io.Writer) {
+func (src *source) refer(f *follower, w io.Writer) {
 	defer context.AfterFunc(f.relay.ctx, f.cancel)()
 	r := &referral{Relay: f.relay.pilot.Node, Hub: f.relay.pilot.Hub}
-	copy(r.Key[:], j.key().Public().(ed25519.PublicKey))
+	copy(r.Key[:], src.key().Public().(ed25519.PublicKey))
 	for f.ctx.Err() == nil {
-		t, changed := j.Table()
+		t, changed := src.Table()
 		if !f.relay.canServe(f.pilot.Node) { // the pilot would wait for a lost relay to deliver this table
 			return
 		}
@@ -120,37 +120,35 @@ func (j *Roster) refer(f *follower, w io.Writer) {
 
 // mayRelayTo reports whether a peer is another pilot of the job at this pilot's site. It waits for
 // the table to list the peer.
-func (j *Roster) mayRelayTo(ctx context.Context, peer transport.Peer) bool {
+func (src *source) mayRelayTo(ctx context.Context, peer transport.Peer) bool {
 	var self *Pilot
 	ctx, cancel := context.WithTimeout(ctx, firstTableTimeout)
 	defer cancel()
-	_, err := j.Wait(ctx, func(*Table) bool {
-		j.mu.Lock()
-		defer j.mu.Unlock()
-		self = j.pilots[j.Self()]
-		return self != nil && j.pilots[peer.ID] != nil
+	_, err := src.Wait(ctx, func(*Table) bool {
+		self = src.pilot(src.ep.ID())
+		return self != nil && src.pilot(peer.ID) != nil
 	})
 	return err == nil && self.Site == peer.Site
 }
 
 // followRelay receives the table from the relay that a referral names. It returns errRelayFailed if the relay
 // does not deliver the versions that the primary announces, and nil if the primary's stream ends.
-func (j *Roster) followRelay(ctx context.Context, primary io.Reader, first referral) error {
+func (src *source) followRelay(ctx context.Context, primary io.Reader, first referral) error {
 	var receiving sync.WaitGroup
 	defer receiving.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	receiving.Go(func() {
 		defer cancel()
-		j.receiveRelayed(ctx, first)
+		src.receiveRelayed(ctx, first)
 	})
 	for u := (update{Referral: &first}); u.Referral != nil; {
 		timeout := relayTimeout
-		if t, _ := j.Table(); t.Network == "" {
+		if t, _ := src.Table(); t.Network == "" {
 			timeout = firstTableTimeout
 		}
 		waitCtx, stop := context.WithTimeout(ctx, timeout)
-		_, err := j.Wait(waitCtx, func(t *Table) bool { return t.version >= u.Referral.Version })
+		_, err := src.Wait(waitCtx, func(t *Table) bool { return t.signer == first.Key && t.version >= u.Referral.Version })
 		stop()
 		if err != nil {
 			return errRelayFailed
@@ -164,12 +162,12 @@ func (j *Roster) followRelay(ctx context.Context, primary io.Reader, first refer
 }
 
 // receiveRelayed applies the tables that a relay sends, until its stream fails or a signature is invalid.
-func (j *Roster) receiveRelayed(ctx context.Context, r referral) {
+func (src *source) receiveRelayed(ctx context.Context, r referral) {
 	if !r.Hub.IsZero() {
-		j.ep.SetHubs(r.Relay, []wire.NodeID{r.Hub})
+		src.ep.SetHubs(r.Relay, []wire.NodeID{r.Hub})
 	}
-	j.ep.Approach(ctx, r.Relay, directWait)
-	s, err := transport.Send(ctx, j.ep, r.Relay, wire.StreamRoster, &hello{Job: j.id})
+	src.ep.Approach(ctx, r.Relay, directWait)
+	s, err := transport.Send(ctx, src.ep, r.Relay, wire.StreamRoster, &hello{Job: src.id})
 	if err != nil {
 		return
 	}
@@ -181,8 +179,11 @@ func (j *Roster) receiveRelayed(ctx context.Context, r referral) {
 			return
 		}
 		// Skip older tables, which could revive a lost worker.
-		if current, _ := j.Table(); t.version >= max(r.Version, current.version) {
-			j.install(ctx, t)
+		t.signer = r.Key
+		current, _ := src.Table()
+		older := t.version < r.Version || current.signer == t.signer && t.version < current.version
+		if !older {
+			src.install(t)
 		}
 	}
 }

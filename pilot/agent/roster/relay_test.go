@@ -39,7 +39,7 @@ type testNode struct {
 	ep     *transport.Endpoint
 	served atomic.Int32 // number of streams that other nodes have opened
 	// misbehave replaces [Node.Serve] if it is set.
-	misbehave func(context.Context, *Roster, *transport.Stream)
+	misbehave func(context.Context, *source, *transport.Stream)
 }
 
 func must[T any](v T, err error) T {
@@ -73,7 +73,7 @@ func (w *world) newNode(role wire.Role, site string) *testNode {
 	serve := func(ctx context.Context, s *transport.Stream, h *hello) {
 		n.served.Add(1)
 		if n.misbehave != nil {
-			n.misbehave(ctx, n.Job(testJob), s)
+			n.misbehave(ctx, n.Job(testJob).currentSource(), s)
 		} else {
 			n.Serve(ctx, s, h)
 		}
@@ -130,7 +130,7 @@ func (w *world) wantTable(after time.Duration, pilots []*testNode) {
 	want, _ := w.primary.Job(testJob).Table()
 	for _, p := range pilots {
 		if got, _ := p.Job(testJob).Table(); !reflect.DeepEqual(got.Members, want.Members) || !got.Complete() {
-			w.t.Fatalf("after %v, %s has version %d of the table, which differs from version %d", after, p.Host, got.version, want.version)
+			w.t.Fatalf("after %v, the table of %s differs from the primary's", after, p.Host)
 		}
 	}
 }
@@ -160,21 +160,21 @@ func TestPrimaryTrafficIsLinear(t *testing.T) {
 }
 
 func TestFaultyRelay(t *testing.T) {
-	for name, misbehave := range map[string]func(context.Context, *Roster, *transport.Stream){
-		"refuses": func(_ context.Context, _ *Roster, s *transport.Stream) { s.Reset() },
-		"hangs":   func(ctx context.Context, _ *Roster, _ *transport.Stream) { <-ctx.Done() },
-		"withholds later tables": func(ctx context.Context, j *Roster, s *transport.Stream) {
+	for name, misbehave := range map[string]func(context.Context, *source, *transport.Stream){
+		"refuses": func(_ context.Context, _ *source, s *transport.Stream) { s.Reset() },
+		"hangs":   func(ctx context.Context, _ *source, _ *transport.Stream) { <-ctx.Done() },
+		"withholds later tables": func(ctx context.Context, j *source, s *transport.Stream) {
 			writeTable(s, new(Table), must(j.Wait(ctx, (*Table).Complete)), false)
 			<-ctx.Done()
 		},
-		"forges a table": func(ctx context.Context, j *Roster, s *transport.Stream) {
+		"forges a table": func(ctx context.Context, j *source, s *transport.Stream) {
 			genuine := must(j.Wait(ctx, (*Table).Complete))
 			forged := &Table{Network: genuine.Network, Members: slices.Clone(genuine.Members), version: genuine.version, signature: genuine.signature}
 			forged.Members[1].Pilot = forged.Members[0].Pilot
 			writeTable(s, new(Table), forged, false)
 			<-ctx.Done()
 		},
-		"replays a table": func(ctx context.Context, j *Roster, s *transport.Stream) {
+		"replays a table": func(ctx context.Context, j *source, s *transport.Stream) {
 			old := must(j.Wait(ctx, (*Table).Complete))
 			writeTable(s, new(Table), old, false)
 			next := must(j.Wait(ctx, func(t *Table) bool { return t.Member(1).State == Lost }))
@@ -202,7 +202,7 @@ func TestFaultyRelay(t *testing.T) {
 // The pilots below a dead relay must learn of its death without waiting for a timeout.
 func TestLostRelayIsReplaced(t *testing.T) {
 	inWorld(t, fanout+2, func(_ *testing.T, w *world) {
-		w.pilots[0].misbehave = func(ctx context.Context, j *Roster, s *transport.Stream) {
+		w.pilots[0].misbehave = func(ctx context.Context, j *source, s *transport.Stream) {
 			writeTable(s, new(Table), must(j.Wait(ctx, (*Table).Complete)), false)
 			<-ctx.Done()
 		}

@@ -2,7 +2,6 @@ package roster
 
 import (
 	"context"
-	"crypto/ed25519"
 	"slices"
 	"sync"
 	"time"
@@ -26,37 +25,31 @@ type Roster struct {
 	ep     *transport.Endpoint
 	ctx    context.Context
 	cancel context.CancelFunc
-	key    func() ed25519.PrivateKey // signs the tables if this node is the primary
+	hello  func() hello // the same for every primary, so that the pilot's port does not change
 
-	unfollow context.CancelFunc // stops receiving updates from the job's managing node; nil if none are received; used only by the agent's loop
+	// Used only by the agent's loop.
+	watched bool // this node runs workers of the job
+	leading bool // this node is the job's primary
 
 	mu            sync.Mutex
-	primary       wire.NodeID
-	network       wire.Network
-	members       []Member
-	version       uint64                 // number of changes that the primary has made to the table
-	required      uint64                 // on the primary, the version of the latest change that every pilot must receive
-	signature     func() []byte          // the signature of a received table; nil on the primary
-	followers     map[string][]*follower // by site, oldest first; empty except on the primary
+	source        *source
+	merged        *Table // the table of the source that was last merged into table
+	table         *Table
 	pilots        map[wire.NodeID]*Pilot
-	table         *Table // cached snapshot of network and members; nil if none was made since the last change
-	changed       chan struct{}
 	firstOpenedAt map[wire.NodeID]time.Time // when the first stream to a node was opened
 }
 
-func newRoster(id wire.JobID) *Roster {
-	return &Roster{
+func newRoster(ctx context.Context, ep *transport.Endpoint, id wire.JobID) *Roster {
+	j := &Roster{
 		id:            id,
-		key:           sync.OnceValue(newKey),
-		followers:     make(map[string][]*follower),
+		ep:            ep,
+		table:         new(Table),
 		pilots:        make(map[wire.NodeID]*Pilot),
 		firstOpenedAt: make(map[wire.NodeID]time.Time),
 	}
-}
-
-func newKey() ed25519.PrivateKey {
-	_, key, _ := ed25519.GenerateKey(nil) // the default source of randomness cannot fail
-	return key
+	j.ctx, j.cancel = context.WithCancel(ctx)
+	j.source = newSource(j.ctx, ep, id, ep.ID())
+	return j
 }
 
 // ID returns the job's identity.
@@ -69,57 +62,57 @@ func (j *Roster) Self() wire.NodeID { return j.ep.ID() }
 func (j *Roster) Context() context.Context { return j.ctx }
 
 // Primary returns the node that manages the job.
-func (j *Roster) Primary() wire.NodeID {
+func (j *Roster) Primary() wire.NodeID { return j.currentSource().primary }
+
+func (j *Roster) currentSource() *source {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	return j.primary
+	return j.source
 }
 
-// Table returns the current table of worker locations, and a channel that is closed when there is a newer
+// replaceSource ends all streams that carry the old primary's table, and starts an empty source for the new one.
+func (j *Roster) replaceSource(primary wire.NodeID) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	j.update()
+	j.source.close()
+	j.source = newSource(j.ctx, j.ep, j.id, primary)
+}
+
+// Table returns the current table of worker locations, and a channel that is closed when there may be a newer
 // table.
 func (j *Roster) Table() (*Table, <-chan struct{}) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	if j.table == nil {
-		t := &Table{Network: j.network, Members: slices.Clone(j.members), version: j.version, required: j.required, signature: j.signature}
-		if t.signature == nil {
-			t.signature = sync.OnceValue(func() []byte { return ed25519.Sign(j.key(), t.digest()) })
+	changed := j.update()
+	return j.table, changed
+}
+
+// update merges the source's table into j.table. A new primary learns the workers and their addresses one by one.
+// Until it has, the entries from earlier primaries stay valid. j.mu must be held.
+func (j *Roster) update() (changed <-chan struct{}) {
+	t, changed := j.source.Table()
+	if t == j.merged || t.Network == "" {
+		return changed
+	}
+
+	members := grow(slices.Clone(j.table.Members), len(t.Members))
+	for rank, m := range t.Members {
+		old := members[rank]
+		switch known := j.pilots[m.Node]; {
+		case m.State == Waiting:
+			continue
+		case m.Node.IsZero(): // the attempt ended before the primary learned its pilot
+			m.Attempt, m.Pilot = max(m.Attempt, old.Attempt), old.Pilot
+		case m.Address == "" && known != nil && known.Address != "":
+			m.Pilot = known
+		case m.Pilot != known:
+			j.pilots[m.Node] = m.Pilot
 		}
-		j.table = t
-		j.changed = make(chan struct{})
+		members[rank] = m
 	}
-	return j.table, j.changed
-}
-
-// change runs f, which changes the primary's table, under the lock. f reports whether every pilot must
-// receive the change.
-func (j *Roster) change(f func() (required bool)) {
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	j.version++
-	if f() {
-		j.required = j.version
-	}
-	j.signature = nil
-	j.notify()
-}
-
-// setPrimary records the job's primary. Each primary numbers the versions of its table from the start.
-func (j *Roster) setPrimary(node wire.NodeID) {
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	if j.primary != node {
-		j.primary, j.version = node, 0
-		j.notify()
-	}
-}
-
-// notify discards the cached snapshot and wakes the goroutines that wait for a change. j.mu must be held.
-func (j *Roster) notify() {
-	if j.table != nil {
-		j.table = nil
-		close(j.changed)
-	}
+	j.merged, j.table = t, &Table{Network: t.Network, Members: members}
+	return changed
 }
 
 // grow extends members to at least size entries.
@@ -130,8 +123,13 @@ func grow(members []Member, size int) []Member {
 // Wait returns the first table for which ok is true. If ctx or the job ends first, it returns the newest
 // table and an error.
 func (j *Roster) Wait(ctx context.Context, ok func(*Table) bool) (*Table, error) {
+	return wait(ctx, j.ctx, j.Table, ok)
+}
+
+// wait returns the first table from current for which ok is true, unless one of the contexts ends first.
+func wait(ctx, owner context.Context, current func() (*Table, <-chan struct{}), ok func(*Table) bool) (*Table, error) {
 	for {
-		t, changed := j.Table()
+		t, changed := current()
 		if t.Network != "" && ok(t) {
 			return t, nil
 		}
@@ -139,8 +137,8 @@ func (j *Roster) Wait(ctx context.Context, ok func(*Table) bool) (*Table, error)
 		case <-changed:
 		case <-ctx.Done():
 			return t, context.Cause(ctx)
-		case <-j.ctx.Done():
-			return t, j.ctx.Err()
+		case <-owner.Done():
+			return t, owner.Err()
 		}
 	}
 }
@@ -158,6 +156,7 @@ func (j *Roster) Soon(ctx context.Context, ok func(*Table) bool) (*Table, bool) 
 func (j *Roster) Open(ctx context.Context, node wire.NodeID, kind wire.StreamKind) (*transport.Stream, error) {
 	self := j.Self()
 	j.mu.Lock()
+	j.update()
 	from, to := j.pilots[self], j.pilots[node]
 	if j.firstOpenedAt[node].IsZero() {
 		j.firstOpenedAt[node] = time.Now()

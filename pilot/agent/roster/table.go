@@ -2,6 +2,7 @@ package roster
 
 import (
 	"cmp"
+	"crypto/ed25519"
 	"crypto/sha256"
 	"encoding/binary"
 	"net/netip"
@@ -19,8 +20,10 @@ type Table struct {
 	Members []Member     // indexed by rank; empty until the job's managing node has sent the table
 
 	version   uint64
-	required  uint64        // see Roster.required
+	required  uint64        // see source.required
 	signature func() []byte // returns the primary's signature of the digest
+	// signer is the key that verified a table from a relay. Only versions of one signer can be compared.
+	signer [ed25519.PublicKeySize]byte
 
 	listed sync.Once
 	hosts  []byte
