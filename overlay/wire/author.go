@@ -1,9 +1,6 @@
 package wire
 
-import (
-	"crypto/sha256"
-	"encoding/binary"
-)
+import "crypto/sha256"
 
 // Author identifies and authenticates the node that wrote a relayed message. The receiver verifies the
 // signature for the node ID in the message; see [Author.Card]. A relay can drop the message, but can
@@ -34,126 +31,6 @@ func (a *Author) validate() error {
 	return checkText("author's site", a.Site, MaxName)
 }
 
-// Domain prefixes prevent a signature for one kind of message from being valid for another.
-const (
-	advertDomain  = "zorilla advert 1\x00"
-	closedDomain  = "zorilla closed 1\x00"
-	tableDomain   = "zorilla table 1\x00"
-	noticeDomain  = "zorilla notice 1\x00"
-	mandateDomain = "zorilla mandate 1\x00"
-)
-
-// signed accumulates the bytes that a signature covers. Numbers have a fixed size and variable-length
-// fields have a length prefix, so different messages give different bytes.
-type signed []byte
-
-func (b signed) number(list ...uint64) signed {
-	for _, v := range list {
-		b = binary.BigEndian.AppendUint64(b, v)
-	}
-	return b
-}
-
-func (b signed) text(s string) signed {
-	return append(binary.BigEndian.AppendUint16(b, uint16(len(s))), s...)
-}
-
-func (b signed) nodes(list []NodeID) signed {
-	b = binary.BigEndian.AppendUint16(b, uint16(len(list)))
-	for i := range list {
-		b = append(b, list[i][:]...)
-	}
-	return b
-}
-
-func (b signed) subjects(list []Subject) signed {
-	b = binary.BigEndian.AppendUint16(b, uint16(len(list)))
-	for i := range list {
-		b = append(b, list[i].ID[:]...)
-		b = binary.BigEndian.AppendUint32(b, list[i].Incarnation)
-	}
-	return b
-}
-
-func (b signed) offer(o *Offer) signed {
-	return b.number(uint64(o.Slots), uint64(o.Cores), uint64(o.Memory), uint64(o.Disk), uint64(o.GPUs), uint64(o.Busy))
-}
-
-func (b signed) author(a *Author) []byte {
-	if a == nil {
-		return b
-	}
-	return append(append(b, byte(a.Role)).text(a.Site), a.Proof...)
-}
-
-// AppendSigned appends the signed bytes of a job's request for slots. It omits the fields To and Hops,
-// which control forwarding, and the Mandate field, which has its own signature. The message must be valid.
-func (m *Advert) AppendSigned(b []byte) []byte {
-	s := signed(append(b, advertDomain...))
-	s = append(append(s, m.Job[:]...), m.Primary[:]...)
-	s = s.number(uint64(m.Epoch), m.Seq, m.Order, uint64(m.Open), uint64(m.Lease), uint64(m.Beat),
-		uint64(m.Needs.Cores), uint64(m.Needs.Memory), uint64(m.Needs.Disk), uint64(m.Needs.GPUs), uint64(m.Needs.Walltime), uint64(len(m.Needs.Platforms)))
-	for _, p := range m.Needs.Platforms {
-		s = s.text(p)
-	}
-	s = s.number(uint64(m.Needs.PerGPU))
-	const exclusive, hasPlacement, guests = 1, 2, 4
-	var flags byte
-	if m.Needs.Exclusive {
-		flags |= exclusive
-	}
-	if m.Needs.Guests {
-		flags |= guests
-	}
-	if m.Needs.Gang > 0 || len(m.Needs.Sites) > 0 {
-		flags |= hasPlacement
-	}
-	s = append(s, flags)
-	if flags&hasPlacement != 0 {
-		s = s.number(uint64(m.Needs.Gang), uint64(len(m.Needs.Sites)))
-		for _, site := range m.Needs.Sites {
-			s = s.text(site)
-		}
-	}
-	return s.text(m.Needs.Runtime).nodes(m.Hubs).author(m.Author)
-}
-
-// AppendSigned appends the bytes that the node that manages a job signs to announce the job's end. It
-// omits the Mandate field, which has its own signature, and Ack, which differs between receivers.
-func (m *Closed) AppendSigned(b []byte) []byte {
-	s := signed(append(b, closedDomain...))
-	s = append(append(s, m.Job[:]...), m.Primary[:]...)
-	return s.number(uint64(m.Epoch)).author(m.Author)
-}
-
-// AppendSigned appends the bytes that a hub signs: its whole table of free slots. The table must be valid.
-func (t *Table) AppendSigned(b []byte) []byte {
-	s := signed(append(b, tableDomain...))
-	s = append(s, t.Hub[:]...).text(t.Site).number(t.Seq, uint64(t.Pilots), uint64(len(t.Classes)))
-	for i := range t.Classes {
-		c := &t.Classes[i]
-		s = s.offer(&c.Offer).text(c.Platform).number(uint64(c.Pilots), uint64(c.Slots), uint64(c.Left))
-	}
-	if t.Coordinate != nil {
-		s = append(append(s, 1), t.Coordinate.Bytes()...)
-	} else {
-		s = append(s, 0)
-	}
-	return s.author(t.Author)
-}
-
-// AppendSigned appends the signed bytes of an announcement of suspected and dead nodes: the whole message,
-// which must be valid.
-func (m *Notice) AppendSigned(b []byte) []byte {
-	s := signed(append(b, noticeDomain...))
-	s = append(s, m.Origin[:]...).number(m.Seq).subjects(m.Suspects).subjects(m.Clears)
-	return s.nodes(m.Accuses).nodes(m.Recants).nodes(m.Dead).nodes(m.By).reason(m.Reason).author(m.Author)
-}
-
-func (s signed) reason(r Reason) signed {
-	return s.text(string(r.Code)).text(r.Name).text(r.Detail).number(uint64(r.Number), uint64(r.Total), uint64(r.Time))
-}
-
 // Mandate is a launcher's signed permission for another node to manage a job. A pilot accepts work only
 // from a launcher or from the node that such a permission names.
 type Mandate struct {
@@ -174,13 +51,6 @@ type Mandate struct {
 
 // ForSite reports whether m is non-nil and authorizes a hub to manage a sweep at its own site only.
 func (m *Mandate) ForSite() bool { return m != nil && m.Site != "" }
-
-// AppendSigned appends the bytes that the launcher signs: the whole permission to manage a job.
-func (m *Mandate) AppendSigned(b []byte) []byte {
-	s := signed(append(b, mandateDomain...))
-	s = append(append(append(append(s, m.Node[:]...), m.Job[:]...), m.Program[:]...), m.By[:]...)
-	return s.number(uint64(m.Size), uint64(m.Until), uint64(m.Place), uint64(m.Pilots)).text(m.Site).author(m.Author)
-}
 
 func (m *Mandate) validate() error {
 	switch {

@@ -1,9 +1,6 @@
 package wire
 
-import (
-	"encoding/binary"
-	"time"
-)
+import "time"
 
 // Kinds of the gossip messages, sent on links and through hubs.
 const (
@@ -33,28 +30,6 @@ type Card struct {
 	Seq        uint64   `cbor:"8,keyasint"`           // version of the node's description, starting at 1
 	Proof      []byte   `cbor:"9,keyasint,omitempty"` // proves to a verifier that ID and Role belong to the session; not interpreted here
 	Signature  []byte   `cbor:"10,keyasint"`          // signature of the [Card.AppendSigned] bytes
-}
-
-// cardDomain is a prefix of the signed bytes. It prevents the signature of a node's self-description from
-// being valid for any other message.
-const cardDomain = "zorilla card 1\x00"
-
-// AppendSigned appends the signed bytes of a node's self-description: every field except the signature.
-// Variable-length fields have a length prefix, so the encoding is unambiguous. The description must be valid.
-func (c *Card) AppendSigned(b []byte) []byte {
-	b = append(b, cardDomain...)
-	b = append(b, c.ID[:]...)
-	b = append(b, byte(c.Role), byte(len(c.Site)))
-	b = append(b, c.Site...)
-	b = append(b, byte(len(c.Hubs)))
-	for i := range c.Hubs {
-		b = append(b, c.Hubs[i][:]...)
-	}
-	b = signed(b).offer(&c.Offer).number(uint64(c.Free), c.Seq)
-	b = append(b, byte(len(c.Coordinate)))
-	b = append(b, c.Coordinate...)
-	b = binary.BigEndian.AppendUint16(b, uint16(len(c.Proof)))
-	return append(b, c.Proof...)
 }
 
 // Validate reports the first field that is out of its limits. It verifies

@@ -1,7 +1,6 @@
 package wire_test
 
 import (
-	"bytes"
 	"errors"
 	"strings"
 	"testing"
@@ -71,42 +70,5 @@ func TestLargestExchange(t *testing.T) {
 	}
 	if b := wire.Encode(m); len(b) > 32<<10 {
 		t.Errorf("encoding has %d bytes, want at most 32 KiB", len(b))
-	}
-}
-
-// The signature of a card covers every field, and the boundaries between fields.
-func TestCardSigned(t *testing.T) {
-	seen := map[string]string{string(card.AppendSigned(nil)): "the original card"}
-	for name, f := range map[string]func(c *wire.Card){
-		"ID":                           func(c *wire.Card) { c.ID[15]++ },
-		"Role":                         func(c *wire.Card) { c.Role = wire.RoleHub },
-		"Site":                         func(c *wire.Card) { c.Site = "das4" },
-		"no hub":                       func(c *wire.Card) { c.Hubs = nil },
-		"one hub":                      func(c *wire.Card) { c.Hubs = c.Hubs[:1] },
-		"hubs in reverse order":        func(c *wire.Card) { c.Hubs = []wire.NodeID{c.Hubs[1], c.Hubs[0]} },
-		"Slots":                        func(c *wire.Card) { c.Offer.Slots++ },
-		"Cores":                        func(c *wire.Card) { c.Offer.Cores++ },
-		"Memory":                       func(c *wire.Card) { c.Offer.Memory++ },
-		"Disk":                         func(c *wire.Card) { c.Offer.Disk++ },
-		"GPUs":                         func(c *wire.Card) { c.Offer.GPUs++ },
-		"Busy":                         func(c *wire.Card) { c.Offer.Busy++ },
-		"Free":                         func(c *wire.Card) { c.Free++ },
-		"Seq":                          func(c *wire.Card) { c.Seq++ },
-		"Coordinate":                   func(c *wire.Card) { c.Coordinate = []byte{1, 2} },
-		"Proof":                        func(c *wire.Card) { c.Proof = nil },
-		"byte moved to the next field": func(c *wire.Card) { c.Coordinate, c.Proof = []byte{1, 2}, []byte{3, 4, 5} },
-	} {
-		c := card
-		f(&c)
-		b := string(c.AppendSigned(nil))
-		if other, twice := seen[b]; twice {
-			t.Errorf("%s: the same bytes are signed as for %s", name, other)
-		}
-		seen[b] = name
-	}
-	unsigned := card
-	unsigned.Signature = nil
-	if !bytes.Equal(unsigned.AppendSigned(nil), card.AppendSigned(nil)) {
-		t.Error("the signed bytes depend on the signature")
 	}
 }

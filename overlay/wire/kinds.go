@@ -9,186 +9,116 @@ import (
 
 // String returns the name of the kind, such as "claim".
 func (k Kind) String() string {
-	m := newMessage(k)
-	if m == nil {
+	if messageTypes[k] == nil {
 		return fmt.Sprintf("kind%d", uint8(k))
 	}
-	return strings.ToLower(reflect.TypeOf(m).Elem().Name())
+	return strings.ToLower(messageTypes[k].Name())
+}
+
+// messageTypes maps each kind to the struct type of its message.
+var messageTypes = typesByKind(
+	new(Hello),
+	new(Welcome),
+	new(PeersChanged),
+	new(Ping),
+	new(Pong),
+	new(Leave),
+	new(Tokens),
+	new(Retire),
+	new(Remains),
+	new(Expel),
+	new(Advert),
+	new(Claim),
+	new(Hold),
+	new(Grant),
+	new(Refuse),
+	new(Release),
+	new(Report),
+	new(Ack),
+	new(Stop),
+	new(Closed),
+	new(Renew),
+	new(Tasks),
+	new(TaskReport),
+	new(Appointment),
+	new(Rejoin),
+	new(Rejoined),
+	new(Open),
+	new(Accepted),
+	new(Lane),
+	new(Stripe),
+	new(Reach),
+	new(Punch),
+	new(Observed),
+	new(Listen),
+	new(Listening),
+	new(Dial),
+	new(GrowOrder),
+	new(Grown),
+	new(Retain),
+	new(Retained),
+	new(NewVersion),
+	new(DepotsWanted),
+	new(Deposit),
+	new(CheckpointWanted),
+	new(Replicate),
+	new(VersionReply),
+	new(Handover),
+	new(PackagesWanted),
+	new(Packages),
+	new(Join),
+	new(Admitted),
+	new(Want),
+	new(Missing),
+	new(SwarmJoin),
+	new(Roster),
+	new(SwarmStatus),
+	new(Have),
+	new(PieceWanted),
+	new(Piece),
+	new(Export),
+	new(Exported),
+	new(Output),
+	new(Resume),
+	new(Received),
+	new(Exchange),
+	new(ExchangeReply),
+	new(Datagram),
+	new(Probe),
+	new(ProbeReply),
+	new(Placed),
+	new(Free),
+	new(Tables),
+	new(Find),
+	new(Found),
+	new(LinkStates),
+	new(LinksHeld),
+	new(Advice),
+	new(Serve),
+	new(MembershipRequests),
+	new(MembershipEvents),
+	new(Beat),
+	new(Inquiry),
+	new(Finding),
+	new(Notices),
+)
+
+func typesByKind(list ...Message) (types [256]reflect.Type) {
+	for _, m := range list {
+		if types[m.Kind()] != nil {
+			panic(fmt.Sprintf("wire: %T has the kind of %v", m, types[m.Kind()]))
+		}
+		types[m.Kind()] = reflect.TypeOf(m).Elem()
+	}
+	return types
 }
 
 // newMessage returns an empty message of a kind, or nil for unknown ones.
 func newMessage(k Kind) Message {
-	switch k {
-	case KindHello:
-		return new(Hello)
-	case KindWelcome:
-		return new(Welcome)
-	case KindPeersChanged:
-		return new(PeersChanged)
-	case KindPing:
-		return new(Ping)
-	case KindPong:
-		return new(Pong)
-	case KindLeave:
-		return new(Leave)
-	case KindTokens:
-		return new(Tokens)
-	case KindRetire:
-		return new(Retire)
-	case KindRemains:
-		return new(Remains)
-	case KindExpel:
-		return new(Expel)
-	case KindAdvert:
-		return new(Advert)
-	case KindClaim:
-		return new(Claim)
-	case KindHold:
-		return new(Hold)
-	case KindGrant:
-		return new(Grant)
-	case KindRefuse:
-		return new(Refuse)
-	case KindRelease:
-		return new(Release)
-	case KindReport:
-		return new(Report)
-	case KindAck:
-		return new(Ack)
-	case KindStop:
-		return new(Stop)
-	case KindClosed:
-		return new(Closed)
-	case KindRenew:
-		return new(Renew)
-	case KindTasks:
-		return new(Tasks)
-	case KindTaskReport:
-		return new(TaskReport)
-	case KindAppointment:
-		return new(Appointment)
-	case KindRejoin:
-		return new(Rejoin)
-	case KindRejoined:
-		return new(Rejoined)
-	case KindOpen:
-		return new(Open)
-	case KindAccepted:
-		return new(Accepted)
-	case KindLane:
-		return new(Lane)
-	case KindStripe:
-		return new(Stripe)
-	case KindReach:
-		return new(Reach)
-	case KindPunch:
-		return new(Punch)
-	case KindObserved:
-		return new(Observed)
-	case KindListen:
-		return new(Listen)
-	case KindListening:
-		return new(Listening)
-	case KindDial:
-		return new(Dial)
-	case KindGrowOrder:
-		return new(GrowOrder)
-	case KindGrown:
-		return new(Grown)
-	case KindRetain:
-		return new(Retain)
-	case KindRetained:
-		return new(Retained)
-	case KindNewVersion:
-		return new(NewVersion)
-	case KindDepotsWanted:
-		return new(DepotsWanted)
-	case KindDeposit:
-		return new(Deposit)
-	case KindCheckpointWanted:
-		return new(CheckpointWanted)
-	case KindReplicate:
-		return new(Replicate)
-	case KindVersionReply:
-		return new(VersionReply)
-	case KindHandover:
-		return new(Handover)
-	case KindPackagesWanted:
-		return new(PackagesWanted)
-	case KindPackages:
-		return new(Packages)
-	case KindJoin:
-		return new(Join)
-	case KindAdmitted:
-		return new(Admitted)
-	case KindWant:
-		return new(Want)
-	case KindMissing:
-		return new(Missing)
-	case KindSwarmJoin:
-		return new(SwarmJoin)
-	case KindRoster:
-		return new(Roster)
-	case KindSwarmStatus:
-		return new(SwarmStatus)
-	case KindHave:
-		return new(Have)
-	case KindPieceWanted:
-		return new(PieceWanted)
-	case KindPiece:
-		return new(Piece)
-	case KindExport:
-		return new(Export)
-	case KindExported:
-		return new(Exported)
-	case KindOutput:
-		return new(Output)
-	case KindResume:
-		return new(Resume)
-	case KindReceived:
-		return new(Received)
-	case KindExchange:
-		return new(Exchange)
-	case KindExchangeReply:
-		return new(ExchangeReply)
-	case KindDatagram:
-		return new(Datagram)
-	case KindProbe:
-		return new(Probe)
-	case KindProbeReply:
-		return new(ProbeReply)
-	case KindPlaced:
-		return new(Placed)
-	case KindFree:
-		return new(Free)
-	case KindTables:
-		return new(Tables)
-	case KindFind:
-		return new(Find)
-	case KindFound:
-		return new(Found)
-	case KindLinkStates:
-		return new(LinkStates)
-	case KindLinksHeld:
-		return new(LinksHeld)
-	case KindAdvice:
-		return new(Advice)
-	case KindServe:
-		return new(Serve)
-	case KindMembershipRequests:
-		return new(MembershipRequests)
-	case KindMembershipEvents:
-		return new(MembershipEvents)
-	case KindBeat:
-		return new(Beat)
-	case KindInquiry:
-		return new(Inquiry)
-	case KindFinding:
-		return new(Finding)
-	case KindNotices:
-		return new(Notices)
+	if messageTypes[k] == nil {
+		return nil
 	}
-	return nil
+	return reflect.New(messageTypes[k]).Interface().(Message)
 }
 
 // checkText checks that s is valid UTF-8 of at most max bytes.

@@ -1,9 +1,6 @@
 package wire
 
-import (
-	"encoding/binary"
-	"time"
-)
+import "time"
 
 // Kinds of the link-state protocol between relaying nodes, and of the messages with which a hub and its
 // pilots handle the loss of the hub.
@@ -44,27 +41,6 @@ type LinkState struct {
 type HubLink struct {
 	ID  NodeID `cbor:"1,keyasint"`           // the other end
 	RTT uint32 `cbor:"2,keyasint,omitempty"` // round-trip time over the link in microseconds; 0 means unknown
-}
-
-// linkDomain prevents a link state's signature from being valid for any other message.
-const linkDomain = "zorilla links 1\x00"
-
-// AppendSigned appends the bytes that the signature covers: every field except the signature.
-// Variable-length fields have a length prefix, so different link states give different bytes. The link
-// state must be valid.
-func (m *LinkState) AppendSigned(b []byte) []byte {
-	b = append(b, linkDomain...)
-	b = append(b, m.Origin[:]...)
-	b = append(b, byte(m.Role), byte(len(m.Site)))
-	b = append(b, m.Site...)
-	b = binary.BigEndian.AppendUint64(b, m.Seq)
-	b = binary.BigEndian.AppendUint16(b, uint16(len(m.Links)))
-	for i := range m.Links {
-		b = append(b, m.Links[i].ID[:]...)
-		b = binary.BigEndian.AppendUint32(b, m.Links[i].RTT)
-	}
-	b = binary.BigEndian.AppendUint16(b, uint16(len(m.Proof)))
-	return append(b, m.Proof...)
 }
 
 // Validate reports the first field that is out of its limits. It verifies no

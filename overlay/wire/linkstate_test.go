@@ -65,32 +65,6 @@ func TestRefusedLinkState(t *testing.T) {
 	}
 }
 
-// The signature of a link state covers every field.
-func TestLinkStateSigned(t *testing.T) {
-	t.Parallel()
-	good := wire.LinkState{Origin: id(200), Role: wire.RoleHub, Site: "das5", Seq: 1, Links: hubLinks(2), Proof: []byte{1}}
-	seen := map[string]string{string(good.AppendSigned(nil)): "the original link state"}
-	for name, change := range map[string]func(*wire.LinkState){
-		"Origin":     func(s *wire.LinkState) { s.Origin[0]++ },
-		"Role":       func(s *wire.LinkState) { s.Role = wire.RoleLauncher },
-		"Site":       func(s *wire.LinkState) { s.Site = "das4" },
-		"Seq":        func(s *wire.LinkState) { s.Seq++ },
-		"RTT":        func(s *wire.LinkState) { s.Links[1].RTT-- },
-		"one link":   func(s *wire.LinkState) { s.Links = s.Links[:1] },
-		"other link": func(s *wire.LinkState) { s.Links[1].ID[0] = 3 },
-		"Proof":      func(s *wire.LinkState) { s.Proof = nil },
-	} {
-		s := good
-		s.Links = slices.Clone(good.Links)
-		change(&s)
-		b := string(s.AppendSigned(nil))
-		if other, twice := seen[b]; twice {
-			t.Errorf("%s: the same bytes are signed as for %s", name, other)
-		}
-		seen[b] = name
-	}
-}
-
 func TestRefusedLivenessAndRouting(t *testing.T) {
 	t.Parallel()
 	notice := func(n wire.Notice) *wire.Notices {
