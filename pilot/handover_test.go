@@ -148,7 +148,7 @@ func TestHubStoresResultsWhileOffline(t *testing.T) {
 		return slices.ContainsFunc(links, func(link string) bool {
 			target, _ := os.Readlink(link)
 			_, err := os.Stat(filepath.Join(link, "result"))
-			return err == nil && strings.HasPrefix(filepath.Base(filepath.Dir(filepath.Dir(target))), "kept-")
+			return err == nil && strings.HasPrefix(filepath.Base(target), "kept-")
 		})
 	})
 	w.connect()

@@ -191,14 +191,15 @@ func (n *node) shutdown() {
 
 func (n *node) newHub(ctx context.Context) *hub.Hub {
 	return hub.New(ctx, hub.Config{
-		Agent:    n.agent,
-		Boot:     n.boot,
-		Dir:      n.dir,
-		Program:  n.program,
-		Name:     n.self,
-		Log:      n.log,
-		Serve:    n.serve,
-		SendFile: func(conn net.Conn, f io.Reader) error { return n.ep.SendFile(conn, f) },
+		Agent:       n.agent,
+		Boot:        n.boot,
+		Dir:         n.dir,
+		Program:     n.program,
+		Name:        n.self,
+		Log:         n.log,
+		Checkpoints: n.replicas.Store,
+		Serve:       n.serve,
+		SendFile:    func(conn net.Conn, f io.Reader) error { return n.ep.SendFile(conn, f) },
 	})
 }
 

@@ -55,6 +55,7 @@ func TestRolesThatMayOpenStreams(t *testing.T) {
 		wire.StreamTraffic:      "launcher",
 		wire.StreamTail:         "launcher",
 		wire.StreamManagerFiles: "hub",
+		wire.StreamWarning:      "hub",
 		wire.StreamHandover:     all,
 		wire.StreamRetain:       all,
 		wire.StreamPackages:     all,

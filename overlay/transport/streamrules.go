@@ -103,6 +103,13 @@ var streamRules = map[wire.StreamKind]streamRule{
 		requestTimeout: 10 * time.Second,
 		replyTimeout:   10 * time.Minute, // the launcher may have to download packages or read large files
 	},
+	wire.StreamWarning: {
+		callers:        hubs,
+		maxRequest:     2 * wire.MaxReason,
+		maxReply:       16,
+		requestTimeout: 10 * time.Second,
+		replyTimeout:   10 * time.Second,
+	},
 	// The caller must be a pilot of the hub's site.
 	wire.StreamHandover: {
 		callers:        members,

@@ -17,7 +17,7 @@ import (
 
 // protocolDigests has the digest of the messages for each value of [wire.Protocol].
 var protocolDigests = map[int]string{
-	1: "d3a5c0d12efd33dbfcd9468264b6fc60",
+	1: "5cfc458211e2de60c4ceed484a52c24c",
 }
 
 // messagePackages lists the packages that declare messages between nodes.

@@ -43,6 +43,8 @@ const (
 
 	StreamTraffic StreamKind = 27 // asks a hub for the traffic of its links; see [HubTraffic]
 
+	StreamWarning StreamKind = 47 // a [Reason] that the user should know about, from a hub to the launcher
+
 	StreamRoster  StreamKind = 30 // the locations of a job's workers, from the node that manages the job, or a relay, to a pilot
 	StreamNetwork StreamKind = 31 // a connection, or datagrams, between workers in a job's own network
 

@@ -2,8 +2,6 @@ package hub
 
 import (
 	"context"
-	"errors"
-	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
@@ -19,7 +17,6 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/executor/runtimes"
 	"github.com/zorilla-grid/zorilla/pilot/executor/runtimes/native"
 	"github.com/zorilla-grid/zorilla/staging"
-	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 const (
@@ -34,21 +31,27 @@ type sweepCache struct {
 	job         wire.JobID
 	cancel      context.CancelFunc
 	appointment atomic.Pointer[wire.Appointment]
-	wake        chan struct{} // signals that the launcher has sent a new share of the tasks; capacity 1
-	complete    atomic.Bool   // the job's files and packages have been fetched
+	wake        chan struct{}         // signals that the launcher has sent a new share of the tasks; capacity 1
+	complete    atomic.Pointer[lease] // the lease with the job's files and packages, once they have been fetched
 
-	// The following fields belong to the goroutine of run. dir is set before tasks has an entry.
-	dir     string
-	reserve int64 // bytes that must stay free: half of the initial free space
-	store   *staging.Store
-	sets    map[staging.Name]bool // file sets that are in the store
+	// The following fields belong to the goroutine of run.
+	lease *lease // for the job's files and packages
+	store *staging.Store
+	sets  map[staging.Name]bool // file sets that are in the store
 
 	fallbacks []wire.PackagesWanted // the result of guessFallbacks; nil until it is known
 
 	mu       sync.Mutex
 	packages []Packages
-	tasks    map[uint32]bool // tasks whose inputs are in dir
+	tasks    map[uint32]*taskBlock // the tasks whose inputs have been fetched
 	served   []staging.Source
+}
+
+// A taskBlock has the inputs of tasks that were fetched together. Each block has its own lease, so that results evict
+// only as many inputs as necessary.
+type taskBlock struct {
+	lease *lease // its directory has a subdirectory for each task that has input files
+	tasks int    // number of entries in sweepCache.tasks that refer to the block
 }
 
 func (s *sweepCache) launcher() wire.NodeID { return s.appointment.Load().Mandate.By }
@@ -94,19 +97,19 @@ func (s *sweepCache) fill(ctx context.Context) error {
 	if !a.Queue && !a.Inputs {
 		return nil // the pilots already have all files
 	}
-	if err := s.open(); err != nil {
-		return err
-	}
 	if a.Queue {
-		if err := s.fetchProgram(ctx, &a.Program); err != nil {
+		if err := s.open(ctx); err != nil {
 			return err
 		}
-		s.complete.Store(true)
+		if err := s.lease.use(ctx, func(ctx context.Context) error { return s.fetchProgram(ctx, &a.Program) }); err != nil {
+			return err
+		}
+		s.complete.Store(s.lease)
 	}
 	for a.Inputs {
-		missing, err := s.missing(a.Partition.Ranges())
-		if len(missing) == 0 || err != nil {
-			return err
+		missing := s.missing(a.Partition.Ranges())
+		if len(missing) == 0 {
+			return nil
 		}
 		for block := range slices.Chunk(missing, maxTasks) {
 			if err := s.fetchTasks(ctx, block); err != nil {
@@ -121,20 +124,15 @@ func (s *sweepCache) fill(ctx context.Context) error {
 	return nil
 }
 
-func (s *sweepCache) open() (err error) {
-	if s.store != nil {
+// open opens a store for the job's files and packages, unless there is one that has not been evicted.
+func (s *sweepCache) open(ctx context.Context) (err error) {
+	if s.lease != nil && !s.lease.ended() {
 		return nil
 	}
-	free, err := disk.Free(s.hub.dir)
-	if err == nil && s.dir == "" {
-		s.dir, err = os.MkdirTemp(s.hub.dir, "stock-")
-	}
-	if err != nil {
-		return err
-	}
-	s.reserve = free / 2
-	if s.store, err = staging.OpenStore(filepath.Join(s.dir, "files"), max(s.reserve, 1)); err == nil {
-		s.serve(s.store)
+	s.lease = s.hub.storage.newLease(contentInputs)
+	s.sets = make(map[staging.Name]bool)
+	if s.store, err = s.lease.openStore(ctx, s.job); err != nil {
+		s.lease.end()
 	}
 	return err
 }
@@ -240,86 +238,105 @@ func taskName(index uint32) string { return strconv.FormatUint(uint64(index), 10
 // missing removes the inputs of tasks that are no longer in share, the tasks that this site would run
 // without the launcher. It returns the tasks whose inputs are not cached. The list is in descending order,
 // because the launcher dispatches from the lowest index.
-func (s *sweepCache) missing(share []wire.Range) (list []uint32, err error) {
+func (s *sweepCache) missing(share []wire.Range) (list []uint32) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for i := range s.tasks {
+	for i, block := range s.tasks {
 		at := sort.Search(len(share), func(k int) bool { return i < share[k].First+share[k].Count })
-		if at == len(share) || i < share[at].First {
-			delete(s.tasks, i)
-			err = errors.Join(err, disk.Remove(filepath.Join(s.dir, taskName(i))))
+		inShare := at < len(share) && i >= share[at].First
+		if inShare && !block.lease.ended() {
+			continue
+		}
+		delete(s.tasks, i)
+		block.tasks--
+		if block.tasks == 0 {
+			block.lease.end()
 		}
 	}
 	for _, r := range share {
 		for i := r.First; i < r.First+r.Count; i++ {
-			if !s.tasks[i] {
+			if s.tasks[i] == nil {
 				list = append(list, i)
 			}
 		}
 	}
 	slices.Reverse(list)
-	return list, err
+	return list
 }
 
-// fetchTasks fetches the per-task inputs of tasks.
+// fetchTasks fetches the per-task inputs of tasks that are not cached.
 func (s *sweepCache) fetchTasks(ctx context.Context, tasks []uint32) error {
-	free, err := disk.Free(s.dir)
-	if err != nil {
-		return err
-	}
 	answer, err := s.ask(ctx, Query{Tasks: tasks})
 	if err != nil {
 		return err
 	}
-	part, err := os.MkdirTemp(s.dir, "part-")
-	if err != nil {
-		return err
-	}
-	defer disk.Remove(part) //nolint:errcheck // sweepCache.remove deletes the parent directory
+
+	block := &taskBlock{lease: s.hub.storage.newLease(contentInputs), tasks: len(tasks)}
 	if !answer.Inputs.Root.IsZero() {
-		root, err := os.OpenRoot(part)
+		err := block.lease.use(ctx, func(ctx context.Context) error { return block.fetch(ctx, s.request(answer.Inputs)) })
 		if err != nil {
-			return err
-		}
-		request := staging.ResultRequest{Request: s.request(answer.Inputs), Room: max(free-s.reserve, 1)}
-		_, err = new(staging.Gathered).Fetch(ctx, request, root)
-		if err := errors.Join(err, root.Close()); err != nil {
+			block.lease.end()
 			return err
 		}
 	}
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, i := range tasks {
-		if err := os.Rename(filepath.Join(part, taskName(i)), filepath.Join(s.dir, taskName(i))); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return err
-		}
-		s.tasks[i] = true
+		s.tasks[i] = block
 	}
 	return nil
+}
+
+// fetch downloads the block's files, and counts them against the quota.
+func (b *taskBlock) fetch(ctx context.Context, r staging.Request) error {
+	room, err := b.lease.room()
+	if err != nil {
+		return err
+	}
+	var size int64
+	r.Progress = func(_, total int64) { size = total }
+
+	return withNewDir(b.lease.dir, func(root *os.Root) error {
+		arrived, err := new(staging.Gathered).Fetch(ctx, staging.ResultRequest{Request: r, Room: max(room, 1)}, root)
+		if err != nil {
+			return err
+		}
+		return b.lease.Reserve(size + int64(arrived.Files+b.tasks)*staging.BlockSize)
+	})
 }
 
 // prepare builds and serves the file set with the per-task inputs of a batch.
 func (s *sweepCache) prepare(ctx context.Context, batch []wire.Range) (staging.Name, error) {
 	var inputs []staging.Input
+	var leases []*lease
 	for _, r := range batch {
 		for i := r.First; i < r.First+r.Count; i++ {
 			s.mu.Lock()
-			cached := s.tasks[i]
+			block := s.tasks[i]
 			s.mu.Unlock()
-			if !cached {
+			if block == nil {
 				return staging.Name{}, errMissing
 			}
-			dir := filepath.Join(s.dir, taskName(i))
+			leases = append(leases, block.lease)
+
+			dir := filepath.Join(block.lease.dir, taskName(i))
 			if _, err := os.Lstat(dir); err == nil { // a task may have no files
 				inputs = append(inputs, staging.Input{Src: dir, Dst: taskName(i)})
 			}
 		}
 	}
-	if len(inputs) == 0 {
-		return staging.Name{}, nil
+
+	var built *staging.Built
+	var err error
+	if len(inputs) > 0 {
+		built, err = staging.Build(ctx, inputs, staging.BuildOptions{})
 	}
-	built, err := staging.Build(ctx, inputs, staging.BuildOptions{})
-	if err != nil {
+	// Check the leases last, because a task whose files were being removed would seem to have fewer or none.
+	if slices.ContainsFunc(leases, (*lease).ended) {
+		return staging.Name{}, errEvicted
+	}
+	if len(inputs) == 0 || err != nil {
 		return staging.Name{}, err
 	}
 	s.serve(built.Set)
@@ -332,14 +349,11 @@ func (s *sweepCache) remove() {
 	for _, src := range s.served {
 		s.hub.agent.Library().Remove(s.job, src)
 	}
+	for _, block := range s.tasks {
+		block.lease.end()
+	}
 	clear(s.tasks)
-	if s.store != nil {
-		s.store.Close()
-	}
-	if s.dir == "" {
-		return
-	}
-	if err := disk.Remove(s.dir); err != nil {
-		s.hub.log.Warn("cannot remove the sweep's file cache", "error", err)
+	if s.lease != nil {
+		s.lease.end()
 	}
 }

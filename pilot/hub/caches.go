@@ -19,13 +19,12 @@ import (
 // and packages, for pilots that start later, and the inputs of the site's share of the tasks. Package core
 // decides when the hub manages a sweep.
 //
-// The hub downloads while the launcher is online, from the pilots of its site if they have the files. A
-// sweep uses at most half of the free space. Its files are removed when the hub is no longer the sweep's
-// standby manager.
+// The hub downloads while the launcher is online, from the pilots of its site if they have the files. The files
+// of a sweep are removed when the hub is no longer its standby manager. The [storage] may evict them earlier.
 type caches struct {
-	agent *agent.Agent
-	dir   string // the parent of the sweeps' directories
-	log   *slog.Logger
+	agent   *agent.Agent
+	storage *storage
+	log     *slog.Logger
 
 	ordered atomic.Bool // the hub has the launcher's instructions for submitting pilots
 
@@ -33,8 +32,8 @@ type caches struct {
 	jobs map[wire.JobID]*sweepCache
 }
 
-func newCaches(a *agent.Agent, dir string, log *slog.Logger) *caches {
-	return &caches{agent: a, dir: dir, log: log, jobs: make(map[wire.JobID]*sweepCache)}
+func newCaches(a *agent.Agent, st *storage, log *slog.Logger) *caches {
+	return &caches{agent: a, storage: st, log: log, jobs: make(map[wire.JobID]*sweepCache)}
 }
 
 func (m *caches) of(job wire.JobID) *sweepCache {
@@ -52,7 +51,7 @@ func (m *caches) anyComplete() bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, s := range m.jobs {
-		if s.complete.Load() {
+		if l := s.complete.Load(); l != nil && !l.ended() {
 			return true
 		}
 	}
@@ -92,7 +91,7 @@ func (m *caches) appoint(ctx context.Context, o core.Appointment) {
 		return
 	}
 	if s == nil {
-		s = &sweepCache{hub: m, job: o.Job, wake: make(chan struct{}, 1), sets: make(map[staging.Name]bool), tasks: make(map[uint32]bool)}
+		s = &sweepCache{hub: m, job: o.Job, wake: make(chan struct{}, 1), tasks: make(map[uint32]*taskBlock)}
 		ctx, s.cancel = context.WithCancel(ctx)
 		m.jobs[o.Job] = s
 		m.agent.Go(func() { s.run(ctx) })

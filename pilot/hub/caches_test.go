@@ -16,7 +16,7 @@ func TestNoCachedPackagesWithoutGrant(t *testing.T) {
 	t.Cleanup(func() { <-a.Done() })
 
 	want := wire.PackagesWanted{Job: wire.JobID{1}}
-	m := newCaches(a, t.TempDir(), nil)
+	m := newCaches(a, nil, nil)
 	m.jobs[want.Job] = &sweepCache{packages: []Packages{{Wanted: want, Set: staging.Name{Root: wire.Digest{1}}}}}
 
 	for _, role := range []wire.Role{wire.RolePilot, wire.RoleHub, wire.RoleLauncher} {

@@ -38,7 +38,7 @@ func (k *holder) park(ctx context.Context, from wire.NodeID, m *wire.Retain) (wi
 		return none, err
 	}
 	defer release()
-	dir, err := os.MkdirTemp(j.dir, "stay-")
+	dir, err := os.MkdirTemp(j.lease.dir, "stay-")
 	if err != nil {
 		return none, err
 	}

@@ -10,6 +10,9 @@
 //   - It holds the results of pilots that must exit before the launcher has stored them.
 //   - It caches the files that it needs to manage a sweep in place of the launcher.
 //   - It serves inputs that are stored on its host.
+//
+// Results, cached files and the checkpoints of package replica share one quota. Cached files are evicted
+// to make room for the other two.
 package hub
 
 import (
@@ -25,6 +28,8 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/boot"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 	"github.com/zorilla-grid/zorilla/pilot/host/sessiondir"
+	"github.com/zorilla-grid/zorilla/staging/disk"
+	"github.com/zorilla-grid/zorilla/staging/store"
 )
 
 // Config configures a [Hub].
@@ -36,6 +41,8 @@ type Config struct {
 	Name    string // argv[0] for the processes that it starts from that binary
 	Log     *slog.Logger
 
+	// Checkpoints is the node's store for checkpoints, which must still be empty. New sets its quota.
+	Checkpoints *store.Store
 	// Serve accepts connections of other nodes in the background, until ctx ends.
 	Serve func(ctx context.Context, l net.Listener, kind transport.CarrierKind)
 	// SendFile copies a file to a connection, within the node's bandwidth limit.
@@ -51,6 +58,8 @@ type Hub struct {
 	program   *ProgramServer
 	tokens    *tokens
 	grower    *grower
+	warnings  *warnings
+	storage   *storage
 	holder    *holder
 	caches    *caches
 	exports   *exports
@@ -59,7 +68,17 @@ type Hub struct {
 // New returns a hub. Its background work continues until Close is called or ctx ends.
 func New(ctx context.Context, cfg Config) *Hub {
 	ctx, stop := context.WithCancel(ctx)
-	caches := newCaches(cfg.Agent, cfg.Dir.Path, cfg.Log)
+	warnings := newWarnings(ctx, cfg.Agent, cfg.Log)
+	storage := &storage{
+		path:    cfg.Dir.Own,
+		free:    func() (int64, error) { return disk.Free(cfg.Dir.Path) },
+		library: cfg.Agent.Library(),
+		warn:    warnings.add,
+		log:     cfg.Log,
+	}
+	cfg.Checkpoints.Quota = storage.newLease(contentCheckpoints)
+	caches := newCaches(cfg.Agent, storage, cfg.Log)
+
 	return &Hub{
 		agent:     cfg.Agent,
 		stop:      stop,
@@ -67,7 +86,9 @@ func New(ctx context.Context, cfg Config) *Hub {
 		program:   NewProgramServer(cfg.Boot.Program, openFile(cfg.Program), cfg.SendFile),
 		tokens:    &tokens{site: cfg.Boot.Site, log: cfg.Log},
 		grower:    newGrower(ctx, cfg, caches),
-		holder:    newHolder(ctx, cfg),
+		warnings:  warnings,
+		storage:   storage,
+		holder:    newHolder(ctx, cfg, storage),
 		caches:    caches,
 		exports:   newExports(ctx, cfg.Agent.Swarms(), cfg.Boot.Site),
 	}
@@ -134,6 +155,8 @@ func (h *Hub) Close() error {
 		h.listeners.removePublished()
 	}
 	h.holder.close()
+	h.storage.close()
+	h.warnings.close()
 	h.exports.close()
 	return nil
 }

@@ -49,8 +49,10 @@ func (s *Spool) HandOver(w io.Writer) error {
 }
 
 // TakeOver reads the data that [Spool.HandOver] wrote for an output of size bytes, and stores it in a file
-// in dir. It returns a spool on which to call [Spool.Deliver]. If log is nil, nothing is logged.
-func TakeOver(r io.Reader, key wire.Output, size int64, dir string, log *slog.Logger) (*Spool, error) {
+// in dir. Before it writes a block, it passes the block's size to reserve, and stops if that fails. It returns a spool
+// on which to call [Spool.Deliver] and finally [Spool.Drop]. The spool has no open file between those calls, so a
+// process can have thousands. If log is nil, nothing is logged.
+func TakeOver(r io.Reader, key wire.Output, size int64, dir string, reserve func(int64) error, log *slog.Logger) (*Spool, error) {
 	if log == nil {
 		log = slog.New(slog.DiscardHandler)
 	}
@@ -64,17 +66,22 @@ func TakeOver(r io.Reader, key wire.Output, size int64, dir string, log *slog.Lo
 		ring: ring{start: size, end: size}, spill: f, isEnd: true,
 	}
 	close(s.ended)
-	if s.acked, err = takeBlocks(r, f, size); err != nil {
+
+	s.acked, err = takeBlocks(r, f, size, reserve)
+	if err := errors.Join(err, disk.Error(f.Close())); err != nil {
 		s.Drop()
 		return nil, fmt.Errorf("output of worker %d: %w", key.Rank, err)
+	}
+	if s.acked == size {
+		s.Drop() // the launcher has everything
 	}
 	return s, nil
 }
 
 // takeBlocks copies blocks from r to f. It returns the offset from which the file has all bytes of the
 // output.
-func takeBlocks(r io.Reader, f *os.File, size int64) (from int64, err error) {
-	buf := make([]byte, maxBlock)
+func takeBlocks(r io.Reader, f *os.File, size int64, reserve func(int64) error) (from int64, err error) {
+	buf := make([]byte, min(size, maxBlock))
 	for next, sum := int64(0), int64(0); ; {
 		var head [handoverHead]byte
 		if _, err := io.ReadFull(r, head[:]); err != nil {
@@ -91,6 +98,9 @@ func takeBlocks(r io.Reader, f *os.File, size int64) (from int64, err error) {
 		if n == 0 {
 			return from, nil
 		}
+		if err := reserve(n); err != nil {
+			return 0, err
+		}
 		if _, err := io.ReadFull(r, buf[:n]); err != nil {
 			return 0, err
 		}
@@ -101,15 +111,21 @@ func takeBlocks(r io.Reader, f *os.File, size int64) (from int64, err error) {
 	}
 }
 
-// Deliver sends the launcher the output that [TakeOver] received from a departing pilot. It is otherwise
-// like [Spool.Run].
+// Deliver tries once to send the launcher the output that [TakeOver] received from a departing pilot. It returns nil
+// when everything is acknowledged. Unless the error matches [staging.ErrSuperseded], another call resumes the output.
 func (s *Spool) Deliver(ctx context.Context, open func(context.Context) (staging.Stream, error)) error {
-	defer s.Drop()
-	return s.deliver(ctx, open)
+	if s.spill != nil {
+		f, err := os.Open(s.spill.Name())
+		if err != nil {
+			return err
+		}
+		defer f.Close()
+		s.spill = f
+	}
+	return s.sendOver(ctx, open)
 }
 
-// Drop removes the file in which [TakeOver] stored a worker's output. [Spool.Deliver] calls it before
-// returning.
+// Drop removes the file in which [TakeOver] stored a worker's output.
 func (s *Spool) Drop() {
 	s.mu.Lock()
 	defer s.mu.Unlock()

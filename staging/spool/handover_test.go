@@ -11,6 +11,8 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/spool"
 )
 
+func unlimited(int64) error { return nil }
+
 // An output that is handed over to another spool arrives unchanged, whether the launcher already had none,
 // part or all of it.
 func TestHandOver(t *testing.T) {
@@ -41,13 +43,17 @@ func TestHandOver(t *testing.T) {
 				t.Fatal(err)
 			}
 			dir := t.TempDir()
-			taken, err := spool.TakeOver(&sent, stdout, int64(len(data)), dir, nil)
+			taken, err := spool.TakeOver(&sent, stdout, int64(len(data)), dir, unlimited, nil)
 			if err != nil {
 				t.Fatal(err)
 			}
 			leave()
+			open := func(ctx context.Context) (staging.Stream, error) { return h.open(ctx) }
+			if err := taken.Deliver(t.Context(), open); err == nil {
+				t.Error("Deliver succeeded while the launcher was offline")
+			}
 			h.offline.Store(false)
-			if err := taken.Deliver(t.Context(), func(ctx context.Context) (staging.Stream, error) { return h.open(ctx) }); err != nil {
+			if err := taken.Deliver(t.Context(), open); err != nil {
 				t.Fatal(err)
 			}
 			h.check(stdout, data)
@@ -75,7 +81,7 @@ func TestTakeOverRejectsMalformedInput(t *testing.T) {
 		"missing end block": block(0, 10, make([]byte, 10)...),
 	} {
 		dir := t.TempDir()
-		if _, err := spool.TakeOver(bytes.NewReader(in), stdout, 10, dir, nil); err == nil {
+		if _, err := spool.TakeOver(bytes.NewReader(in), stdout, 10, dir, unlimited, nil); err == nil {
 			t.Errorf("%s: TakeOver accepted the input", name)
 		}
 		if left, _ := os.ReadDir(dir); len(left) > 0 {

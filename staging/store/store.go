@@ -33,6 +33,15 @@ const DefaultBytes = 64 << 30
 // segmentPrefix begins the names of all files in a store's directory.
 const segmentPrefix = "new-"
 
+// A Quota limits the bytes of several stores together. A store calls it while holding a lock, so it must not
+// call the store.
+type Quota interface {
+	// Reserve counts n more bytes, or returns an error that matches [disk.ErrFull] if they do not fit.
+	Reserve(n int64) error
+	// Release stops counting n bytes.
+	Release(n int64)
+}
+
 // A Store holds blobs (chunks of files, and manifests) in a directory for as long as a job or a [Refs]
 // refers to them. It is safe for concurrent use.
 type Store struct {
@@ -42,6 +51,8 @@ type Store struct {
 	// Common, if not empty, is a private directory on the same file system. Stores with the same
 	// Common fetch and store a job's files only once. Set it before the store is used.
 	Common string
+	// Quota, if not nil, replaces the store's own size limit. Set it before the store is used.
+	Quota Quota
 
 	dir   string
 	limit func() int64 // bytes that the store may hold now
@@ -172,7 +183,11 @@ func (s *Store) reserve(seg *segment, n int64) error {
 	if err := s.makeDir(); err != nil {
 		return err
 	}
-	if limit := s.limit(); s.used+n > limit {
+	if s.Quota != nil {
+		if err := s.Quota.Reserve(n); err != nil {
+			return err
+		}
+	} else if limit := s.limit(); s.used+n > limit {
 		return fmt.Errorf("%w for %d more bytes (%d of %d bytes are in use)", disk.ErrFull, n, s.used, limit)
 	}
 	s.used += n
@@ -364,6 +379,9 @@ func (s *Store) release(seg *segment) error {
 // discard removes a file of the store that nothing refers to. The caller must hold s.mu.
 func (s *Store) discard(seg *segment) error {
 	s.used -= seg.reserved
+	if s.Quota != nil {
+		s.Quota.Release(seg.reserved)
+	}
 	if seg.single {
 		delete(s.singles, seg.chunks[0].Digest)
 	}

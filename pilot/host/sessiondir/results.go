@@ -41,8 +41,7 @@ const reserveLease = time.Minute
 // on this host until its lease ends. Results outlive the agent, so a separate process removes them.
 //
 // Results are renamed, not copied, so they need no additional disk space. No result is refused for its
-// size, because it is the only copy. A hub does copy results, and uses at most half of its free space for
-// them.
+// size, because it is the only copy. A hub does copy results, within its quota.
 type Results struct {
 	dir     string
 	program string // a path by which this process can execute its own binary

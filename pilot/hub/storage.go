@@ -1,0 +1,305 @@
+package hub
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"sync"
+
+	"github.com/zorilla-grid/zorilla/gat/bytesize"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/staging"
+	"github.com/zorilla-grid/zorilla/staging/disk"
+	"github.com/zorilla-grid/zorilla/staging/store"
+)
+
+// A storage accounts for all files of jobs on a hub. They have one quota: half of the disk space that is
+// available to the hub. Each group of files belongs to a [lease], and is removed when that ends. If files do not
+// fit, the storage evicts leases of lower priority. It is safe for concurrent use.
+type storage struct {
+	path    func(name string) string // returns a path for a new directory
+	free    func() (int64, error)    // returns the free space of the disk, in bytes
+	library *staging.Library
+	warn    func(wire.Reason) // sends a warning to the user; must not block
+	log     *slog.Logger
+
+	mu       sync.Mutex
+	leases   []*lease // those that have not ended, oldest first
+	created  int      // number of leases so far
+	used     int64    // the sum of the leases' bytes
+	mostFree int64    // the largest result of free so far
+	removing sync.WaitGroup
+}
+
+// A content is the kind of files in a [lease].
+type content int
+
+const (
+	contentCopies      content = iota // second copies of results, for "zorilla gc"
+	contentInputs                     // cached inputs, which the launcher still has
+	contentCheckpoints                // checkpoints of running programs
+	contentResults                    // results of pilots that have left
+)
+
+// evicts reports whether files of kind c may take the place of files of another kind. Checkpoints and results
+// are never evicted, because the hub may have their only copy.
+func (c content) evicts(other content) bool { return other < min(c, contentCheckpoints) }
+
+var errEvicted = errors.New("the files were removed from the hub to make room for more important ones")
+
+// newLease returns a lease without files. The caller must end it, and creates its directory if it needs one.
+func (st *storage) newLease(c content) *lease {
+	st.mu.Lock()
+	defer st.mu.Unlock()
+
+	st.created++
+	l := &lease{storage: st, content: c, dir: st.path("kept-" + strconv.Itoa(st.created))}
+	l.ctx, l.cancel = context.WithCancelCause(context.Background())
+	st.leases = append(st.leases, l)
+	return l
+}
+
+// quota returns the number of bytes that all leases together may use. It shrinks if other programs fill the disk.
+// The caller holds st.mu.
+func (st *storage) quota(free int64) int64 {
+	st.mostFree = max(st.mostFree, free)
+	// The sum alone would be too high, because st.used includes bytes that have not been written yet.
+	return min(st.mostFree, free+st.used) / 2
+}
+
+// evictable returns the bytes in the leases that files of kind c may evict. The caller holds st.mu.
+func (st *storage) evictable(c content) (bytes int64) {
+	for _, l := range st.leases {
+		if c.evicts(l.content) {
+			bytes += l.bytes
+		}
+	}
+	return bytes
+}
+
+// makeRoom evicts leases until n more bytes of kind c fit, the newest of the lowest priority first. If that would
+// not be enough, it evicts none and returns an error that matches [disk.ErrFull]. The caller holds st.mu.
+func (st *storage) makeRoom(c content, n, free int64) error {
+	quota := st.quota(free)
+	if n <= quota-st.used {
+		return nil
+	}
+
+	if n > quota-st.used+st.evictable(c) {
+		// A cache reports its own failure, as the reason why the site cannot continue without the launcher.
+		switch c {
+		case contentResults:
+			st.warn(wire.Reason{Code: wire.ReasonHubRefusesResults, Total: quota})
+		case contentCheckpoints:
+			st.warn(wire.Reason{Code: wire.ReasonHubRefusesCheckpoints, Total: quota})
+		}
+		return fmt.Errorf("%w for %s on the hub, which uses at most %s, half of its free disk space",
+			disk.ErrFull, bytesize.Format(n), bytesize.Format(quota))
+	}
+
+	for _, victim := range []content{contentCopies, contentInputs} {
+		for _, l := range slices.Backward(slices.Clone(st.leases)) {
+			if n <= quota-st.used {
+				return nil
+			}
+			if l.content != victim || l.bytes == 0 {
+				continue
+			}
+			st.remove(l, errEvicted)
+			if victim == contentInputs {
+				st.warn(wire.Reason{Code: wire.ReasonHubEvictedInputs, Total: quota})
+			}
+		}
+	}
+	return nil
+}
+
+// remove ends a lease, and removes its files in the background. Their bytes count as free at once, which is safe
+// because the quota leaves half of the disk unused. The caller holds st.mu.
+func (st *storage) remove(l *lease, cause error) {
+	if l.ended() {
+		return
+	}
+	l.cancel(cause)
+	st.used -= l.bytes
+	st.leases = slices.DeleteFunc(st.leases, func(other *lease) bool { return other == l })
+
+	st.removing.Go(func() {
+		l.users.Wait()
+		for _, undo := range slices.Backward(l.undo) {
+			undo()
+		}
+		if err := disk.Remove(l.dir); err != nil {
+			st.log.Warn("cannot remove a job's files", "error", err)
+		}
+	})
+}
+
+// close ends all leases, and waits until their files are removed.
+func (st *storage) close() {
+	st.mu.Lock()
+	for len(st.leases) > 0 {
+		st.remove(st.leases[0], context.Canceled)
+	}
+	st.mu.Unlock()
+	st.removing.Wait()
+}
+
+// A lease is a directory and a part of the quota of a [storage]. It is safe for concurrent use.
+type lease struct {
+	storage *storage
+	content content
+	dir     string
+	ctx     context.Context // ends with the lease
+	cancel  context.CancelCauseFunc
+	users   sync.WaitGroup // running calls of [lease.use]
+
+	// storage.mu guards the following fields.
+	bytes    int64    // bytes that count against the quota, including credit
+	promised int64    // the sum of the promises in progress; see [lease.promise]
+	credit   int64    // the part of promised that no file has taken yet
+	undo     []func() // called in reverse order before the directory is removed
+}
+
+// end ends the lease. It does not wait for the removal of the files.
+func (l *lease) end() {
+	l.storage.mu.Lock()
+	defer l.storage.mu.Unlock()
+	l.storage.remove(l, context.Canceled)
+}
+
+// ended reports whether the lease has ended or was evicted. If not, none of its files has been removed so far.
+func (l *lease) ended() bool { return l.ctx.Err() != nil }
+
+// use calls f with a context that also ends with the lease. The files are not removed until f has returned.
+func (l *lease) use(ctx context.Context, f func(context.Context) error) error {
+	l.storage.mu.Lock()
+	if l.ended() {
+		l.storage.mu.Unlock()
+		return context.Cause(l.ctx)
+	}
+	l.users.Add(1)
+	l.storage.mu.Unlock()
+	defer l.users.Done()
+
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	defer context.AfterFunc(l.ctx, func() { cancel(context.Cause(l.ctx)) })()
+	return f(ctx)
+}
+
+// atEnd registers a function to call before the files are removed. It must be called within [lease.use].
+func (l *lease) atEnd(undo func()) {
+	l.storage.mu.Lock()
+	defer l.storage.mu.Unlock()
+	l.undo = append(l.undo, undo)
+}
+
+// openStore creates the lease's directory with a store in it, and serves that store to the nodes of a job.
+func (l *lease) openStore(ctx context.Context, job wire.JobID) (files *staging.Store, err error) {
+	err = l.use(ctx, func(context.Context) error {
+		if err := os.Mkdir(l.dir, 0o700); err != nil {
+			return err
+		}
+		if files, err = staging.OpenStore(filepath.Join(l.dir, "files"), 0); err != nil {
+			return err
+		}
+		files.Quota = l
+
+		library := l.storage.library
+		library.Add(job, files)
+		l.atEnd(func() {
+			library.Remove(job, files)
+			files.Close()
+		})
+		return nil
+	})
+	return files, err
+}
+
+// room returns the largest number of bytes that [lease.Reserve] would accept now.
+func (l *lease) room() (int64, error) {
+	st := l.storage
+	free, err := st.free()
+	if err != nil {
+		return 0, err
+	}
+
+	st.mu.Lock()
+	defer st.mu.Unlock()
+	return st.quota(free) - st.used + st.evictable(l.content), nil
+}
+
+// Reserve implements [store.Quota].
+func (l *lease) Reserve(n int64) error { return l.reserve(n, false) }
+
+// promise reserves n bytes for files that are about to arrive, so that a download is refused before it starts
+// instead of halfway. Later calls of [lease.Reserve] take from those bytes, and settle releases the rest.
+func (l *lease) promise(n int64) (settle func(), err error) {
+	if err := l.reserve(n, true); err != nil {
+		return nil, err
+	}
+	return func() {
+		l.storage.mu.Lock()
+		defer l.storage.mu.Unlock()
+
+		l.promised -= n
+		unused := max(l.credit-l.promised, 0)
+		l.credit -= unused
+		l.add(-unused)
+	}, nil
+}
+
+func (l *lease) reserve(n int64, isPromise bool) error {
+	st := l.storage
+	free, err := st.free()
+	if err != nil {
+		return err
+	}
+
+	st.mu.Lock()
+	defer st.mu.Unlock()
+	if l.ended() {
+		return context.Cause(l.ctx)
+	}
+
+	var covered int64
+	if !isPromise {
+		covered = min(n, l.credit)
+	}
+	if n > covered {
+		if err := st.makeRoom(l.content, n-covered, free); err != nil {
+			return err
+		}
+	}
+
+	l.add(n - covered)
+	l.credit -= covered
+	if isPromise {
+		l.promised += n
+		l.credit += n
+	}
+	return nil
+}
+
+// Release implements [store.Quota].
+func (l *lease) Release(n int64) {
+	l.storage.mu.Lock()
+	defer l.storage.mu.Unlock()
+	l.add(-n)
+}
+
+// add changes the lease's bytes. The caller holds storage.mu.
+func (l *lease) add(n int64) {
+	if !l.ended() {
+		l.bytes += n
+		l.storage.used += n
+	}
+}
+
+var _ store.Quota = (*lease)(nil)
