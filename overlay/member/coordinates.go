@@ -19,7 +19,7 @@ type coordinates struct {
 	routing *router
 	cards   *cards
 
-	own        *vivaldi.Node // computes this node's network coordinate; nil until the first coordinate is set, and on a node that does not gossip
+	own        *vivaldi.Node // computes this node's network coordinate; nil until the first coordinate is set
 	rand       *rand.Rand
 	measureAt  time.Duration
 	pending    []measurement // round-trip measurements that wait for the peer's answer
@@ -46,9 +46,6 @@ const (
 )
 
 func (co *coordinates) init(now time.Duration) {
-	if co.Config.Sign == nil {
-		return
-	}
 	co.rand = rand.New(rand.NewPCG(co.Config.Seed, ^binary.BigEndian.Uint64(co.Config.ID[:])))
 	co.measureAt = now + vivaldi.DefaultInterval + time.Duration(co.rand.Int64N(int64(vivaldi.DefaultInterval)))
 	co.probeLimit = NewBucket(probeBurst, now)
@@ -63,7 +60,7 @@ func (co *coordinates) init(now time.Duration) {
 // start sets the node's first network coordinate: a copy of a neighbour's, or the zero position if from is
 // nil.
 func (co *coordinates) start(_ time.Duration, from *wire.Coordinate) {
-	if co.Config.Sign == nil || co.own != nil {
+	if co.own != nil {
 		return
 	}
 	o := vivaldi.Options{ID: co.Config.ID, Site: co.Config.Site, Rand: co.rand}
@@ -115,7 +112,7 @@ func (co *coordinates) lookup(id wire.NodeID) (vivaldi.Peer, bool) {
 func wallTime(now time.Duration) time.Time { return time.Unix(0, 0).Add(now) }
 
 func (co *coordinates) tick(now time.Duration) {
-	if co.rand == nil || now < co.measureAt {
+	if now < co.measureAt {
 		return
 	}
 	co.start(now, nil)
@@ -150,9 +147,6 @@ func (co *coordinates) tick(now time.Duration) {
 }
 
 func (co *coordinates) next(now time.Duration) time.Duration {
-	if co.rand == nil {
-		return now + time.Hour
-	}
 	return co.measureAt
 }
 
@@ -226,9 +220,6 @@ func (co *coordinates) learn(now time.Duration, p vivaldi.Peer, hints []wire.Hin
 // receiveProbe answers another node's probe for measuring the round-trip time, and stores the network
 // coordinates in it.
 func (co *coordinates) receiveProbe(now time.Duration, l *Link, from wire.Address, m *wire.Probe) {
-	if co.rand == nil {
-		return
-	}
 	if !co.probeLimit.Take(now, probeRate, probeBurst) {
 		co.ReportViolation(l, reasonProbes, "the node sends or forwards too many probes")
 		return

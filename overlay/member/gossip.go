@@ -14,14 +14,11 @@ type cards struct {
 	*linkTable
 	routing *router
 
-	sampler  *gossip.Sampler // nil if the node does not gossip
-	updateAt time.Duration   // earliest time at which this node signs a new description of itself only because its coordinate changed
+	sampler  *gossip.Sampler
+	updateAt time.Duration // earliest time at which this node signs a new description of itself only because its coordinate changed
 }
 
 func (g *cards) init(now time.Duration) {
-	if g.Config.Sign == nil {
-		return
-	}
 	initial := wire.Card{ID: g.Config.ID, Role: g.Config.Role, Site: g.Config.Site, Offer: g.Config.Offer, Proof: g.Config.Proof}
 	g.sampler = gossip.New(gossip.Config{
 		Card:   initial,
@@ -35,9 +32,6 @@ func (g *cards) init(now time.Duration) {
 
 // card returns a node's signed description of itself, or nil if none is known.
 func (g *cards) card(id wire.NodeID) *wire.Card {
-	if g.sampler == nil {
-		return nil
-	}
 	return g.sampler.Card(id)
 }
 
@@ -79,9 +73,6 @@ func (g *cards) update(now time.Duration, free int, own *vivaldi.Node) {
 }
 
 func (g *cards) receive(now time.Duration, l *Link, from wire.Address, m wire.Message) {
-	if g.sampler == nil {
-		return
-	}
 	forged := g.sampler.Stats().Forged
 	g.send(from, g.sampler.Receive(now, from.ID, m))
 	if g.sampler.Stats().Forged > forged {
@@ -90,16 +81,13 @@ func (g *cards) receive(now time.Duration, l *Link, from wire.Address, m wire.Me
 }
 
 func (g *cards) tick(now time.Duration, free int, own *vivaldi.Node) {
-	if g.sampler != nil && now >= g.sampler.Next() {
+	if now >= g.sampler.Next() {
 		g.update(now, free, own)
 		g.send(wire.Address{}, g.sampler.Tick(now))
 	}
 }
 
 func (g *cards) next(now time.Duration) time.Duration {
-	if g.sampler == nil {
-		return now + time.Hour
-	}
 	return g.sampler.Next()
 }
 
@@ -115,13 +103,9 @@ func (g *cards) send(requester wire.Address, list []gossip.Send) {
 }
 
 func (g *cards) linkUp(now time.Duration, id wire.NodeID) {
-	if g.sampler != nil {
-		g.sampler.LinkUp(now, id)
-	}
+	g.sampler.LinkUp(now, id)
 }
 
 func (g *cards) linkDown(id wire.NodeID) {
-	if g.sampler != nil {
-		g.sampler.LinkDown(id)
-	}
+	g.sampler.LinkDown(id)
 }

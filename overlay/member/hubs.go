@@ -69,9 +69,6 @@ func (r *router) relayFrom(now time.Duration) {
 
 func (r *router) graphConfig() routing.Config {
 	cfg := routing.Config{Peer: routing.Peer{ID: r.Config.ID, Role: r.Config.Role, Site: r.Config.Site}}
-	if r.Config.Sign == nil {
-		return cfg
-	}
 	cfg.Sign = func(m *wire.LinkState) {
 		m.Proof = r.Config.Proof
 		m.Signature = r.Config.Sign(m.AppendSigned(nil))

@@ -402,27 +402,6 @@ func TestStalledPilotKeepsItsHub(t *testing.T) {
 	}
 }
 
-// A node without a signing key takes no part in gossip or in measurements.
-func TestWithoutGossip(t *testing.T) {
-	t.Parallel()
-	w := newMesh(t)
-	w.add("L", wire.RoleLauncher, "home", nil)
-	w.add("P", wire.RolePilot, "a", func(c *member.Config) { c.Sign, c.Verify = nil, nil })
-	w.link("L", "P", time.Millisecond)
-	w.run(time.Minute)
-	if _, ok := w.node("P").Place(); ok || w.node("P").Stats().View != 0 {
-		t.Error("the node without a key has a coordinate or a gossip view")
-	}
-	w.do("P", func(n *node) {
-		n.receive(w.now, w.peers["L"].ID, &wire.Probe{Seq: 1, Coordinate: wire.Coordinate{Error: 1}})
-		n.receive(w.now, w.peers["L"].ID, &wire.ProbeReply{Seq: 1, Coordinate: wire.Coordinate{Error: 1}})
-		n.receive(w.now, w.peers["L"].ID, &wire.Placed{Coordinate: wire.Coordinate{Error: 1}})
-	})
-	if w.counts[wire.KindProbeReply] != 0 {
-		t.Error("the node without a key answered a probe")
-	}
-}
-
 // A hub drops a pilot's datagrams that have a forged source or exceed the rate limit.
 func TestHostilePilot(t *testing.T) {
 	t.Parallel()

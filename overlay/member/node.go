@@ -58,8 +58,7 @@ type Config struct {
 
 	// Sign signs bytes with the node's key, and Verify checks the signatures of other nodes. Proof is the
 	// node's proof of membership in the session; it is sent with the node's signatures, so that others can
-	// verify them. If Sign is nil, the node does not gossip, has no network coordinate and accepts
-	// forwarded messages unverified. That mode is for tests of single protocols.
+	// verify them. Sign and Verify are required.
 	Sign   func(signed []byte) []byte
 	Verify gossip.Verifier
 	Proof  []byte

@@ -163,9 +163,6 @@ func (o *overviewBuilder) link(a, b wire.NodeID, path wire.Path, rtt time.Durati
 
 // View returns the descriptions of the peers that this node knows through gossip.
 func (n *Node) View(now time.Duration) []wire.Entry {
-	if n.cards.sampler == nil {
-		return nil
-	}
 	return n.cards.sampler.Peers(now)
 }
 
@@ -180,9 +177,11 @@ type Stats struct {
 
 // Stats returns the node's current counts of links, known peers and dropped datagrams.
 func (n *Node) Stats() Stats {
-	s := Stats{Links: len(n.list), Peers: len(n.peers.known), Lost: n.routing.dropped, Relays: n.Relaying()}
-	if n.cards.sampler != nil {
-		s.View = n.cards.sampler.Len()
+	return Stats{
+		Links:  len(n.list),
+		Peers:  len(n.peers.known),
+		View:   n.cards.sampler.Len(),
+		Lost:   n.routing.dropped,
+		Relays: n.Relaying(),
 	}
-	return s
 }

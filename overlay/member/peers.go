@@ -294,9 +294,7 @@ func (ps *peers) hasOwnHub(l *Link) bool {
 
 // forget removes a departed node from the peers known through gossip and from the round-trip measurements.
 func (ps *peers) forget(now time.Duration, id wire.NodeID) {
-	if ps.cards.sampler != nil {
-		ps.cards.sampler.Remove(now, id)
-	}
+	ps.cards.sampler.Remove(now, id)
 	if ps.coordinates.own != nil {
 		ps.coordinates.own.Forget(id)
 	}

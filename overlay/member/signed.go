@@ -15,9 +15,6 @@ type Signable interface{ AppendSigned([]byte) []byte }
 // Sign signs the message w with this node's key. It stores the signature, with this node's role, site and
 // proof of membership, in *by.
 func (ls *linkTable) Sign(w Signable, by **wire.Author) {
-	if ls.Config.Sign == nil {
-		return
-	}
 	a := &wire.Author{Role: ls.Config.Role, Site: ls.Config.Site, Proof: ls.Config.Proof}
 	*by = a
 	a.Signature = ls.Config.Sign(w.AppendSigned(nil))
@@ -27,9 +24,6 @@ func (ls *linkTable) Sign(w Signable, by **wire.Author) {
 // messages from that link are rejected for the rest of the current second. A peer that forges signatures
 // therefore costs one failed verification each second. Honest peers never forward forgeries.
 func (ls *linkTable) SignedBy(now time.Duration, l *Link, id wire.NodeID, by *wire.Author, w Signable) bool {
-	if ls.Config.Sign == nil {
-		return true
-	}
 	second := uint32(now/time.Second) + 1 // add 1, because 0 in l.forgedAt means that no forged signature was seen
 	if l.forgedAt == second {
 		return false

@@ -21,9 +21,8 @@
 // hub can therefore lie only about itself: it can hide a link, appear farther away, and drop or
 // delay traffic. It cannot read or change that traffic, because streams are encrypted end to end.
 //
-// If statements are signed ([Config].Sign and Verify), a hub cannot change those that it forwards
-// either. Without signatures it can forge them, and the real origin corrects a forgery when it
-// receives it. Statements are accepted from hubs and launchers, and from pilots about themselves.
+// Statements are signed ([Config].Sign and Verify), so a hub cannot change those that it forwards
+// either. They are accepted from hubs and launchers, and from pilots about themselves.
 // No route crosses a pilot.
 //
 // Statements are not refreshed. A statement is valid until its origin replaces it, and

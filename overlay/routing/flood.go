@@ -141,7 +141,7 @@ func (g *Graph) handleStatement(now time.Duration, n *neighbour, s *wire.LinkSta
 		g.stats.Limited++ // drop the link state without acknowledging it, so that the neighbour resends it
 		return
 	}
-	if g.cfg.Verify != nil && !g.cfg.Verify(s) {
+	if !g.cfg.Verify(s) {
 		g.recordForgery(now, n)
 		return
 	}
@@ -193,8 +193,7 @@ func (g *Graph) recordForgery(now time.Duration, n *neighbour) {
 	}
 }
 
-// handleOwnStatement handles a received link-state announcement that names this node as its author. If
-// announcements are unsigned, it overrides a forged one by issuing one with a higher sequence number.
+// handleOwnStatement handles a received link-state announcement that names this node as its author.
 func (g *Graph) handleOwnStatement(now time.Duration, n *neighbour, s *wire.LinkState) {
 	own := g.self.state
 	switch {
@@ -204,16 +203,8 @@ func (g *Graph) handleOwnStatement(now time.Duration, n *neighbour, s *wire.Link
 	case own != nil && s.Seq == own.Seq && slices.Equal(s.Links, own.Links):
 		g.acknowledged(n, g.self, s.Seq)
 		g.queueAck(n, wire.Held{Origin: own.Origin, Seq: own.Seq})
-	case g.cfg.Verify != nil || s.Seq >= maxSeq:
-		g.recordForgery(now, n)
 	default:
-		if own == nil {
-			own = &wire.LinkState{Origin: g.cfg.ID, Role: g.cfg.Role, Site: g.cfg.Site}
-		}
-		ahead := *own
-		ahead.Seq = s.Seq
-		g.self.state = &ahead
-		g.declare(now)
+		g.recordForgery(now, n)
 	}
 }
 

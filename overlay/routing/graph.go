@@ -50,13 +50,11 @@ type Peer struct {
 // Config configures a [Graph].
 type Config struct {
 	Peer // the node itself
-	// Sign fills in the Proof and Signature fields of this node's link-state announcement. If Sign is nil,
-	// they are left empty.
+	// Sign fills in the Proof and Signature fields of this node's link-state announcement.
 	Sign func(*wire.LinkState)
 	// Verify reports whether a link-state announcement was signed by the node in its Origin field, and
-	// whether that node is a member of the session with the stated role and site. If Verify is nil,
-	// forwarded announcements are accepted unverified. It is called at most once for each accepted
-	// announcement, after all limits are checked, and must not retain its argument.
+	// whether that node is a member of the session with the stated role and site. It is called at most once
+	// for each accepted announcement, after all limits are checked, and must not retain its argument.
 	Verify func(*wire.LinkState) bool
 }
 
@@ -326,9 +324,7 @@ func (g *Graph) issueStatement(now time.Duration) {
 		n.declared = n.rtt
 		s.Links = append(s.Links, wire.HubLink{ID: n.ID, RTT: n.rtt})
 	}
-	if g.cfg.Sign != nil {
-		g.cfg.Sign(s)
-	}
+	g.cfg.Sign(s)
 	g.self.state = s
 	g.stats.Issued++
 	g.spread(g.self, nil)

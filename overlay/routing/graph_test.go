@@ -28,7 +28,7 @@ func state(n int, seq uint64, to ...int) *wire.LinkState {
 
 // line returns the graph of hub 0 in a line of hubs 0-1-2-...-n. All statements arrive from hub 1.
 func line(n int) *routing.Graph {
-	g := routing.New(routing.Config{Peer: hubPeer(0)}, 0)
+	g := routing.New(trusting(hubPeer(0)), 0)
 	g.LinkUp(0, hubPeer(1))
 	deliver(g, 0, state(1, 1, 0, 2))
 	for i := 2; i < n; i++ {
@@ -118,7 +118,7 @@ func TestFailover(t *testing.T) {
 // TestLauncherIsLastResort checks that a route crosses a launcher only if there is no other route.
 func TestLauncherIsLastResort(t *testing.T) {
 	t.Parallel()
-	g := routing.New(routing.Config{Peer: hubPeer(0)}, 0)
+	g := routing.New(trusting(hubPeer(0)), 0)
 	launcher := routing.Peer{ID: nodeID(9), Role: wire.RoleLauncher}
 	g.LinkUp(0, hubPeer(1))
 	g.LinkUp(0, launcher)
@@ -149,24 +149,8 @@ func TestHostileNeighbour(t *testing.T) {
 		t.Parallel()
 		g := line(3)
 		deliver(g, 2*time.Second, state(0, 1000)) // the forged statement declares no links
-		g.Tick(10 * time.Second)
-		ownSeq := uint64(0)
-		for _, s := range g.Ready().Sends {
-			if m, ok := s.Msg.(*wire.LinkStates); ok {
-				for _, x := range m.States {
-					if x.Origin == nodeID(0) && len(x.Links) == 1 {
-						ownSeq = x.Seq
-					}
-				}
-			}
-		}
-		if ownSeq <= 1000 {
-			t.Errorf("the correction has sequence number %d, want more than 1000", ownSeq)
-		}
-		deliver(g, 20*time.Second, state(0, 1<<62))
-		g.Tick(30 * time.Second) // must not overflow the sequence number
-		for _, s := range g.Ready().Sends {
-			wire.Encode(s.Msg)
+		if links, _ := g.Links(nodeID(0)); len(links) != 1 || g.Stats().Forged != 1 {
+			t.Errorf("links %v, %d forged; want one link and one forgery", links, g.Stats().Forged)
 		}
 	})
 	t.Run("forged statement of another neighbour", func(t *testing.T) {
@@ -418,7 +402,7 @@ func BenchmarkCompute(b *testing.B) {
 			}
 		}
 	}
-	g := routing.New(routing.Config{Peer: hubPeer(0)}, 0)
+	g := routing.New(trusting(hubPeer(0)), 0)
 	for _, j := range adj[0] {
 		g.LinkUp(0, hubPeer(j))
 	}

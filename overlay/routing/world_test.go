@@ -57,7 +57,7 @@ func newWorld(t testing.TB, seed uint64) *world {
 func (w *world) add(role wire.Role) *node {
 	n := &node{w: w, n: len(w.nodes)}
 	n.peer = routing.Peer{ID: nodeID(n.n), Role: role, Site: fmt.Sprint("site", n.n)}
-	n.g = routing.New(routing.Config{Peer: n.peer}, w.k.Now())
+	n.g = routing.New(trusting(n.peer), w.k.Now())
 	w.nodes = append(w.nodes, n)
 	w.byID[n.peer.ID] = n
 	n.act()
@@ -298,4 +298,9 @@ func (w *world) routeCost(from *node, route []wire.NodeID) int64 {
 		at = to
 	}
 	return min(sum, infinity)
+}
+
+// trusting returns the configuration of a graph that accepts every signature.
+func trusting(p routing.Peer) routing.Config {
+	return routing.Config{Peer: p, Sign: func(*wire.LinkState) {}, Verify: func(*wire.LinkState) bool { return true }}
 }

@@ -34,7 +34,7 @@ type LinkState struct {
 	Seq       uint64    `cbor:"4,keyasint"`           // version of the announcement, starting at 1
 	Links     []HubLink `cbor:"5,keyasint,omitempty"` // the node's links to other relaying nodes, sorted by ID
 	Proof     []byte    `cbor:"6,keyasint,omitempty"` // compact certificate for the fields Origin, Role and Site; not interpreted here
-	Signature []byte    `cbor:"7,keyasint,omitempty"` // signature of the [LinkState.AppendSigned] bytes; empty when link states are not signed
+	Signature []byte    `cbor:"7,keyasint,omitempty"` // signature of the [LinkState.AppendSigned] bytes
 }
 
 // HubLink is a link as reported by one of its two ends.

@@ -32,9 +32,7 @@ func TestAgentStops(t *testing.T) {
 	a := New(nil, nil)
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan error, 1)
-	var cfg core.Config
-	cfg.ID, cfg.Role = id.ID, id.Role
-	go func() { ended <- a.Run(ctx, ep, cfg) }()
+	go func() { ended <- a.Run(ctx, ep, Member(id)) }()
 	nothing := func(time.Duration, *core.Node) {}
 	if err := a.Call(t.Context(), nothing); err != nil {
 		t.Fatal(err)

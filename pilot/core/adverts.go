@@ -237,8 +237,6 @@ func (ss *slots) postAdvert(now time.Duration, from wire.NodeID, ad *wire.Advert
 // launcher, or a node with a launcher's signed permission (a mandate).
 func (ss *slots) mayManage(now time.Duration, l *member.Link, primary wire.NodeID, id wire.JobID, by *wire.Author, m *wire.Mandate, w member.Signable) bool {
 	switch {
-	case ss.overlay.Config.Sign == nil:
-		return true
 	case !ss.overlay.SignedBy(now, l, primary, by, w):
 		return false
 	case by.Role == wire.RoleLauncher || ss.hasMandate(now, primary, id, m):
@@ -254,6 +252,5 @@ func (ss *slots) hasMandate(now time.Duration, id wire.NodeID, about wire.JobID,
 	if m == nil || m.Node != id || m.Job != about || m.Until < ss.overlay.Date(now) {
 		return false
 	}
-	return ss.overlay.Config.Sign == nil ||
-		m.Author != nil && m.Author.Role == wire.RoleLauncher && ss.overlay.Config.Verify.Verify(m.Author.Card(m.By), m.AppendSigned(nil))
+	return m.Author != nil && m.Author.Role == wire.RoleLauncher && ss.overlay.Config.Verify.Verify(m.Author.Card(m.By), m.AppendSigned(nil))
 }

@@ -36,7 +36,7 @@ func TestBusyHost(t *testing.T) {
 			own := member.Config{ID: nodeID("p"), Role: wire.RolePilot, Site: "a", Offer: wire.Offer{Slots: 4, Busy: tt.busy}}
 			n := linkedNode(t, core.Config{Borrow: true, Idle: time.Hour, Config: own}, launcher)
 			job := jobID("j")
-			n.Receive(time.Second, launcher.ID, &wire.Advert{Job: job, Epoch: 1, Seq: 1, Primary: launcher.ID, Open: 8, Needs: tt.needs, Lease: time.Hour})
+			n.Receive(time.Second, launcher.ID, signed(&wire.Advert{Job: job, Epoch: 1, Seq: 1, Primary: launcher.ID, Open: 8, Needs: tt.needs, Lease: time.Hour}))
 			var rank uint32
 			var normal, low int
 			for now := time.Second; now <= time.Second+tt.wait; now += time.Second {

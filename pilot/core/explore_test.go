@@ -17,7 +17,7 @@ func (acceptAllVerifier) Verify(*wire.Card, []byte) bool { return true }
 // among the first. In a large session it requests none.
 func TestHubDialsNearHubs(t *testing.T) {
 	for hubs, some := range map[int]bool{30: true, 300: false} {
-		h := linkedNode(t, core.Config{Config: member.Config{ID: hubH.ID, Role: wire.RoleHub, Site: "s", Seed: 7, Verify: acceptAllVerifier{}, Sign: func([]byte) []byte { return make([]byte, wire.SignatureSize) }}}, hubI)
+		h := linkedNode(t, core.Config{Config: member.Config{ID: hubH.ID, Role: wire.RoleHub, Site: "s", Seed: 7, Verify: acceptAllVerifier{}}}, hubI)
 		now := 2 * time.Second
 		for i := range hubs {
 			at := &wire.Coordinate{Position: wire.Position{float32(10 + i)}, Error: 0.1}

@@ -14,7 +14,7 @@ import (
 // linkedNode returns a node that has links to peers and has completed the handshake with each.
 func linkedNode(t *testing.T, cfg core.Config, peers ...wire.Peer) *core.Node {
 	t.Helper()
-	n := core.New(cfg, time.Second)
+	n := newNode(cfg, time.Second)
 	for _, p := range peers {
 		n.LinkUp(time.Second, p)
 		n.Receive(time.Second, p.ID, &wire.Hello{Version: wire.ProtocolVersion, Offer: p.Offer, Platform: "linux/amd64"})
@@ -54,32 +54,33 @@ var (
 	pilotB = wire.Peer{ID: nodeID("B"), Role: wire.RolePilot, Site: "s", Offer: wire.Offer{Slots: 2, Cores: 2}}
 )
 
-// A hub limits the adverts of a pilot that floods it, and reports the pilot once. It still forwards the
-// adverts of other nodes, each only once.
+// A hub limits the adverts of a launcher that floods it, and reports the launcher once. It still forwards
+// the adverts of other nodes, each only once.
 func TestAdvertFlood(t *testing.T) {
-	h := linkedNode(t, core.Config{Config: member.Config{ID: hubH.ID, Role: wire.RoleHub, Site: "s"}}, hubI, pilotA, pilotB)
+	flooder := wire.Peer{ID: nodeID("M"), Role: wire.RoleLauncher}
+	h := linkedNode(t, core.Config{Config: member.Config{ID: hubH.ID, Role: wire.RoleHub, Site: "s"}}, hubI, pilotA, flooder, launcherL)
 	now := 2 * time.Second
 	for i := range 20_000 {
-		h.Receive(now, pilotA.ID, &wire.Advert{Job: jobNumber(i), Epoch: 1, Seq: 1, Primary: pilotA.ID, Open: 1, Lease: time.Minute})
+		h.Receive(now, flooder.ID, signed(&wire.Advert{Job: jobNumber(i), Epoch: 1, Seq: 1, Primary: flooder.ID, Open: 1, Lease: time.Minute}))
 	}
 	fx := h.Ready()
 	if n := adverts(fx, "I"); n == 0 || n > 1000 {
 		t.Errorf("the hub forwarded %d of 20,000 adverts, want 1 to 1000", n)
 	}
 	if n := blames(fx); n != 1 {
-		t.Errorf("the pilot was reported %d times, want once", n)
+		t.Errorf("the launcher was reported %d times, want once", n)
 	}
 	if st := h.Stats(now); st.Jobs > 256 {
 		t.Errorf("the hub stores %d jobs of one primary, want at most 256", st.Jobs)
 	}
-	good := &wire.Advert{Job: jobNumber(50_000), Epoch: 1, Seq: 1, Primary: pilotB.ID, Open: 1, Lease: time.Minute}
+	good := signed(&wire.Advert{Job: jobNumber(50_000), Epoch: 1, Seq: 1, Primary: launcherL.ID, Open: 1, Lease: time.Minute})
 	for range 5 {
-		h.Receive(now, pilotB.ID, good)
+		h.Receive(now, launcherL.ID, good)
 		h.Receive(now, hubI.ID, good)
 	}
 	fx = h.Ready()
 	if i, a := adverts(fx, "I"), adverts(fx, "A"); i != 1 || a != 1 {
-		t.Errorf("another pilot's advert was forwarded %d times to the other hub and %d times to the other pilot, want once each", i, a)
+		t.Errorf("another launcher's advert was forwarded %d times to the other hub and %d times to the pilot, want once each", i, a)
 	}
 }
 
@@ -100,8 +101,10 @@ func TestForgedAdvert(t *testing.T) {
 func TestLyingHub(t *testing.T) {
 	l := linkedNode(t, core.Config{Config: member.Config{ID: nodeID("L"), Role: wire.RoleLauncher}}, hubH, hubI)
 	sendTable := func(now time.Duration, hub wire.Peer, seq uint64, free uint32) {
-		l.Receive(now, hub.ID, &wire.Tables{Rows: []wire.Row{{Table: &wire.Table{Hub: hub.ID, Site: hub.Site, Seq: seq, Pilots: free,
-			Classes: []wire.Class{{Offer: wire.Offer{Slots: 1, Cores: 1}, Platform: "linux/amd64", Pilots: free, Slots: free}}}}}})
+		class := wire.Class{Offer: wire.Offer{Slots: 1, Cores: 1}, Platform: "linux/amd64", Pilots: free, Slots: free}
+		table := &wire.Table{Hub: hub.ID, Site: hub.Site, Seq: seq, Pilots: free, Classes: []wire.Class{class}}
+		sign(hub, table, &table.Author)
+		l.Receive(now, hub.ID, &wire.Tables{Rows: []wire.Row{{Table: table}}})
 	}
 	now := 2 * time.Second
 	sendTable(now, hubH, 1, 60_000)
@@ -167,9 +170,9 @@ func TestStrayAdvert(t *testing.T) {
 	h := linkedNode(t, core.Config{Config: member.Config{ID: hubH.ID, Role: wire.RoleHub, Site: "s"}}, hubI, pilotA)
 	ad := &wire.Advert{Job: jobNumber(1), Epoch: 1, Seq: 1, Primary: nodeID("X"), Open: 1, Lease: time.Minute,
 		To: []wire.Ask{{Node: nodeID("Z"), Workers: 1}, {Node: hubI.ID, Workers: 1}}, Hops: 3}
-	h.Receive(2*time.Second, hubI.ID, ad) // the advert must not be returned to its sender either
+	h.Receive(2*time.Second, hubI.ID, signed(ad)) // the advert must not be returned to its sender either
 	ad = &wire.Advert{Job: jobNumber(2), Epoch: 1, Seq: 1, Primary: nodeID("X"), Open: 1, Lease: time.Minute, To: []wire.Ask{{Node: hubI.ID, Workers: 1}}}
-	h.Receive(2*time.Second, pilotA.ID, ad)
+	h.Receive(2*time.Second, pilotA.ID, signed(ad))
 	if n := len(h.Ready().Sends); n != 0 {
 		t.Errorf("the hub sent %d messages, want none", n)
 	}

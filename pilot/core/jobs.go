@@ -239,7 +239,7 @@ func (js *jobs) receiveClosed(now time.Duration, from wire.NodeID, m *wire.Close
 	if m.Ack && from == m.Primary {
 		js.overlay.Send(from, &wire.Ack{Job: m.Job, Epoch: m.Epoch, Of: wire.KindClosed})
 	}
-	if js.overlay.Board.Close(m.Job, m.Primary) && (m.Author != nil || js.overlay.Config.Sign == nil) {
+	if js.overlay.Board.Close(m.Job, m.Primary) && m.Author != nil {
 		on := *m
 		on.Ack = false
 		js.overlay.Flood(from, &on)
@@ -254,7 +254,7 @@ func (js *jobs) mayClose(now time.Duration, l *member.Link, m *wire.Closed) bool
 	known := js.primaryOf(m.Job)
 	switch {
 	case m.Author == nil && l.Peer.ID == m.Primary:
-		return known == m.Primary || js.overlay.Config.Sign == nil
+		return known == m.Primary
 	case !known.IsZero() && known != m.Primary:
 		js.overlay.ReportViolation(l, member.ReasonForged, "the peer tried to end another node's job")
 		return false

@@ -152,7 +152,7 @@ func pump(now *time.Duration, until time.Duration, nodes map[wire.NodeID]*core.N
 func fullMesh(now time.Duration, peers ...wire.Peer) map[wire.NodeID]*core.Node {
 	nodes := make(map[wire.NodeID]*core.Node)
 	for _, p := range peers {
-		nodes[p.ID] = core.New(core.Config{Config: member.Config{ID: p.ID, Role: p.Role, Site: p.Site, Offer: p.Offer, Platform: "linux/amd64"}, Idle: core.Forever}, now)
+		nodes[p.ID] = newNode(core.Config{Config: member.Config{ID: p.ID, Role: p.Role, Site: p.Site, Offer: p.Offer, Platform: "linux/amd64"}, Idle: core.Forever}, now)
 	}
 	for _, p := range peers {
 		for _, q := range peers {
@@ -262,7 +262,7 @@ func TestFetchesWhenGranted(t *testing.T) {
 	a := linkedNode(t, core.Config{Config: member.Config{ID: pilotA.ID, Role: wire.RolePilot, Site: "s", Offer: pilotA.Offer, Platform: "linux/amd64"}, Idle: core.Forever}, hubH, launcherL)
 	now := 2 * time.Second
 	id := jobID("J")
-	a.Receive(now, hubH.ID, &wire.Advert{Job: id, Epoch: 1, Seq: 1, Primary: launcherL.ID, Open: 1, Lease: time.Minute})
+	a.Receive(now, hubH.ID, signed(&wire.Advert{Job: id, Epoch: 1, Seq: 1, Primary: launcherL.ID, Open: 1, Lease: time.Minute}))
 	fx := a.Ready()
 	var claim *wire.Claim
 	for _, s := range fx.Sends {
@@ -286,7 +286,7 @@ func TestFetchesWhenGranted(t *testing.T) {
 
 // A node with another protocol version is not welcomed, and does not affect the other nodes.
 func TestOtherVersion(t *testing.T) {
-	l := core.New(core.Config{Config: member.Config{ID: launcherL.ID, Role: wire.RoleLauncher}}, time.Second)
+	l := newNode(core.Config{Config: member.Config{ID: launcherL.ID, Role: wire.RoleLauncher}}, time.Second)
 	now := time.Second
 	for _, p := range []wire.Peer{pilotA, pilotB} {
 		l.LinkUp(now, p)

@@ -122,7 +122,7 @@ func (s *stage) command(line string) {
 		if opt["left"] != "" {
 			until = s.now + span(opt["left"])
 		}
-		s.nodes[arg(0)] = core.New(core.Config{Config: member.Config{Job: opt["job"], Part: uint32(number(opt["part"])), Near: strings.Fields(opt["near"]), PublicHub: opt["public"] != "", ID: p.ID, Role: role, Site: p.Site, Name: p.Name, Platform: cmp.Or(opt["platform"], "linux/amd64"), Offer: wire.Offer{Slots: slots, Cores: slots, Memory: int64(slots) << 30}, Lease: span(opt["lease"]), Alone: span(opt["alone"])}, Until: until, Idle: cmp.Or(span(opt["idle"]), core.Forever)}, s.now)
+		s.nodes[arg(0)] = newNode(core.Config{Config: member.Config{Job: opt["job"], Part: uint32(number(opt["part"])), Near: strings.Fields(opt["near"]), PublicHub: opt["public"] != "", ID: p.ID, Role: role, Site: p.Site, Name: p.Name, Platform: cmp.Or(opt["platform"], "linux/amd64"), Offer: wire.Offer{Slots: slots, Cores: slots, Memory: int64(slots) << 30}, Lease: span(opt["lease"]), Alone: span(opt["alone"])}, Until: until, Idle: cmp.Or(span(opt["idle"]), core.Forever)}, s.now)
 	case "link": // NAME NAME
 		delete(s.cut, pair(arg(0), arg(1)))
 		s.link(arg(0), arg(1))
@@ -162,7 +162,7 @@ func (s *stage) command(line string) {
 			spec.Program.Root = wire.Digest{1}
 		}
 		if s.peers[arg(0)].Role != wire.RoleLauncher {
-			launcher := core.New(core.Config{Config: member.Config{ID: nodeID("L"), Role: wire.RoleLauncher}}, s.now)
+			launcher := newNode(core.Config{Config: member.Config{ID: nodeID("L"), Role: wire.RoleLauncher}}, s.now)
 			if spec.Mandate, err = launcher.Mandate(s.now, s.peers[arg(0)].ID, spec, time.Hour); err != nil {
 				s.t.Fatal(err)
 			}

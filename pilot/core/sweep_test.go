@@ -22,7 +22,7 @@ func TestTasksOnlyFromPrimary(t *testing.T) {
 	if got := accepted(primary); got != 0 {
 		t.Errorf("the pilot accepted %d batches without a worker, want 0", got)
 	}
-	n.Receive(now, primary.ID, &wire.Advert{Job: id, Epoch: 1, Seq: 1, Primary: primary.ID, Open: 2, Lease: time.Minute})
+	n.Receive(now, primary.ID, signed(&wire.Advert{Job: id, Epoch: 1, Seq: 1, Primary: primary.ID, Open: 2, Lease: time.Minute}))
 	var claim *wire.Claim
 	for _, s := range n.Ready().Sends {
 		if c, ok := s.Msg.(*wire.Claim); ok {

@@ -28,6 +28,16 @@ func (s fakeSigner) Verify(c *wire.Card, signed []byte) bool {
 	return hmac.Equal(c.Signature, s.of(c.ID, signed))
 }
 
+// newNode returns a node that signs with a fakeSigner. Unless cfg has a verifier, the node believes the role and
+// site that an author states.
+func newNode(cfg core.Config, now time.Duration) *core.Node {
+	cfg.Sign = func(b []byte) []byte { return fakeSigner{}.of(cfg.ID, b) }
+	if cfg.Verify == nil {
+		cfg.Verify = fakeSigner{}
+	}
+	return core.New(cfg, now)
+}
+
 // members lists the nodes of a session as its CA knows them. Each has its own key, one role and one site.
 type members []wire.Peer
 
@@ -39,7 +49,7 @@ func (s members) Verify(c *wire.Card, signed []byte) bool {
 // join returns a node that signs and verifies messages, and has links to peers.
 func (s members) join(t *testing.T, p wire.Peer, peers ...wire.Peer) *core.Node {
 	t.Helper()
-	return linkedNode(t, core.Config{Config: member.Config{ID: p.ID, Role: p.Role, Site: p.Site, Offer: p.Offer, Platform: "linux/amd64", Sign: func(b []byte) []byte { return fakeSigner{}.of(p.ID, b) }, Verify: s, Seed: 7}, Idle: core.Forever}, peers...)
+	return linkedNode(t, core.Config{Config: member.Config{ID: p.ID, Role: p.Role, Site: p.Site, Offer: p.Offer, Platform: "linux/amd64", Verify: s, Seed: 7}, Idle: core.Forever}, peers...)
 }
 
 // sign signs w as node p, and stores the signature in by.
@@ -55,6 +65,12 @@ var (
 	session  = members{launcher, hubH, hubI, pilotA, pilotB, evil, evilHub}
 	program  = wire.Program{Argv: []string{"app"}, WorkerOptions: wire.WorkerOptions{Env: []string{"A=b"}}, Root: wire.Digest{1}}
 )
+
+// signed signs ad as its primary, which is a launcher, and returns it.
+func signed(ad *wire.Advert) *wire.Advert {
+	sign(wire.Peer{ID: ad.Primary, Role: wire.RoleLauncher}, ad, &ad.Author)
+	return ad
+}
 
 // advertOf returns an advert signed by p.
 func advertOf(p wire.Peer, id string, m *wire.Mandate) *wire.Advert {
@@ -251,7 +267,7 @@ func (c countingVerifier) Verify(card *wire.Card, signed []byte) bool {
 // use up the rate limit of the node that they name.
 func TestForgeriesCostLittle(t *testing.T) {
 	verified := 0
-	a := linkedNode(t, core.Config{Config: member.Config{ID: pilotA.ID, Role: wire.RolePilot, Site: "s", Offer: pilotA.Offer, Platform: "linux/amd64", Sign: func(b []byte) []byte { return fakeSigner{}.of(pilotA.ID, b) }, Verify: countingVerifier{session, &verified}}, Idle: core.Forever}, hubH, evilHub)
+	a := linkedNode(t, core.Config{Config: member.Config{ID: pilotA.ID, Role: wire.RolePilot, Site: "s", Offer: pilotA.Offer, Platform: "linux/amd64", Verify: countingVerifier{session, &verified}}, Idle: core.Forever}, hubH, evilHub)
 	verified = 0
 	now := 2 * time.Second
 	for i := range 10_000 {

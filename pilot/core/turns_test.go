@@ -32,7 +32,7 @@ func newSharedPilot(t *testing.T, slots uint32, until time.Duration) *sharedPilo
 
 func (p *sharedPilot) advertise(name string, workers uint32, needs wire.Requirements) {
 	p.order++
-	p.Receive(p.now, p.launcher.ID, &wire.Advert{Job: jobID(name), Epoch: 1, Seq: 1, Order: p.order, Primary: p.launcher.ID, Open: workers, Needs: needs, Lease: time.Hour})
+	p.Receive(p.now, p.launcher.ID, signed(&wire.Advert{Job: jobID(name), Epoch: 1, Seq: 1, Order: p.order, Primary: p.launcher.ID, Open: workers, Needs: needs, Lease: time.Hour}))
 }
 
 func (p *sharedPilot) exit(name string, rank uint32) {

@@ -14,7 +14,7 @@ import (
 
 func (w *world) watch(pilots []*testNode, primary *testNode) {
 	for _, p := range pilots {
-		p.Apply(w.t.Context(), p.ep, &core.Effects{RosterWatches: []job.RosterWatch{{Job: testJob, Primary: primary.ep.ID()}}})
+		p.Apply(w.t.Context(), p.ep, &core.Effects{Work: job.Work{RosterWatches: []job.RosterWatch{{Job: testJob, Primary: primary.ep.ID()}}}})
 	}
 }
 
