@@ -40,6 +40,32 @@ func (g *Graph) RTT(dst wire.NodeID) (time.Duration, bool) {
 	return v.rtt, true
 }
 
+// Islands divides the other reachable hubs into sets that are connected by links between hubs alone. It maps
+// each hub to the lowest ID in its set.
+func (g *Graph) Islands() map[wire.NodeID]wire.NodeID {
+	islands := make(map[wire.NodeID]wire.NodeID)
+	isNew := func(v *vertex) bool {
+		return v != nil && v.Role == wire.RoleHub && v.route != nil && islands[v.ID].IsZero()
+	}
+
+	for _, first := range g.order {
+		if !isNew(first) {
+			continue
+		}
+		islands[first.ID] = first.ID
+		for queue := []*vertex{first}; len(queue) > 0; queue = queue[1:] {
+			links, _ := g.Links(queue[0].ID)
+			for _, l := range links {
+				if w := g.vertices[l.ID]; isNew(w) && w.declaredRTT(queue[0]) != 0 {
+					islands[w.ID] = first.ID
+					queue = append(queue, w)
+				}
+			}
+		}
+	}
+	return islands
+}
+
 // compute recomputes all routes, and records the changes for [Graph.Ready] to return.
 func (g *Graph) compute(now time.Duration) {
 	g.dirty = false
