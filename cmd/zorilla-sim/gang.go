@@ -2,6 +2,7 @@ package main
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"maps"
@@ -14,6 +15,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/zorilla-grid/zorilla/overlay/sim/vivaldisim"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/sim"
 )
 
@@ -24,8 +26,8 @@ func gangCommand(stdout, stderr io.Writer) *cli.Command {
 		Name:  "gang",
 		Usage: "measure how well one parallel job (a gang) finds nearby slots when few are free",
 		Description: "Simulates complete nodes: one-slot pilots spread evenly over sites, a hub at each site, and a launcher\n" +
-			"that submits the gang. Other users occupy the slots that are not free. The hubs and the launcher run for ten\n" +
-			"virtual minutes before the pilots start. Fields of the JSON output:\n\n" +
+			"that submits the gang. Other users occupy the slots that are not free. The hubs start in the session's first\n" +
+			"second, and the pilots in the next two, or else 15 s before the submission. Fields of the JSON output:\n\n" +
 			"  messages        adverts, claims, holds, grants, refusals, releases, and the primary's queries for free slots\n" +
 			"                  with their answers, until 5 s after the last grant. A forwarded message counts once.\n" +
 			"                  Routine reports of free slots do not belong to the job and are not counted.\n" + "  fanout          copies of adverts that hubs forward\n" +
@@ -38,7 +40,10 @@ func gangCommand(stdout, stderr io.Writer) *cli.Command {
 			&cli.IntFlag{Name: "want", Value: 64, Usage: "number of workers in the gang"},
 			&cli.IntFlag{Name: "sites", Usage: "number of sites; 0 means one per 100 pilots, at most 100"},
 			&cli.Uint64Flag{Name: "seed", Value: 1, Usage: "random seed"},
-			&cli.BoolFlag{Name: "tables", Value: true, Usage: "use the tables of free slots; if false, search in expanding rings"},
+			&cli.IntFlag{Name: "seeds", Value: 1, Usage: "run this many consecutive seeds, and print their mean and worst ratio"},
+			&cli.DurationFlag{Name: "age", Value: sim.MinGangAge, Usage: "age of the session when the gang is submitted"},
+			&cli.StringFlag{Name: "primary", Value: "launcher", Usage: "the node that searches for slots: launcher, hub or pilot"},
+			&cli.BoolFlag{Name: "no-coordinates", Usage: "erase the hubs' coordinates from the messages to the primary"},
 			&cli.StringFlag{Name: "rtt", Usage: "place the sites on the square matrix of round-trip times in `FILE` (default: a synthetic matrix)"},
 			&cli.StringFlag{Name: "unit", Value: "ms", Usage: "unit of the times in the matrix: ms or s"},
 			&cli.BoolFlag{Name: "json", Usage: "print the result as one line of JSON"},
@@ -61,20 +66,59 @@ func runGang(c *cli.Context, stdout, stderr io.Writer) error {
 	if err != nil {
 		return err
 	}
+	roles := map[string]wire.Role{"launcher": wire.RoleLauncher, "hub": wire.RoleHub, "pilot": wire.RolePilot}
+	primary, ok := roles[c.String("primary")]
+	if !ok {
+		return fmt.Errorf("invalid --primary %q: want launcher, hub or pilot", c.String("primary"))
+	}
+	seeds := c.Int("seeds")
+	if seeds < 1 {
+		return fmt.Errorf("invalid --seeds %d: want at least 1", seeds)
+	}
 	trace, err := openTrace(c)
 	if err != nil {
 		return err
 	}
 	defer trace.abandon()
-	cfg := sim.GangConfig{Nodes: c.Int("nodes"), Sites: c.Int("sites"), Free: free, Want: c.Int("want"),
-		Seed: c.Uint64("seed"), Blind: !c.Bool("tables"), RTT: rtt, Trace: trace.message(), Log: logTo(c, stderr)}
-	g, err := sim.RunGang(cfg)
-	if err == nil {
-		err = trace.close()
+
+	cfg := sim.GangConfig{
+		Nodes:         c.Int("nodes"),
+		Sites:         c.Int("sites"),
+		Free:          free,
+		Want:          c.Int("want"),
+		Age:           c.Duration("age"),
+		Primary:       primary,
+		NoCoordinates: c.Bool("no-coordinates"),
+		RTT:           rtt,
+		Trace:         trace.message(),
+		Log:           logTo(c, stderr),
 	}
-	if err != nil {
-		return err
+	var sum, worst float64
+	complete := 0
+	for i := range seeds {
+		cfg.Seed = c.Uint64("seed") + uint64(i)
+		g, err := sim.RunGang(cfg)
+		if err != nil {
+			return err
+		}
+		if err := printGang(c, &g, stdout, stderr); err != nil {
+			return errors.Join(err, trace.close())
+		}
+		if g.Granted == g.Want {
+			complete++
+			sum, worst = sum+g.Ratio, max(worst, g.Ratio)
+		}
 	}
+
+	if complete > 1 && !c.Bool("json") {
+		fmt.Fprintf(stdout, "%d complete gangs: %.2f times the best on average, %.2f at worst\n", complete, sum/float64(complete), worst)
+	}
+	return trace.close()
+}
+
+// printGang prints the result of one seed. It returns errViolated if an invariant was violated.
+func printGang(c *cli.Context, g *sim.Gang, stdout, stderr io.Writer) error {
+	var err error
 	if c.Bool("json") {
 		err = json.NewEncoder(stdout).Encode(g)
 	} else {

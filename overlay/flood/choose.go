@@ -32,13 +32,14 @@ type Place struct {
 	Workers    int
 }
 
-// Between estimates the round-trip time between a worker at hub a and a worker at hub b.
+// Between estimates the round-trip time between a worker at hub a and a worker at hub b. It uses
+// coordinates only if the time was not measured.
 func Between(a, b *Place) time.Duration {
 	switch {
 	case a.Hub == b.Hub || a.Site != "" && a.Site == b.Site:
 		return vivaldi.SiteDistance
 	}
-	d := a.measured(b.Hub)
+	d := max(a.measured(b.Hub), b.measured(a.Hub)) // either end may not have announced the link yet
 	if d == 0 {
 		d = relayed(a, b)
 	}

@@ -1,6 +1,7 @@
 // Package flood matches jobs with free slots. [Tables] hold the free slots that hubs report. A
-// [Search] sends a job's adverts to those hubs, in growing rings, or to all hubs. A [Board] stores
-// the adverts that a node has received. [Slots] records which job has each slot of a pilot.
+// [Search] sends a job's adverts to hubs that are near each other and have enough free slots, or else
+// to all hubs. A [Board] stores the adverts that a node has received. [Slots] records which job has
+// each slot of a pilot.
 //
 // The flow:
 //
@@ -15,7 +16,7 @@
 //	Grant  ────────────> Slots.Commit                 held -> committed
 //
 // An advert that asks for a number of slots goes to selected hubs, and from them to as many pilots
-// as needed. An open advert goes to every pilot of its hubs. It is stored there and sent to pilots
+// as needed. A flooded advert goes to every pilot. It is stored there and sent to pilots
 // that join later, so it is the job's place in each pilot's queue.
 //
 // Every reserved slot is eventually freed. An offer expires, a held claim has a lease, and a

@@ -1,8 +1,6 @@
 package flood
 
 import (
-	"slices"
-	"sort"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -10,12 +8,10 @@ import (
 
 // Timeouts and sizes of the search for free slots for a job.
 const (
-	RingFirst = 8  // number of nearest hubs that a search asks first; a session with no more hubs is searched all at once
 	fewPilots = 64 // in a session with at most this many pilots, it is cheap enough to ask every pilot for slots for each job
 
-	maxRounds       = 3                       // rounds of asking hubs with known free slots, before the search also includes other hubs
+	maxRounds       = 3                       // rounds of asking hubs with known free slots, before the advert is flooded
 	roundTimeout    = 1500 * time.Millisecond // timeout for the hubs asked in one round to supply slots, in addition to the longest round trip
-	ringTimeout     = 500 * time.Millisecond  // time before a search widens to more distant hubs, in addition to the longest round trip
 	findTimeout     = time.Second             // timeout for a pilot's hub to send the requested tables of free slots
 	workersPerSpare = 16                      // one spare worker is requested for every workersPerSpare workers
 )
@@ -26,10 +22,8 @@ const (
 // The search first asks hubs that are known to have free slots. It picks hubs whose pilots are close
 // together, and asks for a few more slots than needed.
 //
-// If slots are still missing, it searches in growing rings around the primary, nearest hubs first, as in
-// the iterative flooding of the original system (Drost et al., Zorilla, section 3.3). Each ring extends
-// the previous one, so no hub is searched twice. If the hubs' tables of free slots show that there are not
-// enough, it instead advertises the job everywhere at once, so that the job is in every pilot's queue.
+// If the tables show too few free slots, or slots are still missing after a few rounds, it floods the
+// advert. The job is then in every pilot's queue, and takes the first slots that become free.
 type Search struct {
 	rounds   int
 	requests []hubRequest
@@ -37,28 +31,25 @@ type Search struct {
 
 	found   bool // whether this node's hub has answered the request for its tables of free slots
 	finding bool
-	opened  []wire.NodeID // hubs that store the job's request for slots, in the order in which they were asked
-	claimed int           // number of workers for which pilots have offered slots in this search
-	flooded bool          // the job's request for slots is sent to all nodes
+	flooded bool // the job's request for slots is sent to all nodes
 }
 
 type hubRequest struct {
 	hub     wire.NodeID
-	site    string
 	workers int
 	claimed int
 }
 
 // A View is the input of a [Search] for free slots: what this node knows about the hubs and about the job.
 type View struct {
-	Tables          *Tables
-	IgnoreFreeSlots bool // ignore the free slots that hubs report, and ask ever more distant hubs instead
-	Stale           bool // other jobs take and free slots faster than the hubs' reports of free slots are updated
-	Needs           *wire.Requirements
-	Existing        []Place                              // hubs at which the job already has workers or reserved slots
-	Links           func(hub wire.NodeID) []wire.HubLink // returns a hub's measured links, sorted by ID; nil if none are known
-	From            Place                                // location of the node that manages the job
-	NeedsTables     bool                                 // the tables of free slots must be requested from this node's hub; see Step.Find
+	Tables      *Tables
+	Stale       bool // other jobs take and free slots faster than the hubs' reports of free slots are updated
+	Needs       *wire.Requirements
+	Existing    []Place                              // hubs at which the job already has workers or reserved slots
+	Links       func(hub wire.NodeID) []wire.HubLink // returns a hub's measured links, sorted by ID; nil if none are known
+	Reachable   func(hub wire.NodeID) bool           // reports whether an advert can be sent to a hub; nil means always
+	From        Place                                // location of the node that manages the job
+	NeedsTables bool                                 // the tables of free slots must be requested from this node's hub; see Step.Find
 }
 
 // shouldFlood reports whether the job's request for slots should go to all nodes at once. Asking a hub
@@ -81,7 +72,7 @@ type Step struct {
 
 // Open reports whether any hub stores the job's request for slots (advert). If so, the recipients must be
 // notified when the request changes.
-func (s *Search) Open() bool { return s.flooded || len(s.opened) > 0 }
+func (s *Search) Open() bool { return s.flooded }
 
 // Next returns the next step in the search for slots for a job that needs want more workers. Call it for
 // every new version of the job's request for slots.
@@ -93,7 +84,7 @@ func (s *Search) Next(now time.Duration, want int, v View) Step {
 				v.Tables.trust(a.hub)
 			}
 		}
-		step.To, step.Flood = s.frontier(), s.flooded
+		step.Flood = s.flooded
 		*s = Search{}
 		return step
 	}
@@ -107,29 +98,15 @@ func (s *Search) Next(now time.Duration, want int, v View) Step {
 	if now < s.deadline {
 		return Step{Until: s.deadline}
 	}
-	if v.NeedsTables && !s.found {
-		if !s.finding {
-			s.finding, s.deadline = true, now+findTimeout
-			return Step{Find: true, Until: s.deadline}
-		}
+	if v.NeedsTables && !s.found && !s.finding {
+		s.finding, s.deadline = true, now+findTimeout
+		return Step{Find: true, Until: s.deadline}
 	}
-	if len(s.opened) > 0 {
-		return s.ring(now, want, v)
-	}
+
 	step.Distrusted = s.endRound(now, v)
-	if !v.IgnoreFreeSlots && !v.shouldFlood(want) && s.rounds < maxRounds {
-		if s.ask(now, want, v, &step) {
-			return step
-		}
+	if v.shouldFlood(want) || s.rounds >= maxRounds || !s.ask(now, want, v, &step) {
+		s.flooded, step.Flood = true, true
 	}
-	distrusted := step.Distrusted
-	if !v.IgnoreFreeSlots || v.Tables.Len() <= RingFirst {
-		s.flooded = true
-		step = Step{Flood: true}
-	} else {
-		step = s.ring(now, want, v)
-	}
-	step.Distrusted = distrusted
 	return step
 }
 
@@ -143,7 +120,6 @@ func (s *Search) Found() {
 
 // Claimed records that pilots of a hub have offered slots for a number of workers.
 func (s *Search) Claimed(hub wire.NodeID, workers int) {
-	s.claimed += workers
 	for i := range s.requests {
 		if s.requests[i].hub == hub {
 			s.requests[i].claimed += workers
@@ -177,6 +153,9 @@ func (s *Search) ask(now time.Duration, want int, v View, step *Step) bool {
 	places := v.Tables.Places(now, v.Needs)
 	freeWorkers := 0
 	for i := range places {
+		if v.Reachable != nil && !v.Reachable(places[i].Hub) {
+			places[i].Workers = 0
+		}
 		if v.Links != nil {
 			places[i].Links = v.Links(places[i].Hub)
 		}
@@ -197,7 +176,7 @@ func (s *Search) ask(now time.Duration, want int, v View, step *Step) bool {
 	maxRTT := time.Duration(0)
 	for i, n := range counts {
 		if n > 0 {
-			s.requests = append(s.requests, hubRequest{hub: places[i].Hub, site: places[i].Site, workers: n})
+			s.requests = append(s.requests, hubRequest{hub: places[i].Hub, workers: n})
 			step.To = append(step.To, wire.Ask{Node: places[i].Hub, Workers: uint32(n)})
 			maxRTT = max(maxRTT, Between(&v.From, &places[i]))
 		}
@@ -205,45 +184,4 @@ func (s *Search) ask(now time.Duration, want int, v View, step *Step) bool {
 	s.deadline = now + roundTimeout + min(2*maxRTT, 2*unknownRTT)
 	step.Spare, step.Until = spare, s.deadline
 	return true
-}
-
-// ring widens the search for slots to the nearest hubs that have not been asked yet. It estimates how many
-// hubs are needed from the slots offered so far, but at most doubles the number of hubs asked.
-func (s *Search) ring(now time.Duration, want int, v View) Step {
-	places := v.Tables.Places(now, v.Needs)
-	places = slices.DeleteFunc(places, func(p Place) bool { return slices.Contains(s.opened, p.Hub) })
-	sort.SliceStable(places, func(i, j int) bool {
-		return Between(&v.From, &places[i]) < Between(&v.From, &places[j])
-	})
-	n := max(RingFirst, len(s.opened))
-	if s.claimed > 0 {
-		n = min(n, max(1, (want*len(s.opened)+s.claimed-1)/s.claimed))
-	}
-	if n >= len(places) {
-		s.flooded = true
-		return Step{Flood: true}
-	}
-	var step Step
-	maxRTT := time.Duration(0)
-	for _, p := range places[:n] {
-		s.opened = append(s.opened, p.Hub)
-		step.To = append(step.To, wire.Ask{Node: p.Hub})
-		maxRTT = max(maxRTT, Between(&v.From, &p))
-	}
-	s.deadline = now + ringTimeout + min(2*maxRTT, 2*unknownRTT)
-	step.Until = s.deadline
-	return step
-}
-
-// frontier returns the hubs that store the job's request for slots, or nil if the request is sent to all
-// nodes.
-func (s *Search) frontier() []wire.Ask {
-	if s.flooded {
-		return nil
-	}
-	var to []wire.Ask
-	for _, id := range s.opened {
-		to = append(to, wire.Ask{Node: id})
-	}
-	return to
 }

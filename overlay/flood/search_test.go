@@ -144,65 +144,14 @@ func TestSearchRoundsAreBounded(t *testing.T) {
 	}
 }
 
-// TestSearchGrowsInRings checks that a search which ignores free slots asks the nearest hubs first, in
-// growing rings, and asks no hub twice.
-func TestSearchGrowsInRings(t *testing.T) {
-	tables := line()
-	for i := range 100 {
-		tables.Update(0, table(i, 1, float32(10*i), 50), 0)
-	}
-	v := view(tables)
-	v.IgnoreFreeSlots = true
+// TestSearchSkipsUnreachableHubs checks that a search loses no round at a hub whose table has outlived the
+// route to it.
+func TestSearchSkipsUnreachableHubs(t *testing.T) {
+	v := view(line(8, 4, 4))
+	v.Reachable = func(hub wire.NodeID) bool { return hub != hubID(0) }
 	var s flood.Search
-	seen := make(map[int]bool)
-	now, last := time.Duration(0), -1
-	for ring := 1; ; ring++ {
-		step := s.Next(now, 64, v)
-		if step.Flood {
-			if ring < 4 {
-				t.Errorf("the advert was flooded in ring %d, want ring 4 or later", ring)
-			}
-			break
-		}
-		hubs, workers := asked(step.To)
-		if workers != 0 || len(hubs) < flood.RingFirst || len(hubs) > max(flood.RingFirst, len(seen)) {
-			t.Errorf("ring %d: %d hubs, %d workers after %d hubs", ring, len(hubs), workers, len(seen))
-		}
-		for _, h := range hubs {
-			if seen[h] {
-				t.Errorf("ring %d searches hub %d again", ring, h)
-			}
-			if h != last+1 {
-				t.Errorf("ring %d skips from hub %d to hub %d", ring, last, h)
-			}
-			seen[h], last = true, h
-		}
-		now = step.Until
-	}
-
-	s = flood.Search{}
-	s.Next(0, 64, v)
-	for i := range flood.RingFirst {
-		s.Claimed(hubID(i), 5)
-	}
-	step := s.Next(time.Minute, 24, v)
-	if hubs, _ := asked(step.To); len(hubs) != 5 {
-		t.Errorf("with 40 found at 8 hubs and 24 wanted, the next ring has %d hubs, want 5", len(hubs))
-	}
-	step = s.Next(time.Minute, 0, v)
-	if hubs, _ := asked(step.To); len(hubs) != 13 || step.Flood {
-		t.Errorf("the last advert goes to %d hubs, want the 13 where it is open", len(hubs))
-	}
-}
-
-// TestSearchFloodsSmallSession checks that a session with few sites is searched all at once.
-func TestSearchFloodsSmallSession(t *testing.T) {
-	v := view(line(0, 0, 0, 0, 0, 0, 0, 0))
-	for _, v.IgnoreFreeSlots = range []bool{false, true} {
-		var s flood.Search
-		if step := s.Next(0, 3, v); !step.Flood {
-			t.Errorf("blind %v: %+v, want a flood", v.IgnoreFreeSlots, step)
-		}
+	if hubs, _ := asked(s.Next(0, 6, v).To); !slices.Equal(hubs, []int{1, 2}) {
+		t.Errorf("asked hubs %v, want 1 and 2", hubs)
 	}
 }
 

@@ -30,7 +30,8 @@ type Tables struct {
 
 type row struct {
 	table   *wire.Table
-	written time.Duration // when the hub wrote this table of free slots, by this node's clock
+	written time.Duration  // when the hub wrote this table of free slots, by this node's clock
+	links   []wire.HubLink // see [Tables.SetLinks]
 	strikes int
 	trustAt time.Duration // the hub is not asked for slots before this time
 }
@@ -57,6 +58,22 @@ func (t *Tables) Update(now time.Duration, table *wire.Table, age time.Duration)
 		t.rows = slices.Insert(t.rows, i, &row{table: table, written: now - age})
 	}
 	return true
+}
+
+// SetLinks stores the measured links of a hub whose table is known. It is for a pilot, which has no link
+// states.
+func (t *Tables) SetLinks(hub wire.NodeID, links []wire.HubLink) {
+	if i, found := t.index(hub); found {
+		t.rows[i].links = links
+	}
+}
+
+// Links returns the links that [Tables.SetLinks] has stored for a hub.
+func (t *Tables) Links(hub wire.NodeID) []wire.HubLink {
+	if i, found := t.index(hub); found {
+		return t.rows[i].links
+	}
+	return nil
 }
 
 // Expire removes the hubs' reports of free slots that were not refreshed within [TableTTL].

@@ -13,7 +13,7 @@ import (
 
 // coordinates maintains this node's network coordinate. Every few seconds it measures the round-trip time
 // to another node, over a link or with datagrams through hubs. It measures the route that messages really
-// take, even if a shorter but unusable one exists.
+// take, even if a shorter but unusable one exists. A hub measures more at first; see [explorer].
 type coordinates struct {
 	*linkTable
 	routing *router
@@ -25,7 +25,7 @@ type coordinates struct {
 	pending    []measurement // round-trip measurements that wait for the peer's answer
 	probeLimit Bucket
 
-	*explorer // state for requesting direct links to other hubs; nil except on hubs
+	explorer *explorer // nil except on hubs
 }
 
 // A measurement is a round-trip measurement that waits for the peer's answer.
@@ -38,7 +38,7 @@ type measurement struct {
 
 // Limits of the round-trip measurements from which network coordinates are computed.
 const (
-	maxMeasurements    = 16
+	maxMeasurements    = 64
 	measurementTimeout = wire.MaxRTT * time.Millisecond
 	probeRate          = 32 // incoming probes answered per second
 	probeBurst         = 128
@@ -53,7 +53,7 @@ func (co *coordinates) init(now time.Duration) {
 		co.start(now, nil) // hubs and launchers start with the zero network coordinate; a pilot waits to copy a neighbour's
 	}
 	if co.Config.Role == wire.RoleHub {
-		co.explorer = new(explorer)
+		co.explorer = newExplorer(now, co)
 	}
 }
 
@@ -111,7 +111,27 @@ func (co *coordinates) lookup(id wire.NodeID) (vivaldi.Peer, bool) {
 // wallTime converts a time on this node's clock to the time.Time that package vivaldi expects.
 func wallTime(now time.Duration) time.Time { return time.Unix(0, 0).Add(now) }
 
+// linkUp measures a new direct link to a hub at once, if this node is a hub or a launcher. Jobs are placed
+// by these round-trip times.
+func (co *coordinates) linkUp(now time.Duration, l *Link) {
+	if co.explorer != nil {
+		co.explorer.linkChanged(l.Peer.ID)
+	}
+	if co.Config.Role != wire.RolePilot && l.isDirectToHub() {
+		co.measure(now, l.Peer.ID)
+	}
+}
+
+func (co *coordinates) linkDown(id wire.NodeID) {
+	if co.explorer != nil {
+		co.explorer.linkChanged(id)
+	}
+}
+
 func (co *coordinates) tick(now time.Duration) {
+	if co.explorer != nil {
+		co.explorer.tick(now)
+	}
 	if now < co.measureAt {
 		return
 	}
@@ -130,16 +150,30 @@ func (co *coordinates) tick(now time.Duration) {
 		}
 		return true
 	})
+	if id, ok := co.nextTarget(now); ok {
+		co.measure(now, id)
+	}
+	co.sendCoordinate(updatesPerProbe)
+}
+
+// nextTarget returns the node to probe next, or false if there is none.
+func (co *coordinates) nextTarget(now time.Duration) (wire.NodeID, bool) {
+	if co.explorer != nil && co.explorer.hasEnoughLinks() {
+		return co.explorer.nextNeighbour(), true
+	}
+
 	var view []wire.NodeID
 	for _, e := range co.cards.sampler.Peers(now) {
 		if e.Card.Site != co.Config.Site {
 			view = append(view, e.Card.ID)
 		}
 	}
-	if id, ok := co.own.Next(wallTime(now), view); ok {
-		co.measure(now, id)
-	}
-	for _, id := range co.own.TakeOutdated(updatesPerProbe) {
+	return co.own.Next(wallTime(now), view)
+}
+
+// sendCoordinate sends this node's coordinate to at most limit of the peers that have an outdated copy.
+func (co *coordinates) sendCoordinate(limit int) {
+	for _, id := range co.own.TakeOutdated(limit) {
 		if to, ok := co.address(id); ok {
 			co.routing.sendDatagram(to, &wire.Placed{At: co.routing.locality, Coordinate: co.own.Coordinate()})
 		}
@@ -147,6 +181,9 @@ func (co *coordinates) tick(now time.Duration) {
 }
 
 func (co *coordinates) next(now time.Duration) time.Duration {
+	if co.explorer != nil && co.explorer.roundAt != 0 {
+		return min(co.measureAt, co.explorer.roundAt)
+	}
 	return co.measureAt
 }
 
@@ -215,6 +252,20 @@ func (co *coordinates) learn(now time.Duration, p vivaldi.Peer, hints []wire.Hin
 		list = append(list, vivaldi.Hint{Peer: vivaldi.Peer{ID: h.ID, Coordinate: h.Coordinate, At: h.At}, Age: h.Age, RTT: h.RTT})
 	}
 	co.own.ReceiveHints(wallTime(now), p.ID, list)
+	if co.explorer != nil {
+		co.explorer.heard(now, p.ID)
+	}
+}
+
+// observe updates this node's coordinate with the round-trip time to p. If that was measured on a link
+// between relays, the link state announces it.
+func (co *coordinates) observe(now time.Duration, p vivaldi.Peer, rtt time.Duration) {
+	if l := co.Link(p.ID); l != nil {
+		co.routing.measured(now, l, rtt)
+	}
+	if co.explorer == nil || !co.explorer.ignores(p.ID) {
+		_ = co.own.Observe(wallTime(now), p, rtt) // a round-trip time that is out of range is ignored
+	}
 }
 
 // receiveProbe answers another node's probe for measuring the round-trip time, and stores the network
@@ -239,9 +290,7 @@ func (co *coordinates) receiveReply(now time.Duration, from wire.Address, m *wir
 		return // unsolicited reply
 	}
 	p := vivaldi.Peer{ID: from.ID, Coordinate: m.Coordinate, At: m.At}
-	if co.isDirect(from.ID) && co.own.Observe(wallTime(now), p, rtt) != nil {
-		return // ignore the reply, because its round-trip time or coordinate is invalid
-	}
+	co.observe(now, p, rtt)
 	co.learn(now, p, m.Hints)
 	if m.PlacedSeq != 0 {
 		co.routing.sendDatagram(from, &wire.Placed{Seq: m.PlacedSeq, At: co.routing.locality, Coordinate: co.own.Coordinate()})
@@ -256,10 +305,7 @@ func (co *coordinates) receivePlaced(now time.Duration, from wire.Address, m *wi
 	}
 	p := vivaldi.Peer{ID: from.ID, Coordinate: m.Coordinate, At: m.At}
 	if rtt, ok := co.rtt(now, from.ID, m.Seq); ok {
-		if co.isDirect(from.ID) {
-			_ = co.own.Observe(wallTime(now), p, rtt) // an invalid round-trip time or coordinate is ignored
-		}
-		return
+		co.observe(now, p, rtt)
 	}
 	co.learn(now, p, nil)
 }

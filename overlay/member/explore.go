@@ -1,7 +1,6 @@
 package member
 
 import (
-	"encoding/binary"
 	"slices"
 	"time"
 
@@ -10,108 +9,140 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// Interval and limits with which a hub requests direct links to other hubs, to measure their distance.
+// Limits of the direct links that a hub requests to measure its distance to other hubs. Other hubs request
+// links too, so a hub ends up with about half as many again.
 const (
-	exploreInterval = 5 * time.Second
-	exploreLinks    = 12  // a hub that has this many direct links to other hubs requests more only to hubs that are nearer
-	exploreMaxLinks = 20  // with this many direct links, a hub requests no more
-	exploreNear     = 6   // a hub with many links requests another only to a hub that would be among this many nearest linked hubs
-	minDirectLinks  = 4   // a hub with this many direct links to other hubs computes its network coordinate only from round trips over direct links
-	exploreHubs     = 128 // in a session with more hubs than this, hubs request no extra links to measure distances, because there would be too many links
+	randomLinks    = 7   // with fewer links, a hub requests links to random hubs
+	nearLinks      = 12  // with fewer links, a hub requests links to hubs that seem near
+	exploreNear    = 4   // a hub seems near if it would be among this many nearest neighbours
+	exploreHubs    = 128 // in a session with more hubs, no links are requested, because there would be too many
+	minDirectLinks = 4   // with this many links, a hub computes its coordinate from them alone
+	settledError   = 0.2 // coordinates with a greater relative error do not tell which hubs are near
+
+	maxPendingDials = 8               // the transport makes this many connections at once, and drops further requests
+	dialTimeout     = 6 * time.Second // time after which the transport has given up a connection
+	dialBurst       = 16
+	dialRate        = 0.2 // requests per second, after the burst
 )
 
-// explorer is a hub's state for requesting direct links to other hubs, to measure their distance; see
-// [coordinates.explore].
+// Limits of the rounds in which neighbouring hubs adjust their coordinates to each other. The burst lasts
+// for the first seconds of a session.
+const (
+	roundDelay = 100 * time.Millisecond
+	roundBurst = 40
+	roundRate  = 0.1 // rounds per second, after the burst
+)
+
+// An explorer makes a hub's coordinate accurate within seconds of its start. That coordinate also stands
+// for the hub's pilots.
+//
+// A route over other hubs is a poor measure of distance, because two adjacent hubs may be connected through
+// another continent. The explorer therefore requests direct links to other hubs, which are measured as soon
+// as they are up. It then exchanges coordinates with these neighbours in quick rounds, until none moves.
 type explorer struct {
-	exploreAt   time.Duration
-	turn        uint64
-	directLinks int // number of direct links to other hubs
+	co *coordinates
+
+	neighbours []wire.NodeID // hubs of other sites to which this hub has a direct link
+	turn       int           // counts the probes of neighbours
+	dials      Bucket
+	rounds     Bucket
+	roundAt    time.Duration // when the next round is due; 0 if none is
 }
 
-// explore measures the distance from this hub to other hubs. A route over other hubs is a poor measure,
-// because two adjacent hubs may be connected through another continent. The hub therefore requests direct
-// links until it has enough, alternating between the presumably nearest hub and a random one. A hub's
-// location also gives the location of its pilots.
-func (co *coordinates) explore(now time.Duration, known *flood.Tables) {
-	t := co.explorer
-	if t == nil || co.own == nil || now < t.exploreAt {
+func newExplorer(now time.Duration, co *coordinates) *explorer {
+	return &explorer{co: co, dials: NewBucket(dialBurst, now), rounds: NewBucket(roundBurst, now)}
+}
+
+// linkChanged updates the list of neighbours after a link to a node was opened, replaced or closed.
+func (x *explorer) linkChanged(id wire.NodeID) {
+	x.neighbours = slices.DeleteFunc(x.neighbours, func(other wire.NodeID) bool { return other == id })
+	l := x.co.Link(id)
+	if l != nil && l.isDirectToHub() && l.Peer.Site != x.co.Config.Site {
+		x.neighbours = append(x.neighbours, id)
+	}
+}
+
+// hasEnoughLinks reports whether the hub computes its coordinate only from its neighbours.
+func (x *explorer) hasEnoughLinks() bool { return len(x.neighbours) >= minDirectLinks }
+
+// ignores reports whether the round-trip time to a node is left out of the hub's coordinate.
+func (x *explorer) ignores(id wire.NodeID) bool {
+	return x.hasEnoughLinks() && !slices.Contains(x.neighbours, id)
+}
+
+// nextNeighbour returns the neighbours in turn. There must be one.
+func (x *explorer) nextNeighbour() wire.NodeID {
+	x.turn++
+	return x.neighbours[x.turn%len(x.neighbours)]
+}
+
+// heard schedules a round if the node that has sent its coordinate is a neighbour.
+func (x *explorer) heard(now time.Duration, from wire.NodeID) {
+	if x.roundAt == 0 && slices.Contains(x.neighbours, from) && x.rounds.Take(now, roundRate, roundBurst) {
+		x.roundAt = now + roundDelay
+	}
+}
+
+// tick runs a round if one is due. It fits the hub's coordinate to the latest coordinates of its
+// neighbours, and sends it to them if it has moved.
+func (x *explorer) tick(now time.Duration) {
+	if x.roundAt == 0 || now < x.roundAt {
 		return
 	}
-	t.exploreAt = now + exploreInterval
-	t.turn++
-	var direct []*Link
-	for _, l := range co.list {
-		if l.Peer.Role == wire.RoleHub && !l.Routed {
-			direct = append(direct, l)
+	x.roundAt = 0
+
+	own := x.co.own
+	for _, measured := range own.Best(vivaldi.MaxSamples) {
+		if x.ignores(measured.ID) {
+			own.Forget(measured.ID)
 		}
 	}
-	t.directLinks = len(direct)
-	for i := range min(2, len(direct)) {
-		l := direct[(2*int(t.turn)+i)%len(direct)]
-		if r := known.Get(l.Peer.ID); r != nil && r.Coordinate != nil && l.rttMicros > 0 && l.Peer.Site != co.Config.Site {
-			// Observe rejects an invalid round-trip time or coordinate; that error is ignored.
-			_ = co.own.Observe(wallTime(now), vivaldi.Peer{ID: l.Peer.ID, Coordinate: *r.Coordinate, At: &wire.Locality{Site: l.Peer.Site}}, l.rtt())
-		}
+	own.Refit(wallTime(now))
+	x.co.sendCoordinate(vivaldi.MaxSamples)
+}
+
+// requestLinks requests direct links to some of the known hubs: first to random ones, and then to those
+// that the coordinates show to be near.
+func (x *explorer) requestLinks(now time.Duration, known *flood.Tables) {
+	pending := x.co.routing.pendingDials(now)
+	links := len(x.neighbours) + pending
+	if known.Len() > exploreHubs || links >= nearLinks {
+		return
 	}
-	switch {
-	case known.Len() > exploreHubs:
-	case len(direct) < exploreLinks:
-		co.exploreMore(now, known, t.turn%2 == 0, time.Hour)
-	case len(direct) < exploreMaxLinks && t.turn%2 == 0:
-		var near []time.Duration
-		for _, l := range direct {
-			near = append(near, l.rtt())
+
+	places := slices.DeleteFunc(known.Places(now, &wire.Requirements{}), func(p flood.Place) bool {
+		return p.Site == x.co.Config.Site || !x.co.routing.mayDial(now, p.Hub)
+	})
+	for range min(len(places), maxPendingDials-pending, nearLinks-links) {
+		i := x.co.rand.IntN(len(places))
+		if links >= randomLinks {
+			i = x.nearest(places)
 		}
-		slices.Sort(near)
-		co.exploreMore(now, known, false, near[exploreNear-1])
+		if i < 0 || !x.dials.Take(now, dialRate, dialBurst) {
+			return
+		}
+		x.co.routing.dial(now, wire.Address{ID: places[i].Hub})
+		places = slices.Delete(places, i, i+1)
+		links++
 	}
 }
 
-// exploreMore requests a direct link to one more hub whose estimated round-trip time is less than the
-// within argument. It picks a random such hub if pickRandom is set, and the nearest one otherwise.
-func (co *coordinates) exploreMore(now time.Duration, known *flood.Tables, pickRandom bool, within time.Duration) {
-	self := flood.Place{Hub: co.Config.ID, Site: co.Config.Site, Coordinate: co.current()}
-	places := known.Places(now, &wire.Requirements{})
-	best, bestRank := -1, uint64(0)
-	for i := range places {
-		p := &places[i]
-		if l := co.Link(p.Hub); p.Hub == co.Config.ID || l != nil && !l.Routed {
+// nearest returns the index of the hub in places with the nearest coordinate, or -1 if none seems near.
+func (x *explorer) nearest(places []flood.Place) int {
+	self := x.co.own.Coordinate()
+	measured := x.co.own.Best(exploreNear)
+	if self.Error > settledError || len(measured) < exploreNear {
+		return -1
+	}
+
+	best, limit := -1, measured[exploreNear-1].RTT
+	for i, p := range places {
+		if p.Coordinate == nil || p.Coordinate.Error > settledError {
 			continue
 		}
-		if co.routing.dialled.has(now, p.Hub) {
-			continue // dialled recently without success, so try other hubs
-		}
-		distance := flood.Between(&self, p)
-		if distance >= within {
-			continue
-		}
-		rank := uint64(distance)
-		if pickRandom { // rank by a hash that changes with each call of explore, to pick a different hub each time
-			rank = mix(binary.BigEndian.Uint64(p.Hub[:]) ^ mix(co.Config.Seed+co.turn))
-		}
-		if best < 0 || rank < bestRank {
-			best, bestRank = i, rank
+		if d := vivaldi.Distance(self, *p.Coordinate); d < limit {
+			best, limit = i, d
 		}
 	}
-	if best >= 0 {
-		co.routing.dial(now, wire.Address{ID: places[best].Hub})
-	}
-}
-
-// mix spreads the bits of a number (splitmix64).
-func mix(x uint64) uint64 {
-	x = (x ^ x>>30) * 0xbf58476d1ce4e5b9
-	x = (x ^ x>>27) * 0x94d049bb133111eb
-	return x ^ x>>31
-}
-
-// isDirect reports whether a round-trip time measured to a node should update this node's coordinate. A
-// hub with enough direct links to other hubs uses only measurements on direct links, because a route over
-// other hubs is a poor measure of distance.
-func (co *coordinates) isDirect(id wire.NodeID) bool {
-	if co.explorer == nil || co.directLinks < minDirectLinks {
-		return true
-	}
-	l := co.Link(id)
-	return l != nil && !l.Routed
+	return best
 }

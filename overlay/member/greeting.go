@@ -169,9 +169,7 @@ func (n *Node) pong(now time.Duration, l *Link) {
 		l.rttMicros = micros
 	}
 	l.rttMicros = (7*l.rttMicros + micros + 4) / 8
-	if n.routing.graph != nil && !l.Routed && l.Peer.Role != wire.RolePilot {
-		n.routing.graph.Measured(now, l.Peer.ID, rtt)
-	}
+	n.routing.measured(now, l, rtt)
 }
 
 // nextGreeting returns when tickGreetings should be called.

@@ -136,6 +136,13 @@ func (r *router) linkDown(now time.Duration, l *Link) {
 	}
 }
 
+// measured records a round-trip time of the link l, if that is a link of the graph.
+func (r *router) measured(now time.Duration, l *Link, rtt time.Duration) {
+	if r.graph != nil && !l.Routed && l.Peer.Role != wire.RolePilot {
+		r.graph.Measured(now, l.Peer.ID, rtt)
+	}
+}
+
 // hasHub reports whether there is a link to a hub of the pilot's own site.
 func (r *router) hasHub() bool {
 	return slices.ContainsFunc(r.list, func(l *Link) bool {
@@ -295,13 +302,30 @@ func (d *dialled) has(now time.Duration, id wire.NodeID) bool {
 	return slices.ContainsFunc(*d, func(x dial) bool { return x.id == id })
 }
 
-// dial requests a direct link to a node, unless one exists or was requested within dialInterval.
-func (r *router) dial(now time.Duration, to wire.Address) {
-	l := r.Link(to.ID)
-	if to.ID == r.Config.ID || l != nil && !l.Routed {
-		return
+// mayDial reports whether a direct link to a node neither exists nor was requested within dialInterval.
+func (r *router) mayDial(now time.Duration, id wire.NodeID) bool {
+	return id != r.Config.ID && !r.hasDirectLink(id) && !r.dialled.has(now, id)
+}
+
+func (r *router) hasDirectLink(id wire.NodeID) bool {
+	l := r.Link(id)
+	return l != nil && !l.Routed
+}
+
+// pendingDials returns the number of requested links that the transport may still be trying to open.
+func (r *router) pendingDials(now time.Duration) int {
+	n := 0
+	for _, d := range r.dialled {
+		if now-d.at < dialTimeout && !r.hasDirectLink(d.id) {
+			n++
+		}
 	}
-	if r.dialled.has(now, to.ID) {
+	return n
+}
+
+// dial requests a direct link to a node, if mayDial allows it.
+func (r *router) dial(now time.Duration, to wire.Address) {
+	if !r.mayDial(now, to.ID) {
 		return
 	}
 	r.dialled = append(r.dialled, dial{to.ID, now})

@@ -44,6 +44,8 @@ type Link struct {
 // rtt returns the smoothed round-trip time of pings; 0 is unknown.
 func (l *Link) rtt() time.Duration { return time.Duration(l.rttMicros) * time.Microsecond }
 
+func (l *Link) isDirectToHub() bool { return !l.Routed && l.Peer.Role == wire.RoleHub }
+
 // Link returns the link to a node; nil when there is none.
 func (ls *linkTable) Link(id wire.NodeID) *Link {
 	if ls.index != nil {
@@ -127,6 +129,7 @@ func (n *Node) LinkUp(now time.Duration, p wire.Peer, routed bool) {
 		n.lastContact, n.lastLauncherContact = now, now
 	}
 	n.Send(p.ID, n.routing.hello())
+	n.coordinates.linkUp(now, l)
 }
 
 // LinkDown removes the link to a node. It does not imply that the node is dead.
@@ -139,6 +142,7 @@ func (n *Node) LinkDown(now time.Duration, id wire.NodeID) {
 	n.watch.linkDown(now, l)
 	n.routing.linkDown(now, l)
 	n.cards.linkDown(id)
+	n.coordinates.linkDown(id)
 	n.peers.markLost(now, l)
 }
 

@@ -177,9 +177,13 @@ func (n *Node) Describe(id wire.NodeID) wire.Peer { return n.peers.describe(id) 
 // elsewhere.
 func (n *Node) WasRequeued(id wire.NodeID) bool { return n.peers.wasRequeued(id) }
 
-// Explore measures the round-trip times from this hub to other hubs, and requests direct links to some of
-// them. The known argument lists the hubs. Explore does nothing unless this node is a hub.
-func (n *Node) Explore(now time.Duration, known *flood.Tables) { n.coordinates.explore(now, known) }
+// Explore requests direct links to some of the hubs in known, to measure the round-trip times to them. Call
+// it when known has changed, and every few seconds. It does nothing unless this node is a hub.
+func (n *Node) Explore(now time.Duration, known *flood.Tables) {
+	if x := n.coordinates.explorer; x != nil {
+		x.requestLinks(now, known)
+	}
+}
 
 // Place returns the node's network coordinate, or false if it has none yet.
 func (n *Node) Place() (wire.Coordinate, bool) { return n.coordinates.place() }

@@ -20,7 +20,7 @@ const (
 const (
 	gatherDelay        = 200 * time.Millisecond // delay to announce several new links together
 	redundantLinkDelay = 5 * time.Second        // delay to announce a link to a node that is already reachable, so that its round-trip time is known by then
-	firstRTTDelay      = 2 * time.Second        // delay to announce a link's first round-trip time
+	firstRTTDelay      = 400 * time.Millisecond // delay to announce the first round-trip times of several new links together
 	rttUpdateDelay     = 20 * time.Second       // delay for a link-state announcement that only updates a round-trip time
 	issueBurst         = 8                      // number of link-state announcements that this node may issue in a burst
 	issueInterval      = 2 * time.Second        // sustained interval between this node's link-state announcements

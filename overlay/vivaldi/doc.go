@@ -11,7 +11,7 @@
 //	ReceiveHints ── ack ──────────────>  Observe: both ends have measured
 //
 // While a node's position changes, it also sends its coordinate ([Node.TakeOutdated]) to the peers that
-// remember it ([Node.ReceiveHints]).
+// remember it ([Node.ReceiveHints]). They can follow it without a new measurement ([Node.Refit]).
 //
 // Each measurement is used many times. A node remembers the round-trip time and the latest
 // coordinate of its last [MaxSamples] peers, and recomputes its position from all of them at each

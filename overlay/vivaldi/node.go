@@ -174,9 +174,17 @@ func (n *Node) Observe(now time.Time, p Peer, rtt time.Duration) error {
 	s.at = cmp.Or(n.localityNumber(p.At), s.at)
 	s.sentVersion = n.version // mark the peer as up to date, because the probe carried this node's coordinate
 	s.add(packRTT(milliseconds(rtt)))
-	n.fit(now)
-	n.publish()
+	n.Refit(now)
 	return nil
+}
+
+// Refit recomputes the node's position from the stored measurements, after its peers' coordinates have
+// changed.
+func (n *Node) Refit(now time.Time) {
+	if len(n.samples) > 0 {
+		n.fit(now)
+		n.publish()
+	}
 }
 
 // sampleFor returns the measurement record of a peer, creating it if necessary. If n.samples is full, the

@@ -130,7 +130,7 @@ type Advert struct {
 type Ask struct {
 	Node NodeID `cbor:"1,keyasint"`
 	// Workers is the number of workers requested from the node. The request applies once, regardless of
-	// [Advert].Open. 0 makes the node treat the request as if it had been sent to all nodes.
+	// [Advert].Open. It is at least 1.
 	Workers uint32 `cbor:"2,keyasint,omitempty"`
 }
 
@@ -146,7 +146,7 @@ func (m *Advert) Validate() error {
 		return invalidf("request for slots has too many recipients (%d) or hops (%d)", len(m.To), m.Hops)
 	}
 	for i := range m.To {
-		if a := &m.To[i]; a.Node.IsZero() || a.Workers > MaxRanks {
+		if a := &m.To[i]; a.Node.IsZero() || a.Workers == 0 || a.Workers > MaxRanks {
 			return invalidf("request for slots has an invalid entry for %d workers from node %s", a.Workers, a.Node.Short())
 		}
 	}

@@ -53,25 +53,31 @@ func (m *LinkState) Validate() error {
 		return invalidf("link state has unknown role %d", m.Role)
 	case m.Seq == 0 || m.Seq > maxSeq:
 		return invalidf("link state's sequence number %d is out of range", m.Seq)
-	case len(m.Links) > MaxLinks:
-		return invalidf("link state lists too many links: %d", len(m.Links))
 	case len(m.Proof) > MaxProof:
 		return invalidf("link state's proof of %d bytes is too large", len(m.Proof))
 	case len(m.Signature) != 0 && len(m.Signature) != SignatureSize:
 		return invalidf("link state's signature has the wrong size: %d bytes", len(m.Signature))
 	}
+	return firstError(checkLinks(m.Origin, m.Links, MaxLinks), checkText("site", m.Site, MaxName))
+}
+
+// checkLinks checks a list of at most limit links of the node origin.
+func checkLinks(origin NodeID, links []HubLink, limit int) error {
+	if len(links) > limit {
+		return invalidf("too many links of node %s: %d", origin.Short(), len(links))
+	}
+
 	var last NodeID
-	for i := range m.Links {
-		l := &m.Links[i]
-		if l.ID == m.Origin || l.ID.Compare(last) <= 0 {
-			return invalidf("link %d from %s to %s is a loop or is not sorted", i, m.Origin.Short(), l.ID.Short())
+	for i, l := range links {
+		if l.ID == origin || l.ID.Compare(last) <= 0 {
+			return invalidf("link %d from %s to %s is a loop or is not sorted", i, origin.Short(), l.ID.Short())
 		}
 		if l.RTT > MaxRTT*1000 {
 			return invalidf("round-trip time of %d microseconds is out of range", l.RTT)
 		}
 		last = l.ID
 	}
-	return checkText("site", m.Site, MaxName)
+	return nil
 }
 
 // LinkStates forwards link states. The receiver acknowledges each one in a [LinksHeld].

@@ -13,9 +13,10 @@ const (
 
 // Limits of the search for slots.
 const (
-	MaxClasses = 8       // groups of similar pilots in one hub's table of free slots
-	MaxRows    = 64      // tables of free slots in one message
-	MaxCounted = 1 << 16 // pilots counted in one hub's table of free slots
+	MaxClasses  = 8       // groups of similar pilots in one hub's table of free slots
+	MaxRows     = 64      // tables of free slots in one message
+	MaxRowLinks = 20      // links of one hub in a Found message
+	MaxCounted  = 1 << 16 // pilots counted in one hub's table of free slots
 )
 
 // Free reports a pilot's number of free slots to a hub whenever the number changes. It goes to only one
@@ -64,6 +65,9 @@ type Class struct {
 type Row struct {
 	Table *Table        `cbor:"1,keyasint"`
 	Age   time.Duration `cbor:"2,keyasint,omitempty"`
+	// Links are the hub's nearest links, sorted by ID. They are set only in a [Found], because a pilot receives
+	// no link states.
+	Links []HubLink `cbor:"3,keyasint,omitempty"`
 }
 
 // Validate reports the first field that is out of its limits.
@@ -99,27 +103,21 @@ func (*Tables) Kind() Kind { return KindTables }
 // Validate implements [Message].
 func (m *Tables) Validate() error { return checkRows(m.Rows) }
 
-// Find asks a hub where workers could run. It is answered with [Found].
+// Find asks a hub where workers could run. A pilot sends it when it is the primary of a job, and the hub
+// answers with [Found].
 type Find struct {
-	Seq     uint64       `cbor:"1,keyasint"` // echoed in the answer
-	Needs   Requirements `cbor:"2,keyasint"`
-	Workers uint32       `cbor:"3,keyasint"`
+	Seq   uint64       `cbor:"1,keyasint"` // echoed in the answer
+	Needs Requirements `cbor:"2,keyasint"`
 }
 
 // Kind implements [Message].
 func (*Find) Kind() Kind { return KindFind }
 
 // Validate implements [Message].
-func (m *Find) Validate() error {
-	if m.Workers == 0 || m.Workers > MaxRanks {
-		return invalidf("number of workers in a search is out of range: %d", m.Workers)
-	}
-	return m.Needs.Validate()
-}
+func (m *Find) Validate() error { return m.Needs.Validate() }
 
-// Found answers a [Find] with tables of free slots. It lists first the tables of the hubs that have
-// suitable slots, including the queried hub. The tables of other hubs follow, to make their identities and
-// locations known.
+// Found answers a [Find] with the tables of the hubs that the queried hub can reach, including its own.
+// Hubs with suitable free slots come first.
 type Found struct {
 	Seq  uint64 `cbor:"1,keyasint"`
 	Rows []Row  `cbor:"2,keyasint,omitempty"`
@@ -140,7 +138,8 @@ func checkRows(rows []Row) error {
 		if rows[i].Table == nil {
 			return invalidf("hub's summary of free slots is empty")
 		}
-		if err := firstError(rows[i].Table.Validate(), checkTime("age", rows[i].Age)); err != nil {
+		r := &rows[i]
+		if err := firstError(r.Table.Validate(), checkTime("age", r.Age), checkLinks(r.Table.Hub, r.Links, MaxRowLinks)); err != nil {
 			return err
 		}
 	}

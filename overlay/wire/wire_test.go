@@ -41,7 +41,7 @@ var (
 		Offer: wire.Offer{Slots: 16, Cores: 32, Memory: 64 << 30, Disk: 1 << 40, GPUs: 2}, Platform: "linux/amd64", Path: wire.PathSSH, RTT: 1500, Job: "4711_3", Part: 5, Start: 9}
 	advert = wire.Advert{Job: jobID, Epoch: 1, Seq: 3, Primary: id(1), Order: 9, Open: 40,
 		Needs: wire.Requirements{Cores: 2, Memory: 4 << 30, Disk: 1 << 30, GPUs: 1, Platforms: []string{"linux/amd64", "linux/arm64"}, Runtime: "jvm", Walltime: 2 * time.Hour, Exclusive: true},
-		Lease: 10 * time.Minute, Hubs: []wire.NodeID{id(2)}, To: []wire.Ask{{Node: id(4), Workers: 12}, {Node: id(5)}}, Hops: 3, Author: &author, Mandate: &mandate}
+		Lease: 10 * time.Minute, Hubs: []wire.NodeID{id(2)}, To: []wire.Ask{{Node: id(4), Workers: 12}, {Node: id(5), Workers: 1}}, Hops: 3, Author: &author, Mandate: &mandate}
 	program = wire.Program{Argv: []string{"app.jar", "-x", "é"}, WorkerOptions: wire.WorkerOptions{Env: []string{"A=b", "C="}, JVM: []string{"-Xss1m"}, Outputs: []string{"*.csv"}, Memory: 1 << 30, Walltime: 3 * time.Hour}, Runtime: "jvm", Java: 17,
 		Root: digest, Holders: []wire.NodeID{id(2), id(1)}, Stdin: "in/data", KillGrace: 5 * time.Second, GPUs: 2, Times: wire.Digest{4, 5}, ArgumentsFile: "words", Table: "tasks", Packages: []wire.Layer{{Name: digest, Sites: []string{"a"}, Except: true, Env: []string{"A=b"}, Links: []wire.Link{{Path: "a", Target: "/b"}}, Needs: &needs}}, Script: &script}
 	script = wire.Script{Scheduler: wire.Slurm, Name: "sim", Path: "sim.sh", SubmitHost: "laptop", Cores: 8, Processes: 4, PerHost: true, ProcessCores: 2, ProcessGPUs: 1, MemoryPerCore: 1 << 30,
@@ -153,8 +153,8 @@ var samples = []wire.Message{
 	&wire.Placed{Seq: 3, At: place, Coordinate: coordinate},
 	&wire.Free{Seq: 4, Slots: 7, Left: time.Hour},
 	&wire.Tables{Rows: []wire.Row{{Table: &table, Age: time.Second}}},
-	&wire.Find{Seq: 6, Needs: advert.Needs, Workers: 64},
-	&wire.Found{Seq: 6, Rows: []wire.Row{{Table: &table, Age: time.Second}, {Table: &wire.Table{Hub: id(5), Seq: 1}}}, More: true},
+	&wire.Find{Seq: 6, Needs: advert.Needs},
+	&wire.Found{Seq: 6, Rows: []wire.Row{{Table: &table, Age: time.Second, Links: []wire.HubLink{{ID: id(9), RTT: 1500}}}, {Table: &wire.Table{Hub: id(5), Seq: 1}}}, More: true},
 	&wire.LinkStates{States: []*wire.LinkState{{Origin: id(2), Role: wire.RoleHub, Site: "das5", Seq: 12, Links: []wire.HubLink{{ID: id(3), RTT: 12345}, {ID: id(4)}},
 		Proof: []byte{4, 5}, Signature: bytes.Repeat([]byte{9}, wire.SignatureSize)}}},
 	&wire.LinksHeld{Held: []wire.Held{{Origin: id(2), Seq: 12}}, More: true},
@@ -316,7 +316,7 @@ func TestLargest(t *testing.T) {
 	}
 	asking := *ad
 	asking.Hubs, asking.To, asking.Hops = repeat(id(2), 1), repeat(wire.Ask{Node: id(255), Workers: wire.MaxRanks}, wire.MaxAsks), wire.MaxHops
-	rows := repeat(wire.Row{Age: wire.MaxTime, Table: &wire.Table{Hub: id(255), Site: long, Seq: 1 << 63, Pilots: wire.MaxCounted, Coordinate: &coordinate, Author: by,
+	rows := repeat(wire.Row{Age: wire.MaxTime, Links: hubLinks(wire.MaxRowLinks), Table: &wire.Table{Hub: id(255), Site: long, Seq: 1 << 63, Pilots: wire.MaxCounted, Coordinate: &coordinate, Author: by,
 		Classes: repeat(wire.Class{Offer: p.Offer, Platform: long, Pilots: wire.MaxCounted, Slots: wire.MaxCounted * wire.MaxSlots, Left: wire.MaxTime}, wire.MaxClasses)}}, wire.MaxRows)
 	for _, m := range []wire.Message{
 		&wire.Welcome{Peers: repeat(p, wire.MaxPeers), Down: repeat(id(255), wire.MaxPeers), Adverts: repeat(ad, wire.MaxAdverts), Quiet: wire.MaxTime},
@@ -384,14 +384,15 @@ func TestRefused(t *testing.T) {
 		"expelled site is no guest":        &wire.Expel{List: []wire.Expulsion{wire.Revocation("das")}},
 		"short secret":                     &wire.Tokens{Tokens: []wire.Token{{Name: "x", Secret: make([]byte, 15), Role: wire.RoleHub}}},
 		"recipient without ID":             &wire.Advert{Primary: id(1), To: make([]wire.Ask, 1)},
-		"too many recipients":              &wire.Advert{Primary: id(1), To: repeat(wire.Ask{Node: id(2)}, wire.MaxAsks+1)},
+		"too many recipients":              &wire.Advert{Primary: id(1), To: repeat(wire.Ask{Node: id(2), Workers: 1}, wire.MaxAsks+1)},
+		"recipient without workers":        &wire.Advert{Primary: id(1), To: []wire.Ask{{Node: id(2)}}},
 		"recipients in a welcome":          &wire.Welcome{Adverts: []*wire.Advert{&advert}},
 		"too many free slots":              &wire.Free{Slots: wire.MaxSlots + 1},
 		"no table":                         &wire.Tables{Rows: make([]wire.Row, 1)},
 		"too many tables":                  &wire.Tables{Rows: repeat(wire.Row{Table: &table}, wire.MaxRows+1)},
 		"table without hub":                &wire.Tables{Rows: []wire.Row{{Table: &wire.Table{Seq: 1}}}},
 		"more free than slots":             &wire.Found{Rows: []wire.Row{{Table: &wire.Table{Hub: id(1), Seq: 1, Pilots: 1, Classes: []wire.Class{{Offer: wire.Offer{Slots: 1}, Pilots: 1, Slots: 2}}}}}},
-		"search for no workers":            &wire.Find{},
+		"too many links in a row":          &wire.Found{Rows: []wire.Row{{Table: &table, Links: hubLinks(wire.MaxRowLinks + 1)}}},
 		"advert without primary":           &wire.Advert{},
 		"claim for no workers":             &wire.Claim{},
 		"hold for no workers":              &wire.Hold{},

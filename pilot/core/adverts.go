@@ -16,7 +16,6 @@ const (
 	advertRate  = 256 // adverts handled per second from each node that manages jobs
 	advertBurst = 1024
 	maxAuthors  = 1024
-	maxFound    = 512 // maximum number of hubs' tables of free slots in the answer to one Find, which may span several messages
 )
 
 // receiveAdvert handles an advert, which is another node's request for slots for a job.
@@ -132,21 +131,14 @@ func (ss *slots) nextHop(hub wire.NodeID) (wire.NodeID, bool) {
 }
 
 // handleAsk handles an advert that requests workers from this node. A pilot claims slots. A hub passes the
-// request to its free pilots or, if workers is 0, opens the advert to all of them.
+// request to its free pilots.
 func (ss *slots) handleAsk(now time.Duration, from wire.NodeID, ad *wire.Advert, workers uint32) {
-	here := *ad
-	here.To, here.Hops = nil, 0
-	if workers == 0 {
-		if ss.overlay.Board.Post(now, &here) {
-			ss.overlay.ExtendLease(now)
-			ss.floodToPilots(&here)
-		}
-		return
-	}
 	if from != ss.overlay.Config.ID {
 		if !ss.tables.seen.First(now, flood.QueryOf(ad)) {
 			return
 		}
+		here := *ad
+		here.To, here.Hops = nil, 0
 		here.Open = 0 // store the advert as needing no workers, so that only the requested slots are claimed
 		if ss.overlay.Board.Post(now, &here) {
 			ss.overlay.ExtendLease(now)
@@ -157,15 +149,6 @@ func (ss *slots) handleAsk(now time.Duration, from wire.NodeID, ad *wire.Advert,
 	}
 	if workers > 0 {
 		ss.claimAsked(now, ad, int(workers))
-	}
-}
-
-// floodToPilots sends a job's request for slots to all pilots of this hub.
-func (ss *slots) floodToPilots(ad *wire.Advert) {
-	for _, l := range ss.overlay.Links() {
-		if l.Peer.Role == wire.RolePilot && !l.Routed && !ss.overlay.HasOwnHub(l) {
-			ss.overlay.Send(l.Peer.ID, ad)
-		}
 	}
 }
 

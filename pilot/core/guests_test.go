@@ -136,7 +136,7 @@ func TestHubIsolatesGuest(t *testing.T) {
 	for _, m := range []wire.Message{
 		&wire.Hello{Version: wire.ProtocolVersion, Offer: rogueGuest.Offer, Platform: "linux/amd64", Hubs: []wire.NodeID{hubH.ID}},
 		&wire.Free{Seq: 1, Slots: 4096},
-		&wire.Find{Seq: 1, Workers: 1},
+		&wire.Find{Seq: 1},
 		&wire.LinkStates{States: []*wire.LinkState{links}},
 		&wire.Datagram{Src: rogueGuest.ID, Dst: pilotA.ID, Hops: 2, Body: wire.BodyOf(&wire.Beat{})},
 		&wire.PeersChanged{Down: []wire.NodeID{pilotA.ID}},

@@ -34,7 +34,6 @@ type jobs struct {
 	managerRoles []*managerRole
 	takesTurns   bool // see Config.TakeTurns
 	hadJob       bool
-	blind        bool           // see Config.Blind
 	allotted     map[string]int // maximum workers of one job, by site; see [Node.Allot]
 }
 

@@ -42,7 +42,7 @@ type Config struct {
 	// TakeTurns treats the hubs' counts of free slots as possibly outdated.
 	TakeTurns bool
 	// Runtimes are the names of the runtimes that this pilot supports. It offers no slots to a
-	// job that needs another one. Nil disables the check, which the simulator uses.
+	// job that needs another one.
 	Runtimes []string
 	// NoNetwork is the reason why this host cannot give a job a private network. It is empty if the host
 	// can.
@@ -52,9 +52,6 @@ type Config struct {
 	// Borrow lets a job that cannot start in free slots run at the lowest priority in slots that other
 	// users occupy.
 	Borrow bool
-	// Blind makes this node search for slots by broadcasting to ever more distant nodes, and ignore the
-	// hubs' tables of free slots. It exists to compare the two methods.
-	Blind bool
 }
 
 // The effects that concern workers. See [Effects] for their handling.
@@ -149,7 +146,7 @@ func New(cfg Config, now time.Duration) *Node {
 	n.slots.overlay, n.jobs.overlay, n.jobs.slots = n.overlay, n.overlay, &n.slots
 	n.exit.overlay, n.exit.jobs = n.overlay, &n.jobs
 	n.slots.jobs = &n.jobs
-	n.slots.until, n.slots.runtimes, n.jobs.blind, n.exit.idle = cfg.Until, cfg.Runtimes, cfg.Blind, cfg.Idle
+	n.slots.until, n.slots.runtimes, n.exit.idle = cfg.Until, cfg.Runtimes, cfg.Idle
 	n.slots.span = job.Span{Start: now, End: cmp.Or(cfg.StopAt, cfg.Until)}
 	n.slots.borrows = cfg.Borrow
 	n.slots.noNetwork = clip(cfg.NoNetwork)
@@ -210,10 +207,13 @@ func (n *Node) settle(now time.Duration) {
 	}
 	n.overlay.Settle(now)
 	if n.overlay.Relaying() && n.slots.tables.slotTable == nil {
-		n.slots.tables.slotTable = new(slotTable)
+		n.slots.tables.slotTable = newSlotTable(now)
 	}
 	n.jobs.absorbEvents(now)
 	n.slots.claimForJobs(now, n.jobs.claimants(now))
+	if n.slots.hasMoved(now) {
+		n.slots.checkSoon(now)
+	}
 	n.exit.checkLease(now)
 	if n.exit.done {
 		n.next = now + wire.MaxTime

@@ -21,8 +21,8 @@ var original = []struct {
 	tests []string
 }{
 	// Flood scheduling.
-	{"a search never gets beyond the neighbours, however often it is repeated", []string{"overlay/flood TestSearchGrowsInRings", "overlay/flood TestSearchRoundsAreBounded"}},
-	{"a search takes the nodes that answer first instead of the nearest ones", []string{"overlay/flood TestSearchGrowsInRings", "overlay/flood TestChoose", "pilot/sim TestGang"}},
+	{"a search never gets beyond the neighbours, however often it is repeated", []string{"overlay/flood TestSearchFloodsWithoutEnoughSlots", "overlay/flood TestSearchRoundsAreBounded"}},
+	{"a search takes the nodes that answer first instead of the nearest ones", []string{"overlay/flood TestSearchAsksNearbyHubs", "overlay/flood TestChoose", "pilot/sim TestNearAtFortySites"}},
 	{"an advert lacks the job's requirements, so every node answers", []string{"overlay/flood TestFit", "pilot/core TestScenarios"}},
 	{"an advert is handled and forwarded again each time that it arrives", []string{"overlay/flood TestSeen", "pilot/core TestAdvertFlood"}},
 	{"the number of messages of a search grows exponentially with its radius", []string{"pilot/sim TestGang", "pilot/sim TestGangNumbers"}},

@@ -1,13 +1,19 @@
 package core
 
 import (
+	"cmp"
 	"slices"
-	"sort"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/overlay/flood"
-	"github.com/zorilla-grid/zorilla/overlay/member"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
+)
+
+// Limits of a hub's answers to Find messages. A pilot that gets no answer floods its advert.
+const (
+	maxFound  = 512 // tables of free slots in one answer, which may span several messages
+	findRate  = 16  // answers per second
+	findBurst = 128
 )
 
 // advertise sends the request for slots (advert) of one of this node's jobs to the nodes that the job's
@@ -17,7 +23,6 @@ func (js *jobs) advertise(now time.Duration, p *primary, ad *wire.Advert) {
 	if p.floodAt == 0 {
 		p.floodAt = now + ad.Lease/4
 	}
-	hub := js.slots.freeHub()
 	ad.Mandate = p.mandate
 	if p.isManager() {
 		ad.Lease = advertBeats * ad.Beat
@@ -27,8 +32,7 @@ func (js *jobs) advertise(now time.Duration, p *primary, ad *wire.Advert) {
 		js.postAtSite(now, js.overlay.Config.ID, ad)
 		return
 	}
-	step := p.search.Next(now, int(ad.Open), flood.View{Tables: &js.slots.tables.known, IgnoreFreeSlots: js.blind, Stale: js.takesTurns, Needs: &ad.Needs,
-		Links: js.overlay.HubLinks, Existing: p.Places(), From: js.slots.ownPlace(hub), NeedsTables: !js.overlay.Relaying() && hub != nil})
+	step := p.search.Next(now, int(ad.Open), js.searchView(p, &ad.Needs))
 	for _, id := range step.Distrusted {
 		js.emit(Misbehaved{Peer: js.overlay.Describe(id), Reason: "the hub reported free slots that its pilots did not claim"})
 	}
@@ -44,12 +48,9 @@ func (js *jobs) advertise(now time.Duration, p *primary, ad *wire.Advert) {
 	case step.Find:
 		js.slots.tables.findSeq++
 		p.findSeq = js.slots.tables.findSeq
-		js.overlay.Send(hub.Peer.ID, &wire.Find{Seq: p.findSeq, Needs: ad.Needs, Workers: ad.Open})
+		js.overlay.Send(js.slots.freeHub().Peer.ID, &wire.Find{Seq: p.findSeq, Needs: ad.Needs})
 	case len(step.To) > 0:
-		p.Open()
-		if !p.search.Open() {
-			p.Invite(step.Spare)
-		}
+		p.Invite(step.Spare)
 		for part := range slices.Chunk(step.To, wire.MaxAsks) {
 			one := *ad
 			one.To, one.Hops = part, wire.MaxHops
@@ -62,6 +63,22 @@ func (js *jobs) advertise(now time.Duration, p *primary, ad *wire.Advert) {
 		p.floodAt = now + ad.Lease/4
 		p.Open()
 		js.overlay.Flood(js.overlay.Config.ID, ad)
+	}
+}
+
+// searchView returns the input of the search for the slots of p. A hub or launcher has the tables of free
+// slots and the link states. A pilot requests them from its hub.
+func (js *jobs) searchView(p *primary, needs *wire.Requirements) flood.View {
+	ss := js.slots
+	return flood.View{
+		Tables:      &ss.tables.known,
+		Stale:       js.takesTurns,
+		Needs:       needs,
+		Existing:    p.Places(),
+		Links:       ss.linksOf,
+		Reachable:   ss.reaches,
+		From:        ss.ownPlace(),
+		NeedsTables: !js.overlay.Relaying() && ss.freeHub() != nil,
 	}
 }
 
@@ -80,6 +97,7 @@ func (js *jobs) receiveFound(now time.Duration, from wire.NodeID, m *wire.Found)
 			if js.slots.isNewTable(now, l, r.Table) {
 				js.slots.tables.known.Update(now, r.Table, r.Age)
 			}
+			js.slots.tables.known.SetLinks(r.Table.Hub, r.Links)
 		}
 		if !m.More {
 			p.findSeq = 0
@@ -102,53 +120,72 @@ func hubOf(m *wire.Claim, self wire.NodeID) wire.NodeID {
 // placeOf returns the known network position of a hub and its pilots.
 func (ss *slots) placeOf(hub wire.NodeID, site string) flood.Place {
 	p := ss.tables.known.Place(hub, site)
-	p.Links = ss.overlay.HubLinks(hub)
+	p.Links = ss.linksOf(hub)
 	return p
 }
 
-// ownPlace returns the network position of this node.
-func (ss *slots) ownPlace(hub *member.Link) flood.Place {
-	at := flood.Place{Hub: ss.overlay.Config.ID, Site: ss.overlay.Config.Site}
-	if hub != nil && !ss.overlay.Relaying() {
-		at = ss.tables.known.Place(hub.Peer.ID, hub.Peer.Site)
+// ownPlace returns the network position of this node. That of a pilot is its hub's.
+func (ss *slots) ownPlace() flood.Place {
+	if hub := ss.freeHub(); hub != nil && !ss.overlay.Relaying() {
+		return ss.placeOf(hub.Peer.ID, hub.Peer.Site)
 	}
-	if c, ok := ss.overlay.Place(); ok && at.Coordinate == nil {
+
+	at := ss.placeOf(ss.overlay.Config.ID, ss.overlay.Config.Site)
+	if c, ok := ss.overlay.Place(); ok {
 		at.Coordinate = &c
 	}
 	return at
 }
 
-// receiveFind answers a node that searches for slots. It sends the tables of the hubs that have suitable
-// free slots, nearest first. If those are not enough, it adds the tables of all other hubs.
+// linksOf returns the links of a hub, with their measured round-trip times.
+func (ss *slots) linksOf(hub wire.NodeID) []wire.HubLink {
+	if ss.overlay.Relaying() {
+		return ss.overlay.HubLinks(hub)
+	}
+	return ss.tables.known.Links(hub)
+}
+
+// reaches reports whether this node can send an advert to a hub.
+func (ss *slots) reaches(hub wire.NodeID) bool {
+	_, ok := ss.nextHop(hub)
+	return ok || hub == ss.overlay.Config.ID
+}
+
+// receiveFind answers a pilot that searches for slots. It sends the tables and links of the reachable hubs,
+// nearest first. Hubs without suitable free slots come last; the job may already have workers there.
 func (ss *slots) receiveFind(now time.Duration, from wire.NodeID, m *wire.Find) {
-	if !ss.overlay.Relaying() || ss.overlay.Link(from) == nil {
+	if !ss.overlay.Relaying() || ss.overlay.Link(from) == nil || !ss.tables.finds.Take(now, findRate, findBurst) {
 		return
 	}
-	places := ss.tables.known.Places(now, &m.Needs)
-	here := ss.ownPlace(nil)
-	sort.SliceStable(places, func(i, j int) bool {
-		return flood.Between(&here, &places[i]) < flood.Between(&here, &places[j])
+
+	places := slices.DeleteFunc(ss.tables.known.Places(now, &m.Needs), func(p flood.Place) bool { return !ss.reaches(p.Hub) })
+	here := ss.ownPlace()
+	slices.SortStableFunc(places, func(a, b flood.Place) int {
+		freeFirst := cmp.Compare(min(b.Workers, 1), min(a.Workers, 1))
+		return cmp.Or(freeFirst, cmp.Compare(flood.Between(&here, &a), flood.Between(&here, &b)))
 	})
-	var some, others []wire.NodeID
-	room := 0
-	for _, p := range places {
-		if p.Workers > 0 {
-			some = append(some, p.Hub)
-			room += p.Workers
-		} else {
-			others = append(others, p.Hub)
-		}
-	}
-	if room < int(m.Workers) {
-		some = append(some, others...)
-	}
+
 	var rows []wire.Row
-	for _, id := range some[:min(len(some), maxFound)] {
-		rows = append(rows, ss.tables.known.Rows(now, []wire.NodeID{id})...)
+	for _, p := range places[:min(len(places), maxFound)] {
+		row := ss.tables.known.Rows(now, []wire.NodeID{p.Hub})[0]
+		row.Links = nearestLinks(ss.linksOf(p.Hub), wire.MaxRowLinks)
+		rows = append(rows, row)
 	}
 	for len(rows) > wire.MaxRows {
 		ss.overlay.Send(from, &wire.Found{Seq: m.Seq, Rows: rows[:wire.MaxRows], More: true})
 		rows = rows[wire.MaxRows:]
 	}
 	ss.overlay.Send(from, &wire.Found{Seq: m.Seq, Rows: rows})
+}
+
+// nearestLinks returns the limit links with the shortest round-trip times, sorted by ID.
+func nearestLinks(links []wire.HubLink, limit int) []wire.HubLink {
+	if len(links) <= limit {
+		return links
+	}
+	links = slices.Clone(links)
+	slices.SortStableFunc(links, func(a, b wire.HubLink) int { return cmp.Compare(a.RTT, b.RTT) })
+	links = links[:limit]
+	slices.SortFunc(links, func(a, b wire.HubLink) int { return a.ID.Compare(b.ID) })
+	return links
 }

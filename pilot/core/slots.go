@@ -133,7 +133,7 @@ func (ss *slots) fits(now time.Duration, needs *wire.Requirements) (per int, ok 
 	if !needs.AllowsSite(ss.overlay.Config.Site) {
 		return 0, false
 	}
-	if needs.Runtime != "" && ss.runtimes != nil && !slices.Contains(ss.runtimes, needs.Runtime) {
+	if needs.Runtime != "" && !slices.Contains(ss.runtimes, needs.Runtime) {
 		return 0, false
 	}
 	return ss.own.PerWorker(needs)

@@ -5,7 +5,6 @@ import (
 	"sort"
 	"time"
 
-	"github.com/zorilla-grid/zorilla/gat/backoff"
 	"github.com/zorilla-grid/zorilla/overlay/flood"
 	"github.com/zorilla-grid/zorilla/overlay/member"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -21,6 +20,10 @@ const (
 	maxKinds   = 64   // maximum number of classes of pilots (equal resources, platform and time left) in one hub's table
 	tableRate  = 2000 // tables of free slots accepted per link and second
 	tableBurst = 8192
+
+	// A hub's coordinate moves quickly in the first seconds, and slightly ever after.
+	moveBurst = 10       // tables that a hub sends only because its coordinate has moved
+	moveRate  = 1.0 / 60 // such tables per second, after the burst
 )
 
 // tables holds a node's information about free slots. A pilot reports its free slots to its hub. A hub
@@ -44,12 +47,16 @@ type slotTable struct {
 	pilots     []*pilotSlots // pilots whose slots this node counts, sorted by identity
 	own        *wire.Table
 	sentAt     time.Duration
-	moveAt     time.Duration // earliest time to resend the table if only the hub's network coordinate has changed
-	moved      time.Duration // current backoff delay for moveAt
+	moves      member.Bucket // limits the tables in which only the hub's coordinate has changed
+	finds      member.Bucket // limits the answers to Find messages
 	checkAt    time.Duration
 	checkedAt  time.Duration
 	updates    []update
 	neighbours map[wire.NodeID]*neighbour
+}
+
+func newSlotTable(now time.Duration) *slotTable {
+	return &slotTable{moves: member.NewBucket(moveBurst, now), finds: member.NewBucket(findBurst, now)}
 }
 
 // pilotSlots is a hub's count of the slots of one pilot.
@@ -226,10 +233,19 @@ func sameSlots(a, b *wire.Table) bool {
 	return a != nil && a.Pilots == b.Pilots && slices.Equal(a.Classes, b.Classes)
 }
 
-// sameCoordinate reports whether two tables of free slots have equal network coordinates. A hub's
-// coordinate changes slightly all the time, so tickTables publishes such changes at increasing intervals.
-func sameCoordinate(a, b *wire.Table) bool {
-	return a != nil && (a.Coordinate == nil) == (b.Coordinate == nil) && (a.Coordinate == nil || *a.Coordinate == *b.Coordinate)
+// hasMoved reports whether this hub should send its table of free slots again because its coordinate has
+// changed.
+func (ss *slots) hasMoved(now time.Duration) bool {
+	if !ss.overlay.Relaying() {
+		return false
+	}
+
+	t := &ss.tables
+	at, ok := ss.overlay.Place()
+	if !ok || t.own == nil || t.moves.Tokens(now, moveRate, moveBurst) < 1 {
+		return false
+	}
+	return t.own.Coordinate == nil || *t.own.Coordinate != at
 }
 
 // tickTables sends a pilot's count of free slots, or a hub's tables of free slots, if that is due.
@@ -247,12 +263,8 @@ func (ss *slots) tickTables(now time.Duration) {
 	t.checkedAt, t.checkAt = now, now+tablePollInterval
 	if ss.overlay.Config.Role == wire.RoleHub || len(t.pilots) > 0 || ss.own != nil || t.own != nil {
 		sum := ss.summarize(now)
-		moved := !sameCoordinate(t.own, sum) && now >= t.moveAt
-		if moved || !sameSlots(t.own, sum) || now >= t.sentAt+flood.TableInterval {
-			if moved {
-				t.moved = backoff.Policy{First: tablePollInterval, Max: flood.TableInterval}.Next(t.moved)
-				t.moveAt = now + t.moved
-			}
+		due := !sameSlots(t.own, sum) || now >= t.sentAt+flood.TableInterval
+		if due || ss.hasMoved(now) && t.moves.Take(now, moveRate, moveBurst) {
 			sum.Seq = 1
 			if old := t.known.Get(ss.overlay.Config.ID); old != nil {
 				sum.Seq = old.Seq + 1
@@ -350,6 +362,7 @@ func (ss *slots) receiveTables(now time.Duration, from wire.NodeID, m *wire.Tabl
 			ss.checkSoon(now)
 		}
 	}
+	ss.overlay.Explore(now, &t.known)
 }
 
 // isNewTable reports whether a table of free slots is newer than the known one, and signed by its hub.

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"math/rand/v2"
@@ -20,9 +21,13 @@ type GangConfig struct {
 	Want  int    // workers of the gang
 	Seed  uint64 // seed of all randomness
 
-	// Blind makes the job's managing node announce the job to ever more distant nodes, instead of asking
-	// the hubs for their tables of free slots.
-	Blind bool
+	// Age is the time from the launcher's start to the submission, at least [MinGangAge]. 0 means that minimum.
+	Age time.Duration
+	// Primary is the role of the node that searches for the slots. 0 means the launcher.
+	Primary wire.Role
+	// NoCoordinates makes the network erase the coordinates from the tables of free slots on their way to the
+	// primary. The primary then knows only the distances that hubs have measured.
+	NoCoordinates bool
 	// RTT holds the true round-trip times between locations. Each site gets a random location. If RTT is
 	// nil, synthetic times are used.
 	RTT [][]time.Duration
@@ -32,12 +37,16 @@ type GangConfig struct {
 	Log func(now time.Duration, text string)
 }
 
+// MinGangAge is the age of the youngest session in which a gang experiment submits its job.
+const MinGangAge = 5 * time.Second
+
 // Times of a gang experiment.
 const (
-	gangWarm   = 10 * time.Minute // for the hubs' coordinates to converge before pilots start
-	gangSettle = 15 * time.Second // for the pilots to join and the hubs to learn of them
-	gangLimit  = 5 * time.Minute
-	gangAfter  = 5 * time.Second // messages are counted this long after the last grant
+	hubsStart   = time.Second      // the hubs start within this time after the launcher
+	pilotsStart = 2 * time.Second  // the pilots start within this time after each other
+	gangSettle  = 15 * time.Second // in an older session, the pilots start this long before the submission
+	gangLimit   = 5 * time.Minute
+	gangAfter   = 5 * time.Second // messages are counted this long after the last grant
 )
 
 // Gang is the result of a gang experiment.
@@ -47,7 +56,7 @@ type Gang struct {
 	Free       int            `json:"free"`
 	Want       int            `json:"want"`
 	Seed       uint64         `json:"seed"`
-	Tables     bool           `json:"tables"`
+	Age        float64        `json:"age"` // virtual seconds from the start of the session to the submission
 	Granted    int            `json:"granted"`
 	Messages   int            `json:"messages"` // messages sent, not counting forwarded copies
 	Kinds      map[string]int `json:"kinds"`    // the count in Messages, split by message kind
@@ -67,7 +76,10 @@ func (c *GangConfig) validate() error {
 			c.Sites = min(c.Sites, len(c.RTT))
 		}
 	}
+	c.Age = cmp.Or(c.Age, MinGangAge)
 	switch {
+	case c.Age < MinGangAge || c.Age > time.Hour:
+		return fmt.Errorf("invalid age of the session %v: want %v to 1h", c.Age, MinGangAge)
 	case c.Nodes < 1 || c.Nodes > MaxNodes/2:
 		return fmt.Errorf("invalid number of nodes %d: want 1 to %d", c.Nodes, MaxNodes/2)
 	case c.Sites < 1 || c.Sites > c.Nodes || c.Sites > maxGangSites:
@@ -84,27 +96,37 @@ func (c *GangConfig) validate() error {
 
 const maxGangSites = 2000
 
-// RunGang runs a gang experiment on complete nodes. The hubs and the launcher first run for ten minutes,
-// so that their network coordinates converge. Then the pilots start, and the launcher submits the gang.
+// RunGang runs a gang experiment on complete nodes. The launcher starts, then the hubs, then the pilots,
+// and the gang is submitted when the session has the configured age.
 func RunGang(cfg GangConfig) (Gang, error) {
 	if err := cfg.validate(); err != nil {
 		return Gang{}, err
 	}
-	w := gangWorld(worldConfig{Seed: cfg.Seed, Log: cfg.Log, Blind: cfg.Blind}, cfg.Nodes, cfg.Sites, cfg.RTT)
+	w := gangWorld(worldConfig{Seed: cfg.Seed, Log: cfg.Log}, cfg.Nodes, cfg.Sites, cfg.RTT)
+	primary := w.firstSpot(cmp.Or(cfg.Primary, wire.RoleLauncher))
+	if cfg.NoCoordinates {
+		w.tamper = func(to *node, m wire.Message) wire.Message {
+			if to.spot != primary {
+				return m
+			}
+			return w.withoutCoordinates(m)
+		}
+	}
+
 	w.bootHubs()
-	w.k.Run(gangWarm)
+	w.k.Run(max(hubsStart, cfg.Age-gangSettle))
 	idle := make(map[*spot]bool)
 	for _, i := range w.k.Rand().Perm(cfg.Nodes)[:cfg.Free] {
 		idle[w.spots[1+w.hubs+i]] = true
 	}
 	w.bootPilots(func(s *spot) bool { return !idle[s] })
-	w.k.Run(gangWarm + gangSettle)
+	w.k.Run(cfg.Age)
 
-	g := Gang{Nodes: cfg.Nodes, Sites: cfg.Sites, Free: cfg.Free, Want: cfg.Want, Seed: cfg.Seed, Tables: !cfg.Blind, Kinds: make(map[string]int)}
+	g := Gang{Nodes: cfg.Nodes, Sites: cfg.Sites, Free: cfg.Free, Want: cfg.Want, Seed: cfg.Seed, Age: cfg.Age.Seconds(), Kinds: make(map[string]int)}
 	spec := gangSpec(w.world, cfg.Want)
 	w.onSend = func(n, _ *node, m wire.Message) { g.count(n.id, m, spec.ID) }
 	w.cfg.Trace = cfg.Trace
-	j := w.submit(w.launcher(), spec, time.Hour)
+	j := w.submit(primary.node, spec, time.Hour)
 	for end := w.k.Now() + gangLimit; w.k.Now() < end && len(j.granted) < cfg.Want; {
 		w.k.Run(w.k.Now() + time.Second)
 	}
@@ -174,16 +196,45 @@ func gangWorld(cfg worldConfig, nodes, sites int, rtt [][]time.Duration) *gangs 
 // gangs is a simulated session for experiments with parallel jobs (gangs).
 type gangs struct{ *world }
 
+// bootHubs boots the launcher at once, and the hubs within hubsStart.
 func (w *gangs) bootHubs() {
-	for _, s := range w.spots[:1+w.hubs] {
-		w.boot(s)
+	w.boot(w.spots[0])
+	for _, s := range w.spots[1 : 1+w.hubs] {
+		w.k.After(w.k.Between(0, hubsStart), func() { w.boot(s) })
 	}
+}
+
+// firstSpot returns the first machine with the given role.
+func (w *gangs) firstSpot(role wire.Role) *spot {
+	return w.spots[slices.IndexFunc(w.spots, func(s *spot) bool { return s.role == role })]
+}
+
+// withoutCoordinates returns m as it would be if hubs had no coordinates in their tables of free slots.
+func (w *gangs) withoutCoordinates(m wire.Message) wire.Message {
+	erase := func(rows []wire.Row) []wire.Row {
+		rows = slices.Clone(rows)
+		for i := range rows {
+			t, author := *rows[i].Table, *rows[i].Table.Author
+			t.Coordinate, t.Author = nil, &author
+			author.Signature = w.byID[t.Hub].sign(t.AppendSigned(nil))
+			rows[i].Table = &t
+		}
+		return rows
+	}
+
+	switch m := m.(type) {
+	case *wire.Tables:
+		return &wire.Tables{Rows: erase(m.Rows)}
+	case *wire.Found:
+		return &wire.Found{Seq: m.Seq, Rows: erase(m.Rows), More: m.More}
+	}
+	return m
 }
 
 // bootPilots boots all pilots. If busy reports true for a machine, its owner occupies all its slots.
 func (w *gangs) bootPilots(busy func(*spot) bool) {
 	for _, s := range w.spots[1+w.hubs:] {
-		w.k.After(w.k.Between(0, 5*time.Second), func() {
+		w.k.After(w.k.Between(0, pilotsStart), func() {
 			w.boot(s)
 			if busy(s) {
 				w.input(s.node, func(n *node) { n.core.Occupy(w.local(n), len(n.slots), 0) })

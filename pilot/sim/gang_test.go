@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/backends/testbed/long"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/sim"
 )
 
@@ -31,9 +32,51 @@ func TestGang(t *testing.T) {
 	if limit := 16*2 + 16 + 2; g.Granted != 16 || g.Messages > limit || g.Ratio > 1.25 || g.Seconds > 3 {
 		t.Errorf("want 16 workers granted within 3 s with at most %d messages, and a mean round-trip time of at most 1.25 times the best", limit)
 	}
-	blind := gang(t, sim.GangConfig{Nodes: 360, Sites: 12, Free: 60, Want: 16, Seed: 1, Blind: true})
-	if blind.Granted != 16 || blind.Fanout < 3*g.Fanout {
-		t.Errorf("ring search: %d granted with a fanout of %d, against %d with tables; want 16, and at least three times the fanout", blind.Granted, blind.Fanout, g.Fanout)
+}
+
+// meanRatio runs a gang experiment with several seeds. It returns the workers' mean round-trip time over the
+// best possible, averaged over the seeds.
+func meanRatio(t *testing.T, cfg sim.GangConfig) float64 {
+	t.Helper()
+	seeds := long.Amount(1, 10)
+	sum := 0.0
+	for seed := range seeds {
+		cfg.Seed = uint64(seed + 1)
+		g := gang(t, cfg)
+		if g.Granted != cfg.Want {
+			t.Fatalf("seed %d: %d of %d workers were granted", cfg.Seed, g.Granted, cfg.Want)
+		}
+		sum += g.Ratio
+	}
+	return sum / float64(seeds)
+}
+
+// Five seconds into a session of eight sites, every role of primary knows the measured distances between
+// them, and needs no coordinates.
+func TestNearAtEightSites(t *testing.T) {
+	t.Parallel()
+	for _, role := range []wire.Role{wire.RoleLauncher, wire.RoleHub, wire.RolePilot} {
+		for _, without := range []bool{false, true} {
+			cfg := sim.GangConfig{Nodes: 64, Sites: 8, Free: 32, Want: 12, Age: 5 * time.Second, Primary: role, NoCoordinates: without}
+			if ratio := meanRatio(t, cfg); ratio > 1.2 {
+				t.Errorf("%v as primary, without coordinates %v: %.2f times the best, want at most 1.2", role, without, ratio)
+			}
+		}
+	}
+}
+
+// Among forty sites most distances are not measured. Five seconds into the session, coordinates estimate them.
+func TestNearAtFortySites(t *testing.T) {
+	t.Parallel()
+	cfg := sim.GangConfig{Nodes: 80, Sites: 40, Free: 60, Want: 12, Age: 5 * time.Second}
+	with := meanRatio(t, cfg)
+	if with > 1.5 {
+		t.Errorf("%.2f times the best, want at most 1.5", with)
+	}
+
+	cfg.NoCoordinates = true
+	if without := meanRatio(t, cfg); without < 1.25*with {
+		t.Errorf("%.2f times the best without coordinates and %.2f with them, want at least a quarter more without", without, with)
 	}
 }
 
@@ -55,8 +98,10 @@ func TestGangNumbers(t *testing.T) {
 	long.Require(t)
 	seeds, _ := strconv.ParseUint(os.Getenv("ZORILLA_GANG_SEEDS"), 10, 32)
 	for seed := uint64(1); seed <= max(seeds, 1); seed++ {
-		if g := gang(t, sim.GangConfig{Nodes: 10_000, Free: 200, Want: 64, Seed: seed}); g.Granted != 64 || g.Messages > 250 || g.Ratio > 1.1 {
-			t.Errorf("seed %d: %d granted, %d messages, %.3f times the best", seed, g.Granted, g.Messages, g.Ratio)
+		for _, age := range []time.Duration{5 * time.Second, 10 * time.Minute} {
+			if g := gang(t, sim.GangConfig{Nodes: 10_000, Free: 200, Want: 64, Age: age, Seed: seed}); g.Granted != 64 || g.Messages > 250 || g.Ratio > 1.1 {
+				t.Errorf("seed %d at %v: %d granted, %d messages, %.3f times the best", seed, age, g.Granted, g.Messages, g.Ratio)
+			}
 		}
 		g, err := sim.RunGangs(sim.GangsConfig{Nodes: 1000, Jobs: 40, Want: 100, Seed: seed})
 		if err != nil {

@@ -349,6 +349,9 @@ func (w *world) send(n *node, s core.Send) {
 	if w.onSend != nil {
 		w.onSend(n, o, msg)
 	}
+	if w.tamper != nil {
+		msg = w.tamper(o, msg)
+	}
 	if w.noise > 0 && w.k.Chance(w.noise) || l.blocked() {
 		w.net.lost++
 		return

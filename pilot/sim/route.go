@@ -132,20 +132,35 @@ func (s *search) neighbour(x *node, id wire.NodeID) *link {
 	return l
 }
 
+// Limits of the attempts to make direct connections, as in the transport.
+const (
+	maxDials    = 8 // concurrent attempts of one node; further requests are dropped
+	dialTimeout = 5 * time.Second
+)
+
 // dial creates a direct connection between two nodes if they are at the same site or their reachability
-// allows it. The delay covers a negotiation through hubs and then the connection setup.
+// allows it. The negotiation takes three round trips through hubs. TCP, TLS and the link's stream then take
+// one direct round trip each.
 func (w *world) dial(a, b *node) {
 	l := a.links[b.id]
-	if a == b || l != nil && l.hops == nil || a.spot.site != b.spot.site && !a.spot.reach.direct(b.spot.reach) {
+	if a == b || l != nil && l.hops == nil || a.dials >= maxDials {
 		return
 	}
-	_, talk := w.findRoute(a, b)
-	if talk == 0 {
+	_, oneWay := w.findRoute(a, b)
+	if oneWay == 0 {
 		return
 	}
-	w.k.After(2*talk+3*w.rttSpots(a.spot, b.spot)/2, func() {
+
+	reachable := a.spot.site == b.spot.site || a.spot.reach.direct(b.spot.reach)
+	setup := dialTimeout
+	if reachable {
+		setup = 3 * w.rttSpots(a.spot, b.spot)
+	}
+	a.dials++
+	w.k.After(3*2*oneWay+setup, func() {
+		a.dials--
 		l := a.links[b.id]
-		if a.alive && b.alive && !blocked(a.spot, b.spot) && (l == nil || l.hops != nil) {
+		if reachable && a.alive && b.alive && !blocked(a.spot, b.spot) && (l == nil || l.hops != nil) {
 			w.connect(a, b, nil)
 		}
 	})

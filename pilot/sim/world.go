@@ -21,7 +21,6 @@ type worldConfig struct {
 	Layout layout
 	Noise  float64       // probability of message loss; duplicates are as likely, delays three times
 	Skew   bool          // every node's clock has its own origin and speed
-	Blind  bool          // search for slots in expanding rings, without tables of free slots
 	Calm   bool          // no faults are injected, so the checks are stricter
 	Lease  time.Duration // lease of every node; 0 means nodeLease
 	Alone  time.Duration // how long workers run without their launcher; set only by [RunNight]
@@ -56,6 +55,7 @@ type world struct {
 	violations []string
 	session    *Session // if nil, workers run no program and only take time
 	onSend     func(n, to *node, m wire.Message)
+	tamper     func(to *node, m wire.Message) wire.Message // if not nil, returns the message that arrives in place of m
 	onEvent    func(n *node, e core.Event)
 }
 
@@ -105,6 +105,7 @@ type node struct {
 	order  []*link                     // the values of links, oldest first
 	calls  map[wire.NodeID][]core.Send // messages queued for links that are being set up
 	tickAt time.Duration               // time of the next scheduled Tick; 0 means none
+	dials  int                         // direct connections that the node is trying to make
 	routes routes
 	shell
 
@@ -232,7 +233,7 @@ func (w *world) boot(s *spot) {
 
 func (w *world) coreConfig(n *node) core.Config {
 	s := n.spot
-	return core.Config{Config: member.Config{ID: n.id, Role: s.role, Site: s.site.name, Name: s.name(), Offer: s.offer, Platform: "linux/amd64", Lease: cmp.Or(w.cfg.Lease, nodeLease), Alone: w.cfg.Alone, Job: w.queueJob(s), Sign: n.sign, Verify: verifier{w}, Epoch: -int64(s.origin / time.Second), Seed: w.k.Rand().Uint64()}, Idle: core.Forever, Blind: w.cfg.Blind, TakeTurns: w.cfg.TakeTurns}
+	return core.Config{Config: member.Config{ID: n.id, Role: s.role, Site: s.site.name, Name: s.name(), Offer: s.offer, Platform: "linux/amd64", Lease: cmp.Or(w.cfg.Lease, nodeLease), Alone: w.cfg.Alone, Job: w.queueJob(s), Sign: n.sign, Verify: verifier{w}, Epoch: -int64(s.origin / time.Second), Seed: w.k.Rand().Uint64()}, Idle: core.Forever, TakeTurns: w.cfg.TakeTurns}
 }
 
 func (n *node) peer() wire.Peer {
