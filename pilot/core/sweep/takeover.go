@@ -59,10 +59,15 @@ func (o *Takeover) InRollCall() bool { return o.roll.until != 0 }
 // extendRollCall extends or begins the period in which nodes report their tasks and results and no tasks
 // are assigned.
 func (o *Takeover) extendRollCall(now time.Duration) {
+	quiet := rollQuiet
+	if !o.spec.Manager {
+		quiet *= 2 // the sites reconnect to a launcher several seconds apart
+	}
+
 	if now < o.roll.limit {
-		o.roll.until = min(now+rollQuiet, o.roll.limit)
+		o.roll.until = min(now+quiet, o.roll.limit)
 	} else if o.roll.limit == 0 || now >= o.roll.limit+rollPause {
-		o.roll = rollCall{until: now + rollQuiet, limit: now + rollMax}
+		o.roll = rollCall{until: now + quiet, limit: now + rollMax}
 	}
 }
 
