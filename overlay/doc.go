@@ -47,6 +47,7 @@
 //	manager         a hub that acts as the primary of a sweep at its own site while the launcher is away
 //	mandate         a launcher's signed permission for a node to manage a job
 //	partition       the tasks that one site's manager may assign
+//	partner         another site with which a manager exchanges tasks; a task that has moved is a loan
 //	quota           the number of a pilot's slots that one job may use
 //	advert          a primary's request for slots
 //	claim, grant    a pilot's answer to an advert; the primary's answer to a claim
@@ -139,6 +140,19 @@
 //	pilot/core TestPowersOfAManager
 //	pilot/core/sweep TestResultsOutsideTheShare
 //	pilot/hub/grow TestMandatedPilots
+//
+// Managers lend each other tasks, but only among the sites that the launcher has named in their appointments.
+// Those are sites that may run the sweep, and never guests. A loan has only indices into the signed table. A
+// manager accepts tasks only in answer to its own request, and runs them within its own mandate. No results move.
+//
+// The launcher therefore also accepts a site's result for a task of another site, but only if both sites have
+// been out of contact with it for two heartbeat intervals, at any time during the sweep. A hostile site can then
+// return wrong results for the other site's unfinished tasks, or borrow them and not run them until the launcher
+// is back. The tasks of a site that stays in contact are not affected.
+//
+//	pilot/core/sweep TestHostileLender
+//	pilot/core/sweep TestResultsOfBorrowedTasks
+//	pilot/core TestPartners
 //
 // Only a node that may start workers can stop them, renew their lease and end their job. The
 // departure of a node can be reported by the node itself, its hub, its site or a launcher. A hub is

@@ -46,6 +46,9 @@ func (l *Link) rtt() time.Duration { return time.Duration(l.rttMicros) * time.Mi
 
 func (l *Link) isDirectToHub() bool { return !l.Routed && l.Peer.Role == wire.RoleHub }
 
+// LastSeen returns when the latest message arrived on the link, or when the link was opened.
+func (l *Link) LastSeen() time.Duration { return l.lastSeen }
+
 // Link returns the link to a node; nil when there is none.
 func (ls *linkTable) Link(id wire.NodeID) *Link {
 	if ls.index != nil {

@@ -43,6 +43,8 @@ var messageTypes = typesByKind(
 	new(Appointment),
 	new(Rejoin),
 	new(Rejoined),
+	new(Borrow),
+	new(Lend),
 	new(Open),
 	new(Accepted),
 	new(Lane),

@@ -40,6 +40,8 @@ type Appointment struct {
 	Retries     uint32        `cbor:"10,keyasint,omitempty"`
 	MaxFails    uint32        `cbor:"11,keyasint,omitempty"`
 	Queue       bool          `cbor:"12,keyasint,omitempty"` // pilots may join the job later, and need the job's files
+
+	Partners []Partner `cbor:"40,keyasint,omitempty"` // the other sites with which the manager may exchange tasks
 }
 
 // Kind implements [Message].
@@ -50,7 +52,7 @@ func (m *Appointment) Validate() error {
 	if m.Mandate.Site == "" || m.Beat < MinBeat || m.Tasks == 0 || m.Tasks > MaxTasks {
 		return invalidf("request that a hub manage %d tasks with heartbeat interval %v has no site or is out of range", m.Tasks, m.Beat)
 	}
-	return firstError(m.Mandate.validate(), m.Program.Validate(), m.Needs.Validate(), m.Partition.validate(),
+	return firstError(m.Mandate.validate(), m.Program.Validate(), m.Needs.Validate(), m.Partition.validate(), checkPartners(m.Partners),
 		checkTime("lease", m.Lease), checkTime("lease", m.WorkerLease), checkTime("heartbeat interval", m.Beat))
 }
 

@@ -17,7 +17,7 @@ import (
 
 // protocolDigests has the digest of the messages for each value of [wire.Protocol].
 var protocolDigests = map[int]string{
-	1: "2f63ff41716c7f25491e15c839391bc4",
+	1: "5dacf02bd194ba9006b24995479038ce",
 }
 
 // messagePackages lists the packages that declare messages between nodes.

@@ -79,7 +79,11 @@ func (a *appointer) choose(peers []wire.Peer, works, reached func(wire.NodeID) b
 // manage the sweep, if that is due.
 func (js *jobs) appoint(now time.Duration, p *primary) {
 	a := p.appointer
-	if a == nil || now < a.next && (now < a.last+a.sweep.Beat()/10 || !a.sweep.PartitionsStale()) {
+	if a == nil {
+		return
+	}
+	a.watchPartners(js.overlay)
+	if now < a.next && (now < a.last+a.sweep.Beat()/10 || !a.sweep.PartitionsStale()) {
 		return
 	}
 	if p.Ended() != nil || a.sweep.InRollCall() || js.overlay.IsCutOff(now) {
@@ -88,7 +92,10 @@ func (js *jobs) appoint(now time.Duration, p *primary) {
 	}
 	a.last, a.next = now, now+a.sweep.Beat()/2
 	a.choose(js.overlay.Peers(), a.sweep.RunsOn, func(id wire.NodeID) bool { return js.overlay.Link(id) != nil })
+	a.watchPartners(js.overlay) // some may be new
+	partners := a.partners()
 	for i, appointment := range a.sweep.Appointments(a.sites, js.overlay.Config.Near) {
+		appointment.Partners = partnersOf(a.sites[i].Name, partners)
 		for place, id := range a.managers[a.sites[i].Name] {
 			one := appointment
 			m := &one.Mandate

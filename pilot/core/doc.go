@@ -36,6 +36,9 @@
 //	         ── Rejoined ─────> new ranks; the workers continue
 //	         <─ TaskReport ──── all bundles that have not reached the launcher
 //
+// Managers that reach each other also lend each other tasks, so that no site's partition waits for its batch queue
+// while another site is idle; see [sweep.Loans].
+//
 // A launcher takes the sweep back in the same way, when it wakes up or replaces a killed launcher. There
 // is no election. If two managers are active at once, a task may run twice. No other harm results, because
 // only the launcher counts results, orders their removal and ends the job.

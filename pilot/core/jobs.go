@@ -100,6 +100,10 @@ func (js *jobs) receiveJob(now time.Duration, from wire.NodeID, site string, m w
 		js.receiveAppointment(now, from, m)
 	case *wire.Rejoin:
 		js.receiveRejoin(now, from, site, m)
+	case *wire.Borrow:
+		js.receiveLoan(now, from, site, m.Job, m)
+	case *wire.Lend:
+		js.receiveLoan(now, from, site, m.Job, m)
 	case *wire.Closed:
 		js.receiveClosed(now, from, m)
 	case *wire.Claim:

@@ -134,11 +134,15 @@ func (x *leaving) drain(now time.Duration, reason wire.Reason, grace, collectTim
 // needed reports whether the node must keep running although its lease has expired. That is the case if:
 //   - it runs workers or holds undelivered results, both of which end with the job's own lease;
 //   - it is a hub that still serves pilots (pilots without workers or results have already left);
+//   - it is a hub that has lent tasks of a sweep to other sites;
 //   - a node that manages a sweep in place of the launcher needs workers.
 func (x *leaving) needed() bool {
 	_, managed := x.jobs.countOpenJobs()
-	return managed || slices.ContainsFunc(x.jobs.hosted, func(c *hostedJob) bool { return c.Needed() }) ||
-		x.overlay.Config.Role == wire.RoleHub && slices.ContainsFunc(x.overlay.Links(), x.overlay.Serves)
+	if managed || slices.ContainsFunc(x.jobs.hosted, func(c *hostedJob) bool { return c.Needed() }) {
+		return true
+	}
+	return x.overlay.Config.Role == wire.RoleHub &&
+		(slices.ContainsFunc(x.overlay.Links(), x.overlay.Serves) || slices.ContainsFunc(x.jobs.primaries, (*primary).isLending))
 }
 
 // NeededUntil prevents the node from leaving because of an expired lease before time t. It is used while

@@ -158,6 +158,9 @@ func (s *stage) command(line string) {
 		if opt["tasks"] != "" {
 			spec.Program.Table, spec.Sweep = "tasks", &sweep.Spec{Tasks: number(opt["tasks"])}
 		}
+		if opt["queues"] != "" {
+			spec.Managers = func(string) job.Terms { return job.Terms{Lease: time.Hour, Queue: true, Pilots: 2} }
+		}
 		if opt["files"] != "" {
 			spec.Program.Root = wire.Digest{1}
 		}
@@ -481,6 +484,14 @@ func describe(m wire.Message) string {
 		return fmt.Sprintf("%s: %s", jobName(m.Job), strings.Join(s, ", "))
 	case *wire.Stop:
 		return fmt.Sprintf("%s: %s keep=%v", jobName(m.Job), attempts(m.Workers), m.Keep)
+	case *wire.Borrow:
+		if m.Want > 0 || len(m.Borrowed) > 0 {
+			return fmt.Sprintf("%s: has %v, open %v, wants %d", jobName(m.Job), m.Borrowed.Ranges(), m.Open.Ranges(), m.Want)
+		}
+	case *wire.Lend:
+		if len(m.Tasks) > 0 {
+			return fmt.Sprintf("%s: %v", jobName(m.Job), m.Tasks.Ranges())
+		}
 	case *wire.Closed:
 		return jobName(m.Job)
 	case *wire.Leave:

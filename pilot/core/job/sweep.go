@@ -21,6 +21,7 @@ type Sweep struct {
 func newSweep(now time.Duration, p *Primary) (*Sweep, error) {
 	spec := *p.spec.Sweep
 	program := &p.spec.Program
+	spec.Beat = p.spec.Beat
 	spec.Walltime = program.Walltime
 	spec.Checkpoints = len(program.Checkpoint) > 0
 	spec.MoreMemory = program.Memory < program.MaxMemory

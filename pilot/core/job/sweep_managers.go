@@ -146,6 +146,7 @@ func ManagerSpec(a *wire.Appointment) Spec {
 			Retries:  int(a.Retries),
 			MaxFails: int(a.MaxFails),
 			Manager:  true,
+			Partners: a.Partners,
 		},
 	}
 }

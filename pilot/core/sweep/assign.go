@@ -71,6 +71,9 @@ func (d *Dispatcher) estimate(now time.Duration) {
 	if rate > 0 {
 		d.horizon = min(d.lease, time.Duration(float64(max(0, d.ahead-d.idle))/rate*float64(time.Second)))
 	}
+	if d.Loans.owes(now) > 0 {
+		d.horizon = min(d.horizon, d.Loans.beats(stockBeats))
+	}
 }
 
 // prefetch returns how many tasks p should have in addition to one per worker. most is the target. With
@@ -299,9 +302,9 @@ func (d *Dispatcher) give(now time.Duration, p *pilot, i uint32) {
 }
 
 // recall withdraws all tasks from pilots that must not start any. It also withdraws surplus tasks when
-// other pilots are running out of tasks, or need some as probes.
+// other pilots or sites are running out of tasks, or pilots need some as probes.
 func (d *Dispatcher) recall(now time.Duration) {
-	need := -d.wait.n
+	need := d.Loans.owes(now) - d.wait.n
 	type victim struct {
 		p    *pilot
 		over int

@@ -23,6 +23,7 @@ type Dispatcher struct {
 	Checks   *Checks
 	Takeover *Takeover
 	Shares   *Shares
+	Loans    *Loans
 
 	*state
 	job   wire.JobID
@@ -57,13 +58,14 @@ func New(job wire.JobID, spec Spec, lease time.Duration) (*Dispatcher, error) {
 		Deaths: &Deaths{state: s, suspects: make(map[uint32]*suspect)},
 		Guests: &Guests{state: s, ownSites: spec.OwnSites},
 		Checks: newChecks(s),
-		Shares: &Shares{state: s, bits: make(map[string]uint32)},
+		Shares: &Shares{state: s, bits: make(map[string]uint32), heard: make(map[string]time.Duration)},
 		state:  s,
 		timing: timing{limit: spec.Walltime, checkpoints: spec.Checkpoints, overruns: make(map[uint32]overrun)},
 		job:    job,
 		lease:  lease,
 	}
 	d.Takeover = &Takeover{state: s, shares: d.Shares}
+	d.Loans = newLoans(d)
 	return d, nil
 }
 
@@ -227,6 +229,7 @@ func (d *Dispatcher) Tick(now time.Duration, fx *Effects) {
 		d.checkPilot(now, p, fx)
 	}
 	d.review(now, fx)
+	d.wakeAt(now, d.Loans.tick(now, fx))
 
 	d.Guests.findOverdue(now)
 	d.estimate(now)

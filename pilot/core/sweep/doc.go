@@ -33,6 +33,7 @@
 //   - timing.go keeps tasks away from pilots that would end first, and ends tasks that outlast every pilot.
 //   - [Guests] and [Checks] protect the sweep from guests.
 //   - [Takeover] and [Shares] let other nodes manage the sweep.
+//   - [Loans] moves tasks between the managers of different sites.
 //
 // A guest can neither fail a task nor keep it forever while the user's own sites can run it; see guests.go.
 // A share of the tasks that guests have finished may run again at the user's own sites; see [Verify].

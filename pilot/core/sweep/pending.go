@@ -6,7 +6,7 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// pending is the set of tasks that wait to be given to a pilot.
+// pending is a set of tasks, such as those that wait to be given to a pilot.
 type pending struct {
 	words []uint64
 	n     int
@@ -29,6 +29,8 @@ func (s *pending) remove(i uint32) {
 		s.n--
 	}
 }
+
+func (s *pending) has(i uint32) bool { return s.words[i/64]&(1<<(i%64)) != 0 }
 
 // next returns the lowest task in the set that is at least i, or false if there is none.
 func (s *pending) next(i uint32) (uint32, bool) {

@@ -52,6 +52,9 @@ func (d *Dispatcher) Report(now time.Duration, from wire.NodeID, rep *wire.TaskR
 	}
 	d.activate(p)
 	d.Deaths.returned(p)
+	if p.rejoined {
+		d.Shares.noteSilence(now)
+	}
 	if rep.Life > p.incarnation {
 		if len(p.gathers) > 0 {
 			return // wait until the downloads from the pilot's previous queue have failed
@@ -138,6 +141,9 @@ func (d *Dispatcher) take(now time.Duration, p *pilot, b *wire.Bundle, fx *Effec
 		}
 		if d.spec.Manager && t.state == taskDone && t.holder != 0 && at != p && t.pilot == p.index && t.attempt == e.Attempt {
 			t.setHolder(at) // prefer the hub's copy of the result, because the hub outlives the pilot
+		}
+		if d.spec.Manager && t.state == taskExcluded && at.rejoined && e.Exit.OK() {
+			d.include(e.Index) // an earlier manager has borrowed the task, and its lender must not run it again
 		}
 		if t.state != taskAssigned && t.state != taskWaiting || d.Guests.ignores(p, t, &e) {
 			continue

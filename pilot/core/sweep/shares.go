@@ -2,6 +2,7 @@ package sweep
 
 import (
 	"slices"
+	"time"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
@@ -12,6 +13,41 @@ type Shares struct {
 	*state
 	bits  map[string]uint32
 	moved int // tasks assigned since the last call of Partitions
+
+	heard map[string]time.Duration // for each site that has partners, when the launcher has last heard from it
+	alone uint32                   // bit set of those sites that have ever been out of contact
+}
+
+// aloneBeats is the number of heartbeat intervals without contact after which a site may have lent or borrowed tasks.
+// Its manager takes over after three.
+const aloneBeats = 2
+
+// Heard records the time of the latest message from the first manager of a site that has partners; see [Loans].
+func (sh *Shares) Heard(site string, at time.Duration) {
+	bit := sh.siteBit(site)
+	if last, ok := sh.heard[site]; ok && at-last > aloneBeats*sh.spec.Beat {
+		sh.alone |= bit
+	}
+	sh.heard[site] = at
+}
+
+// noteSilence records the sites that are out of contact now.
+func (sh *Shares) noteSilence(now time.Duration) {
+	for site, last := range sh.heard {
+		if now-last > aloneBeats*sh.spec.Beat {
+			sh.alone |= sh.bits[site]
+		}
+	}
+}
+
+// sourcesOf returns the bits of the sites whose tasks p may have. Tasks move only between sites that have been out of
+// contact with the launcher.
+func (sh *Shares) sourcesOf(p *pilot) uint32 {
+	bit := sh.bitOf(p)
+	if bit&sh.alone != 0 {
+		return sh.alone
+	}
+	return bit
 }
 
 // bitOf returns the bit for the site of p in task.sites. A guest has none: it gets no share of the tasks, and

@@ -44,8 +44,12 @@ type Spec struct {
 	Earlier []string
 
 	// Manager is set if the managing node stands in for a launcher. Such a node runs only the tasks in Run
-	// and those that its pilots already have, and does not collect results.
+	// and those that it borrows or its pilots already have, and does not collect results.
 	Manager bool
+	// Partners are the sites with which a manager exchanges tasks; see [Loans].
+	Partners []wire.Partner
+	// Beat is the heartbeat interval of a sweep that has managers.
+	Beat time.Duration
 }
 
 // maxRetries bounds how often a task is started again because its program failed.

@@ -174,6 +174,19 @@ func (s *state) queue(i uint32) {
 	s.queueOf(i).add(i)
 }
 
+// include adds the excluded task i to the tasks of a manager.
+func (s *state) include(i uint32) {
+	s.queue(i)
+	s.left++
+}
+
+// exclude removes the unfinished task i from the tasks of a manager.
+func (s *state) exclude(i uint32) {
+	s.release(i, nil)
+	s.tasks[i].state = taskExcluded
+	s.left--
+}
+
 // queueOf returns the set that holds task i while it waits.
 func (s *state) queueOf(i uint32) *pending {
 	if s.tasks[i].check {

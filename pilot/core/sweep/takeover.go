@@ -77,6 +77,7 @@ func (o *Takeover) extendRollCall(now time.Duration) {
 func (o *Takeover) Rejoin(now time.Duration, id wire.NodeID, m *wire.Rejoin) (term uint32, isNew bool) {
 	p := o.index[id]
 	o.activate(p)
+	o.shares.noteSilence(now)
 	if m.Life == p.incarnation {
 		return p.term, false
 	}
@@ -119,9 +120,8 @@ func (o *Takeover) markDelivered(i uint32) {
 // belong to p, it is recalled instead.
 func (o *Takeover) hold(p *pilot, i, attempt uint32) {
 	t := &o.tasks[i]
-	if t.state == taskExcluded && o.spec.Manager { // the launcher assigned the task after it computed this site's share
-		o.queue(i)
-		o.left++
+	if t.state == taskExcluded && o.spec.Manager { // the task is borrowed, or was assigned after the partition was computed
+		o.include(i)
 	}
 	if t.state != taskWaiting && t.state != taskAssigned || !o.mayHave(p, t) {
 		p.obsolete = append(p.obsolete, i)
@@ -163,9 +163,9 @@ func (o *Takeover) tick(now time.Duration) {
 	}
 }
 
-// mayHave reports whether the site of p was ever given task t, either to run or as part of its share for
-// when the launcher is offline. A dispatcher that has taken over from another node cannot know, and
-// reports true. A guest is never believed, because it could then take any task.
+// mayHave reports whether the site of p was ever given task t, to run or in its partition, or may have borrowed it. A
+// dispatcher that has taken over from another node cannot know, and reports true. A guest is never believed, because
+// it could then take any task.
 func (o *Takeover) mayHave(p *pilot, t *task) bool {
-	return !p.guest && (o.successor || t.sites&o.shares.bitOf(p) != 0)
+	return !p.guest && (o.successor || t.sites&o.shares.sourcesOf(p) != 0)
 }

@@ -1,0 +1,27 @@
+package job
+
+import (
+	"time"
+
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/core/sweep"
+)
+
+// Loan handles a [wire.Borrow] or a [wire.Lend] from a node of the given site; see [sweep.Loans].
+func (s *Sweep) Loan(now time.Duration, from wire.NodeID, site string, m wire.Message, fx *Effects) {
+	s.dispatch(now, fx, func(sx *sweep.Effects) {
+		switch m := m.(type) {
+		case *wire.Borrow:
+			s.tasks.Loans.Borrow(now, from, site, m, sx)
+		case *wire.Lend:
+			s.tasks.Loans.Lend(now, from, site, m)
+		}
+	})
+	s.p.replan(now)
+}
+
+// Heard calls [sweep.Shares.Heard].
+func (s *Sweep) Heard(site string, at time.Duration) { s.tasks.Shares.Heard(site, at) }
+
+// Lending calls [sweep.Loans.Lending].
+func (s *Sweep) Lending() bool { return s.tasks.Loans.Lending() }

@@ -1,0 +1,207 @@
+package sweep_test
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/core/sweep"
+)
+
+const loanBeat = 10 * time.Second
+
+// A lendingSite is the manager of one of the sites a, b and c in a sweep of 100 tasks.
+type lendingSite struct {
+	*sweep.Dispatcher
+	now time.Duration
+}
+
+func managerOf(site string) wire.NodeID { return wire.NodeID{site[0]} }
+
+func newLendingSite(t *testing.T, name string, partition wire.Range, workers int) *lendingSite {
+	t.Helper()
+	spec := sweep.Spec{Tasks: 100, Run: []wire.Range{partition}, Manager: true, Beat: loanBeat}
+	for _, other := range []string{"a", "b", "c"} {
+		if other != name {
+			spec.Partners = append(spec.Partners, wire.Partner{Site: other, Managers: []wire.NodeID{managerOf(other)}})
+		}
+	}
+	d, err := sweep.New(wire.JobID{1}, spec, time.Hour)
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	s := &lendingSite{Dispatcher: d, now: time.Minute}
+	d.Meet(s.now, sweep.Pilot{ID: wire.NodeID{1}, Site: name, Host: name, InBatchJob: true})
+	d.Slots(s.now, wire.NodeID{1}, workers, new(sweep.Effects))
+	return s
+}
+
+// borrow delivers m one heartbeat later, and returns the tasks that the answer lends.
+func (s *lendingSite) borrow(from string, m wire.Borrow) (lent []wire.Range) {
+	s.now += loanBeat
+	m.Seq = uint64(s.now)
+	var fx sweep.Effects
+	s.Loans.Borrow(s.now, managerOf(from), from, &m, &fx)
+	for _, send := range fx.Sends {
+		lent = send.Msg.(*wire.Lend).Tasks.Ranges()
+	}
+	return lent
+}
+
+// ask returns the request that is due one heartbeat later, and the site that is asked for tasks.
+func (s *lendingSite) ask() (m *wire.Borrow, asked string) {
+	s.now += loanBeat
+	var fx sweep.Effects
+	s.Tick(s.now, &fx)
+	for _, send := range fx.Sends {
+		if b, ok := send.Msg.(*wire.Borrow); ok && (m == nil || b.Want > 0) {
+			m, asked = b, string(send.To[:1])
+		}
+	}
+	return m, asked
+}
+
+func (s *lendingSite) lend(from string, seq uint64, tasks wire.Range) {
+	s.Loans.Lend(s.now, managerOf(from), from, &wire.Lend{Seq: seq, Tasks: taskSet(tasks), More: true})
+}
+
+func taskSet(list ...wire.Range) wire.TaskSet { return wire.TaskSetOf(list) }
+
+func TestLenderKeepsWhatItStartsSooner(t *testing.T) {
+	for name, tt := range map[string]struct {
+		workers int
+		other   wire.Load
+		want    uint32
+		lent    []wire.Range
+	}{
+		"queued":              {0, wire.Load{Workers: 2}, 100, []wire.Range{{Count: 40}}},
+		"only what is wanted": {0, wire.Load{Workers: 2}, 5, []wire.Range{{First: 35, Count: 5}}},
+		"as fast":             {2, wire.Load{Workers: 2}, 100, []wire.Range{{First: 20, Count: 20}}},
+		"much slower":         {2, wire.Load{Workers: 6}, 100, []wire.Range{{First: 10, Count: 30}}},
+		"all have started":    {40, wire.Load{Workers: 40}, 100, nil},
+		"borrower is busier":  {2, wire.Load{Workers: 2, Tasks: 50}, 100, nil},
+		"both are queued":     {0, wire.Load{Tasks: 1}, 100, nil},
+		"borrower has left":   {0, wire.Load{}, 100, []wire.Range{{First: 39, Count: 1}}},
+	} {
+		a := newLendingSite(t, "a", wire.Range{Count: 40}, tt.workers)
+		if got := a.borrow("b", wire.Borrow{Load: tt.other, Want: tt.want}); !slices.Equal(got, tt.lent) {
+			t.Errorf("%s: lent %v, want %v", name, got, tt.lent)
+		}
+	}
+}
+
+func TestLenderTakesTasksBack(t *testing.T) {
+	a := newLendingSite(t, "a", wire.Range{Count: 40}, 0)
+	check := func(when string, want int) {
+		t.Helper()
+		if got := a.Summary().Waiting; got != want {
+			t.Errorf("%s: %d tasks wait, want %d", when, got, want)
+		}
+	}
+
+	// The borrower lists tasks that an earlier manager has lent, and some of another site.
+	has := wire.Borrow{Borrowed: taskSet(wire.Range{First: 30, Count: 20}), Open: taskSet(wire.Range{First: 30, Count: 4})}
+	a.borrow("b", has)
+	check("after a takeover", 30)
+
+	more := has
+	more.Load.Workers, more.Want = 1, 5
+	a.borrow("b", more)
+	check("after a loan", 25)
+	a.borrow("b", has)
+	check("after a lost answer", 30)
+
+	a.Tick(a.now+time.Minute, new(sweep.Effects))
+	check("after a short silence", 30)
+	a.Tick(a.now+2*time.Minute, new(sweep.Effects))
+	check("after a long silence", 34)
+}
+
+// A site without workers returns its borrowed tasks when another site could run them.
+func TestBorrowerReturnsTasks(t *testing.T) {
+	b := newLendingSite(t, "b", wire.Range{First: 99, Count: 1}, 4)
+	m, asked := b.ask()
+	b.lend(asked, m.Seq, wire.Range{Count: 7})
+	b.Lost(b.now, wire.NodeID{1}, wire.Reason{Code: wire.ReasonWalltime}, new(sweep.Effects))
+
+	lent := b.borrow("a", wire.Borrow{Load: wire.Load{Workers: 9}, Want: 6})
+	m, _ = b.ask()
+	if got := m.Borrowed.Ranges(); !slices.Equal(lent, []wire.Range{{First: 99, Count: 1}}) || !slices.Equal(got, []wire.Range{{First: 5, Count: 2}}) {
+		t.Errorf("the site has lent %v and still borrows %v; want its own task 99, and tasks 5 and 6", lent, got)
+	}
+}
+
+// A hostile site can lend only tasks of the table, only when it is asked, and no more than were wanted.
+func TestHostileLender(t *testing.T) {
+	b := newLendingSite(t, "b", wire.Range{First: 50, Count: 1}, 2)
+	check := func(what string, want int) {
+		t.Helper()
+		if got := b.Summary().Tasks; got != want {
+			t.Errorf("after %s the site has %d tasks, want %d", what, got, want)
+		}
+	}
+	everything := wire.Range{Count: wire.MaxTasks}
+
+	old, _ := b.ask()
+	m, asked := b.ask()
+	other := map[string]string{"a": "c", "c": "a"}[asked]
+	b.lend(asked, old.Seq, everything)
+	check("an outdated answer", 1)
+	b.lend("stranger", m.Seq, everything)
+	b.lend(other, m.Seq, everything)
+	check("answers from sites that were not asked", 1)
+	b.lend(asked, m.Seq, wire.Range{First: 100, Count: 1000})
+	check("tasks beyond the table", 1)
+
+	m, next := b.ask()
+	if next != other {
+		t.Errorf("site %s is asked again, although it has lent nothing", next)
+	}
+	b.lend(next, m.Seq, everything)
+	b.lend(next, m.Seq, wire.Range{First: 60, Count: 10})
+	check("too many tasks", 1+int(m.Want))
+
+	if lent := b.borrow("stranger", wire.Borrow{Load: wire.Load{Workers: 9}, Want: 9}); lent != nil {
+		t.Errorf("a site that is no partner has borrowed %v", lent)
+	}
+}
+
+// The launcher accepts a site's result for a task of another site only if it has lost contact with both.
+func TestResultsOfBorrowedTasks(t *testing.T) {
+	const back = time.Minute
+	for name, tt := range map[string]struct {
+		silent, reconnected []string
+		want                int
+	}{
+		"both in contact":      {},
+		"lender in contact":    {silent: []string{"b"}},
+		"borrower in contact":  {silent: []string{"a"}},
+		"another site is away": {silent: []string{"b", "c"}},
+		"both away":            {silent: []string{"a", "b"}, want: 1},
+		"both have returned":   {silent: []string{"a", "b"}, reconnected: []string{"a", "b"}, want: 1},
+	} {
+		d, err := sweep.New(wire.JobID{1}, sweep.Spec{Tasks: 10, Beat: loanBeat}, time.Hour)
+		if err != nil {
+			t.Fatal(err)
+		}
+		d.Shares.Partitions([]string{"a", "b", "c"}, []int{1, 0, 0}, nil)
+		for now := time.Duration(0); now <= back; now += loanBeat / 2 {
+			for _, site := range []string{"a", "b", "c"} {
+				if now == 0 || !slices.Contains(tt.silent, site) || now == back && slices.Contains(tt.reconnected, site) {
+					d.Shares.Heard(site, now)
+				}
+			}
+		}
+
+		id := wire.NodeID{1}
+		d.Meet(back, sweep.Pilot{ID: id, Site: "b", Host: "host"})
+		term, _ := d.Takeover.Rejoin(back, id, &wire.Rejoin{Life: 1, Last: 1})
+		report := &wire.TaskReport{Term: term, Life: 1, Bundles: []wire.Bundle{{Seq: 1, Ended: []wire.TaskEnd{exited(5, 1, 0)}}}}
+		d.Report(back, id, report, new(sweep.Effects))
+		if got := d.Summary().Done; got != tt.want {
+			t.Errorf("%s: the launcher has accepted %d results, want %d", name, got, tt.want)
+		}
+	}
+}

@@ -1,0 +1,185 @@
+package sim
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/backends/testbed/long"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+)
+
+// startQueuedNight starts a sweep at sites that reach each other. The pilots of the first site wait in their queue.
+// The launcher has divided the tasks, and no pilot has prefetched any.
+func startQueuedNight(t *testing.T, seed uint64, sites, tasks int) *night {
+	const openSites = 7 // see newNight
+	x := newNight(8*seed+openSites, sites, 2, tasks, nightLease, func(now time.Duration, text string) { t.Logf("%v %s", now, text) })
+	for _, n := range x.pilotsAt(x.sites[0]) {
+		x.crash(n, false)
+	}
+	x.linkHubs()
+	x.pass(1500 * time.Millisecond)
+	return x
+}
+
+// linkHubs connects all hubs directly. They cannot do so themselves once the launcher is away.
+func (x *night) linkHubs() {
+	hubs := live(x.spots[1 : 1+x.hubs])
+	for i, a := range hubs {
+		for _, b := range hubs[:i] {
+			if l := a.links[b.id]; l == nil || l.hops != nil {
+				x.connect(a, b, nil)
+			}
+		}
+	}
+}
+
+func (x *night) pilotsAt(s *siteState) (list []*node) {
+	for _, n := range x.pilots() {
+		if n.spot.site == s {
+			list = append(list, n)
+		}
+	}
+	return list
+}
+
+// needsPilots reports whether the hub of a site would keep pilots in its queue.
+func (x *night) needsPilots(site int) bool {
+	hub := x.spots[1+site].node
+	return hub.core.Stats(x.local(hub)).Jobs > 0
+}
+
+func TestTasksLeaveQueuedSite(t *testing.T) {
+	t.Parallel()
+	x := startQueuedNight(t, 0, 3, nightTestTasks)
+	x.sleep(4 * time.Minute)
+	x.pass(90 * time.Second)
+	if !x.needsPilots(0) {
+		t.Error("the queued site has given up its place in the queue long before the end")
+	}
+
+	x.pass(time.Minute)
+	if n, alive := x.notRun(), len(x.pilots()); n > 0 || alive > 0 || x.needsPilots(0) {
+		t.Errorf("%d tasks have not run, %d pilots occupy their nodes, and the queued site needs pilots: %v", n, alive, x.needsPilots(0))
+	}
+	x.finishNight(t, 0)
+}
+
+// The launcher's return at any stage of the loans makes no task run twice.
+func TestLauncherWakesDuringLoans(t *testing.T) {
+	for _, d := range []time.Duration{40, 50, 60, 72, 78, 84} {
+		t.Run((d * time.Second).String(), func(t *testing.T) {
+			t.Parallel()
+			x := startQueuedNight(t, 0, 2, 100)
+			lent := false
+			x.onSend = func(_, _ *node, m wire.Message) {
+				if loan, ok := m.(*wire.Lend); ok && len(loan.Tasks) > 0 {
+					lent = true
+				}
+			}
+
+			x.sleep(d * time.Second)
+			x.finishNight(t, 0)
+			if !lent {
+				t.Error("no task was lent")
+			}
+		})
+	}
+}
+
+// One site loses half of its pilots after the tasks were divided. Its other pilot prefetches the site's last tasks.
+func TestTasksLeaveSlowSite(t *testing.T) {
+	t.Parallel()
+	x := startQueuedNight(t, 0, 3, 150)
+	x.sleep(4 * time.Minute)
+	x.pass(10 * time.Second)
+	x.wallTimeOnce(x.pilotsAt(x.sites[1])[0])
+
+	const workers = 6
+	x.pass(time.Duration(x.notRun())*nightTask/workers + 4*nightTask)
+	if n := x.notRun(); n > 0 {
+		t.Errorf("%d tasks have not run, although the workers had the time", n)
+	}
+	x.finishNight(t, 2)
+}
+
+// wallTimeOnce ends a pilot whose replacement stays in the queue.
+func (x *night) wallTimeOnce(n *node) {
+	x.input(n, func(n *node) {
+		n.core.DrainBy(x.local(n), wire.Reason{Code: wire.ReasonWalltime}, time.Second, 5*time.Second)
+	})
+}
+
+// A site whose requests get no answer releases its pilots. When it reaches a site that has tasks but no workers, it
+// needs new pilots.
+func TestUnansweredBorrowerLeaves(t *testing.T) {
+	t.Parallel()
+	x := startQueuedNight(t, 0, 2, 100)
+	x.sleep(5 * time.Minute)
+	x.cutSite(x.sites[0], 90*time.Second)
+	x.pass(80 * time.Second) // the site's own tasks take half of that
+	if n, alive := x.notRun(), len(x.pilots()); n == 0 || alive > 0 {
+		t.Errorf("%d tasks have not run, and %d pilots occupy their nodes; want some, and none", n, alive)
+	}
+
+	x.pass(15 * time.Second)
+	x.linkHubs()
+	x.pass(10 * time.Second)
+	if !x.needsPilots(0) || !x.needsPilots(1) {
+		t.Errorf("the queued site needs pilots: %v; the other site does: %v; want both", x.needsPilots(0), x.needsPilots(1))
+	}
+	x.boot(x.spots[len(x.spots)-1])
+	x.pass(100 * time.Second)
+	if n := x.notRun(); n > 0 {
+		t.Errorf("%d tasks have not run", n)
+	}
+	x.finishNight(t, 0)
+}
+
+// Messages are lost, sites are cut off, and pilots and a borrower's manager die. Every task must run before the
+// launcher returns, although its site may never get a pilot.
+func TestLoansUnderFaults(t *testing.T) {
+	for seed := range long.Amount[uint64](6, 300) {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			t.Parallel()
+			const tasks, night = 150, 6 * time.Minute
+			x := startQueuedNight(t, seed, 3, tasks)
+			k := x.k
+			x.sleep(night + time.Minute)
+			x.noise = 0.05
+
+			// Site 1 keeps its hub, and site 2 its pilots, so that each always has a manager.
+			faults := []func(){
+				func() { x.cutSite(x.sites[k.Rand().IntN(3)], k.Between(time.Second, 40*time.Second)) },
+				func() { x.replace(x.spots[3].node) },
+				func() {
+					if pilots := x.pilotsAt(x.sites[1]); len(pilots) > 0 {
+						x.replace(pilots[0])
+					}
+				},
+			}
+			for range 4 {
+				k.After(k.Between(20*time.Second, 70*time.Second), faults[k.Rand().IntN(len(faults))])
+			}
+			x.pass(2 * time.Minute)
+			x.noise = 0
+
+			// The hub replaces its pilots while it has tasks.
+			for end := k.Now() + night - 2*time.Minute; k.Now() < end && x.notRun() > 0 && len(x.violations) == 0; {
+				for _, s := range x.spots {
+					if s.site != x.sites[0] {
+						x.boot(s)
+					}
+				}
+				x.linkHubs()
+				x.pass(5 * time.Second)
+			}
+			if n := x.notRun(); n > 0 {
+				t.Errorf("%d tasks have not run", n)
+			}
+			x.pass(x.spots[0].paused - k.Now())
+			x.restartDeadNodes()
+			x.finishNight(t, tasks)
+		})
+	}
+}
