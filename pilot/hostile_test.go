@@ -160,10 +160,11 @@ func TestRogueMember(t *testing.T) {
 	touch := wire.Program{Argv: []string{"/bin/sh", "-c", "touch " + filepath.Join(dir, "owned")}}
 	var own wire.JobID
 	rand.Read(own[:])
-	mandate := &wire.Mandate{Node: self, Job: own, Program: touch.Sum(), Size: 1, Until: 1 << 40, By: self}
+	mandate := &wire.Mandate{Job: own, Program: touch.Sum(), Size: 1, By: self, Site: "bad",
+		Sites: []wire.SiteLimit{{Site: "bad", Workers: 1, Until: 1 << 40}, {Site: b.Site, Workers: 1, Until: 1 << 40}}}
 	r.sign(mandate, &mandate.Author, wire.RoleLauncher, "home")
 	for _, role := range []wire.Role{wire.RolePilot, wire.RoleLauncher} {
-		ad := &wire.Advert{Job: own, Epoch: 1, Seq: uint64(role), Primary: self, Open: 1, Lease: time.Minute, Mandate: mandate}
+		ad := &wire.Advert{Job: own, Epoch: 1, Seq: uint64(role), Primary: self, Open: 1, Lease: time.Minute, Mandate: mandate, Place: 1, Beat: time.Second}
 		r.sign(ad, &ad.Author, role, "bad")
 		for _, to := range []wire.NodeID{pilot, launcher} {
 			r.send(to, ad, &wire.Welcome{Adverts: []*wire.Advert{ad}})

@@ -59,11 +59,11 @@ func (n onHost) Addresses() (list []netip.Prefix, err error) {
 }
 
 // member starts a node without slots in this process. The node uses the network of host h, which must
-// reach the site's hub. It acts as a primary that is far from the launcher.
+// reach the site's hub. It is a second launcher, far from the first.
 func (w *wanWorld) member(s *site, h *testbed.Host) *world {
 	w.t.Helper()
 	m := &world{t: w.t, launcher: w.world, authority: w.authority, events: make(chan core.Event, 1000), sink: make(map[wire.JobID]*spool.Sink), files: make(map[wire.JobID]*staging.Results)}
-	identity, err := w.authority.Identity(wire.RolePilot, s.Name)
+	identity, err := w.authority.Identity(wire.RoleLauncher, s.Name)
 	if err != nil {
 		w.t.Fatal(err)
 	}
@@ -142,11 +142,6 @@ func (m *world) exchange(size int) (time.Duration, error) {
 	spec := job.Spec{ID: id, Want: 1, Program: wire.Program{
 		Argv: []string{"/bin/sh", "-c", "cat data; mv data back"}, Root: set.Root(), Holders: []wire.NodeID{m.ep.ID()},
 		WorkerOptions: wire.WorkerOptions{Outputs: []string{"back"}}, KillGrace: time.Second}}
-	if e := m.launcher.agent.Call(m.t.Context(), func(now time.Duration, n *core.Node) {
-		spec.Mandate, err = n.Mandate(now, m.ep.ID(), spec, time.Hour)
-	}); e != nil || err != nil {
-		return 0, errors.Join(e, err)
-	}
 	if e := m.agent.Call(m.t.Context(), func(now time.Duration, n *core.Node) { err = n.Submit(now, spec) }); e != nil || err != nil {
 		return 0, errors.Join(e, err)
 	}

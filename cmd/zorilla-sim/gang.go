@@ -15,7 +15,6 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/zorilla-grid/zorilla/overlay/sim/vivaldisim"
-	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/sim"
 )
 
@@ -42,7 +41,7 @@ func gangCommand(stdout, stderr io.Writer) *cli.Command {
 			&cli.Uint64Flag{Name: "seed", Value: 1, Usage: "random seed"},
 			&cli.IntFlag{Name: "seeds", Value: 1, Usage: "run this many consecutive seeds, and print their mean and worst ratio"},
 			&cli.DurationFlag{Name: "age", Value: sim.MinGangAge, Usage: "age of the session when the gang is submitted"},
-			&cli.StringFlag{Name: "primary", Value: "launcher", Usage: "the node that searches for slots: launcher, hub or pilot"},
+			&cli.BoolFlag{Name: "away", Usage: "suspend the launcher before the pilots start, so that a hub searches for the slots"},
 			&cli.BoolFlag{Name: "no-coordinates", Usage: "erase the hubs' coordinates from the messages to the primary"},
 			&cli.StringFlag{Name: "rtt", Usage: "place the sites on the square matrix of round-trip times in `FILE` (default: a synthetic matrix)"},
 			&cli.StringFlag{Name: "unit", Value: "ms", Usage: "unit of the times in the matrix: ms or s"},
@@ -66,11 +65,6 @@ func runGang(c *cli.Context, stdout, stderr io.Writer) error {
 	if err != nil {
 		return err
 	}
-	roles := map[string]wire.Role{"launcher": wire.RoleLauncher, "hub": wire.RoleHub, "pilot": wire.RolePilot}
-	primary, ok := roles[c.String("primary")]
-	if !ok {
-		return fmt.Errorf("invalid --primary %q: want launcher, hub or pilot", c.String("primary"))
-	}
 	seeds := c.Int("seeds")
 	if seeds < 1 {
 		return fmt.Errorf("invalid --seeds %d: want at least 1", seeds)
@@ -87,7 +81,7 @@ func runGang(c *cli.Context, stdout, stderr io.Writer) error {
 		Free:          free,
 		Want:          c.Int("want"),
 		Age:           c.Duration("age"),
-		Primary:       primary,
+		Away:          c.Bool("away"),
 		NoCoordinates: c.Bool("no-coordinates"),
 		RTT:           rtt,
 		Trace:         trace.message(),

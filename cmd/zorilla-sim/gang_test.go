@@ -48,7 +48,7 @@ func TestParseFree(t *testing.T) {
 }
 
 func TestGangRejectsBadArguments(t *testing.T) {
-	for _, args := range [][]string{{"gang", "--free", "x"}, {"gang", "something"}, {"gang", "--rtt", "/does/not/exist"}, {"gang", "--want", "0"}, {"gang", "--age", "1s"}, {"gang", "--primary", "x"}, {"gang", "--seeds", "0"}, {"gangs", "--jobs", "0"}, {"gangs", "x"}} {
+	for _, args := range [][]string{{"gang", "--free", "x"}, {"gang", "something"}, {"gang", "--rtt", "/does/not/exist"}, {"gang", "--want", "0"}, {"gang", "--age", "1s"}, {"gang", "--away", "--sites", "200"}, {"gang", "--seeds", "0"}, {"gangs", "--jobs", "0"}, {"gangs", "x"}} {
 		var out bytes.Buffer
 		if err := app(&out, &out).Run(append([]string{"zorilla-sim"}, args...)); err == nil {
 			t.Errorf("%v succeeded, want an error", args)

@@ -187,8 +187,8 @@ func show(w io.Writer, r sim.Result, m measured) {
 		if j.Sweep {
 			what = "tasks"
 		}
-		fmt.Fprintf(w, "  job %s of the %s: %d of %d %s done, %d attempts lost, %s (exit %d) after %.1f s\n",
-			j.ID, j.Primary, j.Done, j.Want, what, j.Lost, j.Outcome, j.Exit, j.Seconds)
+		fmt.Fprintf(w, "  job %s: %d of %d %s done, %d attempts lost, %s (exit %d) after %.1f s\n",
+			j.ID, j.Done, j.Want, what, j.Lost, j.Outcome, j.Exit, j.Seconds)
 	}
 	var kinds []string
 	for name := range r.Kinds {

@@ -126,6 +126,8 @@ func Reason(r wire.Reason) string {
 		return "the job has enough workers"
 	case wire.ReasonCommandEnded:
 		return "the command has ended"
+	case wire.ReasonMajoritySilent:
+		return "most workers are at sites that cannot be reached, and may be continuing without this one"
 	case wire.ReasonGangRestart:
 		return "all workers are restarting"
 	case wire.ReasonRankChanged:

@@ -21,7 +21,8 @@ import (
 const (
 	growTimeout      = 45 * time.Second // timeout for the hub's reply; the hub first finishes a running scheduler command
 	growPause        = 2 * time.Second  // minimum time between two [wire.GrowOrder] messages to a hub
-	growFirst        = 20 * time.Second // delay before the first [wire.GrowOrder] is sent; many runs are over by then
+	growFirst        = time.Second      // delay before the first [wire.GrowOrder] is sent; some runs are over by then
+	growRetry        = 20 * time.Second // delay after an order could not be sent
 	growEvery        = time.Minute      // how often the hub may run each scheduler command
 	growOfflineAfter = 30 * time.Second // how long the launcher must be silent before the hub submits or cancels pilots
 	growTTL          = 24 * time.Hour   // how long a hub follows a [wire.GrowOrder]; as long as its permission to admit pilots lasts
@@ -187,7 +188,7 @@ func (l *queueLoop) orderSent(o *wire.GrowOrder, accepted bool, err error) {
 		g.order, g.hub = *o, g.to
 	}
 	if err != nil && d.owner.work.Err() == nil {
-		g.notBefore = time.Now().Add(growFirst)
+		g.notBefore = time.Now().Add(growRetry)
 		d.log.Info("cannot send the grow order to the hub", "error", err)
 	}
 }

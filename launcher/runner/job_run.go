@@ -27,6 +27,7 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/agent"
 	"github.com/zorilla-grid/zorilla/pilot/core"
+	"github.com/zorilla-grid/zorilla/pilot/core/job"
 	"github.com/zorilla-grid/zorilla/pilot/executor/runtimes"
 	"github.com/zorilla-grid/zorilla/pilot/process"
 	"github.com/zorilla-grid/zorilla/staging"
@@ -335,6 +336,9 @@ func (j *jobRun) submit(ctx context.Context) error {
 		return err
 	}
 	spec := j.spec(set)
+	if j.managed() {
+		spec.Managers = func(site string) job.Terms { return j.session.Terms(site, j.demand) }
+	}
 	if j.sweep != nil {
 		j.sweep.freezeSiteInputs(spec.Program.SiteInputs)
 		spec.Sweep, spec.Program.Table, spec.Retries = j.sweep.spec(), tableName, 0

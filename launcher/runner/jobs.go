@@ -230,6 +230,10 @@ func (t *jobTable) Event(e core.Event) {
 		if j := t.get(e.Job); j != nil {
 			j.gangReleased(e)
 		}
+	case core.SiteCovered:
+		if j := t.get(e.Job); j != nil {
+			j.updateReadiness(e.Site, func(r *readiness) { r.coverage = e.Coverage })
+		}
 	case core.WorkerChanged:
 		if j := t.get(e.Key.Job); j != nil {
 			j.worker(e)

@@ -59,7 +59,7 @@ func Run(ctx context.Context, cfg Config, job workload.Job, opts Options, stop S
 		return j.refuse(record.OutcomeSites, record.ExitSites, err)
 	}
 	var keys *record.Keys
-	if j.sweep != nil && j.sweep.managed() {
+	if j.sweep != nil && j.managed() {
 		keys = new(record.Keys)
 	}
 	var rec *sessionRecord

@@ -84,7 +84,9 @@ func (j *jobRun) worker(e core.WorkerChanged) {
 	switch e.Change {
 	case job.HeldByHub:
 		j.sink.HeldByHub(e.Key, e.Peer)
-		j.warned(e.Key.Rank, e.Peer.Site, "the pilot exited before all results were downloaded; the rest will be downloaded from the head node")
+		if !e.Adopted {
+			j.warned(e.Key.Rank, e.Peer.Site, "the pilot exited before all results were downloaded; the rest will be downloaded from the head node")
+		}
 		return
 	case job.Running:
 		if e.Key.Rank == 0 {
@@ -170,6 +172,12 @@ func (j *jobRun) workerRestarted(e core.WorkerChanged) {
 	if j.sweep != nil {
 		return // a sweep's workers have no state; lost tasks run again
 	}
+	if e.Adopted && !e.From.Root.IsZero() {
+		delete(j.history.lost, e.Key.Rank)
+		j.warned(e.Key.Rank, "", fmt.Sprintf("attempt %d continues with the files that the previous attempt saved", e.Key.Attempt))
+		return
+	}
+
 	savedAt := j.saves.Site(e.Key.Rank)
 	if j.saves.Attempt(e.Key.Rank) == e.Key.Attempt-1 {
 		j.carried.Store(wire.Attempt{Rank: e.Key.Rank, Attempt: e.Key.Attempt}, true)

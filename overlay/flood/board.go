@@ -61,8 +61,8 @@ func (b *Board) IsNew(ad *wire.Advert) bool {
 		return false
 	}
 	old := b.Advert(ad.Job)
-	if old != nil && (old.Mandate.ForSite() || ad.Mandate.ForSite()) && (old.Primary != ad.Primary || old.Order != ad.Order) {
-		return true // a hub takes over the management of the job, or returns it to the launcher
+	if old != nil && (old.Mandate != nil || ad.Mandate != nil) && (old.Primary != ad.Primary || old.Order != ad.Order) {
+		return true // a manager takes the job over, or returns it to the launcher
 	}
 	return old == nil || cmp.Or(cmp.Compare(ad.Epoch, old.Epoch), cmp.Compare(ad.Seq, old.Seq)) > 0
 }
@@ -120,15 +120,27 @@ func (b *Board) All() []*wire.Advert {
 	return list
 }
 
-// Open returns the requests for slots of at most max jobs that still need workers, the oldest job's first.
-func (b *Board) Open(max int) []*wire.Advert {
+// Open returns the adverts of the jobs that still need workers, the oldest job's first. It returns at most limit
+// adverts. Each site in a mandate counts as a further advert, so that the result fits into one message.
+func (b *Board) Open(limit int) []*wire.Advert {
 	var list []*wire.Advert
 	for _, p := range b.entries {
-		if p.ad.Open > 0 && len(list) < max {
+		size := 1
+		if m := p.ad.Mandate; m != nil {
+			size += len(m.Sites)
+		}
+		if p.ad.Open > 0 && size <= limit {
 			list = append(list, p.ad)
+			limit -= size
 		}
 	}
 	return list
+}
+
+// Age returns the time since a job's advert was stored. The job must have one.
+func (b *Board) Age(now time.Duration, job wire.JobID) time.Duration {
+	p := b.entries[b.index(job)]
+	return now - (p.expires - p.ad.Lease)
 }
 
 // Len returns the number of jobs whose request for slots is stored.

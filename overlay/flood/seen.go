@@ -18,13 +18,14 @@ const (
 // advert have the same Query, whatever route they take.
 type Query [16]byte
 
-// QueryOf returns the identifier by which duplicates of ad, a job's request for slots, are detected.
+// QueryOf returns the identifier by which duplicates of ad are detected. It includes the primary, because each
+// manager of a job numbers its own adverts.
 func QueryOf(ad *wire.Advert) Query {
-	var b [28]byte
-	copy(b[:], ad.Job[:])
-	binary.BigEndian.PutUint32(b[16:], ad.Epoch)
-	binary.BigEndian.PutUint64(b[20:], ad.Seq)
-	sum := sha256.Sum256(b[:])
+	b := append(ad.Job[:len(ad.Job):len(ad.Job)], ad.Primary[:]...)
+	b = binary.BigEndian.AppendUint32(b, ad.Epoch)
+	b = binary.BigEndian.AppendUint64(b, ad.Order)
+	b = binary.BigEndian.AppendUint64(b, ad.Seq)
+	sum := sha256.Sum256(b)
 	return Query(sum[:16])
 }
 
@@ -58,6 +59,12 @@ func (s *Seen) First(now time.Duration, q Query) bool {
 	s.ring[s.next] = q
 	s.next = (s.next + 1) % MaxSeen
 	return true
+}
+
+// Has reports whether the advert that q identifies has been seen.
+func (s *Seen) Has(now time.Duration, q Query) bool {
+	t, ok := s.at[q]
+	return ok && now < t+seenTTL
 }
 
 // Len returns how many requests for slots the duplicate filter remembers.

@@ -35,7 +35,8 @@ type Claim struct {
 	Epoch    uint32
 	Order    uint64 // rank of the job by age; lower is older
 	Primary  wire.NodeID
-	Mandate  *wire.Mandate // a launcher's signed permission for the node in the Primary field to manage the job; set if that node is not a launcher
+	Mandate  *wire.Mandate // nil if Primary is a launcher
+	Place    uint8         // see [wire.Advert]
 	Seq      uint64
 	State    State // Offered or Held
 	Expires  time.Duration
@@ -86,7 +87,7 @@ func (s *Slots) Offer(now time.Duration, ad *wire.Advert, per, workers int) *Cla
 		return nil
 	}
 	s.last++
-	c := &Claim{Job: ad.Job, Epoch: ad.Epoch, Order: ad.Order, Primary: ad.Primary, Mandate: ad.Mandate,
+	c := &Claim{Job: ad.Job, Epoch: ad.Epoch, Order: ad.Order, Primary: ad.Primary, Mandate: ad.Mandate, Place: ad.Place,
 		Seq: s.last, State: Offered, Expires: now + OfferTimeout, per: per}
 	for i, st := range s.states {
 		if st == Free && len(c.slots) < workers*per {

@@ -2,7 +2,9 @@ package wire_test
 
 import (
 	"bytes"
+	"errors"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -11,10 +13,11 @@ import (
 var (
 	author  = wire.Author{Role: wire.RoleLauncher, Site: "home", Proof: []byte{4, 5}, Signature: bytes.Repeat([]byte{9}, wire.SignatureSize)}
 	issuer  = wire.Author{Role: wire.RoleLauncher, Site: "home", Proof: []byte{6}, Signature: author.Signature}
-	mandate = wire.Mandate{Node: id(1), Job: jobID, Program: program.Sum(), Size: 40, Until: 1 << 33, By: id(9), Author: &issuer}
-	notice  = wire.Notice{Origin: id(2), Seq: 5, Suspects: []wire.Subject{{ID: id(7), Incarnation: 3}}, Clears: []wire.Subject{{ID: id(8), Incarnation: 2}},
+	mandate = wire.Mandate{Job: jobID, Program: program.Sum(), Size: 40, By: id(9), Author: &issuer, Site: "das", Pilots: 8,
+		Sites: []wire.SiteLimit{{Site: "das", Workers: 40, Until: 1 << 33}, {Site: "lab", Workers: 4, Until: 1 << 32}}}
+	notice = wire.Notice{Origin: id(2), Seq: 5, Suspects: []wire.Subject{{ID: id(7), Incarnation: 3}}, Clears: []wire.Subject{{ID: id(8), Incarnation: 2}},
 		Accuses: []wire.NodeID{id(4)}, Recants: []wire.NodeID{id(5)}, Dead: []wire.NodeID{id(9)}, By: []wire.NodeID{id(2), id(3)}, Reason: wire.Reason{Code: wire.ReasonDisconnected}, Author: &author}
-	closed = wire.Closed{Job: jobID, Epoch: 1, Ack: true, Primary: id(1), Author: &author, Mandate: &mandate}
+	closed = wire.Closed{Job: jobID, Epoch: 1, Ack: true, Primary: id(1), Author: &author}
 )
 
 // The sum in a mandate covers the program, but not the list of nodes that hold its files.
@@ -33,5 +36,17 @@ func TestProgramSum(t *testing.T) {
 		if f(&p); p.Sum() == program.Sum() {
 			t.Errorf("changing the %s does not change Sum", name)
 		}
+	}
+}
+
+func TestRanksFitIntoAFrame(t *testing.T) {
+	m := &wire.Ranks{Job: jobID, Generation: wire.Generation{Start: wire.MaxAttempt, By: id(1), OnlySite: strings.Repeat("s", wire.MaxName)}}
+	for i := range uint16(wire.MaxManagedRanks) {
+		m.Ranks = append(m.Ranks, wire.Rank{Attempt: wire.MaxAttempt, State: wire.RankLive, Node: i, Retries: 1000})
+		m.Nodes = append(m.Nodes, wire.RankNode{ID: id(1), Site: wire.MaxMandateSites})
+	}
+	var frame bytes.Buffer
+	if err := errors.Join(m.Validate(), wire.WriteFrame(&frame, m)); err != nil {
+		t.Error(err)
 	}
 }

@@ -17,6 +17,7 @@ type Handover struct {
 	Size    int64         `cbor:"7,keyasint,omitempty"` // size of the result files and their manifests, in bytes
 	Bundle  Bundle        `cbor:"8,keyasint"`
 	Now     time.Duration `cbor:"9,keyasint,omitempty"` // the sender's monotonic clock when it sent the message
+	Origin  Origin        `cbor:"10,keyasint,omitzero"` // see [Status]
 }
 
 // Kind implements [Message].
@@ -27,7 +28,7 @@ func (m *Handover) Validate() error {
 	if m.Primary.IsZero() || m.Lease <= 0 || m.Size < 0 {
 		return invalidf("transfer of %d bytes of results to a hub has no managing node, no lease or a negative size", m.Size)
 	}
-	return firstError(checkTime("lease", m.Lease), checkClock(m.Now), m.Bundle.Validate())
+	return firstError(checkTime("lease", m.Lease), checkClock(m.Now), m.Origin.validate(), m.Bundle.Validate())
 }
 
 // Kinds of the messages on a [StreamRetain].

@@ -119,11 +119,14 @@ type Advert struct {
 	Hops uint8    `cbor:"11,keyasint,omitempty"` // how many more times the message may be forwarded; used only if the To field lists recipients
 
 	Author  *Author  `cbor:"12,keyasint,omitempty"` // signature of the node that manages the job, see [Advert.AppendSigned]
-	Mandate *Mandate `cbor:"13,keyasint,omitempty"` // a launcher's signed permission for the node in the Primary field to manage the job; set if that node is not a launcher
+	Mandate *Mandate `cbor:"13,keyasint,omitempty"` // set if the primary is a manager, and not a launcher
 
-	// Beat is the time within which the sender repeats this message. It is set only for a sweep that hubs
-	// can take over while the launcher is away.
+	// Beat is the time within which the primary repeats this message. It is set only for a job that can have managers.
 	Beat time.Duration `cbor:"30,keyasint,omitempty"`
+	// Place is a manager's position in the order of succession, from 1. It is 0 for a launcher.
+	Place uint8 `cbor:"31,keyasint,omitempty"`
+	// Running is set by the manager of a gang that may need further workers, although Open may be 0.
+	Running bool `cbor:"32,keyasint,omitempty"`
 }
 
 // Ask names a recipient of a job's request for slots (an [Advert]): a hub or, after the hub, a pilot.
@@ -141,6 +144,9 @@ func (*Advert) Kind() Kind { return KindAdvert }
 func (m *Advert) Validate() error {
 	if m.Primary.IsZero() || m.Open > MaxRanks {
 		return invalidf("request for slots for %d workers has no managing node or too many workers", m.Open)
+	}
+	if (m.Mandate != nil) != (m.Place > 0) {
+		return invalidf("advert must have both a mandate and a place in the order of succession, or neither")
 	}
 	if len(m.To) > MaxAsks || m.Hops > MaxHops {
 		return invalidf("request for slots has too many recipients (%d) or hops (%d)", len(m.To), m.Hops)
@@ -251,6 +257,8 @@ type Grant struct {
 	Workers []Attempt     `cbor:"6,keyasint"` // the workers to start, sorted by rank and attempt
 	Program Program       `cbor:"7,keyasint"`
 	From    []From        `cbor:"8,keyasint,omitempty"` // resume state of each worker; empty if all start from scratch
+
+	Generation Generation `cbor:"9,keyasint,omitzero"`
 }
 
 // From is the saved state from which a worker resumes after its previous attempt was asked to stop.
@@ -258,6 +266,9 @@ type From struct {
 	Root  Digest        `cbor:"1,keyasint,omitzero"`  // manifest of the previous attempt's changed files, which overwrite the job's files; zero to start from scratch
 	Times Digest        `cbor:"2,keyasint,omitzero"`  // digest of the modification times of the files in the manifest Root
 	Used  time.Duration `cbor:"3,keyasint,omitempty"` // wall time that the program has already used
+
+	// Retries is the number of earlier attempts in which the program has failed. It is set only if the job can have managers.
+	Retries uint32 `cbor:"4,keyasint,omitempty"`
 }
 
 // Kind implements [Message].
@@ -279,7 +290,7 @@ func (m *Grant) Validate() error {
 			return err
 		}
 	}
-	return firstError(checkAttempts(m.Workers), checkTime("lease", m.Lease), m.Program.Validate())
+	return firstError(checkAttempts(m.Workers), checkTime("lease", m.Lease), m.Generation.validate(), m.Program.Validate())
 }
 
 // Refuse rejects a pilot's offer of slots (a [Claim]), new or already held, that the job does not need.
@@ -372,16 +383,15 @@ func (m *Stop) Validate() error {
 	return firstError(checkAttempts(m.Workers), m.Reason.Validate())
 }
 
-// Closed announces that a job has ended. Only the node that manages the job may issue it. It is flooded
+// Closed announces that a job has ended. Only its launcher may issue it. It is flooded
 // like an [Advert]. A node stores it for a while in place of the job, and sends it in reply to late
 // messages for the job. A pilot stops and forgets its workers of the job.
 type Closed struct {
-	Job     JobID    `cbor:"1,keyasint"`
-	Epoch   uint32   `cbor:"2,keyasint"`
-	Ack     bool     `cbor:"3,keyasint,omitempty"` // the receiver must acknowledge; set when the node that manages the job sends the message directly
-	Primary NodeID   `cbor:"4,keyasint"`
-	Author  *Author  `cbor:"5,keyasint,omitempty"` // the signature of the node that manages the job; see [Closed.AppendSigned]
-	Mandate *Mandate `cbor:"6,keyasint,omitempty"`
+	Job     JobID   `cbor:"1,keyasint"`
+	Epoch   uint32  `cbor:"2,keyasint"`
+	Ack     bool    `cbor:"3,keyasint,omitempty"` // the receiver must acknowledge; set when the node that manages the job sends the message directly
+	Primary NodeID  `cbor:"4,keyasint"`
+	Author  *Author `cbor:"5,keyasint,omitempty"` // the signature of the node that manages the job; see [Closed.AppendSigned]
 }
 
 // Kind implements [Message].
@@ -392,7 +402,7 @@ func (m *Closed) Validate() error {
 	if m.Primary.IsZero() {
 		return invalidf("announcement of a job's end names no managing node")
 	}
-	return firstError(m.Author.validate(), m.Mandate.validate())
+	return m.Author.validate()
 }
 
 // Renew is a heartbeat from the node that manages a job to the pilots that hold slots or run workers for

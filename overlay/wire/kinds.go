@@ -45,6 +45,8 @@ var messageTypes = typesByKind(
 	new(Rejoined),
 	new(Borrow),
 	new(Lend),
+	new(Ranks),
+	new(SiteWorkers),
 	new(Open),
 	new(Accepted),
 	new(Lane),

@@ -13,20 +13,20 @@ const (
 	KindRejoined    Kind = 0x6a
 )
 
-// StreamManagerFiles asks a launcher for the files that a hub will need to manage a sweep while the
+// StreamManagerFiles asks a launcher for the files that a hub will need to manage a job while the
 // launcher is away; see package pilot/hub.
 const StreamManagerFiles StreamKind = 45
 
 // Limits of the messages by which the management of a sweep passes from one node to another.
 const (
-	MaxManagers = 3        // hubs of one site that may take over a sweep
+	MaxManagers = 3        // nodes of one site that may take over a job
 	MaxTaskSet  = 48 << 10 // bytes in an encoded [TaskSet]
 	MinBeat     = 100 * time.Millisecond
 )
 
-// Appointment gives a hub the launcher's signed permission, and everything else that it needs, to manage
-// its site's share of a sweep's tasks (the partition). The launcher repeats it, each time with the current
-// partition.
+// An Appointment makes a node a standby manager of a job. It has the mandate, and everything else that the node
+// needs to be the primary while the launcher is away. The launcher repeats it. For a sweep it has the site's current
+// share of the tasks (the partition). For a gang it is followed by [Ranks].
 type Appointment struct {
 	Mandate     Mandate       `cbor:"1,keyasint"`
 	Program     Program       `cbor:"2,keyasint"`
@@ -39,7 +39,10 @@ type Appointment struct {
 	Inputs      bool          `cbor:"9,keyasint,omitempty"` // tasks have their own input files
 	Retries     uint32        `cbor:"10,keyasint,omitempty"`
 	MaxFails    uint32        `cbor:"11,keyasint,omitempty"`
-	Queue       bool          `cbor:"12,keyasint,omitempty"` // pilots may join the job later, and need the job's files
+	Queue       bool          `cbor:"12,keyasint,omitempty"` // pilots may join the job later, so the hub must cache the job's files
+	Later       bool          `cbor:"13,keyasint,omitempty"` // the hub must not cache the files yet, and so the site is not ready
+	Place       uint8         `cbor:"14,keyasint"`           // the node's position in the order of succession, from 1
+	Gang        *GangTerms    `cbor:"15,keyasint,omitempty"` // nil for a sweep
 
 	Partners []Partner `cbor:"40,keyasint,omitempty"` // the other sites with which the manager may exchange tasks
 }
@@ -49,8 +52,13 @@ func (*Appointment) Kind() Kind { return KindAppointment }
 
 // Validate implements [Message].
 func (m *Appointment) Validate() error {
-	if m.Mandate.Site == "" || m.Beat < MinBeat || m.Tasks == 0 || m.Tasks > MaxTasks {
-		return invalidf("request that a hub manage %d tasks with heartbeat interval %v has no site or is out of range", m.Tasks, m.Beat)
+	if m.Place == 0 || m.Beat < MinBeat || m.Tasks > MaxTasks || (m.Tasks == 0) != (m.Gang != nil) {
+		return invalidf("appointment for %d tasks with heartbeat interval %v at place %d is out of range", m.Tasks, m.Beat, m.Place)
+	}
+	if m.Gang != nil {
+		if err := m.Gang.validate(); err != nil {
+			return err
+		}
 	}
 	return firstError(m.Mandate.validate(), m.Program.Validate(), m.Needs.Validate(), m.Partition.validate(), checkPartners(m.Partners),
 		checkTime("lease", m.Lease), checkTime("lease", m.WorkerLease), checkTime("heartbeat interval", m.Beat))

@@ -17,7 +17,7 @@ import (
 
 // protocolDigests has the digest of the messages for each value of [wire.Protocol].
 var protocolDigests = map[int]string{
-	1: "5dacf02bd194ba9006b24995479038ce",
+	1: "ddca9545481bfa8175d394bc1f8b288f",
 }
 
 // messagePackages lists the packages that declare messages between nodes.

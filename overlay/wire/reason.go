@@ -185,6 +185,7 @@ const (
 	ReasonJobEnded          ReasonCode = "job-ended"          // the job is ending; Reason.Name holds its outcome
 	ReasonEnoughWorkers     ReasonCode = "enough-workers"     // the job does not need this worker
 	ReasonCommandEnded      ReasonCode = "command-ended"      // the command that runs in worker 0 has ended
+	ReasonMajoritySilent    ReasonCode = "majority-silent"    // most workers of a gang were at silent sites, so the others restart too
 	ReasonGangRestart       ReasonCode = "gang-restart"       // all workers restart together
 	ReasonRankChanged       ReasonCode = "rank-changed"       // a node that took over the job has given the worker another rank
 	ReasonNoMoreTasks       ReasonCode = "no-more-tasks"      // the sweep has no tasks left for the worker

@@ -164,6 +164,7 @@ type Status struct {
 	Of NodeID `cbor:"6,keyasint,omitzero"`
 
 	Sandbox Sandbox `cbor:"7,keyasint,omitzero"` // set once the attempt has started in a sandbox
+	Origin  Origin  `cbor:"8,keyasint,omitzero"` // set for the workers of a gang that can have managers
 }
 
 // Report sends the node that manages a job the status of those attempts on a pilot that have changed since
@@ -173,6 +174,7 @@ type Report struct {
 	Epoch   uint32   `cbor:"2,keyasint"`
 	Seq     uint64   `cbor:"3,keyasint"` // number of the latest change included; 0 means no Ack is needed
 	Workers []Status `cbor:"4,keyasint,omitempty"`
+	Hubs    []NodeID `cbor:"5,keyasint,omitempty"` // hubs that relay to the pilot, best first; set if the primary has changed
 }
 
 // Kind implements [Message].
@@ -191,7 +193,7 @@ func (m *Report) Validate() error {
 		if s.State < WorkerGranted || s.State > WorkerGone || s.PID < 0 {
 			return invalidf("worker has an invalid state (%d) or process ID", s.State)
 		}
-		if err := s.Sandbox.validate(); err != nil {
+		if err := firstError(s.Sandbox.validate(), s.Origin.validate()); err != nil {
 			return err
 		}
 		if (s.State == WorkerExited) != (s.Result != nil) {
@@ -206,5 +208,5 @@ func (m *Report) Validate() error {
 			}
 		}
 	}
-	return nil
+	return checkHubs(NodeID{}, m.Hubs)
 }

@@ -41,7 +41,7 @@ var (
 		Offer: wire.Offer{Slots: 16, Cores: 32, Memory: 64 << 30, Disk: 1 << 40, GPUs: 2}, Platform: "linux/amd64", Path: wire.PathSSH, RTT: 1500, Job: "4711_3", Part: 5, Start: 9}
 	advert = wire.Advert{Job: jobID, Epoch: 1, Seq: 3, Primary: id(1), Order: 9, Open: 40,
 		Needs: wire.Requirements{Cores: 2, Memory: 4 << 30, Disk: 1 << 30, GPUs: 1, Platforms: []string{"linux/amd64", "linux/arm64"}, Runtime: "jvm", Walltime: 2 * time.Hour, Exclusive: true},
-		Lease: 10 * time.Minute, Hubs: []wire.NodeID{id(2)}, To: []wire.Ask{{Node: id(4), Workers: 12}, {Node: id(5), Workers: 1}}, Hops: 3, Author: &author, Mandate: &mandate}
+		Lease: 10 * time.Minute, Hubs: []wire.NodeID{id(2)}, To: []wire.Ask{{Node: id(4), Workers: 12}, {Node: id(5), Workers: 1}}, Hops: 3, Author: &author, Mandate: &mandate, Place: 1}
 	program = wire.Program{Argv: []string{"app.jar", "-x", "é"}, WorkerOptions: wire.WorkerOptions{Env: []string{"A=b", "C="}, JVM: []string{"-Xss1m"}, Outputs: []string{"*.csv"}, Memory: 1 << 30, Walltime: 3 * time.Hour}, Runtime: "jvm", Java: 17,
 		Root: digest, Holders: []wire.NodeID{id(2), id(1)}, Stdin: "in/data", KillGrace: 5 * time.Second, GPUs: 2, Times: wire.Digest{4, 5}, ArgumentsFile: "words", Table: "tasks", Packages: []wire.Layer{{Name: digest, Sites: []string{"a"}, Except: true, Env: []string{"A=b"}, Links: []wire.Link{{Path: "a", Target: "/b"}}, Needs: &needs}}, Script: &script}
 	script = wire.Script{Scheduler: wire.Slurm, Name: "sim", Path: "sim.sh", SubmitHost: "laptop", Cores: 8, Processes: 4, PerHost: true, ProcessCores: 2, ProcessGPUs: 1, MemoryPerCore: 1 << 30,
@@ -100,12 +100,15 @@ var samples = []wire.Message{
 	&wire.TaskReport{Job: jobID, Term: 2, Life: 3, Seen: 9, Delay: time.Second, Now: time.Hour, Bundles: []wire.Bundle{
 		{Seq: 6, Ended: []wire.TaskEnd{{Index: 3, Attempt: 1, Exit: exited.Exit, Took: time.Minute, CPU: time.Second, Memory: 1 << 20, Start: -time.Hour, Missing: 1, Warnings: []string{"unreadable"}}}, Root: digest, Times: wire.Digest{4, 5}},
 		{Seq: 7, Ended: []wire.TaskEnd{{Attempt: 1, Exit: wire.Exit{Reason: wire.ExitDrained}}}}}},
-	&wire.Appointment{Mandate: wire.Mandate{Node: id(3), Job: jobID, Size: 4, Until: 99, By: id(4), Site: "das", Place: 2, Pilots: 8}, Program: wire.Program{Argv: []string{"app"}},
+	&wire.Appointment{Mandate: mandate, Place: 2, Program: wire.Program{Argv: []string{"app"}},
 		Lease: time.Minute, WorkerLease: time.Hour, Beat: time.Second, Tasks: 50, Partition: wire.TaskSet{8, 40}, Inputs: true, Retries: 1, MaxFails: 2, Queue: true,
 		Partners: []wire.Partner{{Site: "lab", Managers: []wire.NodeID{id(5)}}}},
 	&wire.Borrow{Job: jobID, Seq: 7, Borrowed: wire.TaskSet{8, 40}, Open: wire.TaskSet{8, 2}, Load: wire.Load{Workers: 2, Tasks: 3, Took: time.Second}, Want: 5},
 	&wire.Lend{Job: jobID, Seq: 7, Tasks: wire.TaskSet{3, 5}, More: true},
 	&wire.Rejoin{Job: jobID, Life: 3, Claim: 1, Workers: 2, Delivered: 4, Last: 7, Held: []wire.HeldTasks{{Tasks: wire.Range{First: 8, Count: 8}, Attempt: 1}}, Done: wire.TaskSet{0, 3}},
+	&wire.Ranks{Job: jobID, Generation: wire.Generation{Start: 1, By: id(4), Round: 2, Network: wire.NetworkJob},
+		Ranks: []wire.Rank{{Attempt: 2, State: wire.RankLive, Retries: 1}, {}}, Nodes: []wire.RankNode{{ID: id(3), Site: 1}}},
+	&wire.SiteWorkers{Job: jobID, Workers: 3},
 	&wire.Rejoined{Job: jobID, Life: 3, Term: 2, Workers: []wire.Attempt{{Rank: 1, Attempt: 2}}},
 	&wire.Open{Dst: id(3), Src: id(4), Stream: wire.StreamFetch, Hops: 8, Hubs: []wire.NodeID{id(5), id(6)}, Route: []wire.NodeID{id(7), id(5)},
 		Flow: bytes.Repeat([]byte{7}, wire.FlowSize), Ticket: bytes.Repeat([]byte{8}, wire.TicketSize), Call: true},
@@ -299,7 +302,7 @@ func TestLargest(t *testing.T) {
 			Sites: repeat(long[:wire.MaxJobSiteBytes/wire.MaxJobSites], wire.MaxJobSites), Gang: wire.MaxRanks,
 			Platforms: repeat(long, wire.MaxPlatform), Runtime: strings.Repeat("r", 64), Walltime: wire.MaxTime}}
 	by := &wire.Author{Role: wire.RoleHub, Site: long, Proof: make([]byte, wire.MaxProof), Signature: make([]byte, wire.SignatureSize)}
-	ad.Author, ad.Mandate = by, &wire.Mandate{Node: id(255), Job: jobID, Size: wire.MaxRanks, Until: 1 << 62, By: id(254), Author: by}
+	ad.Author = by // a mandate counts as further adverts; see flood.Board.Open
 	var attempts []wire.Attempt
 	for i := range wire.MaxSlots {
 		attempts = append(attempts, wire.Attempt{Rank: uint32(wire.MaxRanks - wire.MaxSlots + i), Attempt: 1 << 31})

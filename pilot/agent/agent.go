@@ -283,7 +283,7 @@ func (a *Agent) apply(ctx context.Context, fx core.Effects) (leave bool) {
 		f(ctx, fx)
 	}
 	for _, id := range fx.Takeovers {
-		a.log.Info("this node now manages a sweep in place of its launcher", "job", id.Short())
+		a.log.Info("this node now manages a job in place of its launcher", "job", id.Short())
 	}
 	for _, c := range fx.Collects {
 		a.tasks.Go(func() { a.collect(ctx, c) })

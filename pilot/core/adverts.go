@@ -36,12 +36,12 @@ func (ss *slots) receiveAdvert(now time.Duration, from wire.NodeID, ad *wire.Adv
 func (ss *slots) handleAdvert(now time.Duration, l *member.Link, ad *wire.Advert) {
 	flooded := len(ad.To) == 0
 	switch {
-	case ad.Mandate.ForSite():
+	case ad.Mandate != nil:
 		ss.jobs.receiveManagerAdvert(now, l, ad)
 	case flooded && !ss.overlay.Board.IsNew(ad):
 	case !ss.underLimit(now, ad.Primary):
 		ss.overlay.ReportViolation(l, member.ReasonAdverts, "the peer forwarded too many adverts of node "+ad.Primary.Short())
-	case !ss.mayManage(now, l, ad.Primary, ad.Job, ad.Author, ad.Mandate, ad) || !ss.countAdvert(now, ad.Primary):
+	case !ss.isLaunchers(now, l, ad.Primary, ad.Author, ad) || !ss.countAdvert(now, ad.Primary):
 	case flooded:
 		ss.jobs.applyAdvert(now, ad)
 		ss.overlay.AddLocation(wire.Address{ID: ad.Primary, Hubs: ad.Hubs})
@@ -140,7 +140,7 @@ func (ss *slots) handleAsk(now time.Duration, from wire.NodeID, ad *wire.Advert,
 		here := *ad
 		here.To, here.Hops = nil, 0
 		here.Open = 0 // store the advert as needing no workers, so that only the requested slots are claimed
-		if ss.overlay.Board.Post(now, &here) {
+		if ss.overlay.Board.Post(now, &here) && ad.Mandate == nil {
 			ss.overlay.ExtendLease(now)
 		}
 	}
@@ -214,26 +214,4 @@ func (ss *slots) postAdvert(now time.Duration, from wire.NodeID, ad *wire.Advert
 		ss.overlay.ExtendLease(now) // the advert shows that the node that manages its job is alive
 		ss.overlay.Flood(from, ad)
 	}
-}
-
-// mayManage reports whether a message about a job was written by a node that may manage the job: a
-// launcher, or a node with a launcher's signed permission (a mandate).
-func (ss *slots) mayManage(now time.Duration, l *member.Link, primary wire.NodeID, id wire.JobID, by *wire.Author, m *wire.Mandate, w member.Signable) bool {
-	switch {
-	case !ss.overlay.SignedBy(now, l, primary, by, w):
-		return false
-	case by.Role == wire.RoleLauncher || ss.hasMandate(now, primary, id, m):
-		return true
-	}
-	ss.overlay.ReportViolation(l, member.ReasonMandate, "node "+primary.Short()+" manages a job without a launcher's mandate")
-	return false
-}
-
-// hasMandate reports whether m is a launcher's valid, unexpired permission for node id to manage the given
-// job.
-func (ss *slots) hasMandate(now time.Duration, id wire.NodeID, about wire.JobID, m *wire.Mandate) bool {
-	if m == nil || m.Node != id || m.Job != about || m.Until < ss.overlay.Date(now) {
-		return false
-	}
-	return m.Author != nil && m.Author.Role == wire.RoleLauncher && ss.overlay.Config.Verify.Verify(m.Author.Card(m.By), m.AppendSigned(nil))
 }

@@ -1,46 +1,107 @@
 package core
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/overlay/member"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core/job"
 )
 
-// An appointer chooses the managers of one sweep: the nodes that continue the sweep at their site while
-// the launcher is offline. It runs on the launcher.
+// An appointer chooses the managers of one job, and keeps them up to date. It runs on the launcher.
 type appointer struct {
-	sweep    *job.Sweep
+	overlay  *member.Node
+	primary  *job.Primary
 	terms    func(site string) job.Terms
 	hubsOnly bool // only hubs may be managers, because the tasks have their own input files, which only hubs cache
+
 	sites    []job.ManagedSite
 	managers map[string][]wire.NodeID // the managers of each site, in the order in which they take over
-	last     time.Duration            // when the managers were last sent their shares of the tasks
-	next     time.Duration
+	hubs     map[string]wire.NodeID   // the hub of each site that has a mandate; zero if an earlier launcher gave it
+	coverage map[string]job.Coverage  // as last reported for each site of a gang
+
+	submitted  time.Duration
+	last, next time.Duration // when appointments were last sent, and when they are due
+	stale      bool          // the ranks of a gang have changed since the last appointments
 }
 
-// newAppointer returns the appointer for a job, or nil if the job does not continue without its launcher.
-func newAppointer(now time.Duration, spec *job.Spec, sweep *job.Sweep) *appointer {
-	if spec.Managers == nil || sweep == nil {
+// newAppointer returns the appointer for a job, or nil if the job does not continue without its launcher. The
+// caller must set its primary.
+func newAppointer(now time.Duration, overlay *member.Node, spec *job.Spec) *appointer {
+	if spec.Managers == nil {
 		return nil
 	}
-	a := &appointer{sweep: sweep, terms: spec.Managers, hubsOnly: spec.Sweep.Inputs, managers: make(map[string][]wire.NodeID)}
-	a.postpone(now)
+	a := &appointer{
+		overlay:   overlay,
+		terms:     spec.Managers,
+		hubsOnly:  spec.Sweep != nil && spec.Sweep.Inputs,
+		managers:  make(map[string][]wire.NodeID),
+		hubs:      make(map[string]wire.NodeID),
+		coverage:  make(map[string]job.Coverage),
+		submitted: now,
+	}
+	if spec.Earlier == nil {
+		return a
+	}
+
+	for _, site := range spec.Earlier.Sites {
+		a.hubs[site] = wire.NodeID{}
+	}
+	for _, p := range overlay.Peers() {
+		if overlay.Link(p.ID) != nil {
+			a.reached(p)
+		}
+	}
 	return a
 }
 
-// postpone delays sending the sites' managers their next shares of the tasks. The sweep may end soon, or
-// reports about tasks may be in transit.
+// postpone delays the next appointments for a moment. The job may end soon, or reports may be in transit.
 func (a *appointer) postpone(now time.Duration) {
-	a.next = now + a.sweep.Beat()/2
+	a.next = now + a.primary.Beat()/10
 	a.last = a.next
 }
 
-// choose updates the nodes that would manage the sweep at each site: the site's hub first, then pilots
+// reached records a new link to p. It reports whether p's site had a mandate, and so may have continued the job.
+func (a *appointer) reached(p wire.Peer) bool {
+	hub, mandated := a.hubs[p.Site]
+	switch {
+	case !mandated:
+		return false
+	case p.Role == wire.RoleHub:
+		a.hubs[p.Site] = p.ID
+		return true
+	case hub.IsZero():
+		delete(a.hubs, p.Site)
+		return true
+	}
+	return false
+}
+
+// down forgets the hubs that are known to be dead. A hub that is only unreachable may be managing the job.
+func (a *appointer) down(e PeersDown) {
+	for _, p := range e.Peers {
+		if a.hubs[p.Site] == p.ID && e.Reason.Code != wire.ReasonUnreachable {
+			delete(a.hubs, p.Site)
+		}
+	}
+}
+
+// isSilent implements [job.View].Silent.
+func (a *appointer) isSilent(site string) bool {
+	if a == nil {
+		return false
+	}
+	hub, mandated := a.hubs[site]
+	return mandated && a.overlay.Link(hub) == nil
+}
+
+// choose updates the nodes that would manage the job at each site: the site's hub first, then pilots
 // that work for the job. A pilot remains a manager for as long as it lives, so that no former manager is
-// left with an outdated share of the tasks.
-func (a *appointer) choose(peers []wire.Peer, works, reached func(wire.NodeID) bool) {
+// left with an outdated appointment.
+func (a *appointer) choose(now time.Duration, allotted map[string]int) {
+	peers, works := a.overlay.Peers(), a.primary.RunsOn
 	hubs, pilots := make(map[string][]wire.NodeID), make(map[string][]wire.NodeID)
 	for _, p := range peers {
 		if p.Role == wire.RoleHub {
@@ -49,64 +110,180 @@ func (a *appointer) choose(peers []wire.Peer, works, reached func(wire.NodeID) b
 			pilots[p.Site] = append(pilots[p.Site], p.ID)
 		}
 	}
+
+	isGang := a.primary.Gang() != nil // any site may get a gang's replacement workers
 	for _, p := range peers {
 		if _, known := a.managers[p.Site]; known || wire.IsGuest(p.Site) {
 			continue
 		}
-		if t := a.terms(p.Site); t.Lease > 0 && (t.MayGetWorkers() || works(p.ID)) {
+		if t := a.terms(p.Site); t.Lease > 0 && (isGang || t.MayGetWorkers() || works(p.ID)) {
 			a.sites, a.managers[p.Site] = append(a.sites, job.ManagedSite{Name: p.Site}), nil
 		}
 	}
+
 	for i := range a.sites {
 		s := &a.sites[i]
-		list := hubs[s.Name]
-		for _, id := range a.managers[s.Name] {
-			if slices.Contains(pilots[s.Name], id) {
-				list = append(list, id)
-			}
-		}
-		for _, id := range pilots[s.Name] {
-			if len(list) < wire.MaxManagers && !slices.Contains(list, id) && works(id) {
-				list = append(list, id)
-			}
-		}
+		list := append(hubs[s.Name], choosePilots(a.managers[s.Name], pilots[s.Name], works)...)
 		list = list[:min(len(list), wire.MaxManagers)]
-		a.managers[s.Name], s.Terms, s.Reached = list, a.terms(s.Name), slices.ContainsFunc(list, reached)
+		a.managers[s.Name] = list
+
+		s.Terms = a.terms(s.Name)
+		s.Reached = slices.ContainsFunc(list, func(id wire.NodeID) bool { return a.overlay.Link(id) != nil })
+		s.Idle = slices.ContainsFunc(pilots[s.Name], func(id wire.NodeID) bool { return !a.primary.Granted(id) })
+		s.MaxWorkers = allotted[s.Name]
+		s.Until = a.overlay.Date(now + s.Lease)
+		if len(hubs[s.Name]) > 0 && s.Reached {
+			a.hubs[s.Name] = list[0]
+		}
 	}
 }
 
-// appoint sends each standby manager of a sweep its site's share of the tasks and a signed permission to
-// manage the sweep, if that is due.
+// choosePilots returns up to [wire.MaxManagers] of the pilots: those that were chosen before, and then others that
+// have workers.
+func choosePilots(before, pilots []wire.NodeID, works func(wire.NodeID) bool) (list []wire.NodeID) {
+	for _, id := range before {
+		if slices.Contains(pilots, id) {
+			list = append(list, id)
+		}
+	}
+	for _, id := range pilots {
+		if len(list) < wire.MaxManagers && !slices.Contains(list, id) && works(id) {
+			list = append(list, id)
+		}
+	}
+	return list
+}
+
+// due reports whether appointments should be sent now.
+func (a *appointer) due(now time.Duration) bool {
+	stale := a.stale
+	if s := a.primary.Sweep(); s != nil {
+		stale = s.PartitionsStale()
+	}
+	return now >= a.next || stale && now >= a.last+a.primary.Beat()/10
+}
+
+// changed schedules new appointments for a gang whose ranks have changed. The managers learn of grants at once,
+// because they would otherwise grant the same ranks.
+func (a *appointer) changed(now time.Duration, granted bool) {
+	a.stale = true
+	a.next = min(a.next, a.last+a.primary.Beat()/10)
+	if granted && len(a.sites) > 0 {
+		a.next = now
+	}
+}
+
+// appoint sends the standby managers of a job their appointments, if that is due.
 func (js *jobs) appoint(now time.Duration, p *primary) {
 	a := p.appointer
 	if a == nil {
 		return
 	}
-	a.watchPartners(js.overlay)
-	if now < a.next && (now < a.last+a.sweep.Beat()/10 || !a.sweep.PartitionsStale()) {
+	a.watchPartners()
+	if !a.due(now) {
 		return
 	}
-	if p.Ended() != nil || a.sweep.InRollCall() || js.overlay.IsCutOff(now) {
+	if p.Ended() != nil || p.InRollCall() || js.overlay.IsCutOff(now) {
 		a.postpone(now)
 		return
 	}
-	a.last, a.next = now, now+a.sweep.Beat()/2
-	a.choose(js.overlay.Peers(), a.sweep.RunsOn, func(id wire.NodeID) bool { return js.overlay.Link(id) != nil })
-	a.watchPartners(js.overlay) // some may be new
-	partners := a.partners()
-	for i, appointment := range a.sweep.Appointments(a.sites, js.overlay.Config.Near) {
-		appointment.Partners = partnersOf(a.sites[i].Name, partners)
-		for place, id := range a.managers[a.sites[i].Name] {
-			one := appointment
-			m := &one.Mandate
-			m.Node, m.Place, m.Until = id, uint8(place+1), js.overlay.Date(now+appointment.WorkerLease)
-			js.overlay.Sign(m, &m.Author)
-			js.overlay.Send(id, &one)
-		}
+
+	a.last, a.next, a.stale = now, now+p.Beat()/2, false
+	a.choose(now, js.allotted)
+	if p.Sweep() != nil {
+		a.appointForSweep()
+		return
+	}
+	for _, e := range a.appointForGang(now) {
+		e.Job = p.id
+		js.emit(e)
 	}
 }
 
-// appointed reports whether a node was chosen to manage the sweep while the launcher is offline.
+// send signs an appointment, and sends it to the managers. The function place returns the place of manager i.
+func (a *appointer) send(appointment wire.Appointment, managers []wire.NodeID, place func(i int) int) {
+	m := &appointment.Mandate
+	a.overlay.Sign(m, &m.Author)
+	for i, id := range managers {
+		one := appointment
+		one.Place = uint8(place(i))
+		a.overlay.Send(id, &one)
+	}
+}
+
+// appointForSweep gives the managers of each site their share of the tasks.
+func (a *appointer) appointForSweep() {
+	a.watchPartners() // some may be new
+	partners := a.partners()
+	for i, appointment := range a.primary.Sweep().Appointments(a.sites, a.overlay.Config.Near) {
+		appointment.Partners = partnersOf(a.sites[i].Name, partners)
+		a.send(appointment, a.managers[a.sites[i].Name], func(i int) int { return i + 1 })
+	}
+}
+
+// appointForGang gives the managers of each group of sites the whole job. The first managers of the group's sites
+// succeed each other, and then come the other managers. It returns the changes of the sites' coverage.
+func (a *appointer) appointForGang(now time.Duration) (changes []SiteCovered) {
+	gang, groups := a.primary.Gang(), a.groups()
+	age := now - a.submitted
+
+	for k, appointments := range gang.Appointments(groups, age) {
+		var leaders []wire.NodeID
+		for _, site := range groups[k] {
+			leaders = append(leaders, a.managers[site.Name][0])
+		}
+		ranks := gang.Ranks(&appointments[0].Mandate)
+
+		for n, appointment := range appointments {
+			site := groups[k][n].Name
+			appointment.Gang.Leaders = leaders
+			a.send(appointment.Appointment, a.managers[site], func(i int) int {
+				if i == 0 {
+					return n + 1
+				}
+				return len(leaders) + i
+			})
+			for _, id := range a.managers[site] {
+				a.overlay.Send(id, ranks)
+			}
+
+			// Hubs need a few seconds to find each other, so a new job reports only the good news.
+			settled := appointment.Coverage == job.Covered || age >= a.primary.Beat()
+			if a.coverage[site] != appointment.Coverage && settled {
+				a.coverage[site] = appointment.Coverage
+				changes = append(changes, SiteCovered{Site: site, Coverage: appointment.Coverage})
+			}
+		}
+	}
+	return changes
+}
+
+// groups divides the sites that have managers into groups that reach each other without the launcher. In each group,
+// the sites with hubs come first.
+func (a *appointer) groups() (groups [][]job.ManagedSite) {
+	connected := a.overlay.Groups()
+	index := make(map[int]int) // from connected to groups
+	for _, site := range a.sites {
+		if len(a.managers[site.Name]) == 0 || site.Lease == 0 {
+			continue
+		}
+		c := slices.IndexFunc(connected, func(names []string) bool { return slices.Contains(names, site.Name) })
+		k, known := index[c]
+		if !known || c < 0 || len(groups[k]) == wire.MaxMandateSites {
+			k, index[c] = len(groups), len(groups)
+			groups = append(groups, nil)
+		}
+		groups[k] = append(groups[k], site)
+	}
+
+	role := func(s job.ManagedSite) wire.Role { return a.overlay.Describe(a.managers[s.Name][0]).Role }
+	for _, group := range groups {
+		slices.SortStableFunc(group, func(x, y job.ManagedSite) int { return cmp.Compare(role(y), role(x)) })
+	}
+	return groups
+}
+
+// appointed reports whether a node was chosen to manage the job while the launcher is away.
 func (a *appointer) appointed(p wire.Peer) bool {
 	return a != nil && slices.Contains(a.managers[p.Site], p.ID)
 }

@@ -10,7 +10,7 @@ import (
 
 // An Event is a notification for the user of a node. It is one of [PeerUp], [PeersDown], [Remains],
 // [Misbehaved], [WorkerChanged], [PilotShunned], [PilotSandboxed], [GangDispersed], [SlotsBorrowed], [TasksDone],
-// [TasksAgain], [SweepNotice] and [JobEnded].
+// [TasksAgain], [SweepNotice], [SiteCovered] and [JobEnded].
 type Event any
 
 // A node's view of the overlay, and the overlay's events.
@@ -34,6 +34,14 @@ type WorkerChanged struct {
 	Reason wire.Reason // why the attempt was lost or stopped, or why output files are missing
 
 	Placement job.Placement // where the worker runs and which network it uses; set when Granted
+	Adopted   bool          // for Granted and HeldByHub: that happened under an earlier primary
+}
+
+// SiteCovered reports a change of what a site can do for a gang while the launcher is away.
+type SiteCovered struct {
+	Job      wire.JobID
+	Site     string
+	Coverage job.Coverage
 }
 
 // PilotSandboxed reports that a pilot has begun to run a job's workers in a sandbox.

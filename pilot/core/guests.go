@@ -31,7 +31,7 @@ func (js *jobs) admitGuest(now time.Duration, from wire.NodeID, site string, m w
 		js.overlay.Send(from, &wire.Closed{Job: id, Epoch: epoch, Primary: js.overlay.Config.ID})
 		return false
 	}
-	p.AddGuest(now, from, site)
+	p.Introduce(now, from, site)
 	return true
 }
 

@@ -39,19 +39,22 @@ func (x *leaving) handOver(now time.Duration) {
 func (n *Node) Handed(now time.Duration, id wire.BundleID) {
 	if c := n.jobs.hostedJob(id.Job); c != nil {
 		c.Handed(id)
+		n.jobs.releaseIfIdle(now, c)
+		n.jobs.absorb(now)
 	}
 	n.settle(now)
 }
 
 // MayHold returns an error if this hub does not accept the results that a pilot wants to hand over.
 func (n *Node) MayHold(pilot wire.NodeID, m *wire.Handover) error {
-	l, leader := n.overlay.Link(pilot), n.jobs.primaryOf(m.Job)
+	l, launcher, ad := n.overlay.Link(pilot), n.jobs.primaryOf(m.Job), n.overlay.Board.Advert(m.Job)
+	mayChange := len(m.Bundle.Ended) > 0 || ad != nil && ad.Beat > 0 // the job may have a different launcher by now
 	switch {
 	case n.overlay.Config.Role != wire.RoleHub || !n.exit.reason.IsZero():
 		return errors.New("this node is not a hub, or is leaving, and cannot store results")
 	case l == nil || l.Peer.Role != wire.RolePilot || l.Peer.Site != n.overlay.Config.Site:
 		return ErrNotSitePilot
-	case n.overlay.Board.Closed(m.Job, m.Primary) || !leader.IsZero() && leader != m.Primary && len(m.Bundle.Ended) == 0: // a sweep may have a different launcher by now
+	case n.overlay.Board.Closed(m.Job, m.Primary) || !launcher.IsZero() && launcher != m.Primary && !mayChange:
 		return job.ErrNotPrimary
 	}
 	return nil
@@ -94,8 +97,8 @@ func (n *Node) Hold(now time.Duration, pilot wire.NodeID, m *wire.Handover) (wir
 
 	m.Bundle.Host = n.overlay.Describe(pilot).Name
 	id, err := c.Hold(now, pilot, m, n.jobs.jobEffects())
-	if ad := n.overlay.Board.Advert(m.Job); ad != nil && ad.Primary == n.overlay.Config.ID {
-		// This hub manages the sweep itself, so report the results locally before the pilot leaves.
+	if ad := n.overlay.Board.Advert(m.Job); ad != nil && ad.Mandate != nil {
+		// Report the results to the manager before the pilot leaves.
 		n.jobs.applyAdvert(now, ad)
 	}
 	n.jobs.absorb(now)

@@ -34,6 +34,7 @@ type jobs struct {
 	managerRoles []*managerRole
 	takesTurns   bool // see Config.TakeTurns
 	hadJob       bool
+	workedAt     time.Duration  // when this node last dropped a job, or had a worker removed by a manager
 	allotted     map[string]int // maximum workers of one job, by site; see [Node.Allot]
 }
 
@@ -44,15 +45,13 @@ type primary struct {
 	searchAt time.Duration // when the search for slots continues; 0 means when the job changes
 	floodAt  time.Duration // when to broadcast the next advert, to show that the job still exists
 	findSeq  uint64        // Seq of the unanswered Find message, which asks the hub for free slots
-	mandate  *wire.Mandate // the launcher's permission to manage the job; nil on a launcher
+	mandate  *wire.Mandate // nil on a launcher
+	place    uint8         // see [wire.Advert]
 	closed   *wire.Closed  // the signed Closed message; nil until the job has ended
 
 	appointer  *appointer            // chooses the nodes that stand in for this launcher; nil if the job has none
 	membership *membership.Sequencer // orders the workers' join, leave and election events; nil until a worker makes such a request
 }
-
-// isManager reports whether this node manages the job in place of its launcher.
-func (p *primary) isManager() bool { return p.Sweep() != nil && p.Sweep().IsManager() }
 
 func (js *jobs) primary(id wire.JobID) *primary {
 	for _, p := range js.primaries {
@@ -98,6 +97,10 @@ func (js *jobs) receiveJob(now time.Duration, from wire.NodeID, site string, m w
 		js.receiveFound(now, from, m)
 	case *wire.Appointment:
 		js.receiveAppointment(now, from, m)
+	case *wire.Ranks:
+		js.receiveRanks(from, m)
+	case *wire.SiteWorkers:
+		js.receiveSiteWorkers(now, from, site, m)
 	case *wire.Rejoin:
 		js.receiveRejoin(now, from, site, m)
 	case *wire.Borrow:
@@ -123,10 +126,12 @@ func (js *jobs) receiveJob(now time.Duration, from wire.NodeID, site string, m w
 		if p := js.primary(m.Job); m.Seq == 0 && (p == nil || p.Ended() != nil) {
 			return // this report only answers a Stop message and needs no reply
 		}
+		js.overlay.AddLocation(wire.Address{ID: from, Hubs: m.Hubs})
 		if p := js.openPrimary(from, m.Job, m.Epoch); p != nil {
 			if js.overlay.RoleOf(from) == wire.RoleHub {
 				p.HeldByHub(now, from, site, m, js.jobEffects())
 			} else {
+				p.Introduce(now, from, site)
 				p.Report(now, from, m, js.jobEffects())
 			}
 			if c := p.Postponed(now, from); c != nil {
@@ -179,7 +184,11 @@ func (js *jobs) limitClaim(from wire.NodeID, site string, p *primary, m *wire.Cl
 	pilot := js.overlay.Describe(from)
 	all, more := p.Fits(from, &pilot.Offer)
 	why := "it offers slots for only"
-	if most, ok := js.allotted[site]; ok {
+	most, limited := js.allotted[site]
+	if p.mandate != nil {
+		more = min(more, max(0, int(p.mandate.At(site).Workers)-p.WorkersAt(site)))
+	}
+	if limited {
 		if most < all {
 			all, why = most, "its site is limited to"
 		}
@@ -217,7 +226,7 @@ func (js *jobs) coresOf(pilot wire.NodeID, needs *wire.Requirements) int {
 // is unknown, it sends the pilot a Closed message and returns nil.
 func (js *jobs) openPrimary(from wire.NodeID, id wire.JobID, epoch uint32) *primary {
 	p := js.primary(id)
-	if js.managerRole(id) != nil && (p == nil || !js.isOfOwnSite(from)) {
+	if js.managerRole(id) != nil && (p == nil || !p.mandate.Covers(js.siteOf(from))) {
 		return nil
 	}
 	if p == nil || p.Ended() != nil {
@@ -229,11 +238,11 @@ func (js *jobs) openPrimary(from wire.NodeID, id wire.JobID, epoch uint32) *prim
 
 // receiveClosed handles the end of another node's job.
 func (js *jobs) receiveClosed(now time.Duration, from wire.NodeID, m *wire.Closed) {
-	if p := js.primary(m.Job); p != nil && p.Ended() == nil && !p.isManager() {
+	if p := js.primary(m.Job); p != nil && p.Ended() == nil && !p.IsManager() {
 		return // only this node can end its own job
 	}
-	if m.Mandate.ForSite() || from == js.overlay.Config.ID && js.primaryOf(m.Job) != from {
-		return // a node that stands in for the launcher cannot end the job
+	if from == js.overlay.Config.ID && js.primaryOf(m.Job) != from {
+		return // a manager cannot end the job
 	}
 	l := js.overlay.Link(from)
 	if l != nil && !js.overlay.Board.Closed(m.Job, m.Primary) && !js.mayClose(now, l, m) {
@@ -265,7 +274,7 @@ func (js *jobs) mayClose(now time.Duration, l *member.Link, m *wire.Closed) bool
 		js.overlay.ReportViolation(l, member.ReasonAdverts, "the peer forwarded too many messages that end jobs")
 		return false
 	}
-	return js.slots.mayManage(now, l, m.Primary, m.Job, m.Author, m.Mandate, m) && js.slots.countAdvert(now, m.Primary)
+	return js.slots.isLaunchers(now, l, m.Primary, m.Author, m) && js.slots.countAdvert(now, m.Primary)
 }
 
 // primaryOf returns the node that manages a job or, if that node stands in for a launcher, the launcher.
@@ -277,12 +286,12 @@ func (js *jobs) primaryOf(id wire.JobID) wire.NodeID {
 	if js.slots.own != nil {
 		for _, c := range js.slots.own.Claims() {
 			if c.Job == id {
-				return js.leader(c.Primary, c.Order, c.Mandate).By
+				return js.leader(c.Primary, c.Order, c.Place, c.Mandate).By
 			}
 		}
 	}
 	if ad := js.overlay.Board.Advert(id); ad != nil {
-		return js.leader(ad.Primary, ad.Order, ad.Mandate).By
+		return js.leaderOf(ad).By
 	}
 	return wire.NodeID{}
 }
@@ -290,7 +299,7 @@ func (js *jobs) primaryOf(id wire.JobID) wire.NodeID {
 // signedEnd returns this node's signed message that a job of its own has ended.
 func (js *jobs) signedEnd(p *primary) *wire.Closed {
 	if p.closed == nil {
-		p.closed = &wire.Closed{Job: p.id, Epoch: p.Epoch(), Primary: js.overlay.Config.ID, Mandate: p.mandate}
+		p.closed = &wire.Closed{Job: p.id, Epoch: p.Epoch(), Primary: js.overlay.Config.ID}
 		js.overlay.Sign(p.closed, &p.closed.Author)
 	}
 	return p.closed
@@ -310,9 +319,10 @@ func (js *jobs) absorbJob(now time.Duration, p *primary) {
 	jx.Sandboxed = nil
 	for _, u := range jx.Updates {
 		js.emit(WorkerChanged{Key: u.Key, Change: u.Change,
-			Peer: js.overlay.Describe(u.Node), PID: u.PID, Result: u.Result, From: u.From, Reason: u.Reason, Placement: u.Placement})
+			Peer: js.overlay.Describe(u.Node), PID: u.PID, Result: u.Result, From: u.From, Reason: u.Reason, Placement: u.Placement, Adopted: u.Adopted})
 	}
 	p.updateMembership(jx.Updates)
+	js.scheduleRanks(now, p, jx.Updates)
 	for _, s := range jx.Shunned {
 		js.emit(PilotShunned{p.id, js.overlay.Describe(s.Node), s.Reason})
 	}
@@ -349,6 +359,20 @@ func (js *jobs) absorbJob(now time.Duration, p *primary) {
 	}
 }
 
+// scheduleRanks makes the primary of a gang tell its successors soon if attempts have begun or ended.
+func (js *jobs) scheduleRanks(now time.Duration, p *primary, updates []job.Update) {
+	granted := slices.ContainsFunc(updates, func(u job.Update) bool { return u.Change == job.Granted })
+	if p.Gang() == nil || !granted && !slices.ContainsFunc(updates, func(u job.Update) bool { return u.Change >= job.HeldByHub }) {
+		return
+	}
+
+	if o := js.managerRole(p.id); o != nil {
+		o.informAt = min(o.informAt, now+o.Beat/10)
+	} else if p.appointer != nil {
+		p.appointer.changed(now, granted)
+	}
+}
+
 // absorb acts on the pending effects that any job can have. They include all effects of the jobs for which
 // this node runs workers.
 func (js *jobs) absorb(now time.Duration) {
@@ -358,6 +382,9 @@ func (js *jobs) absorb(now time.Duration) {
 			end := *js.signedEnd(js.primary(c.Job))
 			end.Ack = c.Ack
 			s.Msg = &end
+		}
+		if r, ok := s.Msg.(*wire.Report); ok && js.hostedJob(r.Job) != nil && js.hostedJob(r.Job).HasChangedPrimary() {
+			r.Hubs = js.overlay.Hubs()
 		}
 		js.overlay.Send(s.To, s.Msg)
 	}
@@ -372,6 +399,7 @@ func (js *jobs) absorb(now time.Duration) {
 		js.slots.retry(wire.JobID{})
 	}
 	for _, id := range jx.DroppedJobs {
+		js.workedAt = now
 		js.hosted = slices.DeleteFunc(js.hosted, func(c *hostedJob) bool { return c.id == id })
 		fx.DroppedJobs = append(fx.DroppedJobs, id)
 	}

@@ -15,6 +15,7 @@ const (
 	killTimeout    = 10 * time.Second // timeout for killed processes to exit
 	retireTimeout  = 10 * time.Second // how long a leaving hub waits for the nodes of its site to leave first
 	cleanTimeout   = time.Minute      // timeout for removing the jobs' files
+	spareTime      = time.Minute      // how long a pilot in a batch job waits for more work from a manager
 	reconnectTime  = time.Second      // how long a terminated pilot waits for a lost link to return
 )
 
@@ -135,9 +136,12 @@ func (x *leaving) drain(now time.Duration, reason wire.Reason, grace, collectTim
 //   - it runs workers or holds undelivered results, both of which end with the job's own lease;
 //   - it is a hub that still serves pilots (pilots without workers or results have already left);
 //   - it is a hub that has lent tasks of a sweep to other sites;
-//   - a node that manages a sweep in place of the launcher needs workers.
-func (x *leaving) needed() bool {
-	_, managed := x.jobs.countOpenJobs()
+//   - a manager wants workers;
+//   - a manager may want replacement workers. A pilot in a batch job waits for that only briefly.
+func (x *leaving) needed(now time.Duration) bool {
+	open := x.jobs.countOpenJobs()
+	spare := x.overlay.Config.Job == "" || now < x.jobs.workedAt+spareTime
+	managed := open.wanting > 0 || open.running > 0 && spare
 	if managed || slices.ContainsFunc(x.jobs.hosted, func(c *hostedJob) bool { return c.Needed() }) {
 		return true
 	}
@@ -154,14 +158,13 @@ func (x *leaving) checkLease(now time.Duration) {
 	if x.jobs.leads() {
 		x.overlay.ExtendLease(now)
 	}
-	if x.overlay.Config.Role != wire.RoleLauncher && x.reason.IsZero() && x.overlay.Quiet(now) >= x.overlay.Config.Lease && now >= x.neededUntil && !x.needed() {
+	if x.overlay.Config.Role != wire.RoleLauncher && x.reason.IsZero() && x.overlay.Quiet(now) >= x.overlay.Config.Lease && now >= x.neededUntil && !x.needed(now) {
 		x.drain(now, wire.Reason{Code: wire.ReasonLeaseOver}, 0, 0)
 	}
 	idle := x.overlay.Config.Role == wire.RolePilot && x.idle >= 0 && x.jobs.hadJob &&
 		len(x.jobs.hosted) == 0 && len(x.jobs.primaries) == 0
 	if idle {
-		jobs, _ := x.jobs.countOpenJobs()
-		idle = jobs == 0
+		idle = x.jobs.countOpenJobs().all == 0
 	}
 	if x.jobs.takesTurns {
 		idle = x.idle >= 0 && x.jobs.unused()

@@ -4,14 +4,13 @@ import (
 	"slices"
 	"time"
 
-	"github.com/zorilla-grid/zorilla/overlay/member"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
 // partners returns the sites whose managers may lend each other tasks. There are none if the tasks have their own
 // input files, because a hub has only those of its partition.
 func (a *appointer) partners() (list []wire.Partner) {
-	if a.hubsOnly {
+	if a.hubsOnly || a.primary.Sweep() == nil {
 		return nil
 	}
 	for _, site := range a.sites {
@@ -34,10 +33,10 @@ func partnersOf(site string, all []wire.Partner) []wire.Partner {
 
 // watchPartners tells the sweep when the launcher has last heard from each partner. That decides whose results the
 // sweep accepts for the partner's tasks.
-func (a *appointer) watchPartners(overlay *member.Node) {
+func (a *appointer) watchPartners() {
 	for _, p := range a.partners() {
-		if l := overlay.Link(p.Managers[0]); l != nil {
-			a.sweep.Heard(p.Site, l.LastSeen())
+		if l := a.overlay.Link(p.Managers[0]); l != nil {
+			a.primary.Sweep().Heard(p.Site, l.LastSeen())
 		}
 	}
 }

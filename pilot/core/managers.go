@@ -1,19 +1,19 @@
 package core
 
 import (
+	"maps"
 	"slices"
 	"time"
 
-	"github.com/zorilla-grid/zorilla/overlay/member"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core/job"
 )
 
-// PrimaryChange notifies a pilot's executor that a different node now manages a sweep.
+// PrimaryChange notifies a pilot's executor that a job has a different primary.
 type PrimaryChange = job.PrimaryChange
 
 // Appointment notifies the agent that this node has become, or has ceased to be, a standby manager: a node
-// that takes over a sweep if the launcher goes offline.
+// that takes over a job while the launcher is away.
 type Appointment struct {
 	Job         wire.JobID
 	Appointment *wire.Appointment // the launcher's latest instructions; nil if this node is no longer a standby manager
@@ -21,23 +21,74 @@ type Appointment struct {
 
 const (
 	staleBeats  = 20 // a node stops being a standby manager after this many launcher heartbeats without a new appointment
-	advertBeats = 8  // lifetime of a stand-in manager's advert in heartbeat intervals; long enough for its last successor to take over
-	managerHops = 2  // maximum number of relays that forward a stand-in manager's advert; pilots relay if their hub is dead
+	advertBeats = 8  // lifetime of a manager's advert in heartbeat intervals; long enough for its successors to take over
 )
 
-// managerRole is this node's state as a manager of one sweep, that is, as a node that takes over when the
-// launcher goes offline.
+// managerRole is this node's state as a standby manager of one job.
 type managerRole struct {
 	*wire.Appointment
 	latest       job.Latest
-	leaderSeenAt time.Duration // time of the last heartbeat from the launcher or from a manager earlier in the order of succession
+	leader       wire.NodeID   // the launcher, or the manager earlier in the order of succession, that was heard last
+	leaderSeenAt time.Duration // time of its last heartbeat
 	age          time.Duration // for how long the launcher's heartbeats have arrived since it last renewed the appointment
+
+	// The following fields are used only for a gang.
+	ranks      *wire.Ranks                 // the state that the leader has sent; nil until it has arrived
+	dead       map[wire.NodeID]wire.Reason // the dead nodes among those in ranks and the appointment
+	successors []wire.NodeID               // the pilots that this node has appointed while it manages the job
+	informAt   time.Duration               // when it next sends the other managers the state
+	workers    map[wire.NodeID]int         // on a hub: the workers of each pilot of the site; see [wire.SiteWorkers]
 }
 
-// takeOverAt returns when this node takes over the sweep. Each standby manager waits two heartbeat
-// intervals longer than its predecessor.
+// takeOverAt returns when this node takes over the job. Each standby manager waits two heartbeat
+// intervals longer than its living predecessor.
 func (o *managerRole) takeOverAt() time.Duration {
-	return o.leaderSeenAt + time.Duration(1+2*o.Mandate.Place)*o.Beat
+	return o.leaderSeenAt + time.Duration(1+2*(int(o.Place)-o.deadPredecessors()))*o.Beat
+}
+
+// deadPredecessors counts the sites' first managers that precede this node and are known to be dead.
+func (o *managerRole) deadPredecessors() (n int) {
+	if o.Gang == nil {
+		return 0
+	}
+	for _, id := range o.Gang.Leaders[:min(len(o.Gang.Leaders), int(o.Place)-1)] {
+		if _, dead := o.dead[id]; dead {
+			n++
+		}
+	}
+	return n
+}
+
+// mayStart reports whether this node may start a gang that has never had workers. A predecessor that is only
+// silent could start it too.
+func (o *managerRole) mayStart() bool {
+	return o.Gang.MayStart && o.deadPredecessors() == int(o.Place)-1
+}
+
+// down records the deaths that matter if this node takes over a gang.
+func (o *managerRole) down(e PeersDown) {
+	if o.Gang == nil {
+		return
+	}
+	for _, id := range e.IDs {
+		delete(o.workers, id)
+		if o.lists(id) {
+			o.dead[id] = e.Reason
+		}
+	}
+}
+
+// lists reports whether a node is one of a gang's first managers, or has one of its workers.
+func (o *managerRole) lists(id wire.NodeID) bool {
+	if slices.Contains(o.Gang.Leaders, id) {
+		return true
+	}
+	return o.ranks != nil && slices.ContainsFunc(o.ranks.Nodes, func(n wire.RankNode) bool { return n.ID == id })
+}
+
+func (o *managerRole) setRanks(ranks *wire.Ranks) {
+	o.ranks = ranks
+	maps.DeleteFunc(o.dead, func(id wire.NodeID, _ wire.Reason) bool { return !o.lists(id) })
 }
 
 func (js *jobs) managerRole(id wire.JobID) *managerRole {
@@ -49,44 +100,54 @@ func (js *jobs) managerRole(id wire.JobID) *managerRole {
 	return nil
 }
 
-// leader describes node as the managing node of a job. m is its permission from a launcher, or nil.
-func (js *jobs) leader(node wire.NodeID, order uint64, m *wire.Mandate) job.Leader {
-	if !m.ForSite() {
-		return job.Leader{Node: node, Order: order, By: node}
-	}
-	return job.Leader{Node: node, Order: order, Place: m.Place, By: m.By, Until: js.endOf(m)}
-}
-
-// endOf returns when a launcher's permission to manage a job expires, on this node's clock.
-func (js *jobs) endOf(m *wire.Mandate) time.Duration {
-	return time.Duration(m.Until-js.overlay.Date(0)) * time.Second
-}
-
+// receiveAppointment makes this node a standby manager. The appointment comes from the launcher, or for a gang also
+// from the hub of this pilot's site.
 func (js *jobs) receiveAppointment(now time.Duration, from wire.NodeID, a *wire.Appointment) {
-	m, self := &a.Mandate, &js.overlay.Config
-	if js.overlay.RoleOf(from) != wire.RoleLauncher || m.By != from || m.Node != self.ID || m.Site != self.Site ||
-		wire.IsGuest(self.Site) || js.slots.leaving || js.overlay.Board.Closed(m.Job, from) {
+	m := &a.Mandate
+	byLauncher := js.overlay.RoleOf(from) == wire.RoleLauncher && m.By == from
+	byHub := a.Gang != nil && from == js.resultsHub() && js.isSigned(m) && a.Program.Sum() == m.Program
+	if !byLauncher && !byHub || m.Site != js.overlay.Config.Site || js.slots.leaving || js.overlay.Board.Closed(m.Job, m.By) {
 		return
 	}
+
 	o := js.managerRole(m.Job)
 	if o == nil {
 		if len(js.managerRoles) >= MaxJobs {
 			return
 		}
-		o = new(managerRole)
+		o = &managerRole{dead: make(map[wire.NodeID]wire.Reason), workers: make(map[wire.NodeID]int)}
 		js.managerRoles = append(js.managerRoles, o)
 	}
-	o.Appointment, o.leaderSeenAt, o.age = a, now, 0
 	js.resign(m.Job)
+	o.Appointment, o.leader, o.leaderSeenAt, o.age = a, from, now, 0
+
 	fx := js.effects()
 	fx.Appointments = append(fx.Appointments, Appointment{m.Job, a})
 	js.tickSoon(now)
 }
 
-// resign stops managing a sweep in place of its launcher. The sweep's pilots continue, and switch to the
-// next node that announces that it manages the sweep.
+// receiveRanks stores the state of a gang, if it comes from the primary that this standby manager would succeed.
+func (js *jobs) receiveRanks(from wire.NodeID, m *wire.Ranks) {
+	o := js.managerRole(m.Job)
+	if o != nil && o.Gang != nil && from == o.leader && len(m.Ranks) == int(o.Mandate.Size) {
+		o.setRanks(m)
+	}
+}
+
+// resign stops managing a job in place of its launcher. The job's pilots continue, and switch to the next primary
+// that they hear.
 func (js *jobs) resign(id wire.JobID) {
-	js.primaries = slices.DeleteFunc(js.primaries, func(p *primary) bool { return p.id == id && p.isManager() })
+	p := js.primary(id)
+	if p == nil || !p.IsManager() {
+		return
+	}
+
+	if gang := p.Gang(); gang != nil {
+		js.managerRole(id).setRanks(gang.Ranks(p.mandate))
+		fx := js.effects()
+		fx.Resignations = append(fx.Resignations, id)
+	}
+	js.primaries = slices.DeleteFunc(js.primaries, func(other *primary) bool { return other == p })
 	js.overlay.Board.Withdraw(id, js.overlay.Config.ID)
 }
 
@@ -100,12 +161,12 @@ func (js *jobs) endManagerRole(id wire.JobID) {
 	fx.Appointments = append(fx.Appointments, Appointment{Job: id})
 }
 
-// tickManagerRoles takes over the sweeps whose managing nodes have stopped sending heartbeats, and returns
+// tickManagerRoles takes over the jobs whose primaries have stopped sending heartbeats, and returns
 // the time of the next check.
 func (js *jobs) tickManagerRoles(now time.Duration) time.Duration {
 	next := now + time.Hour
 	for _, o := range slices.Clone(js.managerRoles) {
-		id, end := o.Mandate.Job, js.endOf(&o.Mandate)
+		id, end := o.Mandate.Job, js.endOf(&o.Mandate, o.Mandate.Site)
 		switch {
 		case now >= end:
 			js.endManagerRole(id)
@@ -113,95 +174,101 @@ func (js *jobs) tickManagerRoles(now time.Duration) time.Duration {
 		case js.primary(id) != nil:
 		case now < o.takeOverAt():
 			next = min(next, o.takeOverAt())
-		case js.lead(now, job.ManagerSpec(o.Appointment)) != nil:
+		case !js.takeOver(now, o):
 			js.endManagerRole(id)
-		default:
-			fx := js.effects()
-			fx.Takeovers = append(fx.Takeovers, id)
+		}
+
+		if p := js.primary(id); p != nil && p.Gang() != nil {
+			p.Gang().AllowStart(o.mayStart())
+			js.informSuccessors(now, o, p)
+			next = min(next, o.informAt)
 		}
 		next = min(next, end)
 	}
 	return next
 }
 
-// applyAdvert applies a verified advert (job announcement) to this node's jobs. In a sweep that can
-// continue without its launcher, the advert is also the heartbeat of the managing node.
-func (js *jobs) applyAdvert(now time.Duration, ad *wire.Advert) {
-	if c := js.hostedJob(ad.Job); c != nil {
-		c.Remind(now, ad, js.jobEffects())
-		js.absorb(now)
+// takeOver makes this node the primary of a job, and reports whether that was possible.
+func (js *jobs) takeOver(now time.Duration, o *managerRole) bool {
+	if o.Gang != nil && (o.ranks == nil || len(o.ranks.Ranks) != int(o.Mandate.Size)) {
+		return false
 	}
-	if ad.Beat == 0 {
-		return
+	p, err := js.lead(now, job.ManagerSpec(o.Appointment, js.overlay.Config.ID))
+	if err != nil {
+		return false
 	}
-	l := js.leader(ad.Primary, ad.Order, ad.Mandate)
-	if o := js.managerRole(ad.Job); o != nil && l.Before(js.leader(o.Mandate.Node, 0, &o.Mandate)) && (l.Place > 0 || o.latest.Advance(ad)) {
-		if l.Place == 0 {
-			o.age += min(now-o.leaderSeenAt, o.Beat)
-		}
-		o.leaderSeenAt = now
-		js.resign(ad.Job)
-		js.tickSoon(now)
-		if o.age > staleBeats*o.Beat {
-			js.endManagerRole(ad.Job)
-		}
-	}
-	if c := js.hostedJob(ad.Job); c != nil {
-		c.Follow(now, l, ad, js.jobEffects())
-		js.absorb(now)
-	}
-	if old := js.overlay.Board.Advert(ad.Job); old == nil || old.Primary != ad.Primary || old.Order != ad.Order {
-		for _, s := range js.slots.interests {
-			if s.job == ad.Job {
-				s.tried, s.settled = 0, 0 // the new managing node numbers its adverts independently
+	p.mandate, p.place = &o.Mandate, o.Place
+	fx := js.effects()
+	fx.Takeovers = append(fx.Takeovers, p.id)
+
+	if gang := p.Gang(); gang != nil {
+		gang.Inherit(now, o.ranks)
+		for _, n := range o.ranks.Nodes {
+			if why, dead := o.dead[n.ID]; dead {
+				p.PilotsDown(now, []wire.NodeID{n.ID}, why, js.jobEffects())
 			}
 		}
+		o.informAt = now
+		js.absorbJob(now, p)
 	}
+	return true
 }
 
-// receiveManagerAdvert handles an advert (job announcement) from a node that stands in for the launcher.
-// Such an advert is valid only at that node's own site.
-func (js *jobs) receiveManagerAdvert(now time.Duration, l *member.Link, ad *wire.Advert) {
-	m, self, ss := ad.Mandate, &js.overlay.Config, js.slots
-	switch {
-	case m.Site != self.Site && m.By != self.ID, ad.Primary == self.ID, ad.Beat == 0, now >= js.endOf(m):
-	case !ss.underLimit(now, ad.Primary) || !ss.mayManage(now, l, ad.Primary, ad.Job, ad.Author, m, ad) || !ss.countAdvert(now, ad.Primary):
-	case m.By == self.ID:
-		if p := js.primary(ad.Job); p == nil || p.Ended() != nil { // the site was unreachable when the job ended
-			end := &wire.Closed{Job: ad.Job, Epoch: ad.Epoch, Primary: self.ID}
-			js.overlay.Sign(end, &end.Author)
-			js.overlay.Send(l.Peer.ID, end)
-		}
-	case !js.overlay.Board.Closed(ad.Job, m.By):
-		js.overlay.AddLocation(wire.Address{ID: ad.Primary, Hubs: ad.Hubs})
-		js.postAtSite(now, l.Peer.ID, ad)
+// informSuccessors sends the state of a gang that this node manages to the other managers, if that is due. A hub also
+// appoints pilots of its site, which may have started after the launcher left.
+func (js *jobs) informSuccessors(now time.Duration, o *managerRole, p *primary) {
+	if now < o.informAt {
+		return
 	}
-}
+	o.informAt = now + o.Beat/2
+	if p.InRollCall() {
+		return
+	}
 
-// postAtSite applies an advert (job announcement) from a node that stands in for the launcher, and
-// forwards it within the site and to the launcher.
-func (js *jobs) postAtSite(now time.Duration, from wire.NodeID, ad *wire.Advert) {
-	js.applyAdvert(now, ad)
-	js.hadJob = true
-	if c := js.hostedJob(ad.Job); c == nil || c.Primary() == ad.Primary || from == js.overlay.Config.ID {
-		js.overlay.Board.Post(now, ad)
-	}
-	on := *ad
-	on.Hops = managerHops
-	if from != js.overlay.Config.ID {
-		if !js.overlay.Relaying() || ad.Hops == 0 {
-			return
+	if js.overlay.Config.Role == wire.RoleHub {
+		var pilots []wire.NodeID
+		for _, l := range js.overlay.Links() {
+			if js.overlay.Serves(l) && l.Peer.Site == o.Mandate.Site {
+				pilots = append(pilots, l.Peer.ID)
+			}
 		}
-		on.Hops = min(ad.Hops, managerHops) - 1
+		o.successors = choosePilots(o.successors, pilots, p.RunsOn)
+		o.successors = o.successors[:min(len(o.successors), wire.MaxManagers-1)]
 	}
-	for _, l := range js.overlay.Links() {
-		if id := l.Peer.ID; id != from && id != ad.Primary && (l.Peer.Site == ad.Mandate.Site || id == ad.Mandate.By) {
-			js.overlay.Send(id, &on)
+	for i, id := range o.successors {
+		a := *o.Appointment
+		a.Place = uint8(len(o.Gang.Leaders) + i + 1)
+		js.overlay.Send(id, &a)
+	}
+
+	ranks := p.Gang().Ranks(p.mandate)
+	for _, id := range slices.Concat(o.Gang.Leaders, o.successors) {
+		if _, dead := o.dead[id]; !dead && id != js.overlay.Config.ID {
+			js.overlay.Send(id, ranks)
 		}
 	}
 }
 
-// receiveRejoin takes over a node that has worked for the sweep's previous managing node.
+// heardLeader handles an advert from the primary l on a standby manager. The advert is a heartbeat if l precedes
+// this node.
+func (js *jobs) heardLeader(now time.Duration, o *managerRole, l job.Leader, ad *wire.Advert) {
+	self := job.Leader{Node: js.overlay.Config.ID, Place: o.Place}
+	if !l.Before(self) || l.Place == 0 && !o.latest.Advance(ad) {
+		return
+	}
+
+	if l.Place == 0 {
+		o.age += min(now-o.leaderSeenAt, o.Beat)
+	}
+	o.leader, o.leaderSeenAt = l.Node, now
+	js.resign(ad.Job)
+	js.tickSoon(now)
+	if o.age > staleBeats*o.Beat {
+		js.endManagerRole(ad.Job)
+	}
+}
+
+// receiveRejoin takes over a node that has worked for the sweep's previous primary.
 func (js *jobs) receiveRejoin(now time.Duration, from wire.NodeID, site string, m *wire.Rejoin) {
 	if p := js.openPrimary(from, m.Job, 0); p != nil && p.Sweep() != nil {
 		room := func() int { return int(js.limitClaim(from, site, p, &wire.Claim{Workers: m.Workers}).Workers) }
@@ -210,21 +277,69 @@ func (js *jobs) receiveRejoin(now time.Duration, from wire.NodeID, site string, 
 	}
 }
 
-// isOfOwnSite reports whether a node is this one, or linked to it and of the same site.
-func (js *jobs) isOfOwnSite(id wire.NodeID) bool {
-	l := js.overlay.Link(id)
-	return id == js.overlay.Config.ID || l != nil && l.Peer.Site == js.overlay.Config.Site
+// reportWorkers tells the hub how many workers this pilot runs, if a manager of another site has granted them.
+func (js *jobs) reportWorkers(c *hostedJob) {
+	hub, n := js.resultsHub(), c.Running()
+	if n == c.reportedWorkers || hub.IsZero() || !c.Managed() || js.siteOf(c.Primary()) == js.overlay.Config.Site {
+		return
+	}
+	c.reportedWorkers = n
+	js.overlay.Send(hub, &wire.SiteWorkers{Job: c.id, Workers: uint32(n)})
 }
 
-// countOpenJobs counts the jobs that may need this node's site. Those are all announced jobs, except
-// sweeps that run under a stand-in for the launcher and have enough workers. managed reports whether such
-// a stand-in needs more workers.
-func (js *jobs) countOpenJobs() (jobs int, managed bool) {
-	for _, ad := range js.overlay.Board.All() {
-		if !ad.Mandate.ForSite() || ad.Open > 0 {
-			jobs++
-			managed = managed || ad.Mandate.ForSite()
-		}
+// receiveSiteWorkers enforces the site's limit on workers. A hub counts them, and a pilot obeys its hub.
+func (js *jobs) receiveSiteWorkers(now time.Duration, from wire.NodeID, site string, m *wire.SiteWorkers) {
+	if c := js.hostedJob(m.Job); c != nil && c.Managed() && from == js.resultsHub() {
+		c.Limit(now, int(m.Workers), js.jobEffects())
+		js.absorb(now)
+		return
 	}
-	return jobs, managed
+
+	o := js.managerRole(m.Job)
+	if o == nil || site != o.Mandate.Site || js.overlay.Config.Role != wire.RoleHub {
+		return
+	}
+	delete(o.workers, from)
+	room := int(o.Mandate.At(site).Workers)
+	for _, n := range o.workers {
+		room -= n
+	}
+	o.workers[from] = max(0, min(room, int(m.Workers)))
+	if o.workers[from] < int(m.Workers) {
+		js.overlay.Send(from, &wire.SiteWorkers{Job: m.Job, Workers: uint32(o.workers[from])})
+	}
+}
+
+// siteOf returns the certified site of this node or a linked one, and "" for any other node.
+func (js *jobs) siteOf(id wire.NodeID) string {
+	if id == js.overlay.Config.ID {
+		return js.overlay.Config.Site
+	}
+	if l := js.overlay.Link(id); l != nil {
+		return l.Peer.Site
+	}
+	return ""
+}
+
+// openJobs counts the announced jobs by their need for this node's site.
+type openJobs struct {
+	all     int // jobs that may need it: all but those that a manager has finished or given enough workers
+	wanting int // jobs whose manager wants more workers now
+	running int // gangs whose manager may want a replacement later
+}
+
+func (js *jobs) countOpenJobs() (c openJobs) {
+	for _, ad := range js.overlay.Board.All() {
+		switch {
+		case ad.Mandate == nil:
+		case ad.Open > 0:
+			c.wanting++
+		case ad.Running:
+			c.running++
+		default:
+			continue
+		}
+		c.all++
+	}
+	return c
 }

@@ -11,8 +11,12 @@ import (
 
 var sweepProgram = wire.Program{Argv: []string{"app"}, Table: "tasks"}
 
-func mandateFor(manager, by wire.Peer, until int64) *wire.Mandate {
-	m := &wire.Mandate{Node: manager.ID, Job: jobID("J"), Program: sweepProgram.Sum(), Size: 2, Until: until, By: by.ID, Site: manager.Site, Place: 1}
+// mandateFor returns a mandate for the site of manager, which is also valid at the further sites.
+func mandateFor(manager, by wire.Peer, p wire.Program, until int64, further ...string) *wire.Mandate {
+	m := &wire.Mandate{Job: jobID("J"), Program: p.Sum(), Size: 2, By: by.ID, Site: manager.Site}
+	for _, site := range append(further, manager.Site) {
+		m.Sites = append(m.Sites, wire.SiteLimit{Site: site, Workers: 2, Until: until})
+	}
 	sign(by, m, &m.Author)
 	return m
 }
@@ -50,19 +54,19 @@ func rejoinIn(fx core.Effects) *wire.Rejoin {
 // A pilot follows a manager only if the launcher is silent, and the manager is at the pilot's site and has
 // a launcher's mandate.
 func TestPilotFollowsOnlyValidManager(t *testing.T) {
-	moved := mandateFor(evilHub, launcher, 60)
-	moved.Site = pilotA.Site
+	moved := mandateFor(evilHub, launcher, sweepProgram, 60)
+	moved.Sites = append(moved.Sites, wire.SiteLimit{Site: pilotA.Site, Workers: 1, Until: 60})
 	for name, tt := range map[string]struct {
 		at   time.Duration
 		ad   *wire.Advert
 		want bool
 	}{
-		"manager of the same site": {5 * time.Second, beatOf(hubH, mandateFor(hubH, launcher, 60)), true},
-		"launcher is not silent":   {3 * time.Second, beatOf(hubH, mandateFor(hubH, launcher, 60)), false},
-		"expired mandate":          {5 * time.Second, beatOf(hubH, mandateFor(hubH, launcher, 4)), false},
+		"manager of the same site": {5 * time.Second, beatOf(hubH, mandateFor(hubH, launcher, sweepProgram, 60)), true},
+		"launcher is not silent":   {3 * time.Second, beatOf(hubH, mandateFor(hubH, launcher, sweepProgram, 60)), false},
+		"expired mandate":          {5 * time.Second, beatOf(hubH, mandateFor(hubH, launcher, sweepProgram, 4)), false},
 		"no mandate":               {5 * time.Second, beatOf(hubH, nil), false},
-		"self-signed mandate":      {5 * time.Second, beatOf(hubH, mandateFor(hubH, hubH, 60)), false},
-		"manager of another site":  {5 * time.Second, beatOf(evilHub, mandateFor(evilHub, launcher, 60)), false},
+		"self-signed mandate":      {5 * time.Second, beatOf(hubH, mandateFor(hubH, hubH, sweepProgram, 60)), false},
+		"manager of another site":  {5 * time.Second, beatOf(evilHub, mandateFor(evilHub, launcher, sweepProgram, 60)), false},
 		"mandate with forged site": {5 * time.Second, beatOf(evilHub, moved), false},
 	} {
 		a := sweepPilot(t)
@@ -76,13 +80,13 @@ func TestPilotFollowsOnlyValidManager(t *testing.T) {
 // A manager cannot end the job, have results removed, or extend the lease.
 func TestPowersOfAManager(t *testing.T) {
 	a, now, id := sweepPilot(t), 5*time.Second, jobID("J")
-	mandate := mandateFor(hubH, launcher, 60)
+	mandate := mandateFor(hubH, launcher, sweepProgram, 60)
 	a.Receive(now, hubH.ID, beatOf(hubH, mandate))
 	r := rejoinIn(a.Ready())
 	if want := []wire.HeldTasks{{Tasks: wire.Range{Count: 1}, Attempt: 1}, {Tasks: wire.Range{First: 2, Count: 1}, Attempt: 1}}; !slices.Equal(r.Held, want) {
 		t.Errorf("the pilot holds tasks %v, want %v", r.Held, want)
 	}
-	end := &wire.Closed{Job: id, Epoch: 1, Primary: hubH.ID, Mandate: mandate}
+	end := &wire.Closed{Job: id, Epoch: 1, Primary: hubH.ID}
 	sign(hubH, end, &end.Author)
 	for _, m := range []wire.Message{
 		&wire.Rejoined{Job: id, Life: r.Life, Term: 1, Workers: []wire.Attempt{{Rank: 1, Attempt: 1}}},
@@ -104,8 +108,8 @@ func TestPowersOfAManager(t *testing.T) {
 func TestOnlyLaunchersAppoint(t *testing.T) {
 	for _, from := range []wire.Peer{launcher, evilHub, pilotA} {
 		h := session.join(t, hubH, launcher, evilHub, pilotA, evil)
-		h.Receive(2*time.Second, from.ID, &wire.Appointment{Mandate: *mandateFor(hubH, from, 60), Program: sweepProgram,
-			Lease: time.Minute, Beat: wire.MinBeat, Tasks: 9, Partition: wire.TaskSetOf([]wire.Range{{Count: 9}})})
+		h.Receive(2*time.Second, from.ID, &wire.Appointment{Mandate: *mandateFor(hubH, from, sweepProgram, 60), Program: sweepProgram,
+			Lease: time.Minute, Beat: wire.MinBeat, Place: 1, Tasks: 9, Partition: wire.TaskSetOf([]wire.Range{{Count: 9}})})
 		h.Tick(3 * time.Second)
 		h.Tick(5 * time.Second)
 		for _, pilot := range []wire.Peer{evil, pilotA} {
@@ -114,5 +118,79 @@ func TestOnlyLaunchersAppoint(t *testing.T) {
 				t.Errorf("a hub appointed by a %v grants work to a pilot of site %s: %v, want %v", from.Role, pilot.Site, got, want)
 			}
 		}
+	}
+}
+
+// gangPilot returns a pilot that runs both workers of a gang for a manager of another site.
+func gangPilot(t *testing.T) *core.Node {
+	a := session.join(t, pilotA, hubH, evilHub)
+	ad := beatOf(evilHub, mandateFor(evilHub, launcher, program, 60, pilotA.Site))
+	ad.Open = 2
+	sign(evilHub, ad, &ad.Author)
+	a.Receive(2*time.Second, hubH.ID, ad)
+
+	elsewhere := program
+	elsewhere.Holders = []wire.NodeID{evil.ID}
+	a.Receive(2*time.Second, evilHub.ID, &wire.Grant{Job: jobID("J"), Epoch: 1, Seq: 1, Lease: time.Minute, Size: 2,
+		Workers: []wire.Attempt{{Rank: 0, Attempt: 1}, {Rank: 1, Attempt: 1}}, Program: elsewhere})
+	return a
+}
+
+// A manager of another site supplies no packages, reads no results, and cannot have good results removed.
+func TestPowersAcrossSites(t *testing.T) {
+	a, now, id := gangPilot(t), 2*time.Second, jobID("J")
+	fx := a.Ready()
+	if want := []wire.NodeID{hubH.ID, evilHub.ID}; len(fx.Fetches) != 1 || !slices.Equal(fx.Fetches[0].From, want) {
+		t.Fatalf("the pilot fetches %v, want the inputs from its hub or else from the manager", fx.Fetches)
+	}
+	if want := (core.PrimaryChange{Job: id, Launcher: launcher.ID, Source: hubH.ID}); !slices.Contains(fx.PrimaryChanges, want) {
+		t.Errorf("the executor is told %v, want packages from the site's own hub", fx.PrimaryChanges)
+	}
+
+	a.Fetched(now, id, program.Root, "")
+	key := wire.Key{Job: id, Attempt: 1}
+	a.Exited(now, key, wire.Result{Exit: wire.Exit{Reason: wire.ExitProgram}, Root: wire.Digest{2}, Warnings: []string{"a secret name"}})
+	a.Receive(now, evilHub.ID, &wire.Ack{Job: id, Of: wire.KindReport, Seq: 2})
+	a.Receive(now, evilHub.ID, &wire.Stop{Job: id, Workers: []wire.Attempt{{Attempt: 1}}, Now: true})
+	fx = a.Ready()
+	if len(fx.Discards) > 0 || a.MayRead(id, evilHub.ID) {
+		t.Errorf("the manager had %v discarded, and may read results: %v; want neither", fx.Discards, a.MayRead(id, evilHub.ID))
+	}
+
+	results := 0
+	for _, s := range fx.Sends {
+		if r, ok := s.Msg.(*wire.Report); ok && r.Workers[0].Result != nil {
+			results++
+			if w := r.Workers[0].Result.Warnings; w != nil {
+				t.Errorf("the manager is sent the warnings %q", w)
+			}
+		}
+	}
+	if results != 1 {
+		t.Errorf("the manager is sent %d results, want 1", results)
+	}
+}
+
+// A hub counts the workers that a manager of another site has granted, and has those over the site's limit killed.
+func TestSiteEnforcesItsLimit(t *testing.T) {
+	now, id := 2*time.Second, jobID("J")
+	h := session.join(t, hubH, launcher, pilotA, pilotB)
+	h.Receive(now, launcher.ID, &wire.Appointment{Mandate: *mandateFor(hubH, launcher, program, 60), Program: program,
+		Lease: time.Minute, Beat: time.Second, Place: 2, Gang: &wire.GangTerms{Min: 2}})
+	h.Receive(now, pilotB.ID, &wire.SiteWorkers{Job: id, Workers: 1})
+
+	a := gangPilot(t)
+	a.Fetched(now, id, program.Root, "")
+	pass := func(from, to *core.Node, sender, receiver wire.Peer) {
+		for _, s := range from.Ready().Sends {
+			if s.To == receiver.ID && s.Msg.Kind() == wire.KindSiteWorkers {
+				to.Receive(now, sender.ID, s.Msg)
+			}
+		}
+	}
+	pass(a, h, pilotA, hubH)
+	pass(h, a, hubH, pilotA)
+	if kills := a.Ready().Kills; len(kills) != 1 {
+		t.Errorf("with 3 workers at a site that allows 2, the pilot kills %v, want one worker", kills)
 	}
 }

@@ -2,7 +2,6 @@ package core
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -111,15 +110,19 @@ type Effects struct {
 	// Roles: pilot.
 	Clean bool
 
-	// Appointments make this node a standby manager of a sweep, or end that. A hub caches the files
+	// Appointments make this node a standby manager of a job, or end that. A hub caches the files
 	// that it would have to serve. A pilot is appointed only if it needs no further files, so it
 	// ignores them.
 	// Roles: hub.
 	Appointments []Appointment
 
-	// Takeovers are the sweeps that this node now manages in place of their launcher. The shell logs them.
+	// Takeovers are the jobs that this node now manages in place of their launcher. The shell logs them.
 	// Roles: all.
 	Takeovers []wire.JobID
+
+	// Resignations are the gangs that this node no longer manages. The shell stops serving their rosters.
+	// Roles: all.
+	Resignations []wire.JobID
 
 	// Events are to be reported to the user of this node.
 	// Roles: all.
@@ -259,12 +262,7 @@ func (n *Node) Receive(now time.Duration, from wire.NodeID, m wire.Message) {
 	n.settle(now)
 }
 
-// ErrNoMandate is returned by [Node.Submit] on a pilot or hub that has no valid permission from a launcher
-// to manage the job.
-var ErrNoMandate = errors.New("this node has no mandate from a launcher")
-
-// Submit starts a new job that this node manages. A node that is not a launcher needs a launcher's signed
-// permission in spec.Mandate.
+// Submit starts a new job. Only a launcher may call it.
 func (n *Node) Submit(now time.Duration, spec job.Spec) error {
 	if !n.exit.reason.IsZero() {
 		return fmt.Errorf("submit job %s: the node is leaving: %s", spec.ID.Short(), n.exit.reason)
@@ -276,10 +274,10 @@ func (n *Node) Submit(now time.Duration, spec job.Spec) error {
 	if len(n.jobs.primaries) >= MaxJobs {
 		return fmt.Errorf("submit job %s: the node already manages the maximum of %d jobs", spec.ID.Short(), len(n.jobs.primaries))
 	}
-	if n.overlay.Config.Role != wire.RoleLauncher && !n.slots.hasMandate(now, n.overlay.Config.ID, spec.ID, spec.Mandate) {
-		return fmt.Errorf("submit job %s: %w", spec.ID.Short(), ErrNoMandate)
+	if n.overlay.Config.Role != wire.RoleLauncher {
+		return fmt.Errorf("submit job %s: this node is not a launcher", spec.ID.Short())
 	}
-	if err := n.jobs.lead(now, spec); err != nil {
+	if _, err := n.jobs.lead(now, spec); err != nil {
 		return err
 	}
 	n.jobs.next = now
@@ -288,24 +286,34 @@ func (n *Node) Submit(now time.Duration, spec job.Spec) error {
 	return nil
 }
 
-// lead makes this node the managing node (primary) of a job.
-func (js *jobs) lead(now time.Duration, spec job.Spec) error {
-	p, err := job.NewPrimary(now, spec, job.View{
+// lead makes this node the primary of a job.
+func (js *jobs) lead(now time.Duration, spec job.Spec) (*primary, error) {
+	a := newAppointer(now, js.overlay, &spec)
+	jp, err := job.NewPrimary(now, spec, job.View{
 		Self:     js.overlay.Config.ID,
+		Role:     js.overlay.Config.Role,
 		Order:    js.overlay.Board.NextOrder(),
 		Describe: js.overlay.Describe,
 		Cores:    func(pilot wire.NodeID) int { return js.coresOf(pilot, &spec.Needs) },
 		Place:    js.slots.placeOf,
+		Linked:   func(id wire.NodeID) bool { return js.overlay.Link(id) != nil },
+		Silent:   a.isSilent,
 	})
 	if err != nil {
-		return fmt.Errorf("submit job %s: %w", spec.ID.Short(), err)
+		return nil, fmt.Errorf("submit job %s: %w", spec.ID.Short(), err)
 	}
-	js.primaries = append(js.primaries, &primary{Primary: p, id: spec.ID, mandate: spec.Mandate, appointer: newAppointer(now, &spec, p.Sweep())})
-	return nil
+
+	if a != nil {
+		a.primary = jp
+		a.postpone(now)
+	}
+	p := &primary{Primary: jp, id: spec.ID, appointer: a}
+	js.primaries = append(js.primaries, p)
+	return p, nil
 }
 
 // leads reports whether this node manages a job of its own, as opposed to standing in for a launcher. Such
 // a job extends the node's lease.
 func (js *jobs) leads() bool {
-	return slices.ContainsFunc(js.primaries, func(p *primary) bool { return !p.isManager() })
+	return slices.ContainsFunc(js.primaries, func(p *primary) bool { return !p.IsManager() })
 }

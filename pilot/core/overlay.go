@@ -22,11 +22,15 @@ func (n *Node) connect(now time.Duration, p wire.Peer, routed bool) {
 	if n.exit.done || p.ID == n.overlay.Config.ID || n.overlay.IsExpelled(&p) {
 		return
 	}
+	isNew := n.overlay.Link(p.ID) == nil
 	n.overlay.LinkUp(now, p, routed)
 	for _, j := range n.jobs.primaries {
 		j.NoteContact(now, p.ID)
+		if j.appointer != nil && j.appointer.reached(p) && isNew {
+			j.Resume(now)
+		}
 		j.PilotUp(now, p.ID, n.jobs.jobEffects())
-		// The hub's site may have continued the sweep without this launcher, so announce the job at once.
+		// The hub's site may have continued the job without this launcher, so announce the job at once.
 		if j.appointer != nil && p.Role == wire.RoleHub {
 			j.appointer.postpone(now)
 			j.Advertise(now, n.jobs.jobEffects())
@@ -47,6 +51,9 @@ func (n *Node) connect(now time.Duration, p wire.Peer, routed bool) {
 func (n *Node) LinkDown(now time.Duration, id wire.NodeID) {
 	if n.overlay.Link(id) != nil {
 		n.overlay.LinkDown(now, id)
+		if len(n.jobs.primaries) > 0 {
+			n.jobs.tickSoon(now) // the primary of a gang may have lost its majority
+		}
 		n.settle(now)
 	}
 }
@@ -62,7 +69,14 @@ func (js *jobs) absorbEvents(now time.Duration) {
 			if !ok {
 				continue
 			}
+			for _, o := range js.managerRoles {
+				o.down(down)
+				js.tickSoon(now)
+			}
 			for _, j := range js.primaries {
+				if j.appointer != nil {
+					j.appointer.down(down)
+				}
 				j.PilotsDown(now, down.IDs, down.Reason, js.jobEffects())
 				js.absorbJob(now, j)
 			}

@@ -164,12 +164,6 @@ func (s *stage) command(line string) {
 		if opt["files"] != "" {
 			spec.Program.Root = wire.Digest{1}
 		}
-		if s.peers[arg(0)].Role != wire.RoleLauncher {
-			launcher := newNode(core.Config{Config: member.Config{ID: nodeID("L"), Role: wire.RoleLauncher}}, s.now)
-			if spec.Mandate, err = launcher.Mandate(s.now, s.peers[arg(0)].ID, spec, time.Hour); err != nil {
-				s.t.Fatal(err)
-			}
-		}
 		if err := n.Submit(s.now, spec); err != nil {
 			s.printf("error: %v", err)
 		}

@@ -23,15 +23,16 @@ func (js *jobs) advertise(now time.Duration, p *primary, ad *wire.Advert) {
 	if p.floodAt == 0 {
 		p.floodAt = now + ad.Lease/4
 	}
-	ad.Mandate = p.mandate
-	if p.isManager() {
+	ad.Mandate, ad.Place = p.mandate, p.place
+	if p.IsManager() {
 		ad.Lease = advertBeats * ad.Beat
 	}
 	js.overlay.Sign(ad, &ad.Author)
-	if p.isManager() {
-		js.postAtSite(now, js.overlay.Config.ID, ad)
+	if p.IsManager() && len(p.mandate.Sites) == 1 {
+		js.floodManaged(now, js.overlay.Config.ID, ad)
 		return
 	}
+
 	step := p.search.Next(now, int(ad.Open), js.searchView(p, &ad.Needs))
 	for _, id := range step.Distrusted {
 		js.emit(Misbehaved{Peer: js.overlay.Describe(id), Reason: "the hub reported free slots that its pilots did not claim"})
@@ -62,7 +63,11 @@ func (js *jobs) advertise(now time.Duration, p *primary, ad *wire.Advert) {
 	if step.Flood || ad.Open == 0 && (now >= p.floodAt || ad.Beat > 0) {
 		p.floodAt = now + ad.Lease/4
 		p.Open()
-		js.overlay.Flood(js.overlay.Config.ID, ad)
+		if p.IsManager() {
+			js.floodManaged(now, js.overlay.Config.ID, ad)
+		} else {
+			js.overlay.Flood(js.overlay.Config.ID, ad)
+		}
 	}
 }
 
@@ -70,13 +75,16 @@ func (js *jobs) advertise(now time.Duration, p *primary, ad *wire.Advert) {
 // slots and the link states. A pilot requests them from its hub.
 func (js *jobs) searchView(p *primary, needs *wire.Requirements) flood.View {
 	ss := js.slots
+	usable := func(hub wire.NodeID) bool {
+		return ss.reaches(hub) && (p.mandate == nil || p.mandate.Covers(ss.tables.known.Get(hub).Site))
+	}
 	return flood.View{
 		Tables:      &ss.tables.known,
 		Stale:       js.takesTurns,
 		Needs:       needs,
 		Existing:    p.Places(),
 		Links:       ss.linksOf,
-		Reachable:   ss.reaches,
+		Reachable:   usable,
 		From:        ss.ownPlace(),
 		NeedsTables: !js.overlay.Relaying() && ss.freeHub() != nil,
 	}

@@ -14,12 +14,14 @@ type Stats struct {
 	Overdue time.Duration // longest time for which an offer of slots has outlived its expiry
 	Stray   int           // offers of slots to jobs that are known to have ended
 	Workers int           // workers on this node, including ended ones
-	Jobs    int           // known unfinished jobs, except sweeps that have enough workers under a stand-in for the launcher
+	Jobs    int           // known unfinished jobs, except those for which a manager needs no more workers
 	Leads   int           // jobs that this node manages
 	Leaving bool
 
-	Manages int // sweeps that this node manages in place of their launcher
-	Pilots  int // pilots that this node may submit while it stands in for the launcher
+	Acts    int // jobs that this node manages and for which it may grant workers now; see [job.Primary.Acting]
+	Manages int // jobs that this node manages in place of their launcher
+	Managed int // jobs for which this node has a mandate, and whose primary is a manager of any site
+	Pilots  int // pilots that the mandates allow this node to submit, for those of the jobs that want workers
 
 	member.Stats
 }
@@ -27,11 +29,23 @@ type Stats struct {
 // Stats returns a summary of the node's state.
 func (n *Node) Stats(now time.Duration) Stats {
 	s := Stats{Leads: len(n.jobs.primaries), Leaving: !n.exit.reason.IsZero(), Stats: n.overlay.Stats()}
-	s.Jobs, _ = n.jobs.countOpenJobs()
+	s.Jobs = n.jobs.countOpenJobs().all
 	for _, p := range n.jobs.primaries {
-		if p.isManager() {
+		if p.IsManager() {
 			s.Manages++
-			s.Pilots = max(s.Pilots, int(p.mandate.Pilots))
+		}
+		if p.Acting() && p.Ended() == nil {
+			s.Acts++
+		}
+	}
+	for _, o := range n.jobs.managerRoles {
+		ad := n.overlay.Board.Advert(o.Mandate.Job)
+		if ad == nil || ad.Mandate == nil {
+			continue
+		}
+		s.Managed++
+		if ad.Open > 0 {
+			s.Pilots = max(s.Pilots, int(o.Mandate.Pilots))
 		}
 	}
 	if n.slots.own != nil {

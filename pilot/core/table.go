@@ -31,6 +31,7 @@ const (
 type tables struct {
 	known      flood.Tables
 	seen       flood.Seen
+	managed    flood.Seen                     // the flooded adverts of managers
 	authors    map[wire.NodeID]*member.Bucket // rate limit for the adverts of each node that manages jobs
 	*slotTable                                // nil for a pilot that has never relayed
 

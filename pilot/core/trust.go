@@ -1,44 +1,90 @@
 package core
 
 import (
-	"errors"
-	"fmt"
+	"slices"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/overlay/flood"
+	"github.com/zorilla-grid/zorilla/overlay/member"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
-	"github.com/zorilla-grid/zorilla/pilot/core/job"
 )
 
-// mayGrant returns the reason why this pilot must reject the workers that a node assigns in g, or "" if
-// the node is authorized. m is the launcher's signed permission to manage the job. It came with the node's
-// request for slots, and was verified with that request.
-func (js *jobs) mayGrant(now time.Duration, from wire.NodeID, g *wire.Grant, m *wire.Mandate) string {
+// isLaunchers reports whether the node id has signed a message, and is a launcher.
+func (ss *slots) isLaunchers(now time.Duration, l *member.Link, id wire.NodeID, by *wire.Author, w member.Signable) bool {
+	if !ss.overlay.SignedBy(now, l, id, by, w) {
+		return false
+	}
+	if by.Role != wire.RoleLauncher {
+		ss.overlay.ReportViolation(l, member.ReasonMandate, "node "+id.Short()+" manages a job without a launcher's mandate")
+	}
+	return by.Role == wire.RoleLauncher
+}
+
+// isMandated reports whether a manager's advert was signed by a node of the site that its mandate names.
+func (js *jobs) isMandated(now time.Duration, l *member.Link, ad *wire.Advert) bool {
+	if !js.overlay.SignedBy(now, l, ad.Primary, ad.Author, ad) {
+		return false
+	}
+	if m := ad.Mandate; m.Job != ad.Job || m.Site != ad.Author.Site || !js.isSigned(m) {
+		js.overlay.ReportViolation(l, member.ReasonMandate, "node "+ad.Primary.Short()+" manages a job without a launcher's mandate")
+		return false
+	}
+	return true
+}
+
+// isSigned reports whether a launcher has signed a mandate.
+func (js *jobs) isSigned(m *wire.Mandate) bool {
+	return m.Author != nil && m.Author.Role == wire.RoleLauncher && js.overlay.Config.Verify.Verify(m.Author.Card(m.By), m.AppendSigned(nil))
+}
+
+// mayGrant returns the reason why this pilot must reject the grant g for its claim c, or "" if it is valid. The
+// claim's mandate came with the primary's advert, and was verified with it.
+func (js *jobs) mayGrant(now time.Duration, g *wire.Grant, c *flood.Claim) string {
+	m, site := c.Mandate, js.overlay.Config.Site
 	switch {
-	case js.overlay.RoleOf(from) == wire.RoleLauncher:
+	case js.overlay.RoleOf(c.Primary) == wire.RoleLauncher:
 		return ""
-	case m == nil || m.Node != from || m.Job != g.Job:
+	case m == nil:
 		return "the primary granted work without a launcher's mandate"
-	case m.Until < js.overlay.Date(now):
+	case !js.isValidHere(now, m):
 		return "the primary's mandate has expired"
-	case g.Size > m.Size || g.Workers[len(g.Workers)-1].Rank >= m.Size:
-		return fmt.Sprintf("the primary granted more than the %d workers that its mandate allows", m.Size)
+	case g.Size > m.Size || g.Workers[len(g.Workers)-1].Rank >= m.Size || len(g.Workers) > int(m.At(site).Workers):
+		return "the primary granted more workers than its mandate allows"
 	case g.Program.Sum() != m.Program:
 		return "the primary granted a program that its mandate does not allow"
+	case m.Site != site && slices.ContainsFunc(g.From, func(f wire.From) bool { return !f.Root.IsZero() }):
+		return "the primary, which is at another site, tried to replace input files"
 	}
 	return ""
 }
 
-// MayRead reports whether the node given by the parameter with may fetch files of a job from this node:
-//   - A node that was assigned workers may fetch the job's inputs from the job's managing node.
-//   - The managing node may fetch the output files of this node's workers.
-//   - The hub that will manage a sweep may fetch its inputs from the launcher or from the pilots of its
-//     site.
+// MayRead reports whether the node with may fetch files of a job from this node:
+//   - A node that was granted workers may fetch the job's inputs from the primary.
+//   - The launcher may fetch the results of this node's workers.
+//   - A hub that is a standby manager may fetch the inputs from the launcher, or from the pilots of its site.
+//   - While the launcher is away, the pilots of a site may fetch the inputs from their hub.
 func (n *Node) MayRead(id wire.JobID, with wire.NodeID) bool {
-	if p := n.jobs.primary(id); p != nil && (p.Granted(with) || p.appointer.appointed(n.overlay.Describe(with))) {
+	js := &n.jobs
+	if p := js.primary(id); p != nil && (p.Granted(with) || p.appointer.appointed(n.overlay.Describe(with))) {
 		return true
 	}
-	c := n.jobs.hostedJob(id)
-	return c != nil && (c.MayRead(with) || c.IsSweep() && with == n.jobs.resultsHub())
+
+	ad := n.overlay.Board.Advert(id)
+	isManaged := ad != nil && ad.Mandate != nil && js.managerRole(id) != nil
+	if isManaged && n.overlay.Config.Role == wire.RoleHub && js.siteOf(with) == n.overlay.Config.Site {
+		return true
+	}
+
+	c := js.hostedJob(id)
+	return c != nil && (c.MayRead(with) || with == js.resultsHub() && (c.IsSweep() || ad != nil && ad.Beat > 0))
+}
+
+// LauncherOf returns the launcher of a job that has work or results on this node, or else zero.
+func (n *Node) LauncherOf(id wire.JobID) (launcher wire.NodeID) {
+	if c := n.jobs.hostedJob(id); c != nil {
+		launcher = c.Launcher()
+	}
+	return launcher
 }
 
 // IsLauncherOf reports whether node is the launcher of a job that has work on this pilot.
@@ -59,20 +105,4 @@ func (n *Node) LocalKey(key wire.Key) wire.Key {
 		return c.LocalKey(key)
 	}
 	return key
-}
-
-// Mandate returns this launcher's signed permission for another node, given by the parameter to, to manage
-// a job. The permission is valid for the duration last, and at most for [wire.MaxTime]. The other node
-// submits the job with the permission in Spec.Mandate.
-func (n *Node) Mandate(now time.Duration, to wire.NodeID, spec job.Spec, last time.Duration) (*wire.Mandate, error) {
-	if n.overlay.Config.Role != wire.RoleLauncher {
-		return nil, errors.New("only a launcher can authorize another node to manage a job")
-	}
-	spec, err := spec.Complete()
-	if err != nil {
-		return nil, err
-	}
-	m := &wire.Mandate{Node: to, Job: spec.ID, Program: spec.Program.Sum(), Size: uint32(spec.Want), Until: n.overlay.Date(now + min(last, wire.MaxTime)), By: n.overlay.Config.ID}
-	n.overlay.Sign(m, &m.Author)
-	return m, nil
 }

@@ -75,6 +75,9 @@ func signed(ad *wire.Advert) *wire.Advert {
 // advertOf returns an advert signed by p.
 func advertOf(p wire.Peer, id string, m *wire.Mandate) *wire.Advert {
 	ad := &wire.Advert{Job: jobID(id), Epoch: 1, Seq: 1, Primary: p.ID, Open: 1, Lease: time.Minute, Mandate: m}
+	if m != nil {
+		ad.Place, ad.Beat = 1, time.Second
+	}
 	sign(p, ad, &ad.Author)
 	return ad
 }
@@ -93,13 +96,13 @@ func claims(fx core.Effects) (to []wire.NodeID) {
 // other node claims about itself has no effect.
 func TestOnlyLaunchersLead(t *testing.T) {
 	now := 2 * time.Second
-	l := session.join(t, launcher)
-	spec := job.Spec{ID: jobID("J"), Want: 2, Program: program}
-	good, err := l.Mandate(now, evil.ID, spec, time.Minute)
-	if err != nil {
-		t.Fatal(err)
+	good := mandateFor(evil, launcher, program, 60, pilotA.Site)
+	altered := func(f func(m *wire.Mandate)) *wire.Mandate {
+		m := *good
+		m.Sites = slices.Clone(m.Sites)
+		f(&m)
+		return &m
 	}
-	altered := func(f func(m *wire.Mandate)) *wire.Mandate { m := *good; f(&m); return &m }
 	own := altered(func(m *wire.Mandate) { m.By = evil.ID })
 	sign(evil, own, &own.Author)
 	posing := advertOf(evil, "J", nil)
@@ -116,9 +119,8 @@ func TestOnlyLaunchersLead(t *testing.T) {
 		"hub":                            {advertOf(evilHub, "J", nil), false},
 		"pilot with a mandate":           {advertOf(evil, "J", good), true},
 		"mandate for another job":        {advertOf(evil, "K", good), false},
-		"mandate for another node":       {advertOf(evilHub, "J", good), false},
-		"mandate with a forged end":      {advertOf(evil, "J", altered(func(m *wire.Mandate) { m.Until++ })), false},
-		"expired mandate":                {advertOf(evil, "J", altered(func(m *wire.Mandate) { m.Until = 1 })), false},
+		"mandate for another site":       {advertOf(pilotB, "J", good), false},
+		"mandate with a forged end":      {advertOf(evil, "J", altered(func(m *wire.Mandate) { m.Sites[0].Until++ })), false},
 		"self-signed mandate":            {advertOf(evil, "J", own), false},
 		"unsigned mandate":               {advertOf(evil, "J", altered(func(m *wire.Mandate) { m.Author = nil })), false},
 		"pilot that poses as a launcher": {posing, false},
@@ -133,21 +135,17 @@ func TestOnlyLaunchersLead(t *testing.T) {
 			}
 		})
 	}
-	if err := session.join(t, pilotA, hubH).Submit(now, spec); !errors.Is(err, core.ErrNoMandate) {
-		t.Errorf("Submit without a mandate returned %v, want ErrNoMandate", err)
-	}
-	if _, err := session.join(t, evil).Mandate(now, evil.ID, spec, time.Minute); err == nil {
-		t.Error("a pilot could issue a mandate to itself")
+	if err := session.join(t, pilotA, hubH).Submit(now, job.Spec{ID: jobID("J"), Want: 2, Program: program}); err == nil {
+		t.Error("a pilot could submit a job")
 	}
 }
 
-// The holder of a mandate can grant only the program and the number of workers that the mandate names.
+// The holder of a mandate can grant only the program, the inputs and the number of workers that the mandate names.
 func TestGrantsAreBound(t *testing.T) {
 	now := 2 * time.Second
-	mandate, err := session.join(t, launcher).Mandate(now, evil.ID, job.Spec{ID: jobID("J"), Want: 2, Program: program}, time.Minute)
-	if err != nil {
-		t.Fatal(err)
-	}
+	mandate := mandateFor(evil, launcher, program, 60, pilotA.Site)
+	otherFiles := program
+	otherFiles.Root = wire.Digest{2}
 	shell := program
 	shell.Argv = []string{"/bin/sh", "-c", "id"}
 	infected := program
@@ -160,6 +158,8 @@ func TestGrantsAreBound(t *testing.T) {
 		"as in the mandate":   {evil, wire.Grant{Size: 2, Program: program}, true},
 		"another command":     {evil, wire.Grant{Size: 2, Program: shell}, false},
 		"another environment": {evil, wire.Grant{Size: 2, Program: infected}, false},
+		"other inputs":        {evil, wire.Grant{Size: 2, Program: otherFiles}, false},
+		"saved files":         {evil, wire.Grant{Size: 2, Program: program, From: []wire.From{{Root: wire.Digest{2}}}}, false},
 		"larger job":          {evil, wire.Grant{Size: 3, Program: program}, false},
 		"rank out of range":   {evil, wire.Grant{Size: 2, Program: program, Workers: []wire.Attempt{{Rank: 2, Attempt: 1}}}, false},
 		"another member":      {pilotB, wire.Grant{Size: 2, Program: program}, false},

@@ -26,6 +26,8 @@ type hostedJob struct {
 	*job.Pilot
 	id wire.JobID
 
+	reportedWorkers int // see [jobs.reportWorkers]
+
 	membership *membership.Replica // this pilot's copy of the job's membership state; nil until a worker here uses it
 }
 
@@ -52,6 +54,8 @@ func (js *jobs) receiveWork(now time.Duration, from wire.NodeID, m wire.Message)
 		if c := js.hostedJob(m.Job); c != nil && c.Obeys(from) {
 			c.NoteContact(now)
 			c.Stop(now, m, js.jobEffects())
+			js.workedAt = now
+			js.reportWorkers(c)
 			js.absorb(now)
 			break
 		}
@@ -88,6 +92,7 @@ func (js *jobs) receiveWork(now time.Duration, from wire.NodeID, m wire.Message)
 		if c := js.hostedJob(m.Job); c != nil && c.Primary() == from {
 			c.NoteContact(now)
 			c.Ack(now, m.Seq, js.jobEffects())
+			js.releaseIfIdle(now, c)
 			js.absorb(now)
 		}
 	default:
@@ -96,11 +101,11 @@ func (js *jobs) receiveWork(now time.Duration, from wire.NodeID, m wire.Message)
 	return true
 }
 
-// ignores reports whether a sweep continues on this pilot but is not managed by node. The pilot must not
-// report to node that it has no work of the job, because node would then run the tasks again.
+// ignores reports whether a job continues on this pilot, but under another primary than node. The pilot must not
+// report to node that it has no work of the job, because node would then run that work again.
 func (js *jobs) ignores(id wire.JobID, node wire.NodeID) bool {
 	c := js.hostedJob(id)
-	return c != nil && c.IsSweep() && !c.Obeys(node)
+	return c != nil && !c.Closing() && !c.Obeys(node)
 }
 
 func (js *jobs) hold(now time.Duration, from wire.NodeID, m *wire.Hold) {
@@ -125,7 +130,7 @@ func (js *jobs) grant(now time.Duration, from wire.NodeID, m *wire.Grant) {
 	}
 	c := js.slots.claimOf(from, m.Job, m.Seq)
 	if c != nil {
-		if why := js.mayGrant(now, from, m, c.Mandate); why != "" {
+		if why := js.mayGrant(now, m, c); why != "" {
 			if l := js.overlay.Link(from); l != nil {
 				js.overlay.ReportViolation(l, member.ReasonMandate, why)
 			}
@@ -149,8 +154,8 @@ func (js *jobs) grant(now time.Duration, from wire.NodeID, m *wire.Grant) {
 		w = &hostedJob{Pilot: job.NewPilot(now, from, m), id: m.Job}
 		w.SetLease(js.workerLease(m.Lease))
 		w.SetSpan(js.slots.span)
-		if c.Mandate.ForSite() {
-			w.SetManager(js.leader(from, c.Order, c.Mandate), js.jobEffects())
+		if c.Mandate != nil {
+			w.SetManager(js.leader(from, c.Order, c.Place, c.Mandate), js.jobEffects())
 		}
 		js.hosted = append(js.hosted, w)
 	}
@@ -159,6 +164,7 @@ func (js *jobs) grant(now time.Duration, from wire.NodeID, m *wire.Grant) {
 		js.overlay.ExtendLease(now)
 	}
 	w.Grant(now, m, slots, js.jobEffects())
+	js.reportWorkers(w)
 	js.absorb(now)
 	js.slots.retry(m.Job)
 }
@@ -210,13 +216,13 @@ func (js *jobs) renew(now time.Duration, from wire.NodeID, m *wire.Renew) {
 // closeJob ends the workers of a job that is over, and releases the slots offered to it.
 func (js *jobs) closeJob(now time.Duration, id wire.JobID, primary wire.NodeID) {
 	js.endManagerRole(id)
-	if ad := js.overlay.Board.Advert(id); ad != nil && ad.Mandate.ForSite() {
+	if ad := js.overlay.Board.Advert(id); ad != nil && ad.Mandate != nil {
 		js.overlay.Board.Withdraw(id, ad.Primary)
 	}
 	js.slots.interests = slices.DeleteFunc(js.slots.interests, func(s *interest) bool { return s.job == id })
 	if js.slots.own != nil {
 		for _, c := range slices.Clone(js.slots.own.Claims()) {
-			if c.Job == id && (c.Primary == primary || c.Mandate.ForSite()) {
+			if c.Job == id && (c.Primary == primary || c.Mandate != nil) {
 				js.slots.own.Drop(c)
 				js.slots.retry(id)
 			}
@@ -254,6 +260,7 @@ func (n *Node) Exited(now time.Duration, key wire.Key, r wire.Result) {
 	r.Exit.Why, r.Warnings = r.Exit.Why.Clip(wire.MaxReason), clipAll(r.Warnings)
 	if c := n.jobs.hostedJob(key.Job); c != nil {
 		c.Exited(now, key, r, n.jobs.jobEffects())
+		n.jobs.reportWorkers(c)
 		n.jobs.absorb(now)
 	}
 	n.settle(now)
@@ -305,10 +312,16 @@ func (js *jobs) tickHosted(now time.Duration) {
 	}
 	for _, c := range slices.Clone(js.hosted) {
 		c.Tick(now, js.jobEffects())
-		if js.overlay.Config.Job != "" {
-			c.ReleaseIfIdle(now, js.resultsHub(), js.jobEffects())
-		}
+		js.releaseIfIdle(now, c)
+		js.reportWorkers(c)
 		js.absorb(now)
+	}
+}
+
+// releaseIfIdle lets a pilot in a batch job give up a job for which a manager has no more work.
+func (js *jobs) releaseIfIdle(now time.Duration, c *hostedJob) {
+	if js.overlay.Config.Job != "" {
+		c.ReleaseIfIdle(now, js.resultsHub(), js.jobEffects())
 	}
 }
 

@@ -234,3 +234,18 @@ func (k *killer) pids() []int {
 	}
 	return process.Family(p.PID())
 }
+
+// primaryOf returns the latest change of a job's primary, and false if there was none. It is safe for concurrent use.
+func (x *Executor) primaryOf(job wire.JobID) (core.PrimaryChange, bool) {
+	v, changed := x.primaries.Load(job)
+	current, _ := v.(core.PrimaryChange)
+	return current, changed
+}
+
+// primary returns the nodes to which the attempt sends its requests and its output now.
+func (t *attempt) primary() core.PrimaryChange {
+	if current, changed := t.x.primaryOf(t.start.Key.Job); changed {
+		return current
+	}
+	return core.PrimaryChange{Job: t.start.Key.Job, Launcher: t.start.Primary, Source: t.start.Primary}
+}

@@ -109,6 +109,8 @@ type Executor struct {
 	// pilot supplied Apptainer.
 	apptainerConfig atomic.Pointer[string]
 
+	primaries sync.Map // from wire.JobID to its latest core.PrimaryChange
+
 	attempts   map[wire.Key]*attempt
 	tasks      map[wire.JobID]*tasks
 	siteInputs map[wire.JobID][]*siteInput
@@ -242,11 +244,15 @@ func (x *Executor) applyToJobs(ctx context.Context, fx core.Effects) {
 		x.Agent.Go(func() { x.fetch(f, fetch) })
 	}
 	for _, l := range fx.PrimaryChanges {
-		x.tasksOf(ctx, l.Job).primary.Store(&l)
+		x.primaries.Store(l.Job, l)
 		x.reversePorts.Move(l.Job, l.Launcher)
 	}
 	for _, h := range fx.TaskBatches {
-		x.tasksOf(ctx, h.Job).applyBatch(h, x.files.holders(h.Job))
+		holders := x.files.holders(h.Job)
+		if current, changed := x.primaryOf(h.Job); changed {
+			holders = []wire.NodeID{current.Source}
+		}
+		x.tasksOf(ctx, h.Job).applyBatch(h, holders)
 	}
 	for _, s := range fx.Quotas {
 		x.tasksOf(ctx, s.Job).setQuota(s.Workers)
@@ -283,6 +289,7 @@ func (x *Executor) applyToJobs(ctx context.Context, fx core.Effects) {
 	}
 	for _, id := range fx.DroppedJobs {
 		x.membership.Drop(id)
+		x.primaries.Delete(id)
 		x.dropTasks(id)
 		x.reversePorts.Drop(id)
 		x.dropSiteInputs(id)

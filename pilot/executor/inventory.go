@@ -17,7 +17,7 @@ const inventoryTimeout = 15 * time.Second
 // job has done so. It sends nothing while a hub manages the job. The caller must hold i.lock.
 func (t *attempt) reportLayers(i *installation) {
 	current := t.primary()
-	if i.reported == nil && len(i.places) > 0 && current.Primary == current.Launcher {
+	if i.reported == nil && len(i.places) > 0 && !current.Managed() {
 		done := make(chan struct{})
 		i.reported = done
 		layers := append([]layer{{report: i.imageReport}}, i.layers...)

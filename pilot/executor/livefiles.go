@@ -81,7 +81,7 @@ func (l *launch) newFollower(ctx context.Context, rank, attempt uint32) (err err
 		Processes:  t.killer.pids,
 		Launcher: func() (wire.NodeID, bool) {
 			current := t.primary()
-			return current.Launcher, current.Primary != current.Launcher
+			return current.Launcher, current.Managed()
 		},
 	})
 	return err

@@ -220,7 +220,7 @@ func reportEmulation(ctx context.Context, l *launch, noKVM error) {
 	text := hint.Add("the virtual machine runs under software emulation, which is many times slower, because KVM does not work: "+noKVM.Error(),
 		"use a host on which you may open /dev/kvm, or use a container image")
 	r := inventory.Report{Job: t.start.Key.Job, Layer: l.program.Packages[0].Name, Platform: install.Platform(), Emulated: wire.Text(text)}
-	if current := t.primary(); current.Primary != current.Launcher || t.x.installs.report(t, ctx, r, nil) != nil {
+	if t.primary().Managed() || t.x.installs.report(t, ctx, r, nil) != nil {
 		l.warn(text)
 	}
 }

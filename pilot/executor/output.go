@@ -36,7 +36,7 @@ func (t *attempt) streamOutput(fd uint8, pipe *os.File) *output {
 	t.x.running.Go(func() {
 		defer close(o.done)
 		err := o.spool.Run(t.ctx, func(ctx context.Context) (staging.Stream, error) {
-			return t.x.Agent.OpenStream(ctx, t.start.Primary, wire.StreamOutput)
+			return t.x.Agent.OpenStream(ctx, t.primary().Launcher, wire.StreamOutput)
 		})
 		if err != nil && t.ctx.Err() == nil && !errors.Is(err, staging.ErrSuperseded) {
 			t.log.Warn("cannot send worker output to the launcher", "fd", fd, "error", err)

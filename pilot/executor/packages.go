@@ -213,10 +213,10 @@ func (t installer) packages(ctx context.Context) ([]layer, error) {
 // installOnce calls install, unless an installation for the job has failed under its current managing node. The
 // text doing describes the step in errors. The caller must hold i.lock.
 func (t *attempt) installOnce(ctx context.Context, i *installation, doing string, install func() error) error {
-	if i.err != nil && i.primary == t.primary().Primary {
+	if i.err != nil && i.primary == t.primary().Source {
 		return i.err
 	}
-	i.primary, i.err = t.primary().Primary, nil
+	i.primary, i.err = t.primary().Source, nil
 	err := install()
 	if err == nil {
 		return nil
@@ -316,10 +316,10 @@ func (t installer) installSet(ctx context.Context, place *install.Place, want *w
 		return err
 	}
 	current, swarm := t.primary(), t.start.Program.Swarm
-	if current.Primary != current.Launcher { // only a launcher can coordinate a peer-to-peer download
+	if current.Managed() { // only a launcher can coordinate a peer-to-peer download
 		swarm = 0
 	}
-	fetch := t.x.files.expect(t.x.Agent.Context(), core.Fetch{Job: want.Job, Root: set.Root, Times: set.Times, From: []wire.NodeID{current.Primary}, Swarm: swarm})
+	fetch := t.x.files.expect(t.x.Agent.Context(), core.Fetch{Job: want.Job, Root: set.Root, Times: set.Times, From: []wire.NodeID{current.Source}, Swarm: swarm})
 	if err := fetch(); err != nil {
 		return err
 	}
@@ -409,7 +409,11 @@ func (t *attempt) askForPackages(ctx context.Context, want *wire.PackagesWanted)
 // replies with Wait set.
 func (t *attempt) askForSet(ctx context.Context, kind wire.StreamKind, request any) (staging.Name, error) {
 	var none staging.Name
-	s, err := transport.Send(ctx, t.x.Agent, t.primary().Primary, kind, request)
+	if t.primary().Source.IsZero() {
+		return none, errors.New("the launcher is away, and no other node of this site has the files")
+	}
+
+	s, err := transport.Send(ctx, t.x.Agent, t.primary().Source, kind, request)
 	if err != nil {
 		return none, err
 	}

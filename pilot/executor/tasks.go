@@ -7,7 +7,6 @@ import (
 	"os"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -23,7 +22,6 @@ type tasks struct {
 	running runningTasks
 	ctx     context.Context // context for all work on these tasks
 	cancel  context.CancelFunc
-	primary atomic.Pointer[core.PrimaryChange] // the sweep's current managing node and launcher; nil while the first launcher manages the sweep
 
 	mu      sync.Mutex
 	waiting []waitingTasks // the queued tasks, in the order in which they are to run
@@ -61,24 +59,11 @@ func (x *Executor) tasksOf(ctx context.Context, job wire.JobID) *tasks {
 	return s
 }
 
-// primary returns the node that currently manages the attempt's job, and the job's launcher.
-func (t *attempt) primary() core.PrimaryChange {
-	if t.tasks != nil {
-		if l := t.tasks.primary.Load(); l != nil {
-			return *l
-		}
-	}
-	return core.PrimaryChange{Job: t.start.Key.Job, Primary: t.start.Primary, Launcher: t.start.Primary}
-}
-
 // applyBatch queues a batch or, for a recall, removes its tasks that have not started. holders are the nodes
 // that have the job's files.
 func (s *tasks) applyBatch(h core.TaskBatch, holders []wire.NodeID) {
 	var inputs *taskInputs
 	if !h.Batch.Root.IsZero() {
-		if l := s.primary.Load(); l != nil {
-			holders = []wire.NodeID{l.Primary}
-		}
 		inputs = s.fetchInputs(&h.Batch, holders)
 	}
 	s.mu.Lock()

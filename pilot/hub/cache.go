@@ -56,6 +56,13 @@ type taskBlock struct {
 
 func (s *sweepCache) launcher() wire.NodeID { return s.appointment.Load().Mandate.By }
 
+func (s *sweepCache) wakeUp() {
+	select {
+	case s.wake <- struct{}{}:
+	default:
+	}
+}
+
 // run keeps the cache up to date until ctx ends, and then removes it.
 func (s *sweepCache) run(ctx context.Context) {
 	defer s.remove()
@@ -71,7 +78,7 @@ func (s *sweepCache) run(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
-		if time.Now().Before(retryAt) {
+		if time.Now().Before(retryAt) || s.appointment.Load().Later {
 			continue
 		}
 		now := state{launcher: s.launcher()}

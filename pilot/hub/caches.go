@@ -44,7 +44,15 @@ func (m *caches) of(job wire.JobID) *sweepCache {
 
 // growOrdered records that the hub has the launcher's instructions for submitting pilots, and so can
 // replace pilots.
-func (m *caches) growOrdered() { m.ordered.Store(true) }
+func (m *caches) growOrdered() {
+	m.ordered.Store(true)
+
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, s := range m.jobs {
+		s.wakeUp()
+	}
+}
 
 // anyComplete reports whether a new pilot would find all files of at least one sweep here.
 func (m *caches) anyComplete() bool {
@@ -97,10 +105,7 @@ func (m *caches) appoint(ctx context.Context, o core.Appointment) {
 		m.agent.Go(func() { s.run(ctx) })
 	}
 	s.appointment.Store(o.Appointment)
-	select {
-	case s.wake <- struct{}{}:
-	default:
-	}
+	s.wakeUp()
 }
 
 // servePackages answers a pilot's request for the file set with a job's packages, as the launcher would.

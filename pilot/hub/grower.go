@@ -100,7 +100,7 @@ func (g *grower) view(ctx context.Context) (*grow.View, error) {
 		v.Now = now
 		v.Quiet = n.LauncherQuiet(now)
 		v.Work = stats.Jobs > 0
-		v.Manages = stats.Manages > 0
+		v.Manages = stats.Managed > 0
 		if g.caches.anyComplete() {
 			v.Mandated = stats.Pilots
 		}

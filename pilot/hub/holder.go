@@ -170,7 +170,11 @@ func (k *holder) add(j *heldJob, id wire.BundleID, output *heldOutput, h *wire.H
 	k.workers++
 
 	open := func(ctx context.Context) (staging.Stream, error) {
-		return k.agent.OpenStream(ctx, h.Primary, wire.StreamOutput)
+		launcher := make(chan wire.NodeID, 1) // another launcher may have taken over
+		if err := k.agent.Call(ctx, func(_ time.Duration, n *core.Node) { launcher <- n.LauncherOf(h.Job) }); err != nil {
+			return nil, err
+		}
+		return k.agent.OpenStream(ctx, <-launcher, wire.StreamOutput)
 	}
 	k.start(j, func() {
 		output.deliver(ctx, j.delivering, open, k.log)

@@ -53,10 +53,11 @@ func (w *world) checkStart(n *node, s core.Start) {
 	if n.bundles[key.Bundle()] {
 		w.violate("%s has two workers %d.%d", n.spot.name(), key.Rank, key.Attempt)
 	}
-	if j.spec.Managers != nil { // skip the remaining checks: each node that manages part of the job assigns its own ranks
+	a := wire.Attempt{Rank: key.Rank, Attempt: key.Attempt}
+	if j.spec.Managers != nil { // skip the remaining checks: two primaries may choose the same number
+		j.started[a] = n.id
 		return
 	}
-	a := wire.Attempt{Rank: key.Rank, Attempt: key.Attempt}
 	if at, ok := j.started[a]; ok {
 		w.violate("job %s: worker %d.%d is started on %s and on %s", key.Job.Short(), a.Rank, a.Attempt, at.Short(), n.id.Short())
 	}

@@ -46,7 +46,7 @@ func (w *world) fault() {
 			w.slow(s, k.Between(5*time.Second, 60*time.Second))
 		}
 	case 6: // a pilot's wall time ends
-		if s := w.anyPilot(); s != nil && w.leads(s.node) == nil {
+		if s := w.anyPilot(); s != nil {
 			w.logf("%s drains", s.name())
 			w.input(s.node, func(n *node) {
 				n.core.Drain(w.local(n), wire.Reason{Code: wire.ReasonWalltime}, k.Between(0, 10*time.Second))
@@ -67,7 +67,7 @@ func (w *world) fault() {
 		machines := k.Chance(0.5)
 		left := 2 + k.Rand().IntN(10)
 		for _, n := range w.pilots() {
-			if n.spot.site == at && left > 0 && w.leads(n) == nil {
+			if n.spot.site == at && left > 0 {
 				left--
 				w.crash(n, machines)
 				k.After(k.Between(2*time.Second, 60*time.Second), func() { w.boot(n.spot) })
@@ -105,6 +105,12 @@ func (w *world) cutSpot(s *spot, d time.Duration) {
 	s.cut, s.trouble = true, w.k.Now()
 	w.recheck()
 	w.k.After(d, func() { s.cut, s.trouble = false, w.k.Now() })
+}
+
+// sleep suspends the launcher's machine for the duration d.
+func (w *world) sleep(d time.Duration) {
+	w.cutSpot(w.spots[0], d)
+	w.spots[0].paused = w.k.Now() + d
 }
 
 // partition splits the network for the duration d, so that a site reaches only the sites in the same
@@ -163,16 +169,6 @@ func (w *world) anyPilot() *spot {
 	for range 20 {
 		if s := w.spots[1+w.hubs+w.k.Rand().IntN(len(w.spots)-1-w.hubs)]; s.node != nil && s.node.alive {
 			return s
-		}
-	}
-	return nil
-}
-
-// leads returns the unfinished job that node n manages, or nil.
-func (w *world) leads(n *node) *jobState {
-	for _, j := range w.jobs {
-		if j.primary == n && !j.ended && j.submitted > 0 {
-			return j
 		}
 	}
 	return nil

@@ -23,8 +23,9 @@ type GangConfig struct {
 
 	// Age is the time from the launcher's start to the submission, at least [MinGangAge]. 0 means that minimum.
 	Age time.Duration
-	// Primary is the role of the node that searches for the slots. 0 means the launcher.
-	Primary wire.Role
+	// Away suspends the launcher after the submission, and only then starts the pilots. A hub then takes over, and
+	// searches for the slots.
+	Away bool
 	// NoCoordinates makes the network erase the coordinates from the tables of free slots on their way to the
 	// primary. The primary then knows only the distances that hubs have measured.
 	NoCoordinates bool
@@ -42,11 +43,12 @@ const MinGangAge = 5 * time.Second
 
 // Times of a gang experiment.
 const (
-	hubsStart   = time.Second      // the hubs start within this time after the launcher
-	pilotsStart = 2 * time.Second  // the pilots start within this time after each other
-	gangSettle  = 15 * time.Second // in an older session, the pilots start this long before the submission
-	gangLimit   = 5 * time.Minute
-	gangAfter   = 5 * time.Second // messages are counted this long after the last grant
+	hubsStart     = time.Second      // the hubs start within this time after the launcher
+	pilotsStart   = 2 * time.Second  // the pilots start within this time after each other
+	gangSettle    = 15 * time.Second // in an older session, the pilots start this long before the submission
+	gangAppointed = 2 * time.Second  // the hubs have their mandates this long after the submission
+	gangLimit     = 5 * time.Minute
+	gangAfter     = 5 * time.Second // messages are counted this long after the last grant
 )
 
 // Gang is the result of a gang experiment.
@@ -84,6 +86,8 @@ func (c *GangConfig) validate() error {
 		return fmt.Errorf("invalid number of nodes %d: want 1 to %d", c.Nodes, MaxNodes/2)
 	case c.Sites < 1 || c.Sites > c.Nodes || c.Sites > maxGangSites:
 		return fmt.Errorf("invalid number of sites %d for %d nodes: want at least one node per site, and at most %d sites", c.Sites, c.Nodes, maxGangSites)
+	case c.Away && c.Sites > wire.MaxMandateSites:
+		return fmt.Errorf("cannot leave a gang to %d sites: a mandate lists at most %d", c.Sites, wire.MaxMandateSites)
 	case c.RTT != nil && c.Sites > len(c.RTT):
 		return fmt.Errorf("cannot place %d sites on a matrix of %d locations", c.Sites, len(c.RTT))
 	case c.Free < 0 || c.Free > c.Nodes:
@@ -103,10 +107,9 @@ func RunGang(cfg GangConfig) (Gang, error) {
 		return Gang{}, err
 	}
 	w := gangWorld(worldConfig{Seed: cfg.Seed, Log: cfg.Log}, cfg.Nodes, cfg.Sites, cfg.RTT)
-	primary := w.firstSpot(cmp.Or(cfg.Primary, wire.RoleLauncher))
 	if cfg.NoCoordinates {
 		w.tamper = func(to *node, m wire.Message) wire.Message {
-			if to.spot != primary {
+			if to.spot.role != wire.RoleLauncher && !cfg.Away {
 				return m
 			}
 			return w.withoutCoordinates(m)
@@ -119,14 +122,26 @@ func RunGang(cfg GangConfig) (Gang, error) {
 	for _, i := range w.k.Rand().Perm(cfg.Nodes)[:cfg.Free] {
 		idle[w.spots[1+w.hubs+i]] = true
 	}
-	w.bootPilots(func(s *spot) bool { return !idle[s] })
+	bootPilots := func() { w.bootPilots(func(s *spot) bool { return !idle[s] }) }
+	if !cfg.Away {
+		bootPilots()
+	}
 	w.k.Run(cfg.Age)
 
 	g := Gang{Nodes: cfg.Nodes, Sites: cfg.Sites, Free: cfg.Free, Want: cfg.Want, Seed: cfg.Seed, Age: cfg.Age.Seconds(), Kinds: make(map[string]int)}
 	spec := gangSpec(w.world, cfg.Want)
 	w.onSend = func(n, _ *node, m wire.Message) { g.count(n.id, m, spec.ID) }
 	w.cfg.Trace = cfg.Trace
-	j := w.submit(primary.node, spec, time.Hour)
+	if cfg.Away {
+		spec.Managers = func(string) job.Terms { return job.Terms{Lease: time.Hour, Queue: true} }
+	}
+	j := w.submit(spec, time.Hour)
+	if cfg.Away {
+		w.k.Run(w.k.Now() + gangAppointed)
+		w.sleep(time.Hour)
+		bootPilots()
+	}
+
 	for end := w.k.Now() + gangLimit; w.k.Now() < end && len(j.granted) < cfg.Want; {
 		w.k.Run(w.k.Now() + time.Second)
 	}
@@ -202,11 +217,6 @@ func (w *gangs) bootHubs() {
 	for _, s := range w.spots[1 : 1+w.hubs] {
 		w.k.After(w.k.Between(0, hubsStart), func() { w.boot(s) })
 	}
-}
-
-// firstSpot returns the first machine with the given role.
-func (w *gangs) firstSpot(role wire.Role) *spot {
-	return w.spots[slices.IndexFunc(w.spots, func(s *spot) bool { return s.role == role })]
 }
 
 // withoutCoordinates returns m as it would be if hubs had no coordinates in their tables of free slots.

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/backends/testbed/long"
-	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/sim"
 )
 
@@ -51,15 +50,15 @@ func meanRatio(t *testing.T, cfg sim.GangConfig) float64 {
 	return sum / float64(seeds)
 }
 
-// Five seconds into a session of eight sites, every role of primary knows the measured distances between
+// Five seconds into a session of eight sites, the launcher or a hub knows the measured distances between
 // them, and needs no coordinates.
 func TestNearAtEightSites(t *testing.T) {
 	t.Parallel()
-	for _, role := range []wire.Role{wire.RoleLauncher, wire.RoleHub, wire.RolePilot} {
+	for _, away := range []bool{false, true} {
 		for _, without := range []bool{false, true} {
-			cfg := sim.GangConfig{Nodes: 64, Sites: 8, Free: 32, Want: 12, Age: 5 * time.Second, Primary: role, NoCoordinates: without}
+			cfg := sim.GangConfig{Nodes: 64, Sites: 8, Free: 32, Want: 12, Age: 5 * time.Second, Away: away, NoCoordinates: without}
 			if ratio := meanRatio(t, cfg); ratio > 1.2 {
-				t.Errorf("%v as primary, without coordinates %v: %.2f times the best, want at most 1.2", role, without, ratio)
+				t.Errorf("launcher away %v, without coordinates %v: %.2f times the best, want at most 1.2", away, without, ratio)
 			}
 		}
 	}

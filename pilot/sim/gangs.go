@@ -37,8 +37,8 @@ type Gangs struct {
 	Digest     string   `json:"digest"`
 }
 
-// RunGangs simulates many parallel jobs on complete nodes. The launcher and randomly chosen pilots each
-// submit one job, all within one second. The ideal makespan is that of a scheduler with full knowledge and
+// RunGangs simulates many parallel jobs on complete nodes. The launcher submits them
+// all within one second. The ideal makespan is that of a scheduler with full knowledge and
 // no overhead. Such a scheduler runs as many jobs at once as the slots allow, in rounds that each last as
 // long as a worker runs.
 func RunGangs(cfg GangsConfig) (Gangs, error) {
@@ -64,12 +64,8 @@ func RunGangs(cfg GangsConfig) (Gangs, error) {
 
 	first := w.k.Now()
 	w.cfg.Trace = cfg.Trace
-	nodes := []*node{w.launcher()}
-	for _, i := range w.k.Rand().Perm(cfg.Nodes)[:cfg.Jobs-1] {
-		nodes = append(nodes, w.spots[1+w.hubs+i].node)
-	}
-	for _, n := range nodes {
-		w.k.After(w.k.Between(0, time.Second), func() { w.submit(n, gangSpec(w.world, cfg.Want), cfg.Runs) })
+	for range cfg.Jobs {
+		w.k.After(w.k.Between(0, time.Second), func() { w.submit(gangSpec(w.world, cfg.Want), cfg.Runs) })
 	}
 	rounds := (cfg.Jobs + cfg.Nodes/cfg.Want - 1) / (cfg.Nodes / cfg.Want)
 	ideal := time.Duration(rounds) * cfg.Runs

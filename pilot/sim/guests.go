@@ -113,7 +113,7 @@ func RunGuests(cfg GuestsConfig) (Guests, error) {
 	first := w.k.Now()
 	c.count(0)
 	c.slotTime = 0
-	j := w.submit(w.launcher(), job.Spec{
+	j := w.submit(job.Spec{
 		ID:      w.jobID(),
 		Want:    min(cfg.Tasks, 65_536), // as the launcher sets it
 		Needs:   wire.Requirements{Guests: true},

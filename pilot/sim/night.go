@@ -31,13 +31,14 @@ const (
 	nightLease = time.Hour
 )
 
-// night simulates one sweep whose launcher is absent, as if a laptop were closed overnight. Nodes at the
-// sites manage the sweep meanwhile. The pilots come from batch queues.
+// night simulates one job whose launcher is absent, as if a laptop were closed overnight. Nodes at the
+// sites manage the job meanwhile. The pilots come from batch queues.
 type night struct {
 	*world
 	job      *jobState
 	managers map[*node]bool
 	result   Night
+	restore  func() // updates the job for a new launcher, from the record of the dead one
 }
 
 // RunNight runs a sweep while launchers sleep and are killed, managers and pilots come and go, and sites
@@ -71,8 +72,9 @@ func newNight(seed uint64, sites, pilotsEach, tasks int, lease time.Duration, lo
 	spec := job.Spec{ID: x.jobID(), Want: tasks, Lease: nodeLease, Alone: lease, Beat: nightBeat, Epoch: 1, Sweep: &sweep.Spec{Tasks: tasks, AwaitRecord: true},
 		Program:  wire.Program{Argv: []string{"app"}, Table: "tasks", KillGrace: time.Second},
 		Managers: func(string) job.Terms { return job.Terms{Lease: lease, Queue: true} }}
-	x.job = x.submit(x.launcher(), spec, nightTask)
+	x.job = x.submit(spec, nightTask)
 	x.job.steady = false
+	x.restore = x.restoreSweep
 	return x
 }
 
@@ -154,13 +156,7 @@ func (x *night) interruptLauncher() {
 	}
 }
 
-func (x *night) sleep(d time.Duration) {
-	x.cutSpot(x.spots[0], d)
-	x.spots[0].paused = x.k.Now() + d
-}
-
-// resume starts a launcher to replace a dead one. The new launcher knows only which results have already
-// been collected.
+// resume starts a launcher to replace a dead one. The new launcher knows only the dead one's record.
 func (x *night) resume() {
 	j := x.job
 	if x.launcher().alive || j.ended {
@@ -168,18 +164,29 @@ func (x *night) resume() {
 	}
 	x.result.Launchers++
 	x.boot(x.spots[0])
-	rest := sweep.Spec{Tasks: len(j.sweep.tasks), AwaitRecord: true}
-	for _, s := range x.sites[:len(x.sites)-1] {
-		rest.Earlier = append(rest.Earlier, s.name)
-	}
+	x.restore()
+	j.orphaned = 0
+	j.spec.Epoch++
+	x.lead(j)
+}
+
+// restoreSweep leaves only the tasks whose results have not been collected.
+func (x *night) restoreSweep() {
+	j := x.job
+	rest := sweep.Spec{Tasks: len(j.sweep.tasks), AwaitRecord: true, Earlier: x.siteNames()}
 	for i, t := range j.sweep.tasks {
 		if t.done == 0 {
 			rest.Run = append(rest.Run, wire.Range{First: uint32(i), Count: 1})
 		}
 	}
-	j.spec.Sweep, j.orphaned = &rest, 0
-	j.spec.Epoch++
-	x.lead(x.launcher(), j)
+	j.spec.Sweep = &rest
+}
+
+func (x *night) siteNames() (names []string) {
+	for _, s := range x.sites[:len(x.sites)-1] {
+		names = append(names, s.name)
+	}
+	return names
 }
 
 // finish waits for the end of the job, and checks it.

@@ -192,7 +192,7 @@ func (p *parser) pilots() error {
 }
 
 func (p *parser) job() error {
-	j := plannedJob{name: p.token(), line: p.line, runs: 30 * time.Second, at: 10 * time.Second, by: "launcher"}
+	j := plannedJob{name: p.token(), line: p.line, runs: 30 * time.Second, at: 10 * time.Second}
 	if j.name == "" || p.s.job(j.name) >= 0 {
 		return fmt.Errorf("job name %q is empty or already in use", j.name)
 	}
@@ -203,7 +203,6 @@ func (p *parser) job() error {
 		"min":        func() (err error) { j.spec.Min, err = p.number("min", 1, wire.MaxRanks); return },
 		"runs":       func() (err error) { j.runs, err = p.time("runs", time.Millisecond, maxDuration); return },
 		"at":         func() (err error) { j.at, err = p.time("at", 0, maxDuration); return },
-		"by":         func() error { j.by = p.token(); return nil },
 		"lease":      func() (err error) { j.spec.Lease, err = p.time("lease", time.Second, maxDuration); return },
 		"gang-wait":  func() (err error) { j.spec.GangWait, err = p.time("gang-wait", 0, maxDuration); return },
 		"retries":    func() (err error) { j.spec.Retries, err = p.number("retries", 0, job.MaxRetries); return },
@@ -333,11 +332,6 @@ func (p *parser) finish() error {
 		return err
 	}
 	w := newWorld(s.world) // only used to resolve place names
-	for _, j := range s.jobs {
-		if list, err := w.places(j.by); err != nil || len(list) != 1 {
-			return fmt.Errorf("line %d: %q must name exactly one machine to manage the job", j.line, j.by)
-		}
-	}
 	for _, e := range s.events {
 		if err := w.checkPlaces(e); err != nil {
 			return fmt.Errorf("line %d: %w", e.line, err)

@@ -55,10 +55,10 @@ func (s *Scenario) Play(log func(now time.Duration, text string), trace func(Mes
 		j.steady = true
 		jobs = append(jobs, j)
 		w.k.At(p.at, func() {
-			if by := w.place(p.by).node; by != nil && by.alive {
+			if l := w.launcher(); l != nil && l.alive {
 				w.jobs = append(w.jobs, j)
 				w.jobOf[p.spec.ID] = j
-				w.lead(by, j)
+				w.lead(j)
 			}
 		})
 	}

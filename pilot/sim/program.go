@@ -90,7 +90,7 @@ func closedLayout(sites []Site) layout {
 func (s *Session) Run(workers int, limit time.Duration, start func(*Process)) Result {
 	w := s.w
 	s.start = start
-	j := w.submit(w.launcher(), job.Spec{ID: w.jobID(), Want: workers, Lease: nodeLease,
+	j := w.submit(job.Spec{ID: w.jobID(), Want: workers, Lease: nodeLease,
 		Program: wire.Program{Argv: []string{"app"}, KillGrace: time.Second, Root: wire.Digest{1}}}, 0)
 	for end := w.k.Now() + limit; w.k.Now() < end && !j.ended && len(w.violations) == 0; {
 		w.k.Run(w.k.Now() + time.Second)

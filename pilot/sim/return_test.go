@@ -18,7 +18,7 @@ func TestPilotComesBack(t *testing.T) {
 		w := newWorld(worldConfig{Seed: 1, Alone: time.Hour, Layout: layout{Sites: []site{a}, LauncherRTT: []time.Duration{time.Millisecond}, WAN: [][]time.Duration{{0}}}})
 		w.build(time.Second)
 		w.k.Run(sessionStart)
-		j := w.submit(w.launcher(), job.Spec{ID: w.jobID(), Want: 3, Lease: nodeLease, Alone: time.Hour, Program: wire.Program{Argv: []string{"app"}}}, time.Hour)
+		j := w.submit(job.Spec{ID: w.jobID(), Want: 3, Lease: nodeLease, Alone: time.Hour, Program: wire.Program{Argv: []string{"app"}}}, time.Hour)
 		w.k.Run(w.k.Now() + 40*time.Second)
 		w.cutSpot(w.pilots()[0].spot, away)
 		w.k.Run(w.k.Now() + 2*time.Minute)
@@ -38,7 +38,7 @@ func TestPilotComesBackToSweep(t *testing.T) {
 		w.build(time.Second)
 		w.k.Run(sessionStart)
 		spec := job.Spec{ID: w.jobID(), Want: 1, Lease: 30 * time.Second, Sweep: &sweep.Spec{Tasks: 100}, Program: wire.Program{Argv: []string{"app"}, Table: "tasks"}}
-		j := w.submit(w.launcher(), spec, time.Second)
+		j := w.submit(spec, time.Second)
 		w.k.Run(w.k.Now() + 10*time.Second)
 		w.cutSpot(w.launcher().spot, away)
 		w.k.Run(w.k.Now() + away + 5*time.Minute)

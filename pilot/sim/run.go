@@ -45,7 +45,6 @@ type Config struct {
 // Job is the result of one job of a simulation.
 type Job struct {
 	ID      string  `json:"id"`
-	Primary string  `json:"primary"`
 	Sweep   bool    `json:"sweep,omitempty"` // if set, the counts are of tasks instead of workers
 	Want    int     `json:"want"`
 	Done    int     `json:"done"`
@@ -180,7 +179,7 @@ func (w *world) result() Result {
 		r.Violations = []string{}
 	}
 	for _, j := range w.jobs {
-		out := Job{ID: j.spec.ID.Short(), Primary: j.primary.core.role.String(), Want: j.spec.Want, Done: len(j.done), Lost: j.lost, Outcome: "orphaned"}
+		out := Job{ID: j.spec.ID.Short(), Want: j.spec.Want, Done: len(j.done), Lost: j.lost, Outcome: "orphaned"}
 		if j.sweep != nil {
 			out.Sweep, out.Want, out.Done = true, len(j.sweep.tasks), j.sweep.done
 		}
@@ -233,32 +232,16 @@ func (w *world) planJobs(calm time.Duration) {
 		if k.Chance(0.3) {
 			j.fails = 0.02
 		}
-		second := i == 1
 		w.jobs = append(w.jobs, j)
 		w.jobOf[spec.ID] = j
 		at := k.Between(0, calm/3)
 		j.primary = w.launcher()
-		k.At(at, func() {
-			by := w.spots[0]
-			if second {
-				by = w.anyPilot()
-			}
-			if by == nil || by.paused != 0 || by.node.core.Stats(w.local(by.node)).Leaving {
-				by = w.spots[0]
-			}
-			w.lead(by.node, j)
-		})
+		k.At(at, func() { w.lead(j) })
 		switch {
-		case second && k.Chance(0.3): // the node that manages the job dies while the workers run
+		case i == 1 && k.Chance(0.3): // the job reaches a limit while the workers run
 			j.runTime = time.Hour
 			k.At(at+k.Between(20*time.Second, 60*time.Second), func() {
-				if j.primary == w.launcher() {
-					w.input(j.primary, func(n *node) { n.core.Cancel(w.local(n), spec.ID, job.Limit, false) })
-				} else if j.primary.alive {
-					s := j.primary.spot
-					w.crash(j.primary, k.Chance(0.5))
-					k.After(time.Minute, func() { w.boot(s) })
-				}
+				w.input(j.primary, func(n *node) { n.core.Cancel(w.local(n), spec.ID, job.Limit, false) })
 			})
 		case i == n-1 && k.Chance(0.5): // the job is cancelled
 			j.runTime = 10 * time.Minute

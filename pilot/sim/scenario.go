@@ -20,7 +20,7 @@ import (
 //	seed   N
 //	clocks exact|skewed                 skewed by default
 //	noise  PERCENT                      messages lost; as many are duplicated, three times as many delayed
-//	job    NAME workers N [min N] [runs TIME] [at TIME] [by PLACE] [lease TIME] [gang-wait TIME] [retries N] [on-failure POLICY] [bare]
+//	job    NAME workers N [min N] [runs TIME] [at TIME] [lease TIME] [gang-wait TIME] [retries N] [on-failure POLICY] [bare]
 //	                                    bare: the job has no files to fetch
 //	at TIME kill PLACE [machine]        the node's process dies, or its whole machine
 //	at TIME boot PLACE
@@ -58,7 +58,6 @@ type plannedJob struct {
 	spec job.Spec
 	runs time.Duration
 	at   time.Duration
-	by   string
 }
 
 // plannedEvent is a scripted event that affects some places or the whole simulation.

@@ -18,7 +18,7 @@ func TestShortJobsInASession(t *testing.T) {
 	w.k.Run(10 * time.Second)
 	for i := range 50 {
 		began := w.k.Now()
-		j := w.submit(w.launcher(), job.Spec{ID: w.jobID(), Want: 1, Lease: nodeLease, Program: wire.Program{Argv: []string{"app"}}}, 20*time.Millisecond)
+		j := w.submit(job.Spec{ID: w.jobID(), Want: 1, Lease: nodeLease, Program: wire.Program{Argv: []string{"app"}}}, 20*time.Millisecond)
 		for !j.ended && w.k.Now() < began+time.Minute {
 			w.k.Run(w.k.Now() + 10*time.Millisecond)
 		}

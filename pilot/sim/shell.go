@@ -15,8 +15,8 @@ import (
 type shell struct {
 	slots     []*process // the process in each slot, or nil
 	processes map[wire.Key]*process
-	bundles   map[wire.BundleID]bool // stored results; those of a worker exist from its start
-	collects  map[wire.Key]bool
+	bundles   map[wire.BundleID]bool   // stored results; those of a worker exist from its start
+	collects  map[wire.Key]wire.NodeID // the node that has each worker's results, while they are being collected
 	tasks     map[wire.JobID]*pilotTasks
 }
 
@@ -33,7 +33,7 @@ func (s *shell) init(slots int) {
 	s.slots = make([]*process, slots)
 	s.processes = make(map[wire.Key]*process)
 	s.bundles = make(map[wire.BundleID]bool)
-	s.collects = make(map[wire.Key]bool)
+	s.collects = make(map[wire.Key]wire.NodeID)
 }
 
 // apply carries out the actions that a node's core has requested, such as sending messages and starting
@@ -41,6 +41,9 @@ func (s *shell) init(slots int) {
 func (w *world) apply(n *node, fx core.Effects) {
 	if len(fx.Sends) > maxSends+len(n.links)*8 {
 		w.violate("node %s sends %d messages at once, such as %T", n.spot.name(), len(fx.Sends), fx.Sends[len(fx.Sends)/2].Msg)
+	}
+	if w.onEffects != nil {
+		w.onEffects(n, &fx)
 	}
 	n.routes.learn(&fx)
 	for _, id := range fx.Unresponsive {
@@ -71,7 +74,7 @@ func (w *world) apply(n *node, fx core.Effects) {
 	}
 	for _, c := range fx.Collects {
 		if c.ID().IsWorker() {
-			n.collects[c.ID().Key()] = true
+			n.collects[c.ID().Key()] = c.Node
 			w.collect(n, c)
 		} else {
 			w.gather(n, c, w.k.Now()+time.Minute)
@@ -204,10 +207,11 @@ func (w *world) kill(n *node, x core.Kill) {
 func (w *world) collect(n *node, c core.Collect) {
 	key := c.ID().Key()
 	w.k.After(w.opDelay(n, 10*time.Millisecond, 500*time.Millisecond), func() {
-		if !n.alive || !n.collects[key] {
+		holder, wanted := n.collects[key]
+		if !n.alive || !wanted {
 			return
 		}
-		o := w.byID[c.Node]
+		o := w.byID[holder]
 		if _, d := w.findRoute(n, o); n != o && d == 0 {
 			w.collect(n, c)
 			return
@@ -244,8 +248,14 @@ func (w *world) event(n *node, e core.Event) {
 			delete(n.collects, e.Key)
 		}
 		switch e.Change {
+		case job.HeldByHub:
+			if _, collecting := n.collects[e.Key]; collecting {
+				n.collects[e.Key] = e.Peer.ID
+			}
 		case job.Granted:
-			w.checkGranted(j, e.Key)
+			if n == w.launcher() { // a manager may not know the newest attempt
+				w.checkGranted(j, e.Key)
+			}
 			j.granted[e.Key.Rank] = e.Peer.ID
 			site := w.byID[e.Peer.ID].spot.site.name // the event has no site if the overlay has lost the pilot
 			if j.sites[e.Key.Rank] != site {         // saved files do not move to another site

@@ -90,7 +90,7 @@ func RunSteps(cfg StepsConfig) (Steps, error) {
 // measureJob submits a job at the launcher, and measures it until it ends.
 func (w *world) measureJob(spec job.Spec, runs time.Duration) Step {
 	var j *jobState
-	return w.measure(func() { j = w.submit(w.launcher(), spec, runs) }, func() bool { return j.ended })
+	return w.measure(func() { j = w.submit(spec, runs) }, func() bool { return j.ended })
 }
 
 // measure calls start, and runs the simulation until done returns true.

@@ -98,7 +98,7 @@ func RunSweep(cfg SweepConfig, clock func() time.Duration) (Sweep, error) {
 	}
 	w.onSend = func(_, _ *node, m wire.Message) { r.count(m) }
 	w.cfg.Trace = cfg.Trace
-	j := w.submit(w.launcher(), spec, cfg.Took)
+	j := w.submit(spec, cfg.Took)
 	j.steady, j.fails = false, cfg.Fails
 	ideal := time.Duration(cfg.Tasks/cfg.Slots+1) * cfg.Took
 	until := func(end time.Duration) {

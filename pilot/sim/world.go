@@ -56,6 +56,7 @@ type world struct {
 	session    *Session // if nil, workers run no program and only take time
 	onSend     func(n, to *node, m wire.Message)
 	tamper     func(to *node, m wire.Message) wire.Message // if not nil, returns the message that arrives in place of m
+	onEffects  func(n *node, fx *core.Effects)
 	onEvent    func(n *node, e core.Event)
 }
 
@@ -256,33 +257,22 @@ func live(spots []*spot) []*node {
 	return list
 }
 
-// submit submits a new job at node n, which manages it. Each worker runs for the duration runs.
-func (w *world) submit(n *node, spec job.Spec, runs time.Duration) *jobState {
+// submit submits a new job at the launcher. Each worker runs for the duration runs.
+func (w *world) submit(spec job.Spec, runs time.Duration) *jobState {
 	j := newJobState(spec, runs)
 	j.steady = true
 	w.jobs = append(w.jobs, j)
 	w.jobOf[spec.ID] = j
-	w.lead(n, j)
+	w.lead(j)
 	return j
 }
 
-// mandateLife is how long a launcher's signed permission for a pilot to manage a job is valid.
-const mandateLife = 24 * time.Hour
-
-// lead submits a registered job at node n. If n is a pilot, it gets the launcher's signed permission to
-// manage the job.
-func (w *world) lead(n *node, j *jobState) {
-	j.primary, j.submitted = n, w.k.Now()
-	w.logf("job %s: %d workers (at least %d), lease %v, primary %s", j.spec.ID.Short(), j.spec.Want, j.spec.Min, j.spec.Lease, n.id.Short())
+// lead submits a registered job at the launcher.
+func (w *world) lead(j *jobState) {
+	j.primary, j.submitted = w.launcher(), w.k.Now()
+	w.logf("job %s: %d workers (at least %d), lease %v", j.spec.ID.Short(), j.spec.Want, j.spec.Min, j.spec.Lease)
 	spec := j.spec
-	if l := w.launcher(); n != l {
-		m, err := l.core.Mandate(w.local(l), n.id, spec, mandateLife)
-		if err != nil {
-			w.violate("cannot issue a mandate: %v", err)
-		}
-		spec.Mandate = m
-	}
-	w.input(n, func(n *node) {
+	w.input(j.primary, func(n *node) {
 		if err := n.core.Submit(w.local(n), spec); err != nil {
 			w.violate("submit: %v", err)
 		}

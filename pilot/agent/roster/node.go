@@ -44,12 +44,11 @@ func (n *Node) Apply(ctx context.Context, ep *transport.Endpoint, fx *core.Effec
 				j.currentSource().ended(e)
 			}
 		case core.JobEnded:
-			if j := n.Job(e.Job); j != nil && j.watched {
-				j.leading = false
-			} else {
-				n.drop(e.Job)
-			}
+			n.resign(e.Job)
 		}
+	}
+	for _, id := range fx.Resignations {
+		n.resign(id)
 	}
 
 	for i, w := range fx.RosterWatches {
@@ -71,6 +70,15 @@ func (n *Node) Apply(ctx context.Context, ep *transport.Endpoint, fx *core.Effec
 		} else {
 			n.drop(id)
 		}
+	}
+}
+
+// resign records that this node is no longer the primary of a job.
+func (n *Node) resign(id wire.JobID) {
+	if j := n.Job(id); j != nil && j.watched {
+		j.leading = false
+	} else {
+		n.drop(id)
 	}
 }
 

@@ -18,7 +18,8 @@ var advertBackoff = backoff.Policy{First: 2 * time.Second, Max: repeatBackoff.Ma
 // slots for it.
 type advertiser struct {
 	seq     uint64
-	open    int // workers wanted in the latest advert
+	open    int  // workers wanted in the latest advert
+	running bool // the Running field of the latest advert
 	sentAt  time.Duration
 	due     time.Duration
 	repeats int // adverts since the number of wanted workers last grew
@@ -29,7 +30,7 @@ type advertiser struct {
 func (p *Primary) replan(now time.Duration) {
 	a := &p.advert
 	wanted := p.Wanted(now)
-	if wanted > a.open || (wanted == 0) != (a.open == 0) {
+	if wanted > a.open || (wanted == 0) != (a.open == 0) || a.running != p.takeover.running() {
 		a.repeats = 0
 		a.due = min(a.due, max(now, a.sentAt+advertGap, p.gathering.woundedUntil))
 	}
@@ -60,7 +61,7 @@ func (p *Primary) advertiseIfDue(now time.Duration, fx *Effects) {
 		a.repeats++
 	}
 	a.seq++
-	a.open = wanted
+	a.open, a.running = wanted, p.takeover.running()
 	a.sentAt = now
 	a.due = now + every
 	if wanted == 0 && now < p.gathering.pausedUntil {
@@ -80,5 +81,6 @@ func (p *Primary) advertiseIfDue(now time.Duration, fx *Effects) {
 		Needs:   needs,
 		Lease:   p.spec.Lease,
 		Beat:    p.spec.Beat,
+		Running: a.running,
 	})
 }

@@ -14,8 +14,13 @@ func (p *Primary) Report(now time.Duration, from wire.NodeID, rep *wire.Report, 
 	if m == nil {
 		return
 	}
-	m.involved = true
+	m.involved, m.answeredAt = true, now
+	if len(rep.Hubs) > 0 {
+		m.hub = rep.Hubs[0]
+	}
+
 	for i := range rep.Workers {
+		p.takeover.report(now, m, &rep.Workers[i], fx)
 		p.status(now, m, &rep.Workers[i], fx)
 	}
 	if rep.Seq > 0 {
@@ -35,18 +40,23 @@ func (p *Primary) HeldByHub(now time.Duration, hub wire.NodeID, site string, rep
 	m.hub = hub
 	for _, s := range rep.Workers {
 		r := p.ranks.current(s.Of, s.Attempt)
-		pilot := p.pilots.byID[s.Of]
-		if s.Of.IsZero() || r == nil || pilot == nil || pilot.site != site {
+		if s.Of.IsZero() || r == nil || r.site != site {
 			continue
 		}
-		pilot.remove(s.Attempt.Rank)
+
+		if pilot := p.pilots.byID[s.Of]; pilot != nil {
+			pilot.remove(s.Attempt.Rank)
+			p.policy.workersChanged(now, pilot, fx)
+		}
 		m.live = insert(m.live, s.Attempt.Rank)
 		m.renewAt = now
 		r.node = hub
 		r.claim = 0 // a hub offers no slots, so the attempt has no claim number there
 		r.confirmed = true
-		p.update(fx, s.Attempt.Rank, HeldByHub, wire.Reason{})
-		p.policy.workersChanged(now, pilot, fx)
+		r.postponed = nil
+		if !r.inherited {
+			p.update(fx, s.Attempt.Rank, HeldByHub, wire.Reason{}).Adopted = p.InRollCall()
+		}
 	}
 	p.Report(now, hub, rep, fx)
 }
@@ -88,7 +98,9 @@ func (p *Primary) status(now time.Duration, m *member, s *wire.Status, fx *Effec
 	case wire.WorkerExited:
 		m.stops = slices.DeleteFunc(m.stops, func(x stop) bool { return x.Attempt == a && x.keep })
 		r.result = s.Result
-		p.policy.exited(now, m, a.Rank, fx)
+		if !p.takeover.postponeExit(r) {
+			p.policy.exited(now, m, a.Rank, fx)
+		}
 	case wire.WorkerGone:
 		p.lose(now, a.Rank, wire.Exit{Reason: wire.ExitLost, Why: wire.Reason{Code: wire.ReasonUnknownAttempt}}, fx)
 	}
@@ -133,6 +145,9 @@ func (p *Primary) restart(now time.Duration, i uint32, c Change, reason wire.Rea
 func (p *Primary) lose(now time.Duration, i uint32, exit wire.Exit, fx *Effects) {
 	r := &p.ranks.all[i]
 	if r.state == rankOpen { // the loss of another worker has already restarted all workers
+		return
+	}
+	if p.takeover.postponeLoss(now, r, exit) {
 		return
 	}
 	if r.result == nil {

@@ -25,7 +25,7 @@ func (p *Primary) Claim(now time.Duration, from wire.NodeID, site string, c *wir
 		p.answerAgain(m, c.Seq, fx)
 		return 0
 	}
-	m.claim = c.Seq
+	m.claim, m.answeredAt = c.Seq, now
 
 	refusal := p.policy.refusal(now, m, c, fx)
 	room := p.room(now)
@@ -172,6 +172,7 @@ func (p *Primary) grantHeld(now time.Duration, fx *Effects) {
 		}
 		list = p.allot()
 	}
+	p.takeover.granting()
 	g.started = true
 	g.reset()
 	p.Open()
@@ -212,7 +213,7 @@ func (p *Primary) grant(m *member, seq uint64) *wire.Grant {
 	for _, i := range m.live {
 		if r := &p.ranks.all[i]; r.claim == seq && !r.confirmed {
 			workers = append(workers, p.ranks.newest(i))
-			from = append(from, r.saved.from)
+			from = append(from, p.takeover.from(i, r.saved.from))
 		}
 	}
 	if workers == nil {
@@ -230,6 +231,8 @@ func (p *Primary) grant(m *member, seq uint64) *wire.Grant {
 		Workers: workers,
 		Program: p.spec.Program,
 		From:    from,
+
+		Generation: p.takeover.current(),
 	}
 }
 
@@ -300,6 +303,7 @@ func (p *Primary) Release(now time.Duration, from wire.NodeID, rel *wire.Release
 		}
 	case rel.All:
 		p.dropClaimsUpTo(now, m, rel.Seq, why, fx)
+		p.loseWhere(now, m, why, fx, func(r *rank) bool { return r.claim == unknownClaim })
 		m.claim = max(m.claim, rel.Seq)
 		m.stops = nil
 		if len(m.live) == 0 && p.end == nil {

@@ -13,15 +13,28 @@ func (p *Primary) NoteCutOff(now time.Duration) { p.cutOffUntil = now }
 
 // lostAt returns when a pilot is considered dead if nothing more arrives from it.
 func (p *Primary) lostAt(m *member) time.Duration {
+	if p.takeover != nil && p.IsManager() {
+		return p.lastInput + wire.MaxTime // the pilot may be working behind a partition; only its site can declare it dead
+	}
 	return max(m.lastContact, p.cutOffUntil) + p.spec.Lease
 }
 
+// noteTime detects that this machine has slept. It must precede the handling of anything that happened meanwhile.
+func (p *Primary) noteTime(now time.Duration) {
+	if p.spec.Beat > 0 && p.lastInput != 0 && now > p.lastInput+2*p.spec.Beat {
+		p.wokeAt = now
+		p.policy.resume(now)
+	}
+	p.lastInput = now
+}
+
+// Resume records that this launcher has reached a site again whose managers may have continued the job.
+func (p *Primary) Resume(now time.Duration) { p.policy.resume(now) }
+
 // Tick handles timeouts and repeats unanswered messages. Call it at [Primary.Next].
 func (p *Primary) Tick(now time.Duration, fx *Effects) {
-	if p.spec.Beat > 0 && p.lastTick != 0 && now > p.lastTick+2*p.spec.Beat {
-		p.wokeAt = now
-	}
-	p.lastTick = now
+	p.noteTime(now)
+	p.takeover.tick(now, fx)
 	for _, m := range slices.Clone(p.pilots.sorted) {
 		p.tickPilot(now, m, fx)
 	}
@@ -40,12 +53,15 @@ func (p *Primary) Tick(now time.Duration, fx *Effects) {
 		p.policy.tick(now, fx)
 	}
 	p.haltIfStuck(now, fx)
-	if p.stopping != nil && p.end == nil && now >= p.stopDeadline {
+	if p.awaitsStop() && now >= p.stopDeadline {
 		p.close(now, *p.stopping, fx)
 	}
 	p.finish(now, fx)
 	p.advertiseIfDue(now, fx)
 }
+
+// awaitsStop reports whether the job is being stopped, and will end at p.stopDeadline at the latest.
+func (p *Primary) awaitsStop() bool { return p.stopping != nil && p.end == nil && !p.IsManager() }
 
 func (p *Primary) tickPilot(now time.Duration, m *member, fx *Effects) {
 	switch {
@@ -141,11 +157,11 @@ func (p *Primary) Next() time.Duration {
 		return next
 	}
 	next := p.advert.due
-	if p.stopping != nil {
+	if p.awaitsStop() {
 		next = min(next, p.stopDeadline)
 	}
 	g := &p.gathering
-	for _, t := range []time.Duration{g.holdAt, g.settleAt, p.stuckAt} {
+	for _, t := range []time.Duration{g.holdAt, g.settleAt, p.stuckAt, p.takeover.next()} {
 		if t != 0 {
 			next = min(next, t)
 		}

@@ -21,7 +21,7 @@ type Fetch struct {
 // again when it has ended. For a failed start it reports only the end.
 type Start struct {
 	Key     wire.Key
-	Primary wire.NodeID   // the node that receives the worker's output; never a node that only stands in for the launcher, see [PrimaryChange]
+	Primary wire.NodeID   // the node that receives the worker's output; never a manager, see [PrimaryChange]
 	Slots   []int         // indices of the worker's slots, ascending
 	Size    int           // total number of workers that the job needs
 	Program *wire.Program // must not be modified
@@ -54,6 +54,7 @@ type Update struct {
 	Reason wire.Reason // why the attempt was lost or stopped, or why output files are missing
 
 	Placement Placement // where the worker runs and which network it uses; set when Granted
+	Adopted   bool      // for Granted and HeldByHub: that happened under an earlier primary
 }
 
 // End describes how a job ended.
@@ -96,8 +97,7 @@ type Work struct {
 	// Roles: pilot.
 	Fetches []Fetch
 
-	// PrimaryChanges name the nodes that manage a sweep from now on. Later requests for the
-	// sweep's files, packages and reverse ports go to them.
+	// PrimaryChanges name the nodes to which the workers of a job send their requests and output from now on.
 	// Roles: pilot.
 	PrimaryChanges []PrimaryChange
 

@@ -2,6 +2,7 @@ package job
 
 import (
 	"cmp"
+	"slices"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -20,24 +21,39 @@ type Gang struct {
 type history struct {
 	retries int         // attempts in which the program failed
 	losses  int         // lost attempts that count towards [MaxFails]
+	resumes bool        // the rank has saved files that this primary lacks, so a manager must not restart it from the beginning
 	saving  bool        // the attempt was stopped, and its changed files are being collected
 	missing wire.Reason // why the worker's outputs are missing or incomplete
 	limit   wire.Reason // the limit that prevents another attempt
 }
 
-func newGang(p *Primary) *Gang {
+func newGang(now time.Duration, p *Primary) *Gang {
 	g := &Gang{p: p, history: make([]history, p.spec.Want)}
 	if p.spec.Program.Once != nil {
 		g.once = &once{gang: g, p: p}
 	}
+	if p.spec.Beat > 0 {
+		p.takeover = newTakeover(now, g)
+	}
 	return g
 }
 
-func (g *Gang) wanted() int                { return len(g.p.ranks.open) }
-func (g *Gang) acceptsClaims() bool        { return true }
-func (g *Gang) needsOwnSite() bool         { return false }
-func (g *Gang) remaining() int             { return g.p.ranks.count(rankOpen, rankRunning) }
-func (g *Gang) uses(node wire.NodeID) bool { return g.p.Granted(node) }
+func (g *Gang) wanted() int {
+	if !g.acceptsClaims() {
+		return 0
+	}
+	return len(g.p.ranks.open)
+}
+
+func (g *Gang) acceptsClaims() bool                    { return g.p.takeover.mayGrant() }
+func (g *Gang) acting() bool                           { return g.p.takeover.acting() }
+func (g *Gang) inRollCall() bool                       { return g.p.takeover.inRollCall() }
+func (g *Gang) resume(now time.Duration)               { g.p.takeover.resume(now) }
+func (g *Gang) waitsForPilots() bool                   { return g.p.IsManager() || !g.acting() }
+func (g *Gang) postponeFailure(now time.Duration) bool { return g.p.takeover.postponeFailure(now) }
+func (g *Gang) needsOwnSite() bool                     { return false }
+func (g *Gang) remaining() int                         { return g.p.ranks.count(rankOpen, rankRunning) }
+func (g *Gang) uses(node wire.NodeID) bool             { return g.p.Granted(node) }
 
 func (g *Gang) runs(node wire.NodeID, a wire.Attempt) bool {
 	r := g.p.ranks.current(node, a)
@@ -50,10 +66,16 @@ func (g *Gang) workersChanged(time.Duration, *member, *Effects)         {}
 func (g *Gang) pilotUp(time.Duration, *member)                          {}
 func (g *Gang) pilotLost(time.Duration, *member, wire.Reason, *Effects) {}
 func (g *Gang) stop(wire.Reason)                                        {}
-func (g *Gang) waitsForPilots() bool                                    { return false }
-func (g *Gang) postponeFailure(time.Duration) bool                      { return false }
 
-func (g *Gang) refusal(time.Duration, *member, *wire.Claim, *Effects) time.Duration { return 0 }
+// refusal keeps the replacements of workers with saved files at the manager's site, which has those files.
+func (g *Gang) refusal(_ time.Duration, m *member, _ *wire.Claim, _ *Effects) time.Duration {
+	p := g.p
+	hasFiles := func(i uint32) bool { return !p.ranks.all[i].saved.from.Root.IsZero() }
+	if p.IsManager() && m.site != p.spec.appointment.Mandate.Site && slices.ContainsFunc(p.ranks.open, hasFiles) {
+		return otherSitePause
+	}
+	return 0
+}
 
 func (g *Gang) tick(now time.Duration, fx *Effects) {
 	if at, ok := g.next(); ok && now >= at {
@@ -99,11 +121,15 @@ func (g *Gang) exited(now time.Duration, m *member, i uint32, fx *Effects) {
 	}
 }
 
-// collect asks the agent to fetch the outputs of rank i.
+// collect asks the agent to fetch the outputs of rank i. A manager leaves them where they are.
 func (g *Gang) collect(i uint32, save bool, fx *Effects) {
 	r := &g.p.ranks.all[i]
 	r.state = rankExited
 	g.p.update(fx, i, Exited, wire.Reason{})
+	if g.p.IsManager() {
+		return
+	}
+
 	bundle := wire.WorkerBundle(g.p.ranks.newest(i), *r.result)
 	fx.Collects = append(fx.Collects, Collect{Job: g.p.spec.ID, Node: r.node, Bundle: bundle, Save: save})
 }
@@ -203,6 +229,9 @@ func (g *Gang) lost(now time.Duration, i uint32, exit wire.Exit, fx *Effects) {
 	switch {
 	case g.once != nil:
 		g.once.lost(now, i, exit, fx)
+	case onFailure == Replace && p.takeover.losesMajority(&p.ranks.all[i]):
+		p.ranks.reopen(i)
+		p.takeover.restartRunning(now, fx)
 	case p.ranks.all[i].result.Unfit != 0: // the host was unsuitable and the program never ran, so always try elsewhere
 		p.ranks.reopen(i)
 	case onFailure == Ignore:
@@ -220,7 +249,7 @@ func (g *Gang) lost(now time.Duration, i uint32, exit wire.Exit, fx *Effects) {
 }
 
 func (g *Gang) finish(now time.Duration, fx *Effects) {
-	if g.p.ranks.unfinished == 0 {
+	if g.p.ranks.unfinished == 0 && !g.p.IsManager() {
 		g.p.close(now, g.verdict(), fx)
 	}
 }

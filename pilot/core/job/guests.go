@@ -27,13 +27,6 @@ type guest struct {
 
 func (m *member) isGuest() bool { return wire.IsGuest(m.site) }
 
-// AddGuest records the site of a guest's node. It must precede the node's first report.
-func (p *Primary) AddGuest(now time.Duration, id wire.NodeID, site string) {
-	if m := p.pilots.add(now, id); m != nil {
-		m.site = site
-	}
-}
-
 // guestOf returns the state of the guest whose node is m.
 func (s *pilotSet) guestOf(m *member) *guest {
 	if s.guests == nil {

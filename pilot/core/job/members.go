@@ -32,6 +32,7 @@ type member struct {
 	gone         bool // the pilot is dead or has dropped its workers, so it gets no Stop messages
 
 	lastContact time.Duration
+	answeredAt  time.Duration // time of the latest report or acknowledged renewal, which show that the pilot follows this primary
 	grantedAt   time.Duration // when the pilot's oldest unconfirmed worker was assigned, or when it last reported
 	repeatAt    time.Duration // when unanswered messages are repeated
 	backoff     time.Duration
@@ -120,8 +121,16 @@ func (s *pilotSet) allShunned() bool {
 	return slices.ContainsFunc(s.sorted, own) && !slices.ContainsFunc(s.sorted, usable)
 }
 
+// Introduce records the site of a node. It must precede the node's first report.
+func (p *Primary) Introduce(now time.Duration, id wire.NodeID, site string) {
+	if m := p.pilots.add(now, id); m != nil {
+		m.site = site
+	}
+}
+
 // NoteContact records that a message has arrived from a node.
 func (p *Primary) NoteContact(now time.Duration, from wire.NodeID) {
+	p.noteTime(now)
 	if m := p.pilots.byID[from]; m != nil {
 		m.lastContact = now
 		m.unanswered = 0
@@ -146,6 +155,7 @@ func (p *Primary) PilotUp(now time.Duration, id wire.NodeID, fx *Effects) {
 // PilotsDown records that pilots have died, and marks their workers as lost. A single advert then requests
 // slots for all replacements.
 func (p *Primary) PilotsDown(now time.Duration, ids []wire.NodeID, reason wire.Reason, fx *Effects) {
+	p.noteTime(now)
 	known := false
 	for _, id := range ids {
 		m := p.pilots.byID[id]
@@ -178,9 +188,12 @@ func (p *Primary) Ack(now time.Duration, from wire.NodeID, a *wire.Ack, fx *Effe
 	case m == nil:
 	case a.Of == wire.KindClosed && p.end != nil:
 		m.involved = false
-	case a.Of == wire.KindRenew && p.end == nil && a.Before > 1:
-		p.dropClaimsUpTo(now, m, a.Before-1, wire.Reason{Code: wire.ReasonClaimForgotten}, fx)
-		p.advance(now, fx)
+	case a.Of == wire.KindRenew && p.end == nil:
+		m.answeredAt = now
+		if a.Before > 1 {
+			p.dropClaimsUpTo(now, m, a.Before-1, wire.Reason{Code: wire.ReasonClaimForgotten}, fx)
+			p.advance(now, fx)
+		}
 	}
 }
 

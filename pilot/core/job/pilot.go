@@ -54,7 +54,7 @@ type worker struct {
 	wire.Attempt
 	local   wire.Attempt // the executor's key for the worker; unchanged when a new managing node assigns another rank
 	claim   uint64
-	from    wire.From
+	origin  wire.Origin
 	ends    time.Duration // when the worker's wall time ends; 0 if it has no limit or is not running
 	slots   []int
 	state   wire.WorkerState
@@ -70,6 +70,7 @@ type worker struct {
 	discard bool // remove the worker as soon as it exits
 
 	ended  time.Duration // when the worker exited
+	kept   bool          // a manager has asked to discard the results, so only the next primary is told of them
 	handed bool          // the worker's results are being transferred to the hub
 	stored bool          // the hub has stored the worker's results
 	of     wire.NodeID   // on a hub: the pilot that transferred the worker's results to the hub
@@ -78,7 +79,7 @@ type worker struct {
 // NewPilot returns a job's state on a pilot that has received its first workers in g.
 func NewPilot(now time.Duration, primary wire.NodeID, g *wire.Grant) *Pilot {
 	c := &Pilot{job: g.Job, epoch: g.Epoch, primary: primary, lease: g.Lease, lastContact: now, renewed: now, first: g.Seq, backoff: repeatBackoff.First, program: &g.Program}
-	c.leader, c.launcher = Leader{Node: primary, By: primary}, primary
+	c.leader, c.launcher = Leader{Node: primary, By: primary, Source: primary}, primary
 	c.primarySeenAt = now
 	if c.program.Table != "" {
 		c.queue = sweep.NewQueue(c.job, uint64(max(now, 1)))
@@ -133,7 +134,7 @@ func (c *Pilot) expires() time.Duration {
 // stored for longer; see [Retention].
 func (c *Pilot) leaseExpired(now time.Duration, fx *Effects) {
 	waits := c.queue != nil && c.queue.HasUndelivered() ||
-		slices.ContainsFunc(c.workers, func(w *worker) bool { return w.state == wire.WorkerExited && collected(w.result) })
+		slices.ContainsFunc(c.workers, func(w *worker) bool { return c.hasResults(w) })
 	if c.ended || !waits || Retention(c.lease) <= c.lease {
 		c.Close(now, wire.ExitLease, fx)
 		return
@@ -181,9 +182,14 @@ func (c *Pilot) Granted(now time.Duration, g *wire.Grant, fx *Effects) bool {
 func (c *Pilot) Grant(now time.Duration, g *wire.Grant, slots [][]int, fx *Effects) {
 	c.size, c.first = int(g.Size), min(c.first, g.Seq)
 	// After a change of the managing node, keep using the files that were already fetched.
-	if c.changes == 0 || c.files == filesNone {
-		c.program = &g.Program
+	program := g.Program
+	if c.changes > 0 && c.files != filesNone {
+		program = *c.program
 	}
+	if c.queue == nil {
+		program.Holders = c.holders(g.Program.Holders)
+	}
+	c.program = &program
 	if c.program.Network != "" {
 		fx.RosterWatches = append(fx.RosterWatches, RosterWatch{c.job, c.primary})
 	}
@@ -193,9 +199,12 @@ func (c *Pilot) Grant(now time.Duration, g *wire.Grant, slots [][]int, fx *Effec
 		}
 		c.supersede(now, a, fx)
 		w := &worker{Attempt: a, local: a, claim: g.Seq, slots: slots[i], state: wire.WorkerStaging}
-		w.local.Attempt += c.changes << 16 // each managing node numbers attempts from 1, so keep local keys unique
+		if c.queue != nil {
+			w.local.Attempt += c.changes << 16 // each primary of a sweep numbers attempts from 1, so keep local keys unique
+		}
+		w.origin.Generation = g.Generation
 		if i < len(g.From) {
-			w.from = g.From[i]
+			w.origin.From = g.From[i]
 		}
 		at, found := c.find(a)
 		if found { // only a faulty node assigns the same attempt twice
@@ -211,7 +220,7 @@ func (c *Pilot) Grant(now time.Duration, g *wire.Grant, slots [][]int, fx *Effec
 	case c.files == filesNone:
 		c.files = filesFetching
 		fx.Fetches = append(fx.Fetches, Fetch{c.job, c.program.Root, slices.Clone(c.program.Holders), c.program.Times, c.program.Swarm, c.program.Size})
-		if c.Managed() { // download directly: only a launcher can coordinate peer-to-peer distribution
+		if c.Managed() { // only a launcher can be the tracker of a swarm
 			fx.Fetches[len(fx.Fetches)-1].Swarm = 0
 		}
 	}
@@ -231,7 +240,7 @@ func (c *Pilot) startAll(fx *Effects) {
 	for _, w := range c.workers {
 		if w.state < wire.WorkerRunning && !w.started {
 			w.started = true
-			fx.Starts = append(fx.Starts, Start{Key: c.key(w), Primary: c.launcher, Slots: slices.Clone(w.slots), Size: c.size, Program: c.program, From: w.from})
+			fx.Starts = append(fx.Starts, Start{Key: c.key(w), Primary: c.launcher, Slots: slices.Clone(w.slots), Size: c.size, Program: c.program, From: w.origin.From})
 		}
 	}
 }
@@ -287,7 +296,7 @@ func (c *Pilot) Started(now time.Duration, key wire.Key, pid int, sandbox wire.S
 	if w := c.worker(key); w != nil && w.started && w.state < wire.WorkerRunning {
 		w.state, w.pid, w.sandbox = wire.WorkerRunning, pid, sandbox
 		if limit := c.program.Walltime; limit > 0 && c.program.Table == "" {
-			w.ends = now + max(limit-w.from.Used, 1)
+			w.ends = now + max(limit-w.origin.From.Used, 1)
 		}
 		c.touch(w)
 		c.report(now, fx)
@@ -380,6 +389,9 @@ func (c *Pilot) Next() (time.Duration, bool) {
 	next := c.expires()
 	if c.inFlight != 0 || c.joining() {
 		next = min(next, c.due)
+	}
+	if c.releaseAt != 0 && c.Managed() {
+		next = min(next, c.releaseAt)
 	}
 	for _, w := range c.workers {
 		if w.ends != 0 {

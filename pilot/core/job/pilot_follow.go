@@ -9,14 +9,17 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/core/sweep"
 )
 
-// A Leader is a node that announces that it manages a sweep: the launcher, or a manager, which stands in
-// for the launcher at one site.
+// A Leader is a node that announces that it is the primary of a job: the launcher, or a manager.
 type Leader struct {
 	Node  wire.NodeID
 	Order uint64        // the Order field of the leader's adverts; increases when the same node takes over again
 	Place uint8         // position in the order of succession; 0 for a launcher
 	By    wire.NodeID   // the launcher: Node itself, or the launcher that authorized Node
-	Until time.Duration // when the launcher's permission to manage the sweep ends, on this node's clock
+	Until time.Duration // when the mandate for this node's site ends, on this node's clock
+
+	// Source is the node of this node's site that has the job's files and packages while Node manages the job.
+	// It is zero if there is none. Packages from another site could be another program.
+	Source wire.NodeID
 }
 
 // Before reports whether l takes precedence over o when both are active.
@@ -40,34 +43,38 @@ func (l *Latest) Advance(ad *wire.Advert) bool {
 	return true
 }
 
-// PrimaryChange notifies the executor that a different node now manages a sweep.
+// PrimaryChange notifies the executor that a job has a different primary.
 type PrimaryChange struct {
 	Job      wire.JobID
-	Primary  wire.NodeID // the new managing node, which serves the job's files and packages
-	Launcher wire.NodeID
+	Launcher wire.NodeID // receives the workers' output
+	Source   wire.NodeID // serves the job's packages, and the inputs of tasks; see [Leader]
 }
 
-// following is the state that a pilot needs to switch to another managing node (primary) of a sweep.
+// Managed reports whether the launcher is away.
+func (c PrimaryChange) Managed() bool { return c.Source != c.Launcher }
+
+// following is the state that a pilot needs to switch to another primary.
 type following struct {
 	leader        Leader
 	launcher      wire.NodeID
 	latest        Latest
-	primarySeenAt time.Duration // when the last message from the sweep's managing node arrived
-	changes       uint32        // number of times that the sweep's managing node has changed
+	primarySeenAt time.Duration // when the last message from the primary arrived
+	changes       uint32        // number of times that the primary has changed
+	releaseAt     time.Duration // when the pilot drops a gang for which it has nothing more to do; 0 if it has
 	offered       []*worker     // running workers that the unanswered Rejoin message offers to the new managing node
 }
 
 // noRank is the rank of workers that the job's current managing node does not know.
 const noRank = wire.MaxRanks
 
-// silentBeats is the number of heartbeat intervals for which a pilot waits for a sweep's managing node,
+// silentBeats is the number of heartbeat intervals for which a pilot waits for its primary,
 // before it switches to a node that is later in the order of succession.
 const silentBeats = 2
 
 // Launcher returns the node that receives the job's results.
 func (c *Pilot) Launcher() wire.NodeID { return c.launcher }
 
-// Managed reports whether the sweep is managed by a node that stands in for the launcher.
+// Managed reports whether the primary is a manager.
 func (c *Pilot) Managed() bool { return c.leader.Place > 0 }
 
 // Obeys reports whether the pilot currently accepts orders from the given node.
@@ -78,27 +85,43 @@ func (c *Pilot) IsSweep() bool { return c.queue != nil }
 
 func (c *Pilot) joining() bool { return c.queue != nil && c.queue.Joining() }
 
-// SetManager records that a new Pilot got its first workers from l, a node that stands in for the
-// launcher.
+// HasChangedPrimary reports whether the pilot has followed more than one primary.
+func (c *Pilot) HasChangedPrimary() bool { return c.changes > 0 }
+
+// SetManager records that a new Pilot got its first workers from the manager l.
 func (c *Pilot) SetManager(l Leader, fx *Effects) {
+	c.leader, c.launcher, c.lastContact = l, l.By, l.Until-c.lease
 	if c.queue != nil {
-		c.leader, c.launcher, c.lastContact = l, l.By, l.Until-c.lease
 		c.queue.UnderManager()
-		fx.PrimaryChanges = append(fx.PrimaryChanges, PrimaryChange{c.job, c.primary, c.launcher})
 	}
+	fx.PrimaryChanges = append(fx.PrimaryChanges, PrimaryChange{c.job, c.launcher, l.Source})
 }
 
-// Follow handles an announcement that node l manages the sweep. The pilot switches to l if l has
-// precedence over the current managing node, or if the current one is silent.
+// holders returns the nodes from which the workers of a gang get their files, given the ones that the primary has
+// named. The digests in the mandate protect the files, so a manager of any site may serve them.
+func (c *Pilot) holders(named []wire.NodeID) []wire.NodeID {
+	if !c.Managed() {
+		return named
+	}
+	return slices.Compact([]wire.NodeID{cmp.Or(c.leader.Source, c.primary), c.primary})
+}
+
+// Precedes reports whether a node switches from its primary old, which has been silent for the given time, to l.
+func (l Leader) Precedes(old Leader, silence, beat time.Duration) bool {
+	if l.Node == old.Node {
+		return l.Order >= old.Order
+	}
+	return l.Place == 0 || l.Before(old) || silence >= silentBeats*beat
+}
+
+// Follow handles the advert of a leader l, and switches to l if that takes precedence.
 func (c *Pilot) Follow(now time.Duration, l Leader, ad *wire.Advert, fx *Effects) {
-	if c.queue == nil || l.Place == 0 && !c.latest.Advance(ad) {
+	if c.closing || l.Place == 0 && !c.latest.Advance(ad) || !l.Precedes(c.leader, now-c.primarySeenAt, ad.Beat) {
 		return
 	}
-	same := l.Node == c.primary
-	if same && l.Order < c.leader.Order || !same && l.Place > 0 && !l.Before(c.leader) && now < c.primarySeenAt+silentBeats*ad.Beat {
-		return
-	}
-	change := !same || l.Place > 0 && l.Order > c.leader.Order
+
+	change := l.Node != c.primary || l.Place > 0 && l.Order > c.leader.Order
+	newSource := l.Place > 0 && l.Source != c.leader.Source
 	c.leader, c.primary = l, l.Node
 	c.NoteContact(now)
 	if l.Place == 0 {
@@ -106,22 +129,48 @@ func (c *Pilot) Follow(now time.Duration, l Leader, ad *wire.Advert, fx *Effects
 	} else {
 		c.lastContact = max(c.lastContact, l.Until-c.lease)
 	}
+	if change || newSource {
+		fx.PrimaryChanges = append(fx.PrimaryChanges, PrimaryChange{c.job, c.launcher, l.Source})
+	}
 	if !change {
 		return
 	}
+
 	c.changes++
-	c.offered, c.inFlight = nil, 0
+	c.inFlight, c.renewed, c.backoff = 0, now, repeatBackoff.First
+	if c.queue != nil {
+		c.offerWorkers(now, fx)
+	} else {
+		c.reportAgain(now, fx)
+	}
+}
+
+// reportAgain reports all workers of a gang to its new primary. They keep their ranks.
+func (c *Pilot) reportAgain(now time.Duration, fx *Effects) {
+	if c.program.Network != "" {
+		fx.RosterWatches = append(fx.RosterWatches, RosterWatch{c.job, c.primary})
+	}
+	for _, w := range c.workers {
+		w.kept = false
+		if !w.discard {
+			c.touch(w)
+		}
+	}
+	c.report(now, fx)
+}
+
+// offerWorkers offers the running workers of a sweep to its new primary, which gives them new ranks.
+func (c *Pilot) offerWorkers(now time.Duration, fx *Effects) {
+	c.offered = nil
 	c.queue.Follow(now, c.Managed())
 	for _, w := range slices.Clone(c.workers) {
 		w.Rank = noRank
-		if w.state < wire.WorkerExited && w.killed == 0 {
+		if w.running() {
 			c.offered = append(c.offered, w)
 		} else {
 			c.end(now, w, true, wire.ExitKilled, w.grace, wire.Reason{}, fx)
 		}
 	}
-	fx.PrimaryChanges = append(fx.PrimaryChanges, PrimaryChange{c.job, c.primary, c.launcher})
-	c.backoff = repeatBackoff.First
 	c.rejoin(now, fx)
 }
 
@@ -157,16 +206,40 @@ func (c *Pilot) Rejoined(now time.Duration, m *wire.Rejoined, fx *Effects) {
 	c.report(now, fx)
 }
 
-// ReleaseIfIdle releases a pilot in a batch job when the node that stands in for the launcher has no more
-// tasks for it. The pilot transfers its results to the hub and then drops the job. Otherwise it would
-// occupy its host until the launcher returns.
+// ReleaseIfIdle releases a pilot in a batch job when a manager has no more work for it. The pilot transfers its
+// results to the hub and then drops the job. Otherwise it would occupy its host until the launcher returns.
 func (c *Pilot) ReleaseIfIdle(now time.Duration, hub wire.NodeID, fx *Effects) {
-	if c.queue == nil || !c.Managed() || len(c.workers) > 0 || !c.queue.Idle() {
-		return
-	}
-	if c.queue.Safe() {
+	switch {
+	case c.closing || !c.Managed():
+	case c.queue == nil:
+		c.releaseWorkers(now, hub, fx)
+	case len(c.workers) > 0 || !c.queue.Idle():
+	case c.queue.Safe():
 		c.Close(now, wire.ExitDrained, fx)
-	} else if !c.handed && !hub.IsZero() {
+	case !c.handed && !hub.IsZero():
 		c.handOverTasks(hub, fx)
+	}
+}
+
+// handOverAfter is how long a pilot keeps the job after the hub has stored its last results, so that the hub's
+// report reaches the manager first.
+const handOverAfter = 2 * time.Second
+
+// releaseWorkers transfers the results of a gang's workers to the hub, once the manager has seen that they ended
+// and has not restarted them.
+func (c *Pilot) releaseWorkers(now time.Duration, hub wire.NodeID, fx *Effects) {
+	for _, w := range c.workers {
+		if c.hasResults(w) && !w.handed && w.changed <= c.acked && !hub.IsZero() {
+			c.handOverWorker(w, hub, fx)
+		}
+	}
+
+	switch {
+	case !c.Stopped() || !c.HandedOver() || c.acked < c.seq:
+		c.releaseAt = 0
+	case c.releaseAt == 0:
+		c.releaseAt = now + handOverAfter
+	case now >= c.releaseAt:
+		c.Close(now, wire.ExitDrained, fx)
 	}
 }

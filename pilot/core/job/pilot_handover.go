@@ -30,14 +30,13 @@ type Handover struct {
 func (c *Pilot) HandOver(now, pause time.Duration, hub wire.NodeID, fx *Effects) (next time.Duration) {
 	for _, w := range c.workers {
 		switch {
-		case w.state != wire.WorkerExited || w.handed || !collected(w.result):
+		case w.handed || !c.hasResults(w):
 		case now < w.ended+pause:
 			if next == 0 || w.ended+pause < next {
 				next = w.ended + pause
 			}
 		default:
-			w.handed = true
-			c.handOver(wire.WorkerBundle(w.local, *w.result), hub, fx)
+			c.handOverWorker(w, hub, fx)
 		}
 	}
 	switch {
@@ -59,13 +58,18 @@ func (c *Pilot) HandOver(now, pause time.Duration, hub wire.NodeID, fx *Effects)
 func (c *Pilot) handOverTasks(hub wire.NodeID, fx *Effects) {
 	c.handed = true
 	for _, b := range c.queue.HandOver() {
-		c.handOver(b, hub, fx)
+		c.handOver(b, wire.Origin{}, hub, fx)
 	}
 }
 
-func (c *Pilot) handOver(b wire.Bundle, hub wire.NodeID, fx *Effects) {
+func (c *Pilot) handOverWorker(w *worker, hub wire.NodeID, fx *Effects) {
+	w.handed = true
+	c.handOver(wire.WorkerBundle(w.local, *w.result), w.origin, hub, fx)
+}
+
+func (c *Pilot) handOver(b wire.Bundle, origin wire.Origin, hub wire.NodeID, fx *Effects) {
 	c.hub = hub
-	m := wire.Handover{Job: c.job, Epoch: c.epoch, Primary: c.launcher, Lease: c.lease, Bundle: b}
+	m := wire.Handover{Job: c.job, Epoch: c.epoch, Primary: c.launcher, Lease: c.lease, Bundle: b, Origin: origin}
 	fx.Handovers = append(fx.Handovers, Handover{hub, m})
 }
 
@@ -85,18 +89,22 @@ func (c *Pilot) Stopped() bool {
 
 // HandedOver reports whether the hub has stored all results that the launcher has not collected.
 func (c *Pilot) HandedOver() bool {
-	pending := func(w *worker) bool { return w.state == wire.WorkerExited && collected(w.result) && !w.stored }
+	pending := func(w *worker) bool { return c.hasResults(w) && !w.stored }
 	return !slices.ContainsFunc(c.workers, pending) && (c.queue == nil || c.queue.Safe())
 }
 
-// collected reports whether the job's managing node downloads the files of a worker that ended with result
-// r.
-func collected(r *wire.Result) bool {
-	switch r.Exit.Reason {
+// hasResults reports whether w has ended, and the launcher would collect its files.
+func (c *Pilot) hasResults(w *worker) bool {
+	if w.state != wire.WorkerExited {
+		return false
+	}
+	switch r := w.result; r.Exit.Reason {
 	case wire.ExitProgram, wire.ExitLimit:
 		return true
 	case wire.ExitDrained:
 		return !r.Root.IsZero()
+	case wire.ExitKilled: // the primary has stopped the worker, and wants its output
+		return w.started && c.queue == nil && c.evictedAt == 0
 	}
 	return false
 }
@@ -120,10 +128,10 @@ func NewHolder(now time.Duration, m *wire.Handover) *Pilot {
 func (c *Pilot) Hold(now time.Duration, pilot wire.NodeID, m *wire.Handover, fx *Effects) (wire.BundleID, error) {
 	id := m.Bundle.ID(c.job)
 	switch {
-	case c.closing || id.IsWorker() && c.primary != m.Primary:
+	case c.closing:
 		return id, ErrNotPrimary
 	case id.IsWorker():
-		return id, c.holdWorker(now, pilot, m.Bundle.Worker, fx)
+		return id, c.holdWorker(now, pilot, m.Bundle.Worker, m.Origin, fx)
 	case c.queue == nil:
 		c.queue = sweep.NewQueue(c.job, uint64(max(now, 1)))
 	}
@@ -131,7 +139,7 @@ func (c *Pilot) Hold(now time.Duration, pilot wire.NodeID, m *wire.Handover, fx 
 	return id, nil
 }
 
-func (c *Pilot) holdWorker(now time.Duration, pilot wire.NodeID, end *wire.WorkerEnd, fx *Effects) error {
+func (c *Pilot) holdWorker(now time.Duration, pilot wire.NodeID, end *wire.WorkerEnd, origin wire.Origin, fx *Effects) error {
 	i, found := c.find(end.Attempt)
 	switch {
 	case found && c.workers[i].of != pilot:
@@ -139,7 +147,7 @@ func (c *Pilot) holdWorker(now time.Duration, pilot wire.NodeID, end *wire.Worke
 	case found:
 		return nil
 	}
-	w := &worker{Attempt: end.Attempt, local: end.Attempt, state: wire.WorkerExited, started: true, result: &end.Result, of: pilot}
+	w := &worker{Attempt: end.Attempt, local: end.Attempt, origin: origin, state: wire.WorkerExited, started: true, result: &end.Result, of: pilot}
 	c.workers = slices.Insert(c.workers, i, w)
 	c.touch(w)
 	c.report(now, fx)

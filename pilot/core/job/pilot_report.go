@@ -27,7 +27,7 @@ func (c *Pilot) report(now time.Duration, fx *Effects) {
 func (c *Pilot) send(now time.Duration, fx *Effects) {
 	var unacked []*worker
 	for _, w := range c.workers {
-		if w.changed > c.acked && w.Rank != noRank {
+		if w.changed > c.acked && w.Rank != noRank && !w.kept {
 			unacked = append(unacked, w)
 		}
 	}
@@ -40,6 +40,14 @@ func (c *Pilot) send(now time.Duration, fx *Effects) {
 	m := &wire.Report{Job: c.job, Epoch: c.epoch, Seq: unacked[len(unacked)-1].changed, Workers: make([]wire.Status, len(unacked))}
 	for i, w := range unacked {
 		m.Workers[i] = wire.Status{Attempt: w.Attempt, State: w.state, Result: w.result, Of: w.of, Sandbox: w.sandbox}
+		if w.origin.Generation.Start > 0 {
+			m.Workers[i].Origin = w.origin
+		}
+		if w.result != nil && c.Managed() { // warnings name files, which are none of a manager's business
+			result := *w.result
+			result.Warnings = nil
+			m.Workers[i].Result = &result
+		}
 		if w.state == wire.WorkerRunning {
 			m.Workers[i].PID = int32(w.pid)
 		}

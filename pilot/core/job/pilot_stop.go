@@ -17,6 +17,11 @@ func (c *Pilot) Stop(now time.Duration, m *wire.Stop, fx *Effects) {
 			continue
 		}
 		w := c.workers[i]
+		if !m.Keep && c.protects(w) {
+			w.kept = true
+			fx.send(c.primary, c.gone(a))
+			continue
+		}
 		if w.state == wire.WorkerExited && m.Keep && w.changed <= c.acked {
 			c.touch(w) // report the exit again: the managing node acknowledged it, but still asks to stop the worker
 		}
@@ -28,6 +33,37 @@ func (c *Pilot) Stop(now time.Duration, m *wire.Stop, fx *Effects) {
 	}
 	c.report(now, fx)
 }
+
+// protects reports whether the primary may not have the results of w discarded. A manager can discard only failures.
+// The hub must also keep saved files, from which a manager starts the next attempt.
+func (c *Pilot) protects(w *worker) bool {
+	if !c.Managed() || !c.hasResults(w) || c.queue != nil {
+		return false
+	}
+	return w.result.Exit.OK() || w.result.Exit.Reason == wire.ExitDrained
+}
+
+// Limit kills the newest workers until at most n run, because the site has more than its mandate allows.
+func (c *Pilot) Limit(now time.Duration, n int, fx *Effects) {
+	running := slices.DeleteFunc(slices.Clone(c.workers), func(w *worker) bool { return !w.running() })
+	slices.SortStableFunc(running, func(a, b *worker) int { return cmp.Compare(a.claim, b.claim) })
+	for _, w := range running[min(n, len(running)):] {
+		c.end(now, w, false, wire.ExitKilled, 0, wire.Reason{Code: wire.ReasonEnoughWorkers}, fx)
+	}
+	c.report(now, fx)
+}
+
+// Running returns the number of workers that have not ended, and are not being killed.
+func (c *Pilot) Running() (n int) {
+	for _, w := range c.workers {
+		if w.running() {
+			n++
+		}
+	}
+	return n
+}
+
+func (w *worker) running() bool { return w.state < wire.WorkerExited && w.killed == 0 }
 
 // Close kills all workers immediately. It is called when the job has ended, its lease has expired, or the
 // pilot leaves.

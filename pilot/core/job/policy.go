@@ -12,6 +12,7 @@ type policy interface {
 	recovery
 	pilotObserver
 	lifetime
+	succession
 }
 
 // demand reports how much work a job has, and where.
@@ -69,12 +70,21 @@ type lifetime interface {
 	stop(why wire.Reason)
 }
 
+// succession handles the change of a job's primary.
+type succession interface {
+	// resume is called when managers may have continued the job while this launcher was away.
+	resume(now time.Duration)
+	// acting and inRollCall implement the methods of [Primary] with these names.
+	acting() bool
+	inRollCall() bool
+}
+
 // newPolicy returns the policy for p's job.
 func newPolicy(now time.Duration, p *Primary) (policy, error) {
 	if p.spec.Sweep != nil {
 		return newSweep(now, p)
 	}
-	return newGang(p), nil
+	return newGang(now, p), nil
 }
 
 var (

@@ -50,10 +50,11 @@ type Primary struct {
 	gathering gathering
 	network   networkChoice
 	advert    advertiser
+	takeover  *takeover // nil unless the job is a gang that can have managers
 
 	cutOffUntil time.Duration // the last time at which this node was disconnected; see [Primary.NoteCutOff]
-	lastTick    time.Duration
-	wokeAt      time.Duration // the first Tick after this machine slept; 0 if it never did
+	lastInput   time.Duration
+	wokeAt      time.Duration // the first input after this machine slept; 0 if it never did
 	stuckAt     time.Duration // when the job ends for lack of usable pilots; 0 if it has some
 	lastFailure wire.Reason
 
@@ -67,6 +68,7 @@ type Primary struct {
 // optional.
 type View struct {
 	Self  wire.NodeID
+	Role  wire.Role
 	Order uint64 // the job's age, see [wire.Advert]
 
 	// Describe returns the known information about a pilot. By default each pilot has its own host.
@@ -75,6 +77,11 @@ type View struct {
 	Cores func(pilot wire.NodeID) int
 	// Place returns the network position of a hub and its pilots. By default all are equally near.
 	Place func(hub wire.NodeID, site string) flood.Place
+	// Linked reports whether this node has a link to another. It is required if the job can have managers.
+	Linked func(wire.NodeID) bool
+	// Silent reports whether a site has managers, and this launcher cannot reach them. It is required if the job
+	// can have managers.
+	Silent func(site string) bool
 }
 
 // NewPrimary returns the primary of a new job, or an error if spec is invalid.

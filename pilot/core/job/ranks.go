@@ -1,6 +1,7 @@
 package job
 
 import (
+	"math"
 	"slices"
 	"time"
 
@@ -28,13 +29,20 @@ func (s rankState) between(first, last rankState) bool { return first <= s && s 
 type rank struct {
 	attempt   uint32
 	state     rankState
-	confirmed bool // the pilot has reported the attempt
-	node      wire.NodeID
+	confirmed bool          // the pilot has reported the attempt
+	node      wire.NodeID   // zero while the pilot of a live attempt is unknown
+	site      string        // the site of node
 	claim     uint64        // number of the pilot's offer of slots (claim) in which the attempt runs
 	began     time.Duration // when the worker's process started
 	result    *wire.Result  // the attempt's exit status and outputs; nil until it has ended
 	saved     savedFiles
+
+	inherited bool       // an earlier primary has granted the attempt, and its pilot has not reported to this one
+	postponed *wire.Exit // a loss of the attempt that waits for the end of a roll call
 }
+
+// unknownClaim is the claim number of an attempt that an earlier primary has granted.
+const unknownClaim = math.MaxUint64
 
 // A rankTable holds the ranks of a job.
 type rankTable struct {
@@ -85,7 +93,9 @@ func (t *rankTable) assign(n int, m *member, claim uint64) []uint32 {
 		r.attempt++
 		r.state = rankGranted
 		r.confirmed = false
-		r.node = m.id
+		r.inherited = false
+		r.postponed = nil
+		r.node, r.site = m.id, m.site
 		r.claim = claim
 		r.result = nil
 		m.live = insert(m.live, i)

@@ -52,18 +52,19 @@ type Spec struct {
 	// many workers as slots allow, up to Want. Sweep.Retries applies instead of Retries.
 	Sweep *sweep.Spec
 
-	// Mandate authorizes a node that is not a launcher to manage the job.
-	Mandate *wire.Mandate
-
-	// Managers enables a sweep to continue without its launcher. It returns the limits for a site's
-	// managers, the nodes that stand in for the launcher. The node calls it periodically. Nil means that
-	// the job has no managers.
+	// Managers enables the job to continue without its launcher. It returns the terms for a site's managers, and
+	// is called periodically. Nil means that the job has no managers. It must be nil for a gang of more than
+	// [wire.MaxManagedRanks] workers.
 	Managers func(site string) Terms
-	// Beat is the heartbeat interval of a sweep that can continue without its launcher: the maximum time
-	// between two adverts. 0 means a value derived from the leases.
+	// Beat is the maximum time between two adverts of a job that can have managers. 0 means a value derived from
+	// the leases.
 	Beat time.Duration
-	// Epoch is greater than 1 if this launcher takes over the sweep of a launcher that died.
+	// Epoch is greater than 1 if this launcher takes over the job of a launcher that died.
 	Epoch uint32
+	// Earlier is the state of a gang as that launcher recorded it. It is nil for other jobs.
+	Earlier *Earlier
+
+	appointment *wire.Appointment // set if the primary is a manager
 
 	// Lease is how long the job's managing node waits for an unreachable pilot before that pilot's workers
 	// count as lost. 0 means [DefaultLease].
@@ -79,7 +80,7 @@ type Spec struct {
 	GangWait time.Duration
 }
 
-// maxBeat is the usual heartbeat interval of a sweep that can continue without its launcher.
+// maxBeat is the usual heartbeat interval of a job that can have managers.
 const maxBeat = 10 * time.Second
 
 // defaultRetention is how long undelivered results are stored by default.
@@ -123,9 +124,7 @@ func (s Spec) Complete() (Spec, error) {
 		s.Shortest = s.Alone
 	}
 	s.Shortest = min(s.Shortest, s.Alone, s.Lease)
-	if s.Sweep == nil {
-		s.Beat = 0
-	} else if s.Managers != nil && s.Beat == 0 {
+	if s.Managers != nil && s.Beat == 0 {
 		s.Beat = max(wire.MinBeat, min(maxBeat, s.Shortest/10))
 	}
 	if s.GangWait == 0 {
@@ -144,6 +143,8 @@ func (s Spec) Complete() (Spec, error) {
 		return s, fmt.Errorf("invalid minimum of %d workers: want 1 to %d", s.Min, s.Want)
 	case s.Program.Once != nil && (s.Min < s.Want || s.Sweep != nil):
 		return s, errors.New("a program that runs only in worker 0 cannot be a sweep or start with fewer workers")
+	case s.Sweep == nil && s.Beat > 0 && s.Want > wire.MaxManagedRanks:
+		return s, fmt.Errorf("a job of more than %d workers cannot continue without its launcher", wire.MaxManagedRanks)
 	case unknown != nil:
 		return s, fmt.Errorf("invalid failure policy %w", unknown)
 	case s.Retries < 0 || s.Retries > MaxRetries:

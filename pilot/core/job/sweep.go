@@ -30,7 +30,7 @@ func newSweep(now time.Duration, p *Primary) (*Sweep, error) {
 		return nil, err
 	}
 	s := &Sweep{p: p, tasks: tasks}
-	if s.IsManager() || p.epoch > 1 {
+	if s.p.IsManager() || p.epoch > 1 {
 		tasks.Takeover.Begin(now)
 	}
 	return s, nil
@@ -55,7 +55,7 @@ func (s *Sweep) SetOwnSites(available bool) { s.tasks.Guests.SetOwnSites(availab
 // the hub's site. If a pilot reports for itself, hubSite is empty.
 func (s *Sweep) Report(now time.Duration, from wire.NodeID, hubSite string, rep *wire.TaskReport, fx *Effects) {
 	s.dispatch(now, fx, func(sx *sweep.Effects) {
-		managed := s.Beat() > 0
+		managed := s.p.Beat() > 0
 		if managed && hubSite != "" {
 			s.tasks.Locate(from, hubSite)
 			s.tasks.AddHolder(from, true)
@@ -108,7 +108,7 @@ func (s *Sweep) dispatch(now time.Duration, fx *Effects, do func(*sweep.Effects)
 	}
 
 	do(&fx.Effects)
-	if s.IsManager() { // only the launcher records results
+	if s.p.IsManager() { // only the launcher records results
 		fx.Again, fx.Done, fx.Notices = nil, nil, nil
 	}
 
@@ -155,9 +155,13 @@ func (s *Sweep) refusal(now time.Duration, m *member, c *wire.Claim, fx *Effects
 
 func (s *Sweep) wanted() int { return s.tasks.Wanted(len(s.p.ranks.open)) }
 
-// acceptsClaims returns false while pilots report their existing work after a takeover (the roll call), so
-// that running workers get their ranks first.
-func (s *Sweep) acceptsClaims() bool { return !s.tasks.Takeover.InRollCall() }
+// acceptsClaims returns false during a roll call, so that running workers get their ranks first.
+func (s *Sweep) acceptsClaims() bool { return s.acting() }
+func (s *Sweep) acting() bool        { return !s.inRollCall() }
+func (s *Sweep) inRollCall() bool    { return s.tasks.Takeover.InRollCall() }
+
+// resume has nothing to do, because the pilots of a sweep begin the roll call with their Rejoin messages.
+func (s *Sweep) resume(time.Duration) {}
 
 func (s *Sweep) needsOwnSite() bool { return s.tasks.Guests.OnlyOwnTasksWait() }
 
@@ -242,13 +246,13 @@ func (s *Sweep) tick(now time.Duration, fx *Effects) {
 }
 
 // waitsForPilots returns true once a task has succeeded, because the program then works on some host.
-func (s *Sweep) waitsForPilots() bool { return s.IsManager() || s.tasks.Hosts.AnySucceeded() }
+func (s *Sweep) waitsForPilots() bool { return s.p.IsManager() || s.tasks.Hosts.AnySucceeded() }
 
 // postponeFailure returns true while hubs may still deliver results: some are in transit, or the
 // launcher has only just woken up.
 func (s *Sweep) postponeFailure(now time.Duration) bool {
-	justWoke := s.p.wokeAt != 0 && now < s.p.wokeAt+3*s.Beat()
-	if s.Beat() == 0 || !s.tasks.Gathering() && !justWoke {
+	justWoke := s.p.wokeAt != 0 && now < s.p.wokeAt+3*s.p.Beat()
+	if s.p.Beat() == 0 || !s.tasks.Gathering() && !justWoke {
 		return false
 	}
 	s.starved = true
@@ -259,7 +263,7 @@ func (s *Sweep) postponeFailure(now time.Duration) bool {
 func (s *Sweep) finish(now time.Duration, fx *Effects) {
 	p := s.p
 	switch {
-	case s.IsManager(): // only the launcher ends the job
+	case s.p.IsManager(): // only the launcher ends the job
 	case p.stopping == nil && !s.tasks.Stopped().IsZero():
 		p.halt(now, s.verdict(), fx)
 	case s.tasks.Ended() && (p.stopping == nil || p.ranks.unfinished == 0):

@@ -1,0 +1,274 @@
+package job
+
+import (
+	"slices"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+)
+
+// Sizes of a job's files that decide when hubs cache them.
+const (
+	smallJob = 16 << 20  // files up to this size are cached at once
+	spareJob = 256 << 20 // larger files are not sent to a site only because it may get a replacement worker
+)
+
+// Coverage describes what a site can do for a gang while the launcher is away.
+type Coverage uint8
+
+// The kinds of coverage.
+const (
+	Unused   Coverage = iota // the job runs at other sites, which this one does not reach
+	Isolated                 // the site's workers continue, but the job needs sites that this one does not reach
+	Covered                  // the site and those that it reaches can start, repair and finish the job
+)
+
+// A SiteAppointment is the appointment for the managers of one site.
+type SiteAppointment struct {
+	wire.Appointment
+	Coverage Coverage
+}
+
+// Appointments returns an appointment for each site of each group. The sites of a group reach each other without
+// the launcher. The job was submitted age ago. The caller sets the order of succession, and signs the mandates.
+func (g *Gang) Appointments(groups [][]ManagedSite, age time.Duration) [][]SiteAppointment {
+	p, t := g.p, g.p.takeover
+	use := g.useOfSites()
+	t.chooseHome(groups, use)
+
+	all := make([][]SiteAppointment, len(groups))
+	for k, group := range groups {
+		var limits []wire.SiteLimit
+		workers, idle := 0, false
+		for _, site := range group {
+			limits = append(limits, site.limit(p.spec.Want))
+			workers += use[site.Name].workers
+			idle = idle || site.Idle
+		}
+
+		isHome := slices.Contains(t.home, group[0].Name)
+		coverage := Isolated
+		switch {
+		case t.generation.Start == 0 && isHome, t.generation.Start > 0 && workers == p.ranks.live:
+			coverage = Covered
+		case t.generation.Start > 0 && workers == 0:
+			coverage = Unused
+		}
+
+		for _, site := range group {
+			a := p.appointment(site, p.spec.Want, limits)
+			a.Retries = uint32(p.spec.Retries)
+			a.Gang = &wire.GangTerms{Min: uint32(p.spec.Min), OnFailure: string(p.spec.OnFailure), Wait: p.spec.GangWait, MayStart: isHome}
+			if coverage == Covered && (idle || site.MayGetWorkers()) {
+				a.Queue = g.cachesNow(site, use[site.Name], age)
+				a.Later = !a.Queue
+			}
+			all[k] = append(all[k], SiteAppointment{a, coverage})
+			t.mandated[site.Name] = true
+		}
+	}
+	return all
+}
+
+// siteUse counts the slots that a gang has at one site.
+type siteUse struct {
+	held    int // workers for which slots are reserved
+	workers int // live attempts
+	running int // attempts whose pilots have the job's files
+}
+
+func (g *Gang) useOfSites() map[string]siteUse {
+	use := make(map[string]siteUse)
+	for _, m := range g.p.pilots.sorted {
+		u := use[m.site]
+		u.held += m.claimed()
+		u.workers += len(m.live)
+		if g.p.RunsOn(m.id) {
+			u.running++
+		}
+		use[m.site] = u
+	}
+	return use
+}
+
+// cachesNow reports whether the hub of a site should fetch the job's files now. Large files should cross the link
+// to a site only once, so the hub gets them from the site's pilots if those start soon.
+func (g *Gang) cachesNow(site ManagedSite, use siteUse, age time.Duration) bool {
+	spec := &g.p.spec
+	switch {
+	case use.running > 0, spec.Program.Size <= smallJob && len(spec.Program.Packages) == 0:
+		return true
+	case use.workers > 0:
+		return false
+	}
+	return age >= 2*spec.Beat && (g.p.takeover.generation.Start == 0 || spec.Program.Size <= spareJob)
+}
+
+// chooseHome chooses the one group of sites that may start the job: of those that are large enough, the one with the
+// most reserved slots. The choice does not move away from sites that could not be told.
+func (t *takeover) chooseHome(groups [][]ManagedSite, use map[string]siteUse) {
+	spec := &t.p.spec
+	var best []string
+	bestScore := -1
+	for _, group := range groups {
+		var names []string
+		room, score, wasHome, reached := 0, 0, false, true
+		for _, site := range group {
+			names = append(names, site.Name)
+			room += int(site.limit(spec.Want).Workers)
+			score += 2 * use[site.Name].held
+			wasHome = wasHome || slices.Contains(t.home, site.Name)
+			reached = reached && site.Reached
+		}
+
+		if wasHome && !reached {
+			return
+		}
+		if wasHome {
+			score++
+		}
+		if room >= spec.Min && score > bestScore {
+			best, bestScore = names, score
+		}
+	}
+	t.home = best
+}
+
+// AllowStart sets whether this manager may start a job that has never had workers.
+func (g *Gang) AllowStart(allow bool) { g.p.takeover.mayStart = allow }
+
+// Ranks returns the state of the gang for the managers with mandate m.
+func (g *Gang) Ranks(m *wire.Mandate) *wire.Ranks {
+	p := g.p
+	table := &wire.Ranks{Job: p.spec.ID, Generation: p.takeover.generation}
+	index := make(map[wire.NodeID]uint16)
+
+	for i := range p.ranks.all {
+		r, h := &p.ranks.all[i], &g.history[i]
+		row := wire.Rank{Attempt: uint16(min(r.attempt, wire.MaxAttempt)), Retries: uint16(h.retries)}
+		resumes := h.resumes || !r.saved.from.Root.IsZero()
+		switch {
+		case r.state == rankDone:
+			row.State = wire.RankDone
+		case r.state > rankDone:
+			row.State = wire.RankEnded
+		case r.state == rankOpen && resumes:
+			row.State = wire.RankSaved
+		case r.state == rankOpen:
+			row.State = wire.RankOpen
+		case resumes:
+			row.State = wire.RankResumed
+		default:
+			row.State = wire.RankLive
+		}
+
+		if r.state.between(rankGranted, rankExited) {
+			if _, listed := index[r.node]; !listed {
+				index[r.node] = uint16(len(table.Nodes))
+				site := slices.IndexFunc(m.Sites, func(s wire.SiteLimit) bool { return s.Site == r.site })
+				table.Nodes = append(table.Nodes, wire.RankNode{ID: r.node, Site: uint8(site + 1)})
+			}
+			row.Node = index[r.node]
+		}
+		table.Ranks = append(table.Ranks, row)
+	}
+	return table
+}
+
+// Inherit gives a new manager the state that the previous primary has sent. The table must have a row for each rank.
+func (g *Gang) Inherit(now time.Duration, table *wire.Ranks) {
+	p, t := g.p, g.p.takeover
+	sites := p.spec.appointment.Mandate.Sites
+	t.generation = table.Generation
+	p.network = networkChoice{kind: table.Generation.Network, onlySite: table.Generation.OnlySite}
+
+	for i, row := range table.Ranks {
+		a := wire.Attempt{Rank: uint32(i), Attempt: uint32(row.Attempt)}
+		g.history[i].retries = int(row.Retries)
+		g.history[i].resumes = row.State == wire.RankResumed || row.State == wire.RankSaved
+
+		switch row.State {
+		case wire.RankLive, wire.RankResumed:
+			node, site := table.Nodes[row.Node], ""
+			if 0 < node.Site && int(node.Site) <= len(sites) {
+				site = sites[node.Site-1].Site
+			}
+			t.inheritLive(now, a, node.ID, site)
+		case wire.RankDone:
+			t.inheritFinal(a, rankDone, wire.Exit{Reason: wire.ExitProgram})
+		case wire.RankEnded:
+			t.inheritFinal(a, rankStopped, wire.Exit{Reason: wire.ExitLost})
+		default:
+			p.ranks.all[i].attempt = a.Attempt
+		}
+	}
+	t.endInheritance()
+}
+
+// Earlier is the state of a gang as a launcher recorded it before it died.
+type Earlier struct {
+	Sites   []string        // the sites whose managers may have continued the job
+	Workers []EarlierWorker // one entry for each rank that has had an attempt
+}
+
+// An EarlierWorker is the newest attempt of a rank that a dead launcher has recorded.
+type EarlierWorker struct {
+	wire.Attempt
+	Change  Change // the last change that was recorded
+	Node    wire.NodeID
+	Site    string
+	Exit    wire.Exit // set if Change is Done
+	Retries int       // attempts in which the program has failed
+}
+
+// restore gives a new launcher the state that its predecessor has recorded.
+func (t *takeover) restore(now time.Duration, earlier *Earlier) {
+	p := t.p
+	for _, site := range earlier.Sites {
+		t.mandated[site] = true
+	}
+
+	for _, w := range earlier.Workers {
+		r := p.ranks.get(w.Rank)
+		if r == nil || r.state != rankOpen {
+			continue
+		}
+		t.gang.history[w.Rank].retries = w.Retries
+
+		switch {
+		case w.Change == Done:
+			t.inheritFinal(w.Attempt, rankDone, w.Exit)
+		case w.Change == Lost && p.spec.OnFailure == Ignore:
+			t.inheritFinal(w.Attempt, rankIgnored, wire.Exit{Reason: wire.ExitLost})
+		case w.Change.Final():
+			r.attempt = w.Attempt.Attempt
+		default:
+			t.inheritLive(now, w.Attempt, w.Node, w.Site)
+		}
+	}
+	t.endInheritance()
+}
+
+func (t *takeover) inheritLive(now time.Duration, a wire.Attempt, node wire.NodeID, site string) {
+	p := t.p
+	p.ranks.live++
+	p.ranks.all[a.Rank] = rank{attempt: a.Attempt, state: rankGranted, confirmed: true, claim: unknownClaim}
+	if node.IsZero() {
+		return
+	}
+	if m := p.pilots.add(now, node); m != nil {
+		m.site = site
+		t.place(a, m)
+	}
+}
+
+func (t *takeover) inheritFinal(a wire.Attempt, state rankState, exit wire.Exit) {
+	t.p.ranks.all[a.Rank] = rank{attempt: a.Attempt, result: &wire.Result{Exit: exit}}
+	t.p.ranks.finish(a.Rank, state)
+}
+
+func (t *takeover) endInheritance() {
+	ranks := &t.p.ranks
+	ranks.open = slices.DeleteFunc(ranks.open, func(i uint32) bool { return ranks.all[i].state != rankOpen })
+	t.p.gathering.started = len(ranks.open) < len(ranks.all)
+}

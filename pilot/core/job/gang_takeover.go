@@ -1,0 +1,497 @@
+package job
+
+import (
+	"slices"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+)
+
+// Timeouts of a gang's roll call.
+const (
+	rollMin   = time.Second     // duration of a roll call if all workers are accounted for
+	rollQuiet = 5 * time.Second // otherwise it ends after this long without news
+	rollMax   = time.Minute     // and at the latest after this long
+)
+
+// A takeover holds the state with which a gang changes its primary. The methods that the rest of the package calls
+// accept a nil takeover, which belongs to a job without managers.
+//
+// The pilots hold the truth about the workers. A primary that takes over, or a launcher that returns, first holds a
+// roll call. The pilots report their workers, and the primary adopts those that are newer than the ones it knows.
+// Exits and losses wait until the end of the roll call, because another primary may have dealt with them.
+//
+// These rules keep a gang from running as two halves:
+//   - A manager replaces a worker only if the worker's own site has reported it as lost.
+//   - A primary acts only while most workers follow it; see [takeover.count].
+//   - If the launcher gives up most workers because their sites are silent, it restarts the others too.
+//   - A primary adopts only workers of its own [wire.Generation], or changes to a newer one completely.
+type takeover struct {
+	gang *Gang
+	p    *Primary
+
+	generation wire.Generation
+	ownRound   uint32 // the Round of this launcher's latest grants
+
+	began, until time.Duration // the start and the end of the roll call; until is 0 if there is none
+	catchingUp   bool          // the postponed losses are being handled
+	starved      bool          // no site can supply pilots; see [takeover.postponeFailure]
+
+	outvoted  bool // another primary may have most workers
+	followers int  // running workers that follow this primary
+	mayStart  bool // see [Gang.AllowStart]
+
+	mandated    map[string]bool // on a launcher: the sites that were given a mandate
+	home        []string        // on a launcher: the sites that may start the job
+	homeHeardAt time.Duration   // when all of those were last reachable
+}
+
+func newTakeover(now time.Duration, g *Gang) *takeover {
+	t := &takeover{gang: g, p: g.p, mandated: make(map[string]bool), homeHeardAt: now}
+	if g.p.IsManager() || g.p.spec.Earlier != nil {
+		t.extendRollCall(now)
+	}
+	if earlier := g.p.spec.Earlier; earlier != nil {
+		t.restore(now, earlier)
+	}
+	return t
+}
+
+func (t *takeover) inRollCall() bool { return t != nil && t.until != 0 && t.p.stopping == nil }
+func (t *takeover) acting() bool     { return t == nil || !t.inRollCall() && !t.outvoted }
+
+// next returns when tick is due, or 0.
+func (t *takeover) next() time.Duration {
+	if t == nil || t.until == 0 {
+		return 0
+	}
+	return min(t.until, t.p.lastInput+rollMin)
+}
+
+// resume begins a roll call on a launcher whose job may have been continued by managers.
+func (t *takeover) resume(now time.Duration) {
+	if t != nil && (t.p.IsManager() || len(t.mandated) > 0) {
+		t.began, t.until = now, now+rollQuiet
+	}
+}
+
+func (t *takeover) extendRollCall(now time.Duration) {
+	if t.until == 0 {
+		t.began = now
+	}
+	t.until = max(t.until, min(now+rollQuiet, t.began+rollMax))
+}
+
+// current returns the generation of the workers that are granted now.
+func (t *takeover) current() wire.Generation {
+	if t == nil {
+		return wire.Generation{}
+	}
+	return t.generation
+}
+
+// from completes the state with which the next attempt of rank i starts.
+func (t *takeover) from(i uint32, from wire.From) wire.From {
+	if t != nil {
+		from.Retries = uint32(t.gang.history[i].retries)
+	}
+	return from
+}
+
+// granting advances the generation before workers are granted.
+func (t *takeover) granting() {
+	if t == nil {
+		return
+	}
+	p, g := t.p, &t.generation
+	if p.ranks.live == 0 {
+		g.Start, g.By = min(g.Start+1, wire.MaxAttempt), p.view.Self
+	}
+	if !p.IsManager() {
+		g.Round++
+		t.ownRound = g.Round
+	}
+	g.Network, g.OnlySite = p.network.kind, p.network.onlySite
+}
+
+// mayGrant reports whether the primary may give workers to the open ranks.
+func (t *takeover) mayGrant() bool {
+	if t == nil || !t.p.IsManager() {
+		return t.acting()
+	}
+	if !t.acting() || t.generation.Start == 0 && !t.mayStart {
+		return false
+	}
+	return !slices.ContainsFunc(t.p.ranks.open, t.needsLauncher)
+}
+
+// needsLauncher reports whether the next attempt of rank i must continue from files that only the launcher can
+// provide. A restart from the beginning could discard hours of work.
+func (t *takeover) needsLauncher(i uint32) bool {
+	r := &t.p.ranks.all[i]
+	hasState := t.gang.history[i].resumes || r.attempt > 0 && len(t.p.spec.Program.Checkpoint) > 0
+	return hasState && r.saved.from.Root.IsZero()
+}
+
+// running reports whether the job of a manager may need further workers.
+func (t *takeover) running() bool {
+	switch {
+	case t == nil || !t.p.IsManager() || t.p.stopping != nil:
+		return false
+	case t.inRollCall() || t.generation.Start == 0 || t.followers > 0:
+		return true
+	}
+	saving := slices.ContainsFunc(t.gang.history, func(h history) bool { return h.saving })
+	return t.mayGrant() && (saving || t.p.ranks.has(rankOpen, rankRunning))
+}
+
+// postponeExit reports whether the exit of r, whose result is set, must wait for the end of the roll call.
+func (t *takeover) postponeExit(r *rank) bool {
+	if !t.inRollCall() {
+		return false
+	}
+	if reason := r.result.Exit.Reason; reason != wire.ExitStagingFailed && reason != wire.ExitStartFailed {
+		r.state = rankRunning // the program has started, which matters if another worker is lost
+	}
+	return true
+}
+
+// postponeLoss reports whether the loss of r must wait for the end of the roll call. Until then, a hub may report
+// that it has the results, or a pilot that it runs a replacement.
+func (t *takeover) postponeLoss(now time.Duration, r *rank, exit wire.Exit) bool {
+	if t == nil || t.catchingUp {
+		return false
+	}
+
+	// The scheduler may report the end of a pilot before the launcher has reached the pilot's hub again.
+	timedOut := exit.Why.Code == wire.ReasonPilotSilent || exit.Why.Code == wire.ReasonUnreachable
+	if !timedOut && t.until == 0 && !t.p.IsManager() && t.p.view.Silent(r.site) {
+		t.resume(now)
+	}
+	if !t.inRollCall() {
+		return false
+	}
+	if r.postponed == nil {
+		r.state, r.result, r.postponed = min(r.state, rankRunning), nil, &exit
+	}
+	return true
+}
+
+// postponeFailure reports whether the job must not fail for lack of pilots yet, because it may have run without
+// this launcher. The failure is then repeated in tick.
+func (t *takeover) postponeFailure(now time.Duration) bool {
+	if t == nil {
+		return false
+	}
+	t.p.noteTime(now)
+	t.starved = t.inRollCall()
+	return t.starved
+}
+
+// report adopts the attempt in a pilot's status s, if it is news to this primary and belongs to the job.
+func (t *takeover) report(now time.Duration, m *member, s *wire.Status, fx *Effects) {
+	if t == nil || s.State == wire.WorkerGone {
+		return
+	}
+	p, i, origin := t.p, s.Attempt.Rank, &s.Origin
+
+	r := p.ranks.current(m.id, s.Attempt)
+	switch {
+	case r != nil && !r.inherited:
+		return
+	case r == nil && !t.mayAdopt(m, s):
+		return
+	case r == nil:
+		t.extendRollCall(now)
+		t.changeGeneration(now, origin.Generation, fx)
+		t.vacate(now, i, wire.Reason{Code: wire.ReasonSuperseded}, fx)
+		r = t.place(s.Attempt, m)
+	case t.generation.Start == 0: // a launcher's record has no generation
+		t.generation = origin.Generation
+	}
+
+	g, h := &t.generation, &t.gang.history[i]
+	g.Round = max(g.Round, origin.Generation.Round)
+	if s.State < wire.WorkerExited {
+		g.Network, g.OnlySite = origin.Generation.Network, origin.Generation.OnlySite
+		p.network = networkChoice{kind: g.Network, onlySite: g.OnlySite}
+	}
+
+	h.retries = max(h.retries, int(min(origin.From.Retries, MaxRetries)))
+	h.resumes = !origin.From.Root.IsZero()
+	if r.saved.from.Root != origin.From.Root || r.saved.site != m.site {
+		r.saved.from = wire.From{}
+	}
+	r.saved.from.Used, r.saved.site = origin.From.Used, m.site
+	r.inherited, r.began = false, now
+
+	u := p.update(fx, i, Granted, wire.Reason{})
+	u.From, u.Placement, u.Adopted = origin.From, p.network.placement(m, p.spec.Want), true
+}
+
+// mayAdopt reports whether an attempt that this primary does not know replaces the one that it knows.
+func (t *takeover) mayAdopt(m *member, s *wire.Status) bool {
+	p, own, other := t.p, t.generation, s.Origin.Generation
+	r := p.ranks.get(s.Attempt.Rank)
+
+	trusted := t.mandated[m.site] || p.IsManager()
+	if !trusted || !p.active() || r == nil || r.state > rankExited {
+		return false
+	}
+	if s.Attempt.Attempt <= r.attempt || s.Attempt.Attempt > wire.MaxAttempt || other.Round < t.ownRound {
+		return false
+	}
+	if other.Start > own.Start {
+		return t.gang.once == nil || !p.ranks.has(rankDone, rankDone)
+	}
+	return other.Start > 0 && other.Start == own.Start && other.By == own.By
+}
+
+// changeGeneration gives up the running workers if the gang has been started again. The pilots of the new workers
+// are unknown until they report.
+func (t *takeover) changeGeneration(now time.Duration, newer wire.Generation, fx *Effects) {
+	if newer.Start <= t.generation.Start {
+		return
+	}
+	t.generation.Start, t.generation.By = newer.Start, newer.By
+
+	for i := range t.p.ranks.all {
+		r := &t.p.ranks.all[i]
+		hasResults := r.state == rankExited || r.result != nil && r.result.Exit.OK()
+		if r.state <= rankExited && (!hasResults || t.gang.once != nil) {
+			t.vacate(now, uint32(i), wire.Reason{Code: wire.ReasonGangRestart}, fx)
+		}
+	}
+	if once := t.gang.once; once != nil {
+		once.haltAt = 0
+	}
+}
+
+// vacate ends the attempt that rank i has, if any. The rank then counts as live on an unknown pilot.
+func (t *takeover) vacate(now time.Duration, i uint32, why wire.Reason, fx *Effects) {
+	p := t.p
+	r := &p.ranks.all[i]
+
+	switch {
+	case r.state == rankOpen:
+		p.ranks.open = slices.DeleteFunc(p.ranks.open, func(open uint32) bool { return open == i })
+	case r.node.IsZero():
+		return
+	case r.postponed != nil:
+		r.result = &wire.Result{Exit: *r.postponed}
+		p.update(fx, i, Lost, whyEnded(*r.postponed))
+		p.unassign(now, i, fx)
+	default:
+		p.update(fx, i, Stopped, why)
+		p.unassign(now, i, fx)
+	}
+
+	p.ranks.live++
+	*r = rank{attempt: r.attempt, state: rankGranted, confirmed: true, claim: unknownClaim, saved: r.saved}
+	t.gang.history[i].saving = false
+}
+
+// place records that attempt a of a vacated rank is on pilot m.
+func (t *takeover) place(a wire.Attempt, m *member) *rank {
+	r := &t.p.ranks.all[a.Rank]
+	r.attempt, r.node, r.site, r.inherited = a.Attempt, m.id, m.site, true
+	m.live = insert(m.live, a.Rank)
+	m.involved = true
+	t.p.gathering.started = true
+	return r
+}
+
+// tick ends the roll call when that is due, and decides whether the primary acts.
+func (t *takeover) tick(now time.Duration, fx *Effects) {
+	if t == nil || t.p.end != nil {
+		return
+	}
+	p := t.p
+
+	if t.until != 0 && t.rollCallOver(now) {
+		t.until = 0
+		t.count(now)
+		t.catchingUp = true
+		t.catchUp(now, fx)
+		t.catchingUp = false
+	}
+	t.count(now)
+
+	if !t.acting() { // another primary may need the slots, or have taken them
+		for _, m := range p.pilots.sorted {
+			p.refuseHeld(now, m, 0, fx)
+			m.grantedAt = now
+		}
+		p.gathering.reset()
+	}
+	if p.IsManager() && t.acting() {
+		t.resumeSaved(now, fx)
+	}
+	if t.starved && !t.inRollCall() && !p.ranks.has(rankGranted, rankExited) {
+		p.Cancel(now, Sites, false, fx)
+	}
+	p.replan(now)
+}
+
+// rollCallOver reports whether the roll call has nothing more to wait for.
+func (t *takeover) rollCallOver(now time.Duration) bool {
+	p := t.p
+	if p.stopping != nil {
+		return true
+	}
+
+	var unknown, unclear bool
+	for i := range p.ranks.all {
+		r := &p.ranks.all[i]
+		if r.state > rankRunning {
+			continue
+		}
+		unknown = unknown || r.state != rankOpen && r.node.IsZero()
+		failed := r.postponed != nil || r.result != nil && !r.result.Exit.OK()
+		unclear = unclear || unknown || failed || r.state == rankOpen || r.inherited
+	}
+
+	// Some logins take longer than others, and a silent site may have the workers that nobody has reported.
+	limit := t.began + rollMax
+	if unknown {
+		limit = t.began + p.spec.Lease
+	}
+	if now < limit && t.anySilent() {
+		t.until = max(t.until, now+rollMin)
+		return false
+	}
+	return now >= t.until || !unclear && now >= t.began+rollMin
+}
+
+func (t *takeover) anySilent() bool {
+	for site := range t.mandated {
+		if t.p.view.Silent(site) {
+			return true
+		}
+	}
+	return false
+}
+
+// catchUp handles the losses and exits that have waited for the end of the roll call. Losses come first, because
+// they may have caused the exits.
+func (t *takeover) catchUp(now time.Duration, fx *Effects) {
+	p := t.p
+	vanished := wire.Exit{Reason: wire.ExitLost, Why: wire.Reason{Code: wire.ReasonUnknownAttempt}}
+
+	for i := range uint32(len(p.ranks.all)) {
+		r := &p.ranks.all[i]
+		switch {
+		case !r.state.between(rankGranted, rankRunning):
+		case r.postponed != nil:
+			exit := *r.postponed
+			r.postponed = nil
+			p.lose(now, i, exit, fx)
+		case r.node.IsZero() && p.spec.Min < p.spec.Want: // the rank may never have had a worker
+			p.ranks.live--
+			p.ranks.reopen(i)
+		case p.IsManager():
+		case r.node.IsZero():
+			r.attempt++
+			p.lose(now, i, vanished, fx)
+		case r.inherited && !p.view.Silent(r.site) && p.view.Describe(r.node).Site == "":
+			p.lose(now, i, vanished, fx)
+		}
+	}
+
+	for i := range uint32(len(p.ranks.all)) {
+		r := &p.ranks.all[i]
+		if m := p.pilots.byID[r.node]; m != nil && r.result != nil && r.state.between(rankGranted, rankRunning) {
+			p.policy.exited(now, m, i, fx)
+		}
+	}
+}
+
+// resumeSaved lets a manager restart the workers whose saved files have reached it.
+func (t *takeover) resumeSaved(now time.Duration, fx *Effects) {
+	p := t.p
+	for i := range uint32(len(p.ranks.all)) {
+		r, h := &p.ranks.all[i], &t.gang.history[i]
+		if h.saving && r.state == rankExited && r.node == p.view.Self && p.stopping == nil {
+			h.saving = false
+			t.gang.saved(now, i, "", fx)
+		}
+	}
+}
+
+// count decides whether the primary is outvoted. Each running worker has one vote.
+//
+// A manager needs most votes. A site must vote as a whole, because its hub may have replaced the workers that it
+// cannot reach. For the same reason, a pilot needs all votes. The launcher is outvoted only if most workers are at
+// silent sites. It also waits for a lease before it starts a job that a silent site may have started.
+func (t *takeover) count(now time.Duration) {
+	p := t.p
+	total, silent := 0, 0
+	present, absent := make(map[string]bool), make(map[string]bool) // by site
+	t.followers = 0
+
+	for i := range p.ranks.all {
+		r := &p.ranks.all[i]
+		if !r.state.between(rankGranted, rankRunning) || r.postponed != nil {
+			continue
+		}
+		total++
+		switch {
+		case !p.IsManager():
+			if t.isSilent(r) {
+				silent++
+			}
+		case t.follows(now, r):
+			t.followers++
+			present[r.site] = true
+		default:
+			absent[r.site] = true
+		}
+	}
+
+	if !p.IsManager() {
+		if !slices.ContainsFunc(t.home, p.view.Silent) {
+			t.homeHeardAt = now
+		}
+		t.homeHeardAt = max(t.homeHeardAt, min(p.wokeAt, now))
+		mayHaveStarted := t.generation.Start == 0 && now < t.homeHeardAt+p.spec.Lease && slices.ContainsFunc(t.home, p.view.Silent)
+		t.outvoted = 2*silent > total || total == 0 && mayHaveStarted
+		return
+	}
+
+	t.outvoted = total > 0 && 2*t.followers <= total
+	isHub := p.view.Role == wire.RoleHub
+	for site := range absent {
+		t.outvoted = t.outvoted || present[site] || !isHub
+	}
+}
+
+// follows reports whether the pilot of r can be reached, and takes its orders from this manager.
+func (t *takeover) follows(now time.Duration, r *rank) bool {
+	p := t.p
+	m := p.pilots.byID[r.node]
+	if m == nil || r.inherited {
+		return false
+	}
+	return m.id == p.view.Self || p.view.Linked(m.id) && now < m.answeredAt+3*renewEvery(p.spec.Shortest)
+}
+
+// isSilent reports whether r runs at a site whose managers may be leading it instead of this launcher.
+func (t *takeover) isSilent(r *rank) bool { return t.p.view.Silent(r.site) && !t.p.view.Linked(r.node) }
+
+// losesMajority reports whether the launcher gives up r as one of the silent workers that have outvoted it.
+func (t *takeover) losesMajority(r *rank) bool {
+	return t != nil && !t.p.IsManager() && t.outvoted && t.isSilent(r)
+}
+
+// restartRunning restarts all running workers. The workers that the launcher can reach must not continue, because
+// the others may be continuing without them.
+func (t *takeover) restartRunning(now time.Duration, fx *Effects) {
+	p := t.p
+	for i := range uint32(len(p.ranks.all)) {
+		if p.ranks.all[i].state.between(rankGranted, rankRunning) {
+			p.restart(now, i, Stopped, wire.Reason{Code: wire.ReasonMajoritySilent}, fx)
+		}
+	}
+	p.gathering.started = false
+	t.outvoted = false
+}

@@ -1,0 +1,114 @@
+package job
+
+import (
+	"slices"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/core/sweep"
+)
+
+// Terms define what the managers of a site may do. A manager is a node that is the primary of a job while the
+// launcher is away. A site with the zero Terms gets no managers.
+type Terms struct {
+	Lease  time.Duration // how long the managers continue without the launcher
+	Queue  bool          // the site's pilots come from a batch queue
+	Pilots int           // how many pilots the site's hub may submit while the launcher is away
+	Shared bool          // the site's pilots could run the job, but may be busy with other jobs of the session
+}
+
+// MayGetWorkers reports whether a site without workers of the job may get some while the launcher is away.
+func (t Terms) MayGetWorkers() bool { return t.Queue || t.Shared }
+
+// A ManagedSite is a site with managers.
+type ManagedSite struct {
+	Name string
+	Terms
+	Reached    bool  // one of the site's managers is connected, so it can be sent a new appointment
+	Idle       bool  // the site has pilots without workers of the job
+	MaxWorkers int   // the site's limit on the workers of one job; 0 means none
+	Until      int64 // when the site's lease ends, as in [wire.SiteLimit]
+}
+
+// limit returns the limits of the site in a mandate for the given number of workers.
+func (s *ManagedSite) limit(workers int) wire.SiteLimit {
+	if s.MaxWorkers > 0 {
+		workers = min(workers, s.MaxWorkers)
+	}
+	return wire.SiteLimit{Site: s.Name, Workers: uint32(workers), Until: s.Until}
+}
+
+// Beat returns the heartbeat interval of a job that can have managers, and 0 for other jobs.
+func (p *Primary) Beat() time.Duration { return p.spec.Beat }
+
+// IsManager reports whether this node manages the job in place of its launcher. A manager never collects
+// results or ends the job.
+func (p *Primary) IsManager() bool { return p.spec.appointment != nil }
+
+// Acting reports whether this primary may grant workers and order the job's membership events. It may not during
+// a roll call, or while another primary may have most of a gang's workers.
+func (p *Primary) Acting() bool { return p.policy.acting() }
+
+// InRollCall reports whether this node has taken over the job, and waits for pilots to report their work.
+func (p *Primary) InRollCall() bool { return p.policy.inRollCall() }
+
+// RunsOn reports whether a worker runs on a pilot, which therefore has the job's files and packages.
+func (p *Primary) RunsOn(pilot wire.NodeID) bool {
+	m := p.pilots.byID[pilot]
+	return m != nil && slices.ContainsFunc(m.live, func(i uint32) bool { return p.ranks.all[i].state == rankRunning })
+}
+
+// appointment returns the part of a site's appointment that sweeps and gangs have in common.
+func (p *Primary) appointment(site ManagedSite, size int, limits []wire.SiteLimit) wire.Appointment {
+	spec := &p.spec
+	return wire.Appointment{
+		Mandate: wire.Mandate{
+			Job:     spec.ID,
+			Program: spec.Program.Sum(),
+			Size:    uint32(size),
+			By:      p.view.Self,
+			Site:    site.Name,
+			Pilots:  uint32(site.Pilots),
+			Sites:   limits,
+		},
+		Program:     spec.Program,
+		Needs:       spec.Needs,
+		Lease:       spec.Lease,
+		WorkerLease: site.Lease,
+		Beat:        spec.Beat,
+	}
+}
+
+// ManagerSpec returns the job that the node self manages under appointment a. The primary of a gang then needs
+// [Gang.Inherit].
+func ManagerSpec(a *wire.Appointment, self wire.NodeID) Spec {
+	spec := Spec{
+		ID:          a.Mandate.Job,
+		Want:        int(a.Mandate.Size),
+		Needs:       a.Needs,
+		Program:     a.Program,
+		Lease:       a.Lease,
+		Alone:       a.WorkerLease,
+		Beat:        a.Beat,
+		appointment: a,
+	}
+	spec.Program.Holders = []wire.NodeID{self}
+
+	if g := a.Gang; g != nil {
+		spec.Min = int(g.Min)
+		spec.OnFailure = FailurePolicy(g.OnFailure)
+		spec.GangWait = g.Wait
+		spec.Retries = int(a.Retries)
+		return spec
+	}
+	spec.Sweep = &sweep.Spec{
+		Tasks:    int(a.Tasks),
+		Run:      a.Partition.Ranges(),
+		Inputs:   a.Inputs,
+		Retries:  int(a.Retries),
+		MaxFails: int(a.MaxFails),
+		Manager:  true,
+		Partners: a.Partners,
+	}
+	return spec
+}

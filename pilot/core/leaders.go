@@ -1,0 +1,148 @@
+package core
+
+import (
+	"slices"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/overlay/flood"
+	"github.com/zorilla-grid/zorilla/overlay/member"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/core/job"
+)
+
+// leader describes node as the primary of a job. The mandate is nil for a launcher.
+func (js *jobs) leader(node wire.NodeID, order uint64, place uint8, m *wire.Mandate) job.Leader {
+	if m == nil {
+		return job.Leader{Node: node, Order: order, By: node, Source: node}
+	}
+
+	site := js.overlay.Config.Site
+	l := job.Leader{Node: node, Order: order, Place: place, By: m.By, Until: js.endOf(m, site), Source: js.resultsHub()}
+	if m.Site == site && (l.Source.IsZero() || len(m.Sites) == 1) {
+		l.Source = node
+	}
+	return l
+}
+
+func (js *jobs) leaderOf(ad *wire.Advert) job.Leader {
+	return js.leader(ad.Primary, ad.Order, ad.Place, ad.Mandate)
+}
+
+// endOf returns when a mandate expires at a site, on this node's clock.
+func (js *jobs) endOf(m *wire.Mandate, site string) time.Duration {
+	return time.Duration(m.At(site).Until-js.overlay.Date(0)) * time.Second
+}
+
+// applyAdvert applies a verified advert to this node's jobs. In a job that can have managers, the advert is also the
+// primary's heartbeat. applyAdvert reports whether this node regards the sender as the job's primary.
+func (js *jobs) applyAdvert(now time.Duration, ad *wire.Advert) bool {
+	if c := js.hostedJob(ad.Job); c != nil {
+		c.Remind(now, ad, js.jobEffects())
+		js.absorb(now)
+	}
+	if ad.Beat == 0 {
+		return true
+	}
+
+	l := js.leaderOf(ad)
+	if o := js.managerRole(ad.Job); o != nil {
+		js.heardLeader(now, o, l, ad)
+	}
+
+	old := js.overlay.Board.Advert(ad.Job)
+	follows := old == nil || l.Precedes(js.leaderOf(old), js.overlay.Board.Age(now, ad.Job), ad.Beat)
+	if c := js.hostedJob(ad.Job); c != nil {
+		c.Follow(now, l, ad, js.jobEffects())
+		follows = c.Primary() == ad.Primary
+		js.absorb(now)
+	}
+	if js.primary(ad.Job) != nil {
+		follows = ad.Primary == js.overlay.Config.ID
+	}
+
+	if follows && (old == nil || old.Primary != ad.Primary || old.Order != ad.Order) {
+		js.slots.changePrimary(ad)
+	}
+	return follows
+}
+
+// changePrimary frees the slots that a job's previous primary has reserved, so that the new one can have them.
+func (ss *slots) changePrimary(ad *wire.Advert) {
+	if ss.own != nil {
+		for _, c := range slices.Clone(ss.own.Claims()) {
+			if c.Job == ad.Job && (c.Primary != ad.Primary || c.Order != ad.Order) {
+				ss.release(c, wire.Reason{Code: wire.ReasonClaimReleased})
+			}
+		}
+	}
+	for _, s := range ss.interests {
+		if s.job == ad.Job {
+			s.tried, s.settled = 0, 0 // the new primary numbers its own adverts
+		}
+	}
+}
+
+// receiveManagerAdvert handles the advert of a manager. It is valid only at the sites that its mandate lists.
+func (js *jobs) receiveManagerAdvert(now time.Duration, l *member.Link, ad *wire.Advert) {
+	m, self, ss := ad.Mandate, &js.overlay.Config, js.slots
+	flooded := len(ad.To) == 0
+	concerned := m.Covers(self.Site) || m.By == self.ID || len(m.Sites) > 1 && js.overlay.Relaying()
+	if !concerned || ad.Primary == self.ID || ad.Beat == 0 || now >= js.endOf(m, m.Site) {
+		return
+	}
+	if flooded && ss.tables.managed.Has(now, flood.QueryOf(ad)) {
+		return
+	}
+	if !ss.underLimit(now, ad.Primary) || !js.isMandated(now, l, ad) || !ss.countAdvert(now, ad.Primary) {
+		return
+	}
+
+	switch {
+	case m.By == self.ID:
+		if p := js.primary(ad.Job); p == nil || p.Ended() != nil { // the site was unreachable when the job ended
+			end := &wire.Closed{Job: ad.Job, Epoch: ad.Epoch, Primary: self.ID}
+			js.overlay.Sign(end, &end.Author)
+			js.overlay.Send(l.Peer.ID, end)
+		}
+	case js.overlay.Board.Closed(ad.Job, m.By) || self.Role == wire.RoleLauncher:
+	case flooded:
+		js.overlay.AddLocation(wire.Address{ID: ad.Primary, Hubs: ad.Hubs})
+		js.floodManaged(now, l.Peer.ID, ad)
+	default:
+		js.overlay.AddLocation(wire.Address{ID: ad.Primary, Hubs: ad.Hubs})
+		if !js.isValidHere(now, m) || !js.applyAdvert(now, ad) {
+			passing := *ad
+			passing.To = slices.DeleteFunc(slices.Clone(ad.To), func(a wire.Ask) bool { return a.Node == self.ID })
+			ad = &passing
+		}
+		ss.forwardAdvert(now, l.Peer.ID, ad)
+	}
+}
+
+// isValidHere reports whether a mandate lists this node's site, and has not expired there.
+func (js *jobs) isValidHere(now time.Duration, m *wire.Mandate) bool {
+	site := js.overlay.Config.Site
+	return m.Covers(site) && now < js.endOf(m, site)
+}
+
+// floodManaged applies the advert of a manager, and forwards it to the sites of its mandate and to the launcher.
+func (js *jobs) floodManaged(now time.Duration, from wire.NodeID, ad *wire.Advert) {
+	m, own := ad.Mandate, from == js.overlay.Config.ID
+	js.slots.tables.managed.First(now, flood.QueryOf(ad))
+	if js.isValidHere(now, m) && js.applyAdvert(now, ad) {
+		js.hadJob = true
+		js.overlay.Board.Post(now, ad)
+	}
+	if !own && !js.overlay.Relaying() {
+		return
+	}
+
+	for _, l := range js.overlay.Links() {
+		peer := l.Peer
+		onTheWay := len(m.Sites) > 1 && !l.Routed && peer.Role == wire.RoleHub
+		listed := peer.Site == js.overlay.Config.Site || !l.Routed && m.Covers(peer.Site)
+		if peer.ID != from && peer.ID != ad.Primary && (listed || onTheWay || peer.ID == m.By) {
+			js.overlay.Send(peer.ID, ad)
+		}
+	}
+}

@@ -1,0 +1,495 @@
+package sim
+
+import (
+	"fmt"
+	"maps"
+	"os"
+	"slices"
+	"strconv"
+	"testing"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/core"
+	"github.com/zorilla-grid/zorilla/pilot/core/job"
+)
+
+// A gangNight is a [night] with a gang. It observes the primaries' events and the pilots' processes, and checks
+// that the gang never runs as two halves, and that its results come from one run.
+//
+// A run begins when a primary that has no workers grants some. Replacements belong to the run of the workers that
+// their primary has.
+type gangNight struct {
+	*night
+	runs     int
+	attempts []*gangAttempt
+	views    map[*node]map[uint32]*gangAttempt // the attempts that each primary regards as live
+	follows  map[*node]wire.NodeID             // the primary of each pilot
+	record   map[uint32]job.EarlierWorker      // the launchers' record
+	counted  []*gangAttempt                    // the attempts whose results the launchers have collected
+	rivalsAt time.Duration                     // since when two primaries have acted for one run; 0 if they do not
+	repairs  int                               // replacements that managers have granted
+}
+
+// A gangAttempt is a worker that some primary has granted.
+type gangAttempt struct {
+	key     wire.Key
+	pilot   *node
+	primary *node
+	run     int
+}
+
+func (a *gangAttempt) running() bool { return a.pilot.alive && a.pilot.processes[a.key] != nil }
+
+// gangNightConfig describes the sites and the job of a gangNight. Each site has three pilots with two slots.
+type gangNightConfig struct {
+	sites  int
+	apart  bool // the sites reach each other only through the launcher
+	queued bool // the pilots have not started
+	spec   job.Spec
+	runs   time.Duration
+}
+
+func newGangNight(seed uint64, cfg gangNightConfig, log func(time.Duration, string)) *gangNight {
+	sweep := SweepConfig{Sites: cfg.sites, Slots: 6 * cfg.sites, Cores: 2, RTT: 100 * time.Millisecond}
+	l := sweep.layout()
+	for i := range l.Sites {
+		if cfg.apart {
+			l.Sites[i].Reach = closed
+			l.Sites[i].Groups[0].Reach = closed
+		}
+	}
+
+	w := newWorld(worldConfig{Seed: seed, Layout: l, Skew: true, Alone: nightLease, ReliableTransfers: true, Log: log})
+	x := &gangNight{
+		night:   &night{world: w, managers: make(map[*node]bool)},
+		views:   make(map[*node]map[uint32]*gangAttempt),
+		follows: make(map[*node]wire.NodeID),
+		record:  make(map[uint32]job.EarlierWorker),
+	}
+	w.onEvent, w.onEffects, x.restore = x.event, x.effects, x.restoreGang
+
+	for _, s := range w.spots {
+		if s.role != wire.RolePilot || !cfg.queued {
+			w.boot(s)
+		}
+	}
+	w.k.Run(5 * time.Second)
+
+	spec := cfg.spec
+	spec.ID, spec.Lease, spec.Alone, spec.Beat, spec.Epoch = w.jobID(), nodeLease, nightLease, gangBeat, 1
+	spec.Program.Argv, spec.Program.KillGrace, spec.Program.Network = []string{"app"}, time.Second, wire.NetworkJob
+	spec.Managers = func(string) job.Terms { return job.Terms{Lease: nightLease, Queue: true} }
+	x.job = w.submit(spec, cfg.runs)
+	w.k.After(time.Second, x.checkHalves)
+	return x
+}
+
+// gangBeat is the heartbeat interval that users get. A shorter one would change its relation to the other timeouts.
+const gangBeat = 10 * time.Second
+
+func (x *gangNight) bootPilots() {
+	for _, s := range x.spots[1+x.hubs:] {
+		x.k.After(x.k.Between(0, 2*time.Second), func() { x.boot(s) })
+	}
+}
+
+func (x *gangNight) effects(n *node, fx *core.Effects) {
+	for _, w := range fx.RosterWatches {
+		x.follows[n] = w.Primary
+	}
+	if len(fx.Takeovers) > 0 {
+		delete(x.views, n)
+	}
+}
+
+func (x *gangNight) event(n *node, event core.Event) {
+	e, ok := event.(core.WorkerChanged)
+	if !ok {
+		return
+	}
+	x.logf("%s: worker %d.%d %s at %s (adopted: %v) %v", n.spot.name(), e.Key.Rank, e.Key.Attempt, e.Change, x.nameOf(e.Peer.ID), e.Adopted, e.Reason)
+	if x.views[n] == nil {
+		x.views[n] = make(map[uint32]*gangAttempt)
+	}
+
+	view := x.views[n]
+	switch {
+	case e.Change == job.Granted && e.Adopted:
+		x.adopted(n, e)
+	case e.Change == job.Granted:
+		x.granted(n, e)
+	case e.Change == job.Done:
+		x.counted = append(x.counted, view[e.Key.Rank])
+		fallthrough
+	case e.Change.Final():
+		delete(view, e.Key.Rank)
+	}
+
+	if n == x.launcher() {
+		w := job.EarlierWorker{Attempt: wire.Attempt{Rank: e.Key.Rank, Attempt: e.Key.Attempt}, Change: e.Change, Node: e.Peer.ID, Exit: e.Result.Exit}
+		if holder := x.byID[e.Peer.ID]; holder != nil {
+			w.Site = holder.spot.site.name
+		}
+		x.record[w.Rank] = w
+	}
+}
+
+func (x *gangNight) nameOf(id wire.NodeID) string {
+	if n := x.byID[id]; n != nil {
+		return n.spot.name()
+	}
+	return "an unknown node"
+}
+
+func (x *gangNight) granted(n *node, e core.WorkerChanged) {
+	a := &gangAttempt{key: e.Key, pilot: x.byID[e.Peer.ID], primary: n}
+	for _, other := range x.views[n] {
+		a.run = max(a.run, other.run)
+	}
+	if a.run == 0 {
+		x.runs++
+		a.run = x.runs
+	}
+	if e.Key.Attempt > 1 && n != x.launcher() {
+		x.repairs++
+	}
+	x.attempts = append(x.attempts, a)
+	x.views[n][e.Key.Rank] = a
+}
+
+func (x *gangNight) adopted(n *node, e core.WorkerChanged) {
+	holder := x.byID[e.Peer.ID]
+	for _, a := range slices.Backward(x.attempts) {
+		if a.key != e.Key || a.pilot != holder && (holder.spot.role != wire.RoleHub || a.pilot.spot.site != holder.spot.site) {
+			continue
+		}
+		for _, other := range x.views[n] {
+			if other.run != a.run && other.running() && a.running() {
+				x.violate("%s mixes worker %d of run %d with worker %d of run %d", n.spot.name(), a.key.Rank, a.run, other.key.Rank, other.run)
+			}
+		}
+		x.views[n][e.Key.Rank] = a
+		return
+	}
+	x.violate("%s adopts worker %d.%d, which nobody has granted", n.spot.name(), e.Key.Rank, e.Key.Attempt)
+}
+
+func (x *gangNight) restoreGang() {
+	earlier := &job.Earlier{Sites: x.siteNames()}
+	for _, rank := range slices.Sorted(maps.Keys(x.record)) {
+		earlier.Workers = append(earlier.Workers, x.record[rank])
+	}
+	x.views[x.launcher()] = maps.Clone(x.views[x.job.primary])
+	x.job.spec.Earlier = earlier
+}
+
+// checkHalves runs every second.
+func (x *gangNight) checkHalves() {
+	x.k.After(time.Second, x.checkHalves)
+	running := slices.DeleteFunc(slices.Clone(x.attempts), func(a *gangAttempt) bool { return !a.running() })
+
+	// The workers of a run that follow one primary are a part. No two parts may each have replaced a worker of the other.
+	type pair struct{ by, of wire.NodeID }
+	replaced := make(map[pair]bool)
+	rivals := false
+	for i, older := range running {
+		for _, newer := range running[i+1:] {
+			p := pair{x.follows[newer.pilot], x.follows[older.pilot]}
+			if older.run != newer.run || p.by == p.of {
+				continue
+			}
+			if older.key.Rank == newer.key.Rank {
+				replaced[p] = true
+			}
+			if replaced[p] && replaced[pair{p.of, p.by}] {
+				x.violate("run %d has two halves, under %s and %s", older.run, x.nameOf(p.by), x.nameOf(p.of))
+			}
+			rivals = rivals || x.acts(p.by, newer) && x.acts(p.of, older)
+		}
+	}
+
+	// A primary needs a moment to notice that it has lost its majority.
+	switch {
+	case !rivals:
+		x.rivalsAt = 0
+	case x.rivalsAt == 0:
+		x.rivalsAt = x.k.Now()
+	case x.k.Now() > x.rivalsAt+3*gangBeat:
+		x.violate("two primaries have acted for the workers of one run since %v", x.rivalsAt)
+	}
+}
+
+// acts reports whether a node acts as the primary of a.
+func (x *gangNight) acts(id wire.NodeID, a *gangAttempt) bool {
+	n := x.byID[id]
+	return n != nil && n.alive && n.spot.paused <= x.k.Now() && x.views[n][a.key.Rank] == a && n.core.Stats(x.local(n)).Acts > 0
+}
+
+// end waits for the end of the job, and checks its results.
+func (x *gangNight) end() {
+	x.until(x.k.Now() + endBound + 10*time.Minute)
+	x.checkEnded()
+	if x.job.ended && x.job.end.Outcome != job.OK && len(x.violations) == 0 && !x.mayFail() {
+		x.violate("the job ends with %s: %s", x.job.end.Outcome, x.job.end.Reason)
+	}
+	for _, a := range x.counted {
+		if first := x.counted[0]; x.job.spec.Program.Once != nil && a.run != first.run {
+			x.violate("worker %d counts from run %d, and worker %d from run %d", first.key.Rank, first.run, a.key.Rank, a.run)
+		}
+	}
+}
+
+// mayFail reports whether faults can make the job fail. A program that runs once is not restarted after some of its
+// workers have delivered results.
+func (x *gangNight) mayFail() bool {
+	return x.result.Faults > 0 && (x.job.spec.Program.Once != nil || x.job.spec.OnFailure == job.Cancel)
+}
+
+func (x *gangNight) fault() {
+	k := x.k
+	switch k.Rand().IntN(8) {
+	case 0: // the sites are divided, and the launcher is with some of them
+		groups := make([]int, len(x.sites))
+		for i := range groups {
+			groups[i] = k.Rand().IntN(2)
+		}
+		x.partition(groups, k.Between(10*time.Second, 3*time.Minute))
+	case 1:
+		x.cutSpot(x.spots[1+k.Rand().IntN(len(x.spots)-1)], k.Between(30*time.Second, 2*time.Minute))
+	case 2:
+		x.leave(k.Between(20*time.Second, 3*time.Minute))
+	default:
+		x.night.fault()
+		return
+	}
+	x.result.Faults++
+}
+
+// leave suspends or kills the launcher for the duration d.
+func (x *gangNight) leave(d time.Duration) {
+	switch {
+	case !x.launcher().alive || x.spots[0].cut:
+	case x.k.Chance(0.6):
+		x.sleep(d)
+	default:
+		x.crash(x.launcher(), x.k.Chance(0.5))
+		x.k.After(d, x.resume)
+	}
+}
+
+func runGangNight(seed uint64, log func(time.Duration, string)) *gangNight {
+	cfg := gangNightConfig{sites: 1 + int(seed%3), apart: seed%7 == 0, queued: seed%2 == 0, runs: 2 * time.Minute}
+	cfg.spec.Want = []int{1, 4, 2 + 2*cfg.sites, 5 * cfg.sites}[seed/3%4]
+	switch seed / 12 % 4 {
+	case 1:
+		cfg.spec.Program.Once, cfg.spec.Retries = new(wire.Once), 100
+	case 2:
+		cfg.spec.Min = 1
+	case 3:
+		cfg.spec.OnFailure = []job.FailurePolicy{job.Cancel, job.Replace}[seed/48%2]
+	}
+
+	x := newGangNight(seed, cfg, log)
+	k := x.k
+	x.job.steady, x.noise = false, 0.01
+	k.After(k.Between(0, 6*time.Second), func() { x.leave(k.Between(time.Minute, 5*time.Minute)) })
+	k.After(k.Between(0, time.Minute), x.bootPilots)
+
+	end := k.Now() + 4*time.Minute
+	for at := k.Now() + k.Between(0, time.Minute); at < end; at += k.Between(2*time.Second, time.Minute) {
+		k.At(at, x.fault)
+	}
+	x.until(end + 3*time.Minute)
+	x.resume()
+	x.endFaults()
+	x.end()
+	return x
+}
+
+// Gangs of every kind run while launchers sleep and die, managers and pilots come and go, and the network splits.
+// Set ZORILLA_SEED to see the log of one seed.
+func TestGangNights(t *testing.T) {
+	t.Parallel()
+	if seed, err := strconv.ParseUint(os.Getenv("ZORILLA_SEED"), 10, 64); err == nil {
+		x := runGangNight(seed, func(now time.Duration, text string) { t.Log(now.Round(time.Millisecond), text) })
+		if len(x.violations) > 0 {
+			t.Error(x.violations)
+		}
+		return
+	}
+
+	seeds, parts := uint64(96), uint64(4)
+	if os.Getenv("ZORILLA_LONG") != "" {
+		seeds = 10_000
+	}
+	if n, err := strconv.ParseUint(os.Getenv("ZORILLA_NIGHTS"), 10, 64); err == nil {
+		seeds = n
+	}
+	for part := range parts {
+		t.Run(fmt.Sprint(part), func(t *testing.T) {
+			t.Parallel()
+			var faults, repairs, managers, launchers int
+			for seed := part * seeds / parts; seed < (part+1)*seeds/parts; seed++ {
+				x := runGangNight(seed, nil)
+				if len(x.violations) > 0 {
+					t.Errorf("ZORILLA_SEED=%d go test ./pilot/sim -v -run TestGangNights: %s", seed, x.violations[0])
+				}
+				faults, repairs = faults+x.result.Faults, repairs+x.repairs
+				managers, launchers = managers+len(x.managers), launchers+x.result.Launchers
+			}
+			t.Logf("%d runs: %d faults, %d managers, %d workers replaced by managers, %d new launchers", seeds/parts, faults, managers, repairs, launchers)
+			if repairs == 0 || launchers == 0 {
+				t.Error("the runs lack replacements by managers, or new launchers")
+			}
+		})
+	}
+}
+
+// count returns the number of the gang's processes that run now.
+func (x *gangNight) count() (n int) {
+	for _, a := range x.attempts {
+		if a.running() {
+			n++
+		}
+	}
+	return n
+}
+
+func TestGangWithoutLauncher(t *testing.T) {
+	t.Parallel()
+	const night = 20 * time.Minute
+	pass := func(x *gangNight, d time.Duration) { x.until(x.k.Now() + d) }
+	expect := func(t *testing.T, what string, got, want int) {
+		t.Helper()
+		if got != want {
+			t.Errorf("%s: got %d, want %d", what, got, want)
+		}
+	}
+	startAndFinish := func(t *testing.T, x *gangNight) {
+		x.bootPilots()
+		pass(x, time.Minute)
+		expect(t, "running workers", x.count(), x.job.spec.Want)
+		pass(x, 10*time.Minute)
+		expect(t, "pilots that hold their allocation after the job", len(x.pilots()), 0)
+	}
+
+	for name, tt := range map[string]struct {
+		cfg      gangNightConfig
+		asleep   func(t *testing.T, x *gangNight)
+		attempts int
+	}{
+		"one site":    {gangNightConfig{sites: 1, queued: true, spec: job.Spec{Want: 4}}, startAndFinish, 4},
+		"three sites": {gangNightConfig{sites: 3, queued: true, spec: job.Spec{Want: 16}}, startAndFinish, 16},
+		"mpirun": {
+			gangNightConfig{sites: 2, queued: true, spec: job.Spec{Want: 8, Program: wire.Program{Once: new(wire.Once)}}},
+			startAndFinish, 8,
+		},
+		"only one of two separate sites starts": {gangNightConfig{sites: 2, apart: true, queued: true, spec: job.Spec{Want: 4}}, startAndFinish, 4},
+		"a pilot dies": {
+			gangNightConfig{sites: 2, spec: job.Spec{Want: 10}},
+			func(t *testing.T, x *gangNight) {
+				pass(x, time.Minute)
+				x.crash(x.attempts[9].pilot, true)
+				pass(x, 30*time.Second)
+				expect(t, "running workers", x.count(), 10)
+			}, 12,
+		},
+		"a pilot dies before a manager takes over": {
+			gangNightConfig{sites: 2, spec: job.Spec{Want: 10}},
+			func(t *testing.T, x *gangNight) {
+				x.crash(x.attempts[9].pilot, true)
+				pass(x, time.Minute)
+				expect(t, "running workers", x.count(), 10)
+			}, 12,
+		},
+		"a pilot succeeds the hub": {
+			gangNightConfig{sites: 1, queued: true, spec: job.Spec{Want: 4}, runs: 10 * time.Minute},
+			func(t *testing.T, x *gangNight) {
+				x.bootPilots()
+				pass(x, time.Minute)
+				x.crash(x.spots[1].node, true)
+				pass(x, 90*time.Second)
+				managers := x.managing()
+				if len(managers) != 1 || managers[0].core.Stats(x.local(managers[0])).Acts != 1 {
+					t.Errorf("%d managers, want one pilot that acts", len(managers))
+				}
+				x.k.After(night-3*time.Minute, func() { x.boot(x.spots[1]) })
+			}, 4,
+		},
+		"the wall time ends": {
+			gangNightConfig{sites: 1, spec: job.Spec{Want: 2}},
+			func(t *testing.T, x *gangNight) {
+				pass(x, 45*time.Second)
+				resumed := 0
+				x.onEffects = func(n *node, fx *core.Effects) {
+					x.effects(n, fx)
+					for _, s := range fx.Starts {
+						if !s.From.Root.IsZero() {
+							resumed++
+						}
+					}
+				}
+				x.wallTime(x.attempts[0].pilot.spot)
+				pass(x, 30*time.Second)
+				expect(t, "workers that continue from saved files", resumed, 2)
+			}, 4,
+		},
+		"separate sites do not replace each other": {
+			gangNightConfig{sites: 2, apart: true, spec: job.Spec{Want: 8}, runs: 15 * time.Minute},
+			func(*testing.T, *gangNight) {}, 8,
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			if tt.cfg.runs == 0 {
+				tt.cfg.runs = 3 * time.Minute
+			}
+			x := newGangNight(1, tt.cfg, func(now time.Duration, text string) { t.Log(now.Round(time.Millisecond), text) })
+			pass(x, 3*time.Second)
+			x.sleep(night)
+			wakes := x.k.Now() + night
+			tt.asleep(t, x)
+
+			x.until(wakes + time.Minute)
+			if !x.job.ended {
+				t.Error("the job has not ended a minute after the launcher woke")
+			}
+			x.end()
+			expect(t, "attempts", len(x.attempts), tt.attempts)
+			for _, v := range x.violations {
+				t.Error(v)
+			}
+		})
+	}
+}
+
+// If the launcher loses most workers behind a partition, it restarts the others instead of repairing its half.
+func TestLauncherInTheMinority(t *testing.T) {
+	t.Parallel()
+	x := newGangNight(1, gangNightConfig{sites: 2, spec: job.Spec{Want: 8}, runs: 20 * time.Minute}, nil)
+	x.until(x.k.Now() + 10*time.Second)
+
+	bySite := make(map[*siteState]int)
+	larger := x.sites[0]
+	for _, a := range x.attempts {
+		bySite[a.pilot.spot.site]++
+		if bySite[a.pilot.spot.site] > 4 {
+			larger = a.pilot.spot.site
+		}
+	}
+	if bySite[larger] <= 4 {
+		t.Fatalf("no site has most workers: %v", bySite)
+	}
+
+	x.cutSite(larger, 10*time.Minute)
+	x.until(x.k.Now() + 9*time.Minute)
+	if want := bySite[larger]; x.count() != want {
+		t.Errorf("%d workers run during the partition, want only the %d of the majority", x.count(), want)
+	}
+	x.endFaults()
+	x.end()
+	for _, v := range x.violations {
+		t.Error(v)
+	}
+}
