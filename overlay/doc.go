@@ -106,6 +106,14 @@
 //	overlay/transport TestPublicHubCrowded
 //	launcher/e2e/hosts TestStrangers
 //
+// A peer names the addresses that a node dials for a hole punch, but no loopback address and no
+// privileged port. A node dials its loopback interface only for a peer that proves to share it. It sends
+// one random preamble there, and no more unless the peer itself answers.
+//
+//	overlay/transport TestHostileCandidates
+//	overlay/transport TestLoopback
+//	overlay/transport TestLoopbackIsNotForged
+//
 // Streams through hubs are encrypted end to end. Every flooded or forwarded message is signed by
 // its author: adverts, ends of jobs, tables of free slots, death notices, links between hubs, and
 // cards. A hub can drop these messages, but can change only their next recipient. A peer that

@@ -17,6 +17,7 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/ca"
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/boot"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 	"github.com/zorilla-grid/zorilla/pilot/core/job"
 	"github.com/zorilla-grid/zorilla/pilot/host/sessiondir"
@@ -180,6 +181,52 @@ func TestHubListens(t *testing.T) {
 	if conn, err := net.Dial("tcp", first.Address); err == nil {
 		conn.Close()
 		t.Error("the port is still open after the hub has exited")
+	}
+}
+
+// A hub listens for a hole punch only where a pilot may do the same.
+func TestHubListensForPunch(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		besidePilots bool
+		policy       string
+		wait         time.Duration
+		want         wire.Path
+	}{
+		"head node":         {false, "", time.Second / 2, wire.PathRouted},
+		"SSH host":          {true, "", testTimeout, wire.PathDirect},
+		"no pilots allowed": {true, "max_pilots = 0", time.Second / 2, wire.PathRouted},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			w := newWorld(t)
+			w.usePolicy(c.policy)
+			w.configureHub = func(b *boot.Record) { b.BesidePilots = c.besidePilots }
+			_, hub := w.hub()
+
+			identity, err := w.authority.Identity(wire.RoleHub, "other")
+			if err != nil {
+				t.Fatal(err)
+			}
+			other, err := transport.New(transport.Config{Identity: identity, Network: transport.NewHostNetwork(), NoListen: true})
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer other.Close()
+			conn, err := net.Dial("unix", w.socket)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if _, err := other.Connect(t.Context(), conn, transport.Local, transport.Options{}); err != nil {
+				t.Fatal(err)
+			}
+			other.SetDefaultRoute(w.ep.ID())
+
+			other.Approach(t.Context(), hub, c.wait)
+			if got, _ := other.Path(hub); got != c.want {
+				t.Errorf("the path to the hub is %v, want %v", got, c.want)
+			}
+		})
 	}
 }
 

@@ -125,7 +125,7 @@ func (n *node) open(ctx context.Context) (err error) {
 	if n.boot.Role == wire.RoleHub {
 		n.hub = n.newHub(ctx)
 		n.service = n.hub
-		cfg.NoListen = true // a login node opens no port for direct links
+		cfg.NoListen = !n.boot.BesidePilots || !n.permit.allowsPilots()
 		cfg.Request = n.hub.ServeProgram
 		cfg.CountTraffic = true
 	} else {

@@ -66,6 +66,9 @@ func acquirePermit(boot *boot.Record, path string) (*permit, error) {
 	return m, nil
 }
 
+// allowsPilots reports whether the policy lets any pilot run on the host.
+func (m *permit) allowsPilots() bool { return policy.NoPilots(m.host, m.Policy) == nil }
+
 // bindGuest pins a guest's pilot, and so all its workers, to a number of cores. It prefers those that the user's
 // other guests do not have.
 func (m *permit) bindGuest(cores int) {

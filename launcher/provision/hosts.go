@@ -52,6 +52,7 @@ func (hostsKind) size(*sites.PilotRequest, sizing) {}
 
 func (hostsKind) configure(rec *boot.Record, cfg *Config, site *sites.Site) {
 	rec.Free = rec.Role == wire.RolePilot && !site.UseAll
+	rec.BesidePilots = rec.Role == wire.RoleHub && len(site.Hosts) == 0
 	if rec.Role == wire.RoleHub && len(site.Hosts) > 0 {
 		rec.Program = cfg.BinaryName
 	}
@@ -79,6 +80,7 @@ func (hostsKind) describe(p *sitePlanner) error {
 	default:
 		p.step("start a hub at the lowest priority, and %s", p.pilotsText())
 		p.port("none permanently; connections use Unix sockets in the run's directory, reached over the login")
+		p.port("one TCP port of the hub, for a few seconds, when a node of another site connects directly")
 		p.hub(0)
 	}
 	p.port("%s", directPort)

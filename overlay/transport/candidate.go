@@ -161,7 +161,7 @@ func (r *puncher) serveObserve(conn net.Conn, id *ca.Identity, kind CarrierKind,
 }
 
 // dialable reports whether this node may dial an address that a peer names. It must be a unicast address,
-// and not loopback or link-local.
+// and not loopback or link-local. For nodes on the same host, see [punch.useLoopback].
 func dialable(a netip.Addr) bool {
 	return a.IsValid() && a.IsGlobalUnicast() && a.Zone() == "" && !a.Is4In6()
 }

@@ -78,4 +78,7 @@
 //	dials as routing.Calls lists   <->  dials     for 5 seconds, or longer on busy hosts
 //	secret, method                 <->  secret, method
 //	TLS, then an ordinary carrier
+//
+// A node never dials a loopback address that a peer names. Two nodes use 127.0.0.1 if each proves
+// that it knows the other's [LoopbackNetwork] key.
 package transport

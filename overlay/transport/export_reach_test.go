@@ -43,6 +43,11 @@ var Readers = map[string]struct {
 	"lane":  {func(c net.Conn) error { return readLane(c) }, []wire.Kind{wire.KindLane, wire.KindAccepted}},
 	"punch": {func(c net.Conn) error { _, err := readPunch(c); return err }, []wire.Kind{wire.KindPunch}},
 	"reach": {func(c net.Conn) error {
-		return (&punch{port: 1, ownSecret: make([]byte, wire.ReachSecret)}).exchange(c)
+		return (&punch{e: new(Endpoint), port: 1, ownSecret: make([]byte, wire.ReachSecret)}).exchange(c)
 	}, []wire.Kind{wire.KindReach}},
+}
+
+// LoopbackTag returns the tag that a node without addresses sends with a secret.
+func LoopbackTag(n Network, node wire.NodeID, secret []byte) []byte {
+	return (&punch{e: &Endpoint{config: Config{Network: n}}}).loopbackTag(node, secret)
 }

@@ -10,9 +10,11 @@ import (
 
 // NewHostNetwork returns the network of the host. Dialling from a given port works only on Linux. On other
 // systems, two nodes behind NATs or firewalls remain connected through hubs.
-func NewHostNetwork() Network { return systemNetwork{} }
+func NewHostNetwork() Network { return systemNetwork{loopbackKey()} }
 
-type systemNetwork struct{}
+type systemNetwork struct{ loopbackKey []byte }
+
+func (n systemNetwork) LoopbackKey() []byte { return n.loopbackKey }
 
 func (systemNetwork) Dial(ctx context.Context, port uint16, to netip.AddrPort) (net.Conn, error) {
 	var d net.Dialer
@@ -51,3 +53,5 @@ func (systemNetwork) Addresses() ([]netip.Prefix, error) {
 	}
 	return prefixes, nil
 }
+
+var _ LoopbackNetwork = systemNetwork{}

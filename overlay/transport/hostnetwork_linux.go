@@ -1,6 +1,7 @@
 package transport
 
 import (
+	"os"
 	"syscall"
 
 	"golang.org/x/sys/unix"
@@ -20,3 +21,17 @@ func sharePort(_, _ string, raw syscall.RawConn) error {
 }
 
 const sharesPorts = true
+
+// loopbackKey returns the kernel's random boot ID and the name of the network namespace, or nil if either is
+// unknown.
+func loopbackKey() []byte {
+	boot, err := os.ReadFile("/proc/sys/kernel/random/boot_id")
+	if err != nil || len(boot) == 0 {
+		return nil
+	}
+	namespace, err := os.Readlink("/proc/thread-self/ns/net") // the main thread may be in another namespace
+	if err != nil {
+		return nil
+	}
+	return append(boot, namespace...)
+}

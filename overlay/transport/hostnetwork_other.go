@@ -8,3 +8,6 @@ import "syscall"
 func sharePort(string, string, syscall.RawConn) error { return nil }
 
 const sharesPorts = false
+
+// loopbackKey returns nil, so nodes on this system never connect over the loopback interface.
+func loopbackKey() []byte { return nil }

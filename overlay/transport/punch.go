@@ -30,6 +30,7 @@ const (
 // A punch is this node's state in one attempt at NAT hole punching.
 type punch struct {
 	e              *Endpoint
+	self           wire.NodeID
 	peer           wire.NodeID
 	port           uint16
 	listener       net.Listener // nil if this end does not listen
@@ -48,7 +49,14 @@ func (r *puncher) prepare(ctx context.Context, s *Stream) (*punch, error) {
 		return nil, errPunchWithGuest
 	}
 	id, _ := r.e.self()
-	a := &punch{e: r.e, peer: s.Peer().ID, closeObservers: func() {}, sameSite: id.Site == s.Peer().Site, ownSecret: make([]byte, wire.ReachSecret)}
+	a := &punch{
+		e:              r.e,
+		self:           id.ID,
+		peer:           s.Peer().ID,
+		closeObservers: func() {},
+		sameSite:       id.Site == s.Peer().Site,
+		ownSecret:      make([]byte, wire.ReachSecret),
+	}
 	crand.Read(a.ownSecret)
 	if r.e.config.NoListen {
 		a.port = minSourcePort + uint16(rand.IntN(maxSourcePort-minSourcePort))
@@ -80,9 +88,18 @@ func (a *punch) listen() error {
 
 // exchange sends this node's addresses and secret, and reads the peer's.
 func (a *punch) exchange(s io.ReadWriter) error {
-	if err := wire.WriteFrame(s, &wire.Reach{Secret: a.ownSecret, Port: a.port, Listens: a.own.Listens, Local: a.own.Local, Observed: a.own.Observed}); err != nil {
+	own := &wire.Reach{
+		Secret:   a.ownSecret,
+		Port:     a.port,
+		Listens:  a.own.Listens,
+		Local:    a.own.Local,
+		Observed: a.own.Observed,
+		Loopback: a.loopbackTag(a.self, a.ownSecret),
+	}
+	if err := wire.WriteFrame(s, own); err != nil {
 		return err
 	}
+
 	r, err := wire.ReadAs[*wire.Reach](s, maxAccepted)
 	if err != nil {
 		return err
@@ -91,6 +108,7 @@ func (a *punch) exchange(s io.ReadWriter) error {
 		return fmt.Errorf("%w: %s", ErrRefused, r.Error)
 	}
 	a.other, a.peerSecret = endOf(r), r.Secret
+	a.useLoopback(own.Loopback, r.Loopback)
 	return nil
 }
 

@@ -17,7 +17,7 @@ import (
 
 // protocolDigests has the digest of the messages for each value of [wire.Protocol].
 var protocolDigests = map[int]string{
-	1: "ddca9545481bfa8175d394bc1f8b288f",
+	1: "76b6582366d21e29b400e5fe8e1c1690",
 }
 
 // messagePackages lists the packages that declare messages between nodes.

@@ -27,6 +27,7 @@ type Reach struct {
 	Local    []netip.Prefix   `cbor:"4,keyasint,omitempty"` // addresses and prefixes of the sender's interfaces
 	Observed []netip.AddrPort `cbor:"5,keyasint,omitempty"` // external addresses at which other nodes see the sender's Port
 	Error    string           `cbor:"6,keyasint,omitempty"` // why the sender declines a direct connection; if set, the other fields are empty
+	Loopback []byte           `cbor:"7,keyasint,omitempty"` // keyed hash that only a node with the same loopback interface can verify
 }
 
 // Kind implements [Message].
@@ -42,6 +43,9 @@ func (m *Reach) Validate() error {
 	}
 	if len(m.Secret) != ReachSecret {
 		return invalidf("secret for a direct connection has the wrong size: %d bytes", len(m.Secret))
+	}
+	if len(m.Loopback) > ReachSecret {
+		return invalidf("loopback tag is too long: %d bytes", len(m.Loopback))
 	}
 	if m.Port == 0 {
 		return invalidf("offer of a direct connection has no port")

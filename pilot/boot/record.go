@@ -73,6 +73,10 @@ type Record struct {
 	// listening addresses. Empty means that the hub does not serve it.
 	Program string `json:"program,omitempty"`
 
+	// BesidePilots means that a hub runs on the same host as its pilots. Like them, it may then listen for
+	// the few seconds of a hole punch. A hub on a head node or gateway never does.
+	BesidePilots bool `json:"beside_pilots,omitempty"`
+
 	// Keep means that other pilots read the same file with this Record, so it is not removed. Otherwise
 	// the file came with the agent's batch job, and the agent removes it together with the pilot binary in
 	// the same directory.
