@@ -55,6 +55,7 @@ func (js *jobs) receiveWork(now time.Duration, from wire.NodeID, m wire.Message)
 			c.NoteContact(now)
 			c.Stop(now, m, js.jobEffects())
 			js.workedAt = now
+			js.releaseIfIdle(now, c)
 			js.reportWorkers(c)
 			js.absorb(now)
 			break

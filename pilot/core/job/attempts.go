@@ -47,6 +47,9 @@ func (p *Primary) HeldByHub(now time.Duration, hub wire.NodeID, site string, rep
 		if pilot := p.pilots.byID[s.Of]; pilot != nil {
 			pilot.remove(s.Attempt.Rank)
 			p.policy.workersChanged(now, pilot, fx)
+			if p.IsManager() { // the pilot waits for this before it gives up its allocation
+				p.stop(now, pilot, stop{Attempt: s.Attempt, now: true}, fx)
+			}
 		}
 		m.live = insert(m.live, s.Attempt.Rank)
 		m.renewAt = now

@@ -91,7 +91,7 @@ func (g *gathering) complete(now time.Duration, spec *Spec, open int) bool {
 	switch {
 	case g.started:
 		return true
-	case g.workers < spec.Min:
+	case g.workers < min(spec.Min, open):
 		g.settleAt = 0
 		return false
 	case spec.Min < spec.Want || g.workers >= open+g.spare:

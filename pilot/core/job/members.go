@@ -113,11 +113,11 @@ func (s *pilotSet) remove(m *member) {
 	s.sorted = slices.DeleteFunc(s.sorted, func(x *member) bool { return x == m })
 }
 
-// allShunned reports whether the set has pilots of the user's own sites, and all pilots that have ever
-// offered slots are excluded from the job. Excluded guests say nothing about the sites that are yet to come.
+// allShunned reports whether pilots of the user's own sites are excluded from the job, and so are all other pilots
+// that have ever offered slots. Excluded guests say nothing about the sites that are yet to come.
 func (s *pilotSet) allShunned() bool {
 	usable := func(m *member) bool { return !m.shunned && m.claim > 0 }
-	own := func(m *member) bool { return !m.isGuest() }
+	own := func(m *member) bool { return m.shunned && !m.isGuest() }
 	return slices.ContainsFunc(s.sorted, own) && !slices.ContainsFunc(s.sorted, usable)
 }
 

@@ -221,9 +221,11 @@ func (c *Pilot) ReleaseIfIdle(now time.Duration, hub wire.NodeID, fx *Effects) {
 	}
 }
 
-// handOverAfter is how long a pilot keeps the job after the hub has stored its last results, so that the hub's
-// report reaches the manager first.
-const handOverAfter = 2 * time.Second
+// How long a pilot keeps a gang for which it has nothing more to do.
+const (
+	restartTime    = 2 * time.Second // a manager may grant it new workers at once, which need the job's files
+	releaseTimeout = time.Minute     // the manager does not know yet that the hub has the results, and would regard them as lost
+)
 
 // releaseWorkers transfers the results of a gang's workers to the hub, once the manager has seen that they ended
 // and has not restarted them.
@@ -234,12 +236,17 @@ func (c *Pilot) releaseWorkers(now time.Duration, hub wire.NodeID, fx *Effects) 
 		}
 	}
 
-	switch {
-	case !c.Stopped() || !c.HandedOver() || c.acked < c.seq:
+	if !c.Stopped() || !c.HandedOver() || c.acked < c.seq {
 		c.releaseAt = 0
-	case c.releaseAt == 0:
-		c.releaseAt = now + handOverAfter
-	case now >= c.releaseAt:
+		return
+	}
+	if c.releaseAt == 0 {
+		c.releaseAt = now + releaseTimeout
+		if !slices.ContainsFunc(c.workers, func(w *worker) bool { return !w.kept }) {
+			c.releaseAt = now + restartTime
+		}
+	}
+	if now >= c.releaseAt {
 		c.Close(now, wire.ExitDrained, fx)
 	}
 }

@@ -18,7 +18,7 @@ func (c *Pilot) Stop(now time.Duration, m *wire.Stop, fx *Effects) {
 		}
 		w := c.workers[i]
 		if !m.Keep && c.protects(w) {
-			w.kept = true
+			w.kept, c.releaseAt = true, 0
 			fx.send(c.primary, c.gone(a))
 			continue
 		}
