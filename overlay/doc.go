@@ -44,8 +44,8 @@
 //	result set      the files of one bundle, on their way to the launcher
 //	attempt         one start of a worker or task; only the newest counts
 //	primary         the node that manages a job, normally the launcher
-//	manager         a hub that acts as the primary of a sweep at its own site while the launcher is away
-//	mandate         a launcher's signed permission for a node to manage a job
+//	manager         a hub or pilot that is the primary of a job while the launcher is away
+//	mandate         a launcher's signed permission for the nodes of one site to manage a job
 //	partition       the tasks that one site's manager may assign
 //	partner         another site with which a manager exchanges tasks; a task that has moved is a loan
 //	quota           the number of a pilot's slots that one job may use
@@ -125,21 +125,36 @@
 //	pilot/core TestForgeriesCostLittle
 //	pilot/core TestForgedTables
 //
-// A pilot runs programs only for a launcher, or for the node named in a launcher's signed mandate.
-// The mandate fixes the job, its command, environment and files, the number of workers and the
-// expiry time.
+// A pilot runs programs only for a launcher, or for a node of the site that a launcher's signed mandate
+// names. The mandate fixes the job, its command, environment and files, and the sites at which it
+// may run. For each of them it has the number of workers and the expiry time.
 //
 //	pilot/core TestOnlyLaunchersLead
 //	pilot/core TestGrantsAreBound
 //	pilot TestRogueMember
 //
-// A manager has none of the user's keys, SSH agents, proxies or cloud credentials. Its mandate is
-// valid only at its own site. Until the lease ends, it can start and stop tasks from the job's
-// table there. A hub submits pilots with the launcher's own script, up to the number in the
-// mandate. A manager cannot end the job, extend the lease or have results removed. Its hub receives
-// the job's inputs before the site has workers.
+// A manager has none of the user's keys, SSH agents, proxies or cloud credentials. Until the lease
+// ends, it can start and stop the job's workers: those of a sweep at its own site, and those of a gang
+// at the sites that reach each other. A hub submits pilots with the launcher's own script, up to the
+// number in its own mandate. A manager cannot end the job, extend the lease or have good results
+// removed. A hub receives the job's inputs before its site has workers.
 //
-// Afterwards a site can report results for the tasks that it was assigned or had in its partition.
+// A manager gives the pilots of another site only the inputs whose digests the launcher has signed.
+// Packages and saved files come from the pilot's own site. The manager learns the exit status of those
+// workers, but neither the names nor the digests of their files. Each hub counts the workers of its
+// site, and has those over its limit killed.
+//
+//	pilot/core TestPowersAcrossSites
+//	pilot/core TestSiteEnforcesItsLimit
+//
+// Afterwards the launcher accepts the workers that a site with a mandate reports, if they are newer than
+// its own. A hostile site can thus take the ranks of other sites, as it could by claiming them.
+// The results of a gang come from one run; see package pilot/core/job.
+//
+//	pilot/sim TestGangNights
+//	pilot/sim TestLauncherInTheMinority
+//
+// In a sweep, a site can report results for the tasks that it was assigned or had in its partition.
 // A launcher that takes over from a dead one does not know these tasks, and accepts any site's
 // result for an open task.
 //

@@ -49,6 +49,28 @@ func TestSweepsWithoutLauncher(t *testing.T) {
 	atCluster(t, testbed.Slurm, "night", append(env, "LOCKED="+e2e.LockedProject(t))...)
 }
 
+// TestJobsWithoutLauncher suspends the launcher while the pilots of other jobs than sweeps are queued. Its scripts
+// get these shell commands: BLOCK fills the cluster with another job, UNBLOCK ends that job, CANCEL cancels all jobs,
+// and EMPTY prints a line on the head node if there are none.
+func TestJobsWithoutLauncher(t *testing.T) {
+	long.Require(t)
+	t.Parallel()
+	t.Run("slurm", func(t *testing.T) {
+		atCluster(t, testbed.Slurm, "asleep",
+			"BLOCK=cd /shared && sbatch -J block --exclusive -o /dev/null --wrap 'sleep 1000' && until squeue -h -t R | grep -q .; do sleep 1; done",
+			"UNBLOCK=scancel -n block",
+			"CANCEL=scancel --me",
+			`EMPTY=jobs=$(squeue -h) && [ -z "$jobs" ] && echo empty`)
+	})
+	t.Run("gridengine", func(t *testing.T) {
+		atCluster(t, testbed.SGE, "asleep",
+			"BLOCK=cd /shared && qsub -N block -t 1-64 -o /dev/null -e /dev/null -b y sleep 1000 && until qstat -s r | grep -q .; do sleep 1; done",
+			"UNBLOCK=qdel block",
+			"CANCEL=qdel -u $(id -un)",
+			`EMPTY=jobs=$(qstat) && [ -z "$jobs" ] && echo empty`)
+	})
+}
+
 // TestListen gives its scripts the address LISTEN, at which the compute node can reach the launcher, and the
 // login HEAD of the head node.
 func TestListen(t *testing.T) {

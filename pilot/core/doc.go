@@ -25,10 +25,11 @@
 //
 // # Managers
 //
-// A sweep can continue without its launcher. The launcher divides the open tasks into one partition per
-// site, and keeps each site's managers up to date. The managers are the site's hub and then two of its
-// pilots, and each has a signed mandate. Every primary sends an advert each beat (10 s). A manager takes
-// over when it hears from no leader that precedes it:
+// A job can continue without its launcher. The launcher keeps each site's managers up to date. They are
+// the site's hub and then two of its pilots, and they have a signed mandate. Every primary sends an
+// advert each beat (10 s). A manager takes over when it hears from no leader that precedes it.
+//
+// In a sweep, the launcher divides the open tasks into one partition per site:
 //
 //	launcher ── Appointment ──> hub (after 3 silent beats), pilot (5), pilot (7)
 //	primary  ── Advert ───────> a pilot, or a hub with results, follows the first leader that it hears
@@ -42,4 +43,14 @@
 // A launcher takes the sweep back in the same way, when it wakes up or replaces a killed launcher. There
 // is no election. If two managers are active at once, a task may run twice. No other harm results, because
 // only the launcher counts results, orders their removal and ends the job.
+//
+// A gang cannot be divided. The sites that reach each other without the launcher form a group, and all
+// managers of a group have one order of succession: the hubs, and then the pilots.
+//
+//	primary  ── Ranks ────────> the standby managers, after each change
+//	         ── Advert ───────> a pilot, or a hub with results, follows the first leader that it hears
+//	         <─ Report ──────── all its workers, with their generation
+//
+// There is no election here either, but a primary acts only while most workers follow it. Package job has
+// the rules.
 package core

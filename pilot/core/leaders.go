@@ -18,7 +18,8 @@ func (js *jobs) leader(node wire.NodeID, order uint64, place uint8, m *wire.Mand
 
 	site := js.overlay.Config.Site
 	l := job.Leader{Node: node, Order: order, Place: place, By: m.By, Until: js.endOf(m, site), Source: js.resultsHub()}
-	if m.Site == site && (l.Source.IsZero() || len(m.Sites) == 1) {
+	l.Foreign = m.Site != site
+	if !l.Foreign && (l.Source.IsZero() || len(m.Sites) == 1) {
 		l.Source = node
 	}
 	return l

@@ -280,7 +280,7 @@ func (js *jobs) receiveRejoin(now time.Duration, from wire.NodeID, site string, 
 // reportWorkers tells the hub how many workers this pilot runs, if a manager of another site has granted them.
 func (js *jobs) reportWorkers(c *hostedJob) {
 	hub, n := js.resultsHub(), c.Running()
-	if n == c.reportedWorkers || hub.IsZero() || !c.Managed() || js.siteOf(c.Primary()) == js.overlay.Config.Site {
+	if n == c.reportedWorkers || hub.IsZero() || !c.HasForeignManager() {
 		return
 	}
 	c.reportedWorkers = n

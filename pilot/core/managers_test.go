@@ -161,8 +161,8 @@ func TestPowersAcrossSites(t *testing.T) {
 	for _, s := range fx.Sends {
 		if r, ok := s.Msg.(*wire.Report); ok && r.Workers[0].Result != nil {
 			results++
-			if w := r.Workers[0].Result.Warnings; w != nil {
-				t.Errorf("the manager is sent the warnings %q", w)
+			if got := r.Workers[0].Result; got.Warnings != nil || got.Root == (wire.Digest{2}) {
+				t.Errorf("the manager is sent warnings or the digest of the results: %+v", got)
 			}
 		}
 	}

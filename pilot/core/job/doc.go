@@ -16,6 +16,10 @@
 //   - In a [Gang], each worker runs the program once, and its outputs are the job's results.
 //   - In a [Sweep], the workers run tasks, and the job ends when the last task has ended.
 //
+// While the launcher is away, a manager is the Primary; see [ManagerSpec]. It makes the same decisions,
+// but leaves all results with the pilots and hubs. The type takeover has the rules by which a gang
+// changes its primary without running as two halves.
+//
 // Both state machines are level-triggered. Messages carry values that only grow (claim numbers,
 // attempts, worker states). They may be lost, duplicated and reordered, and they are repeated
 // until the other side acknowledges them.

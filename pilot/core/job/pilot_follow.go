@@ -17,6 +17,8 @@ type Leader struct {
 	By    wire.NodeID   // the launcher: Node itself, or the launcher that authorized Node
 	Until time.Duration // when the mandate for this node's site ends, on this node's clock
 
+	Foreign bool // Node is a manager of another site
+
 	// Source is the node of this node's site that has the job's files and packages while Node manages the job.
 	// It is zero if there is none. Packages from another site could be another program.
 	Source wire.NodeID
@@ -84,6 +86,9 @@ func (c *Pilot) Obeys(to wire.NodeID) bool { return to == c.primary && !c.closin
 func (c *Pilot) IsSweep() bool { return c.queue != nil }
 
 func (c *Pilot) joining() bool { return c.queue != nil && c.queue.Joining() }
+
+// HasForeignManager reports whether the primary is a manager of another site.
+func (c *Pilot) HasForeignManager() bool { return c.leader.Foreign }
 
 // HasChangedPrimary reports whether the pilot has followed more than one primary.
 func (c *Pilot) HasChangedPrimary() bool { return c.changes > 0 }

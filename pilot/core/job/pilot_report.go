@@ -2,6 +2,7 @@ package job
 
 import (
 	"cmp"
+	"crypto/sha256"
 	"slices"
 	"time"
 
@@ -43,10 +44,8 @@ func (c *Pilot) send(now time.Duration, fx *Effects) {
 		if w.origin.Generation.Start > 0 {
 			m.Workers[i].Origin = w.origin
 		}
-		if w.result != nil && c.Managed() { // warnings name files, which are none of a manager's business
-			result := *w.result
-			result.Warnings = nil
-			m.Workers[i].Result = &result
+		if c.leader.Foreign {
+			conceal(&m.Workers[i])
 		}
 		if w.state == wire.WorkerRunning {
 			m.Workers[i].PID = int32(w.pid)
@@ -54,6 +53,26 @@ func (c *Pilot) send(now time.Duration, fx *Effects) {
 	}
 	c.inFlight, c.due = m.Seq, now+c.backoff
 	fx.send(c.primary, m)
+}
+
+// conceal prepares a status for a manager of another site. Warnings name files, and digests are the keys with which
+// files are fetched. The manager needs to know only whether there are files.
+func conceal(s *wire.Status) {
+	hide := func(d *wire.Digest) {
+		if !d.IsZero() {
+			*d = sha256.Sum256(d[:])
+		}
+	}
+
+	hide(&s.Origin.From.Root)
+	hide(&s.Origin.From.Times)
+	if s.Result != nil {
+		result := *s.Result
+		hide(&result.Root)
+		hide(&result.Times)
+		result.Warnings = nil
+		s.Result = &result
+	}
 }
 
 func (c *Pilot) gone(a wire.Attempt) *wire.Report {
