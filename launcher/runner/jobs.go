@@ -3,10 +3,12 @@ package runner
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"maps"
 	"slices"
 	"sync"
 
+	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/results"
 	"github.com/zorilla-grid/zorilla/launcher/session"
@@ -229,6 +231,11 @@ func (t *jobTable) Event(e core.Event) {
 	case core.GangDispersed:
 		if j := t.get(e.Job); j != nil {
 			j.gangReleased(e)
+		}
+	case core.GangWaits:
+		if j := t.get(e.Job); j != nil {
+			j.events.Emit(record.Warned{Text: fmt.Sprintf("a site that cannot be reached may be running the job, so no workers start elsewhere until it answers, for at most %s",
+				format.FormatDuration(j.cfg.leases().Agent))})
 		}
 	case core.SiteCovered:
 		if j := t.get(e.Job); j != nil {

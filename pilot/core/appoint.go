@@ -24,7 +24,6 @@ type appointer struct {
 
 	submitted  time.Duration
 	last, next time.Duration // when appointments were last sent, and when they are due
-	stale      bool          // the ranks of a gang have changed since the last appointments
 }
 
 // newAppointer returns the appointer for a job, or nil if the job does not continue without its launcher. The
@@ -59,8 +58,7 @@ func newAppointer(now time.Duration, overlay *member.Node, spec *job.Spec) *appo
 
 // postpone delays the next appointments for a moment. The job may end soon, or reports may be in transit.
 func (a *appointer) postpone(now time.Duration) {
-	a.next = now + a.primary.Beat()/10
-	a.last = a.next
+	a.last, a.next = now, now+a.primary.Beat()/10
 }
 
 // reached records a new link to p. It reports whether p's site had a mandate, and so may have continued the job.
@@ -104,9 +102,12 @@ func (a *appointer) choose(now time.Duration, allotted map[string]int) {
 	peers, works := a.overlay.Peers(), a.primary.RunsOn
 	hubs, pilots := make(map[string][]wire.NodeID), make(map[string][]wire.NodeID)
 	for _, p := range peers {
-		if p.Role == wire.RoleHub {
+		switch {
+		case p.Role == wire.RoleHub && a.overlay.Link(p.ID) != nil: // it goes before a hub that it has replaced
+			hubs[p.Site] = slices.Insert(hubs[p.Site], 0, p.ID)
+		case p.Role == wire.RoleHub:
 			hubs[p.Site] = append(hubs[p.Site], p.ID)
-		} else if p.Role == wire.RolePilot && !a.hubsOnly {
+		case p.Role == wire.RolePilot && !a.hubsOnly:
 			pilots[p.Site] = append(pilots[p.Site], p.ID)
 		}
 	}
@@ -156,22 +157,22 @@ func choosePilots(before, pilots []wire.NodeID, works func(wire.NodeID) bool) (l
 
 // due reports whether appointments should be sent now.
 func (a *appointer) due(now time.Duration) bool {
-	stale := a.stale
-	if s := a.primary.Sweep(); s != nil {
-		stale = s.PartitionsStale()
-	}
-	return now >= a.next || stale && now >= a.last+a.primary.Beat()/10
+	s := a.primary.Sweep()
+	return now >= a.next || s != nil && s.PartitionsStale() && now >= a.last+a.primary.Beat()/10
 }
 
-// changed schedules new appointments for a gang whose ranks have changed. The managers learn of grants at once,
-// because they would otherwise grant the same ranks.
-func (a *appointer) changed(now time.Duration, granted bool) {
-	a.stale = true
-	a.next = min(a.next, a.last+a.primary.Beat()/10)
+// changed schedules new appointments for a gang whose ranks have changed. The managers learn of grants as soon as
+// the size of the gang allows, because they would otherwise grant the same ranks.
+func (a *appointer) changed(granted bool) {
+	pause := a.primary.Beat() / 10
 	if granted && len(a.sites) > 0 {
-		a.next = now
+		pause = min(pause, time.Duration(a.primary.Size())*pausePerRank)
 	}
+	a.next = min(a.next, a.last+pause)
 }
+
+// pausePerRank limits the time that a launcher spends on sending the ranks of a large gang.
+const pausePerRank = 100 * time.Microsecond
 
 // appoint sends the standby managers of a job their appointments, if that is due.
 func (js *jobs) appoint(now time.Duration, p *primary) {
@@ -188,7 +189,7 @@ func (js *jobs) appoint(now time.Duration, p *primary) {
 		return
 	}
 
-	a.last, a.next, a.stale = now, now+p.Beat()/2, false
+	a.last, a.next = now, now+p.Beat()/2
 	a.choose(now, js.allotted)
 	if p.Sweep() != nil {
 		a.appointForSweep()

@@ -9,7 +9,8 @@ import (
 )
 
 // An Event is a notification for the user of a node. It is one of [PeerUp], [PeersDown], [Remains],
-// [Misbehaved], [WorkerChanged], [PilotShunned], [PilotSandboxed], [GangDispersed], [SlotsBorrowed], [TasksDone],
+// [Misbehaved], [WorkerChanged], [PilotShunned], [PilotSandboxed], [GangDispersed], [GangWaits],
+// [SlotsBorrowed], [TasksDone],
 // [TasksAgain], [SweepNotice], [SiteCovered] and [JobEnded].
 type Event any
 
@@ -67,6 +68,10 @@ type GangDispersed struct {
 	Waited, Pause time.Duration // how long the slots were held, and the pause before the retry
 	Idle          time.Duration // core time that the job has held without using it so far
 }
+
+// GangWaits reports that the launcher starts no workers of a gang, because sites that it cannot reach may be
+// running the gang. That lasts until they answer, or for the job's lease.
+type GangWaits struct{ Job wire.JobID }
 
 // TasksDone reports that the launcher has stored the results of some tasks of a sweep.
 type TasksDone struct {

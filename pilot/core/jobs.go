@@ -329,6 +329,10 @@ func (js *jobs) absorbJob(now time.Duration, p *primary) {
 	if d := jx.Dispersed; d != nil {
 		js.emit(GangDispersed{Job: p.id, Held: d.Held, Missing: d.Missing, Waited: d.Waited, Pause: d.Pause, Idle: p.Counts().Idle})
 	}
+	if jx.Outvoted {
+		js.emit(GangWaits{p.id})
+		jx.Outvoted = false
+	}
 	for _, d := range jx.Done {
 		peer := js.overlay.Describe(d.Node)
 		peer.Site = cmp.Or(peer.Site, d.Site) // the overlay forgets a guest that has left
@@ -369,7 +373,7 @@ func (js *jobs) scheduleRanks(now time.Duration, p *primary, updates []job.Updat
 	if o := js.managerRole(p.id); o != nil {
 		o.informAt = min(o.informAt, now+o.Beat/10)
 	} else if p.appointer != nil {
-		p.appointer.changed(now, granted)
+		p.appointer.changed(granted)
 	}
 }
 

@@ -126,6 +126,7 @@ type Effects struct {
 	Shunned     []Shunned
 	Sandboxed   []Sandboxed
 	Dispersed   *Dispersed
+	Outvoted    bool // the launcher has begun to hold back grants, because silent sites may be running the gang
 	Ended       *End
 }
 

@@ -60,7 +60,7 @@ func (g *Gang) Appointments(groups [][]ManagedSite, age time.Duration) [][]SiteA
 			a.Retries = uint32(p.spec.Retries)
 			a.Gang = &wire.GangTerms{Min: uint32(p.spec.Min), OnFailure: string(p.spec.OnFailure), Wait: p.spec.GangWait, MayStart: isHome}
 			if coverage == Covered && (idle || site.MayGetWorkers()) {
-				a.Queue = g.cachesNow(site, use[site.Name], age)
+				a.Queue = g.cachesNow(use[site.Name], age)
 				a.Later = !a.Queue
 			}
 			all[k] = append(all[k], SiteAppointment{a, coverage})
@@ -91,17 +91,21 @@ func (g *Gang) useOfSites() map[string]siteUse {
 	return use
 }
 
-// cachesNow reports whether the hub of a site should fetch the job's files now. Large files should cross the link
-// to a site only once, so the hub gets them from the site's pilots if those start soon.
-func (g *Gang) cachesNow(site ManagedSite, use siteUse, age time.Duration) bool {
+// cachesNow reports whether the hub of a site should fetch the job's files now. Large files are not worth copying
+// for a short job. They should also cross the link to a site only once, so the hub waits for pilots that are fetching
+// them.
+func (g *Gang) cachesNow(use siteUse, age time.Duration) bool {
 	spec := &g.p.spec
+	small := spec.Program.Size <= smallJob
 	switch {
-	case use.running > 0, spec.Program.Size <= smallJob && len(spec.Program.Packages) == 0:
+	case small && (use.running > 0 || len(spec.Program.Packages) == 0):
 		return true
-	case use.workers > 0:
+	case age < 2*spec.Beat:
 		return false
+	case use.workers > 0:
+		return use.running > 0
 	}
-	return age >= 2*spec.Beat && (g.p.takeover.generation.Start == 0 || spec.Program.Size <= spareJob)
+	return g.p.takeover.generation.Start == 0 || spec.Program.Size <= spareJob
 }
 
 // chooseHome chooses the one group of sites that may start the job: of those that are large enough, the one with the

@@ -38,6 +38,7 @@ type takeover struct {
 	starved      bool          // no site can supply pilots; see [takeover.postponeFailure]
 
 	outvoted  bool // another primary may have most workers
+	warned    bool // the user knows that the launcher is outvoted
 	followers int  // running workers that follow this primary
 	mayStart  bool // see [Gang.AllowStart]
 
@@ -316,6 +317,10 @@ func (t *takeover) tick(now time.Duration, fx *Effects) {
 		t.catchingUp = false
 	}
 	t.count(now)
+
+	waits := t.outvoted && len(p.ranks.open) > 0 && !p.IsManager()
+	fx.Outvoted = fx.Outvoted || waits && !t.warned
+	t.warned = waits
 
 	if !t.acting() { // another primary may need the slots, or have taken them
 		for _, m := range p.pilots.sorted {

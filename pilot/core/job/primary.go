@@ -120,6 +120,9 @@ func (p *Primary) Sweep() *Sweep {
 // Epoch returns the job's epoch, a number that grows each time a new launcher takes over the job.
 func (p *Primary) Epoch() uint32 { return p.epoch }
 
+// Size returns the number of the job's ranks.
+func (p *Primary) Size() int { return p.spec.Want }
+
 // active reports whether the job is neither being stopped nor has ended.
 func (p *Primary) active() bool { return p.stopping == nil && p.end == nil }
 
