@@ -19,6 +19,8 @@ type Request struct {
 	Job     wire.JobID
 	Set     Name
 	Holders []wire.NodeID // nodes that should have the file set; the nearest comes first, and the node that built the set last
+	// Inline are blobs of the set that have arrived in a message, and so need not be downloaded; see [Set.Blobs].
+	Inline [][]byte
 	// Open opens a stream for downloading from one of the nodes in Holders. It may be called from several
 	// goroutines at once, and must return when its context ends.
 	Open func(context.Context, wire.NodeID) (Stream, error)

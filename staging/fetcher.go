@@ -28,8 +28,9 @@ const (
 // A fetcher downloads chunks and manifests from the nodes in [Request.Holders] over a few streams.
 type fetcher struct {
 	r              *Request
-	maxBlobSize    uint32 // if not 0, downloads skip any chunk or manifest that has more bytes than this, or that the asked node lacks
-	largeManifests bool   // the file set's manifests are large enough to be downloaded from other pilots
+	inline         map[wire.Digest][]byte // see [Request.Inline]
+	maxBlobSize    uint32                 // if not 0, downloads skip any chunk or manifest that has more bytes than this, or that the asked node lacks
+	largeManifests bool                   // the file set's manifests are large enough to be downloaded from other pilots
 
 	mu      sync.Mutex
 	holders []*holder
@@ -53,7 +54,10 @@ type item struct {
 }
 
 func newFetcher(r *Request) *fetcher {
-	f := &fetcher{r: r}
+	f := &fetcher{r: r, inline: make(map[wire.Digest][]byte, len(r.Inline))}
+	for _, data := range r.Inline {
+		f.inline[blake3.Sum256(data)] = data
+	}
 	for _, id := range r.Holders {
 		f.holders = append(f.holders, &holder{id: id})
 	}
@@ -102,19 +106,25 @@ func (f *fetcher) lists(ctx context.Context, digests ...wire.Digest) ([][]byte, 
 // the data. If take returns [ErrWrongBytes], the node that sent the blob is not asked again. Any other
 // error from take ends the download.
 func (f *fetcher) get(ctx context.Context, blobs []wire.Chunk, take func(wire.Chunk, []byte) error) error {
-	if len(blobs) == 0 {
+	var total int64
+	f.pending = make([]*item, 0, len(blobs))
+	for _, c := range blobs {
+		data, ok := f.inline[c.Digest]
+		if !ok || c.Size != 0 && int(c.Size) != len(data) {
+			f.pending = append(f.pending, &item{Chunk: c})
+			total += int64(c.Size)
+		} else if err := take(c, data); err != nil {
+			return err
+		}
+	}
+	if len(f.pending) == 0 {
 		return nil
 	}
-	var total int64
-	f.pending = make([]*item, len(blobs))
-	for i, c := range blobs {
-		f.pending[i] = &item{Chunk: c}
-		total += int64(c.Size)
-	}
+
 	f.last = time.Now()
 	n := 1
 	if total >= minParallelBytes {
-		n = min(f.r.Streams, len(blobs))
+		n = min(f.r.Streams, len(f.pending))
 	}
 	g, ctx := errgroup.WithContext(ctx)
 	for i := range n {

@@ -111,6 +111,32 @@ func (s *Set) Payload() int64 {
 	return n
 }
 
+// Blobs returns the manifest, modification times and chunks of a small file set, for [Request.Inline]. It returns nil
+// if they have more than limit bytes, or if a file cannot be read.
+func (s *Set) Blobs(ctx context.Context, limit int64) (blobs [][]byte) {
+	if s.Payload() > limit {
+		return nil
+	}
+
+	digests := []wire.Digest{s.name.Root, s.name.Times}
+	for f := range s.All() {
+		for _, c := range f.Chunks {
+			if !c.IsHole() && !slices.Contains(digests, c.Digest) {
+				digests = append(digests, c.Digest)
+			}
+		}
+	}
+
+	for _, d := range digests {
+		data, err := s.Blob(ctx, d, nil)
+		if err != nil {
+			return nil
+		}
+		blobs = append(blobs, data)
+	}
+	return blobs
+}
+
 // storedBytes returns the bytes of a file that are not in holes.
 func storedBytes(f *wire.File) (n int64) {
 	for _, c := range f.Chunks {

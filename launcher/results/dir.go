@@ -2,6 +2,7 @@ package results
 
 import (
 	"bufio"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"io"
@@ -202,9 +203,9 @@ func repairOutputs(path string) error {
 	return nil
 }
 
-// Part creates a temporary directory for incoming results.
-func (d *Dir) Part() (string, error) {
-	return os.MkdirTemp(filepath.Join(d.path, partName), "")
+// Part returns an unused path for a temporary directory of incoming results. It does not create the directory.
+func (d *Dir) Part() string {
+	return filepath.Join(d.path, partName, rand.Text())
 }
 
 // MayHaveTaskDirs reports false if no task has a directory. Most tasks of a large sweep have none, so one

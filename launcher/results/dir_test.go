@@ -21,7 +21,8 @@ import (
 // write creates a temporary directory of incoming results whose stdout has the given text.
 func write(t *testing.T, d *results.Dir, text string) string {
 	t.Helper()
-	part, err := d.Part()
+	part := d.Part()
+	err := os.Mkdir(part, 0o700)
 	if err != nil {
 		t.Fatal(err)
 	}

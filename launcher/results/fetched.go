@@ -23,7 +23,8 @@ type Placer struct {
 
 // Task makes the files in from the results of a task. If from does not exist, the task has no output.
 func (p Placer) Task(ctx context.Context, d *Dir, index int, from string) error {
-	part, err := d.Part()
+	part := d.Part()
+	err := os.Mkdir(part, 0o700)
 	if err != nil {
 		return err
 	}

@@ -23,6 +23,7 @@ type ResultSet struct {
 	ID     wire.BundleID
 	Holder wire.NodeID       // the pilot or hub that has the results; it may change during [Outputs.Receive]
 	Files  staging.Name      // identifies the output files; zero if there are none
+	Inline [][]byte          // see [wire.Bundle].Blobs
 	Tasks  []wire.TaskNumber // the tasks of the bundle whose results are needed; none for a worker
 
 	// Incomplete means that the pilot has files of the set that it cannot send.
@@ -31,7 +32,7 @@ type ResultSet struct {
 
 // NewResultSet returns the set that c requests, without its tasks.
 func NewResultSet(c core.Collect) ResultSet {
-	return ResultSet{ID: c.ID(), Holder: c.Node, Files: staging.Name{Root: c.Bundle.Root, Times: c.Bundle.Times}}
+	return ResultSet{ID: c.ID(), Holder: c.Node, Files: staging.Name{Root: c.Bundle.Root, Times: c.Bundle.Times}, Inline: c.Bundle.Blobs}
 }
 
 // Reasons to stop receiving a result set.
@@ -64,6 +65,7 @@ func (o *Outputs) Receive(ctx context.Context, set *ResultSet, store func(contex
 	source := staging.Request{
 		Job:     o.cfg.Job,
 		Set:     set.Files,
+		Inline:  set.Inline,
 		Holders: []wire.NodeID{o.holder(set)},
 		Open: func(ctx context.Context, _ wire.NodeID) (staging.Stream, error) {
 			return o.cfg.Holders.OpenFetch(ctx, o.holder(set))

@@ -275,16 +275,43 @@ func (s *sweepRun) event(e core.Event) {
 // saveEvery is the interval between checks of whether the task table is due to be written.
 const saveEvery = time.Second
 
+// A commit syncs the disk, which costs much more than a task's result. While bundles keep arriving, the commits are
+// therefore commitInterval apart. A burst of commits is not delayed, so that a short sweep ends no later.
+const (
+	commitInterval = 100 * time.Millisecond
+	commitBurst    = 40
+)
+
+// A commitPace limits the rate of commits. The zero value allows a whole burst.
+type commitPace struct {
+	rested time.Time // when a whole burst is allowed again
+}
+
+// next counts a commit that begins now, and returns the time until the next one is allowed.
+func (p *commitPace) next(now time.Time) time.Duration {
+	debt := min(max(p.rested.Sub(now), 0)+commitInterval, (commitBurst+1)*commitInterval)
+	p.rested = now.Add(debt)
+	return debt - commitBurst*commitInterval
+}
+
 // processEvents applies the queued task events to the task table and emits them to the user. It runs until s.over
 // is closed.
 func (s *sweepRun) processEvents() {
 	tick := time.NewTicker(saveEvery)
 	defer tick.Stop()
+	var pace commitPace
+	var resume <-chan time.Time // not nil during a pause
 	for {
 		over := false
 		var applied chan struct{}
+		wake := s.wake
+		if resume != nil {
+			wake = nil
+		}
 		select {
-		case <-s.wake:
+		case <-wake:
+		case <-resume:
+			resume = nil
 		case applied = <-s.flush:
 		case <-tick.C:
 			s.logTable(s.dir.SaveDue())
@@ -299,6 +326,11 @@ func (s *sweepRun) processEvents() {
 		s.queue = nil
 		s.applying = list
 		s.mu.Unlock()
+		if len(list) > 0 {
+			if pause := pace.next(time.Now()); pause > 0 {
+				resume = time.After(pause)
+			}
+		}
 		for len(list) > 0 {
 			var done []core.TasksDone
 			for ; len(list) > 0; list = list[1:] {
@@ -368,9 +400,11 @@ func (s *sweepRun) commit(list []core.TasksDone) {
 	}
 	bundles := make([]*receivedBundle, len(list))
 	var names []string
+	mayExist := !s.packs() || s.dir.MayHaveTaskDirs()
 	for i, e := range list {
-		bundles[i] = s.place(e)
+		bundles[i] = s.place(e, mayExist)
 		names = append(names, bundles[i].placed...)
+		mayExist = mayExist || bundles[i].hasPart
 	}
 	syncErr := s.j.sink.Sync(names...)
 	rows := make(map[int]tasks.Row, len(list[0].Bundle.Ended))
@@ -383,8 +417,13 @@ func (s *sweepRun) commit(list []core.TasksDone) {
 		events[i] = s.ended(list[i], b, rows)
 	}
 	s.setRows(rows)
+
+	s.j.agent.Do(func(now time.Duration, n *core.Node) {
+		for _, e := range list {
+			n.Recorded(now, e)
+		}
+	})
 	for i, e := range list {
-		s.j.agent.Do(func(now time.Duration, n *core.Node) { n.Recorded(now, e) })
 		for _, t := range e.Bundle.Ended {
 			if rows[int(t.Index)].State == tasks.Done {
 				s.j.checkpoints.Done(t.Index)

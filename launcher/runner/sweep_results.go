@@ -33,7 +33,8 @@ type bundleKey struct {
 // written to the task table.
 type receivedBundle struct {
 	set     results.ResultSet
-	part    string // temporary directory of the bundle; empty if there is none
+	part    string // temporary directory of the bundle; empty if the tasks have no results
+	hasPart bool   // part has been created, which most bundles without files do not need
 	inline  []byte // see [wire.Bundle].Outputs
 	fetched staging.Gathered
 	outputs map[uint32]taskOutput // by the index of the task
@@ -88,7 +89,7 @@ func (s *sweepRun) gather(ctx context.Context, g core.Collect) error {
 	for _, t := range g.Bundle.Ended {
 		s.j.live.Ended(t.Index)
 	}
-	b := &receivedBundle{set: results.NewResultSet(g), inline: g.Bundle.Outputs}
+	b := &receivedBundle{set: results.NewResultSet(g), part: s.dir.Part(), inline: g.Bundle.Outputs}
 	b.set.Tasks = s.numbers(g.Bundle.Ended)
 	b.fetched.Nested = true
 	err := s.j.sink.Receive(ctx, &b.set, func(ctx context.Context, request staging.ResultRequest) error { return s.fetch(ctx, b, request) })
@@ -116,18 +117,17 @@ func (s *sweepRun) gather(ctx context.Context, g core.Collect) error {
 
 // fetch downloads the missing files of a bundle of task results. The error matches
 // [staging.ErrDestination] if the cause is on this machine.
-func (s *sweepRun) fetch(ctx context.Context, b *receivedBundle, request staging.ResultRequest) (err error) {
-	if b.part == "" {
-		if b.part, err = s.dir.Part(); err != nil {
-			return staging.DestinationError(err)
-		}
-	}
+func (s *sweepRun) fetch(ctx context.Context, b *receivedBundle, request staging.ResultRequest) error {
 	b.outputs = make(map[uint32]taskOutput, len(b.set.Tasks))
 	for _, t := range b.set.Tasks {
 		b.outputs[t.Index] = taskOutput{}
 	}
 	if len(b.inline) > 0 {
 		return decodePack(bytes.NewReader(b.inline), b.outputs)
+	}
+
+	if err := b.createPart(); err != nil {
+		return staging.DestinationError(err)
 	}
 	root, err := os.OpenRoot(b.part)
 	if err != nil {
@@ -149,6 +149,15 @@ func (s *sweepRun) fetch(ctx context.Context, b *receivedBundle, request staging
 // packs reports whether the tasks' short stdout and stderr are stored together in one file in the output
 // directory.
 func (s *sweepRun) packs() bool { return s.tasks.Count() > sweep.PackOver }
+
+func (b *receivedBundle) createPart() error {
+	if b.hasPart {
+		return nil
+	}
+	err := os.Mkdir(b.part, 0o700)
+	b.hasPart = err == nil
+	return err
+}
 
 func (b *receivedBundle) taskDir(index uint32) string {
 	return filepath.Join(b.part, strconv.FormatUint(uint64(index), 10))
@@ -246,6 +255,8 @@ func (s *sweepRun) placeTask(b *receivedBundle, t wire.TaskNumber, mayExist bool
 	final := filepath.Join(s.j.out.Path, tasks.Name(int(t.Number)))
 	if !one.hasDir && umask.Mkdir(disk.Paths{}, final, 0o777) == nil {
 		dir = final
+	} else if err := b.createPart(); err != nil {
+		return false, err
 	} else if err := umask.MkdirAll(disk.Paths{}, dir, 0o777); err != nil {
 		return false, err
 	}
@@ -268,8 +279,8 @@ func (s *sweepRun) placeOf(name string) string {
 
 // place moves the results of the accepted tasks to their final paths in the output directory. If they
 // cannot be written, it waits and retries. If the run ends first, the results are left at the site for a
-// later download.
-func (s *sweepRun) place(e core.TasksDone) *receivedBundle {
+// later download. If mayExist is false, no task has an older directory.
+func (s *sweepRun) place(e core.TasksDone, mayExist bool) *receivedBundle {
 	key := bundleKey{e.Peer.ID, e.Bundle.Seq}
 	s.mu.Lock()
 	b := s.parts[key]
@@ -288,7 +299,6 @@ func (s *sweepRun) place(e core.TasksDone) *receivedBundle {
 	b.set.Tasks = s.numbers(e.Bundle.Ended)
 	rest := b.set.Tasks
 	err := s.j.sink.Retry(s.j.work, func() (int64, error) {
-		mayExist := !s.packs() || s.dir.MayHaveTaskDirs()
 		for ; len(rest) > 0; rest = rest[1:] {
 			t := rest[0]
 			s.j.live.Clear(t.Index) //nolint:errcheck // the whole directory is replaced
@@ -320,7 +330,7 @@ func (s *sweepRun) place(e core.TasksDone) *receivedBundle {
 }
 
 func (s *sweepRun) removePart(b *receivedBundle) {
-	if b.part == "" {
+	if !b.hasPart {
 		return
 	}
 	if err := disk.Remove(b.part); err != nil {

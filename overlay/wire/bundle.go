@@ -19,6 +19,10 @@ type Bundle struct {
 	// It saves the launcher a download. The sender may always omit it.
 	Outputs []byte `cbor:"21,keyasint,omitempty"`
 
+	// Blobs are copies of the manifest, modification times and chunks of Root, if those are small. They too save
+	// the launcher a download, and the sender may always omit them.
+	Blobs [][]byte `cbor:"24,keyasint,omitempty"`
+
 	// Bulky means that some task has files or long outputs. Such a bundle is acknowledged as soon as it is
 	// stored, because the next tasks may be waiting for its disk space.
 	Bulky bool `cbor:"23,keyasint,omitempty"`
@@ -66,7 +70,7 @@ func (id BundleID) Key() Key { return Key{id.Job, id.Worker.Rank, id.Worker.Atte
 // Validate reports the first field that is out of its limits.
 func (b *Bundle) Validate() error {
 	if w := b.Worker; w != nil {
-		hasTasks := b.Seq != 0 || len(b.Ended) > 0 || len(b.Outputs) > 0
+		hasTasks := b.Seq != 0 || len(b.Ended) > 0 || b.copies() > 0
 		if hasTasks || b.Root != w.Result.Root || b.Times != w.Result.Times {
 			return invalidf("bundle of worker %d has other results than those of the worker", w.Attempt.Rank)
 		}
@@ -111,22 +115,34 @@ func (b *Bundle) Shifted(offset, now time.Duration) *Bundle {
 	return &shifted
 }
 
-// warningOverhead is added to the length of each warning, so that maxEndedText also limits their number.
-const warningOverhead = 8
+// itemOverhead is added to the length of each warning and blob, so that maxEndedText also limits their number.
+const itemOverhead = 8
+
+// copies returns the size of the results that b itself contains.
+func (b *Bundle) copies() int {
+	n := len(b.Outputs)
+	for _, blob := range b.Blobs {
+		n += len(blob) + itemOverhead
+	}
+	return n
+}
+
+// DropCopies removes the results that b itself contains, so that it takes little memory. They can still be downloaded.
+func (b *Bundle) DropCopies() { b.Outputs, b.Blobs = nil, nil }
 
 func (b *Bundle) texts() int {
-	n := len(b.Host) + len(b.Outputs)
+	n := len(b.Host) + b.copies()
 	for i := range b.Ended {
 		n += b.Ended[i].Exit.Why.size()
 		for _, text := range b.Ended[i].Warnings {
-			n += len(text) + warningOverhead
+			n += len(text) + itemOverhead
 		}
 	}
 	return n
 }
 
 // Clip shortens or drops the warnings and exit reasons of the tasks until b is within its size limits.
-// The copy of the outputs is dropped first, and then the warnings.
+// The copies of the results are dropped first, and then the warnings.
 func (b *Bundle) Clip() {
 	left := maxEndedText - len(b.Host)
 	for i := range b.Ended {
@@ -141,14 +157,14 @@ func (b *Bundle) Clip() {
 		var warnings []string
 		for _, text := range b.Ended[i].Warnings {
 			text = Clip(text, MaxReason)
-			if size := len(text) + warningOverhead; size <= left {
+			if size := len(text) + itemOverhead; size <= left {
 				left -= size
 				warnings = append(warnings, text)
 			}
 		}
 		b.Ended[i].Warnings = warnings
 	}
-	if len(b.Outputs) > left {
-		b.Outputs = nil
+	if b.copies() > left {
+		b.DropCopies()
 	}
 }

@@ -17,7 +17,7 @@ import (
 
 // protocolDigests has the digest of the messages for each value of [wire.Protocol].
 var protocolDigests = map[int]string{
-	1: "76b6582366d21e29b400e5fe8e1c1690",
+	1: "8ad44cd2deb2c94bbc7fe71f5eeb81fa",
 }
 
 // messagePackages lists the packages that declare messages between nodes.

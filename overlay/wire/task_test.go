@@ -76,6 +76,7 @@ func TestRefusedTasks(t *testing.T) {
 		"start that is too early":        bundles(func(m *wire.TaskReport) { m.Bundles[0].Ended[0].Start-- }),
 		"clock that is too late":         bundles(func(m *wire.TaskReport) { m.Now++ }),
 		"one task too many":              bundles(func(m *wire.TaskReport) { m.Bundles[0].Ended = append(m.Bundles[0].Ended, m.Bundles[1].Ended[0]) }),
+		"one blob too many":              bundles(func(m *wire.TaskReport) { m.Bundles[0].Blobs = [][]byte{nil} }),
 		"one byte of output too many":    bundles(func(m *wire.TaskReport) { m.Bundles[0].Outputs = []byte{0} }),
 		"empty warnings":                 bundles(func(m *wire.TaskReport) { m.Bundles[0].Ended[1].Warnings = []string{""} }),
 		"one reason too many":            bundles(func(m *wire.TaskReport) { m.Bundles[0].Ended[1].Exit.Why = wire.Reason{Code: "x"} }),

@@ -169,9 +169,12 @@ func (s *bundles) finishLocked(b *bundle) {
 	}
 }
 
-// maxInlineBundles limits the undelivered bundles that have a copy of their outputs in memory. Thousands of
+// maxInlineBundles limits the undelivered bundles that have a copy of their results in memory. Thousands of
 // bundles may wait while the launcher is offline.
 const maxInlineBundles = 32
+
+// maxInlineFiles is the largest file set, in bytes, that is copied into its bundle's report.
+const maxInlineFiles = 12 << 10
 
 // reportClosed reports all closed bundles to the core, in order.
 func (s *bundles) reportClosed() {
@@ -194,7 +197,7 @@ func (s *bundles) reportClosed() {
 		b.Clip()
 		s.mu.Lock()
 		if len(s.reported) >= maxInlineBundles {
-			b.Outputs = nil
+			b.DropCopies()
 		}
 		s.reported[b.Seq] = b
 		s.mu.Unlock()
@@ -225,7 +228,7 @@ func (s *bundles) offer(b *bundle) {
 		return
 	}
 	s.log.Warn("cannot collect task results", "bundle", b.Seq, "error", err)
-	b.Outputs = nil
+	b.DropCopies()
 	for i := range b.Ended {
 		if e := &b.Ended[i].Exit; e.Reason == wire.ExitProgram {
 			*e = wire.Exit{Reason: wire.ExitLost, Why: wire.Reason{Code: wire.ReasonResultsUnreadable, Detail: wire.Text(err.Error())}}
@@ -244,6 +247,9 @@ func (b *bundle) collect() (err error) {
 	b.set.dir = sessiondir.Folder(b.dir)
 	name := b.set.offer(found)
 	b.Root, b.Times = name.Root, name.Times
+	if b.Bulky {
+		b.Blobs = found.Set.Blobs(b.set.ctx, maxInlineFiles)
+	}
 	if found.Lost > 0 {
 		b.noteMissing(found)
 	}

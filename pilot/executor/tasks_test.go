@@ -191,8 +191,11 @@ func (s *sweepTest) fetch(b wire.Bundle) string {
 		s.Fatal(err)
 	}
 	defer root.Close()
-	request := staging.Request{Job: s.job, Set: staging.Name{Root: b.Root, Times: b.Times}, Holders: []wire.NodeID{{1}}}
+	request := staging.Request{Job: s.job, Set: staging.Name{Root: b.Root, Times: b.Times}, Holders: []wire.NodeID{{1}}, Inline: b.Blobs}
 	request.Open = func(context.Context, wire.NodeID) (staging.Stream, error) {
+		if len(b.Blobs) > 0 {
+			s.Errorf("bundle %d has copies of its files, but needs a download", b.Seq)
+		}
 		ours, theirs := net.Pipe()
 		go staging.Serve(s.Context(), pipeStream{theirs}, s.x.Agent.Library().Lookup)
 		return pipeStream{ours}, nil
@@ -281,6 +284,22 @@ func TestTasks(t *testing.T) {
 	for i, want := range []map[string]string{{"stdout": "10 10 10 10 0 4 b c\n", "stderr": ""}, left, left, {"stdout": "left\n", "stderr": ""}} {
 		if d := gocmp.Diff(want, readTree(t, places[uint32(i)])); d != "" {
 			t.Errorf("result files of task %d (-want +got):\n%s", i, d)
+		}
+	}
+	s.x.Apply(t.Context(), core.Effects{DroppedJobs: []wire.JobID{s.job}})
+}
+
+func TestOnlySmallFilesAreInline(t *testing.T) {
+	s := newSweep(t, 1, nil, wire.Program{Argv: []string{"/bin/sh", "-c", "?"}}, taskWithArgs("seq 10 >result"), taskWithArgs("seq 10000 >result"))
+	for i, want := range []bool{true, false} {
+		s.sendBatch(false, i, 1)
+		select {
+		case b := <-s.bundles:
+			if got := len(b.Blobs) > 0; got != want || b.Root.IsZero() {
+				t.Errorf("bundle %d with the root %v: inline files are %v, want %v", b.Seq, b.Root, got, want)
+			}
+		case <-time.After(20 * time.Second):
+			t.Fatalf("task %d has not ended after 20 s", i)
 		}
 	}
 	s.x.Apply(t.Context(), core.Effects{DroppedJobs: []wire.JobID{s.job}})

@@ -145,7 +145,7 @@ func (q *Queue) Ended(now time.Duration, b wire.Bundle, fx *Effects) {
 // queue.
 func (q *Queue) Hold(now time.Duration, pilot wire.NodeID, b wire.Bundle, fx *Effects) (seq uint64) {
 	b.Seq, b.Of = q.last+1, pilot
-	b.Outputs = nil         // a hub may hold too many bundles to have their outputs in memory
+	b.DropCopies()          // a hub may hold too many bundles to have their results in memory
 	q.term = max(q.term, 1) // Tick sends no reports while the term is 0, and a hub receives no Tasks message that would set it
 	q.running += len(b.Ended)
 	q.Ended(now, b, fx)
