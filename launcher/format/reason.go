@@ -120,6 +120,8 @@ func Reason(r wire.Reason) string {
 		return "an older job needs the slots"
 	case wire.ReasonSuperseded:
 		return "superseded"
+	case wire.ReasonHistoryDiverged:
+		return "the worker saw events of the pool that were lost when another node took over the job"
 	case wire.ReasonJobEnded:
 		return r.Name
 	case wire.ReasonEnoughWorkers:

@@ -13,7 +13,7 @@ const (
 	MaxMembershipData       = 1024 // bytes that a member attaches to an event
 	MaxMembershipRecipients = 64   // recipients of a signal that is not a broadcast
 	MaxMembershipRequests   = 64   // requests in one message
-	maxMembershipEvents     = 1024 // events in one message
+	MaxMembershipEvents     = 1024 // events in one message
 )
 
 // MembershipKind is the type of a membership event.
@@ -52,6 +52,16 @@ type MembershipEvent struct {
 	Site   string         `cbor:"6,keyasint,omitempty"` // site of a joining member
 	Host   string         `cbor:"7,keyasint,omitempty"` // host name at which other members reach the joining member
 	Closed bool           `cbor:"8,keyasint,omitempty"` // the joining member requests a closed world: a fixed set of workers that no others can join later
+
+	// Serial numbers the requests of a pilot, from 1. A request that is repeated after a change of the
+	// primary keeps its number, and a candidacy that was answered before has none. An event has a Serial
+	// only if repeating its request would cause a second event; By is then the member that asked.
+	Serial uint64  `cbor:"9,keyasint,omitempty"`
+	By     Attempt `cbor:"10,keyasint,omitzero"`
+
+	// Pilot holds the first bytes of the ID of a joining member's pilot. A new primary that has missed a
+	// worker may grant the same attempt again, and this field tells the two workers apart.
+	Pilot uint32 `cbor:"11,keyasint,omitempty"`
 }
 
 // Validate reports the first field that is out of its limits.
@@ -75,14 +85,23 @@ func checkMembershipEvents(list []MembershipEvent, limit int) error {
 	return nil
 }
 
-// MembershipRequests carries a batch of requests from a pilot to the node that manages the job. Without
-// requests it is an acknowledgement or a heartbeat.
+// A MembershipHash identifies the events of a log up to some number. The hash of no events is zero.
+type MembershipHash [16]byte
+
+// MembershipRequests carries a batch of requests from a pilot to the job's primary, or a part of the
+// pilot's log. Without either it is an acknowledgement or a heartbeat.
 type MembershipRequests struct {
 	Job      JobID             `cbor:"1,keyasint"`
 	Life     uint64            `cbor:"2,keyasint,omitempty"` // increases when the pilot has forgotten the job and starts again
 	Have     uint64            `cbor:"3,keyasint,omitempty"` // number of events that the pilot has received
 	Batch    uint64            `cbor:"4,keyasint,omitempty"` // batch number, starting at 1
 	Requests []MembershipEvent `cbor:"5,keyasint,omitempty"`
+	Term     uint64            `cbor:"6,keyasint,omitempty"` // the newest term that the pilot has seen from this primary
+	Hash     MembershipHash    `cbor:"7,keyasint,omitzero"`  // of the events that the pilot has received
+
+	// Log answers [MembershipEvents].Fetch. First is the number of its first event.
+	Log   []MembershipEvent `cbor:"8,keyasint,omitempty"`
+	First uint64            `cbor:"9,keyasint,omitempty"`
 }
 
 // Kind implements [Message].
@@ -90,7 +109,7 @@ func (*MembershipRequests) Kind() Kind { return KindMembershipRequests }
 
 // Validate implements [Message].
 func (m *MembershipRequests) Validate() error {
-	return checkMembershipEvents(m.Requests, MaxMembershipRequests)
+	return firstError(checkMembershipEvents(m.Requests, MaxMembershipRequests), checkMembershipEvents(m.Log, MaxMembershipEvents))
 }
 
 // A MembershipRefusal is the reason why a request is refused. Zero means that it is not.
@@ -115,8 +134,8 @@ type MembershipAnswer struct {
 	Refusal MembershipRefusal `cbor:"2,keyasint,omitempty"`
 }
 
-// MembershipEvents carries events, or the answers to a batch of requests, from the node that manages a job
-// to a pilot.
+// MembershipEvents carries events, or the answers to a batch of requests, from a job's primary to a
+// pilot. Without either it announces the term.
 type MembershipEvents struct {
 	Job     JobID              `cbor:"1,keyasint"`
 	Life    uint64             `cbor:"2,keyasint,omitempty"`
@@ -124,6 +143,13 @@ type MembershipEvents struct {
 	Events  []MembershipEvent  `cbor:"4,keyasint,omitempty"`
 	Batch   uint64             `cbor:"5,keyasint,omitempty"`
 	Answers []MembershipAnswer `cbor:"6,keyasint,omitempty"`
+
+	Term     uint64         `cbor:"7,keyasint,omitempty"`  // increases each time that this primary recovers the log; 0 if it never has
+	Base     MembershipHash `cbor:"8,keyasint,omitzero"`   // of the log before Events
+	Hash     MembershipHash `cbor:"9,keyasint,omitzero"`   // of the log including Events
+	Last     uint64         `cbor:"10,keyasint,omitempty"` // the refusals in Answers depend on the events up to this number
+	Fetch    uint64         `cbor:"11,keyasint,omitempty"` // asks for the pilot's log, starting with the event of this number
+	Diverged bool           `cbor:"12,keyasint,omitempty"` // the pilot has events that the log lacks, and must drop the job
 }
 
 // Kind implements [Message].
@@ -142,5 +168,5 @@ func (m *MembershipEvents) Validate() error {
 			return invalidf("unknown membership refusal %d", a.Refusal)
 		}
 	}
-	return checkMembershipEvents(m.Events, maxMembershipEvents)
+	return checkMembershipEvents(m.Events, MaxMembershipEvents)
 }

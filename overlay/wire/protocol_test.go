@@ -17,7 +17,7 @@ import (
 
 // protocolDigests has the digest of the messages for each value of [wire.Protocol].
 var protocolDigests = map[int]string{
-	1: "8ad44cd2deb2c94bbc7fe71f5eeb81fa",
+	1: "cab0399ca9b8195e3d35415c3abc89f9",
 }
 
 // messagePackages lists the packages that declare messages between nodes.

@@ -182,6 +182,7 @@ const (
 	ReasonClaimExpired      ReasonCode = "claim-expired"      // the job did not use or renew the offered slots in time
 	ReasonOlderJob          ReasonCode = "older-job"          // an older job needs the slots
 	ReasonSuperseded        ReasonCode = "superseded"         // a newer attempt has replaced this one
+	ReasonHistoryDiverged   ReasonCode = "history-diverged"   // the pilot has membership events that were lost in a change of the primary
 	ReasonJobEnded          ReasonCode = "job-ended"          // the job is ending; Reason.Name holds its outcome
 	ReasonEnoughWorkers     ReasonCode = "enough-workers"     // the job does not need this worker
 	ReasonCommandEnded      ReasonCode = "command-ended"      // the command that runs in worker 0 has ended

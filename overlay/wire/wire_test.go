@@ -166,8 +166,8 @@ var samples = []wire.Message{
 	&wire.LinksHeld{Held: []wire.Held{{Origin: id(2), Seq: 12}}, More: true},
 	&wire.Advice{Hubs: []wire.HubHint{{ID: id(3), Site: "das4", RTT: 12 * time.Millisecond, Cuts: []wire.NodeID{id(2)}}}, Deputies: []wire.NodeID{id(7), id(8)}},
 	&wire.Serve{Hub: id(2), Term: 3, Answer: true, Serves: true},
-	&wire.MembershipRequests{Job: jobID, Life: 2, Have: 9, Batch: 3, Requests: []wire.MembershipEvent{
-		{Kind: wire.MemberJoined, Member: wire.Attempt{Rank: 7, Attempt: 2}, Data: "4000", Site: "das5", Host: "worker-7", Closed: true}}},
+	&wire.MembershipRequests{Job: jobID, Life: 2, Have: 9, Batch: 3, Term: 5, Hash: wire.MembershipHash{1}, Requests: []wire.MembershipEvent{
+		{Kind: wire.MemberJoined, Member: wire.Attempt{Rank: 7, Attempt: 2}, Data: "4000", Site: "das5", Host: "worker-7", Closed: true, Serial: 4}}},
 	&wire.MembershipEvents{Job: jobID, Life: 2, After: 9, Batch: 3, Answers: []wire.MembershipAnswer{{Event: 10}, {Refusal: wire.RefusedClosed}}, Events: []wire.MembershipEvent{
 		{Kind: wire.MemberSignal, Member: wire.Attempt{Rank: 7, Attempt: 2}, Name: "stop", To: []wire.Attempt{{Attempt: 1}}}}},
 	&wire.Beat{Incarnation: 4, Ask: 7, Answer: 6, Suspected: 4, Dead: true, Health: 2},

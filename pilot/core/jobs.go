@@ -49,8 +49,9 @@ type primary struct {
 	place    uint8         // see [wire.Advert]
 	closed   *wire.Closed  // the signed Closed message; nil until the job has ended
 
-	appointer  *appointer            // chooses the nodes that stand in for this launcher; nil if the job has none
-	membership *membership.Sequencer // orders the workers' join, leave and election events; nil until a worker makes such a request
+	appointer   *appointer            // chooses the nodes that stand in for this launcher; nil if the job has none
+	membership  *membership.Sequencer // orders the workers' join, leave and election events; nil until a worker makes such a request
+	interrupted bool                  // another primary may have ordered such events before membership was set
 }
 
 func (js *jobs) primary(id wire.JobID) *primary {
@@ -321,7 +322,7 @@ func (js *jobs) absorbJob(now time.Duration, p *primary) {
 		js.emit(WorkerChanged{Key: u.Key, Change: u.Change,
 			Peer: js.overlay.Describe(u.Node), PID: u.PID, Result: u.Result, From: u.From, Reason: u.Reason, Placement: u.Placement, Adopted: u.Adopted})
 	}
-	p.updateMembership(jx.Updates)
+	p.updateMembership(now, jx.Updates)
 	js.scheduleRanks(now, p, jx.Updates)
 	for _, s := range jx.Shunned {
 		js.emit(PilotShunned{p.id, js.overlay.Describe(s.Node), s.Reason})

@@ -13,8 +13,9 @@ import (
 func (n *Node) AskMembership(now time.Duration, id wire.JobID, q membership.Request) {
 	if c := n.jobs.hostedJob(id); c != nil && !c.Closing() {
 		if c.membership == nil {
-			c.membership = membership.NewReplica(id, c.First())
+			c.membership = membership.NewReplica(id, c.First(), c.Primary())
 		}
+		c.membership.Follow(c.Primary())
 		if m := c.membership.Ask(now, q); m != nil {
 			n.overlay.Send(c.Primary(), m)
 		}
@@ -24,14 +25,27 @@ func (n *Node) AskMembership(now time.Duration, id wire.JobID, q membership.Requ
 
 func (js *jobs) receiveMembershipRequests(now time.Duration, from wire.NodeID, site string, m *wire.MembershipRequests) {
 	p := js.primary(m.Job)
-	if p == nil || !p.Granted(from) {
+	if p == nil || p.membership == nil && !p.Granted(from) {
 		return
 	}
 	if p.membership == nil {
 		p.membership = membership.NewSequencer(now, p.id, p.Counts().Want, p)
+		if p.interrupted {
+			p.membership.Interrupt()
+		}
 	}
-	if reply := p.membership.Receive(from, site, m); reply != nil {
+
+	if reply := p.membership.Receive(now, from, site, m); reply != nil {
 		js.overlay.Send(from, reply)
+	}
+	js.dropDiverged(now, p)
+}
+
+// dropDiverged counts the workers of the pilots that the job's membership service has fenced as lost.
+func (js *jobs) dropDiverged(now time.Duration, p *primary) {
+	if pilots := p.membership.Diverged(); len(pilots) > 0 {
+		p.PilotsDown(now, pilots, wire.Reason{Code: wire.ReasonHistoryDiverged}, js.jobEffects())
+		js.absorbJob(now, p)
 	}
 }
 
@@ -40,7 +54,14 @@ func (js *jobs) receiveMembershipEvents(now time.Duration, from wire.NodeID, m *
 	if c == nil || c.membership == nil || c.Primary() != from {
 		return
 	}
+
+	c.membership.Follow(from)
 	news, reply := c.membership.Receive(now, m)
+	if news.Diverged {
+		c.Close(now, wire.ExitKilled, js.jobEffects())
+		js.absorb(now)
+		return
+	}
 	if reply != nil {
 		js.overlay.Send(from, reply)
 	}
@@ -49,8 +70,9 @@ func (js *jobs) receiveMembershipEvents(now time.Duration, from wire.NodeID, m *
 }
 
 // updateMembership reports the workers that have ended to the job's membership service.
-func (p *primary) updateMembership(updates []job.Update) {
+func (p *primary) updateMembership(now time.Duration, updates []job.Update) {
 	if p.membership == nil {
+		p.interrupted = p.interrupted || !p.Acting()
 		return
 	}
 	var exits []wire.MembershipEvent
@@ -59,7 +81,7 @@ func (p *primary) updateMembership(updates []job.Update) {
 			exits = append(exits, membership.Exit(u.Key, u.Result.Exit))
 		}
 	}
-	p.membership.End(exits)
+	p.membership.End(now, exits)
 }
 
 // hasMembership reports whether workers on this pilot may be using the job's membership service.
@@ -71,10 +93,12 @@ func (js *jobs) tickMembership(now time.Duration) {
 			for _, s := range p.membership.Tick(now) {
 				js.overlay.Send(s.To, s.Msg)
 			}
+			js.dropDiverged(now, p)
 		}
 	}
 	for _, c := range js.hosted {
 		if c.hasMembership() {
+			c.membership.Follow(c.Primary())
 			if m := c.membership.Tick(now); m != nil {
 				js.overlay.Send(c.Primary(), m)
 			}
@@ -92,6 +116,7 @@ func (js *jobs) nextMembership(now time.Duration) time.Duration {
 	}
 	for _, c := range js.hosted {
 		if c.hasMembership() {
+			c.membership.Follow(c.Primary()) // a new primary makes the heartbeat due
 			next = min(next, c.membership.Next())
 		}
 	}

@@ -155,6 +155,30 @@ func (p *Primary) Granted(pilot wire.NodeID) bool {
 	return m != nil && len(m.live) > 0
 }
 
+// Pilots returns the number of pilots that have workers of the job.
+func (p *Primary) Pilots() int {
+	n := 0
+	for _, m := range p.pilots.sorted {
+		if len(m.live) > 0 {
+			n++
+		}
+	}
+	return n
+}
+
+// Locate returns the pilot on which a worker's attempt runs. If it does not run, Locate returns zero, and
+// whether it is the newest attempt of its rank and has succeeded.
+func (p *Primary) Locate(a wire.Attempt) (pilot wire.NodeID, succeeded bool) {
+	r := p.ranks.get(a.Rank)
+	switch {
+	case r == nil || r.attempt != a.Attempt:
+		return wire.NodeID{}, false
+	case r.state.between(rankGranted, rankRunning):
+		return r.node, false
+	}
+	return wire.NodeID{}, r.result != nil && r.result.Exit.OK()
+}
+
 // Counts is the number of a job's workers in each state.
 type Counts struct {
 	Want, Open, Held, Live, Done int

@@ -17,7 +17,8 @@ type world struct {
 	now       time.Duration
 	rand      *rand.Rand
 	noise     float64 // probability that a message is lost, and also that it is duplicated or delayed
-	sequencer *membership.Sequencer
+	primary   *primary
+	primaries []*primary // including those that were replaced
 	pilots    [ranks + 1]pilot
 	inFlight  []func()
 }
@@ -26,23 +27,61 @@ const ranks = 4
 
 type pilot struct {
 	*membership.Replica
-	cut     bool
-	events  []string
-	answers []membership.Answer
+	node     wire.NodeID
+	primary  *primary
+	site     string
+	cut      bool
+	ended    bool // the job knows that the worker has ended
+	exitedOK bool
+	diverged bool
+	events   []string
+	answers  []membership.Answer
+	forge    func(*wire.MembershipRequests) // changes the pilot's messages
 }
 
-func (*world) Granted(p wire.NodeID) bool              { return p[0] < ranks }
-func (*world) Runs(p wire.NodeID, a wire.Attempt) bool { return a == member(int(p[0])) }
+type primary struct {
+	*membership.Sequencer
+	w      *world
+	id     wire.NodeID
+	acting bool
+}
+
+func (p *primary) Acting() bool { return p.acting }
+
+func (p *primary) Granted(id wire.NodeID) bool {
+	return id[0] < ranks && !(p.w.pilots[id[0]].ended && p.w.pilots[id[0]].diverged)
+}
+
+func (*primary) Pilots() int { return ranks }
+
+func (p *primary) Locate(a wire.Attempt) (wire.NodeID, bool) {
+	switch {
+	case a.Rank >= ranks || a.Attempt != 1:
+		return wire.NodeID{}, false
+	case p.w.pilots[a.Rank].ended:
+		return wire.NodeID{}, p.w.pilots[a.Rank].exitedOK
+	}
+	return p.w.pilots[a.Rank].node, false
+}
 
 func member(rank int) wire.Attempt { return wire.Attempt{Rank: uint32(rank), Attempt: 1} }
+func node(i int) wire.NodeID       { return wire.NodeID{byte(i), 1} }
+
+func newEmptyWorld(seed uint64) *world {
+	w := &world{rand: rand.New(rand.NewPCG(seed, 0))}
+	w.primary = w.newPrimary()
+	w.primary.acting = true
+	for i := range w.pilots {
+		w.pilots[i] = pilot{Replica: membership.NewReplica(wire.JobID{}, 1, w.primary.id), node: node(i), primary: w.primary, site: "das"}
+	}
+	return w
+}
 
 // newWorld returns a world in which all ranks have joined and are candidates in election "a", in order of
 // rank.
 func newWorld(seed uint64) *world {
-	w := &world{rand: rand.New(rand.NewPCG(seed, 0))}
-	w.sequencer = membership.NewSequencer(0, wire.JobID{}, ranks, w)
+	w := newEmptyWorld(seed)
 	for i := range w.pilots {
-		w.pilots[i].Replica = membership.NewReplica(wire.JobID{}, 1)
 		w.ask(i, wire.MemberJoined, "")
 		w.ask(i, wire.MemberElected, "a")
 	}
@@ -51,6 +90,24 @@ func newWorld(seed uint64) *world {
 		w.pilots[i].events, w.pilots[i].answers = nil, nil
 	}
 	return w
+}
+
+func (w *world) newPrimary() *primary {
+	p := &primary{w: w, id: node(100 + len(w.primaries))}
+	p.Sequencer = membership.NewSequencer(w.now, wire.JobID{}, ranks, p)
+	w.primaries = append(w.primaries, p)
+	return p
+}
+
+// takeOver makes p the primary. It holds a roll call for a second, in which the reachable pilots follow it.
+func (w *world) takeOver(p *primary) {
+	p.acting = false
+	p.End(w.now, nil)
+	w.primary = p
+	w.run(time.Second)
+	for _, other := range w.primaries {
+		other.acting = other == p
+	}
 }
 
 func (w *world) ask(i int, kind wire.MembershipKind, name string) {
@@ -71,28 +128,40 @@ func (w *world) carry(i int, m wire.Message, arrive func()) {
 }
 
 func (w *world) up(i int, m *wire.MembershipRequests) {
-	if m != nil {
-		w.carry(i, m, func() { w.down(i, w.sequencer.Receive(wire.NodeID{byte(i)}, "das", m)) })
+	p := &w.pilots[i]
+	if m == nil || p.diverged {
+		return
 	}
+	if p.forge != nil {
+		p.forge(m)
+	}
+	to := p.primary
+	w.carry(i, m, func() { w.down(to, i, to.Receive(w.now, p.node, p.site, m)) })
 }
 
-func (w *world) down(i int, m *wire.MembershipEvents) {
+func (w *world) down(from *primary, i int, m *wire.MembershipEvents) {
 	if m == nil {
 		return
 	}
 	w.carry(i, m, func() {
 		p := &w.pilots[i]
+		if p.primary != from || p.diverged {
+			return
+		}
 		news, reply := p.Receive(w.now, m)
 		for _, e := range news.Events {
 			p.events = append(p.events, fmt.Sprintf("%s %d%s", e.Kind, e.Member.Rank, e.Name))
 		}
 		p.answers = append(p.answers, news.Answers...)
+		p.diverged = news.Diverged
 		w.up(i, reply)
 	})
 }
 
+const step = 50 * time.Millisecond
+
 func (w *world) run(d time.Duration) {
-	for end := w.now + d; w.now < end; w.now += 50 * time.Millisecond {
+	for end := w.now + d; w.now < end; w.now += step {
 		list := w.inFlight
 		w.inFlight = nil
 		for _, arrive := range list {
@@ -102,12 +171,26 @@ func (w *world) run(d time.Duration) {
 				arrive()
 			}
 		}
-		if w.now >= w.sequencer.Next() {
-			for _, s := range w.sequencer.Tick(w.now) {
-				w.down(int(s.To[0]), s.Msg)
+
+		for _, p := range w.primaries {
+			if w.now >= p.Next() {
+				for _, s := range p.Tick(w.now) {
+					w.down(p, int(s.To[0]), s.Msg)
+				}
+			}
+			for _, id := range p.Diverged() {
+				if p == w.primary {
+					w.kill(int(id[0]))
+				}
 			}
 		}
-		for i, p := range w.pilots {
+
+		for i := range w.pilots {
+			p := &w.pilots[i]
+			if !p.cut && w.rand.Float64() >= 3*w.noise {
+				p.primary = w.primary
+				p.Follow(w.primary.id)
+			}
 			w.up(i, p.Tick(w.now))
 		}
 	}
@@ -116,9 +199,17 @@ func (w *world) run(d time.Duration) {
 func (w *world) kill(ranks ...int) {
 	var exits []wire.MembershipEvent
 	for _, rank := range ranks {
+		w.pilots[rank].ended = true
 		exits = append(exits, wire.MembershipEvent{Kind: wire.MemberDied, Member: member(rank)})
 	}
-	w.sequencer.End(exits)
+	w.primary.End(w.now, exits)
+}
+
+// cut disconnects the given pilots, and connects all others.
+func (w *world) cut(pilots ...int) {
+	for i := range w.pilots {
+		w.pilots[i].cut = slices.Contains(pilots, i)
+	}
 }
 
 func TestFaults(t *testing.T) {
@@ -157,7 +248,6 @@ func TestFaults(t *testing.T) {
 			w.request(1, wire.MembershipEvent{Kind: wire.MemberJoined, Member: member(9)})
 			w.ask(1, wire.MembershipClosed, "")
 			w.ask(1, wire.MemberMaybeDead, "")
-			w.up(1, &wire.MembershipRequests{Life: 1, Have: 1 << 60})
 		}},
 	} {
 		w := newWorld(1)
@@ -199,7 +289,7 @@ func TestOneOrderUnderNoise(t *testing.T) {
 
 func TestNewReplicaGetsAllEvents(t *testing.T) {
 	w := newWorld(1)
-	w.pilots[0].Replica = membership.NewReplica(wire.JobID{}, 2)
+	w.pilots[0].Replica = membership.NewReplica(wire.JobID{}, 2, w.primary.id)
 	w.ask(0, wire.MemberSignal, "s")
 	w.run(time.Second)
 	if got, want := strings.Join(w.pilots[0].events, ", "), "joined 0, joined 1, joined 2, joined 3, elected 0a, signal 0s"; got != want {
@@ -225,8 +315,10 @@ func TestFullPoolStillReportsDeaths(t *testing.T) {
 
 type grantsAll struct{}
 
-func (grantsAll) Granted(wire.NodeID) bool            { return true }
-func (grantsAll) Runs(wire.NodeID, wire.Attempt) bool { return true }
+func (grantsAll) Acting() bool                            { return true }
+func (grantsAll) Granted(wire.NodeID) bool                { return true }
+func (grantsAll) Pilots() int                             { return 100 }
+func (grantsAll) Locate(wire.Attempt) (wire.NodeID, bool) { return wire.NodeID{99}, false }
 
 // A site has more pending events than its window allows. The pilot whose worker waits for an answer is
 // served first.
@@ -234,12 +326,12 @@ func TestAnswersGoFirst(t *testing.T) {
 	const pilots = 100
 	s := membership.NewSequencer(0, wire.JobID{}, 1000, grantsAll{})
 	for i := range byte(pilots) {
-		s.Receive(wire.NodeID{i}, "a", &wire.MembershipRequests{Life: 1})
+		s.Receive(0, wire.NodeID{i}, "a", &wire.MembershipRequests{Life: 1})
 	}
 	last := wire.NodeID{pilots - 1}
 	for rank := range 1000 {
 		join := wire.MembershipEvent{Kind: wire.MemberJoined, Member: member(rank), Data: strings.Repeat("x", 100)}
-		s.Receive(last, "a", &wire.MembershipRequests{Life: 1, Batch: uint64(rank + 1), Requests: []wire.MembershipEvent{join}})
+		s.Receive(0, last, "a", &wire.MembershipRequests{Life: 1, Batch: uint64(rank + 1), Requests: []wire.MembershipEvent{join}})
 	}
 	if sends := s.Tick(0); len(sends) == pilots || sends[0].To != last {
 		t.Errorf("%d pilots got events, starting with pilot %d; want only some, starting with the last", len(sends), sends[0].To[0])

@@ -1,6 +1,8 @@
 package membership
 
 import (
+	"cmp"
+	"maps"
 	"slices"
 	"time"
 
@@ -9,6 +11,9 @@ import (
 
 // beatEvery is the interval at which a pilot sends a heartbeat and retransmits its requests.
 const beatEvery = 2 * time.Second
+
+// uploadBytes is the target size of the part of its log that a pilot sends in one message.
+const uploadBytes = 128 << 10
 
 // Request is a worker's request to its job's membership service, for example to join or to enter an
 // election.
@@ -28,31 +33,81 @@ type News struct {
 	Job     wire.JobID
 	Events  []wire.MembershipEvent // the next events, without a gap; read-only
 	Answers []Answer
+
+	// Diverged means that the workers have received events that the job's log lacks. The pilot must drop
+	// the job.
+	Diverged bool
 }
 
-// A Replica is a pilot's copy of a job's membership state. It forwards each request exactly once and
-// delivers each event exactly once. Its methods return the message to send to the job's managing node, or
-// nil.
+// A Replica is a pilot's copy of a job's membership state. Each of its requests takes effect exactly once,
+// and it delivers each event exactly once, also if the job's primary changes. Its methods return the
+// message to send to the primary, or nil.
 type Replica struct {
 	id          wire.JobID
 	incarnation uint64
-	have        uint64
+	primary     wire.NodeID
+	term        uint64
 
-	queue  []Request // unanswered requests
-	sent   int       // number of queued requests in the current batch
-	batch  uint64
-	early  []Answer // answers whose events have not arrived yet
-	beatAt time.Duration
+	log [][]wire.MembershipEvent // the events, in the parts in which they arrived
+	tip tip
+
+	serial      uint64
+	queue       []Request // unanswered requests
+	sent        int       // number of queued requests in the current batch
+	batch       uint64
+	early       []earlyAnswer
+	candidacies map[candidacy]uint64 // the serial numbers of the local members' accepted candidacies
+	beatAt      time.Duration
+}
+
+// An earlyAnswer waits for the events on which it depends. They may be lost with the primary.
+type earlyAnswer struct {
+	request Request
+	answer  wire.MembershipAnswer
+	needs   uint64 // number of the newest such event
+}
+
+type candidacy struct {
+	member wire.Attempt
+	name   string
 }
 
 // NewReplica returns a replica without events. A pilot that creates
 // another replica for the same job must pass a greater incarnation number.
-func NewReplica(id wire.JobID, incarnation uint64) *Replica {
-	return &Replica{id: id, incarnation: incarnation}
+func NewReplica(id wire.JobID, incarnation uint64, primary wire.NodeID) *Replica {
+	return &Replica{id: id, incarnation: incarnation, primary: primary, candidacies: make(map[candidacy]uint64)}
 }
+
+// Follow sets the job's primary. The caller must pass only the messages of that node to Receive.
+func (r *Replica) Follow(primary wire.NodeID) {
+	if primary != r.primary {
+		r.primary = primary
+		r.beginTerm(0)
+	}
+}
+
+// beginTerm queues everything that the log of a new term may lack: the candidacies, and the requests whose
+// answers have not been delivered.
+func (r *Replica) beginTerm(term uint64) {
+	var queue []Request
+	bySerial := func(a, b candidacy) int { return cmp.Compare(r.candidacies[a], r.candidacies[b]) }
+	for _, c := range slices.SortedFunc(maps.Keys(r.candidacies), bySerial) {
+		queue = append(queue, Request{Event: wire.MembershipEvent{Kind: wire.MemberElected, Member: c.member, Name: c.name}})
+	}
+	for _, a := range r.early {
+		queue = append(queue, a.request)
+	}
+	queue = append(queue, slices.DeleteFunc(r.queue, isRepeatedCandidacy)...)
+
+	r.term, r.queue, r.sent, r.early, r.beatAt = term, queue, 0, nil, 0
+}
+
+func isRepeatedCandidacy(q Request) bool { return q.Event.Serial == 0 }
 
 // Ask queues a valid request. The caller must limit the number of unanswered requests.
 func (r *Replica) Ask(now time.Duration, q Request) *wire.MembershipRequests {
+	r.serial++
+	q.Event.Serial = r.serial
 	r.queue = append(r.queue, q)
 	if r.sent > 0 {
 		return nil
@@ -75,34 +130,59 @@ func (r *Replica) send(now time.Duration) *wire.MembershipRequests {
 }
 
 func (r *Replica) acknowledgement() *wire.MembershipRequests {
-	return &wire.MembershipRequests{Job: r.id, Life: r.incarnation, Have: r.have}
+	return &wire.MembershipRequests{Job: r.id, Life: r.incarnation, Term: r.term, Have: r.tip.have, Hash: r.tip.hash}
 }
 
-// Receive handles events and answers from the job's managing node.
+// upload returns a message with the part of the log that starts at the event with the number first.
+func (r *Replica) upload(first uint64) *wire.MembershipRequests {
+	m := r.acknowledgement()
+	m.First = first
+	skip, size := first-1, 0
+	for _, part := range r.log {
+		n := min(skip, uint64(len(part)))
+		skip -= n
+		for _, e := range part[n:] {
+			if size >= uploadBytes || len(m.Log) == wire.MaxMembershipEvents {
+				return m
+			}
+			m.Log = append(m.Log, e)
+			size += sizeOf(&e)
+		}
+	}
+	return m
+}
+
+// Receive handles a message from the job's primary.
 func (r *Replica) Receive(now time.Duration, m *wire.MembershipEvents) (News, *wire.MembershipRequests) {
 	news := News{Job: r.id}
-	if m.Life != r.incarnation {
+	switch {
+	case m.Life != r.incarnation || m.Term < r.term:
 		return news, nil
+	case m.Diverged:
+		news.Diverged = true
+		return news, nil
+	case m.Term > r.term:
+		r.beginTerm(m.Term)
+		return news, r.send(now)
+	case m.Fetch != 0:
+		return news, r.upload(m.Fetch)
 	}
-	if m.After <= r.have && r.have-m.After < uint64(len(m.Events)) {
-		news.Events = m.Events[r.have-m.After:]
-		r.have += uint64(len(news.Events))
+
+	if len(m.Events) > 0 && r.tip == (tip{m.After, m.Base}) {
+		news.Events = m.Events
+		r.log = append(r.log, m.Events)
+		r.tip = tip{m.After + uint64(len(m.Events)), m.Hash}
 	}
 	if m.Batch == r.batch && len(m.Answers) == r.sent {
 		for i, a := range m.Answers {
-			r.early = append(r.early, Answer{r.queue[i].Ticket, a})
+			if !isRepeatedCandidacy(r.queue[i]) {
+				r.early = append(r.early, earlyAnswer{r.queue[i], a, cmp.Or(a.Event, m.Last)})
+			}
 		}
 		r.queue, r.sent = slices.Delete(r.queue, 0, r.sent), 0
 	}
-	early := r.early[:0]
-	for _, a := range r.early {
-		if a.Event <= r.have {
-			news.Answers = append(news.Answers, a)
-		} else {
-			early = append(early, a)
-		}
-	}
-	r.early = early
+	news.Answers = r.takeAnswers()
+
 	switch {
 	case r.sent == 0 && len(r.queue) > 0:
 		return news, r.send(now)
@@ -110,6 +190,27 @@ func (r *Replica) Receive(now time.Duration, m *wire.MembershipEvents) (News, *w
 		return news, r.acknowledgement()
 	}
 	return news, nil
+}
+
+// takeAnswers removes and returns the answers whose events have arrived.
+func (r *Replica) takeAnswers() (answers []Answer) {
+	early := r.early[:0]
+	for _, a := range r.early {
+		if a.needs > r.tip.have {
+			early = append(early, a)
+			continue
+		}
+		answers = append(answers, Answer{a.request.Ticket, a.answer})
+
+		switch e := a.request.Event; {
+		case e.Kind == wire.MemberElected && a.answer.Refusal == 0:
+			r.candidacies[candidacy{e.Member, e.Name}] = e.Serial
+		case e.Kind == wire.MemberLeft || e.Kind == wire.MemberDied:
+			maps.DeleteFunc(r.candidacies, func(c candidacy, _ uint64) bool { return c.member == e.Member })
+		}
+	}
+	r.early = early
+	return answers
 }
 
 // Next returns the time at which Tick should be called.

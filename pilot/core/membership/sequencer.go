@@ -17,7 +17,7 @@ const (
 
 	batchBytes   = 32 << 10  // target size of the events in one message
 	siteWindow   = 512 << 10 // limit on bytes in flight to a site, whose pilots share a link to the job's managing node
-	messageBytes = 64        // size of a message without events
+	messageBytes = 112       // size of a message without events
 	// sendPause is the pause after sending events to the pilots, per message sent. A job with many pilots
 	// therefore sends larger batches.
 	sendPause = 50 * time.Microsecond
@@ -25,10 +25,16 @@ const (
 
 // Job is the interface through which a [Sequencer] queries the state of its job.
 type Job interface {
+	// Acting reports whether the primary may decide. It is false while the primary holds a roll call after
+	// a takeover, and while it lacks a majority of the workers.
+	Acting() bool
 	// Granted reports whether a pilot has workers of the job.
 	Granted(pilot wire.NodeID) bool
-	// Runs reports whether a is the current attempt of its rank and runs on pilot.
-	Runs(pilot wire.NodeID, a wire.Attempt) bool
+	// Pilots returns the number of pilots that have workers of the job.
+	Pilots() int
+	// Locate returns the pilot on which a runs. If a does not run, it returns zero, and whether a is known
+	// to have succeeded.
+	Locate(a wire.Attempt) (pilot wire.NodeID, succeeded bool)
 }
 
 // Send is a message for a pilot.
@@ -37,12 +43,17 @@ type Send struct {
 	Msg *wire.MembershipEvents
 }
 
-// A Sequencer is the membership service on the node that manages a job. It orders the events and sends
+// A Sequencer is the membership service on a job's primary. It orders the events and sends
 // them to the pilots.
 type Sequencer struct {
 	id  wire.JobID
 	job Job
-	reg registry
+	reg *registry
+
+	term        uint64
+	interrupted bool          // another primary may have ordered events, and the recovery has not started
+	recovery    *recovery     // nil unless the log is being recovered
+	diverged    []wire.NodeID // fenced pilots that the caller has not been told of
 
 	pilots         map[wire.NodeID]*follower
 	queue          []*follower    // all pilots, least recently served first
@@ -60,6 +71,8 @@ type follower struct {
 	node        wire.NodeID
 	site        string
 	members     []*member
+	heard       bool // the pilot has sent a message in this term
+	diverged    bool // the pilot is fenced
 	incarnation uint64
 	have        uint64
 	batch       uint64                  // number of the last batch handled
@@ -72,29 +85,91 @@ type follower struct {
 	timeout  int // age in rounds at which the unacknowledged message is considered lost
 }
 
-// NewSequencer returns a Sequencer without members for a job with size ranks.
+// NewSequencer returns a Sequencer without members for a job with size ranks. If the job has had another
+// primary, the caller must call [Sequencer.Interrupt] first.
 func NewSequencer(now time.Duration, id wire.JobID, size int, job Job) *Sequencer {
-	return &Sequencer{id: id, job: job, roundAt: now + round,
-		reg:    registry{size: size, members: make(map[wire.Attempt]*member), elections: make(map[string]*election)},
-		pilots: make(map[wire.NodeID]*follower), inFlight: make(map[string]int)}
+	return &Sequencer{
+		id:       id,
+		job:      job,
+		reg:      newRegistry(size),
+		pilots:   make(map[wire.NodeID]*follower),
+		inFlight: make(map[string]int),
+		roundAt:  now + round,
+	}
+}
+
+// Interrupt records that another primary may have ordered events. The Sequencer orders nothing until it
+// has recovered the log from the pilots. It interrupts itself when it finds that the job is not acting.
+func (s *Sequencer) Interrupt() { s.interrupted = true }
+
+// acting reports whether the job is acting. After an interruption, it starts a new term and its recovery.
+func (s *Sequencer) acting(now time.Duration) bool {
+	if !s.job.Acting() {
+		s.Interrupt()
+		return false
+	}
+	if s.interrupted {
+		s.interrupted = false
+		s.term = max(s.term, uint64(now)) + 1 // greater than the terms of this node's earlier Sequencers
+		s.recovery = newRecovery(s.reg)
+		s.queue, s.awaitingEvents = nil, nil
+		clear(s.pilots)
+		clear(s.inFlight)
+	}
+	return true
+}
+
+// message returns an empty message for a pilot.
+func (s *Sequencer) message(incarnation uint64) *wire.MembershipEvents {
+	return &wire.MembershipEvents{Job: s.id, Life: incarnation, Term: s.term}
+}
+
+// follower returns the state of a pilot, and adds it if it is new.
+func (s *Sequencer) follower(node wire.NodeID) *follower {
+	f := s.pilots[node]
+	if f == nil {
+		f = &follower{node: node}
+		s.pilots[node], s.queue = f, append(s.queue, f)
+	}
+	return f
 }
 
 // Receive handles a message from a pilot at site, and returns the reply or nil. It ignores pilots that
 // have no workers of the job.
-func (s *Sequencer) Receive(from wire.NodeID, site string, m *wire.MembershipRequests) *wire.MembershipEvents {
-	f := s.pilots[from]
-	if !s.job.Granted(from) || m.Have > s.reg.last() || f != nil && m.Life < f.incarnation {
+func (s *Sequencer) Receive(now time.Duration, from wire.NodeID, site string, m *wire.MembershipRequests) *wire.MembershipEvents {
+	if !s.acting(now) {
 		return nil
 	}
-	if f == nil {
-		f = &follower{node: from, site: site, incarnation: m.Life}
-		s.pilots[from], s.queue = f, append(s.queue, f)
-		s.resume(f)
+
+	f := s.pilots[from]
+	switch {
+	case f != nil && f.diverged && m.Life == f.incarnation:
+		return s.fence(f)
+	case !s.job.Granted(from) || f != nil && m.Life < f.incarnation:
+		return nil
+	case m.Term != s.term:
+		return s.message(m.Life)
+	case s.recovery == nil:
+		return s.serve(from, site, m)
+	case s.recovery.receive(from, site, m):
+		return s.fetch().Msg
 	}
-	if m.Life > f.incarnation {
+	return nil
+}
+
+// serve handles a message of the current term, once the log is recovered.
+func (s *Sequencer) serve(from wire.NodeID, site string, m *wire.MembershipRequests) *wire.MembershipEvents {
+	f := s.follower(from)
+	if !f.heard || m.Life > f.incarnation {
+		s.resume(f)
+		f.heard, f.site, f.diverged = true, site, false
 		f.incarnation, f.have, f.batch, f.answers = m.Life, 0, 0, nil
-		s.resume(f)
 	}
+	reused := func(q wire.MembershipEvent) bool { return s.isReused(from, q.Member) }
+	if !s.reg.extends(tip{m.Have, m.Hash}) || slices.ContainsFunc(m.Requests, reused) {
+		return s.fence(f)
+	}
+
 	if m.Have > f.have || f.silence >= suspectRounds {
 		f.have = max(f.have, m.Have)
 		s.resume(f)
@@ -112,12 +187,42 @@ func (s *Sequencer) Receive(from wire.NodeID, site string, m *wire.MembershipReq
 	if len(m.Requests) == 0 {
 		return nil
 	}
-	return &wire.MembershipEvents{Job: s.id, Life: f.incarnation, Batch: f.batch, Answers: f.answers}
+
+	reply := s.message(f.incarnation)
+	reply.Batch, reply.Answers, reply.Last = f.batch, f.answers, s.reg.last()
+	return reply
+}
+
+// isReused reports whether a runs on pilot, although the log has a member of that name on another pilot.
+// Such a worker can never join, so it must be replaced.
+func (s *Sequencer) isReused(pilot wire.NodeID, a wire.Attempt) bool {
+	m := s.reg.members[a]
+	at, _ := s.job.Locate(a)
+	return m != nil && at == pilot && !s.reg.joinedOn(m, pilot)
+}
+
+// fence excludes a pilot that contradicts the log, and returns the message for it.
+func (s *Sequencer) fence(f *follower) *wire.MembershipEvents {
+	if !f.diverged {
+		f.diverged = true
+		s.diverged = append(s.diverged, f.node)
+	}
+	m := s.message(f.incarnation)
+	m.Diverged = true
+	return m
+}
+
+// Diverged returns the pilots that were fenced since the last call. The job must count their workers as
+// lost.
+func (s *Sequencer) Diverged() []wire.NodeID {
+	pilots := s.diverged
+	s.diverged = nil
+	return pilots
 }
 
 func (s *Sequencer) answer(f *follower, q wire.MembershipEvent) (a wire.MembershipAnswer) {
 	stranger := s.reg.members[q.Member] == nil
-	if stranger && !s.job.Runs(f.node, q.Member) {
+	if pilot, _ := s.job.Locate(q.Member); stranger && pilot != f.node {
 		return wire.MembershipAnswer{Refusal: wire.RefusedEnded}
 	}
 	q.Site = f.site
@@ -147,8 +252,13 @@ func (s *Sequencer) release(f *follower) {
 	f.inFlight, f.age, s.ready = 0, 0, true
 }
 
-// End removes workers that the job saw end at the same time. The events come from [Exit].
-func (s *Sequencer) End(exits []wire.MembershipEvent) { s.reg.end(exits) }
+// End removes workers that the job saw end at the same time. The events come from [Exit]. The caller must
+// call End, if need be without events, whenever [Job.Acting] may have changed.
+func (s *Sequencer) End(now time.Duration, exits []wire.MembershipEvent) {
+	if s.acting(now) && s.recovery == nil { // otherwise adopt finds these workers
+		s.reg.end(exits)
+	}
+}
 
 // Exit returns the event for a worker that has ended: MemberLeft if its program succeeded, and MemberDied
 // otherwise.
@@ -164,21 +274,96 @@ func (s *Sequencer) wantsFlush() bool { return s.ready || s.flushed < s.reg.last
 
 // Next returns the time at which Tick should be called, which may be in the past.
 func (s *Sequencer) Next() time.Duration {
-	if s.wantsFlush() {
+	switch {
+	case s.interrupted:
+	case s.recovery != nil && s.recovery.advanced:
+		return 0
+	case s.recovery == nil && s.wantsFlush():
 		return min(s.flushAt, s.roundAt)
 	}
 	return s.roundAt
 }
 
-// Tick handles timeouts and returns the events to send.
+// Tick handles timeouts and returns the messages to send.
 func (s *Sequencer) Tick(now time.Duration) (sends []Send) {
-	if now >= s.roundAt {
+	newRound := now >= s.roundAt
+	if newRound {
 		s.roundAt = now + round
+	}
+	if !s.acting(now) {
+		return nil
+	}
+	if s.recovery != nil {
+		return s.tickRecovery(newRound)
+	}
+
+	if newRound {
 		s.countRound()
 	}
 	if now >= s.flushAt && s.wantsFlush() {
 		sends = s.flush()
 		s.flushAt = now + time.Duration(len(sends))*sendPause
+	}
+	return sends
+}
+
+func (s *Sequencer) tickRecovery(newRound bool) []Send {
+	c := s.recovery
+	if !newRound && !c.advanced {
+		return nil
+	}
+	if newRound {
+		c.countRound()
+	}
+
+	switch reg := c.choose(s.job); {
+	case reg != nil:
+		return s.adopt(reg)
+	case c.download != nil:
+		return []Send{s.fetch()}
+	}
+	return nil
+}
+
+// fetch returns the request for the next part of the log that is being downloaded.
+func (s *Sequencer) fetch() Send {
+	d := s.recovery.download
+	m := s.message(d.from.msg.Life)
+	m.Fetch = d.reg.last() + 1
+	return Send{d.from.node, m}
+}
+
+// adopt ends the recovery. It continues the log of reg, removes the members that no longer run, and
+// answers the requests that have waited.
+func (s *Sequencer) adopt(reg *registry) (sends []Send) {
+	reports := s.recovery.reports
+	s.reg, s.recovery, s.ready = reg, nil, true
+	reg.closeIfDue()
+
+	var exits []wire.MembershipEvent
+	for _, e := range reg.log {
+		if e.Kind != wire.MemberJoined {
+			continue
+		}
+		m := reg.members[e.Member]
+		pilot, succeeded := s.job.Locate(m.id)
+		switch {
+		case !pilot.IsZero() && reg.joinedOn(m, pilot):
+			m.node = pilot
+			f := s.follower(pilot)
+			f.members = append(f.members, m)
+		case succeeded:
+			exits = append(exits, wire.MembershipEvent{Kind: wire.MemberLeft, Member: m.id})
+		default:
+			exits = append(exits, wire.MembershipEvent{Kind: wire.MemberDied, Member: m.id})
+		}
+	}
+	reg.end(exits)
+
+	for _, r := range reports {
+		if reply := s.serve(r.node, r.site, r.msg); reply != nil {
+			sends = append(sends, Send{r.node, reply})
+		}
 	}
 	return sends
 }
@@ -232,7 +417,8 @@ func (s *Sequencer) flush() (sends []Send) {
 }
 
 func (s *Sequencer) canSend(f *follower) bool {
-	return f.have < s.flushed && f.inFlight == 0 && f.silence < suspectRounds && s.inFlight[f.site] < siteWindow && s.job.Granted(f.node)
+	responsive := f.heard && !f.diverged && f.silence < suspectRounds
+	return responsive && f.have < s.flushed && f.inFlight == 0 && s.inFlight[f.site] < siteWindow && s.job.Granted(f.node)
 }
 
 // nextBatch returns the next events for f and counts them as in flight.
@@ -242,5 +428,9 @@ func (s *Sequencer) nextBatch(f *follower) Send {
 		f.inFlight += sizeOf(&s.reg.log[end])
 	}
 	s.inFlight[f.site] += f.inFlight
-	return Send{f.node, &wire.MembershipEvents{Job: s.id, Life: f.incarnation, After: f.have, Events: s.reg.log[f.have:end:end]}}
+
+	m := s.message(f.incarnation)
+	m.After, m.Events = f.have, s.reg.log[f.have:end:end]
+	m.Base, m.Hash = s.reg.hashes[f.have], s.reg.hashes[end]
+	return Send{f.node, m}
 }

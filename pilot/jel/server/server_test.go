@@ -35,12 +35,14 @@ type job struct {
 	workers map[string]worker
 }
 
-func (*job) Granted(wire.NodeID) bool            { return true }
-func (*job) Runs(wire.NodeID, wire.Attempt) bool { return true }
+func (*job) Acting() bool                            { return true }
+func (*job) Granted(wire.NodeID) bool                { return true }
+func (*job) Pilots() int                             { return 1 }
+func (*job) Locate(wire.Attempt) (wire.NodeID, bool) { return wire.NodeID{1}, false }
 
 func newJob(t *testing.T) *job {
 	j := &job{t: t, workers: make(map[string]worker)}
-	sequencer, replica := membership.NewSequencer(0, wire.JobID{}, 3, j), membership.NewReplica(wire.JobID{}, 1)
+	sequencer, replica := membership.NewSequencer(0, wire.JobID{}, 3, j), membership.NewReplica(wire.JobID{}, 1, wire.NodeID{})
 	var mu sync.Mutex
 	var now time.Duration
 	var up func(*wire.MembershipRequests)
@@ -54,7 +56,7 @@ func newJob(t *testing.T) *job {
 	}
 	up = func(m *wire.MembershipRequests) {
 		wire.Encode(m)
-		if reply := sequencer.Receive(wire.NodeID{1}, "das", m); reply != nil {
+		if reply := sequencer.Receive(now, wire.NodeID{1}, "das", m); reply != nil {
 			down(reply)
 		}
 		now += time.Millisecond

@@ -1,0 +1,166 @@
+package membership
+
+import (
+	"slices"
+
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+)
+
+// Limits of a recovery.
+const (
+	// A recovery waits for the reports of all pilots, but some may be unreachable, and a pilot whose workers
+	// do not use the pool never reports.
+	majorityRounds = 5  // rounds to wait if most pilots have reported
+	minorityRounds = 15 // rounds to wait otherwise
+
+	downloadRounds = 60 // rounds for the download of one log
+	maxStalls      = 3  // downloads from one pilot that may time out
+
+	// A log may take up maxLogBytes, and rankBytes for the joins and suspicions of each rank.
+	maxLogBytes = 2 * maxRecoveredBytes
+	rankBytes   = 8 << 10
+)
+
+// A recovery finds the log with which a new term continues.
+type recovery struct {
+	reports  []*report // in order of arrival
+	byNode   map[wire.NodeID]*report
+	rounds   int
+	advanced bool // a pilot has reported or a download has ended since the last call of choose
+
+	best     *registry // of the logs seen so far, the one that contains the logs of the most pilots
+	download *download // nil if there is none
+}
+
+// A report is a pilot's message that states the length and hash of its log.
+type report struct {
+	node    wire.NodeID
+	site    string
+	msg     *wire.MembershipRequests
+	checked bool // the pilot's log is part of a downloaded one, or is not to be downloaded
+	stalls  int  // downloads from the pilot that have timed out
+	heard   int  // the round of the pilot's last message
+}
+
+func (r *report) tip() tip { return tip{r.msg.Have, r.msg.Hash} }
+
+// A download replays a pilot's log.
+type download struct {
+	from    *report
+	want    tip
+	reg     *registry
+	bytes   int
+	rounds  int
+	silence int // rounds since the last part
+}
+
+// newRecovery starts a recovery on a primary that has the log own, which may be empty.
+func newRecovery(own *registry) *recovery {
+	return &recovery{byNode: make(map[wire.NodeID]*report), best: own}
+}
+
+// receive handles a pilot's message. It reports whether to ask that pilot for the next part of its log.
+func (c *recovery) receive(from wire.NodeID, site string, m *wire.MembershipRequests) (more bool) {
+	r := c.byNode[from]
+	if r == nil {
+		r = &report{node: from, site: site, msg: m, checked: wire.IsGuest(site)}
+		c.byNode[from], c.reports = r, append(c.reports, r)
+		c.advanced = c.download == nil
+	}
+	r.heard = c.rounds
+	if m.First == 0 && m.Life >= r.msg.Life {
+		r.msg = m
+	}
+
+	d := c.download
+	if d == nil || d.from != r || m.First != d.reg.last()+1 {
+		return false
+	}
+	valid := d.replay(m.Log)
+	if valid && d.reg.last() < d.want.have {
+		return true
+	}
+
+	c.download, c.advanced, r.checked = nil, true, true
+	if valid && d.reg.extends(d.want) {
+		c.consider(d.reg)
+	}
+	return false
+}
+
+// replay appends the next part of the log, and reports whether it is valid.
+func (d *download) replay(part []wire.MembershipEvent) bool {
+	d.silence = 0
+	for _, e := range part {
+		d.bytes += sizeOf(&e)
+		if d.bytes > maxLogBytes+rankBytes*d.reg.size || !d.reg.replay(e) {
+			return false
+		}
+	}
+	return len(part) > 0
+}
+
+// consider makes reg the best log if it contains the logs of more pilots.
+func (c *recovery) consider(reg *registry) {
+	lead := 0
+	for _, r := range c.reports {
+		if wire.IsGuest(r.site) {
+			continue
+		}
+		if reg.extends(r.tip()) {
+			r.checked = true
+			lead++
+		}
+		if c.best.extends(r.tip()) {
+			r.checked = true
+			lead--
+		}
+	}
+	if lead > 0 {
+		c.best = reg
+	}
+}
+
+func (c *recovery) countRound() {
+	c.rounds++
+	d := c.download
+	if d == nil {
+		return
+	}
+
+	d.rounds++
+	d.silence++
+	if d.silence >= suspectRounds || d.rounds >= downloadRounds {
+		r := d.from
+		r.stalls++
+		r.checked = r.stalls == maxStalls || d.rounds >= downloadRounds
+		c.download = nil
+	}
+}
+
+// choose returns the recovered log, or nil if it is not known yet. It starts the next download if one is
+// needed.
+func (c *recovery) choose(job Job) *registry {
+	c.advanced = false
+	reported, pilots := len(c.reports), job.Pilots()
+	waited := reported >= pilots || 2*reported > pilots && c.rounds >= majorityRounds || c.rounds >= minorityRounds
+	if !waited || c.download != nil {
+		return nil
+	}
+
+	var longest *report
+	for _, r := range c.reports {
+		unknown := !r.checked && !c.best.extends(r.tip())
+		responsive := c.rounds-r.heard < suspectRounds
+		if unknown && responsive && (longest == nil || r.msg.Have > longest.msg.Have) {
+			longest = r
+		}
+	}
+	if longest != nil {
+		c.download = &download{from: longest, want: longest.tip(), reg: newRegistry(c.best.size)}
+		return nil
+	}
+
+	c.reports = slices.DeleteFunc(c.reports, func(r *report) bool { return !job.Granted(r.node) })
+	return c.best
+}
