@@ -164,18 +164,19 @@
 //	pilot/core/sweep TestResultsOutsideTheShare
 //	pilot/hub/grow TestMandatedPilots
 //
-// Managers lend each other tasks, but only among the sites that the launcher has named in their appointments.
-// Those are sites that may run the sweep, and never guests. A loan has only indices into the signed table. A
-// manager accepts tasks only in answer to its own request, and runs them within its own mandate. No results move.
+// Managers lend each other tasks, but only among the partners that the launcher has named in their appointments.
+// Those are sites that may run the sweep and reach each other, and never guests. A loan has only indices into the
+// signed table. A manager accepts tasks only in answer to its own request, and runs them within its own mandate.
+// No results move.
 //
-// The launcher therefore also accepts a site's result for a task of another site, but only if both sites have
+// The launcher therefore also accepts a site's result for a task of a partner, but only if both sites have
 // been out of contact with it for two heartbeat intervals, at any time during the sweep. A hostile site can then
 // return wrong results for the other site's unfinished tasks, or borrow them and not run them until the launcher
 // is back. The tasks of a site that stays in contact are not affected.
 //
 //	pilot/core/sweep TestHostileLender
 //	pilot/core/sweep TestResultsOfBorrowedTasks
-//	pilot/core TestPartners
+//	pilot/sim TestPartners
 //
 // Only a node that may start workers can stop them, renew their lease and end their job. The
 // departure of a node can be reported by the node itself, its hub, its site or a launcher. A hub is

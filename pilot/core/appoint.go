@@ -180,7 +180,7 @@ func (js *jobs) appoint(now time.Duration, p *primary) {
 	if a == nil {
 		return
 	}
-	a.watchPartners()
+	a.watchSites()
 	if !a.due(now) {
 		return
 	}
@@ -214,10 +214,10 @@ func (a *appointer) send(appointment wire.Appointment, managers []wire.NodeID, p
 
 // appointForSweep gives the managers of each site their share of the tasks.
 func (a *appointer) appointForSweep() {
-	a.watchPartners() // some may be new
+	a.watchSites() // some may be new
 	partners := a.partners()
 	for i, appointment := range a.primary.Sweep().Appointments(a.sites, a.overlay.Config.Near) {
-		appointment.Partners = partnersOf(a.sites[i].Name, partners)
+		appointment.Partners = partners[a.sites[i].Name]
 		a.send(appointment, a.managers[a.sites[i].Name], func(i int) int { return i + 1 })
 	}
 }

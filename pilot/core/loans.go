@@ -7,36 +7,40 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// partners returns the sites whose managers may lend each other tasks. There are none if the tasks have their own
-// input files, because a hub has only those of its partition.
-func (a *appointer) partners() (list []wire.Partner) {
-	if a.hubsOnly || a.primary.Sweep() == nil {
+// partners returns, for each site of a sweep, the other sites with whose managers it may exchange tasks. Those are the
+// sites that it reaches without the launcher. There are none if the tasks have their own input files, because a hub has
+// only those of its partition.
+func (a *appointer) partners() map[string][]wire.Partner {
+	if a.hubsOnly {
 		return nil
 	}
+
+	partners := make(map[string][]wire.Partner)
+	for _, group := range a.groups() {
+		var all []wire.Partner
+		for _, site := range group {
+			all = append(all, wire.Partner{Site: site.Name, Managers: a.managers[site.Name]})
+		}
+		for i, p := range all {
+			partners[p.Site] = slices.Concat(all[i+1:], all[:i]) // so that the sites do not all ask the same partner first
+		}
+		a.primary.Sweep().AllowLoans(all)
+	}
+	return partners
+}
+
+
+// watchSites tells a sweep when the launcher has last heard from each site. That decides whose results the
+// sweep accepts for the site's tasks.
+func (a *appointer) watchSites() {
+	sweep := a.primary.Sweep()
 	for _, site := range a.sites {
 		managers := a.managers[site.Name]
-		if site.Lease > 0 && len(managers) > 0 && len(list) < wire.MaxPartners {
-			list = append(list, wire.Partner{Site: site.Name, Managers: managers})
+		if sweep == nil || len(managers) == 0 {
+			continue
 		}
-	}
-	return list
-}
-
-// partnersOf returns the partners for the appointments of a site.
-func partnersOf(site string, all []wire.Partner) []wire.Partner {
-	i := slices.IndexFunc(all, func(p wire.Partner) bool { return p.Site == site })
-	if i < 0 {
-		return nil
-	}
-	return slices.Concat(all[i+1:], all[:i]) // so that the sites do not all ask the same partner first
-}
-
-// watchPartners tells the sweep when the launcher has last heard from each partner. That decides whose results the
-// sweep accepts for the partner's tasks.
-func (a *appointer) watchPartners() {
-	for _, p := range a.partners() {
-		if l := a.overlay.Link(p.Managers[0]); l != nil {
-			a.primary.Sweep().Heard(p.Site, l.LastSeen())
+		if l := a.overlay.Link(managers[0]); l != nil {
+			sweep.Heard(site.Name, l.LastSeen())
 		}
 	}
 }

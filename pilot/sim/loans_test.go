@@ -2,11 +2,15 @@ package sim
 
 import (
 	"fmt"
+	"maps"
+	"slices"
 	"testing"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/backends/testbed/long"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/core/job"
+	"github.com/zorilla-grid/zorilla/pilot/core/sweep"
 )
 
 // startQueuedNight starts a sweep at sites that reach each other. The pilots of the first site wait in their queue.
@@ -47,6 +51,43 @@ func (x *night) pilotsAt(s *siteState) (list []*node) {
 func (x *night) needsPilots(site int) bool {
 	hub := x.spots[1+site].node
 	return hub.core.Stats(x.local(hub)).Jobs > 0
+}
+
+// A manager's partners are the other sites that it reaches, and that may run the sweep.
+func TestPartners(t *testing.T) {
+	t.Parallel()
+	cfg := SweepConfig{Sites: 4, Slots: 8, Cores: 2, RTT: 100 * time.Millisecond}
+	l := cfg.layout()
+	l.Sites[2].Reach = closed
+	w := newWorld(worldConfig{Layout: l, Alone: nightLease})
+	w.build(time.Second)
+	w.k.Run(15 * time.Second)
+
+	got := make(map[string][]string)
+	w.onSend = func(_, to *node, m wire.Message) {
+		if a, ok := m.(*wire.Appointment); ok {
+			var sites []string
+			for _, p := range a.Partners {
+				sites = append(sites, p.Site)
+			}
+			got[to.spot.site.name] = sites
+		}
+	}
+	terms := func(site string) job.Terms {
+		if site == "site3" {
+			return job.Terms{}
+		}
+		return job.Terms{Lease: nightLease, Queue: true}
+	}
+	spec := job.Spec{ID: w.jobID(), Want: 8, Beat: nightBeat, Sweep: &sweep.Spec{Tasks: 100}, Managers: terms}
+	spec.Program = wire.Program{Argv: []string{"app"}, Table: "tasks"}
+	w.submit(w.launcher(), spec, nightTask)
+	w.k.Run(w.k.Now() + nightBeat)
+
+	want := map[string][]string{"site0": {"site1"}, "site1": {"site0"}, "site2": nil}
+	if !maps.EqualFunc(got, want, slices.Equal) {
+		t.Errorf("the partners are %q, want %q", got, want)
+	}
 }
 
 func TestTasksLeaveQueuedSite(t *testing.T) {

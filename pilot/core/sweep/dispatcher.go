@@ -58,7 +58,7 @@ func New(job wire.JobID, spec Spec, lease time.Duration) (*Dispatcher, error) {
 		Deaths: &Deaths{state: s, suspects: make(map[uint32]*suspect)},
 		Guests: &Guests{state: s, ownSites: spec.OwnSites},
 		Checks: newChecks(s),
-		Shares: &Shares{state: s, bits: make(map[string]uint32), heard: make(map[string]time.Duration)},
+		Shares: newShares(s),
 		state:  s,
 		timing: timing{limit: spec.Walltime, checkpoints: spec.Checkpoints, overruns: make(map[uint32]overrun)},
 		job:    job,

@@ -168,17 +168,20 @@ func TestHostileLender(t *testing.T) {
 	}
 }
 
-// The launcher accepts a site's result for a task of another site only if it has lost contact with both.
+// The launcher accepts a site's result for a task of another site only if they are partners, and it has lost contact
+// with both.
 func TestResultsOfBorrowedTasks(t *testing.T) {
 	const back = time.Minute
 	for name, tt := range map[string]struct {
 		silent, reconnected []string
+		strangers           bool
 		want                int
 	}{
 		"both in contact":      {},
 		"lender in contact":    {silent: []string{"b"}},
 		"borrower in contact":  {silent: []string{"a"}},
 		"another site is away": {silent: []string{"b", "c"}},
+		"no partners":          {silent: []string{"a", "b"}, strangers: true},
 		"both away":            {silent: []string{"a", "b"}, want: 1},
 		"both have returned":   {silent: []string{"a", "b"}, reconnected: []string{"a", "b"}, want: 1},
 	} {
@@ -187,6 +190,10 @@ func TestResultsOfBorrowedTasks(t *testing.T) {
 			t.Fatal(err)
 		}
 		d.Shares.Partitions([]string{"a", "b", "c"}, []int{1, 0, 0}, nil)
+		d.Shares.AllowLoans([]wire.Partner{{Site: "b"}, {Site: "c"}})
+		if !tt.strangers {
+			d.Shares.AllowLoans([]wire.Partner{{Site: "a"}, {Site: "b"}})
+		}
 		for now := time.Duration(0); now <= back; now += loanBeat / 2 {
 			for _, site := range []string{"a", "b", "c"} {
 				if now == 0 || !slices.Contains(tt.silent, site) || now == back && slices.Contains(tt.reconnected, site) {

@@ -14,15 +14,36 @@ type Shares struct {
 	bits  map[string]uint32
 	moved int // tasks assigned since the last call of Partitions
 
-	heard map[string]time.Duration // for each site that has partners, when the launcher has last heard from it
-	alone uint32                   // bit set of those sites that have ever been out of contact
+	partners map[string]uint32        // for each site, the bit set of the sites that have ever been its partners
+	heard    map[string]time.Duration // when the launcher has last heard from each site that has managers
+	alone    uint32                   // bit set of those sites that have ever been out of contact
+}
+
+func newShares(s *state) *Shares {
+	return &Shares{
+		state:    s,
+		bits:     make(map[string]uint32),
+		partners: make(map[string]uint32),
+		heard:    make(map[string]time.Duration),
+	}
 }
 
 // aloneBeats is the number of heartbeat intervals without contact after which a site may have lent or borrowed tasks.
 // Its manager takes over after three.
 const aloneBeats = 2
 
-// Heard records the time of the latest message from the first manager of a site that has partners; see [Loans].
+// AllowLoans records that the sites of a group may lend each other tasks; see [Loans].
+func (sh *Shares) AllowLoans(group []wire.Partner) {
+	var bits uint32
+	for _, p := range group {
+		bits |= sh.siteBit(p.Site)
+	}
+	for _, p := range group {
+		sh.partners[p.Site] |= bits
+	}
+}
+
+// Heard records the time of the latest message from the first manager of a site.
 func (sh *Shares) Heard(site string, at time.Duration) {
 	bit := sh.siteBit(site)
 	if last, ok := sh.heard[site]; ok && at-last > aloneBeats*sh.spec.Beat {
@@ -40,12 +61,12 @@ func (sh *Shares) noteSilence(now time.Duration) {
 	}
 }
 
-// sourcesOf returns the bits of the sites whose tasks p may have. Tasks move only between sites that have been out of
+// sourcesOf returns the bits of the sites whose tasks p may have. Tasks move only between partners that have been out of
 // contact with the launcher.
 func (sh *Shares) sourcesOf(p *pilot) uint32 {
 	bit := sh.bitOf(p)
 	if bit&sh.alone != 0 {
-		return sh.alone
+		return bit | sh.alone&sh.partners[sh.sites[p.id]]
 	}
 	return bit
 }
