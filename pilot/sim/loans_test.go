@@ -81,7 +81,7 @@ func TestPartners(t *testing.T) {
 	}
 	spec := job.Spec{ID: w.jobID(), Want: 8, Beat: nightBeat, Sweep: &sweep.Spec{Tasks: 100}, Managers: terms}
 	spec.Program = wire.Program{Argv: []string{"app"}, Table: "tasks"}
-	w.submit(w.launcher(), spec, nightTask)
+	w.submit(spec, nightTask)
 	w.k.Run(w.k.Now() + nightBeat)
 
 	want := map[string][]string{"site0": {"site1"}, "site1": {"site0"}, "site2": nil}
@@ -102,6 +102,9 @@ func TestTasksLeaveQueuedSite(t *testing.T) {
 	x.pass(time.Minute)
 	if n, alive := x.notRun(), len(x.pilots()); n > 0 || alive > 0 || x.needsPilots(0) {
 		t.Errorf("%d tasks have not run, %d pilots occupy their nodes, and the queued site needs pilots: %v", n, alive, x.needsPilots(0))
+	}
+	if !x.spots[1].node.alive {
+		t.Error("the queued site's hub has left, so nobody could take its tasks back")
 	}
 	x.finishNight(t, 0)
 }
@@ -128,7 +131,7 @@ func TestLauncherWakesDuringLoans(t *testing.T) {
 	}
 }
 
-// One site loses half of its pilots after the tasks were divided. Its other pilot prefetches the site's last tasks.
+// One site loses half of its pilots after the tasks were divided.
 func TestTasksLeaveSlowSite(t *testing.T) {
 	t.Parallel()
 	x := startQueuedNight(t, 0, 3, 150)

@@ -133,6 +133,47 @@ func TestBorrowerReturnsTasks(t *testing.T) {
 	}
 }
 
+// A slow site recalls the tasks that its pilot has prefetched, so that it can lend them.
+func TestLenderRecallsTasks(t *testing.T) {
+	a := newLendingSite(t, "a", wire.Range{Count: 40}, 0)
+	a.Takeover.Begin(0)
+	first := exited(0, 1, 0)
+	first.Took = time.Minute
+	rejoinAndReport(a.Dispatcher, 2, []wire.HeldTasks{{Tasks: wire.Range{First: 1, Count: 39}, Attempt: 1}}, first)
+	a.Slots(time.Second, wire.NodeID{2}, 1, new(sweep.Effects))
+
+	recalled := func() (list []wire.Range) {
+		var fx sweep.Effects
+		a.Tick(a.now, &fx)
+		for _, send := range fx.Sends {
+			if m, ok := send.Msg.(*wire.Tasks); ok && len(m.Batches) > 0 && m.Batches[0].Recall {
+				list = m.Batches[0].Ranges
+			}
+		}
+		return list
+	}
+	if got := recalled(); got != nil {
+		t.Errorf("recalled %v before any request", got)
+	}
+	a.borrow("b", wire.Borrow{Load: wire.Load{Workers: 1, Took: time.Second}, Want: 30})
+	if got, want := recalled(), []wire.Range{{First: 10, Count: 30}}; !slices.Equal(got, want) {
+		t.Errorf("recalled %v, want %v", got, want)
+	}
+}
+
+// A borrower's successor lists the borrowed tasks that its pilots have or have finished.
+func TestSuccessorListsLoans(t *testing.T) {
+	b := newLendingSite(t, "b", wire.Range{First: 99, Count: 1}, 0)
+	b.Takeover.Begin(0)
+	rejoinAndReport(b.Dispatcher, 2, []wire.HeldTasks{{Tasks: wire.Range{First: 5, Count: 2}, Attempt: 1}}, exited(4, 1, 0))
+
+	m, _ := b.ask()
+	all, open := m.Borrowed.Ranges(), m.Open.Ranges()
+	if !slices.Equal(all, []wire.Range{{First: 4, Count: 3}}) || !slices.Equal(open, []wire.Range{{First: 5, Count: 2}}) {
+		t.Errorf("the successor lists %v, of which %v are open; want tasks 4 to 6, and 5 and 6", all, open)
+	}
+}
+
 // A hostile site can lend only tasks of the table, only when it is asked, and no more than were wanted.
 func TestHostileLender(t *testing.T) {
 	b := newLendingSite(t, "b", wire.Range{First: 50, Count: 1}, 2)
