@@ -28,9 +28,10 @@ const (
 // Limits of the rounds in which neighbouring hubs adjust their coordinates to each other. The burst lasts
 // for the first seconds of a session.
 const (
-	roundDelay = 100 * time.Millisecond
-	roundBurst = 40
-	roundRate  = 0.1 // rounds per second, after the burst
+	roundDelay   = 100 * time.Millisecond
+	coarseRounds = 10 // see [vivaldi.Node.SetCoarse]
+	roundBurst   = 40
+	roundRate    = 0.1 // rounds per second, after the burst
 )
 
 // An explorer makes a hub's coordinate accurate within seconds of its start. That coordinate also stands
@@ -46,6 +47,7 @@ type explorer struct {
 	turn       int           // counts the probes of neighbours
 	dials      Bucket
 	rounds     Bucket
+	roundsRun  int
 	roundAt    time.Duration // when the next round is due; 0 if none is
 }
 
@@ -92,6 +94,8 @@ func (x *explorer) tick(now time.Duration) {
 	x.roundAt = 0
 
 	own := x.co.own
+	x.roundsRun++
+	own.SetCoarse(x.roundsRun < coarseRounds)
 	for _, measured := range own.Best(vivaldi.MaxSamples) {
 		if x.ignores(measured.ID) {
 			own.Forget(measured.ID)
@@ -107,6 +111,13 @@ func (x *explorer) requestLinks(now time.Duration, known *flood.Tables) {
 	pending := x.co.routing.pendingDials(now)
 	links := len(x.neighbours) + pending
 	if known.Len() > exploreHubs || links >= nearLinks {
+		return
+	}
+
+	// While many hubs are joining, the first tables are those of a few, and all hubs would choose those few.
+	// The launcher's link state lists the others sooner.
+	joined := len(x.co.routing.hubLinks(x.co.routing.defaultRoute))
+	if 2*known.Len() < joined {
 		return
 	}
 

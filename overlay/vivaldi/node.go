@@ -59,6 +59,7 @@ type Node struct {
 	turn    uint8    // next index to overwrite in the tried field, a ring buffer
 	probes  uint8    // number of peers that Next has returned for probing, modulo 256
 	version uint16   // incremented when the published coordinate changes
+	coarse  bool     // see [Node.SetCoarse]
 	next    tick     // earliest time of the next probe
 }
 
@@ -177,6 +178,12 @@ func (n *Node) Observe(now time.Time, p Peer, rtt time.Duration) error {
 	n.Refit(now)
 	return nil
 }
+
+// SetCoarse selects a coarse fit, in which all measurements have the same weight and none is an outlier.
+//
+// Nodes that all start at the origin need that for their first fits. The normal fit favours near peers and
+// discounts outliers, so it can leave two distant regions folded onto each other.
+func (n *Node) SetCoarse(coarse bool) { n.coarse = coarse }
 
 // Refit recomputes the node's position from the stored measurements, after its peers' coordinates have
 // changed.

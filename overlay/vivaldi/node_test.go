@@ -277,3 +277,27 @@ func BenchmarkObserve(b *testing.B) {
 		observe(b, n, start, 1+i%200, at(float32(i%200)), time.Duration(1+i%200)*time.Millisecond)
 	}
 }
+
+// A node that agrees with its near peers treats a few distant ones as outliers, unless its fit is coarse.
+func TestCoarseFitFollowsDistantPeers(t *testing.T) {
+	t.Parallel()
+	for _, coarse := range []bool{false, true} {
+		n := node(t, vivaldi.Options{Start: at(0)})
+		for i := range 8 {
+			near := at(0)
+			near.Position[i%wire.Dimensions] = float32(5 - 10*(i/wire.Dimensions))
+			observe(t, n, start, 1+i, near, 6*time.Millisecond)
+		}
+		for i := range 3 {
+			observe(t, n, start, 10+i, at(20), 150*time.Millisecond)
+		}
+
+		n.SetCoarse(coarse)
+		for range 10 {
+			n.Refit(start)
+		}
+		if d := vivaldi.Distance(n.Coordinate(), at(20)); (d > 40*time.Millisecond) != coarse {
+			t.Errorf("coarse %v: the distant peers seem %v away", coarse, d)
+		}
+	}
+}

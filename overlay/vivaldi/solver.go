@@ -48,9 +48,16 @@ func (n *Node) fit(now time.Time) {
 		p.height, p.rtt = float64(c.Height), rtt
 		p.weight = math.Exp2(-float64(n.age(now, s.measured))/float64(halfLife)) /
 			((rtt + minRTT) * (rtt + minRTT) * (float64(c.Error) + errorFloor))
+		if n.coarse {
+			p.weight = 1
+		}
 	}
 	for range steps {
-		n.step(constraints, math.Max(outlier, 1.5*n.self.residual(constraints)))
+		sigma := math.Inf(1)
+		if !n.coarse {
+			sigma = math.Max(outlier, 1.5*n.self.residual(constraints))
+		}
+		n.step(constraints, sigma)
 	}
 	n.limitMove(&before)
 	e := n.self.residual(constraints)
