@@ -179,13 +179,14 @@
 //	pilot/sim TestPartners
 //
 // Only a node that may start workers can stop them, renew their lease and end their job. The
-// departure of a node can be reported by the node itself, its hub, its site or a launcher. A hub is
-// dead when several other hubs no longer receive its heartbeats.
+// departure of a node can be reported by the node itself, its hub, its site or a launcher. Any
+// other node can only report that a connection ended as if the process had been killed. A launcher
+// ignores that, and so does any node to which the subject still answers.
 //
 //	pilot/core TestOnlyThePrimaryEnds
 //	pilot/core TestEndBeforeTheJob
 //	pilot/core TestDeathReportsNeedAuthority
-//	overlay/liveness TestDeathNoticesNeedAuthority
+//	overlay/member TestFalseWitness
 //
 // The number of workers at a site is limited, whatever its pilots offer. The limit is the number of
 // slots that the launcher requested there. Without a request it is the number of cores found by the

@@ -182,7 +182,7 @@ func TestRogueMember(t *testing.T) {
 		dead := &wire.Notice{Origin: primary, Seq: 1 << 30, Dead: []wire.NodeID{pilot}, Reason: wire.Reason{Code: wire.ReasonKilled}}
 		r.sign(dead, &dead.Author, wire.RoleHub, "bad")
 		r.send(pilot, end, &wire.Stop{Job: id, Epoch: 1, Workers: []wire.Attempt{{Attempt: 1}}, Now: true}, &wire.Retire{Reason: wire.Reason{Code: wire.ReasonRunOver}})
-		r.send(launcher, end, &wire.Notices{List: []*wire.Notice{dead}}, &wire.PeersChanged{Down: []wire.NodeID{pilot}, Why: []wire.Reason{{Code: wire.ReasonKilled}}})
+		r.send(launcher, end, dead, &wire.PeersChanged{Down: []wire.NodeID{pilot}, Why: []wire.Reason{{Code: wire.ReasonKilled}}})
 	}
 	// Try to open a command, a shell or a connection in the worker.
 	for _, op := range []access.Op{access.Dial, access.Shell, access.Meet, access.Command, access.Release} {

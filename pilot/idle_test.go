@@ -63,6 +63,41 @@ func TestIdlePilot(t *testing.T) {
 	}
 }
 
+// TestIdleHub measures the CPU use of a hub with 50 idle pilots, after their initial gossip. It takes two
+// minutes.
+func TestIdleHub(t *testing.T) {
+	long.Require(t)
+	const pilots, span = 50, time.Minute
+	w := newWorld(t)
+	p, hub := w.hub()
+	address := w.listen(hub, "127.0.0.1").Address
+	token := wire.Token{Name: "pilots", Secret: []byte("0123456789abcdef"), Role: wire.RolePilot, Joins: pilots, TTL: time.Hour}
+	w.call(func(now time.Duration, n *core.Node) error { n.Admit(now, "site", []wire.Token{token}); return nil })
+
+	for range pilots {
+		b := w.boot(wire.RolePilot)
+		b.Hubs, b.Token, b.Secret = []string{"tcp:" + address}, token.Name, fmt.Sprintf("%x", token.Secret)
+		w.start(b)
+		wait(w, func(e core.PeerUp) bool { return e.Peer.Role == wire.RolePilot })
+	}
+	<-time.After(40 * time.Second)
+
+	before := cpuOf(t, p.cmd.Process.Pid)
+	<-time.After(span)
+	share := 100 * (cpuOf(t, p.cmd.Process.Pid) - before).Seconds() / span.Seconds()
+	t.Logf("%d pilots: %.2f %% of a core", pilots, share)
+	if share >= 1 {
+		t.Errorf("%.2f %% of a core, want less than 1", share)
+	}
+
+	w.call(func(_ time.Duration, n *core.Node) error {
+		if got := len(n.Peers()); got != pilots+1 {
+			t.Errorf("the session has %d other nodes, want %d", got, pilots+1)
+		}
+		return nil
+	})
+}
+
 // answerPings answers greetings and pings, like a node that does nothing else.
 func answerPings(ep *transport.Endpoint) {
 	for e := range ep.Events() {

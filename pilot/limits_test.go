@@ -218,27 +218,3 @@ func TestLimitsDoNotDelayControlMessages(t *testing.T) {
 		}
 	}
 }
-
-// TestIdleHub measures the CPU and memory use of an idle hub with 50 nodes. It takes half a minute and
-// needs an otherwise idle machine.
-func TestIdleHub(t *testing.T) {
-	long.Require(t)
-	const nodes, span = 50, 20 * time.Second
-	w := newWorld(t)
-	w.configureHub = func(b *boot.Record) { b.HubCPU, b.HubBandwidth = 100, 10e6 }
-	p, hub := w.hub()
-	var got []*atomic.Int64
-	for range nodes {
-		got = append(got, new(atomic.Int64))
-	}
-	w.members(hub, got)
-	<-time.After(5 * time.Second) // let the initial gossip finish
-	before := cpuOf(t, p.cmd.Process.Pid)
-	<-time.After(span)
-	used := cpuOf(t, p.cmd.Process.Pid) - before
-	share := 100 * used.Seconds() / span.Seconds()
-	t.Logf("%d nodes: %.2f %% of a core, %.1f MiB resident", nodes, share, float64(residentOf(t, p.cmd.Process.Pid))/(1<<20))
-	if share > 1 {
-		t.Errorf("%.2f %% of a core, want at most 1", share)
-	}
-}

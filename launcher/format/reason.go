@@ -90,8 +90,6 @@ func Reason(r wire.Reason) string {
 		return "the node disconnected and did not reconnect"
 	case wire.ReasonSilent:
 		return fmt.Sprintf("the node sent no heartbeat for %v", r.Time)
-	case wire.ReasonAccused:
-		return "most hubs no longer receive the node's heartbeats"
 	case wire.ReasonOrphaned:
 		return "the node lost its hub and did not reconnect"
 	case wire.ReasonUnreachable:

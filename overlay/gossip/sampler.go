@@ -13,7 +13,7 @@ import (
 // Intervals and timeouts of the gossip protocol.
 const (
 	Period       = 5 * time.Second  // interval at which a node exchanges gossip with a peer, with 10% jitter
-	LazyPeriod   = 6 * Period       // interval of exchanges while [Sampler.IsLazy] is true
+	LazyPeriod   = 6 * Period       // interval of exchanges while [Sampler.IsLazy] is true, unless they are slowed down further
 	ReplyTimeout = Period / 2       // timeout for the answer to a gossip exchange, after which another peer is tried
 	SignInterval = 30 * time.Second // interval at which a node signs its description of itself (card) again
 	Expire       = 3 * time.Minute  // age at which a node's description is removed from the gossip view
@@ -99,6 +99,7 @@ type Sampler struct {
 	reach    func(c *wire.Card) Path
 	exchange int
 	lazy     bool
+	slowdown uint8 // see [Sampler.SlowDown]
 	skipped  uint8 // number of Periods since this node last started an exchange
 	rand     rand.Rand
 	view     view
@@ -231,7 +232,7 @@ func (s *Sampler) Tick(now time.Duration) []Send {
 		s.round = now + Period*9/10 + time.Duration(s.rand.Int64N(int64(Period/5)))
 		s.limits.round(now)
 		s.skipped++
-		if s.IsLazy() && len(s.newLinks) == 0 && time.Duration(s.skipped)*Period < LazyPeriod {
+		if s.IsLazy() && len(s.newLinks) == 0 && time.Duration(s.skipped)*Period < s.LazyPeriod() {
 			return sends
 		}
 		s.skipped = 0
@@ -244,8 +245,15 @@ func (s *Sampler) Tick(now time.Duration) []Send {
 }
 
 // IsLazy reports whether [Config].Lazy is set and the view is at least half full. A new link is still used
-// for an exchange within one [Period].
-func (s *Sampler) IsLazy() bool { return s.lazy && s.view.len() >= s.view.half }
+// for an exchange within one [Period]. A node that was slowed down is lazy with any view, because its cards
+// expire faster than it learns new ones.
+func (s *Sampler) IsLazy() bool { return s.lazy && (s.view.len() >= s.view.half || s.slowdown > 1) }
+
+// SlowDown makes the exchanges of a lazy node rarer by a factor from 1 to 40.
+func (s *Sampler) SlowDown(factor int) { s.slowdown = uint8(factor) }
+
+// LazyPeriod returns the interval of exchanges while [Sampler.IsLazy] is true.
+func (s *Sampler) LazyPeriod() time.Duration { return time.Duration(max(s.slowdown, 1)) * LazyPeriod }
 
 // begin starts a gossip exchange with a peer, and returns the request to send.
 func (s *Sampler) begin(now time.Duration, to wire.NodeID, via []wire.NodeID, retry bool) Send {

@@ -4,7 +4,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/zorilla-grid/zorilla/overlay/liveness"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
@@ -13,7 +12,6 @@ type change struct {
 	peer   wire.Peer
 	down   bool
 	reason wire.Reason
-	spread bool // report the departure to other hubs
 	from   wire.NodeID
 }
 
@@ -44,9 +42,9 @@ func (n *Node) sendChanges() {
 		for _, x := range batch {
 			switch {
 			case x.from == l.Peer.ID || x.peer.ID == l.Peer.ID:
-			case x.down && (x.spread || l.Peer.Role == wire.RolePilot):
+			case x.down:
 				m.Down, m.Why = append(m.Down, x.peer.ID), append(m.Why, x.reason.Clip(wire.MaxListedReason))
-			case up && !x.down && n.peers.isOwn(x.peer.ID):
+			case up && n.peers.isOwn(x.peer.ID):
 				m.Up = append(m.Up, n.peers.withRTT(x.peer))
 			}
 			if len(m.Up) == wire.MaxPeers || len(m.Down) == wire.MaxPeers {
@@ -88,9 +86,6 @@ func (ps *peers) receive(now time.Duration, from wire.NodeID, up []wire.Peer, do
 		if ps.Config.Role == wire.RoleLauncher && (l == nil || l.Peer.Role == wire.RolePilot) {
 			ps.up(now, &p, from, from)
 			ps.addHubLink(from, p)
-			if p.Role == wire.RolePilot {
-				ps.watch.detector.Join(now, liveness.Member{ID: p.ID, Role: p.Role, Site: p.Site, Hub: from})
-			}
 			ps.routing.addLocation(wire.Address{ID: p.ID, Hubs: []wire.NodeID{from}})
 		}
 	}
@@ -98,7 +93,7 @@ func (ps *peers) receive(now time.Duration, from wire.NodeID, up []wire.Peer, do
 	var reasons []wire.Reason
 	gone := make(map[wire.Reason][]wire.NodeID)
 	for i, id := range down {
-		if l := ps.Link(id); l != nil && (l.Peer.Role != wire.RolePilot || ps.watch.watched(l)) {
+		if l := ps.Link(id); l != nil && (l.Peer.Role != wire.RolePilot || ps.watch.judges(l)) {
 			continue
 		}
 		if ps.known[id] == nil && ps.departed.has(id) {
@@ -120,14 +115,13 @@ func (ps *peers) receive(now time.Duration, from wire.NodeID, up []wire.Peer, do
 		gone[reason] = append(gone[reason], id)
 	}
 	for _, reason := range reasons {
-		ps.watch.detector.Leave(now, gone[reason]...)
 		ps.down(now, gone[reason], from, reason, true)
 	}
 }
 
 // mayReportDeparture reports whether the first node is trusted to report that the second has left the
 // session. A launcher always is. A hub is trusted for the nodes of its site and those that it serves.
-// Deaths that other nodes detect arrive as signed announcements of the failure detector instead.
+// Deaths that other nodes detect arrive as signed notices instead.
 func (ps *peers) mayReportDeparture(by, id wire.NodeID) bool {
 	reporter := ps.Link(by)
 	switch {

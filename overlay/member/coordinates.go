@@ -6,7 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/zorilla-grid/zorilla/overlay/gossip"
 	"github.com/zorilla-grid/zorilla/overlay/vivaldi"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
@@ -139,7 +138,7 @@ func (co *coordinates) tick(now time.Duration) {
 	co.measureAt = now + vivaldi.DefaultInterval
 	if co.cards.sampler.IsLazy() {
 		// Hubs relay these probes too, and jobs are placed by the coordinates of hubs, not of pilots.
-		co.measureAt = now + gossip.LazyPeriod
+		co.measureAt = now + co.cards.sampler.LazyPeriod()
 	}
 	co.pending = slices.DeleteFunc(co.pending, func(p measurement) bool {
 		if now-p.sent < measurementTimeout {

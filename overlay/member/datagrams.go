@@ -34,9 +34,11 @@ func (r *router) updateHubs() {
 		r.defaultRoute, r.fx.DefaultRoute = gateway, &gateway
 	}
 	if r.locality == nil || !slices.Equal(hubs, r.locality.Hubs) {
+		previous := r.locality
 		r.locality = &wire.Locality{Site: r.Config.Site, Hubs: hubs}
 		for _, l := range r.list {
-			if l.Peer.Role != wire.RolePilot || l.Peer.ID == r.deputy {
+			wasHub := previous != nil && slices.Contains(previous.Hubs, l.Peer.ID) // it must stop judging this pilot
+			if l.Peer.Role != wire.RolePilot || l.Peer.ID == r.deputy || wasHub {
 				r.Send(l.Peer.ID, r.hello())
 			}
 		}
@@ -184,7 +186,7 @@ func (n *Node) receiveDatagram(now time.Duration, l *Link, m wire.Message) bool 
 	return true
 }
 
-// deliver handles a gossip, probe or heartbeat message that arrived over l, directly or in a datagram.
+// deliver handles a gossip or probe message that arrived over l, directly or in a datagram.
 // Replies are sent to the address in the from argument.
 func (n *Node) deliver(now time.Duration, l *Link, from wire.Address, m wire.Message) {
 	switch m := m.(type) {
@@ -196,8 +198,6 @@ func (n *Node) deliver(now time.Duration, l *Link, from wire.Address, m wire.Mes
 		n.coordinates.receiveReply(now, from, m)
 	case *wire.Placed:
 		n.coordinates.receivePlaced(now, from, m)
-	case *wire.Beat:
-		n.watch.detector.Receive(now, from.ID, m)
 	}
 }
 

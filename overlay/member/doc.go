@@ -7,7 +7,8 @@
 //	routing      the hubs that relay to this node, routes over hubs, datagrams (package routing)
 //	cards        other nodes' descriptions of themselves (package gossip)
 //	coordinates  the positions of nodes in the network (package vivaldi)
-//	watch        the nodes that have become silent (package liveness)
+//	watch        heartbeats, and the nodes that have become silent (package liveness)
+//	notices      the announcements of dead nodes
 //	peers        the members of the session, and those that have left
 //
 // A launcher knows every pilot. A hub knows the pilots that it serves. A pilot knows the nodes that

@@ -8,7 +8,9 @@ type Event any
 // PeerUp reports that a node has joined the session.
 type PeerUp struct{ Peer wire.Peer }
 
-// PeersDown reports that nodes have left the session. Nodes that died together are reported in one event.
+// PeersDown reports that nodes have left the session. Nodes that died together are often
+// reported in one event. Only a launcher reports a node for mere silence that it does not serve itself; see
+// package liveness.
 type PeersDown struct {
 	IDs    []wire.NodeID
 	Peers  []wire.Peer // descriptions of the departed nodes, omitting those that this node did not know

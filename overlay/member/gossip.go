@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/overlay/gossip"
+	"github.com/zorilla-grid/zorilla/overlay/liveness"
 	"github.com/zorilla-grid/zorilla/overlay/vivaldi"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
@@ -79,6 +80,10 @@ func (g *cards) receive(now time.Duration, l *Link, from wire.Address, m wire.Me
 		g.ReportViolation(l, reasonCards, "the node delivered gossip cards with invalid signatures, sent by "+from.ID.Short())
 	}
 }
+
+// setPeriod slows the gossip and the probes of a pilot down as much as its heartbeats, because its hub relays
+// them.
+func (g *cards) setPeriod(period time.Duration) { g.sampler.SlowDown(int(period / liveness.Period)) }
 
 func (g *cards) tick(now time.Duration, free int, own *vivaldi.Node) {
 	if now >= g.sampler.Next() {

@@ -7,10 +7,6 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-func (c *Config) pingInterval() time.Duration {
-	return min(max(c.Lease/6, 2*time.Second), maxPingInterval, c.Lease/3)
-}
-
 // receiveGreeting handles the messages in which neighbours describe themselves and other nodes. It returns
 // false for all other messages.
 func (n *Node) receiveGreeting(now time.Duration, l *Link, m wire.Message) bool {
@@ -37,7 +33,7 @@ func (n *Node) receiveGreeting(now time.Duration, l *Link, m wire.Message) bool 
 			l.hubs = m.Hubs
 			n.routing.addLocation(wire.Address{ID: id, Hubs: m.Hubs})
 		}
-		n.watch.pilot(now, l)
+		n.watch.update(now, l)
 		n.peers.linked(now, l)
 		if n.routing.serves(l) && !wasServed {
 			n.peers.queueChange(change{peer: *l.Peer, from: id})
@@ -60,14 +56,12 @@ func (n *Node) receiveGreeting(now time.Duration, l *Link, m wire.Message) bool 
 			n.peers.receive(now, id, m.Up, m.Down, m.Why)
 		}
 	case *wire.Ping:
-		n.hubAlive(now, l, m.Quiet)
-		n.Send(id, &wire.Pong{Seq: m.Seq})
+		n.receivePing(now, l, m)
 	case *wire.Pong:
-		if n.peers.known != nil && m.Seq == n.routing.pingSeq {
-			n.pong(now, l)
-		}
+		n.receivePong(now, l, m)
+	case *wire.Notice:
+		n.receiveNotice(now, l, m)
 	case *wire.Leave:
-		n.watch.detector.Leave(now, id)
 		n.peers.down(now, []wire.NodeID{id}, id, m.Reason, true)
 	case *wire.Remains:
 		n.peers.handleRemains(l, m)
@@ -114,8 +108,7 @@ func (n *Node) welcome(now time.Duration, l *Link) {
 }
 
 // tickGreetings does the periodic membership work that is due: it reports peers that joined or left,
-// repeats unanswered Hello messages and requests to leave, pings neighbours, and removes peers that did
-// not reconnect.
+// repeats unanswered Hello messages and requests to leave, and removes peers that did not reconnect.
 func (n *Node) tickGreetings(now time.Duration) {
 	if n.peers.changesAt != 0 && now >= n.peers.changesAt {
 		n.sendChanges()
@@ -129,9 +122,11 @@ func (n *Node) tickGreetings(now time.Duration) {
 			}
 		}
 	}
-	if n.peers.known != nil && now >= n.pingAt {
-		n.pingAt = now + n.Config.pingInterval()
-		n.ping(now)
+	if n.refreshAt != 0 && now >= n.refreshAt { // messages may have been lost
+		n.refreshAt = now + refreshInterval
+		for _, l := range n.list {
+			n.peers.sendPeers(l, n.peers.reachableFor(l))
+		}
 	}
 	if n.peers.lostAt != 0 && now >= n.peers.lostAt {
 		n.peers.expireLost(now)
@@ -143,27 +138,9 @@ func (n *Node) tickGreetings(now time.Duration) {
 	n.Quiet(now)
 }
 
-// ping sends the neighbours the time since this node last heard from a launcher or from a node that
-// manages a job. That keeps them from exiting for lack of contact. A hub also repeats its list of
-// reachable peers periodically, since messages may be lost.
-func (n *Node) ping(now time.Duration) {
-	n.routing.pingSeq++
-	n.routing.pingedAt = now
-	m := &wire.Ping{Seq: n.routing.pingSeq, Quiet: n.Quiet(now)}
-	for _, l := range n.list {
-		if n.routing.pingSeq%pingsPerRefresh == 0 {
-			n.peers.sendPeers(l, n.peers.reachableFor(l))
-		}
-		if n.peers.hasOwnHub(l) {
-			continue
-		}
-		n.Send(l.Peer.ID, m)
-	}
-}
-
 // pong updates the round-trip time of the link l when the answer to the latest ping arrives.
 func (n *Node) pong(now time.Duration, l *Link) {
-	rtt := min(now-n.routing.pingedAt, wire.MaxRTT*time.Millisecond)
+	rtt := min(now-l.pingedAt, wire.MaxRTT*time.Millisecond)
 	micros := max(1, uint32(rtt.Microseconds()))
 	if l.rttMicros == 0 {
 		l.rttMicros = micros
@@ -178,7 +155,7 @@ func (n *Node) nextGreeting(now time.Duration) time.Duration {
 		n.peers.changesAt = now + changeDelay
 	}
 	next := now + time.Hour
-	for _, t := range []time.Duration{n.peers.changesAt, n.pingAt, n.helloAt, n.peers.lostAt, n.peers.leaveAt, n.retireAt} {
+	for _, t := range []time.Duration{n.peers.changesAt, n.refreshAt, n.notices.repeatAt, n.helloAt, n.peers.lostAt, n.peers.leaveAt, n.retireAt} {
 		if t != 0 {
 			next = min(next, t)
 		}

@@ -18,7 +18,7 @@ func (l *Link) isGuest() bool { return wire.IsGuest(l.Peer.Site) }
 // message is ignored until it is listed here.
 func acceptsFromGuest(m wire.Message) bool {
 	switch m.(type) {
-	case *wire.Hello, *wire.Welcome, *wire.Ping, *wire.Pong, *wire.Beat, *wire.Leave:
+	case *wire.Hello, *wire.Welcome, *wire.Ping, *wire.Pong, *wire.Leave:
 		return true
 	case *wire.Claim, *wire.Release, *wire.Report, *wire.TaskReport, *wire.Ack, *wire.Rejoin, *wire.MembershipRequests:
 		return true
@@ -35,7 +35,7 @@ func forGuest(m wire.Message) wire.Message {
 		}
 	case *wire.Welcome:
 		return &wire.Welcome{Adverts: slices.DeleteFunc(slices.Clone(m.Adverts), closedToGuests), Quiet: m.Quiet}
-	case *wire.Advice, *wire.Datagram, *wire.Exchange, *wire.Probe, *wire.Placed:
+	case *wire.Advice, *wire.Datagram, *wire.Exchange, *wire.Probe, *wire.Placed, *wire.Notice:
 		return nil
 	}
 	return m

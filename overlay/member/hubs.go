@@ -44,8 +44,6 @@ type relayState struct {
 	advice   *wire.Advice  // the latest message that tells this hub's pilots which nodes to use if it fails
 	stale    bool          // the routes between hubs have changed since this hub built its pilots' list of fallback nodes (the advice field)
 	adviseAt time.Duration
-	pingSeq  uint64
-	pingedAt time.Duration                // when the latest pings were sent
 	paths    map[[2]wire.NodeID]wire.Path // on a launcher: how each pair of hubs is connected, as reported by the first hub of the pair
 	requeued recentSet                    // pilots that were replaced by a new pilot because the scheduler restarted their job
 }
@@ -244,11 +242,7 @@ func (n *Node) applyRoutingEffects(now time.Duration) {
 		n.routing.routes, n.fx.Routes, n.routing.stale = fx.Routes, fx.Routes, true
 	}
 	for _, p := range fx.Up {
-		n.watch.hub(now, p, true)
 		n.routing.greet(p.ID, p.Role)
-	}
-	for _, p := range fx.Down {
-		n.watch.hub(now, p, false)
 	}
 }
 

@@ -166,34 +166,6 @@ func TestSubstitute(t *testing.T) {
 	}
 }
 
-// A hub that was cut off and declared dead is a member again when its old connections recover.
-func TestHubRejoinsAfterPartition(t *testing.T) {
-	t.Parallel()
-	w := clusters(t, 2, map[string]string{"a": "L", "b": "L", "c": "L", "d": "L"})
-	w.direct = func(a, b string) (time.Duration, bool) {
-		return 8 * time.Millisecond, strings.HasPrefix(a, "hub") && strings.HasPrefix(b, "hub")
-	}
-	w.run(time.Minute)
-	hub, dead := w.peers["hub-a"].ID, false
-	w.lose = func(from, to string, m wire.Message) bool {
-		if m, ok := m.(*wire.Notices); ok {
-			dead = dead || slices.ContainsFunc(m.List, func(n *wire.Notice) bool { return slices.Contains(n.Dead, hub) })
-		}
-		return from == "hub-a" || to == "hub-a"
-	}
-	w.run(13 * time.Second)
-	if !dead {
-		t.Fatal("the hub that was cut off was not declared dead")
-	}
-	w.lose = nil
-	w.run(member.DefaultLease + time.Minute)
-	for _, name := range []string{"L", "hub-b", "hub-c"} {
-		if !slices.ContainsFunc(w.node(name).Peers(), func(p wire.Peer) bool { return p.ID == hub }) {
-			t.Errorf("%s has forgotten the hub", name)
-		}
-	}
-}
-
 // A hub's report that a pilot has left is ignored if another hub serves the pilot, because the reporting
 // hub may have been cut off. The report of the serving hub is accepted.
 func TestStaleDepartureIsIgnored(t *testing.T) {

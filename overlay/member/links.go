@@ -21,6 +21,7 @@ type linkTable struct {
 
 	lastContact         time.Duration // time of the latest sign of life from a launcher or from a node that manages a job; see Config.Lease
 	lastLauncherContact time.Duration // time of the latest message from a launcher over a link
+	launcherHeard       time.Duration // the same for any node, as far as this node's relays report it
 	lastRemoteContact   time.Duration // on a launcher: time of the latest message from another machine
 }
 
@@ -30,6 +31,10 @@ type Link struct {
 	hubs      []wire.NodeID // hubs that relay to the peer, as the peer reports them
 	lastSeen  time.Duration // when the latest message came, or the link was opened
 	probedAt  time.Duration // when probeRoutedLink last checked that this link through hubs still works
+	pingedAt  time.Duration // when this node last pinged the peer
+	pingAt    time.Duration // when the next heartbeat to the peer is due
+	promised  time.Duration // the period that this node's heartbeats announce; 0 before the first
+	period    time.Duration // the period in which the peer is heard; 0 if unknown
 	rateLimit Bucket
 	rttMicros uint32 // smoothed round-trip time in microseconds; 0 if unknown
 	setupRTT  uint32 // round-trip time in microseconds when the connection was made; 0 if unknown; see [Node.Measured]
@@ -37,7 +42,7 @@ type Link struct {
 	Welcomed  bool   // the peer has answered this node's Hello message, the first message on a link
 	Routed    bool   // the link goes through hubs
 	advised   bool
-	dead      bool   // the peer is a hub that was declared dead
+	dead      bool   // the peer was declared dead
 	reported  uint16 // bit set of the kinds of protocol violation that were already reported for this link
 }
 
@@ -120,6 +125,7 @@ func (n *Node) LinkUp(now time.Duration, p wire.Peer, routed bool) {
 		}
 	}
 	n.routing.updateHubs()
+	n.peers.departed.drop(p.ID)
 	n.watch.linkUp(now, l)
 	n.routing.linkUp(now, l)
 	if !l.isGuest() {
@@ -133,6 +139,7 @@ func (n *Node) LinkUp(now time.Duration, p wire.Peer, routed bool) {
 	}
 	n.Send(p.ID, n.routing.hello())
 	n.coordinates.linkUp(now, l)
+	n.replayNotices(now, l)
 }
 
 // LinkDown removes the link to a node. It does not imply that the node is dead.

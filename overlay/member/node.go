@@ -21,9 +21,8 @@ const (
 
 	changeDelay     = 50 * time.Millisecond // delay to report several arrivals and departures of peers in one message
 	retireInterval  = 2 * time.Second
-	pingsPerRefresh = 15              // a hub sends launchers its list of peers again after this many pings
-	helloInterval   = 2 * time.Second // interval at which an unanswered Hello is repeated
-	maxPingInterval = 3 * time.Second // maximum interval between pings to neighbours; the interval is shorter if Config.Lease is short
+	refreshInterval = 45 * time.Second // interval at which a hub sends launchers its list of peers again
+	helloInterval   = 2 * time.Second  // interval at which an unanswered Hello is repeated
 )
 
 // DefaultLease is the default of Config.Lease.
@@ -50,10 +49,10 @@ type Config struct {
 	// own network is down, and so removes no peers. If Alone is 0, a pilot uses the settings of its jobs,
 	// and a launcher never assumes that.
 	Alone time.Duration
-	// Near lists the sites whose pilots run on this launcher's own machine. The launcher monitors those
-	// pilots for failure, as a hub monitors its own.
+	// Near lists the sites whose pilots run on this launcher's own machine. The launcher judges those
+	// pilots, as a hub judges its own.
 	Near []string
-	// PublicHub is set on a launcher that accepts pilots on a TCP port. It monitors those pilots too.
+	// PublicHub is set on a launcher that accepts pilots on a TCP port. It judges those pilots too.
 	PublicHub bool
 
 	// Sign signs bytes with the node's key, and Verify checks the signatures of other nodes. Proof is the
@@ -87,13 +86,14 @@ type Node struct {
 	cards       cards
 	coordinates coordinates
 	watch       watch
+	notices     notices
 	peers       peers
 	Board       flood.Board // the requests for slots (adverts) of the open jobs
 
-	pingAt   time.Duration
-	helloAt  time.Duration         // when to resend unanswered Hello messages to neighbours; 0 if all were answered
-	retireAt time.Duration         // when to repeat the request to nodes to leave the session; 0 if no node is being asked to leave
-	orders   map[string]siteOrders // on a launcher: for each site, the tokens with which pilots join and whether its nodes must leave; the key "" stands for all sites, and wire.AllGuests for all guests
+	refreshAt time.Duration         // on a hub: when to send launchers the list of peers again
+	helloAt   time.Duration         // when to resend unanswered Hello messages to neighbours; 0 if all were answered
+	retireAt  time.Duration         // when to repeat the request to nodes to leave the session; 0 if no node is being asked to leave
+	orders    map[string]siteOrders // on a launcher: for each site, the tokens with which pilots join and whether its nodes must leave; the key "" stands for all sites, and wire.AllGuests for all guests
 }
 
 // New returns a node that has just started.
@@ -106,10 +106,13 @@ func New(cfg Config, now time.Duration) *Node {
 	n.cards.linkTable, n.cards.routing = links, routing
 	n.coordinates.linkTable, n.coordinates.routing, n.coordinates.cards = links, routing, &n.cards
 	n.watch.linkTable, n.watch.routing = links, routing
+	n.notices.linkTable = links
 	n.peers.linkTable, n.peers.routing, n.peers.cards, n.peers.coordinates, n.peers.watch = links, routing, &n.cards, &n.coordinates, &n.watch
 	if cfg.Role != wire.RolePilot {
 		n.peers.known = make(map[wire.NodeID]*peer)
-		n.pingAt = now + time.Duration(cfg.Seed%uint64(cfg.pingInterval()))
+	}
+	if cfg.Role == wire.RoleHub {
+		n.refreshAt = now + refreshInterval
 	}
 	n.watch.init(now)
 	n.routing.init(now)
@@ -204,6 +207,11 @@ type Effects struct {
 	// Roles: all.
 	DefaultRoute *wire.NodeID
 
+	// Period, if not 0, is the interval of heartbeats between hubs and pilots from now on. The caller adapts
+	// the timeouts of connections to it.
+	// Roles: all.
+	Period time.Duration
+
 	// Dials are the nodes to which the caller should try to open a direct link.
 	// Roles: all.
 	Dials []wire.Address
@@ -242,8 +250,10 @@ func (n *Node) Ready() Effects {
 // the number of free slots, which the node publishes by gossip.
 func (n *Node) Tick(now time.Duration, free int) {
 	n.tickGreetings(now)
-	n.watch.tick(now)
+	n.tickWatch(now)
+	n.notices.tick(now)
 	n.routing.tick(now, n.cards.sampler)
+	n.cards.setPeriod(n.watch.period)
 	n.cards.tick(now, free, n.coordinates.own)
 	n.coordinates.tick(now)
 }
@@ -258,7 +268,7 @@ func (n *Node) Settle(now time.Duration) {
 
 // Next returns when Tick should be called.
 func (n *Node) Next(now time.Duration) time.Duration {
-	return min(n.nextGreeting(now), n.routing.next(now), n.watch.detector.Next(), n.cards.next(now), n.coordinates.next(now))
+	return min(n.nextGreeting(now), n.routing.next(now), n.watch.next(), n.cards.next(now), n.coordinates.next(now))
 }
 
 // Receive handles a message that arrived over a link. It returns false if the caller must process the
@@ -272,14 +282,12 @@ func (n *Node) Receive(now time.Duration, l *Link, m wire.Message) bool {
 	if l.dead {
 		n.revive(now, l)
 	}
-	if !l.Routed {
-		n.watch.detector.NoteContact(now, l.Peer.ID)
-	}
+	n.watch.detector.Heard(now, l.Peer.ID)
 	if l.Peer.Role == wire.RoleLauncher {
 		n.lastContact, n.lastLauncherContact = now, now
 	}
 	if l.isGuest() && !acceptsFromGuest(m) {
 		return true
 	}
-	return n.receiveGreeting(now, l, m) || n.routing.receive(now, l, m) || n.watch.receive(now, l, m) || n.receiveDatagram(now, l, m)
+	return n.receiveGreeting(now, l, m) || n.routing.receive(now, l, m) || n.receiveDatagram(now, l, m)
 }

@@ -1,16 +1,13 @@
 package member
 
 import (
+	"cmp"
 	"slices"
 	"sort"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
-
-// forever is a timeout that never expires in practice. It is used for unreachable peers that the failure
-// detector will declare dead instead.
-const forever = 2 * wire.MaxTime
 
 // peers holds the known members of the session, and the nodes that have left.
 type peers struct {
@@ -33,31 +30,39 @@ type peer struct {
 	via             wire.NodeID   // the hub that reported the peer; zero if it is known by a link
 	hubLink         hubLink       // the peer's link to the hub that reported it last
 	lostAt          time.Duration // when the unreachable peer counts as gone; 0 if it is reachable
+	expected        time.Duration // the time to reconnect that [Node.Expect] has set in place of Config.Lease; 0 if none
 	reportedRemains bool          // the peer has reported the files that it leaves behind
 	leaveBy         time.Duration // deadline by which a pilot whose scheduler job was restarted must leave; 0 if it was not restarted
 }
 
-// markLost marks the nodes that were reached over the closed link l as unreachable. The failure detector
-// decides when they are dead. Nodes that it does not monitor are removed after Config.Lease.
+// markLost marks the nodes that were reached over the closed link l as unreachable. They are removed after
+// Config.Lease, unless they return or are declared dead.
 func (ps *peers) markLost(now time.Duration, l *Link) {
+	if p := ps.known[l.Peer.ID]; p != nil && p.via.IsZero() {
+		ps.lose(now, p)
+	}
+	if ps.routing.isRelay(l) {
+		ps.loseBehind(now, l.Peer.ID)
+	}
+}
+
+// loseBehind marks the peers that a relay has reported as unreachable.
+func (ps *peers) loseBehind(now time.Duration, relay wire.NodeID) {
 	for _, p := range ps.known {
-		wait := forever
-		switch {
-		case p.ID == l.Peer.ID && p.via.IsZero():
-			if !ps.watch.watched(l) {
-				wait = ps.Config.Lease
-			}
-		case p.via != l.Peer.ID:
-			continue
+		if p.via == relay {
+			ps.lose(now, p)
 		}
-		if p.lostAt == 0 {
-			p.lostAt = now + wait
-			ps.lostAt = earlier(ps.lostAt, p.lostAt)
-		}
-		if p.leaveBy != 0 {
-			p.leaveBy = max(now, 1)
-			ps.leaveAt = p.leaveBy
-		}
+	}
+}
+
+func (ps *peers) lose(now time.Duration, p *peer) {
+	if p.lostAt == 0 {
+		p.lostAt = now + ps.Config.Lease
+		ps.lostAt = earlier(ps.lostAt, p.lostAt)
+	}
+	if p.leaveBy != 0 {
+		p.leaveBy = max(now, 1)
+		ps.leaveAt = p.leaveBy
 	}
 }
 
@@ -76,7 +81,6 @@ func (ps *peers) linked(now time.Duration, l *Link) {
 
 // Gone records that the process of a node is known to have exited.
 func (n *Node) Gone(now time.Duration, id wire.NodeID, reason wire.Reason) {
-	n.watch.detector.Leave(now, id)
 	n.peers.down(now, []wire.NodeID{id}, id, reason, true)
 }
 
@@ -93,12 +97,12 @@ func (n *Node) SitesBehind(hub wire.NodeID) (sites []string) {
 
 // Expect shortens the time within which the unreachable pilots of a site must reconnect.
 func (n *Node) Expect(now time.Duration, site string, within time.Duration) {
-	n.watch.detector.Expect(now, site, within)
 	for _, p := range n.peers.known {
 		if p.Site != site || p.Role != wire.RolePilot || p.lostAt == 0 {
 			continue
 		}
-		p.lostAt = min(p.lostAt, now+max(within, 1))
+		p.expected = min(max(within, 1), n.Config.Lease)
+		p.lostAt = min(p.lostAt, now+p.expected)
 		n.peers.lostAt = earlier(n.peers.lostAt, p.lostAt)
 	}
 }
@@ -177,8 +181,11 @@ func (ps *peers) down(now time.Duration, ids []wire.NodeID, from wire.NodeID, re
 			delete(ps.known, id)
 			event.Peers = append(event.Peers, *known.Peer)
 		}
-		if fresh := ps.departed.add(id); known != nil || fresh {
-			ps.queueChange(change{peer: wire.Peer{ID: id}, down: true, reason: reason, from: from, spread: spread})
+		if known != nil && known.Role != wire.RolePilot {
+			ps.loseBehind(now, id)
+		}
+		if fresh := ps.departed.add(id); spread && (known != nil || fresh) {
+			ps.queueChange(change{peer: wire.Peer{ID: id}, down: true, reason: reason, from: from})
 		}
 	}
 	if len(event.IDs) > 0 {
@@ -207,13 +214,12 @@ func (ls *linkTable) IsCutOff(now time.Duration) bool {
 }
 
 // recordRemoteContact records that a launcher has heard from another machine. If the launcher had been
-// offline, each unreachable peer gets at least Config.Lease from now to reconnect.
+// offline, each unreachable peer gets its whole time to reconnect again.
 func (ps *peers) recordRemoteContact(now time.Duration) {
 	if ps.IsCutOff(now) {
-		ps.watch.detector.RestartLeases(now)
 		for _, p := range ps.known {
 			if p.lostAt != 0 {
-				p.lostAt = max(p.lostAt, now+ps.Config.Lease)
+				p.lostAt = max(p.lostAt, now+cmp.Or(p.expected, ps.Config.Lease))
 			}
 		}
 	}
@@ -229,7 +235,7 @@ func (ps *peers) expireLost(now time.Duration) {
 		return
 	}
 	ps.lostAt = 0
-	var direct, others []wire.NodeID
+	var direct, orphans, others []wire.NodeID
 	for id, p := range ps.known {
 		switch {
 		case p.lostAt == 0:
@@ -237,6 +243,8 @@ func (ps *peers) expireLost(now time.Duration) {
 			ps.lostAt = earlier(ps.lostAt, p.lostAt)
 		case p.Role == wire.RolePilot && p.via.IsZero() && ps.Config.Role == wire.RoleLauncher:
 			direct = append(direct, id)
+		case !p.via.IsZero() && p.expected == 0:
+			orphans = append(orphans, id)
 		default:
 			others = append(others, id)
 		}
@@ -247,12 +255,12 @@ func (ps *peers) expireLost(now time.Duration) {
 		}
 		return
 	}
-	for _, list := range [][]wire.NodeID{direct, others} {
+	for _, list := range [][]wire.NodeID{direct, others, orphans} {
 		slices.SortFunc(list, wire.NodeID.Compare)
-		ps.watch.detector.Leave(now, list...)
 	}
 	ps.down(now, direct, ps.Config.ID, wire.Reason{Code: wire.ReasonUnreachable}, true)
 	ps.down(now, others, ps.Config.ID, wire.Reason{Code: wire.ReasonUnreachable}, false)
+	ps.down(now, orphans, ps.Config.ID, wire.Reason{Code: wire.ReasonOrphaned}, false)
 }
 
 // handleRemains handles a report of files that a node could not remove from its host. The report comes from the
@@ -292,8 +300,10 @@ func (ps *peers) hasOwnHub(l *Link) bool {
 	return p != nil && !p.via.IsZero() && ps.Link(p.via) != nil
 }
 
-// forget removes a departed node from the peers known through gossip and from the round-trip measurements.
+// forget removes a departed node from the failure detector, the peers known through gossip and the round-trip
+// measurements.
 func (ps *peers) forget(now time.Duration, id wire.NodeID) {
+	ps.watch.detector.Forget(id)
 	ps.cards.sampler.Remove(now, id)
 	if ps.coordinates.own != nil {
 		ps.coordinates.own.Forget(id)

@@ -59,7 +59,6 @@ func (ps *peers) tickRequeued(now time.Duration) {
 		if ps.Link(id) != nil {
 			ps.Send(id, &wire.Retire{Reason: wire.Reason{Code: wire.ReasonRequeued}})
 		}
-		ps.watch.detector.Leave(now, id)
 		ps.down(now, []wire.NodeID{id}, ps.Config.ID, wire.Reason{Code: wire.ReasonRequeued}, true)
 	}
 }

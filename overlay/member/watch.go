@@ -1,6 +1,8 @@
 package member
 
 import (
+	"cmp"
+	"encoding/binary"
 	"slices"
 	"time"
 
@@ -9,156 +11,251 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// watch detects which nodes have died. Hubs monitor each other and the pilots that they serve. A silent
-// hub may only have lost its network, so it counts as gone only after Config.Lease, unless it is known to
-// have exited.
+// spreadRound is the interval of a hub's rounds of pings at a large site. Each round pings some of the pilots.
+const spreadRound = liveness.Period / 4
+
+// watch sends the heartbeats, and tells the failure detector which neighbours to watch. Every node watches
+// the hubs and launchers next to it. A relay also judges the pilots that it serves.
 type watch struct {
 	*linkTable
 	routing *router
 
 	detector *liveness.Detector
-	redialAt time.Duration // on a pilot: earliest time to reconnect to its hub
+	period   time.Duration // interval of heartbeats: on a relay to its pilots, and on a pilot from its hubs
+	roundAt  time.Duration // when the next round of pings is due
 }
 
 func (w *watch) init(now time.Duration) {
-	w.detector = liveness.New(liveness.Config{ID: w.Config.ID, Role: w.Config.Role, Site: w.Config.Site, Lease: w.Config.Lease, Seed: w.Config.Seed}, now)
-	w.detector.SetSigner((*noticeSigner)(w.linkTable))
+	w.detector = liveness.New(now)
+	w.period = liveness.Period
+	w.roundAt = now + time.Duration(w.Config.Seed%uint64(w.limit(liveness.Period)))
 }
 
-// noticeSigner signs and verifies the failure detector's announcements of suspected and dead nodes.
-type noticeSigner linkTable
+// limit shortens an interval of heartbeats so that three fit into a lease, because they renew it.
+func (w *watch) limit(interval time.Duration) time.Duration { return min(interval, w.Config.Lease/3) }
 
-// Sign implements [liveness.Signer].
-func (x *noticeSigner) Sign(m *wire.Notice) { (*linkTable)(x).Sign(m, &m.Author) }
-
-// Verify implements [liveness.Signer].
-func (x *noticeSigner) Verify(from wire.NodeID, m *wire.Notice) bool {
-	l := (*linkTable)(x).Link(from)
-	return l != nil && (*linkTable)(x).SignedBy(l.lastSeen, l, m.Origin, m.Author, m)
+func (w *watch) setPeriod(period time.Duration) {
+	if period != w.period {
+		w.period, w.fx.Period = period, period
+	}
 }
 
-// watched reports whether this node monitors the pilot at the other end of a link for failure. A launcher
-// monitors only pilots on its own machine or at its public port, because the link to any other pilot also
+// judges reports whether this node decides that the pilot at the other end of a link is dead. A launcher
+// judges only pilots on its own machine or at its public port, because the link to any other pilot also
 // closes when the launcher's login to that site ends.
-func (w *watch) watched(l *Link) bool {
+func (w *watch) judges(l *Link) bool {
 	public := w.Config.PublicHub && l.Peer.Path != wire.PathSSH
-	return w.routing.serves(l) && (w.Config.Role == wire.RoleHub || public || slices.Contains(w.Config.Near, l.Peer.Site))
+	return w.routing.serves(l) && (w.Config.Role != wire.RoleLauncher || public || slices.Contains(w.Config.Near, l.Peer.Site))
+}
+
+// update tells the detector how to watch the peer of a link. A pilot watches a hub from its first ping on.
+func (w *watch) update(now time.Duration, l *Link) {
+	isHub := !l.Routed && l.Peer.Role != wire.RolePilot
+	switch {
+	case w.judges(l):
+		w.detector.Watch(now, l.Peer.ID, cmp.Or(l.period, w.period), true)
+	case isHub && (w.Config.Role != wire.RolePilot || l.period != 0):
+		w.detector.Watch(now, l.Peer.ID, cmp.Or(l.period, liveness.Period), false)
+	default:
+		w.detector.Unwatch(l.Peer.ID)
+	}
 }
 
 // linkUp handles a new link.
 func (w *watch) linkUp(now time.Duration, l *Link) {
-	delete(w.routing.suspected, l.Peer.ID)
-	if l.Routed {
-		return
+	id := l.Peer.ID
+	returned := w.detector.Judges(id) && !l.Routed
+	w.detector.Forget(id)
+	delete(w.routing.suspected, id)
+
+	if returned {
+		w.detector.Watch(now, id, w.period, true) // until its Hello names its hubs
+	} else {
+		w.update(now, l)
 	}
-	if l.Peer.Role != wire.RolePilot {
-		w.detector.Join(now, liveness.Member{ID: l.Peer.ID, Role: l.Peer.Role, Site: l.Peer.Site})
-	}
-	w.detector.LinkUp(now, l.Peer.ID, l.Peer.Role)
 }
 
-// linkDown handles the end of a link.
+// linkDown handles the end of a link. A pilot with a second hub may answer there.
 func (w *watch) linkDown(now time.Duration, l *Link) {
-	if l.Routed {
+	w.detector.Closed(now, l.Peer.ID, len(l.hubs) > 1)
+}
+
+// Vanished records that a neighbour's host has ended their connection in the way that it does for a killed
+// process. The caller then calls [Node.LinkDown]. The neighbour is declared dead unless it answers over another
+// route, because a firewall can end a connection in the same way.
+//
+// A launcher uses this evidence only for the pilots that it judges. It learns about other nodes from its logins.
+func (n *Node) Vanished(now time.Duration, id wire.NodeID) {
+	l := n.Link(id)
+	if l == nil || l.Routed || l.Peer.Role == wire.RoleLauncher || n.peers.departed.has(id) {
 		return
 	}
-	w.detector.LinkDown(now, l.Peer.ID)
-	if w.Config.Role == wire.RolePilot && l.Peer.Role != wire.RolePilot {
-		// Stop tracking the hub or launcher, because a pilot does not decide whether it is dead.
-		w.detector.Leave(now, l.Peer.ID)
-	}
-}
 
-// pilot tells the failure detector which hub monitors the pilot at the other end of l.
-func (w *watch) pilot(now time.Duration, l *Link) {
-	if w.Config.Role == wire.RolePilot || l.Peer.Role != wire.RolePilot || len(l.hubs) == 0 {
+	c := liveness.Challenge{Reason: wire.Reason{Code: wire.ReasonDisconnected}}
+	switch {
+	case n.watch.detector.Judges(id):
+		c.Within = liveness.Period
+	case n.Config.Role == wire.RoleLauncher || wire.IsGuest(n.Config.Site):
 		return
-	}
-	x := liveness.Member{ID: l.Peer.ID, Role: wire.RolePilot, Site: l.Peer.Site, Hub: l.hubs[0]}
-	if w.routing.serves(l) && !w.watched(l) {
-		x.Hub = wire.NodeID{} // no node monitors this pilot for failure
-	}
-	w.detector.Join(now, x)
-}
-
-// hub records whether a hub is reachable.
-func (w *watch) hub(now time.Duration, p routing.Peer, reached bool) {
-	if reached {
-		w.detector.Join(now, liveness.Member{ID: p.ID, Role: p.Role, Site: p.Site})
-	}
-	w.detector.Reachable(now, p.ID, reached)
-}
-
-// receive handles the messages of failure detection. It returns false for all others.
-func (w *watch) receive(now time.Duration, l *Link, m wire.Message) bool {
-	switch m.(type) {
-	case *wire.Beat, *wire.Inquiry, *wire.Finding:
-	case *wire.Notices:
-		if l.Peer.Role == wire.RolePilot || w.Config.Role == wire.RolePilot {
-			return true
-		}
 	default:
-		return false
+		// Wait longer than the pilot's own hub, whose notice makes those of other neighbours unnecessary.
+		c.Within, c.Probe = liveness.SuspectTimeout(liveness.Period), true
 	}
-	return l.Routed || w.detector.Receive(now, l.Peer.ID, m)
+	n.watch.detector.Challenge(now, id, c)
 }
 
-func (w *watch) tick(now time.Duration) {
-	if now >= w.detector.Next() {
-		if w.IsCutOff(now) {
-			w.detector.RestartLeases(now)
+func (w *watch) next() time.Duration {
+	if !w.routing.relaying() {
+		return w.detector.Next()
+	}
+	return min(w.detector.Next(), w.roundAt)
+}
+
+// tickWatch checks the neighbours, and pings those whose turn has come.
+func (n *Node) tickWatch(now time.Duration) {
+	w := &n.watch
+	w.detector.Tick(now)
+	if !n.Relaying() || now < w.roundAt {
+		return
+	}
+
+	pilots := 0
+	for _, l := range n.list {
+		if l.Peer.Role == wire.RolePilot && n.pings(l) {
+			pilots++
 		}
-		w.detector.Tick(now)
 	}
-	if w.Config.Role == wire.RolePilot && len(w.routing.locality.Hubs) > 0 && now >= w.redialAt {
-		if hub := w.routing.locality.Hubs[0]; w.silence(now, hub) >= hubSilenceTimeout {
-			w.redialAt = now + hubSilenceTimeout
-			w.fx.Unresponsive = append(w.fx.Unresponsive, hub)
+	period := liveness.PeriodFor(pilots)
+	if n.Config.Role != wire.RolePilot {
+		w.setPeriod(period)
+	}
+
+	round := w.limit(liveness.Period)
+	if period > liveness.Period {
+		round = w.limit(spreadRound)
+	}
+	w.roundAt = now + round
+
+	for _, l := range n.list {
+		if l.pingAt > now+round/2 || !n.pings(l) {
+			continue
 		}
+		l.promised, l.pingAt = liveness.Period, now+w.limit(liveness.Period)
+		if l.Peer.Role == wire.RolePilot && period > liveness.Period {
+			l.promised, l.pingAt = period, nextTurn(now+round/2, l.Peer.ID, w.limit(period))
+		}
+		n.ping(now, l.Peer.ID)
 	}
 }
 
-// silence returns how long a linked node has been silent. It omits the time in which this node was stalled,
-// because the node's messages may be waiting to be read.
-func (w *watch) silence(now time.Duration, id wire.NodeID) time.Duration {
-	if silence, ok := w.detector.Silence(now, id); ok {
-		return silence
-	}
-	return now - w.Link(id).lastSeen // a pilot that relays in place of a hub
+// nextTurn returns the first time after the given one at which a node is pinged. The turns of different nodes
+// are spread over the period.
+func nextTurn(after time.Duration, id wire.NodeID, period time.Duration) time.Duration {
+	const spread = 0x9e3779b97f4a7c15 // 2^64 divided by the golden ratio
+	hash := (binary.LittleEndian.Uint64(id[:8]) ^ binary.LittleEndian.Uint64(id[8:])) * spread
+	phase := time.Duration(hash>>48) * period >> 16
+	return after + period - (after+phase)%period
 }
 
-// hubSilenceTimeout is how long a pilot's hub may be silent before the pilot reconnects. A hub sends a
-// message every two seconds.
-const hubSilenceTimeout = 4 * time.Second
+// pings reports whether this relay sends heartbeats over a link.
+func (n *Node) pings(l *Link) bool {
+	if n.Config.Role == wire.RolePilot {
+		return n.routing.serves(l)
+	}
+	return !l.Routed || !n.peers.hasOwnHub(l)
+}
 
-// applyDetectorEffects sends the failure detector's messages, and handles the nodes that it reports as
-// suspected, alive again or dead.
+// ping sends a heartbeat or a probe. If there is no link to the node, the transport tries to open one.
+func (n *Node) ping(now time.Duration, id wire.NodeID) {
+	m := &wire.Ping{
+		Seq:           uint64(now),
+		Quiet:         n.Quiet(now),
+		LauncherQuiet: n.launcherSilence(now),
+	}
+	if l := n.Link(id); l != nil {
+		l.pingedAt, m.Period = now, l.promised
+	}
+	n.Send(id, m)
+}
+
+// receivePing answers a ping. A pilot learns from it when its hub will be heard next.
+func (n *Node) receivePing(now time.Duration, l *Link, m *wire.Ping) {
+	n.Send(l.Peer.ID, &wire.Pong{Seq: m.Seq})
+	n.hubAlive(now, l, m.Quiet)
+	if n.routing.isRelay(l) {
+		n.launcherHeard = max(n.launcherHeard, now-m.LauncherQuiet)
+	}
+	if n.Config.Role != wire.RolePilot || l.Peer.Role == wire.RolePilot || m.Period == 0 {
+		return
+	}
+
+	l.period = min(max(m.Period, liveness.Period), liveness.MaxPeriod)
+	n.watch.update(now, l)
+
+	longest := liveness.Period
+	for _, id := range n.Hubs() {
+		longest = max(longest, n.Link(id).period)
+	}
+	n.watch.setPeriod(longest)
+}
+
+// receivePong handles the answer to the latest ping. The period of that ping applies only from now on,
+// because the peer's silence until now is that of the previous period.
+func (n *Node) receivePong(now time.Duration, l *Link, m *wire.Pong) {
+	if l.promised == 0 || m.Seq != uint64(l.pingedAt) {
+		return
+	}
+	if l.period != l.promised {
+		l.period = l.promised
+		n.watch.update(now, l)
+	}
+	n.pong(now, l)
+}
+
+// launcherSilence returns the time since a launcher was last heard, by this node or by its relays.
+func (n *Node) launcherSilence(now time.Duration) time.Duration {
+	if n.Config.Role == wire.RoleLauncher {
+		return 0
+	}
+	return min(now-max(n.launcherHeard, n.lastLauncherContact), wire.MaxTime)
+}
+
+// IsLauncherSilent reports whether no launcher has been heard, directly or through hubs, for as long as makes
+// a pilot dead.
+func (n *Node) IsLauncherSilent(now time.Duration) bool {
+	return n.launcherSilence(now) >= liveness.DeadTimeout(n.watch.period)
+}
+
+// applyDetectorEffects carries out the decisions of the failure detector.
 func (n *Node) applyDetectorEffects(now time.Duration) {
 	fx := n.watch.detector.Ready()
-	for _, s := range fx.Sends {
-		n.routing.sendDetector(s)
+	for _, id := range fx.Probes {
+		n.ping(now, id)
 	}
 	for _, id := range fx.Suspected {
+		if hubs := n.Hubs(); len(hubs) > 0 && hubs[0] == id {
+			n.fx.Unresponsive = append(n.fx.Unresponsive, id)
+		}
 		n.routing.setSuspected(now, id, true)
 	}
 	for _, id := range fx.Refuted {
 		n.routing.setSuspected(now, id, false)
 	}
-	for _, b := range fx.Deaths {
-		n.peers.handleDeaths(now, b)
-	}
-}
 
-// sendDetector sends a message of the failure detector.
-func (r *router) sendDetector(s liveness.Send) {
-	switch l := r.Link(s.To); {
-	case s.Relay.IsZero() && l != nil && !l.Routed:
-		r.Send(s.To, s.Msg)
-	case !wire.AllowedInDatagram(s.Msg.Kind()):
-	case s.Relay.IsZero():
-		r.forward(r.wrap(wire.Address{ID: s.To}, s.Msg), r.Config.ID)
-	case r.Link(s.Relay) != nil:
-		r.Send(s.Relay, r.wrap(wire.Address{ID: s.To}, s.Msg))
+	for deaths := fx.Deaths; len(deaths) > 0; {
+		first := deaths[0]
+		var ids []wire.NodeID
+		deaths = slices.DeleteFunc(deaths, func(d liveness.Death) bool {
+			alike := d.Reason == first.Reason && d.Hearsay == first.Hearsay
+			if alike {
+				ids = append(ids, d.ID)
+			}
+			return alike
+		})
+		if !first.Hearsay {
+			n.notices.announce(now, ids, first.Reason)
+		}
+		n.peers.died(now, ids, first.Reason)
 	}
 }
 
@@ -187,33 +284,16 @@ func (r *router) setSuspected(now time.Duration, id wire.NodeID, suspect bool) {
 	r.updateHubs()
 }
 
-// handleDeaths handles a group of nodes that the failure detector has declared dead. The pilots are
-// removed in one event; a hub has Config.Lease to return. Every hub learns of the deaths from its own
-// failure detector, so they are not forwarded.
-func (ps *peers) handleDeaths(now time.Duration, b liveness.Batch) {
-	var pilots []wire.NodeID
-	for _, id := range b.Nodes {
-		p := ps.known[id]
-		if l := ps.Link(id); l != nil && !l.Routed && l.Peer.Role != wire.RolePilot {
-			l.dead = true
-		}
-		switch {
-		case p == nil || p.Role == wire.RolePilot:
-			pilots = append(pilots, id)
-		case p.lostAt == 0 || p.lostAt > now+ps.Config.Lease:
-			p.lostAt = now + ps.Config.Lease
-			ps.lostAt = earlier(ps.lostAt, p.lostAt)
-		}
-	}
-	ps.down(now, pilots, ps.Config.ID, b.Reason, false)
-}
-
-// revive restores a hub that was declared dead, but is heard again over its old link. The hub had only
-// lost its network for a while.
+// revive restores a node that was declared dead, but is heard again over its old link. A message over a routed
+// link may be older than the death, so the node's own hub must report its return.
 func (n *Node) revive(now time.Duration, l *Link) {
 	l.dead = false
-	n.watch.linkUp(now, l)
-	n.routing.linkUp(now, l)
+	n.peers.departed.drop(l.Peer.ID)
+	if l.Routed {
+		return
+	}
+	n.watch.update(now, l)
+	n.routing.setSuspected(now, l.Peer.ID, false)
 	n.peers.linked(now, l)
 }
 

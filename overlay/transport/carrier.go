@@ -171,7 +171,7 @@ func (e *Endpoint) removeCarrier(c *carrier) {
 func (c *carrier) watch() {
 	var pings sync.WaitGroup
 	defer pings.Wait()
-	tick := time.NewTicker(c.e.config.Keepalive)
+	tick := time.NewTimer(c.e.untilCheck(c.e.config.Keepalive))
 	defer tick.Stop()
 	late := time.NewTimer(authTimeout)
 	defer late.Stop()
@@ -197,10 +197,12 @@ func (c *carrier) watch() {
 			c.e.once.warn("unauthenticated connection closed", c.conn, errors.New("the peer did not authenticate in time"))
 			c.close(errors.New("the peer did not authenticate in time"))
 		case <-tick.C:
+			keepalive, deadAfter := c.timeouts()
+			tick.Reset(c.e.untilCheck(keepalive))
 			switch silence := c.mux.Pipe.Silence(); {
-			case silence >= c.e.config.DeadAfter:
+			case silence >= deadAfter:
 				c.close(fmt.Errorf("%w for %v", ErrSilent, silence.Round(time.Second)))
-			case silence >= c.e.config.Keepalive:
+			case silence >= keepalive:
 				ask()
 			}
 		}

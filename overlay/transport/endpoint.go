@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/overlay/ca"
+	"github.com/zorilla-grid/zorilla/overlay/liveness"
 	"github.com/zorilla-grid/zorilla/overlay/transport/mux"
 	"github.com/zorilla-grid/zorilla/overlay/transport/throttle"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -63,10 +64,11 @@ type Config struct {
 	Request func(conn net.Conn) error
 	// Logger receives the endpoint's log. If it is nil, nothing is logged.
 	Logger *slog.Logger
-	// Keepalive is how long a connection may be silent before it is pinged. Zero means 5 seconds.
+	// Keepalive is how long a connection may be silent before it is pinged. Zero means
+	// [liveness.KeepaliveTimeout]. See also [Endpoint.SetPeriod].
 	Keepalive time.Duration
-	// DeadAfter is how long a connection may receive no bytes at all before it is closed. Zero means 20
-	// seconds.
+	// DeadAfter is how long a connection may receive no bytes at all before it is closed. Zero means
+	// [liveness.ConnectionTimeout].
 	DeadAfter time.Duration
 	// Network is used for direct connections to other nodes by NAT hole punching. If it is nil, the node
 	// neither requests nor accepts them.
@@ -106,10 +108,11 @@ const (
 // An Endpoint is a node's connection to the overlay. It is safe for concurrent use. The caller must drain
 // [Endpoint.Events], or links are no longer read.
 type Endpoint struct {
-	config Config
-	log    *slog.Logger
-	once   *onceLog
-	events chan Event
+	config  Config
+	log     *slog.Logger
+	once    *onceLog
+	events  chan Event
+	started time.Time
 
 	ctx    context.Context // ends with Close
 	cancel context.CancelFunc
@@ -129,6 +132,7 @@ type Endpoint struct {
 
 	mu       sync.Mutex
 	closed   bool
+	period   time.Duration // see [Endpoint.SetPeriod]
 	identity *ca.Identity
 	signer   *ca.Signer
 	carriers map[*carrier]struct{}
@@ -155,10 +159,10 @@ func New(c Config) (*Endpoint, error) {
 		c.Logger = slog.New(slog.DiscardHandler)
 	}
 	if c.Keepalive <= 0 {
-		c.Keepalive = 5 * time.Second
+		c.Keepalive = liveness.KeepaliveTimeout(liveness.Period)
 	}
 	if c.DeadAfter <= 0 {
-		c.DeadAfter = 20 * time.Second
+		c.DeadAfter = liveness.ConnectionTimeout(liveness.Period)
 	}
 	if c.DeadAfter <= c.Keepalive {
 		return nil, fmt.Errorf("the DeadAfter timeout (%v) must be longer than the Keepalive interval (%v)", c.DeadAfter, c.Keepalive)
@@ -168,6 +172,7 @@ func New(c Config) (*Endpoint, error) {
 	}
 	e := &Endpoint{
 		config:         c,
+		started:        time.Now(),
 		log:            c.Logger,
 		once:           newOnceLog(c.Logger),
 		events:         make(chan Event, maxEvents),

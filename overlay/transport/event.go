@@ -22,6 +22,9 @@ var (
 	ErrClosed = errors.New("closed")
 	// ErrSilent means that a connection received no bytes for [Config].DeadAfter.
 	ErrSilent = errors.New("the peer has sent no data")
+	// ErrVanished means that the peer's host has ended a working TCP connection without the end of its TLS.
+	// A host does that when the process has died.
+	ErrVanished = errors.New("the peer's host closed the connection")
 	// ErrNotAdmitted means that this node has no identity yet.
 	ErrNotAdmitted = errors.New("the node has not joined the session yet")
 )

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/overlay/liveness"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
@@ -32,6 +33,8 @@ type node struct {
 	dialling bool
 	changed  chan struct{} // closed and replaced whenever the link or dialling field changes
 	epoch    *epoch
+
+	vanishedAt time.Time // when the peer's host last ended a connection; see [ErrVanished]
 }
 
 // An epoch is the period in which this node can send messages to a peer, from a [LinkUp] event to the next
@@ -224,6 +227,9 @@ func (e *Endpoint) endLink(l *link, err error) {
 		n.use(n.link)
 	}
 	close(l.readDone)
+	if l.peer.Direct && time.Since(n.vanishedAt) < liveness.Period {
+		err = ErrVanished
+	}
 	down := e.endEpochLocked(n, err)
 	e.mu.Unlock()
 	l.wakeWriter()

@@ -244,7 +244,8 @@ func (e *Endpoint) serveIncoming(v *incoming, kind CarrierKind, from *listenerLi
 		return e.pipeJoin(v.ctx, conn, wire.NodeID{}, wire.MaxHops, func(error) {})
 	}
 	start := time.Now()
-	c := tls.Server(conn, carrierConfig(id))
+	tcp := e.newVanishConn(conn)
+	c := tls.Server(tcp, carrierConfig(id))
 	if err := c.HandshakeContext(e.ctx); err != nil {
 		return err
 	}
@@ -261,6 +262,7 @@ func (e *Endpoint) serveIncoming(v *incoming, kind CarrierKind, from *listenerLi
 	}
 	v.leave()
 	_ = conn.SetDeadline(time.Time{})
+	tcp.peer.Store(new(p.ID))
 	_, err = e.startCarrier(c, TCP, false, mux.WindowFor(time.Since(start)), &p)
 	return err
 }
@@ -281,7 +283,8 @@ func (e *Endpoint) dialCarrier(ctx context.Context, conn net.Conn, kind CarrierK
 	}
 	tuneTCP(unwrapConn(conn))
 	start := time.Now()
-	c := tls.Client(&replayConn{Conn: conn, r: bufio.NewReaderSize(conn, readAhead)}, carrierConfig(id))
+	tcp := e.newVanishConn(&replayConn{Conn: conn, r: bufio.NewReaderSize(conn, readAhead)})
+	c := tls.Client(tcp, carrierConfig(id))
 	if err := c.HandshakeContext(ctx); err != nil {
 		return nil, err
 	}
@@ -293,6 +296,7 @@ func (e *Endpoint) dialCarrier(ctx context.Context, conn net.Conn, kind CarrierK
 	if err != nil {
 		return nil, err
 	}
+	tcp.peer.Store(new(p.ID))
 	return e.startCarrier(c, TCP, true, mux.WindowFor(time.Since(start)), &p)
 }
 

@@ -15,8 +15,7 @@ var (
 	issuer  = wire.Author{Role: wire.RoleLauncher, Site: "home", Proof: []byte{6}, Signature: author.Signature}
 	mandate = wire.Mandate{Job: jobID, Program: program.Sum(), Size: 40, By: id(9), Author: &issuer, Site: "das", Pilots: 8,
 		Sites: []wire.SiteLimit{{Site: "das", Workers: 40, Until: 1 << 33}, {Site: "lab", Workers: 4, Until: 1 << 32}}}
-	notice = wire.Notice{Origin: id(2), Seq: 5, Suspects: []wire.Subject{{ID: id(7), Incarnation: 3}}, Clears: []wire.Subject{{ID: id(8), Incarnation: 2}},
-		Accuses: []wire.NodeID{id(4)}, Recants: []wire.NodeID{id(5)}, Dead: []wire.NodeID{id(9)}, By: []wire.NodeID{id(2), id(3)}, Reason: wire.Reason{Code: wire.ReasonDisconnected}, Author: &author}
+	notice = wire.Notice{Origin: id(2), Seq: 5, Dead: []wire.NodeID{id(9)}, Reason: wire.Reason{Code: wire.ReasonDisconnected}, Author: &author}
 	closed = wire.Closed{Job: jobID, Epoch: 1, Ack: true, Primary: id(1), Author: &author}
 )
 

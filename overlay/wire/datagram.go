@@ -58,7 +58,7 @@ func checkHubRoute(route []NodeID) error {
 // the node that they describe, or not trusted by the receiver.
 func AllowedInDatagram(k Kind) bool {
 	switch k {
-	case KindExchange, KindExchangeReply, KindProbe, KindProbeReply, KindPlaced, KindBeat:
+	case KindExchange, KindExchangeReply, KindProbe, KindProbeReply, KindPlaced:
 		return true
 	}
 	return false

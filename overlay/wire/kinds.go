@@ -101,10 +101,7 @@ var messageTypes = typesByKind(
 	new(Serve),
 	new(MembershipRequests),
 	new(MembershipEvents),
-	new(Beat),
-	new(Inquiry),
-	new(Finding),
-	new(Notices),
+	new(Notice),
 )
 
 func typesByKind(list ...Message) (types [256]reflect.Type) {

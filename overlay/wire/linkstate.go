@@ -104,7 +104,7 @@ func (m *LinkStates) Validate() error {
 	return nil
 }
 
-// Held identifies a [LinkState] or [Notice] that the sender has, by its author and sequence number.
+// Held identifies a [LinkState] that the sender has, by its author and sequence number.
 type Held struct {
 	Origin NodeID `cbor:"1,keyasint"`
 	Seq    uint64 `cbor:"2,keyasint"`

@@ -27,14 +27,6 @@ func hubLinks(n int) []wire.HubLink {
 	return list
 }
 
-func subjects(n int) []wire.Subject {
-	var list []wire.Subject
-	for _, id := range numbered(n) {
-		list = append(list, wire.Subject{ID: id, Incarnation: 1<<32 - 1})
-	}
-	return list
-}
-
 func TestRefusedLinkState(t *testing.T) {
 	t.Parallel()
 	good := wire.LinkState{Origin: id(200), Role: wire.RoleHub, Seq: 1, Links: hubLinks(2)}
@@ -67,42 +59,24 @@ func TestRefusedLinkState(t *testing.T) {
 
 func TestRefusedLivenessAndRouting(t *testing.T) {
 	t.Parallel()
-	notice := func(n wire.Notice) *wire.Notices {
-		if n.Seq == 0 {
-			n.Origin, n.Seq = id(1), 1
-		}
-		return &wire.Notices{List: []*wire.Notice{&n}}
-	}
 	for name, m := range map[string]wire.Message{
-		"health out of range":              &wire.Beat{Health: wire.MaxHealth + 1},
-		"inquiry without subjects":         &wire.Inquiry{Seq: 1},
-		"inquiry with a zero ID":           &wire.Inquiry{Subjects: make([]wire.Subject, 1)},
-		"a long inquiry":                   &wire.Inquiry{Subjects: subjects(wire.MaxInquired + 1)},
-		"a long finding":                   &wire.Finding{Silent: numbered(wire.MaxInquired + 1)},
-		"finding with a zero ID":           &wire.Finding{NoRoute: make([]wire.NodeID, 1)},
-		"finding with health out of range": &wire.Finding{Health: wire.MaxHealth + 1},
-		"no notice":                        &wire.Notices{},
-		"an empty notice":                  &wire.Notices{List: []*wire.Notice{nil}},
-		"too many notices":                 &wire.Notices{List: make([]*wire.Notice, wire.MaxNotices+1)},
-		"notice without origin":            notice(wire.Notice{Seq: 1}),
-		"too many dead":                    notice(wire.Notice{Dead: numbered(wire.MaxSubjects + 1)}),
-		"too many suspects":                notice(wire.Notice{Suspects: subjects(wire.MaxSubjects + 1)}),
-		"dead node with a zero ID":         notice(wire.Notice{Dead: make([]wire.NodeID, 1)}),
-		"a long reason":                    notice(wire.Notice{Reason: largestReason(wire.MaxReason + 1)}),
-		"too many nodes in all notices": &wire.Notices{List: slices.Repeat([]*wire.Notice{{Origin: id(1), Seq: 1,
-			Dead: numbered(wire.MaxSubjects)}}, 5)},
-		"held notice without origin": &wire.Notices{Held: []wire.Held{{Seq: 1}}},
-		"held notice without number": &wire.Notices{Held: []wire.Held{{Origin: id(1)}}},
-		"too many held link states":  &wire.LinksHeld{Held: make([]wire.Held, wire.MaxHeld+1)},
-		"no link state":              &wire.LinkStates{},
-		"nil link state":             &wire.LinkStates{States: []*wire.LinkState{nil}},
-		"too many hubs":              &wire.Advice{Hubs: make([]wire.HubHint, wire.MaxAdvised+1)},
-		"too many deputies":          &wire.Advice{Deputies: numbered(wire.MaxDeputies + 1)},
-		"a hub without identity":     &wire.Advice{Hubs: make([]wire.HubHint, 1)},
-		"a negative round trip":      &wire.Advice{Hubs: []wire.HubHint{{ID: id(1), RTT: -1}}},
-		"no term":                    &wire.Serve{Hub: id(1)},
-		"no lost hub":                &wire.Serve{Term: 1},
-		"Serves set in a request":    &wire.Serve{Hub: id(1), Term: 1, Serves: true},
+		"notice without origin":     &wire.Notice{Seq: 1, Dead: numbered(1)},
+		"notice without number":     &wire.Notice{Origin: id(1), Dead: numbered(1)},
+		"nobody dead":               &wire.Notice{Origin: id(1), Seq: 1},
+		"too many dead":             &wire.Notice{Origin: id(1), Seq: 1, Dead: numbered(wire.MaxDead + 1)},
+		"dead node with a zero ID":  &wire.Notice{Origin: id(1), Seq: 1, Dead: make([]wire.NodeID, 1)},
+		"a long reason":             &wire.Notice{Origin: id(1), Seq: 1, Dead: numbered(1), Reason: largestReason(wire.MaxListedReason + 1)},
+		"a negative period":         &wire.Ping{Period: -1},
+		"too many held link states": &wire.LinksHeld{Held: make([]wire.Held, wire.MaxHeld+1)},
+		"no link state":             &wire.LinkStates{},
+		"nil link state":            &wire.LinkStates{States: []*wire.LinkState{nil}},
+		"too many hubs":             &wire.Advice{Hubs: make([]wire.HubHint, wire.MaxAdvised+1)},
+		"too many deputies":         &wire.Advice{Deputies: numbered(wire.MaxDeputies + 1)},
+		"a hub without identity":    &wire.Advice{Hubs: make([]wire.HubHint, 1)},
+		"a negative round trip":     &wire.Advice{Hubs: []wire.HubHint{{ID: id(1), RTT: -1}}},
+		"no term":                   &wire.Serve{Hub: id(1)},
+		"no lost hub":               &wire.Serve{Term: 1},
+		"Serves set in a request":   &wire.Serve{Hub: id(1), Term: 1, Serves: true},
 	} {
 		if err := m.Validate(); !errors.Is(err, wire.ErrInvalid) {
 			t.Errorf("%s: got error %v, want ErrInvalid", name, err)
@@ -119,18 +93,12 @@ func TestLargestOverlay(t *testing.T) {
 	for _, id := range numbered(wire.MaxHeld) {
 		held = append(held, wire.Held{Origin: id, Seq: 1 << 62})
 	}
-	reason := largestReason(wire.MaxReason)
-	notices := slices.Repeat([]*wire.Notice{{Origin: id(1), Seq: 1 << 62, Reason: reason}}, wire.MaxNotices)
-	notices[0] = &wire.Notice{Origin: id(1), Seq: 1 << 62, Reason: reason, Suspects: subjects(wire.MaxSubjects), Clears: subjects(wire.MaxSubjects),
-		Dead: numbered(wire.MaxSubjects), By: numbered(wire.MaxSubjects)}
 	hint := wire.HubHint{ID: id(1), Site: strings.Repeat("s", wire.MaxName), RTT: wire.MaxTime, Cuts: numbered(wire.MaxHops)}
 	for _, m := range []wire.Message{
 		&wire.LinkStates{States: slices.Repeat([]*wire.LinkState{state}, wire.MaxStates)},
 		&wire.LinksHeld{Held: held, More: true},
 		&wire.Advice{Hubs: slices.Repeat([]wire.HubHint{hint}, wire.MaxAdvised), Deputies: numbered(wire.MaxDeputies)},
-		&wire.Inquiry{Seq: 1 << 63, Subjects: subjects(wire.MaxInquired)},
-		&wire.Finding{Seq: 1 << 63, Alive: subjects(wire.MaxInquired), Silent: numbered(wire.MaxInquired), NoRoute: numbered(wire.MaxInquired), Health: wire.MaxHealth},
-		&wire.Notices{List: notices, Held: held},
+		&wire.Notice{Origin: id(1), Seq: 1 << 62, Dead: numbered(wire.MaxDead), Reason: largestReason(wire.MaxListedReason)},
 	} {
 		if err := m.Validate(); err != nil {
 			t.Errorf("%T should be valid: %v", m, err)

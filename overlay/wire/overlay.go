@@ -191,19 +191,27 @@ func (m *PeersChanged) Validate() error {
 	return checkPeers(m.Up, m.Down)
 }
 
-// Ping is a heartbeat that the receiver answers with [Pong]. It also renews the lease: Quiet is the time
-// since the sender last heard from a launcher, directly or indirectly. It is 0 if the sender is a
-// launcher.
+// Ping is a heartbeat that the receiver answers with [Pong]. It also renews the lease.
 type Ping struct {
-	Seq   uint64        `cbor:"1,keyasint"`
-	Quiet time.Duration `cbor:"2,keyasint,omitempty"` // time since the sender last heard from a launcher
+	Seq uint64 `cbor:"1,keyasint"`
+	// Quiet is the time since the sender last heard from a launcher or a job's primary, directly or
+	// indirectly. LauncherQuiet counts only launchers. Both are 0 if the sender is a launcher.
+	Quiet         time.Duration `cbor:"2,keyasint,omitempty"`
+	LauncherQuiet time.Duration `cbor:"3,keyasint,omitempty"`
+	// Period is the longest time until the next Ping. It is 0 if the sender does not ping regularly.
+	Period time.Duration `cbor:"4,keyasint,omitempty"`
 }
 
 // Kind implements [Message].
 func (*Ping) Kind() Kind { return KindPing }
 
 // Validate implements [Message].
-func (m *Ping) Validate() error { return checkTime("launcher's silence", m.Quiet) }
+func (m *Ping) Validate() error {
+	return firstError(
+		checkTime("primary's silence", m.Quiet),
+		checkTime("launcher's silence", m.LauncherQuiet),
+		checkTime("period of heartbeats", m.Period))
+}
 
 // Pong answers a Ping.
 type Pong struct {

@@ -17,7 +17,7 @@ import (
 
 // protocolDigests has the digest of the messages for each value of [wire.Protocol].
 var protocolDigests = map[int]string{
-	1: "cab0399ca9b8195e3d35415c3abc89f9",
+	1: "a8c18ece44e918e55cb6a4f21348943f",
 }
 
 // messagePackages lists the packages that declare messages between nodes.

@@ -164,7 +164,6 @@ const (
 	ReasonInstanceEnded ReasonCode = "instance-ended" // the node's cloud instance has ended
 	ReasonDisconnected  ReasonCode = "disconnected"   // the node's connection closed, and it did not reconnect
 	ReasonSilent        ReasonCode = "silent"         // the node sent no heartbeat for the duration in Reason.Time
-	ReasonAccused       ReasonCode = "accused"        // a majority of the hubs get no heartbeat from the node
 	ReasonOrphaned      ReasonCode = "orphaned"       // the node's hub died, and the node found no other
 	ReasonUnreachable   ReasonCode = "unreachable"    // the launcher has no route to the node
 	ReasonReportedGone  ReasonCode = "reported-gone"  // the node's hub reported it gone, and gave no reason

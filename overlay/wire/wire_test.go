@@ -73,7 +73,7 @@ var samples = []wire.Message{
 	&wire.Hello{Version: 1, Offer: peer.Offer, Platform: "linux/amd64", Name: "node001", Hubs: []wire.NodeID{id(2), id(3)}, Job: "4711_3", Part: 5, Start: 9},
 	&wire.Welcome{Peers: []wire.Peer{peer}, Down: []wire.NodeID{id(9)}, Adverts: []*wire.Advert{&flooded}, Quiet: time.Second, Coordinate: &coordinate},
 	&wire.PeersChanged{Up: []wire.Peer{peer}, Down: []wire.NodeID{id(9)}, Why: []wire.Reason{{Code: wire.ReasonWalltime}}},
-	&wire.Ping{Seq: 5, Quiet: 2 * time.Second},
+	&wire.Ping{Seq: 5, Quiet: 2 * time.Second, LauncherQuiet: 3 * time.Second, Period: 4 * time.Second},
 	&wire.Pong{Seq: 5},
 	&wire.Leave{Reason: wire.Reason{Code: wire.ReasonWalltime}},
 	&wire.Tokens{Tokens: []wire.Token{{Name: "t1", Secret: bytes.Repeat([]byte{5}, 32), Role: wire.RolePilot, Joins: 3, TTL: time.Hour}}},
@@ -170,11 +170,7 @@ var samples = []wire.Message{
 		{Kind: wire.MemberJoined, Member: wire.Attempt{Rank: 7, Attempt: 2}, Data: "4000", Site: "das5", Host: "worker-7", Closed: true, Serial: 4}}},
 	&wire.MembershipEvents{Job: jobID, Life: 2, After: 9, Batch: 3, Answers: []wire.MembershipAnswer{{Event: 10}, {Refusal: wire.RefusedClosed}}, Events: []wire.MembershipEvent{
 		{Kind: wire.MemberSignal, Member: wire.Attempt{Rank: 7, Attempt: 2}, Name: "stop", To: []wire.Attempt{{Attempt: 1}}}}},
-	&wire.Beat{Incarnation: 4, Ask: 7, Answer: 6, Suspected: 4, Dead: true, Health: 2},
-	&wire.Inquiry{Seq: 9, Subjects: []wire.Subject{{ID: id(7), Incarnation: 3}}},
-	&wire.Finding{Seq: 9, Alive: []wire.Subject{{ID: id(7), Incarnation: 4}}, Silent: []wire.NodeID{id(8)}, NoRoute: []wire.NodeID{id(9)}, Health: 1},
-	&wire.Notices{List: []*wire.Notice{&notice},
-		Held: []wire.Held{{Origin: id(3), Seq: 6}}},
+	&notice,
 }
 
 var manifest = wire.Manifest{Files: []wire.File{

@@ -208,7 +208,11 @@ func (a *Agent) event(now time.Duration, e transport.Event) {
 	case transport.LinkDown:
 		a.log.Info("link down", "peer", e.ID.Short(), "error", e.Err)
 		delete(a.paths, e.ID)
-		a.node.LinkDown(now, e.ID)
+		if errors.Is(e.Err, transport.ErrVanished) {
+			a.node.Vanished(now, e.ID)
+		} else {
+			a.node.LinkDown(now, e.ID)
+		}
 	case transport.Received:
 		if _, ok := e.Message.(*wire.Welcome); ok {
 			a.reportRTT(e.From)
@@ -258,6 +262,9 @@ func (a *Agent) apply(ctx context.Context, fx core.Effects) (leave bool) {
 	}
 	if fx.DefaultRoute != nil {
 		a.ep.SetDefaultRoute(*fx.DefaultRoute)
+	}
+	if fx.Period != 0 {
+		a.ep.SetPeriod(fx.Period)
 	}
 	for _, to := range fx.Dials {
 		a.ep.SetHubs(to.ID, to.Hubs)

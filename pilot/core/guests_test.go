@@ -138,7 +138,7 @@ func TestHubIsolatesGuest(t *testing.T) {
 		&wire.Free{Seq: 1, Slots: 4096},
 		&wire.Find{Seq: 1},
 		&wire.LinkStates{States: []*wire.LinkState{links}},
-		&wire.Datagram{Src: rogueGuest.ID, Dst: pilotA.ID, Hops: 2, Body: wire.BodyOf(&wire.Beat{})},
+		&wire.Datagram{Src: rogueGuest.ID, Dst: pilotA.ID, Hops: 2, Body: wire.BodyOf(&wire.Probe{Seq: 1})},
 		&wire.PeersChanged{Down: []wire.NodeID{pilotA.ID}},
 		&wire.Remains{Node: rogueGuest.ID, Dir: "/"},
 	} {
@@ -147,7 +147,7 @@ func TestHubIsolatesGuest(t *testing.T) {
 	var sends []core.Send
 	for ; now < 30*time.Second; now = max(h.Next(), now+1) {
 		for _, p := range []wire.Peer{launcher, hubI, pilotA, rogueGuest} {
-			h.Receive(now, p.ID, &wire.Beat{})
+			h.Receive(now, p.ID, &wire.Pong{})
 		}
 		h.Tick(now)
 		fx := h.Ready()
@@ -163,7 +163,7 @@ func TestHubIsolatesGuest(t *testing.T) {
 			ads = append(ads, m)
 		case *wire.Welcome:
 			ads = append(ads, m.Adverts...)
-		case *wire.Ping, *wire.Beat:
+		case *wire.Ping:
 		default:
 			t.Errorf("the guest got a %T", m)
 		}

@@ -35,7 +35,7 @@ var original = []struct {
 	{"slot reservations never expire", []string{"overlay/flood TestClaimLifeCycle", "pilot/core/job TestGangWait"}},
 	{"unused slot reservations are not released", []string{"overlay/flood TestSlotsAddUp", "pilot/core/job TestGangWait"}},
 	{"gangs that want the same slots block each other", []string{"pilot/sim TestGangs", "pilot/core/job TestOlderJobTakesHeldSlots"}},
-	{"any node can shut down the whole network", []string{"pilot/core TestPilotCannotEndSessionOrJob", "overlay/liveness TestDeathNoticesNeedAuthority"}},
+	{"any node can shut down the whole network", []string{"pilot/core TestPilotCannotEndSessionOrJob", "overlay/member TestFalseWitness"}},
 	{"any node can cancel a job", []string{"pilot/core TestPilotCannotEndSessionOrJob"}},
 	{"a dead peer stops the gossip for half a minute", []string{"overlay/gossip TestFallback", "overlay/gossip TestHalfOfNodesDie"}},
 
@@ -51,7 +51,7 @@ var original = []struct {
 	{"a node that was declared dead and returns breaks its own workers or the job", []string{"pilot/core/job TestPilotDeclaredDeadReturns", "pilot/core/job TestOldAttempt"}},
 	{"a killed worker counts as the program's failure, and ends the job", []string{"pilot/core/job TestExitStatus", "pilot/core/job TestRepeatedLossesEndJob", "launcher/e2e/faults TestWorkerKilled"}},
 	{"a machine runs only one worker, and resource use is not added up", []string{"overlay/flood TestPerWorker", "overlay/flood TestSlotsAddUp"}},
-	{"detecting a dead node takes minutes, and replacing it takes minutes more", []string{"overlay/liveness TestPilotDeathIsDetected", "pilot/core/job TestManyDeaths", "launcher/e2e/faults TestPilotKilledSpareSlots"}},
+	{"detecting a dead node takes minutes, and replacing it takes minutes more", []string{"overlay/member TestDeathReachesOtherSites", "pilot/core/job TestManyDeaths", "launcher/e2e/faults TestPilotKilledSpareSlots"}},
 	{"all workers write to one file", []string{"launcher/record TestOut", "staging/spool TestOutput"}},
 	{"there is no standard input", []string{"pilot/process TestStdin"}},
 	{"the name of the network is not checked", []string{"overlay/transport TestHostileConnections"}},
@@ -215,12 +215,13 @@ func TestPilotCannotEndSessionOrJob(t *testing.T) {
 	if all := pump(&now, now+2*time.Second, nodes); len(all[pilotA.ID].Fetches) == 0 {
 		t.Fatal("the job did not start")
 	}
+	notice := &wire.Notice{Origin: pilotB.ID, Seq: 1, Dead: []wire.NodeID{pilotA.ID, hubH.ID, launcherL.ID}}
+	sign(pilotB, notice, &notice.Author)
 	blamed := make(map[*core.Node]int)
 	for range 3 {
 		for _, m := range []wire.Message{
 			&wire.Retire{Reason: wire.Reason{Code: wire.ReasonRunOver}},
-			&wire.Beat{Dead: true},
-			&wire.Notices{List: []*wire.Notice{{Origin: pilotB.ID, Seq: 1, Dead: []wire.NodeID{pilotA.ID, hubH.ID}}}},
+			notice,
 			&wire.PeersChanged{Down: []wire.NodeID{pilotA.ID, hubH.ID, launcherL.ID}},
 			&wire.Closed{Job: id, Epoch: 1},
 			&wire.Stop{Job: id, Epoch: 1, Now: true, Workers: []wire.Attempt{{Rank: 0, Attempt: 1}, {Rank: 1, Attempt: 1}}},

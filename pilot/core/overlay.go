@@ -58,6 +58,13 @@ func (n *Node) LinkDown(now time.Duration, id wire.NodeID) {
 	}
 }
 
+// Vanished is like [Node.LinkDown] for a direct link that the peer's host has ended, as it does for a killed
+// process. See [member.Node.Vanished].
+func (n *Node) Vanished(now time.Duration, id wire.NodeID) {
+	n.overlay.Vanished(now, id)
+	n.LinkDown(now, id)
+}
+
 // absorbEvents passes the overlay's events to the jobs and to the user of this node.
 func (js *jobs) absorbEvents(now time.Duration) {
 	for list := js.overlay.Events(); len(list) > 0; list = js.overlay.Events() {
@@ -157,3 +164,6 @@ func (n *Node) Overview() member.Overview { return n.overlay.Overview() }
 // LauncherQuiet returns the time since this node last heard directly from a launcher or, if it never has,
 // since it started.
 func (n *Node) LauncherQuiet(now time.Duration) time.Duration { return n.overlay.LauncherQuiet(now) }
+
+// IsLauncherSilent reports whether the heartbeats show that no launcher is reachable.
+func (n *Node) IsLauncherSilent(now time.Duration) bool { return n.overlay.IsLauncherSilent(now) }

@@ -300,10 +300,10 @@ func down(fx core.Effects) (gone []string) {
 // can, either in its own name or in another node's.
 func TestDeathReportsNeedAuthority(t *testing.T) {
 	now := 2 * time.Second
-	notice := func(by, origin wire.Peer, dead wire.Peer) *wire.Notices {
+	notice := func(by, origin wire.Peer, dead wire.Peer) *wire.Notice {
 		m := &wire.Notice{Origin: origin.ID, Seq: 1, Dead: []wire.NodeID{dead.ID}, Reason: wire.Reason{Code: wire.ReasonKilled}}
 		sign(by, m, &m.Author)
-		return &wire.Notices{List: []*wire.Notice{m}}
+		return m
 	}
 	changed := &wire.PeersChanged{Down: []wire.NodeID{pilotA.ID}, Why: []wire.Reason{{Code: wire.ReasonKilled}}}
 	for name, tt := range map[string]struct {
@@ -329,7 +329,7 @@ func TestDeathReportsNeedAuthority(t *testing.T) {
 			l.Ready()
 			l.Receive(now, tt.from.ID, tt.m)
 			gone := down(l.Ready())
-			for range 20 { // deaths are reported in batches, after a delay
+			for range 20 { // a node may check a report before it believes it
 				now := l.Next()
 				l.Tick(now)
 				gone = append(gone, down(l.Ready())...)

@@ -188,7 +188,7 @@ func (w *world) crash(n *node, machine bool) {
 			j.orphaned = w.k.Now()
 		}
 	}
-	n.alive = false
+	n.alive, n.killed = false, !machine
 	n.spot.trouble = w.k.Now()
 	n.processes, n.bundles = nil, nil
 	seen := resetTime

@@ -37,7 +37,7 @@ func TestGang(t *testing.T) {
 // best possible, averaged over the seeds.
 func meanRatio(t *testing.T, cfg sim.GangConfig) float64 {
 	t.Helper()
-	seeds := long.Amount(1, 10)
+	seeds := long.Amount(2, 10)
 	sum := 0.0
 	for seed := range seeds {
 		cfg.Seed = uint64(seed + 1)

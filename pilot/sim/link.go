@@ -284,8 +284,13 @@ func (w *world) unlink(l *link, i int) {
 	if !n.alive {
 		return
 	}
+	vanished := o.killed && l.hops == nil && !blocked(n.spot, o.spot)
 	w.input(n, func(n *node) {
-		if n.links[o.id] == nil {
+		switch {
+		case n.links[o.id] != nil:
+		case vanished:
+			n.core.Vanished(w.local(n), o.id)
+		default:
 			n.core.LinkDown(w.local(n), o.id)
 		}
 	})

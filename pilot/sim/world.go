@@ -101,6 +101,7 @@ type node struct {
 	spot   *spot
 	core   *machine
 	alive  bool
+	killed bool // the process has ended, and its machine has closed its connections
 	leaves bool // the node has announced that it is leaving
 	links  map[wire.NodeID]*link
 	order  []*link                     // the values of links, oldest first
