@@ -39,6 +39,8 @@ type night struct {
 	managers map[*node]bool
 	result   Night
 	restore  func() // updates the job for a new launcher, from the record of the dead one
+
+	hadWallTime bool
 }
 
 // RunNight runs a sweep while launchers sleep and are killed, managers and pilots come and go, and sites
@@ -118,7 +120,10 @@ func (x *night) fault() {
 			x.replace(pilot.node)
 		}
 	case 6:
-		if pilot != nil {
+		// Wall times are so short here that a task would fail for outlasting two. Later pilots are preempted.
+		if pilot != nil && x.hadWallTime {
+			x.endPilot(pilot, wire.ReasonSignal)
+		} else if pilot != nil {
 			x.wallTime(pilot)
 		}
 	case 7:
@@ -137,9 +142,14 @@ func (x *night) replace(n *node) {
 // wallTime ends a pilot as the batch scheduler does at the wall time limit, and then starts the next
 // pilot.
 func (x *night) wallTime(s *spot) {
-	x.logf("the wall time of %s ends", s.name())
+	x.hadWallTime = true
+	x.endPilot(s, wire.ReasonWalltime)
+}
+
+func (x *night) endPilot(s *spot, why wire.ReasonCode) {
+	x.logf("the scheduler ends %s: %s", s.name(), why)
 	x.input(s.node, func(n *node) {
-		n.core.DrainBy(x.local(n), wire.Reason{Code: wire.ReasonWalltime}, time.Second, 5*time.Second)
+		n.core.DrainBy(x.local(n), wire.Reason{Code: why}, time.Second, 5*time.Second)
 	})
 	x.k.After(8*time.Second, func() { x.boot(s) })
 }
