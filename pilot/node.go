@@ -112,6 +112,11 @@ func (n *node) open(ctx context.Context) (err error) {
 	n.replicas.Needed = func(d time.Duration) {
 		n.agent.Do(func(now time.Duration, c *core.Node) { c.NeededUntil(now + d) })
 	}
+	n.replicas.IsLauncherSilent = func() bool {
+		silent := false
+		err := n.agent.Call(context.WithoutCancel(ctx), func(now time.Duration, c *core.Node) { silent = c.IsLauncherSilent(now) })
+		return err != nil || silent
+	}
 	cfg := transport.Config{
 		Logger:   n.log,
 		Handlers: n.agent.Handlers(),

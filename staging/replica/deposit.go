@@ -9,15 +9,18 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/backoff"
+	"github.com/zorilla-grid/zorilla/overlay/liveness"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
 const (
-	probeInterval    = 3 * time.Second // interval between checks that the launcher is reachable
-	probeTimeout     = 5 * time.Second // a node that does not answer in this time counts as unreachable
-	depotRetryDelay  = time.Minute     // delay before retrying a hub that did not accept a checkpoint for storage
-	launcherStateTTL = 24 * time.Hour  // how long a launcherState is stored after the last check that the launcher is reachable
+	depotTimeout    = 5 * time.Second // timeout of a request about depots that transfers no files
+	depotRetryDelay = time.Minute     // delay before retrying a hub that did not accept a checkpoint for storage
+	depotListTTL    = 24 * time.Hour  // how long a depotList is stored after the last request for it
 )
+
+// depotListBackoff paces the requests for a job's depots, which change as hubs join.
+var depotListBackoff = backoff.Policy{First: liveness.Period, Max: time.Minute}
 
 // A Note identifies, for the launcher, a checkpoint that a pilot has stored in encrypted form at a hub.
 // The hub forwards the note, but can neither read nor alter it.
@@ -53,59 +56,58 @@ func OpenNote(key wire.Secret, sealed []byte) (n Note, err error) {
 	return n, err
 }
 
-// A launcherState records whether a job's launcher is reachable, and which hubs store checkpoints while it
-// is not. Each [Follower] of the job on this node uses the same one.
-type launcherState struct {
-	probed  time.Time
-	offline bool
-	depots  *wire.Depots // hubs that store checkpoints while the launcher is unreachable; nil if it has named none
+// A depotList holds the hubs that store a job's checkpoints while its launcher is silent. Each [Follower] of
+// the job on this node uses the same one.
+type depotList struct {
+	depots *wire.Depots // nil if the launcher has named none
+	asked  time.Time
+	pause  time.Duration // time from the latest request to the next
 }
 
-// updateLauncherState applies change to the state of the job's launcher, and returns the result.
-func (f *Follower) updateLauncherState(change func(*launcherState)) launcherState {
+// updateDepots applies change to the job's list of depots, and returns the depots.
+func (f *Follower) updateDepots(change func(*depotList)) *wire.Depots {
 	n := f.node
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	h, known := n.launchers[f.Job]
+	list, known := n.depotLists[f.Job]
 	if !known {
-		maps.DeleteFunc(n.launchers, func(_ wire.JobID, h launcherState) bool { return time.Since(h.probed) > launcherStateTTL })
+		maps.DeleteFunc(n.depotLists, func(_ wire.JobID, old depotList) bool { return time.Since(old.asked) > depotListTTL })
 	}
-	change(&h)
-	n.launchers[f.Job] = h
-	return h
+	change(&list)
+	n.depotLists[f.Job] = list
+	return list.depots
 }
 
-func (f *Follower) launcherState() launcherState {
-	return f.updateLauncherState(func(*launcherState) {})
+func (f *Follower) depots() *wire.Depots { return f.updateDepots(func(*depotList) {}) }
+
+// isLauncherAway reports whether the launcher is silent, or another node manages the job in its place.
+func (f *Follower) isLauncherAway() bool {
+	_, replaced := f.Launcher()
+	return replaced || f.node.IsLauncherSilent()
 }
 
-// watchLauncher periodically asks the launcher which hubs may store checkpoints, and records whether it
-// answers. Tasks may be many and short, so all tasks of a job on this node share one request per interval.
-func (f *Follower) watchLauncher(ctx context.Context) {
-	for due := !f.Task; ; due = false {
-		f.updateLauncherState(func(h *launcherState) {
-			due = due || time.Since(h.probed) >= probeInterval+f.pollDelay()
-			if due {
-				h.probed = time.Now()
-			}
-		})
+// refreshDepots asks the launcher which hubs may store checkpoints, if that is due. Tasks may be many and short,
+// so all programs of a job on this node share the requests.
+func (f *Follower) refreshDepots(ctx context.Context) {
+	due := false
+	f.updateDepots(func(list *depotList) {
+		due = time.Since(list.asked) >= list.pause+f.pollDelay()
 		if due {
-			reply, err := f.call(ctx, &wire.DepotsWanted{Job: f.Job, Of: f.Of}, probeTimeout)
-			if ctx.Err() != nil {
-				return
-			}
-			f.updateLauncherState(func(h *launcherState) {
-				h.offline = err != nil
-				if err == nil && reply.Depots != nil {
-					h.depots = reply.Depots
-				}
-			})
+			list.asked, list.pause = time.Now(), depotListBackoff.Next(list.pause)
 		}
-		f.wakeDepositor()
-		if !backoff.Sleep(ctx, probeInterval+f.pollDelay()) {
-			return
-		}
+	})
+	if !due {
+		return
 	}
+
+	reply, err := f.call(ctx, &wire.DepotsWanted{Job: f.Job, Of: f.Of}, depotTimeout)
+	f.updateDepots(func(list *depotList) {
+		if err == nil && reply.Depots != nil {
+			list.depots = reply.Depots
+		} else if ctx.Err() != nil {
+			list.pause = 0 // the program has ended, so the next one must ask
+		}
+	})
 }
 
 func (f *Follower) wakeDepositor() {
@@ -115,13 +117,20 @@ func (f *Follower) wakeDepositor() {
 	}
 }
 
+// depositWhileOffline sends the newest checkpoint to a depot whenever the launcher is away.
 func (f *Follower) depositWhileOffline(ctx context.Context) {
+	tick := time.NewTicker(liveness.Period)
+	defer tick.Stop()
 	for ctx.Err() == nil {
+		if f.isLauncherAway() {
+			f.deposit(ctx)
+		} else {
+			f.refreshDepots(ctx)
+		}
+
 		select {
 		case <-f.changed:
-			if f.launcherState().offline {
-				f.deposit(ctx)
-			}
+		case <-tick.C:
 		case <-ctx.Done():
 		}
 	}
@@ -136,7 +145,7 @@ type depotUse struct {
 // deposit sends the newest checkpoint, encrypted, to a hub for storage. It tries the hubs that the
 // launcher has named for that purpose, until one accepts.
 func (f *Follower) deposit(ctx context.Context) {
-	m, depots := f.latest.Load(), f.launcherState().depots
+	m, depots := f.latest.Load(), f.depots()
 	if m == nil || depots == nil {
 		return
 	}
@@ -168,7 +177,7 @@ func (f *Follower) depositAt(ctx context.Context, hub wire.Address, depots *wire
 	}
 	// Check that the hub answers before encrypting, because the route to it may lead through the
 	// unreachable launcher.
-	if _, err := f.node.Request(ctx, hub.ID, d, probeTimeout); err != nil {
+	if _, err := f.node.Request(ctx, hub.ID, d, depotTimeout); err != nil {
 		return err
 	}
 	v, err := f.node.encrypt(ctx, m.Version.Ticket, depots.Key)
@@ -189,7 +198,7 @@ func (f *Follower) depositAt(ctx context.Context, hub wire.Address, depots *wire
 func (f *Follower) withdraw(ctx context.Context) {
 	for hub, use := range f.deposited {
 		if use.has > 0 {
-			f.node.call(ctx, hub, &wire.Deposit{Depot: f.launcherState().depots.Ticket, Rank: f.Of.Rank, Done: true}, probeTimeout) //nolint:errcheck // otherwise the launcher orders the hub to drop them
+			f.node.call(ctx, hub, &wire.Deposit{Depot: f.depots().Ticket, Rank: f.Of.Rank, Done: true}, depotTimeout) //nolint:errcheck // otherwise the launcher orders the hub to drop them
 		}
 	}
 }

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/backoff"
+	"github.com/zorilla-grid/zorilla/overlay/liveness"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 	"github.com/zorilla-grid/zorilla/staging/glob"
@@ -138,7 +139,6 @@ func (f *Follower) Start(ctx context.Context) error {
 	if f.checkpoints != nil {
 		f.running.Go(func() { f.takeCheckpoints(ctx) })
 		f.running.Go(func() { f.announceCheckpoints(ctx) })
-		f.running.Go(func() { f.watchLauncher(ctx) })
 		f.running.Go(func() { f.depositWhileOffline(ctx) })
 	}
 	return nil
@@ -190,7 +190,7 @@ func (f *Follower) Finish(ctx context.Context, again bool) {
 	}
 	v, err := take(ctx)
 	f.queue(ctx, v, err)
-	if f.launcherState().offline {
+	if f.isLauncherAway() {
 		f.deposit(ctx)
 	}
 	for len(f.waiting) > 0 {
@@ -220,7 +220,7 @@ func (f *Follower) Saved() bool { return f != nil && f.count > 0 }
 // lose. They are sent as a last update of the --live files. It does not wait for a launcher that is
 // disconnected.
 func (f *Follower) sendOtherFiles(ctx context.Context) {
-	if _, offline := f.Launcher(); offline || f.launcherState().offline {
+	if f.isLauncherAway() {
 		return
 	}
 	v, err := f.otherFiles.TakeAll(ctx)
@@ -448,7 +448,7 @@ func (f *Follower) queue(ctx context.Context, v *snapshot.Version, err error) {
 // announceCheckpoints reports each new checkpoint to the launcher. If another launcher takes over the job,
 // it reports the newest checkpoint again.
 func (f *Follower) announceCheckpoints(ctx context.Context) {
-	tick := time.NewTicker(probeInterval)
+	tick := time.NewTicker(liveness.Period)
 	defer tick.Stop()
 	launcher, _ := f.Launcher()
 	for ctx.Err() == nil {

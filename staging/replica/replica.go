@@ -32,19 +32,22 @@ type Node struct {
 	// Needed is called with the time for which the node must keep running, even without contact with the
 	// launcher, because it stores checkpoints for pilots.
 	Needed func(time.Duration)
+	// IsLauncherSilent reports whether the node's heartbeats show that no launcher is reachable. It must be set
+	// before a [Follower] starts.
+	IsLauncherSilent func() bool
 
 	depositing chan struct{} // semaphore that limits concurrent downloads of pilots' checkpoints
 
-	mu        sync.Mutex
-	depots    map[wire.Ticket]*depot
-	launchers map[wire.JobID]launcherState
-	held      map[wire.Ticket]*snapshot.Version
+	mu         sync.Mutex
+	depots     map[wire.Ticket]*depot
+	depotLists map[wire.JobID]depotList
+	held       map[wire.Ticket]*snapshot.Version
 }
 
 // New returns a node that stores its chunks in dir. The directory is created when first needed.
 func New(dir string) *Node {
 	return &Node{Store: store.OpenLazy(dir, disk.Free), held: make(map[wire.Ticket]*snapshot.Version),
-		Needed: func(time.Duration) {}, depositing: make(chan struct{}, maxDepositing), depots: make(map[wire.Ticket]*depot), launchers: make(map[wire.JobID]launcherState)}
+		Needed: func(time.Duration) {}, depositing: make(chan struct{}, maxDepositing), depots: make(map[wire.Ticket]*depot), depotLists: make(map[wire.JobID]depotList)}
 }
 
 // Hold takes ownership of the file snapshot v, and gives it a new random ID, the Ticket field of the
