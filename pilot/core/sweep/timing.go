@@ -78,6 +78,7 @@ type timing struct {
 type overrun struct {
 	took     time.Duration // the longest time for which it has run
 	fullRuns int           // the attempts that had a whole pilot
+	lastBy   *pilot        // the pilot whose end has cut the task off last
 	isFresh  bool          // the current attempt has started on a fresh pilot
 }
 
@@ -134,6 +135,10 @@ func (t *timing) cutOff(now time.Duration, p *pilot, e *wire.TaskEnd) overrun {
 		return overrun{}
 	}
 	o := t.overruns[e.Index]
+	if o.lastBy == p {
+		return o // a pilot repeats its report to a new primary
+	}
+	o.lastBy = p
 	o.took = max(o.took, e.Took)
 	if total := cmp.Or(p.life.total, now-p.life.start); o.isFresh || e.Took >= total/5*4 {
 		o.fullRuns++
