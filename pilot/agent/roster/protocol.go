@@ -218,7 +218,7 @@ func (n *Node) hello(j *Roster) hello {
 func (src *source) follow(h hello) {
 	ctx, primary := src.ctx, src.primary
 	if primary == src.ep.ID() {
-		if _, err := src.Wait(ctx, func(*Table) bool { return src.pilot(primary) != nil }); err == nil {
+		if _, err := src.Wait(ctx, func(t *Table) bool { return t.pilot(primary) != nil }); err == nil {
 			src.recordHello(primary, h)
 		}
 		return

@@ -124,9 +124,9 @@ func (src *source) mayRelayTo(ctx context.Context, peer transport.Peer) bool {
 	var self *Pilot
 	ctx, cancel := context.WithTimeout(ctx, firstTableTimeout)
 	defer cancel()
-	_, err := src.Wait(ctx, func(*Table) bool {
-		self = src.pilot(src.ep.ID())
-		return self != nil && src.pilot(peer.ID) != nil
+	_, err := src.Wait(ctx, func(t *Table) bool {
+		self = t.pilot(src.ep.ID())
+		return self != nil && t.pilot(peer.ID) != nil
 	})
 	return err == nil && self.Site == peer.Site
 }

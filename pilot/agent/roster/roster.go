@@ -35,7 +35,6 @@ type Roster struct {
 	source        *source
 	merged        *Table // the table of the source that was last merged into table
 	table         *Table
-	pilots        map[wire.NodeID]*Pilot
 	firstOpenedAt map[wire.NodeID]time.Time // when the first stream to a node was opened
 }
 
@@ -44,7 +43,6 @@ func newRoster(ctx context.Context, ep *transport.Endpoint, id wire.JobID) *Rost
 		id:            id,
 		ep:            ep,
 		table:         new(Table),
-		pilots:        make(map[wire.NodeID]*Pilot),
 		firstOpenedAt: make(map[wire.NodeID]time.Time),
 	}
 	j.ctx, j.cancel = context.WithCancel(ctx)
@@ -88,30 +86,12 @@ func (j *Roster) Table() (*Table, <-chan struct{}) {
 	return j.table, changed
 }
 
-// update merges the source's table into j.table. A new primary learns the workers and their addresses one by one.
-// Until it has, the entries from earlier primaries stay valid. j.mu must be held.
+// update merges the source's table into j.table. j.mu must be held.
 func (j *Roster) update() (changed <-chan struct{}) {
 	t, changed := j.source.Table()
-	if t == j.merged || t.Network == "" {
-		return changed
+	if t != j.merged && t.Network != "" {
+		j.merged, j.table = t, t.completedFrom(j.table)
 	}
-
-	members := grow(slices.Clone(j.table.Members), len(t.Members))
-	for rank, m := range t.Members {
-		old := members[rank]
-		switch known := j.pilots[m.Node]; {
-		case m.State == Waiting:
-			continue
-		case m.Node.IsZero(): // the attempt ended before the primary learned its pilot
-			m.Attempt, m.Pilot = max(m.Attempt, old.Attempt), old.Pilot
-		case m.Address == "" && known != nil && known.Address != "":
-			m.Pilot = known
-		case m.Pilot != known:
-			j.pilots[m.Node] = m.Pilot
-		}
-		members[rank] = m
-	}
-	j.merged, j.table = t, &Table{Network: t.Network, Members: members}
 	return changed
 }
 
@@ -157,12 +137,13 @@ func (j *Roster) Open(ctx context.Context, node wire.NodeID, kind wire.StreamKin
 	self := j.Self()
 	j.mu.Lock()
 	j.update()
-	from, to := j.pilots[self], j.pilots[node]
+	table := j.table
 	if j.firstOpenedAt[node].IsZero() {
 		j.firstOpenedAt[node] = time.Now()
 	}
 	wait := directWait - time.Since(j.firstOpenedAt[node])
 	j.mu.Unlock()
+	from, to := table.pilot(self), table.pilot(node)
 	if from != nil && to != nil {
 		if !to.Hub.IsZero() {
 			j.ep.SetHubs(node, []wire.NodeID{to.Hub})

@@ -24,7 +24,6 @@ type source struct {
 	key     func() ed25519.PrivateKey // signs the tables if this node is the primary
 
 	mu       sync.Mutex
-	pilots   map[wire.NodeID]*Pilot
 	received *Table // nil on the primary
 	table    *Table // the result of Table; nil if it was not called since the last change
 	changed  chan struct{}
@@ -32,6 +31,7 @@ type source struct {
 	// Used only on the primary.
 	network   wire.Network
 	members   []Member
+	pilots    map[wire.NodeID]*Pilot // all that were ever granted a worker
 	version   uint64                 // number of changes to the table
 	required  uint64                 // the version of the latest change that every pilot must receive
 	followers map[string][]*follower // by site, oldest first
@@ -85,23 +85,10 @@ func (src *source) Wait(ctx context.Context, ok func(*Table) bool) (*Table, erro
 	return wait(ctx, src.ctx, src.Table, ok)
 }
 
-// pilot returns the entry of a node that was granted workers, or nil.
-func (src *source) pilot(node wire.NodeID) *Pilot {
-	src.mu.Lock()
-	defer src.mu.Unlock()
-	return src.pilots[node]
-}
-
 // install makes a received table the current one.
 func (src *source) install(t *Table) {
 	src.mu.Lock()
 	defer src.mu.Unlock()
-	for rank, m := range t.Members {
-		isNew := src.received == nil || rank >= len(src.received.Members) || m.Pilot != src.received.Members[rank].Pilot
-		if isNew && m.State != Waiting {
-			src.pilots[m.Node] = m.Pilot
-		}
-	}
 	src.received = t
 	src.notify()
 }

@@ -27,6 +27,9 @@ type Table struct {
 
 	listed sync.Once
 	hosts  []byte
+
+	indexed sync.Once
+	pilots  map[wire.NodeID]*Pilot
 }
 
 // A Member describes the latest start (attempt) of one worker of a job.
@@ -64,6 +67,44 @@ func (t *Table) Member(rank int) Member {
 		return Member{Pilot: new(Pilot)}
 	}
 	return t.Members[rank]
+}
+
+// pilot returns the entry of a node that has a rank in the table, or nil.
+func (t *Table) pilot(node wire.NodeID) *Pilot {
+	t.indexed.Do(func() {
+		t.pilots = make(map[wire.NodeID]*Pilot)
+		for _, m := range t.Members {
+			t.pilots[m.Node] = m.Pilot
+		}
+	})
+	return t.pilots[node]
+}
+
+// completedFrom returns t with the entries and addresses that it lacks taken from an older table. A new primary learns
+// them one by one. The result is t itself if it lacks nothing.
+func (t *Table) completedFrom(older *Table) *Table {
+	result := t
+	for rank, old := range older.Members {
+		m := t.Member(rank)
+		switch {
+		case old.State == Waiting:
+			continue
+		case m.State == Waiting:
+			m = old
+		case m.Node.IsZero(): // the attempt ended before the primary learned its pilot
+			m.Attempt, m.Pilot = max(m.Attempt, old.Attempt), old.Pilot
+		case m.Node == old.Node && m.Address == "" && old.Address != "":
+			m.Pilot = old.Pilot
+		default:
+			continue
+		}
+
+		if result == t {
+			result = &Table{Network: t.Network, Members: grow(slices.Clone(t.Members), len(older.Members))}
+		}
+		result.Members[rank] = m
+	}
+	return result
 }
 
 // digest returns a hash of the table's version and contents.
