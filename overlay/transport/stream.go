@@ -215,12 +215,12 @@ func (s *Stream) finish() {
 		s.raw.Reset()
 		return
 	}
-	// Wake any blocked reader, then wait for the end of the other direction.
+	// Wake any blocked reader, then wait for the end of the other direction. Later calls of Read fail at once.
 	if !s.reading.TryLock() {
 		_ = s.raw.SetReadDeadline(time.Now())
 		s.reading.Lock()
 	}
-	defer s.reading.Unlock()
+	s.reading.Unlock()
 	_ = s.raw.SetReadDeadline(time.Now().Add(linger))
 	n, err := io.CopyN(io.Discard, s.conn, 1)
 	if n > 0 || (err != io.EOF && !isTimeout(err)) {
