@@ -484,6 +484,13 @@
 //	staging/disk TestSparse
 //	launcher/record TestEventsOfASiteAreBounded
 //
+// Each peer has its own quota of open streams at a node, with separate room for results. A node that
+// reaches a limit reports it to the launcher, which warns the user.
+//
+//	overlay/transport TestStreamQuotas
+//	pilot/agent TestStreamQuota
+//	pilot/agent TestLimitWhileLauncherIsAway
+//
 // Connections that have not authenticated are bounded too. A full listener closes the oldest
 // connection of the address that has the most, so strangers cannot keep members out. The
 // exception is a stranger who shares a member's address and floods the hub with TLS handshakes.

@@ -18,7 +18,6 @@ var guestStreams = []wire.StreamKind{
 	wire.StreamPlatform,
 	wire.StreamAccess,
 	wire.StreamNetwork,
-	wire.StreamRunningTasks,
 	wire.StreamTail,
 	wire.StreamReplica,
 	wire.StreamVersions,

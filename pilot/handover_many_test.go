@@ -59,8 +59,8 @@ func TestHubHoldsResultsOfManyWorkers(t *testing.T) {
 	}
 	w.connect()
 	until(t, "the launcher has a warning", func() bool { return len(w.warnings) > 0 })
-	if got := <-w.warnings; got.Code != wire.ReasonHubRefusesResults || got.Total <= 0 {
-		t.Errorf("got the warning %v, want %s with the quota", got, wire.ReasonHubRefusesResults)
+	if got := <-w.warnings; got.Limit != wire.LimitHeldResults || got.Max <= 0 {
+		t.Errorf("got the warning %v, want limit %d with the quota", got, wire.LimitHeldResults)
 	}
 
 	w.call(func(now time.Duration, n *core.Node) error {

@@ -38,7 +38,7 @@ const testTimeout = 30 * time.Second
 // A world is a test session. Its primary runs in this process, and its pilots and hubs are separate
 // processes.
 type world struct {
-	warnings     chan wire.Reason // from hubs
+	warnings     chan wire.LimitReached // from hubs
 	t            *testing.T
 	launcher     *world // the launcher that authorizes this member to manage jobs; nil in the launcher itself
 	authority    *ca.Authority
@@ -70,7 +70,7 @@ func newLoggedWorld(t *testing.T, log *slog.Logger) *world {
 	t.Helper()
 	dir := t.TempDir()
 	w := &world{t: t, socket: filepath.Join(dir, "sock"), base: filepath.Join(dir, "base"),
-		warnings: make(chan wire.Reason, 10), events: make(chan core.Event, 1000), sink: make(map[wire.JobID]*spool.Sink), files: make(map[wire.JobID]*staging.Results)}
+		warnings: make(chan wire.LimitReached, 10), events: make(chan core.Event, 1000), sink: make(map[wire.JobID]*spool.Sink), files: make(map[wire.JobID]*staging.Results)}
 	var err error
 	if w.out, err = os.OpenRoot(t.TempDir()); err != nil {
 		t.Fatal(err)
@@ -86,7 +86,6 @@ func newLoggedWorld(t *testing.T, log *slog.Logger) *world {
 	w.agent = agent.New(w, log)
 	cfg := transport.Config{Identity: identity, Signer: w.signer, Handlers: w.agent.Handlers()}
 	cfg.Handlers[wire.StreamOutput] = w.output
-	cfg.Handlers[wire.StreamWarning] = transport.Handle(w.warned)
 	cfg.Handlers[wire.StreamPackages] = transport.Handle(servePackagesByName)
 	cfg.Handlers[wire.StreamInputs] = transport.Handle(w.serveInputs)
 	cfg.Handlers[wire.StreamChannel] = transport.HandleStream(func(_ context.Context, s *transport.Stream, _ *wire.Key) { s.Close() })
@@ -135,6 +134,9 @@ func (w *world) serveInputs(context.Context, transport.Peer, *wire.Key) *wire.Pa
 func (w *world) Event(e core.Event) {
 	if c, ok := e.(core.WorkerChanged); ok && c.Change == job.Granted {
 		w.sinkOf(c.Key.Job).Advance(c.Key.Rank, c.Key.Attempt)
+	}
+	if reached, ok := e.(agent.LimitReached); ok {
+		w.warnings <- reached.LimitReached
 	}
 	w.events <- e
 }
@@ -510,12 +512,4 @@ func TestLease(t *testing.T) {
 		}
 	}
 	w.checkNoFiles()
-}
-
-func (w *world) warned(ctx context.Context, _ transport.Peer, reason *wire.Reason) *struct{} {
-	select {
-	case w.warnings <- *reason:
-	case <-ctx.Done():
-	}
-	return new(struct{})
 }

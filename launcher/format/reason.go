@@ -71,16 +71,6 @@ func Reason(r wire.Reason) string {
 	case wire.ReasonReplaced:
 		return "the guest has joined again as another node"
 
-	// Limits that a hub has reached.
-	case wire.ReasonHubRefusesResults:
-		return hubFull(r, "it refused results, which are lost if their pilot ends before they are downloaded")
-	case wire.ReasonHubRefusesCheckpoints:
-		return hubFull(r, "it refused a checkpoint")
-	case wire.ReasonHubEvictedInputs:
-		return hubFull(r, "it removed cached input files, so some work may wait for this machine")
-	case wire.ReasonHubRefusesWorkers:
-		return fmt.Sprintf("the hub holds the results of %d workers, which is its limit; further results are lost if their pilot ends before they are downloaded", r.Total)
-
 	// Reasons why a node is considered dead.
 	case wire.ReasonKilled:
 		return "the node's process was killed"
@@ -239,12 +229,6 @@ func SweepStopped(r wire.Reason) string {
 }
 
 // taskOverTime returns the clause about a task that reached its wall time, or "" if none did.
-// hubFull returns the message for a hub that has reached its quota, with the given consequence.
-func hubFull(r wire.Reason, consequence string) string {
-	text := fmt.Sprintf("the hub has reached its quota of %s, half of its free disk space: %s", bytesize.Format(r.Total), consequence)
-	return hint.Add(text, "free disk space on the hub's host, or set scratch for the site to a larger file system")
-}
-
 func taskOverTime(r wire.Reason) string {
 	if r.Time == 0 {
 		return ""

@@ -84,6 +84,9 @@ func (queueKind) size(r *sites.PilotRequest, job sizing) {
 
 	if choosesCores || choosesCount && r.Pilots > 1 {
 		r.Note = fmt.Sprintf("asks %s for %d %s", site.Kind.Queue, r.Pilots*cores, format.Plural(r.Pilots*cores, "core"))
+		if choosesCount && r.Pilots == sites.MaxPilots {
+			r.Note += fmt.Sprintf(" in %d pilots, which is the limit for one site", r.Pilots)
+		}
 	}
 }
 

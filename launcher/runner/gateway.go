@@ -22,7 +22,7 @@ import (
 
 const (
 	maxClients       = 1024 // limit on connections from "zorilla forward" and "zorilla shell"
-	maxReverseConns  = 2048 // limit on workers' connections to ports shared with --share; half of a node's streams, to leave some for results
+	maxReverseConns  = 2048 // limit on workers' connections to ports shared with --share
 	portPollInterval = 200 * time.Millisecond
 )
 
@@ -38,6 +38,8 @@ type gateway struct {
 	life      context.Context
 	end       context.CancelFunc
 	listener  net.Listener // nil until listen is called
+
+	reportLimit func(wire.LimitReached)
 
 	mu      sync.Mutex
 	workers map[uint32]worker
@@ -57,8 +59,8 @@ type worker struct {
 
 // newGateway returns the gateway for a job with size workers. The workers may connect to the shared ports
 // of this machine.
-func newGateway(size int, shared []uint16) *gateway {
-	g := &gateway{size: size, reverse: shared, semaphore: make(chan struct{}, maxReverseConns),
+func newGateway(size int, shared []uint16, reportLimit func(wire.LimitReached)) *gateway {
+	g := &gateway{size: size, reverse: shared, reportLimit: reportLimit, semaphore: make(chan struct{}, maxReverseConns),
 		workers: make(map[uint32]worker), pilots: make(map[wire.NodeID]bool), closed: make(map[uint16]time.Time)}
 	g.life, g.end = context.WithCancel(context.Background())
 	return g
@@ -155,6 +157,7 @@ func servePilot(ctx context.Context, c net.Conn, from wire.NodeID, of func(wire.
 	case g.semaphore <- struct{}{}:
 		defer func() { <-g.semaphore }()
 	default:
+		g.reportLimit(wire.LimitReached{Limit: wire.LimitSharedPorts, Max: maxReverseConns})
 		access.Answer(c, access.ErrBusy)
 		return
 	}

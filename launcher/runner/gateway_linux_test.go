@@ -27,7 +27,7 @@ func TestServePilot(t *testing.T) {
 	}
 	const closed = 1
 	id, pilot, shared := wire.JobID{1}, wire.NodeID{1}, ports[0]
-	g := newGateway(1, []uint16{shared, closed})
+	g := newGateway(1, []uint16{shared, closed}, func(wire.LimitReached) {})
 	defer g.Close()
 	g.changed(core.WorkerChanged{Change: job.Granted, Peer: wire.Peer{ID: pilot}})
 	ask := func(from wire.NodeID, op access.Op, of wire.JobID, port uint16) (string, error) {

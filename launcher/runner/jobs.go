@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/record"
@@ -14,6 +15,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/session"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/agent"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 )
 
@@ -252,6 +254,10 @@ func (t *jobTable) Event(e core.Event) {
 	case core.TasksAgain:
 		if j := t.get(e.Job); j != nil && j.sweep != nil {
 			j.sweep.event(e)
+		}
+	case agent.TasksListed:
+		if j := t.get(e.Job); j != nil && j.sweep != nil {
+			j.sweep.watcher.update(e.From, e.RunningTasks, time.Now())
 		}
 	case core.SweepNotice:
 		if j := t.get(e.Job); j != nil && j.sweep != nil {

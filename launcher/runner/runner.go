@@ -121,7 +121,6 @@ func (r *Runner) streams() session.Streams {
 		wire.StreamPackages:     transport.HandleStream(r.servePackages),
 		wire.StreamInventory:    transport.HandleStream(r.serveInventory),
 		wire.StreamAccess:       r.serveReversePort,
-		wire.StreamWarning:      transport.Handle(r.serveWarning),
 		wire.StreamManagerFiles: transport.Handle(r.serveManagerFiles),
 	}
 	r.replicas.Handle(streams, r.answerVersions)
@@ -134,14 +133,6 @@ func (r *Runner) serveOutput(ctx context.Context, st *transport.Stream, out *wir
 		r.log.Warn("refused output for an unknown job", "peer", st.Peer().ID.Short())
 		st.Reset()
 	}
-}
-
-// serveWarning shows a hub's warning once in each job.
-func (r *Runner) serveWarning(ctx context.Context, hub transport.Peer, reason *wire.Reason) *struct{} {
-	for _, j := range r.jobs.all() {
-		r.jobs.with(ctx, j.jobID, func(_ context.Context, j *jobRun) { j.warnings.addFromHub(j.events, hub.Site, *reason) })
-	}
-	return new(struct{})
 }
 
 // serveReversePort handles a pilot's request for a port of this machine that a job shares with --share.

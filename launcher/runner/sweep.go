@@ -624,7 +624,6 @@ func exitOf(e wire.Exit) int {
 // close processes the remaining task events and closes the task table. No task events may arrive
 // afterwards.
 func (s *sweepRun) close() {
-	s.watcher.close()
 	close(s.over)
 	s.wg.Wait()
 	close(s.closed)

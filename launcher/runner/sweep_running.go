@@ -4,11 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
-	"sync"
 	"time"
 
-	"github.com/zorilla-grid/zorilla/gat/backoff"
 	"github.com/zorilla-grid/zorilla/launcher/control"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/overlay/transport"
@@ -18,33 +17,26 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/core/sweep"
 )
 
-// Only the pilots know which of their tasks have started. While clients ask for the running tasks, the
-// launcher keeps a stream open to each pilot, on which the pilot sends its list when that changes. A new
-// stream for each request would cost a TLS handshake for every pilot behind a hub.
+// Only the pilots know which of their tasks have started. When a client asks for the running tasks, the launcher
+// sends the question to all pilots, unless it did so recently.
 const (
-	watchIdle     = 10 * time.Second       // the streams are closed after this long without a request
-	firstListWait = 200 * time.Millisecond // how long a request waits for the pilots that it is the first to ask
-	maxOpening    = 64                     // streams that are opened concurrently
-	slowOpening   = time.Second            // time after which an unresponsive pilot no longer counts towards maxOpening
+	minAskInterval = 250 * time.Millisecond
+	askPerPilot    = time.Millisecond       // the interval grows with the number of pilots
+	answerWait     = 200 * time.Millisecond // later answers are used for the next request
 )
 
-// watchBackoff paces the attempts to open the stream to one pilot.
-var watchBackoff = backoff.Policy{First: 250 * time.Millisecond, Max: 10 * time.Second}
-
-// A taskWatcher caches the running tasks that the pilots of a sweep have reported.
+// A taskWatcher caches the running tasks that the pilots of a sweep have reported. It is used only on the loop of the
+// launcher's node.
 type taskWatcher struct {
-	mu      sync.Mutex
-	pilots  map[wire.NodeID]*watchedPilot // nil until the first request
-	idle    *time.Timer                   // closes the streams
-	opening chan struct{}                 // semaphore that enforces maxOpening
-	closed  bool
-	streams sync.WaitGroup
+	pilots   map[wire.NodeID]*watchedPilot
+	askedAt  time.Time
+	awaited  map[wire.NodeID]bool // the pilots that have not answered the latest question
+	answered chan struct{}        // closed when no pilot is awaited
 }
 
-// A watchedPilot holds the tasks that one pilot has reported. [taskWatcher].mu guards its fields.
+// A watchedPilot holds the tasks that one pilot has reported.
 type watchedPilot struct {
 	site, host string
-	stop       context.CancelFunc
 	tasks      map[taskAttempt]watchedTask // the running tasks, and ended ones whose results are not recorded yet
 	lists      uint64                      // number of lists received
 }
@@ -58,19 +50,19 @@ type watchedTask struct {
 
 // runningTasks implements [control.RunActions].RunningTasks. It does not wait for unresponsive pilots.
 func (s *sweepRun) runningTasks(ctx context.Context) ([]control.RunningTask, error) {
-	var asked []<-chan struct{}
-	ok, err := s.withDispatcher(ctx, func(n *core.Node, d *sweep.Dispatcher) { asked = s.watchPilots(n, d.Pilots()) })
+	var answered <-chan struct{}
+	ok, err := s.withDispatcher(ctx, func(n *core.Node, d *sweep.Dispatcher) { answered = s.askPilots(n, d.Pilots()) })
 	if !ok {
 		return nil, err
 	}
-	waiting, cancel := context.WithTimeout(ctx, firstListWait)
-	defer cancel()
-	for _, answered := range asked {
+	if answered != nil {
 		select {
 		case <-answered:
-		case <-waiting.Done():
+		case <-time.After(answerWait):
+		case <-ctx.Done():
 		}
 	}
+
 	var list []control.RunningTask
 	ok, err = s.withDispatcher(ctx, func(_ *core.Node, d *sweep.Dispatcher) { list = s.listRunning(d) })
 	if !ok {
@@ -98,95 +90,42 @@ func (s *sweepRun) withDispatcher(ctx context.Context, f func(*core.Node, *sweep
 	return called, nil
 }
 
-// watchPilots opens the missing streams to the active pilots, and forgets other pilots that have no tasks
-// left. For each new stream it returns a channel that is closed at the first answer or failure.
-func (s *sweepRun) watchPilots(n *core.Node, active []wire.NodeID) (asked []<-chan struct{}) {
+// askPilots asks the active pilots for their running tasks, and forgets other pilots that have no tasks left. It returns
+// a channel that is closed when all have answered, or nil if it has asked none.
+func (s *sweepRun) askPilots(n *core.Node, active []wire.NodeID) <-chan struct{} {
 	w := &s.watcher
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if w.closed {
+	interval := max(minAskInterval, time.Duration(len(active))*askPerPilot)
+	if len(active) == 0 || time.Since(w.askedAt) < interval {
 		return nil
 	}
 	if w.pilots == nil {
 		w.pilots = make(map[wire.NodeID]*watchedPilot)
-		w.opening = make(chan struct{}, maxOpening)
-		w.idle = time.AfterFunc(watchIdle, w.forget)
 	}
-	w.idle.Reset(watchIdle)
-	isActive := make(map[wire.NodeID]bool, len(active))
+
+	w.askedAt, w.awaited, w.answered = time.Now(), make(map[wire.NodeID]bool), make(chan struct{})
 	for _, id := range active {
-		isActive[id] = true
-		if w.pilots[id] != nil {
-			continue
+		if w.pilots[id] == nil {
+			peer := n.Describe(id)
+			w.pilots[id] = &watchedPilot{site: peer.Site, host: peer.Name, tasks: make(map[taskAttempt]watchedTask)}
 		}
-		peer := n.Describe(id)
-		ctx, stop := context.WithCancel(s.j.work)
-		p := &watchedPilot{site: peer.Site, host: peer.Name, stop: stop, tasks: make(map[taskAttempt]watchedTask)}
-		w.pilots[id] = p
-		answered := make(chan struct{})
-		asked = append(asked, answered)
-		w.streams.Go(func() { s.watchPilot(ctx, id, p, sync.OnceFunc(func() { close(answered) })) })
+		w.awaited[id] = true
+		s.j.agent.Send(id, &wire.RunningTasksWanted{Job: s.j.jobID})
 	}
-	for id, p := range w.pilots {
-		if !isActive[id] && len(p.tasks) == 0 {
-			p.stop()
-			delete(w.pilots, id)
-		}
-	}
-	return asked
+	maps.DeleteFunc(w.pilots, func(id wire.NodeID, p *watchedPilot) bool { return !w.awaited[id] && len(p.tasks) == 0 })
+	return w.answered
 }
 
-// watchPilot receives the lists of one pilot until ctx ends. It calls answered after each list or failure.
-func (s *sweepRun) watchPilot(ctx context.Context, id wire.NodeID, p *watchedPilot, answered func()) {
-	var delay time.Duration
-	for {
-		err := s.receiveLists(ctx, id, func(list *wire.RunningTasks) {
-			s.watcher.update(p, list, time.Now())
-			answered()
-			delay = 0
-		})
-		answered()
-		delay = watchBackoff.Next(delay)
-		if !backoff.Sleep(ctx, delay) {
-			return
-		}
-		s.j.log.Debug("asking a pilot for its running tasks again", "peer", id.Short(), "error", err)
+// update stores a pilot's list, which arrived at the time now. It accepts one list for each question.
+func (w *taskWatcher) update(from wire.NodeID, list *wire.RunningTasks, now time.Time) {
+	if !w.awaited[from] {
+		return
 	}
-}
+	delete(w.awaited, from)
+	if len(w.awaited) == 0 {
+		close(w.answered)
+	}
 
-// receiveLists opens a stream to a pilot and calls f with each list, until the stream fails or ctx ends.
-func (s *sweepRun) receiveLists(ctx context.Context, id wire.NodeID, f func(*wire.RunningTasks)) error {
-	select {
-	case s.watcher.opening <- struct{}{}:
-	case <-ctx.Done():
-		return ctx.Err()
-	}
-	release := sync.OnceFunc(func() { <-s.watcher.opening })
-	slow := time.AfterFunc(slowOpening, release)
-	stream, err := transport.Send(ctx, s.j.agent, id, wire.StreamRunningTasks, &s.j.jobID)
-	slow.Stop()
-	release()
-	if err != nil {
-		return err
-	}
-	defer stream.Reset()
-	for {
-		list, err := transport.Receive[wire.RunningTasks](ctx, stream, wire.StreamRunningTasks)
-		if err != nil {
-			return err
-		}
-		f(list)
-		// The pause limits the work that a hostile pilot can cause.
-		if !backoff.Sleep(ctx, wire.RunningTasksInterval/2) {
-			return ctx.Err()
-		}
-	}
-}
-
-// update stores a pilot's list, which arrived at the time now.
-func (w *taskWatcher) update(p *watchedPilot, list *wire.RunningTasks, now time.Time) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
+	p := w.pilots[from]
 	p.lists++
 	for _, t := range list.Tasks {
 		key := taskAttempt{t.Index, t.Attempt}
@@ -204,8 +143,6 @@ func (w *taskWatcher) update(p *watchedPilot, list *wire.RunningTasks, now time.
 func (s *sweepRun) listRunning(d *sweep.Dispatcher) []control.RunningTask {
 	unrecorded := s.unrecorded()
 	w := &s.watcher
-	w.mu.Lock()
-	defer w.mu.Unlock()
 	count := 0
 	for _, p := range w.pilots {
 		count += len(p.tasks)
@@ -255,28 +192,6 @@ func (s *sweepRun) unrecorded() map[taskAttempt]wire.NodeID {
 		}
 	}
 	return pilots
-}
-
-// forget closes the streams and empties the cache. The next request opens them again.
-func (w *taskWatcher) forget() {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	for _, p := range w.pilots {
-		p.stop()
-	}
-	clear(w.pilots)
-}
-
-// close closes the streams for good, and waits for their goroutines.
-func (w *taskWatcher) close() {
-	w.mu.Lock()
-	w.closed = true
-	if w.idle != nil {
-		w.idle.Stop()
-	}
-	w.mu.Unlock()
-	w.forget()
-	w.streams.Wait()
 }
 
 // tail implements [control.RunActions].Tail.

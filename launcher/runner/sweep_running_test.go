@@ -35,7 +35,9 @@ func TestListRunning(t *testing.T) {
 	}
 	start := time.Unix(1000, 0)
 	report := func(pilot wire.NodeID, after time.Duration, list ...wire.RunningTask) {
-		s.watcher.update(s.watcher.pilots[pilot], &wire.RunningTasks{Tasks: list}, start.Add(after))
+		s.watcher.awaited, s.watcher.answered = map[wire.NodeID]bool{pilot: true}, make(chan struct{})
+		s.watcher.update(pilot, &wire.RunningTasks{Tasks: list}, start.Add(after))
+		s.watcher.update(pilot, new(wire.RunningTasks), start.Add(after)) // nobody asked for this one
 	}
 	check := func(step string, want ...control.RunningTask) {
 		t.Helper()

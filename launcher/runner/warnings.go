@@ -34,10 +34,9 @@ const (
 // warningCounts shows each warning once, and counts the repetitions. The zero value is ready, and
 // is safe for concurrent use.
 type warningCounts struct {
-	mu       sync.Mutex
-	counts   map[warning]int
-	fromHubs format.Once // by site and code
-	dropped  int         // number of warnings that were not shown because the limit maxWarnings was reached
+	mu      sync.Mutex
+	counts  map[warning]int
+	dropped int // number of warnings that were not shown because the limit maxWarnings was reached
 }
 
 // add emits a warning about the worker or task with the given number, unless an equal warning was emitted
@@ -63,13 +62,6 @@ func (c *warningCounts) add(events *record.Emitter, w warning, number int, site 
 		events.Emit(record.WorkerWarning(site, number, w.text))
 	default:
 		events.Emit(record.Warned{Site: site, Text: fmt.Sprintf("%s %d: %s", w.subject, number, w.text)})
-	}
-}
-
-// addFromHub emits a hub's warning, unless its site has sent one with the same code before.
-func (c *warningCounts) addFromHub(events *record.Emitter, site string, reason wire.Reason) {
-	if !reason.IsZero() && c.fromHubs.First(site+" "+string(reason.Code)) {
-		events.Emit(record.Warned{Site: site, Text: format.Reason(reason)})
 	}
 }
 

@@ -95,9 +95,19 @@ func (h receiver) Event(e core.Event) {
 		if site := h.Site(e.Peer.Site); site != nil {
 			site.NoteRemains(e)
 		}
+	case agent.LimitReached:
+		h.limitReached(e)
 	case core.JobEnded:
 		h.requestSave() // the job's pilots may exit now
 	}
+}
+
+func (s *Session) limitReached(e agent.LimitReached) {
+	warning := record.Warned{Text: format.Limit(e.Peer, e.LimitReached)}
+	if e.Peer.Role != wire.RoleLauncher {
+		warning.Site = e.Peer.Site
+	}
+	s.cfg.Events.Emit(warning)
 }
 
 func (s *Session) peerUp(p wire.Peer) {

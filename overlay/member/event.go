@@ -3,6 +3,7 @@ package member
 import "github.com/zorilla-grid/zorilla/overlay/wire"
 
 // An Event is a change among the nodes of the session: [PeerUp], [PeersDown], [Remains] or [Misbehaved].
+// It may also be a [wire.LimitReached] of this node.
 type Event any
 
 // PeerUp reports that a node has joined the session.

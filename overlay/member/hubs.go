@@ -225,6 +225,9 @@ func (n *Node) applyRoutingEffects(now time.Duration) {
 		for _, id := range fx.Dials {
 			n.routing.dial(now, wire.Address{ID: id, Hubs: n.routing.locality.Hubs})
 		}
+		if fx.Limit != nil {
+			n.events = append(n.events, *fx.Limit)
+		}
 		if fx.Changed {
 			n.routing.deputy = fx.Hub
 			n.routing.setServing(now, fx.Serves)

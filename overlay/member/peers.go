@@ -142,6 +142,7 @@ func (ps *peers) up(now time.Duration, p *wire.Peer, via, from wire.NodeID) {
 	old := ps.known[p.ID]
 	if old == nil {
 		if len(ps.known) >= maxKnown {
+			ps.events = append(ps.events, wire.LimitReached{Limit: wire.LimitPeers, Max: maxKnown})
 			return
 		}
 		ps.replaceRequeued(now, p)

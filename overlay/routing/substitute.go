@@ -63,7 +63,8 @@ func Deputies(site string, hub wire.NodeID, pilots, previous []wire.NodeID, upli
 // choose one of them to relay in place of their hub; see [Substitute].
 type SubstituteEffects struct {
 	Sends []Send
-	Dials []wire.NodeID // pilots of the site to which a direct link is wanted; they may be unreachable
+	Dials []wire.NodeID      // pilots of the site to which a direct link is wanted; they may be unreachable
+	Limit *wire.LimitReached // set if a pilot was refused because too many others follow this one
 	// Changed reports that the Hub or Serves field has changed since the last call of [Substitute.Ready].
 	Changed bool
 	Hub     wire.NodeID // the pilot that relays for this one; zero if there is none
@@ -229,6 +230,9 @@ func (s *Substitute) serve(now time.Duration, from wire.NodeID, x *wire.Serve) {
 	accept := s.hasUplink && (old || len(s.followers) < maxFollowers)
 	s.fx.Sends = append(s.fx.Sends, Send{from, &wire.Serve{Hub: x.Hub, Term: x.Term, Answer: true, Serves: accept}})
 	if !accept {
+		if s.hasUplink {
+			s.fx.Limit = &wire.LimitReached{Limit: wire.LimitFollowers, Max: maxFollowers}
+		}
 		s.unfollow(from)
 		return
 	}

@@ -138,6 +138,7 @@ func (e *Endpoint) setPeer(c *carrier, p Peer, bulk bool) error {
 	}
 	n := e.nodeLocked(p.ID)
 	if len(n.carriers) >= maxCarriers {
+		e.reportLimitLocked(wire.LimitReached{Limit: wire.LimitConnections, Max: maxCarriers})
 		return fmt.Errorf("%w: too many connections to one node (limit %d)", ErrRefused, maxCarriers)
 	}
 	c.peer = p
@@ -391,14 +392,15 @@ func (c *carrier) serve(st *mux.Stream) (err error) {
 		st.Reset()
 		return nil
 	}
-	quota := c.e.quota(o.Stream)
-	select {
-	case quota <- struct{}{}:
-		defer func() { <-quota }()
-	default:
-		refuse(st, fmt.Errorf("too many open streams (limit %d)", cap(quota)))
-		return fmt.Errorf("%w: too many open streams (limit %d)", ErrRefused, cap(quota))
+	releaseQuota, full := c.e.quotas.take(c.currentPeer(), o)
+	if full != nil {
+		c.e.reportLimit(*full)
+		tooMany := fmt.Errorf("too many open streams (limit %d)", full.Max)
+		refuse(st, tooMany)
+		return fmt.Errorf("%w: %w", ErrRefused, tooMany)
 	}
+	defer releaseQuota()
+
 	var p pipe = st
 	if len(o.Ticket) > 0 {
 		l, err := c.acceptLane(st, o)
@@ -424,16 +426,6 @@ func (c *carrier) serve(st *mux.Stream) (err error) {
 		return nil
 	}
 	return c.serveStream(p, o, id, release)
-}
-
-// quota returns the semaphore that limits streams of a kind. The users' programs decide how many network
-// connections they open, and so how many parallel data connections (stripes) there are. These two kinds
-// have a separate quota, to leave room for control links, files and output.
-func (e *Endpoint) quota(kind wire.StreamKind) chan struct{} {
-	if kind == wire.StreamNetwork || kind == wire.StreamStripe {
-		return e.programStreams
-	}
-	return e.streams
 }
 
 // serveStream runs the handler of a stream to this node.

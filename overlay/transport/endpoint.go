@@ -78,9 +78,10 @@ type Config struct {
 	NoListen bool
 	// NoRelay makes the node refuse all streams, and all requests to join, that are meant for other nodes.
 	NoRelay bool
-	// MaxStreams limits the incoming and relayed streams that are open at a time, including relayed
-	// control links. Zero means 4096. The private networks of jobs have a separate limit, which is four
-	// times as high.
+	// MaxStreams limits the incoming and relayed streams that one peer may have open at a time. Zero means 4096.
+	// Control links, files and output, and the private networks of jobs each have a separate quota. The last one
+	// is four times as high. A hub or launcher that forwards the streams of other nodes has these quotas for each
+	// pair of nodes, and 32 times as much in total.
 	//
 	// A stream whose reader stalls buffers at most one flow-control window: 1 MiB on short paths, 2 MiB on
 	// local connections, and up to 16 MiB on long paths.
@@ -118,17 +119,16 @@ type Endpoint struct {
 	cancel context.CancelFunc
 	wg     sync.WaitGroup // goroutines that emit events or work for a stream
 
-	siteLimits     *listenerLimits // unauthenticated connections on the session's own listeners
-	publicLimits   *listenerLimits // unauthenticated connections on public listeners
-	streams        chan struct{}
-	programStreams chan struct{} // semaphore that limits the open streams of the users' programs; see [Endpoint.quota]
-	joins          chan struct{}
-	siteJoins      *connPool // limits concurrent requests to join the session that a hub of the site may serve
-	launcherJoins  *connPool // limits concurrent requests to join the session that only the launcher may serve
-	admitting      chan struct{}
-	puncher        *puncher
-	bulk           bulk
-	throttle       *throttle.Throttle
+	siteLimits    *listenerLimits // unauthenticated connections on the session's own listeners
+	publicLimits  *listenerLimits // unauthenticated connections on public listeners
+	quotas        streamQuotas
+	joins         chan struct{}
+	siteJoins     *connPool // limits concurrent requests to join the session that a hub of the site may serve
+	launcherJoins *connPool // limits concurrent requests to join the session that only the launcher may serve
+	admitting     chan struct{}
+	puncher       *puncher
+	bulk          bulk
+	throttle      *throttle.Throttle
 
 	mu       sync.Mutex
 	closed   bool
@@ -141,6 +141,8 @@ type Endpoint struct {
 	fallback wire.NodeID                   // the node through which streams go if they have no other route; zero if there is none
 	graph    map[wire.NodeID][]wire.NodeID // hubs to cross to reach each hub; replaced, never modified
 	hubTable hubTable
+
+	limitReportedAt [wire.LastLimit + 1]time.Time
 
 	validNodes map[string]wire.NodeID // by site: the only node that a guest with an expulsion may use; see [Endpoint.Expel]
 }
@@ -171,25 +173,24 @@ func New(c Config) (*Endpoint, error) {
 		c.MaxStreams = 4096
 	}
 	e := &Endpoint{
-		config:         c,
-		started:        time.Now(),
-		log:            c.Logger,
-		once:           newOnceLog(c.Logger),
-		events:         make(chan Event, maxEvents),
-		siteLimits:     newListenerLimits(maxPending, acceptRate),
-		publicLimits:   newListenerLimits(maxPublic, publicRate),
-		streams:        make(chan struct{}, c.MaxStreams),
-		programStreams: make(chan struct{}, 4*c.MaxStreams),
-		joins:          make(chan struct{}, ca.MaxJoins),
-		siteJoins:      newConnPool(ca.MaxJoins-publicJoins, handshakeGrace),
-		launcherJoins:  newConnPool(publicJoins, handshakeGrace),
-		admitting:      make(chan struct{}, 1),
-		identity:       c.Identity,
-		signer:         c.Signer,
-		carriers:       make(map[*carrier]struct{}),
-		nodes:          make(map[wire.NodeID]*node),
-		meters:         make(map[wire.NodeID]*nodeMeters),
-		validNodes:     make(map[string]wire.NodeID),
+		config:        c,
+		started:       time.Now(),
+		log:           c.Logger,
+		once:          newOnceLog(c.Logger),
+		events:        make(chan Event, maxEvents),
+		siteLimits:    newListenerLimits(maxPending, acceptRate),
+		publicLimits:  newListenerLimits(maxPublic, publicRate),
+		quotas:        streamQuotas{maxStreams: c.MaxStreams, open: make(map[account]int)},
+		joins:         make(chan struct{}, ca.MaxJoins),
+		siteJoins:     newConnPool(ca.MaxJoins-publicJoins, handshakeGrace),
+		launcherJoins: newConnPool(publicJoins, handshakeGrace),
+		admitting:     make(chan struct{}, 1),
+		identity:      c.Identity,
+		signer:        c.Signer,
+		carriers:      make(map[*carrier]struct{}),
+		nodes:         make(map[wire.NodeID]*node),
+		meters:        make(map[wire.NodeID]*nodeMeters),
+		validNodes:    make(map[string]wire.NodeID),
 	}
 	e.puncher = newPuncher(e)
 	e.ctx, e.cancel = context.WithCancel(context.Background())

@@ -41,7 +41,7 @@ type Peer struct {
 
 func peerOf(m ca.Member) Peer { return Peer{ID: m.ID, Role: m.Role, Site: m.Site} }
 
-// An Event is a [LinkUp], [LinkDown], [Received] or [Joined]. The events of one peer are in order: LinkUp,
+// An Event is a [LinkUp], [LinkDown], [Received], [Joined] or [LimitReached]. The events of one peer are in order: LinkUp,
 // any number of Received, LinkDown.
 type Event interface{ event() }
 
@@ -69,7 +69,12 @@ type Joined struct {
 	Signer   *ca.Signer // admits other nodes to the session; nil unless this node asked for that right
 }
 
-func (LinkUp) event()   {}
-func (LinkDown) event() {}
-func (Received) event() {}
-func (Joined) event()   {}
+// LimitReached reports that the endpoint has refused or dropped something because of a limit. It occurs at most once a
+// minute for each limit.
+type LimitReached wire.LimitReached
+
+func (LimitReached) event() {}
+func (LinkUp) event()       {}
+func (LinkDown) event()     {}
+func (Received) event()     {}
+func (Joined) event()       {}

@@ -158,6 +158,7 @@ func (e *Endpoint) attachLink(s *Stream, opener bool) error {
 	}
 	n := e.nodeLocked(s.peer.ID)
 	if len(n.links) >= maxLinks {
+		e.reportLimitLocked(wire.LimitReached{Limit: wire.LimitConnections, Max: maxLinks})
 		e.pruneLocked(n)
 		return fmt.Errorf("%w: too many links to one node (limit %d)", ErrRefused, maxLinks)
 	}
@@ -395,6 +396,7 @@ func (e *Endpoint) Send(dst wire.NodeID, m wire.Message) error {
 		return fmt.Errorf("send to %s: %w", dst.Short(), err)
 	}
 	if n.queued+len(frame) > maxQueue {
+		e.reportLimitLocked(wire.LimitReached{Limit: wire.LimitLinkQueue, Max: maxQueue})
 		n.queue, n.queued = nil, 0
 		if n.epoch != nil {
 			n.epoch.failure = ErrOverflow

@@ -11,6 +11,7 @@ import (
 	"net"
 	"slices"
 	"sync"
+	"syscall"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/backoff"
@@ -39,6 +40,9 @@ func (e *Endpoint) Serve(ctx context.Context, l net.Listener, kind CarrierKind) 
 			case ctx.Err() != nil || e.ctx.Err() != nil:
 				return nil
 			case isTemporary(err):
+				if errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE) {
+					e.reportLimit(wire.LimitReached{Limit: wire.LimitOpenFiles})
+				}
 				if !backoff.Sleep(ctx, 50*time.Millisecond) {
 					return nil
 				}

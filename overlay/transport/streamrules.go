@@ -81,14 +81,7 @@ var streamRules = map[wire.StreamKind]streamRule{
 		requestTimeout: 10 * time.Second,
 		replyTimeout:   10 * time.Second,
 	},
-	// The caller must be the launcher of the job that it names. This also holds for StreamTail.
-	wire.StreamRunningTasks: {
-		callers:        launchers,
-		maxRequest:     64,
-		maxReply:       24 * wire.MaxSlots,
-		requestTimeout: 10 * time.Second,
-		replyTimeout:   3 * wire.RunningTasksRefresh,
-	},
+	// The caller must be the launcher of the job that it names.
 	wire.StreamTail: {
 		callers:        launchers,
 		maxRequest:     128,
@@ -102,13 +95,6 @@ var streamRules = map[wire.StreamKind]streamRule{
 		maxRequest:     8 << 10,
 		requestTimeout: 10 * time.Second,
 		replyTimeout:   10 * time.Minute, // the launcher may have to download packages or read large files
-	},
-	wire.StreamWarning: {
-		callers:        hubs,
-		maxRequest:     2 * wire.MaxReason,
-		maxReply:       16,
-		requestTimeout: 10 * time.Second,
-		replyTimeout:   10 * time.Second,
 	},
 	// The caller must be a pilot of the hub's site.
 	wire.StreamHandover: {

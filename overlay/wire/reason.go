@@ -217,14 +217,6 @@ const (
 	ReasonIsolating     ReasonCode = "isolating"      // two pilots died while they ran the same tasks, which now run separately; Reason.Number counts the tasks
 )
 
-// Limits that a hub has reached; see [StreamWarning]. Reason.Total holds the limit, which is in bytes unless noted.
-const (
-	ReasonHubRefusesResults     ReasonCode = "hub-refuses-results"     // the results of a leaving pilot do not fit into the quota
-	ReasonHubRefusesCheckpoints ReasonCode = "hub-refuses-checkpoints" // a checkpoint does not fit into the quota
-	ReasonHubEvictedInputs      ReasonCode = "hub-evicted-inputs"      // cached inputs were removed to make room for results or checkpoints
-	ReasonHubRefusesWorkers     ReasonCode = "hub-refuses-workers"     // the hub holds the results of Reason.Total workers
-)
-
 // Reasons why a sweep starts no more tasks.
 const (
 	ReasonAllHostsFailed ReasonCode = "all-hosts-failed" // the first tasks and a sample of the others failed on every host

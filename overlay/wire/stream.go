@@ -38,12 +38,9 @@ const (
 	StreamInventory StreamKind = 20 // the list of packages that a pilot has installed for a job, to the launcher
 	StreamPlatform  StreamKind = 21 // asks a pilot for the platform tag of its host; see [PackagesWanted].Platform
 
-	StreamRunningTasks StreamKind = 25 // asks a pilot to report the running tasks of a sweep until the stream is closed; see [RunningTasks]
-	StreamTail         StreamKind = 26 // asks a pilot for the end of a running task's output; see [TailWanted]
+	StreamTail StreamKind = 26 // asks a pilot for the end of a running task's output; see [TailWanted]
 
 	StreamTraffic StreamKind = 27 // asks a hub for the traffic of its links; see [HubTraffic]
-
-	StreamWarning StreamKind = 47 // a [Reason] that the user should know about, from a hub to the launcher
 
 	StreamRoster  StreamKind = 30 // the locations of a job's workers, from the node that manages the job, or a relay, to a pilot
 	StreamNetwork StreamKind = 31 // a connection, or datagrams, between workers in a job's own network

@@ -5,14 +5,26 @@ import "time"
 // MaxTail is the maximum number of output bytes in a [Tail].
 const MaxTail = 64 << 10
 
-// The timing of a [StreamRunningTasks]. The request is a [JobID], and the replies are [RunningTasks].
+// Kinds of the messages about running tasks.
 const (
-	RunningTasksInterval = 500 * time.Millisecond // minimum time between two replies
-	RunningTasksRefresh  = 5 * time.Second        // time after which the pilot repeats a list that has not changed
+	KindRunningTasksWanted Kind = 0xa1
+	KindRunningTasks       Kind = 0xa2
 )
+
+// RunningTasksWanted asks a pilot for its [RunningTasks]. Only the launcher of the sweep gets an answer.
+type RunningTasksWanted struct {
+	Job JobID `cbor:"1,keyasint"`
+}
+
+// Kind implements [Message].
+func (*RunningTasksWanted) Kind() Kind { return KindRunningTasksWanted }
+
+// Validate implements [Message].
+func (*RunningTasksWanted) Validate() error { return nil }
 
 // RunningTasks lists the tasks of a sweep whose programs are running on a pilot.
 type RunningTasks struct {
+	Job   JobID         `cbor:"2,keyasint"`
 	Tasks []RunningTask `cbor:"1,keyasint,omitempty"`
 }
 
@@ -24,7 +36,10 @@ type RunningTask struct {
 	Elapsed time.Duration // time since the program started; the clocks of two hosts may differ
 }
 
-// Validate reports the first field that is out of its limits.
+// Kind implements [Message].
+func (*RunningTasks) Kind() Kind { return KindRunningTasks }
+
+// Validate implements [Message].
 func (m *RunningTasks) Validate() error {
 	if len(m.Tasks) > MaxSlots {
 		return invalidf("too many running tasks: %d", len(m.Tasks))

@@ -37,6 +37,12 @@ type Receiver interface {
 	Event(e core.Event)
 }
 
+// TasksListed is the event that a node has sent a list of running tasks, whether or not it was asked for one.
+type TasksListed struct {
+	From wire.NodeID
+	*wire.RunningTasks
+}
+
 // A RetainError reports why some of a worker's results cannot be transferred to the launcher, and are
 // retained at their site instead.
 type RetainError struct{ Reason string }
@@ -46,8 +52,13 @@ func (e *RetainError) Error() string { return e.Reason }
 // An Agent runs one node. It connects the node's state machine, a [core.Node], to real time, network links
 // and processes. Its methods may be called from any goroutine.
 type Agent struct {
+	// ListTasks returns the running tasks of a sweep, for its launcher. It is called on the agent's loop. It must
+	// be set before Run, and may be nil if the node runs no tasks.
+	ListTasks func(wire.JobID) []wire.RunningTask
+
 	log      *slog.Logger
-	receiver Receiver // nil if the node never manages a job
+	now      func() time.Duration // the core's clock
+	receiver Receiver             // nil if the node never manages a job
 	handlers []func(context.Context, core.Effects)
 	library  staging.Library
 	swarms   *swarm.Node
@@ -55,13 +66,15 @@ type Agent struct {
 	ctx      context.Context // ends when the agent's loop has stopped; see [Agent.Context]
 	stopped  context.CancelFunc
 
-	ep          *transport.Endpoint
-	node        *core.Node // used only by the loop
-	calls       chan func(now time.Duration, n *core.Node)
-	leaveReason wire.Reason               // why the node left; read only after the loop has ended
-	paths       map[wire.NodeID]wire.Path // current path of each link; used only by the loop
-	followAt    time.Duration
-	early       []transport.Event // events received before Run
+	ep            *transport.Endpoint
+	node          *core.Node // used only by the loop
+	calls         chan func(now time.Duration, n *core.Node)
+	leaveReason   wire.Reason               // why the node left; read only after the loop has ended
+	paths         map[wire.NodeID]wire.Path // current path of each link; used only by the loop
+	followAt      time.Duration
+	limits        *limitReports
+	reachedLimits chan wire.LimitReached // see [Agent.ReportLimit]
+	early         []transport.Event      // events received before Run
 
 	tasks            sync.WaitGroup // goroutines that carry out the actions that the core requests
 	sent             messageCounts  // messages that the core has sent; used only by the loop
@@ -76,12 +89,15 @@ func New(receiver Receiver, log *slog.Logger) *Agent {
 	ctx, stopped := context.WithCancel(context.Background())
 	return &Agent{
 		log:      log,
+		now:      clock.Now,
 		receiver: receiver,
 		swarms:   swarm.New(),
 		calls:    make(chan func(time.Duration, *core.Node), 64),
 		ctx:      ctx,
 		stopped:  stopped,
 		paths:    make(map[wire.NodeID]wire.Path),
+
+		reachedLimits: make(chan wire.LimitReached, 64),
 	}
 }
 
@@ -134,12 +150,13 @@ func (a *Agent) Run(ctx context.Context, ep *transport.Endpoint, cfg core.Config
 	defer cancel()
 
 	a.ep, a.rosters.Host = ep, cfg.Name
-	a.node = core.New(cfg, clock.Now())
+	a.node = core.New(cfg, a.now())
+	a.limits = newLimitReports(a, wire.Peer{ID: cfg.ID, Role: cfg.Role, Site: cfg.Site, Name: cfg.Name})
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	defer func() { a.log.Debug("messages sent", "counts", a.sent.String()) }()
 	for _, e := range a.early {
-		a.event(clock.Now(), e)
+		a.event(a.now(), e)
 	}
 	a.early = nil
 	events := ep.Events()
@@ -149,19 +166,21 @@ func (a *Agent) Run(ctx context.Context, ep *transport.Endpoint, cfg core.Config
 			if !ok {
 				return transport.ErrClosed
 			}
-			a.event(clock.Now(), e)
+			a.event(a.now(), e)
 		case call := <-a.calls:
-			call(clock.Now(), a.node)
+			call(a.now(), a.node)
+		case reached := <-a.reachedLimits:
+			a.limits.reached(a.now(), reached)
 		case <-timer.C:
-			a.node.Tick(clock.Now())
+			a.node.Tick(a.now())
 		case <-ctx.Done():
 			return ctx.Err()
 		}
-		a.followPaths(clock.Now())
+		a.followPaths(a.now())
 		if a.apply(ctx, a.node.Ready()) {
 			return nil
 		}
-		timer.Reset(min(max(a.node.Next()-clock.Now(), 0), maxSleep))
+		timer.Reset(min(max(a.node.Next()-a.now(), 0), maxSleep))
 	}
 }
 
@@ -205,6 +224,9 @@ func (a *Agent) event(now time.Duration, e transport.Event) {
 	switch e := e.(type) {
 	case transport.LinkUp:
 		a.linkUp(now, e.Peer)
+		a.limits.sendTo(e.Peer.ID, e.Peer.Role)
+	case transport.LimitReached:
+		a.limits.reached(now, wire.LimitReached(e))
 	case transport.LinkDown:
 		a.log.Info("link down", "peer", e.ID.Short(), "error", e.Err)
 		delete(a.paths, e.ID)
@@ -214,10 +236,37 @@ func (a *Agent) event(now time.Duration, e transport.Event) {
 			a.node.LinkDown(now, e.ID)
 		}
 	case transport.Received:
-		if _, ok := e.Message.(*wire.Welcome); ok {
-			a.reportRTT(e.From)
+		a.receive(now, e.From, e.Message)
+	}
+}
+
+// receive handles the messages that need no decision, and passes the others to the core.
+func (a *Agent) receive(now time.Duration, from wire.NodeID, m wire.Message) {
+	switch m := m.(type) {
+	case *wire.LimitReached:
+		a.limits.received(now, a.node.Describe(from), *m)
+	case *wire.RunningTasksWanted:
+		if a.ListTasks != nil && a.node.IsLauncherOf(m.Job, from) {
+			a.Send(from, &wire.RunningTasks{Job: m.Job, Tasks: a.ListTasks(m.Job)})
 		}
-		a.node.Receive(now, e.From, e.Message)
+	case *wire.RunningTasks:
+		if a.receiver != nil {
+			a.receiver.Event(TasksListed{from, m})
+		}
+	case *wire.Welcome:
+		a.reportRTT(from)
+		a.node.Receive(now, from, m)
+	default:
+		a.node.Receive(now, from, m)
+	}
+}
+
+// Send queues a message for a node. The message is lost if there is no route or the link fails. Send must be called on
+// the agent's loop.
+func (a *Agent) Send(to wire.NodeID, m wire.Message) {
+	a.sent.count(m)
+	if err := a.ep.Send(to, m); err != nil {
+		a.log.Debug("message not sent", "to", to.Short(), "kind", m.Kind(), "error", err)
 	}
 }
 
@@ -278,10 +327,7 @@ func (a *Agent) apply(ctx context.Context, fx core.Effects) (leave bool) {
 	}
 	a.rosters.Apply(ctx, a.ep, &fx)
 	for _, s := range fx.Sends {
-		a.sent.count(s.Msg)
-		if err := a.ep.Send(s.To, s.Msg); err != nil {
-			a.log.Debug("message not sent", "to", s.To.Short(), "kind", s.Msg.Kind(), "error", err)
-		}
+		a.Send(s.To, s.Msg)
 	}
 	if len(fx.Expulsions) > 0 {
 		a.ep.Expel(fx.Expulsions)
@@ -296,8 +342,11 @@ func (a *Agent) apply(ctx context.Context, fx core.Effects) (leave bool) {
 		a.tasks.Go(func() { a.collect(ctx, c) })
 	}
 	for _, e := range fx.Events {
-		if m, ok := e.(core.Misbehaved); ok {
-			a.logViolation(m)
+		switch e := e.(type) {
+		case core.Misbehaved:
+			a.logViolation(e)
+		case wire.LimitReached:
+			a.limits.reached(a.now(), e)
 		}
 		if a.receiver != nil {
 			a.receiver.Event(e)

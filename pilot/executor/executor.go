@@ -194,6 +194,7 @@ func New(cfg Config) (*Executor, error) {
 			cfg.Agent.Do(func(now time.Duration, n *core.Node) { n.TasksEnded(now, job, b) })
 		},
 	}
+	cfg.Agent.ListTasks = x.listTasks
 	if x.watchdog != nil {
 		x.diskFree = x.watchdog.diskFree
 	}
@@ -215,8 +216,7 @@ func (x *Executor) Handlers() map[wire.StreamKind]transport.Handler {
 		wire.StreamRetain:   x.Agent.RetainHandler(x.park),
 		wire.StreamPlatform: transport.Handle(servePlatform),
 
-		wire.StreamRunningTasks: transport.HandleStream(x.serveRunningTasks),
-		wire.StreamTail:         transport.Handle(x.serveTail),
+		wire.StreamTail: transport.Handle(x.serveTail),
 	}
 }
 

@@ -5,7 +5,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/zorilla-grid/zorilla/gat/backoff"
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
@@ -13,9 +12,8 @@ import (
 
 // runningTasks tracks the tasks of a sweep whose programs are running. It is safe for concurrent use.
 type runningTasks struct {
-	mu      sync.Mutex
-	slots   map[*taskOutputs]runningTask // by the outputs of the task's slot
-	changes uint64                       // number of starts and ends
+	mu    sync.Mutex
+	slots map[*taskOutputs]runningTask // by the outputs of the task's slot
 }
 
 type runningTask struct {
@@ -31,7 +29,6 @@ func (r *runningTasks) add(outputs *taskOutputs, k task) {
 		r.slots = make(map[*taskOutputs]runningTask)
 	}
 	r.slots[outputs] = runningTask{k.index, k.attempt, time.Now()}
-	r.changes++
 }
 
 // remove records that a task has ended. It must be called before outputs is reset for the next task.
@@ -39,18 +36,10 @@ func (r *runningTasks) remove(outputs *taskOutputs) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	delete(r.slots, outputs)
-	r.changes++
-}
-
-// version returns a number that changes whenever a task starts or ends.
-func (r *runningTasks) version() uint64 {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return r.changes
 }
 
 // list returns the running tasks in no particular order.
-func (r *runningTasks) list() *wire.RunningTasks {
+func (r *runningTasks) list() []wire.RunningTask {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	now := time.Now()
@@ -58,7 +47,7 @@ func (r *runningTasks) list() *wire.RunningTasks {
 	for _, t := range r.slots {
 		list = append(list, wire.RunningTask{Index: t.index, Attempt: t.attempt, Elapsed: min(now.Sub(t.started), wire.MaxTime)})
 	}
-	return &wire.RunningTasks{Tasks: list}
+	return list
 }
 
 // find returns the outputs of an attempt of a task, or nil if it is not running.
@@ -104,28 +93,12 @@ func (x *Executor) tasksFor(ctx context.Context, job wire.JobID, node wire.NodeI
 	return s
 }
 
-// serveRunningTasks sends the list of a sweep's running tasks, and sends it again when it has changed. It
-// returns when the launcher has closed the stream or the sweep has ended.
-func (x *Executor) serveRunningTasks(ctx context.Context, stream *transport.Stream, job *wire.JobID) {
-	defer stream.Reset()
-	s := x.tasksFor(ctx, *job, stream.Peer().ID)
-	if s == nil {
-		return
+// listTasks returns the running tasks of a sweep. It runs on the agent's loop.
+func (x *Executor) listTasks(job wire.JobID) []wire.RunningTask {
+	if s := x.tasks[job]; s != nil {
+		return s.running.list()
 	}
-	for s.ctx.Err() == nil {
-		version := s.running.version()
-		if !transport.Reply(stream, s.running.list()) {
-			return
-		}
-		for range wire.RunningTasksRefresh / wire.RunningTasksInterval {
-			if !backoff.Sleep(ctx, wire.RunningTasksInterval) {
-				return
-			}
-			if s.running.version() != version {
-				break
-			}
-		}
-	}
+	return nil
 }
 
 // serveTail answers a request for the end of a task's output.

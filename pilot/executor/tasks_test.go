@@ -350,7 +350,7 @@ func TestTailOfRunningTask(t *testing.T) {
 	await(wire.TailWanted{Attempt: 1, Stderr: true}, wire.Tail{Running: true, Size: 5, Data: []byte("oops\n")})
 	await(wire.TailWanted{Attempt: 2}, wire.Tail{})
 	await(wire.TailWanted{Index: 1, Attempt: 1}, wire.Tail{})
-	if list := running.list().Tasks; len(list) != 1 || list[0].Index != 0 || list[0].Elapsed <= 0 {
+	if list := running.list(); len(list) != 1 || list[0].Index != 0 || list[0].Elapsed <= 0 {
 		t.Errorf("running tasks: %+v, want only the first", list)
 	}
 
@@ -370,7 +370,7 @@ func TestTailOfRunningTask(t *testing.T) {
 		t.Fatal(err)
 	}
 	s.awaitEnds(2)
-	if list := running.list().Tasks; len(list) > 0 {
+	if list := running.list(); len(list) > 0 {
 		t.Errorf("tasks that have ended are listed as running: %+v", list)
 	}
 }

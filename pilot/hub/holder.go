@@ -133,7 +133,7 @@ func (k *holder) checkWorkers() error {
 	if k.workers < maxHeldWorkers {
 		return nil
 	}
-	k.storage.warn(wire.Reason{Code: wire.ReasonHubRefusesWorkers, Total: maxHeldWorkers})
+	k.storage.warn(wire.LimitReached{Limit: wire.LimitHeldWorkers, Max: maxHeldWorkers})
 	return fmt.Errorf("the hub already stores the results of %d workers, which is its limit", maxHeldWorkers)
 }
 

@@ -58,7 +58,6 @@ type Hub struct {
 	program   *ProgramServer
 	tokens    *tokens
 	grower    *grower
-	warnings  *warnings
 	storage   *storage
 	holder    *holder
 	caches    *caches
@@ -68,12 +67,11 @@ type Hub struct {
 // New returns a hub. Its background work continues until Close is called or ctx ends.
 func New(ctx context.Context, cfg Config) *Hub {
 	ctx, stop := context.WithCancel(ctx)
-	warnings := newWarnings(ctx, cfg.Agent, cfg.Log)
 	storage := &storage{
 		path:    cfg.Dir.Own,
 		free:    func() (int64, error) { return disk.Free(cfg.Dir.Path) },
 		library: cfg.Agent.Library(),
-		warn:    warnings.add,
+		warn:    cfg.Agent.ReportLimit,
 		log:     cfg.Log,
 	}
 	cfg.Checkpoints.Quota = storage.newLease(contentCheckpoints)
@@ -86,7 +84,6 @@ func New(ctx context.Context, cfg Config) *Hub {
 		program:   NewProgramServer(cfg.Boot.Program, openFile(cfg.Program), cfg.SendFile),
 		tokens:    &tokens{site: cfg.Boot.Site, log: cfg.Log},
 		grower:    newGrower(ctx, cfg, caches),
-		warnings:  warnings,
 		storage:   storage,
 		holder:    newHolder(ctx, cfg, storage),
 		caches:    caches,
@@ -156,7 +153,6 @@ func (h *Hub) Close() error {
 	}
 	h.holder.close()
 	h.storage.close()
-	h.warnings.close()
 	h.exports.close()
 	return nil
 }

@@ -25,7 +25,7 @@ type storage struct {
 	path    func(name string) string // returns a path for a new directory
 	free    func() (int64, error)    // returns the free space of the disk, in bytes
 	library *staging.Library
-	warn    func(wire.Reason) // sends a warning to the user; must not block
+	warn    func(wire.LimitReached) // sends a warning to the user; must not block
 	log     *slog.Logger
 
 	mu       sync.Mutex
@@ -94,9 +94,9 @@ func (st *storage) makeRoom(c content, n, free int64) error {
 		// A cache reports its own failure, as the reason why the site cannot continue without the launcher.
 		switch c {
 		case contentResults:
-			st.warn(wire.Reason{Code: wire.ReasonHubRefusesResults, Total: quota})
+			st.warn(wire.LimitReached{Limit: wire.LimitHeldResults, Max: quota})
 		case contentCheckpoints:
-			st.warn(wire.Reason{Code: wire.ReasonHubRefusesCheckpoints, Total: quota})
+			st.warn(wire.LimitReached{Limit: wire.LimitHeldCheckpoints, Max: quota})
 		}
 		return fmt.Errorf("%w for %s on the hub, which uses at most %s, half of its free disk space",
 			disk.ErrFull, bytesize.Format(n), bytesize.Format(quota))
@@ -112,7 +112,7 @@ func (st *storage) makeRoom(c content, n, free int64) error {
 			}
 			st.remove(l, errEvicted)
 			if victim == contentInputs {
-				st.warn(wire.Reason{Code: wire.ReasonHubEvictedInputs, Total: quota})
+				st.warn(wire.LimitReached{Limit: wire.LimitCachedInputs, Max: quota})
 			}
 		}
 	}

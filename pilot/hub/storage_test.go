@@ -23,7 +23,7 @@ type testStorage struct {
 	*storage
 	t         *testing.T
 	freeBytes int64
-	warnings  []wire.ReasonCode
+	warnings  []wire.Limit
 }
 
 func newTestStorage(t *testing.T, quota int64) *testStorage {
@@ -33,7 +33,7 @@ func newTestStorage(t *testing.T, quota int64) *testStorage {
 		path:    func(name string) string { return filepath.Join(dir, name) },
 		free:    func() (int64, error) { return st.freeBytes, nil },
 		library: new(staging.Library),
-		warn:    func(r wire.Reason) { st.warnings = append(st.warnings, r.Code) },
+		warn:    func(r wire.LimitReached) { st.warnings = append(st.warnings, r.Limit) },
 		log:     slog.New(slog.DiscardHandler),
 	}
 	t.Cleanup(func() {
@@ -62,7 +62,7 @@ func (st *testStorage) refuses(c content, n int64) {
 	}
 }
 
-func (st *testStorage) checkWarnings(want ...wire.ReasonCode) {
+func (st *testStorage) checkWarnings(want ...wire.Limit) {
 	st.t.Helper()
 	if !slices.Equal(st.warnings, want) {
 		st.t.Errorf("got the warnings %v, want %v", st.warnings, want)
@@ -93,7 +93,7 @@ func TestStorageEvictsByPriority(t *testing.T) {
 	st.refuses(contentInputs, 11)
 	st.refuses(contentResults, 71)
 	checkEnded(false, false, false, false)
-	st.checkWarnings(wire.ReasonHubRefusesResults)
+	st.checkWarnings(wire.LimitHeldResults)
 
 	st.filled(contentResults, 10)
 	checkEnded(true, false, false, false)
@@ -101,13 +101,13 @@ func TestStorageEvictsByPriority(t *testing.T) {
 
 	st.filled(contentResults, 30)
 	checkEnded(true, false, true, false)
-	st.checkWarnings(wire.ReasonHubEvictedInputs)
+	st.checkWarnings(wire.LimitCachedInputs)
 
 	st.filled(contentCheckpoints, 30)
 	st.refuses(contentCheckpoints, 1)
 	st.refuses(contentResults, 1)
 	checkEnded(true, true, true, false)
-	st.checkWarnings(wire.ReasonHubEvictedInputs, wire.ReasonHubRefusesCheckpoints, wire.ReasonHubRefusesResults)
+	st.checkWarnings(wire.LimitCachedInputs, wire.LimitHeldCheckpoints, wire.LimitHeldResults)
 }
 
 func TestStorageQuotaFollowsFreeSpace(t *testing.T) {

@@ -13,8 +13,8 @@ import (
 )
 
 // Window and frame sizes of the multiplexer, in bytes. A window limits the data that one stream buffers at
-// a receiver that does not read. Together with the transport's Config.MaxStreams, it bounds the memory of
-// an endpoint.
+// a receiver that does not read. Together with the transport's Config.MaxStreams, it bounds the memory that
+// a peer can occupy.
 const (
 	SmallWindow = 1 << 20  // flow-control window for paths with a round-trip time up to 5 ms
 	LocalWindow = 2 << 20  // flow-control window for local connections; the same as that of an SSH channel

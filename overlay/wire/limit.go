@@ -1,0 +1,47 @@
+package wire
+
+// KindLimitReached is the kind of a [LimitReached].
+const KindLimitReached Kind = 0xa0
+
+// A Limit names a bound on a node's resources. Package launcher/format has a sentence for each.
+type Limit uint8
+
+// The limits.
+const (
+	LimitStreams         Limit = iota + 1 // open streams between two nodes
+	LimitResultStreams                    // the same, for files and output
+	LimitProgramStreams                   // the same, for the connections of programs
+	LimitRelayedStreams                   // open streams that come from one hub or launcher, for all nodes behind it
+	LimitLinkQueue                        // bytes of messages that wait for one peer
+	LimitConnections                      // connections, or links, to one peer
+	LimitOpenFiles                        // file descriptors of the process; Max is 0
+	LimitPeers                            // nodes that a hub or launcher knows
+	LimitFollowers                        // pilots for which a pilot relays in place of its hub
+	LimitHeldWorkers                      // workers whose results a hub holds
+	LimitHeldResults                      // bytes that a hub stores; it refused results
+	LimitHeldCheckpoints                  // the same; it refused a checkpoint
+	LimitCachedInputs                     // the same; it removed cached inputs
+	LimitSharedPorts                      // workers' connections to the ports of --share
+
+	// LastLimit is the highest valid Limit.
+	LastLimit = iota
+)
+
+// LimitReached reports that a node has refused or dropped something because of a limit. The node itself sends it to
+// the launchers, so the user learns of it even if the refused caller only retries. A launcher acknowledges the message
+// by sending it back.
+type LimitReached struct {
+	Limit Limit `cbor:"1,keyasint"`
+	Max   int64 `cbor:"2,keyasint,omitempty"`
+}
+
+// Kind implements [Message].
+func (*LimitReached) Kind() Kind { return KindLimitReached }
+
+// Validate implements [Message].
+func (m *LimitReached) Validate() error {
+	if m.Limit == 0 || m.Limit > LastLimit || m.Max < 0 {
+		return invalidf("invalid limit %d with the value %d", m.Limit, m.Max)
+	}
+	return nil
+}
