@@ -1,0 +1,319 @@
+//go:build unix
+
+package agent
+
+import (
+	"context"
+	"crypto/rand"
+	"fmt"
+	"os"
+	"path/filepath"
+	"runtime"
+	"strconv"
+	"sync"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/gat/backoff"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/agent/roster"
+	"github.com/zorilla-grid/zorilla/pilot/core"
+	"github.com/zorilla-grid/zorilla/pilot/core/job"
+	"github.com/zorilla-grid/zorilla/pilot/core/sweep"
+	"github.com/zorilla-grid/zorilla/staging"
+	"github.com/zorilla-grid/zorilla/staging/swarm"
+)
+
+const (
+	inputSize     = 64 << 10
+	tasksPerPilot = 4
+	taskTime      = 500 * time.Millisecond
+	phaseTimeout  = 2 * time.Minute // in virtual time
+)
+
+// TestScale measures a session whose pilots are behind two hubs. They join, run a parallel job with a shared input, run
+// a sweep, and exit. Everything is real except the clock, the network and the workers' processes. The figures are sums
+// over all nodes. For the share of each role, add -cpuprofile FILE and run "go tool pprof -tags FILE".
+func TestScale(t *testing.T) {
+	for _, pilots := range []int{40, 500, 2000, 5000} {
+		t.Run(strconv.Itoa(pilots), func(t *testing.T) {
+			if pilots > 40 && os.Getenv("ZORILLA_LONG") == "" {
+				t.Skip("set ZORILLA_LONG=1")
+			}
+			inWorld(t, func(_ *testing.T, w *world) { newBenchmark(w, pilots).run() })
+		})
+	}
+}
+
+type benchmark struct {
+	*world
+	pilots int
+	dir    string
+
+	// Every worker of the parallel job runs until all do, so that all their streams are open together.
+	allRunning chan struct{}
+
+	// Used only on the launcher's loop.
+	joined, left, running, workersDone, tasksDone, jobsDone int
+}
+
+func newBenchmark(w *world, pilots int) *benchmark {
+	b := &benchmark{world: w, pilots: pilots, dir: w.t.TempDir(), allRunning: make(chan struct{})}
+	w.onLauncher(func(time.Duration, *core.Node) { w.onEvent = b.count })
+	return b
+}
+
+func (b *benchmark) count(e core.Event) {
+	switch e := e.(type) {
+	case core.PeerUp:
+		b.joined++
+	case core.PeersDown:
+		b.left += len(e.IDs)
+	case core.WorkerChanged:
+		switch e.Change {
+		case job.Running:
+			b.running++
+		case job.Done:
+			b.workersDone++
+		case job.Lost, job.Failed:
+			b.t.Errorf("worker %d is %v: %v", e.Key.Rank, e.Change, e.Reason)
+		}
+	case core.TasksDone:
+		b.tasksDone += len(e.Bundle.Ended)
+	case core.JobEnded:
+		b.jobsDone++
+		if e.Outcome != job.OK {
+			b.t.Errorf("a job ended with outcome %s: %v", e.Outcome, e.Reason)
+		}
+	case LimitReached, core.Misbehaved:
+		b.t.Errorf("the launcher got %T %+v", e, e)
+	}
+}
+
+func (b *benchmark) run() {
+	began := cpuTime()
+	sites := []wire.SiteRate{{Site: "east"}, {Site: "west"}}
+	nodes := b.pilots + len(sites)
+	b.launcher.Swarms().SetSites(b.t.Context(), sites, 0, "")
+
+	b.phase("join", func() {
+		hubs := []*testHub{b.startHub(sites[0].Site), b.startHub(sites[1].Site)}
+		for i := range b.pilots {
+			b.startPilot(hubs[i%2], func(p *testNode) { b.addExecutor(p, hubs[i%2].site) })
+			<-time.After(time.Millisecond)
+		}
+		b.await("nodes that have joined", &b.joined, nodes)
+	})
+
+	parallel := wire.JobID{1}
+	b.phase("start of the parallel job", func() {
+		input := b.buildInput()
+		b.launcher.Offer(parallel, input)
+		b.submit(job.Spec{ID: parallel, Want: b.pilots, Program: wire.Program{
+			Argv:    []string{"app"},
+			Root:    input.Root(),
+			Holders: []wire.NodeID{b.launcher.endpoint.ID()},
+			Swarm:   inputSize,
+			Network: wire.NetworkHost,
+		}})
+		b.await("running workers", &b.running, b.pilots)
+	})
+	b.phase("end of the parallel job", func() {
+		close(b.allRunning)
+		b.await("finished workers", &b.workersDone, b.pilots)
+		b.await("finished jobs", &b.jobsDone, 1)
+		b.launcher.Swarms().Withdraw(parallel)
+	})
+
+	b.phase("sweep", func() {
+		tasks := b.pilots * tasksPerPilot
+		b.submit(job.Spec{
+			ID:      wire.JobID{2},
+			Want:    b.pilots,
+			Program: wire.Program{Argv: []string{"app"}, Table: "tasks"},
+			Sweep:   &sweep.Spec{Tasks: tasks},
+		})
+		b.await("finished tasks", &b.tasksDone, tasks)
+		b.await("finished jobs", &b.jobsDone, 2)
+		b.await("nodes that have left", &b.left, 0)
+	})
+
+	b.phase("exit", func() {
+		b.onLauncher(func(now time.Duration, n *core.Node) { n.Retire(now, "", wire.ErrorReason("the benchmark is over")) })
+		b.await("nodes that have left", &b.left, nodes)
+		b.world.running.Wait()
+	})
+	b.t.Logf("%-26s %6.1f s of CPU", "total", (cpuTime() - began).Seconds())
+}
+
+// phase runs f, and logs its cost and the memory that is in use afterwards.
+func (b *benchmark) phase(name string, f func()) {
+	began, cpu := time.Now(), cpuTime()
+	f()
+	cpu = cpuTime() - cpu
+
+	var m runtime.MemStats
+	runtime.GC()
+	runtime.ReadMemStats(&m)
+	b.t.Logf("%-26s %6.1f s of CPU, %5.1f s of virtual time, %5d MiB, %6d goroutines",
+		name, cpu.Seconds(), time.Since(began).Seconds(), (m.HeapAlloc+m.StackInuse)>>20, runtime.NumGoroutine())
+}
+
+func cpuTime() time.Duration {
+	var usage syscall.Rusage
+	_ = syscall.Getrusage(syscall.RUSAGE_SELF, &usage) // fails only for invalid arguments
+	return time.Duration(usage.Utime.Nano() + usage.Stime.Nano())
+}
+
+// await waits until a counter of the launcher's loop has a value.
+func (b *benchmark) await(what string, counter *int, want int) {
+	b.t.Helper()
+	for began := time.Now(); ; <-time.After(50 * time.Millisecond) {
+		var got int
+		b.onLauncher(func(time.Duration, *core.Node) { got = *counter })
+		if got == want {
+			return
+		}
+		if got > want || b.t.Failed() || time.Since(began) > phaseTimeout {
+			b.t.Fatalf("%s after %v: %d, want %d", what, time.Since(began), got, want)
+		}
+	}
+}
+
+func (b *benchmark) submit(spec job.Spec) {
+	b.onLauncher(func(now time.Duration, n *core.Node) {
+		if err := n.Submit(now, spec); err != nil {
+			b.t.Error(err)
+		}
+	})
+}
+
+func (b *benchmark) buildInput() *staging.Set {
+	path, data := filepath.Join(b.dir, "input"), make([]byte, inputSize)
+	rand.Read(data)
+	if err := os.WriteFile(path, data, 0o600); err != nil {
+		b.t.Fatal(err)
+	}
+	return must(staging.Build(b.t.Context(), []staging.Input{{Src: path}}, staging.BuildOptions{})).Set
+}
+
+// A fakeExecutor downloads inputs and waits for the roster as the real one does, but starts no processes.
+type fakeExecutor struct {
+	*testNode
+	b    *benchmark
+	site string
+
+	leaveSwarm context.CancelFunc
+	bundles    uint64
+	busyUntil  time.Time // when the queued tasks will have ended
+}
+
+func (b *benchmark) addExecutor(p *testNode, site string) {
+	x := &fakeExecutor{testNode: p, b: b, site: site, leaveSwarm: func() {}}
+	p.Handle(x.apply)
+}
+
+func (x *fakeExecutor) apply(ctx context.Context, fx core.Effects) {
+	for _, f := range fx.Fetches {
+		ctx, cancel := context.WithCancel(ctx)
+		x.leaveSwarm = cancel
+		x.Go(func() { x.fetch(ctx, f) })
+	}
+	for _, s := range fx.Starts {
+		x.Go(func() { x.runWorker(ctx, s) })
+	}
+	for _, batch := range fx.TaskBatches {
+		if !batch.Batch.Recall { // the tasks count as started
+			x.queueTasks(ctx, batch)
+		}
+	}
+	for _, k := range fx.Kills {
+		x.Go(func() { x.exited(k.Key, wire.Exit{Reason: wire.ExitKilled, Signal: 9, Why: k.Reason}) })
+	}
+	if len(fx.DroppedJobs) > 0 {
+		x.leaveSwarm()
+	}
+}
+
+func (x *fakeExecutor) fetch(ctx context.Context, f core.Fetch) {
+	store := must(staging.OpenStore(filepath.Join(x.b.dir, x.host.Addr().String()), 1<<30))
+	defer store.Close()
+	var serving sync.WaitGroup
+	defer serving.Wait()
+
+	member := x.JoinSwarm(ctx, swarm.Config{Job: f.Job, Root: f.Root, Store: store, Origin: f.From[0], Site: x.site, Go: serving.Go})
+	request := staging.Request{
+		Job:     f.Job,
+		Set:     staging.Name{Root: f.Root, Times: f.Times},
+		Holders: f.From,
+		Open: func(ctx context.Context, holder wire.NodeID) (staging.Stream, error) {
+			return x.OpenStream(ctx, holder, wire.StreamFetch)
+		},
+	}
+	failure := ""
+	if err := store.FetchWith(ctx, request, staging.FetchOptions{Swarm: member, Large: f.Swarm, Size: f.Size}); err != nil {
+		failure = err.Error()
+	}
+	x.Do(func(now time.Duration, n *core.Node) { n.Fetched(now, f.Job, f.Root, failure) })
+	<-ctx.Done()
+}
+
+func (x *fakeExecutor) runWorker(ctx context.Context, s core.Start) {
+	started := func(now time.Duration, n *core.Node) { n.Started(now, s.Key, 1, wire.Sandbox{}) }
+	if s.Program.Table != "" {
+		x.Do(started)
+		return // the worker of a sweep runs until it is killed
+	}
+
+	if _, err := x.Rosters().Job(s.Key.Job).Wait(ctx, (*roster.Table).Complete); err != nil {
+		return
+	}
+	x.Do(started)
+	select {
+	case <-x.b.allRunning:
+	case <-ctx.Done():
+		return
+	}
+
+	exit := wire.Exit{Reason: wire.ExitProgram}
+	if err := x.print(ctx, s); err != nil {
+		exit = wire.Exit{Reason: wire.ExitStartFailed, Why: wire.ReasonOf(err)}
+	}
+	x.exited(s.Key, exit)
+}
+
+// print sends a line of output to the launcher.
+func (x *fakeExecutor) print(ctx context.Context, s core.Start) error {
+	stream, err := x.OpenStream(ctx, s.Primary, wire.StreamOutput)
+	if err != nil {
+		return err
+	}
+	defer stream.Close()
+	_, err = fmt.Fprintln(stream, "worker", s.Key.Rank)
+	return err
+}
+
+func (x *fakeExecutor) exited(key wire.Key, exit wire.Exit) {
+	x.Do(func(now time.Duration, n *core.Node) { n.Exited(now, key, wire.Result{Exit: exit}) })
+}
+
+// queueTasks reports a batch of tasks as one bundle, after the time that they take.
+func (x *fakeExecutor) queueTasks(ctx context.Context, batch core.TaskBatch) {
+	var ended []wire.TaskEnd
+	for _, r := range batch.Batch.Ranges {
+		for i := range r.Count {
+			ended = append(ended, wire.TaskEnd{Index: r.First + i, Attempt: batch.Batch.Attempt, Exit: wire.Exit{Reason: wire.ExitProgram}, Took: taskTime})
+		}
+	}
+	wait := max(0, time.Until(x.busyUntil)) + time.Duration(len(ended))*taskTime
+	x.busyUntil = time.Now().Add(wait)
+	x.bundles++
+	bundle := wire.Bundle{Seq: x.bundles, Ended: ended}
+
+	x.Go(func() {
+		if backoff.Sleep(ctx, wait) {
+			x.Do(func(now time.Duration, n *core.Node) { n.TasksEnded(now, batch.Job, bundle) })
+		}
+	})
+}
