@@ -17,7 +17,7 @@ import (
 
 // protocolDigests has the digest of the messages for each value of [wire.Protocol].
 var protocolDigests = map[int]string{
-	1: "a8c18ece44e918e55cb6a4f21348943f",
+	1: "59ed3572719bab944beeb50c244fe7fe",
 }
 
 // messagePackages lists the packages that declare messages between nodes.
