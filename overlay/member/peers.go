@@ -49,7 +49,12 @@ func (ps *peers) markLost(now time.Duration, l *Link) {
 // loseBehind marks the peers that a relay has reported as unreachable.
 func (ps *peers) loseBehind(now time.Duration, relay wire.NodeID) {
 	for _, p := range ps.known {
-		if p.via == relay {
+		if p.via != relay {
+			continue
+		}
+		if l := ps.Link(p.ID); p.Role != wire.RolePilot && l != nil && !l.Routed {
+			p.via = wire.NodeID{} // a neighbouring hub does not depend on the hub that reported it
+		} else {
 			ps.lose(now, p)
 		}
 	}

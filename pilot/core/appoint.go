@@ -80,7 +80,7 @@ func (a *appointer) reached(p wire.Peer) bool {
 // down forgets the hubs that are known to be dead. A hub that is only unreachable may be managing the job.
 func (a *appointer) down(e PeersDown) {
 	for _, p := range e.Peers {
-		if a.hubs[p.Site] == p.ID && e.Reason.Code != wire.ReasonUnreachable {
+		if a.hubs[p.Site] == p.ID && !job.IsTimeout(e.Reason) {
 			delete(a.hubs, p.Site)
 		}
 	}

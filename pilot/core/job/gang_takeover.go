@@ -165,8 +165,7 @@ func (t *takeover) postponeLoss(now time.Duration, r *rank, exit wire.Exit) bool
 	}
 
 	// The scheduler may report the end of a pilot before the launcher has reached the pilot's hub again.
-	timedOut := exit.Why.Code == wire.ReasonPilotSilent || exit.Why.Code == wire.ReasonUnreachable
-	if !timedOut && t.until == 0 && !t.p.IsManager() && t.p.view.Silent(r.site) {
+	if !IsTimeout(exit.Why) && t.until == 0 && !t.p.IsManager() && t.p.view.Silent(r.site) {
 		t.resume(now)
 	}
 	if !t.inRollCall() {
@@ -176,6 +175,12 @@ func (t *takeover) postponeLoss(now time.Duration, r *rank, exit wire.Exit) bool
 		r.state, r.result, r.postponed = min(r.state, rankRunning), nil, &exit
 	}
 	return true
+}
+
+// IsTimeout reports whether a launcher has given up a node for the reason why only because it could not reach the
+// node. Such a node may be alive.
+func IsTimeout(why wire.Reason) bool {
+	return why.Code == wire.ReasonPilotSilent || why.Code == wire.ReasonUnreachable || why.Code == wire.ReasonOrphaned
 }
 
 // postponeFailure reports whether the job must not fail for lack of pilots yet, because it may have run without
