@@ -48,6 +48,16 @@ func (s *Site) Submit(ctx context.Context, spec JobSpec) ([]JobID, error) {
 // Status queries the site and returns the status of the given jobs, in the same order. States never move
 // backwards (see [Site.Watch]).
 func (s *Site) Status(ctx context.Context, ids ...JobID) ([]JobStatus, error) {
+	return s.status(ctx, ids, true)
+}
+
+// Listed is like [Site.Status], but reports a job that the site does not list as [Unknown], and not with its
+// last known status.
+func (s *Site) Listed(ctx context.Context, ids ...JobID) ([]JobStatus, error) {
+	return s.status(ctx, ids, false)
+}
+
+func (s *Site) status(ctx context.Context, ids []JobID, useLastKnown bool) ([]JobStatus, error) {
 	if err := s.check(OpStatus, ids); err != nil {
 		return nil, err
 	}
@@ -64,6 +74,9 @@ func (s *Site) Status(ctx context.Context, ids ...JobID) ([]JobStatus, error) {
 	s.mergeLocked(answers)
 	for i, id := range ids {
 		all[i] = s.poll.record(id).status
+		if _, listed := answers[id]; !listed && !useLastKnown {
+			all[i] = JobStatus{ID: id, Exit: -1}
+		}
 	}
 	return all, nil
 }

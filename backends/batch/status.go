@@ -60,7 +60,8 @@ func (l *login) justSubmitted(ids []gat.JobID) bool {
 	l.lastStatusAt = now
 	return !slices.ContainsFunc(ids, func(id gat.JobID) bool {
 		m := l.memo(id)
-		return m.cancelled || now.Sub(m.submitted) >= l.startDelay()
+		age := max(now.Sub(m.submitted), now.Round(0).Sub(m.submitted)) // only the wall clock runs while this machine sleeps
+		return m.cancelled || age >= l.startDelay()
 	})
 }
 

@@ -104,7 +104,7 @@ func gc(c *cli.Context, stdout, stderr *os.File) error {
 	if state, err := openState(); err == nil { // if the state directory cannot be opened, cleanup.Run reports the error
 		all, _ := state.Runs()
 		for _, run := range all {
-			if len(opts.Runs) == 0 && !record.Resumable(run) || slices.Contains(opts.Runs, run.Header.Run) {
+			if len(opts.Runs) == 0 && !record.Continues(run) || slices.Contains(opts.Runs, run.Header.Run) {
 				runMissedOnEnd(ctx, run, stderr)
 			}
 		}
@@ -275,7 +275,7 @@ func decideOnResults(c *cli.Context, asker *terminal.Asker) func(context.Context
 // could still download, unless the user agrees to discard them.
 func confirmDiscardOfSweeps(ctx context.Context, c *cli.Context, asker *terminal.Asker, run record.RunInfo) error {
 	sweeps := record.WaitingSweeps(run)
-	if len(sweeps) == 0 || c.Bool("yes") {
+	if len(sweeps) == 0 || !record.Continues(run) || c.Bool("yes") {
 		return nil
 	}
 	risk := fmt.Sprintf("the sites of run %s may have the only copy of results, which zorilla attach %s can download", run.Header.Run, sweeps[0])

@@ -41,6 +41,7 @@ func (d *queueDriver) drain(ctx context.Context) error {
 	if !deployed && d.earlier == nil {
 		return nil
 	}
+	hubHours := d.countLastHours(ctx)
 	cancelled := make(chan error, 1)
 	go func() {
 		var err error
@@ -61,8 +62,12 @@ func (d *queueDriver) drain(ctx context.Context) error {
 	case <-leaving.Done():
 	}
 	var hours float64
-	d.call(func(l *queueLoop) { hours = l.coreHours(time.Now()) })
-	d.status.change(func(c *record.SiteChanged) { c.Queued, c.Held, c.CoreHours = 0, 0, hours })
+	var estimated bool
+	d.call(func(l *queueLoop) {
+		l.estimateSleep()
+		hours, estimated = max(l.coreHours(time.Now()), hubHours), l.queue.Estimated() || d.earlier != nil
+	})
+	d.status.change(func(c *record.SiteChanged) { c.Queued, c.Held, c.CoreHours, c.Estimated = 0, 0, hours, estimated })
 	if err := <-cancelled; err != nil {
 		return err
 	}

@@ -115,6 +115,9 @@ func (l *queueLoop) updateOrder(now time.Time) (again time.Time) {
 	if g.unsupported || g.sending || d.deps.Demand.Over() || l.inside || hub.IsZero() || l.submissions == 0 {
 		return time.Time{}
 	}
+	if l.sleep.catchingUp {
+		return time.Time{}
+	}
 	if l.submitting {
 		// Wait for the submission: otherwise the hub would not know the new jobs, and would submit them
 		// again.
@@ -235,30 +238,34 @@ func (d *queueDriver) askHub(ctx context.Context, hub wire.NodeID, o *wire.GrowO
 // takeOver adopts the jobs that the hub has submitted, and drops those that it has cancelled.
 // It reports whether there were any.
 func (d *queueDriver) takeOver(report *wire.Grown) (changed bool, err error) {
-	var grown, cancelled []gat.JobID
+	var grown, ended, cancelled []gat.JobID
 	d.call(func(l *queueLoop) {
 		for _, j := range report.Jobs {
 			id := gat.JobID(j.ID)
 			switch {
-			case j.Cancelled && !l.queue.Dropped(id):
+			case j.Cancelled && l.queue.Knows(id) && !l.queue.Dropped(id):
 				cancelled = append(cancelled, id)
 			case j.State == wire.GrowDone && l.queue.Unseen(id) && d.login.recentlyDisconnected():
 				l.queue.Drop([]gat.JobID{id})
 			case j.Ours && !j.Cancelled && j.State != wire.GrowDone && !slices.Contains(l.growth.jobs, id):
 				grown = append(grown, id)
+			case j.Ours && !l.queue.Knows(id) && !slices.Contains(l.growth.jobs, id):
+				ended = append(ended, id)
 			}
 		}
 	})
-	if len(grown)+len(cancelled) == 0 {
+	if len(grown)+len(ended)+len(cancelled) == 0 {
 		return false, nil
 	}
 	if err := d.recordFound(grown); err != nil {
 		return false, err
 	}
+	submitted := len(grown) + len(ended)
+	d.status.change(func(c *record.SiteChanged) { c.Submitted += len(ended) })
 	d.status.warnWithCode(record.WarnHubSubmitted, fmt.Sprintf("while this machine was disconnected, the hub submitted %d %s and cancelled %d",
-		len(grown), format.Plural(len(grown), "pilot"), len(cancelled)))
+		submitted, format.Plural(submitted, "pilot"), len(cancelled)))
 	d.call(func(l *queueLoop) {
-		l.growth.jobs = append(l.growth.jobs, grown...)
+		l.growth.jobs = slices.Concat(l.growth.jobs, grown, ended)
 		l.queue.Adopt(time.Now(), grown)
 		l.queue.Drop(cancelled)
 		l.follow(grown, 1)

@@ -39,6 +39,8 @@ type queueLoop struct {
 	unconfirmed unconfirmedSubmission // set if the answer to the last submission was lost
 	growth      growth                // the instructions that the hub follows while the launcher is disconnected
 
+	sleep sleepState
+
 	ownTokens map[gat.JobID]string // the name of each job's own join token; see [queueDriver.submitSeparately]
 	hubs      []string             // addresses of the public hubs when the loop last checked
 
@@ -104,19 +106,22 @@ func (d *queueDriver) nudge() {
 	}
 }
 
-// coreHoursInterval is how often a site's core hours are updated while nothing else changes.
-const coreHoursInterval = 10 * time.Second
+// tickInterval is how often the loop updates the site's core hours while nothing else changes. A much longer
+// pause shows that the launcher has slept.
+const tickInterval = 2 * time.Second
 
 func (l *queueLoop) run() {
 	d := l.d
 	var due <-chan time.Time
-	ticker := time.NewTicker(coreHoursInterval)
+	ticker := time.NewTicker(tickInterval)
 	defer ticker.Stop()
 	for {
 		select {
 		case <-ticker.C:
+			l.checkSleep()
 			l.publishCoreHours(time.Now())
 		case c := <-d.calls:
+			l.checkSleep()
 			c.f(l)
 			due = l.step()
 			close(c.done)
@@ -141,7 +146,7 @@ func (l *queueLoop) step() <-chan time.Time {
 	if l.phase != active || d.owner.work.Err() != nil {
 		return nil
 	}
-	now := time.Now()
+	now := l.checkSleep()
 	l.checkHubs()
 	l.resize()
 	l.updateDemand(now)
@@ -171,7 +176,7 @@ func (l *queueLoop) updateDemand(now time.Time) {
 		wanted, waiting = true, -1 // keep pilots queued, so that later jobs and tasks can run here instead of on paid cloud instances
 	}
 	l.queue.LimitWaiting(now, waiting)
-	l.queue.Full(now, !wanted)
+	l.queue.Full(now, !wanted || l.sleep.onlyDownloads)
 	l.queue.Ending(ending)
 }
 
@@ -304,7 +309,7 @@ func (l *queueLoop) publish(now time.Time) {
 		s.Queued, s.Held = c.Queued, c.Held
 		s.Since, s.Start = c.Since.Round(0), c.Start.Round(0)
 		s.Reason = gat.TrimSite(d.Name(), format.OneLine(errors.New(c.Reason)))
-		s.CoreHours = coarse(s.CoreHours, hours, coreHoursStep)
+		s.CoreHours, s.Estimated = coarse(s.CoreHours, hours, coreHoursStep), l.queue.Estimated()
 		switch {
 		case failed && c.Up == 0 && !growing:
 			s.State, s.Error = record.SiteFailed, format.OneLine(err)

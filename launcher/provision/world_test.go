@@ -64,6 +64,8 @@ type world struct {
 	wanted   bool
 	workload provision.Workload
 	changed  chan struct{}
+	asleep   chan struct{} // see [world.sleep]; nil while the launcher is awake
+	grown    wire.Grown    // the report of every hub
 
 	// startPilot decides what a pilot on a host does before it joins. If it returns false, the
 	// pilot exits with status 1. Nil lets every pilot join at once.
@@ -159,7 +161,7 @@ func (w *world) start(list ...*sites.Site) {
 		Node:     node{},
 		Signer:   signer{w},
 		Links:    links{},
-		Hubs:     hubs{},
+		Hubs:     hubs{w},
 		Binaries: binaries{w.binary},
 		Rerouted: func(wire.NodeID) {},
 		Login:    login,
@@ -420,7 +422,7 @@ func (links) OfferAdmission(context.Context, wire.NodeID) error { return nil }
 // hubAddress is where every hub listens for pilots.
 const hubAddress = "10.0.0.1:4000"
 
-type hubs struct{}
+type hubs struct{ *world }
 
 func (hubs) Dial(context.Context, wire.NodeID, string) (net.Conn, error) {
 	return nil, errors.ErrUnsupported
@@ -428,8 +430,10 @@ func (hubs) Dial(context.Context, wire.NodeID, string) (net.Conn, error) {
 
 func (hubs) Listen(context.Context, wire.NodeID, wire.Listen) (string, error) { return hubAddress, nil }
 
-func (hubs) Grow(context.Context, wire.NodeID, *wire.GrowOrder) (*wire.Grown, error) {
-	return new(wire.Grown), nil
+func (h hubs) Grow(context.Context, wire.NodeID, *wire.GrowOrder) (*wire.Grown, error) {
+	var report wire.Grown
+	h.locked(func() { report = h.grown })
+	return &report, nil
 }
 
 func (hubs) Log(context.Context, wire.NodeID) ([]byte, error) { return []byte("log"), nil }
@@ -483,6 +487,7 @@ func (d demand) Workload() (load provision.Workload) {
 }
 
 func (d demand) Wants(time.Time, string) (wanted bool, ending int) {
+	d.awaitWake()
 	d.locked(func() { wanted = d.wanted })
 	return wanted, 0
 }

@@ -69,6 +69,9 @@ type SiteChanged struct {
 	Start     time.Time `json:"expected_start,omitzero"` // earliest start of a queued pilot, as estimated by the scheduler
 	CoreHours float64   `json:"core_hours,omitempty"`    // core hours that the pilots have used so far
 
+	// Estimated is set if CoreHours includes a period that neither the launcher nor the site's hub has observed.
+	Estimated bool `json:"core_hours_estimated,omitempty"`
+
 	MaxCoreHours float64 `json:"max_core_hours,omitempty"` // cap on the core hours of the site's pilots
 
 	// The following fields are set for clouds.

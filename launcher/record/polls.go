@@ -36,6 +36,7 @@ type PollStore struct {
 
 	mu       sync.Mutex
 	since    time.Time       // answers older than this are not used
+	hurried  bool            // Refresh has been called
 	fallback map[string]poll // answers cached in memory, by query, if their file cannot be written
 }
 
@@ -68,12 +69,19 @@ func (s *State) Polls() (*PollStore, error) {
 	return &PollStore{dir: dir, fallback: make(map[string]poll)}, nil
 }
 
-// Refresh invalidates all cached answers of schedulers. Call it after a change, such as cancelling a job,
-// that the next answer must reflect.
-func (s *PollStore) Refresh() {
+// Expire invalidates all cached answers of schedulers, including those of queries in progress.
+func (s *PollStore) Expire() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.since = time.Now()
+}
+
+// Refresh is like Expire, and also caches later answers for only a second. Call it after a change, such as
+// cancelling a job, that the next answers must reflect.
+func (s *PollStore) Refresh() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.since, s.hurried = time.Now(), true
 }
 
 // Poll implements [gat.Polls].
@@ -118,12 +126,12 @@ func (p poll) result() ([]byte, time.Time, error) {
 // fresh reports whether a cached answer is recent enough to use.
 func (s *PollStore) fresh(p poll, every time.Duration) bool {
 	s.mu.Lock()
-	since := s.since
+	since, hurried := s.since, s.hurried
 	s.mu.Unlock()
-	if !since.IsZero() {
-		if p.Asked.Before(since) {
-			return false
-		}
+	if p.Asked.Before(since) {
+		return false
+	}
+	if hurried {
 		every = min(every, freshPoll)
 	}
 	age := time.Since(p.Asked)

@@ -119,6 +119,7 @@ type SiteReport struct {
 	// CoreHours is the cores multiplied by hours that the pilots used. It is set for sites with a batch
 	// scheduler.
 	CoreHours float64 `json:"core_hours,omitempty"`
+	Estimated bool    `json:"core_hours_estimated,omitempty"` // see [SiteChanged]
 
 	// Cost is an upper bound on the cost of the site's instances in US dollars. It is set for clouds.
 	Cost float64 `json:"usd,omitempty"`

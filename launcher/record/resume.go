@@ -61,6 +61,10 @@ type SavedSweep struct {
 	Packages wire.Digest
 	Command  []byte      // the resolved job, in the encoding of the first launcher
 	Secret   wire.Secret // key that encrypts the copies of the sweep's checkpoints at other sites
+
+	// Begun is set once a worker was granted, or a site was able to start one without the launcher. Until then
+	// the sites have no results, and will get none.
+	Begun bool
 }
 
 // Add saves a sweep before it is submitted.
@@ -70,6 +74,23 @@ func (k *Keys) Add(run string, s SavedSweep) error {
 	if k.Sweeps == nil {
 		k.Sweeps = make(map[string]SavedSweep)
 	}
+	k.Sweeps[run] = s
+	return k.write()
+}
+
+// Begin sets the Begun field of a saved sweep. It does nothing for other runs, or on nil Keys.
+func (k *Keys) Begin(run string) error {
+	if k == nil {
+		return nil
+	}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	s, ok := k.Sweeps[run]
+	if !ok || s.Begun {
+		return nil
+	}
+
+	s.Begun = true
 	k.Sweeps[run] = s
 	return k.write()
 }
@@ -94,6 +115,13 @@ func (k *Keys) Forget(run string) error {
 // Resumable reports whether a run has no launcher, although its sites may still be running tasks or
 // holding results.
 func Resumable(run RunInfo) bool { return len(WaitingSweeps(run)) > 0 }
+
+// Continues reports whether a run is resumable, and its sites may have results or may still produce some. The
+// pilots of any other run without a launcher only waste their allocation.
+func Continues(run RunInfo) bool {
+	k, err := ReadKeys(filepath.Join(filepath.Dir(run.Path), run.Owner()))
+	return err == nil && slices.ContainsFunc(WaitingSweeps(run), func(name string) bool { return k.Sweeps[name].Begun })
+}
 
 // WaitingSweeps returns the names of the sweeps that are waiting for a launcher: the run itself, or the
 // sweeps of a session.

@@ -308,7 +308,8 @@ func (t *Tally) Report() Report {
 	}
 	for _, site := range s.Sites {
 		r.Sites = append(r.Sites, SiteReport{Site: site.Site, State: site.State, Platform: site.Platform, Pilots: site.Submitted,
-			Workers: site.Done, Tasks: site.Tasks, Sent: site.Sent, Received: site.Received, CoreHours: site.CoreHours, Cost: site.Cost, Usage: site.Usage, Error: site.Error})
+			Workers: site.Done, Tasks: site.Tasks, Sent: site.Sent, Received: site.Received, CoreHours: site.CoreHours, Estimated: site.Estimated,
+			Cost: site.Cost, Usage: site.Usage, Error: site.Error})
 	}
 	return r
 }

@@ -142,6 +142,9 @@ func (j *jobRun) updateReadiness(site string, change func(*readiness)) {
 		m.sites[site] = r
 	}
 	change(r)
+	if r.answered {
+		j.noteBegun()
+	}
 	if j.sweep != nil {
 		r.coverage = job.Covered
 	}

@@ -106,6 +106,7 @@ func (j *jobRun) worker(e core.WorkerChanged) {
 			j.workerRestarted(e)
 		}
 		j.demand.Granted()
+		j.noteBegun()
 	case job.Lost:
 		j.history.lost[e.Key.Rank] = e.Result.Exit.Reason
 	case job.Done:
@@ -244,4 +245,12 @@ func (j *jobRun) reportLowPriority(pilot wire.Peer) {
 	}
 	text := fmt.Sprintf("too few cores are free on %s: %s there at the lowest priority", pilot.Name, subject)
 	j.events.Emit(record.Noted{Site: pilot.Site, Text: hint.Add(text, provision.UseAllHint(pilot.Site))})
+}
+
+// noteBegun records that the sites may get results of the job. If the launcher is killed from now on, zorilla gc
+// leaves the job alone.
+func (j *jobRun) noteBegun() {
+	if err := j.keys.Begin(j.name); err != nil {
+		j.log.Warn("cannot record that the job has begun", "error", err)
+	}
 }

@@ -39,6 +39,8 @@ type GrowOrder struct {
 	TTL        time.Duration `cbor:"9,keyasint,omitempty"` // how long after receiving the order the hub may submit
 
 	Jobs []string `cbor:"10,keyasint,omitempty"` // names of the unfinished scheduler jobs that the launcher submitted
+
+	Period time.Duration `cbor:"11,keyasint,omitempty"` // length of the period, ending now, for which the hub reports [Grown].Usage
 }
 
 // Kind implements [Message].
@@ -64,6 +66,9 @@ func (m *GrowOrder) Validate() error {
 	}
 	if len(m.Jobs) > MaxGrowJobs {
 		return invalidf("order to submit pilots lists too many scheduler jobs: %d", len(m.Jobs))
+	}
+	if m.Period < 0 {
+		return invalidf("request for the usage of pilots has the negative period %v", m.Period)
 	}
 	return firstError(checkTime("interval between scheduler commands", m.Interval), checkTime("launcher's absence", m.Away), checkTime("lifetime of an order to submit pilots", m.TTL))
 }
@@ -112,6 +117,15 @@ type Grown struct {
 	Cancelled uint32    `cbor:"4,keyasint,omitempty"` // number of jobs that the hub cancelled
 	Commands  uint32    `cbor:"5,keyasint,omitempty"` // number of commands that the hub ran
 	Error     string    `cbor:"6,keyasint,omitempty"` // readable error of the last failed command
+
+	Usage PilotUsage `cbor:"7,keyasint,omitzero"` // usage during the Period of the order that this report answers
+}
+
+// PilotUsage is the time for which a site's pilots were connected to their hub during some period.
+type PilotUsage struct {
+	PilotSeconds uint64 `cbor:"1,keyasint,omitempty"` // sum over all pilots
+	CoreSeconds  uint64 `cbor:"2,keyasint,omitempty"` // the same sum, weighted by the cores that each pilot offers
+	Complete     bool   `cbor:"3,keyasint,omitempty"` // the hub's records cover the whole period
 }
 
 // Kind implements [Message].

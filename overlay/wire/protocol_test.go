@@ -17,7 +17,7 @@ import (
 
 // protocolDigests has the digest of the messages for each value of [wire.Protocol].
 var protocolDigests = map[int]string{
-	1: "59ed3572719bab944beeb50c244fe7fe",
+	1: "3e70e3485962a77ce6a6065dbcf11153",
 }
 
 // messagePackages lists the packages that declare messages between nodes.

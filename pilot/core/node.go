@@ -125,7 +125,7 @@ type Effects struct {
 	Resignations []wire.JobID
 
 	// Events are to be reported to the user of this node.
-	// Roles: all.
+	// Roles: all, hub.
 	Events []Event
 
 	// Leave, if not nil, asks the shell to stop. No further effects follow.

@@ -63,3 +63,14 @@ func (n *Node) Stats(now time.Duration) Stats {
 	}
 	return s
 }
+
+// OnlyCollects reports whether this node is the primary of some jobs, and none of them has work left for a pilot.
+func (n *Node) OnlyCollects() bool {
+	for _, p := range n.jobs.primaries {
+		needsAnotherHost := p.Sweep() != nil && p.Sweep().Dispatcher().Hosts.Awaiting()
+		if p.Remaining() > 0 || needsAnotherHost {
+			return false
+		}
+	}
+	return len(n.jobs.primaries) > 0
+}

@@ -41,6 +41,7 @@ type grower struct {
 	lease  time.Duration
 	file   string // path of the file with the saved state; empty if the hub has no socket
 	log    *slog.Logger
+	meter  *grow.Meter // used only on the agent's loop
 
 	mu      sync.Mutex   // held while a command runs, so that a report includes its outcome
 	growth  *grow.Growth // nil until the launcher first sends instructions for submitting pilots
@@ -57,11 +58,28 @@ func newGrower(ctx context.Context, cfg Config, caches *caches) *grower {
 		site:   cfg.Boot.Site,
 		lease:  time.Duration(cfg.Boot.Lease),
 		log:    cfg.Log,
+		meter:  grow.NewMeter(clock.Now()),
 	}
 	if cfg.Boot.Socket != "" {
 		g.file = filepath.Join(cfg.Dir.Path, cfg.Boot.Socket+".grow")
 	}
 	return g
+}
+
+// apply meters the pilots of the hub's site. It is called on the agent's loop.
+func (g *grower) apply(fx core.Effects) {
+	for _, e := range fx.Events {
+		switch e := e.(type) {
+		case core.PeerUp:
+			if p := e.Peer; p.Role == wire.RolePilot && p.Site == g.site {
+				g.meter.Up(clock.Now(), p.ID, p.Offer.Cores)
+			}
+		case core.PeersDown:
+			for _, p := range e.Peers {
+				g.meter.Down(clock.Now(), p.ID)
+			}
+		}
+	}
 }
 
 // serveOrder stores a launcher's instructions for submitting pilots while the launcher is away, if they
@@ -80,7 +98,13 @@ func (g *grower) serveOrder(ctx context.Context, _ transport.Peer, o *wire.GrowO
 	if v, err := g.view(ctx); err == nil && g.growth != nil {
 		g.growth.Observe(*v)
 	}
-	return g.growth.Report()
+
+	report := g.growth.Report()
+	usage := make(chan wire.PilotUsage, 1)
+	if g.agent.Call(ctx, func(now time.Duration, _ *core.Node) { usage <- g.meter.Usage(now, o.Period) }) == nil {
+		report.Usage = <-usage
+	}
+	return report
 }
 
 // run follows the launcher's current instructions for submitting pilots until the hub closes.

@@ -136,6 +136,7 @@ func (h *Hub) Apply(ctx context.Context, fx core.Effects) {
 	for _, list := range fx.Tokens {
 		h.tokens.replace(list)
 	}
+	h.grower.apply(fx)
 	h.holder.apply(fx)
 	h.caches.apply(ctx, fx)
 }

@@ -398,12 +398,15 @@ func endLine(st record.Status, d record.RunEnded) string {
 	if d.Outcome != record.OutcomeOK {
 		text += fmt.Sprintf(" (%s, exit %d)", record.OutcomeText(d.Outcome, d.NotStarted), d.Exit)
 	}
-	hours := 0.0
+	hours, about := 0.0, ""
 	for _, site := range st.Sites {
 		hours += site.CoreHours
+		if site.Estimated {
+			about = "an estimated "
+		}
 	}
 	if hours > 0 {
-		text += fmt.Sprintf(", %.3g core hours at clusters", hours)
+		text += fmt.Sprintf(", %s%.3g core hours at clusters", about, hours)
 	}
 	if d.Out != "" {
 		text += "; results in " + ShortPath(d.Out)

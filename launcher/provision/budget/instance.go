@@ -57,6 +57,15 @@ func (s *Planner) Listed(l iaas.Listing) {
 	s.listed, s.listingWanted = l.Now, false
 }
 
+// Woke restarts the instances' timeouts after the launcher has slept. It could neither log in to an instance
+// nor see it work during that time.
+func (s *Planner) Woke(now time.Time) {
+	for _, in := range s.live {
+		in.since = now
+		in.worked = in.worked || in.state == serving
+	}
+}
+
 func (s *Planner) observe(now time.Time, t iaas.Resource) {
 	in := s.byID[t.ID]
 	if in == nil {

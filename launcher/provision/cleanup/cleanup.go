@@ -104,7 +104,7 @@ func Run(ctx context.Context, o Options) (Report, error) {
 			}
 			switch {
 			case len(r.Leftovers) == 0:
-			case record.Resumable(r):
+			case record.Continues(r):
 				report.Alone = append(report.Alone, r)
 			case !r.Running:
 				names = append(names, r.Header.Run)

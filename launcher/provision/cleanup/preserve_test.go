@@ -36,6 +36,7 @@ func TestResumableSweepIsCleanedOnlyByName(t *testing.T) {
 		dir, keys := r.run.Path, new(record.Keys)
 		must(t, keys.Save(dir))
 		must(t, keys.Add(r.run.Name, record.SavedSweep{}))
+		must(t, keys.Begin(r.run.Name))
 
 		if report := r.gc(); len(report.Alone) != 1 || len(h.Sessions()) != 1 {
 			t.Fatalf("got %+v and the directories %q, want the sweep to be skipped", report, h.Sessions())
@@ -47,6 +48,20 @@ func TestResumableSweepIsCleanedOnlyByName(t *testing.T) {
 		if _, err := record.ReadKeys(dir); err == nil {
 			t.Error("the keys of the sweep were not removed")
 		}
+	})
+}
+
+// No site can run such a sweep, so its pilots would idle.
+func TestSweepThatNeverBeganIsCleaned(t *testing.T) {
+	inBubble(t, func(t *testing.T, r *deadRun) {
+		h := r.site("mem", "lab")
+		r.dir("lab", "", h)
+		keys := new(record.Keys)
+		must(t, keys.Save(r.run.Path))
+		must(t, keys.Add(r.run.Name, record.SavedSweep{}))
+
+		r.wantGC(1, 0)
+		wantEmpty(t, h)
 	})
 }
 

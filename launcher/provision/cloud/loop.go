@@ -18,6 +18,9 @@ import (
 // firewallCheckInterval is how often the firewall is compared with this machine's address while logins fail.
 const firewallCheckInterval = 30 * time.Second
 
+// wakeSettle is the time that the sites have to report their pilots and results after this machine has slept.
+const wakeSettle = 15 * time.Second
+
 // An order holds the renter's state for a [budget.Order].
 type order struct {
 	sent    iaas.Order
@@ -32,9 +35,8 @@ func (s *Renter) Loop(ctx context.Context) {
 	defer s.running.Unlock()
 	signal(s.wake)
 	for last := time.Now().Round(0); !s.finished && awaitSignal(ctx, time.Second, s.wake); {
-		// This machine was suspended, so its estimate of the provider's time is stale.
-		if time.Since(last).Abs() > time.Minute && !s.list(ctx) {
-			backoff.Sleep(ctx, 5*time.Second)
+		if time.Since(last).Abs() > time.Minute && !s.catchUp(ctx) {
+			continue
 		}
 		last = time.Now().Round(0)
 		d, err := s.Hosts.Demand(ctx)
@@ -65,6 +67,21 @@ func (s *Renter) Loop(ctx context.Context) {
 		}
 		s.do(ctx, fx)
 	}
+}
+
+// catchUp prepares the planner for decisions after this machine has slept, and reports whether it has succeeded.
+// Until then the instances' states, the provider's time and the demand are all stale.
+func (s *Renter) catchUp(ctx context.Context) bool {
+	if !s.list(ctx) {
+		backoff.Sleep(ctx, 5*time.Second)
+		return false
+	}
+	if !backoff.Sleep(ctx, wakeSettle) {
+		return false
+	}
+
+	s.locked(s.plan.Woke)
+	return true
 }
 
 // report passes the site's status to [Hosts]. A site that still has instances does not count as failed, so

@@ -353,3 +353,23 @@ func TestFailedRemovalOfFleetIsRepeated(t *testing.T) {
 		w.want(1, 0)
 	})
 }
+
+// After a sleep, the demand may be stale too.
+func TestNothingIsRentedAfterSleepWithoutListing(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		must(t, w.start(0))
+		w.sleep.Store(int64(time.Hour))
+		pass(time.Minute)
+		w.provider.Set(cloudtest.Behavior{ListErr: errOffline})
+		pass(time.Hour - 50*time.Second)
+
+		w.need(1)
+		if n := len(w.provider.Orders()); n > 0 {
+			t.Fatalf("%d orders were sent without a listing", n)
+		}
+
+		w.provider.Set(cloudtest.Behavior{})
+		pass(time.Minute)
+		w.want(1, 1)
+	})
+}

@@ -34,6 +34,8 @@ var (
 
 // A world is a run with one cloud site, on a fake clock. It implements [Hosts].
 type world struct {
+	sleep atomic.Int64 // how long the next call of Demand blocks the loop, as if the launcher slept
+
 	t        *testing.T
 	provider *cloudtest.Provider
 	machine  *gatmem.Machine // stands for all instances
@@ -212,6 +214,7 @@ func (w *world) maxRent(began time.Time) (sum iaas.Money) {
 }
 
 func (w *world) Demand(context.Context) (budget.Demand, error) {
+	<-time.After(time.Duration(w.sleep.Swap(0)))
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	d := w.demand

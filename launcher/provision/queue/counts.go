@@ -144,8 +144,12 @@ func (q *Queue) rate() (cores int) {
 }
 
 // account adds the core time used since the last call. It uses the wall clock, which continues while this
-// machine sleeps.
+// machine sleeps. After [Queue.Slept] it leaves the time to [Queue.Count] or [Queue.Estimate].
 func (q *Queue) account(now time.Time) {
+	if !q.uncounted.IsZero() {
+		return
+	}
+
 	now = now.Round(0)
 	if passed := now.Sub(q.spentAt); !q.spentAt.IsZero() && passed > 0 {
 		q.spent += passed * time.Duration(q.rate())

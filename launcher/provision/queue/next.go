@@ -46,6 +46,10 @@ type JobLoss struct {
 // Next returns the actions to perform now.
 func (q *Queue) Next(now time.Time) (d Actions) {
 	q.account(now)
+	if q.stale && q.closed == nil {
+		return d
+	}
+
 	by := func(t time.Time) {
 		if d.Next.IsZero() || t.Before(d.Next) {
 			d.Next = t
@@ -65,6 +69,8 @@ func (q *Queue) Next(now time.Time) (d Actions) {
 			d.Losses = append(d.Losses, JobLoss{q.Status(j.id), j.lost})
 			j.lost = nil
 		case j.pending() == 0 || j.late || len(j.up) > 0:
+		case j.state.Final() && j.unobserved:
+			j.cancelled = true // not a failure
 		case j.state == gat.Held && due(j.since.Add(q.lim.Hold)):
 			err := fmt.Errorf("the scheduler held job %s for %v: %s", j.id, q.lim.Hold, orUnknown(j.reason))
 			q.close(hint.Errorf(err, "correct the request, which zorilla plan shows, or wait longer with --set queue_timeout=DURATION"))

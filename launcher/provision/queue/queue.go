@@ -71,6 +71,11 @@ type Queue struct {
 	spent   time.Duration // core time used so far
 	spentAt time.Time     // when spent was last updated
 	drained bool
+	offered int // cores of the pilot that connected last
+
+	stale     bool      // the jobs' states date from before a sleep; see [Queue.Slept]
+	uncounted time.Time // start of the period whose core time is not yet in spent; zero if there is none
+	estimated bool      // spent includes an estimate
 }
 
 // job is one job of the site's scheduler. It runs one pilot, or several if it spans several nodes.
@@ -96,6 +101,9 @@ type job struct {
 	cancelled bool // the launcher or the hub has cancelled the job
 	failed    bool // the job produced no pilot
 	outdated  bool // the job's pilots can no longer reach a hub; see [Queue.Outdate]
+
+	unobserved bool // the job may have done its work and ended while the launcher slept
+	mayHaveRun bool // the job had not ended when the uncounted period began
 }
 
 type pilot struct {
@@ -178,6 +186,7 @@ func (q *Queue) assignPilots() {
 
 func (q *Queue) newJob(now time.Time, id gat.JobID) *job {
 	j := &job{id: id, pilots: 1, state: gat.Queued, exit: -1, since: now, up: make(map[wire.NodeID]pilot)}
+	j.mayHaveRun = !q.uncounted.IsZero()
 	q.jobs[id] = j
 	q.order = append(q.order, j)
 	return j
@@ -256,6 +265,7 @@ func (q *Queue) Up(now time.Time, id gat.JobID, node wire.NodeID, cores int) (ag
 	if q.lim.Cores > 0 {
 		cores = q.lim.Cores
 	}
+	q.offered = cores
 	again = j.joined >= j.pilots
 	j.up[node] = pilot{id, cores, now}
 	j.joined = min(j.joined+1, j.pilots)
@@ -302,7 +312,7 @@ func (q *Queue) Down(now time.Time, node wire.NodeID, why Loss) {
 		delete(j.up, node)
 		switch {
 		case j.cancelled || q.drained:
-		case why == Unneeded, why == Expired && now.Sub(p.since) >= minPilotLife:
+		case why == Unneeded, why == Expired && now.Round(0).Sub(p.since) >= minPilotLife:
 			if q.lost > 0 && !q.tooManyLost() { // a normal exit cancels out one earlier loss, so that losses do not add up over days
 				q.lost--
 			}
@@ -478,5 +488,5 @@ func (q *Queue) shortfall() int {
 
 // MayGrow reports whether more pilots may still connect.
 func (q *Queue) MayGrow() bool {
-	return q.closed == nil && (q.submitting > 0 || q.pendingPilots() > 0 || q.shortfall() > 0)
+	return q.closed == nil && (q.stale || q.submitting > 0 || q.pendingPilots() > 0 || q.shortfall() > 0)
 }

@@ -79,6 +79,7 @@ type Site struct {
 	// CoreHours is the usage of the site's pilots, computed from their batch jobs. It is 0 for a site
 	// without a batch scheduler.
 	CoreHours float64 `json:"core_hours,omitempty"`
+	Estimated bool    `json:"core_hours_estimated,omitempty"` // see [record.SiteChanged]
 
 	Operations []record.OperationCount `json:"operations,omitempty"` // logins, commands and other operations at the site, in the order in which they first ran
 	Resources  []Resource              `json:"things,omitempty"`     // resources created at the site, in order
@@ -208,7 +209,7 @@ func (r *Receipt) sites(made []record.Resource, st record.Status, done []record.
 	for _, site := range st.Sites {
 		s := at(site.Site)
 		s.State, s.Error, s.CoreHours = site.State, site.Error, site.CoreHours
-		s.Guest = site.Guest
+		s.Estimated, s.Guest = site.Estimated, site.Guest
 	}
 	unknown := 0
 	for _, m := range made {

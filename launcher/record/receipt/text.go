@@ -186,7 +186,9 @@ func (w *receiptWriter) site(r Receipt, s Site) {
 	if s.Allocated > 0 {
 		w.row(0, "Cores", "%s", coresText(s.Usage))
 	}
-	if s.CoreHours > 0 {
+	if s.Estimated {
+		w.row(0, "", "%.3g core hours, estimated for the time while this machine was away", s.CoreHours)
+	} else if s.CoreHours > 0 {
 		w.row(0, "", "%.3g core hours, according to the scheduler's jobs", s.CoreHours)
 	}
 	if s.Cost > 0 {

@@ -4,5 +4,5 @@
 // many jobs it may submit.
 //
 // A [Growth] is pure: it takes the current state ([View]) and returns the next command to run. Package hub
-// runs the commands.
+// runs the commands. A [Meter] records how long the pilots ran in the meantime.
 package grow

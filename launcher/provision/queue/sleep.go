@@ -1,0 +1,103 @@
+package queue
+
+import (
+	"cmp"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+)
+
+// Slept records that the launcher has observed nothing since the given time. The caller must report that
+// before any later event.
+//
+// [Queue.Next] then returns no actions until [Queue.Resume] is called or the queue is given up. No core time is
+// added until [Queue.Count] or [Queue.Estimate] is called.
+func (q *Queue) Slept(since time.Time) {
+	q.stale = true
+	if !q.uncounted.IsZero() {
+		return
+	}
+
+	q.account(since)
+	q.uncounted = since.Round(0)
+	for _, j := range q.order {
+		j.mayHaveRun = len(j.up) > 0 || !j.state.Final() && !j.cancelled
+	}
+}
+
+// Listed records a listing that the scheduler began after the launcher woke.
+func (q *Queue) Listed(now time.Time, listing []gat.JobStatus) {
+	for _, st := range listing {
+		j := q.jobs[st.ID]
+		if j == nil {
+			continue
+		}
+
+		j.unobserved = st.State == gat.Unknown
+		if j.unobserved && !j.state.Final() {
+			j.state = gat.Queued // the only state without a timeout
+		}
+		q.UpdateStatus(now, st)
+	}
+}
+
+// Resume lets the queue decide again after [Queue.Slept]. It restarts the timeouts, because pilots could not
+// connect to the launcher while it slept. Only a job that is still held keeps its timeout.
+func (q *Queue) Resume(now time.Time) {
+	q.stale = false
+	q.refusedAt, q.fullAt, q.maxWaitingAt = now, now, now
+	for _, j := range q.order {
+		j.unobserved = j.unobserved || j.state.Final()
+		if j.state > gat.Held {
+			j.since = now
+		}
+	}
+}
+
+// Uncounted returns the start of the period whose core time is missing from [Queue.Spent], and whether there is
+// such a period.
+func (q *Queue) Uncounted() (since time.Time, ok bool) { return q.uncounted, !q.uncounted.IsZero() }
+
+// Count adds the usage that the site's hub has measured during the uncounted period, which ends now.
+func (q *Queue) Count(now time.Time, u wire.PilotUsage) { q.closePeriod(now, q.CoreTime(u)) }
+
+// maxCoreTime limits the core time, so that a hub cannot make it overflow.
+const maxCoreTime = 1_000_000 * time.Hour
+
+// CoreTime returns the core time that the site charges for a usage.
+func (q *Queue) CoreTime(u wire.PilotUsage) time.Duration {
+	seconds := float64(u.CoreSeconds)
+	if q.lim.Cores > 0 {
+		seconds = float64(u.PilotSeconds) * float64(q.lim.Cores)
+	}
+	return time.Duration(min(seconds, maxCoreTime.Seconds())) * time.Second
+}
+
+// Estimate is like [Queue.Count] for a period that no hub has measured. It assumes that each job which has
+// started has run for the whole period, or for the wall time if that is shorter and not 0. The estimate errs on the
+// high side, because it also enforces [Limits.CoreTime].
+func (q *Queue) Estimate(now time.Time, walltime time.Duration) {
+	period := max(0, now.Round(0).Sub(q.uncounted))
+	period = min(period, cmp.Or(walltime, period))
+
+	cores := 0
+	for _, j := range q.order {
+		started := j.joined > 0 || j.state > gat.Held || j.unobserved
+		if j.mayHaveRun && started {
+			cores += j.pilots * cmp.Or(q.lim.Cores, q.offered)
+			q.estimated = true
+		}
+	}
+	q.closePeriod(now, period*time.Duration(cores))
+}
+
+func (q *Queue) closePeriod(now time.Time, used time.Duration) {
+	if !q.uncounted.IsZero() {
+		q.spent = min(q.spent+used, maxCoreTime)
+		q.spentAt, q.uncounted = now.Round(0), time.Time{}
+	}
+}
+
+// Estimated reports whether [Queue.Spent] includes an estimate.
+func (q *Queue) Estimated() bool { return q.estimated }

@@ -1,0 +1,233 @@
+package provision
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/backoff"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/core"
+)
+
+// While the launcher sleeps, batch jobs start and end, the hub submits and cancels others, and the work may
+// get done. A launcher that wakes therefore suspends the decisions of each queue, and catches up first.
+
+const (
+	minSleep      = 10 * time.Second // a pause of the loop that is this long counts as a sleep
+	wakeRetry     = 2 * time.Second  // delay between attempts to reach the hub
+	wakeHubWait   = time.Minute      // how long a launcher that has woken tries to reach the hub
+	wakeSettle    = 15 * time.Second // time for the site's nodes to report their pilots and results
+	lastHoursWait = 5 * time.Second  // how long the cleanup waits for the hub's count of core hours
+)
+
+// listBackoff paces the attempts to list the jobs after a sleep.
+var listBackoff = backoff.Policy{First: 2 * time.Second, Max: time.Minute}
+
+// sleepState is the part of a [queueLoop] that detects and follows the launcher's sleeps.
+type sleepState struct {
+	lastAwake     time.Time // when the loop last ran, by the wall clock
+	count         int       // number of sleeps so far
+	catchingUp    bool      // the queue is suspended until [queueDriver.catchUp] has finished
+	onlyDownloads bool      // all work was done during the sleep, and its results are being downloaded
+}
+
+// checkSleep starts to catch up if the launcher has slept since the last call. It returns the current time.
+//
+// It compares readings of the wall clock, which advances both while the machine is suspended and while the
+// process is stopped. If the clock is set forward, the loop catches up needlessly.
+func (l *queueLoop) checkSleep() time.Time {
+	d, s := l.d, &l.sleep
+	now, last := time.Now(), s.lastAwake
+	s.lastAwake = now.Round(0)
+	if l.phase == preparing || s.lastAwake.Sub(last) < minSleep {
+		return now
+	}
+
+	d.log.Info("the launcher has slept", "for", s.lastAwake.Sub(last))
+	d.login.noteHubLost()
+	l.queue.Slept(last)
+	s.count++
+	if !s.catchingUp && l.phase == active && d.owner.work.Err() == nil {
+		s.catchingUp = true
+		d.owner.spawn(d.catchUp)
+	}
+	return now
+}
+
+// catchUp learns what has happened during a sleep, and then resumes the queue. It starts over if the launcher
+// sleeps again.
+func (d *queueDriver) catchUp(ctx context.Context) {
+	sleeps, onlyDownloads := 0, false
+	for resumed := false; !resumed; {
+		d.call(func(l *queueLoop) { sleeps = l.sleep.count })
+		d.listAfterSleep(ctx, sleeps)
+		d.askHubAfterSleep(ctx)
+		if !backoff.Sleep(ctx, wakeSettle) {
+			return
+		}
+
+		onlyDownloads = d.onlyDownloads(ctx)
+		d.call(func(l *queueLoop) {
+			if resumed = l.sleep.count == sleeps; resumed {
+				l.sleep.catchingUp, l.sleep.onlyDownloads = false, onlyDownloads
+				l.estimateSleep()
+				l.queue.Resume(time.Now())
+			}
+		})
+	}
+
+	for onlyDownloads && backoff.Sleep(ctx, time.Second) {
+		onlyDownloads = d.onlyDownloads(ctx)
+		d.call(func(l *queueLoop) {
+			if l.sleep.count == sleeps {
+				l.sleep.onlyDownloads = onlyDownloads
+			} else {
+				onlyDownloads = false // a later call of catchUp has taken over
+			}
+		})
+	}
+}
+
+// listAfterSleep gives the queue a listing that began after the given number of sleeps. It returns without one if
+// the launcher sleeps again, and gives up the site if the scheduler does not answer within the lease.
+func (d *queueDriver) listAfterSleep(ctx context.Context, sleeps int) {
+	began, wait := time.Now(), listBackoff.First
+	for {
+		var ids []gat.JobID
+		d.call(func(l *queueLoop) { ids = l.queue.Unfinished() })
+		if len(ids) == 0 {
+			return
+		}
+
+		d.deps.Polls.Expire()
+		listCtx, cancel := context.WithTimeout(ctx, submitTimeout)
+		listing, err := d.login.Listed(listCtx, ids...)
+		cancel()
+
+		done := true
+		d.call(func(l *queueLoop) {
+			switch {
+			case l.sleep.count != sleeps:
+			case err == nil:
+				l.queue.Listed(time.Now(), listing)
+			case time.Since(began) > d.login.lease:
+				l.queue.GiveUp(fmt.Errorf("the scheduler has not responded for %v: %w", d.login.lease, err))
+			default:
+				done = false
+			}
+		})
+		if done || !backoff.Sleep(ctx, wait) {
+			return
+		}
+		wait = listBackoff.Next(wait)
+	}
+}
+
+// askHubAfterSleep adopts the jobs that the hub has submitted during the sleep, and counts the core hours that it
+// has measured. It gives up after wakeHubWait.
+func (d *queueDriver) askHubAfterSleep(ctx context.Context) {
+	if d.head == nil || d.config.NoHub {
+		return
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, wakeHubWait)
+	defer cancel()
+	for {
+		d.login.noteHubLost() // pilots whose departure is reported now have left during the sleep
+		report, err := d.countSleep(ctx)
+		if err == nil {
+			_, err = d.takeOver(report)
+		}
+		if err == nil {
+			return
+		}
+		if !backoff.Sleep(ctx, wakeRetry) {
+			d.log.Info("cannot get the hub's report after a sleep", "error", err)
+			return
+		}
+	}
+}
+
+// countSleep asks the hub for its report. It adds the core hours of the queue's uncounted period, if the hub has
+// observed all pilots throughout.
+func (d *queueDriver) countSleep(ctx context.Context) (*wire.Grown, error) {
+	var since time.Time
+	var uncounted bool
+	var sleeps int
+	d.call(func(l *queueLoop) {
+		since, uncounted = l.queue.Uncounted()
+		sleeps = l.sleep.count
+	})
+
+	var period time.Duration
+	if uncounted {
+		period = max(0, time.Since(since))
+	}
+	report, err := d.askUsage(ctx, period)
+	if err != nil {
+		return nil, err
+	}
+
+	d.call(func(l *queueLoop) {
+		seesAllPilots := !l.inside && len(l.hubs) == 0
+		if report.Usage.Complete && seesAllPilots && l.sleep.count == sleeps {
+			l.queue.Count(time.Now(), report.Usage)
+		}
+	})
+	return report, nil
+}
+
+// askUsage asks the hub for its report, with the pilots' usage during the period that ends now.
+func (d *queueDriver) askUsage(ctx context.Context, period time.Duration) (*wire.Grown, error) {
+	hub := d.linkedHub()
+	if hub.IsZero() {
+		return nil, errors.New("there is no connection to the hub")
+	}
+	return d.askHub(ctx, hub, &wire.GrowOrder{Period: period})
+}
+
+// estimateSleep estimates the core hours of a sleep that the hub has not measured, if there is one.
+func (l *queueLoop) estimateSleep() {
+	if _, uncounted := l.queue.Uncounted(); uncounted {
+		d := l.d
+		l.queue.Estimate(time.Now(), cmp.Or(time.Duration(d.lastWalltime.Load()), d.config.Walltime, d.maxWalltime))
+	}
+}
+
+// countLastHours gets from the hub the core hours that the launcher has not observed, before the cleanup ends the
+// hub. A run can end before the launcher has caught up with a sleep.
+//
+// A launcher that has taken over does not know when its predecessor stopped counting. For such a launcher,
+// countLastHours returns all core hours that the hub has measured. Otherwise it returns 0.
+func (d *queueDriver) countLastHours(ctx context.Context) (hubHours float64) {
+	ctx, cancel := context.WithTimeout(ctx, lastHoursWait)
+	defer cancel()
+
+	var uncounted bool
+	d.call(func(l *queueLoop) { _, uncounted = l.queue.Uncounted() })
+	if uncounted {
+		if _, err := d.countSleep(ctx); err != nil {
+			d.log.Info("cannot get the core hours of a sleep from the hub", "error", err)
+		}
+	}
+
+	if d.earlier == nil {
+		return 0
+	}
+	if report, err := d.askUsage(ctx, math.MaxInt64); err == nil {
+		d.call(func(l *queueLoop) { hubHours = rounded3(l.queue.CoreTime(report.Usage).Hours()) })
+	}
+	return hubHours
+}
+
+// onlyDownloads reports whether the launcher has jobs, and none of them has work left for a pilot.
+func (d *queueDriver) onlyDownloads(ctx context.Context) bool {
+	var only bool
+	err := d.deps.Node.Call(ctx, func(_ time.Duration, n *core.Node) { only = n.OnlyCollects() })
+	return err == nil && only
+}
