@@ -45,19 +45,22 @@ func (r *router) updateHubs() {
 	}
 }
 
-// rank returns the sort key of a hub that a pilot can use. Lower is better.
+// rank returns the sort key of a hub that a pilot can use. Lower is better. A pilot that has joined at a
+// launcher stays there while the launcher answers, so that it does not depend on another site.
 func (r *router) rank(l *Link) int {
 	switch {
 	case r.suspected[l.Peer.ID]:
-		return 4
+		return 5
 	case l.Peer.Role == wire.RoleHub && l.Peer.Site == r.Config.Site:
 		return 0
-	case l.Peer.Role == wire.RoleHub:
+	case l.Peer.Role == wire.RoleLauncher && l.Peer.ID == r.defaultRoute:
 		return 1
-	case l.Peer.Role == wire.RoleLauncher:
+	case l.Peer.Role == wire.RoleHub:
 		return 2
+	case l.Peer.Role == wire.RoleLauncher:
+		return 3
 	}
-	return 3
+	return 4
 }
 
 // distance returns the key by which a pilot sorts hubs of other sites: about the round-trip time over l.

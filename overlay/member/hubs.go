@@ -15,6 +15,8 @@ const (
 	dialInterval      = 30 * time.Second // minimum interval between requests for a direct link to the same node
 	linkCheckInterval = 5 * time.Second  // interval at which a node checks whether it should request more direct links to other nodes
 	hubLinks          = 4                // direct links to other hubs that a hub wants
+
+	launcherAdviceInterval = time.Second // like adviceInterval; shorter, because the user may close the laptop soon
 )
 
 // A router tracks the hubs that relay to this node, and the routes over hubs. A hub or launcher has the
@@ -197,6 +199,9 @@ func (r *router) tick(now time.Duration, cards *gossip.Sampler) {
 	}
 	if r.graph != nil && now >= r.adviseAt {
 		r.adviseAt = now + adviceInterval
+		if r.Config.Role == wire.RoleLauncher {
+			r.adviseAt = now + launcherAdviceInterval
+		}
 		r.advise()
 	}
 }
@@ -381,15 +386,16 @@ func (r *router) requestLinks(now time.Duration, cards *gossip.Sampler) {
 }
 
 // advise sends this hub's pilots the list of nodes to use if the hub fails, unless they already have the
-// current list.
+// current list. A launcher does the same for the pilots of other machines that have no hub.
 func (r *router) advise() {
-	if r.Config.Role != wire.RoleHub {
+	isHub := r.Config.Role == wire.RoleHub
+	if r.Config.Role == wire.RolePilot || !isHub && len(r.routes) == 0 {
 		return
 	}
 	var pilots []wire.NodeID
 	hasUplink := make(map[wire.NodeID]bool)
 	for _, l := range r.list {
-		if r.serves(l) && l.Peer.Site == r.Config.Site {
+		if isHub && r.serves(l) && l.Peer.Site == r.Config.Site {
 			pilots = append(pilots, l.Peer.ID)
 			hasUplink[l.Peer.ID] = len(l.hubs) > 1
 		}
@@ -407,7 +413,8 @@ func (r *router) advise() {
 		}
 	}
 	for _, l := range r.list {
-		if r.serves(l) && !l.advised {
+		isLocal := l.Peer.Site == r.Config.Site || slices.Contains(r.Config.Near, l.Peer.Site)
+		if r.serves(l) && !l.advised && (isHub || !isLocal) {
 			l.advised = true
 			r.Send(l.Peer.ID, r.advice)
 		}

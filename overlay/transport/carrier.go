@@ -320,6 +320,7 @@ func (c *carrier) newStream(ch channel, o *wire.Open, id *ca.Identity, opener bo
 		return nil, errExpelled
 	}
 	s := &Stream{raw: ch.pipe, peer: ch.peer, self: id.ID, site: id.Site, kind: o.Stream, spawn: c.e.spawn, log: c.e.once, gone: make(chan struct{})}
+	s.inTransit = isTransit(o.Stream, c.currentPeer(), ch.peer.ID)
 	switch {
 	case isBulk(o.Stream):
 		f, err := c.e.newFlow(ch, o, id, opener)

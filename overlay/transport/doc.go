@@ -22,7 +22,9 @@
 // signer has to connect to the process instead, the process sets [Config].Join and waits in Serve.
 //
 // The package does not compute routes. The caller provides them with [Endpoint.SetRoutes],
-// [Endpoint.SetHubs] and [Endpoint.SetDefaultRoute].
+// [Endpoint.SetHubs] and [Endpoint.SetDefaultRoute]. When routes stop using a silent launcher, the
+// endpoint resets the links, rosters and job networks' streams that run through it, so that they are
+// reopened over other hubs.
 //
 // # Requests
 //

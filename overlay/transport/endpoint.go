@@ -141,6 +141,7 @@ type Endpoint struct {
 	fallback wire.NodeID                   // the node through which streams go if they have no other route; zero if there is none
 	graph    map[wire.NodeID][]wire.NodeID // hubs to cross to reach each hub; replaced, never modified
 	hubTable hubTable
+	transit  transit
 
 	limitReportedAt [wire.LastLimit + 1]time.Time
 
@@ -194,6 +195,7 @@ func New(c Config) (*Endpoint, error) {
 	}
 	e.puncher = newPuncher(e)
 	e.ctx, e.cancel = context.WithCancel(context.Background())
+	e.transit = newTransit(e.ctx)
 	e.throttle = throttle.New(c.Limits, e.ctx.Done())
 	return e, nil
 }

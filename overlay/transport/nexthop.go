@@ -43,11 +43,17 @@ func (h *hubTable) drop(id wire.NodeID) {
 }
 
 // SetRoutes replaces the routing table. It maps each hub to the hubs to cross after this node, in order,
-// ending with that hub. Open streams keep their route. The caller must not modify the map or its lists
-// afterwards.
+// ending with that hub. Open streams keep their route, except those through a launcher that has become
+// unreachable; see [transit]. The caller must not modify the map or its lists afterwards.
 func (e *Endpoint) SetRoutes(routes map[wire.NodeID][]wire.NodeID) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
+
+	for id := range e.graph {
+		if routes[id] == nil && len(routes) > 0 {
+			e.avoidLocked(id)
+		}
+	}
 	e.graph = routes
 }
 
@@ -150,16 +156,28 @@ func (e *Endpoint) nextHopLocked(s search) (nextHop, bool) {
 }
 
 // routeLocked returns the shortest route in the routing table to the destination, if that is a hub, or to
-// one of its hubs. Among equally short routes it prefers the hub that is listed first.
+// one of its hubs. Among equally short routes it prefers the hub that is listed first. A route that begins
+// with a launcher is the last choice.
 func (e *Endpoint) routeLocked(s search) (best nextHop, found bool) {
+	var least int
 	try := func(route []wire.NodeID) {
-		if len(route) == 0 || found && len(route)-1 >= len(best.route) || !s.fits(route) {
+		if len(route) == 0 || !s.fits(route) {
 			return
 		}
-		if c := e.neighbourLocked(route[0], s); c != nil {
-			best, found = nextHop{carrier: c, hubs: s.hubs, route: route[1:]}, true
+		c := e.neighbourLocked(route[0], s)
+		if c == nil {
+			return
+		}
+
+		cost := len(route)
+		if c.peer.Role == wire.RoleLauncher {
+			cost += wire.MaxHops
+		}
+		if !found || cost < least {
+			best, least, found = nextHop{carrier: c, hubs: s.hubs, route: route[1:]}, cost, true
 		}
 	}
+
 	if route := e.graph[s.dst]; len(route) > 1 && route[len(route)-1] == s.dst {
 		try(route[:len(route)-1])
 	}

@@ -29,6 +29,10 @@ var (
 func (e *Endpoint) SetDefaultRoute(via wire.NodeID) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
+
+	if !via.IsZero() && via != e.fallback {
+		e.avoidLocked(e.fallback)
+	}
 	e.fallback = via
 }
 
@@ -37,10 +41,12 @@ const closeDelay = 100 * time.Millisecond
 
 // relay forwards a stream towards its destination.
 func (e *Endpoint) relay(ctx context.Context, from *carrier, in pipe, o *wire.Open) error {
-	out, err := e.openNextHop(ctx, from, o)
+	to, out, err := e.openNextHop(ctx, from, o)
 	if err != nil {
 		return err
 	}
+	defer e.resetWithTransit(o, from, to, in, out)()
+
 	_ = in.SetDeadline(time.Time{})
 	e.splice(ctx, in, out, isBulk(o.Stream))
 	return nil
@@ -48,15 +54,15 @@ func (e *Endpoint) relay(ctx context.Context, from *carrier, in pipe, o *wire.Op
 
 // openNextHop opens the next hop of a stream. If the chosen neighbour turns out to be gone, it tries another
 // route.
-func (e *Endpoint) openNextHop(ctx context.Context, from *carrier, o *wire.Open) (pipe, error) {
+func (e *Endpoint) openNextHop(ctx context.Context, from *carrier, o *wire.Open) (*carrier, pipe, error) {
 	for {
 		to, next, err := e.next(o, from.currentPeer().ID)
 		if err != nil {
-			return nil, err
+			return nil, nil, err
 		}
 		if o.Stream == wire.StreamSwarm {
 			if err := e.refuseDetour(next, from.currentPeer(), to.currentPeer()); err != nil {
-				return nil, err
+				return nil, nil, err
 			}
 		}
 		out, err := to.forward(ctx, next)
@@ -64,7 +70,7 @@ func (e *Endpoint) openNextHop(ctx context.Context, from *carrier, o *wire.Open)
 			if err != nil {
 				err = fmt.Errorf("forward a stream to %s: %w", to.currentPeer().ID.Short(), err)
 			}
-			return out, err
+			return to, out, err
 		}
 	}
 }

@@ -72,6 +72,8 @@ type Stream struct {
 	kind wire.StreamKind
 	gone chan struct{} // closed when the stream is over on this side
 
+	inTransit bool // see [isTransit]
+
 	// spawn runs the goroutine that closes or resets the stream. It returns false if the endpoint is
 	// closed.
 	spawn func(func()) bool

@@ -60,6 +60,56 @@ func TestResultsSurviveSuspendedLauncher(t *testing.T) {
 	farm.NoLeftovers(t)
 }
 
+// Two sites on one host connect over its loopback interface. While the launcher is suspended, their workers
+// use a connection from before, and open a new one.
+func TestSitesTalkWhileLauncherIsSuspended(t *testing.T) {
+	farm, b := ownFarm(t)
+	app := b.Script(`exec perl -MIO::Socket::INET -e '
+$| = 1;
+$l = IO::Socket::INET->new(LocalPort => 80, Listen => 2) or die $!;
+sub pair {
+	my $out;
+	select undef, undef, undef, 0.05 until $out = IO::Socket::INET->new("worker-" . (1 - $ENV{ZORILLA_RANK}) . ":80");
+	return $out, scalar $l->accept;
+}
+sub talk { my ($out, $in, $text) = @_; print $out "$text\n"; print scalar <$in> }
+@old = pair;
+talk @old, "awake";
+select undef, undef, undef, 0.05 until -e $ARGV[0];
+talk @old, "old";
+talk pair(), "new";' ` + e2e.Gate)
+	sites := fmt.Sprintf("[defaults]\nslots = 1\n[site.a]\nurl = %[1]q\n[site.b]\nurl = %[1]q\n", b.URL(farm.Plain))
+	x := b.StartChild(e2e.Child{App: app, Workers: 2, Sites: sites, Lease: 5 * time.Minute})
+	e2e.Eventually(t, "a connection on the loopback interface", 20*time.Second, func() bool {
+		return strings.Contains(e2e.OnHost(t, farm.Plain, "grep -E ' 0100007F:[0-9A-F]{4} 01 ' /proc/net/tcp || :"), "0100007F")
+	})
+
+	if err := x.Cmd.Process.Signal(syscall.SIGSTOP); err != nil {
+		t.Fatal(err)
+	}
+	suspended := time.Now()
+	b.OpenGates(farm.Plain)
+	e2e.Eventually(t, "the workers have exited", time.Minute, func() bool {
+		return strings.TrimSpace(e2e.OnHost(t, farm.Plain, "pgrep -u alice -x perl || :")) == ""
+	})
+	t.Logf("the workers finished %v after the suspension", time.Since(suspended))
+
+	if err := x.Cmd.Process.Signal(syscall.SIGCONT); err != nil {
+		t.Fatal(err)
+	}
+	if err := x.Wait(90 * time.Second); err != nil {
+		t.Errorf("the run ended with %v: %s", err, x.Stderr.String())
+	}
+	for _, worker := range []string{"worker-0", "worker-1"} {
+		got, err := os.ReadFile(filepath.Join(x.Out, worker, "stdout"))
+		if want := "awake\nold\nnew\n"; err != nil || string(got) != want {
+			t.Errorf("%s printed %q, error %v; want %q", worker, got, err, want)
+		}
+	}
+	b.CloseGates()
+	farm.NoLeftovers(t)
+}
+
 // A site's lease is much shorter than the run's. A worker that runs for longer than the site's lease is
 // not stopped while the launcher is connected.
 func TestShortLeaseOfSite(t *testing.T) {
