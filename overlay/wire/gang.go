@@ -59,6 +59,7 @@ func (g *Generation) validate() error {
 type Origin struct {
 	Generation Generation `cbor:"1,keyasint,omitzero"`
 	From       From       `cbor:"2,keyasint,omitzero"`
+	Claim      uint64     `cbor:"3,keyasint,omitempty"` // Seq of the [Claim] in whose slots the worker has started
 }
 
 func (o *Origin) validate() error {

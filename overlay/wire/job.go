@@ -346,6 +346,8 @@ type Ack struct {
 	// Before is set only when a heartbeat (a [Renew] message) is acknowledged. None of the pilot's offers
 	// of slots ([Claim]) with a number below this value still exists or has a worker.
 	Before uint64 `cbor:"5,keyasint,omitempty"`
+	// Pending is set with Before if the pilot has changes of its workers that the primary has not acknowledged.
+	Pending bool `cbor:"6,keyasint,omitempty"`
 }
 
 // Kind implements [Message].

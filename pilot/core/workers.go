@@ -208,10 +208,11 @@ func (js *jobs) renew(now time.Duration, from wire.NodeID, m *wire.Renew) {
 		js.overlay.Send(from, &wire.Release{Job: m.Job, Epoch: m.Epoch, Seq: last, All: true, Reason: wire.Reason{Code: wire.ReasonUnknownJob}})
 		return
 	}
-	if c := js.hostedJob(m.Job); c == nil || !c.Managed() {
+	c := js.hostedJob(m.Job)
+	if c == nil || !c.Managed() {
 		js.overlay.ExtendLease(now)
 	}
-	js.overlay.Send(from, &wire.Ack{Job: m.Job, Epoch: m.Epoch, Of: wire.KindRenew, Seq: m.Seq, Before: before})
+	js.overlay.Send(from, &wire.Ack{Job: m.Job, Epoch: m.Epoch, Of: wire.KindRenew, Seq: m.Seq, Before: before, Pending: c != nil && c.Pending()})
 }
 
 // closeJob ends the workers of a job that is over, and releases the slots offered to it.

@@ -271,7 +271,14 @@ func (w *world) checkDeath(n *node, p wire.Peer, reason wire.Reason) {
 	if o != nil && n == w.launcher() {
 		o.declaredDead = true
 	}
-	if o == nil || !o.alive || o.leaves || o.core.Stats(w.local(o)).Leaving || w.troubled(n) || w.troubled(o) {
+	if o != nil && o.misjudged {
+		return // the verdict may reach other nodes much later
+	}
+	if o != nil && (w.troubled(n) || w.troubled(o)) {
+		o.misjudged = true
+		return
+	}
+	if o == nil || !o.alive || o.leaves || o.core.Stats(w.local(o)).Leaving {
 		return
 	}
 	w.violate("%s declared %s dead although it is alive: %s", n.spot.name(), o.spot.name(), reason)

@@ -111,6 +111,7 @@ type node struct {
 	routes routes
 	shell
 
+	misjudged    bool // some node has had a valid reason to report the node as dead
 	declaredDead bool // the launcher has reported the node as dead
 }
 

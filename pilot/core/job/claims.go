@@ -303,7 +303,7 @@ func (p *Primary) Release(now time.Duration, from wire.NodeID, rel *wire.Release
 		}
 	case rel.All:
 		p.dropClaimsUpTo(now, m, rel.Seq, why, fx)
-		p.loseWhere(now, m, why, fx, func(r *rank) bool { return r.claim == unknownClaim })
+		p.loseWhere(now, m, why, fx, func(r *rank) bool { return r.inherited })
 		m.claim = max(m.claim, rel.Seq)
 		m.stops = nil
 		if len(m.live) == 0 && p.end == nil {

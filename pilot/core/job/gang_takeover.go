@@ -229,7 +229,10 @@ func (t *takeover) report(now time.Duration, m *member, s *wire.Status, fx *Effe
 		r.saved.from = wire.From{}
 	}
 	r.saved.from.Used, r.saved.site = origin.From.Used, m.site
-	r.inherited, r.began = false, now
+	r.inherited, r.began, r.claim = false, now, origin.Claim
+	if !s.Of.IsZero() {
+		r.claim = 0 // as in HeldByHub
+	}
 
 	u := p.update(fx, i, Granted, wire.Reason{})
 	u.From, u.Placement, u.Adopted = origin.From, p.network.placement(m, p.spec.Want), true

@@ -190,10 +190,14 @@ func (p *Primary) Ack(now time.Duration, from wire.NodeID, a *wire.Ack, fx *Effe
 		m.involved = false
 	case a.Of == wire.KindRenew && p.end == nil:
 		m.answeredAt = now
+		why := wire.Reason{Code: wire.ReasonClaimForgotten}
 		if a.Before > 1 {
-			p.dropClaimsUpTo(now, m, a.Before-1, wire.Reason{Code: wire.ReasonClaimForgotten}, fx)
-			p.advance(now, fx)
+			p.dropClaimsUpTo(now, m, a.Before-1, why, fx)
 		}
+		if !a.Pending { // the pilot has reported all its workers to this primary
+			p.loseWhere(now, m, why, fx, func(r *rank) bool { return r.inherited })
+		}
+		p.advance(now, fx)
 	}
 }
 

@@ -53,7 +53,6 @@ const (
 type worker struct {
 	wire.Attempt
 	local   wire.Attempt // the executor's key for the worker; unchanged when a new managing node assigns another rank
-	claim   uint64
 	origin  wire.Origin
 	ends    time.Duration // when the worker's wall time ends; 0 if it has no limit or is not running
 	slots   []int
@@ -164,7 +163,7 @@ func (c *Pilot) Renew(now time.Duration, lease time.Duration, fx *Effects) {
 func (c *Pilot) Granted(now time.Duration, g *wire.Grant, fx *Effects) bool {
 	again := false
 	for _, w := range c.workers {
-		if w.claim == g.Seq {
+		if w.origin.Claim == g.Seq {
 			again = true
 			if w.changed <= c.acked {
 				c.touch(w)
@@ -198,11 +197,11 @@ func (c *Pilot) Grant(now time.Duration, g *wire.Grant, slots [][]int, fx *Effec
 			break
 		}
 		c.supersede(now, a, fx)
-		w := &worker{Attempt: a, local: a, claim: g.Seq, slots: slots[i], state: wire.WorkerStaging}
+		w := &worker{Attempt: a, local: a, slots: slots[i], state: wire.WorkerStaging}
 		if c.queue != nil {
 			w.local.Attempt += c.changes << 16 // each primary of a sweep numbers attempts from 1, so keep local keys unique
 		}
-		w.origin.Generation = g.Generation
+		w.origin = wire.Origin{Generation: g.Generation, Claim: g.Seq}
 		if i < len(g.From) {
 			w.origin.From = g.From[i]
 		}

@@ -79,6 +79,9 @@ func (c *Pilot) gone(a wire.Attempt) *wire.Report {
 	return &wire.Report{Job: c.job, Epoch: c.epoch, Workers: []wire.Status{{Attempt: a, State: wire.WorkerGone}}}
 }
 
+// Pending reports whether the primary has yet to acknowledge a change of the workers.
+func (c *Pilot) Pending() bool { return c.acked < c.seq }
+
 // Ack handles the acknowledgement of a report.
 func (c *Pilot) Ack(now time.Duration, seq uint64, fx *Effects) {
 	if seq > c.seq || seq <= c.acked {

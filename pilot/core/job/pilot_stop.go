@@ -46,7 +46,7 @@ func (c *Pilot) protects(w *worker) bool {
 // Limit kills the newest workers until at most n run, because the site has more than its mandate allows.
 func (c *Pilot) Limit(now time.Duration, n int, fx *Effects) {
 	running := slices.DeleteFunc(slices.Clone(c.workers), func(w *worker) bool { return !w.running() })
-	slices.SortStableFunc(running, func(a, b *worker) int { return cmp.Compare(a.claim, b.claim) })
+	slices.SortStableFunc(running, func(a, b *worker) int { return cmp.Compare(a.origin.Claim, b.origin.Claim) })
 	for _, w := range running[min(n, len(running)):] {
 		c.end(now, w, false, wire.ExitKilled, 0, wire.Reason{Code: wire.ReasonEnoughWorkers}, fx)
 	}

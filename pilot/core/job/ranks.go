@@ -41,7 +41,7 @@ type rank struct {
 	postponed *wire.Exit // a loss of the attempt that waits for the end of a roll call
 }
 
-// unknownClaim is the claim number of an attempt that an earlier primary has granted.
+// unknownClaim is the claim number of an attempt that an earlier primary has granted, until its pilot reports.
 const unknownClaim = math.MaxUint64
 
 // A rankTable holds the ranks of a job.
