@@ -147,8 +147,8 @@
 //	pilot/core TestPowersAcrossSites
 //	pilot/core TestSiteEnforcesItsLimit
 //
-// Afterwards the launcher accepts the workers that a site with a mandate reports, if they are newer than
-// its own. A hostile site can thus take the ranks of other sites, as it could by claiming them.
+// The launcher accepts newer workers from a site that has a mandate and has been out of contact, unless
+// the rank has succeeded. A hostile site can thus take the ranks of other sites, as it could by claiming them.
 // The results of a gang come from one run; see package pilot/core/job.
 //
 //	pilot/sim TestGangNights

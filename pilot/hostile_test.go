@@ -160,7 +160,7 @@ func TestRogueMember(t *testing.T) {
 	touch := wire.Program{Argv: []string{"/bin/sh", "-c", "touch " + filepath.Join(dir, "owned")}}
 	var own wire.JobID
 	rand.Read(own[:])
-	mandate := &wire.Mandate{Job: own, Program: touch.Sum(), Size: 1, By: self, Site: "bad",
+	mandate := &wire.Mandate{Job: own, Program: touch.Sum(), Size: 1, Beat: time.Second, By: self, Site: "bad",
 		Sites: []wire.SiteLimit{{Site: "bad", Workers: 1, Until: 1 << 40}, {Site: b.Site, Workers: 1, Until: 1 << 40}}}
 	r.sign(mandate, &mandate.Author, wire.RoleLauncher, "home")
 	for _, role := range []wire.Role{wire.RolePilot, wire.RoleLauncher} {

@@ -241,7 +241,7 @@ func (t *jobTable) Event(e core.Event) {
 		}
 	case core.SiteCovered:
 		if j := t.get(e.Job); j != nil {
-			j.updateReadiness(e.Site, func(r *readiness) { r.coverage = e.Coverage })
+			j.updateReadiness(e.Site, func(r *readiness) { r.coverage, r.caches = e.Coverage, e.Caches })
 		}
 	case core.WorkerChanged:
 		if j := t.get(e.Key.Job); j != nil {

@@ -30,6 +30,8 @@ type managers struct {
 type readiness struct {
 	answered bool             // the site's hub has reported on its files
 	problem  string           // why the hub lacks files; empty if it has all
+	cached   bool             // the hub was asked to cache the files when it reported
+	caches   bool             // it is asked to now
 	coverage job.Coverage     // always Covered for a sweep
 	reported record.EventData // the event that the user has last seen about the site
 }
@@ -90,7 +92,7 @@ func (j *jobRun) answerHub(ctx context.Context, site string, q *hub.Query) (a hu
 	case q.Platform != "":
 		a.Packages, err = j.packagesForHub(ctx, site, q)
 	default:
-		j.updateReadiness(site, func(r *readiness) { r.answered, r.problem = true, wire.Text(q.Trouble) })
+		j.updateReadiness(site, func(r *readiness) { r.answered, r.cached, r.problem = true, q.Cached, wire.Text(q.Trouble) })
 	}
 	return a, err
 }
@@ -148,7 +150,7 @@ func (j *jobRun) updateReadiness(site string, change func(*readiness)) {
 	if j.sweep != nil {
 		r.coverage = job.Covered
 	}
-	if !r.answered || r.coverage == job.Unused || j.over() {
+	if !r.answered || r.caches && !r.cached || r.coverage == job.Unused || j.over() {
 		return
 	}
 
@@ -157,7 +159,7 @@ func (j *jobRun) updateReadiness(site string, change func(*readiness)) {
 	case r.problem != "":
 		event = record.Warned{Site: site, Text: "the site cannot start workers while this machine is offline, because its hub lacks files: " + r.problem}
 	case r.coverage == job.Isolated:
-		event = record.Noted{Site: site, Text: "the site does not reach the job's other sites without this machine; while this machine is offline, its workers continue, but none may start there"}
+		event = record.Noted{Site: site, Text: "the site does not reach the job's other sites without this machine; while this machine is offline, running workers continue, but others may have to wait"}
 	default:
 		event = record.Noted{Site: site, Text: fmt.Sprintf("the site can now continue for %s without this machine%s", format.FormatDuration(lease), j.exceptions())}
 	}

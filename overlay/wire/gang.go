@@ -11,8 +11,11 @@ const (
 // MaxManagedRanks is the size of the largest gang that can have managers. Its [Ranks] fit into one frame.
 const MaxManagedRanks = 8000
 
-// MaxAttempt limits the attempt numbers that a primary takes over, so that the next number does not overflow.
-const MaxAttempt = 1<<16 - 1
+// Limits of the counters that a primary takes over from other nodes.
+const (
+	MaxAttempt = 1<<16 - 1
+	MaxRound   = 1 << 30
+)
 
 // GangTerms is the part of an [Appointment] that only a gang has.
 type GangTerms struct {
@@ -49,7 +52,7 @@ type Generation struct {
 
 func (g *Generation) validate() error {
 	known := g.Network == "" || g.Network == NetworkHost || g.Network == NetworkJob
-	if !known || g.Start > MaxAttempt || g.Round > 1<<30 {
+	if !known || g.Start > MaxAttempt || g.Round > MaxRound {
 		return invalidf("generation %d of round %d with network %.64q is out of range", g.Start, g.Round, g.Network)
 	}
 	return checkText("site", g.OnlySite, MaxName)

@@ -1,6 +1,9 @@
 package wire
 
-import "crypto/sha256"
+import (
+	"crypto/sha256"
+	"time"
+)
 
 // MaxMandateSites is the maximum number of sites in a [Mandate].
 const MaxMandateSites = 128
@@ -16,6 +19,8 @@ type Mandate struct {
 
 	Site   string `cbor:"8,keyasint"`            // the site whose nodes may be the manager
 	Pilots uint32 `cbor:"10,keyasint,omitempty"` // number of pilots that the hub of Site may submit
+
+	Beat time.Duration `cbor:"12,keyasint"` // see [Advert]; it decides how soon a manager may replace the launcher
 
 	// Sites lists the sites at which the manager may grant workers, including its own. For a sweep there is no other.
 	Sites []SiteLimit `cbor:"11,keyasint"`

@@ -17,7 +17,7 @@ import (
 
 // protocolDigests has the digest of the messages for each value of [wire.Protocol].
 var protocolDigests = map[int]string{
-	1: "3e70e3485962a77ce6a6065dbcf11153",
+	1: "6f117c6219d3a50b9217da92df1859e7",
 }
 
 // messagePackages lists the packages that declare messages between nodes.

@@ -19,8 +19,8 @@ type appointer struct {
 
 	sites    []job.ManagedSite
 	managers map[string][]wire.NodeID // the managers of each site, in the order in which they take over
-	hubs     map[string]wire.NodeID   // the hub of each site that has a mandate; zero if an earlier launcher gave it
-	coverage map[string]job.Coverage  // as last reported for each site of a gang
+	hubs     map[string]wire.NodeID   // the first manager, normally the hub, of each site that has a mandate; zero if an earlier launcher gave it
+	coverage map[string]SiteCovered   // as last reported for each site of a gang
 
 	submitted  time.Duration
 	last, next time.Duration // when appointments were last sent, and when they are due
@@ -38,7 +38,7 @@ func newAppointer(now time.Duration, overlay *member.Node, spec *job.Spec) *appo
 		hubsOnly:  spec.Sweep != nil && spec.Sweep.Inputs,
 		managers:  make(map[string][]wire.NodeID),
 		hubs:      make(map[string]wire.NodeID),
-		coverage:  make(map[string]job.Coverage),
+		coverage:  make(map[string]SiteCovered),
 		submitted: now,
 	}
 	if spec.Earlier == nil {
@@ -67,7 +67,7 @@ func (a *appointer) reached(p wire.Peer) bool {
 	switch {
 	case !mandated:
 		return false
-	case p.Role == wire.RoleHub:
+	case p.Role == wire.RoleHub || p.ID == hub:
 		a.hubs[p.Site] = p.ID
 		return true
 	case hub.IsZero():
@@ -133,7 +133,7 @@ func (a *appointer) choose(now time.Duration, allotted map[string]int) {
 		s.Idle = slices.ContainsFunc(pilots[s.Name], func(id wire.NodeID) bool { return !a.primary.Granted(id) })
 		s.MaxWorkers = allotted[s.Name]
 		s.Until = a.overlay.Date(now + s.Lease)
-		if len(hubs[s.Name]) > 0 && s.Reached {
+		if s.Reached {
 			a.hubs[s.Name] = list[0]
 		}
 	}
@@ -250,9 +250,10 @@ func (a *appointer) appointForGang(now time.Duration) (changes []SiteCovered) {
 
 			// Hubs need a few seconds to find each other, so a new job reports only the good news.
 			settled := appointment.Coverage == job.Covered || age >= a.primary.Beat()
-			if a.coverage[site] != appointment.Coverage && settled {
-				a.coverage[site] = appointment.Coverage
-				changes = append(changes, SiteCovered{Site: site, Coverage: appointment.Coverage})
+			e := SiteCovered{Site: site, Coverage: appointment.Coverage, Caches: appointment.Queue || appointment.Later}
+			if a.coverage[site] != e && settled {
+				a.coverage[site] = e
+				changes = append(changes, e)
 			}
 		}
 	}

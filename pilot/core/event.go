@@ -43,6 +43,7 @@ type SiteCovered struct {
 	Job      wire.JobID
 	Site     string
 	Coverage job.Coverage
+	Caches   bool // the site is ready only once its hub has cached the job's files
 }
 
 // PilotSandboxed reports that a pilot has begun to run a job's workers in a sandbox.

@@ -88,7 +88,7 @@ func (js *jobs) receiveManagerAdvert(now time.Duration, l *member.Link, ad *wire
 	m, self, ss := ad.Mandate, &js.overlay.Config, js.slots
 	flooded := len(ad.To) == 0
 	concerned := m.Covers(self.Site) || m.By == self.ID || len(m.Sites) > 1 && js.overlay.Relaying()
-	if !concerned || ad.Primary == self.ID || ad.Beat == 0 || now >= js.endOf(m, m.Site) {
+	if !concerned || ad.Primary == self.ID || ad.Beat == 0 || ad.Beat != m.Beat || now >= js.endOf(m, m.Site) {
 		return
 	}
 	if flooded && ss.tables.managed.Has(now, flood.QueryOf(ad)) {

@@ -59,7 +59,7 @@ func (o *managerRole) deadPredecessors() (n int) {
 	return n
 }
 
-// mayStart reports whether this node may start a gang that has never had workers. A predecessor that is only
+// mayStart reports whether this node may start a gang that has no workers. A predecessor that is only
 // silent could start it too.
 func (o *managerRole) mayStart() bool {
 	return o.Gang.MayStart && o.deadPredecessors() == int(o.Place)-1
@@ -119,6 +119,7 @@ func (js *jobs) receiveAppointment(now time.Duration, from wire.NodeID, a *wire.
 		js.managerRoles = append(js.managerRoles, o)
 	}
 	js.resign(m.Job)
+	clear(o.workers)
 	o.Appointment, o.leader, o.leaderSeenAt, o.age = a, from, now, 0
 
 	fx := js.effects()
@@ -280,7 +281,11 @@ func (js *jobs) receiveRejoin(now time.Duration, from wire.NodeID, site string, 
 // reportWorkers tells the hub how many workers this pilot runs, if a manager of another site has granted them.
 func (js *jobs) reportWorkers(c *hostedJob) {
 	hub, n := js.resultsHub(), c.Running()
-	if n == c.reportedWorkers || hub.IsZero() || !c.HasForeignManager() {
+	if !c.HasForeignManager() {
+		c.reportedWorkers = 0 // the hub forgets its counts when the launcher returns
+		return
+	}
+	if n == c.reportedWorkers || hub.IsZero() {
 		return
 	}
 	c.reportedWorkers = n

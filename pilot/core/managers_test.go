@@ -13,7 +13,7 @@ var sweepProgram = wire.Program{Argv: []string{"app"}, Table: "tasks"}
 
 // mandateFor returns a mandate for the site of manager, which is also valid at the further sites.
 func mandateFor(manager, by wire.Peer, p wire.Program, until int64, further ...string) *wire.Mandate {
-	m := &wire.Mandate{Job: jobID("J"), Program: p.Sum(), Size: 2, By: by.ID, Site: manager.Site}
+	m := &wire.Mandate{Job: jobID("J"), Program: p.Sum(), Size: 2, Beat: time.Second, By: by.ID, Site: manager.Site}
 	for _, site := range append(further, manager.Site) {
 		m.Sites = append(m.Sites, wire.SiteLimit{Site: site, Workers: 2, Until: until})
 	}
@@ -56,18 +56,22 @@ func rejoinIn(fx core.Effects) *wire.Rejoin {
 func TestPilotFollowsOnlyValidManager(t *testing.T) {
 	moved := mandateFor(evilHub, launcher, sweepProgram, 60)
 	moved.Sites = append(moved.Sites, wire.SiteLimit{Site: pilotA.Site, Workers: 1, Until: 60})
+	hasty := beatOf(hubH, mandateFor(hubH, launcher, sweepProgram, 60))
+	hasty.Beat = wire.MinBeat
+	sign(hubH, hasty, &hasty.Author)
 	for name, tt := range map[string]struct {
 		at   time.Duration
 		ad   *wire.Advert
 		want bool
 	}{
-		"manager of the same site": {5 * time.Second, beatOf(hubH, mandateFor(hubH, launcher, sweepProgram, 60)), true},
-		"launcher is not silent":   {3 * time.Second, beatOf(hubH, mandateFor(hubH, launcher, sweepProgram, 60)), false},
-		"expired mandate":          {5 * time.Second, beatOf(hubH, mandateFor(hubH, launcher, sweepProgram, 4)), false},
-		"no mandate":               {5 * time.Second, beatOf(hubH, nil), false},
-		"self-signed mandate":      {5 * time.Second, beatOf(hubH, mandateFor(hubH, hubH, sweepProgram, 60)), false},
-		"manager of another site":  {5 * time.Second, beatOf(evilHub, mandateFor(evilHub, launcher, sweepProgram, 60)), false},
-		"mandate with forged site": {5 * time.Second, beatOf(evilHub, moved), false},
+		"manager of the same site":  {5 * time.Second, beatOf(hubH, mandateFor(hubH, launcher, sweepProgram, 60)), true},
+		"launcher is not silent":    {3 * time.Second, beatOf(hubH, mandateFor(hubH, launcher, sweepProgram, 60)), false},
+		"manager with its own beat": {3 * time.Second, hasty, false},
+		"expired mandate":           {5 * time.Second, beatOf(hubH, mandateFor(hubH, launcher, sweepProgram, 4)), false},
+		"no mandate":                {5 * time.Second, beatOf(hubH, nil), false},
+		"self-signed mandate":       {5 * time.Second, beatOf(hubH, mandateFor(hubH, hubH, sweepProgram, 60)), false},
+		"manager of another site":   {5 * time.Second, beatOf(evilHub, mandateFor(evilHub, launcher, sweepProgram, 60)), false},
+		"mandate with forged site":  {5 * time.Second, beatOf(evilHub, moved), false},
 	} {
 		a := sweepPilot(t)
 		a.Receive(tt.at, tt.ad.Primary, tt.ad)
@@ -152,6 +156,11 @@ func TestPowersAcrossSites(t *testing.T) {
 	a.Exited(now, key, wire.Result{Exit: wire.Exit{Reason: wire.ExitProgram}, Root: wire.Digest{2}, Warnings: []string{"a secret name"}})
 	a.Receive(now, evilHub.ID, &wire.Ack{Job: id, Of: wire.KindReport, Seq: 2})
 	a.Receive(now, evilHub.ID, &wire.Stop{Job: id, Workers: []wire.Attempt{{Attempt: 1}}, Now: true})
+	again := beatOf(evilHub, mandateFor(evilHub, launcher, program, 60, pilotA.Site))
+	again.Seq++
+	sign(evilHub, again, &again.Author)
+	a.Receive(now, hubH.ID, again)
+	a.Receive(now, evilHub.ID, &wire.Grant{Job: id, Epoch: 1, Seq: 2, Lease: time.Minute, Size: 2, Workers: []wire.Attempt{{Attempt: 2}}, Program: program})
 	fx = a.Ready()
 	if len(fx.Discards) > 0 || a.MayRead(id, evilHub.ID) {
 		t.Errorf("the manager had %v discarded, and may read results: %v; want neither", fx.Discards, a.MayRead(id, evilHub.ID))

@@ -58,7 +58,7 @@ func (js *jobs) receiveMembershipEvents(now time.Duration, from wire.NodeID, m *
 	c.membership.Follow(from)
 	news, reply := c.membership.Receive(now, m)
 	if news.Diverged {
-		c.Close(now, wire.ExitKilled, js.jobEffects())
+		c.Fence(now, js.jobEffects())
 		js.absorb(now)
 		return
 	}

@@ -69,6 +69,7 @@ func (s *sweepCache) run(ctx context.Context) {
 	type state struct {
 		launcher wire.NodeID
 		trouble  string
+		cached   bool
 	}
 	var reported state
 	began := time.Now()
@@ -81,7 +82,7 @@ func (s *sweepCache) run(ctx context.Context) {
 		if time.Now().Before(retryAt) || s.appointment.Load().Later {
 			continue
 		}
-		now := state{launcher: s.launcher()}
+		now := state{launcher: s.launcher(), cached: s.appointment.Load().Queue}
 		if err := s.fill(ctx); err != nil {
 			s.hub.log.Info("cannot cache the sweep's files", "job", s.job.Short(), "error", err)
 			now.trouble, retryAt = wire.Text(err.Error()), time.Now().Add(retryDelay)
@@ -90,7 +91,7 @@ func (s *sweepCache) run(ctx context.Context) {
 			continue
 		}
 		if now != reported {
-			if _, err := s.ask(ctx, Query{Trouble: now.trouble}); err == nil {
+			if _, err := s.ask(ctx, Query{Trouble: now.trouble, Cached: now.cached}); err == nil {
 				reported = now
 			}
 		}

@@ -20,6 +20,7 @@ type Query struct {
 	Platform string   // the hub's platform; requests the packages that its site needs
 	Tasks    []uint32 // requests the inputs of these tasks
 	Trouble  string   // why the hub could not fetch all of the sweep's files; empty if it could
+	Cached   bool     // the appointment that the report answers has asked for the job's files
 
 	// Fallbacks lists the items of fallback layers that the hub's own host lacks. The hosts of the site
 	// probably lack the same items.

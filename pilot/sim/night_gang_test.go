@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"os"
@@ -44,8 +45,9 @@ func (a *gangAttempt) running() bool { return a.pilot.alive && a.pilot.processes
 // gangNightConfig describes the sites and the job of a gangNight. Each site has three pilots with two slots.
 type gangNightConfig struct {
 	sites  int
-	apart  bool // the sites reach each other only through the launcher
-	queued bool // the pilots have not started
+	apart  bool          // the sites reach each other only through the launcher
+	queued bool          // the pilots have not started
+	lease  time.Duration // 0 means nodeLease
 	spec   job.Spec
 	runs   time.Duration
 }
@@ -60,7 +62,7 @@ func newGangNight(seed uint64, cfg gangNightConfig, log func(time.Duration, stri
 		}
 	}
 
-	w := newWorld(worldConfig{Seed: seed, Layout: l, Skew: true, Alone: nightLease, ReliableTransfers: true, Log: log})
+	w := newWorld(worldConfig{Seed: seed, Layout: l, Skew: true, Lease: cfg.lease, Alone: nightLease, ReliableTransfers: true, Log: log})
 	w.codec = 61
 	x := &gangNight{
 		night:   &night{world: w, managers: make(map[*node]bool)},
@@ -78,7 +80,7 @@ func newGangNight(seed uint64, cfg gangNightConfig, log func(time.Duration, stri
 	w.k.Run(5 * time.Second)
 
 	spec := cfg.spec
-	spec.ID, spec.Lease, spec.Alone, spec.Beat, spec.Epoch = w.jobID(), nodeLease, nightLease, gangBeat, 1
+	spec.ID, spec.Lease, spec.Alone, spec.Beat, spec.Epoch = w.jobID(), cmp.Or(cfg.lease, nodeLease), nightLease, gangBeat, 1
 	spec.Program.Argv, spec.Program.KillGrace, spec.Program.Network = []string{"app"}, time.Second, wire.NetworkJob
 	spec.Managers = func(string) job.Terms { return job.Terms{Lease: nightLease, Queue: true} }
 	x.job = w.submit(spec, cfg.runs)
@@ -462,6 +464,44 @@ func TestGangWithoutLauncher(t *testing.T) {
 				t.Error(v)
 			}
 		})
+	}
+}
+
+// An MPI program ends overnight. When the launcher wakes, the site of worker 0 answers minutes after the other one.
+func TestSlowSiteAfterTheNight(t *testing.T) {
+	t.Parallel()
+	spec := job.Spec{Want: 8, Program: wire.Program{Once: new(wire.Once)}}
+	x := newGangNight(1, gangNightConfig{sites: 2, lease: job.DefaultLease, spec: spec, runs: time.Hour}, nil)
+	x.until(x.k.Now() + 3*time.Second)
+	x.sleep(5 * time.Minute)
+	x.until(x.k.Now() + time.Minute)
+
+	first := x.attempts[slices.IndexFunc(x.attempts, func(a *gangAttempt) bool { return a.key.Rank == 0 })]
+	x.world.end(first.pilot, first.pilot.processes[first.key], wire.Exit{Reason: wire.ExitProgram})
+	x.until(x.k.Now() + 3*time.Minute)
+	x.cutSite(first.pilot.spot.site, 4*time.Minute)
+
+	x.end()
+	if len(x.attempts) != 8 || len(x.violations) > 0 {
+		t.Errorf("%d attempts, want 8; violations: %q", len(x.attempts), x.violations)
+	}
+}
+
+// A job has lost all its workers, and waits in the queues of two sites that do not reach each other.
+func TestOneSiteStartsAgain(t *testing.T) {
+	t.Parallel()
+	x := newGangNight(1, gangNightConfig{sites: 2, apart: true, spec: job.Spec{Want: 4}, runs: 5 * time.Minute}, nil)
+	x.until(x.k.Now() + 3*time.Second)
+	for _, n := range x.pilots() {
+		x.crash(n, false)
+	}
+	x.until(x.k.Now() + 30*time.Second)
+	x.sleep(10 * time.Minute)
+	x.bootPilots()
+
+	x.until(x.k.Now() + 2*time.Minute)
+	if x.count() != 4 {
+		t.Errorf("%d workers run, want 4", x.count())
 	}
 }
 

@@ -23,13 +23,13 @@ func (p *Primary) lostAt(m *member) time.Duration {
 func (p *Primary) noteTime(now time.Duration) {
 	if p.spec.Beat > 0 && p.lastInput != 0 && now > p.lastInput+2*p.spec.Beat {
 		p.wokeAt = now
-		p.policy.resume(now)
+		p.takeover.resume(now, "")
 	}
 	p.lastInput = now
 }
 
 // Resume records that this launcher has reached a site again whose managers may have continued the job.
-func (p *Primary) Resume(now time.Duration) { p.policy.resume(now) }
+func (p *Primary) Resume(now time.Duration, site string) { p.takeover.resume(now, site) }
 
 // Tick handles timeouts and repeats unanswered messages. Call it at [Primary.Next].
 func (p *Primary) Tick(now time.Duration, fx *Effects) {

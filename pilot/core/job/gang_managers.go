@@ -49,9 +49,9 @@ func (g *Gang) Appointments(groups [][]ManagedSite, age time.Duration) [][]SiteA
 		isHome := slices.Contains(t.home, group[0].Name)
 		coverage := Isolated
 		switch {
-		case t.generation.Start == 0 && isHome, t.generation.Start > 0 && workers == p.ranks.live:
+		case p.ranks.live == 0 && isHome, p.ranks.live > 0 && workers == p.ranks.live:
 			coverage = Covered
-		case t.generation.Start > 0 && workers == 0:
+		case p.ranks.live > 0 && workers == 0:
 			coverage = Unused
 		}
 
@@ -59,7 +59,8 @@ func (g *Gang) Appointments(groups [][]ManagedSite, age time.Duration) [][]SiteA
 			a := p.appointment(site, p.spec.Want, limits)
 			a.Retries = uint32(p.spec.Retries)
 			a.Gang = &wire.GangTerms{Min: uint32(p.spec.Min), OnFailure: string(p.spec.OnFailure), Wait: p.spec.GangWait, MayStart: isHome}
-			if coverage == Covered && (idle || site.MayGetWorkers()) {
+			mayGrant := coverage == Covered || 2*workers > p.ranks.live
+			if mayGrant && (idle || site.MayGetWorkers()) {
 				a.Queue = g.cachesNow(use[site.Name], age)
 				a.Later = !a.Queue
 			}
@@ -105,11 +106,11 @@ func (g *Gang) cachesNow(use siteUse, age time.Duration) bool {
 	case use.workers > 0:
 		return use.running > 0
 	}
-	return g.p.takeover.generation.Start == 0 || spec.Program.Size <= spareJob
+	return g.p.ranks.live == 0 || spec.Program.Size <= spareJob
 }
 
 // chooseHome chooses the one group of sites that may start the job: of those that are large enough, the one with the
-// most reserved slots. The choice does not move away from sites that could not be told.
+// most workers and reserved slots. The choice does not move away from sites that could not be told.
 func (t *takeover) chooseHome(groups [][]ManagedSite, use map[string]siteUse) {
 	spec := &t.p.spec
 	var best []string
@@ -120,7 +121,7 @@ func (t *takeover) chooseHome(groups [][]ManagedSite, use map[string]siteUse) {
 		for _, site := range group {
 			names = append(names, site.Name)
 			room += int(site.limit(spec.Want).Workers)
-			score += 2 * use[site.Name].held
+			score += 2 * (use[site.Name].held + use[site.Name].workers)
 			wasHome = wasHome || slices.Contains(t.home, site.Name)
 			reached = reached && site.Reached
 		}
@@ -131,14 +132,14 @@ func (t *takeover) chooseHome(groups [][]ManagedSite, use map[string]siteUse) {
 		if wasHome {
 			score++
 		}
-		if room >= spec.Min && score > bestScore {
+		if room >= min(spec.Min, t.p.ranks.unfinished) && score > bestScore {
 			best, bestScore = names, score
 		}
 	}
 	t.home = best
 }
 
-// AllowStart sets whether this manager may start a job that has never had workers.
+// AllowStart sets whether this manager may start a job that had no workers when it took over.
 func (g *Gang) AllowStart(allow bool) { g.p.takeover.mayStart = allow }
 
 // Ranks returns the state of the gang for the managers with mandate m.
@@ -229,7 +230,7 @@ type EarlierWorker struct {
 func (t *takeover) restore(now time.Duration, earlier *Earlier) {
 	p := t.p
 	for _, site := range earlier.Sites {
-		t.mandated[site] = true
+		t.mandated[site], t.wasAway[site] = true, true
 	}
 
 	for _, w := range earlier.Workers {
@@ -257,7 +258,7 @@ func (t *takeover) inheritLive(now time.Duration, a wire.Attempt, node wire.Node
 	p := t.p
 	p.ranks.live++
 	p.ranks.all[a.Rank] = rank{attempt: a.Attempt, state: rankGranted, confirmed: true, claim: unknownClaim}
-	if node.IsZero() {
+	if node.IsZero() || a.Attempt == 0 {
 		return
 	}
 	if m := p.pilots.add(now, node); m != nil {

@@ -37,18 +37,20 @@ type takeover struct {
 	catchingUp   bool          // the postponed losses are being handled
 	starved      bool          // no site can supply pilots; see [takeover.postponeFailure]
 
-	outvoted  bool // another primary may have most workers
-	warned    bool // the user knows that the launcher is outvoted
-	followers int  // running workers that follow this primary
-	mayStart  bool // see [Gang.AllowStart]
+	outvoted   bool // another primary may have most workers
+	warned     bool // the user knows that the launcher is outvoted
+	followers  int  // running workers that follow this primary
+	hadWorkers bool // the job has had live attempts under this primary
+	mayStart   bool // see [Gang.AllowStart]
 
 	mandated    map[string]bool // on a launcher: the sites that were given a mandate
+	wasAway     map[string]bool // on a launcher: those of them that have been out of contact, and so may report new workers
 	home        []string        // on a launcher: the sites that may start the job
 	homeHeardAt time.Duration   // when all of those were last reachable
 }
 
 func newTakeover(now time.Duration, g *Gang) *takeover {
-	t := &takeover{gang: g, p: g.p, mandated: make(map[string]bool), homeHeardAt: now}
+	t := &takeover{gang: g, p: g.p, mandated: make(map[string]bool), wasAway: make(map[string]bool), homeHeardAt: now}
 	if g.p.IsManager() || g.p.spec.Earlier != nil {
 		t.extendRollCall(now)
 	}
@@ -69,11 +71,15 @@ func (t *takeover) next() time.Duration {
 	return min(t.until, t.p.lastInput+rollMin)
 }
 
-// resume begins a roll call on a launcher whose job may have been continued by managers.
-func (t *takeover) resume(now time.Duration) {
-	if t != nil && (t.p.IsManager() || len(t.mandated) > 0) {
-		t.began, t.until = now, now+rollQuiet
+// resume begins a roll call, because managers may have continued the job at a site. An empty site means any.
+func (t *takeover) resume(now time.Duration, site string) {
+	if t == nil || !t.p.IsManager() && len(t.mandated) == 0 {
+		return
 	}
+	for name := range t.mandated {
+		t.wasAway[name] = t.wasAway[name] || site == "" || site == name
+	}
+	t.began, t.until = now, now+rollQuiet
 }
 
 func (t *takeover) extendRollCall(now time.Duration) {
@@ -105,11 +111,12 @@ func (t *takeover) granting() {
 		return
 	}
 	p, g := t.p, &t.generation
+	t.hadWorkers = true
 	if p.ranks.live == 0 {
 		g.Start, g.By = min(g.Start+1, wire.MaxAttempt), p.view.Self
 	}
 	if !p.IsManager() {
-		g.Round++
+		g.Round = min(g.Round+1, wire.MaxRound)
 		t.ownRound = g.Round
 	}
 	g.Network, g.OnlySite = p.network.kind, p.network.onlySite
@@ -120,7 +127,7 @@ func (t *takeover) mayGrant() bool {
 	if t == nil || !t.p.IsManager() {
 		return t.acting()
 	}
-	if !t.acting() || t.generation.Start == 0 && !t.mayStart {
+	if !t.acting() || !t.hadWorkers && !t.mayStart {
 		return false
 	}
 	return !slices.ContainsFunc(t.p.ranks.open, t.needsLauncher)
@@ -139,7 +146,7 @@ func (t *takeover) running() bool {
 	switch {
 	case t == nil || !t.p.IsManager() || t.p.stopping != nil:
 		return false
-	case t.inRollCall() || t.generation.Start == 0 || t.followers > 0:
+	case t.inRollCall() || !t.hadWorkers || t.followers > 0:
 		return true
 	}
 	saving := slices.ContainsFunc(t.gang.history, func(h history) bool { return h.saving })
@@ -166,7 +173,7 @@ func (t *takeover) postponeLoss(now time.Duration, r *rank, exit wire.Exit) bool
 
 	// The scheduler may report the end of a pilot before the launcher has reached the pilot's hub again.
 	if !IsTimeout(exit.Why) && t.until == 0 && !t.p.IsManager() && t.p.view.Silent(r.site) {
-		t.resume(now)
+		t.resume(now, r.site)
 	}
 	if !t.inRollCall() {
 		return false
@@ -243,17 +250,20 @@ func (t *takeover) mayAdopt(m *member, s *wire.Status) bool {
 	p, own, other := t.p, t.generation, s.Origin.Generation
 	r := p.ranks.get(s.Attempt.Rank)
 
-	trusted := t.mandated[m.site] || p.IsManager()
+	trusted := t.wasAway[m.site] || p.IsManager()
 	if !trusted || !p.active() || r == nil || r.state > rankExited {
 		return false
 	}
 	if s.Attempt.Attempt <= r.attempt || s.Attempt.Attempt > wire.MaxAttempt || other.Round < t.ownRound {
 		return false
 	}
-	if other.Start > own.Start {
-		return t.gang.once == nil || !p.ranks.has(rankDone, rankDone)
+
+	restarted := other.Start > own.Start
+	if restarted && t.gang.once != nil {
+		return !p.ranks.has(rankDone, rankDone)
 	}
-	return other.Start > 0 && other.Start == own.Start && other.By == own.By
+	sameStart := other.Start > 0 && other.Start == own.Start && other.By == own.By
+	return (restarted || sameStart) && !r.hasSucceeded()
 }
 
 // changeGeneration gives up the running workers if the gang has been started again. The pilots of the new workers
@@ -266,8 +276,7 @@ func (t *takeover) changeGeneration(now time.Duration, newer wire.Generation, fx
 
 	for i := range t.p.ranks.all {
 		r := &t.p.ranks.all[i]
-		hasResults := r.state == rankExited || r.result != nil && r.result.Exit.OK()
-		if r.state <= rankExited && (!hasResults || t.gang.once != nil) {
+		if r.state <= rankExited && (!r.hasSucceeded() || t.gang.once != nil) {
 			t.vacate(now, uint32(i), wire.Reason{Code: wire.ReasonGangRestart}, fx)
 		}
 	}
@@ -306,7 +315,7 @@ func (t *takeover) place(a wire.Attempt, m *member) *rank {
 	r.attempt, r.node, r.site, r.inherited = a.Attempt, m.id, m.site, true
 	m.live = insert(m.live, a.Rank)
 	m.involved = true
-	t.p.gathering.started = true
+	t.p.gathering.started, t.hadWorkers = true, true
 	return r
 }
 
@@ -353,20 +362,22 @@ func (t *takeover) rollCallOver(now time.Duration) bool {
 		return true
 	}
 
-	var unknown, unclear bool
+	var unknown, unclear, failure, silent bool
 	for i := range p.ranks.all {
 		r := &p.ranks.all[i]
 		if r.state > rankRunning {
 			continue
 		}
 		unknown = unknown || r.state != rankOpen && r.node.IsZero()
-		failed := r.postponed != nil || r.result != nil && !r.result.Exit.OK()
-		unclear = unclear || unknown || failed || r.state == rankOpen || r.inherited
+		failure = failure || r.postponed != nil || r.result != nil && !r.result.Exit.OK()
+		silent = silent || r.state != rankOpen && t.isSilent(r)
+		unclear = unclear || unknown || failure || r.state == rankOpen || r.inherited
 	}
 
-	// Some logins take longer than others, and a silent site may have the workers that nobody has reported.
+	// Some logins take longer than others, and a silent site may have the workers that nobody has reported. It may also
+	// have the explanation of a failure: a manager stops the other workers when an MPI program ends.
 	limit := t.began + rollMax
-	if unknown {
+	if unknown || failure && silent {
 		limit = t.began + p.spec.Lease
 	}
 	if now < limit && t.anySilent() {
@@ -466,8 +477,8 @@ func (t *takeover) count(now time.Duration) {
 			t.homeHeardAt = now
 		}
 		t.homeHeardAt = max(t.homeHeardAt, min(p.wokeAt, now))
-		mayHaveStarted := t.generation.Start == 0 && now < t.homeHeardAt+p.spec.Lease && slices.ContainsFunc(t.home, p.view.Silent)
-		t.outvoted = 2*silent > total || total == 0 && mayHaveStarted
+		mayHaveStarted := p.ranks.live == 0 && now < t.homeHeardAt+p.spec.Lease && slices.ContainsFunc(t.home, p.view.Silent)
+		t.outvoted = 2*silent > total || mayHaveStarted
 		return
 	}
 

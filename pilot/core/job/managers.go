@@ -69,6 +69,7 @@ func (p *Primary) appointment(site ManagedSite, size int, limits []wire.SiteLimi
 			By:      p.view.Self,
 			Site:    site.Name,
 			Pilots:  uint32(site.Pilots),
+			Beat:    spec.Beat,
 			Sites:   limits,
 		},
 		Program:     spec.Program,

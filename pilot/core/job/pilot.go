@@ -229,7 +229,11 @@ func (c *Pilot) Grant(now time.Duration, g *wire.Grant, slots [][]int, fx *Effec
 // supersede ends older attempts of a rank.
 func (c *Pilot) supersede(now time.Duration, a wire.Attempt, fx *Effects) {
 	for _, w := range slices.Clone(c.workers) {
-		if w.Rank == a.Rank && w.Attempt.Attempt < a.Attempt {
+		switch {
+		case w.Rank != a.Rank || w.Attempt.Attempt >= a.Attempt:
+		case c.protects(w):
+			w.kept = true
+		default:
 			c.end(now, w, true, wire.ExitKilled, 0, wire.Reason{Code: wire.ReasonSuperseded}, fx)
 		}
 	}

@@ -43,6 +43,16 @@ func (c *Pilot) protects(w *worker) bool {
 	return w.result.Exit.OK() || w.result.Exit.Reason == wire.ExitDrained
 }
 
+// Fence kills the workers because their membership events contradict the primary's. The pilot drops the job, unless a
+// manager would thereby have results discarded.
+func (c *Pilot) Fence(now time.Duration, fx *Effects) {
+	if slices.ContainsFunc(c.workers, c.protects) {
+		c.Evict(now, wire.Reason{Code: wire.ReasonHistoryDiverged}, fx)
+	} else {
+		c.Close(now, wire.ExitKilled, fx)
+	}
+}
+
 // Limit kills the newest workers until at most n run, because the site has more than its mandate allows.
 func (c *Pilot) Limit(now time.Duration, n int, fx *Effects) {
 	running := slices.DeleteFunc(slices.Clone(c.workers), func(w *worker) bool { return !w.running() })

@@ -72,8 +72,6 @@ type lifetime interface {
 
 // succession handles the change of a job's primary.
 type succession interface {
-	// resume is called when managers may have continued the job while this launcher was away.
-	resume(now time.Duration)
 	// acting and inRollCall implement the methods of [Primary] with these names.
 	acting() bool
 	inRollCall() bool

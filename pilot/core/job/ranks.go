@@ -44,6 +44,11 @@ type rank struct {
 // unknownClaim is the claim number of an attempt that an earlier primary has granted, until its pilot reports.
 const unknownClaim = math.MaxUint64
 
+// hasSucceeded reports whether the program of the newest attempt has exited with status 0.
+func (r *rank) hasSucceeded() bool {
+	return r.state != rankOpen && r.result != nil && r.result.Exit.OK()
+}
+
 // A rankTable holds the ranks of a job.
 type rankTable struct {
 	all        []rank

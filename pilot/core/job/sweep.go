@@ -160,9 +160,6 @@ func (s *Sweep) acceptsClaims() bool { return s.acting() }
 func (s *Sweep) acting() bool        { return !s.inRollCall() }
 func (s *Sweep) inRollCall() bool    { return s.tasks.Takeover.InRollCall() }
 
-// resume has nothing to do, because the pilots of a sweep begin the roll call with their Rejoin messages.
-func (s *Sweep) resume(time.Duration) {}
-
 func (s *Sweep) needsOwnSite() bool { return s.tasks.Guests.OnlyOwnTasksWait() }
 
 func (s *Sweep) remaining() int {
