@@ -58,6 +58,13 @@ func (n *Node) sendChanges() {
 	}
 }
 
+// FlushChanges reports all queued arrivals and departures of peers now. A hub calls it before it leaves.
+func (n *Node) FlushChanges() {
+	for len(n.peers.changes) > 0 {
+		n.sendChanges()
+	}
+}
+
 // mayManage reports whether the node at the other end of a link, or a node reached through it, may be
 // managing a running job.
 func (n *Node) mayManage(l *Link) bool {

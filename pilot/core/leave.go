@@ -224,6 +224,7 @@ func (x *leaving) tick(now time.Duration) {
 	if x.jobs.slots.own != nil && !x.clean(now) {
 		return
 	}
+	x.overlay.FlushChanges()
 	for _, l := range x.overlay.Links() {
 		if x.remains != nil && l.Peer.Role != wire.RolePilot {
 			x.overlay.Send(l.Peer.ID, x.remains)
