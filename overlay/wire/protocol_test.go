@@ -17,7 +17,7 @@ import (
 
 // protocolDigests has the digest of the messages for each value of [wire.Protocol].
 var protocolDigests = map[int]string{
-	1: "6f117c6219d3a50b9217da92df1859e7",
+	1: "6c2d782c88f60c218ee8eb240ff6801f",
 }
 
 // messagePackages lists the packages that declare messages between nodes.

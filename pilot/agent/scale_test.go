@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
+	"runtime/debug"
 	"strconv"
 	"sync"
 	"syscall"
@@ -36,6 +37,7 @@ const (
 // a sweep, and exit. Everything is real except the clock, the network and the workers' processes. The figures are sums
 // over all nodes. For the share of each role, add -cpuprofile FILE and run "go tool pprof -tags FILE".
 func TestScale(t *testing.T) {
+	defer debug.SetMemoryLimit(debug.SetMemoryLimit(14 << 30))
 	for _, pilots := range []int{40, 500, 2000, 5000} {
 		t.Run(strconv.Itoa(pilots), func(t *testing.T) {
 			if pilots > 40 && os.Getenv("ZORILLA_LONG") == "" {

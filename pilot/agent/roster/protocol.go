@@ -51,10 +51,11 @@ type update struct {
 }
 
 type entry struct {
-	Rank    uint32 `cbor:"1,keyasint"`
-	Attempt uint32 `cbor:"2,keyasint"`
-	State   State  `cbor:"3,keyasint"`
-	Pilot   *Pilot `cbor:"4,keyasint,omitempty"` // nil means the pilot of the previous entry
+	_       struct{} `cbor:",toarray"`
+	Rank    uint32
+	Attempt uint32
+	State   State
+	Pilot   *Pilot // nil means the pilot of the previous entry
 }
 
 // Serve sends a pilot the table of worker locations of a job, and then each change of the table. The job's

@@ -243,6 +243,8 @@ func TestDigestCoversAllFieldsOfPilot(t *testing.T) {
 	for field := range reflect.TypeFor[Pilot]().Fields() {
 		p := new(Pilot)
 		switch v := reflect.ValueOf(p).Elem().FieldByIndex(field.Index); v.Kind() {
+		case reflect.Struct:
+			continue // only selects the encoding
 		case reflect.String:
 			v.SetString("x")
 		case reflect.Array:

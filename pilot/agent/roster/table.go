@@ -53,12 +53,13 @@ const (
 // A Pilot is a node that runs workers of the job. Host, Address and Port are reported by the pilot and are
 // not verified.
 type Pilot struct {
-	Node    wire.NodeID `cbor:"1,keyasint"`
-	Hub     wire.NodeID `cbor:"2,keyasint,omitzero"`
-	Site    string      `cbor:"3,keyasint,omitempty"`
-	Host    string      `cbor:"4,keyasint,omitempty"`
-	Address string      `cbor:"5,keyasint,omitempty"` // address in the site's network; empty until reported
-	Port    uint16      `cbor:"6,keyasint,omitempty"` // a TCP port that was free on the host; 0 until reported
+	_       struct{} `cbor:",toarray"` // every pilot decodes every other, so the encoding must be cheap
+	Node    wire.NodeID
+	Hub     wire.NodeID
+	Site    string
+	Host    string
+	Address string // address in the site's network; empty until reported
+	Port    uint16 // a TCP port that was free on the host; 0 until reported
 }
 
 // Member returns the member with the given rank, or a Waiting member if the rank is out of range.
