@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/provision"
 	"github.com/zorilla-grid/zorilla/launcher/provision/cleanup"
@@ -58,7 +59,7 @@ func newSubmission(cfg *Config, spec Spec, job *workload.Job, run runFunc) (*Sub
 // this job needs from queues and clouds, and ends with the job. Prepare starts nothing. Its errors are of
 // type [*UsageError].
 //
-// If spec.Earlier.Resume is set, the job takes over the sweep of a killed launcher, with its session.
+// If spec.Earlier.Resume is set, the job takes over the run of a killed launcher, with its session.
 func Prepare(cfg Config, spec Spec) (*Submission, error) {
 	job, err := resolveAlone(cfg, spec)
 	if err != nil {
@@ -71,7 +72,7 @@ func Prepare(cfg Config, spec Spec) (*Submission, error) {
 }
 
 // Run runs the job and returns when its results are in the output directory. The end of ctx has the
-// effect of Stop.Now, except in a take-over: the sweep then keeps running at its sites.
+// effect of Stop.Now, except in a take-over: the job then keeps running at its sites.
 // Run does not run the OnEnd command; see [Submission.RunOnEnd].
 func (s *Submission) Run(ctx context.Context, hooks Hooks) Result {
 	defer s.closeStdin()
@@ -149,7 +150,7 @@ func skippedRemarks(err error) []string {
 type soleJob struct {
 	*workload.Job
 	session runner.Config
-	saved   *runner.SavedJob // the saved job when a killed launcher's sweep is taken over; otherwise nil
+	saved   *runner.SavedJob // the saved job when a killed launcher's job is taken over; otherwise nil
 }
 
 // resolveAlone resolves a job that gets a session of its own.
@@ -167,7 +168,7 @@ func resolveAlone(cfg Config, spec Spec) (job soleJob, err error) {
 	return job, cmp.Or(err, sitesErr) // a mistake in the command is reported first
 }
 
-// resolveTakeOver restores a sweep whose launcher was killed, and the session that it ran in.
+// resolveTakeOver restores a job whose launcher was killed, and the session that it ran in.
 func resolveTakeOver(cfg Config, spec Spec) (job soleJob, err error) {
 	state, err := record.OpenState(cfg.StateDir)
 	if err != nil {
@@ -191,6 +192,10 @@ func resolveTakeOver(cfg Config, spec Spec) (job soleJob, err error) {
 	target.Cores = job.session.Size.Cores
 	target.GPUs = job.session.Size.GPURequest()
 	job.saved = runner.ReadSavedJob(run)
+	if job.saved == nil && spec.Earlier.Sweep == nil {
+		return job, hint.Errorf(fmt.Errorf("cannot read the saved job of run %s", run.Header.Run),
+			"download its finished results with zorilla gc --fetch %s", run.Owner())
+	}
 	if job.saved == nil {
 		if run.Session != "" && len(cfg.Sites) > 0 {
 			target.Sites, _ = matchSites(cfg.typedSites(), Info{Addresses: sites.Addresses(job.session.Sites)})

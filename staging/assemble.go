@@ -30,7 +30,8 @@ func (e *Entry) InSnapshot() bool {
 	return true
 }
 
-// Entries returns the entries of a file set that [Build] made without [BuildOptions.Group].
+// Entries returns the entries of a file set that [Build] made. Of the files that share a chunk, only the first has its
+// offset in the snapshot.
 func (b *Built) Entries() ([]Entry, error) {
 	from := b.from.(*builder)
 	entries := make([]Entry, 0, b.Len())

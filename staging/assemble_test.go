@@ -6,6 +6,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"strconv"
 	"testing"
 
 	"github.com/zorilla-grid/zorilla/staging"
@@ -52,5 +53,36 @@ func TestAssemble(t *testing.T) {
 				t.Errorf("got %q, %v; want the original content or %v", got, err, tt.want)
 			}
 		})
+	}
+}
+
+func TestAssembleFilesThatShareChunks(t *testing.T) {
+	src := t.TempDir()
+	for i := range 1100 {
+		must(t, os.WriteFile(filepath.Join(src, strconv.Itoa(i)), []byte(strconv.Itoa(i)), 0o600))
+	}
+	snapshot, err := staging.OpenInputSnapshot(filepath.Join(t.TempDir(), "data"))
+	must(t, err)
+	defer snapshot.Close()
+	built, err := staging.Build(t.Context(), []staging.Input{{Src: src, Dst: "in"}}, staging.BuildOptions{Snapshot: snapshot, Group: true})
+	must(t, err)
+	entries, err := built.Entries()
+	must(t, err, os.RemoveAll(src))
+
+	set, err := staging.Assemble(t.Context(), snapshot, entries)
+	must(t, err)
+	if set.Name() != built.Name() {
+		t.Errorf("the assembled set is named %v, want %v", set.Name(), built.Name())
+	}
+	grouped := false
+	for f := range set.All() {
+		grouped = grouped || f.Grouped()
+		for _, c := range f.Chunks {
+			_, err := set.Blob(t.Context(), c.Digest, nil)
+			must(t, err)
+		}
+	}
+	if !grouped {
+		t.Error("no files share a chunk")
 	}
 }

@@ -19,14 +19,14 @@ import (
 func attachCommand(stdout, stderr *os.File) *cli.Command {
 	return &cli.Command{
 		Name:      "attach",
-		Usage:     "follow a run, or take over a sweep that was killed",
+		Usage:     "follow a run, or take over one that was killed",
 		UsageText: "[flags] [RUN]",
 		Description: `Shows the progress of a run and its new output, until the run ends. RUN defaults to the
 newest run. Ctrl-C stops only the display. If a site's connection broke, attach logs in
 again, and asks for a password or code if necessary.
 
-If the launcher of a sweep was killed, attach replaces it. It downloads the finished
-results, runs the missing and failed tasks, and cleans up. It starts no cloud instances.
+If the run's launcher was killed, attach replaces it. It downloads the finished results,
+completes the job, and cleans up. It starts no cloud instances.
 For details, run "zorilla help laptop".
 
 Examples:
@@ -59,7 +59,7 @@ func attach(c *cli.Context, stdout, stderr *os.File) error {
 	}
 	info, err := chosenRun(c, state, anyRun)
 	if err == nil && !c.Args().Present() && !info.Running && !record.Resumable(info) {
-		// The newest run has ended, but its session was killed and has unfinished sweeps to take over.
+		// The newest run has ended, but its session was killed and has unfinished jobs to take over.
 		if session, err := state.Run(info.Session); err == nil && record.Resumable(session) {
 			info = session
 		}
@@ -67,9 +67,9 @@ func attach(c *cli.Context, stdout, stderr *os.File) error {
 	if err != nil {
 		return err
 	}
-	// Info is a session that was killed, so attach to its first unfinished sweep.
-	if sweeps := record.WaitingSweeps(info); info.Name != "" && len(sweeps) > 0 {
-		if info, err = state.Run(sweeps[0]); err != nil {
+	// Info is a session that was killed, so attach to its first unfinished job.
+	if jobs := record.WaitingJobs(info); info.Name != "" && len(jobs) > 0 {
+		if info, err = state.Run(jobs[0]); err != nil {
 			return err
 		}
 	}

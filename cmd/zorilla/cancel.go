@@ -30,7 +30,7 @@ Examples:
    zorilla cancel --now ab12
 
 Exit status: 0 if the run is stopping or has ended; 2 if there is no such run; 3 if its
-launcher was killed, in which case "zorilla gc" cleans up.`,
+launcher was killed, in which case "zorilla gc RUN" cleans up.`,
 		Flags: []cli.Flag{
 			&cli.BoolFlag{Name: "now", DisableDefaultText: true, Usage: "clean up without collecting the workers' files"},
 		},
@@ -98,7 +98,7 @@ func reportEnded(stderr *os.File, info record.RunInfo, useRunStatus bool) error 
 		fmt.Fprintf(stderr, "zorilla: the launcher of run %s was killed\n", name)
 	}
 	if record.Resumable(info) {
-		for _, text := range waitingSweepTexts(info) {
+		for _, text := range waitingJobTexts(info) {
 			printLine(stderr, "%s", text)
 		}
 	} else if n := len(info.Leftovers); n > 0 {

@@ -54,7 +54,7 @@ func down(c *cli.Context, stdout, stderr *os.File) error {
 	case errors.Is(err, daemon.ErrDead):
 		text := fmt.Sprintf("the process of session %s was killed; its resources at the sites expire by themselves", client.Name)
 		screen.Printf("%s", hint.Add(text, "remove them now with zorilla gc"))
-		printWaitingSweeps(screen, client.Name)
+		printWaitingJobs(screen, client.Name)
 		return cmp.Or(client.Forget(), statusOf(exitLeftovers))
 	case errors.Is(err, daemon.ErrNone) && c.NArg() == 0:
 		screen.Printf("%v", err)
@@ -97,8 +97,8 @@ func down(c *cli.Context, stdout, stderr *os.File) error {
 	return nil
 }
 
-// printWaitingSweeps prints the sweeps of the killed session name that continue at their sites.
-func printWaitingSweeps(screen *terminal.Screen, name string) {
+// printWaitingJobs prints the jobs of the killed session name that continue at their sites.
+func printWaitingJobs(screen *terminal.Screen, name string) {
 	state, err := openState()
 	if err != nil {
 		return
@@ -106,7 +106,7 @@ func printWaitingSweeps(screen *terminal.Screen, name string) {
 	all, _ := state.Runs() // "zorilla ps" reports this error
 	for _, r := range all {
 		if r.Name == name {
-			for _, text := range waitingSweepTexts(r) {
+			for _, text := range waitingJobTexts(r) {
 				screen.Printf("session %s: %s", name, text)
 			}
 		}

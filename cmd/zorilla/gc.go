@@ -216,7 +216,7 @@ func (r gcResult) print(screen *terminal.Screen) {
 		}
 	}
 	for _, run := range r.Alone {
-		for _, text := range waitingSweepTexts(run) {
+		for _, text := range waitingJobTexts(run) {
 			screen.Printf("skipped run %s: %s", run.Header.Run, text)
 		}
 	}
@@ -272,10 +272,11 @@ func decideOnResults(c *cli.Context, asker *terminal.Asker) func(context.Context
 }
 
 // confirmDiscardOfSweeps returns an error if the sites of a run may hold results that "zorilla attach"
-// could still download, unless the user agrees to discard them.
+// could still download, unless the user agrees to discard them. The cleanup itself finds and keeps the results of
+// other jobs than sweeps.
 func confirmDiscardOfSweeps(ctx context.Context, c *cli.Context, asker *terminal.Asker, run record.RunInfo) error {
-	sweeps := record.WaitingSweeps(run)
-	if len(sweeps) == 0 || !record.Continues(run) || c.Bool("yes") {
+	sweeps := record.WaitingJobs(run)
+	if !record.HasWaitingSweep(run) || !record.Continues(run) || c.Bool("yes") {
 		return nil
 	}
 	risk := fmt.Sprintf("the sites of run %s may have the only copy of results, which zorilla attach %s can download", run.Header.Run, sweeps[0])

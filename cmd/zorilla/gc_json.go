@@ -39,7 +39,7 @@ type gcResource struct {
 // gcSkipped describes a run that gc did not touch. Either Sweeps or Elsewhere is set.
 type gcSkipped struct {
 	Run       string        `json:"run"`
-	Sweeps    []string      `json:"sweeps,omitempty"` // sweeps that continue at their sites without a launcher
+	Sweeps    []string      `json:"sweeps,omitempty"` // the jobs, sweeps or not, that continue at their sites without a launcher
 	Elsewhere *otherMachine `json:"elsewhere,omitempty"`
 }
 
@@ -87,7 +87,7 @@ func (r gcResult) json() gcJSON {
 		j.Runs = append(j.Runs, run)
 	}
 	for _, run := range r.Alone {
-		j.Skipped = append(j.Skipped, gcSkipped{Run: run.Header.Run, Sweeps: record.WaitingSweeps(run)})
+		j.Skipped = append(j.Skipped, gcSkipped{Run: run.Header.Run, Sweeps: record.WaitingJobs(run)})
 	}
 	for _, run := range r.Elsewhere {
 		j.Skipped = append(j.Skipped, gcSkipped{Run: run.Header.Run, Elsewhere: otherMachineOf(run)})

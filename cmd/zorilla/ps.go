@@ -106,7 +106,7 @@ type psRun struct {
 	Progress  *psProgress     `json:"progress,omitempty"`  // nil for a session that has ended or does not answer
 	Running   int             `json:"running"`             // number of running workers, or of a session's jobs
 	Leftovers int             `json:"leftovers"`           // number of resources that may remain at the sites
-	Resumable bool            `json:"resumable,omitempty"` // the sweep continues at its sites without a launcher
+	Resumable bool            `json:"resumable,omitempty"` // the job continues at its sites without a launcher
 	Elsewhere *otherMachine   `json:"elsewhere,omitempty"`
 	InSession string          `json:"in_session,omitempty"` // for a job of a session: the session's run
 	Name      string          `json:"name,omitempty"`       // set only for a session
@@ -231,7 +231,7 @@ func printRuns(stdout *os.File, list []psRun) error {
 func (p psRun) notes() (notes []string) {
 	add := func(text string) { notes = append(notes, p.Run+": "+text) }
 	if p.Resumable {
-		add(waitingSweepText(p.Run, cmp.Or(p.InSession, p.Run)))
+		add(waitingJobText(p.Run, cmp.Or(p.InSession, p.Run)))
 	}
 	if p.State != record.RunRunning {
 		return notes

@@ -70,7 +70,7 @@ func rerun(c *cli.Context, run runFunc, stdout, stderr *os.File) error {
 		return hint.Errorf(usage("", "run %s is still running", info.Header.Run), "follow it with zorilla attach %s", info.Header.Run)
 	}
 	if record.Resumable(info) {
-		return &usageError{fmt.Errorf("run %s: %s", info.Header.Run, strings.Join(waitingSweepTexts(info), "\n")), ""}
+		return &usageError{fmt.Errorf("run %s: %s", info.Header.Run, strings.Join(waitingJobTexts(info), "\n")), ""}
 	}
 	if !c.IsSet("distrust") {
 		if put, err := finishInPlace(c, info, stderr); put || err != nil {

@@ -74,7 +74,7 @@ func configOf(r workload.Request) launcher.Config {
 func commandLine() []string { return append([]string{"zorilla"}, os.Args[1:]...) }
 
 // run runs a job and displays its progress. It is used by the commands run and rerun, and by attach when
-// it takes over a sweep whose launcher was killed.
+// it takes over a job whose launcher was killed.
 func run(c *cli.Context, r workload.Request, view workload.View, stdout, stderr *os.File) error {
 	screen := terminal.NewScreen(stdout, stderr, !view.Quiet)
 	asker := terminal.NewAsker(screen)
@@ -151,7 +151,7 @@ func run(c *cli.Context, r workload.Request, view workload.View, stdout, stderr 
 		suggestInputs(screen, job.MissingInputs(printer.StderrTail()))
 	}
 	if result.Resumable {
-		screen.Printf("run %s: %s", result.Run, waitingSweepText(result.Run, result.Session))
+		screen.Printf("run %s: %s", result.Run, waitingJobText(result.Run, result.Session))
 	} else {
 		reportLeftovers(screen, result.Session, result.Report.Leftovers)
 	}

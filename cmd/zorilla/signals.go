@@ -234,7 +234,7 @@ func (st *stopper) exitMessageLocked() string {
 		return "exiting; nothing was started yet"
 	}
 	if st.detach != nil {
-		return hint.Add("exiting; the sweep continues at its sites", "download its results with zorilla attach "+st.run)
+		return hint.Add("exiting; the job continues at its sites", "download its results with zorilla attach "+st.run)
 	}
 	return exitedWithoutCleanup("zorilla gc " + st.run)
 }

@@ -18,14 +18,13 @@ import (
 // errTaken means that another process took the run over first.
 var errTaken = errors.New("another launcher has taken over the run")
 
-// takeOver makes this process the launcher of a sweep whose launcher was killed. The flags of attach
-// control how the sweep is displayed.
+// takeOver makes this process the launcher of a job whose launcher was killed. The flags of attach
+// control how the job is displayed.
 func takeOver(c *cli.Context, state *record.State, info record.RunInfo, stdout, stderr *os.File) error {
-	r, err := readSweep(info)
+	r, err := readKilled(info)
 	if err != nil {
 		return err
 	}
-	r.Spec.Earlier.Resume = true
 	var now workload.Request
 	if err := viewFlags(&now).apply(c); err != nil {
 		return err
@@ -37,8 +36,23 @@ func takeOver(c *cli.Context, state *record.State, info record.RunInfo, stdout, 
 	return err
 }
 
-// takeOverInTurn makes this process the launcher of a sweep whose launcher was killed. It first waits
-// while another sweep of the same session has a launcher.
+// readKilled returns the request that takes over a run.
+func readKilled(info record.RunInfo) (r workload.Request, err error) {
+	if record.HasWaitingSweep(info) {
+		r, err = readSweep(info)
+	} else {
+		r, err = workload.ReadRequest(info.Path)
+		r.Spec.Earlier = &workload.Earlier{Run: info.Header.Run, Out: info.Header.Out}
+	}
+	if err != nil {
+		return r, err
+	}
+	r.Spec.Earlier.Resume = true
+	return r, nil
+}
+
+// takeOverInTurn makes this process the launcher of a job whose launcher was killed. It first waits
+// while another job of the same session has a launcher.
 func takeOverInTurn(c *cli.Context, state *record.State, info record.RunInfo, stdout, stderr *os.File) error {
 	held := func() bool {
 		session, err := state.Run(info.Session)
@@ -50,10 +64,10 @@ func takeOverInTurn(c *cli.Context, state *record.State, info record.RunInfo, st
 				return err
 			}
 		}
-		// Wait once before reporting that another sweep is running. The launcher that has locked the
-		// session may be taking over this same sweep, and then the loop ends.
+		// Wait once before reporting that another job is running. The launcher that has locked the
+		// session may be taking over this same job, and then the loop ends.
 		if waits == 1 {
-			fmt.Fprintf(stderr, "zorilla: waiting for another sweep of the same session to finish; run %s continues at its sites\n", info.Header.Run)
+			fmt.Fprintf(stderr, "zorilla: waiting for another job of the same session to finish; run %s continues at its sites\n", info.Header.Run)
 		}
 		time.Sleep(time.Second) //nolint:forbidigo // it polls another launcher
 		var err error
@@ -64,16 +78,16 @@ func takeOverInTurn(c *cli.Context, state *record.State, info record.RunInfo, st
 	return errTaken
 }
 
-// afterKilledSession is called after this process took over a sweep of a killed session. It prints the
-// session's other sweeps that still have no launcher. After the last sweep it frees the session's name.
-func afterKilledSession(state *record.State, sweep record.RunInfo, stderr *os.File) {
-	session, err := state.Run(sweep.Session)
+// afterKilledSession is called after this process took over a job of a killed session. It prints the
+// session's other jobs that still have no launcher. After the last job it frees the session's name.
+func afterKilledSession(state *record.State, job record.RunInfo, stderr *os.File) {
+	session, err := state.Run(job.Session)
 	if err != nil {
 		return
 	}
-	for _, other := range record.WaitingSweeps(session) {
-		if other != sweep.Header.Run {
-			printLine(stderr, "run %s of the same session: %s", other, waitingSweepText(other, sweep.Session))
+	for _, other := range record.WaitingJobs(session) {
+		if other != job.Header.Run {
+			printLine(stderr, "run %s of the same session: %s", other, waitingJobText(other, job.Session))
 		}
 	}
 	if client, err := daemon.Find("", session.Name); session.Ended && errors.Is(err, daemon.ErrDead) && client.Forget() == nil {
@@ -81,18 +95,18 @@ func afterKilledSession(state *record.State, sweep record.RunInfo, stderr *os.Fi
 	}
 }
 
-// waitingSweepText returns the message and hint for a sweep that has no launcher.
-func waitingSweepText(run, session string) string {
+// waitingJobText returns the message and hint for a job that has no launcher.
+func waitingJobText(run, session string) string {
 	return hint.Add(
-		"the sweep continues at its sites without a launcher",
+		"the job continues at its sites without a launcher",
 		fmt.Sprintf("download its results with zorilla attach %s, or discard them with zorilla gc %s", run, session))
 }
 
-// waitingSweepTexts returns a message with a hint for each sweep of run that continues at its sites
+// waitingJobTexts returns a message with a hint for each job of run that continues at its sites
 // without a launcher. The run may be a session.
-func waitingSweepTexts(run record.RunInfo) (lines []string) {
-	for _, sweep := range record.WaitingSweeps(run) {
-		lines = append(lines, waitingSweepText(sweep, run.Owner()))
+func waitingJobTexts(run record.RunInfo) (lines []string) {
+	for _, job := range record.WaitingJobs(run) {
+		lines = append(lines, waitingJobText(job, run.Owner()))
 	}
 	return lines
 }
@@ -107,7 +121,7 @@ func finishedMeanwhile(run string) bool {
 	return err == nil && !record.Resumable(info)
 }
 
-// notFinished handles a takeover by "zorilla attach" that ended before the sweep did. It prints the reason
+// notFinished handles a takeover by "zorilla attach" that ended before the job did. It prints the reason
 // and how to continue, and returns the command's error.
 func notFinished(r launcher.Result, printf func(string, ...any)) error {
 	if errors.Is(r.Err, record.ErrRunning) || errors.Is(r.Err, record.ErrOutInUse) || r.Err != nil && finishedMeanwhile(r.Run) {
@@ -116,6 +130,6 @@ func notFinished(r launcher.Result, printf func(string, ...any)) error {
 	if r.Err != nil {
 		printf("%v", r.Err)
 	}
-	printf("run %s: %s", r.Run, waitingSweepText(r.Run, r.Session))
+	printf("run %s: %s", r.Run, waitingJobText(r.Run, r.Session))
 	return statusOf(r.Exit)
 }

@@ -5,7 +5,7 @@
 //   - the [Ledger] of every remote resource, written before the resource is created;
 //   - the [Journal] of the run's [Event] values;
 //   - the operations that were performed at the sites;
-//   - the [Keys] with which another launcher can take over a sweep.
+//   - the [Keys] with which another launcher can take over a job.
 //
 // A run's [Status], its [Report] and its [History] are computed from these. [Out] is the directory in
 // which the user finds the results. To talk to a running launcher, use package control.

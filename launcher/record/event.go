@@ -35,6 +35,7 @@ type RunStarted struct {
 	Out     string   `json:"out"`                // path of the output directory
 	Sites   []string `json:"sites"`              // names of the sites that the run may use
 	Inputs  string   `json:"takes,omitempty"`    // short description of the files that are sent to the workers
+	Resumed bool     `json:"resumed,omitempty"`  // true if this launcher takes the run over from one that was killed
 
 	Sweep *SweepStarted `json:"sweep,omitempty"` // set only if the job is a sweep
 }

@@ -284,11 +284,16 @@ func (o *Out) Close() error {
 }
 
 // SetAside renames the stdout and stderr files of a worker's attempt. It is called when the next attempt
-// resumes from that attempt's files, because the new attempt's output starts empty.
+// resumes from that attempt's files, because the new attempt's output starts empty. It skips a file that an
+// earlier launcher has set aside.
 func (o *Out) SetAside(rank int, attempt uint32) error {
 	for _, name := range []string{string(Stdout), string(Stderr)} {
 		path := filepath.Join(WorkerName(rank), name)
-		err := o.Root.Rename(path, fmt.Sprintf("%s.start-%d", path, attempt))
+		aside := fmt.Sprintf("%s.start-%d", path, attempt)
+		if _, err := o.Root.Lstat(aside); err == nil {
+			continue
+		}
+		err := o.Root.Rename(path, aside)
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}

@@ -25,18 +25,18 @@ const keysName = SavedPrefix + "keys"
 // maxTokens is how many of a site's newest join tokens are stored for each role (hub or pilot).
 const maxTokens = 64
 
-// Keys are the credentials and saved state with which a new launcher takes over the sweep of a launcher
+// Keys are the credentials and saved state with which a new launcher takes over the job of a launcher
 // that was killed.
 //
-// While a sweep runs on other machines, its state directory holds the session's Keys. The next launcher
+// While a job runs on other machines, its state directory holds the session's Keys. The next launcher
 // opens the same state directory, certifies itself with the same certificate authority, logs in again, and
 // finds the hubs and pilots that still run. They accept it because its epoch is higher (see package core),
 // and report their finished tasks to it.
 //
-// A long-lived session may have several sweeps. They are taken over one at a time, while nodes at the
-// sites continue to manage the other sweeps. The launcher of the last sweep cleans up the sites.
+// A long-lived session may have several jobs. They are taken over one at a time, while nodes at the
+// sites continue to manage the other jobs. The launcher of the last job cleans up the sites.
 //
-// Keys give full control of the session. Their file has mode 0600, and exists only while such a sweep
+// Keys give full control of the session. Their file has mode 0600, and exists only while such a job
 // runs. AddToken and Forget do nothing on nil Keys.
 type Keys struct {
 	Epoch     uint32   // number of the launcher: 1 for the first, and one more for each that takes over
@@ -45,87 +45,88 @@ type Keys struct {
 	Sites     []string // site names in order; the names of the sites' sockets depend on the order
 	Added     [][]byte // the sites that were added while the session ran, in gob encoding; see [Keys.AddSite]
 	Tokens    map[string][]wire.Token
-	Guests    json.RawMessage       `json:",omitempty"` // the session's invitations and guests; see [Keys.SetGuests]
-	Sweeps    map[string]SavedSweep // the sweeps that can be taken over, by the names of their runs
+	Guests    json.RawMessage     `json:",omitempty"` // the session's invitations and guests; see [Keys.SetGuests]
+	Jobs      map[string]SavedJob // the jobs that can be taken over, by the names of their runs
 
 	mu   sync.Mutex
 	path string
 }
 
-// A SavedSweep holds the parts of a sweep that a new launcher could not compute again from the command
+// A SavedJob holds the parts of a job that a new launcher could not compute again from the command
 // line with the same result.
-type SavedSweep struct {
+type SavedJob struct {
 	Job      wire.JobID
+	Sweep    bool
 	Env      []string
-	Stdin    string // path of the file that holds the sweep's standard input
+	Stdin    string // path of the file that holds the job's standard input
 	Packages wire.Digest
 	Command  []byte      // the resolved job, in the encoding of the first launcher
-	Secret   wire.Secret // key that encrypts the copies of the sweep's checkpoints at other sites
+	Secret   wire.Secret // key that encrypts the copies of the job's checkpoints at other sites
 
 	// Begun is set once a worker was granted, or a site was able to start one without the launcher. Until then
 	// the sites have no results, and will get none.
 	Begun bool
 }
 
-// Add saves a sweep before it is submitted.
-func (k *Keys) Add(run string, s SavedSweep) error {
+// Add saves a job, so that it can be taken over.
+func (k *Keys) Add(run string, s SavedJob) error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if k.Sweeps == nil {
-		k.Sweeps = make(map[string]SavedSweep)
+	if k.Jobs == nil {
+		k.Jobs = make(map[string]SavedJob)
 	}
-	k.Sweeps[run] = s
+	k.Jobs[run] = s
 	return k.write()
 }
 
-// Begin sets the Begun field of a saved sweep. It does nothing for other runs, or on nil Keys.
+// Begin sets the Begun field of a saved job. It does nothing for other runs, or on nil Keys.
 func (k *Keys) Begin(run string) error {
 	if k == nil {
 		return nil
 	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	s, ok := k.Sweeps[run]
+	s, ok := k.Jobs[run]
 	if !ok || s.Begun {
 		return nil
 	}
 
 	s.Begun = true
-	k.Sweeps[run] = s
+	k.Jobs[run] = s
 	return k.write()
 }
 
-// Forget removes a sweep that has ended, so that it can no longer be taken over.
+// Forget removes a job that has ended, so that it can no longer be taken over.
 func (k *Keys) Forget(run string) error {
 	if k == nil {
 		return nil
 	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if _, ok := k.Sweeps[run]; !ok {
+	if _, ok := k.Jobs[run]; !ok {
 		return nil
 	}
-	delete(k.Sweeps, run)
-	if len(k.Sweeps) == 0 {
+	delete(k.Jobs, run)
+	if len(k.Jobs) == 0 {
 		return os.Remove(k.path)
 	}
 	return k.write()
 }
 
-// Resumable reports whether a run has no launcher, although its sites may still be running tasks or
+// Resumable reports whether a run has no launcher, although its sites may still be running workers or
 // holding results.
-func Resumable(run RunInfo) bool { return len(WaitingSweeps(run)) > 0 }
+func Resumable(run RunInfo) bool { return len(WaitingJobs(run)) > 0 }
 
 // Continues reports whether a run is resumable, and its sites may have results or may still produce some. The
 // pilots of any other run without a launcher only waste their allocation.
 func Continues(run RunInfo) bool {
 	k, err := ReadKeys(filepath.Join(filepath.Dir(run.Path), run.Owner()))
-	return err == nil && slices.ContainsFunc(WaitingSweeps(run), func(name string) bool { return k.Sweeps[name].Begun })
+	return err == nil && slices.ContainsFunc(WaitingJobs(run), func(name string) bool { return k.Jobs[name].Begun })
 }
 
-// WaitingSweeps returns the names of the sweeps that are waiting for a launcher: the run itself, or the
-// sweeps of a session.
-func WaitingSweeps(run RunInfo) []string {
+// WaitingJobs returns the names of the jobs that are waiting for a launcher: the run itself, or the
+// jobs of a session.
+func WaitingJobs(run RunInfo) []string {
 	if run.Running {
 		return nil
 	}
@@ -134,7 +135,13 @@ func WaitingSweeps(run RunInfo) []string {
 	if err != nil || time.Since(run.lastAlive()) >= lease+job.Retention(lease) {
 		return nil
 	}
-	return slices.DeleteFunc(slices.Sorted(maps.Keys(k.Sweeps)), func(name string) bool { return run.Session != "" && name != run.Header.Run })
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(k.Jobs)), func(name string) bool { return run.Session != "" && name != run.Header.Run })
+}
+
+// HasWaitingSweep reports whether one of the [WaitingJobs] of a run is a sweep.
+func HasWaitingSweep(run RunInfo) bool {
+	k, err := ReadKeys(filepath.Join(filepath.Dir(run.Path), run.Owner()))
+	return err == nil && slices.ContainsFunc(WaitingJobs(run), func(name string) bool { return k.Jobs[name].Sweep })
 }
 
 // ReadKeys returns the keys in a session's state directory, for its next launcher.
@@ -158,7 +165,7 @@ func (k *Keys) Save(dir string) error {
 }
 
 func (k *Keys) write() error {
-	if len(k.Sweeps) == 0 {
+	if len(k.Jobs) == 0 {
 		return nil
 	}
 	data, err := json.Marshal(k)

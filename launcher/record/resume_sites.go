@@ -20,6 +20,7 @@ type SavedSite struct {
 	HubTokens, PilotTokens []wire.Token
 	Addresses              []string       // addresses at which pilots connect to the hub
 	Pilots                 map[string]int // number of pilots started on each host; the login host has the empty name
+	Sweep                  bool           // the job that is taken over is a sweep
 
 	name  string
 	job   wire.JobID
@@ -28,8 +29,8 @@ type SavedSite struct {
 }
 
 // Earlier returns the sites at which earlier launchers created resources that may still exist. The
-// parameter sweep names the run that is taken over, and ended reports whether that run has ended.
-func (k *Keys) Earlier(run *Dir, sweep string, a *agent.Agent, ended func() bool) map[string]*SavedSite {
+// parameter name is the run that is taken over, and ended reports whether that run has ended.
+func (k *Keys) Earlier(run *Dir, name string, a *agent.Agent, ended func() bool) map[string]*SavedSite {
 	sites := make(map[string]*SavedSite)
 	for _, m := range run.Ledger.Open() {
 		if !m.Leftover() {
@@ -37,7 +38,7 @@ func (k *Keys) Earlier(run *Dir, sweep string, a *agent.Agent, ended func() bool
 		}
 		s := sites[m.Site]
 		if s == nil {
-			s = &SavedSite{name: m.Site, job: k.Sweeps[sweep].Job, agent: a, ended: ended, Pilots: make(map[string]int), Addresses: run.Operations.listening(m.Site),
+			s = &SavedSite{name: m.Site, job: k.Jobs[name].Job, Sweep: k.Jobs[name].Sweep, agent: a, ended: ended, Pilots: make(map[string]int), Addresses: run.Operations.listening(m.Site),
 				HubTokens: slices.Clone(k.Tokens[tokensKey(m.Site, wire.RoleHub)]), PilotTokens: slices.Clone(k.Tokens[tokensKey(m.Site, wire.RolePilot)])}
 			sites[m.Site] = s
 		}
@@ -48,7 +49,7 @@ func (k *Keys) Earlier(run *Dir, sweep string, a *agent.Agent, ended func() bool
 	return sites
 }
 
-// Wanted waits until the site's pilots have had time to reconnect and there are tasks left to run. It
+// Wanted waits until the site's pilots have had time to reconnect and there are tasks or workers left to start. It
 // returns false if the job or ctx ends first, so that the caller starts no unnecessary pilot.
 func (s *SavedSite) Wanted(ctx context.Context) bool {
 	tick := time.NewTicker(pollInterval)
@@ -65,8 +66,13 @@ func (s *SavedSite) Wanted(ctx context.Context) bool {
 		}
 		open := 0
 		err := s.agent.Call(ctx, func(_ time.Duration, n *core.Node) {
-			tasks, _ := n.Sweep(s.job)
-			open = tasks.Waiting + tasks.Assigned
+			if s.Sweep {
+				tasks, _ := n.Sweep(s.job)
+				open = tasks.Waiting + tasks.Assigned
+			} else {
+				workers, _ := n.Job(s.job)
+				open = workers.Open
+			}
 		})
 		if err != nil || open > 0 {
 			return err == nil

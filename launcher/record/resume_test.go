@@ -32,7 +32,7 @@ func TestSweepsOfASession(t *testing.T) {
 	waiting := func(run string, want ...string) {
 		t.Helper()
 		info, err := state.Run(run)
-		if got := record.WaitingSweeps(info); err != nil || !slices.Equal(got, want) {
+		if got := record.WaitingJobs(info); err != nil || !slices.Equal(got, want) {
 			t.Errorf("waiting sweeps of run %s = %q, want %q: %v", run, got, want, err)
 		}
 	}
@@ -47,8 +47,8 @@ func TestSweepsOfASession(t *testing.T) {
 	must(keys.Save(dir.Path))
 	must(keys.AddToken("lab", wire.Token{Name: "t", Role: wire.RoleHub}))
 	noKeys()
-	must(keys.Add(first, record.SavedSweep{Job: wire.JobID{1}}))
-	must(keys.Add(second, record.SavedSweep{Job: wire.JobID{2}}))
+	must(keys.Add(first, record.SavedJob{Job: wire.JobID{1}}))
+	must(keys.Add(second, record.SavedJob{Job: wire.JobID{2}}))
 	waiting(session, first, second)
 	waiting(first, first)
 

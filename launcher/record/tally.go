@@ -101,8 +101,8 @@ func (t *Tally) Add(e Event) {
 	case RunStarted:
 		// A second RunStarted occurs when another launcher takes the run over.
 		t.run, t.started, t.end, t.ended = d, cmp.Or(t.started, e.Time), nil, time.Time{}
-		clear(t.workers)
 		if d.Sweep != nil {
+			clear(t.workers)
 			t.tasks = &tasksTally{SweepStarted: *d.Sweep}
 		}
 		for _, s := range d.Sites {
@@ -188,7 +188,7 @@ func (t *Tally) worker(at time.Time, d WorkerChanged) {
 	}
 	switch {
 	case d.State == WorkerRunning:
-		w.Started = at
+		w.Started = cmp.Or(w.Started, at)
 	case d.State.Ended() && w.Ended.IsZero():
 		w.Ended = at
 	}

@@ -44,6 +44,10 @@ type Config struct {
 	// when the pilot removes its own link.
 	Copy bool
 
+	// Missing is set if an earlier launcher may have written to the workers' directories. It is called with a
+	// description of output that that launcher has acknowledged, but that is not in the file.
+	Missing func(a wire.Attempt, text string)
+
 	Holders Holders
 	Library *staging.Library // serves saved files to the next attempt of a worker
 	Ledger  *record.Ledger   // records where undelivered results are stored on hosts
@@ -131,7 +135,15 @@ func NewOutputs(cfg Config) *Outputs {
 	o.downloads.report = cfg.Events.Progress
 	o.Saves = &Saves{cfg: &o.cfg, outputs: o, sets: make(map[uint32][]savedSet)}
 	o.sets = staging.NewResults(cfg.Out.Root)
+	var missing func(wire.Output, int64)
+	if cfg.Missing != nil {
+		missing = func(out wire.Output, size int64) {
+			text := fmt.Sprintf("bytes %d to %d of its %s were not on the disk when the launcher ended, and are replaced by zeros", size+1, out.Acked, streamName(out.FD))
+			cfg.Missing(wire.Attempt{Rank: out.Rank, Attempt: out.Attempt}, text)
+		}
+	}
 	o.sink = spool.NewSink(cfg.Job, cfg.Out.Root, spool.SinkOptions{
+		Missing: missing,
 		Tee: func(out wire.Output, p []byte) {
 			cfg.Events.Output(record.OutputWritten{Rank: int(out.Rank), Attempt: int(out.Attempt), Stream: streamName(out.FD), Data: p})
 		},
@@ -255,10 +267,15 @@ func (o *Outputs) Collect(ctx context.Context, c core.Collect) error {
 	} else {
 		return nil
 	}
+	o.SetUndelivered(key, &away)
+	return &agent.RetainError{Reason: away.Reason}
+}
+
+// SetUndelivered records the location of an attempt's undelivered results.
+func (o *Outputs) SetUndelivered(key wire.Key, away *record.Undelivered) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.undelivered[key] = &away
-	return &agent.RetainError{Reason: away.Reason}
+	o.undelivered[key] = away
 }
 
 // Undelivered returns the location of an attempt's undelivered results, or nil if all were delivered.
@@ -303,7 +320,7 @@ func (o *Outputs) fetchFiles(ctx context.Context, c core.Collect, request stagin
 	}
 	defer site.(*semaphore.Weighted).Release(1)
 	o.live.Ended(key.Rank)
-	request.Downloaded = func() error { return o.live.Clear(key.Rank) }
+	request.Downloaded = func() error { return o.makeRoom(key.Rank) }
 	request.Wanted = o.cfg.Wanted
 	request.Place = func(name string) string {
 		return filepath.Join(o.cfg.Out.Path, record.WorkerName(int(key.Rank)), name)
@@ -321,6 +338,24 @@ func (o *Outputs) fetchFiles(ctx context.Context, c core.Collect, request stagin
 	o.live.Placed(key.Rank)
 	o.WarnSkipped(files, func(name string) string { return record.WorkerName(int(key.Rank)) + "/" + name })
 	return nil
+}
+
+// makeRoom removes the files that a worker's results replace: its live files, and any files that an earlier
+// launcher has put into its directory.
+func (o *Outputs) makeRoom(rank uint32) error {
+	if err := o.live.Clear(rank); err != nil || o.cfg.Missing == nil {
+		return err
+	}
+
+	dir := record.WorkerName(int(rank))
+	entries, err := fs.ReadDir(o.cfg.Out.Root.FS(), dir)
+	for _, e := range entries {
+		name, _, _ := strings.Cut(e.Name(), ".start-")
+		if stream := record.Stream(name); stream != record.Stdout && stream != record.Stderr {
+			err = errors.Join(err, disk.RemoveBelow(o.cfg.Out.Root, path.Join(dir, e.Name())))
+		}
+	}
+	return err
 }
 
 // SkippedWarning follows the name of a file in a warning of [Outputs.WarnSkipped].

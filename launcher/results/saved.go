@@ -173,7 +173,7 @@ func (v *Saves) Close() {
 		request := staging.ResultRequest{
 			Request:    localRequest(ctx, last.store, last.set),
 			Umask:      v.cfg.Out.Umask,
-			Downloaded: func() error { return v.outputs.live.Clear(rank) },
+			Downloaded: func() error { return v.outputs.makeRoom(rank) },
 		}
 		_, err := v.outputs.sets.Fetch(ctx, request, rank, last.attempt)
 		switch {

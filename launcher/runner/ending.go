@@ -103,6 +103,9 @@ func (j *jobRun) localDirs() map[string]bool {
 		}
 		return dirs
 	}
+	if j.job.Resume { // the pilots of the earlier launcher are unknown
+		return nil
+	}
 	for _, pilot := range j.history.pilots {
 		if !slices.Contains(local, pilot.Site) {
 			return nil

@@ -128,8 +128,18 @@ func (j *jobRun) trackCheckpoints() (*checkpoints.Tracker, error) {
 	} else {
 		cfg.Tasks = j.job.Sweep.Count()
 	}
-	if j.job.EarlierRun != "" {
+	switch {
+	case j.job.EarlierRun == "":
+	case j.sweep != nil:
 		cfg.Earlier = &checkpoints.Earlier{TakenOver: j.job.Resume, Index: j.job.Sweep.Index, Done: j.sweep.isDone}
+	default:
+		index := func(rank int) int {
+			if rank >= j.job.Workers {
+				return -1
+			}
+			return rank
+		}
+		cfg.Earlier = &checkpoints.Earlier{TakenOver: true, Index: index, Done: j.gang.hadSucceeded}
 	}
 	return checkpoints.New(j.work, cfg), nil
 }
@@ -229,7 +239,8 @@ func (j *jobRun) endFollowing() {
 		j.events.Emit(record.Warned{Text: "these directories have only --live files, and no final result: " + format.Shortened(strings.Join(dirs, ", "), maxEventText)})
 	}
 	if j.job.EarlierRun != "" {
-		if err := results.TidyMirrors(j.out.Root, j.sweep.isDoneDir); err != nil {
+		done := func(dir string) bool { return j.sweep != nil && j.sweep.isDoneDir(dir) }
+		if err := results.TidyMirrors(j.out.Root, done); err != nil {
 			j.log.Warn("cannot remove the live files of an earlier launcher", "error", err)
 		}
 	}

@@ -29,9 +29,12 @@ func (j *jobRun) offerInputs(ctx context.Context) (*staging.Set, error) {
 		return new(staging.Set), nil
 	}
 	var err error
-	if j.sweep != nil {
+	switch {
+	case j.sweep != nil:
 		j.snapshot, err = j.sweep.openSnapshot()
-	} else {
+	case j.gang != nil:
+		j.snapshot, err = staging.OpenInputSnapshot(snapshotPath(j.dir, snapshotDataName, false))
+	default:
 		j.snapshot, err = staging.NewInputSnapshot(j.dir)
 	}
 	if err != nil {
@@ -45,10 +48,16 @@ func (j *jobRun) offerInputs(ctx context.Context) (*staging.Set, error) {
 		}
 		set = built.Set
 	}
-	if j.sweep != nil {
-		if set, err = j.sweep.freeze(ctx, built); err != nil {
-			return nil, err
-		}
+	switch {
+	case j.sweep != nil:
+		set, err = j.sweep.freeze(ctx, built)
+	case j.opts.Saved != nil:
+		set, err = staging.Assemble(ctx, j.snapshot, j.opts.Saved.inputs.Common)
+	case j.gang != nil:
+		j.gang.inputs = built
+	}
+	if err != nil {
+		return nil, err
 	}
 	j.agent.Offer(j.jobID, set)
 	return set, nil

@@ -50,6 +50,7 @@ type jobRun struct {
 	largeArgs wire.Arguments // the program's arguments and environment, if they are too large for a message and are sent with the input files
 	leftOut   string         // describes the project files that are not sent to workers; empty if a warning describes them
 	sweep     *sweepRun      // state of the job's sweep; nil if every worker runs the program once
+	gang      *gangState     // state for the take-over of a job that is not a sweep; set by [Runner.enter], and nil if there can be none
 
 	jobFiles   // set by open
 	attachment // set by [Runner.enter]
@@ -65,6 +66,7 @@ type jobRun struct {
 	requests  stopRequests
 	ended     chan core.JobEnded // receives the event of the job's end, once
 	started   atomic.Bool        // the program of some worker has started
+	begun     atomic.Bool        // see [jobRun.noteBegun]
 	isOver    atomic.Bool        // the job has ended
 	resumable bool               // another launcher can take the job over
 	continued bool               // another pass follows, which needs the snapshot of the inputs
@@ -247,6 +249,9 @@ func (j *jobRun) openOut() (*record.Out, error) {
 	if j.job.EarlierRun == "" {
 		return record.CreateOut(j.job.Dir, j.job.Path(j.job.Out), j.name, j.job.Umask)
 	}
+	if j.sweep == nil {
+		return record.LockOut(j.job.Out, j.job.Umask)
+	}
 	out, err := record.OpenOut(j.job.Out, j.job.Umask)
 	dir, run := record.SplitOut(j.job.Out)
 	if !errors.Is(err, os.ErrNotExist) || run == "" {
@@ -271,6 +276,7 @@ func (j *jobRun) release() {
 	}
 	if !j.resumable {
 		os.Remove(j.stdinCopy())
+		j.gang.remove()
 	}
 	os.Remove(j.scriptCopy())
 	j.out.Close()
@@ -293,6 +299,7 @@ func (j *jobRun) announce(notes []record.Noted) {
 		Out:     j.out.Path,
 		Sites:   sites.Names(j.cfg.Sites),
 		Inputs:  j.describeInputs(),
+		Resumed: j.job.Resume,
 	}
 	if j.job.MaxMemory > 0 {
 		began.Memory = 0
@@ -343,12 +350,17 @@ func (j *jobRun) submit(ctx context.Context) error {
 		j.sweep.freezeSiteInputs(spec.Program.SiteInputs)
 		spec.Sweep, spec.Program.Table, spec.Retries = j.sweep.spec(), tableName, 0
 		spec.Want += j.sweep.spareWorkers()
-		if err := j.sweep.manage(&spec); err != nil {
-			return err
-		}
+	}
+	if err := j.prepareTakeOver(&spec); err != nil {
+		return err
 	}
 	answer := make(chan error, 1)
-	if err := j.agent.Call(ctx, func(now time.Duration, n *core.Node) { answer <- errors.Join(j.follow(), n.Submit(now, spec)) }); err != nil {
+	err = j.agent.Call(ctx, func(now time.Duration, n *core.Node) {
+		followErr := j.follow()
+		j.gang.reportCollected(j)
+		answer <- errors.Join(followErr, n.Submit(now, spec))
+	})
+	if err != nil {
 		return err
 	}
 	if err := <-answer; err != nil {

@@ -278,6 +278,7 @@ func (t *jobTable) Collect(ctx context.Context, c core.Collect) error {
 			err = j.sweep.gather(ctx, c)
 		} else {
 			err = j.sink.Collect(ctx, c)
+			err = j.gang.collected(c, j.sink.Undelivered(c.ID().Key()), err)
 		}
 	})
 	return err

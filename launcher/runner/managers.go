@@ -92,6 +92,7 @@ func (j *jobRun) answerHub(ctx context.Context, site string, q *hub.Query) (a hu
 	case q.Platform != "":
 		a.Packages, err = j.packagesForHub(ctx, site, q)
 	default:
+		j.gang.awaitSaved(ctx) // the user may switch the machine off as soon as the site is reported as ready
 		j.updateReadiness(site, func(r *readiness) { r.answered, r.cached, r.problem = true, q.Cached, wire.Text(q.Trouble) })
 	}
 	return a, err

@@ -23,7 +23,7 @@ type Result struct {
 	Status  record.Status // the final status of the run
 	State   string        // the state directory; empty if the run was refused or a take-over was abandoned
 
-	// Resumable reports that a site which could not be reached may hold results of the sweep.
+	// Resumable reports that a site which could not be reached may hold results of the job.
 	// Another launcher can take the run over.
 	Resumable bool
 }
@@ -59,7 +59,7 @@ func Run(ctx context.Context, cfg Config, job workload.Job, opts Options, stop S
 		return j.refuse(record.OutcomeSites, record.ExitSites, err)
 	}
 	var keys *record.Keys
-	if j.sweep != nil && j.managed() {
+	if j.managed() {
 		keys = new(record.Keys)
 	}
 	var rec *sessionRecord
@@ -116,6 +116,10 @@ func (r *Runner) executeLast(ctx context.Context, j *jobRun, stop Stopper) (*job
 // downAfter shuts the session down after its last job. It concludes the job afterwards, so that the job's
 // report lists the resources that remain at the sites.
 func (r *Runner) downAfter(j *jobRun, end core.JobEnded, err error, stop Stopper) Result {
+	if !j.mayHaveResultsAtSites() { // if this process is killed during the cleanup, zorilla gc completes that
+		r.forgetJob(j.name)
+	}
+
 	cleaned := make(chan struct{})
 	var wg sync.WaitGroup
 	if !closed(stop.Now) {
@@ -131,9 +135,9 @@ func (r *Runner) downAfter(j *jobRun, end core.JobEnded, err error, stop Stopper
 	close(cleaned)
 	wg.Wait()
 	j.removeUnfinishedImage()
-	j.resumable = r.keys != nil && end.Outcome == record.OutcomeSites && r.session.AgentsLeft()
+	j.resumable = r.keys != nil && end.Outcome == record.OutcomeSites && j.mayHaveResultsAtSites() && r.session.AgentsLeft()
 	if !j.resumable {
-		r.forgetSweep(j.name)
+		r.forgetJob(j.name)
 	}
 	return j.conclude(end, err, r.session.Leftovers())
 }

@@ -226,10 +226,10 @@ func (r *Runner) disconnect(closeSession func()) {
 	r.replicas.Store.Close() // ignore the error: remaining files are removed with the run's directory
 }
 
-// forgetSweep records that no other launcher may take over a run.
-func (r *Runner) forgetSweep(run string) {
+// forgetJob records that no other launcher may take over a run.
+func (r *Runner) forgetJob(run string) {
 	if err := r.keys.Forget(run); err != nil {
-		r.log.Warn("cannot remove the keys of the sweep", "error", err)
+		r.log.Warn("cannot remove the keys of the job", "error", err)
 	}
 }
 

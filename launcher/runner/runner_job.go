@@ -17,6 +17,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/session"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 )
 
@@ -53,7 +54,7 @@ func (r *Runner) RunJob(ctx context.Context, job workload.Job, opts Options, sto
 	r.session.UpdateLimits()
 	j, end, err := r.executePasses(ctx, j, stop)
 	r.remove(j)
-	r.forgetSweep(j.name)
+	r.forgetJob(j.name)
 
 	if err != nil && end.Outcome == record.OutcomeSites {
 		err = r.addHint(err)
@@ -146,6 +147,13 @@ func (r *Runner) enter(ctx context.Context, j *jobRun) {
 	if j.job.Project != nil {
 		start = j.job.Project.Dir
 	}
+	var missing func(wire.Attempt, string)
+	if j.sweep == nil && j.canBeTakenOver() {
+		j.gang = newGangState(j)
+		if j.job.Resume {
+			missing = j.gang.outputMissing
+		}
+	}
 	j.sink = results.NewOutputs(results.Config{
 		Session: r.session.ID(),
 		Job:     j.jobID,
@@ -156,6 +164,7 @@ func (r *Runner) enter(ctx context.Context, j *jobRun) {
 		InPlace: j.job.InPlace,
 		Start:   start,
 		Copy:    j.job.InPlace && !j.sharesRecord(), // the session's next job would see a new change time as an edit
+		Missing: missing,
 		Holders: holders{r.agent, r.session, r.cfg.leases()},
 		Library: j.agent.Library(),
 		Ledger:  r.dir.Ledger,

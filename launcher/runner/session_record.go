@@ -22,7 +22,7 @@ type sessionRecord struct {
 	events *record.Emitter
 
 	keys    *record.Keys // the saved secrets with which another launcher can take the session over; nil if none can
-	resumed string       // the run of the sweep that this launcher takes over, if any
+	resumed string       // the run of the job that this launcher takes over, if any
 }
 
 // openState opens the user's state directory and its cache of scheduler replies, which all runs share. The
@@ -69,9 +69,9 @@ func createRecord(cfg *Config, begun record.Header, keys *record.Keys, events fu
 	return rec, nil
 }
 
-// reopenRecord opens the record of a session whose launcher is dead, to take over one of its sweeps.
+// reopenRecord opens the record of a session whose launcher is dead, to take over one of its jobs.
 // It also returns the sites that were added to the session after its start.
-func reopenRecord(cfg *Config, id, sweep string, events func(record.Event)) (rec *sessionRecord, added []*sites.Site, err error) {
+func reopenRecord(cfg *Config, id, name string, events func(record.Event)) (rec *sessionRecord, added []*sites.Site, err error) {
 	rec, err = openState(cfg)
 	if err != nil {
 		return nil, nil, err
@@ -84,8 +84,8 @@ func reopenRecord(cfg *Config, id, sweep string, events func(record.Event)) (rec
 	names := sites.Names(cfg.Sites)
 	switch {
 	case err != nil:
-	case rec.keys.Sweeps[sweep].Job == wire.JobID{}:
-		err = fmt.Errorf("another launcher has finished run %s", sweep)
+	case rec.keys.Jobs[name].Job == wire.JobID{}:
+		err = fmt.Errorf("another launcher has finished run %s", name)
 	case !slices.Equal(rec.keys.Sites, names):
 		err = hint.Errorf(fmt.Errorf("run %s started with the sites %q, but its command now selects %q", id, rec.keys.Sites, names),
 			"restore the sites file")
@@ -96,7 +96,7 @@ func reopenRecord(cfg *Config, id, sweep string, events func(record.Event)) (rec
 		rec.dir.Close()
 		return nil, nil, err
 	}
-	rec.resumed = sweep
+	rec.resumed = name
 	rec.events = record.NewEmitter(id, rec.dir.Journal, events)
 	return rec, added, nil
 }

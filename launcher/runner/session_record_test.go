@@ -27,7 +27,7 @@ func TestReopenRecordWithAddedSite(t *testing.T) {
 	rec, err := createRecord(&cfg, record.Header{Run: id, Time: time.Now()}, keys, nil)
 	check(err)
 	check(keys.Save(rec.dir.Path))
-	check(keys.Add(sweep, record.SavedSweep{Job: wire.JobID{1}}))
+	check(keys.Add(sweep, record.SavedJob{Job: wire.JobID{1}}))
 	u, err := url.Parse(address)
 	check(err)
 	check(keys.AddSite(&sites.Site{Name: "second", URLs: []*url.URL{u}, DataStaysAtSite: true}))

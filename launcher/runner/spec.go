@@ -134,9 +134,9 @@ func (j *jobRun) spec(set *staging.Set) job.Spec {
 	}
 	p.Network = network(want, j.cfg.Sites)
 	// Look for a checkpoint of every task, because hubs may hold checkpoints that this machine lacks.
-	if want.Resume && len(want.Checkpoint) > 0 {
+	if j.sweep != nil && want.Resume && len(want.Checkpoint) > 0 {
 		p.ResumeBelow = uint32(want.Sweep.Count())
-	} else if want.EarlierRun != "" {
+	} else if j.sweep != nil && want.EarlierRun != "" {
 		p.ResumeBelow = checkpoints.ResumeBelow(j.out.Root, want.Sweep.Index)
 	}
 	if j.largeArgs.Size() > 0 {

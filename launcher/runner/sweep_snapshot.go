@@ -21,18 +21,27 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
-// The snapshot of a sweep's inputs outlives the launcher, for attach and for rerun --same. It consists of
-// these two files in the run's state directory, which are removed when all tasks are done.
+// The snapshot of a job's inputs outlives the launcher, for attach and for rerun --same. It consists of
+// these two files in the run's state directory. Those of a sweep are removed when all tasks are done.
 const (
 	snapshotDataName  = "inputs.data" // a [staging.InputSnapshot]
 	snapshotIndexName = "inputs.gob"  // a [snapshotIndex]; not JSON, because file names may contain any bytes
 )
 
-// saveAfter is how long a sweep that cannot be taken over runs before its state is written to disk. The
-// delay spares short, successful sweeps the wait for the disk.
+// snapshotPath returns the path of a file of the snapshot. Only a sweep can be rerun, so the files of other jobs have
+// the prefix that makes zorilla gc remove them.
+func snapshotPath(dir, name string, sweep bool) string {
+	if !sweep {
+		name = record.SavedPrefix + name
+	}
+	return filepath.Join(dir, name)
+}
+
+// saveAfter is how long a job runs before its state is written to disk, unless it is a sweep that can be taken over.
+// The delay spares short, successful jobs the wait for the disk.
 const saveAfter = time.Second
 
-// A snapshotIndex lists the inputs of a sweep as they were when the sweep began.
+// A snapshotIndex lists the inputs of a job as they were when the job began.
 type snapshotIndex struct {
 	Common []staging.Entry     // the files that all tasks get
 	Own    map[string]*ownCopy // the files that only some tasks get, by the --each value that names them
@@ -153,7 +162,7 @@ func (s *sweepRun) freezeSiteInputs(inputs []wire.SiteInput) {
 // saveState writes and syncs the files in the state directory that attach and rerun need. It runs
 // concurrently with the start of the tasks.
 func (s *sweepRun) saveState() {
-	if !s.resumable() {
+	if !s.j.canBeTakenOver() {
 		select {
 		case <-time.After(saveAfter):
 		case <-s.closed:
@@ -162,14 +171,19 @@ func (s *sweepRun) saveState() {
 	if s.allDone() {
 		return
 	}
-	var index bytes.Buffer
-	err := errors.Join(s.j.snapshot.Flush(), gob.NewEncoder(&index).Encode(s.snapshot))
-	if err == nil {
-		err = disk.WriteFile(filepath.Join(s.j.dir, snapshotIndexName), index.Bytes(), 0o600)
-	}
-	if err := errors.Join(err, disk.SyncTrees(s.j.dir)); err != nil {
+	if err := s.j.saveSnapshot(s.snapshot); err != nil {
 		s.j.log.Warn("cannot save the state of the sweep", "error", err)
 	}
+}
+
+// saveSnapshot writes the snapshot of the inputs with its index, and syncs the job's state directory.
+func (j *jobRun) saveSnapshot(index *snapshotIndex) error {
+	var data bytes.Buffer
+	err := errors.Join(j.snapshot.Flush(), gob.NewEncoder(&data).Encode(index))
+	if err == nil {
+		err = disk.WriteFile(snapshotPath(j.dir, snapshotIndexName, j.sweep != nil), data.Bytes(), 0o600)
+	}
+	return errors.Join(err, disk.SyncTrees(j.dir))
 }
 
 func (s *sweepRun) allDone() bool { return s.dir.Count(tasks.Done) == s.tasks.Count() }

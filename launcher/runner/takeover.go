@@ -17,16 +17,61 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
+	"github.com/zorilla-grid/zorilla/pilot/core/job"
 	"github.com/zorilla-grid/zorilla/pilot/executor/runtimes"
 )
 
-// A SavedJob is a sweep as its first launcher resolved it. Resolving the command again could give a
+// A SavedJob is a job as its first launcher resolved it. Resolving the command again could give a
 // different job, or fail, if the user has edited or removed files.
 type SavedJob struct {
 	Job workload.Job // the job, with its Sweep and Request fields cleared
 	App runtimes.App
 
 	inputs *snapshotIndex
+}
+
+// canBeTakenOver reports whether another launcher could take the job over.
+func (j *jobRun) canBeTakenOver() bool { return j.keys != nil && j.managed() && !j.job.Unlisted }
+
+// prepareTakeOver saves the state that this launcher's successor could not derive from the command. In a successor,
+// it adds the state of the earlier launchers to spec.
+func (j *jobRun) prepareTakeOver(spec *job.Spec) error {
+	if !j.canBeTakenOver() {
+		return nil
+	}
+	spec.Epoch = j.keys.Epoch
+	if j.sweep != nil && !isLaterPass(j) {
+		spec.Sweep.Earlier = j.session.EarlierSites()
+	}
+
+	if j.job.Resume {
+		if j.keys.Jobs[j.name].Packages != j.job.Packages.Digest() {
+			j.events.Emit(record.Warned{Text: "the packages have changed since the run began, and new pilots will get the new versions"})
+		}
+		if j.sweep == nil {
+			j.gang.restore(j, spec)
+		}
+		return nil
+	}
+
+	command, err := j.encodeSaved()
+	if err != nil {
+		return err
+	}
+	saved := record.SavedJob{
+		Job:      j.jobID,
+		Sweep:    j.sweep != nil,
+		Env:      j.job.Env,
+		Stdin:    j.job.Stdin,
+		Packages: j.job.Packages.Digest(),
+		Command:  command,
+		Secret:   j.secret,
+	}
+	if j.sweep != nil {
+		return j.keys.Add(j.name, saved)
+	}
+	j.gang.saveSoon(j, saved, spec.Program.SiteInputs)
+	return nil
 }
 
 // encodeSaved encodes the job for [ReadSavedJob].
@@ -43,18 +88,18 @@ func (j *jobRun) encodeSaved() ([]byte, error) {
 	return b.Bytes(), nil
 }
 
-// ReadSavedJob returns the job of a sweep that can be taken over, with the inputs that it began
+// ReadSavedJob returns the job of a run that can be taken over, with the inputs that it began
 // with. The result is nil if the run has not saved them.
 func ReadSavedJob(run record.RunInfo) *SavedJob {
 	keys, err := record.ReadKeys(filepath.Join(filepath.Dir(run.Path), run.Owner()))
 	if err != nil {
 		return nil
 	}
-	saved := new(SavedJob)
-	if gob.NewDecoder(bytes.NewReader(keys.Sweeps[run.Header.Run].Command)).Decode(saved) != nil {
+	saved, entry := new(SavedJob), keys.Jobs[run.Header.Run]
+	if gob.NewDecoder(bytes.NewReader(entry.Command)).Decode(saved) != nil {
 		return nil
 	}
-	if saved.inputs, err = readSnapshotIndex(filepath.Join(run.Path, snapshotIndexName)); err != nil {
+	if saved.inputs, err = readSnapshotIndex(snapshotPath(run.Path, snapshotIndexName, entry.Sweep)); err != nil {
 		return nil
 	}
 	job := &saved.Job
@@ -72,7 +117,7 @@ func ReadSavedJob(run record.RunInfo) *SavedJob {
 	return saved
 }
 
-// takeOver is [Run] for a sweep whose launcher was killed. It reopens the sweep's session, whose
+// takeOver is [Run] for a job whose launcher was killed. It reopens the job's session, whose
 // hubs and pilots may still be running. When ctx ends, it leaves them running again.
 func takeOver(ctx context.Context, cfg Config, job workload.Job, opts Options, stop Stopper) Result {
 	j := newJobRun(&cfg, cmp.Or(cfg.Killed, job.EarlierRun), job.EarlierRun, job, opts)
@@ -119,7 +164,7 @@ func takeOver(ctx context.Context, cfg Config, job workload.Job, opts Options, s
 	case ctx.Err() != nil && !j.isOver.Load(), end.Outcome == "":
 		r.leave()
 		return j.abandon(err)
-	case len(rec.keys.Sweeps) > 1:
+	case len(rec.keys.Jobs) > 1:
 		return r.leaveAfter(j, end, err)
 	}
 	result := r.downAfter(j, end, err, stop)
@@ -149,7 +194,7 @@ func (j *jobRun) reopenRecords() (*sessionRecord, error) {
 		return nil, err
 	}
 	j.cfg.Sites = append(j.cfg.Sites, added...)
-	saved := rec.keys.Sweeps[j.name]
+	saved := rec.keys.Jobs[j.name]
 	j.jobID = saved.Job
 	j.secret = saved.Secret
 	j.job.Env = saved.Env
@@ -183,8 +228,8 @@ func (j *jobRun) abandon(err error) Result {
 	return j.refuse(record.OutcomeSites, record.ExitSites, err)
 }
 
-// leaveAfter ends one sweep of a killed session. It leaves the sites running for the session's other
-// sweeps.
+// leaveAfter ends one job of a killed session. It leaves the sites running for the session's other
+// jobs.
 func (r *Runner) leaveAfter(j *jobRun, end core.JobEnded, err error) Result {
 	j.stop(record.OutcomeInterrupted, false) // has no effect if the job has ended
 	ticker := time.NewTicker(20 * time.Millisecond)
@@ -194,9 +239,15 @@ func (r *Runner) leaveAfter(j *jobRun, end core.JobEnded, err error) Result {
 		<-ticker.C
 	}
 	r.leave()
-	j.resumable = end.Outcome == record.OutcomeSites
+	j.resumable = end.Outcome == record.OutcomeSites && j.mayHaveResultsAtSites()
 	if !j.resumable {
-		r.forgetSweep(j.name)
+		r.forgetJob(j.name)
 	}
 	return j.conclude(end, err, nil)
+}
+
+// mayHaveResultsAtSites reports whether another launcher could still finish a job that has failed because of its
+// sites. For a gang that is true only after a take-over, which may have failed to log in.
+func (j *jobRun) mayHaveResultsAtSites() bool {
+	return j.sweep != nil || j.job.Resume && j.gang.unfinished(j.job.Workers)
 }

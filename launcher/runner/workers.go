@@ -96,13 +96,15 @@ func (j *jobRun) worker(e core.WorkerChanged) {
 		if j.job.Once != nil && len(j.job.Checkpoint) > 0 && j.layout.Granted(e.Key.Rank, e.Peer.Site, e.Peer.Name) {
 			j.warnAboutFiles(e.Key.Rank, checkpoints.LayoutChanged)
 		}
-		if !e.From.Root.IsZero() || e.Key.Attempt > 1 && j.sweep == nil && j.checkpoints.Has(e.Key.Rank) {
+		known := j.gang.wasGranted(e.Key)
+		continues := !e.From.Root.IsZero() || e.Key.Attempt > 1 && j.sweep == nil && j.checkpoints.Has(e.Key.Rank)
+		if continues && !known {
 			if err := j.out.SetAside(int(e.Key.Rank), e.Key.Attempt-1); err != nil {
 				j.log.Warn("cannot move aside the output of an earlier attempt", "rank", e.Key.Rank, "error", err)
 			}
 		}
 		j.sink.Grant(e.Key, e.Peer)
-		if e.Key.Attempt > 1 {
+		if e.Key.Attempt > 1 && !known {
 			j.workerRestarted(e)
 		}
 		j.demand.Granted()
@@ -250,6 +252,7 @@ func (j *jobRun) reportLowPriority(pilot wire.Peer) {
 // noteBegun records that the sites may get results of the job. If the launcher is killed from now on, zorilla gc
 // leaves the job alone.
 func (j *jobRun) noteBegun() {
+	j.begun.Store(true)
 	if err := j.keys.Begin(j.name); err != nil {
 		j.log.Warn("cannot record that the job has begun", "error", err)
 	}

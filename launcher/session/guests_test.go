@@ -181,7 +181,7 @@ func TestGuestCannotDelayTheEnd(t *testing.T) {
 
 func TestNextLauncherKeepsTheGuests(t *testing.T) {
 	inLobby(t, func(t *testing.T, l *lobby) {
-		l.cfg.Keys = &record.Keys{Sweeps: map[string]record.SavedSweep{"sweep": {}}}
+		l.cfg.Keys = &record.Keys{Jobs: map[string]record.SavedJob{"sweep": {}}}
 		s := l.open(t.Context())
 		invitation := l.invite(2)
 		revoked, kept := l.enter(invitation, 1), l.enter(invitation, 2)

@@ -471,7 +471,7 @@ func TestResumeWithSavedKeys(t *testing.T) {
 		keys := &record.Keys{Epoch: 1}
 		w.cfg.Keys = keys
 		first := w.open(t.Context())
-		must(t, keys.Add(sweep, record.SavedSweep{Job: wire.JobID{1}}))
+		must(t, keys.Add(sweep, record.SavedJob{Job: wire.JobID{1}}))
 		first.Leave()
 
 		read, err := record.ReadKeys(w.cfg.Record.Path)

@@ -45,8 +45,8 @@ func (r Request) Save(stateDir string) error {
 // the output directory.
 //
 // For a sweep, Spec.Earlier is set, so that the saved Spec reruns the unfinished tasks. Other jobs cannot
-// be run again, so the values of their environment variables are left out. The OnEnd command is never
-// saved here.
+// be run again, so the values of their environment variables are left out; a launcher that takes such a job over
+// finds them with the run's keys. The OnEnd command is never saved here.
 func (j *Job) SaveRequest(stateDir, run, out string) error {
 	r := j.Request
 	if j.Sweep == nil {

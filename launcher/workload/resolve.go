@@ -231,15 +231,22 @@ func (j *Job) adopt(spec Spec, machines Machines) (err error) {
 	return nil
 }
 
-// Restore completes a sweep job that was saved by one launcher, so that another launcher can take it over.
+// Restore completes a job that was saved by one launcher, so that another launcher can take it over.
 // Use it instead of [Resolve], which could fail or return a different job if the user has edited files
 // since. Spec.Earlier must be set.
 func (j *Job) Restore(spec Spec, target Target) error {
 	j.Dir = spec.Dir
-	j.continueSweep(&spec)
+	if spec.Earlier.Sweep != nil {
+		j.continueSweep(&spec)
+	} else {
+		j.continueRun(spec.Earlier)
+	}
 	r := &resolver{spec: spec, target: target, job: j}
 	r.adoptSessionSize()
+
+	hasOnEnd := j.HasOnEnd
 	err := j.adopt(spec, target.Machines)
+	j.HasOnEnd = j.HasOnEnd || hasOnEnd
 	j.Guests = j.Guests && j.refusalOfGuests() == nil
 	return err
 }

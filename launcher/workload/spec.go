@@ -120,7 +120,7 @@ type Spec struct {
 	// on the job.
 	View View `json:"view,omitzero"`
 
-	// Earlier is set if the job finishes the sweep of an earlier run. See [ReadRequest].
+	// Earlier is set if the job finishes the sweep of an earlier run, or takes a run over. See [ReadRequest].
 	Earlier *Earlier `json:"earlier,omitempty"`
 	// Batch is set by Zorilla's sbatch.
 	Batch *Batch `json:"batch,omitempty"`
@@ -143,10 +143,10 @@ type View struct {
 	UI      bool `json:"ui,omitempty"`
 }
 
-// Earlier describes the sweep of an earlier run.
+// Earlier describes an earlier run.
 type Earlier struct {
 	Run string `json:"run"`
-	// Sweep has the tasks of that run. Its globs and lists are not read again.
+	// Sweep has the tasks of that run. Its globs and lists are not read again. It may be nil only with Resume.
 	Sweep *tasks.Sweep `json:"sweep"`
 	Out   string       `json:"out"` // absolute path of its output directory
 	Umask disk.Umask   `json:"umask"`

@@ -99,10 +99,15 @@ func (j *Job) continueSweep(spec *Spec) {
 		sweep.MaxConcurrent = max(spec.Jobs, 0)
 	}
 	j.Sweep = &sweep
-	j.Out = earlier.Out
-	j.EarlierRun = earlier.Run
 	j.Same = earlier.Same
 	j.Distrust = earlier.Distrust
+	j.continueRun(earlier)
+}
+
+// continueRun sets up the job to write to the output directory of an earlier run.
+func (j *Job) continueRun(earlier *Earlier) {
+	j.Out = earlier.Out
+	j.EarlierRun = earlier.Run
 	j.Resume = earlier.Resume
 	if j.Resume { // also apply the umask of the killed launcher whose run is taken over
 		j.Umask = cmp.Or(j.Umask, disk.ProcessUmask()) | earlier.Umask

@@ -17,7 +17,7 @@ import (
 
 // protocolDigests has the digest of the messages for each value of [wire.Protocol].
 var protocolDigests = map[int]string{
-	1: "6c2d782c88f60c218ee8eb240ff6801f",
+	1: "e3b37b4ba465901091fe677f74fddb58",
 }
 
 // messagePackages lists the packages that declare messages between nodes.

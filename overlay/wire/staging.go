@@ -88,6 +88,9 @@ type Output struct {
 	Rank    uint32 `cbor:"2,keyasint"`
 	Attempt uint32 `cbor:"3,keyasint"`
 	FD      uint8  `cbor:"4,keyasint"` // 1 standard output, 2 standard error
+
+	// Acked is the number of bytes that a launcher has acknowledged. The sender no longer has them.
+	Acked int64 `cbor:"5,keyasint,omitempty"`
 }
 
 // Kind implements [Message].
@@ -97,6 +100,9 @@ func (*Output) Kind() Kind { return KindOutput }
 func (m *Output) Validate() error {
 	if m.FD != 1 && m.FD != 2 {
 		return invalidf("file descriptor %d is neither stdout nor stderr", m.FD)
+	}
+	if m.Acked < 0 {
+		return invalidf("negative offset %d", m.Acked)
 	}
 	return nil
 }

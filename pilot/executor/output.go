@@ -6,6 +6,7 @@ import (
 	"os"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/backoff"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/staging"
 	"github.com/zorilla-grid/zorilla/staging/spool"
@@ -34,12 +35,22 @@ func (t *attempt) streamOutput(fd uint8, pipe *os.File) *output {
 	o.spool = spool.New(wire.Output{Job: key.Job, Rank: key.Rank, Attempt: key.Attempt, FD: fd}, pipe,
 		spool.Options{Dir: t.x.Dir.Path, Log: t.x.Log, Pause: spool.PauseFor(t.start.Size)})
 	t.x.running.Go(func() {
-		defer close(o.done)
-		err := o.spool.Run(t.ctx, func(ctx context.Context) (staging.Stream, error) {
+		informed := t.primary().Launcher
+		open := func(ctx context.Context) (staging.Stream, error) {
 			return t.x.Agent.OpenStream(ctx, t.primary().Launcher, wire.StreamOutput)
-		})
+		}
+		err := o.spool.Run(t.ctx, open)
+		close(o.done)
 		if err != nil && t.ctx.Err() == nil && !errors.Is(err, staging.ErrSuperseded) {
 			t.log.Warn("cannot send worker output to the launcher", "fd", fd, "error", err)
+		}
+
+		// The launcher may be killed before it has collected the worker. Its successor waits for the output too.
+		size, _ := o.spool.Size()
+		for err == nil && size > 0 && backoff.Sleep(t.ctx, spool.ConfirmEvery) {
+			if launcher := t.primary().Launcher; launcher != informed && o.spool.Confirm(t.ctx, open) == nil {
+				informed = launcher
+			}
 		}
 	})
 	return o

@@ -11,6 +11,7 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
+	"github.com/zorilla-grid/zorilla/gat/backoff"
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/agent"
@@ -18,6 +19,7 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/host/clock"
 	"github.com/zorilla-grid/zorilla/pilot/host/sessiondir"
 	"github.com/zorilla-grid/zorilla/staging"
+	"github.com/zorilla-grid/zorilla/staging/spool"
 )
 
 // Limits of the results that a hub holds. Their size is limited by the [storage].
@@ -169,16 +171,28 @@ func (k *holder) add(j *heldJob, id wire.BundleID, output *heldOutput, h *wire.H
 	}
 	k.workers++
 
-	open := func(ctx context.Context) (staging.Stream, error) {
-		launcher := make(chan wire.NodeID, 1) // another launcher may have taken over
-		if err := k.agent.Call(ctx, func(_ time.Duration, n *core.Node) { launcher <- n.LauncherOf(h.Job) }); err != nil {
-			return nil, err
+	launcher := func() wire.NodeID { // another launcher may have taken over
+		answer := make(chan wire.NodeID, 1)
+		if k.agent.Call(ctx, func(_ time.Duration, n *core.Node) { answer <- n.LauncherOf(h.Job) }) != nil {
+			return wire.NodeID{}
 		}
-		return k.agent.OpenStream(ctx, <-launcher, wire.StreamOutput)
+		return <-answer
+	}
+	open := func(ctx context.Context) (staging.Stream, error) {
+		return k.agent.OpenStream(ctx, launcher(), wire.StreamOutput)
 	}
 	k.start(j, func() {
+		informed := launcher()
 		output.deliver(ctx, j.delivering, open, k.log)
 		output.drop()
+
+		// The launcher may be killed before it has collected the worker. Its successor waits for the output too.
+		for backoff.Sleep(ctx, spool.ConfirmEvery) {
+			if current := launcher(); current != informed {
+				informed = current
+				output.deliver(ctx, j.delivering, open, k.log)
+			}
+		}
 	})
 
 	finished := h.Bundle.Worker.Result.Exit.Reason == wire.ExitProgram

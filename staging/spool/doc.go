@@ -7,6 +7,9 @@
 // the launcher is unreachable, the spool buffers its input in memory and then in a file. When the
 // file reaches its limit, the worker's writes block. [Lines] prepares output for display.
 //
+// A launcher that takes a job over continues the files of its predecessor. Each stream begins with
+// the number of bytes that were acknowledged, so the new sink notices a file that has lost some.
+//
 // The spools of a large job send batches and close their streams in between, so that the launcher
 // has few open streams however many workers there are.
 package spool

@@ -506,3 +506,43 @@ func TestSpoolRefusesHostileSink(t *testing.T) {
 		})
 	}
 }
+
+func TestSinkContinuesFileOfEarlierLauncher(t *testing.T) {
+	for name, c := range map[string]struct {
+		file, want string // the file that the new launcher finds, and its final content
+		missing    int64  // the size that is reported as too short, or -1
+	}{
+		"complete":  {file: "before\n", want: "before\n", missing: -1},
+		"power cut": {file: "bef", want: "bef\x00\x00\x00\x00", missing: 3},
+	} {
+		t.Run(name, func(t *testing.T) {
+			first := newTestSink(t, spool.SinkOptions{})
+			w, s, done := start(t, stdout, spool.Options{}, first.open)
+			_, err := w.WriteString("before\n")
+			if err := errors.Join(err, w.Close(), <-done); err != nil {
+				t.Fatal(err)
+			}
+
+			missing := int64(-1)
+			second := newTestSink(t, spool.SinkOptions{
+				Missing: func(_ wire.Output, size int64) { missing = size },
+				Tee:     func(_ wire.Output, p []byte) { t.Errorf("%q was received again", p) },
+			})
+			dir := second.dir + "/worker-2"
+			if err := errors.Join(os.Mkdir(dir, 0o700), os.WriteFile(dir+"/stdout", []byte(c.file), 0o600)); err != nil {
+				t.Fatal(err)
+			}
+			if err := s.Confirm(t.Context(), second.open); err != nil {
+				t.Fatal(err)
+			}
+			if err := second.sink.Wait(t.Context(), stdout, int64(len(c.want))); err != nil {
+				t.Fatal(err)
+			}
+
+			second.check(stdout, []byte(c.want))
+			if missing != c.missing {
+				t.Errorf("the size %d was reported as too short, want %d", missing, c.missing)
+			}
+		})
+	}
+}

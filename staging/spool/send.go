@@ -21,6 +21,9 @@ const (
 	closeTimeout = time.Second
 )
 
+// ConfirmEvery is how often the holder of a delivered output should check for a new launcher; see [Spool.Confirm].
+const ConfirmEvery = 2 * time.Second
+
 // redialBackoff paces the attempts to open an output stream.
 var redialBackoff = backoff.Policy{First: 50 * time.Millisecond, Max: 5 * time.Second}
 
@@ -70,6 +73,19 @@ func (s *Spool) sendOver(ctx context.Context, open func(context.Context) (stagin
 			return err
 		}
 	}
+	return s.openAndSend(ctx, open)
+}
+
+// Confirm tells a launcher that has taken the job over that its predecessor has received the whole output. It may be
+// called once [Spool.Run] has returned nil.
+func (s *Spool) Confirm(ctx context.Context, open func(context.Context) (staging.Stream, error)) error {
+	if err := s.openAndSend(ctx, open); !errors.Is(err, errBatchSent) {
+		return err
+	}
+	return nil
+}
+
+func (s *Spool) openAndSend(ctx context.Context, open func(context.Context) (staging.Stream, error)) error {
 	openCtx, cancel := context.WithTimeout(ctx, openTimeout)
 	stream, err := open(openCtx)
 	cancel()
@@ -84,7 +100,9 @@ func (s *Spool) sendOver(ctx context.Context, open func(context.Context) (stagin
 
 // send runs the output protocol on one stream. It returns nil when the launcher has the whole output.
 func (s *Spool) send(ctx context.Context, stream staging.Stream) error {
-	resume, err := transport.Exchange[wire.Resume](ctx, stream, wire.StreamOutput, &s.key)
+	request := s.key
+	request.Acked = s.ackedBytes()
+	resume, err := transport.Exchange[wire.Resume](ctx, stream, wire.StreamOutput, &request)
 	if err != nil {
 		return err
 	}

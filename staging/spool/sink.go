@@ -32,8 +32,13 @@ type SinkOptions struct {
 	// Failed is called when an output could not be written on the launcher. No data is lost, because the
 	// write is retried when the pilot opens its next stream.
 	Failed func(rank uint32, fd uint8, err error)
-	Umask  disk.Umask   // umask for the files and their directories
-	Log    *slog.Logger // nil disables logging
+	// Missing is set if the files may have output that an earlier Sink has received. Such a file is continued. Missing
+	// is called if it has only size of the out.Acked bytes that were acknowledged, as after a power cut. The missing
+	// bytes become zeros.
+	Missing func(out wire.Output, size int64)
+
+	Umask disk.Umask   // umask for the files and their directories
+	Log   *slog.Logger // nil disables logging
 }
 
 // A Sink receives the output of a job's workers on the launcher. It writes each output unchanged to
@@ -215,6 +220,7 @@ func (k *Sink) receive(ctx context.Context, s staging.Stream, out wire.Output, o
 			err = errors.Join(err, cerr)
 		}
 	}()
+	out.Acked = 0 // from here on, out only names the output
 	k.mu.Lock()
 	off := o.offset
 	k.mu.Unlock()
@@ -327,8 +333,7 @@ func (k *Sink) acknowledge(ctx context.Context, s staging.Stream, o *sinkOutput,
 	}
 }
 
-// begin opens the file for a worker's stdout or stderr. The first time, it truncates the file of an older
-// attempt. The caller must hold the lock o.token.
+// begin opens the file for a worker's stdout or stderr. The caller must hold the lock o.token.
 func (k *Sink) begin(out wire.Output, o *sinkOutput) (*os.File, error) {
 	k.mu.Lock()
 	stale := o.stale
@@ -350,25 +355,51 @@ func (k *Sink) begin(out wire.Output, o *sinkOutput) (*os.File, error) {
 	} else if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
-	flags := os.O_WRONLY
-	if !o.begun {
-		flags |= os.O_TRUNC
-	}
-	f, err := k.o.Umask.OpenFile(dir, name, flags, 0o666)
+	f, err := k.o.Umask.OpenFile(dir, name, os.O_WRONLY, 0o666)
 	if err != nil {
 		return nil, disk.Error(err)
 	}
-	if !o.begun && k.o.Begun != nil {
+	if o.begun {
+		return f, nil
+	}
+
+	offset, err := k.prepare(f, out)
+	if err != nil {
+		f.Close()
+		return nil, disk.Error(err)
+	}
+	if k.o.Begun != nil {
 		k.o.Begun(out.Rank, out.FD, out.Attempt)
 	}
-	if !o.begun {
-		o.begun = true
-		k.mu.Lock()
-		o.created = true
-		o.wakeWaiters()
-		k.mu.Unlock()
-	}
+	o.begun = true
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	o.created, o.offset = true, offset
+	o.wakeWaiters()
 	return f, nil
+}
+
+// prepare makes a file ready for the first bytes of an attempt that this Sink receives, and returns their offset.
+// The file belongs to the attempt only if an earlier Sink has acknowledged some of its output.
+func (k *Sink) prepare(f *os.File, out wire.Output) (offset int64, err error) {
+	info, err := f.Stat()
+	if err != nil {
+		return 0, err
+	}
+	size, continues := info.Size(), k.o.Missing != nil && out.Acked > 0
+
+	switch {
+	case continues && size < out.Acked:
+		k.o.Missing(out, size)
+		return out.Acked, f.Truncate(out.Acked)
+	case continues, size == 0:
+		return size, nil
+	}
+	// Sync the file, so that the output of the older attempt cannot return after a power cut.
+	if err := f.Truncate(0); err != nil {
+		return 0, err
+	}
+	return 0, f.Sync()
 }
 
 func (k *Sink) failed(out wire.Output, err error) {

@@ -202,6 +202,8 @@ func (p *Printer) line(e record.Event) string {
 			return p.sweep.begin(d.Sweep)
 		case d.Sweep != nil:
 			return fmt.Sprintf("run %s: %s", e.Run, p.sweep.begin(d.Sweep))
+		case d.Resumed:
+			return fmt.Sprintf("run %s: taking over from a launcher that was killed; earlier output is in %s", e.Run, ShortPath(d.Out))
 		case d.Inputs != "":
 			return fmt.Sprintf("run %s: %s", e.Run, d.Inputs)
 		}

@@ -84,7 +84,7 @@ func TestGCKeepsFinishedWorker(t *testing.T) {
 	}
 	o := b.Options(sites)
 	fetch := func(context.Context, cleanup.Results) cleanup.Action { return cleanup.Fetch }
-	report, err := cleanup.Run(t.Context(), cleanup.Options{State: o.State, Access: o.Access, Decide: fetch})
+	report, err := cleanup.Run(t.Context(), cleanup.Options{State: o.State, Access: o.Access, Runs: []string{session}, Decide: fetch})
 	if err != nil || len(report.Runs) != 1 || len(report.Runs[0].Results) != 1 || len(report.Runs[0].Left) > 0 {
 		t.Fatalf("gc --fetch: %+v, error %v", report, err)
 	}

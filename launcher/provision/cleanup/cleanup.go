@@ -53,7 +53,7 @@ type Report struct {
 	Runs      []RunReport
 	Failed    []FailedRun       // runs that could not be examined
 	Elsewhere []record.RunInfo  // skipped runs that may still be active on another machine
-	Alone     []record.RunInfo  // sweeps that were skipped because they can be resumed, and whose sites may hold results
+	Alone     []record.RunInfo  // runs that were skipped because they can be resumed, and whose sites may hold results
 	Kept      []record.Resource // pilot binaries, files and packages that sites retain for later runs, without duplicates
 	Emptied   []record.Resource // cache directories that were removed from the sites
 }

@@ -35,7 +35,7 @@ func TestResumableSweepIsCleanedOnlyByName(t *testing.T) {
 		r.dir("lab", "", h)
 		dir, keys := r.run.Path, new(record.Keys)
 		must(t, keys.Save(dir))
-		must(t, keys.Add(r.run.Name, record.SavedSweep{}))
+		must(t, keys.Add(r.run.Name, record.SavedJob{}))
 		must(t, keys.Begin(r.run.Name))
 
 		if report := r.gc(); len(report.Alone) != 1 || len(h.Sessions()) != 1 {
@@ -58,7 +58,7 @@ func TestSweepThatNeverBeganIsCleaned(t *testing.T) {
 		r.dir("lab", "", h)
 		keys := new(record.Keys)
 		must(t, keys.Save(r.run.Path))
-		must(t, keys.Add(r.run.Name, record.SavedSweep{}))
+		must(t, keys.Add(r.run.Name, record.SavedJob{}))
 
 		r.wantGC(1, 0)
 		wantEmpty(t, h)

@@ -22,7 +22,7 @@ function overviewView(_, o) {
 function outcomeNotices(o) {
   const failures = o.failed > 0 && h("a", { href: link("tasks", { state: "failed" }) }, "See the failures");
   const next = o.can_attach
-    ? ["The sweep may continue at its sites. To take it over, run ", h("code", `zorilla attach ${o.run}`), "."]
+    ? ["The job may continue at its sites. To take it over, run ", h("code", `zorilla attach ${o.run}`), "."]
     : ["To clean up its sites, run ", h("code", `zorilla gc ${o.run}`), "."];
   return [
     o.error && notice(o.state === "interrupted" ? "warn" : "bad", message(o.error), failures),

@@ -105,7 +105,7 @@ func (h *history) add(at float64, event record.EventData) {
 	}
 	switch d := event.(type) {
 	case record.RunStarted:
-		if d.Sweep != nil && d.Sweep.Resumed {
+		if d.Resumed || d.Sweep != nil && d.Sweep.Resumed {
 			h.closeAll() // the new launcher reports the pilots and workers that still exist
 			h.marks = append(h.marks, Mark{At: at, Kind: TakenOver})
 		}

@@ -219,11 +219,12 @@ type Earlier struct {
 // An EarlierWorker is the newest attempt of a rank that a dead launcher has recorded.
 type EarlierWorker struct {
 	wire.Attempt
-	Change  Change // the last change that was recorded
+	Change  Change // the last change that was recorded; Done if the final results were collected
 	Node    wire.NodeID
 	Site    string
-	Exit    wire.Exit // set if Change is Done
-	Retries int       // attempts in which the program has failed
+	Exit    wire.Exit   // set if Change is Done
+	Missing wire.Reason // why some of the collected results are missing
+	Retries int         // attempts in which the program has failed
 }
 
 // restore gives a new launcher the state that its predecessor has recorded.
@@ -238,9 +239,13 @@ func (t *takeover) restore(now time.Duration, earlier *Earlier) {
 		if r == nil || r.state != rankOpen {
 			continue
 		}
-		t.gang.history[w.Rank].retries = w.Retries
+		h := &t.gang.history[w.Rank]
+		h.retries, h.missing = w.Retries, w.Missing
 
 		switch {
+		case w.Change == Done && w.Exit.Reason == wire.ExitLimit:
+			h.limit = wire.Reason{Code: wire.ReasonWorkerOverTime, Number: int64(w.Rank), Time: p.spec.Program.Walltime}
+			t.inheritFinal(w.Attempt, rankStopped, w.Exit)
 		case w.Change == Done:
 			t.inheritFinal(w.Attempt, rankDone, w.Exit)
 		case w.Change == Lost && p.spec.OnFailure == Ignore:
