@@ -5,10 +5,14 @@ import (
 	"cmp"
 	"context"
 	"encoding/gob"
+	"errors"
 	"fmt"
 	"path/filepath"
+	"slices"
+	"sync"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/backoff"
 	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/launcher/control"
 	"github.com/zorilla-grid/zorilla/launcher/provision"
@@ -159,11 +163,28 @@ func takeOver(ctx context.Context, cfg Config, job workload.Job, opts Options, s
 			return j.abandon(err)
 		}
 	}
+
+	// A gang would wait for the silent sites, and then give up their workers.
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	watch, stopWatching := context.WithCancel(ctx)
+	var watching sync.WaitGroup
+	var loginErr error
+	if j.sweep == nil {
+		watching.Go(func() {
+			if loginErr = r.awaitFailedLogins(watch); loginErr != nil {
+				cancel()
+			}
+		})
+	}
 	j, end, err := r.executeLast(ctx, j, stop)
+	stopWatching()
+	watching.Wait()
+
 	switch {
 	case ctx.Err() != nil && !j.isOver.Load(), end.Outcome == "":
 		r.leave()
-		return j.abandon(err)
+		return j.abandon(cmp.Or(loginErr, err))
 	case len(rec.keys.Jobs) > 1:
 		return r.leaveAfter(j, end, err)
 	}
@@ -172,6 +193,26 @@ func takeOver(ctx context.Context, cfg Config, job workload.Job, opts Options, s
 		rec.emitEnd(nil)
 	}
 	return result
+}
+
+// awaitFailedLogins returns an error once every site of the earlier launcher has failed, and none of their nodes is
+// connected. It returns nil when ctx ends.
+func (r *Runner) awaitFailedLogins(ctx context.Context) error {
+	for backoff.Sleep(ctx, time.Second) {
+		names, peers := r.session.EarlierSites(), queryNode(ctx, r.agent, (*core.Node).Peers)
+		var failures []error
+		for _, name := range names {
+			site := r.session.Site(name)
+			connected := slices.ContainsFunc(peers, func(p wire.Peer) bool { return p.Site == name })
+			if site != nil && site.Failure() != nil && !connected {
+				failures = append(failures, site.Failure())
+			}
+		}
+		if len(names) > 0 && len(failures) == len(names) && ctx.Err() == nil {
+			return errors.Join(failures...)
+		}
+	}
+	return nil
 }
 
 // reopenRecords opens the previous launcher's records of the session and of the job. It restores the
