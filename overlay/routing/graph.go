@@ -71,7 +71,6 @@ type Effects struct {
 	// this node's neighbour to the destination. Neither the map nor its slices are modified later.
 	Routes map[wire.NodeID][]wire.NodeID
 	Up     []Peer // nodes that have become reachable
-	Down   []Peer // nodes that have become unreachable; they may still be alive
 }
 
 // Stats holds counters since the Graph was created.

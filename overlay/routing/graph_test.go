@@ -73,8 +73,8 @@ func TestLinkNeedsBothEnds(t *testing.T) {
 	deliver(g, now, state(2, 2, 1, 3, 13)) // 2 declares a link to 13
 	g.Tick(now + time.Second)
 	fx := g.Ready()
-	if fx.Routes == nil || fx.Routes[nodeID(6)] != nil || len(fx.Down) != 3 {
-		t.Errorf("unreachable nodes = %v, want 6, 7 and 8", fx.Down)
+	if fx.Routes == nil || fx.Routes[nodeID(6)] != nil || fx.Routes[nodeID(7)] != nil || fx.Routes[nodeID(8)] != nil {
+		t.Errorf("routes = %v, want none to 6, 7 and 8", fx.Routes)
 	}
 	if g.Routes()[nodeID(12)] != nil || g.Routes()[nodeID(13)] != nil {
 		t.Error("a route uses a link that only one end declares")

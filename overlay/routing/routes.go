@@ -94,11 +94,8 @@ func (g *Graph) compute(now time.Duration) {
 		}
 		changed = true
 		v.route = after
-		switch {
-		case before == nil:
+		if before == nil {
 			g.fx.Up = append(g.fx.Up, v.Peer)
-		case after == nil:
-			g.fx.Down = append(g.fx.Down, v.Peer)
 		}
 	}
 	if !changed {
