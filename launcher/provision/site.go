@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
-	"github.com/zorilla-grid/zorilla/gat/backoff"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/progress"
 	"github.com/zorilla-grid/zorilla/launcher/provision/host"
@@ -225,18 +224,30 @@ func (s *Site) deploy(ctx context.Context) error {
 }
 
 // awaitShortage waits for the given time, and then until the jobs that may run at a site want more workers
-// than fit on the running pilots.
+// than fit on the running pilots. After the launcher has slept, it first gives the other sites time to report,
+// because they may have done the work.
 func awaitShortage(ctx context.Context, demand Demand, site string, after time.Duration) error {
-	if !backoff.Sleep(ctx, after) {
-		return ctx.Err()
-	}
+	due := time.Now().Add(after)
+	lastAwake := time.Now().Round(0) // by the wall clock, which advances during a sleep
 	for {
 		short, changed := demand.Short(site)
-		if short {
+
+		now := time.Now()
+		slept := now.Round(0).Sub(lastAwake) >= minSleep
+		lastAwake = now.Round(0)
+		if slept && due.Sub(now) < wakeHubWait {
+			due = now.Add(wakeHubWait)
+		}
+
+		pause := time.Second
+		if now.Before(due) {
+			pause = min(pause, due.Sub(now))
+		} else if short {
 			return nil
 		}
 		select {
 		case <-changed:
+		case <-time.After(pause):
 		case <-ctx.Done():
 			return ctx.Err()
 		}
