@@ -34,15 +34,14 @@ func TestCheckpointWhileLauncherIsSuspended(t *testing.T) {
 			case "keep_data":
 				more = "keep_data = \"here\"\n"
 			}
-			// The pause gives the pilot time to learn about all hubs.
+			// The first pause gives the pilot time to learn about all hubs. The second outlasts the nodes' lease.
 			app := b.Script(`[ $ZORILLA_ATTEMPT = 1 ] || exec echo "resumed from $(cat model)."
 [ $ZORILLA_HOSTNAME != west1 ] || exec echo spare
 sleep 8; echo begun
-` + e2e.GateScript + `echo the night >model; echo 1 >step; mv step "$ZORILLA_CHECKPOINT"; exec sleep 600`)
+` + e2e.GateScript + `sleep 25; echo the night >model; echo 1 >step; mv step "$ZORILLA_CHECKPOINT"; exec sleep 600`)
 			x := b.StartChild(e2e.Child{App: app, Workers: 2, Checkpoint: []string{"model"}, Sites: b.Cluster(east, more) + b.Cluster(west, ""),
 				Lease: 10 * time.Minute, AgentLease: 20 * time.Second})
 			x.Cmd.Process.Signal(syscall.SIGSTOP)
-			e2e.Eventually(t, "the idle pilot has exited", 2*time.Minute, func() bool { return len(b.Agents(west.Inner[0], x.Session, "pilot")) == 0 })
 			b.OpenGates(east.Inner[0])
 			e2e.Eventually(t, "a hub has the checkpoint", 2*time.Minute, func() bool { return markers(b, depot) == 1 })
 			if markers(b, empty) > 0 || b.Exec(depot, "sh", "-c", "grep -r night /tmp/zorilla-*/s-*/versions-*; :") != "" {

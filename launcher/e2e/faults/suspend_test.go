@@ -17,11 +17,11 @@ import (
 )
 
 // TestResultsSurviveSuspendedLauncher suspends the launcher and disconnects the network, like closing the lid of a laptop. The
-// idle pilot exits, but the busy pilot continues until its worker has finished. When the launcher
+// worker outlasts the pilots' lease. The spare pilot exits once the worker has finished. When the launcher
 // continues, it downloads the results, and no worker is restarted.
 func TestResultsSurviveSuspendedLauncher(t *testing.T) {
 	farm, b := ownFarm(t)
-	x := b.StartChild(e2e.Child{App: b.Script(e2e.Waiting + "echo $ZORILLA_ATTEMPT >result\n"), Workers: 1,
+	x := b.StartChild(e2e.Child{App: b.Script(e2e.Waiting + "sleep 8; echo $ZORILLA_ATTEMPT >result\n"), Workers: 1,
 		Sites: fmt.Sprintf("[site.plain]\nurl = %q\npilots = 2\nslots = 1\n", b.URL(farm.Plain)), Lease: 5 * time.Minute, AgentLease: 5 * time.Second})
 	pilots := func() int { return len(b.Agents(farm.Plain, x.Session, "pilot")) }
 	e2e.Eventually(t, "two pilots are running", 20*time.Second, func() bool { return pilots() == 2 })
@@ -31,14 +31,11 @@ func TestResultsSurviveSuspendedLauncher(t *testing.T) {
 	if err := farm.Plain.Cut(); err != nil {
 		t.Fatal(err)
 	}
-	e2e.Eventually(t, "the idle pilot has exited", time.Minute, func() bool { return pilots() == 1 })
 	b.OpenGates(farm.Plain)
-	e2e.Eventually(t, "the worker has exited", 20*time.Second, func() bool {
+	e2e.Eventually(t, "the worker has exited", 30*time.Second, func() bool {
 		return strings.TrimSpace(e2e.OnHost(t, farm.Plain, "pgrep -u alice -f '[a]pp-' || :")) == ""
 	})
-	if n := pilots(); n != 1 {
-		t.Errorf("%d pilots are running, want 1 that retains the results", n)
-	}
+	e2e.Eventually(t, "the spare pilot has exited", time.Minute, func() bool { return pilots() < 2 })
 	restore(b, farm.Plain)
 	if err := x.Cmd.Process.Signal(syscall.SIGCONT); err != nil {
 		t.Fatal(err)
