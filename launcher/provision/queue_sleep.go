@@ -73,7 +73,8 @@ func (d *queueDriver) catchUp(ctx context.Context) {
 
 		onlyDownloads = d.onlyDownloads(ctx)
 		d.call(func(l *queueLoop) {
-			if resumed = l.sleep.count == sleeps; resumed {
+			resumed = l.sleep.count == sleeps
+			if resumed {
 				l.sleep.catchingUp, l.sleep.onlyDownloads = false, onlyDownloads
 				l.estimateSleep()
 				l.queue.Resume(time.Now())

@@ -216,9 +216,11 @@ func (r *registry) request(node wire.NodeID, q *wire.MembershipEvent) (event uin
 }
 
 func (r *registry) join(node wire.NodeID, q *wire.MembershipEvent) (event uint64, refusal wire.MembershipRefusal) {
-	if refusal = r.refuseJoin(q); refusal != 0 {
+	refusal = r.refuseJoin(q)
+	if refusal != 0 {
 		return 0, refusal
 	}
+
 	event = r.add(wire.MembershipEvent{
 		Kind:   q.Kind,
 		Member: q.Member,
