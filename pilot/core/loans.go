@@ -29,7 +29,6 @@ func (a *appointer) partners() map[string][]wire.Partner {
 	return partners
 }
 
-
 // watchSites tells a sweep when the launcher has last heard from each site. That decides whose results the
 // sweep accepts for the site's tasks.
 func (a *appointer) watchSites() {
