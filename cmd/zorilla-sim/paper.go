@@ -24,6 +24,7 @@ func paperCommand(stdout, stderr io.Writer) *cli.Command {
 			&cli.IntFlag{Name: "experiment", Value: 1, Usage: "number of the experiment: 1 or 2"},
 			&cli.IntFlag{Name: "scale", Value: 1, Usage: "multiply the numbers of nodes and tasks by this factor, at most 100"},
 			&cli.IntFlag{Name: "stretch", Value: paper.DefaultStretch, Usage: "multiply the task durations of the trace by this factor"},
+			&cli.BoolFlag{Name: "asleep", Usage: "suspend the launcher during the failure of experiment 2"},
 			&cli.Uint64Flag{Name: "seed", Value: 1, Usage: "random seed"},
 			&cli.StringFlag{Name: "svg", Value: ".", Usage: "write pictures of the overlay and of the nodes over time to `DIR`; --json disables the default"},
 			&cli.BoolFlag{Name: "json", Usage: "print the result as one line of JSON"},
@@ -38,6 +39,9 @@ func runPaper(c *cli.Context, stdout, stderr io.Writer) error {
 		return fmt.Errorf("paper: unexpected argument %q", c.Args().First())
 	}
 	x, err := paper.New(c.Int("experiment"), c.Int("stretch"))
+	if err == nil && c.Bool("asleep") {
+		err = x.SuspendLauncher()
+	}
 	if err != nil {
 		return err
 	}

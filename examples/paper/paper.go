@@ -10,6 +10,7 @@
 package paper
 
 import (
+	"errors"
 	"fmt"
 	"time"
 
@@ -39,6 +40,9 @@ type Experiment struct {
 	Workers int           // one per node
 	KillAt  time.Duration // the time from the last worker's join until Nearest is killed; 0 means never
 	Tasks   []trace.Task
+
+	// The launcher is suspended from SleepAt to WakeAt, which count like KillAt. It is not if WakeAt is 0.
+	SleepAt, WakeAt time.Duration
 
 	// Paper is the efficiency that the paper reports, and Goal is the lowest efficiency that the tests
 	// accept.
@@ -72,6 +76,24 @@ func New(number, stretch int) (*Experiment, error) {
 		x.KillAt = x.Work() / 400 // when 40 nodes have done about a third of the work
 	}
 	return x, nil
+}
+
+// The launcher sleeps long enough for another node to take over before the failure, and to repair the job.
+const (
+	sleepBefore = time.Minute
+	sleepAfter  = 90 * time.Second
+)
+
+// SuspendLauncher changes the second experiment so that the launcher is suspended during the failure. It
+// removes the desktop's node, which would sleep too. It returns an error if the experiment has no failure, or
+// is too short.
+func (x *Experiment) SuspendLauncher() error {
+	if x.KillAt < sleepBefore+sleepBefore/2 {
+		return errors.New("the launcher can be suspended only in experiment 2, at about the default stretch or more")
+	}
+	x.SleepAt, x.WakeAt = x.KillAt-sleepBefore, x.KillAt+sleepAfter
+	x.Sites = x.Sites[:len(x.Sites)-1]
+	return nil
 }
 
 // Work returns the total duration of all tasks.

@@ -46,6 +46,24 @@ func TestExperiments(t *testing.T) {
 	}
 }
 
+func TestLauncherSleeps(t *testing.T) {
+	if testing.Short() {
+		t.Skip("uses only one goroutine, and is slow under the race detector")
+	}
+	t.Parallel()
+	x, err := New(2, DefaultStretch)
+	check(t, err)
+	check(t, x.SuspendLauncher())
+	f, err := x.Simulate(1, 1, nil)
+	check(t, err)
+
+	_, after, recovered, seconds := f.Recovery()
+	repaired := after == 29 && recovered == 40 && seconds < sleepAfter.Seconds()
+	if f.Efficiency < x.Goal || f.Lost+f.Duplicated > 0 || !repaired {
+		t.Error(f)
+	}
+}
+
 // Each fault is applied to each of three sites in turn, so that it also hits the sites of the leader and
 // the deputy.
 func TestFaults(t *testing.T) {

@@ -65,7 +65,8 @@ func (x *Experiment) newSimulation(scale int, seed uint64, log func(time.Duratio
 				name = fmt.Sprint(name, "-", i)
 			}
 			s.rows[name] = row
-			s.sites = append(s.sites, sim.Site{Name: name, Pilots: row.Nodes * ((scale + i) / copies), Slots: 1, RTT: row.RTT})
+			s.sites = append(s.sites, sim.Site{Name: name, Pilots: row.Nodes * ((scale + i) / copies), Slots: 1, RTT: row.RTT,
+				Managed: x.WakeAt > 0})
 		}
 	}
 	s.session, err = sim.NewSession(seed, s.sites, log)
@@ -98,6 +99,9 @@ func (s *simulation) start(p *sim.Process) {
 		p.Ask(wire.MembershipEvent{Kind: wire.MemberElected, Name: steal.Election}, nil)
 		if s.KillAt > 0 && len(s.workers) == s.scale*s.Workers {
 			s.session.After(s.KillAt, func() { s.kill(Nearest) })
+			if s.WakeAt > 0 {
+				s.session.After(s.SleepAt, func() { s.session.Sleep(s.WakeAt - s.SleepAt) })
+			}
 		}
 	})
 }

@@ -11,6 +11,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/backends/all"
@@ -29,6 +30,7 @@ const childEnv = "ZORILLA_TEST_CHILD"
 // A Child describes the job of a launcher that runs in a separate process.
 type Child struct {
 	App        string
+	Args       []string
 	Workers    int
 	Min        int
 	Sites      string
@@ -45,6 +47,13 @@ type Child struct {
 	Only         []string          // sites to which the job is restricted; empty means all
 	StartTimeout time.Duration     // timeout for the first output of all workers; zero means one minute
 	Names        map[string]string // addresses of the network's hosts; set by StartChild
+
+	// Pilots, if not zero, makes the launcher start a session with that many pilots. It submits the job when
+	// they have been up for the duration Settle.
+	Pilots int
+	Settle time.Duration
+
+	Events func(record.Event) `json:"-"` // receives the launcher's events, one at a time; may be nil
 }
 
 // childMain runs a job, in the network of a farm's client, and prints its events.
@@ -74,7 +83,10 @@ func childMain(text string) int {
 	if c.Poll > 0 {
 		o.Backends = all.Registry()
 	}
+	var printing sync.Mutex // a session and its job emit events independently
 	o.Events = func(e record.Event) {
+		printing.Lock()
+		defer printing.Unlock()
 		if o, ok := e.Data.(record.OutputWritten); ok && c.Quiet {
 			o.Data = nil
 			e.Data = o
@@ -84,8 +96,37 @@ func childMain(text string) int {
 			_, _ = os.Stdout.Write(line)
 		}
 	}
-	r := runner.Run(context.Background(), o, workload.Job{App: c.App, Workers: c.Workers, Min: c.Min, Sites: c.Only, WorkerOptions: wire.WorkerOptions{Checkpoint: c.Checkpoint}, Out: c.Out}, runner.Options{}, runner.Stopper{})
-	return r.Exit
+
+	ctx := context.Background()
+	job := workload.Job{App: c.App, Args: c.Args, Workers: c.Workers, Min: c.Min, Sites: c.Only, WorkerOptions: wire.WorkerOptions{Checkpoint: c.Checkpoint}, Out: c.Out}
+	if c.Pilots == 0 {
+		return runner.Run(ctx, o, job, runner.Options{}, runner.Stopper{}).Exit
+	}
+
+	o.Size.Workers, o.Idle = c.Pilots, time.Hour
+	s, err := runner.Up(ctx, o)
+	if err != nil {
+		fmt.Fprintln(os.Stderr, err)
+		return 2
+	}
+	defer s.Down(true)
+	for !PilotsAreUp(s, c.Pilots) { // the parent's StartTimeout limits the wait
+		<-time.After(time.Second)
+	}
+	<-time.After(c.Settle)
+	return s.RunJob(ctx, job, runner.Options{Events: o.Events}, runner.Stopper{}).Exit
+}
+
+// PilotsAreUp reports whether a session has n pilots. A session without jobs does not replace a pilot that
+// has failed to connect, so one such pilot of each site counts as well.
+func PilotsAreUp(s *runner.Runner, n int) bool {
+	info := s.Info()
+	for _, site := range info.Sites {
+		if site.Reason != "" && site.Queued == 0 && site.Up == site.Wanted-1 {
+			n--
+		}
+	}
+	return len(info.Pilots) >= n
 }
 
 // Launcher is a running launcher in a separate process.
@@ -133,6 +174,9 @@ func (b *Bench) StartChild(c Child) *Launcher {
 		lines.Buffer(nil, 1<<20)
 		for lines.Scan() {
 			if e, err := record.DecodeEvent(lines.Bytes()); err == nil {
+				if c.Events != nil {
+					c.Events(e)
+				}
 				events <- e
 			}
 		}

@@ -21,7 +21,7 @@ func RunMembership(seed uint64, pilots int) (times MembershipTimes, err error) {
 	const slots = 50
 	var sites []Site
 	for i := range 10 {
-		sites = append(sites, Site{fmt.Sprint("site", i), pilots, slots, time.Duration(i+1) * 10 * time.Millisecond})
+		sites = append(sites, Site{Name: fmt.Sprint("site", i), Pilots: pilots, Slots: slots, RTT: time.Duration(i+1) * 10 * time.Millisecond})
 	}
 	s, err := NewSession(seed, sites, nil)
 	if err != nil {

@@ -9,17 +9,23 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/core/membership"
 )
 
-// Site is a site of a [Session]. Its firewall blocks everything except the launcher's login.
+// Site is a site of a [Session]. Unless it is Managed, its firewall blocks everything except the launcher's
+// login.
 type Site struct {
 	Name          string
 	Pilots, Slots int           // number of pilots, and slots per pilot
 	RTT           time.Duration // round-trip time from the launcher
+
+	// Managed means that the site's hub reaches the hubs of the other managed sites, and may continue the
+	// job while the launcher sleeps.
+	Managed bool
 }
 
 // A Session runs one simulated job whose workers execute a program supplied by the caller. The program can
 // use the job's membership service and send messages to the other workers.
 type Session struct {
 	w     *world
+	sites []Site
 	start func(*Process)
 
 	events  []wire.MembershipEvent // membership events in the order in which any pilot first received them; all pilots must get the same
@@ -58,12 +64,19 @@ const (
 
 // NewSession starts a launcher, and a hub and pilots at each site. Log may be nil.
 func NewSession(seed uint64, sites []Site, log func(time.Duration, string)) (*Session, error) {
-	l := closedLayout(sites)
-	if err := l.validate(); err != nil {
+	cfg := worldConfig{Seed: seed, Layout: closedLayout(sites), Skew: true, Lease: nodeLease, Log: log}
+	for i, s := range sites {
+		if s.Managed {
+			cfg.Layout.Sites[i].Reach = outbound
+			cfg.Lease, cfg.Alone = job.DefaultLease, nightLease // spare pilots stay for the lease, as long as they do for users
+		}
+	}
+	if err := cfg.Layout.validate(); err != nil {
 		return nil, err
 	}
-	w := newWorld(worldConfig{Seed: seed, Layout: l, Skew: true, Log: log})
-	w.session = &Session{w: w, pilots: make(map[*node]*membershipPilot)}
+
+	w := newWorld(cfg)
+	w.session = &Session{w: w, sites: sites, pilots: make(map[*node]*membershipPilot)}
 	w.build(5 * time.Second)
 	w.watch()
 	w.k.Run(sessionStart)
@@ -90,8 +103,13 @@ func closedLayout(sites []Site) layout {
 func (s *Session) Run(workers int, limit time.Duration, start func(*Process)) Result {
 	w := s.w
 	s.start = start
-	j := w.submit(job.Spec{ID: w.jobID(), Want: workers, Lease: nodeLease,
-		Program: wire.Program{Argv: []string{"app"}, KillGrace: time.Second, Root: wire.Digest{1}}}, 0)
+	spec := job.Spec{ID: w.jobID(), Want: workers, Lease: nodeLease,
+		Program: wire.Program{Argv: []string{"app"}, KillGrace: time.Second, Root: wire.Digest{1}}}
+	if slices.ContainsFunc(s.sites, func(site Site) bool { return site.Managed }) {
+		spec.Lease, spec.Alone, spec.Managers = job.DefaultLease, nightLease, s.terms
+	}
+
+	j := w.submit(spec, 0)
 	for end := w.k.Now() + limit; w.k.Now() < end && !j.ended && len(w.violations) == 0; {
 		w.k.Run(w.k.Now() + time.Second)
 	}
@@ -102,6 +120,16 @@ func (s *Session) Run(workers int, limit time.Duration, start func(*Process)) Re
 	result.Overlay = picture
 	return result
 }
+
+func (s *Session) terms(name string) job.Terms {
+	if slices.ContainsFunc(s.sites, func(site Site) bool { return site.Name == name && site.Managed }) {
+		return job.Terms{Lease: nightLease, Shared: true}
+	}
+	return job.Terms{}
+}
+
+// Sleep suspends the launcher for the duration d.
+func (s *Session) Sleep(d time.Duration) { s.w.sleep(d) }
 
 // Now returns the virtual time.
 func (s *Session) Now() time.Duration { return s.w.k.Now() }

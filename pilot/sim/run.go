@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -160,7 +161,7 @@ func (w *world) finish() {
 	for _, s := range w.spots[1:] {
 		all = append(all, s.node)
 	}
-	w.await(all, nodeLease+leaveTime)
+	w.await(all, cmp.Or(w.cfg.Lease, nodeLease)+leaveTime)
 }
 
 // await waits up to d for the nodes to end, and records a violation for each one that does not.

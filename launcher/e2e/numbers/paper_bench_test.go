@@ -41,6 +41,14 @@ var paperStretches = map[int]int{1: 5 * paper.DefaultStretch, 2: paper.DefaultSt
 // paperTimeout is the timeout of each wait for 83 nodes on one machine.
 const paperTimeout = 10 * time.Minute
 
+// paperPoll is the interval at which the launcher polls the schedulers.
+const paperPoll = 10 * time.Second
+
+// paperSettle is the time from the start of all pilots to the start of the second experiment. Its job
+// chooses nearby nodes, and round-trip times measured while the pilots started reflect only the load of
+// this machine.
+const paperSettle = 40 * time.Second
+
 // BenchmarkPaper repeats the paper's experiments on real hosts and daemons: see examples/paper.
 func BenchmarkPaper(b *testing.B) {
 	gatekeeper.Require(b, testbed.Spec{System: testbed.Slurm})
@@ -58,13 +66,34 @@ func BenchmarkPaper(b *testing.B) {
 			overlay, nodes, err := f.Draw(*paperSVG)
 			fatalIf(b, err)
 			fmt.Printf("%vfigures: %s, %s\n", f, filepath.Base(overlay), filepath.Base(nodes))
-			b.ReportMetric(100*f.Efficiency, "%-efficiency")
-			b.ReportMetric(100*x.Goal, "%-reach")
-			b.ReportMetric(0, "ns/op")
-			if _, _, again, _ := f.Recovery(); f.Lost+f.Duplicated > 0 || x.KillAt > 0 && (f.Killed != 11 || again != x.Workers) {
-				b.Error("results were lost or counted twice, or the run did not lose 11 nodes and replace them")
-			}
+			reportPaper(b, x, f)
 		})
+	}
+
+	b.Run("asleep", func(b *testing.B) {
+		x, err := paper.New(2, cmp.Or(*paperStretch, paperStretches[2]))
+		fatalIf(b, err)
+		fatalIf(b, x.SuspendLauncher())
+		for i, s := range x.Sites {
+			if s.Middleware == "gram" { // such a site has no hub, so its pilots follow no manager
+				x.Sites[i].Middleware = "ssh"
+			}
+		}
+		f := newPaperWorld(b, x).runAsleep(replay)
+		fmt.Print(f)
+		reportPaper(b, x, f)
+		if _, _, _, seconds := f.Recovery(); seconds >= (x.WakeAt - x.KillAt).Seconds() {
+			b.Error("the nodes were not replaced while the launcher was suspended")
+		}
+	})
+}
+
+func reportPaper(b *testing.B, x *paper.Experiment, f *paper.Figures) {
+	b.ReportMetric(100*f.Efficiency, "%-efficiency")
+	b.ReportMetric(100*x.Goal, "%-reach")
+	b.ReportMetric(0, "ns/op")
+	if _, _, again, _ := f.Recovery(); f.Lost+f.Duplicated > 0 || x.KillAt > 0 && (f.Killed != 11 || again != x.Workers) {
+		b.Error("results were lost or counted twice, or the run did not lose 11 nodes and replace them")
 	}
 }
 
@@ -112,14 +141,16 @@ func placeOf(s paper.Site) testbed.Place {
 }
 
 func newPaperWorld(b *testing.B, x *paper.Experiment) *paperWorld {
-	remote, desktop := x.Sites[:len(x.Sites)-1], x.Sites[len(x.Sites)-1]
+	remote, sites := x.Sites, ""
+	if last := x.Sites[len(x.Sites)-1]; last.Middleware == "local" {
+		remote, sites = x.Sites[:len(x.Sites)-1], fmt.Sprintf("[site.%s]\nurl = \"local:\"\nslots = 1\n", last.Name)
+	}
 	var places []testbed.Place
 	for _, s := range remote {
 		places = append(places, placeOf(s))
 	}
 	wan := testbed.WideArea(b, places...)
-	w := &paperWorld{Bench: e2e.NewBenchIn(b, wan.Net), x: x, places: make(map[string]*testbed.Site),
-		sites: fmt.Sprintf("[site.%s]\nurl = \"local:\"\nslots = 1\n", desktop.Name)}
+	w := &paperWorld{Bench: e2e.NewBenchIn(b, wan.Net), x: x, places: make(map[string]*testbed.Site), sites: sites}
 	for i, s := range remote {
 		at := wan.Sites[i]
 		wan.SetRTT(wan.Local, at, s.RTT)
@@ -157,13 +188,17 @@ func (w *paperWorld) addSite(s paper.Site, at *testbed.Site) {
 	w.sites += fmt.Sprintf("[site.%s]\nurl = %q\nslots = 1\n%s", s.Name, url, more)
 }
 
+func (w *paperWorld) nodes() (n int) {
+	for _, s := range w.x.Sites {
+		n += s.Nodes
+	}
+	return n
+}
+
 // up starts a pilot on every node, as the paper did before it submitted the job.
 func (w *paperWorld) up(opts runner.Config) *runner.Runner {
-	nodes, began := 0, time.Now()
-	for _, s := range w.x.Sites {
-		nodes += s.Nodes
-	}
-	opts.Poll, opts.Idle = 10*time.Second, time.Hour
+	nodes, began := w.nodes(), time.Now()
+	opts.Poll, opts.Idle = paperPoll, time.Hour
 	opts.Events = w.handleEvent
 	opts.Size.Workers = nodes
 	s, err := runner.Up(w.T.Context(), opts)
@@ -179,14 +214,7 @@ func (w *paperWorld) up(opts runner.Config) *runner.Runner {
 		if slices.ContainsFunc(info.Sites, func(site record.SiteChanged) bool { return site.State == record.SiteFailed }) {
 			w.T.Fatalf("a site has failed: %+v", info.Sites)
 		}
-		// A session without jobs does not replace a pilot that has failed to connect. The job will do that.
-		missing := 0
-		for _, site := range info.Sites {
-			if site.Reason != "" && site.Queued == 0 && site.Up == site.Wanted-1 {
-				missing++
-			}
-		}
-		return len(info.Pilots)+missing >= nodes
+		return e2e.PilotsAreUp(s, nodes)
 	})
 	fmt.Printf("%d of %d pilots are up after %.0f s\n", len(s.Info().Pilots), nodes, time.Since(began).Seconds())
 	return s
@@ -213,19 +241,19 @@ func (w *paperWorld) handleEvent(e record.Event) {
 	if d, ok := e.Data.(record.Warned); ok {
 		fmt.Printf("%s: %s\n", d.Site, d.Text)
 	}
+	if d, ok := e.Data.(record.Noted); ok && w.x.WakeAt > 0 { // says which sites continue without the launcher
+		fmt.Printf("%s: %s\n", d.Site, d.Text)
+	}
 }
 
 func (w *paperWorld) run(replay string) *paper.Figures {
 	x, ctx := w.x, w.T.Context()
 	s := w.up(w.Options(w.sites))
-	if x.KillAt > 0 { // The job chooses nearby nodes. Round-trip times measured while all pilots started reflect only the load of this machine, so wait for new ones.
-		<-time.After(40 * time.Second)
+	if x.KillAt > 0 {
+		<-time.After(paperSettle)
 	}
-	job := workload.Job{App: replay, Args: []string{fmt.Sprint(x.Stretch)}, Workers: x.Workers, Out: w.NewOut()}
-	for _, site := range x.Sites {
-		job.Args = append(job.Args, fmt.Sprint(site.Name, "=", site.Cores))
-	}
-	log := &lifeLog{want: x.Workers, all: make(chan struct{}), printed: make(map[[2]int]string), lost: make(map[[2]int]time.Time)}
+	job := workload.Job{App: replay, Args: w.replayArgs(), Workers: x.Workers, Out: w.NewOut()}
+	log := newLifeLog(x.Workers)
 	ended := make(chan runner.Result, 1)
 	go func() { ended <- s.RunJob(ctx, job, runner.Options{Events: log.handleEvent}, runner.Stopper{}) }()
 	select {
@@ -243,21 +271,80 @@ func (w *paperWorld) run(replay string) *paper.Figures {
 	fatalIf(w.T, err)
 	var killed time.Time
 	if x.KillAt > 0 {
-		var g errgroup.Group
-		for _, h := range w.places[paper.Nearest].Inner {
-			g.Go(h.Kill)
-		}
-		killed = time.Now()
-		fatalIf(w.T, g.Wait())
+		killed = w.killNearest()
 	}
 	r := <-ended
 	e2e.WantOK(w.T, r)
-	f := x.Measure(1, log.lives(killed), w.results(r.Out))
+	f := w.measure(log, killed, r.Out)
+	f.Overlay = w.picture(overlay)
+	return f
+}
+
+// runAsleep runs the second experiment with a launcher that is suspended during the failure. That launcher
+// is a separate process, because this one routes the testbed's packets.
+func (w *paperWorld) runAsleep(replay string) *paper.Figures {
+	x, log := w.x, newLifeLog(w.x.Workers)
+	launcher := w.StartChild(e2e.Child{
+		App:          replay,
+		Args:         w.replayArgs(),
+		Workers:      x.Workers,
+		Sites:        w.sites,
+		Poll:         paperPoll,
+		Pilots:       w.nodes(),
+		Settle:       paperSettle,
+		StartTimeout: paperTimeout,
+		Events: func(e record.Event) {
+			w.handleEvent(e)
+			log.handleEvent(e)
+		},
+	})
+	fmt.Printf("%d workers have joined\n", x.Workers)
+
+	<-time.After(x.SleepAt)
+	fatalIf(w.T, signalLauncher(launcher, "STOP"))
+	<-time.After(x.KillAt - x.SleepAt)
+	killed := w.killNearest()
+	<-time.After(x.WakeAt - x.KillAt)
+	fatalIf(w.T, signalLauncher(launcher, "CONT"))
+
+	if err := launcher.Wait(paperTimeout); err != nil {
+		w.T.Fatalf("the launcher: %v\n%s", err, &launcher.Stderr)
+	}
+	return w.measure(log, killed, launcher.Out)
+}
+
+// signalLauncher uses the kill command, because package syscall lacks these signals on Windows.
+func signalLauncher(l *e2e.Launcher, signal string) error {
+	return exec.Command("sh", "-c", `kill -s "$0" "$1"`, signal, fmt.Sprint(l.Cmd.Process.Pid)).Run()
+}
+
+func (w *paperWorld) replayArgs() []string {
+	args := []string{fmt.Sprint(w.x.Stretch)}
+	for _, site := range w.x.Sites {
+		args = append(args, fmt.Sprint(site.Name, "=", site.Cores))
+	}
+	return args
+}
+
+// killNearest powers off the nodes of the nearest cluster, and returns when it began.
+func (w *paperWorld) killNearest() time.Time {
+	var g errgroup.Group
+	for _, h := range w.places[paper.Nearest].Inner {
+		g.Go(h.Kill)
+	}
+	killed := time.Now()
+	fatalIf(w.T, g.Wait())
+	return killed
+}
+
+// measure returns the figures of a run whose results are in the directory out.
+func (w *paperWorld) measure(log *lifeLog, killed time.Time, out string) *paper.Figures {
+	x := w.x
+	f := x.Measure(1, log.lives(killed), w.results(out))
 	fmt.Printf("tasks overslept by %.1f %% of their time on this machine, which counts as lost\n", 100*log.overslept.Seconds()/x.Work().Seconds())
 	if f.Killed == 0 {
 		fmt.Printf("the workers repeated %.1f %% of the search\n", 100*(log.worked.Seconds()/x.Work().Seconds()-1))
 	}
-	f.Overlay = w.picture(overlay)
 	return f
 }
 
@@ -284,12 +371,17 @@ type lifeLog struct {
 	overslept, worked time.Duration // totals of all workers that have reported their end; set by lives
 }
 
+func newLifeLog(workers int) *lifeLog {
+	return &lifeLog{want: workers, all: make(chan struct{}), printed: make(map[[2]int]string), lost: make(map[[2]int]time.Time)}
+}
+
 func (l *lifeLog) handleEvent(e record.Event) {
 	switch d := e.Data.(type) {
 	case record.WorkerChanged:
-		if d.State == record.WorkerLost {
+		// A launcher that wakes may hear of a replacement first, and then stops the attempt that was lost.
+		if d.State == record.WorkerLost || d.State == record.WorkerStopped {
 			l.lost[[2]int{d.Rank, d.Attempt}] = e.Time
-			fmt.Printf("worker %d at %s is lost: %s\n", d.Rank, d.Site, d.Reason)
+			fmt.Printf("worker %d at %s is %s: %s\n", d.Rank, d.Site, d.State, d.Reason)
 		}
 	case record.OutputWritten:
 		if d.Stream != record.Stdout {
