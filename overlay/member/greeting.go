@@ -81,10 +81,17 @@ func (n *Node) receiveGreeting(now time.Duration, l *Link, m wire.Message) bool 
 // argument is how long ago the neighbouring hub or launcher last heard from a launcher or from a node that
 // manages a job.
 func (n *Node) hubAlive(now time.Duration, l *Link, quiet time.Duration) {
-	if l.Peer.Role != wire.RolePilot {
-		n.lastContact = max(n.lastContact, now-quiet)
+	contact := now - quiet
+	betweenHubs := l.Peer.Role == wire.RoleHub && n.Config.Role == wire.RoleHub
+	mayBeEcho := betweenHubs && contact < n.lastContact+echoTime
+	if l.Peer.Role != wire.RolePilot && !mayBeEcho {
+		n.lastContact = max(n.lastContact, contact)
 	}
 }
+
+// echoTime is how much newer than a hub's own last contact the report of another hub must be. A report seems newer
+// by its time in transit, so hubs that repeated each other's reports would prolong their leases.
+const echoTime = time.Second
 
 // welcome answers a neighbour's Hello message with this node's network coordinate and the jobs' requests
 // for slots. A hub also sends a launcher the peers that it serves.

@@ -301,3 +301,19 @@ func TestLargeSite(t *testing.T) {
 	w.run(30 * time.Second)
 	w.wantDeaths("L", "a7")
 }
+
+// Each hub tells the other how long the launcher has been silent. The time in transit must not add up.
+func TestHubsDoNotProlongLease(t *testing.T) {
+	t.Parallel()
+	w := withoutLauncher(t)
+	leaseEnd := func() (end time.Duration) {
+		w.do("hub-a", func(n *node) { end = n.LeaseEnds() })
+		return end
+	}
+
+	before := leaseEnd()
+	w.run(5 * time.Minute)
+	if moved := leaseEnd() - before; moved != 0 {
+		t.Errorf("the end of the hub's lease has moved by %v", moved)
+	}
+}
