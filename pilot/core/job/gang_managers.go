@@ -9,7 +9,8 @@ import (
 
 // Sizes of a job's files that decide when hubs cache them.
 const (
-	smallJob = 16 << 20  // files up to this size are cached at once
+	tinyJob  = 1 << 20   // files up to this size are cached at once
+	smallJob = 16 << 20  // files up to this size are cached as soon as that delays no worker
 	spareJob = 256 << 20 // larger files are not sent to a site only because it may get a replacement worker
 )
 
@@ -33,7 +34,7 @@ type SiteAppointment struct {
 // the launcher. The job was submitted age ago. The caller sets the order of succession, and signs the mandates.
 func (g *Gang) Appointments(groups [][]ManagedSite, age time.Duration) [][]SiteAppointment {
 	p, t := g.p, g.p.takeover
-	use := g.useOfSites()
+	use := g.useOfSites(age)
 	t.chooseHome(groups, use)
 
 	all := make([][]SiteAppointment, len(groups))
@@ -61,7 +62,7 @@ func (g *Gang) Appointments(groups [][]ManagedSite, age time.Duration) [][]SiteA
 			a.Gang = &wire.GangTerms{Min: uint32(p.spec.Min), OnFailure: string(p.spec.OnFailure), Wait: p.spec.GangWait, MayStart: isHome}
 			mayGrant := coverage == Covered || 2*workers > p.ranks.live
 			if mayGrant && (idle || site.MayGetWorkers()) {
-				a.Queue = g.cachesNow(use[site.Name], age)
+				a.Queue = use[site.Name].cachesNow(&p.spec, site.Terms, p.ranks.live > 0, age)
 				a.Later = !a.Queue
 			}
 			all[k] = append(all[k], SiteAppointment{a, coverage})
@@ -76,10 +77,12 @@ type siteUse struct {
 	held    int // workers for which slots are reserved
 	workers int // live attempts
 	running int // attempts whose pilots have the job's files
+
+	usedAt time.Duration // the job's age when the site last had workers; 0 if it has had none
 }
 
-func (g *Gang) useOfSites() map[string]siteUse {
-	use := make(map[string]siteUse)
+func (g *Gang) useOfSites(age time.Duration) map[string]siteUse {
+	use, usedAt := make(map[string]siteUse), g.p.takeover.usedAt
 	for _, m := range g.p.pilots.sorted {
 		u := use[m.site]
 		u.held += m.claimed()
@@ -87,26 +90,40 @@ func (g *Gang) useOfSites() map[string]siteUse {
 		if g.p.RunsOn(m.id) {
 			u.running++
 		}
+		if u.workers > 0 {
+			usedAt[m.site] = age
+		}
 		use[m.site] = u
+	}
+
+	for site, at := range usedAt {
+		u := use[site]
+		u.usedAt = at
+		use[site] = u
 	}
 	return use
 }
 
 // cachesNow reports whether the hub of a site should fetch the job's files now. Large files are not worth copying
-// for a short job. They should also cross the link to a site only once, so the hub waits for pilots that are fetching
-// them.
-func (g *Gang) cachesNow(use siteUse, age time.Duration) bool {
-	spec := &g.p.spec
-	small := spec.Program.Size <= smallJob
+// for a short job. Files should also cross the link to a site only once, so the hub waits for pilots that are fetching
+// them or are about to, and then copies them from there.
+func (use siteUse) cachesNow(spec *Spec, site Terms, started bool, age time.Duration) bool {
+	program, patience := &spec.Program, 2*spec.Beat
+	small, hasPackages := program.Size <= smallJob, len(program.Packages) > 0
+
 	switch {
-	case small && (use.running > 0 || len(spec.Program.Packages) == 0):
+	case program.Size <= tinyJob && !hasPackages:
 		return true
-	case age < 2*spec.Beat:
-		return false
+	case use.running > 0:
+		return small || age >= patience
 	case use.workers > 0:
-		return use.running > 0
+		return false
+	case site.Queue && use.usedAt == 0 && small && !hasPackages:
+		return true
+	case age < use.usedAt+patience:
+		return false
 	}
-	return g.p.ranks.live == 0 || spec.Program.Size <= spareJob
+	return !started || program.Size <= spareJob
 }
 
 // chooseHome chooses the one group of sites that may start the job: of those that are large enough, the one with the

@@ -47,10 +47,13 @@ type takeover struct {
 	wasAway     map[string]bool // on a launcher: those of them that have been out of contact, and so may report new workers
 	home        []string        // on a launcher: the sites that may start the job
 	homeHeardAt time.Duration   // when all of those were last reachable
+
+	usedAt map[string]time.Duration // on a launcher: the job's age when each site last had workers
 }
 
 func newTakeover(now time.Duration, g *Gang) *takeover {
 	t := &takeover{gang: g, p: g.p, mandated: make(map[string]bool), wasAway: make(map[string]bool), homeHeardAt: now}
+	t.usedAt = make(map[string]time.Duration)
 	if g.p.IsManager() || g.p.spec.Earlier != nil {
 		t.extendRollCall(now)
 	}
