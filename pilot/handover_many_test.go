@@ -32,8 +32,8 @@ func TestHubHoldsResultsOfManyWorkers(t *testing.T) {
 	}
 
 	w := newOfflineSite(t)
+	w.link.Close() // before the first handover, or the launcher would tell the hub that it has no such job
 	pilot := w.newSender()
-	w.link.Close()
 
 	var g errgroup.Group
 	g.SetLimit(16)

@@ -18,7 +18,7 @@ import (
 // A gangNight is a [night] with a gang. It observes the primaries' events and the pilots' processes, and checks
 // that the gang never runs as two halves, and that its results come from one run.
 //
-// A run begins when a primary that has no workers grants some. Replacements belong to the run of the workers that
+// A run begins when a primary that has no running workers grants some. Replacements belong to the run of the workers that
 // their primary has.
 type gangNight struct {
 	*night
@@ -38,6 +38,7 @@ type gangAttempt struct {
 	pilot   *node
 	primary *node
 	run     int
+	exited  map[*node]bool // the primaries that know of its exit
 }
 
 func (a *gangAttempt) running() bool { return a.pilot.alive && a.pilot.processes[a.key] != nil }
@@ -122,6 +123,8 @@ func (x *gangNight) event(n *node, event core.Event) {
 		x.adopted(n, e)
 	case e.Change == job.Granted:
 		x.granted(n, e)
+	case e.Change == job.Exited && view[e.Key.Rank] != nil:
+		view[e.Key.Rank].exited[n] = true
 	case e.Change == job.Done:
 		x.counted = append(x.counted, view[e.Key.Rank])
 		fallthrough
@@ -146,9 +149,11 @@ func (x *gangNight) nameOf(id wire.NodeID) string {
 }
 
 func (x *gangNight) granted(n *node, e core.WorkerChanged) {
-	a := &gangAttempt{key: e.Key, pilot: x.byID[e.Peer.ID], primary: n}
+	a := &gangAttempt{key: e.Key, pilot: x.byID[e.Peer.ID], primary: n, exited: make(map[*node]bool)}
 	for _, other := range x.views[n] {
-		a.run = max(a.run, other.run)
+		if !other.exited[n] {
+			a.run = max(a.run, other.run)
+		}
 	}
 	if a.run == 0 {
 		x.runs++

@@ -42,6 +42,7 @@ type takeover struct {
 	followers  int  // running workers that follow this primary
 	hadWorkers bool // the job has had live attempts under this primary
 	mayStart   bool // see [Gang.AllowStart]
+	outdated   bool // this manager has inherited the ranks of an older generation, and so cannot tell which have workers
 
 	mandated    map[string]bool // on a launcher: the sites that were given a mandate
 	wasAway     map[string]bool // on a launcher: those of them that have been out of contact, and so may report new workers
@@ -265,6 +266,9 @@ func (t *takeover) mayAdopt(m *member, s *wire.Status) bool {
 	if restarted && t.gang.once != nil {
 		return !p.ranks.has(rankDone, rankDone)
 	}
+	if t.gang.once != nil && r.state == rankOpen { // this primary has given up the run to which the attempt belongs
+		return false
+	}
 	sameStart := other.Start > 0 && other.Start == own.Start && other.By == own.By
 	return (restarted || sameStart) && !r.hasSucceeded()
 }
@@ -276,6 +280,7 @@ func (t *takeover) changeGeneration(now time.Duration, newer wire.Generation, fx
 		return
 	}
 	t.generation.Start, t.generation.By = newer.Start, newer.By
+	t.outdated = t.p.IsManager()
 
 	for i := range t.p.ranks.all {
 		r := &t.p.ranks.all[i]
@@ -413,7 +418,7 @@ func (t *takeover) catchUp(now time.Duration, fx *Effects) {
 			exit := *r.postponed
 			r.postponed = nil
 			p.lose(now, i, exit, fx)
-		case r.node.IsZero() && p.spec.Min < p.spec.Want: // the rank may never have had a worker
+		case r.node.IsZero() && p.spec.Min < p.spec.Want && !t.outdated: // the rank may never have had a worker
 			p.ranks.live--
 			p.ranks.reopen(i)
 		case p.IsManager():

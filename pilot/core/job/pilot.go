@@ -20,6 +20,7 @@ type Pilot struct {
 	renewed     time.Duration // when the job's managing node last renewed the lease on this pilot
 	ended       bool          // the lease has expired and the workers were stopped
 	first       uint64        // lowest number of this pilot's offers of slots (claims) that the job has accepted
+	last        uint64        // highest such number
 	size        int
 	span        Span
 	program     *wire.Program // the program from the latest Grant message; never modified
@@ -105,7 +106,21 @@ func (c *Pilot) SetSpan(s Span) { c.span = s }
 func (c *Pilot) Primary() wire.NodeID { return c.primary }
 
 // First returns the lowest number of this pilot's offers of slots (claims) that the job has accepted.
-func (c *Pilot) First() uint64 { return c.first }
+//
+// Once a gang has changed its primary, only claims that still have workers count. The present primary thus learns
+// of the workers that another has stopped.
+func (c *Pilot) First() uint64 {
+	isHolder := c.first == 0
+	if c.changes == 0 || c.queue != nil || isHolder {
+		return c.first
+	}
+
+	first := c.last + 1
+	for _, w := range c.workers {
+		first = min(first, w.origin.Claim)
+	}
+	return first
+}
 
 // Closing reports whether the pilot accepts no more workers for the job.
 func (c *Pilot) Closing() bool { return c.closing }
@@ -179,7 +194,15 @@ func (c *Pilot) Granted(now time.Duration, g *wire.Grant, fx *Effects) bool {
 // Grant handles a new assignment of workers to this pilot. slots has the slot indices for each worker in
 // g.
 func (c *Pilot) Grant(now time.Duration, g *wire.Grant, slots [][]int, fx *Effects) {
-	c.size, c.first = int(g.Size), min(c.first, g.Seq)
+	c.size, c.first, c.last = int(g.Size), min(c.first, g.Seq), max(c.last, g.Seq)
+
+	// The primary may have given up this pilot's workers during an outage. It stops them when they are reported.
+	for _, w := range c.workers {
+		if w.running() && c.queue == nil {
+			c.touch(w)
+		}
+	}
+
 	// After a change of the managing node, keep using the files that were already fetched.
 	program := g.Program
 	if c.changes > 0 && c.files != filesNone {
