@@ -59,9 +59,9 @@ type MembershipEvent struct {
 	Serial uint64  `cbor:"9,keyasint,omitempty"`
 	By     Attempt `cbor:"10,keyasint,omitzero"`
 
-	// Pilot holds the first bytes of the ID of a joining member's pilot. A new primary that has missed a
+	// Pilot holds the first two bytes of the ID of a joining member's pilot. A new primary that has missed a
 	// worker may grant the same attempt again, and this field tells the two workers apart.
-	Pilot uint32 `cbor:"11,keyasint,omitempty"`
+	Pilot uint16 `cbor:"11,keyasint,omitempty"`
 }
 
 // Validate reports the first field that is out of its limits.

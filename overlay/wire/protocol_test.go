@@ -17,7 +17,7 @@ import (
 
 // protocolDigests has the digest of the messages for each value of [wire.Protocol].
 var protocolDigests = map[int]string{
-	1: "e3b37b4ba465901091fe677f74fddb58",
+	1: "9f6f0ccef5cf4402a9a202390d39bbca",
 }
 
 // messagePackages lists the packages that declare messages between nodes.

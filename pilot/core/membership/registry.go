@@ -72,7 +72,7 @@ func sizeOf(e *wire.MembershipEvent) int {
 		size += 24
 	}
 	if e.Pilot != 0 {
-		size += 6
+		size += 4
 	}
 	return size
 }
@@ -85,7 +85,7 @@ func chain(before wire.MembershipHash, e *wire.MembershipEvent) wire.MembershipH
 		b[len(b)-1] = 1
 	}
 	b = binary.AppendUvarint(b, e.Serial)
-	b = binary.BigEndian.AppendUint32(b, e.Pilot)
+	b = binary.BigEndian.AppendUint16(b, e.Pilot)
 	for _, text := range []string{e.Name, e.Data, e.Site, e.Host} {
 		b = append(binary.AppendUvarint(b, uint64(len(text))), text...)
 	}
@@ -235,7 +235,7 @@ func (r *registry) join(node wire.NodeID, q *wire.MembershipEvent) (event uint64
 	return event, 0
 }
 
-func shortID(node wire.NodeID) uint32 { return binary.BigEndian.Uint32(node[:]) }
+func shortID(node wire.NodeID) uint16 { return binary.BigEndian.Uint16(node[:]) }
 
 // joinedOn reports whether m has joined on the given pilot.
 func (r *registry) joinedOn(m *member, pilot wire.NodeID) bool {
