@@ -18,8 +18,9 @@ import (
 // A gangNight is a [night] with a gang. It observes the primaries' events and the pilots' processes, and checks
 // that the gang never runs as two halves, and that its results come from one run.
 //
-// A run begins when a primary that has no running workers grants some. Replacements belong to the run of the workers that
-// their primary has.
+// A run begins when a primary that has no workers grants some. Replacements belong to the run of the workers that
+// their primary has. Workers that have exited count only for a manager, which keeps their results for the launcher,
+// and not in a program that runs once.
 type gangNight struct {
 	*night
 	runs     int
@@ -150,8 +151,9 @@ func (x *gangNight) nameOf(id wire.NodeID) string {
 
 func (x *gangNight) granted(n *node, e core.WorkerChanged) {
 	a := &gangAttempt{key: e.Key, pilot: x.byID[e.Peer.ID], primary: n, exited: make(map[*node]bool)}
+	keepsExited := n != x.launcher() && x.job.spec.Program.Once == nil
 	for _, other := range x.views[n] {
-		if !other.exited[n] {
+		if keepsExited || !other.exited[n] {
 			a.run = max(a.run, other.run)
 		}
 	}

@@ -131,10 +131,16 @@ func (p *Primary) Introduce(now time.Duration, id wire.NodeID, site string) {
 // NoteContact records that a message has arrived from a node.
 func (p *Primary) NoteContact(now time.Duration, from wire.NodeID) {
 	p.noteTime(now)
-	if m := p.pilots.byID[from]; m != nil {
-		m.lastContact = now
-		m.unanswered = 0
+	m := p.pilots.byID[from]
+	if m == nil {
+		return
 	}
+
+	if now-m.lastContact >= grantTimeout/2 && !m.isGuest() { // the pilot could not confirm its workers during the outage
+		m.grantedAt = now
+	}
+	m.lastContact = now
+	m.unanswered = 0
 }
 
 // PilotUp records that a pilot can be reached again, and repeats its unanswered messages at once.
