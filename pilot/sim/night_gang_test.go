@@ -197,7 +197,7 @@ func (x *gangNight) restoreGang() {
 // checkHalves runs every second.
 func (x *gangNight) checkHalves() {
 	x.k.After(time.Second, x.checkHalves)
-	running := slices.DeleteFunc(slices.Clone(x.attempts), func(a *gangAttempt) bool { return !a.running() })
+	running := slices.DeleteFunc(slices.Clone(x.attempts), func(a *gangAttempt) bool { return !a.running() || x.isGivenUp(a) })
 
 	// The workers of a run that follow one primary are a part. No two parts may each have replaced a worker of the other.
 	type pair struct{ by, of wire.NodeID }
@@ -228,6 +228,11 @@ func (x *gangNight) checkHalves() {
 	case x.k.Now() > x.rivalsAt+3*gangBeat:
 		x.violate("two primaries have acted for the workers of one run since %v", x.rivalsAt)
 	}
+}
+
+// isGivenUp reports whether the primary that a's pilot follows does not have a as a worker, and so will stop it.
+func (x *gangNight) isGivenUp(a *gangAttempt) bool {
+	return x.views[x.byID[x.follows[a.pilot]]][a.key.Rank] != a
 }
 
 // acts reports whether a node acts as the primary of a.

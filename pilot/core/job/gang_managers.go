@@ -273,6 +273,15 @@ func (t *takeover) restore(now time.Duration, earlier *Earlier) {
 			t.inheritLive(now, w.Attempt, w.Node, w.Site)
 		}
 	}
+
+	// No worker of a program that runs once starts alone. The roll call finds the open ranks, or loses them.
+	if t.gang.once != nil && p.ranks.has(rankGranted, rankDone) {
+		for i, r := range p.ranks.all {
+			if r.state == rankOpen {
+				t.inheritLive(now, wire.Attempt{Rank: uint32(i), Attempt: r.attempt}, wire.NodeID{}, "")
+			}
+		}
+	}
 	t.endInheritance()
 }
 
