@@ -45,7 +45,7 @@ var guestFields = map[string]string{
 	"only the offered resources can be reserved":                            "Program.GPUs WorkerOptions.PerGPU Script.Exclusive",
 	"it names no file, program or address": `Program.Java Program.KillGrace Program.ResumeBelow Program.Swarm Program.Size Program.Locale Program.Cores
 		WorkerOptions.Memory WorkerOptions.MaxMemory WorkerOptions.Walltime WorkerOptions.Sandbox Layer.Sites Layer.Except Layer.BootTimeout Needs.Java
-		Needs.Features Needs.Lenient Grant.Job Grant.Epoch Grant.Seq Grant.Lease Grant.Size Grant.Workers From.Used Batch.Seq
+		Needs.Features Needs.Lenient Grant.Job Grant.Epoch Grant.Seq Grant.Lease Grant.Size Grant.Workers Grant.Generation From.Used From.Retries Batch.Seq
 		Batch.Attempt Batch.Ranges Batch.Recall Batch.First Recipe.Image Step.Lacks Script.Cores Script.Processes Script.PerHost
 		Script.ProcessCores Script.ProcessGPUs Script.MemoryPerCore Script.Hosts Script.AllProcesses Submitted.Number
 		Submitted.ArrayNumber Task.Number`,
