@@ -38,6 +38,7 @@ func (n *Node) receiveGreeting(now time.Duration, l *Link, m wire.Message) bool 
 		if n.routing.serves(l) && !wasServed {
 			n.peers.queueChange(change{peer: *l.Peer, from: id})
 		}
+		n.replayNotices(now, l)
 		n.welcome(now, l)
 	case *wire.Welcome:
 		l.Welcomed = true

@@ -42,6 +42,7 @@ type Link struct {
 	Welcomed  bool   // the peer has answered this node's Hello message, the first message on a link
 	Routed    bool   // the link goes through hubs
 	advised   bool
+	replayed  bool   // the logged notices were sent; see [Node.replayNotices]
 	dead      bool   // the peer was declared dead
 	reported  uint16 // bit set of the kinds of protocol violation that were already reported for this link
 }
@@ -139,7 +140,6 @@ func (n *Node) LinkUp(now time.Duration, p wire.Peer, routed bool) {
 	}
 	n.Send(p.ID, n.routing.hello())
 	n.coordinates.linkUp(now, l)
-	n.replayNotices(now, l)
 }
 
 // LinkDown removes the link to a node. It does not imply that the node is dead.

@@ -139,11 +139,13 @@ func (ns *notices) tick(now time.Duration) {
 }
 
 // replayNotices sends a new neighbour the notices that it may have missed, unless all their subjects have
-// returned.
+// returned. It is called for the neighbour's Hello message. A hub has by then reported the results that it holds,
+// so a returning launcher does not lose them with their pilots.
 func (n *Node) replayNotices(now time.Duration, l *Link) {
-	if l.Routed || len(n.notices.log) == 0 {
+	if l.Routed || l.replayed {
 		return
 	}
+	l.replayed = true
 
 	age := recentNotice
 	if l.Peer.Role != wire.RolePilot || n.mayManage(l) {
