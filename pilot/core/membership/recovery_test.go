@@ -282,7 +282,7 @@ func winnersOf(events []string) (map[string]int, error) {
 func TestRecoveryClosesCompleteWorld(t *testing.T) {
 	w := newEmptyWorld(1)
 	for i := range ranks {
-		w.pilots[0].ForgeEvent(wire.MembershipEvent{Kind: wire.MemberJoined, Member: member(i), Closed: true, Pilot: binary.BigEndian.Uint32(w.pilots[i].node[:])})
+		w.pilots[0].ForgeEvent(wire.MembershipEvent{Kind: wire.MemberJoined, Member: member(i), Closed: true, Pilot: binary.BigEndian.Uint16(w.pilots[i].node[:])})
 	}
 	w.takeOver(w.newPrimary())
 	w.run(5 * time.Second)
