@@ -194,12 +194,6 @@ func (w *world) siteNamed(name string) *siteState {
 	return nil
 }
 
-// place returns the machine for a scenario's place name, such as "north.3", which must match exactly one.
-func (w *world) place(name string) *spot {
-	list, _ := w.places(name) // validated when the scenario was parsed
-	return list[0]
-}
-
 // places returns the machines that match a scenario's place name, such as "north.*", in order.
 func (w *world) places(name string) ([]*spot, error) {
 	if name == "launcher" {
