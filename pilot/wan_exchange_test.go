@@ -260,8 +260,8 @@ func TestWANSimultaneousOpen(t *testing.T) {
 					}
 				}
 				t.Logf("round %d: %v, %d KiB straight from east to west; %s", round+1, took, crossed>>10, path)
-				if crossed >= size {
-					break // the path is already direct
+				if crossed >= size && (path == "simultaneous" || !test.direct) {
+					break // the bytes alone prove nothing, because the hubs have a direct path too
 				}
 			}
 			switch {

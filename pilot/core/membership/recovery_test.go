@@ -98,7 +98,7 @@ func TestTakeover(t *testing.T) {
 			w.takeOver(w.newPrimary())
 		}},
 		{"the new primary grants a member's attempt again", "died 1", []int{1}, func(w *world) {
-			w.pilots[1].node[2]++
+			w.pilots[1].node[1]++
 			w.takeOver(w.newPrimary())
 			w.pilots[1].Replica = membership.NewReplica(wire.JobID{}, 1, w.primary.id)
 			w.ask(1, wire.MemberJoined, "")
