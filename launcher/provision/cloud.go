@@ -12,7 +12,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/provision/budget"
 	"github.com/zorilla-grid/zorilla/launcher/provision/cloud"
-	"github.com/zorilla-grid/zorilla/launcher/provision/cloud/guest"
+	"github.com/zorilla-grid/zorilla/launcher/provision/cloud/bootstrap"
 	"github.com/zorilla-grid/zorilla/launcher/provision/host"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
@@ -173,7 +173,7 @@ func (d *cloudDriver) Equip(ctx context.Context, id string, login *gat.Site) (cl
 		pilotToken:  d.token,
 		bulk:        true,
 	}
-	if err := d.installer.Probe(ctx, h.Host, guest.Scratch); err != nil {
+	if err := d.installer.Probe(ctx, h.Host, bootstrap.Scratch); err != nil {
 		return nil, err
 	}
 	if err := d.installer.Upload(ctx, h.Host, false); err != nil {

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/zorilla-grid/zorilla/launcher/provision/cloud/guest"
+	"github.com/zorilla-grid/zorilla/launcher/provision/cloud/bootstrap"
 	"github.com/zorilla-grid/zorilla/launcher/provision/host"
 )
 
@@ -45,7 +45,7 @@ func planScripts(sitesOf map[scriptName][]string, paths []string) []ScriptPlan {
 		name       scriptName
 		what, text string
 	}{
-		{bootScriptName, "sets an instance's shutdown timers and traffic quota, as root", guest.Script},
+		{bootScriptName, "sets an instance's shutdown timers and traffic quota, as root", bootstrap.Script},
 		{probeScriptName, "inspects the host and creates the run's directory", host.ProbeScript},
 		{uploadScriptName, "receives the pilot binary", host.UploadScript},
 		{pathsScriptName, "checks for " + strings.Join(paths, ", ") + ", so that the run uses only hosts that have the paths", host.SurveyScript},

@@ -17,7 +17,7 @@ const (
 	ExitNotStarted = 127
 
 	// clientTimeout is how long a server waits for the request, and for the client to disconnect after the exit. An
-	// emulated guest can be very slow.
+	// emulated virtual machine can be very slow.
 	clientTimeout = 5 * time.Minute
 )
 

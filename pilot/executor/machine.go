@@ -23,16 +23,16 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/vm"
 )
 
-// The time that a guest has to start the agent. [wire.Layer.BootTimeout] overrides it.
+// The time that a VM has to start the agent. [wire.Layer.BootTimeout] overrides it.
 const (
 	bootTimeout         = 2 * time.Minute
 	emulatedBootTimeout = 5 * time.Minute
 )
 
-// The memory of a guest, in bytes.
+// The memory of a VM, in bytes.
 const (
-	guestSystemMemory = 512 << 20 // for the guest's operating system, in addition to --memory
-	maxMemoryPerCore  = 2 << 30   // if neither the job nor the image specifies an amount
+	vmSystemMemory   = 512 << 20 // for the VM's operating system, in addition to --memory
+	maxMemoryPerCore = 2 << 30   // if neither the job nor the image specifies an amount
 )
 
 // openMachine boots the worker's virtual machine. QEMU runs in the worker's sandbox and network.
@@ -96,9 +96,9 @@ func describeMachine(l *launch) (_ *vm.Config, err error) {
 	}
 	switch available := l.x.Offer.Memory; {
 	case l.program.Memory > 0:
-		c.Memory = l.program.Memory + guestSystemMemory
+		c.Memory = l.program.Memory + vmSystemMemory
 	case c.Hardware.Memory == 0:
-		c.Memory = max(min(l.x.slotMemory, maxMemoryPerCore)*int64(c.Cores), guestSystemMemory)
+		c.Memory = max(min(l.x.slotMemory, maxMemoryPerCore)*int64(c.Cores), vmSystemMemory)
 	case available > 0 && c.Hardware.Memory > available:
 		err := fmt.Errorf("the appliance asks for %s of memory, but the pilot has %s", bytesize.Format(c.Hardware.Memory), bytesize.Format(available))
 		return nil, unfit(hint.Errorf(err, "set the amount with --memory SIZE"))
@@ -232,7 +232,7 @@ func explainBoot(ctx context.Context, err error) error {
 	case ctx.Err() != nil:
 		return err
 	case errors.Is(err, vm.ErrNoAgent):
-		advice += "; if the guest is only slow, run export " + wire.BootTimeoutVariable + "=15m"
+		advice += "; if the VM is only slow, run export " + wire.BootTimeoutVariable + "=15m"
 	case errors.Is(err, vm.ErrNoFirmware):
 		advice = "install the host's package ovmf or edk2, or use an image that boots with a BIOS"
 	case !errors.Is(err, vm.ErrStopped):
@@ -241,13 +241,13 @@ func explainBoot(ctx context.Context, err error) error {
 	return unfit(hint.Errorf(err, "%s", advice))
 }
 
-// connectMachine prepares a guest that has booted for the worker's commands.
+// connectMachine prepares a VM that has booted for the worker's commands.
 func connectMachine(ctx context.Context, l *launch, m *vm.Machine) error {
 	l.driver = &machineDriver{machine: m, mounted: make(map[mountns.Bind]bool)}
 	l.system.platform = m.Platform
 	l.system.pilot = vm.Program
 	l.system.writable = true
-	// The worker is root in the guest, which Open MPI refuses by default.
+	// The worker is root in the VM, which Open MPI refuses by default.
 	l.system.env = slices.DeleteFunc(mergeEnv([]string{"OMPI_ALLOW_RUN_AS_ROOT=1", "OMPI_ALLOW_RUN_AS_ROOT_CONFIRM=1"}, m.Env), func(kv string) bool {
 		name, _, _ := strings.Cut(kv, "=")
 		return slices.Contains(shellVariables, name)
@@ -259,7 +259,7 @@ func connectMachine(ctx context.Context, l *launch, m *vm.Machine) error {
 		})
 	}
 
-	// Store the worker's files on the guest's disk. The host's path may be on a tmpfs in the guest.
+	// Store the worker's files on the VM's disk. The host's path may be on a tmpfs in the VM.
 	const storage = "/var/lib/zorilla"
 	if err := m.Clear(ctx, storage); err != nil {
 		return err

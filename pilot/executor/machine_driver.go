@@ -17,14 +17,14 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/vm"
 )
 
-// A machineDriver starts processes in the virtual machine of one worker. The guest has copies of the files that a
+// A machineDriver starts processes in the virtual machine of one worker. The VM has copies of the files that a
 // container would mount. The copies are updated before each command, and the writable ones are copied back afterwards,
 // so the stages work only with the host's files.
 //
 // A worker runs one command at a time. Shells run beside that command, and copy no files.
 type machineDriver struct {
 	machine *vm.Machine
-	mounted map[mountns.Bind]bool // the mounts that the guest has
+	mounted map[mountns.Bind]bool // the mounts that the VM has
 }
 
 // start starts the stub of a command. The stub needs no sandbox, because it only relays the command's streams.
@@ -40,7 +40,7 @@ func (d *machineDriver) start(ctx context.Context, e *enclosure, spec process.Sp
 	return e.x.supervisor.Start(ctx, spec)
 }
 
-// push updates the guest's copies of the enclosure's mounts.
+// push updates the VM's copies of the enclosure's mounts.
 func (d *machineDriver) push(ctx context.Context, e *enclosure) (err error) {
 	m := d.machine
 	for _, b := range e.entry.Mounts {
@@ -69,7 +69,7 @@ func (d *machineDriver) push(ctx context.Context, e *enclosure) (err error) {
 	return nil
 }
 
-// isCopiedBack reports whether the host needs a guest's changes to a mount.
+// isCopiedBack reports whether the host needs a VM's changes to a mount.
 func isCopiedBack(e *enclosure, b mountns.Bind) bool {
 	return b.Path == b.Real && !b.ReadOnly && b.Real != realPath(e.temp)
 }

@@ -98,7 +98,7 @@ func (t *attempt) runTasks(ctx context.Context, worker *launch) (wire.Result, er
 		if err := t.finishTask(ctx, l, end, err); err != nil {
 			return wire.Result{}, err
 		}
-		if err := worker.driver.failure(); err != nil { // the worker's replacement boots a new guest
+		if err := worker.driver.failure(); err != nil { // the worker's replacement boots a new virtual machine
 			return wire.Result{}, err
 		}
 	}

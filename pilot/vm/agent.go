@@ -36,7 +36,7 @@ const (
 	optionShielded = "--shielded"
 )
 
-// Main is the main function of the agent in a guest, and of a stub on the host. Args are the arguments after
+// Main is the main function of the agent in a VM, and of a stub on the host. Args are the arguments after
 // [Subcommand]. It returns the exit status.
 func Main(args []string) (status int) {
 	var err error
@@ -60,11 +60,11 @@ const (
 	portName = "org.zorilla.agent"
 	// portTimeout is how long the agent waits for the kernel to create the port's device.
 	portTimeout = 30 * time.Second
-	// guestDir holds the agent's own files in the guest.
-	guestDir = "/run/zorilla"
-	// Program is the path of the pilot's binary in the guest.
-	Program = guestDir + "/seed/zorilla-pilot"
-	// maxCommands limits the commands that run in a guest at one time: the job's program, and the shells.
+	// agentDir holds the agent's own files in the VM.
+	agentDir = "/run/zorilla"
+	// Program is the path of the pilot's binary in the VM.
+	Program = agentDir + "/seed/zorilla-pilot"
+	// maxCommands limits the commands that run in a VM at one time: the job's program, and the shells.
 	maxCommands = 32
 )
 
@@ -78,7 +78,7 @@ func agentMain(shielded bool) error {
 		return err
 	}
 	supervisor, err := process.Open(process.Config{
-		Root:     guestDir + "/commands",
+		Root:     agentDir + "/commands",
 		Slots:    maxCommands,
 		Guard:    []string{Program, "guard"},
 		Shielded: shielded,
@@ -103,8 +103,8 @@ func openPort(ctx context.Context) (*os.File, error) {
 	return nil, errors.New("no serial port to the host: the kernel needs the driver virtio_console")
 }
 
-// A guestAgent serves the requests of the host.
-type guestAgent struct {
+// An agentServer serves the requests of the host.
+type agentServer struct {
 	root       string // the directory in which the host's paths are resolved; "/" except in tests
 	mux        *mux.Mux
 	supervisor *process.Supervisor
@@ -114,7 +114,7 @@ type guestAgent struct {
 	trees    map[string]*tree
 
 	mu       sync.Mutex
-	commands map[int]*guestCommand // by their slot of the supervisor
+	commands map[int]*agentCommand // by their slot of the supervisor
 }
 
 // serveHost serves the host until the connection ends.
@@ -126,13 +126,13 @@ func serveHost(ctx context.Context, conn io.ReadWriteCloser, root string, superv
 	if err != nil {
 		return err
 	}
-	a := &guestAgent{
+	a := &agentServer{
 		root:       root,
 		mux:        m,
 		supervisor: supervisor,
 		disk:       &diskWatch{root: root},
 		trees:      make(map[string]*tree),
-		commands:   make(map[int]*guestCommand),
+		commands:   make(map[int]*agentCommand),
 	}
 	var handlers sync.WaitGroup
 	defer handlers.Wait()
@@ -153,7 +153,7 @@ func serveHost(ctx context.Context, conn io.ReadWriteCloser, root string, superv
 	}
 }
 
-func (a *guestAgent) serve(ctx context.Context, s halfCloser, r *request) error {
+func (a *agentServer) serve(ctx context.Context, s halfCloser, r *request) error {
 	path := filepath.Join(a.root, r.Path)
 	switch r.Op {
 	case opRun:
@@ -210,7 +210,7 @@ func join(ctx context.Context, stream, to net.Conn, err error) error {
 	return nil
 }
 
-func (a *guestAgent) transferFiles(ctx context.Context, s halfCloser, r *request) error {
+func (a *agentServer) transferFiles(ctx context.Context, s halfCloser, r *request) error {
 	a.transfer.Lock()
 	defer a.transfer.Unlock()
 	key := filepath.Join(r.Path, r.Target)
@@ -239,15 +239,15 @@ func (a *guestAgent) transferFiles(ctx context.Context, s halfCloser, r *request
 	return t.sendAll(ctx, s)
 }
 
-// listen accepts connections at an address in the guest, and connects each to the host's service for that address.
-func (a *guestAgent) listen(ctx context.Context, s halfCloser, address string) error {
+// listen accepts connections at an address in the VM, and connects each to the host's service for that address.
+func (a *agentServer) listen(ctx context.Context, s halfCloser, address string) error {
 	l, err := a.listenAt(address)
 	if err := answer(s, reply{}, err); err != nil {
 		return err
 	}
 	s.Close()
 	defer context.AfterFunc(ctx, func() { l.Close() })()
-	access.Serve(l, maxGuestStreams, func(c net.Conn) {
+	access.Serve(l, maxAgentStreams, func(c net.Conn) {
 		s, err := a.mux.OpenStream()
 		if err != nil {
 			return
@@ -263,7 +263,7 @@ func (a *guestAgent) listen(ctx context.Context, s halfCloser, address string) e
 	return nil
 }
 
-func (a *guestAgent) listenAt(address string) (net.Listener, error) {
+func (a *agentServer) listenAt(address string) (net.Listener, error) {
 	if networkOf(address) == "tcp" {
 		return net.Listen("tcp", address)
 	}

@@ -17,8 +17,8 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/process"
 )
 
-// A guestCommand is a command that runs in the guest.
-type guestCommand struct {
+// A agentCommand is a command that runs in the VM.
+type agentCommand struct {
 	id   int
 	slot int
 	pid  atomic.Int64 // 0 unless the command is running
@@ -31,7 +31,7 @@ type guestCommand struct {
 }
 
 // run serves a stub. It returns after all processes of the command have ended.
-func (a *guestAgent) run(ctx context.Context, s net.Conn, r *request) error {
+func (a *agentServer) run(ctx context.Context, s net.Conn, r *request) error {
 	c := a.addCommand(r.ID)
 	defer a.removeCommand(c)
 	return command.Serve(s, func(wanted command.Request, stdout, stderr io.Writer) (*command.Process, error) {
@@ -57,7 +57,7 @@ func (a *guestAgent) run(ctx context.Context, s net.Conn, r *request) error {
 }
 
 // start starts the process of c.
-func (a *guestAgent) start(ctx context.Context, c *guestCommand, findDiscarded bool, spec process.Spec) (*command.Process, error) {
+func (a *agentServer) start(ctx context.Context, c *agentCommand, findDiscarded bool, spec process.Spec) (*command.Process, error) {
 	if err := os.MkdirAll(spec.OutsideDir, 0o700); err != nil { // the directory of a shell's server is not mirrored
 		return nil, err
 	}
@@ -90,10 +90,10 @@ func (a *guestAgent) start(ctx context.Context, c *guestCommand, findDiscarded b
 }
 
 // addCommand registers a command, and gives it the lowest free slot. Successive tasks thus use the same guard.
-func (a *guestAgent) addCommand(id int) *guestCommand {
+func (a *agentServer) addCommand(id int) *agentCommand {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	c := &guestCommand{id: id}
+	c := &agentCommand{id: id}
 	for a.commands[c.slot] != nil {
 		c.slot++
 	}
@@ -101,7 +101,7 @@ func (a *guestAgent) addCommand(id int) *guestCommand {
 	return c
 }
 
-func (a *guestAgent) removeCommand(c *guestCommand) {
+func (a *agentServer) removeCommand(c *agentCommand) {
 	if c.stream != nil && c.connected.CompareAndSwap(false, true) {
 		c.stream.Close()
 	}
@@ -111,7 +111,7 @@ func (a *guestAgent) removeCommand(c *guestCommand) {
 }
 
 // find returns the command with an ID, or nil if its stub has disconnected.
-func (a *guestAgent) find(id int) *guestCommand {
+func (a *agentServer) find(id int) *agentCommand {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for _, c := range a.commands {
@@ -123,7 +123,7 @@ func (a *guestAgent) find(id int) *guestCommand {
 }
 
 // processes returns the processes of a command, or none if the command is not running.
-func (a *guestAgent) processes(id int) []int {
+func (a *agentServer) processes(id int) []int {
 	if c := a.find(id); c != nil {
 		if pid := c.pid.Load(); pid != 0 {
 			return process.Family(int(pid))
@@ -133,7 +133,7 @@ func (a *guestAgent) processes(id int) []int {
 }
 
 // openStdin returns a standard input of the same kind as the stub's.
-func (a *guestAgent) openStdin(c *guestCommand, options runOptions) (stdin *os.File, err error) {
+func (a *agentServer) openStdin(c *agentCommand, options runOptions) (stdin *os.File, err error) {
 	switch options.Stdin {
 	case stdinFile:
 		return os.Open(filepath.Join(a.root, string(options.File)))
@@ -141,7 +141,7 @@ func (a *guestAgent) openStdin(c *guestCommand, options runOptions) (stdin *os.F
 		c.stream, stdin, err = socketPair()
 		return stdin, err
 	case stdinListener:
-		c.socket = filepath.Join(a.root, guestDir, "input-"+strconv.Itoa(c.slot))
+		c.socket = filepath.Join(a.root, agentDir, "input-"+strconv.Itoa(c.slot))
 		l, err := listenUnix(c.socket)
 		if err != nil {
 			return nil, err
@@ -161,7 +161,7 @@ func listenUnix(path string) (*net.UnixListener, error) {
 }
 
 // connectInput connects a stream to the standard input of a command.
-func (a *guestAgent) connectInput(ctx context.Context, s net.Conn, id int) error {
+func (a *agentServer) connectInput(ctx context.Context, s net.Conn, id int) error {
 	c := a.find(id)
 	if c == nil {
 		return answer(s, reply{}, errors.New("the command has ended"))

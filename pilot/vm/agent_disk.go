@@ -13,14 +13,14 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
-// searchPause is the pause after a search of the guest's disk, as a multiple of that search's duration. Searches
+// searchPause is the pause after a search of the VM's disk, as a multiple of that search's duration. Searches
 // therefore take at most 2% of a sweep's time, apart from the first one.
 const searchPause = 50
 
 // clockTick is the longest time by which the time stamps of files lag behind the kernel's clock.
 const clockTick = 20 * time.Millisecond
 
-// A diskWatch finds the files that commands leave on the guest's disk, outside the directories of the host. It is safe
+// A diskWatch finds the files that commands leave on the VM's disk, outside the directories of the host. It is safe
 // for concurrent use.
 type diskWatch struct {
 	root string
@@ -59,7 +59,7 @@ func (w *diskWatch) report() []byte {
 		return nil
 	}
 
-	// The guest's services write to /etc at any time.
+	// The VM's services write to /etc at any time.
 	report := append(w.reportBesideProject(), discarded.ReportRoot(w.root, w.since, append([]string{"/etc"}, w.ignored...))...)
 	w.since = time.Time{}
 	w.next = time.Now().Add(searchPause * time.Since(began))

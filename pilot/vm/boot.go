@@ -32,19 +32,19 @@ type Config struct {
 	Memory   int64 // in bytes
 	Cores    int
 
-	Rank int // gives the guest its host name
-	// Address is the guest's address in the job's private network. It is zero if the job has none.
+	Rank int // gives the VM its host name
+	// Address is the VM's address in the job's private network. It is zero if the job has none.
 	Address netip.Addr
-	// Hosts holds further lines for the guest's /etc/hosts.
+	// Hosts holds further lines for the VM's /etc/hosts.
 	Hosts string
 	// Shielded makes commands start with SIGUSR1 and SIGUSR2 ignored; see [process.Config].
 	Shielded bool
-	// Timeout is how long the guest has to start the agent. A guest that is still writing to its console gets up to
+	// Timeout is how long the VM has to start the agent. A VM that is still writing to its console gets up to
 	// three times as long.
 	Timeout time.Duration
 }
 
-// ErrNoAgent is wrapped by the error for a guest that did not start the agent in time.
+// ErrNoAgent is wrapped by the error for a VM that did not start the agent in time.
 var ErrNoAgent = errors.New("the virtual machine did not call back")
 
 const (
@@ -82,8 +82,8 @@ func Boot(ctx context.Context, c *Config) (_ *Machine, err error) {
 	if err != nil {
 		return nil, err
 	}
-	var guestOutput, qemuOutput console
-	qemu, err := c.Start(ctx, process.Spec{Argv: argv, Stdin: theirs, Stdout: &guestOutput, Stderr: &qemuOutput})
+	var vmOutput, qemuOutput console
+	qemu, err := c.Start(ctx, process.Spec{Argv: argv, Stdin: theirs, Stdout: &vmOutput, Stderr: &qemuOutput})
 	theirs.Close()
 	if err != nil {
 		conn.Close()
@@ -92,7 +92,7 @@ func Boot(ctx context.Context, c *Config) (_ *Machine, err error) {
 	context.AfterFunc(m.ctx, func() { qemu.Kill(0) })
 	m.running.Go(func() {
 		if exit := qemu.Exit(); exit.Success() {
-			m.stop(fmt.Errorf("%w%s", ErrPoweredOff, guestOutput.describe()))
+			m.stop(fmt.Errorf("%w%s", ErrPoweredOff, vmOutput.describe()))
 		} else {
 			m.stop(fmt.Errorf("%w: QEMU failed: %v%s", ErrStopped, exit, qemuOutput.tail(maxTail)))
 		}
@@ -101,8 +101,8 @@ func Boot(ctx context.Context, c *Config) (_ *Machine, err error) {
 	booting, booted := context.WithCancel(m.ctx)
 	defer booted()
 	m.running.Go(func() {
-		if waited, expired := guestOutput.awaitTimeout(booting, c.Timeout); expired {
-			m.stop(fmt.Errorf("%w within %v%s", ErrNoAgent, waited, guestOutput.describe()))
+		if waited, expired := vmOutput.awaitTimeout(booting, c.Timeout); expired {
+			m.stop(fmt.Errorf("%w within %v%s", ErrNoAgent, waited, vmOutput.describe()))
 		}
 	})
 	if err := m.connect(conn, c.Socket, c.Program); err != nil {
@@ -114,7 +114,7 @@ func Boot(ctx context.Context, c *Config) (_ *Machine, err error) {
 	return m, nil
 }
 
-// describe returns the end of an error message, with the last lines of a guest's console.
+// describe returns the end of an error message, with the last lines of a VM's console.
 func (c *console) describe() string {
 	if tail := c.tail(maxTail); tail != "" {
 		return "; its console ends with:" + tail
@@ -146,13 +146,13 @@ func (c *Config) writeDisks() error {
 		seedFile{filepath.Base(Program), program})
 }
 
-// vendorData saves the generation of an RSA key for the guest's sshd, which is slow under emulation.
+// vendorData saves the generation of an RSA key for the VM's sshd, which is slow under emulation.
 const vendorData = "#cloud-config\nssh_genkeytypes: [ed25519]\n"
 
-// bootScript runs at the end of the guest's boot. It starts the agent in the background, so that the boot
-// completes. If a step fails, the guest powers off, and the host reports the console's output at once.
+// bootScript runs at the end of the VM's boot. It starts the agent in the background, so that the boot
+// completes. If a step fails, the VM powers off, and the host reports the console's output at once.
 //
-// The guest has its address in the job's network in addition to the one from QEMU's DHCP server. The two routes
+// The VM has its address in the job's network in addition to the one from QEMU's DHCP server. The two routes
 // override the default route, so that programs find and announce the address that other workers can reach.
 const bootScript = `
 exec </dev/null

@@ -17,7 +17,7 @@ const consoleMemory = 16 << 10
 // escapeSequence matches the sequences with which firmware and systemd control a terminal.
 var escapeSequence = lazyregexp.New(`\x1b(\[[0-9;?=!]*[a-zA-Z]|.)`)
 
-// A console retains the end of a guest's or QEMU's output. It is safe for concurrent use.
+// A console retains the end of a VM's or QEMU's output. It is safe for concurrent use.
 type console struct {
 	mu   sync.Mutex
 	text []byte

@@ -20,21 +20,21 @@ func frameOf(v any) []byte {
 	return b.Bytes()
 }
 
-// FuzzHello plays a guest from its first byte. The bytes after the hello reach the multiplexer.
+// FuzzHello plays a VM from its first byte. The bytes after the hello reach the multiplexer.
 func FuzzHello(f *testing.F) {
 	valid := frameOf(hello{Env: wire.Arguments{Env: []string{"A=b"}}.Encode(), Platform: "linux_x86_64"})
 	f.Add(valid)
 	f.Add(append(valid, 0, 1, 0, 1, 0, 0, 0, 2, 0, 0, 0, 0)) // opens a stream
 	socket := filepath.Join(f.TempDir(), "stubs")
 	f.Fuzz(func(t *testing.T, data []byte) {
-		host, guest := net.Pipe()
+		host, vm := net.Pipe()
 		m := newMachine()
 		defer m.Close()
 		sent := make(chan struct{})
 		go func() {
 			defer close(sent)
-			guest.Write(data)
-			guest.Close()
+			vm.Write(data)
+			vm.Close()
 		}()
 		var first hello
 		if wire.ReadValue(bytes.NewReader(data), 0, &first) != nil {
@@ -50,7 +50,7 @@ func FuzzHello(f *testing.F) {
 	})
 }
 
-// FuzzReply plays a guest that answers a request.
+// FuzzReply plays a VM that answers a request.
 func FuzzReply(f *testing.F) {
 	f.Add(frameOf(reply{Path: "/bin/sh", Ports: []port{{}}}))
 	f.Add(frameOf(reply{Error: "no \x1b[2J"}))
@@ -64,16 +64,16 @@ func FuzzReply(f *testing.F) {
 	})
 }
 
-// FuzzGuestRequest plays a guest that opens a stream. It can reach only a service that the host has offered.
-func FuzzGuestRequest(f *testing.F) {
+// FuzzAgentRequest plays a VM that opens a stream. It can reach only a service that the host has offered.
+func FuzzAgentRequest(f *testing.F) {
 	const offered = "localhost:80"
 	f.Add(frameOf(request{Op: opDial, Path: offered}))
 	f.Add(frameOf(request{Op: opRun, Path: "/", Live: []string{"*"}, Run: runOptions{Stdin: stdinFile, File: []byte("/a")}}))
 
-	hostEnd, guestEnd := net.Pipe()
-	host, guest := must(mux.New(hostEnd, true, mux.SmallWindow)), must(mux.New(guestEnd, false, mux.SmallWindow))
+	hostEnd, vmEnd := net.Pipe()
+	host, vm := must(mux.New(hostEnd, true, mux.SmallWindow)), must(mux.New(vmEnd, false, mux.SmallWindow))
 	defer host.Close()
-	defer guest.Close()
+	defer vm.Close()
 	f.Fuzz(func(t *testing.T, data []byte) {
 		reached := false
 		m := newMachine()
@@ -85,7 +85,7 @@ func FuzzGuestRequest(f *testing.F) {
 
 		var sending sync.WaitGroup
 		defer sending.Wait()
-		s := must(guest.OpenStream())
+		s := must(vm.OpenStream())
 		sending.Go(func() {
 			s.Write(data[:min(len(data), 16<<10)]) // fits in the window
 			s.Close()
@@ -95,7 +95,7 @@ func FuzzGuestRequest(f *testing.F) {
 		accepted.Close()
 
 		if reached && !bytes.Contains(data, []byte(offered)) {
-			t.Error("the guest has reached a service that it did not name")
+			t.Error("the VM has reached a service that it did not name")
 		}
 	})
 }

@@ -25,13 +25,13 @@ import (
 const (
 	pingInterval    = 10 * time.Second
 	followInterval  = time.Second // the shortest pause between two transfers from a running command
-	maxGuestStreams = 256         // connections from a guest to the host's services
+	maxAgentStreams = 256         // connections from a VM to the host's services
 )
 
 var (
 	// ErrStopped is wrapped by the errors of a machine that has powered off, crashed or been killed.
 	ErrStopped = errors.New("the virtual machine has stopped")
-	// ErrPoweredOff is wrapped by the errors of a machine that the guest itself has stopped. It wraps ErrStopped.
+	// ErrPoweredOff is wrapped by the errors of a machine that the VM itself has stopped. It wraps ErrStopped.
 	ErrPoweredOff = fmt.Errorf("%w: it powered off or rebooted", ErrStopped)
 	// ErrUnresponsive is wrapped by the errors of a machine whose agent no longer replies.
 	ErrUnresponsive = errors.New("the virtual machine does not respond")
@@ -39,11 +39,11 @@ var (
 
 var platformTag = lazyregexp.New(`^[a-z0-9_]{1,64}$`)
 
-// A Machine is the host's connection to a running guest. It is safe for concurrent use.
+// A Machine is the host's connection to a running VM. It is safe for concurrent use.
 type Machine struct {
-	// Env is the environment of a login shell of root in the guest.
+	// Env is the environment of a login shell of root in the VM.
 	Env []string
-	// Platform is the guest's platform tag; see [install.Platform].
+	// Platform is the VM's platform tag; see [install.Platform].
 	Platform string
 
 	ctx     context.Context // ends when the machine has failed or is closed; its cause is the reason
@@ -58,16 +58,16 @@ type Machine struct {
 
 	mu       sync.Mutex
 	commands map[int]*hostCommand // by the process ID of the stub
-	services map[string]Service   // by their address in the guest
+	services map[string]Service   // by their address in the VM
 }
 
-// A hostCommand is the host's record of a command in the guest.
+// A hostCommand is the host's record of a command in the VM.
 type hostCommand struct {
 	done  chan struct{} // closed when the command has ended
 	usage command.Usage // valid once done is closed
 }
 
-// A Service returns the connection to which a connection from the guest is forwarded.
+// A Service returns the connection to which a connection from the VM is forwarded.
 type Service = func(context.Context) (net.Conn, error)
 
 func newMachine() *Machine {
@@ -90,11 +90,11 @@ func (m *Machine) connect(conn net.Conn, socket, program string) error {
 	}
 	login, err := wire.DecodeArguments(first.Env)
 	if err != nil {
-		return fmt.Errorf("read the guest's environment: %w", err)
+		return fmt.Errorf("read the VM's environment: %w", err)
 	}
 	m.Env = login.Env
 	if !platformTag.MatchString(first.Platform) { // the tag becomes part of a path on the host
-		return fmt.Errorf("%w: the guest's platform %.64q", wire.ErrInvalid, first.Platform)
+		return fmt.Errorf("%w: the VM's platform %.64q", wire.ErrInvalid, first.Platform)
 	}
 	m.Platform = first.Platform
 	m.stub = []string{program, Subcommand, roleStub, socket}
@@ -108,7 +108,7 @@ func (m *Machine) connect(conn net.Conn, socket, program string) error {
 		return err
 	}
 	m.running.Go(func() { access.Serve(stubs, wire.MaxSlots, m.serveStub) })
-	m.running.Go(m.serveGuest)
+	m.running.Go(m.serveAgent)
 	m.running.Go(m.watch)
 	return nil
 }
@@ -172,7 +172,7 @@ func (m *Machine) open(r request) (halfCloser, error) {
 	return halfCloser{s}, nil
 }
 
-// exchange sends a request, and calls use with its stream. It aborts the stream if ctx ends or if the guest stalls.
+// exchange sends a request, and calls use with its stream. It aborts the stream if ctx ends or if the VM stalls.
 func (m *Machine) exchange(ctx context.Context, r request, use func(net.Conn) error) error {
 	s, err := m.open(r)
 	if err != nil {
@@ -196,7 +196,7 @@ func (m *Machine) call(ctx context.Context, r request) (got reply, err error) {
 	return got, err
 }
 
-// Command returns the command line of a stub whose program runs in the guest; see [command.Stub]. The program also
+// Command returns the command line of a stub whose program runs in the VM; see [command.Stub]. The program also
 // gets the stub's standard input. If the stub is killed, all processes of the command are killed. Memory is their
 // limit in bytes, or 0.
 func (m *Machine) Command(stub command.Stub, memory int64) []string {
@@ -240,7 +240,7 @@ func (m *Machine) serveStub(stub net.Conn) {
 	}
 }
 
-// Wait waits until the processes of a command have ended in the guest. Stub is the process ID of the command's
+// Wait waits until the processes of a command have ended in the VM. Stub is the process ID of the command's
 // stub, which must have exited.
 func (m *Machine) Wait(ctx context.Context, stub int) (command.Usage, error) {
 	m.mu.Lock()
@@ -261,14 +261,14 @@ func (m *Machine) Wait(ctx context.Context, stub int) (command.Usage, error) {
 	}
 }
 
-// FindProgram returns the path of a program in the guest, as [runtimes.FindProgram] does on the host. It returns ""
+// FindProgram returns the path of a program in the VM, as [runtimes.FindProgram] does on the host. It returns ""
 // if no directory of the search path has the program.
 func (m *Machine) FindProgram(ctx context.Context, name, search string) (string, error) {
 	got, err := m.call(ctx, request{Op: opFind, Path: name, Target: search})
 	return got.Path, err
 }
 
-// Push copies a directory or file of the host to the same path in the guest. Later calls for the same path send
+// Push copies a directory or file of the host to the same path in the VM. Later calls for the same path send
 // only the changes since the last transfer.
 func (m *Machine) Push(ctx context.Context, path string) error {
 	err := m.transferFiles(ctx, path, request{Op: opPush}, func(t *tree, s net.Conn) error { return t.sendAll(ctx, s) })
@@ -278,7 +278,7 @@ func (m *Machine) Push(ctx context.Context, path string) error {
 	return nil
 }
 
-// Pull applies the guest's changes to a directory that was pushed.
+// Pull applies the VM's changes to a directory that was pushed.
 func (m *Machine) Pull(ctx context.Context, dir string) error {
 	err := m.transferFiles(ctx, dir, request{Op: opPull}, func(t *tree, s net.Conn) error { return t.receive(ctx, s, false) })
 	if err != nil {
@@ -287,7 +287,7 @@ func (m *Machine) Pull(ctx context.Context, dir string) error {
 	return nil
 }
 
-// Follow applies the guest's changes to the live files and the complete checkpoints in dir, until ctx ends. Stub is
+// Follow applies the VM's changes to the live files and the complete checkpoints in dir, until ctx ends. Stub is
 // the process ID of the stub whose command writes them. Follow repeats a transfer that fails, because the command
 // may change a file during the transfer.
 func (m *Machine) Follow(ctx context.Context, dir string, stub int, live, checkpoint []string) {
@@ -305,7 +305,7 @@ func (m *Machine) Follow(ctx context.Context, dir string, stub int, live, checkp
 		if len(live) > 0 {
 			fetch(opLive)
 		}
-		pause = max(followInterval, 4*time.Since(began)) // large live files must not occupy the guest
+		pause = max(followInterval, 4*time.Since(began)) // large live files must not occupy the VM
 	}
 }
 
@@ -328,25 +328,25 @@ func (m *Machine) transferFiles(ctx context.Context, path string, r request, use
 	return m.exchange(ctx, r, func(s net.Conn) error { return use(t, s) })
 }
 
-// Clear makes dir an empty directory in the guest.
+// Clear makes dir an empty directory in the VM.
 func (m *Machine) Clear(ctx context.Context, dir string) error {
 	_, err := m.call(ctx, request{Op: opClear, Path: dir})
 	return err
 }
 
-// Bind makes the guest's file or directory source also appear at target.
+// Bind makes the VM's file or directory source also appear at target.
 func (m *Machine) Bind(ctx context.Context, source, target string) error {
 	_, err := m.call(ctx, request{Op: opBind, Path: source, Target: target})
 	return err
 }
 
-// Protect makes a file or directory read-only in the guest. It cannot be pushed afterwards.
+// Protect makes a file or directory read-only in the VM. It cannot be pushed afterwards.
 func (m *Machine) Protect(ctx context.Context, path string) error {
 	_, err := m.call(ctx, request{Op: opProtect, Path: path})
 	return err
 }
 
-// Dial connects to a TCP port of the guest's localhost.
+// Dial connects to a TCP port of the VM's localhost.
 func (m *Machine) Dial(ctx context.Context, port uint16) (net.Conn, error) {
 	s, err := m.open(request{Op: opDial, Path: "localhost:" + strconv.Itoa(int(port))})
 	if err != nil {
@@ -362,7 +362,7 @@ func (m *Machine) Dial(ctx context.Context, port uint16) (net.Conn, error) {
 	return s, nil
 }
 
-// Serve forwards the guest's connections to an address to s. The address is HOST:PORT, or the absolute path of a
+// Serve forwards the VM's connections to an address to s. The address is HOST:PORT, or the absolute path of a
 // Unix socket.
 func (m *Machine) Serve(ctx context.Context, address string, s Service) error {
 	m.mu.Lock()
@@ -374,9 +374,9 @@ func (m *Machine) Serve(ctx context.Context, address string, s Service) error {
 	return nil
 }
 
-// serveGuest serves the streams that the guest opens. They can reach only the services of [Machine.Serve].
-func (m *Machine) serveGuest() {
-	semaphore := make(chan struct{}, maxGuestStreams)
+// serveAgent serves the streams that the VM opens. They can reach only the services of [Machine.Serve].
+func (m *Machine) serveAgent() {
+	semaphore := make(chan struct{}, maxAgentStreams)
 	for {
 		s, err := m.mux.AcceptStream()
 		if err != nil {

@@ -56,79 +56,79 @@ func openSupervisor(t *testing.T) *process.Supervisor {
 	return s
 }
 
-// A testGuest is a machine whose agent runs in this process, with a temporary directory as its root.
-type testGuest struct {
+// A testVM is a machine whose agent runs in this process, with a temporary directory as its root.
+type testVM struct {
 	*Machine
 	t      *testing.T
 	dir    string // the worker's directory on the host
-	mirror string // the same directory in the guest
+	mirror string // the same directory in the VM
 	root   string
 }
 
-func newTestGuest(t *testing.T) *testGuest {
-	g := &testGuest{Machine: newMachine(), t: t, dir: t.TempDir(), root: t.TempDir()}
-	g.mirror = filepath.Join(g.root, g.dir)
+func newTestVM(t *testing.T) *testVM {
+	v := &testVM{Machine: newMachine(), t: t, dir: t.TempDir(), root: t.TempDir()}
+	v.mirror = filepath.Join(v.root, v.dir)
 	supervisor := openSupervisor(t)
-	host, guest := net.Pipe()
+	host, vm := net.Pipe()
 	var agent sync.WaitGroup
-	agent.Go(func() { serveHost(t.Context(), guest, g.root, supervisor) })
-	check(t, g.connect(host, filepath.Join(t.TempDir(), "stubs"), must(os.Executable())))
+	agent.Go(func() { serveHost(t.Context(), vm, v.root, supervisor) })
+	check(t, v.connect(host, filepath.Join(t.TempDir(), "stubs"), must(os.Executable())))
 	t.Cleanup(func() {
-		g.Close()
+		v.Close()
 		agent.Wait()
 	})
 	return g
 }
 
-// stub returns the stub of a shell script in the guest.
-func (g *testGuest) stub(script string) *exec.Cmd {
-	return g.stubOf(command.Stub{Argv: []string{"/bin/sh", "-c", script}})
+// stub returns the stub of a shell script in the VM.
+func (v *testVM) stub(script string) *exec.Cmd {
+	return v.stubOf(command.Stub{Argv: []string{"/bin/sh", "-c", script}})
 }
 
-func (g *testGuest) stubOf(stub command.Stub) *exec.Cmd {
-	argv := g.Command(stub, 0)
-	cmd := exec.CommandContext(g.t.Context(), argv[0], argv[1:]...)
-	cmd.Dir = g.dir
+func (v *testVM) stubOf(stub command.Stub) *exec.Cmd {
+	argv := v.Command(stub, 0)
+	cmd := exec.CommandContext(v.t.Context(), argv[0], argv[1:]...)
+	cmd.Dir = v.dir
 	cmd.Env = append(process.Escape(os.Environ()), "GORACE=atexit_sleep_ms=0")
 	return cmd
 }
 
 // start starts a script, and waits for its first line of output.
-func (g *testGuest) start(cmd *exec.Cmd) (line string) {
+func (v *testVM) start(cmd *exec.Cmd) (line string) {
 	stdout := must(cmd.StdoutPipe())
-	check(g.t, cmd.Start())
+	check(v.t, cmd.Start())
 	return strings.TrimSpace(must(bufio.NewReader(stdout).ReadString('\n')))
 }
 
 func TestCommand(t *testing.T) {
-	g := newTestGuest(t)
-	check(t, os.WriteFile(filepath.Join(g.dir, "in"), []byte("input\n"), 0o600))
-	check(t, g.Push(t.Context(), g.dir))
-	cmd := g.stub(`cat; echo "$VALUE"; pwd -P; echo problem >&2; echo result >out; exit 7`)
+	v := newTestVM(t)
+	check(t, os.WriteFile(filepath.Join(v.dir, "in"), []byte("input\n"), 0o600))
+	check(t, v.Push(t.Context(), v.dir))
+	cmd := v.stub(`cat; echo "$VALUE"; pwd -P; echo problem >&2; echo result >out; exit 7`)
 	cmd.Env = append(cmd.Env, process.Escape([]string{"VALUE=\xff"})...)
-	cmd.Stdin = must(os.Open(filepath.Join(g.dir, "in")))
+	cmd.Stdin = must(os.Open(filepath.Join(v.dir, "in")))
 	var stderr strings.Builder
 	cmd.Stderr = &stderr
 	stdout, _ := cmd.Output()
-	if want := "input\n\xff\n" + g.mirror + "\n"; string(stdout) != want || stderr.String() != "problem\n" || cmd.ProcessState.ExitCode() != 7 {
+	if want := "input\n\xff\n" + v.mirror + "\n"; string(stdout) != want || stderr.String() != "problem\n" || cmd.ProcessState.ExitCode() != 7 {
 		t.Errorf("got %q, %q and %v, want %q, a problem and status 7", stdout, &stderr, cmd.ProcessState, want)
 	}
-	check(t, g.Pull(t.Context(), g.dir))
-	if got := string(must(os.ReadFile(filepath.Join(g.dir, "out")))); got != "result\n" {
+	check(t, v.Pull(t.Context(), v.dir))
+	if got := string(must(os.ReadFile(filepath.Join(v.dir, "out")))); got != "result\n" {
 		t.Errorf("the result is %q", got)
 	}
 }
 
 // A command can start outside the mirrored directories. Only the files that it leaves there are reported.
 func TestDiscardedFiles(t *testing.T) {
-	g := newTestGuest(t)
-	check(t, g.Push(t.Context(), g.dir))
-	check(t, g.Clear(t.Context(), "/scratch"))
+	v := newTestVM(t)
+	check(t, v.Push(t.Context(), v.dir))
+	check(t, v.Clear(t.Context(), "/scratch"))
 	report := must(os.Create(filepath.Join(t.TempDir(), "report")))
 	defer report.Close()
 
 	script := `mkdir .cache; for file in lost .cache/file ../scratch/file "$0/result"; do echo data >"$file"; done`
-	check(t, g.stubOf(command.Stub{Argv: []string{"/bin/sh", "-ec", script, g.mirror}, Dir: "/output", Discarded: report.Name()}).Run())
+	check(t, v.stubOf(command.Stub{Argv: []string{"/bin/sh", "-ec", script, v.mirror}, Dir: "/output", Discarded: report.Name()}).Run())
 	if got, want := discarded.Take(report), []string{"/output/lost"}; !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
 	}
@@ -164,9 +164,9 @@ func TestDiskWatchFindsFilesBesideProject(t *testing.T) {
 }
 
 func TestSignals(t *testing.T) {
-	g := newTestGuest(t)
-	cmd := g.stub(`trap 'ulimit -c 0; kill -SEGV $$' TERM; echo ready; sleep 100 & wait`)
-	g.start(cmd)
+	v := newTestVM(t)
+	cmd := v.stub(`trap 'ulimit -c 0; kill -SEGV $$' TERM; echo ready; sleep 100 & wait`)
+	v.start(cmd)
 	check(t, cmd.Process.Signal(syscall.SIGTERM))
 	cmd.Wait()
 	if got := cmd.ProcessState.Sys().(syscall.WaitStatus); got.Signal() != syscall.SIGSEGV {
@@ -175,12 +175,12 @@ func TestSignals(t *testing.T) {
 }
 
 func TestKilledStubLeavesNoProcess(t *testing.T) {
-	g := newTestGuest(t)
-	cmd := g.stub(`setsid sleep 100 & echo $!; wait`)
-	daemon := g.start(cmd)
+	v := newTestVM(t)
+	cmd := v.stub(`setsid sleep 100 & echo $!; wait`)
+	daemon := v.start(cmd)
 	check(t, cmd.Process.Kill())
 	cmd.Wait()
-	must(g.Wait(t.Context(), cmd.Process.Pid))
+	must(v.Wait(t.Context(), cmd.Process.Pid))
 	if _, err := os.Stat("/proc/" + daemon); err == nil {
 		t.Errorf("process %s still exists", daemon)
 	}
@@ -188,10 +188,10 @@ func TestKilledStubLeavesNoProcess(t *testing.T) {
 
 // The Python pool uses a worker's standard input in both directions.
 func TestSocketAsStdin(t *testing.T) {
-	g := newTestGuest(t)
+	v := newTestVM(t)
 	ours, theirs, err := socketPair()
 	check(t, err)
-	cmd := g.stub(`read -r word; echo "got $word" >&0`)
+	cmd := v.stub(`read -r word; echo "got $word" >&0`)
 	cmd.Stdin = theirs
 	check(t, cmd.Start())
 	theirs.Close()
@@ -204,10 +204,10 @@ func TestSocketAsStdin(t *testing.T) {
 
 // A command may write to its standard input and exit before the stub has connected to that socket.
 func TestEarlyWriteToStdin(t *testing.T) {
-	g := newTestGuest(t)
+	v := newTestVM(t)
 	ours, theirs, err := socketPair()
 	check(t, err)
-	cmd := g.stub(`echo early >&0`)
+	cmd := v.stub(`echo early >&0`)
 	cmd.Stdin = theirs
 	check(t, cmd.Run())
 	theirs.Close()
@@ -217,8 +217,8 @@ func TestEarlyWriteToStdin(t *testing.T) {
 }
 
 func TestServe(t *testing.T) {
-	g := newTestGuest(t)
-	check(t, g.Serve(t.Context(), "/service", func(context.Context) (net.Conn, error) {
+	v := newTestVM(t)
+	check(t, v.Serve(t.Context(), "/service", func(context.Context) (net.Conn, error) {
 		ours, theirs := net.Pipe()
 		go func() {
 			io.WriteString(ours, "greeting")
@@ -226,7 +226,7 @@ func TestServe(t *testing.T) {
 		}()
 		return theirs, nil
 	}))
-	conn := must(agent.DialUnix(t.Context(), filepath.Join(g.root, "service")))
+	conn := must(agent.DialUnix(t.Context(), filepath.Join(v.root, "service")))
 	defer conn.Close()
 	if got := string(must(io.ReadAll(conn))); got != "greeting" {
 		t.Errorf("got %q", got)
@@ -234,10 +234,10 @@ func TestServe(t *testing.T) {
 }
 
 func TestDial(t *testing.T) {
-	g := newTestGuest(t)
+	v := newTestVM(t)
 	l := must(net.ListenTCP("tcp", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)}))
 	defer l.Close()
-	conn := must(g.Dial(t.Context(), l.Addr().(*net.TCPAddr).AddrPort().Port()))
+	conn := must(v.Dial(t.Context(), l.Addr().(*net.TCPAddr).AddrPort().Port()))
 	must(io.WriteString(conn, "request"))
 	conn.Close()
 	accepted := must(l.Accept())
@@ -247,10 +247,10 @@ func TestDial(t *testing.T) {
 	}
 }
 
-// The guest's platform becomes part of a path on the host.
+// The VM's platform becomes part of a path on the host.
 func TestHostilePlatform(t *testing.T) {
-	host, guest := net.Pipe()
-	go wire.WriteValue(guest, hello{Env: wire.Arguments{}.Encode(), Platform: "../../escape"})
+	host, vm := net.Pipe()
+	go wire.WriteValue(vm, hello{Env: wire.Arguments{}.Encode(), Platform: "../../escape"})
 	m := newMachine()
 	defer m.Close()
 	if err := m.connect(host, filepath.Join(t.TempDir(), "stubs"), ""); !errors.Is(err, wire.ErrInvalid) {

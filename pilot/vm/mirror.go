@@ -17,7 +17,7 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
-// A tree is one end of a directory or file that the host and the guest both have. Each end records the state of its
+// A tree is one end of a directory or file that the host and the VM both have. Each end records the state of its
 // own files after a transfer, and later sends only the files that differ from that record. A tree is not safe for
 // concurrent use.
 type tree struct {

@@ -112,19 +112,19 @@ func TestMirrorWithWholeSeconds(t *testing.T) {
 
 func TestOnlyCompleteCheckpointsAreSent(t *testing.T) {
 	t.Parallel()
-	guest, host := newTestTree(t), newTestTree(t)
+	vm, host := newTestTree(t), newTestTree(t)
 	processes := []int{os.Getpid()}
 	step := func(script string, want ...string) {
 		t.Helper()
-		shell(t, guest, script)
+		shell(t, vm, script)
 		transfer(t, func(conn io.ReadWriter) error {
-			return guest.sendCheckpoint(t.Context(), conn, checkpointFiles{must(glob.ParseList([]string{"state*"}))}, func() []int { return processes })
+			return vm.sendCheckpoint(t.Context(), conn, checkpointFiles{must(glob.ParseList([]string{"state*"}))}, func() []int { return processes })
 		}, host, true)
 		if got := sortedPaths(describe(host)); !slices.Equal(got, want) {
 			t.Fatalf("after %s the host has %q, want %q", script, got, want)
 		}
 	}
-	open := must(os.Create(filepath.Join(guest.dir, "state1")))
+	open := must(os.Create(filepath.Join(vm.dir, "state1")))
 	step("echo >other")
 	open.Close()
 	processes = nil // the program has died, perhaps while it wrote the file
@@ -134,7 +134,7 @@ func TestOnlyCompleteCheckpointsAreSent(t *testing.T) {
 	step("echo 22 >"+snapshot.MarkerName, snapshot.MarkerName, "state2")
 }
 
-// receiveFrom applies a guest's bytes to a directory, and checks that nothing outside it has changed.
+// receiveFrom applies a VM's bytes to a directory, and checks that nothing outside it has changed.
 func receiveFrom(t *testing.T, data []byte, atomic bool) error {
 	outer := newTestTree(t)
 	check(t, os.WriteFile(filepath.Join(outer.dir, "secret"), []byte("secret"), 0o600))
@@ -145,7 +145,7 @@ func receiveFrom(t *testing.T, data []byte, atomic bool) error {
 	}{bytes.NewReader(data), io.Discard}, atomic)
 	outer.only = "secret"
 	if after := describe(outer)["secret"]; after != before || len(must(os.ReadDir(outer.dir))) != 2 {
-		t.Errorf("the guest has changed files outside its directory: %s", after)
+		t.Errorf("the VM has changed files outside its directory: %s", after)
 	}
 	return err
 }

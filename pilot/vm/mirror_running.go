@@ -50,7 +50,7 @@ func (t *tree) sendLive(ctx context.Context, conn io.ReadWriter, selected select
 }
 
 // sendCheckpoint sends the changes to the checkpoint of a running program, if the checkpoint is complete by the
-// rules of package snapshot. The host cannot apply these rules itself, because it does not see the guest's
+// rules of package snapshot. The host cannot apply these rules itself, because it does not see the VM's
 // processes. The function processes returns the program's processes, or none if it has ended.
 func (t *tree) sendCheckpoint(ctx context.Context, conn io.ReadWriter, selected selection, processes func() []int) error {
 	now, err := t.scan(ctx, selected)

@@ -19,7 +19,7 @@ import (
 )
 
 const (
-	// maxPorts limits the ports of a guest that are forwarded.
+	// maxPorts limits the ports of a VM that are forwarded.
 	maxPorts = 1024
 	// portInterval is the time between two checks for new ports. Only UDP depends on it.
 	portInterval = 500 * time.Millisecond
@@ -27,7 +27,7 @@ const (
 	monitorTimeout = 30 * time.Second
 )
 
-// A port is a port on which a guest listens.
+// A port is a port on which a VM listens.
 type port struct {
 	UDP    bool `cbor:",omitempty"`
 	Number uint16
@@ -69,9 +69,9 @@ func parsePorts(table string, udp bool) (ports []port) {
 	return ports
 }
 
-// A portForwarder makes QEMU forward ports to the guest, through QEMU's machine protocol (QMP).
+// A portForwarder makes QEMU forward ports to the VM, through QEMU's machine protocol (QMP).
 type portForwarder struct {
-	guest    netip.Addr
+	address  netip.Addr
 	commands *os.File
 	replies  *os.File
 	lines    *bufio.Scanner
@@ -82,7 +82,7 @@ type portForwarder struct {
 }
 
 // newPortForwarder creates the pipes for QEMU's monitor at the path prefix.
-func newPortForwarder(prefix string, guest netip.Addr) (*portForwarder, error) {
+func newPortForwarder(prefix string, address netip.Addr) (*portForwarder, error) {
 	commands, err := createFIFO(prefix + ".in")
 	if err != nil {
 		return nil, err
@@ -92,7 +92,7 @@ func newPortForwarder(prefix string, guest netip.Addr) (*portForwarder, error) {
 		commands.Close()
 		return nil, err
 	}
-	return &portForwarder{guest: guest, commands: commands, replies: replies, lines: bufio.NewScanner(replies), forwarded: make(map[port]bool)}, nil
+	return &portForwarder{address: address, commands: commands, replies: replies, lines: bufio.NewScanner(replies), forwarded: make(map[port]bool)}, nil
 }
 
 func (f *portForwarder) close() {
@@ -134,7 +134,7 @@ func (f *portForwarder) update(ports []port) error {
 	}
 	for _, p := range ports {
 		if !f.forwarded[p] && p.Number != 0 {
-			commands = append(commands, fmt.Sprintf(human, fmt.Sprintf("hostfwd_add %v-%v:%d", p, f.guest, p.Number)))
+			commands = append(commands, fmt.Sprintf(human, fmt.Sprintf("hostfwd_add %v-%v:%d", p, f.address, p.Number)))
 			f.forwarded[p] = true
 		}
 	}
@@ -146,7 +146,7 @@ func (f *portForwarder) update(ports []port) error {
 	return nil
 }
 
-// ForwardPorts makes QEMU listen on the ports on which the guest listens now. Call it before a connection to a TCP
+// ForwardPorts makes QEMU listen on the ports on which the VM listens now. Call it before a connection to a TCP
 // port, which may be newer than the last periodic check. It returns at once if that port is already forwarded. The
 // machine must have a [Config.Address].
 func (m *Machine) ForwardPorts(ctx context.Context, tcp uint16) error {

@@ -15,12 +15,12 @@ import (
 // The agent and the host are the same binary, so the protocol has no version. The agent first writes a [hello].
 // The rest of the connection carries multiplexed streams. Each stream begins with a [request].
 
-// replyTimeout is how long the host waits for the guest's next message. An emulated guest can be very slow.
+// replyTimeout is how long the host waits for the VM's next message. An emulated VM can be very slow.
 const replyTimeout = 5 * time.Minute
 
 // hello is the agent's first message.
 type hello struct {
-	Env      []byte // the guest's login environment, as [wire.Arguments]
+	Env      []byte // the VM's login environment, as [wire.Arguments]
 	Platform string // see [install.Platform]
 }
 
@@ -38,7 +38,7 @@ const (
 	opClear                        // make Path an empty directory
 	opBind                         // mount Path at Target
 	opProtect                      // make Path read-only
-	opPorts                        // list the ports on which the guest listens
+	opPorts                        // list the ports on which the VM listens
 	opDial                         // connect the stream to the address Path
 	opListen                       // listen at the address Path, and open an opDial stream for each connection
 )
@@ -57,7 +57,7 @@ type request struct {
 	Run runOptions `cbor:",omitzero"`
 }
 
-// runOptions are the properties of a command that only a guest needs.
+// runOptions are the properties of a command that only a VM needs.
 type runOptions struct {
 	Memory int64 // limit in bytes; 0 means no limit
 	Stdin  stdinKind

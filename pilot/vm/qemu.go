@@ -19,10 +19,10 @@ import (
 // redHatQEMU is the path of QEMU on Red Hat's systems, where it is not on the PATH.
 const redHatQEMU = "/usr/libexec/qemu-kvm"
 
-// isARM reports whether this host, and therefore its guests, have an ARM processor. The alternative is x86-64.
+// isARM reports whether this host, and therefore its VMs, have an ARM processor. The alternative is x86-64.
 const isARM = runtime.GOARCH == "arm64"
 
-// Processor returns QEMU's name for the processor of this host and its guests.
+// Processor returns QEMU's name for the processor of this host and its VMs.
 func Processor() string {
 	if isARM {
 		return "aarch64"
@@ -33,7 +33,7 @@ func Processor() string {
 // ErrNoQEMU is the error for a host that lacks QEMU.
 var ErrNoQEMU = errors.New("this host has no QEMU")
 
-// FindQEMU returns the path of QEMU for guests with this host's processor. It searches the PATH of env.
+// FindQEMU returns the path of QEMU for VMs with this host's processor. It searches the PATH of env.
 func FindQEMU(env []string) (string, error) {
 	names := []string{"qemu-system-" + Processor(), redHatQEMU}
 	for _, name := range names {
@@ -48,7 +48,7 @@ func FindQEMU(env []string) (string, error) {
 	return "", fmt.Errorf("%w: no %s on the PATH", ErrNoQEMU, names[0])
 }
 
-// ErrNoFirmware is the error for a host that lacks the firmware for a guest that boots with EFI.
+// ErrNoFirmware is the error for a host that lacks the firmware for a VM that boots with EFI.
 var ErrNoFirmware = errors.New("the image boots with EFI, but this host has no EFI firmware for QEMU")
 
 // firmwareOptions returns QEMU's options for the EFI firmware of the host. The variables of the firmware are a copy
@@ -170,7 +170,7 @@ func (c *Config) blockNode(i int) (string, error) {
 // kind of controller.
 func devicesFor(controller Controller, unit, disk int) []string {
 	drive := fmt.Sprintf("drive=disk%d,bootindex=%d", disk, disk)
-	// If the host's disk is full, the guest must get an error. By default QEMU would pause the guest.
+	// If the host's disk is full, the VM must get an error. By default QEMU would pause the VM.
 	const report = ",werror=report"
 	switch {
 	case controller == IDE && !isARM && unit < 4:
@@ -192,7 +192,7 @@ const KVMDevice = "/dev/kvm"
 const trialTimeout = 5 * time.Second
 
 // TryKVM returns nil if a trial boot shows that KVM works, and otherwise the reason why it does not. On some hosts
-// the device exists, but guests hang. It uses only the fields QEMU, Dir and Start.
+// the device exists, but VMs hang. It uses only the fields QEMU, Dir and Start.
 func (c *Config) TryKVM(ctx context.Context) error {
 	device, err := os.OpenFile(KVMDevice, os.O_RDWR, 0)
 	if err != nil {

@@ -20,7 +20,7 @@ import (
 // inputDrainTimeout is how long a stub waits for the last bytes that a command wrote to its standard input socket.
 const inputDrainTimeout = 10 * time.Second
 
-// stubMain runs a command in the guest whose [Machine] listens on socket, and ends as the command does. The other
+// stubMain runs a command in the VM whose [Machine] listens on socket, and ends as the command does. The other
 // arguments are those of [Machine.Command].
 func stubMain(socket, memory string, stubArgs []string) (status int, err error) {
 	ctx := context.Background()

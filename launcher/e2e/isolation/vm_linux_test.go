@@ -18,8 +18,8 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// buildGuests returns the directory with the images of testdata/vm-guests.sh. They are cached for later tests.
-func buildGuests(t *testing.T) string {
+// buildImages returns the directory with the images of testdata/vm-images.sh. They are cached for later tests.
+func buildImages(t *testing.T) string {
 	t.Helper()
 	long.Require(t)
 	if runtime.GOARCH != "amd64" {
@@ -27,14 +27,14 @@ func buildGuests(t *testing.T) string {
 	}
 	testbed.Require(t, "qemu-system-x86", "qemu-utils", "ovmf", "busybox-static", "syslinux", "syslinux-common", "mtools", "dosfstools",
 		"e2fsprogs", "fdisk", "cpio", "kmod", "xz-utils", "libopenmpi-dev", "python3-cloudpickle")
-	const script = "testdata/vm-guests.sh"
+	const script = "testdata/vm-images.sh"
 	text, err := os.ReadFile(script)
 	if err != nil {
 		t.Fatal(err)
 	}
 	system := ec2test.Debian(t, "bookworm").Root()
 	image := e2e.DebianImage(t)
-	dir := filepath.Join(filepath.Dir(system), fmt.Sprintf("guests-%.4x", sha256.Sum256(append(text, image...))))
+	dir := filepath.Join(filepath.Dir(system), fmt.Sprintf("images-%.4x", sha256.Sum256(append(text, image...))))
 	imageTool(t, ".", `sh "$1" "$2" "$3" "$PWD/../../../pilot/vm/appliance/testdata/virtualbox.ovf" "$4"`, script, dir, system, image)
 	return dir
 }
@@ -42,7 +42,7 @@ func buildGuests(t *testing.T) string {
 // TestMachineFeatures runs the feature scripts and those of testdata/vm, which also get an appliance in $DEBIAN. A boot
 // is slow without KVM, so only the scripts that use the network run in a sandbox too.
 func TestMachineFeatures(t *testing.T) {
-	guests := buildGuests(t)
+	images := buildImages(t)
 	b := sandboxHosts(t)
 	bin := e2e.BuildPrograms(t)
 	for _, c := range []struct {
@@ -63,8 +63,8 @@ func TestMachineFeatures(t *testing.T) {
 				host:   useAsLab(t, b, string(cmp.Or(c.level, wire.SandboxFull))),
 				driver: "vm",
 				level:  c.level,
-				image:  filepath.Join(guests, c.image),
-				env:    []string{"DEBIAN=" + filepath.Join(guests, "debian.ova")},
+				image:  filepath.Join(images, c.image),
+				env:    []string{"DEBIAN=" + filepath.Join(images, "debian.ova")},
 			}
 			r.run(t, c.scripts...)
 		})
@@ -74,7 +74,7 @@ func TestMachineFeatures(t *testing.T) {
 
 // A pilot that is killed leaves neither QEMU nor an overlay.
 func TestMachineKilledPilot(t *testing.T) {
-	tiny := filepath.Join(buildGuests(t), "tiny.qcow2")
+	tiny := filepath.Join(buildImages(t), "tiny.qcow2")
 	requireImageTools(t)
 	w := testbed.WideArea(t, testbed.Place{Name: "lab", Inner: 1})
 	b := e2e.NewBenchIn(t, w.Net)

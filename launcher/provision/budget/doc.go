@@ -9,9 +9,9 @@
 //
 // Three timers each end an instance without the launcher:
 //
-//	idle      in the guest, when all agents have left for lack of work and results
-//	lifetime  in the guest, whatever runs there
-//	expiry    at the provider, for a guest that hangs or never ran its user-data
+//	idle      on the instance, when all agents have left for lack of work and results
+//	lifetime  on the instance, whatever runs there
+//	expiry    at the provider, for an instance that hangs or never ran its user-data
 //
 // An instance goes through these states, and may skip any but the last:
 //

@@ -4,7 +4,7 @@ import (
 	"cmp"
 
 	"github.com/zorilla-grid/zorilla/launcher/format"
-	"github.com/zorilla-grid/zorilla/launcher/provision/cloud/guest"
+	"github.com/zorilla-grid/zorilla/launcher/provision/cloud/bootstrap"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -22,7 +22,7 @@ func Configure(rec *boot.Record, site *sites.Site) {
 		rec.Idle = boot.Duration(core.Forever)
 	}
 	if rec.Role == wire.RolePilot {
-		rec.HubsFile, rec.StopFile, rec.FinishFile = guest.HubsFile, guest.StopFile, guest.FinishFile
+		rec.HubsFile, rec.StopFile, rec.FinishFile = bootstrap.HubsFile, bootstrap.StopFile, bootstrap.FinishFile
 		rec.StopBefore = cmp.Or(rec.StopBefore, boot.Duration(defaultStopBefore))
 	}
 }

@@ -13,7 +13,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/iaas"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/provision/budget"
-	"github.com/zorilla-grid/zorilla/launcher/provision/cloud/guest"
+	"github.com/zorilla-grid/zorilla/launcher/provision/cloud/bootstrap"
 )
 
 const (
@@ -85,7 +85,7 @@ func (s *Renter) explainUnreachable(ctx context.Context, id, failure string) str
 
 // describeConsole summarizes an instance's console, and reports whether the boot script wrote to it.
 func describeConsole(d iaas.Diagnosis) (text string, scriptRan bool) {
-	lines, scriptRan := guest.ConsoleSummary(d.Console)
+	lines, scriptRan := bootstrap.ConsoleSummary(d.Console)
 	if len(lines) == 0 {
 		return "the provider has no console output yet", false
 	}

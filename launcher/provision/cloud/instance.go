@@ -14,7 +14,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/iaas"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/provision/budget"
-	"github.com/zorilla-grid/zorilla/launcher/provision/cloud/guest"
+	"github.com/zorilla-grid/zorilla/launcher/provision/cloud/bootstrap"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
@@ -28,7 +28,7 @@ type instance struct {
 	iaas.Resource
 	s      *Renter
 	order  *budget.Order
-	login  *guest.Login
+	login  *bootstrap.Login
 	host   Host // set once Hosts.Equip has succeeded
 	cancel context.CancelFunc
 	wake   chan struct{}
@@ -59,7 +59,7 @@ func (s *Renter) connect(ctx context.Context, in *budget.Instance) {
 	// Each instance has its own SSH server, and one that is still booting must not delay other logins.
 	cfg.Logins, cfg.PollEvery, cfg.Grace = nil, 30*time.Second, 1
 	cfg.Dial = s.dial
-	login, err := guest.NewLogin(cfg, s.addressOf(in.Resource), state.boot)
+	login, err := bootstrap.NewLogin(cfg, s.addressOf(in.Resource), state.boot)
 	if err != nil {
 		fail(err)
 		return
@@ -194,12 +194,12 @@ func (x *instance) serve(ctx context.Context) error {
 			}
 			pilotHub = hub
 		case hub != "" && pilotHub != hub:
-			if x.login.WriteLine(ctx, guest.HubsFile, hub) == nil {
+			if x.login.WriteLine(ctx, bootstrap.HubsFile, hub) == nil {
 				pilotHub = hub
 			}
 		case x.finish.Load():
 			host.Spare()
-			x.finish.Store(x.login.WriteLine(ctx, guest.FinishFile, string(wire.ReasonNotNeeded)) != nil)
+			x.finish.Store(x.login.WriteLine(ctx, bootstrap.FinishFile, string(wire.ReasonNotNeeded)) != nil)
 		}
 	}
 	return nil

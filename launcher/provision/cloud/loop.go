@@ -11,7 +11,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/iaas"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/provision/budget"
-	"github.com/zorilla-grid/zorilla/launcher/provision/cloud/guest"
+	"github.com/zorilla-grid/zorilla/launcher/provision/cloud/bootstrap"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 )
 
@@ -24,7 +24,7 @@ const wakeSettle = 15 * time.Second
 // An order holds the renter's state for a [budget.Order].
 type order struct {
 	sent    iaas.Order
-	boot    guest.Boot
+	boot    bootstrap.Boot
 	entry   int // number of the order's entry in the run's resource ledger
 	created []iaas.Resource
 }
@@ -254,11 +254,11 @@ func (s *Renter) prepare(ctx context.Context, o *budget.Order) error {
 			return err
 		}
 	}
-	key, err := guest.NewKey()
+	key, err := bootstrap.NewKey()
 	if err != nil {
 		return err
 	}
-	state := &order{boot: guest.Boot{Run: s.Run.Name, Expires: o.Expires, Lifetime: o.Lifetime, Traffic: o.Traffic, Spot: o.Spot, Role: s.config.Cloud.Rules.Role,
+	state := &order{boot: bootstrap.Boot{Run: s.Run.Name, Expires: o.Expires, Lifetime: o.Lifetime, Traffic: o.Traffic, Spot: o.Spot, Role: s.config.Cloud.Rules.Role,
 		Port: s.Request.PublicPort, Allow: s.firewall.Allow, Inner: s.offer.Inner, Host: key, User: s.user}}
 	state.sent = iaas.Order{Tags: s.tags(o.Number, o.Expires), Count: o.Count, Types: o.Names(), Spot: o.Spot, Fleet: s.offer.Fleets,
 		Image: s.offer.Images[arch], GiB: s.offer.gib, Subnets: s.offer.Subnets, Firewall: s.firewall.ID, UserData: state.boot.UserData(), Rules: s.config.Cloud.Rules}

@@ -18,7 +18,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/iaas"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/provision/budget"
-	"github.com/zorilla-grid/zorilla/launcher/provision/cloud/guest"
+	"github.com/zorilla-grid/zorilla/launcher/provision/cloud/bootstrap"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -95,7 +95,7 @@ type Renter struct {
 	client          *Client
 	jump            *gat.Site // the jump host; nil if there is none
 	offer           offer
-	user            guest.Key
+	user            bootstrap.Key
 	firewall        iaas.Firewall
 	firewallChecked time.Time // when the firewall was last compared with this machine's address
 	unansweredAt    time.Time // when a request for instances last got no reply
@@ -209,7 +209,7 @@ func (s *Renter) Start(ctx context.Context) (err error) {
 	if err := s.Hosts.Build(ctx, "linux/"+q.Types[0].Arch); err != nil {
 		return err
 	}
-	if s.user, err = guest.NewKey(); err != nil {
+	if s.user, err = bootstrap.NewKey(); err != nil {
 		return err
 	}
 	s.locked(func(time.Time) {

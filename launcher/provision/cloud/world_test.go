@@ -101,7 +101,7 @@ func inWorld(t *testing.T, test func(t *testing.T, w *world)) {
 	})
 }
 
-// shell answers the scripts of a guest.Login. Each instance reports that it has sent one GB.
+// shell answers the scripts of a bootstrap.Login. Each instance reports that it has sent one GB.
 func (w *world) shell(_ context.Context, p *gatmem.Proc) int {
 	switch p.Args[len(p.Args)-1] {
 	case "seal":

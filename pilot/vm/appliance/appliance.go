@@ -244,7 +244,7 @@ func (a *Appliance) Unpack(dir string, minFree int64) error {
 	return disk.ReplaceFile(root, vm.HardwareName, text, 0o400)
 }
 
-// Install unpacks the image in file into dir, for a guest on this host.
+// Install unpacks the image in file into dir, for a VM on this host.
 func Install(file, dir string, minFree int64) error {
 	a, err := Open(file)
 	if err != nil {
@@ -334,7 +334,7 @@ func (a *Appliance) readMember(name string, progress io.Writer, use func(io.Read
 
 // openDisk records the format and capacity of disk i, whose file is r. It returns the uncompressed file.
 //
-// The clusters of a qcow2 disk and the grains of a VMDK stay compressed. QEMU expands them in memory as the guest
+// The clusters of a qcow2 disk and the grains of a VMDK stay compressed. QEMU expands them in memory as the VM
 // reads them.
 func (a *Appliance) openDisk(i int, r io.Reader) (_ io.Reader, err error) {
 	if a.disks[i].gzipped {

@@ -81,7 +81,7 @@ func (a *Appliance) readDescriptor(text []byte) error {
 	s := e.Systems[0]
 	switch name := strings.ToLower(s.OSType); {
 	case strings.HasPrefix(name, "win"):
-		return invalidf("the guest is %.64q, but it must be Linux", s.OSType)
+		return invalidf("the operating system is %.64q, but it must be Linux", s.OSType)
 	case strings.HasSuffix(name, "_arm64"):
 		a.Processor = "arm64"
 	case name != "":

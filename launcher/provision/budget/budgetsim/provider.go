@@ -15,16 +15,16 @@ type provider struct {
 	*world
 	cfg       budget.Config
 	site      *budget.Planner
-	guests    []*guest
-	byID      map[string]*guest
+	instances []*instance
+	byID      map[string]*instance
 	fleets    map[*budget.Order]bool
 	refusals  map[*budget.Order]iaas.Refusal // why a fleet lacks instances
 	quota     int                            // cores of on-demand instances that the account may use at a time
 	downUntil time.Time
 }
 
-// A guest is the true state of a simulated instance.
-type guest struct {
+// An instance is the true state of a simulated machine.
+type instance struct {
 	iaas.Resource
 	order *budget.Order
 	kind  budget.Type
@@ -40,9 +40,9 @@ type guest struct {
 	connecting, ready, joined bool
 }
 
-func (g *guest) endBy(t time.Time) {
-	if t.Before(g.end) {
-		g.end = t
+func (in *instance) endBy(t time.Time) {
+	if t.Before(in.end) {
+		in.end = t
 	}
 }
 
@@ -63,7 +63,7 @@ func newProvider(w *world, ledger *budget.Budget) *provider {
 		world:    w,
 		cfg:      cfg,
 		site:     ledger.Add(cfg),
-		byID:     make(map[string]*guest),
+		byID:     make(map[string]*instance),
 		fleets:   make(map[*budget.Order]bool),
 		refusals: make(map[*budget.Order]iaas.Refusal),
 		quota:    math.MaxInt,
@@ -86,9 +86,9 @@ func (p *provider) refusal() iaas.Refusal {
 // overQuota reports whether the account's quota has no room for another instance of an order.
 func (p *provider) overQuota(o *budget.Order) bool {
 	used := o.Types[0].Cores
-	for _, g := range p.guests {
-		if !g.order.Spot && p.now.Before(g.end) {
-			used += g.kind.Cores
+	for _, in := range p.instances {
+		if !in.order.Spot && p.now.Before(in.end) {
+			used += in.kind.Cores
 		}
 	}
 	return !o.Spot && used > p.quota
@@ -96,8 +96,8 @@ func (p *provider) overQuota(o *budget.Order) bool {
 
 // explain returns the state of an order's fleet. A fleet that has reported a failure may still start instances.
 func (p *provider) explain(o *budget.Order) (progress iaas.Progress) {
-	for _, g := range p.guests {
-		if g.order == o && !p.now.Before(g.start) {
+	for _, in := range p.instances {
+		if in.order == o && !p.now.Before(in.start) {
 			progress.Started++
 		}
 	}
@@ -146,62 +146,62 @@ func (p *provider) launch(o *budget.Order) iaas.Refusal {
 // start creates an instance and decides what happens to it if nobody terminates it.
 func (p *provider) start(o *budget.Order, at time.Time) {
 	never, address := at.Add(1000*time.Hour), netip.IPv6Loopback()
-	g := &guest{
+	in := &instance{
 		order: o, kind: o.Types[p.rand.IntN(len(o.Types))], start: at, shown: at, end: never, cut: never,
 		boots: at.Add(p.upTo(90 * time.Second)), leaves: o.Expires.Add(-2 * time.Minute), hasTimers: !p.cfg.Fleets || !p.fault(0.5),
 	}
-	g.Resource = iaas.Resource{Tags: iaas.Tags{Order: o.Number}, Kind: iaas.KindInstance, ID: fmt.Sprintf("i-%x", p.rand.Uint64()), Type: g.kind.Name, Public: address, Private: address}
+	in.Resource = iaas.Resource{Tags: iaas.Tags{Order: o.Number}, Kind: iaas.KindInstance, ID: fmt.Sprintf("i-%x", p.rand.Uint64()), Type: in.kind.Name, Public: address, Private: address}
 	if p.fault(1) {
-		g.shown = at.Add(p.upTo(iaas.Lag))
+		in.shown = at.Add(p.upTo(iaas.Lag))
 	}
 	if p.cfg.Fleets && !p.NoExpiry {
-		g.endBy(o.Expires.Add(p.upTo(budget.Slack)))
+		in.endBy(o.Expires.Add(p.upTo(budget.Slack)))
 	}
-	if g.hasTimers {
-		g.endBy(g.boots.Add(o.Lifetime + p.upTo(time.Minute)))
+	if in.hasTimers {
+		in.endBy(in.boots.Add(o.Lifetime + p.upTo(time.Minute)))
 		if !p.fault(0.5) { // simulated fault: the instance's clock is wrong, so it misses its expiry time
-			g.endBy(o.Expires.Add(p.upTo(time.Minute)))
+			in.endBy(o.Expires.Add(p.upTo(time.Minute)))
 		}
 	}
 	switch then := at.Add(p.upTo(o.Lifetime)); {
 	case p.fault(0.3):
-		g.endBy(then)
+		in.endBy(then)
 	case p.fault(0.3):
-		g.cut = then
+		in.cut = then
 	case p.fault(0.2): // the instance dies at its launch
-		g.Ended = p.refusal()
-		g.endBy(at.Add(time.Second))
+		in.Ended = p.refusal()
+		in.endBy(at.Add(time.Second))
 	case p.fault(0.1): // the instance is never reachable
-		g.cut = at
+		in.cut = at
 	case o.Spot && p.fault(2):
-		g.leaves = then
-		g.endBy(then.Add(2 * time.Minute))
+		in.leaves = then
+		in.endBy(then.Add(2 * time.Minute))
 	}
-	p.guests, p.byID[g.ID] = append(p.guests, g), g
+	p.instances, p.byID[in.ID] = append(p.instances, in), in
 }
 
-func (p *provider) terminate(g *guest) {
-	if p.now.Before(g.cut) && p.now.Before(g.end) {
-		p.site.Sealed(g.ID, g.sent, budget.InnerTraffic*g.sent)
+func (p *provider) terminate(in *instance) {
+	if p.now.Before(in.cut) && p.now.Before(in.end) {
+		p.site.Sealed(in.ID, in.sent, budget.InnerTraffic*in.sent)
 	}
-	g.endBy(p.now.Add(p.upTo(2 * time.Minute)))
+	in.endBy(p.now.Add(p.upTo(2 * time.Minute)))
 }
 
 // close removes the fleet (the provider's group of instances) that an order created.
 func (p *provider) close(o *budget.Order) {
-	for _, g := range p.guests {
-		if g.order == o && p.cfg.Fleets {
-			g.endBy(p.now)
+	for _, in := range p.instances {
+		if in.order == o && p.cfg.Fleets {
+			in.endBy(p.now)
 		}
 	}
 }
 
 func (p *provider) list() iaas.Listing {
 	l := iaas.Listing{Now: p.now.Truncate(time.Second)}
-	for _, g := range p.guests {
-		stale := p.now.Sub(g.start) < iaas.Lag && p.fault(0.5)
-		if t := g.Resource; g.start.Before(g.end) && !p.now.Before(g.shown) && p.now.Sub(g.end) < time.Hour && !stale {
-			if !p.now.Before(g.end) {
+	for _, in := range p.instances {
+		stale := p.now.Sub(in.start) < iaas.Lag && p.fault(0.5)
+		if t := in.Resource; in.start.Before(in.end) && !p.now.Before(in.shown) && p.now.Sub(in.end) < time.Hour && !stale {
+			if !p.now.Before(in.end) {
 				t.State = iaas.Gone
 			}
 			l.Resources = append(l.Resources, t)
@@ -212,14 +212,14 @@ func (p *provider) list() iaas.Listing {
 
 // bill returns the total charges at time until, and how many instances exceeded their lifetime.
 func (p *provider) bill(until time.Time) (sum iaas.Money, leaked int) {
-	for _, g := range p.guests {
-		g.endBy(until)
-		if !g.start.Before(g.end) {
+	for _, in := range p.instances {
+		in.endBy(until)
+		if !in.start.Before(in.end) {
 			continue
 		}
-		hours, gigabytes := max(time.Minute, g.end.Sub(g.start)).Hours(), float64(g.sent)/1e9
-		sum += iaas.Money(hours*float64(g.kind.Hourly) + gigabytes*float64(p.cfg.Fees.Out+budget.InnerTraffic*p.cfg.Fees.Inner))
-		if g.end.After(g.order.Expires.Add(budget.Slack)) {
+		hours, gigabytes := max(time.Minute, in.end.Sub(in.start)).Hours(), float64(in.sent)/1e9
+		sum += iaas.Money(hours*float64(in.kind.Hourly) + gigabytes*float64(p.cfg.Fees.Out+budget.InnerTraffic*p.cfg.Fees.Inner))
+		if in.end.After(in.order.Expires.Add(budget.Slack)) {
 			leaked++
 		}
 	}

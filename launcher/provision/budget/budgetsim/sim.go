@@ -1,7 +1,7 @@
 // Package budgetsim tests package budget against simulated cloud providers, instances and a launcher's
 // machine, which can all fail at every step. It runs in virtual time and is deterministic for a seed.
 //
-// The real code makes all decisions. The provider and its instances (guests) are models, and the provider
+// The real code makes all decisions. The provider and its instances are models, and the provider
 // computes its bill independently of the money that package budget reserves. If a provider cannot
 // terminate instances at an expiry time, every instance runs its boot script, because otherwise nothing
 // would terminate it.
@@ -89,7 +89,7 @@ func Run(seed uint64, o Options) (r Result) {
 	for _, p := range w.clouds {
 		p.shutdown()
 		bill, leaked := p.bill(w.now.Add(24 * time.Hour))
-		r.Billed, r.Leaked, r.Instances = r.Billed+bill, r.Leaked+leaked, r.Instances+len(p.guests)
+		r.Billed, r.Leaked, r.Instances = r.Billed+bill, r.Leaked+leaked, r.Instances+len(p.instances)
 		r.OverCap = r.OverCap || p.cfg.Cap > 0 && bill > p.cfg.Cap
 		r.Understated = r.Understated || bill > p.site.Committed()
 	}
@@ -101,11 +101,11 @@ func Run(seed uint64, o Options) (r Result) {
 // joined pilots.
 func (p *provider) step(d budget.Demand) (room int) {
 	now := p.now.Add(-p.upTo(2 * time.Second)) // the launcher's estimate of the provider's clock
-	for _, g := range p.guests {
-		p.stepGuest(now, g)
-		d.Busy[g.ID] = g.joined && d.Min == 1
-		if g.joined {
-			room += g.kind.Workers
+	for _, in := range p.instances {
+		p.stepInstance(now, in)
+		d.Busy[in.ID] = in.joined && d.Min == 1
+		if in.joined {
+			room += in.kind.Workers
 		}
 	}
 	fx := p.site.Tick(now, d)
@@ -162,31 +162,31 @@ func (p *provider) call(do func()) bool {
 	return !p.dead && !p.fault(0.7)
 }
 
-// stepGuest reports to the planner those changes of a simulated instance that the launcher would observe.
-func (p *provider) stepGuest(now time.Time, g *guest) {
-	if p.now.Sub(p.lastAwake) > p.cfg.Idle && g.hasTimers && !g.joined {
-		g.endBy(p.lastAwake.Add(budget.JoinTimeout))
+// stepInstance reports to the planner those changes of a simulated instance that the launcher would observe.
+func (p *provider) stepInstance(now time.Time, in *instance) {
+	if p.now.Sub(p.lastAwake) > p.cfg.Idle && in.hasTimers && !in.joined {
+		in.endBy(p.lastAwake.Add(budget.JoinTimeout))
 	}
-	switch up := p.now.Before(g.end) && p.now.Before(g.cut); {
-	case g.joined && !up:
-		g.joined = false
-		p.site.Failed(g.ID, "silent")
-	case g.joined && !p.now.Before(g.leaves):
-		g.joined = false
-		p.site.Left(now, g.ID, g.order.Spot && g.end.Before(g.order.Expires))
-	case g.connecting && up && g.hasTimers && p.now.After(g.boots):
-		g.connecting = false
-		if p.site.Ready(now, g.ID) {
-			g.ready, g.sent = true, min(g.order.Traffic, p.rand.Int64N(2*g.order.Traffic))
+	switch up := p.now.Before(in.end) && p.now.Before(in.cut); {
+	case in.joined && !up:
+		in.joined = false
+		p.site.Failed(in.ID, "silent")
+	case in.joined && !p.now.Before(in.leaves):
+		in.joined = false
+		p.site.Left(now, in.ID, in.order.Spot && in.end.Before(in.order.Expires))
+	case in.connecting && up && in.hasTimers && p.now.After(in.boots):
+		in.connecting = false
+		if p.site.Ready(now, in.ID) {
+			in.ready, in.sent = true, min(in.order.Traffic, p.rand.Int64N(2*in.order.Traffic))
 			if p.NoQuota {
-				g.sent *= 100
+				in.sent *= 100
 			}
 		}
-	case g.ready && up && p.site.Head() != "":
-		g.ready = false
+	case in.ready && up && p.site.Head() != "":
+		in.ready = false
 		if !p.fault(0.3) {
-			g.joined = true
-			p.site.Joined(now, g.ID)
+			in.joined = true
+			p.site.Joined(now, in.ID)
 		}
 	}
 }
@@ -195,8 +195,8 @@ func (p *provider) stepGuest(now time.Time, g *guest) {
 func (p *provider) shutdown() {
 	p.site.Shutdown()
 	if p.call(func() {
-		for _, g := range p.guests {
-			g.endBy(p.now.Add(p.upTo(time.Minute)))
+		for _, in := range p.instances {
+			in.endBy(p.now.Add(p.upTo(time.Minute)))
 		}
 	}) {
 		p.site.Removed(p.now.Add(time.Minute))

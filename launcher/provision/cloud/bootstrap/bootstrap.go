@@ -1,4 +1,4 @@
-// Package guest provides the boot script that runs on an instance before any agent, and the login to that
+// Package bootstrap provides the boot script that runs on an instance before any agent, and the login to that
 // instance.
 //
 // The user-data is a cloud-init boothook. It first starts two timers, lifetime and idle. It then sets the
@@ -7,7 +7,7 @@
 //
 // Anyone who can read the account's user-data knows the host key in it. That key is therefore used only
 // for the first login, which replaces it with a key that was generated on the instance.
-package guest
+package bootstrap
 
 import (
 	_ "embed"

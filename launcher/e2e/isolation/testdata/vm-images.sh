@@ -1,4 +1,4 @@
-# Build the disks of three guests in the directory $1, unless it exists. $2 is a root file system with systemd
+# Build the disks of three virtual machines in the directory $1, unless it exists. $2 is a root file system with systemd
 # and cloud-init. $3 is an OVF descriptor for the disk box-disk001.vmdk. $4 is the archive of a container image.
 #
 #   debian.ova   boots that system, with Debian's kernel. It has the format in which VirtualBox exports appliances.

@@ -1,4 +1,4 @@
-package guest_test
+package bootstrap_test
 
 import (
 	"context"
@@ -11,7 +11,7 @@ import (
 	"github.com/zorilla-grid/zorilla/backends/testbed/ec2test"
 	"github.com/zorilla-grid/zorilla/backends/testbed/load"
 	"github.com/zorilla-grid/zorilla/backends/testbed/long"
-	"github.com/zorilla-grid/zorilla/launcher/provision/cloud/guest"
+	"github.com/zorilla-grid/zorilla/launcher/provision/cloud/bootstrap"
 )
 
 // likeUbuntu gives Debian two properties of Ubuntu 24.04: systemd starts sshd at the first connection, and
@@ -21,8 +21,8 @@ systemctl enable ssh.socket
 dpkg -i ` + ec2test.Repository + `/*.deb
 rm /etc/apt/sources.list`
 
-// TestRealGuest boots the user-data under the real systemd, cloud-init and sshd.
-func TestRealGuest(t *testing.T) {
+// TestRealInstance boots the user-data under the real systemd, cloud-init and sshd.
+func TestRealInstance(t *testing.T) {
 	long.Require(t)
 	for _, c := range []struct{ name, release, setup string }{
 		{"Debian 13", "trixie", "test ! -e /usr/sbin/nft"},
@@ -78,7 +78,7 @@ func bootReal(t *testing.T, release, setup string) realBench {
 	t.Parallel()
 	image := ec2test.Debian(t, release)
 	b := &bench{T: t, grid: testbed.Clusters(t)}
-	b.Boot = guest.Boot{
+	b.Boot = bootstrap.Boot{
 		Run:      "run",
 		Expires:  time.Now().Add(min(load.Stretch(90*time.Second), 3*time.Minute)),
 		Lifetime: time.Hour,
@@ -86,8 +86,8 @@ func bootReal(t *testing.T, release, setup string) realBench {
 		Spot:     true,
 		Allow:    []netip.Prefix{netip.MustParsePrefix("203.0.113.7/32")},
 	}
-	b.Host, _ = guest.NewKey()
-	b.User, _ = guest.NewKey()
+	b.Host, _ = bootstrap.NewKey()
+	b.User, _ = bootstrap.NewKey()
 	instance := image.Boot(t, b.grid, setup, b.UserData())
 	b.host = instance.Host
 	t.Cleanup(func() {
@@ -101,7 +101,7 @@ func bootReal(t *testing.T, release, setup string) realBench {
 
 // messages returns the boot script's last messages on the console, as the launcher would show them.
 func (b realBench) messages() []string {
-	if lines, ok := guest.ConsoleSummary(strings.Split(b.instance.Console(), "\n")); ok {
+	if lines, ok := bootstrap.ConsoleSummary(strings.Split(b.instance.Console(), "\n")); ok {
 		return lines
 	}
 	return nil

@@ -1,4 +1,4 @@
-package guest_test
+package bootstrap_test
 
 import (
 	"net/netip"
@@ -11,7 +11,7 @@ import (
 	"github.com/zorilla-grid/zorilla/backends/testbed/ec2test"
 	"github.com/zorilla-grid/zorilla/backends/testbed/load"
 	"github.com/zorilla-grid/zorilla/gat"
-	"github.com/zorilla-grid/zorilla/launcher/provision/cloud/guest"
+	"github.com/zorilla-grid/zorilla/launcher/provision/cloud/bootstrap"
 	"github.com/zorilla-grid/zorilla/launcher/provision/host"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
@@ -19,21 +19,21 @@ import (
 // A bench is a test host on which the boothook runs.
 type bench struct {
 	*testing.T
-	guest.Boot
+	bootstrap.Boot
 	grid *testbed.Grid
 	host *testbed.Host
 }
 
 func newBench(t *testing.T) *bench {
 	t.Parallel()
-	b := &bench{T: t, grid: testbed.Clusters(t), Boot: guest.Boot{Run: "run", Expires: time.Now().Add(time.Hour), Lifetime: time.Hour, Traffic: 4e6,
+	b := &bench{T: t, grid: testbed.Clusters(t), Boot: bootstrap.Boot{Run: "run", Expires: time.Now().Add(time.Hour), Lifetime: time.Hour, Traffic: 4e6,
 		Allow: []netip.Prefix{netip.MustParsePrefix("203.0.113.7/32")}, Inner: []netip.Prefix{netip.MustParsePrefix("192.168.0.0/16")}}}
 	h, remove, err := b.grid.Add(t.Context(), 0)
 	b.must(err)
 	t.Cleanup(remove)
 	b.host = h
-	b.Host, _ = guest.NewKey()
-	b.User, _ = guest.NewKey()
+	b.Host, _ = bootstrap.NewKey()
+	b.User, _ = bootstrap.NewKey()
 	return b
 }
 
@@ -65,14 +65,14 @@ func (b *bench) await(what string, ok func() bool) {
 	}
 }
 
-func (b *bench) login() *guest.Login {
-	l, err := guest.NewLogin(gat.SiteConfig{Name: "guest", Home: b.TempDir(), Dial: b.grid.Dial, Backends: []gat.Backend{ssh.Backend{}}}, netip.MustParseAddr(b.host.Addr), b.Boot)
+func (b *bench) login() *bootstrap.Login {
+	l, err := bootstrap.NewLogin(gat.SiteConfig{Name: "cloud", Home: b.TempDir(), Dial: b.grid.Dial, Backends: []gat.Backend{ssh.Backend{}}}, netip.MustParseAddr(b.host.Addr), b.Boot)
 	b.must(err)
 	b.Cleanup(func() { l.Gat.Close() })
 	return l
 }
 
-func (b *bench) enter() (*guest.Login, func(script string) error) {
+func (b *bench) enter() (*bootstrap.Login, func(script string) error) {
 	l := b.login()
 	b.await("the first login", func() bool { return l.Enter(b.Context()) == nil })
 	return l, func(script string) error {
@@ -153,7 +153,7 @@ func TestTrafficQuota(t *testing.T) {
 	}
 	b.must(flood("203.0.113.7", "2700")) // results can still reach the launcher
 	b.await("the stop file", func() bool {
-		text, _ := b.host.ReadFile(guest.StopFile)
+		text, _ := b.host.ReadFile(bootstrap.StopFile)
 		return strings.Contains(string(text), string(wire.ReasonTrafficUsed))
 	})
 	out, inner, err := l.Seal(t.Context())
