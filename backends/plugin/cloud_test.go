@@ -12,10 +12,10 @@ import (
 func TestHostileListing(t *testing.T) {
 	const now = `"now": "2030-01-01T00:00:00Z", `
 	for listing, want := range map[string]string{
-		`"things": []`:                     plugin.Prefix + "test",
-		now + `"things": [{"id": "../x"}]`: `"../x"`,
-		now + `"things": [{"id": "i-1", "public": "-oProxyCommand=x"}]`: "ParseAddr",
-		now + `"things": [{"id": "i-1", "owner": "a\u001bb"}]`:          "a?b",
+		`"resources": []`:                     plugin.Prefix + "test",
+		now + `"resources": [{"id": "../x"}]`: `"../x"`,
+		now + `"resources": [{"id": "i-1", "public": "-oProxyCommand=x"}]`: "ParseAddr",
+		now + `"resources": [{"id": "i-1", "owner": "a\u001bb"}]`:          "a?b",
 	} {
 		path := script(t, `echo '{"version": 1, "can": ["hosts"]}'; read -r q; echo '{"id": 1}'; read -r q; printf '%s\n' '{"id": 2, "result": {`+listing+`}}'; exec cat`)
 		login, err := plugin.Backend{Scheme: "test", Path: path}.Open(t.Context(), target)

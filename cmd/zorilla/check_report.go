@@ -143,7 +143,7 @@ func printDetails(out io.Writer, s check.SiteCheck) {
 	if s.URL != "" {
 		detail("login", fmt.Sprintf("%s in %.1f s", s.URL, s.Login))
 	}
-	detail("authentication", s.By)
+	detail("authentication", s.AuthMethod)
 	if s.Scratch != "" {
 		detail("scratch", strings.TrimSuffix(fmt.Sprintf("%s, %s free, %s", path.Dir(s.Scratch), size(s.Free), s.Kind), ", "))
 	}
@@ -165,7 +165,7 @@ func printProbe(out io.Writer, p *check.ProbeCheck, verbose bool) {
 		p.Host, terminal.Seconds(p.Waited), p.Slots, format.Plural(p.Slots, "slot"), p.Cores, format.Plural(p.Cores, "core")))
 	printWrapped(out, "  ", fmt.Sprintf("that host has Python %s, Java %s, and %s of scratch in %s",
 		cmp.Or(p.Python, "-"), javaVersion(p.Java), size(p.Free), p.Scratch))
-	for _, text := range p.Proved {
+	for _, text := range p.Verified {
 		printWrapped(out, "  ", text)
 	}
 	if !verbose {
@@ -194,7 +194,7 @@ func printQueues(out io.Writer, queues []check.QueueLimit) {
 			name += " (default)"
 		}
 		if !q.Usable {
-			why += format.Because(q.Why)
+			why += format.Because(q.Reason)
 		}
 		free := fmt.Sprint(q.Free)
 		if q.Slots == 0 {

@@ -22,7 +22,7 @@ type gcJSON struct {
 type gcRun struct {
 	Run       string            `json:"run"`
 	Removed   []gcResource      `json:"removed"`
-	Left      []record.Leftover `json:"left"`                // resources that could not be removed
+	Leftovers []record.Leftover `json:"leftovers"`           // resources that could not be removed
 	Results   []cleanup.Results `json:"results"`             // results that existed only at a site
 	Unchecked []string          `json:"unchecked,omitempty"` // sites whose compute nodes could not be inspected
 	Error     string            `json:"error,omitempty"`     // why the run could not be examined; the lists are then empty
@@ -102,7 +102,7 @@ func (r gcResult) json() gcJSON {
 }
 
 func gcRunOf(r cleanup.RunReport) gcRun {
-	run := gcRun{Run: r.Run, Removed: []gcResource{}, Left: notNull(r.Left), Results: notNull(r.Results), Unchecked: r.Unchecked}
+	run := gcRun{Run: r.Run, Removed: []gcResource{}, Leftovers: notNull(r.Left), Results: notNull(r.Results), Unchecked: r.Unchecked}
 	for _, m := range r.Removed {
 		run.Removed = append(run.Removed, gcResource{Site: m.Site, Host: m.Host, Kind: m.Kind, Name: m.Name()})
 	}

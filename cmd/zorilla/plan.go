@@ -104,8 +104,8 @@ func printPlan(out io.Writer, p *provision.Plan, scripts bool) {
 		fmt.Fprintf(out, " (at least %d)", p.Min)
 	}
 	fmt.Fprintf(out, "; %s of input files for each host\n", bytesize.Format(p.Inputs))
-	if p.Takes != "" {
-		fmt.Fprintf(out, "%s\n", p.Takes)
+	if p.InputsSummary != "" {
+		fmt.Fprintf(out, "%s\n", p.InputsSummary)
 	}
 	if p.InPlace {
 		fmt.Fprintln(out, "when the run ends, its files are put where a local run would have written them")
@@ -184,7 +184,7 @@ func printScripts(out io.Writer, scripts []provision.ScriptPlan, withText bool) 
 	}
 	fmt.Fprint(out, "\nscripts that /bin/sh runs on the hosts\n")
 	for _, s := range scripts {
-		fmt.Fprintf(out, "  %s: %s (%d bytes, sha256 %s; %s)\n", s.Name, s.What, s.Bytes, s.Digest, strings.Join(s.Sites, ", "))
+		fmt.Fprintf(out, "  %s: %s (%d bytes, sha256 %s; %s)\n", s.Name, s.Purpose, s.Bytes, s.Digest, strings.Join(s.Sites, ", "))
 	}
 	if !withText {
 		fmt.Fprintln(out, "  hint: add --scripts to print them")

@@ -85,7 +85,7 @@ func poolPrinter(c *cli.Context, stderr *os.File, ownSession bool) func(record.E
 		show := false
 		switch d := e.Data.(type) {
 		case record.RunStarted:
-			e.Data, show = record.Noted{Text: "pool: " + d.Inputs}, d.Inputs != "" && reported.First("takes")
+			e.Data, show = record.Noted{Text: "pool: " + d.Inputs}, d.Inputs != "" && reported.First("inputs")
 		case record.SiteChanged:
 			show = !ownSession
 		case record.Noted:

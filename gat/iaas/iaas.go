@@ -192,7 +192,7 @@ func (o Order) Validate() error {
 
 // An Answer is the result of an order.
 type Answer struct {
-	Created []Resource `json:"made,omitempty"` // created resources; may be set even after a refusal
+	Created []Resource `json:"created,omitempty"` // created resources; may be set even after a refusal
 	Refusal Refusal    `json:"refusal,omitzero"`
 }
 
@@ -257,7 +257,7 @@ type Filter struct {
 // A Listing is a snapshot of resources at a provider.
 type Listing struct {
 	Now       time.Time  `json:"now"`
-	Resources []Resource `json:"things"`
+	Resources []Resource `json:"resources"`
 
 	// Account is the account that owns the resources. It is empty if the provider does not report it.
 	Account string `json:"account,omitempty"`

@@ -62,8 +62,8 @@ const (
 type SiteCheck struct {
 	Site     string   `json:"site"`
 	Usable   bool     `json:"usable"`
-	Problems []string `json:"wrong,omitempty"` // reasons why the site is not usable
-	Notes    []string `json:"notes,omitempty"` // further information for the user, one sentence each
+	Problems []string `json:"problems,omitempty"` // reasons why the site is not usable
+	Notes    []string `json:"notes,omitempty"`    // further information for the user, one sentence each
 
 	// Warnings are those Notes that the user may have to act on. The other notes are details.
 	Warnings []string `json:"warnings,omitempty"`
@@ -74,16 +74,16 @@ type SiteCheck struct {
 	// Scheduler is the name of the site's scheduler as URLs have it, such as "slurm". It may be empty.
 	Scheduler string `json:"scheduler,omitempty"`
 
-	URL      string  `json:"url,omitempty"`      // the URL that worked
-	By       string  `json:"login_by,omitempty"` // authentication method, such as "key ~/.ssh/id_ed25519"; see [gat.Described]
-	Login    float64 `json:"login_s,omitempty"`  // login duration, excluding the wait for other logins
-	Host     string  `json:"host,omitempty"`     // the host's own name
-	Platform string  `json:"platform,omitempty"` // such as "linux/amd64"
-	Cores    int     `json:"cores,omitempty"`
-	Memory   int64   `json:"memory,omitempty"`  // bytes
-	Scratch  string  `json:"scratch,omitempty"` // directory that a run would use
-	Free     int64   `json:"free,omitempty"`    // free bytes in Scratch
-	Kind     string  `json:"kind,omitempty"`    // file system type of Scratch, such as "ext4", "tmpfs" or "nfs4"
+	URL        string  `json:"url,omitempty"`         // the URL that worked
+	AuthMethod string  `json:"auth_method,omitempty"` // authentication method, such as "key ~/.ssh/id_ed25519"; see [gat.Described]
+	Login      float64 `json:"login_s,omitempty"`     // login duration, excluding the wait for other logins
+	Host       string  `json:"host,omitempty"`        // the host's own name
+	Platform   string  `json:"platform,omitempty"`    // such as "linux/amd64"
+	Cores      int     `json:"cores,omitempty"`
+	Memory     int64   `json:"memory,omitempty"`  // bytes
+	Scratch    string  `json:"scratch,omitempty"` // directory that a run would use
+	Free       int64   `json:"free,omitempty"`    // free bytes in Scratch
+	Kind       string  `json:"kind,omitempty"`    // file system type of Scratch, such as "ext4", "tmpfs" or "nfs4"
 
 	Busy     float64  `json:"busy_cores,omitempty"` // number of cores in use
 	BusyGPUs []string `json:"busy_gpus,omitempty"`  // indexes of the GPUs in use
@@ -154,7 +154,7 @@ type QueueLimit struct {
 	Slots    int     `json:"slots,omitempty"`
 	State    string  `json:"state,omitempty"`
 	Usable   bool    `json:"usable"`
-	Why      string  `json:"why,omitempty"` // why the queue cannot be used, if Usable is false
+	Reason   string  `json:"reason,omitempty"` // why the queue cannot be used, if Usable is false
 }
 
 // Options configures [Sites].
@@ -342,7 +342,7 @@ func (c *SiteCheck) check(ctx context.Context, site *sites.Site, o Options) *sit
 		c.fail("%s", gat.TrimSite(site.Name, err.Error()))
 		return site
 	}
-	c.URL, c.By = g.Via(), g.How()
+	c.URL, c.AuthMethod = g.Via(), g.How()
 	c.Login = time.Duration(took.Load()).Seconds()
 	if site.MayHaveScheduler {
 		detected, err := site.DetectScheduler(ctx, g)

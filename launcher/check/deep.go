@@ -45,9 +45,9 @@ type ProbeCheck struct {
 	Sandbox  string      `json:"sandbox,omitempty"`  // the level of sandbox; see [SiteCheck.Sandbox]
 	Python   string      `json:"python,omitempty"`
 	Java     []JavaCheck `json:"java,omitempty"`
-	Link     string      `json:"link,omitempty"`   // type of the pilot's connection: direct, ssh, routed...; see [record.OverlayLink]
-	Hub      bool        `json:"hub,omitempty"`    // the pilot's connection that Link describes leads to a hub
-	Proved   []string    `json:"proved,omitempty"` // for a cloud, the properties of the provider that were verified
+	Link     string      `json:"link,omitempty"`     // type of the pilot's connection: direct, ssh, routed...; see [record.OverlayLink]
+	Hub      bool        `json:"hub,omitempty"`      // the pilot's connection that Link describes leads to a hub
+	Verified []string    `json:"verified,omitempty"` // for a cloud, the properties of the provider that were verified
 	Error    string      `json:"error,omitempty"`
 }
 
@@ -324,7 +324,7 @@ func (p *probe) conclude(r runner.Result, wait time.Duration) ProbeCheck {
 	}
 	var unproved error
 	if p.trial != nil && p.outputComplete() {
-		c.Proved, unproved = p.trial.Result()
+		c.Verified, unproved = p.trial.Result()
 		p.done = true // the run may have failed first, because its only instance has ended
 	}
 	switch {

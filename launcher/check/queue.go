@@ -47,7 +47,7 @@ func queueOf(info gat.QueueInfo) *QueueCheck {
 	q := &QueueCheck{Scheduler: info.Scheduler, Version: info.Version, AccountNeeded: info.AccountNeeded, Accounts: info.Accounts}
 	for _, s := range info.Queues {
 		q.Queues = append(q.Queues, QueueLimit{Name: s.Name, Default: s.Default, Walltime: s.MaxWalltime.Seconds(), Nodes: s.Nodes,
-			Free: s.FreeSlots, Slots: s.Slots, State: s.State, Usable: s.Usable, Why: s.Why})
+			Free: s.FreeSlots, Slots: s.Slots, State: s.State, Usable: s.Usable, Reason: s.Why})
 	}
 	return q
 }

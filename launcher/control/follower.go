@@ -107,7 +107,7 @@ func (c *conversation) answer(ctx context.Context, question message) {
 		reply.Answer, err = c.Ask(ctx, p.Site, p.Text, p.Secret)
 	case question.Packages != nil && c.PreparePackages != nil:
 		p := question.Packages
-		err = c.PreparePackages(ctx, p.Layer, p.Platform, p.Lacks)
+		err = c.PreparePackages(ctx, p.Layer, p.Platform, p.Missing)
 	default:
 		err = errors.New("this command cannot prompt the user")
 	}

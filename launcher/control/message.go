@@ -49,5 +49,5 @@ type prompt struct {
 type packageRequest struct {
 	Layer    wire.Digest `json:"layer"`
 	Platform string      `json:"platform"`
-	Lacks    []string    `json:"lacks,omitempty"`
+	Missing  []string    `json:"missing,omitempty"`
 }

@@ -77,7 +77,7 @@ func (s *Stream) Ask(ctx context.Context, site, question string, secret bool) (s
 // PreparePackages waits until the client has put a layer of the job's packages for a platform into the
 // cache. Only the client has the registry settings and logins of the user's environment.
 func (s *Stream) PreparePackages(ctx context.Context, layer wire.Digest, platform string, lacks []string) error {
-	_, err := s.ask(ctx, message{Packages: &packageRequest{Layer: layer, Platform: platform, Lacks: lacks}})
+	_, err := s.ask(ctx, message{Packages: &packageRequest{Layer: layer, Platform: platform, Missing: lacks}})
 	return err
 }
 

@@ -58,11 +58,11 @@ func ExpectedDifferences(list []inventory.Difference) string {
 func difference(d inventory.Difference) string {
 	switch d.Change {
 	case inventory.Missing:
-		return fmt.Sprintf("%s %s is missing", d.Name, d.Want)
+		return fmt.Sprintf("%s %s is missing", d.Name, d.Reference)
 	case inventory.Extra:
-		return fmt.Sprintf("%s %s is extra", d.Name, d.Got)
+		return fmt.Sprintf("%s %s is extra", d.Name, d.Installed)
 	}
-	return fmt.Sprintf("%s %s instead of %s", d.Name, d.Got, d.Want)
+	return fmt.Sprintf("%s %s instead of %s", d.Name, d.Installed, d.Reference)
 }
 
 // SomeOf returns the first few names of a list, and the number of the others.

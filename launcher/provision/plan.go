@@ -20,21 +20,21 @@ import (
 
 // A Plan describes what a run would do, as far as that is known without a login.
 type Plan struct {
-	App      string     `json:"app"`
-	Kind     string     `json:"kind"` // the type of the application, such as "jar"
-	Workers  int        `json:"workers"`
-	Min      int        `json:"min"`
-	Tasks    int        `json:"tasks,omitempty"`      // the number of tasks of a sweep
-	First    string     `json:"first_task,omitempty"` // the command of the first task
-	Inputs   int64      `json:"inputs"`               // size in bytes of the inputs that are sent to each host that runs workers
-	Copies   int64      `json:"copies"`               // size in bytes of each worker's own copy of the inputs, unless the file system shares blocks
-	Takes    string     `json:"takes,omitempty"`      // a phrase that describes the input files
-	InPlace  bool       `json:"in_place,omitempty"`   // output files go where a local run would put them
-	OnEnd    bool       `json:"on_end,omitempty"`     // the user has given an --on-end command, which runs on this machine when the run ends
-	Pilot    int64      `json:"pilot,omitempty"`      // the size of the pilot binary; 0 if it must be built first
-	Room     int        `json:"room"`                 // number of workers that fit on the sites whose capacity is known
-	AllKnown bool       `json:"all_known"`            // the capacity of all sites is known
-	Sites    []SitePlan `json:"sites"`
+	App           string     `json:"app"`
+	Kind          string     `json:"kind"` // the type of the application, such as "jar"
+	Workers       int        `json:"workers"`
+	Min           int        `json:"min"`
+	Tasks         int        `json:"tasks,omitempty"`          // the number of tasks of a sweep
+	First         string     `json:"first_task,omitempty"`     // the command of the first task
+	Inputs        int64      `json:"inputs"`                   // size in bytes of the inputs that are sent to each host that runs workers
+	Copies        int64      `json:"copies"`                   // size in bytes of each worker's own copy of the inputs, unless the file system shares blocks
+	InputsSummary string     `json:"inputs_summary,omitempty"` // a phrase that describes the input files
+	InPlace       bool       `json:"in_place,omitempty"`       // output files go where a local run would put them
+	OnEnd         bool       `json:"on_end,omitempty"`         // the user has given an --on-end command, which runs on this machine when the run ends
+	Pilot         int64      `json:"pilot,omitempty"`          // the size of the pilot binary; 0 if it must be built first
+	MaxWorkers    int        `json:"max_workers"`              // number of workers that fit on the sites whose capacity is known
+	AllKnown      bool       `json:"all_known"`                // the capacity of all sites is known
+	Sites         []SitePlan `json:"sites"`
 
 	Notes      []string              `json:"notes,omitempty"`      // the notes that a run would print at its start
 	Directives []jobscript.Directive `json:"directives,omitempty"` // the directives of a job script

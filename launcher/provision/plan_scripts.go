@@ -11,10 +11,10 @@ import (
 
 // ScriptPlan describes one of the launcher's own shell scripts. Only its arguments differ between runs.
 type ScriptPlan struct {
-	Name  string   `json:"name"`
-	What  string   `json:"what"`  // the script's purpose, as a phrase
-	Sites []string `json:"sites"` // names of the sites where the script runs
-	Bytes int      `json:"bytes"`
+	Name    string   `json:"name"`
+	Purpose string   `json:"purpose"` // the script's purpose, as a phrase
+	Sites   []string `json:"sites"`   // names of the sites where the script runs
+	Bytes   int      `json:"bytes"`
 
 	// Digest is the first 12 hexadecimal digits of the script's SHA-256, as the run's receipt shows them.
 	Digest string `json:"sha256"`
@@ -61,12 +61,12 @@ func planScripts(sitesOf map[scriptName][]string, paths []string) []ScriptPlan {
 			continue
 		}
 		plans = append(plans, ScriptPlan{
-			Name:   string(script.name),
-			What:   script.what,
-			Sites:  sitesOf[script.name],
-			Bytes:  len(script.text),
-			Digest: fmt.Sprintf("%.6x", sha256.Sum256([]byte(script.text))),
-			Text:   strings.TrimSuffix(script.text, "\n") + "\n",
+			Name:    string(script.name),
+			Purpose: script.what,
+			Sites:   sitesOf[script.name],
+			Bytes:   len(script.text),
+			Digest:  fmt.Sprintf("%.6x", sha256.Sum256([]byte(script.text))),
+			Text:    strings.TrimSuffix(script.text, "\n") + "\n",
 		})
 	}
 	return plans

@@ -10,10 +10,10 @@ import (
 
 // Checkpoint reports the checkpoint that a worker or task would resume from, and where it is stored.
 type Checkpoint struct {
-	Of         string    `json:"of"`             // the worker or task, such as "worker-0" or "task-17"
+	Owner      string    `json:"owner"`          // the worker or task, such as "worker-0" or "task-17"
 	Step       *int64    `json:"step,omitempty"` // step number that the program reported, if any
 	Time       time.Time `json:"saved,omitzero"` // when the checkpoint was saved; omitted if no checkpoint is safely stored
-	AtLauncher bool      `json:"home"`           // true if this machine has a copy on disk
+	AtLauncher bool      `json:"at_launcher"`    // true if this machine has a copy on disk
 	Site       string    `json:"site,omitempty"` // another site that has a copy, if any
 	Path       string    `json:"path,omitempty"` // path of the checkpoint in the output directory, if the run ended without a result
 	Done       bool      `json:"done,omitempty"` // true if the worker or task has a result, so that its checkpoint was deleted
@@ -32,13 +32,13 @@ func (c Checkpoint) String() string {
 		places = append(places, "at "+c.Site)
 	}
 	if places == nil {
-		return c.Of + ": no checkpoint is stored yet"
+		return c.Owner + ": no checkpoint is stored yet"
 	}
 	what := "the checkpoint"
 	if c.Step != nil {
 		what = fmt.Sprintf("step %d", *c.Step)
 	}
-	return fmt.Sprintf("%s: %s, saved at %s, is stored %s", c.Of, what, c.Time.Local().Format(time.TimeOnly), strings.Join(places, " and "))
+	return fmt.Sprintf("%s: %s, saved at %s, is stored %s", c.Owner, what, c.Time.Local().Format(time.TimeOnly), strings.Join(places, " and "))
 }
 
 // maxInStatus is the maximum number of checkpoints that a [Status] lists.
@@ -55,6 +55,6 @@ func (m checkpoints) list(done bool) (list []Checkpoint) {
 			list = append(list, c)
 		}
 	}
-	slices.SortFunc(list, func(a, b Checkpoint) int { return cmp.Or(len(a.Of)-len(b.Of), cmp.Compare(a.Of, b.Of)) })
+	slices.SortFunc(list, func(a, b Checkpoint) int { return cmp.Or(len(a.Owner)-len(b.Owner), cmp.Compare(a.Owner, b.Owner)) })
 	return list
 }

@@ -24,18 +24,18 @@ type EventData interface {
 // RunStarted reports that a run has started, and is its first event. It is repeated when another launcher
 // takes the run over.
 type RunStarted struct {
-	App     string   `json:"app"`                // name of the job or its program; "session NAME" for a session
-	Workers int      `json:"workers"`            // number of workers requested
-	Min     int      `json:"min"`                // smallest number of workers with which the job can start
-	Cores   int      `json:"cores,omitempty"`    // cores of each worker; omitted if each worker gets one slot
-	Memory  int64    `json:"memory,omitempty"`   // memory requested for each worker or task in bytes; omitted if none was requested, or a range
-	Once    bool     `json:"once,omitempty"`     // true if only worker 0 runs the command, which starts processes in the other workers
-	MaxCost float64  `json:"max_usd,omitempty"`  // cap on the cost of all clouds together in US dollars
-	InPlace bool     `json:"in_place,omitempty"` // true if the result files are moved to the command's directory at the end, as with --out .
-	Out     string   `json:"out"`                // path of the output directory
-	Sites   []string `json:"sites"`              // names of the sites that the run may use
-	Inputs  string   `json:"takes,omitempty"`    // short description of the files that are sent to the workers
-	Resumed bool     `json:"resumed,omitempty"`  // true if this launcher takes the run over from one that was killed
+	App     string   `json:"app"`                      // name of the job or its program; "session NAME" for a session
+	Workers int      `json:"workers"`                  // number of workers requested
+	Min     int      `json:"min"`                      // smallest number of workers with which the job can start
+	Cores   int      `json:"cores,omitempty"`          // cores of each worker; omitted if each worker gets one slot
+	Memory  int64    `json:"memory,omitempty"`         // memory requested for each worker or task in bytes; omitted if none was requested, or a range
+	Once    bool     `json:"once,omitempty"`           // true if only worker 0 runs the command, which starts processes in the other workers
+	MaxCost float64  `json:"max_usd,omitempty"`        // cap on the cost of all clouds together in US dollars
+	InPlace bool     `json:"in_place,omitempty"`       // true if the result files are moved to the command's directory at the end, as with --out .
+	Out     string   `json:"out"`                      // path of the output directory
+	Sites   []string `json:"sites"`                    // names of the sites that the run may use
+	Inputs  string   `json:"inputs_summary,omitempty"` // short description of the files that are sent to the workers
+	Resumed bool     `json:"resumed,omitempty"`        // true if this launcher takes the run over from one that was killed
 
 	Sweep *SweepStarted `json:"sweep,omitempty"` // set only if the job is a sweep
 }
@@ -105,20 +105,20 @@ func (PilotChanged) EventType() string { return "pilot" }
 
 // WorkerChanged reports the state of one attempt of a worker.
 type WorkerChanged struct {
-	Rank        int          `json:"rank"`              // number of the worker, from 0
-	Attempt     int          `json:"attempt"`           // number of the attempt, from 1; it increases each time the worker restarts
-	Site        string       `json:"site,omitempty"`    // name of the site
-	Node        string       `json:"node,omitempty"`    // ID of the pilot that runs the attempt
-	Host        string       `json:"host,omitempty"`    // name of the pilot's host
-	State       WorkerState  `json:"state"`             // current state of the attempt
-	Exit        *int         `json:"exit,omitempty"`    // exit status of the program, once it is known
-	Signal      string       `json:"signal,omitempty"`  // the signal that ended the program, such as "SIGKILL"
-	Reason      string       `json:"reason,omitempty"`  // why the attempt ended, as a message for people
-	Resumes     bool         `json:"goes_on,omitempty"` // true in the state "granted" if the attempt resumes from the files that the previous attempt saved
-	Undelivered *Undelivered `json:"away,omitempty"`    // set if some of the worker's output files were not delivered to this machine
-	Memory      int64        `json:"memory,omitempty"`  // peak memory use of all the worker's processes in bytes; omitted if unknown
-	CPU         float64      `json:"cpu_s,omitempty"`   // user and system time of the worker's processes in seconds, once the program has ended
-	Seconds     float64      `json:"seconds,omitempty"` // running time of the program in seconds as its host measured it, once it has ended
+	Rank        int          `json:"rank"`                  // number of the worker, from 0
+	Attempt     int          `json:"attempt"`               // number of the attempt, from 1; it increases each time the worker restarts
+	Site        string       `json:"site,omitempty"`        // name of the site
+	Node        string       `json:"node,omitempty"`        // ID of the pilot that runs the attempt
+	Host        string       `json:"host,omitempty"`        // name of the pilot's host
+	State       WorkerState  `json:"state"`                 // current state of the attempt
+	Exit        *int         `json:"exit,omitempty"`        // exit status of the program, once it is known
+	Signal      string       `json:"signal,omitempty"`      // the signal that ended the program, such as "SIGKILL"
+	Reason      string       `json:"reason,omitempty"`      // why the attempt ended, as a message for people
+	Resumes     bool         `json:"resumes,omitempty"`     // true in the state "granted" if the attempt resumes from the files that the previous attempt saved
+	Undelivered *Undelivered `json:"undelivered,omitempty"` // set if some of the worker's output files were not delivered to this machine
+	Memory      int64        `json:"memory,omitempty"`      // peak memory use of all the worker's processes in bytes; omitted if unknown
+	CPU         float64      `json:"cpu_s,omitempty"`       // user and system time of the worker's processes in seconds, once the program has ended
+	Seconds     float64      `json:"seconds,omitempty"`     // running time of the program in seconds as its host measured it, once it has ended
 
 	// Code identifies the reason, with values such as "over-time", "over-memory", "walltime", "pilot-silent",
 	// "gang-restart" or "job-ended"
@@ -167,7 +167,7 @@ type WarningCode string
 
 // The codes of warnings.
 const (
-	WarnPilotExcluded   WarningCode = "pilot-shunned"    // a job assigns no more workers to a pilot
+	WarnPilotExcluded   WarningCode = "pilot-excluded"   // a job assigns no more workers to a pilot
 	WarnPilotRestarted  WarningCode = "pilot-restarted"  // a pilot on a host has ended, and the launcher starts another
 	WarnHostReinstalled WarningCode = "host-reinstalled" // the session's files have disappeared from a host, and are uploaded again
 	WarnHubUnreachable  WarningCode = "hub-unreachable"  // compute nodes cannot reach the hub, so pilots connect through the scheduler

@@ -133,8 +133,8 @@ func DecodeEvent(line []byte) (Event, error) {
 		e.Data, err = decodeAs[TasksEnded](line)
 	case "changed":
 		e.Data, err = decodeAs[FilesChanged](line)
-	case "tasks_again":
-		e.Data, err = decodeAs[TasksAgain](line)
+	case "tasks_requeued":
+		e.Data, err = decodeAs[TasksRequeued](line)
 	case "verified":
 		e.Data, err = decodeAs[TaskVerified](line)
 	case "files":

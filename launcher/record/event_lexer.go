@@ -49,7 +49,7 @@ func lexTasksEnded(l *jlexer.Lexer) (d TasksEnded, ok bool) {
 			d.Site = l.String()
 		case "host":
 			d.Host = l.String()
-		case "away":
+		case "undelivered":
 			d.Undelivered = l.Int()
 		case "tasks":
 			if d.Tasks != nil {

@@ -11,7 +11,7 @@ import (
 // PackagesFound reports the packages that are sent with a job.
 type PackagesFound struct {
 	From  string `json:"from"`            // the source that lists the packages, such as "uv.lock"
-	Step  string `json:"doing,omitempty"` // description of the slow step in progress, if any
+	Step  string `json:"step,omitempty"`  // description of the slow step in progress, if any
 	Bytes int64  `json:"bytes,omitempty"` // size of the packages for one host in bytes, once they are on this machine
 	Site  string `json:"site,omitempty"`  // name of the site, if the step is the installation there
 	Note  string `json:"note,omitempty"`  // description of the Java runtime or the shared libraries that are sent because the site lacks them
@@ -39,9 +39,9 @@ func PackagesOf(source string) string { return "packages from " + source }
 // PackagesInstalled reports the packages that workers at a site have. It occurs once for each site and distinct
 // list.
 type PackagesInstalled struct {
-	Site  string  `json:"site"`             // name of the site
-	Count int     `json:"count"`            // number of packages in the list
-	Took  float64 `json:"took_s,omitempty"` // seconds that the site's first host took to download and install them; omitted if it had them already
+	Site    string  `json:"site"`              // name of the site
+	Count   int     `json:"count"`             // number of packages in the list
+	Seconds float64 `json:"seconds,omitempty"` // seconds that the site's first host took to download and install them; omitted if it had them already
 
 	PackageList
 }
@@ -61,7 +61,7 @@ type PackageList struct {
 	Packages inventory.List `json:"packages,omitempty"`
 	// the reference for the differences: "this machine" or, if the packages are not installed here, "site NAME"
 	ComparedWith string `json:"compared_with,omitempty"`
-	// the packages that differ; "change" is "version", "build", "missing" or "extra", "want" and "got" are the
+	// the packages that differ; "change" is "version", "build", "missing" or "extra", "reference" and "installed" are the
 	// versions, and "expected" names the cause of a harmless difference
 	Differences []inventory.Difference `json:"differences,omitempty"`
 }

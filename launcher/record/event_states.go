@@ -23,9 +23,9 @@ const (
 
 // The states of a guest that is no longer up.
 const (
-	SiteAway    SiteState = "away"    // the guest has lost its connection, and may return
-	SiteLeft    SiteState = "left"    // the guest has left the session
-	SiteRevoked SiteState = "revoked" // the user has removed the guest
+	SiteDisconnected SiteState = "disconnected" // the guest has lost its connection, and may return
+	SiteLeft         SiteState = "left"         // the guest has left the session
+	SiteRevoked      SiteState = "revoked"      // the user has removed the guest
 )
 
 // PilotState is the state of a pilot or a hub. Its values appear in events.

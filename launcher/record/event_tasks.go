@@ -8,10 +8,10 @@ import (
 
 // SweepStarted is the part of [RunStarted] that describes a sweep.
 type SweepStarted struct {
-	Tasks      int    `json:"tasks"`           // number of tasks in the whole sweep
-	First      string `json:"first"`           // command of the first task that runs, for display
-	Done       int    `json:"done,omitempty"`  // number of tasks completed by the earlier run that this run continues
-	EarlierRun string `json:"again,omitempty"` // name of the earlier run that this run continues, if any
+	Tasks      int    `json:"tasks"`                 // number of tasks in the whole sweep
+	First      string `json:"first"`                 // command of the first task that runs, for display
+	Done       int    `json:"done,omitempty"`        // number of tasks completed by the earlier run that this run continues
+	EarlierRun string `json:"earlier_run,omitempty"` // name of the earlier run that this run continues, if any
 
 	Resumed bool `json:"resumed,omitempty"` // true if the same run continues under a new launcher
 }
@@ -19,10 +19,10 @@ type SweepStarted struct {
 // TasksEnded reports tasks of a sweep whose results have been delivered to the launcher. It covers the
 // tasks that arrived together from one host.
 type TasksEnded struct {
-	Site        string      `json:"site"`           // the site at which the tasks ran
-	Host        string      `json:"host"`           // the host on which the tasks ran
-	Tasks       []TaskEnded `json:"tasks"`          // one entry for each task
-	Undelivered int         `json:"away,omitempty"` // number of further tasks whose results were not delivered and remain on a host
+	Site        string      `json:"site"`                  // the site at which the tasks ran
+	Host        string      `json:"host"`                  // the host on which the tasks ran
+	Tasks       []TaskEnded `json:"tasks"`                 // one entry for each task
+	Undelivered int         `json:"undelivered,omitempty"` // number of further tasks whose results were not delivered and remain on a host
 }
 
 // EventType implements [EventData].
@@ -44,9 +44,9 @@ type TaskEnded struct {
 	Code wire.ReasonCode `json:"code,omitempty"` // why the pilot ended the task, such as "over-time" or "over-memory"
 }
 
-// TasksAgain reports tasks that had ended and will run again, for example because they are retried or
+// TasksRequeued reports tasks that had ended and will run again, for example because they are retried or
 // because all tasks fail on their host.
-type TasksAgain struct {
+type TasksRequeued struct {
 	Site    string `json:"site,omitempty"`    // the site at which the tasks had run
 	Host    string `json:"host,omitempty"`    // the host on which the tasks had run
 	Tasks   int    `json:"tasks"`             // number of tasks that will run again
@@ -57,13 +57,13 @@ type TasksAgain struct {
 
 	Verify bool `json:"verify,omitempty"` // true if the task has run again for --verify; the next "tasks" event with it has the new result
 
-	MoreMemory int64 `json:"more_memory,omitempty"` // if the tasks ran out of memory, the bytes that each gets next
+	NextMemory int64 `json:"next_memory,omitempty"` // if the tasks ran out of memory, the bytes that each gets next
 
 	Attempts []TaskEnded `json:"attempts,omitempty"` // the failed attempts that no "tasks" event has reported, because they are retried
 }
 
 // EventType implements [EventData].
-func (TasksAgain) EventType() string { return "tasks_again" }
+func (TasksRequeued) EventType() string { return "tasks_requeued" }
 
 // FilesChanged reports which files of a sweep's tasks differ from those of the earlier run that this run
 // continues.
@@ -81,10 +81,10 @@ type TasksStatus struct {
 	Tasks       int `json:"tasks"`
 	Done        int `json:"done"`
 	Failed      int `json:"failed"`
-	Undelivered int `json:"away,omitempty"` // number of tasks whose results were not delivered and remain on a host
+	Undelivered int `json:"undelivered,omitempty"` // number of tasks whose results were not delivered and remain on a host
 
-	// Left is the estimated remaining time in seconds, at the rate so far. 0 means unknown.
-	Left float64 `json:"left_s,omitempty"`
+	// Remaining is the estimated remaining time in seconds, at the rate so far. 0 means unknown.
+	Remaining float64 `json:"remaining_s,omitempty"`
 }
 
 // tasksTally counts the tasks of a sweep.
@@ -110,7 +110,7 @@ func (t *tasksTally) add(at time.Time, d TasksEnded) {
 	t.last = at
 }
 
-func (t *tasksTally) again(d TasksAgain) {
+func (t *tasksTally) requeue(d TasksRequeued) {
 	t.done, t.failed, t.ended = t.done-d.Done, t.failed-d.Failed, t.ended-d.Done-d.Failed
 }
 
@@ -118,7 +118,7 @@ func (t *tasksTally) again(d TasksAgain) {
 func (t *tasksTally) status() *TasksStatus {
 	s := &TasksStatus{Tasks: t.Tasks, Done: t.Done + t.done, Failed: t.failed, Undelivered: t.undelivered}
 	if left := s.Tasks - s.Done - s.Failed; left > 0 && t.ended > 0 && !t.first.IsZero() {
-		s.Left = t.last.Sub(t.first).Seconds() / float64(t.ended) * float64(left)
+		s.Remaining = t.last.Sub(t.first).Seconds() / float64(t.ended) * float64(left)
 	}
 	return s
 }

@@ -12,11 +12,11 @@ type TaskVerified struct {
 	Guest string `json:"guest"` // the guest that ran the task first
 	Site  string `json:"site"`  // the site that ran it again, and whose result counts
 
-	Differs   bool   `json:"differs,omitempty"` // true if the exit status, the stdout or a result file differs
-	GuestExit int    `json:"guest_exit"`        // exit status at the guest
-	Exit      int    `json:"exit"`              // exit status at the user's site
-	File      string `json:"file,omitempty"`    // the first file that differs, relative to the task's directory
-	Kept      string `json:"kept,omitempty"`    // directory with the guest's different result, relative to the output directory
+	Differs   bool   `json:"differs,omitempty"`   // true if the exit status, the stdout or a result file differs
+	GuestExit int    `json:"guest_exit"`          // exit status at the guest
+	Exit      int    `json:"exit"`                // exit status at the user's site
+	File      string `json:"file,omitempty"`      // the first file that differs, relative to the task's directory
+	GuestDir  string `json:"guest_dir,omitempty"` // directory with the guest's different result, relative to the output directory
 }
 
 // EventType implements [EventData].

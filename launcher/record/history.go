@@ -15,7 +15,7 @@ type History struct {
 	Header     Header
 	Resources  []Resource
 	Operations []OperationCount
-	Unread     []string // a description of each part of the run's files that could not be read
+	ReadErrors []string // a description of each part of the run's files that could not be read
 }
 
 // History reads the record of a run and calls take with each of its events. The error matches [ErrNoRun]
@@ -32,7 +32,7 @@ func (s *State) History(name string, take func(Event)) (History, error) {
 	held, err := filelock.Held(filepath.Join(path, lockName))
 	h := readHistory(name, path, held, take)
 	if err != nil {
-		h.Unread = append(h.Unread, err.Error())
+		h.ReadErrors = append(h.ReadErrors, err.Error())
 	}
 	return h, nil
 }
@@ -45,10 +45,10 @@ func readHistory(name, dir string, running bool, take func(Event)) History {
 	h := History{Run: name, Running: running}
 	unread := func(what string, got readStats, err error) {
 		if got.damaged > 0 {
-			h.Unread = append(h.Unread, fmt.Sprintf("%d damaged %s of %s", got.damaged, format.Plural(got.damaged, "line"), what))
+			h.ReadErrors = append(h.ReadErrors, fmt.Sprintf("%d damaged %s of %s", got.damaged, format.Plural(got.damaged, "line"), what))
 		}
 		if err != nil {
-			h.Unread = append(h.Unread, err.Error())
+			h.ReadErrors = append(h.ReadErrors, err.Error())
 		}
 	}
 	ledger, got, err := salvageLedger(filepath.Join(dir, ledgerName))

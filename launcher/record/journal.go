@@ -90,7 +90,7 @@ func (j *Journal) Write(e Event) error {
 		j.transfers[t.Site] = e.Time
 	}
 	switch e.Data.(type) {
-	case RunStarted, RunEnded, TasksEnded, TasksAgain, TaskVerified:
+	case RunStarted, RunEnded, TasksEnded, TasksRequeued, TaskVerified:
 	default:
 		if j.optional > maxOptional {
 			return nil

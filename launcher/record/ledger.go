@@ -82,7 +82,7 @@ type Resource struct {
 	How       string
 }
 
-// RemovedByGC is the value of [Resource].How for a resource that zorilla gc has removed. Other values are free
+// RemovedByGC is the value of [Resource].Evidence for a resource that zorilla gc has removed. Other values are free
 // text.
 const RemovedByGC = "gc"
 
@@ -101,11 +101,11 @@ type Header struct {
 	Name    string `json:"name,omitempty"`    // name of a long-lived session
 	Session string `json:"session,omitempty"` // for a job that runs in a long-lived session: the name of the session's run, whose ledger lists the resources
 
-	// On is the machine that the launcher runs on. If a ledger has none, it is taken to be this machine.
+	// MachineID is the machine that the launcher runs on. If a ledger has none, it is taken to be this machine.
 	// Lease is how many seconds the remote resources survive without the launcher, as the maximum over all
 	// sites.
-	On    *MachineID `json:"on,omitempty"`
-	Lease float64    `json:"lease_s,omitempty"`
+	MachineID *MachineID `json:"machine_id,omitempty"`
+	Lease     float64    `json:"lease_s,omitempty"`
 }
 
 // Owner returns the run whose ledger lists this run's resources: its session, or the run itself.
@@ -120,25 +120,25 @@ func (b Header) Owner() string {
 type ledgerOp string
 
 const (
-	opBegun     ledgerOp = "begun"     // the run started
-	opMade      ledgerOp = "made"      // a resource is about to be created
+	opStarted   ledgerOp = "started"   // the run started
+	opPlanned   ledgerOp = "planned"   // a resource is about to be created
 	opConfirmed ledgerOp = "confirmed" // the resource was created
 	opRemoved   ledgerOp = "removed"   // the resource is known to be gone
 )
 
 // entry is one line of a ledger.
 type entry struct {
-	V       int       `json:"v"`
-	Op      ledgerOp  `json:"op"`
-	Seq     int       `json:"seq,omitempty"`
-	Time    time.Time `json:"time,omitzero"`
-	Site    string    `json:"site,omitempty"`
-	Host    string    `json:"host,omitempty"`
-	Kind    Kind      `json:"kind,omitempty"`
-	Local   bool      `json:"local,omitempty"`
-	Details *Details  `json:"what,omitempty"`
-	How     string    `json:"how,omitempty"`
-	Header  *Header   `json:"begun,omitempty"`
+	V        int       `json:"v"`
+	Op       ledgerOp  `json:"op"`
+	Seq      int       `json:"seq,omitempty"`
+	Time     time.Time `json:"time,omitzero"`
+	Site     string    `json:"site,omitempty"`
+	Host     string    `json:"host,omitempty"`
+	Kind     Kind      `json:"kind,omitempty"`
+	Local    bool      `json:"local,omitempty"`
+	Details  *Details  `json:"details,omitempty"`
+	Evidence string    `json:"evidence,omitempty"`
+	Header   *Header   `json:"header,omitempty"`
 }
 
 // maxLedgerEntry is the longest line of a ledger, in bytes.
@@ -213,7 +213,7 @@ func (l *Ledger) take(line []byte) error {
 		l.unread++
 		return err
 	}
-	if gap := e.Seq - len(l.resources) - 1; e.Op == opMade && gap <= l.unread {
+	if gap := e.Seq - len(l.resources) - 1; e.Op == opPlanned && gap <= l.unread {
 		for range gap {
 			l.resources = append(l.resources, Resource{Seq: len(l.resources) + 1})
 			l.unread--
@@ -225,11 +225,11 @@ func (l *Ledger) take(line []byte) error {
 
 func (l *Ledger) apply(e entry) {
 	switch e.Op {
-	case opBegun:
+	case opStarted:
 		if e.Header != nil {
 			l.header = *e.Header
 		}
-	case opMade:
+	case opPlanned:
 		if e.Seq != len(l.resources)+1 || e.Details == nil {
 			return
 		}
@@ -249,7 +249,7 @@ func (l *Ledger) apply(e entry) {
 		}
 		m.Confirmed = m.Confirmed || e.Op == opConfirmed
 		if e.Op == opRemoved && !m.Removed {
-			m.Removed, m.RemovedAt, m.How = true, e.Time, e.How
+			m.Removed, m.RemovedAt, m.How = true, e.Time, e.Evidence
 		}
 	}
 }
@@ -281,7 +281,7 @@ func (l *Ledger) append(e entry, sync bool) error {
 func (l *Ledger) Begin(b Header) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.append(entry{Op: opBegun, Header: &b}, false)
+	return l.append(entry{Op: opStarted, Header: &b}, false)
 }
 
 // Declare records that a resource is about to be created, and returns the entry's number. It ignores Seq,
@@ -296,7 +296,7 @@ func (l *Ledger) Declare(m Resource) (int, error) {
 	if m.Time.IsZero() {
 		m.Time = time.Now()
 	}
-	e := entry{Op: opMade, Seq: len(l.resources) + 1, Time: m.Time.UTC(), Site: m.Site, Host: m.Host, Kind: m.Kind, Local: m.Local, Details: &m.Details}
+	e := entry{Op: opPlanned, Seq: len(l.resources) + 1, Time: m.Time.UTC(), Site: m.Site, Host: m.Host, Kind: m.Kind, Local: m.Local, Details: &m.Details}
 	if err := l.append(e, !m.Local); err != nil {
 		return 0, err
 	}
@@ -332,7 +332,7 @@ func (l *Ledger) Remove(seq int, how string) error {
 	if l.resources[seq-1].Removed {
 		return nil
 	}
-	return l.append(entry{Op: opRemoved, Seq: seq, Time: time.Now().UTC(), How: how}, false)
+	return l.append(entry{Op: opRemoved, Seq: seq, Time: time.Now().UTC(), Evidence: how}, false)
 }
 
 // Header returns the header of the ledger.

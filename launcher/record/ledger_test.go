@@ -126,7 +126,7 @@ func TestLedgerTorn(t *testing.T) {
 
 func TestLedgerOfLaterVersion(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "ledger.jsonl")
-	if err := os.WriteFile(path, []byte(`{"v":2,"op":"made"}`+"\n"), 0o600); err != nil {
+	if err := os.WriteFile(path, []byte(`{"v":2,"op":"planned"}`+"\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	_, err := record.ReadLedger(path)

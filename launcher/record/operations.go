@@ -34,22 +34,22 @@ const OpListen gat.Op = "listen"
 
 // OperationCount aggregates identical operations at one host of a site.
 type OperationCount struct {
-	Number int       `json:"n"` // number of the entry, from 1, in the order in which the operations first started
-	Site   string    `json:"site"`
-	Host   string    `json:"host,omitempty"` // host behind the login host; empty for the login host
-	URL    string    `json:"url,omitempty"`
-	Op     gat.Op    `json:"op"` // an operation of a [gat.Site], or [OpListen]
-	Detail string    `json:"detail,omitempty"`
-	Jobs   []string  `json:"jobs,omitempty"` // IDs of the first jobs that the operations involved
-	Count  int       `json:"count"`
-	Failed int       `json:"failed,omitempty"` // number of the operations that failed
-	Open   int       `json:"open,omitempty"`   // number of the operations that were still in progress when the entry was written
-	Up     int64     `json:"up,omitempty"`     // bytes sent to the site, counted when an operation ends
-	Down   int64     `json:"down,omitempty"`   // bytes received from the site
-	First  time.Time `json:"first"`            // start of the first operation
-	Last   time.Time `json:"last"`             // start of the last operation
-	Took   float64   `json:"took_s"`           // total duration in seconds
-	Error  string    `json:"error,omitempty"`  // error of the last failed operation
+	Number  int       `json:"n"` // number of the entry, from 1, in the order in which the operations first started
+	Site    string    `json:"site"`
+	Host    string    `json:"host,omitempty"` // host behind the login host; empty for the login host
+	URL     string    `json:"url,omitempty"`
+	Op      gat.Op    `json:"op"` // an operation of a [gat.Site], or [OpListen]
+	Detail  string    `json:"detail,omitempty"`
+	Jobs    []string  `json:"jobs,omitempty"` // IDs of the first jobs that the operations involved
+	Count   int       `json:"count"`
+	Failed  int       `json:"failed,omitempty"` // number of the operations that failed
+	Open    int       `json:"open,omitempty"`   // number of the operations that were still in progress when the entry was written
+	Up      int64     `json:"up,omitempty"`     // bytes sent to the site, counted when an operation ends
+	Down    int64     `json:"down,omitempty"`   // bytes received from the site
+	First   time.Time `json:"first"`            // start of the first operation
+	Last    time.Time `json:"last"`             // start of the last operation
+	Seconds float64   `json:"seconds"`          // total duration in seconds
+	Error   string    `json:"error,omitempty"`  // error of the last failed operation
 }
 
 // operationKey identifies the operations that are counted together.
@@ -157,7 +157,7 @@ func (c *OperationCount) add(op gat.Operation) {
 	if op.StartReported {
 		c.Open--
 	}
-	c.Up, c.Down, c.Took = c.Up+op.Up, c.Down+op.Down, c.Took+op.Took.Seconds()
+	c.Up, c.Down, c.Seconds = c.Up+op.Up, c.Down+op.Down, c.Seconds+op.Took.Seconds()
 	if op.Err != nil {
 		c.Failed++
 		failure, _ := hint.Split(format.OneLine(op.Err))

@@ -43,8 +43,8 @@ func TestOperationsAreCounted(t *testing.T) {
 
 	want := []OperationCount{
 		{Number: 1, Site: "das", URL: url, Op: gat.OpRun, Detail: "zorilla-pilot attach", Count: 1, Open: 1, First: at, Last: at},
-		{Number: 2, Site: "das", URL: url, Op: gat.OpSubmit, Detail: "pilot", Jobs: []string{"7", "8"}, Count: 1, Up: 100, Took: 1, First: at, Last: at},
-		{Number: 3, Site: "das", URL: url, Op: gat.OpStatus, Count: 3, Failed: 1, Took: 3, First: at, Last: at.Add(2 * time.Minute), Error: "squeue: cannot connect"},
+		{Number: 2, Site: "das", URL: url, Op: gat.OpSubmit, Detail: "pilot", Jobs: []string{"7", "8"}, Count: 1, Up: 100, Seconds: 1, First: at, Last: at},
+		{Number: 3, Site: "das", URL: url, Op: gat.OpStatus, Count: 3, Failed: 1, Seconds: 3, First: at, Last: at.Add(2 * time.Minute), Error: "squeue: cannot connect"},
 		{Number: 4, Site: "das", Op: "listen", Detail: "10.0.0.1:4000", Count: 1},
 		{Number: 5, Site: "das", Host: "node1", URL: inner, Op: gat.OpLogIn, Detail: "key id_ed25519", Count: 1, First: at, Last: at},
 		{Number: 6, Site: "das", Host: "node1", URL: inner, Op: gat.OpRun, Detail: "ls", Count: 1, Open: 1, First: at, Last: at},
@@ -59,7 +59,7 @@ func TestOperationsAreCounted(t *testing.T) {
 		t.Errorf("%d entries in the file, %d damaged, %v; want %d", len(got), damaged.damaged, err, len(want))
 	}
 	opLog.Observe(bridge)
-	want[0].Open, want[0].Up, want[0].Down, want[0].Took = 0, 10, 20, 60
+	want[0].Open, want[0].Up, want[0].Down, want[0].Seconds = 0, 10, 20, 60
 	if err := opLog.close(); err != nil {
 		t.Fatal(err)
 	}
@@ -78,7 +78,7 @@ func TestOperationsAppendToDamagedLog(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	path := filepath.Join(dir, operationsName)
-	text := `{"v":1,"n":1,"site":"das","op":"log in","count":1,"took_s":1}
+	text := `{"v":1,"n":1,"site":"das","op":"log in","count":1,"seconds":1}
 not JSON
 {"v":2,"n":2,"site":"das","op":"run","count":1}
 {"v":1,"n":-5,"site":"das","op":"run","count":1}
@@ -102,7 +102,7 @@ not JSON
 		t.Errorf("%d lines are damaged, %v; want 4", damaged.damaged, err)
 	}
 	want := []OperationCount{
-		{Number: 1, Site: "das", Op: gat.OpLogIn, Count: 2, Took: 2},
+		{Number: 1, Site: "das", Op: gat.OpLogIn, Count: 2, Seconds: 2},
 		{Number: 3, Site: "das", Op: gat.OpRun, Detail: "ls", Count: 1, Open: 1},
 		{Number: 4, Site: "das", Op: gat.OpRun, Detail: "rm", Count: 1},
 	}

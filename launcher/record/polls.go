@@ -42,11 +42,11 @@ type PollStore struct {
 
 // poll is the header of a batch scheduler's cached answer. In the file, the answer's bytes follow it.
 type poll struct {
-	V     int       `json:"v"`
-	Asked time.Time `json:"asked"`
-	Size  int       `json:"size"`            // size of the answer in bytes
-	Error string    `json:"error,omitempty"` // set if the query failed
-	Class gat.Class `json:"class,omitempty"` // class of the error
+	V       int       `json:"v"`
+	Queried time.Time `json:"queried"`
+	Size    int       `json:"size"`            // size of the answer in bytes
+	Error   string    `json:"error,omitempty"` // set if the query failed
+	Class   gat.Class `json:"class,omitempty"` // class of the error
 
 	answer []byte
 }
@@ -102,25 +102,25 @@ func (s *PollStore) Poll(ctx context.Context, key string, every time.Duration, a
 	if s.fresh(p, every) {
 		return p.result()
 	}
-	p = poll{V: 1, Asked: time.Now()}
+	p = poll{V: 1, Queried: time.Now()}
 	p.answer, err = ask(ctx)
 	if err != nil && ctx.Err() != nil {
-		return nil, p.Asked, err // do not cache a cancellation as the scheduler's answer
+		return nil, p.Queried, err // do not cache a cancellation as the scheduler's answer
 	}
 	p.Size = len(p.answer)
 	if err != nil {
 		p.Size, p.answer, p.Error, p.Class = 0, nil, err.Error(), gat.ClassOf(err)
 	}
 	s.store(f, key, p)
-	return p.answer, p.Asked, err
+	return p.answer, p.Queried, err
 }
 
 // result returns the results of Poll for a cached answer.
 func (p poll) result() ([]byte, time.Time, error) {
 	if p.Error != "" {
-		return nil, p.Asked, &gat.Error{Class: p.Class, Err: errors.New(p.Error)}
+		return nil, p.Queried, &gat.Error{Class: p.Class, Err: errors.New(p.Error)}
 	}
-	return p.answer, p.Asked, nil
+	return p.answer, p.Queried, nil
 }
 
 // fresh reports whether a cached answer is recent enough to use.
@@ -128,13 +128,13 @@ func (s *PollStore) fresh(p poll, every time.Duration) bool {
 	s.mu.Lock()
 	since, hurried := s.since, s.hurried
 	s.mu.Unlock()
-	if p.Asked.Before(since) {
+	if p.Queried.Before(since) {
 		return false
 	}
 	if hurried {
 		every = min(every, freshPoll)
 	}
-	age := time.Since(p.Asked)
+	age := time.Since(p.Queried)
 	return p.V == 1 && age >= 0 && age < every
 }
 

@@ -103,7 +103,7 @@ func TestPollsFail(t *testing.T) {
 	if err != nil || len(files) != 2 { // the answer, and then its lock
 		t.Fatalf("%d files, error %v", len(files), err)
 	}
-	for _, text := range []string{"", "{", "null\n", `{"v":2}` + "\n", `{"v":1,"asked":"` + time.Now().Format(time.RFC3339) + `","size":9}` + "\nshort"} {
+	for _, text := range []string{"", "{", "null\n", `{"v":2}` + "\n", `{"v":1,"queried":"` + time.Now().Format(time.RFC3339) + `","size":9}` + "\nshort"} {
 		if err := os.WriteFile(files[0], []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}

@@ -58,9 +58,9 @@ type SweepReport struct {
 	Tasks       int           `json:"tasks"`
 	Done        int           `json:"done"`
 	Failed      int           `json:"failed"`
-	Busy        float64       `json:"busy_s"`          // total run time of this run's tasks in seconds
-	EarlierRun  string        `json:"again,omitempty"` // name of the earlier run whose remaining tasks this run executed
-	Undelivered []Undelivered `json:"away,omitempty"`  // results that remain on hosts
+	Busy        float64       `json:"busy_s"`                // total run time of this run's tasks in seconds
+	EarlierRun  string        `json:"earlier_run,omitempty"` // name of the earlier run whose remaining tasks this run executed
+	Undelivered []Undelivered `json:"undelivered,omitempty"` // results that remain on hosts
 
 	Verification Verification `json:"verify,omitzero"` // the tasks of guests that --verify has compared
 }
@@ -81,28 +81,28 @@ type WorkerReport struct {
 	Ended       time.Time       `json:"ended,omitzero"`
 	Wall        float64         `json:"wall_s"` // running time of the program in seconds
 	Files       *FilesReport    `json:"files,omitempty"`
-	Undelivered *Undelivered    `json:"away,omitempty"`    // set if some of the worker's output files were not delivered
-	Memory      int64           `json:"memory,omitempty"`  // peak memory use of all the worker's processes in bytes
-	CPU         float64         `json:"cpu_s,omitempty"`   // CPU time of the worker's processes in seconds
-	Seconds     float64         `json:"seconds,omitempty"` // running time of the program in seconds, as its host measured it
+	Undelivered *Undelivered    `json:"undelivered,omitempty"` // set if some of the worker's output files were not delivered
+	Memory      int64           `json:"memory,omitempty"`      // peak memory use of all the worker's processes in bytes
+	CPU         float64         `json:"cpu_s,omitempty"`       // CPU time of the worker's processes in seconds
+	Seconds     float64         `json:"seconds,omitempty"`     // running time of the program in seconds, as its host measured it
 }
 
 // FilesReport lists the output files of a worker that were stored differently on this machine, or not at
 // all.
 type FilesReport struct {
-	Changed    []FileReport `json:"changed,omitempty"`  // files stored with a different name or mode
-	NotCreated []FileReport `json:"not_made,omitempty"` // files that were not created on this machine, such as links that point outside the results
-	More       int          `json:"more,omitempty"`     // number of further files that are not listed
+	Changed    []FileReport `json:"changed,omitempty"`     // files stored with a different name or mode
+	NotCreated []FileReport `json:"not_created,omitempty"` // files that were not created on this machine, such as links that point outside the results
+	More       int          `json:"more,omitempty"`        // number of further files that are not listed
 }
 
 // FileReport describes one file of a [FilesReport].
 type FileReport struct {
-	Name      string `json:"name"`            // the file's path in the worker's directory
-	Bytes     []byte `json:"bytes,omitempty"` // the raw bytes of the path, if it is not UTF-8
-	LocalPath string `json:"home,omitempty"`  // the file's path on this machine
-	Mode      string `json:"mode,omitempty"`  // the file's mode at the worker, in octal
-	Reason    string `json:"why,omitempty"`   // why the file was not created on this machine
-	Link      string `json:"link,omitempty"`  // target of the link
+	Name      string `json:"name"`                 // the file's path in the worker's directory
+	Bytes     []byte `json:"bytes,omitempty"`      // the raw bytes of the path, if it is not UTF-8
+	LocalPath string `json:"local_path,omitempty"` // the file's path on this machine
+	Mode      string `json:"mode,omitempty"`       // the file's mode at the worker, in octal
+	Reason    string `json:"reason,omitempty"`     // why the file was not created on this machine
+	Link      string `json:"link,omitempty"`       // target of the link
 }
 
 // SiteReport summarizes the activity at one site.
@@ -114,7 +114,7 @@ type SiteReport struct {
 	Workers  int       `json:"workers"`         // number of workers whose final attempt ended at the site
 	Tasks    int       `json:"tasks,omitempty"` // number of a sweep's tasks that ended at the site
 	Sent     int64     `json:"sent"`            // bytes to the site
-	Received int64     `json:"got"`             // bytes from the site
+	Received int64     `json:"received"`        // bytes from the site
 
 	// CoreHours is the cores multiplied by hours that the pilots used. It is set for sites with a batch
 	// scheduler.
@@ -177,7 +177,7 @@ func ReadReport(path string) (Report, error) {
 // machine.
 type Undelivered struct {
 	Tasks  string    `json:"tasks,omitempty"` // in a sweep, the numbers of the affected tasks, in the syntax of --array
-	Reason string    `json:"why"`             // why the files were not delivered, as a message for people
+	Reason string    `json:"reason"`          // why the files were not delivered, as a message for people
 	Host   string    `json:"host,omitempty"`  // the host that has the files
 	Path   string    `json:"path,omitempty"`  // directory on that host with all the files; omitted if the files are lost
 	Fetch  string    `json:"fetch,omitempty"` // shell command that copies the files to this machine

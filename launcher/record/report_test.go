@@ -176,10 +176,10 @@ func TestTallyOfSweep(t *testing.T) {
 	after(0, record.RunStarted{App: "x", Workers: 2, Sites: []string{"a"}, Sweep: &record.SweepStarted{Tasks: 10, Done: 2, EarlierRun: "bbbbbbbb"}})
 	after(1, record.WorkerChanged{Rank: 0, Attempt: 1, Site: "a", State: record.WorkerRunning})
 	after(3, record.TasksEnded{Site: "a", Tasks: []record.TaskEnded{{Task: 1, Seconds: 1}, {Task: 2, Seconds: 1, Exit: 1}}})
-	if got, want := *tally.Status().Sweep, (record.TasksStatus{Tasks: 10, Done: 3, Failed: 1, Left: 6}); got != want {
+	if got, want := *tally.Status().Sweep, (record.TasksStatus{Tasks: 10, Done: 3, Failed: 1, Remaining: 6}); got != want {
 		t.Errorf("got %+v, want %+v", got, want)
 	}
-	after(3, record.TasksAgain{Site: "a", Failed: 1, Reason: "bad host"})
+	after(3, record.TasksRequeued{Site: "a", Failed: 1, Reason: "bad host"})
 	after(4, record.TasksEnded{Site: "a", Tasks: []record.TaskEnded{{Task: 2, Seconds: 2}}})
 	r := tally.Report()
 	if got, want := *r.Sweep, (record.SweepReport{Tasks: 10, Done: 4, Busy: 4, EarlierRun: "bbbbbbbb"}); !cmp.Equal(got, want) || r.Sites[0].Tasks != 3 {

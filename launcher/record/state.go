@@ -323,7 +323,7 @@ const heartbeatSlack = heartbeatInterval + time.Minute
 // zero if the free lock proves that the launcher is dead.
 func presumedAliveUntil(b Header, path string) time.Time {
 	here := OnThisMachine()
-	if b.On == nil || *b.On == here || b.On.MayBe(here) && !isSharedFileSystem(path) {
+	if b.MachineID == nil || *b.MachineID == here || b.MachineID.MayBe(here) && !isSharedFileSystem(path) {
 		return time.Time{}
 	}
 	info, err := os.Stat(filepath.Join(path, heartbeatName))

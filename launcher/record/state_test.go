@@ -218,7 +218,7 @@ func TestRunOfAnotherMachine(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			s := openState(t)
 			const run = "abcdefgh"
-			r := createRun(t, s, record.Header{Run: run, Machine: on.Name, On: &on, Lease: 600})
+			r := createRun(t, s, record.Header{Run: run, Machine: on.Name, MachineID: &on, Lease: 600})
 			if _, err := r.Ledger.Declare(record.Resource{Site: "a", Kind: record.KindDir, Details: record.Details{Path: "/x"}}); err != nil {
 				t.Fatal(err)
 			}

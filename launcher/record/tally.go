@@ -53,7 +53,7 @@ type SiteStatus struct {
 	Done     int   `json:"done"`            // number of workers that ended at the site, with any exit status
 	Tasks    int   `json:"tasks,omitempty"` // number of a sweep's tasks that ended at the site
 	Sent     int64 `json:"sent"`            // bytes to the site
-	Received int64 `json:"got"`             // bytes from the site
+	Received int64 `json:"received"`        // bytes from the site
 	Usage    Usage `json:"usage,omitzero"`  // resource usage at the site
 }
 
@@ -129,12 +129,12 @@ func (t *Tally) Add(e Event) {
 				site.Usage.add(t.run.usage(task))
 			}
 		}
-	case TasksAgain:
+	case TasksRequeued:
 		if t.tasks != nil {
-			t.tasks.again(d)
+			t.tasks.requeue(d)
 			for _, attempt := range d.Attempts {
 				usage := t.run.usage(attempt)
-				if d.MoreMemory > 0 {
+				if d.NextMemory > 0 {
 					usage.Killed = 0 // the next attempt shows what the task needs
 				}
 				t.site(d.Site).Usage.add(usage)
@@ -143,7 +143,7 @@ func (t *Tally) Add(e Event) {
 	case TaskVerified:
 		t.verified.Add(d)
 	case Checkpoint:
-		t.checkpoints[d.Of] = d
+		t.checkpoints[d.Owner] = d
 	case ImageFound:
 		t.image = &d
 	case PackagesInstalled:

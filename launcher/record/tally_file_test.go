@@ -223,7 +223,7 @@ func TestLexerKnowsEveryField(t *testing.T) {
 func FuzzLexer(f *testing.F) {
 	const head = `{"v":1,"time":"2026-01-02T02:04:05.5Z","run":"r","type":"tasks",`
 	for _, rest := range []string{
-		`"site":"x","host":"h","tasks":[{"task":1,"exit":-1,"seconds":1e-7,"started":1798361670.1234567,"cpu_s":0.1,"memory":9}],"away":2}`,
+		`"site":"x","host":"h","tasks":[{"task":1,"exit":-1,"seconds":1e-7,"started":1798361670.1234567,"cpu_s":0.1,"memory":9}],"undelivered":2}`,
 		`"tasks":[{"result":"{\"a\": \"\\\u00e9\ud83d\ude00\ud83d\n\"}","reason":"ü","from_stderr":true,"code":"over-time"},{}]}`,
 		`"tasks":[{"task":1}],"tasks":[{"exit":1}]}`,
 		`"tasks":[{"Task":1,"result":null,"later":[]}]}`,

@@ -210,7 +210,7 @@ func (j *jobRun) recordList(layer *software.Layer, site string, report *inventor
 	here := l.here()
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	e := record.PackagesInstalled{Site: site, Count: len(list), Took: report.Took.Seconds()}
+	e := record.PackagesInstalled{Site: site, Count: len(list), Seconds: report.Took.Seconds()}
 	e.PackageList = record.PackageList{From: layer.From, ID: report.List.String()[:16], Platform: report.Platform, InPlace: layer.InPlace()}
 	if _, seen := l.recorded[report.List]; seen {
 		j.events.Emit(e)

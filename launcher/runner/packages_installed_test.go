@@ -154,7 +154,7 @@ func TestListsAreComparedWithEachOther(t *testing.T) {
 	x := newListsTest(t)
 	x.send("lab", "1.15")
 	x.send("das", "1.17")
-	want := []inventory.Difference{{Ecosystem: inventory.Python, Name: "six", Change: inventory.OtherVersion, Want: "1.15", Got: "1.17"}}
+	want := []inventory.Difference{{Ecosystem: inventory.Python, Name: "six", Change: inventory.OtherVersion, Reference: "1.15", Installed: "1.17"}}
 	if got := x.report(); len(got) != 2 || got[0].ComparedWith != "" || !slices.Equal(got[1].Differences, want) {
 		t.Errorf("the report has %+v, want the differences %+v for the second list only", got, want)
 	}

@@ -42,7 +42,7 @@ func PlanRun(ctx context.Context, cfg Config, job workload.Job, opts Options) (*
 	if err != nil {
 		return nil, err
 	}
-	p := &provision.Plan{App: cmp.Or(job.Name, job.App), Kind: j.app.Kind.String(), Workers: j.job.Workers, Min: j.job.Min, Inputs: set.Size(), Copies: j.copies(set), Takes: j.describeInputs(),
+	p := &provision.Plan{App: cmp.Or(job.Name, job.App), Kind: j.app.Kind.String(), Workers: j.job.Workers, Min: j.job.Min, Inputs: set.Size(), Copies: j.copies(set), InputsSummary: j.describeInputs(),
 		InPlace: job.InPlace, OnEnd: job.OnEnd != "",
 		Capacity: sites.CapacityOf(j.job.Wanted(), provision.Requests(cfg.Sites, pilots.Needs))}
 	if j.sweep != nil {
@@ -89,7 +89,7 @@ func PlanRun(ctx context.Context, cfg Config, job workload.Job, opts Options) (*
 	for _, text := range warnings {
 		p.Notes = append(p.Notes, "warning: "+text)
 	}
-	p.Room, p.AllKnown = p.Capacity.Workers()
+	p.MaxWorkers, p.AllKnown = p.Capacity.Workers()
 	finder := binary.New(binary.Options{Pilot: cfg.Pilot, Self: cfg.SelfPilot, Go: "none"})
 	defer finder.Close()
 	pilotBinary, err := finder.Find(ctx, "linux/amd64")

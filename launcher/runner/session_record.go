@@ -54,7 +54,7 @@ func createRecord(cfg *Config, begun record.Header, keys *record.Keys, events fu
 	begun.Version = cfg.Version
 	begun.User = record.UserName()
 	begun.Machine = machine.Name
-	begun.On = &machine
+	begun.MachineID = &machine
 	begun.Lease = lease.Seconds()
 	rec.dir, err = rec.state.Create(begun)
 	if err != nil {

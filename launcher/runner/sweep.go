@@ -579,7 +579,7 @@ func (s *sweepRun) requeue(e core.TasksAgain) {
 		s.warnFailedAtGuest(e)
 	}
 	s.pass.forget(e.Ended)
-	event := record.TasksAgain{Site: e.Peer.Site, Host: e.Peer.Name, Tasks: len(e.Ended), Reason: format.Reason(e.Reason)}
+	event := record.TasksRequeued{Site: e.Peer.Site, Host: e.Peer.Name, Tasks: len(e.Ended), Reason: format.Reason(e.Reason)}
 	rows := make(map[int]tasks.Row, len(e.Ended))
 	for i := range e.Ended {
 		index := int(e.Ended[i].Index)

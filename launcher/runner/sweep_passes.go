@@ -251,12 +251,12 @@ func (s *sweepRun) deferTasks(e *core.TasksDone, rows map[int]tasks.Row) {
 		return
 	}
 
-	event := record.TasksAgain{
+	event := record.TasksRequeued{
 		Site:       e.Peer.Site,
 		Host:       e.Peer.Name,
 		Tasks:      len(deferred),
 		Reason:     format.Reason(deferred[0].Exit.Why),
-		MoreMemory: nextMemory(&s.j.job.WorkerOptions),
+		NextMemory: nextMemory(&s.j.job.WorkerOptions),
 	}
 	for i, t := range deferred {
 		rows[int(t.Index)] = tasks.Row{State: tasks.Waiting}

@@ -88,7 +88,7 @@ func (s *sweepRun) verify(e core.TasksDone, b *receivedBundle) {
 		if !wire.IsGuest(row.Site) {
 			continue
 		}
-		again := record.TasksAgain{Site: row.Site, Host: row.Host, Tasks: 1, Numbers: []int{s.tasks.Number(int(t.Index))}, Reason: "--verify", Verify: true}
+		again := record.TasksRequeued{Site: row.Site, Host: row.Host, Tasks: 1, Numbers: []int{s.tasks.Number(int(t.Index))}, Reason: "--verify", Verify: true}
 		if row.State == tasks.Done {
 			again.Done = 1
 		} else {
@@ -122,7 +122,7 @@ func (s *sweepRun) compareWithGuest(row tasks.Row, site string, t *wire.TaskEnd,
 	v.Differs = v.File != "" || v.Exit != v.GuestExit
 	if v.Differs {
 		s.setRows(map[int]tasks.Row{index: {State: tasks.Waiting}})
-		if v.Kept, err = s.dir.SetAside(index, v.Guest); err != nil {
+		if v.GuestDir, err = s.dir.SetAside(index, v.Guest); err != nil {
 			s.j.events.Emit(record.Warned{Text: fmt.Sprintf("cannot keep the result of task %d from %s: %v", v.Task, v.Guest, err)})
 		}
 	}
@@ -144,11 +144,11 @@ func (s *sweepRun) describeDifference(v record.TaskVerified) string {
 	if v.File != "" {
 		text += fmt.Sprintf("%.200q differs", v.File)
 	}
-	if v.Kept == "" {
+	if v.GuestDir == "" {
 		return text
 	}
 	own := filepath.Join(s.j.out.Path, tasks.Name(v.Task))
-	guests := filepath.Join(s.j.out.Path, v.Kept)
+	guests := filepath.Join(s.j.out.Path, v.GuestDir)
 	return hint.Add(text, "compare them with diff -r "+shellquote.JoinReadable([]string{own, guests}))
 }
 

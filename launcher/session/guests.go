@@ -66,7 +66,7 @@ func (g *Guests) resume() {
 		if guest.Revoked {
 			g.absent(g.site(guest), record.SiteRevoked, 0)
 		} else {
-			g.absent(g.site(guest), record.SiteAway, arrivalTimeout)
+			g.absent(g.site(guest), record.SiteDisconnected, arrivalTimeout)
 		}
 	}
 	g.mu.Unlock()
@@ -265,9 +265,9 @@ func (g *Guests) peerDown(p wire.Peer, reason wire.Reason) {
 	switch site := g.sites[p.Site]; {
 	case site == nil || site.up != p.ID:
 	case reason.Code == wire.ReasonReplaced:
-		g.absent(site, record.SiteAway, arrivalTimeout)
+		g.absent(site, record.SiteDisconnected, arrivalTimeout)
 	case mayReturn(reason.Code):
-		g.absent(site, record.SiteAway, g.s.cfg.Leases.Worker)
+		g.absent(site, record.SiteDisconnected, g.s.cfg.Leases.Worker)
 	default:
 		g.absent(site, record.SiteLeft, 0)
 	}

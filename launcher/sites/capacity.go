@@ -47,7 +47,7 @@ type SiteCapacity struct {
 	Granted bool   `json:"granted,omitempty"` // a queueing system decides the resources of each pilot
 	Workers int    `json:"workers"`           // the maximum number of workers that fit; valid only if Known is set
 	Known   bool   `json:"known"`             // the capacity is known without contacting the site
-	Why     string `json:"why,omitempty"`     // why fewer workers fit than there are slots; may be empty
+	Reason  string `json:"reason,omitempty"`  // why fewer workers fit than there are slots; may be empty
 
 	hint string // how to make a worker fit; may be empty
 }
@@ -75,28 +75,28 @@ func siteCapacity(job Wanted, r PilotRequest) SiteCapacity {
 	// slots.
 	switch {
 	case r.Cores > 0 && job.Cores > r.Cores:
-		c.Known, c.Why = true, fmt.Sprintf("a worker needs %d %s, a pilot has %d", job.Cores, format.Plural(job.Cores, "core"), r.Cores)
+		c.Known, c.Reason = true, fmt.Sprintf("a worker needs %d %s, a pilot has %d", job.Cores, format.Plural(job.Cores, "core"), r.Cores)
 		c.hint = fmt.Sprintf("to use site %s, add --cores %d", s.Name, r.Cores)
 	case r.Memory > 0 && job.Memory > r.Memory:
-		c.Known, c.Why = true, fmt.Sprintf("a worker needs %s of memory, a pilot has %s", bytesize.Format(job.Memory), bytesize.Format(r.Memory))
+		c.Known, c.Reason = true, fmt.Sprintf("a worker needs %s of memory, a pilot has %s", bytesize.Format(job.Memory), bytesize.Format(r.Memory))
 		c.hint = fmt.Sprintf("to use site %s, request less with --memory", s.Name)
 	case s.Disk > 0 && job.Disk > s.Disk:
-		c.Known, c.Why = true, fmt.Sprintf("a worker needs %s of scratch, a pilot has %s", bytesize.Format(job.Disk), bytesize.Format(s.Disk))
+		c.Known, c.Reason = true, fmt.Sprintf("a worker needs %s of scratch, a pilot has %s", bytesize.Format(job.Disk), bytesize.Format(s.Disk))
 	case s.Walltime > 0 && job.Walltime > s.Walltime:
-		c.Known, c.Why = true, fmt.Sprintf("the job may take %v, a pilot exits after %v", job.Walltime, s.Walltime)
+		c.Known, c.Reason = true, fmt.Sprintf("the job may take %v, a pilot exits after %v", job.Walltime, s.Walltime)
 		c.hint = fmt.Sprintf("to use site %s, request less time with --walltime", s.Name)
 	case r.GPUs > 0 && job.GPUs > r.GPUs:
-		c.Known, c.Why = true, fmt.Sprintf("a worker needs %d %s, a pilot has %d", job.GPUs, format.Plural(job.GPUs, "GPU"), r.GPUs)
+		c.Known, c.Reason = true, fmt.Sprintf("a worker needs %d %s, a pilot has %d", job.GPUs, format.Plural(job.GPUs, "GPU"), r.GPUs)
 		c.hint = fmt.Sprintf("to use site %s, add --gpus %d", s.Name, r.GPUs)
 	case job.GPUs > 0 && r.GPUs == 0 && r.Scheduled && !r.Exclusive && len(r.Native) == 0:
-		c.Known, c.Why = true, "no GPUs are requested from the scheduler"
+		c.Known, c.Reason = true, "no GPUs are requested from the scheduler"
 		c.hint = fmt.Sprintf("add --set %s.gpus=%d", s.Name, job.GPUs)
 	}
 	if c.Known || c.Slots == 0 {
 		return c
 	}
 	if job.GPUs > 0 && r.GPUs == 0 {
-		c.Why = "the number of GPUs is not known until a pilot starts"
+		c.Reason = "the number of GPUs is not known until a pilot starts"
 		return c
 	}
 	c.Known = true
@@ -111,7 +111,7 @@ func siteCapacity(job Wanted, r PilotRequest) SiteCapacity {
 	take = max(1, take)
 	c.Workers = c.Pilots * (c.Slots / take)
 	if take > 1 {
-		c.Why = fmt.Sprintf("a worker takes %d slots", take)
+		c.Reason = fmt.Sprintf("a worker takes %d slots", take)
 	}
 	return c
 }
@@ -171,7 +171,7 @@ func (c Capacity) Table() string {
 		if !s.Known {
 			workers = "1 or more"
 		}
-		fmt.Fprintf(w, "%s\t%d\t%s\t%s\t%s\n", s.Site, s.Pilots, slots, workers, s.Why)
+		fmt.Fprintf(w, "%s\t%d\t%s\t%s\t%s\n", s.Site, s.Pilots, slots, workers, s.Reason)
 	}
 	_ = w.Flush()
 	lines := strings.Split(strings.TrimSuffix(b.String(), "\n"), "\n")

@@ -29,22 +29,22 @@ type SweepConfig struct {
 
 // Sweep is the result of [RunSweep].
 type Sweep struct {
-	Tasks      int            `json:"tasks"`
-	Slots      int            `json:"slots"`
-	Seed       uint64         `json:"seed"`
-	Done       int            `json:"done"`
-	Runs       int            `json:"runs"` // task runs; more than Tasks if some ran again
-	Outcome    string         `json:"outcome"`
-	Seconds    float64        `json:"seconds"` // virtual time from submission to end
-	Busy       float64        `json:"busy"`    // fraction of that time in which the slots ran tasks
-	Most       int            `json:"most"`    // most tasks running at once
-	Messages   int            `json:"messages"`
-	Each       float64        `json:"messages_per_task"` // the job's messages of all kinds sent over links, per task
-	Kinds      map[string]int `json:"kinds"`
-	Wall       float64        `json:"wall_s"` // real time that the simulation took from submission to end
-	Rate       float64        `json:"tasks_per_wall_s"`
-	Violations []string       `json:"violations"`
-	Digest     string         `json:"digest"`
+	Tasks         int            `json:"tasks"`
+	Slots         int            `json:"slots"`
+	Seed          uint64         `json:"seed"`
+	Done          int            `json:"done"`
+	Runs          int            `json:"runs"` // task runs; more than Tasks if some ran again
+	Outcome       string         `json:"outcome"`
+	Seconds       float64        `json:"seconds"`        // virtual time from submission to end
+	Busy          float64        `json:"busy"`           // fraction of that time in which the slots ran tasks
+	MaxConcurrent int            `json:"max_concurrent"` // most tasks running at once
+	Messages      int            `json:"messages"`
+	Each          float64        `json:"messages_per_task"` // the job's messages of all kinds sent over links, per task
+	Kinds         map[string]int `json:"kinds"`
+	Wall          float64        `json:"wall_s"` // real time that the simulation took from submission to end
+	Rate          float64        `json:"tasks_per_wall_s"`
+	Violations    []string       `json:"violations"`
+	Digest        string         `json:"digest"`
 }
 
 func (c *SweepConfig) complete() error {
@@ -115,7 +115,7 @@ func RunSweep(cfg SweepConfig, clock func() time.Duration) (Sweep, error) {
 	until(first + 4*ideal + endBound)
 	r.Wall = (clock() - began).Seconds()
 	w.checkEnded()
-	r.Done, r.Runs, r.Most = j.sweep.done, j.sweep.runs, j.sweep.most
+	r.Done, r.Runs, r.MaxConcurrent = j.sweep.done, j.sweep.runs, j.sweep.most
 	r.Outcome, r.Seconds = string(j.end.Outcome), (j.endedAt - first).Seconds()
 	r.Busy = j.sweep.busy.Seconds() / (float64(cfg.Slots) * r.Seconds)
 	r.Each, r.Rate = float64(r.Messages)/float64(cfg.Tasks), float64(cfg.Tasks)/r.Wall

@@ -29,8 +29,8 @@ func runSweep(t *testing.T, cfg sim.SweepConfig) sim.Sweep {
 func TestSweepKeepsSlotsBusy(t *testing.T) {
 	t.Parallel()
 	s := runSweep(t, sim.SweepConfig{Tasks: 30_000, Slots: 600, Seed: 1})
-	if s.Runs != s.Tasks || s.Outcome != "ok" || s.Most > s.Slots {
-		t.Errorf("%d tasks ran, %d at once: %s", s.Runs, s.Most, s.Outcome)
+	if s.Runs != s.Tasks || s.Outcome != "ok" || s.MaxConcurrent > s.Slots {
+		t.Errorf("%d tasks ran, %d at once: %s", s.Runs, s.MaxConcurrent, s.Outcome)
 	}
 	if s.Busy < 0.95 || s.Each > 0.2 {
 		t.Errorf("slots were busy %.1f %% of the time, want at least 95 %%; %.3f messages per task, want at most 0.2", 100*s.Busy, s.Each)

@@ -77,7 +77,7 @@ func newTestVM(t *testing.T) *testVM {
 		v.Close()
 		agent.Wait()
 	})
-	return g
+	return v
 }
 
 // stub returns the stub of a shell script in the VM.

@@ -12,13 +12,13 @@ import (
 func installedLine(d record.PackagesInstalled) string {
 	expected := format.ExpectedDifferences(d.Differences)
 	text := fmt.Sprintf("site %s: has the %s", d.Site, record.PackagesOf(d.From))
-	if d.Took > 0 {
-		text = fmt.Sprintf("site %s: installed the %s in %.1f s", d.Site, record.PackagesOf(d.From), d.Took)
+	if d.Seconds > 0 {
+		text = fmt.Sprintf("site %s: installed the %s in %.1f s", d.Site, record.PackagesOf(d.From), d.Seconds)
 	}
 	switch {
 	case expected != "":
 		return fmt.Sprintf("%s; expected differences from %s: %s", text, d.ComparedWith, expected)
-	case d.Took == 0:
+	case d.Seconds == 0:
 		return ""
 	}
 	return text

@@ -127,7 +127,7 @@ func (s *sweepPrinter) lines(e record.Event, verbose, stderrShown bool) []string
 		return s.ended(d, verbose, stderrShown)
 	case record.FilesChanged:
 		return []string{changed(d)}
-	case record.TasksAgain:
+	case record.TasksRequeued:
 		if d.Verify {
 			return nil
 		}
@@ -227,8 +227,8 @@ func tasksLine(st record.Status, now time.Time) string {
 		text += fmt.Sprintf(", %d failed", t.Failed)
 	}
 	text += fmt.Sprintf(", %d running", st.Running)
-	if t.Left > 0 {
-		text += fmt.Sprintf(", %s left", clock(time.Duration(t.Left*float64(time.Second))))
+	if t.Remaining > 0 {
+		text += fmt.Sprintf(", %s left", clock(time.Duration(t.Remaining*float64(time.Second))))
 	}
 	return text
 }

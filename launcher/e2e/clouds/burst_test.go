@@ -95,7 +95,7 @@ func TestBurst(t *testing.T) {
 	run.end(0)
 	for _, e := range u.events() {
 		switch d := e.Data.(type) {
-		case record.Warned, record.TasksAgain:
+		case record.Warned, record.TasksRequeued:
 			t.Errorf("unexpected event %+v", d)
 		case record.WorkerChanged:
 			if d.State == record.WorkerLost && d.Code != wire.ReasonNotNeeded {

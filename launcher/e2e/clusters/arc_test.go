@@ -29,7 +29,7 @@ func TestARC(t *testing.T) {
 			arcce.Name, b.URL(g.Plain), g.Plain.Addr)
 
 		c := check.Sites(t.Context(), b.Sites(sites), check.Options{Access: b.Access()})[0]
-		if len(c.Problems) > 0 || !strings.Contains(c.By, gatekeeper.User) || c.Queue == nil || len(c.Queue.Queues) != 1 {
+		if len(c.Problems) > 0 || !strings.Contains(c.AuthMethod, gatekeeper.User) || c.Queue == nil || len(c.Queue.Queues) != 1 {
 			t.Errorf("the check of the site returned %+v, want the user's certificate, one queue and no problem", c)
 		}
 		b.WantRealRun(e2e.RealRun{Sites: sites, Site: "grid", Jobs: ce.Jobs, Timeout: 5 * time.Minute})

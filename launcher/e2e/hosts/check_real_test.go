@@ -53,8 +53,8 @@ func TestCheckSSH(t *testing.T) {
 		"here":   {"", "", found["here"].Outbound, found["here"].Kind},
 	} {
 		c := found[name]
-		if !strings.Contains(c.By, want[0]) || c.Forwarding != want[1] || c.Outbound != want[2] || c.Kind != want[3] || c.ClockOffset > 5 || c.ClockOffset < -5 {
-			t.Errorf("site %s: by %q, forwarding %q, outbound %q, file system %q, clock off by %v s; want %q", name, c.By, c.Forwarding, c.Outbound, c.Kind, c.ClockOffset, want)
+		if !strings.Contains(c.AuthMethod, want[0]) || c.Forwarding != want[1] || c.Outbound != want[2] || c.Kind != want[3] || c.ClockOffset > 5 || c.ClockOffset < -5 {
+			t.Errorf("site %s: by %q, forwarding %q, outbound %q, file system %q, clock off by %v s; want %q", name, c.AuthMethod, c.Forwarding, c.Outbound, c.Kind, c.ClockOffset, want)
 		}
 	}
 	if c := found["gone"]; c.Usable || !strings.Contains(strings.Join(c.Problems, "\n"), "nobody") {

@@ -51,7 +51,7 @@ func TestPackages(t *testing.T) {
 		if reported == 0 {
 			t.Error("no event reports the size of the packages")
 		}
-		want := inventory.Difference{Ecosystem: inventory.Python, Name: "small", Change: inventory.OtherVersion, Want: "0.9", Got: "1.0"}
+		want := inventory.Difference{Ecosystem: inventory.Python, Name: "small", Change: inventory.OtherVersion, Reference: "0.9", Installed: "1.0"}
 		if len(r.Report.Packages) != 1 || !slices.Contains(r.Report.Packages[0].Differences, want) {
 			t.Errorf("the report has the packages %+v, want the difference %+v", r.Report.Packages, want)
 		}

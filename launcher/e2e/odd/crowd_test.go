@@ -97,7 +97,7 @@ func loginsAtOnce(r receipt.Receipt) (all, most int) {
 		for _, op := range s.Operations {
 			if op.Op == gat.OpLogIn {
 				all += op.Count
-				changes = append(changes, change{op.First, 1}, change{op.Last.Add(time.Duration(op.Took * float64(time.Second))), -1})
+				changes = append(changes, change{op.First, 1}, change{op.Last.Add(time.Duration(op.Seconds * float64(time.Second))), -1})
 			}
 		}
 	}
@@ -144,8 +144,8 @@ func TestFiftySitesOfOneServer(t *testing.T) {
 	} else {
 		t.Logf("%d logins, at most %d at a time", logins, most)
 	}
-	if receipt.Total.Logins != n || receipt.Total.Refused != 0 || len(receipt.Unread) > 0 {
-		t.Errorf("receipt: total %+v, unread %q", receipt.Total, receipt.Unread)
+	if receipt.Total.Logins != n || receipt.Total.Refused != 0 || len(receipt.ReadErrors) > 0 {
+		t.Errorf("receipt: total %+v, unread %q", receipt.Total, receipt.ReadErrors)
 	}
 	for _, s := range receipt.Sites {
 		if s.Check != "clean" {

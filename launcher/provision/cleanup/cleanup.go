@@ -331,9 +331,9 @@ func cleanHost(ctx context.Context, r *rescue, site *gat.Site, p siteHost, login
 // cleanFiles ends the run's processes on a host and removes the run's files.
 func cleanFiles(ctx context.Context, r *rescue, site *gat.Site, h *host.Host, p siteHost, made []record.Resource) error {
 	run := r.run
-	if begun := run.Ledger.Header(); site.Kind().Here && begun.On != nil && !begun.On.MayBe(record.OnThisMachine()) {
-		err := fmt.Errorf("the run's files are on another machine, %s", begun.On.Name)
-		return hint.Errorf(err, "run zorilla gc %s on %s", run.Name, begun.On.Name)
+	if begun := run.Ledger.Header(); site.Kind().Here && begun.MachineID != nil && !begun.MachineID.MayBe(record.OnThisMachine()) {
+		err := fmt.Errorf("the run's files are on another machine, %s", begun.MachineID.Name)
+		return hint.Errorf(err, "run zorilla gc %s on %s", run.Name, begun.MachineID.Name)
 	}
 	if p.host != "" {
 		login, cancel := context.WithTimeout(ctx, timeout)

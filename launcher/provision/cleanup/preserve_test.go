@@ -173,7 +173,7 @@ func TestJobThatCannotBeCancelledRemainsInLedger(t *testing.T) {
 func TestLocalSiteOfAnotherMachine(t *testing.T) {
 	inBubble(t, func(t *testing.T, r *deadRun) {
 		r.run.Close()
-		r.run = r.another(record.Header{On: &record.MachineID{Name: "another.invalid"}})
+		r.run = r.another(record.Header{MachineID: &record.MachineID{Name: "another.invalid"}})
 		r.opts.Backends = []gat.Backend{hosttest.Backend{Backend: r.machines, Scheme: "mem", SiteKind: gat.Kind{Here: true}}}
 		h := r.site("mem", "here")
 		r.dir("here", "", h)

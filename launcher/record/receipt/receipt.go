@@ -44,9 +44,9 @@ type Receipt struct {
 	// other workers. It is set once the run has ended.
 	HeldIdle float64 `json:"held_idle_core_s"`
 
-	// Unread lists the parts of the run's record that could not be read. Their information is missing from
+	// ReadErrors lists the parts of the run's record that could not be read. Their information is missing from
 	// the receipt.
-	Unread []string `json:"unread,omitempty"`
+	ReadErrors []string `json:"read_errors,omitempty"`
 }
 
 // Usage is the resource usage at one site, or at all sites together.
@@ -60,7 +60,7 @@ type Usage struct {
 
 	// Allocated is the core-seconds that pilots held, Used is the part in which workers ran, and Idle is the
 	// rest. Hubs have no cores of their own and do not count.
-	Allocated float64 `json:"taken_core_s"`
+	Allocated float64 `json:"allocated_core_s"`
 	Used      float64 `json:"used_core_s"`
 	Idle      float64 `json:"idle_core_s"`
 
@@ -82,7 +82,7 @@ type Site struct {
 	Estimated bool    `json:"core_hours_estimated,omitempty"` // see [record.SiteChanged]
 
 	Operations []record.OperationCount `json:"operations,omitempty"` // logins, commands and other operations at the site, in the order in which they first ran
-	Resources  []Resource              `json:"things,omitempty"`     // resources created at the site, in order
+	Resources  []Resource              `json:"resources,omitempty"`  // resources created at the site, in order
 
 	// Sandboxes lists the kinds of sandboxes in which the site's workers ran. It is empty if they ran without one.
 	Sandboxes []record.Sandboxed `json:"sandboxes,omitempty"`
@@ -100,11 +100,11 @@ type Verdict string
 
 // The possible results of checking whether a run left anything behind at a site.
 const (
-	Running        Verdict = "running"      // the run has not ended
-	NothingCreated Verdict = "nothing made" // the run created nothing at the site
-	Clean          Verdict = "clean"        // all resources that the run created at the site were removed
-	Left           Verdict = "left"         // some resources that the run created may remain
-	Unknown        Verdict = "unknown"      // part of the run's list of created resources (its ledger) is unreadable
+	Running        Verdict = "running"         // the run has not ended
+	NothingCreated Verdict = "nothing-created" // the run created nothing at the site
+	Clean          Verdict = "clean"           // all resources that the run created at the site were removed
+	Left           Verdict = "left"            // some resources that the run created may remain
+	Unknown        Verdict = "unknown"         // part of the run's list of created resources (its ledger) is unreadable
 )
 
 // Resource describes something that a run created at a site, such as a directory, a process or a job.
@@ -114,12 +114,12 @@ type Resource struct {
 	Path      string      `json:"path,omitempty"`
 	IDs       []string    `json:"ids,omitempty"`  // IDs of jobs, processes or cloud resources
 	Name      string      `json:"name,omitempty"` // name of the jobs, or of the cloud resource
-	Created   time.Time   `json:"made,omitzero"`
-	Confirmed bool        `json:"sure"` // the resource's creation was confirmed; otherwise it may never have existed
-	Removed   time.Time   `json:"gone,omitzero"`
-	How       string      `json:"how,omitempty"`  // how it was established that the resource is gone
-	Kept      bool        `json:"kept,omitempty"` // the resource is retained on purpose, for later runs
-	Left      bool        `json:"left,omitempty"` // the resource should have been removed and may still exist
+	Created   time.Time   `json:"created,omitzero"`
+	Confirmed bool        `json:"confirmed"` // the resource's creation was confirmed; otherwise it may never have existed
+	Removed   time.Time   `json:"removed,omitzero"`
+	Evidence  string      `json:"evidence,omitempty"` // how it was established that the resource is gone
+	Kept      bool        `json:"kept,omitempty"`     // the resource is retained on purpose, for later runs
+	Leftover  bool        `json:"leftover,omitempty"` // the resource should have been removed and may still exist
 	Local     bool        `json:"local,omitempty"`
 	Type      string      `json:"type,omitempty"` // instance type
 	Cost      float64     `json:"usd,omitempty"`  // maximum cost in US dollars; an order's cost includes its instances
@@ -127,7 +127,7 @@ type Resource struct {
 
 // Read returns the current receipt of a run, which may be active, ended or killed. The error matches
 // [record.ErrNoRun] if there is no such run. Unreadable parts of the record are not an error; they are
-// listed in Receipt.Unread.
+// listed in Receipt.ReadErrors.
 func Read(state *record.State, name string) (Receipt, error) {
 	var use cores
 	h, err := state.History(name, use.add)
@@ -155,7 +155,7 @@ func Write(out *record.Out, run *record.Dir) error {
 }
 
 func newReceipt(h record.History, use *cores) Receipt {
-	r := Receipt{V: 1, Run: h.Run, Unread: h.Unread, Written: time.Now().UTC(), Sites: []Site{}}
+	r := Receipt{V: 1, Run: h.Run, ReadErrors: h.ReadErrors, Written: time.Now().UTC(), Sites: []Site{}}
 
 	begun, st := h.Header, use.tally.Status()
 	r.User, r.Machine, r.Command, r.Dir, r.Version = begun.User, begun.Machine, record.MaskSecrets(begun.Command), begun.Dir, begun.Version
@@ -230,7 +230,7 @@ func (r *Receipt) sites(made []record.Resource, st record.Status, done []record.
 		}
 	}
 	if unknown > 0 {
-		r.Unread = append(r.Unread, fmt.Sprintf("%d %s of the ledger, so unlisted resources may remain", unknown, format.Plural(unknown, "lost line")))
+		r.ReadErrors = append(r.ReadErrors, fmt.Sprintf("%d %s of the ledger, so unlisted resources may remain", unknown, format.Plural(unknown, "lost line")))
 	}
 	for _, op := range done {
 		if op.Site == "" && op.Op == record.OpListen {
@@ -251,8 +251,8 @@ func (r *Receipt) sites(made []record.Resource, st record.Status, done []record.
 }
 
 func resourceOf(m record.Resource) Resource {
-	t := Resource{Host: m.Host, Kind: m.Kind, Path: m.Details.Path, Name: m.Details.Name, Created: m.Time.UTC(), Confirmed: m.Confirmed, Removed: m.RemovedAt, How: m.How,
-		Kept: m.Details.Keep && !m.Removed, Left: m.Leftover(), Local: m.Local, IDs: m.Details.Jobs, Type: m.Details.Type, Cost: m.Details.Cost}
+	t := Resource{Host: m.Host, Kind: m.Kind, Path: m.Details.Path, Name: m.Details.Name, Created: m.Time.UTC(), Confirmed: m.Confirmed, Removed: m.RemovedAt, Evidence: m.How,
+		Kept: m.Details.Keep && !m.Removed, Leftover: m.Leftover(), Local: m.Local, IDs: m.Details.Jobs, Type: m.Details.Type, Cost: m.Details.Cost}
 	if m.Details.ID != "" {
 		t.IDs = []string{m.Details.ID}
 	}
@@ -292,13 +292,13 @@ func (u *Usage) add(v Usage) {
 func (s *Site) setVerdict(running, unknown bool) {
 	left := 0
 	for _, t := range s.Resources {
-		if t.Left {
+		if t.Leftover {
 			left++
 		}
 		s.Checked = later(s.Checked, t.Removed)
 	}
 	s.Unchecked = unchecked(s.Resources)
-	byGC := func(t Resource) bool { return t.Kind == record.KindJob && t.How == record.RemovedByGC }
+	byGC := func(t Resource) bool { return t.Kind == record.KindJob && t.Evidence == record.RemovedByGC }
 	if len(s.Unchecked) == 0 && slices.ContainsFunc(s.Resources, byGC) {
 		s.Unchecked = []string{"files on the site's nodes, because no launcher saw the pilots end (each pilot removes its own, unless it is killed without a warning)"}
 	}

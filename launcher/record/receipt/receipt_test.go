@@ -92,7 +92,7 @@ func TestReceiptCountsCores(t *testing.T) {
 	if diff := cmp.Diff(want, got, cmpopts.EquateApprox(0, 1e-6)); diff != "" {
 		t.Errorf("core-seconds (-want +got):\n%s", diff)
 	}
-	if r.State != "ok" || r.User != "alice" || r.HeldIdle != 3 || len(r.Unread) > 0 {
+	if r.State != "ok" || r.User != "alice" || r.HeldIdle != 3 || len(r.ReadErrors) > 0 {
 		t.Errorf("receipt: %+v", r)
 	}
 	if das, lisa := r.Sites[0], r.Sites[1]; das.Check != receipt.Clean || das.Checked.IsZero() || lisa.Check != receipt.NothingCreated {
@@ -111,13 +111,13 @@ func TestReceiptCountsCores(t *testing.T) {
 func TestReceiptTextIsPlain(t *testing.T) {
 	t.Parallel()
 	evil := "a\x1b[2J\r\nb\u0085" + strings.Repeat(" word", 60)
-	r := receipt.Receipt{Run: "abcdefgh", State: "app", User: evil, Machine: evil, Command: []string{evil}, Dir: evil, App: evil, Error: evil, Unread: []string{evil},
+	r := receipt.Receipt{Run: "abcdefgh", State: "app", User: evil, Machine: evil, Command: []string{evil}, Dir: evil, App: evil, Error: evil, ReadErrors: []string{evil},
 		Sites: []receipt.Site{{Site: "das", URLs: []string{evil}, Error: evil, Check: receipt.Left,
 			Operations: []record.OperationCount{
 				{Op: gat.OpLogIn, URL: evil, Detail: evil, Count: 2, Failed: 1, Error: evil},
 				{Op: gat.OpRun, Host: evil, Detail: evil, Count: 3, Failed: 2, Error: evil, Open: 1, Jobs: []string{evil}},
 				{Op: record.OpListen, Detail: evil, Count: 1}},
-			Resources: []receipt.Resource{{Kind: record.KindDir, Path: evil, Left: true}, {Kind: record.KindJob, Name: evil, IDs: []string{evil}}},
+			Resources: []receipt.Resource{{Kind: record.KindDir, Path: evil, Leftover: true}, {Kind: record.KindJob, Name: evil, IDs: []string{evil}}},
 		}}}
 	for line := range strings.Lines(r.Text()) {
 		line = strings.TrimSuffix(line, "\n")
@@ -153,7 +153,7 @@ func TestReceiptOfDamagedRecord(t *testing.T) {
 	}
 	lines := strings.SplitAfter(string(data), "\n")
 	lines[2] = "\x00\xff\n" // the entry of the second resource
-	lines = append(lines, `{"v":1,"op":"made","seq":999999999,"what":{}}`+"\n", `{"v":1,"op":"removed","seq":-1}`+"\n", strings.Repeat("x", 3<<20)+"\n", `{"v":1,"op":"ma`)
+	lines = append(lines, `{"v":1,"op":"planned","seq":999999999,"details":{}}`+"\n", `{"v":1,"op":"removed","seq":-1}`+"\n", strings.Repeat("x", 3<<20)+"\n", `{"v":1,"op":"ma`)
 	writeText(t, ledger, strings.Join(lines, ""), 0o600)
 	writeText(t, filepath.Join(run.Path, "events.jsonl"), "[]\n{\"v\":1,\"type\":\"later\"}\n{\"v\":1,\"type\":\"pilot\",\"slots\":\"many\"}\n", 0o600)
 	os.Remove(filepath.Join(run.Path, "operations.jsonl"))
@@ -165,7 +165,7 @@ func TestReceiptOfDamagedRecord(t *testing.T) {
 	if r.State != record.RunDead || len(r.Sites) != 1 || len(r.Sites[0].Resources) != 2 || r.Sites[0].Check != receipt.Left {
 		t.Errorf("receipt: %+v", r)
 	}
-	golden.Check(t, "unread", strings.Join(r.Unread, "\n"))
+	golden.Check(t, "unread", strings.Join(r.ReadErrors, "\n"))
 	if _, err := receipt.Read(state, "../../etc"); err == nil {
 		t.Error("Read accepted a path as a run ID")
 	}
@@ -181,9 +181,9 @@ func TestReceiptOfDamagedRecord(t *testing.T) {
 
 // Any content of a run's files gives a valid, printable receipt.
 func FuzzReceipt(f *testing.F) {
-	f.Add([]byte(`{"v":1,"op":"begun","begun":{"run":"abcdefgh"}}`+"\n"), []byte(`{"v":1,"type":"pilot","site":"das","node":"n","role":"pilot","state":"up","slots":0,"cores":-4}`+"\n"),
-		[]byte(`{"v":1,"n":1,"site":"das","op":"log in","count":-1,"failed":7,"took_s":-1e300}`+"\n"))
-	f.Add([]byte(`{"v":1,"op":"made","seq":1,"what":{"jobs":["1"]},"kind":"job"}`+"\n"+`{"v":1,"op":"removed","seq":1}`+"\n"), []byte("{}\n"), []byte("\n\n{\n"))
+	f.Add([]byte(`{"v":1,"op":"started","header":{"run":"abcdefgh"}}`+"\n"), []byte(`{"v":1,"type":"pilot","site":"das","node":"n","role":"pilot","state":"up","slots":0,"cores":-4}`+"\n"),
+		[]byte(`{"v":1,"n":1,"site":"das","op":"log in","count":-1,"failed":7,"seconds":-1e300}`+"\n"))
+	f.Add([]byte(`{"v":1,"op":"planned","seq":1,"details":{"jobs":["1"]},"kind":"job"}`+"\n"+`{"v":1,"op":"removed","seq":1}`+"\n"), []byte("{}\n"), []byte("\n\n{\n"))
 	state, err := record.OpenState(filepath.Join(f.TempDir(), "state"))
 	if err != nil {
 		f.Fatal(err)

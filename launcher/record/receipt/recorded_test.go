@@ -37,7 +37,7 @@ func TestRecordedState(t *testing.T) {
 			t.Errorf("%s: the run is %+v, %v; want a killed run with %d remaining resources", when, info, err, left)
 		}
 		r, err := receipt.Read(state, "abcdefgh")
-		if err != nil || len(r.Unread) > 0 || r.State != record.RunDead || len(r.Sites) != 1 || len(r.Sites[0].Resources) != 2 || len(r.Sites[0].Operations) != 2 || r.Sites[0].Operations[1].Count != 8 {
+		if err != nil || len(r.ReadErrors) > 0 || r.State != record.RunDead || len(r.Sites) != 1 || len(r.Sites[0].Resources) != 2 || len(r.Sites[0].Operations) != 2 || r.Sites[0].Operations[1].Count != 8 {
 			t.Errorf("%s: the receipt is %+v, %v", when, r, err)
 		}
 	}

@@ -97,7 +97,7 @@ func (w *receiptWriter) head(r Receipt) {
 	w.row(0, "When", "%s", w.period(r))
 	w.row(0, "Outcome", "%s", outcomeText(r))
 	w.row(0, "Written", "%s, by zorilla%s", w.moment(r.Written), versionText(r.Version))
-	for _, text := range r.Unread {
+	for _, text := range r.ReadErrors {
 		w.row(0, "Missing", "%s", printable(text))
 	}
 }
@@ -168,7 +168,7 @@ func (w *receiptWriter) site(r Receipt, s Site) {
 	}
 	w.row(0, "Left", "%s", w.checkText(r, s))
 	for _, t := range s.Resources {
-		if t.Left && s.Check != Running {
+		if t.Leftover && s.Check != Running {
 			w.item(labelWidth, "%s", resourceText(t))
 		}
 	}
@@ -303,7 +303,7 @@ func (w *receiptWriter) checkText(r Receipt, s Site) string {
 	}
 	who, how := "the final cleanup", "searched for the run's directory and processes"
 	for _, t := range s.Resources {
-		if t.How == record.RemovedByGC {
+		if t.Evidence == record.RemovedByGC {
 			who = "zorilla gc"
 		}
 		if t.Kind == record.KindJob {
@@ -345,7 +345,7 @@ func (w *receiptWriter) resources(s Site, kinds ...record.Kind) (texts []string)
 		}
 		if !t.Removed.IsZero() {
 			text += ", removed at " + w.clock(t.Removed)
-		} else if t.How != "" {
+		} else if t.Evidence != "" {
 			text += ", removed"
 		}
 		texts = append(texts, text)
@@ -468,7 +468,7 @@ func (w *receiptWriter) total(r Receipt) {
 	left := 0
 	for _, s := range r.Sites {
 		for _, resource := range s.Resources {
-			if resource.Left {
+			if resource.Leftover {
 				left++
 			}
 		}
@@ -478,7 +478,7 @@ func (w *receiptWriter) total(r Receipt) {
 		w.row(0, "Left", "the run is still active")
 	case left > 0:
 		w.row(0, "Left", "%d %s may remain", left, format.Plural(left, "resource"))
-	case len(r.Unread) > 0:
+	case len(r.ReadErrors) > 0:
 		w.row(0, "Left", "nothing known, but see \"Missing\" above")
 	case slices.ContainsFunc(r.Sites, func(s Site) bool { return len(s.Unchecked) > 0 }):
 		w.row(0, "Left", "nothing known, but see \"Unchecked\" above")

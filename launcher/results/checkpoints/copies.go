@@ -313,7 +313,7 @@ func (k *Tracker) emitChanges() {
 }
 
 func (k *Tracker) status(rank uint32, p *point) record.Checkpoint {
-	c := record.Checkpoint{Of: k.Name(rank)}
+	c := record.Checkpoint{Owner: k.Name(rank)}
 	if p != nil {
 		c.Time, c.AtLauncher, c.Site = p.announced, p.atLauncher() && !p.volatile, p.copies[peer].Site
 		if p.step != wire.NoStep {

@@ -63,9 +63,9 @@ function progressCard(o) {
 
 function endStat(o) {
   if (o.state !== "running") return stat("Duration", duration(o.seconds), o.ended && `ended ${clock(o.ended)}`);
-  if (!o.left_s) return stat("Time left", "–", o.sweep ? "known once tasks have ended" : "not known for a parallel job");
-  const end = new Date(o.started).getTime() + 1000 * (o.seconds + o.left_s);
-  return stat("Time left", duration(Math.ceil(o.left_s)), `ends at about ${clock(end)}`);
+  if (!o.remaining_s) return stat("Time left", "–", o.sweep ? "known once tasks have ended" : "not known for a parallel job");
+  const end = new Date(o.started).getTime() + 1000 * (o.seconds + o.remaining_s);
+  return stat("Time left", duration(Math.ceil(o.remaining_s)), `ends at about ${clock(end)}`);
 }
 
 function stepRow(step) {
@@ -99,7 +99,7 @@ const siteStates = {
   cleaning: ["busy", "Removing the run's files and processes."],
   clean: ["good"],
   unclean: ["bad", "Some resources could not be removed. Run zorilla gc."],
-  away: ["warn", "The guest has lost its connection, and may return."],
+  disconnected: ["warn", "The guest has lost its connection, and may return."],
   left: ["idle", "The guest has left."],
   revoked: ["idle", "The guest was removed with zorilla invite --revoke."],
 };
@@ -133,8 +133,8 @@ function siteCard(site, o) {
   const facts = [
     site.guest && `guest ${site.guest}`,
     !o.name && (o.sweep ? plural(site.tasks ?? 0, "task") : `${plural(site.done, "worker")} ended`),
-    site.sent + site.got > 0 && `${bytes(site.sent)} sent`,
-    site.sent + site.got > 0 && `${bytes(site.got)} received`,
+    site.sent + site.received > 0 && `${bytes(site.sent)} sent`,
+    site.sent + site.received > 0 && `${bytes(site.received)} received`,
   ];
   const state = o.state === "dead" ? badge("idle", `was ${site.state || "unused"}`) : badge(siteStates[site.state]?.[0] ?? "idle", site.state || "unused");
   const slots = o.name ? count(site.slots) : `${count(site.slots_in_use)} of ${count(site.slots)}`;

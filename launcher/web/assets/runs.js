@@ -23,7 +23,7 @@ function runsTable(runs) {
   };
   const time = (run) => {
     if (run.ended) return duration((new Date(run.ended) - new Date(run.started)) / 1000);
-    return run.left_s && `${duration(Math.ceil(run.left_s))} left`;
+    return run.remaining_s && `${duration(Math.ceil(run.remaining_s))} left`;
   };
   const cost = (run) => [run.usd && dollars(run.usd), run.core_hours && `${number(run.core_hours, 2)} core h`].filter(Boolean).join(" · ");
   const leftovers = (run) => run.leftovers > 0 && h("div.small.muted", plural(run.leftovers, "leftover"));

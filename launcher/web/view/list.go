@@ -40,7 +40,7 @@ type Summary struct {
 	Done      int             `json:"done"`
 	Failed    int             `json:"failed"`
 	Running   int             `json:"running"`
-	Left      float64         `json:"left_s,omitempty"` // estimated remaining time
+	Remaining float64         `json:"remaining_s,omitempty"` // estimated remaining time
 	Cost      float64         `json:"usd,omitempty"`
 	CoreHours float64         `json:"core_hours,omitempty"`
 	Leftovers int             `json:"leftovers,omitempty"` // resources that may remain at the sites after the run
@@ -122,7 +122,7 @@ func (s *source) summary() Summary {
 		line.State = record.RunRunning
 		line.Running = min(status.Running, line.Total-line.Done-line.Failed)
 		if status.Sweep != nil {
-			line.Left = status.Sweep.Left
+			line.Remaining = status.Sweep.Remaining
 		}
 	case info.Ended:
 		line.State = record.RunState(status.Outcome)

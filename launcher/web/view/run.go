@@ -169,7 +169,7 @@ func (r *Run) add(e record.Event) {
 		for i := range d.Tasks {
 			r.addTask(at, Place{d.Site, d.Host}, &d.Tasks[i])
 		}
-	case record.TasksAgain:
+	case record.TasksRequeued:
 		for i := range d.Attempts {
 			r.addTask(at, Place{d.Site, d.Host}, &d.Attempts[i])
 		}

@@ -105,7 +105,7 @@ func gridRun(t *testing.T) *view.Run {
 			record.TaskEnded{Task: 3, Seconds: 4, Result: `{"loss": NaN}`},
 			record.TaskEnded{Task: 5, Seconds: 1, Exit: 1, Reason: "no solution for seed 2048"},
 			record.TaskEnded{Task: 6, Seconds: 1, Exit: 2, Reason: "disk full"}),
-		record.TasksAgain{Tasks: 1, Done: 1, Numbers: []int{7}})
+		record.TasksRequeued{Tasks: 1, Done: 1, Numbers: []int{7}})
 	r.End(6, record.OutcomeApp)
 	return open(t, state, r.Name)
 }
@@ -253,7 +253,7 @@ func TestIdleWorkersOfSweepAreNotBusy(t *testing.T) {
 	r.At(0, viewtest.Worker(0, 1, "lab", "lab1", record.WorkerRunning), viewtest.Worker(1, 1, "lab", "lab1", record.WorkerRunning))
 	r.At(0, viewtest.Worker(2, 1, "das", "das1", record.WorkerRunning))
 	r.At(1, ended("das", task(3, 0, 1)))
-	r.At(1, record.TasksAgain{Site: "lab", Host: "lab1", Tasks: 1, Numbers: []int{1}, Attempts: []record.TaskEnded{task(1, 0, 1)}})
+	r.At(1, record.TasksRequeued{Site: "lab", Host: "lab1", Tasks: 1, Numbers: []int{1}, Attempts: []record.TaskEnded{task(1, 0, 1)}})
 	r.At(2, ended("lab", task(1, 1, 2)))
 	r.At(3, viewtest.Worker(2, 1, "das", "das1", record.WorkerLost)) // it was running task 4
 	r.At(5, ended("lab", task(2, 0, 5), task(4, 3, 4)))

@@ -36,7 +36,7 @@ func (r *reader) find(key string) *Directive {
 }
 
 func (r *reader) apply(key, format string, args ...any) *Directive {
-	return r.replace(key, Obeyed, fmt.Sprintf(format, args...))
+	return r.replace(key, Applied, fmt.Sprintf(format, args...))
 }
 
 func (r *reader) refuse(format string, args ...any) { r.record(Refused, fmt.Sprintf(format, args...)) }
@@ -82,13 +82,13 @@ const usedWhereKnown = "used at sites whose scheduler knows this name"
 // kind.
 func (r *reader) setName(kind gat.NameKind, value string) {
 	r.Names = slices.DeleteFunc(r.Names, func(n gat.Name) bool { return n.Kind == kind })
-	r.replace(string(kind), ClustersOwn, usedWhereKnown)
+	r.replace(string(kind), SiteSpecific, usedWhereKnown)
 	r.storeName(kind, value)
 }
 
 // addName is like setName, for the kinds of name of which a job may have several.
 func (r *reader) addName(kind gat.NameKind, value string) {
-	r.record(ClustersOwn, usedWhereKnown)
+	r.record(SiteSpecific, usedWhereKnown)
 	r.storeName(kind, value)
 }
 
@@ -109,7 +109,7 @@ func named(kind gat.NameKind) handler {
 
 // noMeaning returns a handler for an option that has no effect in Zorilla.
 func noMeaning(why string) handler {
-	return func(r *reader, _ string) { r.record(NoMeaning, why) }
+	return func(r *reader, _ string) { r.record(NotApplicable, why) }
 }
 
 // refused returns a handler for an option with which the script cannot run.
@@ -119,7 +119,7 @@ func refused(why string) handler {
 
 // always returns a handler for an option that requests something which every worker has anyway.
 func always(what string) handler {
-	return func(r *reader, _ string) { r.record(Obeyed, what) }
+	return func(r *reader, _ string) { r.record(Applied, what) }
 }
 
 // Option handlers that several schedulers share.
@@ -142,7 +142,7 @@ const noMail = "zorilla sends no mail, but --on-end COMMAND runs a local command
 
 // deferredStart handles an option that delays the start of the job. The delay is not applied.
 func deferredStart(r *reader, value string) {
-	if d := r.record(NoMeaning, "the run starts immediately"); value != "now" {
+	if d := r.record(NotApplicable, "the run starts immediately"); value != "now" {
 		d.Warning = r.text + " is ignored: the run starts immediately"
 	}
 }

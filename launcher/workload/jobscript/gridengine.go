@@ -77,7 +77,7 @@ func (r *reader) gridEngineResource(name, value, text string) {
 		set(r, &r.Walltime, seconds, value, keyWalltime, FlagWalltime)
 	case "s_rt":
 		if r.find(keyWalltime) != nil {
-			r.record(NoMeaning, "h_rt sets the wall time instead")
+			r.record(NotApplicable, "h_rt sets the wall time instead")
 			return
 		}
 		set(r, &r.Walltime, seconds, value, keyWalltime, FlagWalltime)

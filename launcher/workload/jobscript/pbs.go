@@ -73,7 +73,7 @@ func (r *reader) pbsResource(name, value, text string) {
 		case strings.Contains(value, "excl"):
 			exclusive(r, value)
 		case r.packed:
-			r.record(Obeyed, "all chunks run on one host")
+			r.record(Applied, "all chunks run on one host")
 		default:
 			forHosts(r, value)
 		}
@@ -135,7 +135,7 @@ func (r *reader) pbsChunks(option, value string) {
 		case "host", "vnode":
 			r.setName(gat.NodeName, value)
 		case "shared", "exclusive", "exclusive_process", "exclusive_thread", "default":
-			r.record(NoMeaning, "a worker always has exclusive use of its GPUs")
+			r.record(NotApplicable, "a worker always has exclusive use of its GPUs")
 		default:
 			if !r.pbsAmount(name, value) {
 				r.addName(gat.ConstraintName, text)

@@ -64,7 +64,7 @@ func containerMounts(r *reader, list string) {
 			return
 		}
 		r.Binds = append(r.Binds, mount)
-		directive := r.record(Obeyed, "same as --bind "+mount+", if the job has an image and no sandbox")
+		directive := r.record(Applied, "same as --bind "+mount+", if the job has an image and no sandbox")
 		if len(dropped) > 0 {
 			directive.Warning = "--container-mounts: " + mount + " is mounted without " + strings.Join(dropped, "+") + ", because only ro and rw are supported"
 		}
@@ -76,9 +76,9 @@ func containerEntrypoint(runs bool) handler {
 	return func(r *reader, _ string) {
 		r.RunEntrypoint, r.SkipEntrypoint = runs, !runs
 		if runs {
-			r.record(Obeyed, "the image's entry point runs the script")
+			r.record(Applied, "the image's entry point runs the script")
 		} else {
-			r.record(Obeyed, "the image's entry point does not run")
+			r.record(Applied, "the image's entry point does not run")
 		}
 	}
 }
@@ -87,6 +87,6 @@ func containerEntrypoint(runs bool) handler {
 func leftOut(why string) handler {
 	return func(r *reader, _ string) {
 		name, _, _ := strings.Cut(strings.Fields(r.text)[0], "=")
-		r.record(NoMeaning, why).Warning = name + " is left out: " + why
+		r.record(NotApplicable, why).Warning = name + " is left out: " + why
 	}
 }

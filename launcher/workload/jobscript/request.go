@@ -130,7 +130,7 @@ func exclusive(r *reader, _ string) {
 		return
 	}
 	r.Exclusive = true
-	r.record(Obeyed, "exclusive use of a whole host")
+	r.record(Applied, "exclusive use of a whole host")
 }
 
 // setText applies an option whose value is a name or a path.
@@ -152,7 +152,7 @@ func shell(r *reader, value string) {
 
 func stdin(r *reader, value string) {
 	if value == "none" || value == "/dev/null" {
-		r.record(Obeyed, "the script has no standard input")
+		r.record(Applied, "the script has no standard input")
 		return
 	}
 	file := form[string]{func(s string) (string, bool) { return s, !strings.ContainsAny(s, "%$") }, strconv.Quote, "a file that is the same for all tasks"}
@@ -169,7 +169,7 @@ func export(r *reader, value string) {
 			r.Export = append(r.Export, one)
 		}
 	}
-	r.record(Obeyed, "same as --env").Warning = placeholderWarning(value)
+	r.record(Applied, "same as --env").Warning = placeholderWarning(value)
 }
 
 // exportOnly is like export, for schedulers that send no other variables unless the list contains ALL.
@@ -204,7 +204,7 @@ func requeue(r *reader, value string) {
 // mail handles an option that lists the events on which a job wants mail.
 func mail(r *reader, value string) {
 	r.Mail = !strings.EqualFold(value, "none") && value != "n"
-	r.record(NoMeaning, noMail)
+	r.record(NotApplicable, noMail)
 }
 
 // fixed returns a handler for an option without a value, which calls h with the given value.

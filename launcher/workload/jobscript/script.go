@@ -72,11 +72,11 @@ type Effect string
 
 // The ways in which Zorilla can treat a directive.
 const (
-	Obeyed      Effect = "obeyed"
-	ClustersOwn Effect = "cluster's own" // the value is a name, such as a queue, that is used only at sites whose scheduler knows it
-	NoMeaning   Effect = "no meaning here"
-	Ignored     Effect = "ignored" // the real scheduler would ignore it too, or it is overridden
-	Refused     Effect = "refused"
+	Applied       Effect = "applied"
+	SiteSpecific  Effect = "site-specific" // the value is a name, such as a queue, that is used only at sites whose scheduler knows it
+	NotApplicable Effect = "not applicable"
+	Ignored       Effect = "ignored" // the real scheduler would ignore it too, or it is overridden
+	Refused       Effect = "refused"
 )
 
 // Flags of zorilla run that replace directives.
@@ -120,7 +120,7 @@ func Prefer(kinds []*Script, schedulers []string) *Script {
 			chosen.Names = append(chosen.Names, other.Names...)
 		}
 		for _, d := range other.Directives {
-			if !hasSite || d.Effect != ClustersOwn {
+			if !hasSite || d.Effect != SiteSpecific {
 				d = Directive{Line: d.Line, Text: d.Text, Effect: Ignored, Meaning: why, Warning: why}
 			}
 			chosen.Directives = append(chosen.Directives, d)
@@ -161,10 +161,10 @@ func (s *Script) Warnings(file string) []string {
 	return texts
 }
 
-// Setting returns the obeyed directive that corresponds to the named flag, or nil if there is none.
+// Setting returns the applied directive that corresponds to the named flag, or nil if there is none.
 func (s *Script) Setting(flag string) *Directive {
 	for i, d := range s.Directives {
-		if d.flag == flag && d.Effect == Obeyed {
+		if d.flag == flag && d.Effect == Applied {
 			return &s.Directives[i]
 		}
 	}

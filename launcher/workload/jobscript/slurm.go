@@ -185,7 +185,7 @@ func openMode(r *reader, value string) {
 
 func slurmDependency(r *reader, value string) {
 	if value == "singleton" || value == "" {
-		r.record(NoMeaning, "runs never wait for each other, because each has its own copy of the directory")
+		r.record(NotApplicable, "runs never wait for each other, because each has its own copy of the directory")
 		return
 	}
 	dependency(r, value)

@@ -28,7 +28,7 @@ func TestFormsInUse(t *testing.T) {
 	fill := strings.NewReplacer("-gNAME", "-gpu", "-aNAME \"", "-alloc_flags \"", "-sNAME", "-sp", "-cNAME ", "-cwd ", "-eNAME '", "-ext '", "-eNAME ", "-eo ",
 		"signal=NAME", "signal=SIGUSR1", "NAME", "word", "9", "1")
 	const unknown = "unknown option"
-	worst := []jobscript.Effect{jobscript.Obeyed, jobscript.ClustersOwn, jobscript.NoMeaning, unknown, jobscript.Ignored, jobscript.Refused}
+	worst := []jobscript.Effect{jobscript.Applied, jobscript.SiteSpecific, jobscript.NotApplicable, unknown, jobscript.Ignored, jobscript.Refused}
 	counts, all := make([]float64, len(worst)), 0.0
 	for line := range strings.Lines(string(table)) {
 		f := strings.Split(strings.TrimSpace(line), "\t")

@@ -27,8 +27,8 @@ type Sweep struct {
 	// empty for --array.
 	Params []Param `json:"params,omitempty"`
 
-	MaxConcurrent int `json:"most,omitempty"`      // maximum tasks running at once; 0 means one for each slot
-	MaxFails      int `json:"max_fails,omitempty"` // the sweep ends when this many tasks have failed; 0 means no limit
+	MaxConcurrent int `json:"max_concurrent,omitempty"` // maximum tasks running at once; 0 means one for each slot
+	MaxFails      int `json:"max_fails,omitempty"`      // the sweep ends when this many tasks have failed; 0 means no limit
 }
 
 // Numbers is a list of task numbers. Its JSON form is an array. A long list of consecutive numbers is an object

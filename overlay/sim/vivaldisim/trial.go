@@ -46,7 +46,7 @@ type Score struct {
 	P90     float64 `json:"p90_relative_error"`
 	Near    float64 `json:"near_fraction"` // fraction of nodes whose best measured neighbour has at most twice the round-trip time of the truly nearest node, plus 1 ms
 	Probes  float64 `json:"probes"`        // mean number of probes that a node has sent per round
-	Updates float64 `json:"told"`          // mean number of times per round that a node has sent its coordinate to a peer without a probe
+	Updates float64 `json:"updates"`       // mean number of times per round that a node has sent its coordinate to a peer without a probe
 }
 
 // A Trial is one simulation of network coordinates: a set of nodes and the matrix of round-trip times that

@@ -24,7 +24,7 @@ func newSweep(now time.Duration, p *Primary) (*Sweep, error) {
 	spec.Beat = p.spec.Beat
 	spec.Walltime = program.Walltime
 	spec.Checkpoints = len(program.Checkpoint) > 0
-	spec.MoreMemory = program.Memory < program.MaxMemory
+	spec.NextMemory = program.Memory < program.MaxMemory
 	tasks, err := sweep.New(p.spec.ID, spec, p.spec.Lease)
 	if err != nil {
 		return nil, err

@@ -268,7 +268,7 @@ func (ds *Deaths) convict(now time.Duration, giveUp func(uint32, wire.Exit)) (ne
 			next = cmp.Or(next, due)
 			return false
 		}
-		if exit.Why.Code == wire.ReasonPilotMemory && ds.spec.MoreMemory {
+		if exit.Why.Code == wire.ReasonPilotMemory && ds.spec.NextMemory {
 			exit.Signal, exit.Why = 0, wire.Reason{Code: wire.ReasonOverMemory, Total: exit.Why.Total}
 		}
 		delete(ds.suspects, i)

@@ -11,8 +11,8 @@ type Difference struct {
 	Ecosystem Ecosystem `json:"ecosystem"`
 	Name      string    `json:"name"`
 	Change    Change    `json:"change"`
-	Want      string    `json:"want,omitempty"` // the version in the reference list; with the build string if only that differs
-	Got       string    `json:"got,omitempty"`  // the version in the other list, likewise
+	Reference string    `json:"reference,omitempty"` // the version in the reference list; with the build string if only that differs
+	Installed string    `json:"installed,omitempty"` // the version in the other list, likewise
 
 	// Expected is the usual cause of such a difference, or "" if the difference needs the user's attention.
 	Expected Cause `json:"expected,omitempty"`
@@ -87,7 +87,7 @@ type pair struct{ want, got List }
 func (p pair) difference(k key, otherPlatform bool) (d Difference, differs bool) {
 	version := func(p Package) string { return p.Version }
 	build := func(p Package) string { return p.Version + " " + p.Build }
-	d = Difference{Ecosystem: k.ecosystem, Name: k.name, Want: join(p.want, version), Got: join(p.got, version)}
+	d = Difference{Ecosystem: k.ecosystem, Name: k.name, Reference: join(p.want, version), Installed: join(p.got, version)}
 	switch {
 	case len(p.got) == 0:
 		d.Change = Missing
@@ -95,13 +95,13 @@ func (p pair) difference(k key, otherPlatform bool) (d Difference, differs bool)
 	case len(p.want) == 0:
 		d.Change = Extra
 		d.Expected = causeOfAbsence(p.got[0], otherPlatform)
-	case d.Want != d.Got:
+	case d.Reference != d.Installed:
 		d.Change = OtherVersion
 		d.Expected = causeOfVersion(p.want[0], p.got[0])
 	case join(p.want, build) != join(p.got, build):
 		d.Change = OtherBuild
-		d.Want = join(p.want, build)
-		d.Got = join(p.got, build)
+		d.Reference = join(p.want, build)
+		d.Installed = join(p.got, build)
 		d.Expected = ByBuild
 	default:
 		return d, false

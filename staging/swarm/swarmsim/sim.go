@@ -47,7 +47,7 @@ type Result struct {
 	Time         float64 `json:"time"`                    // time until the last node has the whole file
 	Bound        float64 `json:"bound"`                   // lower bound on Time, given the capacity of the links
 	Copies       float64 `json:"max_copies_per_wan_link"` // largest amount of data that entered one site, as a multiple of the file's size
-	OriginCopies float64 `json:"copies_from_home"`        // data that the launcher sent to all sites together, as a multiple of the file's size
+	OriginCopies float64 `json:"copies_from_launcher"`    // data that the launcher sent to all sites together, as a multiple of the file's size
 	OutCopies    float64 `json:"max_copies_from_a_site"`  // largest amount of data that one site sent to the other sites, as a multiple of the file's size
 	Duplicates   float64 `json:"duplicates"`              // number of times a node received a piece of the file that it already had, as a fraction of the transfers needed
 	Digest       string  `json:"digest"`                  // hash of which node got which piece of the file when, for comparing runs
