@@ -168,10 +168,10 @@ func TestServersOfOtherKinds(t *testing.T) {
 		reply string
 		want  error
 	}{
-		"older run":     {`{"v":1,"type":"done","error":"invalid character"}` + "\n", ErrProtocol},
-		"older session": {"", ErrNoReply},
-		"other server":  {"HTTP/1.1 404 Not Found\r\nContent-Length: 3\r\n\r\nno\n", ErrProtocol},
-		"dying server":  {header + `{"Text":`, ErrDisconnected},
+		"older run":    {`{"v":1,"type":"done","error":"invalid character"}` + "\n", ErrProtocol},
+		"no reply":     {"", ErrNoReply},
+		"other server": {"HTTP/1.1 404 Not Found\r\nContent-Length: 3\r\n\r\nno\n", ErrProtocol},
+		"dying server": {header + `{"Text":`, ErrDisconnected},
 	} {
 		t.Run(name, func(t *testing.T) {
 			conn, server := net.Pipe()

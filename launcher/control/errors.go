@@ -65,8 +65,8 @@ func (e *DialError) Error() string { return e.Err.Error() }
 func (e *DialError) Unwrap() error { return e.Err }
 
 var (
-	// ErrNoReply is returned if the server closes the connection without sending anything. The server has
-	// either just exited, or is of a version that does not have this API.
+	// ErrNoReply is returned if the server closes the connection without sending anything, because it has
+	// just exited.
 	ErrNoReply = errors.New("the process closed the connection without a reply")
 	// ErrDisconnected is returned if the server closes the connection in the middle of its reply.
 	ErrDisconnected = errors.New("the process closed the connection")

@@ -33,9 +33,6 @@ var (
 	ErrDead = errors.New("its process was killed")
 )
 
-// errOldVersion is returned for a session of a version that does not have the control API.
-var errOldVersion = errors.New("an older version of zorilla started this session")
-
 // A Client talks to a background session. It is safe for concurrent use.
 type Client struct {
 	Name string
@@ -174,29 +171,8 @@ func (c *Client) explain(ctx context.Context, err error) error {
 		return fmt.Errorf("session %s does not answer: %w", c.Name, ctx.Err())
 	case refused, errors.Is(err, control.ErrProtocol):
 		return fmt.Errorf("session %s: %w", c.Name, err)
-	case errors.Is(err, control.ErrNoReply):
-		// A session of an older version closes the connection if it cannot decode a request, and continues
-		// to run.
-		if pid, ok := c.process(); ok {
-			return hint.Errorf(fmt.Errorf("session %s: %w", c.Name, errOldVersion), "end it with zorilla down of that version, or with kill %d", pid)
-		}
 	}
 	return hint.Errorf(fmt.Errorf("lost the connection to session %s: %w", c.Name, err), "run zorilla ps to see what is still running")
-}
-
-// process returns the ID of the session's process, if the session is up.
-func (c *Client) process() (pid int, ok bool) {
-	up, _ := c.state.SessionNames()
-	if !slices.Contains(up, c.Name) {
-		return 0, false
-	}
-	runs, _ := c.state.Runs() // ignore the error: without the list of runs, no process ID is returned
-	for _, run := range slices.Backward(runs) {
-		if run.Name == c.Name && run.Running {
-			return run.PID, true
-		}
-	}
-	return 0, false
 }
 
 // A submittedJob is the state that the submitting zorilla command keeps for a job in the background

@@ -2,11 +2,9 @@ package daemon
 
 import (
 	"context"
-	"encoding/gob"
 	"errors"
 	"os"
 	"path/filepath"
-	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -14,8 +12,6 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/control"
 	"github.com/zorilla-grid/zorilla/launcher/control/controltest"
 	"github.com/zorilla-grid/zorilla/launcher/record"
-	"github.com/zorilla-grid/zorilla/launcher/runner"
-	"github.com/zorilla-grid/zorilla/launcher/workload"
 )
 
 func openState(t *testing.T) (dir string, state *record.State) {
@@ -74,42 +70,6 @@ func TestFind(t *testing.T) {
 	want("second", "second", nil)
 	takeName(t, state, DefaultName)
 	want("", DefaultName, nil)
-}
-
-// Sessions of earlier versions read a gob message, and close the connection if they cannot decode it.
-func TestSessionWithOldProtocol(t *testing.T) {
-	dir, state := openState(t)
-	run, err := state.Create(record.Header{Run: "abcdefgh", Name: "old"})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = run.Close() })
-	l, err := listen(state, "old")
-	if err != nil {
-		t.Fatal(err)
-	}
-	var wg sync.WaitGroup
-	defer wg.Wait()
-	defer func() { _ = l.Close() }()
-	wg.Go(func() {
-		for conn, err := l.Accept(); err == nil; conn, err = l.Accept() {
-			_ = gob.NewDecoder(conn).Decode(new(struct{ Status bool }))
-			conn.Close()
-		}
-	})
-
-	c, err := Find(dir, "old")
-	if err != nil {
-		t.Fatal(err)
-	}
-	_, infoErr := c.Info(t.Context())
-	_, downErr := c.Down(t.Context(), false)
-	runErr := c.Run(t.Context(), workload.Job{}, runner.Options{}, runner.Stopper{}).Err
-	for request, err := range map[string]error{"Info": infoErr, "Down": downErr, "Run": runErr} {
-		if !errors.Is(err, errOldVersion) {
-			t.Errorf("%s = %v, want errOldVersion", request, err)
-		}
-	}
 }
 
 func TestSuspendedSession(t *testing.T) {

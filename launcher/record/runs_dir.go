@@ -7,7 +7,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/filelock"
@@ -21,10 +20,6 @@ const (
 	RunsDir = "zorilla-runs"
 	// LastOut is the symbolic link to the newest default output directory.
 	LastOut = "zorilla-last"
-
-	// legacyPrefix precedes the run's name in the default output directories of older versions, which
-	// are not below RunsDir.
-	legacyPrefix = "zorilla-"
 )
 
 // ErrNotOutput is returned by [RemoveOutput] for a path that is not a default output directory.
@@ -36,10 +31,6 @@ func SplitOut(path string) (dir, run string) {
 	dir, name := filepath.Dir(path), filepath.Base(path)
 	if filepath.Base(dir) == RunsDir && isRunName(name) {
 		return filepath.Dir(dir), name
-	}
-	run, ok := strings.CutPrefix(name, legacyPrefix)
-	if ok && isRunName(run) {
-		return dir, run
 	}
 	return dir, ""
 }
@@ -146,9 +137,8 @@ func ReadOutput(path string) (Output, error) {
 	if err != nil {
 		return Output{}, err
 	}
-	dir, run := SplitOut(path)
-	parent := filepath.Dir(path)
-	if run == "" || !info.IsDir() || parent != dir && !isPlainDir(parent) {
+	_, run := SplitOut(path)
+	if run == "" || !info.IsDir() || !isPlainDir(filepath.Dir(path)) {
 		return Output{}, ErrNotOutput
 	}
 	out := Output{Path: path, Run: run, Modified: info.ModTime()}
@@ -167,13 +157,12 @@ func ReadOutput(path string) (Output, error) {
 // It omits everything that [ReadOutput] rejects.
 func ListOutputs(dir string) []Output {
 	var list []Output
-	for _, parent := range []string{dir, filepath.Join(dir, RunsDir)} {
-		entries, _ := os.ReadDir(parent) // a directory that cannot be read has no usable outputs
-		for _, entry := range entries {
-			out, err := ReadOutput(filepath.Join(parent, entry.Name()))
-			if err == nil {
-				list = append(list, out)
-			}
+	parent := filepath.Join(dir, RunsDir)
+	entries, _ := os.ReadDir(parent) // a directory that cannot be read has no usable outputs
+	for _, entry := range entries {
+		out, err := ReadOutput(filepath.Join(parent, entry.Name()))
+		if err == nil {
+			list = append(list, out)
 		}
 	}
 	slices.SortStableFunc(list, func(a, b Output) int { return a.Modified.Compare(b.Modified) })

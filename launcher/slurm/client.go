@@ -93,7 +93,7 @@ func userError(err error) error {
 	case unreachable:
 		return hint.Errorf(fmt.Errorf("%w: %w", ErrEnded, err), restartHint)
 	case errors.Is(err, control.ErrNoReply):
-		return fmt.Errorf(`"zorilla slurm" has just exited, or is an older version: %w`, err)
+		return fmt.Errorf(`"zorilla slurm" has just exited: %w`, err)
 	}
 	return fmt.Errorf(`cannot reach "zorilla slurm": %w`, err)
 }

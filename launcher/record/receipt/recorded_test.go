@@ -9,7 +9,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/record/receipt"
 )
 
-// The fixture is the record of a run of an earlier version, whose launcher was killed in the middle of a
+// The fixture is the record of a run whose launcher was killed in the middle of a
 // write. The record can be read and extended.
 func TestRecordedState(t *testing.T) {
 	t.Parallel()

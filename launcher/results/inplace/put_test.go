@@ -169,11 +169,11 @@ func TestLocalEditsArePreserved(t *testing.T) {
 
 func TestHostileResults(t *testing.T) {
 	here := files{".git/config": "c", "hooks": "-> .git", "away": "-> ../other", "../other/x": "x", "self": "-> .", "store/HEAD": "ref: refs/heads/main",
-		"env/pyvenv.cfg": "", "tools/x": "x", "zorilla-bbbb2345/.gitignore": "*\n"}
+		"env/pyvenv.cfg": "", "tools/x": "x", "zorilla-runs/bbbb2345/.gitignore": "*\n"}
 	results := files{}
 	for _, name := range []string{".git/config", ".GIT/config", "sub/.git", ".git./x", ".git /x", "GIT~1/x", ".g\u200cit/x", ".git::$INDEX_ALLOCATION/x", `a\.git\x`, ".hg/hgrc",
 		"hooks/config", "away/x", "store/config", "env/lib/x.pth", "tools/ls", "sites.toml", "Sites.TOML", "sub/.ssh/config", ".bashrc", "self/.profile", ".config/x", "bin/ls",
-		outName + "/report.json", "zorilla-bbbb2345/x", "zorilla-last", "sub/__pycache__/a.pyc"} {
+		outName + "/report.json", "zorilla-runs/bbbb2345/x", "zorilla-last", "sub/__pycache__/a.pyc"} {
 		results["task-1/"+name] = "evil"
 	}
 	for name, text := range (files{"bare/HEAD": "ref: x", "l1": "-> .git/config", "l2": "-> /etc", "l3": "-> ../other", "l4": "-> self/..", "l5": "-> away/x", "l6": "-> hooks"}) {

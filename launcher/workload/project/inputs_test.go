@@ -142,12 +142,12 @@ func TestNamedFiles(t *testing.T) {
 		{"data/gg", "data OUT/ref/gg", "data/gg"},
 		{"data/g*.txt", "data OUT/ref/g.dict OUT/ref/g.txt", "data/g*.txt"},
 		{"../alias/gg", "OUT/alias/gg", "@/OUT/alias/gg"},
-		{"zorilla-last/x", "zorilla-abcdefgh/x", "@/zorilla-abcdefgh/x"},
+		{"zorilla-last/x", "zorilla-runs/abcdefgh/x", "@/zorilla-runs/abcdefgh/x"},
 	} {
 		t.Run(strings.ReplaceAll(tt.words, "/", "_"), func(t *testing.T) {
-			top := tree(t, "p", "p/.gitignore=raw\ndata", "p/raw/x.db", "p/raw/x.db-wal", "p/raw/y", "p/zorilla-abcdefgh/report.json", "p/zorilla-abcdefgh/x",
+			top := tree(t, "p", "p/.gitignore=raw\ndata", "p/raw/x.db", "p/raw/x.db-wal", "p/raw/y", "p/zorilla-runs/abcdefgh/report.json", "p/zorilla-runs/abcdefgh/x",
 				"ref/g.fa", "ref/g.fa.fai", "ref/g.dict", "ref/g.txt", "ref/gg", "ref/g.fa.p12")
-			symlinks(t, "data -> ../ref", "../alias -> ref", "zorilla-last -> zorilla-abcdefgh")
+			symlinks(t, "data -> ../ref", "../alias -> ref", "zorilla-last -> zorilla-runs/abcdefgh")
 			p, args := begin(t, project.Options{Script: true}, "", strings.Fields(tt.words)...)
 			if got := sent(t, top, p); got != tt.want {
 				t.Errorf("got the files %q, want %q", got, tt.want)

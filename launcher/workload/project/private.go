@@ -117,9 +117,8 @@ func IsResults(dir string) bool {
 	if name == lastResults || name == RunsDir {
 		return true
 	}
-	run, ours := strings.CutPrefix(name, "zorilla-")
-	ours = ours || filepath.Base(filepath.Dir(dir)) == RunsDir
-	if ours && wire.SessionID(run).Validate() == nil { // the run may still be in progress
+	isDefaultOut := filepath.Base(filepath.Dir(dir)) == RunsDir && wire.SessionID(name).Validate() == nil
+	if isDefaultOut { // the run may still be in progress
 		return strings.TrimSpace(string(readIn(dir, gitRules))) == "*" || exists(filepath.Join(dir, "report.json"))
 	}
 	return exists(filepath.Join(dir, "report.json")) && exists(filepath.Join(dir, "receipt.json"))

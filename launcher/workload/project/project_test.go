@@ -166,7 +166,7 @@ func TestIgnoredFilesAreNotSent(t *testing.T) {
 	key := "=-----BEGIN OPENSSH PRIVATE KEY-----\n"
 	files := []string{"p/.git/HEAD", "p/.gitignore=data/\n*.log\n/results\n", "p/a.py", "p/x.log", "p/data/raw/big", "p/data/raw/.env", "p/data/small", "p/results/old",
 		"p/.env", "p/.env.local", "p/.env.example", "p/.netrc", "p/.ssh/config", "p/id_rsa" + key, "p/id_rsa.pub", "p/host.pem" + key, "p/ca.pem=-----BEGIN CERTIFICATE-----", "p/sites.toml",
-		"p/venv/pyvenv.cfg", "p/venv/bin/python", "p/conda/conda-meta/history", "p/zorilla-abcdefgh/report.json", "p/zorilla-examples/x", "p/out/report.json", "p/out/receipt.json", "p/out/x",
+		"p/venv/pyvenv.cfg", "p/venv/bin/python", "p/conda/conda-meta/history", "p/zorilla-runs/abcdefgh/report.json", "p/zorilla-examples/x", "p/out/report.json", "p/out/receipt.json", "p/out/x",
 		"p/now/.gitignore=*", "p/now/y", "p/lib/__pycache__/a.pyc", "p/lib/a.py"}
 	always := []string{".env.example", ".gitignore", "a.py", "ca.pem", "id_rsa.pub", "lib/a.py", "now/", "zorilla-examples/x"}
 	for _, tt := range []struct {
@@ -177,7 +177,7 @@ func TestIgnoredFilesAreNotSent(t *testing.T) {
 		{"data/small", "", []string{"data/small", "results/"}},
 		{"data", "", []string{"data/raw/big", "data/small", "results/"}},
 		{"data/raw/.env x.log .env", "", []string{".env", "data/raw/.env", "results/", "x.log"}},
-		{"sites.toml zorilla-abcdefgh", "", []string{"data/", "results/", "sites.toml", "zorilla-abcdefgh/report.json"}},
+		{"sites.toml zorilla-runs/abcdefgh", "", []string{"data/", "results/", "sites.toml", "zorilla-runs/abcdefgh/report.json"}},
 		{"a.py", "!data/raw\n!*.log\nlib\n", []string{".zorillaignore", "data/raw/big", "results/", "x.log", "lib/", "-lib/a.py"}},
 		{"a.py", "!/results\n", []string{".zorillaignore", "data/", "results/old"}},
 	} {

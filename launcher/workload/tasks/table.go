@@ -21,9 +21,6 @@ const TableName = "tasks.csv"
 // the first. The columns for the keys of JSON results follow the last.
 var columns = []string{"task", "state", "exit", "seconds", "site", "host", "result", "cpu_seconds", "peak_memory"}
 
-// usageColumns is the number of columns at the end of [columns] that earlier versions did not write.
-const usageColumns = 2
-
 // eachColumn is the name of the column for the value of --each.
 const eachColumn = "value"
 
@@ -280,10 +277,9 @@ func (t *Table) Read(in io.Reader) error {
 		if err != nil {
 			return fmt.Errorf("%s: %w", TableName, err)
 		}
-		complete := len(f) >= len(head) || len(f) == len(head)-usageColumns
+		complete := len(f) >= len(head)
 		if f[0] == columns[0] {
-			n := min(len(f), len(head))
-			if !complete || !slices.Equal(f[:n], head[:n]) {
+			if !complete || !slices.Equal(f[:len(head)], head) {
 				return fmt.Errorf("the columns of %s do not match this sweep: %s", TableName, strings.Join(f, ","))
 			}
 			continue
@@ -336,10 +332,8 @@ func (r *Row) parseNumbers(cells []string) error {
 	var errs [4]error
 	r.Exit, errs[0] = strconv.Atoi(cells[1])
 	r.Seconds, errs[1] = strconv.ParseFloat(cells[2], 64)
-	if usage := cells[6:]; len(usage) >= usageColumns {
-		r.CPU, errs[2] = strconv.ParseFloat(cmp.Or(usage[0], "0"), 64)
-		r.Memory, errs[3] = strconv.ParseInt(cmp.Or(usage[1], "0"), 10, 64)
-	}
+	r.CPU, errs[2] = strconv.ParseFloat(cmp.Or(cells[6], "0"), 64)
+	r.Memory, errs[3] = strconv.ParseInt(cmp.Or(cells[7], "0"), 10, 64)
 	return errors.Join(errs[:]...)
 }
 

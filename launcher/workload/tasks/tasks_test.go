@@ -160,8 +160,8 @@ func TestTable(t *testing.T) {
 	if got, want := again.Row(1), table.Row(1); got != want {
 		t.Errorf("got row %+v, want %+v", got, want)
 	}
-	// Earlier versions wrote no columns after "result".
-	if err := again.Read(strings.NewReader("task,lr,note,state,exit,seconds,site,host,result\n3,0.2,plain,done,0,2.000,lab,pc2,0.7\n4,0.2,plain,fail")); err != nil {
+	// An incomplete last line is ignored.
+	if err := again.Read(strings.NewReader("task,lr,note,state,exit,seconds,site,host,result,cpu_seconds,peak_memory\n3,0.2,plain,done,0,2.000,lab,pc2,0.7,,\n4,0.2,plain,fail")); err != nil {
 		t.Fatal(err)
 	}
 	if got, want := again.Row(2), (tasks.Row{State: tasks.Done, Seconds: 2, Site: "lab", Host: "pc2", Result: "0.7"}); got != want {
@@ -170,7 +170,7 @@ func TestTable(t *testing.T) {
 	if d, f, w := again.Count(tasks.Done), again.Count(tasks.Failed), again.Count(tasks.Waiting); d != 2 || f != 0 || w != 2 {
 		t.Errorf("got %d done, %d failed, %d waiting, want 2, 0 and 2", d, f, w)
 	}
-	for _, bad := range []string{"9,0.1,plain,done,0,1,a,b,c\n", "1,0.1,plain,lost,0,1,a,b,c\n", "1,done\n", "1,0.1,plain,done,0,1,a,b,c,1\n", "1,0.1,plain,done,0,1,a,b,c,1,x\n", "task,x,note,state,exit,seconds,site,host,result\n", "1,0.1,plain,done,x,1,a,b,c\n"} {
+	for _, bad := range []string{"9,0.1,plain,done,0,1,a,b,c,,\n", "1,0.1,plain,lost,0,1,a,b,c,,\n", "1,done\n", "1,0.1,plain,done,0,1,a,b,c,1\n", "1,0.1,plain,done,0,1,a,b,c,1,x\n", "task,x,note,state,exit,seconds,site,host,result\n", "1,0.1,plain,done,x,1,a,b,c,,\n"} {
 		if err := again.Read(strings.NewReader(bad)); err == nil {
 			t.Errorf("Read(%q) succeeded, want an error", bad)
 		}
@@ -239,7 +239,7 @@ func FuzzTable(f *testing.F) {
 	if err != nil {
 		f.Fatal(err)
 	}
-	f.Add("task,state,exit,seconds,site,host,result\n5,done,0,1.000,a,b,\"c\"\n")
+	f.Add("task,state,exit,seconds,site,host,result,cpu_seconds,peak_memory\n5,done,0,1.000,a,b,\"c\",,\n")
 	f.Add(`5,done,0,1.000,a,b,"{""task"":""\n""}",0.5,1000,x` + "\n")
 	f.Fuzz(func(t *testing.T, text string) {
 		one := tasks.NewTable(s)
