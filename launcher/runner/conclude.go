@@ -26,9 +26,24 @@ func (e *usageError) Unwrap() error { return e.err }
 // A countError reports only the number of workers or tasks that failed.
 type countError struct{ error }
 
-// conclude emits the job's last event, writes its report and returns its result. The leftovers are the
-// resources that may remain at the sites, or nil if the job's session continues.
-func (j *jobRun) conclude(end core.JobEnded, err error, leftovers []record.Leftover) Result {
+// A sessionSummary is what a session that ends with a job adds to that job's summaries. It is empty if the session
+// continues.
+type sessionSummary struct {
+	leftovers []record.Leftover // the resources that may remain at the sites
+	record    *record.Dir       // the source of the receipt; nil if the session has had other jobs
+}
+
+// writeReceipt writes the session's receipt to out, if the job gets one.
+func (s sessionSummary) writeReceipt(out *record.Out) error {
+	if s.record == nil {
+		return nil
+	}
+	s.record.Operations.Flush()
+	return receipt.Write(out, s.record)
+}
+
+// conclude emits the job's last event, writes its report and returns its result.
+func (j *jobRun) conclude(end core.JobEnded, err error, summary sessionSummary) Result {
 	r := j.resultOf(end, err)
 	var verifyErr error
 	if r.Out != "" && j.sweep != nil {
@@ -71,16 +86,13 @@ func (j *jobRun) conclude(end core.JobEnded, err error, leftovers []record.Lefto
 	j.events.Close()
 
 	dir := j.record
-	if j.sharesRecord() {
-		dir.Operations.Flush()
-	}
 	r.State = dir.Path
 	r.Status = dir.Journal.Status()
-	r.Report = j.report(undelivered, leftovers)
+	r.Report = j.report(undelivered, summary.leftovers)
 	if r.Out == "" {
 		j.out.Discard()
-		j.writeSummariesToState(r.Report)
-	} else if err := j.writeSummaries(r.Report); err != nil {
+		j.writeSummariesToState(r.Report, summary)
+	} else if err := j.writeSummaries(r.Report, summary); err != nil {
 		r.fail(err)
 	}
 	return r
@@ -170,22 +182,22 @@ func (j *jobRun) report(undelivered []record.Undelivered, leftovers []record.Lef
 // writeSummaries writes the job's report to the output directory. If the job has a session of its own, it
 // also writes the receipt, which is derived from the session's ledger of resources created at sites. It
 // does nothing for a job that is hidden from the list of runs.
-func (j *jobRun) writeSummaries(report record.Report) error {
+func (j *jobRun) writeSummaries(report record.Report, summary sessionSummary) error {
 	if j.job.Unlisted {
 		return nil
 	}
 	if err := j.writeReport(report); err != nil {
 		return err
 	}
-	if !j.sharesRecord() || j.out.Removed() {
+	if j.out.Removed() {
 		return nil
 	}
-	return receipt.Write(j.out, j.record)
+	return summary.writeReceipt(j.out)
 }
 
 // writeSummariesToState writes the report and the receipt of a job without an output directory to its
 // state directory. Errors are ignored, because both can be derived from the events there.
-func (j *jobRun) writeSummariesToState(report record.Report) {
+func (j *jobRun) writeSummariesToState(report record.Report, summary sessionSummary) {
 	root, err := os.OpenRoot(j.dir)
 	if err != nil {
 		return
@@ -193,9 +205,7 @@ func (j *jobRun) writeSummariesToState(report record.Report) {
 	defer root.Close()
 	state := &record.Out{Root: root}
 	_ = state.WriteReport(report)
-	if j.sharesRecord() {
-		_ = receipt.Write(state, j.record)
-	}
+	_ = summary.writeReceipt(state)
 }
 
 // writeReport writes report.json. If that fails, it writes the report to the run's state directory,

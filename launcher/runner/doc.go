@@ -10,7 +10,8 @@
 // record, so the run has one directory, one ledger and one receipt. [PlanRun] describes what Run
 // would do.
 //
-// Every job goes through the same steps:
+// Every job goes through the same steps, in runJob. A jobSession supplies the parts that depend on whether
+// the session is dedicated to the job, is shared with other jobs, or belonged to a launcher that was killed.
 //
 //	check      find mistakes; nothing has been created yet
 //	open       create the output directory and the record

@@ -19,7 +19,7 @@ import (
 // reference of the image in which those pilots must then run. A restricted container cannot start another one.
 //
 // The image of a pilot runs unconfined and can read the pilot's token. Only the user's own --image is therefore
-// moved, and only for a trusted project. The image must be in a registry, and the job must have its own session. It
+// moved, and only for a trusted project. The image must be in a registry, and the job
 // must not need the image's default command or --bind, which only work in an image that the pilot has unpacked.
 func (j *jobRun) moveImageToPilots() string {
 	job := &j.job
@@ -33,7 +33,7 @@ func (j *jobRun) moveImageToPilots() string {
 	img, _ := software.ParseImage(job.Dir, job.Request.Spec.Image) // Resolve has reported any error
 	needsDefault := job.App == wire.EntryPoint && len(job.Args) == 0
 	needsUnpacking := needsDefault || len(job.Binds) > 0 || job.Script != nil && len(job.Script.Binds) > 0
-	if len(names) == 0 || job.Packages.Image() == nil || img.Digest() == "" || job.Untrusted || needsUnpacking || !j.sharesRecord() {
+	if len(names) == 0 || job.Packages.Image() == nil || img.Digest() == "" || job.Untrusted || needsUnpacking {
 		return ""
 	}
 

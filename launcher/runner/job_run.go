@@ -29,7 +29,6 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/core"
 	"github.com/zorilla-grid/zorilla/pilot/core/job"
 	"github.com/zorilla-grid/zorilla/pilot/executor/runtimes"
-	"github.com/zorilla-grid/zorilla/pilot/process"
 	"github.com/zorilla-grid/zorilla/staging"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 	"github.com/zorilla-grid/zorilla/staging/replica"
@@ -117,8 +116,7 @@ type jobInputs struct {
 	sending  session.Sending
 }
 
-// newJobRun returns a job that has not been validated yet. If name equals sessionID, the job and its
-// session are recorded as one run.
+// newJobRun returns a job that has not been validated yet.
 func newJobRun(cfg *Config, sessionID, name string, want workload.Job, opts Options) *jobRun {
 	want.Locate()
 	want.Umask = cmp.Or(want.Umask, disk.ProcessUmask())
@@ -144,23 +142,8 @@ func newJobRun(cfg *Config, sessionID, name string, want workload.Job, opts Opti
 	return j
 }
 
-// sharesRecord reports whether the job and its session are recorded as one run, with one state directory.
-func (j *jobRun) sharesRecord() bool { return j.name == j.sessionID }
-
 // over reports whether the job has ended.
 func (j *jobRun) over() bool { return j.isOver.Load() || j.session.Closing() }
-
-// minThreads is the minimum number of threads that the launcher needs while a session runs.
-const minThreads = 24
-
-// checkWithLimits validates a job whose session has yet to start. It also checks that the limits on
-// processes and address space allow this process to run a session.
-func (j *jobRun) checkWithLimits() error {
-	if err := errors.Join(process.CheckProcessLimit(minThreads), process.CheckAddressSpace()); err != nil {
-		return err
-	}
-	return j.check()
-}
 
 // check validates the job before anything is created.
 func (j *jobRun) check() (err error) {
@@ -300,12 +283,10 @@ func (j *jobRun) announce(notes []record.Noted) {
 		Sites:   sites.Names(j.cfg.Sites),
 		Inputs:  j.describeInputs(),
 		Resumed: j.job.Resume,
+		MaxCost: j.cfg.MaxCost.Dollars(),
 	}
 	if j.job.MaxMemory > 0 {
 		began.Memory = 0
-	}
-	if j.sharesRecord() { // otherwise the cap belongs to the session
-		began.MaxCost = j.cfg.MaxCost.Dollars()
 	}
 	if j.sweep != nil {
 		began.Sweep = j.sweep.started()

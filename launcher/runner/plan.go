@@ -34,10 +34,13 @@ func (j *jobRun) copies(set *staging.Built) (n int64) {
 func PlanRun(ctx context.Context, cfg Config, job workload.Job, opts Options) (*provision.Plan, error) {
 	id := session.NewID()
 	j := newJobRun(&cfg, string(id), string(id), job, opts)
-	if err := j.checkWithLimits(); err != nil {
+	if err := checkProcessLimits(); err != nil {
 		return nil, err
 	}
-	pilots := j.dedicatedPilots()
+	if err := j.check(); err != nil {
+		return nil, err
+	}
+	pilots := dedicatedPilots(j)
 	set, err := staging.Build(ctx, j.inputs(), staging.BuildOptions{Exclude: job.Project.LeavesOut})
 	if err != nil {
 		return nil, err

@@ -70,7 +70,7 @@ func TestSessionOfJobs(t *testing.T) {
 		t.Helper()
 		over, err := j.wait(t.Context(), Stopper{})
 		s.remove(j)
-		r := j.conclude(over, err, nil)
+		r := j.conclude(over, err, sessionSummary{})
 		j.release()
 		got, readErr := os.ReadFile(filepath.Join(r.Out, record.WorkerName(0), "stdout"))
 		if r.Err != nil || r.Outcome != record.OutcomeOK || readErr != nil || string(got) != "the text of "+name {

@@ -183,7 +183,7 @@ func (r *Runner) enterNextPass(ctx context.Context, old *jobRun, deferred []uint
 
 	needs, requests := j.job.Needs(), r.session.Requests()
 	needs.Remaining = len(deferred)
-	if j.sharesRecord() {
+	if r.session.Dedicated() {
 		requests = provision.Requests(j.cfg.Sites, needs)
 	}
 	if err := j.checkCapacity(requests); err != nil {
@@ -205,7 +205,7 @@ func (r *Runner) enterNextPass(ctx context.Context, old *jobRun, deferred []uint
 		return nil, err
 	}
 
-	if j.sharesRecord() { // the pilots of a background session keep the size that the user has chosen
+	if r.session.Dedicated() { // the pilots of a background session keep the size that the user has chosen
 		r.session.Resize(needs)
 	}
 	r.enter(ctx, j)

@@ -235,7 +235,7 @@ func (j *jobRun) reportLowPriority(pilot wire.Peer) {
 	needs := j.needs()
 	per, _ := flood.PerWorker(&pilot.Offer, &needs)
 	busyAtStart := int(pilot.Offer.Slots-pilot.Offer.Busy) < per
-	if busyAtStart && needs.Gang == 0 && j.sharesRecord() {
+	if busyAtStart && needs.Gang == 0 && j.session.Dedicated() {
 		return // the low priority was already reported when the pilot joined
 	}
 	if !j.lowPriority.First(pilot.Site) {

@@ -52,6 +52,8 @@ type Pilots struct {
 	// a pilot that has exited is started again when there is work. Zero means that pilots exit with their
 	// last job.
 	Idle time.Duration
+	// Dedicated means that the pilots are requested for one job, and that no other job runs on them.
+	Dedicated bool
 	// Stay makes pilots without an Idle time run until the session ends, because another job may follow.
 	Stay bool
 	// Walltime is the minimum wall time to request from queues. Zero means exactly the time that the

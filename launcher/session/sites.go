@@ -86,6 +86,9 @@ func (s *Session) UpdateLimits() {
 	}
 }
 
+// Dedicated reports whether the session was opened for one job; see [Pilots.Dedicated].
+func (s *Session) Dedicated() bool { return s.cfg.Pilots.Dedicated }
+
 // Resize makes queues provide pilots for a job with other needs than the session's first; see
 // [provision.Provisioner.Resize].
 func (s *Session) Resize(needs sites.Needs) { s.provisioner.Resize(needs) }

@@ -1,132 +1,87 @@
 package runner
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
-	"time"
 
-	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/launcher/progress"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/results"
-	"github.com/zorilla-grid/zorilla/launcher/session"
-	"github.com/zorilla-grid/zorilla/launcher/sites"
-	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 )
 
-// RunJob runs a job concurrently with the session's other jobs, and returns when its results are on this
-// machine.
-func (r *Runner) RunJob(ctx context.Context, job workload.Job, opts Options, stop Stopper) Result {
-	cfg := r.cfg
-	cfg.Sites = slices.DeleteFunc(r.Sites(), func(s *sites.Site) bool { return !job.AllowsSite(s.Name) })
-	j := newJobRun(&cfg, r.dir.Name, string(session.NewID()), job, opts)
-	if !r.beginCall() {
-		return j.refuse(record.OutcomeSites, record.ExitSites, fmt.Errorf("session %s is shutting down and accepts no more jobs", r.name()))
-	}
-	defer r.endCall()
-	if err := stop.During(ctx, r.admit); err != nil {
-		return j.refuse(record.OutcomeInterrupted, record.ExitInterrupted, nil)
-	}
-	defer func() { <-r.slots }()
+// Result describes how a run has ended.
+type Result struct {
+	Run     string // the name of the run
+	Session string // name of the session's run, which records the resources created at the sites; it may equal Run
+	Out     string // the output directory
+	Outcome record.Outcome
+	Exit    int   // the exit status for the command
+	Err     error // the failure, for the user; nil after a success
+	Report  record.Report
+	Status  record.Status // the final status of the run
+	State   string        // the state directory; empty if the run was refused or a take-over was abandoned
+
+	// Resumable reports that a site which could not be reached may hold results of the job.
+	// Another launcher can take the run over.
+	Resumable bool
+}
+
+// Stopper lets the caller end a run early.
+type Stopper struct {
+	// Graceful is closed to stop the workers, collect their results, and clean up.
+	Graceful <-chan struct{}
+	// Now is closed to clean up without waiting for results. If the cleanup has already begun, it stops
+	// waiting for slow schedulers.
+	Now <-chan struct{}
+}
+
+// A jobSession provides the session in which [runJob] runs one job. Its methods are called once each, in order.
+type jobSession interface {
+	// plan returns an error if the sites have no room for the job, and otherwise notes about the size of its
+	// pilots. It creates nothing.
+	plan(j *jobRun) ([]record.Noted, error)
+	// openRecord creates or reopens the job's record, and sets j.record and j.events.
+	openRecord(j *jobRun) error
+	// start returns the Runner of the session. If it fails, the next call is finish, with a nil Runner.
+	start(ctx context.Context, j *jobRun) (*Runner, error)
+	// entered is called when the job has entered the session.
+	entered(ctx context.Context, r *Runner, j *jobRun)
+	// finish takes the job out of the session, ends the session if no other job needs it, and returns the job's
+	// result.
+	finish(ctx context.Context, r *Runner, j *jobRun, end core.JobEnded, err error, stop Stopper) Result
+}
+
+// runJob takes a job through the steps that the package comment lists.
+func runJob(ctx context.Context, j *jobRun, in jobSession, stop Stopper) Result {
 	if err := j.check(); err != nil {
 		return j.refuse(record.OutcomeUsage, record.ExitUsage, err)
 	}
-	if err := j.checkCapacity(r.session.Requests()); err != nil {
-		return j.refuse(record.OutcomeSites, record.ExitSites, r.addHint(err))
+	notes, err := in.plan(j)
+	if err != nil {
+		return j.refuse(record.OutcomeSites, record.ExitSites, err)
 	}
-	if err := j.open(func() error { return r.createJobRecord(j) }); err != nil {
+
+	if err := j.open(func() error { return in.openRecord(j) }); err != nil {
 		return j.refuse(record.OutcomeUsage, record.ExitUsage, err)
 	}
 	defer func() { j.release() }() // j changes with each pass
-	if paths := j.remotePaths(); len(paths) > 0 {
-		j.job.Warnings = append(slices.Clip(job.Warnings), hint.Add(fmt.Sprintf("every host of the session must have %s", formatFirstFew(paths)), "to use only the hosts that do, add --new"))
-	}
-	j.announce(nil)
+	j.announce(notes)
 
-	r.enter(ctx, j)
-	r.session.UpdateLimits()
-	j, end, err := r.executePasses(ctx, j, stop)
-	r.remove(j)
-	r.forgetJob(j.name)
-
-	if err != nil && end.Outcome == record.OutcomeSites {
-		err = r.addHint(err)
-	}
-	_, used := j.meter.Read(time.Now())
-	r.events.Emit(record.JobCounted{Job: j.name, Used: used})
-	return j.conclude(end, err, nil)
-}
-
-// beginCall counts a call of RunJob. It reports false if the session is going down.
-func (r *Runner) beginCall() bool {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if closed(r.stopping) {
-		return false
-	}
-	r.active++
-	r.calls.Add(1)
-	return true
-}
-
-func (r *Runner) endCall() {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.active--
-	r.lastUse = time.Now().Round(0)
-	r.calls.Done()
-}
-
-// admit waits until the session has room for one more job.
-func (r *Runner) admit(ctx context.Context) error {
-	select {
-	case r.slots <- struct{}{}:
-		return nil
-	case <-r.stopping:
-	case <-ctx.Done():
-	}
-	return errInterrupted
-}
-
-// addHint appends a hint on how to run outside the session to err, an error that says why the session has
-// no room for a job. It returns err unchanged if the session has no name.
-func (r *Runner) addHint(err error) error {
-	if r.cfg.Name == "" {
-		return err
-	}
-	return hint.Errorf(err,
-		"the job was submitted in session %s; add --new to start new machines, or end the session with zorilla down %s", r.cfg.Name, r.cfg.Name)
-}
-
-// createJobRecord creates a separate record for a job, so that ps, logs, attach, cancel and rerun can find
-// the job. The resources that the job creates at sites are recorded in the session's ledger.
-func (r *Runner) createJobRecord(j *jobRun) (err error) {
-	parent := r.dir
-	if j.job.Unlisted {
-		j.record, err = parent.Inner(j.name)
-	} else {
-		begun := parent.Ledger.Header()
-		begun.Session = begun.Run
-		begun.Run = j.name
-		begun.Name = ""
-		begun.Time = j.began
-		begun.Command = j.job.CommandLine
-		begun.Dir = cmp.Or(j.job.Dir, begun.Dir)
-		begun.Out = j.out.Path
-		j.record, err = r.state.Create(begun)
-	}
+	r, err := in.start(ctx, j)
 	if err != nil {
-		return err
+		j.closeSweep()
+		return in.finish(ctx, nil, j, core.JobEnded{}, err, stop)
 	}
-	j.events = record.NewEmitter(j.name, j.record.Journal, j.opts.Events)
-	return nil
+	r.enter(ctx, j)
+	in.entered(ctx, r, j)
+
+	j, end, err := r.executePasses(ctx, j, stop)
+	return in.finish(ctx, r, j, end, err, stop)
 }
 
 // enter adds a job to the session. From then on the sites request pilots for the job, and the job receives
@@ -163,7 +118,7 @@ func (r *Runner) enter(ctx context.Context, j *jobRun) {
 		Wanted:  j.job.Outputs,
 		InPlace: j.job.InPlace,
 		Start:   start,
-		Copy:    j.job.InPlace && !j.sharesRecord(), // the session's next job would see a new change time as an edit
+		Copy:    j.job.InPlace && !r.session.Dedicated(), // the session's next job would see a new change time as an edit
 		Missing: missing,
 		Holders: holders{r.agent, r.session, r.cfg.leases()},
 		Library: j.agent.Library(),
