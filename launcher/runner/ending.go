@@ -49,7 +49,7 @@ func (j *jobRun) prepareEnd() (err error) {
 		Layout:  project.Layout{Root: project.Real(dir)},
 	}
 	if j.job.Project != nil {
-		r.Layout = j.job.Project.Layout()
+		r.Layout = j.job.Project.Files.Layout()
 	}
 	if j.job.Project != nil && j.sweep != nil {
 		r.Own = j.sweep.ownPlaces(r.Layout.Root)

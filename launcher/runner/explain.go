@@ -16,7 +16,7 @@ const exitNotFound = 127
 func newExplainer(job *workload.Job) *failure.Explainer {
 	about := failure.Job{Env: job.Env, Mentions: func(string) bool { return false }}
 	if job.Project != nil && !job.Submitted() { // the project of an sbatch job is scanned while the job runs
-		about.Root, about.Mentions = job.Project.Root, job.Project.Mentions
+		about.Root, about.Mentions = job.Project.Root, job.Project.Contents.Sources.Mentions
 	}
 	return failure.NewExplainer(about)
 }

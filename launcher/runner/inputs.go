@@ -204,13 +204,13 @@ func (j *jobRun) scanProject() error {
 	}
 	j.job.Outputs = slices.Clone(j.job.Outputs)
 	for i, pattern := range j.job.Outputs {
-		j.job.Outputs[i] = p.ThroughLinks(pattern)
+		j.job.Outputs[i] = p.Contents.ThroughLinks(pattern)
 	}
 	if j.sweep != nil {
 		j.sweep.dropShared()
 	}
 	j.job.Warnings = slices.Clip(j.job.Warnings)
-	line, likely := p.Omitted()
+	line, likely := p.Contents.Omitted()
 	if likely {
 		j.job.Warnings = append(j.job.Warnings, line)
 	} else {
@@ -238,7 +238,7 @@ func (j *jobRun) missingVariables() []string {
 	if len(names) == 0 {
 		return nil
 	}
-	return j.job.Project.Variables(names)
+	return j.job.Project.Contents.Sources.Variables(names)
 }
 
 // mayRunElsewhere reports whether some worker may run on another machine.

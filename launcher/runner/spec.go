@@ -82,7 +82,7 @@ func (j *jobRun) remotePaths() []string {
 	if j.job.Project == nil {
 		return nil
 	}
-	return host.SurveyedPaths(j.job.Project.SitePaths(), j.cfg.Sites)
+	return host.SurveyedPaths(j.job.Project.Args.SitePaths(), j.cfg.Sites)
 }
 
 // readOnlyInputs returns the destination paths of the read-only inputs from this machine. The workers on a

@@ -130,7 +130,7 @@ func (s *sweepRun) findInputs() error {
 	}
 	// Expand every task's command before the project is scanned, so that the files named in the tasks'
 	// arguments are sent too.
-	s.command.Path, s.command.Existing = want.Project.AddArg, want.Project.Existing
+	s.command.Path, s.command.Existing = want.Project.Args.Add, want.Project.Args.Existing
 	if s.command.Varies() {
 		for i := range s.tasks.Count() {
 			s.command.Task(i)

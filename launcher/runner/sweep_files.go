@@ -42,7 +42,7 @@ func (s *sweepRun) findFiles() error {
 // its relative path. Any other file is placed next to the program.
 func (s *sweepRun) ownFile(value string) ownFile {
 	if p := s.j.job.Project; p != nil {
-		arg, at := p.AddPerTask(value)
+		arg, at := p.Args.AddPerTask(value)
 		return ownFile{src: s.j.job.Path(value), arg: arg, at: at}
 	}
 	f := ownFile{src: s.j.job.Path(value), arg: value, at: path.Clean(filepath.ToSlash(value))}
@@ -58,7 +58,7 @@ func (s *sweepRun) ownFile(value string) ownFile {
 func (s *sweepRun) dropShared() {
 	s.shared = make(map[string]string)
 	for value, f := range s.files {
-		if s.j.job.Project.Shared(f.at) {
+		if s.j.job.Project.Contents.Shared(f.at) {
 			s.shared[value] = f.arg
 			delete(s.files, value)
 		}
@@ -79,7 +79,7 @@ func (s *sweepRun) own(value string) (arg, at string) {
 func (s *sweepRun) inputsOf(f ownFile, dir string) []staging.Input {
 	list := []staging.Input{{Src: f.src, Dst: path.Join(dir, f.at)}}
 	if p := s.j.job.Project; p != nil {
-		for _, name := range p.Companions(f.at) {
+		for _, name := range p.Contents.Companions(f.at) {
 			list = append(list, staging.Input{Src: filepath.Join(f.src, "..", name), Dst: path.Join(dir, path.Dir(f.at), name)})
 		}
 	}

@@ -68,7 +68,7 @@ func (r *resolver) resolveBatch() (err error) {
 	}
 	j.Project = project.Whole(submitted.Root, j.Dir, r.unsentPaths())
 	if batch.ThinDir != "" {
-		j.Project.Thin(batch.ThinDir, slices.Clone(batch.ThinPaths))
+		j.Project.Files.Thin(batch.ThinDir, slices.Clone(batch.ThinPaths))
 	}
 	if err := sendBinds(j, r.boundary); err != nil {
 		return err
@@ -76,7 +76,7 @@ func (r *resolver) resolveBatch() (err error) {
 	for _, dir := range batch.ReadOnly {
 		in := Input{Src: dir, ReadOnly: true}
 		if isBelow(submitted.Root, dir) {
-			in.Dst = j.Project.Input(dir, "")
+			in.Dst = j.Project.Files.Input(dir, "")
 		} else {
 			in.Dst = wire.InputName(len(submitted.Inputs))
 			submitted.Inputs = append(slices.Clip(submitted.Inputs), dir)

@@ -98,14 +98,14 @@ func sendBinds(j *Job, boundary project.Boundary) error {
 			return fmt.Errorf("--bind: %w", err)
 		}
 
-		switch isInside := j.Project != nil && j.Project.Holds(file); {
+		switch isInside := j.Project != nil && j.Project.Files.Holds(file); {
 		case !hasTarget(rest), !isRelative(source) && !isInside:
 			continue
 		case j.Project == nil:
 			return hint.Errorf(errors.New("--bind "+text+": the job has no project"), "remove --dir none")
 		}
 
-		at, err := j.Project.Bind(file)
+		at, err := j.Project.Files.Bind(file)
 		if err != nil {
 			return fmt.Errorf("--bind %s: %w", text, err)
 		}

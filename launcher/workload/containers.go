@@ -66,7 +66,7 @@ func (r *resolver) checkContainerCalls() error {
 		for _, word := range args {
 			file := call.File(word)
 			if file != "" && j.Project != nil && slices.Contains([]string{".sif", ".simg", ".img", ".sqsh"}, filepath.Ext(word)) {
-				j.Project.Require([]string{file})
+				j.Project.Files.Require([]string{file})
 			}
 		}
 		if text := r.containerWarning(call); text != "" && !slices.Contains(j.Warnings, text) {

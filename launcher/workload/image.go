@@ -79,7 +79,7 @@ func (r *resolver) unsentPaths() []string { return slices.Concat(r.target.OwnDir
 
 // warnOfUnsentPaths warns of the arguments that name a file of the user, but that workers look up in the image.
 func (r *resolver) warnOfUnsentPaths(p *project.Project) {
-	if files := p.LeftToImage(); len(files) > 0 {
+	if files := p.Args.LeftToImage(); len(files) > 0 {
 		r.job.Warnings = append(r.job.Warnings, hint.Add(
 			fmt.Sprintf("%s: an absolute path outside the project refers to the image, so no file is sent or downloaded for it", strings.Join(files, ", ")),
 			fmt.Sprintf("write %[2]s in the command, and add --input %[1]s if it is an input; to use each host's own files, add --bind %[3]s",

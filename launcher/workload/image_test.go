@@ -41,7 +41,7 @@ func TestImageDirectoryIsNotInspected(t *testing.T) {
 	if err := job.Project.Scan(); err != nil {
 		t.Fatal(err)
 	}
-	if text, warns := job.Project.Omitted(); warns {
+	if text, warns := job.Project.Contents.Omitted(); warns {
 		t.Errorf("got the warning %q", text)
 	}
 }

@@ -40,7 +40,7 @@ func interpretersOf(j *Job, dir string, userEnv []string) *Interpreters {
 	for _, prefix := range in.Files.Installed {
 		in.Env = append(in.Env, "PATH="+filepath.Join(prefix, "bin")+string(os.PathListSeparator)+"{PATH}")
 	}
-	if j.Project != nil && j.Project.SendsAll() {
+	if j.Project != nil && j.Project.Files.SendsAll() {
 		in.Files.Project = j.Project.Root
 	}
 	return in

@@ -55,10 +55,10 @@ func (r *resolver) findProject() error {
 	addArg := func(word string) string {
 		to, ok := added[word]
 		if !ok {
-			to = p.AddArg(word)
+			to = p.Args.Add(word)
 			added[word] = to
 		} else if to == word {
-			to = p.Rewrite(word)
+			to = p.Args.Rewrite(word)
 		}
 		return to
 	}
@@ -85,15 +85,15 @@ func (r *resolver) findProject() error {
 		workerWord(word)
 		return word
 	})
-	c.PathsAndPrefixes(workerWord, p.Rewrite)
+	c.PathsAndPrefixes(workerWord, p.Args.Rewrite)
 	j.Args = c.Args
 	if r.mayHaveEntrypoint() {
 		if c.Site && filepath.IsLocal(c.App) { // to an entry point, the name may be that of a file or directory
-			p.AddArg(c.App)
+			p.Args.Add(c.App)
 		}
 		if len(j.Entrypoint) > 0 && strings.Contains(j.Entrypoint[0], "/") && exists(j.Path(j.Entrypoint[0])) {
 			file, _ := filepath.Abs(j.Path(j.Entrypoint[0])) // the file exists, so the current directory does
-			j.Entrypoint = slices.Concat([]string{p.AddArg(file)}, j.Entrypoint[1:])
+			j.Entrypoint = slices.Concat([]string{p.Args.Add(file)}, j.Entrypoint[1:])
 		}
 	}
 	r.warnOfUnsentPaths(p)
@@ -105,7 +105,7 @@ func (r *resolver) findProject() error {
 		return err
 	}
 	for i, in := range j.Inputs {
-		j.Inputs[i].Dst = p.Input(in.Src, in.Dst)
+		j.Inputs[i].Dst = p.Files.Input(in.Src, in.Dst)
 	}
 	j.Project = p
 	return nil
@@ -144,7 +144,7 @@ func (r *resolver) nameFilesOfFirstTask(p *project.Project) {
 	}
 	first.Paths(func(word string) string {
 		if filepath.IsLocal(word) {
-			p.AddArg(word)
+			p.Args.Add(word)
 		}
 		return word
 	})
@@ -194,7 +194,7 @@ func (j *Job) missingInput(name string) (Input, bool) {
 	}
 	in := Input{Src: name}
 	if j.Project != nil {
-		return in, j.Project.WasOmitted(name)
+		return in, j.Project.Contents.WasOmitted(name)
 	}
 	if name != filepath.Base(name) {
 		in.Dst = filepath.ToSlash(name)

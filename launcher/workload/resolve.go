@@ -307,7 +307,7 @@ func (r *resolver) findPackages() (err error) {
 		query.Root = j.Project.Root
 		query.Dir = filepath.Join(j.Project.Root, filepath.FromSlash(j.Project.Dir))
 	}
-	query.RootNotSent = j.Project == nil || !j.Project.SendsAll()
+	query.RootNotSent = j.Project == nil || !j.Project.Files.SendsAll()
 	query.JuliaProject = valueOf(j.Env, "JULIA_PROJECT")
 	if err := r.useImage(&query); err != nil {
 		return err
@@ -325,9 +325,9 @@ func (r *resolver) findPackages() (err error) {
 	if j.Project != nil {
 		// Exclude the archives from the project's files, because they are sent with the packages.
 		for _, archive := range j.Packages.Archives() {
-			j.Project.AddPerTask(archive)
+			j.Project.Args.AddPerTask(archive)
 		}
-		j.Project.Require(j.Packages.Required())
+		j.Project.Files.Require(j.Packages.Required())
 	}
 	return nil
 }

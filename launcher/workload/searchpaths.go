@@ -120,7 +120,7 @@ func (f *pathFinder) sendPath(language *searchpath.Language, name string, inheri
 		j.SearchPaths = append(j.SearchPaths, entries...)
 	}
 	if len(sent) > 0 && j.Project != nil { // any program may start the interpreter
-		j.Project.Require(sent)
+		j.Project.Files.Require(sent)
 	}
 	if len(unsent) > 0 && f.reports && f.mayUse(language) {
 		var shown []string
@@ -173,7 +173,7 @@ func (f *pathFinder) workerPath(dir string) (at string, ok bool) {
 	})
 	linkOrDir := filepath.Join(project.Real(filepath.Dir(dir)), filepath.Base(dir))
 	inProject := isBelow(f.root(), linkOrDir) || isBelow(f.root(), project.Real(dir))
-	sendsProject := j.Project != nil && j.Project.SendsAll()
+	sendsProject := j.Project != nil && j.Project.Files.SendsAll()
 	if !isInput && !(inProject && sendsProject) {
 		return "", false
 	}

@@ -22,7 +22,7 @@ func TestPathRestrictsHosts(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	args := []string{"-c", `cat "$0"`, p.AddArg("/opt/genomes/hg"), p.AddArg("/data/api/v1")}
+	args := []string{"-c", `cat "$0"`, p.Args.Add("/opt/genomes/hg"), p.Args.Add("/data/api/v1")}
 	r, events := b.Run(workload.Job{App: "sh", Runtime: "command", Args: args, Project: p, Workers: 2},
 		fmt.Sprintf("[defaults]\nslots = 2\n[site.here]\nurl = 'local:'\n[site.lab]\nurl = %q\nhosts = ['lacks', 'has']\n", b.URL(net.Host("lacks"))), nil)
 	e2e.WantOK(t, r)

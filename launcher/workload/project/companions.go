@@ -28,23 +28,26 @@ const maxCompanion = 64 << 20
 // companions returns the files whose names a program is likely to derive from a path in its command. For
 // an existing file these are its index files. Any other path may be a common prefix, such as ref/g for
 // ref/g.fa and ref/g.1.bt2. The result never includes private files, such as keys.
-func (p *Project) companions(file string) (list []string) {
+func (x *inspector) companions(file string) (list []string) {
 	info, err := os.Stat(file)
 	isPrefix := err != nil
 	if !isPrefix && info.IsDir() {
 		return nil
 	}
+
 	dir, base := filepath.Dir(file), filepath.Base(file)
 	stem := base // how the names of all companions begin
 	if dot := strings.LastIndexByte(base, '.'); !isPrefix && dot > 0 {
 		stem = base[:dot+1]
 	}
-	names := p.listing(dir)
+
+	names := x.listing(dir)
 	first, _ := slices.BinarySearch(names, stem)
 	for _, name := range names[first:] {
 		if !strings.HasPrefix(name, stem) {
 			break
 		}
+
 		suffix, extends := strings.CutPrefix(name, base)
 		ext := filepath.Ext(name)
 		isIndex := slices.Contains(indexExtensions, ext)
@@ -61,12 +64,14 @@ func (p *Project) companions(file string) (list []string) {
 		case !isIndex || name != stem+ext[1:]:
 			continue
 		}
+
 		other := filepath.Join(dir, name)
 		info, err := os.Stat(other)
-		if err != nil || !info.Mode().IsRegular() || limited && info.Size() > maxCompanion {
+		if err != nil || !info.Mode().IsRegular() || (limited && info.Size() > maxCompanion) {
 			continue
 		}
-		if !isPrivate(dir, fs.FileInfoToDirEntry(info)) && !p.linksToRestricted(other) && !p.untrusted.Leaves(other) && canRead(other) {
+		isForbidden := isPrivate(dir, fs.FileInfoToDirEntry(info)) || x.linksToRestricted(other) || x.untrusted.Leaves(other)
+		if !isForbidden && canRead(other) {
 			list = append(list, other)
 		}
 	}

@@ -15,9 +15,9 @@ import (
 func (p *Project) String() string {
 	var what []string
 	switch {
-	case !p.sendsRoot():
-	case p.namedOnly:
-		for _, n := range slices.Sorted(maps.Keys(p.named)) {
+	case !p.Files.sendsRoot():
+	case p.Files.namedOnly:
+		for _, n := range slices.Sorted(maps.Keys(p.Files.named)) {
 			if n != p.App {
 				what = append(what, format.Shown(n))
 			}
@@ -25,7 +25,7 @@ func (p *Project) String() string {
 	default:
 		what = append(what, describeDir(p.workDir, p.Root))
 	}
-	for _, o := range p.distinctPlaces() {
+	for _, o := range p.Files.distinctPlaces() {
 		if (o.kind == named || o.kind == linked) && o.at != p.App {
 			what = append(what, Shown(p.workDir, o.src))
 		}
@@ -33,35 +33,15 @@ func (p *Project) String() string {
 	if len(what) == 0 {
 		return ""
 	}
+
 	if n := len(what) - 3; n > 0 {
 		what = append(what[:3], fmt.Sprintf("%d more", n))
 	}
-	text := fmt.Sprintf("sending %s: %s", strings.Join(what, ", "), p.tally.amount)
+	text := fmt.Sprintf("sending %s: %s", strings.Join(what, ", "), p.Contents.tally.amount)
 	if p.note != "" {
 		text += " (" + p.note + ")"
 	}
 	return text
-}
-
-// WasOmitted reports whether an existing file in the project was not sent. Name is relative to the directory
-// that the command runs in.
-func (p *Project) WasOmitted(name string) bool {
-	file, err := located(filepath.Join(p.start, name))
-	if err != nil || !in(p.Root, file) || !exists(file) {
-		return false
-	}
-	at := slashed(p.Root, file)
-	for up := at; up != ""; up = parent(up) {
-		if p.perTask[up] != "" {
-			return false
-		}
-	}
-	return at != "" && !p.sent(file)
-}
-
-// shown returns a path below Root as the user would type it.
-func (p *Project) shown(at string) string {
-	return Shown(p.workDir, filepath.Join(p.Root, filepath.FromSlash(at)))
 }
 
 // describeDir names dir in a message for a user whose current directory is cwd.

@@ -3,18 +3,29 @@
 //
 // A path in the command must refer to the same file on a worker as on the user's machine. Relative paths
 // do, because workers start in their copy of the same directory. Any other path is replaced by the file's
-// path on the worker. See [Project.AddArg]. A path that does not exist here is left to a host that has it.
+// path on the worker. See [Args.Add]. A path that does not exist here is left to a host that has it.
 //
 // A file outside the project is sent to outside/ in the worker's directory, followed by its whole absolute
 // path. This preserves its directory names, and files in one directory remain together.
 //
 // The target of a symbolic link is sent with the link, even if it is ignored or outside the project.
 // Secrets, system files and very large directories are not sent, and package staging reports links to
-// them. [Project.Omitted] lists the files that are not sent although the program may read them.
+// them. [Contents.Omitted] lists the files that are not sent although the program may read them.
 //
 // A project that runs in a sandbox is not trusted. Its links and its job script then send no file from outside its
 // [Boundary].
 //
-// Call [New] to find the directory, [Project.AddArg] for each argument of the command, and then
+// Call [New] to find the directory, [Args.Add] for each argument of the command, and then
 // [Project.Scan] to list the files. Package staging reads their content.
+//
+// # Parts
+//
+// A [Project] connects these types. Each uses only the ones above it.
+//
+//   - [Location] gives the root and the start directory.
+//   - inspector answers questions about local files, and gitRunner about repositories.
+//   - [Selection] records the chosen files and their paths on a worker.
+//   - [Args] finds the paths in arguments, selects their files, and rewrites them.
+//   - [Contents] is the list of files that a scan has found. Its [Sources] search the program's text.
+//   - scanner produces the Contents, with one walker for each pass over the directories.
 package project

@@ -6,18 +6,31 @@ import (
 	"fmt"
 )
 
-// fields returns pointers to the fields that are set before [Project.Scan].
-func (p *Project) fields() []any {
-	return []any{&p.Root, &p.Dir, &p.App, &p.start, &p.workDir, &p.command, &p.script, &p.ownDirs, &p.noPackages, &p.namedOnly, &p.note,
-		&p.named, &p.forced, &p.requiredDirs, &p.inputs, &p.places, &p.placeOf, &p.sitePaths, &p.perTask, &p.common, &p.via, &p.all, &p.thin,
-		&p.hasImage, &p.image, &p.leftToImage, &p.untrusted, &p.withheld, &p.remote, &p.written, &p.targets, &p.bound}
+// header returns pointers to the values from which [newProject] builds a project.
+func header(o *Options, l *Location) []any {
+	return []any{o, &l.Root, &l.Dir, &l.App, &l.start, &l.workDir}
+}
+
+// state returns pointers to the other fields that are set before [Project.Scan].
+func (p *Project) state() []any {
+	return append(p.Files.state(), &p.note, &p.Args.sitePaths, &p.Args.leftToImage)
+}
+
+// state returns pointers to all fields except the dependencies.
+func (s *Selection) state() []any {
+	return []any{
+		&s.script, &s.namedOnly, &s.all, &s.thin,
+		&s.named, &s.forced, &s.requiredDirs, &s.inputs,
+		&s.places, &s.placeOf, &s.withheld,
+		&s.perTask, &s.common, &s.via, &s.bound,
+	}
 }
 
 // GobEncode encodes the project for another process on this machine, which scans it again.
 func (p *Project) GobEncode() ([]byte, error) {
 	var b bytes.Buffer
 	enc := gob.NewEncoder(&b)
-	for _, field := range p.fields() {
+	for _, field := range append(header(&p.options, p.Location), p.state()...) {
 		if err := enc.Encode(field); err != nil {
 			return nil, err
 		}
@@ -27,9 +40,19 @@ func (p *Project) GobEncode() ([]byte, error) {
 
 // GobDecode is the inverse of GobEncode.
 func (p *Project) GobDecode(data []byte) error {
-	*p = *newProject("", "", false)
 	dec := gob.NewDecoder(bytes.NewReader(data))
-	for _, field := range p.fields() {
+	var o Options
+	loc := new(Location)
+	if err := decodeAll(dec, header(&o, loc)); err != nil {
+		return err
+	}
+
+	*p = *newProject(o, loc)
+	return decodeAll(dec, p.state())
+}
+
+func decodeAll(dec *gob.Decoder, fields []any) error {
+	for _, field := range fields {
 		if err := dec.Decode(field); err != nil {
 			return err
 		}

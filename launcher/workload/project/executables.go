@@ -11,7 +11,7 @@ const maxExecutables = 1000
 // Executables returns the local paths of the executable files that are sent, other than source files. The list
 // includes those at or below the paths of the additional inputs. It is incomplete for a project that is too large.
 func (p *Project) Executables(inputs []string) []string {
-	_ = p.scanOnce() // [Project.Scan] reports the error
+	p.Contents, _ = p.scanner.scanOnce() // [Project.Scan] reports the error
 
 	examined := 0
 	for _, input := range inputs {
@@ -21,16 +21,16 @@ func (p *Project) Executables(inputs []string) []string {
 				return fs.SkipAll
 			}
 			if info, err := d.Info(); err == nil {
-				p.recordExecutable(file, info)
+				p.Contents.recordExecutable(file, info)
 			}
 			return nil
 		})
 	}
-	return p.executables
+	return p.Contents.executables
 }
 
 // recordExecutable records a file that is sent, if it may be a compiled program.
-func (c *contents) recordExecutable(file string, info fs.FileInfo) {
+func (c *Contents) recordExecutable(file string, info fs.FileInfo) {
 	isExecutable := info.Mode().IsRegular() && info.Mode()&0o111 != 0
 	if isExecutable && len(c.executables) < maxExecutables && !sourceName.MatchString(info.Name()) {
 		c.executables = append(c.executables, file)

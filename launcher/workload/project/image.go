@@ -18,32 +18,34 @@ type Image struct {
 	Path string
 }
 
-// maxLeftToImage limits the result of [Project.LeftToImage].
+// maxLeftToImage limits the result of [Args.LeftToImage].
 const maxLeftToImage = 3
 
 // LeftToImage returns the first few arguments that belong to the image, although they also name files of the user
 // on this machine.
-func (p *Project) LeftToImage() []string { return p.leftToImage }
+func (a *Args) LeftToImage() []string { return a.leftToImage }
 
 // inImage reports whether an argument is a path that belongs to the job's image or to a bind.
-func (p *Project) inImage(word string) bool {
-	if word == p.image.Script {
+func (a *Args) inImage(word string) bool {
+	if a.image != nil && word == a.image.Script {
 		return false
 	}
-	if p.isBound(word) {
+	if a.isBound(word) {
 		return true
 	}
-	if !p.hasImage {
+	if a.image == nil {
 		return false
 	}
-	if strings.HasPrefix(word, "~/") && !p.existsLocally(word) { // the image has its own home directory
+
+	if strings.HasPrefix(word, "~/") && !a.existsLocally(word) { // the image has its own home directory
 		return true
 	}
-	if !strings.HasPrefix(word, "/") || inProject(p.Root, word) {
+	if !strings.HasPrefix(word, "/") || inProject(a.loc.Root, word) {
 		return false
 	}
-	if ofUser(word) && len(p.leftToImage) < maxLeftToImage && !slices.Contains(p.leftToImage, word) {
-		p.leftToImage = append(p.leftToImage, word)
+
+	if ofUser(word) && len(a.leftToImage) < maxLeftToImage && !slices.Contains(a.leftToImage, word) {
+		a.leftToImage = append(a.leftToImage, word)
 	}
 	return true
 }

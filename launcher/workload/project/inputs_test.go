@@ -128,7 +128,7 @@ func TestLinks(t *testing.T) {
 	if got, want := strings.Join(reported, " "), "huge keys secret system up"; got != want {
 		t.Errorf("got the reported links %q, want %q", got, want)
 	}
-	if places := p.Layout().Places; len(places) > 0 {
+	if places := p.Files.Layout().Places; len(places) > 0 {
 		t.Errorf("links allow a site to write to %v", places)
 	}
 }
@@ -185,7 +185,7 @@ func TestLeftReportsOmittedFiles(t *testing.T) {
 			tree(t, tt.at, append([]string{tt.at + "/main.py"}, strings.Split(tt.files, " ")...)...)
 			p, _ := begin(t, project.Options{}, "main.py")
 			workerFiles(t, p)
-			got, likely := p.Omitted()
+			got, likely := p.Contents.Omitted()
 			if !strings.Contains(got, tt.want) || (got == "") != (tt.want == "") || likely != tt.likely {
 				t.Errorf("Omitted() = %q, %v; want %q in the message, %v", got, likely, tt.want, tt.likely)
 			}
@@ -200,7 +200,7 @@ func TestVariables(t *testing.T) {
 	tree(t, "p", "p/sim=\x7fELF\x00STEPS\x00", "p/a.py=os.environ.get('LR')\nEDITOR = 1", "p/notes.txt=$PAGER")
 	p, _ := begin(t, project.Options{Command: []string{"${N:-1}"}}, "sim")
 	workerFiles(t, p)
-	got := p.Variables([]string{"EDITOR", "LR", "N", "PAGER", "PYTHONHASHSEED", "STEP", "STEPS"})
+	got := p.Contents.Sources.Variables([]string{"EDITOR", "LR", "N", "PAGER", "PYTHONHASHSEED", "STEP", "STEPS"})
 	if want := []string{"LR", "N", "PYTHONHASHSEED", "STEPS"}; !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
 	}

@@ -19,25 +19,28 @@ type Layout struct {
 type Place struct{ At, Path string }
 
 // Layout returns the project's layout. Call it after all arguments have been registered.
-func (p *Project) Layout() Layout {
-	l := Layout{Root: p.Root, Places: make(map[string]string), Limit: p.untrusted.Dir}
-	for _, file := range p.perTask {
-		if !in(p.Root, file) {
-			l.Outside = p.outside()
+func (s *Selection) Layout() Layout {
+	l := Layout{Root: s.loc.Root, Places: make(map[string]string), Limit: s.local.untrusted.Dir}
+	for _, file := range s.perTask {
+		if !in(s.loc.Root, file) {
+			l.Outside = s.outside()
 		}
 	}
-	for _, o := range p.places {
-		l.Outside = p.outside()
+
+	for _, o := range s.places {
+		l.Outside = s.outside()
 		// Record only paths that the command names. A site must not write outside the project merely
 		// because a link leads there.
 		if o.kind == named || o.kind == created {
 			l.Places[o.at] = Real(o.src)
 		}
 	}
-	for at := range p.named {
-		to := Real(filepath.Join(p.Root, filepath.FromSlash(at)))
-		if !in(p.Root, to) && !isShared(to) && !p.onlyPassed(at) && p.mayFollow(to) { // the command names a link that leads out of Root
-			l.Places[at], l.Places[p.at(to)] = to, to
+
+	for at := range s.named {
+		to := Real(s.loc.localPath(at))
+		isLinkOut := !in(s.loc.Root, to) && !s.onlyPassed(at) // the command names a link that leads out of Root
+		if isLinkOut && !isShared(to) && s.local.mayFollow(to) {
+			l.Places[at], l.Places[s.at(to)] = to, to
 		}
 	}
 	return l
@@ -59,6 +62,7 @@ func (l Layout) LocalPath(name string, own Place) (base, file string) {
 			return to, filepath.Join(to, filepath.FromSlash(name[len(at):]))
 		}
 	}
+
 	if top, _, _ := strings.Cut(name, "/"); top != l.Outside && top != parent(own.At) {
 		file = filepath.Join(l.Root, filepath.FromSlash(name))
 		switch {
@@ -72,11 +76,14 @@ func (l Layout) LocalPath(name string, own Place) (base, file string) {
 	if parent(name) == "" {
 		return "", ""
 	}
+
 	// Programs derive the names of output files from their arguments: x.bam.bai, x.log, prefix_1.csv.
 	var best Place
 	try := func(o Place) {
 		stem := strings.TrimSuffix(o.At, path.Ext(o.At))
-		if len(stem) > len(parent(o.At))+1 && strings.HasPrefix(name, stem) && (len(o.At) > len(best.At) || len(o.At) == len(best.At) && o.At < best.At) {
+		isDerived := len(stem) > len(parent(o.At))+1 && strings.HasPrefix(name, stem)
+		isBetter := len(o.At) > len(best.At) || (len(o.At) == len(best.At) && o.At < best.At)
+		if isDerived && isBetter {
 			best = o
 		}
 	}
@@ -84,6 +91,7 @@ func (l Layout) LocalPath(name string, own Place) (base, file string) {
 	for at, to := range l.Places {
 		try(Place{at, to})
 	}
+
 	if best.At == "" {
 		return "", ""
 	}

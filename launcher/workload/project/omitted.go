@@ -47,57 +47,44 @@ var (
 	generated = lazyregexp.New(`^(\.(cache|snakemake|nextflow.*)|build|dist|target|slurm-.*\.out)$|\.(class|bak)$`)
 )
 
-// recordOmitted records an entry that is not sent, for [Project.Omitted]. List is its content if it is a directory.
-func (p *Project) recordOmitted(dir, at string, d fs.DirEntry, list []fs.DirEntry, r *rules) {
+// recordOmitted records an entry that is not sent, for [Contents.Omitted]. List is its content if it is a directory.
+func (w *walker) recordOmitted(dir, at string, d fs.DirEntry, list []fs.DirEntry, r *rules) {
 	name := d.Name()
 	switch {
 	case slices.Contains(vcsDirs, name), name == "__pycache__", name == "node_modules", name == "sites.toml", isTemporaryResult(at):
 	case byproducts.MatchString(name):
-	case d.IsDir() && len(list) == 0, p.isEnvironment(at, list), !d.Type().IsRegular() && IsResults(filepath.Join(dir, name)):
+	case d.IsDir() && len(list) == 0, w.isEnvironment(at, list), !d.Type().IsRegular() && IsResults(filepath.Join(dir, name)):
 	default:
 		e := omittedEntry{at: at, excluded: r.excluded(at, d.IsDir())}
 		isDotenv := strings.HasPrefix(name, ".env")
 		// In a directory with many projects, such as the home directory, nearly everything is left out.
-		e.unlikely = !isDotenv && (p.namedOnly && p.sparse[parent(at)] || generated.MatchString(name) || isPrivate(dir, d))
+		inSharedDir := w.files.namedOnly && w.found.sparse[parent(at)]
+		e.unlikely = !isDotenv && (inSharedDir || generated.MatchString(name) || isPrivate(dir, d))
 		e.likely = !e.unlikely && settings.MatchString(name)
+
 		if d.IsDir() && generated.MatchString(name) {
 			e.mention = name + "/" // "build" and "target" are also common words
 		}
-		if isDotenv && !p.searchesUpwardIn(parent(at)) {
+		if isDotenv && !w.files.searchesUpwardIn(parent(at)) {
 			e.likely = false
 			e.mention = path.Base(parent(at)) + "/"
 		}
-		p.omitted = append(p.omitted, e)
+		w.found.omitted = append(w.found.omitted, e)
 	}
-}
-
-// searchesUpwardIn reports whether a search for settings may reach the directory at. Such a search goes upward from
-// the start directory, or from a file that the command names.
-func (p *Project) searchesUpwardIn(at string) bool {
-	isBelow := func(other string) bool { return at == "" || strings.HasPrefix(other+"/", at+"/") }
-	if isBelow(p.Dir) {
-		return true
-	}
-	for other := range p.named {
-		if isBelow(other) {
-			return true
-		}
-	}
-	return false
 }
 
 // Omitted returns a message that names the files which are not sent although the program may read them. Its
 // hint has the flags that send them. The message is empty if there are no such files. Likely reports
 // whether the program probably does read one: the file holds settings, or the command or a source file
-// mentions its name. Call Omitted after [Project.Scan].
-func (p *Project) Omitted() (line string, likely bool) {
-	list := p.listOmitted()
+// mentions its name.
+func (c *Contents) Omitted() (line string, likely bool) {
+	list := c.listOmitted()
 	var parts, hints []string
 	if len(list) > 0 {
 		likely = list[0].likely
 		var names, flags []string
 		for _, e := range list[:min(maxListed, len(list))] {
-			name := p.shown(e.at)
+			name := c.loc.shown(e.at)
 			flags = append(flags, "--input "+shellArgument(name))
 			if e.bytes >= largeOmitted {
 				name += " (" + bytesize.FormatCoarse(e.bytes) + ")"
@@ -107,6 +94,7 @@ func (p *Project) Omitted() (line string, likely bool) {
 		if n := len(list) - len(names); n > 0 {
 			names = append(names, fmt.Sprintf("%d more", n))
 		}
+
 		pronoun := "it"
 		if len(flags) > 1 {
 			pronoun = "them"
@@ -114,17 +102,20 @@ func (p *Project) Omitted() (line string, likely bool) {
 		parts = append(parts, OmittedPrefix+strings.Join(names, ", "))
 		hints = append(hints, fmt.Sprintf("to send %s, add %s", pronoun, strings.Join(flags, " ")))
 	}
-	if n := len(p.unreadable); n > 0 {
-		parts = append(parts, fmt.Sprintf("%d %s cannot be read, such as %s", n, format.Plural(n, "file"), p.shown(p.unreadable[0])))
+
+	if n := len(c.unreadable); n > 0 {
+		parts = append(parts, fmt.Sprintf("%d %s cannot be read, such as %s", n, format.Plural(n, "file"), c.loc.shown(c.unreadable[0])))
 	}
-	warnings := slices.Clip(p.notes)
-	if text, advice := p.describeWithheld(); text != "" {
+
+	warnings := slices.Clip(c.notes)
+	if text, advice := c.describeWithheld(); text != "" {
 		warnings = append(warnings, text)
 		hints = append(hints, advice)
-	} else if text := p.mentionedOutside(); text != "" {
+	} else if text := c.Sources.mentionedOutside(); text != "" {
 		warnings = append(warnings, text)
 		hints = append(hints, "pass the path of the outside file as an argument, so that it is sent and its changes are returned")
 	}
+
 	line = strings.Join(append(parts, warnings...), "; ")
 	for _, text := range hints {
 		line = hint.Add(line, text)
@@ -134,11 +125,11 @@ func (p *Project) Omitted() (line string, likely bool) {
 
 // describeWithheld returns a warning and a hint about the files that an untrusted project does not get. Both are
 // empty if there are no such files.
-func (p *Project) describeWithheld() (text, advice string) {
+func (c *Contents) describeWithheld() (text, advice string) {
 	var names, flags []string
-	for _, file := range p.withheld {
-		if !p.sent(file) && len(names) < maxListed {
-			name := Shown(p.workDir, file)
+	for _, file := range c.files.withheld {
+		if !c.sent(file) && len(names) < maxListed {
+			name := Shown(c.loc.workDir, file)
 			names = append(names, name)
 			flags = append(flags, "--input "+shellArgument(name))
 		}
@@ -161,27 +152,30 @@ func shellArgument(name string) string {
 	return shellquote.Readable(name)
 }
 
-// listOmitted returns the entries that [Project.Omitted] lists, the most important first.
-func (p *Project) listOmitted() []omittedEntry {
-	if len(p.omitted) == 0 {
+// listOmitted returns the entries that [Contents.Omitted] lists, the most important first.
+func (c *Contents) listOmitted() []omittedEntry {
+	if len(c.omitted) == 0 {
 		return nil
 	}
-	mentioned := p.mentionedNames()
+
+	mentioned := c.Sources.mentionedNames(c.omitted)
 	companions := make(map[string]bool)
-	for at, names := range p.companionFiles {
+	for at, names := range c.companionFiles {
 		for _, name := range names {
 			companions[join(parent(at), name)] = true
 		}
 	}
+
+	// Keep the entries that the program may read.
 	var list []omittedEntry
 	siblings := make(map[string]int)
-	for _, e := range p.omitted {
+	for _, e := range c.omitted {
 		if companions[e.at] {
 			continue
 		}
 		isMentioned := mentioned(path.Base(e.at), !e.unlikely)
 		if e.mention != "" {
-			isMentioned = isMentioned && p.Mentions(e.mention)
+			isMentioned = isMentioned && c.Sources.Mentions(e.mention)
 		}
 		e.likely = !e.excluded && (e.likely || isMentioned)
 		if e.likely || !e.unlikely {
@@ -189,16 +183,20 @@ func (p *Project) listOmitted() []omittedEntry {
 			siblings[parent(e.at)]++
 		}
 	}
+
+	// Replace many entries of one directory by that directory.
 	var merged []omittedEntry
 	index := make(map[string]int)
 	examined := 0
 	for _, e := range list {
-		p.computeSize(&e, &examined)
+		c.computeSize(&e, &examined)
 		if e.excluded && e.bytes < largeOmitted {
 			continue
 		}
+
 		dir := parent(e.at)
-		if siblings[dir] > maxSibling && !e.likely && !in(filepath.Join(p.Root, filepath.FromSlash(dir)), p.start) {
+		isOneOfMany := siblings[dir] > maxSibling && !e.likely
+		if isOneOfMany && !in(c.loc.localPath(dir), c.loc.start) {
 			e.at = dir
 		}
 		if i, ok := index[e.at]; ok {
@@ -208,6 +206,7 @@ func (p *Project) listOmitted() []omittedEntry {
 		index[e.at] = len(merged)
 		merged = append(merged, e)
 	}
+
 	// Sort the files that the program probably reads first, smallest first, because a missing
 	// configuration file changes a result without an error. The other files follow, largest first.
 	slices.SortStableFunc(merged, func(a, b omittedEntry) int {
@@ -226,8 +225,8 @@ func (p *Project) listOmitted() []omittedEntry {
 
 // computeSize computes the size of an entry. The counter examined is shared by all calls, which stop when it
 // reaches maxExamined.
-func (p *Project) computeSize(e *omittedEntry, examined *int) {
-	file := Real(filepath.Join(p.Root, filepath.FromSlash(e.at)))
+func (c *Contents) computeSize(e *omittedEntry, examined *int) {
+	file := Real(c.loc.localPath(e.at))
 	filepath.WalkDir(file, func(_ string, d fs.DirEntry, err error) error { //nolint:errcheck // unreadable files are not counted
 		*examined++
 		if *examined > maxExamined {

@@ -11,40 +11,43 @@ import (
 )
 
 // pattern sends the files that match an argument, so that a shell or the program finds them, and returns
-// the argument to pass to the worker. File and portable are the results of [Project.absolute].
-func (p *Project) pattern(word, file string, portable bool) (to string, ok bool) {
+// the argument to pass to the worker. File and portable are the results of [Args.absolute].
+func (a *Args) pattern(word, file string, portable bool) (to string, ok bool) {
 	if !strings.ContainsAny(word, "*?[{") {
 		return "", false
 	}
+
 	dir, rest := doublestar.SplitPattern(filepath.ToSlash(file))
 	dir = filepath.FromSlash(dir)
 	// Leave the argument unchanged: it may be program text, such as /a*/ for awk.
-	if real := Real(dir); !in(p.Root, real) && (isSystem(real) || real == filepath.Dir(real)) {
+	if real := Real(dir); !in(a.loc.Root, real) && (isSystem(real) || real == filepath.Dir(real)) {
 		return word, true
 	}
 	found := matches(dir, rest)
 	if len(found) == 0 {
 		return "", false
 	}
-	child, direct := p.route(filepath.Join(dir, "*"))
+
+	child, direct := a.files.route(filepath.Join(dir, "*"))
 	dir = filepath.Dir(child)
 	for _, name := range found {
-		match, _ := p.route(filepath.Join(dir, filepath.FromSlash(name)))
-		if p.linksToRestricted(match) {
+		match, _ := a.files.route(filepath.Join(dir, filepath.FromSlash(name)))
+		if a.local.linksToRestricted(match) {
 			continue
 		}
-		p.send(match)
-		for _, other := range p.companions(match) {
-			p.send(other)
+		a.files.send(match)
+		for _, other := range a.local.companions(match) {
+			a.files.send(other)
 		}
 	}
+
 	if direct && portable {
 		return word, true
 	}
 	if strings.HasSuffix(word, "/") {
 		rest += "/"
 	}
-	return mark(join(p.at(dir), rest)), true
+	return mark(join(a.files.at(dir), rest)), true
 }
 
 // matches returns the paths below dir that match a pattern. It omits private files, because the pattern

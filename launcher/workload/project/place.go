@@ -1,8 +1,6 @@
 package project
 
 import (
-	"io/fs"
-	"os"
 	"path"
 	"path/filepath"
 	"slices"
@@ -32,42 +30,42 @@ const (
 )
 
 // at returns the path that a local file has in a worker's directory.
-func (p *Project) at(file string) string {
-	if in(p.Root, file) {
-		return slashed(p.Root, file)
+func (s *Selection) at(file string) string {
+	if in(s.loc.Root, file) {
+		return slashed(s.loc.Root, file)
 	}
 	volume := filepath.VolumeName(file)
-	return path.Join(p.outside(), filepath.ToSlash(strings.TrimSuffix(volume, ":")+file[len(volume):]))
+	return path.Join(s.outside(), filepath.ToSlash(strings.TrimSuffix(volume, ":")+file[len(volume):]))
 }
 
 // outside returns the name of the directory for files from outside Root. It picks a name that the project
 // does not use.
-func (p *Project) outside() string {
+func (s *Selection) outside() string {
 	top := outside
-	for n := 2; p.hasEntry(p.Root, top); n++ {
+	for n := 2; s.local.hasEntry(s.loc.Root, top); n++ {
 		top = outside + "-" + strconv.Itoa(n)
 	}
 	return top
 }
 
 // place adds a file or directory outside Root, unless it has been added before.
-func (p *Project) place(file string, kind placeKind) {
-	if p.untrusted.Leaves(file) { // possible only if Root is a part of the untrusted project
-		p.withheld = append(p.withheld, Real(file))
+func (s *Selection) place(file string, kind placeKind) {
+	if s.local.untrusted.Leaves(file) { // possible only if Root is a part of the untrusted project
+		s.withheld = append(s.withheld, Real(file))
 		return
 	}
-	kinds := p.placeOf[file]
+	kinds := s.placeOf[file]
 	if kinds&(1<<kind) == 0 {
-		p.placeOf[file] = kinds | 1<<kind
-		p.places = append(p.places, place{src: file, at: p.at(file), kind: kind})
+		s.placeOf[file] = kinds | 1<<kind
+		s.places = append(s.places, place{src: file, at: s.at(file), kind: kind})
 	}
 }
 
 // placed returns file, or its nearest parent, if that is a path outside Root that is sent with its
 // content. Otherwise it returns "".
-func (p *Project) placed(file string) string {
+func (s *Selection) placed(file string) string {
 	for ; file != filepath.Dir(file); file = filepath.Dir(file) {
-		if p.placeOf[file]&(1<<named|1<<linked) != 0 {
+		if s.placeOf[file]&(1<<named|1<<linked) != 0 {
 			return file
 		}
 	}
@@ -76,21 +74,23 @@ func (p *Project) placed(file string) string {
 
 // distinctPlaces returns the files and directories outside Root that are sent, except those that are sent
 // as part of another one.
-func (p *Project) distinctPlaces() (list []place) {
-	for _, o := range p.places {
-		if o.kind != named && p.placeOf[o.src]&(1<<named) != 0 {
+func (s *Selection) distinctPlaces() (list []place) {
+	for _, o := range s.places {
+		if o.kind != named && s.placeOf[o.src]&(1<<named) != 0 {
 			continue
 		}
-		dir := p.placed(filepath.Dir(o.src))
+
+		dir := s.placed(filepath.Dir(o.src))
 		if dir == "" {
 			list = append(list, o)
 			continue
 		}
+
 		// A linked directory is sent without its private files, so a named file in it is sent separately.
 		// That is impossible below a link in that directory, because the link is also a link on the
 		// worker.
 		isPlain := Real(o.src) == filepath.Join(Real(dir), slashed(dir, o.src))
-		if o.kind == named && p.placeOf[dir]&(1<<named) == 0 && isPlain {
+		if o.kind == named && s.placeOf[dir]&(1<<named) == 0 && isPlain {
 			list = append(list, o)
 		}
 	}
@@ -98,9 +98,9 @@ func (p *Project) distinctPlaces() (list []place) {
 }
 
 // placeInputs returns the staging inputs for the files and directories outside Root.
-func (p *Project) placeInputs() (list []staging.Input) {
+func (s *Selection) placeInputs() (list []staging.Input) {
 	empty := make(map[string]bool)
-	for _, o := range p.distinctPlaces() {
+	for _, o := range s.distinctPlaces() {
 		input := staging.Input{Src: o.src, Dst: o.at}
 		switch o.kind {
 		case linked:
@@ -125,61 +125,7 @@ func (p *Project) placeInputs() (list []staging.Input) {
 	return list
 }
 
-// scanPlace counts the files that are sent from a path outside Root, and collects its symbolic links.
-func (p *Project) scanPlace(o place) error {
-	if o.kind != named && o.kind != linked {
-		return nil
-	}
-	src, err := filepath.EvalSymlinks(o.src)
-	if err != nil {
-		return err
-	}
-	name := Shown(p.start, o.src)
-	return filepath.WalkDir(src, func(file string, d fs.DirEntry, err error) error {
-		if o.kind == linked && file != src && !isSendable(file) {
-			return skip(d)
-		}
-		if err != nil || d.IsDir() {
-			return err
-		}
-		info, err := d.Info()
-		if err != nil {
-			return nil // the file was removed meanwhile
-		}
-		p.recordExecutable(file, info)
-		if file == src {
-			p.recordSource(file, o.at)
-			return p.tally.file(name, info, o.kind == named)
-		}
-		if d.Type()&fs.ModeSymlink != 0 {
-			p.links = append(p.links, link{path: file})
-		}
-		return p.tally.file(join(name, slashed(src, file)), info, false)
-	})
-}
-
-// skip returns the error with which [filepath.WalkDir] omits an entry.
-func skip(d fs.DirEntry) error {
-	if d != nil && d.IsDir() {
-		return fs.SkipDir
-	}
-	return nil
-}
-
-// listing returns the sorted names in a directory, as they were at the first call.
-func (p *Project) listing(dir string) []string {
-	names, ok := p.listings[dir]
-	if !ok {
-		entries, _ := os.ReadDir(dir) // a directory that cannot be listed counts as empty
-		for _, d := range entries {
-			names = append(names, d.Name())
-		}
-		p.listings[dir] = names
-	}
-	return names
-}
-
-func (p *Project) hasEntry(dir, name string) bool {
-	_, found := slices.BinarySearch(p.listing(dir), name)
-	return found
+// containsCreated reports whether the command names a new file in a directory outside Root.
+func (s *Selection) containsCreated(dir string) bool {
+	return slices.ContainsFunc(s.places, func(o place) bool { return o.kind == created && filepath.Dir(o.src) == dir })
 }

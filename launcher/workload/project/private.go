@@ -10,8 +10,6 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
-	"github.com/zorilla-grid/zorilla/staging"
-	"github.com/zorilla-grid/zorilla/staging/envdir"
 )
 
 // vcsDirs lists the metadata directories of version control systems.
@@ -36,25 +34,6 @@ func isPrivate(dir string, d fs.DirEntry) bool {
 		return channelSecret.Match(text)
 	}
 	return isKey(dir, name)
-}
-
-// excludeOwnDirs excludes zorilla's own directories, which describe all of the user's runs and sites. It also
-// excludes parent directories that contain nothing else. A directory in which the command names a file is
-// not excluded.
-func (p *Project) excludeOwnDirs() {
-	for _, dir := range p.ownDirs {
-		for dir = Real(dir); dir != p.Root && in(p.Root, dir); dir = filepath.Dir(dir) {
-			at := slashed(p.Root, dir)
-			if p.forced[at] || p.requiredDirs[at] {
-				break
-			}
-			p.excluded[at] = staging.None
-			list, err := os.ReadDir(filepath.Dir(dir))
-			if err == nil && (len(list) != 1 || list[0].Name() != filepath.Base(dir)) {
-				break
-			}
-		}
-	}
 }
 
 // registrySettings lists files that may hold a password for a package registry. No site needs that
@@ -87,17 +66,6 @@ func isKey(dir, name string) bool {
 	head := make([]byte, 4096)
 	n, _ := f.Read(head)
 	return bytes.Contains(head[:n], []byte("PRIVATE KEY-----"))
-}
-
-// isEnvironment reports whether the directory at, with the given entries, holds installed packages. Workers
-// get those from package software instead. The environments that still work as a copy are sent if
-// workers install no packages, and for a job of sbatch, which may run any program.
-func (p *Project) isEnvironment(at string, list []fs.DirEntry) bool {
-	contains := func(name string) bool { return has(list, name) }
-	if p.all || p.noPackages {
-		return envdir.IsPrefix(contains)
-	}
-	return len(list) > 0 && envdir.Is(at, contains)
 }
 
 func has(list []fs.DirEntry, name string) bool {

@@ -4,9 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"os"
-	"path"
 	"path/filepath"
-	"strings"
 
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/staging"
@@ -43,71 +41,45 @@ type Options struct {
 	Written []string
 }
 
-// A Project is the set of files that are sent with a command.
-type Project struct {
+// A Location gives the directories of a command, on this machine and on a worker. The parts of a [Project] share one.
+type Location struct {
 	Root string // absolute path of the directory that is copied to each worker's directory
 	Dir  string // where workers start, relative to Root and with slashes; empty means Root
 	App  string // the program's path in a worker's directory; empty if the sites provide it
 
-	start        string // local directory that the command runs in
-	workDir      string // the user's current directory
-	command      []string
-	script       bool
-	ownDirs      []string
-	namedOnly    bool            // send only named files, because Root holds more than one project
-	note         string          // explanation for the user if Root is not the expected directory
-	named        map[string]bool // paths below Root that the command names
-	forced       map[string]bool // named paths, and other paths that are sent even if ignored
-	requiredDirs map[string]bool // directories that must exist on a worker, such as the parents of forced paths
-	inputs       map[string]bool // paths below Root that --input sends
-	places       []place         // files and directories outside Root
-	placeOf      map[string]int  // for each local path outside Root, a bit set of its placeKind values
-	sitePaths    []string        // paths that may exist only at a site
-	withheld     []string        // local files that are not sent, because only an untrusted project names them
+	start   string // local directory that the command runs in
+	workDir string // the user's current directory
+}
 
-	// The keys of perTask, common and via are paths in a worker's directory, so they also cover files from
-	// outside Root.
-	perTask map[string]string // local paths of the files that only some tasks of a sweep get
-	common  map[string]bool   // files and directories that every task needs
-	via     map[string]bool   // links that a path in the command passes through
+// locate returns the location of a command that runs in start, which is inside root.
+func locate(workDir, root, start string) *Location {
+	return &Location{Root: root, Dir: slashed(root, start), start: start, workDir: Real(workDir)}
+}
 
-	followed amount // total size of the link targets that are sent only because of a link
+// localPath returns the path on this machine of the slash-separated path at below Root.
+func (l *Location) localPath(at string) string { return filepath.Join(l.Root, filepath.FromSlash(at)) }
 
-	all  bool   // send files that git ignores too, with no size limit; see [Whole]
-	thin string // directory of which only selected paths are sent; see [Project.Thin]
+// shown returns a path below Root as the user would type it.
+func (l *Location) shown(at string) string {
+	return Shown(l.workDir, l.localPath(at))
+}
 
-	noPackages bool     // see [Options]
-	untrusted  Boundary // see [Options]
-	remote     bool     // see [Options]
-	written    []string // see [Options]
+// A Project is the set of files that are sent with a command. It chooses the root directory, and connects the parts
+// that the package comment lists.
+type Project struct {
+	*Location
+	Args     *Args
+	Files    *Selection
+	Contents *Contents // the result of the latest scan; it lists no file before the first
 
-	targets []string // see [Options.BindTargets]
-	bound   []string // paths in a worker's directory that binds show; see [Project.Bind]
-
-	hasImage    bool
-	image       Image
-	leftToImage []string // see [Project.LeftToImage]
-
-	listings  map[string][]string  // cache of [Project.listing]
-	gitOutput map[[2]string]string // cache of [Project.git]
-	contents                       // set by Scan
+	options Options
+	note    string // explanation for the user if Root is not the expected directory
+	local   *inspector
+	scanner *scanner
 }
 
 // New determines the project directory of a command.
 func New(o Options) (*Project, error) {
-	p, err := find(o)
-	if err != nil {
-		return nil, err
-	}
-	if o.Image != nil {
-		p.hasImage, p.image = true, *o.Image
-	}
-	p.remote, p.written = o.Remote, o.Written
-	p.targets = o.BindTargets
-	return p, nil
-}
-
-func find(o Options) (*Project, error) {
 	workDir, err := filepath.Abs(o.WorkDir)
 	if err != nil {
 		return nil, fmt.Errorf("find the working directory: %w", err)
@@ -119,14 +91,14 @@ func find(o Options) (*Project, error) {
 	if info, err := os.Stat(start); err != nil || !info.IsDir() {
 		return nil, fmt.Errorf("%s is not a directory", o.Dir)
 	}
+
 	o.Script = o.Script || o.Dir != "" // an explicitly named directory is always sent
-	p := newProject(workDir, start, o.Script)
-	p.ownDirs, p.command = o.Own, o.Command
-	p.noPackages, p.untrusted = o.NoPackages, o.Untrusted
-	p.namedOnly = isShared(start)
-	if p.namedOnly {
+	p := newProject(o, locate(workDir, start, start))
+	if isShared(start) {
+		p.Files.namedOnly = true
 		return p, nil
 	}
+
 	root := rootOf(start)
 	if root == start {
 		return p, nil
@@ -135,112 +107,78 @@ func find(o Options) (*Project, error) {
 		p.note = fmt.Sprintf("its repository or project %s is not sent, because that directory also holds other projects", Shown(start, root))
 		return p, nil
 	}
-	enclosing := newProject(workDir, start, true)
-	enclosing.ownDirs, enclosing.command = o.Own, o.Command
-	enclosing.noPackages, enclosing.untrusted = o.NoPackages, o.Untrusted
-	enclosing.Root, enclosing.Dir = root, slashed(root, start)
-	if err := enclosing.scanOnce(); err != nil {
-		p.note = fmt.Sprintf("its repository or project %s is too large to send: %s", Shown(start, root), enclosing.tally.amount)
+
+	// Measure the enclosing directory as if the command needed all of it.
+	enclosing := newProject(o, locate(workDir, root, start))
+	enclosing.Files.script = true
+	enclosing.Contents, err = enclosing.scanner.scanOnce()
+	if err != nil {
+		p.note = fmt.Sprintf("its repository or project %s is too large to send: %s", Shown(start, root), enclosing.Contents.tally.amount)
 		return p, nil
 	}
-	enclosing.script = o.Script
+	enclosing.Files.script = o.Script
 	return enclosing, nil
 }
 
-func newProject(workDir, dir string, script bool) *Project {
+// newProject returns a project at a given location, in which no file has been named yet.
+func newProject(o Options, loc *Location) *Project {
+	local := newInspector(loc, o.Own, o.Untrusted)
+	files := newSelection(loc, local, o.Script)
 	return &Project{
-		Root:         dir,
-		workDir:      Real(workDir),
-		start:        dir,
-		script:       script,
-		named:        make(map[string]bool),
-		forced:       make(map[string]bool),
-		requiredDirs: make(map[string]bool),
-		inputs:       make(map[string]bool),
-		placeOf:      make(map[string]int),
-		perTask:      make(map[string]string),
-		common:       make(map[string]bool),
-		via:          make(map[string]bool),
-		listings:     make(map[string][]string),
-		gitOutput:    make(map[[2]string]string),
-	}
-}
-
-// sendsRoot reports whether the project directory is sent.
-func (p *Project) sendsRoot() bool { return p.script && !p.namedOnly || len(p.named) > 0 }
-
-// SendsAll reports whether the whole directory Root is sent, except for the files that are ignored.
-func (p *Project) SendsAll() bool { return p.sendsRoot() && !p.namedOnly }
-
-// Require makes the project send files below Root even if they are ignored.
-func (p *Project) Require(files []string) {
-	for _, file := range files {
-		file = Real(file)
-		if in(p.Root, file) {
-			p.force(slashed(p.Root, file))
-		}
+		Location: loc,
+		Args:     newArgs(loc, files, local, o),
+		Files:    files,
+		Contents: newContents(loc, files, o.Command),
+		options:  o,
+		local:    local,
+		scanner:  newScanner(loc, files, local, o),
 	}
 }
 
 // Program sets the program of the command: a local file, or empty for a program that the sites
 // have. A local program may read any file of the directory, so the directory is sent with it.
-// Call Program after the last call of [Project.AddArg] for the arguments.
+// Call Program after the last call of [Args.Add] for the arguments.
 func (p *Project) Program(file string) error {
 	if file == "" {
-		if !p.script && !p.sendsRoot() {
+		if !p.Files.script && !p.Files.sendsRoot() {
 			p.Root, p.Dir, p.note = p.start, "", ""
 		}
 		return nil
 	}
-	p.script = true
+
+	p.Files.script = true
 	abs, err := located(format.PathIn(p.workDir, file))
 	if err != nil {
 		return err
 	}
-	p.App = p.send(abs)
+	p.App = p.Files.send(abs)
 	return nil
 }
 
-// Input returns the path in a worker's directory for an additional input src. A non-empty dst is relative
-// to the directory that workers start in. Without dst, a file inside Root keeps its relative path, and any
-// other file is placed in the start directory under its base name.
-func (p *Project) Input(src, dst string) string {
-	if strings.HasPrefix(dst, "/") || filepath.IsAbs(dst) {
-		return dst // an absolute destination is rejected later
-	}
-	if dst != "" {
-		at := path.Join(p.Dir, dst)
-		if strings.HasSuffix(dst, "/") {
-			at += "/"
-		}
-		return at
-	}
-	abs, err := located(format.PathIn(p.workDir, src))
-	if err != nil {
-		return dst
-	}
-	if in(p.Root, abs) {
-		at := slashed(p.Root, abs)
-		p.inputs[at] = at != ""
-		return path.Join(".", at)
-	}
-	return path.Join(p.Dir, filepath.Base(abs))
-}
-
-// located returns the absolute path of a file, without links in its directory.
-func located(file string) (string, error) {
-	abs, err := filepath.Abs(file)
-	if err != nil {
-		return "", err
-	}
-	return filepath.Join(Real(filepath.Dir(abs)), filepath.Base(abs)), nil
+// Scan determines which files are sent, and sets Contents. Call it after all arguments have been registered.
+func (p *Project) Scan() (err error) {
+	p.Contents, err = p.scanner.scan()
+	return err
 }
 
 // Inputs returns the files that are sent with the command.
 func (p *Project) Inputs() []staging.Input {
 	var list []staging.Input
-	if p.sendsRoot() {
-		list = append(list, staging.Input{Src: p.Root, Dst: ".", Part: p.part})
+	if p.Files.sendsRoot() {
+		part := func(at string) staging.Part { return p.Contents.part(at) } // follows later scans
+		list = append(list, staging.Input{Src: p.Root, Dst: ".", Part: part})
 	}
-	return append(list, p.placeInputs()...)
+	return append(list, p.Files.placeInputs()...)
+}
+
+// LeavesOut reports whether dir holds the results of a run and the command names no file in it. It may be
+// called on a nil Project.
+func (p *Project) LeavesOut(dir string) bool {
+	if !IsResults(dir) {
+		return false
+	}
+	if p == nil || !in(p.Root, dir) {
+		return true
+	}
+	return !p.Files.requires(slashed(p.Root, dir))
 }

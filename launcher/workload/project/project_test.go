@@ -82,7 +82,7 @@ func short(top, text string) string {
 }
 
 func left(p *project.Project) string {
-	line, likely := p.Omitted()
+	line, likely := p.Contents.Omitted()
 	if likely {
 		return "warning: " + line
 	}
@@ -96,7 +96,7 @@ func begin(t *testing.T, o project.Options, program string, words ...string) (*p
 		t.Fatal(err)
 	}
 	for i := range words {
-		words[i] = strings.ReplaceAll(p.AddArg(words[i]), "\x00", "@")
+		words[i] = strings.ReplaceAll(p.Args.Add(words[i]), "\x00", "@")
 	}
 	if err := p.Program(program); err != nil {
 		t.Fatal(err)
@@ -254,7 +254,7 @@ func TestLimits(t *testing.T) {
 	grow("data/raw/x", 2<<30)
 	p, _ = begin(t, project.Options{Script: true}, "", "image.sif")
 	golden.Check(t, "large project", p.Scan())
-	if at := p.Input("data/raw", ""); at != "data/raw" || p.Scan() != nil {
+	if at := p.Files.Input("data/raw", ""); at != "data/raw" || p.Scan() != nil {
 		t.Errorf("Input() = %s, Scan() = %v; want data/raw and no error, because inputs have no size limit", at, p.Scan())
 	}
 }
@@ -328,14 +328,14 @@ func TestHostPaths(t *testing.T) {
 		{"host:TOP/home/data/here", "host:TOP/home/data/here"},
 		{"TOP/home/data/set/c/d", "<TOP/home/data/set>TOP/home/data/set/c/d"},
 	} {
-		got := p.AddArg(strings.ReplaceAll(tt.word, "TOP", top))
+		got := p.Args.Add(strings.ReplaceAll(tt.word, "TOP", top))
 		got = wire.ExpandHostPaths(got, func(h wire.HostPath) string { return "<" + h.Path + ">" })
 		got = strings.NewReplacer(wire.DirMark, "@", top, "TOP").Replace(short(top, got))
 		if got != tt.want {
-			t.Errorf("AddArg(%q) = %q, want %q", tt.word, got, tt.want)
+			t.Errorf("Add(%q) = %q, want %q", tt.word, got, tt.want)
 		}
 	}
-	if paths := p.SitePaths(); len(paths) > 0 {
+	if paths := p.Args.SitePaths(); len(paths) > 0 {
 		t.Errorf("sites must have %q, which the command may create", paths)
 	}
 }

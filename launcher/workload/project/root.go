@@ -3,6 +3,7 @@ package project
 import (
 	"cmp"
 	"os"
+	"path"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -127,4 +128,36 @@ func slashed(dir, path string) string {
 		return ""
 	}
 	return strings.TrimPrefix(filepath.ToSlash(rel), "./")
+}
+
+// parent returns the directory that contains at, or "" at the top level.
+func parent(at string) string {
+	if dir := path.Dir(at); dir != "." {
+		return dir
+	}
+	return ""
+}
+
+// join appends name to the slash-separated path at, which may be empty.
+func join(at, name string) string {
+	if at == "" {
+		return name
+	}
+	return at + "/" + name
+}
+
+// located returns the absolute path of a file, without links in its directory.
+func located(file string) (string, error) {
+	abs, err := filepath.Abs(file)
+	if err != nil {
+		return "", err
+	}
+	return filepath.Join(Real(filepath.Dir(abs)), filepath.Base(abs)), nil
+}
+
+func relativeTo(dir, file string) string {
+	if filepath.IsAbs(file) {
+		return file
+	}
+	return filepath.Join(dir, file)
 }

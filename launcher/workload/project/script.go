@@ -1,8 +1,6 @@
 package project
 
 import (
-	"io/fs"
-	"os"
 	"path"
 	"path/filepath"
 	"slices"
@@ -19,28 +17,33 @@ func (p *Project) Script(reads, writes []string) {
 	var files, dirs []string
 	exact := make(map[string]bool)
 	for _, pattern := range reads {
-		found := p.matches(pattern)
+		found := p.local.matches(pattern)
 		files = append(files, found...)
 		if len(found) == 0 {
 			writes = append(writes, pattern)
 		}
+
 		file := filepath.Join(p.start, pattern)
 		// Look for related files, such as indexes, only if the path is exact. A * may stand for a task's
 		// value, and a plain word that names no file is not treated as a file name prefix.
-		if strings.Contains(pattern, "*") || len(found) == 0 && (!strings.Contains(pattern, "/") || isSystem(file)) {
+		isNoPrefix := len(found) == 0 && (!strings.Contains(pattern, "/") || isSystem(file))
+		if strings.Contains(pattern, "*") || isNoPrefix {
 			continue
 		}
 		exact[file] = true
-		for _, other := range p.companions(file) {
+		for _, other := range p.local.companions(file) {
 			files = append(files, other)
 			exact[other] = true
 		}
 	}
+
 	for _, pattern := range writes {
-		dirs = append(dirs, p.matches(path.Dir(pattern))...)
+		dirs = append(dirs, p.local.matches(path.Dir(pattern))...)
 	}
-	files = slices.DeleteFunc(files, p.withholds)
-	dirs = slices.DeleteFunc(dirs, func(dir string) bool { return !p.untrusted.Allows(dir) })
+
+	files = slices.DeleteFunc(files, p.Files.withholds)
+	dirs = slices.DeleteFunc(dirs, func(dir string) bool { return !p.local.untrusted.Allows(dir) })
+
 	root := p.Root
 	for _, file := range append(dirs, files...) {
 		for !in(root, file) {
@@ -48,69 +51,37 @@ func (p *Project) Script(reads, writes []string) {
 		}
 	}
 	p.moveRootUp(root)
+
 	for _, file := range files {
 		switch {
-		case isShared(file), !exact[file] && p.linksToRestricted(file):
+		case isShared(file), !exact[file] && p.local.linksToRestricted(file):
 		case file == p.Root:
-			p.namedOnly = false
+			p.Files.namedOnly = false
 		default:
-			to, _ := p.route(file)
+			to, _ := p.Files.route(file)
 			switch {
 			case !in(p.Root, to) && (isSystem(to) || isShared(to)):
 			case exact[file] || !in(p.Root, to):
-				p.send(to)
+				p.Files.send(to)
 			default:
-				p.name(p.at(to))
+				p.Files.name(p.Files.at(to))
 			}
 		}
 	}
 	for _, dir := range dirs {
-		p.requireDir(slashed(p.Root, dir))
+		p.Files.requireDir(slashed(p.Root, dir))
 	}
 }
 
 // withholds reports whether an untrusted script must not get a file that it names, and records such a file.
-func (p *Project) withholds(file string) bool {
-	if p.untrusted.Allows(file) {
+func (s *Selection) withholds(file string) bool {
+	if s.local.untrusted.Allows(file) {
 		return false
 	}
-	if real := Real(file); !isShared(real) && !in(real, p.start) && !slices.Contains(p.withheld, real) {
-		p.withheld = append(p.withheld, real)
+	if real := Real(file); !isShared(real) && !in(real, s.loc.start) && !slices.Contains(s.withheld, real) {
+		s.withheld = append(s.withheld, real)
 	}
 	return true
-}
-
-// matches returns the files that match a relative pattern, except system files. A private file matches
-// only if the pattern is its exact name.
-func (p *Project) matches(pattern string) (files []string) {
-	dir := p.start
-	for pattern = path.Clean(pattern); pattern == ".." || strings.HasPrefix(pattern, "../"); pattern = path.Clean("." + pattern[2:]) {
-		dir = filepath.Dir(dir)
-	}
-	found, _ := fs.Glob(os.DirFS(dir), pattern) // a malformed pattern matches nothing
-	for _, name := range found {
-		if name != pattern && hasPrivate(dir, name) {
-			continue
-		}
-		if file := filepath.Join(dir, name); in(p.Root, file) || !isSystem(file) {
-			files = append(files, file)
-		}
-	}
-	return files
-}
-
-// hasPrivate reports whether any element of the path at, below dir, is hidden, is private, or holds the
-// results of a run.
-func hasPrivate(dir, at string) bool {
-	for name := range strings.SplitSeq(at, "/") {
-		file := filepath.Join(dir, name)
-		info, err := os.Lstat(file)
-		if err != nil || name[0] == '.' || isPrivate(dir, fs.FileInfoToDirEntry(info)) || !info.Mode().IsRegular() && IsResults(file) {
-			return true
-		}
-		dir = file
-	}
-	return false
 }
 
 // moveRootUp makes root, an ancestor of Root, the new Root.
@@ -118,17 +89,15 @@ func (p *Project) moveRootUp(root string) {
 	if root == p.Root {
 		return
 	}
-	wider := newProject(p.workDir, p.start, p.script)
-	wider.Root, wider.Dir, wider.namedOnly = root, slashed(root, p.start), true
-	wider.ownDirs, wider.command = p.ownDirs, p.command
-	wider.noPackages = p.noPackages
-	wider.hasImage, wider.image = p.hasImage, p.image
-	wider.untrusted, wider.withheld = p.untrusted, p.withheld
-	wider.remote, wider.written = p.remote, p.written
-	wider.requireDir(wider.Dir)
-	if old := slashed(root, p.Root); !p.namedOnly {
-		wider.name(old)
-		wider.forceTracked(p.Root, old)
+
+	wider := newProject(p.options, locate(p.workDir, root, p.start))
+	files := wider.Files
+	files.namedOnly, files.withheld = true, p.Files.withheld
+	files.requireDir(wider.Dir)
+	if !p.Files.namedOnly {
+		old := slashed(root, p.Root)
+		files.name(old)
+		files.forceAll(old, wider.scanner.git.trackedIgnored(p.Root))
 	}
 	*p = *wider
 }

@@ -57,6 +57,7 @@ func (t *tally) file(at string, info fs.FileInfo, named bool) error {
 		t.named.add(bytes)
 		return nil
 	}
+
 	if bytes < maxBytes/100 {
 		at = parent(at)
 	}
@@ -72,12 +73,14 @@ func (t *tally) file(at string, info fs.FileInfo, named bool) error {
 	return nil
 }
 
-// check returns an error if the limits are exceeded. The error lists the largest entries and a hint.
-func (t *tally) check(p *Project) error {
-	counted := amount{t.files - t.named.files - p.followed.files, t.bytes - t.named.bytes - p.followed.bytes}
+// check returns an error if the limits are exceeded. The error lists the largest entries and a hint. Dir
+// describes the project's directory. Followed is the size of the links' targets, which has its own limit.
+func (t *tally) check(dir string, followed amount) error {
+	counted := amount{t.files - t.named.files - followed.files, t.bytes - t.named.bytes - followed.bytes}
 	if counted.files <= maxFiles && counted.bytes <= maxBytes {
 		return nil
 	}
+
 	more := ""
 	if t.files > maxSeen {
 		more = "more than "
@@ -87,12 +90,13 @@ func (t *tally) check(p *Project) error {
 	for _, at := range largest {
 		list = append(list, fmt.Sprintf("%s (%s)", format.Shown(at), t.entries[at]))
 	}
+
 	advice := "choose another directory with --dir DIR, or send none with --dir none"
 	if len(largest) > 0 {
 		advice = fmt.Sprintf("list unneeded files in .zorillaignore, such as /%s, or send large files with --input, which has no limit", largest[0])
 	}
 	err := fmt.Errorf("%s is too large to send: %s%s (the limit is %d files and 1 GiB); largest entries: %s",
-		describeDir(p.start, p.Root), more, counted, maxFiles, strings.Join(list, ", "))
+		dir, more, counted, maxFiles, strings.Join(list, ", "))
 	return hint.Errorf(err, "%s", advice)
 }
 
@@ -110,6 +114,7 @@ func (t *tally) largest() []string {
 	for _, at := range slices.Sorted(maps.Keys(t.entries)) {
 		in[parent(at)] = append(in[parent(at)], at)
 	}
+
 	top := in[""]
 	for i, at := range top {
 		for len(in[at]) > 0 {
@@ -121,6 +126,7 @@ func (t *tally) largest() []string {
 		}
 		top[i] = at
 	}
+
 	slices.SortFunc(top, heavier)
 	return top[:min(3, len(top))]
 }

@@ -30,9 +30,9 @@ func RootFor(dir string) (string, error) {
 // in [Options.Own].
 func Whole(root, dir string, own []string) *Project {
 	workDir, _ := os.Getwd() // only for the paths in messages
-	p := newProject(workDir, dir, true)
-	p.Root, p.Dir, p.ownDirs, p.all = root, slashed(root, dir), own, true
-	p.requireDir(p.Dir)
+	p := newProject(Options{Script: true, Own: own}, locate(workDir, root, dir))
+	p.Files.all = true
+	p.Files.requireDir(p.Dir)
 	return p
 }
 
@@ -42,17 +42,19 @@ func isTemporaryResult(at string) bool { return strings.HasPrefix(path.Base(at),
 
 // Thin excludes a directory of the project, except for the given paths in it and the targets of their
 // links.
-func (p *Project) Thin(dir string, paths []string) {
-	if dir == p.Root || !in(p.Root, dir) {
+func (s *Selection) Thin(dir string, paths []string) {
+	if dir == s.loc.Root || !in(s.loc.Root, dir) {
 		return
 	}
-	p.thin = slashed(p.Root, dir)
+
+	s.thin = slashed(s.loc.Root, dir)
 	for ; len(paths) > 0; paths = paths[1:] {
-		at := slashed(p.Root, paths[0])
-		if !in(dir, paths[0]) || at == p.thin || p.forced[at] {
+		at := slashed(s.loc.Root, paths[0])
+		if !in(dir, paths[0]) || at == s.thin || s.forced[at] {
 			continue
 		}
-		p.force(at)
+
+		s.force(at)
 		filepath.WalkDir(paths[0], func(file string, d fs.DirEntry, err error) error { //nolint:errcheck // Scan reports unreadable files
 			if err == nil && d.Type()&fs.ModeSymlink != 0 {
 				target, _ := os.Readlink(file)

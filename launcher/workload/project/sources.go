@@ -23,26 +23,38 @@ const (
 // sourceName matches the names of source files.
 var sourceName = lazyregexp.New(`(?i)\.(py|ipynb|r|rmd|qmd|jl|m?js|ts|sh|bash|zsh|pl|pm|rb|lua|php|tcl|m|c|cc|cpp|cu|f|f90|java|scala|go|rs|smk|nf|slurm|sbatch|pbs)$|^(Makefile|Snakefile)$`)
 
-// recordSource records a file that is sent, if it may be a part of the program. The program itself
-// and the files that the command names come first.
-func (p *Project) recordSource(file, at string) {
+// Sources searches the command and the source files that are sent, for the names of files and variables.
+type Sources struct {
+	loc     *Location
+	files   *Selection
+	command []string
+	paths   []string // local paths of the source files, the most important first
+}
+
+// add records a file that is sent, if it may be a part of the program. The program itself and the files that the
+// command names come first.
+func (s *Sources) add(file, at string) {
+	isNamed := s.files.named[at]
 	switch {
-	case at != p.App && (len(p.sources) >= maxSources && !p.named[at] || !sourceName.MatchString(path.Base(at))):
-	case at == p.App || p.named[at] && len(p.sources) < 2*maxSources:
-		p.sources = slices.Insert(p.sources, 0, file)
+	case at == s.loc.App:
+		s.paths = slices.Insert(s.paths, 0, file)
+	case len(s.paths) >= maxSources && !isNamed, !sourceName.MatchString(path.Base(at)):
+	case isNamed && len(s.paths) < 2*maxSources:
+		s.paths = slices.Insert(s.paths, 0, file)
 	default:
-		p.sources = append(p.sources, file)
+		s.paths = append(s.paths, file)
 	}
 }
 
 // texts yields the command and the content of the source files, at most maxSourceBytes in all.
-func (p *Project) texts() iter.Seq[[]byte] {
+func (s *Sources) texts() iter.Seq[[]byte] {
 	return func(yield func([]byte) bool) {
-		if !yield([]byte(strings.Join(p.command, " "))) {
+		if !yield([]byte(strings.Join(s.command, " "))) {
 			return
 		}
+
 		room := int64(maxSourceBytes)
-		for _, file := range p.sources {
+		for _, file := range s.paths {
 			f, err := os.Open(file)
 			if err != nil {
 				continue
@@ -57,9 +69,9 @@ func (p *Project) texts() iter.Seq[[]byte] {
 	}
 }
 
-// Mentions reports whether the command or a source file that is sent contains text. Call it after [Project.Scan].
-func (p *Project) Mentions(text string) bool {
-	for source := range p.texts() {
+// Mentions reports whether the command or a source file that is sent contains text.
+func (s *Sources) Mentions(text string) bool {
+	for source := range s.texts() {
 		if bytes.Contains(source, []byte(text)) {
 			return true
 		}
@@ -71,11 +83,14 @@ func (p *Project) Mentions(text string) bool {
 func tokens(text []byte, extra string) iter.Seq[[]byte] {
 	var isPart [256]bool
 	for c := range isPart {
-		isPart[c] = 'a' <= c && c <= 'z' || 'A' <= c && c <= 'Z' || '0' <= c && c <= '9' || c == '_'
+		isLetter := ('a' <= c && c <= 'z') || ('A' <= c && c <= 'Z')
+		isDigit := '0' <= c && c <= '9'
+		isPart[c] = isLetter || isDigit || c == '_'
 	}
 	for _, c := range []byte(extra) {
 		isPart[c] = true
 	}
+
 	return func(yield func([]byte) bool) {
 		start := 0
 		for i := 0; i <= len(text); i++ {
@@ -93,38 +108,40 @@ func tokens(text []byte, extra string) iter.Seq[[]byte] {
 // mentionedNames returns a function that reports whether the program mentions the name of an entry that is
 // not sent. If loosely is set, the name without its extension also counts (a module or a prefix), and so
 // does the extension alone (a pattern).
-func (p *Project) mentionedNames() func(name string, loosely bool) bool {
+func (s *Sources) mentionedNames(omitted []omittedEntry) func(name string, loosely bool) bool {
 	forms := func(name string) []string {
 		ext := path.Ext(name)
 		return []string{name, strings.TrimSuffix(name, ext), ext}
 	}
 	found := make(map[string]bool)
-	for _, e := range p.omitted {
+	for _, e := range omitted {
 		for _, form := range forms(path.Base(e.at)) {
 			found[form] = false
 		}
 	}
-	for text := range p.texts() {
+
+	for text := range s.texts() {
 		for token := range tokens(text, ".-") {
 			if seen, wanted := found[string(token)]; wanted && !seen {
 				found[string(token)] = true
 			}
 		}
 	}
+
 	return func(name string, loosely bool) bool {
 		return found[name] || loosely && slices.ContainsFunc(forms(name), func(form string) bool { return found[form] })
 	}
 }
 
 // Variables filters names to the environment variables that the program probably reads, keeping their
-// order. It searches the command, the program and the source files that are sent. Call it after
-// [Project.Scan].
-func (p *Project) Variables(names []string) []string {
+// order. It searches the command, the program and the source files that are sent.
+func (s *Sources) Variables(names []string) []string {
 	found := make(map[string]bool)
 	for _, name := range names {
 		// Assume that a random seed is read, possibly by an interpreter or a library.
 		found[name] = strings.Contains(name, "SEED")
 	}
+
 	search := func(text []byte) {
 		for token := range tokens(text, "") {
 			if seen, wanted := found[string(token)]; wanted && !seen {
@@ -132,7 +149,7 @@ func (p *Project) Variables(names []string) []string {
 			}
 		}
 	}
-	for text := range p.texts() {
+	for text := range s.texts() {
 		if bytes.IndexByte(text, 0) >= 0 { // a compiled program
 			search(text)
 			continue
@@ -143,6 +160,7 @@ func (p *Project) Variables(names []string) []string {
 			}
 		}
 	}
+
 	return slices.DeleteFunc(slices.Clone(names), func(name string) bool { return !found[name] })
 }
 
@@ -151,12 +169,13 @@ var upwardPath = lazyregexp.New(`(?:^|[^\w./])(\.\./[\w./-]*\w)`)
 
 // mentionedOutside returns a note about the first file above Root that the program mentions, or "".
 // Only the paths in the command are rewritten, so such a path leads nowhere at a worker.
-func (p *Project) mentionedOutside() string {
-	for _, source := range p.sources {
-		at := p.at(source)
-		if at != p.App && !p.named[at] {
+func (s *Sources) mentionedOutside() string {
+	for _, source := range s.paths {
+		at := s.files.at(source)
+		if at != s.loc.App && !s.files.named[at] {
 			break
 		}
+
 		info, err := os.Stat(source)
 		if err != nil || info.Size() > maxSourceBytes {
 			continue
@@ -165,11 +184,12 @@ func (p *Project) mentionedOutside() string {
 		if !bytes.Contains(text, []byte("../")) {
 			continue
 		}
+
 		for _, m := range upwardPath.FindAllStringSubmatch(string(text), 100) {
-			file := filepath.Join(p.start, m[1])
-			if !in(p.Root, file) && exists(file) {
+			file := filepath.Join(s.loc.start, m[1])
+			if !in(s.loc.Root, file) && exists(file) {
 				return fmt.Sprintf("%s mentions %s, which is outside the project, so the workers will not find it",
-					Shown(p.workDir, source), m[1])
+					Shown(s.loc.workDir, source), m[1])
 			}
 		}
 	}

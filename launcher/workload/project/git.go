@@ -1,0 +1,122 @@
+package project
+
+import (
+	"cmp"
+	"context"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/git-pkgs/gitignore"
+
+	"github.com/zorilla-grid/zorilla/launcher/tool"
+)
+
+// A gitRunner asks git about a repository's ignore rules and tracked files. It caches the answers, because a project
+// is scanned several times.
+type gitRunner struct {
+	untrusted Boundary
+	output    map[[2]string]string // by directory and first argument
+}
+
+func newGitRunner(untrusted Boundary) *gitRunner {
+	return &gitRunner{untrusted: untrusted, output: make(map[[2]string]string)}
+}
+
+// rootRules reads the rules that apply in root: the user's, the repository's, and those of the directories
+// from the top of the repository down to root. If noGit is set, it reads only .zorillaignore files.
+func (g *gitRunner) rootRules(root string, noGit bool) *rules {
+	r := &rules{all: gitignore.New(""), own: gitignore.New(""), noGit: noGit, untrusted: g.untrusted}
+	top := above(root, ".git")
+	if top == "" || noGit {
+		r.read(root, "")
+		return r
+	}
+
+	for _, file := range g.excludes(top) {
+		r.add(r.all, file, "")
+	}
+	r.read(top, "")
+	for elem := range strings.SplitSeq(slashed(top, root), "/") {
+		if elem != "" {
+			r.below = path.Join(r.below, elem)
+			r.read(filepath.Join(top, filepath.FromSlash(r.below)), r.below)
+		}
+	}
+	return r
+}
+
+// excludes returns a repository's ignore files other than .gitignore, lowest precedence first.
+func (g *gitRunner) excludes(top string) []string {
+	files := []string{g.userExcludes(top)}
+	if own := filepath.Join(g.untrusted.gitDir(top), "info", "exclude"); !g.untrusted.Leaves(own) {
+		files = append(files, own)
+	}
+	return files
+}
+
+// userExcludes returns the path of the user's ignore file for the repository at dir. An untrusted repository cannot
+// choose it, because git is then asked outside the project.
+func (g *gitRunner) userExcludes(dir string) string {
+	user := strings.TrimSpace(g.run(g.untrusted.Tools(nil).ForUser(), dir, "config", "--path", "core.excludesFile"))
+	if user == "" {
+		user = filepath.Join(cmp.Or(os.Getenv("XDG_CONFIG_HOME"), filepath.Join(home(), ".config")), "git", "ignore")
+	}
+	return Real(relativeTo(dir, user))
+}
+
+// gitDir returns the directory with the settings of a work tree. In a submodule or a linked work
+// tree, .git is a file that names it.
+func (b Boundary) gitDir(top string) string {
+	dir := filepath.Join(top, ".git")
+	if to, ok := strings.CutPrefix(string(b.readRules(dir)), "gitdir:"); ok {
+		dir = relativeTo(top, strings.TrimSpace(to))
+	}
+	return relativeTo(dir, strings.TrimSpace(string(b.readRules(filepath.Join(dir, "commondir")))))
+}
+
+// trackedIgnored returns the files that git tracks although they match an ignore rule, as slash-separated paths
+// below dir.
+func (g *gitRunner) trackedIgnored(dir string) []string {
+	if above(dir, ".git") == "" {
+		return nil
+	}
+
+	args := []string{"ls-files", "-z", "--cached", "--ignored", "--exclude-standard"}
+	tools := g.untrusted.Tools(nil)
+	if tools.Confines() {
+		user := g.userExcludes(dir)
+		args = append([]string{"-C", dir, "-c", "core.excludesFile=" + user}, args...)
+		tools.Project.Granted = append(slices.Clip(tools.Project.Granted), user)
+	}
+
+	list := g.run(tools, dir, args...)
+	return strings.FieldsFunc(list, func(r rune) bool { return r == 0 })
+}
+
+// run returns the output of a git command in a directory, or "" if it fails or git is missing.
+func (g *gitRunner) run(tools tool.Runner, dir string, args ...string) string {
+	key := [2]string{dir, args[0]}
+	if out, ok := g.output[key]; ok {
+		return out
+	}
+
+	// The repository may belong to another user, so its configuration must not make git run programs. A partial clone
+	// would fetch missing objects with the configured transport, so no transport is allowed.
+	result, err := tools.Run(context.Background(), tool.Command{
+		Program: "git",
+		Args:    append([]string{"-c", "core.fsmonitor=false"}, args...),
+		Dir:     dir,
+		Env:     []string{"GIT_OPTIONAL_LOCKS=0", "GIT_ALLOW_PROTOCOL="},
+		Timeout: 5 * time.Second,
+	})
+	out := result.Stdout
+	if err != nil {
+		out = nil
+	}
+	g.output[key] = string(out)
+	return string(out)
+}

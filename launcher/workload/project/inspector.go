@@ -1,0 +1,160 @@
+package project
+
+import (
+	"io/fs"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/zorilla-grid/zorilla/staging/envdir"
+)
+
+// An inspector answers questions about the files on this machine: which ones exist, which ones belong together, and
+// which ones must not be sent unless the command names them. It selects nothing.
+type inspector struct {
+	loc       *Location
+	ownDirs   []string // see [Options.Own]
+	untrusted Boundary
+	listings  map[string][]string // cache of [inspector.listing]
+}
+
+func newInspector(loc *Location, ownDirs []string, untrusted Boundary) *inspector {
+	return &inspector{loc: loc, ownDirs: ownDirs, untrusted: untrusted, listings: make(map[string][]string)}
+}
+
+// listing returns the sorted names in a directory, as they were at the first call.
+func (x *inspector) listing(dir string) []string {
+	names, ok := x.listings[dir]
+	if !ok {
+		entries, _ := os.ReadDir(dir) // a directory that cannot be listed counts as empty
+		for _, d := range entries {
+			names = append(names, d.Name())
+		}
+		x.listings[dir] = names
+	}
+	return names
+}
+
+func (x *inspector) hasEntry(dir, name string) bool {
+	_, found := slices.BinarySearch(x.listing(dir), name)
+	return found
+}
+
+// mayFollow reports whether a link may cause its target to be sent. In an untrusted project, a link leads to a
+// granted file only because that file is an input.
+func (x *inspector) mayFollow(target string) bool {
+	return Boundary{Dir: x.untrusted.Dir}.Allows(target)
+}
+
+// isRestricted reports whether a file is sent only when the command names it. That applies to private files,
+// virtual environments, zorilla's own state, hidden entries of the home directory, and everything inside
+// them.
+func (x *inspector) isRestricted(file string) bool {
+	if slices.ContainsFunc(x.ownDirs, func(dir string) bool { return in(Real(dir), file) || in(file, Real(dir)) }) {
+		return true
+	}
+
+	homeDir := Real(home())
+	for ; !in(file, x.loc.Root) && file != filepath.Dir(file); file = filepath.Dir(file) {
+		isHiddenInHome := filepath.Dir(file) == homeDir && strings.HasPrefix(filepath.Base(file), ".")
+		if isHiddenInHome || !isSendable(file) {
+			return true
+		}
+	}
+	return false
+}
+
+// linksToRestricted reports whether a file is a link to a file for which [inspector.isRestricted] is true. Matching a
+// wildcard is not enough to send such a link.
+func (x *inspector) linksToRestricted(file string) bool {
+	_, err := os.Readlink(file)
+	return err == nil && x.isRestricted(Real(file))
+}
+
+// isSendable reports whether an entry of a linked directory is sent: it is readable, it is not
+// private, and it is neither an environment nor a special file.
+func isSendable(file string) bool {
+	info, err := os.Lstat(file)
+	switch {
+	case err != nil, isPrivate(filepath.Dir(file), fs.FileInfoToDirEntry(info)):
+		return false
+	case info.IsDir():
+		return canRead(file) && !envdir.Is(filepath.ToSlash(file), envdir.Entries(file))
+	case info.Mode().IsRegular():
+		return info.Mode().Perm()&0o444 == 0o444 || canRead(file)
+	}
+	return info.Mode()&fs.ModeSymlink != 0
+}
+
+func canRead(file string) bool {
+	f, err := os.Open(file)
+	if err != nil {
+		return false
+	}
+	f.Close()
+	return true
+}
+
+// linksOutOf returns the symbolic links below dir whose targets are outside dir, as paths relative to dir.
+// The result files has the links to regular files that may be sent, and others has the rest.
+func (x *inspector) linksOutOf(dir string) (files, others []string) {
+	info, err := os.Stat(dir)
+	if err != nil || !info.IsDir() {
+		return nil, nil
+	}
+
+	dir = Real(dir)
+	filepath.WalkDir(dir, func(file string, d fs.DirEntry, err error) error { //nolint:errcheck // the task reports unreadable files
+		if err != nil || d.Type()&fs.ModeSymlink == 0 {
+			return nil
+		}
+
+		target := Real(file)
+		info, err := os.Stat(target)
+		switch {
+		case err != nil || in(dir, target):
+		case info.Mode().IsRegular() && !isSystem(target) && !x.isRestricted(target) && x.untrusted.Allows(target):
+			files = append(files, slashed(dir, file))
+		default:
+			others = append(others, slashed(dir, file))
+		}
+		return nil
+	})
+	return files, others
+}
+
+// matches returns the files that match a relative pattern, except system files. A private file matches
+// only if the pattern is its exact name.
+func (x *inspector) matches(pattern string) (files []string) {
+	dir := x.loc.start
+	for pattern = path.Clean(pattern); pattern == ".." || strings.HasPrefix(pattern, "../"); pattern = path.Clean("." + pattern[2:]) {
+		dir = filepath.Dir(dir)
+	}
+
+	found, _ := fs.Glob(os.DirFS(dir), pattern) // a malformed pattern matches nothing
+	for _, name := range found {
+		if name != pattern && hasPrivate(dir, name) {
+			continue
+		}
+		if file := filepath.Join(dir, name); in(x.loc.Root, file) || !isSystem(file) {
+			files = append(files, file)
+		}
+	}
+	return files
+}
+
+// hasPrivate reports whether any element of the path at, below dir, is hidden, is private, or holds the
+// results of a run.
+func hasPrivate(dir, at string) bool {
+	for name := range strings.SplitSeq(at, "/") {
+		file := filepath.Join(dir, name)
+		info, err := os.Lstat(file)
+		if err != nil || name[0] == '.' || IsWithheld(dir, fs.FileInfoToDirEntry(info)) {
+			return true
+		}
+		dir = file
+	}
+	return false
+}

@@ -1,0 +1,231 @@
+package project
+
+import (
+	"io/fs"
+	"os"
+	"path"
+	"path/filepath"
+	"strings"
+
+	"github.com/zorilla-grid/zorilla/launcher/format"
+)
+
+// A Selection records the files that the command, its script and its links have chosen, and gives each a path in a
+// worker's directory. It does not list the content of directories; a scan does that.
+type Selection struct {
+	loc   *Location
+	local *inspector
+
+	script    bool   // the command may need any file in Root; see [Options.Script]
+	namedOnly bool   // send only named files, because Root holds more than one project
+	all       bool   // send files that git ignores too, with no size limit; see [Whole]
+	thin      string // directory of which only selected paths are sent; see [Selection.Thin]
+
+	// The keys of these maps are paths below Root.
+	named        map[string]bool // paths that the command names
+	forced       map[string]bool // named paths, and other paths that are sent even if ignored
+	requiredDirs map[string]bool // directories that must exist on a worker, such as the parents of forced paths
+	inputs       map[string]bool // paths that --input sends
+
+	places   []place        // files and directories outside Root
+	placeOf  map[string]int // for each local path outside Root, a bit set of its placeKind values
+	withheld []string       // local files that are not sent, because only an untrusted project names them
+
+	// These hold paths in a worker's directory, so they also cover files from outside Root.
+	perTask map[string]string // local paths of the files that only some tasks of a sweep get
+	common  map[string]bool   // files and directories that every task needs
+	via     map[string]bool   // links that a path in the command passes through
+	bound   []string          // paths that binds show; see [Selection.Bind]
+}
+
+func newSelection(loc *Location, local *inspector, script bool) *Selection {
+	return &Selection{
+		loc:          loc,
+		local:        local,
+		script:       script,
+		named:        make(map[string]bool),
+		forced:       make(map[string]bool),
+		requiredDirs: make(map[string]bool),
+		inputs:       make(map[string]bool),
+		placeOf:      make(map[string]int),
+		perTask:      make(map[string]string),
+		common:       make(map[string]bool),
+		via:          make(map[string]bool),
+	}
+}
+
+// sendsRoot reports whether the project directory is sent.
+func (s *Selection) sendsRoot() bool { return (s.script && !s.namedOnly) || len(s.named) > 0 }
+
+// SendsAll reports whether the whole directory Root is sent, except for the files that are ignored.
+func (s *Selection) SendsAll() bool { return s.sendsRoot() && !s.namedOnly }
+
+// Require makes the project send files below Root even if they are ignored.
+func (s *Selection) Require(files []string) {
+	for _, file := range files {
+		file = Real(file)
+		if in(s.loc.Root, file) {
+			s.force(slashed(s.loc.Root, file))
+		}
+	}
+}
+
+// Input returns the path in a worker's directory for an additional input src. A non-empty dst is relative
+// to the directory that workers start in. Without dst, a file inside Root keeps its relative path, and any
+// other file is placed in the start directory under its base name.
+func (s *Selection) Input(src, dst string) string {
+	if strings.HasPrefix(dst, "/") || filepath.IsAbs(dst) {
+		return dst // an absolute destination is rejected later
+	}
+	if dst != "" {
+		at := path.Join(s.loc.Dir, dst)
+		if strings.HasSuffix(dst, "/") {
+			at += "/"
+		}
+		return at
+	}
+
+	abs, err := located(format.PathIn(s.loc.workDir, src))
+	if err != nil {
+		return dst
+	}
+	if in(s.loc.Root, abs) {
+		at := slashed(s.loc.Root, abs)
+		s.inputs[at] = at != ""
+		return path.Join(".", at)
+	}
+	return path.Join(s.loc.Dir, filepath.Base(abs))
+}
+
+// send sends a file or directory that the command names to every worker and task, and returns its
+// path in a worker's directory.
+func (s *Selection) send(file string) string {
+	at := s.at(file)
+	s.common[at] = true
+	if in(s.loc.Root, file) {
+		s.name(at)
+	} else {
+		s.place(file, named)
+	}
+	return at
+}
+
+// name records a path below Root that the command names.
+func (s *Selection) name(at string) {
+	s.named[at] = true
+	s.force(at)
+}
+
+// force records a path below Root that is sent regardless of the ignore rules.
+func (s *Selection) force(at string) {
+	s.forced[at] = true
+	s.requireDir(parent(at))
+}
+
+// forceAll calls force for each of the names in the directory at.
+func (s *Selection) forceAll(at string, names []string) {
+	for _, name := range names {
+		s.force(join(at, name))
+	}
+}
+
+// requireDir records a directory below Root that must exist on a worker, even if it is empty there.
+func (s *Selection) requireDir(dir string) {
+	for ; dir != "" && !s.requiredDirs[dir]; dir = parent(dir) {
+		s.requiredDirs[dir] = true
+	}
+}
+
+// requires reports whether a path below Root, or an entry in it, is sent regardless of the ignore rules.
+func (s *Selection) requires(at string) bool { return s.forced[at] || s.requiredDirs[at] }
+
+// route returns the file that has to be sent for an absolute path in the command. It also marks for
+// sending the project's symbolic links that the path passes through. Direct reports whether the path, as
+// typed, also leads to the file at a worker.
+//
+// Links outside the project are not resolved, so that the path keeps the names that the user typed.
+func (s *Selection) route(typed string) (file string, direct bool) {
+	file, direct = typed, in(s.loc.Root, typed)
+	if real, _ := located(typed); !direct && in(s.loc.Root, real) {
+		file = real
+	}
+
+	for in(s.loc.Root, file) {
+		at := s.firstLink(file)
+		if at == "" {
+			break
+		}
+
+		from := s.loc.localPath(at)
+		target, err := filepath.EvalSymlinks(from)
+		if err != nil {
+			break
+		}
+		if !s.local.mayFollow(target) {
+			s.name(at) // workers get only the link
+			break
+		}
+
+		file = filepath.Join(target, slashed(from, file))
+		// Do not send the link zorilla-last, which will point to the results of the new run.
+		if filepath.Base(from) == lastResults {
+			direct = false
+			continue
+		}
+
+		s.via[at] = true
+		s.name(at)
+		switch {
+		case in(s.loc.Root, target):
+			s.requireDir(slashed(s.loc.Root, target))
+		case !isSystem(target) && target != filepath.Dir(target):
+			s.place(target, passed)
+		}
+	}
+	return file, direct
+}
+
+// firstLink returns the first link among the directories of a file below Root, or "".
+func (s *Selection) firstLink(file string) string {
+	elems := strings.Split(slashed(s.loc.Root, file), "/")
+	at := ""
+	for i, elem := range elems {
+		if i == len(elems)-1 && elem != lastResults {
+			break
+		}
+		at = join(at, elem)
+		info, err := os.Lstat(s.loc.localPath(at))
+		if err == nil && info.Mode()&fs.ModeSymlink != 0 {
+			return at
+		}
+	}
+	return ""
+}
+
+// onlyPassed reports whether a path in the command passes through the link, but no argument names the link
+// itself.
+func (s *Selection) onlyPassed(at string) bool { return s.via[at] && !s.common[at] }
+
+// commonAbove returns the nearest directory above a path that every task needs, or "".
+func (s *Selection) commonAbove(at string) string {
+	at = parent(at)
+	for at != "" && !s.common[at] {
+		at = parent(at)
+	}
+	return at
+}
+
+// searchesUpwardIn reports whether a search for settings may reach the directory at. Such a search goes upward from
+// the start directory, or from a file that the command names.
+func (s *Selection) searchesUpwardIn(at string) bool {
+	isBelow := func(other string) bool { return at == "" || strings.HasPrefix(other+"/", at+"/") }
+	if isBelow(s.loc.Dir) {
+		return true
+	}
+	for other := range s.named {
+		if isBelow(other) {
+			return true
+		}
+	}
+	return false
+}
