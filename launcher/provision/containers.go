@@ -9,7 +9,7 @@ import (
 
 // containerKind is a scheduler that runs each pilot in a container, such as Kubernetes. It has no head
 // node. The launcher sends the pilot binary and connects by running commands inside the containers; see
-// [queueDriver.maintainInsideConnection].
+// [insideLink].
 type containerKind struct{ queueKind }
 
 func (containerKind) traits(site *sites.Site) Traits {

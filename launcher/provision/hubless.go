@@ -53,23 +53,25 @@ func (hublessKind) describe(p *sitePlanner) error {
 	return describeSubmission(p)
 }
 
-// inspectHead takes the place of [queueDriver.deployHead] at a site with [Traits].OnlySubmits. It
+// inspectHead takes the place of [deployHead] at a site with [Traits].OnlySubmits. It
 // assumes that the compute nodes have the platform of the head node, if there is one.
-func (d *queueDriver) inspectHead(ctx context.Context) error {
-	if d.traits.Shell {
-		head := &host.Host{Name: d.Name(), Gat: d.login.Head()}
+func inspectHead(ctx context.Context, s *Site) (*headNode, error) {
+	h := noHead(s)
+	if s.traits.Shell {
+		head := &host.Host{Name: s.Name(), Gat: s.login.Head()}
 		var facts host.Facts
-		err := d.login.retry(ctx, head, "probing "+head.Name, func() (err error) {
+		err := s.login.retry(ctx, head, "probing "+head.Name, func() (err error) {
 			facts, err = head.Inspect(ctx)
 			return err
 		})
 		if err != nil {
-			return err
+			return h, err
 		}
-		d.platform = facts.Platform
+		h.platform = facts.Platform
 	}
-	d.status.set(record.SiteStarting)
-	return nil
+
+	s.status.set(record.SiteStarting)
+	return h, nil
 }
 
 // parallelSubmits limits the concurrent submissions to a site without a shell.
@@ -83,6 +85,7 @@ func (d *queueDriver) submitSeparately(ctx, sctx context.Context, n int) (ids []
 	each = n / len(jobs)
 	group, groupCtx := errgroup.WithContext(ctx)
 	group.SetLimit(parallelSubmits)
+
 	for i := range jobs {
 		group.Go(func() (err error) {
 			if err := groupCtx.Err(); err != nil {
@@ -97,6 +100,7 @@ func (d *queueDriver) submitSeparately(ctx, sctx context.Context, n int) (ids []
 			return err
 		})
 	}
+
 	err = group.Wait()
 	return slices.Concat(jobs...), each, err
 }
@@ -116,7 +120,8 @@ func (l *queueLoop) withdraw(ids []gat.JobID) {
 func (l *queueLoop) checkHubs() {
 	d := l.d
 	hubs := d.withPublicHubs(nil)
-	if d.traits.NeedsPublicHub && len(l.hubs) > 0 && !slices.ContainsFunc(l.hubs, func(h string) bool { return slices.Contains(hubs, h) }) {
+	allGone := len(l.hubs) > 0 && !slices.ContainsFunc(l.hubs, func(h string) bool { return slices.Contains(hubs, h) })
+	if d.traits.NeedsPublicHub && allGone {
 		l.queue.Outdate()
 	}
 	l.hubs = hubs

@@ -4,14 +4,12 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/hint"
-	"github.com/zorilla-grid/zorilla/launcher/provision/host"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -71,30 +69,22 @@ func holdTimeout(site *sites.Site) time.Duration {
 	return cmp.Or(site.QueueTimeout, sites.DefaultQueueTimeout)
 }
 
-// describeTimeout limits the query for a scheduler's queues and nodes. A scheduler that does not
-// answer is used anyway.
-const describeTimeout = 20 * time.Second
-
 // A queueDriver gets pilots from a scheduler. The state that changes during a session belongs to its
-// [queueLoop]. The driver's own methods run on other goroutines and may block.
+// [queueLoop]. The driver's own methods run on other goroutines and may block. They carry out the loop's decisions
+// with these parts, which know nothing of the loop: [scheduler], [headNode], [insideLink] and [queueChoice].
 type queueDriver struct {
 	*Site
+	scheduler     *scheduler
 	noteSlowSetup func()
 
 	calls chan loopCall
 	wake  chan struct{} // makes the loop check for work; has a buffer of one
 
-	// deploy sets the following fields before the first submission. They do not change afterwards.
-	head      *siteHost  // the head node; nil if the launcher only submits jobs
-	platform  string     // the platform of the compute nodes
-	shared    *host.Host // the directory that nodes share with the head node, or nil
-	addresses []string   // where the hub listens for pilots, as HOST:PORT
-
-	resources   gat.Resources    // the request for each pilot before it is fitted; see [queueDriver.fittedResources]
-	gpusChosen  bool             // the scheduler grants GPUs of the requested model, so pilots need not check
-	maxWalltime time.Duration    // wall time limit of the chosen queue; 0 means none or unknown
-	info        gat.QueueInfo    // the scheduler's description of its queues
-	longer      []gat.QueueState // queues that allow more wall time than the default queue; see [longerQueues]
+	// deploy replaces the following fields before the first submission. They do not change afterwards.
+	head       *headNode
+	link       *insideLink
+	choice     *queueChoice // replaced on the loop's goroutine, because pilots may join earlier
+	gpusChosen bool         // the scheduler grants GPUs of the requested model, so pilots need not check
 
 	notedQueues sync.Map // names of the queues whose automatic choice has been reported to the user
 
@@ -108,10 +98,12 @@ type queueDriver struct {
 func newQueueDriver(s *Site) *queueDriver {
 	d := &queueDriver{
 		Site:          s,
+		scheduler:     newScheduler(s),
 		noteSlowSetup: slowSetupNote(s),
 		calls:         make(chan loopCall),
 		wake:          make(chan struct{}, 1),
-		platform:      host.UsualPlatform,
+		head:          noHead(s),
+		choice:        new(queueChoice),
 	}
 	d.status.setMaxCoreHours(d.config.MaxCoreHours)
 	d.wg.Go(newQueueLoop(d).run)
@@ -129,33 +121,32 @@ func (d *queueDriver) deploy(ctx context.Context) error {
 	} else if !d.traits.Hub {
 		d.status.warn(noHubWarning)
 	}
+
 	d.status.set(record.SiteConnecting)
 	if err := d.login.Login(ctx); err != nil {
 		return err
 	}
+
 	info := d.describeInBackground(ctx) // query the scheduler while the head node is being prepared
 	var err error
 	if d.traits.OnlySubmits {
-		err = d.inspectHead(ctx)
+		d.head, err = inspectHead(ctx, d.Site)
 	} else {
-		err = d.deployHead(ctx, info)
+		d.head, err = deployHead(ctx, d.Site, info)
 	}
 	if err != nil {
 		return err
 	}
-	d.info = info()
-	if err := d.addNames(ctx); err != nil {
+	d.link = &insideLink{site: d.Site, head: d.head}
+
+	if err := d.chooseQueues(ctx, info()); err != nil {
 		return err
 	}
-	d.maxWalltime = d.chosenQueue(d.info).MaxWalltime
-	d.nodeCores.Store(int64(largestNode(d.info.Queues...).cores))
-	d.call(func(l *queueLoop) { l.fit(d.cfg.Needs) })
-	d.longer = longerQueues(d.info, pilotJob(d.cfg.Session, d.fittedResources(), d.sized().Count()).Resources)
-	d.publishLimits()
 	d.UpdateLimit()
 	if d.earlier != nil && !d.adoptJobs(ctx) {
 		return ctx.Err()
 	}
+
 	d.call(func(l *queueLoop) { l.phase = active })
 	// Stop the queue's loop when ctx ends. Provisioner.Stop waits for this goroutine, so no submission
 	// begins during the cleanup.
@@ -166,38 +157,36 @@ func (d *queueDriver) deploy(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// hubText names the hubs that pilots try first, for messages.
-func (d *queueDriver) hubText() string {
-	if d.traits.NeedsPublicHub {
-		return strings.Join(d.publicHubs(d.platform), ", ")
+// chooseQueues decides what the pilots request from the scheduler, and sizes the first ones.
+func (d *queueDriver) chooseQueues(ctx context.Context, info gat.QueueInfo) error {
+	resources, gpusChosen, err := d.scheduler.resources(ctx, &d.request, info)
+	if err != nil {
+		return err
 	}
-	return strings.Join(d.addresses, ", ")
+	d.gpusChosen = gpusChosen
+	d.nodeCores.Store(int64(largestNode(info.Queues...).cores))
+
+	choice := newQueueChoice(&d.request, info, resources, d.cfg.Needs, d.waitsForWork())
+	d.call(func(l *queueLoop) {
+		d.choice = choice
+		l.fit(d.cfg.Needs)
+	})
+	d.queues.Store(choice.limits(d.sized()))
+	return nil
 }
 
-// describeInBackground calls describe on another goroutine. The returned function waits for the result.
+// describeInBackground calls [scheduler.describe] on another goroutine. The returned function waits for the result.
 func (d *queueDriver) describeInBackground(ctx context.Context) func() gat.QueueInfo {
 	var info gat.QueueInfo
 	done := make(chan struct{})
 	d.wg.Go(func() {
 		defer close(done)
-		info = d.describe(ctx)
+		info = d.scheduler.describe(ctx)
 	})
 	return func() gat.QueueInfo {
 		<-done
 		return info
 	}
-}
-
-// describe asks the scheduler about its queues and nodes.
-func (d *queueDriver) describe(ctx context.Context) gat.QueueInfo {
-	ctx, cancel := context.WithTimeout(ctx, describeTimeout)
-	defer cancel()
-	defer d.expectAnswer()()
-	info, err := d.login.Describe(ctx)
-	if err != nil {
-		d.log.Info("cannot list the scheduler's queues and nodes", "error", err)
-	}
-	return info
 }
 
 // hostName returns the name of a compute node. The launcher has no login there.
@@ -252,6 +241,7 @@ func (d *queueDriver) adoptJobs(ctx context.Context) bool {
 	if !d.earlier.Wanted(ctx) {
 		return false
 	}
+
 	ids, err := d.findLost(ctx, unconfirmedSubmission{since: time.Now().Add(-submitSettleTime)})
 	if err != nil { // continue: the pilots of those jobs are still counted when they join
 		d.log.Info("cannot find the jobs of the previous launcher", "error", err)
@@ -260,6 +250,7 @@ func (d *queueDriver) adoptJobs(ctx context.Context) bool {
 	if d.config.Shape == gat.Multi {
 		each = d.sized().Count()
 	}
+
 	d.call(func(l *queueLoop) {
 		l.issued, l.growth.jobs = d.earlier.PilotTokens, ids
 		// Number submissions above the previous launcher's, so that their startup files get new names.

@@ -1,8 +1,9 @@
 package provision
 
 import (
-	"errors"
+	"cmp"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 	"time"
@@ -11,7 +12,108 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/launcher/sites"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
+
+// A queueChoice chooses the queue, the size and the wall time of a site's pilots, from the scheduler's description of
+// its queues. It does not change, and has no side effects.
+type queueChoice struct {
+	request   *sites.PilotRequest // the site's pilots before they are fitted to the nodes
+	info      gat.QueueInfo
+	resources gat.Resources // the request for each pilot before it is fitted
+
+	chosen gat.QueueState   // the queue that pilots go to, or the first of several; zero if it is unknown
+	longer []gat.QueueState // queues that allow more wall time than the default queue; see [longerQueues]
+}
+
+// newQueueChoice returns the choice for a session whose first job has the given needs. For waitsForWork, see
+// [Site.waitsForWork].
+func newQueueChoice(request *sites.PilotRequest, info gat.QueueInfo, resources gat.Resources, needs sites.Needs, waitsForWork bool) *queueChoice {
+	c := &queueChoice{request: request, info: info, resources: resources}
+	name, _, _ := strings.Cut(c.requestedQueues(), ",")
+	isChosen := func(q gat.QueueState) bool { return q.Name == name || (name == "" && q.Default) }
+	if i := slices.IndexFunc(info.Queues, isChosen); i >= 0 {
+		c.chosen = info.Queues[i]
+	}
+
+	first, _ := c.fit(needs, waitsForWork)
+	c.longer = longerQueues(info, pilotJob(placeholderSession, c.fittedResources(&first), first.Count()).Resources)
+	return c
+}
+
+// requestedQueues returns the queues that the user has named, separated by commas, or "".
+func (c *queueChoice) requestedQueues() string {
+	return cmp.Or(nativeQueueOf(c.request.Site), c.resources.Queue)
+}
+
+// fit sizes the pilots for a job. Reduced reports that the queue has no room for all the pilots that the job could use.
+func (c *queueChoice) fit(needs sites.Needs, waitsForWork bool) (fitted sites.PilotRequest, reduced bool) {
+	node := cmp.Or(largestNode(c.chosen), largestNode(c.info.Queues...)) // if the queue is unknown, any node may be chosen
+	job := sizing{Needs: needs, node: node}
+	wanted := sizePilots(c.request.Site, job)
+
+	// A parallel job needs all its workers, and a scheduler may run more of them than it has cores.
+	severalQueues := strings.Contains(c.requestedQueues(), ",")
+	if (needs.Elastic || waitsForWork) && !severalQueues {
+		job.queues = append(longerQueues(c.info, c.resources), c.chosen)
+	}
+	fitted = sizePilots(c.request.Site, job)
+	return fitted, fitted.Count() < wanted.Count()
+}
+
+// fittedResources returns the resources that each pilot of the given size requests from the scheduler.
+func (c *queueChoice) fittedResources(size *sites.PilotRequest) gat.Resources {
+	r := c.resources
+	r.Cores, r.Memory, r.Disk = size.RequestedCores(), size.Memory, size.Disk
+	return r
+}
+
+// forWorkload returns the resources for pilots of the given size, with the queue and the wall time that a workload
+// needs. For tasks, see [Site.runsTasks].
+func (c *queueChoice) forWorkload(size *sites.PilotRequest, load Workload, tasks bool) gat.Resources {
+	r := c.fittedResources(size)
+	wanted, limit := load.Walltime, c.chosen.MaxWalltime
+
+	required := wanted
+	if load.SoftWalltime {
+		required = min(load.Required, cmp.Or(c.longest().MaxWalltime, load.Required))
+	}
+	if q, ok := queueFor(c.longer, limit, cmp.Or(c.request.Site.Walltime, required)); ok {
+		r.Queue, limit = q.Name, q.MaxWalltime
+		wanted = cmp.Or(wanted, required) // zero while a program of unknown duration is running
+	}
+
+	if load.SoftWalltime && limit > 0 {
+		// Stay within the queue's limit, because a rejected submission would make the site fail for all
+		// jobs.
+		wanted = min(wanted, limit)
+	}
+	if limit == 0 && c.chosen.Name != "" { // the queue is known to have no limit
+		limit = math.MaxInt64
+	}
+	r.Walltime = pilotWalltime(c.request, wanted, limit, tasks)
+	return r
+}
+
+// longest returns the queue with the longest time limit that pilots may use.
+func (c *queueChoice) longest() gat.QueueState {
+	if n := len(c.longer); n > 0 {
+		return c.longer[n-1]
+	}
+	return c.chosen
+}
+
+// limits describes the queues for pilots of the given size.
+func (c *queueChoice) limits(size *sites.PilotRequest) *queueLimits {
+	return &queueLimits{info: c.info, pilot: c.fittedResources(size), longest: c.longest()}
+}
+
+// refusalHint names the queues that would accept a job whose wall time the scheduler has refused, or returns "".
+func (c *queueChoice) refusalHint(r gat.Resources) string {
+	r.Queue = cmp.Or(r.Queue, c.chosen.Name)
+	return queueHint("--set", c.request.Site.Name, c.info, r)
+}
 
 // plainQueueName matches the names that are safe to suggest as part of a command line.
 var plainQueueName = lazyregexp.New(`^[A-Za-z0-9][A-Za-z0-9_.-]{0,63}$`)
@@ -24,13 +126,16 @@ var plainQueueName = lazyregexp.New(`^[A-Za-z0-9][A-Za-z0-9_.-]{0,63}$`)
 func longerQueues(info gat.QueueInfo, r gat.Resources) []gat.QueueState {
 	i := slices.IndexFunc(info.Queues, func(q gat.QueueState) bool { return q.Default })
 	hasOptions := slices.ContainsFunc(r.Native, func(flag string) bool { return flag != wholeMemoryFlag })
-	if i < 0 || info.Queues[i].MaxWalltime == 0 || r.Queue != "" || r.Constraint != "" || hasOptions {
+	userChose := r.Queue != "" || r.Constraint != "" || hasOptions
+	if i < 0 || info.Queues[i].MaxWalltime == 0 || userChose {
 		return nil
 	}
+
 	usual := info.Queues[i]
 	r.Walltime = usual.MaxWalltime + 1
 	return slices.DeleteFunc(info.Fitting(r), func(q gat.QueueState) bool {
-		wrongNodes := q.NodeGPUs < r.GPUs || r.GPUs == 0 && q.NodeGPUs > 0 && usual.NodeGPUs == 0
+		wastesGPUs := r.GPUs == 0 && q.NodeGPUs > 0 && usual.NodeGPUs == 0
+		wrongNodes := q.NodeGPUs < r.GPUs || wastesGPUs
 		return !q.General || wrongNodes || !plainQueueName.MatchString(q.Name)
 	})
 }
@@ -55,59 +160,11 @@ func AutomaticQueue(info gat.QueueInfo, r gat.Resources) (gat.QueueState, bool) 
 	return queueFor(longerQueues(info, r), info.Queues[i].MaxWalltime, r.Walltime)
 }
 
-// longestWalltime returns the longest wall time that pilots can get in any queue that they may use. Zero
-// means no limit, or an unknown one.
-func (d *queueDriver) longestWalltime() time.Duration {
-	if n := len(d.longer); n > 0 {
-		return d.longer[n-1].MaxWalltime
-	}
-	return d.maxWalltime
-}
-
-// noteQueue emits a note the first time that a submission goes to one of the [longerQueues].
-func (d *queueDriver) noteQueue(r gat.Resources) {
-	if r.Queue == d.resources.Queue {
-		return
-	}
-	if _, noted := d.notedQueues.LoadOrStore(r.Queue, true); noted {
-		return
-	}
-	usual := d.chosenQueue(d.info)
-	d.status.note(fmt.Sprintf("using the queue %s, because the default queue %s allows only %s",
-		r.Queue, usual.Name, format.FormatDuration(usual.MaxWalltime)))
-}
-
-// explainRefusal adds a hint to the error of a submission of n pilots.
-func (d *queueDriver) explainRefusal(err error, n int) error {
-	refusal, ok := errors.AsType[*gat.Error](err)
-	if !ok || refusal.Key != "walltime" {
-		return d.sized().Located(err)
-	}
-	r := d.job(n).Resources
-	if r.Queue == "" {
-		r.Queue = d.chosenQueue(d.info).Name
-	}
-	advice := queueHint("--set", d.Name(), d.info, r)
-	if advice == "" {
-		return d.sized().Located(err)
-	}
-	return refusal.WithKeyHint(advice)
-}
-
 // queueLimits describes the queues of a site, for [Site.WalltimeLimit].
 type queueLimits struct {
 	info    gat.QueueInfo
 	pilot   gat.Resources  // the request for each pilot
 	longest gat.QueueState // the queue with the longest time limit that pilots may use
-}
-
-// publishLimits makes the description of the queues available to other goroutines.
-func (d *queueDriver) publishLimits() {
-	limits := &queueLimits{info: d.info, pilot: d.fittedResources(), longest: d.chosenQueue(d.info)}
-	if n := len(d.longer); n > 0 {
-		limits.longest = d.longer[n-1]
-	}
-	d.queues.Store(limits)
 }
 
 // WalltimeLimit explains to the user of a session which queue is too short for a worker that needs the
@@ -124,6 +181,7 @@ func (l *queueLimits) explain(site string, needed time.Duration) string {
 	if l.longest.MaxWalltime == 0 || !plainQueueName.MatchString(l.longest.Name) {
 		return ""
 	}
+
 	r := l.pilot
 	r.Queue, r.Walltime = l.longest.Name, needed
 	text := fmt.Sprintf("the queue %s allows only %s", r.Queue, format.FormatDuration(l.longest.MaxWalltime))
@@ -146,6 +204,7 @@ func queueHint(flags, site string, info gat.QueueInfo, r gat.Resources) string {
 	if len(list) == 0 || r.Walltime == 0 {
 		return ""
 	}
+
 	var limits []string
 	for _, q := range list[:min(len(list), maxHintQueues)] {
 		limit := "no limit"
@@ -154,6 +213,25 @@ func queueHint(flags, site string, info gat.QueueInfo, r gat.Resources) string {
 		}
 		limits = append(limits, fmt.Sprintf("%s (%s)", q.Name, limit))
 	}
+
 	best := max(0, slices.IndexFunc(list, func(q gat.QueueState) bool { return q.General }))
 	return fmt.Sprintf("add %s %s.queue=%s; queues that fit: %s", flags, site, list[best].Name, strings.Join(limits, ", "))
 }
+
+// nativeQueueOf returns the queue that the site's native flags select, or "".
+func nativeQueueOf(site *sites.Site) string {
+	flag := queueFlagOfQsub
+	if site.Kind.Queue == wire.Slurm {
+		flag = queueFlagOfSlurm
+	}
+	if m := flag.FindStringSubmatch(nativeFlags(site)); m != nil {
+		return m[1]
+	}
+	return ""
+}
+
+// These match the flag that selects a queue, and capture its value.
+var (
+	queueFlagOfSlurm = lazyregexp.New(`(?:^| )(?:-p ?|--partition[= ])(\S+)`)
+	queueFlagOfQsub  = lazyregexp.New(`(?:^| )-q ?(\S+)`)
+)

@@ -50,27 +50,45 @@ func TestQueueChoice(t *testing.T) {
 	golden.Check(t, "session, no queue fits", limits.explain("das", 200*h))
 }
 
-type fixedWorkload struct {
-	Demand
-	load Workload
-}
-
-func (f fixedWorkload) Workload() Workload { return f.load }
-
 // A session asks for no particular wall time while a program of unknown duration is running. A long job
 // must still get pilots in a queue that fits.
 func TestLongJobBesideJobOfUnknownDuration(t *testing.T) {
 	t.Parallel()
-	site := &sites.Site{}
-	demand := fixedWorkload{load: Workload{Jobs: 2, SoftWalltime: true, Required: 5 * time.Hour}}
-	d := &queueDriver{
-		Site:        &Site{cfg: &Config{}, deps: &Deps{Demand: demand}, config: site, request: site.Request()},
-		maxWalltime: time.Hour,
-		longer:      []gat.QueueState{{Name: "day", MaxWalltime: 24 * time.Hour}},
-	}
-	got := d.job(1).Resources
+	choice := choiceFor(&sites.Site{})
+	got := choice.forWorkload(choice.request, Workload{Jobs: 2, SoftWalltime: true, Required: 5 * time.Hour}, false)
 	if got.Queue != "day" || got.Walltime < 5*time.Hour {
 		t.Errorf("got %v in queue %q, want at least 5h in queue day", got.Walltime, got.Queue)
+	}
+}
+
+// choiceFor returns the choice for a cluster whose default queue allows an hour, and whose other queue a day.
+func choiceFor(site *sites.Site) *queueChoice {
+	info := gat.QueueInfo{Queues: []gat.QueueState{
+		{Name: "debug", Default: true, MaxWalltime: time.Hour, Usable: true, General: true},
+		{Name: "day", MaxWalltime: 24 * time.Hour, Usable: true, General: true},
+	}}
+	request := site.Request()
+	return newQueueChoice(&request, info, pilotResources(&request), sites.Needs{Workers: 1}, false)
+}
+
+func TestChosenAndLongestQueue(t *testing.T) {
+	t.Parallel()
+	tests := []struct {
+		name            string
+		site            sites.Site
+		chosen, longest string
+	}{
+		{"default", sites.Site{}, "debug", "day"},
+		{"named", sites.Site{Queue: "debug"}, "debug", "debug"},
+		{"first of several", sites.Site{Queue: "day,debug"}, "day", "day"},
+		{"native flag", sites.Site{Native: []string{"-q", "day"}}, "day", "day"},
+		{"unknown", sites.Site{Queue: "other"}, "", ""},
+	}
+	for _, tt := range tests {
+		c := choiceFor(&tt.site)
+		if c.chosen.Name != tt.chosen || c.longest().Name != tt.longest {
+			t.Errorf("%s: got %q and %q, want %q and %q", tt.name, c.chosen.Name, c.longest().Name, tt.chosen, tt.longest)
+		}
 	}
 }
 

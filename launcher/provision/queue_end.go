@@ -35,6 +35,7 @@ func (d *queueDriver) drain(ctx context.Context) error {
 	ctx, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
 	defer cancel(nil)
 	d.wg.Go(func() { d.superviseDrain(ctx, cancel) })
+
 	var waiting []gat.JobID
 	deployed, left := false, make(chan struct{})
 	d.call(func(l *queueLoop) { waiting, deployed, l.noPilots = l.queue.Idle(), l.phase != preparing, left })
@@ -42,6 +43,7 @@ func (d *queueDriver) drain(ctx context.Context) error {
 		return nil
 	}
 	hubHours := d.countLastHours(ctx)
+
 	cancelled := make(chan error, 1)
 	go func() {
 		var err error
@@ -52,6 +54,7 @@ func (d *queueDriver) drain(ctx context.Context) error {
 		}
 		cancelled <- err
 	}()
+
 	// Ask the running pilots to exit, and do not cancel their jobs yet, so that they can remove their own
 	// files.
 	leaving, stop := context.WithTimeout(ctx, leaveTimeout)
@@ -61,6 +64,7 @@ func (d *queueDriver) drain(ctx context.Context) error {
 	case <-left:
 	case <-leaving.Done():
 	}
+
 	var hours float64
 	var estimated bool
 	d.call(func(l *queueLoop) {
@@ -68,6 +72,7 @@ func (d *queueDriver) drain(ctx context.Context) error {
 		hours, estimated = max(l.coreHours(time.Now()), hubHours), l.queue.Estimated() || d.earlier != nil
 	})
 	d.status.change(func(c *record.SiteChanged) { c.Queued, c.Held, c.CoreHours, c.Estimated = 0, 0, hours, estimated })
+
 	if err := <-cancelled; err != nil {
 		return err
 	}
@@ -75,6 +80,7 @@ func (d *queueDriver) drain(ctx context.Context) error {
 	if len(open) == 0 {
 		return nil
 	}
+
 	var up, idle []gat.JobID
 	d.call(func(l *queueLoop) { up, idle = l.queue.Unfinished(), l.queue.Idle() })
 	up = slices.DeleteFunc(up, func(id gat.JobID) bool { return slices.Contains(idle, id) })
@@ -104,6 +110,7 @@ func (d *queueDriver) superviseDrain(ctx context.Context, cancel context.CancelC
 		d.status.note(hint.Add(cleanup.SlowQueueText(d.login.Site), advice))
 	})
 	defer slow.Stop()
+
 	if !backoff.Sleep(ctx, minDrain) {
 		return
 	}

@@ -3,9 +3,7 @@ package provision
 import (
 	"cmp"
 	"fmt"
-	"strings"
 
-	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
@@ -14,20 +12,10 @@ import (
 // fit sizes the next pilots for a job, now that the scheduler has described its queues and nodes.
 func (l *queueLoop) fit(needs sites.Needs) {
 	d := l.d
-	queue := d.chosenQueue(d.info)
-	node := cmp.Or(largestNode(queue), largestNode(d.info.Queues...)) // if the queue is unknown, any node may be chosen
-	job := sizing{Needs: needs, node: node}
-	wanted := sizePilots(d.config, job)
-
-	// A parallel job needs all its workers, and a scheduler may run more of them than it has cores.
-	severalQueues := strings.Contains(cmp.Or(nativeQueueOf(d.config), d.resources.Queue), ",")
-	if (needs.Elastic || d.waitsForWork()) && !severalQueues {
-		job.queues = append(longerQueues(d.info, d.resources), queue)
-	}
-	fitted := sizePilots(d.config, job)
+	fitted, reduced := d.choice.fit(needs, d.waitsForWork())
 	pilots := fitted.Count()
-	if pilots < wanted.Count() && d.fitted.Load() == nil {
-		d.status.note(fmt.Sprintf("the queue %s has room for only %d %s", queue.Name, pilots, format.Plural(pilots, "pilot")))
+	if reduced && d.fitted.Load() == nil {
+		d.status.note(fmt.Sprintf("the queue %s has room for only %d %s", d.choice.chosen.Name, pilots, format.Plural(pilots, "pilot")))
 	}
 
 	if pilots != d.sized().Count() {
@@ -65,15 +53,6 @@ func (l *queueLoop) resize() {
 		l.withdraw(tooSmall)
 		l.unwanted = append(l.unwanted, tooSmall...)
 	}
-}
-
-// fittedResources returns the resources that the next pilots request from the scheduler.
-func (d *queueDriver) fittedResources() gat.Resources {
-	r := d.resources
-	if fitted := d.fitted.Load(); fitted != nil {
-		r.Cores, r.Memory, r.Disk = fitted.RequestedCores(), fitted.Memory, fitted.Disk
-	}
-	return r
 }
 
 // maxWaiting returns how many pilots may wait in a queue for a workload, or -1 if there is no limit. The last

@@ -63,7 +63,12 @@ type growScript struct {
 // newer join tokens have displaced the script's token.
 func (l *queueLoop) usableScript(hub wire.NodeID) *growScript {
 	s := l.growth.script
-	if s == nil || s.hub != hub || time.Since(s.made) > growRenew || !slices.ContainsFunc(l.issued, func(t wire.Token) bool { return t.Name == s.token }) {
+	if s == nil || s.hub != hub {
+		return nil
+	}
+
+	tokenIsValid := slices.ContainsFunc(l.issued, func(t wire.Token) bool { return t.Name == s.token })
+	if time.Since(s.made) > growRenew || !tokenIsValid {
 		return nil
 	}
 	return s
@@ -99,23 +104,17 @@ func (d *queueDriver) hubPilots() int {
 	return min(wire.MaxGrowJobs, pilots*(3+int(d.login.lease/walltime)))
 }
 
-// linkedHub returns the hub on the head node, or zero while there is no connection to one.
-func (d *queueDriver) linkedHub() wire.NodeID {
-	if d.head == nil || d.status.is(record.SiteDetached) {
-		return wire.NodeID{}
-	}
-	return d.head.hubID()
-}
-
 // updateOrder sends the hub new instructions for submitting and cancelling pilots (a [wire.GrowOrder]) if
 // it needs them. If it is too early for that, it returns when to try again.
 func (l *queueLoop) updateOrder(now time.Time) (again time.Time) {
 	d, g := l.d, &l.growth
-	hub := d.linkedHub()
-	if g.unsupported || g.sending || d.deps.Demand.Over() || l.inside || hub.IsZero() || l.submissions == 0 {
+	hub := d.head.linkedHub()
+	hubCanGrow := !g.unsupported && !l.inside && !hub.IsZero()
+	hasWork := l.submissions > 0 && !d.deps.Demand.Over()
+	if !hubCanGrow || !hasWork {
 		return time.Time{}
 	}
-	if l.sleep.catchingUp {
+	if g.sending || l.sleep.catchingUp {
 		return time.Time{}
 	}
 	if l.submitting {
@@ -123,6 +122,7 @@ func (l *queueLoop) updateOrder(now time.Time) (again time.Time) {
 		// again.
 		return time.Time{}
 	}
+
 	if g.first.IsZero() {
 		g.first = now
 		if d.cfg.Poll == 0 {
@@ -132,6 +132,7 @@ func (l *queueLoop) updateOrder(now time.Time) (again time.Time) {
 	if now.Before(g.first) {
 		return g.first
 	}
+
 	o := l.orderNow()
 	loss := d.login.lastHubLoss()
 	// Contact the hub again, because it may have submitted or cancelled jobs while the launcher was
@@ -139,12 +140,14 @@ func (l *queueLoop) updateOrder(now time.Time) (again time.Time) {
 	if !loss.Equal(g.hubLoss) {
 		g.hubLoss, g.hub = loss, wire.NodeID{}
 	}
-	if o == nil || g.hub == hub && sameOrder(o, &g.order) && d.current(l.usableScript(hub)) {
+
+	if o == nil || l.hubHas(hub, o) {
 		return now.Add(growRenew / 4)
 	}
 	if g.to == hub && now.Before(g.notBefore) {
 		return g.notBefore
 	}
+
 	o.Seq = g.order.Seq + 1
 	g.sending, g.to, g.notBefore = true, hub, now.Add(growPause)
 	d.owner.spawn(func(ctx context.Context) {
@@ -162,18 +165,26 @@ func (l *queueLoop) orderNow() *wire.GrowOrder {
 	if d.cfg.Poll > 0 {
 		o.Interval, o.Away = d.cfg.Poll, growOfflineAfter/2
 	}
+
 	for _, id := range l.queue.Useful() {
 		if !wire.IsGrowJob(string(id)) || len(o.Jobs) == wire.MaxGrowJobs {
 			return nil
 		}
 		o.Jobs = append(o.Jobs, string(id))
 	}
+
 	pilots, most := l.queue.Wanted()
 	if d.config.MaxCoreHours > 0 || d.config.Shape == gat.Multi {
 		most = 0 // a hub cannot enforce a limit on core hours or track jobs with several pilots, so it may submit none
 	}
 	o.Pilots, o.MaxSubmits = uint32(pilots), uint32(most)
 	return o
+}
+
+// hubHas reports whether a hub already follows the order o, with a job script that is up to date.
+func (l *queueLoop) hubHas(hub wire.NodeID, o *wire.GrowOrder) bool {
+	g := &l.growth
+	return g.hub == hub && sameOrder(o, &g.order) && l.d.current(l.usableScript(hub))
 }
 
 // sameOrder reports whether two sets of instructions for a hub have the same jobs and pilot counts.
@@ -200,20 +211,22 @@ func (l *queueLoop) orderSent(o *wire.GrowOrder, accepted bool, err error) {
 // hub has accepted them. It first asks which jobs the hub has submitted or cancelled. If there are any, it
 // records them and sends nothing, because the instructions are out of date.
 func (d *queueDriver) sendOrder(ctx context.Context, hub wire.NodeID, o *wire.GrowOrder) (bool, error) {
-	report, err := d.askHub(ctx, hub, &wire.GrowOrder{})
+	report, err := d.head.askHub(ctx, hub, &wire.GrowOrder{})
 	if err != nil {
 		return false, err
 	}
 	if changed, err := d.takeOver(report); err != nil || changed {
 		return false, err
 	}
+
 	texts, err := d.growCommands(ctx, hub)
 	if err != nil {
 		return false, err
 	}
 	o.Submit, o.Status, o.Cancel = texts.Submit, texts.Status, texts.Cancel
 	o.Seq = max(o.Seq, report.Seq+1)
-	report, err = d.askHub(ctx, hub, o)
+
+	report, err = d.head.askHub(ctx, hub, o)
 	if err != nil {
 		return false, err
 	}
@@ -221,18 +234,6 @@ func (d *queueDriver) sendOrder(ctx context.Context, hub wire.NodeID, o *wire.Gr
 		return false, fmt.Errorf("the hub confirmed grow order %d, want %d", report.Seq, o.Seq)
 	}
 	return true, nil
-}
-
-// askHub sends the hub its instructions for submitting and cancelling pilots, and returns its report. An
-// empty [wire.GrowOrder] only requests the report on the previous instructions.
-func (d *queueDriver) askHub(ctx context.Context, hub wire.NodeID, o *wire.GrowOrder) (*wire.Grown, error) {
-	ctx, cancel := context.WithTimeout(ctx, growTimeout)
-	defer cancel()
-	report, err := d.deps.Hubs.Grow(ctx, hub, o)
-	if err == nil && report.Error != "" {
-		d.log.Info("a scheduler command failed at the hub", "error", report.Error)
-	}
-	return report, err
 }
 
 // takeOver adopts the jobs that the hub has submitted, and drops those that it has cancelled.
@@ -257,13 +258,15 @@ func (d *queueDriver) takeOver(report *wire.Grown) (changed bool, err error) {
 	if len(grown)+len(ended)+len(cancelled) == 0 {
 		return false, nil
 	}
-	if err := d.recordFound(grown); err != nil {
+
+	if err := d.scheduler.recordFound(grown); err != nil {
 		return false, err
 	}
 	submitted := len(grown) + len(ended)
 	d.status.change(func(c *record.SiteChanged) { c.Submitted += len(ended) })
 	d.status.warnWithCode(record.WarnHubSubmitted, fmt.Sprintf("while this machine was disconnected, the hub submitted %d %s and cancelled %d",
 		submitted, format.Plural(submitted, "pilot"), len(cancelled)))
+
 	d.call(func(l *queueLoop) {
 		l.growth.jobs = slices.Concat(l.growth.jobs, grown, ended)
 		l.queue.Adopt(time.Now(), grown)
@@ -282,9 +285,10 @@ func (d *queueDriver) growCommands(ctx context.Context, hub wire.NodeID) (*gat.S
 	if d.current(old) {
 		return &old.texts, nil
 	}
+
 	s := growScript{spec: d.job(1), hub: hub, made: time.Now().Round(0)}
 	s.spec.Resources.Shape, s.spec.Resources.Nodes = gat.Single, 0
-	file := path.Join(d.head.dir(), d.fileName(growName))
+	file := path.Join(d.head.host.dir(), d.fileName(growName))
 	var err error
 	if walltime := s.spec.Resources.Walltime; old != nil {
 		s = *old
@@ -302,10 +306,11 @@ func (d *queueDriver) growCommands(ctx context.Context, hub wire.NodeID) (*gat.S
 		}
 		s.token = token.Name
 	}
+
 	if s.texts, err = d.login.Grow(ctx, s.spec, file); err != nil {
 		return nil, err
 	}
-	if err := d.head.Gat.Put(ctx, file, 0o600, bytes.NewReader(s.texts.Script)); err != nil {
+	if err := d.head.host.Gat.Put(ctx, file, 0o600, bytes.NewReader(s.texts.Script)); err != nil {
 		return nil, gat.AtSite(d.Name(), err)
 	}
 	d.call(func(l *queueLoop) { l.growth.script = &s })

@@ -1,7 +1,6 @@
 package provision
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -9,6 +8,7 @@ import (
 	"path"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/launcher/provision/host"
@@ -32,119 +32,143 @@ const (
 // maxListen limits the addresses on which a hub listens for the pilots of a queue.
 const maxListen = 3
 
-// deployHead prepares the head node and starts a hub there that compute nodes can reach.
-func (d *queueDriver) deployHead(ctx context.Context, info func() gat.QueueInfo) (err error) {
-	d.head = &siteHost{Host: &host.Host{Name: d.Name(), Gat: d.login.Head()}, site: d.Site, maintainer: headNode{}}
-	if err := d.prepare(ctx); err != nil {
-		return err
+// A headNode is the place from which a queue's compute nodes get the pilot binary, their startup settings and their
+// hub. At a site where the launcher only submits jobs, it has no host, and public hubs take its place. It does not
+// change after [deployHead] or [inspectHead] has returned it.
+type headNode struct {
+	site *Site
+
+	host      *siteHost  // nil if the launcher only submits jobs
+	platform  string     // the platform of the compute nodes
+	shared    *host.Host // the directory that nodes share with the head node, or nil
+	addresses []string   // where the hub listens for pilots, as HOST:PORT
+}
+
+// noHead returns the head node of a site that has none, or that the launcher has not reached yet.
+func noHead(s *Site) *headNode { return &headNode{site: s, platform: host.UsualPlatform} }
+
+// deployHead prepares the head node and starts a hub there that compute nodes can reach. The function info waits for
+// the scheduler's description. With an error, the result describes what has been set up, for the cleanup.
+func deployHead(ctx context.Context, s *Site, info func() gat.QueueInfo) (h *headNode, err error) {
+	h = noHead(s)
+	h.host = &siteHost{Host: &host.Host{Name: s.Name(), Gat: s.login.Head()}, site: s, maintainer: headMaintainer{}}
+	if err := h.prepare(ctx); err != nil {
+		return h, err
 	}
-	d.platform = d.head.Platform
-	d.status.set(record.SiteStarting)
-	if d.config.NoHub {
-		return nil
+	h.platform = h.host.Platform
+	s.status.set(record.SiteStarting)
+	if s.config.NoHub {
+		return h, nil
 	}
-	if err := d.head.startHub(ctx, true); err != nil {
-		return err
+
+	if err := h.host.startHub(ctx, true); err != nil {
+		return h, err
 	}
-	d.addresses, err = d.listen(ctx, info().Nodes)
-	d.head.addHubAddresses(d.addresses...)
-	return err
+	h.addresses, err = h.listen(ctx, info().Nodes)
+	h.host.addHubAddresses(h.addresses...)
+	return h, err
 }
 
 // prepare uploads the pilot binary to the head node, and decides how the compute nodes get it.
-func (d *queueDriver) prepare(ctx context.Context) error {
-	head := d.head
-	d.addHost(head)
-	d.status.set(record.SiteProbing)
-	if err := d.installer.Probe(ctx, head.Host, d.config.Scratch); err != nil {
+func (h *headNode) prepare(ctx context.Context) error {
+	s, head := h.site, h.host
+	s.addHost(head)
+	s.status.set(record.SiteProbing)
+	if err := s.installer.Probe(ctx, head.Host, s.config.Scratch); err != nil {
 		// Retry with the default scratch directories: the configured one is for the compute nodes, and
 		// need not exist on the head node.
-		if d.config.Scratch == "" || ctx.Err() != nil || gat.ClassOf(err) != gat.Permanent {
+		if s.config.Scratch == "" || ctx.Err() != nil || gat.ClassOf(err) != gat.Permanent {
 			return err
 		}
-		if err := d.installer.Probe(ctx, head.Host, ""); err != nil {
+		if err := s.installer.Probe(ctx, head.Host, ""); err != nil {
 			return err
 		}
 	}
-	if err := d.installer.HasPaths(ctx, head.Host); err != nil {
+	if err := s.installer.HasPaths(ctx, head.Host); err != nil {
 		return err
 	}
+
 	store := head.Host
-	shared := d.config.Shared
-	if StartsFromHome(d.config) && !head.Networked() {
+	shared := s.config.Shared
+	if StartsFromHome(s.config) && !head.Networked() {
 		shared = head.Home
 	}
 	switch {
 	case shared == sharedNone:
 	case shared != "":
 		store = &host.Host{Name: head.Name, Gat: head.Gat, Beside: head.dir()}
-		if err := d.installer.Probe(ctx, store, shared); err != nil {
+		if err := s.installer.Probe(ctx, store, shared); err != nil {
 			return err
 		}
-		d.shared = store
+		h.shared = store
 		if store.Base != head.Base {
 			head.store = store
 		}
 	case head.Networked():
-		d.shared = head.Host
+		h.shared = head.Host
 	}
-	if d.shared == nil && d.config.Kind.ReadableSpool {
-		d.status.warn(readableSpoolWarning(d.Name()))
+
+	if h.shared == nil && s.config.Kind.ReadableSpool {
+		s.status.warn(readableSpoolWarning(s.Name()))
 	}
-	if d.shared != nil && !d.config.NoHub {
-		head.publish = []string{d.hubsFile()}
+	if h.shared != nil && !s.config.NoHub {
+		head.publish = []string{h.hubsFile()}
 	}
-	if err := d.installer.Upload(ctx, store, d.config.Keep); err != nil {
+
+	if err := s.installer.Upload(ctx, store, s.config.Keep); err != nil {
 		return err
 	}
 	head.Binary = store.Binary
-	d.status.change(func(c *record.SiteChanged) {
+	s.status.change(func(c *record.SiteChanged) {
 		switch {
-		case d.shared != nil:
-			c.Files = path.Dir(d.shared.Base)
-		case d.config.NoHub:
+		case h.shared != nil:
+			c.Files = path.Dir(h.shared.Base)
+		case s.config.NoHub:
 			c.Files = filesViaScheduler
 		default:
 			c.Files = filesFromHub
 		}
 	})
-	return head.recordCaches(d.cfg.bootRecord(&d.request, wire.RolePilot))
+	return head.recordCaches(s.cfg.bootRecord(&s.request, wire.RolePilot))
 }
 
 // hubsFile returns the path of the file in which the hub publishes its addresses.
-func (d *queueDriver) hubsFile() string {
-	return path.Join(d.shared.SessionDir(d.cfg.Session), d.fileName(hubsName))
+func (h *headNode) hubsFile() string {
+	return path.Join(h.shared.SessionDir(h.site.cfg.Session), h.site.fileName(hubsName))
 }
 
 // listen makes the hub listen on the addresses that lead to the given compute nodes. If that fails,
 // it uses the private addresses of the head node.
-func (d *queueDriver) listen(ctx context.Context, nodes []string) (list []string, err error) {
+func (h *headNode) listen(ctx context.Context, nodes []string) (list []string, err error) {
 	var errs []error
 	add := func(want wire.Listen) {
-		address, err := d.head.listen(ctx, want)
+		address, err := h.host.listen(ctx, want)
 		if err != nil {
 			errs = append(errs, err)
 		} else if !slices.Contains(list, address) {
 			list = append(list, address)
 		}
 	}
+
 	for _, node := range nodes[:min(len(nodes), maxListen)] {
 		add(wire.Listen{Toward: node})
 	}
 	if len(list) > 0 {
 		return list, nil
 	}
-	out, err := d.head.Script(ctx, privateScript, nil)
+
+	out, err := h.host.Script(ctx, privateScript, nil)
 	if err != nil {
-		return nil, gat.SiteErrorf(d.Name(), "list the network addresses of the head node: %w", errors.Join(append(errs, err)...))
+		return nil, gat.SiteErrorf(h.site.Name(), "list the network addresses of the head node: %w", errors.Join(append(errs, err)...))
 	}
 	for _, address := range strings.Fields(string(out)) {
 		if len(list) < maxListen && private(address) {
 			add(wire.Listen{Host: address})
 		}
 	}
+
 	if len(list) == 0 {
-		return nil, &gat.Error{Class: gat.Permanent, Op: "find an address of the head node that compute nodes can reach", Site: d.Name(),
+		return nil, &gat.Error{Class: gat.Permanent, Op: "find an address of the head node that compute nodes can reach", Site: h.site.Name(),
 			Err: cmp.Or(errors.Join(errs...), errors.New("the head node has no private IP address"))}
 	}
 	return list, nil
@@ -159,29 +183,45 @@ func private(address string) bool {
 	return err == nil && (ip.IsPrivate() || ip.Is4() && ip.As4()[0] == 100 && ip.As4()[1]&0xc0 == 64)
 }
 
-// headNode is the maintainer of a host that runs no pilots.
-type headNode struct{ remoteMaintainer }
+// hubText names the hubs that pilots try first, for messages.
+func (h *headNode) hubText() string {
+	if h.site.traits.NeedsPublicHub {
+		return strings.Join(h.site.publicHubs(h.platform), ", ")
+	}
+	return strings.Join(h.addresses, ", ")
+}
+
+// linkedHub returns the hub on the head node, or zero while there is no connection to one.
+func (h *headNode) linkedHub() wire.NodeID {
+	if h.host == nil || h.site.status.is(record.SiteDetached) {
+		return wire.NodeID{}
+	}
+	return h.host.hubID()
+}
+
+// askHub sends the hub its instructions for submitting and cancelling pilots, and returns its report. An
+// empty [wire.GrowOrder] only requests the report on the previous instructions.
+func (h *headNode) askHub(ctx context.Context, hub wire.NodeID, o *wire.GrowOrder) (*wire.Grown, error) {
+	ctx, cancel := context.WithTimeout(ctx, growTimeout)
+	defer cancel()
+	report, err := h.site.deps.Hubs.Grow(ctx, hub, o)
+	if err == nil && report.Error != "" {
+		h.site.log.Info("a scheduler command failed at the hub", "error", report.Error)
+	}
+	return report, err
+}
+
+// askUsage asks the hub for its report, with the pilots' usage during the period that ends now.
+func (h *headNode) askUsage(ctx context.Context, period time.Duration) (*wire.Grown, error) {
+	hub := h.linkedHub()
+	if hub.IsZero() {
+		return nil, errors.New("there is no connection to the hub")
+	}
+	return h.askHub(ctx, hub, &wire.GrowOrder{Period: period})
+}
+
+// headMaintainer is the maintainer of a host that runs no pilots.
+type headMaintainer struct{ remoteMaintainer }
 
 // halt does nothing on a head node: [queueDriver.drain] ends the batch jobs, and the hub exits by itself.
-func (headNode) halt(context.Context, *siteHost) (clean bool, err error) { return false, nil }
-
-// lastOutput returns the last line of the pilots' standard error. It is available only with a
-// shared directory.
-func (d *queueDriver) lastOutput(ctx context.Context) host.AgentOutput {
-	if d.shared == nil {
-		return host.AgentOutput{}
-	}
-	ctx, cancel := context.WithTimeout(ctx, outputTimeout)
-	defer cancel()
-	var text bytes.Buffer
-	if err := d.head.Gat.Get(ctx, d.stderrFile(), &text, maxOutput); err != nil {
-		return host.AgentOutput{}
-	}
-	lines := strings.Split(strings.TrimSpace(text.String()), "\n")
-	return host.ParseAgentOutput(lines[len(lines)-1])
-}
-
-// stderrFile returns the path of the pilots' standard error in the shared directory.
-func (d *queueDriver) stderrFile() string {
-	return path.Join(d.shared.SessionDir(d.cfg.Session), d.fileName(stderrName))
-}
+func (headMaintainer) halt(context.Context, *siteHost) (clean bool, err error) { return false, nil }

@@ -11,11 +11,9 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/backoff"
-	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
-	"github.com/zorilla-grid/zorilla/pilot/host/loginenv"
 )
 
 //go:embed inside.sh
@@ -36,61 +34,86 @@ const deliverTimeout = 2 * time.Minute
 // commands inside their batch jobs.
 func reachedInside(site *sites.Site) bool { return site.NoHub && !site.UsesPublicHub }
 
-// handleSlow handles running jobs whose pilots have not joined yet, possibly because of their setup commands.
-func (d *queueDriver) handleSlow(ctx context.Context, ids []gat.JobID, reached bool) {
-	if reached || !d.tryInside(ctx, ids, "! "+loginenv.SetupRuns) {
-		d.noteSlowSetup()
-	}
+// noHubWarning is the warning for a cluster without a hub.
+const noHubWarning = "without a hub, results that are not downloaded before a pilot exits are lost"
+
+// enableHubHint returns the hint for a site whose hub is disabled.
+func enableHubHint(site string) string { return "add --set " + site + ".hub=auto to start a hub" }
+
+// An insideLink reaches pilots by running commands inside their batch jobs, for compute nodes that cannot reach a hub.
+type insideLink struct {
+	site *Site
+	head *headNode // the source of the pilot binary
 }
 
-var errNotConnected = errors.New("did not connect to the hub")
-
-// handleLate handles running jobs whose pilots have not joined in time.
-func (d *queueDriver) handleLate(ctx context.Context, ids []gat.JobID, reached bool) {
-	if reached || !d.tryInside(ctx, ids, "exit 0") {
-		d.handleFailed(ctx, ids, func(id gat.JobID) error {
-			return fmt.Errorf("job %s is running, but its pilot %w (%s) within %v", id, errNotConnected, d.hubText(), joinTimeout+setupTimeout(d.config))
-		})
-	}
-}
-
-// tryInside handles the case that no pilot has ever reached the hub, which suggests a firewall. It runs
-// script inside the first of the batch jobs. If that succeeds, the launcher from then on connects to
-// pilots by running commands inside their jobs.
-func (d *queueDriver) tryInside(ctx context.Context, ids []gat.JobID, script string) (switched bool) {
-	if d.traits.NeedsPublicHub {
-		return false
-	}
-	ctx, cancel := context.WithTimeout(ctx, attachTimeout)
-	defer cancel()
-	if err := d.runInside(ctx, ids[0], 0, gat.Command{Argv: []string{"/bin/sh", "-c", script}}, nil); err != nil {
-		d.log.Info("cannot run commands inside a job", "error", err)
-		return false
-	}
-	d.call(func(l *queueLoop) {
-		switched = !l.reached
-		if switched {
-			l.switchToInside(ids)
+// maintain connects to the pilot on a node of a job, and connects again until the pilot or the session has ended. It
+// returns an error if the pilot cannot be reached at all.
+func (l *insideLink) maintain(ctx context.Context, id gat.JobID, node int) error {
+	wait := redialBackoff.First
+	began, linked := time.Now(), wire.NodeID{} // linked is the pilot's node ID; it is zero until the first connection
+	for ctx.Err() == nil {
+		closed := make(chan error, 4)
+		var peer transport.Peer
+		var err error
+		if linked.IsZero() {
+			err = l.deliver(ctx, id, node)
 		}
-	})
-	return switched
+		if err == nil {
+			peer, err = l.attach(ctx, id, node, closed)
+		}
+		if err == nil {
+			wait, linked = redialBackoff.First, peer.ID
+			err = l.site.awaitClose(ctx, peer, closed)
+			if ctx.Err() != nil {
+				return nil
+			}
+			l.site.log.Info("connection through the scheduler lost", "job", id, "node", node, "error", err)
+			began = time.Now()
+		}
+
+		everLinked, gone := !linked.IsZero(), l.isGone(err)
+		isLate := time.Since(began) > joinTimeout+setupTimeout(l.site.config)
+		switch {
+		case l.site.ending():
+			return nil
+		case errors.Is(err, gat.ErrCannot), !everLinked && (gone || isLate):
+			return err
+		case everLinked && (gone || errors.Is(err, errNoAgent)):
+			l.site.reportKilled(linked)
+			return nil
+		case everLinked && time.Since(began) > l.site.login.lease:
+			return nil
+		}
+
+		backoff.Sleep(ctx, wait)
+		wait = redialBackoff.Next(wait)
+	}
+	return nil
 }
 
-// deliverPilotInside sends the pilot binary to the start script that waits for it on a node of a job. The
+// isGone reports whether an error shows that a job no longer exists. Only containers are known to be gone when the
+// scheduler cannot find them.
+func (l *insideLink) isGone(err error) bool {
+	return l.site.config.Kind.Containers && gat.ClassOf(err) == gat.NotFound
+}
+
+// deliver sends the pilot binary to the start script that waits for it on a node of a job. The
 // binary comes from the head node, or from this machine if there is none. It has no effect if the pilot
 // already runs.
-func (d *queueDriver) deliverPilotInside(ctx context.Context, id gat.JobID, node int) error {
-	if d.shared != nil {
+func (l *insideLink) deliver(ctx context.Context, id gat.JobID, node int) error {
+	if l.head.shared != nil {
 		return nil
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, deliverTimeout)
 	defer cancel()
-	command := d.insideCommand(id, "bring")
-	if d.head != nil {
-		command.Input = d.head.Binary
-		return d.runInside(ctx, id, node, command, nil)
+	command := l.command(id, "bring")
+	if l.head.host != nil {
+		command.Input = l.head.host.Binary
+		return l.run(ctx, id, node, command, nil)
 	}
-	binary, err := d.deps.Binaries.Find(ctx, d.platform)
+
+	binary, err := l.site.deps.Binaries.Find(ctx, l.head.platform)
 	if err != nil {
 		return err
 	}
@@ -99,22 +122,40 @@ func (d *queueDriver) deliverPilotInside(ctx context.Context, id gat.JobID, node
 		return err
 	}
 	command.Argv = append(command.Argv, "gzip -d")
-	return d.runInside(ctx, id, node, command, packed)
+	return l.run(ctx, id, node, command, packed)
 }
 
-// runInside runs a command with the given input on a node of a job, and waits for it to exit.
-func (d *queueDriver) runInside(ctx context.Context, id gat.JobID, node int, c gat.Command, input []byte) error {
-	p, err := d.login.Inside(ctx, id, node, c)
+// attach connects to the pilot on a node of a batch job, through a relay command that the scheduler
+// runs there.
+func (l *insideLink) attach(ctx context.Context, id gat.JobID, node int, closed chan<- error) (transport.Peer, error) {
+	setup, cancel := context.WithTimeout(ctx, attachTimeout)
+	defer cancel()
+
+	start := func(ctx context.Context) (gat.Process, error) {
+		return l.site.login.Inside(ctx, id, node, l.command(id, insideSocket))
+	}
+	return l.site.connect(ctx, setup, "job "+string(id), start, transport.Options{
+		Admit:   true,
+		Path:    wire.PathSSH,
+		OnClose: func(err error) { closed <- err },
+	})
+}
+
+// run runs a command with the given input on a node of a job, and waits for it to exit.
+func (l *insideLink) run(ctx context.Context, id gat.JobID, node int, c gat.Command, input []byte) error {
+	p, err := l.site.login.Inside(ctx, id, node, c)
 	if err != nil {
 		return err
 	}
 	defer p.Close()
+
 	go func() { // ends with p
 		_, _ = io.Copy(p.Stdin(), bytes.NewReader(input)) // the command need not read its input
 		p.Stdin().Close()
 	}()
 	go io.Copy(io.Discard, p.Stdout()) //nolint:errcheck // it only drains the stream
 	go io.Copy(io.Discard, p.Stderr()) //nolint:errcheck // it only drains the stream
+
 	status, err := p.Wait()
 	if err == nil && status != 0 {
 		err = fmt.Errorf("a command inside job %s exited with status %d", id, status)
@@ -122,95 +163,7 @@ func (d *queueDriver) runInside(ctx context.Context, id gat.JobID, node int, c g
 	return err
 }
 
-// noHubWarning is the warning for a cluster without a hub.
-const noHubWarning = "without a hub, results that are not downloaded before a pilot exits are lost"
-
-// enableHubHint returns the hint for a site whose hub is disabled.
-func enableHubHint(site string) string { return "add --set " + site + ".hub=auto to start a hub" }
-
-// switchToInside makes the launcher connect to pilots by running commands inside their batch jobs. Jobs
-// that are already running cannot be reached that way, so they are cancelled and do not count as failures.
-func (l *queueLoop) switchToInside(running []gat.JobID) {
-	if !l.inside {
-		l.d.status.warnWithCode(record.WarnHubUnreachable, "the compute nodes cannot reach the head node, so pilots are resubmitted and reached through the scheduler; "+noHubWarning)
-	}
-	l.inside = true
-	l.queue.Drop(running)
-	l.queue.SetJoin(insideConnectDelay)
-	l.unwanted = append(l.unwanted, running...)
-}
-
-// maintainInsideConnection maintains a connection through the scheduler to the pilot on a node of a job. If it never
-// connects, it reports the job as failed.
-func (d *queueDriver) maintainInsideConnection(ctx context.Context, id gat.JobID, node int) {
-	wait := redialBackoff.First
-	began, linked := time.Now(), wire.NodeID{} // linked is the pilot's node ID; it is zero until the first connection
-	for ctx.Err() == nil {
-		closed := make(chan error, 4)
-		var peer transport.Peer
-		var err error
-		if linked.IsZero() {
-			err = d.deliverPilotInside(ctx, id, node)
-		}
-		if err == nil {
-			peer, err = d.attachInside(ctx, id, node, closed)
-		}
-		if err == nil {
-			wait, linked = redialBackoff.First, peer.ID
-			err = d.awaitClose(ctx, peer, closed)
-			if ctx.Err() != nil {
-				return
-			}
-			d.log.Info("connection through the scheduler lost", "job", id, "node", node, "error", err)
-			began = time.Now()
-		}
-		// Only containers are known to be gone when the scheduler cannot find them.
-		gone := d.config.Kind.Containers && gat.ClassOf(err) == gat.NotFound
-		switch {
-		case d.ending():
-			return
-		case errors.Is(err, gat.ErrCannot) || linked.IsZero() && (gone || time.Since(began) > joinTimeout+setupTimeout(d.config)):
-			if gone {
-				d.refreshStatus(ctx, id)
-			}
-			d.handleFailed(ctx, []gat.JobID{id}, func(id gat.JobID) error {
-				return fmt.Errorf("cannot reach the pilot of job %s through the scheduler: %w", id, err)
-			})
-			return
-		case (gone || errors.Is(err, errNoAgent)) && !linked.IsZero():
-			d.reportKilled(linked)
-			return
-		case !linked.IsZero() && time.Since(began) > d.login.lease:
-			return
-		}
-		backoff.Sleep(ctx, wait)
-		wait = redialBackoff.Next(wait)
-	}
-}
-
-// refreshStatus queries a job without waiting for the next poll, so that an error can say how it ended.
-func (d *queueDriver) refreshStatus(ctx context.Context, id gat.JobID) {
-	if all, err := d.login.Status(ctx, id); err == nil {
-		d.call(func(l *queueLoop) { l.queue.UpdateStatus(time.Now(), all[0]) })
-	}
-}
-
-// attachInside connects to the pilot on a node of a batch job, through a relay command that the scheduler
-// runs there.
-func (d *queueDriver) attachInside(ctx context.Context, id gat.JobID, node int, closed chan<- error) (transport.Peer, error) {
-	setup, cancel := context.WithTimeout(ctx, attachTimeout)
-	defer cancel()
-	start := func(ctx context.Context) (gat.Process, error) {
-		return d.login.Inside(ctx, id, node, d.insideCommand(id, insideSocket))
-	}
-	return d.connect(ctx, setup, "job "+string(id), start, transport.Options{
-		Admit:   true,
-		Path:    wire.PathSSH,
-		OnClose: func(err error) { closed <- err },
-	})
-}
-
-// insideCommand returns the command that runs inside.sh for the pilot of a job.
-func (d *queueDriver) insideCommand(id gat.JobID, arg string) gat.Command {
-	return gat.Command{Argv: []string{"/bin/sh", "-c", insideScript, "zorilla", string(d.cfg.Session), string(id), arg}}
+// command returns the command that runs inside.sh for the pilot of a job.
+func (l *insideLink) command(id gat.JobID, arg string) gat.Command {
+	return gat.Command{Argv: []string{"/bin/sh", "-c", insideScript, "zorilla", string(l.site.cfg.Session), string(id), arg}}
 }

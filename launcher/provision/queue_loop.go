@@ -51,7 +51,6 @@ type queueLoop struct {
 	reached bool // at least one pilot has connected to a hub over the network
 
 	reportedFailure bool // the site's failure was reported to the user
-	reportedSilence bool // the user was warned that the scheduler does not respond
 
 	noPilots chan struct{} // closed when no pilot is up; nil unless drain waits for that
 }
@@ -115,6 +114,7 @@ func (l *queueLoop) run() {
 	var due <-chan time.Time
 	ticker := time.NewTicker(tickInterval)
 	defer ticker.Stop()
+
 	for {
 		select {
 		case <-ticker.C:
@@ -146,6 +146,7 @@ func (l *queueLoop) step() <-chan time.Time {
 	if l.phase != active || d.owner.work.Err() != nil {
 		return nil
 	}
+
 	now := l.checkSleep()
 	l.checkHubs()
 	l.resize()
@@ -153,6 +154,7 @@ func (l *queueLoop) step() <-chan time.Time {
 	decision := l.queue.Next(now)
 	l.do(decision)
 	l.publish(now)
+
 	next := decision.Next
 	at := l.updateOrder(now)
 	if !at.IsZero() && (next.IsZero() || at.Before(next)) {
@@ -171,10 +173,12 @@ func (l *queueLoop) updateDemand(now time.Time) {
 	if d.waitsForWork() && l.submissions == 0 {
 		wanted = true // submit the first pilots even before there is work for them
 	}
+
 	waiting := maxWaiting(d.sized(), d.deps.Demand.Workload())
 	if (d.waitsForWork() || d.runsTasks()) && d.deps.Cloud.Renting() {
 		wanted, waiting = true, -1 // keep pilots queued, so that later jobs and tasks can run here instead of on paid cloud instances
 	}
+
 	l.queue.LimitWaiting(now, waiting)
 	l.queue.Full(now, !wanted || l.sleep.onlyDownloads)
 	l.queue.Ending(ending)
@@ -190,25 +194,28 @@ func (l *queueLoop) do(next queue.Actions) {
 	for _, loss := range next.Losses {
 		l.reportLoss(loss)
 	}
+
 	l.withdraw(slices.Concat(next.Cancel, next.Ended))
 	if !l.inside { // otherwise a job is late as soon as it is time to connect to its pilot
 		l.withdraw(next.Late)
 	}
+
 	l.unwanted = append(l.unwanted, next.Cancel...)
 	if len(l.unwanted) > 0 && !l.cancelling {
 		ids := l.unwanted
 		l.unwanted, l.cancelling = nil, true
 		d.owner.spawn(func(ctx context.Context) {
-			d.cancel(ctx, ids)
+			d.scheduler.cancel(ctx, ids)
 			d.call(func(l *queueLoop) { l.cancelling = false })
 		})
 	}
+
 	reached := l.reached
 	switch {
 	case l.inside:
 		for _, id := range next.Late {
 			for node := range l.queue.Pilots(id) {
-				d.wg.Go(func() { d.maintainInsideConnection(d.owner.life, id, node) })
+				d.wg.Go(func() { d.connectInside(d.owner.life, id, node) })
 			}
 		}
 	case len(next.Late) > 0:
@@ -216,6 +223,7 @@ func (l *queueLoop) do(next queue.Actions) {
 	case len(next.Slow) > 0:
 		d.owner.spawn(func(ctx context.Context) { d.handleSlow(ctx, next.Slow, reached) })
 	}
+
 	if len(next.Ended) > 0 && d.login.recentlyDisconnected() {
 		l.queue.Drop(next.Ended)
 		d.nudge()
@@ -224,6 +232,7 @@ func (l *queueLoop) do(next queue.Actions) {
 			d.handleFailed(ctx, next.Ended, func(id gat.JobID) error { return fmt.Errorf("job %s ended before its pilot connected", id) })
 		})
 	}
+
 	if next.Submit > 0 {
 		unconfirmed := l.unconfirmed
 		l.submitting = true
@@ -240,7 +249,9 @@ func (l *queueLoop) reportLoss(loss queue.JobLoss) {
 	case gat.TimeLimit:
 		cause.Code = wire.ReasonOutlastsPilots
 	}
-	if loss.Exceeded != 0 || loss.State == gat.Failed && loss.Exit < 0 && loss.Reason != "" {
+
+	endedByScheduler := loss.State == gat.Failed && loss.Exit < 0 && loss.Reason != ""
+	if loss.Exceeded != 0 || endedByScheduler {
 		cause.Detail = loss.Reason
 		l.d.status.warn(fmt.Sprintf("job %s lost its pilot: %s", loss.ID, loss.Reason))
 	} else if loss.Exit > 0 {
@@ -260,8 +271,8 @@ func (l *queueLoop) pilotUp(p wire.Peer) {
 	if l.queue.Up(time.Now(), gat.JobID(p.Job), p.ID, int(p.Offer.Cores)) {
 		d.log.Info("the scheduler reran a job", "job", p.Job, "node", p.Name)
 	}
-	walltime := cmp.Or(time.Duration(d.lastWalltime.Load()), d.config.Walltime, d.maxWalltime)
-	d.deps.Observer.Lasts(time.Now(), p, walltime, cmp.Or(d.config.Walltime, d.longestWalltime()))
+
+	d.deps.Observer.Lasts(time.Now(), p, l.walltime(), cmp.Or(d.config.Walltime, d.choice.longest().MaxWalltime))
 	counts := l.queue.Counts()
 	d.status.change(func(c *record.SiteChanged) {
 		countUp(c, p)
@@ -269,11 +280,18 @@ func (l *queueLoop) pilotUp(p wire.Peer) {
 	})
 }
 
+// walltime returns the wall time that a pilot of the site probably has. Zero means no limit, or an unknown one.
+func (l *queueLoop) walltime() time.Duration {
+	d := l.d
+	return cmp.Or(time.Duration(d.lastWalltime.Load()), d.config.Walltime, d.choice.chosen.MaxWalltime)
+}
+
 func (l *queueLoop) pilotDown(p wire.Peer, reason wire.Reason) {
 	d := l.d
 	if d.productive.Swap(false) {
 		l.queue.Forgive(lossesForTasks)
 	}
+
 	why := queue.Lost
 	if d.login.recentlyDisconnected() {
 		why = queue.Expired
@@ -291,6 +309,7 @@ func (l *queueLoop) pilotDown(p wire.Peer, reason wire.Reason) {
 		why = queue.Restarted
 		d.log.Info("the scheduler reran a job", "job", p.Job, "node", p.Name)
 	}
+
 	l.queue.Down(time.Now(), p.ID, why)
 }
 
@@ -305,22 +324,26 @@ func (l *queueLoop) publish(now time.Time) {
 		err = gat.AtSite(d.Name(), err)
 		d.update(func() { d.err = err })
 	}
+
 	d.status.changeIfNew(func(s *record.SiteChanged) {
 		s.Queued, s.Held = c.Queued, c.Held
 		s.Since, s.Start = c.Since.Round(0), c.Start.Round(0)
 		s.Reason = gat.TrimSite(d.Name(), format.OneLine(errors.New(c.Reason)))
 		s.CoreHours, s.Estimated = coarse(s.CoreHours, hours, coreHoursStep), l.queue.Estimated()
+
+		isWaiting := c.Up == 0 && (c.Queued+c.Starting > 0 || c.Reason != "")
 		switch {
 		case failed && c.Up == 0 && !growing:
 			s.State, s.Error = record.SiteFailed, format.OneLine(err)
 		case failed:
 			s.Error = format.OneLine(err)
-		case c.Up == 0 && (c.Queued+c.Starting > 0 || c.Reason != "") && (s.State == record.SiteStarting || s.State == record.SiteUp):
+		case isWaiting && (s.State == record.SiteStarting || s.State == record.SiteUp):
 			s.State = record.SiteQueued
 		case s.Up > 0 && s.State == record.SiteStarting: // after a takeover, pilots can join a public hub before the login
 			s.State = record.SiteUp
 		}
 	})
+
 	// Notify the observer last, so that the reason is available to a job that fails for lack of pilots.
 	if d.growing.Swap(growing) != growing {
 		d.deps.Observer.Changed()

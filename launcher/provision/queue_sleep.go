@@ -1,9 +1,7 @@
 package provision
 
 import (
-	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"math"
 	"time"
@@ -132,7 +130,7 @@ func (d *queueDriver) listAfterSleep(ctx context.Context, sleeps int) {
 // askHubAfterSleep adopts the jobs that the hub has submitted during the sleep, and counts the core hours that it
 // has measured. It gives up after wakeHubWait.
 func (d *queueDriver) askHubAfterSleep(ctx context.Context) {
-	if d.head == nil || d.config.NoHub {
+	if d.head.host == nil || d.config.NoHub {
 		return
 	}
 
@@ -169,7 +167,7 @@ func (d *queueDriver) countSleep(ctx context.Context) (*wire.Grown, error) {
 	if uncounted {
 		period = max(0, time.Since(since))
 	}
-	report, err := d.askUsage(ctx, period)
+	report, err := d.head.askUsage(ctx, period)
 	if err != nil {
 		return nil, err
 	}
@@ -183,20 +181,10 @@ func (d *queueDriver) countSleep(ctx context.Context) (*wire.Grown, error) {
 	return report, nil
 }
 
-// askUsage asks the hub for its report, with the pilots' usage during the period that ends now.
-func (d *queueDriver) askUsage(ctx context.Context, period time.Duration) (*wire.Grown, error) {
-	hub := d.linkedHub()
-	if hub.IsZero() {
-		return nil, errors.New("there is no connection to the hub")
-	}
-	return d.askHub(ctx, hub, &wire.GrowOrder{Period: period})
-}
-
 // estimateSleep estimates the core hours of a sleep that the hub has not measured, if there is one.
 func (l *queueLoop) estimateSleep() {
 	if _, uncounted := l.queue.Uncounted(); uncounted {
-		d := l.d
-		l.queue.Estimate(time.Now(), cmp.Or(time.Duration(d.lastWalltime.Load()), d.config.Walltime, d.maxWalltime))
+		l.queue.Estimate(time.Now(), l.walltime())
 	}
 }
 
@@ -220,7 +208,7 @@ func (d *queueDriver) countLastHours(ctx context.Context) (hubHours float64) {
 	if d.earlier == nil {
 		return 0
 	}
-	if report, err := d.askUsage(ctx, math.MaxInt64); err == nil {
+	if report, err := d.head.askUsage(ctx, math.MaxInt64); err == nil {
 		d.call(func(l *queueLoop) { hubHours = rounded3(l.queue.CoreTime(report.Usage).Hours()) })
 	}
 	return hubHours

@@ -1,17 +1,14 @@
 package provision
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
-	"path"
 	"slices"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
-	"github.com/zorilla-grid/zorilla/launcher/provision/host"
-	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
@@ -27,11 +24,13 @@ const (
 // submission's jobs, and submits nothing if it finds any.
 func (d *queueDriver) submit(ctx context.Context, n int, unconfirmed unconfirmedSubmission) {
 	d.awaitRentedHub(ctx)
+
 	// A submission in progress gets time to finish when the session stops, so that its jobs are known.
 	sctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), submitTimeout)
 	defer cancel()
 	stop := context.AfterFunc(ctx, func() { time.AfterFunc(submitStopGrace, cancel) })
 	defer stop()
+
 	ids, err := d.findLost(sctx, unconfirmed)
 	each := unconfirmed.each
 	if err == nil {
@@ -47,6 +46,7 @@ func (d *queueDriver) submit(ctx context.Context, n int, unconfirmed unconfirmed
 			unconfirmed = unconfirmedSubmission{time.Now(), each}
 		}
 	}
+
 	err = d.explainRefusal(err, n)
 	d.call(func(l *queueLoop) {
 		l.submitting, l.unconfirmed = false, unconfirmed
@@ -63,6 +63,7 @@ func (l *queueLoop) submitted(ids []gat.JobID, each int, err error) {
 	if err == nil || d.owner.work.Err() != nil {
 		return
 	}
+
 	d.log.Info("the submission failed", "error", err)
 	if errors.Is(err, gat.ErrDetached) || errors.Is(err, gat.ErrClosed) {
 		l.queue.Postpone(now)
@@ -72,29 +73,17 @@ func (l *queueLoop) submitted(ids []gat.JobID, each int, err error) {
 	l.queue.Refused(now, err, class == gat.Invalid || class == gat.Denied || class == gat.NotFound)
 }
 
-// trySubmit records a submission of n pilots in the ledger, and then makes it. It returns the jobs and
-// the number of pilots in each.
+// trySubmit submits n pilots with the join token t. It returns the jobs and the number of pilots in each.
 func (d *queueDriver) trySubmit(ctx, sctx context.Context, n int, t wire.Token) (ids []gat.JobID, each int, err error) {
 	spec := d.job(n)
 	d.noteQueue(spec.Resources)
 	each = n / spec.Count
 	d.lastWalltime.Store(int64(spec.Resources.Walltime))
+
 	if err := d.addPilotCommand(ctx, &spec, t); err != nil {
 		return nil, each, err
 	}
-	seq, err := d.ledger.Add(record.KindJob, "", record.Details{Name: spec.Name})
-	if err != nil {
-		return nil, each, err
-	}
-	answered := d.expectAnswer()
-	ids, err = d.login.Submit(sctx, spec)
-	answered()
-	switch {
-	case len(ids) > 0:
-		err = errors.Join(err, d.ledger.Confirm(seq, func(w *record.Details) { w.Jobs = jobTexts(ids) }))
-	case err != nil && gat.ClassOf(err) != gat.Transient && sctx.Err() == nil:
-		err = errors.Join(err, d.ledger.Remove(seq, "rejected by the scheduler"))
-	}
+	ids, err = d.scheduler.submit(sctx, spec)
 	return ids, each, err
 }
 
@@ -121,9 +110,7 @@ func (l *queueLoop) addToken(t wire.Token) int {
 	return l.submissions
 }
 
-// addPilotCommand gives a submission its command and the pilot's startup settings, which include the join
-// token t. The settings are written to the shared directory if there is one, and are otherwise submitted
-// with the job.
+// addPilotCommand makes the join token t valid, and gives a submission the command that starts its pilots.
 func (d *queueDriver) addPilotCommand(ctx context.Context, spec *gat.JobSpec, t wire.Token) error {
 	var number int
 	var inside bool // pilots are reached through the scheduler; this can change during a run
@@ -131,70 +118,14 @@ func (d *queueDriver) addPilotCommand(ctx context.Context, spec *gat.JobSpec, t 
 	if err := d.admit(ctx, t, inside); err != nil {
 		return err
 	}
-	spec.Resources.Inside = inside
+
 	rec := d.cfg.bootRecord(d.sized(), wire.RolePilot)
 	rec.Scratch = d.config.Scratch
 	if d.gpusChosen {
 		rec.GPUModel = ""
 	}
-	if inside {
-		rec.Socket = insideSocket
-	} else {
-		for _, address := range d.addresses {
-			rec.Hubs = append(rec.Hubs, "tcp:"+address)
-		}
-		rec.Hubs = d.withPublicHubs(rec.Hubs)
-	}
-	if d.shared == nil {
-		binary, err := d.deps.Binaries.Find(ctx, d.platform)
-		if err != nil {
-			return gat.AtSite(d.Name(), err)
-		}
-		program := host.Program{Digest: binary.Digest, Wait: d.cfg.agentLeaseAt(d.config)}
-		if !inside {
-			program.Hubs, program.Name = slices.Concat(d.addresses, d.publicHubs(d.platform)), path.Join(d.cfg.BinaryName, d.platform)
-			if len(program.Hubs) == 0 {
-				return &gat.Error{Class: gat.Invalid, Op: gat.OpSubmit, Site: d.Name(), Err: fmt.Errorf("no public hub has the pilot binary for %s", d.platform),
-					Hint: "add --listen HOST:PORT, or --set SITE.public=HOST:PORT for a site of that platform; a cloud with public_hub needs --max-cost and an instance type of that platform"}
-			}
-		}
-		data, err := d.tokens.encodeBoot(rec, t)
-		if err != nil {
-			return err
-		}
-		startFromFiles(spec, d.cfg.Session, program, data)
-		return nil
-	}
-	rec.Keep = true
-	if !inside && d.traits.Hub {
-		rec.HubsFile = d.hubsFile()
-	}
-	if d.shared == d.head.Host {
-		rec.Scratch = "" // the scratch directory is shared between nodes, so let each pilot choose a local one
-	}
-	data, err := d.tokens.encodeBoot(rec, t)
-	if err != nil {
-		return err
-	}
-	file := path.Join(d.shared.SessionDir(d.cfg.Session), d.fileName(bootName, number))
-	if err := d.head.Gat.Put(ctx, file, 0o600, bytes.NewReader(data)); err != nil {
-		return gat.AtSite(d.Name(), err)
-	}
-	startFromShared(spec, d.cfg.Session, d.shared.Binary, file, d.stderrFile())
-	return nil
-}
-
-// startFromFiles adds to a batch job the pilot's startup settings and a small script that fetches the
-// pilot binary.
-func startFromFiles(spec *gat.JobSpec, session wire.SessionID, program host.Program, bootRecord []byte) {
-	spec.Files = []gat.JobFile{program.File(), {Name: "boot", Mode: 0o600, Data: bootRecord}}
-	spec.Argv = []string{"./" + host.StartName, "agent", string(session), "boot"}
-}
-
-// startFromShared makes a job start the pilot from files in a shared directory.
-func startFromShared(spec *gat.JobSpec, session wire.SessionID, binary, bootFile, stderrFile string) {
-	spec.Argv = []string{binary, "agent", string(session), bootFile}
-	spec.Stderr = stderrFile
+	spec.Resources.Inside = inside
+	return d.head.addCommand(ctx, spec, rec, t, number)
 }
 
 // submitSettleTime is how long a scheduler may still be processing a submission whose answer was lost.
@@ -213,6 +144,7 @@ func (d *queueDriver) findLost(ctx context.Context, unconfirmed unconfirmedSubmi
 	if unconfirmed.since.IsZero() {
 		return nil, nil
 	}
+
 	settled := submitSettleTime
 	if d.cfg.Poll > 0 {
 		settled = min(settled, d.cfg.Poll)
@@ -230,6 +162,7 @@ func (d *queueDriver) findLost(ctx context.Context, unconfirmed unconfirmedSubmi
 	case err != nil && !errors.Is(err, gat.ErrCannot):
 		return nil, fmt.Errorf("search the queue for the jobs of an unconfirmed submission: %w", err)
 	}
+
 	d.call(func(l *queueLoop) {
 		for _, st := range found {
 			if !l.queue.Knows(st.ID) {
@@ -237,24 +170,39 @@ func (d *queueDriver) findLost(ctx context.Context, unconfirmed unconfirmedSubmi
 			}
 		}
 	})
-	if err := d.recordFound(ids); err != nil {
+	if err := d.scheduler.recordFound(ids); err != nil {
 		return nil, err
 	}
 	d.log.Info("found the jobs of an unconfirmed submission", "jobs", len(ids))
 	return ids, nil
 }
 
-// recordFound adds jobs that are already in the queue to the ledger.
-func (d *queueDriver) recordFound(ids []gat.JobID) error {
-	if len(ids) == 0 {
-		return nil
-	}
-	return d.ledger.addExisting(record.KindJob, "", record.Details{Name: jobName(d.cfg.Session), Jobs: jobTexts(ids)})
+// job returns a submission of n pilots, without its command.
+func (d *queueDriver) job(n int) gat.JobSpec {
+	each := d.choice.forWorkload(d.sized(), d.deps.Demand.Workload(), d.runsTasks())
+	return pilotJob(d.cfg.Session, each, n)
 }
 
-func jobTexts(ids []gat.JobID) (texts []string) {
-	for _, id := range ids {
-		texts = append(texts, string(id))
+// noteQueue emits a note the first time that a submission goes to one of the [longerQueues].
+func (d *queueDriver) noteQueue(r gat.Resources) {
+	if r.Queue == d.choice.resources.Queue {
+		return
 	}
-	return texts
+	if _, noted := d.notedQueues.LoadOrStore(r.Queue, true); noted {
+		return
+	}
+
+	usual := d.choice.chosen
+	d.status.note(fmt.Sprintf("using the queue %s, because the default queue %s allows only %s",
+		r.Queue, usual.Name, format.FormatDuration(usual.MaxWalltime)))
+}
+
+// explainRefusal adds a hint to the error of a submission of n pilots.
+func (d *queueDriver) explainRefusal(err error, n int) error {
+	if refusal, ok := errors.AsType[*gat.Error](err); ok && refusal.Key == "walltime" {
+		if advice := d.choice.refusalHint(d.job(n).Resources); advice != "" {
+			return refusal.WithKeyHint(advice)
+		}
+	}
+	return d.sized().Located(err)
 }

@@ -1,0 +1,28 @@
+package provision
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+func TestSchedulerNoticesSlowAnswers(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := &scheduler{ending: func() bool { return true }} // no warning is emitted
+		answerAfter := func(delay time.Duration) (noticed bool) {
+			answered := s.expectAnswer()
+			<-time.After(delay)
+			answered()
+			<-time.After(2 * slowAnswer)
+			return s.reportedSilence.Load()
+		}
+
+		if answerAfter(slowAnswer - time.Second) {
+			t.Error("an answer in time counts as silence")
+		}
+		if !answerAfter(slowAnswer + time.Second) {
+			t.Error("a late answer does not count as silence")
+		}
+	})
+}

@@ -1,0 +1,147 @@
+package provision
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/hint"
+	"github.com/zorilla-grid/zorilla/launcher/provision/host"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/boot"
+)
+
+// addCommand gives a submission its command and the pilots' startup settings, which consist of rec, the way to a hub,
+// and the join token t. The settings are written to the shared directory if there is one, under the submission's
+// number. Otherwise they are submitted with the job.
+func (h *headNode) addCommand(ctx context.Context, spec *gat.JobSpec, rec boot.Record, t wire.Token, number int) error {
+	if spec.Resources.Inside {
+		rec.Socket = insideSocket
+	} else {
+		for _, address := range h.addresses {
+			rec.Hubs = append(rec.Hubs, "tcp:"+address)
+		}
+		rec.Hubs = h.site.withPublicHubs(rec.Hubs)
+	}
+
+	if h.shared == nil {
+		return h.addFiles(ctx, spec, rec, t)
+	}
+	return h.addSharedFiles(ctx, spec, rec, t, number)
+}
+
+// addFiles implements addCommand for a site without a shared directory.
+func (h *headNode) addFiles(ctx context.Context, spec *gat.JobSpec, rec boot.Record, t wire.Token) error {
+	s := h.site
+	binary, err := s.deps.Binaries.Find(ctx, h.platform)
+	if err != nil {
+		return gat.AtSite(s.Name(), err)
+	}
+
+	program := host.Program{Digest: binary.Digest, Wait: s.cfg.agentLeaseAt(s.config)}
+	if !spec.Resources.Inside {
+		program.Hubs = slices.Concat(h.addresses, s.publicHubs(h.platform))
+		program.Name = path.Join(s.cfg.BinaryName, h.platform)
+		if len(program.Hubs) == 0 {
+			return &gat.Error{
+				Class: gat.Invalid,
+				Op:    gat.OpSubmit,
+				Site:  s.Name(),
+				Err:   fmt.Errorf("no public hub has the pilot binary for %s", h.platform),
+				Hint:  "add --listen HOST:PORT, or --set SITE.public=HOST:PORT for a site of that platform; a cloud with public_hub needs --max-cost and an instance type of that platform",
+			}
+		}
+	}
+
+	data, err := s.tokens.encodeBoot(rec, t)
+	if err != nil {
+		return err
+	}
+	startFromFiles(spec, s.cfg.Session, program, data)
+	return nil
+}
+
+// addSharedFiles implements addCommand for a site with a shared directory.
+func (h *headNode) addSharedFiles(ctx context.Context, spec *gat.JobSpec, rec boot.Record, t wire.Token, number int) error {
+	s := h.site
+	rec.Keep = true
+	if !spec.Resources.Inside && s.traits.Hub {
+		rec.HubsFile = h.hubsFile()
+	}
+	if h.shared == h.host.Host {
+		rec.Scratch = "" // the scratch directory is shared between nodes, so let each pilot choose a local one
+	}
+	data, err := s.tokens.encodeBoot(rec, t)
+	if err != nil {
+		return err
+	}
+
+	file := path.Join(h.shared.SessionDir(s.cfg.Session), s.fileName(bootName, number))
+	if err := h.host.Gat.Put(ctx, file, 0o600, bytes.NewReader(data)); err != nil {
+		return gat.AtSite(s.Name(), err)
+	}
+	startFromShared(spec, s.cfg.Session, h.shared.Binary, file, h.stderrFile())
+	return nil
+}
+
+// startFromFiles adds to a batch job the pilot's startup settings and a small script that fetches the
+// pilot binary.
+func startFromFiles(spec *gat.JobSpec, session wire.SessionID, program host.Program, bootRecord []byte) {
+	spec.Files = []gat.JobFile{program.File(), {Name: "boot", Mode: 0o600, Data: bootRecord}}
+	spec.Argv = []string{"./" + host.StartName, "agent", string(session), "boot"}
+}
+
+// startFromShared makes a job start the pilot from files in a shared directory.
+func startFromShared(spec *gat.JobSpec, session wire.SessionID, binary, bootFile, stderrFile string) {
+	spec.Argv = []string{binary, "agent", string(session), bootFile}
+	spec.Stderr = stderrFile
+}
+
+// stderrFile returns the path of the pilots' standard error in the shared directory.
+func (h *headNode) stderrFile() string {
+	return path.Join(h.shared.SessionDir(h.site.cfg.Session), h.site.fileName(stderrName))
+}
+
+// lastOutput returns the last line of the pilots' standard error. It is available only with a
+// shared directory.
+func (h *headNode) lastOutput(ctx context.Context) host.AgentOutput {
+	if h.shared == nil {
+		return host.AgentOutput{}
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, outputTimeout)
+	defer cancel()
+	var text bytes.Buffer
+	if err := h.host.Gat.Get(ctx, h.stderrFile(), &text, maxOutput); err != nil {
+		return host.AgentOutput{}
+	}
+	lines := strings.Split(strings.TrimSpace(text.String()), "\n")
+	return host.ParseAgentOutput(lines[len(lines)-1])
+}
+
+// explain adds a job's exit status, the scheduler's reason and the pilot's last output to err.
+func (h *headNode) explain(err error, st gat.JobStatus, output string) error {
+	if st.Exit == host.ExitNoProgram && h.shared == nil && !h.site.config.Kind.Containers {
+		err = fmt.Errorf("%w: the job could not download the pilot from the hub (%s)", err, h.hubText())
+	} else if st.Exit > 0 {
+		err = fmt.Errorf("%w, with exit status %d", err, st.Exit)
+	}
+
+	if st.Reason != "" {
+		err = fmt.Errorf("%w (%s)", err, st.Reason)
+	}
+	if output != "" {
+		err = fmt.Errorf("%w: %s", err, output)
+	}
+
+	unreachable := st.Exit == host.ExitNoProgram || errors.Is(err, errNotConnected)
+	if unreachable && h.site.traits.NeedsPublicHub && h.site.cfg.Listen != "" {
+		err = hint.Errorf(err, "check that the firewalls of this machine and of its router let the site's nodes connect to %s", h.site.cfg.Listen)
+	}
+	return h.site.sized().Located(err)
+}
