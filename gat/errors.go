@@ -3,6 +3,7 @@ package gat
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/zorilla-grid/zorilla/gat/hint"
@@ -52,17 +53,25 @@ type Error struct {
 }
 
 func (e *Error) Error() string {
-	var b strings.Builder
-	if e.Site != "" {
-		b.WriteString(siteLabel(e.Site))
+	return hint.Add(fmt.Sprintf("%s%s: %v", hint.SiteLabel(e.Site), e.operation(), e.Err), e.Advice())
+}
+
+// Failures implements [hint.Describer].
+func (e *Error) Failures() hint.Failures {
+	cause := hint.Of(e.Err)
+	if cause == nil {
+		cause = hint.Failures{{Text: fmt.Sprint(e.Err)}}
 	}
-	b.WriteString(string(e.Op))
-	if e.URL != "" {
-		// Omit the colon that ends a URL such as "local:", because another colon follows.
-		b.WriteString(" " + strings.TrimSuffix(e.URL, ":"))
+	return cause.After(e.operation() + ": ").At(e.Site).WithHint(e.Advice())
+}
+
+// operation returns the Op and the URL as one phrase.
+func (e *Error) operation() string {
+	if e.URL == "" {
+		return string(e.Op)
 	}
-	fmt.Fprintf(&b, ": %v", e.Err)
-	return hint.Add(b.String(), e.Advice())
+	// Omit the colon that ends a URL such as "local:", because another colon follows.
+	return string(e.Op) + " " + strings.TrimSuffix(e.URL, ":")
 }
 
 // Advice returns the Hint and the Key as one phrase, or "" if the error has neither.
@@ -113,17 +122,16 @@ func KeyOf(err error) string {
 	return KeyOf(e.Err)
 }
 
-// siteLabel returns the prefix of every error message about a site.
-func siteLabel(site string) string { return "site " + site + ": " }
-
 // siteError is an error at a site that belongs to no single operation.
 type siteError struct {
 	site string
 	err  error
 }
 
-func (e *siteError) Error() string { return siteLabel(e.site) + e.err.Error() }
+func (e *siteError) Error() string { return hint.SiteLabel(e.site) + e.err.Error() }
 func (e *siteError) Unwrap() error { return e.err }
+
+func (e *siteError) Failures() hint.Failures { return hint.Of(e.err).At(e.site) }
 
 // SiteErrorf is like [fmt.Errorf], but the message begins with the name of a site.
 func SiteErrorf(site, format string, args ...any) error {
@@ -142,8 +150,13 @@ func AtSite(site string, err error) error {
 	return &siteError{site, err}
 }
 
-// TrimSite removes the name of a site from the beginning of an error message. It is for output that
-// already shows the name, such as a row of a table.
-func TrimSite(site, message string) string {
-	return strings.TrimPrefix(message, siteLabel(site))
+// WithoutSite is the inverse of [AtSite]. It is for output that already shows the site's name, such as an
+// event or a row of a table. If it removes the name, the result no longer wraps any error.
+func WithoutSite(site string, err error) error {
+	failures := slices.Clone(hint.Of(err))
+	if len(failures) == 0 || failures[0].Site != site {
+		return err
+	}
+	failures[0].Site = ""
+	return failures.Err()
 }

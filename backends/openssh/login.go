@@ -216,7 +216,7 @@ func (l *login) inner(ctx context.Context, host string, dial gat.DialFunc) (gat.
 		to, err = parseURL(u)
 	}
 	if err != nil {
-		reason, _ := hint.Split(err.Error()) // parseURL's hint describes a complete URL
+		reason := hint.Of(err).Text() // parseURL's hint describes a complete URL
 		return nil, problem(gat.Invalid, "write [user@]host[:port]", fmt.Errorf("inner host %q: %s", host, reason))
 	}
 	if to.user == "" {

@@ -198,8 +198,8 @@ func faultOf(err error) *fault {
 		return &fault{Class: e.Class.String(), Text: e.Err.Error(), Hint: e.Hint}
 	}
 	if err != nil {
-		text, hints := hint.Split(err.Error())
-		return &fault{Text: text, Hint: strings.Join(hints, "; ")}
+		failures := hint.Of(err)
+		return &fault{Text: failures.Text(), Hint: strings.Join(failures.Hints(), "; ")}
 	}
 	return nil
 }

@@ -83,7 +83,7 @@ func (c *connector) resolve(ctx context.Context, e endpoint) (*hop, error) {
 // configError returns the error for an invalid address in the user's ssh configuration. It replaces any
 // hint of err with one that names the file.
 func configError(setting string, err error) error {
-	reason, _ := hint.Split(err.Error())
+	reason := hint.Of(err).Text()
 	return problem(gat.Permanent, "correct ~/.ssh/config", fmt.Errorf("%s: %s", setting, reason))
 }
 

@@ -12,7 +12,6 @@ import (
 
 	"github.com/zorilla-grid/zorilla/backends/all"
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/terminal"
-	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/bytesize"
 	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/launcher"
@@ -318,5 +317,5 @@ func leftoverText(l record.Leftover, last string) string {
 	if l.Reason != "" && l.Reason == last {
 		return text + ", for the same reason"
 	}
-	return text + format.Because(gat.TrimSite(l.Site, l.Reason))
+	return text + format.Because(l.Reason)
 }

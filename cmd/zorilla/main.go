@@ -68,7 +68,7 @@ func explain(err error) (message string, status int) {
 	}
 	message = err.Error()
 	if u, ok := errors.AsType[*usageError](err); ok {
-		if _, hints := hint.Split(message); u.help != "" && len(hints) == 0 {
+		if u.help != "" && len(hint.Of(err).Hints()) == 0 {
 			message = hint.Add(message, "see "+u.help+" --help")
 		}
 		return message, record.ExitUsage

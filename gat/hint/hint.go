@@ -5,8 +5,11 @@
 //	site das: sbatch rejected the job: Invalid account
 //	hint: add --set das.account=NAME; your accounts there: physics, teach
 //
-// The hint is part of the message's text, so it is preserved when an error is stored in a report or sent to
-// another process. A caller that adds context to an error must therefore put the error last.
+// An error keeps its site, its code and its hints as fields, and only its Error method joins them. [Of] returns
+// those fields, also through wrappers, in a form that can be sent to another process. A caller that adds
+// context to an error must put the error last, so that the hints remain at the end.
+//
+// Warnings, notes and the messages of pilots are plain text. [Add] and [Split] are for those.
 package hint
 
 import (
@@ -33,6 +36,8 @@ type hinted struct {
 func (h *hinted) Error() string { return Add(h.err.Error(), h.hint) }
 func (h *hinted) Unwrap() error { return h.err }
 
+func (h *hinted) Failures() Failures { return Of(h.err).WithHint(h.hint) }
+
 // Add returns message followed by a hint. An empty hint adds nothing.
 func Add(message, hint string) string {
 	if hint == "" {
@@ -41,9 +46,11 @@ func Add(message, hint string) string {
 	return message + separator + hint
 }
 
-// Split separates a message from its hints. It is for output that has room for one line only, such as a
-// cell of a table.
+// Split is the inverse of [Add]. For an error, use [Of].
 func Split(message string) (failure string, hints []string) {
 	parts := strings.Split(message, separator)
+	if len(parts) == 1 {
+		return message, nil
+	}
 	return parts[0], parts[1:]
 }

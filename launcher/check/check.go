@@ -299,9 +299,9 @@ func (c *SiteCheck) findPilots(ctx context.Context, binaries provision.Binaries)
 			continue
 		}
 		if _, err := binaries.Find(ctx, platform); err != nil {
-			text, hints := hint.Split(err.Error())
-			text = format.Shortened(strings.ReplaceAll(text, "\n", "; "), maxPilotError)
-			c.fail("%s", hint.Add(text, strings.Join(hints, "; ")))
+			failures := hint.Of(err)
+			text := format.Shortened(strings.ReplaceAll(failures.Text(), "\n", "; "), maxPilotError)
+			c.fail("%s", hint.Add(text, strings.Join(failures.Hints(), "; ")))
 		}
 	}
 }
@@ -339,7 +339,7 @@ func (c *SiteCheck) check(ctx context.Context, site *sites.Site, o Options) *sit
 	}
 	defer g.Close()
 	if err := g.Login(ctx); err != nil {
-		c.fail("%s", gat.TrimSite(site.Name, err.Error()))
+		c.fail("%v", gat.WithoutSite(site.Name, err))
 		return site
 	}
 	c.URL, c.AuthMethod = g.Via(), g.How()
@@ -347,7 +347,7 @@ func (c *SiteCheck) check(ctx context.Context, site *sites.Site, o Options) *sit
 	if site.MayHaveScheduler {
 		detected, err := site.DetectScheduler(ctx, g)
 		if err != nil {
-			c.fail("%s", gat.TrimSite(c.Site, err.Error()))
+			c.fail("%v", gat.WithoutSite(c.Site, err))
 			return site
 		}
 		site = detected
@@ -366,7 +366,7 @@ func (c *SiteCheck) check(ctx context.Context, site *sites.Site, o Options) *sit
 	if site.MayRefuseShell() {
 		usable, refusal, err := site.TryShell(ctx, g)
 		if err != nil {
-			c.fail("%s", gat.TrimSite(c.Site, err.Error()))
+			c.fail("%v", gat.WithoutSite(c.Site, err))
 			return site
 		}
 		if refusal != nil {
@@ -492,7 +492,7 @@ func (c *SiteCheck) facts(site *sites.Site, f host.Facts, err error) {
 		}
 	}
 	if err != nil {
-		text := gat.TrimSite(site.Name, err.Error())
+		text := gat.WithoutSite(site.Name, err).Error()
 		if traits.Scheduler != "" { // only warn, because pilots and their scratch space are on the compute nodes
 			c.warn("on the login host: %s", text)
 			return

@@ -338,7 +338,7 @@ func (p *probe) conclude(r runner.Result, wait time.Duration) ProbeCheck {
 	case p.timedOut:
 		c.Error = fmt.Sprintf("the worker did not finish within %v", probeTimeout)
 	case !p.done && p.trial != nil && p.site.Error != "":
-		c.Error = gat.TrimSite(p.site.Site, p.site.Error)
+		c.Error = p.site.Error
 	case !p.done && r.Err != nil:
 		c.Error = format.OneLine(r.Err)
 	case !p.done && r.Outcome != record.OutcomeOK:

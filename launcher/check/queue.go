@@ -25,7 +25,7 @@ func (c *SiteCheck) queue(site *sites.Site, o Options, info gat.QueueInfo, err e
 		c.note("%s", hint.Add("this scheduler does not report its queues and limits",
 			"to submit a test job, run zorilla sites check --deep"))
 	case err != nil:
-		c.fail("%s", gat.TrimSite(site.Name, err.Error()))
+		c.fail("%v", gat.WithoutSite(site.Name, err))
 		return site
 	}
 	c.Queue = queueOf(info)

@@ -3,6 +3,8 @@ package control
 import (
 	"errors"
 	"net/http"
+
+	"github.com/zorilla-grid/zorilla/gat/hint"
 )
 
 // Code classifies an [Error].
@@ -22,10 +24,21 @@ const (
 // Any other error reaches the client with [CodeFailed].
 type Error struct {
 	Code    Code   `json:"code"`
-	Message string `json:"message"`
+	Message string `json:"message"` // the whole message for people
+
+	// Parts holds the sites and hints of the handler's error. It may be empty.
+	Parts hint.Failures `json:"failures,omitempty"`
 }
 
 func (e *Error) Error() string { return e.Message }
+
+// Failures implements [hint.Describer].
+func (e *Error) Failures() hint.Failures {
+	if len(e.Parts) > 0 {
+		return e.Parts
+	}
+	return hint.Failures{{Code: string(e.Code), Text: e.Message}}
+}
 
 // HasCode reports whether err is or wraps an [Error] with the given code.
 func HasCode(err error, code Code) bool {
@@ -35,7 +48,7 @@ func HasCode(err error, code Code) bool {
 
 // asError returns err in the form that is sent to a client.
 func asError(err error) *Error {
-	reply := &Error{Code: CodeFailed, Message: err.Error()}
+	reply := &Error{Code: CodeFailed, Message: err.Error(), Parts: hint.Of(err)}
 	if e, ok := errors.AsType[*Error](err); ok {
 		reply.Code = e.Code
 	}

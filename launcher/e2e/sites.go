@@ -98,7 +98,7 @@ func (b *Bench) WantFailure(c BadSite) error {
 	if c.Cause != nil && !errors.Is(r.Err, c.Cause) {
 		b.T.Errorf("error %q does not wrap %q", r.Err, c.Cause)
 	}
-	if _, hints := hint.Split(r.Err.Error()); len(hints) == 0 {
+	if len(hint.Of(r.Err).Hints()) == 0 {
 		b.T.Errorf("error %q has no hint", r.Err)
 	}
 	if !strings.Contains(SiteError(events, "bad"), c.Mentions[0]) {

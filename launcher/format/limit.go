@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/zorilla-grid/zorilla/gat/bytesize"
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
@@ -21,52 +22,52 @@ func Limit(at wire.Peer, reached wire.LimitReached) string {
 		lostResults = ", which are lost if their pilot ends before they are downloaded"
 		freeDisk    = "free disk space on the hub's host, or set scratch for the site to a larger file system"
 	)
-	var what, hint string
+	var what, advice string
 	switch n := reached.Max; reached.Limit {
 	case wire.LimitStreams:
 		what = fmt.Sprintf("refuses further requests of a node that has %d open streams", n)
-		hint = "run fewer jobs, shells or forwarded connections on one host"
+		advice = "run fewer jobs, shells or forwarded connections on one host"
 	case wire.LimitResultStreams:
 		what = fmt.Sprintf("delays the files and output of a node that has %d open transfers", n)
-		hint = "run fewer workers on one host"
+		advice = "run fewer workers on one host"
 	case wire.LimitProgramStreams:
 		what = fmt.Sprintf("refuses further connections between workers, because one node has %d", n)
-		hint = "let the program open fewer connections, or run it at one site"
+		advice = "let the program open fewer connections, or run it at one site"
 	case wire.LimitRelayedStreams:
 		what = fmt.Sprintf("refuses further streams through a hub or launcher that already forwards %d", n)
-		hint = "use fewer pilots at one site"
+		advice = "use fewer pilots at one site"
 	case wire.LimitLinkQueue:
 		what = fmt.Sprintf("has closed its link to a node for which more than %d KiB of messages were waiting", n>>10)
-		hint = "the link is opened again; if this repeats, that node or its network is overloaded"
+		advice = "the link is opened again; if this repeats, that node or its network is overloaded"
 	case wire.LimitConnections:
 		what = fmt.Sprintf("refuses further connections of a node that has %d", n)
-		hint = "check whether the network drops connections without closing them"
+		advice = "check whether the network drops connections without closing them"
 	case wire.LimitOpenFiles:
 		what = "cannot accept connections, because it has too many open files"
-		hint = "raise the hard limit there (ulimit -Hn), or use fewer pilots"
+		advice = "raise the hard limit there (ulimit -Hn), or use fewer pilots"
 	case wire.LimitPeers:
 		what = fmt.Sprintf("ignores further pilots, because it knows %d nodes", n)
-		hint = "use fewer pilots, each with more slots"
+		advice = "use fewer pilots, each with more slots"
 	case wire.LimitFollowers:
 		what = fmt.Sprintf("relays for %d pilots in place of their hub, and refuses further ones", n)
-		hint = "the others may be cut off until the hub is back"
+		advice = "the others may be cut off until the hub is back"
 	case wire.LimitHeldWorkers:
 		what = fmt.Sprintf("holds the results of %d workers, and refuses further ones", n) + lostResults
-		hint = "connect this machine more often, so that it downloads them"
+		advice = "connect this machine more often, so that it downloads them"
 	case wire.LimitHeldResults:
 		what = hubFull(n) + ": it refused results" + lostResults
-		hint = freeDisk
+		advice = freeDisk
 	case wire.LimitHeldCheckpoints:
 		what = hubFull(n) + ": it refused a checkpoint"
-		hint = freeDisk
+		advice = freeDisk
 	case wire.LimitCachedInputs:
 		what = hubFull(n) + ": it removed cached input files, so some work may wait for this machine"
-		hint = freeDisk
+		advice = freeDisk
 	case wire.LimitSharedPorts:
 		what = fmt.Sprintf("refuses further connections to the ports of --share, because the workers have %d", n)
-		hint = "let the program close the connections that it no longer uses"
+		advice = "let the program close the connections that it no longer uses"
 	}
-	return node + " " + what + "\nhint: " + hint
+	return hint.Add(node+" "+what, advice)
 }
 
 func hubFull(quota int64) string {

@@ -21,16 +21,18 @@ func Plural(n int, word string) string {
 func Because(reason string) string { return optional(": ", reason) }
 
 // OneLine returns the message of err on a single line, with each run of white space replaced by one space.
-// Each hint follows on a line of its own; see [hint.Split].
+// Each hint follows on a line of its own.
 func OneLine(err error) string {
-	flat := func(s string) string { return strings.Join(strings.Fields(s), " ") }
-	failure, hints := hint.Split(err.Error())
-	text := flat(failure)
-	for _, h := range hints {
-		text = hint.Add(text, flat(h))
+	failures := hint.Of(err)
+	text := Flat(failures.Text())
+	for _, h := range failures.Hints() {
+		text = hint.Add(text, Flat(h))
 	}
 	return text
 }
+
+// Flat returns text on one line, with each run of white space replaced by one space.
+func Flat(text string) string { return strings.Join(strings.Fields(text), " ") }
 
 // Shortened truncates s to at most n bytes, where n is at least 3. A truncated result ends with "...".
 func Shortened(s string, n int) string {

@@ -62,7 +62,7 @@ func (s *Site) UncleanReason() string {
 	if c.err == nil {
 		return ""
 	}
-	return shortText(c.err)
+	return shortText(gat.WithoutSite(c.site.Name(), c.err))
 }
 
 // finish ends the site's hubs and pilots, and removes everything that the session has created there.
@@ -197,7 +197,7 @@ func (c *cleaner) report(failure error, left []string) {
 		s.status.set(record.SiteClean)
 		return
 	}
-	c.setUnclean(err, shortText(err), max(1, len(left)))
+	c.setUnclean(err, shortText(gat.WithoutSite(s.Name(), err)), max(1, len(left)))
 	if failure == nil {
 		advice := fmt.Sprintf("remove them, or ask the administrator to; then run zorilla gc %s", s.cfg.Session)
 		s.status.warn(hint.Add("some files or processes of the run could not be removed", advice))

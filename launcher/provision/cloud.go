@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
-	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/provision/budget"
 	"github.com/zorilla-grid/zorilla/launcher/provision/cloud"
 	"github.com/zorilla-grid/zorilla/launcher/provision/cloud/bootstrap"
@@ -109,7 +108,7 @@ func (d *cloudDriver) finish(ctx context.Context, _ bool) {
 		d.status.emitTransferred()
 	}
 	if err != nil {
-		d.cleaner.setUnclean(err, format.OneLine(err), 1)
+		d.cleaner.setUnclean(err, d.status.line(err), 1)
 	} else if rented {
 		d.status.set(record.SiteClean)
 	}

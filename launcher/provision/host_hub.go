@@ -11,7 +11,6 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/hint"
-	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/provision/host"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -191,6 +190,6 @@ func (h *siteHost) listenPublicly(ctx context.Context) {
 		}
 	}
 	if err != nil && ctx.Err() == nil && !s.ending() {
-		s.status.warn(format.OneLine(s.request.Located(err)))
+		s.status.warn(s.status.line(s.request.Located(err)))
 	}
 }

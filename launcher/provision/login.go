@@ -9,7 +9,6 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/backoff"
-	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/provision/host"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -114,7 +113,7 @@ func (l *login) redial(ctx context.Context, hosts []*siteHost) error {
 // reportDetached reports to the user that the connection has been lost since the given time, and how to
 // restore it.
 func (l *login) reportDetached(err error, since time.Time) {
-	text := format.OneLine(err)
+	text := l.status.line(err)
 	if errors.Is(err, gat.ErrDetached) || l.Detached() {
 		// Put the zorilla attach command in the message and not in a hint, so that one-line views such as
 		// "zorilla ps" show it too.

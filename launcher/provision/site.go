@@ -200,9 +200,9 @@ func (s *Site) run(ctx context.Context, detection error) {
 	})
 	switch {
 	case failed && errors.Is(err, host.ErrSkipped):
-		s.status.change(func(c *record.SiteChanged) { c.State, c.Error = record.SiteSkipped, err.Error() })
+		s.status.change(func(c *record.SiteChanged) { c.State, c.Error = record.SiteSkipped, s.status.message(err) })
 	case failed:
-		s.status.fail(err.Error())
+		s.status.fail(s.status.message(err))
 	}
 }
 
@@ -266,7 +266,7 @@ func (s *Site) update(f func()) {
 // giveUp marks the site as failed and stops its driver.
 func (s *Site) giveUp(err error) {
 	s.update(func() { s.err = err })
-	s.status.fail(format.OneLine(err))
+	s.status.fail(s.status.line(err))
 	s.driver.stop(err)
 	s.expectPilots(0)
 }

@@ -5,6 +5,8 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
@@ -114,6 +116,12 @@ func (r *reporter) setMaxCoreHours(hours float64) {
 	r.status.MaxCoreHours = hours
 }
 
+// message returns the text of err for an event. It omits the site's name, which is a field of the event.
+func (r *reporter) message(err error) string { return gat.WithoutSite(r.site, err).Error() }
+
+// line is like message, but the text is on one line, apart from its hints.
+func (r *reporter) line(err error) string { return format.OneLine(gat.WithoutSite(r.site, err)) }
+
 // fail marks the site as failed, with a message for the user.
 func (r *reporter) fail(text string) {
 	r.change(func(c *record.SiteChanged) { c.State, c.Error = record.SiteFailed, text })
@@ -125,7 +133,7 @@ func (r *reporter) pilotFailed(err error) {
 		if c.Up == 0 {
 			c.State = record.SiteFailed
 		}
-		c.Error = err.Error()
+		c.Error = r.message(err)
 	})
 }
 

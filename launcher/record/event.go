@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
@@ -240,6 +241,16 @@ type RunEnded struct {
 	Reported bool `json:"reported,omitempty"` // true if Error only counts the workers or tasks whose failures earlier events reported
 
 	Stopped string `json:"stopped,omitempty"` // why a sweep did not start all its tasks; Error contains this text too
+
+	// the parts of Error, each with its "text", and with "site", "code" and "hints" if it has them
+	Failures hint.Failures `json:"failures,omitempty"`
+}
+
+// SetError records why the run failed. A nil error changes nothing.
+func (e *RunEnded) SetError(err error) {
+	if err != nil {
+		e.Error, e.Failures = err.Error(), hint.Of(err)
+	}
 }
 
 // EventType implements [EventData].

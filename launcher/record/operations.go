@@ -160,8 +160,7 @@ func (c *OperationCount) add(op gat.Operation) {
 	c.Up, c.Down, c.Seconds = c.Up+op.Up, c.Down+op.Down, c.Seconds+op.Took.Seconds()
 	if op.Err != nil {
 		c.Failed++
-		failure, _ := hint.Split(format.OneLine(op.Err))
-		c.Error = format.Shortened(failure, operationError)
+		c.Error = format.Shortened(format.Flat(hint.Of(op.Err).Text()), operationError)
 	}
 	for _, id := range op.Jobs {
 		if len(c.Jobs) < maxOperationJobs && !slices.Contains(c.Jobs, string(id)) {

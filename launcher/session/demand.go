@@ -28,7 +28,7 @@ type Demand struct {
 	job   sites.Wanted
 	needs wire.Requirements
 
-	excluded map[wire.NodeID]string // pilots that get no more workers of the job, with the reasons
+	excluded map[wire.NodeID]error // pilots that get no more workers of the job, with the reasons
 	unfit    []string               // the paid sites at which all pilots were excluded, so that no more are rented for the job
 	opened   bool                   // the job was submitted
 	began    bool                   // the job was granted its first workers
@@ -47,7 +47,7 @@ type Demand struct {
 
 // Demand registers a job that is about to be submitted. The caller must finally call [Demand.Forget].
 func (u *Supply) Demand(id wire.JobID, j sites.Wanted, needs wire.Requirements) *Demand {
-	d := &Demand{u: u, id: id, job: j, needs: needs, excluded: make(map[wire.NodeID]string), ranks: make(map[uint32]job.Change)}
+	d := &Demand{u: u, id: id, job: j, needs: needs, excluded: make(map[wire.NodeID]error), ranks: make(map[uint32]job.Change)}
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	u.demands = append(u.demands, d)
@@ -126,9 +126,9 @@ func (d *Demand) Worker(rank uint32, c job.Change) {
 // The instances of a cloud are all alike. If none that is up can start workers, no more are rented for the job.
 func (d *Demand) Exclude(p wire.Peer, text string) {
 	d.u.update(func() {
-		d.excluded[p.ID] = "site " + p.Site + ": " + text
+		d.excluded[p.ID] = gat.AtSite(p.Site, errors.New(text))
 		for id, other := range d.u.peers {
-			if other.Site == p.Site && d.excluded[id] == "" {
+			if other.Site == p.Site && d.excluded[id] == nil {
 				return
 			}
 		}
@@ -193,7 +193,7 @@ func (d *Demand) failIfNoRoom() {
 func (d *Demand) room() (n int) {
 	sites := make(map[string]int)
 	for id, p := range d.u.peers {
-		if d.excluded[id] == "" {
+		if d.excluded[id] == nil {
 			sites[p.Site] += d.fit(p)
 		}
 	}
@@ -234,15 +234,17 @@ func (d *Demand) explain(room, need int) error {
 		text = hint.Add(text, sites.FewerWorkersHint(room, d.job.Whole))
 	}
 	errs := []error{errors.New(text)}
-	reported := make(map[string]bool)
+	type shortfall struct{ site, text string }
+	reported := make(map[shortfall]bool)
 	pilots := slices.SortedFunc(maps.Values(d.u.peers), func(a, b wire.Peer) int { return a.ID.Compare(b.ID) })
 	for _, r := range d.u.sites {
 		pilots = append(pilots, d.u.seen[r.Name()].kinds...)
 	}
 	for _, p := range pilots {
-		if text := d.shortfall(p); text != "" && !reported[text] && len(reported) < maxShortfalls {
-			reported[text] = true
-			errs = append(errs, errors.New(text))
+		s := shortfall{p.Site, d.shortfall(p)}
+		if s.text != "" && !reported[s] && len(reported) < maxShortfalls {
+			reported[s] = true
+			errs = append(errs, gat.AtSite(s.site, errors.New(s.text)))
 		}
 	}
 	for _, r := range d.u.sites {
@@ -251,7 +253,7 @@ func (d *Demand) explain(room, need int) error {
 		}
 	}
 	for _, id := range slices.SortedFunc(maps.Keys(d.excluded), wire.NodeID.Compare) {
-		errs = append(errs, errors.New(d.excluded[id]))
+		errs = append(errs, d.excluded[id])
 	}
 	return errors.Join(errs...)
 }
@@ -269,25 +271,24 @@ func (d *Demand) shortfall(p wire.Peer) string {
 	if has.Slots == 0 {
 		return "" // the pilot joined only to report an error, such as a wrong GPU model
 	}
-	text := "site " + p.Site + ": "
 	switch {
 	case len(needs.Platforms) > 0 && !slices.Contains(needs.Platforms, p.Platform):
-		return text + fmt.Sprintf("the pilots run on %s, but the program needs %s", p.Platform, strings.Join(needs.Platforms, ", "))
+		return fmt.Sprintf("the pilots run on %s, but the program needs %s", p.Platform, strings.Join(needs.Platforms, ", "))
 	case d.outlasts(p.Site):
-		return text + d.walltimeLimit(p.Site)
+		return d.walltimeLimit(p.Site)
 	case needs.GPUs > has.GPUs && has.GPUs == 0:
-		return text + hint.Add(fmt.Sprintf("no GPU was found, but a worker needs %d", needs.GPUs), "to run without GPUs, add --gpus 0")
+		return hint.Add(fmt.Sprintf("no GPU was found, but a worker needs %d", needs.GPUs), "to run without GPUs, add --gpus 0")
 	case needs.GPUs > has.GPUs:
-		return text + hint.Add(fmt.Sprintf("a pilot has %d %s, but a worker needs %d", has.GPUs, format.Plural(int(has.GPUs), "GPU"), needs.GPUs),
+		return hint.Add(fmt.Sprintf("a pilot has %d %s, but a worker needs %d", has.GPUs, format.Plural(int(has.GPUs), "GPU"), needs.GPUs),
 			fmt.Sprintf("add --gpus %d", has.GPUs))
 	case needs.Cores > has.Cores:
-		return text + hint.Add(fmt.Sprintf("a pilot has %d %s, but a worker needs %d", has.Cores, format.Plural(int(has.Cores), "core"), needs.Cores),
+		return hint.Add(fmt.Sprintf("a pilot has %d %s, but a worker needs %d", has.Cores, format.Plural(int(has.Cores), "core"), needs.Cores),
 			fmt.Sprintf("add --cores %d", has.Cores))
 	case needs.Memory > has.Memory:
-		return text + hint.Add(fmt.Sprintf("a pilot has %s of memory, but a worker needs %s", bytesize.Format(has.Memory), bytesize.Format(needs.Memory)),
+		return hint.Add(fmt.Sprintf("a pilot has %s of memory, but a worker needs %s", bytesize.Format(has.Memory), bytesize.Format(needs.Memory)),
 			"request less with --memory")
 	case needs.Disk > has.Disk:
-		return text + hint.Add(fmt.Sprintf("a pilot has %s of scratch space, but a worker needs %s", bytesize.Format(has.Disk), bytesize.Format(needs.Disk)),
+		return hint.Add(fmt.Sprintf("a pilot has %s of scratch space, but a worker needs %s", bytesize.Format(has.Disk), bytesize.Format(needs.Disk)),
 			"request less with --disk")
 	}
 	return ""

@@ -31,7 +31,7 @@ func (d *Demand) NeedOwnSite(need bool) {
 // supply's mutex.
 func (d *Demand) hasOwnPilot() bool {
 	for id, p := range d.u.peers {
-		if !wire.IsGuest(p.Site) && d.excluded[id] == "" && d.fit(p) > 0 {
+		if !wire.IsGuest(p.Site) && d.excluded[id] == nil && d.fit(p) > 0 {
 			return true
 		}
 	}

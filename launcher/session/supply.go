@@ -249,7 +249,7 @@ func (d *Demand) unpaidRoom() (room int) {
 	for id, p := range d.u.peers {
 		r := named(d.u.sites, p.Site)
 		unpaid := r != nil && !r.Paid() || wire.IsGuest(p.Site)
-		if unpaid && d.excluded[id] == "" && p.Offer.Slots > p.Offer.Busy {
+		if unpaid && d.excluded[id] == nil && p.Offer.Slots > p.Offer.Busy {
 			room += d.fit(p) * int(p.Offer.Slots-p.Offer.Busy) / int(p.Offer.Slots)
 		}
 	}

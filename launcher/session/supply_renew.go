@@ -181,7 +181,7 @@ func (d *Demand) fitsAt(site string) (now, later bool) {
 	d.u.mu.Lock()
 	defer d.u.mu.Unlock()
 	for id, p := range d.u.peers {
-		now = now || p.Site == site && d.excluded[id] == "" && d.fit(p) > 0
+		now = now || p.Site == site && d.excluded[id] == nil && d.fit(p) > 0
 	}
 	return now, d.mayFit(site)
 }

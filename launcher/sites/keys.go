@@ -234,9 +234,9 @@ func (f *siteField) address() string {
 		return ""
 	}
 	if err := CheckPublicAddress(s, f.assignment("head.example.org:7420")); err != nil {
-		text, hints := hint.Split(err.Error())
-		f.errorf("%s", text)
-		for _, h := range hints {
+		failures := hint.Of(err)
+		f.errorf("%s", failures.Text())
+		for _, h := range failures.Hints() {
 			f.hintf("%s", h)
 		}
 	}
@@ -422,9 +422,9 @@ func (f *siteField) condaSpecs() []string {
 	specs := f.texts("r-base", true)
 	for _, spec := range specs {
 		if err := software.CheckWith(spec); err != nil {
-			text, hints := hint.Split(err.Error())
-			f.errorf("%s", text)
-			f.hintf("%s", strings.Join(hints, "; "))
+			failures := hint.Of(err)
+			f.errorf("%s", failures.Text())
+			f.hintf("%s", strings.Join(failures.Hints(), "; "))
 			return nil
 		}
 	}

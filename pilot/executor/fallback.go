@@ -111,7 +111,7 @@ func (f *fallback) requestJava(ctx context.Context, release int, notFound error)
 	if err == nil {
 		return layer{env: place.Env(), dir: place.Dir()}, nil
 	}
-	problem, _ := hint.Split(notFound.Error())
+	problem := hint.Of(notFound).Text()
 	return f.without(ctx, hint.Errorf(fmt.Errorf("%s, and none could be sent: %w", problem, err), runtimes.JavaHint))
 }
 

@@ -136,7 +136,7 @@ func findQEMU(ctx context.Context, t installer) (string, error) {
 			i.qemu, err = vm.FindQEMU(install.Environ(nil, place.Env()))
 		}
 		if err != nil {
-			problem, _ := hint.Split(err.Error())
+			problem := hint.Of(err).Text()
 			return unfit(hint.Errorf(fmt.Errorf("%w, and none could be sent: %s", notFound, problem),
 				"install QEMU on the host, or load it with --set '%s.setup=module load NAME'", t.x.Site))
 		}

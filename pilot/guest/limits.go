@@ -51,7 +51,7 @@ func (l Limits) Resolve(ctx context.Context) (Limits, error) {
 	}
 	base, err := sessiondir.FindBase(ctx, places)
 	if err != nil {
-		failure, _ := hint.Split(err.Error())
+		failure := hint.Of(err).Text()
 		return l, hint.Errorf(errors.New(failure), "choose a directory with --scratch DIR")
 	}
 	os.Remove(base) // succeeds only if the directory is empty

@@ -172,8 +172,8 @@ func (c *Client) refusal(err error, o iaas.Order) iaas.Refusal {
 	}
 	r := c.at.Refusal(f)
 	if !ok {
-		text, hints := hint.Split(err.Error())
-		r = iaas.Refusal{Cause: iaas.Unknown, Text: text, Hint: strings.Join(hints, "; ")}
+		failures := hint.Of(err)
+		r = iaas.Refusal{Cause: iaas.Unknown, Text: failures.Text(), Hint: strings.Join(failures.Hints(), "; ")}
 	}
 	class := gat.ClassOf(c.classify(err))
 	notVisibleYet := class == gat.NotFound && (has(err, "LaunchTemplate") || has(err, "InvalidGroup") && o.Firewall != "")

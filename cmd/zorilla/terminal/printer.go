@@ -13,7 +13,6 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/progress"
@@ -145,7 +144,7 @@ func (p *Printer) Failed(err error) {
 	if p.end != nil && p.end.Reported && err.Error() == p.end.Error {
 		return
 	}
-	p.screen.Printf("%s", p.repeats.unseen(err.Error()))
+	p.screen.Printf("%s", p.repeats.unseen(hint.Of(err)))
 }
 
 // check handles the result of a write to standard output. It acts only on the first error.
@@ -218,12 +217,11 @@ func (p *Printer) line(e record.Event) string {
 		}
 	case record.Warned:
 		if d.Site != "" {
-			text := gat.TrimSite(d.Site, d.Text)
-			if p.lastReason[d.Site] == flatReason(text) {
+			if p.lastReason[d.Site] == flatReason(d.Text) {
 				return "" // the site has just failed with this error
 			}
-			short := p.repeats.brief(text)
-			p.repeats.remember(d.Site, text)
+			short := p.repeats.brief(d.Text)
+			p.repeats.remember(d.Site, d.Text)
 			return fmt.Sprintf("warning: site %s: %s", d.Site, short)
 		}
 		p.repeats.remember("", d.Text)
@@ -290,7 +288,7 @@ func (p *Printer) siteLine(d record.SiteChanged, live bool) string {
 		}
 		fallthrough
 	case record.SiteFailed, record.SiteUnclean, record.SiteDetached:
-		reason := gat.TrimSite(d.Site, d.Error)
+		reason := d.Error
 		key := string(d.State) + reason
 		if p.lastLine[d.Site] == key {
 			return ""

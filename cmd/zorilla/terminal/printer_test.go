@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/progress"
@@ -71,7 +72,7 @@ func TestEachFailureIsPrintedOnce(t *testing.T) {
 		for _, e := range events {
 			p.Event(record.Event{Data: e})
 		}
-		p.Failed(errors.New("SUMMARY\nsite a: " + reason))
+		p.Failed(errors.Join(errors.New("SUMMARY"), gat.SiteErrorf("a", "%s", reason)))
 		for _, part := range []string{"SUMMARY", "FAILURE", "DETAIL", "ADVICE"} {
 			if n := strings.Count(out.String(), part); n != 1 {
 				t.Errorf("%s: %s is printed %d times:\n%s", name, part, n, out.String())
@@ -82,18 +83,18 @@ func TestEachFailureIsPrintedOnce(t *testing.T) {
 
 func TestDifferentFailureIsNotHidden(t *testing.T) {
 	const shared = "a long explanation that both errors end with"
-	for _, tt := range []struct{ printed, final string }{
-		{"exit status 127", "site a: exit status 1"},
-		{"exit status 1", "site b: exit status 1"},
-		{"connect to x: " + shared, "site a: connect to y: " + shared},
-		{"first:\n  DETAIL", "site b: second:\n  DETAIL"},
+	for _, tt := range []struct{ printed, site, final string }{
+		{"exit status 127", "a", "exit status 1"},
+		{"exit status 1", "b", "exit status 1"},
+		{"connect to x: " + shared, "a", "connect to y: " + shared},
+		{"first:\n  DETAIL", "b", "second:\n  DETAIL"},
 	} {
 		var out strings.Builder
 		p := NewPrinter(&Screen{stdout: &out, stderr: &out}, PrinterOptions{Workers: 1})
 		p.Event(record.Event{Data: record.SiteChanged{Site: "a", State: record.SiteFailed, Error: tt.printed}})
 		out.Reset()
-		p.Failed(errors.New("SUMMARY\n" + tt.final))
-		if !strings.Contains(flat(out.String()), flat(tt.final)) {
+		p.Failed(errors.Join(errors.New("SUMMARY"), gat.SiteErrorf(tt.site, "%s", tt.final)))
+		if !strings.Contains(format.Flat(out.String()), format.Flat(tt.final)) {
 			t.Errorf("after %q, the error %q is printed as %q", tt.printed, tt.final, out.String())
 		}
 	}

@@ -4,8 +4,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/hint"
+	"github.com/zorilla-grid/zorilla/launcher/format"
 )
 
 // maxRemembered limits the reasons and the hints that a [repeats] remembers.
@@ -24,13 +24,10 @@ type siteFailure struct {
 	reason string // without hints, and on one line
 }
 
-// flat returns text on one line, with single spaces.
-func flat(text string) string { return strings.Join(strings.Fields(text), " ") }
-
 // flatReason returns a reason in the form in which it is remembered.
 func flatReason(reason string) string {
 	failure, _ := hint.Split(reason)
-	return flat(failure)
+	return format.Flat(failure)
 }
 
 func appendLimited[T any](list []T, item T) []T {
@@ -63,7 +60,7 @@ func (r *repeats) known(site, reason string) bool {
 func (r *repeats) brief(message string) string {
 	failure, _ := hint.Split(message)
 	for _, f := range r.failures {
-		short, ok := strings.CutSuffix(flat(failure), ": "+f.reason)
+		short, ok := strings.CutSuffix(format.Flat(failure), ": "+f.reason)
 		if ok {
 			return short + message[len(failure):]
 		}
@@ -72,61 +69,42 @@ func (r *repeats) brief(message string) string {
 }
 
 // newHints returns a message without the hints that were printed before, and remembers the others.
-func (r *repeats) newHints(message string) string {
-	message, hints := hint.Split(message)
+func (r *repeats) newHints(message string) string { return r.addNewHints(hint.Split(message)) }
+
+// addNewHints returns text with those hints that were not printed before, and remembers them.
+func (r *repeats) addNewHints(text string, hints []string) string {
 	for _, h := range hints {
 		if !slices.Contains(r.hints, h) {
 			r.hints = appendLimited(r.hints, h)
-			message = hint.Add(message, h)
+			text = hint.Add(text, h)
 		}
 	}
-	return message
+	return text
 }
 
 // unseen returns the part of a final error that was not printed before. Such an error has a summary,
-// followed by the errors of sites or workers with their hints.
-func (r *repeats) unseen(message string) string {
-	parts := splitFailures(message)
-	kept := []string{parts[0]}
-	if short := r.brief(parts[0]); short != parts[0] {
-		kept[0] = short + ": see the error above"
-	}
-	for _, part := range parts[1:] {
-		if isHint(part) {
-			part = strings.TrimPrefix(r.newHints("\n"+part), "\n")
+// followed by the failures of sites or workers.
+func (r *repeats) unseen(failures hint.Failures) string {
+	var text string
+	for i, f := range failures {
+		switch {
+		case i == 0:
+			text = f.Heading()
+			if short := r.brief(text); short != text {
+				text = short + ": see the error above"
+			}
+		case !r.covers(f):
+			text += "\n" + f.Heading()
 		}
-		if part != "" && !r.covers(part) {
-			kept = append(kept, part)
-		}
+		text = r.addNewHints(text, f.Hints)
 	}
-	return strings.Join(kept, "\n")
+	return strings.TrimRight(text, "\n")
 }
 
-// isHint reports whether a line of a message is a hint.
-func isHint(line string) bool {
-	_, hints := hint.Split("\n" + line)
-	return len(hints) > 0
-}
-
-// splitFailures splits a final error into its summary, the errors of sites, and hints. The summary and each
-// error may have several lines.
-func splitFailures(message string) []string {
-	var parts []string
-	for line := range strings.SplitSeq(strings.TrimRight(message, "\n"), "\n") {
-		last := len(parts) - 1
-		if last < 0 || isHint(line) || isHint(parts[last]) || strings.HasPrefix(line, "site ") {
-			parts = append(parts, line)
-		} else {
-			parts[last] += "\n" + line
-		}
-	}
-	return parts
-}
-
-// covers reports whether the whole text of a site's error was printed before, for the same site.
-func (r *repeats) covers(message string) bool {
-	return slices.ContainsFunc(r.failures, func(f siteFailure) bool {
-		text := gat.TrimSite(f.site, message)
-		return text != message && strings.Contains(" "+f.reason+" ", " "+flat(text)+" ")
+// covers reports whether the whole text of a site's failure was printed before, for the same site.
+func (r *repeats) covers(f hint.Failure) bool {
+	words := " " + format.Flat(f.Text) + " "
+	return f.Site != "" && slices.ContainsFunc(r.failures, func(printed siteFailure) bool {
+		return printed.site == f.Site && strings.Contains(" "+printed.reason+" ", words)
 	})
 }

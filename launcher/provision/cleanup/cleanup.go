@@ -193,7 +193,7 @@ func cleanRun(ctx context.Context, o Options, state *record.State, name string) 
 				continue
 			}
 			if err != nil {
-				reasons[p] = format.OneLine(err)
+				reasons[p] = format.OneLine(gat.WithoutSite(m.Site, err))
 			} else if err := run.Ledger.Remove(m.Seq, record.RemovedByGC); err != nil {
 				reasons[p] = format.OneLine(err)
 			} else {

@@ -3,6 +3,7 @@ package cloud
 import (
 	"cmp"
 
+	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/provision/cloud/bootstrap"
 	"github.com/zorilla-grid/zorilla/launcher/record"
@@ -35,7 +36,7 @@ func UpdateStatus(c *record.SiteChanged, instances int, err error) {
 	case instances > 0:
 		c.State, c.Error = record.SiteStarting, ""
 	case err != nil:
-		c.State, c.Error = record.SiteFailed, format.OneLine(err)
+		c.State, c.Error = record.SiteFailed, format.OneLine(gat.WithoutSite(c.Site, err))
 	default:
 		c.State, c.Error = record.SiteStandby, ""
 	}

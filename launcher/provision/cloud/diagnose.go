@@ -62,8 +62,8 @@ func (s *Renter) diagnose(ctx context.Context, in *budget.Instance) string {
 func (s *Renter) explainUnreachable(ctx context.Context, id, failure string) string {
 	findings := []string{failure}
 	if x := s.instances[id]; x != nil && x.loginErr.Load() != nil {
-		text, _ := hint.Split(format.OneLine(*x.loginErr.Load())) // its hints are for the user's own SSH hosts
-		findings[0] += ": " + gat.TrimSite(x.login.Gat.Name(), text)
+		err := gat.WithoutSite(x.login.Gat.Name(), *x.loginErr.Load())
+		findings[0] += ": " + format.Flat(hint.Of(err).Text()) // its hints are for the user's own SSH hosts
 	}
 	d, _ := call(ctx, s.client, iaas.Cloud.Diagnose, id)
 	if len(d.Network) == 0 && s.firewall.ID != "" {

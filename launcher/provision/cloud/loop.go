@@ -91,7 +91,7 @@ func (s *Renter) report(count int, err error) {
 		err = nil
 	}
 	if err != nil {
-		text := gat.TrimSite(s.config.Name, format.OneLine(err))
+		text := format.OneLine(gat.WithoutSite(s.config.Name, err))
 		if count > 0 && text != s.reported {
 			s.warn("cannot start more instances: " + text)
 		}

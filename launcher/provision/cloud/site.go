@@ -357,9 +357,13 @@ func (s *Renter) markRemoved(which func(record.Resource) bool) (err error) {
 // failed reports whether err is not nil. It logs err as a warning, unless err is a cancellation or repeats
 // the previous error.
 func (s *Renter) failed(err error) bool {
-	if err != nil && !errors.Is(err, context.Canceled) && format.OneLine(err) != s.lastError {
-		s.lastError = format.OneLine(err)
-		s.warn(s.lastError)
+	if err == nil {
+		return false
 	}
-	return err != nil
+	text := format.OneLine(gat.WithoutSite(s.config.Name, err))
+	if !errors.Is(err, context.Canceled) && text != s.lastError {
+		s.lastError = text
+		s.warn(text)
+	}
+	return true
 }

@@ -50,6 +50,7 @@ type Counts struct {
 	Since  time.Time // start of the longest wait in the queue; zero if none waits
 	Start  time.Time // earliest start that the scheduler expects; zero if unknown
 	Reason string    // the scheduler's reason for a waiting job, or else why the last submission or job failed
+	Err    error     // that failure, if Reason is its message
 }
 
 // Counts returns the number of pilots in each state.
@@ -84,7 +85,7 @@ func (q *Queue) Counts() (c Counts) {
 		c.Reason = held
 	}
 	if c.Reason == "" && q.lastErr != nil {
-		c.Reason = q.lastErr.Error()
+		c.Reason, c.Err = q.lastErr.Error(), q.lastErr
 	}
 	return c
 }

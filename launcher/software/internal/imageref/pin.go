@@ -49,7 +49,7 @@ func (img Image) Pin(cacheDir string, warn func(string)) (Image, error) {
 		now, err := repo.Digest(ctx)
 		switch {
 		case errors.Is(err, registry.ErrUnavailable) || errors.Is(err, registry.ErrRateLimit):
-			problem, _ := hint.Split(err.Error())
+			problem := hint.Of(err).Text()
 			warn(fmt.Sprintf("using the cached image %s (%.19s), which may be out of date: %s", img.Name, digest, problem))
 		case err != nil:
 			return img, fmt.Errorf("image %s: %w", img.Name, err)

@@ -99,7 +99,7 @@ func (s *Source) addJulia(w *conda.Preparer) (program string, err error) {
 	case len(s.added) > 0 || w.Ctx.Err() != nil:
 		return "", err
 	case slices.Contains(w.Lacks, lacksMinor):
-		text, _ := hint.Split(err.Error())
+		text := hint.Of(err).Text()
 		return "", hint.Errorf(fmt.Errorf("a host has no Julia %s, and conda cannot provide it: %s", minor, text),
 			"add --set 'SITE.setup=module load julia/%s', or --with julia for conda's newest version", version)
 	default:
