@@ -37,7 +37,7 @@ linters:
         # The next three apply only to the files that are listed under exclusions.
         - pattern: ^os\.(Open|OpenFile|OpenRoot|OpenInRoot|Create|CreateTemp|ReadFile|WriteFile|ReadDir|Readlink|Stat|Lstat|Mkdir|MkdirAll|MkdirTemp|Remove|RemoveAll|Rename|Link|Symlink|Chmod|Chown|Lchown|Chtimes|Truncate|Chdir|DirFS|CopyFS)$
           msg: a job or an image controls this tree, so use disk.OpenRoot and the methods of os.Root
-        - pattern: ^(filepath\.(Walk|WalkDir|Glob|EvalSymlinks)|(unix|syscall)\.(Open|Creat|Stat|Lstat|Access|Readlink|Mkdir|Mkfifo|Rmdir|Unlink|Rename|Link|Symlink|Chmod|Truncate|AT_FDCWD)|(elf\.Open|zip\.OpenReader)|disk\.(Remove|WriteFile|Paths|OpenRegular)|envdir\.Entries)$
+        - pattern: ^(filepath\.(Walk|WalkDir|Glob|EvalSymlinks)|(unix|syscall)\.(Open|Creat|Stat|Lstat|Access|Readlink|Mkdir|Mkfifo|Rmdir|Unlink|Rename|Link|Symlink|Chmod|Truncate|AT_FDCWD)|(elf\.Open|zip\.OpenReader)|disk\.(Remove|Replace|WriteFile|Paths|OpenRegular)|envdir\.Entries)$
           msg: a job or an image controls this tree, so use disk.FS, disk.Mover or disk.RemoveBelow
         - pattern: ^os\.Root\.(Open|OpenRoot|Create|ReadFile|WriteFile|FS)$
           msg: a job or an image controls this tree, and a named pipe would block, so use disk.FS, disk.OpenDir or disk.ReplaceFile

@@ -9,7 +9,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/zorilla-grid/zorilla/cmd/zorilla/help"
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/terminal"
 	"github.com/zorilla-grid/zorilla/gat/bytesize"
 	"github.com/zorilla-grid/zorilla/gat/hint"
@@ -219,15 +218,15 @@ func limitOf(q check.QueueLimit) string {
 func printWrapped(out io.Writer, indent, message string) {
 	text, hints := hint.Split(message)
 	var b strings.Builder
-	help.Wrap(&b, text, indent, indent+"  ", widthFor(out))
+	format.Wrap(&b, text, indent, indent+"  ", widthFor(out))
 	for _, h := range hints {
 		first, rest := indent+"  hint: ", indent+"    "
 		// A hint often ends with a command, so break a long hint before its last clause.
 		if i := strings.LastIndex(h, ", "); i >= 0 && len(first+h) > widthFor(out) {
-			help.Wrap(&b, h[:i+1], first, rest, widthFor(out))
+			format.Wrap(&b, h[:i+1], first, rest, widthFor(out))
 			h, first = h[i+1:], rest
 		}
-		help.Wrap(&b, h, first, rest, widthFor(out))
+		format.Wrap(&b, h, first, rest, widthFor(out))
 	}
 	fmt.Fprint(out, b.String())
 }

@@ -64,12 +64,3 @@ func difference(d inventory.Difference) string {
 	}
 	return fmt.Sprintf("%s %s instead of %s", d.Name, d.Installed, d.Reference)
 }
-
-// SomeOf returns the first few names of a list, and the number of the others.
-func SomeOf(names []string) string {
-	const most = 5
-	if len(names) > most {
-		return fmt.Sprintf("%s and %d more", strings.Join(names[:most], ", "), len(names)-most)
-	}
-	return strings.Join(names, ", ")
-}

@@ -1,8 +1,10 @@
 package format
 
 import (
+	"fmt"
 	"strconv"
 	"strings"
+	"unicode/utf8"
 
 	"github.com/xrash/smetrics"
 
@@ -40,6 +42,38 @@ func Shortened(s string, n int) string {
 		return s
 	}
 	return strings.ToValidUTF8(s[:n-3], "") + "..."
+}
+
+// Wrap writes text in lines of at most width columns, breaking only between words. The first line has the
+// prefix first, and all other lines have the prefix others.
+func Wrap(b *strings.Builder, text, first, others string, width int) {
+	line, empty := first, true
+	for _, word := range strings.Fields(text) {
+		if !empty && utf8.RuneCountInString(line)+1+utf8.RuneCountInString(word) > width {
+			b.WriteString(line + "\n")
+			line, empty = others, true
+		}
+		if !empty {
+			line += " "
+		}
+		line, empty = line+word, false
+	}
+	b.WriteString(strings.TrimRight(line, " ") + "\n")
+}
+
+// SomeOf returns the first five names of a list, and the number of the others.
+func SomeOf(names []string) string { return FirstOf(names, 5) }
+
+// FirstOf returns the first n names of a list and the number of the others, as in "a, b and 3 more".
+func FirstOf(names []string, n int) string { return AndMore(names[:min(n, len(names))], len(names)) }
+
+// AndMore returns the first names of a list that has total entries, and the number of the others.
+func AndMore(first []string, total int) string {
+	text := strings.Join(first, ", ")
+	if more := total - len(first); more > 0 {
+		text += fmt.Sprintf(" and %d more", more)
+	}
+	return text
 }
 
 // maxEdits is the largest edit distance at which [Nearest] suggests a word.

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+
+	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 // A note is a small file in the user's cache directory with facts that a run has learned about a site. Plans
@@ -24,13 +26,5 @@ func writeNote(file string, data []byte) {
 	if file == "" || os.MkdirAll(filepath.Dir(file), 0o700) != nil {
 		return
 	}
-	temp, err := os.CreateTemp(filepath.Dir(file), ".new-")
-	if err != nil {
-		return
-	}
-	defer os.Remove(temp.Name()) // has no effect after the rename
-	_, err = temp.Write(data)
-	if temp.Close() == nil && err == nil {
-		os.Rename(temp.Name(), file) //nolint:errcheck // the facts remain unknown
-	}
+	disk.Replace(file, data) //nolint:errcheck // the facts remain unknown
 }

@@ -74,12 +74,12 @@ type PackagesReport struct {
 
 func (t *Tally) addPackages(d PackagesInstalled) {
 	same := func(r PackagesReport) bool { return r.From == d.From && r.ID == d.ID && r.InPlace == d.InPlace }
-	i := slices.IndexFunc(t.packages, same)
+	i := slices.IndexFunc(t.Packages, same)
 	if i < 0 {
-		i = len(t.packages)
-		t.packages = append(t.packages, PackagesReport{PackageList: d.PackageList})
+		i = len(t.Packages)
+		t.Packages = append(t.Packages, PackagesReport{PackageList: d.PackageList})
 	}
-	if r := &t.packages[i]; !slices.Contains(r.Sites, d.Site) {
+	if r := &t.Packages[i]; !slices.Contains(r.Sites, d.Site) {
 		r.Sites = append(r.Sites, d.Site)
 	}
 }

@@ -89,36 +89,44 @@ type TasksStatus struct {
 
 // tasksTally counts the tasks of a sweep.
 type tasksTally struct {
-	SweepStarted
-	done, failed, undelivered int
-	ended                     int       // tasks that ended in this run
-	first                     time.Time // when the first worker started running
-	last                      time.Time // when tasks last ended
-	busy                      float64   // total run time of the tasks in seconds
+	Sweep SweepStarted
+
+	Done, Failed, Undelivered int       // tasks of this run
+	Ended                     int       // tasks that ended in this run
+	First                     time.Time // when the first worker started running
+	Last                      time.Time // when tasks last ended
+	Busy                      float64   // total run time of the tasks in seconds
 }
 
 func (t *tasksTally) add(at time.Time, d TasksEnded) {
 	for _, task := range d.Tasks {
 		if task.Exit == 0 {
-			t.done++
+			t.Done++
 		} else {
-			t.failed++
+			t.Failed++
 		}
-		t.busy += task.Seconds
+		t.Busy += task.Seconds
 	}
-	t.ended, t.undelivered = t.ended+len(d.Tasks), t.undelivered+d.Undelivered
-	t.last = at
+
+	t.Ended += len(d.Tasks)
+	t.Undelivered += d.Undelivered
+	t.Last = at
 }
 
 func (t *tasksTally) requeue(d TasksRequeued) {
-	t.done, t.failed, t.ended = t.done-d.Done, t.failed-d.Failed, t.ended-d.Done-d.Failed
+	t.Done -= d.Done
+	t.Failed -= d.Failed
+	t.Ended -= d.Done + d.Failed
 }
 
 // status returns the progress of the sweep.
 func (t *tasksTally) status() *TasksStatus {
-	s := &TasksStatus{Tasks: t.Tasks, Done: t.Done + t.done, Failed: t.failed, Undelivered: t.undelivered}
-	if left := s.Tasks - s.Done - s.Failed; left > 0 && t.ended > 0 && !t.first.IsZero() {
-		s.Remaining = t.last.Sub(t.first).Seconds() / float64(t.ended) * float64(left)
+	s := &TasksStatus{Tasks: t.Sweep.Tasks, Done: t.Sweep.Done + t.Done, Failed: t.Failed, Undelivered: t.Undelivered}
+
+	left := s.Tasks - s.Done - s.Failed
+	hasRate := t.Ended > 0 && !t.First.IsZero()
+	if left > 0 && hasRate {
+		s.Remaining = t.Last.Sub(t.First).Seconds() / float64(t.Ended) * float64(left)
 	}
 	return s
 }

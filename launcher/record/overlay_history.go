@@ -11,6 +11,7 @@ import (
 	"sync"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 const overlayName = "overlay.json"
@@ -42,17 +43,13 @@ func ReadOverlay(dir string) (Overlay, error) {
 }
 
 // Save writes the network to the state directory of a run, for [ReadOverlay]. It replaces the file
-// atomically, but does not sync it. Calls for one directory must not be concurrent.
+// atomically, but does not sync it.
 func (o Overlay) Save(dir string) error {
 	data, err := json.Marshal(o)
 	if err != nil {
 		return err
 	}
-	path := filepath.Join(dir, overlayName)
-	if err := os.WriteFile(path+".part", data, 0o600); err != nil {
-		return err
-	}
-	return os.Rename(path+".part", path)
+	return disk.Replace(filepath.Join(dir, overlayName), data)
 }
 
 // An OverlayHistory holds the last known state of the nodes and links of a session, including those that

@@ -69,41 +69,41 @@ func (s Status) Detached() []string {
 }
 
 // Tally computes the current status of a run from its events. The zero value is ready to use. It is not
-// safe for concurrent use. A new field must also be added to [savedTally].
+// safe for concurrent use. Its fields are exported only so that it can be saved as JSON; see [tallyVersion].
 type Tally struct {
-	run         RunStarted
-	name        string
-	started     time.Time
-	ended       time.Time
-	end         *RunEnded
-	files       *FilesSent
-	order       []string // site names in order of appearance
-	sites       map[string]*SiteStatus
-	workers     map[int]*WorkerReport // by rank
-	tasks       *tasksTally           // nil unless the run is a sweep
-	verified    Verification
-	checkpoints checkpoints
-	packages    []PackagesReport
-	image       *ImageFound
+	Run         RunStarted
+	Name        string
+	Started     time.Time
+	Ended       time.Time
+	End         *RunEnded
+	Files       *FilesSent
+	Order       []string // site names in order of appearance
+	Sites       map[string]*SiteStatus
+	Workers     map[int]*WorkerReport // by rank
+	Tasks       *tasksTally           // nil unless the run is a sweep
+	Verified    Verification
+	Checkpoints checkpoints
+	Packages    []PackagesReport
+	Image       *ImageFound
 }
 
 // Add updates the tally with the next event.
 func (t *Tally) Add(e Event) {
-	if t.sites == nil {
-		t.sites = make(map[string]*SiteStatus)
-		t.workers = make(map[int]*WorkerReport)
-		t.checkpoints = make(checkpoints)
+	if t.Sites == nil {
+		t.Sites = make(map[string]*SiteStatus)
+		t.Workers = make(map[int]*WorkerReport)
+		t.Checkpoints = make(checkpoints)
 	}
-	if t.name == "" {
-		t.name = e.Run
+	if t.Name == "" {
+		t.Name = e.Run
 	}
 	switch d := e.Data.(type) {
 	case RunStarted:
 		// A second RunStarted occurs when another launcher takes the run over.
-		t.run, t.started, t.end, t.ended = d, cmp.Or(t.started, e.Time), nil, time.Time{}
+		t.Run, t.Started, t.End, t.Ended = d, cmp.Or(t.Started, e.Time), nil, time.Time{}
 		if d.Sweep != nil {
-			clear(t.workers)
-			t.tasks = &tasksTally{SweepStarted: *d.Sweep}
+			clear(t.Workers)
+			t.Tasks = &tasksTally{Sweep: *d.Sweep}
 		}
 		for _, s := range d.Sites {
 			t.site(s)
@@ -111,29 +111,29 @@ func (t *Tally) Add(e Event) {
 	case SiteChanged:
 		t.site(d.Site).SiteChanged = d
 	case FilesSent:
-		t.files = &d
+		t.Files = &d
 	case Transferred:
 		s := t.site(d.Site)
 		s.Sent, s.Received = d.Up, d.Down
 	case WorkerChanged:
 		t.worker(e.Time, d)
-		if t.tasks != nil && d.State == WorkerRunning && t.tasks.first.IsZero() {
-			t.tasks.first = e.Time
+		if t.Tasks != nil && d.State == WorkerRunning && t.Tasks.First.IsZero() {
+			t.Tasks.First = e.Time
 		}
 	case TasksEnded:
-		if t.tasks != nil {
-			t.tasks.add(e.Time, d)
+		if t.Tasks != nil {
+			t.Tasks.add(e.Time, d)
 			site := t.site(d.Site)
 			site.Tasks += len(d.Tasks)
 			for _, task := range d.Tasks {
-				site.Usage.add(t.run.usage(task))
+				site.Usage.add(t.Run.usage(task))
 			}
 		}
 	case TasksRequeued:
-		if t.tasks != nil {
-			t.tasks.requeue(d)
+		if t.Tasks != nil {
+			t.Tasks.requeue(d)
 			for _, attempt := range d.Attempts {
-				usage := t.run.usage(attempt)
+				usage := t.Run.usage(attempt)
 				if d.NextMemory > 0 {
 					usage.Killed = 0 // the next attempt shows what the task needs
 				}
@@ -141,33 +141,33 @@ func (t *Tally) Add(e Event) {
 			}
 		}
 	case TaskVerified:
-		t.verified.Add(d)
+		t.Verified.Add(d)
 	case Checkpoint:
-		t.checkpoints[d.Owner] = d
+		t.Checkpoints[d.Owner] = d
 	case ImageFound:
-		t.image = &d
+		t.Image = &d
 	case PackagesInstalled:
 		t.addPackages(d)
 	case RunEnded:
-		t.end, t.ended = &d, e.Time
+		t.End, t.Ended = &d, e.Time
 	}
 }
 
 func (t *Tally) site(name string) *SiteStatus {
-	s := t.sites[name]
+	s := t.Sites[name]
 	if s == nil {
 		s = &SiteStatus{SiteChanged: SiteChanged{Site: name}}
-		t.sites[name] = s
-		t.order = append(t.order, name)
+		t.Sites[name] = s
+		t.Order = append(t.Order, name)
 	}
 	return s
 }
 
 func (t *Tally) worker(at time.Time, d WorkerChanged) {
-	w := t.workers[d.Rank]
+	w := t.Workers[d.Rank]
 	if w == nil {
 		w = &WorkerReport{Rank: d.Rank, Attempt: d.Attempt}
-		t.workers[d.Rank] = w
+		t.Workers[d.Rank] = w
 	}
 	if d.Attempt < w.Attempt {
 		return // only the newest attempt counts
@@ -201,27 +201,27 @@ func (w *WorkerReport) failed() bool {
 
 // Status returns the current status of the run.
 func (t *Tally) Status() Status {
-	s := Status{Run: t.name, App: t.run.App, Out: t.run.Out, Started: t.started, Ended: t.ended, Workers: t.run.Workers}
-	if t.end != nil {
-		s.Outcome, s.Exit, s.Error = t.end.Outcome, t.end.Exit, t.end.Error
-		s.NotStarted = t.end.NotStarted
-		if t.end.Out != "" || s.NotStarted {
-			s.Out = t.end.Out
+	s := Status{Run: t.Name, App: t.Run.App, Out: t.Run.Out, Started: t.Started, Ended: t.Ended, Workers: t.Run.Workers}
+	if t.End != nil {
+		s.Outcome, s.Exit, s.Error = t.End.Outcome, t.End.Exit, t.End.Error
+		s.NotStarted = t.End.NotStarted
+		if t.End.Out != "" || s.NotStarted {
+			s.Out = t.End.Out
 		}
 	}
-	if t.tasks != nil {
-		s.Sweep = t.tasks.status()
+	if t.Tasks != nil {
+		s.Sweep = t.Tasks.status()
 	}
-	s.Checkpoints = t.checkpoints.list(false)
+	s.Checkpoints = t.Checkpoints.list(false)
 	if len(s.Checkpoints) > maxInStatus {
 		s.Checkpoints, s.MoreCheckpoints = s.Checkpoints[:maxInStatus], len(s.Checkpoints)-maxInStatus
 	}
 	sites := make(map[string]*SiteStatus)
-	for _, name := range t.order {
-		site := *t.sites[name]
+	for _, name := range t.Order {
+		site := *t.Sites[name]
 		sites[name] = &site
 	}
-	for _, w := range t.workers {
+	for _, w := range t.Workers {
 		site := sites[w.Site]
 		if site == nil {
 			site = new(SiteStatus)
@@ -235,8 +235,8 @@ func (t *Tally) Status() Status {
 		case WorkerDone:
 			site.Done++
 			// With Once, the first worker of a host may run the processes of the others.
-			if t.tasks == nil && !t.run.Once && w.Exit != nil {
-				site.Usage.add(t.run.usage(TaskEnded{Exit: *w.Exit, Seconds: w.Seconds, CPU: w.CPU, Memory: w.Memory, Code: w.Code}))
+			if t.Tasks == nil && !t.Run.Once && w.Exit != nil {
+				site.Usage.add(t.Run.usage(TaskEnded{Exit: *w.Exit, Seconds: w.Seconds, CPU: w.CPU, Memory: w.Memory, Code: w.Code}))
 			}
 			if w.failed() {
 				s.Failed++
@@ -247,7 +247,7 @@ func (t *Tally) Status() Status {
 			s.Lost++
 		}
 	}
-	for _, name := range t.order {
+	for _, name := range t.Order {
 		site := sites[name]
 		site.Usage.round()
 		s.Usage.add(site.Usage)
@@ -265,22 +265,22 @@ func (t *Tally) Status() Status {
 // they ran tasks.
 func (t *Tally) Report() Report {
 	s := t.Status()
-	r := Report{V: 1, Run: t.name, App: t.run.App, Outcome: s.Outcome, Exit: s.Exit, Error: s.Error, Started: t.started,
-		Workers: []WorkerReport{}, Sites: []SiteReport{}, Leftovers: []Leftover{}, Files: t.files, Usage: s.Usage}
-	if t.end != nil {
-		r.Wall, r.Idle = t.end.Wall, t.end.Idle
+	r := Report{V: 1, Run: t.Name, App: t.Run.App, Outcome: s.Outcome, Exit: s.Exit, Error: s.Error, Started: t.Started,
+		Workers: []WorkerReport{}, Sites: []SiteReport{}, Leftovers: []Leftover{}, Files: t.Files, Usage: s.Usage}
+	if t.End != nil {
+		r.Wall, r.Idle = t.End.Wall, t.End.Idle
 	}
 	if s.Sweep != nil {
-		r.Sweep = &SweepReport{Tasks: s.Sweep.Tasks, Done: s.Sweep.Done, Failed: s.Sweep.Failed, Busy: t.tasks.busy, EarlierRun: t.tasks.EarlierRun}
-		r.Sweep.Verification = t.verified.clone()
+		r.Sweep = &SweepReport{Tasks: s.Sweep.Tasks, Done: s.Sweep.Done, Failed: s.Sweep.Failed, Busy: t.Tasks.Busy, EarlierRun: t.Tasks.Sweep.EarlierRun}
+		r.Sweep.Verification = t.Verified.clone()
 	}
-	r.Checkpoints = t.checkpoints.list(true)
-	r.Image = t.image
-	r.Packages = slices.Clone(t.packages)
+	r.Checkpoints = t.Checkpoints.list(true)
+	r.Image = t.Image
+	r.Packages = slices.Clone(t.Packages)
 	var first, last time.Time
 	var busy time.Duration
-	for _, rank := range slices.Sorted(maps.Keys(t.workers)) {
-		w := *t.workers[rank]
+	for _, rank := range slices.Sorted(maps.Keys(t.Workers)) {
+		w := *t.Workers[rank]
 		if !w.Started.IsZero() && !w.Ended.IsZero() {
 			w.Wall = w.Ended.Sub(w.Started).Seconds()
 			if w.State == WorkerDone {
@@ -295,16 +295,16 @@ func (t *Tally) Report() Report {
 		}
 		r.Workers = append(r.Workers, w)
 	}
-	if t.tasks != nil {
+	if t.Tasks != nil {
 		walls := 0.0
 		for i := range r.Workers {
 			walls += r.Workers[i].Wall
 		}
 		if walls > 0 {
-			r.Efficiency = min(1, t.tasks.busy/walls)
+			r.Efficiency = min(1, t.Tasks.Busy/walls)
 		}
-	} else if span := last.Sub(first); span > 0 && t.run.Workers > 0 {
-		r.Efficiency = min(1, busy.Seconds()/(span.Seconds()*float64(t.run.Workers)))
+	} else if span := last.Sub(first); span > 0 && t.Run.Workers > 0 {
+		r.Efficiency = min(1, busy.Seconds()/(span.Seconds()*float64(t.Run.Workers)))
 	}
 	for _, site := range s.Sites {
 		r.Sites = append(r.Sites, SiteReport{Site: site.Site, State: site.State, Platform: site.Platform, Pilots: site.Submitted,

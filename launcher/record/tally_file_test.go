@@ -72,7 +72,7 @@ func TestSavedTallyHasEveryField(t *testing.T) {
 	}
 	got, _ := loadTally(path)
 	if d := cmp.Diff(want, got, allFields); d != "" {
-		t.Errorf("add these fields to savedTally, and increase tallyVersion (-saved +loaded):\n%s", d)
+		t.Errorf("export these fields, and increase tallyVersion (-saved +loaded):\n%s", d)
 	}
 }
 

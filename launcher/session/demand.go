@@ -29,12 +29,12 @@ type Demand struct {
 	needs wire.Requirements
 
 	excluded map[wire.NodeID]error // pilots that get no more workers of the job, with the reasons
-	unfit    []string               // the paid sites at which all pilots were excluded, so that no more are rented for the job
-	opened   bool                   // the job was submitted
-	began    bool                   // the job was granted its first workers
-	over     bool                   // the job has ended
-	ranks    map[uint32]job.Change  // state of the newest attempt of each rank
-	failed   error                  // why the job was ended for lack of pilots
+	unfit    []string              // the paid sites at which all pilots were excluded, so that no more are rented for the job
+	opened   bool                  // the job was submitted
+	began    bool                  // the job was granted its first workers
+	over     bool                  // the job has ended
+	ranks    map[uint32]job.Change // state of the newest attempt of each rank
+	failed   error                 // why the job was ended for lack of pilots
 
 	needsHost    bool      // see [Demand.NeedAnotherHost]
 	needsOwn     bool      // see [Demand.NeedOwnSite]

@@ -69,7 +69,7 @@ func (t *template) newOutput(path string) *output {
 	if path == "" {
 		return o
 	}
-	if at, ok := below(t.submitted.Root, project.Real(path)); ok {
+	if at, ok := disk.RelInside(t.submitted.Root, project.Real(path)); ok {
 		o.atWorker = at
 	}
 	return o
@@ -135,7 +135,7 @@ func (t *template) checkOutputs() error {
 // the job's other files could not be written there either.
 func (t *template) allowedOutput(path string) (string, error) {
 	root, file := t.submitted.Root, project.Real(path)
-	at, inside := below(root, file)
+	at, inside := disk.RelInside(root, file)
 	why := "it is outside the project"
 	if _, err := os.Readlink(file); err == nil {
 		why = "it is a symbolic link without a target"

@@ -128,7 +128,7 @@ func (q *Queue) templateOf(s *Submission) (t *template, err error) {
 	if remark, _ := sample.CheckTrust(t.untrusted, true); remark != "" { // Config.Complete has reported the error
 		q.warn("", remark)
 	}
-	if _, ok := below(root, t.dir); !ok && t.untrusted { // a directive may have chosen the directory
+	if _, ok := disk.RelInside(root, t.dir); !ok && t.untrusted { // a directive may have chosen the directory
 		return nil, hint.Errorf(fmt.Errorf("a job with a sandbox cannot start in %s, which is outside the project", t.dir),
 			"if you trust the job with that directory, run zorilla slurm --dir %s", shellquote.Readable(t.dir))
 	} else if !ok {
@@ -243,12 +243,6 @@ func absolute(dir, path string) string {
 		return filepath.Clean(path)
 	}
 	return filepath.Join(dir, path)
-}
-
-// below returns path relative to dir, and reports whether path is inside dir.
-func below(dir, path string) (string, bool) {
-	rel, err := filepath.Rel(dir, path)
-	return rel, err == nil && filepath.IsLocal(rel)
 }
 
 func exists(dir, name string) bool {

@@ -33,7 +33,7 @@ type Project struct {
 
 // contains reports whether the project may have supplied a file. In a shared directory, that is not known.
 func (p *Project) contains(path string) bool {
-	return !p.Shared && (isBelow(path, p.Dir) || isBelow(realPath(path), p.Dir))
+	return !p.Shared && (disk.IsInside(p.Dir, path) || disk.IsInside(p.Dir, realPath(path)))
 }
 
 // IsUsers reports whether a program, given by its name or path, is one that the user's own shell would find. Its
@@ -196,10 +196,4 @@ func realPath(path string) string {
 		return real
 	}
 	return path
-}
-
-// isBelow reports whether path is dir or is below it.
-func isBelow(path, dir string) bool {
-	rel, err := filepath.Rel(dir, path)
-	return err == nil && filepath.IsLocal(rel)
 }

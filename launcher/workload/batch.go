@@ -15,6 +15,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/workload/jobscript"
 	"github.com/zorilla-grid/zorilla/launcher/workload/project"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 // Batch is the part of a [Spec] for a job submitted with Zorilla's sbatch. Such a job gets its whole
@@ -75,7 +76,7 @@ func (r *resolver) resolveBatch() (err error) {
 	}
 	for _, dir := range batch.ReadOnly {
 		in := Input{Src: dir, ReadOnly: true}
-		if isBelow(submitted.Root, dir) {
+		if disk.IsInside(submitted.Root, dir) {
 			in.Dst = j.Project.Files.Input(dir, "")
 		} else {
 			in.Dst = wire.InputName(len(submitted.Inputs))
@@ -101,7 +102,7 @@ func (r *resolver) resolveBatch() (err error) {
 	// Local workers can use this machine's Python environment. The exception is an environment inside the
 	// project, which the worker's copy of the project hides. Packages of --with would also hide it. A sandbox
 	// gets a copy of an environment that only the script names.
-	isVisible := !isBelow(submitted.Root, submitted.Environment) && (submitted.Environment == "" || isUsersEnvironment(r, submitted.Environment))
+	isVisible := !disk.IsInside(submitted.Root, submitted.Environment) && (submitted.Environment == "" || isUsersEnvironment(r, submitted.Environment))
 	if !r.target.Remote && !usesTool && isVisible && query.Choice == "" && len(query.With) == 0 {
 		query.Choice = software.None
 	}
@@ -166,11 +167,6 @@ func environmentCalls(calls command.Calls, root string) command.Calls {
 
 // scriptOfBatchJob replaces the path of a batch job's script, which differs from job to job.
 const scriptOfBatchJob = os.DevNull
-
-func isBelow(dir, path string) bool {
-	rel, err := filepath.Rel(dir, path)
-	return err == nil && filepath.IsLocal(rel)
-}
 
 // packageCacheTime is how long the entry of a [PackageCache] is valid. It equals the time that the queue
 // waits after sbatch before it copies a job's files.

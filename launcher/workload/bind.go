@@ -11,6 +11,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/launcher/workload/project"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 // splitBinds splits the values of --bind at commas, as Apptainer does.
@@ -70,7 +71,7 @@ func AbsoluteBinds(values []string, root string) ([]string, error) {
 			return nil, err
 		}
 		file := filepath.Join(project.Real(dir), source)
-		if !isBelow(root, project.Resolved(file)) {
+		if !disk.IsInside(root, project.Resolved(file)) {
 			return nil, hint.Errorf(fmt.Errorf("--bind %s: the path is outside the project", text), "for a path on the workers' hosts, write it with a leading /")
 		}
 		binds[i] = file + rest

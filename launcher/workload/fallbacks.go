@@ -13,6 +13,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/workload/project"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/staging"
+	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 // addFallbacks adds the layers that supply Java, Apptainer and shared libraries to hosts that lack them.
@@ -103,7 +104,7 @@ func (j *Job) workerPath(file string) (string, bool) {
 	for _, name := range []string{filepath.Join(project.Real(filepath.Dir(file)), filepath.Base(file)), project.Real(file)} {
 		for _, in := range slices.Backward(sent) {
 			src, _ := filepath.Abs(in.Src)
-			if rel, err := filepath.Rel(project.Real(src), name); err == nil && filepath.IsLocal(rel) {
+			if rel, ok := disk.RelInside(project.Real(src), name); ok {
 				return path.Join(filepath.ToSlash(in.Dst), filepath.ToSlash(rel)), true
 			}
 		}

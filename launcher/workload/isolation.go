@@ -12,6 +12,7 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/executor/install"
 	"github.com/zorilla-grid/zorilla/pilot/executor/searchpath"
 	"github.com/zorilla-grid/zorilla/pilot/isolation"
+	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 // Isolation returns the job as [isolation.Decide] sees it at a site. The job has the network that the user has chosen.
@@ -92,7 +93,7 @@ func findSoftware(r *resolver) error {
 // A sandbox would silently lack that directory. The environment that the user has activated may be such a link.
 func checkSoftwareLinks(b project.Boundary, dirs []wire.SearchDir) error {
 	for _, entry := range dirs {
-		isActive := func(name string) bool { return os.Getenv(name) != "" && isBelow(os.Getenv(name), entry.Dir) }
+		isActive := func(name string) bool { return os.Getenv(name) != "" && disk.IsInside(os.Getenv(name), entry.Dir) }
 		if isActive("VIRTUAL_ENV") || isActive("CONDA_PREFIX") {
 			continue
 		}

@@ -12,6 +12,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/workload/project"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/executor/runtimes/native"
+	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 // A librarySurvey finds the project's shared libraries that programs locate by an absolute path of this machine, and
@@ -73,7 +74,7 @@ func (s *librarySurvey) add(files []string, byRPath bool) {
 // unsupplied returns the libraries that no layer supplies, in those of dirs that are absolute paths in the project.
 func (s *librarySurvey) unsupplied(dirs []string) (files []string) {
 	for _, dir := range dirs {
-		if !filepath.IsAbs(dir) || !isBelow(s.job.Project.Root, project.Real(dir)) {
+		if !filepath.IsAbs(dir) || !disk.IsInside(s.job.Project.Root, project.Real(dir)) {
 			continue
 		}
 		entries, _ := os.ReadDir(dir) // the loader skips an unreadable directory too
@@ -93,7 +94,7 @@ func (s *librarySurvey) isSupplied(file string) bool {
 		return project.Real(filepath.Join(filepath.Dir(file), b.Name)) == project.Real(file)
 	}
 	for _, layer := range s.job.Packages {
-		inLayer := slices.ContainsFunc(layer.Dirs, func(top string) bool { return isBelow(project.Real(top), file) })
+		inLayer := slices.ContainsFunc(layer.Dirs, func(top string) bool { return disk.IsInside(project.Real(top), file) })
 		if inLayer || layer.Needs != nil && slices.ContainsFunc(layer.Needs.Libraries, isSame) {
 			return true
 		}

@@ -10,6 +10,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/software"
 	"github.com/zorilla-grid/zorilla/launcher/workload/command"
 	"github.com/zorilla-grid/zorilla/launcher/workload/project"
+	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 // findProject decides which local files the workers get. It rewrites the paths in the command for
@@ -185,10 +186,7 @@ func (j *Job) MissingInputs(output []byte) (missing []Input) {
 
 // missingInput returns the input that sends a file, if the file exists and was not sent.
 func (j *Job) missingInput(name string) (Input, bool) {
-	contains := func(in Input) bool {
-		rel, err := filepath.Rel(in.Src, name)
-		return err == nil && filepath.IsLocal(rel)
-	}
+	contains := func(in Input) bool { return disk.IsInside(in.Src, name) }
 	if !filepath.IsLocal(name) || name == "." || name == filepath.Clean(j.App) || slices.ContainsFunc(j.Inputs, contains) {
 		return Input{}, false
 	}

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 // A Request is everything that the user asked for. It is saved in the state directory of each run.
@@ -34,11 +35,7 @@ func (r Request) Save(stateDir string) error {
 		return err
 	}
 	// Replace the file in one step, because another command may be reading it.
-	path := filepath.Join(stateDir, requestFile)
-	if err := os.WriteFile(path+".part", data, 0o600); err != nil {
-		return err
-	}
-	return os.Rename(path+".part", path)
+	return disk.Replace(filepath.Join(stateDir, requestFile), data)
 }
 
 // SaveRequest saves the request of the job in the state directory of its run. Out is the absolute path of

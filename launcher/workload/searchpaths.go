@@ -18,6 +18,7 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/executor/inventory"
 	"github.com/zorilla-grid/zorilla/pilot/executor/searchpath"
+	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 // findSearchPaths finds the code that interpreters on this machine load from outside their environment. Workers
@@ -92,7 +93,7 @@ func (f *pathFinder) sendPath(language *searchpath.Language, name string, inheri
 		isInstalled := f.inEnvironment(dir) // the activation of the environment adds it again
 		isRelative := !filepath.IsAbs(entry) && !strings.HasPrefix(entry, "~")
 		switch {
-		case isSent && isRelative && isBelow(f.root(), dir):
+		case isSent && isRelative && disk.IsInside(f.root(), dir):
 			entries = append(entries, wire.SearchDir{Variable: name, Dir: filepath.ToSlash(entry)})
 		case isSent:
 			entries = append(entries, wire.SearchDir{Variable: name, Dir: wire.DirMark + path.Join("/", at, pattern)})
@@ -169,10 +170,10 @@ func (f *pathFinder) workerPath(dir string) (at string, ok bool) {
 	j := f.job
 	isInput := slices.ContainsFunc(j.Inputs, func(in Input) bool {
 		src, _ := filepath.Abs(j.Path(in.Src)) // the current directory is known
-		return !in.IsRemote() && isBelow(project.Real(src), project.Real(dir))
+		return !in.IsRemote() && disk.IsInside(project.Real(src), project.Real(dir))
 	})
 	linkOrDir := filepath.Join(project.Real(filepath.Dir(dir)), filepath.Base(dir))
-	inProject := isBelow(f.root(), linkOrDir) || isBelow(f.root(), project.Real(dir))
+	inProject := disk.IsInside(f.root(), linkOrDir) || disk.IsInside(f.root(), project.Real(dir))
 	sendsProject := j.Project != nil && j.Project.Files.SendsAll()
 	if !isInput && !(inProject && sendsProject) {
 		return "", false
@@ -183,7 +184,7 @@ func (f *pathFinder) workerPath(dir string) (at string, ok bool) {
 // inEnvironment reports whether a directory is part of the job's packages.
 func (f *pathFinder) inEnvironment(dir string) bool {
 	for _, layer := range f.job.Packages {
-		if slices.ContainsFunc(layer.Dirs, func(top string) bool { return isBelow(project.Real(top), project.Real(dir)) }) {
+		if slices.ContainsFunc(layer.Dirs, func(top string) bool { return disk.IsInside(project.Real(top), project.Real(dir)) }) {
 			return true
 		}
 	}

@@ -17,6 +17,7 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/agent/roster"
 	"github.com/zorilla-grid/zorilla/pilot/isolation"
 	"github.com/zorilla-grid/zorilla/pilot/network"
+	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 // peers describes the other workers of a job whose workers communicate with each other.
@@ -71,21 +72,15 @@ func (t *attempt) maintainHostsFile(job *roster.Roster, path string, text []byte
 	}
 	ctx, stop := context.WithCancel(t.ctx)
 	t.x.running.Go(func() {
-		draft := path + ".new"
 		defer os.Remove(filepath.Dir(path))
 		defer os.Remove(path)
-		defer os.Remove(draft)
 		for {
 			table, err := job.Wait(ctx, func(r *roster.Table) bool { return !bytes.Equal(r.Hosts(), text) })
 			if err != nil {
 				return
 			}
 			text = table.Hosts()
-			err = os.WriteFile(draft, text, 0o600)
-			if err == nil {
-				err = os.Rename(draft, path)
-			}
-			if err != nil {
+			if err := disk.Replace(path, text); err != nil {
 				t.log.Warn("cannot update the hosts file", "error", err)
 			}
 		}

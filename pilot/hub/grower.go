@@ -21,6 +21,7 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/host/clock"
 	"github.com/zorilla-grid/zorilla/pilot/host/sessiondir"
 	"github.com/zorilla-grid/zorilla/pilot/hub/grow"
+	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 const (
@@ -201,7 +202,7 @@ func (g *grower) save() {
 	var text bytes.Buffer
 	err := g.growth.Write(&text, clock.Now(), time.Now())
 	if err == nil {
-		err = replaceFile(g.file, text.Bytes())
+		err = disk.Replace(g.file, text.Bytes())
 	}
 	if err != nil {
 		g.log.Warn("cannot save the grow order", "error", err)

@@ -2,8 +2,6 @@ package hub
 
 import (
 	"context"
-	"crypto/rand"
-	"errors"
 	"fmt"
 	"io"
 	"net/netip"
@@ -44,7 +42,7 @@ func (ls *listeners) publish(ctx context.Context) {
 		ls.publishing.Lock()
 		defer ls.publishing.Unlock()
 		for _, path := range ls.files {
-			if err := replaceFile(path, text); err != nil {
+			if err := disk.Replace(path, text); err != nil {
 				ls.log.Warn("cannot publish the hub's addresses", "error", err)
 			}
 		}
@@ -55,25 +53,6 @@ func (ls *listeners) publish(ctx context.Context) {
 		ls.log.Warn("timed out waiting for the hub's address files to be written", "files", ls.files)
 	case <-ctx.Done():
 	}
-}
-
-// replaceFile atomically replaces a file by one with mode 0600. The directory must exist.
-func replaceFile(path string, data []byte) (err error) {
-	temp := filepath.Join(filepath.Dir(path), "."+filepath.Base(path)+"."+rand.Text()[:8])
-	f, err := os.OpenFile(temp, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
-	if err != nil {
-		return err
-	}
-	defer func() {
-		if err != nil {
-			os.Remove(temp)
-		}
-	}()
-	_, err = f.Write(data)
-	if err := errors.Join(err, f.Close()); err != nil {
-		return err
-	}
-	return os.Rename(temp, path)
 }
 
 // ReadAddresses returns the addresses that a hub has published in a file. It refuses a file that

@@ -6,6 +6,18 @@ import (
 	"strings"
 )
 
+// IsInside reports whether path is dir or is below it. It compares only the names, and follows no links.
+func IsInside(dir, path string) bool {
+	_, ok := RelInside(dir, path)
+	return ok
+}
+
+// RelInside returns path relative to dir, and reports whether it is inside dir; see [IsInside].
+func RelInside(dir, path string) (rel string, ok bool) {
+	rel, err := filepath.Rel(dir, path)
+	return rel, err == nil && filepath.IsLocal(rel)
+}
+
 // HasLinkIn reports whether the system follows a symbolic link that is stored below dir when it opens path. Both paths
 // are absolute, and dir has no links. Path must not have been cleaned, because ".." applies to the target of a link.
 func HasLinkIn(path, dir string) bool {
@@ -24,7 +36,7 @@ func HasLinkIn(path, dir string) bool {
 			continue
 		}
 
-		if rel, err := filepath.Rel(dir, file); err == nil && filepath.IsLocal(rel) {
+		if IsInside(dir, file) {
 			return true
 		}
 		links++

@@ -32,6 +32,25 @@ func WriteFile(path string, data []byte, perm fs.FileMode) error {
 	return Sync(filepath.Dir(path))
 }
 
+// Replace replaces the file at path by a private file with data, so that readers never see a part of it.
+// Unlike [WriteFile], it does not sync, and calls for one path may be concurrent.
+func Replace(path string, data []byte) error {
+	f, err := os.CreateTemp(filepath.Dir(path), "."+filepath.Base(path)+".")
+	if err != nil {
+		return err
+	}
+
+	_, err = f.Write(data)
+	err = errors.Join(err, f.Close())
+	if err == nil {
+		err = os.Rename(f.Name(), path)
+	}
+	if err != nil {
+		os.Remove(f.Name())
+	}
+	return err
+}
+
 // Sync writes one file, or the list of names in one directory, to the disk.
 func Sync(path string) error {
 	flags := ReadFlags

@@ -7,11 +7,11 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"unicode/utf8"
 
 	"github.com/urfave/cli/v2"
 
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/terminal"
+	"github.com/zorilla-grid/zorilla/launcher/format"
 )
 
 const (
@@ -46,9 +46,9 @@ func Set(c *cli.Command, parent string, stdout *os.File) {
 // columns where possible.
 func Of(name string, c *cli.Command, width int) string {
 	var b strings.Builder
-	Wrap(&b, name+" - "+c.Usage, "", "   ", width)
+	format.Wrap(&b, name+" - "+c.Usage, "", "   ", width)
 	b.WriteString("\nUsage:\n")
-	Wrap(&b, strings.TrimSpace(name+" "+c.UsageText), "   ", "      ", width)
+	format.Wrap(&b, strings.TrimSpace(name+" "+c.UsageText), "   ", "      ", width)
 	paragraphs := strings.Split(c.Description, "\n\n")
 	if i := slices.IndexFunc(paragraphs, func(p string) bool { return strings.HasPrefix(p, "Examples:\n") }); i >= 0 {
 		b.WriteString("\n" + paragraphs[i] + "\n")
@@ -145,13 +145,13 @@ func writeFlag(b *strings.Builder, head, text string, width int) {
 	column := margin + strings.Repeat(" ", flagWidth)
 	switch {
 	case width < helpWidth*3/4:
-		Wrap(b, head, margin, margin, width)
-		Wrap(b, text, margin+margin, margin+margin, width)
+		format.Wrap(b, head, margin, margin, width)
+		format.Wrap(b, text, margin+margin, margin+margin, width)
 	case len(head)+2 > flagWidth:
 		b.WriteString(margin + head + "\n")
-		Wrap(b, text, column, column, width)
+		format.Wrap(b, text, column, column, width)
 	default:
-		Wrap(b, text, margin+head+strings.Repeat(" ", flagWidth-len(head)), column, width)
+		format.Wrap(b, text, margin+head+strings.Repeat(" ", flagWidth-len(head)), column, width)
 	}
 }
 
@@ -160,7 +160,7 @@ func writeText(b *strings.Builder, text string, width int) {
 	var paragraph []string
 	end := func() {
 		if len(paragraph) > 0 {
-			Wrap(b, strings.Join(paragraph, " "), "", "", width)
+			format.Wrap(b, strings.Join(paragraph, " "), "", "", width)
 			paragraph = nil
 		}
 	}
@@ -173,24 +173,4 @@ func writeText(b *strings.Builder, text string, width int) {
 		paragraph = append(paragraph, line)
 	}
 	end()
-}
-
-// Wrap writes text in lines of at most width columns, breaking only between words. The first line has the
-// prefix first, and all other lines have the prefix others.
-func Wrap(b *strings.Builder, text, first, others string, width int) {
-	line, n := first, utf8.RuneCountInString(first)
-	fresh := true
-	for _, w := range strings.Fields(text) {
-		k := utf8.RuneCountInString(w)
-		if !fresh && n+1+k > width {
-			b.WriteString(line + "\n")
-			line, n, fresh = others, utf8.RuneCountInString(others), true
-		}
-		if !fresh {
-			line += " "
-			n++
-		}
-		line, n, fresh = line+w, n+k, false
-	}
-	b.WriteString(line + "\n")
 }

@@ -6,6 +6,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
+	"github.com/zorilla-grid/zorilla/launcher/format"
 )
 
 var (
@@ -38,7 +39,7 @@ func Page(markdown string, width int) string {
 			writeHeading(&b, inline(title), len(marks), width)
 		default:
 			marker := listItem.FindString(line)
-			Wrap(&b, inline(line[len(marker):]), marker, strings.Repeat(" ", len(marker)), width)
+			format.Wrap(&b, inline(line[len(marker):]), marker, strings.Repeat(" ", len(marker)), width)
 		}
 	}
 	return strings.TrimRight(b.String(), "\n") + "\n"
@@ -46,7 +47,7 @@ func Page(markdown string, width int) string {
 
 // writeHeading writes a heading, underlined according to its level.
 func writeHeading(b *strings.Builder, title string, level, width int) {
-	Wrap(b, title, "", "", width)
+	format.Wrap(b, title, "", "", width)
 	underline := [...]string{"=", "-", "."}[min(level, 3)-1]
 	b.WriteString(strings.Repeat(underline, min(width, utf8.RuneCountInString(title))) + "\n")
 }
@@ -91,14 +92,14 @@ func cells(row string) []string {
 func writeTable(b *strings.Builder, rows [][]string, width int) {
 	columns := rows[0]
 	for _, row := range rows[1:] {
-		Wrap(b, row[0], "   ", "   ", width)
+		format.Wrap(b, row[0], "   ", "   ", width)
 		for i := 1; i < min(len(row), len(columns)); i++ {
 			switch {
 			case row[i] == "":
 			case len(columns) == 2:
-				Wrap(b, row[i], "      ", "      ", width)
+				format.Wrap(b, row[i], "      ", "      ", width)
 			default:
-				Wrap(b, columns[i]+": "+row[i], "      ", "        ", width)
+				format.Wrap(b, columns[i]+": "+row[i], "      ", "        ", width)
 			}
 		}
 	}

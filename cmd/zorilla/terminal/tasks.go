@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"path/filepath"
-	"strings"
 	"sync"
 	"time"
 
@@ -145,11 +144,7 @@ func changed(d record.FilesChanged) string {
 		return "no file has changed since run " + d.Since
 	}
 	shown := d.Files[:min(5, len(d.Files))]
-	text := fmt.Sprintf("changed since run %s: %s", d.Since, strings.Join(shown, ", "))
-	if n := d.Count - len(shown); n > 0 {
-		text += fmt.Sprintf(" and %d more", n)
-	}
-	return text
+	return fmt.Sprintf("changed since run %s: %s", d.Since, format.AndMore(shown, d.Count))
 }
 
 // begin returns the first line about a sweep.

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
@@ -155,9 +154,5 @@ func jobNames(list []gat.JobStatus) string {
 	for _, st := range list[:min(len(list), 3)] {
 		names = append(names, fmt.Sprintf("%s (%s)", st.ID, st.State))
 	}
-	text := format.Plural(len(list), "job") + " " + strings.Join(names, ", ")
-	if n := len(list) - len(names); n > 0 {
-		text += fmt.Sprintf(" and %d more", n)
-	}
-	return text
+	return format.Plural(len(list), "job") + " " + format.AndMore(names, len(list))
 }

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 	"time"
-	"unicode/utf8"
 
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/bytesize"
@@ -57,18 +56,7 @@ func (w *receiptWriter) item(indent int, format string, args ...any) {
 
 // wrap breaks a text between words; a word is never broken.
 func (w *receiptWriter) wrap(first, rest, text string) {
-	line, empty := first, true
-	for _, word := range strings.Fields(text) {
-		if !empty && utf8.RuneCountInString(line)+1+utf8.RuneCountInString(word) > receiptWidth {
-			w.b.WriteString(strings.TrimRight(line, " ") + "\n")
-			line, empty = rest, true
-		}
-		if !empty {
-			line += " "
-		}
-		line, empty = line+word, false
-	}
-	w.b.WriteString(strings.TrimRight(line, " ") + "\n")
+	format.Wrap(&w.b, text, first, rest, receiptWidth)
 }
 
 func (w *receiptWriter) line(text string) { w.b.WriteString(text + "\n") }
@@ -357,10 +345,7 @@ func (w *receiptWriter) resources(s Site, kinds ...record.Kind) (texts []string)
 const maxIDs = 200
 
 func resourceText(t Resource) string {
-	ids := strings.Join(t.IDs[:min(len(t.IDs), maxIDs)], ", ")
-	if n := len(t.IDs) - maxIDs; n > 0 {
-		ids += fmt.Sprintf(" and %d more", n)
-	}
+	ids := format.FirstOf(t.IDs, maxIDs)
 	var text string
 	switch t.Kind {
 	case record.KindJob:

@@ -11,6 +11,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 	"github.com/zorilla-grid/zorilla/launcher/workload/project"
+	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 // These lists recognize result files that may be executed as code on this machine. Names are in lower
@@ -108,7 +109,7 @@ func (r *Run) isCode(f *result) bool {
 		}
 	}
 	if target, err := os.Readlink(from); err == nil {
-		if slices.ContainsFunc(r.Loaded.Targets, func(loaded string) bool { return within(f.path, loaded) }) {
+		if slices.ContainsFunc(r.Loaded.Targets, func(loaded string) bool { return disk.IsInside(f.path, loaded) }) {
 			return true // the link replaces a parent directory of a code file
 		}
 		// Treat a link to code as code: a later program that writes data through the link would change the
@@ -199,5 +200,5 @@ func (l *Loaded) has(file string) bool {
 		ok, _ := path.Match(pattern, filepath.Base(file))
 		return ok
 	}
-	return slices.ContainsFunc(l.Patterns, matches) || slices.ContainsFunc(l.Targets, func(target string) bool { return within(target, file) })
+	return slices.ContainsFunc(l.Patterns, matches) || slices.ContainsFunc(l.Targets, func(target string) bool { return disk.IsInside(target, file) })
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 	"github.com/zorilla-grid/zorilla/launcher/workload/project"
+	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 // Patterns for the names of files and directories that results must not be written to. They match names as
@@ -45,7 +46,7 @@ func newGuard(r *Run) *guard {
 	}
 	// Allow the directory in which the user ran the command, since the results belong there.
 	g.forbidden[ReasonSettings] = slices.DeleteFunc(g.forbidden[ReasonSettings], func(dir string) bool {
-		return !filepath.IsAbs(dir) || within(project.Real(dir), project.Real(r.startDir()))
+		return !filepath.IsAbs(dir) || disk.IsInside(project.Real(dir), project.Real(r.startDir()))
 	})
 	return g
 }
@@ -89,7 +90,7 @@ func hasDotDotAfterName(path string) bool {
 // path returns the reason why results must not be written to a path or to one of its parent directories
 // below base. It returns "" if they may be.
 func (g *guard) path(base, path string) string {
-	if !within(base, path) {
+	if !disk.IsInside(base, path) {
 		return ReasonOutside
 	}
 	for elem := range strings.SplitSeq(base, string(filepath.Separator)) {

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/zorilla-grid/zorilla/launcher/workload/project"
+	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 // NoteInputs records the files and directories that are sent to all workers, by their paths on this
@@ -48,7 +49,7 @@ func (r *Run) wasSent(path string) bool {
 func (r *Run) received(dir, path string) bool {
 	sent := func(path string) bool {
 		own := r.Each[dir]
-		return r.wasSent(path) || own != "" && (within(own, path) || within(path, own))
+		return r.wasSent(path) || own != "" && (disk.IsInside(own, path) || disk.IsInside(path, own))
 	}
 	if sent(path) {
 		return true

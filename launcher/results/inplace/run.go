@@ -206,13 +206,13 @@ func (r *Run) edited(path string, info fs.FileInfo) bool {
 		return false
 	}
 	since, changed := r.Since, changeTime(info)
-	if !within(r.Layout.Root, path) && r.SinceHere.Before(since) {
+	if !disk.IsInside(r.Layout.Root, path) && r.SinceHere.Before(since) {
 		since = r.SinceHere
 	}
 	switch {
 	case changed.Nanosecond() != 0:
 		return changed.After(since)
-	case since.Nanosecond() != 0 || !within(r.Layout.Root, path): // another file system, with ticks of 1 s or 2 s
+	case since.Nanosecond() != 0 || !disk.IsInside(r.Layout.Root, path): // another file system, with ticks of 1 s or 2 s
 		return !changed.Before(since.Truncate(2 * time.Second))
 	}
 	return !changed.Before(since)

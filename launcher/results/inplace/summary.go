@@ -220,8 +220,5 @@ func (s *summary) names(list names, limit int) string {
 	for _, path := range list.first[:min(limit, len(list.first))] {
 		shown = append(shown, s.name(path))
 	}
-	if n := list.count - len(shown); n > 0 {
-		return fmt.Sprintf("%s and %d more", strings.Join(shown, ", "), n)
-	}
-	return strings.Join(shown, ", ")
+	return format.AndMore(shown, list.count)
 }

@@ -22,6 +22,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/source"
 	"github.com/zorilla-grid/zorilla/launcher/workload/project"
 	"github.com/zorilla-grid/zorilla/pilot/executor/install"
+	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 // Plan implements [source.Source]. The set has a directory "tree" with the following contents:
@@ -196,7 +197,7 @@ func (s *Source) checkTrust() error {
 
 // isUsers reports whether an environment is in one of the user's own depots.
 func (s *Source) isUsers(e *Environment) bool {
-	contains := func(depot string) bool { return localfs.IsInside(project.Real(depot), project.Real(e.Project)) }
+	contains := func(depot string) bool { return disk.IsInside(project.Real(depot), project.Real(e.Project)) }
 	return slices.ContainsFunc(s.julia.Depots, contains) && !s.o.Untrusted.Contains(e.Dir())
 }
 

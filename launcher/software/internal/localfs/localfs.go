@@ -39,12 +39,6 @@ func IsHex(s string) bool { return s != "" && strings.Trim(s, "0123456789abcdefA
 // RemoveDir removes a temporary directory.
 func RemoveDir(dir string) { disk.Remove(dir) } //nolint:errcheck // pruning the cache removes leftovers
 
-// IsInside reports whether path is dir or is below it.
-func IsInside(dir, path string) bool {
-	rel, err := filepath.Rel(dir, path)
-	return err == nil && filepath.IsLocal(rel)
-}
-
 // IsSameFile reports whether two paths name one existing file.
 func IsSameFile(a, b string) bool {
 	x, errA := os.Stat(a)

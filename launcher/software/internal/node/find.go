@@ -11,6 +11,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/localfs"
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/source"
 	"github.com/zorilla-grid/zorilla/launcher/workload/command"
+	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 // Find returns the source for the node_modules that the command may use, or nil if there are none.
@@ -71,7 +72,7 @@ func nodeDirs(o *source.Query) (dirs []string) {
 			}
 		}
 	}
-	return slices.DeleteFunc(append(dirs, o.Dir), func(dir string) bool { return !localfs.IsInside(o.Root, dir) })
+	return slices.DeleteFunc(append(dirs, o.Dir), func(dir string) bool { return !disk.IsInside(o.Root, dir) })
 }
 
 // A reinstalledSource holds packages that the command installs itself. Workers on this machine start without

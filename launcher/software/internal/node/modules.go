@@ -23,6 +23,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/source"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/executor/install"
+	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 // A modulesSource is the set of JavaScript packages that are installed in a project. Hosts get the installed
@@ -84,7 +85,7 @@ func (s *modulesSource) addEntries(dir string, entries []fs.DirEntry) {
 		case e.IsDir() && (e.Name()[0] == '@' || e.Name() == ".bin"):
 			inner, _ := os.ReadDir(s.local(at))
 			s.addEntries(at, inner)
-		case localfs.IsInside(s.root, target) && !strings.Contains(localfs.SlashRel(s.root, target), "node_modules/"):
+		case disk.IsInside(s.root, target) && !strings.Contains(localfs.SlashRel(s.root, target), "node_modules/"):
 			s.members[at] = localfs.SlashRel(s.root, target)
 			s.search(s.members[at])
 		default:
@@ -156,7 +157,7 @@ func (s *modulesSource) walk(at string, visit func(at, file string, info fs.File
 	top := s.local(at)
 	modules, _, _ := cutLast(at, "node_modules/")
 	modules, _ = filepath.EvalSymlinks(s.local(modules + "node_modules"))
-	if real, err := filepath.EvalSymlinks(top); err == nil && localfs.IsDir(real) && !localfs.IsInside(s.root, real) && !localfs.IsInside(modules, real) {
+	if real, err := filepath.EvalSymlinks(top); err == nil && localfs.IsDir(real) && !disk.IsInside(s.root, real) && !disk.IsInside(modules, real) {
 		top = real
 	}
 	return filepath.WalkDir(top, func(file string, d fs.DirEntry, err error) error {

@@ -21,7 +21,7 @@ import (
 	"strings"
 
 	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
-	"github.com/zorilla-grid/zorilla/launcher/software/internal/localfs"
+	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 // An Env is a virtual or conda environment.
@@ -269,7 +269,7 @@ func (d *Dist) Files() ([]File, error) {
 	}
 
 	// The environment may come from an untrusted project, and must not name the user's other files.
-	return slices.DeleteFunc(files, func(f File) bool { return !localfs.IsInside(d.prefix, d.Path(f)) }), nil
+	return slices.DeleteFunc(files, func(f File) bool { return !disk.IsInside(d.prefix, d.Path(f)) }), nil
 }
 
 // relativeName returns the slash-separated path of file relative to dir, or file itself if there is none.

@@ -10,11 +10,11 @@ import (
 	"slices"
 
 	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
-	"github.com/zorilla-grid/zorilla/launcher/software/internal/localfs"
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/pydist"
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/source"
 	"github.com/zorilla-grid/zorilla/launcher/workload/project"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 // VirtualEnvironment returns the source for the packages that are installed in the virtual environment dir.
@@ -93,7 +93,7 @@ func (o *Finder) identifyEnv(w io.Writer, env *pydist.Env) error {
 // after "python3 -m venv ." in the project root or in the home directory.
 func hasOwnDirectory(env *pydist.Env, root string) bool {
 	home, _ := os.UserHomeDir() // an empty path is in no directory
-	contains := func(dir string) bool { return localfs.IsInside(project.Real(env.Prefix), project.Real(dir)) }
+	contains := func(dir string) bool { return disk.IsInside(project.Real(env.Prefix), project.Real(dir)) }
 	return env.Site != "" && isVirtualEnvironment(env.Prefix) && !contains(root) && !contains(home)
 }
 

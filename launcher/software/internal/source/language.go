@@ -10,6 +10,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/localfs"
 	"github.com/zorilla-grid/zorilla/launcher/workload/command"
+	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 // An Invocation is a simple command that runs R or Julia, without wrappers such as srun.
@@ -28,7 +29,7 @@ func (o *Query) InvocationsOf(l language) (list []Invocation) {
 		}
 
 		dir := call.Dirs[0]
-		if !localfs.IsInside(o.Root, dir) { // workers do not get that directory
+		if !disk.IsInside(o.Root, dir) { // workers do not get that directory
 			dir = o.Dir
 		}
 		list = append(list, Invocation{Dir: dir, Program: call.Words[i], Args: call.Words[i+1:]})

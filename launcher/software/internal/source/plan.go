@@ -14,6 +14,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/tool"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/executor/install"
+	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 // A Plan describes how hosts of one platform get the packages of a source. The source adds downloads, files and
@@ -163,7 +164,7 @@ func (p *Plan) Estimate() (total Size) {
 	}
 
 	for _, f := range p.Set.Files {
-		if !downloaded[f.Src] && !localfs.IsInside(p.Dir, f.Src) {
+		if !downloaded[f.Src] && !disk.IsInside(p.Dir, f.Src) {
 			size, _ := localfs.Size(f.Src) // a run reports the error
 			total.Bytes += size
 		}

@@ -17,6 +17,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/tool"
 	"github.com/zorilla-grid/zorilla/launcher/workload/command"
 	"github.com/zorilla-grid/zorilla/launcher/workload/project"
+	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 // Values of [Options.Choice] that are not file names.
@@ -157,8 +158,8 @@ func (o *Query) UpFrom(dir string) iter.Seq[string] {
 // InProject returns the slash-separated path of a file relative to the project's root, and reports whether
 // the file is inside the project.
 func (o *Query) InProject(path string) (string, bool) {
-	rel, err := filepath.Rel(o.Root, path)
-	return filepath.ToSlash(rel), err == nil && filepath.IsLocal(rel)
+	rel, ok := disk.RelInside(o.Root, path)
+	return filepath.ToSlash(rel), ok
 }
 
 // Copied returns the directory that workers have a copy of, or "" if they have none.

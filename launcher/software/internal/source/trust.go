@@ -14,6 +14,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/localfs"
 	"github.com/zorilla-grid/zorilla/launcher/tool"
 	"github.com/zorilla-grid/zorilla/launcher/workload/project"
+	"github.com/zorilla-grid/zorilla/staging/disk"
 	"github.com/zorilla-grid/zorilla/staging/envdir"
 )
 
@@ -141,7 +142,7 @@ func (o *Query) CheckEnvironment(dir string) error {
 func (o *Query) checkLinks(dir string) error {
 	top := o.Untrusted.Dir
 	queue := []string{filepath.Join(project.Real(filepath.Dir(dir)), filepath.Base(dir))}
-	if !o.Untrusted.Allows(top) || !localfs.IsInside(top, queue[0]) { // top holds many projects, or dir is elsewhere
+	if !o.Untrusted.Allows(top) || !disk.IsInside(top, queue[0]) { // top holds many projects, or dir is elsewhere
 		top = project.Real(dir)
 		queue[0] = top
 	}
@@ -160,7 +161,7 @@ func (o *Query) checkLinks(dir string) error {
 		case errors.Is(err, fs.ErrNotExist), err != nil && o.isBaseInterpreter(file):
 		case err != nil:
 			return errLinkLeaves(file)
-		case info.IsDir() && !slices.ContainsFunc(queue, func(dir string) bool { return localfs.IsInside(dir, target) && isRealDir(dir) }):
+		case info.IsDir() && !slices.ContainsFunc(queue, func(dir string) bool { return disk.IsInside(dir, target) && isRealDir(dir) }):
 			queue = append(queue, target)
 		}
 		return nil
@@ -188,7 +189,7 @@ func isRealDir(path string) bool {
 // project, either directly or through another link in its own directory.
 func (o *Query) isBaseInterpreter(link string) bool {
 	target, _ := os.Readlink(link) // the target is empty if the link has been removed
-	isOutside := filepath.IsAbs(target) && filepath.Clean(target) == target && !localfs.IsInside("/proc", target) && !localfs.IsInside("/dev", target)
+	isOutside := filepath.IsAbs(target) && filepath.Clean(target) == target && !disk.IsInside("/proc", target) && !disk.IsInside("/dev", target)
 	if filepath.Base(filepath.Dir(link)) != "bin" || !isOutside && filepath.Base(target) != target {
 		return false
 	}
