@@ -155,8 +155,8 @@ func attach(c *cli.Context, stdout, stderr *os.File) error {
 	screen.Close()
 	switch {
 	case end != nil:
-		if end.Error != "" {
-			printer.Failed(errors.New(end.Error))
+		if err := end.Failures.Err(); err != nil {
+			printer.Failed(err)
 		}
 		return statusOf(end.Exit)
 	case interrupted:

@@ -234,9 +234,7 @@ func refuse(err error, asJSON bool, stdout *os.File) error {
 // printEnd prints the end event of a run that had no events.
 func printEnd(stdout *os.File, result launcher.Result) {
 	end := record.RunEnded{Outcome: result.Outcome, Exit: result.Exit}
-	if result.Err != nil {
-		end.Error = result.Err.Error()
-	}
+	end.SetError(result.Err)
 	_ = terminal.PrintEvent(stdout, record.Event{Time: time.Now(), Run: result.Run, Data: end})
 }
 

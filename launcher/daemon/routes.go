@@ -3,10 +3,10 @@ package daemon
 import (
 	"bytes"
 	"encoding/gob"
-	"errors"
 	"fmt"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/launcher/control"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/runner"
@@ -52,23 +52,18 @@ func decodeJob(data []byte) (workload.Job, error) {
 
 // A result is a [runner.Result] with a JSON form.
 type result struct {
-	Result runner.Result `json:"result"` // its Err field is nil; the Error field has the message
-	Error  string        `json:"error,omitempty"`
+	Result   runner.Result `json:"result"`             // its Err field is nil
+	Failures hint.Failures `json:"failures,omitempty"` // the parts of the result's error
 }
 
 func encodeResult(r runner.Result) result {
-	encoded := result{Result: r}
-	if r.Err != nil {
-		encoded.Error = r.Err.Error()
-		encoded.Result.Err = nil
-	}
-	return encoded
+	failures := hint.Of(r.Err)
+	r.Err = nil
+	return result{Result: r, Failures: failures}
 }
 
 func (r result) decode() runner.Result {
-	if r.Error != "" {
-		r.Result.Err = errors.New(r.Error)
-	}
+	r.Result.Err = r.Failures.Err()
 	return r.Result
 }
 

@@ -219,6 +219,12 @@ func Reason(r wire.Reason) string {
 	return r.String()
 }
 
+// ReasonError returns an error with the sentence and the code of a reason.
+func ReasonError(r wire.Reason) error {
+	text, hints := hint.Split(Reason(r))
+	return hint.Failures{{Code: string(r.Code), Text: text, Hints: hints}}.Err()
+}
+
 // SweepStopped returns the part of a failed sweep's message that explains why no more tasks were started.
 // It returns "" for a sweep that started all its tasks, and for any other reason.
 func SweepStopped(r wire.Reason) string {

@@ -26,6 +26,8 @@ func (e *usageError) Unwrap() error { return e.err }
 // A countError reports only the number of workers or tasks that failed.
 type countError struct{ error }
 
+func (e countError) Unwrap() error { return e.error }
+
 // A sessionSummary is what a session that ends with a job adds to that job's summaries. It is empty if the session
 // continues.
 type sessionSummary struct {
@@ -69,9 +71,7 @@ func (j *jobRun) conclude(end core.JobEnded, err error, summary sessionSummary) 
 
 		NotStarted: j.neverStarted(r),
 	}
-	if r.Err != nil {
-		last.Error = r.Err.Error()
-	}
+	last.SetError(r.Err)
 	if err == nil {
 		last.Stopped = format.SweepStopped(end.Reason)
 		_, onlyCount := r.Err.(countError) //nolint:errorlint // a joined error has more to report
@@ -116,7 +116,7 @@ func (j *jobRun) resultOf(end core.JobEnded, err error) Result {
 		r.Outcome, r.Exit = record.OutcomeSites, record.ExitSites
 	}
 	if r.Err == nil && !end.Reason.IsZero() && r.Outcome != record.OutcomeOK {
-		r.Err = errors.New(format.Reason(end.Reason))
+		r.Err = format.ReasonError(end.Reason)
 		if end.Reason.Code == wire.ReasonWorkersFailed || end.Reason.Code == wire.ReasonTasksFailed {
 			r.Err = countError{r.Err}
 		}

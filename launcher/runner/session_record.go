@@ -108,7 +108,7 @@ func (rec *sessionRecord) emitEnd(err error) record.RunEnded {
 	if err != nil {
 		end.Outcome = record.OutcomeSites
 		end.Exit = record.ExitSites
-		end.Error = err.Error()
+		end.SetError(err)
 	}
 	rec.events.Emit(end)
 	return end
