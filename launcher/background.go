@@ -9,6 +9,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/launcher/daemon"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
 )
 
 // ErrNoSession is returned by [Connect] if the Config does not select a background session.
@@ -41,7 +42,7 @@ func Connect(ctx context.Context, cfg Config) (*Session, error) {
 		err := fmt.Errorf("--set cannot change the sites of session %s, which is already running", client.Name)
 		return nil, &UsageError{hint.Errorf(err, "add --new to run outside the session, or run zorilla down and then zorilla up with --set")}
 	}
-	if flag := sessionSetting(&cfg.Machines); flag != "" {
+	if flag := workload.FlagNeedingNewSession(&cfg.Machines); flag != "" {
 		return nil, &UsageError{hint.Errorf(fmt.Errorf("%s cannot change session %s, which is already running", flag, client.Name),
 			"remove %s, or add --new to start new machines", flag)}
 	}
@@ -63,27 +64,6 @@ func backgroundSession(cfg Config, client *daemon.Client, info Info, names []str
 		names = nil
 	}
 	return &Session{cfg: cfg, client: client, sites: names, first: onlySites(info, names), running: make(map[*Job]bool)}
-}
-
-// sessionSetting returns the flag of the first setting in m that a running session cannot change.
-func sessionSetting(m *Machines) string {
-	switch {
-	case m.SitesFile != "":
-		return "--sites"
-	case len(m.Set) > 0:
-		return "--set"
-	case m.MaxCost != 0:
-		return "--max-cost"
-	case m.UploadLimit != 0:
-		return "--upload-limit"
-	case m.Listen != "":
-		return "--listen"
-	case m.Lease != 0:
-		return "--lease"
-	case m.Pilot != "":
-		return "--pilot"
-	}
-	return ""
 }
 
 // StartBackground starts a session that outlives this process. It runs cmd, which must call

@@ -13,6 +13,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/software"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
@@ -62,7 +63,7 @@ func connectBySites(ctx context.Context, cfg Config) (*Session, error) {
 			continue
 		}
 		reason := sitesProblem(names, missing, info)
-		if flag := sessionSetting(&cfg.Machines); reason == "" && flag != "" {
+		if flag := workload.FlagNeedingNewSession(&cfg.Machines); reason == "" && flag != "" {
 			reason = "cannot apply " + flag
 		}
 		if reason == "" {

@@ -116,23 +116,19 @@ func (cfg *Config) forRunner() (runner.Config, error) {
 	if commandLine == nil {
 		commandLine = []string{filepath.Base(os.Args[0])}
 	}
+
+	settings := m.Settings
+	settings.Pilot = format.PathIn(cfg.Dir, m.Pilot)
 	return runner.Config{
-		Access:      sites.Access{Backends: catalog.Backends(), Ask: cfg.Ask, Log: cfg.Log},
-		Sites:       list,
-		State:       cfg.StateDir,
-		Request:     m,
-		Size:        m.Size,
-		Idle:        m.Idle,
-		MaxCost:     m.MaxCost,
-		Lease:       m.Lease,
-		UploadLimit: m.UploadLimit,
-		Listen:      m.Listen,
-		Pilot:       format.PathIn(cfg.Dir, m.Pilot),
-		SelfPilot:   cfg.Self,
-		Version:     cfg.Version,
-		Command:     commandLine,
-		Verbose:     m.Verbose,
-		Events:      cfg.Events,
+		Access:    sites.Access{Backends: catalog.Backends(), Ask: cfg.Ask, Log: cfg.Log},
+		Settings:  settings,
+		Sites:     list,
+		State:     cfg.StateDir,
+		Request:   m,
+		SelfPilot: cfg.Self,
+		Version:   cfg.Version,
+		Command:   commandLine,
+		Events:    cfg.Events,
 	}, nil
 }
 

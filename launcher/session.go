@@ -139,8 +139,7 @@ func (s *Session) target() workload.Target {
 			return schedulersOf(list)
 		}
 	}
-	t.Cores = s.first.Cores
-	t.GPUs = workload.GPURequest{Count: s.first.GPUs, PerGPU: s.first.PerGPU, Model: s.first.GPUModel}
+	t.Size = s.first.Size
 	t.Running = true
 	t.Packages = &s.packages
 	return t

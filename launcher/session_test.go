@@ -112,7 +112,7 @@ func TestAddSite(t *testing.T) {
 	if err := session.AddSite("b"); err == nil {
 		t.Error("a site was added twice")
 	}
-	job := submit(t, session, launcher.Spec{Dir: dir, Command: []string{"true"}, Workers: 2, Network: "host"})
+	job := submit(t, session, launcher.Spec{Dir: dir, Command: []string{"true"}, Workers: 2, JobOptions: launcher.JobOptions{Network: "host"}})
 	var used []string
 	for event := range job.Events() {
 		if worker, ok := event.Data.(launcher.WorkerChanged); ok && !slices.Contains(used, worker.Site) {

@@ -189,8 +189,7 @@ func resolveTakeOver(cfg Config, spec Spec) (job soleJob, err error) {
 	job.session.MaxCost = 0 // clear the cost limit, because the user's consent to spend applied only to the first launcher
 	target := cfg.target(job.session.Sites)
 	target.SamePath = false
-	target.Cores = job.session.Size.Cores
-	target.GPUs = job.session.Size.GPURequest()
+	target.Size = job.session.Request.Size
 	job.saved = runner.ReadSavedJob(run)
 	if job.saved == nil && spec.Earlier.Sweep == nil {
 		return job, hint.Errorf(fmt.Errorf("cannot read the saved job of run %s", run.Header.Run),

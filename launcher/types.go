@@ -3,6 +3,7 @@ package launcher
 import (
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/runner"
+	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
@@ -13,12 +14,16 @@ type (
 	Spec = workload.Spec
 	// WorkerOptions is the part of a Spec that concerns each worker: environment, limits and result files.
 	WorkerOptions = wire.WorkerOptions
+	// JobOptions is the part of a Spec that concerns the job as a whole: its network, and lost workers.
+	JobOptions = workload.JobOptions
 	// An Input is a file or directory that each worker gets.
 	Input = workload.Input
 	// Machines selects the sites of a session, and sets its limits.
 	Machines = workload.Machines
+	// Settings is the part of Machines that is fixed when a session starts.
+	Settings = workload.Settings
 	// Size is the amount of resources that a session requests from queues and clouds.
-	Size = workload.Size
+	Size = sites.Size
 )
 
 // None is an explicit zero, for the fields of a [Spec] in which zero means a default.

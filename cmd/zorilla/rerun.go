@@ -153,10 +153,8 @@ func useSitesOfKilledSession(m *workload.Machines, state *record.State, sweep re
 	m.Sites = killed.Sites
 	m.Set = killed.Set
 	m.SitesFile = format.PathIn(killed.Dir, killed.SitesFile)
+	m.Settings = killed.Settings
 	m.Pilot = format.PathIn(killed.Dir, killed.Pilot)
-	m.Lease = killed.Lease
-	m.UploadLimit = killed.UploadLimit
-	m.Listen = killed.Listen
 	return nil
 }
 

@@ -92,11 +92,10 @@ func ProbeSite(ctx context.Context, site *sites.Site, wait time.Duration, o Prob
 		Access:    o.Access,
 		Sites:     []*sites.Site{reduceForProbe(site)},
 		State:     o.State,
-		Pilot:     o.Pilot,
+		Settings:  workload.Settings{Pilot: o.Pilot, MaxCost: o.MaxCost},
 		SelfPilot: o.SelfPilot,
 		Version:   o.Version,
 		Command:   o.Command,
-		MaxCost:   o.MaxCost,
 		Events:    p.event,
 	}
 	if provision.TraitsOf(site).NeedsPublicHub {

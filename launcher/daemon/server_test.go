@@ -228,7 +228,7 @@ func TestCommandDies(t *testing.T) {
 				})
 				ctx, die := context.WithCancel(t.Context())
 				defer die()
-				_, err := s.submitRaw(ctx, workload.Job{Unlisted: unlisted}, control.Follower{Event: func(record.Event) { die() }})
+				_, err := s.submitRaw(ctx, workload.Job{JobOptions: workload.JobOptions{Unlisted: unlisted}}, control.Follower{Event: func(record.Event) { die() }})
 				if got := <-cancelled; got != unlisted || !errors.Is(err, context.Canceled) {
 					t.Errorf("the job was cancelled: %v; the command got %v", got, err)
 				}

@@ -103,7 +103,7 @@ func childMain(text string) int {
 		return runner.Run(ctx, o, job, runner.Options{}, runner.Stopper{}).Exit
 	}
 
-	o.Size.Workers, o.Idle = c.Pilots, time.Hour
+	o.Request.Size.Workers, o.Request.Idle = c.Pilots, time.Hour
 	s, err := runner.Up(ctx, o)
 	if err != nil {
 		fmt.Fprintln(os.Stderr, err)

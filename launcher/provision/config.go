@@ -13,6 +13,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/provision/cloud"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/overlay/ca"
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -22,13 +23,13 @@ import (
 
 // Config holds the settings that apply to all sites of a [Provisioner].
 type Config struct {
+	// Settings are those of the session. Their Lease must not be zero.
+	workload.Settings
+
 	Session wire.SessionID
 
 	// Needs determines the number and size of pilots where a site's configuration does not set them.
 	Needs sites.Needs
-
-	// Lease is how long workers continue to run without the launcher. A site can override it.
-	Lease time.Duration
 
 	// AgentLease is how long hubs, idle pilots and their files last without the launcher.
 	AgentLease time.Duration
@@ -42,9 +43,6 @@ type Config struct {
 	// Poll is the minimum time between two queries to a scheduler. Zero selects the backend's default.
 	Poll time.Duration
 
-	// Verbose makes hubs and pilots log more, and copies their logs to the launcher after a failure.
-	Verbose bool
-
 	// Boot is the template for the startup settings of all hubs and pilots. The provisioner adds the other
 	// settings of Config and those of the site and the host, and passes on the rest unchanged.
 	Boot boot.Record
@@ -53,7 +51,6 @@ type Config struct {
 	// lacks one of them that another host has.
 	Paths []string
 
-	Listen     string // the HOST:PORT at which the launcher is a public hub; empty if it is none
 	Socket     string // the launcher's Unix socket, which pilots on this machine dial
 	BinaryName string // the secret name under which hubs serve the pilot binary
 	PackageDir string // where installed packages are cached on this machine; empty disables caching

@@ -14,6 +14,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/provision"
 	"github.com/zorilla-grid/zorilla/launcher/provision/cloud"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
 )
 
 // sampleAddresses has the rest of a URL for each way to reach a site.
@@ -73,9 +74,9 @@ func compareOrigins(t *testing.T, url string, settings ...string) {
 		cmpopts.IgnoreUnexported(sites.Site{}),
 	}
 	for _, needs := range []sites.Needs{
-		{Workers: 1},
-		{Workers: 20, Elastic: true, Cores: 2, Memory: 1 << 30, Disk: 1 << 30},
-		{Workers: 2, GPUs: 1},
+		{Size: sites.Size{Workers: 1}},
+		{Size: sites.Size{Workers: 20, Cores: 2, Memory: 1 << 30, Disk: 1 << 30}, Elastic: true},
+		{Size: sites.Size{Workers: 2, GPUs: 1}},
 	} {
 		want := submissionAt(typed, needs)
 		r := want.Request
@@ -104,7 +105,7 @@ type plannedSubmission struct {
 }
 
 func submissionAt(list []*sites.Site, needs sites.Needs) plannedSubmission {
-	cfg := provision.Config{Needs: needs, Listen: "me.example.org:7420"}
+	cfg := provision.Config{Needs: needs, Settings: workload.Settings{Listen: "me.example.org:7420"}}
 	plans, _, err := provision.Describe(cfg, list, provision.PlanOptions{Backends: all.Registry(), Cloud: new(cloud.Account)})
 	s := plannedSubmission{Request: provision.Requests(list, needs)[0], Plans: plans}
 	if err != nil {

@@ -202,14 +202,7 @@ func shareOf(r *sites.PilotRequest, job sizing) workerShare {
 		Disk:   r.Disk,
 		GPUs:   uint32(r.GPUs),
 	}
-	needs := wire.Requirements{
-		Cores:     uint32(job.Cores),
-		Memory:    job.Memory,
-		Disk:      job.Disk,
-		GPUs:      uint32(job.GPUs),
-		PerGPU:    uint32(job.PerGPU),
-		Exclusive: job.Script != nil && job.Script.Exclusive,
-	}
+	needs := job.PerWorker()
 	taken, fits := flood.PerWorker(&offer, &needs)
 	if !fits {
 		taken = slots

@@ -32,6 +32,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/provision/host/hosttest"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/overlay/ca"
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -88,7 +89,7 @@ func newWorld(t *testing.T) *world {
 		t: t,
 		cfg: provision.Config{
 			Session:    wire.SessionIDOf([5]byte{1}),
-			Lease:      time.Hour,
+			Settings:   workload.Settings{Lease: time.Hour},
 			AgentLease: 10 * time.Minute,
 			Poll:       time.Second,
 			Boot:       boot.Record{Pin: strings.Repeat("0", 64)},
@@ -165,7 +166,7 @@ func (w *world) start(list ...*sites.Site) {
 		Binaries: binaries{w.binary},
 		Rerouted: func(wire.NodeID) {},
 		Login:    login,
-		Cloud:    &cloud.Account{Job: cloud.Workload{Wanted: sites.Wanted{Workers: 1, Min: 1}}},
+		Cloud:    &cloud.Account{Job: sites.Needs{Size: sites.Size{Workers: 1}, Min: 1}},
 		Log:      slog.New(slog.DiscardHandler),
 		Events:   w.emitter,
 		Run:      w.run,

@@ -35,7 +35,7 @@ func TestHostilePilotGetsNoChannel(t *testing.T) {
 	s, err := Up(t.Context(), Config{SelfPilot: true, Sites: []*sites.Site{sites.LocalSite()}, Access: sites.Access{Backends: []gat.Backend{local.Backend{}}, Home: dir}, State: filepath.Join(dir, "state")})
 	check(err)
 	defer s.Down(true)
-	want := workload.Job{App: "sh", Runtime: "command", Args: []string{"-c", "head -n 1 >&0"}, Workers: 1, Out: filepath.Join(dir, "out"), Unlisted: true, Channel: filepath.Join(dir, "channel")}
+	want := workload.Job{App: "sh", Runtime: "command", Args: []string{"-c", "head -n 1 >&0"}, Workers: 1, Out: filepath.Join(dir, "out"), JobOptions: workload.JobOptions{Unlisted: true}, Channel: filepath.Join(dir, "channel")}
 	program, err := agent.ListenUnix(want.Channel)
 	check(err)
 	result := make(chan Result, 1)

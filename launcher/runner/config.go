@@ -3,7 +3,6 @@ package runner
 import (
 	"time"
 
-	"github.com/zorilla-grid/zorilla/gat/iaas"
 	"github.com/zorilla-grid/zorilla/launcher/provision/cloud"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/session"
@@ -15,60 +14,37 @@ import (
 // of the session.
 type Config struct {
 	sites.Access
+	workload.Settings
 
 	Sites []*sites.Site // at least one
 	State string        // state directory; empty means $XDG_STATE_HOME/zorilla or its default
 
 	// Request is the user's choice of sites and limits. [Up] saves it, so that another launcher can take
-	// the session over if this one is killed.
+	// the session over if this one is killed. Its Size and Idle describe the pilots of [Up].
 	Request workload.Machines
 
 	// Name is the name by which other commands find the session. Empty means the name of its run.
 	Name string
-	// Size is the amount of resources to request from queues and clouds. [Run] takes it from its job.
-	Size workload.Size
-	// Idle is how long a pilot waits for the next job. Zero means 10 minutes. The pilots of
-	// [Run] do not wait.
-	Idle time.Duration
 	// Killed is set when a job is resumed after its launcher was killed. It is the run name of the session
 	// that the job belonged to, or empty if the job had a session of its own.
 	Killed string
 
-	// MaxCost caps the cost of all clouds together, and is the user's consent to spend that much.
-	// If it is 0, the user is asked about the cap of each site.
-	MaxCost iaas.Money
 	// Trial, if set, makes [Run] test the provider of its only site, which must be a cloud.
 	Trial *cloud.Trial
 
-	// Lease is how long workers keep running without contact to the launcher. A site's own lease
-	// takes precedence. Zero means 16 hours.
-	Lease time.Duration
 	// AgentLease is how long idle pilots and hubs live without contact to the launcher, and how long the
 	// launcher waits for an unreachable site. Zero means 10 minutes, or Lease if that is shorter.
 	AgentLease time.Duration
-
-	// UploadLimit limits the bytes per second of files and packages that the launcher sends.
-	// Zero means no limit.
-	UploadLimit int64
-
-	// Listen is the HOST:PORT at which the launcher is a public hub. Empty means that it opens no port.
-	Listen string
 
 	// Poll is the minimum interval between two status queries to a queueing system. Zero means the
 	// backend's default, which is once a minute for all runs of the user together.
 	Poll time.Duration
 
-	// Pilot is the path of the pilot binary. Empty means that one is found or built.
-	Pilot string
 	// SelfPilot allows this program to be executed as the pilot.
 	SelfPilot bool
 
 	Version string   // Zorilla's version, for reports
 	Command []string // the command line, for ps and the report
-
-	// Verbose makes pilots and hubs log more. It also copies the log of a site's hub into the
-	// state directory when a pilot of the site is lost or the site fails.
-	Verbose bool
 
 	// Events receives every event of the session's record, in order, one call at a time. It must
 	// not block for long. It may be nil.

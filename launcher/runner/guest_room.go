@@ -20,7 +20,7 @@ func (j *jobRun) checkCapacity(requests []sites.PilotRequest) error {
 		return nil
 	}
 	allowed := slices.DeleteFunc(slices.Clone(requests), func(r sites.PilotRequest) bool { return !j.job.AllowsSite(r.Site.Name) })
-	return sites.CapacityOf(j.job.Wanted(), allowed).Err()
+	return sites.CapacityOf(j.job.Needs(), allowed).Err()
 }
 
 // announceGuests tells the user how to get guests for the job, unless the session has had an invitation.

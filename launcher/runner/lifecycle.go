@@ -95,7 +95,7 @@ func (r *Runner) enter(ctx context.Context, j *jobRun) {
 		keys:     r.keys,
 		runsDir:  filepath.Dir(r.dir.Path),
 		gateway:  newGateway(j.job.Workers, j.job.ReversePorts, r.agent.ReportLimit),
-		demand:   r.supply.Demand(j.jobID, j.job.Wanted(), j.needs()),
+		demand:   r.supply.Demand(j.jobID, j.job.Needs(), j.needs()),
 	}
 	j.work, j.halt = context.WithCancel(progress.WithReporter(ctx, j.events.Progress))
 	start := ""

@@ -47,7 +47,7 @@ func PlanRun(ctx context.Context, cfg Config, job workload.Job, opts Options) (*
 	}
 	p := &provision.Plan{App: cmp.Or(job.Name, job.App), Kind: j.app.Kind.String(), Workers: j.job.Workers, Min: j.job.Min, Inputs: set.Size(), Copies: j.copies(set), InputsSummary: j.describeInputs(),
 		InPlace: job.InPlace, OnEnd: job.OnEnd != "",
-		Capacity: sites.CapacityOf(j.job.Wanted(), provision.Requests(cfg.Sites, pilots.Needs))}
+		Capacity: sites.CapacityOf(j.job.Needs(), provision.Requests(cfg.Sites, pilots.Needs))}
 	if j.sweep != nil {
 		p.Tasks, p.First = j.sweep.tasks.Count(), j.sweep.first(0)
 	}
@@ -103,8 +103,7 @@ func PlanRun(ctx context.Context, cfg Config, job workload.Job, opts Options) (*
 	}
 	planOpts := provision.PlanOptions{Backends: cfg.Backends, Cloud: pilots.Cloud, BinarySize: p.Pilot, Walltime: j.job.Walltime}
 	planOpts.Packages = func(site *sites.Site) []provision.PackagesPlan { return layers[site.Name] }
-	settings := pilots.Settings(id, cfg.leases())
-	settings.Listen = cfg.Listen
+	settings := pilots.ProvisionConfig(id, cfg.Settings, cfg.leases())
 	if cfg.Listen != "" {
 		p.Notes = append(p.Notes, provision.DescribeListen(cfg.Listen))
 	}

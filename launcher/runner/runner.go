@@ -84,18 +84,16 @@ func newRunner(ctx context.Context, cfg Config, pilots session.Pilots, rec *sess
 	}
 	pilots.Binary = binary.Options{Pilot: cfg.Pilot, Self: cfg.SelfPilot}
 	s, err := session.Open(progress.WithReporter(ctx, rec.events.Progress), session.Config{
-		Access:      cfg.Access,
-		Record:      rec.dir,
-		Events:      rec.events,
-		Polls:       rec.polls,
-		Keys:        rec.keys,
-		Resumed:     rec.resumed,
-		Leases:      cfg.leases(),
-		Pilots:      pilots,
-		Poll:        cfg.Poll,
-		UploadLimit: cfg.UploadLimit,
-		Listen:      cfg.Listen,
-		Verbose:     cfg.Verbose,
+		Access:   cfg.Access,
+		Settings: cfg.Settings,
+		Record:   rec.dir,
+		Events:   rec.events,
+		Polls:    rec.polls,
+		Keys:     rec.keys,
+		Resumed:  rec.resumed,
+		Leases:   cfg.leases(),
+		Pilots:   pilots,
+		Poll:     cfg.Poll,
 	}, jobs, r.streams())
 	if err != nil {
 		return nil, err
@@ -236,11 +234,9 @@ func (r *Runner) forgetJob(run string) {
 // Info is the state of a session: its sites, pilots and jobs.
 type Info struct {
 	Name, Run    string
-	Cores, GPUs  int      // resources per worker that the session was started with
-	PerGPU       int      // see [workload.Size]
-	GPUModel     string   // see [workload.Size]
-	Remote       bool     // some site is another machine
-	RemoteSites  []string // the names of the sites that are other machines
+	Size         sites.Size // the resources that the session was started with
+	Remote       bool       // some site is another machine
+	RemoteSites  []string   // the names of the sites that are other machines
 	Sites        []record.SiteChanged
 	PackageSites []software.Site          // the properties of each site that determine its packages
 	Addresses    map[string]string        // the [sites.Site.Address] of each site, by name
@@ -279,12 +275,10 @@ func (r *Runner) Info() Info {
 	info := Info{
 		Name:   r.name(),
 		Run:    r.dir.Name,
-		Cores:  r.cfg.Size.Cores,
-		GPUs:   r.cfg.Size.GPUs,
+		Size:   r.cfg.Request.Size,
 		Remote: hasRemoteSite(list),
 		Pilots: r.supply.Pilots(),
 	}
-	info.PerGPU, info.GPUModel = r.cfg.Size.PerGPU, r.cfg.Size.GPUModel
 	info.Installed = r.installed.bySite(info.Pilots)
 	info.PackageSites = PackageSites(list)
 	info.Addresses = sites.Addresses(list)

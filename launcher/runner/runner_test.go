@@ -53,7 +53,7 @@ func TestSessionOfJobs(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		j := newJobRun(&s.cfg, s.Info().Run, name, workload.Job{App: app, Workers: 1, Inputs: []workload.Input{{Src: input, Dst: "input"}}, Out: filepath.Join(dir, "out-"+name), Unlisted: true}, Options{})
+		j := newJobRun(&s.cfg, s.Info().Run, name, workload.Job{App: app, Workers: 1, Inputs: []workload.Input{{Src: input, Dst: "input"}}, Out: filepath.Join(dir, "out-"+name), JobOptions: workload.JobOptions{Unlisted: true}}, Options{})
 		if err := j.check(); err != nil {
 			t.Fatal(err)
 		}

@@ -13,6 +13,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/provision"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/session"
+	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 )
@@ -172,7 +173,7 @@ type killedSharedSession struct {
 
 func (s *killedSharedSession) plan(j *jobRun) ([]record.Noted, error) {
 	s.pilots = pilotsFor(j)
-	s.pilots.Needs = j.cfg.Size.Needs() // the size that the previous launcher requested from the queues
+	s.pilots.Needs = sites.SessionNeeds(j.cfg.Request.Size) // the size that the previous launcher requested from the queues
 	return provision.SizeNotes(j.cfg.Sites, s.pilots.Needs), nil
 }
 

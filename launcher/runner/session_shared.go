@@ -133,4 +133,3 @@ func (r *Runner) createJobRecord(j *jobRun) (err error) {
 	j.events = record.NewEmitter(j.name, j.record.Journal, j.opts.Events)
 	return nil
 }
-

@@ -174,29 +174,23 @@ func (j *jobRun) spec(set *staging.Set) job.Spec {
 }
 
 func (j *jobRun) needs() wire.Requirements {
-	var gang uint32
+	needs := j.job.Needs().PerWorker()
+	needs.Sites = j.job.Sites
+	needs.Guests = j.job.Guests
+	needs.Platforms = platformsOf(j.app)
+	needs.Runtime = j.app.Kind.String()
+	needs.Walltime = max(0, j.job.Walltime-session.WalltimeMargin)
 	if j.job.Min > 1 {
-		gang = uint32(j.job.Min)
+		needs.Gang = uint32(j.job.Min)
 	}
-	return wire.Requirements{
-		Sites:     j.job.Sites,
-		Guests:    j.job.Guests,
-		Gang:      gang,
-		Cores:     uint32(j.job.Cores),
-		Memory:    j.job.Memory,
-		Disk:      j.job.Disk,
-		GPUs:      uint32(j.job.GPUs),
-		PerGPU:    uint32(j.job.PerGPU),
-		Platforms: platformsOf(j.app),
-		Exclusive: j.job.Exclusive(),
-		Runtime:   j.app.Kind.String(),
-		Walltime:  max(0, j.job.Walltime-session.WalltimeMargin),
-	}
+	return needs
 }
 
 // account returns the budget for the cloud instances that may be rented for the job.
 func (j *jobRun) account() *cloud.Account {
-	return &cloud.Account{Cap: j.cfg.MaxCost, Job: cloud.Workload{Wanted: j.job.Wanted(), Platforms: platformsOf(j.app)}, Trial: j.cfg.Trial}
+	needs := j.job.Needs()
+	needs.Platforms = platformsOf(j.app)
+	return &cloud.Account{Cap: j.cfg.MaxCost, Job: needs, Trial: j.cfg.Trial}
 }
 
 // platformsOf returns the platforms that an application runs on. Nil means all platforms.

@@ -158,7 +158,7 @@ func TestStrangerCannotReportPackages(t *testing.T) {
 	x.layer.Except = true // all sites use the layer
 	x.j.jobID, x.j.job = wire.JobID{1}, workload.Job{Packages: software.List{x.layer}}
 	x.j.agent = s.runner.agent // the session's periodic checks need these two fields
-	x.j.demand = s.runner.supply.Demand(x.j.jobID, x.j.job.Wanted(), x.j.needs())
+	x.j.demand = s.runner.supply.Demand(x.j.jobID, x.j.job.Needs(), x.j.needs())
 	defer x.j.demand.Forget()
 	s.runner.jobs.add(x.j, nil)
 	defer s.runner.jobs.remove(x.j)

@@ -18,7 +18,7 @@ func (s *sweepRun) hasOwnSites() bool {
 		return false
 	}
 	allowed := slices.DeleteFunc(slices.Clone(j.session.Requests()), func(r sites.PilotRequest) bool { return !j.job.AllowsSite(r.Site.Name) })
-	return sites.CapacityOf(j.job.Wanted(), allowed).Err() == nil && j.demand.HasOwnSites()
+	return sites.CapacityOf(j.job.Needs(), allowed).Err() == nil && j.demand.HasOwnSites()
 }
 
 // watchOwnSites tells the dispatcher whether the user's own sites can run tasks, and tells the sites whether

@@ -37,7 +37,7 @@ func Up(ctx context.Context, cfg Config) (*Runner, error) {
 	begun := record.Header{Run: id, Name: cmp.Or(cfg.Name, id), Time: time.Now()}
 	pilots := pilotsForAnyJob(&cfg)
 	notes := provision.SizeNotes(cfg.Sites, pilots.Needs)
-	if err := sites.CapacityOf(cfg.Size.Wanted(), provision.Requests(cfg.Sites, pilots.Needs)).Err(); err != nil {
+	if err := sites.CapacityOf(pilots.Needs, provision.Requests(cfg.Sites, pilots.Needs)).Err(); err != nil {
 		return nil, err
 	}
 	var keys *record.Keys
@@ -56,7 +56,7 @@ func Up(ctx context.Context, cfg Config) (*Runner, error) {
 	for _, n := range notes {
 		rec.events.Emit(n)
 	}
-	if cfg.Size.Walltime == 0 && slices.ContainsFunc(cfg.Sites, getsDefaultWalltime) {
+	if cfg.Request.Size.Walltime == 0 && slices.ContainsFunc(cfg.Sites, getsDefaultWalltime) {
 		rec.events.Emit(record.Noted{Text: hint.Add("pilots in queues request one hour at a time", "for longer jobs, add --walltime to zorilla up or zorilla run")})
 	}
 
@@ -85,14 +85,16 @@ func Up(ctx context.Context, cfg Config) (*Runner, error) {
 
 // pilotsForAnyJob describes the pilots of a session whose jobs are not known in advance.
 func pilotsForAnyJob(cfg *Config) session.Pilots {
+	size := cfg.Request.Size
+	needs, idle := sites.SessionNeeds(size), cmp.Or(cfg.Request.Idle, defaultIdle)
 	pilots := session.Pilots{
-		Needs:      cfg.Size.Needs(),
-		Idle:       cmp.Or(cfg.Idle, defaultIdle),
-		Walltime:   cmp.Or(cfg.Size.Walltime, defaultPilotTime),
-		JobNetwork: true,
-		Cloud:      &cloud.Account{Cap: cfg.MaxCost, Job: cloud.Workload{Wanted: cfg.Size.Wanted()}, Idle: cmp.Or(cfg.Idle, defaultIdle)},
+		Needs:            needs,
+		Idle:             idle,
+		Walltime:         cmp.Or(size.Walltime, defaultPilotTime),
+		RequiredWalltime: size.Walltime,
+		JobNetwork:       true,
+		Cloud:            &cloud.Account{Cap: cfg.MaxCost, Job: needs, Idle: idle},
 	}
-	pilots.RequiredWalltime = cfg.Size.Walltime
 	pilots.PackageDir, _ = software.InstallDir("") // the first job with packages reports the error
 	return pilots
 }
@@ -128,7 +130,7 @@ func (r *Runner) awaitStop(ctx context.Context) {
 func (r *Runner) unused() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.active == 0 && time.Since(r.lastUse) > max(unusedTimeout, r.cfg.Idle)
+	return r.active == 0 && time.Since(r.lastUse) > max(unusedTimeout, r.cfg.Request.Idle)
 }
 
 // finish cleans up after the last job, closes the record and sets the result.

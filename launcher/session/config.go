@@ -10,6 +10,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/provision/cloud"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/agent"
@@ -20,6 +21,7 @@ import (
 // Config describes a session.
 type Config struct {
 	sites.Access
+	workload.Settings
 
 	// Record is the session's state directory, which includes the ledger of resources created at sites.
 	// Its name is the name of the session. The caller closes Record and Events after the session.
@@ -34,13 +36,10 @@ type Config struct {
 	// of the previous launcher. It is empty for a new session.
 	Resumed string
 
-	Leases Leases
+	Leases Leases // Settings.Lease and the lease of agents, with their defaults
 	Pilots Pilots
 
-	Poll        time.Duration // minimum interval between queries to a scheduler; 0 means the backend's default
-	UploadLimit int64         // limit on the bytes per second that the launcher sends; 0 means no limit
-	Listen      string        // the HOST:PORT at which the launcher is a public hub; empty means that it opens no port
-	Verbose     bool          // pilots and hubs log more, and their logs are copied to this machine after a failure
+	Poll time.Duration // minimum interval between queries to a scheduler; 0 means the backend's default
 }
 
 // Pilots describes the pilots that a session asks its sites for.
@@ -70,13 +69,14 @@ type Pilots struct {
 	Cloud *cloud.Account // the budget of all cloud sites; nil means no overall cap
 }
 
-// Settings returns the provisioner's configuration as far as it is known before the session opens.
+// ProvisionConfig returns the provisioner's configuration as far as it is known before the session opens.
 // A plan uses it to describe the same pilots that a session would start.
-func (p *Pilots) Settings(id wire.SessionID, leases Leases) provision.Config {
+func (p *Pilots) ProvisionConfig(id wire.SessionID, settings workload.Settings, leases Leases) provision.Config {
+	settings.Lease = leases.Worker
 	return provision.Config{
+		Settings:   settings,
 		Session:    id,
 		Needs:      p.Needs,
-		Lease:      leases.Worker,
 		AgentLease: leases.Agent,
 		Idle:       p.Idle,
 		Stay:       p.Stay,

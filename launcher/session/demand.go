@@ -25,7 +25,7 @@ import (
 type Demand struct {
 	u     *Supply
 	id    wire.JobID
-	job   sites.Wanted
+	job   sites.Needs
 	needs wire.Requirements
 
 	excluded map[wire.NodeID]error // pilots that get no more workers of the job, with the reasons
@@ -46,7 +46,7 @@ type Demand struct {
 }
 
 // Demand registers a job that is about to be submitted. The caller must finally call [Demand.Forget].
-func (u *Supply) Demand(id wire.JobID, j sites.Wanted, needs wire.Requirements) *Demand {
+func (u *Supply) Demand(id wire.JobID, j sites.Needs, needs wire.Requirements) *Demand {
 	d := &Demand{u: u, id: id, job: j, needs: needs, excluded: make(map[wire.NodeID]error), ranks: make(map[uint32]job.Change)}
 	u.mu.Lock()
 	defer u.mu.Unlock()

@@ -132,12 +132,10 @@ func (s *Session) newProvisioner(authority *ca.Authority, signer *ca.Signer) *pr
 	login.Ask = s.ask
 	login.Polls = cfg.Polls
 	login.Observe = cfg.Record.Operations.Observe
-	settings := pilots.Settings(s.ID(), cfg.Leases)
+	settings := pilots.ProvisionConfig(s.ID(), cfg.Settings, cfg.Leases)
 	settings.Poll = cfg.Poll
-	settings.Verbose = cfg.Verbose
 	settings.Boot.Pin = authority.Pin().String()
 	settings.Socket = s.socketPath()
-	settings.Listen = cfg.Listen
 	settings.BinaryName = s.binaryName
 	return provision.New(s.life, settings, provision.Deps{
 		Demand:   s.Supply,

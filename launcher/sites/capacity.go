@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"strings"
 	"text/tabwriter"
-	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/bytesize"
 	"github.com/zorilla-grid/zorilla/gat/hint"
@@ -13,22 +12,6 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/flood"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
-
-// Wanted describes the resources that a job needs from sites. A zero size means no requirement.
-type Wanted struct {
-	Workers int
-	Min     int  // minimum number of workers for the job to start; 0 means Workers
-	Whole   bool // a worker can restart only together with all others
-
-	// The resources of each worker.
-	Cores     int
-	Memory    int64 // bytes
-	Disk      int64 // bytes
-	GPUs      int
-	PerGPU    int // the workers that share one GPU; 0 means 1
-	Walltime  time.Duration
-	Exclusive bool // a worker takes all slots of a pilot
-}
 
 // Capacity describes how many workers of a job fit on a list of sites, as far as that is known before
 // anything runs there.
@@ -54,7 +37,7 @@ type SiteCapacity struct {
 
 // CapacityOf returns how many workers of a job fit on the requested pilots. A resource whose size
 // is not declared counts as unlimited.
-func CapacityOf(job Wanted, requests []PilotRequest) Capacity {
+func CapacityOf(job Needs, requests []PilotRequest) Capacity {
 	c := Capacity{Want: job.Workers, Min: job.Min, whole: job.Whole}
 	if c.Min == 0 {
 		c.Min = c.Want
@@ -65,7 +48,7 @@ func CapacityOf(job Wanted, requests []PilotRequest) Capacity {
 	return c
 }
 
-func siteCapacity(job Wanted, r PilotRequest) SiteCapacity {
+func siteCapacity(job Needs, r PilotRequest) SiteCapacity {
 	s := r.Site
 	c := SiteCapacity{Site: s.Name, Pilots: r.Count(), Slots: r.Slots, Granted: r.Scheduled}
 	if c.Slots == 0 {
@@ -103,9 +86,9 @@ func siteCapacity(job Wanted, r PilotRequest) SiteCapacity {
 	// A worker takes as many slots of one pilot as it needs. A resource whose size is not declared is
 	// assumed to be sufficient.
 	offer := wire.Offer{Slots: uint32(c.Slots), Cores: uint32(r.Cores), Memory: r.Memory, Disk: s.Disk, GPUs: uint32(r.GPUs)}
-	needs := wire.Requirements{Memory: job.Memory, Disk: job.Disk, GPUs: uint32(job.GPUs), PerGPU: uint32(job.PerGPU), Exclusive: job.Exclusive}
-	if r.Cores > 0 {
-		needs.Cores = uint32(job.Cores)
+	needs := job.PerWorker()
+	if r.Cores <= 0 {
+		needs.Cores = 0
 	}
 	take, _ := flood.PerWorker(&offer, &needs)
 	take = max(1, take)

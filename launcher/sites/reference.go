@@ -36,7 +36,7 @@ type Type string
 const (
 	Text     Type = "text"
 	Duration Type = "duration"
-	Size     Type = "size"
+	Bytes    Type = "size"
 	Integer  Type = "integer"
 	Number   Type = "number"
 	Boolean  Type = "boolean"
@@ -159,7 +159,7 @@ var keys = []Key{
 	},
 	{
 		Name:    "memory",
-		Type:    Size,
+		Type:    Bytes,
 		Example: "32GB",
 		Default: "90% of the host's memory; at a scheduler, the --memory of its workers or else the queue's default",
 		For:     forAll,
@@ -168,7 +168,7 @@ var keys = []Key{
 	},
 	{
 		Name:    "disk",
-		Type:    Size,
+		Type:    Bytes,
 		Example: "10GB",
 		Default: "the free space",
 		For:     forAll,
@@ -288,7 +288,7 @@ var keys = []Key{
 	},
 	{
 		Name:    "cache",
-		Type:    Size,
+		Type:    Bytes,
 		Example: "20GB",
 		Default: "no cache, or 10GB with keep",
 		For:     ForHost | ForCluster,
@@ -490,7 +490,7 @@ var keys = []Key{
 	},
 	{
 		Name:    "traffic",
-		Type:    Size,
+		Type:    Bytes,
 		Example: "2GB",
 		Default: "what a fifth of the spending limit buys",
 		For:     ForCloud,

@@ -11,31 +11,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/hint"
-	"github.com/zorilla-grid/zorilla/launcher/workload/jobscript"
 )
-
-// Needs describes the job that pilots are sized for.
-type Needs struct {
-	Workers int   // the number of workers
-	Elastic bool  // the job can also run with fewer workers, as a sweep can
-	MPI     bool  // the workers on one node should share one pilot
-	Cores   int   // cores per worker; 0 means one
-	GPUs    int   // GPUs per worker
-	Memory  int64 // bytes per worker
-	Disk    int64 // bytes of scratch space per worker
-
-	PerGPU   int    // the workers that share one GPU; 0 means 1
-	GPUModel string // empty means any
-
-	// Remaining is the number of unfinished tasks of a sweep that is run again or taken over, or 0. Queues
-	// get no more pilots than these tasks can use, even if the site sets a larger number.
-	Remaining int
-
-	// Image is the reference of the job's image in a registry, if pilots in containers are to run in it.
-	Image string
-
-	Script *jobscript.Script // the job script that the workers run, or nil
-}
 
 // A PilotRequest is the number and size of the pilots that a session requests at a site.
 // [Site.Request] returns the values of the sites file. Package provision fills in the rest from

@@ -174,7 +174,7 @@ func (r *resolver) adoptRanks() error {
 	}
 	switch {
 	case j.Sweep != nil:
-		if spec.Cores == 0 && r.target.Cores == 0 {
+		if spec.Cores == 0 && r.target.Size.Cores == 0 {
 			warn(", but each task has only one slot", "add --cores %d to reserve a core for each process")
 		}
 	case spec.Workers != 0:

@@ -23,7 +23,7 @@ func TestTrustingGuestsNeedsConsent(t *testing.T) {
 		"pool":     {Pool: &workload.Pool{Python: "python3"}},
 		"slurm":    {Batch: &workload.Batch{Script: jobscript.Script{Script: wire.Script{Submitted: &wire.Submitted{Root: dir}}}}},
 		"in place": {Out: "."},
-		"share":    {ReversePorts: []uint16{8786}},
+		"share":    {JobOptions: workload.JobOptions{ReversePorts: []uint16{8786}}},
 	} {
 		spec.Dir = dir
 		spec.Command = []string{"true"}
@@ -57,7 +57,7 @@ func TestUserIsToldAboutGuests(t *testing.T) {
 		"parallel":      {workload.Spec{Workers: 2}, true},
 		"bind":          {workload.Spec{WorkerOptions: wire.WorkerOptions{Binds: []string{"/data"}}}, false},
 		"allow-network": {workload.Spec{WorkerOptions: wire.WorkerOptions{AllowNetwork: true}}, false},
-		"host network":  {workload.Spec{Workers: 2, Network: wire.NetworkHost}, false},
+		"host network":  {workload.Spec{Workers: 2, JobOptions: workload.JobOptions{Network: wire.NetworkHost}}, false},
 		"once":          {workload.Spec{Workers: 2, Once: true, TrustGuests: true}, false},
 	} {
 		c.spec.Dir = dir

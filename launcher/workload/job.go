@@ -3,7 +3,6 @@ package workload
 import (
 	"cmp"
 	"slices"
-	"time"
 
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
@@ -13,8 +12,6 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/workload/project"
 	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
-	"github.com/zorilla-grid/zorilla/pilot/core/job"
-	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 // A Job is the result of [Resolve], and is ready to run: its command has been interpreted, and its files
@@ -23,6 +20,7 @@ import (
 type Job struct {
 	// WorkerOptions are passed to the executor unchanged.
 	wire.WorkerOptions
+	JobOptions
 
 	// Request is the request that the job was resolved from. It is saved with the run.
 	Request Request
@@ -80,17 +78,7 @@ type Job struct {
 	// Distrust names the guests whose results from EarlierRun are discarded.
 	Distrust []string
 
-	// GangWait is how long the job keeps pilots reserved while it has fewer than Min slots. Zero means 10
-	// minutes.
-	GangWait  time.Duration
-	OnFailure job.FailurePolicy // what to do when a worker is lost; empty means that it is replaced
-	Retries   int               // how often a program that fails is restarted; lost hosts do not count
-
-	// Network is the network mode of the workers, "host" or "job". Empty means "host" if all workers are
-	// at one site, else "job".
-	Network wire.Network
-	// ReversePorts are ports of this machine that workers reach at their own localhost.
-	ReversePorts []uint16
+	Retries int // how often a program that fails is restarted; lost hosts do not count
 
 	// Project holds the local files that the workers get. If it is nil, they get App and Inputs.
 	Project *project.Project
@@ -125,8 +113,6 @@ type Job struct {
 	// to that socket instead of a file.
 	Channel string
 
-	// Umask applies to the workers and to all results. Zero means the umask of this process.
-	Umask disk.Umask
 	// Out is the output directory. Empty means zorilla-runs/RUN in Dir.
 	Out string
 	// InPlace moves the result files, at the end, to where a local run would have put them.
@@ -136,9 +122,6 @@ type Job struct {
 	// HasOnEnd is set if the job has an OnEnd command, or inherits one from the earlier run.
 	HasOnEnd bool
 
-	// Unlisted marks a job that is not a run of its own. The ps and logs commands do not show it, and it
-	// has no report.
-	Unlisted bool
 	// HideTaskOutput suppresses the events that carry the stdout and stderr of a sweep's tasks. That output is
 	// still written to the output directory.
 	HideTaskOutput bool
@@ -148,35 +131,25 @@ type Job struct {
 	Warnings    []string // warnings, printed when the job starts
 }
 
-// Wanted returns the resources that the sites must be able to provide for the job.
-func (j *Job) Wanted() sites.Wanted {
-	return sites.Wanted{
-		Workers:   j.Workers,
-		Min:       j.Min,
-		Cores:     j.Cores,
-		Memory:    j.Memory,
-		Disk:      j.Disk,
-		GPUs:      j.GPUs,
-		PerGPU:    j.PerGPU,
-		Walltime:  j.Walltime,
-		Exclusive: j.Exclusive(),
-		Whole:     j.Once != nil,
-	}
-}
-
 // Needs returns the description of the job from which the size of its pilots is chosen.
 func (j *Job) Needs() sites.Needs {
-	return sites.Needs{
+	size := sites.Size{
 		Workers:  j.Workers,
-		Elastic:  j.Sweep != nil,
-		MPI:      j.Once != nil && j.Script == nil,
 		Cores:    j.Cores,
 		GPUs:     j.GPUs,
 		PerGPU:   j.PerGPU,
 		GPUModel: j.GPUModel,
 		Memory:   j.Memory,
 		Disk:     j.Disk,
-		Script:   j.Script,
+		Walltime: j.Walltime,
+	}
+	return sites.Needs{
+		Size:    size,
+		Min:     j.Min,
+		Elastic: j.Sweep != nil,
+		Whole:   j.Once != nil,
+		MPI:     j.Once != nil && j.Script == nil,
+		Script:  j.Script,
 	}
 }
 
@@ -197,9 +170,6 @@ func (j *Job) PackagesMayProvide(program string) bool {
 
 // TypedCommand returns the command as the user wrote it.
 func (j *Job) TypedCommand() []string { return j.Request.Spec.Command }
-
-// Exclusive reports whether each worker needs a whole host.
-func (j *Job) Exclusive() bool { return j.Script != nil && j.Script.Exclusive }
 
 // Submitted reports whether the job was given to Zorilla's sbatch.
 func (j *Job) Submitted() bool { return j.Script != nil && j.Script.Submitted != nil }

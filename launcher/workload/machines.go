@@ -31,16 +31,25 @@ type Machines struct {
 	// New requests new machines even if a session is running.
 	New bool `json:"new,omitempty"`
 
-	// Size is the amount of resources that a session for many jobs requests from queues and clouds.
-	Size Size `json:"size,omitzero"`
+	// Size is the amount of resources that a session for many jobs requests from queues and clouds. The
+	// default is one worker for an hour.
+	Size sites.Size `json:"size,omitzero"`
 	// Idle is how long a pilot waits for work in a session for many jobs. Zero means 10 minutes.
 	Idle time.Duration `json:"idle,omitempty"`
 
-	// MaxCost limits the total cost of all cloud sites. If it is zero, the user is asked.
+	Settings
+}
+
+// Settings apply to a whole session, and are fixed when it starts. The runner, the session and the
+// provisioner all embed this struct.
+type Settings struct {
+	// MaxCost limits the total cost of all cloud sites, and is the user's consent to spend that much. If it is
+	// zero, the user is asked about the limit of each site.
 	MaxCost iaas.Money `json:"max_cost,omitempty"`
-	// Lease is how long workers keep running without contact to this machine. Zero means 16 hours.
+	// Lease is how long workers keep running without contact to this machine. A site's own lease takes
+	// precedence. Zero means 16 hours.
 	Lease time.Duration `json:"lease,omitempty"`
-	// UploadLimit limits the bytes per second of files and packages that this machine sends.
+	// UploadLimit limits the bytes per second of files and packages that this machine sends. Zero means no limit.
 	UploadLimit int64 `json:"upload_limit,omitempty"`
 	// Listen makes this machine a public hub. It is the HOST:PORT at which pilots can reach the machine.
 	// Empty means that no port is opened.
@@ -48,50 +57,30 @@ type Machines struct {
 
 	// Pilot is the path of the pilot binary. Empty means $ZORILLA_PILOT, else one is found or built.
 	Pilot string `json:"pilot,omitempty"`
-	// Verbose makes pilots log more, and saves the log of a site that loses a pilot.
+	// Verbose makes pilots and hubs log more, and copies their logs to this machine after a failure.
 	Verbose bool `json:"verbose,omitempty"`
 }
 
-// Size is the number of workers that a session is sized for, and what each of them needs.
-type Size struct {
-	Workers  int           `json:"workers,omitempty"`   // 0 means 1
-	Cores    int           `json:"cores,omitempty"`     // per worker; 0 means one slot
-	GPUs     int           `json:"gpus,omitempty"`      // per worker
-	PerGPU   int           `json:"per_gpu,omitempty"`   // the workers that share one GPU; 0 means 1
-	GPUModel string        `json:"gpu_model,omitempty"` // empty means any
-	Memory   int64         `json:"memory,omitempty"`    // bytes per worker; 0 means the memory that comes with a slot
-	Disk     int64         `json:"disk,omitempty"`      // bytes of scratch space
-	Walltime time.Duration `json:"walltime,omitempty"`  // wall time to request from queues; 0 means an hour
-}
-
-// Needs returns the description from which the size of the session's pilots is chosen.
-func (s Size) Needs() sites.Needs {
-	return sites.Needs{
-		Workers:  max(s.Workers, 1),
-		Cores:    s.Cores,
-		GPUs:     s.GPUs,
-		PerGPU:   s.PerGPU,
-		GPUModel: s.GPUModel,
-		Memory:   s.Memory,
-		Disk:     s.Disk,
+// FlagNeedingNewSession returns the flag of the first field of m that is set and that a running session cannot
+// apply. It returns "" if there is none.
+func FlagNeedingNewSession(m *Machines) string {
+	switch {
+	case m.SitesFile != "":
+		return "--sites"
+	case len(m.Set) > 0:
+		return "--set"
+	case m.MaxCost != 0:
+		return "--max-cost"
+	case m.UploadLimit != 0:
+		return "--upload-limit"
+	case m.Listen != "":
+		return "--listen"
+	case m.Lease != 0:
+		return "--lease"
+	case m.Pilot != "":
+		return "--pilot"
 	}
-}
-
-// GPURequest returns the GPUs of each worker.
-func (s Size) GPURequest() GPURequest { return GPURequest{s.GPUs, s.PerGPU, s.GPUModel} }
-
-// Wanted returns the resources that the sites must be able to provide.
-func (s Size) Wanted() sites.Wanted {
-	return sites.Wanted{
-		Workers:  max(s.Workers, 1),
-		Min:      1,
-		Cores:    s.Cores,
-		Memory:   s.Memory,
-		Disk:     s.Disk,
-		GPUs:     s.GPUs,
-		PerGPU:   s.PerGPU,
-		Walltime: s.Walltime,
-	}
+	return ""
 }
 
 // Check returns an error if a number is out of its range.
@@ -102,10 +91,10 @@ func (m *Machines) Check() error {
 	if err := CheckListen(m.Listen); err != nil {
 		return err
 	}
-	return cmp.Or(CheckWorkers(cmp.Or(m.Size.Workers, 1)), CheckCores(cmp.Or(m.Size.Cores, 1)), m.Size.GPURequest().check())
+	return cmp.Or(CheckWorkers(cmp.Or(m.Size.Workers, 1)), CheckCores(cmp.Or(m.Size.Cores, 1)), gpusOf(m.Size).check())
 }
 
-// CheckListen returns an error if address is not valid for [Machines].Listen.
+// CheckListen returns an error if address is not valid for [Settings].Listen.
 func CheckListen(address string) error {
 	if address == "" {
 		return nil

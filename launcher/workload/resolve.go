@@ -12,6 +12,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/software"
 	"github.com/zorilla-grid/zorilla/launcher/workload/command"
 	"github.com/zorilla-grid/zorilla/launcher/workload/project"
@@ -48,9 +49,8 @@ type Target struct {
 	Session string
 	// Sites restricts the job to the named sites of the background session. Empty means all sites.
 	Sites []string
-	// Cores and GPUs are the session's resources per worker, and the defaults for the job.
-	Cores int
-	GPUs  GPURequest
+	// Size is the size of the session. Its cores and GPUs are the defaults for the job.
+	Size sites.Size
 	// Running is set if the session's pilots were requested before this job.
 	Running bool
 
@@ -166,6 +166,7 @@ func (r *resolver) begin() error {
 	spec.Binds = splitBinds(spec.Binds)
 	r.job = &Job{
 		WorkerOptions: spec.WorkerOptions,
+		JobOptions:    spec.JobOptions,
 		Dir:           spec.Dir,
 		Runtime:       spec.Runtime,
 		Workers:       cmp.Or(spec.Workers, 1),
@@ -174,19 +175,14 @@ func (r *resolver) begin() error {
 		GPUs:          count(spec.GPUs),
 		GPUModel:      spec.GPUModel,
 		Disk:          spec.Disk,
-		GangWait:      spec.GangWait,
-		OnFailure:     spec.OnFailure,
 		Retries:       count(spec.Retries),
-		Network:       spec.Network,
-		ReversePorts:  slices.Compact(slices.Sorted(slices.Values(spec.ReversePorts))),
 		Inputs:        slices.Clone(spec.Inputs),
 		Stdin:         spec.Stdin,
-		Umask:         spec.Umask,
 		Locale:        loginenv.UserLocale(os.Getenv),
 		Out:           spec.Out,
-		Unlisted:      spec.Unlisted,
 		Sites:         r.target.Sites,
 	}
+	r.job.ReversePorts = slices.Compact(slices.Sorted(slices.Values(spec.ReversePorts)))
 	if spec.Dir != "" {
 		dir, err := filepath.Abs(spec.Dir)
 		if err != nil {
@@ -285,7 +281,7 @@ func CheckReversePorts(ports []uint16) error {
 }
 
 // hasGPUs reports whether the workers get GPUs, by the job's own request or that of its session.
-func (r *resolver) hasGPUs() bool { return r.job.GPUs > 0 || r.target.GPUs.Count > 0 }
+func (r *resolver) hasGPUs() bool { return r.job.GPUs > 0 || r.target.Size.GPUs > 0 }
 
 // findPackages finds the packages that the command needs.
 func (r *resolver) findPackages() (err error) {
@@ -339,13 +335,13 @@ func (r *resolver) adoptSessionSize() {
 	if n := len(target.Sites); n > 0 {
 		remark += fmt.Sprintf(", only at %s %s", format.Plural(n, "site"), strings.Join(target.Sites, ", "))
 	}
-	if j.Script == nil && r.spec.Cores == 0 && target.Cores > 0 {
-		j.Cores = target.Cores
+	if j.Script == nil && r.spec.Cores == 0 && target.Size.Cores > 0 {
+		j.Cores = target.Size.Cores
 		remark += fmt.Sprintf(", with its --cores %d", j.Cores)
 	}
-	if j.Script == nil && r.spec.GPUs == 0 && target.GPUs.Count > 0 {
-		j.GPUs, j.PerGPU = target.GPUs.Count, target.GPUs.PerGPU
-		remark += fmt.Sprintf(", with its --gpus %v", target.GPUs)
+	if j.Script == nil && r.spec.GPUs == 0 && target.Size.GPUs > 0 {
+		j.GPUs, j.PerGPU = target.Size.GPUs, target.Size.PerGPU
+		remark += fmt.Sprintf(", with its --gpus %v", gpusOf(target.Size))
 	}
 	if target.Session != "" && !j.Unlisted {
 		j.Remarks = append(j.Remarks, hint.Add(remark, "add --new to use other machines"))

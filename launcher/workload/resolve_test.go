@@ -15,6 +15,7 @@ import (
 	"github.com/google/go-cmp/cmp/cmpopts"
 
 	"github.com/zorilla-grid/zorilla/launcher/control/controltest"
+	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/launcher/workload/jobscript"
 	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
@@ -63,44 +64,39 @@ var sameJob = cmp.Options{
 func TestResolveUsesEveryField(t *testing.T) {
 	dir := newProject(t)
 	samples := workload.Spec{
-		Dir:          filepath.Join(dir, "data"),
-		Command:      []string{"false"},
-		Runtime:      "command",
-		Workers:      3,
-		Min:          1,
-		Once:         true,
-		Cores:        2,
-		GPUs:         1,
-		GPUModel:     "a100",
-		Disk:         1,
-		Array:        []string{"3"},
-		Each:         []string{"@list"},
-		Grid:         []string{"x=1"},
-		Jobs:         1,
-		MaxFails:     1,
-		Verify:       5,
-		Retries:      1,
-		OnFailure:    "cancel",
-		GangWait:     time.Second,
-		Network:      wire.NetworkJob,
-		ReversePorts: []uint16{80},
-		Project:      workload.NoProject,
-		Inputs:       []workload.Input{{Src: "list"}},
-		Stdin:        "list",
-		Packages:     "none",
-		With:         []string{"lua"},
-		Build:        true,
-		Image:        "lab:/tools.sif",
-		Guests:       true,
-		TrustGuests:  true,
-		Out:          "out",
-		Umask:        0o77,
-		OnEnd:        "true",
-		CommandLine:  []string{"name"},
-		Unlisted:     true,
-		Earlier:      &workload.Earlier{Run: "run", Sweep: &tasks.Sweep{Numbers: []int{1}}},
-		Batch:        &workload.Batch{Script: jobscript.Script{Script: wire.Script{Submitted: &wire.Submitted{Root: dir}}}},
-		Pool:         &workload.Pool{Python: "python3"},
+		Dir:         filepath.Join(dir, "data"),
+		Command:     []string{"false"},
+		Runtime:     "command",
+		Workers:     3,
+		Min:         1,
+		Once:        true,
+		Cores:       2,
+		GPUs:        1,
+		GPUModel:    "a100",
+		Disk:        1,
+		Array:       []string{"3"},
+		Each:        []string{"@list"},
+		Grid:        []string{"x=1"},
+		Jobs:        1,
+		MaxFails:    1,
+		Verify:      5,
+		Retries:     1,
+		JobOptions:  workload.JobOptions{OnFailure: "cancel", GangWait: time.Second, Network: wire.NetworkJob, ReversePorts: []uint16{80}, Umask: 0o77, Unlisted: true},
+		Project:     workload.NoProject,
+		Inputs:      []workload.Input{{Src: "list"}},
+		Stdin:       "list",
+		Packages:    "none",
+		With:        []string{"lua"},
+		Build:       true,
+		Image:       "lab:/tools.sif",
+		Guests:      true,
+		TrustGuests: true,
+		Out:         "out",
+		OnEnd:       "true",
+		CommandLine: []string{"name"},
+		Earlier:     &workload.Earlier{Run: "run", Sweep: &tasks.Sweep{Numbers: []int{1}}},
+		Batch:       &workload.Batch{Script: jobscript.Script{Script: wire.Script{Submitted: &wire.Submitted{Root: dir}}}},
+		Pool:        &workload.Pool{Python: "python3"},
 	}
 	samples.WorkerOptions = controltest.Filled[wire.WorkerOptions]("A=b")
 	for field, sample := range reflect.ValueOf(samples).Fields() {
@@ -159,7 +155,7 @@ func TestRerunAndTakeOverLoseNothing(t *testing.T) {
 		View:          workload.View{JSON: true},
 	}
 	spec.Entrypoint = nil // it needs an image
-	target := workload.Target{Machines: workload.Machines{Dir: dir, Sites: []string{"lab"}, Lease: time.Hour}}
+	target := workload.Target{Machines: workload.Machines{Dir: dir, Sites: []string{"lab"}, Settings: workload.Settings{Lease: time.Hour}}}
 	first := resolve(t, spec, target)
 	if err := errors.Join(first.SaveRequest(state, "run", "/out"), os.Remove(filepath.Join(dir, "data", "a.csv"))); err != nil {
 		t.Fatal(err)
@@ -221,7 +217,7 @@ func TestDefaults(t *testing.T) {
 		{"job.slurm", 3, 3, 3},
 	} {
 		spec := workload.Spec{Dir: dir, Command: []string{tt.program}, GPUs: tt.given, Retries: tt.given}
-		job := resolve(t, spec, workload.Target{GPUs: workload.GPURequest{Count: 4}})
+		job := resolve(t, spec, workload.Target{Size: sites.Size{GPUs: 4}})
 		if job.GPUs != tt.wantGPUs || job.Retries != tt.wantRetries {
 			t.Errorf("%+v: got %d GPUs and %d retries", tt, job.GPUs, job.Retries)
 		}

@@ -10,6 +10,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/bytesize"
 	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
+	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
@@ -65,6 +66,9 @@ type GPURequest struct {
 	PerGPU int    // see [wire.WorkerOptions.PerGPU]
 	Model  string // empty means any
 }
+
+// gpusOf returns the GPUs of each worker.
+func gpusOf(size sites.Size) GPURequest { return GPURequest{size.GPUs, size.PerGPU, size.GPUModel} }
 
 // The parts of the value of --gpus.
 var (
@@ -125,7 +129,7 @@ func checkGPUModel(model string, spec *Spec, target *Target) error {
 	case model == "":
 	case spec.WantsGuests():
 		return hint.Errorf(fmt.Errorf("guests cannot be limited to GPUs of model %s", model), "use --gpus without a model, or omit --guests")
-	case target.Running && !strings.EqualFold(model, target.GPUs.Model):
+	case target.Running && !strings.EqualFold(model, target.Size.GPUModel):
 		return hint.Errorf(fmt.Errorf("the session was not started for GPUs of model %s", model), "add --new, or start a session with zorilla up --gpus %s:1", model)
 	}
 	return nil

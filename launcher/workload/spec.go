@@ -26,6 +26,8 @@ type Spec struct {
 	// WorkerOptions are passed to the executor of each worker. In a Spec, an entry of Env may also be only
 	// a name, which stands for the value of that variable in this process.
 	wire.WorkerOptions
+	// JobOptions concern the job as a whole.
+	JobOptions
 
 	// Workers is the number of processes of a parallel job. Zero means 1.
 	Workers int `json:"workers,omitempty"`
@@ -60,17 +62,6 @@ type Spec struct {
 	// Retries is how often a program that failed is started again. Zero means what the job script
 	// asks for. [None] means never.
 	Retries int `json:"retries,omitempty"`
-	// OnFailure is "replace", "ignore" or "cancel": what to do when a worker is lost with its
-	// machine. Empty means what the job script asks for, else "replace".
-	OnFailure job.FailurePolicy `json:"on_failure,omitempty"`
-	// GangWait is how long a parallel job keeps pilots reserved while it waits for the rest of its slots.
-	// Zero means 10 minutes.
-	GangWait time.Duration `json:"gang_wait,omitempty"`
-
-	// Network is "host" or "job". Empty means "host" if all workers are at one site, else "job".
-	Network wire.Network `json:"network,omitempty"`
-	// ReversePorts are ports of this machine that workers reach at their own localhost.
-	ReversePorts []uint16 `json:"reverse_ports,omitempty"`
 
 	// Project is the directory that the workers get, or [NoProject]. Empty means the project that
 	// Dir belongs to, if the command needs it.
@@ -107,15 +98,11 @@ type Spec struct {
 	// Out is the output directory, which must be new or empty. Empty means zorilla-runs/RUN in Dir. If
 	// Out is Dir itself, result files go where a local run would have put them.
 	Out string `json:"out,omitempty"`
-	// Umask applies to the workers and to all results. Zero means the umask of this process.
-	Umask disk.Umask `json:"umask,omitempty"`
 	// OnEnd is a shell command that runs on this machine when the job has ended.
 	OnEnd string `json:"on_end,omitempty"`
 
 	// CommandLine is what "zorilla ps" and the report show. Nil means Command.
 	CommandLine []string `json:"command_line,omitempty"`
-	// Unlisted hides the job from "zorilla ps". It gets no report and cannot be run again.
-	Unlisted bool `json:"unlisted,omitempty"`
 	// View holds the display flags, which are saved with the run for the zorilla command. It has no effect
 	// on the job.
 	View View `json:"view,omitzero"`
@@ -126,6 +113,27 @@ type Spec struct {
 	Batch *Batch `json:"batch,omitempty"`
 	// Pool is set if the job provides the workers of a process pool from Zorilla's Python package.
 	Pool *Pool `json:"pool,omitempty"`
+}
+
+// JobOptions is the part of a [Spec] that the launcher applies to the job as a whole. [Resolve] copies it to
+// the [Job].
+type JobOptions struct {
+	// OnFailure is "replace", "ignore" or "cancel": what to do when a worker is lost with its
+	// machine. Empty means what the job script asks for, else "replace".
+	OnFailure job.FailurePolicy `json:"on_failure,omitempty"`
+	// GangWait is how long a parallel job keeps pilots reserved while it waits for the rest of its slots.
+	// Zero means 10 minutes.
+	GangWait time.Duration `json:"gang_wait,omitempty"`
+
+	// Network is "host" or "job". Empty means "host" if all workers are at one site, else "job".
+	Network wire.Network `json:"network,omitempty"`
+	// ReversePorts are ports of this machine that workers reach at their own localhost.
+	ReversePorts []uint16 `json:"reverse_ports,omitempty"`
+
+	// Umask applies to the workers and to all results. Zero means the umask of this process.
+	Umask disk.Umask `json:"umask,omitempty"`
+	// Unlisted hides the job from "zorilla ps" and "zorilla logs". It gets no report and cannot be run again.
+	Unlisted bool `json:"unlisted,omitempty"`
 }
 
 // None is an explicit zero, for the fields of [Spec] in which zero means a default.

@@ -38,7 +38,7 @@ func TestOneJobOnFourSystems(t *testing.T) {
 		sites += fmt.Sprintf("[site.%s]\nurl = %q\nslots = 1\npilots = 1\n", name, urls[i])
 	}
 	// A restricted pod cannot create the private network that a job on several sites gets by default.
-	job := workload.Job{App: b.Script("echo $ZORILLA_RANK\n"), Workers: len(want), Sites: want, Network: wire.NetworkHost}
+	job := workload.Job{App: b.Script("echo $ZORILLA_RANK\n"), Workers: len(want), Sites: want, JobOptions: workload.JobOptions{Network: wire.NetworkHost}}
 	r := b.Start(job, sites, e2e.PollOften).End(5 * time.Minute)
 	e2e.WantOK(t, r)
 	var got []string

@@ -88,7 +88,7 @@ func imageArchive(t *testing.T, img imagetest.Image) string {
 // mottoJob returns a job whose workers print the file /motto of an image.
 func mottoJob(t *testing.T, name string, workers int) workload.Job {
 	t.Helper()
-	spec := workload.Spec{Dir: t.TempDir(), Image: name, Command: []string{"cat", "/motto"}, Workers: workers, Network: wire.NetworkHost}
+	spec := workload.Spec{Dir: t.TempDir(), Image: name, Command: []string{"cat", "/motto"}, Workers: workers, JobOptions: workload.JobOptions{Network: wire.NetworkHost}}
 	job, err := workload.Resolve(spec, workload.Target{Remote: true})
 	if err != nil {
 		t.Fatal(err)
@@ -351,7 +351,7 @@ func TestImageTraffic(t *testing.T) {
 		e2e.WantOK(t, r)
 		return r, float64(w.Traffic(w.Local, lab).Bytes - before)
 	}
-	plain := workload.Job{App: "true", Runtime: "command", Workers: hosts, Network: wire.NetworkHost}
+	plain := workload.Job{App: "true", Runtime: "command", Workers: hosts, JobOptions: workload.JobOptions{Network: wire.NetworkHost}}
 	run(plain) // uploads the pilot
 	_, overhead := run(plain)
 

@@ -156,7 +156,7 @@ type labRun struct {
 func (lab *condaLab) run(settings string, withPackages bool) (m labRun) {
 	traffic := func() int64 { return lab.wan.Traffic(lab.wan.Local, lab.site).Bytes }
 	before, began := traffic(), time.Now()
-	job := workload.Job{App: "true", Runtime: "command", Workers: len(lab.site.Inner), Network: wire.NetworkHost}
+	job := workload.Job{App: "true", Runtime: "command", Workers: len(lab.site.Inner), JobOptions: workload.JobOptions{Network: wire.NetworkHost}}
 	if withPackages {
 		var err error
 		job.Packages, err = software.Find(software.Options{Command: []string{"python"}, Dir: lab.Dir, Prefix: lab.prefix})

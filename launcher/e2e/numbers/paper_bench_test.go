@@ -198,9 +198,9 @@ func (w *paperWorld) nodes() (n int) {
 // up starts a pilot on every node, as the paper did before it submitted the job.
 func (w *paperWorld) up(opts runner.Config) *runner.Runner {
 	nodes, began := w.nodes(), time.Now()
-	opts.Poll, opts.Idle = paperPoll, time.Hour
+	opts.Poll, opts.Request.Idle = paperPoll, time.Hour
 	opts.Events = w.handleEvent
-	opts.Size.Workers = nodes
+	opts.Request.Size.Workers = nodes
 	s, err := runner.Up(w.T.Context(), opts)
 	fatalIf(w.T, err)
 	w.T.Cleanup(func() { s.Down(true) })

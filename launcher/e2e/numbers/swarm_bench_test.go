@@ -175,7 +175,7 @@ func (f *fanOut) zorilla() time.Duration {
 		byName[s.Name] = s
 	}
 	var first, last time.Time
-	r, _ := f.Run(workload.Job{App: f.Script(f.checkScript("data")), Workers: len(f.hosts), Network: wire.NetworkHost, Inputs: []workload.Input{{Src: f.file, Dst: "data", ReadOnly: true}}}, sites.String(), func(o *runner.Config) {
+	r, _ := f.Run(workload.Job{App: f.Script(f.checkScript("data")), Workers: len(f.hosts), JobOptions: workload.JobOptions{Network: wire.NetworkHost}, Inputs: []workload.Input{{Src: f.file, Dst: "data", ReadOnly: true}}}, sites.String(), func(o *runner.Config) {
 		e2e.AddListener(o, func(e record.Event) {
 			favourHub(f.b, byName, e)
 			if w, ok := e.Data.(record.WorkerChanged); ok && first.IsZero() {

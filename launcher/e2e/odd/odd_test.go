@@ -99,7 +99,7 @@ hub = "none"
 url = %q
 `, b.URL(net.Host("arm")), b.URL(net.Host("same")))
 	for _, kept := range []bool{false, true} {
-		r, events := b.Run(workload.Job{App: b.Script("uname -n\n"), Workers: 2, Network: "host"}, sites, nil) // the emulator supports no other network
+		r, events := b.Run(workload.Job{App: b.Script("uname -n\n"), Workers: 2, JobOptions: workload.JobOptions{Network: "host"}}, sites, nil) // the emulator supports no other network
 		e2e.WantOK(t, r)
 		platforms := make(map[string]string)
 		for _, e := range events {

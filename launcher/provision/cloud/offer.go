@@ -34,15 +34,9 @@ const (
 	defaultScratch  = 20 << 30
 )
 
-// Workload describes the job for which instances are chosen.
-type Workload struct {
-	sites.Wanted
-	Platforms []string // platforms that the program runs on; empty means all
-}
-
 var errNoCap = hint.Errorf(errors.New("cloud instances need a spending cap"), "add --max-cost 5 to allow five US dollars")
 
-func queryOf(site *sites.Site, job Workload) iaas.Query {
+func queryOf(site *sites.Site, job sites.Needs) iaas.Query {
 	c := site.Cloud
 	return iaas.Query{Types: c.Types, Image: c.Image, Subnets: c.Subnets, GPU: job.GPUs+site.GPUs > 0, Priced: c.Price > 0, Rules: c.Rules}
 }
@@ -105,7 +99,8 @@ func (a *Account) offerOf(r *sites.PilotRequest, cat iaas.Catalogue) (offer, err
 	}
 	scratch := cmp.Or(site.Disk, max(defaultScratch, 2*job.Disk))
 	o.gib += int(scratch>>30) + 1
-	needs := wire.Requirements{Cores: uint32(job.Cores), Memory: job.Memory, Disk: job.Disk, GPUs: uint32(job.GPUs), PerGPU: uint32(job.PerGPU)}
+	needs := job.PerWorker()
+	needs.Exclusive = false // types are compared by the resources that the job names
 	err = hint.Errorf(errors.New("no instance type with a known price fits the job"), "add --set %[1]s.type=TYPE --set %[1]s.price=DOLLARS_PER_HOUR, or choose another region", site.Name)
 	priceHint := "add --set " + site.Name + ".price=DOLLARS_PER_HOUR"
 	for _, t := range types {
@@ -141,7 +136,7 @@ func (a *Account) offerOf(r *sites.PilotRequest, cat iaas.Catalogue) (offer, err
 // candidates returns the instance types that the site names, or else all ordinary types of one
 // architecture. That is x86-64 unless the program or the image is for arm64, because the dependencies of a
 // script are more likely to exist for x86-64.
-func candidates(site *sites.Site, job Workload, cat iaas.Catalogue) (list []iaas.Type, err error) {
+func candidates(site *sites.Site, job sites.Needs, cat iaas.Catalogue) (list []iaas.Type, err error) {
 	c, arch := site.Cloud, "amd64"
 	if cat.Images != nil && cat.Images[arch].ID == "" || slices.Equal(job.Platforms, []string{"linux/arm64"}) {
 		arch = "arm64"
@@ -167,7 +162,7 @@ func candidates(site *sites.Site, job Workload, cat iaas.Catalogue) (list []iaas
 
 // quote returns the instances that limit buys for the whole job. If it buys none, the error states the
 // price of the cheapest type.
-func (o offer) quote(limit iaas.Money, job Workload) (budget.Quote, error) {
+func (o offer) quote(limit iaas.Money, job sites.Needs) (budget.Quote, error) {
 	site := (&budget.Budget{Cap: limit}).Add(o.config)
 	for _, least := range []int{job.Min, 1} {
 		if q := site.Quote(job.Workers, least); q.Count > 0 {
@@ -281,7 +276,7 @@ func (a *Account) Plan(r *sites.PilotRequest, backends []gat.Backend) *Plan {
 // Check asks the provider whether a site can be used, and logs in to its jump host. It returns notes on the
 // site, and the permissions that it could not verify. It creates nothing.
 func (c *Client) Check(ctx context.Context, cfg gat.SiteConfig, site *sites.Site) (notes, unverified []string, err error) {
-	q := queryOf(site, Workload{})
+	q := queryOf(site, sites.Needs{})
 	q.Rights = true
 	cat, err := call(ctx, c, iaas.Cloud.Describe, q)
 	if err != nil {

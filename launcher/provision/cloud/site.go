@@ -28,7 +28,7 @@ import (
 // An Account holds the budget and other state that the cloud sites of a run share.
 type Account struct {
 	Cap iaas.Money // spending limit for all sites together, approved by the user; 0 means ask the user to approve each site's own limit
-	Job Workload
+	Job sites.Needs
 
 	// Idle is how long a session retains an instance for its next job, unless the site sets its own time.
 	// It is 0 for a run with a single job.
