@@ -1,7 +1,6 @@
 package sites
 
 import (
-	"maps"
 	"net/netip"
 	"net/url"
 	"slices"
@@ -38,19 +37,6 @@ type Cloud struct {
 }
 
 const maxLifetime = 30 * 24 * time.Hour
-
-// notForClouds maps each key of the sites file that is invalid for a cloud site to a hint for the user.
-var notForClouds = map[string]string{
-	"urls":     "define one site for each region",
-	"hosts":    `use "pilots" to limit the number of instances`,
-	"walltime": `use "lifetime" to limit how long an instance runs`,
-	"keep":     "remove the key, because files are deleted with their instance",
-	"cache":    "remove the key, because files are deleted with their instance",
-	"scratch":  `use "disk" to set the size of an instance's disk`,
-	"hub":      "remove the key, because the hub always runs on the first instance",
-	"public":   "write public_hub = true",
-	"use":      "remove the key, because instances have no other users",
-}
 
 func (f *siteField) money() iaas.Money {
 	n := f.amount()
@@ -113,27 +99,13 @@ func (f *siteField) jumpHost() *url.URL {
 	return nil
 }
 
-// cloud rejects cloud keys at other sites and the keys in notForClouds at clouds, and validates the
-// settings of a cloud. Keys from [defaults] are not rejected: they apply only to the sites for which they
-// are valid.
-func (r *sitesReader) cloud(path []string, t map[string]any, s *Site) {
-	for _, key := range slices.Sorted(maps.Keys(t)) {
-		known, _ := LookupKey(key)
-		if s.Kind.MakesHosts && notForClouds[key] != "" {
-			r.misplacedf(append(path, key), s.Name, "%q does not apply to a cloud", key)
-			r.hintf("%s", notForClouds[key])
-		} else if !s.Kind.MakesHosts && known.For == ForCloud {
-			r.misplacedf(append(path, key), s.Name, "%q applies only to clouds, such as ec2://eu-west-1", key)
-		}
-	}
+// cloud validates and completes the settings of a cloud.
+func (r *sitesReader) cloud(path []string, s *Site) {
 	rules := &s.Cloud.Rules
 	rules.Private = rules.Private || s.Cloud.Jump != nil
 	rules.Encrypted = rules.Encrypted || rules.Key != ""
 	c := s.Cloud
 	switch {
-	case !s.Kind.MakesHosts:
-		s.Cloud = Cloud{}
-		return
 	case c.Price > 0 && len(c.Types) == 0:
 		r.errorf(append(path, "price"), s.Name, `"price" requires "type"`)
 		r.hintf("add, for example, %s", r.assignment(append(path, "price"), "type", "c7i.large"))
@@ -148,7 +120,7 @@ func (r *sitesReader) cloud(path []string, t map[string]any, s *Site) {
 		r.errorf(append(path, "endpoint"), s.Name, `"endpoint" requires "allow", the addresses that you log in from`)
 		r.hintf("add, for example, %s", r.assignment(append(path, "endpoint"), "allow", "203.0.113.0/24"))
 	}
-	s.Walltime, s.Cache, s.Keep, s.Scratch, s.NoHub = 0, 0, false, "", false
+
 	options := s.URLs[0].Query()
 	for key, value := range map[string]string{"endpoint": c.Endpoint, "profile": c.Profile} {
 		if value != "" {

@@ -15,30 +15,11 @@ import (
 	"time"
 	"unicode"
 
-	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/bytesize"
 	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/software"
-	"github.com/zorilla-grid/zorilla/pilot/boot"
 )
-
-// hubKeys are the keys that configure a hub. They are valid only for sites that may have one.
-var hubKeys = []string{"hub_cpu", "hub_bandwidth", "public"}
-
-// queueKeys maps the keys that are valid only for sites with a scheduler to an alternative for other
-// sites, if there is one.
-var queueKeys = map[string]string{
-	"queue":          "",
-	"account":        "",
-	"constraint":     `list the hosts in "hosts"`,
-	"shape":          "",
-	"exclusive":      "",
-	"native":         "",
-	"shared":         `choose the directory with "scratch"`,
-	"queue_timeout":  "",
-	"max_core_hours": `limit the time of pilots with "walltime"`,
-}
 
 // MinLease is the shortest allowed lease. With a shorter one, a brief network outage would end pilots.
 const MinLease = 10 * time.Second
@@ -50,6 +31,8 @@ type siteField struct {
 	site  string
 	key   string
 	value any
+
+	choices []string // see [Key]
 }
 
 func (f *siteField) errorf(format string, args ...any) {
@@ -70,6 +53,12 @@ func (f *siteField) at() string {
 	return fmt.Sprintf("%s:%d", filepath.Base(f.r.file), f.r.lines[keyPath(f.path...)])
 }
 
+// field returns the value of a key in t, which is the table at a path.
+func (r *sitesReader) field(at []string, site string, key Key, t map[string]any) *siteField {
+	path := append(slices.Clone(at), key.Name)
+	return &siteField{r: r, path: path, site: site, key: key.Name, value: t[key.Name], choices: key.Choices}
+}
+
 // table reads the keys of one TOML table of the sites file into s.
 func (r *sitesReader) table(at []string, site string, t map[string]any, s *Site, defaults bool) {
 	r.renameKeys(at, site, t)
@@ -77,17 +66,17 @@ func (r *sitesReader) table(at []string, site string, t map[string]any, s *Site,
 	maps.Copy(lines, s.Keys)
 	s.Keys = lines
 	for _, name := range slices.Sorted(maps.Keys(t)) {
-		f := &siteField{r: r, path: append(slices.Clone(at), name), site: site, key: name, value: t[name]}
+		path := append(slices.Clone(at), name)
 		key, known := LookupKey(name)
 		switch {
 		case defaults && key.PerSite:
-			r.errorf(f.path, site, "%q cannot be in [defaults]", name)
+			r.errorf(path, site, "%q cannot be in [defaults]", name)
 			r.hintf("move it under [site.NAME]")
 		case known:
-			key.read(f, s)
-			lines[name] = r.lineOf(f.path)
+			key.read(r.field(at, site, key, t), s)
+			lines[name] = r.lineOf(path)
 		default:
-			r.errorf(f.path, site, "unknown key %q", name)
+			r.errorf(path, site, "unknown key %q", name)
 			r.hintf("%s", suggest(name, "keys", keyNames()))
 		}
 	}
@@ -191,40 +180,21 @@ func (f *siteField) boolean() bool {
 	return b
 }
 
-func (f *siteField) use() bool {
-	s, ok := f.text("all")
-	if ok && s != "all" && s != "free" {
-		f.errorf("unknown value %q", s)
-		f.hintf("write %s (the default: only idle resources) or %s", f.assignment("free"), f.assignment("all"))
-	}
-	return s == "all"
-}
+// choice reads one of the key's Choices.
+func (f *siteField) choice() string {
+	s, ok := f.text(f.choices[1])
+	if ok && !slices.Contains(f.choices, s) {
+		var list []string
+		for _, c := range f.choices {
+			list = append(list, f.assignment(c))
+		}
+		list[0] += " (the default)"
+		last := len(list) - 1
 
-func (f *siteField) dataStaysAtSite() bool {
-	s, ok := f.text("here")
-	if ok && s != "here" && s != "anywhere" {
 		f.errorf("unknown value %q", s)
-		f.hintf("write %s (the default) or %s", f.assignment("anywhere"), f.assignment("here"))
+		f.hintf("write %s or %s", strings.Join(list[:last], ", "), list[last])
 	}
-	return s == "here"
-}
-
-func (f *siteField) overlay() boot.Overlay {
-	s, ok := f.text("never")
-	if ok && s != "auto" && s != string(boot.OverlayAlways) && s != string(boot.OverlayNever) {
-		f.errorf("unknown value %q", s)
-		f.hintf("write %s (the default), %s or %s", f.assignment("auto"), f.assignment("always"), f.assignment("never"))
-	}
-	return boot.Overlay(strings.TrimPrefix(s, "auto"))
-}
-
-func (f *siteField) hub() (none, public bool) {
-	s, ok := f.text("none")
-	if ok && s != "none" && s != "public" && s != "auto" {
-		f.errorf("unknown value %q", s)
-		f.hintf("write %s (the default), %s or %s", f.assignment("auto"), f.assignment("none"), f.assignment("public"))
-	}
-	return s == "none" || s == "public", s == "public"
+	return s
 }
 
 // address reads a publicly reachable address in the form HOST:PORT.
@@ -303,16 +273,6 @@ func (f *siteField) shared() string {
 		f.hintf("to detect the directory automatically, remove the key")
 	}
 	return path.Clean(s)
-}
-
-func (f *siteField) shape() gat.Shape {
-	s, ok := f.text(gat.Array.String())
-	shape, known := gat.ParseShape(s)
-	if ok && (!known || s == "") {
-		f.errorf("unknown value %q", s)
-		f.hintf(`write %s (one job array, the default), "single" (one job for each pilot) or "multi" (one job of many nodes)`, f.assignment("array"))
-	}
-	return shape
 }
 
 // name reads a name without white space, such as that of a scheduler's queue.

@@ -145,6 +145,8 @@ type sitesReader struct {
 	rules Rules
 	errs  []*FileError
 
+	defaults map[string]any // the table [defaults]
+
 	settings  map[string]*setting // the keys of the current site whose values come from --set
 	misplaced []string            // the keys in errs that do not apply to their site
 }
@@ -292,18 +294,20 @@ func (r *sitesReader) read(tree map[string]any) (*File, error) {
 	if v, ok := tree["defaults"]; ok {
 		if t, ok := v.(map[string]any); ok {
 			r.table([]string{"defaults"}, "", t, &defaults, true)
+			r.defaults = t
 		} else {
 			r.errorf([]string{"defaults"}, "", `"defaults" must be a table`)
 			r.hintf("write [defaults]")
 		}
 	}
 
-	for _, key := range hubKeys {
-		if d, _ := tree["defaults"].(map[string]any); d != nil && d[key] != nil && defaults.NoHub {
-			r.errorf([]string{"defaults", key}, "", `%q configures a hub, but hub = %q disables the hub`, key, defaults.hubValue())
+	for _, key := range keysIn(r.defaults) {
+		if key.needsHub && defaults.NoHub {
+			r.errorf([]string{"defaults", key.Name}, "", `%q configures a hub, but hub = %q disables the hub`, key.Name, defaults.hubValue())
 			r.hintf("remove one of the two keys")
 		}
 	}
+
 	var sites []*Site
 	tables, ok := tree["site"].(map[string]any)
 	switch {
@@ -336,8 +340,7 @@ func (r *sitesReader) read(tree map[string]any) (*File, error) {
 			r.hintf("write [site.NAME] above the keys of a site")
 			continue
 		}
-		base := defaults
-		base.Name, base.File, base.Line = name, r.file, r.lines[keyPath(path...)]
+		base := Site{Name: name, File: r.file, Line: r.lines[keyPath(path...)], Keys: defaults.Keys}
 		base.definition = &definition{reader: *r, base: base, table: t}
 		sites = append(sites, r.site(base, t))
 	}
@@ -346,202 +349,6 @@ func (r *sitesReader) read(tree map[string]any) (*File, error) {
 	}
 	slices.SortStableFunc(sites, func(a, b *Site) int { return cmp.Compare(a.Line, b.Line) })
 	return &File{List: sites, Dialects: dialects}, nil
-}
-
-// site reads the table of one site. The argument s has the site's name and the values of [defaults].
-// Every site is built here, whether it comes from a file, from --site or from an [Entry].
-func (r *sitesReader) site(s Site, t map[string]any) *Site {
-	path := []string{"site", s.Name}
-	s.Setup, s.Native = slices.Clone(s.Setup), slices.Clone(s.Native)
-	before := len(r.errs)
-	r.table(path, s.Name, t, &s, false)
-	r.checkCombination(path, t, &s)
-	if r.rules.Site != nil && len(r.errs) == before {
-		if err := r.rules.Site(&s); err != nil {
-			r.errorf(path, s.Name, "%v", err)
-		}
-	}
-	return &s
-}
-
-// checkCombination runs the checks that involve several keys of a site.
-func (r *sitesReader) checkCombination(path []string, t map[string]any, s *Site) {
-	_, one := t["url"]
-	_, many := t["urls"]
-	switch {
-	case one && many:
-		r.errorf(append(path, "urls"), s.Name, `both "url" and "urls" are set`)
-		r.hintf("remove one of the two keys")
-	case !one && !many:
-		r.errorf(path, s.Name, `the key "url" is missing`)
-		r.hintf(`add, for example, url = "ssh://me@head.example.org"`)
-	}
-	if len(s.URLs) == 0 {
-		return
-	}
-	if r.rules.Kind != nil {
-		s.Kind = r.rules.Kind(s.URLs[0])
-	}
-	for _, u := range s.URLs[1:] {
-		other := Site{Kind: s.Kind}
-		if r.rules.Kind != nil {
-			other.Kind = r.rules.Kind(u)
-		}
-		if other.isLocal() != s.isLocal() {
-			r.errorf(append(path, "urls"), s.Name, "%q is this machine, but the other URLs are remote", "local:")
-			r.hintf("define two sites")
-			break
-		}
-		if other.Kind.MakesHosts && !s.Kind.MakesHosts {
-			r.errorf(append(path, "urls"), s.Name, "%q is a cloud, but the first URL is not", u.Redacted())
-			r.hintf("define a separate site for the cloud")
-			break
-		}
-		if other.Kind.Queue != s.Kind.Queue {
-			r.errorf(append(path, "urls"), s.Name, "%q and %q have different schedulers", s.URLs[0].Redacted(), u.Redacted())
-			r.hintf("define two sites")
-			break
-		}
-	}
-	if s.Kind.NoShell {
-		r.noShell(path, t, s)
-	}
-	r.containers(path, t, s)
-	r.cloud(path, t, s)
-	r.hub(path, t, s)
-	if s.Kind.ShellByJob && s.NoHub {
-		s.dropHead() // the job on the head node is needed only for a hub
-	}
-	if s.UsesPublicHub {
-		r.usesPublicHub(path, t, s)
-	}
-	if s.hasQueue() {
-		r.batch(path, s)
-	} else {
-		r.notBatch(path, t, s)
-	}
-	if _, here := t["use"]; here && (s.isLocal() || s.hasQueue()) {
-		r.misplacedf(append(path, "use"), s.Name, `"use" applies only to remote hosts without a scheduler`)
-		r.hintf("remove the key")
-	}
-	if _, here := t["cache"]; here && (s.isLocal() || s.hasQueue()) && !s.KeepsFiles() {
-		r.misplacedf(append(path, "cache"), s.Name, `"cache" applies only to remote hosts, and to clusters where "scratch" and "shared" are the same directory`)
-		r.hintf("remove the key, or set those two keys")
-	}
-	if s.isLocal() && len(s.Hosts) > 0 {
-		r.misplacedf(append(path, "hosts"), s.Name, `"hosts" does not apply to a "local:" site`)
-		r.hintf("define a separate site for each host")
-	}
-	if len(s.Hosts) > 0 && s.Pilots > 0 && s.Pilots < len(s.Hosts) {
-		r.errorf(append(path, "pilots"), s.Name, "the site has only %d %s for %d hosts", s.Pilots, format.Plural(s.Pilots, "pilot"), len(s.Hosts))
-		r.hintf(`remove "pilots" to get one on each host`)
-	}
-	if s.Slots > 0 && s.Cores > 0 && s.Slots > s.Cores {
-		r.errorf(append(path, "slots"), s.Name, "the site has %d slots on %d cores, but the limit is one slot per core", s.Slots, s.Cores)
-	}
-}
-
-// hub rejects hub keys in the table of a site that has no hub. It clears the hub settings that such a site
-// inherits from [defaults].
-func (r *sitesReader) hub(path []string, t map[string]any, s *Site) {
-	if !s.NoHub && !s.isLocal() {
-		return
-	}
-	for _, key := range hubKeys {
-		_, here := t[key]
-		_, none := t["hub"]
-		switch at := append(path, key); {
-		case !here:
-		case s.isLocal():
-			r.misplacedf(at, s.Name, `%q configures a hub, but a "local:" site has no hub`, key)
-		case none:
-			r.misplacedf(at, s.Name, `%q configures a hub, but hub = %q disables the hub`, key, s.hubValue())
-			r.hintf("remove one of the two keys")
-		default:
-			r.misplacedf(at, s.Name, `%q configures a hub, but hub = %q in [defaults] disables the hub`, key, s.hubValue())
-			r.hintf(`add hub = "auto" to this site`)
-		}
-	}
-	s.HubCPU, s.HubBandwidth, s.Public = 0, 0, ""
-}
-
-// hubValue returns the value of the key "hub" for a site without a hub.
-func (s *Site) hubValue() string {
-	if s.UsesPublicHub {
-		return "public"
-	}
-	return "none"
-}
-
-// usesPublicHub checks a site with hub = "public". At a site without a scheduler, that value acts like
-// "none" if it comes from [defaults].
-func (r *sitesReader) usesPublicHub(path []string, t map[string]any, s *Site) {
-	if !s.hasQueue() {
-		if _, here := t["hub"]; here {
-			r.misplacedf(append(path, "hub"), s.Name, `hub = "public" applies only to sites with a scheduler`)
-			r.hintf(`write hub = "none", or add the scheduler to the URL`)
-		}
-		s.UsesPublicHub = false
-		return
-	}
-	if _, here := t["keep"]; here && (s.Shared == "" || s.Shared == "none") {
-		r.misplacedf(append(path, "keep"), s.Name, `with hub = "public", "keep" applies only to the directory that "shared" names`)
-		r.hintf("remove the key")
-	}
-}
-
-// noShell rejects the keys that need a head node, for a site that has none. It clears the values of these
-// keys that the site inherits from [defaults].
-func (r *sitesReader) noShell(path []string, t map[string]any, s *Site) {
-	for _, key := range append([]string{"hub", "keep", "shared"}, hubKeys...) {
-		if _, ok := t[key]; ok {
-			r.misplacedf(append(path, key), s.Name, "%q needs a head node, but %s: sites have none", key, s.URLs[0].Scheme)
-			r.hintf("remove the key")
-		}
-	}
-	s.dropHead()
-}
-
-// containers checks a site whose pilots run in containers, and rejects the key "image" at sites that
-// have no image. Values from [defaults] that do not apply are cleared.
-func (r *sitesReader) containers(path []string, t map[string]any, s *Site) {
-	if !s.Kind.Containers {
-		if _, ok := t["image"]; ok && !s.Kind.MakesHosts {
-			r.misplacedf(append(path, "image"), s.Name, `"image" applies only to clouds and to Kubernetes`)
-			r.hintf("to run a job in a container, use --image")
-		}
-		s.Image = ""
-		return
-	}
-	for _, key := range []string{"account", "exclusive", "native", "shape"} {
-		if _, ok := t[key]; ok {
-			r.misplacedf(append(path, key), s.Name, "%q does not apply to Kubernetes", key)
-			r.hintf("remove the key")
-		}
-	}
-	s.Account, s.Exclusive, s.Native, s.Shape = "", false, nil, gat.Array
-	s.NoHub = true
-}
-
-// batch checks a site that has a queueing system.
-func (r *sitesReader) batch(path []string, s *Site) {
-	if len(s.Hosts) > 0 {
-		r.misplacedf(append(path, "hosts"), s.Name, `"hosts" does not apply to a site with a scheduler, which chooses the nodes`)
-		r.hintf(`write pilots = %d, and select the kind of node with "constraint"`, len(s.Hosts))
-	}
-}
-
-// notBatch checks a site without a queueing system. It rejects the queueKeys in the site's own table, and
-// clears those that the site inherits from [defaults].
-func (r *sitesReader) notBatch(path []string, t map[string]any, s *Site) {
-	for _, key := range slices.Sorted(maps.Keys(queueKeys)) {
-		if _, ok := t[key]; ok {
-			r.misplacedf(append(path, key), s.Name, "%q applies only to sites with a scheduler, such as slurm+%s://", key, s.URLs[0].Scheme)
-			r.hintf("%s", cmp.Or(queueKeys[key], "remove the key, or add the scheduler to the URL"))
-		}
-	}
-	s.Queue, s.Account, s.Constraint, s.Shape, s.Shared = "", "", "", gat.Array, ""
-	s.Exclusive, s.Native, s.QueueTimeout, s.MaxCoreHours = false, nil, 0, 0
 }
 
 // tomlProblem describes an error of the TOML library, which has no type for a duplicate key.

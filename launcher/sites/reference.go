@@ -1,10 +1,13 @@
 package sites
 
 import (
+	"maps"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/pilot/boot"
 	"github.com/zorilla-grid/zorilla/pilot/host/policy"
 )
 
@@ -14,13 +17,15 @@ type Key struct {
 	Name    string
 	Type    Type
 	Example string   // a valid value as --set takes it; [Key.ExampleTOML] is the form for a sites file
-	Choices []string // all valid values, if there are only a few
+	Choices []string // all valid values, if there are only a few; the first is the default
 	Default string   // a phrase that describes the behavior without the key
 	For     Kinds    // the kinds of site that accept the key
 	PerSite bool     // the key belongs to a single site, so it is invalid in [defaults]
 	Doc     string   // description of the key for users, in one or two sentences
 
-	read func(f *siteField, s *Site)
+	needsHub bool             // the key configures the site's hub, so it is invalid if there is none
+	instead  map[Kinds]string // hints for kinds of site that do not accept the key; the sets must not overlap
+	read     func(f *siteField, s *Site)
 }
 
 // ExampleTOML returns the key and its example as a line of a sites file, without a newline.
@@ -56,8 +61,9 @@ const (
 	ForCloud                        // rented instances
 	ForKubernetes                   // a scheduler that runs pilots in containers
 
-	forQueues = ForCluster | ForGrid
-	forAll    = ForLocal | ForHost | forQueues | ForCloud | ForKubernetes
+	forQueues  = ForCluster | ForGrid
+	forNoQueue = ForLocal | ForHost | ForCloud
+	forAll     = ForLocal | ForHost | forQueues | ForCloud | ForKubernetes
 )
 
 // String returns the names of the kinds, separated by commas, or "all".
@@ -89,6 +95,16 @@ func LookupKey(name string) (Key, bool) {
 	return keys[i], true
 }
 
+// keysIn returns the known keys that a table sets, in alphabetical order.
+func keysIn(t map[string]any) (list []Key) {
+	for _, name := range slices.Sorted(maps.Keys(t)) {
+		if key, known := LookupKey(name); known {
+			list = append(list, key)
+		}
+	}
+	return list
+}
+
 // keyNames returns the names of all keys in alphabetical order.
 func keyNames() []string {
 	var names []string
@@ -118,6 +134,7 @@ var keys = []Key{
 		For:     forAll &^ ForCloud,
 		PerSite: true,
 		Doc:     "Several ways to reach the same site, such as its login nodes. They are tried in order.",
+		instead: map[Kinds]string{ForCloud: "define one site for each region"},
 		read:    func(f *siteField, s *Site) { s.URLs = f.urls(true) },
 	},
 	{
@@ -128,7 +145,12 @@ var keys = []Key{
 		For:     ForHost,
 		PerSite: true,
 		Doc:     "The hosts on which workers run, each as [USER@]NAME[:PORT]. Zorilla reaches them through the host of the URL.",
-		read:    func(f *siteField, s *Site) { s.Hosts = f.hosts() },
+		instead: map[Kinds]string{
+			ForCloud:                  `use "pilots" to limit the number of instances`,
+			ForLocal:                  "define a separate site for each host",
+			forQueues | ForKubernetes: `the scheduler chooses the nodes: set "pilots", and select the kind of node with "constraint"`,
+		},
+		read: func(f *siteField, s *Site) { s.Hosts = f.hosts() },
 	},
 	{
 		Name:    "pilots",
@@ -192,7 +214,8 @@ var keys = []Key{
 		Default: "free",
 		For:     ForHost,
 		Doc:     `With "free", workers use only the cores, memory and GPUs that other users leave idle. With "all", they use the whole host.`,
-		read:    func(f *siteField, s *Site) { s.UseAll = f.use() },
+		instead: map[Kinds]string{ForCloud: "remove the key, because instances have no other users"},
+		read:    func(f *siteField, s *Site) { s.UseAll = f.choice() == "all" },
 	},
 	{
 		Name:    "walltime",
@@ -201,6 +224,7 @@ var keys = []Key{
 		Default: "no limit, or the queue's default",
 		For:     forAll &^ ForCloud,
 		Doc:     "The longest time that a pilot runs. At a scheduler, Zorilla requests this time limit.",
+		instead: map[Kinds]string{ForCloud: `use "lifetime" to limit how long an instance runs`},
 		read:    func(f *siteField, s *Site) { s.Walltime = f.time(time.Minute) },
 	},
 	{
@@ -265,7 +289,8 @@ var keys = []Key{
 		For:     forAll &^ ForCloud,
 		Doc: "The directory for all of Zorilla's files at the site. It must be an absolute path, and variables are not expanded. " +
 			"Programs build patterns and commands from the path of their directory, so a directory with spaces, brackets or other special characters in its path is not usable.",
-		read: func(f *siteField, s *Site) { s.Scratch = f.absolute() },
+		instead: map[Kinds]string{ForCloud: `use "disk" to set the size of an instance's disk`},
+		read:    func(f *siteField, s *Site) { s.Scratch = f.absolute() },
 	},
 	{
 		Name:    "overlay",
@@ -275,7 +300,7 @@ var keys = []Key{
 		Default: "auto",
 		For:     forAll,
 		Doc:     `Whether the workers of a host share one copy of the inputs through an overlay mount. With "auto" they do if copying is expensive.`,
-		read:    func(f *siteField, s *Site) { s.Overlay = f.overlay() },
+		read:    func(f *siteField, s *Site) { s.Overlay = boot.Overlay(strings.TrimPrefix(f.choice(), "auto")) },
 	},
 	{
 		Name:    "keep",
@@ -284,6 +309,7 @@ var keys = []Key{
 		Default: "false",
 		For:     ForLocal | ForHost | ForCluster,
 		Doc:     "Leave the pilot program at the site for the next run. An ssh host also caches your files and packages.",
+		instead: map[Kinds]string{ForCloud: "remove the key, because files are deleted with their instance"},
 		read:    func(f *siteField, s *Site) { s.Keep = f.boolean() },
 	},
 	{
@@ -293,6 +319,7 @@ var keys = []Key{
 		Default: "no cache, or 10GB with keep",
 		For:     ForHost | ForCluster,
 		Doc:     "The size of each host's caches of your files and of packages, which zorilla gc removes. At a cluster, scratch and shared must name the same directory.",
+		instead: map[Kinds]string{ForCloud: "remove the key, because files are deleted with their instance"},
 		read:    func(f *siteField, s *Site) { s.Cache = f.size() },
 	},
 	{
@@ -303,7 +330,7 @@ var keys = []Key{
 		Default: "anywhere",
 		For:     forAll,
 		Doc:     `With "here", the results and checkpoints of this site are sent only to your machine, never to another site.`,
-		read:    func(f *siteField, s *Site) { s.DataStaysAtSite = f.dataStaysAtSite() },
+		read:    func(f *siteField, s *Site) { s.DataStaysAtSite = f.choice() == "here" },
 	},
 	{
 		Name:    "bandwidth",
@@ -322,35 +349,43 @@ var keys = []Key{
 		Default: "auto",
 		For:     ForLocal | ForHost | ForCluster,
 		Doc:     `With "none", no hub runs on the login host. With "public", a cluster has no hub either, and its pilots connect to a public hub. Without a hub, results are lost if a pilot ends before your machine has downloaded them.`,
-		read:    func(f *siteField, s *Site) { s.NoHub, s.UsesPublicHub = f.hub() },
+		instead: map[Kinds]string{ForCloud: "remove the key, because the hub always runs on the first instance"},
+		read: func(f *siteField, s *Site) {
+			hub := f.choice()
+			s.NoHub, s.UsesPublicHub = hub == "none" || hub == "public", hub == "public"
+		},
 	},
 	{
-		Name:    "hub_cpu",
-		Type:    Text,
-		Example: "10%",
-		Default: "no limit, at the lowest priority",
-		For:     ForHost | ForCluster | ForCloud,
-		Doc:     "The share of one core that the hub may use.",
-		read:    func(f *siteField, s *Site) { s.HubCPU = bounded(f, "10%", policy.ParseCPU) },
+		Name:     "hub_cpu",
+		Type:     Text,
+		Example:  "10%",
+		Default:  "no limit, at the lowest priority",
+		For:      ForHost | ForCluster | ForCloud,
+		Doc:      "The share of one core that the hub may use.",
+		needsHub: true,
+		read:     func(f *siteField, s *Site) { s.HubCPU = bounded(f, "10%", policy.ParseCPU) },
 	},
 	{
-		Name:    "hub_bandwidth",
-		Type:    Text,
-		Example: "10MB/s",
-		Default: "no limit",
-		For:     ForHost | ForCluster | ForCloud,
-		Doc:     "The highest rate at which the hub relays data, in both directions together.",
-		read:    func(f *siteField, s *Site) { s.HubBandwidth = bounded(f, "10MB/s", policy.ParseRate) },
+		Name:     "hub_bandwidth",
+		Type:     Text,
+		Example:  "10MB/s",
+		Default:  "no limit",
+		For:      ForHost | ForCluster | ForCloud,
+		Doc:      "The highest rate at which the hub relays data, in both directions together.",
+		needsHub: true,
+		read:     func(f *siteField, s *Site) { s.HubBandwidth = bounded(f, "10MB/s", policy.ParseRate) },
 	},
 	{
-		Name:    "public",
-		Type:    Text,
-		Example: "head.example.org:7420",
-		Default: "none",
-		For:     ForHost | ForCluster,
-		PerSite: true,
-		Doc:     "A HOST:PORT at which pilots of other sites can reach this site's hub. The hub listens on that port on all addresses of its host.",
-		read:    func(f *siteField, s *Site) { s.Public = f.address() },
+		Name:     "public",
+		Type:     Text,
+		Example:  "head.example.org:7420",
+		Default:  "none",
+		For:      ForHost | ForCluster,
+		PerSite:  true,
+		Doc:      "A HOST:PORT at which pilots of other sites can reach this site's hub. The hub listens on that port on all addresses of its host.",
+		needsHub: true,
+		instead:  map[Kinds]string{ForCloud: "write public_hub = true"},
+		read:     func(f *siteField, s *Site) { s.Public = f.address() },
 	},
 	{
 		Name:    "queue",
@@ -377,6 +412,7 @@ var keys = []Key{
 		Default: "any node",
 		For:     forQueues | ForKubernetes,
 		Doc:     "The features that nodes must have, in the scheduler's syntax.",
+		instead: map[Kinds]string{ForLocal | ForHost: `list the hosts in "hosts"`},
 		read:    func(f *siteField, s *Site) { s.Constraint = f.expression("haswell") },
 	},
 	{
@@ -387,7 +423,7 @@ var keys = []Key{
 		Default: "array",
 		For:     forQueues,
 		Doc:     `How pilots are submitted: as one job array ("array"), as one job each ("single"), or as one job of many nodes ("multi").`,
-		read:    func(f *siteField, s *Site) { s.Shape = f.shape() },
+		read:    func(f *siteField, s *Site) { s.Shape, _ = gat.ParseShape(f.choice()) },
 	},
 	{
 		Name:    "exclusive",
@@ -414,6 +450,7 @@ var keys = []Key{
 		Default: "detected",
 		For:     ForCluster,
 		Doc:     `A directory that the login node and the compute nodes share, from which pilots start. The value "none" means that there is no such directory. OAR and custom dialects need one, and use the home directory if none is detected.`,
+		instead: map[Kinds]string{ForLocal | ForHost: `choose the directory with "scratch"`},
 		read:    func(f *siteField, s *Site) { s.Shared = f.shared() },
 	},
 	{
@@ -432,6 +469,7 @@ var keys = []Key{
 		Default: "no limit",
 		For:     forQueues | ForKubernetes,
 		Doc:     "The most core hours that all pilots of a run or session may use together.",
+		instead: map[Kinds]string{ForLocal | ForHost: `limit the time of pilots with "walltime"`},
 		read:    func(f *siteField, s *Site) { s.MaxCoreHours = f.amount() },
 	},
 	{
@@ -504,9 +542,13 @@ var keys = []Key{
 		Default: "the newest Debian image, or Amazon's Deep Learning Base image for GPUs; debian:stable-slim on Kubernetes",
 		For:     ForCloud | ForKubernetes,
 		Doc:     "At a cloud, the machine image, which must be Linux with cloud-init and free of charge. On Kubernetes, the container image of the pilots.",
+		instead: map[Kinds]string{ForLocal | ForHost | forQueues: "to run a job in a container, use --image"},
 		read: func(f *siteField, s *Site) {
-			s.Image = f.name("ami-0123456789abcdef0")
-			s.Cloud.Image = s.Image
+			if image := f.name("ami-0123456789abcdef0"); s.Kind.MakesHosts {
+				s.Cloud.Image = image
+			} else {
+				s.Image = image
+			}
 		},
 	},
 	{

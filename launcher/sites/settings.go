@@ -164,7 +164,7 @@ func Override(earlier, later []string) []string {
 // --set, or with the scheduler that was detected.
 type definition struct {
 	reader sitesReader    // a copy of the file's reader, without errors and without --set values
-	base   Site           // the site's name and position, and the values of [defaults]
+	base   Site           // the site's name and position
 	table  map[string]any // the site's own keys
 }
 
@@ -226,7 +226,7 @@ func merge(table map[string]any, settings []*setting) map[string]*setting {
 	return effective
 }
 
-func (s *setting) isURL() bool { return s.key.Name == "url" || s.key.Name == "urls" }
+func (s *setting) isURL() bool { return isURLKey(s.key.Name) }
 
 // sitesOf returns the chosen sites that a setting addresses. A site can be addressed by its name or its host.
 func (s *setting) sitesOf(chosen []*Site) ([]*Site, error) {
@@ -263,7 +263,7 @@ func (s *setting) namesHostOf(u *url.URL) bool {
 func (s *setting) notApplicable(names ...string) error {
 	kinds := s.key.For.String()
 	switch {
-	case slices.Contains(hubKeys, s.key.Name):
+	case s.key.needsHub:
 		kinds += " (with a hub)"
 	case s.key.Name == "hub" && s.value == "public":
 		kinds = ForCluster.String() + " (with the value public)"
