@@ -10,7 +10,6 @@ import (
 	"strconv"
 	"strings"
 	"syscall"
-	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -52,6 +51,7 @@ func (j *Allocation) scontrol(args []string) (int, error) {
 			positional = append(positional, strings.SplitN(a, "=", 2)...) // accept "show jobid=17" too
 		}
 	}
+
 	positional = append(positional, "", "", "")
 	switch verb, object := strings.ToLower(positional[0]), strings.ToLower(positional[1]); {
 	case verb == "show" && strings.HasPrefix(object, "hostn"):
@@ -103,10 +103,10 @@ func (j *Allocation) requeue(id string) error {
 	if restarts() >= maxRestarts {
 		return refusal{fmt.Errorf("the job has reached the limit of %d restarts", maxRestarts)}
 	}
-	if err := os.WriteFile(j.file(requeueName), nil, 0o600); err != nil {
+	if err := os.WriteFile(j.dir.file(requeueName), nil, 0o600); err != nil {
 		return err
 	}
-	return j.end(orderRequeue)
+	return j.dir.end(orderRequeue)
 }
 
 func (j *Allocation) scancel(args []string) (int, error) {
@@ -115,28 +115,35 @@ func (j *Allocation) scancel(args []string) (int, error) {
 	if err != nil {
 		return 1, err
 	}
+
 	_, mine := options["me"]
-	if name, named := options["name"]; named && name != j.Name || strings.HasPrefix(strings.ToUpper(options["state"]), "P") {
-		return 0, nil // the filter selects other jobs, or only pending ones
-	} else if len(ids) > 0 || !named && !mine && options["user"] != user() {
+	name, named := options["name"]
+	onlyPending := strings.HasPrefix(strings.ToUpper(options["state"]), "P")
+	if (named && name != j.Name) || onlyPending {
+		return 0, nil // the filter selects other jobs
+	}
+	filterSelectsJob := named || mine || options["user"] == user()
+	if len(ids) > 0 || !filterSelectsJob {
 		if err := j.checkOwn(ids...); err != nil {
 			return 1, err
 		}
 	}
+
 	if options["signal"] == "" {
-		return 0, j.end(orderCancel)
+		return 0, j.dir.end(orderCancel)
 	}
 	signal := signalOf(options["signal"])
 	if signal == 0 {
 		return 1, fmt.Errorf("unknown signal %s", options["signal"])
 	}
+
 	order := orderTasks
 	if _, ok := options["batch"]; ok {
 		order = orderShell
 	} else if _, ok := options["full"]; ok || signal == syscall.SIGKILL {
 		order = orderAll
 	}
-	return 0, j.order(order, signal)
+	return 0, j.dir.order(order, signal)
 }
 
 func (j *Allocation) qdel(args []string) (int, error) {
@@ -144,7 +151,7 @@ func (j *Allocation) qdel(args []string) (int, error) {
 	if err = cmp.Or(err, j.checkOwn(ids...)); err != nil {
 		return 1, err
 	}
-	return 0, j.end(orderCancel)
+	return 0, j.dir.end(orderCancel)
 }
 
 // readOptions splits args into options and other arguments, which may come in any order.
@@ -176,28 +183,6 @@ func (j *Allocation) checkOwn(ids ...string) error {
 		}
 	}
 	return refusal{fmt.Errorf("a job script that zorilla runs can refer only to its own job, %s, not to %q", own, strings.Join(ids, " "))}
-}
-
-// end orders the job to terminate and waits to be killed, so that the script does not continue in the
-// meantime.
-func (j *Allocation) end(order string) error {
-	if err := j.order(order, syscall.SIGTERM); err != nil {
-		return err
-	}
-	time.Sleep(killWait) //nolint:forbidigo // the signal ends this process first
-	return nil
-}
-
-// order sends a request, such as cancel, and a signal number through the control pipe to the process that
-// runs the script.
-func (j *Allocation) order(order string, signal syscall.Signal) error {
-	pipe, err := os.OpenFile(j.file(controlName), os.O_WRONLY|syscall.O_NONBLOCK, 0)
-	if err != nil {
-		return err
-	}
-	defer pipe.Close()
-	_, err = fmt.Fprintln(pipe, order, int(signal))
-	return err
 }
 
 // signalOf parses a signal such as USR1, SIGUSR1 or 10. It returns 0 for an unknown name.

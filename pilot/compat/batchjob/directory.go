@@ -31,19 +31,19 @@ func (j *Allocation) Install(dir, program string) (starter, variable string, err
 	if len(commands) == 0 {
 		return "", "", hint.Errorf(errors.New("job scripts are not supported on this operating system"), "run on a Linux host with --site ssh://HOST")
 	}
-	j.dir = dir
-	j.Temp = cmp.Or(j.Temp, j.file(tempName))
+	j.dir = jobDir(dir)
+	j.Temp = cmp.Or(j.Temp, j.dir.file(tempName))
 	if err := j.fillDir(program); err != nil {
 		return "", "", fmt.Errorf("install the scheduler commands for the job script: %w", err)
 	}
-	return j.command(jobCommand), dirVariable + "=" + dir, nil
+	return j.dir.command(jobCommand), dirVariable + "=" + dir, nil
 }
 
 func (j *Allocation) fillDir(program string) error {
-	if err := os.MkdirAll(j.dir, 0o700); err != nil { //nolint:forbidigo // the parents are the pilot's
+	if err := os.MkdirAll(string(j.dir), 0o700); err != nil { //nolint:forbidigo // the parents are the pilot's
 		return err
 	}
-	root, err := disk.OpenRoot(j.dir)
+	root, err := disk.OpenRoot(string(j.dir))
 	if err != nil {
 		return err
 	}
@@ -64,8 +64,8 @@ func (j *Allocation) fillDir(program string) error {
 }
 
 // remove removes a file from the job's directory, and reports whether it did.
-func (j *Allocation) remove(name string) bool {
-	root, err := disk.OpenRoot(j.dir)
+func (d jobDir) remove(name string) bool {
+	root, err := disk.OpenRoot(string(d))
 	if err != nil {
 		return false
 	}
@@ -75,7 +75,7 @@ func (j *Allocation) remove(name string) bool {
 
 // Requeued reports whether the script that has just ended asked to be restarted, as with "scontrol
 // requeue". It returns true only once per request. It returns false if j is nil.
-func (j *Allocation) Requeued() bool { return j != nil && j.remove(requeueName) }
+func (j *Allocation) Requeued() bool { return j != nil && j.dir.remove(requeueName) }
 
 // Refusals returns a warning for each scheduler command, such as sbatch, that zorilla refused to run for
 // the script that has just ended. It returns at most maxRefusals warnings, and clears the list. It returns
@@ -84,11 +84,11 @@ func (j *Allocation) Refusals() (warnings []string) {
 	if j == nil {
 		return nil
 	}
-	text, err := disk.ReadSmallFile(j.dir, refusedName)
+	text, err := disk.ReadSmallFile(string(j.dir), refusedName)
 	if err != nil {
 		return nil
 	}
-	j.remove(refusedName)
+	j.dir.remove(refusedName)
 	for line := range strings.Lines(string(text)) {
 		message, err := strconv.Unquote(strings.TrimSpace(line))
 		if err != nil {

@@ -19,8 +19,8 @@ func TestRefusalsReadsOnlyRegularFiles(t *testing.T) {
 		"link": func(path string) error { return os.Symlink(private, path) },
 		"pipe": func(path string) error { return syscall.Mkfifo(path, 0o600) },
 	} {
-		j := &Allocation{dir: t.TempDir()}
-		if err := create(j.file(refusedName)); err != nil {
+		j := &Allocation{dir: jobDir(t.TempDir())}
+		if err := create(j.dir.file(refusedName)); err != nil {
 			t.Fatal(err)
 		}
 		if got := j.Refusals(); got != nil {
@@ -31,9 +31,9 @@ func TestRefusalsReadsOnlyRegularFiles(t *testing.T) {
 
 func FuzzRefusals(f *testing.F) {
 	f.Add([]byte("\"sbatch: a\\nb\"\n\"\\x1b\\xff\"\n`c`\n'd'\n"))
-	j := &Allocation{dir: f.TempDir()}
+	j := &Allocation{dir: jobDir(f.TempDir())}
 	f.Fuzz(func(t *testing.T, data []byte) {
-		if err := os.WriteFile(j.file(refusedName), data, 0o600); err != nil {
+		if err := os.WriteFile(j.dir.file(refusedName), data, 0o600); err != nil {
 			t.Fatal(err)
 		}
 		warnings := j.Refusals()

@@ -80,5 +80,5 @@ func (j *Allocation) writeHosts() error {
 	for _, name := range j.nodes() {
 		slots = fmt.Appendf(slots, "%s %d %s@%[1]s UNDEFINED\n", name, j.Cores, j.queue())
 	}
-	return errors.Join(os.WriteFile(j.file(hostsName), []byte(strings.Join(each, "\n")+"\n"), 0o600), os.WriteFile(j.file(slotsName), slots, 0o600))
+	return errors.Join(os.WriteFile(j.dir.file(hostsName), []byte(strings.Join(each, "\n")+"\n"), 0o600), os.WriteFile(j.dir.file(slotsName), slots, 0o600))
 }

@@ -24,22 +24,25 @@ type stepNode struct {
 }
 
 // distribute distributes the processes of a step over the job's nodes, in blocks. nodes, processes and perNode
-// are srun's options, or 0 if not given. It returns the largest number of processes on one node.
-func (j *Allocation) distribute(s *step, options map[string]string, nodes, processes, perNode int) (maxPerNode int, err error) {
-	free, err := j.chooseNodes(options)
+// are srun's options, or 0 if not given. For hostSlots, see [Allocation.hostSlots]. It returns
+// the largest number of processes on one node.
+func (s *step) distribute(options map[string]string, nodes, processes, perNode, hostSlots int) (maxPerNode int, err error) {
+	free, err := s.chooseNodes(options)
 	if err != nil {
 		return 0, err
 	}
 	if nodes > len(free) || len(free) == 0 {
 		return 0, fmt.Errorf("the step requests %d nodes, but only %d are available to it", max(nodes, 1), len(free))
 	}
+
 	if nodes == 0 && processes > 0 && perNode > 0 {
 		nodes = (processes + perNode - 1) / perNode
 	}
 	nodes = min(cmp.Or(nodes, len(free)), len(free))
-	s.Processes = cmp.Or(processes, perNode*nodes, min(max(0, envInt("SLURM_NTASKS")), nodes*j.hostSlots()), nodes)
+	s.Processes = cmp.Or(processes, perNode*nodes, min(max(0, envInt("SLURM_NTASKS")), nodes*hostSlots), nodes)
+
 	for i, n := range blocks(s.Processes, min(nodes, s.Processes)) {
-		w := j.plan.Workers[free[i]]
+		w := s.plan.Workers[free[i]]
 		s.Nodes = append(s.Nodes, stepNode{free[i], w.Name, n, w.GPUs})
 	}
 	s.allowed = free
@@ -47,7 +50,7 @@ func (j *Allocation) distribute(s *step, options map[string]string, nodes, proce
 }
 
 // chooseNodes returns the indices of the nodes that --nodelist, --exclude and --relative allow.
-func (j *Allocation) chooseNodes(options map[string]string) (free []int, err error) {
+func (s *step) chooseNodes(options map[string]string) (free []int, err error) {
 	lists := make(map[string][]string)
 	for _, option := range []string{"nodelist", "exclude"} {
 		if options[option] != "" {
@@ -56,10 +59,12 @@ func (j *Allocation) chooseNodes(options map[string]string) (free []int, err err
 			}
 		}
 	}
+
 	first, _ := strconv.Atoi(options["relative"])
-	for i, w := range j.plan.Workers {
+	for i, w := range s.plan.Workers {
 		named := func(name string) bool { return name == w.Name || strings.HasPrefix(w.Host+".", name+".") }
-		if i >= first && !slices.ContainsFunc(lists["exclude"], named) && (lists["nodelist"] == nil || slices.ContainsFunc(lists["nodelist"], named)) {
+		isListed := lists["nodelist"] == nil || slices.ContainsFunc(lists["nodelist"], named)
+		if i >= first && isListed && !slices.ContainsFunc(lists["exclude"], named) {
 			free = append(free, i)
 		}
 	}
@@ -83,6 +88,7 @@ func (s *step) enterNode(process int) (local int) {
 	for _, n := range s.Nodes {
 		names, counts = append(names, n.Name), append(counts, n.Processes)
 	}
+
 	setenv("SLURM_NODEID", node)
 	setenv("SLURM_LOCALID", local)
 	setenv("SLURMD_NODENAME", names[node])
@@ -91,27 +97,28 @@ func (s *step) enterNode(process int) (local int) {
 	setenv("SLURM_TASKS_PER_NODE SLURM_STEP_TASKS_PER_NODE", countsText(counts))
 	first, _, _ := strings.Cut(os.Getenv("SLURM_JOB_NODELIST"), ",")
 	setenv("SLURM_LAUNCH_NODE_IPADDR SLURM_SRUN_COMM_HOST", first)
+
 	own := s.Nodes[node].Devices
 	s.Devices = own[:min(len(own), len(s.Devices))]
 	return local
 }
 
 // onNode returns a command that runs argv in the worker to which the process is assigned.
-func (j *Allocation) onNode(s *step, process int, argv []string) []string {
+func (s *step) onNode(process int, argv []string) []string {
 	if s.Nodes == nil {
 		return argv
 	}
 	node, _ := s.nodeOf(process)
-	return append([]string{os.Getenv(mpi.AgentVariable), "--exec", roster.Name(j.plan.Workers[s.Nodes[node].Index].Rank)}, argv...)
+	return append([]string{os.Getenv(mpi.AgentVariable), "--exec", roster.Name(s.plan.Workers[s.Nodes[node].Index].Rank)}, argv...)
 }
 
-// setStepHosts passes the nodes of a step to mpirun, through host files and environment variables.
-func (j *Allocation) setStepHosts(s *step) error {
-	ranks := make([]int, len(j.plan.Workers))
+// setHosts passes the nodes of a step to mpirun, through host files and environment variables.
+func (s *step) setHosts() error {
+	ranks := make([]int, len(s.plan.Workers))
 	for _, n := range s.Nodes {
 		ranks[n.Index] = n.Processes
 	}
-	env, err := j.plan.WriteHosts(j.file("step-"+strconv.Itoa(s.ID)), ranks)
+	env, err := s.plan.WriteHosts(s.dir.file("step-"+strconv.Itoa(s.ID)), ranks)
 	for _, kv := range env {
 		name, value, _ := strings.Cut(kv, "=")
 		setenv(name, value)
@@ -119,13 +126,14 @@ func (j *Allocation) setStepHosts(s *step) error {
 	return err
 }
 
-// reserveFor assigns to a step the first nodes that have the given numbers of cores and GPUs free.
-func (j *Allocation) reserveFor(s *step, cores, gpus int) error {
+// reserve assigns to a step the first nodes that have the given numbers of cores and GPUs free. Each node
+// has nodeCores cores in all.
+func (s *step) reserve(cores, gpus, nodeCores int) error {
 	if s.Nodes == nil {
-		return j.reserve([]int{0}, 1, cores, gpus, len(s.Devices), func(_, _ int, own []int) { s.Devices = pick(s.Devices, own) })
+		return s.dir.reserve([]int{0}, 1, cores, gpus, nodeCores, len(s.Devices), func(_, _ int, own []int) { s.Devices = pick(s.Devices, own) })
 	}
-	return j.reserve(s.allowed, len(s.Nodes), cores, gpus, len(s.Devices), func(i, node int, own []int) {
-		w := j.plan.Workers[node]
+	return s.dir.reserve(s.allowed, len(s.Nodes), cores, gpus, nodeCores, len(s.Devices), func(i, node int, own []int) {
+		w := s.plan.Workers[node]
 		s.Nodes[i] = stepNode{node, w.Name, s.Nodes[i].Processes, pick(w.GPUs, own)}
 	})
 }

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -39,25 +38,9 @@ type Allocation struct {
 	// the job sees. It is empty for other jobs.
 	WorkDir string
 
-	dir  string    // directory created by Install
+	dir  jobDir    // directory created by Install
 	plan *mpi.Plan // set in worker 0 of a job on several hosts
 }
-
-// Files in the directory of a job.
-const (
-	binName     = "bin"
-	tempName    = "tmp"
-	jobName     = "job.json"
-	startName   = "start.bash"
-	hostsName   = "hosts"    // the host name of each process, one per line
-	slotsName   = "pe_hosts" // the hosts in Grid Engine's format
-	gpusName    = "gpus"
-	controlName = "control"  // a named pipe
-	requeueName = "requeued" // exists if the script has requested a requeue
-	refusedName = "refused"  // one quoted error message per line, for each refused command
-	profileName = "profile"  // non-empty while start.bash reads the user's profile
-	tasksName   = "tasks"    // directory with a locked file for each process of srun
-)
 
 // dirVariable is the environment variable that holds the job's directory for this package's commands.
 const dirVariable = "ZORILLA_BATCH"
@@ -75,22 +58,6 @@ const (
 // A refusal is the error of a command that a real scheduler would have carried out. A script rarely
 // checks for it, and its output goes to a file, so the user gets a warning too: see [Allocation.Refusals].
 type refusal struct{ error }
-
-// recordRefusal appends a message to the list of refused commands, unless the list is full.
-func (j *Allocation) recordRefusal(message string) {
-	f, err := os.OpenFile(j.file(refusedName), os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600)
-	if err != nil {
-		return
-	}
-	defer f.Close()
-	if info, err := f.Stat(); err == nil && info.Size() < maxRefusedSize {
-		fmt.Fprintf(f, "%q\n", message) // quote the message, because one with a hint has several lines
-	}
-}
-
-func (j *Allocation) file(name string) string { return filepath.Join(j.dir, name) }
-
-func (j *Allocation) command(name string) string { return filepath.Join(j.dir, binName, name) }
 
 // Names of this binary's internal commands, which scripts do not call.
 const (
@@ -126,7 +93,7 @@ func Main(args []string) int {
 		status, err = commands[name](j, args[1:])
 	}
 	if _, ok := errors.AsType[refusal](err); ok {
-		j.recordRefusal(name + ": " + err.Error())
+		j.dir.recordRefusal(name + ": " + err.Error())
 	}
 	if err != nil {
 		fmt.Fprintf(os.Stderr, "%s: %v\n", name, err)
@@ -137,11 +104,11 @@ func Main(args []string) int {
 
 // load reads the description of the job in which this process runs.
 func load() (*Allocation, error) {
-	j := &Allocation{dir: os.Getenv(dirVariable)}
+	j := &Allocation{dir: jobDir(os.Getenv(dirVariable))}
 	if j.dir == "" {
 		return nil, errors.New("zorilla's version of this command works only in a job script, and the variable " + dirVariable + " is not set")
 	}
-	text, err := os.ReadFile(j.file(jobName))
+	text, err := os.ReadFile(j.dir.file(jobName))
 	if err != nil {
 		return nil, err
 	}
@@ -200,14 +167,6 @@ func (j *Allocation) hostSlots() int {
 		return j.Cores
 	}
 	return max(j.Processes, 1)
-}
-
-// pathWithCommands returns this process's PATH with the directory of zorilla's scheduler commands, such as
-// srun, first.
-func (j *Allocation) pathWithCommands() string {
-	bin := j.file(binName)
-	rest := slices.DeleteFunc(filepath.SplitList(os.Getenv("PATH")), func(dir string) bool { return dir == bin })
-	return strings.Join(append([]string{bin}, rest...), string(os.PathListSeparator))
 }
 
 // host returns this host's name without its domain, as schedulers report it.

@@ -41,8 +41,8 @@ func lockByte(fd uintptr, command int, kind int16, at int) error {
 }
 
 // registerTask registers this process to receive the signals meant for the processes of srun.
-func (j *Allocation) registerTask() error {
-	fd, err := openForLocks(filepath.Join(j.file(tasksName), strconv.Itoa(os.Getpid())))
+func (d jobDir) registerTask() error {
+	fd, err := openForLocks(filepath.Join(d.file(tasksName), strconv.Itoa(os.Getpid())))
 	if err != nil {
 		return err
 	}
@@ -53,15 +53,16 @@ func (j *Allocation) registerTask() error {
 }
 
 // taskProcesses lists the processes of srun that run now.
-func (j *Allocation) taskProcesses() (pids []int) {
-	list, _ := os.ReadDir(j.file(tasksName))
+func (d jobDir) taskProcesses() (pids []int) {
+	list, _ := os.ReadDir(d.file(tasksName))
 	for _, entry := range list {
-		f, err := os.Open(filepath.Join(j.file(tasksName), entry.Name()))
+		f, err := os.Open(filepath.Join(d.file(tasksName), entry.Name()))
 		if err != nil {
 			continue
 		}
 		lock := unix.Flock_t{Type: unix.F_WRLCK, Len: 1}
-		if unix.FcntlFlock(f.Fd(), unix.F_GETLK, &lock) == nil && lock.Type != unix.F_UNLCK && strconv.Itoa(int(lock.Pid)) == entry.Name() {
+		isLocked := unix.FcntlFlock(f.Fd(), unix.F_GETLK, &lock) == nil && lock.Type != unix.F_UNLCK
+		if isLocked && strconv.Itoa(int(lock.Pid)) == entry.Name() {
 			pids = append(pids, int(lock.Pid))
 		}
 		f.Close()
@@ -73,13 +74,13 @@ func (j *Allocation) taskProcesses() (pids []int) {
 const reservePollInterval = 50 * time.Millisecond
 
 // reserve waits until the given number of allowed nodes each have the given numbers of cores and GPUs
-// free. devices is the total number of GPUs per node. It holds the reservation until this process exits,
-// and calls got for each chosen node in order.
+// free. Each node has nodeCores cores and devices GPUs in all. It holds the reservation until this
+// process exits, and calls got for each chosen node in order.
 //
 // Each core or GPU is a lock on one byte of a file. The lock on byte 0 ensures that only one step searches
 // at a time.
-func (j *Allocation) reserve(allowed []int, nodes, cores, gpus, devices int, got func(i, node int, gpus []int)) error {
-	fd, err := openForLocks(j.file("reserved"))
+func (d jobDir) reserve(allowed []int, nodes, cores, gpus, nodeCores, devices int, got func(i, node int, gpus []int)) error {
+	fd, err := openForLocks(d.file("reserved"))
 	if err == nil {
 		err = lockByte(fd, unix.F_SETLKW, unix.F_WRLCK, 0)
 	}
@@ -98,6 +99,7 @@ func (j *Allocation) reserve(allowed []int, nodes, cores, gpus, devices int, got
 	if err != nil {
 		return err
 	}
+
 	free := func(first, all, want int) (list []int) {
 		for i := 0; i < all && len(list) < want; i++ {
 			lock := unix.Flock_t{Type: unix.F_WRLCK, Start: int64(first + i), Len: 1}
@@ -114,15 +116,16 @@ func (j *Allocation) reserve(allowed []int, nodes, cores, gpus, devices int, got
 		}
 		return list
 	}
-	start := func(node int) int { return 1 + node*(j.Cores+devices) }
+	start := func(node int) int { return 1 + node*(nodeCores+devices) }
 	busy := func(node int) bool {
-		return len(free(start(node), j.Cores, cores)) < cores || len(free(start(node)+j.Cores, devices, gpus)) < gpus
+		return len(free(start(node), nodeCores, cores)) < cores || len(free(start(node)+nodeCores, devices, gpus)) < gpus
 	}
+
 	for ; ; time.Sleep(reservePollInterval) { //nolint:forbidigo // locks of other processes can only be polled
 		if found := slices.DeleteFunc(slices.Clone(allowed), busy); len(found) >= nodes {
 			for i, node := range found[:nodes] {
-				take(start(node), j.Cores, cores)
-				got(i, node, take(start(node)+j.Cores, devices, gpus))
+				take(start(node), nodeCores, cores)
+				got(i, node, take(start(node)+nodeCores, devices, gpus))
 			}
 			return errors.Join(err, lockByte(fd, unix.F_SETLK, unix.F_UNLCK, 0))
 		}

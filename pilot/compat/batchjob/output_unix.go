@@ -57,6 +57,7 @@ func (j *Allocation) newTee(name string, out *os.File) (*tee, error) {
 		return nil, err
 	}
 	defer root.Close()
+
 	flags := os.O_WRONLY | os.O_CREATE | os.O_APPEND
 	if !j.Append && !j.Resumed && envInt(RestartsVariable) == 0 {
 		flags |= os.O_TRUNC
@@ -68,6 +69,7 @@ func (j *Allocation) newTee(name string, out *os.File) (*tee, error) {
 	if err != nil {
 		return nil, fmt.Errorf("create the job script's output file: %w", err)
 	}
+
 	if t.pipe, t.in, err = os.Pipe(); err != nil {
 		return nil, err
 	}

@@ -21,21 +21,6 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/process"
 )
 
-// Requests that commands such as scancel send through the control pipe. Each is one line with the request
-// and a signal number.
-const (
-	orderCancel  = "cancel"
-	orderRequeue = "requeue"
-	orderShell   = "shell" // signal the script's own process
-	orderTasks   = "tasks" // signal the processes of srun
-	orderAll     = "all"
-)
-
-type order struct {
-	kind   string
-	signal syscall.Signal
-}
-
 // killWait is the time between SIGTERM and SIGKILL for a job that cancels or requeues itself, like Slurm's
 // KillWait.
 const killWait = 30 * time.Second
@@ -53,10 +38,11 @@ func (j *Allocation) run(argv []string) (int, error) {
 	if err := j.changeDir(argv); err != nil {
 		return 1, err
 	}
-	orders, err := j.listen()
+	orders, err := j.dir.listen()
 	if err != nil {
 		return 1, err
 	}
+
 	argv = j.forBash(argv)
 	cmd := exec.Command(argv[0], argv[1:]...)
 	cmd.Stdin = os.Stdin
@@ -69,6 +55,7 @@ func (j *Allocation) run(argv []string) (int, error) {
 	if err != nil {
 		return 1, err
 	}
+
 	stop := make(chan os.Signal, 1)
 	signal.Notify(stop, syscall.SIGTERM)
 	if j.Shielded && j.Warning.Signal == "" {
@@ -110,7 +97,7 @@ func (j *Allocation) changeDir(argv []string) error {
 // runs in bash if that is available, because sh is bash on most clusters.
 func (j *Allocation) forBash(argv []string) []string {
 	setenv("ZORILLA_BASH_ENV", os.Getenv("BASH_ENV"))
-	setenv("BASH_ENV", j.file(startName))
+	setenv("BASH_ENV", j.dir.file(startName))
 	if filepath.Base(argv[0]) == "sh" {
 		if bash, err := exec.LookPath("bash"); err == nil {
 			argv[0] = bash
@@ -119,6 +106,7 @@ func (j *Allocation) forBash(argv []string) []string {
 	if filepath.Base(argv[0]) != "bash" {
 		return argv
 	}
+
 	setenv("ZORILLA_SHELL", "plain")
 	for _, a := range argv[1:] {
 		if !strings.HasPrefix(a, "-") {
@@ -130,29 +118,6 @@ func (j *Allocation) forBash(argv []string) []string {
 		}
 	}
 	return argv
-}
-
-// listen creates the control pipe and returns the orders that this package's commands write to it.
-func (j *Allocation) listen() (<-chan order, error) {
-	path := j.file(controlName)
-	if err := syscall.Mkfifo(path, 0o600); err != nil && !errors.Is(err, fs.ErrExist) {
-		return nil, fmt.Errorf("create the control pipe %s: %w", path, err)
-	}
-	pipe, err := os.OpenFile(path, os.O_RDWR, 0)
-	if err != nil {
-		return nil, err
-	}
-	orders := make(chan order)
-	go func() {
-		for {
-			var o order
-			if _, err := fmt.Fscanln(pipe, &o.kind, &o.signal); err != nil {
-				return
-			}
-			orders <- o
-		}
-	}()
-	return orders, nil
 }
 
 // running is the state of a started script.
@@ -167,6 +132,7 @@ type running struct {
 func (r *running) wait(stop <-chan os.Signal, orders <-chan order) (int, error) {
 	ended := make(chan int, 1)
 	go func() { ended <- waitFor(r.cmd) }()
+
 	var warn, terminate, kill, poll <-chan time.Time
 	if r.Warning.Signal != "" && r.Walltime > 0 {
 		// If the warning signal is already due, send it after half of the wall time. Sent at once, it
@@ -177,12 +143,13 @@ func (r *running) wait(stop <-chan os.Signal, orders <-chan order) (int, error) 
 		}
 		warn = time.After(left)
 	}
+
 	status, endedBy := 0, ""
 	slow := time.After(slowProfile)
 	for done := false; !done; {
 		select {
 		case <-slow:
-			if r.inProfile() {
+			if r.dir.inProfile() {
 				fmt.Fprintf(os.Stderr, "%s: after %v, bash -l is still reading your profile on %s\nhint: remove -l from the script's first line; the script gets your login environment without it\n", jobCommand, slowProfile, host())
 			}
 		case <-warn:
@@ -212,10 +179,11 @@ func (r *running) wait(stop <-chan os.Signal, orders <-chan order) (int, error) 
 			done = true // stop waiting; the worker's guard process kills the remaining processes
 		}
 	}
+
 	if endedBy == orderCancel {
 		return 128 + int(syscall.SIGTERM), errors.New("the job script cancelled its own job")
 	}
-	if r.inProfile() && !r.stopping {
+	if r.dir.inProfile() && !r.stopping {
 		return status, hint.Errorf(fmt.Errorf("the job script did not run: your profile on %s exits bash or starts another shell", host()),
 			"remove -l from the script's first line")
 	}
@@ -226,8 +194,8 @@ func (r *running) wait(stop <-chan os.Signal, orders <-chan order) (int, error) 
 const slowProfile = 30 * time.Second
 
 // inProfile reports whether a login shell has begun to read the user's profile and has not finished.
-func (j *Allocation) inProfile() bool {
-	info, err := os.Stat(j.file(profileName))
+func (d jobDir) inProfile() bool {
+	info, err := os.Stat(d.file(profileName))
 	return err == nil && info.Size() > 0
 }
 
@@ -286,7 +254,7 @@ func (r *running) signal(o order) (sent bool) {
 		}
 		return syscall.Kill(group, o.signal) == nil
 	}
-	for _, pid := range r.taskProcesses() {
+	for _, pid := range r.dir.taskProcesses() {
 		sent = syscall.Kill(pid, o.signal) == nil || sent
 	}
 	return sent

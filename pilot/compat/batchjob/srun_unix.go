@@ -34,7 +34,7 @@ const srunOptions = `ntasks|n= ntasks-per-node|tasks-per-node= nodes|N= cpus-per
 	partition|p= profile= qos|q= reservation= signal= sockets-per-node= threads-per-core= time|t= tmp= wait|W= core-spec|S=
 	unbuffered|u verbose|v quiet|Q oversubscribe|s no-kill|k preserve-env|E disable-status|X pty`
 
-// A step describes the processes that one srun starts. Each process receives it in stepVariable.
+// A step places and starts the processes of one srun. Each process receives it in stepVariable.
 type step struct {
 	ID        int
 	Processes int
@@ -47,7 +47,11 @@ type step struct {
 
 	Stdin, Stdout, Stderr string // file name patterns
 
-	allowed []int // indices of the nodes that the step may use
+	// The following fields are not passed on.
+	dir      jobDir
+	plan     *mpi.Plan                                      // nil if the job has one host, and outside worker 0
+	fileName func(pattern, step string, process int) string // see [Allocation.fileName]
+	allowed  []int                                          // indices of the nodes that the step may use
 }
 
 const stepVariable = "ZORILLA_STEP"
@@ -65,6 +69,7 @@ func (j *Allocation) srun(args []string) (int, error) {
 	if len(args) > 0 && args[0] == "--" {
 		args = args[1:]
 	}
+
 	for _, name := range []string{"multi-prog", "container"} {
 		if options[name] != "" {
 			return 1, refusal{fmt.Errorf("zorilla does not support --%s", name)}
@@ -83,9 +88,10 @@ func (j *Allocation) srun(args []string) (int, error) {
 	case len(args) == 0:
 		return 1, errors.New("missing the program to run")
 	}
+
 	s, err := j.newStep(options)
 	if err == nil {
-		err = j.prepareStep(s, options)
+		err = s.prepare(options)
 	}
 	if err != nil {
 		return 1, err
@@ -93,10 +99,12 @@ func (j *Allocation) srun(args []string) (int, error) {
 	if _, err := findProgram(args[0]); err != nil {
 		return 2, err
 	}
+
 	// Any program may use MPI, so use mpirun if it exists. Do not call it again if this srun runs inside a
 	// step.
 	mpirun, err := exec.LookPath("mpirun")
-	s.MPI = err == nil && s.Processes > 1 && options["mpi"] != "none" && os.Getenv(stepVariable) == ""
+	wantsMPI := s.Processes > 1 && options["mpi"] != "none"
+	s.MPI = err == nil && wantsMPI && os.Getenv(stepVariable) == ""
 	if s.MPI && s.Nodes != nil && !j.plan.SameMPI() {
 		fmt.Fprintln(os.Stderr, "srun: the nodes have different MPI versions, so this step runs as with --mpi=none")
 		s.MPI = false
@@ -105,8 +113,9 @@ func (j *Allocation) srun(args []string) (int, error) {
 		fmt.Fprintln(os.Stderr, hint.Add("srun: MPI needs sockets, which this sandbox forbids, so this step runs as with --mpi=none", "to use MPI, add --allow-network"))
 		s.MPI = false
 	}
+
 	if s.Nodes != nil { // register srun itself for signals, which it forwards to all nodes
-		if err := cmp.Or(j.registerTask(), j.setStepHosts(s)); err != nil {
+		if err := cmp.Or(j.dir.registerTask(), s.setHosts()); err != nil {
 			return 1, err
 		}
 	}
@@ -115,13 +124,14 @@ func (j *Allocation) srun(args []string) (int, error) {
 		return 1, err
 	}
 	setenv(stepVariable, string(text))
+
 	switch {
 	case s.Processes == 1 && s.Nodes == nil:
-		return j.execTask(s, 0, args)
+		return s.execTask(0, args)
 	case s.MPI:
-		return 1, j.execMPI(s, mpirun, args)
+		return 1, s.execMPI(mpirun, args)
 	}
-	return j.startTasks(s, args, options["kill-on-bad-exit"] != "" && options["kill-on-bad-exit"] != "0")
+	return s.startTasks(args, options["kill-on-bad-exit"] != "" && options["kill-on-bad-exit"] != "0")
 }
 
 // newStep derives the number of processes and their resources from srun's options.
@@ -138,15 +148,25 @@ func (j *Allocation) newStep(options map[string]string) (s *step, err error) {
 		}
 		return int(n)
 	}
-	s = &step{ID: os.Getpid(), Label: options["label"] != "", Stdin: options["input"], Stdout: options["output"], Stderr: options["error"],
+
+	s = &step{
+		ID:        os.Getpid(),
+		Label:     options["label"] != "",
+		Stdin:     options["input"],
+		Stdout:    options["output"],
+		Stderr:    options["error"],
 		Processes: cmp.Or(number("ntasks"), number("ntasks-per-node"), max(0, envInt("SLURM_NTASKS")), j.Processes, 1),
 		Cores:     cmp.Or(number("cpus-per-task"), max(0, envInt("SRUN_CPUS_PER_TASK"))),
 		GPUs:      cmp.Or(number("gpus-per-task"), j.ProcessGPUs),
 		Devices:   j.devices(),
+		dir:       j.dir,
+		plan:      j.plan,
+		fileName:  j.fileName,
 	}
+
 	nodeProcesses, stepGPUs := s.Processes, number("gpus") // processes and GPUs on one node
 	if j.plan != nil {
-		maxPerNode, bad := j.distribute(s, options, number("nodes"), number("ntasks"), number("ntasks-per-node"))
+		maxPerNode, bad := s.distribute(options, number("nodes"), number("ntasks"), number("ntasks-per-node"), j.hostSlots())
 		if bad != nil {
 			return nil, bad
 		}
@@ -155,10 +175,12 @@ func (j *Allocation) newStep(options map[string]string) (s *step, err error) {
 	if s.Cores == 0 && nodeProcesses*j.ProcessCores <= j.Cores {
 		s.Cores = j.ProcessCores
 	}
+
 	cores, gpus := nodeProcesses*max(s.Cores, 1), max(nodeProcesses*s.GPUs, stepGPUs, number("gpus-per-node"))
 	if gres := options["gres"]; strings.HasPrefix(gres, "gpu:") && !strings.Contains(gres, ",") {
 		gpus = max(gpus, number("gres"))
 	}
+
 	switch hosts := number("nodes"); {
 	case err != nil:
 		return nil, err
@@ -170,17 +192,20 @@ func (j *Allocation) newStep(options map[string]string) (s *step, err error) {
 	case gpus > len(s.Devices):
 		return nil, fmt.Errorf("the step requests %d GPUs, but the job has only %d", gpus, len(s.Devices))
 	}
-	if options["exclusive"]+options["exact"] != "" && options["overlap"]+options["overcommit"]+os.Getenv(stepVariable) == "" {
-		err = j.reserveFor(s, cores, gpus)
+
+	wantsOwnCores := options["exclusive"] != "" || options["exact"] != ""
+	mayShare := options["overlap"] != "" || options["overcommit"] != "" || os.Getenv(stepVariable) != ""
+	if wantsOwnCores && !mayShare {
+		err = s.reserve(cores, gpus, j.Cores)
 	} else if gpus > 0 {
 		s.Devices = s.Devices[:gpus]
 	}
 	return s, err
 }
 
-// prepareStep does the setup that all processes of a step share: it exports variables, changes the
+// prepare does the setup that all processes of a step share: it exports variables, changes the
 // directory and truncates the output files.
-func (j *Allocation) prepareStep(s *step, options map[string]string) error {
+func (s *step) prepare(options map[string]string) error {
 	for kv := range strings.SplitSeq(options["export"], ",") {
 		if name, value, ok := strings.Cut(kv, "="); ok {
 			setenv(name, value)
@@ -191,12 +216,13 @@ func (j *Allocation) prepareStep(s *step, options map[string]string) error {
 			return err
 		}
 	}
+
 	if options["open-mode"] == "append" {
 		return nil
 	}
 	for _, pattern := range []string{s.Stdout, s.Stderr} {
 		for process := 0; pattern != "" && process < s.Processes; process++ {
-			f, err := j.openForTask(s, pattern, process, os.O_WRONLY|os.O_CREATE|os.O_TRUNC)
+			f, err := s.openForTask(pattern, process, os.O_WRONLY|os.O_CREATE|os.O_TRUNC)
 			if err != nil {
 				return err
 			}
@@ -216,27 +242,28 @@ func canUseTCP() bool {
 }
 
 // execMPI replaces this process by mpirun.
-func (j *Allocation) execMPI(s *step, mpirun string, argv []string) error {
+func (s *step) execMPI(mpirun string, argv []string) error {
 	// Let mpirun oversubscribe, because srun has already checked that the processes fit. Like srun, allow
 	// running as root.
 	setDefault("OMPI_MCA_rmaps_base_oversubscribe OMPI_ALLOW_RUN_AS_ROOT OMPI_ALLOW_RUN_AS_ROOT_CONFIRM", 1)
 	setDefault("PRTE_MCA_rmaps_default_mapping_policy", "slot:oversubscribe")
 	setDefault("OMPI_MCA_hwloc_base_binding_policy PRTE_MCA_hwloc_default_binding_policy", "none")
+
 	args := []string{"mpirun", "-np", strconv.Itoa(s.Processes)}
 	if s.Nodes != nil {
 		args = slices.Insert(args, 1, mpi.Options(mpirun)...)
 	}
 	// Pass the bare name as argv[0]. Given its absolute path, Open MPI's mpirun would put its own
 	// directory first on the PATH.
-	return syscall.Exec(mpirun, append(args, j.taskArgs(argv)...), os.Environ())
+	return syscall.Exec(mpirun, append(args, s.taskArgs(argv)...), os.Environ())
 }
 
 // startTasks starts the processes of a step and returns their highest exit status.
-func (j *Allocation) startTasks(s *step, argv []string, killOnFailure bool) (int, error) {
-	argv = j.taskArgs(argv)
+func (s *step) startTasks(argv []string, killOnFailure bool) (int, error) {
+	argv = s.taskArgs(argv)
 	var cmds []*exec.Cmd
 	for process := range s.Processes {
-		argv := j.onNode(s, process, argv)
+		argv := s.onNode(process, argv)
 		cmd := exec.Command(argv[0], argv[1:]...)
 		cmd.Env = append(os.Environ(), "SLURM_PROCID="+strconv.Itoa(process))
 		if cmd.Stdout, cmd.Stderr = os.Stdout, os.Stderr; process == 0 {
@@ -259,6 +286,7 @@ func supervise(cmds []*exec.Cmd, killOnFailure bool) (status int, err error) {
 			}
 		}
 	}
+
 	ended := make(chan int, len(cmds))
 	for _, cmd := range cmds {
 		if err := cmd.Start(); err != nil {
@@ -267,6 +295,7 @@ func supervise(cmds []*exec.Cmd, killOnFailure bool) (status int, err error) {
 		}
 		go func() { ended <- waitFor(cmd) }()
 	}
+
 	for left := len(cmds); left > 0; {
 		select {
 		case s := <-signals:

@@ -25,9 +25,9 @@ import (
 const argumentMark = "+"
 
 // taskArgs is the command that starts one process of a step.
-func (j *Allocation) taskArgs(argv []string) []string {
-	args := []string{j.command(taskCommand)}
-	if j.plan != nil { // let a shell on each host expand the path of zorilla-task, which differs between hosts
+func (s *step) taskArgs(argv []string) []string {
+	args := []string{s.dir.command(taskCommand)}
+	if s.plan != nil { // let a shell on each host expand the path of zorilla-task, which differs between hosts
 		args = []string{"/bin/sh", "-c", `exec "$` + dirVariable + "/" + binName + `/$0" "$@"`, taskCommand}
 	}
 	for _, a := range argv {
@@ -38,13 +38,14 @@ func (j *Allocation) taskArgs(argv []string) []string {
 
 // runTask is the main function of zorilla-task. It runs one process of a step.
 func (j *Allocation) runTask(argv []string) (int, error) {
-	var s step
+	s := step{dir: j.dir, plan: j.plan, fileName: j.fileName}
 	if err := json.Unmarshal([]byte(os.Getenv(stepVariable)), &s); err != nil || len(argv) == 0 {
 		return 1, errors.New("this internal command can be started only by srun")
 	}
 	for i := range argv {
 		argv[i] = strings.TrimPrefix(argv[i], argumentMark)
 	}
+
 	rank := os.Getenv("SLURM_PROCID")
 	if s.MPI {
 		rank = cmp.Or(os.Getenv("OMPI_COMM_WORLD_RANK"), os.Getenv("PMIX_RANK"), os.Getenv("PMI_RANK"), os.Getenv("PALS_RANKID"))
@@ -53,11 +54,11 @@ func (j *Allocation) runTask(argv []string) (int, error) {
 	if err != nil || process < 0 || process >= s.Processes {
 		return 1, hint.Errorf(errors.New("the mpirun on this host does not pass a rank to its processes"), "use srun --mpi=none")
 	}
-	return j.execTask(&s, process, argv)
+	return s.execTask(process, argv)
 }
 
 // execTask replaces this process by the program, with the variables and files of one process of a step.
-func (j *Allocation) execTask(s *step, process int, argv []string) (int, error) {
+func (s *step) execTask(process int, argv []string) (int, error) {
 	// SLURM_STEP_ID is not set, because it would make MPI libraries contact Slurm's daemon.
 	setenv("SLURM_PROCID SLURM_LOCALID", process)
 	setenv("SLURM_NTASKS SLURM_NPROCS SLURM_STEP_NUM_TASKS SLURM_TASKS_PER_NODE SLURM_STEP_TASKS_PER_NODE", s.Processes)
@@ -65,15 +66,17 @@ func (j *Allocation) execTask(s *step, process int, argv []string) (int, error) 
 	setenv("SLURM_STEP_NUM_NODES", 1)
 	setenv("SLURM_LAUNCH_NODE_IPADDR SLURM_SRUN_COMM_HOST", "127.0.0.1")
 	setenv("SLURM_TASK_PID", os.Getpid())
+
 	local := process
 	if s.Nodes != nil {
 		local = s.enterNode(process)
-	} else if err := j.registerTask(); err != nil {
+	} else if err := s.dir.registerTask(); err != nil {
 		return 2, err
 	}
 	setNonZero("SLURM_CPUS_PER_TASK", s.Cores)
 	setNonZero("SLURM_STEP_GPUS", strings.Join(s.Devices, ","))
-	setenv("PATH", j.pathWithCommands())
+	setenv("PATH", s.dir.pathWithCommands())
+
 	devices := s.Devices
 	if s.GPUs > 0 {
 		devices = devices[local*s.GPUs:][:s.GPUs]
@@ -83,13 +86,15 @@ func (j *Allocation) execTask(s *step, process int, argv []string) (int, error) 
 			setNonZero(name, strings.Join(devices, ","))
 		}
 	}
+
 	program, err := findProgram(argv[0])
-	if err = cmp.Or(err, j.redirectTask(s, process)); err != nil {
+	if err = cmp.Or(err, s.redirectTask(process)); err != nil {
 		return 2, err
 	}
 	if !s.Label {
 		return 2, fmt.Errorf("%s: %w", argv[0], syscall.Exec(program, argv, os.Environ()))
 	}
+
 	label := fmt.Sprintf("%*d: ", len(strconv.Itoa(s.Processes-1)), process)
 	stdout, stderr := &labelled{to: os.Stdout, label: label}, &labelled{to: os.Stderr, label: label}
 	defer stdout.flush()
@@ -112,16 +117,18 @@ func findProgram(name string) (string, error) {
 }
 
 // redirectTask redirects this process's standard streams to the files given to srun.
-func (j *Allocation) redirectTask(s *step, process int) error {
+func (s *step) redirectTask(process int) error {
 	for fd, pattern := range []string{s.Stdin, s.Stdout, cmp.Or(s.Stderr, s.Stdout)} {
 		flags := os.O_WRONLY | os.O_CREATE | os.O_APPEND
 		if fd == 0 {
 			flags = os.O_RDONLY
 		}
-		if pattern == "" || fd == 0 && (pattern == "all" || pattern == "0") {
+		inheritsStdin := fd == 0 && (pattern == "all" || pattern == "0")
+		if pattern == "" || inheritsStdin {
 			continue
 		}
-		f, err := j.openForTask(s, pattern, process, flags)
+
+		f, err := s.openForTask(pattern, process, flags)
 		if err != nil {
 			return err
 		}
@@ -132,8 +139,8 @@ func (j *Allocation) redirectTask(s *step, process int) error {
 	return nil
 }
 
-func (j *Allocation) openForTask(s *step, pattern string, process, flags int) (*os.File, error) {
-	name := j.fileName(pattern, strconv.Itoa(s.ID), process)
+func (s *step) openForTask(pattern string, process, flags int) (*os.File, error) {
+	name := s.fileName(pattern, strconv.Itoa(s.ID), process)
 	if name == "none" {
 		name = os.DevNull
 	}

@@ -58,7 +58,7 @@ func setDefault(names string, value any) {
 
 // setVariables gives this process the variables of the script's scheduler.
 func (j *Allocation) setVariables() error {
-	setenv("PATH", j.pathWithCommands())
+	setenv("PATH", j.dir.pathWithCommands())
 	if err := j.writeHosts(); err != nil {
 		return err
 	}
@@ -134,7 +134,7 @@ func (j *Allocation) setPBS() error {
 	setenv("PBS_JOBFS", j.Temp)
 	j.setOrigin("PBS_O_")
 
-	setenv("PBS_NODEFILE", j.file(hostsName))
+	setenv("PBS_NODEFILE", j.dir.file(hostsName))
 	setenv("PBS_NUM_NODES", len(j.nodes()))
 	setenv("PBS_TASKNUM", 1)
 	setenv("PBS_NODENUM", 0)
@@ -156,8 +156,8 @@ func (j *Allocation) setPBS() error {
 	for _, d := range j.devices() {
 		fmt.Fprintf(&gpus, "%s-gpu%s\n", host(), d)
 	}
-	setenv("PBS_GPUFILE", j.file(gpusName))
-	return os.WriteFile(j.file(gpusName), []byte(gpus.String()), 0o600)
+	setenv("PBS_GPUFILE", j.dir.file(gpusName))
+	return os.WriteFile(j.dir.file(gpusName), []byte(gpus.String()), 0o600)
 }
 
 func (j *Allocation) setGridEngine() {
@@ -173,7 +173,7 @@ func (j *Allocation) setGridEngine() {
 
 	setenv("NSLOTS", j.Cores)
 	setenv("NHOSTS NQUEUES", 1)
-	setenv("PE_HOSTFILE", j.file(slotsName))
+	setenv("PE_HOSTFILE", j.dir.file(slotsName))
 	if a := j.Array; a.Count > 0 {
 		setenv("SGE_TASK_FIRST", a.First)
 		setenv("SGE_TASK_LAST", a.Last)
@@ -195,7 +195,7 @@ func (j *Allocation) setLSF() {
 
 	each, counted := j.hostLists()
 	setenv("LSB_DJOB_NUMPROC LSB_MAX_NUM_PROCESSORS", cmp.Or(j.AllProcesses, j.Cores*len(counted)))
-	setenv("LSB_DJOB_HOSTFILE", j.file(hostsName))
+	setenv("LSB_DJOB_HOSTFILE", j.dir.file(hostsName))
 	setenv("LSB_HOSTS", strings.Join(each, " "))
 	setenv("LSB_MCPU_HOSTS", strings.Join(counted, " "))
 }
@@ -224,7 +224,7 @@ func (j *Allocation) setMPI() {
 	if j.Scheduler != wire.Slurm {
 		setenv("OMPI_MCA_ras OMPI_MCA_plm PRTE_MCA_ras PRTE_MCA_plm", "^tm,pbs,lsf,gridengine")
 		if j.hostSlots() > 1 {
-			setenv("OMPI_MCA_orte_default_hostfile PRTE_MCA_prte_default_hostfile", j.file(hostsName))
+			setenv("OMPI_MCA_orte_default_hostfile PRTE_MCA_prte_default_hostfile", j.dir.file(hostsName))
 		}
 	}
 }
