@@ -99,17 +99,20 @@ func (s *Site) Put(ctx context.Context, path string, mode fs.FileMode, r io.Read
 		pos, err := seeker.Seek(0, io.SeekCurrent)
 		start, canSeek = pos, err == nil
 	}
+
 	return s.each(ctx, OpPut, s.routes, func(ctx context.Context, r *route, l Login) error {
 		a, err := ability[Files](l, "put files")
 		if err != nil {
 			return err
 		}
+
 		if src.n.Load() > 0 {
 			if _, err := seeker.Seek(start, io.SeekStart); err != nil {
 				return &finalError{fmt.Errorf("put %s: rewind the source: %w", path, err)}
 			}
 			src.n.Store(0)
 		}
+
 		o := s.observe(r, OpPut, path)
 		err = a.Put(ctx, path, mode, src)
 		o.addBytes(src.n.Load(), 0)
@@ -183,18 +186,23 @@ const opLogInVia Op = "log in via"
 // The new site renews its login through s, so close it before s. See [Inward].
 func (s *Site) Inner(ctx context.Context, host string, dial DialFunc) (*Site, error) {
 	u, err := url.Parse(s.routes[0].url.Scheme + "://" + host)
-	if err == nil && (u.Host == "" || u.Path != "" || u.RawQuery != "" || u.Fragment != "") {
-		err = errors.New("not a valid host name")
+	if err == nil {
+		onlyHost := u.Path == "" && u.RawQuery == "" && u.Fragment == ""
+		if u.Host == "" || !onlyHost {
+			err = errors.New("not a valid host name")
+		}
 	}
 	if err != nil {
 		return nil, &Error{Class: Invalid, Op: opLogInVia, Site: s.cfg.Name,
 			Err: fmt.Errorf("host %q: %w", host, err), Hint: "write the host as NAME or USER@NAME:PORT"}
 	}
+
 	cfg := s.cfg
 	cfg.Name += "/" + u.Hostname()
 	cfg.URLs = []*url.URL{u}
 	in := newSite(cfg)
 	in.routes = []*route{{url: u, text: printable(u), backend: inward{s, host, dial}}}
+
 	if err := in.Login(ctx); err != nil {
 		in.Close()
 		return nil, err

@@ -58,12 +58,14 @@ func (s *Site) Inside(ctx context.Context, id JobID, node int, c Command) (Proce
 	if err := s.check(OpRunInside, []JobID{id}); err != nil {
 		return nil, err
 	}
+
 	s.mu.Lock()
 	var origin *route
 	if rec := s.poll.known[id]; rec != nil {
 		origin = rec.origin
 	}
 	s.mu.Unlock()
+
 	var p Process
 	err := s.each(ctx, OpRunInside, s.originFirst(origin), func(ctx context.Context, r *route, l Login) error {
 		a, err := ability[Insider](l, "run commands inside jobs")
@@ -78,6 +80,7 @@ func (s *Site) Inside(ctx context.Context, id JobID, node int, c Command) (Proce
 		p = o.process(&process{inner, s, r})
 		return nil
 	})
+
 	if err != nil {
 		return nil, err
 	}

@@ -28,12 +28,14 @@ func Collect(ctx context.Context, p Process, stdin io.Reader, stdout, stderr int
 		err error
 	}
 	got := make(chan result, 1)
+
 	go func() { // not waited for, because reading stdin cannot be interrupted
 		if stdin != nil {
 			_, _ = io.Copy(p.Stdin(), stdin) // a broken pipe shows in the exit status
 		}
 		p.Stdin().Close()
 	}()
+
 	go func() { // this goroutine exits at the latest when the login ends
 		var r result
 		errOutput := make(chan []byte, 1)
@@ -42,23 +44,27 @@ func Collect(ctx context.Context, p Process, stdin io.Reader, stdout, stderr int
 			_, _ = io.Copy(io.Discard, p.Stderr())
 			errOutput <- text
 		}()
+
 		r.Stdout, r.err = io.ReadAll(io.LimitReader(p.Stdout(), stdout+1))
 		if int64(len(r.Stdout)) > stdout {
 			p.Close()
 			r.err = &Error{Class: Transient, Err: fmt.Errorf("the command printed more than %d bytes", stdout)}
 		}
 		r.Stderr = <-errOutput
+
 		var err error
 		if r.Status, err = p.Wait(); r.err == nil {
 			r.err = err
 		}
 		got <- r
 	}()
+
 	select {
 	case r := <-got:
 		return r.Printed, r.err
 	case <-ctx.Done():
 	}
+
 	timer := time.NewTimer(collectGrace)
 	defer timer.Stop()
 	select {

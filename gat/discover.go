@@ -43,6 +43,7 @@ func (s *Site) FindQueue(ctx context.Context) (string, error) {
 			fmt.Fprintf(&script, "(\n%s\n) </dev/null >/dev/null 2>&1 && echo %s &\n", d.Detect(), name)
 		}
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, detectTimeout)
 	defer cancel()
 	p, err := s.Run(ctx, Command{Argv: []string{"/bin/sh", "-c", "# Detects the host's scheduler. Creates no files.\n" + script.String() + "wait\n" + detectUnsupported + "exit 0", "sh"}})
@@ -50,10 +51,12 @@ func (s *Site) FindQueue(ctx context.Context) (string, error) {
 		return "", err
 	}
 	defer p.Close()
+
 	printed, err := Collect(ctx, p, nil, 4<<10, 4<<10)
 	if err == nil && printed.Status != 0 {
 		err = fmt.Errorf("exit status %d: %s", printed.Status, strings.TrimSpace(string(printed.Stderr)))
 	}
+
 	all, name := strings.Fields(string(printed.Stdout)), ""
 	if i := slices.IndexFunc(names, func(n string) bool { return slices.Contains(all, n) }); i >= 0 {
 		name = names[i]
@@ -61,6 +64,7 @@ func (s *Site) FindQueue(ctx context.Context) (string, error) {
 		err = &Error{Class: Permanent, Err: fmt.Errorf("the host has %s, which belongs to a scheduler without built-in support", all[0]),
 			Hint: "copy a dialect from examples/dialects to your sites file, or write ssh://HOST to run on the host itself"}
 	}
+
 	if err != nil {
 		return "", s.fill(err, op, s.routes[0])
 	}

@@ -52,15 +52,19 @@ func (s *Site) try(ctx context.Context, op Op, r *route, do step) error {
 		if err == nil {
 			return nil
 		}
+
 		if e, ok := errors.AsType[*Error](err); ok && e.Op == OpLogIn && !errors.Is(err, errUnseen) {
 			login += time.Since(began)
 		}
 		_, held := errors.AsType[*heldError](err)
 		_, final := errors.AsType[*finalError](err)
-		if held || final || ClassOf(err) != Transient || n >= s.cfg.Retries || login >= s.cfg.LoginTimeout || ctx.Err() != nil {
+		retryable := !held && !final && ClassOf(err) == Transient
+		exhausted := n >= s.cfg.Retries || login >= s.cfg.LoginTimeout
+		if !retryable || exhausted || ctx.Err() != nil {
 			s.suspend(ctx, r, err)
 			return err
 		}
+
 		s.log.Debug("retrying", "op", op, "url", r.text, "wait", wait, "err", err)
 		if !backoff.Sleep(ctx, wait) {
 			return s.fill(ctx.Err(), op, r)
@@ -92,7 +96,9 @@ func (s *Site) once(ctx context.Context, op Op, r *route, do step) error {
 func (s *Site) suspend(ctx context.Context, r *route, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if ctx.Err() == nil && r.login == nil && r.held == nil && len(s.routes) > 1 && ClassOf(err) == Transient {
+	idle := r.login == nil && r.held == nil
+	hasAlternative := len(s.routes) > 1
+	if ctx.Err() == nil && idle && hasAlternative && ClassOf(err) == Transient {
 		r.held, r.until = err, time.Now().Add(loginHold)
 	}
 }
@@ -123,6 +129,7 @@ func (s *Site) fill(err error, op Op, r *route) *Error {
 		}
 		break
 	}
+
 	var filled Error
 	if e, ok := err.(*Error); ok { //nolint:errorlint // unwrapping would lose the text of the wrapper
 		filled = *e
@@ -132,6 +139,7 @@ func (s *Site) fill(err error, op Op, r *route) *Error {
 			filled.Class = Transient
 		}
 	}
+
 	if filled.Op == "" {
 		filled.Op = op
 	}

@@ -17,17 +17,20 @@ func (s *Site) Submit(ctx context.Context, spec JobSpec) ([]JobID, error) {
 	if err := spec.Validate(); err != nil {
 		return nil, &Error{Class: Invalid, Op: OpSubmit, Site: s.cfg.Name, Err: err}
 	}
+
 	count := max(spec.Count, 1)
 	var got []JobID
 	err := s.each(ctx, OpSubmit, s.routes, func(ctx context.Context, r *route, l Login) error {
 		rest := spec
 		rest.Count = count - len(got)
+
 		o := s.observe(r, OpSubmit, spec.text())
 		ids, err := l.Submit(ctx, rest)
 		o.addBytes(spec.size(), 0)
 		o.about(ids).finish(err)
 		got = append(got, ids...)
 		s.submitted(r, ids)
+
 		switch {
 		case err == nil:
 		case errors.Is(err, ErrUnsure):
@@ -118,6 +121,7 @@ func (s *Site) check(op Op, ids []JobID) error {
 func (s *Site) cancel(ctx context.Context, g group) error {
 	remaining := g.ids
 	var tried []*Error
+
 	for _, r := range s.originFirst(g.origin) {
 		err := s.try(ctx, OpCancel, r, func(ctx context.Context, r *route, l Login) error {
 			here := remaining
@@ -129,6 +133,7 @@ func (s *Site) cancel(ctx context.Context, g group) error {
 				}
 				here = known(all)
 			}
+
 			if len(here) == 0 {
 				return nil
 			}
@@ -148,6 +153,7 @@ func (s *Site) cancel(ctx context.Context, g group) error {
 			break
 		}
 	}
+
 	if len(tried) == 0 {
 		return nil // the remaining jobs are unknown over every URL, which is not an error
 	}
@@ -170,6 +176,7 @@ func known(all []JobStatus) []JobID {
 func (s *Site) queryStatus(ctx context.Context, ids []JobID) (map[JobID]JobStatus, error) {
 	answers := make(map[JobID]JobStatus, len(ids))
 	var errs []error
+
 	for _, g := range s.byOrigin(ids) {
 		remaining := g.ids
 		var tried []*Error
@@ -190,6 +197,7 @@ func (s *Site) queryStatus(ctx context.Context, ids []JobID) (map[JobID]JobStatu
 				break
 			}
 		}
+
 		if len(remaining) > 0 && len(tried) > 0 {
 			errs = append(errs, s.join(OpStatus, tried))
 			continue
@@ -198,6 +206,7 @@ func (s *Site) queryStatus(ctx context.Context, ids []JobID) (map[JobID]JobStatu
 			answers[id] = JobStatus{ID: id, Exit: -1}
 		}
 	}
+
 	return answers, joinErrors(errs)
 }
 

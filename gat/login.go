@@ -130,6 +130,7 @@ func (s *Site) finishLogin(r *route, d *dial, login Login, err error) bool {
 		d.err = ErrClosed
 		return false
 	}
+
 	r.dial = nil
 	d.login, d.err = login, err
 	if err != nil {
@@ -143,6 +144,7 @@ func (s *Site) finishLogin(r *route, d *dial, login Login, err error) bool {
 		}
 		return false
 	}
+
 	r.login, r.held, r.lost, r.prompted = login, nil, false, d.prompted
 	s.useLocked(r)
 	s.monitorLocked(r, login)
@@ -175,6 +177,7 @@ func (s *Site) open(ctx context.Context, r *route, d *dial) (Login, error) {
 		slot.semaphore = nil
 	}
 	defer slot.free()
+
 	t := Target{Site: s.cfg.Name, URL: r.url, Dial: s.cfg.Dial, Home: s.cfg.Home, PollEvery: s.cfg.PollEvery, Polls: s.cfg.Polls,
 		Observe: s.backendObserver(r), Shells: s.cfg.Shells}
 	slot.note = func(answered bool) {
@@ -202,6 +205,7 @@ func (s *Site) open(ctx context.Context, r *route, d *dial) (Login, error) {
 			return answer, err
 		}
 	}
+
 	s.log.Debug("logging in", "url", r.text)
 	login, err := s.observeLogin(ctx, r, slot, func() (Login, error) {
 		ctx := context.WithValue(ctx, loginSlotKey{}, slot)
@@ -213,6 +217,7 @@ func (s *Site) open(ctx context.Context, r *route, d *dial) (Login, error) {
 		}
 		return r.backend.Open(ctx, t)
 	})
+
 	if err == nil && ctx.Err() != nil {
 		if !r.borrowed {
 			login.Close()

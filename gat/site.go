@@ -136,12 +136,14 @@ func NewSite(cfg SiteConfig) (*Site, error) {
 	if err := cfg.fill(); err != nil {
 		return nil, err
 	}
+
 	byScheme := make(map[string]Backend)
 	for _, b := range cfg.Backends {
 		for _, scheme := range b.Schemes() {
 			byScheme[scheme] = b
 		}
 	}
+
 	s := newSite(cfg)
 	for _, u := range cfg.URLs {
 		r := &route{url: u, text: printable(u), backend: byScheme[u.Scheme]}
@@ -182,9 +184,10 @@ func (c *SiteConfig) fill() error {
 		return invalid("a site needs at least one URL")
 	case slices.Contains(c.URLs, nil):
 		return invalid("the list of URLs has a nil entry")
-	case c.PollEvery < 0 || c.Backoff < 0 || c.LoginTimeout < 0 || c.AskTimeout < 0 || c.Grace < 0:
+	case min(c.PollEvery, c.Backoff, c.LoginTimeout, c.AskTimeout) < 0, c.Grace < 0:
 		return invalid("times and limits cannot be negative")
 	}
+
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)
 	}
@@ -252,7 +255,9 @@ func (s *Site) Detached() bool {
 		if r.login != nil && !ended(r.login) {
 			return false
 		}
-		detached = detached || (r.lost || r.login != nil) && (r.prompted || s.cfg.NeverRedial)
+		wasLoggedIn := r.lost || r.login != nil
+		needsUser := r.prompted || s.cfg.NeverRedial
+		detached = detached || wasLoggedIn && needsUser
 	}
 	return detached
 }
@@ -273,11 +278,13 @@ func (s *Site) Close() error {
 		s.mu.Unlock()
 		return nil
 	}
+
 	s.closed = true
 	if !s.isBroken {
 		s.isBroken = true
 		close(s.broken)
 	}
+
 	var logins []Login
 	for _, r := range s.routes {
 		if r.login != nil {
@@ -288,6 +295,7 @@ func (s *Site) Close() error {
 		}
 	}
 	s.mu.Unlock()
+
 	s.end()
 	var errs []error
 	for _, l := range logins {

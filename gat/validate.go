@@ -18,9 +18,7 @@ const (
 // Validate checks the specification without contacting a site. [Site] calls it before a submission, and
 // backends may call it too.
 func (s JobSpec) Validate() error {
-	if i := strings.IndexFunc(s.Name, func(r rune) bool {
-		return !(r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || strings.ContainsRune("._-", r))
-	}); i >= 0 {
+	if strings.ContainsFunc(s.Name, func(r rune) bool { return !isNameRune(r) }) {
 		return fmt.Errorf("job name %q: only letters, digits, '.', '_' and '-' are allowed", s.Name)
 	}
 	if s.Count < 0 || s.Count > MaxCount {
@@ -51,12 +49,14 @@ func (s JobSpec) validateFiles() error {
 	if s.Dir != "" {
 		return fmt.Errorf("a job with files runs in their directory, so it cannot have the working directory %q", s.Dir)
 	}
+
 	if len(s.Files) > MaxJobFiles {
 		return fmt.Errorf("the job has %d files: at most %d are allowed", len(s.Files), MaxJobFiles)
 	}
 	if len(s.Argv) > 0 && !absolute(s.Argv[0]) && !strings.HasPrefix(s.Argv[0], "./") {
 		return fmt.Errorf("the job's program %q must be an absolute path, or ./NAME for one of the job's files", s.Argv[0])
 	}
+
 	size := 0
 	names := make(map[string]bool)
 	for _, f := range s.Files {
@@ -69,10 +69,19 @@ func (s JobSpec) validateFiles() error {
 		}
 		size += len(f.Data)
 	}
+
 	if size > MaxJobFileSize {
 		return fmt.Errorf("the job's files have %d bytes: at most %d are allowed", size, MaxJobFileSize)
 	}
 	return nil
+}
+
+func isLetter(r rune) bool { return 'a' <= r && r <= 'z' || 'A' <= r && r <= 'Z' }
+
+// isNameRune reports whether r may appear in the name of a job or of its files.
+func isNameRune(r rune) bool {
+	digit := '0' <= r && r <= '9'
+	return isLetter(r) || digit || strings.ContainsRune("._-", r)
 }
 
 // plainName reports whether name is valid for a [JobFile]. Valid names have no special meaning to shells
@@ -82,8 +91,7 @@ func plainName(name string) bool {
 		return false
 	}
 	for i, r := range name {
-		letter := r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z'
-		if !letter && (i == 0 || !(r >= '0' && r <= '9' || strings.ContainsRune("._-", r))) {
+		if !isNameRune(r) || i == 0 && !isLetter(r) {
 			return false
 		}
 	}
@@ -94,7 +102,7 @@ func (r Resources) validate() error {
 	switch {
 	case r.Shape < Array || r.Shape > Multi:
 		return fmt.Errorf("invalid shape %d: must be array, single or multi", r.Shape)
-	case r.Nodes < 0 || r.Cores < 0 || r.GPUs < 0 || r.Memory < 0 || r.Disk < 0 || r.Walltime < 0 || r.Warning < 0:
+	case min(r.Nodes, r.Cores, r.GPUs) < 0, min(r.Memory, r.Disk) < 0, min(r.Walltime, r.Warning) < 0:
 		return errors.New("resources cannot be negative")
 	case r.Nodes > 1 && r.Shape != Multi:
 		return fmt.Errorf("a job with %d nodes requires the shape multi", r.Nodes)

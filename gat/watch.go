@@ -52,12 +52,14 @@ func (s *Site) Watch(ctx context.Context, ids ...JobID) iter.Seq2[JobStatus, err
 			yield(JobStatus{}, err)
 			return
 		}
+
 		w, err := s.watch(ids)
 		if err != nil {
 			yield(JobStatus{}, err)
 			return
 		}
 		defer s.unwatch(w, ids)
+
 		for {
 			updates, left, err := s.take(w)
 			for _, st := range updates {
@@ -71,6 +73,7 @@ func (s *Site) Watch(ctx context.Context, ids ...JobID) iter.Seq2[JobStatus, err
 			if left == 0 {
 				return
 			}
+
 			select {
 			case <-w.ready:
 			case <-ctx.Done():
@@ -89,6 +92,7 @@ func (s *Site) watch(ids []JobID) (*watcher, error) {
 	if s.closed {
 		return nil, &Error{Class: Permanent, Op: "watch", Site: s.cfg.Name, Err: ErrClosed}
 	}
+
 	w := &watcher{pending: make(map[JobID]struct{}), ready: make(chan struct{}, 1)}
 	for _, id := range ids {
 		rec := s.poll.record(id)
@@ -100,6 +104,7 @@ func (s *Site) watch(ids []JobID) (*watcher, error) {
 			w.pending[id] = struct{}{}
 		}
 	}
+
 	s.poll.watchers = append(s.poll.watchers, w)
 	select {
 	case s.poll.added <- struct{}{}:

@@ -31,6 +31,7 @@ func Connect(ctx context.Context, cfg Config) (*Session, error) {
 	case cfg.New:
 		return nil, &UsageError{errors.New("--in and --new cannot be used together")}
 	}
+
 	client, err := daemon.Find(cfg.StateDir, cfg.Session)
 	if errors.Is(err, daemon.ErrNone) && !named {
 		return nil, ErrNoSession
@@ -38,6 +39,7 @@ func Connect(ctx context.Context, cfg Config) (*Session, error) {
 	if err != nil {
 		return nil, &UsageError{hint.Errorf(err, "choose a session with --in NAME, or add --new to start new machines")}
 	}
+
 	if len(cfg.Set) > 0 {
 		err := fmt.Errorf("--set cannot change the sites of session %s, which is already running", client.Name)
 		return nil, &UsageError{hint.Errorf(err, "add --new to run outside the session, or run zorilla down and then zorilla up with --set")}
@@ -46,6 +48,7 @@ func Connect(ctx context.Context, cfg Config) (*Session, error) {
 		return nil, &UsageError{hint.Errorf(fmt.Errorf("%s cannot change session %s, which is already running", flag, client.Name),
 			"remove %s, or add --new to start new machines", flag)}
 	}
+
 	info, err := client.Info(ctx)
 	if err != nil {
 		return nil, hint.Errorf(err, "add --new to run outside the session")
@@ -54,6 +57,7 @@ func Connect(ctx context.Context, cfg Config) (*Session, error) {
 	if problem := sitesProblem(names, missing, info); problem != "" {
 		return nil, &UsageError{hint.Errorf(fmt.Errorf("session %s %s", client.Name, problem), "replace --in with --new to start new machines")}
 	}
+
 	return backgroundSession(cfg, client, info, names), nil
 }
 

@@ -38,6 +38,7 @@ func connectBySites(ctx context.Context, cfg Config) (*Session, error) {
 	if err != nil {
 		return nil, ErrNoSession // starting a new session will fail in the same way and report the error
 	}
+
 	up, _ := state.SessionNames()
 	if len(up) == 0 {
 		return nil, ErrNoSession
@@ -45,6 +46,7 @@ func connectBySites(ctx context.Context, cfg Config) (*Session, error) {
 	if i := slices.Index(up, daemon.DefaultName); i > 0 {
 		up[0], up[i] = up[i], up[0]
 	}
+
 	typed := cfg.typedSites()
 	skipped := ErrNoSession
 	for _, name := range up {
@@ -52,16 +54,19 @@ func connectBySites(ctx context.Context, cfg Config) (*Session, error) {
 		if err != nil {
 			continue // the session has just ended
 		}
+
 		info, err := client.Info(ctx)
 		if err != nil {
 			skipped = &SessionSkippedError{Session: name, Reason: "does not respond"}
 			continue
 		}
+
 		names, missing := matchSites(typed, info)
 		hasName := func(site typedSite) bool { return info.Addresses[site.arg] != "" }
 		if len(names) == 0 && !slices.ContainsFunc(typed, hasName) {
 			continue
 		}
+
 		reason := sitesProblem(names, missing, info)
 		if flag := workload.FlagNeedingNewSession(&cfg.Machines); reason == "" && flag != "" {
 			reason = "cannot apply " + flag

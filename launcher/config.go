@@ -104,11 +104,13 @@ func (cfg *Config) forRunner() (runner.Config, error) {
 	if err := m.Check(); err != nil {
 		return runner.Config{}, err
 	}
+
 	catalog := cfg.newCatalog()
 	list, err := cfg.chooseSites(provision.RulesOf(catalog), m.Sites, m.Set)
 	if err != nil {
 		return runner.Config{}, err
 	}
+
 	if m.Dir, err = filepath.Abs(m.Dir); err != nil {
 		return runner.Config{}, err
 	}

@@ -109,10 +109,12 @@ func Plan(ctx context.Context, cfg Config, spec Spec) (*provision.Plan, error) {
 	cfg.planOnly = true
 	s, sessionErr := Connect(ctx, cfg)
 	cfg.sessionSandbox = sessionErr == nil && s.first.RequiresSandbox()
+
 	job, err := resolveAlone(cfg, spec)
 	if err != nil {
 		return nil, &UsageError{err}
 	}
+
 	switch {
 	case sessionErr == nil:
 		slots := s.first.Slots()
@@ -126,6 +128,7 @@ func Plan(ctx context.Context, cfg Config, spec Spec) (*provision.Plan, error) {
 	default:
 		job.Remarks = append(job.Remarks, skippedRemarks(sessionErr)...)
 	}
+
 	plan, err := runner.PlanRun(ctx, job.session, *job.Job, runner.Options{})
 	if err != nil {
 		return nil, &UsageError{err}
@@ -178,6 +181,7 @@ func resolveTakeOver(cfg Config, spec Spec) (job soleJob, err error) {
 	if err != nil {
 		return job, err
 	}
+
 	if run.Session == "" {
 		job.session, err = cfg.forRunner()
 	} else if job.session, err = killedSession(cfg, state, run.Session); err != nil {
@@ -186,6 +190,7 @@ func resolveTakeOver(cfg Config, spec Spec) (job soleJob, err error) {
 	if err != nil {
 		return job, err
 	}
+
 	job.session.MaxCost = 0 // clear the cost limit, because the user's consent to spend applied only to the first launcher
 	target := cfg.target(job.session.Sites)
 	target.SamePath = false
@@ -195,6 +200,7 @@ func resolveTakeOver(cfg Config, spec Spec) (job soleJob, err error) {
 		return job, hint.Errorf(fmt.Errorf("cannot read the saved job of run %s", run.Header.Run),
 			"download its finished results with zorilla gc --fetch %s", run.Owner())
 	}
+
 	if job.saved == nil {
 		if run.Session != "" && len(cfg.Sites) > 0 {
 			target.Sites, _ = matchSites(cfg.typedSites(), Info{Addresses: sites.Addresses(job.session.Sites)})
@@ -216,6 +222,7 @@ func killedSession(cfg Config, state *record.State, name string) (runner.Config,
 	if err != nil {
 		return runner.Config{}, err
 	}
+
 	saved.Machines.Verbose = cfg.Verbose
 	cfg.Machines = saved.Machines
 	cfg.Sandbox = false // the user has started the session with these sites

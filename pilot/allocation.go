@@ -74,6 +74,7 @@ func (a allocation) limit(b *boot.Record) time.Duration {
 // the process to a subset of the cores, the pilot assumes the number in b, or else one core.
 func (a allocation) offer(b *boot.Record, c process.Capacity, gpus int) wire.Offer {
 	cores, memory := max(c.Cores, 1), c.Memory/10*9
+
 	if a.inJob() {
 		switch {
 		case a.cores > 0:
@@ -89,6 +90,7 @@ func (a allocation) offer(b *boot.Record, c process.Capacity, gpus int) wire.Off
 			memory = memory / int64(c.Machine) * int64(cores)
 		}
 	}
+
 	o := wire.Offer{
 		Slots:  uint32(b.Slots),
 		Cores:  uint32(cores),
@@ -96,17 +98,20 @@ func (a allocation) offer(b *boot.Record, c process.Capacity, gpus int) wire.Off
 		Disk:   c.Disk,
 		GPUs:   uint32(gpus),
 	}
+
 	// In a batch job, the startup configuration b can only lower the allocated amounts. On other hosts its
 	// values are used as given.
 	if b.Cores > 0 && (!a.inJob() || b.Cores < cores) {
 		o.Cores = uint32(b.Cores)
 	}
-	if b.Memory > 0 && (!a.inJob() || memory == 0 || b.Memory < memory) {
+	lowers := !a.inJob() || memory == 0 || b.Memory < memory
+	if b.Memory > 0 && lowers {
 		o.Memory = b.Memory
 	}
 	if b.Disk > 0 {
 		o.Disk = b.Disk
 	}
+
 	if o.Slots == 0 {
 		o.Slots = o.Cores
 	}
@@ -182,9 +187,12 @@ func parseGPUs(list string) []process.GPU {
 
 // isGPU reports whether id names a device: a number, or a name such as GPU-1a2b or MIG-GPU-1a2b/1/0.
 func isGPU(id string) bool {
-	if len(id) > 128 || strings.ContainsFunc(id, func(r rune) bool {
-		return !(r >= '0' && r <= '9' || r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || strings.ContainsRune("-_/.:", r))
-	}) {
+	invalid := func(r rune) bool {
+		letter := 'a' <= r && r <= 'z' || 'A' <= r && r <= 'Z'
+		digit := '0' <= r && r <= '9'
+		return !letter && !digit && !strings.ContainsRune("-_/.:", r)
+	}
+	if len(id) > 128 || strings.ContainsFunc(id, invalid) {
 		return false
 	}
 	if _, err := strconv.ParseUint(id, 10, 32); err == nil {

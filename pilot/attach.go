@@ -51,9 +51,11 @@ func attach(ctx context.Context, socket string, in io.Reader, out io.Writer) err
 func dialWithRetry(ctx context.Context, socket string) (*net.UnixConn, error) {
 	ctx, cancel := context.WithTimeout(ctx, attachTimeout)
 	defer cancel()
+
 	retry := backoff.Policy{First: 2 * time.Millisecond, Max: 200 * time.Millisecond, Factor: 1.5}
 	wait := retry.First
 	var refused time.Time // start of the current series of refusals
+
 	for {
 		conn, err := agent.DialUnix(ctx, socket)
 		if err == nil {
@@ -62,6 +64,7 @@ func dialWithRetry(ctx context.Context, socket string) (*net.UnixConn, error) {
 		if !errors.Is(err, os.ErrNotExist) && !isRefused(err) {
 			return nil, fmt.Errorf("attach: %w", err)
 		}
+
 		if !isRefused(err) && isDir(filepath.Dir(socket)) {
 			refused = time.Time{}
 		} else if refused.IsZero() {
@@ -69,6 +72,7 @@ func dialWithRetry(ctx context.Context, socket string) (*net.UnixConn, error) {
 		} else if time.Since(refused) > refusedTimeout {
 			return nil, fmt.Errorf("attach: %w on %s: %w", errNoAgent, socket, err)
 		}
+
 		if !backoff.Sleep(ctx, wait) {
 			return nil, fmt.Errorf("attach: %w on %s: %w", errNoAgent, socket, err)
 		}

@@ -40,6 +40,7 @@ func (d *daemon) maintainConnection(ctx context.Context) {
 	wait := redial.First
 	var urgent time.Time  // end of the period of fast retries
 	var previous net.Conn // the previous connection, which may still be alive
+
 	for ctx.Err() == nil {
 		reached := false
 		for hubs := slices.Clone(d.hubs.list()); len(hubs) > 0 && ctx.Err() == nil; {
@@ -56,12 +57,14 @@ func (d *daemon) maintainConnection(ctx context.Context) {
 				d.log.Debug("cannot connect to any hub", "error", err)
 				break
 			}
+
 			since := time.Now()
 			reached = true
 			select {
 			case <-d.unresponsive: // a report from before this connection does not concern it
 			default:
 			}
+
 			select {
 			case err = <-closed:
 			case <-d.unresponsive:
@@ -74,12 +77,14 @@ func (d *daemon) maintainConnection(ctx context.Context) {
 			case <-ctx.Done():
 				return
 			}
+
 			if time.Since(since) > stableConnection {
 				wait = redial.First
 			}
 			d.log.Info("connection to hub ended", "hub", address, "error", err)
 			hubs = slices.DeleteFunc(hubs, func(h string) bool { return h == address })
 		}
+
 		if !reached {
 			d.reloadHubs()
 		}

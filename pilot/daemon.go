@@ -65,6 +65,7 @@ func runDaemon(ctx context.Context, boot *boot.Record, policyFile, self, program
 	defer signals.release()
 	alloc := allocationOf(os.Getenv)
 	coexistence := startLoadMonitor(boot, alloc)
+
 	permit, err := acquirePermit(boot, policyFile)
 	if denial, ok := errors.AsType[*policy.Denial](err); ok && alloc.inJob() {
 		reportDenial(ctx, boot, alloc, denial.Host, denial) //nolint:errcheck // the exit status also reports the failure
@@ -73,9 +74,11 @@ func runDaemon(ctx context.Context, boot *boot.Record, policyFile, self, program
 		return err
 	}
 	defer permit.release()
+
 	if err := process.CheckProcessLimit(minThreads); err != nil {
 		return err
 	}
+
 	var env *executor.Environment
 	if boot.Role == wire.RolePilot {
 		env, err = executor.FindEnvironment(ctx, boot, alloc.inJob())
@@ -92,6 +95,7 @@ func runDaemon(ctx context.Context, boot *boot.Record, policyFile, self, program
 			return err
 		}
 	}
+
 	nice := boot.Nice
 	if permit.cores > 0 && !alloc.inJob() {
 		nice = lowestPriority // a CPU limit in the policy implies that other users share the host
@@ -99,6 +103,7 @@ func runDaemon(ctx context.Context, boot *boot.Record, policyFile, self, program
 	if nice != 0 {
 		renice(nice) //nolint:errcheck // lowering the priority is best effort
 	}
+
 	found := boot.Base == ""
 	if found {
 		places := []string{boot.Scratch}
@@ -114,6 +119,7 @@ func runDaemon(ctx context.Context, boot *boot.Record, policyFile, self, program
 		}
 		boot = &here
 	}
+
 	name := boot.Session
 	if boot.Guest != nil {
 		// The inviter must not choose the directory, which could be that of one of the owner's own sessions.
@@ -123,11 +129,13 @@ func runDaemon(ctx context.Context, boot *boot.Record, policyFile, self, program
 	if err != nil {
 		return err
 	}
+
 	stopReaper := func() {}
 	defer func() {
 		err = errors.Join(err, dir.Leave())
 		stopReaper()
 	}()
+
 	if found {
 		if stopReaper, err = sessiondir.StartReaper(program, self, dir); err != nil {
 			stopReaper = func() {}
@@ -139,16 +147,19 @@ func runDaemon(ctx context.Context, boot *boot.Record, policyFile, self, program
 		}
 		defer os.Chdir("/") //nolint:errcheck // the root directory always exists
 	}
+
 	mark, err := dir.WritePIDFile()
 	if err != nil {
 		return err
 	}
 	defer os.Remove(mark)
+
 	file, err := openLog(dir.Own("log"))
 	if err != nil {
 		return fmt.Errorf("open the agent's log file: %w", err)
 	}
 	defer file.Close()
+
 	d := &daemon{
 		boot:         boot,
 		self:         self,

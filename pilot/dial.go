@@ -31,6 +31,7 @@ func dialFirst(ctx context.Context, addresses []string, dial func(ctx context.Co
 	step := time.NewTimer(0)
 	defer step.Stop()
 	var errs []error
+
 	for next, pending := 0, 0; next < len(addresses) || pending > 0; {
 		turn := step.C
 		if next == len(addresses) {

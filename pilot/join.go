@@ -27,15 +27,18 @@ func (d *daemon) join(ctx context.Context, request ca.JoinRequest) (*ca.Identity
 	if d.passive() {
 		return d.agent.Await(ctx, d.ep)
 	}
+
 	retry := backoff.Policy{First: 3 * time.Millisecond, Max: 5 * time.Second, Factor: 1.5}
 	wait := retry.First
 	var last error
+
 	for {
 		identity, err := d.joinAny(ctx, request)
 		if err == nil {
 			d.log.Info("joined the session", "id", identity.ID)
 			return identity, nil, nil
 		}
+
 		d.log.Debug("cannot join the session yet", "error", err)
 		if d.isLauncherExit(err) {
 			return nil, nil, fmt.Errorf("%w: %w", errLauncherExited, err)
@@ -43,6 +46,7 @@ func (d *daemon) join(ctx context.Context, request ca.JoinRequest) (*ca.Identity
 		if ctx.Err() == nil || last == nil {
 			last = err // an error after ctx has ended only reports the timeout
 		}
+
 		if ctx.Err() != nil || !backoff.Sleep(ctx, jitter(wait)) {
 			return nil, nil, fmt.Errorf("%w before the agent could join: %w", context.Cause(ctx), last)
 		}

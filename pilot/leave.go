@@ -22,6 +22,7 @@ var errWalltimeExpired = errors.New("the wall time expired")
 // If the node is still waiting to be admitted, stopJoin ends that wait.
 func (n *node) watchForEnd(stopJoin context.CancelCauseFunc) (stop func()) {
 	limit, why := n.limit()
+
 	terminated := func(signal string, earlier int) {
 		reason := wire.Reason{Code: wire.ReasonSignal, Name: signal}
 		n.preemption.Record(reason)
@@ -40,6 +41,7 @@ func (n *node) watchForEnd(stopJoin context.CancelCauseFunc) (stop func()) {
 		}
 		n.agent.Do(func(now time.Duration, c *core.Node) { c.Terminate(now) })
 	}
+
 	warned := func(signal string) {
 		n.log.Info("the scheduler warned that the wall time ends soon", "signal", signal)
 		reason := wire.Reason{Code: wire.ReasonWalltime}
@@ -51,10 +53,12 @@ func (n *node) watchForEnd(stopJoin context.CancelCauseFunc) (stop func()) {
 		}
 		n.drainWithin(reason, left)
 	}
+
 	stopSignals := n.signals.dispatch(terminated, warned)
 	if limit == 0 {
 		return stopSignals
 	}
+
 	after, left := stopTime(limit-time.Since(n.started), time.Duration(n.boot.StopBefore))
 	timer := time.AfterFunc(after, func() {
 		stopJoin(errWalltimeExpired)

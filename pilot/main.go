@@ -65,6 +65,7 @@ func mainWithPolicy(path string, args []string) int {
 		fmt.Fprint(os.Stderr, usage)
 		return 2
 	}
+
 	var err error
 	switch command, rest := args[1], args[2:]; {
 	case command == "guard":
@@ -98,6 +99,7 @@ func mainWithPolicy(path string, args []string) int {
 		fmt.Fprint(os.Stderr, usage)
 		return 2
 	}
+
 	if err != nil {
 		boot.WriteFailure(os.Stderr, err)
 		if errors.Is(err, errNoAgent) {
@@ -116,6 +118,7 @@ func mainWithPolicy(path string, args []string) int {
 func agentMain(policy, self, session, bootFile string) error {
 	// Save memory: an agent is mostly idle and runs on a machine that others use.
 	debug.SetGCPercent(50)
+
 	boot, err := readBootFrom(bootFile)
 	if err != nil {
 		return err
@@ -123,6 +126,7 @@ func agentMain(policy, self, session, bootFile string) error {
 	if boot.Session != wire.SessionID(session) {
 		return fmt.Errorf("the boot record is for session %s, not %s", boot.Session, session)
 	}
+
 	program, err := programPath(self)
 	if err != nil {
 		return err
@@ -132,6 +136,7 @@ func agentMain(policy, self, session, bootFile string) error {
 			return err
 		}
 	}
+
 	ctx := context.Background()
 	if boot.Guest == nil {
 		return runDaemon(ctx, boot, policy, self, program, nil)

@@ -108,6 +108,7 @@ func (n *node) open(ctx context.Context) (err error) {
 	if n.boot.JobNetwork {
 		n.noNetwork = n.networks.StartProbe()
 	}
+
 	n.replicas = replica.New(n.dir.Own("versions"))
 	n.replicas.Needed = func(d time.Duration) {
 		n.agent.Do(func(now time.Duration, c *core.Node) { c.NeededUntil(now + d) })
@@ -117,6 +118,7 @@ func (n *node) open(ctx context.Context) (err error) {
 		err := n.agent.Call(context.WithoutCancel(ctx), func(now time.Duration, c *core.Node) { silent = c.IsLauncherSilent(now) })
 		return err != nil || silent
 	}
+
 	cfg := transport.Config{
 		Logger:   n.log,
 		Handlers: n.agent.Handlers(),
@@ -141,6 +143,7 @@ func (n *node) open(ctx context.Context) (err error) {
 		n.service = n.workers.executor
 		n.agent.Handle(n.reconnectIfUnresponsive)
 	}
+
 	n.agent.Handle(n.service.Apply)
 	maps.Copy(cfg.Handlers, n.service.Handlers())
 	cfg.Handlers[wire.StreamLog] = transport.Handle(n.serveLog)
@@ -155,9 +158,11 @@ func (n *node) open(ctx context.Context) (err error) {
 		return err
 	}
 	n.replicas.Endpoint = n.ep
+
 	if n.boot.Socket == "" {
 		return nil
 	}
+
 	socket, err := agent.ListenUnix(filepath.Join(n.dir.Path, n.boot.Socket))
 	if err != nil {
 		return err

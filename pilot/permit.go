@@ -36,20 +36,24 @@ func acquirePermit(boot *boot.Record, path string) (*permit, error) {
 	if host == "" {
 		host, _ = os.Hostname()
 	}
+
 	p, err := policy.Read(path)
 	if d := policy.DenialOf(host, p, err); d != nil {
 		return nil, d
 	}
+
 	m := &permit{Policy: p, host: host, lockPrefix: fmt.Sprintf("zorilla-%d%s-", os.Getuid(), path)}
 	if boot.Role == wire.RoleHub {
 		return m, nil
 	}
+
 	if d := policy.NoPilots(host, p); d != nil {
 		return nil, d
 	}
 	if m.Pilots > 0 && m.acquire("pilot", m.Pilots, 1) == 0 {
 		return nil, m.limitReached(fmt.Sprintf("max_pilots = %d", m.Pilots))
 	}
+
 	if allowed := m.CPU / 1000; allowed > 0 {
 		want := allowed
 		if boot.Cores > 0 {

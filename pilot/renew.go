@@ -34,6 +34,7 @@ type renewal struct {
 func (r *renewal) run(ctx context.Context, id *ca.Identity) {
 	wait := renewIn(id.Expires().Sub(id.Now()))
 	retry := renewBackoff.First
+
 	for sleepUntil(ctx, id, id.Now().Add(jitter(wait))) {
 		newer, err := r.join(ctx, id)
 		if err == nil {
@@ -42,6 +43,7 @@ func (r *renewal) run(ctx context.Context, id *ca.Identity) {
 		if ctx.Err() != nil {
 			return
 		}
+
 		left := id.Expires().Sub(id.Now())
 		if err != nil {
 			r.log.Warn("cannot renew certificate", "left", left.Round(time.Second), "error", err)
@@ -51,6 +53,7 @@ func (r *renewal) run(ctx context.Context, id *ca.Identity) {
 			}
 			continue
 		}
+
 		id, retry = newer, renewBackoff.First
 		left = id.Expires().Sub(id.Now())
 		r.log.Info("certificate renewed", "left", left.Round(time.Second))

@@ -33,9 +33,11 @@ func reportDenial(ctx context.Context, boot *boot.Record, alloc allocation, host
 		log:  slog.New(slog.DiscardHandler),
 		hubs: hubList{initial: boot.Hubs, file: boot.HubsFile},
 	}
+
 	if d.passive() {
 		return errors.New("no hub to report the failure to")
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
 	defer cancel()
 	request, err := requestOf(boot)
@@ -46,11 +48,13 @@ func reportDenial(ctx context.Context, boot *boot.Record, alloc allocation, host
 	if err != nil {
 		return err
 	}
+
 	d.agent = agent.New(nil, nil)
 	if d.ep, err = transport.New(transport.Config{Identity: identity}); err != nil {
 		return err
 	}
 	defer d.ep.Close()
+
 	node := agent.Member(identity)
 	node.Name, node.Platform = host, runtime.GOOS+"/"+runtime.GOARCH
 	if host == "" {
@@ -58,16 +62,19 @@ func reportDenial(ctx context.Context, boot *boot.Record, alloc allocation, host
 	}
 	node.Job, node.Part, node.Start = alloc.job, alloc.part, boot.Start
 	node.Lease = time.Duration(boot.Lease)
+
 	var running sync.WaitGroup
 	defer running.Wait()
 	running.Go(func() {
 		defer cancel()
 		d.agent.Run(ctx, d.ep, node) //nolint:errcheck // the agent only runs to deliver the report
 	})
+
 	if _, _, _, err := d.connectAny(ctx, d.hubs.list(), connectTimeout); err != nil {
 		cancel()
 		return err
 	}
+
 	backoff.Sleep(ctx, reportPause)
 	d.abandon(wire.ReasonOf(reason))
 	return nil

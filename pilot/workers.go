@@ -35,6 +35,7 @@ func (n *node) newWorkers(ctx context.Context) (*workers, error) {
 	}
 	gpus, _ := n.allocation.gpus(ctx, n.boot) // ignore the error here, because allocation.check reports it
 	offer := n.permit.limitOffer(n.allocation.offer(n.boot, capacity, len(gpus)))
+
 	if n.loadMonitor != nil {
 		n.loadMonitor.cores = capacity.Cores
 		n.loadMonitor.offer = offer
@@ -42,6 +43,7 @@ func (n *node) newWorkers(ctx context.Context) (*workers, error) {
 			offer.Memory = min(offer.Memory, capacity.MemoryFree)
 		}
 	}
+
 	cfg := executor.Config{
 		Agent:       n.agent,
 		Replicas:    n.replicas,
@@ -63,6 +65,7 @@ func (n *node) newWorkers(ctx context.Context) (*workers, error) {
 		Sandbox: n.boot.Sandbox,
 		Overlay: n.boot.Overlay,
 	}
+
 	if g := n.boot.Guest; g != nil {
 		limits := quota.LimitsOf(offer)
 		cfg.Policy = isolation.GuestPolicy(g.Trust, isolation.Limits{Memory: limits[quota.Memory], Threads: limits[quota.Threads], Idle: g.WhenIdle})
@@ -79,6 +82,7 @@ func (n *node) newWorkers(ctx context.Context) (*workers, error) {
 	if limit, _ := n.limit(); limit > 0 {
 		cfg.MaxRunTime, _ = stopTime(limit, time.Duration(n.boot.StopBefore))
 	}
+
 	x, err := executor.New(cfg)
 	if err != nil {
 		return nil, err
@@ -95,23 +99,27 @@ func (n *node) startPilot(ctx context.Context, cfg *core.Config) {
 	cfg.Job = n.allocation.job
 	cfg.Part = n.allocation.part
 	cfg.Start = n.boot.Start
+
 	if limit, _ := n.limit(); limit > 0 {
 		left := limit - time.Since(n.started)
 		runTime, _ := stopTime(left, time.Duration(n.boot.StopBefore))
 		cfg.Until, cfg.StopAt = clock.Now()+left, clock.Now()+runTime
 	}
+
 	if c := n.loadMonitor; c != nil {
 		cfg.Borrow = true
 		cfg.Offer.Busy = c.busyAtStart(ctx)
 		cfg.GPUsInUse = w.executor.SetBusyGPUs(load.GPUs(ctx, w.gpus))
 		n.background.Go(func() { c.follow(ctx, n.agent, w) })
 	}
+
 	if g := n.boot.Guest; g != nil {
 		n.background.Go(func() { w.executor.EnforceLimits(ctx, n.owner.Refused, n.abandon) })
 		if g.WhenIdle {
 			n.background.Go(func() { n.giveWay(ctx, load.NewDemand()) })
 		}
 	}
+
 	n.background.Go(func() { n.watchNotices(ctx) })
 }
 

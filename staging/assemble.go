@@ -36,6 +36,7 @@ func (b *Built) Entries() ([]Entry, error) {
 	from := b.from.(*builder)
 	entries := make([]Entry, 0, b.Len())
 	first := make([]int, len(b.leaves)) // for each manifest, the index in the slice entries of its first file
+
 	for n := range b.leaves {
 		l, err := b.leaf(n)
 		if err != nil {
@@ -54,6 +55,7 @@ func (b *Built) Entries() ([]Entry, error) {
 			entries = append(entries, e)
 		}
 	}
+
 	for i := range b.chunks {
 		c := &b.chunks[i]
 		entries[first[c.leaf]+int(c.entry)].SnapshotOffsets[c.chunk] = atomic.LoadInt64(&c.snapshotOffset)

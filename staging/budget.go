@@ -65,6 +65,7 @@ func (b *budget) take(f *wire.File, dense bool) error {
 	next.entries++
 	next.chunks += int64(len(f.Chunks))
 	next.names += int64(len(f.Path))
+
 	var size int64
 	for _, c := range f.Chunks {
 		if c.IsHole() && !dense {
@@ -76,6 +77,7 @@ func (b *budget) take(f *wire.File, dense bool) error {
 	if f.Mode&wire.ModeDir != 0 || len(f.Link) > entrySize/8 {
 		size = BlockSize
 	}
+
 	switch {
 	case strings.Count(f.Path, "/") > MaxDepth:
 		return tooLarge("the path is more than %d directories deep", MaxDepth)
@@ -84,6 +86,7 @@ func (b *budget) take(f *wire.File, dense bool) error {
 	case next.chunks > maxChunks || next.names > maxNames:
 		return hint.Errorf(tooLarge("the list of files is too long"), archiveHint)
 	}
+
 	if err := next.reserve(max(size, entrySize)); err != nil {
 		return err
 	}

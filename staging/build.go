@@ -107,6 +107,7 @@ func (b *builder) source(input uint32, f *wire.File) (string, fs.FileMode) {
 		file, _ := RealPath(t.name) // empty if the file no longer exists
 		return file, 0
 	}
+
 	file := filepath.Join(t.src, filepath.FromSlash(f.Path[min(len(t.dst), len(f.Path)):]))
 	switch {
 	case f.Mode&wire.ModeDir != 0:
@@ -130,6 +131,7 @@ func Build(ctx context.Context, inputs []Input, o BuildOptions) (*Built, error) 
 			return nil, err
 		}
 	}
+
 	var dir *os.Root
 	if o.Snapshot != nil {
 		dir = o.Snapshot.dir
@@ -144,6 +146,7 @@ func Build(ctx context.Context, inputs []Input, o BuildOptions) (*Built, error) 
 	if o.Digests != nil {
 		m.digestListOf = func(input uint32) *digestList { return o.Digests.listOf(b.inputs[input].src) }
 	}
+
 	var inodes inodeNumbers
 	add := func(e entry) error {
 		if o.HardLinks && e.linked != nil {
@@ -151,9 +154,11 @@ func Build(ctx context.Context, inputs []Input, o BuildOptions) (*Built, error) 
 		}
 		return m.add(e)
 	}
+
 	if err := b.mergeAhead(add); err != nil {
 		return nil, err
 	}
+
 	var err error
 	if b.out.Set, err = m.finish(); err == nil {
 		o.Digests.save()
@@ -191,10 +196,12 @@ func (b *builder) addInput(in *Input) error {
 		}
 		return fmt.Errorf("input %s: %w", in.Src, err)
 	}
+
 	dst, err := destination(in, fi.IsDir())
 	if err != nil {
 		return err
 	}
+
 	t := resolvedInput{src: in.Src, name: in.Src, dst: dst, info: fi, part: in.Part}
 	switch {
 	case fi.IsDir(): // resolve symbolic links, so that the walk enters the directory that the input points to
@@ -212,6 +219,7 @@ func (b *builder) addInput(in *Input) error {
 			return fmt.Errorf("input %s: %w", in.Src, err)
 		}
 	}
+
 	b.inputs = append(b.inputs, t)
 	return nil
 }
@@ -277,6 +285,7 @@ func (b *builder) entries(n int) iter.Seq2[*sourceEntry, error] {
 				return
 			}
 		}
+
 		if !t.info.IsDir() {
 			yield(regular(t.dst, t.info, uint32(n)), nil)
 			return
@@ -284,12 +293,14 @@ func (b *builder) entries(n int) iter.Seq2[*sourceEntry, error] {
 		if t.dst != "" && !yield(directory(t.dst, t.info, uint32(n)), nil) {
 			return
 		}
+
 		root, err := os.OpenRoot(t.src)
 		if err != nil {
 			yield(nil, fmt.Errorf("input %s: %w", t.name, err))
 			return
 		}
 		defer root.Close()
+
 		stopped := errors.New("stopped")
 		part := func(f *changes.Entry) Part {
 			if t.part == nil {
@@ -314,6 +325,7 @@ func (b *builder) entries(n int) iter.Seq2[*sourceEntry, error] {
 			}
 			return nil
 		}}
+
 		if err := w.Walk(b.ctx, root); err != nil && !errors.Is(err, stopped) {
 			yield(nil, fmt.Errorf("input %s: %w", t.name, err))
 		}
@@ -340,6 +352,7 @@ func (b *builder) entry(n uint32, f *changes.Entry) (*sourceEntry, error) {
 	if len(f.Path) > wire.MaxPath {
 		return nil, fmt.Errorf("%.200s...: the path is longer than %d bytes", b.name(n, f.Path), wire.MaxPath)
 	}
+
 	switch {
 	case (f.Info.IsDir() || f.Info.Mode()&fs.ModeSymlink != 0) && b.exclude != nil && b.exclude(b.local(n, f.Path)):
 		return nil, nil
@@ -366,6 +379,7 @@ func (b *builder) entry(n uint32, f *changes.Entry) (*sourceEntry, error) {
 		}
 		return nil, nil
 	}
+
 	info := f.Info
 	if len(b.replacements) > 0 {
 		var err error
@@ -386,6 +400,7 @@ func (b *builder) handleReadError(e *entry, tries int) (again bool, err error) {
 		*e = entry{}
 		return false, nil
 	}
+
 	if !errors.Is(e.err, ErrChanged) || e.grows {
 		return false, e.err
 	}
@@ -395,6 +410,7 @@ func (b *builder) handleReadError(e *entry, tries int) (again bool, err error) {
 		}
 		e.grows = true // accept a file that keeps changing, such as a log; workers get a copy of the part that was read
 	}
+
 	fi, err := os.Stat(b.local(e.input, e.file.Path))
 	if err != nil || !fi.Mode().IsRegular() {
 		return false, e.err
@@ -409,6 +425,7 @@ func destination(in *Input, isDir bool) (string, error) {
 		err := fmt.Errorf("input %s: the destination %s is an absolute path", in.Src, in.Dst)
 		return "", hint.Errorf(err, "give a path relative to the worker's directory, such as %s:%s", in.Src, path.Base(filepath.ToSlash(in.Dst)))
 	}
+
 	dst := path.Clean(in.Dst) // "" becomes "."
 	if in.Dst == "" || (strings.HasSuffix(in.Dst, "/") && dst != "." || in.Dst == "./") {
 		abs, err := filepath.Abs(in.Src)
@@ -421,6 +438,7 @@ func destination(in *Input, isDir bool) (string, error) {
 		}
 		dst = path.Join(dst, base)
 	}
+
 	if dst == "." {
 		if !isDir {
 			err := fmt.Errorf("input %s: the destination %q is a directory, but a file needs a file name", in.Src, in.Dst)
@@ -428,6 +446,7 @@ func destination(in *Input, isDir bool) (string, error) {
 		}
 		return "", nil
 	}
+
 	if dst == ".." || strings.HasPrefix(dst, "../") {
 		return "", fmt.Errorf("input %s: the destination %s is outside the worker's directory", in.Src, in.Dst)
 	}

@@ -46,6 +46,7 @@ func (b *builder) mergeAhead(add func(entry) error) error {
 	const batchSize = 256
 	batches := make(chan []entry, minLeafEntries/batchSize)
 	g, ctx := errgroup.WithContext(b.ctx)
+
 	g.Go(func() error {
 		defer close(batches)
 		var batch []entry
@@ -58,6 +59,7 @@ func (b *builder) mergeAhead(add func(entry) error) error {
 				return context.Cause(ctx)
 			}
 		}
+
 		err := b.merge(func(e entry) error {
 			batch = append(batch, e)
 			if len(batch) < batchSize {
@@ -70,6 +72,7 @@ func (b *builder) mergeAhead(add func(entry) error) error {
 		}
 		return send()
 	})
+
 	g.Go(func() error {
 		for batch := range batches {
 			for _, e := range batch {
@@ -80,6 +83,7 @@ func (b *builder) mergeAhead(add func(entry) error) error {
 		}
 		return nil
 	})
+
 	return g.Wait()
 }
 
@@ -91,6 +95,7 @@ func (b *builder) merge(add func(entry) error) error {
 		s.head = g
 		return ok && err == nil, err
 	}
+
 	for n := range b.inputs {
 		next, stop := iter.Pull2(b.entries(n))
 		defer stop()
@@ -101,8 +106,10 @@ func (b *builder) merge(add func(entry) error) error {
 			all = append(all, s)
 		}
 	}
+
 	heap.Init(&all)
 	var last *sourceEntry
+
 	for len(all) > 0 {
 		s := all[0]
 		g := s.head
@@ -118,6 +125,7 @@ func (b *builder) merge(add func(entry) error) error {
 			}
 			last = g
 		}
+
 		ok, err := advance(s)
 		if err != nil {
 			return err
@@ -128,6 +136,7 @@ func (b *builder) merge(add func(entry) error) error {
 			heap.Pop(&all)
 		}
 	}
+
 	if last != nil {
 		return add(last.entry)
 	}
@@ -180,7 +189,11 @@ func (b *builder) isSame(x, y *sourceEntry) bool {
 	if err != nil {
 		return false
 	}
-	return os.SameFile(fx, fy) || fx.Mode().IsRegular() && fy.Mode().IsRegular() && fx.Size() == fy.Size() && sameContent(one, two)
+	if os.SameFile(fx, fy) {
+		return true
+	}
+	bothRegular := fx.Mode().IsRegular() && fy.Mode().IsRegular()
+	return bothRegular && fx.Size() == fy.Size() && sameContent(one, two)
 }
 
 func sameContent(one, two string) bool {

@@ -117,6 +117,7 @@ func MaterializeChanges(ctx context.Context, set Name, store *Store, root *os.Ro
 	if err := store.materialize(ctx, set, root, inputPolicy(), isList); err != nil {
 		return err
 	}
+
 	list, err := root.OpenFile(ChangesName, disk.ReadFlags, 0)
 	if errors.Is(err, fs.ErrNotExist) {
 		return Materialize(ctx, set, store, root)
@@ -125,6 +126,7 @@ func MaterializeChanges(ctx context.Context, set Name, store *Store, root *os.Ro
 		return err
 	}
 	defer list.Close()
+
 	var modes []Change
 	for c, err := range ReadChanges(list) {
 		if err == nil && c.Removed {
@@ -136,9 +138,11 @@ func MaterializeChanges(ctx context.Context, set Name, store *Store, root *os.Ro
 			return fmt.Errorf("%s: %w", ChangesName, err)
 		}
 	}
+
 	if err := store.materialize(ctx, set, root, inputPolicy(), func(f *wire.File) bool { return !isList(f) }); err != nil {
 		return err
 	}
+
 	for _, c := range slices.Backward(modes) {
 		disk.Chmod(root, c.Path, c.Mode) //nolint:errcheck // the file set may lack the file
 	}

@@ -140,12 +140,14 @@ func (c *collector) visit(f *changes.Entry) error {
 	for n := len(c.dirs); n > 0 && !isBelow(f.Path, c.dirs[n-1].file.Path); n-- {
 		c.dirs = c.dirs[:n-1]
 	}
+
 	e := entry{file: wire.File{Path: f.Path, Mode: uint32(f.Info.Mode().Perm())}, mtime: nanos(f.Info.ModTime())}
 	isDir := f.Info.IsDir() && f.Err == nil && disk.DeviceOf(f.Info) == c.device
 	if isDir {
 		e.file.Mode |= wire.ModeDir
 		c.dirs = append(c.dirs, parentDir{entry: e})
 	}
+
 	switch {
 	case len(f.Path) > wire.MaxPath:
 		c.skipped.add(f.Path, wire.AbsentName, "")
@@ -172,6 +174,7 @@ func (c *collector) visit(f *changes.Entry) error {
 	default:
 		return c.absent(f, absenceOf(f.Info.Mode()), "")
 	}
+
 	if err := c.addParentDirs(); err != nil {
 		return err
 	}

@@ -131,6 +131,7 @@ func (s *Store) FetchWith(ctx context.Context, r Request, opts FetchOptions) err
 	if err := r.validate(); err != nil {
 		return fmt.Errorf("download file set %s: %w", r.Set.Root, err)
 	}
+
 	key := callKey{r.Job, r.Set}
 	s.mu.Lock()
 	c := s.calls[key]
@@ -155,11 +156,13 @@ func (s *Store) FetchWith(ctx context.Context, r Request, opts FetchOptions) err
 	}
 	c.waiters++
 	s.mu.Unlock()
+
 	if r.Progress != nil {
 		c.mu.Lock()
 		c.progress = append(c.progress, r.Progress)
 		c.mu.Unlock()
 	}
+
 	select {
 	case <-c.done:
 	case <-ctx.Done():
@@ -176,6 +179,7 @@ func (s *Store) FetchWith(ctx context.Context, r Request, opts FetchOptions) err
 		}
 		return fmt.Errorf("download file set %s: %w", r.Set.Root, context.Cause(ctx))
 	}
+
 	if c.err != nil {
 		return fmt.Errorf("download file set %s: %w", r.Set.Root, c.err)
 	}
@@ -196,6 +200,7 @@ func (s *Store) fetch(ctx context.Context, r Request, opts FetchOptions, report 
 	if opts.Swarm != nil && opts.Size >= opts.Large {
 		opts.Swarm.Enter() // search for peers while the manifests download
 	}
+
 	l, err := openInputs(ctx, r.Set, func(ctx context.Context, digests ...wire.Digest) ([][]byte, error) {
 		return s.fetchLists(ctx, f, opts, digests)
 	})
@@ -205,6 +210,7 @@ func (s *Store) fetch(ctx context.Context, r Request, opts FetchOptions, report 
 	if opts.Swarm == nil || l.bytes() < opts.Large && !f.largeManifests {
 		return s.fetchFiles(ctx, f, l, opts.Room, report)
 	}
+
 	missing, err := s.expectAll(ctx, r.Job, *l)
 	if err != nil {
 		return err
@@ -217,6 +223,7 @@ func (s *Store) fetch(ctx context.Context, r Request, opts FetchOptions, report 
 			}
 		}
 	}
+
 	if missing >= opts.Large {
 		opts.Swarm.Chunks(ctx, files, l.bytes())
 		return s.fetchFiles(ctx, f, l, opts.Room, report)
@@ -231,6 +238,7 @@ func (s *Store) fetch(ctx context.Context, r Request, opts FetchOptions, report 
 // [Request.Holders].
 func (s *Store) fetchFiles(ctx context.Context, f *fetcher, l *listing, room int64, report func(done, total int64)) error {
 	r, total := f.r, l.bytes()
+
 	var mu sync.Mutex
 	var done int64
 	var limits *budget // limits on the number and size of the files if they are untrusted results; otherwise nil
@@ -242,11 +250,13 @@ func (s *Store) fetchFiles(ctx context.Context, f *fetcher, l *listing, room int
 			return err
 		}
 	}
+
 	for {
 		next, err := l.next(ctx)
 		if err != nil || next == nil {
 			return err
 		}
+
 		bytes := make(map[wire.Digest]int64) // bytes of file content that each missing chunk provides
 		var missing []wire.Chunk
 		for i := range next.files {
@@ -270,6 +280,7 @@ func (s *Store) fetchFiles(ctx context.Context, f *fetcher, l *listing, room int
 				done -= n
 			}
 		}
+
 		report(done, total)
 		err = f.get(ctx, missing, func(c wire.Chunk, data []byte) error {
 			if err := s.Put(r.Job, c.Digest, data); err != nil {
@@ -328,6 +339,7 @@ func (s *Store) fetchLists(ctx context.Context, f *fetcher, opts FetchOptions, d
 		return len(missing) > 0
 	}
 	put := func(c wire.Chunk, data []byte) error { return s.Put(r.Job, c.Digest, data) }
+
 	// Ask a node that has the whole file set first, with a size limit, because only it knows whether the
 	// manifests are large.
 	if opts.Swarm != nil && !f.largeManifests && lacks() {
@@ -338,6 +350,7 @@ func (s *Store) fetchLists(ctx context.Context, f *fetcher, opts FetchOptions, d
 			return nil, err
 		}
 	}
+
 	if opts.Swarm != nil && lacks() {
 		f.largeManifests = true
 		opts.Swarm.Lists(ctx, missing)
@@ -347,6 +360,7 @@ func (s *Store) fetchLists(ctx context.Context, f *fetcher, opts FetchOptions, d
 			return nil, err
 		}
 	}
+
 	if opts.Swarm != nil {
 		opts.Swarm.Listed(digests)
 	}

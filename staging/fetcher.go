@@ -148,6 +148,7 @@ func (f *fetcher) work(ctx context.Context, i int, take func(wire.Chunk, []byte)
 		if wait > 0 && !backoff.Sleep(ctx, wait) {
 			return context.Cause(ctx)
 		}
+
 		err = f.drain(ctx, h, take)
 		if err == nil {
 			continue
@@ -158,6 +159,7 @@ func (f *fetcher) work(ctx context.Context, i int, take func(wire.Chunk, []byte)
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
+
 		f.mu.Lock()
 		h.failures++
 		h.err = fmt.Errorf("node %s: %w", h.id, err)
@@ -180,6 +182,7 @@ func (f *fetcher) pick(i int) (*holder, time.Duration, error) {
 	if len(f.pending) == 0 {
 		return nil, 0, nil
 	}
+
 	var best []*holder
 	for _, h := range f.holders {
 		if h.dropped || !f.useful(h) {
@@ -192,10 +195,12 @@ func (f *fetcher) pick(i int) (*holder, time.Duration, error) {
 			best = append(best, h)
 		}
 	}
+
 	idleTime := time.Since(f.last)
 	if len(best) == 0 || idleTime > f.r.Timeout {
 		return nil, 0, f.failure(len(best) > 0, idleTime)
 	}
+
 	h := best[i%len(best)]
 	if h.failures == 0 {
 		return h, 0, nil
@@ -267,6 +272,7 @@ func (f *fetcher) drain(ctx context.Context, h *holder, take func(wire.Chunk, []
 			f.mu.Unlock()
 		}
 	}()
+
 	var s *fetchStream
 	for {
 		// Request more when half of the outstanding requests have been answered.
@@ -293,11 +299,13 @@ func (f *fetcher) drain(ctx context.Context, h *holder, take func(wire.Chunk, []
 				}
 			}
 		}
+
 		data, missing, err := s.next(asked[0])
 		if err != nil {
 			s.Stop()
 			return err
 		}
+
 		it := asked[0]
 		if missing != nil {
 			f.mu.Lock()
@@ -322,6 +330,7 @@ func (f *fetcher) drain(ctx context.Context, h *holder, take func(wire.Chunk, []
 			f.last = time.Now()
 			f.mu.Unlock()
 		}
+
 		asked = asked[1:]
 		askedBytes -= int64(it.Size)
 	}

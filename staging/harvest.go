@@ -233,7 +233,9 @@ func (h *harvest) destination(o output) string {
 		return outsideResult(o.path)
 	case h.outputs.selects(name, o.isDir):
 		return h.results.nameOf(name)
-	case !o.whole || !h.sel.KeepUnmatched || len(h.Unmatched) == 0 || h.outputs.excludes(name) || filepath.Base(parent(name)) == cacheName:
+	case !o.whole || !h.sel.KeepUnmatched || len(h.Unmatched) == 0:
+		return ""
+	case h.outputs.excludes(name) || filepath.Base(parent(name)) == cacheName:
 		return ""
 	}
 

@@ -56,6 +56,7 @@ func (j hashJob) size() (n int64) {
 func (m *maker) hashJobs() (jobs []hashJob) {
 	var small grouper
 	room := m.set.snapshot.Room()
+
 	for i := range m.batch {
 		e := &m.batch[i]
 		// Skip the digest cache, because the file must be read anyway to save a copy of it.
@@ -71,12 +72,14 @@ func (m *maker) hashJobs() (jobs []hashJob) {
 				continue
 			}
 		}
+
 		var pieces []int64
 		pieces, e.err = m.pieces(e)
 		for _, first := range pieces {
 			jobs = append(jobs, hashJob{entry: e, first: first})
 		}
 	}
+
 	for _, group := range small.groups {
 		jobs = append(jobs, hashJob{group: group})
 	}
@@ -89,6 +92,7 @@ func (m *maker) hash() error {
 	for _, job := range jobs {
 		m.progress(0, job.size())
 	}
+
 	var next atomic.Int64
 	var mu sync.Mutex // guards the entries' errors
 	g, ctx := errgroup.WithContext(m.ctx)
@@ -111,9 +115,11 @@ func (m *maker) hash() error {
 			return context.Cause(ctx)
 		})
 	}
+
 	if err := g.Wait(); err != nil {
 		return err
 	}
+
 	for i := range m.batch {
 		if err := m.finishEntry(&m.batch[i]); err != nil {
 			return err
@@ -140,6 +146,7 @@ func (m *maker) finishEntry(e *entry) error {
 		e.err = m.hashFile(e, &h)
 		h.small.Close()
 	}
+
 	n := 0
 	for i, c := range e.file.Chunks {
 		if n > 0 && c.IsHole() && e.file.Chunks[n-1].IsHole() && e.file.Chunks[n-1].Size+c.Size <= wire.MaxHole {
@@ -153,6 +160,7 @@ func (m *maker) finishEntry(e *entry) error {
 		n++
 	}
 	e.file.Chunks = e.file.Chunks[:n]
+
 	if e.digestList != nil {
 		e.digestList.add(e.file.Path, e.stamp, e.file.Chunks)
 	}
@@ -177,6 +185,7 @@ func (m *maker) pieces(e *entry) ([]int64, error) {
 		e.file.Chunks = nil
 		return nil, nil
 	}
+
 	size := wire.ChunkSize(total)
 	e.file.Chunks = make([]wire.Chunk, (total+size-1)/size)
 	for i := range e.file.Chunks {
@@ -185,12 +194,14 @@ func (m *maker) pieces(e *entry) ([]int64, error) {
 	if total <= hashBatch {
 		return []int64{0}, nil
 	}
+
 	name := func() string { return m.set.from.name(e.input, e.file.Path) }
 	f, err := m.set.from.open(e.input, e.file.Path)
 	if err != nil {
 		return nil, openError(name, err)
 	}
 	defer f.Close()
+
 	var pieces []int64
 	reportsHoles := disk.ReportsHoles(f)
 	for first := int64(0); first < total; first += hashBatch {
@@ -219,18 +230,21 @@ func (m *maker) hashRange(ctx context.Context, e *entry, first int64, h *hasher)
 			return nil
 		}
 	}
+
 	name := func() string { return m.set.from.name(e.input, e.file.Path) }
 	f, err := m.set.from.open(e.input, e.file.Path)
 	if err != nil {
 		return openError(name, err)
 	}
 	defer f.Close()
+
 	size := wire.ChunkSize(e.file.Size)
 	var offsets []int64
 	if e.file.Size <= hashBatch && m.set.snapshot != nil { // this call reads the whole file
 		offsets = make([]int64, len(e.file.Chunks))
 	}
 	reportsHoles := e.file.Size > size && disk.ReportsHoles(f)
+
 	for off := first; off < min(first+hashBatch, e.file.Size); off += size {
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
@@ -240,6 +254,7 @@ func (m *maker) hashRange(ctx context.Context, e *entry, first int64, h *hasher)
 		if reportsHoles && disk.NextData(f, off, e.file.Size) >= off+n {
 			continue
 		}
+
 		b := h.buffer(n)
 		if err := readFull(f, b, off); err != nil {
 			return readError(name, err)
@@ -253,6 +268,7 @@ func (m *maker) hashRange(ctx context.Context, e *entry, first int64, h *hasher)
 			offsets[off/size] = m.set.snapshot.add(b)
 		}
 	}
+
 	if offsets != nil {
 		e.snapshotOffsets = offsets
 	}

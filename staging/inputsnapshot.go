@@ -179,6 +179,7 @@ func (k *InputSnapshot) copy(in *os.File, file *wire.File, pause func() error) (
 	at = (k.end + block - 1) / block * block
 	k.end = at + file.Size
 	k.mu.Unlock() // allow reads of existing content during the copy
+
 	if disk.ShareBlocks(k.file, in, at) {
 		return at, true
 	}
@@ -186,6 +187,7 @@ func (k *InputSnapshot) copy(in *os.File, file *wire.File, pause func() error) (
 	if stored > k.remaining {
 		return 0, false
 	}
+
 	var off int64
 	for _, c := range file.Chunks {
 		if !c.IsHole() {
@@ -200,6 +202,7 @@ func (k *InputSnapshot) copy(in *os.File, file *wire.File, pause func() error) (
 		}
 		off += int64(c.Size)
 	}
+
 	k.remaining -= stored
 	return at, true
 }
@@ -241,6 +244,7 @@ func (s *Set) CompleteSnapshotWith(ctx context.Context, progress func(done, tota
 	if s.snapshot == nil || !slices.ContainsFunc(s.chunks, func(c chunkRef) bool { return c.snapshotOffset < 0 }) {
 		return rest, nil
 	}
+
 	type file struct{ leaf, entry, size int64 }
 	var files []file
 	for n := range s.leaves {
@@ -256,6 +260,7 @@ func (s *Set) CompleteSnapshotWith(ctx context.Context, progress func(done, tota
 		}
 	}
 	slices.SortStableFunc(files, func(a, b file) int { return cmp.Compare(a.size, b.size) })
+
 	// Only a few manifests are in memory at a time. Sort by manifest, so that each is loaded twice instead
 	// of once per file.
 	fit := 0
@@ -265,6 +270,7 @@ func (s *Set) CompleteSnapshotWith(ctx context.Context, progress func(done, tota
 	for _, part := range [][]file{files[:fit], files[fit:]} {
 		slices.SortStableFunc(part, func(a, b file) int { return cmp.Compare(a.leaf, b.leaf) })
 	}
+
 	for _, f := range files {
 		if ctx.Err() != nil {
 			return rest, context.Cause(ctx)
@@ -288,21 +294,25 @@ func (s *Set) snapshotFile(ctx context.Context, n, i int) (name string, ok bool)
 	if err != nil {
 		return "", false
 	}
+
 	file := &l.files[i]
 	var input uint32
 	if inputs := s.leaves[n].inputs; inputs != nil {
 		input = inputs[i]
 	}
 	name = s.from.name(input, file.Path)
+
 	in, err := s.from.open(input, file.Path)
 	if err != nil {
 		return name, false
 	}
 	defer in.Close()
+
 	at, ok := s.snapshot.copy(in, file, func() error { return s.awaitIdle(ctx) })
 	if !ok || unchanged(in, file.Size, l.time(i), func() string { return name }) != nil && !s.snapshot.has(at, file) {
 		return name, false
 	}
+
 	for c, chunk := range file.Chunks {
 		if p := s.chunkIn(chunk.Digest, n, i, c); p != nil {
 			atomic.StoreInt64(&p.snapshotOffset, at)

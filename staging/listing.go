@@ -137,9 +137,11 @@ func (l *listing) next(ctx context.Context) (*leaf, error) {
 		l.at++
 		return l.first, l.check(l.first)
 	}
+
 	if l.at >= len(l.parts) {
 		return nil, nil
 	}
+
 	part := l.parts[l.at]
 	digests := []wire.Digest{part.Digest}
 	if l.times != nil {
@@ -149,6 +151,7 @@ func (l *listing) next(ctx context.Context) (*leaf, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	m, t, err := decodeBoth(blobs)
 	if err != nil {
 		return nil, err
@@ -157,6 +160,7 @@ func (l *listing) next(ctx context.Context) (*leaf, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	if len(m.Parts) != 0 || len(m.Files) != int(part.Files) || next.bytes() != part.Bytes {
 		return nil, fmt.Errorf("%w: manifest %s does not match its entry in the root manifest", wire.ErrInvalid, part.Digest)
 	}
@@ -171,12 +175,14 @@ func (l *listing) check(next *leaf) error {
 			return fmt.Errorf("%w: manifest entry %q is out of order", wire.ErrInvalid, f.Path)
 		}
 		l.last = f.Path
+
 		if f.Grouped() && !l.grouped {
 			return fmt.Errorf("%w: %q shares a chunk with other files, which is allowed only for inputs", wire.ErrInvalid, f.Path)
 		}
 		if f.Absent != 0 {
 			continue
 		}
+
 		for len(l.dirs) > 0 && !isBelow(f.Path, l.dirs[len(l.dirs)-1]) {
 			l.dirs = l.dirs[:len(l.dirs)-1]
 		}
@@ -187,6 +193,7 @@ func (l *listing) check(next *leaf) error {
 		if parent(f.Path) != in {
 			return fmt.Errorf("%w: the manifest does not list the parent directory of %q", wire.ErrInvalid, f.Path)
 		}
+
 		if f.Mode&wire.ModeDir != 0 {
 			l.dirs = append(l.dirs, f.Path)
 		}

@@ -38,15 +38,18 @@ func (l *lists) put(data []byte) (wire.Digest, error) {
 	if len(data) > wire.MaxManifest {
 		return wire.Digest{}, fmt.Errorf("a manifest has %d bytes, but at most %d are allowed", len(data), wire.MaxManifest)
 	}
+
 	d := wire.Digest(blake3.Sum256(data))
 	if l.held == nil {
 		l.held = make(map[wire.Digest]listAt)
 	}
+
 	l.used += int64(len(data))
 	if l.used <= listsInMemory || l.dir == nil || runtime.GOOS == "windows" {
 		l.held[d] = listAt{data: data}
 		return d, nil
 	}
+
 	if l.file == nil {
 		name := ".zorilla-" + rand.Text()
 		f, err := l.dir.OpenFile(name, os.O_RDWR|os.O_CREATE|os.O_EXCL, 0o600)
@@ -58,6 +61,7 @@ func (l *lists) put(data []byte) (wire.Digest, error) {
 			return d, err
 		}
 	}
+
 	if _, err := l.file.WriteAt(data, l.end); err != nil {
 		return d, disk.Error(err)
 	}

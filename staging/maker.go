@@ -74,7 +74,8 @@ func (m *maker) add(e entry) error {
 		weight += 42 * (e.file.Size/wire.ChunkSize(e.file.Size) + 1)
 	}
 	n := len(m.batch)
-	if n > 0 && (m.bytes+weight > maxLeafBytes || n >= maxLeafEntries || n >= minLeafEntries && isLeafBoundary(e.file.Path)) {
+	full := m.bytes+weight > maxLeafBytes || n >= maxLeafEntries
+	if n > 0 && (full || n >= minLeafEntries && isLeafBoundary(e.file.Path)) {
 		if err := m.flush(); err != nil {
 			return err
 		}
@@ -105,6 +106,7 @@ func (m *maker) flush() error {
 		m.bytes = 0
 		return nil
 	}
+
 	s := m.set
 	list := wire.Manifest{Files: make([]wire.File, len(m.batch))}
 	times := wire.Times{Of: make([]int64, len(m.batch))}
@@ -133,9 +135,11 @@ func (m *maker) flush() error {
 			s.chunks = append(s.chunks, p)
 		}
 	}
+
 	if err := list.Validate(); err != nil {
 		return err
 	}
+
 	var err error
 	if part.Digest, err = s.lists.put(wire.EncodeManifest(&list)); err != nil {
 		return err
@@ -144,6 +148,7 @@ func (m *maker) flush() error {
 		return err
 	}
 	at.name.Root = part.Digest
+
 	if len(s.recent) < maxRecent {
 		s.recent = append(s.recent, recentLeaf{len(s.leaves), &leaf{files: list.Files, times: times.Of}})
 	}
@@ -155,6 +160,7 @@ func (m *maker) flush() error {
 	if len(m.root.Parts) > wire.MaxParts {
 		return hint.Errorf(fmt.Errorf("too many files to send: more than %d", s.files), archiveHint)
 	}
+
 	clear(m.batch)
 	m.batch, m.bytes = m.batch[:0], 0
 	return nil

@@ -112,6 +112,7 @@ func (m *materializer) writeLeaf(ctx context.Context, l *leaf) error {
 	if err != nil {
 		return err
 	}
+
 	var taken atomic.Int64
 	g, ctx := errgroup.WithContext(ctx)
 	for range min(maxWriters, runtime.GOMAXPROCS(0), len(batches)) {
@@ -130,6 +131,7 @@ func (m *materializer) writeLeaf(ctx context.Context, l *leaf) error {
 			return nil
 		})
 	}
+
 	if err := g.Wait(); err != nil {
 		return err
 	}
@@ -148,6 +150,7 @@ func (m *materializer) add(ctx context.Context, l *leaf) ([][]*tree.Entry, error
 		if !m.wanted(f) {
 			continue
 		}
+
 		e, err := m.writer.Add(f, l.time(i))
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", f.Path, err)
@@ -155,6 +158,7 @@ func (m *materializer) add(ctx context.Context, l *leaf) ([][]*tree.Entry, error
 		if e == nil {
 			continue
 		}
+
 		last := len(batches) - 1
 		if last >= 0 && len(batches[last]) < batchFiles && parent(batches[last][0].File.Path) == parent(f.Path) {
 			batches[last] = append(batches[last], e)

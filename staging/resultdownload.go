@@ -92,6 +92,7 @@ func (a *resultDownload) fetch(ctx context.Context, r *ResultRequest, root *os.R
 	f := newFetcher(&r.Request)
 	defer f.close()
 	defer a.writer.Close()
+
 	if r.Local != nil {
 		a.local.root = r.Local()
 		defer a.local.close()
@@ -99,6 +100,7 @@ func (a *resultDownload) fetch(ctx context.Context, r *ResultRequest, root *os.R
 	if err := a.resume(ctx, r, root, f); err != nil {
 		return err
 	}
+
 	for {
 		if a.leaf == nil {
 			next, err := a.list.next(ctx)
@@ -115,6 +117,7 @@ func (a *resultDownload) fetch(ctx context.Context, r *ResultRequest, root *os.R
 		}
 		a.leaf = nil
 	}
+
 	if err := a.writer.Finish(); err != nil {
 		return DestinationError(err)
 	}
@@ -136,9 +139,11 @@ func (a *resultDownload) resume(ctx context.Context, r *ResultRequest, root *os.
 	}
 	a.writer.Created = a.reportIfChanged
 	a.writer.Skipped = func(f *wire.File) { a.out.skip(f, wire.AbsentLink) }
+
 	if a.wanted, err = glob.ParseList(r.Wanted); err != nil {
 		return err
 	}
+
 	if a.list == nil {
 		list, err := openListing(ctx, a.set, f.lists)
 		if err != nil {
@@ -147,6 +152,7 @@ func (a *resultDownload) resume(ctx context.Context, r *ResultRequest, root *os.
 		a.list, a.total = list, list.bytes()
 	}
 	a.list.get = f.lists
+
 	if err := a.budget.open(a.list, root.Name(), r.Room); err != nil || a.leaf == nil {
 		return err
 	}
@@ -184,11 +190,13 @@ func (a *resultDownload) fetchLeaf(ctx context.Context, f *fetcher) error {
 		}
 	}
 	a.reportProgress() // linked files are complete
+
 	for i, e := range l.entries {
 		if err := a.prepare(e, l.remaining[i]); err != nil {
 			return writeError(e.File, err)
 		}
 	}
+
 	if err := a.request.Seen.get(ctx, f, l.missing(), a.storeChunk); err != nil {
 		return err
 	}
@@ -210,6 +218,7 @@ func (a *resultDownload) add(i int) error {
 	if err := a.charge(f, isHardLink); err != nil {
 		return fmt.Errorf("%.200q: %w", f.Path, err)
 	}
+
 	switch {
 	case f.Absent != 0:
 		a.out.skip(f, f.Absent)
@@ -220,6 +229,7 @@ func (a *resultDownload) add(i int) error {
 		a.out.skip(f, wire.AbsentLink)
 		return nil
 	}
+
 	e, err := a.writer.Add(f, a.leaf.time(i))
 	switch {
 	case err != nil:
@@ -238,6 +248,7 @@ func (a *resultDownload) add(i int) error {
 			a.leaf.expect(i, e)
 		}
 	}
+
 	if a.out.Outside == "" && f.Mode&wire.ModeDir == 0 && a.isOutside(f) {
 		a.out.Outside = f.Path
 	}
@@ -335,10 +346,12 @@ func (a *resultDownload) storeChunk(c wire.Chunk, data []byte) error {
 	if wire.Digest(blake3.Sum256(data)) != c.Digest {
 		return fmt.Errorf("chunk %s: %w", c.Digest, ErrWrongBytes)
 	}
+
 	l := a.leaf
 	a.mu.Lock()
 	targets := l.targets[c.Digest]
 	a.mu.Unlock()
+
 	for i, at := range targets {
 		e := l.entries[at.entry]
 		if int(at.size) != len(data) {
@@ -351,6 +364,7 @@ func (a *resultDownload) storeChunk(c wire.Chunk, data []byte) error {
 			current := filepath.Join(a.writer.Root.Name(), e.Name)
 			r.Seen.Add(wire.Chunk{Digest: c.Digest, Size: at.size}, at.off, current, r.Place(e.Name))
 		}
+
 		a.mu.Lock()
 		if i+1 < len(targets) {
 			l.targets[c.Digest] = targets[i+1:]
@@ -360,6 +374,7 @@ func (a *resultDownload) storeChunk(c wire.Chunk, data []byte) error {
 		a.done += int64(at.size)
 		a.mu.Unlock()
 	}
+
 	a.reportProgress()
 	return nil
 }
@@ -370,6 +385,7 @@ func (a *resultDownload) write(e *tree.Entry, at chunkTarget, data []byte) error
 	if isOneChunk(e.File) {
 		return a.writer.WriteBytes(e, data)
 	}
+
 	if err := a.writer.WriteAt(e, data, at.off); err != nil {
 		return err
 	}
@@ -433,6 +449,7 @@ func (a *resultDownload) reportIfChanged(e *tree.Entry) {
 	case f.Mode&wire.ModeLink == 0:
 		same = same && a.writer.Policy.FileMode(f) == fs.FileMode(f.Mode).Perm()
 	}
+
 	if !same {
 		a.mu.Lock()
 		defer a.mu.Unlock()

@@ -129,11 +129,13 @@ func (h *Results) fetch(ctx context.Context, r ResultRequest, rank, attempt uint
 	if err := r.validate(); err != nil && !r.Set.Root.IsZero() {
 		return nil, err
 	}
+
 	k, err := h.enter(ctx, rank, attempt)
 	if err != nil {
 		return nil, err
 	}
 	defer func() { <-k.busy }()
+
 	part := ".part-worker-" + strconv.FormatUint(uint64(rank), 10)
 	if a := k.download; a != nil && (a.attempt != attempt || a.set != r.Set) {
 		k.download = nil
@@ -143,6 +145,7 @@ func (h *Results) fetch(ctx context.Context, r ResultRequest, rank, attempt uint
 			return nil, DestinationError(err)
 		}
 	}
+
 	worker, err := WorkerDir(h.dir, rank, r.Umask)
 	if err != nil {
 		return nil, DestinationError(err)
@@ -151,6 +154,7 @@ func (h *Results) fetch(ctx context.Context, r ResultRequest, rank, attempt uint
 	if r.Set.Root.IsZero() {
 		return new(Arrived), k.clear(worker, attempt, r.Downloaded)
 	}
+
 	if k.download == nil {
 		if err := h.dir.Mkdir(part, 0o700); err != nil {
 			return nil, DestinationError(err)
@@ -162,6 +166,7 @@ func (h *Results) fetch(ctx context.Context, r ResultRequest, rank, attempt uint
 		return nil, DestinationError(err)
 	}
 	defer root.Close()
+
 	if err := k.download.fetch(ctx, &r, root); err != nil {
 		return nil, err
 	}
@@ -171,6 +176,7 @@ func (h *Results) fetch(ctx context.Context, r ResultRequest, rank, attempt uint
 	if err := k.install(h.dir, root, worker, part, workerName(rank)); err != nil {
 		return nil, DestinationError(err)
 	}
+
 	out := &k.download.out
 	k.download = nil
 	return out, nil
@@ -233,10 +239,12 @@ func (k *rankDir) install(dir, root, worker *os.Root, part, to string) error {
 	if err != nil {
 		return err
 	}
+
 	taken := make(map[string]bool, len(existing))
 	for _, name := range existing {
 		taken[name] = true
 	}
+
 	for _, name := range names {
 		as := name
 		for n := 2; taken[as]; n++ { // the directory already has a file with this name

@@ -75,12 +75,14 @@ func (s *Seen) get(ctx context.Context, f *fetcher, chunks []wire.Chunk, take fu
 	if s == nil {
 		return f.get(ctx, chunks, take)
 	}
+
 	own, others := s.claim(chunks)
 	err := f.get(ctx, own, take)
 	s.release(own)
 	if err != nil {
 		return err
 	}
+
 	var missing []wire.Chunk
 	var buf []byte
 	waiting := true

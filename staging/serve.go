@@ -53,6 +53,7 @@ func Serve(ctx context.Context, s Stream, lookup func(wire.JobID) (Source, error
 		compress bool
 		most     uint32
 	}
+
 	var outstanding atomic.Int64
 	wants := make(chan *want, maxOutstanding) // pointers, because every stream allocates the whole queue
 	g, ctx := errgroup.WithContext(ctx)
@@ -81,6 +82,7 @@ func Serve(ctx context.Context, s Stream, lookup func(wire.JobID) (Source, error
 			}
 		}
 	})
+
 	var sourceErr error
 	g.Go(func() error { // send the answers
 		var (
@@ -90,6 +92,7 @@ func Serve(ctx context.Context, s Stream, lookup func(wire.JobID) (Source, error
 			src       Source
 			lookupErr error = ErrNotHeld
 		)
+
 		for {
 			var q *want
 			var ok bool
@@ -98,6 +101,7 @@ func Serve(ctx context.Context, s Stream, lookup func(wire.JobID) (Source, error
 					return w.cause(fmt.Errorf("send chunk: %w", err))
 				}
 			}
+
 			select {
 			case q, ok = <-wants:
 			case <-ctx.Done():
@@ -106,6 +110,7 @@ func Serve(ctx context.Context, s Stream, lookup func(wire.JobID) (Source, error
 			if !ok {
 				return s.CloseWrite()
 			}
+
 			if out == nil {
 				out = compress.NewBuffer(s, q.compress)
 			}
@@ -113,6 +118,7 @@ func Serve(ctx context.Context, s Stream, lookup func(wire.JobID) (Source, error
 				job = q.job
 				src, lookupErr = lookup(job)
 			}
+
 			blob, err := []byte(nil), lookupErr
 			if lookupErr == nil {
 				blob, err = src.Blob(ctx, q.digest, buf)
@@ -120,6 +126,7 @@ func Serve(ctx context.Context, s Stream, lookup func(wire.JobID) (Source, error
 			if err == nil && q.most > 0 && len(blob) > int(q.most) {
 				err = ErrNotHeld
 			}
+
 			if err != nil {
 				src = nil // look up the job's files again for the next request, because the peer may have access by then
 				if lookupErr == nil && !errors.Is(err, ErrNotHeld) && sourceErr == nil {
@@ -137,6 +144,7 @@ func Serve(ctx context.Context, s Stream, lookup func(wire.JobID) (Source, error
 				}
 				err = writeBlob(out, w, blob)
 			}
+
 			if err != nil {
 				return w.cause(fmt.Errorf("send chunk: %w", err))
 			}

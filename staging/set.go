@@ -232,6 +232,7 @@ func (s *Set) read(p *chunkRef, d wire.Digest, only bool, buf []byte) ([]byte, e
 		buf = make([]byte, p.size)
 	}
 	buf = buf[:p.size]
+
 	if offset := atomic.LoadInt64(&p.snapshotOffset); offset >= 0 {
 		err := s.snapshot.read(buf, offset)
 		if err == nil && (!only || offset >= s.hashed) && wire.Digest(blake3.Sum256(buf)) != d {
@@ -243,6 +244,7 @@ func (s *Set) read(p *chunkRef, d wire.Digest, only bool, buf []byte) ([]byte, e
 		// The saved copy of the input file may have been damaged by a power cut. Try the original file,
 		// which may be unchanged.
 	}
+
 	l, err := s.leaf(int(p.leaf))
 	if err != nil {
 		return nil, err
@@ -252,6 +254,7 @@ func (s *Set) read(p *chunkRef, d wire.Digest, only bool, buf []byte) ([]byte, e
 	if inputs := s.leaves[p.leaf].inputs; inputs != nil {
 		input = inputs[p.entry]
 	}
+
 	s.served.Store(time.Now().UnixNano())
 	name := func() string { return s.from.name(input, file.Path) }
 	f, err := s.from.open(input, file.Path)
@@ -262,6 +265,7 @@ func (s *Set) read(p *chunkRef, d wire.Digest, only bool, buf []byte) ([]byte, e
 	if err := unchanged(f, file.Size, l.time(int(p.entry)), name); err != nil {
 		return nil, err
 	}
+
 	var off int64
 	for _, c := range file.Chunks[:p.chunk] {
 		off += int64(c.Size)

@@ -28,12 +28,14 @@ func (l *login) Submit(ctx context.Context, spec gat.JobSpec) ([]gat.JobID, erro
 	if err != nil {
 		return nil, &gat.Error{Class: gat.Invalid, Err: err}
 	}
+
 	var ids []gat.JobID
 	for range max(1, spec.Count) {
 		id, err := l.create(ctx, description)
 		if err != nil {
 			return ids, err
 		}
+
 		commit := rest.Request{
 			Method: http.MethodPut,
 			URL:    "jobs/" + string(id) + "/session/" + scriptName,
@@ -45,6 +47,7 @@ func (l *login) Submit(ctx context.Context, spec gat.JobSpec) ([]gat.JobID, erro
 			_ = l.Cancel(ctx, id) // without its script the job cannot run, and the CE ends it after ten minutes
 			return ids, fmt.Errorf("upload the job's script: %w", err)
 		}
+
 		ids = append(ids, id)
 	}
 	return ids, nil
@@ -82,16 +85,19 @@ func (l *login) Status(ctx context.Context, ids ...gat.JobID) ([]gat.JobStatus, 
 	if err != nil {
 		return nil, err
 	}
+
 	var ended []gat.JobID
 	for _, id := range slices.Sorted(maps.Keys(replies)) {
 		if statusOf(id, replies[id].State).State.Final() {
 			ended = append(ended, id)
 		}
 	}
+
 	details, err := l.act(ctx, "info", ended)
 	if err != nil {
 		return nil, err
 	}
+
 	for id, info := range details {
 		st := statusOf(id, replies[id].State)
 		if st.State == gat.Failed {
@@ -102,9 +108,11 @@ func (l *login) Status(ctx context.Context, ids ...gat.JobID) ([]gat.JobStatus, 
 		}
 		l.setOutcome(st)
 	}
+
 	if _, err := l.act(ctx, "clean", ended); err != nil {
 		return nil, err
 	}
+
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	all := make([]gat.JobStatus, len(ids))
@@ -120,6 +128,7 @@ func (l *login) Status(ctx context.Context, ids ...gat.JobID) ([]gat.JobStatus, 
 			all[i] = gat.JobStatus{ID: id, Exit: -1}
 		}
 	}
+
 	return all, nil
 }
 
@@ -203,6 +212,7 @@ func (l *login) namesOf(ctx context.Context, jobs []jobReply) (map[gat.JobID]str
 	l.mu.Lock()
 	cached := l.names // never modified, only replaced
 	l.mu.Unlock()
+
 	names := make(map[gat.JobID]string)
 	var missing []gat.JobID
 	for _, job := range jobs {
@@ -212,10 +222,12 @@ func (l *login) namesOf(ctx context.Context, jobs []jobReply) (map[gat.JobID]str
 			missing = append(missing, job.ID)
 		}
 	}
+
 	replies, err := l.act(ctx, "info", missing)
 	if err != nil {
 		return nil, err
 	}
+
 	for id, reply := range replies {
 		names[id] = reply.Name
 		if reply.Name != "" {
@@ -230,6 +242,7 @@ func (l *login) namesOf(ctx context.Context, jobs []jobReply) (map[gat.JobID]str
 			names[id] = m[1]
 		}
 	}
+
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.names = names

@@ -62,6 +62,7 @@ func (l *login) send(ctx context.Context, r rest.Request, contentType string) ([
 	if err != nil {
 		return nil, err
 	}
+
 	r.URL = l.base + r.URL
 	r.Header = http.Header{"Accept": {"application/xml"}}
 	if contentType != "" {
@@ -70,6 +71,7 @@ func (l *login) send(ctx context.Context, r rest.Request, contentType string) ([
 	if token != "" {
 		r.Header.Set("Authorization", "Bearer "+token)
 	}
+
 	response, err := l.client.Do(ctx, r)
 	switch {
 	case err != nil:
@@ -128,6 +130,7 @@ func (l *login) act(ctx context.Context, action string, ids []gat.JobID) (map[ga
 		return nil, gat.ErrClosed
 	default:
 	}
+
 	ids = slices.DeleteFunc(slices.Clone(ids), func(id gat.JobID) bool { return !idSyntax.MatchString(string(id)) })
 	replies := make(map[gat.JobID]jobReply)
 	for batch := range slices.Chunk(ids, jobsPerRequest) {
@@ -136,6 +139,7 @@ func (l *login) act(ctx context.Context, action string, ids []gat.JobID) (map[ga
 		if err := l.query(ctx, request, "application/json", &list); err != nil {
 			return nil, err
 		}
+
 		for _, id := range batch {
 			i := slices.IndexFunc(list.Jobs, func(r jobReply) bool { return r.ID == id })
 			if i < 0 {
@@ -174,10 +178,13 @@ func (l *login) Describe(ctx context.Context) (gat.QueueInfo, error) {
 			} `xml:"ComputingShare"`
 		} `xml:"Domains>AdminDomain>Services>ComputingService"`
 	}
+
 	if err := l.query(ctx, rest.Request{Method: http.MethodGet, URL: "info"}, "", &document); err != nil {
 		return gat.QueueInfo{}, err
 	}
+
 	info := gat.QueueInfo{Scheduler: "ARC", Version: rest.Text(cmp.Or(document.Service.Versions...))}
+
 	// A queue has one general share, followed by one share for each virtual organization.
 	seen := make(map[string]bool)
 	for _, share := range document.Service.Shares {
@@ -194,6 +201,7 @@ func (l *login) Describe(ctx context.Context) (gat.QueueInfo, error) {
 			Usable:      share.ServingState == "production",
 		})
 	}
+
 	if len(info.Queues) == 1 {
 		info.Queues[0].Default = true
 	}

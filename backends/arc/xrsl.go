@@ -39,16 +39,19 @@ func describe(spec gat.JobSpec) (string, error) {
 		return "", hint.Errorf(errors.New("ARC cannot request GPUs"),
 			"choose a GPU queue with --set queue=NAME, or the site's runtime environment for GPUs with --set native=runtimeenvironment=NAME")
 	}
+
 	text := fixedAttributes
 	add := func(name, value string) {
 		text += fmt.Sprintf(`(%s="%s")`, name, strings.ReplaceAll(value, `"`, `""`))
 	}
+
 	if spec.Name != "" {
 		add("jobname", spec.Name)
 	}
 	if want.Queue != "" {
 		add("queue", want.Queue)
 	}
+
 	cores := max(1, want.Cores)
 	if cores > 1 {
 		add("count", strconv.Itoa(cores))
@@ -61,6 +64,7 @@ func describe(spec gat.JobSpec) (string, error) {
 	if want.Disk > 0 {
 		add("disk", strconv.FormatInt((want.Disk+1<<20-1)>>20, 10))
 	}
+
 	if want.Walltime > 0 {
 		// The unit is explicit, because the default is minutes for ARC's client but seconds for the CE.
 		add("walltime", fmt.Sprintf("%d seconds", batch.Seconds(want.Walltime)))
@@ -68,12 +72,14 @@ func describe(spec gat.JobSpec) (string, error) {
 	if want.Exclusive {
 		add("exclusiveexecution", "yes")
 	}
+
 	own := text
 	for _, attribute := range want.Native {
 		name, value, ok := strings.Cut(attribute, "=")
 		if !ok || !attributeName.MatchString(name) {
 			return "", fmt.Errorf("the native option %q is not an xRSL attribute of the form NAME=VALUE", attribute)
 		}
+
 		// xRSL ignores case and underscores in names.
 		name = strings.ToLower(strings.ReplaceAll(name, "_", ""))
 		if strings.Contains(own, "("+name+"=") {
@@ -81,6 +87,7 @@ func describe(spec gat.JobSpec) (string, error) {
 		}
 		add(name, value)
 	}
+
 	return text, nil
 }
 

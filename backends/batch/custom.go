@@ -48,6 +48,7 @@ func Custom(cfg gat.CustomDialect) (*Dialect, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	tool := strings.Fields(cfg.Submit)[0]
 	if m := fedTool.FindStringSubmatch(cfg.Submit); m != nil {
 		tool = m[1]
@@ -55,6 +56,7 @@ func Custom(cfg gat.CustomDialect) (*Dialect, error) {
 	if !safe.MatchString(tool) || strings.Contains(tool, "=") {
 		tool = "sh" // the submit command is compound shell code, so there is no single program to search for
 	}
+
 	d := &Dialect{
 		Name:       cfg.Name,
 		Title:      cfg.Name,
@@ -83,6 +85,7 @@ func Custom(cfg gat.CustomDialect) (*Dialect, error) {
 
 func readCustom(cfg gat.CustomDialect) (*custom, error) {
 	c := &custom{CustomDialect: cfg, states: make(map[string]gat.State)}
+
 	if !customName.MatchString(cfg.Name) {
 		return nil, keyErrorf("name", "%q must be 1 to 32 characters from a-z, 0-9 and -, and start with a letter", cfg.Name)
 	}
@@ -97,6 +100,7 @@ func readCustom(cfg gat.CustomDialect) (*custom, error) {
 	if !strings.Contains(cfg.Cancel, "{ids") {
 		return nil, keyErrorf("cancel", "must contain {ids} or {ids_comma}")
 	}
+
 	if len(cfg.Directives) > maxDirectives {
 		return nil, keyErrorf("directives", "has %d lines, but the limit is %d", len(cfg.Directives), maxDirectives)
 	}
@@ -108,6 +112,7 @@ func readCustom(cfg gat.CustomDialect) (*custom, error) {
 			return nil, keyErrorf("directives", "%.80q must be a single line that starts with #", line)
 		}
 	}
+
 	var err error
 	if c.id, err = pattern(cfg.ID); err != nil {
 		return nil, keyErrorf("id", "%w", err)
@@ -120,6 +125,7 @@ func readCustom(cfg gat.CustomDialect) (*custom, error) {
 			return nil, keyErrorf("job", "must contain the group (?P<%s>...)", group)
 		}
 	}
+
 	if len(cfg.States) == 0 {
 		return nil, keyErrorf("states", "must not be empty")
 	}
@@ -130,6 +136,7 @@ func readCustom(cfg gat.CustomDialect) (*custom, error) {
 		}
 		c.states[word] = stateNames[i]
 	}
+
 	if c.Task == "" {
 		c.Task = defaultTask
 	}
@@ -139,6 +146,7 @@ func readCustom(cfg gat.CustomDialect) (*custom, error) {
 	if c.Array && !strings.Contains(cfg.Submit+strings.Join(cfg.Directives, ""), "{count") {
 		return nil, keyErrorf("array", "requires {count} in submit or in directives")
 	}
+
 	for _, name := range slices.Sorted(maps.Keys(cfg.Env)) {
 		if !slices.Contains(variables, name) {
 			return nil, keyErrorf("env", "%q is not one of the supported variables %s", name, strings.Join(variables, ", "))
@@ -147,6 +155,7 @@ func readCustom(cfg gat.CustomDialect) (*custom, error) {
 			return nil, keyErrorf("env", "the value of %s must be a single line without double quotes", name)
 		}
 	}
+
 	return c, nil
 }
 
@@ -329,6 +338,7 @@ func (c *custom) list(out string) (*Listing, error) {
 			}
 			continue
 		}
+
 		matched = true
 		group := func(name string) string {
 			if i := c.job.SubexpIndex(name); i >= 0 {
@@ -336,15 +346,18 @@ func (c *custom) list(out string) (*Listing, error) {
 			}
 			return ""
 		}
+
 		id := gat.JobID(group("id"))
 		if !customID.MatchString(string(id)) {
 			return nil, fmt.Errorf("invalid job ID %.80q", id)
 		}
+
 		state, ok := c.states[group("state")]
 		if !ok {
 			return nil, &gat.Error{Class: gat.Permanent, Op: gat.OpStatus, Err: fmt.Errorf("the dialect %s does not know the state %.40q", c.Name, group("state")),
 				Hint: "add the state to the dialect's states table in the sites file"}
 		}
+
 		st := gat.JobStatus{ID: id, State: state, Exit: -1, Reason: group("reason")}
 		if state == gat.Done {
 			st.Exit = 0
@@ -354,6 +367,7 @@ func (c *custom) list(out string) (*Listing, error) {
 		}
 		l.AddNamed(st, group("name"))
 	}
+
 	if !matched && unmatched != "" {
 		return nil, fmt.Errorf("no line of the status command's output matches the job pattern configured for this scheduler; the last line is %.80q", unmatched)
 	}

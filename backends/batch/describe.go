@@ -46,6 +46,7 @@ func (l *login) sharedProbe(ctx context.Context) (*Facts, error) {
 			defer l.mu.Unlock()
 			return l.facts, nil
 		}
+
 		wait := l.probing
 		if wait == nil {
 			wait = make(chan struct{})
@@ -58,6 +59,7 @@ func (l *login) sharedProbe(ctx context.Context) (*Facts, error) {
 			l.mu.Unlock()
 			return facts, err
 		}
+
 		l.mu.Unlock()
 		select {
 		case <-wait:

@@ -161,7 +161,8 @@ func (f *Facts) queue(name string) (gat.QueueState, bool) {
 		return gat.QueueState{}, false
 	}
 	for _, q := range f.Info.Queues {
-		if q.Name == name || name == "" && (q.Default || len(f.Info.Queues) == 1) {
+		isDefault := name == "" && (q.Default || len(f.Info.Queues) == 1)
+		if q.Name == name || isDefault {
 			return q, true
 		}
 	}

@@ -52,6 +52,7 @@ func rejection(about Subject, spec gat.JobSpec, limit string) error {
 			about = Cores
 		}
 	}
+
 	var problem, key string
 	switch about {
 	case Queue:
@@ -82,6 +83,7 @@ func rejection(about Subject, spec gat.JobSpec, limit string) error {
 	case NativeFlags:
 		problem, key = "the scheduler does not recognize a flag or resource of the job", "native"
 	}
+
 	if limit != "" {
 		problem += " (" + limit + ")"
 	}
@@ -97,10 +99,12 @@ func (d *Dialect) fault(op gat.Op, spec gat.JobSpec, out, stderr string, status 
 	if message == "" {
 		message = fmt.Sprintf("exit status %d without a message", status)
 	}
+
 	if status == 127 && strings.Contains(stderr, "not found") {
 		return &gat.Error{Class: gat.Permanent, Op: op, Err: errors.New(message),
 			Hint: fmt.Sprintf("check that this host submits %[2]s jobs, and that %[1]s is on the PATH of a non-interactive login", d.Tool, d.Title)}
 	}
+
 	text := stderr + "\n" + out
 	for _, f := range append(d.Faults, commonFaults...) {
 		if !f.Match.MatchString(text) {
@@ -111,6 +115,7 @@ func (d *Dialect) fault(op gat.Op, spec gat.JobSpec, out, stderr string, status 
 		}
 		return &gat.Error{Class: f.Class, Op: op, Err: fmt.Errorf("%s reports: %s", d.Title, message), Hint: f.Hint, Key: f.Key}
 	}
+
 	class := gat.Permanent
 	if op == gat.OpStatus { // a failed listing is always worth a retry
 		class = gat.Transient
@@ -166,7 +171,8 @@ func clean(s string) string {
 		if r == '\t' {
 			return ' '
 		}
-		if r < ' ' || r == 0x7f || r >= 0x80 && r < 0xa0 || r == '\uFFFD' {
+		control := r < ' ' || r == 0x7f || r >= 0x80 && r < 0xa0
+		if control || r == '\uFFFD' {
 			return -1
 		}
 		return r

@@ -56,6 +56,7 @@ func (l *login) Grow(ctx context.Context, spec gat.JobSpec, script string) (gat.
 	if !path.IsAbs(script) {
 		return gat.SubmitScripts{}, invalid(op, fmt.Errorf("script %q is not an absolute path", script))
 	}
+
 	spec.Count = 1
 	if err := d.valid(spec); err != nil {
 		return gat.SubmitScripts{}, err
@@ -65,19 +66,23 @@ func (l *login) Grow(ctx context.Context, spec gat.JobSpec, script string) (gat.
 			return gat.SubmitScripts{}, &gat.Error{Class: gat.Permanent, Op: op, Err: fmt.Errorf("%w: %w", err, gat.ErrCannot)}
 		}
 	}
+
 	facts, err := l.checkLimits(ctx, spec)
 	if err != nil {
 		return gat.SubmitScripts{}, err
 	}
+
 	j := d.job(spec, 1, facts)
 	argv, err := d.Submit(j)
 	if err != nil {
 		return gat.SubmitScripts{}, invalid(op, err)
 	}
+
 	body, err := l.script(j)
 	if err != nil {
 		return gat.SubmitScripts{}, err
 	}
+
 	begin := d.tools() + cLocale
 	return gat.SubmitScripts{
 		Script: []byte(body),

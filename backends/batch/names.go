@@ -31,6 +31,7 @@ func (l *login) AddNames(ctx context.Context, r gat.Resources, names []gat.Name)
 	if naming == nil {
 		return r, nil, nil
 	}
+
 	var queues, others []gat.Name
 	for _, n := range names[:min(len(names), maxNames)] {
 		switch {
@@ -43,10 +44,12 @@ func (l *login) AddNames(ctx context.Context, r gat.Resources, names []gat.Name)
 		}
 	}
 	names = append(queues, others...)
+
 	var args []string
 	for i, n := range names {
 		args = append(args, strconv.Itoa(i), string(n.Kind), n.Value, n.Scheduler)
 	}
+
 	const loop = `while [ $# -gt 0 ]; do
 	if gat_knows "$2" "$3" "$4" >/dev/null 2>&1 </dev/null; then echo "known $1"; fi
 	shift 4
@@ -55,6 +58,7 @@ done`
 	if err != nil {
 		return r, nil, err
 	}
+
 	var known []gat.Name
 	userFlags := r.Native // the user's flags stay last
 	r.Native = nil
@@ -64,6 +68,7 @@ done`
 			known = append(known, n)
 		}
 	}
+
 	r.Native = append(r.Native, userFlags...)
 	return r, known, nil
 }

@@ -38,12 +38,14 @@ func (m *memoryPolls) Poll(ctx context.Context, key string, every time.Duration,
 		m.queries[key] = a
 	}
 	m.mu.Unlock()
+
 	select {
 	case <-a.semaphore:
 	case <-ctx.Done():
 		return nil, time.Time{}, ctx.Err()
 	}
 	defer func() { a.semaphore <- struct{}{} }()
+
 	if a.when.IsZero() || time.Since(a.when) >= every {
 		when := time.Now()
 		answer, err := ask(ctx)

@@ -47,7 +47,8 @@ func SplitArgs(text string) ([]string, error) {
 				if text[i] == c {
 					break
 				}
-				if c == '"' && text[i] == '\\' && i+1 < len(text) && strings.IndexByte("\"\\$`", text[i+1]) >= 0 {
+				isEscape := c == '"' && text[i] == '\\'
+				if isEscape && i+1 < len(text) && strings.IndexByte("\"\\$`", text[i+1]) >= 0 {
 					i++
 				}
 				w.WriteByte(text[i])
@@ -64,6 +65,7 @@ func SplitArgs(text string) ([]string, error) {
 			w.WriteByte(c)
 		}
 	}
+
 	if inside {
 		args = append(args, w.String())
 	}

@@ -99,11 +99,13 @@ func requestedDefaults(r gat.Resources) string {
 func (d *Dialect) node(b *strings.Builder, spec gat.JobSpec, pack packer) {
 	b.WriteString(gat.ScratchScript + gat.RemoveScript)
 	b.WriteString(nodeText)
+
 	out := "/dev/null"
 	if spec.Stderr != "" {
 		out = spec.Stderr
 	}
 	fmt.Fprintf(b, "gat_out=%s\n(umask 077; : >>\"$gat_out\") 2>/dev/null || gat_out=/dev/null\n", Quote(out))
+
 	in := "/dev/null"
 	if len(spec.Files) > 0 || len(spec.Stdin) > 0 {
 		writeFiles(b, spec, pack)
@@ -111,6 +113,7 @@ func (d *Dialect) node(b *strings.Builder, spec gat.JobSpec, pack packer) {
 			in = `"$gat_dir/.stdin"`
 		}
 	}
+
 	env := exports(b, spec.Env)
 	if spec.Dir != "" {
 		dir := spec.Dir
@@ -119,8 +122,10 @@ func (d *Dialect) node(b *strings.Builder, spec gat.JobSpec, pack packer) {
 		}
 		fmt.Fprintf(b, "cd %s >/dev/null 2>&1 || gat_fail %d\n", Quote(dir), exitDir)
 	}
+
 	b.WriteString(d.Variables.inside())
 	fmt.Fprintf(b, "exec <%s >>\"$gat_out\" 2>&1\n", in)
+
 	run := "exec"
 	switch {
 	case len(spec.Files) > 0:
@@ -143,6 +148,7 @@ func writeFiles(b *strings.Builder, spec gat.JobSpec, pack packer) {
 	if len(spec.Files) > 0 {
 		kib += spareKiB
 	}
+
 	fmt.Fprintf(b, `for gat_p in ${TMPDIR:+"$TMPDIR"} /local ${USER:+"/scratch/$USER"} /var/tmp /tmp /dev/shm; do
 	gat_dir=
 	gat_try "$gat_p" %d && break
@@ -153,6 +159,7 @@ done
 	if len(spec.Files) > 0 {
 		fmt.Fprintf(b, "cd \"$gat_dir\" || gat_fail %d\n", exitNoScratch)
 	}
+
 	put := func(name string, mode uint32, data []byte) {
 		fmt.Fprintf(b, "gat_put %s %o %d <<'GAT_END' || gat_fail %d\n%sGAT_END\n", name, mode, len(data), exitFile, pack(data))
 	}

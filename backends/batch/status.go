@@ -15,6 +15,7 @@ func (l *login) Status(ctx context.Context, ids ...gat.JobID) ([]gat.JobStatus, 
 	if err := l.usable(ctx, gat.OpStatus); err != nil {
 		return nil, err
 	}
+
 	all := make([]gat.JobStatus, len(ids))
 	var valid []gat.JobID
 	for i, id := range ids {
@@ -26,6 +27,7 @@ func (l *login) Status(ctx context.Context, ids ...gat.JobID) ([]gat.JobStatus, 
 	if len(valid) == 0 {
 		return all, nil
 	}
+
 	if l.justSubmitted(valid) {
 		for i, id := range ids {
 			if l.d.ID(id) {
@@ -34,6 +36,7 @@ func (l *login) Status(ctx context.Context, ids ...gat.JobID) ([]gat.JobStatus, 
 		}
 		return all, nil
 	}
+
 	listing, when, err := l.list(ctx, valid)
 	if err != nil {
 		return nil, err
@@ -41,6 +44,7 @@ func (l *login) Status(ctx context.Context, ids ...gat.JobID) ([]gat.JobStatus, 
 	if err := l.lookUp(ctx, listing, when, valid); err != nil {
 		return nil, err
 	}
+
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for i, id := range ids {
@@ -147,22 +151,28 @@ func (l *login) lookUp(ctx context.Context, listing *Listing, when time.Time, id
 	if l.d.Account == nil {
 		return nil
 	}
+
 	var missing []gat.JobID
 	l.mu.Lock()
 	for _, id := range ids {
 		m := l.memo(id)
 		st, listed := listing.Find(id)
-		if listed && !(st.State == gat.Failed && st.Exit < 0) && !l.d.needsLookup(st) || !listed && m.submitted.After(when) ||
-			m.accounted.State.Final() || !m.lookedUpAt.Before(when) || slices.Contains(missing, id) {
+		exitUnknown := st.State == gat.Failed && st.Exit < 0
+		complete := listed && !exitUnknown && !l.d.needsLookup(st)
+		newerThanListing := !listed && m.submitted.After(when)
+		lookedUp := m.accounted.State.Final() || !m.lookedUpAt.Before(when)
+		if complete || newerThanListing || lookedUp || slices.Contains(missing, id) {
 			continue
 		}
 		m.lookedUpAt = when
 		missing = append(missing, id)
 	}
 	l.mu.Unlock()
+
 	for len(missing) > 0 {
 		part := missing[:min(len(missing), idsAtOnce)]
 		missing = missing[len(part):]
+
 		out, err := l.query(ctx, gat.OpStatus, l.d.Account(part))
 		if err != nil {
 			if ctx.Err() != nil {
@@ -174,6 +184,7 @@ func (l *login) lookUp(ctx context.Context, listing *Listing, when time.Time, id
 		if err != nil {
 			continue
 		}
+
 		l.mu.Lock()
 		for _, id := range part {
 			m := l.memo(id)
@@ -185,6 +196,7 @@ func (l *login) lookUp(ctx context.Context, listing *Listing, when time.Time, id
 		}
 		l.mu.Unlock()
 	}
+
 	return nil
 }
 

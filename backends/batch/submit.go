@@ -61,8 +61,10 @@ func (l *login) Submit(ctx context.Context, spec gat.JobSpec) ([]gat.JobID, erro
 // that the job cannot run.
 func (l *login) checkLimits(ctx context.Context, spec gat.JobSpec) (*Facts, error) {
 	facts, err := l.cachedFacts(ctx)
-	switch class := gat.ClassOf(err); {
-	case err != nil && (class == gat.Transient || class == gat.Invalid || ctx.Err() != nil):
+	class := gat.ClassOf(err)
+	mustStop := class == gat.Transient || class == gat.Invalid || ctx.Err() != nil
+	switch {
+	case err != nil && mustStop:
 		return nil, err
 	case err != nil:
 		return &Facts{}, nil // submit without checking, because a site may refuse to describe its queues and still accept jobs
@@ -100,10 +102,12 @@ func (l *login) submit(ctx context.Context, j *Job, times int) ([]gat.JobID, err
 	if err != nil {
 		return nil, invalid(gat.OpSubmit, err)
 	}
+
 	script, err := l.script(j)
 	if err != nil {
 		return nil, err
 	}
+
 	text, args := runOnce, argv
 	if times > 1 {
 		text, args = runRepeatedly, append([]string{fmt.Sprint(times)}, argv...)
@@ -113,6 +117,7 @@ func (l *login) submit(ctx context.Context, j *Job, times int) ([]gat.JobID, err
 	if n := times * j.Count; len(ids) > n {
 		ids = ids[len(ids)-n:] // use the last IDs; earlier matches were printed by a site's wrapper script
 	}
+
 	switch {
 	case err != nil:
 		if _, ok := errors.AsType[notRun](err); !ok {
@@ -180,6 +185,7 @@ func (f *Facts) allow(spec gat.JobSpec) error {
 	if f == nil || len(f.Info.Queues) == 0 {
 		return nil
 	}
+
 	if r.Queue != "" && !strings.ContainsAny(r.Queue, ",@*") {
 		if _, ok := f.queue(r.Queue); !ok {
 			var names []string
@@ -189,9 +195,12 @@ func (f *Facts) allow(spec gat.JobSpec) error {
 			return rejection(Queue, spec, "the queues are "+strings.Join(names, ", "))
 		}
 	}
-	if f.Info.AccountNeeded && r.Account == "" && len(r.Native) == 0 && len(f.Info.Accounts) != 1 {
+
+	noAccount := r.Account == "" && len(r.Native) == 0
+	if f.Info.AccountNeeded && noAccount && len(f.Info.Accounts) != 1 {
 		return rejection(Account, spec, strings.Join(f.Info.Accounts, ", "))
 	}
+
 	q, ok := f.queue(r.Queue)
 	n := f.Largest[q.Name]
 	if !ok {
@@ -203,12 +212,14 @@ func (f *Facts) allow(spec gat.JobSpec) error {
 	if strings.Contains(r.Queue, "@") {
 		n = Node{} // the queue is at another server
 	}
+
 	if q.MaxWalltime > 0 && r.Walltime > q.MaxWalltime {
 		return rejection(Walltime, spec, fmt.Sprintf("%s in %s", Span(q.MaxWalltime), q.Name))
 	}
 	if q.Nodes > 0 && r.Nodes > q.Nodes {
 		return rejection(Nodes, spec, fmt.Sprintf("%s has %d nodes", q.Name, q.Nodes))
 	}
+
 	where := cmp.Or(q.Name, anyQueue)
 	switch {
 	case n.Cores > 0 && r.Cores > n.Cores:
@@ -218,6 +229,7 @@ func (f *Facts) allow(spec gat.JobSpec) error {
 	case n.GPUs > 0 && r.GPUs > n.GPUs:
 		return rejection(GPUs, spec, fmt.Sprintf("the largest node in %s has %d", where, n.GPUs))
 	}
+
 	if names := f.Features[q.Name]; f.Features != nil && identifier.MatchString(r.Constraint) {
 		for _, name := range names {
 			if name == r.Constraint {
@@ -226,6 +238,7 @@ func (f *Facts) allow(spec gat.JobSpec) error {
 		}
 		return rejection(Constraint, spec, "the node features in "+q.Name+" are: "+strings.Join(names, " "))
 	}
+
 	return nil
 }
 
@@ -260,17 +273,20 @@ func (l *login) Cancel(ctx context.Context, ids ...gat.JobID) error {
 	if err := l.usable(ctx, gat.OpCancel); err != nil {
 		return err
 	}
+
 	var valid []gat.JobID
 	for _, id := range ids {
 		if l.d.ID(id) {
 			valid = append(valid, id)
 		}
 	}
+
 	l.mu.Lock()
 	for _, id := range valid {
 		l.memo(id).cancelled = true
 	}
 	l.mu.Unlock()
+
 	var errs []error
 	for len(valid) > 0 {
 		part := valid[:min(len(valid), idsAtOnce)]

@@ -33,6 +33,7 @@ func ParseWalltime(text string, unit time.Duration) (time.Duration, bool) {
 	if !ok {
 		return 0, false
 	}
+
 	parts := strings.Split(rest, ":")
 	var n [3]int
 	if len(parts) > len(n) {
@@ -43,10 +44,12 @@ func ParseWalltime(text string, unit time.Duration) (time.Duration, bool) {
 			return 0, false
 		}
 	}
+
 	day := time.Duration(d) * 24 * time.Hour
-	if d > 100_000 || n[0] > 100_000_000 || n[1] > 100_000_000 || n[2] > 100_000_000 {
+	if d > 100_000 || max(n[0], n[1], n[2]) > 100_000_000 {
 		return 0, false
 	}
+
 	switch {
 	case dashed || len(parts) == 3: // D-H[:M[:S]]
 		return day + time.Duration(n[0])*time.Hour + time.Duration(n[1])*time.Minute + time.Duration(n[2])*time.Second, true

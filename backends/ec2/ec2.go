@@ -102,12 +102,18 @@ func Parse(u *url.URL) (Address, error) {
 	if !anyRegion.MatchString(a.Region) || strings.Trim(u.Path, "/") != "" {
 		return a, hint.Errorf(fmt.Errorf("invalid region %q", u.Opaque+u.Host+u.Path), "use a URL such as ec2://eu-west-1")
 	}
+
 	for key, values := range q {
-		if key != "profile" && key != "endpoint" || len(values) != 1 || values[0] == "" {
+		known := key == "profile" || key == "endpoint"
+		if !known || len(values) != 1 || values[0] == "" {
 			return a, hint.Errorf(fmt.Errorf("the URL option %q is unknown, empty or repeated", key), "use only profile=NAME and endpoint=URL, once each")
 		}
 	}
-	if e, err := url.Parse(a.Endpoint); a.Endpoint != "" && (err != nil || e.Host == "" || e.User != nil || e.Scheme != "https" && e.Scheme != "http") {
+
+	e, parseErr := url.Parse(a.Endpoint)
+	isHTTP := parseErr == nil && (e.Scheme == "https" || e.Scheme == "http")
+	valid := isHTTP && e.Host != "" && e.User == nil
+	if a.Endpoint != "" && !valid {
 		return a, hint.Errorf(errors.New("the endpoint must be an http or https URL without credentials"), "use for example --set endpoint=https://cloud.example.org:8773")
 	}
 	return a, err

@@ -56,6 +56,7 @@ func (a Address) Prices() (c iaas.Catalogue, fresh bool) {
 	if a.Endpoint != "" {
 		return c, false
 	}
+
 	text, source := table, "the built-in table of "
 	if path, err := a.cache(); err == nil {
 		if info, err := os.Stat(path); err == nil && time.Since(info.ModTime()).Abs() < pricesTTL {
@@ -64,6 +65,7 @@ func (a Address) Prices() (c iaas.Catalogue, fresh bool) {
 			}
 		}
 	}
+
 	date, rows, _ := strings.Cut(text, "\n")
 	c.Source = source + date
 	for row := range strings.Lines(rows) {
@@ -138,9 +140,11 @@ func ReadProduct(text string) (t iaas.Type, ok bool) {
 			}
 		}
 	}
+
 	if json.Unmarshal([]byte(text), &p) != nil {
 		return t, false
 	}
+
 	for _, term := range p.Terms.OnDemand {
 		for _, d := range term.PriceDimensions {
 			if price, err := iaas.ParseMoney(d.PricePerUnit.USD); err == nil && d.Unit == "Hrs" {
@@ -148,6 +152,7 @@ func ReadProduct(text string) (t iaas.Type, ok bool) {
 			}
 		}
 	}
+
 	a := p.Product.Attributes
 	var gib float64
 	_, err := fmt.Sscan(strings.ReplaceAll(a.InstanceType+" "+a.VCPU+" "+a.Memory, ",", ""), &t.Name, &t.Cores, &gib)

@@ -53,6 +53,7 @@ func (a Address) Refusal(f Failure) iaas.Refusal {
 	if !strings.HasPrefix(r.Text, f.Code) {
 		r.Text = f.Code + ": " + r.Text
 	}
+
 	lower := strings.ToLower(r.Text)
 	has := func(words ...string) bool {
 		return slices.ContainsFunc(words, func(w string) bool { return strings.Contains(lower, w) })
@@ -63,6 +64,7 @@ func (a Address) Refusal(f Failure) iaas.Refusal {
 			break
 		}
 	}
+
 	console := "https://" + a.Region + ".console.aws.amazon.com"
 	switch r.Cause {
 	case iaas.Policy:
@@ -103,6 +105,7 @@ func (a Address) Refusal(f Failure) iaas.Refusal {
 			r.Hint = "if the credentials are expired or wrong, run aws sso login; also check this machine's clock, and that the account has enabled the region"
 		}
 	}
+
 	return r
 }
 

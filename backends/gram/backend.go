@@ -56,13 +56,17 @@ var plainName = lazyregexp.New(`^\w[\w.-]*$`)
 
 func parseURL(u *url.URL) (service, error) {
 	s := service{host: u.Hostname(), port: cmp.Or(u.Port(), "2119"), name: cmp.Or(strings.Trim(u.Path, "/"), "jobmanager")}
-	if port, err := strconv.ParseUint(s.port, 10, 16); err != nil || port == 0 || s.host == "" || !plainName.MatchString(s.name) || u.Fragment != "" {
+	port, err := strconv.ParseUint(s.port, 10, 16)
+	validAddress := err == nil && port != 0 && s.host != ""
+	if !validAddress || !plainName.MatchString(s.name) || u.Fragment != "" {
 		return s, hint.Errorf(errors.New("invalid GRAM URL"), "write gram://HOST[:PORT]/SERVICE, such as gram://grid.example.org/jobmanager-slurm")
 	}
+
 	if u.User != nil {
 		err := errors.New("a GRAM URL cannot contain a user name, because your certificate identifies you")
 		return s, hint.Errorf(err, "write gram://%s%s", u.Host, u.EscapedPath())
 	}
+
 	if u.RawQuery != "" {
 		var ok bool
 		if s.pe, ok = strings.CutPrefix(u.RawQuery, "pe="); !ok || !plainName.MatchString(s.pe) {
@@ -82,11 +86,13 @@ func (b *Backend) Open(ctx context.Context, t gat.Target) (gat.Login, error) {
 	if err != nil {
 		return nil, &gat.Error{Class: gat.Invalid, Err: err}
 	}
+
 	paths := gsi.Locate(b.getenv, t.Home, b.now())
 	l := &login{backend: b, service: s, dial: t.Dial, slots: make(chan struct{}, maxConnections), jobs: make(map[gat.JobID]*job)}
 	if l.dial == nil {
 		l.dial = new(net.Dialer).DialContext
 	}
+
 	if l.user, err = b.keys.User(ctx, t, paths, b.now()); err != nil {
 		return nil, err
 	}
@@ -94,16 +100,19 @@ func (b *Backend) Open(ctx context.Context, t gat.Target) (gat.Login, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	if l.trust, err = gsi.ReadTrust(paths.Authorities); err != nil {
 		return nil, err
 	}
 	if l.owner, err = l.trust.Owner(proxy.Chain, b.now()); err != nil {
 		return nil, err
 	}
+
 	l.authInfo = fmt.Sprintf("certificate %q", gsi.Subject(l.owner))
 	if paths.Proxy != "" {
 		l.authInfo += ", proxy " + paths.Proxy
 	}
+
 	l.ctx, l.cancel = context.WithCancel(context.Background())
 	if err := l.ping(ctx, proxy); err != nil {
 		defer l.Close()

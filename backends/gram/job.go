@@ -156,6 +156,7 @@ func (j *job) update(ctx context.Context, query string) error {
 // manager, so that the site can remove the job.
 func (j *job) recordState(ctx context.Context, answer reply) {
 	st := gat.JobStatus{ID: j.status.ID, Exit: -1}
+
 	switch answer.status {
 	case stateUnsubmitted, stateStageIn, statePending:
 		st.State = gat.Queued
@@ -178,6 +179,7 @@ func (j *job) recordState(ctx context.Context, answer reply) {
 	default:
 		st.State, st.Reason = gat.Held, fmt.Sprintf("unknown GRAM state %d", answer.status)
 	}
+
 	j.status, j.ended = st, st.State.Final()
 	if j.ended {
 		// Confirm the job's end to the job manager. If that fails, the site removes the job after

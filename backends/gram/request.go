@@ -59,11 +59,13 @@ func (l *login) send(ctx context.Context, r *request) (_ reply, err error) {
 	if l.ctx.Err() != nil {
 		return reply{}, gat.ErrClosed
 	}
+
 	if r.proxy == nil {
 		if r.proxy, err = l.user.Proxy(l.backend.now()); err != nil {
 			return reply{}, err
 		}
 	}
+
 	if err := acquire(ctx, l.slots); err != nil {
 		return reply{}, err
 	}
@@ -79,14 +81,17 @@ func (l *login) send(ctx context.Context, r *request) (_ reply, err error) {
 		},
 		RetryMax: 3, RetryWaitMin: 100 * time.Millisecond, RetryWaitMax: time.Second, Backoff: retryablehttp.DefaultBackoff,
 		CheckRetry: func(ctx context.Context, _ *http.Response, err error) (bool, error) {
-			return err != nil && ctx.Err() == nil && r.sent && !r.kind.toGatekeeper(), nil
+			repeatable := r.sent && !r.kind.toGatekeeper()
+			return err != nil && ctx.Err() == nil && repeatable, nil
 		},
 		ErrorHandler: retryablehttp.PassthroughErrorHandler,
 	}
+
 	post, err := retryablehttp.NewRequestWithContext(ctx, http.MethodPost, "https://"+r.address, []byte(r.body))
 	if err != nil {
 		return reply{}, err
 	}
+
 	response, err := client.Do(post)
 	if err != nil {
 		if ctx.Err() != nil {
@@ -95,9 +100,11 @@ func (l *login) send(ctx context.Context, r *request) (_ reply, err error) {
 		return reply{}, r.classify(err)
 	}
 	defer response.Body.Close()
+
 	if err := l.statusError(response.StatusCode); err != nil || r.kind == pinging {
 		return reply{}, err
 	}
+
 	body, _ := io.ReadAll(response.Body) // the body is already in memory
 	answer, err := parseReply(string(body))
 	if err != nil {

@@ -76,6 +76,7 @@ func (s service) describe(want gat.Resources, script string) (rsl, error) {
 		return nil, hint.Errorf(errors.New("GRAM cannot request GPUs"),
 			"choose a GPU queue with --set queue=NAME, or pass the site's own RSL attribute with --set native=NAME=VALUE")
 	}
+
 	cores, memory := int64(max(1, want.Cores)), want.Memory
 	command, jobType, env := unpack, "single", "("+quote("GAT_SCRIPT", oneLine(script))+")"
 	if s.pe != "" && cores > 1 {
@@ -84,12 +85,14 @@ func (s service) describe(want gat.Resources, script string) (rsl, error) {
 		command, jobType, memory = onlyFirst+unpack, "multiple", memory/cores
 		env += "(" + quote("SGE_PE", s.pe) + ")"
 	}
+
 	var r rsl
 	number := func(name string, n, unit int64) {
 		if n > 0 {
 			r.add(name, strconv.FormatInt((n+unit-1)/unit, 10))
 		}
 	}
+
 	r.add("executable", "/bin/sh")
 	r.add("arguments", "-c", command)
 	r = append(r, relation{"environment", env})
@@ -98,6 +101,7 @@ func (s service) describe(want gat.Resources, script string) (rsl, error) {
 	number("count", cores, 1)
 	number("max_memory", memory, 1<<20)
 	number("max_wall_time", int64(want.Walltime), int64(time.Minute))
+
 	if want.Queue != "" {
 		r.add("queue", want.Queue)
 	}
@@ -106,6 +110,7 @@ func (s service) describe(want gat.Resources, script string) (rsl, error) {
 	}
 	r.add("save_state", "yes")
 	number("two_phase", int64(commitTimeout), int64(time.Second))
+
 	for _, attribute := range want.Native {
 		name, value, ok := strings.Cut(attribute, "=")
 		if !ok || !plainName.MatchString(name) {
@@ -116,6 +121,7 @@ func (s service) describe(want gat.Resources, script string) (rsl, error) {
 		}
 		r.add(name, value)
 	}
+
 	return r, nil
 }
 
@@ -124,12 +130,13 @@ func (s service) describe(want gat.Resources, script string) (rsl, error) {
 func oneLine(text string) string {
 	var b strings.Builder
 	for _, c := range []byte(text) {
+		printable := c >= ' ' && c <= '~'
 		switch {
 		case c == '\n':
 			b.WriteString(`\n`)
 		case c == '\t':
 			b.WriteString(`\t`)
-		case c < ' ' || c > '~' || c == '\\' || c == '#':
+		case !printable || c == '\\' || c == '#':
 			fmt.Fprintf(&b, `\0%03o`, c)
 		default:
 			b.WriteByte(c)

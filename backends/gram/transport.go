@@ -43,9 +43,11 @@ func (t transport) RoundTrip(post *http.Request) (*http.Response, error) {
 		return nil, err
 	}
 	defer context.AfterFunc(ctx, func() { raw.Close() })()
+
 	conn := tls.Client(raw, t.config())
 	defer conn.Close()
 	s := stream{bufio.NewReader(io.LimitReader(conn, 2*maxMessage)), conn}
+
 	if t.kind.toGatekeeper() {
 		err = t.handshake(conn, s)
 	} else {
@@ -54,6 +56,7 @@ func (t transport) RoundTrip(post *http.Request) (*http.Response, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	t.sent = true
 	_, err = fmt.Fprintf(s, "POST %s HTTP/1.1\r\nHost: %s\r\nContent-Type: application/x-globus-gram\r\nContent-Length: %d\r\n\r\n%s",
 		t.path, post.URL.Hostname(), len(t.body), t.body)
@@ -63,6 +66,7 @@ func (t transport) RoundTrip(post *http.Request) (*http.Response, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	return readResponse(s, post)
 }
 

@@ -66,11 +66,15 @@ func parseURL(u *url.URL) (address, error) {
 	if u.User != nil { // kubeadm names its contexts USER@CLUSTER
 		a.context = u.User.Username() + "@" + a.context
 	}
+
 	_, hasPassword := u.User.Password()
-	if err != nil || hasPassword || u.Fragment != "" || (u.Host != "") == options.Has("context") || !namespaceName.MatchString(a.namespace) {
+	oneContext := (u.Host != "") != options.Has("context")
+	wellFormed := err == nil && !hasPassword && u.Fragment == ""
+	if !wellFormed || !oneContext || !namespaceName.MatchString(a.namespace) {
 		return a, hint.Errorf(errors.New("invalid Kubernetes URL"),
 			"write k8s://CONTEXT/NAMESPACE, or k8s:///NAMESPACE?context=CONTEXT if the name contains / or :; kubectl config get-contexts lists both")
 	}
+
 	options.Del("context")
 	options.Del("gpu")
 	if len(options) > 0 || !resourceName.MatchString(a.gpu) {
@@ -85,6 +89,7 @@ func (b Backend) Open(ctx context.Context, t gat.Target) (gat.Login, error) {
 	if err != nil {
 		return nil, &gat.Error{Class: gat.Invalid, Err: err}
 	}
+
 	cluster, user, err := readKubeconfig(cmp.Or(b.Kubeconfig, os.Getenv("KUBECONFIG")), t.Home, a.context)
 	if err != nil {
 		return nil, &gat.Error{Class: gat.Permanent, Err: err}
@@ -93,6 +98,7 @@ func (b Backend) Open(ctx context.Context, t gat.Target) (gat.Login, error) {
 	if err != nil {
 		return nil, &gat.Error{Class: gat.Permanent, Err: err}
 	}
+
 	l := &login{
 		address:     a,
 		server:      strings.TrimSuffix(cluster.Server, "/"),
@@ -100,12 +106,14 @@ func (b Backend) Open(ctx context.Context, t gat.Target) (gat.Login, error) {
 		seen:        make(map[gat.JobID]gat.JobStatus),
 		waiting:     make(map[gat.JobID]time.Time),
 	}
+
 	config.GetClientCertificate = l.credentials.certificate
 	l.client = rest.New(rest.Options{
 		Dial:      t.Dial,
 		TLS:       config,
 		TrustHint: "check certificate-authority in the kubeconfig, or download that file again",
 	})
+
 	l.life, l.cancel = context.WithCancel(context.Background())
 	if err := l.checkAccess(ctx); err != nil {
 		l.Close()

@@ -55,7 +55,8 @@ func (c *credentials) authorize(ctx context.Context, header http.Header, rejecte
 		return nil, context.Cause(ctx)
 	}
 	current := c.current.Load()
-	if current == nil || current == rejected || !current.expires.IsZero() && time.Until(current.expires) < expiryMargin {
+	expiring := current != nil && !current.expires.IsZero() && time.Until(current.expires) < expiryMargin
+	if current == nil || current == rejected || expiring {
 		var err error
 		if current, err = c.load(ctx); err != nil {
 			return nil, &gat.Error{Class: gat.Denied, Err: fmt.Errorf("user %q of the kubeconfig: %w", c.user.name, err), Hint: loginHint}
@@ -84,6 +85,7 @@ func (c *credentials) load(ctx context.Context) (*credential, error) {
 	if err := cmp.Or(tokenErr, certificateErr, keyErr); err != nil {
 		return nil, err
 	}
+
 	s := pluginStatus{
 		Token:                 cmp.Or(strings.TrimSpace(string(token)), u.Token),
 		ClientCertificateData: string(certificate),
@@ -98,6 +100,7 @@ func (c *credentials) load(ctx context.Context) (*credential, error) {
 	if s.empty() {
 		return nil, errors.New("no token or client certificate")
 	}
+
 	loaded := &credential{token: s.Token, expires: s.ExpirationTimestamp}
 	if s.ClientCertificateData != "" {
 		loaded.certificate, err = tls.X509KeyPair([]byte(s.ClientCertificateData), []byte(s.ClientKeyData))
@@ -137,12 +140,15 @@ func (p *plugin) run(ctx context.Context, dir string, c cluster) (pluginStatus, 
 			"certificate-authority-data": authority,
 		}
 	}
+
 	program := p.Command
 	if !filepath.IsAbs(program) && filepath.Base(program) != program {
 		program = filepath.Join(dir, program)
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, pluginTimeout)
 	defer cancel()
+
 	cmd := exec.CommandContext(ctx, program, p.Args...)
 	cmd.WaitDelay = time.Second // a browser that the plugin has started may keep the output open
 	cmd.Env = os.Environ()
@@ -151,6 +157,7 @@ func (p *plugin) run(ctx context.Context, dir string, c cluster) (pluginStatus, 
 	}
 	info := encode(object{"apiVersion": p.APIVersion, "kind": "ExecCredential", "spec": spec})
 	cmd.Env = append(cmd.Env, "KUBERNETES_EXEC_INFO="+string(info))
+
 	var stderr bytes.Buffer
 	cmd.Stderr = &stderr
 	out, err := cmd.Output()
@@ -160,6 +167,7 @@ func (p *plugin) run(ctx context.Context, dir string, c cluster) (pluginStatus, 
 	if err != nil && !errors.Is(err, exec.ErrWaitDelay) {
 		return pluginStatus{}, fmt.Errorf("credential plugin %s: %s", p.Command, joinReason(err.Error(), rest.Text(stderr.String())))
 	}
+
 	var reply struct{ Status pluginStatus }
 	if json.Unmarshal(out, &reply) != nil { // omit the output, which may contain a secret
 		return pluginStatus{}, fmt.Errorf("credential plugin %s did not print an ExecCredential", p.Command)

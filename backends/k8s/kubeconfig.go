@@ -65,6 +65,7 @@ func readKubeconfig(list, home, name string) (cluster, user, error) {
 		}
 		list = filepath.Join(cmp.Or(home, userHome), ".kube", "config")
 	}
+
 	clusters, users, contexts := map[string]cluster{}, map[string]user{}, map[string]kubeconfigEntry{}
 	for _, path := range slices.Backward(filepath.SplitList(list)) {
 		data, err := os.ReadFile(path)
@@ -74,6 +75,7 @@ func readKubeconfig(list, home, name string) (cluster, user, error) {
 		if err != nil {
 			return cluster{}, user{}, err
 		}
+
 		var file struct{ Clusters, Users, Contexts []kubeconfigEntry }
 		if yaml.Unmarshal(data, &file) != nil { // omit the parser's message, which may quote a secret
 			return cluster{}, user{}, hint.Errorf(fmt.Errorf("%s is not a valid kubeconfig", path), "run kubectl config view to find the mistake")
@@ -82,6 +84,7 @@ func readKubeconfig(list, home, name string) (cluster, user, error) {
 		if err != nil {
 			return cluster{}, user{}, err
 		}
+
 		for _, e := range file.Clusters {
 			e.Cluster.dir = dir
 			clusters[e.Name] = e.Cluster
@@ -94,6 +97,7 @@ func readKubeconfig(list, home, name string) (cluster, user, error) {
 			contexts[e.Name] = e
 		}
 	}
+
 	entry, found := contexts[name]
 	c, u := clusters[entry.Context.Cluster], users[entry.Context.User]
 	switch {

@@ -103,6 +103,7 @@ func (l *login) call(ctx context.Context, method, path string, body object, resu
 	if body != nil {
 		request.Body = encode(body)
 	}
+
 	var response *rest.Response
 	var used *credential
 	for range 2 {
@@ -118,6 +119,7 @@ func (l *login) call(ctx context.Context, method, path string, body object, resu
 		}
 		l.client.HTTP().CloseIdleConnections() // they have the old client certificate
 	}
+
 	if err := responseError(response); err != nil || result == nil {
 		return err
 	}
@@ -180,6 +182,7 @@ func (l *login) checkAccess(ctx context.Context) error {
 			"resource":    resource,
 			"subresource": subresource,
 		}
+
 		var review struct{ Status struct{ Allowed bool } }
 		const path = "/apis/authorization.k8s.io/v1/selfsubjectaccessreviews"
 		if err := l.call(ctx, http.MethodPost, path, object{"spec": object{"resourceAttributes": attributes}}, &review); err != nil {
@@ -193,6 +196,7 @@ func (l *login) checkAccess(ctx context.Context) error {
 			}
 		}
 	}
+
 	// An administrator has every permission even in a missing namespace. Other users may be unable to read theirs.
 	if err := l.call(ctx, http.MethodGet, "/api/v1/namespaces/"+l.namespace, nil, nil); gat.ClassOf(err) == gat.NotFound {
 		return &gat.Error{

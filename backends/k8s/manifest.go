@@ -107,12 +107,14 @@ func (a address) jobManifest(id gat.JobID, spec gat.JobSpec) (object, error) {
 			{"name": "shm", "emptyDir": object{"medium": "Memory"}}, // the default of 64 MiB is too small for PyTorch
 		},
 	}
+
 	if r.Queue != "" {
 		pod["priorityClassName"] = r.Queue
 	}
 	if r.GPUs > 0 {
 		pod["tolerations"] = []object{{"key": a.gpu, "operator": "Exists", "effect": "NoSchedule"}}
 	}
+
 	return object{
 		"apiVersion": "batch/v1",
 		"kind":       "Job",

@@ -134,6 +134,7 @@ func (l *login) listJobs(ctx context.Context, groups []string) (map[gat.JobID]ga
 	if len(groups) == 0 {
 		return nil, nil
 	}
+
 	query := url.Values{"labelSelector": {groupLabel + " in (" + strings.Join(groups, ",") + ")"}}
 	jobs, err := list[job](ctx, l, "jobs", query)
 	if err != nil {
@@ -143,10 +144,12 @@ func (l *login) listJobs(ctx context.Context, groups []string) (map[gat.JobID]ga
 	if err != nil {
 		return nil, err
 	}
+
 	podOf := make(map[string]*pod)
 	for i, p := range pods {
 		podOf[p.Metadata.Labels[jobLabel]] = &pods[i]
 	}
+
 	var warnings map[string]event
 	lastWarning := func(of metadata) event {
 		if warnings == nil {
@@ -154,6 +157,7 @@ func (l *login) listJobs(ctx context.Context, groups []string) (map[gat.JobID]ga
 		}
 		return warnings[of.UID]
 	}
+
 	listed := make(map[gat.JobID]gat.JobStatus)
 	for _, j := range jobs {
 		if st := statusOf(j, podOf[j.Metadata.Name], lastWarning); groupOfID(st.ID) != "" {

@@ -110,6 +110,7 @@ func (l *login) submit(spec gat.JobSpec) (gat.JobID, error) {
 		Dir:         spec.Dir,
 		SysProcAttr: detached(),
 	}
+
 	if spec.Stderr != "" {
 		out, err := os.OpenFile(spec.Stderr, os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o600)
 		if err != nil {
@@ -118,6 +119,7 @@ func (l *login) submit(spec gat.JobSpec) (gat.JobID, error) {
 		defer out.Close()
 		cmd.Stdout, cmd.Stderr = out, out
 	}
+
 	var input *os.File
 	if len(spec.Stdin) > 0 {
 		r, w, err := os.Pipe()
@@ -127,12 +129,14 @@ func (l *login) submit(spec gat.JobSpec) (gat.JobID, error) {
 		defer r.Close()
 		cmd.Stdin, input = r, w
 	}
+
 	if err := cmd.Start(); err != nil {
 		if input != nil {
 			input.Close()
 		}
 		return "", err
 	}
+
 	k.pid = cmd.Process.Pid
 	k.start, _ = startTime(k.pid) // the process exists until cmd.Wait below reaps it
 
@@ -141,6 +145,7 @@ func (l *login) submit(spec gat.JobSpec) (gat.JobID, error) {
 	l.mu.Lock()
 	l.jobs[id] = j
 	l.mu.Unlock()
+
 	rest := feed(input, spec.Stdin)
 	// The job outlives the login, and so does this goroutine. It ends with the job or with this program.
 	go func() {
@@ -151,6 +156,7 @@ func (l *login) submit(spec gat.JobSpec) (gat.JobID, error) {
 		j.exit = exitCode(cmd.ProcessState)
 		close(j.done)
 	}()
+
 	if len(rest) > 0 {
 		go func() { // ends with the job at the latest
 			input.SetWriteDeadline(time.Time{})
@@ -158,6 +164,7 @@ func (l *login) submit(spec gat.JobSpec) (gat.JobID, error) {
 			input.Close()
 		}()
 	}
+
 	return id, nil
 }
 
@@ -196,12 +203,14 @@ func (l *login) status(id gat.JobID) gat.JobStatus {
 	l.mu.Lock()
 	j := l.jobs[id]
 	l.mu.Unlock()
+
 	if j == nil {
 		if k, ok := parse(id); ok && k.alive() {
 			st.State = gat.Running
 		}
 		return st
 	}
+
 	select {
 	case <-j.done:
 		st.Exit = j.exit
@@ -233,6 +242,7 @@ func (l *login) Cancel(ctx context.Context, ids ...gat.JobID) error {
 	if err := l.usable(ctx, gat.OpCancel); err != nil {
 		return err
 	}
+
 	var keys []key
 	for _, id := range ids {
 		k, ok := parse(id)
@@ -246,6 +256,7 @@ func (l *login) Cancel(ctx context.Context, ids ...gat.JobID) error {
 		l.mu.Unlock()
 		keys = append(keys, k)
 	}
+
 	if len(keys) == 0 {
 		return nil
 	}
@@ -265,6 +276,7 @@ func end(ctx context.Context, keys []key, kill bool, timeout time.Duration) int 
 	defer deadline.Stop()
 	tick := time.NewTicker(10 * time.Millisecond)
 	defer tick.Stop()
+
 	signalled := make(map[int]bool)
 	for {
 		pids := members(keys)
@@ -277,6 +289,7 @@ func end(ctx context.Context, keys []key, kill bool, timeout time.Duration) int 
 				signal(pid, kill)
 			}
 		}
+
 		select {
 		case <-tick.C:
 		case <-deadline.C:

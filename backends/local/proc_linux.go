@@ -36,15 +36,18 @@ func members(keys []key) []int {
 		}
 		marks = append(marks, []byte(markEnv+"="+k.mark))
 	}
+
 	entries, err := os.ReadDir("/proc")
 	if err != nil {
 		return pids
 	}
+
 	for _, e := range entries {
 		pid, err := strconv.Atoi(e.Name())
 		if err != nil {
 			continue
 		}
+
 		environ, err := os.ReadFile("/proc/" + e.Name() + "/environ")
 		if err != nil || len(environ) == 0 {
 			continue // gone, a zombie, or another user's
@@ -56,5 +59,6 @@ func members(keys []key) []int {
 			}
 		}
 	}
+
 	return pids
 }

@@ -32,10 +32,12 @@ func (l *login) Run(ctx context.Context, c gat.Command) (gat.Process, error) {
 	if err := l.usable(ctx, gat.OpRun); err != nil {
 		return nil, err
 	}
+
 	name, err := exec.LookPath(c.Argv[0])
 	if err != nil {
 		return nil, classify(gat.OpRun, err)
 	}
+
 	cmd := &exec.Cmd{
 		Path:        name,
 		Args:        c.Argv,
@@ -43,6 +45,7 @@ func (l *login) Run(ctx context.Context, c gat.Command) (gat.Process, error) {
 		Dir:         c.Dir,
 		SysProcAttr: detached(),
 	}
+
 	p := &process{cmd: cmd, done: make(chan struct{})}
 	if err := p.start(); err != nil {
 		return nil, classify(gat.OpRun, err)
@@ -55,6 +58,7 @@ func (l *login) Run(ctx context.Context, c gat.Command) (gat.Process, error) {
 		l.wg.Add(1)
 	}
 	l.mu.Unlock()
+
 	stop := context.AfterFunc(ctx, func() { p.Close() })
 	go func() { // the login waits for it in Close
 		_ = cmd.Wait() // the exit status is in cmd.ProcessState
@@ -63,12 +67,14 @@ func (l *login) Run(ctx context.Context, c gat.Command) (gat.Process, error) {
 			// IDs are assigned in sequence, so one that was just freed is not reused yet either.
 			killGroup(cmd.Process)
 		}
+
 		p.mu.Lock()
 		p.ended = true
 		p.mu.Unlock()
 		p.exit = exitCode(cmd.ProcessState)
 		close(p.done)
 		stop()
+
 		if !closed {
 			l.mu.Lock()
 			delete(l.procs, p)
@@ -76,6 +82,7 @@ func (l *login) Run(ctx context.Context, c gat.Command) (gat.Process, error) {
 			l.wg.Done()
 		}
 	}()
+
 	if closed {
 		p.Close()
 		return nil, &gat.Error{Class: gat.Permanent, Op: gat.OpRun, Err: gat.ErrClosed}

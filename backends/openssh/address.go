@@ -52,6 +52,7 @@ func parseURL(u *url.URL) (address, error) {
 	invalid := func(format string, args ...any) error {
 		return hint.Errorf(fmt.Errorf(format, args...), "write openssh://[user@]alias[:port]")
 	}
+
 	var a address
 	switch {
 	case u == nil:
@@ -70,6 +71,7 @@ func parseURL(u *url.URL) (address, error) {
 	case strings.HasSuffix(u.Host, ":"):
 		return a, invalid("the URL has no port after the colon")
 	}
+
 	if u.User != nil {
 		if _, has := u.User.Password(); has {
 			return a, invalid("the URL must not contain a password")
@@ -79,23 +81,28 @@ func parseURL(u *url.URL) (address, error) {
 			return a, invalid("the URL has no user name before the @")
 		}
 	}
+
 	a.alias, a.port = u.Hostname(), u.Port()
 	if n, err := strconv.ParseUint(a.port, 10, 16); a.port != "" && (err != nil || n == 0) {
 		return a, fmt.Errorf("the port %q is not a number from 1 to 65535", a.port)
 	}
+
 	// The user and the alias are restricted because ssh passes them on to commands in the user's
 	// configuration, and because they appear in commands that error messages suggest.
-	if strings.HasPrefix(a.user, "-") || strings.IndexFunc(a.user, func(r rune) bool {
+	unsafeInUser := func(r rune) bool {
 		return unicode.IsSpace(r) || unicode.IsControl(r) || strings.ContainsRune(`'"\$;&|<>()*?!`+"`", r)
-	}) >= 0 {
+	}
+	if strings.HasPrefix(a.user, "-") || strings.ContainsFunc(a.user, unsafeInUser) {
 		return a, fmt.Errorf("the user name %q contains invalid characters", a.user)
 	}
+
 	if _, err := netip.ParseAddr(a.alias); err == nil {
 		return a, nil
 	}
-	if strings.HasPrefix(a.alias, "-") || len(a.alias) > 253 || strings.IndexFunc(a.alias, func(r rune) bool {
-		return r != '.' && r != '-' && r != '_' && !unicode.IsLetter(r) && !unicode.IsDigit(r)
-	}) >= 0 {
+	unsafeInHost := func(r rune) bool {
+		return !strings.ContainsRune(".-_", r) && !unicode.IsLetter(r) && !unicode.IsDigit(r)
+	}
+	if strings.HasPrefix(a.alias, "-") || len(a.alias) > 253 || strings.ContainsFunc(a.alias, unsafeInHost) {
 		return a, fmt.Errorf("%q is not a valid host name or IP address", a.alias)
 	}
 	return a, nil

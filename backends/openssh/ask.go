@@ -99,17 +99,20 @@ func (a *prompter) answer(conn net.Conn) {
 func (a *prompter) showPrompt(ctx context.Context, kind byte, prompt string) (string, error) {
 	a.count(1)
 	defer a.count(-1)
+
 	a.asking.Lock()
 	defer a.asking.Unlock()
 	if err := a.failed(); err != nil {
 		return "", err
 	}
+
 	host := isHostKey(prompt)
 	if !host && shell.Expired(prompt) {
 		err := errors.New("the password has expired, and the server asks for a new one")
 		a.fail(problem(gat.Denied, shell.HintExpired, err))
 		return "", err
 	}
+
 	answer, err := a.ask(ctx, a.site, prompt, kind == kindQuestion && !host)
 	switch {
 	case ctx.Err() != nil || kind == kindNotice:
@@ -132,6 +135,7 @@ func (a *prompter) showPrompt(ctx context.Context, kind byte, prompt string) (st
 		}
 		return "", nil
 	}
+
 	if !host {
 		a.prompted()
 	}

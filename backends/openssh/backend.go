@@ -155,8 +155,10 @@ func (c *connector) startMaster(ctx context.Context, m *master, s settings, env 
 		}
 		env = c.p.environment(c.b.Self, m.prompter.listener.Addr().String())
 	}
+
 	args := append(c.options, "-N", "-S", escaped(m.socket()), "-o", "ControlMaster=yes", "-o", "ControlPersist=no")
 	args = append(args, c.b.options(s, m.prompter != nil, "VERBOSE")...)
+
 	var r *relayer
 	if dial := c.dialer(s); dial != nil {
 		if r, err = newRelayer(ctx, m.dir, dial, s["hostname"], s["port"]); err != nil {
@@ -165,9 +167,11 @@ func (c *connector) startMaster(ctx context.Context, m *master, s settings, env 
 		defer r.close()
 		args = append(args, "-o", "ProxyCommand="+r.command(c.b.Self))
 	}
+
 	if err := m.start(c.p.path, append(args, c.to.args()...), env); err != nil {
 		return nil, err
 	}
+
 	w, err := m.await(ctx, loginSteps*c.b.Timeout)
 	if err != nil {
 		if r != nil && r.failed() != nil && ctx.Err() == nil {
@@ -175,9 +179,11 @@ func (c *connector) startMaster(ctx context.Context, m *master, s settings, env 
 		}
 		return nil, err
 	}
+
 	if m.prompter != nil {
 		m.prompter.close()
 	}
+
 	connectSpare := c.connectSpare
 	if m.prompted() {
 		connectSpare = nil // another connection would prompt the user again
@@ -253,7 +259,8 @@ func (n *line) serverResponds(ctx context.Context, limit time.Duration) bool {
 // dialer returns the function that dials the connection for ssh, or nil if ssh dials it. A ProxyCommand or
 // ProxyJump in the configuration takes precedence over the caller's dialer.
 func (c *connector) dialer(s settings) gat.DialFunc {
-	if c.dial != nil || c.b.Self == "" || s.value("proxycommand") != "" || s.value("proxyjump") != "" {
+	hasProxy := s.value("proxycommand") != "" || s.value("proxyjump") != ""
+	if c.dial != nil || c.b.Self == "" || hasProxy {
 		return c.dial
 	}
 	return c.t.Dial

@@ -55,12 +55,14 @@ func explain(output string, to address, canPrompt bool) error {
 			if !strings.Contains(lower, substring) {
 				continue
 			}
+
 			line := lineWith(output, substring)
 			text, hint := line, s.hint
 			if s.text != "" {
 				text = s.text + ": " + bestLine(output, line)
 			}
 			err := errors.New(text)
+
 			switch substring {
 			case "unknown port 65535", "connection closed by", "connection reset by", "broken pipe", "closed by remote host":
 				err = droppedError{err}
@@ -70,7 +72,8 @@ func explain(output string, to address, canPrompt bool) error {
 				}
 			case "permission denied (", "no more authentication methods", "permission denied, please try again":
 				hint = "check the user name, and that `" + to.command() + "` can log in"
-				if !canPrompt && (strings.Contains(lower, "keyboard-interactive") || strings.Contains(lower, "password")) {
+				wantsPrompt := strings.Contains(lower, "keyboard-interactive") || strings.Contains(lower, "password")
+				if !canPrompt && wantsPrompt {
 					hint = "run the command in a terminal so that ssh can prompt you, or first open a connection with ControlMaster; also " + hint
 				}
 			case "remote host identification has changed":
@@ -83,6 +86,7 @@ func explain(output string, to address, canPrompt bool) error {
 			return problem(s.class, strings.Replace(hint, "COMMAND", to.command(), 1), err)
 		}
 	}
+
 	if line := lastLine(output); line != "" {
 		return problem(gat.Transient, "run `"+to.command()+"` to see the details", fmt.Errorf("ssh exited: %s", line))
 	}

@@ -172,6 +172,7 @@ func (s *session) request(m *mux, command string, subsystem uint32) error {
 	if err != nil {
 		return err
 	}
+
 	const noEscape = 0xffffffff
 	var none uint32 // no terminal, X11 forwarding or agent forwarding
 	err = m.send(muxNewSession, uint32(0), "", none, none, none, subsystem, uint32(noEscape), "", command)
@@ -182,9 +183,11 @@ func (s *session) request(m *mux, command string, subsystem uint32) error {
 	if err == nil {
 		err = m.opened()
 	}
+
 	if err == nil {
 		return nil
 	}
+
 	m.conn.Close()
 	r, ok := errors.AsType[*refusal](err)
 	switch {

@@ -80,6 +80,7 @@ func (l *login) forward(ctx context.Context, network, address string) (net.Conn,
 	default:
 		return nil, problem(gat.Invalid, "", fmt.Errorf("connect to %s: network %q is neither tcp nor unix", address, network))
 	}
+
 	conn, err := l.line.forward(ctx, host, port)
 	if err != nil {
 		return nil, fmt.Errorf("connect to %s: %w", address, err)
@@ -94,10 +95,12 @@ func (n *line) forward(ctx context.Context, host string, port uint32) (*pipes, e
 	if err != nil {
 		return nil, err
 	}
+
 	mark := 0
 	if n.own != nil {
 		mark = n.own.stderr.mark()
 	}
+
 	theirIn, ourOut, err := os.Pipe()
 	if err != nil {
 		m.conn.Close()
@@ -110,6 +113,7 @@ func (n *line) forward(ctx context.Context, host string, port uint32) (*pipes, e
 		ourOut.Close()
 		return nil, err
 	}
+
 	conn := &pipes{mux: m, in: ourIn, out: ourOut}
 	unwatch := context.AfterFunc(ctx, func() { m.conn.Close() })
 	if err = m.send(muxNewStdio, uint32(0), "", host, port); err == nil {
@@ -123,9 +127,11 @@ func (n *line) forward(ctx context.Context, host string, port uint32) (*pipes, e
 	if !unwatch() {
 		err = context.Cause(ctx)
 	}
+
 	if err == nil {
 		return conn, nil
 	}
+
 	conn.Close()
 	switch r, ok := errors.AsType[*refusal](err); {
 	case ctx.Err() != nil:
@@ -152,6 +158,7 @@ func (n *line) refused(ctx context.Context, mark int, r *refusal) error {
 			}
 		}
 	}
+
 	lower := strings.ToLower(logged)
 	err := fmt.Errorf("%w: %s", r, printable(strings.TrimSpace(logged)))
 	switch {
@@ -210,6 +217,7 @@ func (l *login) inner(ctx context.Context, host string, dial gat.DialFunc) (gat.
 	if l.c.b.Self == "" {
 		return nil, problem(gat.Permanent, "", fmt.Errorf("log in to %s: %w", host, errNoSelf))
 	}
+
 	u, err := url.Parse("openssh://" + host)
 	var to address
 	if err == nil {
@@ -219,12 +227,14 @@ func (l *login) inner(ctx context.Context, host string, dial gat.DialFunc) (gat.
 		reason := hint.Of(err).Text() // parseURL's hint describes a complete URL
 		return nil, problem(gat.Invalid, "write [user@]host[:port]", fmt.Errorf("inner host %q: %s", host, reason))
 	}
+
 	if to.user == "" {
 		to.user = l.c.user
 	}
 	if dial == nil {
 		dial = l.forward
 	}
+
 	// Do not reuse the outer login's ssh options: the temporary configuration file that they name may have
 	// been removed.
 	c := &connector{b: l.c.b, p: l.c.p, t: l.c.t, to: to, dial: dial, fresh: true}
@@ -248,6 +258,7 @@ func newRelayer(ctx context.Context, dir string, dial gat.DialFunc, host, port s
 	if err != nil {
 		return nil, fmt.Errorf("create a socket for ssh's connection: %w", err)
 	}
+
 	r := &relayer{listener: listener}
 	go func() { // exits when the listener or the connection is closed
 		conn, err := listener.Accept()
@@ -255,6 +266,7 @@ func newRelayer(ctx context.Context, dir string, dial gat.DialFunc, host, port s
 			return
 		}
 		defer conn.Close()
+
 		upstream, err := dial(ctx, "tcp", net.JoinHostPort(host, port))
 		if err != nil {
 			r.mu.Lock()
@@ -263,6 +275,7 @@ func newRelayer(ctx context.Context, dir string, dial gat.DialFunc, host, port s
 			return
 		}
 		defer upstream.Close()
+
 		back := make(chan struct{})
 		go func() {
 			defer close(back)
@@ -273,6 +286,7 @@ func newRelayer(ctx context.Context, dir string, dial gat.DialFunc, host, port s
 		upstream.Close()
 		<-back
 	}()
+
 	return r, nil
 }
 

@@ -92,6 +92,7 @@ func (m *master) start(program string, args, env []string) error {
 func (m *master) await(ctx context.Context, limit time.Duration) (*mux, error) {
 	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
+
 	for left := limit; left > 0; {
 		select {
 		case <-m.done:
@@ -103,11 +104,13 @@ func (m *master) await(ctx context.Context, limit time.Duration) (*mux, error) {
 			return nil, fmt.Errorf("ssh did not finish logging in%s: %w", m.lastOutput(), context.Cause(ctx))
 		case <-tick.C:
 		}
+
 		if _, err := os.Lstat(m.socket()); err == nil {
 			if w, err := dialMux(ctx, m.socket()); err == nil {
 				return w, nil
 			}
 		}
+
 		if m.prompter != nil {
 			if err := m.prompter.failed(); err != nil {
 				return nil, err
@@ -118,6 +121,7 @@ func (m *master) await(ctx context.Context, limit time.Duration) (*mux, error) {
 		}
 		left -= pollInterval
 	}
+
 	return nil, problem(gat.Transient, "check that the host is up, and that no ProxyCommand or Match exec in ~/.ssh/config hangs",
 		fmt.Errorf("ssh did not log in within %v%s", limit, m.lastOutput()))
 }

@@ -54,6 +54,7 @@ func (n *singleLine) login(ctx context.Context, b Backend, t gat.Target) (gat.Lo
 	if err := c.findConfig(n.dir); err != nil {
 		return nil, err
 	}
+
 	s, err := n.p.resolve(ctx, n.env, c.options, n.to)
 	if err != nil {
 		return nil, err
@@ -62,11 +63,13 @@ func (n *singleLine) login(ctx context.Context, b Backend, t gat.Target) (gat.Lo
 	if !n.p.version.before(version{7, 6}) {
 		n.options = append(n.options, "-o", "RemoteCommand=none")
 	}
+
 	first := n.session()
 	defer first.Close()
 	ctx, cancel := context.WithTimeout(ctx, loginSteps*b.Timeout)
 	defer cancel()
 	unwatch := context.AfterFunc(ctx, func() { first.Close() })
+
 	err = first.Exec("exit", false)
 	if err == nil {
 		_ = first.CloseWrite()
@@ -79,6 +82,7 @@ func (n *singleLine) login(ctx context.Context, b Backend, t gat.Target) (gat.Lo
 	if err != nil {
 		return nil, err
 	}
+
 	return shell.New(n, shell.Config{URL: t.URL.Redacted(), Host: n.to.String(), Sessions: b.Sessions}), nil
 }
 
@@ -133,10 +137,12 @@ func (s *singleSession) begin(command string, flags ...string) error {
 		return net.ErrClosed
 	}
 	s.closed = true // reset below if ssh starts
+
 	args := slices.Concat(s.line.options, flags, []string{"-E", s.log}, s.line.to.args(), []string{command})
 	cmd := exec.Command(s.line.p.path, args...)
 	cmd.Env = s.line.env
 	detach(cmd)
+
 	ours, theirs, err := newStreams()
 	if err == nil {
 		cmd.Stdin, cmd.Stdout, cmd.Stderr = theirs[0], theirs[1], theirs[2]
@@ -149,6 +155,7 @@ func (s *singleSession) begin(command string, flags ...string) error {
 		close(s.done)
 		return fmt.Errorf("start %s: %w", s.line.p.path, err)
 	}
+
 	s.streams, s.cmd, s.closed = ours, cmd, false
 	go func() { // exits when ssh exits
 		_ = cmd.Wait()
@@ -159,6 +166,7 @@ func (s *singleSession) begin(command string, flags ...string) error {
 		s.mu.Unlock()
 		close(s.done)
 	}()
+
 	return nil
 }
 

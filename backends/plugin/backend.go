@@ -97,6 +97,7 @@ func (b Backend) Open(ctx context.Context, t gat.Target) (gat.Login, error) {
 	if err != nil {
 		return nil, shell.Classified(gat.OpLogIn, "", err)
 	}
+
 	g, err := l.greeting(ctx, cmp.Or(b.Start, defaultStartTimeout))
 	if err == nil {
 		err = l.open(ctx, t)
@@ -105,6 +106,7 @@ func (b Backend) Open(ctx context.Context, t gat.Target) (gat.Login, error) {
 		l.Close()
 		return nil, err
 	}
+
 	run, move := slices.Contains(g.Can, canRun), slices.Contains(g.Can, canFiles)
 	switch {
 	case !run && slices.Contains(g.Can, canHosts):
@@ -136,12 +138,14 @@ func (l *login) open(ctx context.Context, t gat.Target) error {
 	if err != nil {
 		return err
 	}
+
 	q := request{Do: "open", Site: t.Site, URL: t.URL.String()}
 	for range maxQuestions {
 		a, err := l.exchange(ctx, c, q, 0)
 		if err != nil || a.Ask == "" {
 			return err
 		}
+
 		question := shell.Printable(a.Ask)
 		if t.Ask == nil {
 			return &gat.Error{Class: gat.Denied, Op: op, Err: fmt.Errorf("the plugin asks %q, but there is no terminal to prompt on", question)}
@@ -149,6 +153,7 @@ func (l *login) open(ctx context.Context, t gat.Target) error {
 		if t.Prompted != nil {
 			t.Prompted(ctx)
 		}
+
 		reply, err := t.Ask(ctx, t.Site, question, a.Secret)
 		if _, classified := errors.AsType[*gat.Error](err); classified {
 			return err
@@ -158,6 +163,7 @@ func (l *login) open(ctx context.Context, t gat.Target) error {
 		}
 		q = request{Answer: reply}
 	}
+
 	return &gat.Error{Class: gat.Denied, Op: op, Err: fmt.Errorf("%s did not log in after %d prompts", l.name, maxQuestions)}
 }
 

@@ -113,6 +113,7 @@ func ServeCloud(ctx context.Context, in io.Reader, out io.Writer, open func(cont
 	defer wg.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+
 	var writing sync.Mutex
 	write := func(v any) {
 		writing.Lock()
@@ -120,6 +121,7 @@ func ServeCloud(ctx context.Context, in io.Reader, out io.Writer, open func(cont
 		json.NewEncoder(out).Encode(v) //nolint:errcheck // if the client is gone, the input ends too
 	}
 	write(greeting{Version: version, Can: []string{canHosts}})
+
 	lines := bufio.NewReader(in)
 	read := func() (q request, err error) {
 		line, err := readLine(lines)
@@ -129,6 +131,7 @@ func ServeCloud(ctx context.Context, in io.Reader, out io.Writer, open func(cont
 		err = json.Unmarshal(line, &q)
 		return q, err
 	}
+
 	var c iaas.Cloud
 	for {
 		q, err := read()
@@ -138,10 +141,12 @@ func ServeCloud(ctx context.Context, in io.Reader, out io.Writer, open func(cont
 		if err != nil {
 			return err
 		}
+
 		if c != nil {
 			wg.Go(func() { write(serveCloud(ctx, c, q)) })
 			continue
 		}
+
 		u, err := url.Parse(q.URL)
 		if err == nil {
 			c, err = open(ctx, u, func(_ context.Context, _, question string, secret bool) (string, error) {

@@ -274,12 +274,14 @@ func (l *login) exchange(ctx context.Context, c *call, q request, limit time.Dur
 		return answer{}, &gat.Error{Class: gat.Invalid, Op: c.op, Err: err}
 	}
 	line = append(line, '\n')
+
 	var expired <-chan time.Time
 	if limit > 0 {
 		t := time.NewTimer(limit)
 		defer t.Stop()
 		expired = t.C
 	}
+
 	lines := l.lines
 	for {
 		select {

@@ -117,8 +117,10 @@ func (c *Client) Do(ctx context.Context, r Request) (*Response, error) {
 	if c.closed.Load() {
 		return nil, gat.ErrClosed
 	}
+
 	ctx, cancel := context.WithTimeoutCause(ctx, c.options.Timeout, fmt.Errorf("no response within %v", c.options.Timeout))
 	defer cancel()
+
 	var sent atomic.Bool
 	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{WroteHeaders: func() { sent.Store(true) }})
 	request, err := retryablehttp.NewRequestWithContext(ctx, r.Method, r.URL, r.Body)
@@ -126,6 +128,7 @@ func (c *Client) Do(ctx context.Context, r Request) (*Response, error) {
 		return nil, &gat.Error{Class: gat.Invalid, Err: err}
 	}
 	maps.Copy(request.Header, r.Header)
+
 	client := &retryablehttp.Client{
 		HTTPClient:   c.http,
 		RetryMax:     3,
@@ -137,11 +140,13 @@ func (c *Client) Do(ctx context.Context, r Request) (*Response, error) {
 			return r.Retry && err != nil && sent.Load() && ctx.Err() == nil, nil
 		},
 	}
+
 	response, err := client.Do(request)
 	if err != nil {
 		return nil, c.classify(cmp.Or(context.Cause(ctx), err), sent.Load())
 	}
 	defer response.Body.Close()
+
 	body, err := io.ReadAll(io.LimitReader(response.Body, maxBody+1))
 	if err != nil {
 		return nil, c.classify(cmp.Or(context.Cause(ctx), err), true)
@@ -149,6 +154,7 @@ func (c *Client) Do(ctx context.Context, r Request) (*Response, error) {
 	if len(body) > maxBody {
 		return nil, &gat.Error{Class: gat.Permanent, Err: fmt.Errorf("%w: it is larger than %d MiB", ErrLost, maxBody>>20)}
 	}
+
 	_, reason, _ := strings.Cut(response.Status, " ")
 	return &Response{Status: response.StatusCode, Reason: reason, Header: response.Header, Body: body}, nil
 }

@@ -45,6 +45,7 @@ func (l *Login) sftp(ctx context.Context) (*sftp.Client, func(), error) {
 	t := &l.files
 	t.mu.Lock()
 	defer t.mu.Unlock()
+
 	if t.unusable {
 		return nil, nil, errNoSFTP
 	}
@@ -53,12 +54,14 @@ func (l *Login) sftp(ctx context.Context) (*sftp.Client, func(), error) {
 			return nil, nil, err
 		}
 	}
+
 	if t.idle != nil {
 		t.idle.Stop()
 		t.idle = nil
 	}
 	t.users++
 	client := t.client
+
 	return client, func() {
 		t.mu.Lock()
 		defer t.mu.Unlock()
@@ -88,17 +91,20 @@ func (l *Login) startSFTP(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
+
 		over := make(chan struct{})
 		go func() { // ends with the session, which Close of the login waits for
 			s.Wait()
 			l.release()
 			close(over)
 		}()
+
 		client, err := greetSFTP(ctx, s)
 		if err == nil {
 			l.files.client, l.files.channel = client, s
 			return nil
 		}
+
 		s.Close()
 		if errors.Is(err, ErrRefused) {
 			<-over // wait until the session's slot is free
@@ -171,6 +177,7 @@ func (l *Login) putSFTP(ctx context.Context, c *sftp.Client, name, tmp string, m
 	if err != nil {
 		return err
 	}
+
 	defer func() {
 		if err != nil {
 			f.Close()
@@ -181,6 +188,7 @@ func (l *Login) putSFTP(ctx context.Context, c *sftp.Client, name, tmp string, m
 			}
 		}
 	}()
+
 	if err = f.Chmod(mode); err != nil {
 		return err
 	}
@@ -190,6 +198,7 @@ func (l *Login) putSFTP(ctx context.Context, c *sftp.Client, name, tmp string, m
 	if err = f.Close(); err != nil {
 		return err
 	}
+
 	if _, ok := c.HasExtension("posix-rename@openssh.com"); ok {
 		return c.PosixRename(tmp, name)
 	}
@@ -251,11 +260,13 @@ func (b *bounded) Read(p []byte) (int, error) {
 // connection, so the file is renamed only after its length has been verified.
 func (l *Login) putShell(ctx context.Context, name, tmp string, mode fs.FileMode, r io.Reader) (err error) {
 	sent := &counting{r: &bounded{ctx, r}}
+
 	remove := func() {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), stopGrace)
 		defer cancel()
 		_, _ = l.sh(ctx, "rm -f "+shellquote.Word(tmp), nil) // best effort: the caller reports the first error
 	}
+
 	// If the connection breaks, standard output is closed too, so printf fails.
 	body := fmt.Sprintf("LC_ALL=C; export LC_ALL; umask 077; t=%s\n"+
 		`trap 'rm -f "$t"; exit 1' HUP INT TERM PIPE`+"\n"+
@@ -267,10 +278,12 @@ func (l *Login) putShell(ctx context.Context, name, tmp string, mode fs.FileMode
 		}
 		return err
 	}
+
 	if n, perr := strconv.ParseInt(strings.TrimSpace(out), 10, 64); perr != nil || n != sent.n {
 		remove()
 		return fmt.Errorf("sent %d bytes, but the host reports a file size of %q", sent.n, Printable(strings.TrimSpace(out)))
 	}
+
 	body = fmt.Sprintf("LC_ALL=C; export LC_ALL; t=%s d=%s\n"+
 		`if [ -d "$d" ]; then echo "Is a directory" >&2; rm -f "$t"; exit 1; fi`+"\n"+
 		`mv -f "$t" "$d" || { rm -f "$t"; exit 1; }`, shellquote.Word(tmp), shellquote.Word(name))
@@ -371,6 +384,7 @@ func (l *Login) getShell(ctx context.Context, name string, w io.Writer, limit in
 	}
 	defer p.Close()
 	p.Stdin().Close()
+
 	lastError := make(chan string, 1)
 	stderr := p.Stderr()
 	if !l.Spawn(func() {
@@ -380,6 +394,7 @@ func (l *Login) getShell(ctx context.Context, name string, w io.Writer, limit in
 	}) {
 		return l.Gone()
 	}
+
 	if limit == 0 {
 		// The caller only wants to know whether the file can be read.
 		w, limit = io.Discard, 1
@@ -391,6 +406,7 @@ func (l *Login) getShell(ctx context.Context, name string, w io.Writer, limit in
 	if err != nil {
 		return err
 	}
+
 	status, err := p.Wait()
 	if err != nil {
 		return unclassified(err)

@@ -28,6 +28,7 @@ func awaitFrame(r io.Reader, n nonce) (word string, rest io.Reader, noise []byte
 	marker := []byte(n)
 	buf := make([]byte, 0, 4096)
 	dropped := 0
+
 	for {
 		if i := bytes.Index(buf, marker); i >= 0 {
 			tail := buf[i+len(marker):]
@@ -51,9 +52,11 @@ func awaitFrame(r io.Reader, n nonce) (word string, rest io.Reader, noise []byte
 			dropped += len(buf) - keep
 			buf = buf[:copy(buf, buf[len(buf)-keep:])]
 		}
+
 		if dropped+len(buf) > maxNoise {
 			return "", nil, buf, errNoise
 		}
+
 		m, err := r.Read(buf[len(buf):cap(buf)])
 		buf = buf[:len(buf)+m]
 		if err != nil && m == 0 {

@@ -82,6 +82,7 @@ func (d *semaphore) acquire(ctx context.Context, pause func(context.Context, fun
 		}
 		left := d.released
 		d.mu.Unlock()
+
 		var elapsed <-chan time.Time
 		if delay > 0 {
 			elapsed = time.After(delay)
@@ -93,6 +94,7 @@ func (d *semaphore) acquire(ctx context.Context, pause func(context.Context, fun
 			case <-ctx.Done():
 			}
 		}
+
 		if pause != nil {
 			pause(ctx, wait)
 		} else {

@@ -46,6 +46,7 @@ func (l *Login) submit(ctx context.Context, spec gat.JobSpec) ([]gat.JobID, erro
 	if len(spec.Files) > 0 {
 		return nil, Problem(gat.Invalid, "", errors.New("jobs that run directly on a host cannot include files"))
 	}
+
 	count := max(spec.Count, 1)
 	dir := spec.Dir
 	if dir != "" && !path.IsAbs(dir) {
@@ -53,7 +54,9 @@ func (l *Login) submit(ctx context.Context, spec gat.JobSpec) ([]gat.JobID, erro
 	}
 	call := fmt.Sprintf("submit %d %s %s %s %s %s", count, escape(spec.Stdin),
 		shellquote.Word(spec.Stderr), shellquote.Word(dir), shellquote.Word(spec.Argv[0]), commandLine(spec.Argv, spec.Env))
+
 	out, err := l.sh(ctx, jobScript+call, nil)
+
 	var ids []gat.JobID
 	var reported error
 	for line := range strings.Lines(out) {
@@ -67,6 +70,7 @@ func (l *Login) submit(ctx context.Context, spec gat.JobSpec) ([]gat.JobID, erro
 			reported = Problem(gat.Permanent, "", fmt.Errorf("%s: %s", spec.Argv[0], Printable(text)))
 		}
 	}
+
 	switch {
 	case reported != nil:
 		return ids, reported
@@ -92,7 +96,9 @@ func escape(data []byte) string {
 	var b strings.Builder
 	b.WriteByte('\'')
 	for _, c := range data {
-		if c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z' || c >= '0' && c <= '9' || strings.IndexByte(" {}\":,.+/=_-", c) >= 0 {
+		letter := c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z'
+		digit := c >= '0' && c <= '9'
+		if letter || digit || strings.IndexByte(" {}\":,.+/=_-", c) >= 0 {
 			b.WriteByte(c)
 		} else {
 			fmt.Fprintf(&b, `\0%03o`, c)
@@ -113,9 +119,11 @@ func (l *Login) Status(ctx context.Context, ids ...gat.JobID) ([]gat.JobStatus, 
 			at = append(at, i)
 		}
 	}
+
 	for len(at) > 0 {
 		part := at[:min(len(at), idsAtOnce)]
 		at = at[len(part):]
+
 		call := "status"
 		for _, i := range part {
 			call += " " + shellquote.Word(string(ids[i]))
@@ -124,6 +132,7 @@ func (l *Login) Status(ctx context.Context, ids ...gat.JobID) ([]gat.JobStatus, 
 		if err != nil {
 			return nil, l.Fault(gat.OpStatus, err)
 		}
+
 		lines := strings.Fields(out)
 		if len(lines) != len(part) {
 			return nil, l.Fault(gat.OpStatus, Problem(gat.Transient, "", fmt.Errorf("the host returned %d states for %d jobs", len(lines), len(part))))
@@ -134,6 +143,7 @@ func (l *Login) Status(ctx context.Context, ids ...gat.JobID) ([]gat.JobStatus, 
 			}
 		}
 	}
+
 	return all, nil
 }
 
@@ -168,6 +178,7 @@ func (l *Login) run(ctx context.Context, body string, in io.Reader) (string, err
 		return "", err
 	}
 	defer p.Close()
+
 	go func() { // reading in cannot be interrupted, so nothing waits for this goroutine
 		if in != nil {
 			if _, err := io.Copy(p.Stdin(), in); err != nil && !errors.Is(err, io.ErrClosedPipe) {
@@ -177,6 +188,7 @@ func (l *Login) run(ctx context.Context, body string, in io.Reader) (string, err
 		}
 		p.Stdin().Close()
 	}()
+
 	var text []byte
 	stderrDone := make(chan struct{})
 	if !l.Spawn(func() {
@@ -186,10 +198,12 @@ func (l *Login) run(ctx context.Context, body string, in io.Reader) (string, err
 	}) {
 		return "", l.Gone()
 	}
+
 	out, err := io.ReadAll(io.LimitReader(p.Stdout(), maxOutput))
 	if len(out) == maxOutput {
 		return "", fmt.Errorf("the host returned more than %d bytes of output", maxOutput)
 	}
+
 	status, werr := p.Wait()
 	<-stderrDone
 	if werr != nil {

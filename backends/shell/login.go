@@ -160,6 +160,7 @@ func (l *Login) Close() error {
 	for _, p := range procs {
 		p.end(errClosed)
 	}
+
 	timer := time.NewTimer(killTimeout)
 	defer timer.Stop()
 	for _, p := range procs {
@@ -171,6 +172,7 @@ func (l *Login) Close() error {
 		}
 		break
 	}
+
 	l.mu.Lock()
 	l.closed = true
 	l.mu.Unlock()
@@ -211,6 +213,7 @@ func within[T any](ctx context.Context, grace time.Duration, do func() (T, error
 		err   error
 	}
 	var none T
+
 	got, abandoned := make(chan result), make(chan struct{})
 	go func() { // ends with the login at the latest, or with the caller's own reader or writer
 		v, err := do()
@@ -222,11 +225,13 @@ func within[T any](ctx context.Context, grace time.Duration, do func() (T, error
 			}
 		}
 	}()
+
 	select {
 	case r := <-got:
 		return r.value, r.err
 	case <-ctx.Done():
 	}
+
 	timer := time.NewTimer(grace)
 	defer timer.Stop()
 	select {
@@ -304,16 +309,19 @@ func (l *Login) retryRefused(ctx context.Context, do func() error) error {
 	began, admitted := time.Now(), l.admitted.Load()
 	end := began.Add(sessionRetryTimeout)
 	retry := backoff.Policy{First: 50 * time.Millisecond, Max: time.Second}
+
 	for pause := retry.First; ; pause = retry.Next(pause) {
 		err := do()
 		if !errors.Is(err, ErrRefused) {
 			l.admitted.Add(1)
 			return err
 		}
+
 		if now := l.admitted.Load(); now != admitted && time.Since(began) < sessionQueueTimeout {
 			admitted = now
 			end = time.Now().Add(sessionRetryTimeout)
 		}
+
 		timer := time.NewTimer(pause)
 		select {
 		case <-timer.C:
@@ -324,6 +332,7 @@ func (l *Login) retryRefused(ctx context.Context, do func() error) error {
 			return l.Gone()
 		}
 		timer.Stop()
+
 		if time.Now().After(end) {
 			open := len(l.semaphore)
 			return Problem(gat.Transient, fmt.Sprintf("the server's MaxSessions may be %d; ask its administrator to raise that limit", open),

@@ -70,6 +70,7 @@ func (l *Login) begin(ctx context.Context, s Session, release func(), n nonce, d
 		}
 		return nil, err
 	}
+
 	// The reply to the first Exec shows that the server executes commands at all. Later replies are not
 	// awaited, which saves a round trip.
 	sure := l.execWorks.Load()
@@ -101,6 +102,7 @@ func (l *Login) begin(ctx context.Context, s Session, release func(), n nonce, d
 	if !began {
 		return fail(l.Gone())
 	}
+
 	var out frame
 	out.word, p.stdout, out.noise, out.err = awaitFrame(s, n)
 	cut := errors.Is(out.err, errNoFrame) && p.cutOff()
@@ -108,9 +110,11 @@ func (l *Login) begin(ctx context.Context, s Session, release func(), n nonce, d
 		p.end(out.err)
 	}
 	errs := <-stderr
+
 	if out.err != nil || errs.err != nil {
 		return fail(l.startError(ctx, cut, s.Why(), out.err, errs.err, append(out.noise, errs.noise...)))
 	}
+
 	if out.word == "-" {
 		text, _ := io.ReadAll(io.LimitReader(p.stderr, 4096))
 		class := gat.NotFound
@@ -119,6 +123,7 @@ func (l *Login) begin(ctx context.Context, s Session, release func(), n nonce, d
 		}
 		return fail(Problem(class, "", fmt.Errorf("cannot change to the working directory %s: %s", dir, lastLine(text))))
 	}
+
 	pid, _ := strconv.Atoi(out.word)
 	p.pid.Store(int64(pid))
 	l.execWorks.Store(true)
@@ -144,10 +149,12 @@ func (l *Login) startError(ctx context.Context, cut bool, why, out, errs error, 
 	if err == nil || errors.Is(err, errNoFrame) && errs != nil {
 		err = errs
 	}
+
 	lastOutput := ""
 	if line := lastLine(noise); line != "" {
 		lastOutput = fmt.Sprintf(" (last output: %q)", line)
 	}
+
 	switch {
 	case ctx.Err() != nil:
 		return fmt.Errorf("the command has not started%s: %w", lastOutput, context.Cause(ctx))
@@ -272,9 +279,11 @@ func (p *process) end(cause error) {
 			p.s.Close()
 			return
 		}
+
 		p.mu.Lock()
 		p.cause = cause
 		p.mu.Unlock()
+
 		// Most servers kill the whole process group on request. For the others, the pid from the frame is
 		// killed with a separate command.
 		if !p.l.Spawn(func() {

@@ -58,12 +58,14 @@ func (s *Spares[C]) Use(ctx context.Context, refused error, use func(C) error) e
 	if early || s.dial == nil {
 		return refused
 	}
+
 	select {
 	case s.semaphore <- struct{}{}:
 		defer func() { <-s.semaphore }()
 	case <-ctx.Done():
 		return fmt.Errorf("wait for an additional connection: %w", context.Cause(ctx))
 	}
+
 	for _, c := range s.all() {
 		err := use(c)
 		switch {
@@ -75,9 +77,11 @@ func (s *Spares[C]) Use(ctx context.Context, refused error, use func(C) error) e
 			return err
 		}
 	}
+
 	if len(s.all()) >= s.limit {
 		return refused
 	}
+
 	c, err := s.dial(ctx)
 	if err != nil {
 		return fmt.Errorf("%w, and an additional connection failed: %w", refused, err)
@@ -85,6 +89,7 @@ func (s *Spares[C]) Use(ctx context.Context, refused error, use func(C) error) e
 	if !s.add(c) {
 		return refused
 	}
+
 	err = use(c)
 	if errors.Is(err, ErrBroken) {
 		s.drop(c)

@@ -80,6 +80,7 @@ func parseURL(u *url.URL) (address, error) {
 	if u.Fragment != "" {
 		return a, syntaxErrorf(urlSyntax, "the URL must not have a fragment (#%s)", u.Fragment)
 	}
+
 	var err error
 	name := ""
 	if u.User != nil {
@@ -94,6 +95,7 @@ func parseURL(u *url.URL) (address, error) {
 	if strings.HasSuffix(u.Host, ":") {
 		return a, syntaxErrorf(urlSyntax, "the URL has no port after the colon")
 	}
+
 	q, err := url.ParseQuery(u.RawQuery)
 	if err != nil {
 		return a, syntaxErrorf(optionSyntax, "the URL's options are malformed: %w", err)
@@ -123,6 +125,7 @@ func parseURL(u *url.URL) (address, error) {
 			return a, syntaxErrorf(optionSyntax, "unknown option %q in the URL", k)
 		}
 	}
+
 	return a, nil
 }
 
@@ -134,6 +137,7 @@ func parseEndpoint(s string) (endpoint, error) {
 	} else if name == "" {
 		return endpoint{}, syntaxErrorf(endpointSyntax, "the user name before the @ is missing")
 	}
+
 	host, port := rest, ""
 	switch {
 	case strings.HasPrefix(rest, "["):
@@ -163,19 +167,22 @@ func makeEndpoint(name, host, port string) (endpoint, error) {
 	if n, err := strconv.ParseUint(port, 10, 16); port != "" && (err != nil || n == 0) {
 		return endpoint{}, fmt.Errorf("the port %q is not a number from 1 to 65535", port)
 	}
-	if strings.IndexFunc(name, func(r rune) bool {
+
+	unsafeInUser := func(r rune) bool {
 		return unicode.IsSpace(r) || unicode.IsControl(r) || strings.ContainsRune(`'"\$;&|<>()*?!`+"`", r)
-	}) >= 0 || strings.HasPrefix(name, "-") {
+	}
+	if strings.ContainsFunc(name, unsafeInUser) || strings.HasPrefix(name, "-") {
 		return endpoint{}, fmt.Errorf("the user name %q contains invalid characters", name)
 	}
+
 	if host == "" {
 		return endpoint{}, syntaxErrorf(endpointSyntax, "the host name is missing")
 	}
-	ok := func(r rune) bool {
-		return r == '.' || r == '-' || r == '_' || unicode.IsLetter(r) || unicode.IsDigit(r)
+	unsafeInHost := func(r rune) bool {
+		return !strings.ContainsRune(".-_", r) && !unicode.IsLetter(r) && !unicode.IsDigit(r)
 	}
-	if ip, err := netip.ParseAddr(host); err != nil || strings.IndexFunc(ip.Zone(), func(r rune) bool { return !ok(r) }) >= 0 {
-		if strings.IndexFunc(host, func(r rune) bool { return !ok(r) }) >= 0 || strings.HasPrefix(host, "-") || len(host) > 253 {
+	if ip, err := netip.ParseAddr(host); err != nil || strings.ContainsFunc(ip.Zone(), unsafeInHost) {
+		if strings.ContainsFunc(host, unsafeInHost) || strings.HasPrefix(host, "-") || len(host) > 253 {
 			return endpoint{}, fmt.Errorf("%q is not a valid host name or IP address", host)
 		}
 	}

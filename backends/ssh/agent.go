@@ -25,16 +25,19 @@ func agentKeys(path string) ([]*key, []error) {
 	if path == "" || path == "none" {
 		return nil, nil
 	}
+
 	conn, err := net.DialTimeout("unix", path, agentTimeout)
 	if err != nil {
 		return nil, []error{fmt.Errorf("connect to ssh-agent: %w", err)}
 	}
 	defer conn.Close()
 	conn.SetDeadline(time.Now().Add(agentTimeout))
+
 	list, err := agent.NewClient(conn).List()
 	if err != nil {
 		return nil, []error{fmt.Errorf("list the keys of ssh-agent at %s: %w", path, err)}
 	}
+
 	var keys []*key
 	var errs []error
 	for _, held := range list {
@@ -43,12 +46,14 @@ func agentKeys(path string) ([]*key, []error) {
 			errs = append(errs, fmt.Errorf("parse the key %s from ssh-agent: %w", printable(held.Comment), err))
 			continue
 		}
+
 		name := "agent key"
 		if held.Comment != "" {
 			name += " " + printable(held.Comment)
 		}
 		keys = append(keys, &key{name: name, pub: pub, agent: path})
 	}
+
 	return keys, errs
 }
 

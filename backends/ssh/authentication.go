@@ -114,6 +114,7 @@ func (t *authentication) failure(ctx context.Context, timedOut bool, err error) 
 	if t.stopped != nil {
 		return fmt.Errorf("%s: %w", at, t.stopped)
 	}
+
 	text := err.Error()
 	switch { // the error is never Transient after the user has typed an answer, because a retry would prompt again
 	case t.typed > 0 && strings.Contains(text, "unexpected message type 60"): // SSH_MSG_USERAUTH_PASSWD_CHANGEREQ
@@ -131,9 +132,11 @@ func (t *authentication) failure(ctx context.Context, timedOut bool, err error) 
 	case timedOut:
 		return problem(gat.Transient, "try again later, because the server or its user directory may be overloaded", fmt.Errorf("%s: %w", at, errTimeout))
 	}
+
 	tried := t.offered()
 	const tooMany = "offer fewer keys: add ?identity=/PATH to the URL, or set IdentityFile and `IdentitiesOnly yes` in ~/.ssh/config"
 	key := "check that " + t.server.user + " is your user name on the host, and that one of these keys is in ~/.ssh/authorized_keys there"
+	refusesKeys := !slices.Contains(t.allowed, "publickey") && len(t.allowed) > 0
 	switch {
 	case strings.Contains(text, "ssh: disconnect"):
 		return problem(gat.Denied, tooMany, fmt.Errorf("%s: %s: %w", at, tried, err))
@@ -144,7 +147,7 @@ func (t *authentication) failure(ctx context.Context, timedOut bool, err error) 
 	case t.partial:
 		return problem(gat.Denied, "use openssh:// for this host: the system's ssh supports more authentication methods",
 			fmt.Errorf("%s: the server accepted a key, but also requires an unsupported method: %s", at, strings.Join(t.allowed, ", ")))
-	case len(t.tried) == 0 && !slices.Contains(t.allowed, "publickey") && len(t.allowed) > 0:
+	case len(t.tried) == 0 && refusesKeys:
 		return problem(gat.Denied, "use openssh:// for this host: the system's ssh supports more authentication methods",
 			fmt.Errorf("%s: the server accepts no keys, only these methods: %s", at, strings.Join(t.allowed, ", ")))
 	case t.stillLocked != nil:

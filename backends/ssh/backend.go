@@ -68,18 +68,22 @@ func (b Backend) open(ctx context.Context, t gat.Target, a address) (*login, err
 		}
 		home = h
 	}
+
 	c := &connector{backend: b, home: home, identity: a.identity, target: t, shared: b.Shared}
 	if c.shared == nil {
 		c.shared = NewShared()
 	}
+
 	route, err := c.route(ctx, a)
 	if err != nil {
 		return nil, err
 	}
+
 	dial := t.Dial
 	if dial == nil {
 		dial = (&net.Dialer{}).DialContext
 	}
+
 	var links []*link
 	for _, h := range route {
 		k, err := c.connect(ctx, h, dial)
@@ -93,6 +97,7 @@ func (b Backend) open(ctx context.Context, t gat.Target, a address) (*login, err
 		links = append(links, k)
 		dial = k.dial
 	}
+
 	return newLogin(c, redact(t.URL), links), nil
 }
 

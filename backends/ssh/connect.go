@@ -170,6 +170,7 @@ func (c *connector) handshake(ctx context.Context, h *hop, dial gat.DialFunc) (*
 	if err != nil {
 		return nil, err
 	}
+
 	// Prompts are cancelled when the server disconnects.
 	asking, hungUp := context.WithCancelCause(ctx)
 	defer hungUp(nil)
@@ -185,6 +186,7 @@ func (c *connector) handshake(ctx context.Context, h *hop, dial gat.DialFunc) (*
 		w.Close()
 		return nil, err
 	}
+
 	try := h.ring.authentication(asking, h.endpoint, clock)
 	try.call = ctx
 	config := &gossh.ClientConfig{
@@ -202,6 +204,7 @@ func (c *connector) handshake(ctx context.Context, h *hop, dial gat.DialFunc) (*
 		ClientVersion: "SSH-2.0-Zorilla",
 	}
 	algorithms(config, h.config)
+
 	sc, chans, reqs, err := gossh.NewClientConn(w, h.addr(), config)
 	timedOut := clock.stop()
 	if err != nil {
@@ -211,6 +214,7 @@ func (c *connector) handshake(ctx context.Context, h *hop, dial gat.DialFunc) (*
 		sc.Close()
 		err = context.Cause(ctx)
 	}
+
 	if err == nil {
 		k := &link{server: h.endpoint, authInfo: try.describe(h, verifier), client: gossh.NewClient(sc, chans, reqs), conn: w}
 		if !try.answered && try.rounds == 0 {
@@ -218,6 +222,7 @@ func (c *connector) handshake(ctx context.Context, h *hop, dial gat.DialFunc) (*
 		}
 		return k, nil
 	}
+
 	w.Close()
 	switch {
 	case verifier.err != nil:

@@ -36,8 +36,10 @@ func dialError(ctx context.Context, e endpoint, err error) error {
 	if ctx.Err() != nil {
 		return fmt.Errorf("connect to %s: %w", e.addr(), context.Cause(ctx))
 	}
+
 	at := "connect to " + e.addr()
 	port := fmt.Sprintf("check that an SSH server is running on port %s of the host", e.port)
+
 	if dns, ok := errors.AsType[*net.DNSError](err); ok {
 		if dns.IsNotFound {
 			return problem(gat.NotFound, "check the spelling of the host name",
@@ -48,6 +50,7 @@ func dialError(ctx context.Context, e endpoint, err error) error {
 	if open, ok := errors.AsType[*gossh.OpenChannelError](err); ok {
 		return forwardError(e, open)
 	}
+
 	timeout := errors.Is(err, context.DeadlineExceeded) || errors.Is(err, os.ErrDeadlineExceeded)
 	if ne, ok := errors.AsType[net.Error](err); ok && ne.Timeout() {
 		timeout = true

@@ -86,8 +86,10 @@ func (t *authentication) challenge(name, instruction string, questions []string,
 	if expired(append([]string{name, instruction}, questions...)...) {
 		return nil, t.stop(expiredPasswordError())
 	}
+
 	f.serverText = append(f.serverText, lines(name)...)
 	f.serverText = append(f.serverText, lines(instruction)...)
+
 	answers := make([]string, len(questions))
 	for i, q := range questions {
 		again := f.tries > 1 && !f.asked
@@ -98,6 +100,7 @@ func (t *authentication) challenge(name, instruction string, questions []string,
 		}
 		answers[i] = answer
 	}
+
 	if len(questions) > 0 {
 		f.typed, f.answered = f.typed+1, true
 	}
@@ -133,11 +136,13 @@ func (t *authentication) prompt(question string, secret, again bool) (string, er
 	if len(questionLines) == 0 {
 		questionLines = []string{"(empty prompt):"}
 	}
+
 	shown := append(t.serverText, questionLines[:len(questionLines)-1]...)
 	t.serverText = nil
 	if n := len(shown) - maxServerLines; n > 0 {
 		shown = append(shown[:maxServerLines:maxServerLines], fmt.Sprintf("(%d more lines)", n))
 	}
+
 	at := t.server.String()
 	text := "(" + at + ") " + questionLines[len(questionLines)-1]
 	if len(shown) > 0 {
@@ -146,15 +151,18 @@ func (t *authentication) prompt(question string, secret, again bool) (string, er
 	if again {
 		text = "not accepted, try again: " + text
 	}
+
 	if t.ring.ask == nil {
 		return "", t.cannotPromptError(errors.New("cannot prompt for an answer"))
 	}
+
 	resume := t.clock.pause()
 	defer resume()
 	answer, err := t.ring.ask(t.ctx, t.ring.site, text, secret)
 	if err == nil {
 		return answer, nil
 	}
+
 	refused, classified := errors.AsType[*gat.Error](err)
 	switch {
 	case errors.Is(context.Cause(t.ctx), errHungUp):

@@ -59,6 +59,7 @@ func (c *connector) resolve(ctx context.Context, e endpoint) (*hop, error) {
 		}
 		return nil, problem(gat.Permanent, advice, err)
 	}
+
 	h := &hop{written: e, config: config, timeout: c.backend.Timeout, network: "tcp"}
 	// Configured values appear in hints and messages too, so they are validated like typed ones.
 	if h.endpoint, err = makeEndpoint(config.User, config.HostName, config.Port); err != nil {
@@ -67,6 +68,7 @@ func (c *connector) resolve(ctx context.Context, e endpoint) (*hop, error) {
 	if config.Value("proxyusefdpass") == "yes" {
 		return nil, problem(gat.Permanent, "use openssh:// for this host", fmt.Errorf("the ssh configuration of %s uses ProxyUseFdpass, which ssh:// does not support", e.host))
 	}
+
 	if config.ConnectTimeout > 0 {
 		h.timeout = config.ConnectTimeout
 	}
@@ -76,6 +78,7 @@ func (c *connector) resolve(ctx context.Context, e endpoint) (*hop, error) {
 	case "inet6":
 		h.network = "tcp6"
 	}
+
 	h.ring = c.keyring(h)
 	return h, nil
 }
@@ -114,6 +117,7 @@ func (c *connector) expand(ctx context.Context, end *hop, jumps []endpoint, with
 			fmt.Errorf("ProxyJump in the ssh configuration forms a cycle: %s is its own jump host", end))
 	}
 	within = append(within, end)
+
 	if len(jumps) == 0 {
 		if end.config.ProxyCommand != "" {
 			end.proxied = true
@@ -127,6 +131,7 @@ func (c *connector) expand(ctx context.Context, end *hop, jumps []endpoint, with
 			jumps = append(jumps, e)
 		}
 	}
+
 	var hops []*hop
 	for i, e := range jumps {
 		h, err := c.resolve(ctx, e)
@@ -142,6 +147,7 @@ func (c *connector) expand(ctx context.Context, end *hop, jumps []endpoint, with
 		h.jumps = jumps[:i]
 		hops = append(hops, h)
 	}
+
 	if len(hops) > maxJumps {
 		return nil, problem(gat.Permanent, "", fmt.Errorf("the route has %d jump hosts before %s, and the limit is %d", len(hops), end, maxJumps))
 	}

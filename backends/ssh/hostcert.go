@@ -24,16 +24,19 @@ func (k *knownHosts) checkCertificate(h *hop, cert *gossh.Certificate, why error
 	if re, ok := errors.AsType[*knownhosts.RevokedError](k.lookup(h, cert.SignatureKey)); ok {
 		return k.revoked(h, "authority", cert.SignatureKey, re)
 	}
+
 	err := k.check(h, cert.Key)
 	if _, unknown := errors.AsType[*unknownHost](err); !unknown {
 		return err
 	}
+
 	var known []string
 	for _, w := range k.keysOf(h) {
 		if k.authority(w) {
 			known = append(known, fmt.Sprintf("%s %s at %s:%d", w.Key.Type(), gossh.FingerprintSHA256(w.Key), w.Filename, w.Line))
 		}
 	}
+
 	at := fmt.Sprintf("the host certificate of %s, signed by the authority %s %s", h.addr(), cert.SignatureKey.Type(), gossh.FingerprintSHA256(cert.SignatureKey))
 	bad := func(hint, format string, args ...any) error {
 		return problem(gat.Denied, hint, &unknownHost{text: at + fmt.Sprintf(format, args...), bad: true})

@@ -75,10 +75,12 @@ func (r *keyring) load() {
 		r.notes = append(r.notes, "keys are disabled by `PubkeyAuthentication no` in the ssh configuration")
 		return
 	}
+
 	held, errs := agentKeys(r.agent)
 	for _, err := range errs {
 		r.notes = append(r.notes, err.Error())
 	}
+
 	files, only := r.files()
 	have := slices.Concat(held, files)
 	for _, path := range r.config.CertificateFiles {
@@ -92,6 +94,7 @@ func (r *keyring) load() {
 	if len(r.config.CertificateFiles) == 0 {
 		files = r.withCertificates(files, have)
 	}
+
 	configured := func(k *key) bool {
 		return slices.ContainsFunc(files, func(f *key) bool { return f.is(k.public()) })
 	}
@@ -105,6 +108,7 @@ func (r *keyring) load() {
 			r.add(k)
 		}
 	}
+
 	for _, k := range files {
 		if k.canSign() {
 			r.add(k)
@@ -140,6 +144,7 @@ func (r *keyring) files() (keys []*key, only bool) {
 			paths, usual, only = []string{path}, false, true
 		}
 	}
+
 	for _, path := range paths {
 		k, err := r.shared.readKey(path, r.short(path))
 		switch {

@@ -166,6 +166,7 @@ func (k *key) unlock(ctx context.Context, r *keyring, clock *stepTimer) (gossh.S
 	if signer, err, ok := ready(); ok {
 		return signer, err
 	}
+
 	locked := func(err error) error { return fmt.Errorf("cannot unlock the key %s: %w", k.name, err) }
 	if k.promptMu == nil {
 		return nil, k.missingError()
@@ -173,6 +174,7 @@ func (k *key) unlock(ctx context.Context, r *keyring, clock *stepTimer) (gossh.S
 	if r.ask == nil {
 		return nil, locked(errors.New("cannot prompt for its passphrase"))
 	}
+
 	if err := k.promptMu.lock(ctx, clock, r.pause); err != nil {
 		return nil, fmt.Errorf("wait for the passphrase of %s: %w", k.name, err)
 	}
@@ -181,6 +183,7 @@ func (k *key) unlock(ctx context.Context, r *keyring, clock *stepTimer) (gossh.S
 		return signer, err
 	}
 	defer clock.pause()()
+
 	signer, err := k.open(ctx, r)
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -189,11 +192,14 @@ func (k *key) unlock(ctx context.Context, r *keyring, clock *stepTimer) (gossh.S
 	}
 	if err != nil {
 		err = locked(err)
-		if again, ok := errors.AsType[*gat.Error](err); ctx.Err() == nil && !(ok && again.Class == gat.Transient) {
+		again, ok := errors.AsType[*gat.Error](err)
+		transient := ok && again.Class == gat.Transient
+		if ctx.Err() == nil && !transient {
 			k.unlockErr, k.failedAt = err, time.Now()
 		} // a cancelled or transient failure is not cached, so the next login may prompt again
 		return nil, err
 	}
+
 	k.signer, k.pub, k.pem, k.unlockErr = signer, signer.PublicKey(), nil, nil
 	return signer, nil
 }

@@ -61,6 +61,7 @@ func readKnownHosts(home string, config sshconfig.Host) (*knownHosts, error) {
 	if h, err := os.UserHomeDir(); err == nil {
 		k.standard = filepath.Clean(h) == filepath.Clean(home)
 	}
+
 	// The library reads only files, and rejects a whole file because of one bad line. It therefore gets
 	// copies in which such lines are blank, which preserves the line numbers.
 	dir, err := os.MkdirTemp("", "zorilla-known-hosts-")
@@ -74,6 +75,7 @@ func readKnownHosts(home string, config sshconfig.Host) (*knownHosts, error) {
 		}
 		os.Remove(dir)
 	}()
+
 	names := map[string]string{}
 	for i, name := range slices.Concat(config.UserKnownHostsFiles, config.GlobalKnownHostsFiles) {
 		if names[name] != "" || name == os.DevNull {
@@ -85,6 +87,7 @@ func readKnownHosts(home string, config sshconfig.Host) (*knownHosts, error) {
 		} else if err != nil {
 			return nil, problem(gat.Denied, "make the known_hosts file readable", fmt.Errorf("read the known host keys: %w", err))
 		}
+
 		lines := bytes.Split(data, []byte("\n"))
 		k.lines[name] = lines
 		kept := make([][]byte, len(lines))
@@ -93,6 +96,7 @@ func readKnownHosts(home string, config sshconfig.Host) (*knownHosts, error) {
 				kept[i] = line
 			}
 		}
+
 		tmp := filepath.Join(dir, fmt.Sprint(i))
 		copies = append(copies, tmp)
 		if err := os.WriteFile(tmp, bytes.Join(kept, []byte("\n")), 0o600); err != nil {
@@ -100,10 +104,12 @@ func readKnownHosts(home string, config sshconfig.Host) (*knownHosts, error) {
 		}
 		names[tmp], names[name] = name, name
 	}
+
 	callback, err := knownhosts.New(copies...)
 	if err != nil {
 		return nil, problem(gat.Denied, "correct or remove that line", fmt.Errorf("read the known host keys: %w", err))
 	}
+
 	k.callback = func(host string, remote net.Addr, key gossh.PublicKey) error {
 		err := callback(host, remote, key)
 		if ke, ok := errors.AsType[*knownhosts.KeyError](err); ok {
@@ -116,6 +122,7 @@ func readKnownHosts(home string, config sshconfig.Host) (*knownHosts, error) {
 		}
 		return err
 	}
+
 	return k, nil
 }
 
@@ -125,10 +132,13 @@ func validKnownHostsLine(line []byte) bool {
 	if len(line) == 0 || line[0] == '#' {
 		return false
 	}
+
 	marker, hosts, _, _, rest, err := gossh.ParseKnownHosts(line)
-	if err != nil || len(rest) > 0 || (marker != "" && marker != "cert-authority" && marker != "revoked") {
+	knownMarker := marker == "" || marker == "cert-authority" || marker == "revoked"
+	if err != nil || len(rest) > 0 || !knownMarker {
 		return false
 	}
+
 	for _, h := range hosts {
 		switch {
 		case h == "" || h == "!":
@@ -264,6 +274,7 @@ func (k *knownHosts) check(h *hop, key gossh.PublicKey) error {
 	if cert, ok := key.(*gossh.Certificate); ok {
 		return k.checkCertificate(h, cert, err)
 	}
+
 	fingerprint := gossh.FingerprintSHA256(key)
 	if re, ok := errors.AsType[*knownhosts.RevokedError](err); ok {
 		return k.revoked(h, "host key", key, re)
@@ -272,6 +283,7 @@ func (k *knownHosts) check(h *hop, key gossh.PublicKey) error {
 	if !ok {
 		return problem(gat.Denied, "", fmt.Errorf("the host key of %s: %w", h.addr(), err))
 	}
+
 	var have, files []string
 	authority := false
 	for _, w := range ke.Want {
@@ -284,6 +296,7 @@ func (k *knownHosts) check(h *hop, key gossh.PublicKey) error {
 			files = append(files, w.Filename)
 		}
 	}
+
 	if len(have) == 0 {
 		why := ""
 		if authority {
@@ -293,6 +306,7 @@ func (k *knownHosts) check(h *hop, key gossh.PublicKey) error {
 			fmt.Sprintf("log in once with `%s`, and answer yes only if the host's administrator confirms the fingerprint %s", k.ssh(h), fingerprint),
 			&unknownHost{text: fmt.Sprintf("the host key of %s is unknown: the host presented %s %s%s", h.addr(), key.Type(), fingerprint, why)})
 	}
+
 	var removeCommands []string
 	for _, f := range files {
 		removeCommands = append(removeCommands, "`"+k.keygen(h, f)+"`")

@@ -43,6 +43,7 @@ func (l *login) watch() {
 	answer := make(chan struct{}, 1)
 	asked, missed := false, 0
 	seen := l.link.conn.received.Load()
+
 	for {
 		select {
 		case <-l.Done():
@@ -52,6 +53,7 @@ func (l *login) watch() {
 			continue
 		case <-tick.C:
 		}
+
 		if now := l.link.conn.received.Load(); now != seen {
 			seen, missed = now, 0
 		} else if asked {
@@ -61,6 +63,7 @@ func (l *login) watch() {
 			l.Fail(problem(gat.Transient, "", fmt.Errorf("lost the connection to %s: no response for %v", l.link.server, aliveMisses*every)))
 			return
 		}
+
 		if !asked {
 			asked = true
 			l.Spawn(func() { // exits when the connection is closed, at the latest
@@ -116,6 +119,7 @@ func openSession(ctx context.Context, client *gossh.Client) (shell.Session, erro
 		s   *session
 		err error
 	}
+
 	got, abandoned := make(chan result), make(chan struct{})
 	go func() { // exits when the connection is closed, at the latest
 		ch, reqs, err := client.OpenChannel("session", nil)
@@ -131,6 +135,7 @@ func openSession(ctx context.Context, client *gossh.Client) (shell.Session, erro
 			}
 		}
 	}()
+
 	select {
 	case r := <-got:
 		refused, ok := errors.AsType[*gossh.OpenChannelError](r.err)
@@ -186,11 +191,13 @@ func (s *session) readStatus(reqs <-chan *gossh.Request) {
 				s.status, s.exited = 128+signalNumber(m.Signal), true
 			}
 		}
+
 		s.mu.Unlock()
 		if r.WantReply {
 			_ = r.Reply(false, nil)
 		}
 	}
+
 	s.Close()
 	close(s.done)
 }

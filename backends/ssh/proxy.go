@@ -41,10 +41,12 @@ func startProxy(command string) (*proxyConn, error) {
 	fail := func(err error) (*proxyConn, error) {
 		return nil, problem(gat.Permanent, "", fmt.Errorf("start the ProxyCommand `%s`: %w", printable(command), err))
 	}
+
 	var err error
 	if p.WriteCloser, err = p.cmd.StdinPipe(); err != nil {
 		return fail(err)
 	}
+
 	// Unlike StdoutPipe, this pipe remains readable after the command has exited.
 	r, w, err := os.Pipe()
 	if err != nil {
@@ -53,12 +55,14 @@ func startProxy(command string) (*proxyConn, error) {
 	p.Reader, p.cmd.Stdout = r, w
 	p.cmd.Stderr = (*proxyStderr)(p)
 	p.cmd.WaitDelay = proxyExitTimeout
+
 	err = p.cmd.Start()
 	w.Close()
 	if err != nil {
 		r.Close()
 		return fail(err)
 	}
+
 	go func() { // exits when the command is killed, at the latest
 		err := p.cmd.Wait()
 		killGroup(p.cmd) // kills the command's background processes
@@ -67,6 +71,7 @@ func startProxy(command string) (*proxyConn, error) {
 		close(p.ended)
 		p.mu.Unlock()
 	}()
+
 	return p, nil
 }
 
@@ -97,10 +102,12 @@ func (p *proxyConn) failure(h *hop, timedOut bool, err error) error {
 		}
 		return ""
 	}
+
 	if timedOut {
 		return problem(gat.Transient, "run the command yourself, and check that it connects without prompting: as a ProxyCommand it has no terminal",
 			fmt.Errorf("%s: the command did not complete the handshake within %v%s: %w", at, h.timeout, output(), errTimeout))
 	}
+
 	select {
 	case <-p.ended:
 	case <-time.After(proxyExitTimeout):
@@ -108,6 +115,7 @@ func (p *proxyConn) failure(h *hop, timedOut bool, err error) error {
 	p.mu.Lock()
 	end := p.err
 	p.mu.Unlock()
+
 	exit, ok := errors.AsType[*exec.ExitError](end)
 	switch {
 	case ok && exit.ExitCode() >= 0:

@@ -58,17 +58,20 @@ func (k *verifier) check(key gossh.PublicKey) error {
 func (k *verifier) checkUnknown(key gossh.PublicKey, unknown *unknownHost, refusal error) error {
 	ask := k.c.target.Ask
 	strict := k.h.config.StrictHostKeyChecking
+
 	d := k.c.shared.host(k.h.name(), string(key.Marshal()))
 	if err := d.lock(k.ctx, k.clock, k.c.target.Pause); err != nil {
 		return fmt.Errorf("wait for the decision on the host key of %s: %w", k.h.addr(), err)
 	}
 	defer d.unlock()
+
 	// Another login or program may have added the key in the meantime.
 	known, err := readKnownHosts(k.c.home, k.h.config)
 	if err != nil {
 		return err
 	}
 	k.known = known
+
 	switch {
 	case d.trusted || known.check(k.h, key) == nil:
 		return nil
@@ -93,6 +96,7 @@ func (k *verifier) checkUnknown(key gossh.PublicKey, unknown *unknownHost, refus
 			k.note += " (StrictHostKeyChecking no is treated as accept-new)"
 		}
 	}
+
 	d.trusted = true
 	if err := k.save(key); err != nil {
 		k.note = strings.TrimPrefix(k.note+"; could not save the host key: "+err.Error(), "; ")
@@ -110,10 +114,12 @@ func (k *verifier) ask(key gossh.PublicKey, unknown *unknownHost) error {
 	if k.h.written.host != k.h.host {
 		at = k.h.written.host + " (" + at + ")"
 	}
+
 	question := fmt.Sprintf("the host key of %s is unknown: the host presented %s %s. Compare it with the fingerprint from the host's administrator. Trust this key? (yes/no)", at, strings.TrimPrefix(key.Type(), "ssh-"), fingerprint)
 	if unknown.bad {
 		question = unknown.text + "\n" + question
 	}
+
 	defer k.clock.pause()()
 	for range maxTries {
 		answer, err := k.c.target.Ask(k.ctx, k.c.target.Site, question, false)
@@ -138,10 +144,12 @@ func (k *verifier) save(key gossh.PublicKey) error {
 	if file == "" {
 		return nil
 	}
+
 	name := knownhosts.Normalize(k.h.name())
 	if k.h.config.HashKnownHosts {
 		name = knownhosts.HashHostname(name)
 	}
+
 	if err := os.MkdirAll(filepath.Dir(file), 0o700); err != nil {
 		return err
 	}
@@ -150,11 +158,13 @@ func (k *verifier) save(key gossh.PublicKey) error {
 		return err
 	}
 	defer filelock.Release(f)
+
 	// Continue without the lock if it takes too long or the file system has no locks. The line is appended
 	// in one write, which is all that ssh itself relies on.
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()
 	filelock.WaitSystem(ctx, f, filelock.Exclusive) //nolint:errcheck // see above
+
 	line := []byte(knownhosts.Line([]string{name}, key) + "\n")
 	if end, err := f.Stat(); err != nil {
 		return err
@@ -167,6 +177,7 @@ func (k *verifier) save(key gossh.PublicKey) error {
 			line = append([]byte("\n"), line...)
 		}
 	}
+
 	if _, err := f.Write(line); err != nil {
 		return err
 	}

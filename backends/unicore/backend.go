@@ -67,18 +67,24 @@ func parseURL(u *url.URL) (endpoint, error) {
 	port := cmp.Or(u.Port(), "443")
 	site := strings.Trim(strings.TrimSuffix(strings.TrimSuffix(u.Path, "/"), "/rest/core"), "/")
 	number, err := strconv.ParseUint(port, 10, 16)
-	if err != nil || number == 0 || u.Hostname() == "" || site != "" && !plainName.MatchString(site) || u.Fragment != "" {
+
+	validAddress := err == nil && number != 0 && u.Hostname() != ""
+	validSite := site == "" || plainName.MatchString(site)
+	if !validAddress || !validSite || u.Fragment != "" {
 		return endpoint{}, hint.Errorf(errors.New("invalid UNICORE URL"), "write unicore://[USER@]HOST[:PORT]/SITE, such as unicore://me@unicore.example.org/CLUSTER")
 	}
 	if _, ok := u.User.Password(); ok {
 		return endpoint{}, hint.Errorf(errors.New("a URL must not contain a password"), "remove it to be prompted, or add ?%s=FILE to the URL", optionPassword)
 	}
+
 	e := endpoint{address: net.JoinHostPort(u.Hostname(), port), user: u.User.Username(), files: make(map[string]string)}
 	e.base = "https://" + e.address + strings.TrimSuffix("/"+site, "/") + "/rest/core"
+
 	query, err := url.ParseQuery(u.RawQuery)
 	if err != nil {
 		return e, fmt.Errorf("invalid options in the UNICORE URL: %w", err)
 	}
+
 	known := []string{optionPassword, optionToken, optionSSHKey, optionCert, optionKey, optionCA}
 	for _, name := range slices.Sorted(maps.Keys(query)) {
 		file := query.Get(name)
@@ -135,6 +141,7 @@ func (b *Backend) Open(ctx context.Context, t gat.Target) (gat.Login, error) {
 	if err != nil {
 		return nil, &gat.Error{Class: gat.Invalid, Err: err}
 	}
+
 	answers := make(map[string]string)
 	ask := func(question string) (string, error) {
 		if answer, ok := b.answers.Load(question); ok {
@@ -147,12 +154,14 @@ func (b *Backend) Open(ctx context.Context, t gat.Target) (gat.Login, error) {
 		answers[question] = answer
 		return answer, err
 	}
+
 	c, err := loadCredential(e, ask)
 	if _, classified := errors.AsType[*gat.Error](err); classified {
 		return nil, err
 	} else if err != nil {
 		return nil, &gat.Error{Class: gat.Denied, Err: err}
 	}
+
 	l := &login{endpoint: e, credential: c, ended: make(map[gat.JobID]gat.JobStatus)}
 	l.client = rest.New(rest.Options{
 		Dial:      t.Dial,
@@ -161,10 +170,12 @@ func (b *Backend) Open(ctx context.Context, t gat.Target) (gat.Login, error) {
 	})
 	l.line = newLine(l, t)
 	l.Login = shell.New(l.line, shell.Config{URL: t.URL.Redacted(), Host: t.URL.Hostname(), Sessions: maxCommands, Signals: true})
+
 	if err := l.identify(ctx); err != nil {
 		l.Close()
 		return nil, err
 	}
+
 	for question, answer := range answers {
 		b.answers.Store(question, answer)
 	}

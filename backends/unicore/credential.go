@@ -64,10 +64,12 @@ func loadCredential(e endpoint, ask prompt) (c credential, err error) {
 	default:
 		err = hint.Errorf(errors.New("the UNICORE URL names no credential"), credentialHint)
 	}
+
 	c.tls = cmp.Or(c.tls, new(tls.Config))
 	if err != nil || e.files[optionCA] == "" {
 		return c, err
 	}
+
 	data, err := os.ReadFile(e.files[optionCA])
 	if err != nil {
 		return c, fmt.Errorf("read the certificate authority: %w", err)
@@ -145,10 +147,12 @@ func sshKeyCredential(user, file string, ask prompt) (credential, error) {
 	if err != nil {
 		return credential{}, err
 	}
+
 	algorithm, sign := signerOf(key)
 	if sign == nil {
 		return credential{}, hint.Errorf(fmt.Errorf("the type of the key in %s is not supported", file), "use an Ed25519, RSA or ECDSA P-256 key")
 	}
+
 	encode := base64.RawURLEncoding.EncodeToString
 	authorization := func() (string, error) {
 		now := time.Now()
@@ -160,6 +164,7 @@ func sshKeyCredential(user, file string, ask prompt) (credential, error) {
 		signature, err := sign([]byte(text))
 		return "Bearer " + text + "." + encode(signature), err
 	}
+
 	return credential{
 		name:          "the SSH key " + file,
 		hint:          "check that the site has the public key for the account " + user + ", and check this machine's clock with `date -u`",

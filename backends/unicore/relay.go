@@ -146,14 +146,17 @@ func (r refusal) Is(target error) bool { return target == gat.ErrForwarding }
 func (n *line) start(ctx context.Context) (_ *relay, err error) {
 	l := n.login
 	r := &relay{name: relayName + "-" + rand.Text()[:10], clientSecret: rand.Text(), serverSecret: rand.Text()}
+
 	if n.ledger != nil {
 		if err := n.ledger.Declare(r.name); err != nil {
 			return nil, err
 		}
 	}
+
 	script := fmt.Sprintf("rm -f %s\nexec python3 -I - <<'END'\nCLIENT, SERVER = b%q, b%q\n%sEND\n", scriptName, r.clientSecret, r.serverSecret, relayProgram)
 	d := newDescription(r.name)
 	d.Type, d.Tags = "on_login_node", append(d.Tags, relayName)
+
 	var files string
 	r.job, files, err = l.launch(ctx, d, func(gat.JobID) string { return script })
 	if e, ok := errors.AsType[*gat.Error](err); ok && (e.Class == gat.Permanent || e.Class == gat.Invalid) {
@@ -164,11 +167,13 @@ func (n *line) start(ctx context.Context) (_ *relay, err error) {
 	if n.ledger != nil {
 		n.ledger.Confirm(r.name, r.job)
 	}
+
 	defer func() {
 		if err != nil {
 			_ = n.discard(ctx, r) // if this fails, the relay exits by itself
 		}
 	}()
+
 	if r.port, err = n.awaitPort(ctx, r.job, files); err != nil {
 		return nil, err
 	}
@@ -206,6 +211,7 @@ func (n *line) awaitPort(ctx context.Context, id gat.JobID, files string) (uint6
 		case !p.submitted():
 			continue
 		}
+
 		if response, err := l.do(ctx, read); err == nil {
 			port, err := strconv.ParseUint(string(response.Body), 10, 16)
 			if err != nil {
@@ -224,10 +230,12 @@ const exitNotFound = 127
 func (n *line) connect(ctx context.Context, r *relay) (_ *stream, err error) {
 	ctx, cancel := context.WithTimeout(ctx, silenceTimeout)
 	defer cancel()
+
 	conn, err := n.dial(ctx, "tcp", n.login.endpoint.address)
 	if err != nil {
 		return nil, err
 	}
+
 	config := n.login.credential.tls.Clone()
 	config.ServerName, _, _ = net.SplitHostPort(n.login.endpoint.address)
 	s := newStream(n.life, tls.Client(conn, config))
@@ -237,12 +245,14 @@ func (n *line) connect(ctx context.Context, r *relay) (_ *stream, err error) {
 			s.close()
 		}
 	}()
+
 	if err := n.forward(ctx, s, r); err != nil {
 		return nil, err
 	}
 	if err := s.send(frameSecret, []byte(r.clientSecret)); err != nil {
 		return nil, err
 	}
+
 	_, secret, err := s.receive()
 	if err == nil && subtle.ConstantTimeCompare(secret, []byte(r.serverSecret)) != 1 {
 		err = refused("another program answers on port %d of the login node", r.port)
@@ -259,14 +269,17 @@ func (n *line) forward(ctx context.Context, s *stream, r *relay) error {
 	if err != nil {
 		return err
 	}
+
 	if request.Header, err = l.header(); err != nil {
 		return err
 	}
 	request.Header.Set("Connection", "Upgrade")
 	request.Header.Set("Upgrade", "UNICORE-Socket-Forwarding")
+
 	if err := request.Write(s.conn); err != nil {
 		return err
 	}
+
 	// The relay sends nothing before it has received the secret, so this reader buffers none of its data.
 	response, err := http.ReadResponse(bufio.NewReader(io.LimitReader(s.conn, maxResponse)), request)
 	if err != nil {
@@ -276,6 +289,7 @@ func (n *line) forward(ctx context.Context, s *stream, r *relay) error {
 	if response.StatusCode == http.StatusSwitchingProtocols {
 		return nil
 	}
+
 	body, _ := io.ReadAll(response.Body) // the status alone is enough for an error
 	answer := &rest.Response{Status: response.StatusCode, Body: body}
 	failure, ok := errors.AsType[*gat.Error](answer.Err(reason(errorMessage(answer))))

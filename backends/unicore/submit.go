@@ -68,6 +68,7 @@ func describe(spec gat.JobSpec) (description, error) {
 	if want.Shape == gat.Multi {
 		return d, hint.Errorf(errors.New("jobs with several nodes are not supported for UNICORE"), "remove the site's setting shape=multi")
 	}
+
 	d.Project, d.Resources = want.Account, map[string]string{"Nodes": "1"}
 	numbers := map[string]int64{
 		"CPUsPerNode":   int64(want.Cores),
@@ -88,6 +89,7 @@ func describe(spec gat.JobSpec) (description, error) {
 	if want.Exclusive {
 		d.Resources["Exclusive"] = "true"
 	}
+
 	for _, resource := range want.Native {
 		name, value, ok := strings.Cut(resource, "=")
 		if !ok || !plainName.MatchString(name) {
@@ -98,6 +100,7 @@ func describe(spec gat.JobSpec) (description, error) {
 		}
 		d.Resources[name] = value
 	}
+
 	return d, nil
 }
 

@@ -69,6 +69,7 @@ func (b *builder) build(ctx context.Context, platform string) (programs, error) 
 		}
 		b.overlay = overlay
 	}
+
 	dir := filepath.Join(b.tmp, strings.ReplaceAll(platform, "/", "-"))
 	program := filepath.Join(dir, "zorilla")
 	if strings.HasPrefix(platform, "windows/") {
@@ -77,6 +78,7 @@ func (b *builder) build(ctx context.Context, platform string) (programs, error) 
 	if err := b.buildZorilla(ctx, platform, program); err != nil {
 		return programs{}, err
 	}
+
 	info, err := buildinfo.ReadFile(program)
 	if err != nil {
 		return programs{}, err
@@ -85,6 +87,7 @@ func (b *builder) build(ctx context.Context, platform string) (programs, error) 
 	if !b.ec2 {
 		return p, nil
 	}
+
 	backend := filepath.Join(dir, binary.BackendName("ec2", platform))
 	p.paths = append(p.paths, backend)
 	return p, b.finder.BuildBackend(ctx, "ec2", platform, backend)

@@ -35,10 +35,12 @@ func install(ctx context.Context, b *builder, dir string) error {
 	if err != nil {
 		return err
 	}
+
 	p, err := b.build(ctx, thisPlatform)
 	if err != nil {
 		return err
 	}
+
 	for _, path := range p.paths {
 		installed := filepath.Join(dir, filepath.Base(path))
 		if err := replaceProgram(installed, path); err != nil {
@@ -46,6 +48,7 @@ func install(ctx context.Context, b *builder, dir string) error {
 		}
 		logf("installed %s", installed)
 	}
+
 	if !isOnPath(filepath.Join(dir, filepath.Base(p.paths[0]))) {
 		advice := fmt.Sprintf(`run export PATH=%s:"$PATH", and add that line to your shell's startup file`, shellquote.Word(dir))
 		logf("%s", hint.Add("warning: your shell will not find this zorilla in its PATH", advice))

@@ -49,6 +49,7 @@ func run(ctx context.Context, args []string) int {
 	if len(args) == 0 {
 		args = []string{"help"}
 	}
+
 	flags := flag.NewFlagSet(args[0], flag.ExitOnError)
 	noEC2 := flags.Bool("no-ec2", false, "omit the EC2 backend, which takes minutes to compile")
 	var command func(*builder) error
@@ -67,10 +68,12 @@ func run(ctx context.Context, args []string) int {
 		fmt.Fprint(os.Stderr, usage)
 		return 2
 	}
+
 	if err := flags.Parse(args[1:]); err != nil || flags.NArg() > 0 {
 		flags.Usage()
 		return 2
 	}
+
 	b, err := newBuilder(!*noEC2)
 	if err == nil {
 		defer b.close()

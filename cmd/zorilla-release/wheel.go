@@ -37,6 +37,7 @@ func writeWheel(dir string, p programs) (name string, err error) {
 	if err != nil {
 		return "", err
 	}
+
 	version := pythonVersion(p.version)
 	var tags strings.Builder
 	for t := range strings.SplitSeq(tag, ".") {
@@ -44,6 +45,7 @@ func writeWheel(dir string, p programs) (name string, err error) {
 	}
 	base := distribution + "-" + version
 	info := base + ".dist-info/"
+
 	type file struct {
 		name string
 		mode int64
@@ -63,6 +65,7 @@ Description-Content-Type: text/markdown
 		{info + "WHEEL", 0o644, []byte("Wheel-Version: 1.0\nGenerator: zorilla\nRoot-Is-Purelib: false\n" + tags.String())},
 		{info + "entry_points.txt", 0o644, []byte("[console_scripts]\nzorilla-grid = " + distribution + ".__main__:main\n")},
 	}
+
 	modules, _ := filepath.Glob("launcher/python/" + distribution + "/*.py")
 	for _, path := range modules {
 		data, err := os.ReadFile(path)
@@ -78,6 +81,7 @@ Description-Content-Type: text/markdown
 		}
 		files = append(files, file{base + ".data/scripts/" + filepath.Base(path), 0o755, data})
 	}
+
 	name = base + "-py3-none-" + tag + ".whl"
 	return name, create(filepath.Join(dir, name), func(w io.Writer) error {
 		z := zip.NewWriter(w)
@@ -89,6 +93,7 @@ Description-Content-Type: text/markdown
 			sum := sha256.Sum256(f.data)
 			fmt.Fprintf(&record, "%s,sha256=%s,%d\n", f.name, base64.RawURLEncoding.EncodeToString(sum[:]), len(f.data))
 		}
+
 		fmt.Fprintf(&record, "%sRECORD,,\n", info)
 		if err := addToZip(z, info+"RECORD", 0o644, []byte(record.String())); err != nil {
 			return err

@@ -46,11 +46,13 @@ func runBurst(c *cli.Context, stdout io.Writer) (err error) {
 	if c.Args().Present() || t.Runs == 0 {
 		return errors.New("burst takes no arguments, and --faults must be at least 1")
 	}
+
 	count := func(n *int, is bool) {
 		if is {
 			*n++
 		}
 	}
+
 	for i := range t.Runs {
 		seed := c.Uint64("seed") + i
 		r := budgetsim.Run(seed, budgetsim.Options{})
@@ -59,10 +61,12 @@ func runBurst(c *cli.Context, stdout io.Writer) (err error) {
 		count(&t.Understated, r.Understated)
 		t.Instances, t.Faults, t.Leaked = t.Instances+r.Instances, t.Faults+r.Faults, t.Leaked+r.Leaked
 		t.Closest = max(t.Closest, r.Billed.Dollars()/r.Cap.Dollars())
-		if err == nil && (r.OverCap || r.Understated || r.Leaked > 0) {
+		violated := r.OverCap || r.Understated || r.Leaked > 0
+		if err == nil && violated {
 			err = hint.Errorf(fmt.Errorf("%w: %+v", errViolated, r), "replay it with zorilla-sim burst --faults 1 --seed %d", seed)
 		}
 	}
+
 	t.Seconds = time.Since(began).Seconds()
 	if c.Bool("json") {
 		return errors.Join(err, json.NewEncoder(stdout).Encode(t))

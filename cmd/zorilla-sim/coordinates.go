@@ -40,16 +40,19 @@ func coordinates(c *cli.Context, stdout io.Writer) error {
 	if rounds < 1 || rounds > 100_000 {
 		return fmt.Errorf("invalid --rounds %d: want 1 to 100000", rounds)
 	}
+
 	m, err := matrix(c)
 	if err != nil {
 		return err
 	}
+
 	t := vivaldisim.New(m, vivaldisim.Options{Seed: c.Uint64("seed"), AskerOnly: c.Bool("asker-only")})
 	for round := 1; round <= rounds; round++ {
 		t.Round()
 		if round != 30 && round != 100 && round != rounds {
 			continue
 		}
+
 		s := t.Score()
 		if c.Bool("json") {
 			err = json.NewEncoder(stdout).Encode(s)
@@ -73,6 +76,7 @@ func matrix(c *cli.Context) (vivaldisim.Matrix, error) {
 	default:
 		return nil, fmt.Errorf("invalid --unit %q: want ms or s", c.String("unit"))
 	}
+
 	if c.String("rtt") == "" {
 		n := c.Int("nodes")
 		if n < 2 || n > vivaldisim.MaxNodes {
@@ -80,6 +84,7 @@ func matrix(c *cli.Context) (vivaldisim.Matrix, error) {
 		}
 		return vivaldisim.Synthetic(n, c.Uint64("seed")), nil
 	}
+
 	f, err := os.Open(c.String("rtt"))
 	if err != nil {
 		return nil, err

@@ -57,6 +57,7 @@ func runGang(c *cli.Context, stdout, stderr io.Writer) error {
 	if c.Args().Present() {
 		return fmt.Errorf("gang: unexpected argument %q", c.Args().First())
 	}
+
 	free, err := parseFree(c.String("free"), c.Int("nodes"))
 	if err != nil {
 		return err
@@ -65,10 +66,12 @@ func runGang(c *cli.Context, stdout, stderr io.Writer) error {
 	if err != nil {
 		return err
 	}
+
 	seeds := c.Int("seeds")
 	if seeds < 1 {
 		return fmt.Errorf("invalid --seeds %d: want at least 1", seeds)
 	}
+
 	trace, err := openTrace(c)
 	if err != nil {
 		return err
@@ -87,6 +90,7 @@ func runGang(c *cli.Context, stdout, stderr io.Writer) error {
 		Trace:         trace.message(),
 		Log:           logTo(c, stderr),
 	}
+
 	var sum, worst float64
 	complete := 0
 	for i := range seeds {

@@ -44,11 +44,13 @@ func runGangs(c *cli.Context, stdout, stderr io.Writer) error {
 	if c.Args().Present() {
 		return fmt.Errorf("gangs: unexpected argument %q", c.Args().First())
 	}
+
 	trace, err := openTrace(c)
 	if err != nil {
 		return err
 	}
 	defer trace.abandon()
+
 	var failed error
 	for i := range c.Uint64("seeds") {
 		g, err := sim.RunGangs(sim.GangsConfig{Nodes: c.Int("nodes"), Sites: c.Int("sites"), Jobs: c.Int("jobs"), Want: c.Int("want"),
@@ -56,6 +58,7 @@ func runGangs(c *cli.Context, stdout, stderr io.Writer) error {
 		if err != nil {
 			return err
 		}
+
 		if c.Bool("json") {
 			err = json.NewEncoder(stdout).Encode(g)
 		} else {
@@ -65,6 +68,7 @@ func runGangs(c *cli.Context, stdout, stderr io.Writer) error {
 		if err != nil {
 			return err
 		}
+
 		if len(g.Violations) > 0 {
 			fmt.Fprintln(stderr, strings.Join(g.Violations, "\n"))
 			failed = errViolated

@@ -39,6 +39,7 @@ func runGuests(c *cli.Context, stdout, stderr io.Writer) error {
 	if c.Args().Present() {
 		return fmt.Errorf("guests: unexpected argument %q", c.Args().First())
 	}
+
 	g, err := sim.RunGuests(sim.GuestsConfig{
 		Guests: c.Int("guests"),
 		Cores:  c.Int("cores"),
@@ -52,6 +53,7 @@ func runGuests(c *cli.Context, stdout, stderr io.Writer) error {
 	if err != nil {
 		return err
 	}
+
 	if c.Bool("json") {
 		err = json.NewEncoder(stdout).Encode(g)
 	} else {
@@ -59,6 +61,7 @@ func runGuests(c *cli.Context, stdout, stderr io.Writer) error {
 			"%d of %d tasks done, %d started, %d verified, outcome %s after %.0f s; efficiency %.1f %%\n",
 			g.Seed, g.Joined, g.Left, g.Vanished, g.Slept, g.Done, g.Tasks, g.Runs, g.Verified, g.Outcome, g.Seconds, 100*g.Efficiency)
 	}
+
 	if err == nil && len(g.Violations) > 0 {
 		fmt.Fprintln(stderr, strings.Join(g.Violations, "\n"))
 		return errViolated

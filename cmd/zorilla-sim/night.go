@@ -30,6 +30,7 @@ func runNights(c *cli.Context, stdout, stderr io.Writer) error {
 		return fmt.Errorf("night: unexpected argument %q", c.Args().First())
 	}
 	defer debug.SetGCPercent(debug.SetGCPercent(1000)) // collect garbage rarely; these simulations need little memory
+
 	var sum sim.Night
 	rivals, failed := 0, 0
 	for i := range c.Uint64("seeds") {
@@ -45,6 +46,7 @@ func runNights(c *cli.Context, stdout, stderr io.Writer) error {
 			fmt.Fprintf(stderr, "seed %d: %s\n", seed, r.Violations[0])
 		}
 	}
+
 	_, err := fmt.Fprintf(stdout, "%d runs with %d faults: %d launchers killed, %d managers (%d of them pilots), %d runs with two managers at one site\n"+
 		"%d tasks were started %d times; %d runs lost a task, counted one twice or violated another invariant\n",
 		c.Uint64("seeds"), sum.Faults, sum.Launchers, sum.Managers, sum.Successors, rivals, sum.Tasks, sum.Runs, failed)

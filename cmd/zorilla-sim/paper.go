@@ -38,6 +38,7 @@ func runPaper(c *cli.Context, stdout, stderr io.Writer) error {
 	if c.Args().Present() {
 		return fmt.Errorf("paper: unexpected argument %q", c.Args().First())
 	}
+
 	x, err := paper.New(c.Int("experiment"), c.Int("stretch"))
 	if err == nil && c.Bool("asleep") {
 		err = x.SuspendLauncher()
@@ -45,11 +46,13 @@ func runPaper(c *cli.Context, stdout, stderr io.Writer) error {
 	if err != nil {
 		return err
 	}
+
 	defer debug.SetGCPercent(debug.SetGCPercent(300)) // use more memory so that the garbage collector runs less often
 	f, err := x.Simulate(c.Int("scale"), c.Uint64("seed"), logTo(c, stderr))
 	if err != nil {
 		return err
 	}
+
 	if c.Bool("json") {
 		err = json.NewEncoder(stdout).Encode(f)
 	} else {
@@ -58,6 +61,7 @@ func runPaper(c *cli.Context, stdout, stderr io.Writer) error {
 	if err != nil {
 		return err
 	}
+
 	if !c.Bool("json") || c.IsSet("svg") {
 		overlay, nodes, err := f.Draw(c.String("svg"))
 		if err != nil {
@@ -65,6 +69,7 @@ func runPaper(c *cli.Context, stdout, stderr io.Writer) error {
 		}
 		fmt.Fprintf(stderr, "wrote %s and %s\n", overlay, nodes)
 	}
+
 	if f.Lost+f.Duplicated > 0 {
 		return errViolated
 	}

@@ -87,6 +87,7 @@ func runSeeds(c *cli.Context, stdout, stderr io.Writer, log func(time.Duration, 
 		}
 		cfg.RTT, cfg.RTTFlags = m, fmt.Sprintf("--rtt %s --unit %s", c.String("rtt"), c.String("unit"))
 	}
+
 	var failed error
 	for i := range c.Uint64("seeds") {
 		cfg.Seed = c.Uint64("seed") + i
@@ -96,6 +97,7 @@ func runSeeds(c *cli.Context, stdout, stderr io.Writer, log func(time.Duration, 
 			return err
 		}
 		m := measured{time.Since(began).Seconds(), idleBytes()}
+
 		if c.Bool("json") {
 			err = json.NewEncoder(stdout).Encode(struct {
 				sim.Result
@@ -107,6 +109,7 @@ func runSeeds(c *cli.Context, stdout, stderr io.Writer, log func(time.Duration, 
 		if err = errors.Join(err, draw(c, r.Overlay)); err != nil {
 			return err
 		}
+
 		if len(r.Violations) > 0 {
 			fmt.Fprintln(stderr, "hint: replay it with", cfg.Command())
 			failed = errViolated
@@ -122,6 +125,7 @@ func play(c *cli.Context, stdout, stderr io.Writer, log func(time.Duration, stri
 			return fmt.Errorf("--%s cannot be combined with --scenario", name)
 		}
 	}
+
 	file := c.String("scenario")
 	text, ok := sim.BuiltIn(file)
 	if !ok {
@@ -131,6 +135,7 @@ func play(c *cli.Context, stdout, stderr io.Writer, log func(time.Duration, stri
 		}
 		text = string(b)
 	}
+
 	s, err := sim.ParseScenario(file, text)
 	if err != nil {
 		return err
@@ -138,9 +143,11 @@ func play(c *cli.Context, stdout, stderr io.Writer, log func(time.Duration, stri
 	if c.IsSet("seed") {
 		s.Override(c.Uint64("seed"))
 	}
+
 	began := time.Now()
 	out := s.Play(log, trace.message())
 	m := measured{time.Since(began).Seconds(), idleBytes()}
+
 	if c.Bool("json") {
 		err = json.NewEncoder(stdout).Encode(struct {
 			sim.Outcome
@@ -159,6 +166,7 @@ func play(c *cli.Context, stdout, stderr io.Writer, log func(time.Duration, stri
 	if err = errors.Join(err, draw(c, out.Overlay)); err != nil {
 		return err
 	}
+
 	if len(out.Violations) > 0 {
 		fmt.Fprintf(stderr, "hint: replay it with go run ./cmd/zorilla-sim run --scenario %s --seed %d\n", file, s.Seed())
 		return errViolated

@@ -47,11 +47,13 @@ func runSweep(c *cli.Context, stdout, stderr io.Writer) error {
 		return fmt.Errorf("sweep: unexpected argument %q", c.Args().First())
 	}
 	defer debug.SetGCPercent(debug.SetGCPercent(300)) // use more memory so that the garbage collector runs less often
+
 	trace, err := openTrace(c)
 	if err != nil {
 		return err
 	}
 	defer trace.abandon()
+
 	began := time.Now()
 	var failed error
 	for i := range c.Uint64("seeds") {
@@ -61,6 +63,7 @@ func runSweep(c *cli.Context, stdout, stderr io.Writer) error {
 		if err != nil {
 			return err
 		}
+
 		if c.Bool("json") {
 			err = json.NewEncoder(stdout).Encode(s)
 		} else {
@@ -70,6 +73,7 @@ func runSweep(c *cli.Context, stdout, stderr io.Writer) error {
 		if err != nil {
 			return err
 		}
+
 		if len(s.Violations) > 0 {
 			fmt.Fprintln(stderr, strings.Join(s.Violations, "\n"))
 			failed = errViolated

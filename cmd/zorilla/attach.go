@@ -53,6 +53,7 @@ func attach(c *cli.Context, stdout, stderr *os.File) error {
 	if c.NArg() > 1 {
 		return usage(c.Command.HelpName, "expected at most one RUN")
 	}
+
 	state, err := openState()
 	if err != nil {
 		return err
@@ -73,16 +74,19 @@ func attach(c *cli.Context, stdout, stderr *os.File) error {
 			return err
 		}
 	}
+
 	taken := record.Resumable(info)
 	if taken {
 		if err := takeOverInTurn(c, state, info, stdout, stderr); !errors.Is(err, errTaken) {
 			return err
 		}
 	}
+
 	launcher, err := control.OpenRun(state, info.Header.Run)
 	if err != nil {
 		return err
 	}
+
 	screen := terminal.NewScreen(stdout, stderr, !c.Bool("quiet"))
 	asker := terminal.NewAsker(screen)
 	ctx, stop := interruptible(c.Context, screen, asker, fmt.Sprintf("run %s continues", info.Header.Run))
@@ -90,14 +94,18 @@ func attach(c *cli.Context, stdout, stderr *os.File) error {
 	if c.Bool("ui") {
 		announcePage(info.Header.Run, screen)
 	}
+
 	st, err := launcher.Status(ctx)
 	// Retry for a while, because a launcher that has just taken the run over may not answer yet.
-	for end := time.Now().Add(launcherStart); errors.Is(err, record.ErrNotRunning) && (info.Running || taken && !info.Ended) && !info.Elsewhere() && time.Now().Before(end); {
+	starting := func() bool { return (info.Running || taken && !info.Ended) && !info.Elsewhere() }
+	deadline := time.Now().Add(launcherStart)
+	for errors.Is(err, record.ErrNotRunning) && starting() && time.Now().Before(deadline) {
 		time.Sleep(50 * time.Millisecond) //nolint:forbidigo // it polls another process for at most launcherStart
 		if info, err = state.Run(info.Header.Run); err == nil {
 			st, err = launcher.Status(ctx)
 		}
 	}
+
 	if errors.Is(err, record.ErrNotRunning) {
 		if c.Bool("json") {
 			printRecorded(stdout, state, info.Header.Run, false)
@@ -121,6 +129,7 @@ func attach(c *cli.Context, stdout, stderr *os.File) error {
 	if st.Sweep != nil && !c.Bool("quiet") && !c.Bool("json") {
 		screen.Printf("%s", hint.Add("following run "+info.Header.Run, "see the output of finished tasks with zorilla logs "+info.Header.Run))
 	}
+
 	screen.Start()
 	redialled := make(chan struct{})
 	go func() {
@@ -136,6 +145,7 @@ func attach(c *cli.Context, stdout, stderr *os.File) error {
 			screen.Printf("%v", hint.Errorf(err, "the run continues; try again with zorilla attach %s", info.Header.Run))
 		}
 	}()
+
 	var end *record.RunEnded
 	received := false
 	err = launcher.Events(ctx, func(e record.Event) {
@@ -147,12 +157,14 @@ func attach(c *cli.Context, stdout, stderr *os.File) error {
 	}, func(pieces int64) {
 		screen.Printf("skipped %d pieces of output because the display was too slow; the full output is in %s", pieces, terminal.ShortPath(info.Header.Out))
 	})
+
 	interrupted := ctx.Err() != nil
 	cancel()
 	asker.Close()
 	<-redialled
 	printer.Close()
 	screen.Close()
+
 	switch {
 	case end != nil:
 		if err := end.Failures.Err(); err != nil {

@@ -97,6 +97,7 @@ func reportEnded(stderr *os.File, info record.RunInfo, useRunStatus bool) error 
 	default:
 		fmt.Fprintf(stderr, "zorilla: the launcher of run %s was killed\n", name)
 	}
+
 	if record.Resumable(info) {
 		for _, text := range waitingJobTexts(info) {
 			printLine(stderr, "%s", text)

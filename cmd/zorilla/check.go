@@ -65,6 +65,7 @@ func checkSites(c *cli.Context, stdout, stderr *os.File) error {
 	if err := noArguments(c); err != nil {
 		return err
 	}
+
 	catalog := newCatalog()
 	chosen, err := sites.Choose(provision.RulesOf(catalog), "", c.String("sites"), c.StringSlice("site"), c.StringSlice("set")...)
 	if err != nil {
@@ -74,10 +75,12 @@ func checkSites(c *cli.Context, stdout, stderr *os.File) error {
 	if err := workload.CheckListen(o.Listen); err != nil {
 		return &usageError{err, ""}
 	}
+
 	screen := terminal.NewScreen(stdout, stderr, false)
 	asker := terminal.NewAsker(screen)
 	o.Ask, o.Notify = asker.Ask, func(text string) { screen.Printf("%s", text) }
 	defer asker.Close()
+
 	for _, name := range []string{"wait", "max-cost"} {
 		if !c.Bool("deep") && c.IsSet(name) {
 			return usage("zorilla sites check", "--%s requires --deep", name)
@@ -86,6 +89,7 @@ func checkSites(c *cli.Context, stdout, stderr *os.File) error {
 	o.Binaries = binary.New(binary.Options{Pilot: c.String("pilot"), Self: true, Log: o.Notify})
 	ctx, stop := interruptible(c.Context, screen, asker, exitedWithoutCleanup("zorilla gc"))
 	defer stop()
+
 	wait := defaultProbeWait
 	if c.IsSet("wait") {
 		if wait, err = atLeast(time.Second)(c.String("wait")); err != nil {
@@ -98,6 +102,7 @@ func checkSites(c *cli.Context, stdout, stderr *os.File) error {
 			return usage("", "--max-cost: %w", err)
 		}
 	}
+
 	if c.Bool("deep") {
 		opts := check.ProbeOptions{
 			Access:    o.Access,
@@ -112,6 +117,7 @@ func checkSites(c *cli.Context, stdout, stderr *os.File) error {
 			return check.ProbeSite(ctx, site, wait, opts)
 		}
 	}
+
 	var found []check.SiteCheck // the results, in the order in which the sites answered
 	table := newCheckTable(terminal.PlainFile{File: stdout}, chosen)
 	o.Found = func(s check.SiteCheck) {
@@ -123,11 +129,13 @@ func checkSites(c *cli.Context, stdout, stderr *os.File) error {
 			table.add(s)
 		}
 	}
+
 	checks := check.Sites(ctx, chosen, o)
 	for i, s := range checks {
 		provision.NoteNetwork(chosen[i], s.Network)
 		provision.NoteSandbox(chosen[i], s.Sandbox)
 	}
+
 	if !c.Bool("json") {
 		for _, s := range found {
 			printCheck(terminal.PlainFile{File: stdout}, s, c.Bool("verbose"))
@@ -141,6 +149,7 @@ func checkSites(c *cli.Context, stdout, stderr *os.File) error {
 		}
 		return exitStatus(record.ExitInterrupted)
 	}
+
 	if c.Bool("json") {
 		err := printJSONLine(stdout, struct {
 			V     int               `json:"v"`
@@ -150,6 +159,7 @@ func checkSites(c *cli.Context, stdout, stderr *os.File) error {
 			return err
 		}
 	}
+
 	for _, s := range checks {
 		if !s.Usable {
 			return exitStatus(exitUnusable)

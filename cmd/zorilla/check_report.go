@@ -80,9 +80,11 @@ func printCheck(out io.Writer, s check.SiteCheck, verbose bool) {
 	if verbose {
 		notes = s.Notes
 	}
-	if !verbose && len(s.Problems)+len(notes)+len(s.InnerHosts) == 0 && s.Queue == nil && s.Probe == nil {
+	nothingToShow := len(s.Problems)+len(notes)+len(s.InnerHosts) == 0 && s.Queue == nil && s.Probe == nil
+	if !verbose && nothingToShow {
 		return
 	}
+
 	fmt.Fprintln(out)
 	printWrapped(out, "", headingOf(s))
 	for _, text := range s.Problems {
@@ -91,12 +93,14 @@ func printCheck(out io.Writer, s check.SiteCheck, verbose bool) {
 	if s.Queue != nil && len(s.Queue.Queues) > 0 {
 		printQueues(out, s.Queue.Queues)
 	}
+
 	if n := len(s.InnerHosts); n > 0 {
 		fmt.Fprintf(out, "  %d of %d %s can be used\n", usable(s.InnerHosts), n, format.Plural(n, "host"))
 	}
 	if verbose {
 		printDetails(out, s)
 	}
+
 	for _, text := range notes {
 		printWrapped(out, "  ", text)
 	}

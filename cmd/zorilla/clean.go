@@ -88,6 +88,7 @@ func clean(c *cli.Context, stdout, stderr *os.File) error {
 	if err != nil {
 		return err
 	}
+
 	state, err := openState()
 	if err != nil {
 		return err
@@ -101,6 +102,7 @@ func clean(c *cli.Context, stdout, stderr *os.File) error {
 	if err != nil {
 		return err
 	}
+
 	now, status := time.Now(), 0
 	outputs = slices.DeleteFunc(policy.expired(outputs, now), func(o record.Output) bool {
 		why := stillNeeded(o, runsIn(o, runs), now)
@@ -115,10 +117,12 @@ func clean(c *cli.Context, stdout, stderr *os.File) error {
 		}
 		return why != ""
 	})
+
 	if len(outputs) == 0 {
 		screen.Printf("no output directories to remove")
 		return statusOf(status)
 	}
+
 	sizes, err := listOutputs(outputs, runs, screen, stdout)
 	if err != nil {
 		return err
@@ -139,6 +143,7 @@ func clean(c *cli.Context, stdout, stderr *os.File) error {
 		}
 		return err != nil
 	})
+
 	if len(outputs) > 0 {
 		screen.Printf("removed %s", directoriesText(outputs, sizes))
 	}
@@ -167,6 +172,7 @@ func outputsToClean(c *cli.Context, state *record.State) ([]record.Output, error
 	if filepath.Base(dir) == record.RunsDir {
 		dir = filepath.Dir(dir)
 	}
+
 	here := record.ListOutputs(dir)
 	if !c.Args().Present() {
 		target, err := os.Readlink(filepath.Join(dir, record.RunsDir))
@@ -175,6 +181,7 @@ func outputsToClean(c *cli.Context, state *record.State) ([]record.Output, error
 		}
 		return here, nil
 	}
+
 	var list []record.Output
 	for _, arg := range c.Args().Slice() {
 		o, err := namedOutput(c, state, here, arg)
@@ -185,6 +192,7 @@ func outputsToClean(c *cli.Context, state *record.State) ([]record.Output, error
 			list = append(list, o)
 		}
 	}
+
 	slices.SortStableFunc(list, func(a, b record.Output) int { return a.Modified.Compare(b.Modified) })
 	return list, nil
 }

@@ -62,6 +62,7 @@ func complete(commands []*cli.Command, words []string) candidates {
 		words = []string{""}
 	}
 	typed := words[len(words)-1]
+
 	var at *cli.Command
 	arguments, values := 0, make(map[string]string)
 	var pendingFlag cli.Flag // the flag whose value comes next
@@ -87,6 +88,7 @@ func complete(commands []*cli.Command, words []string) candidates {
 			}
 		}
 	}
+
 	switch {
 	case pendingFlag != nil:
 		return valuesOf(pendingFlag, values, typed).withPrefix(typed)
@@ -95,8 +97,10 @@ func complete(commands []*cli.Command, words []string) candidates {
 	case arguments == 0 && (at == nil || len(commands) > 0):
 		return names(commands).withPrefix(typed)
 	}
+
 	found := argumentsOf(at, arguments)
-	if at != nil && (at.Name == "run" || at.Name == "plan") && arguments == 0 && typed != "" {
+	wantsProgram := at != nil && (at.Name == "run" || at.Name == "plan") && arguments == 0
+	if wantsProgram && typed != "" {
 		found.add("a program on this machine", programs(typed)...)
 	}
 	return found.withPrefix(typed)

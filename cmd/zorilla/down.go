@@ -46,9 +46,11 @@ func down(c *cli.Context, stdout, stderr *os.File) error {
 	if c.NArg() > 1 {
 		return usage(c.Command.HelpName, "expected at most one NAME")
 	}
+
 	screen := terminal.NewScreen(stdout, stderr, false)
 	screen.Start()
 	defer screen.Close()
+
 	client, err := daemon.Find("", c.Args().First())
 	switch {
 	case errors.Is(err, daemon.ErrDead):
@@ -62,10 +64,12 @@ func down(c *cli.Context, stdout, stderr *os.File) error {
 	case err != nil:
 		return &usageError{err, c.Command.HelpName}
 	}
+
 	asker := terminal.NewAsker(screen)
 	defer asker.Close()
 	ctx, stop := interruptible(c.Context, screen, asker, hint.Add("exiting without waiting for the session", "check whether it has ended with zorilla ps"))
 	defer stop()
+
 	info, err := client.Info(ctx)
 	if err != nil {
 		return err
@@ -81,6 +85,7 @@ func down(c *cli.Context, stdout, stderr *os.File) error {
 			return hint.Errorf(usage("", "session %s was not ended, because it has %s", info.Name, jobs), "add --yes to end it anyway")
 		}
 	}
+
 	end, err := client.Down(ctx, c.Bool("now"))
 	if ctx.Err() != nil {
 		screen.Printf("session %s continues to clean up in the background", info.Name)
@@ -88,6 +93,7 @@ func down(c *cli.Context, stdout, stderr *os.File) error {
 	} else if err != nil {
 		return err
 	}
+
 	jobs := info.Ended + len(info.Jobs)
 	screen.Printf("session %s is down after %d %s%s; for details, run zorilla receipt %s", info.Name, jobs, format.Plural(jobs, "job"), costText(sessionUsage(info.Run)), info.Run)
 	reportLeftovers(screen, end.Session, end.Report.Leftovers)

@@ -42,6 +42,7 @@ func forward(c *cli.Context, stdout, stderr *os.File) error {
 	if c.NArg() != 2 {
 		return hint.Errorf(usage("", "expected RUN and PORT"), "for example: zorilla forward zorilla-last 8787")
 	}
+
 	rankText, portText, both := strings.Cut(c.Args().Get(1), ":")
 	if !both {
 		rankText, portText = "0", rankText
@@ -51,12 +52,14 @@ func forward(c *cli.Context, stdout, stderr *os.File) error {
 	if err = errors.Join(err, portErr); err != nil {
 		return &usageError{err, c.Command.HelpName}
 	}
+
 	info, control, err := namedControl(c)
 	if err != nil {
 		return err
 	}
 	ctx, stop := signal.NotifyContext(c.Context, os.Interrupt, syscall.SIGTERM)
 	defer stop()
+
 	var reported format.Once
 	err = control.Forward(ctx, rank, port, func(here int) {
 		fmt.Fprintf(stderr, "zorilla: forwarding port %d of worker %d of run %s; press Ctrl-C to stop\n", port, rank, info.Header.Run)
@@ -66,6 +69,7 @@ func forward(c *cli.Context, stdout, stderr *os.File) error {
 			fmt.Fprintf(stderr, "zorilla: %s\n", terminal.Plain(err.Error()))
 		}
 	})
+
 	if err == nil && ctx.Err() == nil {
 		fmt.Fprintf(stderr, "zorilla: run %s has ended\n", info.Header.Run)
 	}

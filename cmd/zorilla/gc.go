@@ -56,6 +56,7 @@ could not be reached.`,
 func gc(c *cli.Context, stdout, stderr *os.File) error {
 	screen := terminal.NewScreen(stderr, stderr, false)
 	opts := cleanup.Options{Access: sites.Access{Backends: all.Registry()}}
+
 	var list []*sites.Site
 	path, err := sites.Find("", c.String("sites"))
 	if err == nil && path != "" {
@@ -71,15 +72,18 @@ func gc(c *cli.Context, stdout, stderr *os.File) error {
 	case err != nil:
 		screen.Printf("warning: %v", err)
 	}
+
 	if c.Bool("yes") && (c.Bool("fetch") || !c.Args().Present()) {
 		return usage(c.Command.HelpName, "--yes discards results, so it requires a RUN and cannot be combined with --fetch")
 	}
+
 	asker := terminal.NewAsker(screen)
 	defer asker.Close()
 	opts.Ask, opts.Notify = asker.Ask, func(text string) { screen.Printf("%s", text) }
 	opts.Decide = decideOnResults(c, asker)
 	ctx, stop := interruptible(c.Context, screen, asker, exitedWithoutCleanup("zorilla gc"))
 	defer stop()
+
 	if c.Args().Present() {
 		state, err := openState()
 		if err != nil {
@@ -100,14 +104,17 @@ func gc(c *cli.Context, stdout, stderr *os.File) error {
 			opts.Runs = append(opts.Runs, info.Header.Run)
 		}
 	}
+
 	if state, err := openState(); err == nil { // if the state directory cannot be opened, cleanup.Run reports the error
 		all, _ := state.Runs()
 		for _, run := range all {
-			if len(opts.Runs) == 0 && !record.Continues(run) || slices.Contains(opts.Runs, run.Header.Run) {
+			byDefault := len(opts.Runs) == 0 && !record.Continues(run)
+			if byDefault || slices.Contains(opts.Runs, run.Header.Run) {
 				runMissedOnEnd(ctx, run, stderr)
 			}
 		}
 	}
+
 	var result gcResult
 	result.Report, result.err = cleanup.Run(ctx, opts)
 	if state, err := openState(); err == nil {
@@ -121,8 +128,10 @@ func gc(c *cli.Context, stdout, stderr *os.File) error {
 		result.err = errors.Join(result.err, err)
 	}
 	asker.Close()
+
 	result.packages, err = cleanPackageCache(c.Bool("packages"))
 	result.err = errors.Join(result.err, err)
+
 	if c.Bool("json") {
 		if err := printJSONLine(stdout, result.json()); err != nil {
 			return err
@@ -130,6 +139,7 @@ func gc(c *cli.Context, stdout, stderr *os.File) error {
 	} else {
 		result.print(screen)
 	}
+
 	left, kept := result.remains()
 	switch {
 	case errors.Is(result.err, record.ErrRunning):
@@ -198,6 +208,7 @@ func (r gcResult) print(screen *terminal.Screen) {
 	for _, run := range r.clouds {
 		screen.Printf("%s", run)
 	}
+
 	last := ""
 	for _, run := range r.Runs {
 		for _, results := range run.Results {
@@ -214,6 +225,7 @@ func (r gcResult) print(screen *terminal.Screen) {
 			screen.Printf("  site %s: the compute nodes were not checked; if a pilot was killed without a warning, a later run on that node removes its files", site)
 		}
 	}
+
 	for _, run := range r.Alone {
 		for _, text := range waitingJobTexts(run) {
 			screen.Printf("skipped run %s: %s", run.Header.Run, text)
@@ -222,6 +234,7 @@ func (r gcResult) print(screen *terminal.Screen) {
 	for _, run := range r.Elsewhere {
 		screen.Printf("skipped run %s: %s", run.Header.Run, otherMachineText(run))
 	}
+
 	for _, m := range r.Emptied {
 		screen.Printf("site %s: removed the cache %s", m.Site, strings.TrimPrefix(m.Host+":"+m.Details.Path, ":"))
 	}
@@ -235,6 +248,7 @@ func (r gcResult) print(screen *terminal.Screen) {
 		}
 		screen.Printf("site %s caches %s for later runs (%s)", k.Site, k.Details.Path, expiry)
 	}
+
 	cache := r.packages
 	if cache.Removed != nil {
 		screen.Printf("removed %s from the package cache", bytesize.Format(*cache.Removed))

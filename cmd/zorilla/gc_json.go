@@ -78,6 +78,7 @@ func (r gcResult) json() gcJSON {
 	if r.err != nil {
 		j.Error = r.err.Error()
 	}
+
 	for _, run := range r.Runs {
 		j.Runs = append(j.Runs, gcRunOf(run))
 	}
@@ -86,12 +87,14 @@ func (r gcResult) json() gcJSON {
 		run.Error = failed.Err.Error()
 		j.Runs = append(j.Runs, run)
 	}
+
 	for _, run := range r.Alone {
 		j.Skipped = append(j.Skipped, gcSkipped{Run: run.Header.Run, Sweeps: record.WaitingJobs(run)})
 	}
 	for _, run := range r.Elsewhere {
 		j.Skipped = append(j.Skipped, gcSkipped{Run: run.Header.Run, Elsewhere: otherMachineOf(run)})
 	}
+
 	for _, m := range r.Emptied {
 		j.Caches = append(j.Caches, gcCache{Site: m.Site, Host: m.Host, Kind: m.Kind, Path: m.Details.Path, Removed: true})
 	}

@@ -114,10 +114,12 @@ func findInviter(c *cli.Context, session string) (*control.RunClient, error) {
 		}
 		return launcher, err
 	}
+
 	state, err := openState()
 	if err != nil {
 		return nil, err
 	}
+
 	client, err := daemon.Find("", session)
 	switch {
 	case err == nil:
@@ -129,10 +131,12 @@ func findInviter(c *cli.Context, session string) (*control.RunClient, error) {
 	case session != "" || !errors.Is(err, daemon.ErrNone) && !errors.Is(err, daemon.ErrDead):
 		return nil, &usageError{err, c.Command.HelpName}
 	}
+
 	runs, err := state.Runs()
 	if err != nil {
 		return nil, err
 	}
+
 	runs = slices.DeleteFunc(runs, func(r record.RunInfo) bool { return !r.Running || r.Elsewhere() || r.Session != "" })
 	switch len(runs) {
 	case 0:
@@ -153,12 +157,14 @@ func printToken(ctx context.Context, launcher *control.RunClient, o inviteOption
 		text := fmt.Sprintf("warning: only users of this machine can connect to %s", strings.Join(token.Hubs, ", "))
 		printLine(stderr, "%s", hint.Add(text, "for other machines, start again with --listen HOST:PORT and an address that they can reach"))
 	}
+
 	if o.json {
 		return printJSONLine(stdout, struct {
 			V int `json:"v"`
 			record.Token
 		}{jsonVersion, token})
 	}
+
 	where := "the other machine"
 	if token.Count > 1 {
 		where = "each of the other machines"
@@ -183,12 +189,14 @@ func listGuests(ctx context.Context, launcher *control.RunClient, o inviteOption
 	if err != nil {
 		return err
 	}
+
 	if o.json {
 		return printJSONLine(stdout, struct {
 			V int `json:"v"`
 			record.Guests
 		}{jsonVersion, list})
 	}
+
 	t := terminal.NewTable(stdout, "TOKEN", "STATE", "USED", "TIME LEFT")
 	for _, i := range list.Invitations {
 		left := "-"
@@ -200,6 +208,7 @@ func listGuests(ctx context.Context, launcher *control.RunClient, o inviteOption
 	if err := t.Flush(); err != nil || len(list.Guests) == 0 {
 		return err
 	}
+
 	fmt.Fprintln(stdout)
 	t = terminal.NewTable(stdout, "GUEST", "STATE", "SLOTS", "TOKEN", "CLAIMS TO BE")
 	for _, g := range list.Guests {

@@ -67,6 +67,7 @@ func joinCommand(stdout, stderr *os.File) *cli.Command {
 		bindName(&cfg.Name, &cli.StringFlag{Name: "name", Usage: "appear in the session as `NAME`", DefaultText: "USER@HOST"}),
 		bindBool(&cfg.Trust, &cli.BoolFlag{Name: "trust", Usage: "join even if this machine has a weaker sandbox, or none"}),
 	}
+
 	return &cli.Command{
 		Name:        "join",
 		Usage:       "lend this machine to another person's session",
@@ -167,12 +168,14 @@ func join(ctx context.Context, cfg guest.Config, stdout, stderr *os.File) (err e
 	}
 	ctx, stop := signal.NotifyContext(ctx, signals...)
 	defer stop()
+
 	if len(cfg.Name) > wire.MaxName {
 		return usage("", "--name is longer than %d bytes", wire.MaxName)
 	}
 	if cfg.Limits, err = cfg.Limits.Resolve(ctx); err != nil {
 		return &usageError{err: err}
 	}
+
 	cfg.Invitation, err = readInvitation(ctx, stdout, stderr)
 	if ctx.Err() != nil {
 		return exitStatus(record.ExitInterrupted)
@@ -180,12 +183,14 @@ func join(ctx context.Context, cfg guest.Config, stdout, stderr *os.File) (err e
 	if err != nil {
 		return tokenMistake(err)
 	}
+
 	view := &guestView{out: stderr, limits: cfg.Limits, hubs: cfg.Invitation.Hubs}
 	cfg.Name = cmp.Or(cfg.Name, ownName())
 	cfg.Version = version()
 	cfg.Program = "/proc/self/exe" // stays the same if Zorilla is upgraded meanwhile
 	cfg.Stderr = stderr
 	cfg.Events = func(e guest.Event) { view.show(time.Now(), e) }
+
 	reason, err := guest.Run(ctx, cfg)
 	return view.end(reason, err)
 }

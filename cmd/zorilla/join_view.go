@@ -64,6 +64,7 @@ func (v *guestView) showJoined(j *guest.Joined) {
 	if j.Sandbox.Level != "" && j.Sandbox != (wire.Sandbox{Level: wire.SandboxFull}) {
 		v.printf("warning: the sandbox is only %s", format.Sandbox(j.Sandbox))
 	}
+
 	lent := []string{
 		countOf(int(j.Offer.Cores), "core"),
 		countOf(int(j.Offer.GPUs), "GPU"),
@@ -77,6 +78,7 @@ func (v *guestView) showJoined(j *guest.Joined) {
 		lent = append(lent, "only when idle")
 	}
 	v.printf("this machine is %s, and lends %s", j.Site, strings.Join(lent, ", "))
+
 	if int(j.Offer.GPUs) < v.limits.GPUs {
 		v.printf("warning: --gpus is %d, but this machine has %d", v.limits.GPUs, j.Offer.GPUs)
 	}

@@ -54,6 +54,7 @@ Exit status: 0; 2 if there is no such run, worker or task.`,
 			if c.Bool("json") && c.Bool("prefix") {
 				return usage(c.Command.HelpName, "--prefix cannot be combined with --json")
 			}
+
 			state, err := openState()
 			if err != nil {
 				return err
@@ -65,6 +66,7 @@ Exit status: 0; 2 if there is no such run, worker or task.`,
 			if _, err := os.Stat(info.Header.Out); errors.Is(err, os.ErrNotExist) {
 				return fmt.Errorf("run %s has no output directory: it was removed, or the run never started", info.Header.Run)
 			}
+
 			p := logPrinter{
 				screen: terminal.NewScreen(stdout, stderr, false),
 				run:    info,
@@ -72,6 +74,7 @@ Exit status: 0; 2 if there is no such run, worker or task.`,
 				json:   c.Bool("json"),
 			}
 			p.stdout = bufio.NewWriterSize(p.screen.Stdout(), 64<<10)
+
 			if isSweep(info) {
 				err = p.printTasks(c.Context, number)
 			} else {
@@ -219,6 +222,7 @@ func (p logPrinter) printTasks(ctx context.Context, arg string) error {
 		return fmt.Errorf("cannot read the output directory of run %s: %w", info.Header.Run, err)
 	}
 	defer r.Close()
+
 	indices := make([]int, 0, len(r.Numbers))
 	output := r.Output
 	if arg != "" {
@@ -246,6 +250,7 @@ func (p logPrinter) printTasks(ctx context.Context, arg string) error {
 			indices = append(indices, i)
 		}
 	}
+
 	for _, i := range indices {
 		stdout, flushStdout := p.open(r.Numbers[i], record.Stdout, len(indices) > 1)
 		stderr, flushStderr := p.open(r.Numbers[i], record.Stderr, len(indices) > 1)

@@ -26,6 +26,7 @@ func readRunningOutput(ctx context.Context, info record.RunInfo, task int) (*run
 	if !info.Running {
 		return nil, nil
 	}
+
 	state, err := openState()
 	if err != nil {
 		return nil, err
@@ -34,6 +35,7 @@ func readRunningOutput(ctx context.Context, info record.RunInfo, task int) (*run
 	if err != nil {
 		return nil, err
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, tailTimeout)
 	defer cancel()
 	o := &runningOutput{task: task}
@@ -41,6 +43,7 @@ func readRunningOutput(ctx context.Context, info record.RunInfo, task int) (*run
 	if o.stdout.Running {
 		o.stderr, err = launcher.Tail(ctx, control.TailRequest{Task: task, Stream: record.Stderr})
 	}
+
 	switch {
 	case errors.Is(err, record.ErrNotRunning), control.HasCode(err, control.CodeUnknownRoute):
 		return nil, nil

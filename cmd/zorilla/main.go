@@ -139,6 +139,7 @@ func newApp(stdout, stderr *os.File) *cli.App {
 		}
 		return usage(name, "%s", help.FlagMistake(c, err))
 	}
+
 	commands := slices.Concat(
 		group("Get started",
 			runCommand(stdout, stderr),
@@ -177,6 +178,7 @@ func newApp(stdout, stderr *os.File) *cli.App {
 			completeCommand(func() *cli.App { return newApp(stdout, stderr) }, stdout),
 		),
 	)
+
 	for _, c := range commands {
 		for _, c := range append(c.Subcommands, c) {
 			c.OnUsageError = onUsage
@@ -184,6 +186,7 @@ func newApp(stdout, stderr *os.File) *cli.App {
 		}
 		help.Set(c, "zorilla", stdout)
 	}
+
 	return &cli.App{
 		Name:                      "zorilla",
 		Usage:                     "run a command on every machine you can log in to",

@@ -26,6 +26,7 @@ func psOverlay(c *cli.Context, stdout *os.File) error {
 	if c.NArg() > 1 {
 		return usage(c.Command.HelpName, "--overlay takes at most one RUN")
 	}
+
 	state, err := openState()
 	if err != nil {
 		return err
@@ -34,16 +35,19 @@ func psOverlay(c *cli.Context, stdout *os.File) error {
 	if err != nil {
 		return err
 	}
+
 	launcher, err := control.OpenRun(state, name)
 	if err != nil {
 		return err
 	}
+
 	ctx, cancel := context.WithTimeout(c.Context, 10*time.Second)
 	defer cancel()
 	o, err := launcher.Overlay(ctx)
 	if err != nil {
 		return err
 	}
+
 	if c.Bool("json") {
 		return printJSONLine(stdout, struct {
 			V   int    `json:"v"`
@@ -90,6 +94,7 @@ func writeOverlay(out io.Writer, o record.Overlay) error {
 	for i, n := range o.Nodes {
 		order[n.ID] = i
 	}
+
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(w, "NODE\tROLE\tSITE\tHOST\tSLOTS\tHUBS\tCOORDINATE (MS)")
 	for _, n := range o.Nodes {
@@ -106,9 +111,11 @@ func writeOverlay(out io.Writer, o record.Overlay) error {
 	if err := w.Flush(); err != nil {
 		return err
 	}
+
 	if len(o.Links) == 0 {
 		return nil
 	}
+
 	for i, l := range o.Links {
 		if order[l.A] > order[l.B] {
 			o.Links[i].Reverse()
@@ -117,6 +124,7 @@ func writeOverlay(out io.Writer, o record.Overlay) error {
 	slices.SortStableFunc(o.Links, func(a, b record.OverlayLink) int {
 		return cmp.Or(cmp.Compare(order[a.A], order[b.A]), cmp.Compare(order[a.B], order[b.B]))
 	})
+
 	fmt.Fprintln(w, "\nLINK\t\tPATH\tRTT\tSENT\tRECEIVED")
 	for _, l := range o.Links {
 		rtt := "-"

@@ -69,6 +69,7 @@ func showPlan(c *cli.Context, r workload.Request, stdout *os.File) error {
 	if err != nil {
 		return addHints(c, r, err)
 	}
+
 	if c.Bool("json") {
 		err := printJSONLine(stdout, struct {
 			V int `json:"v"`
@@ -82,6 +83,7 @@ func showPlan(c *cli.Context, r workload.Request, stdout *os.File) error {
 		printPlan(terminal.PlainFile{File: stdout}, p, c.Bool("scripts"))
 		printScripts(terminal.PlainFile{File: stdout}, p.Scripts, c.Bool("scripts"))
 	}
+
 	if err := p.Capacity.Err(); err != nil {
 		return err
 	}
@@ -104,6 +106,7 @@ func printPlan(out io.Writer, p *provision.Plan, scripts bool) {
 		fmt.Fprintf(out, " (at least %d)", p.Min)
 	}
 	fmt.Fprintf(out, "; %s of input files for each host\n", bytesize.Format(p.Inputs))
+
 	if p.InputsSummary != "" {
 		fmt.Fprintf(out, "%s\n", p.InputsSummary)
 	}
@@ -119,10 +122,12 @@ func printPlan(out io.Writer, p *provision.Plan, scripts bool) {
 	for _, text := range p.Notes {
 		fmt.Fprintln(out, text)
 	}
+
 	if len(p.Directives) > 0 {
 		fmt.Fprintln(out)
 		printDirectives(out, p.Directives)
 	}
+
 	fmt.Fprintf(out, "\n%s\n", p.Capacity.Table())
 	for _, s := range p.Sites {
 		fmt.Fprintf(out, "\n%s\n", s.Site)
@@ -135,12 +140,14 @@ func printPlan(out io.Writer, p *provision.Plan, scripts bool) {
 		case !local:
 			fmt.Fprintln(out, "  hub: none")
 		}
+
 		if s.Policy != "" {
 			fmt.Fprintf(out, "  policy: %s\n", s.Policy)
 		}
 		for _, port := range s.Ports {
 			fmt.Fprintf(out, "  port: %s\n", port)
 		}
+
 		if q := s.Queue; q != nil && q.Script != "" {
 			for _, c := range []struct {
 				what string
@@ -153,6 +160,7 @@ func printPlan(out io.Writer, p *provision.Plan, scripts bool) {
 			}
 		}
 	}
+
 	for _, s := range p.Sites {
 		if q := s.Queue; scripts && q != nil && q.Script != "" {
 			fmt.Fprintf(out, "\nscript for %s\n", s.Site)

@@ -59,7 +59,8 @@ func servePool(c *cli.Context, r workload.Request, stdout, stderr *os.File) erro
 	}
 	// Install no packages, because local workers run in the Python program's own environment. With --with,
 	// that environment must be a layer, so that it stays first on the PATH.
-	if !info.Remote && !r.Spec.WantsGuests() && r.Spec.Packages == "" && len(r.Spec.With) == 0 {
+	noPackages := r.Spec.Packages == "" && len(r.Spec.With) == 0
+	if !info.Remote && !r.Spec.WantsGuests() && noPackages {
 		r.Spec.Packages = software.None
 	}
 	pool := &python.Pool{
@@ -79,6 +80,7 @@ func poolPrinter(c *cli.Context, stderr *os.File, ownSession bool) func(record.E
 	printer := terminal.NewPrinter(terminal.NewScreen(stderr, stderr, false), terminal.PrinterOptions{Quiet: c.Bool("quiet")})
 	var mu sync.Mutex
 	var reported format.Once
+
 	return func(e record.Event) {
 		mu.Lock()
 		defer mu.Unlock()
@@ -91,10 +93,13 @@ func poolPrinter(c *cli.Context, stderr *os.File, ownSession bool) func(record.E
 		case record.Noted:
 			show = d.Site == "" && reported.First(d.Text)
 		case record.Warned:
-			show = (!ownSession || d.Site == "" || d.Code == record.WarnPilotExcluded || d.Code == record.WarnEmulated) && reported.First(d.Text)
+			aboutPilot := d.Code == record.WarnPilotExcluded || d.Code == record.WarnEmulated
+			concernsPool := !ownSession || d.Site == "" || aboutPilot
+			show = concernsPool && reported.First(d.Text)
 		case record.PackagesFound, record.ImageFound, record.Sandboxed:
 			show = reported.First(fmt.Sprint(d))
 		}
+
 		if show {
 			printer.Event(e)
 		}

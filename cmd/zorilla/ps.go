@@ -69,6 +69,7 @@ Exit status: 0; 2 if there is no such run; 3 if its launcher does not answer.`,
 			if err := noArguments(c); err != nil {
 				return err
 			}
+
 			state, err := openState()
 			if err != nil {
 				return err
@@ -77,6 +78,7 @@ Exit status: 0; 2 if there is no such run; 3 if its launcher does not answer.`,
 			if err != nil {
 				return err
 			}
+
 			list := []psRun{}
 			for _, r := range runs {
 				if r.Err != nil {
@@ -84,6 +86,7 @@ Exit status: 0; 2 if there is no such run; 3 if its launcher does not answer.`,
 				}
 				list = append(list, psRunOf(c.Context, state, r))
 			}
+
 			if c.Bool("json") {
 				return printJSONLine(stdout, struct {
 					V    int     `json:"v"`
@@ -152,12 +155,14 @@ func psRunOf(ctx context.Context, state *record.State, r record.RunInfo) psRun {
 		Name:      r.Name,
 		Status:    r.Status,
 	}
+
 	if r.Err != nil {
 		p.Error = r.Err.Error()
 	}
 	if _, err := os.Stat(r.Header.Out); err == nil && !r.Status.Discarded() {
 		p.Out = r.Header.Out
 	}
+
 	if r.Running {
 		if now, err := statusNow(ctx, state, p.Run); err == nil {
 			p.Status = now
@@ -166,6 +171,7 @@ func psRunOf(ctx context.Context, state *record.State, r record.RunInfo) psRun {
 	} else {
 		p.Leftovers = len(r.Leftovers) // the resources of a running run are in use, so they do not count
 	}
+
 	switch info, isUp := sessionNow(ctx, r); {
 	case isUp:
 		p.Session = psSessionOf(info)
@@ -197,6 +203,7 @@ func psSessionOf(info launcher.Info) *psSession {
 // printRuns writes the table of runs, followed by their notes.
 func printRuns(stdout *os.File, list []psRun) error {
 	t := terminal.NewTable(stdout, "RUN", "STATE", "AGE", "DONE", "RUNNING", "LEFTOVERS", "DIRECTORY", "COMMAND")
+
 	anyLeft := false
 	for _, p := range list {
 		done, dir := "-", "-"
@@ -210,15 +217,18 @@ func printRuns(stdout *os.File, list []psRun) error {
 		t.Row(p.Run, p.StateText, terminal.Since(p.Started, time.Now()), done,
 			fmt.Sprint(p.Running), fmt.Sprint(p.Leftovers), dir, commandText(p.Command))
 	}
+
 	if width := terminal.WidthOf(stdout); width > 0 && width < psWidth {
 		t.Drop("RUNNING")
 		if !anyLeft {
 			t.Drop("LEFTOVERS")
 		}
 	}
+
 	if err := t.Flush(); err != nil {
 		return err
 	}
+
 	for _, p := range list {
 		for _, text := range p.notes() {
 			fmt.Fprintln(stdout, terminal.Plain(text))
@@ -230,18 +240,21 @@ func printRuns(stdout *os.File, list []psRun) error {
 // notes returns the lines about a run that follow the table.
 func (p psRun) notes() (notes []string) {
 	add := func(text string) { notes = append(notes, p.Run+": "+text) }
+
 	if p.Resumable {
 		add(waitingJobText(p.Run, cmp.Or(p.InSession, p.Run)))
 	}
 	if p.State != record.RunRunning {
 		return notes
 	}
+
 	for _, c := range p.Status.Checkpoints {
 		add(c.String())
 	}
 	if n := p.Status.MoreCheckpoints; n > 0 {
 		add(fmt.Sprintf("%d more workers or tasks have checkpoints", n))
 	}
+
 	for _, site := range p.Status.Sites {
 		text := terminal.Waiting(site.SiteChanged)
 		if site.State == record.SiteDetached {
@@ -252,6 +265,7 @@ func (p psRun) notes() (notes []string) {
 			add(text)
 		}
 	}
+
 	if p.InSession == "" {
 		for _, text := range guestLines(p.Run, p.Status.Sites) {
 			add(text)

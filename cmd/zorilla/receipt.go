@@ -44,6 +44,7 @@ func showReceipt(c *cli.Context, stdout *os.File) error {
 	if c.Args().Len() != 1 {
 		return withRunsHint(usage("", "expected one RUN"))
 	}
+
 	state, err := openState()
 	if err != nil {
 		return err
@@ -52,10 +53,12 @@ func showReceipt(c *cli.Context, stdout *os.File) error {
 	if err != nil {
 		return err
 	}
+
 	r, err := receipt.Read(state, cmp.Or(info.Session, info.Header.Run))
 	if err != nil {
 		return &usageError{err, ""}
 	}
+
 	if c.Bool("json") {
 		line, err := json.Marshal(r)
 		if err != nil {
@@ -65,6 +68,7 @@ func showReceipt(c *cli.Context, stdout *os.File) error {
 	} else if _, err := fmt.Fprint(stdout, r.Text()); err != nil {
 		return err
 	}
+
 	for _, s := range r.Sites {
 		if s.Check == receipt.Left || s.Check == receipt.Unknown {
 			return exitStatus(exitLeftovers)

@@ -52,6 +52,7 @@ func writeReport(c *cli.Context, stdout *os.File) error {
 	if c.Bool("trace") && c.Bool("json") {
 		return usage(c.Command.HelpName, "--trace and --json cannot be combined")
 	}
+
 	state, err := openState()
 	if err != nil {
 		return err
@@ -60,6 +61,7 @@ func writeReport(c *cli.Context, stdout *os.File) error {
 	if err != nil {
 		return err
 	}
+
 	run, err := view.Open(state, info.Header.Run)
 	if err == nil {
 		err = run.Update(c.Context, 0)
@@ -87,10 +89,12 @@ func writeReport(c *cli.Context, stdout *os.File) error {
 			return err
 		}
 	}
+
 	path := c.String("output")
 	if path == "-" || path == "" && name == "-" {
 		return write(stdout)
 	}
+
 	if path == "" {
 		path = defaultReportPath(run.Overview(0), name)
 		err = replaceReport(path, write)
@@ -100,6 +104,7 @@ func writeReport(c *cli.Context, stdout *os.File) error {
 	if err != nil {
 		return hint.Errorf(usage("", "cannot write the report: %w", err), "choose another file with --output FILE")
 	}
+
 	_, err = fmt.Fprintln(stdout, filepath.Clean(terminal.ShortPath(path)))
 	return err
 }

@@ -58,6 +58,7 @@ func rerun(c *cli.Context, run runFunc, stdout, stderr *os.File) error {
 	if c.NArg() > 1 {
 		return usage(c.Command.HelpName, "unexpected argument %q: rerun always uses the sweep's original command", c.Args().Get(1))
 	}
+
 	state, err := openState()
 	if err != nil {
 		return err
@@ -66,6 +67,7 @@ func rerun(c *cli.Context, run runFunc, stdout, stderr *os.File) error {
 	if err != nil {
 		return err
 	}
+
 	if info.Running {
 		return hint.Errorf(usage("", "run %s is still running", info.Header.Run), "follow it with zorilla attach %s", info.Header.Run)
 	}
@@ -77,6 +79,7 @@ func rerun(c *cli.Context, run runFunc, stdout, stderr *os.File) error {
 			return err
 		}
 	}
+
 	r, err := readSweep(info)
 	if err != nil {
 		return err
@@ -87,6 +90,7 @@ func rerun(c *cli.Context, run runFunc, stdout, stderr *os.File) error {
 			return hint.Errorf(err, "add --new to use other machines")
 		}
 	}
+
 	r.Spec.Earlier.Same = c.Bool("same")
 	if c.IsSet("distrust") {
 		r.Spec.Earlier.Distrust = strings.Split(c.String("distrust"), ",")
@@ -94,8 +98,10 @@ func rerun(c *cli.Context, run runFunc, stdout, stderr *os.File) error {
 		r.Spec.TrustGuests = false
 		r.Spec.Verify = 0
 	}
+
 	r.Machines.MaxCost = 0 // the spending limit applied only to the first run
 	r.Spec.View.UI = false // a rerun from the page must not start another server
+
 	if err := rerunFlags(&r).apply(c); err != nil {
 		return refuse(err, r.Spec.View.JSON || c.Bool("json"), stdout)
 	}
@@ -108,6 +114,7 @@ func rerun(c *cli.Context, run runFunc, stdout, stderr *os.File) error {
 	if r.Machines.New { // --new overrides the session that the earlier run selected with --in
 		r.Machines.Session = ""
 	}
+
 	return run(r)
 }
 

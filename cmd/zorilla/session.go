@@ -67,6 +67,7 @@ func openSession(ctx context.Context, r workload.Request, stderr *os.File) (sess
 	screen := terminal.NewScreen(stderr, stderr, false)
 	asker := terminal.NewAsker(screen)
 	cfg, view := configOf(r), r.Spec.View
+
 	session, err = launcher.Connect(ctx, cfg)
 	if err == nil {
 		if info, err := session.Info(ctx); err == nil && !view.Quiet {
@@ -74,18 +75,21 @@ func openSession(ctx context.Context, r workload.Request, stderr *os.File) (sess
 		}
 		return session, redial(session, asker.Ask, screen.Printf), nil
 	}
+
 	if !errors.Is(err, launcher.ErrNoSession) {
 		return nil, nil, err
 	}
 	if skipped, ok := errors.AsType[*launcher.SessionSkippedError](err); ok && !view.Quiet {
 		screen.Printf("%v", skipped)
 	}
+
 	cfg.Ask = asker.Ask
 	cfg.Events = terminal.NewPrinter(screen, terminal.PrinterOptions{Quiet: view.Quiet, Verbose: view.Verbose}).Event
 	session, err = launcher.Open(context.WithoutCancel(ctx), cfg)
 	if err != nil {
 		return nil, nil, err
 	}
+
 	return session, func() {
 		asker.Close()
 		if left, ok := errors.AsType[*launcher.LeftoverError](session.Close()); ok {

@@ -48,6 +48,7 @@ func interruptible(ctx context.Context, s *terminal.Screen, a *terminal.Asker, q
 	ctx, cancel := context.WithCancel(ctx)
 	signals := make(chan os.Signal, 4)
 	listen(signals)
+
 	done := make(chan struct{})
 	go func() {
 		for {
@@ -64,6 +65,7 @@ func interruptible(ctx context.Context, s *terminal.Screen, a *terminal.Asker, q
 			}
 		}
 	}()
+
 	return ctx, func() {
 		signal.Stop(signals)
 		close(done)
@@ -134,6 +136,7 @@ func interrupts(s *terminal.Screen, a *terminal.Asker) *stopper {
 		done:     make(chan struct{}),
 		terminal: terminal.HaveTerminal(),
 	}
+
 	listen(st.signals)
 	st.wg.Go(func() {
 		for {
@@ -152,6 +155,7 @@ func interrupts(s *terminal.Screen, a *terminal.Asker) *stopper {
 			}
 		}
 	})
+
 	st.wg.Go(func() {
 		for {
 			select {
@@ -165,6 +169,7 @@ func interrupts(s *terminal.Screen, a *terminal.Asker) *stopper {
 			}
 		}
 	})
+
 	return st
 }
 

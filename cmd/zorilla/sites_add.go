@@ -72,6 +72,7 @@ func addSiteCommand(stdout, stderr *os.File) *cli.Command {
 			if err != nil {
 				return usage(c.Command.HelpName, "%s", help.FlagMistake(c, err))
 			}
+
 			entry, err := entryOf(c, args)
 			if err != nil {
 				return err
@@ -118,9 +119,11 @@ func entryOf(c *cli.Context, args []string) (*sites.Entry, error) {
 	default:
 		return nil, usage(c.Command.HelpName, "expected a HOST or URL, optionally after a NAME")
 	}
+
 	if address == "local" && !newCatalog().IsHost(address) {
 		address = "local:"
 	}
+
 	path, err := sites.Find("", c.String("sites"))
 	if err == nil && path == "" {
 		path, err = sites.UserFile()
@@ -128,6 +131,7 @@ func entryOf(c *cli.Context, args []string) (*sites.Entry, error) {
 	if err != nil {
 		return nil, &usageError{err: err}
 	}
+
 	entry, err := sites.NewEntry(path, name, address)
 	if err != nil {
 		return nil, &usageError{err: err}
@@ -136,6 +140,7 @@ func entryOf(c *cli.Context, args []string) (*sites.Entry, error) {
 		err := fmt.Errorf("--no-check needs a URL, because only a login shows whether %s has a scheduler", address)
 		return nil, &usageError{err: hint.Errorf(err, "write %s or slurm+%[1]s", entry.URL)}
 	}
+
 	entry.Settings = c.StringSlice("set")
 	for _, key := range []string{"queue", "account"} {
 		if c.IsSet(key) {
@@ -235,6 +240,7 @@ func (v *interview) answer(ctx context.Context, q check.Question) (string, error
 	case v.ask == nil:
 		return "", nil
 	}
+
 	prompt := "Which " + q.Key + " should jobs use"
 	if choices != "" {
 		prompt += " (" + choices + ")"
@@ -243,13 +249,16 @@ func (v *interview) answer(ctx context.Context, q check.Question) (string, error
 	if !q.Required {
 		prompt += " [" + cmp.Or(q.Default, "the scheduler's default") + "]"
 	}
+
 	for range maxAnswers {
 		answer, err := v.ask(ctx, "", terminal.Plain(prompt), false)
 		if err != nil {
 			return "", fmt.Errorf("ask for the %s: %w", q.Key, err)
 		}
 		answer = strings.TrimSpace(answer)
-		if answer == "" && !q.Required || answer != "" && (choices == "" || slices.Contains(q.Choices, answer)) {
+		acceptsDefault := answer == "" && !q.Required
+		isChoice := answer != "" && (choices == "" || slices.Contains(q.Choices, answer))
+		if acceptsDefault || isChoice {
 			return answer, nil
 		}
 		fmt.Fprintf(v.out, "%q is not a valid %s\n", answer, q.Key)

@@ -47,6 +47,7 @@ func (m *Machine) submit(spec gat.JobSpec) (gat.JobID, error) {
 	if err != nil {
 		return "", err
 	}
+
 	out := io.Discard
 	if spec.Stderr != "" {
 		out = appender{m, spec.Stderr}
@@ -54,6 +55,7 @@ func (m *Machine) submit(spec gat.JobSpec) (gat.JobID, error) {
 			return "", err
 		}
 	}
+
 	m.mu.Lock()
 	if m.programs[spec.Argv[0]] == nil {
 		m.mu.Unlock()
@@ -68,6 +70,7 @@ func (m *Machine) submit(spec gat.JobSpec) (gat.JobID, error) {
 			machine: m, tree: newTree()},
 	}
 	m.mu.Unlock()
+
 	if !m.HoldJobs {
 		m.Start(id)
 	}
@@ -84,6 +87,7 @@ func (m *Machine) Start(id gat.JobID) {
 	}
 	j.status.State = gat.Running
 	m.mu.Unlock()
+
 	ok := m.start(j.proc, func(code int) {
 		m.mu.Lock()
 		defer m.mu.Unlock()
@@ -97,6 +101,7 @@ func (m *Machine) Start(id gat.JobID) {
 			j.status.State = gat.Failed
 		}
 	})
+
 	if !ok {
 		m.mu.Lock()
 		j.status.State, j.status.Reason = gat.Failed, "the machine is switched off"

@@ -104,6 +104,7 @@ func (l *login) Inner(ctx context.Context, host string, dial gat.DialFunc) (gat.
 	if err := l.begin(ctx, op); err != nil {
 		return nil, err
 	}
+
 	inner := l.m.Behind[host]
 	switch {
 	case inner == nil:
@@ -117,6 +118,7 @@ func (l *login) Inner(ctx context.Context, host string, dial gat.DialFunc) (gat.
 	case l.m.ForbidForwards:
 		return nil, &gat.Error{Class: gat.Denied, Op: op, Err: gat.ErrForwarding}
 	}
+
 	if err := inner.begin(ctx, gat.OpLogIn); err != nil {
 		return nil, err
 	}
@@ -124,6 +126,7 @@ func (l *login) Inner(ctx context.Context, host string, dial gat.DialFunc) (gat.
 	if q, ok := in.(queued); ok {
 		in = q.login // an inner host has no scheduler of its own
 	}
+
 	if low, ok := in.(*login); ok {
 		l.mu.Lock()
 		ended := l.ended
@@ -167,6 +170,7 @@ func (l *login) Run(ctx context.Context, c gat.Command) (gat.Process, error) {
 	}
 	l.procs[p] = struct{}{}
 	l.mu.Unlock()
+
 	stop := context.AfterFunc(ctx, func() { p.Close() })
 	started := l.m.start(p.proc, func(code int) {
 		stop()
@@ -179,6 +183,7 @@ func (l *login) Run(ctx context.Context, c gat.Command) (gat.Process, error) {
 		delete(l.procs, p)
 		l.mu.Unlock()
 	})
+
 	if !started {
 		stop()
 		l.mu.Lock()
@@ -189,6 +194,7 @@ func (l *login) Run(ctx context.Context, c gat.Command) (gat.Process, error) {
 		}
 		return nil, classify(gat.OpRun, &fs.PathError{Op: "run", Path: c.Argv[0], Err: fs.ErrNotExist})
 	}
+
 	return p, nil
 }
 

@@ -63,17 +63,20 @@ func (m *Machine) start(p *Proc, ended func(code int)) bool {
 	if program == nil || m.closed || p.tree.killed {
 		return false
 	}
+
 	ctx, cancel := context.WithCancel(context.Background())
 	m.lastPid++
 	p.pid, p.kill = m.lastPid, cancel
 	m.procs[p.pid] = p
 	p.tree.live[p] = struct{}{}
+
 	m.wg.Go(func() {
 		code := program(ctx, p)
 		if ctx.Err() != nil {
 			code = killed
 		}
 		cancel()
+
 		m.mu.Lock()
 		delete(m.procs, p.pid)
 		delete(p.tree.live, p)

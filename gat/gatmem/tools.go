@@ -23,6 +23,7 @@ func tools() map[string]Program {
 			return sleep(ctx, p)
 		}
 	}
+
 	return map[string]Program{
 		"args": func(_ context.Context, p *Proc) int {
 			for _, a := range p.Args[1:] {

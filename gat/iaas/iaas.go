@@ -181,8 +181,12 @@ func (o Order) Firewalls() []string {
 // Validate returns an error if the order is incomplete or its user data is too large. Without tags and an
 // expiry, its instances could not be found again or would never end.
 func (o Order) Validate() error {
+	identified := o.Run != "" && o.Order >= 1 && !o.Expires.IsZero()
+	hasInstances := o.Count >= 1 && len(o.Types) > 0 && len(o.UserData) > 0
+	hasNetwork := len(o.Subnets) > 0 && len(o.Firewalls()) > 0
+
 	switch {
-	case o.Run == "" || o.Order < 1 || o.Expires.IsZero() || o.Count < 1 || len(o.Types) == 0 || len(o.Subnets) == 0 || len(o.Firewalls()) == 0 || len(o.UserData) == 0:
+	case !identified || !hasInstances || !hasNetwork:
 		return fmt.Errorf("the instance request %s is incomplete", o.Name())
 	case len(o.UserData) > MaxUserData:
 		return hint.Errorf(fmt.Errorf("the instances' user data is %d bytes long, but the limit is %d", len(o.UserData), MaxUserData), "name fewer addresses with --set allow=..., or fewer subnets with --set subnet=...")

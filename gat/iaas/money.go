@@ -24,7 +24,8 @@ const (
 func ParseMoney(text string) (Money, error) {
 	dollars, err := strconv.ParseFloat(text, 64)
 	m := math.Round(dollars * float64(Dollar))
-	if err != nil || strings.Trim(text, "0123456789.") != "" || m < 1 || m > float64(MaxMoney) {
+	inRange := m >= 1 && m <= float64(MaxMoney)
+	if err != nil || strings.Trim(text, "0123456789.") != "" || !inRange {
 		return 0, hint.Errorf(fmt.Errorf("%q is not an amount of US dollars above 0 and up to a million", text), "write a plain number, such as 5 or 0.50")
 	}
 	return Money(m), nil

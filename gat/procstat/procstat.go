@@ -87,6 +87,7 @@ func parse(line []byte) (Process, error) {
 	if end < 0 {
 		return Process{}, errSyntax
 	}
+
 	// The indexes of fields are the numbers in the manual page.
 	fields := [42][]byte{1: pid, 2: rest[:end]}
 	next := 3
@@ -97,6 +98,7 @@ func parse(line []byte) (Process, error) {
 		fields[next] = field
 		next++
 	}
+
 	var failure error
 	number := func(i int) int64 {
 		n, err := strconv.ParseInt(string(fields[i]), 10, 64)
@@ -105,6 +107,7 @@ func parse(line []byte) (Process, error) {
 		}
 		return n
 	}
+
 	p := Process{
 		PID:      int(number(1)),
 		Name:     string(fields[2]),
@@ -119,6 +122,7 @@ func parse(line []byte) (Process, error) {
 		Threads:  int(number(20)),
 		Start:    uint64(number(22)),
 	}
+
 	if fields[41] != nil { // emulations of /proc may omit field 41, the scheduling policy
 		p.Policy = int(number(41))
 	}

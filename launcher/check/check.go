@@ -196,12 +196,14 @@ func Sites(ctx context.Context, sites []*sites.Site, o Options) []SiteCheck {
 	var portMu sync.Mutex // held by the test job that uses the port of o.Listen
 	listenErr := o.tryListen()
 	semaphore, probes := make(chan struct{}, checkSites), make(chan struct{}, checkProbes)
+
 	for i, site := range sites {
 		wg.Go(func() {
 			semaphore <- struct{}{}
 			checks[i] = SiteCheck{Site: site.Name, Usable: true}
 			site := checks[i].check(ctx, site, o)
 			<-semaphore
+
 			traits := provision.TraitsOf(site)
 			switch err := provision.CheckPublicHub(o.Listen, sites, site); {
 			case err != nil && o.Partial:
@@ -213,10 +215,12 @@ func Sites(ctx context.Context, sites []*sites.Site, o Options) []SiteCheck {
 			case traits.NeedsPublicHub && checks[i].Usable && o.Listen != "" && o.Probe == nil:
 				checks[i].warn("%s", hint.Add("it was not tested whether the site's nodes can reach "+o.Listen, "to submit a test job, add --deep"))
 			}
+
 			if o.Binaries != nil && traits.Remote {
 				checks[i].findPilots(ctx, o.Binaries)
 			}
 			checks[i].resolveWith(ctx, site)
+
 			if o.Probe != nil && traits.NeedsPublicHub && o.Listen == "" {
 				checks[i].warn("%s", hint.Add("no test job was submitted, because the site needs a public hub", "if its nodes can reach this machine, add --listen HOST:PORT"))
 			} else if checks[i].Usable && o.Probe != nil {
@@ -232,6 +236,7 @@ func Sites(ctx context.Context, sites []*sites.Site, o Options) []SiteCheck {
 					checks[i].fail("the test job failed: %s", p.Error)
 				}
 			}
+
 			if o.Found != nil {
 				foundMu.Lock()
 				defer foundMu.Unlock()
@@ -239,6 +244,7 @@ func Sites(ctx context.Context, sites []*sites.Site, o Options) []SiteCheck {
 			}
 		})
 	}
+
 	wg.Wait()
 	return checks
 }
@@ -331,6 +337,7 @@ func (c *SiteCheck) check(ctx context.Context, site *sites.Site, o Options) *sit
 		c.cloud(ctx, site, o)
 		return site
 	}
+
 	var took atomic.Int64
 	g, err := o.siteOf(site, &took)
 	if err != nil {
@@ -338,12 +345,14 @@ func (c *SiteCheck) check(ctx context.Context, site *sites.Site, o Options) *sit
 		return site
 	}
 	defer g.Close()
+
 	if err := g.Login(ctx); err != nil {
 		c.fail("%v", gat.WithoutSite(site.Name, err))
 		return site
 	}
 	c.URL, c.AuthMethod = g.Via(), g.How()
 	c.Login = time.Duration(took.Load()).Seconds()
+
 	if site.MayHaveScheduler {
 		detected, err := site.DetectScheduler(ctx, g)
 		if err != nil {
@@ -363,6 +372,7 @@ func (c *SiteCheck) check(ctx context.Context, site *sites.Site, o Options) *sit
 		defer c.warnIfSchedulerUnused(ctx, g, site)
 	}
 	c.Scheduler = traits.Scheduler
+
 	if site.MayRefuseShell() {
 		usable, refusal, err := site.TryShell(ctx, g)
 		if err != nil {
@@ -382,9 +392,11 @@ func (c *SiteCheck) check(ctx context.Context, site *sites.Site, o Options) *sit
 		c.queue(site, o, info, err, host.Facts{}, hostProperties{})
 		return site
 	}
+
 	ctx, watchdog := host.WithWatchdog(ctx, silenceTimeout, scriptTimeout)
 	defer watchdog.Stop()
 	head := &host.Host{Name: site.Name, Gat: g, Scratch: site.Scratch}
+
 	var seen inspection
 	var info gat.QueueInfo
 	var inspectErr, queueErr error
@@ -418,6 +430,7 @@ func (c *SiteCheck) check(ctx context.Context, site *sites.Site, o Options) *sit
 		c.java(site, seen.javaErr)
 	}
 	c.reportInnerHosts()
+
 	switch {
 	case site.Public == "":
 	case errors.Is(public, syscall.ECONNREFUSED):
@@ -428,6 +441,7 @@ func (c *SiteCheck) check(ctx context.Context, site *sites.Site, o Options) *sit
 	default:
 		c.warn("public address: %v", public)
 	}
+
 	if traits.Scheduler != "" {
 		site = c.queue(site, o, info, queueErr, seen.facts, seen.properties)
 		if _, err := provision.Render(o.Backends, site, provision.SampleJob(site)); err != nil {
@@ -491,6 +505,7 @@ func (c *SiteCheck) facts(site *sites.Site, f host.Facts, err error) {
 			}
 		}
 	}
+
 	if err != nil {
 		text := gat.WithoutSite(site.Name, err).Error()
 		if traits.Scheduler != "" { // only warn, because pilots and their scratch space are on the compute nodes
@@ -500,6 +515,7 @@ func (c *SiteCheck) facts(site *sites.Site, f host.Facts, err error) {
 		c.fail("%s", text)
 		return
 	}
+
 	c.Scratch, c.Free, c.Kind = f.Base, f.Free, f.FS
 	if traits.Remote && !slices.Contains(host.Platforms(), f.Platform) {
 		c.fail("%s", hint.Add(fmt.Sprintf("the host's platform is %s, but pilots run only on linux/amd64 and linux/arm64", f.Platform),

@@ -84,10 +84,12 @@ func ProbeSite(ctx context.Context, site *sites.Site, wait time.Duration, o Prob
 		return ProbeCheck{Error: err.Error()}
 	}
 	defer disk.Remove(dir) //nolint:errcheck // a leftover temporary directory does not change the result
+
 	app := filepath.Join(dir, "probe.sh")
 	if err := os.WriteFile(app, []byte(checkDeepScript+checkNetworkScript+checkSandboxScript+checkRuntimesScript), 0o700); err != nil {
 		return ProbeCheck{Error: err.Error()}
 	}
+
 	cfg := runner.Config{
 		Access:    o.Access,
 		Sites:     []*sites.Site{reduceForProbe(site)},
@@ -105,6 +107,7 @@ func ProbeSite(ctx context.Context, site *sites.Site, wait time.Duration, o Prob
 		p.trial, p.notify = &cloud.Trial{Concluded: p.trialConcluded}, o.Notify
 		cfg.Trial, wait = p.trial, gat.DefaultAskTimeout+cloud.TrialTime
 	}
+
 	p.timer = time.AfterFunc(wait, p.timeOut)
 	p.overlay = func(run string) (record.Overlay, error) {
 		state, err := record.OpenState(cfg.State)
@@ -119,6 +122,7 @@ func ProbeSite(ctx context.Context, site *sites.Site, wait time.Duration, o Prob
 		defer cancel()
 		return launcher.Overlay(ctx)
 	}
+
 	job := workload.Job{App: app, Workers: 1, Out: filepath.Join(dir, "out")}
 	result := runner.Run(ctx, cfg, job, runner.Options{}, runner.Stopper{Graceful: p.stop, Now: p.stop})
 	p.timer.Stop()
@@ -180,7 +184,9 @@ func (p *probe) timeOut() {
 // finish stops the probe if the worker's output is complete and polling of the link has finished. A trial
 // continues until it is concluded. The caller must hold p.mu.
 func (p *probe) finish() {
-	if !p.polled || !p.outputComplete() || p.timedOut || p.done || p.expiring {
+	complete := p.polled && p.outputComplete()
+	ending := p.timedOut || p.done || p.expiring
+	if !complete || ending {
 		return
 	}
 	if p.trial != nil {
@@ -251,6 +257,7 @@ func (p *probe) pollLink(ctx context.Context, run, node string) {
 		p.polled = true
 		p.finish()
 	}()
+
 	tick := time.NewTicker(linkPollInterval)
 	defer tick.Stop()
 	for range maxLinkPolls {
@@ -258,6 +265,7 @@ func (p *probe) pollLink(ctx context.Context, run, node string) {
 		if err != nil && !errors.Is(err, context.DeadlineExceeded) && !errors.Is(err, os.ErrDeadlineExceeded) {
 			return // the run has ended
 		}
+
 		link, hub := linkOf(o, node)
 		p.mu.Lock()
 		p.check.Link, p.check.Hub = link, hub
@@ -265,6 +273,7 @@ func (p *probe) pollLink(ctx context.Context, run, node string) {
 		if link != "" && link != wire.PathRouted.String() && link != wire.PathUnknown.String() {
 			return
 		}
+
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
@@ -281,7 +290,8 @@ func linkOf(o record.Overlay, node string) (path string, toHub bool) {
 		hubs[n.ID] = n.Role == wire.RoleHub
 	}
 	for _, l := range o.Links {
-		if hub := hubs[l.A] || hubs[l.B]; (l.A == node || l.B == node) && (hub || path == "") {
+		hub, touchesNode := hubs[l.A] || hubs[l.B], l.A == node || l.B == node
+		if touchesNode && (hub || path == "") {
 			path, toHub = l.Path, hub
 		}
 	}
@@ -292,6 +302,7 @@ func linkOf(o record.Overlay, node string) (path string, toHub bool) {
 func (p *probe) conclude(r runner.Result, wait time.Duration) ProbeCheck {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+
 	c := p.check
 	for line := range strings.Lines(p.out.String()) {
 		key, value, _ := strings.Cut(strings.TrimSpace(line), " ")
@@ -321,11 +332,13 @@ func (p *probe) conclude(r runner.Result, wait time.Duration) ProbeCheck {
 			c.Java = append(c.Java, JavaCheck{version, path})
 		}
 	}
+
 	var unproved error
 	if p.trial != nil && p.outputComplete() {
 		c.Verified, unproved = p.trial.Result()
 		p.done = true // the run may have failed first, because its only instance has ended
 	}
+
 	switch {
 	case unproved != nil:
 		c.Error = format.OneLine(unproved)
@@ -346,5 +359,6 @@ func (p *probe) conclude(r runner.Result, wait time.Duration) ProbeCheck {
 		c.Error = hint.Add(fmt.Sprintf("%d %s may remain at the site", len(r.Report.Leftovers), format.Plural(len(r.Report.Leftovers), "resource")),
 			fmt.Sprintf("run zorilla gc %s", r.Run))
 	}
+
 	return c
 }

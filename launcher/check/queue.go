@@ -65,14 +65,17 @@ func (c *SiteCheck) checkQueueSettings(site *sites.Site, info gat.QueueInfo) {
 		c.fail("%s", hint.Add(fmt.Sprintf("you cannot use the account %q", site.Account),
 			fmt.Sprintf("add --set %s.account=NAME; your accounts there: %s", site.Name, strings.Join(info.Accounts, ", "))))
 	}
+
 	if len(info.Queues) == 0 {
 		return
 	}
+
 	q, ok := chosenQueue(site, info)
 	if longer, moves := provision.AutomaticQueue(info, provision.SampleJob(site).Resources); moves {
 		c.note("runs use the queue %s, because the default queue %s allows only %s", longer.Name, q.Name, format.FormatDuration(q.MaxWalltime))
 		q = longer
 	}
+
 	switch {
 	case !ok && site.Queue == "" && !slices.ContainsFunc(info.Queues, func(q gat.QueueState) bool { return q.Usable }):
 		c.fail("none of the queues accepts your jobs")
@@ -94,6 +97,7 @@ func (c *SiteCheck) checkQueueSettings(site *sites.Site, info gat.QueueInfo) {
 		c.fail("%s", hint.Add(fmt.Sprintf("the site requests a job of %d nodes, but the queue %s has only %d", site.Pilots, q.Name, q.Nodes),
 			fmt.Sprintf("add --set %s.pilots=%d", site.Name, q.Nodes)))
 	}
+
 	if ok && q.MaxWalltime > 0 && site.Walltime == 0 {
 		c.note("walltime is not set, so pilots get the default of the queue %s, which allows at most %s", q.Name, format.FormatDuration(q.MaxWalltime))
 	}

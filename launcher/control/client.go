@@ -128,6 +128,7 @@ func readReply(conn net.Conn, req *http.Request, timeout time.Duration, read fun
 	if timeout > 0 {
 		_ = conn.SetReadDeadline(time.Now().Add(timeout))
 	}
+
 	in := bufio.NewReader(conn)
 	start, err := in.Peek(len("HTTP/"))
 	switch {
@@ -138,6 +139,7 @@ func readReply(conn net.Conn, req *http.Request, timeout time.Duration, read fun
 	case string(start) != "HTTP/":
 		return ErrProtocol
 	}
+
 	resp, err := http.ReadResponse(in, req) //nolint:bodyclose // Close would read the rest; the caller closes conn
 	if err != nil {
 		return err

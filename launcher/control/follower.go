@@ -72,12 +72,14 @@ func (c *conversation) receive(ctx context.Context, lines *bufio.Reader) ([]byte
 		if err != nil {
 			return nil, err
 		}
+
 		if e, err := record.DecodeEvent(line); err == nil {
 			if c.Event != nil {
 				c.Event(e)
 			}
 			continue
 		}
+
 		m, err := format.UnmarshalJSON[message](line, false)
 		switch {
 		case err != nil:

@@ -36,11 +36,13 @@ func (c *RunClient) Forward(ctx context.Context, rank uint32, port uint16, opene
 	}
 	defer watch.Close()
 	defer context.AfterFunc(ctx, func() { watch.Close() })()
+
 	listeners, err := listenFrom(ctx, int(port))
 	if err != nil {
 		return err
 	}
 	opened(listeners[0].Addr().(*net.TCPAddr).Port)
+
 	handle := func(conn net.Conn) {
 		if !access.FromOwnUser(conn) {
 			access.Reset(conn)
@@ -55,6 +57,7 @@ func (c *RunClient) Forward(ctx context.Context, rank uint32, port uint16, opene
 		defer l.Close()
 		go access.Serve(l, maxForwarded, handle)
 	}
+
 	watch.Read(make([]byte, 1)) //nolint:errcheck // blocks until either side closes the connection
 	return nil
 }

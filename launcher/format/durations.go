@@ -18,6 +18,7 @@ import (
 func ParseDuration(s string) (time.Duration, error) {
 	t := strings.TrimSpace(s)
 	errInvalid := hint.Errorf(fmt.Errorf("invalid duration %q", s), `write a number and a unit, such as "90m", "1h30m" or "2d"`)
+
 	if d, ok := parseHMS(t); ok {
 		return d, nil
 	}
@@ -28,12 +29,14 @@ func ParseDuration(s string) (time.Duration, error) {
 		}
 		return 0, hint.Errorf(fmt.Errorf("duration %q can mean hours or minutes", s), `write "%sh%sm" or "%sm%ss"`, h, m, h, m)
 	}
+
 	if t == "" || strings.ContainsAny(t, "+-") {
 		return 0, errInvalid
 	}
 	if _, err := strconv.ParseFloat(t, 64); err == nil {
 		return 0, hint.Errorf(fmt.Errorf("duration %q has no unit", s), `write "%sm" for minutes, "%sh" for hours or "%sd" for days`, t, t, t)
 	}
+
 	var days float64
 	if head, tail, ok := strings.Cut(t, "d"); ok {
 		var err error
@@ -49,6 +52,7 @@ func ParseDuration(s string) (time.Duration, error) {
 			return 0, errInvalid
 		}
 	}
+
 	total := days*float64(24*time.Hour) + float64(rest)
 	if total > float64(36500*24*time.Hour) {
 		return 0, fmt.Errorf("duration %q is longer than the maximum of 100 years", s)

@@ -76,6 +76,7 @@ func (s *Step) start(ctx context.Context, name string, measure func() int64) {
 	if !ok {
 		return
 	}
+
 	s.wg.Go(func() {
 		timer := time.NewTimer(Delay)
 		defer timer.Stop()
@@ -86,6 +87,7 @@ func (s *Step) start(ctx context.Context, name string, measure func() int64) {
 			case <-s.stop:
 				finished = true
 			}
+
 			if reported || !finished {
 				report(Update{Step: name, Done: measure(), Total: s.total.Load(), Finished: finished})
 			}

@@ -30,17 +30,20 @@ func (c *Config) bootRecord(r *sites.PilotRequest, role wire.Role) boot.Record {
 	rec.Session = c.Session
 	rec.Site = site.Name
 	rec.Verbose = c.Verbose
+
 	rec.Slots, rec.Cores, rec.GPUs = r.Slots, r.Cores, r.GPUs
 	rec.Memory, rec.Disk = r.Memory, site.Disk
 	if r.OffersAllCores {
 		rec.Cores = 0 // the pilot offers all cores that the scheduler grants
 	}
+
 	rec.Idle = boot.Duration(c.Idle)
 	if c.Stay {
 		rec.Idle = boot.Duration(core.Forever)
 	}
 	rec.Lease = boot.Duration(c.agentLeaseAt(site))
 	rec.Alone = boot.Duration(c.leaseAt(site))
+
 	if role == wire.RolePilot { // a hub outlives the wall time of pilots
 		rec.StopBefore = boot.Duration(r.StopBefore)
 		rec.Walltime = boot.Duration(site.Walltime)
@@ -59,6 +62,7 @@ func (c *Config) bootRecord(r *sites.PilotRequest, role wire.Role) boot.Record {
 			rec.Program = c.BinaryName
 		}
 	}
+
 	kindOf(site).configure(&rec, c, site)
 	return rec
 }

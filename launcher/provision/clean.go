@@ -90,13 +90,16 @@ func (c *cleaner) run(ctx context.Context, failed bool, drain func(context.Conte
 	if len(s.allHosts()) == 0 && len(s.ledger.openJobs()) == 0 && len(s.ledger.openShells()) == 0 {
 		return
 	}
+
 	silence := cleanSilence
 	if silent, since := s.login.silence(); silent { // subtract the time already spent waiting for the site's first answer
 		silence = max(minSilence, silence-time.Since(since))
 	}
+
 	if failed || s.Failure() != nil {
 		s.logs.fetch(ctx)
 	}
+
 	s.status.set(record.SiteCleaning)
 	var drainErr error
 	if drain != nil {
@@ -105,9 +108,11 @@ func (c *cleaner) run(ctx context.Context, failed bool, drain func(context.Conte
 	if drainErr != nil {
 		silence = min(silence, cleanSilence/2) // shorten the timeout, because the head node itself may be unresponsive
 	}
+
 	left, hostsErr := c.cleanHosts(ctx, silence)
 	shellsErr := c.endShells(ctx, silence)
 	s.status.emitTransferred()
+
 	remains, remainsErr := c.recordRemains()
 	c.report(errors.Join(drainErr, hostsErr, shellsErr, remainsErr), append(left, remains...))
 }
@@ -119,12 +124,14 @@ func (c *cleaner) cleanHosts(ctx context.Context, silence time.Duration) (left [
 	s := c.site
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanTimeout)
 	defer cancel()
+
 	// Clean the hosts behind the login host first, because its hub may be the only route to them.
 	for _, behind := range []bool{true, false} {
 		ctx, watchdog := host.WithWatchdog(ctx, silence, scriptSilence)
 		if !behind {
 			s.retire(ctx)
 		}
+
 		hosts := slices.DeleteFunc(s.allHosts(), func(h *siteHost) bool { return (h.Behind != "") != behind })
 		lefts, errs := make([][]string, len(hosts)), make([]error, len(hosts))
 		var wg sync.WaitGroup
@@ -137,6 +144,7 @@ func (c *cleaner) cleanHosts(ctx context.Context, silence time.Duration) (left [
 			})
 		}
 		wg.Wait()
+
 		if watchdog.Stop() {
 			silence = minSilence
 		}
@@ -153,11 +161,13 @@ func (c *cleaner) endShells(ctx context.Context, silence time.Duration) error {
 	if len(s.ledger.openShells()) == 0 {
 		return nil
 	}
+
 	s.closeLogins() // a login removes its job when it is closed, but would replace a job that is cancelled
 	open := s.ledger.openShells()
 	if len(open) == 0 {
 		return nil
 	}
+
 	// The other jobs belong to a broken login or to a previous launcher.
 	conn, err := gat.NewSite(s.login.config)
 	if err != nil {
@@ -193,6 +203,7 @@ func (c *cleaner) report(failure error, left []string) {
 		errs = append(errs, errors.New("left behind: "+text))
 	}
 	err := errors.Join(errs...)
+
 	if err == nil {
 		s.status.set(record.SiteClean)
 		return

@@ -39,10 +39,12 @@ func (h *siteHost) startAgent(ctx context.Context, kind record.Kind, rec boot.Re
 	if err != nil {
 		return agentProcess{}, err
 	}
+
 	s.mu.Lock()
 	h.agents++
 	p := agentProcess{number: h.agents, stderr: path.Join(h.dir(), s.fileName("stderr-%d", h.agents))}
 	s.mu.Unlock()
+
 	seq, err := s.ledger.Add(kind, h.Behind, record.Details{Path: h.dir()})
 	if err != nil {
 		return agentProcess{}, err
@@ -50,6 +52,7 @@ func (h *siteHost) startAgent(ctx context.Context, kind record.Kind, rec boot.Re
 	if kind == record.KindHub {
 		h.hubStarted.Store(int32(p.number))
 	}
+
 	err = s.login.retry(ctx, h.Host, fmt.Sprintf("starting a %s on %s", kind, h.Hostname), func() error {
 		ids, err := h.Gat.Submit(ctx, gat.JobSpec{
 			Name:   jobName(s.cfg.Session),
@@ -64,6 +67,7 @@ func (h *siteHost) startAgent(ctx context.Context, kind record.Kind, rec boot.Re
 		}
 		return err
 	})
+
 	if err != nil {
 		return agentProcess{}, err
 	}
@@ -77,6 +81,7 @@ func (h *siteHost) recordCaches(rec boot.Record) error {
 		_, err := ledger.Add(kind, h.Behind, record.Details{Path: path.Join(h.Base, name), Keep: true, Cache: rec.Cache > 0})
 		return err
 	}
+
 	if rec.CacheFiles {
 		if err := add(record.KindFiles, sessiondir.FilesName); err != nil {
 			return err
@@ -105,6 +110,7 @@ func (h *siteHost) awaitExit(ctx context.Context, p agentProcess) (gat.JobStatus
 func (h *siteHost) lastOutput(ctx context.Context, p agentProcess) host.AgentOutput {
 	ctx, cancel := context.WithTimeout(ctx, outputTimeout)
 	defer cancel()
+
 	var b strings.Builder
 	if err := h.Gat.Get(ctx, p.stderr, &b, maxOutput); err == nil && strings.TrimSpace(b.String()) != "" {
 		if why, ok := process.Crashed(b.String()); ok {
@@ -112,6 +118,7 @@ func (h *siteHost) lastOutput(ctx context.Context, p agentProcess) host.AgentOut
 		}
 		return host.ParseAgentOutput(b.String())
 	}
+
 	// Check for a full disk, on which the hub or pilot could not have written its error message.
 	if free, err := h.FreeNow(ctx); err == nil && free < host.MinFree {
 		text := fmt.Sprintf("no space left on device: %s has %d KiB free", h.Base, free>>10)

@@ -33,12 +33,14 @@ var errNoAgent = errors.New("no hub or pilot is listening")
 func (h *siteHost) maintainConnection(ctx context.Context, socket string, up chan<- error) {
 	s := h.site
 	isHub := socket == h.hubSocket()
+
 	report := func(err error) {
 		select {
 		case up <- err:
 		default: // drop the result, because the caller reads only the first
 		}
 	}
+
 	began, wait := time.Now(), redialBackoff.First
 	var agent wire.NodeID // ID of the hub or pilot; zero until the first connection
 	var lost time.Time    // when the last connection ended
@@ -60,15 +62,19 @@ func (h *siteHost) maintainConnection(ctx context.Context, socket string, up cha
 		} else {
 			s.log.Info("cannot connect to the agent", "host", h.Hostname, "error", err)
 		}
+
 		if s.ending() || ctx.Err() != nil || s.earlier != nil && !s.needed() {
 			return
 		}
+
 		exited := isHub && h.hubEnded.Load() == h.hubStarted.Load()
-		if errors.Is(err, errNoAgent) && agent.IsZero() && time.Since(began) < agentStartTimeout && !exited {
+		mayStillStart := agent.IsZero() && time.Since(began) < agentStartTimeout && !exited
+		if errors.Is(err, errNoAgent) && mayStillStart {
 			// Try again: the new hub or pilot has not yet replaced the socket of its predecessor.
 			backoff.Sleep(ctx, wait)
 			continue
 		}
+
 		if isHub && !agent.IsZero() {
 			s.login.noteHubLost()
 		}
@@ -82,6 +88,7 @@ func (h *siteHost) maintainConnection(ctx context.Context, socket string, up cha
 			report(err)
 			return
 		}
+
 		lease := s.login.lease
 		if !agent.IsZero() || !broken(h.Host) || time.Since(began) > lease {
 			report(err)
@@ -93,6 +100,7 @@ func (h *siteHost) maintainConnection(ctx context.Context, socket string, up cha
 			}
 			s.login.reportDetached(err, lost)
 		}
+
 		select {
 		case <-time.After(wait):
 			wait = redialBackoff.Next(wait)
@@ -112,8 +120,10 @@ func (h *siteHost) attached(ctx context.Context, peer transport.Peer, isHub bool
 			s.wg.Go(func() { h.listenPublicly(ctx) })
 		}
 	}
+
 	s.status.change(func(c *record.SiteChanged) {
-		if c.State == record.SiteDetached || c.State == record.SiteStarting && isHub && c.Submitted == 0 && h.upWithHub {
+		hubSuffices := isHub && c.Submitted == 0 && h.upWithHub
+		if c.State == record.SiteDetached || c.State == record.SiteStarting && hubSuffices {
 			c.State, c.Error = record.SiteUp, ""
 		}
 	})
@@ -177,12 +187,14 @@ func (s *Site) connect(ctx, setup context.Context, target string, start bridge, 
 		cancel()
 		return transport.Peer{}, err
 	}
+
 	conn := host.NewBridgeConn(p, s.status.countBytes)
 	onClose := o.OnClose
 	o.OnClose = func(err error) {
 		cancel()
 		onClose(err)
 	}
+
 	peer, err := s.deps.Links.Connect(setup, conn, transport.Local, o)
 	if err != nil {
 		if conn.NoAgent() {

@@ -95,10 +95,12 @@ func (h *siteHost) dialBulk(socket string) func(context.Context) (io.ReadWriteCl
 		if err == nil {
 			return conn, nil
 		}
+
 		if h.bridges.Add(1) > maxBridges {
 			h.bridges.Add(-1)
 			return nil, err
 		}
+
 		command, cancel := context.WithCancel(s.owner.life) // the command ends with the connection
 		stop := context.AfterFunc(ctx, cancel)
 		p, err := h.bridgeTo(socket)(command)
@@ -106,6 +108,7 @@ func (h *siteHost) dialBulk(socket string) func(context.Context) (io.ReadWriteCl
 			p.Close()
 			err = ctx.Err()
 		}
+
 		release := sync.OnceFunc(func() {
 			cancel()
 			h.bridges.Add(-1)

@@ -33,11 +33,13 @@ func (h *siteHost) startHub(ctx context.Context, wait bool) error {
 	if err != nil {
 		return err
 	}
+
 	up := make(chan error, 1)
 	s.wg.Go(func() { h.maintainConnection(h.life(), h.hubSocket(), up) })
 	if !wait {
 		return nil
 	}
+
 	select {
 	case err := <-up:
 		return err
@@ -52,12 +54,14 @@ func (h *siteHost) newHub(ctx context.Context) error {
 	if err := s.tokens.atLauncher(t); err != nil {
 		return err
 	}
+
 	rec := s.cfg.bootRecord(&s.request, wire.RoleHub)
 	rec.Socket, rec.Publish = h.hubSocket(), h.publish
 	p, err := h.startAgent(ctx, record.KindHub, rec, t)
 	if err != nil {
 		return err
 	}
+
 	s.wg.Go(func() { h.watchHub(h.life(), p) })
 	return nil
 }
@@ -95,6 +99,7 @@ func (h *siteHost) replaceHub(ctx context.Context) error {
 	if err := s.Failure(); gat.ClassOf(err) == gat.Denied {
 		return err // the host denied the hub, and would deny a replacement too
 	}
+
 	s.mu.Lock()
 	losses := h.recentLosses()
 	losses.hubs++
@@ -105,16 +110,19 @@ func (h *siteHost) replaceHub(ctx context.Context) error {
 		s.giveUp(err)
 		return err
 	}
+
 	s.status.warn(fmt.Sprintf("the hub on %s is gone; starting another", h.Hostname))
 	if err := h.restartAgent(ctx, func() error { return h.startHub(ctx, true) }); err != nil {
 		s.giveUp(err)
 		return err
 	}
+
 	s.status.change(func(c *record.SiteChanged) {
 		if c.State == record.SiteDetached || c.State == record.SiteProbing || c.State == record.SiteUploading {
 			c.State, c.Error = record.SiteUp, ""
 		}
 	})
+
 	// Make the new hub listen on the addresses of the dead one, because the pilots know no others.
 	s.mu.Lock()
 	addresses := slices.Clone(h.hubAddresses)
@@ -124,6 +132,7 @@ func (h *siteHost) replaceHub(ctx context.Context) error {
 			s.status.warn(fmt.Sprintf("the new hub on %s cannot listen on the address of the previous hub: %v", h.Hostname, err))
 		}
 	}
+
 	s.expectPilots(rejoinTimeout)
 	return nil
 }
@@ -189,6 +198,7 @@ func (h *siteHost) listenPublicly(ctx context.Context) {
 			err = fmt.Errorf("%s refuses connections, although the hub on %s listens on port %d: a firewall rejects them, or the name belongs to another host", address, h.Hostname, port)
 		}
 	}
+
 	if err != nil && ctx.Err() == nil && !s.ending() {
 		s.status.warn(s.status.line(s.request.Located(err)))
 	}

@@ -67,8 +67,10 @@ func (hostsKind) describe(p *sitePlanner) error {
 		p.step("log in from there to %s", hostsText(p.Hosts))
 		p.runs(relayScriptName)
 	}
+
 	p.step("upload %s to %s on each host; remove the run's files at the end%s", p.binaryText(), p.scratch(), p.keptText())
 	p.runs(loginScripts...)
+
 	switch {
 	case !p.traits.Hub:
 		p.step("start %s without a hub; this machine connects to pilots over the login", p.pilotsText())
@@ -83,6 +85,7 @@ func (hostsKind) describe(p *sitePlanner) error {
 		p.port("one TCP port of the hub, for a few seconds, when a node of another site connects directly")
 		p.hub(0)
 	}
+
 	p.port("%s", directPort)
 	p.leases()
 	return nil
@@ -122,6 +125,7 @@ func (d *hostsDriver) deploy(ctx context.Context) error {
 	if err := d.login.Login(ctx); err != nil {
 		return err
 	}
+
 	head := &siteHost{
 		Host:       &host.Host{Name: d.Name(), Gat: d.login.Site},
 		site:       d.Site,
@@ -131,6 +135,7 @@ func (d *hostsDriver) deploy(ctx context.Context) error {
 	if err := head.prepare(ctx, nil); err != nil {
 		return err
 	}
+
 	d.status.set(record.SiteStarting)
 	if !d.traits.Hub {
 		if d.traits.LoginRunsPilots {
@@ -138,6 +143,7 @@ func (d *hostsDriver) deploy(ctx context.Context) error {
 		}
 		return d.deployBehind(ctx, head)
 	}
+
 	if err := d.admitPilots(ctx, head); err != nil {
 		return err
 	}
@@ -191,6 +197,7 @@ func (d *hostsDriver) deployBesideHub(ctx context.Context, head *siteHost) error
 		}
 		return head.startHub(ctx, false)
 	}
+
 	hub := make(chan error, 1)
 	go func() { hub <- head.startHub(ctx, false) }()
 	err := d.startPilots(ctx, head, d.request.Count())
@@ -208,6 +215,7 @@ func (d *hostsDriver) deployBehind(ctx context.Context, head *siteHost) error {
 	var mu sync.Mutex
 	var errs []error
 	semaphore := make(chan struct{}, host.MaxHosts)
+
 	for _, name := range d.config.Hosts {
 		wg.Go(func() {
 			semaphore <- struct{}{}
@@ -235,6 +243,7 @@ func (d *hostsDriver) deployBehind(ctx context.Context, head *siteHost) error {
 			}
 		})
 	}
+
 	wg.Wait()
 	if len(errs) == len(d.config.Hosts) {
 		return errors.Join(errs...)
@@ -256,10 +265,12 @@ func (d *hostsDriver) prepareBehind(ctx context.Context, head *siteHost, name st
 			inner, err = d.loginBehind(ctx, head, name)
 		}
 	}
+
 	if err != nil {
 		d.installer.SkipSurvey()
 		return nil, err
 	}
+
 	h := &siteHost{Host: &host.Host{Name: inner.Name(), Behind: name, Gat: inner}, site: d.Site, maintainer: head.maintainer}
 	return h, h.prepare(ctx, head)
 }

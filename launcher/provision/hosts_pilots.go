@@ -73,9 +73,11 @@ func (d *hostsDriver) adoptPilots(ctx context.Context, h *siteHost, count int) i
 			d.wg.Go(func() { h.maintainConnection(d.owner.life, h.pilotSocket(i), nil) })
 		}
 	}
+
 	if !d.earlier.Wanted(ctx) {
 		return 0
 	}
+
 	d.countCores(h)
 	alive := d.earlier.Alive(ctx, h.Hostname)
 	d.status.change(func(c *record.SiteChanged) { c.Submitted += alive })
@@ -94,10 +96,12 @@ func (d *hostsDriver) countCores(h *siteHost) {
 // it.
 func (d *hostsDriver) startPilot(ctx context.Context, h *siteHost) error {
 	d.countCores(h)
+
 	dialed := len(h.pilotHubs) == 0
 	rec := d.cfg.bootRecord(&d.request, wire.RolePilot)
 	rec.Hubs = h.pilotHubs
 	rec.Walltime = max(rec.Walltime, boot.Duration(h.pilotWalltime))
+
 	token := h.pilotToken
 	var err error
 	switch {
@@ -113,6 +117,7 @@ func (d *hostsDriver) startPilot(ctx context.Context, h *siteHost) error {
 	if err != nil {
 		return err
 	}
+
 	start, number := d.newStart(h)
 	rec.Start = start.number
 	if h.bulk || dialed {
@@ -123,6 +128,7 @@ func (d *hostsDriver) startPilot(ctx context.Context, h *siteHost) error {
 			return err
 		}
 	}
+
 	p, err := h.startAgent(ctx, record.KindPilot, rec, token)
 	if err != nil {
 		return err
@@ -131,6 +137,7 @@ func (d *hostsDriver) startPilot(ctx context.Context, h *siteHost) error {
 	d.mu.Lock()
 	start.submitted = true
 	d.mu.Unlock()
+
 	// Cloud instances need no watcher: package cloud replaces the whole instance if its pilot does not
 	// join.
 	if h.instanceCtx == nil {
@@ -181,12 +188,14 @@ func (d *hostsDriver) watchStart(ctx context.Context, start *pilotStart, p agent
 	h := start.host
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+
 	exited := make(chan int, 1)
 	d.wg.Go(func() {
 		if status, ok := h.awaitExit(ctx, p); ok {
 			exited <- status.Exit
 		}
 	})
+
 	for began, wait := time.Now(), joinTimeout; ; {
 		select {
 		case <-ctx.Done():
@@ -200,6 +209,7 @@ func (d *hostsDriver) watchStart(ctx context.Context, start *pilotStart, p agent
 			return
 		case <-time.After(wait):
 		}
+
 		deadline, awaited := d.deadline(start, began)
 		if !awaited {
 			return
@@ -211,6 +221,7 @@ func (d *hostsDriver) watchStart(ctx context.Context, start *pilotStart, p agent
 			d.neverJoined(start, fmt.Sprintf("started but did not connect within %v", joinTimeout+setupTimeout(d.config)), output, 0)
 			return
 		}
+
 		if setupTimeout(d.config) > 0 {
 			d.noteSlowSetup()
 		}
@@ -240,6 +251,7 @@ func (d *hostsDriver) neverJoined(start *pilotStart, symptom string, output host
 	if err == nil {
 		err = gat.SiteErrorf(d.Name(), "%s%s", symptom, format.Because(output.Text))
 	}
+
 	failed := false
 	d.update(func() {
 		if !d.awaited(start) {
@@ -253,6 +265,7 @@ func (d *hostsDriver) neverJoined(start *pilotStart, symptom string, output host
 			d.err = err
 		}
 	})
+
 	if failed {
 		d.status.pilotFailed(err)
 	}
@@ -293,10 +306,12 @@ func (d *hostsDriver) pilotUp(p wire.Peer) {
 		}
 		start.joined, start.missed = true, false
 	}
+
 	if h := d.hostOf(p); h != nil && !d.finishing {
 		d.wg.Go(func() { h.bypassHub(h.life()) })
 	}
 	d.mu.Unlock()
+
 	d.status.change(func(c *record.SiteChanged) { countUp(c, p) })
 }
 
@@ -309,6 +324,7 @@ func (d *hostsDriver) pilotDown(p wire.Peer, reason wire.Reason) {
 	if h != nil {
 		h.filesExpired = planned || reason.Code == wire.ReasonLifetime
 	}
+
 	switch {
 	case h == nil, start != nil && start.replaced:
 	case idle && !d.status.is(record.SiteFailed):
@@ -343,6 +359,7 @@ func (d *hostsDriver) replacePilot(h *siteHost, gone string) bool {
 	if losses.pilots >= maxRestarts || d.finishing || d.deps.Demand.Over() {
 		return false
 	}
+
 	losses.pilots++
 	d.status.warnWithCode(record.WarnPilotRestarted, gone+"; starting another")
 	d.restartPilot(h)
@@ -356,6 +373,7 @@ func (d *hostsDriver) restartPilot(h *siteHost) {
 	if d.waitsForWork() && !d.status.is(record.SiteFailed) {
 		d.err = nil // forget the error of an earlier attempt to start a pilot
 	}
+
 	d.owner.spawn(func(ctx context.Context) {
 		err := h.restartAgent(ctx, func() error { return d.startPilot(ctx, h) })
 		if err != nil && ctx.Err() == nil {
@@ -363,6 +381,7 @@ func (d *hostsDriver) restartPilot(h *siteHost) {
 		}
 		canWait := err != nil && d.waitsForWork()
 		needsUser := canWait && errors.Is(err, gat.ErrDetached)
+
 		d.update(func() {
 			d.deploying--
 			if needsUser || canWait && d.status.is(record.SiteDetached) {
@@ -386,6 +405,7 @@ func (d *hostsDriver) nudge() {
 	if wake {
 		wake, _ = d.deps.Demand.Wants(time.Now(), d.Name())
 	}
+
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for wake && len(d.idleHosts) > 0 && d.deploying < host.MaxHosts && !d.deps.Demand.Over() {

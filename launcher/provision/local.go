@@ -127,16 +127,19 @@ func (d localDriver) makeScratch(ctx context.Context, h *siteHost) error {
 	if d.config.Scratch == "" {
 		candidates = []string{os.TempDir(), "/tmp", "/var/tmp", "/dev/shm"}
 	}
+
 	var errs []error
 	for i, parent := range candidates {
 		if slices.Contains(candidates[:i], parent) {
 			continue
 		}
 		h.Base = filepath.Join(parent, disk.BaseName(os.Getuid()))
+
 		seq, err := d.ledger.Add(record.KindDir, "", record.Details{Path: h.dir()})
 		if err != nil {
 			return err
 		}
+
 		base, err := sessiondir.TryScratch(ctx, parent)
 		if err == nil {
 			h.Base = base
@@ -146,11 +149,13 @@ func (d localDriver) makeScratch(ctx context.Context, h *siteHost) error {
 			d.addHost(h)
 			return d.ledger.Confirm(seq, func(w *record.Details) { w.Path = h.dir() })
 		}
+
 		errs = append(errs, err)
 		if err := d.ledger.Remove(seq, "could not be created"); err != nil {
 			return err
 		}
 	}
+
 	h.Base = ""
 	return &gat.Error{Class: gat.Permanent, Op: "find a scratch directory", Site: d.Name(), Err: errors.Join(errs...), Hint: host.ScratchHint}
 }

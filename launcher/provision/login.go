@@ -133,9 +133,11 @@ func (l *login) retry(ctx context.Context, h *host.Host, step string, do func() 
 		redialed := l.nextRedial()
 		err := do()
 		detached := errors.Is(err, gat.ErrDetached)
-		if err == nil || ctx.Err() != nil || !detached && gat.ClassOf(err) != gat.Transient {
+		retryable := detached || gat.ClassOf(err) == gat.Transient
+		if err == nil || ctx.Err() != nil || !retryable {
 			return err
 		}
+
 		if !broken(h) {
 			tries++
 		}
@@ -143,16 +145,21 @@ func (l *login) retry(ctx context.Context, h *host.Host, step string, do func() 
 		if first {
 			firstFailure = time.Now()
 		}
+
 		silent, _ := l.silence()
-		if silent && errors.Is(err, context.DeadlineExceeded) || tries > maxRestarts || time.Since(firstFailure) > l.lease {
+		hung := silent && errors.Is(err, context.DeadlineExceeded)
+		exhausted := tries > maxRestarts || time.Since(firstFailure) > l.lease
+		if hung || exhausted {
 			return err
 		}
+
 		if first {
 			l.status.warn(fmt.Sprintf("%s failed, retrying: %s", step, shortText(err)))
 		}
 		if detached {
 			l.reportDetached(err, firstFailure)
 		}
+
 		select {
 		case <-time.After(wait):
 		case <-redialed:

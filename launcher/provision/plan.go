@@ -166,27 +166,32 @@ func (p *sitePlanner) describe(all []sites.PilotRequest) error {
 	for _, u := range site.URLs {
 		p.URLs = append(p.URLs, u.Redacted())
 	}
+
 	if r.After > 0 {
 		p.step("wait until the job has had too few workers for %s", format.FormatDuration(r.After))
 	}
+
 	if err := kindOf(site).describe(p); err != nil {
 		return err
 	}
 	if err := checkPublicHub(p.cfg.Listen, all, site); err != nil {
 		return err
 	}
+
 	if r.Note != "" {
 		p.step("%s", r.Note)
 	}
 	if len(site.Setup) > 0 {
 		p.step("run these setup commands in each pilot before its workers: %s", strings.Join(site.Setup, "; "))
 	}
+
 	if p.opts.Packages != nil {
 		p.Packages = p.opts.Packages(site)
 	}
 	for _, layer := range p.Packages {
 		p.step("%s", &layer)
 	}
+
 	pilot := p.cfg.bootRecord(r, wire.RolePilot)
 	if len(pilot.Programs) > 0 && p.traits.Remote {
 		p.step("check that each host has %s on its PATH; otherwise its pilot reports that and exits", strings.Join(pilot.Programs, ", "))

@@ -55,6 +55,7 @@ func planScripts(sitesOf map[scriptName][]string, paths []string) []ScriptPlan {
 		{findScriptName, "finds the run's directory, if its location was not recorded", host.FindScript},
 		{cleanScriptName, "removes the run's processes and files, and reports any that remain", host.CleanScript},
 	}
+
 	var plans []ScriptPlan
 	for _, script := range scripts {
 		if len(sitesOf[script.name]) == 0 {

@@ -70,12 +70,14 @@ func (p *Provisioner) Add(list ...*sites.Site) error {
 	if err != nil {
 		return err
 	}
+
 	// Announce all sites before starting any, so that the observer knows of all sites before the first one
 	// can fail.
 	starts := make([]func(), len(added))
 	for i, site := range added {
 		starts[i] = p.announce(site)
 	}
+
 	for i, site := range added {
 		go func() { // register has added this goroutine to the wait groups
 			defer p.deploys.Done()
@@ -105,12 +107,14 @@ func (p *Provisioner) register(list []*sites.Site) ([]*pendingSite, error) {
 	if p.stopping {
 		return nil, ErrStopped
 	}
+
 	var all []*sites.Site
 	for _, r := range p.requests {
 		all = append(all, r.Site)
 	}
 	all = append(all, list...)
 	requests := Requests(all, p.cfg.Needs)
+
 	var added []*pendingSite
 	for number := len(p.requests); number < len(all); number++ {
 		name := all[number].Name
@@ -123,6 +127,7 @@ func (p *Provisioner) register(list []*sites.Site) ([]*pendingSite, error) {
 		}
 		added = append(added, site)
 	}
+
 	surveyed := len(host.SurveyedPaths(p.cfg.Paths, all)) > 0
 	for _, site := range added {
 		if surveyed {
@@ -142,6 +147,7 @@ func (p *Provisioner) register(list []*sites.Site) ([]*pendingSite, error) {
 func (p *Provisioner) newPendingSite(request sites.PilotRequest, number int) (*pendingSite, error) {
 	site := request.Site
 	traits := TraitsOf(site)
+
 	cfg := p.deps.Login
 	cfg.Name, cfg.URLs = site.Name, site.URLs
 	cfg.PollEvery, cfg.Grace = traits.polling(p.cfg.Poll)
@@ -150,10 +156,12 @@ func (p *Provisioner) newPendingSite(request sites.PilotRequest, number int) (*p
 	if err != nil {
 		return nil, err
 	}
+
 	status := newReporter(site.Name, p.deps.Events, request.Count())
 	if p.deps.Earlier != nil {
 		status.resume(p.deps.Run)
 	}
+
 	return &pendingSite{
 		request: request,
 		number:  number,
@@ -176,6 +184,7 @@ func (p *Provisioner) announce(pending *pendingSite) (start func()) {
 		// A program from a clone has to compile the pilot. Let that overlap with the login.
 		p.deps.Binaries.Prefetch(host.UsualPlatform)
 	}
+
 	var detect func(context.Context, sites.Needs) error
 	switch site := pending.request.Site; {
 	case site.MayHaveScheduler:
@@ -186,6 +195,7 @@ func (p *Provisioner) announce(pending *pendingSite) (start func()) {
 		s := p.publish(pending)
 		return func() { s.run(p.work, nil) }
 	}
+
 	added := p.deps.Observer.Expect()
 	return func() {
 		err := detect(p.work, p.cfg.Needs)
@@ -230,10 +240,12 @@ func (s *pendingSite) detect(ctx context.Context, needs sites.Needs) error {
 	if err := s.connect(ctx); err != nil {
 		return err
 	}
+
 	site, err := s.request.Site.DetectScheduler(ctx, s.login.Site)
 	if err != nil {
 		return err
 	}
+
 	if scheduler := TraitsOf(site).Scheduler; scheduler != "" {
 		text := fmt.Sprintf("the host has %s, so pilots are submitted to its queue", scheduler)
 		status.note(hint.Add(text, "to run on the host itself, use --site ssh://HOST"))
@@ -241,6 +253,7 @@ func (s *pendingSite) detect(ctx context.Context, needs sites.Needs) error {
 	for _, text := range site.Skipped {
 		status.warn(text)
 	}
+
 	s.request = Requests([]*sites.Site{site}, needs)[0]
 	status.note(s.request.Note)
 	status.setWanted(s.request.Count())

@@ -116,6 +116,7 @@ func (d *queueDriver) deploy(ctx context.Context) error {
 	if err := checkPublicHub(d.cfg.Listen, d.owner.Requests(), d.config); err != nil {
 		return gat.AtSite(d.Name(), err)
 	}
+
 	if reachedInside(d.config) && d.traits.Shell {
 		d.status.warn(hint.Add(noHubWarning, enableHubHint(d.Name())))
 	} else if !d.traits.Hub {
@@ -143,11 +144,13 @@ func (d *queueDriver) deploy(ctx context.Context) error {
 		return err
 	}
 	d.UpdateLimit()
+
 	if d.earlier != nil && !d.adoptJobs(ctx) {
 		return ctx.Err()
 	}
 
 	d.call(func(l *queueLoop) { l.phase = active })
+
 	// Stop the queue's loop when ctx ends. Provisioner.Stop waits for this goroutine, so no submission
 	// begins during the cleanup.
 	d.owner.spawn(func(ctx context.Context) {

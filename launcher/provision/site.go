@@ -90,6 +90,7 @@ func newSite(p *Provisioner, pending *pendingSite) *Site {
 		login:     pending.login,
 		deploying: 1,
 	}
+
 	s.tokens = &admission{Signer: p.deps.Signer, site: config.Name, node: p.deps.Node, keys: p.deps.Keys, log: s.log}
 	s.installer = host.NewInstaller(host.InstallConfig{
 		Session:     p.cfg.Session,
@@ -104,6 +105,7 @@ func newSite(p *Provisioner, pending *pendingSite) *Site {
 		Retry:       s.login.retry,
 		Log:         s.log,
 	})
+
 	s.cleaner = &cleaner{site: s}
 	s.logs = &logFetcher{site: s}
 	s.driver = kindOf(config).newDriver(s)
@@ -163,6 +165,7 @@ func (s *Site) PilotDown(p wire.Peer, reason wire.Reason) {
 		}
 		return
 	}
+
 	s.status.change(func(c *record.SiteChanged) { countDown(c, p) })
 	if s.needed() && !s.leftIdle(reason) {
 		s.owner.spawn(s.logs.fetch)
@@ -191,6 +194,7 @@ func (s *Site) run(ctx context.Context, detection error) {
 		err = s.deploy(progress.ForSite(ctx, s.Name()))
 	}
 	s.installer.EndSurvey()
+
 	failed := err != nil && ctx.Err() == nil
 	s.update(func() {
 		s.deploying--
@@ -198,6 +202,7 @@ func (s *Site) run(ctx context.Context, detection error) {
 			s.err = err
 		}
 	})
+
 	switch {
 	case failed && errors.Is(err, host.ErrSkipped):
 		s.status.change(func(c *record.SiteChanged) { c.State, c.Error = record.SiteSkipped, s.status.message(err) })
@@ -216,6 +221,7 @@ func (s *Site) deploy(ctx context.Context) error {
 			return err
 		}
 	}
+
 	s.UpdateLimit()
 	if err := s.ledger.addLogin(s.config); err != nil {
 		return err
@@ -365,16 +371,19 @@ func freeText(site string, o wire.Offer, cores int, tasks bool) string {
 	if o.Slots == o.Cores {
 		what = "cores"
 	}
+
 	each := uint32(1)
 	if cores > 0 {
 		each = max(1, (uint32(cores)*o.Slots+o.Cores-1)/max(1, o.Cores))
 	}
+
 	switch {
 	case o.Busy == 0:
 		return ""
 	case free < each:
 		return fmt.Sprintf("%d of %d %s are free, so one worker runs at the lowest priority unless you add --set %s.use=all", free, all, what, site)
 	}
+
 	one := "worker"
 	if tasks {
 		one = "task"

@@ -52,6 +52,7 @@ func (p *Pool) sendFileList() {
 // Complete is false if the list was cut off at maxWatched entries.
 func listFiles(projectInputs []staging.Input, given []workload.Input) (list []byte, complete bool) {
 	seen := make(map[string]bool)
+
 	add := func(kind, at, local string) {
 		if at == "." {
 			at = ""
@@ -61,6 +62,7 @@ func listFiles(projectInputs []staging.Input, given []workload.Input) (list []by
 			list = fmt.Appendf(list, "%s\x00%s\x00%s\x00", kind, at, local)
 		}
 	}
+
 	walk := func(kind string, in staging.Input) {
 		src, err := staging.RealPath(in.Src)
 		if err != nil {
@@ -79,6 +81,7 @@ func listFiles(projectInputs []staging.Input, given []workload.Input) (list []by
 			if err != nil {
 				return nil
 			}
+
 			rel := strings.TrimPrefix(filepath.ToSlash(file[len(src):]), "/")
 			part := staging.Whole
 			if rel != "" && in.Part != nil {
@@ -86,6 +89,7 @@ func listFiles(projectInputs []staging.Input, given []workload.Input) (list []by
 			} else if rel != "" && !d.Type().IsRegular() && project.IsResults(file) {
 				part = staging.None
 			}
+
 			if part == staging.Whole || part == staging.Empty && d.IsDir() {
 				add(kind, path.Join(in.Dst, rel), file)
 			}
@@ -95,6 +99,7 @@ func listFiles(projectInputs []staging.Input, given []workload.Input) (list []by
 			return nil
 		})
 	}
+
 	for _, in := range projectInputs {
 		walk("w", in)
 	}

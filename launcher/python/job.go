@@ -53,6 +53,7 @@ func (j *job) run(ctx context.Context, workers int, env, sites []string) error {
 	p := j.pool
 	out := filepath.Join(p.dir, strconv.Itoa(j.number))
 	channel := out + ".sock"
+
 	spec := p.workerSpec(env)
 	spec.Workers, spec.Min = workers, 1
 	spec.Out = out
@@ -60,26 +61,31 @@ func (j *job) run(ctx context.Context, workers int, env, sites []string) error {
 	if needs := (wire.Requirements{Sites: sites}); needs.Validate() == nil { // a job can name only a few sites
 		spec.Pool.Sites = sites
 	}
+
 	submission, err := p.Session.Prepare(spec)
 	if err != nil {
 		p.notify("started", j.number, p.dir)
 		return err
 	}
+
 	root := p.dir
 	if project := submission.Resolved().Project; project != nil {
 		root = project.Root
 	}
 	p.notify("started", j.number, root)
+
 	defer func() {
 		if !results.HasSetAside(out) { // a warning has named those files, and they have no other copy
 			_ = disk.Remove(out) // the directory holds only temporary files
 		}
 	}()
+
 	l, err := control.Listen(channel)
 	if err != nil {
 		return err
 	}
 	j.attempts = make(map[[2]int]*attempt)
+
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	defer l.Close()
@@ -88,6 +94,7 @@ func (j *job) run(ctx context.Context, workers int, env, sites []string) error {
 			wg.Go(func() { j.serve(ctx, c) })
 		}
 	})
+
 	r := submission.Run(context.WithoutCancel(ctx), launcher.Hooks{Events: j.event, Stop: launcher.Stopper{Graceful: ctx.Done()}})
 	switch r.Outcome {
 	case record.OutcomeOK, record.OutcomeApp: // Python was already notified of each worker's end
@@ -153,10 +160,12 @@ func (j *job) ended(w record.WorkerChanged) {
 func (j *job) serve(ctx context.Context, c net.Conn) {
 	defer c.Close()
 	defer context.AfterFunc(ctx, func() { c.Close() })()
+
 	var identity access.ChannelWorker
 	if wire.ReadValue(c, access.MaxChannelFrame, &identity) != nil {
 		return
 	}
+
 	j.mu.Lock()
 	a := j.attempt(identity.Rank, identity.Attempt)
 	duplicate := a.connected
@@ -165,9 +174,11 @@ func (j *job) serve(ctx context.Context, c net.Conn) {
 	if duplicate {
 		return
 	}
+
 	w := j.pool.add(c)
 	j.pool.notify("opened", w.number, j.number, identity.Site, hostName(identity.Site, identity.Host))
 	j.pool.relay(w, a.ended)
+
 	exitText := ""
 	select {
 	case <-a.ended:

@@ -56,15 +56,18 @@ func (p *Pool) Serve(ctx context.Context, in io.Reader, out io.Writer) (err erro
 		return err
 	}
 	defer os.Remove(p.dir)
+
 	p.out, p.stops, p.workers = bufio.NewWriterSize(out, 64<<10), make(map[int]context.CancelFunc), make(map[int]*worker)
 	ctx, cancel := context.WithCancel(ctx)
 	defer p.wg.Wait()
 	defer cancel()
+
 	requests := make(chan request)
 	go func() { // a read of stdin cannot be interrupted, so this may last until the process exits
 		defer cancel()
 		p.read(ctx, bufio.NewReaderSize(in, 64<<10), requests)
 	}()
+
 	var others yielder
 	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
@@ -130,12 +133,14 @@ func (p *Pool) read(ctx context.Context, in io.Reader, requests chan<- request) 
 		if _, err := io.ReadFull(in, frame[copy(frame, header[4:]):]); err != nil {
 			return
 		}
+
 		if number := int(binary.LittleEndian.Uint32(header[:])); number != 0 {
 			if w := p.worker(number); w != nil {
 				w.send(frame)
 			}
 			continue
 		}
+
 		var q request
 		if err := json.Unmarshal(frame[8:], &q); err != nil || q.Do == "quit" {
 			return

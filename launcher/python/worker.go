@@ -74,6 +74,7 @@ func (p *Pool) relay(w *worker, ended <-chan struct{}) {
 		case <-done:
 		}
 	})
+
 	var data bytes.Buffer // grows as data arrives, since the length is not trusted
 	for in := bufio.NewReaderSize(w.conn, 32<<10); ; {
 		var length int64
@@ -84,6 +85,7 @@ func (p *Pool) relay(w *worker, ended <-chan struct{}) {
 		if _, err := io.CopyN(&data, in, length); err != nil {
 			break
 		}
+
 		next, _ := in.Peek(in.Buffered())
 		p.write(w.number, data.Bytes(), len(next) < 8 || uint64(len(next)-8) < binary.LittleEndian.Uint64(next))
 		data.Reset()
@@ -91,6 +93,7 @@ func (p *Pool) relay(w *worker, ended <-chan struct{}) {
 			data = bytes.Buffer{}
 		}
 	}
+
 	close(done)
 	w.conn.Close()
 	p.mu.Lock()

@@ -44,6 +44,7 @@ func EncodeEvent(e Event) ([]byte, error) {
 	if err != nil {
 		return nil, fmt.Errorf("encode event: %w", err)
 	}
+
 	var data any = e.Data
 	if o, ok := e.Data.(OutputWritten); ok {
 		j := outputJSON{Rank: &o.Rank, Attempt: o.Attempt, Stream: o.Stream, Base64: o.Data}
@@ -56,6 +57,7 @@ func EncodeEvent(e Event) ([]byte, error) {
 		}
 		data = j
 	}
+
 	// Use an Encoder to turn off HTML escaping, because programs often print <, > and &.
 	var body bytes.Buffer
 	enc := json.NewEncoder(&body)
@@ -63,6 +65,7 @@ func EncodeEvent(e Event) ([]byte, error) {
 	if err := enc.Encode(data); err != nil {
 		return nil, fmt.Errorf("encode event: %w", err)
 	}
+
 	line := head[:len(head)-1]
 	if rest := body.Bytes(); len(rest) > len("{}\n") {
 		line = append(append(line, ','), rest[1:]...)
@@ -111,6 +114,7 @@ func DecodeEvent(line []byte) (Event, error) {
 	if h.V != 1 {
 		return Event{}, fmt.Errorf("decode event: unsupported format version %d", h.V)
 	}
+
 	e := Event{Time: h.Time, Run: h.Run}
 	if lexed && h.Type == "tasks" {
 		if tasks, ok := lexTasksEnded(&lexer); ok {
@@ -118,6 +122,7 @@ func DecodeEvent(line []byte) (Event, error) {
 			return e, nil
 		}
 	}
+
 	line, output := cutBase64(line)
 	var err error
 	switch h.Type {
@@ -182,6 +187,7 @@ func DecodeEvent(line []byte) (Event, error) {
 	default:
 		return Event{}, fmt.Errorf("%w: %q", errUnknownEvent, h.Type)
 	}
+
 	if err != nil {
 		return Event{}, fmt.Errorf("decode event of type %q: %w", h.Type, err)
 	}

@@ -19,6 +19,7 @@ func lexHead(l *jlexer.Lexer) (h eventHead, ok bool) {
 	if !utf8.Valid(l.Data) || bytes.IndexByte(l.Data, 0) >= 0 {
 		return h, false
 	}
+
 	l.Delim('{')
 	for _, want := range [...]string{"v", "time", "run", "type"} {
 		if lexKey(l) != want {

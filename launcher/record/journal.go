@@ -58,10 +58,12 @@ func (j *Journal) Write(e Event) error {
 	if j.closed {
 		return errors.New("write events: the journal is closed")
 	}
+
 	_, output := e.Data.(OutputWritten)
 	if output && len(j.followers) == 0 {
 		return nil
 	}
+
 	line, err := EncodeEvent(e)
 	if err != nil {
 		return err
@@ -72,15 +74,18 @@ func (j *Journal) Write(e Event) error {
 	if output {
 		return nil
 	}
+
 	if p, ok := e.Data.(Progressed); ok {
 		j.steps.update(e.Time, p)
 		return nil
 	}
+
 	if _, ok := e.Data.(RunEnded); ok {
 		j.steps = nil
 		j.writeDelayed()
 	}
 	j.tally.Add(e)
+
 	if t, ok := e.Data.(Transferred); ok {
 		if last, ok := j.transfers[t.Site]; ok && e.Time.Sub(last) < transferInterval {
 			j.delayed[t.Site] = line
@@ -89,6 +94,7 @@ func (j *Journal) Write(e Event) error {
 		delete(j.delayed, t.Site)
 		j.transfers[t.Site] = e.Time
 	}
+
 	switch e.Data.(type) {
 	case RunStarted, RunEnded, TasksEnded, TasksRequeued, TaskVerified:
 	default:
@@ -97,6 +103,7 @@ func (j *Journal) Write(e Event) error {
 		}
 		j.optional += len(line)
 	}
+
 	if err := j.file.write(line, false); err != nil {
 		return fmt.Errorf("write events: %w", err)
 	}

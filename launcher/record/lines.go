@@ -134,12 +134,14 @@ func readLines(r io.Reader, maxLine int, take func(line []byte) error) (readStat
 				size += int64(len(line))
 			}
 		}
+
 		if err == io.EOF {
 			return got, nil
 		}
 		if err != nil {
 			return got, err
 		}
+
 		if text := bytes.TrimSpace(line); lineErr == nil && len(text) > 0 {
 			lineErr = take(text)
 		}

@@ -68,8 +68,10 @@ func runOnEnd(ctx context.Context, run RunInfo) ([]byte, error) {
 	if sweep := run.Status.Sweep; sweep == nil || sweep.Done == sweep.Tasks {
 		defer os.Remove(file)
 	}
+
 	ctx, cancel := context.WithTimeoutCause(ctx, onEndTimeout, fmt.Errorf("timed out after %.0f minutes", onEndTimeout.Minutes()))
 	defer cancel()
+
 	cmd := scriptCommand(ctx, file)
 	if _, err := os.Stat(run.Dir); err == nil {
 		cmd.Dir = run.Dir
@@ -78,6 +80,7 @@ func runOnEnd(ctx context.Context, run RunInfo) ([]byte, error) {
 	cmd.Env = append(cmd.Environ(), onEndVariables(run)...)
 	cmd.Stdout, cmd.Stderr = &output, &output
 	cmd.WaitDelay = time.Second // background processes of the command may keep the pipe open
+
 	switch err := cmd.Run(); {
 	case err == nil, errors.Is(err, exec.ErrWaitDelay):
 		return output, nil

@@ -47,6 +47,7 @@ func CreateOut(dir, path, run string, umask disk.Umask) (*Out, error) {
 	if err != nil {
 		return nil, fmt.Errorf("output directory: %w", err)
 	}
+
 	o := &Out{Path: path, Umask: umask, named: named}
 	info, err := os.Stat(path)
 	switch {
@@ -65,6 +66,7 @@ func CreateOut(dir, path, run string, umask disk.Umask) (*Out, error) {
 	case !info.IsDir():
 		return nil, fmt.Errorf("output directory %s: not a directory", path)
 	}
+
 	// Lock the directory, because another run may have started at the same moment with the same directory.
 	if o.lock, err = lockDir(path); err != nil {
 		return nil, fmt.Errorf("output directory %s: %w", path, err)
@@ -73,6 +75,7 @@ func CreateOut(dir, path, run string, umask disk.Umask) (*Out, error) {
 		filelock.Release(o.lock)
 		return nil, fmt.Errorf("output directory %s: %w", path, err)
 	}
+
 	if o.Root, err = os.OpenRoot(path); err != nil {
 		filelock.Release(o.lock)
 		return nil, fmt.Errorf("output directory: %w", err)
@@ -82,6 +85,7 @@ func CreateOut(dir, path, run string, umask disk.Umask) (*Out, error) {
 		o.Close()
 		return nil, fmt.Errorf("output directory: %w", err)
 	}
+
 	o.becomeLast()
 	return o, nil
 }
@@ -155,6 +159,7 @@ func checkEmpty(path string) error {
 		return err
 	}
 	defer d.Close()
+
 	names, err := d.Readdirnames(len(reports) + 2)
 	if i := slices.Index(names, ignoreName); i >= 0 {
 		names = slices.Delete(names, i, i+1)
@@ -166,20 +171,24 @@ func checkEmpty(path string) error {
 			}
 		}
 	}
+
 	if err == io.EOF {
 		return nil
 	}
 	if err != nil {
 		return err
 	}
+
 	report, err := ReadReport(filepath.Join(path, reports[0]))
 	if err != nil || report.Run == "" { // the directory has no report.json, or one that another program wrote
 		return hint.Errorf(errors.New("the directory is not empty"), "choose another directory with --out DIR")
 	}
-	if slices.ContainsFunc(names, func(n string) bool { return !slices.Contains(reports, n) }) ||
-		slices.ContainsFunc(report.Workers, func(w WorkerReport) bool { return !w.Started.IsZero() }) {
+	hasOtherFiles := slices.ContainsFunc(names, func(n string) bool { return !slices.Contains(reports, n) })
+	hasRun := slices.ContainsFunc(report.Workers, func(w WorkerReport) bool { return !w.Started.IsZero() })
+	if hasOtherFiles || hasRun {
 		return hint.Errorf(errors.New("the directory contains the results of an earlier run"), "remove it, or choose another directory with --out DIR")
 	}
+
 	removeIgnore(path)
 	for _, n := range names {
 		if err := os.Remove(filepath.Join(path, n)); err != nil {

@@ -93,6 +93,7 @@ func (o *Overlay) AddTraffic(launcher wire.NodeID, traffic map[wire.NodeID]trans
 	for i, l := range o.Links {
 		index[[2]string{l.A, l.B}] = i
 	}
+
 	self := launcher.String()
 	for id, t := range traffic {
 		node, listed := nodes[id.String()]
@@ -103,6 +104,7 @@ func (o *Overlay) AddTraffic(launcher wire.NodeID, traffic map[wire.NodeID]trans
 		if link.A > link.B {
 			link.Reverse()
 		}
+
 		i, ok := index[[2]string{link.A, link.B}]
 		if !ok {
 			if !node.Lost {
@@ -116,6 +118,7 @@ func (o *Overlay) AddTraffic(launcher wire.NodeID, traffic map[wire.NodeID]trans
 			l.Path = link.Path
 		}
 	}
+
 	o.sortLinks()
 }
 

@@ -93,15 +93,18 @@ func (s *PollStore) Poll(ctx context.Context, key string, every time.Duration, a
 	if ctx.Err() != nil {
 		return nil, time.Time{}, ctx.Err()
 	}
+
 	var f *os.File // remains nil if the state directory is unusable, and answers are then stored in memory
 	if err == nil {
 		f, _ = os.OpenFile(name, os.O_RDWR|os.O_CREATE, 0o600)
 		defer f.Close()
 	}
+
 	p := s.load(f, key)
 	if s.fresh(p, every) {
 		return p.result()
 	}
+
 	p = poll{V: 1, Queried: time.Now()}
 	p.answer, err = ask(ctx)
 	if err != nil && ctx.Err() != nil {
@@ -111,6 +114,7 @@ func (s *PollStore) Poll(ctx context.Context, key string, every time.Duration, a
 	if err != nil {
 		p.Size, p.answer, p.Error, p.Class = 0, nil, err.Error(), gat.ClassOf(err)
 	}
+
 	s.store(f, key, p)
 	return p.answer, p.Queried, err
 }
@@ -145,11 +149,16 @@ func (s *PollStore) load(f *os.File, key string) (p poll) {
 		defer s.mu.Unlock()
 		return s.fallback[key]
 	}
+
 	r := bufio.NewReader(io.LimitReader(f, maxPoll+4096))
 	line, err := r.ReadBytes('\n')
-	if err != nil || json.Unmarshal(line, &p) != nil || p.V != 1 || p.Size < 0 || p.Size > maxPoll {
+	if err != nil || json.Unmarshal(line, &p) != nil {
 		return poll{}
 	}
+	if p.V != 1 || p.Size < 0 || p.Size > maxPoll {
+		return poll{}
+	}
+
 	p.answer = make([]byte, p.Size)
 	if _, err := io.ReadFull(r, p.answer); err != nil {
 		return poll{}

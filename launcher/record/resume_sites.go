@@ -64,6 +64,7 @@ func (s *SavedSite) Wanted(ctx context.Context) bool {
 		case <-ctx.Done():
 			return false
 		}
+
 		open := 0
 		err := s.agent.Call(ctx, func(_ time.Duration, n *core.Node) {
 			if s.Sweep {

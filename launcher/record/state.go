@@ -147,6 +147,7 @@ func (s *State) Create(b Header) (*Dir, error) {
 	if err := wire.SessionID(b.Run).Validate(); err != nil {
 		return nil, err
 	}
+
 	if b.Time.IsZero() {
 		b.Time = time.Now().UTC()
 	}
@@ -154,12 +155,14 @@ func (s *State) Create(b Header) (*Dir, error) {
 		b.PID = os.Getpid()
 	}
 	_, _ = s.Prune(RunRetention) // ignore errors: a run that could not be removed just remains listed
+
 	path := filepath.Join(s.dir, b.Run)
 	// Use a hidden name, so that no other process sees the run before it is locked.
 	hidden := filepath.Join(s.dir, ".new-"+b.Run)
 	if err := os.Mkdir(hidden, 0o700); err != nil {
 		return nil, fmt.Errorf("create the state directory of run %s: %w", b.Run, err)
 	}
+
 	r, err := openRun(b.Run, hidden)
 	if err == nil {
 		if err = r.Ledger.Begin(b); err == nil {
@@ -173,6 +176,7 @@ func (s *State) Create(b Header) (*Dir, error) {
 		_ = disk.Remove(hidden) // best effort: the error that caused the removal is the one to report
 		return nil, fmt.Errorf("create the state directory of run %s: %w", b.Run, err)
 	}
+
 	r.Path, r.Ledger.newDirs = path, []string{path, s.dir}
 	r.Journal.file.path = filepath.Join(path, eventsName)
 	r.Operations.file.path = filepath.Join(path, operationsName)

@@ -39,6 +39,7 @@ func (t *Tail) Read(take func(Event)) (more bool, err error) {
 		return false, fmt.Errorf("read events: %w", err)
 	}
 	defer f.Close()
+
 	t.Size, err = f.Seek(0, io.SeekEnd)
 	if err != nil {
 		return false, fmt.Errorf("read events: %w", err)
@@ -46,6 +47,7 @@ func (t *Tail) Read(take func(Event)) (more bool, err error) {
 	if t.Size < t.Offset {
 		return false, ErrTruncated
 	}
+
 	// The piece grows until it contains a complete line.
 	for piece := int64(tailChunk); t.Offset < t.Size; piece *= 2 {
 		more = piece < t.Size-t.Offset

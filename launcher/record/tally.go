@@ -97,6 +97,7 @@ func (t *Tally) Add(e Event) {
 	if t.Name == "" {
 		t.Name = e.Run
 	}
+
 	switch d := e.Data.(type) {
 	case RunStarted:
 		// A second RunStarted occurs when another launcher takes the run over.
@@ -169,12 +170,14 @@ func (t *Tally) worker(at time.Time, d WorkerChanged) {
 		w = &WorkerReport{Rank: d.Rank, Attempt: d.Attempt}
 		t.Workers[d.Rank] = w
 	}
+
 	if d.Attempt < w.Attempt {
 		return // only the newest attempt counts
 	}
 	if d.Attempt > w.Attempt {
 		*w = WorkerReport{Rank: d.Rank, Attempt: d.Attempt}
 	}
+
 	w.State = d.State
 	w.Site, w.Node, w.Host = cmp.Or(d.Site, w.Site), cmp.Or(d.Node, w.Node), cmp.Or(d.Host, w.Host)
 	w.Memory, w.CPU, w.Seconds = cmp.Or(d.Memory, w.Memory), cmp.Or(d.CPU, w.CPU), cmp.Or(d.Seconds, w.Seconds)
@@ -186,6 +189,7 @@ func (t *Tally) worker(at time.Time, d WorkerChanged) {
 	if d.Exit != nil {
 		w.Exit = d.Exit
 	}
+
 	switch {
 	case d.State == WorkerRunning:
 		w.Started = cmp.Or(w.Started, at)
@@ -216,6 +220,7 @@ func (t *Tally) Status() Status {
 	if len(s.Checkpoints) > maxInStatus {
 		s.Checkpoints, s.MoreCheckpoints = s.Checkpoints[:maxInStatus], len(s.Checkpoints)-maxInStatus
 	}
+
 	sites := make(map[string]*SiteStatus)
 	for _, name := range t.Order {
 		site := *t.Sites[name]
@@ -306,6 +311,7 @@ func (t *Tally) Report() Report {
 	} else if span := last.Sub(first); span > 0 && t.Run.Workers > 0 {
 		r.Efficiency = min(1, busy.Seconds()/(span.Seconds()*float64(t.Run.Workers)))
 	}
+
 	for _, site := range s.Sites {
 		r.Sites = append(r.Sites, SiteReport{Site: site.Site, State: site.State, Platform: site.Platform, Pilots: site.Submitted,
 			Workers: site.Done, Tasks: site.Tasks, Sent: site.Sent, Received: site.Received, CoreHours: site.CoreHours, Estimated: site.Estimated,

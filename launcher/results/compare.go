@@ -83,6 +83,7 @@ func sameContent(a, b Version, name string, mode fs.FileMode) (bool, error) {
 	if mode.IsDir() {
 		return true, nil
 	}
+
 	fileA, err := a.open(name, mode)
 	if err != nil {
 		return false, err
@@ -93,6 +94,7 @@ func sameContent(a, b Version, name string, mode fs.FileMode) (bool, error) {
 		return false, err
 	}
 	defer fileB.Close()
+
 	const blockSize = 64 << 10
 	for {
 		blockA, errA := io.ReadAll(io.LimitReader(fileA, blockSize))

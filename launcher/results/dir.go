@@ -63,6 +63,7 @@ func (t *SavedTable) Open(path string, umask disk.Umask) (*Dir, error) {
 			return nil, err
 		}
 	}
+
 	d := &Dir{
 		path:    path,
 		sweep:   t.sweep,
@@ -71,6 +72,7 @@ func (t *SavedTable) Open(path string, umask disk.Umask) (*Dir, error) {
 		unsaved: t.csv == nil || t.log != nil && t.log.Size() > 0,
 		toEnd:   t.sweep.Count() - t.Count(tasks.Done),
 	}
+
 	err := d.recover()
 	if err == nil {
 		err = os.MkdirAll(filepath.Join(path, partName), 0o700)
@@ -114,6 +116,7 @@ func ReadTable(path string, s *tasks.Sweep) (*SavedTable, error) {
 		if err == nil {
 			err = t.read(filepath.Join(path, logName))
 		}
+
 		if !isUnchanged(t.csv, statIn(path, tasks.TableName)) {
 			t.Close()
 			continue
@@ -161,6 +164,7 @@ func (d *Dir) recover() error {
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
+
 	for _, e := range list {
 		name, ok := strings.CutPrefix(e.Name(), oldPrefix)
 		if !ok {
@@ -173,6 +177,7 @@ func (d *Dir) recover() error {
 			}
 		}
 	}
+
 	if err != nil {
 		return err
 	}
@@ -193,6 +198,7 @@ func repairOutputs(path string) error {
 		return err
 	}
 	defer f.Close()
+
 	complete := int64(0)
 	for o, err := range sweep.Outputs(f) {
 		if err != nil {
@@ -232,12 +238,14 @@ func (d *Dir) Place(index int, from string) error {
 	if err == nil {
 		return nil
 	}
+
 	if _, serr := os.Lstat(to); errors.Is(serr, fs.ErrNotExist) {
 		if errors.Is(err, fs.ErrNotExist) {
 			return nil
 		}
 		return err
 	}
+
 	old := filepath.Join(d.path, partName, oldPrefix+name)
 	if err := errors.Join(disk.Remove(old), os.Rename(to, old)); err != nil {
 		return err
@@ -260,6 +268,7 @@ func (d *Dir) AddOutputs(packed []byte) error {
 		}
 		d.outputs = f
 	}
+
 	at, err := d.outputs.Seek(0, io.SeekEnd)
 	if err != nil {
 		return err
@@ -276,6 +285,7 @@ func (d *Dir) AddOutputs(packed []byte) error {
 func (d *Dir) Set(rows map[int]tasks.Row) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
+
 	var lines []byte
 	for index, row := range rows {
 		d.table.Set(index, row)
@@ -285,10 +295,12 @@ func (d *Dir) Set(rows map[int]tasks.Row) error {
 		}
 	}
 	d.unsaved = true
+
 	// In a rerun of failed tasks, no row is waiting from the start.
 	if d.toEnd <= 0 && d.table.Count(tasks.Waiting) == 0 {
 		return d.save() // all tasks have ended: write tasks.csv now, while the caller can still wait for free disk space
 	}
+
 	end, err := d.log.Seek(0, io.SeekEnd)
 	if err != nil {
 		return err
@@ -325,16 +337,19 @@ func (d *Dir) save() error {
 	if err != nil {
 		return err
 	}
+
 	w := bufio.NewWriter(f)
 	if err := errors.Join(d.table.Write(w), w.Flush(), f.Close(), disk.Sync(part)); err != nil {
 		return errors.Join(err, os.Remove(part))
 	}
+
 	if err := os.Rename(part, filepath.Join(d.path, tasks.TableName)); err != nil {
 		return err
 	}
 	if err := disk.Sync(d.path); err != nil {
 		return err
 	}
+
 	if err := d.log.Truncate(0); err != nil {
 		return err
 	}
@@ -388,11 +403,13 @@ func (d *Dir) Close() error {
 	if d.unsaved {
 		err = d.save()
 	}
+
 	d.table.Close()
 	err = errors.Join(err, d.log.Close(), disk.Remove(filepath.Join(d.path, partName)))
 	if d.outputs != nil {
 		err = errors.Join(err, d.outputs.Close())
 	}
+
 	if err == nil {
 		err = os.Remove(filepath.Join(d.path, logName))
 	}

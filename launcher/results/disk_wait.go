@@ -65,6 +65,7 @@ func (h *diskWaiter) wait(ctx context.Context, err error, need int64, pause time
 	if h.gone() {
 		return false
 	}
+
 	h.mu.Lock()
 	h.waiting++
 	if !h.warned {
@@ -78,6 +79,7 @@ func (h *diskWaiter) wait(ctx context.Context, err error, need int64, pause time
 		h.waiting--
 		h.mu.Unlock()
 	}()
+
 	timer := time.NewTimer(pause)
 	defer timer.Stop()
 	for {

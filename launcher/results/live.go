@@ -80,6 +80,7 @@ func (h *Mirrors) Receive(ctx context.Context, from wire.NodeID, m *wire.NewVers
 	default:
 		return true, nil
 	}
+
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	c := h.takeOver(m.Of.Rank, cancel)
@@ -87,6 +88,7 @@ func (h *Mirrors) Receive(ctx context.Context, from wire.NodeID, m *wire.NewVers
 	if !runs() { // the attempt has ended, and its final result must not be overwritten
 		return false, context.Canceled
 	}
+
 	before := c.names()
 	if c.attempt != m.Of.Attempt {
 		if err := h.begin(c); err != nil {
@@ -95,12 +97,14 @@ func (h *Mirrors) Receive(ctx context.Context, from wire.NodeID, m *wire.NewVers
 		c.attempt = m.Of.Attempt
 		h.Changed(c.dir, before)
 	}
+
 	here := c.index()
 	v, err := h.version(ctx, from, m, snapshot.Filter{Allows: h.Allows, Has: here.has})
 	if err != nil {
 		return false, cmp.Or(ctx.Err(), err)
 	}
 	defer v.Release()
+
 	changed, err := c.update(ctx, v, here, h.Room())
 	h.Changed(c.dir, changed)
 	return false, err
@@ -186,6 +190,7 @@ func (h *Mirrors) Clear(rank uint32) error {
 func (h *Mirrors) MoveAside(rank uint32, to string, skip func(name string) bool) (moved bool, err error) {
 	c := h.takeOver(rank, func() {})
 	defer c.Unlock()
+
 	entries, err := fs.ReadDir(h.Out.FS(), c.dir)
 	if errors.Is(err, fs.ErrNotExist) {
 		return false, nil
@@ -194,6 +199,7 @@ func (h *Mirrors) MoveAside(rank uint32, to string, skip func(name string) bool)
 	if err != nil || len(entries) == 0 {
 		return false, err
 	}
+
 	if err := h.Umask.MkdirAll(h.Out, to, 0o777); err != nil {
 		return false, err
 	}
@@ -205,6 +211,7 @@ func (h *Mirrors) MoveAside(rank uint32, to string, skip func(name string) bool)
 	if h.Tasks {
 		h.Out.Remove(c.dir) // remove the task's directory if it is empty; the result replaces it in any case
 	}
+
 	names := c.names()
 	c.mirror = newMirror(h.Out, h.Umask, c.dir)
 	h.Changed(c.dir, names)

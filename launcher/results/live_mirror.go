@@ -119,6 +119,7 @@ func (m *mirror) update(ctx context.Context, v *snapshot.Version, here index, ro
 	defer disk.Remove(filepath.Join(m.out.Name(), part)) //nolint:errcheck // the next update fails if files remain
 	w := snapshot.NewWriter(m.out, m.umask)
 	defer w.Close()
+
 	gone, left := maps.Clone(m.files), room
 	var written []*snapshot.File
 	for i := range v.Files {
@@ -129,11 +130,13 @@ func (m *mirror) update(ctx context.Context, v *snapshot.Version, here index, ro
 		if !f.IsRegular() || old.info != nil && f.Equal(&old.File) {
 			continue
 		}
+
 		grows := from.extends(ctx, f, &old)
 		left -= snapshot.Stored(*f)
 		if grows {
 			left += snapshot.Stored(old.File)
 		}
+
 		switch {
 		case room > 0 && left < 0:
 			err = disk.ErrFull
@@ -147,12 +150,14 @@ func (m *mirror) update(ctx context.Context, v *snapshot.Version, here index, ro
 			return changed, fmt.Errorf("%q: %w", f.Path, staging.DestinationError(err))
 		}
 	}
+
 	for name := range gone {
 		changed, err = append(changed, name), cmp.Or(err, m.remove(name))
 	}
 	for i, f := range written { // an invalid name does not prevent installing the other files
 		changed, err = append(changed, staging.ResultName(f.Path)), cmp.Or(err, m.install(w, f, path.Join(part, strconv.Itoa(i))))
 	}
+
 	if err != nil {
 		err = staging.DestinationError(err)
 	}
@@ -161,7 +166,8 @@ func (m *mirror) update(ctx context.Context, v *snapshot.Version, here index, ro
 
 // extends reports whether f consists of the local file's content plus appended data.
 func (s source) extends(ctx context.Context, f *snapshot.File, old *mirrored) bool {
-	if old.info == nil || old.Size == 0 || f.Size <= old.Size || f.Mode != old.Mode {
+	grew := old.Size != 0 && f.Size > old.Size
+	if old.info == nil || !grew || f.Mode != old.Mode {
 		return false
 	}
 	var off int64

@@ -134,6 +134,7 @@ func NewOutputs(cfg Config) *Outputs {
 	o.diskWaiter = &diskWaiter{events: cfg.Events, dir: cfg.Out.Path, gone: cfg.Out.Removed, abort: make(chan struct{})}
 	o.downloads.report = cfg.Events.Progress
 	o.Saves = &Saves{cfg: &o.cfg, outputs: o, sets: make(map[uint32][]savedSet)}
+
 	o.sets = staging.NewResults(cfg.Out.Root)
 	var missing func(wire.Output, int64)
 	if cfg.Missing != nil {
@@ -142,6 +143,7 @@ func NewOutputs(cfg Config) *Outputs {
 			cfg.Missing(wire.Attempt{Rank: out.Rank, Attempt: out.Attempt}, text)
 		}
 	}
+
 	o.sink = spool.NewSink(cfg.Job, cfg.Out.Root, spool.SinkOptions{
 		Missing: missing,
 		Tee: func(out wire.Output, p []byte) {
@@ -229,11 +231,14 @@ func (o *Outputs) Serve(ctx context.Context, st *transport.Stream, out wire.Outp
 		delete(o.streams, st)
 		o.mu.Unlock()
 	}()
-	if !ok || g.attempt < out.Attempt || g.attempt == out.Attempt && g.node != st.Peer().ID {
+
+	fromOtherNode := g.attempt == out.Attempt && g.node != st.Peer().ID
+	if !ok || g.attempt < out.Attempt || fromOtherNode {
 		o.cfg.Log.Warn("refused output from a node that does not run the attempt", "rank", out.Rank, "attempt", out.Attempt, "peer", st.Peer().ID.Short())
 		st.Reset()
 		return
 	}
+
 	if err := o.sink.Accept(ctx, st, out); err != nil && ctx.Err() == nil {
 		o.cfg.Log.Debug("output stream ended", "rank", out.Rank, "fd", out.FD, "error", err)
 		st.Reset()
@@ -251,6 +256,7 @@ func (o *Outputs) Collect(ctx context.Context, c core.Collect) error {
 		}
 		return o.fetchFiles(ctx, c, request)
 	})
+
 	var away record.Undelivered
 	if parked, ok := errors.AsType[*ParkedError](err); ok {
 		away = parked.Undelivered
@@ -267,6 +273,7 @@ func (o *Outputs) Collect(ctx context.Context, c core.Collect) error {
 	} else {
 		return nil
 	}
+
 	o.SetUndelivered(key, &away)
 	return &agent.RetainError{Reason: away.Reason}
 }
@@ -319,6 +326,7 @@ func (o *Outputs) fetchFiles(ctx context.Context, c core.Collect, request stagin
 		return err
 	}
 	defer site.(*semaphore.Weighted).Release(1)
+
 	o.live.Ended(key.Rank)
 	request.Downloaded = func() error { return o.makeRoom(key.Rank) }
 	request.Wanted = o.cfg.Wanted
@@ -328,10 +336,12 @@ func (o *Outputs) fetchFiles(ctx context.Context, c core.Collect, request stagin
 	if c.Save {
 		return o.Saves.fetch(ctx, key, request)
 	}
+
 	files, err := o.sets.Fetch(ctx, request, key.Rank, key.Attempt)
 	if err != nil {
 		return err
 	}
+
 	o.mu.Lock()
 	o.arrived[key.Rank] = files
 	o.mu.Unlock()
@@ -371,6 +381,7 @@ func (o *Outputs) WarnSkipped(files *staging.Arrived, place func(name string) st
 	if files.Outside != "" {
 		o.outsideOnce.Do(func() { o.warnOutside(place(files.Outside)) })
 	}
+
 	for _, s := range files.Skipped {
 		if s.Reason.Lost() {
 			continue // the worker's pilot has already sent a warning about this file
@@ -379,6 +390,7 @@ func (o *Outputs) WarnSkipped(files *staging.Arrived, place func(name string) st
 		if s.Reason == wire.AbsentLink {
 			what += ", with the target " + format.Shown(format.Shortened(s.Detail, 200))
 		}
+
 		switch n := o.skipped.Add(1); {
 		case n <= maxSkippedWarnings:
 			o.cfg.Events.Emit(record.Warned{Text: fmt.Sprintf("%s %s: %s", format.Shown(format.Shortened(place(s.Name), 200)), SkippedWarning, what)})
@@ -452,6 +464,7 @@ func (o *Outputs) ReportFiles(r *record.Report) {
 		if a == nil || a.ChangedCount+a.SkippedCount == 0 {
 			continue
 		}
+
 		f := &record.FilesReport{More: a.ChangedCount - len(a.Changed) + a.SkippedCount - len(a.Skipped)}
 		for _, c := range a.Changed {
 			f.Changed = append(f.Changed, fileNamed(c.Name, record.FileReport{LocalPath: c.Local, Mode: fmt.Sprintf("%04o", c.Mode)}))

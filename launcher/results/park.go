@@ -69,6 +69,7 @@ func (o *Outputs) parkAt(ctx context.Context, holder wire.NodeID, set *ResultSet
 	if set.Incomplete && where.Role == wire.RoleHub {
 		return none, errors.New("the pilot has exited")
 	}
+
 	m := &wire.Retain{
 		Bundle:  set.ID,
 		Primary: cfg.Self,
@@ -78,6 +79,7 @@ func (o *Outputs) parkAt(ctx context.Context, holder wire.NodeID, set *ResultSet
 		Tasks:   set.Tasks,
 	}
 	until := time.Now().Add(m.Lease).Truncate(time.Second)
+
 	p := &o.parking
 	p.mu.Lock()
 	if _, ok := p.asked[holder]; !ok {
@@ -86,6 +88,7 @@ func (o *Outputs) parkAt(ctx context.Context, holder wire.NodeID, set *ResultSet
 		o.logLedger(err)
 	}
 	p.mu.Unlock()
+
 	answer, err := cfg.Holders.RequestRetention(ctx, holder, m)
 	if err != nil {
 		return none, err
@@ -96,6 +99,7 @@ func (o *Outputs) parkAt(ctx context.Context, holder wire.NodeID, set *ResultSet
 	if answer.AtHub {
 		where.Behind = ""
 	}
+
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	at := place{where.Site.Name, answer.Host, answer.Dir}
@@ -108,10 +112,12 @@ func (o *Outputs) parkAt(ctx context.Context, holder wire.NodeID, set *ResultSet
 		}
 		o.logLedger(err)
 	}
+
 	if seq := p.asked[holder]; seq != 0 {
 		p.asked[holder] = 0
 		o.logLedger(cfg.Ledger.Remove(seq, "replaced by an entry with the path"))
 	}
+
 	away := record.Undelivered{Host: at.host, Path: at.path, Until: p.places[at]}
 	if set.ID.IsWorker() {
 		away.Path += "/" + sessiondir.WorkerName(set.ID.Worker)
@@ -141,11 +147,13 @@ func fetchCommand(where Location, from, to string) string {
 	if where.Local || u.Hostname() == "" && behind == "" {
 		return "cp -a " + shellquote.Readable(from) + " " + shellquote.Readable(to)
 	}
+
 	login := u.Hostname()
 	if name := u.User.Username(); name != "" {
 		login = name + "@" + login
 	}
 	args := []string{"scp", "-rp"}
+
 	if behind != "" {
 		if u.Port() != "" {
 			login += ":" + u.Port()

@@ -32,6 +32,7 @@ func Read(path string) (*Reader, error) {
 		return nil, err
 	}
 	defer f.Close()
+
 	r := &Reader{path: path, packed: NewPacked(path)}
 	table := csv.NewReader(f)
 	table.ReuseRecord = true
@@ -49,6 +50,7 @@ func Read(path string) (*Reader, error) {
 			return nil, fmt.Errorf("%s: invalid task number %q", f.Name(), fields[0])
 		}
 	}
+
 	if err := r.packed.update(); err != nil {
 		return nil, err
 	}

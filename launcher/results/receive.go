@@ -86,6 +86,7 @@ func (o *Outputs) Receive(ctx context.Context, set *ResultSet, store func(contex
 		Seen:    &o.Seen,
 		Local:   func() *os.Root { return o.openLocal(receiving, set) },
 	}
+
 	err := o.Retry(receiving, func() (int64, error) {
 		for receiving.Err() == nil {
 			request.Room = o.Room()
@@ -97,6 +98,7 @@ func (o *Outputs) Receive(ctx context.Context, set *ResultSet, store func(contex
 		}
 		return 0, receiving.Err()
 	})
+
 	download.end()
 	switch {
 	case err == nil:
@@ -189,6 +191,7 @@ func (o *Outputs) Sync(names ...string) error {
 		s.next = nil
 	}
 	s.mu.Unlock()
+
 	if first {
 		batch.err = disk.SyncTrees(batch.paths...)
 		if batch.err == nil && !s.named {

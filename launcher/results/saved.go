@@ -44,11 +44,13 @@ func (v *Saves) fetch(ctx context.Context, key wire.Key, request staging.ResultR
 	if !ok {
 		return staging.ErrSuperseded
 	}
+
 	dir := filepath.Join(v.cfg.Dir, fmt.Sprintf("%s%d-%d", record.SavedPrefix, key.Rank, key.Attempt))
 	store, err := staging.OpenStore(dir, 0)
 	if err != nil {
 		return err
 	}
+
 	saved := savedSet{set: request.Set, attempt: key.Attempt, site: site, store: store}
 	err = store.FetchWith(ctx, request.Request, staging.FetchOptions{Room: request.Room})
 	for f, e := range store.Files(ctx, saved.set) {
@@ -63,6 +65,7 @@ func (v *Saves) fetch(ctx context.Context, key wire.Key, request staging.ResultR
 			saved.names = append(saved.names, f.Path)
 		}
 	}
+
 	if err == nil {
 		err = v.outputs.checkpoints.Saved(ctx, key, site, store, saved.set)
 	}
@@ -70,6 +73,7 @@ func (v *Saves) fetch(ctx context.Context, key wire.Key, request staging.ResultR
 		store.Close()
 		return err
 	}
+
 	v.cfg.Library.Add(v.cfg.Job, store)
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -164,10 +168,12 @@ func (v *Saves) Keep(rank uint32, root wire.Digest) (files int, names []string) 
 // sets.
 func (v *Saves) Close() {
 	v.wg.Wait()
+
 	ctx, cancel := context.WithTimeout(context.Background(), SaveTimeout)
 	defer cancel()
 	v.mu.Lock()
 	defer v.mu.Unlock()
+
 	for rank, sets := range v.sets {
 		last := sets[len(sets)-1]
 		request := staging.ResultRequest{
@@ -175,6 +181,7 @@ func (v *Saves) Close() {
 			Umask:      v.cfg.Out.Umask,
 			Downloaded: func() error { return v.outputs.makeRoom(rank) },
 		}
+
 		_, err := v.outputs.sets.Fetch(ctx, request, rank, last.attempt)
 		switch {
 		case errors.Is(err, staging.ErrSuperseded): // a later attempt's results are already there
@@ -185,6 +192,7 @@ func (v *Saves) Close() {
 			// Remove the checkpoint's marker file; most results have none.
 			v.cfg.Out.Root.Remove(filepath.Join(record.WorkerName(int(rank)), snapshot.MarkerName))
 		}
+
 		for _, set := range sets {
 			set.store.Close()
 		}

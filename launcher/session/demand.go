@@ -233,6 +233,7 @@ func (d *Demand) explain(room, need int) error {
 		text = fmt.Sprintf("the sites have room for only %d of the %d required workers", room, need)
 		text = hint.Add(text, sites.FewerWorkersHint(room, d.job.Whole))
 	}
+
 	errs := []error{errors.New(text)}
 	type shortfall struct{ site, text string }
 	reported := make(map[shortfall]bool)
@@ -247,6 +248,7 @@ func (d *Demand) explain(room, need int) error {
 			errs = append(errs, gat.AtSite(s.site, errors.New(s.text)))
 		}
 	}
+
 	for _, r := range d.u.sites {
 		if err := r.Failure(); err != nil && d.needs.AllowsSite(r.Name()) {
 			errs = append(errs, gat.AtSite(r.Name(), err))

@@ -75,11 +75,13 @@ func (x *Exports) Add(ctx context.Context, h Hubs, site, src, dst string) (outsi
 	if err := e.request.Validate(); err != nil {
 		return "", &Refusal{site, err.Error()}
 	}
+
 	defer func() {
 		if err != nil && !e.hub.IsZero() {
 			e.end(ctx)
 		}
 	}()
+
 	for lastReply := time.Now(); ; {
 		if e.hub, err = h.await(ctx, site); err == nil {
 			e.last, err = e.ask(ctx)
@@ -98,6 +100,7 @@ func (x *Exports) Add(ctx context.Context, h Hubs, site, src, dst string) (outsi
 			x.add(ctx, e)
 			return outside, nil
 		}
+
 		if !backoff.Sleep(ctx, retryEvery) {
 			return "", ctx.Err()
 		}

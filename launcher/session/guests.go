@@ -167,6 +167,7 @@ func (g *Guests) List() record.Guests {
 			Expires: i.Expires.UTC(),
 		})
 	}
+
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	for _, guest := range guests {

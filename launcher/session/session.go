@@ -78,6 +78,7 @@ func Open(ctx context.Context, cfg Config, jobs Jobs, streams Streams) (*Session
 		saveWanted: make(chan struct{}, 1),
 	}
 	s.Supply = newSupply(cfg.Pilots, s.giveUp)
+
 	authority, err := s.openAuthority()
 	if err != nil {
 		return nil, err
@@ -87,6 +88,7 @@ func Open(ctx context.Context, cfg Config, jobs Jobs, streams Streams) (*Session
 		return nil, err
 	}
 	signer := authority.Signer(identity)
+
 	s.Guests, err = newGuests(s, authority.Pin(), signer)
 	if err != nil {
 		return nil, err
@@ -95,6 +97,7 @@ func Open(ctx context.Context, cfg Config, jobs Jobs, streams Streams) (*Session
 	if err := s.newNode(identity, signer, streams); err != nil {
 		return nil, err
 	}
+
 	public, err := s.openPublicPort()
 	if err != nil {
 		s.Endpoint.Close()
@@ -107,14 +110,17 @@ func Open(ctx context.Context, cfg Config, jobs Jobs, streams Streams) (*Session
 	binaries.Log = func(text string) { cfg.Events.Emit(record.Warned{Text: text}) }
 	binaries.Progress = cfg.Events.Progress
 	s.binaries = binary.New(binaries)
+
 	var network record.Overlay
 	if cfg.Resumed != "" {
 		network, _ = record.ReadOverlay(cfg.Record.Path) // without the previous launcher's network, the history starts empty
 		s.earlier = cfg.Keys.Earlier(cfg.Record, cfg.Resumed, s.Agent, s.Supply.Over)
 	}
 	s.history = record.NewOverlayHistory(network)
+
 	s.provisioner = s.newProvisioner(authority, signer)
 	s.unwatch = context.AfterFunc(ctx, s.provisioner.Halt)
+
 	s.wg.Go(func() { s.runNode(identity) })
 	s.Guests.resume() // before any guest can connect
 	if public != nil {
@@ -137,6 +143,7 @@ func (s *Session) newProvisioner(authority *ca.Authority, signer *ca.Signer) *pr
 	settings.Boot.Pin = authority.Pin().String()
 	settings.Socket = s.socketPath()
 	settings.BinaryName = s.binaryName
+
 	return provision.New(s.life, settings, provision.Deps{
 		Demand:   s.Supply,
 		Observer: s.Supply,
@@ -182,9 +189,11 @@ func (s *Session) tick() {
 		case <-s.life.Done():
 			return
 		}
+
 		s.jobs.Tick()
 		s.Supply.tick()
 		s.provisioner.Tick(time.Now())
+
 		unsaved += time.Second
 		if unsaved >= s.saveInterval() {
 			unsaved = 0
@@ -208,8 +217,10 @@ func (s *Session) Close() {
 	if !s.beginClosing() {
 		return
 	}
+
 	s.updateHistory()
 	s.provisioner.Stop()
+
 	ctx, cancel := context.WithTimeout(context.Background(), cleanTimeout)
 	defer cancel()
 	for _, id := range s.Supply.jobs() {
@@ -218,6 +229,7 @@ func (s *Session) Close() {
 			s.log.Warn("cannot cancel the job", "job", id.Short(), "error", err)
 		}
 	}
+
 	s.Guests.dismiss(ctx)
 	s.provisioner.Clean(ctx, s.Supply.gaveUp())
 	s.stopNode()

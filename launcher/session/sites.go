@@ -28,6 +28,7 @@ func (s *Session) AddSite(list ...*sites.Site) error {
 	if s.Closing() {
 		return provision.ErrStopped
 	}
+
 	names := sites.Names(s.Sites())
 	for _, site := range list {
 		if slices.Contains(names, site.Name) {
@@ -41,6 +42,7 @@ func (s *Session) AddSite(list ...*sites.Site) error {
 	if len(names) > sites.MaxSites {
 		return &SiteError{fmt.Errorf("a session has at most %d sites", sites.MaxSites)}
 	}
+
 	// The launcher's node must know a site before its first pilot joins.
 	for _, site := range list {
 		if provision.IsRemote(site) {
@@ -53,6 +55,7 @@ func (s *Session) AddSite(list ...*sites.Site) error {
 			return err
 		}
 	}
+
 	s.Agent.Swarms().AddSites(s.life, bandwidths(list))
 	err := s.provisioner.Add(list...)
 	if err != nil && !errors.Is(err, provision.ErrStopped) {

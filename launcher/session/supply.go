@@ -202,6 +202,7 @@ func (u *Supply) Unpaid(site string) (b budget.Demand, unfit []wire.JobID) {
 		stranded   bool // a job is restricted to sites without such room
 		shared     bool // a job may also run at another cloud site
 	)
+
 	for _, d := range u.demands {
 		if d.over {
 			continue
@@ -216,6 +217,7 @@ func (u *Supply) Unpaid(site string) (b budget.Demand, unfit []wire.JobID) {
 			b.Elsewhere = b.Elsewhere || room > 0
 			continue
 		}
+
 		if !d.began {
 			b.Min = max(b.Min, d.job.Min)
 		}
@@ -223,11 +225,13 @@ func (u *Supply) Unpaid(site string) (b budget.Demand, unfit []wire.JobID) {
 		if room > 0 {
 			unpaidWork += min(d.work(), d.job.Workers)
 		}
+
 		restricted := len(d.needs.Sites) > 0
 		stranded = stranded || restricted && room == 0
 		shared = shared || !restricted || d.allowsAny(func(r source) bool { return r.Paid() && r.Name() != site })
 		b.Sole = !shared
 	}
+
 	if stranded { // that job cannot use the room that the other jobs leave free
 		b.Others = min(b.Others, unpaidWork)
 	}

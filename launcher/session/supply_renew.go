@@ -84,11 +84,13 @@ func (u *Supply) Wants(now time.Time, site string) (wanted bool, ending int) {
 	if !u.renews() {
 		return !u.full(), 0
 	}
+
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	if len(u.seen) == 0 {
 		return true, 0 // no pilot has joined yet, and the user waits for the first slot
 	}
+
 	part, lacking := 0.0, false
 	for _, d := range u.demands {
 		work, placed := d.work(), d.count(job.Granted, job.Staging, job.Running)
@@ -99,16 +101,19 @@ func (u *Supply) Wants(now time.Time, site string) (wanted bool, ending int) {
 		if d.lacksOwnPilot() && d.mayFit(site) {
 			return true, 0
 		}
+
 		room, late := 0, 0
 		safe := d.job.Walltime > 0 && placed >= work // all remaining work runs on pilots with enough time left
 		for id, p := range u.peers {
 			l, ends := u.lifetimes[id]
-			if safe || !ends || now.Before(l.renew) && now.Add(d.needs.Walltime).Before(l.end) {
+			hasTime := now.Before(l.renew) && now.Add(d.needs.Walltime).Before(l.end)
+			if safe || !ends || hasTime {
 				room += d.fit(p)
 			} else if p.Site == site {
 				late++
 			}
 		}
+
 		part += float64(want) / float64(room)
 		if placed >= want || d.lastSatisfied.IsZero() {
 			d.lastSatisfied = now
@@ -118,6 +123,7 @@ func (u *Supply) Wants(now time.Time, site string) (wanted bool, ending int) {
 			wanted = wanted || now.Sub(d.lastSatisfied) >= longWait
 		}
 	}
+
 	return wanted || lacking && part > 1+1e-9, ending
 }
 

@@ -54,8 +54,10 @@ func siteCapacity(job Needs, r PilotRequest) SiteCapacity {
 	if c.Slots == 0 {
 		c.Slots = r.Cores
 	}
+
 	// First check for resources that a pilot lacks, so that no worker fits regardless of the number of
 	// slots.
+	asksForNone := r.GPUs == 0 && r.Scheduled && !r.Exclusive && len(r.Native) == 0
 	switch {
 	case r.Cores > 0 && job.Cores > r.Cores:
 		c.Known, c.Reason = true, fmt.Sprintf("a worker needs %d %s, a pilot has %d", job.Cores, format.Plural(job.Cores, "core"), r.Cores)
@@ -71,10 +73,11 @@ func siteCapacity(job Needs, r PilotRequest) SiteCapacity {
 	case r.GPUs > 0 && job.GPUs > r.GPUs:
 		c.Known, c.Reason = true, fmt.Sprintf("a worker needs %d %s, a pilot has %d", job.GPUs, format.Plural(job.GPUs, "GPU"), r.GPUs)
 		c.hint = fmt.Sprintf("to use site %s, add --gpus %d", s.Name, r.GPUs)
-	case job.GPUs > 0 && r.GPUs == 0 && r.Scheduled && !r.Exclusive && len(r.Native) == 0:
+	case job.GPUs > 0 && asksForNone:
 		c.Known, c.Reason = true, "no GPUs are requested from the scheduler"
 		c.hint = fmt.Sprintf("add --set %s.gpus=%d", s.Name, job.GPUs)
 	}
+
 	if c.Known || c.Slots == 0 {
 		return c
 	}
@@ -82,6 +85,7 @@ func siteCapacity(job Needs, r PilotRequest) SiteCapacity {
 		c.Reason = "the number of GPUs is not known until a pilot starts"
 		return c
 	}
+
 	c.Known = true
 	// A worker takes as many slots of one pilot as it needs. A resource whose size is not declared is
 	// assumed to be sufficient.
@@ -93,6 +97,7 @@ func siteCapacity(job Needs, r PilotRequest) SiteCapacity {
 	take, _ := flood.PerWorker(&offer, &needs)
 	take = max(1, take)
 	c.Workers = c.Pilots * (c.Slots / take)
+
 	if take > 1 {
 		c.Reason = fmt.Sprintf("a worker takes %d slots", take)
 	}

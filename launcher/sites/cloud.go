@@ -90,10 +90,15 @@ func (f *siteField) jumpHost() *url.URL {
 	if !strings.Contains(text, "://") {
 		text = "ssh://" + text
 	}
+
 	u, err := url.Parse(text)
-	if err == nil && (u.Scheme == "ssh" || u.Scheme == "openssh") && u.Host != "" && u.Path == "" && !strings.Contains(u.User.String(), ":") {
-		return u
+	if err == nil && (u.Scheme == "ssh" || u.Scheme == "openssh") {
+		hasPassword := strings.Contains(u.User.String(), ":")
+		if u.Host != "" && u.Path == "" && !hasPassword {
+			return u
+		}
 	}
+
 	f.errorf("the value is not an SSH host without a password")
 	f.hintf("write, for example, %s", f.assignment(example))
 	return nil
@@ -104,6 +109,7 @@ func (r *sitesReader) cloud(path []string, s *Site) {
 	rules := &s.Cloud.Rules
 	rules.Private = rules.Private || s.Cloud.Jump != nil
 	rules.Encrypted = rules.Encrypted || rules.Key != ""
+
 	c := s.Cloud
 	switch {
 	case c.Price > 0 && len(c.Types) == 0:
@@ -128,6 +134,7 @@ func (r *sitesReader) cloud(path []string, s *Site) {
 		}
 	}
 	s.URLs[0].RawQuery = options.Encode()
+
 	if r.rules.URL != nil {
 		if err := r.rules.URL(s.URLs[0]); err != nil {
 			r.errorf(append(path, "endpoint"), s.Name, "%v", err)

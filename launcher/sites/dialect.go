@@ -44,6 +44,7 @@ func (r *sitesReader) dialects(v any) map[string]gat.CustomDialect {
 		r.errorf([]string{"dialect"}, "", "the file has %d dialects, but the limit is %d", len(tables), maxDialects)
 		return nil
 	}
+
 	all := make(map[string]gat.CustomDialect)
 	for _, name := range slices.Sorted(maps.Keys(tables)) {
 		path := []string{"dialect", name}
@@ -65,6 +66,7 @@ func (r *sitesReader) dialect(path []string, name string, t map[string]any) gat.
 	d := gat.CustomDialect{Name: name}
 	known := slices.Sorted(maps.Keys(dialectKeys))
 	before := len(r.errs)
+
 	for _, key := range slices.Sorted(maps.Keys(t)) {
 		f := &siteField{r: r, path: append(slices.Clone(path), key), key: key, value: t[key]}
 		read, ok := dialectKeys[key]
@@ -75,11 +77,13 @@ func (r *sitesReader) dialect(path []string, name string, t map[string]any) gat.
 		}
 		read(f, &d)
 	}
+
 	for _, key := range neededDialectKeys {
 		if _, ok := t[key]; !ok {
 			r.errorf(path, "", "dialect %q: the key %q is missing", name, key)
 		}
 	}
+
 	if len(r.errs) > before || r.rules.Dialect == nil {
 		return d
 	}
@@ -144,6 +148,7 @@ func (f *siteField) pairs(key, value string) map[string]string {
 		f.errorf("the table has more than 100 entries")
 		return nil
 	}
+
 	out := make(map[string]string)
 	for _, k := range slices.Sorted(maps.Keys(t)) {
 		s, ok := t[k].(string)

@@ -130,6 +130,7 @@ func (e *Entry) Append(ctx context.Context, rules Rules) (string, error) {
 	if err != nil {
 		return "", err
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, lockTimeout)
 	defer cancel()
 	lock, err := filelock.WaitPath(ctx, path+".lock", filelock.Exclusive)
@@ -143,6 +144,7 @@ func (e *Entry) Append(ctx context.Context, rules Rules) (string, error) {
 	if err != nil {
 		return "", err
 	}
+
 	site, err := e.siteAfter(old, rules)
 	if err != nil {
 		return "", err
@@ -151,6 +153,7 @@ func (e *Entry) Append(ctx context.Context, rules Rules) (string, error) {
 	if err != nil {
 		return "", err
 	}
+
 	if old != "" && !strings.HasSuffix(old, "\n") {
 		old += "\n"
 	}
@@ -160,6 +163,7 @@ func (e *Entry) Append(ctx context.Context, rules Rules) (string, error) {
 	if len(old)+len(text) > MaxSitesFile {
 		return "", fmt.Errorf("%s would be larger than %d bytes", e.Path, MaxSitesFile)
 	}
+
 	if err := disk.WriteFile(path, []byte(old+text), mode); err != nil {
 		return "", err
 	}
@@ -212,6 +216,7 @@ func (e *Entry) format(site *Site) (string, error) {
 		}
 		fmt.Fprintf(&b, "%s = %s\n", key.Name, tomlValue(value))
 	}
+
 	for _, name := range suggestedKeys {
 		key, _ := LookupKey(name)
 		if _, isSet := site.Keys[name]; isSet || key.For&site.kinds() == 0 {

@@ -38,15 +38,18 @@ func parseHost(s string) (string, error) {
 			user = plain
 		}
 	}
+
 	if ip, err := netip.ParseAddr(host); err == nil && ip.Is6() {
 		return user + "[" + host + "]", nil
 	}
+
 	if i := strings.LastIndexByte(host, ':'); i > strings.LastIndexByte(host, ']') {
 		if n, err := strconv.Atoi(host[i+1:]); err != nil || n < 1 || n > 65535 {
 			return "", fmt.Errorf("%q has the port %q, but a port must be from 1 to 65535", s, host[i+1:])
 		}
 		host, port = host[:i], host[i:]
 	}
+
 	name := host
 	if inside, ok := strings.CutPrefix(host, "["); ok {
 		inside = strings.TrimSuffix(inside, "]")
@@ -55,9 +58,11 @@ func parseHost(s string) (string, error) {
 		}
 		name = "address"
 	}
-	if name == "" || name[0] == '-' || len(s) > 255 || strings.ContainsFunc(user+name, func(c rune) bool {
+
+	invalid := func(c rune) bool {
 		return c <= ' ' || c >= 0x7f || strings.ContainsRune(`/\]"'$;&|<>*?(){}:`+"`", c)
-	}) {
+	}
+	if name == "" || name[0] == '-' || len(s) > 255 || strings.ContainsFunc(user+name, invalid) {
 		return "", hint.Errorf(fmt.Errorf("%q is not a host", s), "write NAME, USER@NAME or NAME:PORT")
 	}
 	return user + host + port, nil

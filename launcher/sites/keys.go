@@ -219,12 +219,14 @@ func CheckPublicAddress(address, example string) error {
 	host, port, err := net.SplitHostPort(address)
 	n, perr := strconv.ParseUint(port, 10, 16)
 	ip, ierr := netip.ParseAddr(host)
+	badIP := ierr == nil && (ip.IsUnspecified() || ip.Zone() != "")
+	badName := ierr != nil && strings.ContainsFunc(host, notInName)
 	switch {
 	case err != nil || perr != nil || n == 0:
 		return hint.Errorf(fmt.Errorf("%q is not of the form HOST:PORT", address), "write, for example, %s", example)
 	case n < 1024:
 		return hint.Errorf(fmt.Errorf("only root can listen on port %d", n), "choose a port from 1024 to 65535")
-	case host == "" || len(host) > 255 || ierr == nil && (ip.IsUnspecified() || ip.Zone() != "") || ierr != nil && strings.ContainsFunc(host, notInName):
+	case host == "" || len(host) > 255 || badIP || badName:
 		return hint.Errorf(fmt.Errorf("%q is not a host that other sites can connect to", host), "write, for example, %s", example)
 	}
 	return nil
@@ -232,7 +234,9 @@ func CheckPublicAddress(address, example string) error {
 
 // notInName reports whether c is invalid in a host name.
 func notInName(c rune) bool {
-	return c != '-' && c != '.' && c != '_' && (c < '0' || c > '9') && (c < 'a' || c > 'z') && (c < 'A' || c > 'Z')
+	letter := 'a' <= c && c <= 'z' || 'A' <= c && c <= 'Z'
+	digit := '0' <= c && c <= '9'
+	return !letter && !digit && !strings.ContainsRune("-._", c)
 }
 
 // bounded reads a limit, such as a bandwidth or a share of a CPU, with the given parser.
@@ -423,6 +427,7 @@ func (f *siteField) urls(many bool) []*url.URL {
 		f.errorf("the list has %d URLs, but the limit is %d", len(texts), maxURLs)
 		return nil
 	}
+
 	var out []*url.URL
 	for i, s := range texts {
 		errorf := func(format string, args ...any) {
@@ -432,6 +437,7 @@ func (f *siteField) urls(many bool) []*url.URL {
 			}
 			f.r.errorf(p, f.site, "%s: "+format, append([]any{f.key}, args...)...)
 		}
+
 		u, err := url.Parse(s)
 		switch {
 		case err != nil:
@@ -444,6 +450,7 @@ func (f *siteField) urls(many bool) []*url.URL {
 			f.hintf("write, for example, %q", "ssh://"+cmp.Or(strings.TrimLeft(u.Redacted(), "/"), "me@head.example.org"))
 			continue
 		}
+
 		if f.r.rules.URL != nil {
 			if err := f.r.rules.URL(u); err != nil {
 				errorf("%v", err)

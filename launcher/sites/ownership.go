@@ -30,6 +30,7 @@ func CheckOwnership(path string) error {
 		if why := untrustedReason(file); why != "" {
 			return fmt.Errorf("%s %s", p, why)
 		}
+
 		dir, err := os.Stat(filepath.Dir(p))
 		if err != nil {
 			return err

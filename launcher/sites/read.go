@@ -288,6 +288,7 @@ func (r *sitesReader) read(tree map[string]any) (*File, error) {
 			}
 		}
 	}
+
 	dialects := r.dialects(tree["dialect"])
 
 	var defaults Site
@@ -320,6 +321,7 @@ func (r *sitesReader) read(tree map[string]any) (*File, error) {
 	case len(tables) > MaxSites:
 		r.errorf([]string{"site"}, "", "the file has %d sites, but the limit is %d", len(tables), MaxSites)
 	}
+
 	for _, name := range slices.Sorted(maps.Keys(tables)) {
 		path := []string{"site", name}
 		if !validSiteName(name) {
@@ -344,6 +346,7 @@ func (r *sitesReader) read(tree map[string]any) (*File, error) {
 		base.definition = &definition{reader: *r, base: base, table: t}
 		sites = append(sites, r.site(base, t))
 	}
+
 	if len(r.errs) > 0 {
 		return nil, r.err()
 	}

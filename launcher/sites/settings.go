@@ -92,6 +92,7 @@ func (t Type) parse(text string) (value any, ok bool) {
 	if unquoted, ok := value.(string); ok {
 		text = unquoted
 	}
+
 	switch t {
 	case Integer:
 		n, err := strconv.ParseInt(text, 10, 64)
@@ -296,6 +297,7 @@ func applySettings(chosen []*Site, settings []*setting) ([]*Site, error) {
 			own[site] = append(own[site], s)
 		}
 	}
+
 	result := slices.Clone(chosen)
 	accepting := make(map[*setting]int)
 	refusing := make(map[*setting][]string)
@@ -303,12 +305,14 @@ func applySettings(chosen []*Site, settings []*setting) ([]*Site, error) {
 		if len(own[site]) == 0 {
 			continue
 		}
+
 		changed, skipped, err := applyToSite(site, own[site])
 		if err != nil {
 			return nil, err
 		}
 		changed.deferred = deferredSettings{settings: own[site], accepting: accepting}
 		result[i] = changed
+
 		for _, s := range own[site] {
 			if slices.Contains(skipped, s) {
 				refusing[s] = append(refusing[s], site.Name)
@@ -317,6 +321,7 @@ func applySettings(chosen []*Site, settings []*setting) ([]*Site, error) {
 			}
 		}
 	}
+
 	for _, s := range settings {
 		if accepting[s] == 0 {
 			return nil, s.notApplicable(refusing[s]...)

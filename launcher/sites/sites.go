@@ -237,7 +237,8 @@ func Select(sites []*Site, names []string) ([]*Site, error) {
 
 // validSiteName reports whether a name can be part of a node's identity.
 func validSiteName(s string) bool {
-	if s == "" || len(s) > maxSiteName || s[0] == '-' || s[len(s)-1] == '-' {
+	validLength := s != "" && len(s) <= maxSiteName
+	if !validLength || s[0] == '-' || s[len(s)-1] == '-' {
 		return false
 	}
 	for _, c := range []byte(s) {

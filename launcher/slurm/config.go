@@ -47,6 +47,7 @@ func (cfg *Config) Complete() (err error) {
 	if _, err := sample.CheckTrust(sample.Sandbox, true); err != nil {
 		return err
 	}
+
 	if strings.Contains(cfg.Spec.Packages, ".") { // the value names a file
 		if cfg.Spec.Packages, err = filepath.Abs(cfg.Spec.Packages); err != nil {
 			return err
@@ -59,6 +60,7 @@ func (cfg *Config) Complete() (err error) {
 		}
 		cfg.Spec.Image = image.String()
 	}
+
 	root, err := absoluteDir(cmp.Or(cfg.Root, "."))
 	if err != nil {
 		return fmt.Errorf("--dir: %w", err)
@@ -71,6 +73,7 @@ func (cfg *Config) Complete() (err error) {
 	if cfg.Spec.Binds, err = workload.AbsoluteBinds(cfg.Spec.Binds, root); err != nil {
 		return err
 	}
+
 	for i, name := range cfg.Inputs {
 		dir, err := absoluteDir(name)
 		if err != nil {
@@ -81,6 +84,7 @@ func (cfg *Config) Complete() (err error) {
 		}
 		cfg.Inputs[i] = dir
 	}
+
 	cfg.Spec.Env, err = workload.ExpandEnv(cfg.Spec.Env)
 	return err
 }

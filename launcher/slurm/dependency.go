@@ -70,17 +70,20 @@ func (c condition) check(j *queuedJob, oldest bool) verdict {
 		}
 		return otherwise
 	}
+
 	if c.kind == "singleton" {
 		return when(oldest, notYet)
 	}
 	if c.kind == "aftercorr" && c.job == nil {
 		c.job = c.batch.task(j.Task)
 	}
+
 	count := c.batch.count
 	if c.job != nil {
 		count = stateCounts{}
 		count.add(c.job.State, 1)
 	}
+
 	switch {
 	case c.kind == "after":
 		return when(count.pending == 0, notYet)
@@ -106,6 +109,7 @@ func (q *Queue) readDependency(text string) (dependency, error) {
 	if d.anyOf && strings.Contains(text, ",") {
 		return d, fmt.Errorf(`--dependency=%s: cannot mix the separators "," and "?"`, text)
 	}
+
 	for part := range strings.FieldsFuncSeq(text, func(r rune) bool { return r == ',' || r == '?' }) {
 		kind, ids, _ := strings.Cut(part, ":")
 		switch kind {
@@ -119,6 +123,7 @@ func (q *Queue) readDependency(text string) (dependency, error) {
 				kind = d.conditions[len(d.conditions)-1].kind
 			}
 		}
+
 		for id := range strings.SplitSeq(ids, ":") {
 			c, err := q.conditionOn(id)
 			if err != nil {

@@ -45,6 +45,7 @@ func (t *template) outputPaths(j *LoggedJob) (stdout, stderr string) {
 			return fmt.Sprintf("%0*d", width, n)
 		}))
 	}
+
 	stdout = t.script.Stdout
 	if stdout == "" && t.caller == nil {
 		stdout = jobscript.SlurmOutputName(j.Task >= 0)
@@ -85,10 +86,12 @@ func (o *output) open(site string, truncate bool) (err error) {
 	if o.file != nil || o.path == "" {
 		return nil
 	}
+
 	flags := os.O_WRONLY | os.O_APPEND
 	if truncate {
 		flags |= os.O_TRUNC
 	}
+
 	// Expand %N to the site's name, not the host's. A remote host chooses its own name, and must not
 	// control a path on this machine.
 	path := strings.ReplaceAll(o.path, "%N", filepath.Base(cmp.Or(site, "none")))
@@ -104,6 +107,7 @@ func (o *output) open(site string, truncate bool) (err error) {
 		defer root.Close()
 		dir = root
 	}
+
 	if err = t.umask.MkdirAll(dir, filepath.Dir(path), 0o777); err == nil {
 		o.file, err = t.umask.OpenFile(dir, path, flags, 0o666)
 	}

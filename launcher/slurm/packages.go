@@ -28,10 +28,12 @@ func (q *Queue) environmentOf(script, path, root string) string {
 	if named != nil && isEnvironment(named[1]) {
 		return filepath.Clean(named[1])
 	}
-	if named != nil && named[2] == "python" && q.remote() && q.Spec.Packages != software.None && q.Spec.Image == "" {
+	sendsPackages := q.Spec.Packages != software.None && q.Spec.Image == ""
+	if named != nil && named[2] == "python" && q.remote() && sendsPackages {
 		text := fmt.Sprintf("jobs use the Python in %s, so that Python and its packages must be installed on every host", named[1])
 		q.warn("", hint.Add(text, "use a virtual environment, which zorilla sends to the hosts: python3 -m venv .venv"))
 	}
+
 	for _, bin := range append(filepath.SplitList(path), filepath.Join(root, ".venv", "bin")) {
 		dir := filepath.Dir(filepath.Clean(bin))
 		switch {

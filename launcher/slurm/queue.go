@@ -91,6 +91,7 @@ func open(ctx context.Context, cfg Config, listen func(path string) (net.Listene
 	if err != nil {
 		return nil, err
 	}
+
 	q := &Queue{
 		Config:  cfg,
 		session: session,
@@ -100,6 +101,7 @@ func open(ctx context.Context, cfg Config, listen func(path string) (net.Listene
 		active:  make(map[*queuedJob]bool),
 		roots:   make(map[string]bool),
 	}
+
 	all, err := LogsDir()
 	if err == nil {
 		q.log, err = CreateLog(all)
@@ -107,12 +109,14 @@ func open(ctx context.Context, cfg Config, listen func(path string) (net.Listene
 	if err != nil {
 		return nil, fmt.Errorf("create the job log: %w", err)
 	}
+
 	if err = q.install(); err == nil {
 		q.listener, err = listen(filepath.Join(q.Dir(), socketName))
 	}
 	if err != nil {
 		return nil, errors.Join(err, q.log.Close())
 	}
+
 	q.ctx, q.stopAll = context.WithCancel(ctx)
 	q.closing, q.stopAccepting = context.WithCancel(q.ctx)
 	q.wg.Go(q.runScheduler)

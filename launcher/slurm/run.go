@@ -142,6 +142,7 @@ func (r *run) workerChanged(name string, w record.WorkerChanged) {
 			}
 		}
 	}
+
 	r.endReason = w.Reason
 	q, j := r.q, r.job
 	q.update(func() {
@@ -189,6 +190,7 @@ func (r *run) conclude(result launcher.Result) (state State, reason string, exit
 	var stoppedAs State
 	r.q.update(func() { stoppedAs = r.job.stoppedAs })
 	err := cmp.Or(result.Err, r.err)
+
 	state, reason, exit = Failed, badLaunch, 1
 	switch {
 	case result.Outcome == record.OutcomeOK && err == nil:
@@ -207,12 +209,14 @@ func (r *run) conclude(result launcher.Result) (state State, reason string, exit
 	case r.site != "":
 		reason = noReason
 	}
+
 	if err != nil {
 		r.q.warn(r.job.ID(), withoutLines(err.Error(), r.excluded))
 		if r.stderr.open(r.site, false) == nil && r.stderr.file != nil {
 			fmt.Fprintf(r.stderr.file, "zorilla: job %s: %v\n", r.job.ID(), err)
 		}
 	}
+
 	r.stdout.file.Close()
 	r.stderr.file.Close()
 	return state, reason, exit
@@ -236,6 +240,7 @@ func (q *Queue) signal(numbers []int, options []string) error {
 			names[j.Number] = j.run
 		}
 	})
+
 	state, err := record.OpenState("")
 	if err != nil {
 		return err
@@ -246,6 +251,7 @@ func (q *Queue) signal(numbers []int, options []string) error {
 	}
 	ctx, cancel := context.WithTimeout(q.ctx, requestTimeout/2)
 	defer cancel()
+
 	var errs []error
 	for number, name := range names {
 		argv := slices.Concat([]string{"sh", "-c", `exec "$ZORILLA_BATCH/bin/$0" "$@"`, "scancel"}, options, []string{strconv.Itoa(number)})

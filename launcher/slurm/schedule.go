@@ -61,6 +61,7 @@ func (q *Queue) schedule(now time.Time, free capacity) {
 			oldest[j.Name] = j.Array
 		}
 	}
+
 	for j := range q.active {
 		note(j)
 		if j.exited {
@@ -71,11 +72,13 @@ func (q *Queue) schedule(now time.Time, free capacity) {
 			free.requests--
 		}
 	}
+
 	q.pending = slices.DeleteFunc(q.pending, func(j *queuedJob) bool {
 		if j.State.Final() {
 			return true
 		}
 		note(j)
+
 		b, reason := j.batch, forResources
 		switch verdict := b.after.check(j, oldest[j.Name] == j.Array); {
 		case verdict == never:
@@ -102,6 +105,7 @@ func (q *Queue) schedule(now time.Time, free capacity) {
 			q.start(j)
 			return true
 		}
+
 		q.setState(j, Pending, reason)
 		return false
 	})

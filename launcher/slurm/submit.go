@@ -54,6 +54,7 @@ func (q *Queue) submit(s *Submission, caller func(record.OutputWritten)) (*batch
 	if err != nil {
 		return nil, err
 	}
+
 	b := &batch{template: t, begin: time.Now().Add(settleTime), done: make(chan struct{})}
 	if caller != nil { // start an srun job without delay: a program that waits for srun writes no more input files
 		t.caller = caller
@@ -62,6 +63,7 @@ func (q *Queue) submit(s *Submission, caller func(record.OutputWritten)) (*batch
 	if s.Begin.After(b.begin) {
 		b.begin = s.Begin
 	}
+
 	indexes := []int{-1}
 	if s.Script.Tasks != "" {
 		sweep, err := tasks.Parse(tasks.Flags{Array: []string{s.Script.Tasks}}, tasks.Files{})
@@ -71,6 +73,7 @@ func (q *Queue) submit(s *Submission, caller func(record.OutputWritten)) (*batch
 		indexes, b.maxActive = slices.Sorted(slices.Values(sweep.Numbers)), sweep.MaxConcurrent
 		t.script.Array = jobscript.ArrayOf(indexes)
 	}
+
 	if err = os.WriteFile(t.file, []byte(s.Text), 0o700); err == nil {
 		q.update(func() { err = q.add(b, s, indexes) })
 	}
@@ -89,6 +92,7 @@ func (q *Queue) add(b *batch, s *Submission, indexes []int) (err error) {
 	case q.unfinished+len(indexes) > maxJobs:
 		return hint.Errorf(fmt.Errorf("the queue holds at most %d jobs", maxJobs), "for a larger sweep, use zorilla run --array")
 	}
+
 	if b.after, err = q.readDependency(s.Dependency); err != nil {
 		return err
 	}
@@ -96,6 +100,7 @@ func (q *Queue) add(b *batch, s *Submission, indexes []int) (err error) {
 	if err != nil {
 		return fmt.Errorf("assign a job number: %w", err)
 	}
+
 	hosts := max(b.script.Hosts, 1)
 	for i, index := range indexes {
 		j := &queuedJob{batch: b, held: s.Hold, LoggedJob: LoggedJob{
@@ -107,6 +112,7 @@ func (q *Queue) add(b *batch, s *Submission, indexes []int) (err error) {
 		q.setState(j, Pending, noReason)
 		q.jobs[j.Number], b.jobs = j, append(b.jobs, j)
 	}
+
 	// Wake the scheduler for srun, or if it is idle; while jobs are pending, it polls anyway.
 	if len(q.pending) == 0 || b.caller != nil {
 		q.wakeScheduler()
@@ -121,6 +127,7 @@ func (q *Queue) templateOf(s *Submission) (t *template, err error) {
 	if info, err := os.Stat(t.dir); err != nil || !info.IsDir() {
 		return nil, fmt.Errorf("--chdir %s: no such directory", t.dir)
 	}
+
 	root := q.Root
 	t.untrusted = q.Spec.Sandbox || q.session.RequiresSandbox()
 	sample := q.Spec
@@ -136,6 +143,7 @@ func (q *Queue) templateOf(s *Submission) (t *template, err error) {
 			return nil, err
 		}
 	}
+
 	env := make(map[string]string)
 	for _, kv := range s.Env {
 		name, value, _ := strings.Cut(kv, "=")
@@ -146,6 +154,7 @@ func (q *Queue) templateOf(s *Submission) (t *template, err error) {
 	if t.submitted.Environment == root && q.remote() {
 		return nil, hint.Errorf(errors.New("the project directory is itself a Python environment"), "create the environment in a subdirectory: python3 -m venv .venv")
 	}
+
 	script := &t.script
 	if script.Image != "" && q.Spec.Image == "" { // a file is relative to the directory of sbatch
 		image, err := software.ParseImage(s.Dir, script.Image)
@@ -154,12 +163,14 @@ func (q *Queue) templateOf(s *Submission) (t *template, err error) {
 		}
 		script.Image = image.String()
 	}
+
 	script.Path, script.Dir = filepath.Join(root, scriptName), ""
 	script.Name = strings.ToValidUTF8(format.Shortened(script.Name, wire.MaxName/2), "_")
 	script.SubmitHost, _ = os.Hostname()
 	if err := t.checkOutputs(); err != nil {
 		return nil, err
 	}
+
 	t.command = command.JobScript("", append([]string{script.Path}, s.Args...), s.Text, "")
 	t.task = nextflowTask(s, t.dir)
 	q.chooseVariables(t, s.Text, env)
@@ -219,7 +230,8 @@ func (q *Queue) warnAboutOptions(s *jobscript.Script) {
 // that its script names. It returns nil for other jobs. The work directory holds the files of all tasks,
 // and each script names the files that it needs.
 func nextflowTask(s *Submission, dir string) []string {
-	if s.Script.Tasks != "" || !strings.Contains(s.Text, "nxf_stage()") || len(filepath.Base(filepath.Dir(dir))) != 2 || exists(dir, ".command.stage") {
+	isTask := strings.Contains(s.Text, "nxf_stage()") && len(filepath.Base(filepath.Dir(dir))) == 2
+	if s.Script.Tasks != "" || !isTask || exists(dir, ".command.stage") {
 		return nil
 	}
 	work := filepath.Dir(filepath.Dir(dir))

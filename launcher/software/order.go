@@ -99,6 +99,7 @@ func (o *finder) layersOf(sources ...source.Source) (list List, err error) {
 				return nil, err
 			}
 		}
+
 		mayUse := here != nil && mayUseInPlace(o.Query, s, here)
 		inPlace := func(site Site) bool {
 			return site.Local && mayUse && len(o.addedTo(s, site)) == 0
@@ -113,6 +114,7 @@ func (o *finder) layersOf(sources ...source.Source) (list List, err error) {
 		if err != nil {
 			return nil, err
 		}
+
 		if s, ok := s.(interface{ Hook() []string }); ok {
 			for _, l := range layers {
 				l.Hook = s.Hook()
@@ -193,6 +195,7 @@ func (o *finder) layersBySite(key func(Site) string, build func(Site) (*Layer, e
 	if o.MoreSites || len(sites) == 0 {
 		sites = append(slices.Clip(sites), Site{}) // stands for any other site
 	}
+
 	var list List
 	done := make(map[string]bool)
 	for _, site := range sites {
@@ -201,6 +204,7 @@ func (o *finder) layersBySite(key func(Site) string, build func(Site) (*Layer, e
 			continue
 		}
 		done[group] = true
+
 		l, err := build(site)
 		if err != nil {
 			return nil, err
@@ -208,6 +212,7 @@ func (o *finder) layersBySite(key func(Site) string, build func(Site) (*Layer, e
 		if l == nil {
 			continue
 		}
+
 		l.Except = group == key(Site{})
 		for _, other := range o.Sites {
 			inGroup := key(other) == group

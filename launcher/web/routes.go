@@ -60,6 +60,7 @@ func (s *Server) newRoutes() http.Handler {
 			return reply, err
 		}))
 	}
+
 	route("", func(run *view.Run, _ *http.Request, _ *form) (any, error) {
 		return run.Overview(maxItems), nil
 	})
@@ -82,6 +83,7 @@ func (s *Server) newRoutes() http.Handler {
 	route("/efficiency", func(run *view.Run, _ *http.Request, _ *form) (any, error) {
 		return run.Efficiency(maxItems), nil
 	})
+
 	mux.HandleFunc("GET /api/runs/{run}/tasks/{task}/files/{path...}", s.serveFile)
 	mux.Handle("POST /api/runs/{run}/cancel", jsonHandler(s.cancel))
 	mux.Handle("POST /api/runs/{run}/rerun", jsonHandler(s.rerun))

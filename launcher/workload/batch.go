@@ -43,6 +43,7 @@ func (r *resolver) resolveBatch() (err error) {
 	if len(r.spec.Command) == 0 || batch.Script.Submitted == nil {
 		return errors.New("a batch job needs a command and Script.Submitted")
 	}
+
 	script := batch.Script
 	if err := r.useContainerOptions(&script); err != nil {
 		return err
@@ -50,6 +51,7 @@ func (r *resolver) resolveBatch() (err error) {
 	if err := r.readImage(); err != nil {
 		return err
 	}
+
 	submitted := *script.Submitted
 	script.Submitted = &submitted
 	if r.hasImage() {
@@ -59,6 +61,7 @@ func (r *resolver) resolveBatch() (err error) {
 	j.App, j.Args, j.Name = r.spec.Command[0], r.spec.Command[1:], script.Name
 	j.Runtime = "command"
 	j.InPlace = true
+
 	if script.Stdin, err = r.allowedStdin(script.Stdin); err != nil {
 		return err
 	}
@@ -67,6 +70,7 @@ func (r *resolver) resolveBatch() (err error) {
 	if j.Workers > 1 {
 		j.Once = new(wire.Once)
 	}
+
 	j.Project = project.Whole(submitted.Root, j.Dir, r.unsentPaths())
 	if batch.ThinDir != "" {
 		j.Project.Files.Thin(batch.ThinDir, slices.Clone(batch.ThinPaths))
@@ -74,6 +78,7 @@ func (r *resolver) resolveBatch() (err error) {
 	if err := sendBinds(j, r.boundary); err != nil {
 		return err
 	}
+
 	for _, dir := range batch.ReadOnly {
 		in := Input{Src: dir, ReadOnly: true}
 		if disk.IsInside(submitted.Root, dir) {
@@ -84,6 +89,7 @@ func (r *resolver) resolveBatch() (err error) {
 		}
 		j.Inputs = append(j.Inputs, in)
 	}
+
 	r.calls = r.batchCalls()
 	query := software.Options{
 		Command: []string{"sh"},
@@ -109,18 +115,21 @@ func (r *resolver) resolveBatch() (err error) {
 	for i := range query.Sites {
 		query.Sites[i].Local = false
 	}
+
 	if err := r.useImage(&query); err != nil {
 		return err
 	}
 	if err := r.distrust(&query); err != nil {
 		return err
 	}
+
 	list, warnings, err := r.target.Packages.find(query, r.target.Updating)
 	if err != nil {
 		return err
 	}
 	j.Packages = list
 	j.Warnings = append(j.Warnings, warnings...)
+
 	if err := r.addFallbacks(); err != nil {
 		return err
 	}

@@ -42,6 +42,7 @@ func (r *resolver) readCommand() (err error) {
 	if err := checkForeignSyntax(r.spec.Command, r.spec.Outputs); err != nil {
 		return err
 	}
+
 	j := r.job
 	words := r.locateProgram(r.spec.Command)
 	name := words[0]
@@ -61,20 +62,24 @@ func (r *resolver) readCommand() (err error) {
 			return err
 		}
 	}
+
 	c := r.command
-	if r.hasImage() && !c.Site && (j.Runtime == "jvm" || r.detectsRuntime() && filepath.Ext(c.App) == ".jar") {
+	needsJava := j.Runtime == "jvm" || r.detectsRuntime() && filepath.Ext(c.App) == ".jar"
+	if r.hasImage() && !c.Site && needsJava {
 		c.UseSiteJava()
 	}
 	if r.hasImage() && filepath.Base(c.App) == "java" {
 		c.Args = slices.Concat(j.JVM, c.Args)
 		j.JVM = nil
 	}
+
 	c.MayRead = r.boundary.MayRead
 	r.calls = c.CallsIn(r.startDir())
 	r.redirected = c.Redirected()
 	j.App, j.Args, j.Name = c.App, c.Args, name
 	j.ShellLine = c.IsLine()
 	isTyped := c.App == wire.EntryPoint || filepath.Base(c.App) == filepath.Base(r.spec.Command[0])
+
 	if r.mayHaveEntrypoint() && r.script == nil && !isTyped {
 		j.Implied = 1 + len(c.Args) - len(r.spec.Command)
 	}
@@ -168,10 +173,12 @@ func (r *resolver) adoptRanks() error {
 	if launch.Ranks < 2 || r.script != nil || spec.Pool != nil {
 		return nil
 	}
+
 	starts := fmt.Sprintf("%s starts %d processes", launch.Starter, launch.Ranks)
 	warn := func(text, advice string) {
 		c.Notes = append(c.Notes, hint.Add(starts+text, fmt.Sprintf(advice, launch.Ranks)))
 	}
+
 	switch {
 	case j.Sweep != nil:
 		if spec.Cores == 0 && r.target.Size.Cores == 0 {
@@ -221,7 +228,9 @@ func (r *resolver) decideOnce() error {
 	case !spec.Once && !r.command.IsMPIRun():
 		return r.checkMPI()
 	}
-	if j.Min != 0 && j.Min < j.Workers || j.OnFailure == job.Ignore {
+
+	lacksWorkers := j.Min != 0 && j.Min < j.Workers
+	if lacksWorkers || j.OnFailure == job.Ignore {
 		return hint.Errorf(errors.New("a command that runs only in worker 0 needs all of its workers"), "remove --min and --on-failure ignore")
 	}
 	j.Once = &wire.Once{MPI: r.command.MPIRun()}

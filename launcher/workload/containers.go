@@ -86,7 +86,8 @@ func (r *resolver) containerWarning(call command.Call) string {
 			fmt.Sprintf("to download the image once, on this machine, add --image %s and remove %s from the command", args[i], program))
 	}
 	isImageOption := func(word string) bool { return strings.HasPrefix(word, "--container-image") }
-	if call.Words[0] == "srun" && slices.ContainsFunc(call.Words, isImageOption) && (r.script != nil || r.spec.Batch != nil) {
+	isBatch := r.script != nil || r.spec.Batch != nil
+	if call.Words[0] == "srun" && slices.ContainsFunc(call.Words, isImageOption) && isBatch {
 		return hint.Add("srun --container-image will fail, because all steps of a job run in the same image",
 			"move the --container options from srun to #SBATCH lines")
 	}

@@ -25,6 +25,7 @@ func (r *resolver) addFallbacks() error {
 	if r.spec.Packages == software.None || r.hasImage() || len(r.calls) == 0 {
 		return nil
 	}
+
 	query := software.FallbackOptions{
 		Calls:       r.calls,
 		Runtime:     j.Runtime,
@@ -34,6 +35,7 @@ func (r *resolver) addFallbacks() error {
 		Local:       r.target.SamePath,
 		Warn:        func(text string) { j.Warnings = append(j.Warnings, text) },
 	}
+
 	if j.Project != nil {
 		query.Root = j.Project.Root
 	}
@@ -44,6 +46,7 @@ func (r *resolver) addFallbacks() error {
 	if !r.spec.Build {
 		query.Untrusted = r.boundary
 	}
+
 	env := j.Env
 	if j.Untrusted {
 		env = r.userEnv()
@@ -53,6 +56,7 @@ func (r *resolver) addFallbacks() error {
 			query.LibraryPath = value
 		}
 	}
+
 	fallbacks, err := software.FindFallbacks(query)
 	if err != nil {
 		return fmt.Errorf("packages: %w", err)

@@ -70,17 +70,20 @@ func (r *resolver) decideGuests() {
 	if !j.Guests {
 		return
 	}
+
 	if refusal := j.refusalOfGuests(); refusal != nil {
 		j.Guests = false
 		j.Warnings = append(j.Warnings, "the job runs only at your own sites, because guests do not allow "+refusal.Feature.String())
 		return
 	}
+
 	j.Remarks = append(j.Remarks, "guests can read the job's files, arguments, variables and standard input, and can fake its results")
 	unconfined := slices.ContainsFunc(r.target.PackageSites, func(s software.Site) bool { return !s.Sandbox && s.Name != wire.AllGuests })
 	if unconfined && !j.Sandbox {
 		text := "at guests the job runs in a sandbox, without the network and the host's files, so its results may differ there"
 		j.Remarks = append(j.Remarks, hint.Add(text, "add --sandbox to run it in the same way at your own sites"))
 	}
+
 	if j.TrustGuests {
 		return
 	}
@@ -92,6 +95,7 @@ func (r *resolver) decideGuests() {
 		text := "guests can connect to the job's workers at your own sites; if the workers run each other's code, as in Dask and Ray, a guest can run code there"
 		j.Warnings = append(j.Warnings, hint.Add(text, "add --sandbox to confine your own workers, or --trust-guests to accept this"))
 	}
+
 	if len(j.Checkpoint) > 0 {
 		text := "a guest's checkpoints are restored only at that guest, because they could contain code"
 		j.Remarks = append(j.Remarks, hint.Add(text, "add --trust-guests to restore them at any site"))

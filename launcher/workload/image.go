@@ -94,6 +94,7 @@ func (r *resolver) useImage(query *software.Options) (err error) {
 	if !r.hasImage() {
 		return nil
 	}
+
 	query.Image, err = r.target.Packages.pin(r.image, func(text string) { j.Warnings = append(j.Warnings, text) })
 	if err != nil {
 		return err
@@ -105,9 +106,11 @@ func (r *resolver) useImage(query *software.Options) (err error) {
 	default:
 		j.Request.Spec.Image = query.Image.String()
 	}
+
 	if r.image.Site != "" {
 		j.Inputs = append(j.Inputs, Input{Site: r.image.Site, Src: r.image.Path, Dst: r.image.InputPath()})
 	}
+
 	// The environments of this machine and the packages of a site's key "with" do not belong in the image.
 	query.Sites = slices.Clone(query.Sites)
 	for i, site := range query.Sites {

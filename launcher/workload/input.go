@@ -64,16 +64,20 @@ func ParseInput(dir, text string) (Input, error) {
 		}
 		return in, nil
 	}
+
 	site, _, remote := strings.Cut(text, ":/")
-	if remote && site != "" && !strings.ContainsAny(site, "/:") && filepath.VolumeName(text) == "" && !isFile(text) && !isFile(site) {
+	looksRemote := remote && site != "" && !strings.ContainsAny(site, "/:") && filepath.VolumeName(text) == ""
+	if looksRemote && !isFile(text) && !isFile(site) {
 		return parseRemoteInput(text)
 	}
+
 	in := Input{Src: text}
 	if _, err := os.Lstat(format.PathIn(dir, text)); err != nil {
 		if i := strings.LastIndexByte(text, ':'); i > 0 {
 			in.Src, in.Dst = text[:i], text[i+1:]
 		}
 	}
+
 	if err := in.check(dir); err != nil {
 		return in, err
 	}

@@ -81,10 +81,12 @@ func Resolve(spec Spec, target Target) (*Job, error) {
 	if spec.WantsGuests() {
 		target = target.withGuests()
 	}
+
 	r := &resolver{spec: spec, target: target}
 	if err := r.begin(); err != nil {
 		return nil, err
 	}
+
 	remark, err := spec.CheckTrust(r.job.Untrusted, r.job.InPlace)
 	if err != nil {
 		return nil, err
@@ -92,11 +94,13 @@ func Resolve(spec Spec, target Target) (*Job, error) {
 	if remark != "" {
 		r.job.Remarks = append(r.job.Remarks, remark)
 	}
+
 	if spec.Batch != nil {
 		err := r.resolveBatch()
 		r.decideGuests()
 		return r.job, err
 	}
+
 	// Each step may use the results of those before it.
 	for _, step := range []func() error{
 		r.readScript,
@@ -125,15 +129,19 @@ func Resolve(spec Spec, target Target) (*Job, error) {
 			return nil, err
 		}
 	}
+
 	r.adoptSessionSize()
 	r.decideGuests()
+
 	if spec.Pool != nil {
 		r.resolvePool()
 		return r.job, findSoftware(r)
 	}
+
 	if err := cmp.Or(r.checkProgram(), findSoftware(r)); err != nil {
 		return nil, err
 	}
+
 	r.job.Unsent = unsentVariables(r.job, os.Environ())
 	r.job.Warnings = slices.Concat(r.command.Notes, r.job.Warnings)
 	if r.script != nil {
@@ -164,6 +172,7 @@ type resolver struct {
 func (r *resolver) begin() error {
 	spec := &r.spec
 	spec.Binds = splitBinds(spec.Binds)
+
 	r.job = &Job{
 		WorkerOptions: spec.WorkerOptions,
 		JobOptions:    spec.JobOptions,
@@ -209,6 +218,7 @@ func (j *Job) adopt(spec Spec, machines Machines) (err error) {
 	if j.CommandLine == nil {
 		j.CommandLine = spec.Command
 	}
+
 	if spec.Batch != nil {
 		return nil // do not keep the request of an sbatch job: it is never saved, and there may be very many such jobs
 	}
@@ -217,6 +227,7 @@ func (j *Job) adopt(spec Spec, machines Machines) (err error) {
 	spec.OnEnd = ""
 	spec.CommandLine = nil
 	spec.Earlier = nil
+
 	if spec.Dir, err = filepath.Abs(spec.Dir); err != nil {
 		return err
 	}
@@ -264,6 +275,7 @@ func (r *resolver) checkNumbers() error {
 	if err := cmp.Or(errs...); err != nil {
 		return err
 	}
+
 	policy, err := job.ParseFailurePolicy(string(cmp.Or(j.OnFailure, job.Replace)))
 	if err != nil {
 		return fmt.Errorf("--on-failure %w", err)
@@ -299,18 +311,21 @@ func (r *resolver) findPackages() (err error) {
 		Sites:     r.target.PackageSites,
 		MoreSites: r.target.MoreSites,
 	}
+
 	if j.Project != nil {
 		query.Root = j.Project.Root
 		query.Dir = filepath.Join(j.Project.Root, filepath.FromSlash(j.Project.Dir))
 	}
 	query.RootNotSent = j.Project == nil || !j.Project.Files.SendsAll()
 	query.JuliaProject = valueOf(j.Env, "JULIA_PROJECT")
+
 	if err := r.useImage(&query); err != nil {
 		return err
 	}
 	if err := r.distrust(&query); err != nil {
 		return err
 	}
+
 	j.PackagesFrom = query
 	query.Updating = r.target.Updating
 	query.Warn = func(text string) { j.Warnings = append(j.Warnings, text) }
@@ -318,6 +333,7 @@ func (r *resolver) findPackages() (err error) {
 	if j.Packages, err = software.Find(query); err != nil {
 		return fmt.Errorf("packages: %w", err)
 	}
+
 	if j.Project != nil {
 		// Exclude the archives from the project's files, because they are sent with the packages.
 		for _, archive := range j.Packages.Archives() {
@@ -343,6 +359,7 @@ func (r *resolver) adoptSessionSize() {
 		j.GPUs, j.PerGPU = target.Size.GPUs, target.Size.PerGPU
 		remark += fmt.Sprintf(", with its --gpus %v", gpusOf(target.Size))
 	}
+
 	if target.Session != "" && !j.Unlisted {
 		j.Remarks = append(j.Remarks, hint.Add(remark, "add --new to use other machines"))
 	}

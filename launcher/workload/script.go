@@ -54,11 +54,13 @@ func (r *resolver) readScript() error {
 	if !r.detectsRuntime() {
 		return nil
 	}
+
 	text := command.ScriptText(r.job.Path(r.locateProgram(words)[0]))
 	kinds := jobscript.Read(text, r.spec.overrides())
 	if len(kinds) == 0 {
 		return nil
 	}
+
 	var schedulers []string
 	if r.target.Schedulers != nil {
 		schedulers = r.target.Schedulers()
@@ -67,6 +69,7 @@ func (r *resolver) readScript() error {
 	if err := script.Err(file); err != nil {
 		return &ScriptError{Err: err, Directives: script.Directives}
 	}
+
 	r.script = &scriptFile{Script: script, file: file, text: text, warnings: script.Warnings(file)}
 	if err := r.useContainerOptions(script); err != nil {
 		return fmt.Errorf("%s: %w", file, err)
@@ -196,6 +199,7 @@ func (s *scriptFile) locateFiles(j *Job) {
 		start = cmp.Or(j.Project.Dir, ".")
 		inside = j.Project.Inside
 	}
+
 	dir := "."
 	if s.Dir != "" {
 		at, ok := inside(s.Dir)
@@ -211,6 +215,7 @@ func (s *scriptFile) locateFiles(j *Job) {
 			s.Dir = ""
 		}
 	}
+
 	place := func(file, defaultName string) string {
 		if file == "" || strings.HasPrefix(file, "/dev/") {
 			return ""
@@ -221,6 +226,7 @@ func (s *scriptFile) locateFiles(j *Job) {
 		if info, err := os.Stat(j.Path(file)); err == nil && info.IsDir() {
 			file = path.Join(file, defaultName)
 		}
+
 		file = s.WithTaskIndex(file)
 		at, ok := inside(file)
 		if !ok {
@@ -232,6 +238,7 @@ func (s *scriptFile) locateFiles(j *Job) {
 		}
 		return at
 	}
+
 	s.Stdout = place(s.Stdout, jobscript.StdoutName)
 	s.Stderr = place(s.Stderr, jobscript.StderrName)
 }

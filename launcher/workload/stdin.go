@@ -39,10 +39,12 @@ func (j *Job) readStdin(ctx context.Context, copyPath string, limit int64) error
 		return nil
 	}
 	j.StdinFrom = nil
+
 	info, err := f.Stat()
 	if err != nil {
 		return fmt.Errorf("read standard input: %w", err)
 	}
+
 	from := io.Reader(f)
 	if info.Mode().IsRegular() {
 		at, err := f.Seek(0, io.SeekCurrent)
@@ -56,10 +58,12 @@ func (j *Job) readStdin(ctx context.Context, copyPath string, limit int64) error
 		// The position must not move: another process, such as a shell loop, may share it.
 		from = io.NewSectionReader(f, at, info.Size()-at)
 	}
+
 	copied, err := os.OpenFile(copyPath, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
 		return fmt.Errorf("save standard input: %w", err)
 	}
+
 	type end struct {
 		n   int64
 		err error
@@ -71,6 +75,7 @@ func (j *Job) readStdin(ctx context.Context, copyPath string, limit int64) error
 		n, err := io.Copy(copied, io.LimitReader(from, limit+1))
 		done <- end{n, errors.Join(err, copied.Close())}
 	}()
+
 	select {
 	case e := <-done:
 		switch {
@@ -82,6 +87,7 @@ func (j *Job) readStdin(ctx context.Context, copyPath string, limit int64) error
 	case <-ctx.Done():
 		return ctx.Err()
 	}
+
 	j.Stdin = copyPath
 	return nil
 }

@@ -30,6 +30,7 @@ func (r *resolver) readSweep() error {
 		r.job.continueSweep(spec)
 		return nil
 	}
+
 	wanted := spec.sweepFlags()
 	fromScript := script != nil && script.Tasks != ""
 	if fromScript {
@@ -38,6 +39,7 @@ func (r *resolver) readSweep() error {
 		}
 		wanted.Array = []string{script.Tasks}
 	}
+
 	switch {
 	case !wanted.Any() && spec.Jobs != 0:
 		return hint.Errorf(errors.New("--jobs applies only to a sweep"), "define the tasks with --array, --each or --grid")
@@ -52,6 +54,7 @@ func (r *resolver) readSweep() error {
 	case slices.Contains(wanted.Each, "-") && spec.Stdin == "-":
 		return errors.New("--each - and --stdin - cannot both read standard input")
 	}
+
 	sweep, err := tasks.Parse(wanted, tasks.Files{Read: r.readList, Glob: r.glob})
 	if err != nil && fromScript {
 		return fmt.Errorf("%s:%d: %w", script.file, script.Setting(jobscript.FlagArray).Line, err)
@@ -59,6 +62,7 @@ func (r *resolver) readSweep() error {
 	if err != nil {
 		return err
 	}
+
 	sweep.MaxFails = max(spec.MaxFails, 0)
 	r.job.Sweep = sweep
 	return nil
@@ -68,7 +72,8 @@ func (r *resolver) readSweep() error {
 func ParseVerify(text string) (float64, error) {
 	number, isPercent := strings.CutSuffix(text, "%")
 	percent, err := strconv.ParseFloat(number, 64)
-	if err != nil || !isPercent && percent != 0 || !isPercentage(percent) {
+	lacksPercentSign := !isPercent && percent != 0
+	if err != nil || lacksPercentSign || !isPercentage(percent) {
 		return 0, fmt.Errorf("%q: want a percentage up to 100%%, such as 5%%", text)
 	}
 	return percent, nil
@@ -194,6 +199,7 @@ func (r *resolver) glob(pattern string) ([]string, error) {
 func (r *resolver) checkExpansion() error {
 	spec := &r.spec
 	isFile := func(name string) bool { return exists(r.job.Path(name)) }
+
 	for _, first := range spec.Each {
 		if strings.ContainsAny(first, "*?[{@") || first == "-" {
 			continue
@@ -203,6 +209,7 @@ func (r *resolver) checkExpansion() error {
 			return hint.Errorf(errors.New("your shell expanded the pattern of --each"), "quote the pattern: --each '%s'", commonPattern(first, more))
 		}
 	}
+
 	for _, first := range spec.Grid {
 		name, value, _ := strings.Cut(first, "=")
 		values := []string{value}
@@ -213,6 +220,7 @@ func (r *resolver) checkExpansion() error {
 			return hint.Errorf(errors.New("your shell expanded the braces in the value of --grid"), "use --grid %s=%s", name, strings.Join(values, ","))
 		}
 	}
+
 	for _, first := range spec.Array {
 		more := leadingArgs(spec.Command, func(word string) bool { return word != "" && strings.Trim(word, "0123456789") == "" && !isFile(word) })
 		if len(more) == 1 {

@@ -37,6 +37,7 @@ func (r *resolver) findBoundary() {
 	default:
 		r.boundary = project.BoundaryOf(j.Dir, spec.Project)
 	}
+
 	for _, in := range spec.Inputs {
 		if !in.IsRemote() {
 			r.boundary.Grant(j.Path(in.Src))
@@ -45,6 +46,7 @@ func (r *resolver) findBoundary() {
 	if spec.Batch == nil { // otherwise a program has written the command
 		r.nameTypedFiles()
 	}
+
 	r.boundary.Self = r.target.Self
 	j.Untrusted = true
 }
@@ -80,6 +82,7 @@ func (r *resolver) checkTypedLinks() error {
 	if !j.Untrusted {
 		return nil
 	}
+
 	files := []string{c.Script, r.spec.Stdin, r.image.Path}
 	if !c.Site {
 		files = append(files, c.App)
@@ -87,6 +90,7 @@ func (r *resolver) checkTypedLinks() error {
 	if j.Sweep != nil && j.Sweep.Each() >= 0 {
 		files = append(files, j.Sweep.Params[j.Sweep.Each()].Values...)
 	}
+
 	for _, file := range files {
 		if file == "" {
 			continue
@@ -95,6 +99,7 @@ func (r *resolver) checkTypedLinks() error {
 			return err
 		}
 	}
+
 	if runs := j.Path(project.RunsDir); j.Out == "" && r.boundary.Leaves(runs) {
 		return hint.Errorf(fmt.Errorf("%s is a symbolic link that leads out of the project, so it cannot hold the results of a sandbox", runs),
 			"remove the link, or choose a directory with --out DIR")

@@ -49,10 +49,12 @@ func NewAuthority(session wire.SessionID, validity time.Duration) (*Authority, e
 	if validity <= 0 {
 		validity = defaultValidity
 	}
+
 	pub, key, err := ed25519.GenerateKey(rand.Reader)
 	if err != nil {
 		return nil, fmt.Errorf("generate the session's key: %w", err)
 	}
+
 	now := time.Now()
 	t := &x509.Certificate{
 		Subject:               pkix.Name{CommonName: string(session)},
@@ -63,6 +65,7 @@ func NewAuthority(session wire.SessionID, validity time.Duration) (*Authority, e
 		MaxPathLen:            1,
 		KeyUsage:              x509.KeyUsageCertSign,
 	}
+
 	der, err := x509.CreateCertificate(rand.Reader, t, t, pub, key)
 	if err != nil {
 		return nil, fmt.Errorf("sign the session's certificate: %w", err)

@@ -142,6 +142,7 @@ func (l *GuestList) redeem(req *wire.Join, node wire.NodeID, matches func(secret
 	if i == nil || !matches(i.secret[:]) {
 		return Guest{}, replaced, wire.RefusedUnknown
 	}
+
 	n := slices.IndexFunc(l.guests, func(g *Guest) bool {
 		return g.Invitation == i.ID && subtle.ConstantTimeCompare(g.key[:], req.Guest.Key[:]) == 1
 	})
@@ -162,6 +163,7 @@ func (l *GuestList) redeem(req *wire.Join, node wire.NodeID, matches func(secret
 	case time.Now().After(i.Expires):
 		return Guest{}, replaced, wire.RefusedExpired
 	}
+
 	i.Used++
 	g := &Guest{Site: wire.GuestSite(len(l.guests) + 1), Name: req.Guest.Name, Invitation: i.ID, Node: node, key: req.Guest.Key}
 	l.guests = append(l.guests, g)

@@ -148,11 +148,13 @@ func verify(chain []*x509.Certificate, ca *x509.Certificate, session wire.Sessio
 	if len(chain) == 0 {
 		return Member{}, fmt.Errorf("%w: the peer presented no certificate", ErrUntrusted)
 	}
+
 	roots, intermediates := x509.NewCertPool(), x509.NewCertPool()
 	roots.AddCert(ca)
 	for _, c := range chain[1:] {
 		intermediates.AddCert(c)
 	}
+
 	paths, err := chain[0].Verify(x509.VerifyOptions{
 		Roots: roots, Intermediates: intermediates, CurrentTime: at,
 		KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny},
@@ -165,6 +167,7 @@ func verify(chain []*x509.Certificate, ca *x509.Certificate, session wire.Sessio
 	if err != nil {
 		return Member{}, fmt.Errorf("%w: %w", ErrUntrusted, err)
 	}
+
 	leaf, path := chain[0], paths[0]
 	if leaf.IsCA || len(path) > 3 {
 		return Member{}, fmt.Errorf("%w: not a node's certificate", ErrUntrusted)
@@ -173,6 +176,7 @@ func verify(chain []*x509.Certificate, ca *x509.Certificate, session wire.Sessio
 	if err != nil {
 		return Member{}, err
 	}
+
 	if len(path) == 3 {
 		if hub := path[1]; len(hub.PermittedURIDomains) != 1 || hub.PermittedURIDomains[0] != hostOf(m.Site, session) {
 			return Member{}, fmt.Errorf("%w: the node claims site %s, but a hub of another site admitted it", ErrUntrusted, m.Site)

@@ -81,5 +81,6 @@ func ParseInvitation(text string) (Invitation, error) {
 func isInvalidAddress(address string) bool {
 	host, port, err := net.SplitHostPort(address)
 	isOdd := func(r rune) bool { return r > unicode.MaxASCII || !unicode.IsPrint(r) }
-	return err != nil || host == "" || port == "" || len(address) > wire.MaxName || strings.ContainsFunc(address, isOdd)
+	isComplete := err == nil && host != "" && port != ""
+	return !isComplete || len(address) > wire.MaxName || strings.ContainsFunc(address, isOdd)
 }

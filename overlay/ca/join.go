@@ -64,10 +64,12 @@ func request(ctx context.Context, raw net.Conn, req JoinRequest) (*Identity, *Si
 	if req.Renew != nil {
 		key = req.Renew.key
 	}
+
 	m := &wire.Join{Token: req.Token, Guest: req.Guest}
 	if m.CSR, err = x509.CreateCertificateRequest(rand.Reader, &x509.CertificateRequest{}, key); err != nil {
 		return nil, nil, err
 	}
+
 	var hubKey ed25519.PrivateKey
 	if req.WantSigner {
 		if _, hubKey, err = ed25519.GenerateKey(rand.Reader); err != nil {
@@ -77,6 +79,7 @@ func request(ctx context.Context, raw net.Conn, req JoinRequest) (*Identity, *Si
 			return nil, nil, err
 		}
 	}
+
 	protocol := JoinProtocol
 	if req.ByLauncher {
 		protocol = LauncherProtocol
@@ -87,9 +90,11 @@ func request(ctx context.Context, raw net.Conn, req JoinRequest) (*Identity, *Si
 		InsecureSkipVerify: true, // VerifyConnection checks the peer against the pinned CA key instead
 		VerifyConnection:   func(cs tls.ConnectionState) error { return verifySigner(cs, req.Pin, protocol) },
 	})
+
 	if err := c.HandshakeContext(ctx); err != nil {
 		return nil, nil, err
 	}
+
 	if m.Proof, err = joinProof(req.Secret, c.ConnectionState()); err != nil {
 		return nil, nil, err
 	}
@@ -99,18 +104,21 @@ func request(ctx context.Context, raw net.Conn, req JoinRequest) (*Identity, *Si
 	if err := wire.WriteFrame(c, m); err != nil {
 		return nil, nil, err
 	}
+
 	a, err := wire.ReadAs[*wire.Admitted](c, wire.MaxJoin)
 	if err != nil {
 		return nil, nil, fmt.Errorf("read the answer to the certificate request: %w", err)
 	}
 	_, _ = io.Copy(io.Discard, c) // wait for the node that issued the certificate to close its side first
 	_ = c.CloseWrite()
+
 	if req.Guest != nil && a.Guest != nil && a.Guest.Refusal != 0 {
 		return nil, nil, &GuestError{*a.Guest}
 	}
 	if a.Error != "" {
 		return nil, nil, fmt.Errorf("%w by the node that issues certificates: %s", ErrRefused, a.Error)
 	}
+
 	id, signer, err := admitted(a, req.Pin, key, hubKey)
 	if err != nil || req.Guest == nil {
 		return id, signer, err
@@ -130,6 +138,7 @@ func verifySigner(cs tls.ConnectionState, pin Pin, protocol string) error {
 	if cs.NegotiatedProtocol != protocol || len(certs) < 2 {
 		return fmt.Errorf("%w: the peer does not issue certificates to new nodes", ErrUntrusted)
 	}
+
 	ca := certs[len(certs)-1]
 	if pinOf(ca) != pin {
 		return fmt.Errorf("%w: the peer belongs to another session: its CA key has the digest %s, not %s", ErrUntrusted, pinOf(ca), pin)
@@ -137,10 +146,12 @@ func verifySigner(cs tls.ConnectionState, pin Pin, protocol string) error {
 	if err := ca.CheckSignatureFrom(ca); err != nil {
 		return fmt.Errorf("%w: %w", ErrUntrusted, err)
 	}
+
 	session, err := sessionOf(ca)
 	if err != nil {
 		return err
 	}
+
 	at := ca.NotBefore
 	for _, c := range certs {
 		if c.NotBefore.After(at) {
@@ -151,6 +162,7 @@ func verifySigner(cs tls.ConnectionState, pin Pin, protocol string) error {
 	if err != nil {
 		return err
 	}
+
 	if p.Role != wire.RoleLauncher && (p.Role != wire.RoleHub || protocol == LauncherProtocol) {
 		return fmt.Errorf("%w: a %s cannot admit nodes", ErrUntrusted, p.Role)
 	}
@@ -162,6 +174,7 @@ func admitted(a *wire.Admitted, pin Pin, key, hubKey ed25519.PrivateKey) (*Ident
 	if len(a.Chain) < 2 {
 		return nil, nil, fmt.Errorf("%w: the issued certificate chain has only %d certificates", wire.ErrInvalid, len(a.Chain))
 	}
+
 	ca, err := parseCA(a.Chain[len(a.Chain)-1])
 	if err != nil {
 		return nil, nil, err
@@ -169,6 +182,7 @@ func admitted(a *wire.Admitted, pin Pin, key, hubKey ed25519.PrivateKey) (*Ident
 	if pinOf(ca) != pin {
 		return nil, nil, fmt.Errorf("%w: the issued certificate is for another session", ErrUntrusted)
 	}
+
 	var chain []*x509.Certificate
 	for _, der := range a.Chain[:len(a.Chain)-1] {
 		c, err := x509.ParseCertificate(der)
@@ -177,10 +191,12 @@ func admitted(a *wire.Admitted, pin Pin, key, hubKey ed25519.PrivateKey) (*Ident
 		}
 		chain = append(chain, c)
 	}
+
 	id, err := newIdentity(key, chain, ca, time.Unix(a.Time, 0), a.Proof)
 	if err != nil || hubKey == nil {
 		return id, nil, err
 	}
+
 	own, err := x509.ParseCertificate(a.Hub)
 	if err != nil {
 		return nil, nil, fmt.Errorf("%w: the hub's certificate: %w", wire.ErrInvalid, err)

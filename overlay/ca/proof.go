@@ -100,6 +100,7 @@ func (id *Identity) verifyProof(c *wire.Card) (ed25519.PublicKey, uint64, error)
 	refuse := func(why string) (ed25519.PublicKey, uint64, error) {
 		return nil, 0, fmt.Errorf("%w: membership proof of node %s: %s", ErrUntrusted, c.ID.Short(), why)
 	}
+
 	authority, ok := id.ca.PublicKey.(ed25519.PublicKey)
 	if !ok {
 		return refuse("the session's CA has no Ed25519 key")
@@ -107,6 +108,7 @@ func (id *Identity) verifyProof(c *wire.Card) (ed25519.PublicKey, uint64, error)
 	if len(c.Site) > wire.MaxName || c.Role < wire.RolePilot || c.Role > wire.RoleLauncher {
 		return refuse("invalid role or site")
 	}
+
 	now := uint64(max(id.Now().Unix(), 0))
 	by, until := authority, uint64(1<<63)
 	switch len(c.Proof) {
@@ -126,6 +128,7 @@ func (id *Identity) verifyProof(c *wire.Card) (ed25519.PublicKey, uint64, error)
 	default:
 		return refuse(fmt.Sprintf("invalid size of %d bytes", len(c.Proof)))
 	}
+
 	key, end, signature := splitProof(c.Proof)
 	switch {
 	case nodeIDOfKey(key) != c.ID:

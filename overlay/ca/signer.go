@@ -101,6 +101,7 @@ func (s *Signer) serveJoin(ctx context.Context, raw net.Conn) (Member, error) {
 	if creds.intermediate == nil {
 		protocols = append(protocols, LauncherProtocol)
 	}
+
 	chain := append(append([][]byte(nil), id.chain...), id.ca.Raw)
 	c := tls.Server(raw, &tls.Config{
 		MinVersion:             tls.VersionTLS13,
@@ -108,16 +109,19 @@ func (s *Signer) serveJoin(ctx context.Context, raw net.Conn) (Member, error) {
 		NextProtos:             protocols,
 		SessionTicketsDisabled: true,
 	})
+
 	if err := c.HandshakeContext(ctx); err != nil {
 		return Member{}, err
 	}
 	if p := c.ConnectionState().NegotiatedProtocol; !slices.Contains(protocols, p) {
 		return Member{}, fmt.Errorf("unexpected TLS protocol %q", p)
 	}
+
 	req, err := wire.ReadAs[*wire.Join](c, wire.MaxJoin)
 	if err != nil {
 		return Member{}, fmt.Errorf("read the join request: %w", err)
 	}
+
 	m, answer, err := s.admit(req, c.ConnectionState())
 	if err != nil {
 		answer = &wire.Admitted{Error: err.Error()}
@@ -126,6 +130,7 @@ func (s *Signer) serveJoin(ctx context.Context, raw net.Conn) (Member, error) {
 		}
 		err = fmt.Errorf("%w: %w", ErrRefused, err)
 	}
+
 	if werr := wire.WriteFrame(c, answer); err == nil && werr != nil {
 		return Member{}, fmt.Errorf("send the answer to a join request: %w", werr)
 	}
@@ -145,6 +150,7 @@ func (s *Signer) admit(req *wire.Join, cs tls.ConnectionState) (Member, *wire.Ad
 	if now.After(creds.issuer.cert.NotAfter) {
 		return Member{}, nil, errSignerExpired
 	}
+
 	pub, err := requestedKey(req.CSR)
 	if err != nil {
 		return Member{}, nil, err
@@ -155,11 +161,13 @@ func (s *Signer) admit(req *wire.Join, cs tls.ConnectionState) (Member, *wire.Ad
 			return Member{}, nil, err
 		}
 	}
+
 	spki, err := x509.MarshalPKIXPublicKey(pub)
 	if err != nil {
 		return Member{}, nil, fmt.Errorf("certificate request: %w", err)
 	}
 	id := wire.NodeIDOf(spki)
+
 	matches := func(secret []byte) bool {
 		want, err := joinProof(secret, cs)
 		return err == nil && hmac.Equal(want, req.Proof)
@@ -174,6 +182,7 @@ func (s *Signer) admit(req *wire.Join, cs tls.ConnectionState) (Member, *wire.Ad
 	if err != nil {
 		return Member{}, nil, err
 	}
+
 	if hubKey != nil && (t.Role != wire.RoleHub || creds.intermediate != nil) {
 		return Member{}, nil, errNoHub
 	}
@@ -181,12 +190,14 @@ func (s *Signer) admit(req *wire.Join, cs tls.ConnectionState) (Member, *wire.Ad
 	if err != nil {
 		return Member{}, nil, err
 	}
+
 	a := &wire.Admitted{Chain: [][]byte{leaf.Raw}, Time: now.Unix(), Proof: creds.issuer.prove(pub, t.Role, t.Site, creds.id.Session)}
 	a.Guest = guest
 	if creds.intermediate != nil {
 		a.Chain = append(a.Chain, creds.intermediate.Raw)
 	}
 	a.Chain = append(a.Chain, creds.id.ca.Raw)
+
 	if hubKey != nil {
 		hub, err := creds.issuer.hub(hubKey, t.Site, creds.id.Session)
 		if err != nil {

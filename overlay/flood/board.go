@@ -61,10 +61,15 @@ func (b *Board) IsNew(ad *wire.Advert) bool {
 		return false
 	}
 	old := b.Advert(ad.Job)
-	if old != nil && (old.Mandate != nil || ad.Mandate != nil) && (old.Primary != ad.Primary || old.Order != ad.Order) {
+	if old == nil {
+		return true
+	}
+
+	managed := old.Mandate != nil || ad.Mandate != nil
+	if managed && (old.Primary != ad.Primary || old.Order != ad.Order) {
 		return true // a manager takes the job over, or returns it to the launcher
 	}
-	return old == nil || cmp.Or(cmp.Compare(ad.Epoch, old.Epoch), cmp.Compare(ad.Seq, old.Seq)) > 0
+	return cmp.Or(cmp.Compare(ad.Epoch, old.Epoch), cmp.Compare(ad.Seq, old.Seq)) > 0
 }
 
 // compareAge orders two requests for slots by the age of their jobs. It returns a negative number if a's

@@ -123,6 +123,7 @@ func centres(places, existing []Place, want int) []int {
 		at   int
 		cost float64
 	}
+
 	step := max(1, (len(places)+maxCentres-1)/maxCentres)
 	var candidates []candidate
 	order := make([]placeDistance, 0, len(places)+1)
@@ -142,6 +143,7 @@ func centres(places, existing []Place, want int) []int {
 		}
 		candidates = append(candidates, candidate{c, cost})
 	}
+
 	sort.SliceStable(candidates, func(i, j int) bool { return candidates[i].cost < candidates[j].cost })
 	var list []int
 	for _, t := range candidates[:min(len(candidates), maxStarts)] {
@@ -164,6 +166,7 @@ func nearest(buf []placeDistance, places []Place, centre, limit int) []placeDist
 		if places[i].Workers == 0 {
 			continue
 		}
+
 		w := placeDistance{i, 0}
 		if i != centre {
 			w.distance = milliseconds(Between(&places[centre], &places[i]))
@@ -174,6 +177,7 @@ func nearest(buf []placeDistance, places []Place, centre, limit int) []placeDist
 			}
 			list = list[:limit-1]
 		}
+
 		at, _ := slices.BinarySearchFunc(list, w.distance, func(x placeDistance, far float64) int {
 			if x.distance <= far {
 				return -1
@@ -206,6 +210,7 @@ func newPlacement(places, existing []Place, centre, want int) *placement {
 		s.capacity = append(s.capacity, places[w.place].Workers)
 		freeWorkers += places[w.place].Workers
 	}
+
 	n := len(s.indexes)
 	s.assigned, s.distance, s.sums, s.fixed = make([]int, n), make([][]float64, n), make([]float64, n), make([]float64, n)
 	for i := range s.indexes {
@@ -219,6 +224,7 @@ func newPlacement(places, existing []Place, centre, want int) *placement {
 			s.fixed[i] += milliseconds(Between(&places[s.indexes[i]], &existing[j])) * float64(existing[j].Workers)
 		}
 	}
+
 	copy(s.sums, s.fixed)
 	for i := range s.indexes {
 		k := min(want, s.capacity[i])
@@ -288,12 +294,14 @@ func Trim(places []Place, keep int) []int {
 	for i := range places {
 		total += places[i].Workers
 	}
+
 	sums := make([]float64, len(places))
 	for i := range places {
 		for j := range places {
 			sums[i] += milliseconds(Between(&places[i], &places[j])) * float64(places[j].Workers)
 		}
 	}
+
 	for ; total > keep; total-- {
 		worst := -1
 		for i := range places {
@@ -304,6 +312,7 @@ func Trim(places []Place, keep int) []int {
 		if worst < 0 {
 			break
 		}
+
 		drop[worst]++
 		for i := range places {
 			sums[i] -= milliseconds(Between(&places[i], &places[worst]))

@@ -19,6 +19,7 @@ func PerWorker(o *wire.Offer, needs *wire.Requirements) (int, bool) {
 	if needs.Exclusive {
 		per = n
 	}
+
 	share := func(need, have int64) bool {
 		if need == 0 {
 			return true
@@ -29,6 +30,7 @@ func PerWorker(o *wire.Offer, needs *wire.Requirements) (int, bool) {
 		per = max(per, ceil(need, have, n))
 		return true
 	}
+
 	// If the pilot does not report its cores, assume one core for each slot. If it does not report its
 	// memory or disk, assume that there is enough.
 	cores := int64(o.Cores)

@@ -88,6 +88,7 @@ func (s *Search) Next(now time.Duration, want int, v View) Step {
 		*s = Search{}
 		return step
 	}
+
 	if v.Needs != nil && (len(v.Needs.Sites) > 0 || v.Needs.Guests) {
 		s.flooded = true // ask all nodes, because the tables of free slots omit guests and the site of each pilot
 	}
@@ -95,6 +96,7 @@ func (s *Search) Next(now time.Duration, want int, v View) Step {
 		step.Flood = true
 		return step
 	}
+
 	if now < s.deadline {
 		return Step{Until: s.deadline}
 	}
@@ -161,9 +163,11 @@ func (s *Search) ask(now time.Duration, want int, v View, step *Step) bool {
 		}
 		freeWorkers += places[i].Workers
 	}
+
 	if freeWorkers < want {
 		return false
 	}
+
 	spare := min(freeWorkers-want, (want+workersPerSpare-1)/workersPerSpare)
 	if want < workersPerSpare/2 {
 		spare = 0 // ask for no spare slots: a missing slot costs only one more round, which is a short delay for a small job
@@ -172,6 +176,7 @@ func (s *Search) ask(now time.Duration, want int, v View, step *Step) bool {
 	if counts == nil {
 		return false
 	}
+
 	s.rounds++
 	maxRTT := time.Duration(0)
 	for i, n := range counts {
@@ -181,6 +186,7 @@ func (s *Search) ask(now time.Duration, want int, v View, step *Step) bool {
 			maxRTT = max(maxRTT, Between(&v.From, &places[i]))
 		}
 	}
+
 	s.deadline = now + roundTimeout + min(2*maxRTT, 2*unknownRTT)
 	step.Spare, step.Until = spare, s.deadline
 	return true

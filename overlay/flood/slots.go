@@ -177,7 +177,8 @@ func (s *Slots) Wound(now time.Duration, c *Claim) {
 // to release. The primary argument is the node that manages the job.
 func (s *Slots) Renew(now time.Duration, job wire.JobID, primary wire.NodeID, ttl time.Duration) {
 	for _, c := range s.claims {
-		if c.Job == job && c.Primary == primary && c.State == Held && !c.Wounded {
+		ofJob := c.Job == job && c.Primary == primary
+		if ofJob && c.State == Held && !c.Wounded {
 			c.Expires = max(c.Expires, now+ttl)
 		}
 	}

@@ -132,9 +132,11 @@ func (s *Sampler) verify(now time.Duration, from wire.NodeID, e wire.Entry, budg
 	signed := b[salt:]
 	sum := sha256.Sum256(append(b, e.Card.Signature...))
 	digest := cardDigest(sum[:])
+
 	if issued, ok := s.limits.verified.get(digest); ok {
 		return issued, true
 	}
+
 	if *budget <= 0 {
 		return 0, false
 	}
@@ -145,6 +147,7 @@ func (s *Sampler) verify(now time.Duration, from wire.NodeID, e wire.Entry, budg
 		s.limits.ban(now, from)
 		return 0, false
 	}
+
 	issued := momentOf(now - e.Age)
 	s.limits.verified.put(digest, issued)
 	return issued, true

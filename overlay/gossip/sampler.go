@@ -209,6 +209,7 @@ func (s *Sampler) Next() time.Duration {
 func (s *Sampler) Tick(now time.Duration) []Send {
 	var sends []Send
 	s.view.expire(now)
+
 	retry := wire.NodeID{}
 	for i := range s.pending {
 		if x := &s.pending[i]; !x.late && now >= x.started+ReplyTimeout {
@@ -222,12 +223,14 @@ func (s *Sampler) Tick(now time.Duration) []Send {
 	if len(s.pending) == 0 {
 		s.pending = nil
 	}
+
 	if !retry.IsZero() {
 		if to, via, ok := s.fallbackPartner(now, retry); ok {
 			s.stats.Retried++
 			sends = append(sends, s.begin(now, to, via, true))
 		}
 	}
+
 	if now >= s.round {
 		s.round = now + Period*9/10 + time.Duration(s.rand.Int64N(int64(Period/5)))
 		s.limits.round(now)
@@ -277,6 +280,7 @@ func (s *Sampler) Receive(now time.Duration, from wire.NodeID, m wire.Message) [
 		return nil
 	}
 	s.view.expire(now)
+
 	switch m := m.(type) {
 	case *wire.Exchange:
 		if !s.limits.admit(now, from) {
@@ -361,7 +365,9 @@ func (s *Sampler) pick(list []wire.Entry, now time.Duration, half []viewEntry, n
 
 // ownCard returns this node's signed description of itself, and signs a new one if that is due.
 func (s *Sampler) ownCard(now time.Duration) wire.Entry {
-	if age := now - s.signed; s.card == nil || age >= SignInterval || s.changed != nil && age >= Period {
+	age := now - s.signed
+	changed := s.changed != nil && age >= Period
+	if s.card == nil || age >= SignInterval || changed {
 		c := *s.About()
 		c.Seq = 1
 		if s.card != nil {

@@ -125,11 +125,13 @@ func (s *Sampler) merge(now time.Duration, from wire.NodeID, entries []wire.Entr
 		if h != nil && h.card.Seq >= c.Seq {
 			continue // this node description is not newer than the stored one, so keep the age that was first received
 		}
+
 		worst, rank := v.worst()
 		steady := h == nil && v.rank(c.ID) < rank
 		if h == nil && !steady && (*quota <= 0 || slices.Contains(s.links, c.ID)) {
 			continue // skip the node: no more may be added now, or it is already known through an open link
 		}
+
 		issued, ok := s.verify(now, from, e, budget)
 		if s.limits.isBanned(now, from) {
 			return
@@ -137,6 +139,7 @@ func (s *Sampler) merge(now time.Duration, from wire.NodeID, entries []wire.Entr
 		if !ok || issued.age(now) >= Expire {
 			continue
 		}
+
 		fresh := viewEntry{card: c, issued: issued, tried: issued}
 		switch {
 		case h != nil:
@@ -190,9 +193,11 @@ func (s *Sampler) partner(now time.Duration) (wire.NodeID, []wire.NodeID, bool) 
 		}
 		return id, nil, true
 	}
+
 	if len(s.links) > 0 && s.rounds%linkRound == linkRound-1 {
 		return s.links[s.rand.IntN(len(s.links))], nil, true
 	}
+
 	h := s.stalest(now)
 	if h == nil {
 		h = s.random(now)
@@ -201,6 +206,7 @@ func (s *Sampler) partner(now time.Duration) (wire.NodeID, []wire.NodeID, bool) 
 		h.tried = momentOf(now)
 		return h.card.ID, s.via(h.card), true
 	}
+
 	if id, via, ok := s.fallbackPartner(now, wire.NodeID{}); ok {
 		return id, via, true
 	}

@@ -40,6 +40,7 @@ func Messages(t testing.TB, except ...wire.Kind) []wire.Message {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	var list []wire.Message
 	skip := slices.Clone(except)
 	for line := range strings.Lines(string(text)) {
@@ -48,6 +49,7 @@ func Messages(t testing.TB, except ...wire.Kind) []wire.Message {
 		if strings.HasSuffix(name, "Manifest") || strings.HasSuffix(name, "Times") {
 			continue
 		}
+
 		encoded, err := hex.DecodeString(digits)
 		if err != nil {
 			t.Fatalf("golden %s: %v", name, err)
@@ -204,6 +206,7 @@ func Requests(t testing.TB, from *transport.Endpoint, to wire.NodeID, skipKinds 
 	messages := Messages(t)
 	var wg sync.WaitGroup
 	defer wg.Wait()
+
 	for kind := wire.StreamKind(1); kind <= lastStreamKind; kind++ {
 		probe, err := from.OpenStream(t.Context(), to, kind)
 		if err != nil {

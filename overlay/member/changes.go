@@ -32,12 +32,14 @@ func (n *Node) sendChanges() {
 	if len(n.peers.changes) == 0 {
 		n.peers.changes = nil
 	}
+
 	for _, l := range n.list {
 		up := l.Peer.Role == wire.RoleLauncher && n.Config.Role == wire.RoleHub
 		near := l.Peer.Role == wire.RoleHub && !l.Routed
 		if !up && !near && !n.mayManage(l) {
 			continue
 		}
+
 		m := new(wire.PeersChanged)
 		for _, x := range batch {
 			switch {
@@ -96,6 +98,7 @@ func (ps *peers) receive(now time.Duration, from wire.NodeID, up []wire.Peer, do
 			ps.routing.addLocation(wire.Address{ID: p.ID, Hubs: []wire.NodeID{from}})
 		}
 	}
+
 	// Report the nodes that left for the same reason in one event.
 	var reasons []wire.Reason
 	gone := make(map[wire.Reason][]wire.NodeID)
@@ -121,6 +124,7 @@ func (ps *peers) receive(now time.Duration, from wire.NodeID, up []wire.Peer, do
 		}
 		gone[reason] = append(gone[reason], id)
 	}
+
 	for _, reason := range reasons {
 		ps.down(now, gone[reason], from, reason, true)
 	}

@@ -134,12 +134,14 @@ func (co *coordinates) tick(now time.Duration) {
 	if now < co.measureAt {
 		return
 	}
+
 	co.start(now, nil)
 	co.measureAt = now + vivaldi.DefaultInterval
 	if co.cards.sampler.IsLazy() {
 		// Hubs relay these probes too, and jobs are placed by the coordinates of hubs, not of pilots.
 		co.measureAt = now + co.cards.sampler.LazyPeriod()
 	}
+
 	co.pending = slices.DeleteFunc(co.pending, func(p measurement) bool {
 		if now-p.sent < measurementTimeout {
 			return false
@@ -149,6 +151,7 @@ func (co *coordinates) tick(now time.Duration) {
 		}
 		return true
 	})
+
 	if id, ok := co.nextTarget(now); ok {
 		co.measure(now, id)
 	}

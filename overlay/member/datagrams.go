@@ -24,6 +24,7 @@ func (r *router) updateHubs() {
 			hubs = append(hubs, l.Peer.ID)
 		}
 	}
+
 	var gateway wire.NodeID
 	if len(hubs) > 0 {
 		gateway = hubs[0]
@@ -33,6 +34,7 @@ func (r *router) updateHubs() {
 	if gateway != r.defaultRoute {
 		r.defaultRoute, r.fx.DefaultRoute = gateway, &gateway
 	}
+
 	if r.locality == nil || !slices.Equal(hubs, r.locality.Hubs) {
 		previous := r.locality
 		r.locality = &wire.Locality{Site: r.Config.Site, Hubs: hubs}
@@ -135,12 +137,14 @@ func (r *router) nextHop(d *wire.Datagram, from wire.NodeID) (next wire.NodeID, 
 	if usable(d.Dst) {
 		return d.Dst, nil, true
 	}
+
 	if !r.relaying() {
 		if len(r.locality.Hubs) == 0 {
 			return wire.NodeID{}, nil, false
 		}
 		return r.locality.Hubs[0], nil, true
 	}
+
 	if len(d.Route) > 0 && usable(d.Route[0]) {
 		return d.Route[0], d.Route[1:], true
 	}
@@ -166,6 +170,7 @@ func (n *Node) receiveDatagram(now time.Duration, l *Link, m wire.Message) bool 
 	if !wrapped && !wire.AllowedInDatagram(m.Kind()) {
 		return false
 	}
+
 	pilot := !n.routing.isRelay(l)
 	switch {
 	case pilot && !l.rateLimit.Take(now, pilotRate, pilotBurst):

@@ -33,10 +33,12 @@ func (n *Node) Expel(now time.Duration, list []wire.Expulsion) {
 		n.expulsions[x.Site] = x
 		fresh = append(fresh, x)
 	}
+
 	if len(fresh) == 0 {
 		return
 	}
 	n.fx.Expulsions = append(n.fx.Expulsions, fresh...)
+
 	for _, l := range slices.Clone(n.list) {
 		if n.IsExpelled(l.Peer) {
 			n.removeExpelled(now, l.Peer)
@@ -67,7 +69,8 @@ func (n *Node) removeExpelled(now time.Duration, p *wire.Peer) {
 // own hubs. A guest ignores it, because it meets other guests only through hubs.
 func (n *Node) receiveExpel(now time.Duration, l *Link, m *wire.Expel) {
 	fromOwnHub := n.Config.Role == wire.RolePilot && l.Peer.Role == wire.RoleHub && (l.Peer.Site == n.Config.Site || slices.Contains(n.Hubs(), l.Peer.ID))
-	if (l.Peer.Role == wire.RoleLauncher || fromOwnHub) && !wire.IsGuest(n.Config.Site) {
+	fromAuthority := l.Peer.Role == wire.RoleLauncher || fromOwnHub
+	if fromAuthority && !wire.IsGuest(n.Config.Site) {
 		n.Expel(now, m.List)
 	}
 }

@@ -17,6 +17,7 @@ func (n *Node) receiveGreeting(now time.Duration, l *Link, m wire.Message) bool 
 		if m.Version != wire.ProtocolVersion {
 			return true
 		}
+
 		p := *l.Peer
 		p.Offer, p.Platform, p.Name, p.Job, p.Part, p.Start = m.Offer, m.Platform, m.Name, m.Job, m.Part, m.Start
 		if l.isGuest() {
@@ -25,6 +26,7 @@ func (n *Node) receiveGreeting(now time.Duration, l *Link, m wire.Message) bool 
 		if p != *l.Peer {
 			l.Peer = &p
 		}
+
 		if n.peers.refuse(l) {
 			return true
 		}
@@ -33,6 +35,7 @@ func (n *Node) receiveGreeting(now time.Duration, l *Link, m wire.Message) bool 
 			l.hubs = m.Hubs
 			n.routing.addLocation(wire.Address{ID: id, Hubs: m.Hubs})
 		}
+
 		n.watch.update(now, l)
 		n.peers.linked(now, l)
 		if n.routing.serves(l) && !wasServed {
@@ -121,6 +124,7 @@ func (n *Node) tickGreetings(now time.Duration) {
 	if n.peers.changesAt != 0 && now >= n.peers.changesAt {
 		n.sendChanges()
 	}
+
 	if n.helloAt != 0 && now >= n.helloAt {
 		n.helloAt = 0
 		for _, l := range n.list {
@@ -130,12 +134,14 @@ func (n *Node) tickGreetings(now time.Duration) {
 			}
 		}
 	}
+
 	if n.refreshAt != 0 && now >= n.refreshAt { // messages may have been lost
 		n.refreshAt = now + refreshInterval
 		for _, l := range n.list {
 			n.peers.sendPeers(l, n.peers.reachableFor(l))
 		}
 	}
+
 	if n.peers.lostAt != 0 && now >= n.peers.lostAt {
 		n.peers.expireLost(now)
 	}

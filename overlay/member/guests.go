@@ -60,7 +60,9 @@ func plainGuest(p wire.Peer) wire.Peer {
 // plainText replaces all characters except ASCII letters, digits and those in also by hyphens.
 func plainText(s, also string) string {
 	plain := strings.Map(func(r rune) rune {
-		if 'a' <= r && r <= 'z' || 'A' <= r && r <= 'Z' || '0' <= r && r <= '9' || strings.ContainsRune(also, r) {
+		letter := 'a' <= r && r <= 'z' || 'A' <= r && r <= 'Z'
+		digit := '0' <= r && r <= '9'
+		if letter || digit || strings.ContainsRune(also, r) {
 			return r
 		}
 		return '-'

@@ -239,6 +239,7 @@ func (n *Node) applyRoutingEffects(now time.Duration) {
 			n.routing.updateHubs()
 		}
 	}
+
 	if n.routing.graph == nil {
 		return
 	}
@@ -356,6 +357,7 @@ func (r *router) requestLinks(now time.Duration, cards *gossip.Sampler) {
 		if len(r.locality.Hubs) == 0 {
 			return
 		}
+
 		var list []routing.Candidate
 		for _, h := range r.otherHubs {
 			list = append(list, routing.Candidate{ID: h.ID, Site: h.Site, RTT: h.RTT, Cuts: h.Cuts})
@@ -370,6 +372,7 @@ func (r *router) requestLinks(now time.Duration, cards *gossip.Sampler) {
 				r.dial(now, wire.Address{ID: id})
 			}
 		}
+
 		if cards != nil {
 			for _, e := range cards.Peers(now) {
 				if e.Card.Site == r.Config.Site && e.Card.Role == wire.RolePilot {
@@ -392,6 +395,7 @@ func (r *router) advise() {
 	if r.Config.Role == wire.RolePilot || !isHub && len(r.routes) == 0 {
 		return
 	}
+
 	var pilots []wire.NodeID
 	hasUplink := make(map[wire.NodeID]bool)
 	for _, l := range r.list {
@@ -400,6 +404,7 @@ func (r *router) advise() {
 			hasUplink[l.Peer.ID] = len(l.hubs) > 1
 		}
 	}
+
 	deputies := routing.Deputies(r.Config.Site, r.Config.ID, pilots, r.advised, func(id wire.NodeID) bool { return hasUplink[id] })
 	deputies = deputies[:min(len(deputies), wire.MaxDeputies)]
 	if r.advice == nil || r.stale || !slices.Equal(deputies, r.advised) {
@@ -412,6 +417,7 @@ func (r *router) advise() {
 			}
 		}
 	}
+
 	for _, l := range r.list {
 		isLocal := l.Peer.Site == r.Config.Site || slices.Contains(r.Config.Near, l.Peer.Site)
 		if r.serves(l) && !l.advised && (isHub || !isLocal) {

@@ -125,6 +125,7 @@ func (n *Node) LinkUp(now time.Duration, p wire.Peer, routed bool) {
 			n.routing.linkDown(now, old)
 		}
 	}
+
 	n.routing.updateHubs()
 	n.peers.departed.drop(p.ID)
 	n.watch.linkUp(now, l)
@@ -132,12 +133,14 @@ func (n *Node) LinkUp(now time.Duration, p wire.Peer, routed bool) {
 	if !l.isGuest() {
 		n.cards.linkUp(now, p.ID)
 	}
+
 	if n.helloAt == 0 {
 		n.helloAt = now + helloInterval
 	}
 	if p.Role == wire.RoleLauncher {
 		n.lastContact, n.lastLauncherContact = now, now
 	}
+
 	n.Send(p.ID, n.routing.hello())
 	n.coordinates.linkUp(now, l)
 }

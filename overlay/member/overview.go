@@ -77,6 +77,7 @@ func (l *Link) shownRTT() uint32 { return cmp.Or(l.rttMicros, l.setupRTT) }
 func (n *Node) Overview() Overview {
 	o := overviewBuilder{n: n, seen: make(map[wire.NodeID]bool), at: make(map[[2]wire.NodeID]int)}
 	o.node(wire.Peer{ID: n.Config.ID, Role: n.Config.Role, Site: n.Config.Site, Name: n.Config.Name, Offer: n.Config.Offer, Platform: n.Config.Platform, Job: n.Config.Job, Part: n.Config.Part, Start: n.Config.Start}, n.routing.locality.Hubs, false)
+
 	for _, l := range n.list {
 		path := l.Peer.Path
 		if l.Routed {
@@ -87,6 +88,7 @@ func (n *Node) Overview() Overview {
 	for _, p := range n.peers.peers() {
 		o.peer(p)
 	}
+
 	if n.routing.graph != nil {
 		for _, h := range n.routing.graph.Hubs() {
 			o.node(wire.Peer{ID: h.ID, Role: h.Role, Site: h.Site}, nil, false)
@@ -97,6 +99,7 @@ func (n *Node) Overview() Overview {
 			}
 		}
 	}
+
 	slices.SortFunc(o.Nodes, func(a, b NodeView) int { return a.ID.Compare(b.ID) })
 	slices.SortFunc(o.Links, func(a, b LinkView) int { return cmp.Or(a.A.Compare(b.A), a.B.Compare(b.B)) })
 	return o.Overview

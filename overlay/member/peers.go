@@ -144,6 +144,7 @@ func (ps *peers) up(now time.Duration, p *wire.Peer, via, from wire.NodeID) {
 	if ps.known == nil || p.ID == ps.Config.ID || ps.IsExpelled(p) {
 		return
 	}
+
 	old := ps.known[p.ID]
 	if old == nil {
 		if len(ps.known) >= maxKnown {
@@ -157,9 +158,11 @@ func (ps *peers) up(now time.Duration, p *wire.Peer, via, from wire.NodeID) {
 		ps.events = append(ps.events, PeerUp{*p})
 		return
 	}
+
 	if via.IsZero() && !old.via.IsZero() && old.lostAt == 0 {
 		via = old.via // keep the hub that serves the peer, because this node's link to the peer goes through that hub
 	}
+
 	wasLost := old.lostAt != 0
 	changed := *old.Peer != *p
 	*old = peer{Peer: p, via: via, hubLink: old.hubLink, leaveBy: old.leaveBy}
@@ -180,6 +183,7 @@ func (ps *peers) down(now time.Duration, ids []wire.NodeID, from wire.NodeID, re
 			ps.down(now, []wire.NodeID{id}, from, wire.Reason{Code: wire.ReasonRequeued}, spread)
 			continue
 		}
+
 		event.IDs = append(event.IDs, id)
 		ps.forget(now, id)
 		known := ps.known[id]
@@ -187,6 +191,7 @@ func (ps *peers) down(now time.Duration, ids []wire.NodeID, from wire.NodeID, re
 			delete(ps.known, id)
 			event.Peers = append(event.Peers, *known.Peer)
 		}
+
 		if known != nil && known.Role != wire.RolePilot {
 			ps.loseBehind(now, id)
 		}
@@ -194,6 +199,7 @@ func (ps *peers) down(now time.Duration, ids []wire.NodeID, from wire.NodeID, re
 			ps.queueChange(change{peer: wire.Peer{ID: id}, down: true, reason: reason, from: from})
 		}
 	}
+
 	if len(event.IDs) > 0 {
 		ps.events = append(ps.events, event)
 	}
@@ -203,7 +209,13 @@ func (ps *peers) down(now time.Duration, ids []wire.NodeID, from wire.NodeID, re
 // serves it.
 func (ps *peers) isOwn(id wire.NodeID) bool {
 	p, l := ps.known[id], ps.Link(id)
-	return p != nil && p.via.IsZero() && p.lostAt == 0 && (l == nil || !l.Routed && (l.Peer.Role != wire.RolePilot || len(l.hubs) == 0 || ps.routing.serves(l)))
+	if p == nil || !p.via.IsZero() || p.lostAt != 0 {
+		return false
+	}
+	if l == nil {
+		return true
+	}
+	return !l.Routed && (l.Peer.Role != wire.RolePilot || len(l.hubs) == 0 || ps.routing.serves(l))
 }
 
 // maxOfflineDelay is the longest total silence before a launcher assumes that it is itself cut off, for example
@@ -240,6 +252,7 @@ func (ps *peers) expireLost(now time.Duration) {
 		ps.lostAt = now + ps.Config.offlineAfter()
 		return
 	}
+
 	ps.lostAt = 0
 	var direct, orphans, others []wire.NodeID
 	for id, p := range ps.known {
@@ -255,12 +268,14 @@ func (ps *peers) expireLost(now time.Duration) {
 			others = append(others, id)
 		}
 	}
+
 	if ps.Config.Role != wire.RoleLauncher {
 		for _, id := range others {
 			delete(ps.known, id)
 		}
 		return
 	}
+
 	for _, list := range [][]wire.NodeID{direct, others, orphans} {
 		slices.SortFunc(list, wire.NodeID.Compare)
 	}
@@ -273,9 +288,14 @@ func (ps *peers) expireLost(now time.Duration) {
 // node itself, or from a hub that is responsible for it. Hubs forward it to launchers.
 func (ps *peers) handleRemains(l *Link, m *wire.Remains) {
 	p := ps.known[m.Node]
-	if p == nil || p.reportedRemains || m.Node != l.Peer.ID && (ps.Config.Role != wire.RoleLauncher || !ps.mayReportDeparture(l.Peer.ID, m.Node)) {
+	if p == nil || p.reportedRemains {
 		return
 	}
+	mayReport := m.Node == l.Peer.ID || ps.Config.Role == wire.RoleLauncher && ps.mayReportDeparture(l.Peer.ID, m.Node)
+	if !mayReport {
+		return
+	}
+
 	p.reportedRemains = true
 	ps.events = append(ps.events, Remains{Peer: *p.Peer, Dir: m.Dir, What: m.Detail})
 	for _, to := range ps.list {

@@ -19,8 +19,10 @@ func (ps *peers) replaceRequeued(now time.Duration, p *wire.Peer) {
 	if p.Job == "" || p.Role != wire.RolePilot {
 		return
 	}
+
 	for id, q := range ps.known {
-		if q.Job == p.Job && q.Part == p.Part && q.Site == p.Site && q.Role == p.Role && id != p.ID && q.leaveBy == 0 {
+		samePlace := q.Job == p.Job && q.Part == p.Part && q.Site == p.Site && q.Role == p.Role
+		if samePlace && id != p.ID && q.leaveBy == 0 {
 			q.leaveBy = max(now, 1)
 			if q.lostAt == 0 {
 				q.leaveBy += saveTimeout
@@ -28,6 +30,7 @@ func (ps *peers) replaceRequeued(now time.Duration, p *wire.Peer) {
 			ps.leaveAt = earlier(ps.leaveAt, q.leaveBy)
 		}
 	}
+
 	ps.tickRequeued(now)
 	for _, l := range ps.list {
 		if q := ps.known[l.Peer.ID]; q != nil && q.leaveBy != 0 {

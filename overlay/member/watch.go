@@ -87,7 +87,8 @@ func (w *watch) linkDown(now time.Duration, l *Link) {
 // A launcher uses this evidence only for the pilots that it judges. It learns about other nodes from its logins.
 func (n *Node) Vanished(now time.Duration, id wire.NodeID) {
 	l := n.Link(id)
-	if l == nil || l.Routed || l.Peer.Role == wire.RoleLauncher || n.peers.departed.has(id) {
+	direct := l != nil && !l.Routed
+	if !direct || l.Peer.Role == wire.RoleLauncher || n.peers.departed.has(id) {
 		return
 	}
 
@@ -263,7 +264,8 @@ func (n *Node) applyDetectorEffects(now time.Duration) {
 // routes over the link to it are not used.
 func (r *router) setSuspected(now time.Duration, id wire.NodeID, suspect bool) {
 	l := r.Link(id)
-	if l == nil || l.Routed || l.Peer.Role == wire.RolePilot || r.suspected[id] == suspect {
+	direct := l != nil && !l.Routed
+	if !direct || l.Peer.Role == wire.RolePilot || r.suspected[id] == suspect {
 		return
 	}
 	if suspect {

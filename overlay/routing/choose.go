@@ -116,6 +116,7 @@ func (g *Graph) cuts() map[wire.NodeID][]wire.NodeID {
 	weight := make([]int, size)
 	parent := make([]int32, size)
 	var visited []int32
+
 	var walk func(u int32)
 	walk = func(u int32) { // at most MaxVertices deep
 		visited = append(visited, u)
@@ -132,6 +133,7 @@ func (g *Graph) cuts() map[wire.NodeID][]wire.NodeID {
 			}
 		}
 	}
+
 	root := int32(g.self.index)
 	parent[root] = -1
 	walk(root)

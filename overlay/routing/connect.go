@@ -118,6 +118,7 @@ func (e End) view() view {
 			v.private = append(v.private, end)
 		}
 	}
+
 	ports := make(map[netip.Addr]uint16)
 	for _, o := range e.Observed {
 		if slices.ContainsFunc(e.Local, func(p netip.Prefix) bool { return p.Addr() == o.Addr() }) {
@@ -133,6 +134,7 @@ func (e End) view() view {
 		ports[o.Addr()] = o.Port()
 		v.outer = append(v.outer, o)
 	}
+
 	v.outer = v.outer[:min(len(v.outer), maxEndpoints)]
 	return v
 }

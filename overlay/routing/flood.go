@@ -107,6 +107,7 @@ func (g *Graph) Receive(now time.Duration, from wire.NodeID, m wire.Message) boo
 	default:
 		return false
 	}
+
 	if n != nil {
 		g.settle(now)
 	}
@@ -119,6 +120,7 @@ func (g *Graph) handleStatement(now time.Duration, n *neighbour, s *wire.LinkSta
 		g.handleOwnStatement(now, n, s)
 		return
 	}
+
 	v := g.vertices[s.Origin]
 	if v != nil && v.state != nil && v.state.Seq >= s.Seq {
 		g.stats.Old++
@@ -130,13 +132,16 @@ func (g *Graph) handleStatement(now time.Duration, n *neighbour, s *wire.LinkSta
 		g.queueAck(n, wire.Held{Origin: s.Origin, Seq: v.state.Seq})
 		return
 	}
+
 	known := g.neighbours[s.Origin]
-	if n.Role == wire.RolePilot && known != n || s.Seq >= maxSeq ||
-		known != nil && (s.Role != known.Role || s.Site != known.Site) ||
-		s.Role == wire.RolePilot && len(s.Links) > pilotLinks {
+	relayedByPilot := n.Role == wire.RolePilot && known != n
+	otherIdentity := known != nil && (s.Role != known.Role || s.Site != known.Site)
+	tooManyLinks := s.Role == wire.RolePilot && len(s.Links) > pilotLinks
+	if relayedByPilot || otherIdentity || tooManyLinks || s.Seq >= maxSeq {
 		g.recordForgery(now, n)
 		return
 	}
+
 	if !g.mayAccept(now, n, v, s) {
 		g.stats.Limited++ // drop the link state without acknowledging it, so that the neighbour resends it
 		return
@@ -145,12 +150,14 @@ func (g *Graph) handleStatement(now time.Duration, n *neighbour, s *wire.LinkSta
 		g.recordForgery(now, n)
 		return
 	}
+
 	g.stats.Accepted++
 	v = g.vertex(Peer{s.Origin, s.Role, s.Site}, now)
 	v.Role, v.Site, v.state = s.Role, s.Site, s
 	g.acknowledged(n, v, s.Seq)
 	g.queueAck(n, wire.Held{Origin: s.Origin, Seq: s.Seq})
 	g.dirty = true
+
 	if s.Origin == n.ID && n.Role == wire.RolePilot && n.relays != (len(s.Links) > 0) {
 		n.relays = !n.relays
 		if n.relays {
@@ -173,7 +180,8 @@ func (g *Graph) mayAccept(now time.Duration, n *neighbour, v *vertex, s *wire.Li
 	} else if len(g.vertices) >= MaxVertices {
 		return false
 	}
-	if s.Origin != n.ID || n.Role != wire.RolePilot || n.relays || len(s.Links) == 0 {
+	startsRelaying := n.Role == wire.RolePilot && !n.relays && len(s.Links) != 0
+	if s.Origin != n.ID || !startsRelaying {
 		return true
 	}
 	serving := 0
@@ -351,6 +359,7 @@ func (g *Graph) sendDue(now time.Duration, n *neighbour) {
 		g.send(n, &wire.LinksHeld{Held: part, More: true})
 	}
 	n.acks = nil
+
 	n.ready, n.wakeAt = false, 0
 	if n.relays && !n.listed {
 		if now < n.listDeadline {
@@ -359,10 +368,12 @@ func (g *Graph) sendDue(now time.Duration, n *neighbour) {
 		}
 		g.finishListing(n)
 	}
+
 	if len(n.pending) == 0 {
 		n.queue = nil
 		return
 	}
+
 	var m *wire.LinkStates
 	n.queue = slices.DeleteFunc(n.queue, func(id wire.NodeID) bool {
 		p, found := n.pending[id]
@@ -377,6 +388,7 @@ func (g *Graph) sendDue(now time.Duration, n *neighbour) {
 			delete(n.pending, id)
 			return true
 		}
+
 		switch {
 		case p.seq == 0 && n.inFlight >= window:
 			return false // keep the announcement queued: too many are unacknowledged, so wait for an acknowledgement
@@ -386,6 +398,7 @@ func (g *Graph) sendDue(now time.Duration, n *neighbour) {
 		case p.seq == 0:
 			n.inFlight++
 		}
+
 		p = sent{v.state.Seq, now, p.tries + 1}
 		n.pending[id] = p
 		n.wake(p.due())
@@ -399,6 +412,7 @@ func (g *Graph) sendDue(now time.Duration, n *neighbour) {
 		}
 		return false
 	})
+
 	if m != nil {
 		g.send(n, m)
 	}

@@ -155,7 +155,8 @@ func (g *Graph) vertex(p Peer, now time.Duration) *vertex {
 // expire removes the nodes that have been unreachable for [UnreachableTTL].
 func (g *Graph) expire(now time.Duration) {
 	g.order = slices.DeleteFunc(g.order, func(v *vertex) bool {
-		if v == g.self || v.route != nil || g.neighbours[v.ID] != nil || now-v.reached < UnreachableTTL {
+		inUse := v == g.self || v.route != nil || g.neighbours[v.ID] != nil
+		if inUse || now-v.reached < UnreachableTTL {
 			return false
 		}
 		delete(g.vertices, v.ID)
@@ -287,6 +288,7 @@ func (g *Graph) settle(now time.Duration) {
 		g.expire(now)
 		g.expireAt = now + expiryInterval
 	}
+
 	g.next = g.expireAt
 	if g.issueAt != 0 {
 		g.next = min(g.next, g.issueAt)
@@ -294,6 +296,7 @@ func (g *Graph) settle(now time.Duration) {
 	if g.dirty {
 		g.next = min(g.next, g.pathAt)
 	}
+
 	g.scheduled = slices.DeleteFunc(g.scheduled, func(n *neighbour) bool {
 		if g.neighbours[n.ID] != n {
 			return true // the neighbour's link has closed
@@ -305,6 +308,7 @@ func (g *Graph) settle(now time.Duration) {
 		n.scheduled = n.wakeAt != 0
 		return !n.scheduled
 	})
+
 	g.next = max(g.next, now+1)
 }
 

@@ -98,6 +98,7 @@ func (g *Graph) compute(now time.Duration) {
 			g.fx.Up = append(g.fx.Up, v.Peer)
 		}
 	}
+
 	if !changed {
 		return
 	}
@@ -115,6 +116,7 @@ func (g *Graph) compute(now time.Duration) {
 func (g *Graph) edges() {
 	p := &g.scratch
 	p.edges, p.first = p.edges[:0], p.first[:0]
+
 	for _, v := range g.order {
 		p.first = append(p.first, int32(len(p.edges)))
 		switch {
@@ -138,6 +140,7 @@ func (g *Graph) edges() {
 			}
 		}
 	}
+
 	p.first = append(p.first, int32(len(p.edges)))
 }
 
@@ -167,6 +170,7 @@ func (g *Graph) search() {
 	for i := range p.best {
 		p.best[i] = -1
 	}
+
 	for h := range p.cost {
 		p.cost[h] = slices.Grow(p.cost[h][:0], size)[:size]
 		p.prev[h] = slices.Grow(p.prev[h][:0], size)[:size]
@@ -174,10 +178,12 @@ func (g *Graph) search() {
 	for i := range size {
 		p.cost[0][i] = unreached
 	}
+
 	self := int32(g.self.index)
 	p.cost[0][self] = 0
 	p.best[self] = 0
 	p.front = append(p.front[:0], self)
+
 	for h := 1; h <= wire.MaxHops && len(p.front) > 0; h++ {
 		old, cost, prev := p.cost[h-1], p.cost[h], p.prev[h]
 		copy(cost, old)
@@ -191,7 +197,8 @@ func (g *Graph) search() {
 			for _, e := range p.edges[p.first[u]:p.first[u+1]] {
 				c := base + e.rtt
 				fresh := p.best[e.to] != int8(h)
-				if c > cost[e.to] || c == cost[e.to] && (fresh || u >= prev[e.to]) {
+				losesTie := c == cost[e.to] && (fresh || u >= prev[e.to])
+				if c > cost[e.to] || losesTie {
 					continue
 				}
 				if fresh {

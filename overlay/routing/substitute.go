@@ -36,6 +36,14 @@ func Deputies(site string, hub wire.NodeID, pilots, previous []wire.NodeID, upli
 		out  bool
 		rank [sha256.Size]byte
 	}
+
+	better := func(a, b *ranked) bool {
+		if a.out != b.out {
+			return a.out
+		}
+		return bytes.Compare(a.rank[:], b.rank[:]) < 0
+	}
+
 	var list []ranked // the best pilots so far to replace the hub, best first
 	for _, id := range pilots {
 		b := append([]byte("zorilla substitute 1\x00"), hub[:]...)
@@ -45,13 +53,14 @@ func Deputies(site string, hub wire.NodeID, pilots, previous []wire.NodeID, upli
 			r.rank = [sha256.Size]byte{sha256.Size - 1: byte(place)} // lower than any hash
 		}
 		i := len(list)
-		for i > 0 && (r.out && !list[i-1].out || r.out == list[i-1].out && bytes.Compare(r.rank[:], list[i-1].rank[:]) < 0) {
+		for i > 0 && better(&r, &list[i-1]) {
 			i--
 		}
 		if i < wire.MaxDeputies {
 			list = slices.Insert(list[:min(len(list), wire.MaxDeputies-1)], i, r)
 		}
 	}
+
 	var ids []wire.NodeID
 	for _, r := range list {
 		ids = append(ids, r.id)
@@ -310,10 +319,12 @@ func (s *Substitute) settle(now time.Duration) {
 			s.unfollow(id)
 		}
 	}
+
 	if !s.lost || s.hasUplink {
 		s.term = 0
 		return
 	}
+
 	if s.term == 0 {
 		if now < s.lostAt+SubstituteDelay {
 			s.next = min(s.next, s.lostAt+SubstituteDelay)
@@ -321,12 +332,14 @@ func (s *Substitute) settle(now time.Duration) {
 		}
 		s.beginTerm(now, 1)
 	}
+
 	if len(s.deputies) == 0 {
 		s.term = 0
 		s.lostAt = now // try again later, when some pilots that could replace the hub may be known
 		s.next = min(s.next, now+SubstituteDelay)
 		return
 	}
+
 	if now-s.since >= deputyTimeout {
 		s.nextTerm(now)
 	}
@@ -335,6 +348,7 @@ func (s *Substitute) settle(now time.Duration) {
 		s.fx.Sends = append(s.fx.Sends, Send{id, &wire.Serve{Hub: s.hub, Term: s.term}})
 		s.requestAt = now + requestInterval
 	}
+
 	s.next = min(s.next, s.since+deputyTimeout)
 	if s.linked(id) {
 		s.next = min(s.next, s.requestAt)

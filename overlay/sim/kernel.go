@@ -149,9 +149,11 @@ func (k *Kernel) pop() scheduledEvent {
 	h[n] = scheduledEvent{}
 	h = h[:n]
 	k.heap = h
+
 	if n == 0 {
 		return first
 	}
+
 	i := 0
 	for {
 		c := 4*i + 1

@@ -97,6 +97,7 @@ func (n *Node) choose(now time.Time, view []wire.NodeID) (wire.NodeID, bool) {
 			return id, true
 		}
 	}
+
 	for range 8 {
 		if len(view) == 0 {
 			break
@@ -105,6 +106,7 @@ func (n *Node) choose(now time.Time, view []wire.NodeID) (wire.NodeID, bool) {
 			return id, true
 		}
 	}
+
 	if len(n.candidates) > 0 {
 		return n.candidates[n.rand.IntN(len(n.candidates))].id, true
 	}
@@ -170,11 +172,15 @@ func (n *Node) ReceiveHints(now time.Time, from wire.NodeID, hints []Hint) {
 	if s := n.sample(from); s != nil {
 		via = s.rtt()
 	}
+
 	for _, h := range hints[:min(len(hints), MaxHints)] {
 		p := &h.Peer
-		if p.ID == n.id || h.Age < 0 || h.RTT < 0 || p.Coordinate.Validate() != nil || n.site != "" && n.site == p.site() {
+		sameSite := n.site != "" && n.site == p.site()
+		negative := h.Age < 0 || h.RTT < 0
+		if p.ID == n.id || negative || p.Coordinate.Validate() != nil || sameSite {
 			continue
 		}
+
 		updatedAt := n.tick(now.Add(-h.Age))
 		if s := n.sample(p.ID); s != nil {
 			if updatedAt > s.updated {
@@ -182,6 +188,7 @@ func (n *Node) ReceiveHints(now time.Time, from wire.NodeID, hints []Hint) {
 			}
 			continue
 		}
+
 		bound := packedRTT(maxPackedRTT)
 		if via > 0 && h.RTT > 0 {
 			bound = packRTT(via + milliseconds(h.RTT))
@@ -201,11 +208,13 @@ func (n *Node) consider(c candidate, at *wire.Locality) {
 		o.bound = min(o.bound, c.bound)
 		return
 	}
+
 	c.at = n.localityNumber(at)
 	if len(n.candidates) < maxCandidates {
 		n.candidates = append(growByOne(n.candidates, maxCandidates), c)
 		return
 	}
+
 	own := n.current()
 	victim, far := 0, -1.0
 	for range 3 {
@@ -218,6 +227,7 @@ func (n *Node) consider(c candidate, at *wire.Locality) {
 			victim, far = i, d
 		}
 	}
+
 	n.candidates[victim] = c
 }
 
@@ -237,6 +247,7 @@ func (n *Node) Hints(now time.Time, to Peer) []Hint {
 			all = append(all, Hint{peerAt(c.id, n.localities.get(c.at), c.packed.coordinate()), n.age(now, c.updated), 0})
 		}
 	}
+
 	n.rand.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
 	if len(all) <= MaxHints {
 		return all

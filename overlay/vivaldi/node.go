@@ -201,12 +201,14 @@ func (n *Node) sampleFor(id wire.NodeID) *sample {
 	if s := n.sample(id); s != nil {
 		return s
 	}
+
 	n.markTried(id)
 	fresh := sample{id: id}
 	if len(n.samples) < MaxSamples {
 		n.samples = append(growByOne(n.samples, MaxSamples), fresh)
 		return &n.samples[len(n.samples)-1]
 	}
+
 	// Of two random peers, evict the one that was measured longer ago, but not one of the nearest peers.
 	limit := n.neighbourLimit()
 	victim := -1
@@ -223,6 +225,7 @@ func (n *Node) sampleFor(id wire.NodeID) *sample {
 		}
 		victim = i
 	}
+
 	if victim < 0 { // every peer drawn was among the nearest, so evict a random one
 		victim = n.rand.IntN(len(n.samples))
 	}

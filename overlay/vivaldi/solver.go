@@ -38,6 +38,7 @@ func (n *Node) fit(now time.Time) {
 	before := n.self
 	var buf [MaxSamples]constraint
 	constraints := buf[:len(n.samples)]
+
 	for i := range n.samples {
 		s := &n.samples[i]
 		c, rtt := s.packed.coordinate(), s.rtt()
@@ -52,6 +53,7 @@ func (n *Node) fit(now time.Time) {
 			p.weight = 1
 		}
 	}
+
 	for range steps {
 		sigma := math.Inf(1)
 		if !n.coarse {
@@ -60,6 +62,7 @@ func (n *Node) fit(now time.Time) {
 		n.step(constraints, sigma)
 	}
 	n.limitMove(&before)
+
 	e := n.self.residual(constraints)
 	if few := wire.MaxError / float64(1+len(n.samples)); e < few && len(n.samples) < 2*wire.Dimensions {
 		e = few
@@ -137,12 +140,14 @@ func (n *Node) step(constraints []constraint, sigma float64) {
 	if !(total > 0) {
 		return
 	}
+
 	for k := range unknowns {
 		for l := range k {
 			a[k][l] = a[l][k]
 		}
 		a[k][k] += damping * total / unknowns
 	}
+
 	move := solve(&a, &b)
 	for k := range n.self.x {
 		n.self.x[k] += stepFraction * move[k]

@@ -37,10 +37,11 @@ func ParseBind(text string) (Bind, error) {
 	}
 
 	b.Source, b.Target = path.Clean(parts[0]), path.Clean(parts[len(parts)-1])
+	leavesProject := b.InProject() && !fs.ValidPath(b.Source)
 	switch {
 	case !isHostPath(b.Target):
 		return Bind{}, errors.New("the target must begin with / or ~/, as in data:/data")
-	case parts[0] == "" || isHostPath(parts[0]) != isHostPath(b.Source) || b.InProject() && !fs.ValidPath(b.Source):
+	case parts[0] == "" || isHostPath(parts[0]) != isHostPath(b.Source) || leavesProject:
 		return Bind{}, errors.New("the source must be a path of the project, or begin with / or ~/")
 	}
 	if b.Target == "/" {

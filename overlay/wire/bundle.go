@@ -76,6 +76,7 @@ func (b *Bundle) Validate() error {
 		}
 		return firstError(checkAttempts([]Attempt{w.Attempt}), w.Result.Validate(), checkText("host", b.Host, MaxName))
 	}
+
 	if b.Seq == 0 || len(b.Ended) == 0 || len(b.Ended) > MaxEnded {
 		return invalidf("group %d of task results has an invalid number, or an invalid count of tasks (%d)", b.Seq, len(b.Ended))
 	}
@@ -93,6 +94,7 @@ func (b *Bundle) Validate() error {
 			}
 		}
 	}
+
 	if n := b.texts(); n > maxEndedText {
 		return invalidf("group of task results has too much text: %d bytes", n)
 	}

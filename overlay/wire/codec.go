@@ -54,6 +54,7 @@ func newCodec(maxItems int, text bool) codec {
 	if err != nil {
 		panic(err) // unreachable: the options are constant
 	}
+
 	dec, err := cbor.DecOptions{
 		DupMapKey:          cbor.DupMapKeyEnforcedAPF,
 		IndefLength:        cbor.IndefLengthForbidden,
@@ -198,6 +199,7 @@ func Read[T any](r io.Reader, limit int) (*T, error) {
 		}
 		return v, nil
 	}
+
 	if err := ReadValue(r, limit, v); err != nil {
 		return nil, err
 	}

@@ -56,7 +56,8 @@ func (m *GrowOrder) Validate() error {
 			return err
 		}
 	}
-	if m.Seq > 0 && m.Interval <= 0 || m.Pilots > MaxCounted || m.MaxSubmits > MaxCounted {
+	noInterval := m.Seq > 0 && m.Interval <= 0
+	if noInterval || m.Pilots > MaxCounted || m.MaxSubmits > MaxCounted {
 		return invalidf("order to submit pilots is out of range: %d pilots, %d submissions, interval %v", m.Pilots, m.MaxSubmits, m.Interval)
 	}
 	for _, id := range m.Jobs {
@@ -158,7 +159,7 @@ func checkGrowJob(id string) error {
 	for i := range len(id) {
 		c := id[i]
 		switch {
-		case c >= '0' && c <= '9' || c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z':
+		case '0' <= c && c <= '9', 'a' <= c && c <= 'z', 'A' <= c && c <= 'Z':
 		case i > 0 && strings.IndexByte("._-@:;[]+", c) >= 0:
 		default:
 			return invalidf("scheduler job name %.64q contains an invalid character", id)

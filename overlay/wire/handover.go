@@ -67,7 +67,8 @@ func (*Retain) Kind() Kind { return KindRetain }
 
 // Validate implements [Message].
 func (m *Retain) Validate() error {
-	if m.Primary.IsZero() || m.Lease <= 0 || m.Size < 0 || (len(m.Tasks) == 0) != m.Bundle.IsWorker() || len(m.Tasks) > MaxEnded {
+	invalidTasks := (len(m.Tasks) == 0) != m.Bundle.IsWorker() || len(m.Tasks) > MaxEnded
+	if m.Primary.IsZero() || m.Lease <= 0 || m.Size < 0 || invalidTasks {
 		return invalidf("invalid request to retain %d tasks (%d bytes) for %v", len(m.Tasks), m.Size, m.Lease)
 	}
 	return checkTime("lease", m.Lease)

@@ -82,7 +82,9 @@ func (s SessionID) Validate() error {
 		return fmt.Errorf("invalid session name %q: want eight characters of a-z and 2-7", string(s))
 	}
 	for _, c := range s {
-		if (c < 'a' || c > 'z') && (c < '2' || c > '7') {
+		isLetter := c >= 'a' && c <= 'z'
+		isDigit := c >= '2' && c <= '7'
+		if !isLetter && !isDigit {
 			return fmt.Errorf("invalid session name %q: want eight characters of a-z and 2-7", string(s))
 		}
 	}
@@ -200,7 +202,8 @@ func checkHubs(of NodeID, hubs []NodeID) error {
 		return invalidf("node lists too many hubs: %d", len(hubs))
 	}
 	for i, h := range hubs {
-		if h.IsZero() || h == of || i > 0 && h == hubs[0] {
+		repeated := i > 0 && h == hubs[0]
+		if h.IsZero() || h == of || repeated {
 			return invalidf("hub %s of node %s is zero, repeated or the node itself", h.Short(), of.Short())
 		}
 	}

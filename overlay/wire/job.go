@@ -80,7 +80,9 @@ func (r *Requirements) AllowsSite(name string) bool {
 
 // Validate reports the first field that is out of its limits.
 func (r *Requirements) Validate() error {
-	if r.Cores > MaxCores || r.GPUs > MaxCores || r.Memory < 0 || r.Memory > MaxBytes || r.Disk < 0 || r.Disk > MaxBytes {
+	tooMany := r.Cores > MaxCores || r.GPUs > MaxCores
+	invalidSize := r.Memory < 0 || r.Memory > MaxBytes || r.Disk < 0 || r.Disk > MaxBytes
+	if tooMany || invalidSize {
 		return invalidf("requirements are out of range: %d cores, %d GPUs, %d bytes of memory, %d bytes of disk", r.Cores, r.GPUs, r.Memory, r.Disk)
 	}
 	if n := len(strings.Join(r.Sites, "")); n > MaxJobSiteBytes {

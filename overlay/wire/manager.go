@@ -52,7 +52,8 @@ func (*Appointment) Kind() Kind { return KindAppointment }
 
 // Validate implements [Message].
 func (m *Appointment) Validate() error {
-	if m.Place == 0 || m.Beat < MinBeat || m.Tasks > MaxTasks || (m.Tasks == 0) != (m.Gang != nil) {
+	validKind := (m.Tasks == 0) == (m.Gang != nil)
+	if m.Place == 0 || m.Beat < MinBeat || m.Tasks > MaxTasks || !validKind {
 		return invalidf("appointment for %d tasks with heartbeat interval %v at place %d is out of range", m.Tasks, m.Beat, m.Place)
 	}
 	if m.Gang != nil {

@@ -59,7 +59,9 @@ func (m *Mandate) validate() error {
 	}
 
 	for _, s := range m.Sites {
-		if s.Site == "" || IsGuest(s.Site) || s.Workers == 0 || s.Workers > m.Size || s.Until < 0 {
+		invalidSite := s.Site == "" || IsGuest(s.Site)
+		invalidLimits := s.Workers == 0 || s.Workers > m.Size || s.Until < 0
+		if invalidSite || invalidLimits {
 			return invalidf("mandate has invalid limits for site %.64q", s.Site)
 		}
 		if err := checkText("site", s.Site, MaxName); err != nil {

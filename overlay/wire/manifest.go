@@ -181,8 +181,10 @@ func (f *File) validate() error {
 	if len(f.Link) > MaxPath || strings.IndexByte(f.Link, 0) >= 0 {
 		return invalidf("link target of %q is too long or contains NUL", f.Path)
 	}
+
 	if f.Absent != 0 || f.Mode&(ModeDir|ModeLink) != 0 {
-		if len(f.Chunks) != 0 || f.Size != 0 || f.Inode != 0 || f.Absent != 0 && f.Mode != 0 {
+		hasContent := len(f.Chunks) != 0 || f.Size != 0 || f.Inode != 0
+		if hasContent || f.Absent != 0 && f.Mode != 0 {
 			return invalidf("entry %q has content but is not a regular file", f.Path)
 		}
 	}
@@ -192,15 +194,19 @@ func (f *File) validate() error {
 	if f.Size < 0 || f.Size > MaxFileSize {
 		return invalidf("size %d of file %q is out of range", f.Size, f.Path)
 	}
+
 	if f.Grouped() || f.Offset != 0 {
-		if !f.Grouped() || f.Size == 0 || f.Chunks[0].IsHole() || f.Chunks[0].Size > MaxGroup || int64(f.Offset)+f.Size > int64(f.Chunks[0].Size) {
+		inChunk := f.Grouped() && f.Size != 0 && !f.Chunks[0].IsHole()
+		if !inChunk || f.Chunks[0].Size > MaxGroup || int64(f.Offset)+f.Size > int64(f.Chunks[0].Size) {
 			return invalidf("file %q does not fit in its shared chunk", f.Path)
 		}
 		return nil
 	}
+
 	var sum int64
 	for _, c := range f.Chunks {
-		if c.Size == 0 || c.Size > MaxHole || c.Size > MaxChunk && !c.IsHole() {
+		tooLarge := c.Size > MaxHole || c.Size > MaxChunk && !c.IsHole()
+		if c.Size == 0 || tooLarge {
 			return invalidf("chunk size %d is out of range in file %q", c.Size, f.Path)
 		}
 		sum += int64(c.Size)
@@ -293,6 +299,7 @@ func decodeFiles(b []byte) []File {
 	if len(b) > MaxManifest || r.head(majorMap, 1) != 1 || r.head(majorUint, 1) != 1 {
 		return nil
 	}
+
 	files := make([]File, r.length())
 	for i := range files {
 		f := &files[i]
@@ -318,6 +325,7 @@ func decodeFiles(b []byte) []File {
 			}
 		}
 	}
+
 	if r.failed || len(r.rest) > 0 || len(files) == 0 {
 		return nil
 	}

@@ -50,6 +50,8 @@ type Offer struct {
 
 // Validate reports the first quantity that is out of its limits.
 func (o *Offer) Validate() error {
+	invalidMemory := o.Memory < 0 || o.Memory > MaxBytes
+	invalidDisk := o.Disk < 0 || o.Disk > MaxBytes
 	switch {
 	case o.Slots > MaxSlots:
 		return invalidf("offer has too many slots: %d", o.Slots)
@@ -57,7 +59,7 @@ func (o *Offer) Validate() error {
 		return invalidf("offer has %d slots but %d busy slots", o.Slots, o.Busy)
 	case o.Cores > MaxCores || o.GPUs > MaxCores:
 		return invalidf("offer has too many cores (%d) or GPUs (%d)", o.Cores, o.GPUs)
-	case o.Memory < 0 || o.Memory > MaxBytes || o.Disk < 0 || o.Disk > MaxBytes:
+	case invalidMemory || invalidDisk:
 		return invalidf("offer is out of range: %d bytes of memory, %d bytes of disk", o.Memory, o.Disk)
 	}
 	return nil

@@ -120,18 +120,21 @@ func (p *Program) Validate() error {
 	if total := textSize(p.Argv) + p.textSize() + layersSize(p.Packages) + searchPathsSize(p.SearchPaths) + searchPathsSize(p.Software); total > MaxProgram {
 		return invalidf("arguments and options of the program are too large: %d bytes", total)
 	}
-	if p.ArgumentsFile != "" && (!fs.ValidPath(p.ArgumentsFile) || len(p.ArgumentsFile) > MaxPath) {
+
+	invalid := func(path string) bool { return path != "" && (!fs.ValidPath(path) || len(path) > MaxPath) }
+	if invalid(p.ArgumentsFile) {
 		return invalidf("invalid path %.64q of the arguments file", p.ArgumentsFile)
 	}
-	if p.Table != "" && (!fs.ValidPath(p.Table) || len(p.Table) > MaxPath) {
+	if invalid(p.Table) {
 		return invalidf("invalid path %.64q of the task table", p.Table)
 	}
-	if p.Stdin != "" && (!fs.ValidPath(p.Stdin) || len(p.Stdin) > MaxPath) {
+	if invalid(p.Stdin) {
 		return invalidf("invalid path %.64q of the standard input", p.Stdin)
 	}
-	if p.Dir != "" && (!fs.ValidPath(p.Dir) || len(p.Dir) > MaxPath) {
+	if invalid(p.Dir) {
 		return invalidf("invalid start directory %.64q", p.Dir)
 	}
+
 	for _, at := range p.ReadOnly {
 		if !ValidPath(at) {
 			return invalidf("invalid path %.64q of a read-only input", at)
@@ -152,6 +155,7 @@ func (p *Program) Validate() error {
 	if p.Java > maxJavaRelease {
 		return invalidf("Java release %d is out of range", p.Java)
 	}
+
 	return firstError(
 		p.validate(),
 		p.Script.Validate(),

@@ -41,6 +41,7 @@ func (m *Reach) Validate() error {
 	if m.Error != "" {
 		return nil
 	}
+
 	if len(m.Secret) != ReachSecret {
 		return invalidf("secret for a direct connection has the wrong size: %d bytes", len(m.Secret))
 	}
@@ -53,6 +54,7 @@ func (m *Reach) Validate() error {
 	if n := len(m.Local) + len(m.Observed); n > MaxCandidates {
 		return invalidf("too many candidate addresses: %d", n)
 	}
+
 	for _, p := range m.Local {
 		if !p.IsValid() || !isPlain(p.Addr()) {
 			return invalidf("invalid local address %v", p)

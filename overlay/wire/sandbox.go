@@ -37,7 +37,8 @@ const (
 )
 
 func (s Sandbox) validate() error {
-	if s.Gaps&^allGaps != 0 || s != (Sandbox{}) && !s.Level.HasNamespaces() && s.Level != SandboxLandlock {
+	unknownLevel := s != (Sandbox{}) && !s.Level.HasNamespaces() && s.Level != SandboxLandlock
+	if s.Gaps&^allGaps != 0 || unknownLevel {
 		return invalidf("unknown sandbox %.64q with gaps %#x", s.Level, uint16(s.Gaps))
 	}
 	return nil

@@ -77,7 +77,9 @@ func (t *Table) Validate() error {
 	}
 	for i := range t.Classes {
 		c := &t.Classes[i]
-		if c.Pilots == 0 || c.Pilots > t.Pilots || c.Slots < c.Pilots || uint64(c.Slots) > uint64(c.Pilots)*uint64(c.Offer.Slots) {
+		validPilots := c.Pilots != 0 && c.Pilots <= t.Pilots
+		validSlots := c.Slots >= c.Pilots && uint64(c.Slots) <= uint64(c.Pilots)*uint64(c.Offer.Slots)
+		if !validPilots || !validSlots {
 			return invalidf("hub's summary of free slots has an inconsistent group: %d pilots with %d free slots", c.Pilots, c.Slots)
 		}
 		if err := firstError(c.Offer.Validate(), checkText("platform", c.Platform, MaxName), checkTime("time left", c.Left)); err != nil {

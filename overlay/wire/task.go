@@ -64,7 +64,8 @@ func (m *Tasks) Validate() error {
 	last, ranges := m.After, 0
 	for i := range m.Batches {
 		b := &m.Batches[i]
-		if b.Seq <= last || b.Recall != (b.Attempt == 0) || b.Recall && !b.Root.IsZero() {
+		invalidRecall := b.Recall != (b.Attempt == 0) || b.Recall && !b.Root.IsZero()
+		if b.Seq <= last || invalidRecall {
 			return invalidf("batch %d (after %d, attempt %d) is out of order or inconsistent", b.Seq, last, b.Attempt)
 		}
 		if err := CheckRanges(b.Ranges); err != nil {
@@ -86,7 +87,8 @@ func CheckRanges(list []Range) error {
 	}
 	next := uint32(0)
 	for _, r := range list {
-		if r.Count == 0 || r.First < next || r.First >= MaxTasks || r.Count > MaxTasks-r.First {
+		outOfRange := r.First >= MaxTasks || r.Count > MaxTasks-r.First
+		if r.Count == 0 || r.First < next || outOfRange {
 			return invalidf("range of %d tasks from index %d is empty, too large or starts before index %d", r.Count, r.First, next)
 		}
 		next = r.First + r.Count

@@ -74,10 +74,12 @@ func (o *WorkerOptions) validate() error {
 			return invalidf("environment variable %.64q does not have the form NAME=VALUE", s)
 		}
 	}
+
 	if o.Memory < 0 || o.Memory > MaxBytes {
 		return invalidf("memory limit of %d bytes is out of range", o.Memory)
 	}
-	if o.MaxMemory != 0 && (o.Memory == 0 || o.MaxMemory < o.Memory || o.MaxMemory > MaxBytes) {
+	invalidRange := o.Memory == 0 || o.MaxMemory < o.Memory || o.MaxMemory > MaxBytes
+	if o.MaxMemory != 0 && invalidRange {
 		return invalidf("memory range from %d to %d bytes is invalid", o.Memory, o.MaxMemory)
 	}
 	if o.PerGPU < 0 || o.PerGPU > MaxPerGPU {
@@ -88,6 +90,7 @@ func (o *WorkerOptions) validate() error {
 			return invalidf("bind %.64q: %v", text, err)
 		}
 	}
+
 	return firstError(
 		checkList("binds", o.Binds, MaxBinds, 2*MaxPath),
 		checkList("entry point", ExpandDirMarks("", o.Entrypoint), MaxArgs, MaxText),

@@ -74,6 +74,7 @@ func (ps *ReversePorts) Add(ctx context.Context, job wire.JobID, s *wire.Reverse
 func (ps *ReversePorts) port(ctx context.Context, job wire.JobID, launcher wire.NodeID, number uint16) *port {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
+
 	old := ps.ports[number]
 	if old != nil && len(old.jobs) > 0 && !old.failed() {
 		if !slices.Contains(old.jobs, job) {
@@ -81,12 +82,14 @@ func (ps *ReversePorts) port(ctx context.Context, job wire.JobID, launcher wire.
 		}
 		return old
 	}
+
 	open, cancel := context.WithCancel(ctx)
 	p := &port{ports: ps, launcher: launcher, number: number, jobs: []wire.JobID{job}, close: cancel, ready: make(chan struct{}), closed: make(chan struct{})}
 	if ps.ports == nil {
 		ps.ports = make(map[uint16]*port)
 	}
 	ps.ports[number] = p
+
 	go func() {
 		defer close(p.closed)
 		defer cancel()
@@ -156,6 +159,7 @@ func (p *port) run(open, connCtx context.Context) {
 	var once sync.Once
 	ready := func(err error) { once.Do(func() { p.err = err; close(p.ready) }) }
 	defer ready(context.Canceled)
+
 	for ; open.Err() == nil; backoff.Sleep(open, retryPause) {
 		held, err := hold(open, p.launcher, p.number, func() { ready(nil) })
 		if err != nil {
@@ -165,9 +169,11 @@ func (p *port) run(open, connCtx context.Context) {
 			}
 			continue
 		}
+
 		first, cancel := context.WithTimeout(open, firstAnswerTimeout)
 		listens := p.launcherListens(first, Listens)
 		cancel()
+
 		for announce := sync.OnceFunc(func() { ready(nil); held.announce() }); open.Err() == nil; {
 			if listens {
 				p.serve(open, connCtx, held, announce)
@@ -186,12 +192,14 @@ func (p *port) run(open, connCtx context.Context) {
 func (p *port) serve(open, connCtx context.Context, held *heldPort, listening func()) {
 	open, stop := context.WithCancel(open)
 	defer stop()
+
 	listeners := held.listen(open)
 	listening()
 	if len(listeners) == 0 {
 		backoff.Sleep(open, retryPause)
 		return
 	}
+
 	for _, l := range listeners {
 		defer l.Close()
 		go Serve(l, maxPortConnections, func(c net.Conn) {
@@ -210,5 +218,6 @@ func (p *port) serve(open, connCtx context.Context, held *heldPort, listening fu
 			}
 		})
 	}
+
 	<-open.Done()
 }

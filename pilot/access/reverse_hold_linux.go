@@ -84,10 +84,12 @@ func bindPort(lock net.Listener, port int) (*heldPort, error) {
 	} else if errors.Is(err, unix.EACCES) {
 		err = hint.Errorf(errors.New("only root may listen on this port on the worker's host"), "use --share with a port of 1024 or higher")
 	}
+
 	if err != nil {
 		h.close()
 		return nil, err
 	}
+
 	go Serve(lock, wire.MaxSlots, func(c net.Conn) {
 		if ownPeer(c.(*net.UnixConn)) {
 			select {

@@ -36,7 +36,10 @@ func FromOwnUser(c net.Conn) bool {
 	}
 	// Accept root only for an open socket, because the kernel shows the closed sockets of any user as
 	// root's.
-	return ok && (s.uid == 0 && s.open || s.uid != 0 && s.uid == os.Getuid())
+	if s.uid == 0 {
+		return ok && s.open
+	}
+	return ok && s.uid == os.Getuid()
 }
 
 type socket struct {
@@ -52,11 +55,13 @@ func lookupSockDiag(from, to netip.AddrPort) (s socket, ok bool) {
 		return s, false
 	}
 	defer unix.Close(fd)
+
 	host := binary.NativeEndian
 	packet := make([]byte, unix.NLMSG_HDRLEN+56)
 	host.PutUint32(packet, uint32(len(packet)))
 	host.PutUint16(packet[4:], unix.SOCK_DIAG_BY_FAMILY)
 	host.PutUint16(packet[6:], unix.NLM_F_REQUEST)
+
 	request := packet[unix.NLMSG_HDRLEN:] // struct inet_diag_req_v2
 	request[0], request[1] = unix.AF_INET6, unix.IPPROTO_TCP
 	if from.Addr().Is4() {
@@ -67,9 +72,11 @@ func lookupSockDiag(from, to netip.AddrPort) (s socket, ok bool) {
 	copy(request[12:], from.Addr().AsSlice())
 	copy(request[28:], to.Addr().AsSlice())
 	host.PutUint64(request[48:], 1<<64-1) // no cookie
+
 	if _, err := unix.Write(fd, packet); err != nil {
 		return s, false
 	}
+
 	packet = make([]byte, 1024)
 	n, _ := unix.Read(fd, packet)
 	answer := packet[unix.NLMSG_HDRLEN:] // struct inet_diag_msg

@@ -20,6 +20,7 @@ func EnvChanges(before, now []string, dirs ...string) (changes []string) {
 		name, value, _ := strings.Cut(kv, "=")
 		old[name] = value
 	}
+
 	var pairs []string
 	for _, name := range dirs {
 		if strings.Count(old[name], "/") > 1 { // skip a top-level directory such as /tmp
@@ -27,6 +28,7 @@ func EnvChanges(before, now []string, dirs ...string) (changes []string) {
 		}
 	}
 	paths := strings.NewReplacer(pairs...)
+
 	for _, kv := range now {
 		name, value, _ := strings.Cut(kv, "=")
 		was, had := old[name]
@@ -39,6 +41,7 @@ func EnvChanges(before, now []string, dirs ...string) (changes []string) {
 		}
 		changes = append(changes, name+"="+paths.Replace(value))
 	}
+
 	for name := range old {
 		changes = append(changes, name)
 	}

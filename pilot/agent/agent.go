@@ -152,13 +152,16 @@ func (a *Agent) Run(ctx context.Context, ep *transport.Endpoint, cfg core.Config
 	a.ep, a.rosters.Host = ep, cfg.Name
 	a.node = core.New(cfg, a.now())
 	a.limits = newLimitReports(a, wire.Peer{ID: cfg.ID, Role: cfg.Role, Site: cfg.Site, Name: cfg.Name})
+
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	defer func() { a.log.Debug("messages sent", "counts", a.sent.String()) }()
+
 	for _, e := range a.early {
 		a.event(a.now(), e)
 	}
 	a.early = nil
+
 	events := ep.Events()
 	for {
 		select {
@@ -176,6 +179,7 @@ func (a *Agent) Run(ctx context.Context, ep *transport.Endpoint, cfg core.Config
 		case <-ctx.Done():
 			return ctx.Err()
 		}
+
 		a.followPaths(a.now())
 		if a.apply(ctx, a.node.Ready()) {
 			return nil
@@ -315,6 +319,7 @@ func (a *Agent) apply(ctx context.Context, fx core.Effects) (leave bool) {
 	if fx.Period != 0 {
 		a.ep.SetPeriod(fx.Period)
 	}
+
 	for _, to := range fx.Dials {
 		a.ep.SetHubs(to.ID, to.Hubs)
 		a.ep.Improve(to.ID)
@@ -325,6 +330,7 @@ func (a *Agent) apply(ctx context.Context, fx core.Effects) (leave bool) {
 	for _, id := range fx.Unresponsive {
 		a.ep.HangUp(id)
 	}
+
 	a.rosters.Apply(ctx, a.ep, &fx)
 	for _, s := range fx.Sends {
 		a.Send(s.To, s.Msg)
@@ -332,15 +338,18 @@ func (a *Agent) apply(ctx context.Context, fx core.Effects) (leave bool) {
 	if len(fx.Expulsions) > 0 {
 		a.ep.Expel(fx.Expulsions)
 	}
+
 	for _, f := range a.handlers {
 		f(ctx, fx)
 	}
+
 	for _, id := range fx.Takeovers {
 		a.log.Info("this node now manages a job in place of its launcher", "job", id.Short())
 	}
 	for _, c := range fx.Collects {
 		a.tasks.Go(func() { a.collect(ctx, c) })
 	}
+
 	for _, e := range fx.Events {
 		switch e := e.(type) {
 		case core.Misbehaved:
@@ -352,6 +361,7 @@ func (a *Agent) apply(ctx context.Context, fx core.Effects) (leave bool) {
 			a.receiver.Event(e)
 		}
 	}
+
 	if fx.Leave != nil {
 		a.log.Info("leaving", "reason", fx.Leave.Reason)
 		a.leaveReason = fx.Leave.Reason

@@ -25,6 +25,7 @@ func ListenUnix(path string) (*net.UnixListener, error) {
 		return nil, err
 	}
 	defer done()
+
 	if err := os.Remove(unfinished); err != nil && !os.IsNotExist(err) {
 		return nil, fmt.Errorf("listen on %s: %w", path, err)
 	}
@@ -33,6 +34,7 @@ func ListenUnix(path string) (*net.UnixListener, error) {
 		return nil, fmt.Errorf("listen on %s: %w", path, err)
 	}
 	l.SetUnlinkOnClose(false) // the socket is removed later, together with its directory
+
 	err = os.Chmod(unfinished, 0o600)
 	if err == nil {
 		err = os.Rename(unfinished, path)

@@ -220,6 +220,8 @@ func (b *Record) validate() error {
 	if err != nil || len(secret) < 16 || len(secret) > 64 {
 		return errors.New("secret is not 32 to 128 hexadecimal digits")
 	}
+
+	hasNoHub := len(b.Hubs) == 0 && b.HubsFile == "" && b.Socket == ""
 	switch {
 	case b.Version != 1:
 		return fmt.Errorf("unsupported version %d", b.Version)
@@ -227,7 +229,7 @@ func (b *Record) validate() error {
 		return errors.New("a launcher needs no boot record")
 	case b.Role != wire.RolePilot && b.Role != wire.RoleHub:
 		return errors.New("invalid role")
-	case b.Role == wire.RolePilot && len(b.Hubs) == 0 && b.HubsFile == "" && b.Socket == "":
+	case b.Role == wire.RolePilot && hasNoHub:
 		return errors.New("a pilot needs hub addresses, a hubs file or a socket")
 	case b.Role == wire.RolePilot && len(b.Publish) > 0:
 		return errors.New("a pilot cannot publish hub addresses")
@@ -259,11 +261,15 @@ func (b *Record) validate() error {
 		return errors.New("stop_before is negative")
 	case b.Walltime < 0:
 		return errors.New("walltime is negative")
-	case b.Slots < 0 || b.Slots > process.MaxSlots || b.Cores < 0 || b.Cores > maxCores || b.Memory < 0 || b.Disk < 0 || b.GPUs < 0 || b.GPUs > MaxGPUs:
+	case b.Slots < 0, b.Slots > process.MaxSlots,
+		b.Cores < 0, b.Cores > maxCores,
+		b.Memory < 0, b.Disk < 0,
+		b.GPUs < 0, b.GPUs > MaxGPUs:
 		return errors.New("slots, cores, memory, disk or gpus is out of range")
 	case len(b.Name) > wire.MaxName:
 		return fmt.Errorf("host name is too long (%d bytes)", len(b.Name))
 	}
+
 	for _, path := range append([]string{b.Base, b.Scratch, b.HubsFile, b.StopFile, b.FinishFile, b.Packages}, b.Publish...) {
 		if path != "" && !filepath.IsAbs(path) || strings.ContainsRune(path, 0) {
 			return fmt.Errorf("%q is not an absolute path", path)
@@ -286,7 +292,8 @@ const Public = "public"
 // SplitAddress splits "unix:/path", "tcp:host:port" or "public:host:port" into network and address.
 func SplitAddress(s string) (network, address string, err error) {
 	network, address, ok := strings.Cut(s, ":")
-	if !ok || address == "" || (network != "unix" && network != "tcp" && network != Public) {
+	knownNetwork := network == "unix" || network == "tcp" || network == Public
+	if !ok || address == "" || !knownNetwork {
 		return "", "", fmt.Errorf("invalid address %q: want unix:PATH, tcp:HOST:PORT or public:HOST:PORT", s)
 	}
 	return network, address, nil

@@ -98,8 +98,10 @@ func (ss *slots) forwardAdvert(now time.Duration, from wire.NodeID, ad *wire.Adv
 			ss.handleAsk(now, from, ad, a.Workers)
 			continue
 		}
+
 		next, ok := ss.nextHop(a.Node)
-		if !ok || next == from || ad.Hops == 0 || !ss.overlay.Relaying() && from != ss.overlay.Config.ID {
+		mayForward := ss.overlay.Relaying() || from == ss.overlay.Config.ID
+		if !ok || next == from || ad.Hops == 0 || !mayForward {
 			continue
 		}
 		i := slices.IndexFunc(parts, func(p part) bool { return p.next == next })
@@ -109,6 +111,7 @@ func (ss *slots) forwardAdvert(now time.Duration, from wire.NodeID, ad *wire.Adv
 		}
 		parts[i].to = append(parts[i].to, a)
 	}
+
 	for _, p := range parts {
 		on := *ad
 		on.To, on.Hops = p.to, ad.Hops-1
@@ -160,6 +163,7 @@ func (ss *slots) askPilots(now time.Duration, ad *wire.Advert, workers int) int 
 		*pilotSlots
 		fit, per int
 	}
+
 	var list []candidate
 	for _, s := range ss.tables.pilots {
 		if fit, per := ss.fit(now, s, &ad.Needs); fit > 0 {
@@ -167,12 +171,14 @@ func (ss *slots) askPilots(now time.Duration, ad *wire.Advert, workers int) int 
 		}
 	}
 	sort.SliceStable(list, func(i, j int) bool { return list[i].fit > list[j].fit })
+
 	for _, c := range list {
 		if workers == 0 {
 			break
 		}
 		k := min(workers, c.fit)
 		workers -= k
+
 		if now >= c.askedUntil {
 			c.asked = 0
 		}
@@ -182,6 +188,7 @@ func (ss *slots) askPilots(now time.Duration, ad *wire.Advert, workers int) int 
 		one.To, one.Hops = []wire.Ask{{Node: c.id, Workers: uint32(k)}}, 0
 		ss.overlay.Send(c.id, &one)
 	}
+
 	ss.checkSoon(now)
 	return all - workers
 }

@@ -23,6 +23,7 @@ func (js *jobs) admitGuest(now time.Duration, from wire.NodeID, site string, m w
 	default:
 		return true // all other messages have an effect only if they come from a pilot of the job
 	}
+
 	p := js.primary(id)
 	if p == nil || p.Ended() != nil {
 		return true
@@ -31,6 +32,7 @@ func (js *jobs) admitGuest(now time.Duration, from wire.NodeID, site string, m w
 		js.overlay.Send(from, &wire.Closed{Job: id, Epoch: epoch, Primary: js.overlay.Config.ID})
 		return false
 	}
+
 	p.Introduce(now, from, site)
 	return true
 }

@@ -49,12 +49,13 @@ func (n *Node) Handed(now time.Duration, id wire.BundleID) {
 func (n *Node) MayHold(pilot wire.NodeID, m *wire.Handover) error {
 	l, launcher, ad := n.overlay.Link(pilot), n.jobs.primaryOf(m.Job), n.overlay.Board.Advert(m.Job)
 	mayChange := len(m.Bundle.Ended) > 0 || ad != nil && ad.Beat > 0 // the job may have a different launcher by now
+	otherPrimary := !launcher.IsZero() && launcher != m.Primary && !mayChange
 	switch {
 	case n.overlay.Config.Role != wire.RoleHub || !n.exit.reason.IsZero():
 		return errors.New("this node is not a hub, or is leaving, and cannot store results")
 	case l == nil || l.Peer.Role != wire.RolePilot || l.Peer.Site != n.overlay.Config.Site:
 		return ErrNotSitePilot
-	case n.overlay.Board.Closed(m.Job, m.Primary) || !launcher.IsZero() && launcher != m.Primary && !mayChange:
+	case n.overlay.Board.Closed(m.Job, m.Primary) || otherPrimary:
 		return job.ErrNotPrimary
 	}
 	return nil

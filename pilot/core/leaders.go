@@ -61,7 +61,8 @@ func (js *jobs) applyAdvert(now time.Duration, ad *wire.Advert) bool {
 		follows = ad.Primary == js.overlay.Config.ID
 	}
 
-	if follows && (old == nil || old.Primary != ad.Primary || old.Order != ad.Order) {
+	newLeader := old == nil || old.Primary != ad.Primary || old.Order != ad.Order
+	if follows && newLeader {
 		js.slots.changePrimary(ad)
 	}
 	return follows
@@ -88,7 +89,8 @@ func (js *jobs) receiveManagerAdvert(now time.Duration, l *member.Link, ad *wire
 	m, self, ss := ad.Mandate, &js.overlay.Config, js.slots
 	flooded := len(ad.To) == 0
 	concerned := m.Covers(self.Site) || m.By == self.ID || len(m.Sites) > 1 && js.overlay.Relaying()
-	if !concerned || ad.Primary == self.ID || ad.Beat == 0 || ad.Beat != m.Beat || now >= js.endOf(m, m.Site) {
+	validBeat := ad.Beat != 0 && ad.Beat == m.Beat
+	if !concerned || ad.Primary == self.ID || !validBeat || now >= js.endOf(m, m.Site) {
 		return
 	}
 	if flooded && ss.tables.managed.Has(now, flood.QueryOf(ad)) {

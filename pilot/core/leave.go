@@ -112,6 +112,7 @@ func (x *leaving) drain(now time.Duration, reason wire.Reason, grace, collectTim
 		x.reason = cmp.Or(reason.Clip(wire.MaxReason), wire.Reason{Code: wire.ReasonDrained})
 		x.jobs.slots.leaving = true
 		x.killAt, x.until = now+grace+1, now+grace+collectTime
+
 		if x.jobs.slots.own != nil {
 			for _, c := range slices.Clone(x.jobs.slots.own.Claims()) {
 				x.jobs.slots.release(c, x.reason)
@@ -158,9 +159,11 @@ func (x *leaving) checkLease(now time.Duration) {
 	if x.jobs.leads() {
 		x.overlay.ExtendLease(now)
 	}
-	if x.overlay.Config.Role != wire.RoleLauncher && x.reason.IsZero() && x.overlay.Quiet(now) >= x.overlay.Config.Lease && now >= x.neededUntil && !x.needed(now) {
+	expired := x.overlay.Config.Role != wire.RoleLauncher && x.overlay.Quiet(now) >= x.overlay.Config.Lease
+	if expired && x.reason.IsZero() && now >= x.neededUntil && !x.needed(now) {
 		x.drain(now, wire.Reason{Code: wire.ReasonLeaseOver}, 0, 0)
 	}
+
 	idle := x.overlay.Config.Role == wire.RolePilot && x.idle >= 0 && x.jobs.hadJob &&
 		len(x.jobs.hosted) == 0 && len(x.jobs.primaries) == 0
 	if idle {
@@ -169,6 +172,7 @@ func (x *leaving) checkLease(now time.Duration) {
 	if x.jobs.takesTurns {
 		idle = x.idle >= 0 && x.jobs.unused()
 	}
+
 	switch {
 	case !idle:
 		x.idleAt = 0
@@ -178,6 +182,7 @@ func (x *leaving) checkLease(now time.Duration) {
 	if x.idleAt != 0 && now >= x.idleAt && x.reason.IsZero() {
 		x.drain(now, wire.Reason{Code: wire.ReasonNoWork}, 0, 0)
 	}
+
 	if why := x.jobs.slots.released(); !why.IsZero() && x.reason.IsZero() && x.jobs.unused() {
 		x.drain(now, why, 0, 0)
 	}
@@ -192,12 +197,14 @@ func (x *leaving) tick(now time.Duration) {
 		return
 	}
 	over := now >= x.until
+
 	switch {
 	case !slices.ContainsFunc(x.jobs.hosted, x.stranded):
 		x.giveUpAt = 0
 	case x.giveUpAt == 0:
 		x.giveUpAt = now + reconnectTime
 	}
+
 	for _, c := range slices.Clone(x.jobs.hosted) {
 		idle := !c.Closing() && c.Recall(x.reason, x.jobs.jobEffects())
 		switch {
@@ -214,6 +221,7 @@ func (x *leaving) tick(now time.Duration) {
 	if x.killAt != 0 && now >= x.killAt-1 {
 		x.killAt = 0
 	}
+
 	x.handOver(now)
 	if len(x.jobs.hosted) > 0 && now < x.until+killTimeout {
 		return
@@ -224,6 +232,7 @@ func (x *leaving) tick(now time.Duration) {
 	if x.jobs.slots.own != nil && !x.clean(now) {
 		return
 	}
+
 	x.overlay.FlushChanges()
 	for _, l := range x.overlay.Links() {
 		if x.remains != nil && l.Peer.Role != wire.RolePilot {
@@ -296,9 +305,14 @@ func (x *leaving) next(now time.Duration) time.Duration {
 // retire handles a Retire message. A hub forwards it and waits for the nodes of its site to leave first.
 func (x *leaving) retire(now time.Duration, from wire.NodeID, reason wire.Reason, save time.Duration) {
 	l := x.overlay.Link(from)
-	if x.overlay.Config.Role == wire.RoleLauncher || l == nil || l.Peer.Role != wire.RoleLauncher && (l.Peer.Role != wire.RoleHub || l.Peer.Site != x.overlay.Config.Site) {
+	if x.overlay.Config.Role == wire.RoleLauncher || l == nil {
 		return
 	}
+	fromOwnHub := l.Peer.Role == wire.RoleHub && l.Peer.Site == x.overlay.Config.Site
+	if l.Peer.Role != wire.RoleLauncher && !fromOwnHub {
+		return
+	}
+
 	if x.overlay.Config.Role == wire.RoleHub {
 		for _, l := range x.overlay.Links() {
 			if l.Peer.ID != from && x.isSameSite(l) {
@@ -310,6 +324,7 @@ func (x *leaving) retire(now time.Duration, from wire.NodeID, reason wire.Reason
 			x.waitUntil, x.by = now+retireTimeout, from
 		}
 	}
+
 	reason = cmp.Or(reason, wire.Reason{Code: wire.ReasonRetired})
 	if save > 0 {
 		x.drainBy(now, reason, save/2, save-save/6)

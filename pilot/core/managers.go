@@ -106,7 +106,8 @@ func (js *jobs) receiveAppointment(now time.Duration, from wire.NodeID, a *wire.
 	m := &a.Mandate
 	byLauncher := js.overlay.RoleOf(from) == wire.RoleLauncher && m.By == from
 	byHub := a.Gang != nil && from == js.resultsHub() && js.isSigned(m) && a.Program.Sum() == m.Program
-	if !byLauncher && !byHub || m.Site != js.overlay.Config.Site || js.slots.leaving || js.overlay.Board.Closed(m.Job, m.By) {
+	authorized := byLauncher || byHub
+	if !authorized || m.Site != js.overlay.Config.Site || js.slots.leaving || js.overlay.Board.Closed(m.Job, m.By) {
 		return
 	}
 

@@ -149,16 +149,19 @@ func New(cfg Config, now time.Duration) *Node {
 	n.slots.overlay, n.jobs.overlay, n.jobs.slots = n.overlay, n.overlay, &n.slots
 	n.exit.overlay, n.exit.jobs = n.overlay, &n.jobs
 	n.slots.jobs = &n.jobs
+
 	n.slots.until, n.slots.runtimes, n.exit.idle = cfg.Until, cfg.Runtimes, cfg.Idle
 	n.slots.span = job.Span{Start: now, End: cmp.Or(cfg.StopAt, cfg.Until)}
 	n.slots.borrows = cfg.Borrow
 	n.slots.noNetwork = clip(cfg.NoNetwork)
 	n.jobs.next, n.jobs.takesTurns = now+time.Hour, cfg.TakeTurns
+
 	if cfg.Offer.Slots > 0 {
 		n.slots.own = flood.NewSlots(cfg.Offer)
 		n.slots.own.Withhold(int(cfg.Offer.Busy))
 		n.slots.own.LendGPUs(int(cfg.Offer.GPUs) - cfg.GPUsInUse)
 	}
+
 	n.settle(now)
 	return n
 }
@@ -181,11 +184,13 @@ func (n *Node) Tick(now time.Duration) {
 	if n.jobs.leads() {
 		n.overlay.ExtendLease(now)
 	}
+
 	free := 0
 	if n.slots.own != nil {
 		free = n.slots.freeSlots()
 	}
 	n.overlay.Tick(now, free)
+
 	n.jobs.absorbEvents(now)
 	n.jobs.tickHosted(now)
 	n.jobs.tickJobs(now)
@@ -198,6 +203,7 @@ func (n *Node) Tick(now time.Duration) {
 // slots for open jobs, and schedules the next Tick.
 func (n *Node) settle(now time.Duration) {
 	n.jobs.absorbEvents(now)
+
 	for range 1000 { // a safety bound that is never reached, because each message advances monotonic state
 		m, ok := n.overlay.ToSelf()
 		if !ok {
@@ -208,6 +214,7 @@ func (n *Node) settle(now time.Duration) {
 		}
 		n.jobs.receiveJob(now, n.overlay.Config.ID, n.overlay.Config.Site, m)
 	}
+
 	n.overlay.Settle(now)
 	if n.overlay.Relaying() && n.slots.tables.slotTable == nil {
 		n.slots.tables.slotTable = newSlotTable(now)
@@ -217,11 +224,13 @@ func (n *Node) settle(now time.Duration) {
 	if n.slots.hasMoved(now) {
 		n.slots.checkSoon(now)
 	}
+
 	n.exit.checkLease(now)
 	if n.exit.done {
 		n.next = now + wire.MaxTime
 		return
 	}
+
 	next := min(n.overlay.Next(now), n.jobs.nextHosted(now), n.jobs.next, n.jobs.nextMembership(now), n.exit.next(now))
 	if n.jobs.turnAt > now {
 		next = min(next, n.jobs.turnAt)
@@ -242,6 +251,7 @@ func (n *Node) Receive(now time.Duration, from wire.NodeID, m wire.Message) {
 	if l == nil || n.exit.done {
 		return
 	}
+
 	away := n.overlay.IsCutOff(now) // whether this node was disconnected before this message arrived
 	for _, j := range n.jobs.primaries {
 		if away {
@@ -252,13 +262,16 @@ func (n *Node) Receive(now time.Duration, from wire.NodeID, m wire.Message) {
 	if n.jobs.leads() {
 		n.overlay.ExtendLease(now)
 	}
+
 	taken := n.overlay.Receive(now, l, m)
 	n.jobs.absorbEvents(now)
+
 	if r, ok := m.(*wire.Retire); ok {
 		n.exit.retire(now, from, r.Reason, r.Save)
 	} else if !taken {
 		n.jobs.receiveJob(now, from, l.Peer.Site, m)
 	}
+
 	n.settle(now)
 }
 
@@ -268,7 +281,8 @@ func (n *Node) Submit(now time.Duration, spec job.Spec) error {
 		return fmt.Errorf("submit job %s: the node is leaving: %s", spec.ID.Short(), n.exit.reason)
 	}
 	old := n.overlay.Board.Advert(spec.ID)
-	if n.jobs.primary(spec.ID) != nil || n.overlay.Board.Closed(spec.ID, n.overlay.Config.ID) || old != nil && old.Epoch >= spec.Epoch {
+	exists := n.jobs.primary(spec.ID) != nil || n.overlay.Board.Closed(spec.ID, n.overlay.Config.ID)
+	if exists || old != nil && old.Epoch >= spec.Epoch {
 		return fmt.Errorf("submit job %s: a job with this ID already exists", spec.ID.Short())
 	}
 	if len(n.jobs.primaries) >= MaxJobs {
@@ -277,9 +291,11 @@ func (n *Node) Submit(now time.Duration, spec job.Spec) error {
 	if n.overlay.Config.Role != wire.RoleLauncher {
 		return fmt.Errorf("submit job %s: this node is not a launcher", spec.ID.Short())
 	}
+
 	if _, err := n.jobs.lead(now, spec); err != nil {
 		return err
 	}
+
 	n.jobs.next = now
 	n.jobs.tickJobs(now)
 	n.settle(now)

@@ -22,8 +22,10 @@ func (n *Node) connect(now time.Duration, p wire.Peer, routed bool) {
 	if n.exit.done || p.ID == n.overlay.Config.ID || n.overlay.IsExpelled(&p) {
 		return
 	}
+
 	isNew := n.overlay.Link(p.ID) == nil
 	n.overlay.LinkUp(now, p, routed)
+
 	for _, j := range n.jobs.primaries {
 		j.NoteContact(now, p.ID)
 		if j.appointer != nil && j.appointer.reached(p) && isNew {
@@ -37,12 +39,14 @@ func (n *Node) connect(now time.Duration, p wire.Peer, routed bool) {
 		}
 		n.jobs.absorbJob(now, j)
 	}
+
 	for _, c := range n.jobs.hosted {
 		if c.Primary() == p.ID {
 			c.Up(now, n.jobs.jobEffects())
 			n.jobs.absorb(now)
 		}
 	}
+
 	n.slots.claimAgain(now, p.ID)
 	n.settle(now)
 }

@@ -23,6 +23,7 @@ func (js *jobs) advertise(now time.Duration, p *primary, ad *wire.Advert) {
 	if p.floodAt == 0 {
 		p.floodAt = now + ad.Lease/4
 	}
+
 	ad.Mandate, ad.Place = p.mandate, p.place
 	if p.IsManager() {
 		ad.Lease = advertBeats * ad.Beat
@@ -45,6 +46,7 @@ func (js *jobs) advertise(now time.Duration, p *primary, ad *wire.Advert) {
 		closed.Open = 0 // store the advert as needing no workers, so that nodes that connect later offer no slots
 		js.overlay.Board.Post(now, &closed)
 	}
+
 	switch {
 	case step.Find:
 		js.slots.tables.findSeq++
@@ -60,7 +62,8 @@ func (js *jobs) advertise(now time.Duration, p *primary, ad *wire.Advert) {
 	}
 	// Broadcast the advert periodically even if the job needs no workers. Pilots that have worked for the
 	// job then keep waiting for more of its work.
-	if step.Flood || ad.Open == 0 && (now >= p.floodAt || ad.Beat > 0) {
+	refreshDue := ad.Open == 0 && (now >= p.floodAt || ad.Beat > 0)
+	if step.Flood || refreshDue {
 		p.floodAt = now + ad.Lease/4
 		p.Open()
 		if p.IsManager() {

@@ -63,16 +63,19 @@ func (ss *slots) claimForJobs(now time.Duration, ads []*wire.Advert) {
 			ss.stopWaiting(ad.Job)
 			continue
 		}
+
 		s := ss.interest(ad.Job)
 		again := ad.Seq > s.tried || s.retryAt != 0 && now >= s.retryAt
 		if s.claim != 0 || now < s.refusedUntil || !again {
 			continue
 		}
+
 		per, ok := ss.fits(now, &ad.Needs)
 		if !ok {
 			s.tried, s.retryAt = ad.Seq, 0
 			continue
 		}
+
 		for _, c := range ss.own.ToWound(ad, per, int(ad.Open)) {
 			ss.own.Wound(now, c)
 			ss.overlay.Send(c.Primary, &wire.Release{Job: c.Job, Epoch: c.Epoch, Seq: c.Seq, Ask: true, Reason: wire.Reason{Code: wire.ReasonOlderJob}})
@@ -84,6 +87,7 @@ func (ss *slots) claimForJobs(now time.Duration, ads []*wire.Advert) {
 		if c == nil {
 			continue
 		}
+
 		s.tried, s.retryAt = ad.Seq, 0
 		s.claim, s.workers = c.Seq, uint32(c.Workers())
 		ss.sendClaim(now, c, s)
@@ -105,6 +109,7 @@ func (ss *slots) borrow(now time.Duration, ad *wire.Advert, per int, s *interest
 		s.borrowAt = 0
 		return nil
 	}
+
 	if s.borrowAt == 0 {
 		s.borrowAt = now + borrowDelay
 		if ad.Needs.Gang > 1 {
@@ -198,13 +203,16 @@ func (ss *slots) refuse(now time.Duration, from wire.NodeID, m *wire.Refuse) {
 	if ad := ss.overlay.Board.Advert(m.Job); ad != nil && ad.Primary == from && !m.Final.IsZero() {
 		ss.interest(m.Job).final = m.Final
 	}
+
 	c := ss.claimOf(from, m.Job, m.Seq)
 	if c == nil {
 		return
 	}
+
 	ss.own.Drop(c)
 	ss.closeOffer(m.Job, m.Seq)
 	ss.answered(m.Job, 0)
+
 	s := ss.interest(m.Job)
 	s.backoff = claimEvery
 	s.refusedUntil = now + max(m.Backoff, claimEvery)

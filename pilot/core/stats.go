@@ -30,6 +30,7 @@ type Stats struct {
 func (n *Node) Stats(now time.Duration) Stats {
 	s := Stats{Leads: len(n.jobs.primaries), Leaving: !n.exit.reason.IsZero(), Stats: n.overlay.Stats()}
 	s.Jobs = n.jobs.countOpenJobs().all
+
 	for _, p := range n.jobs.primaries {
 		if p.IsManager() {
 			s.Manages++
@@ -38,6 +39,7 @@ func (n *Node) Stats(now time.Duration) Stats {
 			s.Acts++
 		}
 	}
+
 	for _, o := range n.jobs.managerRoles {
 		ad := n.overlay.Board.Advert(o.Mandate.Job)
 		if ad == nil || ad.Mandate == nil {
@@ -48,6 +50,7 @@ func (n *Node) Stats(now time.Duration) Stats {
 			s.Pilots = max(s.Pilots, int(o.Mandate.Pilots))
 		}
 	}
+
 	if n.slots.own != nil {
 		s.Free, s.Offered = n.slots.own.Count(flood.Free), n.slots.own.Count(flood.Offered)
 		s.Held, s.Committed, s.Withheld = n.slots.own.Count(flood.Held), n.slots.own.Count(flood.Committed), n.slots.own.Count(flood.Withheld)

@@ -83,7 +83,8 @@ type neighbour struct {
 // noteFree schedules a Free message if the number of free slots or the hub has changed.
 func (ss *slots) noteFree(now time.Duration) {
 	t := &ss.tables
-	if ss.own == nil || ss.overlay.Relaying() || t.freeAt != 0 && t.freeAt <= now+freePause {
+	alreadyDue := t.freeAt != 0 && t.freeAt <= now+freePause
+	if ss.own == nil || ss.overlay.Relaying() || alreadyDue {
 		return
 	}
 	l := ss.freeHub()
@@ -131,6 +132,7 @@ func (ss *slots) receiveFree(now time.Duration, from wire.NodeID, m *wire.Free) 
 	if l == nil || l.Peer.Role != wire.RolePilot || !ss.overlay.Relaying() {
 		return
 	}
+
 	t := &ss.tables
 	i, found := slices.BinarySearchFunc(t.pilots, from, func(s *pilotSlots, id wire.NodeID) int { return s.id.Compare(id) })
 	if !found {
@@ -139,10 +141,12 @@ func (ss *slots) receiveFree(now time.Duration, from wire.NodeID, m *wire.Free) 
 		}
 		t.pilots = slices.Insert(t.pilots, i, &pilotSlots{id: from})
 	}
+
 	s := t.pilots[i]
 	if m.Seq <= s.seq {
 		return
 	}
+
 	s.seq, s.asked, s.until = m.Seq, 0, 0
 	if m.Left > 0 {
 		s.until = now + m.Left
@@ -197,6 +201,7 @@ func (ss *slots) summarize(now time.Duration) *wire.Table {
 	t := &ss.tables
 	t.pilots = slices.DeleteFunc(t.pilots, func(s *pilotSlots) bool { return ss.overlay.Link(s.id) == nil })
 	sum := &wire.Table{Hub: ss.overlay.Config.ID, Site: ss.overlay.Config.Site, Pilots: uint32(len(t.pilots))}
+
 	add := func(o wire.Offer, platform string, free int, until time.Duration) {
 		o = flood.RoundOffer(o)
 		left := flood.RoundTimeLeft(ss.timeLeft(now, until))
@@ -210,6 +215,7 @@ func (ss *slots) summarize(now time.Duration) *wire.Table {
 			sum.Classes[i].Slots += uint32(free)
 		}
 	}
+
 	for _, s := range t.pilots {
 		l := ss.overlay.Link(s.id)
 		if free := ss.available(now, s, l); free > 0 {
@@ -222,6 +228,7 @@ func (ss *slots) summarize(now time.Duration) *wire.Table {
 			add(ss.overlay.Config.Offer, ss.overlay.Config.Platform, free, ss.until)
 		}
 	}
+
 	sort.SliceStable(sum.Classes, func(i, j int) bool { return sum.Classes[i].Slots > sum.Classes[j].Slots })
 	sum.Classes = sum.Classes[:min(len(sum.Classes), wire.MaxClasses)]
 	if c, ok := ss.overlay.Place(); ok {
@@ -262,7 +269,9 @@ func (ss *slots) tickTables(now time.Duration) {
 		return
 	}
 	t.checkedAt, t.checkAt = now, now+tablePollInterval
-	if ss.overlay.Config.Role == wire.RoleHub || len(t.pilots) > 0 || ss.own != nil || t.own != nil {
+
+	hasSlots := len(t.pilots) > 0 || ss.own != nil
+	if ss.overlay.Config.Role == wire.RoleHub || hasSlots || t.own != nil {
 		sum := ss.summarize(now)
 		due := !sameSlots(t.own, sum) || now >= t.sentAt+flood.TableInterval
 		if due || ss.hasMoved(now) && t.moves.Take(now, moveRate, moveBurst) {
@@ -276,6 +285,7 @@ func (ss *slots) tickTables(now time.Duration) {
 			t.updates = append(t.updates, update{hub: ss.overlay.Config.ID})
 		}
 	}
+
 	t.known.Expire(now)
 	ss.sendTables(now)
 	ss.overlay.Explore(now, &t.known)
@@ -292,6 +302,7 @@ func (ss *slots) sendTables(now time.Duration) {
 		if !ss.overlay.IsRelay(l) || l.Routed || !l.Welcomed {
 			continue
 		}
+
 		var hubs []wire.NodeID
 		s := t.neighbour(now, l)
 		if s.link != l {
@@ -307,10 +318,12 @@ func (ss *slots) sendTables(now time.Duration) {
 				continue
 			}
 		}
+
 		for rows := range slices.Chunk(t.known.Rows(now, hubs), wire.MaxRows) {
 			ss.overlay.Send(l.Peer.ID, &wire.Tables{Rows: rows})
 		}
 	}
+
 	t.updates = t.updates[:0]
 	for id := range t.neighbours {
 		if ss.overlay.Link(id) == nil {
@@ -343,6 +356,7 @@ func (ss *slots) receiveTables(now time.Duration, from wire.NodeID, m *wire.Tabl
 	if l == nil || !ss.overlay.IsRelay(l) || !ss.overlay.Relaying() {
 		return
 	}
+
 	t := &ss.tables
 	s := t.neighbour(now, l)
 	for _, r := range m.Rows {
@@ -350,6 +364,7 @@ func (ss *slots) receiveTables(now time.Duration, from wire.NodeID, m *wire.Tabl
 			ss.overlay.ReportViolation(l, member.ReasonTables, "the peer sent too many tables of free slots")
 			return
 		}
+
 		switch {
 		case !ss.isNewTable(now, l, r.Table):
 		case r.Table.Hub == ss.overlay.Config.ID:
@@ -363,6 +378,7 @@ func (ss *slots) receiveTables(now time.Duration, from wire.NodeID, m *wire.Tabl
 			ss.checkSoon(now)
 		}
 	}
+
 	ss.overlay.Explore(now, &t.known)
 }
 

@@ -76,7 +76,10 @@ func (n *Node) MayRead(id wire.JobID, with wire.NodeID) bool {
 	}
 
 	c := js.hostedJob(id)
-	return c != nil && (c.MayRead(with) || with == js.resultsHub() && (c.IsSweep() || ad != nil && ad.Beat > 0))
+	if c == nil {
+		return false
+	}
+	return c.MayRead(with) || with == js.resultsHub() && (c.IsSweep() || ad != nil && ad.Beat > 0)
 }
 
 // LauncherOf returns the launcher of a job that has work or results on this node, or else zero.

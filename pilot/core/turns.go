@@ -59,10 +59,12 @@ func (js *jobs) takeTurns(now time.Duration) []*wire.Advert {
 		}
 		s.slots, turns[ad.Job] = slots, s
 	}
+
 	slices.SortStableFunc(ads, func(a, b *wire.Advert) int {
 		x, y := turns[a.Job], turns[b.Job]
 		return cmp.Or(cmp.Compare(x.slots, y.slots), cmp.Compare(x.since, y.since))
 	})
+
 	sweeps := slices.DeleteFunc(slices.Clone(js.hosted), func(c *hostedJob) bool { return !c.Use().Sweep || turns[c.id] == nil })
 	js.turnAt = 0
 	if len(sweeps) == 0 {
@@ -75,9 +77,11 @@ func (js *jobs) takeTurns(now time.Duration) []*wire.Advert {
 	for i, ad := range ads {
 		s := turns[ad.Job]
 		per, fits := ss.fits(now, &ad.Needs)
-		if !fits || ad.Open == 0 || ad.Seq <= s.settled || s.claim != 0 || now < s.refusedUntil {
+		wanted := fits && ad.Open != 0 && ad.Seq > s.settled
+		if !wanted || s.claim != 0 || now < s.refusedUntil {
 			continue
 		}
+
 		missing := per - ss.own.Count(flood.Free)
 		if missing <= 0 {
 			break
@@ -88,6 +92,7 @@ func (js *jobs) takeTurns(now time.Duration) []*wire.Advert {
 			break
 		}
 	}
+
 	for _, c := range sweeps {
 		most, bounded := keep[c.id]
 		if !bounded {

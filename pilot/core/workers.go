@@ -129,6 +129,7 @@ func (js *jobs) grant(now time.Duration, from wire.NodeID, m *wire.Grant) {
 		js.absorb(now)
 		return
 	}
+
 	c := js.slots.claimOf(from, m.Job, m.Seq)
 	if c != nil {
 		if why := js.mayGrant(now, m, c); why != "" {
@@ -139,7 +140,9 @@ func (js *jobs) grant(now time.Duration, from wire.NodeID, m *wire.Grant) {
 			return
 		}
 	}
-	if c == nil || js.overlay.Board.Closed(m.Job, from) || c.Workers() < len(m.Workers) || w != nil && !w.Obeys(from) {
+
+	otherPrimary := w != nil && !w.Obeys(from)
+	if c == nil || js.overlay.Board.Closed(m.Job, from) || c.Workers() < len(m.Workers) || otherPrimary {
 		if c != nil {
 			js.slots.own.Drop(c)
 			js.slots.closeOffer(m.Job, m.Seq)
@@ -147,6 +150,7 @@ func (js *jobs) grant(now time.Duration, from wire.NodeID, m *wire.Grant) {
 		js.overlay.Send(from, &wire.Release{Job: m.Job, Epoch: m.Epoch, Seq: m.Seq, Reason: wire.Reason{Code: wire.ReasonUnknownClaim}})
 		return
 	}
+
 	js.slots.closeOffer(m.Job, m.Seq)
 	js.slots.interest(m.Job).backoff = claimEvery
 	js.slots.answered(m.Job, len(m.Workers))
@@ -160,6 +164,7 @@ func (js *jobs) grant(now time.Duration, from wire.NodeID, m *wire.Grant) {
 		}
 		js.hosted = append(js.hosted, w)
 	}
+
 	js.hadJob = true
 	if !w.Managed() {
 		js.overlay.ExtendLease(now)
@@ -182,6 +187,7 @@ func (js *jobs) renew(now time.Duration, from wire.NodeID, m *wire.Renew) {
 	if js.ignores(m.Job, from) {
 		return
 	}
+
 	var last, before uint64
 	here := false
 	first := func(seq uint64) {
@@ -190,6 +196,7 @@ func (js *jobs) renew(now time.Duration, from wire.NodeID, m *wire.Renew) {
 		}
 		here = true
 	}
+
 	if js.slots.own != nil {
 		last = js.slots.own.Last()
 		js.slots.own.Renew(now, m.Job, from, min(m.Lease, js.overlay.Config.Lease))
@@ -204,10 +211,12 @@ func (js *jobs) renew(now time.Duration, from wire.NodeID, m *wire.Renew) {
 		js.absorb(now)
 		first(c.First())
 	}
+
 	if !here {
 		js.overlay.Send(from, &wire.Release{Job: m.Job, Epoch: m.Epoch, Seq: last, All: true, Reason: wire.Reason{Code: wire.ReasonUnknownJob}})
 		return
 	}
+
 	c := js.hostedJob(m.Job)
 	if c == nil || !c.Managed() {
 		js.overlay.ExtendLease(now)
@@ -221,6 +230,7 @@ func (js *jobs) closeJob(now time.Duration, id wire.JobID, primary wire.NodeID) 
 	if ad := js.overlay.Board.Advert(id); ad != nil && ad.Mandate != nil {
 		js.overlay.Board.Withdraw(id, ad.Primary)
 	}
+
 	js.slots.interests = slices.DeleteFunc(js.slots.interests, func(s *interest) bool { return s.job == id })
 	if js.slots.own != nil {
 		for _, c := range slices.Clone(js.slots.own.Claims()) {
@@ -230,6 +240,7 @@ func (js *jobs) closeJob(now time.Duration, id wire.JobID, primary wire.NodeID) 
 			}
 		}
 	}
+
 	js.hadJob = true
 	if c := js.hostedJob(id); c != nil && c.Launcher() == primary {
 		c.Close(now, wire.ExitKilled, js.jobEffects())
@@ -294,6 +305,7 @@ func (js *jobs) tickHosted(now time.Duration) {
 	for _, ad := range js.overlay.Board.Expire(now) {
 		js.slots.interests = slices.DeleteFunc(js.slots.interests, func(s *interest) bool { return s.job == ad.Job })
 	}
+
 	if js.slots.own != nil {
 		for _, c := range js.slots.own.Expired(now) {
 			s := js.slots.interest(c.Job)
@@ -312,6 +324,7 @@ func (js *jobs) tickHosted(now time.Duration) {
 			}
 		}
 	}
+
 	for _, c := range slices.Clone(js.hosted) {
 		c.Tick(now, js.jobEffects())
 		js.releaseIfIdle(now, c)
@@ -338,6 +351,7 @@ func (js *jobs) nextHosted(now time.Duration) time.Duration {
 			next = min(next, t)
 		}
 	}
+
 	for _, s := range js.slots.interests {
 		switch {
 		case s.claim != 0:
@@ -351,6 +365,7 @@ func (js *jobs) nextHosted(now time.Duration) time.Duration {
 			next = min(next, s.borrowAt)
 		}
 	}
+
 	for _, c := range js.hosted {
 		if t, ok := c.Next(); ok {
 			next = min(next, t)
@@ -366,7 +381,8 @@ func (js *jobs) resultsHub() wire.NodeID {
 		return wire.NodeID{}
 	}
 	l := js.overlay.Link(js.overlay.Hubs()[0])
-	if l == nil || l.Routed || l.Peer.Role != wire.RoleHub || l.Peer.Site != js.overlay.Config.Site {
+	direct := l != nil && !l.Routed
+	if !direct || l.Peer.Role != wire.RoleHub || l.Peer.Site != js.overlay.Config.Site {
 		return wire.NodeID{}
 	}
 	return l.Peer.ID

@@ -33,6 +33,7 @@ func (e *Engine) importImage(ctx context.Context) error {
 	cmd.Dir = "/"
 	cmd.Env = e.environ()
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // schedulers kill the pilot's whole process group
+
 	var output bytes.Buffer
 	cmd.Stderr = &output
 	stdin, stdinErr := cmd.StdinPipe()
@@ -40,9 +41,11 @@ func (e *Engine) importImage(ctx context.Context) error {
 	if err := cmp.Or(stdinErr, stdoutErr); err != nil {
 		return err
 	}
+
 	if err := cmd.Start(); err != nil {
 		return err
 	}
+
 	remove := func() error {
 		stdin.Close()
 		if err := cmd.Wait(); err != nil { // the process has its own timeouts
@@ -50,6 +53,7 @@ func (e *Engine) importImage(ctx context.Context) error {
 		}
 		return nil
 	}
+
 	defer context.AfterFunc(ctx, func() { stdin.Close() })()
 	if _, err := stdout.Read(make([]byte, 1)); err != nil {
 		return cmp.Or(remove(), err)

@@ -26,11 +26,13 @@ func (s *settings) prepareMounts(state string, mounts []mountns.Bind) (options [
 	if err := os.Mkdir(tmp, 0o700); err != nil {
 		return nil, err
 	}
+
 	mounts = append([]mountns.Bind{
 		{Path: "/tmp", Real: tmp},
 		{Path: s.Program, Real: s.Program, ReadOnly: true},
 	}, mounts...)
 	slices.SortStableFunc(mounts, func(a, b mountns.Bind) int { return strings.Count(a.Path, "/") - strings.Count(b.Path, "/") })
+
 	for i, m := range mounts {
 		if slices.ContainsFunc(mounts[i+1:], func(later mountns.Bind) bool { return later.Path == m.Path }) {
 			continue // Docker and Podman reject duplicates
@@ -40,6 +42,7 @@ func (s *settings) prepareMounts(state string, mounts []mountns.Bind) (options [
 				return nil, fmt.Errorf("cannot mount %s, because the path contains a colon, comma or backslash", path)
 			}
 		}
+
 		// Apptainer creates no mount point inside another mount, and those of Docker would belong to root.
 		if rest, ok := strings.CutPrefix(m.Path, "/tmp/"); ok {
 			if err := createMountPoint(filepath.Join(tmp, rest), m.Real); err != nil {

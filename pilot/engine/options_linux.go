@@ -61,6 +61,7 @@ func (s *settings) useApptainer(cmd *exec.Cmd, state string, gpus bool, mounts, 
 	case LayerMemory:
 		args = append(args, "--writable-tmpfs")
 	}
+
 	// A mount of /dev would disable its devices. These options add the GPUs if the host's settings hide them.
 	switch {
 	case !gpus:
@@ -69,10 +70,12 @@ func (s *settings) useApptainer(cmd *exec.Cmd, state string, gpus bool, mounts, 
 	default:
 		args = append(args, "--nv")
 	}
+
 	for _, m := range mounts {
 		args = append(args, "--bind", m)
 	}
 	cmd.Args = slices.Concat(cmd.Args, args, []string{s.Root}, argv)
+
 	for _, name := range []string{"CONFIGDIR", "CACHEDIR", "TMPDIR"} {
 		cmd.Env = append(cmd.Env, "APPTAINER_"+name+"="+state, "SINGULARITY_"+name+"="+state)
 	}

@@ -75,6 +75,7 @@ func (s *settings) run(c container) (exit command.Exit, err error) {
 	if err := process.AdoptOrphans(); err != nil {
 		return exit, err
 	}
+
 	state, err := os.MkdirTemp(s.Dir, "")
 	if err != nil {
 		return exit, err
@@ -89,10 +90,12 @@ func (s *settings) run(c container) (exit command.Exit, err error) {
 		return exit, err
 	}
 	defer listener.Close()
+
 	cmd, err := s.engineCommand(state, c, []string{s.Program, Subcommand, roleInit, address.Name, strconv.Itoa(os.Getuid())})
 	if err != nil {
 		return exit, err
 	}
+
 	log, err := os.Create(filepath.Join(state, "output"))
 	if err != nil {
 		return exit, err
@@ -103,6 +106,7 @@ func (s *settings) run(c container) (exit command.Exit, err error) {
 	if err := cmd.Start(); err != nil {
 		return exit, err
 	}
+
 	exited := make(chan struct{})
 	go func() {
 		defer close(exited)
@@ -122,6 +126,7 @@ func (s *settings) run(c container) (exit command.Exit, err error) {
 	case <-time.After(startTimeout):
 		return exit, fmt.Errorf("the container did not start within %v", startTimeout)
 	}
+
 	listener.Close() // an init process that starts from now on exits at once
 	if s.Name == podman {
 		abandonPodman(cmd, exited)

@@ -140,11 +140,13 @@ func (s Spec) Apply(p *process.Spec) {
 	if s.Empty() {
 		return
 	}
+
 	p.Program = ""
 	if s.Isolated() {
 		p.Env = s.Environ(slices.Concat(p.Common, p.Env))
 		p.Common = nil
 	}
+
 	if s.Namespaces != nil {
 		p.Argv = s.Command(p.Argv)
 		return

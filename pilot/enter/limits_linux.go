@@ -34,6 +34,7 @@ func (s Spec) applyLimits() error {
 	if s.Sandbox.HasNamespaces() && restrict.KernelIsAtLeast(5, 14) {
 		limits[unix.RLIMIT_NPROC] = uint64(s.Limits.Threads)
 	}
+
 	for resource, limit := range limits {
 		var old unix.Rlimit
 		err := unix.Getrlimit(resource, &old)
@@ -45,6 +46,7 @@ func (s Spec) applyLimits() error {
 			return fmt.Errorf("set resource limit %d: %w", resource, err)
 		}
 	}
+
 	if err := s.Limits.lowerPriority(); err != nil {
 		return fmt.Errorf("lower the priority: %w", err)
 	}

@@ -120,6 +120,7 @@ func tryToEscape(secret, address, pid, namespace string) error {
 			return errors.New("a sandboxed process could reach a file outside the sandbox")
 		}
 	}
+
 	var gaps wire.SandboxGaps
 	note := func(gap wire.SandboxGaps, err error) {
 		if err == nil {
@@ -135,12 +136,14 @@ func tryToEscape(secret, address, pid, namespace string) error {
 	if err != nil {
 		return err
 	}
+
 	if p, err := os.FindProcess(number); err == nil {
 		note(wire.GapSignals, p.Signal(syscall.Signal(0)))
 	}
 	if own := pidNamespace(); own != "" && own != namespace { // pid can name only a thread of the sandbox
 		gaps &^= wire.GapProcesses | wire.GapSignals
 	}
+
 	_, err = fmt.Println(uint16(gaps))
 	return err
 }

@@ -134,6 +134,7 @@ func (s Spec) landlockFiles() restrict.Files {
 			Hidden:   s.Hidden,
 		}
 	}
+
 	for _, b := range s.allMounts() {
 		switch {
 		case !s.Sandbox.HasNamespaces() && b.ReadOnly:
@@ -144,6 +145,7 @@ func (s Spec) landlockFiles() restrict.Files {
 			files.Write = append(files.Write, b.Path)
 		}
 	}
+
 	if s.Sandbox.HasNamespaces() {
 		// A job can make these paths lead to a read-only mount. A rule for that would also apply to the same files on
 		// the host's writable mount, such as /proc/self/exe.

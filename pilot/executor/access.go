@@ -41,6 +41,7 @@ var errNoAccess = errors.New("this node is not authorized to access the worker")
 // serveAccess serves a connection that carries the protocol of package access, and closes it.
 func (x *Executor) serveAccess(ctx context.Context, c net.Conn, from transport.Peer) {
 	defer c.Close()
+
 	r, err := access.Read(c)
 	if err != nil {
 		return
@@ -49,11 +50,13 @@ func (x *Executor) serveAccess(ctx context.Context, c net.Conn, from transport.P
 		access.Answer(c, errNoAccess)
 		return
 	}
+
 	t, err := x.liveAttempt(ctx, r.Worker, r.Op != access.Meet)
 	if err != nil {
 		access.Answer(c, err)
 		return
 	}
+
 	switch {
 	case r.Op == access.Dial:
 		to, err := t.dial(ctx, r.Port)

@@ -81,16 +81,20 @@ func (t *attempt) run(ctx context.Context) {
 	defer close(t.done)
 	defer t.killer.cancelStart()
 	defer t.gate.close()
+
 	result, err := t.execute(ctx)
 	if err != nil {
 		result = t.startFailure(err)
 		t.removeWorkDir() // an incomplete copy of the inputs may fill the disk
 	}
+
 	t.awaitInventory()
 	t.collected.Store(true)
+
 	if result.Exit.Reason == wire.ExitProgram && !result.Root.IsZero() {
 		os.Symlink(t.results.dir.Path(), t.x.Dir.Finished(t.start.Key)) //nolint:errcheck // not every file system has links
 	}
+
 	t.x.Agent.Do(func(now time.Duration, n *core.Node) { n.Exited(now, t.start.Key, result) })
 }
 
@@ -107,6 +111,7 @@ func (t *attempt) execute(ctx context.Context) (wire.Result, error) {
 	if err != nil {
 		return wire.Result{}, err
 	}
+
 	defer undo.run()
 	if l.kind == kindSweep {
 		return t.runTasks(ctx, l)
@@ -123,6 +128,7 @@ func (t *attempt) startFailure(err error) wire.Result {
 	} else if t.x.Observer != nil {
 		t.x.Observer.Refused(t.start.Key.Job, err)
 	}
+
 	t.log.Warn("cannot start worker", "error", err)
 	result := wire.Result{Exit: wire.Exit{Reason: reason, Why: wire.ReasonOf(err)}}
 	if u, ok := errors.AsType[unfitError](err); ok {

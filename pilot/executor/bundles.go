@@ -97,6 +97,7 @@ func (s *bundles) add(end wire.TaskEnd, result taskResult) {
 	if s.first.IsZero() {
 		s.first = now
 	}
+
 	b := s.current
 	if b == nil {
 		s.last++
@@ -105,9 +106,11 @@ func (s *bundles) add(end wire.TaskEnd, result taskResult) {
 		b.closeTimer = time.AfterFunc(sweep.BundleWait(now.Sub(s.first)), func() { s.finish(b) })
 		s.current = b
 	}
+
 	b.packed = append(b.packed, result.packed...)
 	end.Warnings = result.warnings
 	s.backlog.add(result.dir != "")
+
 	if result.dir != "" {
 		b.taskDirs++
 		b.Bulky = true
@@ -117,6 +120,7 @@ func (s *bundles) add(end wire.TaskEnd, result taskResult) {
 			disk.Remove(result.dir) //nolint:errcheck // the worker reports the error when it recreates the directory
 		}
 	}
+
 	b.Ended, b.times = append(b.Ended, end), append(b.times, now)
 	if len(b.Ended) == wire.MaxEnded || len(b.packed) >= sweep.BundleBytes {
 		s.finishLocked(b)
@@ -185,9 +189,11 @@ func (s *bundles) reportClosed() {
 			s.mu.Unlock()
 			return
 		}
+
 		b := s.closed[0]
 		s.closed = s.closed[1:]
 		s.mu.Unlock()
+
 		if p := s.x.Preemption; p != nil {
 			for i := range b.Ended {
 				b.Ended[i].Exit = p.classify(s.ctx, b.Ended[i].Exit, b.times[i], b.Ended[i].Took)
@@ -195,6 +201,7 @@ func (s *bundles) reportClosed() {
 		}
 		s.offer(b)
 		b.Clip()
+
 		s.mu.Lock()
 		if len(s.reported) >= maxInlineBundles {
 			b.DropCopies()
@@ -221,12 +228,14 @@ func (s *bundles) offer(b *bundle) {
 		}
 		b.packed = nil
 	}
+
 	if err == nil && b.created {
 		err = b.collect()
 	}
 	if err == nil {
 		return
 	}
+
 	s.log.Warn("cannot collect task results", "bundle", b.Seq, "error", err)
 	b.DropCopies()
 	for i := range b.Ended {
@@ -244,9 +253,11 @@ func (b *bundle) collect() (err error) {
 	if err != nil {
 		return err
 	}
+
 	b.set.dir = sessiondir.Folder(b.dir)
 	name := b.set.offer(found)
 	b.Root, b.Times = name.Root, name.Times
+
 	if b.Bulky {
 		b.Blobs = found.Set.Blobs(b.set.ctx, maxInlineFiles)
 	}
@@ -262,6 +273,7 @@ func (b *bundle) noteMissing(found *staging.Collected) {
 	for i := range b.Ended {
 		ends[strconv.FormatUint(uint64(b.Ended[i].Index), 10)] = &b.Ended[i]
 	}
+
 	unlisted := found.Lost
 	for _, s := range found.Skipped {
 		dir, name, _ := strings.Cut(s.Name, "/")
@@ -276,6 +288,7 @@ func (b *bundle) noteMissing(found *staging.Collected) {
 			end.Warnings = append(end.Warnings, unsentWarning(s))
 		}
 	}
+
 	if unlisted > 0 { // the list of skipped files was truncated, so any task may lack files
 		for _, end := range ends {
 			end.Missing = max(end.Missing, 1)
@@ -328,6 +341,7 @@ func (s *bundles) close() error {
 	made := s.created && s.err == nil
 	reported := slices.Collect(maps.Values(s.reported))
 	s.mu.Unlock()
+
 	for _, b := range reported {
 		s.remove(b)
 	}

@@ -140,6 +140,7 @@ func setCommand(ctx context.Context, l *launch) error {
 	if err != nil {
 		return err
 	}
+
 	if kind == runtimes.Command && !l.plan.Root.IsImage() && findsCommand(l) {
 		name := command.Argv[0]
 		command.Argv[0], err = runtimes.FindProgramIf(name, valueOf(l.spec.Env, "PATH"), l.canRun)
@@ -150,6 +151,7 @@ func setCommand(ctx context.Context, l *launch) error {
 	if kind == runtimes.JVM { // the pilot has found this Java among the host's installations
 		l.software().AddProgram(command.Argv[0])
 	}
+
 	l.spec.Argv = command.Argv
 	l.spec.Env = append(l.spec.Env, command.Env...)
 	l.spec.Dir = p.Dir

@@ -102,6 +102,7 @@ func (s *inputSize) readOnlyHint(start string) string {
 		}
 		flags = append(flags, "--input "+shellquote.Readable(filepath.ToSlash(name)+":ro"))
 	}
+
 	if len(flags) == 0 {
 		return ""
 	}

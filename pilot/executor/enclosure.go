@@ -266,15 +266,18 @@ func (e *enclosure) resolveVisible(path string) (real string, visible bool) {
 	if !filepath.IsAbs(path) {
 		return "", false
 	}
+
 	jobDirs := []string{realPath(e.x.Dir.Path)}
 	if e.x.Packages.Dir != "" {
 		jobDirs = append(jobDirs, realPath(e.x.Packages.Dir))
 	}
 	own := e.entry.Mounts
+
 	inJobDir := func() bool { return slices.ContainsFunc(jobDirs, func(dir string) bool { return isBelow(real, dir) }) }
 	contains := func(b mountns.Bind) bool { return isBelow(real, b.Real) }
 	// A directory of the pilot on the way to a mount is safe, because no job can write to it.
 	isOnWay := func(b mountns.Bind) bool { return contains(b) || isBelow(b.Real, real) }
+
 	real = "/"
 	names := strings.Split(path, "/")
 	for links := 0; len(names) > 0; {
@@ -284,6 +287,7 @@ func (e *enclosure) resolveVisible(path string) (real string, visible bool) {
 		if real == "/proc" || links > maxLinks || inJobDir() && !slices.ContainsFunc(own, isOnWay) {
 			return "", false
 		}
+
 		target, err := os.Readlink(real)
 		if errors.Is(err, syscall.EINVAL) { // the file is not a link
 			continue
@@ -291,6 +295,7 @@ func (e *enclosure) resolveVisible(path string) (real string, visible bool) {
 		if err != nil {
 			return "", false
 		}
+
 		links++
 		names = append(strings.Split(target, "/"), names...)
 		real = parent
@@ -298,6 +303,7 @@ func (e *enclosure) resolveVisible(path string) (real string, visible bool) {
 			real = "/"
 		}
 	}
+
 	if inJobDir() {
 		return real, slices.ContainsFunc(own, contains)
 	}

@@ -54,6 +54,7 @@ func FindEnvironment(ctx context.Context, rec *boot.Record, inJob bool) (*Enviro
 		close(s.ready)
 		return s, nil
 	}
+
 	hasTerminal := os.Getenv(terminalVariable) != ""
 	base := environ()
 	s.fromTerminal = hasTerminal
@@ -63,16 +64,19 @@ func FindEnvironment(ctx context.Context, rec *boot.Record, inJob bool) (*Enviro
 		close(s.ready)
 		return s, nil
 	}
+
 	// Processes that the shell's startup files leave running must end with the pilot.
 	if err := process.AdoptOrphans(); err != nil {
 		return nil, err
 	}
+
 	find := func() {
 		defer close(s.ready)
 		s.env = base
 		if s.desktop || rec.Container {
 			return
 		}
+
 		login, err := s.shells.Environment(ctx, base)
 		if err != nil {
 			s.warnings = []string{wire.Text(fmt.Sprintf("cannot read the login environment, so variables and modules may be missing: %v", err))}
@@ -83,6 +87,7 @@ func FindEnvironment(ctx context.Context, rec *boot.Record, inJob bool) (*Enviro
 			s.env = append(slices.Clone(base), slices.DeleteFunc(login.Env, func(kv string) bool { return !strings.HasPrefix(kv, "BASH_FUNC_") })...)
 			return
 		}
+
 		s.env = login.Env
 		if inJob { // a cluster's profile restricts memory and processes to protect the login node
 			maps.DeleteFunc(login.Limits, func(resource int, l loginenv.Limit) bool {
@@ -91,16 +96,19 @@ func FindEnvironment(ctx context.Context, rec *boot.Record, inJob bool) (*Enviro
 		}
 		s.addLimits(login.Limits, "your profile")
 	}
+
 	if len(rec.Setup) == 0 {
 		go find() // finishes within seconds
 		return s, nil
 	}
+
 	find()
 	setup, err := s.shells.Setup(ctx, s.env, rec.Setup)
 	if err != nil {
 		s.End()
 		return nil, boot.SetupFailed(rec.SetupAt, err)
 	}
+
 	s.beforeSetup = s.env
 	s.fromSetup = slices.DeleteFunc(slices.Clone(setup.Env), func(kv string) bool { return slices.Contains(s.env, kv) })
 	s.env = setup.Env

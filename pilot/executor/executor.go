@@ -138,17 +138,20 @@ func New(cfg Config) (*Executor, error) {
 	if err != nil {
 		return nil, fmt.Errorf("prepare the directory for workers: %w", err)
 	}
+
 	maxFiles := max(cfg.Offer.Disk, store.DefaultBytes)
 	watchdog := newWatchdog(&cfg)
 	if watchdog != nil {
 		maxFiles = cfg.Offer.Disk
 	}
+
 	files, err := staging.OpenStore(cfg.Dir.Own("files"), maxFiles)
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("prepare the directory for input files: %w", err), supervisor.Close())
 	}
 	files.Cache = cfg.Cache
 	files.Common = cfg.Dir.Path
+
 	x := &Executor{
 		Config:     cfg,
 		pipeline:   newPipeline(),
@@ -194,10 +197,12 @@ func New(cfg Config) (*Executor, error) {
 			cfg.Agent.Do(func(now time.Duration, n *core.Node) { n.TasksEnded(now, job, b) })
 		},
 	}
+
 	cfg.Agent.ListTasks = x.listTasks
 	if x.watchdog != nil {
 		x.diskFree = x.watchdog.diskFree
 	}
+
 	x.sandbox = sync.OnceValues(x.probeSandbox)
 	x.namespaces = sync.OnceValue(x.probeNamespaces)
 	x.programFile = sync.OnceValues(x.copyProgram)
@@ -243,10 +248,12 @@ func (x *Executor) applyToJobs(ctx context.Context, fx core.Effects) {
 		fetch := x.files.expect(ctx, f)
 		x.Agent.Go(func() { x.fetch(f, fetch) })
 	}
+
 	for _, l := range fx.PrimaryChanges {
 		x.primaries.Store(l.Job, l)
 		x.reversePorts.Move(l.Job, l.Launcher)
 	}
+
 	for _, h := range fx.TaskBatches {
 		holders := x.files.holders(h.Job)
 		if current, changed := x.primaryOf(h.Job); changed {
@@ -257,6 +264,7 @@ func (x *Executor) applyToJobs(ctx context.Context, fx core.Effects) {
 	for _, s := range fx.Quotas {
 		x.tasksOf(ctx, s.Job).setQuota(s.Workers)
 	}
+
 	workers := countWorkers(x.attempts, fx.Starts)
 	for _, s := range fx.Starts {
 		t, starting := newAttempt(ctx, x, s)
@@ -268,11 +276,13 @@ func (x *Executor) applyToJobs(ctx context.Context, fx core.Effects) {
 		x.attempts[s.Key] = t
 		x.running.Go(func() { t.run(starting) })
 	}
+
 	for _, k := range fx.Kills {
 		if t := x.attempts[k.Key]; t != nil {
 			t.kill(k.Grace, k.Save)
 		}
 	}
+
 	for _, id := range fx.Discards {
 		if r := x.findResultSet(id); r != nil {
 			delete(x.attempts, id.Key())
@@ -284,9 +294,11 @@ func (x *Executor) applyToJobs(ctx context.Context, fx core.Effects) {
 			x.running.Go(func() { r.handOver(h) })
 		}
 	}
+
 	for _, news := range fx.Membership {
 		x.membership.Deliver(news)
 	}
+
 	for _, id := range fx.DroppedJobs {
 		x.membership.Drop(id)
 		x.primaries.Delete(id)
@@ -332,6 +344,7 @@ func (x *Executor) startCleanup() {
 		return
 	}
 	x.cleaned = make(chan struct{})
+
 	for job := range x.siteInputs {
 		x.dropSiteInputs(job)
 	}
@@ -339,6 +352,7 @@ func (x *Executor) startCleanup() {
 		t.cancel()
 		t.kill(0, false)
 	}
+
 	go func() {
 		defer close(x.cleaned)
 		x.cleanErr = x.clean()
@@ -364,10 +378,12 @@ func (x *Executor) clean() error {
 	case <-time.After(closeTimeout):
 		x.Log.Warn("timed out waiting for workers to exit")
 	}
+
 	x.installs.close()
 	x.notifier.Close()
 	x.removeApptainerConfig()
 	x.Environment.End() // end the login shells before the supervisor kills them as leftover processes
+
 	// The engines close before the supervisor, which would kill the process that removes an image from Docker.
 	err := errors.Join(x.engines.close(), x.supervisor.Close(), x.temps.close(), disk.Remove(x.scriptsDir()), x.files.close())
 	if err != nil {

@@ -38,6 +38,7 @@ func (t installer) installFallback(ctx context.Context, i *installation, wanted 
 	if err != nil {
 		return layer{}, err
 	}
+
 	login = withoutShadowingLibraries(t.x.Environment, login, t.workDir.Path(), earlier)
 	view := *t.in // the installers must not get the mounts that are added for the checks
 	f := &fallback{installer: t, view: &view, installed: i, wanted: wanted, earlier: earlier, env: mergeEnv(login, t.start.Program.Env)}
@@ -46,6 +47,7 @@ func (t installer) installFallback(ctx context.Context, i *installation, wanted 
 		f.env = install.Environ(f.env, l.env)
 		view.expose(l.dir, readOnly) // the pilot inspects only the files that the worker can see
 	}
+
 	supply := f.supplyLibraries
 	switch {
 	case wanted.Needs.Java > 0:
@@ -53,6 +55,7 @@ func (t installer) installFallback(ctx context.Context, i *installation, wanted 
 	case len(wanted.Needs.Apptainer) > 0:
 		supply = f.supplyApptainer
 	}
+
 	supplied, err := supply(ctx)
 	if err != nil && ctx.Err() == nil {
 		err = unfit(err)
@@ -141,6 +144,7 @@ func (f *fallback) supplyLibraries(ctx context.Context) (layer, error) {
 	if err != nil {
 		return layer{}, err
 	}
+
 	libraryPath := valueOf(f.env, "LD_LIBRARY_PATH")
 	host := native.ThisHost(native.NewLoader(filepath.Join(root, filepath.FromSlash(p.Dir)), libraryPath))
 	host.Visible = f.view.mayInspect
@@ -149,10 +153,12 @@ func (f *fallback) supplyLibraries(ctx context.Context) (layer, error) {
 	if prefix := packagesVariable(f.earlier, "CONDA_PREFIX"); prefix != "" {
 		host.PackageDir = filepath.Join(prefix, "lib")
 	}
+
 	verdict, err := host.Check(f.wanted.Needs)
 	if err != nil {
 		return layer{}, err
 	}
+
 	search := librarySearch{root: root, programDirs: verdict.Dirs}
 	if len(verdict.Lacks) > 0 {
 		place, err := f.request(ctx, verdict.Lacks)
@@ -168,9 +174,11 @@ func (f *fallback) supplyLibraries(ctx context.Context) (layer, error) {
 	} else if p.Once != nil { // mpirun may give this host's LD_LIBRARY_PATH to a host that lacks libraries
 		search.entries = append(search.entries, "$ORIGIN/"+librariesLink)
 	}
+
 	if verdict.UsesPackages {
 		search.add(packagesLink, host.PackageDir)
 	}
+
 	if len(search.entries) == 0 {
 		return layer{}, nil
 	}

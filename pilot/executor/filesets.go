@@ -82,6 +82,7 @@ func (s *fileSets) fetch(j *jobFiles, f core.Fetch, open opener) error {
 			return j.ctx.Err()
 		}
 	}
+
 	set := staging.Name{Root: f.Root, Times: f.Times}
 	request := staging.Request{Job: f.Job, Set: set, Holders: f.From, Open: open, Log: s.log}
 	opts := staging.FetchOptions{Large: f.Swarm, Size: f.Size}
@@ -89,10 +90,12 @@ func (s *fileSets) fetch(j *jobFiles, f core.Fetch, open opener) error {
 		// The pilot also serves the files to other pilots, until the job is dropped.
 		opts.Swarm = s.join(j.ctx, swarm.Config{Job: f.Job, Root: f.Root, Store: s.store, Origin: f.From[len(f.From)-1], Site: s.site, Go: j.fetching.Go})
 	}
+
 	if err := s.store.FetchWith(j.ctx, request, opts); err != nil {
 		return err
 	}
 	j.cacheInputs.Do(func() { s.addToCache(f.Job) })
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if j.dropped {
@@ -156,14 +159,17 @@ func (s *fileSets) drop(job wire.JobID) (remove func()) {
 	if j == nil {
 		return nil
 	}
+
 	delete(s.jobs, job)
 	j.dropped = true
 	j.cancel()
+
 	gone := make(chan struct{})
 	if s.removing == nil {
 		s.removing = make(map[wire.JobID]chan struct{})
 	}
 	s.removing[job] = gone
+
 	return func() {
 		j.fetching.Wait() // a running fetch could add files after the removal
 		var err error
@@ -173,6 +179,7 @@ func (s *fileSets) drop(job wire.JobID) (remove func()) {
 		if err := errors.Join(err, s.store.Drop(job)); err != nil {
 			s.log.Warn("cannot remove input files", "job", job.Short(), "error", err)
 		}
+
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		close(gone)

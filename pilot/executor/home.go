@@ -110,7 +110,11 @@ func imageHome(s system) string {
 	for line := range strings.Lines(s.image.readText("/etc/passwd")) {
 		const name, uid, dir = 0, 2, 5
 		fields := strings.Split(line, ":")
-		if len(fields) > dir && (fields[name] == user || fields[uid] == user) && filepath.IsAbs(fields[dir]) && !s.image.lacks(fields[dir]) {
+		if len(fields) <= dir {
+			continue
+		}
+		isUser := fields[name] == user || fields[uid] == user
+		if isUser && filepath.IsAbs(fields[dir]) && !s.image.lacks(fields[dir]) {
 			return fields[dir]
 		}
 	}

@@ -167,6 +167,7 @@ func connectStdin(_ context.Context, l *launch) (func(), error) {
 			if err != nil {
 				return fmt.Errorf("open a channel to the launcher: %w", err)
 			}
+
 			dir := l.x.channelDir()
 			if l.plan.Root.IsIsolated() { // the workers of all jobs share the usual directory
 				dir = filepath.Join(l.tempDir, filepath.Base(dir))

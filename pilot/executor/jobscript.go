@@ -26,6 +26,7 @@ func installJobScript(_ context.Context, l *launch) (func(), error) {
 	if l.program.Script == nil {
 		return nil, nil
 	}
+
 	x := l.x
 	dir := filepath.Join(x.scriptsDir(), strconv.Itoa(l.spec.Slot))
 	if err := disk.Remove(dir); err != nil {
@@ -35,15 +36,18 @@ func installJobScript(_ context.Context, l *launch) (func(), error) {
 	if err != nil {
 		return nil, err
 	}
+
 	job := l.describeJobScript()
 	starter, variable, err := job.Install(dir, program)
 	if err != nil {
 		return nil, err
 	}
+
 	l.expose(dir, readWrite)
 	l.spec.Argv = slices.Insert(l.spec.Argv, 0, starter)
 	l.spec.Env = append(l.spec.Env, variable)
 	l.script = job
+
 	if l.kind == kindWorker { // a sweep checks for refused commands and requeue requests after each task instead
 		l.onExit(func(o *outcome) {
 			o.Warnings = append(o.Warnings, job.Refusals()...)
@@ -76,6 +80,7 @@ func (l *launch) describeJobScript() *batchjob.Allocation {
 		Resumed:   !start.From.Root.IsZero(),
 		Shielded:  x.Shielded,
 	}
+
 	job.Path = strings.ReplaceAll(job.Path, wire.DirMark, root)
 	if s := job.Submitted; s != nil {
 		job.SubmitDir = s.From

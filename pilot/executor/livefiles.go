@@ -51,6 +51,7 @@ func (l *launch) newFollower(ctx context.Context, rank, attempt uint32) (err err
 	if len(p.Live)+len(p.Checkpoint) == 0 {
 		return nil
 	}
+
 	workers := t.start.Size
 	if l.kind == kindTask {
 		workers = min(workers, maxFollowedTasks)
@@ -66,6 +67,7 @@ func (l *launch) newFollower(ctx context.Context, rank, attempt uint32) (err err
 			return err
 		}
 	}
+
 	l.follower, err = l.x.Replicas.Follow(ctx, replica.Program{
 		Job:        t.start.Key.Job,
 		Of:         wire.Attempt{Rank: rank, Attempt: attempt},

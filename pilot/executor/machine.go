@@ -88,12 +88,14 @@ func describeMachine(l *launch) (_ *vm.Config, err error) {
 		c.Address = roster.Addr(c.Rank)
 		c.Hosts = l.network.Hosts(maxProxyNames)
 	}
+
 	if c.Program, err = l.staticPilot(); err != nil {
 		return nil, err
 	}
 	if c.Hardware, err = vm.ReadHardware(c.ImageDir); err != nil {
 		return nil, err
 	}
+
 	switch available := l.x.Offer.Memory; {
 	case l.program.Memory > 0:
 		c.Memory = l.program.Memory + vmSystemMemory
@@ -114,12 +116,14 @@ func findQEMU(ctx context.Context, t installer) (string, error) {
 	if err != nil {
 		return "", err
 	}
+
 	path, notFound := vm.FindQEMU(login)
 	layers := t.start.Program.Packages
 	wanted := slices.IndexFunc(layers, suppliesQEMU)
 	if notFound == nil || wanted < 0 {
 		return path, notFound
 	}
+
 	i := t.x.installs.of(t.start.Key.Job)
 	unlock, err := i.acquire(ctx)
 	if err != nil {
@@ -129,6 +133,7 @@ func findQEMU(ctx context.Context, t installer) (string, error) {
 	if i.qemu != "" {
 		return i.qemu, nil
 	}
+
 	err = t.installOnce(ctx, i, "install QEMU", func() error {
 		f := &fallback{installer: t, installed: i, wanted: &layers[wanted]}
 		place, err := f.request(ctx, []string{wire.LacksQEMU})

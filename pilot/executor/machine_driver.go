@@ -61,6 +61,7 @@ func (d *machineDriver) push(ctx context.Context, e *enclosure) (err error) {
 				err = m.Protect(ctx, b.Real)
 			}
 		}
+
 		if err != nil {
 			return err
 		}

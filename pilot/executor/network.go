@@ -160,6 +160,7 @@ func (l *launch) torchVariables(env []string) []string {
 	}
 	table, start := l.peers.table, l.attempt.start
 	rank, size := strconv.Itoa(int(start.Key.Rank)), strconv.Itoa(start.Size)
+
 	list := []string{
 		"RANK=" + rank,
 		"NODE_RANK=" + rank,
@@ -169,6 +170,7 @@ func (l *launch) torchVariables(env []string) []string {
 		"LOCAL_RANK=0",
 		"LOCAL_WORLD_SIZE=1",
 	}
+
 	port := torchPort
 	if table.Network == wire.NetworkHost {
 		if free := table.Member(0).Port; free != 0 {
@@ -180,6 +182,7 @@ func (l *launch) torchVariables(env []string) []string {
 			list = append(list, "GLOO_SOCKET_IFNAME="+name)
 		}
 	}
+
 	address := cmp.Or(valueOf(env, "MASTER_ADDR"), table.Address(0))
 	port = cmp.Or(valueOf(env, "MASTER_PORT"), port)
 	return append(list, "MASTER_ADDR="+address, "PET_MASTER_ADDR="+address, "MASTER_PORT="+port, "PET_MASTER_PORT="+port)

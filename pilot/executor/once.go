@@ -78,6 +78,7 @@ func meetWorkers(ctx context.Context, l *launch) (func(), error) {
 func (o *once) meet(ctx context.Context) error {
 	l := o.l
 	key, peers := l.attempt.start.Key, l.peers
+
 	// All workers restart together, so their attempts have the same number.
 	table, err := peers.roster.Wait(ctx, func(r *roster.Table) bool {
 		return r.Complete() && !slices.ContainsFunc(r.Members, func(m roster.Member) bool { return m.Attempt != key.Attempt })
@@ -89,10 +90,12 @@ func (o *once) meet(ctx context.Context) error {
 		table = separateHosts(table)
 	}
 	peers.table = table
+
 	o.undo = append(o.undo, func() { _ = disk.Remove(o.dir) }) // ignore the error: the executor's Close tries again
 	if err := os.MkdirAll(o.dir, 0o700); err != nil {
 		return err
 	}
+
 	offer := mpi.Offer{CPUs: mpi.AllowedCPUs()}
 	offer.Dir, err = filepath.EvalSymlinks(l.dir.Path())
 	if err != nil {
@@ -105,6 +108,7 @@ func (o *once) meet(ctx context.Context) error {
 	if slices.ContainsFunc(mpi.Hosts(table), func(ranks []int) bool { return ranks[0] == int(key.Rank) }) {
 		offer.MPI = o.findMPI(ctx)
 	}
+
 	l.expose(o.dir, readWrite) // only now, so that findMPI's untrusted program cannot put links there
 	if key.Rank == 0 {
 		return o.lead(ctx, offer)
@@ -135,12 +139,14 @@ func (o *once) lead(ctx context.Context, offer mpi.Offer) error {
 	if err != nil {
 		return err
 	}
+
 	plan, place, err := mpi.Meet(ctx, l.peers.table, offer, o.dialMeeting)
 	if err != nil {
 		return err
 	}
 	o.applyPlace(place)
 	o.warnings = plan.Warnings()
+
 	fixed, defaults, err := plan.Install(o.dir, program, l.script.Slots(l.attempt.start.Size))
 	if err != nil {
 		return err
@@ -149,11 +155,13 @@ func (o *once) lead(ctx context.Context, offer mpi.Offer) error {
 		name, value, _ := strings.Cut(kv, "=")
 		fixed[i] = name + "=" + cmp.Or(valueOf(l.program.Env, name), value)
 	}
+
 	spec := &l.spec
 	spec.Env = mergeEnv(defaults, spec.Env, fixed)
 	if path, err := process.Find(spec.Argv[0], place.Dir, spec.Env); err == nil && !l.plan.Root.IsImage() {
 		spec.Argv = slices.Insert(spec.Argv, 1, mpi.Options(path)...)
 	}
+
 	stop, err := l.driver.serveMPI(ctx, &l.enclosure, o.dir, o.relayAgent)
 	if err != nil {
 		return err
@@ -233,6 +241,7 @@ func (t *attempt) serveFirstWorker(c net.Conn, op access.Op) {
 		if !access.Answer(c, nil) {
 			return
 		}
+
 		m := meeting{conn: c, done: make(chan struct{})}
 		select {
 		case g.meetings <- m:
@@ -241,6 +250,7 @@ func (t *attempt) serveFirstWorker(c net.Conn, op access.Op) {
 		}
 		return
 	}
+
 	switch o := g.launch.once; {
 	case o != nil && op == access.Command:
 		to, err := agent.DialUnix(g.alive, o.serverSocket())
@@ -262,6 +272,7 @@ func (o *once) attend(ctx context.Context, offer mpi.Offer) error {
 		x := l.x
 		l.network.ServePilots(func(c net.Conn, from transport.Peer) { x.serveAccess(x.Agent.Context(), c, from) })
 	}
+
 	var m meeting
 	select {
 	case m = <-l.attempt.gate.meetings:
@@ -270,8 +281,10 @@ func (o *once) attend(ctx context.Context, offer mpi.Offer) error {
 	}
 	defer close(m.done)
 	defer context.AfterFunc(ctx, func() { m.conn.Close() })()
+
 	return mpi.Attend(m.conn, offer, func(place mpi.Place) error {
-		if place.Dir == offer.Dir && l.program.Once.MPI != "" && place.MPI != "" && place.MPI != offer.MPI.Version {
+		otherMPI := l.program.Once.MPI != "" && place.MPI != "" && place.MPI != offer.MPI.Version
+		if place.Dir == offer.Dir && otherMPI {
 			return o.mpiMismatch(cmp.Or(offer.MPI.Version, "no MPI"), place.MPI)
 		}
 		if l.plan.Root.IsIsolated() && !isWorkerDir(place.Dir, offer.Dir, l.attempt.start.Key.Job) {
@@ -349,6 +362,7 @@ func (o *once) exposeDirectory(ctx context.Context, root mountns.Bind) error {
 		l.bind(root)
 		return nil
 	}
+
 	link := func() error {
 		remove, err := mountns.Link(root)
 		if err == nil {
@@ -356,6 +370,7 @@ func (o *once) exposeDirectory(ctx context.Context, root mountns.Bind) error {
 		}
 		return err
 	}
+
 	session, err := filepath.EvalSymlinks(l.x.Dir.Path)
 	if err == nil && strings.HasPrefix(root.Path, session+"/") && !root.InEffect() {
 		_ = link() // another worker of this host may make the link first
@@ -363,11 +378,13 @@ func (o *once) exposeDirectory(ctx context.Context, root mountns.Bind) error {
 	if root.InEffect() {
 		return nil
 	}
+
 	noNamespace := enter.CheckBinds(ctx, root)
 	if noNamespace == nil {
 		l.bind(root) // replaces the mount that a job from zorilla's sbatch has at this path
 		return nil
 	}
+
 	err = link()
 	_, atFirstSite := o.firstSite()
 	if err == nil || errors.Is(err, os.ErrExist) && atFirstSite { // the hosts of a site may share their scratch

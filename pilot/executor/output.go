@@ -62,6 +62,7 @@ func (t *attempt) streamOutput(fd uint8, pipe *os.File) *output {
 func (o *output) drain(ctx context.Context, every time.Duration) bool {
 	probe := time.NewTicker(every)
 	defer probe.Stop()
+
 	held := 0
 	for {
 		select {

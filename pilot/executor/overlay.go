@@ -42,6 +42,7 @@ func wantsOverlay(ctx context.Context, l *launch) bool {
 	if err == nil {
 		return true
 	}
+
 	l.attempt.log.Info("the worker gets a copy of the inputs instead of an overlay", "reason", err)
 	switch {
 	case errors.Is(err, staging.ErrLowerChanged):
@@ -76,6 +77,7 @@ func checkOverlay(l *launch) error {
 	case l.attempt.tasks != nil && hasProgramPerTask(l.attempt.tasks.table):
 		return errors.New("each task has its own program")
 	}
+
 	if reason := l.inputs.needsCopies.Load(); reason != nil {
 		return *reason
 	}
@@ -220,6 +222,7 @@ func explainOverlay(_ context.Context, l *launch) (func(), error) {
 	if !l.dir.HasOverlay() {
 		return nil, nil
 	}
+
 	l.reviews = append(l.reviews, func(exit wire.Exit) []string {
 		var stderr []byte // a worker's has already been sent
 		if l.slot != nil {

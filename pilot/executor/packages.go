@@ -255,6 +255,7 @@ func (t installer) installLayers(ctx context.Context, i *installation) ([]layer,
 			if err != nil {
 				return nil, err
 			}
+
 			i.places = append(i.places, place)
 			installed := layer{env: place.Env(), dir: place.Dir(), report: report, packages: place.Packages(), libraries: place.Libraries()}
 			for path, target := range place.Links() {
@@ -271,6 +272,7 @@ func (t installer) installLayers(ctx context.Context, i *installation) ([]layer,
 func (t installer) install(ctx context.Context, report *inventory.Report, lacks []string) (_ *install.Place, err error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, t.x.installs.timeout, fmt.Errorf("timed out after %v", t.x.installs.timeout))
 	defer cancel()
+
 	name := install.NameOf(variantOf(report.Layer, append(t.imageVariant(), lacks...)), report.Platform)
 	if in := t.imageInput(report.Layer); in != nil {
 		name = install.NameOf(in.Root, report.Platform)
@@ -278,10 +280,12 @@ func (t installer) install(ctx context.Context, report *inventory.Report, lacks 
 	if t.x.installs.store.Installing(name) {
 		t.reportWaiting(ctx, *report)
 	}
+
 	place, err := t.x.installs.store.Open(ctx, name)
 	if err != nil || place.Ready() {
 		return place, err
 	}
+
 	began := time.Now()
 	defer func() {
 		report.Took = time.Since(began)
@@ -289,6 +293,7 @@ func (t installer) install(ctx context.Context, report *inventory.Report, lacks 
 			err = errors.Join(err, place.Close())
 		}
 	}()
+
 	want := &wire.PackagesWanted{Job: report.Job, Layer: report.Layer, Platform: report.Platform, Lacks: slices.Clone(lacks)}
 	for {
 		err := t.installSet(ctx, place, want)
@@ -315,6 +320,7 @@ func (t installer) installSet(ctx context.Context, place *install.Place, want *w
 	if err != nil {
 		return err
 	}
+
 	current, swarm := t.primary(), t.start.Program.Swarm
 	if current.Managed() { // only a launcher can coordinate a peer-to-peer download
 		swarm = 0
@@ -324,6 +330,7 @@ func (t installer) installSet(ctx context.Context, place *install.Place, want *w
 		return err
 	}
 	t.x.files.addToCache(want.Job) // after a change of the packages, only the new ones are downloaded
+
 	slot := t.start.Slots[0]
 	id := fmt.Sprintf("packages-%s-%.8s-%d", want.Job.Short(), want.Layer, len(want.Lacks))
 	workDir, err := t.x.supervisor.NewWorkDir(slot, id)
@@ -331,6 +338,7 @@ func (t installer) installSet(ctx context.Context, place *install.Place, want *w
 		return err
 	}
 	defer workDir.Remove() //nolint:errcheck // the supervisor retries and reports the error
+
 	materialize := staging.Materialize
 	if first := t.start.Program.Packages[0]; first.Image != "" && first.Name == want.Layer {
 		materialize = staging.MaterializeReadOnly // saves the disk space for a copy
@@ -338,6 +346,7 @@ func (t installer) installSet(ctx context.Context, place *install.Place, want *w
 	if err := materialize(ctx, set, t.x.files.store, workDir.Root()); err != nil {
 		return err
 	}
+
 	in := *t.in
 	for _, earlier := range t.x.installs.of(t.start.Key.Job).places {
 		in.expose(earlier.Dir(), readOnly)
@@ -349,6 +358,7 @@ func (t installer) installSet(ctx context.Context, place *install.Place, want *w
 		}
 		in.expose(image.dir, readOnly)
 	}
+
 	data, err := disk.ReadSmall(disk.FS{Dir: workDir.Root()}, install.RecipeName)
 	if err != nil {
 		return err
@@ -357,6 +367,7 @@ func (t installer) installSet(ctx context.Context, place *install.Place, want *w
 	if err != nil {
 		return err
 	}
+
 	env, err := in.baseEnvironment(ctx)
 	if err != nil {
 		return err
@@ -366,11 +377,13 @@ func (t installer) installSet(ctx context.Context, place *install.Place, want *w
 	if in.plan.Root.IsIsolated() {
 		env = install.Environ(env, []string{"HOME=" + workDir.Path()})
 	}
+
 	return place.Install(ctx, recipe, workDir.Path(), func(ctx context.Context, argv, more []string) error {
 		in.expose(place.Dir(), readWrite) // Install has just created it
 		if argv[0] != install.Pilot && install.LacksLocks(workDir.Root()) {
 			argv = append([]string{install.Pilot, install.NoLocksCommand}, argv...)
 		}
+
 		spec := process.Spec{Slot: slot, ID: id, Argv: argv, Env: install.Environ(env, more)}
 		if argv[0] == install.Pilot {
 			spec.Program = t.x.Program
@@ -457,6 +470,7 @@ func (t installer) runStep(ctx context.Context, in *enclosure, spec process.Spec
 	if err != nil {
 		return err
 	}
+
 	var out [2]outputTail
 	var reading sync.WaitGroup
 	for i, f := range []*os.File{p.Stdout, p.Stderr} {
@@ -465,6 +479,7 @@ func (t installer) runStep(ctx context.Context, in *enclosure, spec process.Spec
 			f.Close()
 		})
 	}
+
 	diskCheck := time.NewTicker(installDiskCheckInterval)
 	defer diskCheck.Stop()
 	var cause error
@@ -484,11 +499,13 @@ func (t installer) runStep(ctx context.Context, in *enclosure, spec process.Spec
 			}
 		}
 	}
+
 	reading.Wait()
 	exit := in.wait(p)
 	if cause == nil && !exit.Success() { // an installer may fail on a full disk before the next check
 		cause = t.x.installs.checkDisk(tree)
 	}
+
 	if errors.Is(cause, errDiskFull) {
 		return hint.Errorf(cause, "free some space, or choose another disk with --set %s.scratch=DIR (on your own machine, with XDG_CACHE_HOME=DIR)", t.x.Site)
 	}
@@ -501,6 +518,7 @@ func (t installer) runStep(ctx context.Context, in *enclosure, spec process.Spec
 	if spec.Program == t.x.Program && len(out[1].text) > 0 && exit.Code == 1 { // the pilot has printed a message for the user
 		return errors.New(strings.TrimSpace(string(out[1].text)))
 	}
+
 	output := out[1].String()
 	if output == "" {
 		output = out[0].String()

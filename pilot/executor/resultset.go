@@ -179,6 +179,7 @@ func (x *Executor) park(ctx context.Context, from wire.NodeID, m *wire.Retain) (
 		hub, refused = n.MayRetain(from, m)
 		set = x.findResultSet(m.Bundle)
 	})
+
 	switch {
 	case err != nil:
 		return wire.Retained{}, err
@@ -187,6 +188,7 @@ func (x *Executor) park(ctx context.Context, from wire.NodeID, m *wire.Retain) (
 	case set == nil || set.dir == nil:
 		return wire.Retained{}, errors.New("result files not found on this host")
 	}
+
 	if !hub.IsZero() && set.files != nil && set.files.Lost == 0 {
 		m.Size = set.hubBytes()
 		answer, err := x.Agent.RequestRetention(ctx, hub, m)
@@ -195,6 +197,7 @@ func (x *Executor) park(ctx context.Context, from wire.NodeID, m *wire.Retain) (
 		}
 		set.log.Warn("the hub cannot retain the results", "error", err)
 	}
+
 	place, err := x.parked.Park(set.dir, m)
 	return wire.Retained{Dir: place}, err
 }

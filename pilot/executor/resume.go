@@ -19,6 +19,7 @@ func (l *launch) restoreSavedFiles(ctx context.Context) error {
 	t, files := l.attempt, &l.x.files
 	set := staging.Name{Root: t.start.From.Root, Times: t.start.From.Times}
 	fetch := files.expect(t.ctx, core.Fetch{Job: t.start.Key.Job, Root: set.Root, Times: set.Times, From: l.program.Holders})
+
 	fetched := make(chan error, 1)
 	go func() { fetched <- fetch() }() // the cleanup of a dropped job waits for this download
 	select {
@@ -29,10 +30,12 @@ func (l *launch) restoreSavedFiles(ctx context.Context) error {
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
+
 	root := l.dir.Root()
 	if err := staging.MaterializeChanges(ctx, set, files.store, root); err != nil {
 		return err
 	}
+
 	var dropped []string
 	for f, err := range files.store.Files(ctx, set) {
 		if err != nil {
@@ -46,9 +49,11 @@ func (l *launch) restoreSavedFiles(ctx context.Context) error {
 		}
 		dropped = append(dropped, f.Path)
 	}
+
 	if err := l.space.RestoreOutside(); err != nil {
 		return err
 	}
+
 	if len(dropped) > 0 {
 		warning := wire.Text("saved symbolic links that point outside the working directory were not restored: " + strings.Join(dropped, ", "))
 		l.onExit(func(o *outcome) { o.Warnings = append(o.Warnings, warning) })

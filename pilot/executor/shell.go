@@ -41,11 +41,13 @@ func (t *attempt) serveShell(c net.Conn) error {
 			return err
 		}
 	}
+
 	undo, err := t.x.pipeline.prepare(ctx, l)
 	if err != nil {
 		return err
 	}
 	defer undo.run()
+
 	server, err := l.start(ctx)
 	if err != nil {
 		return err
@@ -56,6 +58,7 @@ func (t *attempt) serveShell(c net.Conn) error {
 		server.Stdout.Close()
 		server.Stderr.Close()
 	}()
+
 	to, err := agent.DialUnix(ctx, l.shellSocket())
 	access.Relay(ctx, c, struct{ net.Conn }{to}, err) // hides CloseWrite, so that the server stops when the user disconnects
 	return nil

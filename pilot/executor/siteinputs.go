@@ -45,6 +45,7 @@ func (x *Executor) fetchSiteInputs(ctx context.Context, s core.Start) (list []*s
 			list = append(list, old[i])
 			continue
 		}
+
 		in := &siteInput{SiteInput: want, done: make(chan struct{})}
 		list = append(list, in)
 		open := func(ctx context.Context, _ wire.NodeID) (staging.Stream, error) { return x.Agent.OpenExport(ctx, want) }
@@ -65,6 +66,7 @@ func (x *Executor) fetchSiteInputs(ctx context.Context, s core.Start) (list []*s
 			in.start()
 		}
 	}
+
 	if list != nil {
 		x.siteInputs[s.Key.Job] = list
 	}

@@ -59,6 +59,7 @@ func exposeSubmitPaths(ctx context.Context, l *launch) (func(), error) {
 	if s == nil {
 		return nil, nil
 	}
+
 	binds, err := l.submitBinds(s)
 	if err != nil {
 		return nil, err
@@ -72,6 +73,7 @@ func exposeSubmitPaths(ctx context.Context, l *launch) (func(), error) {
 			return nil, unfit(hint.Errorf(err, "choose another directory with --set %s.scratch=DIR", l.x.Site))
 		}
 	}
+
 	paths := &l.x.submitPaths
 	if _, ok := paths.checked.Load(s.Root); !ok && !l.plan.Root.IsOwn() {
 		err = enter.CheckBinds(ctx, binds...)
@@ -96,6 +98,7 @@ func exposeSubmitPaths(ctx context.Context, l *launch) (func(), error) {
 		err = fmt.Errorf("cannot mount the project at %s: %w", s.Root, err)
 		return nil, unfit(hint.Errorf(err, "run zorilla slurm --link to use a symbolic link instead"))
 	}
+
 	undo, err := paths.link(ctx, binds)
 	return undo.run, err
 }

@@ -41,21 +41,25 @@ func openTaskSlot(_ context.Context, l *launch) (func(), error) {
 	if err != nil {
 		return nil, err
 	}
+
 	bundles := t.tasks.results
 	if err := bundles.ready(); err != nil {
 		return nil, err
 	}
+
 	umask := disk.Umask(p.Umask)
 	l.slot = &taskSlot{
 		globs:   globs,
 		temp:    taskTemp{path: l.temp},
 		outputs: newTaskOutputs(filepath.Join(bundles.dir, "of-"+l.spec.ID), umask),
 	}
+
 	l.spec.Common = slices.DeleteFunc(l.spec.Env, func(kv string) bool {
 		name, _, _ := strings.Cut(kv, "=")
 		return slices.Contains(taskVariables, name)
 	})
 	l.spec.Env = nil
+
 	// Ignore the error: each task reports a missing program.
 	l.spec.Program, _ = process.Find(l.spec.Argv[0], l.startDir(), l.spec.Common)
 	return func() { t.discardTaskOutput(l.slot) }, nil
@@ -66,6 +70,7 @@ func openTaskSlot(_ context.Context, l *launch) (func(), error) {
 func (t *attempt) runTasks(ctx context.Context, worker *launch) (wire.Result, error) {
 	t.started(worker, os.Getpid())
 	defer t.tasks.leave(t.start.Key)
+
 	l := new(launch) // reused, to save an allocation for each task
 	backlog := t.tasks.results.backlog
 	for {
@@ -78,6 +83,7 @@ func (t *attempt) runTasks(ctx context.Context, worker *launch) (wire.Result, er
 			worker.runExitHooks(&o)
 			return o.Result, nil
 		}
+
 		l.initTask(worker, next)
 		end := wire.TaskEnd{Start: clock.Now()}
 		began, mark := time.Now(), backlog.mark()
@@ -87,14 +93,17 @@ func (t *attempt) runTasks(ctx context.Context, worker *launch) (wire.Result, er
 		if backlog.starved(mark, err != nil || !end.Exit.OK(), &l.slot.outputs.stderr) {
 			end.Exit = wire.Exit{Reason: wire.ExitDrained} // the task is queued again
 		}
+
 		end.CPU, end.Memory, end.Saved = l.cpu, l.peakMemory, l.follower.Saved()
 		t.awaitInventory()
+
 		if err := checkLower(ctx, l); err != nil {
 			t.discardTaskOutput(l.slot)
 			end.Exit = wire.Exit{Reason: wire.ExitDrained} // the task is queued again
 			t.tasks.ended(l.task, end, taskResult{})
 			return wire.Result{Exit: wire.Exit{Reason: wire.ExitLost, Why: wire.ReasonOf(err)}}, nil
 		}
+
 		if err := t.finishTask(ctx, l, end, err); err != nil {
 			return wire.Result{}, err
 		}
@@ -133,14 +142,17 @@ func (t *attempt) runTask(ctx context.Context, l *launch) (wire.Exit, error) {
 		return wire.Exit{}, err
 	}
 	defer undo.run()
+
 	if l.follower == nil {
 		return t.runTaskProgram(ctx, l)
 	}
+
 	began := time.Now()
 	exit, err := t.runTaskProgram(ctx, l)
 	if preemption := t.x.Preemption; preemption != nil {
 		exit = preemption.classify(t.ctx, exit, time.Now(), time.Since(began))
 	}
+
 	stopped := t.killer.wasKilled() || exit.Reason == wire.ExitDrained || exit.Reason == wire.ExitLimit
 	l.follower.End(stopped && err == nil, exit)
 	l.follower.Finish(t.ctx, stopped || !exit.OK())
@@ -169,6 +181,7 @@ func (t *attempt) runTaskProcess(ctx context.Context, l *launch) (wire.Exit, err
 		return wire.Exit{Reason: wire.ExitStartFailed, Why: wire.ReasonOf(err)}, l.driver.failure()
 	}
 	t.killer.track(proc)
+
 	var timedOut atomic.Bool
 	if limit := l.program.Walltime; limit > 0 {
 		timer := time.AfterFunc(limit, func() {
@@ -177,16 +190,19 @@ func (t *attempt) runTaskProcess(ctx context.Context, l *launch) (wire.Exit, err
 		})
 		defer timer.Stop()
 	}
+
 	end := l.wait(proc)
 	l.addUsage(end)
 	if end.Left > 0 {
 		return wire.Exit{}, errors.New("cannot kill the processes that a task left running")
 	}
+
 	exit := exitWithin(l.program, end)
 	if err := l.checkInstructions(exit); err != nil {
 		return wire.Exit{}, err
 	}
-	if l.program.MaxMemory > 0 && exit.Code != 0 && exit.Why.IsZero() && filledJavaHeap(&l.slot.outputs.stderr) {
+	failedByItself := exit.Code != 0 && exit.Why.IsZero()
+	if l.program.MaxMemory > 0 && failedByItself && filledJavaHeap(&l.slot.outputs.stderr) {
 		exit.Why = wire.Reason{Code: wire.ReasonOverMemory, Total: l.program.Memory}
 	}
 	if timedOut.Load() && end.Killed {
@@ -211,6 +227,7 @@ func (t *attempt) finishTask(ctx context.Context, l *launch, end wire.TaskEnd, r
 	files, err := l.resetSlot(ctx, end.Exit)
 	err = errors.Join(runErr, err)
 	drained := t.killer.wasKilled() || end.Exit.Reason == wire.ExitDrained
+
 	if err == nil && !drained {
 		if l.program.Defers(end.Exit) {
 			end.Exit.Code, end.Exit.Signal = 0, 0
@@ -223,6 +240,7 @@ func (t *attempt) finishTask(ctx context.Context, l *launch, end wire.TaskEnd, r
 			return nil
 		}
 	}
+
 	end.Exit = wire.Exit{Reason: wire.ExitDrained}
 	if !drained {
 		end.Exit = wire.Exit{Reason: wire.ExitLost, Why: wire.ReasonOf(err)}
@@ -284,6 +302,7 @@ func buildTaskCommand(ctx context.Context, l *launch) (func(), error) {
 	if err != nil {
 		return nil, err
 	}
+
 	argv := expandArgs(l, row.Argv(p.Argv))
 	if argv[0] == p.Argv[0] {
 		prefix := len(spec.Argv) - len(p.Argv) + 1 // the program, and what its runtime puts before it
@@ -296,6 +315,7 @@ func buildTaskCommand(ctx context.Context, l *launch) (func(), error) {
 		spec.Argv = command.Argv
 		spec.Program = ""
 	}
+
 	number := strconv.FormatUint(row.Number, 10)
 	index := strconv.FormatUint(uint64(l.task.index), 10)
 	attempt := strconv.FormatUint(uint64(l.task.attempt), 10)
@@ -303,6 +323,7 @@ func buildTaskCommand(ctx context.Context, l *launch) (func(), error) {
 	for i, value := range []string{number, number, number, number, index, strconv.Itoa(table.Len()), attempt} {
 		spec.Env = append(spec.Env, taskVariables[i]+"="+value)
 	}
+
 	if len(row.Env) > 0 { // the task's variables override all others, including PATH
 		spec.Env = mergeEnv(spec.Common, spec.Env, row.Env)
 		spec.Common = nil

@@ -66,6 +66,7 @@ func (s *tasks) applyBatch(h core.TaskBatch, holders []wire.NodeID) {
 	if !h.Batch.Root.IsZero() {
 		inputs = s.fetchInputs(&h.Batch, holders)
 	}
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if h.Batch.Recall {
@@ -77,6 +78,7 @@ func (s *tasks) applyBatch(h core.TaskBatch, holders []wire.NodeID) {
 		}
 		return
 	}
+
 	at := len(s.waiting)
 	if h.Batch.First {
 		at = 0
@@ -110,6 +112,11 @@ func (s *tasks) wake() {
 	}
 }
 
+// endsBefore reports whether task i of next directly follows w, with the same attempt and inputs.
+func (w waitingTasks) endsBefore(i uint32, next waitingTasks) bool {
+	return w.attempt == next.attempt && w.inputs == next.inputs && w.First+w.Count == i
+}
+
 // recall removes the tasks in ranges from the queue and returns them.
 func (s *tasks) recall(ranges []wire.Range) (taken []task) {
 	var remaining []waitingTasks
@@ -117,7 +124,7 @@ func (s *tasks) recall(ranges []wire.Range) (taken []task) {
 		for i := w.First; i < w.First+w.Count; i++ {
 			if slices.ContainsFunc(ranges, func(r wire.Range) bool { return i >= r.First && i-r.First < r.Count }) {
 				taken = append(taken, task{i, w.attempt, w.inputs})
-			} else if n := len(remaining); n > 0 && remaining[n-1].attempt == w.attempt && remaining[n-1].inputs == w.inputs && remaining[n-1].First+remaining[n-1].Count == i {
+			} else if n := len(remaining); n > 0 && remaining[n-1].endsBefore(i, w) {
 				remaining[n-1].Count++
 			} else {
 				remaining = append(remaining, waitingTasks{wire.Range{First: i, Count: 1}, w.attempt, w.inputs})
@@ -137,15 +144,18 @@ var errOverQuota = errors.New("the slot was given to another job")
 func (s *tasks) next(ctx context.Context, worker wire.Key) (task, error) {
 	for ctx.Err() == nil {
 		s.results.backlog.await(ctx, s.results.idle)
+
 		s.mu.Lock()
 		worked := s.workers[worker]
 		s.workers[worker] = worked || len(s.waiting) > 0
-		if s.quota >= 0 && len(s.workers) > s.quota && (worked || len(s.waiting) == 0) {
+		overQuota := s.quota >= 0 && len(s.workers) > s.quota
+		if overQuota && (worked || len(s.waiting) == 0) {
 			delete(s.workers, worker)
 			s.mu.Unlock()
 			s.results.idle()
 			return task{}, errOverQuota
 		}
+
 		if len(s.waiting) > 0 {
 			w := &s.waiting[0]
 			t := task{w.First, w.attempt, w.inputs}
@@ -156,11 +166,13 @@ func (s *tasks) next(ctx context.Context, worker wire.Key) (task, error) {
 			s.mu.Unlock()
 			return t, nil
 		}
+
 		if s.more == nil {
 			s.more = make(chan struct{})
 		}
 		more := s.more
 		s.mu.Unlock()
+
 		s.results.idle()
 		select {
 		case <-more:
@@ -200,6 +212,7 @@ func (s *tasks) open(root *os.Root, path string) error {
 	if err != nil {
 		return fmt.Errorf("open the task table: %w", err)
 	}
+
 	info, err := f.Stat()
 	if err == nil {
 		s.table, err = sweep.OpenTable(f, info.Size())

@@ -150,7 +150,10 @@ type taskTemp struct {
 // isUnused reports whether the directory is as clear has left it.
 func (t *taskTemp) isUnused() bool {
 	now, err := os.Lstat(t.path)
-	return err == nil && t.empty != nil && os.SameFile(t.empty, now) && now.Mode() == t.empty.Mode() && now.ModTime().Equal(t.empty.ModTime())
+	if err != nil || t.empty == nil {
+		return false
+	}
+	return os.SameFile(t.empty, now) && now.Mode() == t.empty.Mode() && now.ModTime().Equal(t.empty.ModTime())
 }
 
 func (t *taskTemp) clear() (err error) {

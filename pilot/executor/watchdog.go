@@ -243,12 +243,14 @@ func (x *Executor) enforce(source measurement, usage quota.Usage, shortage *quot
 	wasExceeded := w.exceeded[source]
 	w.exceeded[source] = excess != nil
 	w.mu.Unlock()
+
 	if excess == nil && !wasExceeded {
 		return
 	}
 	if !wasExceeded {
 		x.Log.Warn("a limit is exceeded, offering no slots", "error", excess, "used", excess.Used)
 	}
+
 	stop = slices.DeleteFunc(stop, func(job wire.JobID) bool { return !jobs[job] })
 	x.Agent.Do(func(now time.Duration, n *core.Node) {
 		n.Occupy(now, w.withheld(x.Offer), 0)

@@ -70,6 +70,7 @@ func stay(ctx context.Context, events func(Event), runPilot func(func(Event)) er
 	var lost time.Time // when the last admitted pilot ended; zero if there was none
 	var open time.Time // when the session's ports were last not known to be closed
 	wait := rejoinBackoff.First
+
 	for {
 		var last Event
 		joined := false
@@ -79,6 +80,7 @@ func stay(ctx context.Context, events func(Event), runPilot func(func(Event)) er
 			joined = joined || e.Joined != nil
 			events(e)
 		})
+
 		now := time.Now()
 		switch failure := last.Failed; {
 		case ctx.Err() != nil:
@@ -100,6 +102,7 @@ func stay(ctx context.Context, events func(Event), runPilot func(func(Event)) er
 		case failure.Kind == Unreachable:
 			open = now
 		}
+
 		if !backoff.Sleep(ctx, wait) {
 			return wire.Reason{Code: wire.ReasonSignal}, nil
 		}
@@ -116,6 +119,7 @@ func (cfg *Config) record() *boot.Record {
 	join := wire.GuestJoin{Protocol: wire.Protocol, Version: cfg.Version, Name: cfg.Name}
 	rand.Read(join.Key[:])
 	_, host, _ := strings.Cut(cfg.Name, "@")
+
 	r := &boot.Record{
 		Session:    invitation.Session,
 		Role:       wire.RolePilot,
@@ -152,6 +156,7 @@ func (cfg *Config) runPilot(ctx context.Context, record *boot.Record, events fun
 	if err != nil {
 		return err
 	}
+
 	cmd := exec.CommandContext(ctx, cfg.Program, "agent", string(record.Session), "-")
 	cmd.Args[0] = "zorilla-pilot"
 	cmd.Env = pilotEnvironment(os.Environ())
@@ -160,16 +165,19 @@ func (cfg *Config) runPilot(ctx context.Context, record *boot.Record, events fun
 	cmd.SysProcAttr = endWithParent()
 	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
 	cmd.WaitDelay = killAfter
+
 	pipe, err := cmd.StdoutPipe()
 	if err != nil {
 		return err
 	}
+
 	// Linux sends the signal of endWithParent when the thread that started the child ends.
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
 	if err := cmd.Start(); err != nil {
 		return err
 	}
+
 	for decoder := json.NewDecoder(pipe); ; {
 		var e Event
 		if err := decoder.Decode(&e); errors.Is(err, io.EOF) {

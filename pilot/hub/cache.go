@@ -66,6 +66,7 @@ func (s *sweepCache) wakeUp() {
 // run keeps the cache up to date until ctx ends, and then removes it.
 func (s *sweepCache) run(ctx context.Context) {
 	defer s.remove()
+
 	type state struct {
 		launcher wire.NodeID
 		trouble  string
@@ -79,6 +80,7 @@ func (s *sweepCache) run(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
+
 		if time.Now().Before(retryAt) || s.appointment.Load().Later {
 			continue
 		}
@@ -87,6 +89,7 @@ func (s *sweepCache) run(ctx context.Context) {
 			s.hub.log.Info("cannot cache the sweep's files", "job", s.job.Short(), "error", err)
 			now.trouble, retryAt = wire.Text(err.Error()), time.Now().Add(retryDelay)
 		}
+
 		if s.appointment.Load().Mandate.Pilots > 0 && !s.hub.ordered.Load() && time.Since(began) < orderWait {
 			continue
 		}
@@ -114,6 +117,7 @@ func (s *sweepCache) fill(ctx context.Context) error {
 		}
 		s.complete.Store(s.lease)
 	}
+
 	for a.Inputs {
 		missing := s.missing(a.Partition.Ranges())
 		if len(missing) == 0 {

@@ -24,13 +24,16 @@ func serveDial(ctx context.Context, s *transport.Stream, d *wire.Dial) {
 		transport.Reply(s, &wire.Accepted{Error: wire.Text(err.Error())})
 		return
 	}
+
 	conn := c.(*net.TCPConn)
 	defer c.Close()
 	if !transport.Reply(s, &wire.Accepted{}) {
 		return
 	}
+
 	stop := context.AfterFunc(ctx, func() { c.Close() })
 	defer stop()
+
 	// Errors of CloseWrite and SetReadDeadline mean that the connection is closed, which ends the other copy.
 	var upload sync.WaitGroup
 	upload.Go(func() {
@@ -41,6 +44,7 @@ func serveDial(ctx context.Context, s *transport.Stream, d *wire.Dial) {
 		_ = conn.CloseWrite()
 		_ = conn.SetReadDeadline(time.Now().Add(halfOpenTimeout))
 	})
+
 	if _, err := io.Copy(s, conn); err != nil {
 		s.Reset()
 	} else {

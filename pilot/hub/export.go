@@ -59,14 +59,17 @@ func (x *exports) close() {
 func (x *exports) serveExport(ctx context.Context, _ transport.Peer, m *wire.Export) *wire.Exported {
 	ctx, cancel := context.WithTimeout(ctx, replyTimeout)
 	defer cancel()
+
 	if m.End {
 		x.forget(m.Key)
 		return new(wire.Exported)
 	}
+
 	e, err := x.begin(m)
 	if err != nil {
 		return nil // the hub is closing
 	}
+
 	select {
 	case <-e.read:
 	case <-ctx.Done():
@@ -75,6 +78,7 @@ func (x *exports) serveExport(ctx context.Context, _ transport.Peer, m *wire.Exp
 	if e.err != nil {
 		return &wire.Exported{Error: wire.Text(e.err.Error())}
 	}
+
 	p := x.node.Progress(m.Key)
 	a := &wire.Exported{Root: e.set.Root(), Times: e.set.Name().Times, Size: p.Size, Waiting: p.Waiting, Missing: p.Missing}
 	a.Outside = wire.Text(strings.Join(e.set.Outside, ", "))

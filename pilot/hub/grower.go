@@ -88,7 +88,8 @@ func (g *grower) apply(fx core.Effects) {
 func (g *grower) serveOrder(ctx context.Context, _ transport.Peer, o *wire.GrowOrder) *wire.Grown {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if o.Seq > 0 && !g.closed && (g.growth == nil || o.Seq > g.growth.Order.Seq) {
+	isNewer := g.growth == nil || o.Seq > g.growth.Order.Seq
+	if o.Seq > 0 && !g.closed && isNewer {
 		if g.growth == nil {
 			g.running.Go(g.run)
 		}
@@ -149,6 +150,7 @@ func (g *grower) step(ctx context.Context) time.Duration {
 	if err != nil {
 		return order.Interval
 	}
+
 	if v.Quiet >= g.lease && !v.Manages {
 		if !g.managed {
 			return order.Interval // the lease has expired, so more pilots would find no work
@@ -156,6 +158,7 @@ func (g *grower) step(ctx context.Context) time.Duration {
 		v.Work = false // the hub no longer manages the sweep, so cancel the queued pilots
 	}
 	g.managed = v.Manages || g.managed && v.Quiet >= order.Away
+
 	step := g.growth.Next(*v)
 	var out string
 	switch {
@@ -169,6 +172,7 @@ func (g *grower) step(ctx context.Context) time.Duration {
 	default:
 		return order.Interval
 	}
+
 	g.growth.Record(step, out, err)
 	g.save()
 	if step.Submit > 0 || len(step.Cancel) > 0 || err != nil {
@@ -215,10 +219,12 @@ func (g *grower) resume() {
 	if g.file == "" {
 		return
 	}
+
 	f, err := sessiondir.OpenOwn(g.file, 0)
 	if errors.Is(err, fs.ErrNotExist) {
 		return
 	}
+
 	var old *grow.Growth
 	if err == nil {
 		old, err = grow.Read(io.LimitReader(f, maxGrowFileSize), clock.Now(), time.Now())
@@ -228,6 +234,7 @@ func (g *grower) resume() {
 		g.log.Warn("cannot read the saved grow order", "error", err)
 		return
 	}
+
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.growth != nil || g.closed {

@@ -28,16 +28,19 @@ func (k *holder) park(ctx context.Context, from wire.NodeID, m *wire.Retain) (wi
 	if m.Root.IsZero() {
 		return none, errors.New("the result set has no files")
 	}
+
 	ctx, done, err := k.admit(ctx)
 	if err != nil {
 		return none, err
 	}
 	defer done()
+
 	j, release, err := k.reserve(m.Bundle.Job, m.Size)
 	if err != nil {
 		return none, err
 	}
 	defer release()
+
 	dir, err := os.MkdirTemp(j.lease.dir, "stay-")
 	if err != nil {
 		return none, err
@@ -47,6 +50,7 @@ func (k *holder) park(ctx context.Context, from wire.NodeID, m *wire.Retain) (wi
 	if err != nil {
 		return none, err
 	}
+
 	set := staging.Name{Root: m.Root, Times: m.Times}
 	if from == m.Primary {
 		err = staging.Materialize(ctx, set, j.store, root)
@@ -57,6 +61,7 @@ func (k *holder) park(ctx context.Context, from wire.NodeID, m *wire.Retain) (wi
 	if err := errors.Join(err, root.Close()); err != nil {
 		return none, err
 	}
+
 	place, err := k.parked.Park(sessiondir.Folder(dir), m)
 	return wire.Retained{Dir: place, AtHub: true}, err
 }

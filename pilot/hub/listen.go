@@ -86,10 +86,12 @@ func (ls *listeners) listen(host string) (string, error) {
 		}
 		want = netip.AddrPortFrom(ip, 0)
 	}
+
 	ip := want.Addr().Unmap()
 	if ip.IsUnspecified() || ip.IsMulticast() {
 		return "", fmt.Errorf("cannot listen on %s: the address does not belong to a single interface", ip)
 	}
+
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
 	for _, l := range ls.site {
@@ -98,6 +100,7 @@ func (ls *listeners) listen(host string) (string, error) {
 			return a.String(), nil
 		}
 	}
+
 	if len(ls.site) >= maxListeners {
 		return "", fmt.Errorf("the hub already listens on %d addresses, which is its limit", maxListeners)
 	}
@@ -105,6 +108,7 @@ func (ls *listeners) listen(host string) (string, error) {
 	if err != nil {
 		return "", err
 	}
+
 	ls.site = append(ls.site, l)
 	ls.serve(ls.ctx, l, transport.TCP)
 	ls.log.Info("listening for pilots", "address", l.Addr())

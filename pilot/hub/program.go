@@ -70,11 +70,13 @@ func (p *ProgramServer) Serve(conn net.Conn) error {
 	if err != nil {
 		return err
 	}
+
 	name, platform, _ := strings.Cut(path, "/")
 	if p.name == "" || subtle.ConstantTimeCompare([]byte(name), []byte(p.name)) == 0 {
 		_, err := io.WriteString(conn, "HTTP/1.0 404 Not Found\r\n\r\n")
 		return errors.Join(errors.New("the download request for the pilot's binary has the wrong name"), err)
 	}
+
 	select {
 	case p.downloads <- struct{}{}:
 		defer func() { <-p.downloads }()
@@ -82,11 +84,13 @@ func (p *ProgramServer) Serve(conn net.Conn) error {
 		_, err := io.WriteString(conn, "HTTP/1.0 503 Service Unavailable\r\n\r\n")
 		return err
 	}
+
 	file, size, err := p.open(platform)
 	if err != nil {
 		return err
 	}
 	defer file.Close()
+
 	_ = conn.SetDeadline(time.Now().Add(downloadTimeout)) // if this fails, so does the write
 	if _, err := fmt.Fprintf(conn, "HTTP/1.0 200 OK\r\nContent-Type: application/octet-stream\r\nContent-Length: %d\r\n\r\n", size); err != nil {
 		return err

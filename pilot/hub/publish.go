@@ -36,6 +36,7 @@ func (ls *listeners) publish(ctx context.Context) {
 	if len(text) == 0 || len(ls.files) == 0 {
 		return
 	}
+
 	written := make(chan struct{})
 	go func() {
 		defer close(written)
@@ -47,6 +48,7 @@ func (ls *listeners) publish(ctx context.Context) {
 			}
 		}
 	}()
+
 	select {
 	case <-written:
 	case <-time.After(publishTimeout):

@@ -26,12 +26,14 @@ func (ts *tokens) replace(list []wire.Token) {
 			ts.signer.Revoke(name)
 		}
 	}
+
 	var names []string
 	for _, t := range list {
 		names = append(names, t.Name)
 		if slices.Contains(ts.names, t.Name) {
 			continue
 		}
+
 		err := ts.signer.AddToken(ca.Token{
 			Name:    t.Name,
 			Secret:  t.Secret,

@@ -42,6 +42,7 @@ func (l Layer) apply(t *tree) error {
 	if l.DiffID == "" {
 		return corruptf("the configuration has no digest for the layer")
 	}
+
 	var packed io.Reader = io.NewSectionReader(l.Content, 0, l.Content.Size())
 	if l.Digest != l.DiffID {
 		packed = Verify(packed, l.Digest)
@@ -52,6 +53,7 @@ func (l Layer) apply(t *tree) error {
 	}
 	defer plain.Close()
 	stream := Verify(t.budget.Reader(plain), l.DiffID)
+
 	t.beginLayer()
 	members := tar.NewReader(stream)
 	for {
@@ -84,10 +86,12 @@ func applyMember(t *tree, h *tar.Header, content io.Reader) error {
 	if h.Typeflag == tar.TypeXGlobalHeader {
 		return nil
 	}
+
 	name, err := cleanPath(h.Name)
 	if err != nil {
 		return err
 	}
+
 	dir, base := path.Dir(name), path.Base(name)
 	removed, isWhiteout := strings.CutPrefix(base, whiteoutPrefix)
 	switch {
@@ -100,6 +104,7 @@ func applyMember(t *tree, h *tar.Header, content io.Reader) error {
 	case isWhiteout:
 		return t.whiteout(dir, removed)
 	}
+
 	e := entry{name: name, mode: h.Mode, time: h.ModTime}
 	switch h.Typeflag {
 	case tar.TypeDir:

@@ -61,6 +61,7 @@ func (img *Image) readLayout(open opener, o Options) error {
 	if _, err := readJSON(open, ManifestName, &manifests); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
+
 	c, err := choose(open, manifests, o)
 	if err != nil {
 		index := indexReader{open: open}
@@ -71,13 +72,16 @@ func (img *Image) readLayout(open opener, o Options) error {
 			return err
 		}
 	}
+
 	diffIDs := c.config.RootFS.DiffIDs
 	if len(c.Layers) != len(diffIDs) || len(diffIDs) > maxLayers {
 		return corruptf("the manifest lists %d layers, and the configuration %d; the limit is %d", len(c.Layers), len(diffIDs), maxLayers)
 	}
+
 	img.RawConfig = c.raw
 	img.Config = c.config.Config
 	img.Config.EnvScripts = nil
+
 	for i, name := range c.Layers {
 		content, err := open(name)
 		if err != nil {
@@ -97,6 +101,7 @@ func choose(open opener, manifests []Manifest, o Options) (*candidate, error) {
 	if len(manifests) == 0 || len(manifests) > maxManifests {
 		return nil, unknownFormat()
 	}
+
 	var best *candidate
 	var tags []string
 	ambiguous := false
@@ -106,11 +111,13 @@ func choose(open opener, manifests []Manifest, o Options) (*candidate, error) {
 		if o.Tag != "" && !slices.ContainsFunc(m.RepoTags, func(tag string) bool { return tag == o.Tag || strings.HasSuffix(tag, ":"+o.Tag) }) {
 			continue
 		}
+
 		c := &candidate{Manifest: m}
 		var err error
 		if c.raw, err = readJSON(open, m.Config, &c.config); err != nil {
 			return nil, err
 		}
+
 		platform := cmp.Or(c.config.OS, "linux") + "/" + cmp.Or(c.config.Architecture, o.Arch)
 		switch {
 		case platform == "unknown/unknown": // an attestation
@@ -123,12 +130,14 @@ func choose(open opener, manifests []Manifest, o Options) (*candidate, error) {
 			ambiguous = true
 		}
 	}
+
 	switch {
 	case best != nil && !ambiguous:
 		return best, nil
 	case best == nil && len(mismatch.Have) > 0:
 		return nil, mismatch
 	}
+
 	problem := "the file has several images"
 	if best == nil {
 		problem = fmt.Sprintf("the file has no image with the tag %q", o.Tag)
@@ -164,6 +173,7 @@ func (r *indexReader) read(name string, tags []string) error {
 	if r.visited > maxManifests {
 		return corruptf("the index lists more than %d manifests", maxManifests)
 	}
+
 	var doc struct {
 		Manifests []descriptor
 		Config    descriptor
@@ -174,6 +184,7 @@ func (r *indexReader) read(name string, tags []string) error {
 	} else if err != nil {
 		return err
 	}
+
 	if doc.Config.Digest != "" {
 		m := Manifest{Config: doc.Config.path(), RepoTags: tags}
 		for _, layer := range doc.Layers {
@@ -181,6 +192,7 @@ func (r *indexReader) read(name string, tags []string) error {
 		}
 		r.manifests = append(r.manifests, m)
 	}
+
 	for _, d := range doc.Manifests {
 		tags := slices.Clip(tags)
 		if tag := d.Annotations["org.opencontainers.image.ref.name"]; tag != "" {
@@ -279,6 +291,7 @@ func indexArchive(file *io.SectionReader) (*archive, error) {
 		case err != nil:
 			return nil, corruptf("the archive is damaged or incomplete: %v", err)
 		}
+
 		m := member{size: h.Size}
 		if m.offset, err = file.Seek(0, io.SeekCurrent); err != nil {
 			return nil, err

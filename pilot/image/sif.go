@@ -70,6 +70,7 @@ func (img *Image) readSIF(file *io.SectionReader, arch string) error {
 	if binary.Read(file, binary.LittleEndian, &h) != nil || h.Descriptors > maxDescriptors || h.DescriptorOffset < 0 {
 		return corruptf("the header of the SIF file is invalid")
 	}
+
 	table := io.NewSectionReader(file, h.DescriptorOffset, file.Size())
 	for range h.Descriptors {
 		var d sifDescriptor
@@ -96,6 +97,7 @@ func (img *Image) readSIF(file *io.SectionReader, arch string) error {
 			img.partition = io.NewSectionReader(file, d.Offset, d.Size)
 		}
 	}
+
 	if img.partition == nil {
 		return fmt.Errorf("%w: the SIF file has no root file system", ErrFormat)
 	}

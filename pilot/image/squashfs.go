@@ -68,11 +68,15 @@ func openSquashFS(file *io.SectionReader) (*squashFS, error) {
 		fragments: make(map[uint32][]byte),
 		names:     make(map[uint64]string),
 	}
+
 	super := &s.super
 	err := binary.Read(io.NewSectionReader(file, 0, file.Size()), binary.LittleEndian, super)
-	if err != nil || string(super.Magic[:]) != "hsqs" || super.Major != 4 || super.BlockSize < 4096 || super.BlockSize > maxBlockSize {
+	validVersion := string(super.Magic[:]) == "hsqs" && super.Major == 4
+	validBlocks := super.BlockSize >= 4096 && super.BlockSize <= maxBlockSize
+	if err != nil || !validVersion || !validBlocks {
 		return nil, corruptf("the squashfs header is invalid")
 	}
+
 	switch super.Compression {
 	case squashZlib:
 		return s, nil
@@ -163,10 +167,12 @@ func (r *metadataReader) nextBlock() {
 		r.block = block
 		return
 	}
+
 	var header []byte
 	if header, r.err = s.readBlock(at, 2, 2, false); r.err != nil {
 		return
 	}
+
 	sizeField := binary.LittleEndian.Uint16(header)
 	size := uint32(sizeField &^ uncompressedBit)
 	r.block.next = at + 2 + int64(size)
@@ -177,6 +183,7 @@ func (r *metadataReader) nextBlock() {
 		r.err = corruptf("a block of metadata is empty")
 		return
 	}
+
 	if len(s.metadata) == maxCachedMetadata {
 		clear(s.metadata)
 	}
@@ -226,6 +233,7 @@ func (s *squashFS) readInode(ref uint64) (*inode, error) {
 	r.skip(4) // owner and group
 	n.time = time.Unix(int64(r.uint32()), 0)
 	r.skip(4) // inode number
+
 	switch n.kind {
 	case dirInode:
 		n.start = int64(r.uint32())
@@ -255,6 +263,7 @@ func (s *squashFS) readInode(ref uint64) (*inode, error) {
 		n.links = r.uint32()
 		n.size = int64(r.uint32())
 	}
+
 	if r.err == nil && (n.kind == 0 || n.kind > 2*extendedInode) {
 		return nil, corruptf("unknown type of inode %d", n.kind)
 	}
@@ -277,9 +286,11 @@ func (s *squashFS) unpackInode(t *tree, name string, ref uint64) error {
 	if err != nil {
 		return fmt.Errorf("%.200q: %w", name, err)
 	}
+
 	if n.kind != dirInode {
 		return nil
 	}
+
 	const headerSize, entrySize, emptySize = 12, 8, 3
 	r := s.metadataAt(s.super.DirectoryTable+n.start, uint16(n.offset))
 	for left := n.size - emptySize; left > 0; left -= headerSize {
@@ -291,6 +302,7 @@ func (s *squashFS) unpackInode(t *tree, name string, ref uint64) error {
 			r.skip(4) // inode number and type
 			base := string(r.bytes(int(r.uint16()) + 1))
 			left -= int64(entrySize + len(base))
+
 			if r.err != nil {
 				return fmt.Errorf("%.200q: %w", name, r.err)
 			}
@@ -319,6 +331,7 @@ func (s *squashFS) create(t *tree, name string, ref uint64, n *inode) error {
 	case n.kind == dirInode || n.links > 1:
 		s.names[ref] = name
 	}
+
 	switch n.kind {
 	case dirInode:
 		return t.addDir(e)
@@ -341,26 +354,31 @@ func (s *squashFS) create(t *tree, name string, ref uint64, n *inode) error {
 func (s *squashFS) readFragment(index uint32) ([]byte, error) {
 	const entrySize = 16
 	const perBlock = metadataSize / entrySize
+
 	if data, ok := s.fragments[index]; ok {
 		return data, nil
 	}
 	if index >= s.super.Fragments {
 		return nil, corruptf("fragment %d does not exist", index)
 	}
+
 	position, err := s.readBlock(s.super.FragmentTable+8*int64(index/perBlock), 8, 8, false)
 	if err != nil {
 		return nil, err
 	}
+
 	r := s.metadataAt(int64(binary.LittleEndian.Uint64(position)), uint16(index%perBlock*entrySize))
 	start := r.int64()
 	size := r.uint32()
 	if r.err != nil {
 		return nil, r.err
 	}
+
 	data, _, err := s.readData(start, size)
 	if err != nil {
 		return nil, err
 	}
+
 	if len(s.fragments) == maxCachedFragments {
 		clear(s.fragments)
 	}

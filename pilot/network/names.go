@@ -50,6 +50,7 @@ func (w *Worker) resolve(port uint16, server netip.AddrPort, message []byte) {
 		w.sendOutside(port, server, message)
 		return
 	}
+
 	if reply := w.job.lookup(q); reply != nil {
 		w.driver.Deliver(server, port, reply)
 		return
@@ -58,11 +59,13 @@ func (w *Worker) resolve(port uint16, server netip.AddrPort, message []byte) {
 		w.driver.Deliver(server, port, q.reply(noName, nil))
 		return
 	}
+
 	select {
 	case w.queries <- struct{}{}:
 	default:
 		return // drop the query; resolvers retry
 	}
+
 	go func() {
 		defer func() { <-w.queries }()
 		reply, err := exchange(server, message)
@@ -105,6 +108,7 @@ func (j *job) lookup(q question) []byte {
 		}
 		return q.reply(noError, pilotAddr().AsSlice())
 	}
+
 	reversed, ok := strings.CutSuffix(q.name, ".in-addr.arpa")
 	parts := strings.Split(reversed, ".")
 	slices.Reverse(parts)
@@ -112,6 +116,7 @@ func (j *job) lookup(q question) []byte {
 	if !ok || !roster.Private(a) {
 		return nil
 	}
+
 	if rank, ok := roster.RankAt(a); ok && rank < j.size && q.kind == typePTR {
 		name := roster.Name(rank)
 		return q.reply(noError, append([]byte{byte(len(name))}, name+"\x00"...))

@@ -63,6 +63,7 @@ func (w *Worker) connect(port uint16, to netip.AddrPort, accept func() (net.Conn
 	w.mu.Lock()
 	service := w.services[to]
 	w.mu.Unlock()
+
 	var targetConn net.Conn
 	switch rank, isWorker := roster.RankAt(to.Addr()); {
 	case service != nil:
@@ -83,9 +84,11 @@ func (w *Worker) connect(port uint16, to netip.AddrPort, accept func() (net.Conn
 		}
 		targetConn, err = neighbour.dialFrom(w.ctx, attemptAddr(w.self, port), to.Port())
 	}
+
 	if err != nil {
 		return err
 	}
+
 	if !w.job.node.reserve() { // count a local connection twice, because it uses two descriptors
 		tunnel.Reset(targetConn)
 		return errRefused
@@ -181,17 +184,20 @@ func (j *job) tryOpenStream(ctx context.Context, pilot wire.NodeID, r *request) 
 	}
 	opening := j.opening[pilot]
 	j.mu.Unlock()
+
 	select {
 	case opening <- struct{}{}:
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
+
 	began := time.Now()
 	s, err := j.roster.Open(ctx, pilot, wire.StreamNetwork)
 	<-opening
 	if err != nil {
 		return nil, err
 	}
+
 	r.Setup = time.Since(began)
 	accepted, err := transport.Exchange[bool](ctx, s, wire.StreamNetwork, r)
 	if err != nil {

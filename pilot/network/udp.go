@@ -74,12 +74,14 @@ func (w *Worker) drainOutbox(rank int, outbox chan []byte) {
 			queued.Add(-int64(len(<-outbox)))
 		}
 	}()
+
 	r := w.request(kindDatagrams, rank)
 	s, err := w.job.openStream(ctx, &r, datagramTimeout)
 	if err != nil {
 		return
 	}
 	defer s.Close()
+
 	for err == nil {
 		select {
 		case frame := <-outbox:

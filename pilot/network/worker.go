@@ -142,6 +142,7 @@ func (w *Worker) Environ(env []string) []string {
 	if w == nil || w.job.roster == nil {
 		return env
 	}
+
 	table, _ := w.job.roster.Table()
 	m := table.Member(int(w.self.Rank))
 	defaults := []string{
@@ -152,6 +153,7 @@ func (w *Worker) Environ(env []string) []string {
 		// Makes glibc bypass nscd, which does not know the workers' names.
 		defaults = append(defaults, "LOCALDOMAIN="+strings.Join(w.job.search, " "))
 	}
+
 	index := func(name string) int {
 		return slices.IndexFunc(env, func(kv string) bool { return strings.HasPrefix(kv, name+"=") })
 	}
@@ -161,6 +163,7 @@ func (w *Worker) Environ(env []string) []string {
 			env = append(env, kv)
 		}
 	}
+
 	if i := index("HOSTNAME"); i >= 0 {
 		env[i] = "HOSTNAME=" + roster.Name(int(w.self.Rank))
 	}

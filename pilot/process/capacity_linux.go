@@ -22,6 +22,7 @@ func measure() Capacity {
 	if b, err := os.ReadFile("/sys/devices/system/cpu/online"); err == nil {
 		c.Machine = max(c.Machine, countCPUs(string(b)))
 	}
+
 	if b, err := os.ReadFile("/proc/meminfo"); err == nil {
 		c.Memory = meminfo(b, "MemTotal:")
 		c.MemoryFree = meminfo(b, "MemAvailable:")
@@ -29,6 +30,7 @@ func measure() Capacity {
 			c.MemoryFree = meminfo(b, "MemFree:") + meminfo(b, "Cached:")
 		}
 	}
+
 	b, err := os.ReadFile("/proc/self/cgroup")
 	if err != nil {
 		return c
@@ -103,6 +105,7 @@ func cgroups(read func(string) ([]byte, error), self string) limits {
 			l.cores = n
 		}
 	}
+
 	for line := range strings.Lines(self) {
 		f := strings.SplitN(strings.TrimSpace(line), ":", 3)
 		if len(f) != 3 {

@@ -97,6 +97,7 @@ func numbers(b []byte, k frameKind, n ...uint64) []byte {
 func (l launch) append(b []byte) []byte {
 	b = frame(b, frameLaunch)
 	b = binary.AppendUvarint(b, l.seq)
+
 	var flags uint64
 	if l.stdin {
 		flags = withStdin
@@ -107,17 +108,20 @@ func (l launch) append(b []byte) []byte {
 	b = binary.AppendUvarint(b, flags)
 	b = binary.AppendUvarint(b, uint64(l.unshare))
 	b = binary.AppendUvarint(b, uint64(l.umask))
+
 	b = binary.AppendUvarint(b, uint64(len(l.limits)))
 	for _, limit := range l.limits {
 		b = binary.AppendUvarint(b, uint64(limit.Resource))
 		b = binary.AppendUvarint(b, limit.Soft)
 	}
+
 	b = appendString(b, l.program)
 	b = appendString(b, l.dir)
 	b = appendString(b, l.group)
 	b = appendString(b, l.overlay.Lower)
 	b = appendString(b, l.overlay.Upper)
 	b = appendString(b, l.overlay.Work)
+
 	b = appendStrings(b, l.argv)
 	if !l.keep {
 		b = appendStrings(b, l.common)

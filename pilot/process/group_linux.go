@@ -71,6 +71,7 @@ func (s *groups) find() string {
 	own, v2 := s.own()
 	s.v2 = v2
 	top := filepath.Dir(own)
+
 	switch {
 	case own == "":
 		return ""
@@ -145,11 +146,13 @@ func (s *groups) make(limit int64) *group {
 	if s.parent == "" {
 		return nil
 	}
+
 	s.made++
 	g := &group{dir: filepath.Join(s.parent, fmt.Sprintf("%s%d-%d", groupPrefix, os.Getpid(), s.made)), v2: s.v2, limit: limit}
 	if os.Mkdir(g.dir, 0o755) != nil {
 		return nil
 	}
+
 	text := strconv.FormatInt(limit, 10)
 	var err error
 	// Ignore errors from the optional settings: not every kernel supports swap limits or killing a group
@@ -163,6 +166,7 @@ func (s *groups) make(limit int64) *group {
 		writeValue(g.dir, "memory.memsw.limit_in_bytes", text) //nolint:errcheck // not every kernel has this setting
 		writeValue(g.dir, "memory.swappiness", "0")            //nolint:errcheck // not every kernel has this setting
 	}
+
 	if err != nil {
 		removeGroups(g.dir)
 		return nil

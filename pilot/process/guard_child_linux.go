@@ -34,10 +34,12 @@ func (g *guardState) launch(l launch) error {
 	if g.pid != 0 || len(g.fds) < want {
 		return fmt.Errorf("%w: launch %d", errFrame, l.seq)
 	}
+
 	out, serr, in := g.fds[0], g.fds[1], g.null
 	if l.stdin {
 		in = g.fds[2]
 	}
+
 	fd := -1
 	attr := &syscall.ProcAttr{
 		Dir:   l.dir,
@@ -56,6 +58,7 @@ func (g *guardState) launch(l launch) error {
 			l.program = "/proc/self/fd/" + strconv.Itoa(program)
 		}
 	}
+
 	g.deaths.Attach(attr)
 	if !slices.Equal(l.limits, g.limits) { // Go cannot set limits between fork and exec, so the worker inherits them
 		g.limits = l.limits
@@ -63,6 +66,7 @@ func (g *guardState) launch(l launch) error {
 			limit.set()
 		}
 	}
+
 	var pid int
 	var err error
 	if l.overlay.Upper != "" {
@@ -71,21 +75,25 @@ func (g *guardState) launch(l launch) error {
 	if err == nil {
 		pid, err = l.fork(attr)
 	}
+
 	for _, fd := range g.fds[:want] {
 		unix.Close(fd)
 	}
 	g.fds = append(g.fds[:0], g.fds[want:]...)
+
 	if err != nil {
 		errno := syscall.EIO
 		errors.As(err, &errno)
 		return g.send(numbers(g.out, frameRefused, l.seq, uint64(errno)))
 	}
+
 	g.pid, g.seq, g.ended, g.group = pid, l.seq, fd, l.group
 	g.killed, g.killAt, g.reaped = false, time.Time{}, false
 	g.exit = exited{seq: l.seq}
 	if fd < 0 {
 		g.watch()
 	}
+
 	g.out = numbers(g.out, frameStarted, l.seq, uint64(pid))
 	g.reportAt = time.Now().Add(startReportDelay)
 	return nil
@@ -218,6 +226,7 @@ func (g *guardState) killChildren() int {
 		if len(pids) == 0 {
 			break
 		}
+
 		before := len(killed)
 		// The guard leads its session, so the process groups of its children contain only the worker's
 		// processes.
@@ -235,6 +244,7 @@ func (g *guardState) killChildren() int {
 				killed[keyOf(p)] = true
 			}
 		}
+
 		g.reap()
 		idle++
 		if len(killed) > before || g.behind {
@@ -243,6 +253,7 @@ func (g *guardState) killChildren() int {
 		}
 		time.Sleep(200 * time.Microsecond) //nolint:forbidigo // killed processes die asynchronously
 	}
+
 	return len(killed)
 }
 

@@ -56,9 +56,11 @@ func guardMain(args []string, pidfd bool) error {
 	if err != nil {
 		return fmt.Errorf("invalid slot number: %w", err)
 	}
+
 	// Fork all workers from one permanent thread, because the kernel kills a worker when the thread that
 	// forked it ends.
 	runtime.LockOSThread()
+
 	// A batch scheduler may signal every process of a job, and the pilot decides how to react. The signals
 	// are caught, not ignored, because workers would inherit an ignored signal.
 	signal.Notify(make(chan os.Signal, 1), unix.SIGTERM, unix.SIGINT, unix.SIGHUP, unix.SIGQUIT,
@@ -66,6 +68,7 @@ func guardMain(args []string, pidfd bool) error {
 	if args[2] == "true" {
 		signal.Ignore(unix.SIGUSR1, unix.SIGUSR2) // workers inherit the ignored signals; see Config.Shielded
 	}
+
 	if args[3] == "true" {
 		if err := mountns.PrepareForOverlay(); err != nil {
 			return err
@@ -74,8 +77,10 @@ func guardMain(args []string, pidfd bool) error {
 	if err := inheritOrphans(); err != nil {
 		return err
 	}
+
 	SetName(filepath.Base(os.Args[0]))
 	CloseOnExec()
+
 	// Duplicate the lock's descriptor without close-on-exec, so that it stays open in the guard and in
 	// every worker.
 	if _, err = unix.FcntlInt(guardUseLock, unix.F_DUPFD, useLockFD); err != nil {
@@ -85,6 +90,7 @@ func guardMain(args []string, pidfd bool) error {
 		return fmt.Errorf("duplicate the descriptor of the use lock: %w", err)
 	}
 	unix.Close(guardUseLock)
+
 	null, err := unix.Open(os.DevNull, unix.O_RDONLY|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return fmt.Errorf("open %s: %w", os.DevNull, err)
@@ -93,9 +99,11 @@ func guardMain(args []string, pidfd bool) error {
 	if err != nil {
 		return err
 	}
+
 	g := &guardState{root: args[0], slot: slotPrefix + strconv.Itoa(slot), null: null, deaths: deaths, pidfd: pidfd, ended: -1,
 		in: make([]byte, 64<<10), oob: make([]byte, unix.CmsgSpace(16*4))}
 	err = g.loop()
+
 	if g.reap() { // without children there are no descendants
 		g.killAll()
 	}
@@ -186,6 +194,7 @@ func (g *guardState) loop() error {
 				}
 			}
 		}
+
 		n, err := wait(fds, timeout)
 		if err != nil && !errors.Is(err, unix.EINTR) {
 			return fmt.Errorf("poll: %w", err)
@@ -201,6 +210,7 @@ func (g *guardState) loop() error {
 				return nil
 			}
 		}
+
 		if g.pid == 0 {
 			continue
 		}
@@ -211,6 +221,7 @@ func (g *guardState) loop() error {
 				unix.Kill(g.pid, unix.SIGKILL) //nolint:errcheck // the process may have exited already
 			}
 		}
+
 		ready := len(fds) > 1 && fds[1].Revents != 0
 		more := false
 		if ready || n <= 0 || g.reaped {
@@ -227,6 +238,7 @@ func (g *guardState) loop() error {
 			g.pidfd = false
 			g.watch()
 		}
+
 		if !g.reportAt.IsZero() && !time.Now().Before(g.reportAt) {
 			g.reportAt = time.Time{}
 			if g.send(g.out) != nil {
@@ -254,6 +266,7 @@ func (g *guardState) receive() error {
 	case err != nil || n == 0:
 		return errPilotGone
 	}
+
 	if oobn > 0 {
 		msgs, err := unix.ParseSocketControlMessage(g.oob[:oobn])
 		if err != nil {
@@ -265,6 +278,7 @@ func (g *guardState) receive() error {
 			}
 		}
 	}
+
 	g.have += n
 	rest := g.in[:g.have]
 	for {
@@ -281,6 +295,7 @@ func (g *guardState) receive() error {
 			}
 			break
 		}
+
 		f := &fields{b: rest[frameHeader:size]}
 		switch frameKind(rest[4]) {
 		case frameLaunch:
@@ -309,6 +324,7 @@ func (g *guardState) receive() error {
 		}
 		rest = rest[size:]
 	}
+
 	g.have = copy(g.in, rest)
 	return nil
 }

@@ -67,8 +67,10 @@ func (k *spawner) watch(p *Process, guard int, in *group) {
 			return
 		case <-timer.C:
 		}
+
 		began := time.Now()
 		used, files := memoryOf(k.seen.worker(p.pid, guard), p.spec.Memory)
+
 		p.memory.mu.Lock()
 		p.memory.files = max(p.memory.files, files)
 		over := used > p.spec.Memory || in.exceeded()
@@ -77,10 +79,12 @@ func (k *spawner) watch(p *Process, guard int, in *group) {
 			p.memory.over = true
 		}
 		p.memory.mu.Unlock()
+
 		if over {
 			p.Kill(0)
 			return
 		}
+
 		could := time.Duration(float64(p.spec.Memory-used) / maxGrowthRate * float64(time.Second))
 		timer.Reset(min(max(could, minPollInterval, pollFactor*time.Since(began)), maxPollInterval))
 	}

@@ -124,6 +124,7 @@ func RemoveStale(root string) ([]string, error) {
 	if err != nil {
 		return nil, fmt.Errorf("look for leftovers of dead pilots: %w", err)
 	}
+
 	var cleaned []string
 	var errs []error
 	for _, e := range entries {
@@ -134,6 +135,7 @@ func RemoveStale(root string) ([]string, error) {
 		if _, err := trusted(path); err != nil {
 			continue
 		}
+
 		ok, err := removeIfStale(path)
 		if err != nil {
 			errs = append(errs, fmt.Errorf("remove leftovers of a dead pilot in %s: %w", path, err))
@@ -151,9 +153,11 @@ func removeIfStale(path string) (bool, error) {
 		return false, nil // removed in the meantime
 	}
 	defer dir.Close()
+
 	if fi, err := dir.Lstat(pilotLock); err != nil || !fi.Mode().IsRegular() {
 		return false, nil // not made by a supervisor
 	}
+
 	pilot, err := lockFile(dir, pilotLock, false)
 	if errors.Is(err, ErrInUse) || errors.Is(err, fs.ErrNotExist) {
 		return false, nil
@@ -162,6 +166,7 @@ func removeIfStale(path string) (bool, error) {
 		return false, err
 	}
 	defer pilot.Close()
+
 	use, err := killOrphansOf(dir) // a free lock proves nothing, because workers do not inherit an emulated one
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return false, err
@@ -169,6 +174,7 @@ func removeIfStale(path string) (bool, error) {
 	if use != nil {
 		defer use.Close()
 	}
+
 	if err := cleanRoot(dir); err != nil {
 		return false, err
 	}
@@ -182,10 +188,12 @@ func lockFile(root *os.Root, name string, create bool) (*os.File, error) {
 	if create {
 		flag |= os.O_CREATE
 	}
+
 	f, err := root.OpenFile(name, flag, 0o600)
 	if err != nil {
 		return nil, err
 	}
+
 	if err := filelock.Try(f, filelock.Exclusive); err != nil {
 		f.Close()
 		if errors.Is(err, filelock.ErrLocked) {
@@ -193,6 +201,7 @@ func lockFile(root *os.Root, name string, create bool) (*os.File, error) {
 		}
 		return nil, err
 	}
+
 	// Check that the locked file still has this name: RemoveStale may have removed it between opening and
 	// locking.
 	held, err1 := f.Stat()

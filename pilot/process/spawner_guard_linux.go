@@ -46,16 +46,19 @@ func newGuard(limit time.Duration) (_ *guard, theirs []*os.File, err error) {
 			closeAll(theirs)
 		}
 	}()
+
 	fds, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
 	if err != nil {
 		return nil, nil, os.NewSyscallError("socketpair", err)
 	}
 	g.orders = fds[0]
 	theirs = append(theirs, os.NewFile(uintptr(fds[1]), "orders"))
+
 	tv := unix.NsecToTimeval(int64(limit))
 	if err := unix.SetsockoptTimeval(g.orders, unix.SOL_SOCKET, unix.SO_SNDTIMEO, &tv); err != nil {
 		return nil, theirs, os.NewSyscallError("setsockopt", err)
 	}
+
 	for _, p := range []struct {
 		name string
 		f    **os.File
@@ -190,6 +193,7 @@ func (g *guard) handle(p *Process, kind frameKind, f *fields) error {
 	if f.number() != l.seq || l.ended {
 		return fmt.Errorf("%w: reply for a worker that is not running", errFrame)
 	}
+
 	switch kind {
 	case frameStarted:
 		p.pid = int(f.number())

@@ -46,6 +46,7 @@ func (k *spawner) launch(ctx context.Context, p *Process, program, dir string) e
 			unix.Close(out.fd)
 		}
 	}()
+
 	for _, out := range []struct {
 		name string
 		to   io.Writer
@@ -63,6 +64,7 @@ func (k *spawner) launch(ctx context.Context, p *Process, program, dir string) e
 			copied = append(copied, outputPipe{r, out.to})
 		}
 	}
+
 	if p.spec.Stdin != nil {
 		in, err := duplicate(p.spec.Stdin)
 		if err != nil {
@@ -71,6 +73,7 @@ func (k *spawner) launch(ctx context.Context, p *Process, program, dir string) e
 		defer unix.Close(in)
 		fds = append(fds, in)
 	}
+
 	groupDir, group := "", (*group)(nil)
 	if p.spec.Memory > 0 {
 		group = k.groups.make(p.spec.Memory)
@@ -78,6 +81,7 @@ func (k *spawner) launch(ctx context.Context, p *Process, program, dir string) e
 			groupDir, p.memory.end = group.dir, group.end
 		}
 	}
+
 	g, err := k.order(ctx, p, launch{
 		stdin:   p.spec.Stdin != nil,
 		unshare: p.spec.Unshare,
@@ -105,15 +109,18 @@ func (k *spawner) launch(ctx context.Context, p *Process, program, dir string) e
 		g.reading.Unlock()
 		return p.link.refusal
 	}
+
 	pipes := []*os.File{p.Stdout, p.Stderr}
 	for _, out := range copied {
 		pipes = append(pipes, out.copyUntilDone(p))
 	}
 	copied = nil
+
 	p.link.grow = time.AfterFunc(pipeAge, func() {
 		k.grow(p, pipes)
 		k.measure(p, g.cmd.Process.Pid)
 	})
+
 	k.wg.Go(func() { k.follow(g, p) })
 	if p.spec.Memory > 0 {
 		k.wg.Go(func() { k.watch(p, g.cmd.Process.Pid, group) })
@@ -155,6 +162,7 @@ func (k *spawner) order(ctx context.Context, p *Process, l launch, rights []byte
 		if err != nil {
 			return nil, err
 		}
+
 		g.setLowPriority(ctx, p.spec.LowPriority)
 		if err = g.launch(p, l, rights); err == nil {
 			return g, nil
@@ -162,6 +170,7 @@ func (k *spawner) order(ctx context.Context, p *Process, l launch, rights []byte
 		if try > 0 {
 			return nil, fmt.Errorf("send the start request to the guard process: %w", err)
 		}
+
 		select {
 		case <-g.gone:
 		case <-ctx.Done():
@@ -190,6 +199,7 @@ func (k *spawner) grow(p *Process, pipes []*os.File) {
 		return
 	default:
 	}
+
 	for _, f := range pipes {
 		if f == nil {
 			continue

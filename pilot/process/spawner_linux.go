@@ -201,10 +201,12 @@ func (k *spawner) killStrays() (killed, left int) {
 	if unix.Waitid(unix.P_ALL, 0, nil, unix.WEXITED|unix.WNOHANG|unix.WNOWAIT, nil) == unix.ECHILD {
 		return 0, 0 // without children there is no need to read all of /proc
 	}
+
 	self, err := unix.Getsid(0)
 	if err != nil {
 		return 0, 0
 	}
+
 	pid := os.Getpid()
 	var dead []int // stray children, which the pilot must reap
 	kl := killer{list: func() ([]procstat.Process, error) {
@@ -223,6 +225,7 @@ func (k *spawner) killStrays() (killed, left int) {
 			return true
 		}, true), nil
 	}}
+
 	return kl.killAll(killTimeout, func() {
 		for _, d := range dead {
 			unix.Wait4(d, nil, unix.WNOHANG, nil) //nolint:errcheck // the process is still alive or already reaped

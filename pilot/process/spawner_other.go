@@ -61,11 +61,13 @@ func (k *spawner) launch(_ context.Context, p *Process, program, dir string) err
 			*ours, outputs[i] = r, w
 		}
 	}
+
 	cmd := &exec.Cmd{Path: program, Args: p.spec.Argv, Env: slices.Concat(p.spec.Common, p.spec.Env), Dir: dir, Stdout: outputs[0], Stderr: outputs[1]}
 	cmd.WaitDelay = time.Second // for descendants that hold an output pipe open
 	if p.spec.Stdin != nil {
 		cmd.Stdin = p.spec.Stdin
 	}
+
 	l := &p.link
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -82,6 +84,7 @@ func (k *spawner) launch(_ context.Context, p *Process, program, dir string) err
 func (k *spawner) wait(p *Process) {
 	err := p.link.cmd.Wait()
 	state := p.link.cmd.ProcessState
+
 	l := &p.link
 	l.mu.Lock()
 	l.tree.kill()
@@ -92,6 +95,7 @@ func (k *spawner) wait(p *Process) {
 	}
 	e := Exit{Killed: l.killed}
 	l.mu.Unlock()
+
 	var ee *exec.ExitError
 	switch {
 	case err == nil, errors.Is(err, exec.ErrWaitDelay):
@@ -104,6 +108,7 @@ func (k *spawner) wait(p *Process) {
 	default:
 		e.Code, e.Err = -1, fmt.Errorf("%w: %w", ErrLost, err)
 	}
+
 	if state != nil && runtime.GOOS != "windows" { // Windows would omit the time of child processes
 		e.User, e.System = state.UserTime(), state.SystemTime()
 	}

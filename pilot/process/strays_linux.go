@@ -26,6 +26,7 @@ func killOrphansOf(root *os.Root) (*os.File, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	list := func() ([]procstat.Process, error) {
 		all, err := processes()
 		if err != nil {
@@ -36,8 +37,10 @@ func killOrphansOf(root *os.Root) (*os.File, error) {
 			return p.PID != self && !p.Zombie && marked(p.PID, mark, root.Name())
 		}, true), nil
 	}
+
 	(&killer{list: list}).killAll(killTimeout, func() {})
 	defer newGroups().removeStale()
+
 	// Retry the lock for a second, because the kernel closes the files of killed processes only a moment
 	// later.
 	retry := backoff.Policy{First: time.Millisecond, Max: time.Second}

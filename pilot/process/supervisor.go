@@ -53,12 +53,14 @@ func Open(cfg Config) (*Supervisor, error) {
 	if err != nil {
 		return nil, fmt.Errorf("open supervisor: %w", err)
 	}
+
 	sup := &Supervisor{
 		cfg:      cfg,
 		path:     path,
 		workDirs: make(map[string]*WorkDir),
 		slots:    make([]slot, cfg.Slots+cfg.QuietSlots),
 	}
+
 	if err := sup.claimWithRetry(); err != nil {
 		return nil, err
 	}
@@ -81,6 +83,7 @@ func (sup *Supervisor) claimWithRetry() error {
 	const maxRemovals = 5
 	removals := 0
 	deadline := time.Now().Add(claimTimeout)
+
 	for pause := retry.First; ; pause = retry.Next(pause) {
 		err := sup.claim()
 		switch {
@@ -106,6 +109,7 @@ func (sup *Supervisor) claim() (err error) {
 			sup.release()
 		}
 	}()
+
 	if sup.pilot, err = lockFile(sup.root, pilotLock, true); err != nil {
 		return err
 	}
@@ -116,6 +120,7 @@ func (sup *Supervisor) claim() (err error) {
 	if err != nil {
 		return err
 	}
+
 	left, err := slotDirs(sup.root)
 	if err != nil {
 		return err
@@ -135,6 +140,7 @@ func (sup *Supervisor) release() {
 			s.dir.Close()
 		}
 	}
+
 	for _, f := range []*os.File{sup.use, sup.pilot} {
 		if f != nil {
 			f.Close()
@@ -185,6 +191,7 @@ func (sup *Supervisor) newWorkDir(slot int, id string, overlay bool) (*WorkDir, 
 	if err := sup.spawner.ready(slot, overlay); err != nil {
 		return nil, fmt.Errorf("create working directory %s: %w", id, explainLimit(err))
 	}
+
 	sup.mu.Lock()
 	defer sup.mu.Unlock()
 	switch {
@@ -193,10 +200,12 @@ func (sup *Supervisor) newWorkDir(slot int, id string, overlay bool) (*WorkDir, 
 	case sup.workDirs[id] != nil:
 		return nil, fmt.Errorf("create working directory %s: %w", id, fs.ErrExist)
 	}
+
 	sl := &sup.slots[slot]
 	if err := sup.makeSlot(slot); err != nil {
 		return nil, fmt.Errorf("create working directory %s: %w", id, err)
 	}
+
 	s := &WorkDir{supervisor: sup, id: id, slot: slot, parent: sl.dir, own: filepath.Join(sup.path, slotDir(slot), id)}
 	if err := sl.dir.Mkdir(id, 0o700); err != nil {
 		return nil, fmt.Errorf("create working directory %s: %w", id, err)
@@ -205,6 +214,7 @@ func (sup *Supervisor) newWorkDir(slot int, id string, overlay bool) (*WorkDir, 
 	if s.dir, err = sl.dir.OpenRoot(id); err != nil {
 		return nil, fmt.Errorf("create working directory %s: %w", id, err)
 	}
+
 	sup.workDirs[id] = s
 	return s, nil
 }
@@ -251,6 +261,7 @@ func (sup *Supervisor) start(ctx context.Context, spec Spec) (_ *Process, err er
 	if len(spec.Argv) == 0 || spec.Argv[0] == "" {
 		return nil, errors.New("no command given")
 	}
+
 	size := 0
 	for _, list := range [][]string{spec.Argv, spec.Common, spec.Env} {
 		for _, s := range list {
@@ -283,6 +294,7 @@ func (sup *Supervisor) start(ctx context.Context, spec Spec) (_ *Process, err er
 	if sb.slot != spec.Slot {
 		return nil, fmt.Errorf("the worker's directory belongs to slot %d, not %d", sb.slot, spec.Slot)
 	}
+
 	dir := sb.Path()
 	if spec.OutsideDir != "" {
 		dir = spec.OutsideDir
@@ -296,6 +308,7 @@ func (sup *Supervisor) start(ctx context.Context, spec Spec) (_ *Process, err er
 		}
 		dir = filepath.Join(dir, filepath.FromSlash(spec.Dir))
 	}
+
 	program := spec.Program
 	if program == "" {
 		if program, err = Find(spec.Argv[0], dir, slices.Concat(spec.Common, spec.Env)); err != nil {
@@ -315,6 +328,7 @@ func (sup *Supervisor) start(ctx context.Context, spec Spec) (_ *Process, err er
 		s.proc = p
 	}
 	sup.mu.Unlock()
+
 	if err != nil {
 		return nil, err
 	}
@@ -375,9 +389,11 @@ wait:
 		left = append(left, s)
 	}
 	sup.mu.Unlock()
+
 	for _, s := range left {
 		s.Remove() //nolint:errcheck // cleanRoot below retries and reports the error
 	}
+
 	err = errors.Join(err, cleanRoot(sup.root))
 	sup.release()
 	os.Remove(sup.path) // on NFS, the directory is not empty until the lock files are closed
@@ -390,12 +406,14 @@ func Find(name, dir string, env []string) (string, error) {
 	if strings.ContainsRune(name, '/') || strings.ContainsRune(name, filepath.Separator) {
 		return name, nil
 	}
+
 	path := ""
 	for _, kv := range env {
 		if v, ok := strings.CutPrefix(kv, "PATH="); ok {
 			path = v
 		}
 	}
+
 	for _, d := range filepath.SplitList(path) {
 		if d == "" {
 			d = "."
@@ -408,6 +426,7 @@ func Find(name, dir string, env []string) (string, error) {
 			return full, nil
 		}
 	}
+
 	err := fmt.Errorf("%s: %w in the worker's PATH (%s)", name, fs.ErrNotExist, path)
 	return "", hint.Errorf(err, "to run a file in the working directory, write ./%s", name)
 }
@@ -418,6 +437,7 @@ func Startable(name, dir string, env []string) error {
 	if err != nil {
 		return err
 	}
+
 	if !filepath.IsAbs(program) {
 		program = filepath.Join(dir, program)
 	}
@@ -453,6 +473,7 @@ func explain(err error, program, dir string) error {
 	if !filepath.IsAbs(full) {
 		full = filepath.Join(dir, full)
 	}
+
 	fi, statErr := os.Stat(full)
 	switch {
 	case errors.Is(err, fs.ErrNotExist) && statErr == nil:

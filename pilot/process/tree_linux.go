@@ -38,6 +38,7 @@ func descendantsOf(all []procstat.Process, root func(procstat.Process) bool, sel
 			}
 		}
 	}
+
 	seen := make(map[int]bool, len(queue))
 	for len(queue) > 0 {
 		p := queue[0]
@@ -119,6 +120,7 @@ func (k *killer) pass() (int, error) {
 		if err != nil {
 			return 0, err
 		}
+
 		fresh := false
 		for _, p := range ps {
 			if !stopped[keyOf(p)] {
@@ -131,6 +133,7 @@ func (k *killer) pass() (int, error) {
 			break
 		}
 	}
+
 	if k.killed == nil {
 		k.killed = make(map[procKey]bool)
 	}

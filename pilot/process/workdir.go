@@ -94,9 +94,12 @@ func validID(id string) error {
 	if id == "" || len(id) > maxID || id[0] == '.' || id[0] == '-' {
 		return fmt.Errorf("invalid worker ID %q: must have 1 to %d bytes and not begin with '.' or '-'", id, maxID)
 	}
-	if i := strings.IndexFunc(id, func(r rune) bool {
-		return !('a' <= r && r <= 'z' || 'A' <= r && r <= 'Z' || '0' <= r && r <= '9' || r == '.' || r == '_' || r == '-')
-	}); i >= 0 {
+	invalid := func(r rune) bool {
+		letter := 'a' <= r && r <= 'z' || 'A' <= r && r <= 'Z'
+		digit := '0' <= r && r <= '9'
+		return !letter && !digit && !strings.ContainsRune("._-", r)
+	}
+	if strings.ContainsFunc(id, invalid) {
 		return fmt.Errorf("invalid worker ID %q: must contain only letters, digits, '.', '_' and '-'", id)
 	}
 	return nil

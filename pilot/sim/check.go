@@ -45,6 +45,7 @@ func (w *world) checkStart(n *node, s core.Start) {
 			w.violate("slot %d of %s still holds worker %d.%d when worker %d.%d starts", i, n.id.Short(), p.key.Rank, p.key.Attempt, key.Rank, key.Attempt)
 		}
 	}
+
 	j := w.jobOf[key.Job]
 	if j == nil {
 		w.violate("a worker of an unknown job was started")
@@ -53,6 +54,7 @@ func (w *world) checkStart(n *node, s core.Start) {
 	if n.bundles[key.Bundle()] {
 		w.violate("%s has two workers %d.%d", n.spot.name(), key.Rank, key.Attempt)
 	}
+
 	a := wire.Attempt{Rank: key.Rank, Attempt: key.Attempt}
 	if j.spec.Managers != nil { // skip the remaining checks: two primaries may choose the same number
 		j.started[a] = n.id
@@ -102,6 +104,7 @@ func (w *world) checkEverySecond() {
 		if n == nil || !n.alive {
 			continue
 		}
+
 		st := n.core.Stats(w.local(n))
 		if st.Overdue > time.Second && !s.slow && s.paused+time.Second < w.k.Now() {
 			w.violate("a claim of %s is still open %v after its expiry", n.id.Short(), st.Overdue)
@@ -109,6 +112,7 @@ func (w *world) checkEverySecond() {
 		if st.Stray > 0 {
 			w.violate("%d claims of %s are for jobs that have ended", st.Stray, n.spot.name())
 		}
+
 		used := 0
 		for i, p := range n.slots {
 			if p == nil {
@@ -122,6 +126,7 @@ func (w *world) checkEverySecond() {
 		if used > st.Committed || st.Free+st.Offered+st.Held+st.Committed+st.Withheld != len(n.slots) {
 			w.violate("node %s: %d slots in use, stats %+v", n.id.Short(), used, st)
 		}
+
 		for _, p := range n.processes {
 			w.checkOutlives(n, p.key)
 		}
@@ -129,12 +134,14 @@ func (w *world) checkEverySecond() {
 			w.checkView(n)
 		}
 	}
+
 	if w.net.queued > maxQueued {
 		w.violate("%d messages are in flight between two nodes", w.net.queued)
 	}
 	if w.net.bytes > maxQueue {
 		w.violate("%d bytes were queued for one link", w.net.bytes)
 	}
+
 	w.checks++
 	if len(w.violations) < maxViolations {
 		w.watch()
@@ -201,7 +208,8 @@ func (w *world) checkEnded() {
 			}
 			continue
 		}
-		if j.ended && j.end.Exit == 0 && len(j.done) != j.spec.Want && (j.spec.OnFailure == "" || j.spec.OnFailure == job.Replace) {
+		needsAllRanks := j.spec.OnFailure == "" || j.spec.OnFailure == job.Replace
+		if j.ended && j.end.Exit == 0 && len(j.done) != j.spec.Want && needsAllRanks {
 			w.violate("job %s succeeded with only %d of %d ranks done", j.spec.ID.Short(), len(j.done), j.spec.Want)
 		}
 	}

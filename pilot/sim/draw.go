@@ -14,6 +14,7 @@ func (o *Overlay) Dot() string {
 	var b strings.Builder
 	at, _, _ := o.arrange()
 	b.WriteString("graph overlay {\n  node [style=filled fontsize=8 fontname=sans label=\"\" width=0.12 fixedsize=true];\n")
+
 	for i, n := range o.Nodes {
 		style := "shape=circle"
 		switch n.Role {
@@ -24,6 +25,7 @@ func (o *Overlay) Dot() string {
 		}
 		fmt.Fprintf(&b, "  n%d [%s tooltip=%q fillcolor=%q pos=\"%.1f,%.1f!\"];\n", i, style, n.Name, colour(n.Site), at[i][0], -at[i][1])
 	}
+
 	for _, l := range o.Links {
 		style := "color=grey"
 		switch {
@@ -34,6 +36,7 @@ func (o *Overlay) Dot() string {
 		}
 		fmt.Fprintf(&b, "  n%d -- n%d [%s];\n", l.A, l.B, style)
 	}
+
 	b.WriteString("}\n")
 	return b.String()
 }
@@ -48,6 +51,7 @@ func (o *Overlay) SVG() string {
 	fmt.Fprintf(&b, `<svg xmlns="http://www.w3.org/2000/svg" viewBox="%.0f %.0f %.0f %.0f" font-family="sans-serif" font-size="11">`+"\n",
 		lo[0]-margin, lo[1]-margin, width, height)
 	fmt.Fprintf(&b, `<rect x="%.0f" y="%.0f" width="%.0f" height="%.0f" fill="white"/>`+"\n", lo[0]-margin, lo[1]-margin, width, height)
+
 	for layer := range 3 { // routed links at the bottom, links between hubs on top
 		for _, l := range o.Links {
 			style, is := `stroke="#999" stroke-width="0.6"`, 1
@@ -69,11 +73,13 @@ func (o *Overlay) SVG() string {
 			}
 		}
 	}
+
 	var labels strings.Builder  // drawn on top of all nodes
 	named := make(map[int]bool) // sites with a label; one without a hub gets a pilot's name
 	for _, n := range o.Nodes {
 		named[n.Site] = named[n.Site] || n.Role != wire.RolePilot
 	}
+
 	for i, n := range o.Nodes {
 		p := at[i]
 		title := fmt.Sprintf(`<title>%s, %.1f %.1f ms</title>`, text(n.Name), n.X, n.Y)
@@ -92,6 +98,7 @@ func (o *Overlay) SVG() string {
 		fmt.Fprintf(&labels, `<text x="%.1f" y="%.1f" text-anchor="middle" stroke="white" stroke-width="3" paint-order="stroke">%s</text>`+"\n", p[0], p[1]-11, text(n.Name))
 	}
 	b.WriteString(labels.String())
+
 	for i, line := range []string{
 		fmt.Sprintf("%d nodes, %d links. Diamond: launcher; square: hub; dot: pilot.", len(o.Nodes), len(o.Links)),
 		"Solid line: connection, with the round-trip time between hubs; dotted: relayed link.",
@@ -119,6 +126,7 @@ func (o *Overlay) arrange() (at [][2]float64, lo, hi [2]float64) {
 		placed  int
 		hubs    int
 	}
+
 	sites := make(map[int]*cluster)
 	var order []*cluster
 	for _, n := range o.Nodes {
@@ -134,6 +142,7 @@ func (o *Overlay) arrange() (at [][2]float64, lo, hi [2]float64) {
 		}
 		c.x, c.y, c.anchors = c.x+n.X, c.y+n.Y, c.anchors+1
 	}
+
 	widest := 1.0
 	for _, c := range order {
 		c.x, c.y = c.x/float64(max(c.anchors, 1)), c.y/float64(max(c.anchors, 1))
@@ -144,6 +153,7 @@ func (o *Overlay) arrange() (at [][2]float64, lo, hi [2]float64) {
 		c.x = c.x/widest*paper/2 + math.Cos(float64(i)*2.4)
 		c.y = c.y/widest*paper/2 + math.Sin(float64(i)*2.4)
 	}
+
 	for range 300 {
 		moved := false
 		for i, a := range order {
@@ -161,6 +171,7 @@ func (o *Overlay) arrange() (at [][2]float64, lo, hi [2]float64) {
 			break
 		}
 	}
+
 	at = make([][2]float64, len(o.Nodes))
 	lo, hi = [2]float64{math.Inf(1), math.Inf(1)}, [2]float64{math.Inf(-1), math.Inf(-1)}
 	for i, n := range o.Nodes {

@@ -239,8 +239,10 @@ func (w *world) restartDeadNodes() {
 // alive, such as a cut of its machine or of the route to it.
 func (w *world) troubled(n *node) bool {
 	bad := func(s *spot) bool {
-		return s.cut || s.slow || s.node == nil || !s.node.alive || s.site.cut || s.site.group != 0 ||
-			s.trouble != 0 && w.k.Now() < s.trouble+nodeLease+deadAfter
+		down := s.node == nil || !s.node.alive
+		cut := s.cut || s.site.cut || s.site.group != 0
+		recovering := s.trouble != 0 && w.k.Now() < s.trouble+nodeLease+deadAfter
+		return down || cut || s.slow || recovering
 	}
 	for {
 		if bad(n.spot) {

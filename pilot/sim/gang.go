@@ -79,6 +79,7 @@ func (c *GangConfig) validate() error {
 		}
 	}
 	c.Age = cmp.Or(c.Age, MinGangAge)
+
 	switch {
 	case c.Age < MinGangAge || c.Age > time.Hour:
 		return fmt.Errorf("invalid age of the session %v: want %v to 1h", c.Age, MinGangAge)
@@ -304,12 +305,14 @@ func (w *gangs) best(room, got []int) float64 {
 	for _, n := range got {
 		want += n
 	}
+
 	var used []int
 	for i, n := range room {
 		if n > 0 {
 			used = append(used, i)
 		}
 	}
+
 	starts := [][]int{got}
 	for _, c := range used {
 		order := slices.Clone(used)
@@ -324,6 +327,7 @@ func (w *gangs) best(room, got []int) float64 {
 		starts = append(starts, at)
 	}
 	slices.SortStableFunc(starts[1:], func(a, b []int) int { return int(math.Copysign(1, w.mean(a)-w.mean(b))) })
+
 	least := math.Inf(1)
 	for _, at := range starts[:min(len(starts), 9)] {
 		a := newAnneal(w, used, room, at)
@@ -377,6 +381,7 @@ func (a *anneal) run() {
 	if len(a.used) < 2 {
 		return
 	}
+
 	const steps = 200_000
 	r := a.w.k.Rand()
 	best, at := a.w.mean(a.at), slices.Clone(a.at)
@@ -396,9 +401,11 @@ func (a *anneal) run() {
 			}
 		}
 	}
+
 	if a.w.mean(a.at) > best {
 		*a = *newAnneal(a.w, a.used, a.room, at)
 	}
+
 	for {
 		from, to, most := -1, -1, 1e-9
 		for _, i := range a.used {

@@ -55,6 +55,7 @@ func RunGangs(cfg GangsConfig) (Gangs, error) {
 	case cfg.Runs < time.Second || cfg.Runs > 24*time.Hour:
 		return Gangs{}, fmt.Errorf("invalid worker run time %v: want 1s to 24h", cfg.Runs)
 	}
+
 	w := gangWorld(worldConfig{Seed: cfg.Seed, Log: cfg.Log}, cfg.Nodes, one.Sites, nil)
 	w.bootHubs()
 	w.k.Run(gangsWarm)
@@ -67,6 +68,7 @@ func RunGangs(cfg GangsConfig) (Gangs, error) {
 	for range cfg.Jobs {
 		w.k.After(w.k.Between(0, time.Second), func() { w.submit(gangSpec(w.world, cfg.Want), cfg.Runs) })
 	}
+
 	rounds := (cfg.Jobs + cfg.Nodes/cfg.Want - 1) / (cfg.Nodes / cfg.Want)
 	ideal := time.Duration(rounds) * cfg.Runs
 	var idle time.Duration
@@ -78,6 +80,7 @@ func RunGangs(cfg GangsConfig) (Gangs, error) {
 	for w.k.Run(first + time.Second); w.k.Now() < first+4*ideal+time.Minute && w.openJobs() > 0; {
 		w.k.Run(w.k.Now() + time.Second)
 	}
+
 	r := Gangs{Nodes: cfg.Nodes, Jobs: cfg.Jobs, Want: cfg.Want, Seed: cfg.Seed, Ideal: ideal.Seconds(), Digest: fmt.Sprintf("%016x", w.k.Digest())}
 	var last time.Duration
 	for _, j := range w.jobs {
@@ -88,6 +91,7 @@ func RunGangs(cfg GangsConfig) (Gangs, error) {
 		}
 		last = max(last, j.endedAt-first)
 	}
+
 	r.Makespan = last.Seconds()
 	r.Ratio = r.Makespan / r.Ideal
 	r.Idle = idle.Seconds() / (float64(cfg.Jobs*cfg.Want) * cfg.Runs.Seconds())

@@ -90,6 +90,7 @@ func (l *layout) complete() {
 		}
 		return 0
 	}
+
 	for i := range n {
 		l.WAN[i] = make([]time.Duration, n)
 		for j := range n {
@@ -101,10 +102,12 @@ func (l *layout) complete() {
 			}
 		}
 	}
+
 	mean := 40 * time.Millisecond
 	if known > 0 {
 		mean = sum / known
 	}
+
 	for i := range n {
 		for j := range i {
 			if at(i, j) > 0 || at(j, i) > 0 {
@@ -122,6 +125,7 @@ func (l *layout) complete() {
 			l.WAN[i][j], l.WAN[j][i] = best, best
 		}
 	}
+
 	for len(l.LauncherRTT) < n {
 		l.LauncherRTT = append(l.LauncherRTT, 0)
 	}

@@ -141,14 +141,17 @@ func (w *world) call(a, b *node, s core.Send) {
 		}
 		return
 	}
+
 	_, delay := w.findRoute(a, b)
 	if delay == 0 {
 		return
 	}
+
 	if a.calls == nil {
 		a.calls = make(map[wire.NodeID][]core.Send)
 	}
 	a.calls[b.id] = []core.Send{s}
+
 	w.k.After(4*delay, func() {
 		defer delete(a.calls, b.id)
 		if !a.alive || !b.alive || a.links[b.id] != nil {
@@ -279,11 +282,13 @@ func (w *world) unlink(l *link, i int) {
 	if !l.up[i] {
 		return
 	}
+
 	l.up[i] = false
 	n.drop(l)
 	if !n.alive {
 		return
 	}
+
 	vanished := o.killed && l.hops == nil && !blocked(n.spot, o.spot)
 	w.input(n, func(n *node) {
 		switch {
@@ -294,6 +299,7 @@ func (w *world) unlink(l *link, i int) {
 			n.core.LinkDown(w.local(n), o.id)
 		}
 	})
+
 	if l.hops == nil {
 		for _, p := range n.spot.parents {
 			if p == o.spot {
@@ -340,6 +346,7 @@ func (w *world) send(n *node, s core.Send) {
 		}
 		return
 	}
+
 	dir := l.side(n)
 	o := l.end[1-dir]
 	msg, size := s.Msg, w.traffic.estimate(s.Msg)
@@ -350,6 +357,7 @@ func (w *world) send(n *node, s core.Send) {
 			return
 		}
 	}
+
 	w.count(n, o, msg)
 	if w.onSend != nil {
 		w.onSend(n, o, msg)
@@ -357,6 +365,7 @@ func (w *world) send(n *node, s core.Send) {
 	if w.tamper != nil {
 		msg = w.tamper(o, msg)
 	}
+
 	if w.noise > 0 && w.k.Chance(w.noise) || l.blocked() {
 		w.net.lost++
 		return
@@ -366,6 +375,7 @@ func (w *world) send(n *node, s core.Send) {
 		w.net.lost++
 		return
 	}
+
 	w.carry(l, dir, msg, wait)
 	if w.noise > 0 && w.k.Chance(w.noise) {
 		w.carry(l, dir, msg, wait)

@@ -27,8 +27,10 @@ func RunMembership(seed uint64, pilots int) (times MembershipTimes, err error) {
 	if err != nil {
 		return times, err
 	}
+
 	size := len(sites) * pilots * slots
 	var all []*Process
+
 	// await stores in took the time until every live member has received count events of a kind, and then
 	// calls then.
 	await := func(kind wire.MembershipKind, count int, took *time.Duration, then func()) {
@@ -56,6 +58,7 @@ func RunMembership(seed uint64, pilots int) (times MembershipTimes, err error) {
 			}
 		}
 	}
+
 	end := func() {
 		for _, p := range all {
 			p.Exit(0)
@@ -70,6 +73,7 @@ func RunMembership(seed uint64, pilots int) (times MembershipTimes, err error) {
 		s.pilots[s.w.pilots()[len(sites)*pilots-1]].processes[0].Exit(1)
 		await(wire.MemberDied, 1, &times.WorkerDied, killNode)
 	}
+
 	r := s.Run(size, 2*time.Minute, func(p *Process) {
 		if len(all) == size { // this process replaces one that died
 			p.Exit(0)
@@ -83,6 +87,7 @@ func RunMembership(seed uint64, pilots int) (times MembershipTimes, err error) {
 			}
 		}
 	})
+
 	if len(r.Violations) > 0 {
 		return times, fmt.Errorf("seed %d: %s", seed, r.Violations[0])
 	}

@@ -63,6 +63,7 @@ func (p *parser) statement(text string) error {
 	default:
 		return fmt.Errorf("unknown statement %q: want site, pilots, grid, wan, seed, clocks, noise, job, at, end or expect", word)
 	}
+
 	if err == nil && len(p.tokens) > 0 {
 		err = fmt.Errorf("unexpected %q at the end of the line", p.tokens[0])
 	}
@@ -222,6 +223,7 @@ func (p *parser) event() error {
 	if e.at, err = p.time("at", 0, maxDuration); err != nil {
 		return err
 	}
+
 	e.what = p.token()
 	if e.what != "noise" {
 		e.place = p.token()
@@ -230,6 +232,7 @@ func (p *parser) event() error {
 		}
 	}
 	p.s.calm = p.s.calm && e.what == "cancel"
+
 	last := func() error {
 		if w := p.token(); w != "for" {
 			return fmt.Errorf(`unexpected %q: want "for" and a duration`, w)
@@ -237,6 +240,7 @@ func (p *parser) event() error {
 		e.duration, err = p.time("time", time.Millisecond, maxDuration)
 		return err
 	}
+
 	switch e.what {
 	case "kill":
 		e.machine = len(p.tokens) > 0
@@ -260,6 +264,7 @@ func (p *parser) event() error {
 	default:
 		err = fmt.Errorf("unknown event %q: want kill, boot, cut, apart, slow, starve, break, noise or cancel", e.what)
 	}
+
 	p.s.events = append(p.s.events, e)
 	return err
 }
@@ -267,6 +272,7 @@ func (p *parser) event() error {
 func (p *parser) expectation(text string) error {
 	e := expectation{line: p.line, text: text, what: p.token()}
 	var err error
+
 	within := func(must bool) error {
 		if len(p.tokens) == 0 && !must {
 			return nil
@@ -277,6 +283,7 @@ func (p *parser) expectation(text string) error {
 		e.within, err = p.time("time", time.Millisecond, maxDuration)
 		return err
 	}
+
 	switch e.what {
 	case "job", "lost":
 		e.job = p.token()
@@ -299,6 +306,7 @@ func (p *parser) expectation(text string) error {
 	default:
 		err = fmt.Errorf("unknown expectation %q: want job, lost, seen, replaced or deaths", e.what)
 	}
+
 	p.s.expect = append(p.s.expect, e)
 	return err
 }
@@ -310,12 +318,14 @@ func (p *parser) finish() error {
 	if s.end == 0 {
 		return errors.New(`the scenario has no "end" line`)
 	}
+
 	if s.grid != 0 {
 		if len(l.Sites) > 0 || len(p.wans) > 0 {
 			return errors.New(`"grid" cannot be combined with "site" or "wan"`)
 		}
 		*l = gridLayout(newRand(1), s.grid, nil)
 	}
+
 	l.WAN = append([][]time.Duration(nil), l.WAN...)
 	for len(l.WAN) < len(l.Sites) {
 		l.WAN = append(l.WAN, make([]time.Duration, len(l.Sites)))
@@ -328,9 +338,11 @@ func (p *parser) finish() error {
 		}
 		l.WAN[a][b], l.WAN[b][a] = x.rtt, x.rtt
 	}
+
 	if err := l.validate(); err != nil {
 		return err
 	}
+
 	w := newWorld(s.world) // only used to resolve place names
 	for _, e := range s.events {
 		if err := w.checkPlaces(e); err != nil {

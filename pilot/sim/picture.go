@@ -34,6 +34,7 @@ func (w *world) picture() *Overlay {
 	at := make(map[*node]int)
 	var points [][]float64
 	var known []int
+
 	for _, n := range live(w.spots) {
 		i := len(o.Nodes)
 		at[n] = i
@@ -47,9 +48,11 @@ func (w *world) picture() *Overlay {
 			known = append(known, i)
 		}
 	}
+
 	for i, p := range project(points) {
 		o.Nodes[known[i]].X, o.Nodes[known[i]].Y = p[0], p[1]
 	}
+
 	for _, n := range live(w.spots) {
 		for _, l := range n.order {
 			if l.end[0] == n && l.end[1].alive && l.up[1] {
@@ -67,6 +70,7 @@ func project(points [][]float64) [][2]float64 {
 	if len(points) == 0 {
 		return out
 	}
+
 	dim := len(points[0])
 	mean := make([]float64, dim)
 	for _, p := range points {
@@ -74,6 +78,7 @@ func project(points [][]float64) [][2]float64 {
 			mean[i] += x / float64(len(points))
 		}
 	}
+
 	var axes [2][]float64
 	for a := range axes {
 		axis := make([]float64, dim)
@@ -91,6 +96,7 @@ func project(points [][]float64) [][2]float64 {
 					next[i] += dot * (x - mean[i])
 				}
 			}
+
 			if a == 1 { // make the second axis orthogonal to the first
 				dot := 0.0
 				for i := range next {
@@ -100,6 +106,7 @@ func project(points [][]float64) [][2]float64 {
 					next[i] -= dot * axes[0][i]
 				}
 			}
+
 			norm := 0.0
 			for _, x := range next {
 				norm += x * x
@@ -114,6 +121,7 @@ func project(points [][]float64) [][2]float64 {
 		}
 		axes[a] = axis
 	}
+
 	for i, p := range points {
 		for a := range axes {
 			for j, x := range p {

@@ -48,6 +48,7 @@ func (s *Scenario) Play(log func(now time.Duration, text string), trace func(Mes
 	w.onEvent = r.event
 	w.onSend = r.sent
 	w.build(5 * time.Second)
+
 	var jobs []*jobState
 	for _, p := range s.jobs {
 		p.spec.ID = w.jobID()
@@ -62,9 +63,11 @@ func (s *Scenario) Play(log func(now time.Duration, text string), trace func(Mes
 			}
 		})
 	}
+
 	for _, e := range s.events {
 		w.k.At(e.at, func() { s.happen(w, e, r, jobs) })
 	}
+
 	w.watch()
 	w.k.Run(s.end)
 	w.noise = 0
@@ -72,10 +75,12 @@ func (s *Scenario) Play(log func(now time.Duration, text string), trace func(Mes
 		w.k.Run(w.k.Now() + time.Second)
 	}
 	w.checkEnded()
+
 	out := Outcome{Scenario: s.name, Recoveries: r.result()}
 	s.judge(w, &out, jobs)
 	picture := w.picture()
 	kinds := w.traffic.byKind()
+
 	w.finish()
 	out.Result, out.Deaths = w.result(), w.deaths
 	out.Overlay, out.Kinds = picture, kinds
@@ -108,10 +113,12 @@ func (s *Scenario) happen(w *world, e plannedEvent, r *recoveries, jobs []*jobSt
 			return
 		}
 	}
+
 	places, _ := w.places(e.place) // validated when the scenario was parsed
 	if e.what == "kill" {
 		r.killed(live(places))
 	}
+
 	for _, p := range places {
 		if e.what == "boot" {
 			w.boot(p)
@@ -146,6 +153,7 @@ func (s *Scenario) judge(w *world, out *Outcome, jobs []*jobState) {
 		if e.job != "" {
 			j = jobs[s.job(e.job)]
 		}
+
 		switch e.what {
 		case "job":
 			got := "orphaned"
@@ -174,6 +182,7 @@ func (s *Scenario) judge(w *world, out *Outcome, jobs []*jobState) {
 				wrong = strconv.Itoa(w.deaths)
 			}
 		}
+
 		if wrong != "" {
 			w.violate("line %d: %s: %s", e.line, e.text, wrong)
 			out.Report = append(out.Report, fmt.Sprintf("%s: no: %s", e.text, wrong))
@@ -202,6 +211,7 @@ func (w *world) places(name string) ([]*spot, error) {
 	if name == "*" {
 		return w.spots[1+w.hubs:], nil
 	}
+
 	siteName, rest, _ := strings.Cut(name, ".")
 	at := w.siteNamed(siteName)
 	lo, hi, hubs := 0, MaxNodes, false
@@ -217,13 +227,15 @@ func (w *world) places(name string) ([]*spot, error) {
 	default:
 		lo, hi, ok = span(rest)
 	}
+
 	var list []*spot
 	for _, s := range w.spots[1:] {
 		if s.site == at && (s.role == wire.RoleHub) == hubs && s.number >= lo && s.number <= hi {
 			list = append(list, s)
 		}
 	}
-	if at == nil || !ok || len(list) == 0 || hi < MaxNodes && !slices.ContainsFunc(list, func(s *spot) bool { return s.number == hi }) {
+	pastEnd := hi < MaxNodes && !slices.ContainsFunc(list, func(s *spot) bool { return s.number == hi })
+	if at == nil || !ok || len(list) == 0 || pastEnd {
 		return nil, fmt.Errorf("no machine matches the place %q", name)
 	}
 	return list, nil

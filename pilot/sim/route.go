@@ -160,7 +160,8 @@ func (w *world) dial(a, b *node) {
 	w.k.After(3*2*oneWay+setup, func() {
 		a.dials--
 		l := a.links[b.id]
-		if reachable && a.alive && b.alive && !blocked(a.spot, b.spot) && (l == nil || l.hops != nil) {
+		canConnect := reachable && a.alive && b.alive
+		if canConnect && !blocked(a.spot, b.spot) && (l == nil || l.hops != nil) {
 			w.connect(a, b, nil)
 		}
 	})

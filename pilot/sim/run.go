@@ -136,6 +136,7 @@ func (w *world) finish() {
 	}
 	w.over = true
 	launcher := w.launcher()
+
 	if len(w.spots) > manyNodes || w.k.Chance(0.5) {
 		w.logf("the launcher retires all nodes")
 		var notified []*node
@@ -154,6 +155,7 @@ func (w *world) finish() {
 		w.input(launcher, func(n *node) { n.core.Retire(w.local(n), "", wire.Reason{Code: wire.ReasonRunOver}) })
 		w.await(notified, leaveTime)
 	}
+
 	if launcher.alive {
 		w.crash(launcher, false)
 	}
@@ -201,12 +203,14 @@ func (w *world) planJobs(calm time.Duration) {
 	for _, s := range w.spots {
 		slots += int(s.offer.Slots)
 	}
+
 	n := 3 + k.Rand().IntN(4)
 	for i := range n {
 		want := 1 + k.Rand().IntN(max(1, min(slots/3, pilots)))
 		spec := job.Spec{Want: want, Min: 1 + k.Rand().IntN(want), OnFailure: job.Replace,
 			Lease: k.Between(15*time.Second, 30*time.Second), GangWait: k.Between(20*time.Second, 60*time.Second)}
 		spec.ID = w.jobID()
+
 		if k.Chance(0.3) {
 			spec.Needs.Cores = 2
 		}
@@ -219,25 +223,30 @@ func (w *world) planJobs(calm time.Duration) {
 		case k.Chance(0.05):
 			spec.OnFailure = job.Cancel
 		}
+
 		spec.Program = wire.Program{Argv: []string{"app"}, KillGrace: time.Second, Root: wire.Digest{1, byte(i)}}
 		if k.Chance(0.3) {
 			spec.Program.Root = wire.Digest{}
 		}
+
 		runs := k.Between(time.Second, min(40*time.Second, calm/3)+2*time.Second)
 		if k.Chance(0.3) {
 			spec.Sweep = &sweep.Spec{Tasks: 1 + k.Rand().IntN(20*want), Retries: spec.Retries, Inputs: k.Chance(0.3)}
 			spec.Program.Table = "tasks"
 			runs /= 10
 		}
+
 		j := newJobState(spec, runs)
 		if k.Chance(0.3) {
 			j.fails = 0.02
 		}
 		w.jobs = append(w.jobs, j)
 		w.jobOf[spec.ID] = j
+
 		at := k.Between(0, calm/3)
 		j.primary = w.launcher()
 		k.At(at, func() { w.lead(j) })
+
 		switch {
 		case i == 1 && k.Chance(0.3): // the job reaches a limit while the workers run
 			j.runTime = time.Hour

@@ -46,6 +46,7 @@ func (w *world) apply(n *node, fx core.Effects) {
 		w.onEffects(n, &fx)
 	}
 	n.routes.learn(&fx)
+
 	for _, id := range fx.Unresponsive {
 		w.hangUp(n, id)
 	}
@@ -57,6 +58,7 @@ func (w *world) apply(n *node, fx core.Effects) {
 			w.dial(n, o)
 		}
 	}
+
 	for _, f := range fx.Fetches {
 		w.k.After(w.opDelay(n, 50*time.Millisecond, 2*time.Second), func() {
 			err := ""
@@ -66,12 +68,14 @@ func (w *world) apply(n *node, fx core.Effects) {
 			w.input(n, func(n *node) { n.core.Fetched(w.local(n), f.Job, f.Root, err) })
 		})
 	}
+
 	for _, s := range fx.Starts {
 		w.startWorker(n, s)
 	}
 	for _, x := range fx.Kills {
 		w.kill(n, x)
 	}
+
 	for _, c := range fx.Collects {
 		if c.ID().IsWorker() {
 			n.collects[c.ID().Key()] = c.Node
@@ -89,6 +93,7 @@ func (w *world) apply(n *node, fx core.Effects) {
 	for _, h := range fx.Handovers {
 		w.k.After(0, func() { w.handOver(n, h) })
 	}
+
 	w.applyTasks(n, fx)
 	for _, news := range fx.Membership {
 		w.session.deliver(n, news)
@@ -97,9 +102,11 @@ func (w *world) apply(n *node, fx core.Effects) {
 		delete(n.tasks, id)
 		maps.DeleteFunc(n.bundles, func(b wire.BundleID, _ bool) bool { return b.Job == id })
 	}
+
 	for _, e := range fx.Events {
 		w.event(n, e)
 	}
+
 	if fx.Clean {
 		w.k.After(w.opDelay(n, time.Millisecond, 100*time.Millisecond), func() {
 			w.input(n, func(n *node) { n.core.Cleaned(w.local(n), "", "") })
@@ -134,6 +141,7 @@ func (w *world) startWorker(n *node, s core.Start) {
 	n.processes[s.Key] = p
 	n.bundles[s.Key.Bundle()] = true
 	w.k.Trace(3, uint64(n.spot.index), uint64(s.Key.Rank), uint64(s.Key.Attempt))
+
 	j := w.jobOf[s.Key.Job]
 	w.k.After(w.opDelay(n, 5*time.Millisecond, 50*time.Millisecond), func() {
 		if p.ended {
@@ -143,6 +151,7 @@ func (w *world) startWorker(n *node, s core.Start) {
 			w.end(n, p, wire.Exit{Reason: wire.ExitStartFailed, Why: wire.ErrorReason("simulated start failure")})
 			return
 		}
+
 		p.running = true
 		w.input(n, func(n *node) { n.core.Started(w.local(n), p.key, 1000+int(p.key.Rank), wire.Sandbox{}) })
 		if j.sweep != nil {
@@ -153,6 +162,7 @@ func (w *world) startWorker(n *node, s core.Start) {
 			w.session.begin(n, p)
 			return
 		}
+
 		last := j.runTime
 		if !j.steady {
 			last = w.k.Between(j.runTime/2, j.runTime*3/2)
@@ -211,11 +221,13 @@ func (w *world) collect(n *node, c core.Collect) {
 		if !n.alive || !wanted {
 			return
 		}
+
 		o := w.byID[holder]
 		if _, d := w.findRoute(n, o); n != o && d == 0 {
 			w.collect(n, c)
 			return
 		}
+
 		delete(n.collects, key)
 		err := ""
 		if !o.bundles[c.ID()] {
@@ -240,6 +252,7 @@ func (w *world) event(n *node, e core.Event) {
 	if w.onEvent != nil {
 		w.onEvent(n, e)
 	}
+
 	switch e := e.(type) {
 	case core.WorkerChanged:
 		j := w.jobOf[e.Key.Job]

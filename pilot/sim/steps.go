@@ -48,11 +48,13 @@ func RunSteps(cfg StepsConfig) (Steps, error) {
 	if err := l.validate(); err != nil {
 		return Steps{}, err
 	}
+
 	pilots, slots := 0, 0
 	for _, s := range cfg.Sites {
 		pilots += s.Pilots
 		slots += s.Pilots * s.Slots
 	}
+
 	w := newWorld(worldConfig{Seed: cfg.Seed, Layout: l, Calm: true})
 	var steps Steps
 	joined := 0
@@ -62,6 +64,7 @@ func RunSteps(cfg StepsConfig) (Steps, error) {
 		}
 	}
 	w.watch()
+
 	bootAll := func() {
 		for _, s := range w.spots {
 			w.boot(s)
@@ -70,17 +73,20 @@ func RunSteps(cfg StepsConfig) (Steps, error) {
 	steps.Join = w.measure(bootAll, func() bool { return joined == pilots })
 	idleEnd := w.k.Now() + cfg.Idle
 	steps.Idle = w.measure(func() {}, func() bool { return w.k.Now() >= idleEnd })
+
 	program := wire.Program{Argv: []string{"app"}, KillGrace: time.Second}
 	tasks := program
 	tasks.Table = "tasks"
 	steps.Sweep = w.measureJob(job.Spec{ID: w.jobID(), Want: slots, Program: tasks, Sweep: &sweep.Spec{Tasks: cfg.Tasks}}, cfg.Took)
 	steps.Job = w.measureJob(job.Spec{ID: w.jobID(), Want: slots, Program: program}, cfg.Took)
 	w.checkEnded()
+
 	w.over = true
 	retire := func(n *node) { n.core.Retire(w.local(n), "", wire.Reason{Code: wire.ReasonRunOver}) }
 	steps.Exit = w.measure(func() { w.input(w.launcher(), retire) }, func() bool {
 		return !slices.ContainsFunc(w.spots[1:], func(s *spot) bool { return s.node.alive })
 	})
+
 	if len(w.violations) > 0 {
 		return steps, fmt.Errorf("seed %d: %s", cfg.Seed, w.violations[0])
 	}
@@ -117,6 +123,7 @@ func (w *world) measure(start func(), done func() bool) Step {
 			}
 		}
 	}
+
 	began := w.k.Now()
 	start()
 	for !done() && len(w.violations) == 0 {

@@ -80,14 +80,17 @@ func RunSweep(cfg SweepConfig, clock func() time.Duration) (Sweep, error) {
 	if err := cfg.complete(); err != nil {
 		return Sweep{}, err
 	}
+
 	w := newWorld(worldConfig{Seed: cfg.Seed, Layout: cfg.layout(), Calm: !cfg.Faults && cfg.Away == 0, Lease: 2 * cfg.Away, Log: cfg.Log})
 	w.build(5 * time.Second)
 	w.watch()
 	w.k.Run(gangSettle)
+
 	r := Sweep{Tasks: cfg.Tasks, Slots: cfg.Slots, Seed: cfg.Seed, Kinds: make(map[string]int)}
 	first, began := w.k.Now(), clock()
 	spec := job.Spec{ID: w.jobID(), Want: cfg.Slots, Program: wire.Program{Argv: []string{"app"}, Table: "tasks", KillGrace: time.Second},
 		Sweep: &sweep.Spec{Tasks: cfg.Tasks}}
+
 	if cfg.Away > 0 {
 		spec.Lease = 2 * cfg.Away
 		w.k.After(10*time.Second, func() {
@@ -96,10 +99,12 @@ func RunSweep(cfg SweepConfig, clock func() time.Duration) (Sweep, error) {
 			launcher.paused = w.k.Now() + cfg.Away
 		})
 	}
+
 	w.onSend = func(_, _ *node, m wire.Message) { r.count(m) }
 	w.cfg.Trace = cfg.Trace
 	j := w.submit(spec, cfg.Took)
 	j.steady, j.fails = false, cfg.Fails
+
 	ideal := time.Duration(cfg.Tasks/cfg.Slots+1) * cfg.Took
 	until := func(end time.Duration) {
 		for w.k.Now() < end && !j.ended && len(w.violations) == 0 {
@@ -113,6 +118,7 @@ func RunSweep(cfg SweepConfig, clock func() time.Duration) (Sweep, error) {
 		w.endFaults()
 	}
 	until(first + 4*ideal + endBound)
+
 	r.Wall = (clock() - began).Seconds()
 	w.checkEnded()
 	r.Done, r.Runs, r.MaxConcurrent = j.sweep.done, j.sweep.runs, j.sweep.most
@@ -120,6 +126,7 @@ func RunSweep(cfg SweepConfig, clock func() time.Duration) (Sweep, error) {
 	r.Busy = j.sweep.busy.Seconds() / (float64(cfg.Slots) * r.Seconds)
 	r.Each, r.Rate = float64(r.Messages)/float64(cfg.Tasks), float64(cfg.Tasks)/r.Wall
 	r.Digest = fmt.Sprintf("%016x", w.k.Digest())
+
 	r.Violations = w.violations
 	if r.Violations == nil {
 		r.Violations = []string{}

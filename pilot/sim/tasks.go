@@ -91,10 +91,12 @@ func (w *world) queueTasks(n *node, h core.TaskBatch) {
 		}
 		t.waiting = remaining
 	}
+
 	if h.Batch.Recall {
 		w.k.After(0, func() { w.closeBundle(n, h.Job, t) })
 		return
 	}
+
 	if h.Batch.First {
 		t.waiting = append(added, t.waiting...)
 	} else {
@@ -114,11 +116,13 @@ func (w *world) nextTask(n *node, p *process) {
 	if p.ended || !n.alive {
 		return
 	}
+
 	if len(t.waiting) == 0 {
 		t.idle = append(t.idle, p)
 		w.k.After(0, func() { w.closeBundle(n, id, t) })
 		return
 	}
+
 	e := t.waiting[0]
 	t.waiting = t.waiting[1:]
 	w.checkTaskStart(n, id, e)
@@ -127,9 +131,11 @@ func (w *world) nextTask(n *node, p *process) {
 	if !w.jobOf[id].steady {
 		took = w.k.Between(took/2, took*3/2)
 	}
+
 	s.runs++
 	s.running++
 	s.most = max(s.most, s.running)
+
 	finish := func(exit wire.Exit) {
 		s.running--
 		p.task = nil
@@ -138,6 +144,7 @@ func (w *world) nextTask(n *node, p *process) {
 		w.taskEnded(n, id, e)
 	}
 	p.task = finish
+
 	var end func()
 	end = func() {
 		if p.ended {
@@ -158,6 +165,7 @@ func (w *world) nextTask(n *node, p *process) {
 		finish(exit)
 		w.nextTask(n, p)
 	}
+
 	w.k.After(took, end)
 }
 
@@ -213,6 +221,7 @@ func (w *world) gather(n *node, g core.Collect, until time.Duration) {
 		case !o.bundles[g.ID()] && !w.jobOf[g.Job].ended:
 			w.violate("bundle %d of %s was removed before the launcher fetched it", g.Bundle.Seq, o.spot.name())
 		}
+
 		if w.transferFails(0.002) {
 			err = "simulated full disk"
 		}

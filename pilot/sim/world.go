@@ -158,12 +158,14 @@ func newWorld(cfg worldConfig) *world {
 	w := &world{cfg: cfg, k: sim.New(cfg.Seed), byID: make(map[wire.NodeID]*node), jobOf: make(map[wire.JobID]*jobState), noise: cfg.Noise}
 	l := cfg.Layout
 	l.complete()
+
 	for i, s := range l.Sites {
 		rtt := append(append([]time.Duration(nil), l.WAN[i]...), l.LauncherRTT[i])
 		w.sites = append(w.sites, &siteState{index: i, name: s.Name, lan: s.LAN, rtt: rtt})
 	}
 	launcherSite := &siteState{index: len(l.Sites), name: "home", rtt: append([]time.Duration(nil), l.LauncherRTT...)}
 	w.sites = append(w.sites, launcherSite)
+
 	launcher := w.addSpot(wire.RoleLauncher, launcherSite, closed)
 	for i, s := range l.Sites {
 		for range s.Hubs {
@@ -176,6 +178,7 @@ func newWorld(cfg worldConfig) *world {
 			w.hubs++
 		}
 	}
+
 	for i, s := range l.Sites {
 		for _, g := range s.Groups {
 			for range g.Count {
@@ -184,6 +187,7 @@ func newWorld(cfg worldConfig) *world {
 			}
 		}
 	}
+
 	w.codec = 7
 	if len(w.spots) > 1000 {
 		w.codec = 61

@@ -126,6 +126,7 @@ func serveHost(ctx context.Context, conn io.ReadWriteCloser, root string, superv
 	if err != nil {
 		return err
 	}
+
 	a := &agentServer{
 		root:       root,
 		mux:        m,
@@ -134,10 +135,12 @@ func serveHost(ctx context.Context, conn io.ReadWriteCloser, root string, superv
 		trees:      make(map[string]*tree),
 		commands:   make(map[int]*agentCommand),
 	}
+
 	var handlers sync.WaitGroup
 	defer handlers.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+
 	for {
 		s, err := m.AcceptStream()
 		if err != nil {
@@ -213,6 +216,7 @@ func join(ctx context.Context, stream, to net.Conn, err error) error {
 func (a *agentServer) transferFiles(ctx context.Context, s halfCloser, r *request) error {
 	a.transfer.Lock()
 	defer a.transfer.Unlock()
+
 	key := filepath.Join(r.Path, r.Target)
 	t := a.trees[key]
 	if t == nil {
@@ -220,6 +224,7 @@ func (a *agentServer) transferFiles(ctx context.Context, s halfCloser, r *reques
 		a.trees[key] = t
 		a.disk.ignore(key)
 	}
+
 	live, liveErr := glob.ParseList(r.Live)
 	checkpoint, err := glob.ParseList(r.Checkpoint)
 	switch {

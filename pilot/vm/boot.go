@@ -65,12 +65,14 @@ func Boot(ctx context.Context, c *Config) (_ *Machine, err error) {
 	if err := c.writeDisks(); err != nil {
 		return nil, fmt.Errorf("create the disks of the virtual machine: %w", err)
 	}
+
 	m := newMachine()
 	defer func() {
 		if err != nil {
 			m.Close()
 		}
 	}()
+
 	if c.Address.IsValid() {
 		m.ports, err = newPortForwarder(filepath.Join(c.Dir, monitorName), c.Address)
 		if err != nil {
@@ -78,10 +80,12 @@ func Boot(ctx context.Context, c *Config) (_ *Machine, err error) {
 		}
 		context.AfterFunc(m.ctx, m.ports.close)
 	}
+
 	conn, theirs, err := socketPair()
 	if err != nil {
 		return nil, err
 	}
+
 	var vmOutput, qemuOutput console
 	qemu, err := c.Start(ctx, process.Spec{Argv: argv, Stdin: theirs, Stdout: &vmOutput, Stderr: &qemuOutput})
 	theirs.Close()
@@ -89,6 +93,7 @@ func Boot(ctx context.Context, c *Config) (_ *Machine, err error) {
 		conn.Close()
 		return nil, fmt.Errorf("start QEMU: %w", err)
 	}
+
 	context.AfterFunc(m.ctx, func() { qemu.Kill(0) })
 	m.running.Go(func() {
 		if exit := qemu.Exit(); exit.Success() {
@@ -97,6 +102,7 @@ func Boot(ctx context.Context, c *Config) (_ *Machine, err error) {
 			m.stop(fmt.Errorf("%w: QEMU failed: %v%s", ErrStopped, exit, qemuOutput.tail(maxTail)))
 		}
 	})
+
 	defer context.AfterFunc(ctx, func() { m.stop(context.Cause(ctx)) })()
 	booting, booted := context.WithCancel(m.ctx)
 	defer booted()
@@ -105,6 +111,7 @@ func Boot(ctx context.Context, c *Config) (_ *Machine, err error) {
 			m.stop(fmt.Errorf("%w within %v%s", ErrNoAgent, waited, vmOutput.describe()))
 		}
 	})
+
 	if err := m.connect(conn, c.Socket, c.Program); err != nil {
 		return nil, err
 	}

@@ -84,6 +84,7 @@ func newMachine() *Machine {
 // path of the pilot's binary.
 func (m *Machine) connect(conn net.Conn, socket, program string) error {
 	context.AfterFunc(m.ctx, func() { conn.Close() })
+
 	var first hello
 	if err := wire.ReadValue(conn, 0, &first); err != nil {
 		return m.explain(err)
@@ -93,20 +94,24 @@ func (m *Machine) connect(conn net.Conn, socket, program string) error {
 		return fmt.Errorf("read the VM's environment: %w", err)
 	}
 	m.Env = login.Env
+
 	if !platformTag.MatchString(first.Platform) { // the tag becomes part of a path on the host
 		return fmt.Errorf("%w: the VM's platform %.64q", wire.ErrInvalid, first.Platform)
 	}
 	m.Platform = first.Platform
 	m.stub = []string{program, Subcommand, roleStub, socket}
+
 	stubs, err := agent.ListenUnix(socket)
 	if err != nil {
 		return err
 	}
 	context.AfterFunc(m.ctx, func() { stubs.Close() })
+
 	m.mux, err = mux.New(conn, true, mux.SmallWindow)
 	if err != nil {
 		return err
 	}
+
 	m.running.Go(func() { access.Serve(stubs, wire.MaxSlots, m.serveStub) })
 	m.running.Go(m.serveAgent)
 	m.running.Go(m.watch)

@@ -181,18 +181,21 @@ func (t *tree) send(ctx context.Context, conn io.ReadWriter, now listing, names 
 			break
 		}
 	}
+
 	if err := w.Flush(); err != nil {
 		return err
 	}
 	if err != nil || !valid() {
 		return cancelTransfer(conn, err)
 	}
+
 	if err := wire.WriteValue(conn, record{Kind: recordCommit}); err != nil {
 		return err
 	}
 	if _, err := readReply(conn); err != nil {
 		return err
 	}
+
 	for _, name := range names {
 		if info := now[name]; info != nil {
 			t.known.Record(ctx, root, name, stampOf(info), t.clock)
@@ -219,9 +222,11 @@ func sendEntry(w io.Writer, root *os.Root, name string, info *listedFile, linked
 	if info == nil {
 		return wire.WriteValue(w, r)
 	}
+
 	r.Mode = uint32(info.Mode().Perm())
 	r.Time = info.ModTime().UnixNano()
 	id, names := disk.HardLinks(info)
+
 	switch {
 	case info.IsDir():
 		r.Kind = recordDir
@@ -255,6 +260,7 @@ func sendContent(w io.Writer, root *os.Root, name string, size int64, block []by
 		return err
 	}
 	defer f.Close()
+
 	sparse := size > blockSize && disk.ReportsHoles(f)
 	for offset := int64(0); offset < size; offset += blockSize {
 		if sparse {
@@ -266,6 +272,7 @@ func sendContent(w io.Writer, root *os.Root, name string, size int64, block []by
 		} else if err != nil {
 			return err
 		}
+
 		if disk.IsZero(block[:n]) {
 			continue
 		}

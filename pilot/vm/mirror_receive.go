@@ -67,8 +67,10 @@ func (r *receiver) run(ctx context.Context) (committed bool, err error) {
 		return false, err
 	}
 	defer r.root.Close()
+
 	defer func() { err = errors.Join(err, r.finish(ctx)) }()
 	r.unlockDirs()
+
 	for {
 		var next record
 		if err := wire.ReadValue(r.records, 0, &next); err != nil {
@@ -110,10 +112,12 @@ func (r *receiver) add(e record) error {
 	if !wire.ValidPath(name) || !r.contains(name) {
 		return fmt.Errorf("%w: path %.64q", wire.ErrInvalid, name)
 	}
+
 	r.memory += len(name) + len(e.Data) + entryMemory
 	if r.memory > maxTreeMemory {
 		return errTooManyFiles
 	}
+
 	var change func() error
 	switch {
 	case e.Kind == recordRemove:
@@ -137,6 +141,7 @@ func (r *receiver) add(e record) error {
 	default:
 		return fmt.Errorf("%w: record of kind %d", wire.ErrInvalid, e.Kind)
 	}
+
 	if !r.atomic {
 		return change()
 	}
@@ -194,15 +199,17 @@ func (r *receiver) writeFile(name string, e record) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, f.Close()) }()
+
 	for {
 		var part record
 		if err := wire.ReadValue(r.records, 0, &part); err != nil {
 			return err
 		}
+		unknownKind := part.Kind != recordData && part.Kind != recordEnd
 		switch {
 		case part.Kind == recordCancel:
 			return remoteError(part.Data)
-		case part.Kind != recordData && part.Kind != recordEnd || part.Offset < 0 || part.Offset > MaxDiskSize:
+		case unknownKind || part.Offset < 0 || part.Offset > MaxDiskSize:
 			return fmt.Errorf("%w: record of kind %d at offset %d of %.64q", wire.ErrInvalid, part.Kind, part.Offset, e.Path)
 		case part.Kind == recordEnd:
 			return errors.Join(

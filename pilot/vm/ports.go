@@ -126,6 +126,7 @@ func (f *portForwarder) update(ports []port) error {
 		commands = append(commands, `{"execute": "qmp_capabilities"}`)
 		f.ready = true
 	}
+
 	for p := range f.forwarded {
 		if !slices.Contains(ports, p) {
 			commands = append(commands, fmt.Sprintf(human, "hostfwd_remove "+p.String()))
@@ -138,6 +139,7 @@ func (f *portForwarder) update(ports []port) error {
 			f.forwarded[p] = true
 		}
 	}
+
 	for _, command := range commands {
 		if err := f.execute(command); err != nil {
 			return err

@@ -69,6 +69,7 @@ func firmwareOptions(qemu string) ([]string, error) {
 			{"/usr/share/edk2/aarch64/QEMU_EFI-pflash.raw"},
 		}
 	}
+
 	for _, files := range candidates {
 		if _, err := os.Stat(files[0]); err != nil {
 			continue
@@ -116,6 +117,7 @@ func (c *Config) commandLine() ([]string, error) {
 		"-chardev", "socket,id=agent,fd=0", "-device", "virtio-serial-pci", "-device", "virtserialport,chardev=agent,name="+portName,
 		"-netdev", "user,id=net,ipv6=off", "-device", "virtio-net-pci,netdev=net,romfile=",
 		"-device", "virtio-rng-pci")
+
 	if !isARM {
 		argv = append(argv, "-device", "VGA") // some boot loaders hang without a screen
 	}
@@ -129,6 +131,7 @@ func (c *Config) commandLine() ([]string, error) {
 		}
 		argv = append(argv, firmware...)
 	}
+
 	attached := make(map[Controller]int)
 	for i, d := range c.Hardware.Disks {
 		node, err := c.blockNode(i)
@@ -141,6 +144,7 @@ func (c *Config) commandLine() ([]string, error) {
 		}
 		attached[d.Controller]++
 	}
+
 	return append(argv, "-drive", "if=none,id=seed,format=raw,readonly=on,file.locking=off,file="+seedName, "-device", "virtio-blk-pci,drive=seed"), nil
 }
 
@@ -215,14 +219,17 @@ func (c *Config) trialBoot(ctx context.Context, kvm bool) error {
 		argv = append(argv, "-device", "isa-debug-exit,iobase=0xf4", "-drive", "if=virtio,format=raw,file.locking=off,file="+trialName)
 		want = 42<<1 | 1
 	}
+
 	if err := os.WriteFile(filepath.Join(c.Dir, trialName), program, 0o600); err != nil {
 		return err
 	}
+
 	var output console
 	p, err := c.Start(ctx, process.Spec{Argv: argv, Stdout: &output, Stderr: &output})
 	if err != nil {
 		return err
 	}
+
 	timer := time.AfterFunc(trialTimeout, func() { p.Kill(0) })
 	defer timer.Stop()
 	switch exit := p.Exit(); {

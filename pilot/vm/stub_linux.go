@@ -91,6 +91,7 @@ func forwardStdin(ctx context.Context, socket string, kind stdinKind) (drain fun
 		}
 		return conn, err
 	}
+
 	switch kind {
 	case stdinListener:
 		l, err := net.FileListener(os.Stdin)
@@ -111,6 +112,7 @@ func forwardStdin(ctx context.Context, socket string, kind stdinKind) (drain fun
 			_, _ = io.Copy(to, os.Stdin) // an error means that the command no longer reads
 			_ = to.CloseWrite()
 		}()
+
 		ended := make(chan struct{})
 		go func() {
 			defer close(ended)

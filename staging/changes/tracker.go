@@ -143,7 +143,8 @@ func (s *scan) isUnchanged(e *Entry, old *File) bool {
 
 	// An overlay copies a file to its upper layer when the file is opened for writing, even if nothing is written.
 	now := StampOf(e.Info)
-	if !now.Mode.IsRegular() || now.Mode != old.Mode || now.Size != old.Size || now.Modified != old.Modified || now.Links > 1 {
+	sameStamp := now.Mode == old.Mode && now.Size == old.Size && now.Modified == old.Modified
+	if !now.Mode.IsRegular() || !sameStamp || now.Links > 1 {
 		return false
 	}
 	upper, err := disk.FS{Dir: e.Dir}.OpenRegular(e.Base)

@@ -120,9 +120,11 @@ func (w *Writer) encode(block []byte) bool {
 		w.skip--
 		return false
 	}
+
 	w.buf = encoder().EncodeAll(block, append(w.buf[:0], w.raw[:headerSize]...))
 	after := w.now()
 	w.skip, w.sampled = 0, after
+
 	// Cap the measured time, because a longer one means that the process was not running.
 	w.spent += min(after.Sub(before), period/10)
 	if passed := after.Sub(w.began); passed >= period {
@@ -132,6 +134,7 @@ func (w *Writer) encode(block []byte) bool {
 		}
 		w.spent = 0
 	}
+
 	if len(w.buf) > len(block)*9/10 {
 		w.skipped = min(2*w.skipped+1, maxSkipped)
 		w.skip = w.skipped

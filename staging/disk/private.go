@@ -98,6 +98,7 @@ func CheckParent(dir string) error {
 		_, err := os.Stat(dir)
 		return err
 	}
+
 	// Make the path absolute by hand, because filepath.Abs would remove ".." before links are resolved.
 	if !filepath.IsAbs(dir) {
 		wd, err := os.Getwd()
@@ -106,11 +107,13 @@ func CheckParent(dir string) error {
 		}
 		dir = wd + "/" + dir
 	}
+
 	root, err := os.Lstat("/")
 	if err != nil {
 		return err
 	}
 	admin, _, _ := ownersOf(root)
+
 	at, links := "/", 0
 	for rest := "./" + dir; rest != ""; {
 		var name string
@@ -123,10 +126,12 @@ func CheckParent(dir string) error {
 		if err := checkStep(path, info, admin); err != nil {
 			return err
 		}
+
 		if info.Mode()&fs.ModeSymlink == 0 {
 			at = path
 			continue
 		}
+
 		target, err := os.Readlink(path)
 		if err != nil {
 			return err

@@ -139,6 +139,7 @@ func (r *remover) removeDir(parent, fd int, name, path string, depth int) bool {
 	if depth == 0 {
 		r.top = fd
 	}
+
 	if depth >= maxDepth {
 		up := ".deep-" + rand.Text()
 		if err := unix.Renameat(parent, name, r.top, up); err != nil {
@@ -147,6 +148,7 @@ func (r *remover) removeDir(parent, fd int, name, path string, depth int) bool {
 		r.deep = append(r.deep, up)
 		return true
 	}
+
 	before := r.leftover
 	var err error
 	for range maxPasses {
@@ -161,6 +163,7 @@ func (r *remover) removeDir(parent, fd int, name, path string, depth int) bool {
 				removedAny = r.remove(fd, up, filepath.Join(path, up), 1) || removedAny
 			}
 		}
+
 		if err = unix.Unlinkat(parent, name, unix.AT_REMOVEDIR); err == nil || errors.Is(err, unix.ENOENT) {
 			return true
 		}
@@ -168,6 +171,7 @@ func (r *remover) removeDir(parent, fd int, name, path string, depth int) bool {
 			break
 		}
 	}
+
 	if len(r.leftover.Errs) == len(before.Errs) && r.leftover.More == before.More {
 		r.recordFailure(path, err) // no entry failed, so report the directory itself
 	}

@@ -90,6 +90,7 @@ func SyncTrees(paths ...string) error {
 	var names []string
 	parents := map[string]bool{}
 	bulk := false // whether to sync whole file systems
+
 	for _, path := range paths {
 		parents[filepath.Dir(path)] = true
 		if bulk {
@@ -109,6 +110,7 @@ func SyncTrees(paths ...string) error {
 			return err
 		}
 	}
+
 	for _, name := range names {
 		if bulk {
 			break
@@ -119,6 +121,7 @@ func SyncTrees(paths ...string) error {
 			return err
 		}
 	}
+
 	synced := map[uint64]bool{} // file systems, by device
 	for parent := range parents {
 		info, err := os.Stat(parent)

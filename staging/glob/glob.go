@@ -106,6 +106,7 @@ func expandBraces(pattern string, limit int) (texts []string, ok bool) {
 			if depth > 0 || len(commas) == 0 {
 				continue
 			}
+
 			from := open + 1
 			for _, to := range append(commas, i) {
 				more, ok := expandBraces(pattern[:open]+pattern[from:to]+pattern[i+1:], limit-len(texts))

@@ -83,6 +83,7 @@ func (n *Node) takeDeposit(ctx context.Context, from transport.Peer, m *wire.Dep
 	n.mu.Lock()
 	d := n.depots[m.Depot]
 	n.mu.Unlock()
+
 	switch {
 	case d == nil:
 		return reply, errNoDepot
@@ -92,12 +93,14 @@ func (n *Node) takeDeposit(ctx context.Context, from transport.Peer, m *wire.Dep
 	case m.Version.Root.IsZero():
 		return reply, nil
 	}
+
 	select {
 	case n.depositing <- struct{}{}:
 		defer func() { <-n.depositing }()
 	case <-ctx.Done():
 		return reply, ctx.Err()
 	}
+
 	source := []wire.Address{{ID: from.ID, Hubs: m.Hubs}}
 	v, err := n.Fetch(ctx, m.Version, source, snapshot.Filter{})
 	if errors.Is(err, snapshot.ErrStore) && n.evict(d, from.ID, m.Rank, 1) > 0 {

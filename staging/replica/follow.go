@@ -182,6 +182,7 @@ func (f *Follower) Finish(ctx context.Context, again bool) {
 	if !again {
 		return
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, finalCheckpointTimeout)
 	defer cancel()
 	take := f.checkpoints.TakeAll
@@ -190,6 +191,7 @@ func (f *Follower) Finish(ctx context.Context, again bool) {
 	}
 	v, err := take(ctx)
 	f.queue(ctx, v, err)
+
 	if f.isLauncherAway() {
 		f.deposit(ctx)
 	}
@@ -198,6 +200,7 @@ func (f *Follower) Finish(ctx context.Context, again bool) {
 			f.announce(ctx, m, finalCallTimeout)
 		}
 	}
+
 	if f.newest != nil {
 		if f.unconfirmed == f.newest.Version.Ticket {
 			f.unconfirmed = wire.Ticket{}
@@ -270,17 +273,21 @@ func (f *Follower) callWithRetry(ctx context.Context, m wire.Message, timeout ti
 		if _, offline := f.Launcher(); offline && wanted {
 			return nil, errLauncherOffline
 		}
+
 		reply, err := f.call(ctx, m, timeout)
-		if err == nil && reply.Unknown && refused.IsZero() {
+		unknown := err == nil && reply.Unknown
+		if unknown && refused.IsZero() {
 			refused = time.Now()
 		}
+
 		switch {
-		case err == nil && reply.Unknown && f.Task && !last && time.Since(refused) < rejoinTime:
+		case unknown && f.Task && !last && time.Since(refused) < rejoinTime:
 		case err == nil && reply.Error != "":
 			return reply, errors.New(reply.Error)
 		case err == nil && !reply.Wait, err != nil && last:
 			return reply, err
 		}
+
 		if !backoff.Sleep(ctx, pause+f.pollDelay()) {
 			return nil, context.Cause(ctx)
 		}
@@ -312,6 +319,7 @@ func (f *Follower) restore(ctx context.Context) (err error) {
 	// Put the files that an earlier attempt left here into the store, so that they are not downloaded.
 	saved, _ := f.checkpoints.TakeAll(ctx)
 	defer saved.Release()
+
 	wanted := &wire.CheckpointWanted{Job: f.Job, Of: f.Of}
 	for range maxRestores {
 		reply, refused := f.callWithRetry(ctx, wanted, callTimeout)
@@ -321,6 +329,7 @@ func (f *Follower) restore(ctx context.Context) (err error) {
 		if refused != nil {
 			return errors.Join(refused, err)
 		}
+
 		v := snapshot.New(f.node.Store)
 		if err = nil; !reply.Version.Root.IsZero() {
 			v, err = f.fetch(ctx, reply)
@@ -368,9 +377,11 @@ func (f *Follower) sendLive(ctx context.Context) {
 		_, err := f.callWithRetry(ctx, m, TransferTimeout)
 		return err
 	}
+
 	if none := snapshot.New(f.node.Store); f.Of.Attempt > 1 && none.Seal() == nil {
 		send(none) //nolint:errcheck // any later version removes the files of the last attempt, too
 	}
+
 	turn := time.Duration(f.Workers) * time.Second / liveRate
 	launcher, _ := f.Launcher()
 	// Add jitter, so that workers that start together do not all call at once.
@@ -381,6 +392,7 @@ func (f *Follower) sendLive(ctx context.Context) {
 			launcher = now
 			f.live.ResendAll()
 		}
+
 		began := time.Now()
 		v, err := f.live.Take(ctx, began)
 		pause = max(minLiveInterval, 2*time.Since(began))
@@ -392,6 +404,7 @@ func (f *Follower) sendLive(ctx context.Context) {
 			}
 			pause = max(pause, turn)
 		}
+
 		if err != nil {
 			pause = backoff.Policy{First: pause, Max: 64 * pause}.Delay(failures)
 			failures++

@@ -207,11 +207,13 @@ func (c *Checkpoints) takeMarked(ctx context.Context) (v *Version, marked bool, 
 	if !current.follows(c.marker) {
 		return nil, c.marker != marker{}, nil
 	}
+
 	c.pending.version.Release()
 	c.pending, c.marker = state{}, current
 	if current.Size == 0 { // wait briefly, because an empty marker file may still be getting its step number
 		backoff.Sleep(ctx, 10*clockTick)
 	}
+
 	next, unfinished, err := c.read(ctx, func(list []*entry) {
 		c.events.drain()
 		for _, e := range list {
@@ -224,12 +226,14 @@ func (c *Checkpoints) takeMarked(ctx context.Context) (v *Version, marked bool, 
 	if err != nil {
 		return nil, true, err
 	}
+
 	// True if the program has removed its checkpoint files and has not yet written the next ones.
 	emptied := next.count() == 0 && c.last.count() > 0
 	if unfinished == "" && !emptied && next.files[MarkerName].stamp == current.Stamp {
 		c.missed = 0
 		return c.commit(next), true, nil
 	}
+
 	next.version.Release()
 	c.missed++
 	if c.missed >= maxMissed && unfinished != "" {
@@ -257,6 +261,7 @@ func (c *Checkpoints) read(ctx context.Context, judge func([]*entry)) (next stat
 	if err != nil {
 		return state{}, "", err
 	}
+
 	next = state{New(c.Store), make(map[string]capturedFile)}
 	keep := func(old capturedFile) bool {
 		if slices.ContainsFunc(old.Chunks, func(c wire.Chunk) bool { return !next.version.claim(c) }) {
@@ -265,12 +270,14 @@ func (c *Checkpoints) read(ctx context.Context, judge func([]*entry)) (next stat
 		next.files[old.Path] = old
 		return true
 	}
+
 	var changed []string
 	for name, s := range found {
 		if old := c.last.files[name]; old.stamp != s || !keep(old) {
 			changed = append(changed, name)
 		}
 	}
+
 	updated := false
 	err = c.each(changed, func(list []*entry) error {
 		judge(list)
@@ -288,6 +295,7 @@ func (c *Checkpoints) read(ctx context.Context, judge func([]*entry)) (next stat
 		}
 		return nil
 	})
+
 	// While the program is still writing a file, keep the previous copy of that file in the checkpoint,
 	// even if it had a different name.
 	for name, old := range c.last.files {
@@ -295,6 +303,7 @@ func (c *Checkpoints) read(ctx context.Context, judge func([]*entry)) (next stat
 			updated = keep(old) && updated
 		}
 	}
+
 	if err == nil && updated {
 		err = seal(next.version, next.files)
 	}
@@ -353,10 +362,12 @@ func (c *Checkpoints) Restore(ctx context.Context, v *Version, replaceInputs boo
 		return r, err
 	}
 	defer root.Close()
+
 	found, err := c.scan(ctx, c.last.files)
 	if err != nil {
 		return r, err
 	}
+
 	present := make(map[string]bool)
 	for _, name := range slices.Backward(slices.Sorted(maps.Keys(found))) {
 		old, isDir := c.last.files[name], found[name].Mode.IsDir()
@@ -368,11 +379,13 @@ func (c *Checkpoints) Restore(ctx context.Context, v *Version, replaceInputs boo
 			r.Removed = r.Removed || !isDir
 		}
 	}
+
 	lower, err := disk.OpenRoot(c.seenAs)
 	if err != nil {
 		return r, err
 	}
 	defer lower.Close()
+
 	var missing []File
 	for _, f := range v.Files {
 		switch {
@@ -386,6 +399,7 @@ func (c *Checkpoints) Restore(ctx context.Context, v *Version, replaceInputs boo
 			missing = append(missing, f)
 		}
 	}
+
 	for i := 0; c.Overlay != nil && i < len(missing); i++ {
 		dir := missing[i].Path
 		if missing[i].Mode&wire.ModeDir == 0 {
@@ -395,6 +409,7 @@ func (c *Checkpoints) Restore(ctx context.Context, v *Version, replaceInputs boo
 			return r, err
 		}
 	}
+
 	links, err := WriteFiles(ctx, v, missing, root, c.Umask)
 	if err != nil {
 		return r, err
@@ -403,6 +418,7 @@ func (c *Checkpoints) Restore(ctx context.Context, v *Version, replaceInputs boo
 	if found, err = c.scan(ctx, nil); err != nil {
 		return r, err
 	}
+
 	// Forget the checkpoint's files that were not restored, so that they do not reappear in a rollback or
 	// become part of later checkpoints.
 	next := state{v.Clone(), make(map[string]capturedFile)}
@@ -420,6 +436,7 @@ func (c *Checkpoints) Restore(ctx context.Context, v *Version, replaceInputs boo
 			next.version.Files = append(next.version.Files, f)
 		}
 	}
+
 	c.last.version.Release()
 	c.last, c.marker = next, c.readMarker()
 	return r, nil

@@ -108,6 +108,7 @@ func (v *Version) Decrypt(ctx context.Context, key wire.Secret, name staging.Nam
 	if len(blobs) < 2 {
 		return nil, fmt.Errorf("%w: the encrypted snapshot has no manifest", wire.ErrInvalid)
 	}
+
 	forms := map[wire.Digest]wire.Chunk{name.Root: blobs[0], name.Times: blobs[1]}
 	get := decrypting(key, forms, fetch)
 	var mu sync.Mutex
@@ -118,11 +119,13 @@ func (v *Version) Decrypt(ctx context.Context, key wire.Secret, name staging.Nam
 		lists[d] = data
 		return nil
 	})
+
 	plain := New(v.store)
 	plain.Name, plain.manifest, plain.times = name, lists[name.Root], lists[name.Times]
 	if err = cmp.Or(err, plain.decode(filter)); err != nil {
 		return nil, err
 	}
+
 	content := plain.content()
 	if len(content) != len(blobs)-2 {
 		return nil, fmt.Errorf("%w: the encrypted snapshot has %d chunks instead of %d", wire.ErrInvalid, len(blobs)-2, len(content))
@@ -130,6 +133,7 @@ func (v *Version) Decrypt(ctx context.Context, key wire.Secret, name staging.Nam
 	for i, c := range content {
 		forms[c.Digest] = blobs[2+i]
 	}
+
 	if err := get(ctx, plain.Missing(filter), plain.Put); err != nil {
 		plain.Release()
 		return nil, err

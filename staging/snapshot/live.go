@@ -102,12 +102,14 @@ func (l *Live) Take(ctx context.Context, now time.Time) (*Version, error) {
 		l.listening = true
 		l.listen()
 	}
+
 	found, err := l.scan(ctx, l.sent)
 	if err != nil {
 		return nil, err
 	}
 	maps.DeleteFunc(found, func(_ string, s changes.Stamp) bool { return !s.Mode.IsRegular() })
 	maps.DeleteFunc(l.open, func(name string, _ time.Time) bool { return found[name] == changes.Stamp{} })
+
 	files := make(map[string]capturedFile)
 	var changed []string
 	for name, s := range found {
@@ -119,6 +121,7 @@ func (l *Live) Take(ctx context.Context, now time.Time) (*Version, error) {
 			changed = append(changed, name)
 		}
 	}
+
 	v := New(l.Store)
 	err = l.update(ctx, now, v, files, changed)
 	same := maps.EqualFunc(files, l.sent, func(a, b capturedFile) bool { return a.Equal(&b.File) })
@@ -128,6 +131,7 @@ func (l *Live) Take(ctx context.Context, now time.Time) (*Version, error) {
 	if err == nil {
 		l.sent = files
 	}
+
 	if err != nil || same {
 		v.Release()
 		return nil, err
@@ -143,6 +147,7 @@ func (l *Live) update(ctx context.Context, now time.Time, v *Version, files map[
 			sentChunks[c.Digest] = true
 		}
 	}
+
 	return l.each(changed, func(list []*entry) error {
 		if !l.ended {
 			l.findWriters(ctx, list)
@@ -152,6 +157,7 @@ func (l *Live) update(ctx context.Context, now time.Time, v *Version, files map[
 			if l.open[e.Path].IsZero() {
 				l.open[e.Path] = now
 			}
+
 			grown, timeout := e.extends(&old), openTimeout
 			if old.complete && old.Size > 0 && !grown {
 				timeout = rewriteTimeout
@@ -163,6 +169,7 @@ func (l *Live) update(ctx context.Context, now time.Time, v *Version, files map[
 			if size := wire.ChunkSize(e.Size); grown && !e.complete && old.Size > largeFile && size == wire.ChunkSize(old.Size) {
 				e.Chunks = slices.Clone(old.Chunks[:old.Size/size])
 			}
+
 			ok, err := e.read(ctx, v, sentChunks, grown || !e.complete, l.clock)
 			if err != nil {
 				return err

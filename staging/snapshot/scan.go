@@ -137,6 +137,7 @@ func (t *scanner) scan(ctx context.Context, captured map[string]capturedFile) (m
 		return nil, err
 	}
 	defer root.Close()
+
 	top, err := root.Stat(".")
 	if err != nil {
 		return nil, err
@@ -145,6 +146,7 @@ func (t *scanner) scan(ctx context.Context, captured map[string]capturedFile) (m
 	envs := envdir.Filter{Globs: t.Globs}
 	var entered bool
 	w := changes.Walker{Select: t.events.relevant}
+
 	w.Enter = func(e *changes.Entry) bool {
 		has := func(name string) bool {
 			_, err := e.Dir.Lstat(e.Base + "/" + name)
@@ -156,6 +158,7 @@ func (t *scanner) scan(ctx context.Context, captured map[string]capturedFile) (m
 		}
 		return entered
 	}
+
 	w.Visit = func(e *changes.Entry) error {
 		wanted := e.Info.Mode().IsRegular() || e.Info.Mode()&fs.ModeSymlink != 0 || e.Info.IsDir() && entered
 		if !wanted || !t.matches(e.Path) || t.inputs.Verify(e, t.clock) {
@@ -224,6 +227,7 @@ func (t *scanner) each(names []string, visit func([]*entry) error) error {
 		return err
 	}
 	defer root.Close()
+
 	for some := range slices.Chunk(names, maxOpen) {
 		var list []*entry
 		for _, name := range some {
@@ -233,6 +237,7 @@ func (t *scanner) each(names []string, visit func([]*entry) error) error {
 				err = failed
 			}
 		}
+
 		if err == nil {
 			err = visit(list)
 		}
@@ -253,6 +258,7 @@ func (t *scanner) openEntry(root *os.Root, name string) (e *entry, err error) {
 	if e.info, err = root.Lstat(name); err != nil {
 		return nil, err
 	}
+
 	e.Path, e.Mode, e.complete = name, uint32(e.info.Mode().Perm()), true
 	switch {
 	case e.info.IsDir():
@@ -271,6 +277,7 @@ func (t *scanner) openEntry(root *os.Root, name string) (e *entry, err error) {
 		}
 		e.Size, e.Modified = e.info.Size(), e.info.ModTime().UnixNano()
 	}
+
 	e.stamp = changes.StampOf(e.info)
 	return e, err
 }
@@ -325,6 +332,7 @@ func (e *entry) read(ctx context.Context, v *Version, skip map[wire.Digest]bool,
 	if e.file == nil {
 		return true, nil
 	}
+
 	size := wire.ChunkSize(e.Size)
 	buf := make([]byte, min(size, e.Size))
 	holes := e.Size > size && disk.ReportsHoles(e.file)
@@ -335,6 +343,7 @@ func (e *entry) read(ctx context.Context, v *Version, skip map[wire.Digest]bool,
 		if clock.IsRecent(e.stamp) {
 			e.recent = len(e.Chunks) + 1
 		}
+
 		data := buf[:min(size, e.Size-off)]
 		c := wire.Chunk{Size: uint32(len(data))}
 		if !holes || disk.NextData(e.file, off, e.Size) < off+int64(len(data)) {
@@ -346,6 +355,7 @@ func (e *entry) read(ctx context.Context, v *Version, skip map[wire.Digest]bool,
 			}
 			c = staging.ChunkOf(data)
 		}
+
 		e.Chunks = append(e.Chunks, c)
 		if !c.IsHole() && !skip[c.Digest] {
 			if err := v.Put(c.Digest, data); err != nil {
@@ -353,6 +363,7 @@ func (e *entry) read(ctx context.Context, v *Version, skip map[wire.Digest]bool,
 			}
 		}
 	}
+
 	now, err := e.file.Stat()
 	if err != nil {
 		return false, err

@@ -106,6 +106,7 @@ func (v *Version) check() error {
 	if len(v.Files) > maxFiles {
 		return fmt.Errorf("%w: a snapshot has too many files (%d)", wire.ErrInvalid, len(v.Files))
 	}
+
 	var holes int64
 	dirs := make(map[string]bool) // all parent directories, including unlisted ones
 	for i, f := range v.Files {
@@ -113,6 +114,7 @@ func (v *Version) check() error {
 		if strings.Count(f.Path, "/") > staging.MaxDepth || holes > staging.MaxHoles {
 			return fmt.Errorf("%w: %w: %.200q is nested too deeply, or the sparse files are too large", wire.ErrInvalid, staging.ErrTooLarge, f.Path)
 		}
+
 		for dir := f.Path; strings.Contains(dir, "/"); {
 			dir = dir[:strings.LastIndexByte(dir, '/')]
 			if dirs[dir] {
@@ -123,7 +125,9 @@ func (v *Version) check() error {
 		if len(dirs) > maxFiles {
 			return fmt.Errorf("%w: %w: more than %d directories", wire.ErrInvalid, staging.ErrTooLarge, maxFiles)
 		}
-		if f.Absent != 0 || i > 0 && v.Files[i-1].Mode&wire.ModeDir == 0 && strings.HasPrefix(f.Path, v.Files[i-1].Path+"/") {
+
+		belowFile := i > 0 && v.Files[i-1].Mode&wire.ModeDir == 0 && strings.HasPrefix(f.Path, v.Files[i-1].Path+"/")
+		if f.Absent != 0 || belowFile {
 			return fmt.Errorf("%w: entry %q is absent or is below a file or link", wire.ErrInvalid, f.Path)
 		}
 	}

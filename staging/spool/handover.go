@@ -87,9 +87,12 @@ func takeBlocks(r io.Reader, f *os.File, size int64, reserve func(int64) error) 
 		if _, err := io.ReadFull(r, head[:]); err != nil {
 			return 0, err
 		}
+
 		off, n := int64(binary.BigEndian.Uint64(head[:])), int64(binary.BigEndian.Uint32(head[8:]))
 		sum += n
-		if off < next || n > maxBlock || sum > maxHandover || off > size-n || n == 0 && off != size {
+		tooLarge := n > maxBlock || sum > maxHandover
+		misplaced := off < next || off > size-n || n == 0 && off != size
+		if tooLarge || misplaced {
 			return 0, fmt.Errorf("%w: a block of %d bytes at offset %d does not fit an output of %d bytes", wire.ErrInvalid, n, off, size)
 		}
 		if off > next {
@@ -98,6 +101,7 @@ func takeBlocks(r io.Reader, f *os.File, size int64, reserve func(int64) error) 
 		if n == 0 {
 			return from, nil
 		}
+
 		if err := reserve(n); err != nil {
 			return 0, err
 		}

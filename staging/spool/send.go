@@ -48,6 +48,7 @@ func (s *Spool) deliver(ctx context.Context, open func(context.Context) (staging
 		case ctx.Err() != nil:
 			return context.Cause(ctx)
 		}
+
 		s.o.Log.Debug("output stream broke", "rank", s.key.Rank, "fd", s.key.FD, "error", err)
 		if s.ackedBytes() > before {
 			pause = redialBackoff.First
@@ -127,6 +128,7 @@ func (s *Spool) send(ctx context.Context, stream staging.Stream) error {
 	undo := context.AfterFunc(ctx, func() { stream.Close() })
 	defer undo()
 	all := make(chan int64, 1) // receives the output's size once the end has been sent
+
 	g.Go(func() error {
 		size, err := s.sendBlocks(ctx, stream, resume.Offset, limit)
 		if err == nil {
@@ -134,6 +136,7 @@ func (s *Spool) send(ctx context.Context, stream staging.Stream) error {
 		}
 		return err
 	})
+
 	g.Go(func() error {
 		size := int64(-1)
 		for {
@@ -147,6 +150,7 @@ func (s *Spool) send(ctx context.Context, stream staging.Stream) error {
 			if received.Offset == limit {
 				return errBatchSent
 			}
+
 			// The output is complete only when the launcher acknowledges its full size and the end marker
 			// has been sent.
 			select {
@@ -168,6 +172,7 @@ func (s *Spool) send(ctx context.Context, stream staging.Stream) error {
 			}
 		}
 	})
+
 	return g.Wait()
 }
 
@@ -196,6 +201,7 @@ func (s *Spool) sendBlocks(ctx context.Context, stream staging.Stream, off, limi
 		if off == limit && !end {
 			return off, nil
 		}
+
 		if n == 0 && !end {
 			select {
 			case <-s.data:
@@ -204,6 +210,7 @@ func (s *Spool) sendBlocks(ctx context.Context, stream staging.Stream, off, limi
 				return 0, context.Cause(ctx)
 			}
 		}
+
 		binary.BigEndian.PutUint32(buf, uint32(n))
 		if _, err := stream.Write(buf[:4+n]); err != nil {
 			return 0, err
@@ -212,6 +219,7 @@ func (s *Spool) sendBlocks(ctx context.Context, stream staging.Stream, off, limi
 		if end {
 			return off, nil
 		}
+
 		if 4+n == len(buf) && n < maxBlock {
 			buf = make([]byte, 4+min(2*n, maxBlock)) // use larger blocks for a worker that prints a lot
 		}

@@ -108,6 +108,7 @@ func (k *Sink) Accept(ctx context.Context, s staging.Stream, out wire.Output) er
 	if k.open.Add(1) > maxStreams {
 		return fmt.Errorf("output of worker %d: the limit of %d open streams is reached", out.Rank, maxStreams)
 	}
+
 	o, replaced, err := k.enter(s, out)
 	if errors.Is(err, staging.ErrSuperseded) {
 		// Ignore a write error, because Accept returns the refusal as an error anyway.
@@ -117,6 +118,7 @@ func (k *Sink) Accept(ctx context.Context, s staging.Stream, out wire.Output) er
 		return fmt.Errorf("output of worker %d: %w", out.Rank, err)
 	}
 	defer k.active.Done()
+
 	select {
 	case o.token <- struct{}{}:
 	case <-replaced:
@@ -125,6 +127,7 @@ func (k *Sink) Accept(ctx context.Context, s staging.Stream, out wire.Output) er
 		return context.Cause(ctx)
 	}
 	defer func() { <-o.token }()
+
 	if err := k.receive(ctx, s, out, o); err != nil {
 		return fmt.Errorf("output of worker %d: %w", out.Rank, err)
 	}
@@ -214,12 +217,14 @@ func (k *Sink) receive(ctx context.Context, s staging.Stream, out wire.Output, o
 		k.failed(out, err)
 		return err
 	}
+
 	defer func() {
 		if cerr := file.Close(); cerr != nil { // a network file system may report write errors only on close
 			k.failed(out, cerr)
 			err = errors.Join(err, cerr)
 		}
 	}()
+
 	out.Acked = 0 // from here on, out only names the output
 	k.mu.Lock()
 	off := o.offset
@@ -227,10 +232,13 @@ func (k *Sink) receive(ctx context.Context, s staging.Stream, out wire.Output, o
 	if err := wire.WriteFrame(s, &wire.Resume{Offset: off}); err != nil {
 		return err
 	}
+
 	g, ctx := errgroup.WithContext(ctx)
 	defer context.AfterFunc(ctx, func() { s.Close() })()
 	progress := make(chan struct{}, 1)
+
 	g.Go(func() error { return k.acknowledge(ctx, s, o, off, progress) })
+
 	g.Go(func() error {
 		defer close(progress)
 		r := bufio.NewReaderSize(s, 4<<10)
@@ -255,6 +263,7 @@ func (k *Sink) receive(ctx context.Context, s staging.Stream, out wire.Output, o
 			}
 		}
 	})
+
 	return g.Wait()
 }
 
@@ -268,6 +277,7 @@ func (k *Sink) block(r io.Reader, n int, out wire.Output, o *sinkOutput, file *o
 		if _, err := io.ReadFull(r, p); err != nil {
 			return err
 		}
+
 		k.mu.Lock()
 		off, ended, stale := o.offset, o.ended, o.stale
 		k.mu.Unlock()
@@ -277,6 +287,7 @@ func (k *Sink) block(r io.Reader, n int, out wire.Output, o *sinkOutput, file *o
 		if ended {
 			return fmt.Errorf("%w: got data after the end of the output", wire.ErrInvalid)
 		}
+
 		if _, err := file.WriteAt(p, off); err != nil {
 			err = disk.Error(err)
 			k.failed(out, err)
@@ -285,6 +296,7 @@ func (k *Sink) block(r io.Reader, n int, out wire.Output, o *sinkOutput, file *o
 		if k.o.Tee != nil {
 			k.o.Tee(out, p)
 		}
+
 		k.mu.Lock()
 		o.offset += int64(len(p))
 		o.wakeWaiters()
@@ -301,6 +313,7 @@ func (k *Sink) acknowledge(ctx context.Context, s staging.Stream, o *sinkOutput,
 	t := time.NewTimer(ackDelay)
 	t.Stop()
 	waiting := false
+
 	for {
 		due, last := false, false
 		select {
@@ -311,12 +324,14 @@ func (k *Sink) acknowledge(ctx context.Context, s staging.Stream, o *sinkOutput,
 		case <-ctx.Done():
 			return nil // the reading goroutine reports the cause
 		}
+
 		k.mu.Lock()
 		off, ended := o.offset, o.ended
 		k.mu.Unlock()
 		if last && !ended {
 			return nil
 		}
+
 		switch {
 		case last || off-acked >= ackBytes || due && off > acked:
 			if err := wire.WriteFrame(s, &wire.Received{Offset: off}); err != nil {
@@ -341,11 +356,13 @@ func (k *Sink) begin(out wire.Output, o *sinkOutput) (*os.File, error) {
 	if stale {
 		return nil, staging.ErrSuperseded
 	}
+
 	dir, err := staging.WorkerDir(k.dir, out.Rank, k.o.Umask)
 	if err != nil {
 		return nil, err
 	}
 	defer dir.Close()
+
 	name := "stdout"
 	if out.FD == 2 {
 		name = "stderr"
@@ -355,6 +372,7 @@ func (k *Sink) begin(out wire.Output, o *sinkOutput) (*os.File, error) {
 	} else if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
+
 	f, err := k.o.Umask.OpenFile(dir, name, os.O_WRONLY, 0o666)
 	if err != nil {
 		return nil, disk.Error(err)
@@ -368,10 +386,12 @@ func (k *Sink) begin(out wire.Output, o *sinkOutput) (*os.File, error) {
 		f.Close()
 		return nil, disk.Error(err)
 	}
+
 	if k.o.Begun != nil {
 		k.o.Begun(out.Rank, out.FD, out.Attempt)
 	}
 	o.begun = true
+
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	o.created, o.offset = true, offset
@@ -423,6 +443,7 @@ func (k *Sink) Wait(ctx context.Context, out wire.Output, size int64) error {
 	if err := k.Advance(out.Rank, out.Attempt); err != nil {
 		return fmt.Errorf("output of worker %d: %w", out.Rank, err)
 	}
+
 	for {
 		k.mu.Lock()
 		r, closed := k.ranks[out.Rank], k.closed
@@ -446,12 +467,14 @@ func (k *Sink) Wait(ctx context.Context, out wire.Output, size int64) error {
 			}
 		}
 		k.mu.Unlock()
+
 		if err != nil {
 			return fmt.Errorf("output of worker %d: %w", out.Rank, err)
 		}
 		if have >= size && token == nil {
 			return nil
 		}
+
 		select {
 		case token <- struct{}{}:
 			file, err := k.begin(out, o)

@@ -139,6 +139,7 @@ func (s *Spool) fill(ctx context.Context) error {
 			return err
 		}
 		n, err := s.pipe.Read(room[:min(len(room), maxBlock)])
+
 		s.mu.Lock()
 		if s.superseded {
 			n = 0
@@ -151,6 +152,7 @@ func (s *Spool) fill(ctx context.Context) error {
 		}
 		s.mu.Unlock()
 		signal(s.data)
+
 		if end {
 			if ctx.Err() != nil && errors.Is(err, os.ErrClosed) {
 				return context.Cause(ctx) // closed by Run, not read to its end
@@ -193,6 +195,7 @@ func (s *Spool) spillSome() bool {
 	if s.o.Dir == "" || s.noDisk || s.superseded {
 		return false
 	}
+
 	n := min(spillPiece, int64(len(s.ring.buf)), s.o.MaxSpill-(s.ring.start-s.acked))
 	at := s.ring.start % s.o.MaxSpill
 	from := s.ring.start % int64(len(s.ring.buf))
@@ -200,6 +203,7 @@ func (s *Spool) spillSome() bool {
 	if n <= 0 {
 		return false
 	}
+
 	var err error
 	if s.spill == nil {
 		s.spill, err = os.CreateTemp(s.o.Dir, "output-")
@@ -212,6 +216,7 @@ func (s *Spool) spillSome() bool {
 		s.o.Log.Warn("cannot buffer output on disk, so the worker will block", "rank", s.key.Rank, "fd", s.key.FD, "error", disk.Error(err))
 		return false
 	}
+
 	s.ring.start += n
 	return true
 }

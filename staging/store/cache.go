@@ -124,6 +124,7 @@ func (c *Cache) list() (within []cached, over []string) {
 	if disk.CheckDir(c.Dir) != nil {
 		return nil, nil
 	}
+
 	entries, _ := os.ReadDir(c.Dir) // an unreadable cache counts as empty
 	var all []cached
 	for _, e := range entries {
@@ -139,12 +140,14 @@ func (c *Cache) list() (within []cached, over []string) {
 			over = append(over, e.Name())
 		}
 	}
+
 	slices.SortStableFunc(all, func(a, b cached) int { return b.ModTime().Compare(a.ModTime()) })
 	var bytes, indexed int64
 	packs := 0
 	for _, s := range all {
-		if c.expired(s) || !s.Mode().IsRegular() || bytes+s.Size()+s.indexed > c.MaxBytes || len(within) == maxSegments ||
-			indexed+s.indexed > int64(maxIndexed*indexRecord) || isPack(s.Name()) && packs == maxPacks {
+		tooLarge := bytes+s.Size()+s.indexed > c.MaxBytes || indexed+s.indexed > int64(maxIndexed*indexRecord)
+		tooMany := len(within) == maxSegments || isPack(s.Name()) && packs == maxPacks
+		if c.expired(s) || !s.Mode().IsRegular() || tooLarge || tooMany {
 			over = append(over, s.Name())
 			continue
 		}

@@ -135,7 +135,10 @@ func (d *jobDir) shareFile(name string, seg *segment) (hasContent bool) {
 		f.Close()
 	}
 	info, err := os.Lstat(path)
-	return err == nil && info.Mode().IsRegular() && info.Size() <= seg.size && os.Link(path, seg.path) == nil && info.Size() > 0
+	if err != nil || !info.Mode().IsRegular() || info.Size() > seg.size {
+		return false
+	}
+	return os.Link(path, seg.path) == nil && info.Size() > 0
 }
 
 // sharePack hard-links a new pack (a file of many small blobs) into the job's shared directory, so that

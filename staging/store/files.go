@@ -46,6 +46,7 @@ func (s *Store) expectWhole(ctx context.Context, job wire.JobID, f *wire.File, p
 	if !slices.ContainsFunc(f.Chunks, func(c wire.Chunk) bool { return !c.IsHole() }) {
 		return nil, nil
 	}
+
 	name := cacheName(filePrefix, f.Chunks)
 	s.mu.Lock()
 	h, fileSegment := s.jobStateOf(job), s.findFile(name)
@@ -56,6 +57,7 @@ func (s *Store) expectWhole(ctx context.Context, job wire.JobID, f *wire.File, p
 	if fileSegment != nil || s.Cache != nil && s.takeCachedFile(ctx, h, name, f) {
 		return nil, nil
 	}
+
 	shared, err := s.reserveFile(h, name, f, private)
 	if err != nil {
 		return nil, s.wrapError(err)
@@ -68,6 +70,7 @@ func (s *Store) expectWhole(ctx context.Context, job wire.JobID, f *wire.File, p
 			}
 		}
 	}
+
 	s.mu.Lock()
 	missing = slices.DeleteFunc(slices.Clone(f.Chunks), func(c wire.Chunk) bool { return len(h.awaited[c.Digest]) == 0 })
 	s.mu.Unlock()
@@ -181,7 +184,10 @@ func (s *Store) LinkTo(path string, f *wire.File) bool {
 	defer s.mu.Unlock()
 	// Check that the file has no link yet, because all hard links share one mode and modification time.
 	info, err := os.Lstat(seg.path)
-	return err == nil && info.Mode() == 0o600 && !seg.hasHoles() && os.Link(seg.path, path) == nil && os.Chmod(path, 0o400) == nil
+	if err != nil || info.Mode() != 0o600 || seg.hasHoles() {
+		return false
+	}
+	return os.Link(seg.path, path) == nil && os.Chmod(path, 0o400) == nil
 }
 
 // CopyTo writes the chunks of f to their offsets in the empty file out, and skips the holes. The copy
@@ -205,6 +211,7 @@ func (s *Store) useFile(f *wire.File) *segment {
 		return nil
 	}
 	name := cacheName(filePrefix, f.Chunks)
+
 	s.mu.Lock()
 	seg := s.findFile(name)
 	if seg == nil {
@@ -214,8 +221,10 @@ func (s *Store) useFile(f *wire.File) *segment {
 	seg.users++
 	known := seg.stamp
 	s.mu.Unlock()
+
 	now := stampOf(seg.path)
 	valid := now == known || now.size == seg.size && seg.intact()
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	seg.damaged = seg.damaged || !valid

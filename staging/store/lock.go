@@ -62,6 +62,7 @@ func runFirstExclusively(ctx context.Context, path string, work func() error) er
 		return work()
 	}
 	defer filelock.Release(f)
+
 	var renewing sync.WaitGroup
 	defer renewing.Wait()
 	over := make(chan struct{})
@@ -76,6 +77,7 @@ func runFirstExclusively(ctx context.Context, path string, work func() error) er
 			}
 		}
 	})
+
 	err := work()
 	if err == nil {
 		os.WriteFile(path+doneSuffix, nil, 0o600) //nolint:errcheck // on failure other processes only take the lock in turn

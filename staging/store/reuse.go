@@ -153,10 +153,12 @@ func (s *Store) takeCachedBlob(h *jobState, d wire.Digest) bool {
 	if v.blobs == nil {
 		v.load(s.Cache)
 	}
+
 	b, ok := v.blobs[d]
 	if !ok {
 		return false
 	}
+
 	seg, ok := v.linked[b.segment]
 	if !ok {
 		seg = s.link(h, b.segment)
@@ -170,12 +172,14 @@ func (s *Store) takeCachedBlob(h *jobState, d wire.Digest) bool {
 	if seg == nil {
 		return false
 	}
+
 	at := extent{segment: seg, off: b.off, size: b.size}
 	if !at.has(d, &v.buf) {
 		s.Cache.remove(b.segment) //nolint:errcheck // on failure the next reader detects the damage too
 		return false
 	}
 	at.sum = checksum(v.buf)
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	h.add(d, at)

@@ -243,6 +243,7 @@ func (s *Store) putInPack(h *jobState, d wire.Digest, data []byte) (err error) {
 	if h.hold(d) {
 		return nil
 	}
+
 	if h.pack == nil {
 		if err := s.makeDir(); err != nil {
 			return err
@@ -255,6 +256,7 @@ func (s *Store) putInPack(h *jobState, d wire.Digest, data []byte) (err error) {
 		h.use(pack)
 		h.common.sharePack(pack)
 	}
+
 	if len(h.pack.unwritten)+len(data) > packBuffer {
 		if err := h.pack.flush(); err != nil {
 			return err
@@ -342,9 +344,11 @@ func (s *Store) readFrom(find func(wire.Digest) (extent, bool), d wire.Digest, b
 		defer s.mu.Unlock()
 		return append(buf[:0], at.segment.unwritten[skip:skip+at.size]...), nil
 	}
+
 	at.segment.users++ // take a reference, because all others may be released during the read
 	s.mu.Unlock()
 	defer s.done(at.segment)
+
 	buf, err := at.verified(d, buf)
 	if errors.Is(err, ErrWrongBytes) || err != nil && at.segment.single {
 		s.mu.Lock()

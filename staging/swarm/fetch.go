@@ -54,12 +54,14 @@ var errRefused = errors.New("refused")
 func (m *Member) fetch(ctx context.Context) error {
 	f := &fetch{Member: m, began: time.Now(), downloads: make(map[wire.NodeID]*download), events: make(chan event),
 		picker: picker.NewPicker(0, picker.Config{Site: m.Site, Origin: m.Origin, Pieces: len(m.pieces), Have: m.have, Rand: newRand()})}
+
 	defer f.running.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	tick := time.NewTimer(picker.TickEvery)
 	defer tick.Stop()
 	idle := false // no event has arrived since the last tick
+
 	for !f.picker.Done() {
 		select {
 		case <-m.rosters:
@@ -82,6 +84,7 @@ func (m *Member) fetch(ctx context.Context) error {
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}
+
 		f.apply(ctx, f.picker.Ready())
 		if idle {
 			tick.Reset(picker.TickEvery)
@@ -154,8 +157,10 @@ func (f *fetch) download(ctx context.Context, d *download) error {
 	if err != nil {
 		return err
 	}
+
 	w := staging.Watch(ctx, s, idleTimeout)
 	defer w.Stop()
+
 	far := d.from.Site != f.Site
 	var r io.Reader = bufio.NewReader(&meter{Stream: s, read: func(n int) error {
 		defer w.Touch()
@@ -164,6 +169,7 @@ func (f *fetch) download(ctx context.Context, d *download) error {
 	if far {
 		r = compress.NewReader(r)
 	}
+
 	g.Go(func() error { return f.receive(ctx, d, r, w) })
 	g.Go(func() error {
 		err := wire.WriteFrame(s, &wire.SwarmJoin{Job: f.Job, Root: f.Root, Compress: far})
@@ -192,8 +198,10 @@ func (f *fetch) receive(ctx context.Context, d *download, r io.Reader, w *stagin
 		return err
 	}
 	defer f.claimed.Delete(id)
+
 	rtt := min(time.Since(asked), maxRTT)
 	f.post(ctx, d, func(now time.Duration) { f.picker.Opened(now, id, rtt, first.Pieces) })
+
 	for {
 		frame, err := wire.ReadFrame(r, maxFrame)
 		if err != nil {
@@ -224,6 +232,7 @@ func (f *fetch) take(ctx context.Context, d *download, m *wire.Piece, r io.Reade
 	case m.Piece == wire.AnyPiece:
 		return nil
 	}
+
 	p := f.pieces[m.Piece]
 	w.Pause() // stop the stream's idle timer, because the time spent waiting for a local buffer is not the peer's fault
 	buf, err := f.node.receiving.get(ctx, p.size)
@@ -231,11 +240,13 @@ func (f *fetch) take(ctx context.Context, d *download, m *wire.Piece, r io.Reade
 		return err
 	}
 	defer f.node.receiving.put(buf)
+
 	w.Touch()
 	if _, err := io.ReadFull(r, *buf); err != nil {
 		return err
 	}
 	d.count.content.Add(p.size)
+
 	rest := *buf
 	for _, c := range p.chunks {
 		if err := f.Store.Put(f.Job, c.Digest, rest[:c.Size]); err != nil {

@@ -63,12 +63,14 @@ func (n *Node) Serve(ctx context.Context, s staging.Stream, from Peer, granted f
 	if err != nil {
 		return err
 	}
+
 	n.mu.Lock()
 	m, job := n.members[key{join.Job, join.Root}], n.jobs[join.Job]
 	n.mu.Unlock()
 	if m != nil && !join.Tracker {
 		return m.serve(ctx, s, from, join)
 	}
+
 	if job == nil {
 		return staging.ErrNotHeld
 	}
@@ -81,6 +83,7 @@ func (n *Node) Serve(ctx context.Context, s staging.Stream, from Peer, granted f
 	if join.Fetch || !remote || !allowed() {
 		return staging.ErrNotHeld
 	}
+
 	o := job.origin(join.Root)
 	if o == nil {
 		return staging.ErrNotHeld
@@ -89,6 +92,7 @@ func (n *Node) Serve(ctx context.Context, s staging.Stream, from Peer, granted f
 	if join.Tracker {
 		return o.track(ctx, s, wire.Neighbour{ID: from.ID, Site: from.Site, Hub: join.Hub}, allowed)
 	}
+
 	count := job.counter("", from.Site)
 	u := upload{buffers: n.sending, pieces: o.pieces, source: o.set, count: count, have: o.have, allowed: allowed,
 		choose: func(asked wire.PieceWanted) int { return o.choose(from.Site, asked) }}

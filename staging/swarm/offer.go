@@ -157,6 +157,7 @@ func (n *Node) Progress(job wire.JobID) (p Progress) {
 	if j == nil {
 		return p
 	}
+
 	j.mu.Lock()
 	p.Size = j.size
 	for ends, c := range j.links {
@@ -164,6 +165,7 @@ func (n *Node) Progress(job wire.JobID) (p Progress) {
 			p.Links = append(p.Links, Link{ends[0], ends[1], content, c.bytes.Load()})
 		}
 	}
+
 	missing := make(map[wire.NodeID]int64)
 	for _, o := range j.origins {
 		o.addMissing(missing)
@@ -174,6 +176,7 @@ func (n *Node) Progress(job wire.JobID) (p Progress) {
 		}
 	}
 	j.mu.Unlock()
+
 	slices.SortFunc(p.Links, func(a, b Link) int { return cmp.Or(cmp.Compare(a.To, b.To), cmp.Compare(a.From, b.From)) })
 	for _, n := range missing {
 		p.Waiting, p.Missing = p.Waiting+1, max(p.Missing, n)

@@ -65,9 +65,11 @@ func (o *origin) track(ctx context.Context, s staging.Stream, member wire.Neighb
 	t := &tracked{stream: s, changed: make(chan struct{}, 1)}
 	o.join(member, t)
 	defer o.leave(member.ID, t)
+
 	g, ctx := errgroup.WithContext(ctx)
 	w := staging.Watch(ctx, s, idleTimeout)
 	defer w.Stop()
+
 	g.Go(func() error {
 		for {
 			status, err := read[*wire.SwarmStatus](s)
@@ -86,6 +88,7 @@ func (o *origin) track(ctx context.Context, s staging.Stream, member wire.Neighb
 			}
 		}
 	})
+
 	g.Go(func() error {
 		for {
 			select {
@@ -103,6 +106,7 @@ func (o *origin) track(ctx context.Context, s staging.Stream, member wire.Neighb
 			}
 		}
 	})
+
 	return g.Wait()
 }
 

@@ -70,12 +70,14 @@ func (u *upload) answer(ctx context.Context, asks <-chan wire.PieceWanted) error
 			err = u.announceNew()
 		default:
 		}
+
 		if err == nil {
 			err = u.out.Flush()
 		}
 		if err != nil {
 			break
 		}
+
 		select {
 		case <-u.changed:
 		case <-beat.C:

@@ -85,13 +85,16 @@ func escapeName(name string) string {
 	for i := 0; i < len(name); {
 		r, size := utf8.DecodeRuneInString(name[i:])
 		last := i == len(name)-1
-		if size == 1 && (r == utf8.RuneError || r < ' ' || r == 0x7F || strings.ContainsRune(`<>:"|?*\%`, r) || last && (r == '.' || r == ' ')) {
+		control := r < ' ' || r == 0x7F
+		reserved := strings.ContainsRune(`<>:"|?*\%`, r) || last && (r == '.' || r == ' ')
+		if size == 1 && (r == utf8.RuneError || control || reserved) {
 			fmt.Fprintf(&b, "%%%02X", name[i])
 		} else {
 			b.WriteString(name[i : i+size])
 		}
 		i += size
 	}
+
 	s := b.String()
 	if stem, _, _ := strings.Cut(s, "."); isDevice(stem) {
 		s = "_" + s
@@ -110,7 +113,8 @@ func isDevice(stem string) bool {
 	case "CON", "PRN", "AUX", "NUL":
 		return true
 	}
-	return len(stem) == 4 && (strings.HasPrefix(stem, "COM") || strings.HasPrefix(stem, "LPT")) && stem[3] >= '0' && stem[3] <= '9'
+	isPort := strings.HasPrefix(stem, "COM") || strings.HasPrefix(stem, "LPT")
+	return isPort && len(stem) == 4 && '0' <= stem[3] && stem[3] <= '9'
 }
 
 // split returns the directory and the last element of a slash-separated path. The directory of a

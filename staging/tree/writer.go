@@ -79,11 +79,13 @@ func (w *Writer) Add(f *wire.File, modified int64) (*Entry, error) {
 	if f.Absent != 0 {
 		return nil, nil
 	}
+
 	isLink := f.Mode&wire.ModeLink != 0
 	if isLink && w.Policy.Links != AllLinks && !IsInnerLink(f.Path, f.Link) {
 		w.skip(f)
 		return nil, nil
 	}
+
 	e, err := w.locate(f)
 	if err != nil {
 		return nil, err
@@ -96,11 +98,13 @@ func (w *Writer) Add(f *wire.File, modified int64) (*Entry, error) {
 		w.symlinks = append(w.symlinks, e)
 		return nil, nil
 	}
+
 	e.modified = cmp.Or(modified, w.Policy.DefaultTime)
 	if w.IsHardLink(f) {
 		w.hardLinks = append(w.hardLinks, e)
 		return nil, nil
 	}
+
 	if f.Inode != 0 && w.Policy.HardLinks {
 		if w.inodes == nil {
 			w.inodes = make(map[inode]string)
@@ -125,6 +129,7 @@ func (w *Writer) locate(f *wire.File) (*Entry, error) {
 	if n := len(w.open); n > 0 {
 		listed = w.open[n-1]
 	}
+
 	parent, base := split(f.Path)
 	e.dir, e.base = listed.name, base
 	if parent != listed.path {
@@ -133,6 +138,7 @@ func (w *Writer) locate(f *wire.File) (*Entry, error) {
 			return nil, err
 		}
 	}
+
 	if parent == "" && w.Policy.TopName != nil {
 		e.base = w.Policy.TopName(base)
 	}
@@ -157,10 +163,12 @@ func (w *Writer) makeParents(name string) error {
 	if err := checkName(cmp.Or(name, ".")); err != nil {
 		return err
 	}
+
 	err := w.in(name, func(*disk.CachedDir) error { return nil })
 	if !errors.Is(err, fs.ErrNotExist) || name == "" {
 		return err
 	}
+
 	parent, base := split(name)
 	if err := w.makeParents(parent); err != nil {
 		return err
@@ -188,6 +196,7 @@ func (w *Writer) addDir(e *Entry) error {
 		}
 		return nil
 	})
+
 	if err != nil {
 		return err
 	}
@@ -215,6 +224,7 @@ func (w *Writer) Flush(writeCopy func(e *Entry, original string) error) error {
 		w.inodes[inodeOf(e.File)] = e.Name
 	}
 	w.originals = nil
+
 	for len(w.hardLinks) > 0 {
 		e := w.hardLinks[0]
 		if err := w.hardLink(e, writeCopy); err != nil {
@@ -222,6 +232,7 @@ func (w *Writer) Flush(writeCopy func(e *Entry, original string) error) error {
 		}
 		w.hardLinks = w.hardLinks[1:]
 	}
+
 	for len(w.symlinks) > 0 {
 		e := w.symlinks[0]
 		if err := w.symlink(e); err != nil {
@@ -229,6 +240,7 @@ func (w *Writer) Flush(writeCopy func(e *Entry, original string) error) error {
 		}
 		w.symlinks = w.symlinks[1:]
 	}
+
 	for len(w.finished) > 0 {
 		d := w.finished[0]
 		if err := w.finishDir(d); err != nil {

@@ -145,6 +145,7 @@ func (b *Budget) Copy(f *os.File, r io.Reader) (size int64, err error) {
 			more, err = r.Read(b.buf[n:])
 			n += more
 		}
+
 		if n == 0 {
 			break
 		}
@@ -159,6 +160,7 @@ func (b *Budget) Copy(f *os.File, r io.Reader) (size int64, err error) {
 		}
 		size += int64(n)
 	}
+
 	if err != io.EOF {
 		return size, err
 	}

@@ -120,6 +120,7 @@ func submit(j *batch.Job) ([]string, error) {
 	r := j.Spec.Resources
 	cores := max(r.Cores, 1)
 	memory := mebibytes(cmp.Or(r.Memory, int64(cores)*memoryPerCore))
+
 	requirements := "NumJobStarts == 0" // periodic_remove alone may come after the second start
 	if r.Constraint != "" {
 		requirements += " && (" + r.Constraint + ")"
@@ -132,6 +133,7 @@ func submit(j *batch.Job) ([]string, error) {
 	if r.Exclusive && r.Memory == 0 {
 		memory = "TARGET.Memory"
 	}
+
 	argv := []string{
 		"/bin/sh", "-c", gat.ScratchScript + submitText, "sh",
 		"batch_name=" + j.Name,
@@ -141,6 +143,7 @@ func submit(j *batch.Job) ([]string, error) {
 		"requirements=" + requirements,
 		"periodic_remove=" + removeWhen,
 	}
+
 	if r.GPUs > 0 {
 		argv = append(argv, fmt.Sprintf("request_gpus=%d", r.GPUs))
 	}
@@ -150,6 +153,7 @@ func submit(j *batch.Job) ([]string, error) {
 	if r.Account != "" {
 		argv = append(argv, "accounting_group="+r.Account)
 	}
+
 	native, err := batch.Native(r.Native)
 	argv = append(argv, native...)
 	return append(argv, "-queue", strconv.Itoa(j.Count)), err

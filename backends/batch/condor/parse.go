@@ -184,7 +184,9 @@ func facts(out string) (*batch.Facts, error) {
 	if version == "" {
 		return nil, errors.New("condor_version printed no version")
 	}
+
 	f := &batch.Facts{Info: gat.QueueInfo{Version: printable(version)}}
+
 	pool := gat.QueueState{Name: poolName, Default: true, Usable: true, State: "up"}
 	seen := make(map[string]bool)
 	for _, line := range sections["slots"] {
@@ -193,12 +195,14 @@ func facts(out string) (*batch.Facts, error) {
 		if len(field) != 6 {
 			continue
 		}
+
 		if field[4] == "Unclaimed" {
 			pool.FreeSlots += number(field[5])
 		}
 		if seen[field[0]] {
 			continue
 		}
+
 		seen[field[0]] = true
 		pool.Nodes++
 		pool.Slots += number(field[1])
@@ -209,6 +213,7 @@ func facts(out string) (*batch.Facts, error) {
 			f.Info.Nodes = append(f.Info.Nodes, printable(field[0]))
 		}
 	}
+
 	f.Info.Queues = []gat.QueueState{pool}
 	if len(sections["flock"]) == 0 { // otherwise jobs also run in other pools, whose machines may be larger
 		largest := batch.Node{Cores: pool.NodeCores, GPUs: pool.NodeGPUs, Memory: pool.NodeMemory}

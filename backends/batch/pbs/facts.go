@@ -33,10 +33,12 @@ func facts(out string) (*batch.Facts, error) {
 	if s["server"] == nil || s["queues"] == nil || s["end"] == nil {
 		return nil, errors.New("the description of the queues is incomplete")
 	}
+
 	f := &batch.Facts{Largest: make(map[string]batch.Node)}
 	if m := versionForm.FindStringSubmatch(strings.Join(s["version"], "\n")); m != nil {
 		f.Info.Version = m[1]
 	}
+
 	def := ""
 	for _, server := range parseObjects(s["server"]) {
 		if q := server["default_queue"]; q != "" {
@@ -46,9 +48,11 @@ func facts(out string) (*batch.Facts, error) {
 			f.MaxTasks = n
 		}
 	}
+
 	nodes, slots, free := parseNodes(f, s["nodes"])
 	largest := batch.ParseNode(s["largest"])
 	groups := strings.Fields(strings.Join(s["groups"], " "))
+
 	for _, a := range parseObjects(s["queues"]) {
 		q := gat.QueueState{Name: a["name"], Default: a["name"] == def, Nodes: nodes, Slots: slots, FreeSlots: free, NodeCores: largest.Cores, NodeMemory: largest.Memory}
 		if !strings.Contains(a["route_destinations"], "@") { // another server may have larger nodes
@@ -57,6 +61,7 @@ func facts(out string) (*batch.Facts, error) {
 		if d, ok := batch.ParseWalltime(a["resources_max.walltime"], time.Second); ok {
 			q.MaxWalltime = d
 		}
+
 		enabled, started := a["enabled"] == "True", a["started"] == "True"
 		q.Usable = enabled && started
 		q.General = isGeneral(a)
@@ -68,11 +73,14 @@ func facts(out string) (*batch.Facts, error) {
 		default:
 			q.State = "started"
 		}
-		if a["acl_group_enable"] == "True" && !slices.ContainsFunc(strings.Split(a["acl_groups"], ","), func(g string) bool { return slices.Contains(groups, strings.TrimSpace(g)) }) {
+
+		inGroup := func(g string) bool { return slices.Contains(groups, strings.TrimSpace(g)) }
+		if a["acl_group_enable"] == "True" && !slices.ContainsFunc(strings.Split(a["acl_groups"], ","), inGroup) {
 			q.Usable, q.Why = false, "only for the groups "+a["acl_groups"]
 		}
 		f.Info.Queues = append(f.Info.Queues, q)
 	}
+
 	return f, nil
 }
 

@@ -76,6 +76,7 @@ func jobs(lines []string) (*batch.Listing, map[string]bool, error) {
 	id := ""
 	attrs := make(map[string]string)
 	last := ""
+
 	flush := func() error {
 		if id == "" || strings.Contains(id, "[]") {
 			return nil // an array's parent does not show its tasks' states
@@ -88,6 +89,7 @@ func jobs(lines []string) (*batch.Listing, map[string]bool, error) {
 		l.AddNamed(st, attrs["Job_Name"])
 		return nil
 	}
+
 	for _, line := range lines {
 		if rest, ok := strings.CutPrefix(line, "Job Id: "); ok {
 			if err := flush(); err != nil {
@@ -106,6 +108,7 @@ func jobs(lines []string) (*batch.Listing, map[string]bool, error) {
 			attrs[last] += rest
 		}
 	}
+
 	return &l, seen, flush()
 }
 

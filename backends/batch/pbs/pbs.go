@@ -128,12 +128,14 @@ func submit(j *batch.Job) ([]string, error) {
 		// connection to the server open.
 		argv = append(argv, "-f")
 	}
+
 	// Without a host in the output paths, the node copies the output to this host with scp, even if the
 	// path is /dev/null. If scp needs a password, the job occupies its node for another 95 s.
 	argv = append(argv, "-N", truncateName(j.Name, j.Facts), "-S", "/bin/sh", "-o", "localhost:/dev/null", "-e", "localhost:/dev/null", "-j", "oe")
 	if j.Count > 1 {
 		argv = append(argv, "-J", fmt.Sprintf("1-%d", j.Count))
 	}
+
 	chunk := fmt.Sprintf("select=%d:ncpus=%d", r.Nodes, max(r.Cores, 1))
 	if r.GPUs > 0 {
 		chunk += fmt.Sprintf(":ngpus=%d", r.GPUs)
@@ -145,12 +147,14 @@ func submit(j *batch.Job) ([]string, error) {
 		chunk += ":" + r.Constraint
 	}
 	argv = append(argv, "-l", chunk)
+
 	switch {
 	case r.Exclusive:
 		argv = append(argv, "-l", "place=scatter:exclhost")
 	case r.Nodes > 1:
 		argv = append(argv, "-l", "place=scatter")
 	}
+
 	if r.Walltime > 0 {
 		argv = append(argv, "-l", "walltime="+batch.HMS(r.Walltime))
 	}
@@ -160,6 +164,7 @@ func submit(j *batch.Job) ([]string, error) {
 	if r.Account != "" {
 		argv = append(argv, "-A", r.Account)
 	}
+
 	native, err := batch.Native(r.Native)
 	return append(argv, native...), err
 }

@@ -111,10 +111,12 @@ func states(out string) (*batch.Listing, error) {
 			ended = true
 			continue
 		}
+
 		f := strings.SplitN(line, " ", 3)
 		if !started || ended || len(f) != 3 {
 			continue
 		}
+
 		st := gat.JobStatus{ID: gat.JobID(f[0]), State: gat.Queued, Exit: -1}
 		switch {
 		case !idForm.MatchString(f[0]):
@@ -126,6 +128,7 @@ func states(out string) (*batch.Listing, error) {
 		}
 		l.AddNamed(st, f[2])
 	}
+
 	if !ended {
 		return nil, errors.New("the job listing is truncated")
 	}

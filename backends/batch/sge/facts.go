@@ -53,6 +53,7 @@ func (o siteFacts) environment(r gat.Resources) (name string, slots int, err err
 	if !o.known { // the job is only displayed, not submitted, so use a placeholder name
 		return "PE", cores * nodes, nil
 	}
+
 	for _, e := range o.environments {
 		if r.Queue != "" && !slices.Contains(e.queues, r.Queue) {
 			continue
@@ -60,14 +61,17 @@ func (o siteFacts) environment(r gat.Resources) (name string, slots int, err err
 		if r.Inside && !e.slaves {
 			continue
 		}
+
 		fixed, isFixed := batch.Number(e.rule)
+		fits := fixed > 0 && (fixed == cores || r.Cores == 0)
 		switch {
-		case multi && isFixed && e.slaves && fixed > 0 && (fixed == cores || r.Cores == 0):
+		case multi && isFixed && e.slaves && fits:
 			return e.name, fixed * nodes, nil
 		case !multi && (e.rule == "$pe_slots" || isFixed && fixed == cores):
 			return e.name, cores, nil
 		}
 	}
+
 	what := fmt.Sprintf("%d cores on one host, which needs the allocation rule $pe_slots", cores)
 	if r.Inside {
 		what += " and control_slaves TRUE"
@@ -141,6 +145,7 @@ func facts(out string) (*batch.Facts, error) {
 	if s["load"] == nil || s["queues"] == nil || s["end"] == nil {
 		return nil, errIncomplete
 	}
+
 	f := &batch.Facts{Largest: make(map[string]batch.Node)}
 	memory := batch.ParseNode(s["largest"]).Memory
 	for _, line := range s["version"] {
@@ -148,6 +153,7 @@ func facts(out string) (*batch.Facts, error) {
 			f.Info.Version = m[1]
 		}
 	}
+
 	var o siteFacts
 	queues := records(s["queues"], "qname")
 	for _, line := range s["load"] {
@@ -155,16 +161,19 @@ func facts(out string) (*batch.Facts, error) {
 			f.Info.Queues = append(f.Info.Queues, q)
 		}
 	}
+
 	for _, q := range queues {
 		i := slices.IndexFunc(f.Info.Queues, func(x gat.QueueState) bool { return x.Name == q["qname"] })
 		if i < 0 {
 			f.Info.Queues = append(f.Info.Queues, gat.QueueState{Name: q["qname"], Usable: true})
 			i = len(f.Info.Queues) - 1
 		}
+
 		limit, _, _ := strings.Cut(q["h_rt"], ",")
 		if d, ok := batch.ParseWalltime(limit, time.Second); ok {
 			f.Info.Queues[i].MaxWalltime = d
 		}
+
 		// Find the largest slot count in a value such as "8,[host1=16],[host2=32]".
 		for _, word := range strings.FieldsFunc(q["slots"], func(r rune) bool { return strings.ContainsRune(" ,[]=", r) }) {
 			if n, ok := batch.Number(word); ok {
@@ -177,6 +186,7 @@ func facts(out string) (*batch.Facts, error) {
 			f.Info.Notes = append(f.Info.Notes, fmt.Sprintf("The queue %s is only for the user lists %s.", q["qname"], lists))
 		}
 	}
+
 	for _, e := range records(s["environments"], "pe_name") {
 		pe := environment{name: e["pe_name"], rule: e["allocation_rule"], slaves: strings.EqualFold(e["control_slaves"], "TRUE")}
 		for _, q := range queues {
@@ -188,11 +198,13 @@ func facts(out string) (*batch.Facts, error) {
 			o.environments = append(o.environments, pe)
 		}
 	}
+
 	for _, line := range s["resources"] {
 		if p := strings.Fields(line); len(p) >= 6 && !strings.HasPrefix(p[0], "#") {
 			o.resources = append(o.resources, resource{p[0], p[2], p[3], p[4], p[5]})
 		}
 	}
+
 	for _, line := range s["config"] {
 		if p := strings.Fields(line); len(p) == 2 && p[0] == "enforce_project" {
 			f.Info.AccountNeeded = strings.EqualFold(p[1], "true")
@@ -200,6 +212,7 @@ func facts(out string) (*batch.Facts, error) {
 			f.MaxTasks, _ = batch.Number(p[1])
 		}
 	}
+
 	f.Info.Nodes = s["nodes"][:min(len(s["nodes"]), batch.MaxNodeNames)]
 	f.Extra = o
 	return f, nil

@@ -34,6 +34,7 @@ func states(out string) (*batch.Listing, error) {
 	if i := strings.Index(out, "<?xml"); i > 0 {
 		out = out[i:] // skip text that a site's wrapper script printed before the XML
 	}
+
 	var info jobInfo
 	if err := xml.Unmarshal([]byte(xmlText(out)), &info); err != nil {
 		return nil, fmt.Errorf("qstat -xml: %w", err)
@@ -41,10 +42,12 @@ func states(out string) (*batch.Listing, error) {
 	if info.XMLName.Local != "job_info" {
 		return nil, fmt.Errorf("qstat -xml printed the unexpected root element %q", info.XMLName.Local)
 	}
+
 	all := append(info.Active, info.Waiting...)
 	for _, h := range info.Hosts {
 		all = append(all, h.Jobs...)
 	}
+
 	var l batch.Listing
 	seen := make(map[string]bool) // a parallel job has an entry for each of its slots
 	for _, job := range all {
@@ -52,10 +55,12 @@ func states(out string) (*batch.Listing, error) {
 		if m := idForm.FindStringSubmatch(id); m == nil || m[2] != "" {
 			return nil, fmt.Errorf("qstat -xml printed the invalid job number %.40q", id)
 		}
+
 		st, err := state(strings.TrimSpace(job.State))
 		if err != nil {
 			return nil, err
 		}
+
 		if tasks := strings.TrimSpace(job.Tasks); tasks != "" {
 			if one := id + "." + tasks; !seen[one] {
 				seen[one] = true
@@ -65,16 +70,19 @@ func states(out string) (*batch.Listing, error) {
 			}
 			continue
 		}
+
 		st.ID = gat.JobID(id)
 		l.AddNamed(st, job.Name)
 	}
+
 	return &l, nil
 }
 
 // xmlText removes characters that are illegal in XML. Job names can contain anything.
 func xmlText(s string) string {
 	return strings.Map(func(r rune) rune {
-		if r < ' ' && r != '\n' && r != '\t' || r == '\uFFFE' || r == '\uFFFF' {
+		control := r < ' ' && r != '\n' && r != '\t'
+		if control || r == '\uFFFE' || r == '\uFFFF' {
 			return -1
 		}
 		return r
@@ -158,12 +166,14 @@ func accounts(out string) (*batch.Listing, error) {
 	job, array := "", false
 	record := make(map[string]string)
 	found := make(map[gat.JobID][]accountRecord)
+
 	flush := func() {
 		if e, ok := ended(record); ok {
 			found[e.ID] = append(found[e.ID], e)
 		}
 		clear(record)
 	}
+
 	for line := range strings.Lines(out) {
 		line = strings.TrimRight(line, " \r\n")
 		if name, ok := strings.CutPrefix(line, "== job "); ok {
@@ -179,6 +189,7 @@ func accounts(out string) (*batch.Listing, error) {
 			array = true
 			continue
 		}
+
 		if m := reasonLine.FindStringSubmatch(line); m != nil {
 			id := job
 			if array {
@@ -189,11 +200,13 @@ func accounts(out string) (*batch.Listing, error) {
 			}
 			continue
 		}
+
 		if name, value, ok := strings.Cut(line, " "); ok && record[name] == "" {
 			record[name] = strings.TrimSpace(value)
 		}
 	}
 	flush()
+
 	for id, ends := range found {
 		// A job that is now in an error state has an accounting record for each failed attempt. Those
 		// records must not replace its Held state.
@@ -201,6 +214,7 @@ func accounts(out string) (*batch.Listing, error) {
 			l.Add(st)
 		}
 	}
+
 	return &l, nil
 }
 

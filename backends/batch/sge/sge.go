@@ -96,6 +96,7 @@ func submit(j *batch.Job) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	argv := []string{"qsub", "-terse", "-b", "n", "-sync", "n", "-S", "/bin/sh", "-N", j.Name, "-o", "/dev/null", "-j", "y", "-wd", "/"}
 	// The check of -w e ignores the values that hosts report. It would therefore reject every memory
 	// request at a site where memory is measured but not consumable.
@@ -105,6 +106,7 @@ func submit(j *batch.Job) ([]string, error) {
 	if j.Count > 1 {
 		argv = append(argv, "-t", fmt.Sprintf("1-%d", j.Count))
 	}
+
 	slots := 1
 	if !slices.Contains(native, "-pe") {
 		pe, n, err := site.environment(r)
@@ -116,6 +118,7 @@ func submit(j *batch.Job) ([]string, error) {
 			slots = n
 		}
 	}
+
 	add := func(format string, values ...any) { argv = append(argv, "-l", fmt.Sprintf(format, values...)) }
 	if r.Walltime > 0 {
 		add("h_rt=%d", batch.Seconds(r.Walltime))
@@ -126,6 +129,7 @@ func submit(j *batch.Job) ([]string, error) {
 	if r.Warning > 0 {
 		argv = append(argv, "-notify") // sends SIGUSR2 before the job is killed for any reason
 	}
+
 	if r.Memory > 0 {
 		memory := site.memory()
 		bytes := r.Memory * int64(max(r.Nodes, 1))
@@ -134,6 +138,7 @@ func submit(j *batch.Job) ([]string, error) {
 		}
 		add("%s=%dM", memory.name, (bytes+1<<20-1)>>20)
 	}
+
 	if r.GPUs > 0 {
 		gpus, err := site.gpus()
 		if err == nil && gpus.consumable == "YES" { // the amount is for each slot
@@ -144,6 +149,7 @@ func submit(j *batch.Job) ([]string, error) {
 			return nil, err
 		}
 	}
+
 	if r.Exclusive {
 		name, err := site.exclusive()
 		if err != nil {
@@ -151,6 +157,7 @@ func submit(j *batch.Job) ([]string, error) {
 		}
 		add("%s=true", name)
 	}
+
 	if r.Constraint != "" {
 		add("%s", r.Constraint)
 	}
@@ -160,6 +167,7 @@ func submit(j *batch.Job) ([]string, error) {
 	if r.Account != "" {
 		argv = append(argv, "-P", r.Account)
 	}
+
 	return append(argv, native...), nil
 }
 
@@ -228,14 +236,17 @@ func cancel(ids []gat.JobID) []string {
 			tasks[m[1]] = append(tasks[m[1]], n)
 		}
 	}
+
 	if len(jobs) == 0 {
 		return argv
 	}
+
 	var b strings.Builder
 	b.WriteString("gat_s=0\n")
 	if len(argv) > 1 {
 		fmt.Fprintf(&b, "%s || gat_s=$?\n", strings.Join(argv, " "))
 	}
+
 	for _, job := range jobs {
 		slices.Sort(tasks[job])
 		list := slices.Compact(tasks[job])
@@ -248,6 +259,7 @@ func cancel(ids []gat.JobID) []string {
 			list = list[n:]
 		}
 	}
+
 	b.WriteString("exit $gat_s\n")
 	return []string{"/bin/sh", "-c", b.String()}
 }

@@ -28,12 +28,14 @@ func facts(out string) (*batch.Facts, error) {
 	if s["partitions"] == nil || s["accounts"] == nil {
 		return nil, errors.New("the description of the partitions is incomplete")
 	}
+
 	f := &batch.Facts{Features: make(map[string][]string)}
 	for _, line := range s["version"] {
 		if m := versionForm.FindString(line); m != "" {
 			f.Info.Version = m
 		}
 	}
+
 	config := make(map[string]string)
 	for _, line := range s["config"] {
 		if m := setting.FindStringSubmatch(line); m != nil {
@@ -46,13 +48,16 @@ func facts(out string) (*batch.Facts, error) {
 	if m := scriptSize.FindStringSubmatch(config["SchedulerParameters"]); m != nil {
 		f.MaxScript, _ = batch.Number(m[1])
 	}
+
 	f.Info.Accounts = s["accounts"]
 	f.Info.Nodes = s["nodes"][:min(len(s["nodes"]), batch.MaxNodeNames)]
+
 	for _, line := range s["partitions"] {
 		if err := partition(f, line); err != nil {
 			return nil, err
 		}
 	}
+
 	for _, line := range s["features"] {
 		name, list, ok := strings.Cut(line, "|")
 		name = strings.TrimSuffix(name, "*")
@@ -65,6 +70,7 @@ func facts(out string) (*batch.Facts, error) {
 			}
 		}
 	}
+
 	for _, line := range s["sizes"] {
 		size(f, strings.Split(line, "|"))
 	}
@@ -72,11 +78,13 @@ func facts(out string) (*batch.Facts, error) {
 		q := &f.Info.Queues[i]
 		q.NodeMemory, q.NodeGPUs = f.Largest[q.Name].Memory, f.Largest[q.Name].GPUs
 	}
+
 	markGeneral(f.Info.Queues, s["limits"])
 	markForbidden(f, s["limits"], strings.Fields(strings.Join(s["groups"], " ")))
 	if enforce := config["AccountingStorageEnforce"]; strings.Contains(enforce, "associations") && len(f.Info.Accounts) == 0 {
 		f.Info.Notes = append(f.Info.Notes, "Slurm's accounting has no account for this user.")
 	}
+
 	return f, nil
 }
 
@@ -86,6 +94,7 @@ func partition(f *batch.Facts, line string) error {
 	if len(p) != 5 {
 		return errors.New("sinfo printed the malformed line " + line)
 	}
+
 	name, def := strings.CutSuffix(p[0], "*")
 	q := gat.QueueState{Name: name, Default: def, State: p[1], Usable: p[1] == "up"}
 	if !q.Usable {
@@ -94,6 +103,7 @@ func partition(f *batch.Facts, line string) error {
 	if d, ok := batch.ParseWalltime(p[2], time.Minute); ok {
 		q.MaxWalltime = d
 	}
+
 	var nodes, cores [4]int
 	for i, text := range strings.SplitN(p[3], "/", 4) {
 		nodes[i], _ = batch.Number(text)
@@ -102,6 +112,7 @@ func partition(f *batch.Facts, line string) error {
 		cores[i], _ = batch.Number(text)
 	}
 	q.Nodes, q.FreeSlots, q.Slots = nodes[3], cores[1], cores[3]
+
 	if i := slices.IndexFunc(f.Info.Queues, func(o gat.QueueState) bool { return o.Name == name }); i >= 0 {
 		o := &f.Info.Queues[i] // sinfo prints a line for each kind of node
 		o.Nodes, o.FreeSlots, o.Slots = o.Nodes+q.Nodes, o.FreeSlots+q.FreeSlots, o.Slots+q.Slots
@@ -116,6 +127,7 @@ func size(f *batch.Facts, p []string) {
 	if len(p) < 3 {
 		return
 	}
+
 	cores, ok1 := batch.Number(strings.TrimSuffix(p[1], "+"))
 	mib, ok2 := batch.Number(strings.TrimSuffix(p[2], "+"))
 	if !ok1 || !ok2 {
@@ -124,14 +136,17 @@ func size(f *batch.Facts, p []string) {
 	if mib <= 1 {
 		mib = 0 // 1 is Slurm's default if a node's memory is not configured
 	}
+
 	if i := slices.IndexFunc(f.Info.Queues, func(q gat.QueueState) bool { return q.Name == strings.TrimSuffix(p[0], "*") }); i >= 0 {
 		f.Info.Queues[i].NodeCores = max(f.Info.Queues[i].NodeCores, cores)
 	}
+
 	if f.Largest == nil {
 		f.Largest = make(map[string]batch.Node)
 	}
 	name := strings.TrimSuffix(p[0], "*")
 	n := f.Largest[name]
+
 	gpus := 0
 	for _, m := range gpuCount.FindAllStringSubmatch(strings.Join(p[3:], ""), -1) {
 		count, _ := batch.Number(m[2])

@@ -33,12 +33,14 @@ func states(out string) (*batch.Listing, error) {
 	var l batch.Listing
 	columns, cluster := 0, "" // columns is the number of fields in squeue's heading, or 0 before the heading
 	var offset time.Duration  // converts the host's local time, parsed as UTC, to real time
+
 	for line := range strings.Lines(out) {
 		line = strings.TrimSpace(line)
 		if name, ok := strings.CutPrefix(line, "CLUSTER: "); ok {
 			cluster = ";" + strings.TrimSpace(name)
 			continue
 		}
+
 		f := strings.SplitN(line, "|", max(columns, 4))
 		switch {
 		case line == "":
@@ -65,6 +67,7 @@ func states(out string) (*batch.Listing, error) {
 			}
 		}
 	}
+
 	if columns == 0 {
 		return nil, errors.New("squeue printed no header line")
 	}
@@ -80,6 +83,7 @@ func add(l *batch.Listing, id, cluster, name string, st gat.JobStatus) error {
 		l.AddNamed(st, name)
 		return nil
 	}
+
 	m := ranged.FindStringSubmatch(id)
 	if m == nil {
 		if strings.ContainsAny(id, "+[") {
@@ -89,12 +93,14 @@ func add(l *batch.Listing, id, cluster, name string, st gat.JobStatus) error {
 		}
 		return fmt.Errorf("squeue printed the invalid job ID %.80q", id)
 	}
+
 	for part := range strings.SplitSeq(m[2], ",") {
 		part, step, _ := strings.Cut(part, ":")
 		first, last, is := strings.Cut(part, "-")
 		if !is {
 			last = first
 		}
+
 		r := batch.Range{Prefix: m[1] + "_", Suffix: cluster, Step: 1, Status: st, Name: name}
 		var ok1, ok2 bool
 		r.First, ok1 = batch.Number(first)
@@ -107,6 +113,7 @@ func add(l *batch.Listing, id, cluster, name string, st gat.JobStatus) error {
 		}
 		l.Ranges = append(l.Ranges, r)
 	}
+
 	return nil
 }
 
@@ -137,6 +144,7 @@ func state(text, reason string) gat.JobStatus {
 	if reason == "None" || reason == "(null)" {
 		st.Reason = ""
 	}
+
 	switch word {
 	case "PENDING", "CONFIGURING", "REQUEUED", "REQUEUE_FED":
 		st.State = gat.Queued
@@ -163,6 +171,7 @@ func state(text, reason string) gat.JobStatus {
 		}
 		st.Exceeded = limits[word]
 	}
+
 	return st
 }
 
@@ -204,6 +213,7 @@ var (
 func accounts(out string) (*batch.Listing, error) {
 	var l batch.Listing
 	cluster := ""
+
 	for line := range strings.Lines(out) {
 		line = strings.TrimSpace(line)
 		if name, ok := strings.CutPrefix(line, "CLUSTER: "); ok {
@@ -233,6 +243,7 @@ func accounts(out string) (*batch.Listing, error) {
 			}
 		}
 	}
+
 	return &l, nil
 }
 
@@ -241,7 +252,8 @@ func accounts(out string) (*batch.Listing, error) {
 func ended(st gat.JobStatus, code, signal string) gat.JobStatus {
 	c, ok := batch.Number(code)
 	s, ok2 := batch.Number(signal)
-	if !ok || !ok2 || st.State != gat.Failed || c+s == 0 {
+	parsed := ok && ok2
+	if !parsed || st.State != gat.Failed || c+s == 0 {
 		return st
 	}
 	st.Exit = c

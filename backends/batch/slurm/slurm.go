@@ -89,9 +89,11 @@ func submit(j *batch.Job) ([]string, error) {
 	argv := []string{"sbatch", "--parsable", "--job-name=" + j.Name, "--output=/dev/null", "--error=/dev/null", "-D", "/",
 		fmt.Sprintf("--nodes=%d", r.Nodes), "--ntasks-per-node=1"}
 	add := func(format string, value any) { argv = append(argv, fmt.Sprintf(format, value)) }
+
 	if j.Count > 1 {
 		add("--array=1-%d", j.Count)
 	}
+
 	if r.Cores > 0 {
 		add("--cpus-per-task=%d", r.Cores)
 	}
@@ -105,6 +107,7 @@ func submit(j *batch.Job) ([]string, error) {
 			add("--gpus-per-node=%d", r.GPUs)
 		}
 	}
+
 	if r.Walltime > 0 {
 		add("--time=%d", batch.Minutes(r.Walltime))
 	}
@@ -120,6 +123,7 @@ func submit(j *batch.Job) ([]string, error) {
 	if r.Exclusive {
 		argv = append(argv, "--exclusive")
 	}
+
 	if s := batch.Seconds(r.Warning); s > 0 {
 		to := "B:" // signal the batch script, which forwards it
 		if r.Shape == gat.Multi {
@@ -127,6 +131,7 @@ func submit(j *batch.Job) ([]string, error) {
 		}
 		argv = append(argv, fmt.Sprintf("--signal=%sUSR1@%d", to, min(s, 65535)))
 	}
+
 	native, err := batch.Native(r.Native)
 	return append(argv, native...), err
 }

@@ -83,6 +83,7 @@ func convert(dir fs.FS, extra string) (rows string, err error) {
 	if err := errors.Join(read(dir, "ec2-transformed.json", &listings), read(dir, "locations.json", &locations), read(dir, "instance_types.json", &machines)); err != nil {
 		return "", err
 	}
+
 	for line := range strings.Lines(extra) {
 		if f := strings.Fields(line); len(f) == 3 && f[0] != "#" {
 			l := listing{Region: f[0], PricePerUnit: f[2]}
@@ -90,12 +91,14 @@ func convert(dir fs.FS, extra string) (rows string, err error) {
 			listings = append(listings, l)
 		}
 	}
+
 	codes := make(map[string]string) // by listing.Region
 	for name, l := range locations {
 		if l.Type == "AWS Region" && !strings.Contains(l.Code, "-gov-") {
 			codes[l.Code], codes[strings.ReplaceAll(strings.ToLower(name), " ", "-")] = l.Code, l.Code
 		}
 	}
+
 	regions := make(map[string][]iaas.Type)
 	for _, l := range listings {
 		region, name := codes[l.Region], l.Attributes.InstanceType
@@ -103,6 +106,7 @@ func convert(dir fs.FS, extra string) (rows string, err error) {
 		if err != nil || region == "" || l.Attributes.OperatingSystem != "Linux" || !ec2.InTable(name) {
 			continue
 		}
+
 		h := machines[name]
 		if len(h.ProcessorInfo.SupportedArchitectures) != 1 {
 			return "", fmt.Errorf("instance_types.json has no architecture for %s, or several", name)
@@ -113,6 +117,7 @@ func convert(dir fs.FS, extra string) (rows string, err error) {
 		}
 		regions[region] = append(regions[region], t)
 	}
+
 	for _, region := range slices.Sorted(maps.Keys(regions)) {
 		rows += ec2.Address{Region: region}.TableRows(ec2.HighestPrices(regions[region]))
 	}

@@ -118,7 +118,11 @@ func (c *Client) lacks(err error) bool {
 // rejected reports whether the failed call certainly had no effect at the provider.
 func rejected(err error) bool {
 	var r interface{ HTTPStatusCode() int }
-	return errors.As(err, &r) && r.HTTPStatusCode()/100 == 4 && !has(err, "Idempotent") || throttled(err) || has(err, "Insufficient")
+	clientError := errors.As(err, &r) && r.HTTPStatusCode()/100 == 4
+	if clientError && !has(err, "Idempotent") {
+		return true
+	}
+	return throttled(err) || has(err, "Insufficient")
 }
 
 // failureOf returns the provider's description of a failed call, if err has one.
@@ -139,6 +143,7 @@ func (c *Client) classify(err error) error {
 	if !ok {
 		return err
 	}
+
 	e := &gat.Error{Class: gat.Transient, Err: fmt.Errorf("%s: %w", op.OperationName, op.Err)}
 	var r iaas.Refusal
 	if f, ok := failureOf(err); ok {
@@ -148,6 +153,7 @@ func (c *Client) classify(err error) error {
 	if r.Cause == iaas.Permission && has(err, "Expired", "AuthFailure", "InvalidClientTokenId") {
 		c.cache.remove()
 	}
+
 	dns, _ := errors.AsType[*net.DNSError](err)
 	switch {
 	case strings.Contains(err.Error(), "get credentials"):

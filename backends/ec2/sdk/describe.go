@@ -64,22 +64,28 @@ func (c *Client) subnets(ctx context.Context, q iaas.Query, cat *iaas.Catalogue)
 	if err != nil {
 		return err
 	}
+
 	zones := make(map[string]bool)
 	for _, s := range out.Subnets {
 		id, zone, network := aws.ToString(s.SubnetId), aws.ToString(s.AvailabilityZone), aws.ToString(s.VpcId)
 		block, err := netip.ParsePrefix(aws.ToString(s.CidrBlock))
-		if err != nil || zones[zone] || network != cmp.Or(cat.Network, network) || c.at.Endpoint == "" && len(zone) != len(c.at.Region)+1 {
+		otherNetwork := network != cmp.Or(cat.Network, network)
+		localZone := c.at.Endpoint == "" && len(zone) != len(c.at.Region)+1
+		if err != nil || zones[zone] || otherNetwork || localZone {
 			if len(q.Subnets) > 0 {
 				return hint.Errorf(fmt.Errorf("cannot use the subnet %s in %s", id, zone), "choose IPv4 subnets of one network, each in a different zone, and none in a Local Zone, which has other prices")
 			}
 			continue
 		}
+
 		zones[zone], cat.Network = true, network
 		cat.Subnets, cat.Inner = append(cat.Subnets, id), append(cat.Inner, block)
 	}
+
 	if len(cat.Subnets) == 0 {
 		return hint.Errorf(fmt.Errorf("the account has no default network in %s", c.at.Region), "choose a subnet with internet access: --set subnet=subnet-ID")
 	}
+
 	networks, err := c.api.DescribeVpcs(ctx, &api.DescribeVpcsInput{VpcIds: []string{cat.Network}})
 	if err == nil && slices.ContainsFunc(networks.Vpcs, func(v types.Vpc) bool { return cmp.Or(v.InstanceTenancy, types.TenancyDefault) != types.TenancyDefault }) {
 		return hint.Errorf(fmt.Errorf("the network %s uses dedicated hardware, whose fee the spending cap would not cover", cat.Network), "choose another subnet: --set subnet=subnet-ID")
@@ -92,10 +98,12 @@ func (c *Client) groups(ctx context.Context, q iaas.Query, cat *iaas.Catalogue) 
 	if len(q.Rules.Firewalls) == 0 {
 		return nil
 	}
+
 	out, err := c.api.DescribeSecurityGroups(ctx, &api.DescribeSecurityGroupsInput{GroupIds: q.Rules.Firewalls})
 	if err != nil {
 		return err
 	}
+
 	ssh, members := false, false
 	for _, g := range out.SecurityGroups {
 		if network := aws.ToString(g.VpcId); network != cat.Network {
@@ -107,6 +115,7 @@ func (c *Client) groups(ctx context.Context, q iaas.Query, cat *iaas.Catalogue) 
 			return aws.ToString(rule.IpProtocol) == "-1" || aws.ToInt32(rule.ToPort) == math.MaxUint16
 		})
 	}
+
 	group := q.Rules.Firewalls[0]
 	command := fmt.Sprintf("aws ec2 authorize-security-group-ingress --region %s --group-id %s", c.at.Region, group)
 	if !ssh {
@@ -160,10 +169,12 @@ func (c *Client) images(ctx context.Context, q iaas.Query, cat *iaas.Catalogue) 
 		name = "of Debian"
 		in = &api.DescribeImagesInput{Owners: []string{debianAccount}, Filters: []types.Filter{filter("name", "debian-??-a??64-2*"), available}}
 	}
+
 	out, err := c.api.DescribeImages(ctx, in)
 	if err != nil {
 		return err
 	}
+
 	err = hint.Errorf(fmt.Errorf("%s has no image %s", c.at.Region, name), "choose a Linux image with cloud-init: --set image=ami-ID")
 	for _, i := range out.Images {
 		image := iaas.Image{ID: aws.ToString(i.ImageId), Name: aws.ToString(i.Name), Root: aws.ToString(i.RootDeviceName)}
@@ -176,8 +187,11 @@ func (c *Client) images(ctx context.Context, q iaas.Query, cat *iaas.Catalogue) 
 				image.Other = append(image.Other, device)
 			}
 		}
-		switch arch := ec2.Arch(string(i.Architecture)); {
-		case len(i.ProductCodes) > 0 || strings.EqualFold(string(i.Platform), "windows") || cmp.Or(aws.ToString(i.UsageOperation), "RunInstances") != "RunInstances":
+
+		arch := ec2.Arch(string(i.Architecture))
+		mayHaveFee := len(i.ProductCodes) > 0 || strings.EqualFold(string(i.Platform), "windows") || cmp.Or(aws.ToString(i.UsageOperation), "RunInstances") != "RunInstances"
+		switch {
+		case mayHaveFee:
 			err = hint.Errorf(fmt.Errorf("the image %s may have a fee of its own, which the spending cap would not cover", image.ID), "choose a free Linux image that is not from the Marketplace: --set image=ami-ID")
 		case arch == "":
 			err = fmt.Errorf("the image %s is for %s, but pilots run only on x86_64 and arm64", image.ID, i.Architecture)
@@ -185,6 +199,7 @@ func (c *Client) images(ctx context.Context, q iaas.Query, cat *iaas.Catalogue) 
 			cat.Images[arch] = image
 		}
 	}
+
 	if len(cat.Images) > 0 {
 		return nil
 	}
@@ -201,10 +216,12 @@ func (c *Client) types(ctx context.Context, q iaas.Query, cat *iaas.Catalogue) e
 		}
 	}
 	cat.Source = known.Source
+
 	if len(q.Types) == 0 {
 		cat.Types = known.Types
 		return nil
 	}
+
 	in := new(api.DescribeInstanceTypesInput)
 	for _, name := range q.Types {
 		in.InstanceTypes = append(in.InstanceTypes, types.InstanceType(name))
@@ -216,6 +233,7 @@ func (c *Client) types(ctx context.Context, q iaas.Query, cat *iaas.Catalogue) e
 	if err != nil {
 		return err
 	}
+
 	for _, i := range out.InstanceTypes {
 		if i.VCpuInfo == nil || i.MemoryInfo == nil {
 			continue
@@ -233,6 +251,7 @@ func (c *Client) types(ctx context.Context, q iaas.Query, cat *iaas.Catalogue) e
 		}
 		cat.Types = append(cat.Types, t)
 	}
+
 	return nil
 }
 
@@ -267,6 +286,7 @@ func (c *Client) rights(ctx context.Context, q iaas.Query, cat *iaas.Catalogue) 
 	if !q.Rights {
 		return nil
 	}
+
 	at := slices.IndexFunc(cat.Types, func(t iaas.Type) bool {
 		return cat.Images[t.Arch].ID != "" && (len(q.Types) > 0 || !t.Special && t.GPUs > 0 == q.GPU)
 	})
@@ -274,6 +294,7 @@ func (c *Client) rights(ctx context.Context, q iaas.Query, cat *iaas.Catalogue) 
 		cat.Unverified = []string{"all permissions to create and remove resources"}
 		return nil
 	}
+
 	const none = "-00000000000000000"
 	t, dry, group := cat.Types[at], aws.Bool(true), aws.String("sg"+none)
 	o := iaas.Order{
@@ -285,6 +306,7 @@ func (c *Client) rights(ctx context.Context, q iaas.Query, cat *iaas.Catalogue) 
 		Subnets: cat.Subnets,
 		Rules:   q.Rules,
 	}
+
 	var first error
 	try := func(_ any, err error) {
 		f, answered := failureOf(err)
@@ -296,6 +318,7 @@ func (c *Client) rights(ctx context.Context, q iaas.Query, cat *iaas.Catalogue) 
 			cat.Unverified = append(cat.Unverified, "ec2:"+f.Action)
 		}
 	}
+
 	if len(q.Rules.Firewalls) == 0 {
 		firewall := groupInput(iaas.Firewall{Tags: o.Tags, Network: cat.Network, Labels: q.Rules.Labels})
 		firewall.DryRun = dry
@@ -303,14 +326,17 @@ func (c *Client) rights(ctx context.Context, q iaas.Query, cat *iaas.Catalogue) 
 		try(c.api.AuthorizeSecurityGroupIngress(ctx, &api.AuthorizeSecurityGroupIngressInput{DryRun: dry, GroupId: group}, once))
 		try(c.api.DeleteSecurityGroup(ctx, &api.DeleteSecurityGroupInput{DryRun: dry, GroupId: group}, once))
 	}
+
 	template, fleet, run := templateInput(o), fleetInput(o), runInput(o)
 	template.DryRun, fleet.DryRun, run.DryRun = dry, dry, dry
 	try(c.api.CreateLaunchTemplate(ctx, template, once))
 	try(c.api.CreateFleet(ctx, fleet, once))
 	try(c.api.RunInstances(ctx, run, once))
+
 	try(c.api.TerminateInstances(ctx, &api.TerminateInstancesInput{DryRun: dry, InstanceIds: []string{"i" + none}}, once))
 	try(c.api.DeleteFleets(ctx, &api.DeleteFleetsInput{DryRun: dry, TerminateInstances: dry, FleetIds: []string{"fleet-00000000-0000-0000-0000-000000000000"}}, once))
 	try(c.api.DeleteLaunchTemplate(ctx, &api.DeleteLaunchTemplateInput{DryRun: dry, LaunchTemplateId: aws.String("lt" + none)}, once))
+
 	cat.Unverified = append(cat.Unverified, "the service-linked role AWSServiceRoleForEC2Fleet", "the vCPU quota", "the account's plan and verification", "the use of the disks' encryption key")
 	return first
 }

@@ -28,6 +28,7 @@ func (c *Client) Explain(ctx context.Context, fleet string) (p iaas.Progress, er
 	if err != nil {
 		return p, c.classify(err)
 	}
+
 	instanceType := ""
 	for _, f := range fleets.Fleets {
 		p.Started, p.Failed = int(aws.ToFloat64(f.FulfilledCapacity)), f.ActivityStatus == types.FleetActivityStatusError
@@ -35,6 +36,7 @@ func (c *Client) Explain(ctx context.Context, fleet string) (p iaas.Progress, er
 			instanceType = string(f.LaunchTemplateConfigs[0].Overrides[0].InstanceType)
 		}
 	}
+
 	out, err := c.api.DescribeFleetHistory(ctx, &api.DescribeFleetHistoryInput{FleetId: &fleet, StartTime: aws.Time(time.Now().Add(-24 * time.Hour))})
 	if err != nil {
 		return p, c.classify(err)
@@ -42,14 +44,17 @@ func (c *Client) Explain(ctx context.Context, fleet string) (p iaas.Progress, er
 	slices.SortStableFunc(out.HistoryRecords, func(a, b types.HistoryRecordEntry) int {
 		return aws.ToTime(a.Timestamp).Compare(aws.ToTime(b.Timestamp))
 	})
+
 	var history []ec2.Failure
 	for _, record := range out.HistoryRecords {
 		e := cmp.Or(record.EventInformation, new(types.EventInformation))
 		f := ec2.Failure{Code: aws.ToString(e.EventSubType), Message: aws.ToString(e.EventDescription), Type: instanceType}
-		if contains(string(record.EventType), "error") || f.Code == "launchSpecUnusable" || f.Code == "launchSpecTemporarilyBlacklisted" {
+		unusable := f.Code == "launchSpecUnusable" || f.Code == "launchSpecTemporarilyBlacklisted"
+		if contains(string(record.EventType), "error") || unusable {
 			history = append(history, f)
 		}
 	}
+
 	p.Refusal = c.at.FleetRefusal(history)
 	return p, nil
 }
@@ -109,7 +114,8 @@ func groupsOf(i types.Instance) (ids []string) {
 func sshSources(g types.SecurityGroup) (sources []string) {
 	for _, rule := range g.IpPermissions {
 		protocol := aws.ToString(rule.IpProtocol)
-		if protocol != "-1" && (protocol != "tcp" || aws.ToInt32(rule.FromPort) > sshPort || aws.ToInt32(rule.ToPort) < sshPort) {
+		missesSSH := protocol != "tcp" || aws.ToInt32(rule.FromPort) > sshPort || aws.ToInt32(rule.ToPort) < sshPort
+		if protocol != "-1" && missesSSH {
 			continue
 		}
 		for _, r := range rule.IpRanges {

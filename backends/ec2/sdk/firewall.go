@@ -43,6 +43,7 @@ func (c *Client) admit(ctx context.Context, f *iaas.Firewall) error {
 	if err != nil {
 		return err
 	}
+
 	var rules []types.IpPermission
 	if at := slices.IndexFunc(found.SecurityGroups, func(g types.SecurityGroup) bool { return aws.ToString(g.GroupName) == f.Name() }); at >= 0 {
 		group := found.SecurityGroups[at]
@@ -54,10 +55,12 @@ func (c *Client) admit(ctx context.Context, f *iaas.Firewall) error {
 		}
 		f.ID = aws.ToString(made.GroupId)
 	}
+
 	missing := make(map[string]bool)
 	for _, p := range f.Allow {
 		missing[p.String()] = true
 	}
+
 	var add, drop []types.IpPermission
 	for _, rule := range rules {
 		for _, r := range rule.IpRanges {
@@ -72,12 +75,14 @@ func (c *Client) admit(ctx context.Context, f *iaas.Firewall) error {
 	for from := range missing {
 		add = append(add, tcpFrom(from, sshPort))
 	}
+
 	if !slices.ContainsFunc(rules, func(r types.IpPermission) bool { return len(r.UserIdGroupPairs) > 0 }) {
 		add = append(add, types.IpPermission{IpProtocol: aws.String("-1"), UserIdGroupPairs: []types.UserIdGroupPair{{GroupId: &f.ID}}})
 	}
 	if port := int32(f.Port); port != 0 && !slices.ContainsFunc(rules, func(r types.IpPermission) bool { return aws.ToInt32(r.FromPort) == port }) {
 		add = append(add, tcpFrom("0.0.0.0/0", port))
 	}
+
 	if len(add) > 0 {
 		_, err = c.api.AuthorizeSecurityGroupIngress(ctx, &api.AuthorizeSecurityGroupIngressInput{GroupId: &f.ID, IpPermissions: add})
 	}

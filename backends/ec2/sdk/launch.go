@@ -22,9 +22,11 @@ func (c *Client) Launch(ctx context.Context, o iaas.Order) (a iaas.Answer, err e
 	if err := o.Validate(); err != nil {
 		return iaas.Answer{Refusal: c.refusal(err, o)}, nil
 	}
+
 	made := func(kind iaas.Kind, id *string) {
 		a.Created = append(a.Created, iaas.Resource{Tags: o.Tags, Kind: kind, ID: aws.ToString(id)})
 	}
+
 	if o.Fleet {
 		switch out, err := c.api.CreateLaunchTemplate(ctx, templateInput(o)); {
 		case err == nil && out.LaunchTemplate != nil:
@@ -44,6 +46,7 @@ func (c *Client) Launch(ctx context.Context, o iaas.Order) (a iaas.Answer, err e
 			}
 		}
 	}
+
 	if rejected(err) {
 		a.Refusal, err = c.refusal(err, o), nil
 	}
@@ -106,6 +109,7 @@ func templateInput(o iaas.Order) *api.CreateLaunchTemplateInput {
 			Encrypted: optional(o.Rules.Encrypted), KmsKeyId: optional(o.Rules.Key),
 		}}},
 	}
+
 	if name, arn := profileOf(o); o.Rules.Role != "" {
 		data.IamInstanceProfile = &types.LaunchTemplateIamInstanceProfileSpecificationRequest{Name: name, Arn: arn}
 	}
@@ -115,6 +119,7 @@ func templateInput(o iaas.Order) *api.CreateLaunchTemplateInput {
 	for _, s := range tagged(o.Tags, o.Rules.Labels, instanceParts...) {
 		data.TagSpecifications = append(data.TagSpecifications, types.LaunchTemplateTagSpecificationRequest{ResourceType: s.ResourceType, Tags: s.Tags})
 	}
+
 	name := o.Name()
 	return &api.CreateLaunchTemplateInput{LaunchTemplateName: &name, ClientToken: &name, LaunchTemplateData: data, TagSpecifications: tagged(o.Tags, o.Rules.Labels, types.ResourceTypeLaunchTemplate)}
 }

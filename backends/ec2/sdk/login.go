@@ -38,6 +38,7 @@ func (c *Client) logIn(ctx context.Context, ask gat.Asker) (aws.Config, error) {
 	profile := cmp.Or(at.Profile, os.Getenv("AWS_PROFILE"), "default")
 	var returned atomic.Bool
 	defer returned.Store(true)
+
 	cfg, err := config.LoadDefaultConfig(ctx, config.WithRegion(at.Region), config.WithSharedConfigProfile(at.Profile),
 		config.WithAssumeRoleCredentialOptions(func(o *stscreds.AssumeRoleOptions) {
 			o.Duration = cmp.Or(o.Duration, roleDuration)
@@ -54,6 +55,7 @@ func (c *Client) logIn(ctx context.Context, ask gat.Asker) (aws.Config, error) {
 				return strings.TrimSpace(code), err
 			}
 		}))
+
 	if err == nil {
 		if cached, ok := c.cache.read(); ok {
 			cfg.Credentials = aws.CredentialsProviderFunc(func(context.Context) (aws.Credentials, error) { return cached, nil })
@@ -65,11 +67,14 @@ func (c *Client) logIn(ctx context.Context, ask gat.Asker) (aws.Config, error) {
 			return cfg, nil
 		}
 	}
+
 	e := &gat.Error{Class: gat.Denied, Err: fmt.Errorf("cannot log in with profile %q: %w", profile, err)}
-	switch shared := sharedConfig(cfg); {
+	shared := sharedConfig(cfg)
+	usesSSO := shared.SSOSessionName != "" || shared.SSOStartURL != "" || shared.Source != nil && shared.Source.SSOAccountID != ""
+	switch {
 	case shared.MFASerial != "":
 		e.Hint = fmt.Sprintf(`try the next code, or run eval "$(aws configure export-credentials --profile %s --format env)" and remove the key profile`, profile)
-	case shared.SSOSessionName != "" || shared.SSOStartURL != "" || shared.Source != nil && shared.Source.SSOAccountID != "":
+	case usesSSO:
 		e.Hint = "run aws sso login --profile " + profile
 	default:
 		e.Hint = "run aws configure or aws sso login"

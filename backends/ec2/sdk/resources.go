@@ -75,10 +75,12 @@ func (c *Client) List(ctx context.Context, f iaas.Filter) (l iaas.Listing, err e
 		ours = []types.Filter{filter("tag:"+tagRun, f.Run)}
 	}
 	add := func(t iaas.Resource) { // listed resources may be deleted, so recheck the provider's filter
-		if t.Run != "" && (f.Run == "" || t.Run == f.Run && t.Site == f.Site) {
+		inRun := f.Run == "" || t.Run == f.Run && t.Site == f.Site
+		if t.Run != "" && inRun {
 			l.Resources = append(l.Resources, t)
 		}
 	}
+
 	err = pages(ctx, api.NewDescribeInstancesPaginator(c.api, &api.DescribeInstancesInput{Filters: ours}), func(p *api.DescribeInstancesOutput) {
 		l.Now, _ = middleware.GetServerTime(p.ResultMetadata)
 		for _, r := range p.Reservations {
@@ -94,12 +96,14 @@ func (c *Client) List(ctx context.Context, f iaas.Filter) (l iaas.Listing, err e
 			}
 		}
 	})
+
 	if err == nil {
 		l.Account, err = c.account(ctx)
 	}
 	if err != nil || !f.All {
 		return l, c.classify(err)
 	}
+
 	errs := []error{
 		pages(ctx, api.NewDescribeFleetsPaginator(c.api, &api.DescribeFleetsInput{Filters: []types.Filter{filter("type", "request")}}), func(p *api.DescribeFleetsOutput) {
 			for _, f := range p.Fleets {
@@ -122,6 +126,7 @@ func (c *Client) List(ctx context.Context, f iaas.Filter) (l iaas.Listing, err e
 			}
 		}),
 	}
+
 	return l, c.classify(cmp.Or(slices.DeleteFunc(errs, c.lacks)...))
 }
 

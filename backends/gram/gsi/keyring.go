@@ -28,6 +28,7 @@ func (k *Keyring) User(ctx context.Context, t gat.Target, paths Paths, now time.
 			err = context.Cause(ctx)
 		}
 	}
+
 	if t.Pause != nil && len(k.lock) > 0 {
 		t.Pause(ctx, wait)
 	} else {
@@ -37,9 +38,11 @@ func (k *Keyring) User(ctx context.Context, t gat.Target, paths Paths, now time.
 		return nil, err
 	}
 	defer func() { <-k.lock }()
+
 	if u := k.users[paths]; u != nil {
 		return u, nil
 	}
+
 	var ask Prompt
 	if t.Ask != nil {
 		ask = func(question string) (string, error) { return t.Ask(ctx, t.Site, question, true) }

@@ -62,6 +62,7 @@ func unlock(path string, data []byte, ask Prompt) (crypto.Signer, error) {
 	for block != nil && !strings.HasSuffix(block.Type, "PRIVATE KEY") {
 		block, rest = pem.Decode(rest)
 	}
+
 	switch {
 	case block == nil:
 		return nil, denied(fmt.Errorf("%s contains no private key in PEM format", path), "")
@@ -74,6 +75,7 @@ func unlock(path string, data []byte, ask Prompt) (crypto.Signer, error) {
 	case ask == nil:
 		return nil, denied(fmt.Errorf("cannot prompt for the passphrase of the key %s", path), "run the command in a terminal, or run grid-proxy-init first")
 	}
+
 	for try := 1; ; try++ {
 		passphrase, err := ask("Passphrase for " + path + ": ")
 		if err != nil {

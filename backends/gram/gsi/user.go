@@ -59,15 +59,18 @@ func Load(p Paths, ask Prompt, now time.Time) (*User, error) {
 	if p.Proxy != "" {
 		return &User{paths: p}, nil
 	}
+
 	chain, err := readChain(p.Cert)
 	if err != nil {
 		return nil, denied(fmt.Errorf("read your grid certificate: %w", err),
 			"set X509_USER_CERT and X509_USER_KEY to the paths of your PEM files, or X509_USER_PROXY to the path of a proxy certificate")
 	}
+
 	u := &User{paths: p, own: &Credential{Chain: chain}}
 	if err := u.checkTime(now); err != nil {
 		return nil, err
 	}
+
 	data, err := readPrivate(p.Key)
 	if err != nil {
 		return nil, err
@@ -78,6 +81,7 @@ func Load(p Paths, ask Prompt, now time.Time) (*User, error) {
 	if !u.own.keyMatches() {
 		return nil, denied(fmt.Errorf("the key %s does not match the certificate %s", p.Key, p.Cert), "set X509_USER_KEY to the key that was issued with this certificate")
 	}
+
 	u.key, err = rsa.GenerateKey(rand.Reader, 2048)
 	return u, err
 }

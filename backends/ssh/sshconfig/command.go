@@ -55,6 +55,7 @@ func (q query) runSSH(ctx context.Context, program string, limit time.Duration) 
 	if errors.Is(err, exec.ErrWaitDelay) && limited.Err() == nil {
 		err = nil // ssh succeeded; a process left by Match exec holds its output open
 	}
+
 	operation := "resolve the ssh configuration of " + q.host
 	message := oneLine(string(stderr.text))
 	switch {
@@ -75,6 +76,7 @@ func (q query) runSSH(ctx context.Context, program string, limit time.Duration) 
 	case out.truncated:
 		return Host{}, &Error{Err: fmt.Errorf("%s: ssh -G printed more than %d bytes", operation, maxOutput)}
 	}
+
 	v := parse(out.text)
 	if v.one("hostname") == "" {
 		return Host{}, errTooOld
@@ -82,6 +84,7 @@ func (q query) runSSH(ctx context.Context, program string, limit time.Duration) 
 	if !q.own {
 		v.rehome(accountHome(), q.home)
 	}
+
 	h, err := v.host(q)
 	if err != nil {
 		return Host{}, &Error{Hint: "correct ~/.ssh/config", Err: fmt.Errorf("%s: %w", operation, err)}

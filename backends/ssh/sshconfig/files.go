@@ -35,6 +35,7 @@ func (q query) read() (Host, error) {
 	if q.own && runtime.GOOS != "windows" {
 		files = append(files, systemConfig)
 	}
+
 	for _, name := range files {
 		c, err := decode(name)
 		if errors.Is(err, fs.ErrNotExist) {
@@ -49,6 +50,7 @@ func (q query) read() (Host, error) {
 		}
 		sources = append(sources, name)
 	}
+
 	if q.user != "" {
 		v["user"] = []string{q.user}
 	}
@@ -58,6 +60,7 @@ func (q query) read() (Host, error) {
 	for _, k := range []string{"userknownhostsfile", "globalknownhostsfile"} {
 		v[k] = splitQuoted(v[k])
 	}
+
 	if name := v.one("hostname"); name != "" {
 		t := tokens{of: map[byte]string{'%': "%", 'h': q.host}}
 		name, err := t.percent(name, "%h")
@@ -72,6 +75,7 @@ func (q query) read() (Host, error) {
 	if len(v["globalknownhostsfile"]) == 0 {
 		v["globalknownhostsfile"] = []string{"/etc/ssh/ssh_known_hosts /etc/ssh/ssh_known_hosts2"}
 	}
+
 	h, err := v.host(q)
 	if err != nil {
 		return Host{}, &Error{Hint: "correct ~/.ssh/config", Err: fmt.Errorf("the ssh configuration of %s: %w", q.host, err)}

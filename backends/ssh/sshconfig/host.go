@@ -105,12 +105,14 @@ func (v values) host(q query) (Host, error) {
 	if h.Port == "" {
 		h.Port = "22"
 	}
+
 	if n, err := strconv.ParseUint(h.Port, 10, 16); err != nil || n == 0 {
 		return h, fmt.Errorf("the port %q is not a number from 1 to 65535", h.Port)
 	}
 	if h.AddressFamily == "" {
 		h.AddressFamily = "any"
 	}
+
 	h.HostKeyAlias = v.one("hostkeyalias")
 	if jump := v.one("proxyjump"); jump != "" {
 		for hop := range strings.SplitSeq(jump, ",") {
@@ -119,6 +121,7 @@ func (v values) host(q query) (Host, error) {
 	}
 	h.IdentitiesOnly = yes(v.one("identitiesonly"))
 	h.HashKnownHosts = yes(v.one("hashknownhosts"))
+
 	switch s := strings.ToLower(v.one("stricthostkeychecking")); s {
 	case "", "ask":
 		h.StrictHostKeyChecking = Ask
@@ -131,6 +134,7 @@ func (v values) host(q query) (Host, error) {
 	default:
 		return h, fmt.Errorf("StrictHostKeyChecking is %q, but must be yes, no, ask or accept-new", s)
 	}
+
 	if s := v.one("connecttimeout"); s != "" {
 		d, err := seconds(s)
 		if err != nil {
@@ -144,6 +148,7 @@ func (v values) host(q query) (Host, error) {
 // expand sets the fields of h whose values may contain tokens.
 func (v values) expand(h *Host, q query) error {
 	t := newTokens(h, q.home, v.one("proxyjump"))
+
 	var err error
 	files := func(keyword string, many []string) []string {
 		var list []string
@@ -156,6 +161,7 @@ func (v values) expand(h *Host, q query) error {
 		}
 		return list
 	}
+
 	identities := v.all("identityfile")
 	if len(v["identityfile"]) == 0 {
 		identities = defaultIdentities[:]
@@ -163,10 +169,12 @@ func (v values) expand(h *Host, q query) error {
 	h.DefaultIdentities = len(identities) > 0 && !slices.ContainsFunc(identities, func(s string) bool {
 		return !slices.Contains(defaultIdentities[:], s) && s != "~/.ssh/id_dsa" && s != "~/.ssh/id_xmss"
 	})
+
 	h.IdentityFiles = files("IdentityFile", identities)
 	h.CertificateFiles = files("CertificateFile", v.all("certificatefile"))
 	h.UserKnownHostsFiles = files("UserKnownHostsFile", splitPaths(v.all("userknownhostsfile")))
 	h.GlobalKnownHostsFiles = files("GlobalKnownHostsFile", splitPaths(v.all("globalknownhostsfile")))
+
 	switch a := v.one("identityagent"); {
 	case slices.Contains(v["identityagent"], "none"):
 		h.IdentityAgent = "none"
@@ -177,6 +185,7 @@ func (v values) expand(h *Host, q query) error {
 	if err != nil {
 		return err
 	}
+
 	if c := v.one("proxycommand"); c != "" {
 		if h.ProxyCommand, err = t.command(c); err != nil {
 			return fmt.Errorf("ProxyCommand %q: %w", c, err)
@@ -234,6 +243,6 @@ func splitPaths(lines []string) []string {
 }
 
 func startsPath(word string) bool {
-	return filepath.IsAbs(word) || strings.HasPrefix(word, "/") || strings.HasPrefix(word, "~") || strings.HasPrefix(word, "%") || strings.HasPrefix(word, "${") ||
-		strings.HasPrefix(word, "__PROGRAMDATA__")
+	hasPrefix := func(prefix string) bool { return strings.HasPrefix(word, prefix) }
+	return filepath.IsAbs(word) || slices.ContainsFunc([]string{"/", "~", "%", "${", "__PROGRAMDATA__"}, hasPrefix)
 }

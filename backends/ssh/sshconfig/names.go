@@ -37,11 +37,13 @@ func namesOf(file, home string, seen map[string]bool, all *[]string) {
 		return
 	}
 	seen[file] = true
+
 	f, err := os.Open(file)
 	if err != nil {
 		return
 	}
 	defer f.Close()
+
 	lines := bufio.NewScanner(io.LimitReader(f, maxOutput))
 	for lines.Scan() && len(*all) < maxNames {
 		line := strings.TrimSpace(lines.Text())
@@ -49,6 +51,7 @@ func namesOf(file, home string, seen map[string]bool, all *[]string) {
 		if end < 0 || line[0] == '#' {
 			continue
 		}
+
 		values := splitQuoted([]string{strings.TrimLeft(line[end:], " \t=")})
 		switch strings.ToLower(line[:end]) {
 		case "host":

@@ -44,6 +44,7 @@ func (r Resolver) Resolve(ctx context.Context, home, host, user, port string) (H
 		}
 		home = h
 	}
+
 	q := query{home: filepath.Clean(home), host: host, user: user, port: port}
 	q.own = q.home == accountHome()
 	if err := q.check(); err != nil {
@@ -52,6 +53,7 @@ func (r Resolver) Resolve(ctx context.Context, home, host, user, port string) (H
 	if r.Limit <= 0 {
 		r.Limit = defaultLimit
 	}
+
 	program := r.Program
 	if program == "" {
 		program, _ = exec.LookPath("ssh")

@@ -87,6 +87,7 @@ func (t tokens) path(s string) (string, error) {
 		}
 		return v, nil
 	}
+
 	var b strings.Builder
 	for {
 		before, rest, ok := strings.Cut(s, "${")
@@ -106,11 +107,13 @@ func (t tokens) path(s string) (string, error) {
 		b.WriteString(strings.ReplaceAll(v, "%", "%%"))
 		s = after
 	}
+
 	s, err := t.percent(b.String(), "%hknpruidlLjC")
 	if err != nil {
 		return "", err
 	}
 	s = strings.Replace(s, "__PROGRAMDATA__", os.Getenv("ProgramData"), 1) // ssh on Windows
+
 	switch {
 	case s == "~":
 		return t.home, nil

@@ -80,6 +80,7 @@ func writeFlags(b *strings.Builder, c *cli.Command, width int) {
 		}
 		flags[group] = append(flags[group], d)
 	}
+
 	for _, group := range append(groups, OtherFlags) {
 		heading := group
 		if len(groups) == 0 {

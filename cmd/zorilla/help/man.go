@@ -12,11 +12,13 @@ import (
 func WriteMan(out io.Writer, app *cli.App, version string) error {
 	var b strings.Builder
 	line := func(format string, args ...any) { fmt.Fprintf(&b, format+"\n", args...) }
+
 	line(`.TH ZORILLA 1 "" "zorilla %s"`, roff(version))
 	line(".SH NAME\n%s \\- %s", app.Name, roff(app.Usage))
 	line(".SH SYNOPSIS\n.B zorilla\n.I COMMAND\n[\\fIflags\\fR] [\\fIarguments\\fR]")
 	line(".SH DESCRIPTION")
 	manText(&b, manIntroduction)
+
 	line(".SH COMMANDS")
 	for _, c := range app.Commands {
 		if c.Hidden {
@@ -31,6 +33,7 @@ func WriteMan(out io.Writer, app *cli.App, version string) error {
 			}
 		}
 	}
+
 	line(".SH SEE ALSO\n.BR ssh (1),\n.BR ssh_config (5),\n.BR sbatch (1),\n.BR qsub (1)")
 	_, err := io.WriteString(out, b.String())
 	return err

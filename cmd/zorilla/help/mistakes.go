@@ -40,6 +40,7 @@ func FlagMistake(c *cli.Context, err error) string {
 		}
 		return text
 	}
+
 	if name, ok := strings.CutPrefix(text, "flag needs an argument: -"); ok {
 		return dashed(name) + " needs a value"
 	}

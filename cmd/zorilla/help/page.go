@@ -26,6 +26,7 @@ func Page(markdown string, width int) string {
 			writeTable(&b, table, width)
 			table = nil
 		}
+
 		switch {
 		case strings.HasPrefix(line, "```"):
 			inCode = !inCode

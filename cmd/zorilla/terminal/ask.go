@@ -39,15 +39,18 @@ func (a *Asker) Ask(ctx context.Context, site, question string, secret bool) (st
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(a.lifetime, cancel)()
+
 	select {
 	case a.turn <- struct{}{}:
 	case <-ctx.Done():
 		return "", errCancelled
 	}
 	defer func() { <-a.turn }()
+
 	if a.lifetime.Err() != nil {
 		return "", ErrNoTerminal
 	}
+
 	in, out, err := a.open()
 	if err != nil {
 		return "", ErrNoTerminal
@@ -57,12 +60,14 @@ func (a *Asker) Ask(ctx context.Context, site, question string, secret bool) (st
 		in.Close()
 		return "", ErrNoTerminal
 	}
+
 	a.screen.pause()
 	defer a.screen.resume()
 	if site != "" {
 		question = "site " + site + ": " + question
 	}
 	fmt.Fprintf(out, "%s ", strings.TrimRight(question, " "))
+
 	text, err := readAnswer(ctx, in, out, secret)
 	if ctx.Err() != nil && err != nil {
 		fmt.Fprintln(out)

@@ -22,10 +22,12 @@ func readAnswer(ctx context.Context, in, out *os.File, secret bool) (string, err
 		in.Close()
 		return "", err
 	}
+
 	type answer struct {
 		text string
 		err  error
 	}
+
 	c := make(chan answer, 1)
 	go func() {
 		defer in.Close()
@@ -38,6 +40,7 @@ func readAnswer(ctx context.Context, in, out *os.File, secret bool) (string, err
 		text, err := bufio.NewReader(in).ReadString('\n')
 		c <- answer{text, err}
 	}()
+
 	select {
 	case got := <-c:
 		return got.text, got.err

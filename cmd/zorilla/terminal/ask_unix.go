@@ -16,6 +16,7 @@ import (
 func readAnswer(ctx context.Context, in, out *os.File, secret bool) (string, error) {
 	defer in.Close()
 	fd := int(in.Fd())
+
 	wake, end, err := os.Pipe()
 	if err != nil {
 		return "", err
@@ -33,6 +34,7 @@ func readAnswer(ctx context.Context, in, out *os.File, secret bool) (string, err
 		}
 		<-ended
 	}()
+
 	if secret {
 		before, err := unix.IoctlGetTermios(fd, getTermios)
 		if err != nil {
@@ -53,6 +55,7 @@ func readAnswer(ctx context.Context, in, out *os.File, secret bool) (string, err
 			}
 		}()
 	}
+
 	var line []byte
 	piece := make([]byte, 1024)
 	for {
@@ -62,6 +65,7 @@ func readAnswer(ctx context.Context, in, out *os.File, secret bool) (string, err
 		if err := ctx.Err(); err != nil {
 			return "", err
 		}
+
 		n, err := unix.Read(fd, piece)
 		switch {
 		case err == unix.EINTR || err == unix.EAGAIN:
@@ -71,6 +75,7 @@ func readAnswer(ctx context.Context, in, out *os.File, secret bool) (string, err
 		case n == 0:
 			return "", io.EOF
 		}
+
 		line = append(line, piece[:n]...)
 		if line[len(line)-1] == '\n' {
 			return string(line), nil

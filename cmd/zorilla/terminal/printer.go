@@ -93,6 +93,7 @@ func (p *Printer) Event(e record.Event) {
 	if p.o.JSON {
 		p.check(PrintEvent(p.screen.Stdout(), e))
 	}
+
 	if o, ok := e.Data.(record.OutputWritten); ok {
 		if o.Stream == record.Stderr {
 			p.mu.Lock()
@@ -108,10 +109,12 @@ func (p *Printer) Event(e record.Event) {
 		}
 		return
 	}
+
 	p.mu.Lock()
 	p.tally.Add(e)
 	p.mu.Unlock()
 	p.screen.changed()
+
 	if end, ok := e.Data.(record.RunEnded); ok {
 		p.end = &end
 	}
@@ -128,9 +131,11 @@ func (p *Printer) Event(e record.Event) {
 			p.output.finish(w.Rank)
 		}
 	}
+
 	if text := p.line(e); text != "" {
 		p.screen.Printf("%s", p.repeats.newHints(text))
 	}
+
 	// The output of tasks that ended before this Printer existed is not shown.
 	stderrShown := p.tasks.shows(record.Stderr) && !p.o.JSON && e.Time.After(p.created)
 	for _, text := range p.sweep.lines(e, p.o.Verbose, stderrShown) {
@@ -232,7 +237,9 @@ func (p *Printer) line(e record.Event) string {
 		if p.o.Verbose {
 			return fmt.Sprintf("%s %s on %s: %s%s", d.Role, d.Name, d.Site, d.State, format.Because(d.Reason))
 		}
-		if wire.IsGuest(d.Site) && d.State == record.PilotGone && d.Code != wire.ReasonRunOver && !live && !p.o.Quiet {
+		goneEarly := d.State == record.PilotGone && d.Code != wire.ReasonRunOver
+		hidden := live || p.o.Quiet
+		if wire.IsGuest(d.Site) && goneEarly && !hidden {
 			return fmt.Sprintf("site %s: gone%s", d.Site, format.Because(d.Reason))
 		}
 	case record.WorkerChanged:
@@ -247,7 +254,8 @@ func (p *Printer) line(e record.Event) string {
 	case record.PackagesFound:
 		// The line about the finished installation replaces those about its start and its size.
 		isRoutine := d.Note == "" && (d.Step == "" || d.Site != "")
-		if !p.o.Quiet && (!isRoutine || p.o.Verbose) && p.packageLines.First(d.String()) { // the steps repeat for each platform
+		wanted := !p.o.Quiet && (!isRoutine || p.o.Verbose)
+		if wanted && p.packageLines.First(d.String()) { // the steps repeat for each platform
 			return d.String()
 		}
 	case record.Sandboxed:
@@ -280,6 +288,7 @@ func (p *Printer) siteLine(d record.SiteChanged, live bool) string {
 		}
 		return GuestLine(d)
 	}
+
 	var text string
 	switch d.State {
 	case record.SiteSkipped:
@@ -311,7 +320,8 @@ func (p *Printer) siteLine(d record.SiteChanged, live bool) string {
 	case record.SiteQueued:
 		// Always report held or rejected jobs. Jobs that are merely queued are normal.
 		text = Waiting(d)
-		if (live || p.o.Quiet) && d.Held == 0 && d.Queued > 0 {
+		merelyQueued := d.Held == 0 && d.Queued > 0
+		if (live || p.o.Quiet) && merelyQueued {
 			return ""
 		}
 	default:
@@ -320,6 +330,7 @@ func (p *Printer) siteLine(d record.SiteChanged, live bool) string {
 		}
 		text = fmt.Sprintf("site %s: %s", d.Site, d.State)
 	}
+
 	same := text
 	if !d.Start.IsZero() { // ignore the start estimate, which changes constantly
 		same = strings.Replace(text, hour(d.Start), "then", 1)
@@ -328,6 +339,7 @@ func (p *Printer) siteLine(d record.SiteChanged, live bool) string {
 		return ""
 	}
 	p.lastLine[d.Site] = same
+
 	if text != "" && d.State == record.SiteQueued {
 		_, hints := hint.Split(d.Reason)
 		for _, h := range hints {
@@ -341,10 +353,12 @@ func (p *Printer) workerLine(d record.WorkerChanged) string {
 	if p.sweep.started != nil && !p.o.Verbose {
 		return "" // a sweep reports its tasks instead
 	}
+
 	where := cmp.Or(d.Host, d.Site)
 	if where != "" {
 		where = " on " + where
 	}
+
 	switch {
 	case d.State == record.WorkerDone && d.Code == wire.ReasonOverMemory:
 		return fmt.Sprintf("worker %d %s", d.Rank, d.Reason)

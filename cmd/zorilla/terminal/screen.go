@@ -173,9 +173,11 @@ func (s *Screen) clear() {
 
 // draw draws the live view over the previous one.
 func (s *Screen) draw() {
-	if !s.live || s.closed || s.paused > 0 || s.view == nil || s.midLine[s.outputIndex(s.stderr)] {
+	active := s.live && !s.closed && s.paused <= 0
+	if !active || s.view == nil || s.midLine[s.outputIndex(s.stderr)] {
 		return
 	}
+
 	lines := s.view()
 	var b strings.Builder
 	if s.drawn > 0 {
@@ -184,12 +186,14 @@ func (s *Screen) draw() {
 			fmt.Fprintf(&b, "\x1b[%dA", s.drawn-1)
 		}
 	}
+
 	for i, l := range lines {
 		if i > 0 {
 			b.WriteString("\n")
 		}
 		b.WriteString(l + "\x1b[K")
 	}
+
 	b.WriteString("\x1b[J")
 	_, _ = io.WriteString(s.stderr, b.String())
 	s.drawn, s.dirty, s.last = len(lines), false, time.Now()

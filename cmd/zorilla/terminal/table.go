@@ -79,6 +79,7 @@ func (t *Table) Flush(minWidths ...int) error {
 	} else {
 		minWidths = t.widths
 	}
+
 	widths := make([]int, len(t.headings))
 	copy(widths, minWidths)
 	for _, r := range rows {
@@ -86,6 +87,7 @@ func (t *Table) Flush(minWidths ...int) error {
 			widths[i] = max(widths[i], utf8.RuneCountInString(c))
 		}
 	}
+
 	before := 0 // width before the last column
 	last := len(widths) - 1
 	for _, w := range widths[:last] {
@@ -98,9 +100,11 @@ func (t *Table) Flush(minWidths ...int) error {
 	if minEnd := min(minLastWidth, widths[last]); end < minEnd {
 		t.block, end = t.widths == nil, minEnd
 	}
+
 	if t.block {
 		return t.blocks()
 	}
+
 	t.widths, t.rows = widths, nil
 	var b strings.Builder
 	for _, r := range rows {
@@ -114,6 +118,7 @@ func (t *Table) Flush(minWidths ...int) error {
 		}
 		b.WriteString(strings.TrimRight(line.String(), " ") + "\n")
 	}
+
 	_, err := io.WriteString(t.out, b.String())
 	return err
 }

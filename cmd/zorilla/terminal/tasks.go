@@ -56,11 +56,13 @@ func (o *taskOutput) Write(e record.OutputWritten) {
 	if !o.shows(e.Stream) {
 		return
 	}
+
 	var w io.Writer = o.stdout
 	if e.Stream == record.Stderr {
 		o.flush()
 		w = o.screen.Stderr()
 	}
+
 	s := o.streams[e.Stream]
 	if s == nil || s.task != e.Rank {
 		s.end()
@@ -74,6 +76,7 @@ func (o *taskOutput) Write(e record.OutputWritten) {
 		}
 		o.streams[e.Stream] = s
 	}
+
 	s.midLine = e.Data[len(e.Data)-1] != '\n'
 	if _, err := s.Write(e.Data); err != nil && e.Stream == record.Stdout {
 		o.failed(err)
@@ -189,6 +192,7 @@ func (s *sweepPrinter) end(st *record.TasksStatus, d record.RunEnded, run string
 	if d.Stopped != "" {
 		lines = append(lines, d.Stopped)
 	}
+
 	text := fmt.Sprintf("%d of %d %s done", st.Done, st.Tasks, format.Plural(st.Tasks, "task"))
 	if st.Failed > 0 {
 		text += fmt.Sprintf(", %d failed", st.Failed)
@@ -204,6 +208,7 @@ func (s *sweepPrinter) end(st *record.TasksStatus, d record.RunEnded, run string
 	if d.Out != "" {
 		text += "; table in " + ShortPath(filepath.Join(d.Out, tasks.TableName))
 	}
+
 	switch {
 	case d.Outcome == record.OutcomeUsage && d.Out == "":
 	case st.Failed > 0:

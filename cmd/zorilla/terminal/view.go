@@ -23,6 +23,7 @@ func view(st record.Status, now time.Time, width, height int, colour bool) []str
 		first = tasksLine(st, now)
 	}
 	lines := []string{CutTo(first, width-1)}
+
 	room := max(height-2, 1) // lines for sites: all but the first line and one spare line
 	name := 4
 	st.Sites = slices.Clone(st.Sites)
@@ -30,6 +31,7 @@ func view(st record.Status, now time.Time, width, height int, colour bool) []str
 	for _, s := range st.Sites {
 		name = max(name, min(len(s.Site), 16))
 	}
+
 	for i, s := range st.Sites {
 		if i >= room-1 && len(st.Sites) > room {
 			lines = append(lines, CutTo(fmt.Sprintf("  and %d more sites", len(st.Sites)-i), width-1))
@@ -81,6 +83,7 @@ func siteLine(s record.SiteStatus, name int) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "  %-*s ", name, s.Site)
 	state := cmp.Or(string(s.State), "waiting")
+
 	switch {
 	case s.Guest != "":
 		b.WriteString(s.Guest + ", " + state)
@@ -89,6 +92,7 @@ func siteLine(s record.SiteStatus, name int) string {
 	case s.State != record.SiteUp: // the number of pilots already shows that a site is up
 		b.WriteString(state + ", ")
 	}
+
 	switch {
 	case s.Wanted == 0, s.Guest != "":
 	case s.Up == s.Wanted:
@@ -98,6 +102,7 @@ func siteLine(s record.SiteStatus, name int) string {
 	default:
 		fmt.Fprintf(&b, "%d of %d %s up (%d submitted)", s.Up, s.Wanted, format.Plural(s.Wanted, "pilot"), s.Submitted)
 	}
+
 	switch {
 	case s.Tasks > 0:
 		fmt.Fprintf(&b, ", %d running, %d %s ended", s.Running, s.Tasks, format.Plural(s.Tasks, "task"))
@@ -107,6 +112,7 @@ func siteLine(s record.SiteStatus, name int) string {
 	if s.Sent+s.Received > 0 && s.Error == "" { // an error needs the space
 		fmt.Fprintf(&b, ", %s sent, %s received", bytesize.Format(s.Sent), bytesize.Format(s.Received))
 	}
+
 	switch {
 	case s.Error != "":
 		b.WriteString(": " + FirstLine(s.Error))

@@ -30,15 +30,18 @@ func (f *Finder) Backend(ctx context.Context, scheme string) (string, error) {
 	if err != nil {
 		return "", err
 	}
+
 	lock, err := filelock.WaitPath(ctx, filepath.Join(filepath.Dir(path), ".lock-"+scheme), filelock.Exclusive)
 	if err != nil {
 		return "", fmt.Errorf("wait for another build of the backend: %w", err)
 	}
 	defer filelock.Release(lock)
+
 	if runnable(path, platform) == nil {
 		touch(path)
 		return path, nil
 	}
+
 	err = store(path, func(w io.Writer) error {
 		out := filepath.Join(filepath.Dir(path), "."+name)
 		defer os.Remove(out)

@@ -34,10 +34,12 @@ func (f *Finder) built(ctx context.Context, platform string) (*Binary, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	path, err := f.cachePath(platform)
 	if err != nil {
 		return nil, err
 	}
+
 	lock, err := filelock.WaitPath(ctx, filepath.Join(filepath.Dir(path), ".lock"), filelock.Exclusive)
 	if err != nil {
 		return nil, fmt.Errorf("wait for another build of the pilot: %w", err)
@@ -46,6 +48,7 @@ func (f *Finder) built(ctx context.Context, platform string) (*Binary, error) {
 	if b, err := accept(inspectFile(path, platform)); err == nil {
 		return b, nil
 	}
+
 	tmp, err := os.MkdirTemp("", "zorilla-build-")
 	if err != nil {
 		return nil, err
@@ -53,12 +56,14 @@ func (f *Finder) built(ctx context.Context, platform string) (*Binary, error) {
 	defer os.Remove(tmp)
 	out := filepath.Join(tmp, LocalName)
 	defer os.Remove(out)
+
 	if err := f.build(ctx, gocmd, dir, platform, quickFlags(), out); err != nil {
 		return nil, err
 	}
 	if _, err := accept(inspectFile(out, platform)); err != nil {
 		return nil, err
 	}
+
 	err = store(path, func(w io.Writer) error {
 		r, err := os.Open(out)
 		if err != nil {
@@ -272,6 +277,7 @@ func (f *Finder) source(ctx context.Context, gocmd string) (string, error) {
 		}
 		return f.opts.Dir, nil
 	}
+
 	// Source that is found automatically is built only if no other user can have written it. First try the
 	// path that this file had at compile time, unless -trimpath removed it.
 	if _, file, _, ok := runtime.Caller(0); ok && filepath.IsAbs(file) {
@@ -282,6 +288,7 @@ func (f *Finder) source(ctx context.Context, gocmd string) (string, error) {
 			return dir, nil
 		}
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
 	// The version that this program was built with is usually in the module cache.
@@ -290,6 +297,7 @@ func (f *Finder) source(ctx context.Context, gocmd string) (string, error) {
 	if version == "" {
 		return "", errors.New("the source code of Zorilla was not found")
 	}
+
 	out, err := run(ctx, os.TempDir(), nil, gocmd, "mod", "download", "-json", modulePath+"@"+version)
 	if err != nil {
 		return "", err

@@ -93,6 +93,7 @@ func platformOf(r io.ReaderAt) (platform string, static bool, err error) {
 		case arch == "" || f.Class != elf.ELFCLASS64 || f.Data != elf.ELFDATA2LSB:
 			return "", false, fmt.Errorf("the binary is for an unsupported processor (%v, %v, %v)", f.Machine, f.Class, f.Data)
 		}
+
 		static = true
 		for _, p := range f.Progs {
 			if p.Type == elf.PT_INTERP {
@@ -101,6 +102,7 @@ func platformOf(r io.ReaderAt) (platform string, static bool, err error) {
 		}
 		return "linux/" + arch, static, nil
 	}
+
 	if f, err := macho.NewFile(r); err == nil {
 		defer f.Close()
 		switch f.Cpu {
@@ -110,6 +112,7 @@ func platformOf(r io.ReaderAt) (platform string, static bool, err error) {
 			return "darwin/arm64", false, nil
 		}
 	}
+
 	if f, err := pe.NewFile(r); err == nil {
 		defer f.Close()
 		switch f.Machine {
@@ -119,5 +122,6 @@ func platformOf(r io.ReaderAt) (platform string, static bool, err error) {
 			return "windows/arm64", false, nil
 		}
 	}
+
 	return "", false, errors.New("the file is not an ELF, Mach-O or PE executable")
 }

@@ -31,6 +31,7 @@ func firstInstalled[T any](inspect func(path string) (T, error)) (result T, err 
 		dir := filepath.Dir(self)
 		names = slices.Insert(names, 0, filepath.Join(dir, LocalName), filepath.Join(dir, "zorilla"))
 	}
+
 	var errs []error
 	for _, name := range names {
 		path, err := exec.LookPath(name)
@@ -53,6 +54,7 @@ func firstInstalled[T any](inspect func(path string) (T, error)) (result T, err 
 		}
 		errs = append(errs, fmt.Errorf("%s: %w", path, err))
 	}
+
 	if len(errs) == 0 {
 		return result, errAbsent
 	}

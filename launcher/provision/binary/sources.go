@@ -40,6 +40,7 @@ func (f *Finder) search(ctx context.Context, platform string) (*Binary, error) {
 	if err := checkPlatform(platform); err != nil {
 		return nil, err
 	}
+
 	if path, from := f.explicit(); path != "" {
 		b, err := accept(inspectFile(path, platform))
 		if err != nil {
@@ -49,6 +50,7 @@ func (f *Finder) search(ctx context.Context, platform string) (*Binary, error) {
 		b.Source = from
 		return b, nil
 	}
+
 	errs := []error{errors.New("this program was built without one")}
 	for _, source := range f.sources() {
 		b, err := accept(source.find(ctx, platform))
@@ -100,9 +102,10 @@ func accept(b *Binary, err error) (*Binary, error) {
 }
 
 func checkPlatform(platform string) error {
+	invalid := func(c rune) bool { return (c < 'a' || c > 'z') && (c < '0' || c > '9') }
 	goos, goarch, ok := strings.Cut(platform, "/")
 	for _, s := range []string{goos, goarch} {
-		if s == "" || strings.ContainsFunc(s, func(c rune) bool { return (c < 'a' || c > 'z') && (c < '0' || c > '9') }) {
+		if s == "" || strings.ContainsFunc(s, invalid) {
 			ok = false
 		}
 	}
@@ -222,6 +225,7 @@ func (f *Finder) self(_ context.Context, platform string) (*Binary, error) {
 // name in dir. That directory must be the caller's own, and the caller removes the link.
 func (f *Finder) Local(ctx context.Context, dir string) (string, error) {
 	platform := runtime.GOOS + "/" + runtime.GOARCH
+
 	if path, from := f.explicit(); path != "" {
 		path, err := filepath.Abs(path)
 		if err == nil {
@@ -232,6 +236,7 @@ func (f *Finder) Local(ctx context.Context, dir string) (string, error) {
 		}
 		return path, nil
 	}
+
 	// Check only the headers of a cached binary. The same user created the cache and this program on this
 	// machine, so the slow inspection of the whole file is unnecessary.
 	if path, err := f.cachePath(platform); err == nil {
@@ -247,10 +252,12 @@ func (f *Finder) Local(ctx context.Context, dir string) (string, error) {
 			}
 		}
 	}
+
 	program, err := f.localProgram(ctx, platform)
 	if err != nil {
 		return "", err
 	}
+
 	link := filepath.Join(dir, LocalName)
 	if runtime.GOOS == "windows" {
 		link += ".exe"

@@ -71,7 +71,8 @@ func (s *Planner) observe(now time.Time, t iaas.Resource) {
 	if in == nil {
 		o := s.orders[t.Order-1]
 		in = &Instance{Order: o, Cost: o.Each, since: now}
-		if o.unseen() == 0 || o.closing || !o.waiting && s.Count() >= s.cfg.Instances {
+		overLimit := !o.waiting && s.Count() >= s.cfg.Instances
+		if o.unseen() == 0 || o.closing || overLimit {
 			in.state = ending
 		}
 		s.byID[t.ID], s.live, o.instances = in, append(s.live, in), append(o.instances, in)
@@ -79,7 +80,9 @@ func (s *Planner) observe(now time.Time, t iaas.Resource) {
 	if in.state == gone {
 		return
 	}
+
 	in.Resource = t
+
 	if t.State != iaas.Alive && in.state < ending {
 		switch {
 		case now.Sub(s.listed) >= LoginTimeout: // the instance's timers terminated it while the launcher was disconnected
@@ -94,11 +97,13 @@ func (s *Planner) observe(now time.Time, t iaas.Resource) {
 		}
 		s.end(in)
 	}
+
+	hasAddresses := (t.Public.IsValid() || s.cfg.Private) && t.Private.IsValid()
 	switch {
 	case t.State == iaas.Gone:
 		s.markGone(now, in)
 		return
-	case in.state == booting && !in.connectEmitted && (t.Public.IsValid() || s.cfg.Private) && t.Private.IsValid():
+	case in.state == booting && !in.connectEmitted && hasAddresses:
 		in.connectEmitted = true
 		s.fx.Connect = append(s.fx.Connect, in)
 	}
@@ -233,21 +238,34 @@ func (s *Planner) Head() string {
 	return s.head.ID
 }
 
+// betterHead reports whether an instance of order a suits the hub better than one of order b.
+func betterHead(a, b *Order) bool {
+	if a.Spot != b.Spot {
+		return b.Spot
+	}
+	return a.Expires.After(b.Expires)
+}
+
 // chooseHead picks the instance for the hub. It prefers an on-demand instance, and then the longest
 // lifetime. It waits for an on-demand instance only while no pilot needs a hub.
 func (s *Planner) chooseHead() {
 	if s.head != nil {
 		return
 	}
+
 	var best *Instance
 	for _, in := range s.live {
-		if o := in.Order; in.state >= ready && in.state <= finishing &&
-			(best == nil || best.Order.Spot && !o.Spot || best.Order.Spot == o.Spot && o.Expires.After(best.Order.Expires)) {
+		if in.state < ready || in.state > finishing {
+			continue
+		}
+		if best == nil || betterHead(in.Order, best.Order) {
 			best = in
 		}
 	}
+
 	better := slices.ContainsFunc(s.orders, func(o *Order) bool { return !o.Spot && (o.awaited() || o.inUse()) })
-	if best != nil && (!best.Order.Spot || !better || s.has(func(in *Instance) bool { return in.state == serving || in.state == finishing })) {
+	hasPilot := func(in *Instance) bool { return in.state == serving || in.state == finishing }
+	if best != nil && (!best.Order.Spot || !better || s.has(hasPilot)) {
 		s.head = best
 	}
 }
@@ -261,11 +279,12 @@ func (s *Planner) needed(in *Instance, upTo state) bool {
 }
 
 func (s *Planner) tickInstance(now time.Time, in *Instance, d Demand) {
+	noAddress := !in.connectEmitted && !in.Public.IsValid() && in.lastListed.Sub(in.since) >= addressTimeout
 	switch waited := now.Sub(in.since); {
 	case in.state == ending:
 	case !now.Before(in.Order.Expires):
 		s.end(in)
-	case in.state == booting && (waited >= LoginTimeout || !in.connectEmitted && !in.Public.IsValid() && in.lastListed.Sub(in.since) >= addressTimeout):
+	case in.state == booting && (waited >= LoginTimeout || noAddress):
 		s.diagnose(in)
 		s.end(in)
 	case in.state == ready && waited >= JoinTimeout:
@@ -289,7 +308,9 @@ func (s *Planner) tickInstance(now time.Time, in *Instance, d Demand) {
 	case in.state == relaying && !s.needed(in, finishing):
 		s.end(in)
 	}
-	if in.state == ending && !now.Before(in.due) && !(in.terminateAccepted && in.State == iaas.Ending) {
+
+	terminating := in.terminateAccepted && in.State == iaas.Ending
+	if in.state == ending && !now.Before(in.due) && !terminating {
 		in.due = now.Add(retryPause + fastListInterval)
 		s.fx.Terminate = append(s.fx.Terminate, in)
 	}
@@ -325,15 +346,17 @@ func (s *Planner) shrink(now time.Time, d Demand) {
 			}
 		}
 	}
+
 	for pass := range 3 {
 		for _, in := range slices.Backward(s.live) {
 			workers := in.Order.Types[0].Workers
+			mayFinish := pass == 2 || pass == 1 && !d.Busy[in.ID]
 			switch {
 			case workers > spare || s.needed(in, serving):
 			case in.state < serving:
 				s.end(in)
 				spare -= workers
-			case in.state == serving && workers <= spareNow && (pass == 2 || pass == 1 && !d.Busy[in.ID]):
+			case in.state == serving && workers <= spareNow && mayFinish:
 				s.finish(now, in)
 				spare, spareNow = spare-workers, spareNow-workers
 			}

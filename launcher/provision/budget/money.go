@@ -124,6 +124,7 @@ func (s *Planner) quote(types []Type, want, least int) (best Quote) {
 	}
 	cores := s.freeCores()
 	free, good := s.free(), min(s.cfg.Lifetime, max(goodLifetime, s.cfg.MinLifetime))
+
 	// When comparing prices, count half an instance as wasted. One large instance is a little cheaper than
 	// several small ones, but it cannot be released in part, and if it runs the hub it is never a spot
 	// instance.
@@ -132,6 +133,7 @@ func (s *Planner) quote(types []Type, want, least int) (best Quote) {
 		waste = 1
 	}
 	price := func(q Quote) iaas.Money { return q.Hourly() * iaas.Money(2*q.Count+waste) }
+
 	for i, t := range types {
 		var q Quote
 		fewest := max(1, (least+t.Workers-1)/t.Workers)
@@ -149,17 +151,22 @@ func (s *Planner) quote(types []Type, want, least int) (best Quote) {
 			best = q
 		}
 	}
+
 	if best.Count == 0 {
 		return best
 	}
+
 	// Adding similar types makes it more likely that the provider has capacity.
 	first := best.Types[0]
 	for _, t := range types[slices.Index(types, first)+1:] {
-		if s.cfg.Fleets && len(best.Types) < maxTypes && t.Arch == first.Arch && t.Workers == first.Workers && t.Cores == first.Cores && t.Hourly <= first.Hourly*4/3 &&
-			s.cfg.ceiling(t.Hourly, best)*iaas.Money(best.Count) <= free {
+		sameShape := t.Arch == first.Arch && t.Workers == first.Workers && t.Cores == first.Cores
+		similar := sameShape && t.Hourly <= first.Hourly*4/3
+		mayAdd := s.cfg.Fleets && len(best.Types) < maxTypes
+		if mayAdd && similar && s.cfg.ceiling(t.Hourly, best)*iaas.Money(best.Count) <= free {
 			best.Types = append(best.Types, t)
 		}
 	}
+
 	best.Each = s.cfg.ceiling(best.Hourly(), best)
 	return best
 }

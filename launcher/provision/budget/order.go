@@ -57,12 +57,14 @@ func (s *Planner) grow(now time.Time, d Demand) {
 		s.shortSince = time.Time{}
 		return
 	}
+
 	if s.shortSince.IsZero() {
 		s.shortSince = now
 	}
 	if len(s.orders) >= MaxOrders {
 		s.Stop(fmt.Errorf("the run reached the limit of %d requests for instances", MaxOrders))
 	}
+
 	room := s.room(d)
 	want, least, after := d.Want-room, d.Min-room, s.cfg.After
 	if forHub {
@@ -71,10 +73,12 @@ func (s *Planner) grow(now time.Time, d Demand) {
 	if want <= 0 || s.err != nil {
 		return
 	}
+
 	if s.undiagnosed > 0 || s.firstFailure != nil { // new instances would probably fail in the same way
 		s.orderable = 0
 		return
 	}
+
 	cheaper := false
 	for _, other := range s.budget.sites {
 		if other != s && !forHub && !d.Sole {
@@ -82,6 +86,7 @@ func (s *Planner) grow(now time.Time, d Demand) {
 			cheaper = cheaper || other.orderable > 0 && other.cfg.workerPrice() < s.cfg.workerPrice()
 		}
 	}
+
 	// If several cloud sites become ready to order instances at about the same time, the cheapest site
 	// orders first.
 	wait := max(after-now.Sub(s.shortSince), s.pausedUntil.Sub(now))
@@ -89,6 +94,7 @@ func (s *Planner) grow(now time.Time, d Demand) {
 	if wait > fastListInterval {
 		return
 	}
+
 	types := slices.DeleteFunc(slices.Clone(s.cfg.Types), func(t Type) bool { return now.Before(s.noCapacityUntil[market{t.Name, false}]) })
 	s.orderable = s.quote(types, want, 1).workers()
 	switch q := s.quote(types, want, least); {
@@ -151,12 +157,14 @@ func (s *Planner) place(now time.Time, q Quote) {
 	if headLeft >= max(s.cfg.MinLifetime, q.Lifetime/2) {
 		onDemand, q.Lifetime = 0, min(q.Lifetime, headLeft)
 	}
+
 	spot := q
 	spot.Types = slices.DeleteFunc(slices.Clone(q.Types), func(t Type) bool { return now.Before(s.noCapacityUntil[market{t.Name, true}]) })
 	if !s.cfg.Spot || len(spot.Types) == 0 {
 		onDemand = q.Count
 	}
 	spot.Count, q.Count = q.Count-onDemand, onDemand
+
 	for i, q := range []Quote{q, spot} {
 		if q.Count > 0 {
 			q.Each = s.cfg.ceiling(q.Hourly(), q)
@@ -189,7 +197,8 @@ func (s *Planner) Unanswered(o *Order) { o.unanswered = true }
 // Explained handles the state of an order's fleet. Until the order has timed out, it acts only if the fleet
 // has failed, the provider has given a reason, and all instances that did start are listed.
 func (s *Planner) Explained(now time.Time, o *Order, p iaas.Progress) {
-	if o.unseen() == 0 || o.explained || o.waiting && (!p.Failed || p.Refusal.Cause == "" || len(o.instances) < p.Started) {
+	refused := p.Failed && p.Refusal.Cause != "" && len(o.instances) >= p.Started
+	if o.unseen() == 0 || o.explained || o.waiting && !refused {
 		return
 	}
 	// The remaining instances may still start, so their money remains reserved.
@@ -242,11 +251,13 @@ func (s *Planner) tickOrder(now time.Time, o *Order) {
 			s.fx.Explain = append(s.fx.Explain, o)
 		}
 	case o.awaited():
-		if o.unanswered && s.cfg.Fleets && due && len(o.instances) == 0 && now.Sub(o.at) < fillTimeout {
+		mayRepeat := o.unanswered && s.cfg.Fleets && due
+		if mayRepeat && len(o.instances) == 0 && now.Sub(o.at) < fillTimeout {
 			o.lastCall = now
 			s.fx.Launch = append(s.fx.Launch, o)
 		}
-		if !o.unanswered && s.cfg.Fleets && s.listed.Sub(o.at) >= fastListInterval && now.Sub(o.lastExplain) >= explainInterval {
+		explainDue := s.listed.Sub(o.at) >= fastListInterval && now.Sub(o.lastExplain) >= explainInterval
+		if !o.unanswered && s.cfg.Fleets && explainDue {
 			o.lastExplain = now
 			s.fx.Explain = append(s.fx.Explain, o)
 		}

@@ -142,23 +142,29 @@ func (b *Budget) Add(cfg Config) *Planner {
 // Tick returns the actions to perform now. Call it about once a second, and after reporting the result of
 // an action.
 func (s *Planner) Tick(now time.Time, d Demand) Effects {
-	if s.cfg.PublicHub && d.Min > 0 && (d.More || d.Others > 0 || d.Elsewhere) {
+	hasOthers := d.More || d.Others > 0 || d.Elsewhere
+	if s.cfg.PublicHub && d.Min > 0 && hasOthers {
 		s.hubNeededAt = now
 	}
 	s.public = now.Sub(s.hubNeededAt) < s.cfg.Idle
+
 	s.chooseHead()
 	s.shrink(now, d)
+
 	for _, in := range s.live {
 		s.tickInstance(now, in, d)
 	}
 	for _, o := range s.orders {
 		s.tickOrder(now, o)
 	}
+
 	if s.firstFailure != nil && !s.expectsPilots() {
 		s.Stop(s.firstFailure)
 	}
+
 	s.quota.expire(now)
 	s.grow(now, d)
+
 	if every := s.listEvery(); every > 0 && now.Sub(s.listRequested) >= every {
 		s.listRequested, s.fx.List = now, true
 	}

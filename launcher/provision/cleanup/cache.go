@@ -58,6 +58,7 @@ func (c *caches) emptyOf(ctx context.Context, run *record.Dir) (err error) {
 		if !isCache(m) {
 			continue
 		}
+
 		urls := fmt.Sprint(logins[m.Site].URLs)
 		key := [3]string{urls, m.Host, m.Details.Path}
 		var e error
@@ -71,6 +72,7 @@ func (c *caches) emptyOf(ctx context.Context, run *record.Dir) (err error) {
 				c.emptied = append(c.emptied, m)
 			}
 		}
+
 		if c.removed[key] {
 			e = run.Ledger.Remove(m.Seq, record.RemovedByGC)
 		}

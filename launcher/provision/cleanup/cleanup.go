@@ -90,6 +90,7 @@ func Run(ctx context.Context, o Options) (Report, error) {
 		return report, err
 	}
 	o.config = o.Config()
+
 	names := o.Runs
 	if len(names) == 0 {
 		reports, err := state.Runs()
@@ -113,6 +114,7 @@ func Run(ctx context.Context, o Options) (Report, error) {
 			}
 		}
 	}
+
 	// Clean the runs concurrently, so that an unresponsive host delays only its own run.
 	reports, errs := make([]RunReport, len(names)), make([]error, len(names))
 	var wg sync.WaitGroup
@@ -125,6 +127,7 @@ func Run(ctx context.Context, o Options) (Report, error) {
 		})
 	}
 	wg.Wait()
+
 	for i, run := range reports {
 		if errs[i] == nil {
 			report.Runs = append(report.Runs, run)
@@ -132,6 +135,7 @@ func Run(ctx context.Context, o Options) (Report, error) {
 			report.Failed = append(report.Failed, FailedRun{Run: names[i], Err: errs[i]})
 		}
 	}
+
 	if len(report.Kept) > 0 {
 		report.Emptied, err = emptyCaches(ctx, o, state)
 		errs = append(errs, err)
@@ -139,6 +143,7 @@ func Run(ctx context.Context, o Options) (Report, error) {
 			report.Kept = slices.DeleteFunc(report.Kept, samePlace(m))
 		}
 	}
+
 	if _, err := state.Prune(record.RunRetention); err != nil {
 		errs = append(errs, err)
 	}
@@ -164,6 +169,7 @@ func cleanRun(ctx context.Context, o Options, state *record.State, name string) 
 		return report, err
 	}
 	defer run.Close()
+
 	logins := make(map[string]record.Details)
 	made := make(map[siteHost][]record.Resource)
 	hosts := make(map[string][]siteHost) // by site
@@ -180,6 +186,7 @@ func cleanRun(ctx context.Context, o Options, state *record.State, name string) 
 		}
 		made[p] = append(made[p], m)
 	}
+
 	var mu sync.Mutex
 	var wg sync.WaitGroup
 	reasons := make(map[siteHost]string)
@@ -201,6 +208,7 @@ func cleanRun(ctx context.Context, o Options, state *record.State, name string) 
 			}
 		}
 	}
+
 	for name, hosts := range hosts {
 		wg.Go(func() {
 			if rents(run, name) {
@@ -210,6 +218,7 @@ func cleanRun(ctx context.Context, o Options, state *record.State, name string) 
 				}
 				return
 			}
+
 			// Reach all hosts of a site over one login, because a login may prompt the user.
 			site, err := logIn(ctx, o, run, name, logins[name])
 			var cleaned sync.WaitGroup
@@ -238,12 +247,15 @@ func cleanRun(ctx context.Context, o Options, state *record.State, name string) 
 		})
 	}
 	wg.Wait()
+
 	if err := removeCheckpoints(run); err != nil {
 		return report, err
 	}
+
 	os.Remove(filepath.Join(run.Path, record.ControlSocket))
 	os.Remove(filepath.Join(run.Path, record.NodeSocket))
 	os.Remove(filepath.Join(run.Path, record.AccessSocket))
+
 	left := slices.DeleteFunc(run.Ledger.All(), func(m record.Resource) bool { return kept[m.Seq] })
 	report.Left = record.LeftoversOf(left, func(m record.Resource) string { return reasons[siteHost{m.Site, m.Host, m.Local}] })
 	slices.SortFunc(report.Removed, func(a, b record.Resource) int { return a.Seq - b.Seq })
@@ -300,6 +312,7 @@ func cleanHost(ctx context.Context, r *rescue, site *gat.Site, p siteHost, login
 	if site.Kind().Queue == "" {
 		return cleanFiles(ctx, r, site, h, p, made)
 	}
+
 	notify := func(text string) {
 		if r.Notify != nil {
 			r.Notify("site " + p.site + ": " + text)
@@ -313,12 +326,14 @@ func cleanHost(ctx context.Context, r *rescue, site *gat.Site, p siteHost, login
 		},
 	})
 	slow.Stop()
+
 	if site.Kind().NoShell && p.host == "" {
 		return err // a site without a shell has only batch jobs, and no files to remove
 	}
 	if site.Kind().ShellByJob && !slices.ContainsFunc(made, func(m record.Resource) bool { return !m.Kind.IsJob() }) {
 		return err // the run did not use the head node, which may refuse commands
 	}
+
 	h.Gat = site.Head()
 	defer h.Gat.Close()
 	filesErr := cleanFiles(ctx, r, site, h, p, made)
@@ -335,6 +350,7 @@ func cleanFiles(ctx context.Context, r *rescue, site *gat.Site, h *host.Host, p 
 		err := fmt.Errorf("the run's files are on another machine, %s", begun.MachineID.Name)
 		return hint.Errorf(err, "run zorilla gc %s on %s", run.Name, begun.MachineID.Name)
 	}
+
 	if p.host != "" {
 		login, cancel := context.WithTimeout(ctx, timeout)
 		defer cancel()
@@ -345,6 +361,7 @@ func cleanFiles(ctx context.Context, r *rescue, site *gat.Site, h *host.Host, p 
 		defer inner.Close()
 		h.Name, h.Gat = inner.Name(), inner
 	}
+
 	dirs := dirsOf(made, p.local)
 	if err := r.removeParked(ctx, h, made); err != nil {
 		return err
@@ -352,6 +369,7 @@ func cleanFiles(ctx context.Context, r *rescue, site *gat.Site, h *host.Host, p 
 	if err := r.saveFinished(ctx, h, dirs); err != nil {
 		return err
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	var jobs []gat.JobID
@@ -365,12 +383,14 @@ func cleanFiles(ctx context.Context, r *rescue, site *gat.Site, h *host.Host, p 
 			return err
 		}
 	}
+
 	if !slices.ContainsFunc(made, func(m record.Resource) bool { return m.Kind != record.KindResults }) {
 		return nil
 	}
 	if p.local && !slices.ContainsFunc(dirs, func(d dirLocation) bool { return d.base != "" }) {
 		return removeLocal(made)
 	}
+
 	var errs []error
 	for _, d := range dirs {
 		h.Base = d.base

@@ -66,10 +66,12 @@ func CancelQueued(ctx context.Context, site *gat.Site, polls *record.PollStore, 
 	if len(ids) == 0 && len(names) == 0 {
 		return nil
 	}
+
 	ctx, cancel := context.WithTimeoutCause(ctx, QueueTimeout, fmt.Errorf("the jobs did not end within %s", format.FormatDuration(QueueTimeout)))
 	defer cancel()
 	ctx, watchdog := host.WithWatchdog(ctx, o.Silence, o.Silence)
 	defer watchdog.Stop()
+
 	failing := false // the previous round has failed
 	for wait := queuePollBackoff.First; ; wait = queuePollBackoff.Next(wait) {
 		polls.Refresh()
@@ -82,12 +84,14 @@ func CancelQueued(ctx context.Context, site *gat.Site, polls *record.PollStore, 
 				ids = slices.DeleteFunc(ids, func(id gat.JobID) bool { return id == st.ID })
 			}
 		}
+
 		if err == nil && len(live) == 0 {
 			return nil
 		}
 		if err == nil && !failing { // a scheduler that lists jobs but cannot cancel them makes no progress
 			watchdog.Answered()
 		}
+
 		var left []gat.JobID
 		for _, st := range live {
 			if o.Exiting == nil || !o.Exiting(st.ID) {
@@ -98,10 +102,12 @@ func CancelQueued(ctx context.Context, site *gat.Site, polls *record.PollStore, 
 		if err == nil && len(left) > 0 {
 			err = site.Cancel(ctx, left...)
 		}
+
 		failing = err != nil
 		if !failing {
 			watchdog.Answered()
 		}
+
 		if backoff.Sleep(ctx, wait) {
 			continue
 		}
@@ -127,6 +133,7 @@ func inQueue(ctx context.Context, site *gat.Site, ids []gat.JobID, names []strin
 		}
 		live, searched = append(live, found...), true
 	}
+
 	if len(ids) == 0 {
 		return live, nil, nil
 	}
@@ -135,6 +142,7 @@ func inQueue(ctx context.Context, site *gat.Site, ids []gat.JobID, names []strin
 	if err != nil {
 		return nil, nil, err
 	}
+
 	for _, st := range list {
 		switch {
 		case st.State == gat.Unknown || st.State.Final():

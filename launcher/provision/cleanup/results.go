@@ -138,6 +138,7 @@ func fetch(ctx context.Context, h *host.Host, r *Results, names []string, out st
 	if err := os.MkdirAll(out, 0o777); err != nil {
 		return err
 	}
+
 	dir, err := os.MkdirTemp(out, "fetched-")
 	if err != nil {
 		return err
@@ -147,14 +148,17 @@ func fetch(ctx context.Context, h *host.Host, r *Results, names []string, out st
 			disk.Remove(dir) //nolint:errcheck // the host still has the results
 		}
 	}()
+
 	argv := []string{"/bin/sh", "-c", `cd "$1" && shift && exec tar -cf - "$@" 2>/dev/null`, "zorilla", r.Path}
 	for _, name := range names {
 		argv = append(argv, "./"+name+"/.")
 	}
+
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	stalled := time.AfterFunc(timeout, func() { cancel(fmt.Errorf("the host sent no data for %v", timeout)) })
 	defer stalled.Stop()
+
 	p, err := h.Gat.Run(ctx, gat.Command{Argv: argv})
 	if err != nil {
 		return err
@@ -163,11 +167,13 @@ func fetch(ctx context.Context, h *host.Host, r *Results, names []string, out st
 	defer context.AfterFunc(ctx, func() { p.Close() })()
 	p.Stdin().Close()
 	go io.Copy(io.Discard, p.Stderr()) //nolint:errcheck // it ends with the process
+
 	archive := watchedReader{p.Stdout(), stalled}
 	if r.Skipped, err = extract(archive, dir); err != nil {
 		return cmp.Or(context.Cause(ctx), err)
 	}
 	io.CopyN(io.Discard, archive, 1<<20) //nolint:errcheck // this is only padding; the exit status shows whether the archive is complete
+
 	status, err := p.Wait()
 	if err != nil {
 		return err
@@ -175,6 +181,7 @@ func fetch(ctx context.Context, h *host.Host, r *Results, names []string, out st
 	if status != 0 {
 		return fmt.Errorf("tar exited with status %d on the host, possibly because some files are not readable", status)
 	}
+
 	r.Fetched = dir
 	return disk.SyncTrees(dir)
 }
@@ -203,10 +210,12 @@ func extract(archive io.Reader, dir string) (skipped int, err error) {
 		return 0, err
 	}
 	defer root.Close()
+
 	free, err := disk.Free(dir)
 	if err != nil {
 		return 0, err
 	}
+
 	links := make(map[string]bool)
 	for entries := tar.NewReader(archive); ; {
 		h, err := entries.Next()
@@ -216,6 +225,7 @@ func extract(archive io.Reader, dir string) (skipped int, err error) {
 		if err != nil {
 			return skipped, err
 		}
+
 		name := path.Clean(h.Name)
 		if h.Size > free-entryCost {
 			return skipped, disk.ErrFull
@@ -226,6 +236,7 @@ func extract(archive io.Reader, dir string) (skipped int, err error) {
 				return skipped, fmt.Errorf("the path of archive entry %q contains a symbolic link", name)
 			}
 		}
+
 		mode := h.FileInfo().Mode().Perm()
 		switch {
 		case h.Typeflag == tar.TypeDir:

@@ -94,7 +94,8 @@ func (c *Client) removeRound(ctx context.Context, w *removal, left []iaas.Resour
 	running := slices.ContainsFunc(left, func(t iaas.Resource) bool { return t.Kind == iaas.KindInstance })
 	for _, kind := range []iaas.Kind{iaas.KindFleet, iaas.KindInstance, iaas.KindTemplate, iaas.KindDisk, iaas.KindFirewall} {
 		resources := slices.DeleteFunc(slices.Clone(left), func(t iaas.Resource) bool { return t.Kind != kind || t.State == iaas.Ending })
-		if len(resources) == 0 || running && (kind == iaas.KindDisk || kind == iaas.KindFirewall) {
+		inUse := running && (kind == iaas.KindDisk || kind == iaas.KindFirewall)
+		if len(resources) == 0 || inUse {
 			continue
 		}
 		batchSize := 1 // remove one resource per call, so that an error identifies the resource

@@ -27,7 +27,8 @@ const (
 func (s *Renter) diagnose(ctx context.Context, in *budget.Instance) string {
 	// An instance powers off if nobody logs in, possibly just before the launcher gives up.
 	x := s.instances[in.ID]
-	if in.State == iaas.Alive || x != nil && !x.loggedIn.Load() && time.Since(x.listedAt) > budget.LoginTimeout-time.Minute {
+	neverLoggedIn := x != nil && !x.loggedIn.Load()
+	if in.State == iaas.Alive || neverLoggedIn && time.Since(x.listedAt) > budget.LoginTimeout-time.Minute {
 		failure := fmt.Sprintf("no SSH login to instance %s succeeded within %s", in.ID, format.FormatDuration(budget.LoginTimeout))
 		if x == nil {
 			return hint.Add(fmt.Sprintf("instance %s got no public address", in.ID),
@@ -35,6 +36,7 @@ func (s *Renter) diagnose(ctx context.Context, in *budget.Instance) string {
 		}
 		return s.explainUnreachable(ctx, in.ID, failure)
 	}
+
 	findings := []string{fmt.Sprintf("instance %s stopped before its pilot connected", in.ID)}
 	if in.Ended.Text != "" {
 		findings = append(findings, "the provider says: "+in.Ended.Text)
@@ -42,10 +44,12 @@ func (s *Renter) diagnose(ctx context.Context, in *budget.Instance) string {
 	if in.Ended.Cause != "" && in.Ended.Cause != iaas.Unknown { // the instance never booted
 		return hint.Add(strings.Join(findings, "; "), in.Ended.Hint)
 	}
+
 	d, _ := call(ctx, s.client, iaas.Cloud.Diagnose, in.ID)
 	for n := 0; len(d.Console) == 0 && n < consoleRetries && backoff.Sleep(ctx, consolePause); n++ {
 		d, _ = call(ctx, s.client, iaas.Cloud.Diagnose, in.ID) // the provider stores the console some time after the end
 	}
+
 	console, scriptRan := describeConsole(d)
 	text := strings.Join(append(findings, console), "; ")
 	if scriptRan && (x == nil || !x.loggedIn.Load()) {

@@ -49,11 +49,13 @@ func (s *Renter) connect(ctx context.Context, in *budget.Instance) {
 		}
 		s.update(func(time.Time) { report(id, format.OneLine(err)) })
 	}
+
 	state := s.orders[in.Order]
 	if state == nil {
 		fail(errors.New("its tags refer to a request that this run never sent"))
 		return
 	}
+
 	cfg := s.Gat
 	cfg.Name, cfg.Home = s.config.Name+"/"+id, filepath.Join(keysDir(s.Run, s.config.Name), id)
 	// Each instance has its own SSH server, and one that is still booting must not delay other logins.
@@ -64,9 +66,11 @@ func (s *Renter) connect(ctx context.Context, in *budget.Instance) {
 		fail(err)
 		return
 	}
+
 	x := &instance{Resource: in.Resource, s: s, order: in.Order, login: login, listedAt: time.Now(), wake: make(chan struct{}, 1)}
 	ctx, x.cancel = context.WithCancel(context.WithoutCancel(ctx))
 	s.instances[id] = x
+
 	s.wg.Go(func() {
 		defer login.Gat.Close()
 		if err := x.serve(ctx); err != nil && ctx.Err() == nil {
@@ -141,14 +145,17 @@ func (x *instance) serve(ctx context.Context) error {
 	if !x.logIn(ctx) {
 		return nil
 	}
+
 	host, err := s.Hosts.Equip(ctx, x.ID, x.login.Gat)
 	if err != nil {
 		return err
 	}
 	x.host = host
+
 	if trial := s.account.Trial; trial != nil {
 		trial.probeFirewall(ctx, s.dial, s.addressOf(x.Resource), s.config.Cloud.Rules)
 	}
+
 	pilotHub := "" // hub address last sent to the pilot
 	var lost time.Time
 	for ok := true; ok; ok = awaitSignal(ctx, time.Second, x.wake) {
@@ -168,11 +175,13 @@ func (x *instance) serve(ctx context.Context) error {
 				s.reached = time.Now()
 			}
 		})
+
 		if !down {
 			lost = time.Time{}
 		} else if time.Since(reached) > headTimeout/4 || lost.IsZero() { // no other instance responds either, so this machine may be offline: restart the timeout
 			lost = time.Now()
 		}
+
 		switch {
 		case down && head == x.ID && time.Since(lost) > headTimeout:
 			return errors.New("the instance runs the hub and is unreachable, although other instances respond")

@@ -33,16 +33,19 @@ type order struct {
 func (s *Renter) Loop(ctx context.Context) {
 	s.running.Lock()
 	defer s.running.Unlock()
+
 	signal(s.wake)
 	for last := time.Now().Round(0); !s.finished && awaitSignal(ctx, time.Second, s.wake); {
 		if time.Since(last).Abs() > time.Minute && !s.catchUp(ctx) {
 			continue
 		}
 		last = time.Now().Round(0)
+
 		d, err := s.Hosts.Demand(ctx)
 		if err != nil {
 			return
 		}
+
 		var fx budget.Effects
 		var count int
 		var loginFailed bool
@@ -61,6 +64,7 @@ func (s *Renter) Loop(ctx context.Context) {
 				s.plan.RequestListing()
 			}
 		})
+
 		s.report(count, err)
 		if loginFailed {
 			s.failed(s.updateFirewall(ctx, s.firewall.Expires))
@@ -104,6 +108,7 @@ func (s *Renter) do(ctx context.Context, fx budget.Effects) {
 	for _, text := range fx.Warnings {
 		s.warn(text)
 	}
+
 	for _, in := range fx.Connect {
 		s.connect(ctx, in)
 	}
@@ -111,6 +116,7 @@ func (s *Renter) do(ctx context.Context, fx budget.Effects) {
 		text := s.diagnose(ctx, in)
 		s.update(func(time.Time) { s.plan.Diagnosed(in, text) })
 	}
+
 	s.recordGone(fx.Gone)
 	for _, in := range fx.Finish {
 		if x := s.instances[in.ID]; x != nil {
@@ -118,10 +124,12 @@ func (s *Renter) do(ctx context.Context, fx budget.Effects) {
 		}
 	}
 	s.terminate(ctx, fx.Terminate)
+
 	for _, x := range s.instances {
 		signal(x.wake) // wake every instance's goroutine, because the hub may have moved to another instance
 	}
 	s.warnIfUnreachable(ctx)
+
 	for _, o := range fx.Explain {
 		s.explain(ctx, o)
 	}
@@ -130,6 +138,7 @@ func (s *Renter) do(ctx context.Context, fx budget.Effects) {
 			s.update(func(time.Time) { s.plan.Closed(o) })
 		}
 	}
+
 	for _, o := range fx.Launch {
 		s.launch(ctx, o)
 	}
@@ -249,11 +258,13 @@ func (s *Renter) prepare(ctx context.Context, o *budget.Order) error {
 	if err := s.Hosts.Build(ctx, "linux/"+arch); err != nil {
 		return err
 	}
+
 	if s.firewall.ID == "" || time.Since(s.firewallChecked) > firewallCheckInterval {
 		if err := s.updateFirewall(ctx, o.Expires); err != nil {
 			return err
 		}
 	}
+
 	key, err := bootstrap.NewKey()
 	if err != nil {
 		return err
@@ -265,13 +276,16 @@ func (s *Renter) prepare(ctx context.Context, o *budget.Order) error {
 	if s.account.Trial != nil {
 		state.sent.Expires = o.Expires.Add(-trialWindow)
 	}
+
 	if err := errors.Join(state.sent.Validate(), ctx.Err()); err != nil {
 		return err
 	}
+
 	what := record.Details{Name: state.sent.Name(), Cost: (o.Each * iaas.Money(o.Count)).Dollars()}
 	if state.entry, err = s.Run.Ledger.Declare(record.Resource{Site: s.config.Name, Kind: record.KindOrder, Details: what}); err != nil {
 		return err
 	}
+
 	market := "the provider"
 	if o.Spot {
 		market = "the spot market"
@@ -301,6 +315,7 @@ func (s *Renter) launch(ctx context.Context, o *budget.Order) {
 			return
 		}
 	}
+
 	state := s.orders[o]
 	// Wait for the provider's reply even after Ctrl-C, so that the cleanup cannot run before the instances
 	// are created.
@@ -310,6 +325,7 @@ func (s *Renter) launch(ctx context.Context, o *budget.Order) {
 		s.update(func(time.Time) { s.plan.Unanswered(o) })
 		return
 	}
+
 	state.created = append(state.created, a.Created...)
 	s.record(a.Created...)
 	if a.Refusal.Cause == iaas.Busy {
@@ -349,7 +365,8 @@ func (s *Renter) close(ctx context.Context, o *budget.Order) error {
 	old := o.Lifetime-s.remainingLifetime(o) > 2*iaas.Lag
 	done := make(map[string]bool)
 	for _, t := range slices.Concat(l.Resources, state.created) {
-		if t.Order != o.Number || done[t.ID] || t.Kind != iaas.KindFleet && t.Kind != iaas.KindTemplate {
+		isFleetPart := t.Kind == iaas.KindFleet || t.Kind == iaas.KindTemplate
+		if t.Order != o.Number || done[t.ID] || !isFleetPart {
 			continue
 		}
 		done[t.ID] = true

@@ -56,6 +56,7 @@ func (a *Account) offerOf(r *sites.PilotRequest, cat iaas.Catalogue) (offer, err
 	if c.Rules.Private {
 		cat.Fees.Address = 0
 	}
+
 	o := offer{Catalogue: cat, gib: systemGiB, config: budget.Config{
 		Fees:      cat.Fees,
 		Cap:       c.MaxCost,
@@ -71,6 +72,7 @@ func (a *Account) offerOf(r *sites.PilotRequest, cat iaas.Catalogue) (offer, err
 		Fleets:    cat.Fleets,
 		PublicHub: r.PublicPort != 0,
 	}}
+
 	cfg := &o.config
 	cfg.MinLifetime = min(cfg.Lifetime, lifetimeMargin)
 	if job.Walltime > 0 {
@@ -79,6 +81,7 @@ func (a *Account) offerOf(r *sites.PilotRequest, cat iaas.Catalogue) (offer, err
 	if a.Trial != nil {
 		a.Trial.configure(cfg)
 	}
+
 	gpus := max(job.GPUs, site.GPUs)
 	switch {
 	case cfg.MinLifetime > cfg.Lifetime:
@@ -87,10 +90,12 @@ func (a *Account) offerOf(r *sites.PilotRequest, cat iaas.Catalogue) (offer, err
 	case c.Price > 0:
 		o.Source = "the site's price setting"
 	}
+
 	types, err := candidates(site, job, cat)
 	if err != nil {
 		return o, err
 	}
+
 	if gpus > 0 && cat.Images == nil {
 		o.gib = gpuImageGiB
 	}
@@ -109,14 +114,16 @@ func (a *Account) offerOf(r *sites.PilotRequest, cat iaas.Catalogue) (offer, err
 		cores := cmp.Or(site.Cores, t.Cores)
 		has := wire.Offer{Slots: uint32(cmp.Or(site.Slots, cores)), Cores: uint32(cores), Memory: cmp.Or(site.Memory, t.Memory/6*5), Disk: scratch, GPUs: uint32(cmp.Or(site.GPUs, t.GPUs))}
 		slots, fits := flood.PerWorker(&has, &needs)
+
 		why := ""
 		t.Price = cmp.Or(c.Price, t.Price)
+		tooSmall := !fits || t.Cores < site.Cores || t.Memory < site.Memory || t.GPUs < gpus
 		switch {
 		case cat.Images != nil && cat.Images[t.Arch].ID == "":
 			why = fmt.Sprintf("has an %s processor, but %s is for a different architecture", t.Arch, cmp.Or(c.Image, "the default image"))
 		case len(job.Platforms) > 0 && !slices.Contains(job.Platforms, "linux/"+t.Arch):
 			why = fmt.Sprintf("is linux/%s, but the program runs on %s", t.Arch, strings.Join(job.Platforms, ", "))
-		case !fits || t.Cores < site.Cores || t.Memory < site.Memory || t.GPUs < gpus:
+		case tooSmall:
 			why = fmt.Sprintf("is too small for the job: it has %d cores, %s of memory and %d GPUs", t.Cores, bytesize.Format(t.Memory), t.GPUs)
 		case t.Price <= 0 || t.Price > iaas.MaxMoney:
 			why = hint.Add("has no known price", priceHint)
@@ -127,6 +134,7 @@ func (a *Account) offerOf(r *sites.PilotRequest, cat iaas.Catalogue) (offer, err
 			err = fmt.Errorf("instance type %s %s", t.Name, why)
 		}
 	}
+
 	if len(cfg.Types) == 0 {
 		return o, err
 	}
@@ -143,7 +151,8 @@ func candidates(site *sites.Site, job sites.Needs, cat iaas.Catalogue) (list []i
 	}
 	if len(c.Types) == 0 {
 		return slices.DeleteFunc(slices.Clone(cat.Types), func(t iaas.Type) bool {
-			return t.Special || t.Arch != arch || t.GPUs > 0 && job.GPUs+site.GPUs == 0
+			unneededGPUs := t.GPUs > 0 && job.GPUs+site.GPUs == 0
+			return t.Special || t.Arch != arch || unneededGPUs
 		}), nil
 	}
 	for _, name := range c.Types {
@@ -225,6 +234,7 @@ func (a *Account) Plan(r *sites.PilotRequest, backends []gat.Backend) *Plan {
 	limit := limitOf(site, all)
 	p := &Plan{Cap: limit.Dollars()}
 	step := func(format string, args ...any) { p.Steps = append(p.Steps, fmt.Sprintf(format, args...)) }
+
 	switch {
 	case limit == 0:
 		step("%v", errNoCap)
@@ -233,11 +243,13 @@ func (a *Account) Plan(r *sites.PilotRequest, backends []gat.Backend) *Plan {
 	default:
 		step("spend at most %v in total, including replacement instances", limit)
 	}
+
 	scheme := site.URLs[0].Scheme
 	backend := gat.Serving(backends, scheme)
 	if b, ok := backend.(buildable); ok && !b.Installed() {
 		step("%s", binary.DescribeBackend(scheme))
 	}
+
 	var cat iaas.Catalogue
 	if b, ok := backend.(iaas.Priced); ok {
 		cat = b.Prices(site.URLs[0])
@@ -255,6 +267,7 @@ func (a *Account) Plan(r *sites.PilotRequest, backends []gat.Backend) *Plan {
 		step("rent %s", o.text(q))
 		step("prices are from %s, and include %s", o.Source, o.extras())
 	}
+
 	if c := site.Cloud; c.Image == "" && queryOf(site, job).GPU {
 		step("boot Amazon's Deep Learning Base image, which has the GPU drivers")
 	}
@@ -264,6 +277,7 @@ func (a *Account) Plan(r *sites.PilotRequest, backends []gat.Backend) *Plan {
 	if r.PublicPort != 0 {
 		step("start one instance immediately for the public hub, and run it until the job ends; relayed data counts towards its traffic quota")
 	}
+
 	step("terminate each instance after %s without work, or at the end of its lifetime; results that are not downloaded by then are lost", format.FormatDuration(o.config.Idle))
 	if cat.Fleets {
 		step("let the instances' fleet expire at the same time, so that the provider also terminates instances that hang")
@@ -282,11 +296,13 @@ func (c *Client) Check(ctx context.Context, cfg gat.SiteConfig, site *sites.Site
 	if err != nil {
 		return nil, nil, err
 	}
+
 	request := site.Request()
 	o, err := new(Account).offerOf(&request, cat)
 	if err != nil {
 		return nil, nil, err
 	}
+
 	jump, err := logInToJump(ctx, cfg, site)
 	if err != nil {
 		return nil, nil, err
@@ -294,10 +310,12 @@ func (c *Client) Check(ctx context.Context, cfg gat.SiteConfig, site *sites.Site
 	if jump != nil {
 		jump.Close()
 	}
+
 	l, err := call(ctx, c, iaas.Cloud.List, iaas.Filter{All: true})
 	if err != nil {
 		return nil, nil, err
 	}
+
 	t := slices.MinFunc(o.config.Types, func(a, b budget.Type) int { return cmp.Compare(a.Hourly, b.Hourly) })
 	notes = append(notes, fmt.Sprintf("%s costs %v an hour including %s (price from %s), and boots image %q", t.Name, t.Hourly, o.extras(), o.Source, cat.Images[t.Arch].Name))
 	notes = append(notes, warningsOf(cat)...)

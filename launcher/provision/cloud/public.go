@@ -34,7 +34,13 @@ func (s *Renter) publicHub() string {
 // publicHubPending reports whether the site may still start a public hub. The caller must hold the account's
 // lock.
 func (s *Renter) publicHubPending() bool {
-	return s.Request.PublicPort != 0 && (!s.started || s.plan != nil && (s.plan.Head() != "" || s.plan.MayGrow()))
+	if s.Request.PublicPort == 0 {
+		return false
+	}
+	if !s.started {
+		return true
+	}
+	return s.plan != nil && (s.plan.Head() != "" || s.plan.MayGrow())
 }
 
 // PublicHubs returns the addresses, HOST:PORT, of the clouds' public hubs that are up. If platform

@@ -162,11 +162,13 @@ func (s *Renter) Start(ctx context.Context) (err error) {
 	s.running.Lock()
 	defer s.running.Unlock()
 	defer s.locked(func(time.Time) { s.started = true })
+
 	a := s.account
 	limit := limitOf(s.config, a.Cap)
 	if limit == 0 && a.Trial == nil {
 		return errNoCap
 	}
+
 	if s.client, err = Open(ctx, s.Gat, s.config.Name, s.config.URLs[0], s.warn); err != nil {
 		return err
 	}
@@ -177,10 +179,12 @@ func (s *Renter) Start(ctx context.Context) (err error) {
 	if s.offer, err = a.offerOf(s.Request, cat); err != nil {
 		return err
 	}
+
 	q, err := s.offer.quote(cmp.Or(limit, iaas.MaxMoney), a.Job)
 	if err != nil {
 		return err
 	}
+
 	if a.Trial != nil && !cat.Fleets {
 		return notEnforced("the provider does not support fleets")
 	}
@@ -188,9 +192,11 @@ func (s *Renter) Start(ctx context.Context) (err error) {
 		limit = min(cmp.Or(limit, iaas.MaxMoney), (q.Each/iaas.Cent+1)*iaas.Cent)
 		s.offer.config.Cap = limit
 	}
+
 	if s.jump, err = logInToJump(ctx, s.Gat, s.config); err != nil {
 		return err
 	}
+
 	// Check the permission to list resources now, because the cleanup depends on it.
 	l, err := callWithRetry(ctx, s.client, iaas.Cloud.List, iaas.Filter{Run: s.Run.Name, Site: s.config.Name, All: true})
 	if err != nil {
@@ -198,6 +204,7 @@ func (s *Renter) Start(ctx context.Context) (err error) {
 	}
 	s.client.account = l.Account
 	epoch := l.Now.Add(-s.uptime())
+
 	for _, text := range warningsOf(cat) {
 		s.warn(text)
 	}
@@ -206,12 +213,14 @@ func (s *Renter) Start(ctx context.Context) (err error) {
 			return err
 		}
 	}
+
 	if err := s.Hosts.Build(ctx, "linux/"+q.Types[0].Arch); err != nil {
 		return err
 	}
 	if s.user, err = bootstrap.NewKey(); err != nil {
 		return err
 	}
+
 	s.locked(func(time.Time) {
 		s.plan, s.epoch = a.budget.Add(s.offer.config), epoch
 		s.plan.Listed(l)
@@ -297,20 +306,24 @@ func (s *Renter) Finish(ctx context.Context, cleaning func()) (made bool, err er
 	s.running.Lock()
 	defer s.running.Unlock()
 	s.finished = true
+
 	if s.client != nil {
 		defer s.client.Close()
 	}
 	if s.jump != nil {
 		defer s.jump.Close()
 	}
+
 	if s.firewall.Run == "" {
 		return false, nil
 	}
+
 	cleaning()
 	s.concludeTrial(ctx)
 	s.locked(func(time.Time) { s.plan.Shutdown() })
 	s.release(slices.Collect(maps.Keys(s.instances)))
 	s.wg.Wait()
+
 	err = s.client.clean(context.WithoutCancel(ctx), s.Run, func(l iaas.Listing) []iaas.Resource {
 		s.listed(l)
 		return l.Resources
@@ -319,6 +332,7 @@ func (s *Renter) Finish(ctx context.Context, cleaning func()) (made bool, err er
 		// Only the removal of the run's own firewall proves that no unlisted instance exists.
 		err = errors.New("the provider did not answer a recent request, whose instances may not be listed yet")
 	}
+
 	var fx budget.Effects
 	var spent iaas.Money
 	s.locked(func(now time.Time) {
@@ -328,12 +342,14 @@ func (s *Renter) Finish(ctx context.Context, cleaning func()) (made bool, err er
 		fx, spent = s.plan.Flush(), s.plan.Committed()
 		s.costIsFinal = true
 	})
+
 	s.recordGone(fx.Gone)
 	if err != nil {
 		text := fmt.Sprintf("the provider has not confirmed that all resources are removed; the instances' timers will terminate them, for a total cost of at most %v", spent)
 		s.warn(hint.Add(text, "run zorilla gc "+s.Run.Name+" to try again"))
 		return true, err
 	}
+
 	for o, state := range s.orders {
 		err = errors.Join(err, s.Run.Ledger.Confirm(state.entry, func(w *record.Details) { w.Cost = o.Cost().Dollars() }))
 	}

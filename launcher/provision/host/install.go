@@ -117,10 +117,12 @@ func (in *Installer) Upload(ctx context.Context, h *Host, keep bool) error {
 		h.Binary = h.CachedPilot
 		return nil
 	}
+
 	b, err := in.cfg.Binaries.Find(ctx, h.Platform)
 	if err != nil {
 		return gat.AtSite(h.Name, err)
 	}
+
 	if keep && h.Platform != UsualPlatform {
 		// Probe again for a cached pilot binary, because the first probe checked only for one of
 		// UsualPlatform.
@@ -132,15 +134,18 @@ func (in *Installer) Upload(ctx context.Context, h *Host, keep bool) error {
 			return nil
 		}
 	}
+
 	if keep {
 		what := record.Details{Path: path.Join(h.Base, "pilot-"+b.Digest), Digest: b.Digest, Keep: true}
 		if _, err := in.cfg.Ledger.Add(record.KindBinary, h.Behind, what); err != nil {
 			return err
 		}
 	}
+
 	if h.Behind == "" {
 		in.cfg.Progress.State(record.SiteUploading)
 	}
+
 	x := installation{host: h, binary: b, session: in.cfg.Session, lease: in.cfg.Lease, keep: keep}
 	if len(h.Hub.Hubs) > 0 && in.failedDownloads.Load() < maxFailedDownloads {
 		err := x.download(ctx)
@@ -150,6 +155,7 @@ func (in *Installer) Upload(ctx context.Context, h *Host, keep bool) error {
 		in.failedDownloads.Add(1)
 		in.cfg.Log.Info("cannot download the pilot from the hub", "host", h.Name, "error", err)
 	}
+
 	here := in.cfg.Site.Kind.Here && h.Behind == "" // on this machine, compressing takes much longer than copying
 	if h.Behind != "" {
 		select {

@@ -122,11 +122,13 @@ func ParseFacts(out []byte) (Facts, error) {
 			f.Refused = append(f.Refused, value)
 		}
 	}
+
 	if f.PolicyErr == nil {
 		if f.Policy, f.PolicyErr = policy.Parse([]byte(policyText.String())); f.PolicyErr != nil {
 			f.PolicyErr = fmt.Errorf("%s: %w", policy.Path, f.PolicyErr)
 		}
 	}
+
 	if f.Platform == "" {
 		return f, fmt.Errorf("unexpected output %q", firstLine(out))
 	}

@@ -93,6 +93,7 @@ func (s *Survey) Answer(ctx context.Context, site, host, digits string) error {
 		s.skip(site)
 		return nil // accept the host despite the invalid output; its workers will report any missing files
 	}
+
 	s.change(func() {
 		s.awaited[site]--
 		s.answers = append(s.answers, answer{host, digits})
@@ -100,6 +101,7 @@ func (s *Survey) Answer(ctx context.Context, site, host, digits string) error {
 	if strings.Trim(digits, string(hasPath)) == "" {
 		return nil
 	}
+
 	late := time.After(SurveyTimeout)
 	for {
 		s.mu.Lock()

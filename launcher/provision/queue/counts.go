@@ -116,7 +116,8 @@ func (q *Queue) Unfinished() []gat.JobID {
 // Useful lists the unfinished jobs that have a pilot or may still start one.
 func (q *Queue) Useful() []gat.JobID {
 	return q.ids(func(j *job) bool {
-		return len(j.up) > 0 || !j.cancelled && (!j.state.Final() || j.gone && j.pending() > 0)
+		mayStart := !j.state.Final() || j.gone && j.pending() > 0
+		return len(j.up) > 0 || !j.cancelled && mayStart
 	})
 }
 

@@ -63,7 +63,9 @@ func (q *Queue) Next(now time.Time) (d Actions) {
 		}
 		return true
 	}
+
 	for _, j := range q.order {
+		running := j.state == gat.Running && j.reason == ""
 		switch {
 		case len(j.lost) > 0 && j.state.Final() && !j.cancelled:
 			d.Losses = append(d.Losses, JobLoss{q.Status(j.id), j.lost})
@@ -74,10 +76,10 @@ func (q *Queue) Next(now time.Time) (d Actions) {
 		case j.state == gat.Held && due(j.since.Add(q.lim.Hold)):
 			err := fmt.Errorf("the scheduler held job %s for %v: %s", j.id, q.lim.Hold, orUnknown(j.reason))
 			q.close(hint.Errorf(err, "correct the request, which zorilla plan shows, or wait longer with --set queue_timeout=DURATION"))
-		case j.state == gat.Running && j.reason == "" && due(j.since.Add(q.lim.Join+q.lim.Setup)):
+		case running && due(j.since.Add(q.lim.Join+q.lim.Setup)):
 			j.late = true
 			d.Late = append(d.Late, j.id)
-		case j.state == gat.Running && j.reason == "" && due(j.since.Add(q.lim.Join)) && due(j.slow.Add(q.lim.Join)):
+		case running && due(j.since.Add(q.lim.Join)) && due(j.slow.Add(q.lim.Join)):
 			j.slow = now
 			d.Slow = append(d.Slow, j.id)
 			due(now.Add(q.lim.Join))
@@ -86,6 +88,7 @@ func (q *Queue) Next(now time.Time) (d Actions) {
 			d.Ended = append(d.Ended, j.id)
 		}
 	}
+
 	q.checkCoreTime(now, &d, by)
 	switch {
 	case q.closed != nil:
@@ -101,8 +104,11 @@ func (q *Queue) Next(now time.Time) (d Actions) {
 		}
 		q.cancelSurplus(&d, waiting)
 	}
+
 	q.cancel(&d, func(j *job) bool { return j.failed || j.outdated && len(j.up) == 0 })
-	if n := min(q.shortfall(), q.maxWaiting-q.pendingPilots()); n > 0 && q.submitting == 0 && !q.full && due(q.pausedUntil) {
+	n := min(q.shortfall(), q.maxWaiting-q.pendingPilots())
+	maySubmit := q.submitting == 0 && !q.full
+	if n > 0 && maySubmit && due(q.pausedUntil) {
 		if q.maxBatch > 0 {
 			n = min(n, q.maxBatch)
 		}
@@ -144,7 +150,9 @@ func (q *Queue) cancelSurplus(d *Actions, wanted int) {
 	surplus := q.pendingPilots() - wanted
 	for i := len(q.order) - 1; i >= 0 && surplus > 0; i-- {
 		j := q.order[i]
-		if n := j.pending(); n > 0 && n <= surplus && len(j.up) == 0 && j.state < gat.Running {
+		n := j.pending()
+		notRunning := len(j.up) == 0 && j.state < gat.Running
+		if n > 0 && n <= surplus && notRunning {
 			j.cancelled = true
 			surplus -= n
 			d.Cancel = append(d.Cancel, j.id)

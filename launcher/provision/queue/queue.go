@@ -234,7 +234,8 @@ func (q *Queue) UpdateStatus(now time.Time, st gat.JobStatus) {
 		return
 	}
 	q.account(now)
-	if st.State != j.state || (st.State == gat.Running && j.reason != "" && st.Reason == "") {
+	resumed := st.State == gat.Running && j.reason != "" && st.Reason == ""
+	if st.State != j.state || resumed {
 		j.since = now // time spent suspended does not count towards the join timeout
 	}
 	j.state, j.reason, j.exit, j.start = st.State, st.Reason, st.Exit, st.Start
@@ -262,10 +263,12 @@ func (q *Queue) Up(now time.Time, id gat.JobID, node wire.NodeID, cores int) (ag
 	case j == nil:
 		j = q.newJob(now, id)
 	}
+
 	if q.lim.Cores > 0 {
 		cores = q.lim.Cores
 	}
 	q.offered = cores
+
 	again = j.joined >= j.pilots
 	j.up[node] = pilot{id, cores, now}
 	j.joined = min(j.joined+1, j.pilots)
@@ -488,5 +491,9 @@ func (q *Queue) shortfall() int {
 
 // MayGrow reports whether more pilots may still connect.
 func (q *Queue) MayGrow() bool {
-	return q.closed == nil && (q.stale || q.submitting > 0 || q.pendingPilots() > 0 || q.shortfall() > 0)
+	if q.closed != nil {
+		return false
+	}
+	underWay := q.submitting > 0 || q.pendingPilots() > 0
+	return q.stale || underWay || q.shortfall() > 0
 }

@@ -43,6 +43,7 @@ func (c *cores) add(e record.Event) {
 	}
 	c.tally.Add(e)
 	c.last = later(c.last, e.Time)
+
 	switch d := e.Data.(type) {
 	case record.RunStarted:
 		c.each = d.Cores
@@ -91,12 +92,14 @@ func (c *cores) seconds(now time.Time) map[string]Usage {
 		}
 		return c.last
 	}
+
 	used := make(map[string]Usage)
 	add := func(site string, taken, busy float64) {
 		u := used[site]
 		u.Allocated, u.Used = u.Allocated+max(0, taken), u.Used+max(0, busy)
 		used[site] = u
 	}
+
 	for _, p := range c.pilots {
 		add(p.site, end(p.site, p.to).Sub(p.from).Seconds()*float64(p.cores), 0)
 	}
@@ -110,6 +113,7 @@ func (c *cores) seconds(now time.Time) map[string]Usage {
 		}
 		add(w.site, 0, end(w.site, w.to).Sub(w.from).Seconds()*cores)
 	}
+
 	for _, site := range slices.Collect(maps.Keys(used)) {
 		u := used[site]
 		// Used time can exceed allocated time, because a worker's end may be reported just after its

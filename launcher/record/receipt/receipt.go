@@ -165,6 +165,7 @@ func newReceipt(h record.History, use *cores) Receipt {
 	}
 	report := use.tally.Report()
 	r.Started, r.HeldIdle, r.Files = begun.Time.UTC(), report.Idle, report.Files
+
 	switch {
 	case st.Outcome != "":
 		r.State = record.RunState(st.Outcome)
@@ -173,6 +174,7 @@ func newReceipt(h record.History, use *cores) Receipt {
 	default:
 		r.State = record.RunDead
 	}
+
 	r.sites(h.Resources, st, h.Operations, use.seconds(r.now()))
 	for i := range r.Sites {
 		s := &r.Sites[i]
@@ -206,11 +208,13 @@ func (r *Receipt) sites(made []record.Resource, st record.Status, done []record.
 		}
 		return s
 	}
+
 	for _, site := range st.Sites {
 		s := at(site.Site)
 		s.State, s.Error, s.CoreHours = site.State, site.Error, site.CoreHours
 		s.Estimated, s.Guest = site.Estimated, site.Guest
 	}
+
 	unknown := 0
 	for _, m := range made {
 		switch {
@@ -232,6 +236,7 @@ func (r *Receipt) sites(made []record.Resource, st record.Status, done []record.
 	if unknown > 0 {
 		r.ReadErrors = append(r.ReadErrors, fmt.Sprintf("%d %s of the ledger, so unlisted resources may remain", unknown, format.Plural(unknown, "lost line")))
 	}
+
 	for _, op := range done {
 		if op.Site == "" && op.Op == record.OpListen {
 			r.Listen = append(r.Listen, op.Detail)
@@ -241,6 +246,7 @@ func (r *Receipt) sites(made []record.Resource, st record.Status, done []record.
 		s.Operations = append(s.Operations, op)
 		s.count(op)
 	}
+
 	for _, name := range order {
 		s := byName[name]
 		u := used[name]
@@ -297,11 +303,13 @@ func (s *Site) setVerdict(running, unknown bool) {
 		}
 		s.Checked = later(s.Checked, t.Removed)
 	}
+
 	s.Unchecked = unchecked(s.Resources)
 	byGC := func(t Resource) bool { return t.Kind == record.KindJob && t.Evidence == record.RemovedByGC }
 	if len(s.Unchecked) == 0 && slices.ContainsFunc(s.Resources, byGC) {
 		s.Unchecked = []string{"files on the site's nodes, because no launcher saw the pilots end (each pilot removes its own, unless it is killed without a warning)"}
 	}
+
 	switch {
 	case running:
 		s.Check = Running

@@ -66,6 +66,7 @@ func (w *receiptWriter) head(r Receipt) {
 	w.line(title)
 	w.line(strings.Repeat("=", len(title)))
 	w.line("")
+
 	if len(r.Command) > 0 {
 		w.row(0, "What", "%s", printable(strings.Join(r.Command, " ")))
 	}
@@ -76,12 +77,14 @@ func (w *receiptWriter) head(r Receipt) {
 		}
 		w.row(0, "", "program %s, %d %s", printable(path.Base(strings.ReplaceAll(r.App, `\`, "/"))), n, format.Plural(n, what))
 	}
+
 	if r.User != "" || r.Machine != "" {
 		w.row(0, "Who", "%s on the machine %s%s", cmp.Or(printable(r.User), "an unknown user"), cmp.Or(printable(r.Machine), "(unknown)"), dirText(r.Dir))
 	}
 	for i, address := range r.Listen {
 		w.row(0, label(i, "Port"), "that machine accepted the run's pilots at %s (--listen)", printable(address))
 	}
+
 	w.row(0, "When", "%s", w.period(r))
 	w.row(0, "Outcome", "%s", outcomeText(r))
 	w.row(0, "Written", "%s, by zorilla%s", w.moment(r.Written), versionText(r.Version))
@@ -145,6 +148,7 @@ func (w *receiptWriter) site(r Receipt, s Site) {
 	title := "Site " + printable(s.Site)
 	w.line(title)
 	w.line(strings.Repeat("-", len(title)))
+
 	for i, u := range s.URLs {
 		w.row(0, label(i, "Reached by"), "%s", printable(u))
 	}
@@ -154,6 +158,7 @@ func (w *receiptWriter) site(r Receipt, s Site) {
 	if s.Guest != "" {
 		w.row(0, "Guest", "joined by invitation, and called itself %s", printable(s.Guest))
 	}
+
 	w.row(0, "Left", "%s", w.checkText(r, s))
 	for _, t := range s.Resources {
 		if t.Leftover && s.Check != Running {
@@ -165,12 +170,14 @@ func (w *receiptWriter) site(r Receipt, s Site) {
 			w.item(labelWidth, "retained for the next run, as requested (keep = true): %s", resourceText(t))
 		}
 	}
+
 	for i, text := range s.Unchecked {
 		w.row(0, label(i, "Unchecked"), "%s", text)
 	}
 	for i, sandbox := range s.Sandboxes {
 		w.row(0, label(i, "Sandbox"), "%s", sandbox)
 	}
+
 	if s.Allocated > 0 {
 		w.row(0, "Cores", "%s", coresText(s.Usage))
 	}
@@ -185,6 +192,7 @@ func (w *receiptWriter) site(r Receipt, s Site) {
 	if s.Guest == "" { // the bytes are those of logins
 		w.row(0, "Bytes", "%s sent to the site, %s received", bytesize.Format(s.Up), bytesize.Format(s.Down))
 	}
+
 	w.list("Rented", w.resources(s, record.KindRented))
 	w.list("Batch jobs", w.resources(s, record.KindJob))
 	w.list("Processes", w.resources(s, record.KindShell, record.KindHub, record.KindPilot))
@@ -251,6 +259,7 @@ func (w *receiptWriter) logins(s Site) (texts []string) {
 		}
 		texts = append(texts, text+", "+w.when(op))
 	}
+
 	if behind > 0 {
 		text := fmt.Sprintf("%d to hosts behind the login host", behind)
 		if by != "" {
@@ -258,6 +267,7 @@ func (w *receiptWriter) logins(s Site) (texts []string) {
 		}
 		texts = append(texts, text)
 	}
+
 	for _, op := range s.Operations {
 		if op.Op == gat.OpLogIn && op.Failed > 0 {
 			texts = append(texts, fmt.Sprintf("%d refused or failed%s: %s", op.Failed, onHost(op.Host), printable(op.Error)))
@@ -289,6 +299,7 @@ func (w *receiptWriter) checkText(r Receipt, s Site) string {
 	if s.Guest != "" {
 		return "not checked; the guest's own zorilla removes the run's files when it leaves"
 	}
+
 	who, how := "the final cleanup", "searched for the run's directory and processes"
 	for _, t := range s.Resources {
 		if t.Evidence == record.RemovedByGC {
@@ -304,6 +315,7 @@ func (w *receiptWriter) checkText(r Receipt, s Site) string {
 	if slices.ContainsFunc(s.Resources, func(t Resource) bool { return t.Kind == record.KindOrder }) {
 		how = "queried the cloud provider for all resources with the run's tag"
 	}
+
 	switch s.Check {
 	case Running:
 		return "the run is still active and uses the resources listed below"
@@ -314,6 +326,7 @@ func (w *receiptWriter) checkText(r Receipt, s Site) string {
 	case Unknown:
 		return "unknown, because part of the ledger cannot be read"
 	}
+
 	text := "the following resources may remain"
 	if s.Error != "" {
 		text += " (" + printable(s.Error) + ")"
@@ -370,6 +383,7 @@ func resourceText(t Resource) string {
 	default:
 		text = string(t.Kind) + " " + t.Path
 	}
+
 	return printable(text) + onHost(t.Host)
 }
 
@@ -389,6 +403,7 @@ func (w *receiptWriter) operations(s Site, ops ...gat.Op) (texts []string) {
 		if !slices.Contains(ops, op.Op) {
 			continue
 		}
+
 		var b strings.Builder
 		if op.Count != 1 {
 			fmt.Fprintf(&b, "%d times ", op.Count)
@@ -400,6 +415,7 @@ func (w *receiptWriter) operations(s Site, ops ...gat.Op) (texts []string) {
 		default:
 			b.WriteString(string(op.Op) + " ")
 		}
+
 		b.WriteString(cmp.Or(printable(op.Detail), "of jobs"))
 		if len(op.Jobs) > 0 && op.Op != gat.OpRunInside {
 			fmt.Fprintf(&b, " (%s)", printable(strings.Join(op.Jobs, ", ")))
@@ -408,6 +424,7 @@ func (w *receiptWriter) operations(s Site, ops ...gat.Op) (texts []string) {
 		if op.Up > 0 || op.Down > 0 {
 			fmt.Fprintf(&b, ", %s sent, %s received", bytesize.Format(op.Up), bytesize.Format(op.Down))
 		}
+
 		switch {
 		case op.Failed > 0 && op.Failed == op.Count:
 			fmt.Fprintf(&b, ", failed: %s", printable(op.Error))
@@ -417,6 +434,7 @@ func (w *receiptWriter) operations(s Site, ops ...gat.Op) (texts []string) {
 		if op.Open > 0 {
 			b.WriteString(", still in progress when the record was written")
 		}
+
 		texts = append(texts, b.String())
 	}
 	return texts
@@ -439,6 +457,7 @@ func (w *receiptWriter) total(r Receipt) {
 	w.line("")
 	w.line("Total")
 	w.line("-----")
+
 	w.row(0, "Sites", "%d", len(r.Sites))
 	w.row(0, "Logins", "%d succeeded, %d refused or failed", t.Logins, t.Refused)
 	w.row(0, "Commands", "%d, and %d batch %s", t.Commands, t.Jobs, format.Plural(t.Jobs, "job"))
@@ -450,6 +469,7 @@ func (w *receiptWriter) total(r Receipt) {
 	if r.HeldIdle >= 0.05 {
 		w.row(0, "", "%s of the idle core-seconds were reserved for workers that waited for other workers", amount(r.HeldIdle))
 	}
+
 	left := 0
 	for _, s := range r.Sites {
 		for _, resource := range s.Resources {

@@ -189,8 +189,10 @@ func (b *catalog) decide(u *unit) *point {
 			}
 		}
 	}
+
 	u.bound, u.start.decided, u.start.point = 0, true, p
 	b.drop(u, func(q *point) bool { return p == nil || q.order > p.order })
+
 	// Keep old checkpoints sorted before the new attempt's, because a launcher that takes over restarts
 	// the attempt numbers.
 	if first := orderOf(u.start.attempt, 0); u.start.attempt > 0 {
@@ -237,18 +239,21 @@ func (b *catalog) prune(now time.Time) {
 			slowest = min(slowest, cmp.Or(u.newest((*point).exists), &point{step: wire.NoStep}).step)
 		}
 	}
+
 	known, safe, atLauncher := b.best((*point).exists), b.best((*point).safe), b.best((*point).atLauncher)
 	durable := b.best((*point).durable)
 	for _, u := range b.units {
 		keep := []*point{known(u), safe(u), atLauncher(u), durable(u), u.newest((*point).exists)}
 		if u.inGang {
 			ahead := slices.DeleteFunc(slices.Clone(u.points), func(p *point) bool {
-				return p.step <= slowest && (gang+b.done >= b.ranks || now.Sub(p.announced) > firstSaveTimeout)
+				behindSlowest := p.step <= slowest
+				return behindSlowest && (gang+b.done >= b.ranks || now.Sub(p.announced) > firstSaveTimeout)
 			})
 			n := min(len(ahead), maxAhead)
 			keep = slices.Concat(keep, ahead[:n], ahead[len(ahead)-n:])
 			keep = append(keep, u.ofStep(b.targets[launcher], (*point).exists), u.ofStep(b.targets[peer], (*point).exists))
 		}
+
 		if u.bound > 0 {
 			keep = append(keep, u.ofStep(u.boundStep, (*point).safe))
 		}

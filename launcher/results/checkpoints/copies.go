@@ -66,6 +66,7 @@ func (k *Tracker) run(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
+
 		k.mu.Lock()
 		began := time.Now()
 		k.openDepots(ctx)
@@ -120,11 +121,14 @@ func (k *Tracker) startCopies(ctx context.Context, to place, limit int) {
 		}
 		return to == launcher || len(list[0])+len(list[1])+len(list[2]) > 0
 	})
+
 	for rank, u := range k.units {
 		s, p := &u.slots[to], next(u)
-		if p == nil || s.busy || time.Now().Before(s.notBefore) || k.copying[to] == limit {
+		blocked := s.busy || time.Now().Before(s.notBefore) || k.copying[to] == limit
+		if p == nil || blocked {
 			continue
 		}
+
 		node, transfer := k.self(), k.copyToLauncher
 		if to == peer {
 			node, transfer = s.pick(rank, hosts[p.site]), k.copyToPeer
@@ -133,6 +137,7 @@ func (k *Tracker) startCopies(ctx context.Context, to place, limit int) {
 		ctx, cancel := context.WithCancel(ctx)
 		s.busy, s.node, p.copying[to] = true, node, cancel
 		k.copying[to]++
+
 		k.running.Go(func() {
 			defer cancel()
 			began := time.Now()
@@ -190,10 +195,12 @@ func (k *Tracker) copied(rank uint32, u *unit, p *point, to place, name wire.Fil
 	s := &u.slots[to]
 	s.busy, p.copying[to] = false, nil
 	k.copying[to]--
+
 	dropped := k.tickets[p.name.Ticket] != p
 	if dropped || err != nil && to == peer {
 		k.dropAt(s.node.ID, name.Ticket)
 	}
+
 	switch {
 	case dropped, errors.Is(err, context.Canceled):
 	case err != nil:

@@ -124,6 +124,7 @@ func (k *Tracker) watchDepot(ctx context.Context, d *depot) {
 		order := &wire.DepotOrder{Ticket: k.depotTicket, Lease: k.Lease(d.hub.Site), After: d.after}
 		reply, err := k.request(ctx, d.hub.ID, &wire.Replicate{Depot: order}, listTimeout)
 		more := err == nil && len(reply.Deposits) == wire.MaxDeposited
+
 		done := k.change()
 		if err == nil {
 			for _, x := range reply.Deposits {
@@ -137,6 +138,7 @@ func (k *Tracker) watchDepot(ctx context.Context, d *depot) {
 			}
 		}
 		done()
+
 		if more || err != nil && !backoff.Sleep(ctx, pollInterval) {
 			continue
 		}

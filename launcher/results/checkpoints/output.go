@@ -76,6 +76,7 @@ func (k *Tracker) install(ranks []uint32) (err error) {
 	for _, rank := range ranks {
 		parts = append(parts, filepath.Join(top, k.Name(rank)+partSuffix))
 	}
+
 	err = disk.SyncTrees(parts...)
 	for _, rank := range ranks {
 		dir := k.dirOf(rank)
@@ -86,9 +87,11 @@ func (k *Tracker) install(ranks []uint32) (err error) {
 			err = k.Out.Rename(dir+partSuffix, dir)
 		}
 	}
+
 	if err == nil {
 		err = errors.Join(disk.Sync(top), disk.Sync(k.Out.Name()))
 	}
+
 	for _, rank := range ranks {
 		if err == nil {
 			k.remove(k.dirOf(rank) + oldSuffix) //nolint:errcheck // the next checkpoint tries again
@@ -137,6 +140,7 @@ func (k *Tracker) exportAll(ctx context.Context, running bool) {
 		point   *point // the checkpoint to write; nil if the rank or task has finished
 		version *snapshot.Version
 	}
+
 	changes := make(map[uint32]change)
 	k.mu.Lock()
 	best := k.best((*point).atLauncher)
@@ -152,6 +156,7 @@ func (k *Tracker) exportAll(ctx context.Context, running bool) {
 		}
 	}
 	k.mu.Unlock()
+
 	finish := func(err error, ranks ...uint32) {
 		defer k.change()()
 		for _, rank := range ranks {
@@ -169,6 +174,7 @@ func (k *Tracker) exportAll(ctx context.Context, running bool) {
 			}
 		}
 	}
+
 	var written []uint32
 	var bytes int64
 	for rank, c := range changes {
@@ -192,6 +198,7 @@ func (k *Tracker) exportAll(ctx context.Context, running bool) {
 			written, bytes = nil, 0
 		}
 	}
+
 	finish(k.install(written), written...)
 	if len(changes) > 0 || !running {
 		k.Out.Remove(DirName) // succeeds only if the directory is empty

@@ -136,6 +136,7 @@ func (k *Tracker) Announced(from wire.Peer, m *wire.NewVersion) (wait bool) {
 	u, order := k.unit(m.Of.Rank), orderOf(m.Of.Attempt, m.Checkpoint)
 	p := k.tickets[m.Version.Ticket]
 	k.recordRunner(from, m.Of)
+
 	switch {
 	case p != nil:
 		if p.origin.ID.IsZero() && p.order == order { // a hub reported the checkpoint before its pilot did
@@ -151,16 +152,20 @@ func (k *Tracker) Announced(from wire.Peer, m *wire.NewVersion) (wait bool) {
 		k.tickets[p.name.Ticket] = p
 		k.add(m.Of.Rank, p)
 	}
+
 	// Do not wait for ranks that resume together, because only a step that all of them have is written to
 	// disk.
-	if m.Last && p.atLauncher() && !p.durable() && !p.unwritten && !u.inGang {
+	awaitsDisk := p.atLauncher() && !p.durable() && !p.unwritten
+	if m.Last && awaitsDisk && !u.inGang {
 		select {
 		case k.urgent <- struct{}{}:
 		default:
 		}
 		return true
 	}
-	return m.Last && !p.atLauncher() && p.failures[launcher] < maxTries && (!p.safe() || time.Since(p.announced) < lastCopyTimeout)
+
+	copying := !p.atLauncher() && p.failures[launcher] < maxTries
+	return m.Last && copying && (!p.safe() || time.Since(p.announced) < lastCopyTimeout)
 }
 
 // Saving records that the directory of a stopped worker is being fetched. The caller must call done when
@@ -183,6 +188,7 @@ func (k *Tracker) Saved(ctx context.Context, key wire.Key, site string, store *s
 	}
 	v, wanted := snapshot.New(k.Node.Store), snapshot.InCheckpoint(k.Globs)
 	defer v.Release()
+
 	err := store.Walk(ctx, set, func(f *wire.File, mtime int64) {
 		if f.Absent == 0 && wanted(f.Path) {
 			v.Files = append(v.Files, snapshot.File{File: *f, Modified: mtime})
@@ -191,6 +197,7 @@ func (k *Tracker) Saved(ctx context.Context, key wire.Key, site string, store *s
 	if err = cmp.Or(err, v.Seal()); err != nil || len(v.Files) == 0 {
 		return err
 	}
+
 	for _, c := range v.Missing(snapshot.Filter{}) {
 		data, err := snapshot.Read(ctx, store, c)
 		if err != nil {
@@ -200,6 +207,7 @@ func (k *Tracker) Saved(ctx context.Context, key wire.Key, site string, store *s
 			return staging.DestinationError(err)
 		}
 	}
+
 	p := &point{order: orderOf(key.Attempt, math.MaxUint32), step: snapshot.StepOf(ctx, v), site: site, announced: time.Now(), atStop: true, volatile: true}
 	defer k.change()()
 	if u := k.unit(key.Rank); p.order > u.order && u.start.attempt <= key.Attempt {
@@ -218,6 +226,7 @@ func (k *Tracker) Wanted(ctx context.Context, from wire.Peer, m *wire.Checkpoint
 	if m.Of.Attempt > 1 || k.takenOver() {
 		k.awaitDepots(ctx)
 	}
+
 	defer k.change()()
 	rank, u := m.Of.Rank, k.units[m.Of.Rank]
 	if u == nil || u.newest((*point).safe) == nil {
@@ -225,12 +234,14 @@ func (k *Tracker) Wanted(ctx context.Context, from wire.Peer, m *wire.Checkpoint
 			return reply, err
 		}
 	}
+
 	if u == nil {
 		if k.Ranks > 0 && len(k.depots) > 0 {
 			k.Warn(rank, fmt.Sprintf("attempt %d: starting from the beginning, because there is no checkpoint", m.Of.Attempt))
 		}
 		return reply, nil
 	}
+
 	if u.start.attempt != m.Of.Attempt {
 		u.start = start{attempt: m.Of.Attempt, asked: time.Now()}
 	}
@@ -239,6 +250,7 @@ func (k *Tracker) Wanted(ctx context.Context, from wire.Peer, m *wire.Checkpoint
 		k.drop(u, func(q *point) bool { return q == p })
 		u.start.decided = false
 	}
+
 	if !u.start.decided {
 		reply.Wait = k.shouldAwaitNewer(u)
 		if reply.Wait {
@@ -248,6 +260,7 @@ func (k *Tracker) Wanted(ctx context.Context, from wire.Peer, m *wire.Checkpoint
 			return reply, err
 		}
 	}
+
 	if p := u.start.point; p != nil {
 		reply.Version, reply.From, reply.Copy = p.name, k.addresses(p.copies[launcher]), k.encryptedCopy(p)
 		reply.SameSite = p.site == from.Site
@@ -262,12 +275,16 @@ func (k *Tracker) shouldAwaitNewer(u *unit) bool {
 	if u.bound > 0 || waited > copyTimeout {
 		return false
 	}
+
 	coming := func(p *point) bool { return p.safe() || p.exists() && p.failures[launcher] == 0 }
 	best, own := k.best((*point).safe)(u), u.newest((*point).exists)
 	if best != k.best(coming)(u) && (waited < saveTimeout || k.copying[launcher]+k.copying[peer] > 0) {
 		return true
 	}
-	return u.inGang && own != nil && own != best && (k.saving > 0 || own.atStop && time.Since(own.announced) < saveTimeout)
+	if !u.inGang || own == nil || own == best {
+		return false
+	}
+	return k.saving > 0 || own.atStop && time.Since(own.announced) < saveTimeout
 }
 
 // choose picks the checkpoint that a rank or task starts from at a site, and reports the choice to the
@@ -293,6 +310,7 @@ func (k *Tracker) choose(rank uint32, u *unit, site string) error {
 		}
 		k.drop(u, func(*point) bool { return true })
 	}
+
 	text := "starting from the beginning, because " + why
 	if p := k.decide(u); p != nil {
 		text = "resuming from " + describe(p)
@@ -345,6 +363,7 @@ func (k *Tracker) Down(peers []wire.Peer) {
 		return
 	}
 	defer k.change()()
+
 	gone := make(map[wire.NodeID]bool)
 	for _, p := range peers {
 		gone[p.ID] = true
@@ -354,6 +373,7 @@ func (k *Tracker) Down(peers []wire.Peer) {
 		}
 	}
 	k.peers = slices.DeleteFunc(k.peers, func(p wire.Peer) bool { return gone[p.ID] })
+
 	for _, u := range k.units {
 		for _, p := range u.points {
 			for _, holder := range []*wire.Peer{&p.origin, &p.copies[peer]} {
@@ -374,9 +394,11 @@ func (k *Tracker) Close(ctx context.Context) {
 	if k == nil {
 		return
 	}
+
 	k.stop()
 	k.running.Wait()
 	k.exportAll(ctx, false)
+
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	written := false
@@ -389,6 +411,7 @@ func (k *Tracker) Close(ctx context.Context) {
 		k.Emit(last)
 		k.drop(u, func(*point) bool { return true })
 	}
+
 	if k.added == 0 && !k.takenOver() {
 		k.Emit(record.Noted{Text: "--checkpoint: no checkpoint was taken, because no matching file was complete while the program was running"})
 	}

@@ -103,6 +103,7 @@ func holdsCode(dir string) bool {
 func (r *Run) isCode(f *result) bool {
 	root, from := r.Layout.Root, f.copies[0].path
 	isMarker := f.info.Size() == 0 && f.old == nil && !isHidden(filepath.Dir(f.path), root)
+
 	for _, name := range []string{f.path, f.named} {
 		if isCodePath(name, root) || isHidden(name, root) && !isMarker || r.Loaded.has(name) {
 			return true
@@ -115,12 +116,14 @@ func (r *Run) isCode(f *result) bool {
 		// Treat a link to code as code: a later program that writes data through the link would change the
 		// code.
 		target = project.Real(filepath.Join(filepath.Dir(f.path), target))
-		if isCodePath(target, root) || isHidden(target, root) || r.Loaded.has(target) || r.hasCode(target) || holdsCode(target) {
+		codeByName := isCodePath(target, root) || isHidden(target, root)
+		if codeByName || r.Loaded.has(target) || r.hasCode(target) || holdsCode(target) {
 			return true
 		}
 	} else if r.isExecutable(f.mode) {
 		return true
 	}
+
 	return r.hasCode(from) || r.hasCode(f.path)
 }
 

@@ -116,7 +116,8 @@ func equal(a, b string) bool {
 func extends(a, b string) bool {
 	x, errA := os.Lstat(a)
 	y, errB := os.Lstat(b)
-	if errA != nil || errB != nil || !x.Mode().IsRegular() || !y.Mode().IsRegular() {
+	bothExist := errA == nil && errB == nil
+	if !bothExist || !x.Mode().IsRegular() || !y.Mode().IsRegular() {
 		return false
 	}
 	return y.Size() > 0 && x.Size() > y.Size() && sameBytes(a, b, y.Size())
@@ -139,7 +140,10 @@ func sameBytes(a, b string, size int64) bool {
 // unchanged reports whether the file at path still has the mode, size and modification time in was.
 func unchanged(path string, was fs.FileInfo) bool {
 	now, err := os.Lstat(path)
-	return err == nil && now.Mode() == was.Mode() && now.Size() == was.Size() && (isLink(now) || now.ModTime().Equal(was.ModTime()))
+	if err != nil || now.Mode() != was.Mode() || now.Size() != was.Size() {
+		return false
+	}
+	return isLink(now) || now.ModTime().Equal(was.ModTime())
 }
 
 // head returns up to the first 64 bytes of a regular file, and nil for any other path.

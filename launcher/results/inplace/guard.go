@@ -121,6 +121,7 @@ func (g *guard) entry(path string) string {
 	if homeName.MatchString(plainName(name)) && sameFile(filepath.Dir(path), g.home) {
 		return ReasonSettings
 	}
+
 	if info, err := os.Stat(path); err != nil || !info.IsDir() {
 		return ""
 	}
@@ -133,6 +134,7 @@ func (g *guard) entry(path string) string {
 	case project.IsResults(path):
 		return ReasonReserved
 	}
+
 	for why, dirs := range g.forbidden {
 		if slices.ContainsFunc(dirs, func(dir string) bool { return sameFile(dir, path) }) {
 			return why

@@ -88,6 +88,7 @@ func (p *putter) list() ([]*result, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	p.found, p.walked, p.changeLists = make(map[string]*result), nil, make(map[string][]listedChange)
 	for _, d := range dirs {
 		if !d.IsDir() || !sourceName.MatchString(d.Name()) {
@@ -97,12 +98,14 @@ func (p *putter) list() ([]*result, error) {
 			return nil, err
 		}
 	}
+
 	var list []*result
 	for _, path := range slices.Sorted(maps.Keys(p.found)) {
 		f := p.found[path]
 		f.skipped = !p.compare(f)
 		list = append(list, f)
 	}
+
 	p.checkCode(list)
 	p.checkDatabases(list)
 	for _, f := range list {
@@ -146,10 +149,12 @@ func (p *putter) walk(dir string) error {
 	if err != nil {
 		return err
 	}
+
 	return filepath.WalkDir(top, func(file string, d fs.DirEntry, err error) error {
 		if err != nil || file == top {
 			return err
 		}
+
 		var skip error
 		if d.IsDir() {
 			skip = fs.SkipDir
@@ -159,6 +164,7 @@ func (p *putter) walk(dir string) error {
 		if streamName.MatchString(name) || isIgnored(name) || plainName(d.Name()) == "__pycache__" {
 			return skip
 		}
+
 		f := p.locate(dir, staging.OriginalName(name))
 		if f == nil {
 			if !d.IsDir() {
@@ -172,10 +178,12 @@ func (p *putter) walk(dir string) error {
 		if f.info, err = d.Info(); err != nil {
 			return err
 		}
+
 		if why := p.guard.refuses(f, f.named, file); why != "" {
 			p.summary.refuse(file, why)
 			return skip
 		}
+
 		info := f.info
 		f = p.add(f)
 		if f.info == nil {
@@ -197,11 +205,13 @@ func (p *putter) readChanges(dir string) (removed map[string]bool, err error) {
 	if info, err := os.Lstat(file); err != nil || !info.Mode().IsRegular() {
 		return nil, nil
 	}
+
 	in, err := os.Open(file)
 	if err != nil {
 		return nil, err
 	}
 	defer in.Close()
+
 	removed = make(map[string]bool)
 	hasMode := make(map[string]bool)
 	p.changeLists[file] = nil
@@ -213,6 +223,7 @@ func (p *putter) readChanges(dir string) (removed map[string]bool, err error) {
 			p.summary.refuse(file, "the list of changed files is invalid")
 			return removed, nil
 		}
+
 		f := p.locate(dir, c.Path)
 		if f == nil || isIgnored(c.Path) {
 			continue
@@ -221,6 +232,7 @@ func (p *putter) readChanges(dir string) (removed map[string]bool, err error) {
 		if !isResult && !exists(f.path) {
 			continue
 		}
+
 		why := p.guard.path(f.base, f.path)
 		switch {
 		case !c.Removed:
@@ -279,11 +291,13 @@ func (p *putter) compare(f *result) bool {
 	if !p.agree(f) {
 		return false
 	}
+
 	f.old, _ = os.Lstat(f.path) // treat an error as a missing file; a real problem is reported when the result is written
 	if f.old != nil && !f.old.IsDir() {
 		was := p.unedited[f.path]
 		f.edited = p.edited(f.path, f.old) && (was == nil || !unchanged(f.path, was))
 	}
+
 	done := p.Placed[f.path].Done
 	// An earlier run created the file for a task that is done.
 	ownedByOtherTask := done != "" && !slices.Contains(f.dirs(), done)
@@ -300,11 +314,13 @@ func (p *putter) compare(f *result) bool {
 		p.chooseMode(f)
 		return f.old != nil && f.old.IsDir() && len(f.modes) > 0
 	}
+
 	if f.old != nil {
 		f.equal = equal(f.copies[0].path, f.path)
 		f.edited = f.edited || f.old.IsDir()
 		f.unsent = !f.edited && !p.mayReplace(f)
 	}
+
 	switch {
 	case f.equal || f.old == nil:
 	case f.info.IsDir():
@@ -317,6 +333,7 @@ func (p *putter) compare(f *result) bool {
 		p.summary.refuse(f.copies[0].path, "several "+kindOf(f)+"s "+ReasonAppended)
 		return false
 	}
+
 	p.chooseMode(f)
 	return true
 }
@@ -381,6 +398,7 @@ func (p *putter) checkCode(list []*result) {
 			}
 		}
 	}
+
 	accepted := p.outputs.Anchored() // "build" must not let a site write code to src/build
 	for _, f := range list {
 		switch {
@@ -393,6 +411,7 @@ func (p *putter) checkCode(list []*result) {
 		case f.removes() && !f.old.IsDir():
 			f.code = p.affectsTools(f.path)
 		}
+
 		if !f.code || p.Watched || p.isTrusted(f) || accepted.Match(f.name) {
 			continue
 		}
@@ -423,7 +442,8 @@ func (p *putter) checkDatabases(list []*result) {
 		for _, ending := range journalSuffixes {
 			journal := db.path + ending
 			j := p.found[journal]
-			if ending == "-shm" || j != nil && !j.skipped && !j.conflicts() {
+			replaced := j != nil && !j.skipped && !j.conflicts()
+			if ending == "-shm" || replaced {
 				continue
 			}
 			info, err := os.Lstat(journal)
@@ -434,6 +454,7 @@ func (p *putter) checkDatabases(list []*result) {
 			}
 		}
 	}
+
 	for _, j := range list {
 		i := slices.IndexFunc(journalSuffixes, func(ending string) bool { return strings.HasSuffix(j.path, ending) })
 		if i < 0 || j.skipped || !j.isFile() && !j.removes() {
@@ -445,11 +466,13 @@ func (p *putter) checkDatabases(list []*result) {
 			continue
 		}
 		j.isJournal = true
+
 		if db := p.found[path]; db != nil {
 			j.skipped = db.skipped || db.conflicts()
 		} else {
 			j.skipped = p.edited(path, info) || !p.received(j.dirs()[0], path)
 		}
+
 		if j.skipped && j.isFile() {
 			p.summary.refuse(j.copies[0].path, "their database is not replaced")
 		} else if j.skipped {

@@ -51,16 +51,19 @@ func (v *Preview) Show(dir string, names []string) {
 	}
 	v.run.mu.Lock()
 	defer v.run.mu.Unlock()
+
 	out, err := os.Stat(v.run.Out)
 	if err != nil || v.shown == nil {
 		return
 	}
 	p := &putter{Run: v.run, guard: newGuard(v.run), mask: out.Mode().Perm()}
+
 	for _, name := range names {
 		f := p.locate(dir, staging.OriginalName(name))
 		if f == nil || isIgnored(name) {
 			continue
 		}
+
 		from := filepath.Join(p.Out, dir, name)
 		f.copies = []source{{dir, from}}
 		f.old, _ = os.Lstat(f.path)
@@ -72,8 +75,10 @@ func (v *Preview) Show(dir string, names []string) {
 		if s.dir != dir {
 			s.dir = ""
 		}
+
 		f.info, err = os.Lstat(from)
-		if err != nil || s.dir == "" || !f.info.Mode().IsRegular() || p.guard.refuses(f, f.named, from) != "" || p.isCode(f) || isHidden(f.path, p.Layout.Root) {
+		usable := err == nil && s.dir != "" && f.info.Mode().IsRegular()
+		if !usable || p.guard.refuses(f, f.named, from) != "" || p.isCode(f) || isHidden(f.path, p.Layout.Root) {
 			v.hide(f.path, s)
 		} else if v.show(p, f, s, name) == nil {
 			s.info, _ = os.Lstat(f.path)
@@ -88,6 +93,8 @@ func (v *Preview) show(p *putter, f *result, s *shown, name string) error {
 	from, part := f.copies[0].path, v.run.partOf(f.path)
 	p.chooseMode(f)
 	os.Chmod(from, f.mode) //nolint:errcheck // some file systems have no modes
+
+	touched := s.info != nil || s.replaced != "" // an earlier preview has changed the path
 	switch {
 	case f.old == nil:
 		for dir := filepath.Dir(f.path); !exists(dir); dir = filepath.Dir(dir) {
@@ -97,7 +104,7 @@ func (v *Preview) show(p *putter, f *result, s *shown, name string) error {
 	case os.SameFile(f.old, f.info): // the file has grown in place
 		return nil
 	case s.info != nil && unchanged(f.path, s.info):
-	case s.info != nil || s.replaced != "" || !f.old.Mode().IsRegular() || p.edited(f.path, f.old) || !p.mayReplace(f):
+	case touched || !f.old.Mode().IsRegular() || p.edited(f.path, f.old) || !p.mayReplace(f):
 		return errEdited
 	default:
 		to, present := nameFor(f.path, filepath.Join(p.Out, replacedName, name))

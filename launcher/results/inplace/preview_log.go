@@ -68,6 +68,7 @@ func (r *Run) undoPreview(state string) {
 	if err != nil {
 		return
 	}
+
 	last := make(map[string]previewRecord)
 	for d := gob.NewDecoder(f); ; {
 		var record previewRecord
@@ -77,6 +78,7 @@ func (r *Run) undoPreview(state string) {
 		last[record.Path] = record
 	}
 	f.Close()
+
 	v := r.Preview()
 	for path, record := range last {
 		info, err := os.Lstat(path)
@@ -86,5 +88,6 @@ func (r *Run) undoPreview(state string) {
 		v.hide(path, &shown{info: info, replaced: record.Replaced})
 		v.notEdited(path)
 	}
+
 	os.Remove(name)
 }

@@ -54,6 +54,7 @@ func (r *Run) Put(failed map[string]bool, report func(Line)) error {
 	if err != nil {
 		return err
 	}
+
 	p := &putter{
 		Run:     r,
 		guard:   newGuard(r),
@@ -63,10 +64,12 @@ func (r *Run) Put(failed map[string]bool, report func(Line)) error {
 	if r.Watched {
 		p.summary.from = r.Layout.Root
 	}
+
 	list, err := p.prepare(failed)
 	if err != nil {
 		return fmt.Errorf("cannot put the results in place: %w", err)
 	}
+
 	p.putAll(list)
 	if err := p.cleanUp(); err != nil {
 		p.summary.fail(r.Out, err)
@@ -92,6 +95,7 @@ func (p *putter) prepare(failed map[string]bool) (list []*result, err error) {
 			return nil, err
 		}
 	}
+
 	var files []string
 	for _, f := range list {
 		if f.removes() && f.info != nil { // makeRoom could not remove the existing file
@@ -102,8 +106,10 @@ func (p *putter) prepare(failed map[string]bool) (list []*result, err error) {
 			files = append(files, f.copies[0].path)
 		}
 	}
+
 	p.linkAnchors(list)
 	shareModes(list)
+
 	if len(failed) > 0 {
 		if err := p.recordPlaced(list, failed); err != nil {
 			return nil, err
@@ -147,6 +153,7 @@ func (p *putter) linkAnchors(list []*result) {
 			splits[id] = names > 1
 		}
 	}
+
 	for _, f := range list {
 		if f.old == nil || !f.old.Mode().IsRegular() {
 			continue
@@ -156,13 +163,16 @@ func (p *putter) linkAnchors(list []*result) {
 		if !f.equal || f.edited || f.unsent {
 			continue
 		}
+
 		id, names := disk.HardLinks(f.info)
 		other, isTaken := becomes[oldID]
 		anchor := p.anchors[id]
-		if splits[oldID] || isTaken && other != id || anchor != "" && !sameFile(anchor, f.path) {
+		becomesOther := isTaken && other != id
+		if splits[oldID] || becomesOther || anchor != "" && !sameFile(anchor, f.path) {
 			f.equal = false
 			continue
 		}
+
 		if oldNames > 1 {
 			becomes[oldID] = id
 		}
@@ -170,8 +180,10 @@ func (p *putter) linkAnchors(list []*result) {
 			p.anchors[id] = f.path
 		}
 	}
+
 	for _, f := range list {
-		if !f.isFile() || f.old == nil || !f.old.Mode().IsRegular() || f.equal || f.conflicts() {
+		replacesFile := f.isFile() && f.old != nil && f.old.Mode().IsRegular()
+		if !replacesFile || f.equal || f.conflicts() {
 			continue
 		}
 		if id, names := disk.HardLinks(f.old); names > changedNames[id] {
@@ -192,6 +204,7 @@ func shareModes(list []*result) {
 			names[id] = append(names[id], f)
 		}
 	}
+
 	for _, group := range names {
 		// Ignore names that are stored beside a conflicting local file. They get the mode of the other
 		// hard links.
@@ -199,6 +212,7 @@ func shareModes(list []*result) {
 		if len(placed) == 0 {
 			continue
 		}
+
 		mode := fs.ModePerm
 		for _, f := range placed {
 			mode &= f.mode
@@ -218,6 +232,7 @@ func shareModes(list []*result) {
 func (p *putter) putAll(list []*result) {
 	var code names
 	var files, links, removals []*result
+
 	for _, f := range list {
 		if f.code && !f.conflicts() {
 			code.add(f.path)
@@ -232,11 +247,13 @@ func (p *putter) putAll(list []*result) {
 			files = append(files, f)
 		}
 	}
+
 	p.summary.warnAll("the run changes scripts, programs or settings on this machine", code, "")
 	files = append(files, links...)
 	if p.Watched {
 		slices.SortStableFunc(files, compareWriteOrder)
 	}
+
 	for _, f := range files {
 		err := p.put(f)
 		if err == nil {
@@ -248,9 +265,11 @@ func (p *putter) putAll(list []*result) {
 			return // stop, because a local program may take the last file as the sign that all files have arrived
 		}
 	}
+
 	if len(p.applied) < len(files) {
 		return // skip the removals: a file to be removed may be the source of one that could not be written
 	}
+
 	for _, f := range slices.Backward(removals) {
 		switch err := p.remove(f); {
 		case errors.Is(err, errEdited):
@@ -261,6 +280,7 @@ func (p *putter) putAll(list []*result) {
 			p.summary.fail(f.path, err)
 		}
 	}
+
 	for _, f := range slices.Backward(list) {
 		p.applyMode(f)
 	}
@@ -268,7 +288,8 @@ func (p *putter) putAll(list []*result) {
 
 // applyMode gives a directory the mode that a task has set, and reports any mode that was limited.
 func (p *putter) applyMode(f *result) {
-	if f.removes() || f.isFile() && (f.edited || f.unsent) {
+	keepsLocalFile := f.isFile() && (f.edited || f.unsent)
+	if f.removes() || keepsLocalFile {
 		return
 	}
 	if len(f.modes) == 0 {
@@ -293,6 +314,7 @@ func (p *putter) cleanUp() error {
 			return err
 		}
 	}
+
 	if p.summary.err != nil {
 		return nil // keep the tasks' copies, so that the next Put starts from the same results
 	}
@@ -301,6 +323,7 @@ func (p *putter) cleanUp() error {
 	if err := p.trimChangeLists(); err != nil {
 		return err
 	}
+
 	for _, f := range p.applied {
 		if f.info.IsDir() {
 			continue
@@ -311,6 +334,7 @@ func (p *putter) cleanUp() error {
 			}
 		}
 	}
+
 	for _, dir := range slices.Backward(p.walked) {
 		os.Remove(dir) // succeeds only if the directory is empty now
 	}
@@ -442,6 +466,7 @@ func (p *putter) write(f *result, part string) (err error) {
 	} else if !isLink(f.info) && !f.equal {
 		os.Chmod(from, f.mode) //nolint:errcheck // some file systems have no modes
 	}
+
 	switch {
 	case f.equal:
 		p.touch(f)
@@ -458,6 +483,7 @@ func (p *putter) write(f *result, part string) (err error) {
 	if err != nil {
 		return err
 	}
+
 	if names > 1 && anchor == "" && !f.equal && !isLink(f.info) {
 		p.anchors[id] = f.path
 	}

@@ -179,6 +179,7 @@ func (s *summary) fail(path string, err error) {
 func (s *summary) end() error {
 	sources := s.name(filepath.Join(s.out, s.kind+"-N"))
 	replaced := s.name(filepath.Join(s.out, replacedName))
+
 	s.warnWithHint("each of these files "+ReasonNotReplaced+" either, because it was edited on this machine or not sent to the worker; the run's version is NAME."+labelOf(s.out),
 		s.moreBesides, "add --input FILE to send a file to the worker")
 	s.warnAll("not put in place, because "+ReasonRemoteCode, s.withheld, "check them and move them yourself, or add --output '**' to accept every file of a run")
@@ -188,14 +189,17 @@ func (s *summary) end() error {
 	for _, why := range slices.Sorted(maps.Keys(s.unremoved)) {
 		s.warnOf("not removed, because "+why, *s.unremoved[why])
 	}
+
 	s.warnOf(fmt.Sprintf("not removed, because one %s removed a path that another wrote (the conflicting files are in %s)", s.kind, sources), s.disputed)
 	s.warnOf(fmt.Sprintf("not put in place, because the %ss wrote different content (their versions are in %s)", s.kind, sources), s.different)
 	s.warnOf(fmt.Sprintf("several %ss wrote the same content to these files, and it is stored once, so lines are missing if they were appending", s.kind), s.repeated)
+
 	s.warnWithHint("these files were not sent to the worker, and the run wrote the content that they already had",
 		s.unsentEqual, "add --input FILE if the program reads a file or appends to it")
 	s.warnOf("the run wrote these files again, which were removed on this machine after it started", s.recreated)
 	s.warnOf("these files were replaced, but their other hard links on this machine still have the old content", s.unlinked)
 	s.warnOf("these files "+ReasonPermissions+", because results obey the umask, get no special mode bits and cannot give other users more access", s.limited)
+
 	if n := s.placed.count; n > 0 {
 		text := fmt.Sprintf("%d %s put in place: %s", n, format.Plural(n, "file"), s.names(s.placed, namesInNote))
 		if s.replaced > 0 {
@@ -206,6 +210,7 @@ func (s *summary) end() error {
 	if n := s.removed.count; n > 0 {
 		s.report(Line{Text: fmt.Sprintf("moved %d %s that the program removed to %s: %s", n, format.Plural(n, "path"), replaced, s.names(s.removed, namesInNote))})
 	}
+
 	if s.err != nil {
 		return fmt.Errorf("cannot put %s in place (the remaining results are in %s): %w", s.names(s.failed, namesInNote), s.name(s.out), s.err)
 	}

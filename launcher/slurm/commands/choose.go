@@ -27,6 +27,7 @@ func (c *invocation) selectJobs(ids []string, since time.Time, o options) ([]*sl
 	if err != nil {
 		return nil, err
 	}
+
 	if len(ids) > 0 {
 		since = time.Time{}
 	}
@@ -34,12 +35,14 @@ func (c *invocation) selectJobs(ids []string, since time.Time, o options) ([]*sl
 	if err != nil {
 		return nil, err
 	}
+
 	if len(ids) > 0 {
 		jobs = slices.DeleteFunc(jobs, func(j *slurm.LoggedJob) bool { return !wanted.has(j) })
 		if len(jobs) == 0 {
 			return nil, errNoJob
 		}
 	}
+
 	keep := func(option string, matches func(j *slurm.LoggedJob, value string) bool) {
 		if values := o.list(option); o.has(option) {
 			jobs = slices.DeleteFunc(jobs, func(j *slurm.LoggedJob) bool {
@@ -53,6 +56,7 @@ func (c *invocation) selectJobs(ids []string, since time.Time, o options) ([]*sl
 	keep("states", func(j *slurm.LoggedJob, v string) bool {
 		return strings.EqualFold(v, "all") || strings.EqualFold(v, string(j.State)) || strings.EqualFold(v, j.State.Short())
 	})
+
 	return jobs, nil
 }
 
@@ -122,6 +126,7 @@ func parseTime(text string, now time.Time, future bool) (time.Time, error) {
 		unit := map[string]time.Duration{"m": time.Minute, "h": time.Hour, "d": 24 * time.Hour, "w": 7 * 24 * time.Hour}[m[2]]
 		return now.Add(time.Duration(number(m[1])) * cmp.Or(unit, time.Second)), nil
 	}
+
 	switch text {
 	case "":
 		return time.Time{}, nil
@@ -132,6 +137,7 @@ func parseTime(text string, now time.Time, future bool) (time.Time, error) {
 	case "midnight":
 		text = "00:00"
 	}
+
 	for _, layout := range []string{timeLayout, "2006-01-02T15:04", time.DateTime, time.DateOnly, "01/02/06"} {
 		if t, err := time.ParseInLocation(layout, text, now.Location()); err == nil {
 			return t, nil

@@ -32,13 +32,15 @@ func (c *invocation) sbatch(args []string) error {
 			return err
 		}
 		// Treat the argument after an unknown option as the option's value, unless it names a file.
-		if o.Name == "" && !strings.Contains(o.Text, "=") && len(rest) > 0 && !getopt.IsOption(rest[0]) {
+		unknown := o.Name == "" && !strings.Contains(o.Text, "=")
+		if unknown && len(rest) > 0 && !getopt.IsOption(rest[0]) {
 			if info, err := os.Stat(rest[0]); err != nil || info.IsDir() {
 				rest = rest[1:]
 			}
 		}
 		list, args = append(list, o), rest
 	}
+
 	args = operands(args)
 	name, text, err := c.script(list, args)
 	if err != nil {
@@ -48,16 +50,19 @@ func (c *invocation) sbatch(args []string) error {
 	if err != nil {
 		return err
 	}
+
 	if queue.has("test-only") {
 		fmt.Fprintf(c.stderr, "sbatch: the job would request %v\n", &s.Script)
 		return nil
 	}
+
 	s.Args = args[min(1, len(args)):]
 	client := slurm.NewClient(c.queue)
 	number, err := client.Submit(context.Background(), *s)
 	if err != nil {
 		return err
 	}
+
 	if queue.has("parsable") {
 		fmt.Fprintln(c.stdout, number)
 	} else if !queue.has("quiet") {
@@ -87,6 +92,7 @@ func (c *invocation) script(list []getopt.Option, args []string) (name, text str
 			return "wrap", "#!/bin/sh\n" + o.Value + "\n", nil
 		}
 	}
+
 	name, from := "sbatch", c.stdin
 	if len(args) > 0 && args[0] != "/dev/stdin" {
 		f, err := os.Open(args[0])
@@ -96,6 +102,7 @@ func (c *invocation) script(list []getopt.Option, args []string) (name, text str
 		defer f.Close()
 		name, from = filepath.Base(args[0]), f
 	}
+
 	data, err := io.ReadAll(io.LimitReader(from, maxScript+1))
 	text = string(command.FixEncoding(data))
 	switch {
@@ -141,6 +148,7 @@ func (c *invocation) srun(args []string) error {
 	stepTable, jobTable := getopt.New(stepOptions), jobscript.SbatchOptions()
 	var list []getopt.Option
 	var step []string
+
 	for len(args) > 0 && getopt.IsOption(args[0]) {
 		o, rest, err := stepTable.Next(args)
 		if o.Name != "" {
@@ -156,10 +164,12 @@ func (c *invocation) srun(args []string) error {
 			return fmt.Errorf("zorilla does not support srun --%s", o.Name)
 		}
 	}
+
 	args = operands(args)
 	if len(args) == 0 {
 		return errors.New("missing the program to run")
 	}
+
 	s, _, err := c.submission(filepath.Base(args[0]), "#!/bin/sh\nexec srun \"$@\"\n", list)
 	if err != nil {
 		return err

@@ -25,16 +25,19 @@ func (c *invocation) scancel(args []string) error {
 	case o.has("user") && o.last("user") != slurm.User():
 		return fmt.Errorf("cannot cancel the jobs of another user: all jobs belong to %s", slurm.User())
 	}
+
 	jobs, err := c.selectJobs(ids, c.now, o)
 	if err != nil && (!o.has("quiet") || !errors.Is(err, errNoJob)) {
 		return err
 	}
+
 	signal := strings.TrimPrefix(strings.ToUpper(o.last("signal")), "SIG")
 	if signal == "" || signal == "KILL" || signal == "9" {
 		return eachQueue(jobs, func(queue *slurm.Client, numbers []int) error {
 			return queue.Cancel(context.Background(), numbers)
 		})
 	}
+
 	atWorker := []string{"--signal=" + signal}
 	for _, name := range []string{"batch", "full"} {
 		if o.has(name) {
@@ -123,10 +126,12 @@ func (c *invocation) sinfo(args []string) error {
 	if err != nil {
 		return err
 	}
+
 	all, err := slurm.NewClient(c.queue).Hosts(context.Background())
 	if err != nil {
 		return err
 	}
+
 	type row = []slurm.Host
 	largest := func(prefix string, size func(slurm.Host) int) func(row) string {
 		return func(hosts row) string {
@@ -140,6 +145,7 @@ func (c *invocation) sinfo(args []string) error {
 			return prefix + strconv.Itoa(n)
 		}
 	}
+
 	columns := fields[row]{
 		{"P", "Partition", "PARTITION", always[row](slurm.Partition + "*")},
 		{"R", "PartitionName", "PARTITION", always[row](slurm.Partition)},
@@ -158,6 +164,7 @@ func (c *invocation) sinfo(args []string) error {
 			return strings.Join(names, ",")
 		}},
 	}.columns(o, "%9P %.5a %.10l %.6D %.5c %N")
+
 	rows := []row{all}
 	if o.has("Node") {
 		rows = slices.Collect(slices.Chunk(all, 1))

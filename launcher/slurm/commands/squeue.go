@@ -26,6 +26,7 @@ func (c *invocation) jobFields(long bool) fields[job] {
 	if long {
 		unknown, noHost = "Unknown", "None assigned"
 	}
+
 	date := func(t int) string {
 		if t == 0 {
 			return unknown
@@ -38,6 +39,7 @@ func (c *invocation) jobFields(long bool) fields[job] {
 		}
 		return clock(max(0, j.Limit-used), long)
 	}
+
 	return fields[job]{
 		{"i", "JobID JobIDRaw JobArrayID", "JOBID", job.ID},
 		{"A", "", "JOBID", func(j job) string { return strconv.Itoa(j.Number) }},
@@ -127,6 +129,7 @@ func (c *invocation) sacct(args []string) error {
 	if err != nil {
 		return err
 	}
+
 	if o.has("helpformat") {
 		for _, f := range c.jobFields(true) {
 			if name, _, _ := strings.Cut(f.names, " "); name != "" {
@@ -135,16 +138,19 @@ func (c *invocation) sacct(args []string) error {
 		}
 		return nil
 	}
+
 	since, err1 := parseTime(cmp.Or(o.last("starttime"), "today"), c.now, false)
 	until, err2 := parseTime(o.last("endtime"), c.now, false)
 	jobs, err := c.selectJobs(o["jobs"], since, o)
 	if err = errors.Join(err1, err2, err); err != nil {
 		return err
 	}
+
 	jobs = slices.DeleteFunc(jobs, func(j job) bool { return !until.IsZero() && int64(j.Submit) > until.Unix() })
 	if laterStep.MatchString(strings.Join(o["jobs"], ",")) {
 		jobs = nil
 	}
+
 	columns := c.sacctColumns(o)
 	if !o.has("noheader") {
 		printTitles(c.stdout, columns)

@@ -72,6 +72,7 @@ func (fs fields[Row]) columns(o options, defaultFormat string) (list []column[Ro
 	if list != nil {
 		return list
 	}
+
 	for i, part := range strings.Split(cmp.Or(o.last("format"), defaultFormat), "%") {
 		c := column[Row]{field: field[Row]{value: always[Row]("")}, suffix: part}
 		if i > 0 && c.readWidth(part) != "" {

@@ -57,10 +57,12 @@ func (r *Run) Detail(ctx context.Context, number, limit int) (Detail, error) {
 	}
 	d := Detail{Task: r.rowAt(index), Files: []File{}}
 	d.ParamNames = each(r.table.params, func(p *param) string { return p.name })
+
 	state := r.table.rows[index].state
 	if r.isSweep() && state == waiting {
 		return d, nil // any files belong to an earlier run
 	}
+
 	var err error
 	if r.isSweep() && state == running {
 		err = r.readRunning(ctx, &d, limit)
@@ -70,6 +72,7 @@ func (r *Run) Detail(ctx context.Context, number, limit int) (Detail, error) {
 	if err != nil {
 		d.Problem = err.Error()
 	}
+
 	if r.started.InPlace {
 		d.MovedTo = r.info.Dir
 	}

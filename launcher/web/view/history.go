@@ -103,6 +103,7 @@ func (h *history) add(at float64, event record.EventData) {
 		h.waiting = make(map[string]*Wait)
 		h.taskEnds = make(map[Place][]float64)
 	}
+
 	switch d := event.(type) {
 	case record.RunStarted:
 		if d.Resumed || d.Sweep != nil && d.Sweep.Resumed {
@@ -122,6 +123,7 @@ func (h *history) add(at float64, event record.EventData) {
 	case record.Noted:
 		h.warn(Warning{At: at, Site: d.Site, Text: d.Text, Note: true})
 	}
+
 	h.last = max(h.last, at)
 }
 

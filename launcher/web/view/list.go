@@ -113,10 +113,12 @@ func (s *source) summary() Summary {
 		Done:      status.Done,
 		Failed:    status.Failed,
 	}
+
 	if sweep := status.Sweep; sweep != nil {
 		line.Sweep = true
 		line.Total, line.Done, line.Failed = sweep.Tasks, sweep.Done, sweep.Failed
 	}
+
 	switch {
 	case info.Running:
 		line.State = record.RunRunning
@@ -130,6 +132,7 @@ func (s *source) summary() Summary {
 	if !info.Running {
 		line.Leftovers = len(info.Leftovers)
 	}
+
 	for _, site := range status.Sites {
 		line.Cost += site.Cost
 		line.CoreHours += site.CoreHours
@@ -154,6 +157,7 @@ func (l *List) Runs(ctx context.Context) ([]Summary, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	sources := make(map[string]*source, len(names))
@@ -169,6 +173,7 @@ func (l *List) Runs(ctx context.Context) ([]Summary, error) {
 		}
 	}
 	l.sources = sources
+
 	list := make([]Summary, 0, len(sources))
 	for s := range maps.Values(sources) {
 		list = append(list, s.summary())

@@ -86,6 +86,7 @@ func (r *Run) fold(overlay record.Overlay, open []string, limit int) Network {
 			allPilots++
 		}
 	}
+
 	siteOrder := make(map[string]int)
 	for i, site := range sites {
 		siteOrder[site] = i
@@ -100,13 +101,16 @@ func (r *Run) fold(overlay record.Overlay, open []string, limit int) Network {
 			workers[w.node]++
 		}
 	}
+
 	network := Network{Nodes: []Node{}, Links: []Link{}, MoreSites: max(0, len(sites)-limit)}
 	position := make(map[string]int) // in network.Nodes, by the ID of a real or folded node
 	shown := make(map[string]int)    // by the ID that the node would have if it were folded
+
 	for _, n := range overlay.Nodes {
 		if n.Role != wire.RoleLauncher && siteOrder[n.Site] >= limit {
 			continue
 		}
+
 		room := maxHubs
 		switch {
 		case n.Role != wire.RolePilot:
@@ -117,12 +121,14 @@ func (r *Run) fold(overlay record.Overlay, open []string, limit int) Network {
 		default:
 			room = 0
 		}
+
 		node := Node{ID: n.ID, Role: n.Role, Site: n.Site, Host: n.Host}
 		group := n.Role.String() + "s/" + n.Site
 		shown[group]++
 		if shown[group] > room {
 			node = Node{ID: group, Role: n.Role, Site: n.Site, Folded: true}
 		}
+
 		i, ok := position[node.ID]
 		if !ok {
 			i = len(network.Nodes)
@@ -132,6 +138,7 @@ func (r *Run) fold(overlay record.Overlay, open []string, limit int) Network {
 		position[n.ID] = i
 		r.count(&network.Nodes[i], n, workers[n.ID])
 	}
+
 	network.Links = foldLinks(overlay.Links, network.Nodes, position)
 	return network
 }
@@ -161,6 +168,7 @@ func foldLinks(all []record.OverlayLink, nodes []Node, position map[string]int) 
 	links := []Link{}
 	var times [][]float64
 	index := make(map[key]int)
+
 	for _, l := range all {
 		a, hasA := position[l.A]
 		b, hasB := position[l.B]
@@ -171,6 +179,7 @@ func foldLinks(all []record.OverlayLink, nodes []Node, position map[string]int) 
 			a, b = b, a
 			l.Reverse()
 		}
+
 		k := key{a, b, cmp.Or(linkKinds[l.Path], "unknown")}
 		i, ok := index[k]
 		if !ok {
@@ -179,6 +188,7 @@ func foldLinks(all []record.OverlayLink, nodes []Node, position map[string]int) 
 			links = append(links, Link{A: nodes[a].ID, B: nodes[b].ID, Kind: k.kind})
 			times = append(times, nil)
 		}
+
 		links[i].Count++
 		links[i].AToB += l.AToB
 		links[i].BToA += l.BToA
@@ -186,12 +196,14 @@ func foldLinks(all []record.OverlayLink, nodes []Node, position map[string]int) 
 			times[i] = append(times[i], l.RTTMS)
 		}
 	}
+
 	for i, list := range times {
 		if len(list) > 0 {
 			slices.Sort(list)
 			links[i].RTT = list[len(list)/2]
 		}
 	}
+
 	slices.SortFunc(links, func(x, y Link) int {
 		return cmp.Or(position[x.A]-position[y.A], position[x.B]-position[y.B], cmp.Compare(x.Kind, y.Kind))
 	})

@@ -82,6 +82,7 @@ func (r *Run) Overview(limit int) Overview {
 		Advice:    status.Advice(),
 		Problems:  r.problems(),
 	}
+
 	if _, err := os.Stat(r.info.Out); err == nil {
 		o.Out = r.info.Out
 	}
@@ -94,6 +95,7 @@ func (r *Run) Overview(limit int) Overview {
 	if r.complete && r.repaired != (record.Stamp{}) { // the table has tasks that the events lack
 		o.Done, o.Failed = r.table.count[done], r.table.count[failed]
 	}
+
 	if r.complete && r.info.Running && r.table.knowsRunning {
 		busy := 0
 		for _, n := range r.busyByNode() {
@@ -101,14 +103,18 @@ func (r *Run) Overview(limit int) Overview {
 		}
 		o.Running = min(o.Running, busy)
 	}
-	o.CanRerun = o.Sweep && o.Done < o.Total && !r.info.Running && !resumable && r.laterRun == "" && r.tableErr == nil &&
-		(o.Out != "" || status.NotStarted)
+
+	incomplete := o.Sweep && o.Done < o.Total && r.tableErr == nil
+	finished := !r.info.Running && !resumable && r.laterRun == ""
+	o.CanRerun = incomplete && finished && (o.Out != "" || status.NotStarted)
+
 	if !r.complete {
 		o.Loading = new(round(float64(r.tail.Offset) / float64(max(1, r.tail.Size))))
 	}
 	if !status.Ended.IsZero() {
 		o.Seconds = round(r.since(status.Ended))
 	}
+
 	slices.Reverse(o.Warnings)
 	o.Warnings = first(o.Warnings, limit)
 	return o

@@ -136,6 +136,7 @@ func (t *table) axes() []*axis {
 	if t.cachedAxes != nil {
 		return t.cachedAxes
 	}
+
 	for _, p := range t.params {
 		a := &axis{name: p.name, scale: "linear", of: p.of, x: p.numbers}
 		a.label = func(value int) string { return format.Shortened(p.values[value], maxText) }
@@ -147,6 +148,7 @@ func (t *table) axes() []*axis {
 		}
 		t.cachedAxes = append(t.cachedAxes, a)
 	}
+
 	if len(t.params) == 0 {
 		t.cachedAxes = []*axis{{
 			name:  "task",
@@ -156,6 +158,7 @@ func (t *table) axes() []*axis {
 			x:     each(t.sweep.Numbers, func(n int) float64 { return float64(n) }),
 		}}
 	}
+
 	for _, a := range t.cachedAxes {
 		a.divide()
 	}
@@ -174,7 +177,8 @@ func (a *axis) divide() {
 		a.bin[value] = uint8(position * min(maxBins, len(order)) / len(order))
 	}
 	low, median, high := a.x[order[0]], a.x[order[(len(order)-1)/2]], a.x[order[len(order)-1]]
-	if a.scale == "linear" && low > 0 && high >= 8*low && median < 0.35*high {
+	skewed := low > 0 && high >= 8*low && median < 0.35*high
+	if a.scale == "linear" && skewed {
 		a.scale = "log"
 	}
 }
@@ -182,6 +186,7 @@ func (a *axis) divide() {
 func (a *axis) plot(m *metric) Plot {
 	bins := make([]Bin, maxBins)
 	firstValue := make([]int, maxBins)
+
 	for i, y := range m.values {
 		if math.IsNaN(y) {
 			continue
@@ -199,6 +204,7 @@ func (a *axis) plot(m *metric) Plot {
 		b.To, b.Min, b.Max = max(b.To, x), min(b.Min, y), max(b.Max, y)
 		b.Mean += y
 	}
+
 	plot := Plot{Param: a.name, Scale: a.scale}
 	for at, b := range bins {
 		if b.Count > 0 {

@@ -80,9 +80,11 @@ func (r *Run) Update(ctx context.Context, budget time.Duration) error {
 	if err := r.refresh(ctx); err != nil {
 		return err
 	}
+
 	if r.tableErr != nil && r.live() { // the launcher may not have saved its list of tasks yet
 		r.reset(r.source)
 	}
+
 	// Ask before reading the events, so that a task that ends in between is in at least one of the two.
 	running, known := r.askRunning(ctx)
 	for more := true; more; {
@@ -102,10 +104,12 @@ func (r *Run) Update(ctx context.Context, budget time.Duration) error {
 			break
 		}
 	}
+
 	r.now = r.history.last
 	if r.complete && r.info.Running {
 		r.now = max(r.now, r.since(time.Now()))
 	}
+
 	if r.complete {
 		r.readMissingTasks()
 	}
@@ -114,6 +118,7 @@ func (r *Run) Update(ctx context.Context, budget time.Duration) error {
 		r.history.closeAll()
 		r.table.stopRunning(r.history.last)
 	}
+
 	r.table.knowsRunning = known
 	if known || !r.live() {
 		r.setRunning(running)
@@ -249,6 +254,7 @@ func (r *Run) addWorker(at float64, d record.WorkerChanged) {
 	if index < 0 || d.Attempt < int(r.table.rows[index].attempt) {
 		return
 	}
+
 	one := r.table.rows[index]
 	if d.Attempt > int(one.attempt) {
 		one = row{attempt: int32(d.Attempt), start: math.NaN()}
@@ -263,6 +269,7 @@ func (r *Run) addWorker(at float64, d record.WorkerChanged) {
 		one.exit = int16(*d.Exit)
 	}
 	one.cpu, one.memory = max(one.cpu, float32(d.CPU)), max(one.memory, d.Memory)
+
 	reason := ""
 	switch {
 	case d.State == record.WorkerRunning:
@@ -326,13 +333,16 @@ func (r *Run) cutOff() bool { return r.complete && !r.info.Running && r.tail.Off
 // readMissingTasks copies the tasks that the events do not describe from tasks.csv.
 func (r *Run) readMissingTasks() {
 	repair := !r.info.Running && (r.damaged() || !r.info.Ended) && r.repaired != r.stamp
-	if !r.isSweep() || r.tableErr != nil || !r.lacksDone && !repair {
+	hasWork := r.lacksDone || repair
+	if !r.isSweep() || r.tableErr != nil || !hasWork {
 		return
 	}
+
 	r.lacksDone = false
 	if repair {
 		r.repaired = r.stamp
 	}
+
 	saved, err := results.ReadTable(r.info.Out, r.table.sweep)
 	if err == nil {
 		defer saved.Close()
@@ -342,6 +352,7 @@ func (r *Run) readMissingTasks() {
 		r.history.warn(Warning{At: r.now, Text: fmt.Sprintf("some finished tasks may be listed as waiting: %v", err)})
 		return
 	}
+
 	for i := range r.table.rows {
 		from := saved.Row(i)
 		missing := from.State == tasks.Done || from.State == tasks.Failed && repair

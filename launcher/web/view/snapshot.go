@@ -51,9 +51,11 @@ func (r *Run) Snapshot(ctx context.Context, rows int) Snapshot {
 		}
 	}
 	indexOf := func(task Task) int { return t.index(task.Task) }
+
 	for _, group := range s.Tasks.Failures {
 		choose(t.index(group.Task))
 	}
+
 	names := first(t.metricNames(), max(1, items/4))
 	for _, name := range names {
 		results, _ := r.Results(name, min(1000, rows/len(names))) // the metric exists
@@ -63,6 +65,7 @@ func (r *Run) Snapshot(ctx context.Context, rows int) Snapshot {
 		choose(each(results.Highest, indexOf)...)
 	}
 	choose(each(s.Efficiency.Largest, indexOf)...)
+
 	all := func(int) bool { return true }
 	failures, _ := t.top(rows/2, func(i int) bool { return t.rows[i].state == failed }, cmp.Compare)
 	slowest, _ := t.top(rows/10, all, func(a, b int) int { return cmp.Compare(t.rows[b].seconds, t.rows[a].seconds) })

@@ -179,6 +179,7 @@ func (t *table) set(index int, one row, reason string) {
 	if index < 0 {
 		return
 	}
+
 	if reason == "" && one.state == failed {
 		reason = fmt.Sprintf("exit status %d, without an error message", one.exit)
 	}
@@ -189,12 +190,14 @@ func (t *table) set(index int, one row, reason string) {
 	if int(one.reason) == len(t.groups) {
 		t.groups = append(t.groups, t.patterns.id(failurePattern(t.reasons.values[one.reason])))
 	}
+
 	t.count[t.rows[index].state]--
 	t.count[one.state]++
 	t.rows[index] = one
 	for _, m := range t.metrics {
 		m.values[index] = math.NaN()
 	}
+
 	if one.state != done || one.result == "" {
 		return
 	}

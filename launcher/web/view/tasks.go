@@ -96,6 +96,7 @@ func (r *Run) Tasks(q Query) (Tasks, error) {
 	if err != nil {
 		return Tasks{}, err
 	}
+
 	page := Tasks{
 		Total:   len(t.rows),
 		States:  make(map[string]int),
@@ -103,6 +104,7 @@ func (r *Run) Tasks(q Query) (Tasks, error) {
 		Params:  []Param{},
 		Metrics: t.metricNames(),
 	}
+
 	for s, n := range t.count {
 		page.States[stateNames[s]] = n
 	}
@@ -113,6 +115,7 @@ func (r *Run) Tasks(q Query) (Tasks, error) {
 		}
 		page.Params = append(page.Params, listed)
 	}
+
 	groups := t.failures()
 	page.Failures = first(groups, maxFailureGroups)
 	page.MoreFailures = len(groups) - len(page.Failures)
@@ -168,12 +171,14 @@ func (r *Run) rowAt(index int) Task {
 		Result:  format.Shortened(one.result, maxText),
 		Error:   t.reasons.values[one.reason],
 	}
+
 	if one.started() {
 		task.Start = new(round(one.start))
 	}
 	if one.state == failed {
 		task.Failure = int(t.groups[one.reason])
 	}
+
 	for _, p := range t.params {
 		task.Params = append(task.Params, format.Shortened(p.values[p.of(index)], maxText))
 	}
@@ -202,6 +207,7 @@ func (r *Run) seconds(one *row) float64 {
 // filter returns a function that reports whether a query selects the task with the given index.
 func (t *table) filter(q Query) (func(index int) bool, error) {
 	var tests []func(index int) bool
+
 	if q.State != "" {
 		want := slices.Index(stateNames[:], q.State)
 		if want < 0 {
@@ -216,6 +222,7 @@ func (t *table) filter(q Query) (func(index int) bool, error) {
 	if q.Failure != 0 {
 		tests = append(tests, func(i int) bool { return t.rows[i].state == failed && int(t.groups[t.rows[i].reason]) == q.Failure })
 	}
+
 	for name, value := range q.Params {
 		p := t.param(name)
 		if p == nil {
@@ -227,6 +234,7 @@ func (t *table) filter(q Query) (func(index int) bool, error) {
 	if q.Text != "" {
 		tests = append(tests, t.search(q.Text))
 	}
+
 	return func(index int) bool {
 		for _, test := range tests {
 			if !test(index) {
@@ -274,6 +282,7 @@ func (r *Run) order(column string, descending bool) (func(a, b int) int, error) 
 	if descending {
 		sign = -1
 	}
+
 	byNumber := func(key func(index int) float64) func(a, b int) int {
 		return func(a, b int) int {
 			x, y := key(a), key(b)
@@ -292,6 +301,7 @@ func (r *Run) order(column string, descending bool) (func(a, b int) int, error) 
 		}
 		return math.NaN()
 	}
+
 	switch column {
 	case "", "task":
 		return func(a, b int) int { return sign * cmp.Compare(t.sweep.Number(a), t.sweep.Number(b)) }, nil
@@ -312,6 +322,7 @@ func (r *Run) order(column string, descending bool) (func(a, b int) int, error) 
 	case "memory":
 		return byNumber(func(i int) float64 { return ifKnown(float64(t.rows[i].memory), t.rows[i].memory > 0) }), nil
 	}
+
 	kind, name, _ := strings.Cut(column, ".")
 	if m := t.metric(name); kind == "metric" && m != nil {
 		return byNumber(func(i int) float64 { return m.values[i] }), nil
@@ -337,6 +348,7 @@ func (t *table) top(n int, match func(index int) bool, compare func(a, b int) in
 	// Start at the better end, because many columns grow with the index.
 	backward := len(t.rows) > 0 && compare(len(t.rows)-1, 0) < 0
 	bound := -1 // the worst task that is known to be among the first n
+
 	for i := range t.rows {
 		if backward {
 			i = len(t.rows) - 1 - i
@@ -348,6 +360,7 @@ func (t *table) top(n int, match func(index int) bool, compare func(a, b int) in
 		if n == 0 || bound >= 0 && total(i, bound) > 0 {
 			continue
 		}
+
 		indices = append(indices, i)
 		if len(indices) == 2*n {
 			slices.SortFunc(indices, total)
@@ -355,6 +368,7 @@ func (t *table) top(n int, match func(index int) bool, compare func(a, b int) in
 			bound = indices[n-1]
 		}
 	}
+
 	slices.SortFunc(indices, total)
 	return first(indices, n), matched
 }

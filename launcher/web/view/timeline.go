@@ -130,9 +130,11 @@ func (r *Run) busyWorkers(w Window) bySite {
 	for _, s := range h.workers {
 		w.spread(workers.of(s.site, w), s.from, s.to, 1)
 	}
-	if !r.isSweep() || !r.complete || r.info.Running && !t.knowsRunning {
+	known := r.complete && (!r.info.Running || t.knowsRunning)
+	if !r.isSweep() || !known {
 		return workers
 	}
+
 	busy := make(bySite)
 	attempts := h.wasted
 	if r.info.Ended && t.count[waiting] > 0 { // otherwise the stopped workers were idle
@@ -141,6 +143,7 @@ func (r *Run) busyWorkers(w Window) bySite {
 	for _, s := range attempts {
 		w.spread(busy.of(s.site, w), s.from, s.to, 1)
 	}
+
 	byPlace := make([][]float64, len(t.places.values))
 	for i := range t.rows {
 		one := &t.rows[i]
@@ -229,6 +232,7 @@ func laneSlack(seconds float32) float64 { return min(0.25, 0.002+0.05*float64(se
 func (r *Run) bars(indices []int) (lanes []Place, bars []Bar) {
 	t := r.table
 	sites := r.siteNames()
+
 	order := make([]int32, len(t.places.values)) // the places, sorted by site and host
 	for i := range order {
 		order[i] = int32(i)
@@ -237,10 +241,12 @@ func (r *Run) bars(indices []int) (lanes []Place, bars []Bar) {
 		x, y := t.places.values[a], t.places.values[b]
 		return cmp.Or(cmp.Compare(slices.Index(sites, x.Site), slices.Index(sites, y.Site)), compareHosts(x.Host, y.Host))
 	})
+
 	byPlace := make([][]int, len(order))
 	for _, i := range indices {
 		byPlace[t.rows[i].place] = append(byPlace[t.rows[i].place], i)
 	}
+
 	lanes, bars = []Place{}, make([]Bar, 0, len(indices))
 	for _, place := range order {
 		slices.SortStableFunc(byPlace[place], func(a, b int) int { return cmp.Compare(t.rows[a].start, t.rows[b].start) })
@@ -248,6 +254,7 @@ func (r *Run) bars(indices []int) (lanes []Place, bars []Bar) {
 		var ends []float64 // of this place's lanes
 		for _, i := range byPlace[place] {
 			one := &t.rows[i]
+
 			lane := slices.IndexFunc(ends, func(end float64) bool { return end <= one.start })
 			if lane < 0 {
 				lane = slices.IndexFunc(ends, func(end float64) bool { return end <= one.start+laneSlack(one.seconds) })
@@ -257,6 +264,7 @@ func (r *Run) bars(indices []int) (lanes []Place, bars []Bar) {
 				ends = append(ends, math.Inf(-1))
 				lanes = append(lanes, t.places.values[place])
 			}
+
 			bar := Bar{
 				Task:    t.sweep.Number(i),
 				State:   one.state.String(),

@@ -57,10 +57,12 @@ func (r *Run) WriteTrace(w io.Writer) error {
 			write(traceEvent{Name: "workers", Phase: "C", Process: runProcess, Time: at, Args: map[string]any{seriesName(series): value}})
 		}
 	}
+
 	for _, mark := range r.history.marks {
 		args := map[string]any{"site": mark.Site, "host": mark.Host, "reason": mark.Text}
 		write(traceEvent{Name: string(mark.Kind), Phase: "i", Scope: "p", Process: runProcess, Time: microseconds(mark.At), Args: args})
 	}
+
 	thread := runProcess // threads and processes share one range of numbers, as in Linux
 	queues := make(map[string]int)
 	for _, wait := range r.history.waits {
@@ -91,6 +93,7 @@ func (r *Run) WriteTrace(w io.Writer) error {
 		}
 		name("thread_name", processes[i], firstThread+i, fmt.Sprint("slot ", firstThread+i-processes[i]))
 	}
+
 	for _, bar := range line.Bars {
 		write(traceEvent{
 			Name:     r.taskName(bar.Task),
@@ -103,6 +106,7 @@ func (r *Run) WriteTrace(w io.Writer) error {
 			Args:     r.traceArgs(r.rowAt(r.table.index(bar.Task))),
 		})
 	}
+
 	_, _ = out.WriteString("]}\n")
 	if failure != nil {
 		return failure

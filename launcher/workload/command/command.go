@@ -96,21 +96,24 @@ func read(dir string, words []string, inImage bool) (*Command, error) {
 	if len(words) == 0 || words[0] == "" {
 		return nil, errors.New("the command is empty: its first argument must name a program")
 	}
+
 	c := Literal(dir, words, false)
 	c.inImage = inImage
 	info, err := os.Stat(c.path(c.App))
 	bare := !strings.ContainsAny(c.App, `/`+string(filepath.Separator))
+	isFile := err == nil && info.Mode().IsRegular()
+
 	switch {
 	case err != nil && len(strings.Fields(c.App)) == 1 && strings.HasPrefix(c.App, "docker://"):
 		return nil, hint.Errorf(fmt.Errorf("%s is a container image, not a program", c.App),
 			"write zorilla run --image %s COMMAND", shellquote.Readable(c.App))
-	case err == nil && info.Mode().IsRegular() && filepath.Ext(c.App) == ".ipynb":
+	case isFile && filepath.Ext(c.App) == ".ipynb":
 		return nil, hint.Errorf(fmt.Errorf("%s is a notebook, not a program", c.App),
 			"write zorilla run jupyter nbconvert --to notebook --execute %s", shellquote.Readable(c.App))
-	case err == nil && info.Mode().IsRegular() && isInterpreter(c.App) && !bare, err == nil && (isSystem(c.App) || isInstalled(c.path(c.App))):
+	case isFile && isInterpreter(c.App) && !bare, err == nil && (isSystem(c.App) || isInstalled(c.path(c.App))):
 		c.useSiteProgram(filepath.Base(c.App))
 		c.Reads = c.Reads || isInstalled(c.path(words[0]))
-	case err == nil && info.Mode().IsRegular() && !(bare && c.isData(info)):
+	case isFile && !(bare && c.isData(info)):
 		return c, c.inspectFile(info)
 	case len(words) == 1 && strings.ContainsAny(c.App, " \t\n|;&<>"):
 		return c, c.setLine(c.App)
@@ -178,7 +181,7 @@ func (c *Command) IsLine() bool { return c.lineOnly }
 // findScript sets c.Script to the script among the interpreter's arguments, if there is one.
 func (c *Command) findScript() {
 	for _, a := range c.Args {
-		if a == "-c" || a == "-e" || a == "-m" || a == "--eval" {
+		if slices.Contains([]string{"-c", "-e", "-m", "--eval"}, a) {
 			return
 		}
 		if info, err := os.Stat(c.path(a)); err == nil && info.Mode().IsRegular() {

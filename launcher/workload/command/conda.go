@@ -65,10 +65,12 @@ func ParseConda(words []string) (Conda, bool) {
 	if len(words) > 1 && IsSource(words[0]) {
 		return parseActivation(words[1], words[2:])
 	}
+
 	i := slices.IndexFunc(words, IsCondaTool)
 	if i < 0 || words[0] == "echo" || words[0] == "printf" {
 		return Conda{}, false
 	}
+
 	c := Conda{Tool: withoutExe(words[i])}
 	verb := ""
 	for words = words[i+1:]; len(words) > 0; words = words[1:] {
@@ -77,6 +79,7 @@ func ParseConda(words []string) (Conda, bool) {
 		if !joined && len(words) > 1 && slices.Contains(condaValuedFlags, flag) {
 			value, words = words[1], words[1:]
 		}
+
 		switch {
 		case flag == "-n" || flag == "--name":
 			c.Name, c.Unknown = value, value == ""
@@ -94,6 +97,7 @@ func ParseConda(words []string) (Conda, bool) {
 			return c, verb == "run"
 		}
 	}
+
 	if c.Activate && c.Prefix == "" && !c.Unknown {
 		c.Name = cmp.Or(c.Name, "base")
 	}

@@ -20,11 +20,13 @@ func (c *Command) inspectFile(info fs.FileInfo) error {
 	if err != nil {
 		return err
 	}
+
 	if first, ok := bytes.CutPrefix(head, []byte("#!")); ok {
 		c.Script, c.Reads = c.App, true
 		c.checkEncoding()
 		line, _, _ := bytes.Cut(first, []byte("\n"))
-		if !c.NeedsFix && !hasLocalInterpreter(string(line)) && (info.Mode()&0o111 != 0 || filepath.Separator == '\\') {
+		executable := info.Mode()&0o111 != 0 || filepath.Separator == '\\'
+		if !c.NeedsFix && !hasLocalInterpreter(string(line)) && executable {
 			return nil
 		}
 		if words := interpreterOf(string(line)); len(words) > 0 {
@@ -35,6 +37,7 @@ func (c *Command) inspectFile(info fs.FileInfo) error {
 		}
 		return nil
 	}
+
 	if name := interpreterByExtension[filepath.Ext(c.App)]; name != "" && !isProgram(head) {
 		if name == "bash" && filepath.Ext(c.App) == ".sh" {
 			if _, err := exec.LookPath(name); err != nil {
@@ -46,8 +49,11 @@ func (c *Command) inspectFile(info fs.FileInfo) error {
 		c.useInterpreter([]string{name})
 		return nil
 	}
+
 	// As a shell does, run an executable text file without a "#!" line as a shell script.
-	if filepath.Separator == '/' && info.Mode()&0o111 != 0 && len(head) > 0 && !isProgram(head) && !bytes.Contains(head, []byte{0}) {
+	executable := filepath.Separator == '/' && info.Mode()&0o111 != 0
+	isText := len(head) > 0 && !isProgram(head) && !bytes.Contains(head, []byte{0})
+	if executable && isText {
 		c.Script, c.Reads = c.App, true
 		c.checkEncoding()
 		c.warn("%s has no #! line, such as #!/bin/sh, so it is run with sh", c.App)

@@ -24,8 +24,12 @@ func MissingProgramHint(program, module, site string) string {
 		return fmt.Sprintf("load the module that provides it: add --set '%s.setup=module load %s'; or %s", site, module, WithHint(program))
 	}
 	text := fmt.Sprintf("%s; or load it at the site with --set '%s.setup=module load NAME'", WithHint(program), site)
+
 	path, err := exec.LookPath(program)
-	if err != nil || isInterpreter(program) || readsDirectory(program) || isSystem(path) || strings.HasPrefix(path, "/usr/") {
+	if err != nil || isInterpreter(program) || readsDirectory(program) {
+		return text
+	}
+	if isSystem(path) || strings.HasPrefix(path, "/usr/") {
 		return text
 	}
 	return fmt.Sprintf("to send the program from this machine, give its path: %s; or %s", shellquote.Readable(path), text)

@@ -31,7 +31,7 @@ func (c *Command) findLine() {
 func lineIndex(words []string) int {
 	for i := 1; i < len(words)-1; i++ {
 		switch w := words[i]; {
-		case w == "-o" || w == "+o" || w == "-O" || w == "+O" || w == "--rcfile" || w == "--init-file":
+		case slices.Contains([]string{"-o", "+o", "-O", "+O", "--rcfile", "--init-file"}, w):
 			i++
 		case strings.HasPrefix(w, "--") && w != "--":
 		case !strings.HasPrefix(w, "-") && !strings.HasPrefix(w, "+") || w == "--":
@@ -93,17 +93,20 @@ type leaf struct {
 func leaves(f *syntax.File) (list []leaf, words []*syntax.Word) {
 	documents := make(map[*syntax.Word]quoting)
 	var stack []quoting
+
 	now := func() quoting {
 		if len(stack) == 0 {
 			return plain
 		}
 		return stack[len(stack)-1]
 	}
+
 	syntax.Walk(f, func(node syntax.Node) bool {
 		if node == nil {
 			stack = stack[:len(stack)-1]
 			return true
 		}
+
 		in := now()
 		switch n := node.(type) {
 		case *syntax.Redirect:
@@ -150,6 +153,7 @@ func leaves(f *syntax.File) (list []leaf, words []*syntax.Word) {
 		case *syntax.Lit:
 			list = append(list, leaf{int(n.Pos().Offset()), int(n.End().Offset()), in})
 		}
+
 		stack = append(stack, in)
 		return true
 	})
@@ -183,6 +187,7 @@ func (c *Command) Separate(isPlaceholder func(name string) bool, appendValue boo
 	if c.line == 0 {
 		return nil
 	}
+
 	line := c.Args[c.line]
 	var names []string
 	find := func(line string) string {
@@ -198,6 +203,7 @@ func (c *Command) Separate(isPlaceholder func(name string) bool, appendValue boo
 			return string(firstMark + rune(i))
 		})
 	}
+
 	marked := find(line)
 	if len(names) == 0 && appendValue && c.lineOnly {
 		marked = find(line + " {}")
@@ -208,6 +214,7 @@ func (c *Command) Separate(isPlaceholder func(name string) bool, appendValue boo
 	if len(names) > maxPlaceholders || strings.ContainsFunc(line, isMark) {
 		return fmt.Errorf("the shell command has more than %d placeholders, or contains Unicode private-use characters", maxPlaceholders)
 	}
+
 	f, err := parse(c.shell, marked)
 	if err != nil {
 		return err
@@ -221,6 +228,7 @@ func (c *Command) Separate(isPlaceholder func(name string) bool, appendValue boo
 	if f, err = parse(c.shell, marked); err != nil {
 		return err
 	}
+
 	texts, _ := leaves(f)
 	var b strings.Builder
 	numbers := make(map[int]bool) // placeholders used in arithmetic
@@ -230,6 +238,7 @@ func (c *Command) Separate(isPlaceholder func(name string) bool, appendValue boo
 			b.WriteRune(r)
 			continue
 		}
+
 		value := "${" + variablePrefix + fmt.Sprint(i+1) + "}"
 		j := slices.IndexFunc(texts, func(l leaf) bool { return at >= l.from && at < l.to })
 		if j < 0 { // the placeholder is in a shell comment, so leave it unchanged
@@ -252,6 +261,7 @@ func (c *Command) Separate(isPlaceholder func(name string) bool, appendValue boo
 			b.WriteString(value)
 		}
 	}
+
 	c.Args[c.line] = prologue(len(names), numbers) + b.String()
 	if c.line+1 == len(c.Args) {
 		c.Args = append(c.Args, c.shell)

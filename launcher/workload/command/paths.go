@@ -35,11 +35,13 @@ func (c *Command) PathsAndPrefixes(change, changeDir func(string) string) {
 	if c.line == 0 {
 		return
 	}
+
 	line := c.Args[c.line]
 	f, err := parse(c.shell, line)
 	if err != nil {
 		return // the shell will report the syntax error
 	}
+
 	for _, w := range wordsInReverse(f) {
 		text, ok := pathOf(w)
 		if !ok {

@@ -60,6 +60,7 @@ func (r *reader) pbsResource(name, value, text string) {
 		r.ignore("this line is ignored, because PBS uses the first request for " + name + " in a script")
 		return
 	}
+
 	r.resources = append(r.resources, name)
 	switch name {
 	case "select":
@@ -121,6 +122,7 @@ func (r *reader) pbsChunks(option, value string) {
 		r.refuse("the directive requests %d kinds of hosts, but %s", n+1, uniformWorkers)
 		return
 	}
+
 	parts := strings.Split(value, ":")
 	r.hosts, r.text = 1, option+parts[0]
 	if _, err := strconv.Atoi(parts[0]); err == nil || placeholderWarning(parts[0]) != "" && !strings.Contains(parts[0], "=") {
@@ -130,6 +132,7 @@ func (r *reader) pbsChunks(option, value string) {
 		r.setName(gat.NodeName, parts[0])
 		parts = parts[1:]
 	}
+
 	r.each(option+"...:", parts, func(name, value, text string) {
 		switch name {
 		case "host", "vnode":

@@ -72,16 +72,19 @@ func readLines(text string, flags Flags, readers ...*reader) []*reader {
 			commands = commands || trimmed != ""
 			continue
 		}
+
 		prefix, rest := directiveOf(trimmed)
 		if prefix == "" {
 			continue
 		}
+
 		i := slices.IndexFunc(readers, func(r *reader) bool { return r.prefix == prefix })
 		if i < 0 {
 			i, readers = len(readers), append(readers, &reader{dialect: dialects[prefix](), flags: flags})
 		}
 		r := readers[i]
 		r.line, r.text = number, rest
+
 		switch {
 		case len(r.Directives) >= maxDirectives:
 		case commands && !r.anywhere:
@@ -122,7 +125,10 @@ func directiveOf(line string) (string, string) {
 		}
 		// Ordinary comments can start with a prefix too: "#$HOME/bin/sim", "#PBS settings", "#$ ----".
 		plain := strings.TrimSpace(typographic.Replace(rest))
-		if strings.HasPrefix(plain, "-") && strings.Trim(plain, "- ") != "" || prefix == "#SBATCH" && plain != "" && plain != rest || strings.HasPrefix(plain, "{{") {
+		isOption := strings.HasPrefix(plain, "-") && strings.Trim(plain, "- ") != ""
+		isMistyped := prefix == "#SBATCH" && plain != "" && plain != rest
+		isTemplate := strings.HasPrefix(plain, "{{")
+		if isOption || isMistyped || isTemplate {
 			return prefix, strings.TrimSpace(rest)
 		}
 	}
@@ -156,6 +162,7 @@ func (r *reader) readLine(line string) {
 		r.refuse("%v", err)
 		return
 	}
+
 	if found := template.FindString(strings.Join(r.rest, " ")); found != "" {
 		r.refuse("%s", placeholderWarning(found))
 		return
@@ -165,6 +172,7 @@ func (r *reader) readLine(line string) {
 			"retype the line instead of pasting it, with - or -- before the option"), r.title)
 		return
 	}
+
 	for len(r.rest) > 0 && len(r.Directives) < maxDirectives {
 		if !getopt.IsOption(r.rest[0]) {
 			r.stray()
@@ -224,6 +232,7 @@ func split(line string) (words []string, err error) {
 	var word strings.Builder
 	var quote byte
 	inWord := false
+
 	for i := 0; i < len(line) && (line[i] != '#' || quote != 0); i++ {
 		switch c := line[i]; {
 		case c == '\\' && i+1 < len(line):
@@ -245,6 +254,7 @@ func split(line string) (words []string, err error) {
 		}
 		inWord = true
 	}
+
 	if quote != 0 {
 		return nil, errors.New("a closing quote is missing")
 	}

@@ -47,30 +47,36 @@ func (r *reader) total() {
 	if r.perHost > 0 {
 		r.Processes, r.PerHost = cmp.Or(r.Processes, r.perHost), true
 	}
+
 	r.GPUs = max(r.GPUs, r.ProcessGPUs*max(r.Processes, 1))
 	if r.flagIsSet(FlagGPUs) {
 		r.GPUs = r.flags.GPUs
 	}
 	r.Processes = cmp.Or(r.Processes, r.processesPerGPU*r.GPUs)
 	r.Cores = max(r.Cores, max(r.Processes, 1)*max(r.ProcessCores, 1), r.coresPerGPU*r.GPUs)
+
 	if r.flagIsSet(FlagCores) {
 		r.Cores = max(r.flags.Cores, 1)
 		r.Processes = min(r.Processes, r.Cores)
 		r.AllProcesses = min(r.AllProcesses, r.Processes*r.Hosts)
 		r.ProcessCores = r.Cores / max(r.Processes, 1)
 	}
+
 	if r.Cores > wire.MaxCores || r.GPUs > wire.MaxCores {
 		r.refuse(hint.Add("the script requests %d cores and %d GPUs, which is more than any host has",
 			"request fewer with --cores N and --gpus N"), r.Cores, r.GPUs)
 		return
 	}
+
 	r.Memory = max(r.Memory, r.minMemory, times(r.MemoryPerCore, r.Cores), times(r.memoryPerGPU, r.GPUs))
 	if r.GPUs == 0 {
 		r.GPUModel = ""
 	}
+
 	if r.maxConcurrent > 0 && r.Tasks != "" && !strings.Contains(r.Tasks, "%") {
 		r.Tasks += "%" + strconv.Itoa(r.maxConcurrent)
 	}
+
 	if r.JoinToStderr {
 		r.Stdout = r.Stderr
 	}

@@ -110,6 +110,7 @@ func Prefer(kinds []*Script, schedulers []string) *Script {
 			chosen = kinds[i]
 		}
 	}
+
 	for _, other := range kinds {
 		if other == chosen {
 			continue
@@ -126,6 +127,7 @@ func Prefer(kinds []*Script, schedulers []string) *Script {
 			chosen.Directives = append(chosen.Directives, d)
 		}
 	}
+
 	slices.SortStableFunc(chosen.Directives, func(a, b Directive) int { return a.Line - b.Line })
 	return chosen
 }
@@ -182,6 +184,7 @@ func (s *Script) String() string {
 	default:
 		list = append(list, counted(s.Cores, "core"))
 	}
+
 	if s.GPUs > 0 {
 		list = append(list, counted(s.GPUs, strings.TrimSpace(s.GPUModel+" GPU")))
 	}
@@ -191,6 +194,7 @@ func (s *Script) String() string {
 	if s.Walltime > 0 {
 		list = append(list, timeText(s.Walltime))
 	}
+
 	text := list[len(list)-1]
 	if len(list) > 1 {
 		text = strings.Join(list[:len(list)-1], ", ") + " and " + text

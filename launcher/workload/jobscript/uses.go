@@ -231,13 +231,16 @@ func (u *usage) output(p *syntax.CmdSubst) string {
 // value returns the value of $NAME or ${NAME:-DEFAULT}, or "*" if it is unknown.
 func (u *usage) value(p *syntax.ParamExp) string {
 	withDefault := p.Exp != nil && p.Exp.Word != nil && strings.ContainsAny(p.Exp.Op.String(), "-=")
-	if p.Param == nil || p.Length || p.Index != nil || p.Slice != nil || p.Repl != nil || p.Exp != nil && !withDefault {
+	isModified := p.Length || p.Index != nil || p.Slice != nil || p.Repl != nil
+	if p.Param == nil || isModified || p.Exp != nil && !withDefault {
 		return "*"
 	}
+
 	name := p.Param.Value
 	if value, set := u.values[name]; set {
 		return value
 	}
+
 	switch {
 	case slices.Contains([]string{"SLURM_SUBMIT_DIR", "PBS_O_WORKDIR", "SGE_O_WORKDIR", "LS_SUBCWD"}, name):
 		return submitDir

@@ -28,12 +28,14 @@ func (s *Script) Choose(read []string, lookup func(string) (string, bool)) (v Va
 			v.Set = append(v.Set, one)
 		}
 	}
+
 	room := wire.MaxDefaults
 	for _, name := range slices.Compact(slices.Sorted(slices.Values(slices.Concat(read, exported)))) {
 		value, ok := lookup(name)
 		kv := name + "=" + value
 		switch {
-		case !ok || ofHost.MatchString(name) || slices.ContainsFunc(v.Set, func(kv string) bool { return strings.HasPrefix(kv, name+"=") }):
+		case !ok || ofHost.MatchString(name):
+		case slices.ContainsFunc(v.Set, func(kv string) bool { return strings.HasPrefix(kv, name+"=") }):
 		case s.OnlyExport && !slices.Contains(exported, name):
 			v.Withheld = append(v.Withheld, name)
 		case IsSecret(name, value) || len(kv) > room || !utf8.ValidString(value):

@@ -119,17 +119,21 @@ func (s *Sweep) CheckPlaceholders(typed []string) error {
 		if usesBraces.MatchString(w) {
 			return nil
 		}
-		if i > 0 && (typed[i-1] == "-c" || typed[i-1] == "-e" || typed[i-1] == "--eval") {
+		if i > 0 && slices.Contains([]string{"-c", "-e", "--eval"}, typed[i-1]) {
 			continue // the argument is program text
 		}
 		for _, at := range braces.FindAllStringSubmatchIndex(w, -1) {
-			if at[2] < 0 || at[0] > 0 && strings.ContainsRune("$@{", rune(w[at[0]-1])) || at[1] < len(w) && w[at[1]] == '}' {
+			afterSigil := at[0] > 0 && strings.ContainsRune("$@{", rune(w[at[0]-1]))
+			beforeBrace := at[1] < len(w) && w[at[1]] == '}'
+			if at[2] < 0 || afterSigil || beforeBrace {
 				continue
 			}
+
 			name := w[at[2]:at[3]]
 			if s.IsPlaceholder(name) {
 				continue
 			}
+
 			var known []string
 			for _, p := range s.Params {
 				known = append(known, p.Name)
@@ -210,6 +214,7 @@ func (c *Command) Task(index int) *sweep.Task {
 			values[each] = word
 		}
 	}
+
 	for i, w := range c.words {
 		if len(w) == 1 && w[0].placeholder == noPlaceholder {
 			continue

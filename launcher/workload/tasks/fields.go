@@ -116,6 +116,7 @@ func (p *parser) value(key string, keep bool, depth int) bool {
 	start := p.at
 	var text string
 	var ok bool
+
 	switch {
 	case depth > maxDepth:
 		return false
@@ -130,6 +131,7 @@ func (p *parser) value(key string, keep bool, depth int) bool {
 	default:
 		ok = p.literal()
 	}
+
 	if !ok || !keep {
 		return ok
 	}

@@ -32,6 +32,7 @@ type Files struct {
 // Parse builds a sweep from the flags. Any error is a usage error.
 func Parse(w Flags, files Files) (*Sweep, error) {
 	s := &Sweep{MaxConcurrent: w.MaxConcurrent}
+
 	if len(w.Array) > 0 {
 		if len(w.Each)+len(w.Grid) > 0 {
 			return nil, hint.Errorf(errors.New("--array cannot be combined with --each or --grid"), "replace it with --grid n=1-10, and use {n} in the command")
@@ -43,6 +44,7 @@ func Parse(w Flags, files Files) (*Sweep, error) {
 		}
 		return s, nil
 	}
+
 	var names []string
 	var lists []list
 	if len(w.Each) > 0 {
@@ -56,6 +58,7 @@ func Parse(w Flags, files Files) (*Sweep, error) {
 		}
 		names, lists = append(names, ""), append(lists, all)
 	}
+
 	for _, text := range w.Grid {
 		name, l, err := grid(text, files)
 		if err != nil {
@@ -69,6 +72,7 @@ func Parse(w Flags, files Files) (*Sweep, error) {
 		}
 		names, lists = append(names, name), append(lists, l)
 	}
+
 	n := big.NewInt(1)
 	for _, l := range lists {
 		n.Mul(n, l.count())
@@ -76,6 +80,7 @@ func Parse(w Flags, files Files) (*Sweep, error) {
 	if err := checkTaskCount(n); err != nil {
 		return nil, err
 	}
+
 	for i, l := range lists {
 		if err := l.checkOverlap(); err != nil {
 			return nil, fmt.Errorf("--grid %s: %w", names[i], err)
@@ -105,6 +110,7 @@ func (s *Sweep) array(text string) error {
 			s.MaxConcurrent = n
 		}
 	}
+
 	var spans []span
 	n := big.NewInt(int64(len(s.Numbers)))
 	for part := range strings.SplitSeq(ranges, ",") {
@@ -126,9 +132,11 @@ func (s *Sweep) array(text string) error {
 		spans = append(spans, one)
 		n.Add(n, new(big.Int).SetUint64(one.count()))
 	}
+
 	if err := checkTaskCount(n); err != nil {
 		return fmt.Errorf("%s: %w", text, err)
 	}
+
 	var seen map[int]bool // nil if no number can be repeated
 	if len(s.Numbers) > 0 || len(spans) > 1 {
 		seen = make(map[int]bool, n.Int64())
@@ -136,6 +144,7 @@ func (s *Sweep) array(text string) error {
 	for _, n := range s.Numbers {
 		seen[n] = true
 	}
+
 	s.Numbers = slices.Grow(s.Numbers, int(n.Int64())-len(s.Numbers))
 	for _, one := range spans {
 		for n := int(one.first); n <= int(one.last); n += int(one.step) {

@@ -40,6 +40,7 @@ func (s *rows) set(index int, r Row) {
 		s.refs[index] = rowRef{}
 		return
 	}
+
 	length, spilledAt := int64(len(r.Result)), int64(-1)
 	if length > maxUnspilled && len(s.blocks) > spillAfter/blockSize {
 		spilledAt = s.spill.add(r.Result)
@@ -47,6 +48,7 @@ func (s *rows) set(index int, r Row) {
 	if spilledAt >= 0 {
 		r.Result = ""
 	}
+
 	const maxNumbers = 7 * binary.MaxVarintLen64
 	size := maxNumbers + len(r.Result)
 	if len(s.blocks) == 0 || len(s.blocks[len(s.blocks)-1])+size > blockSize {
@@ -55,6 +57,7 @@ func (s *rows) set(index int, r Row) {
 			s.blocks[len(s.blocks)-1] = make([]byte, 0, max(size, blockSize))
 		}
 	}
+
 	b := s.blocks[len(s.blocks)-1]
 	s.refs[index] = rowRef{uint32(len(s.blocks)), uint16(len(b)), uint8(max(0, slices.Index(states[:], r.State)))}
 	at := s.placeID(place{r.Site, r.Host})
@@ -88,12 +91,14 @@ func (s *rows) get(index int) Row {
 	if ref.block == 0 {
 		return Row{State: Waiting}
 	}
+
 	b := s.blocks[ref.block-1][ref.offset:]
 	next := func() int64 {
 		n, size := binary.Varint(b)
 		b = b[size:]
 		return n
 	}
+
 	exit, seconds, cpu, memory := next(), next(), next(), next()
 	at, length, spilledAt := s.places[next()], next(), next()
 	var result string
@@ -102,6 +107,7 @@ func (s *rows) get(index int) Row {
 	} else {
 		result = string(b[:length])
 	}
+
 	return Row{
 		State:   states[ref.state],
 		Exit:    int(exit),

@@ -174,7 +174,9 @@ func (s *Sweep) Check() error {
 			return fmt.Errorf("parameter %q has an invalid number of values: %d", p.Name, len(p.Values))
 		}
 	}
-	if n := s.Count(); n < 1 || n > maxTasks || s.Numbers != nil && len(s.Params) > 0 {
+	n := s.Count()
+	mixed := s.Numbers != nil && len(s.Params) > 0
+	if n < 1 || n > maxTasks || mixed {
 		return fmt.Errorf("invalid sweep with %d tasks", n)
 	}
 	return nil

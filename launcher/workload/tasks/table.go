@@ -135,11 +135,13 @@ func (t *Table) Keys() (keys []string, omitted bool) {
 	if !t.hasObjects {
 		return nil, false
 	}
+
 	keys, omitted = t.scanned.keys, t.scanned.omitted
 	seen := make(map[string]bool)
 	for _, key := range keys {
 		seen[key] = true
 	}
+
 	for i := t.scanned.rows; i < t.sweep.Count(); i++ {
 		for _, f := range Fields(t.Row(i).Result) {
 			switch {
@@ -234,11 +236,13 @@ func (t *Table) Write(w io.Writer) error {
 	t.rows.spill.readErr = nil
 	keys, _ := t.Keys()
 	b := t.appendHead(nil, keys)
+
 	position := make(map[string]int, len(keys))
 	for i, key := range keys {
 		position[key] = i
 	}
 	values := make([]string, len(keys))
+
 	for i := range t.sweep.Count() {
 		row := t.Row(i)
 		clear(values)
@@ -255,6 +259,7 @@ func (t *Table) Write(w io.Writer) error {
 			b = b[:0]
 		}
 	}
+
 	_, err := w.Write(b)
 	return errors.Join(err, t.rows.spill.readErr)
 }
@@ -269,6 +274,7 @@ func (t *Table) Read(in io.Reader) error {
 	r.ReuseRecord = true
 	state := 1 + len(t.sweep.Params)
 	indexOf := t.sweep.Indexer()
+
 	for {
 		f, err := r.Read()
 		if errors.Is(err, io.EOF) {
@@ -277,6 +283,7 @@ func (t *Table) Read(in io.Reader) error {
 		if err != nil {
 			return fmt.Errorf("%s: %w", TableName, err)
 		}
+
 		complete := len(f) >= len(head)
 		if f[0] == columns[0] {
 			if !complete || !slices.Equal(f[:len(head)], head) {
@@ -287,11 +294,13 @@ func (t *Table) Read(in io.Reader) error {
 		if !complete {
 			return fmt.Errorf("%s: task %q: %w", TableName, f[0], csv.ErrFieldCount)
 		}
+
 		number, err := strconv.Atoi(f[0])
 		index := indexOf(number)
 		if err != nil || index < 0 {
 			return fmt.Errorf("%s: the sweep has no task %q", TableName, f[0])
 		}
+
 		row := Row{State: State(f[state]), Site: f[state+3], Host: f[state+4], Result: f[state+5]}
 		switch row.State {
 		case Waiting:

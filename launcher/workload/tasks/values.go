@@ -38,6 +38,7 @@ func parseSpan(text string) (s span, isRange bool, err error) {
 			return s, true, hint.Errorf(fmt.Errorf("%s: a range of decimal numbers needs a step", text), "add a step, as in %s:0.1", text)
 		}
 	}
+
 	for _, n := range numbers {
 		if _, after, ok := strings.Cut(n, "."); ok {
 			s.decimals = max(s.decimals, len(after))
@@ -51,9 +52,11 @@ func parseSpan(text string) (s span, isRange bool, err error) {
 		}
 		*to = n
 	}
+
 	if s.decimals == 0 {
 		s.width = paddedWidth(numbers[0])
 	}
+
 	switch {
 	case s.step <= 0:
 		return s, true, fmt.Errorf("%s: the step must be greater than 0", text)
@@ -167,10 +170,12 @@ func splitList(text string) ([]string, error) {
 	if !strings.Contains(text, ",") {
 		return []string{text}, nil
 	}
+
 	const openers, closers = "([{", ")]}"
 	unmatched := func(c byte) error {
 		return hint.Errorf(fmt.Errorf("%s has an unmatched %c", text, c), quoteHint)
 	}
+
 	var parts []string
 	var part strings.Builder
 	var open []byte
@@ -203,6 +208,7 @@ func splitList(text string) ([]string, error) {
 		}
 		part.WriteString(text[from : i+1])
 	}
+
 	if len(open) > 0 {
 		return nil, unmatched(open[0])
 	}

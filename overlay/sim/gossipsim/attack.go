@@ -81,9 +81,11 @@ func (r *attacker) replaceEntries(w *World, m wire.Message) {
 	case *wire.ExchangeReply:
 		entries = &m.Entries
 	}
+
 	if r.card == nil {
 		r.renew()
 	}
+
 	rand := w.k.Rand()
 	list := []wire.Entry{{Card: r.card}}
 	limit := cmp.Or(w.cfg.Exchange, gossip.DefaultExchange)
@@ -100,5 +102,6 @@ func (r *attacker) replaceEntries(w *World, m wire.Message) {
 			list = append(list, wire.Entry{Card: other.card})
 		}
 	}
+
 	*entries = list
 }

@@ -111,6 +111,7 @@ func (w *World) Components() (weak, strong int) {
 	for i := range root {
 		root[i] = int32(i)
 	}
+
 	find := func(i int32) int32 {
 		for root[i] != i {
 			root[i] = root[root[i]]
@@ -118,12 +119,14 @@ func (w *World) Components() (weak, strong int) {
 		}
 		return i
 	}
+
 	w.edges(func(from, to *node) {
 		if to.alive && from.attacker == nil && to.attacker == nil {
 			out[from.index] = append(out[from.index], int32(to.index))
 			root[find(int32(from.index))] = find(int32(to.index))
 		}
 	})
+
 	var members []int32
 	for i, n := range w.nodes {
 		if n.alive && n.attacker == nil {

@@ -28,6 +28,7 @@ func Read(r io.Reader, unit time.Duration) (Matrix, error) {
 	lines := bufio.NewScanner(r)
 	lines.Buffer(nil, 1<<20)
 	var rows [][]float64
+
 	for lines.Scan() {
 		fields := strings.Fields(lines.Text())
 		if len(fields) == 0 {
@@ -45,12 +46,14 @@ func Read(r io.Reader, unit time.Duration) (Matrix, error) {
 		}
 		rows = append(rows, row)
 	}
+
 	if err := lines.Err(); err != nil {
 		return nil, fmt.Errorf("read matrix: row %d: %w", len(rows)+1, err)
 	}
 	if len(rows) < 2 {
 		return nil, errors.New("read matrix: fewer than two rows")
 	}
+
 	m := empty(len(rows))
 	for i := range rows {
 		if len(rows[i]) != len(rows) {
@@ -81,11 +84,13 @@ func empty(nodes int) Matrix {
 // on average, distant regions, nodes behind slow access links, and paths with detours.
 func Synthetic(nodes int, seed uint64) Matrix {
 	r := rand.New(rand.NewPCG(seed, 0x6d6174726978))
+
 	type point struct{ x, y, z, access float64 }
 	regions := make([]point, 6)
 	for i := range regions {
 		regions[i] = point{x: r.NormFloat64() * 70, y: r.NormFloat64() * 40, z: r.NormFloat64() * 20}
 	}
+
 	sites := make([]point, (nodes+1)/2)
 	for i := range sites {
 		g := regions[r.IntN(len(regions))]
@@ -95,6 +100,7 @@ func Synthetic(nodes int, seed uint64) Matrix {
 	for i := range at {
 		at[i] = i % len(sites)
 	}
+
 	m := empty(nodes)
 	detour := make(map[[2]int]float64) // for each pair of sites, the factor by which their path is longer than a straight line
 	for i := range m {

@@ -184,6 +184,7 @@ func (t *Trial) Score() Score {
 	s := Score{Round: t.round}
 	var errs []float64
 	near, judged := 0, 0
+
 	for i := range t.nodes {
 		if !t.isScored(i) {
 			continue
@@ -199,6 +200,7 @@ func (t *Trial) Score() Score {
 				nearest = rtt
 			}
 		}
+
 		if nearest == 0 {
 			continue
 		}
@@ -213,6 +215,7 @@ func (t *Trial) Score() Score {
 			}
 		}
 	}
+
 	if len(errs) > 0 {
 		slices.Sort(errs)
 		s.Median, s.P90 = errs[len(errs)/2], errs[len(errs)*9/10]

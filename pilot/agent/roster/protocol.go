@@ -272,7 +272,8 @@ func readTable(r io.Reader, old *Table, maxSize uint32) (*Table, *referral) {
 			return nil, u.Referral
 		}
 		list = append(list, u.Entries...)
-		if u.Network != wire.NetworkHost && u.Network != wire.NetworkJob || u.Size > maxSize || len(list) > int(u.Size) {
+		knownNetwork := u.Network == wire.NetworkHost || u.Network == wire.NetworkJob
+		if !knownNetwork || u.Size > maxSize || len(list) > int(u.Size) {
 			return nil, nil
 		}
 	}

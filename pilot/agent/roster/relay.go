@@ -136,23 +136,27 @@ func (src *source) mayRelayTo(ctx context.Context, peer transport.Peer) bool {
 func (src *source) followRelay(ctx context.Context, primary io.Reader, first referral) error {
 	var receiving sync.WaitGroup
 	defer receiving.Wait()
+
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	receiving.Go(func() {
 		defer cancel()
 		src.receiveRelayed(ctx, first)
 	})
+
 	for u := (update{Referral: &first}); u.Referral != nil; {
 		timeout := relayTimeout
 		if t, _ := src.Table(); t.Network == "" {
 			timeout = firstTableTimeout
 		}
+
 		waitCtx, stop := context.WithTimeout(ctx, timeout)
 		_, err := src.Wait(waitCtx, func(t *Table) bool { return t.signer == first.Key && t.version >= u.Referral.Version })
 		stop()
 		if err != nil {
 			return errRelayFailed
 		}
+
 		u = update{}
 		if wire.ReadValue(primary, 0, &u) != nil {
 			break

@@ -132,7 +132,9 @@ func (src *source) granted(e core.WorkerChanged) {
 // other sites.
 func hostName(name string) string {
 	return strings.Map(func(r rune) rune {
-		if r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || r == '.' || r == '-' {
+		letter := r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z'
+		digit := r >= '0' && r <= '9'
+		if letter || digit || r == '.' || r == '-' {
 			return r
 		}
 		return '_'

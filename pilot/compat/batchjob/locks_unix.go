@@ -84,6 +84,7 @@ func (d jobDir) reserve(allowed []int, nodes, cores, gpus, nodeCores, devices in
 	if err == nil {
 		err = lockByte(fd, unix.F_SETLKW, unix.F_WRLCK, 0)
 	}
+
 	if filelock.Unsupported(err) {
 		fmt.Fprintln(os.Stderr, hint.Add("srun: the scratch directory has no file locks, so steps do not wait for free cores or GPUs, and get no signals from scancel",
 			"choose another directory with --set scratch=DIR"))

@@ -56,6 +56,7 @@ func (j *Allocation) fileName(pattern, step string, process int) string {
 		case 't':
 			n = process
 		}
+
 		return fmt.Sprintf("%0*d", width, n)
 	})
 }

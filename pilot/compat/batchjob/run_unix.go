@@ -51,6 +51,7 @@ func (j *Allocation) run(argv []string) (int, error) {
 		cmd.Dir = j.WorkDir
 		setenv("PWD", j.WorkDir)
 	}
+
 	flush, err := j.redirect(cmd)
 	if err != nil {
 		return 1, err
@@ -61,6 +62,7 @@ func (j *Allocation) run(argv []string) (int, error) {
 	if j.Shielded && j.Warning.Signal == "" {
 		signal.Ignore(syscall.SIGUSR1, syscall.SIGUSR2) // the script inherits the ignored signals
 	}
+
 	if err := cmd.Start(); err != nil {
 		return 126, err
 	}

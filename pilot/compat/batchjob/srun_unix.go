@@ -81,6 +81,7 @@ func (j *Allocation) srun(args []string) (int, error) {
 			return 1, refusal{hint.Errorf(err, "move the --container options from srun to #SBATCH lines")}
 		}
 	}
+
 	switch {
 	case options["version"] != "":
 		fmt.Println(Version)
@@ -119,6 +120,7 @@ func (j *Allocation) srun(args []string) (int, error) {
 			return 1, err
 		}
 	}
+
 	text, err := json.Marshal(s)
 	if err != nil {
 		return 1, err
@@ -172,6 +174,7 @@ func (j *Allocation) newStep(options map[string]string) (s *step, err error) {
 		}
 		nodeProcesses, stepGPUs, s.Devices = maxPerNode, (stepGPUs+len(s.Nodes)-1)/len(s.Nodes), s.Nodes[0].Devices
 	}
+
 	if s.Cores == 0 && nodeProcesses*j.ProcessCores <= j.Cores {
 		s.Cores = j.ProcessCores
 	}
@@ -279,6 +282,7 @@ func (s *step) startTasks(argv []string, killOnFailure bool) (int, error) {
 func supervise(cmds []*exec.Cmd, killOnFailure bool) (status int, err error) {
 	signals := make(chan os.Signal, 8)
 	signal.Notify(signals, syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP, syscall.SIGQUIT, syscall.SIGUSR1, syscall.SIGUSR2, syscall.SIGXCPU)
+
 	send := func(s os.Signal) {
 		for _, cmd := range cmds {
 			if cmd.Process != nil {

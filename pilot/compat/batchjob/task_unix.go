@@ -73,6 +73,7 @@ func (s *step) execTask(process int, argv []string) (int, error) {
 	} else if err := s.dir.registerTask(); err != nil {
 		return 2, err
 	}
+
 	setNonZero("SLURM_CPUS_PER_TASK", s.Cores)
 	setNonZero("SLURM_STEP_GPUS", strings.Join(s.Devices, ","))
 	setenv("PATH", s.dir.pathWithCommands())

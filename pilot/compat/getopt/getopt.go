@@ -59,6 +59,7 @@ func (t *Table) Next(args []string) (o Option, rest []string, err error) {
 	o.Text = arg
 	s, exact := t.specs[arg[1:]]
 	attached := false
+
 	switch {
 	case t.SingleDash && exact:
 	case arg[1] == '-':
@@ -77,6 +78,7 @@ func (t *Table) Next(args []string) (o Option, rest []string, err error) {
 			o.Text, rest = arg[:2], append([]string{"-" + more}, rest...)
 		}
 	}
+
 	o.Name = s.name
 	if s.needsValue && !attached {
 		if len(rest) == 0 {

@@ -54,6 +54,7 @@ func Expand(pattern string, limit int) ([]string, error) {
 	case strings.Count(tail, "[") > 3:
 		return nil, fmt.Errorf("host pattern %q has more than four ranges", pattern)
 	}
+
 	tooMany := fmt.Errorf("host pattern %q expands to more than %d hosts", pattern, limit)
 	var hosts []string
 	for item := range strings.SplitSeq(ranges, ",") {
@@ -64,6 +65,7 @@ func Expand(pattern string, limit int) ([]string, error) {
 		if last-first >= limit {
 			return nil, tooMany
 		}
+
 		for n := first; n <= last; n++ {
 			more, err := Expand(fmt.Sprintf("%s%0*d%s", head, width, n, tail), limit-len(hosts))
 			if err != nil {

@@ -36,6 +36,7 @@ func runAgent(args []string) (int, error) {
 	if len(argv) == 0 {
 		return 0, errors.New("missing arguments: want HOST COMMAND")
 	}
+
 	p, err := Load()
 	if err != nil {
 		return 0, err
@@ -44,6 +45,7 @@ func runAgent(args []string) (int, error) {
 	if i < 0 {
 		return 0, hint.Errorf(fmt.Errorf("the job has no worker on %s", host), "remove the list of hosts from the command")
 	}
+
 	if !direct {
 		line := replacePrefix(strings.Join(argv, " "), p.Workers[0].MPI.Prefix, p.Workers[i].MPI.Prefix)
 		argv = []string{"/bin/sh", "-c", line}
@@ -51,6 +53,7 @@ func runAgent(args []string) (int, error) {
 			argv = []string{"csh", "-f", "-c", line}
 		}
 	}
+
 	if i == 0 {
 		path, err := exec.LookPath(argv[0])
 		if err != nil {
@@ -58,6 +61,7 @@ func runAgent(args []string) (int, error) {
 		}
 		return 0, syscall.Exec(path, argv, os.Environ())
 	}
+
 	status, err := runIn(p.Workers[i].Rank, argv)
 	if err != nil {
 		err = fmt.Errorf("worker %d on %s: %w", p.Workers[i].Rank, p.Workers[i].Host, err)

@@ -153,7 +153,8 @@ func Attend(c net.Conn, own Offer, prepare func(Place) error) error {
 	if err := cmp.Or(wire.WriteValue(c, &own), wire.ReadValue(c, maxMessage, &p)); err != nil {
 		return fmt.Errorf("%w: worker 0: %w", ErrOther, err)
 	}
-	if !filepath.IsAbs(p.Path) || !filepath.IsAbs(p.Dir) || p.Workers < 1 || p.Workers > wire.MaxCores || strings.Contains(p.Path, "/../") {
+	validPaths := filepath.IsAbs(p.Path) && filepath.IsAbs(p.Dir) && !strings.Contains(p.Path, "/../")
+	if !validPaths || p.Workers < 1 || p.Workers > wire.MaxCores {
 		return errors.New("worker 0 sent an invalid directory or worker count")
 	}
 	if err := prepare(p); err != nil {

@@ -63,6 +63,7 @@ func (p *Plan) Install(dir, program string, slots []int) (fixed, defaults []stri
 	text, err := json.Marshal(p)
 	hosts, hostsErr := p.WriteHosts(filepath.Join(dir, "hosts"), slots)
 	err = errors.Join(err, hostsErr, root.Symlink(program, AgentName), disk.ReplaceFile(root, planName, text, 0o600))
+
 	fixed = slices.Concat(hosts,
 		set(dir, dirVariable),
 		set(agent, AgentVariable+" HYDRA_LAUNCHER_EXEC I_MPI_HYDRA_BOOTSTRAP_EXEC"),
@@ -80,6 +81,7 @@ func (p *Plan) Install(dir, program string, slots []int) (fixed, defaults []stri
 		// attached to each daemon, so that mpirun notices a lost host.
 		set("1", "OMPI_MCA_plm_rsh_no_tree_spawn PRTE_MCA_plm_ssh_no_tree_spawn OMPI_MCA_orte_leave_session_attached PRTE_MCA_prte_leave_session_attached"),
 		set(strconv.Itoa(max(len(p.Workers), 128)), "OMPI_MCA_plm_rsh_num_concurrent PRTE_MCA_plm_ssh_num_concurrent I_MPI_HYDRA_BRANCH_COUNT"))
+
 	defaults = slices.Concat(
 		// Disable core binding, because other jobs on a host would bind their ranks to the same cores.
 		set("none", "OMPI_MCA_hwloc_base_binding_policy PRTE_MCA_hwloc_default_binding_policy"),
@@ -88,6 +90,7 @@ func (p *Plan) Install(dir, program string, slots []int) (fixed, defaults []stri
 		// Do not forward worker 0's environment: its PATH, HOME and TMPDIR are wrong on other hosts. See
 		// also [Options].
 		set("none", "HYDRA_ENV"))
+
 	if p.Private { // disable InfiniBand, which does not reach other sites
 		defaults = append(defaults, "OMPI_MCA_pml=ob1", "OMPI_MCA_btl=^openib,ofi,uct,usnic")
 	}
@@ -109,6 +112,7 @@ func (p *Plan) WriteHosts(path string, ranks []int) ([]string, error) {
 	for _, w := range p.Workers {
 		byName[w.Name] += byDaemon[w.Rank]
 	}
+
 	var orte, prte, hydra []byte
 	for _, w := range p.Workers {
 		n, first := byName[w.Name]
@@ -124,6 +128,7 @@ func (p *Plan) WriteHosts(path string, ranks []int) ([]string, error) {
 			hydra = fmt.Appendf(hydra, "%s:%d\n", w.Name, n)
 		}
 	}
+
 	env := append(set(path+".hydra", "HYDRA_HOST_FILE I_MPI_HYDRA_HOST_FILE"), "OMPI_MCA_orte_default_hostfile="+path+".orte", "PRTE_MCA_prte_default_hostfile="+path+".prte")
 	dir, name := filepath.Split(path)
 	return env, errors.Join(

@@ -193,6 +193,7 @@ func (j *Judge) Review(now time.Duration, finished func(*Host) bool) (list []Ver
 			list = j.try(h, list)
 		}
 	}
+
 	j.doubtful = slices.DeleteFunc(j.doubtful, func(h *Host) bool {
 		h.doubtful = h.faulty || h.failing() || len(h.trial) > 0
 		return !h.doubtful

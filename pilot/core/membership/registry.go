@@ -114,6 +114,7 @@ func (r *registry) add(e wire.MembershipEvent) uint64 {
 	if r.terminated {
 		return r.last()
 	}
+
 	r.hashes = append(r.hashes, chain(r.hashes[r.last()], &e))
 	r.log = append(r.log, e)
 	number := r.last()
@@ -200,6 +201,7 @@ func (r *registry) request(node wire.NodeID, q *wire.MembershipEvent) (event uin
 	case m.ended != 0:
 		return 0, wire.RefusedEnded
 	}
+
 	switch q.Kind {
 	case wire.MemberJoined:
 		return m.joined, 0

@@ -418,7 +418,8 @@ func (s *Sequencer) flush() (sends []Send) {
 
 func (s *Sequencer) canSend(f *follower) bool {
 	responsive := f.heard && !f.diverged && f.silence < suspectRounds
-	return responsive && f.have < s.flushed && f.inFlight == 0 && s.inFlight[f.site] < siteWindow && s.job.Granted(f.node)
+	hasRoom := f.inFlight == 0 && s.inFlight[f.site] < siteWindow
+	return responsive && f.have < s.flushed && hasRoom && s.job.Granted(f.node)
 }
 
 // nextBatch returns the next events for f and counts them as in flight.

@@ -48,6 +48,7 @@ func (d *Dispatcher) estimate(now time.Duration) {
 		if !d.canRun(p) || p.isolating() {
 			continue
 		}
+
 		if p.since == 0 {
 			p.since = max(now, 1)
 		}
@@ -61,12 +62,14 @@ func (d *Dispatcher) estimate(now time.Duration) {
 			p.pace = max(p.pace, now-overdue)
 			d.wakeAt(now, max(overdue, now)+max(p.pace, p.refillTime()))
 		}
+
 		if p.pace > 0 {
 			rate += float64(p.slots) / p.pace.Seconds()
 		}
 		d.idle += max(0, p.slots-p.assigned)
 		d.ahead += p.waits()
 	}
+
 	d.horizon = d.lease
 	if rate > 0 {
 		d.horizon = min(d.lease, time.Duration(float64(max(0, d.ahead-d.idle))/rate*float64(time.Second)))
@@ -80,9 +83,12 @@ func (d *Dispatcher) estimate(now time.Duration) {
 // fewer than least, p would run out of tasks before more arrive.
 func (d *Dispatcher) prefetch(now time.Duration, p *pilot) (most, least int) {
 	long := p.pace > 50*p.refillTime()
-	if p.pace == 0 || !p.host.Proven() && (p.host.Streak() > 0 || now-p.since < trialTime) || long && d.ahead < d.slots {
+	onTrial := !p.host.Proven() && (p.host.Streak() > 0 || now-p.since < trialTime)
+	hasEnough := long && d.ahead < d.slots
+	if p.pace == 0 || onTrial || hasEnough {
 		return 0, 0
 	}
+
 	n := func(t time.Duration) int { return int(float64(p.slots) * float64(t) / float64(p.pace)) }
 	most = n(d.horizon)
 	if p.life.limited() {
@@ -91,6 +97,7 @@ func (d *Dispatcher) prefetch(now time.Duration, p *pilot) (most, least int) {
 	if d.spec.Inputs {
 		most = min(most, 4*p.slots+n(p.refillTime()+maxBundleWait)) // prefetch less, as input files must be transferred
 	}
+
 	least = n(p.refillTime() + maxBundleWait)
 	if !long {
 		least = max(least+1, p.slots)
@@ -121,12 +128,14 @@ func (d *Dispatcher) hasTasksFor(p *pilot) bool {
 
 // feed assigns tasks to p until it has its target number.
 func (d *Dispatcher) feed(now time.Duration, p *pilot, fx *Effects) {
-	if !d.hasTasksFor(p) && len(d.Guests.overdue) == 0 || d.Takeover.InRollCall() || !d.stopped.IsZero() {
+	hasWork := d.hasTasksFor(p) || len(d.Guests.overdue) > 0
+	if !hasWork || d.Takeover.InRollCall() || !d.stopped.IsZero() {
 		return
 	}
 	if len(p.gathers) >= maxGathers || !p.available() || d.timing.isLate(now, p) || d.Hosts.withholds(p) {
 		return
 	}
+
 	if d.Hosts.paused(p) {
 		if d.assign(now, p, d.probesDue(now, p), true, fx) > 0 {
 			d.judge.Probed(now, p.host.Host)
@@ -168,7 +177,10 @@ func (d *Dispatcher) assign(now time.Duration, p *pilot, n int, sample bool, fx 
 
 // assignFrom is like assign, for one set of tasks.
 func (d *Dispatcher) assignFrom(now time.Duration, p *pilot, from *pending, n int, sample bool, fx *Effects) (assigned int) {
-	for assigned < n && from.n > 0 && len(p.batches) < wire.MaxBatches/2 && p.ranges()+batchRanges <= wire.MaxTaskRanges/2 {
+	hasRoom := func() bool {
+		return len(p.batches) < wire.MaxBatches/2 && p.ranges()+batchRanges <= wire.MaxTaskRanges/2
+	}
+	for assigned < n && from.n > 0 && hasRoom() {
 		most := n - assigned
 		if d.spec.Inputs {
 			most = min(most, p.slots) // small batches let the first tasks start soon
@@ -217,12 +229,14 @@ func (d *Dispatcher) next(now time.Duration, p *pilot, from *pending, n int, sam
 			passedOver++
 			continue
 		}
+
 		b.Attempt = t.newest + 1
 		b.Ranges = appendIndex(b.Ranges, i)
 		if len(b.Ranges) > batchRanges {
 			b.Ranges = b.Ranges[:batchRanges]
 			break
 		}
+
 		from.remove(i)
 		d.give(now, p, i)
 		n--
@@ -239,6 +253,7 @@ func (d *Dispatcher) mayTake(now time.Duration, p *pilot, i uint32) bool {
 	if !d.Deaths.allows(p, i) || d.avoids(p, i) {
 		return false
 	}
+
 	o, wasCutOff := d.timing.overruns[i]
 	switch {
 	case !wasCutOff || !p.life.limited():
@@ -270,7 +285,8 @@ func (d *Dispatcher) avoids(p *pilot, i uint32) bool {
 func (d *Dispatcher) lastsElsewhere(now time.Duration, p *pilot, i uint32) bool {
 	needs := d.timing.overruns[i].needs()
 	return slices.ContainsFunc(d.pilots, func(other *pilot) bool {
-		usable := other.life.start != 0 && !other.guest && !other.gone && !other.silent && !other.spared && !other.host.Suspicious()
+		present := other.life.start != 0 && !other.gone && !other.silent
+		usable := present && !other.guest && !other.spared && !other.host.Suspicious()
 		return usable && d.sites[other.id] != d.sites[p.id] && other.life.lasts(now, needs) && !d.avoids(other, i)
 	})
 }
@@ -305,6 +321,7 @@ func (d *Dispatcher) give(now time.Duration, p *pilot, i uint32) {
 // other pilots or sites are running out of tasks, or pilots need some as probes.
 func (d *Dispatcher) recall(now time.Duration) {
 	need := d.Loans.owes(now) - d.wait.n
+
 	type victim struct {
 		p    *pilot
 		over int
@@ -312,6 +329,7 @@ func (d *Dispatcher) recall(now time.Duration) {
 	var list []victim
 	var richest *pilot // the pilot with the most waiting tasks
 	probes := 0
+
 	for _, p := range d.active {
 		if now >= p.recallDeadline {
 			p.recalled = 0 // the recalled tasks had already started
@@ -320,12 +338,15 @@ func (d *Dispatcher) recall(now time.Duration) {
 		if p.silent {
 			continue
 		}
+
 		if len(p.obsolete) > 0 {
 			slices.Sort(p.obsolete)
 			p.obsolete = slices.DeleteFunc(slices.Compact(p.obsolete), func(i uint32) bool { return d.has(p, i) })
 			p.obsolete = p.obsolete[:len(p.obsolete)-len(d.queueRecall(p, p.obsolete))]
 		}
-		if !d.stopped.IsZero() || p.slots == 0 || p.spared || p.gone {
+
+		unavailable := p.slots == 0 || p.spared || p.gone
+		if !d.stopped.IsZero() || unavailable {
 			d.recallNewest(now, p, p.assigned-p.recalled)
 			continue
 		}
@@ -334,6 +355,7 @@ func (d *Dispatcher) recall(now time.Duration) {
 			probes += d.probesDue(now, p)
 			continue
 		}
+
 		if d.Takeover.InRollCall() || p.isolating() {
 			continue
 		}
@@ -352,13 +374,16 @@ func (d *Dispatcher) recall(now time.Duration) {
 		}
 		// Waiting tasks are not worth recalling if they would start before the recall completes.
 		over := p.waits() - most
-		if over > tolerated && time.Duration(p.waits())*cmp.Or(p.pace, time.Hour)/time.Duration(p.slots) > 2*p.refillTime() {
+		waitsLong := time.Duration(p.waits())*cmp.Or(p.pace, time.Hour)/time.Duration(p.slots) > 2*p.refillTime()
+		if over > tolerated && waitsLong {
 			list = append(list, victim{p, over})
 		}
 	}
+
 	if richest != nil && richest.recalled == 0 && d.wait.n == 0 {
 		d.recallTasks(now, richest, d.newest(richest, min(probes, richest.waits()), false))
 	}
+
 	slices.SortStableFunc(list, func(a, b victim) int { return cmp.Compare(b.over, a.over) })
 	for _, v := range list {
 		if need <= 0 {
@@ -382,7 +407,9 @@ func (d *Dispatcher) newest(p *pilot, n int, again bool) (list []uint32) {
 	keepOwn := d.stopped.IsZero() && d.canRun(p)
 	for at := len(p.order) - 1; at >= 0 && len(list) < n; at-- {
 		i := p.order[at]
-		if t := &d.tasks[i]; t.again == again && d.has(p, i) && !t.recalled && (!t.check && !t.reserved || !keepOwn) {
+		t := &d.tasks[i]
+		kept := keepOwn && (t.check || t.reserved)
+		if t.again == again && d.has(p, i) && !t.recalled && !kept {
 			list = append(list, i)
 		}
 	}
@@ -408,6 +435,7 @@ func (d *Dispatcher) queueRecall(p *pilot, list []uint32) []uint32 {
 	if len(list) == 0 || len(p.batches) == wire.MaxBatches || p.ranges()+recallRanges > wire.MaxTaskRanges {
 		return nil
 	}
+
 	slices.Sort(list)
 	list = slices.Compact(list) // list may contain a task twice, if the pilot was given it more than once
 	var ranges []wire.Range
@@ -415,6 +443,7 @@ func (d *Dispatcher) queueRecall(p *pilot, list []uint32) []uint32 {
 		ranges = appendIndex(ranges, i)
 	}
 	ranges = ranges[max(0, len(ranges)-recallRanges):]
+
 	d.seq++
 	p.batches = append(p.batches, batch{Batch: wire.Batch{Seq: d.seq, Recall: true, Ranges: ranges}})
 	return list[len(list)-count(ranges):]

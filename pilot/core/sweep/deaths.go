@@ -120,6 +120,7 @@ func (ds *Deaths) count(now time.Duration, p *pilot, fx *Effects) {
 		if !ds.maySuspect(now, l, i) {
 			continue
 		}
+
 		s := ds.suspects[i]
 		if s == nil {
 			s = new(suspect)
@@ -127,6 +128,7 @@ func (ds *Deaths) count(now time.Duration, p *pilot, fx *Effects) {
 		}
 		s.losses = append(s.losses, l)
 		l.suspects++
+
 		if len(s.losses) == deathsToIsolate {
 			ds.markAgain(i)
 			isolated++
@@ -136,6 +138,7 @@ func (ds *Deaths) count(now time.Duration, p *pilot, fx *Effects) {
 			ds.guilty = append(ds.guilty, i)
 		}
 	}
+
 	if i := l.tasks[0]; ds.suspects[i] != nil { // the host may be the cause too; one death is one failure
 		p.host.latest = p
 		ds.judge.Failed(now, p.host.Host, blame.Attempt{Task: i, Start: now, End: now})

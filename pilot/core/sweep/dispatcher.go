@@ -85,12 +85,14 @@ func (d *Dispatcher) Meet(now time.Duration, about Pilot) {
 	if p == nil {
 		p = d.add(about.ID, d.hostOf(about.Host))
 	}
+
 	p.host.SetUntrusted(d.Guests.distrusts(p))
 	p.inBatchJob, p.memory = about.InBatchJob, about.Memory
 	if !p.guest {
 		d.timing.began = cmp.Or(d.timing.began, max(now, 1))
 		p.life.set(now, about.Lifetime, d.timing.began)
 	}
+
 	p.gone = p.excluded
 	p.recount()
 	d.Deaths.returned(p)
@@ -104,6 +106,7 @@ func (d *Dispatcher) Refusal(now time.Duration, id wire.NodeID, fx *Effects) tim
 		fx.Released = append(fx.Released, Released{id, p.released})
 	}
 	d.checkPilot(now, p, fx)
+
 	switch {
 	case p.excluded, p.late:
 		return d.lease
@@ -174,6 +177,7 @@ func (d *Dispatcher) checkPilot(now time.Duration, p *pilot, fx *Effects) {
 		d.wakeAt(now, p.life.freshUntil)
 		d.wakeAt(now, d.timing.lastStart(p))
 	}
+
 	brokenAt, broken := d.Hosts.givesUpAt(now, p)
 	d.wakeAt(now, brokenAt)
 	if p.excluded || p.assigned > 0 && !p.guest {
@@ -191,6 +195,7 @@ func (d *Dispatcher) checkPilot(now time.Duration, p *pilot, fx *Effects) {
 	default:
 		return
 	}
+
 	if p.life.limited() {
 		p.released = why
 		fx.Released = append(fx.Released, Released{p.id, why})
@@ -249,7 +254,9 @@ func (d *Dispatcher) Tick(now time.Duration, fx *Effects) {
 	}
 	d.recall(now)
 	for _, p := range d.active {
-		if p.unsent() || len(p.batches) > 0 && now >= p.due || p.ackAt != 0 && now >= p.ackAt {
+		resendDue := len(p.batches) > 0 && now >= p.due
+		ackDue := p.ackAt != 0 && now >= p.ackAt
+		if p.unsent() || resendDue || ackDue {
 			d.send(now, p, fx)
 		}
 	}
@@ -263,12 +270,14 @@ func (d *Dispatcher) Next() (next time.Duration, some bool) {
 			next, some = t, true
 		}
 	}
+
 	if d.Takeover.InRollCall() {
 		at(d.Takeover.roll.end())
 	}
 	if d.wake != 0 {
 		at(d.wake)
 	}
+
 	for _, p := range d.active {
 		if p.sendable() > 0 {
 			at(p.due)
@@ -332,6 +341,7 @@ func (d *Dispatcher) Unused(now time.Duration, scarce bool) (list []wire.NodeID)
 		if d.Hosts.paused(p) {
 			needed = !scarce && (needed || d.ahead > 0)
 		}
+
 		switch {
 		case p.slots == 0 || p.assigned > 0:
 			p.idleAt = 0

@@ -94,11 +94,13 @@ func (g *Guests) findOverdue(now time.Duration) {
 	if now < g.overdueAt {
 		return
 	}
+
 	g.overdueAt = now + overdueCheck
 	g.overdue = g.overdue[:0]
 	if !g.ownSites || g.ownTook == 0 && g.wait.n > 0 {
 		return
 	}
+
 	check := func(i uint32) {
 		if g.isOverdue(now, i) {
 			g.overdue = append(g.overdue, i)
@@ -117,6 +119,7 @@ func (g *Guests) findOverdue(now time.Duration) {
 			}
 		}
 	}
+
 	slices.Sort(g.overdue)
 	g.overdue = slices.Compact(g.overdue)
 }
@@ -212,7 +215,8 @@ func (g *Guests) dismiss(p *pilot, fx *Effects) {
 // Guests come and go, so any number of them may lose a task. A second loss at the same guest counts,
 // because the task may be its cause.
 func (p *pilot) excuses(i uint32, why wire.ExitReason) bool {
-	if !p.guest || why != wire.ExitLost && why != wire.ExitLease || p.excused[i] {
+	excusable := why == wire.ExitLost || why == wire.ExitLease
+	if !p.guest || !excusable || p.excused[i] {
 		return false
 	}
 	if p.excused == nil {

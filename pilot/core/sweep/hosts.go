@@ -204,7 +204,8 @@ func (hs *Hosts) waitForHosts(hopeless bool) (wait time.Duration, stalled bool) 
 	}
 	onStandby := func(p *pilot) bool {
 		h := p.host
-		return p.life.start != 0 && !p.gone && !p.silent && !h.Untrusted() && h.Streak() == 0 && h.Workers() == 0
+		present := p.life.start != 0 && !p.gone && !p.silent
+		return present && !h.Untrusted() && h.Streak() == 0 && h.Workers() == 0
 	}
 	if slices.ContainsFunc(hs.pilots, onStandby) {
 		wait = max(wait, standbyWait)

@@ -168,10 +168,11 @@ func (l *Loans) works(p *pilot) int {
 // gets none, because a broken host would fail the tasks of all sites. A pilot outside a batch job stays when its
 // workers are released, and can start them again.
 func (l *Loans) offers(p *pilot) int {
+	unavailable := p.gone || p.silent || p.spared
 	switch {
 	case p.host.Streak() > 0:
 		return 0
-	case p.slots == 0 && !p.inBatchJob && !p.gone && !p.silent && !p.spared:
+	case p.slots == 0 && !p.inBatchJob && !unavailable:
 		return p.mostSlots
 	}
 	return l.works(p)

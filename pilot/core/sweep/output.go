@@ -53,6 +53,7 @@ func Outputs(r io.Reader) iter.Seq2[*Output, error] {
 		in := bufio.NewReader(r)
 		var head [outputHead]byte
 		buf := []byte{}
+
 		for {
 			if _, err := io.ReadFull(in, head[:]); err == io.EOF {
 				return
@@ -60,11 +61,13 @@ func Outputs(r io.Reader) iter.Seq2[*Output, error] {
 				yield(nil, fmt.Errorf("%w: %w", ErrOutputs, err))
 				return
 			}
+
 			o, out, all, err := parseOutput(head)
 			if err != nil {
 				yield(nil, err)
 				return
 			}
+
 			buf = slices.Grow(buf[:0], int(all))
 			if _, err := io.ReadFull(in, buf[:all]); err != nil {
 				yield(nil, fmt.Errorf("%w: %w", ErrOutputs, err))
@@ -86,7 +89,8 @@ const outputHead = 16
 func parseOutput(head [outputHead]byte) (o *Output, out, all uint32, err error) {
 	at := func(i int) uint32 { return binary.LittleEndian.Uint32(head[4*i:]) }
 	o, out, all = &Output{Index: at(0), Attempt: at(1)}, at(2), at(2)+at(3)
-	if o.Index >= wire.MaxTasks || o.Attempt == 0 || at(2) > MaxPacked || at(3) > MaxPacked {
+	tooLarge := at(2) > MaxPacked || at(3) > MaxPacked
+	if o.Index >= wire.MaxTasks || o.Attempt == 0 || tooLarge {
 		err = fmt.Errorf("%w: invalid record with %d bytes of stdout and %d of stderr for task index %d", ErrOutputs, at(2), at(3), o.Index)
 	}
 	return o, out, all, err

@@ -62,10 +62,12 @@ func (q *Queue) Tasks(now time.Duration, m *wire.Tasks, fx *Effects) {
 	if m.Term > q.term {
 		seen = 0
 	}
+
+	otherLife := (m.Life != 0 || q.followed) && m.Life != q.incarnation
 	switch {
 	case q.joining, m.Term < q.term:
 		return
-	case (m.Life != 0 || q.followed) && m.Life != q.incarnation, m.After > seen, m.Known > q.last:
+	case otherLife, m.After > seen, m.Known > q.last:
 		// The message is for an earlier incarnation of this queue. Report the current incarnation number,
 		// so that the sender notices the restart.
 		fx.Reports = append(fx.Reports, &wire.TaskReport{Job: q.job, Term: m.Term, Life: q.incarnation})
@@ -74,6 +76,7 @@ func (q *Queue) Tasks(now time.Duration, m *wire.Tasks, fx *Effects) {
 		q.Recall(fx)
 		q.inFlight = 0
 	}
+
 	q.greeted = q.greeted || m.Life == q.incarnation
 	first := m.Term > q.term
 	q.term, q.seen = m.Term, seen
@@ -86,6 +89,7 @@ func (q *Queue) Tasks(now time.Duration, m *wire.Tasks, fx *Effects) {
 			}
 		}
 	}
+
 	switch {
 	case len(m.Batches) == 0:
 	case first || q.seen == seen:
@@ -95,6 +99,7 @@ func (q *Queue) Tasks(now time.Duration, m *wire.Tasks, fx *Effects) {
 	case q.ackAt == 0:
 		q.ackAt = now + quietPause
 	}
+
 	q.known = max(q.known, m.Known)
 	if m.Known >= q.inFlight {
 		q.inFlight = 0
@@ -107,6 +112,7 @@ func (q *Queue) Tasks(now time.Duration, m *wire.Tasks, fx *Effects) {
 			fx.Discards = append(fx.Discards, wire.BundleID{Job: q.job, Seq: q.delivered + 1})
 		}
 	}
+
 	q.Tick(now, fx)
 }
 
@@ -125,6 +131,7 @@ func (q *Queue) Ended(now time.Duration, b wire.Bundle, fx *Effects) {
 	if b.Seq != q.last+1 {
 		return
 	}
+
 	b.Ended = slices.Clone(b.Ended) // the executor may still read the original
 	for i := range b.Ended {
 		if e := &b.Ended[i]; e.Exit.Reason == wire.ExitDrained && e.Took > 0 && !q.leaving.IsZero() {
@@ -132,6 +139,7 @@ func (q *Queue) Ended(now time.Duration, b wire.Bundle, fx *Effects) {
 		}
 	}
 	b.Clip()
+
 	q.last = b.Seq
 	q.running -= len(b.Ended)
 	for _, e := range b.Ended {
@@ -203,6 +211,7 @@ func (q *Queue) Tick(now time.Duration, fx *Effects) {
 	case q.ackAt == 0 || now < q.ackAt:
 		return
 	}
+
 	rep := &wire.TaskReport{Job: q.job, Term: q.term, Life: q.incarnation, Seen: q.seen, Now: now}
 	if q.seen > 0 {
 		rep.Delay = min(now-q.seenAt, wire.MaxTime)
@@ -214,6 +223,7 @@ func (q *Queue) Tick(now time.Duration, fx *Effects) {
 	if n := len(rep.Bundles); n > 0 {
 		q.inFlight, q.due = rep.Bundles[n-1].Seq, now+q.backoff
 	}
+
 	q.ackAt = 0
 	fx.Reports = append(fx.Reports, rep)
 }

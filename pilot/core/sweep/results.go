@@ -34,6 +34,7 @@ func (d *Dispatcher) send(now time.Duration, p *pilot, fx *Effects) {
 		}
 		m.Batches = append(m.Batches, b.Batch)
 	}
+
 	if hasNew {
 		p.backoff = repeatBackoff.First
 	} else {
@@ -50,11 +51,13 @@ func (d *Dispatcher) Report(now time.Duration, from wire.NodeID, rep *wire.TaskR
 	if p == nil || rep.Life < p.incarnation || rep.Term > p.term {
 		return
 	}
+
 	d.activate(p)
 	d.Deaths.returned(p)
 	if p.rejoined {
 		d.Shares.noteSilence(now)
 	}
+
 	if rep.Life > p.incarnation {
 		if len(p.gathers) > 0 {
 			return // wait until the downloads from the pilot's previous queue have failed
@@ -68,6 +71,7 @@ func (d *Dispatcher) Report(now time.Duration, from wire.NodeID, rep *wire.TaskR
 		d.send(now, p, fx)
 		return
 	}
+
 	p.clock.received(now, rep.Now)
 	for len(p.batches) > 0 && p.batches[0].Seq <= rep.Seen && p.batches[0].sent != 0 {
 		b := &p.batches[0]
@@ -78,6 +82,7 @@ func (d *Dispatcher) Report(now time.Duration, from wire.NodeID, rep *wire.TaskR
 		p.seen = b.Seq
 		p.batches = p.batches[1:]
 	}
+
 	for i := range rep.Bundles {
 		if b := &rep.Bundles[i]; b.Seq == p.known+1 {
 			p.known = b.Seq
@@ -90,6 +95,7 @@ func (d *Dispatcher) Report(now time.Duration, from wire.NodeID, rep *wire.TaskR
 			}
 		}
 	}
+
 	p.settle(now)
 	if len(p.order) > 2*p.assigned+64 {
 		p.order = slices.DeleteFunc(p.order, func(i uint32) bool { return !d.has(p, i) })
@@ -101,6 +107,7 @@ func (d *Dispatcher) Report(now time.Duration, from wire.NodeID, rep *wire.TaskR
 	if urgent {
 		d.review(now, fx)
 	}
+
 	if p.pace == 0 && p.took > 0 { // first result: compute the pilot's share without waiting for a Tick
 		d.estimate(now)
 	}
@@ -129,22 +136,25 @@ func (d *Dispatcher) take(now time.Duration, p *pilot, b *wire.Bundle, fx *Effec
 	if p == nil {
 		return
 	}
+
 	for _, e := range b.Ended {
 		if int(e.Index) >= len(d.tasks) {
 			continue
 		}
 		t := &d.tasks[e.Index]
-		if t.state == taskCollecting && at != p && t.pilot == p.index && t.attempt == e.Attempt {
+		fromHub := at != p && t.pilot == p.index && t.attempt == e.Attempt // the hub's copy of the newest attempt
+		if t.state == taskCollecting && fromHub {
 			t.heldByHub = true // also fetch from the hub, because the pilot may exit before the fetch from it completes
 			want = append(want, e)
 			continue
 		}
-		if d.spec.Manager && t.state == taskDone && t.holder != 0 && at != p && t.pilot == p.index && t.attempt == e.Attempt {
+		if d.spec.Manager && t.state == taskDone && t.holder != 0 && fromHub {
 			t.setHolder(at) // prefer the hub's copy of the result, because the hub outlives the pilot
 		}
 		if d.spec.Manager && t.state == taskExcluded && at.rejoined && e.Exit.OK() {
 			d.include(e.Index) // an earlier manager has borrowed the task, and its lender must not run it again
 		}
+
 		if t.state != taskAssigned && t.state != taskWaiting || d.Guests.ignores(p, t, &e) {
 			continue
 		}
@@ -156,6 +166,7 @@ func (d *Dispatcher) take(now time.Duration, p *pilot, b *wire.Bundle, fx *Effec
 		case !at.rejoined || !d.Takeover.mayHave(at, t) || !d.Takeover.adopt(p, e):
 			continue // the pilot was not given this task, or another attempt counts
 		}
+
 		d.answered(p, e.Index)
 		if e.Exit.Reason == wire.ExitDrained {
 			d.interrupted(now, p, &e, fx)
@@ -170,6 +181,7 @@ func (d *Dispatcher) take(now time.Duration, p *pilot, b *wire.Bundle, fx *Effec
 			again = t.appendAgain(again, e)
 			continue
 		}
+
 		d.queueOf(e.Index).remove(e.Index)
 		t.state, t.reason, t.status = taskCollecting, e.Exit.Reason, statusOf(e.Exit)
 		t.since = seconds(now)
@@ -178,12 +190,14 @@ func (d *Dispatcher) take(now time.Duration, p *pilot, b *wire.Bundle, fx *Effec
 		}
 		want = append(want, e)
 	}
+
 	if len(again) > 0 {
 		fx.Again = append(fx.Again, Again{p.id, again, wire.Reason{Code: wire.ReasonRetry}})
 	}
 	if len(reserved) > 0 {
 		fx.Again = append(fx.Again, Again{p.id, reserved, wire.Reason{Code: wire.ReasonFailedAtGuest}})
 	}
+
 	if len(want) == 0 {
 		return
 	}
@@ -193,6 +207,7 @@ func (d *Dispatcher) take(now time.Duration, p *pilot, b *wire.Bundle, fx *Effec
 		d.gathered(at, &g, "", fx)
 		return
 	}
+
 	at.gathers = append(at.gathers, g)
 	c := d.collectorOf(at)
 	c.queue = append(c.queue, Collect{Job: d.job, Node: at.id, Bundle: g.bundle})
@@ -204,6 +219,7 @@ func (d *Dispatcher) interrupted(now time.Duration, p *pilot, e *wire.TaskEnd, f
 	if e.Took == 0 || p.guest {
 		return
 	}
+
 	switch e.Exit.Why.Code {
 	case wire.ReasonSignal:
 		d.Spare(p.id)
@@ -244,7 +260,8 @@ func (d *Dispatcher) judgeEnd(now time.Duration, p *pilot, e *wire.TaskEnd, fx *
 
 	spoiled := p.host.Faulty() && e.Exit.Why.Code != wire.ReasonOverMemory
 	final := !spoiled && !excused && !d.retry(t, e.Exit.Reason)
-	if final && t.check && int(t.retries) == d.spec.Retries+1 && d.Guests.ownSites && d.judge.HasReference(p.host.Host) {
+	lastCheck := t.check && int(t.retries) == d.spec.Retries+1
+	if final && lastCheck && d.Guests.ownSites && d.judge.HasReference(p.host.Host) {
 		final = false // a broken host must not get a guest accused
 	}
 	d.Hosts.failed(now, p, e, final)
@@ -252,6 +269,7 @@ func (d *Dispatcher) judgeEnd(now time.Duration, p *pilot, e *wire.TaskEnd, fx *
 		d.fails++
 		return ""
 	}
+
 	t.retried |= attemptBit(e.Attempt)
 	d.markAgain(e.Index)
 	return wire.ReasonRetry
@@ -325,6 +343,7 @@ func statusOf(e wire.Exit) int32 {
 // acknowledgement.
 func (p *pilot) settle(now time.Duration) {
 	p.gathers = slices.DeleteFunc(p.gathers, func(g gather) bool { return g.ended })
+
 	p.delivered = p.known
 	if len(p.gathers) > 0 {
 		p.delivered = p.gathers[0].bundle.Seq - 1
@@ -332,6 +351,7 @@ func (p *pilot) settle(now time.Duration) {
 	if len(p.unrecorded) > 0 {
 		p.delivered = min(p.delivered, slices.Min(p.unrecorded)-1)
 	}
+
 	switch {
 	case p.delivered <= p.announced:
 	case p.slots == 0, p.announced < p.bulky: // acknowledge at once, because the pilot may be waiting to exit, or for disk space
@@ -349,6 +369,7 @@ func (d *Dispatcher) Prepared(now time.Duration, seq uint64, root, times wire.Di
 		if i < 0 {
 			continue
 		}
+
 		b := &p.batches[i]
 		b.preparing, b.Root, b.Times = false, root, times
 		if err != "" {
@@ -370,6 +391,7 @@ func (d *Dispatcher) giveUpBatch(p *pilot, b wire.Batch, why wire.Reason, fx *Ef
 			}
 		})
 	}
+
 	for part := range slices.Chunk(ended, wire.MaxEnded) {
 		fx.Done = append(fx.Done, d.done(p, wire.Bundle{Ended: part}))
 	}
@@ -408,6 +430,7 @@ func (d *Dispatcher) gathered(p *pilot, g *gather, err string, fx *Effects) {
 	ran := d.ranBy(p, &g.bundle)
 	why := wire.Reason{Code: wire.ReasonResultsLost, Detail: wire.Text(err)}
 	var done, again []wire.TaskEnd
+
 	for _, e := range g.bundle.Ended {
 		t := &d.tasks[e.Index]
 		if err == "" {
@@ -419,6 +442,7 @@ func (d *Dispatcher) gathered(p *pilot, g *gather, err string, fx *Effects) {
 		if err != "" && t.heldByHub && ran == p {
 			continue // the result will come from the hub
 		}
+
 		t.state = taskDone
 		if err != "" {
 			d.uncountFailure(e.Index)
@@ -437,9 +461,11 @@ func (d *Dispatcher) gathered(p *pilot, g *gather, err string, fx *Effects) {
 			e.Exit = wire.Exit{Reason: wire.ExitLost, Why: why}
 			d.fails++
 		}
+
 		d.countLeft(e.Index, -1)
 		done = append(done, e)
 	}
+
 	if len(again) > 0 {
 		fx.Again = append(fx.Again, Again{p.id, again, why})
 	}

@@ -107,6 +107,7 @@ func (sh *Shares) Partitions(names []string, weights []int, near []string) [][]w
 	if !sh.stopped.IsZero() {
 		return shares
 	}
+
 	const stopsWithLauncher = -2
 	sites, free := make([]int, len(sh.pilots)), sh.waiting()
 	for i, p := range sh.pilots {
@@ -116,6 +117,7 @@ func (sh *Shares) Partitions(names []string, weights []int, near []string) [][]w
 			free += p.assigned
 		}
 	}
+
 	// A task stays in its site's share if there is room, because its input files may already be at that
 	// site.
 	room := Divide(free, weights)
@@ -131,6 +133,7 @@ func (sh *Shares) Partitions(names []string, weights []int, near []string) [][]w
 			t.partition = 0
 		}
 	}
+
 	next := len(sh.tasks) - 1
 	for site, n := range room {
 		for ; n > 0 && next >= 0; next-- {
@@ -142,6 +145,7 @@ func (sh *Shares) Partitions(names []string, weights []int, near []string) [][]w
 			}
 		}
 	}
+
 	var bits []uint32
 	for _, name := range names {
 		bits = append(bits, sh.siteBit(name))

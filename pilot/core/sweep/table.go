@@ -76,6 +76,7 @@ func (t *TableWriter) Add(task *Task) error {
 	if err := task.check(); err != nil {
 		return err
 	}
+
 	b = binary.AppendUvarint(b, task.Number)
 	b = binary.AppendUvarint(b, uint64(len(task.Args)))
 	for _, w := range task.Args {
@@ -88,6 +89,7 @@ func (t *TableWriter) Add(task *Task) error {
 		}
 	}
 	t.buf = b
+
 	switch {
 	case len(b)-head > maxTask:
 		err := fmt.Errorf("task %d: its arguments and variables have %d bytes, but the limit is %d", task.Number, len(b)-head, maxTask)
@@ -97,6 +99,7 @@ func (t *TableWriter) Add(task *Task) error {
 	case t.at+int64(len(b)) > maxTable:
 		return fmt.Errorf("task %d: the total size of the tasks' arguments exceeds %d bytes", task.Number, maxTable)
 	}
+
 	t.starts = binary.LittleEndian.AppendUint32(t.starts, uint32(t.at+int64(head)))
 	return t.write(b)
 }
@@ -187,7 +190,8 @@ func (t *Table) Task(index int) (*Task, error) {
 		return nil, err
 	}
 	from, to := int64(binary.LittleEndian.Uint32(at[:])), int64(binary.LittleEndian.Uint32(at[4:]))
-	if from < int64(len(tableHead)) || to <= from || to > t.from || to-from > maxTask {
+	outside := from < int64(len(tableHead)) || to <= from || to > t.from
+	if outside || to-from > maxTask {
 		return nil, fmt.Errorf("%w: task index %d has the invalid offsets %d to %d", ErrTable, index, from, to)
 	}
 	b := make([]byte, to-from)

@@ -84,10 +84,12 @@ func (o *Takeover) Rejoin(now time.Duration, id wire.NodeID, m *wire.Rejoin) (te
 	if m.Life < p.incarnation {
 		return 0, false
 	}
+
 	if !p.guest {
 		o.extendRollCall(now)
 	}
 	o.roll.absent = slices.DeleteFunc(o.roll.absent, func(site string) bool { return site == o.sites[id] })
+
 	if len(p.gathers) > 0 { // wait until the pending downloads from this node have finished or failed
 		return 0, false
 	}
@@ -95,6 +97,7 @@ func (o *Takeover) Rejoin(now time.Duration, id wire.NodeID, m *wire.Rejoin) (te
 	o.loseResults(p)
 	p.incarnation, p.known, p.delivered, p.announced, p.replay = m.Life, m.Delivered, m.Delivered, m.Delivered, m.Last
 	p.rejoined, p.obsolete = !p.guest, nil
+
 	if o.spec.Manager {
 		for _, r := range m.Done.Ranges() {
 			o.each(r, o.markDelivered)

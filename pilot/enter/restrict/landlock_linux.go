@@ -59,6 +59,7 @@ func Landlock(files Files, sockets Sockets) error {
 	if abi == 0 || len(sockets.Ports) > 0 && abi < PortsABI {
 		return errors.New("the kernel lacks the required version of Landlock")
 	}
+
 	attr := unix.LandlockRulesetAttr{Handled_access_fs: firstRights}
 	if abi >= referABI {
 		attr.Handled_access_fs |= unix.LANDLOCK_ACCESS_FS_REFER
@@ -75,11 +76,13 @@ func Landlock(files Files, sockets Sockets) error {
 	if abi >= ScopeABI {
 		attr.Scoped = unix.LANDLOCK_SCOPE_SIGNAL | unix.LANDLOCK_SCOPE_ABSTRACT_UNIX_SOCKET
 	}
+
 	fd, _, errno := unix.Syscall(unix.SYS_LANDLOCK_CREATE_RULESET, uintptr(unsafe.Pointer(&attr)), unsafe.Sizeof(attr), 0)
 	if errno != 0 {
 		return fmt.Errorf("create a Landlock ruleset: %w", errno)
 	}
 	defer unix.Close(int(fd))
+
 	r := ruleset{fd: fd, hidden: files.Hidden}
 	err := errors.Join(
 		r.allow(files.Read, readRights),
@@ -88,12 +91,14 @@ func Landlock(files Files, sockets Sockets) error {
 	if err != nil {
 		return err
 	}
+
 	for _, port := range sockets.Ports {
 		rule := [2]uint64{unix.LANDLOCK_ACCESS_NET_CONNECT_TCP, uint64(port)} // a struct landlock_net_port_attr
 		if err := r.add(ruleNetPort, unsafe.Pointer(&rule)); err != nil {
 			return fmt.Errorf("allow port %d with Landlock: %w", port, err)
 		}
 	}
+
 	if _, _, errno := unix.Syscall(unix.SYS_LANDLOCK_RESTRICT_SELF, fd, 0, 0); errno != 0 {
 		return fmt.Errorf("enforce a Landlock ruleset: %w", errno)
 	}

@@ -92,6 +92,7 @@ func socketRules(s Sockets) (rules []filter.Rule) {
 			allow(unix.SYS_SOCKET, filter.Is(0, unix.AF_UNIX), ofType(unix.SOCK_STREAM)),
 			allow(unix.SYS_SOCKET, filter.Is(0, unix.AF_UNIX), ofType(unix.SOCK_SEQPACKET)))
 	}
+
 	switch {
 	case s.Internet:
 		for _, family := range []uint32{unix.AF_INET, unix.AF_INET6, unix.AF_NETLINK} {

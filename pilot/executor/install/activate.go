@@ -52,11 +52,13 @@ func (p *Place) activate(ctx context.Context, r *Recipe, files string, run Run) 
 	if r.Activate == "" {
 		return nil, nil
 	}
+
 	dir := p.expand([]string{r.Activate}, files)[0]
 	prefix := filepath.Join(dir, "..", "..", "..")
 	if _, inside := p.nameOf(prefix); p.store.Untrusted && !inside {
 		return nil, errors.New("invalid package recipe: the activation scripts are outside the packages")
 	}
+
 	declared, err := p.declaredVariables(prefix)
 	if err != nil {
 		return nil, err
@@ -65,11 +67,13 @@ func (p *Place) activate(ctx context.Context, r *Recipe, files string, run Run) 
 	if len(scripts) == 0 {
 		return declared, nil
 	}
+
 	env := append(p.expand(r.Env, files), declared...)
 	plain, err := p.source(ctx, scripts, env, run)
 	if err != nil {
 		return nil, err
 	}
+
 	markers := filepath.Join(p.path, tempName, "markers")
 	for _, name := range slices.Concat(plain.changed(), p.unsetNames(scripts)) {
 		if name != "PATH" {

@@ -57,11 +57,13 @@ func Compare(want, got List, c Circumstances) (differences []Difference) {
 		pairs[p.key()] = both
 		wanted[p.Ecosystem] = true
 	}
+
 	for _, p := range got {
 		both := pairs[p.key()]
 		both.got = append(both.got, p)
 		pairs[p.key()] = both
 	}
+
 	for _, k := range slices.SortedFunc(maps.Keys(pairs), key.compare) {
 		d, differs := pairs[k].difference(k, c.OtherPlatform)
 		if !differs {

@@ -91,6 +91,7 @@ func (r reader) readConda(prefix string) (list List) {
 		if !isRecord || n < 3 {
 			continue
 		}
+
 		p := Package{Ecosystem: Conda, Name: strings.Join(parts[:n-2], "-"), Version: parts[n-2], Build: parts[n-1]}
 		versions[pythonName(p.Name)] = p.Version
 		list = append(list, p)
@@ -98,6 +99,7 @@ func (r reader) readConda(prefix string) (list List) {
 	if list == nil {
 		return nil
 	}
+
 	for _, dir := range r.sitePackages(prefix) {
 		for _, name := range r.names(dir) {
 			p, ok := r.readDistribution(dir, name)
@@ -188,6 +190,7 @@ func (r reader) readNodePackages(dir, scope string) (list List) {
 			list = append(list, r.readNodePackages(path, entry.Name()+"/")...)
 			continue
 		}
+
 		var manifest struct {
 			Version string
 			OS, CPU json.RawMessage
@@ -195,6 +198,7 @@ func (r reader) readNodePackages(dir, scope string) (list List) {
 		if json.Unmarshal([]byte(r.readText(path, "package.json")), &manifest) != nil {
 			continue
 		}
+
 		list = append(list, Package{
 			Ecosystem: NPM,
 			Name:      scope + entry.Name(),

@@ -118,6 +118,7 @@ func InspectAs(path string, kind Kind) (App, error) {
 		}
 		return App{Path: path, Kind: Command}, nil
 	}
+
 	fi, err := os.Stat(path)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
@@ -134,6 +135,7 @@ func InspectAs(path string, kind Kind) (App, error) {
 	case fi.Size() == 0:
 		return App{}, fmt.Errorf("%s: %w", path, ErrEmpty)
 	}
+
 	f, err := disk.OpenRegular(path)
 	if err != nil {
 		return App{}, hint.Errorf(fmt.Errorf("%s: %w: %w", path, ErrUnreadable, err), "run chmod +r %s", path)
@@ -143,6 +145,7 @@ func InspectAs(path string, kind Kind) (App, error) {
 	if err != nil {
 		return App{}, fmt.Errorf("%s: %w", path, err)
 	}
+
 	app.Path = path
 	if app.Kind != JVM && runtime.GOOS != "windows" && fi.Mode()&0o111 == 0 {
 		return App{}, hint.Errorf(fmt.Errorf("%s: %w", path, ErrNotExecutable), "run chmod +x %s", path)
@@ -158,6 +161,7 @@ func inspect(r io.ReaderAt, size int64, kind Kind, name string) (App, error) {
 		return App{}, fmt.Errorf("%w: %w", ErrUnreadable, err)
 	}
 	head = head[:n]
+
 	magic := func(s string) bool { return bytes.HasPrefix(head, []byte(s)) }
 	if kind == JVM {
 		if magic("\xca\xfe\xba\xbe") && strings.HasSuffix(name, ".class") {
@@ -165,6 +169,7 @@ func inspect(r io.ReaderAt, size int64, kind Kind, name string) (App, error) {
 		}
 		return inspectJar(r, size)
 	}
+
 	var app App
 	switch {
 	case magic("PK\x03\x04"), magic("PK\x05\x06"):
@@ -191,6 +196,7 @@ func inspect(r io.ReaderAt, size int64, kind Kind, name string) (App, error) {
 		err = hint.Errorf(fmt.Errorf("%w: it is not a jar, an executable (ELF, Mach-O, PE) or a script", ErrUnknown),
 			"if the file is a script, add a first line such as #!/bin/sh")
 	}
+
 	if kind == Native && err != nil {
 		return App{Kind: Native}, nil
 	}
@@ -229,6 +235,7 @@ func inspectELF(r io.ReaderAt) (App, error) {
 	if f.Type != elf.ET_EXEC && f.Type != elf.ET_DYN {
 		return App{}, fmt.Errorf("%w: the ELF file has type %v and is not a linked executable", ErrUnknown, f.Type)
 	}
+
 	app := App{Kind: Native, Format: "elf", OS: "linux", Machine: ELFMachine(f)}
 	switch f.OSABI {
 	case elf.ELFOSABI_FREEBSD:
@@ -238,6 +245,7 @@ func inspectELF(r io.ReaderAt) (App, error) {
 	case elf.ELFOSABI_OPENBSD:
 		app.OS = "openbsd"
 	}
+
 	for _, p := range f.Progs {
 		if p.Type == elf.PT_INTERP && p.Filesz > 0 && p.Filesz <= 4096 {
 			b := make([]byte, p.Filesz)
@@ -247,6 +255,7 @@ func inspectELF(r io.ReaderAt) (App, error) {
 			}
 		}
 	}
+
 	if f.Type == elf.ET_DYN && !app.Dynamic {
 		// Without a loader it is a static position-independent program or a
 		// library; only the former has an entry point.
@@ -296,6 +305,7 @@ func inspectMachO(r io.ReaderAt) (App, error) {
 		}
 		return ""
 	}
+
 	app := App{Kind: Native, Format: "mach-o", OS: "darwin", Dynamic: true}
 	if fat, err := macho.NewFatFile(r); err == nil {
 		defer fat.Close()
@@ -308,6 +318,7 @@ func inspectMachO(r io.ReaderAt) (App, error) {
 		app.Machine = strings.Join(all, ",")
 		return app, nil
 	}
+
 	f, err := macho.NewFile(r)
 	if err != nil {
 		return App{}, fmt.Errorf("%w: damaged Mach-O file: %w", ErrUnknown, err)

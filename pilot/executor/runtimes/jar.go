@@ -43,6 +43,7 @@ func inspectJar(r io.ReaderAt, size int64) (App, error) {
 	if len(z.File) > jarEntries {
 		return App{}, fmt.Errorf("%w: it has %d entries, but the limit is %d", ErrBadJar, len(z.File), jarEntries)
 	}
+
 	app := App{Kind: JVM}
 	manifest := false
 	for _, f := range z.File {
@@ -63,6 +64,7 @@ func inspectJar(r io.ReaderAt, size int64) (App, error) {
 			app.Java = max(app.Java, java)
 		}
 	}
+
 	if !manifest {
 		return App{}, hint.Errorf(fmt.Errorf("%w: the archive has no manifest", ErrNoMain), "build the jar with jar --create --main-class CLASS")
 	}
@@ -110,6 +112,7 @@ func mainClass(f *zip.File) (string, error) {
 		return "", fmt.Errorf("%w: manifest: %w", ErrBadJar, err)
 	}
 	defer rc.Close()
+
 	b, err := io.ReadAll(io.LimitReader(rc, jarManifest+1))
 	if err != nil {
 		return "", fmt.Errorf("%w: manifest: %w", ErrBadJar, err)
@@ -117,10 +120,12 @@ func mainClass(f *zip.File) (string, error) {
 	if len(b) > jarManifest {
 		return "", fmt.Errorf("%w: its manifest is longer than %d bytes", ErrBadJar, jarManifest)
 	}
+
 	b = bytes.ReplaceAll(b, []byte("\r\n"), []byte("\n"))
 	b = bytes.ReplaceAll(b, []byte("\r"), []byte("\n"))
 	b, _, _ = bytes.Cut(b, []byte("\n\n"))      // the first section describes the jar itself
 	b = bytes.ReplaceAll(b, []byte("\n "), nil) // join continuation lines
+
 	for line := range strings.Lines(string(b)) {
 		key, value, ok := strings.Cut(line, ":")
 		if ok && strings.EqualFold(key, "Main-Class") {

@@ -71,6 +71,7 @@ func (s *Shells) Environment(ctx context.Context, base []string) (State, error) 
 	if runtime.GOOS == "windows" {
 		return State{Env: base}, nil
 	}
+
 	shell := s.shell
 	if shell == "" {
 		shell = userShell(ctx)
@@ -81,6 +82,7 @@ func (s *Shells) Environment(ctx context.Context, base []string) (State, error) 
 	}
 	// Pretend to run inside tmux and screen. Otherwise many startup files would start one of them.
 	start = append(start, "TMUX=none", "STY=none")
+
 	var errs []error
 	for _, interactive := range []bool{true, false} {
 		state, err := s.query(ctx, shell, interactive, start)
@@ -103,9 +105,11 @@ func (s *Shells) Environment(ctx context.Context, base []string) (State, error) 
 func (s *Shells) query(ctx context.Context, shell string, interactive bool, env []string) (State, error) {
 	ctx, cancel := context.WithTimeout(ctx, shellTimeout)
 	defer cancel()
+
 	mark := rand.Text()
 	// This command means the same in sh, csh, fish and nushell, and no alias replaces it.
 	command := "echo " + mark + "; " + printEnvCommand() + "; echo " + mark
+
 	cmd := exec.Command(shell)
 	csh := strings.HasSuffix(shell, "csh")
 	switch {
@@ -121,15 +125,18 @@ func (s *Shells) query(ctx context.Context, shell string, interactive bool, env 
 	default:
 		cmd.Args = []string{shell, "-l", "-c", command}
 	}
+
 	cmd.Env = env
 	if home := lookup(env, "HOME"); home != "" {
 		if _, err := os.Stat(home); err == nil {
 			cmd.Dir = home
 		}
 	}
+
 	a := newCapture(mark)
 	cmd.Stdout = a
 	err := s.run(ctx, cmd, a)
+
 	if list := a.environment(); list != nil {
 		return State{list, a.limits()}, nil
 	}
@@ -163,6 +170,7 @@ func (s *Shells) run(ctx context.Context, cmd *exec.Cmd, a *capture) error {
 	if err := cmd.Start(); err != nil {
 		return err
 	}
+
 	began, unwatch := time.Now(), startWatchdog(cmd)
 	ended := make(chan struct{})
 	var err error // valid once ended is closed
@@ -175,6 +183,7 @@ func (s *Shells) run(ctx context.Context, cmd *exec.Cmd, a *capture) error {
 			return false
 		}
 	}
+
 	select {
 	case <-ended:
 		s.running.Go(func() { terminate(cmd, groupExited); unwatch() })
@@ -185,6 +194,7 @@ func (s *Shells) run(ctx context.Context, cmd *exec.Cmd, a *capture) error {
 	case <-a.complete:
 	case <-ctx.Done():
 	}
+
 	s.running.Go(func() {
 		select {
 		case <-ended:
@@ -307,6 +317,7 @@ func userShell(ctx context.Context) string {
 		}
 		return ""
 	}
+
 	users, _ := os.ReadFile("/etc/passwd") // getent finds users who are not in this file
 	shell := entry(string(users))
 	if shell == "" && runtime.GOOS == "linux" {
@@ -317,6 +328,7 @@ func userShell(ctx context.Context) string {
 		out, _ := cmd.Output()
 		shell = entry(string(out))
 	}
+
 	if shell == "" {
 		shell = os.Getenv("SHELL")
 	}

@@ -89,6 +89,7 @@ func (e *setupError) Error() string {
 func (s *Shells) Setup(ctx context.Context, env, lines []string) (State, error) {
 	ctx, cancel := context.WithTimeout(ctx, SetupTimeout)
 	defer cancel()
+
 	shell, onError := "/bin/sh", "set -e"
 	for _, dir := range append(strings.Split(lookup(env, "PATH"), ":"), "/bin", "/usr/bin", "/usr/local/bin") {
 		if bash, err := exec.LookPath(strings.TrimSuffix(dir, "/") + "/bash"); err == nil && strings.HasPrefix(dir, "/") {
@@ -96,6 +97,7 @@ func (s *Shells) Setup(ctx context.Context, env, lines []string) (State, error) 
 			break
 		}
 	}
+
 	mark := rand.Text()
 	const before = 1 // number of script lines before the user's lines
 	all := strings.Join(lines, "\n")
@@ -108,11 +110,13 @@ func (s *Shells) Setup(ctx context.Context, env, lines []string) (State, error) 
 	}
 	text += onError + "\n" + all + "\n" +
 		"set +e; trap - 0; echo " + mark + " >&9; " + printEnvCommand() + " >&9; echo " + mark + " >&9\n"
+
 	cmd := exec.Command(shell, "-c", text)
 	cmd.Env = env
 	a, stderr := newCapture(mark), newCapture(mark)
 	cmd.Stdout, cmd.Stderr = a, stderr
 	err := s.run(ctx, cmd, a)
+
 	if list := a.environment(); list != nil {
 		initial, changed := parseLimits(a.sections()[0]), a.limits()
 		maps.DeleteFunc(changed, func(resource int, l Limit) bool { return l == initial[resource] })
@@ -121,12 +125,14 @@ func (s *Shells) Setup(ctx context.Context, env, lines []string) (State, error) 
 	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
 		return State{}, fmt.Errorf("the setup lines did not finish within %v", SetupTimeout)
 	}
+
 	failed := &setupError{}
 	if e, ok := errors.AsType[*exec.ExitError](err); ok {
 		failed.Status = e.ExitCode()
 	} else if err != nil {
 		return State{}, fmt.Errorf("run the setup lines: %w", err)
 	}
+
 	number, message := summarize(stderr.sections())
 	if _, line, ok := bytes.Cut(a.text, []byte(mark+"-")); ok {
 		number, _ = strconv.Atoi(strings.TrimSpace(string(line)))

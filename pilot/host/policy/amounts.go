@@ -92,6 +92,7 @@ func parseTime(s string) (time.Duration, error) {
 	t := strings.TrimSpace(s)
 	errInvalid := fmt.Errorf(`duration %q must be a number and a unit, such as "90m", "12h" or "7d"`, shorten(s))
 	var d time.Duration
+
 	if head, tail, ok := strings.Cut(t, "d"); ok {
 		n, err := parseNumber(head)
 		if err != nil || n > 1e5 {
@@ -99,6 +100,7 @@ func parseTime(s string) (time.Duration, error) {
 		}
 		d, t = time.Duration(n*24*float64(time.Hour)), tail
 	}
+
 	if t != "" || d == 0 {
 		rest, err := time.ParseDuration(t)
 		if err != nil || strings.ContainsAny(t, "+-") {
@@ -106,6 +108,7 @@ func parseTime(s string) (time.Duration, error) {
 		}
 		d += min(rest, 2*maxTime)
 	}
+
 	switch {
 	case d < minTime:
 		return 0, fmt.Errorf("duration %q is less than the minimum of one minute", shorten(s))

@@ -77,6 +77,7 @@ func (p *Policy) set(key string, value any) (err error) {
 	default:
 		return fmt.Errorf("unknown key %q (valid keys: %s)", shorten(key), keys)
 	}
+
 	if err != nil {
 		return fmt.Errorf("%s: %w", key, err)
 	}

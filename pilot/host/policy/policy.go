@@ -66,6 +66,7 @@ func (p Policy) Bounds() string {
 	if p.Deny {
 		return "nothing"
 	}
+
 	var parts []string
 	add := func(text string) { parts = append(parts, text) }
 	if p.CPU > 0 {
@@ -85,6 +86,7 @@ func (p Policy) Bounds() string {
 	if p.Lifetime > 0 {
 		add("each for " + formatTime(p.Lifetime))
 	}
+
 	if len(parts) > 0 {
 		parts[0] = "at most " + parts[0]
 	}

@@ -32,6 +32,7 @@ func Processes(jobs map[int]wire.JobID, memoryLimit int64) Usage {
 	devices := make(map[uint64]bool)
 	privateFiles("/", devices) // the host's own file systems do not count
 	resident := make(map[int]int64, len(jobs))
+
 	for pid, job := range jobs {
 		p, err := procstat.Read(pid)
 		if err != nil {
@@ -47,6 +48,7 @@ func Processes(jobs map[int]wire.JobID, memoryLimit int64) Usage {
 			u.Add(job, Sessions, 1)
 		}
 	}
+
 	if u.Total(Memory) <= memoryLimit {
 		return u
 	}
@@ -150,6 +152,7 @@ func (s *scan) directory(parent int, name, path string, job wire.JobID, depth in
 	if owner, ok := s.dirs[path]; ok {
 		job = owner
 	}
+
 	fd, err := unix.Openat(parent, name, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
 	if err != nil {
 		s.failed(job, err)
@@ -157,10 +160,12 @@ func (s *scan) directory(parent int, name, path string, job wire.JobID, depth in
 	}
 	dir := os.NewFile(uintptr(fd), path)
 	defer dir.Close()
+
 	if depth == maxDepth {
 		s.usage.Add(job, Unreadable, 1)
 		return
 	}
+
 	names, _ := dir.Readdirnames(-1) // the directory may have been removed
 	for _, name := range names {
 		var file unix.Stat_t

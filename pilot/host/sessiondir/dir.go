@@ -61,6 +61,7 @@ func Enter(base string, session wire.SessionID) (*Dir, error) {
 	if _, err := os.Stat(filepath.Dir(base)); err != nil {
 		return nil, fmt.Errorf("create the session directory: %w", err)
 	}
+
 	for deadline := time.Now().Add(enterTimeout); ; {
 		lock, err := d.tryLock()
 		switch {
@@ -159,15 +160,18 @@ func RemoveStale(ctx context.Context, base string) (removed []string, err error)
 		}
 		return nil, err
 	}
+
 	entries, err := os.ReadDir(base)
 	if err != nil {
 		return nil, fmt.Errorf("remove stale files in %s: %w", base, err)
 	}
+
 	removed, err = prunePilots(base, entries), Files(base, math.MaxInt64).Prune()
 	for _, e := range entries {
 		if ctx.Err() != nil {
 			break
 		}
+
 		path := filepath.Join(base, e.Name())
 		if strings.HasPrefix(e.Name(), resultsPrefix) && e.IsDir() {
 			gone, e := removeExpiredResults(path)
@@ -177,6 +181,7 @@ func RemoveStale(ctx context.Context, base string) (removed []string, err error)
 		if !strings.HasPrefix(e.Name(), sessionPrefix) || !e.IsDir() {
 			continue
 		}
+
 		ok, e := removeAbandoned(path)
 		if ok {
 			removed = append(removed, path)

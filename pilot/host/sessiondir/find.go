@@ -136,6 +136,7 @@ func tryProgram(ctx context.Context, base string) error {
 	if runtime.GOOS == "windows" {
 		return nil // Windows can run programs from any directory
 	}
+
 	f, err := os.CreateTemp(base, ".probe-")
 	if err != nil {
 		return fmt.Errorf("%s: cannot write: %w", base, reasonOf(err))
@@ -145,6 +146,7 @@ func tryProgram(ctx context.Context, base string) error {
 	if err = errors.Join(err, f.Chmod(0o700), f.Close()); err != nil {
 		return fmt.Errorf("%s: cannot write: %w", base, reasonOf(err))
 	}
+
 	for range 20 { // a concurrent fork may still hold the file open for writing
 		cmd := exec.CommandContext(ctx, f.Name())
 		cmd.Dir, cmd.Env = "/", []string{"PATH=/usr/bin:/bin"}
@@ -153,6 +155,7 @@ func tryProgram(ctx context.Context, base string) error {
 		}
 		time.Sleep(5 * time.Millisecond) //nolint:forbidigo // no event reports that the fork has closed the file
 	}
+
 	var exit *exec.ExitError
 	if errors.As(err, &exit) && exit.ExitCode() == 7 {
 		return nil

@@ -39,12 +39,14 @@ func taskName(t wire.TaskNumber) string { return fmt.Sprintf("task-%d", t.Number
 func (s *Results) Park(from Movable, m *wire.Retain) (place string, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	if place, err = s.place(m); err != nil {
 		return "", err
 	}
 	if m.Bundle.IsWorker() {
 		return place, from.MoveTo(filepath.Join(place, WorkerName(m.Bundle.Worker)))
 	}
+
 	bundle := from.Path()
 	if err := unpackOutputs(bundle); err != nil {
 		return "", err
@@ -59,6 +61,7 @@ func (s *Results) Park(from Movable, m *wire.Retain) (place string, err error) {
 			return "", err
 		}
 	}
+
 	appendEnds(place, m.Tasks) //nolint:errcheck // the results are safe; without the record, gc leaves them in a directory of their own
 	return place, nil
 }
@@ -92,6 +95,7 @@ func unpackOutputs(bundle string) error {
 		return err
 	}
 	defer root.Close()
+
 	pack, err := root.Open(sweep.PackName)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
@@ -100,6 +104,7 @@ func unpackOutputs(bundle string) error {
 		return err
 	}
 	defer pack.Close()
+
 	for o, err := range sweep.Outputs(pack) {
 		if err != nil {
 			return err

@@ -25,6 +25,7 @@ func StartReaper(program, name string, d *Dir) (dismiss func(), err error) {
 		return nil, err
 	}
 	defer r.Close()
+
 	cmd := &exec.Cmd{
 		Path:        program,
 		Args:        []string{name, "reaper", d.Path, d.suffix},
@@ -37,6 +38,7 @@ func StartReaper(program, name string, d *Dir) (dismiss func(), err error) {
 		w.Close()
 		return nil, err
 	}
+
 	return func() {
 		w.Write([]byte{reaperDone}) //nolint:errcheck // the reaper may have been killed
 		w.Close()

@@ -85,6 +85,7 @@ func (s *Results) store(from Movable, name string, lease time.Duration) (string,
 		return "", err
 	}
 	defer release()
+
 	// Start the process that removes the results before moving them into place.
 	cmd := exec.Command(s.program, "results", path, min(lease, maxRetention).String())
 	cmd.Args[0], cmd.Dir, cmd.Env = s.name, "/", []string{"GOMAXPROCS=1"}
@@ -92,6 +93,7 @@ func (s *Results) store(from Movable, name string, lease time.Duration) (string,
 	if err := cmd.Start(); err != nil {
 		return "", err
 	}
+
 	// Also record the end of the lease as the directory's modification time, because the process that
 	// removes the results may be killed.
 	end := time.Now().Add(min(lease, maxRetention))
@@ -104,6 +106,7 @@ func (s *Results) store(from Movable, name string, lease time.Duration) (string,
 		cmd.Wait()         //nolint:errcheck // the exit status of the killed process does not matter
 		return "", err
 	}
+
 	go cmd.Wait() //nolint:errcheck // the process usually outlives this one
 	return path, nil
 }
@@ -163,9 +166,12 @@ func removeExpiredResults(dir string) (removed []string, err error) {
 func ResultsMain(path, lease string) error {
 	d, err := time.ParseDuration(lease)
 	dir := filepath.Dir(path)
-	if err != nil || d < 0 || d > maxRetention || !filepath.IsAbs(path) || !strings.HasPrefix(filepath.Base(dir), resultsPrefix) || disk.CheckDir(dir) != nil {
+	validLease := err == nil && d >= 0 && d <= maxRetention
+	validPath := filepath.IsAbs(path) && strings.HasPrefix(filepath.Base(dir), resultsPrefix)
+	if !validLease || !validPath || disk.CheckDir(dir) != nil {
 		return errors.New("this internal command can be started only by a pilot or a hub")
 	}
+
 	// These signals are meant for the pilot or hub that started this process.
 	signal.Ignore(syscall.SIGHUP, syscall.SIGINT, syscall.SIGTERM)
 	// Use the clock that keeps running while the machine is suspended.
@@ -175,6 +181,7 @@ func ResultsMain(path, lease string) error {
 		}
 		time.Sleep(min(max(end-clock.Now(), 0), time.Minute)) //nolint:forbidigo // this process only waits for the lease to end
 	}
+
 	err = disk.Remove(path)
 	os.Remove(dir)               // succeeds only if the directory is empty
 	os.Remove(filepath.Dir(dir)) // succeeds only if the base directory is empty

@@ -91,6 +91,7 @@ func (g *Growth) Next(v View) growStep {
 	if v.Quiet < g.Order.Away {
 		return growStep{}
 	}
+
 	var open, queued []string
 	for i := range g.jobs {
 		j := &g.jobs[i]
@@ -101,6 +102,7 @@ func (g *Growth) Next(v View) growStep {
 			queued = append(queued, j.ID)
 		}
 	}
+
 	waiting := 0
 	for i := range g.jobs {
 		if g.jobs[i].isPending() {
@@ -112,8 +114,11 @@ func (g *Growth) Next(v View) growStep {
 		wanted = 0
 	}
 	have := v.Pilots + waiting
+
+	mayCancel := len(queued) > 0 && v.Now >= g.cancelAt
+	maySubmit := v.Now >= g.submitAt && v.Now < g.receivedAt+g.Order.TTL && g.failed < maxFailedSubmits
 	switch {
-	case have > wanted && len(queued) > 0 && v.Now >= g.cancelAt && (wanted == 0 || g.polled()):
+	case have > wanted && mayCancel && (wanted == 0 || g.polled()):
 		g.cancelAt = v.Now + g.Order.Interval
 		// Cancel the newest jobs, which are furthest from starting.
 		n := min(have-wanted, len(queued), MaxBatch)
@@ -121,7 +126,7 @@ func (g *Growth) Next(v View) growStep {
 	case len(open) > 0 && v.Now >= g.pollAt:
 		g.pollAt = v.Now + g.Order.Interval
 		return growStep{Status: open}
-	case have < wanted && v.Now >= g.submitAt && v.Now < g.receivedAt+g.Order.TTL && g.failed < maxFailedSubmits && g.polled():
+	case have < wanted && maySubmit && g.polled():
 		limit := int(g.Order.MaxSubmits)
 		if v.Manages {
 			limit = v.Mandated
@@ -149,6 +154,7 @@ func (g *Growth) Record(s growStep, out string, err error) {
 	if err != nil {
 		g.Done.Error = wire.Text(err.Error())
 	}
+
 	switch {
 	case s.Submit > 0:
 		n := 0

@@ -29,6 +29,7 @@ func Read(r io.Reader, now time.Duration, wall time.Time) (*Growth, error) {
 	if err := binary.Read(r, binary.BigEndian, &receivedNanos); err != nil {
 		return nil, fmt.Errorf("read the time of the grow order: %w", err)
 	}
+
 	order, err := wire.ReadAs[*wire.GrowOrder](r, 0)
 	if err != nil {
 		return nil, err
@@ -40,6 +41,7 @@ func Read(r io.Reader, now time.Duration, wall time.Time) (*Growth, error) {
 	if order.Seq == 0 || order.Seq != done.Seq {
 		return nil, errors.New("the saved grow order does not match its progress record")
 	}
+
 	g := New(now-max(0, wall.Sub(time.Unix(0, receivedNanos))), *order)
 	g.jobs = nil
 	for _, j := range done.Jobs {
@@ -48,6 +50,7 @@ func Read(r io.Reader, now time.Duration, wall time.Time) (*Growth, error) {
 		}
 		g.jobs = append(g.jobs, growJob{GrowJob: j})
 	}
+
 	g.Done = *done
 	g.Done.Jobs = nil
 	return g, nil

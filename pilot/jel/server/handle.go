@@ -37,10 +37,12 @@ func (w *Worker) serve(c net.Conn) {
 		io.CopyN(io.Discard, c, maxLinger)
 		return
 	}
+
 	if subtle.ConstantTimeCompare([]byte(r.token), []byte(w.token)) != 1 {
 		refusal(http.StatusUnauthorized, `missing or wrong token: send "Authorization: Bearer TOKEN" with the token from the file $ZORILLA_POOL_TOKEN_FILE`).write(c)
 		return
 	}
+
 	select {
 	case w.requests <- struct{}{}:
 		defer func() { <-w.requests }()
@@ -48,6 +50,7 @@ func (w *Worker) serve(c net.Conn) {
 		refusal(http.StatusTooManyRequests, "this worker already has the maximum of %d open requests", maxRequests).write(c)
 		return
 	}
+
 	w.removeIdle(c)
 	c.SetDeadline(time.Time{})
 	if answer := w.route(c, r); answer != nil {
@@ -121,10 +124,12 @@ func (w *Worker) stream(c net.Conn, after int) {
 		defer close(closed)
 		io.CopyN(io.Discard, c, maxHead) //nolint:errcheck // any end will do
 	})
+
 	out := bufio.NewWriter(c)
 	head := newResponse(http.StatusOK, "application/jsonl")
 	head.Write(out) //nolint:errcheck // Flush returns it
 	me := w.member()
+
 	// Scan from the first event, because the event that ends the stream may have a number below the
 	// parameter after.
 	for next := 0; ; {
@@ -134,11 +139,13 @@ func (w *Worker) stream(c net.Conn, after int) {
 			if next >= after && (len(e.to) == 0 || slices.Contains(e.to, me)) {
 				out.Write(e.line) //nolint:errcheck // Flush returns it
 			}
-			if e.kind == wire.MembershipTerminated || e.member == me && (e.kind == wire.MemberLeft || e.kind == wire.MemberDied) {
+			isOwnEnd := e.member == me && (e.kind == wire.MemberLeft || e.kind == wire.MemberDied)
+			if e.kind == wire.MembershipTerminated || isOwnEnd {
 				out.Flush() //nolint:errcheck // the stream ends anyway
 				return
 			}
 		}
+
 		if out.Flush() != nil {
 			return
 		}

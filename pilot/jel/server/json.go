@@ -45,14 +45,17 @@ func parseRequest(kind wire.MembershipKind, body []byte) (wire.MembershipEvent, 
 		To                 []string
 		Closed             bool
 	}
+
 	d := json.NewDecoder(bytes.NewReader(body))
 	d.DisallowUnknownFields()
 	err := d.Decode(&in)
+
 	e := wire.MembershipEvent{Kind: kind, Name: in.Name, Data: in.Data, Closed: in.Closed}
+	needsName := kind == wire.MemberElected || kind == wire.MemberSignal
 	switch {
 	case err != nil && !errors.Is(err, io.EOF):
 		return e, fmt.Errorf("invalid request body: %w", err)
-	case len(in.Name) > wire.MaxMembershipName || in.Name == "" && (kind == wire.MemberElected || kind == wire.MemberSignal):
+	case len(in.Name) > wire.MaxMembershipName || in.Name == "" && needsName:
 		return e, fmt.Errorf(`the field "name" has %d bytes: want 1 to %d`, len(in.Name), wire.MaxMembershipName)
 	case len(in.Data) > wire.MaxMembershipData:
 		return e, fmt.Errorf(`the field "data" has %d bytes, but the limit is %d`, len(in.Data), wire.MaxMembershipData)
@@ -63,6 +66,7 @@ func parseRequest(kind wire.MembershipKind, body []byte) (wire.MembershipEvent, 
 	case in.Member != "":
 		return e, errors.New(`only maybe-dead takes the field "member"; a signal takes the list "to"`)
 	}
+
 	for _, name := range in.To {
 		before, after, _ := strings.Cut(name, ".")
 		rank, err1 := strconv.ParseUint(before, 10, 32)

@@ -29,10 +29,12 @@ func Helper(rank int, device string) error {
 	// A scheduler sends these to all processes of a job.
 	signal.Ignore(unix.SIGTERM, unix.SIGINT, unix.SIGHUP, unix.SIGUSR1, unix.SIGUSR2)
 	runtime.LockOSThread()
+
 	addr, thread := roster.Addr(rank), unix.Gettid()
 	// Without ARP a device sends to its own hardware address, so both ends of the veth pair get the same
 	// address.
 	link := sock.Link{Name: device, Index: innerIndex, Flags: unix.IFF_NOARP, Hardware: sock.HardwareAddr(addr), Prefix: netip.PrefixFrom(addr, sock.PrefixBits)}
+
 	var outside int
 	made := make(chan error)
 	go func() {
@@ -45,16 +47,19 @@ func Helper(rank int, device string) error {
 	if err := <-made; err != nil {
 		return err
 	}
+
 	inside, raw, err := makeInner(link, roster.Name(rank))
 	if err != nil {
 		return err
 	}
+
 	// Drop all capabilities, because workers may follow /proc/THREAD/exe only if the thread has no more
 	// capabilities than they have.
 	var none [2]unix.CapUserData
 	if err := unix.Capset(&unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}, &none[0]); err != nil {
 		return err
 	}
+
 	if err := unix.Sendmsg(innerFD, sock.Uint32(thread), unix.UnixRights(outside, inside, raw), nil, 0); err != nil {
 		return err
 	}

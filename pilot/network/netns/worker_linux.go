@@ -52,6 +52,7 @@ func Start(ctx context.Context, command []string, rank int, router sock.Router) 
 	if w.nsenter, err = exec.LookPath("nsenter"); err != nil {
 		return nil, errors.New("no nsenter on the PATH")
 	}
+
 	var stderr strings.Builder
 	device, _ := sock.Interface()
 	w.helper = &exec.Cmd{Path: "/proc/self/exe", Args: append(command, strconv.Itoa(rank), device), Env: []string{"GOMAXPROCS=1"}, Stderr: &stderr}
@@ -61,15 +62,18 @@ func Start(ctx context.Context, command []string, rank int, router sock.Router) 
 		GidMappings: []syscall.SysProcIDMap{{ContainerID: os.Getegid(), HostID: os.Getegid(), Size: 1}},
 		AmbientCaps: []uintptr{unix.CAP_SYS_ADMIN, unix.CAP_NET_ADMIN, unix.CAP_NET_RAW, unix.CAP_NET_BIND_SERVICE},
 	}
+
 	if err := w.startHelper(); err != nil {
 		w.Close()
 		return nil, err
 	}
+
 	thread, fds, err := w.inner.receive(3)
 	if err != nil {
 		w.Close()
 		return nil, errors.New(cmp.Or(strings.TrimSpace(stderr.String()), err.Error()))
 	}
+
 	w.proc, w.raw = "/proc/"+strconv.Itoa(int(thread)), os.NewFile(uintptr(fds[2]), "raw")
 	for i, fd := range fds[:2] {
 		f := os.NewFile(uintptr(fd), "packets")

@@ -81,6 +81,7 @@ func (w *Worker) bind(c *call) error {
 	if !a.IsValid() || !c.fetchSocket() || !c.socket.inet() {
 		return errPass
 	}
+
 	s, everywhere := c.socket, a.Addr().IsUnspecified()
 	var err error
 	switch {
@@ -98,6 +99,7 @@ func (w *Worker) bind(c *call) error {
 	default:
 		return w.bindElsewhere(s, a)
 	}
+
 	if err == nil {
 		w.recordBinding(s, a)
 	}

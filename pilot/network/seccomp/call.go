@@ -190,15 +190,18 @@ func (c *call) wait(b *blocked) error {
 	if err != nil {
 		return err
 	}
+
 	// The socket must stay blocking, so Go's poller watches it through an epoll descriptor.
 	err = errors.Join(unix.SetNonblock(fd, true), unix.EpollCtl(fd, unix.EPOLL_CTL_ADD, c.socket.fd, &unix.EpollEvent{Events: b.events}))
 	poller := os.NewFile(uintptr(fd), "epoll")
 	defer poller.Close()
+
 	raw, rerr := poller.SyscallConn()
 	limit, lerr := unix.GetsockoptTimeval(c.socket.fd, unix.SOL_SOCKET, b.timeout)
 	if err := errors.Join(err, rerr, lerr); err != nil {
 		return err
 	}
+
 	for began, unhandled := time.Now(), 0; ; {
 		pause := pollInterval
 		if limit.Nano() > 0 {
@@ -207,6 +210,7 @@ func (c *call) wait(b *blocked) error {
 				return b.timeoutErr
 			}
 		}
+
 		_ = poller.SetReadDeadline(time.Now().Add(pause))
 		if raw.Read(func(uintptr) bool {
 			if err = errAnswered; c.isPending() {
@@ -216,6 +220,7 @@ func (c *call) wait(b *blocked) error {
 		}) == nil {
 			return err
 		}
+
 		own, shared := signals(int(c.thread))
 		unhandled++
 		if !shared {

@@ -85,17 +85,20 @@ func (w *Worker) serveNetlink(conn *os.File, cookie uint64) {
 		defer w.mu.Unlock()
 		delete(w.netlink, cookie)
 	}()
+
 	for {
 		buf := make([]byte, 2048) // the fields that a short request omits read as zero
 		if _, err := conn.Read(buf); err != nil {
 			return
 		}
+
 		kind, flags, seq := binary.NativeEndian.Uint16(buf[4:]), binary.NativeEndian.Uint16(buf[6:]), binary.NativeEndian.Uint32(buf[8:])
 		id, _ := w.netlinkID(socket{cookie: cookie})
 		reply := func(kind, flags int, body []byte) { _, _ = conn.Write(sock.Message(kind, flags, int(seq), id, body)) }
 		end := func(errno syscall.Errno) {
 			reply(unix.NLMSG_ERROR, 0, append(sock.Uint32(-int(errno)), buf[:unix.NLMSG_HDRLEN]...))
 		}
+
 		const get = unix.RTM_GETLINK - unix.RTM_NEWLINK // rtnetlink message types come in groups of four: new, delete, get, set
 		dump := kind%4 == get && flags&unix.NLM_F_DUMP != 0
 		switch found := w.lookup(kind, dump, buf[unix.NLMSG_HDRLEN:]); {
@@ -146,11 +149,13 @@ func (w *Worker) interfaceIoctl(c *call) error {
 	if request == unix.SIOCGIFCONF {
 		return w.listInterfaces(c)
 	}
+
 	_, own := w.links()
 	r := c.read(at, sizeofIfreq)
 	if r == nil {
 		return errPass
 	}
+
 	answer := func(value []byte) error { return c.write(at+unix.IFNAMSIZ, value) }
 	switch name := unix.ByteSliceToString(r[:unix.IFNAMSIZ]); {
 	case request == unix.SIOCGIFNAME && int(binary.NativeEndian.Uint32(r[unix.IFNAMSIZ:])) == own.Index:
@@ -160,6 +165,7 @@ func (w *Worker) interfaceIoctl(c *call) error {
 	case name != own.Name:
 		return errPass
 	}
+
 	const hostBits = 1<<(32-sock.PrefixBits) - 1
 	switch request {
 	case unix.SIOCGIFFLAGS:

@@ -76,6 +76,7 @@ func (s *Supervisor) acceptFilters() {
 			time.Sleep(pollInterval) //nolint:forbidigo // no event reports that a descriptor is free again
 			continue
 		}
+
 		var peer *unix.Ucred
 		raw, _ := conn.SyscallConn()
 		_ = raw.Control(func(fd uintptr) { peer, err = unix.GetsockoptUcred(int(fd), unix.SOL_SOCKET, unix.SO_PEERCRED) })
@@ -83,6 +84,7 @@ func (s *Supervisor) acceptFilters() {
 			conn.Close()
 			continue
 		}
+
 		s.running.Go(func() {
 			defer conn.Close()
 			defer context.AfterFunc(s.ctx, func() { conn.Close() })()
@@ -130,17 +132,20 @@ func (s *Supervisor) serve(listener *os.File, scope *Scope) {
 		if err != nil { // a signal makes the listener report an error, and Go's poller remembers that until the next event
 			_ = raw.Control(func(fd uintptr) { events = ready(int(fd), unix.POLLIN, int(pollInterval.Milliseconds())) })
 		}
+
 		if events&unix.POLLHUP != 0 {
 			return
 		} else if events&unix.POLLIN == 0 {
 			continue
 		}
+
 		c := &call{listener: raw}
 		if _, err := c.ioctl(unix.SECCOMP_IOCTL_NOTIF_RECV, unsafe.Pointer(&c.notification)); errors.Is(err, unix.ENOENT) {
 			continue // a signal has interrupted the call
 		} else if err != nil {
 			return
 		}
+
 		err = s.handle(c)
 		if scope != nil && errors.Is(err, errPass) {
 			err = scope.handle(c)

@@ -73,6 +73,7 @@ func (w *Worker) connect(c *call) error {
 	if !to.IsValid() || !c.fetchSocket() || c.socket.onlyV6() {
 		return errPass
 	}
+
 	s := c.socket
 	if s.udp {
 		at, err := w.datagramTarget(s, to)
@@ -81,6 +82,7 @@ func (w *Worker) connect(c *call) error {
 		}
 		return s.connect(at)
 	}
+
 	at := w.target(to)
 	if !at.IsValid() && to.Addr().Is4() && to.Addr().IsGlobalUnicast() && w.net.has(s.local().Addr()) {
 		at = w.net.hold.Addr // a socket bound to loopback cannot reach other hosts directly
@@ -88,17 +90,20 @@ func (w *Worker) connect(c *call) error {
 	if !s.tcp || !at.IsValid() {
 		return errPass
 	}
+
 	if local := s.local(); roster.Private(to.Addr()) && local.Addr().IsUnspecified() && local.Port() == 0 {
 		_ = unix.SetsockoptInt(s.fd, unix.IPPROTO_IP, unix.IP_BIND_ADDRESS_NO_PORT, 1) // lets the kernel reuse ports sooner
 		if err := s.bind(w.net.loopback(w.addr), 0); err != nil {
 			return err
 		}
 	}
+
 	connect := func() error {
 		w.connecting.Lock()
 		defer w.connecting.Unlock()
 		return s.connect(at)
 	}
+
 	blocks := s.blocks() // read the blocking mode first, because Worker.refuse changes it briefly
 	err := connect()
 	if errors.Is(err, unix.EINPROGRESS) && at == w.net.hold.Addr {
@@ -127,11 +132,13 @@ func (w *Worker) route(c *call, to netip.AddrPort) {
 	w.mu.Lock()
 	w.peers[cookie], w.waiting[from] = &to, &to
 	w.mu.Unlock()
+
 	accept := func() (net.Conn, error) { return sock.Maker(sock.Host).Dial(w.ctx, w.net.hold.Addr, from) }
 	target := to
 	if isLocalhost(to.Addr()) {
 		target = sock.Localhost(to.Port())
 	}
+
 	w.router.Connect(w.net.visibleAddr(false, from).Port(), target, sock.Pending{
 		Accept: func() (net.Conn, error) {
 			if !w.claimPending(from, &to) {
@@ -205,6 +212,7 @@ func (w *Worker) tryAccept(c *call) (err error) {
 	if c.number == unix.SYS_ACCEPT {
 		flags = 0
 	}
+
 	w.accepting.Lock()
 	defer w.accepting.Unlock()
 	a, ok := w.unclaimed[s.cookie]
@@ -216,6 +224,7 @@ func (w *Worker) tryAccept(c *call) (err error) {
 			return err
 		}
 	}
+
 	if err = c.writeAddr(c.args[1], c.args[2], s.encode(w.net.visibleAddr(false, sock.AddrPort(a.peer)))); err == nil {
 		err = c.installFD(a.fd, flags)
 	}
@@ -223,6 +232,7 @@ func (w *Worker) tryAccept(c *call) (err error) {
 		w.unclaimed[s.cookie] = a
 		return err
 	}
+
 	delete(w.unclaimed, s.cookie)
 	return unix.Close(a.fd)
 }

@@ -72,7 +72,11 @@ func (t *Tunnel) release(s Stream) {
 // finished reports whether the connection has ended in both directions or was reset, so that at most a
 // last acknowledgement remains to be sent.
 func (t *Tunnel) finished() bool {
-	return t.lastDelivered == kindReset || len(t.unacked) == 0 && (t.lastRead == kindReset || t.lastRead == kindEnd && t.lastDelivered == kindEnd)
+	if t.lastDelivered == kindReset {
+		return true
+	}
+	bothEnded := t.lastRead == kindEnd && t.lastDelivered == kindEnd
+	return len(t.unacked) == 0 && (t.lastRead == kindReset || bothEnded)
 }
 
 func (t *Tunnel) send(s Stream) {
@@ -81,12 +85,14 @@ func (t *Tunnel) send(s Stream) {
 	next := t.acked
 	var sent []frame // frames that were sent but not yet recycled; only this goroutine knows when Write has finished with them
 	f := append(header(kindStart, next), header(kindAck, t.delivered)...)
+
 	for t.stream == s && !t.closed {
 		ahead := int(int32(next - t.acked))
 		for ; len(sent) > max(ahead, 0); sent = sent[1:] {
 			t.buffers.put(sent[0])
 			sent[0] = nil
 		}
+
 		switch {
 		case f != nil:
 		case t.pendingAck >= ackAfter:
@@ -103,6 +109,7 @@ func (t *Tunnel) send(s Stream) {
 			t.maySend.Wait()
 			continue
 		}
+
 		t.mu.Unlock()
 		_, err := s.Write(f)
 		t.mu.Lock()

@@ -114,6 +114,7 @@ func (t *Tunnel) readLocal() {
 		if more {
 			buf = t.buffers.get(size)
 		}
+
 		n, err := t.local.Read(buf[headerSize:])
 		f := buf[:headerSize+n]
 		more = len(f) == len(buf) || len(f) >= largeFrame/4
@@ -122,6 +123,7 @@ func (t *Tunnel) readLocal() {
 			t.buffers.put(buf)
 		}
 		copy(f, header(kindData, uint32(n)))
+
 		t.mu.Lock()
 		if n > 0 {
 			t.retain(f)

@@ -22,6 +22,7 @@ func Link(b Bind) (remove func(), err error) {
 			os.Remove(path)
 		}
 	}
+
 	dir := "/"
 	for name := range strings.SplitSeq(filepath.Dir(b.Path), "/") {
 		dir = filepath.Join(dir, name)
@@ -35,6 +36,7 @@ func Link(b Bind) (remove func(), err error) {
 			break
 		}
 	}
+
 	if err == nil {
 		err = os.Symlink(b.Real, b.Path)
 	}

@@ -54,6 +54,7 @@ func (b Bind) mount(named []string) error {
 	if dir == b.Path {
 		return bind(b.Real, b.Path)
 	}
+
 	at := dir
 	if dir == "/" {
 		at = "/tmp" // a mount over / is invisible, so the new root is built here
@@ -63,6 +64,7 @@ func (b Bind) mount(named []string) error {
 		return err
 	}
 	entries := entriesOf(dir, named)
+
 	// The tmpfs is unbindable at first, so that no recursive bind copies it into itself.
 	if err := cmp.Or(unix.Mount("none", at, "tmpfs", 0, "mode=755"), unix.Mount("", at, "", unix.MS_UNBINDABLE, "")); err != nil {
 		return err
@@ -70,6 +72,7 @@ func (b Bind) mount(named []string) error {
 	if err := os.MkdirAll(filepath.Join(at, b.Path[len(dir):]), 0o755); err != nil {
 		return err
 	}
+
 	for _, e := range entries {
 		from := filepath.Join(dir, e.Name())
 		if from == at {
@@ -79,6 +82,7 @@ func (b Bind) mount(named []string) error {
 		}
 		preserveEntry(from, filepath.Join(at, e.Name()), e.Type()) //nolint:errcheck // the entry was removed, or this user cannot access it
 	}
+
 	if err := unix.Mount("", at, "", unix.MS_PRIVATE, ""); err != nil {
 		return err
 	}

@@ -132,6 +132,7 @@ func (b *builder) close() {
 func (r *Root) newBuilder() (b *builder, err error) {
 	b = &builder{entries: []entry{{path: "/tmp", dir: true}}, maxBytes: r.MaxBytes}
 	binds := []Bind{{Path: "/dev", Real: "/dev"}, {Path: "/proc", Real: "/proc"}}
+
 	if r.Private {
 		if err := unix.Mount("", "/", "", unix.MS_REC|unix.MS_PRIVATE, ""); err != nil {
 			return nil, fmt.Errorf("make the mounts private: %w", err)
@@ -149,18 +150,21 @@ func (r *Root) newBuilder() (b *builder, err error) {
 			entry{path: "/dev/stderr", link: "/proc/self/fd/2"},
 			entry{path: "/dev/ptmx", link: "pts/ptmx"})
 	}
+
 	if b.oldRoot, err = b.open("/"); err != nil {
 		return nil, err
 	}
 	if b.null, err = b.open(os.DevNull); err != nil {
 		return nil, err
 	}
+
 	for _, bind := range append(binds, r.Binds...) {
 		if err := b.addBind(bind); err != nil {
 			return nil, err
 		}
 		b.addMasks(bind, r.Hidden)
 	}
+
 	if r.Image != "" && !r.Overlay {
 		needed := []string{"/proc"}
 		for _, e := range b.entries {
@@ -173,6 +177,7 @@ func (r *Root) newBuilder() (b *builder, err error) {
 		}
 		b.entries = append(b.entries, others...)
 	}
+
 	slices.SortStableFunc(b.entries, func(x, y entry) int { return strings.Count(x.path, "/") - strings.Count(y.path, "/") })
 	return b, nil
 }
@@ -240,6 +245,7 @@ func (b *builder) addImage(image, at string, needed []string) error {
 			info, err := os.Lstat(filepath.Join(image, point))
 			return err != nil || info.Mode().Type() == fs.ModeSymlink
 		}
+
 		switch {
 		case slices.Contains(needed, path):
 		case e.Type() == fs.ModeSymlink:
@@ -297,11 +303,13 @@ func (b *builder) mountAll(r *Root) error {
 	if !r.Overlay {
 		b.protected = append(b.protected, "/")
 	}
+
 	for _, e := range b.entries {
 		if err := b.mount(e); err != nil {
 			return fmt.Errorf("mount %s: %w", e.path, err)
 		}
 	}
+
 	if r.Private {
 		if _, err := os.Readlink("/proc"); err == nil { // the link could lead elsewhere after the mount, and evade HiddenProc
 			return errors.New("/proc is a symbolic link in the image")
@@ -314,6 +322,7 @@ func (b *builder) mountAll(r *Root) error {
 			return fmt.Errorf("mount /proc: %w", err)
 		}
 	}
+
 	for _, path := range r.HiddenProc {
 		info, err := os.Lstat(path)
 		if err != nil {
@@ -323,6 +332,7 @@ func (b *builder) mountAll(r *Root) error {
 			return fmt.Errorf("hide %s: %w", path, err)
 		}
 	}
+
 	for _, path := range b.protected {
 		if err := remountReadOnly(path); err != nil {
 			return fmt.Errorf("make %s read-only: %w", path, err)
@@ -339,6 +349,7 @@ func (b *builder) mount(e entry) error {
 	if err := mountPoint(e.path, e.dir); err != nil {
 		return err
 	}
+
 	// Resolve the path only once. The links of a hostile image can lead to another place after the mount, and the
 	// mount would then remain writable and unmasked.
 	path, err := filepath.EvalSymlinks(e.path)
@@ -358,6 +369,7 @@ func (b *builder) mount(e entry) error {
 		}
 		return b.tmpfs(path, "755") // in a sticky directory, a shell could not open /dev/null, which has another owner
 	}
+
 	if err := bind(strconv.Itoa(e.source), path); err != nil {
 		return err
 	}
@@ -366,6 +378,7 @@ func (b *builder) mount(e entry) error {
 			return err
 		}
 	}
+
 	for _, mask := range e.masks {
 		mask.path = filepath.Join(path, mask.path)
 		if err := b.mount(mask); err != nil {
@@ -409,6 +422,7 @@ func makeTreeReadOnly(path string) error {
 	if unix.MountSetattr(unix.AT_FDCWD, path, unix.AT_RECURSIVE, &unix.MountAttr{Attr_set: unix.MOUNT_ATTR_RDONLY}) == nil {
 		return nil
 	}
+
 	// Before Linux 5.12, each mount must be changed by itself.
 	table, err := os.Open("../mountinfo")
 	if err != nil {
@@ -419,6 +433,7 @@ func makeTreeReadOnly(path string) error {
 	if err != nil {
 		return err
 	}
+
 	if err := remountReadOnly(path); err != nil {
 		return err
 	}
@@ -428,7 +443,9 @@ func makeTreeReadOnly(path string) error {
 			continue
 		}
 		// The program cannot reach a mount that is covered by another, or that this user cannot reach.
-		if err := remountReadOnly(point); err != nil && !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, unix.EACCES) && !errors.Is(err, unix.EINVAL) {
+		err := remountReadOnly(point)
+		unreachable := errors.Is(err, fs.ErrNotExist) || errors.Is(err, unix.EACCES) || errors.Is(err, unix.EINVAL)
+		if err != nil && !unreachable {
 			return fmt.Errorf("%s: %w", point, err)
 		}
 	}

@@ -77,6 +77,7 @@ func Open(file string) (_ *Appliance, err error) {
 			a.Close()
 		}
 	}()
+
 	name := filepath.Base(file)
 	f, err := disk.OpenRegular(file) //nolint:forbidigo // the user has named this file, which may be a link
 	if err != nil {
@@ -85,6 +86,7 @@ func Open(file string) (_ *Appliance, err error) {
 	if err := a.addFile(file, f); err != nil {
 		return nil, err
 	}
+
 	switch extension(name) {
 	case ".ova":
 		if name, err = a.readArchive(a.members[name]); err != nil {
@@ -99,6 +101,7 @@ func Open(file string) (_ *Appliance, err error) {
 		a.disks = []diskSource{{name: name}}
 		return a, nil
 	}
+
 	text, err := a.readText(name)
 	if err != nil {
 		return nil, err
@@ -137,6 +140,7 @@ func (a *Appliance) readArchive(archive *io.SectionReader) (descriptor string, e
 		case h.Typeflag != tar.TypeReg:
 			continue
 		}
+
 		name := path.Clean(h.Name)
 		if a.members[name] != nil {
 			return "", invalidf("the archive has two files named %.64q", name)
@@ -273,6 +277,7 @@ func (a *Appliance) CheckProcessor(arch string) error {
 // All disks count against budget, also if several have the same file.
 func (a *Appliance) read(budget *unpack.Budget, progress io.Writer, useDisk func(int, io.Reader) error) (digest []byte, err error) {
 	var sums []byte
+
 	for _, name := range a.others {
 		sum, err := a.readMember(name, progress, func(io.Reader) error { return nil })
 		if err != nil {
@@ -280,6 +285,7 @@ func (a *Appliance) read(budget *unpack.Budget, progress io.Writer, useDisk func
 		}
 		sums = append(sums, sum...)
 	}
+
 	for i, d := range a.disks {
 		if d.name == "" {
 			continue
@@ -296,6 +302,7 @@ func (a *Appliance) read(budget *unpack.Budget, progress io.Writer, useDisk func
 		}
 		sums = append(sums, sum...)
 	}
+
 	if len(sums) == sha256.Size {
 		return sums, nil
 	}
@@ -310,6 +317,7 @@ func (a *Appliance) readMember(name string, progress io.Writer, use func(io.Read
 	if err != nil {
 		return nil, err
 	}
+
 	sum := sha256.New()
 	all := io.MultiWriter(sum, progress)
 	want, listed := a.manifest[name]
@@ -318,11 +326,13 @@ func (a *Appliance) readMember(name string, progress io.Writer, use func(io.Read
 		actual = want.newHash()
 		all = io.MultiWriter(all, actual)
 	}
+
 	r := io.TeeReader(content, all)
 	useErr := use(r)
 	if _, err := io.Copy(io.Discard, r); err != nil {
 		return nil, err
 	}
+
 	if listed && string(actual.Sum(nil)) != string(want) {
 		return nil, hint.Errorf(fmt.Errorf("%.64q %w", name, ErrChecksum), "download or export the appliance again")
 	}

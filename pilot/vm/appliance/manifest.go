@@ -47,6 +47,7 @@ func (a *Appliance) readManifest(descriptor string) error {
 			name = other
 		}
 	}
+
 	text, err := a.readText(name)
 	a.Unverified = errors.Is(err, os.ErrNotExist)
 	if err != nil && !a.Unverified {
@@ -55,18 +56,21 @@ func (a *Appliance) readManifest(descriptor string) error {
 	if a.manifest, err = parseManifest(string(text)); err != nil {
 		return err
 	}
+
 	var disks []string
 	for _, d := range a.disks {
 		if d.name != "" {
 			disks = append(disks, d.name)
 		}
 	}
+
 	a.others = []string{descriptor}
 	for _, name := range slices.Sorted(maps.Keys(a.manifest)) {
 		if name != descriptor && !slices.Contains(disks, name) {
 			a.others = append(a.others, name)
 		}
 	}
+
 	for _, name := range slices.Concat(a.others, disks) {
 		if _, err := a.member(name); err != nil {
 			return err

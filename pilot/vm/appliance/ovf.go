@@ -78,6 +78,7 @@ func (a *Appliance) readDescriptor(text []byte) error {
 	if len(e.Systems) != 1 {
 		return hint.Errorf(invalidf("the appliance does not consist of a single machine"), "run VBoxManage export NAME -o NAME.ova --manifest")
 	}
+
 	s := e.Systems[0]
 	switch name := strings.ToLower(s.OSType); {
 	case strings.HasPrefix(name, "win"):
@@ -87,6 +88,7 @@ func (a *Appliance) readDescriptor(text []byte) error {
 	case name != "":
 		a.Processor = "amd64"
 	}
+
 	a.hardware.EFI = strings.HasPrefix(s.Firmware.Type, "EFI") || slices.Contains(s.Settings, setting{"firmware", "efi"})
 	items := slices.Concat(s.Items, s.StorageItems)
 	for _, it := range items {
@@ -100,6 +102,7 @@ func (a *Appliance) readDescriptor(text []byte) error {
 			}
 		}
 	}
+
 	if len(a.disks) == 0 {
 		return invalidf("the appliance has no disk")
 	}

@@ -26,6 +26,7 @@ func (p *Picker) assign(now time.Duration) {
 			atSeniorSites |= s.imports
 		}
 	}
+
 	outside := p.imports | wire.AllQuarters&^atSite
 	for _, s := range p.peers {
 		s.use = outside
@@ -33,6 +34,7 @@ func (p *Picker) assign(now time.Duration) {
 			s.use = wire.AllQuarters
 		}
 	}
+
 	p.origin.use = outside
 	if !p.feeds {
 		p.origin.use &^= atSeniorSites
@@ -49,7 +51,9 @@ func (p *Picker) awaitsSenior(now time.Duration) bool {
 // That is so for a peer at this site that began its download later, and gets its own data from pilots such
 // as this one. The streams that bring the first data then open sooner.
 func (p *Picker) opensLater(now time.Duration, s *source) bool {
-	return s.near && !s.senior && s.imports == 0 && p.near == 0 && p.far == 0 && now-p.began < minLateTime
+	isJunior := s.near && !s.senior && s.imports == 0
+	unmeasured := p.near == 0 && p.far == 0
+	return isJunior && unmeasured && now-p.began < minLateTime
 }
 
 // fill requests pieces of the file set from the peer s, until its limit of outstanding requests is
@@ -108,10 +112,12 @@ func (p *Picker) rarest(s *source) (piece, fewest int) {
 		if i == len(p.wanted) {
 			i = 0
 		}
+
 		word := p.wanted[i] & s.has[i] & mask
 		if word == 0 {
 			continue
 		}
+
 		var holders counts
 		for _, o := range p.peers {
 			if o.state != open {
@@ -122,11 +128,13 @@ func (p *Picker) rarest(s *source) (piece, fewest int) {
 				word &^= o.has[i]
 			}
 		}
+
 		compared += bits.OnesCount64(word)
 		word, count := holders.least(word)
 		if word == 0 || count > fewest {
 			continue
 		}
+
 		if count < fewest {
 			fewest, ties = count, 0
 		}

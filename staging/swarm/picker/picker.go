@@ -145,6 +145,7 @@ func (p *Picker) Got(now time.Duration, id wire.NodeID, piece int) {
 		p.Ban(now, id)
 		return
 	}
+
 	isNew := piece != wire.AnyPiece && !p.have.Has(piece)
 	if !isNew && s.asks[0] == wire.AnyPiece && p.fresh {
 		// The node that offers the files has sent every part of them once. Delay asking it for repeats,
@@ -155,11 +156,13 @@ func (p *Picker) Got(now time.Duration, id wire.NodeID, piece int) {
 		p.paceOf(s).add(now - s.since)
 		s.recent = append(s.recent, now)
 	}
+
 	s.asks, s.since, s.failures = slices.Delete(s.asks, 0, 1), now, 0
 	if s.state == late {
 		s.state = open
 		p.expect(s)
 	}
+
 	if isNew {
 		p.have = p.have.with(piece)
 		p.wanted.remove(piece)

@@ -128,6 +128,7 @@ func (t *Tracker) appoint(s *site) {
 	if slices.EqualFunc(oldest, s.importers, func(v *vertex[*member], m *member) bool { return v.of == m }) {
 		return
 	}
+
 	first, left := oldest[0].of, wire.AllQuarters
 	for _, v := range oldest[1:] {
 		left &^= v.of.Imports
@@ -140,6 +141,7 @@ func (t *Tracker) appoint(s *site) {
 			left &^= v.of.Imports
 		}
 	}
+
 	first.Imports = left
 	for _, m := range s.importers {
 		t.change(m)
@@ -147,6 +149,7 @@ func (t *Tracker) appoint(s *site) {
 			t.change(e.of)
 		}
 	}
+
 	if s.vertex != nil {
 		for _, e := range s.vertex.edges {
 			t.changeImporters(e.of)
@@ -174,6 +177,7 @@ func (t *Tracker) Roster(id wire.NodeID) *wire.Roster {
 	if m == nil {
 		return new(wire.Roster)
 	}
+
 	s := t.sites[m.Site]
 	r := &wire.Roster{Imports: m.Imports, Rate: s.Rate}
 	add := func(n wire.Neighbour, senior bool) {
@@ -183,6 +187,7 @@ func (t *Tracker) Roster(id wire.NodeID) *wire.Roster {
 	for _, e := range m.vertex.edges {
 		add(e.of.Neighbour, e.joined < m.vertex.joined)
 	}
+
 	if m.Imports == 0 || s.vertex == nil {
 		return r
 	}
@@ -200,6 +205,7 @@ func (t *Tracker) Roster(id wire.NodeID) *wire.Roster {
 			}
 		}
 	}
+
 	age := t.meshOf(m.Site).index(s.vertex)
 	r.Feeds = age < feeders || age < quarterFeeders && m.Imports == 1<<(age%quarters)
 	return r

@@ -38,6 +38,7 @@ func advanceFlows(step int, flows []*flow) {
 			l.flows++
 		}
 	}
+
 	for range rounds {
 		for _, f := range flows {
 			f.gain = f.left
@@ -45,6 +46,7 @@ func advanceFlows(step int, flows []*flow) {
 				f.gain = min(f.gain, l.free/float64(l.flows))
 			}
 		}
+
 		for _, f := range flows {
 			f.left -= f.gain
 			for _, l := range f.path {
@@ -52,6 +54,7 @@ func advanceFlows(step int, flows []*flow) {
 				l.carried += f.gain
 			}
 		}
+
 		flows = slices.DeleteFunc(flows, func(f *flow) bool {
 			if f.left > 0 && !slices.ContainsFunc(f.path, func(l *link) bool { return l.free < l.capacity/1000 }) {
 				return false

@@ -39,7 +39,8 @@ func (w *world) open(source, client *node) {
 	}
 	client.sources = append(client.sources, s)
 	w.after(openTrips*2*s.delay, func() {
-		if s.closed || source.dead || (source.site.isolated || client.site.isolated) && far && source != w.origin {
+		isolated := (source.site.isolated || client.site.isolated) && far && source != w.origin
+		if s.closed || source.dead || isolated {
 			w.fail(s)
 			return
 		}

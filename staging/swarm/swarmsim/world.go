@@ -55,12 +55,15 @@ func newWorld(c Config) *world {
 	chunk := wire.ChunkSize(c.Size)
 	w := &world{Config: c, rand: rand.New(rand.NewPCG(c.Seed, 0)), pieces: int((c.Size + chunk - 1) / chunk), plans: make(map[int][]func()), waiting: c.Nodes}
 	w.tracker, w.seeder, w.out = picker.NewTracker(w.rand, w.pieces), picker.NewSeeder(w.pieces), picker.None(w.pieces)
+
 	line := link{capacity: c.WAN * cardRate * stepTime.Seconds()}
 	w.origin = w.addNode(&site{"home", line, line, false})
 	w.origin.have = picker.All(w.pieces)
+
 	for i := range c.Sites {
 		w.sites = append(w.sites, &site{strconv.Itoa(i), line, line, c.AllIsolated || i < c.Isolated})
 	}
+
 	for i := range c.Nodes {
 		n := w.addNode(w.sites[i%c.Sites])
 		joins := 1 + w.rand.IntN(2*farSteps)
@@ -105,15 +108,18 @@ func (n *node) fetches() bool { return n.picker != nil && !n.dead && !n.picker.D
 func (w *world) advance() {
 	w.step++
 	w.transmit()
+
 	for _, do := range w.plans[w.step] {
 		do()
 	}
 	delete(w.plans, w.step)
+
 	box := &w.inFlight[w.step%len(w.inFlight)]
 	for _, m := range *box {
 		w.deliver(m)
 	}
 	*box = (*box)[:0]
+
 	const tick = int(picker.TickEvery / stepTime)
 	for i := w.step % tick; i < len(w.nodes); i += tick {
 		if n := w.nodes[i]; n.fetches() {
@@ -121,6 +127,7 @@ func (w *world) advance() {
 			w.apply(n)
 		}
 	}
+
 	for _, id := range w.tracker.Changed() {
 		n, roster := w.node(id), w.tracker.Roster(id)
 		w.after(farSteps, func() {
@@ -179,12 +186,14 @@ func (w *world) got(n, from *node, piece int) {
 		w.duplicates++
 		return
 	}
+
 	w.digest = (w.digest ^ uint64(w.step)<<40 ^ uint64(piece)<<24 ^ binary.LittleEndian.Uint64(n.id[:])) * 0x100000001b3
 	n.have = n.picker.Have()
 	for _, s := range n.clients {
 		s.unannounced = true
 		w.serve(s)
 	}
+
 	if n.picker.Done() {
 		w.waiting--
 		n.closeSources()

@@ -59,6 +59,7 @@ func newProvider(w *world, ledger *budget.Budget) *provider {
 		workers := 2 << w.rand.IntN(2)
 		cfg.Types = append(cfg.Types, budget.Type{Name: fmt.Sprint("t", i), Cores: workers, Workers: workers, Hourly: iaas.Money(workers * (30_000 + w.rand.IntN(30_000)))})
 	}
+
 	p := &provider{
 		world:    w,
 		cfg:      cfg,
@@ -115,11 +116,13 @@ func (p *provider) launch(o *budget.Order) iaas.Refusal {
 	if p.fleets[o] {
 		return iaas.Refusal{}
 	}
+
 	p.fleets[o] = p.cfg.Fleets
 	if p.cfg.Fleets && p.fault(0.5) { // only the fleet's history reports this refusal
 		p.refusals[o] = p.refusal()
 		return iaas.Refusal{}
 	}
+
 	for i := range o.Count {
 		if p.overQuota(o) {
 			r := iaas.Refusal{Cause: iaas.Quota}
@@ -132,6 +135,7 @@ func (p *provider) launch(o *budget.Order) iaas.Refusal {
 			p.refusals[o] = r
 			break
 		}
+
 		start := p.now.Add(p.upTo(10 * time.Second))
 		if p.cfg.Fleets && p.fault(1) { // capacity comes late, or never
 			start, p.refusals[o] = start.Add(p.upTo(2*o.Lifetime)), p.refusal()
@@ -151,9 +155,11 @@ func (p *provider) start(o *budget.Order, at time.Time) {
 		boots: at.Add(p.upTo(90 * time.Second)), leaves: o.Expires.Add(-2 * time.Minute), hasTimers: !p.cfg.Fleets || !p.fault(0.5),
 	}
 	in.Resource = iaas.Resource{Tags: iaas.Tags{Order: o.Number}, Kind: iaas.KindInstance, ID: fmt.Sprintf("i-%x", p.rand.Uint64()), Type: in.kind.Name, Public: address, Private: address}
+
 	if p.fault(1) {
 		in.shown = at.Add(p.upTo(iaas.Lag))
 	}
+
 	if p.cfg.Fleets && !p.NoExpiry {
 		in.endBy(o.Expires.Add(p.upTo(budget.Slack)))
 	}
@@ -163,6 +169,7 @@ func (p *provider) start(o *budget.Order, at time.Time) {
 			in.endBy(o.Expires.Add(p.upTo(time.Minute)))
 		}
 	}
+
 	switch then := at.Add(p.upTo(o.Lifetime)); {
 	case p.fault(0.3):
 		in.endBy(then)
@@ -177,6 +184,7 @@ func (p *provider) start(o *budget.Order, at time.Time) {
 		in.leaves = then
 		in.endBy(then.Add(2 * time.Minute))
 	}
+
 	p.instances, p.byID[in.ID] = append(p.instances, in), in
 }
 

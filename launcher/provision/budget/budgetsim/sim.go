@@ -62,11 +62,13 @@ func Run(seed uint64, o Options) (r Result) {
 	for range 1 + w.rand.IntN(2) {
 		w.clouds = append(w.clouds, newProvider(w, ledger))
 	}
+
 	d := budget.Demand{Want: 1 + w.rand.IntN(24), Min: 1, More: true, Busy: make(map[string]bool)}
 	if w.rand.IntN(4) == 0 {
 		d.Min = d.Want
 	}
 	work := time.Duration(d.Want) * w.upTo(3*time.Hour)
+
 	for end := w.now.Add(8 * time.Hour); !w.dead && work > 0 && w.now.Before(end); {
 		step := time.Second + w.upTo(40*time.Second)
 		w.lastAwake, w.now = w.now, w.now.Add(step)
@@ -80,11 +82,13 @@ func Run(seed uint64, o Options) (r Result) {
 		for _, p := range w.clouds {
 			room += p.step(d)
 		}
+
 		if room >= d.Min {
 			d.Min, work = 1, work-step*time.Duration(min(room, d.Want))
 		}
 		w.dead = w.dead || w.fault(0.01)
 	}
+
 	r.Done, r.Cap = work <= 0, ledger.Cap
 	for _, p := range w.clouds {
 		p.shutdown()
@@ -108,6 +112,7 @@ func (p *provider) step(d budget.Demand) (room int) {
 			room += in.kind.Workers
 		}
 	}
+
 	fx := p.site.Tick(now, d)
 	for _, in := range fx.Connect {
 		p.byID[in.ID].connecting = true
@@ -125,6 +130,7 @@ func (p *provider) step(d budget.Demand) (room int) {
 	}) {
 		p.site.Terminated(fx.Terminate)
 	}
+
 	for _, o := range fx.Explain {
 		var progress iaas.Progress
 		p.call(func() { progress = p.explain(o) })
@@ -135,6 +141,7 @@ func (p *provider) step(d budget.Demand) (room int) {
 			p.site.Closed(o)
 		}
 	}
+
 	for _, o := range fx.Launch {
 		var r iaas.Refusal
 		if p.call(func() { r = p.launch(o) }) {
@@ -143,6 +150,7 @@ func (p *provider) step(d budget.Demand) (room int) {
 			p.site.Unanswered(o)
 		}
 	}
+
 	if fx.List && p.call(func() {}) {
 		p.site.Listed(p.list())
 	}

@@ -181,7 +181,8 @@ type resuming struct {
 func (r *resuming) Read(p []byte) (int, error) {
 	n, err := r.ReadCloser.Read(p)
 	r.read += int64(n)
-	if err == nil || err == io.EOF || r.read == r.from || r.resumes == maxResumes {
+	cannotResume := r.read == r.from || r.resumes == maxResumes
+	if err == nil || err == io.EOF || cannotResume {
 		return n, err
 	}
 	r.from, r.resumes = r.read, r.resumes+1
@@ -202,10 +203,12 @@ func (d *downloader) get(ctx context.Context, url string, from int64) (io.ReadCl
 		cancel(nil)
 		return nil, err
 	}
+
 	req.Header.Set("Accept-Encoding", "identity") // offsets and hashes refer to the file's own bytes
 	if from > 0 {
 		req.Header.Set("Range", fmt.Sprintf("bytes=%d-", from))
 	}
+
 	res, err := d.client.Do(req)
 	if err == nil && mayNeedLogin(res) && (!d.relayed || req.URL.Scheme == "https") {
 		if header := d.Logins.header(ctx, req.URL); header != "" {
@@ -214,6 +217,7 @@ func (d *downloader) get(ctx context.Context, url string, from int64) (io.ReadCl
 			res, err = d.client.Do(req)
 		}
 	}
+
 	if err != nil {
 		cancel(nil)
 		if _, ok := errors.AsType[*net.OpError](err); ok {
@@ -221,6 +225,7 @@ func (d *downloader) get(ctx context.Context, url string, from int64) (io.ReadCl
 		}
 		return nil, err
 	}
+
 	if res.StatusCode != http.StatusOK && res.StatusCode != http.StatusPartialContent {
 		res.Body.Close()
 		cancel(nil)
@@ -233,6 +238,7 @@ func (d *downloader) get(ctx context.Context, url string, from int64) (io.ReadCl
 		}
 		return nil, err
 	}
+
 	b := &body{ReadCloser: res.Body, length: res.ContentLength, cancel: cancel}
 	b.timer = time.AfterFunc(StallTimeout, func() { cancel(fmt.Errorf("the download from %s stalled", req.URL.Host)) })
 	if res.StatusCode == http.StatusOK { // the server sent the whole file: skip to the offset
@@ -290,23 +296,27 @@ func Download(ctx context.Context, dir, url, sha256 string, dial Dial, begin fun
 	if err != nil {
 		return "", err
 	}
+
 	lock, err := c.Lock(ctx, func() {})
 	if err != nil {
 		return "", err
 	}
 	defer lock.Close()
+
 	a := File{URL: url, Hashes: map[string]string{"sha256": sha256}}
 	path = c.PathOf(a)
 	if localfs.IsFile(path) {
 		return path, nil // keep the modification time: another run may be sending the file
 	}
 	begin()
+
 	d := newDownloader(new(Access))
 	defer d.client.HTTPClient.CloseIdleConnections()
 	d.client.RetryWaitMin /= 10 // give up quickly, because another machine may reach the server
 	if t, ok := d.client.HTTPClient.Transport.(*http.Transport); ok && dial != nil {
 		t.DialContext, t.Proxy, d.relayed = dial, nil, true
 	}
+
 	d.step = progress.Start(ctx, "downloading "+a.FileName(), 0)
 	defer d.step.End()
 	err = c.fetchOne(ctx, d, a)

@@ -30,16 +30,19 @@ func OwnInstaller(subdir string) string {
 	if err != nil || t.name != "micromamba" {
 		return ""
 	}
+
 	f, err := elf.Open(t.path)
 	if err != nil {
 		return ""
 	}
 	defer f.Close()
+
 	machines := map[string]elf.Machine{"linux-64": elf.EM_X86_64, "linux-aarch64": elf.EM_AARCH64}
 	libraries, err := f.ImportedLibraries()
 	if err != nil || f.Machine != machines[subdir] || slices.ContainsFunc(libraries, isNotGlibc) {
 		return ""
 	}
+
 	needs, err := f.DynamicVersionNeeds()
 	if err != nil {
 		return ""

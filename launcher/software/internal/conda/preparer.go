@@ -285,6 +285,7 @@ func (w *Preparer) micromambaFor() (string, error) {
 	if own := OwnInstaller(Subdir(w.Host)); own != "" {
 		return filepath.EvalSymlinks(own)
 	}
+
 	specs := []string{"micromamba"}
 	list, err := w.SolveTool(Request{Specs: specs, Channels: []string{"conda-forge"}})
 	if err != nil { // the user may reach only a mirror with another name
@@ -293,6 +294,7 @@ func (w *Preparer) micromambaFor() (string, error) {
 	if err != nil {
 		return "", err
 	}
+
 	list = slices.DeleteFunc(list, func(p Package) bool { return p.Name != "micromamba" })
 	if len(list) != 1 {
 		return "", errors.New("the resolved packages do not include micromamba")
@@ -300,6 +302,7 @@ func (w *Preparer) micromambaFor() (string, error) {
 	if list, err = w.complete(list); err != nil {
 		return "", err
 	}
+
 	archives, err := w.archives(list)
 	if err != nil {
 		return "", err
@@ -307,6 +310,7 @@ func (w *Preparer) micromambaFor() (string, error) {
 	if err := w.Cache.Fetch(w.Ctx, w.access, archives); err != nil {
 		return "", err
 	}
+
 	temp := filepath.Join(w.Scratch, "micromamba")
 	f, err := os.OpenFile(temp, os.O_CREATE|os.O_WRONLY|os.O_TRUNC, 0o755)
 	if err != nil {

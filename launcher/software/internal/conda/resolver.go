@@ -175,6 +175,7 @@ func (r *Resolver) solve(ctx context.Context, request Request, base solution, on
 	if err != nil {
 		return s, fmt.Errorf("read the configuration of %s: %w", t.name, err)
 	}
+
 	for _, minor := range slices.Compact([]int{min(on.Glibc, commonGlibc), on.Glibc, anyGlibc}) {
 		on.Glibc = minor
 		if len(base.Packages) > 0 {
@@ -182,6 +183,7 @@ func (r *Resolver) solve(ctx context.Context, request Request, base solution, on
 				return s, nil
 			}
 		}
+
 		s.Packages, err = r.solveOnce(ctx, t, c, request, on)
 		failure, failed := errors.AsType[*toolError](err)
 		if !failed {

@@ -22,15 +22,18 @@ func (r *Resolver) Search(ctx context.Context, names, channels []string, on Targ
 	}
 	t.runner = r.Tools
 	r.Report("looking up versions with " + t.name)
+
 	dir, err := os.MkdirTemp(r.Temp, "search-")
 	if err != nil {
 		return nil, err
 	}
 	defer disk.Remove(dir) //nolint:errcheck // the caller removes r.Temp
+
 	c, err := t.configuration(ctx, dir)
 	if err != nil {
 		return nil, fmt.Errorf("read the configuration of %s: %w", t.name, err)
 	}
+
 	first, _ := channelsFor(Request{Channels: channels}, c.Channels)
 	args := []string{"search", "--json"}
 	if t.name == "conda" {
@@ -44,6 +47,7 @@ func (r *Resolver) Search(ctx context.Context, names, channels []string, on Targ
 	for _, channel := range first {
 		args = append(args, "--channel", channel)
 	}
+
 	var found []Package
 	for _, query := range t.queries(names) {
 		var output map[string]json.RawMessage

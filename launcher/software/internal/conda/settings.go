@@ -101,12 +101,14 @@ func ReadSettings() *Settings {
 			s.AddMirrors(pixi.Mirrors)
 		}
 	}
+
 	for _, name := range channelVariables {
 		if value := os.Getenv(name); value != "" {
 			s.text += name + "=" + value + "\n"
 		}
 	}
 	s.AddLogins(s.text)
+
 	home, _ := os.UserHomeDir()
 	s.readAuthFile(cmp.Or(os.Getenv("RATTLER_AUTH_FILE"), filepath.Join(home, ".rattler", "credentials.json")))
 	s.readAuthFile(filepath.Join(home, ".mamba", "auth", "authentication.json"))
@@ -141,7 +143,8 @@ func (s *Settings) AddMirrors(mirrors map[string][]string) {
 func (s *Settings) AddLogins(text string) {
 	for _, address := range anyURL.FindAllString(text, -1) {
 		u, err := url.Parse(address)
-		if err != nil || tool.Redact(address) == address || strings.Contains(address, "***") || strings.Contains(address, "<TOKEN>") {
+		isMasked := strings.Contains(address, "***") || strings.Contains(address, "<TOKEN>")
+		if err != nil || tool.Redact(address) == address || isMasked {
 			continue
 		}
 		l := login{scheme: u.Scheme, host: u.Host, path: u.Path}
@@ -170,10 +173,12 @@ func (s *Settings) readAuthFile(file string) {
 		BearerToken, CondaToken string
 		BasicHTTP               *struct{ Username, Password string }
 	}
+
 	data, err := os.ReadFile(file)
 	if err != nil || json.Unmarshal(data, &entries) != nil {
 		return
 	}
+
 	for _, key := range slices.Sorted(maps.Keys(entries)) {
 		e := entries[key]
 		host, path, _ := strings.Cut(key, "/")

@@ -100,10 +100,12 @@ func (t solver) solve(ctx context.Context, dir string, c configuration, r Reques
 	if exclusive {
 		c.Channels = nil
 	}
+
 	first, last := channelsFor(r, c.Channels)
 	if t.name == "pixi" {
 		return t.solveWithPixi(ctx, dir, slices.Concat(first, c.Channels, last), r.Specs, on)
 	}
+
 	// These tools add the channels of specs by themselves.
 	args := []string{"create", "--dry-run", "--json", "--yes", "--prefix", filepath.Join(dir, "env")}
 	if t.name != "conda" {
@@ -119,6 +121,7 @@ func (t solver) solve(ctx context.Context, dir string, c configuration, r Reques
 	case list != "": // other users can read the arguments, but not the variables
 		env = append(env, "CONDA_CHANNELS="+strings.TrimSuffix(list+","+t.runner.Share(os.Getenv("CONDA_CHANNELS")), ","))
 	}
+
 	var plan struct {
 		Actions struct{ Fetch, Link []json.RawMessage }
 	}
@@ -139,6 +142,7 @@ func records(link, fetch []json.RawMessage, caches []string) ([]Package, error) 
 		}
 		fetched[p.Name] = p
 	}
+
 	var list []Package
 	for _, record := range link {
 		var entry struct {
@@ -148,6 +152,7 @@ func records(link, fetch []json.RawMessage, caches []string) ([]Package, error) 
 		if err := json.Unmarshal(record, &entry); err != nil {
 			return nil, err
 		}
+
 		p := entry.Package
 		if p.URL == "" {
 			p = fetched[entry.Name]
@@ -158,6 +163,7 @@ func records(link, fetch []json.RawMessage, caches []string) ([]Package, error) 
 				_ = json.Unmarshal(data, &p) // a damaged record has no URL
 			}
 		}
+
 		if p.URL == "" {
 			return nil, hint.Errorf(fmt.Errorf("conda's package cache has no record of %s", entry.Dir), "run conda clean --packages --tarballs")
 		}
@@ -176,6 +182,7 @@ func (t solver) solveWithPixi(ctx context.Context, dir string, channels, specs [
 	if on.CUDA != "" {
 		system["cuda"] = on.CUDA
 	}
+
 	manifest, err := toml.Marshal(map[string]any{
 		"workspace":           map[string]any{"name": "zorilla", "channels": channels, "platforms": []string{on.Subdir}},
 		"system-requirements": system,
@@ -183,14 +190,17 @@ func (t solver) solveWithPixi(ctx context.Context, dir string, channels, specs [
 	if err != nil {
 		return nil, err
 	}
+
 	path := filepath.Join(dir, "pixi.toml")
 	if err := os.WriteFile(path, manifest, 0o600); err != nil {
 		return nil, err
 	}
+
 	env := []string{"PIXI_FROZEN=false", "PIXI_LOCKED=false"}
 	if err := t.run(ctx, dir, env, nil, append([]string{"add", "--no-install", "--manifest-path", path}, specs...)...); err != nil {
 		return nil, err
 	}
+
 	var locked []struct {
 		Package
 		Bytes int64 `json:"size_bytes"`
@@ -198,6 +208,7 @@ func (t solver) solveWithPixi(ctx context.Context, dir string, channels, specs [
 	if err := t.run(ctx, dir, env, &locked, "list", "--json", "--frozen", "--no-install", "--manifest-path", path, "--platform", on.Subdir); err != nil {
 		return nil, err
 	}
+
 	var list []Package
 	for _, p := range locked {
 		p.Size = p.Bytes

@@ -38,6 +38,7 @@ type solver struct {
 func findTool() (solver, error) {
 	candidates := append([]string{os.Getenv("MAMBA_EXE"), os.Getenv("CONDA_EXE")}, toolNames...)
 	candidates = append(candidates, os.Getenv("PIXI_EXE"))
+
 	home, _ := os.UserHomeDir()
 	dirs := []string{filepath.Join(home, ".local"), home, os.Getenv("MAMBA_ROOT_PREFIX"), pixiHome()}
 	for _, name := range []string{"micromamba", "miniforge3", "mambaforge", "miniconda3", "anaconda3", "opt/miniconda3", "opt/anaconda3"} {
@@ -48,11 +49,13 @@ func findTool() (solver, error) {
 	if runtime.GOOS == "windows" {
 		bin = "Scripts"
 	}
+
 	for _, dir := range dirs {
 		for _, name := range toolNames {
 			candidates = append(candidates, filepath.Join(dir, bin, name))
 		}
 	}
+
 	for _, candidate := range candidates {
 		path, err := exec.LookPath(candidate)
 		if err != nil || !filepath.IsAbs(path) {

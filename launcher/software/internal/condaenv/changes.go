@@ -36,6 +36,7 @@ func scan(prefix string) (map[string]fs.FileInfo, error) {
 	files := make(map[string]fs.FileInfo)
 	var g errgroup.Group
 	g.SetLimit(maxScanners)
+
 	var read func(dir string) error
 	read = func(dir string) error {
 		entries, err := os.ReadDir(filepath.Join(prefix, dir))
@@ -59,6 +60,7 @@ func scan(prefix string) (map[string]fs.FileInfo, error) {
 		}
 		return err
 	}
+
 	err := read("")
 	return files, cmp.Or(g.Wait(), err)
 }
@@ -90,6 +92,7 @@ func (e *Env) Changes(ctx context.Context) ([]Change, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	changes := make(map[string]Change)
 	intact := make(map[string]bool) // several packages may install one file, so one match is enough
 	for i := range e.Packages {
@@ -99,6 +102,7 @@ func (e *Env) Changes(ctx context.Context) ([]Change, error) {
 			if ctx.Err() != nil {
 				return nil, context.Cause(ctx)
 			}
+
 			name = filepath.ToSlash(name)
 			file := filepath.Join(e.Prefix, name)
 			info, found := files[name]
@@ -112,6 +116,7 @@ func (e *Env) Changes(ctx context.Context) ([]Change, error) {
 			}
 		}
 	}
+
 	var list []Change
 	for name := range files {
 		if _, owned := changes[name]; !owned && path.Dir(name) != metaDir {

@@ -168,7 +168,8 @@ func (s *activatedSource) probe() string {
 			lines = append(lines, "zorilla_site_activation "+c.Tool+" "+word(c.Name+c.Prefix))
 			break
 		}
-		if isModuleCall(words) || len(words) == 2 && command.IsSource(words[0]) && filepath.Base(words[1]) == "conda.sh" {
+		sourcesConda := len(words) == 2 && command.IsSource(words[0]) && filepath.Base(words[1]) == "conda.sh"
+		if isModuleCall(words) || sourcesConda {
 			var quoted []string
 			for _, text := range words {
 				quoted = append(quoted, word(text))

@@ -66,6 +66,7 @@ func Read(prefix string) (*Env, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	e := &Env{Prefix: prefix}
 	for _, entry := range entries {
 		if filepath.Ext(entry.Name()) != ".json" {
@@ -83,6 +84,7 @@ func Read(prefix string) (*Env, error) {
 			e.Packages = append(e.Packages, p)
 		}
 	}
+
 	history, _ := os.ReadFile(filepath.Join(prefix, metaDir, "history")) // the file is optional
 	e.history = string(history)
 	return e, nil

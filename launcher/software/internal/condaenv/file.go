@@ -97,6 +97,7 @@ func (s *fileSource) Plan(p *source.Plan) error {
 	if err != nil {
 		return err
 	}
+
 	for _, spec := range e.Specs {
 		if tool.Redact(spec) != spec { // other users can read the arguments of the conda tool
 			return hint.Errorf(fmt.Errorf("%s: the package %s has a password or token in its URL", filepath.Base(s.path), tool.Redact(spec)),
@@ -108,6 +109,7 @@ func (s *fileSource) Plan(p *source.Plan) error {
 			return hint.Errorf(fmt.Errorf("the pip package %s comes from git, so it must be built from source", tool.Redact(line)), source.BuildHint)
 		}
 	}
+
 	specs := slices.Concat(e.Specs, s.added)
 	if len(e.Pip) > 0 {
 		specs = append(specs, "pip") // conda adds it too, and with it Python
@@ -118,12 +120,14 @@ func (s *fileSource) Plan(p *source.Plan) error {
 			return err
 		}
 	}
+
 	if err := w.Install(list, conda.Prefix); err != nil {
 		return err
 	}
 	if err := s.o.python.Preparer(w).AddRequirements(e.Pip, filepath.Dir(s.path), pythonPackagesIn(list), conda.PythonIn(list), conda.Prefix); err != nil {
 		return err
 	}
+
 	w.Activate(conda.Prefix)
 	for _, name := range slices.Sorted(maps.Keys(e.Variables)) {
 		if !slices.Contains(s.o.Variables, name) { // --env takes precedence

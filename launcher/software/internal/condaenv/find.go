@@ -31,6 +31,7 @@ func NewFinder(py *python.Finder) *Finder {
 	if o.Choice != "" && o.Choice != source.Conda {
 		return o
 	}
+
 	o.warnAboutCondaPaths()
 	named := o.namedConda()
 	for _, prefix := range slices.Backward(o.condaOnPath()) {
@@ -42,6 +43,7 @@ func NewFinder(py *python.Finder) *Finder {
 			o.active = append(o.active, o.Environment(prefix))
 		}
 	}
+
 	for _, s := range named {
 		s.inactive = s.inactive && s.prefix != o.Prefix
 		if s.inactive && !slices.ContainsFunc(s.calls, func(c command.Conda) bool { return !c.Activate }) {
@@ -263,6 +265,7 @@ func (o *Finder) namedConda() (list []*Source) {
 			continue
 		}
 		located[c] = true
+
 		prefix := o.locate(c, call.Dirs[0])
 		if c.Unknown && (prefix == "" || envdir.IsCondaBase(prefix)) {
 			if !c.Activate {
@@ -276,6 +279,7 @@ func (o *Finder) namedConda() (list []*Source) {
 			}
 			continue
 		}
+
 		i := slices.IndexFunc(list, func(s *Source) bool { return s.prefix == prefix })
 		if i < 0 {
 			i, list = len(list), append(list, o.Environment(prefix))

@@ -27,6 +27,7 @@ func (o *Finder) locate(c command.Conda, dir string) string {
 		}
 		return filepath.Join(dir, path)
 	}
+
 	var found []string
 	switch {
 	case c.Prefix != "":
@@ -39,6 +40,7 @@ func (o *Finder) locate(c command.Conda, dir string) string {
 	if len(found) > 0 || c.Name == "" {
 		return cmp.Or(found...)
 	}
+
 	// Starting conda takes about a second, so ask it only if the usual directories give no clear answer. A
 	// script often activates an environment that only its cluster has.
 	found = environments(o.candidates(c)...)
@@ -78,6 +80,7 @@ func (o *Finder) candidates(c command.Conda) (dirs []string) {
 	for _, dir := range slices.Concat(filepath.SplitList(getenv("CONDA_ENVS_PATH")), filepath.SplitList(getenv("CONDA_ENVS_DIRS"))) {
 		dirs = append(dirs, filepath.Join(dir, c.Name))
 	}
+
 	roots := []string{getenv("MAMBA_ROOT_PREFIX")}
 	if program := o.programOf(c); program != "" {
 		roots = append(roots, filepath.Dir(filepath.Dir(program)))
@@ -93,6 +96,7 @@ func (o *Finder) candidates(c command.Conda) (dirs []string) {
 			}
 		}
 	}
+
 	for _, root := range roots {
 		if root != "" {
 			dirs = append(dirs, inRoot(root, c.Name))

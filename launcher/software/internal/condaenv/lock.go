@@ -167,10 +167,12 @@ func (s *LockSource) AddPackages(w *conda.Preparer) error {
 		return hint.Errorf(fmt.Errorf("the lock file has packages for %s, but the site needs %s", others, subdir),
 			"%s", strings.ReplaceAll(s.addPlatform, "PLATFORM", subdir))
 	}
+
 	locked, ok := s.lock[subdir]
 	if !ok {
 		locked = s.lock[condafile.NoArch]
 	}
+
 	var list []conda.Package
 	var pypi []python.LockedPackage
 	for _, p := range locked {
@@ -185,6 +187,7 @@ func (s *LockSource) AddPackages(w *conda.Preparer) error {
 				"build it with pixi build, and make the workspace depend on the resulting .conda file")
 		}
 	}
+
 	list, err := s.extend(w, list)
 	if err != nil {
 		return err
@@ -241,6 +244,7 @@ func (s *LockSource) pythonPackage(p condafile.Package) python.LockedPackage {
 		locked.VCS = &python.LockedCommit{URL: repository, Commit: commit, Subdirectory: values.Get("subdirectory")}
 		return locked
 	}
+
 	file := cache.File{URL: p.Location, Hashes: map[string]string{"sha256": p.SHA256}}
 	if local := s.localFile(p); local != "" {
 		file.URL, file.Path = "", local
@@ -248,6 +252,7 @@ func (s *LockSource) pythonPackage(p condafile.Package) python.LockedPackage {
 			file.Hashes = nil
 		}
 	}
+
 	switch {
 	case file.Path != "" && localfs.IsDir(file.Path):
 		locked.Directory = &python.LockedDirectory{Path: file.Path, Editable: true}

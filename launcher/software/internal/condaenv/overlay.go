@@ -36,18 +36,22 @@ func (s *Source) addPip(w *conda.Preparer, changes []Change) ([]Change, error) {
 			return nil, err
 		}
 	}
+
 	infos := make(map[string]bool)
 	files := make(map[string]bool)
 	for _, c := range changes {
 		dir, name := path.Split(c.Path)
-		if c.Removed || name != "RECORD" || !strings.HasSuffix(dir, ".dist-info/") || path.Base(path.Dir(path.Clean(dir))) != "site-packages" {
+		isRecord := name == "RECORD" && strings.HasSuffix(dir, ".dist-info/")
+		if c.Removed || !isRecord || path.Base(path.Dir(path.Clean(dir))) != "site-packages" {
 			continue
 		}
+
 		// With a virtual environment, the pip packages below it are sent as files, unless it overrides them.
 		dist, _, _ := strings.Cut(path.Base(dir), "-")
 		if s.venv != "" && venv.Named(pydist.Normalize(dist)) == nil {
 			continue
 		}
+
 		record, err := localfs.ReadText(filepath.Join(s.prefix, c.Path))
 		if err != nil {
 			return nil, err
@@ -56,11 +60,13 @@ func (s *Source) addPip(w *conda.Preparer, changes []Change) ([]Change, error) {
 		if err != nil {
 			return nil, fmt.Errorf("read %s: %w", c.Path, err)
 		}
+
 		infos[filepath.Join(s.prefix, dir)] = true
 		for _, row := range rows {
 			files[path.Join(dir, "..", row[0])] = true
 		}
 	}
+
 	changes = slices.DeleteFunc(changes, func(c Change) bool { return files[c.Path] })
 	if s.venv != "" {
 		return changes, s.o.python.Preparer(w).AddInstalled(s.venv, func(string) bool { return true }, conda.Prefix)
@@ -113,9 +119,11 @@ func (s *Source) addChanges(w *conda.Preparer, list []conda.Package, changes []C
 			}
 		}
 	}
+
 	if err := v.addVariables(); err != nil {
 		return err
 	}
+
 	v.warn()
 	if n := v.patch.Len(); n > 0 {
 		w.Report(fmt.Sprintf("including %d %s that changed after the installation", n, format.Plural(n, "file")))
@@ -138,11 +146,13 @@ func (v *overlay) add(name string) error {
 		v.private = append(v.private, name)
 		return nil
 	}
+
 	f, err := os.Open(file)
 	if err != nil {
 		return err
 	}
 	defer f.Close()
+
 	switch {
 	case !RunsOn(f, conda.Subdir(v.w.Host), v.w.Host.Minor):
 		v.unfit = append(v.unfit, name)
@@ -151,6 +161,7 @@ func (v *overlay) add(name string) error {
 		v.patch.Copy(name, file, info)
 		return nil
 	}
+
 	data, err := io.ReadAll(f)
 	if err != nil {
 		return err

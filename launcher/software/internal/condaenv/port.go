@@ -46,6 +46,7 @@ func (e *Env) Port(added []string, sameBuilds bool, solve Solver) ([]Difference,
 	kept := slices.DeleteFunc(slices.Clone(e.Packages), func(p Package) bool {
 		return slices.ContainsFunc(added, func(spec string) bool { return conda.NameOf(spec) == p.Name && spec != p.Name })
 	})
+
 	s := &search{solve: solve, specs: added, failed: make(map[string]bool)}
 	if sameBuilds {
 		ok, err := s.try(kept, exactBuild)
@@ -53,12 +54,14 @@ func (e *Env) Port(added []string, sameBuilds bool, solve Solver) ([]Difference,
 			return nil, err
 		}
 	}
+
 	if len(added) > 0 { // these packages are not optional
 		ok, err := s.try(nil, nil)
 		if !ok {
 			return nil, cmp.Or(err, s.unsolvable)
 		}
 	}
+
 	requested := e.requested()
 	roots := slices.DeleteFunc(slices.Clone(kept), func(p Package) bool { return !e.isRoot(p, requested) })
 	sameVariant := func(p Package) string { return exactVersion(p) + variantOf(requested[p.Name]) }
@@ -69,12 +72,14 @@ func (e *Env) Port(added []string, sameBuilds bool, solve Solver) ([]Difference,
 			return nil, err
 		}
 	}
+
 	if s.versions == nil {
 		return nil, s.unsolvable
 	}
 	if err := s.pinDependencies(kept, roots); err != nil {
 		return nil, err
 	}
+
 	var differences []Difference
 	for _, p := range kept {
 		there := s.versions[p.Name]

@@ -89,10 +89,12 @@ func (s *Source) localVariables() (env []string, err error) {
 			base[name] = getenv(name)
 		}
 	}
+
 	set, err := Activate(s.prefix, base)
 	if err != nil {
 		return nil, fmt.Errorf("activate %s: %w", s.name, err)
 	}
+
 	// An empty PATH matches at the end, where the placeholder belongs in that case too.
 	if i := strings.LastIndex(set["PATH"], base["PATH"]); i >= 0 {
 		set["PATH"] = set["PATH"][:i] + "{PATH}" + set["PATH"][i+len(base["PATH"]):]
@@ -102,9 +104,11 @@ func (s *Source) localVariables() (env []string, err error) {
 		set["PATH"] = filepath.Join(s.venv, "bin") + string(os.PathListSeparator) + set["PATH"]
 		set["VIRTUAL_ENV"] = s.venv
 	}
+
 	for _, name := range slices.Sorted(maps.Keys(set)) {
 		value := set[name]
-		if active && name != "PATH" && name != "CONDA_PREFIX" && name != "VIRTUAL_ENV" {
+		followsPrefix := name == "PATH" || name == "CONDA_PREFIX" || name == "VIRTUAL_ENV"
+		if active && !followsPrefix {
 			value = getenv(name) // the user may have changed the variable since
 		}
 		switch {
@@ -150,6 +154,7 @@ func (s *Source) Plan(p *source.Plan) error {
 	if err != nil {
 		return err
 	}
+
 	list, err := s.packagesFor(w, env)
 	if err != nil {
 		return err
@@ -159,6 +164,7 @@ func (s *Source) Plan(p *source.Plan) error {
 			return err
 		}
 	}
+
 	changes, err := env.Changes(w.Ctx)
 	if err != nil {
 		return err
@@ -169,6 +175,7 @@ func (s *Source) Plan(p *source.Plan) error {
 	if err := s.addChanges(w, list, changes); err != nil {
 		return err
 	}
+
 	inactive := w.Recipe
 	w.Activate(conda.Prefix)
 	if s.inactive {
@@ -183,6 +190,7 @@ func (s *Source) packagesFor(w *conda.Preparer, env *Env) ([]conda.Package, erro
 	if err != nil {
 		return nil, err
 	}
+
 	added := slices.DeleteFunc(slices.Clone(s.added), func(spec string) bool {
 		return slices.ContainsFunc(env.Packages, func(p Package) bool { return p.Name == spec })
 	})
@@ -190,10 +198,12 @@ func (s *Source) packagesFor(w *conda.Preparer, env *Env) ([]conda.Package, erro
 	if fits && len(added) == 0 {
 		return installedBuilds(w, env), nil
 	}
+
 	list, differences, err := portConda(w, env, env.Channels(), added, fits)
 	if err != nil && len(added) > 0 { // as without an environment, the added packages may be from conda-forge
 		list, differences, err = portConda(w, env, append(env.Channels(), "conda-forge"), added, fits)
 	}
+
 	var other, missing []string
 	for _, d := range differences {
 		if d.There == "" {
@@ -202,6 +212,7 @@ func (s *Source) packagesFor(w *conda.Preparer, env *Env) ([]conda.Package, erro
 			other = append(other, fmt.Sprintf("%s %s instead of %s", d.Name, d.There, d.Here))
 		}
 	}
+
 	switch onlyGlibc := env.Fits(target.Subdir, math.MaxInt); {
 	case onlyGlibc && len(added) == 0 && (err != nil || len(missing) > 0):
 		return installedBuilds(w, env), nil // Install reports that the host's glibc is too old
@@ -213,6 +224,7 @@ func (s *Source) packagesFor(w *conda.Preparer, env *Env) ([]conda.Package, erro
 	case len(missing) > 0:
 		w.Warn(fmt.Sprintf("%s: these packages are left out, because they are not available for %s: %s", s.name, target.Subdir, strings.Join(missing, ", ")))
 	}
+
 	if len(other) > 0 {
 		w.Warn(fmt.Sprintf("%s: workers on %v get %s", s.Label(), w.Host, strings.Join(other, ", ")))
 	}

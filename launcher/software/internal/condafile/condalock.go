@@ -28,26 +28,31 @@ func ParseCondaLock(data []byte) (lock Lock, err error) {
 			Dependencies map[string]string
 		}
 	}
+
 	if err := unmarshal(data, &file); err != nil {
 		return nil, err
 	}
 	if file.Version != 1 {
 		return nil, fmt.Errorf("the file has format version %d, but only version 1 is supported", file.Version)
 	}
+
 	lock = make(Lock)
 	for _, platform := range file.Metadata.Platforms {
 		lock[platform] = nil
 	}
+
 	seen := make(map[[2]string]bool) // a package that is in several categories has an entry for each
 	for _, entry := range file.Package {
 		if !slices.Contains(installedCategories, cmp.Or(entry.Category, "main")) {
 			continue
 		}
+
 		key := [2]string{entry.Platform, entry.URL}
 		if seen[key] {
 			continue
 		}
 		seen[key] = true
+
 		p := Package{Kind: PyPI, Name: entry.Name, Version: entry.Version, Location: commitAsFragment(entry.URL)}
 		if entry.Manager != "pip" {
 			if p, err = condaPackageAt(entry.URL); err != nil {
@@ -57,6 +62,7 @@ func ParseCondaLock(data []byte) (lock Lock, err error) {
 				p.Depends = append(p.Depends, strings.TrimSpace(name+" "+entry.Dependencies[name]))
 			}
 		}
+
 		p.MD5 = entry.Hash.MD5
 		p.SHA256 = entry.Hash.SHA256
 		lock[entry.Platform] = append(lock[entry.Platform], p)

@@ -53,6 +53,7 @@ func (e *Environment) add(item *yaml.Node, platform string) (err error) {
 		e.Specs, err = appendSelected(e.Specs, item, platform)
 		return err
 	}
+
 	key, value := item.Content[0].Value, item.Content[1]
 	if selector, ok := strings.CutPrefix(key, "sel("); ok {
 		matches, err := selects(strings.TrimSuffix(selector, ")"), platform)
@@ -64,6 +65,7 @@ func (e *Environment) add(item *yaml.Node, platform string) (err error) {
 		}
 		return e.add(value, platform)
 	}
+
 	if key != "pip" || value.Kind != yaml.SequenceNode && value.Value != "" {
 		return fmt.Errorf(`line %d: expected a package, or "pip:" followed by a list`, item.Line)
 	}

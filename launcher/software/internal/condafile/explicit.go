@@ -32,6 +32,7 @@ func ParseExplicit(data []byte) (Lock, error) {
 	var list []Package
 	platform := NoArch
 	declared := platformComment.FindSubmatch(data)
+
 	for i, line := range strings.Split(string(data), "\n") {
 		line = strings.TrimSpace(line)
 		if requirement, ok := strings.CutPrefix(line, "# pip "); ok && strings.Contains(requirement, " @ ") {
@@ -40,19 +41,23 @@ func ParseExplicit(data []byte) (Lock, error) {
 			list = append(list, Package{Kind: PyPI, Name: name, Location: commitAsFragment(location), SHA256: sum})
 			continue
 		}
+
 		if line == "" || line == explicitMarker || line[0] == '#' {
 			continue
 		}
+
 		location, sum, _ := strings.Cut(line, "#")
 		p, err := condaPackageAt(location)
 		if err != nil {
 			return nil, fmt.Errorf("line %d: %w", i+1, err)
 		}
+
 		if len(sum) == 2*md5.Size {
 			p.MD5 = sum
 		} else {
 			p.SHA256 = strings.TrimPrefix(sum, "sha256:")
 		}
+
 		if platformName.MatchString(p.Subdir) {
 			platform = p.Subdir
 		} else if p.Subdir != NoArch && platform == NoArch && declared != nil { // the archive is not in a channel
@@ -60,6 +65,7 @@ func ParseExplicit(data []byte) (Lock, error) {
 		}
 		list = append(list, p)
 	}
+
 	return Lock{platform: list}, nil
 }
 

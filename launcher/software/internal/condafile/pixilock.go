@@ -41,16 +41,19 @@ func ParsePixiLock(data []byte) (locks map[string]Lock, variants map[string]stri
 		Environments map[string]struct{ Packages map[string][]pixiEntry }
 		Packages     []pixiEntry
 	}
+
 	if err := unmarshal(data, &file); err != nil {
 		return nil, nil, err
 	}
 	if file.Version < oldestPixiLock {
 		return nil, nil, fmt.Errorf("the file has format version %d, but the oldest supported version is %d", file.Version, oldestPixiLock)
 	}
+
 	details := make(map[string]pixiEntry)
 	for _, entry := range file.Packages {
 		details[entry.location()] = entry
 	}
+
 	locks = make(map[string]Lock)
 	variants = make(map[string]string)
 	for name, environment := range file.Environments {
@@ -60,10 +63,12 @@ func ParsePixiLock(data []byte) (locks map[string]Lock, variants map[string]stri
 				platforms = append(platforms, platform{Name: subdir})
 			}
 		}
+
 		lock := make(Lock)
 		if len(environment.Packages) == 0 { // an environment without packages lists no platform
 			lock[NoArch] = nil
 		}
+
 		chosen := make(map[string]string)
 		for _, p := range platforms {
 			references, locked := environment.Packages[p.Name]
@@ -79,6 +84,7 @@ func ParsePixiLock(data []byte) (locks map[string]Lock, variants map[string]stri
 				}
 			}
 		}
+
 		locks[name] = lock
 	}
 	return locks, variants, nil

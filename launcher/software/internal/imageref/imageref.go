@@ -60,8 +60,10 @@ func parse(dir, text string) (img Image, err error) {
 		_, err = os.Stat(file)
 		return file, errors.Unwrap(err)
 	}
+
 	file, fileErr := locate(text)
 	scheme, rest, _ := strings.Cut(text, ":")
+	looksLikeFile := filepath.IsAbs(text) || strings.IndexAny(text, "./~") == 0 || slices.Contains(imageExtensions, strings.ToLower(filepath.Ext(text)))
 	switch {
 	case fileErr == nil:
 		img.Path = file
@@ -86,17 +88,19 @@ func parse(dir, text string) (img Image, err error) {
 		img.Site = scheme
 		img.Path = path.Clean(rest)
 		return img, nil
-	case filepath.IsAbs(text) || strings.IndexAny(text, "./~") == 0 || slices.Contains(imageExtensions, strings.ToLower(filepath.Ext(text))):
+	case looksLikeFile:
 		return img, hint.Errorf(fileErr, "for a file at a site, use --image SITE:/PATH; for a registry, use --image docker://NAME")
 	case rest == "":
 		return img, hint.Errorf(fileErr, "for an image in a registry, use --image docker://%s", text)
 	default:
 		img.Reference = text
 	}
+
 	if at := strings.LastIndex(img.Reference, "@"); at >= 0 && !strings.HasPrefix(img.Reference[at:], "@sha256:") {
 		img.Name = "docker://" + img.Reference[at+1:]
 		return img, hint.Errorf(errors.New("the part after @ must be a digest, and a login cannot be part of the name"), "log in with docker login, and use --image docker://NAME:TAG")
 	}
+
 	if err := registry.Check(img.Reference); err != nil {
 		return img, err
 	}

@@ -31,6 +31,7 @@ func (img Image) Pin(cacheDir string, warn func(string)) (Image, error) {
 	if img.Reference == "" || img.Digest() != "" {
 		return img, nil
 	}
+
 	c, err := cache.Open(cacheDir)
 	if err != nil {
 		return img, err
@@ -40,6 +41,7 @@ func (img Image) Pin(cacheDir string, warn func(string)) (Image, error) {
 		return img, err
 	}
 	defer repo.Close()
+
 	note := c.Join(cache.Solutions, fmt.Sprintf("image-%x", sha256.Sum256([]byte(repo.String()))))
 	text, _ := os.ReadFile(note) // a missing file means that the tag is new
 	digest := string(text)
@@ -59,6 +61,7 @@ func (img Image) Pin(cacheDir string, warn func(string)) (Image, error) {
 	} else if digest, err = addTagged(c, repo); err != nil {
 		return img, fmt.Errorf("image %s: %w", img.Name, err)
 	}
+
 	if digest != string(text) {
 		disk.WriteFile(note, []byte(digest), 0o600) //nolint:errcheck // at worst, the next run needs the registry
 	}

@@ -47,6 +47,7 @@ func Open(home string) (*JDK, error) {
 	if !CanLink(home) {
 		return nil, fmt.Errorf("%w: %s has no jlink", ErrUnsuitable, home)
 	}
+
 	k := &JDK{home: home}
 	paths := []string{filepath.Join(home, "bin", "java")}
 	for _, dir := range []string{"lib", "lib/server"} {
@@ -57,12 +58,14 @@ func Open(home string) (*JDK, error) {
 			}
 		}
 	}
+
 	var binaries []*native.File
 	for _, path := range paths {
 		if f, err := native.Read(path); err == nil {
 			binaries = append(binaries, f)
 		}
 	}
+
 	found := native.NewLoader(home, "").Resolve(binaries)
 	k.libraries = slices.DeleteFunc(found.Libraries, func(f *native.File) bool { return native.Contains(home, f.Path) })
 	for _, f := range slices.Concat(binaries, k.libraries) {

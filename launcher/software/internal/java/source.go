@@ -141,6 +141,7 @@ func (s *Source) addLinked(w *conda.Preparer, user runtimes.Java) error {
 	if here := platform.Local(); here.Family != "manylinux" || !w.Host.IsLikeThisMachine() {
 		return fmt.Errorf("%w: it is built for %v, but the host runs %v", ErrUnsuitable, here, w.Host)
 	}
+
 	kit, err := Open(user.Home())
 	if err != nil {
 		return err
@@ -148,6 +149,7 @@ func (s *Source) addLinked(w *conda.Preparer, user runtimes.Java) error {
 	if kit.Glibc > w.Host.Minor {
 		return fmt.Errorf("%w: it needs glibc 2.%d, but the host runs %v", ErrUnsuitable, kit.Glibc, w.Host)
 	}
+
 	parent := w.Cache.Tool(fmt.Sprintf("java-%.8x", sha256.Sum256([]byte(s.Java))))
 	dir := filepath.Join(parent, w.Name.String()[:16])
 	if !localfs.IsDir(dir) {
@@ -162,6 +164,7 @@ func (s *Source) addLinked(w *conda.Preparer, user runtimes.Java) error {
 			return err
 		}
 	}
+
 	w.Add(dir, "java")
 	w.AddSteps(
 		install.Step{Argv: []string{"mv", "java", install.Tree}},
@@ -185,6 +188,7 @@ func addOpenJDK(w *conda.Preparer, needed, user int) error {
 	if err != nil {
 		return err
 	}
+
 	const prefix = install.Tree + "/env"
 	if err := w.Install(list, prefix); err != nil {
 		return err
@@ -193,6 +197,7 @@ func addOpenJDK(w *conda.Preparer, needed, user int) error {
 	// packages install the JDK directly in the prefix.
 	const link = `home=$1/lib/jvm; [ -x "$home/bin/java" ] || home=$1; ln -s "$home" "$2"`
 	w.AddSteps(install.Step{Argv: []string{"sh", "-c", link, "sh", prefix, javaHome}})
+
 	version := conda.VersionIn(list, "openjdk")
 	w.Set.Note = "a host has no suitable Java, so it gets the conda package openjdk " + version
 	if major, _, _ := strings.Cut(version, "."); user >= needed && major != fmt.Sprint(user) {

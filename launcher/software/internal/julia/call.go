@@ -28,17 +28,20 @@ func ParseCall(args []string) (c Call) {
 		c.Channel = args[0]
 		args = args[1:]
 	}
+
 	expanded := false // an earlier argument is a shell expansion, which may be the script
 	for i := 0; i < len(args); i++ {
 		if !strings.HasPrefix(args[i], "-") && args[i] != "" { // an empty argument stands for a shell expansion
 			c.Script = args[i]
 			break
 		}
+
 		option, value, hasValue := strings.Cut(args[i], "=")
 		if !hasValue && slices.Contains(optionsWithValue, option) && i+1 < len(args) {
 			i++
 			value = args[i]
 		}
+
 		switch option {
 		case "":
 			expanded = true

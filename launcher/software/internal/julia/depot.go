@@ -79,6 +79,7 @@ func maxPrecompiled(n int) string { return fmt.Sprint("JULIA_MAX_NUM_PRECOMPILE_
 func (s *Source) addJulia(w *conda.Preparer) (program string, err error) {
 	version, minor := s.julia.Version, Minor(s.julia.Version)
 	lacksExact, lacksMinor := "Julia "+version, "Julia "+minor
+
 	requireOfHost := func(pattern, lacks string) {
 		check := `case $(julia --version) in "julia version "$0) ;; *) exit 1 ;; esac`
 		w.AddSteps(install.Step{Argv: []string{"sh", "-c", check, pattern}, Lacks: lacks})
@@ -87,6 +88,7 @@ func (s *Source) addJulia(w *conda.Preparer) (program string, err error) {
 		requireOfHost(version, lacksExact)
 		return "julia", nil
 	}
+
 	specs := s.added
 	if len(specs) == 0 {
 		specs = []string{"julia==" + version}
@@ -95,6 +97,7 @@ func (s *Source) addJulia(w *conda.Preparer) (program string, err error) {
 	if err != nil && len(s.added) == 0 {
 		list, err = w.SolveTool(conda.Request{Specs: []string{"julia=" + minor}})
 	}
+
 	switch {
 	case err == nil:
 	case len(s.added) > 0 || w.Ctx.Err() != nil:
@@ -109,6 +112,7 @@ func (s *Source) addJulia(w *conda.Preparer) (program string, err error) {
 		requireOfHost(minor+".*", lacksMinor)
 		return "julia", nil
 	}
+
 	if got := conda.VersionIn(list, "julia"); got != version {
 		w.Warn(hint.Add(fmt.Sprintf("this machine has Julia %s, but workers get Julia %s from conda", version, got),
 			fmt.Sprintf("to use the same version here, run juliaup add %s && juliaup default %[1]s", got)))
@@ -166,6 +170,7 @@ func (s *Source) size() (size source.Size, _ error) {
 			}
 		}
 	}
+
 	slices.Sort(dirs)
 	for _, dir := range slices.Compact(dirs) {
 		if dir == "" { // an artifact for another platform
@@ -206,12 +211,14 @@ func (s *Source) addDepot(w *conda.Preparer) error {
 	if !slices.ContainsFunc(s.environments, func(e *Environment) bool { return len(e.Deps()) > 0 }) {
 		return nil
 	}
+
 	w.Report("instantiating the environment with Julia")
 	temp, err := os.MkdirTemp(w.Scratch, "julia-")
 	if err != nil {
 		return err
 	}
 	defer localfs.RemoveDir(temp)
+
 	result, err := s.julia.Instantiate(w.Ctx, Request{
 		Tools:        w.Tools.ForUser(), // see checkTrust
 		Environments: s.environments,
@@ -226,6 +233,7 @@ func (s *Source) addDepot(w *conda.Preparer) error {
 	} else if err != nil {
 		return err
 	}
+
 	var built []string
 	for _, name := range slices.Sorted(maps.Keys(result.Dirs)) {
 		w.Add(result.Dirs[name], "tree/depot/"+name)
@@ -233,6 +241,7 @@ func (s *Source) addDepot(w *conda.Preparer) error {
 			built = append(built, path.Base(path.Dir(name)))
 		}
 	}
+
 	const useSite = "to use the site's own Julia and packages, add --packages none"
 	if names := slices.Concat(built, result.Selectors); len(names) > 0 {
 		w.Warn(hint.Add("these Julia packages were configured for this machine, and may not work at other sites: "+strings.Join(names, ", "), useSite))
@@ -269,6 +278,7 @@ func (d *depotWriter) writeAll() error {
 func (d *depotWriter) writeEnvironment(i int, e *Environment) error {
 	copied := d.s.copied(e)
 	dir := "depot/environments/" + d.s.names[e]
+
 	var files map[string][]byte
 	var err error
 	if d.s.names[e] != "" {
@@ -280,6 +290,7 @@ func (d *depotWriter) writeEnvironment(i int, e *Environment) error {
 	if err != nil {
 		return err
 	}
+
 	for _, dir := range copied {
 		if err := d.copyPackage(dir); err != nil {
 			return err
@@ -288,6 +299,7 @@ func (d *depotWriter) writeEnvironment(i int, e *Environment) error {
 	if d.s.names[e] != "" && e.IsPackage() { // Julia loads such a package from the directory of the environment
 		d.w.Add(filepath.Join(e.Dir(), "src"), "tree/"+dir+"/src")
 	}
+
 	if err := d.write("tree/"+dir, files); err != nil {
 		return err
 	}

@@ -147,6 +147,7 @@ func (e *Environment) Packages() (packages []Package) {
 				Tree:    text(entry, "git-tree-sha1"),
 				deps:    slices.Sorted(maps.Keys(subtable(entry, "deps"))),
 			}
+
 			if path := text(entry, "path"); path != "" {
 				p.Path = localfs.Absolute(e.manifestDir, path)
 			}
@@ -159,6 +160,7 @@ func (e *Environment) Packages() (packages []Package) {
 					names = append(names, name)
 				}
 			}
+
 			packages = append(packages, p)
 		}
 	}
@@ -216,6 +218,7 @@ func (e *Environment) encode(move, address func(string) string) (map[string][]by
 		}
 		return entry
 	}
+
 	project := maps.Clone(e.project)
 	delete(project, "manifest")
 	if old := subtable(project, "sources"); old != nil {
@@ -225,6 +228,7 @@ func (e *Environment) encode(move, address func(string) string) (map[string][]by
 		}
 		project["sources"] = sources
 	}
+
 	tables := map[string]table{ProjectName: project}
 	if e.manifest != nil {
 		deps := make(map[string][]table)
@@ -236,6 +240,7 @@ func (e *Environment) encode(move, address func(string) string) (map[string][]by
 		tables[ManifestName] = maps.Clone(e.manifest)
 		tables[ManifestName]["deps"] = deps
 	}
+
 	files := make(map[string][]byte)
 	for name, t := range tables {
 		var err error
@@ -268,6 +273,7 @@ func (e *Environment) dependenciesOnly() *Environment {
 func (e *Environment) Without(omit func(Package) bool) *Environment {
 	packages := e.Packages()
 	omitted := make(map[string]bool)
+
 	for changed := true; changed; {
 		changed = false
 		for _, p := range packages {
@@ -277,6 +283,7 @@ func (e *Environment) Without(omit func(Package) bool) *Environment {
 			}
 		}
 	}
+
 	direct, entries := make(table), make(table)
 	for _, p := range packages {
 		if omitted[p.Name] {
@@ -287,6 +294,7 @@ func (e *Environment) Without(omit func(Package) bool) *Environment {
 			direct[p.Name] = p.UUID
 		}
 	}
+
 	c := *e
 	c.manifest = table{"manifest_format": "2.0", "deps": entries}
 	c.project = table{"deps": direct}

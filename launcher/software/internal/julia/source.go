@@ -112,6 +112,7 @@ func (s *Source) addUsedBy(calls []source.Invocation) error {
 	var active []*Environment
 	usesStack := false // some call has no project, and therefore uses the environments of the load path
 	dirs := []string{o.Dir}
+
 	included := make(map[string]bool)
 	var include func(text, dir string) // adds the files that text includes, directly or indirectly
 	include = func(text, dir string) {
@@ -129,11 +130,13 @@ func (s *Source) addUsedBy(calls []source.Invocation) error {
 			include(data, filepath.Dir(file))
 		}
 	}
+
 	for _, c := range calls {
 		call := ParseCall(c.Args)
 		if call.NoProgram {
 			continue
 		}
+
 		own := o.Code(c, ".jl")
 		code += own
 		include(own, filepath.Dir(localfs.Absolute(c.Dir, cmp.Or(call.Script, "script"))))
@@ -141,6 +144,7 @@ func (s *Source) addUsedBy(calls []source.Invocation) error {
 		if !call.NoStartup {
 			s.startup = s.julia.InDepot("config/startup.jl")
 		}
+
 		name := cmp.Or(call.Project, variable)
 		e, err := s.add(s.julia.Resolve(name, c.Dir, call.Script), name)
 		if err != nil {
@@ -152,6 +156,7 @@ func (s *Source) addUsedBy(calls []source.Invocation) error {
 		}
 		active = append(active, e)
 	}
+
 	// The program may activate a project itself, and a shell may select one in ways that are not visible here.
 	guesses := Activations(code)
 	if ComputesActivation(code) && o.Choice == "" && o.HasOtherMachines() {
@@ -161,6 +166,7 @@ func (s *Source) addUsedBy(calls []source.Invocation) error {
 	if len(calls) == 0 || usesStack && !source.Julia.HasProgram(o.Command[0]) {
 		guesses = append(guesses, variable, "")
 	}
+
 	for _, guess := range guesses {
 		for _, dir := range dirs {
 			file := s.julia.Resolve(cmp.Or(guess, "@."), dir, "")
@@ -173,6 +179,7 @@ func (s *Source) addUsedBy(calls []source.Invocation) error {
 			}
 		}
 	}
+
 	s.active = s.nameAtWorker(variable)
 	imports := slices.DeleteFunc(Imports(code), func(name string) bool {
 		return slices.ContainsFunc(active, func(e *Environment) bool { return slices.Contains(e.Deps(), name) })
@@ -193,6 +200,7 @@ func (s *Source) addLoadPath(needed func(*Environment) bool) error {
 			outside = append(outside, "@"+name)
 		}
 	}
+
 	for _, entry := range s.julia.LoadPath(s.o.Getenv("JULIA_LOAD_PATH")) {
 		file := s.julia.Resolve(entry, s.o.Dir, "")
 		if file != "" {
@@ -204,6 +212,7 @@ func (s *Source) addLoadPath(needed func(*Environment) bool) error {
 				return err
 			}
 		}
+
 		name := s.nameAtWorker(entry)
 		switch {
 		case name == "@":
@@ -323,6 +332,7 @@ func (s *Source) filesAtWorker(e *Environment, outside func(string) string) (fil
 			return filepath.ToSlash(rel)
 		}
 	}
+
 	manifest := e.Manifest
 	if _, inside := s.o.InProject(manifest); !inside {
 		manifest = filepath.Join(e.Dir(), ManifestName)
@@ -330,12 +340,14 @@ func (s *Source) filesAtWorker(e *Environment, outside func(string) string) (fil
 	if files, err = e.Files(relativeTo(filepath.Dir(manifest))); err != nil {
 		return nil, nil, err
 	}
+
 	links = make(map[string]string)
 	link := func(path, name string) {
 		if rel, _ := s.o.InProject(path); files[name] != nil {
 			links[rel] = name
 		}
 	}
+
 	link(manifest, ManifestName)
 	if strings.Contains(filepath.Base(manifest), "-v") { // the host may get another version of Julia
 		link(filepath.Join(filepath.Dir(manifest), "JuliaManifest.toml"), ManifestName)
@@ -355,6 +367,7 @@ func (s *Source) Installed() (*source.Installation, error) {
 	if s.julia.Command == nil {
 		return nil, nil
 	}
+
 	in := new(source.Installation)
 	for _, e := range s.environments {
 		missing := func(p Package) bool { return p.Tree != "" && s.julia.InDepot(p.DepotPath()) == "" }
@@ -366,6 +379,7 @@ func (s *Source) Installed() (*source.Installation, error) {
 				in.Dirs = append(in.Dirs, s.julia.InDepot(p.DepotPath()))
 			}
 		}
+
 		if s.names[e] != "" {
 			continue
 		}
@@ -381,16 +395,19 @@ func (s *Source) Installed() (*source.Installation, error) {
 			in.Links = append(in.Links, wire.Link{Path: path, Target: target})
 		}
 	}
+
 	loadPath := s.julia.LoadPath(s.o.Getenv("JULIA_LOAD_PATH"))
 	for _, e := range s.environments {
 		if strings.HasPrefix(s.names[e], unnamedPrefix) {
 			loadPath = slices.Insert(loadPath, 1, e.Dir())
 		}
 	}
+
 	active := s.active
 	if strings.HasPrefix(active, "@"+unnamedPrefix) {
 		active = localfs.Absolute(s.o.Dir, cmp.Or(s.o.JuliaProject, s.o.Getenv("JULIA_PROJECT")))
 	}
+
 	in.Env = []string{
 		"JULIA_PROJECT=" + cmp.Or(active, "{JULIA_PROJECT}"),
 		"JULIA_DEPOT_PATH=" + cmp.Or(s.o.Getenv("JULIA_DEPOT_PATH"), "{JULIA_DEPOT_PATH}"),
@@ -457,12 +474,14 @@ func (s *Source) copied(e *Environment) (dirs []string) {
 func (s *Source) Identify(w io.Writer) error {
 	fmt.Fprintf(w, "%q\n", []any{s.julia.Version, s.added, s.active, s.loadPath, s.unsent, s.startup, s.julia.InDepot(conda.JuliaOverrides), InstallScript})
 	conda.IdentifySettings(s.o, w)
+
 	for _, e := range s.environments {
 		files, err := e.Files(func(path string) string { return path })
 		if err != nil {
 			return err
 		}
 		fmt.Fprintf(w, "%q\n", []any{s.o.Root, e.Project, e.Manifest, s.names[e], files})
+
 		dirs := s.copied(e)
 		for _, p := range e.Packages() {
 			if dir := s.julia.InDepot(p.DepotPath()); p.Tree != "" && dir != "" {
@@ -473,6 +492,7 @@ func (s *Source) Identify(w io.Writer) error {
 			}
 		}
 		fmt.Fprintf(w, "%q\n", s.artifactsOf(e.Dir()))
+
 		for _, dir := range dirs {
 			err := walkPackage(dir, func(path, _ string, info fs.FileInfo) {
 				fmt.Fprintln(w, path, info.Size(), info.ModTime().UnixNano())

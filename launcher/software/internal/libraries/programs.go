@@ -47,19 +47,23 @@ func Find(o *source.FallbackOptions) (source.Source, *wire.Needs) {
 	libraryPath := strings.ReplaceAll(cmp.Or(assigned, command.InheritedPath), command.InheritedPath, o.LibraryPath)
 	loader := native.NewLoader(o.Dir, libraryPath)
 	limit(loader, o.Untrusted, filepath.SplitList(o.LibraryPath), o.Warn)
+
 	named := len(programs)
 	programs = addUnnamedPrograms(o, loader, programs)
 	if len(programs) == 0 || o.Local && !slices.ContainsFunc(programs, func(p *native.File) bool { return dependsOnItsPlace(o, p) }) {
 		return nil, nil
 	}
+
 	needs := &wire.Needs{Lenient: assigned != "" || o.MayRun(source.EnvironmentChanger.MatchString)}
 	for i, p := range programs {
 		p.Optional = p.Optional || builds
 		needs.Programs = append(needs.Programs, p.Binary)
-		if i < named && p.Machine == runtime.GOARCH && needs.Features == nil && !o.Local {
+		namedAndNative := i < named && p.Machine == runtime.GOARCH
+		if namedAndNative && needs.Features == nil && !o.Local {
 			needs.Features = native.Features()
 		}
 	}
+
 	found := loader.Resolve(programs)
 	s := new(Source)
 	for _, f := range found.Libraries {
@@ -69,11 +73,13 @@ func Find(o *source.FallbackOptions) (source.Source, *wire.Needs) {
 		needs.Libraries = append(needs.Libraries, f.Binary)
 		s.Libraries = append(s.Libraries, Library{Name: f.Name, Path: f.Path, Own: f.Own, Stamp: localfs.Stamp(f.Path)})
 	}
+
 	if needs.Validate() != nil || needs.Size() > wire.MaxProgram/2 {
 		text := fmt.Sprintf("%s has too many shared libraries to send them, so workers use those of their host", programs[0].Name)
 		o.Warn(hint.Add(text, "link the program with -static, or add --packages none to hide this warning"))
 		return nil, nil
 	}
+
 	outside := slices.IndexFunc(s.Libraries, func(l Library) bool { return l.Own && !native.Contains(o.Root, l.Path) })
 	if outside >= 0 && assigned != "" && !strings.Contains(assigned, command.InheritedPath) {
 		text := fmt.Sprintf("the command replaces LD_LIBRARY_PATH, so workers will not find the copy of %s that is sent", s.Libraries[outside].Path)

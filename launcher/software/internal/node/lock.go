@@ -175,14 +175,17 @@ func (l *lockFile) download(w *source.Plan, places []string) (archives map[strin
 			}
 			resolved = fmt.Sprintf("%s/%s/-/%s-%v.tgz", registry, name, path.Base(name), p["version"])
 		}
+
 		if !strings.HasPrefix(resolved, "https://") && !strings.HasPrefix(resolved, "http://") && !strings.HasPrefix(resolved, "file:") {
 			return nil, hint.Errorf(fmt.Errorf("%s is not published, so it must be built", name), "run npm install first")
 		}
+
 		integrity, _ := p["integrity"].(string)
 		a := cache.File{URL: resolved, Hashes: integrityOf(integrity)}
 		if file, ok := strings.CutPrefix(resolved, "file:"); ok {
 			a.URL, a.Path = "", filepath.Join(dir, filepath.FromSlash(file))
 		}
+
 		archives[at] = fmt.Sprintf("npm/%.32s.tgz", filepath.Base(w.Cache.PathOf(a)))
 		if err := w.Download(access, a, archives[at]); err != nil {
 			return nil, err

@@ -268,11 +268,13 @@ func writeTarEntry(archive *tar.Writer, name, file string, info fs.FileInfo) (er
 		}
 		return archive.WriteHeader(header)
 	}
+
 	f, err := os.Open(file)
 	if err != nil {
 		return err
 	}
 	defer f.Close()
+
 	header.Size = info.Size()
 	if err := archive.WriteHeader(header); err != nil {
 		return err
@@ -289,13 +291,15 @@ func (s *modulesSource) adapt(w *conda.Preparer, nodeEnv []string) error {
 	if err != nil {
 		return err
 	}
+
 	below := localfs.SlashRel(s.o.Root, filepath.Dir(s.lock))
 	var places, scripted []string
 	for _, at := range lock.placesFor(w.Host) {
 		p := lock.packages[at]
 		version := readNodeManifest(s.local(path.Join(below, at))).Version
+		forOtherPlatform := version == "" && (p["os"] != nil || p["cpu"] != nil || p["libc"] != nil)
 		switch {
-		case version == "" && (p["os"] != nil || p["cpu"] != nil || p["libc"] != nil):
+		case forOtherPlatform:
 			places = append(places, at)
 		case version != "" && p["hasInstallScript"] == true:
 			if version != p["version"] {
@@ -305,6 +309,7 @@ func (s *modulesSource) adapt(w *conda.Preparer, nodeEnv []string) error {
 			scripted = append(scripted, lock.nameOf(at))
 		}
 	}
+
 	if len(scripted) > 0 {
 		text := fmt.Sprintf("hosts with %v get the published files of %s, without changes that were made on this machine", w.Host, strings.Join(scripted, ", "))
 		if !s.o.Build {
@@ -312,10 +317,12 @@ func (s *modulesSource) adapt(w *conda.Preparer, nodeEnv []string) error {
 		}
 		w.Warn(text)
 	}
+
 	archives, err := lock.download(w.Plan, places)
 	if err != nil {
 		return err
 	}
+
 	const unpack = `while [ $# -gt 0 ]; do mkdir -p "$0/$1"; tar -xozf "$2" -C "$0/$1" --strip-components=1; shift 2; done`
 	dir := path.Join(install.Tree, below)
 	argv := []string{"sh", "-ec", unpack, dir}
@@ -326,6 +333,7 @@ func (s *modulesSource) adapt(w *conda.Preparer, nodeEnv []string) error {
 		}
 	}
 	w.AddSteps(install.Step{Argv: argv})
+
 	if s.o.Build && len(scripted) > 0 {
 		// Start npm with env, which searches the PATH of the step.
 		rebuild := []string{"env", "npm", "rebuild", "--prefix", dir, "--offline", "--no-audit", "--no-fund", "--cache", install.Files + "/cache"}

@@ -83,10 +83,12 @@ func (r runtimeSource) add(w *conda.Preparer) (env []string, err error) {
 		w.AddSteps(r.checks()...)
 		return nil, nil
 	}
+
 	list, err := r.solve(w)
 	if w.Ctx.Err() != nil {
 		return nil, context.Cause(w.Ctx) // the set must not be cached without Node.js
 	}
+
 	const advice = "to choose another version, add --with nodejs=VERSION; or " + source.SetupHint
 	if err != nil && isMissing && !r.optional {
 		return nil, hint.Errorf(fmt.Errorf("a host lacks Node.js or npm, and downloading them failed: %w", err), advice)
@@ -96,6 +98,7 @@ func (r runtimeSource) add(w *conda.Preparer) (env []string, err error) {
 		w.Warn(hint.Add(text, advice))
 		return nil, nil
 	}
+
 	const prefix = install.Tree + "/node"
 	env = []string{"PATH=" + prefix + "/bin:{PATH}"}
 	w.Recipe.Env = append(w.Recipe.Env, env...)

@@ -47,6 +47,7 @@ func ParseCall(command []string) (c Call, ok bool) {
 	if len(command) == 0 || strings.TrimSuffix(filepath.Base(command[0]), ".exe") != "pixi" {
 		return c, false
 	}
+
 	guessSpec := true
 	for words := command[1:]; len(words) > 0; words = words[1:] {
 		word := words[0]
@@ -65,6 +66,7 @@ func ParseCall(command []string) (c Call, ok bool) {
 			c.Exec = word == "exec" || word == "x"
 			continue
 		}
+
 		flag, value, joined := strings.Cut(word, "=")
 		switch {
 		case joined:
@@ -74,6 +76,7 @@ func ParseCall(command []string) (c Call, ok bool) {
 			words = words[1:]
 			value = words[0]
 		}
+
 		switch flag {
 		case "-e", "--environment":
 			c.Environment = known(value)
@@ -101,6 +104,7 @@ func ParseCall(command []string) (c Call, ok bool) {
 			}
 		}
 	}
+
 	if c.Exec && guessSpec {
 		c.Specs = append(c.Specs, c.Program)
 	}

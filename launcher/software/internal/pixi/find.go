@@ -324,9 +324,11 @@ func (ws *usedWorkspace) updateLock() error {
 	case ws.tool == nil || flags.Frozen && exists:
 		return ws.readLock()
 	}
+
 	if err := ws.readLock(); err != nil || ws.lockIsCurrent() {
 		return err
 	}
+
 	problem := lockName + " is missing"
 	if exists {
 		problem = lockName + " does not match " + filepath.Base(ws.manifest)
@@ -341,6 +343,7 @@ func (ws *usedWorkspace) updateLock() error {
 		ws.o.Warn(hint.Add(problem+", so a run will update it first", "run pixi lock"))
 		return nil
 	}
+
 	ws.o.Updating("updating " + lockName + ", as pixi run would")
 	flags.NoInstall = true
 	flags.Frozen = false
@@ -432,10 +435,12 @@ func (ws *usedWorkspace) checkProgram() error {
 	if !ok || c.Executable || len(tasks) == 0 || slices.Contains(tasks, c.Program) {
 		return nil
 	}
+
 	bin := ws.path(".pixi", "envs", ws.needed[0], "bin")
 	mayBeAdded := ws.Activates || len(ws.o.With) > 0 || slices.ContainsFunc(ws.o.Sites, func(s source.Site) bool { return len(s.With) > 0 })
 	mayBeInstalled := !ws.isInstalled(ws.needed[0]) || localfs.IsFile(filepath.Join(bin, c.Program)) || slices.Contains(ws.locks[ws.needed[0]].Names(), c.Program)
-	if mayBeAdded || mayBeInstalled || c.Program == "" || c.Program == Unknown || !ws.o.IsMissing(c.Program) {
+	named := c.Program != "" && c.Program != Unknown
+	if mayBeAdded || mayBeInstalled || !named || !ws.o.IsMissing(c.Program) {
 		return nil
 	}
 	return hint.Errorf(fmt.Errorf("%s is neither a task of %s nor a program on this machine", c.Program, filepath.Base(ws.manifest)),

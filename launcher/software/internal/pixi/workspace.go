@@ -55,6 +55,7 @@ func ParseWorkspace(name string, data []byte) (*Workspace, error) {
 	if name == "pyproject.toml" {
 		into = &file
 	}
+
 	if err := toml.Unmarshal(data, into); err != nil {
 		if syntax, ok := errors.AsType[*toml.DecodeError](err); ok {
 			line, _ := syntax.Position()
@@ -65,6 +66,7 @@ func ParseWorkspace(name string, data []byte) (*Workspace, error) {
 	if m.Workspace == nil && m.Project == nil {
 		return nil, ErrNoWorkspace
 	}
+
 	w := &Workspace{base: &m.feature, environments: map[string][]*feature{Default: {&m.feature}}}
 	for name, value := range m.Environments {
 		features, err := m.featuresOf(value)
@@ -73,6 +75,7 @@ func ParseWorkspace(name string, data []byte) (*Workspace, error) {
 		}
 		w.environments[name] = features
 	}
+
 	for _, features := range w.environments {
 		for _, f := range withTargets(features) {
 			w.Activates = w.Activates || len(f.Activation.Env)+len(f.Activation.Scripts) > 0
@@ -241,6 +244,7 @@ func (s *search) follow(definition any, c Call, environment string) {
 		command = d["cmd"]
 		dependencies = slices.Concat(listOf(d["depends-on"]), listOf(d["depends_on"]))
 	}
+
 	var words []string
 	for _, part := range listOf(command) {
 		words = append(words, textOf(part))
@@ -254,6 +258,7 @@ func (s *search) follow(definition any, c Call, environment string) {
 			s.call(inner)
 		}
 	}
+
 	if c.SkipDeps {
 		return
 	}

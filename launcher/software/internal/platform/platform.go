@@ -32,6 +32,7 @@ func Parse(s string) (p Platform, err error) {
 	if !ok {
 		return p, bad
 	}
+
 	switch family {
 	case "win", "linux":
 		return Platform{Family: family, Machine: rest}, nil

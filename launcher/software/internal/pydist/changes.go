@@ -31,6 +31,7 @@ func walk(dir, name string, links int, visit func(name string, info fs.FileInfo)
 		links++
 		info, err = os.Stat(file)
 	}
+
 	switch {
 	case errors.Is(err, fs.ErrNotExist), links > maxLinks, path.Base(name) == cacheDir:
 		return nil
@@ -42,6 +43,7 @@ func walk(dir, name string, links int, visit func(name string, info fs.FileInfo)
 	case !info.IsDir():
 		return nil
 	}
+
 	entries, err := os.ReadDir(file)
 	if err != nil {
 		return err
@@ -63,11 +65,13 @@ func (e *Env) Fingerprint(w io.Writer) error {
 	if e.Site == "" {
 		return nil
 	}
+
 	entries, err := os.ReadDir(e.Site)
 	if err != nil {
 		return err
 	}
 	entries = slices.DeleteFunc(entries, func(entry fs.DirEntry) bool { return entry.Name() == cacheDir })
+
 	sums := make([][]byte, len(entries))
 	var g errgroup.Group
 	g.SetLimit(maxWalks)
@@ -81,6 +85,7 @@ func (e *Env) Fingerprint(w io.Writer) error {
 			return err
 		})
 	}
+
 	err = g.Wait()
 	fmt.Fprintf(w, "%x\n", sums)
 	return err
@@ -94,6 +99,7 @@ func (e *Env) Strays() (names []string, err error) {
 	if e.Site == "" {
 		return nil, nil
 	}
+
 	known := make(map[string]bool)
 	for _, name := range ofVirtualenv {
 		known[name] = true
@@ -108,6 +114,7 @@ func (e *Env) Strays() (names []string, err error) {
 		}
 		known[filepath.Base(d.Info)] = true
 	}
+
 	err = walk(e.Site, "", 0, func(name string, _ fs.FileInfo) {
 		top, _, _ := strings.Cut(name, "/")
 		if !known[name] && !known[top] && !strings.HasSuffix(top, ".virtualenv") {
@@ -214,11 +221,13 @@ func (d *Dist) IsFrom(wheel string) (bool, error) {
 	if err != nil {
 		return false, err
 	}
+
 	z, err := unpack.OpenZip(wheel)
 	if err != nil {
 		return false, err
 	}
 	defer z.Close()
+
 	records, _ := fs.Glob(z, "*.dist-info/RECORD") // the pattern is valid
 	if len(records) != 1 {
 		return false, nil
@@ -231,6 +240,7 @@ func (d *Dist) IsFrom(wheel string) (bool, error) {
 	if err != nil {
 		return false, err
 	}
+
 	hashes := make(map[string]string)
 	for _, f := range installed {
 		hashes[f.Name] = strings.TrimRight(f.Hash, "=")

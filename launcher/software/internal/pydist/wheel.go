@@ -115,10 +115,12 @@ func (d *Dist) Pack(w io.Writer, o PackOptions) error {
 	if err != nil {
 		return err
 	}
+
 	entries, _ := os.ReadFile(filepath.Join(d.Info, "entry_points.txt")) // most packages have no such file
 	entryPoints := strings.ReplaceAll(string(entries), " ", "")
 	info := filepath.Base(d.Info)
 	data := strings.TrimSuffix(info, ".dist-info") + ".data/"
+
 	a := NewArchive(w)
 	added := make(map[string]bool)
 	for _, f := range files {
@@ -126,6 +128,7 @@ func (d *Dist) Pack(w io.Writer, o PackOptions) error {
 		inPrefix, _ := filepath.Rel(d.prefix, d.Path(f)) // the file is in the environment
 		script := filepath.Dir(inPrefix) == "bin" || filepath.Dir(inPrefix) == "Scripts"
 		generated := strings.Contains(entryPoints, "\n"+strings.TrimSuffix(base, ".exe")+"=") || d.Name == "pip"
+
 		var edit func(string) string
 		switch {
 		case added[name], script && (o.NoScripts || generated):
@@ -138,11 +141,13 @@ func (d *Dist) Pack(w io.Writer, o PackOptions) error {
 		case d.Source != "" && isLoader(name):
 			edit = func(text string) string { return Relocate(f.Name, text, o.Project) }
 		}
+
 		added[f.Name] = true
 		if err := a.AddFile(name, d.Path(f), edit); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
 	}
+
 	if !added[info+"/WHEEL"] { // Poetry installs the project's own package without this file
 		const text = "Wheel-Version: 1.0\nRoot-Is-Purelib: true\nTag: " + PureTag + "\n"
 		if err := a.Add(info+"/WHEEL", false, strings.NewReader(text)); err != nil {

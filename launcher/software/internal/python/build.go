@@ -80,6 +80,7 @@ func (s *wheelSet) addGenerated(d *pydist.Dist, start time.Time) error {
 	if err != nil || !inCopy {
 		return err
 	}
+
 	const dir = "generated"
 	before := len(s.Set.Files)
 	for _, file := range modules {
@@ -87,6 +88,7 @@ func (s *wheelSet) addGenerated(d *pydist.Dist, start time.Time) error {
 		if err != nil || info.ModTime().Before(start) {
 			continue
 		}
+
 		data, err := os.ReadFile(file)
 		if err != nil {
 			return err
@@ -97,6 +99,7 @@ func (s *wheelSet) addGenerated(d *pydist.Dist, start time.Time) error {
 		}
 		s.Link(rel, install.Tree+"/"+dir+"/"+rel)
 	}
+
 	if len(s.Set.Files) > before {
 		s.AddSteps(install.Step{Argv: []string{"cp", "-R", dir, install.Tree}})
 	}

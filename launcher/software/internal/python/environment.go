@@ -75,9 +75,11 @@ func (o *Finder) identifyEnv(w io.Writer, env *pydist.Env) error {
 			}
 		}
 	}
+
 	if env.Site != "" { // without an environment, projects with equal lists share their packages
 		fmt.Fprintf(w, "%q\n", o.Copied())
 	}
+
 	if hasOwnDirectory(env, o.Root) {
 		err := env.WalkPrefix(func(name string, info fs.FileInfo) {
 			fmt.Fprintln(w, name, info.Size(), info.ModTime().UnixNano())
@@ -119,16 +121,19 @@ func (s *packageSource) Installed() (*source.Installation, error) {
 	if !s.synced {
 		return nil, nil
 	}
+
 	env, err := s.openEnv()
 	if err != nil {
 		return nil, err
 	}
+
 	const separator = string(os.PathListSeparator)
 	here := &source.Installation{Dirs: []string{s.env}}
 	here.Env = append(here.Env, "PATH="+binOf(s.env)+separator+"{PATH}", "VIRTUAL_ENV="+s.env)
 	if s.inProject() { // uv must not install the worker's copy of the project in the user's environment
 		here.Env = append(here.Env, "UV_PROJECT_ENVIRONMENT="+s.env, "UV_NO_SYNC=1")
 	}
+
 	for _, path := range s.envLinks() {
 		here.Links = append(here.Links, wire.Link{Path: path, Target: s.env})
 	}
@@ -140,6 +145,7 @@ func (s *packageSource) Installed() (*source.Installation, error) {
 			here.Links = append(here.Links, wire.Link{Path: path, Target: other.dir})
 		}
 	}
+
 	redirect, err := s.o.RedirectEditables(env)
 	if err != nil {
 		return nil, err
@@ -148,6 +154,7 @@ func (s *packageSource) Installed() (*source.Installation, error) {
 		return nil, nil // the user's environment would then refer to the worker's directory
 	}
 	here.Env = append(here.Env, redirect...)
+
 	if s.o.uvPath != "" && s.o.ProgramPath("uv") == "" {
 		here.Env = append(here.Env, "PATH={PATH}"+separator+filepath.Dir(s.o.uvPath))
 	}

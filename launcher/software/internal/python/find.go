@@ -252,17 +252,20 @@ func (o *Finder) warnAboutNamedEnvironments() {
 	if len(named) == 0 || !o.HasOtherMachines() {
 		return
 	}
+
 	first := named[0]
 	for _, other := range named[1:] {
 		text := fmt.Sprintf("the command uses the virtual environments %s and %s, but only the first is sent", first.typed, other.typed)
 		o.Warn(hint.Add(text, "use one zorilla run for each environment"))
 	}
+
 	_, inProject := o.InCopy(first.dir)
 	relative := !filepath.IsAbs(first.typed) && !strings.HasPrefix(first.typed, "~")
 	if !(inProject && relative) && first.inScript {
 		text := fmt.Sprintf("a script names %s, but other machines get that virtual environment at another path", first.typed)
 		o.Warn(hint.Add(text, fmt.Sprintf("remove the path from the script, and run source %s before zorilla", filepath.Join(binOf(first.dir), "activate"))))
 	}
+
 	if !strings.Contains(o.Calls.Text(), "bin/activate") {
 		return
 	}

@@ -162,10 +162,12 @@ func sourceFiles(path string) (files []string) {
 			files = append(files, file)
 			return nil
 		}
+
 		name := d.Name()
 		isOutput := filepath.Dir(file) == top && slices.Contains([]string{"build", "dist", "target"}, name)
 		isGenerated := name == "__pycache__" || name == "node_modules" || strings.HasSuffix(name, ".egg-info")
-		if file != top && (name[0] == '.' || isOutput || isGenerated || isVirtualEnvironment(file) || project.IsResults(file)) {
+		mayBeSource := name[0] != '.' && !isOutput && !isGenerated
+		if file != top && (!mayBeSource || isVirtualEnvironment(file) || project.IsResults(file)) {
 			return fs.SkipDir
 		}
 		return nil

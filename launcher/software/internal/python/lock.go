@@ -43,6 +43,7 @@ func (s *packageSource) lock(w *Preparer, version string) (wanted, all []LockedP
 	case environment, commandLine:
 		return nil, nil, nil
 	}
+
 	if err != nil {
 		return nil, nil, err
 	}
@@ -66,7 +67,9 @@ func (s *packageSource) selection() []string {
 	case s.kind == uvLock:
 		// In the directory of a workspace member, select that member.
 		file := nearestAbove(localfs.Absolute(s.o.Dir, s.o.uv.Dir), "pyproject.toml")
-		if p, _ := s.o.readProject(file); p != nil && p.Project.Name != "" && len(filepath.Dir(file)) > len(filepath.Dir(s.path)) && !has("--package") && !has("--all-packages") {
+		p, _ := s.o.readProject(file)
+		isMember := p != nil && p.Project.Name != "" && len(filepath.Dir(file)) > len(filepath.Dir(s.path))
+		if isMember && !has("--package") && !has("--all-packages") {
 			flags = append(flags, "--package="+p.Project.Name)
 		}
 		return flags
@@ -126,11 +129,13 @@ func (w *Preparer) addWith(base []LockedPackage, env *pydist.Env, version string
 	if len(u.With)+len(u.WithFiles) == 0 {
 		return base, nil
 	}
+
 	w.Report("resolving versions of " + strings.Join(slices.Concat(u.With, u.WithFiles), ", "))
 	preferred := pydist.Versions([]string{env.Site})
 	for _, p := range base {
 		preferred[p.Name] = p.Version
 	}
+
 	file, err := w.tempList(u.With)
 	if err != nil {
 		return nil, err
@@ -139,6 +144,7 @@ func (w *Preparer) addWith(base []LockedPackage, env *pydist.Env, version string
 	if err != nil {
 		return nil, err
 	}
+
 	for _, p := range with {
 		if p.isDirect() {
 			return nil, hint.Errorf(fmt.Errorf("uv would download or build %s again at each site", p.Name),
@@ -179,10 +185,12 @@ func (w *Preparer) compilePreferring(preferred map[string]string, version, dir s
 	if len(earlier.Packages) == 0 {
 		return w.compile(version, dir, args...)
 	}
+
 	text, err := toml.Marshal(earlier)
 	if err != nil {
 		return nil, err
 	}
+
 	// uv keeps the versions in an existing output file, and writes paths relative to that file.
 	temp, err := os.MkdirTemp(w.Scratch, "preferred-")
 	if err != nil {
@@ -192,6 +200,7 @@ func (w *Preparer) compilePreferring(preferred map[string]string, version, dir s
 	if err := os.WriteFile(file, text, 0o600); err != nil {
 		return nil, err
 	}
+
 	lock, err := w.runCompile(version, dir, append(args, "--output-file", file), temp)
 	return lock.locate(temp).Packages, err
 }

@@ -31,6 +31,7 @@ func (s *wheelSet) addStrays(env *pydist.Env) error {
 	if err != nil {
 		return err
 	}
+
 	var compiled []string
 	for _, name := range names {
 		file := filepath.Join(env.Site, filepath.FromSlash(name))
@@ -40,6 +41,7 @@ func (s *wheelSet) addStrays(env *pydist.Env) error {
 		}
 		libraries.CheckExtensions(s.Plan, name, []string{file}, env.Site)
 		s.changed[name] = file
+
 		if !isPathFile(name) {
 			continue
 		}
@@ -50,6 +52,7 @@ func (s *wheelSet) addStrays(env *pydist.Env) error {
 			}
 		}
 	}
+
 	if len(compiled) > 0 {
 		s.Warn(fmt.Sprintf("files that were added to site-packages are left out, because they do not run on %v: %s", s.Host, format.SomeOf(compiled)))
 	}

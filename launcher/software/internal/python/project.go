@@ -134,11 +134,13 @@ func (o *Finder) updateUVProject(dir, env string) (synced bool, err error) {
 		})
 		return err
 	}
+
 	lock := slices.Concat([]string{"lock"}, o.uv.Index, o.uv.Resolve)
 	sync := slices.Concat([]string{"sync"}, o.uv.Index, o.uv.Resolve, o.uv.Select, o.uv.only("--frozen", "--locked", "--active", "--no-editable"))
 	if !o.uv.has("--exact") {
 		sync = append(sync, "--inexact")
 	}
+
 	frozen := o.uv.has("--frozen")
 	check := []string{"--check"}
 	if !frozen && !o.uv.has("--locked") {
@@ -147,11 +149,13 @@ func (o *Finder) updateUVProject(dir, env string) (synced bool, err error) {
 	if isVirtualEnvironment(env) && run(sync, check) == nil {
 		return true, nil
 	}
+
 	local := env != "" && slices.ContainsFunc(o.Sites, func(s source.Site) bool { return s.Local })
 	var stale error
 	if !frozen {
 		stale = run(lock, []string{"--check"})
 	}
+
 	switch {
 	case frozen && o.lockFileOf(dir) == "":
 		return false, hint.Errorf(errors.New("uv run --frozen: the project has no uv.lock"), "run uv lock")

@@ -40,6 +40,7 @@ func (w *Preparer) useRegistries(lists []string) {
 	var indexes []index
 	texts := slices.Clone(w.o.uv.Index)
 	userFiles := userSettings()
+
 	for _, file := range slices.Concat(lists, userFiles, []string{w.Query.Nearest("uv.toml"), w.Query.Nearest("pyproject.toml"), filepath.Join(w.Query.Root, "pyproject.toml")}) {
 		var config struct {
 			Index []index
@@ -50,12 +51,14 @@ func (w *Preparer) useRegistries(lists []string) {
 		if !isTrusted {
 			read, getenv = w.Query.ReadText, w.Getenv
 		}
+
 		data, _ := read(file) // most of the files are optional
 		text := localfs.Expand(string(data), getenv)
 		texts = append(texts, text)
 		if toml.Unmarshal([]byte(text), &config) != nil {
 			continue
 		}
+
 		for _, x := range slices.Concat(config.Index, config.Tool.UV.Index) {
 			// A project can give its own URL to the name of the user's index.
 			name := indexVariable(x.Name)
@@ -65,12 +68,14 @@ func (w *Preparer) useRegistries(lists []string) {
 			}
 		}
 	}
+
 	own := strings.Fields(os.ExpandEnv("$UV_INDEX $UV_DEFAULT_INDEX $UV_INDEX_URL $UV_EXTRA_INDEX_URL"))
 	for _, word := range own {
 		if name, address, ok := strings.Cut(word, "="); ok {
 			indexes = append(indexes, index{name, address})
 		}
 	}
+
 	if len(own) == 0 && !w.o.uv.Is && !slices.ContainsFunc(texts, namesIndex.MatchString) {
 		// Use pip's registries, so that a user of pip does not get a public package in place of a private
 		// one.
@@ -79,6 +84,7 @@ func (w *Preparer) useRegistries(lists []string) {
 			w.uv = w.uv.with(w.Tools.Share(kv))
 		}
 	}
+
 	w.access.Logins.Ask = w.uv.storedLogin
 	for _, x := range indexes {
 		name := indexVariable(x.Name)

@@ -111,7 +111,8 @@ func (s *packageSource) inProject() bool {
 // references returns the files that name the packages, and the local files and directories that packages come
 // from. It omits the packages that are taken from the environment.
 func (s *packageSource) references() (lists []string, local []Reference) {
-	if !s.synced && (s.kind == uvLock || s.kind == standardLock || s.kind == exported || s.kind == requirements) {
+	hasList := s.kind == uvLock || s.kind == standardLock || s.kind == exported || s.kind == requirements
+	if !s.synced && hasList {
 		lists = append(lists, s.path)
 	}
 	lists, local = s.o.withReferences(append(lists, s.o.uv.WithFiles...)...)
@@ -253,6 +254,7 @@ func (s *packageSource) collect(set *wheelSet) error {
 	if !s.synced && s.o.environmentVersion(s.env) != set.version {
 		env = new(pydist.Env) // uv would replace the environment
 	}
+
 	wanted, all, err := s.lock(set.Preparer, set.version)
 	if err != nil {
 		return err
@@ -263,9 +265,11 @@ func (s *packageSource) collect(set *wheelSet) error {
 	} else if own != nil {
 		wanted = append(slices.DeleteFunc(wanted, func(p LockedPackage) bool { return p.Name == own.Name }), *own)
 	}
+
 	if wanted, err = set.addWith(wanted, env, set.version); err != nil {
 		return err
 	}
+
 	set.warnAboutOtherVersions(wanted, s.systemVersions())
 	if variant := env.Variant(); variant != "" {
 		text := fmt.Sprintf("the virtual environment %s uses %s, but other machines get the standard Python %s", filepath.Base(env.Prefix), variant, set.version)
@@ -284,7 +288,8 @@ func (s *packageSource) ownPackage() *LockedPackage {
 	if s.export != nil && s.export.Own != "" {
 		return &LockedPackage{Name: pydist.Normalize(s.export.Own), Directory: &LockedDirectory{Path: dir, Editable: true}}
 	}
-	if s.kind != requirements && s.kind != standardLock || s.o.Choice != "" && filepath.Base(s.path) != "pyproject.toml" {
+	isList := s.kind == requirements || s.kind == standardLock
+	if !isList || s.o.Choice != "" && filepath.Base(s.path) != "pyproject.toml" {
 		return nil
 	}
 	p, err := s.o.readProject(filepath.Join(dir, "pyproject.toml"))

@@ -49,7 +49,8 @@ func compatibility(p platform.Platform, made platform.Platform) int {
 	case p.Family == "macosx":
 		machine = machine || made.Machine == "universal2" || made.Machine == "universal" && p.Machine == "x86_64"
 	}
-	if made.Family != p.Family || !machine || made.Major > p.Major || made.Major == p.Major && made.Minor > p.Minor {
+	tooNew := made.Major > p.Major || made.Major == p.Major && made.Minor > p.Minor
+	if made.Family != p.Family || !machine || tooNew {
 		return 0
 	}
 	return 2 + 100*made.Major + made.Minor
@@ -70,12 +71,14 @@ func fit(wheel string, p platform.Platform, minor int) int {
 		return 0
 	}
 	tags := parts[len(parts)-3:]
+
 	interpreter := 0
 	for _, abi := range strings.Split(tags[1], ".") {
 		for _, py := range strings.Split(tags[0], ".") {
 			interpreter = max(interpreter, fitPython(py, abi, minor))
 		}
 	}
+
 	system := 0
 	for _, tag := range strings.Split(tags[2], ".") {
 		if tag == "any" {
@@ -86,6 +89,7 @@ func fit(wheel string, p platform.Platform, minor int) int {
 			}
 		}
 	}
+
 	if interpreter == 0 || system == 0 {
 		return 0
 	}
@@ -102,6 +106,7 @@ func fitPython(py, abi string, minor int) int {
 			return 0
 		}
 	}
+
 	least := 0
 	if version != "" {
 		var err error
@@ -109,6 +114,7 @@ func fitPython(py, abi string, minor int) int {
 			return 0
 		}
 	}
+
 	switch {
 	case abi == own && py == own, abi == own+"m" && py == own:
 		return 1000

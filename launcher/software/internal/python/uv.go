@@ -185,11 +185,13 @@ func unpackUV(wheel, to string) error {
 		if name := path.Base(f.Name); !strings.HasSuffix(path.Dir(f.Name), ".data/scripts") || name != "uv" && name != "uv.exe" {
 			continue
 		}
+
 		from, err := f.Open()
 		if err != nil {
 			return err
 		}
 		defer from.Close()
+
 		temp := to + ".new"
 		out, err := os.OpenFile(temp, os.O_CREATE|os.O_WRONLY|os.O_TRUNC, 0o755)
 		if err != nil {
@@ -213,15 +215,18 @@ func (w *Preparer) uvFor() (string, error) {
 	if on.IsLinux() {
 		on = platform.Platform{Family: "musllinux", Major: 1, Minor: 2, Machine: on.Machine} // this build is statically linked, and runs on any Linux
 	}
+
 	path := w.Cache.Tool("uv-" + uvPlatform(on))
 	if localfs.IsFile(path) {
 		return path, nil
 	}
+
 	list, err := w.tempList([]string{"uv"})
 	if err != nil {
 		return "", err
 	}
 	defer os.Remove(list)
+
 	data, err := w.uv.forUser().run(w.Ctx, w.Scratch, "pip", "compile", "--python-platform", uvPlatform(on), "--only-binary", ":all:", "--format", "pylock.toml", list)
 	if err != nil {
 		return "", err
@@ -230,6 +235,7 @@ func (w *Preparer) uvFor() (string, error) {
 	if err != nil {
 		return "", err
 	}
+
 	for _, p := range lock.Packages {
 		wheel, ok := best(p.Wheels, on, 12)
 		if !ok {

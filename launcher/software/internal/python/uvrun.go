@@ -118,14 +118,17 @@ func readUVCall(call command.Call) (u uvRun) {
 	for words := argv[1:]; len(words) > 0; words = words[1:] {
 		word := words[0]
 		flag, value, joined := strings.Cut(word, "=")
-		if !joined && len(words) > 1 && (slices.Contains(uvValued, flag) || strings.HasPrefix(flag, "--") && strings.HasSuffix(flag, "-package")) {
+		takesValue := slices.Contains(uvValued, flag) || strings.HasPrefix(flag, "--") && strings.HasSuffix(flag, "-package")
+		if !joined && len(words) > 1 && takesValue {
 			value, words = words[1], words[1:]
 		}
+
 		if slices.Contains(uvResolve, flag) && value != "" {
 			u.Resolve = append(u.Resolve, flag, value)
 		} else if slices.Contains(uvResolve, flag) && !slices.Contains(uvValued, flag) {
 			u.Resolve = append(u.Resolve, flag)
 		}
+
 		switch {
 		case !u.Is && word == "tool":
 			u.Tool = true

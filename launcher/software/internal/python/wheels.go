@@ -218,6 +218,7 @@ func (s *wheelSet) addForOtherSystem(dists []*pydist.Dist, published map[string]
 	for _, d := range env.Dists {
 		pins = append(pins, d.Name+"=="+d.Version)
 	}
+
 	for _, d := range dists {
 		for _, requirement := range d.Requires() {
 			m := platformRequirement.FindStringSubmatch(requirement)
@@ -230,6 +231,7 @@ func (s *wheelSet) addForOtherSystem(dists []*pydist.Dist, published map[string]
 			}
 		}
 	}
+
 	dists = slices.DeleteFunc(slices.Clone(dists), func(d *pydist.Dist) bool {
 		_, available := best(published[d.Name], s.Host, minorOf(s.version))
 		leftOut := conditional[d.Name] && !isPure(d) && !available
@@ -238,6 +240,7 @@ func (s *wheelSet) addForOtherSystem(dists []*pydist.Dist, published map[string]
 		}
 		return leftOut
 	})
+
 	if err := s.addDists(dists, published); err != nil || len(lacking) == 0 {
 		return err
 	}

@@ -132,10 +132,12 @@ func (o *Finder) Called() (source.Source, error) {
 	if run.Name == "pipenv" && localfs.IsFile(filepath.Join(run.dir, ".env")) {
 		o.Warn(hint.Add("workers do not get the variables that pipenv run reads from .env", "run pipenv run zorilla run --env NAME PROGRAM"))
 	}
+
 	lockFile := filepath.Join(run.dir, run.LockFile)
 	if run.install != nil && localfs.IsFile(lockFile) {
 		return o.exported(run, lockFile), nil
 	}
+
 	lock, _ := o.ReadText(lockFile) // a missing file lists no packages
 	prefix, err := o.environmentOf(run)
 	switch {

@@ -200,10 +200,12 @@ func (r *Repository) describe(ctx context.Context, m *v1.Manifest, arch string, 
 		img.SIF = true
 		return img, nil
 	}
+
 	if !m.Config.MediaType.IsConfig() {
 		return nil, hint.Errorf(fmt.Errorf("%w: the manifest is obsolete, or does not describe a container image", image.ErrFormat),
 			"convert it with skopeo copy docker://%s oci-archive:image.tar, and use --image image.tar", r.ref.Context())
 	}
+
 	digest := m.Config.Digest.String()
 	var err error
 	img.Config, err = cache(ctx, digest, func() ([]byte, error) {
@@ -217,6 +219,7 @@ func (r *Repository) describe(ctx context.Context, m *v1.Manifest, arch string, 
 	if err != nil {
 		return nil, err
 	}
+
 	config := v1.Platform{OS: "linux", Architecture: arch}
 	if err := json.Unmarshal(img.Config, &config); err != nil {
 		return nil, fmt.Errorf("invalid configuration: %w", err)
@@ -284,6 +287,7 @@ func (r *Repository) explain(err error) error {
 	if host == name.DefaultRegistry {
 		login = "docker login"
 	}
+
 	if reply, ok := errors.AsType[*transport.Error](err); ok {
 		switch code := reply.StatusCode; {
 		case code == http.StatusNotFound:
@@ -298,6 +302,7 @@ func (r *Repository) explain(err error) error {
 			return fmt.Errorf("%s returned %d %s", host, code, http.StatusText(code))
 		}
 	}
+
 	if failed, ok := errors.AsType[*url.Error](err); ok {
 		err = failed.Err
 	}

@@ -74,6 +74,7 @@ func Open(dir, r string, getenv func(string) string, read reader) (*Project, err
 	} else if path != "" {
 		lock = absolute(dir, path, getenv)
 	}
+
 	data, err := read(lock)
 	if err != nil {
 		return nil, err
@@ -82,6 +83,7 @@ func Open(dir, r string, getenv func(string) string, read reader) (*Project, err
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", lock, err)
 	}
+
 	p := &Project{Dir: dir, R: version, LibraryRoot: root, read: read}
 	if library := libraryIn(root, r); library != "" {
 		for _, installed := range readLibrary(library, read) {
@@ -90,6 +92,7 @@ func Open(dir, r string, getenv func(string) string, read reader) (*Project, err
 			p.Library = library
 		}
 	}
+
 	for _, name := range slices.Sorted(maps.Keys(packages)) {
 		p.Packages = append(p.Packages, packages[name])
 	}
@@ -152,12 +155,14 @@ func parseLock(data []byte) (r string, packages map[string]Package, err error) {
 	if err := json.Unmarshal(data, &lock); err != nil {
 		return "", nil, err
 	}
+
 	packages = make(map[string]Package)
 	for name, entry := range lock.Packages {
 		public := entry.Repository == "" || entry.Source == "Bioconductor" || publicRepository.MatchString(entry.Repository)
 		for _, repository := range lock.R.Repositories { // users choose the names of their mirrors
 			public = public || repository.Name == entry.Repository && publicRepository.MatchString(repository.URL)
 		}
+
 		packages[name] = Package{
 			Name:         name,
 			Version:      entry.Version,

@@ -228,6 +228,7 @@ func (s *Source) solve(w *conda.Preparer, project *Project) ([]conda.Package, er
 			channels = []string{"conda-forge", "bioconda"}
 		}
 	}
+
 	found, err := w.Search(names, channels)
 	if err != nil && channels != nil && w.Ctx.Err() == nil {
 		w.Warn("the packages of Bioconductor are not available, because the search in the channel bioconda failed: " + err.Error())
@@ -237,6 +238,7 @@ func (s *Source) solve(w *conda.Preparer, project *Project) ([]conda.Package, er
 	if err != nil {
 		return nil, err
 	}
+
 	available := buildsOf(found)
 	specs := s.added
 	r := ""
@@ -246,6 +248,7 @@ func (s *Source) solve(w *conda.Preparer, project *Project) ([]conda.Package, er
 	} else if r, err = solvedR(w, conda.Request{Specs: specs, Channels: channels}); err != nil {
 		return nil, err
 	}
+
 	selection := project.Select(r, available)
 	list, err := w.Solve(conda.Request{Specs: slices.Concat(specs, selection.Exact), Channels: channels})
 	if err != nil && w.Ctx.Err() == nil && !slices.Equal(selection.Exact, selection.Relaxed) {

@@ -161,7 +161,8 @@ func (o *Query) IsMissing(program string) bool {
 func (o *Query) WithDoubt(err error) error {
 	isUsed := func(l language) bool { return l.IsUsedBy(o.Calls) }
 	isEvident := slices.ContainsFunc([]language{Python, JavaScript, R, Julia}, isUsed) || slices.ContainsFunc(o.Calls.Programs(), command.IsEnvironmentTool)
-	if isEvident || o.Choice != "" || len(o.With) > 0 || !o.Calls.NeedPackages() {
+	chosen := o.Choice != "" || len(o.With) > 0
+	if isEvident || chosen || !o.Calls.NeedPackages() {
 		return err
 	}
 	return hint.Errorf(err, "if the command needs none of these packages, add --packages none")

@@ -192,10 +192,12 @@ func (o *Query) StoreScripts(name string, files map[string]string) (string, erro
 	if err != nil {
 		return "", err
 	}
+
 	dir := c.Tool(fmt.Sprintf("%s-%.16s", name, localfs.Sum(fmt.Append(nil, files))))
 	if localfs.IsDir(dir) {
 		return dir, nil
 	}
+
 	temp, err := os.MkdirTemp(c.Tool(""), cache.TempPrefix)
 	if err != nil {
 		return "", err
@@ -210,6 +212,7 @@ func (o *Query) StoreScripts(name string, files map[string]string) (string, erro
 			return "", err
 		}
 	}
+
 	if err := os.Rename(temp, dir); err != nil && !localfs.IsDir(dir) { // another run may have stored it first
 		return "", err
 	}

@@ -146,11 +146,13 @@ func (o *Query) checkLinks(dir string) error {
 		top = project.Real(dir)
 		queue[0] = top
 	}
+
 	root, err := os.OpenRoot(top)
 	if err != nil {
 		return err
 	}
 	defer root.Close()
+
 	visit := func(file string, d fs.DirEntry, err error) error {
 		if err != nil || d.Type()&fs.ModeSymlink == 0 {
 			return err // a directory that cannot be listed may hide a link
@@ -166,6 +168,7 @@ func (o *Query) checkLinks(dir string) error {
 		}
 		return nil
 	}
+
 	for i := 0; i < len(queue); i++ {
 		if err := filepath.WalkDir(queue[i], visit); err != nil && localfs.IsDir(queue[i]) {
 			return err

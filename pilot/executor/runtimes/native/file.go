@@ -47,6 +47,7 @@ func Read(path string) (*File, error) {
 		return nil, err
 	}
 	defer file.Close()
+
 	e, err := elf.NewFile(file)
 	if err != nil {
 		return nil, err
@@ -54,6 +55,7 @@ func Read(path string) (*File, error) {
 	if e.Type != elf.ET_EXEC && e.Type != elf.ET_DYN {
 		return nil, fmt.Errorf("%s is neither a program nor a shared library", path)
 	}
+
 	f := &File{Path: path}
 	f.Machine = runtimes.ELFMachine(e)
 	for _, p := range e.Progs {
@@ -70,6 +72,7 @@ func Read(path string) (*File, error) {
 			f.Level = max(f.Level, neededLevel(data))
 		}
 	}
+
 	if err := f.readDynamic(e); err != nil {
 		return nil, fmt.Errorf("read %s: %w", path, err)
 	}
@@ -91,12 +94,14 @@ func (f *File) readDynamic(e *elf.File) error {
 	if len(f.RunPath) > 0 {
 		f.RPath = nil // the loader ignores it
 	}
+
 	// Ignore the errors, which mean that the file has no symbol versions.
 	needs, _ := e.DynamicVersionNeeds()
 	defined, _ := e.DynamicVersions()
 	for _, v := range defined {
 		f.Defines = append(f.Defines, v.Name)
 	}
+
 	for _, name := range names {
 		im := wire.Import{Name: name}
 		for _, need := range needs {

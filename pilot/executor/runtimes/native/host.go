@@ -64,6 +64,7 @@ func (h *Host) Check(needs *wire.Needs) (Verdict, error) {
 			}
 			origin = filepath.Dir(path)
 		}
+
 		c := &check{Host: h, needs: needs, program: program, seen: make(map[string]bool), visited: make(map[*File]bool)}
 		err := c.run(origin)
 		if err != nil && program.Optional {
@@ -72,11 +73,13 @@ func (h *Host) Check(needs *wire.Needs) (Verdict, error) {
 		if err != nil {
 			return Verdict{}, err
 		}
+
 		all.Lacks = append(all.Lacks, c.Lacks...)
 		all.Shadows = append(all.Shadows, c.Shadows...)
 		all.Dirs = append(all.Dirs, origin)
 		all.UsesPackages = all.UsesPackages || c.UsesPackages
 	}
+
 	for _, list := range []*[]string{&all.Lacks, &all.Shadows, &all.Dirs} {
 		slices.Sort(*list)
 		*list = slices.Compact(*list)
@@ -153,9 +156,11 @@ func (c *check) checkImport(from importer, im wire.Import) error {
 	if c.seen[im.Name] || strings.Contains(c.program.Loader, "musl") { // musl has other rules for the search
 		return nil
 	}
+
 	found := c.find(from.scope, im.Name)
 	suitable := found != nil && !slices.ContainsFunc(im.Versions, func(v string) bool { return !slices.Contains(found.Defines, v) })
 	i := slices.IndexFunc(c.needs.Libraries, func(b wire.Binary) bool { return b.Name == im.Name })
+
 	switch {
 	case from.ofHost && (i < 0 || !c.needs.Libraries[i].Own):
 		c.useHostLibrary(from, im.Name, found)
@@ -168,6 +173,7 @@ func (c *check) checkImport(from importer, im wire.Import) error {
 	case i < 0:
 		return c.checkUnsent(from, im, suitable)
 	}
+
 	library := &c.needs.Libraries[i]
 	if suitable && !library.Own {
 		c.useHostLibrary(from, im.Name, found)
@@ -180,6 +186,7 @@ func (c *check) checkImport(from importer, im wire.Import) error {
 			c.Shadows = append(c.Shadows, found.Path)
 		}
 	}
+
 	origin := ""
 	if found != nil {
 		origin = filepath.Dir(found.Path)
