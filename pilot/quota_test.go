@@ -9,7 +9,7 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/executor/install"
 )
 
-// The launcher's requests for slots claim that its jobs need nothing. Each job then exceeds a limit in another way.
+// The launcher's adverts state that its jobs need nothing. Each job then exceeds a limit in another way.
 func TestGuestKeepsLimits(t *testing.T) {
 	t.Parallel()
 	const memory, disk = 500_000_000, 20_000_000

@@ -61,7 +61,7 @@ type sweepRun struct {
 	applying []core.Event // the events that processEvents has taken from queue and is applying; guarded by mu
 
 	mu     sync.Mutex
-	parts  map[bundleKey]*receivedBundle // downloaded bundles of task results, until the node that manages the job decides which of their tasks to accept
+	parts  map[bundleKey]*receivedBundle // downloaded bundles of task results, until the job's primary decides which of their tasks to accept
 	queue  []core.Event                  // events waiting to be written to the table and emitted
 	wake   chan struct{}                 // signals that queue is not empty; capacity 1
 	flush  chan chan struct{}            // see [sweepRun.awaitEvents]

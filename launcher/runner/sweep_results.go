@@ -80,8 +80,8 @@ func (s *sweepRun) numbers(ended []wire.TaskEnd) []wire.TaskNumber {
 }
 
 // gather downloads a bundle of task results into a temporary directory. The results are moved to their
-// final paths later, when the node that manages the job has decided which of them to accept. If gather
-// returns an error, the tasks run again.
+// final paths later, when the job's primary has decided which of them to accept. If gather returns an error, the
+// tasks run again.
 func (s *sweepRun) gather(ctx context.Context, g core.Collect) error {
 	if !g.Bundle.Of.IsZero() {
 		s.j.log.Info("receiving task results from a hub", "first", s.tasks.Number(int(g.Bundle.Ended[0].Index)), "tasks", len(g.Bundle.Ended))

@@ -10,15 +10,15 @@ import (
 
 // Limits of a Board.
 const (
-	MaxOpen   = 1024 // maximum number of jobs whose request for slots is stored
-	MaxOwn    = 256  // maximum number of stored requests for slots from one node that manages jobs
+	MaxOpen   = 1024 // maximum number of jobs whose advert is stored
+	MaxOwn    = 256  // maximum number of stored adverts from one primary
 	MaxClosed = 1024 // maximum number of ended jobs that are remembered; the oldest are evicted
 )
 
-// Board holds the newest advert (request for slots) of every job that a node knows to be open, and a
-// record (tombstone) of each job that has ended. The zero Board is empty.
+// Board holds the newest advert of every job that a node knows to be open, and a record (tombstone) of each job
+// that has ended. The zero Board is empty.
 type Board struct {
-	entries []boardEntry // requests for slots of the running jobs, oldest job first
+	entries []boardEntry // adverts of the running jobs, oldest job first
 	closed  []tombstone  // jobs that have ended; a ring buffer once it is full
 	oldest  int          // index of the oldest entry in the closed field, once that ring buffer is full
 	order   uint64       // the highest Advert.Order seen or assigned; it orders jobs by age
@@ -29,15 +29,15 @@ type boardEntry struct {
 	expires time.Duration
 }
 
-// A tombstone records that the node that manages a job (its primary) has announced the job's end. It
-// includes the primary, so that a node cannot close another node's job.
+// A tombstone records that a job's primary has announced the job's end. It includes the primary, so that a node
+// cannot close another node's job.
 type tombstone struct {
 	job     wire.JobID
 	primary wire.NodeID
 }
 
-// Post stores a job's request for slots, and reports whether it is new and should be forwarded. An advert
-// that is not renewed within its job's lease expires.
+// Post stores a job's advert, and reports whether it is new and should be forwarded. An advert that is not renewed
+// within its job's lease expires.
 func (b *Board) Post(now time.Duration, ad *wire.Advert) bool {
 	b.order = max(b.order, ad.Order)
 	if !b.IsNew(ad) {
@@ -54,8 +54,8 @@ func (b *Board) Post(now time.Duration, ad *wire.Advert) bool {
 	return true
 }
 
-// IsNew reports whether ad, a job's request for slots, is newer than what the board has stored for that
-// job. It returns false if the job has ended.
+// IsNew reports whether ad is newer than what the board has stored for that job. It returns false if the job has
+// ended.
 func (b *Board) IsNew(ad *wire.Advert) bool {
 	if b.Closed(ad.Job, ad.Primary) {
 		return false
@@ -72,14 +72,12 @@ func (b *Board) IsNew(ad *wire.Advert) bool {
 	return cmp.Or(cmp.Compare(ad.Epoch, old.Epoch), cmp.Compare(ad.Seq, old.Seq)) > 0
 }
 
-// compareAge orders two requests for slots by the age of their jobs. It returns a negative number if a's
-// job is older.
+// compareAge orders two adverts by the age of their jobs. It returns a negative number if a's job is older.
 func compareAge(a, b *wire.Advert) int {
 	return cmp.Or(cmp.Compare(a.Order, b.Order), a.Job.Compare(b.Job))
 }
 
-// Close records that a job has ended, and removes its request for slots. The primary argument is the node
-// that managed the job. Close returns false if the end was already recorded.
+// Close records that a job has ended, and removes its advert. Close returns false if the end was already recorded.
 func (b *Board) Close(job wire.JobID, primary wire.NodeID) bool {
 	if b.Closed(job, primary) {
 		return false
@@ -94,21 +92,19 @@ func (b *Board) Close(job wire.JobID, primary wire.NodeID) bool {
 	return true
 }
 
-// Withdraw removes a job's request for slots, if that request came from the job-managing node given as
-// primary.
+// Withdraw removes a job's advert, if it came from primary.
 func (b *Board) Withdraw(job wire.JobID, primary wire.NodeID) {
 	if i := b.index(job); i >= 0 && b.entries[i].ad.Primary == primary {
 		b.entries = slices.Delete(b.entries, i, i+1)
 	}
 }
 
-// Closed reports whether a job is known to have ended. The primary argument is the node that managed the
-// job.
+// Closed reports whether a job is known to have ended.
 func (b *Board) Closed(job wire.JobID, primary wire.NodeID) bool {
 	return slices.Contains(b.closed, tombstone{job, primary})
 }
 
-// Advert returns a job's newest request for slots, or nil.
+// Advert returns a job's newest advert, or nil.
 func (b *Board) Advert(job wire.JobID) *wire.Advert {
 	if i := b.index(job); i >= 0 {
 		return b.entries[i].ad
@@ -116,7 +112,7 @@ func (b *Board) Advert(job wire.JobID) *wire.Advert {
 	return nil
 }
 
-// All returns the stored requests for slots of all jobs, the oldest job's first.
+// All returns the stored adverts of all jobs, the oldest job's first.
 func (b *Board) All() []*wire.Advert {
 	list := make([]*wire.Advert, len(b.entries))
 	for i, p := range b.entries {
@@ -148,7 +144,7 @@ func (b *Board) Age(now time.Duration, job wire.JobID) time.Duration {
 	return now - (p.expires - p.ad.Lease)
 }
 
-// Len returns the number of jobs whose request for slots is stored.
+// Len returns the number of jobs whose advert is stored.
 func (b *Board) Len() int { return len(b.entries) }
 
 // NextOrder returns the value of [wire.Advert.Order], which ranks jobs by age, for a newly submitted job.
@@ -158,7 +154,7 @@ func (b *Board) NextOrder() uint64 {
 	return b.order
 }
 
-// Expire removes the jobs' requests for slots that were not renewed in time, and returns them.
+// Expire removes the jobs' adverts that were not renewed in time, and returns them.
 func (b *Board) Expire(now time.Duration) []*wire.Advert {
 	var expired []*wire.Advert
 	b.entries = slices.DeleteFunc(b.entries, func(p boardEntry) bool {
@@ -183,7 +179,7 @@ func (b *Board) Next() (time.Duration, bool) {
 	return next, true
 }
 
-// countByPrimary counts the stored requests for slots that come from the given job-managing node.
+// countByPrimary counts the stored adverts that come from the given primary.
 func (b *Board) countByPrimary(primary wire.NodeID) int {
 	n := 0
 	for _, p := range b.entries {

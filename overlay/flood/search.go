@@ -16,8 +16,7 @@ const (
 	workersPerSpare = 16                      // one spare worker is requested for every workersPerSpare workers
 )
 
-// A Search is the state of the search for one job's slots. It runs on the node that manages the job (the
-// primary).
+// A Search is the state of the search for one job's slots. It runs on the job's primary.
 //
 // The search first asks hubs that are known to have free slots. It picks hubs whose pilots are close
 // together, and asks for a few more slots than needed.
@@ -31,7 +30,7 @@ type Search struct {
 
 	found   bool // whether this node's hub has answered the request for its tables of free slots
 	finding bool
-	flooded bool // the job's request for slots is sent to all nodes
+	flooded bool // the job's advert is sent to all nodes
 }
 
 type hubRequest struct {
@@ -48,13 +47,12 @@ type View struct {
 	Existing    []Place                              // hubs at which the job already has workers or reserved slots
 	Links       func(hub wire.NodeID) []wire.HubLink // returns a hub's measured links, sorted by ID; nil if none are known
 	Reachable   func(hub wire.NodeID) bool           // reports whether an advert can be sent to a hub; nil means always
-	From        Place                                // location of the node that manages the job
+	From        Place                                // location of the job's primary
 	NeedsTables bool                                 // the tables of free slots must be requested from this node's hub; see Step.Find
 }
 
-// shouldFlood reports whether the job's request for slots should go to all nodes at once. Asking a hub
-// whose report of free slots is stale costs a whole round, and gains nothing when there are no hubs to
-// choose among.
+// shouldFlood reports whether the job's advert should go to all nodes at once. Asking a hub whose report of free
+// slots is stale costs a whole round, and gains nothing when there are no hubs to choose among.
 func (v *View) shouldFlood(want int) bool {
 	choice := v.Tables.Len() > 1 && (want > 1 || len(v.Existing) > 0)
 	return v.Stale && !choice && v.Tables.pilots() <= fewPilots
@@ -62,20 +60,20 @@ func (v *View) shouldFlood(want int) bool {
 
 // A Step is the action that the caller must take next in a [Search] for a job's slots.
 type Step struct {
-	To         []wire.Ask    // send the job's request for slots (advert) to these hubs
-	Flood      bool          // send the job's request for slots to all nodes, and ignore the To field
+	To         []wire.Ask    // send the job's advert to these hubs
+	Flood      bool          // send the job's advert to all nodes, and ignore the To field
 	Find       bool          // ask this node's hub for the tables of free slots, and call Search.Found when they arrive
 	Spare      int           // number of extra workers, beyond those the job needs, for which slots may be accepted
-	Until      time.Duration // when to call Search.Next again with a new version of the job's request for slots; 0 means when the job changes
+	Until      time.Duration // when to call Search.Next again with a new version of the job's advert; 0 means when the job changes
 	Distrusted []wire.NodeID // hubs newly found to supply fewer slots than they report
 }
 
-// Open reports whether any hub stores the job's request for slots (advert). If so, the recipients must be
-// notified when the request changes.
+// Open reports whether any hub stores the job's advert. If so, the recipients must be notified when the advert
+// changes.
 func (s *Search) Open() bool { return s.flooded }
 
 // Next returns the next step in the search for slots for a job that needs want more workers. Call it for
-// every new version of the job's request for slots.
+// every new version of the job's advert.
 func (s *Search) Next(now time.Duration, want int, v View) Step {
 	var step Step
 	if want == 0 {

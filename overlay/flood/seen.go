@@ -8,14 +8,14 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// Limits of [Seen], the duplicate filter for jobs' requests for slots.
+// Limits of [Seen], the duplicate filter for adverts.
 const (
-	MaxSeen = 4096            // maximum number of requests for slots that the duplicate filter remembers; the oldest are evicted
-	seenTTL = 2 * time.Minute // how long a job's request for slots is remembered; longer than any is in transit
+	MaxSeen = 4096            // maximum number of adverts that the duplicate filter remembers; the oldest are evicted
+	seenTTL = 2 * time.Minute // how long a job's advert is remembered; longer than any is in transit
 )
 
-// A Query is a 128-bit identifier of one version of a job's request for slots (advert). All copies of that
-// advert have the same Query, whatever route they take.
+// A Query is a 128-bit identifier of one version of a job's advert. All copies of that advert have the same Query,
+// whatever route they take.
 type Query [16]byte
 
 // QueryOf returns the identifier by which duplicates of ad are detected. It includes the primary, because each
@@ -29,17 +29,15 @@ func QueryOf(ad *wire.Advert) Query {
 	return Query(sum[:16])
 }
 
-// Seen is a duplicate filter. It remembers the identifiers of the latest requests for slots, so that a
-// node handles each request once. (The original Zorilla forwarded every copy that it received.) The zero
-// Seen is empty.
+// Seen is a duplicate filter. It remembers the identifiers of the latest adverts, so that a node handles each
+// advert once. (The original Zorilla forwarded every copy that it received.) The zero Seen is empty.
 type Seen struct {
 	at   map[Query]time.Duration
-	ring []Query // identifiers of the remembered requests for slots, in order of arrival
+	ring []Query // identifiers of the remembered adverts, in order of arrival
 	next int     // index of the next entry to evict, once the ring is full
 }
 
-// First reports whether the request for slots that q identifies is seen for the first time, and remembers
-// it.
+// First reports whether the advert that q identifies is seen for the first time, and remembers it.
 func (s *Seen) First(now time.Duration, q Query) bool {
 	if s.at == nil {
 		s.at = make(map[Query]time.Duration)
@@ -67,5 +65,5 @@ func (s *Seen) Has(now time.Duration, q Query) bool {
 	return ok && now < t+seenTTL
 }
 
-// Len returns how many requests for slots the duplicate filter remembers.
+// Len returns how many adverts the duplicate filter remembers.
 func (s *Seen) Len() int { return len(s.at) }

@@ -78,9 +78,8 @@ func (s *Slots) Count(state State) int {
 	return n
 }
 
-// Offer reserves free slots for the job that sent the request ad, and returns the reservation. It covers
-// at most the given number of workers, with per slots for each. Offer returns nil if there are not enough
-// slots for one worker.
+// Offer reserves free slots for the job of ad, and returns the reservation. It covers at most the given number of
+// workers, with per slots for each. Offer returns nil if there are not enough slots for one worker.
 func (s *Slots) Offer(now time.Duration, ad *wire.Advert, per, workers int) *Claim {
 	workers = min(workers, s.Count(Free)/per)
 	if workers <= 0 {
@@ -99,10 +98,9 @@ func (s *Slots) Offer(now time.Duration, ad *wire.Advert, per, workers int) *Cla
 	return c
 }
 
-// Borrowable returns how many workers of the job that sent the request ad, with per slots for each,
-// [Slots.Borrow] would make room for. Borrowing slots from the machine's owner only lets a job start: it
-// never raises the number of slots that jobs use above what the job's smallest group of workers (gang)
-// needs.
+// Borrowable returns how many workers of the job of ad, with per slots for each, [Slots.Borrow] would make room
+// for. Borrowing slots from the machine's owner only lets a job start: it never raises the number of slots that
+// jobs use above what the job's smallest group of workers (gang) needs.
 func (s *Slots) Borrowable(ad *wire.Advert, per int) int {
 	free := s.Count(Free)
 	available := free + s.Count(Withheld)
@@ -174,7 +172,7 @@ func (s *Slots) Wound(now time.Duration, c *Claim) {
 }
 
 // Renew extends a job's accepted reservations of slots until now+ttl, except those that the job was asked
-// to release. The primary argument is the node that manages the job.
+// to release.
 func (s *Slots) Renew(now time.Duration, job wire.JobID, primary wire.NodeID, ttl time.Duration) {
 	for _, c := range s.claims {
 		ofJob := c.Job == job && c.Primary == primary
@@ -264,10 +262,9 @@ func (s *Slots) Expired(now time.Duration) []*Claim {
 	return list
 }
 
-// ToWound returns the reservations that younger jobs must release so that the job that sent the request ad
-// gets up to the given number of workers, with per slots for each. The youngest job's reservations come
-// first. Slots whose release was already requested count as free. It returns nil if not even one worker
-// would fit.
+// ToWound returns the reservations that younger jobs must release so that the job of ad gets up to the given
+// number of workers, with per slots for each. The youngest job's reservations come first. Slots whose release was
+// already requested count as free. It returns nil if not even one worker would fit.
 func (s *Slots) ToWound(ad *wire.Advert, per, workers int) []*Claim {
 	free := s.Count(Free)
 	var list []*Claim

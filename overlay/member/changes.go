@@ -25,7 +25,7 @@ func (ps *peers) queueChange(x change) {
 }
 
 // sendChanges reports to launchers which peers have joined and left the session. Other hubs, and pilots
-// that manage a job, are sent only the peers that have left.
+// that are primaries, are sent only the peers that have left.
 func (n *Node) sendChanges() {
 	batch := n.peers.changes[:min(len(n.peers.changes), maxChanges)]
 	n.peers.changes, n.peers.changesAt = n.peers.changes[len(batch):], 0
@@ -68,7 +68,7 @@ func (n *Node) FlushChanges() {
 }
 
 // mayManage reports whether the node at the other end of a link, or a node reached through it, may be
-// managing a running job.
+// the primary of a running job.
 func (n *Node) mayManage(l *Link) bool {
 	for _, ad := range n.Board.All() {
 		if ad.Primary == l.Peer.ID || l.Peer.Role != wire.RolePilot && ad.Primary != n.Config.ID {

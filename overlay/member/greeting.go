@@ -52,8 +52,8 @@ func (n *Node) receiveGreeting(now time.Duration, l *Link, m wire.Message) bool 
 		if fromRelay {
 			n.peers.receive(now, id, m.Peers, m.Down, nil)
 		}
-		// If the sender is a guest or a pilot that was replaced, report the message as fully handled, so
-		// that the caller ignores the requests for slots in it.
+		// If the sender is a guest or a pilot that was replaced, report the message as fully handled, so that the caller
+		// ignores the adverts in it.
 		return l.isGuest() || n.peers.wasRequeued(id)
 	case *wire.PeersChanged:
 		if fromRelay {
@@ -82,8 +82,7 @@ func (n *Node) receiveGreeting(now time.Duration, l *Link, m wire.Message) bool 
 }
 
 // hubAlive postpones the time at which this node exits for lack of contact (see Config.Lease). The quiet
-// argument is how long ago the neighbouring hub or launcher last heard from a launcher or from a node that
-// manages a job.
+// argument is how long ago the neighbouring hub or launcher last heard from a launcher or from a primary.
 func (n *Node) hubAlive(now time.Duration, l *Link, quiet time.Duration) {
 	contact := now - quiet
 	betweenHubs := l.Peer.Role == wire.RoleHub && n.Config.Role == wire.RoleHub
@@ -97,8 +96,8 @@ func (n *Node) hubAlive(now time.Duration, l *Link, quiet time.Duration) {
 // by its time in transit, so hubs that repeated each other's reports would prolong their leases.
 const echoTime = time.Second
 
-// welcome answers a neighbour's Hello message with this node's network coordinate and the jobs' requests
-// for slots. A hub also sends a launcher the peers that it serves.
+// welcome answers a neighbour's Hello message with this node's network coordinate and the jobs' adverts. A hub
+// also sends a launcher the peers that it serves.
 func (n *Node) welcome(now time.Duration, l *Link) {
 	m := &wire.Welcome{Adverts: n.Board.Open(wire.MaxAdverts), Quiet: n.Quiet(now), Coordinate: n.coordinates.current()}
 	list := n.peers.reachableFor(l)

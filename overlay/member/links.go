@@ -19,7 +19,7 @@ type linkTable struct {
 
 	expulsions map[string]wire.Expulsion // the newest expulsion of each guest, by site; see [Node.Expel]
 
-	lastContact         time.Duration // time of the latest sign of life from a launcher or from a node that manages a job; see Config.Lease
+	lastContact         time.Duration // time of the latest sign of life from a launcher or from a primary; see Config.Lease
 	lastLauncherContact time.Duration // time of the latest message from a launcher over a link
 	launcherHeard       time.Duration // the same for any node, as far as this node's relays report it
 	lastRemoteContact   time.Duration // on a launcher: time of the latest message from another machine
@@ -202,7 +202,7 @@ const (
 	ReasonClaim
 	ReasonMandate
 	ReasonTables
-	ReasonAdverts // the peer sent too many requests for slots
+	ReasonAdverts // the peer sent too many adverts
 )
 
 // ReportViolation emits a [Misbehaved] event for the peer of l, at most once for each link and kind of

@@ -41,8 +41,8 @@ type Config struct {
 	Role     wire.Role
 
 	// Lease is how long a pilot or hub keeps running without a sign of life from the nodes that it works
-	// for. These are a launcher, directly or through hubs, and the node that manages any job for which it
-	// has workers. 0 means [DefaultLease].
+	// for. These are a launcher, directly or through hubs, and the primary of any job for which it has workers. 0
+	// means [DefaultLease].
 	Lease time.Duration
 	// Alone is how long a pilot's workers keep running while the pilot has no contact with the session. On
 	// a launcher that hears no node beyond its own machine, it is how long the launcher assumes that its
@@ -88,7 +88,7 @@ type Node struct {
 	watch       watch
 	notices     notices
 	peers       peers
-	Board       flood.Board // the requests for slots (adverts) of the open jobs
+	Board       flood.Board // the adverts of the open jobs
 
 	refreshAt time.Duration         // on a hub: when to send launchers the list of peers again
 	helloAt   time.Duration         // when to resend unanswered Hello messages to neighbours; 0 if all were answered
@@ -122,8 +122,7 @@ func New(cfg Config, now time.Duration) *Node {
 	return n
 }
 
-// Quiet returns the time since the last sign of life from a launcher or from a node that manages a job
-// (see Config.Lease).
+// Quiet returns the time since the last sign of life from a launcher or from a primary (see Config.Lease).
 func (n *Node) Quiet(now time.Duration) time.Duration {
 	if n.Config.Role == wire.RoleLauncher {
 		n.lastContact = now
@@ -131,8 +130,7 @@ func (n *Node) Quiet(now time.Duration) time.Duration {
 	return min(now-n.lastContact, wire.MaxTime)
 }
 
-// ExtendLease records a sign of life from a launcher or from a node that manages a job, so that this node
-// keeps running.
+// ExtendLease records a sign of life from a launcher or from a primary, so that this node keeps running.
 func (n *Node) ExtendLease(now time.Duration) { n.lastContact = now }
 
 // LauncherQuiet returns the time since this node last heard directly from a launcher, or since it started.
@@ -141,7 +139,7 @@ func (ls *linkTable) LauncherQuiet(now time.Duration) time.Duration {
 }
 
 // LeaseEnds returns when this node must exit if there is no further sign of life from a launcher or from a
-// node that manages a job.
+// primary.
 func (n *Node) LeaseEnds() time.Duration { return n.lastContact + n.Config.Lease }
 
 // Hubs returns the hubs that relay to this node, the best one first.
@@ -272,8 +270,7 @@ func (n *Node) Next(now time.Duration) time.Duration {
 }
 
 // Receive handles a message that arrived over a link. It returns false if the caller must process the
-// message further: for messages about jobs, and for a Welcome message, which carries jobs' requests for
-// slots.
+// message further: for messages about jobs, and for a Welcome message, which carries adverts.
 func (n *Node) Receive(now time.Duration, l *Link, m wire.Message) bool {
 	l.lastSeen = now
 	if n.Config.Role == wire.RoleLauncher && !slices.Contains(n.Config.Near, l.Peer.Site) {

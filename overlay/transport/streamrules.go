@@ -102,7 +102,7 @@ var streamRules = map[wire.StreamKind]streamRule{
 		noGuests:       true,
 		requestTimeout: 10 * time.Second,
 	},
-	// The caller must be the node that manages the job, or a pilot of the hub's site.
+	// The caller must be the job's primary, or a pilot of the hub's site.
 	wire.StreamRetain: {
 		callers:        members,
 		noGuests:       true,

@@ -8,12 +8,12 @@ const KindHandover Kind = 0x27
 // Handover transfers a [Bundle] to a hub. A pilot sends it when it must exit before the results have reached
 // the launcher. A worker's unacknowledged stdout and stderr follow on the stream, and the hub fetches the
 // files from the pilot. The hub answers [Accepted] once it has everything. From then on the hub reports the
-// results to the node that manages the job; see [Status] and [TaskReport].
+// results to the job's primary; see [Status] and [TaskReport].
 type Handover struct {
 	Job     JobID         `cbor:"1,keyasint"`
 	Epoch   uint32        `cbor:"2,keyasint"`
 	Primary NodeID        `cbor:"3,keyasint"`
-	Lease   time.Duration `cbor:"4,keyasint"`           // how long the job lives without a message from the node that manages it
+	Lease   time.Duration `cbor:"4,keyasint"`           // how long the job lives without a message from its primary
 	Size    int64         `cbor:"7,keyasint,omitempty"` // size of the result files and their manifests, in bytes
 	Bundle  Bundle        `cbor:"8,keyasint"`
 	Now     time.Duration `cbor:"9,keyasint,omitempty"` // the sender's monotonic clock when it sent the message
@@ -26,7 +26,7 @@ func (*Handover) Kind() Kind { return KindHandover }
 // Validate implements [Message].
 func (m *Handover) Validate() error {
 	if m.Primary.IsZero() || m.Lease <= 0 || m.Size < 0 {
-		return invalidf("transfer of %d bytes of results to a hub has no managing node, no lease or a negative size", m.Size)
+		return invalidf("transfer of %d bytes of results to a hub has no primary, no lease or a negative size", m.Size)
 	}
 	return firstError(checkTime("lease", m.Lease), checkClock(m.Now), m.Origin.validate(), m.Bundle.Validate())
 }

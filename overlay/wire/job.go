@@ -7,8 +7,7 @@ import (
 	"time"
 )
 
-// Kinds of the messages between the node that manages a job (its primary) and the pilots. Every node
-// forwards Advert and Closed.
+// Kinds of the messages between a job's primary and the pilots. Every node forwards Advert and Closed.
 const (
 	KindAdvert  Kind = 0x10
 	KindClaim   Kind = 0x11
@@ -35,7 +34,7 @@ const (
 	MaxWarnings     = 16        // warnings about one attempt
 	MaxWarningBytes = 2 << 10   // total bytes in the warnings about one attempt
 	MaxPlatform     = 8         // platforms in requirements
-	MaxAsks         = 128       // hubs or pilots that one request for slots can be addressed to
+	MaxAsks         = 128       // hubs or pilots that one advert can be addressed to
 )
 
 // Requirements lists the resources that each worker of a job needs.
@@ -101,7 +100,7 @@ func (r *Requirements) Validate() error {
 		checkTime("wall time", r.Walltime))
 }
 
-// Advert is a job's request for slots: it announces that the job needs workers.
+// Advert announces that a job needs workers.
 //
 // If the To field is empty, the message is flooded: a node that sees a newer Seq forwards the message and
 // stores it for nodes that connect later. Otherwise the message goes only to the listed hubs, and each
@@ -114,13 +113,13 @@ type Advert struct {
 	Order   uint64        `cbor:"5,keyasint"` // Lamport time of submission; the job with the lower value has priority
 	Open    uint32        `cbor:"6,keyasint"` // workers needed now; 0 while the job has enough
 	Needs   Requirements  `cbor:"7,keyasint"`
-	Lease   time.Duration `cbor:"8,keyasint"` // how long the job lives without a message from the node that manages it
+	Lease   time.Duration `cbor:"8,keyasint"` // how long the job lives without a message from its primary
 
-	Hubs []NodeID `cbor:"9,keyasint,omitempty"`  // hubs that relay to the node that manages the job, best first
+	Hubs []NodeID `cbor:"9,keyasint,omitempty"`  // hubs that relay to the job's primary, best first
 	To   []Ask    `cbor:"10,keyasint,omitempty"` // recipients; empty means all nodes
 	Hops uint8    `cbor:"11,keyasint,omitempty"` // how many more times the message may be forwarded; used only if the To field lists recipients
 
-	Author  *Author  `cbor:"12,keyasint,omitempty"` // signature of the node that manages the job, see [Advert.AppendSigned]
+	Author  *Author  `cbor:"12,keyasint,omitempty"` // signature of the job's primary, see [Advert.AppendSigned]
 	Mandate *Mandate `cbor:"13,keyasint,omitempty"` // set if the primary is a manager, and not a launcher
 
 	// Beat is the time within which the primary repeats this message. It is set only for a job that can have managers.
@@ -131,7 +130,7 @@ type Advert struct {
 	Running bool `cbor:"32,keyasint,omitempty"`
 }
 
-// Ask names a recipient of a job's request for slots (an [Advert]): a hub or, after the hub, a pilot.
+// Ask names a recipient of a job's [Advert]: a hub or, after the hub, a pilot.
 type Ask struct {
 	Node NodeID `cbor:"1,keyasint"`
 	// Workers is the number of workers requested from the node. The request applies once, regardless of
@@ -145,17 +144,17 @@ func (*Advert) Kind() Kind { return KindAdvert }
 // Validate implements [Message].
 func (m *Advert) Validate() error {
 	if m.Primary.IsZero() || m.Open > MaxRanks {
-		return invalidf("request for slots for %d workers has no managing node or too many workers", m.Open)
+		return invalidf("advert for %d workers has no primary or too many workers", m.Open)
 	}
 	if (m.Mandate != nil) != (m.Place > 0) {
 		return invalidf("advert must have both a mandate and a place in the order of succession, or neither")
 	}
 	if len(m.To) > MaxAsks || m.Hops > MaxHops {
-		return invalidf("request for slots has too many recipients (%d) or hops (%d)", len(m.To), m.Hops)
+		return invalidf("advert has too many recipients (%d) or hops (%d)", len(m.To), m.Hops)
 	}
 	for i := range m.To {
 		if a := &m.To[i]; a.Node.IsZero() || a.Workers == 0 || a.Workers > MaxRanks {
-			return invalidf("request for slots has an invalid entry for %d workers from node %s", a.Workers, a.Node.Short())
+			return invalidf("advert has an invalid entry for %d workers from node %s", a.Workers, a.Node.Short())
 		}
 	}
 	return firstError(m.Needs.Validate(), checkTime("lease", m.Lease), checkTime("heartbeat interval", m.Beat), checkHubs(m.Primary, m.Hubs), m.Author.validate(), m.Mandate.validate())
@@ -166,7 +165,7 @@ func (m *Advert) Validate() error {
 type Claim struct {
 	Job     JobID         `cbor:"1,keyasint"`
 	Epoch   uint32        `cbor:"2,keyasint"`
-	Seq     uint64        `cbor:"3,keyasint"`           // number of this offer of slots, unique for the pilot
+	Seq     uint64        `cbor:"3,keyasint"`           // number of this claim, unique for the pilot
 	Workers uint32        `cbor:"4,keyasint"`           // number of workers that fit in the offered slots
 	TTL     time.Duration `cbor:"5,keyasint"`           // how long the slots stay offered
 	Hubs    []NodeID      `cbor:"6,keyasint,omitempty"` // hubs that relay to the pilot, best first
@@ -187,9 +186,9 @@ func (*Claim) Kind() Kind { return KindClaim }
 // Validate implements [Message].
 func (m *Claim) Validate() error {
 	if m.Workers == 0 || m.Workers > MaxSlots {
-		return invalidf("number of workers in a pilot's offer of slots is out of range: %d", m.Workers)
+		return invalidf("number of workers in a pilot's claim is out of range: %d", m.Workers)
 	}
-	return firstError(checkTime("lifetime of an offer of slots", m.TTL), checkHubs(NodeID{}, m.Hubs), checkText("reason", m.NoNetwork, MaxReason), m.Lifetime.validate())
+	return firstError(checkTime("lifetime of a claim", m.TTL), checkHubs(NodeID{}, m.Hubs), checkText("reason", m.NoNetwork, MaxReason), m.Lifetime.validate())
 }
 
 // A Lifetime is the time for which a pilot can run workers. The zero value means that no limit is known.
@@ -202,13 +201,13 @@ func (l Lifetime) validate() error {
 	return firstError(checkTime("pilot's remaining time", l.Left), checkTime("pilot's total time", l.Total))
 }
 
-// Hold answers a pilot's offer of slots (a [Claim]) while the job waits for more slots, because its
-// workers must start together. The pilot reserves slots for the number of workers in the Workers field
-// until TTL has passed, and frees the other offered slots.
+// Hold answers a pilot's [Claim] while the job waits for more slots, because its workers must start together. The
+// pilot reserves slots for the number of workers in the Workers field until TTL has passed, and frees the other
+// offered slots.
 type Hold struct {
 	Job     JobID         `cbor:"1,keyasint"`
 	Epoch   uint32        `cbor:"2,keyasint"`
-	Seq     uint64        `cbor:"3,keyasint"` // Seq of the pilot's offer of slots (the [Claim]) that this answers
+	Seq     uint64        `cbor:"3,keyasint"` // Seq of the pilot's [Claim] that this answers
 	Workers uint32        `cbor:"4,keyasint"`
 	TTL     time.Duration `cbor:"5,keyasint"`
 }
@@ -247,14 +246,13 @@ func (k Key) Compare(o Key) int {
 	return cmp.Or(k.Job.Compare(o.Job), cmp.Compare(k.Rank, o.Rank), cmp.Compare(k.Attempt, o.Attempt))
 }
 
-// Grant assigns workers to the slots that a pilot has offered in a [Claim] message. The node that manages
-// the job repeats it until the pilot lists those workers in a [Report]. The pilot frees any offered slots
-// that are not used.
+// Grant assigns workers to the slots that a pilot has offered in a [Claim] message. The job's primary repeats it
+// until the pilot lists those workers in a [Report]. The pilot frees any offered slots that are not used.
 type Grant struct {
 	Job     JobID         `cbor:"1,keyasint"`
 	Epoch   uint32        `cbor:"2,keyasint"`
-	Seq     uint64        `cbor:"3,keyasint"` // Seq of the pilot's offer of slots (the [Claim]) that this answers
-	Lease   time.Duration `cbor:"4,keyasint"` // how long the job lives without a message from the node that manages it
+	Seq     uint64        `cbor:"3,keyasint"` // Seq of the pilot's [Claim] that this answers
+	Lease   time.Duration `cbor:"4,keyasint"` // how long the job lives without a message from its primary
 	Size    uint32        `cbor:"5,keyasint"` // total number of workers that the job needs
 	Workers []Attempt     `cbor:"6,keyasint"` // the workers to start, sorted by rank and attempt
 	Program Program       `cbor:"7,keyasint"`
@@ -295,16 +293,15 @@ func (m *Grant) Validate() error {
 	return firstError(checkAttempts(m.Workers), checkTime("lease", m.Lease), m.Generation.validate(), m.Program.Validate())
 }
 
-// Refuse rejects a pilot's offer of slots (a [Claim]), new or already held, that the job does not need.
-// The pilot frees the slots.
+// Refuse rejects a pilot's [Claim], new or already held, that the job does not need. The pilot frees the slots.
 type Refuse struct {
 	Job     JobID         `cbor:"1,keyasint"`
 	Epoch   uint32        `cbor:"2,keyasint"`
-	Seq     uint64        `cbor:"3,keyasint"`           // Seq of the pilot's offer of slots (the [Claim]) that is rejected
+	Seq     uint64        `cbor:"3,keyasint"`           // Seq of the pilot's [Claim] that is rejected
 	Backoff time.Duration `cbor:"4,keyasint,omitempty"` // the pilot must not offer slots to this job again before this time has passed
 
 	// Final, if set, is why the job will never use this pilot again. A pilot that no other job needs then leaves.
-	// Such a message may also come without an offer.
+	// Such a message may also come without a claim.
 	Final Reason `cbor:"5,keyasint,omitzero"`
 }
 
@@ -316,20 +313,18 @@ func (m *Refuse) Validate() error {
 	return firstError(checkTime("backoff", m.Backoff), m.Final.Validate())
 }
 
-// Release withdraws a pilot's offer of slots (a [Claim]) because an older job needs the slots (see the Ask
-// field), the offer has expired, or the pilot is leaving. It also answers a [Hold] or [Grant] message for
-// an offer that no longer exists.
+// Release withdraws a pilot's [Claim] because an older job needs the slots (see the Ask field), the claim has
+// expired, or the pilot is leaving. It also answers a [Hold] or [Grant] message for a claim that no longer exists.
 type Release struct {
 	Job    JobID  `cbor:"1,keyasint"`
 	Epoch  uint32 `cbor:"2,keyasint"`
-	Seq    uint64 `cbor:"3,keyasint"` // Seq of the offer of slots (the [Claim]) that is withdrawn
+	Seq    uint64 `cbor:"3,keyasint"` // Seq of the [Claim] that is withdrawn
 	Reason Reason `cbor:"4,keyasint,omitzero"`
-	// All reports that none of the pilot's offers of slots to the job, up to number Seq, still exists or
-	// has a worker.
+	// All reports that none of the pilot's claims to the job, up to number Seq, still exists or has a worker.
 	All bool `cbor:"5,keyasint,omitempty"`
-	// Ask means that the pilot only asks to withdraw its offer of slots. It keeps the slots reserved until
-	// the node that manages the job answers with [Refuse], or the request times out. Workers that are
-	// assigned to the slots in the meantime (see [Grant]) still start.
+	// Ask means that the pilot only asks to withdraw its claim. It keeps the slots reserved until the job's primary
+	// answers with [Refuse], or the request times out. Workers that are assigned to the slots in the meantime (see
+	// [Grant]) still start.
 	Ask bool `cbor:"6,keyasint,omitempty"`
 }
 
@@ -339,14 +334,14 @@ func (*Release) Kind() Kind { return KindRelease }
 // Validate implements [Message].
 func (m *Release) Validate() error { return m.Reason.Validate() }
 
-// Ack acknowledges a pilot's [Report], or a [Renew] or [Closed] from the node that manages a job.
+// Ack acknowledges a pilot's [Report], or a [Renew] or [Closed] from a job's primary.
 type Ack struct {
 	Job   JobID  `cbor:"1,keyasint"`
 	Epoch uint32 `cbor:"2,keyasint"`
 	Of    Kind   `cbor:"3,keyasint"` // kind of the acknowledged message
 	Seq   uint64 `cbor:"4,keyasint"` // Seq of the acknowledged message
-	// Before is set only when a heartbeat (a [Renew] message) is acknowledged. None of the pilot's offers
-	// of slots ([Claim]) with a number below this value still exists or has a worker.
+	// Before is set only when a heartbeat (a [Renew] message) is acknowledged. None of the pilot's claims with a
+	// number below this value still exists or has a worker.
 	Before uint64 `cbor:"5,keyasint,omitempty"`
 	// Pending is set with Before if the pilot has changes of its workers that the primary has not acknowledged.
 	Pending bool `cbor:"6,keyasint,omitempty"`
@@ -363,8 +358,8 @@ func (m *Ack) Validate() error {
 	return nil
 }
 
-// Stop asks a pilot to end attempts of workers. The node that manages the job repeats it until a [Report]
-// shows that the attempts are gone or, if Keep is set, that they have exited.
+// Stop asks a pilot to end attempts of workers. The job's primary repeats it until a [Report] shows that the
+// attempts are gone or, if Keep is set, that they have exited.
 type Stop struct {
 	Job     JobID     `cbor:"1,keyasint"`
 	Epoch   uint32    `cbor:"2,keyasint"`
@@ -393,9 +388,9 @@ func (m *Stop) Validate() error {
 type Closed struct {
 	Job     JobID   `cbor:"1,keyasint"`
 	Epoch   uint32  `cbor:"2,keyasint"`
-	Ack     bool    `cbor:"3,keyasint,omitempty"` // the receiver must acknowledge; set when the node that manages the job sends the message directly
+	Ack     bool    `cbor:"3,keyasint,omitempty"` // the receiver must acknowledge; set when the job's primary sends the message directly
 	Primary NodeID  `cbor:"4,keyasint"`
-	Author  *Author `cbor:"5,keyasint,omitempty"` // the signature of the node that manages the job; see [Closed.AppendSigned]
+	Author  *Author `cbor:"5,keyasint,omitempty"` // the signature of the job's primary; see [Closed.AppendSigned]
 }
 
 // Kind implements [Message].
@@ -404,13 +399,12 @@ func (*Closed) Kind() Kind { return KindClosed }
 // Validate implements [Message].
 func (m *Closed) Validate() error {
 	if m.Primary.IsZero() {
-		return invalidf("announcement of a job's end names no managing node")
+		return invalidf("announcement of a job's end names no primary")
 	}
 	return m.Author.validate()
 }
 
-// Renew is a heartbeat from the node that manages a job to the pilots that hold slots or run workers for
-// it.
+// Renew is a heartbeat from a job's primary to the pilots that hold slots or run workers for it.
 type Renew struct {
 	Job   JobID         `cbor:"1,keyasint"`
 	Epoch uint32        `cbor:"2,keyasint"`

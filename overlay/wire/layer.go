@@ -16,8 +16,8 @@ const (
 // A Layer is a group of packages that a host installs as a whole, such as those of one lock file. A job may
 // have several layers, and each site may get different ones.
 type Layer struct {
-	// Name identifies the packages. Pilots request them with [PackagesWanted] from the node that manages the
-	// job. Zero means that they are already installed on the host, where Env and Links activate them.
+	// Name identifies the packages. Pilots request them with [PackagesWanted] from the job's primary. Zero means that
+	// they are already installed on the host, where Env and Links activate them.
 	Name Digest `cbor:"1,keyasint,omitzero"`
 
 	// Sites lists the sites that use the layer. If Except is set, it lists those that do not.

@@ -31,9 +31,9 @@ type Appointment struct {
 	Mandate     Mandate       `cbor:"1,keyasint"`
 	Program     Program       `cbor:"2,keyasint"`
 	Needs       Requirements  `cbor:"3,keyasint"`
-	Lease       time.Duration `cbor:"4,keyasint"` // how long the job lives without a message from the node that manages it
+	Lease       time.Duration `cbor:"4,keyasint"` // how long the job lives without a message from its primary
 	WorkerLease time.Duration `cbor:"5,keyasint"` // how long the site's workers keep running without contact
-	Beat        time.Duration `cbor:"6,keyasint"` // time within which the node that manages the job repeats its [Advert]
+	Beat        time.Duration `cbor:"6,keyasint"` // time within which the job's primary repeats its [Advert]
 	Tasks       uint32        `cbor:"7,keyasint"` // number of tasks in the whole sweep
 	Partition   TaskSet       `cbor:"8,keyasint,omitempty"`
 	Inputs      bool          `cbor:"9,keyasint,omitempty"` // tasks have their own input files
@@ -71,7 +71,7 @@ func (m *Appointment) Validate() error {
 type Rejoin struct {
 	Job       JobID       `cbor:"1,keyasint"`
 	Life      uint64      `cbor:"2,keyasint"`           // the pilot's new restart counter for the job (see [TaskReport].Life); its numbering of task results continues
-	Claim     uint64      `cbor:"3,keyasint,omitempty"` // lowest number of the pilot's offers of slots ([Claim]) that were granted workers
+	Claim     uint64      `cbor:"3,keyasint,omitempty"` // lowest number of the pilot's claims that were granted workers
 	Workers   uint32      `cbor:"4,keyasint,omitempty"`
 	Delivered uint64      `cbor:"5,keyasint,omitempty"` // all groups of task results ([Bundle]) up to this number have reached the launcher
 	Last      uint64      `cbor:"6,keyasint,omitempty"` // number of the newest [Bundle] of task results
@@ -92,7 +92,7 @@ func (*Rejoin) Kind() Kind { return KindRejoin }
 // Validate implements [Message].
 func (m *Rejoin) Validate() error {
 	if m.Life == 0 || m.Workers > MaxSlots || m.Delivered > m.Last || len(m.Held) > MaxTaskRanges {
-		return invalidf("pilot's report to a sweep's new managing node is out of range: restart counter %d, %d workers, %d of %d result groups delivered, %d task ranges", m.Life, m.Workers, m.Delivered, m.Last, len(m.Held))
+		return invalidf("pilot's report to a sweep's new primary is out of range: restart counter %d, %d workers, %d of %d result groups delivered, %d task ranges", m.Life, m.Workers, m.Delivered, m.Last, len(m.Held))
 	}
 	tasks := 0
 	for _, h := range m.Held {
@@ -101,7 +101,7 @@ func (m *Rejoin) Validate() error {
 		}
 		tasks += int(h.Tasks.Count)
 		if tasks > 2*MaxTasks || h.Attempt == 0 {
-			return invalidf("pilot's report to a sweep's new managing node has invalid attempt %d or too many tasks (%d)", h.Attempt, tasks)
+			return invalidf("pilot's report to a sweep's new primary has invalid attempt %d or too many tasks (%d)", h.Attempt, tasks)
 		}
 	}
 	return firstError(m.Done.validate(), m.Lifetime.validate())
@@ -122,7 +122,7 @@ func (*Rejoined) Kind() Kind { return KindRejoined }
 // Validate implements [Message].
 func (m *Rejoined) Validate() error {
 	if m.Life == 0 || m.Term == 0 {
-		return invalidf("answer from a sweep's new managing node has invalid restart counter %d or assignment generation %d", m.Life, m.Term)
+		return invalidf("answer from a sweep's new primary has invalid restart counter %d or assignment generation %d", m.Life, m.Term)
 	}
 	return checkAttempts(m.Workers)
 }

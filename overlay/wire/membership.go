@@ -1,7 +1,7 @@
 package wire
 
-// Kinds of the messages between the node that manages a job and its pilots, which inform the job's
-// programs of joining and leaving workers, elections and signals.
+// Kinds of the messages between a job's primary and its pilots, which inform the job's programs of joining and
+// leaving workers, elections and signals.
 const (
 	KindMembershipRequests Kind = 0x90
 	KindMembershipEvents   Kind = 0x91

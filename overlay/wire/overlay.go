@@ -26,7 +26,7 @@ const ProtocolVersion = 2
 // Limits of the overlay protocol.
 const (
 	MaxPeers        = 128            // peers in one message
-	MaxAdverts      = 32             // jobs' requests for slots in one Welcome
+	MaxAdverts      = 32             // adverts in one Welcome
 	MaxTokens       = 256            // join tokens of one site
 	MaxSlots        = 4096           // slots of one node
 	MaxCores        = 1 << 16        // cores of one node
@@ -140,7 +140,7 @@ func (m *Hello) Validate() error {
 type Welcome struct {
 	Peers      []Peer        `cbor:"1,keyasint,omitempty"` // nodes reached through the sender
 	Down       []NodeID      `cbor:"2,keyasint,omitempty"` // the nodes that left or died most recently
-	Adverts    []*Advert     `cbor:"3,keyasint,omitempty"` // requests for slots of the jobs that still need workers, oldest first; To is always empty
+	Adverts    []*Advert     `cbor:"3,keyasint,omitempty"` // adverts of the jobs that still need workers, oldest first; To is always empty
 	Quiet      time.Duration `cbor:"4,keyasint,omitempty"` // time since the sender last heard from a launcher, as in [Ping]
 	Coordinate *Coordinate   `cbor:"5,keyasint,omitempty"` // the sender's coordinate, as a starting point for a new node
 }
@@ -151,11 +151,11 @@ func (*Welcome) Kind() Kind { return KindWelcome }
 // Validate implements [Message].
 func (m *Welcome) Validate() error {
 	if len(m.Adverts) > MaxAdverts {
-		return invalidf("message for a new node has too many requests for slots: %d", len(m.Adverts))
+		return invalidf("message for a new node has too many adverts: %d", len(m.Adverts))
 	}
 	for _, a := range m.Adverts {
 		if a == nil || len(a.To) > 0 {
-			return invalidf("message for a new node contains a request for slots that is empty or has recipients")
+			return invalidf("message for a new node contains an advert that is empty or has recipients")
 		}
 		if err := a.Validate(); err != nil {
 			return err

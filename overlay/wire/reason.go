@@ -20,8 +20,8 @@ type Reason struct {
 	Total  int64         `cbor:"5,keyasint,omitempty" json:"total,omitempty"`
 	Time   time.Duration `cbor:"6,keyasint,omitempty" json:"time,omitempty"`
 
-	// Cause is the reason behind this one. Only the node that manages a job sets it, for its own launcher.
-	// It is never encoded, so a peer cannot send a chain of reasons.
+	// Cause is the reason behind this one. Only a job's primary sets it, for its own launcher. It is never encoded, so
+	// a peer cannot send a chain of reasons.
 	Cause *Reason `cbor:"-" json:"-"`
 }
 
@@ -175,8 +175,8 @@ const (
 	ReasonGrantIgnored      ReasonCode = "grant-ignored"      // the pilot does not answer the messages that assign workers to it
 	ReasonUnknownAttempt    ReasonCode = "unknown-attempt"    // the pilot reports that it has no such attempt
 	ReasonClaimForgotten    ReasonCode = "claim-forgotten"    // the pilot no longer has the slots that it reserved for the attempt
-	ReasonClaimReleased     ReasonCode = "claim-released"     // the pilot withdrew its offer of slots without a reason
-	ReasonUnknownClaim      ReasonCode = "unknown-claim"      // the pilot has no offer of slots with the given number
+	ReasonClaimReleased     ReasonCode = "claim-released"     // the pilot withdrew its claim without a reason
+	ReasonUnknownClaim      ReasonCode = "unknown-claim"      // the pilot has no claim with the given number
 	ReasonUnknownJob        ReasonCode = "unknown-job"        // the pilot has no reserved slots or workers for the job
 	ReasonClaimExpired      ReasonCode = "claim-expired"      // the job did not use or renew the offered slots in time
 	ReasonOlderJob          ReasonCode = "older-job"          // an older job needs the slots

@@ -42,7 +42,7 @@ const (
 	ExitKilled        ExitReason = 4 // the pilot killed the program: stopped, superseded, or over its memory limit
 	ExitDrained       ExitReason = 5 // the pilot is shutting down
 	ExitLost          ExitReason = 6 // the process, or its node, vanished
-	ExitLease         ExitReason = 7 // the node that manages the job was silent for the job's lease
+	ExitLease         ExitReason = 7 // the job's primary was silent for the job's lease
 	ExitLimit         ExitReason = 8 // the program reached its wall time limit
 )
 
@@ -167,8 +167,8 @@ type Status struct {
 	Origin  Origin  `cbor:"8,keyasint,omitzero"` // set for the workers of a gang that can have managers
 }
 
-// Report sends the node that manages a job the status of those attempts on a pilot that have changed since
-// the last acknowledged Report, earliest change first.
+// Report sends a job's primary the status of those attempts on a pilot that have changed since the last
+// acknowledged Report, earliest change first.
 type Report struct {
 	Job     JobID    `cbor:"1,keyasint"`
 	Epoch   uint32   `cbor:"2,keyasint"`

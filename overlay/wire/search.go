@@ -3,7 +3,7 @@ package wire
 import "time"
 
 // Kinds of the messages that find free slots. Pilots report their free slots to their hub, hubs exchange
-// summaries, and a node that manages a job queries its hub.
+// summaries, and a primary queries its hub.
 const (
 	KindFree   Kind = 0x60
 	KindTables Kind = 0x61

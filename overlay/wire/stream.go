@@ -16,7 +16,7 @@ const (
 	StreamLink   StreamKind = 1  // a link between two nodes: control messages
 	StreamJoin   StreamKind = 2  // admission of a node without a certificate
 	StreamFetch  StreamKind = 3  // chunks of files, requested by the opener
-	StreamOutput StreamKind = 4  // a worker's output, from the pilot to the node that manages the job
+	StreamOutput StreamKind = 4  // a worker's output, from the pilot to the job's primary
 	StreamDial   StreamKind = 5  // bytes to a host:port that the acceptor dials
 	StreamLog    StreamKind = 6  // the last part of the log of the node that accepts the stream
 	StreamAdmit  StreamKind = 7  // admission of a node to the session, opened by the admitting node
@@ -28,7 +28,7 @@ const (
 
 	StreamHandover StreamKind = 13 // transfers a worker's results to a hub; only from pilots of its site
 	StreamPackages StreamKind = 14 // asks the launcher for a job's packages for one platform
-	StreamRetain   StreamKind = 15 // asks a node to keep result files on its host; from the node that manages the job, or from a pilot to its hub
+	StreamRetain   StreamKind = 15 // asks a node to keep result files on its host; from the job's primary, or from a pilot to its hub
 	StreamSwarm    StreamKind = 16 // peer-to-peer distribution of a file set: its pieces, or lists of nodes that have them; launchers do not relay it
 	StreamExport   StreamKind = 17 // asks a hub to serve files of its host
 
@@ -42,7 +42,7 @@ const (
 
 	StreamTraffic StreamKind = 27 // asks a hub for the traffic of its links; see [HubTraffic]
 
-	StreamRoster  StreamKind = 30 // the locations of a job's workers, from the node that manages the job, or a relay, to a pilot
+	StreamRoster  StreamKind = 30 // the locations of a job's workers, from the job's primary, or a relay, to a pilot
 	StreamNetwork StreamKind = 31 // a connection, or datagrams, between workers in a job's own network
 
 	StreamChannel StreamKind = 50 // between a worker and a program on the user's machine; opened by the pilot

@@ -2,7 +2,7 @@ package wire
 
 import "time"
 
-// Kinds of the messages between the node that manages a sweep and its pilots.
+// Kinds of the messages between a sweep's primary and its pilots.
 const (
 	KindTasks      Kind = 0x1b
 	KindTaskReport Kind = 0x1c
@@ -39,13 +39,12 @@ type Batch struct {
 }
 
 // Tasks sends a pilot its work in a sweep. It contains every batch of tasks that the pilot has not
-// acknowledged. The node that manages the sweep repeats it until a [TaskReport] acknowledges them.
+// acknowledged. The sweep's primary repeats it until a [TaskReport] acknowledges them.
 type Tasks struct {
 	Job  JobID  `cbor:"1,keyasint"`
 	Life uint64 `cbor:"7,keyasint,omitempty"` // the pilot's restart counter for the job, as it last reported it in [TaskReport].Life; 0 if not yet known
-	// Term is the generation number of the pilot's task assignments. It increases when the node that
-	// manages the sweep starts again with a pilot that it had considered lost. The pilot discards
-	// unstarted tasks from older generations.
+	// Term is the generation number of the pilot's task assignments. It increases when the sweep's primary starts
+	// again with a pilot that it had considered lost. The pilot discards unstarted tasks from older generations.
 	Term      uint32  `cbor:"2,keyasint"`
 	After     uint64  `cbor:"3,keyasint,omitempty"` // sequence number of the last batch of tasks that the pilot is known to have received; the batches in this message follow it
 	Batches   []Batch `cbor:"4,keyasint,omitempty"` // the unacknowledged batches of tasks, in order
@@ -132,8 +131,8 @@ func checkClock(t time.Duration) error {
 	return nil
 }
 
-// TaskReport reports the outcome of a pilot's tasks to the node that manages the sweep. The pilot repeats
-// it until a [Tasks] message acknowledges it, and then sends the next report.
+// TaskReport reports the outcome of a pilot's tasks to the sweep's primary. The pilot repeats it until a [Tasks]
+// message acknowledges it, and then sends the next report.
 type TaskReport struct {
 	Job  JobID  `cbor:"1,keyasint"`
 	Term uint32 `cbor:"2,keyasint"` // generation number of the latest task assignment received; see [Tasks].Term

@@ -37,8 +37,8 @@ type FileVersion struct {
 	Times  Digest `cbor:"3,keyasint"`
 }
 
-// NewVersion notifies the node that manages a job that a pilot has a new checkpoint, or a new snapshot of
-// the files that are sent while the program runs (live files).
+// NewVersion notifies a job's primary that a pilot has a new checkpoint, or a new snapshot of the files that are
+// sent while the program runs (live files).
 type NewVersion struct {
 	Job     JobID       `cbor:"1,keyasint"`
 	Of      Attempt     `cbor:"2,keyasint"`           // the attempt that wrote the files; in a sweep the rank is the index of a task
@@ -65,7 +65,7 @@ func (m *NewVersion) Validate() error {
 	return checkText("warning", m.Warning, MaxReason)
 }
 
-// CheckpointWanted asks the node that manages a job which checkpoint an attempt starts with.
+// CheckpointWanted asks a job's primary which checkpoint an attempt starts with.
 type CheckpointWanted struct {
 	Job    JobID   `cbor:"1,keyasint"`
 	Of     Attempt `cbor:"2,keyasint"`

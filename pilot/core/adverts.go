@@ -10,15 +10,14 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// Limits on the adverts of other nodes. An advert is a message in which the node that manages a job asks
-// for slots.
+// Limits on the adverts of other nodes.
 const (
-	advertRate  = 256 // adverts handled per second from each node that manages jobs
+	advertRate  = 256 // adverts handled per second from each primary
 	advertBurst = 1024
 	maxAuthors  = 1024
 )
 
-// receiveAdvert handles an advert, which is another node's request for slots for a job.
+// receiveAdvert handles another node's advert.
 func (ss *slots) receiveAdvert(now time.Duration, from wire.NodeID, ad *wire.Advert) {
 	l := ss.overlay.Link(from)
 	switch {
@@ -30,9 +29,8 @@ func (ss *slots) receiveAdvert(now time.Duration, from wire.NodeID, ad *wire.Adv
 	}
 }
 
-// handleAdvert handles a job's request for slots (an advert), which other nodes may have forwarded. Only
-// new adverts with a valid signature count against the author's rate limit, so other nodes cannot exhaust
-// that limit.
+// handleAdvert handles a job's advert, which other nodes may have forwarded. Only new adverts with a valid
+// signature count against the author's rate limit, so other nodes cannot exhaust that limit.
 func (ss *slots) handleAdvert(now time.Duration, l *member.Link, ad *wire.Advert) {
 	flooded := len(ad.To) == 0
 	switch {
@@ -53,14 +51,14 @@ func (ss *slots) handleAdvert(now time.Duration, l *member.Link, ad *wire.Advert
 	}
 }
 
-// underLimit reports whether the rate limit allows another advert (request for slots) from node id.
+// underLimit reports whether the rate limit allows another advert from node id.
 func (ss *slots) underLimit(now time.Duration, id wire.NodeID) bool {
 	b := ss.tables.authors[id]
 	return b == nil || b.Tokens(now, advertRate, advertBurst) >= 1
 }
 
-// countAdvert counts an advert (request for slots) against the rate limit of its author id, and reports
-// whether the advert may be handled.
+// countAdvert counts an advert against the rate limit of its author id, and reports whether the advert may be
+// handled.
 func (ss *slots) countAdvert(now time.Duration, id wire.NodeID) bool {
 	t := &ss.tables
 	b := t.authors[id]
@@ -134,7 +132,7 @@ func (ss *slots) nextHop(hub wire.NodeID) (wire.NodeID, bool) {
 }
 
 // handleAsk handles an advert that requests workers from this node. A pilot claims slots. A hub passes the
-// request to its free pilots.
+// advert to its free pilots.
 func (ss *slots) handleAsk(now time.Duration, from wire.NodeID, ad *wire.Advert, workers uint32) {
 	if from != ss.overlay.Config.ID {
 		if !ss.tables.seen.First(now, flood.QueryOf(ad)) {
@@ -193,8 +191,7 @@ func (ss *slots) askPilots(now time.Duration, ad *wire.Advert, workers int) int 
 	return all - workers
 }
 
-// claimAsked reserves slots and offers them to a job whose request for slots (advert) is addressed to this
-// pilot.
+// claimAsked claims slots for a job whose advert is addressed to this pilot.
 func (ss *slots) claimAsked(now time.Duration, ad *wire.Advert, workers int) {
 	if ss.own == nil || ss.closed() {
 		return
@@ -214,11 +211,10 @@ func (ss *slots) claimAsked(now time.Duration, ad *wire.Advert, workers int) {
 	ss.tables.freeSent = -1 // the hub's count of our free slots is wrong; send it again
 }
 
-// postAdvert stores a request for slots (advert) that is broadcast to all nodes, and forwards it if it is
-// new.
+// postAdvert stores an advert that is broadcast to all nodes, and forwards it if it is new.
 func (ss *slots) postAdvert(now time.Duration, from wire.NodeID, ad *wire.Advert) {
 	if ss.overlay.Board.Post(now, ad) {
-		ss.overlay.ExtendLease(now) // the advert shows that the node that manages its job is alive
+		ss.overlay.ExtendLease(now) // the advert shows that its job's primary is alive
 		ss.overlay.Flood(from, ad)
 	}
 }

@@ -82,9 +82,8 @@ func (n *Node) MayRetain(from wire.NodeID, m *wire.Retain) (hub wire.NodeID, err
 }
 
 // Hold records that this hub has stored a bundle that it received from a leaving pilot. The hub reports the
-// results to the job's managing node, and the launcher collects them from the hub. Hold returns the bundle's
-// identity on this hub. The bundle is released when [Effects].Discards has that identity, or when the job is
-// dropped.
+// results to the job's primary, and the launcher collects them from the hub. Hold returns the bundle's identity on
+// this hub. The bundle is released when [Effects].Discards has that identity, or when the job is dropped.
 func (n *Node) Hold(now time.Duration, pilot wire.NodeID, m *wire.Handover) (wire.BundleID, error) {
 	if err := n.MayHold(pilot, m); err != nil {
 		return wire.BundleID{}, err

@@ -179,8 +179,8 @@ func (n *Node) Allot(site string, workers int) {
 	n.jobs.allotted[site] = workers
 }
 
-// limitClaim reduces a pilot's offer of slots m to fit the pilot's resources and its site's limit on
-// workers (see [Node.Allot]). It returns m itself if m fits.
+// limitClaim reduces a pilot's claim m to fit the pilot's resources and its site's limit on workers (see
+// [Node.Allot]). It returns m itself if m fits.
 func (js *jobs) limitClaim(from wire.NodeID, site string, p *primary, m *wire.Claim) *wire.Claim {
 	pilot := js.overlay.Describe(from)
 	all, more := p.Fits(from, &pilot.Offer)
@@ -260,9 +260,9 @@ func (js *jobs) receiveClosed(now time.Duration, from wire.NodeID, m *wire.Close
 	js.closeJob(now, m.Job, m.Primary)
 }
 
-// mayClose reports whether a Closed message really comes from the node that manages the job. It accepts an
-// unsigned message only directly from that node. A node sends an unsigned Closed in reply to a message
-// about a job that it does not know, and such a reply is not forwarded.
+// mayClose reports whether a Closed message really comes from the job's primary. It accepts an unsigned message
+// only directly from that node. A node sends an unsigned Closed in reply to a message about a job that it does not
+// know, and such a reply is not forwarded.
 func (js *jobs) mayClose(now time.Duration, l *member.Link, m *wire.Closed) bool {
 	known := js.primaryOf(m.Job)
 	switch {
@@ -278,8 +278,8 @@ func (js *jobs) mayClose(now time.Duration, l *member.Link, m *wire.Closed) bool
 	return js.slots.isLaunchers(now, l, m.Primary, m.Author, m) && js.slots.countAdvert(now, m.Primary)
 }
 
-// primaryOf returns the node that manages a job or, if that node stands in for a launcher, the launcher.
-// It returns zero if the job is unknown.
+// primaryOf returns a job's primary or, if that stands in for a launcher, the launcher. It returns zero if the job
+// is unknown.
 func (js *jobs) primaryOf(id wire.JobID) wire.NodeID {
 	if c := js.hostedJob(id); c != nil {
 		return c.Launcher()

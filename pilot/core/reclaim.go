@@ -39,8 +39,8 @@ func (n *Node) Resume(now time.Duration) {
 // Evict kills the workers of a job that has exceeded a limit of the host, and offers the job no more slots. The
 // job continues on other pilots.
 //
-// The job's managing node decides when the job's files are removed, and it may be hostile. So the caller repeats
-// Evict while the limit is exceeded, and the files are then removed after a short time.
+// The job's primary decides when the job's files are removed, and it may be hostile. So the caller repeats Evict
+// while the limit is exceeded, and the files are then removed after a short time.
 func (n *Node) Evict(now time.Duration, id wire.JobID, reason wire.Reason) {
 	js := &n.jobs
 	c := js.hostedJob(id)

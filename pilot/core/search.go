@@ -16,8 +16,7 @@ const (
 	findBurst = 128
 )
 
-// advertise sends the request for slots (advert) of one of this node's jobs to the nodes that the job's
-// search selects.
+// advertise sends the advert of one of this node's jobs to the nodes that the job's search selects.
 func (js *jobs) advertise(now time.Duration, p *primary, ad *wire.Advert) {
 	ad.Hubs = js.overlay.Hubs()
 	if p.floodAt == 0 {

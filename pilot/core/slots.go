@@ -24,24 +24,24 @@ type slots struct {
 	span      job.Span
 	runtimes  []string    // see Config.Runtimes
 	noNetwork string      // see Config.NoNetwork
-	interests []*interest // state of the offers to each job, in order of discovery
+	interests []*interest // state of the claims for each job, in order of discovery
 	tables    tables
 }
 
-// interest is the state of a pilot's claims for one job. A claim is an offer of slots to the job.
+// interest is the state of a pilot's claims for one job.
 type interest struct {
 	turn
 	job          wire.JobID
-	tried        uint64        // Seq of the job's last request for slots (advert) that the pilot has handled
-	retryAt      time.Duration // when to offer slots again for the same request; 0 means never
+	tried        uint64        // Seq of the job's last advert that the pilot has handled
+	retryAt      time.Duration // when to claim slots again for the same advert; 0 means never
 	refusedUntil time.Duration
 	final        wire.Reason // why the job will never use this pilot again; see [wire.Refuse]
 	backoff      time.Duration
 	borrowAt     time.Duration // when the job may use slots that other users of the host occupy; 0 unless it waits for them
-	claim        uint64        // Seq of the unanswered offer of slots; 0 if there is none
+	claim        uint64        // Seq of the unanswered claim; 0 if there is none
 	workers      uint32
-	sendAt       time.Duration // when to retransmit the unanswered offer
-	linked       bool          // a link to the job's managing node existed when the offer was sent; otherwise the offer is queued until the link is up
+	sendAt       time.Duration // when to retransmit the unanswered claim
+	linked       bool          // a link to the job's primary existed when the claim was sent; otherwise the claim is queued until the link is up
 }
 
 func (ss *slots) interest(id wire.JobID) *interest {
@@ -149,7 +149,7 @@ func (ss *slots) sendClaim(now time.Duration, c *flood.Claim, s *interest) {
 	ss.overlay.Send(c.Primary, &wire.Claim{Job: c.Job, Epoch: c.Epoch, Seq: c.Seq, Workers: s.workers, TTL: max(0, c.Expires-now), Hubs: ss.overlay.Hubs(), NoNetwork: ss.noNetwork, LowPriority: c.Borrowed, Lifetime: ss.span.At(now)})
 }
 
-// claimAgain repeats the unanswered offers of slots to a node that is reachable again.
+// claimAgain repeats the unanswered claims to a node that is reachable again.
 func (ss *slots) claimAgain(now time.Duration, id wire.NodeID) {
 	for _, s := range ss.interests {
 		if s.claim == 0 || !s.linked {
@@ -161,7 +161,7 @@ func (ss *slots) claimAgain(now time.Duration, id wire.NodeID) {
 	}
 }
 
-// release withdraws an offer of slots and notifies the job's managing node.
+// release withdraws a claim and notifies the job's primary.
 func (ss *slots) release(c *flood.Claim, reason wire.Reason) {
 	ss.overlay.Send(c.Primary, &wire.Release{Job: c.Job, Epoch: c.Epoch, Seq: c.Seq, Reason: reason})
 	ss.own.Drop(c)
@@ -177,8 +177,7 @@ func (ss *slots) closeOffer(id wire.JobID, seq uint64) {
 	}
 }
 
-// retry makes all jobs except the given one eligible for a new offer of slots, after slots have become
-// free.
+// retry makes all jobs except the given one eligible for a new claim, after slots have become free.
 func (ss *slots) retry(but wire.JobID) {
 	for _, s := range ss.interests {
 		if s.job != but {
@@ -187,8 +186,7 @@ func (ss *slots) retry(but wire.JobID) {
 	}
 }
 
-// claimOf returns the offer of slots that a message from a job's managing node refers to, or nil if there
-// is none.
+// claimOf returns the claim that a message from a job's primary refers to, or nil if there is none.
 func (ss *slots) claimOf(from wire.NodeID, id wire.JobID, seq uint64) *flood.Claim {
 	if ss.own == nil {
 		return nil

@@ -11,8 +11,8 @@ import (
 type Stats struct {
 	Free, Offered, Held, Committed, Withheld int // number of slots in each state
 
-	Overdue time.Duration // longest time for which an offer of slots has outlived its expiry
-	Stray   int           // offers of slots to jobs that are known to have ended
+	Overdue time.Duration // longest time for which a claim has outlived its expiry
+	Stray   int           // claims to jobs that are known to have ended
 	Workers int           // workers on this node, including ended ones
 	Jobs    int           // known unfinished jobs, except those for which a manager needs no more workers
 	Leads   int           // jobs that this node manages

@@ -32,7 +32,7 @@ type tables struct {
 	known      flood.Tables
 	seen       flood.Seen
 	managed    flood.Seen                     // the flooded adverts of managers
-	authors    map[wire.NodeID]*member.Bucket // rate limit for the adverts of each node that manages jobs
+	authors    map[wire.NodeID]*member.Bucket // rate limit for the adverts of each primary
 	*slotTable                                // nil for a pilot that has never relayed
 
 	// The following fields are used by pilots.

@@ -28,11 +28,10 @@ type Quota struct {
 type turn struct {
 	slots   int           // slots that the job's workers have on this pilot
 	since   time.Duration // when the field slots last changed to or from zero; 0 for a new job
-	settled uint64        // Seq of the job's request for slots (advert) that needs nothing more from this pilot
+	settled uint64        // Seq of the job's advert that needs nothing more from this pilot
 }
 
-// claimants returns the adverts (requests for slots) of the jobs that may get slots now, in order of
-// priority.
+// claimants returns the adverts of the jobs that may get slots now, in order of priority.
 func (js *jobs) claimants(now time.Duration) []*wire.Advert {
 	switch ss := js.slots; {
 	case ss.own == nil || ss.closed() || ss.overlay.Board.Len() == 0:
@@ -43,8 +42,7 @@ func (js *jobs) claimants(now time.Duration) []*wire.Advert {
 	return js.overlay.Board.All() // the oldest job first
 }
 
-// takeTurns sets the sweeps' limits on workers, and returns the adverts (requests for slots) of the jobs
-// whose turn it is.
+// takeTurns sets the sweeps' limits on workers, and returns the adverts of the jobs whose turn it is.
 func (js *jobs) takeTurns(now time.Duration) []*wire.Advert {
 	ss := js.slots
 	ads := ss.overlay.Board.All()
@@ -133,8 +131,8 @@ func makeRoom(now time.Duration, sweeps []*hostedJob, turns map[wire.JobID]*inte
 	return nil
 }
 
-// answered records a job's answer to an offer of slots. If the job refuses the slots, or now has all that
-// its request (advert) asked for, no sweep has to free slots for that request.
+// answered records a job's answer to a claim. If the job refuses the slots, or now has all that its advert asked
+// for, no sweep has to free slots for that advert.
 func (ss *slots) answered(id wire.JobID, granted int) {
 	if ad := ss.overlay.Board.Advert(id); ad != nil && (granted == 0 || granted >= int(ad.Open)) {
 		ss.interest(id).settled = ad.Seq

@@ -15,10 +15,10 @@ import (
 )
 
 const (
-	claimEvery = time.Second // interval at which an unanswered offer of slots (claim) is repeated
+	claimEvery = time.Second // interval at which an unanswered claim is repeated
 )
 
-// claimBackoff paces new offers of slots after an offer has expired unanswered.
+// claimBackoff paces new claims after one has expired unanswered.
 var claimBackoff = backoff.Policy{First: claimEvery, Max: 30 * time.Second}
 
 // hostedJob is a job for which this pilot runs workers.
@@ -40,8 +40,7 @@ func (js *jobs) hostedJob(id wire.JobID) *hostedJob {
 	return nil
 }
 
-// receiveWork handles the messages from a job's managing node to a pilot. It returns false for any other
-// message.
+// receiveWork handles the messages from a job's primary to a pilot. It returns false for any other message.
 func (js *jobs) receiveWork(now time.Duration, from wire.NodeID, m wire.Message) bool {
 	switch m := m.(type) {
 	case *wire.Hold:
@@ -175,14 +174,14 @@ func (js *jobs) grant(now time.Duration, from wire.NodeID, m *wire.Grant) {
 	js.slots.retry(m.Job)
 }
 
-// workerLease returns how long workers on this pilot continue without the job's managing node. The site's
-// setting takes precedence over the job's lease.
+// workerLease returns how long workers on this pilot continue without the job's primary. The site's setting takes
+// precedence over the job's lease.
 func (js *jobs) workerLease(lease time.Duration) time.Duration {
 	return cmp.Or(js.overlay.Config.Alone, lease)
 }
 
-// renew handles a heartbeat from a job's managing node. The reply shows which of its offers of slots to
-// the job this pilot no longer has.
+// renew handles a heartbeat from a job's primary. The reply shows which of its claims to the job this pilot no
+// longer has.
 func (js *jobs) renew(now time.Duration, from wire.NodeID, m *wire.Renew) {
 	if js.ignores(m.Job, from) {
 		return
@@ -298,8 +297,8 @@ func clipAll(list []string) []string {
 	return out
 }
 
-// tickHosted runs the timers of the tables of free slots, the offers of slots, and the jobs for which this
-// node runs workers.
+// tickHosted runs the timers of the tables of free slots, the claims, and the jobs for which this node runs
+// workers.
 func (js *jobs) tickHosted(now time.Duration) {
 	js.slots.tickTables(now)
 	for _, ad := range js.overlay.Board.Expire(now) {

@@ -421,5 +421,5 @@ func (o *once) releaseOthers() {
 			return c.Close()
 		})
 	}
-	_ = group.Wait() // ignore errors: the job's managing node also stops the other workers
+	_ = group.Wait() // ignore errors: the job's primary also stops the other workers
 }

@@ -33,7 +33,7 @@ type installs struct {
 	store   *install.Store
 	timeout time.Duration // timeout for one installation
 	minFree int64         // bytes that an installation must leave free on the disk
-	// request asks the job's managing node for the file set with the packages. Outside tests it is
+	// request asks the job's primary for the file set with the packages. Outside tests it is
 	// (*attempt).askForPackages.
 	request func(t *attempt, ctx context.Context, want *wire.PackagesWanted) (staging.Name, error)
 	// report sends the list of an installed layer to the launcher. Outside tests it is (*attempt).sendInventory.
@@ -49,7 +49,7 @@ type installation struct {
 	layers  []layer          // the layers that are ready; nil until all are
 	places  []*install.Place // the locked directories of the layers
 	err     error            // why the packages cannot be installed on this host
-	primary wire.NodeID      // the job's managing node when err occurred; another managing node may have the packages
+	primary wire.NodeID      // the job's primary when err occurred; another primary may have the packages
 
 	image       *jobImage        // nil until the job's image is ready
 	imageReport inventory.Report // zero until the job's image is ready
@@ -210,8 +210,8 @@ func (t installer) packages(ctx context.Context) ([]layer, error) {
 	return i.layers, err
 }
 
-// installOnce calls install, unless an installation for the job has failed under its current managing node. The
-// text doing describes the step in errors. The caller must hold i.lock.
+// installOnce calls install, unless an installation for the job has failed under its current primary. The text
+// doing describes the step in errors. The caller must hold i.lock.
 func (t *attempt) installOnce(ctx context.Context, i *installation, doing string, install func() error) error {
 	if i.err != nil && i.primary == t.primary().Source {
 		return i.err
@@ -413,13 +413,13 @@ func servePlatform(context.Context, transport.Peer, *struct{}) *string {
 	return new(install.Platform())
 }
 
-// askForPackages asks the job's managing node for the packages of this host's platform.
+// askForPackages asks the job's primary for the packages of this host's platform.
 func (t *attempt) askForPackages(ctx context.Context, want *wire.PackagesWanted) (staging.Name, error) {
 	return t.askForSet(ctx, wire.StreamPackages, want)
 }
 
-// askForSet requests a file set from the job's managing node. While that node builds the set, it sends
-// replies with Wait set.
+// askForSet requests a file set from the job's primary. While that node builds the set, it sends replies with Wait
+// set.
 func (t *attempt) askForSet(ctx context.Context, kind wire.StreamKind, request any) (staging.Name, error) {
 	var none staging.Name
 	if t.primary().Source.IsZero() {

@@ -66,7 +66,7 @@ func (r *Refusal) Error() string { return r.Reason }
 func (r *Refusal) Is(err error) bool { return err == ErrTerminated && r.Status == http.StatusGone }
 
 // A Pool is one worker's connection to its pool, the membership service of its job. It is safe for
-// concurrent use. Its methods block while the node that manages the job is unreachable.
+// concurrent use. Its methods block while the job's primary is unreachable.
 type Pool struct {
 	url, token string
 	transport  http.Transport // uses no proxy

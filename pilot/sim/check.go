@@ -165,8 +165,8 @@ func (w *world) checkView(n *node) {
 	}
 }
 
-// checkOutlives checks that no worker outlives its job, or the node that manages the job, by more than the
-// job's lease. Without faults, a worker must be gone promptly after its job ends.
+// checkOutlives checks that no worker outlives its job, or the job's primary, by more than the job's lease.
+// Without faults, a worker must be gone promptly after its job ends.
 func (w *world) checkOutlives(n *node, key wire.Key) {
 	j := w.jobOf[key.Job]
 	since, limit := j.orphaned, j.spec.Lease+margin
@@ -181,7 +181,7 @@ func (w *world) checkOutlives(n *node, key wire.Key) {
 	}
 }
 
-// openJobs returns the number of jobs that have not ended and whose managing node (the primary) is alive.
+// openJobs returns the number of jobs that have not ended and whose primary is alive.
 func (w *world) openJobs() int {
 	open := 0
 	for _, j := range w.jobs {

@@ -62,7 +62,7 @@ type Gang struct {
 	Granted    int            `json:"granted"`
 	Messages   int            `json:"messages"` // messages sent, not counting forwarded copies
 	Kinds      map[string]int `json:"kinds"`    // the count in Messages, split by message kind
-	Fanout     int            `json:"fanout"`   // copies of the job's requests for slots (adverts) that hubs forwarded
+	Fanout     int            `json:"fanout"`   // copies of the job's adverts that hubs forwarded
 	Seconds    float64        `json:"seconds"`  // virtual seconds from submission until the last worker gets its slot
 	MeanRTT    float64        `json:"mean_rtt_ms"`
 	BestRTT    float64        `json:"best_rtt_ms"`

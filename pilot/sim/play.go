@@ -31,7 +31,7 @@ type Recovery struct {
 	Seen      float64 `json:"seen"`       // time until the last worker was reported lost
 	Half      float64 `json:"half"`       // time until half of the workers run elsewhere
 	Replaced  float64 `json:"replaced"`   // time until all of the workers run elsewhere
-	Adverts   int     `json:"adverts"`    // requests for slots (adverts) that the jobs' managing nodes sent until all workers were replaced
+	Adverts   int     `json:"adverts"`    // adverts that the jobs' primaries sent until all workers were replaced
 
 	at    time.Duration
 	nodes []wire.NodeID

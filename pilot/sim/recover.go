@@ -10,7 +10,7 @@ import (
 )
 
 // recoveries measures how soon the workers on killed nodes are reported lost and replaced. It uses the
-// events of the nodes that manage the jobs.
+// events of the jobs' primaries.
 type recoveries struct {
 	w    *world
 	list []*Recovery
@@ -56,8 +56,7 @@ func (r *recoveries) event(_ *node, e core.Event) {
 	}
 }
 
-// sent counts the requests for slots (adverts) that the jobs' managing nodes send while a lost worker is
-// not yet replaced.
+// sent counts the adverts that the jobs' primaries send while a lost worker is not yet replaced.
 func (r *recoveries) sent(n, _ *node, m wire.Message) {
 	ad, ok := m.(*wire.Advert)
 	if !ok || ad.Primary != n.id {

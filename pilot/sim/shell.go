@@ -212,8 +212,8 @@ func (w *world) kill(n *node, x core.Kill) {
 	})
 }
 
-// collect fetches a worker's output files for n, the node that manages the job. It retries until it
-// reaches the worker's node or the files are no longer wanted.
+// collect fetches a worker's output files for n, which is the job's primary. It retries until it reaches the
+// worker's node or the files are no longer wanted.
 func (w *world) collect(n *node, c core.Collect) {
 	key := c.ID().Key()
 	w.k.After(w.opDelay(n, 10*time.Millisecond, 500*time.Millisecond), func() {

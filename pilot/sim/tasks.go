@@ -198,8 +198,8 @@ func (w *world) closeBundle(n *node, id wire.JobID, t *pilotTasks) {
 	}
 }
 
-// gather fetches a bundle of task results for n, the node that manages the job. While there is no route,
-// it retries up to the time until.
+// gather fetches a bundle of task results for n, which is the job's primary. While there is no route, it retries
+// up to the time until.
 func (w *world) gather(n *node, g core.Collect, until time.Duration) {
 	o := w.byID[g.Node]
 	_, far := w.findRoute(n, o)
@@ -233,7 +233,7 @@ func (w *world) gather(n *node, g core.Collect, until time.Duration) {
 func (w *world) checkTaskStart(n *node, id wire.JobID, e wire.TaskEnd) {
 	t := &w.jobOf[id].sweep.tasks[e.Index]
 	for _, r := range t.ran {
-		// With site managers, each managing node numbers the attempts anew, so numbers may repeat.
+		// With site managers, each primary numbers the attempts anew, so numbers may repeat.
 		if r.attempt == e.Attempt && w.jobOf[id].spec.Managers == nil {
 			w.violate("attempt %d of task %d runs on %s and on %s", e.Attempt, e.Index, r.at.Short(), n.id.Short())
 		}

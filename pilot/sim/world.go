@@ -140,7 +140,7 @@ type jobState struct {
 	ended     bool
 	endedAt   time.Duration
 	end       core.JobEnded
-	orphaned  time.Duration // when the node that manages the job died; 0 if it is alive
+	orphaned  time.Duration // when the job's primary died; 0 if it is alive
 	sweep     *sweepState   // nil unless the job is a sweep
 }
 

@@ -100,8 +100,8 @@ func signal(c chan<- struct{}) {
 // It returns an error when ctx ends, or one that matches [staging.ErrSuperseded] when a newer attempt has
 // begun.
 //
-// The function open opens an output stream to the node that manages the job, and must return when its
-// context ends. It is called again, with exponential backoff, whenever a stream breaks.
+// The function open opens an output stream to the job's primary, and must return when its context ends. It is
+// called again, with exponential backoff, whenever a stream breaks.
 //
 // Run must be called only once. It closes the pipe and removes the file of buffered output.
 func (s *Spool) Run(ctx context.Context, open func(context.Context) (staging.Stream, error)) error {

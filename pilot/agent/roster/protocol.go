@@ -25,15 +25,14 @@ const (
 	maxPause      = 2 * time.Second
 )
 
-// followBackoff paces the attempts to open the stream on which the job's managing node sends the worker
-// locations.
+// followBackoff paces the attempts to open the stream on which the job's primary sends the worker locations.
 var followBackoff = backoff.Policy{First: 100 * time.Millisecond, Max: 3 * time.Second}
 
 type hello struct {
 	Job     wire.JobID `cbor:"1,keyasint"`
 	Address string     `cbor:"2,keyasint"`
 	Port    uint16     `cbor:"3,keyasint"`
-	Host    string     `cbor:"4,keyasint"`           // the pilot's host name, which the job's managing node may not know yet when it assigns the workers
+	Host    string     `cbor:"4,keyasint"`           // the pilot's host name, which the job's primary may not know yet when it assigns the workers
 	Direct  bool       `cbor:"5,keyasint,omitempty"` // the pilot's relay has failed, so the primary must send the table itself
 }
 
@@ -204,7 +203,7 @@ func difference(from, to *Table) (list []entry) {
 	return list
 }
 
-// hello returns this pilot's first message to the node that manages the job j.
+// hello returns this pilot's first message to the primary of j.
 func (n *Node) hello(j *Roster) hello {
 	h := hello{Job: j.id, Address: netip.IPv4Unspecified().String(), Host: wire.Clip(n.Host, wire.MaxName)}
 	if !n.Private {

@@ -59,7 +59,7 @@ func (j *Roster) Self() wire.NodeID { return j.ep.ID() }
 // Context returns a context that ends when the job ends on this node.
 func (j *Roster) Context() context.Context { return j.ctx }
 
-// Primary returns the node that manages the job.
+// Primary returns the job's primary.
 func (j *Roster) Primary() wire.NodeID { return j.currentSource().primary }
 
 func (j *Roster) currentSource() *source {
@@ -132,7 +132,7 @@ func (j *Roster) Soon(ctx context.Context, ok func(*Table) bool) (*Table, bool) 
 	return t, err == nil
 }
 
-// Open opens a stream to another pilot of the job, or to the node that manages the job.
+// Open opens a stream to another pilot of the job, or to the job's primary.
 func (j *Roster) Open(ctx context.Context, node wire.NodeID, kind wire.StreamKind) (*transport.Stream, error) {
 	self := j.Self()
 	j.mu.Lock()

@@ -16,8 +16,8 @@ import (
 
 // A Table is an immutable snapshot of the locations of a job's workers.
 type Table struct {
-	Network wire.Network // NetworkHost or NetworkJob; empty until the job's managing node has sent the table
-	Members []Member     // indexed by rank; empty until the job's managing node has sent the table
+	Network wire.Network // NetworkHost or NetworkJob; empty until the job's primary has sent the table
+	Members []Member     // indexed by rank; empty until the job's primary has sent the table
 
 	version   uint64
 	required  uint64        // see source.required

@@ -7,15 +7,13 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// advertGap is the shortest time between two adverts (requests for slots) that announce a change in the
-// number of wanted workers.
+// advertGap is the shortest time between two adverts that announce a change in the number of wanted workers.
 const advertGap = 250 * time.Millisecond
 
-// advertBackoff paces the repeated requests for slots of a job that still needs workers.
+// advertBackoff paces the repeated adverts of a job that still needs workers.
 var advertBackoff = backoff.Policy{First: 2 * time.Second, Max: repeatBackoff.Max}
 
-// An advertiser schedules the adverts of a job, which are the messages that announce the job and request
-// slots for it.
+// An advertiser schedules the adverts of a job.
 type advertiser struct {
 	seq     uint64
 	open    int  // workers wanted in the latest advert
@@ -36,16 +34,15 @@ func (p *Primary) replan(now time.Duration) {
 	}
 }
 
-// Advertise sends a new request for slots (an advert) as soon as possible. It is for a job whose last
-// advert has not reached enough free slots.
+// Advertise sends a new advert as soon as possible. It is for a job whose last advert has not reached enough free
+// slots.
 func (p *Primary) Advertise(now time.Duration, fx *Effects) {
 	p.advert.due = min(p.advert.due, max(now, p.gathering.woundedUntil))
 	p.advertiseIfDue(now, fx)
 }
 
-// advertiseIfDue repeats the job's request for slots (its advert). That happens often while workers are
-// wanted, because a message may be lost. Otherwise it happens just often enough that nodes do not forget
-// the job.
+// advertiseIfDue repeats the job's advert. That happens often while workers are wanted, because a message may be
+// lost. Otherwise it happens just often enough that nodes do not forget the job.
 func (p *Primary) advertiseIfDue(now time.Duration, fx *Effects) {
 	a := &p.advert
 	if now < a.due || p.end != nil {

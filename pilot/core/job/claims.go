@@ -84,8 +84,8 @@ func (p *Primary) Claim(now time.Duration, from wire.NodeID, site string, c *wir
 	return int(c.Workers)
 }
 
-// room returns the number of workers for which the job accepts more offers of slots (claims). A job that
-// has requested spare slots accepts those offers too, to choose among them.
+// room returns the number of workers for which the job accepts more claims. A job that has requested spare slots
+// accepts those claims too, to choose among them.
 func (p *Primary) room(now time.Duration) int {
 	g := &p.gathering
 	switch {
@@ -98,9 +98,9 @@ func (p *Primary) room(now time.Duration) int {
 }
 
 // Fits returns how many workers of the job fit into a pilot's resources o, and for how many more workers
-// the pilot may offer slots now. The pilot's workers and pending offers may add up to twice its capacity,
-// because the reports that end earlier ones can still be in transit. If o has no slots, the capacity is
-// unknown and there is no limit.
+// the pilot may offer slots now. The pilot's workers and held claims may add up to twice its capacity, because the
+// reports that end earlier ones can still be in transit. If o has no slots, the capacity is unknown and there is
+// no limit.
 func (p *Primary) Fits(pilot wire.NodeID, o *wire.Offer) (all, more int) {
 	if o.Slots == 0 {
 		return wire.MaxRanks, wire.MaxRanks
@@ -129,9 +129,9 @@ func (p *Primary) WorkersAt(site string) int {
 	return n
 }
 
-// Postpone stores a pilot's offer of slots (a claim) that exceeds the pilot's known free capacity, and
-// reports whether it stored the claim. A claim can overtake the report that frees its slots, and a refusal
-// would leave the slots idle for a second. A repeated claim is not postponed again.
+// Postpone stores a pilot's claim that exceeds the pilot's known free capacity, and reports whether it stored the
+// claim. A claim can overtake the report that frees its slots, and a refusal would leave the slots idle for a
+// second. A repeated claim is not postponed again.
 func (p *Primary) Postpone(now time.Duration, pilot wire.NodeID, c *wire.Claim) bool {
 	m := p.pilots.byID[pilot]
 	if m == nil || len(m.live) == 0 || p.Wanted(now) == 0 {
@@ -145,7 +145,7 @@ func (p *Primary) Postpone(now time.Duration, pilot wire.NodeID, c *wire.Claim) 
 	return true
 }
 
-// Postponed returns the pilot's offer of slots that [Primary.Postpone] has stored, or nil.
+// Postponed returns the pilot's claim that [Primary.Postpone] has stored, or nil.
 func (p *Primary) Postponed(now time.Duration, pilot wire.NodeID) *wire.Claim {
 	if m := p.pilots.byID[pilot]; m != nil && now < m.earlyUntil && m.early.Seq > m.claim {
 		return m.early
@@ -153,8 +153,7 @@ func (p *Primary) Postponed(now time.Duration, pilot wire.NodeID) *wire.Claim {
 	return nil
 }
 
-// grantHeld assigns the ranks that need a worker to the pending offers of slots (claims), and refuses the
-// offers that get no rank.
+// grantHeld assigns the ranks that need a worker to the pending claims, and refuses those that get no rank.
 func (p *Primary) grantHeld(now time.Duration, fx *Effects) {
 	g := &p.gathering
 	list := p.allot()
@@ -237,7 +236,7 @@ func (p *Primary) grant(m *member, seq uint64) *wire.Grant {
 }
 
 // sendHolds asks the pilots to keep their offered slots reserved. It sends a Hold message for each pending
-// offer (claim) that has had no answer.
+// claim that has had no answer.
 func (p *Primary) sendHolds(fx *Effects) {
 	p.gathering.holdAt = 0
 	for _, m := range p.pilots.sorted {
@@ -254,13 +253,12 @@ func (p *Primary) sendHold(m *member, h *heldClaim, fx *Effects) {
 	fx.send(m.id, &wire.Hold{Job: p.spec.ID, Epoch: p.epoch, Seq: h.seq, Workers: uint32(h.workers), TTL: p.spec.Lease})
 }
 
-// refuse refuses a pilot's offer of slots with number seq. The pilot must not offer slots again during
-// pause.
+// refuse refuses a pilot's claim with number seq. The pilot must not offer slots again during pause.
 func (p *Primary) refuse(m *member, seq uint64, pause time.Duration, fx *Effects) {
 	fx.send(m.id, &wire.Refuse{Job: p.spec.ID, Epoch: p.epoch, Seq: seq, Backoff: pause})
 }
 
-// refuseHeld refuses and drops all pending offers of slots (claims) of a pilot.
+// refuseHeld refuses and drops all pending claims of a pilot.
 func (p *Primary) refuseHeld(now time.Duration, m *member, pause time.Duration, fx *Effects) {
 	for _, h := range m.claims {
 		p.refuse(m, h.seq, pause, fx)
@@ -268,7 +266,7 @@ func (p *Primary) refuseHeld(now time.Duration, m *member, pause time.Duration, 
 	p.gathering.dropAll(now, m)
 }
 
-// answerAgain answers an offer of slots (a claim) that the pilot has retransmitted.
+// answerAgain answers a claim that the pilot has retransmitted.
 func (p *Primary) answerAgain(m *member, seq uint64, fx *Effects) {
 	for i := range m.claims {
 		if m.claims[i].seq == seq {
@@ -316,8 +314,7 @@ func (p *Primary) Release(now time.Duration, from wire.NodeID, rel *wire.Release
 	p.advance(now, fx)
 }
 
-// dropClaimsUpTo drops a pilot's offers of slots (claims) up to number seq, and marks the workers in those
-// slots as lost.
+// dropClaimsUpTo drops a pilot's claims up to number seq, and marks the workers in those slots as lost.
 func (p *Primary) dropClaimsUpTo(now time.Duration, m *member, seq uint64, why wire.Reason, fx *Effects) {
 	p.gathering.drop(now, m, 0, seq)
 	p.loseWhere(now, m, why, fx, func(r *rank) bool { return r.claim <= seq })

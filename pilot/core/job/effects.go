@@ -39,8 +39,8 @@ type Kill struct {
 	Save   bool // save all changed files for the next attempt
 }
 
-// Collect asks the agent that manages a job to download a bundle. A request for a worker's results is cancelled
-// once the worker is reported as [Lost] or the job has ended.
+// Collect asks the primary's agent to download a bundle. A request for a worker's results is cancelled once the
+// worker is reported as [Lost] or the job has ended.
 type Collect = sweep.Collect
 
 // Update is a [Change] of an attempt.

@@ -47,8 +47,8 @@ func (p *Primary) sitesFailed() End {
 	return End{Outcome: Sites, Exit: ExitSites, Reason: p.lastFailure}
 }
 
-// advance runs after the job's state has changed. It reschedules the next request for slots, and ends the
-// job if it is complete.
+// advance runs after the job's state has changed. It reschedules the next advert, and ends the job if it is
+// complete.
 func (p *Primary) advance(now time.Duration, fx *Effects) {
 	p.replan(now)
 	p.finish(now, fx)

@@ -13,7 +13,7 @@ import (
 // Intervals and limits for collecting slots before a job starts.
 const (
 	holdDelay  = 400 * time.Millisecond // delay before pilots that were asked for slots get a Hold message, which is unnecessary if the job starts first
-	settleTime = 100 * time.Millisecond // how long to wait for spare offers of slots, so that the job can choose
+	settleTime = 100 * time.Millisecond // how long to wait for spare claims, so that the job can choose
 	maxPlaces  = 1024                   // maximum number of hubs for which the job chooses among offered slots by network distance
 )
 
@@ -21,8 +21,8 @@ const (
 // name comes from wound-wait deadlock prevention, in which an older transaction "wounds" a younger one.
 var woundBackoff = backoff.Policy{First: time.Second, Max: 16 * time.Second}
 
-// A gathering counts the pilots' offers of slots (claims), which stay reserved until there are enough for
-// the job to start. Once the job has started, each claim gets its workers at once.
+// A gathering counts the pilots' claims, which stay reserved until there are enough for the job to start. Once the
+// job has started, each claim gets its workers at once.
 type gathering struct {
 	started bool
 
@@ -32,18 +32,18 @@ type gathering struct {
 	idle      time.Duration // core time for which slots have been held
 
 	since       time.Duration // when the first slots were reserved; 0 if none are
-	holdAt      time.Duration // when to send Hold messages for the unanswered offers of slots; 0 if all are answered
-	settleAt    time.Duration // when the job stops waiting for spare offers of slots; 0 if it does not wait
-	pausedUntil time.Duration // the job accepts no offers of slots before this time
+	holdAt      time.Duration // when to send Hold messages for the unanswered claims; 0 if all are answered
+	settleAt    time.Duration // when the job stops waiting for spare claims; 0 if it does not wait
+	pausedUntil time.Duration // the job accepts no claims before this time
 
 	invited bool // only selected pilots were asked for slots; see [Primary.Invite]
 	spare   int  // number of workers requested beyond those that the job needs
 
 	wounds       int           // number of times that reserved slots were given up to older jobs
-	woundedUntil time.Duration // no request for slots is sent before this time
+	woundedUntil time.Duration // no advert is sent before this time
 }
 
-// hold records a pilot's offer of slots as reserved.
+// hold records a pilot's claim as reserved.
 func (g *gathering) hold(now time.Duration, m *member, h heldClaim) {
 	m.claims = append(m.claims, h)
 	g.count(now, h.workers, h.cores)
@@ -52,8 +52,7 @@ func (g *gathering) hold(now time.Duration, m *member, h heldClaim) {
 	}
 }
 
-// drop removes a pilot's offers of slots with numbers from first to last, and reports whether there was
-// one.
+// drop removes a pilot's claims with numbers from first to last, and reports whether there was one.
 func (g *gathering) drop(now time.Duration, m *member, first, last uint64) bool {
 	before := len(m.claims)
 	m.claims = slices.DeleteFunc(m.claims, func(h heldClaim) bool {
@@ -66,7 +65,7 @@ func (g *gathering) drop(now time.Duration, m *member, first, last uint64) bool 
 	return len(m.claims) < before
 }
 
-// dropAll removes all pending offers of slots of a pilot.
+// dropAll removes all pending claims of a pilot.
 func (g *gathering) dropAll(now time.Duration, m *member) { g.drop(now, m, 0, m.claim) }
 
 // count changes the held workers and cores by the given amounts.
@@ -77,7 +76,7 @@ func (g *gathering) count(now time.Duration, workers, cores int) {
 	g.changedAt = now
 }
 
-// reset stops the timers, after all pending offers of slots were accepted or refused.
+// reset stops the timers, after all pending claims were accepted or refused.
 func (g *gathering) reset() {
 	g.since = 0
 	g.holdAt = 0
@@ -102,8 +101,8 @@ func (g *gathering) complete(now time.Duration, spec *Spec, open int) bool {
 	return now >= g.settleAt
 }
 
-// wound delays the job's next request for slots after an older job has taken some of its reserved slots.
-// Without the delay the job would reserve other slots at once, and lose those too.
+// wound delays the job's next advert after an older job has taken some of its reserved slots. Without the delay
+// the job would reserve other slots at once, and lose those too.
 func (g *gathering) wound(now time.Duration) {
 	if !g.started {
 		g.woundedUntil = now + woundBackoff.Delay(g.wounds)
@@ -112,8 +111,7 @@ func (g *gathering) wound(now time.Duration) {
 }
 
 // Invite records that only enough pilots were asked for slots to cover the job's workers plus spare more.
-// Their offers should arrive in a moment, so the job delays its Hold messages and chooses among the
-// offers.
+// Their claims should arrive in a moment, so the job delays its Hold messages and chooses among the claims.
 func (p *Primary) Invite(spare int) {
 	p.gathering.invited = true
 	p.gathering.spare = max(0, spare)
@@ -142,16 +140,16 @@ func (p *Primary) disperse(now time.Duration, fx *Effects) {
 	p.replan(now)
 }
 
-// An allotment is the number of workers that a pilot's offer of slots will get.
+// An allotment is the number of workers that a pilot's claim will get.
 type allotment struct {
 	pilot   *member
 	seq     uint64
 	workers int
 }
 
-// allot divides the ranks that need a worker among the pending offers of slots. It goes in the order of
-// sites and pilots, so that neighbouring ranks are at the same site. If more slots are offered than
-// needed, it takes those that are near each other in the network.
+// allot divides the ranks that need a worker among the pending claims. It goes in the order of sites and pilots,
+// so that neighbouring ranks are at the same site. If more slots are offered than needed, it takes those that are
+// near each other in the network.
 func (p *Primary) allot() []allotment {
 	var list []allotment
 	for _, m := range p.pilots.sorted {

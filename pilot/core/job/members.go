@@ -7,7 +7,7 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// A member is the state that a job's managing node keeps about one of the job's pilots.
+// A member is the state that a job's primary keeps about one of the job's pilots.
 type member struct {
 	id        wire.NodeID
 	site      string
@@ -15,13 +15,13 @@ type member struct {
 	noNetwork string       // why the pilot cannot provide a private network; empty if it can
 	sandbox   wire.Sandbox // the sandbox that the pilot has last reported for a worker
 
-	claim   uint64         // the highest number of the pilot's offers of slots (claims) seen so far
-	claims  []heldClaim    // offers of slots that have no workers assigned yet
+	claim   uint64         // the highest number of the pilot's claims seen so far
+	claims  []heldClaim    // claims that have no workers assigned yet
 	live    []uint32       // the pilot's ranks, ascending
 	stops   []stop         // unacknowledged Stop messages, sorted by attempt
 	adopted []wire.Attempt // the ranks given to the pilot's running workers when this node took over their sweep
 
-	early      *wire.Claim // an offer of slots that arrived before the slots were reported free; see [Primary.Postpone]
+	early      *wire.Claim // a claim that arrived before the slots were reported free; see [Primary.Postpone]
 	earlyUntil time.Duration
 
 	ranWorker    bool // a worker has started on the pilot
@@ -41,8 +41,8 @@ type member struct {
 	unanswered  int // lease renewals sent since the pilot's last message
 }
 
-// A heldClaim is a pilot's pending offer of slots. The pilot reserves the slots until the job's managing
-// node accepts or refuses them.
+// A heldClaim is a pilot's pending claim. The pilot reserves the slots until the job's primary accepts or refuses
+// them.
 type heldClaim struct {
 	seq      uint64
 	workers  int
@@ -57,7 +57,7 @@ type stop struct {
 	reason    wire.Reason
 }
 
-// claimed returns the number of workers for which the pilot has pending offers of slots.
+// claimed returns the number of workers for which the pilot has pending claims.
 func (m *member) claimed() int {
 	n := 0
 	for _, h := range m.claims {
@@ -207,7 +207,7 @@ func (p *Primary) Ack(now time.Duration, from wire.NodeID, a *wire.Ack, fx *Effe
 	}
 }
 
-// shun excludes a pilot from the job. It refuses the pilot's pending and future offers of slots.
+// shun excludes a pilot from the job. It refuses the pilot's pending and future claims.
 func (p *Primary) shun(now time.Duration, m *member, why wire.Reason, fx *Effects) {
 	if m.shunned {
 		return

@@ -64,8 +64,8 @@ func (n *networkChoice) choose(wanted wire.Network, list []allotment, open int, 
 		}
 	}
 	sites = slices.Compact(sites)
-	// After the job has started, offers of slots arrive one by one. The remaining offers are expected from
-	// the same site if the job was there before, or if it could not run there with a private network.
+	// After the job has started, claims arrive one by one. The remaining claims are expected from the same site if the
+	// job was there before, or if it could not run there with a private network.
 	oneSite := len(sites) == 1 && (workers == open || started && (sites[0] == n.onlySite || unable != nil))
 	switch {
 	case oneSite && wanted != wire.NetworkJob && !wire.IsGuest(sites[0]): // a guest refuses its host's network

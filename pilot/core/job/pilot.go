@@ -10,16 +10,16 @@ import (
 )
 
 // Pilot is the state of one job on a pilot. It tracks the job's workers on that pilot and reports them to
-// the primary, which is the node that manages the job.
+// the job's primary.
 type Pilot struct {
 	job         wire.JobID
 	epoch       uint32
 	primary     wire.NodeID
 	lease       time.Duration
-	lastContact time.Duration // time of the last message from the job's managing node, from which the lease counts
-	renewed     time.Duration // when the job's managing node last renewed the lease on this pilot
+	lastContact time.Duration // time of the last message from the job's primary, from which the lease counts
+	renewed     time.Duration // when the job's primary last renewed the lease on this pilot
 	ended       bool          // the lease has expired and the workers were stopped
-	first       uint64        // lowest number of this pilot's offers of slots (claims) that the job has accepted
+	first       uint64        // lowest number of this pilot's claims that the job has accepted
 	last        uint64        // highest such number
 	size        int
 	span        Span
@@ -37,7 +37,7 @@ type Pilot struct {
 	following
 
 	seq      uint64 // sequence number of the latest state change of a worker
-	acked    uint64 // the job's managing node has acknowledged the workers' state changes up to this number
+	acked    uint64 // the job's primary has acknowledged the workers' state changes up to this number
 	inFlight uint64 // Seq of the unacknowledged report; 0 means none
 	due      time.Duration
 	backoff  time.Duration
@@ -53,7 +53,7 @@ const (
 
 type worker struct {
 	wire.Attempt
-	local   wire.Attempt // the executor's key for the worker; unchanged when a new managing node assigns another rank
+	local   wire.Attempt // the executor's key for the worker; unchanged when a new primary assigns another rank
 	origin  wire.Origin
 	ends    time.Duration // when the worker's wall time ends; 0 if it has no limit or is not running
 	slots   []int
@@ -102,10 +102,10 @@ func (s Span) At(now time.Duration) wire.Lifetime {
 // SetSpan records the time in which the pilot can run workers.
 func (c *Pilot) SetSpan(s Span) { c.span = s }
 
-// Primary returns the node that manages the job.
+// Primary returns the job's primary.
 func (c *Pilot) Primary() wire.NodeID { return c.primary }
 
-// First returns the lowest number of this pilot's offers of slots (claims) that the job has accepted.
+// First returns the lowest number of this pilot's claims that the job has accepted.
 //
 // Once a gang has changed its primary, only claims that still have workers count. The present primary thus learns
 // of the workers that another has stopped.
@@ -125,8 +125,8 @@ func (c *Pilot) First() uint64 {
 // Closing reports whether the pilot accepts no more workers for the job.
 func (c *Pilot) Closing() bool { return c.closing }
 
-// NoteContact records that a message has arrived from the node that manages the job. The message extends
-// the lease, unless that node only stands in for the launcher.
+// NoteContact records that a message has arrived from the job's primary. The message extends the lease, unless
+// that node only stands in for the launcher.
 func (c *Pilot) NoteContact(now time.Duration) {
 	c.primarySeenAt = now
 	if !c.Managed() {
@@ -134,9 +134,9 @@ func (c *Pilot) NoteContact(now time.Duration) {
 	}
 }
 
-// expires returns when the job expires on this pilot if its managing node remains silent. That is the end
-// of the lease while workers run. Once they were stopped, it is the end of the longer period for which
-// undelivered results are stored.
+// expires returns when the job expires on this pilot if its primary remains silent. That is the end of the lease
+// while workers run. Once they were stopped, it is the end of the longer period for which undelivered results are
+// stored.
 func (c *Pilot) expires() time.Duration {
 	if c.ended {
 		return c.lastContact + Retention(c.lease)
@@ -162,8 +162,8 @@ func (c *Pilot) leaseExpired(now time.Duration, fx *Effects) {
 	}
 }
 
-// Renew handles a lease renewal from the node that manages the job. It sets the length of the lease,
-// unless that node only stands in for the launcher.
+// Renew handles a lease renewal from the job's primary. It sets the length of the lease, unless that node only
+// stands in for the launcher.
 func (c *Pilot) Renew(now time.Duration, lease time.Duration, fx *Effects) {
 	if !c.Managed() {
 		c.lease = lease
@@ -174,7 +174,7 @@ func (c *Pilot) Renew(now time.Duration, lease time.Duration, fx *Effects) {
 }
 
 // Granted reports whether g repeats an earlier assignment of workers. If so, it reports those workers to
-// the job's managing node again.
+// the job's primary again.
 func (c *Pilot) Granted(now time.Duration, g *wire.Grant, fx *Effects) bool {
 	again := false
 	for _, w := range c.workers {
@@ -203,7 +203,7 @@ func (c *Pilot) Grant(now time.Duration, g *wire.Grant, slots [][]int, fx *Effec
 		}
 	}
 
-	// After a change of the managing node, keep using the files that were already fetched.
+	// After a change of the primary, keep using the files that were already fetched.
 	program := g.Program
 	if c.changes > 0 && c.files != filesNone {
 		program = *c.program
@@ -275,9 +275,8 @@ func (c *Pilot) key(w *worker) wire.Key {
 	return wire.Key{Job: c.job, Rank: w.local.Rank, Attempt: w.local.Attempt}
 }
 
-// LocalKey returns the key under which the executor knows the worker that the job's managing node calls
-// key. The two keys differ after the managing node has changed. The key of an unknown worker is returned
-// unchanged.
+// LocalKey returns the key under which the executor knows the worker that the job's primary calls key. The two
+// keys differ after the primary has changed. The key of an unknown worker is returned unchanged.
 func (c *Pilot) LocalKey(key wire.Key) wire.Key {
 	if i, ok := c.find(wire.Attempt{Rank: key.Rank, Attempt: key.Attempt}); ok {
 		return c.key(c.workers[i])
@@ -361,7 +360,7 @@ func (c *Pilot) exited(w *worker, r wire.Result, fx *Effects) {
 	c.touch(w)
 }
 
-// SetLease sets how long workers continue without a heartbeat from the node that manages the job.
+// SetLease sets how long workers continue without a heartbeat from the job's primary.
 func (c *Pilot) SetLease(lease time.Duration) { c.lease = lease }
 
 // Needed reports whether the job has work or undelivered results on this pilot.

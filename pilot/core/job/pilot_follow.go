@@ -29,8 +29,8 @@ func (l Leader) Before(o Leader) bool {
 	return cmp.Or(cmp.Compare(l.Place, o.Place), l.Node.Compare(o.Node)) < 0
 }
 
-// Latest records the newest advert (job announcement) from a job's launchers. Hubs store adverts and
-// replay them to new neighbours, so only a newer advert counts as a heartbeat.
+// Latest records the newest advert from a job's launchers. Hubs store adverts and replay them to new neighbours,
+// so only a newer advert counts as a heartbeat.
 type Latest struct {
 	epoch uint32
 	seq   uint64
@@ -63,10 +63,10 @@ type following struct {
 	primarySeenAt time.Duration // when the last message from the primary arrived
 	changes       uint32        // number of times that the primary has changed
 	releaseAt     time.Duration // when the pilot drops a gang for which it has nothing more to do; 0 if it has
-	offered       []*worker     // running workers that the unanswered Rejoin message offers to the new managing node
+	offered       []*worker     // running workers that the unanswered Rejoin message offers to the new primary
 }
 
-// noRank is the rank of workers that the job's current managing node does not know.
+// noRank is the rank of workers that the job's current primary does not know.
 const noRank = wire.MaxRanks
 
 // silentBeats is the number of heartbeat intervals for which a pilot waits for its primary,
@@ -187,8 +187,8 @@ func (c *Pilot) rejoin(now time.Duration, fx *Effects) {
 	fx.send(c.primary, m)
 }
 
-// Rejoined handles the answer of the sweep's new managing node to a Rejoin message. The workers continue
-// with the ranks that the answer assigns.
+// Rejoined handles the answer of the sweep's new primary to a Rejoin message. The workers continue with the ranks
+// that the answer assigns.
 func (c *Pilot) Rejoined(now time.Duration, m *wire.Rejoined, fx *Effects) {
 	awaited := false
 	c.withQueue(fx, func(sx *sweep.Effects) { awaited = c.queue.Rejoined(now, m, sx) })

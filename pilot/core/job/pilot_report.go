@@ -16,8 +16,8 @@ func (c *Pilot) touch(w *worker) {
 	w.changed = c.seq
 }
 
-// report sends the workers' unacknowledged state changes to the job's managing node. Only one report is in
-// flight at a time.
+// report sends the workers' unacknowledged state changes to the job's primary. Only one report is in flight at a
+// time.
 func (c *Pilot) report(now time.Duration, fx *Effects) {
 	if c.inFlight == 0 && !c.closing && !c.joining() && c.acked < c.seq {
 		c.backoff = repeatBackoff.First
@@ -94,7 +94,7 @@ func (c *Pilot) Ack(now time.Duration, seq uint64, fx *Effects) {
 	c.report(now, fx)
 }
 
-// Up records that the job's managing node is reachable, and repeats the unacknowledged messages.
+// Up records that the job's primary is reachable, and repeats the unacknowledged messages.
 func (c *Pilot) Up(now time.Duration, fx *Effects) {
 	if c.joining() {
 		c.rejoin(now, fx)
@@ -108,10 +108,9 @@ func (c *Pilot) Up(now time.Duration, fx *Effects) {
 // longer than two renewal intervals of any job.
 const remindAfter = 70 * time.Second
 
-// Remind handles an announcement (advert) of the job. If the managing node announces the job but no longer
-// renews this pilot's lease, it considers the pilot dead. The workers would then occupy their slots for
-// the whole lease. So Remind reports the workers again, the managing node stops them, and the slots become
-// free.
+// Remind handles an advert of the job. If the primary advertises the job but no longer renews this pilot's lease,
+// it considers the pilot dead. The workers would then occupy their slots for the whole lease. So Remind reports
+// the workers again, the primary stops them, and the slots become free.
 func (c *Pilot) Remind(now time.Duration, ad *wire.Advert, fx *Effects) {
 	if !c.Obeys(ad.Primary) || now < c.renewed+remindAfter {
 		return

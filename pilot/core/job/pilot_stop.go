@@ -8,7 +8,7 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// Stop handles a Stop message from the node that manages the job.
+// Stop handles a Stop message from the job's primary.
 func (c *Pilot) Stop(now time.Duration, m *wire.Stop, fx *Effects) {
 	for _, a := range m.Workers {
 		i, ok := c.find(a)
@@ -23,7 +23,7 @@ func (c *Pilot) Stop(now time.Duration, m *wire.Stop, fx *Effects) {
 			continue
 		}
 		if w.state == wire.WorkerExited && m.Keep && w.changed <= c.acked {
-			c.touch(w) // report the exit again: the managing node acknowledged it, but still asks to stop the worker
+			c.touch(w) // report the exit again: the primary acknowledged it, but still asks to stop the worker
 		}
 		grace := c.grace()
 		if m.Now {
@@ -146,7 +146,7 @@ func (c *Pilot) end(now time.Duration, w *worker, discard bool, why wire.ExitRea
 
 func (c *Pilot) grace() time.Duration { return cmp.Or(c.program.KillGrace, defaultKillGrace) }
 
-// remove drops a worker that has ended, and notifies the job's managing node.
+// remove drops a worker that has ended, and notifies the job's primary.
 func (c *Pilot) remove(w *worker, fx *Effects) {
 	if w.started {
 		fx.Discards = append(fx.Discards, c.key(w).Bundle())

@@ -7,8 +7,7 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/core/sweep"
 )
 
-// Tasks handles a message in which a sweep's managing node assigns or recalls tasks, or acknowledges
-// results.
+// Tasks handles a message in which a sweep's primary assigns or recalls tasks, or acknowledges results.
 func (c *Pilot) Tasks(now time.Duration, m *wire.Tasks, fx *Effects) {
 	c.withQueue(fx, func(sx *sweep.Effects) { c.queue.Tasks(now, m, sx) })
 }

@@ -19,7 +19,7 @@ type policy interface {
 type demand interface {
 	// wanted returns how many of the ranks without a worker should get one.
 	wanted() int
-	// acceptsClaims reports whether the job accepts pilots' offers of slots now.
+	// acceptsClaims reports whether the job accepts pilots' claims now.
 	acceptsClaims() bool
 	// refusal returns for how long the pilot that has sent c gets no workers, or 0 if it may have some.
 	refusal(now time.Duration, m *member, c *wire.Claim, fx *Effects) time.Duration

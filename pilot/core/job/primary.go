@@ -29,7 +29,7 @@ func repeatWithin(lease time.Duration) backoff.Policy {
 	return p
 }
 
-// renewEvery returns the interval at which a job's managing node renews a lease of the given length.
+// renewEvery returns the interval at which a job's primary renews a lease of the given length.
 func renewEvery(lease time.Duration) time.Duration {
 	return min(max(lease/6, 2*time.Second), 30*time.Second, lease/3)
 }
@@ -126,7 +126,7 @@ func (p *Primary) Size() int { return p.spec.Want }
 // active reports whether the job is neither being stopped nor has ended.
 func (p *Primary) active() bool { return p.stopping == nil && p.end == nil }
 
-// Wanted returns the number of additional workers for which the job accepts offers of slots now.
+// Wanted returns the number of additional workers for which the job accepts claims now.
 func (p *Primary) Wanted(now time.Duration) int {
 	if !p.active() || now < p.gathering.pausedUntil {
 		return 0

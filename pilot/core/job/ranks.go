@@ -32,7 +32,7 @@ type rank struct {
 	confirmed bool          // the pilot has reported the attempt
 	node      wire.NodeID   // zero while the pilot of a live attempt is unknown
 	site      string        // the site of node
-	claim     uint64        // number of the pilot's offer of slots (claim) in which the attempt runs
+	claim     uint64        // number of the pilot's claim in which the attempt runs
 	began     time.Duration // when the worker's process started
 	result    *wire.Result  // the attempt's exit status and outputs; nil until it has ended
 	saved     savedFiles
@@ -152,7 +152,7 @@ func (t *rankTable) unconfirmed(m *member) bool {
 	return slices.ContainsFunc(m.live, func(i uint32) bool { return !t.all[i].confirmed })
 }
 
-// grantedTo reports whether a pilot has a worker in the slots of its offer (claim) with number seq.
+// grantedTo reports whether a pilot has a worker in the slots of its claim with number seq.
 func (t *rankTable) grantedTo(m *member, seq uint64) bool {
 	return slices.ContainsFunc(m.live, func(i uint32) bool { return t.all[i].claim == seq })
 }

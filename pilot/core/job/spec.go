@@ -37,7 +37,7 @@ func ParseFailurePolicy(s string) (FailurePolicy, error) {
 	return "", fmt.Errorf("%q: want replace, ignore or cancel", s)
 }
 
-// Spec describes a job to the node that manages it (the primary).
+// Spec describes a job to its primary.
 type Spec struct {
 	ID      wire.JobID
 	Want    int // workers wanted, at least 1
@@ -66,14 +66,14 @@ type Spec struct {
 
 	appointment *wire.Appointment // set if the primary is a manager
 
-	// Lease is how long the job's managing node waits for an unreachable pilot before that pilot's workers
-	// count as lost. 0 means [DefaultLease].
+	// Lease is how long the job's primary waits for an unreachable pilot before that pilot's workers count as lost. 0
+	// means [DefaultLease].
 	Lease time.Duration
-	// Alone is how long the job's workers continue without a heartbeat from the job's managing node. Their
-	// results are stored for longer; see [Retention]. 0 means Lease.
+	// Alone is how long the job's workers continue without a heartbeat from the job's primary. Their results are
+	// stored for longer; see [Retention]. 0 means Lease.
 	Alone time.Duration
-	// Shortest is the shortest lease that any pilot uses in place of Alone. The job's managing node sends
-	// heartbeats often enough for that lease. 0 means that no pilot overrides Alone.
+	// Shortest is the shortest lease that any pilot uses in place of Alone. The job's primary sends heartbeats often
+	// enough for that lease. 0 means that no pilot overrides Alone.
 	Shortest time.Duration
 	// GangWait is the maximum time for which slots stay reserved while they cover fewer than Min workers.
 	// After that the job releases them and starts to collect slots again. 0 means defaultGangWait.
@@ -87,8 +87,8 @@ const maxBeat = 10 * time.Second
 const defaultRetention = 3 * 24 * time.Hour
 
 // Retention returns how long a node stores undelivered results. The parameter alone is how long its
-// workers continue without the job's managing node. The result is three days, or alone if that is longer.
-// If alone is shorter than [DefaultLease], the results expire together with the workers.
+// workers continue without the job's primary. The result is three days, or alone if that is longer. If alone is
+// shorter than [DefaultLease], the results expire together with the workers.
 func Retention(alone time.Duration) time.Duration {
 	if alone < DefaultLease {
 		return alone

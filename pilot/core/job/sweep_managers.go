@@ -75,8 +75,8 @@ func weigh(sites []ManagedSite, workers []int) []int {
 	return weights
 }
 
-// Rejoin takes over a node that has worked for the sweep's previous managing node. At most room() of its
-// workers continue.
+// Rejoin takes over a node that has worked for the sweep's previous primary. At most room() of its workers
+// continue.
 func (s *Sweep) Rejoin(now time.Duration, from wire.NodeID, site string, r *wire.Rejoin, room func() int, fx *Effects) {
 	p := s.p
 	if p.Beat() == 0 {

@@ -16,7 +16,7 @@ const (
 	lastRepeat    = 16 // maximum rounds between retransmissions; the delay doubles each time
 
 	batchBytes   = 32 << 10  // target size of the events in one message
-	siteWindow   = 512 << 10 // limit on bytes in flight to a site, whose pilots share a link to the job's managing node
+	siteWindow   = 512 << 10 // limit on bytes in flight to a site, whose pilots share a link to the job's primary
 	messageBytes = 112       // size of a message without events
 	// sendPause is the pause after sending events to the pilots, per message sent. A job with many pilots
 	// therefore sends larger batches.

@@ -14,8 +14,8 @@ const maxLosses = 6
 
 const unusedPause = 10 * time.Second // delay before idle workers are released, as a lost task may need one
 
-// Dispatcher is the state of a sweep on the node that manages it (the primary). It assigns tasks to pilots, and
-// accepts their results. Its exported fields are the parts with rules of their own.
+// Dispatcher is the state of a sweep on its primary. It assigns tasks to pilots, and accepts their results. Its
+// exported fields are the parts with rules of their own.
 type Dispatcher struct {
 	Hosts    *Hosts
 	Deaths   *Deaths
@@ -27,7 +27,7 @@ type Dispatcher struct {
 
 	*state
 	job   wire.JobID
-	lease time.Duration // how long pilots continue without the sweep's managing node
+	lease time.Duration // how long pilots continue without the sweep's primary
 	seq   uint64        // sequence number of the newest batch
 
 	timing timing
@@ -46,7 +46,7 @@ type Dispatcher struct {
 }
 
 // New returns the dispatcher of a new sweep. lease is how long pilots continue without the sweep's
-// managing node.
+// primary.
 func New(job wire.JobID, spec Spec, lease time.Duration) (*Dispatcher, error) {
 	if err := spec.Validate(); err != nil {
 		return nil, err

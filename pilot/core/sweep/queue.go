@@ -20,12 +20,12 @@ var repeatBackoff = backoff.Policy{First: 4 * time.Second, Max: 30 * time.Second
 // everything covers all tasks. It is used to recall every task that has not started.
 var everything = []wire.Range{{Count: wire.MaxTasks}}
 
-// Queue is a pilot's state of one sweep. It sits between the node that manages the sweep (the primary) and
-// the executor, which holds the waiting and running tasks.
+// Queue is a pilot's state of one sweep. It sits between the sweep's primary and the executor, which holds the
+// waiting and running tasks.
 type Queue struct {
 	job         wire.JobID
 	incarnation uint64
-	greeted     bool // the sweep's managing node knows the current value of incarnation
+	greeted     bool // the sweep's primary knows the current value of incarnation
 	term        uint32
 	seen        uint64        // sequence number of the newest batch
 	seenAt      time.Duration // when the newest batch arrived
@@ -35,13 +35,13 @@ type Queue struct {
 
 	record
 	joining  bool // see [Queue.Joining]
-	followed bool // the sweep's managing node has changed since the queue was created
-	managed  bool // the managing node only stands in for the launcher, so its acknowledgements do not remove results
+	followed bool // the sweep's primary has changed since the queue was created
+	managed  bool // the primary only stands in for the launcher, so its acknowledgements do not remove results
 
 	bundles   []wire.Bundle   // bundles of task results that the launcher has not stored yet
 	offered   uint64          // newest bundle that [Queue.HandOver] has returned
 	handed    map[uint64]bool // undelivered bundles that the hub has a copy of
-	known     uint64          // number of the newest result bundle that the managing node knows of
+	known     uint64          // number of the newest result bundle that the primary knows of
 	last      uint64          // number of the newest result bundle
 	delivered uint64
 	inFlight  uint64 // newest bundle in the unacknowledged report; 0 means none
@@ -55,8 +55,7 @@ func NewQueue(job wire.JobID, incarnation uint64) *Queue {
 	return &Queue{job: job, incarnation: incarnation}
 }
 
-// Tasks handles a message in which the sweep's managing node assigns or recalls tasks, or acknowledges
-// results.
+// Tasks handles a message in which the sweep's primary assigns or recalls tasks, or acknowledges results.
 func (q *Queue) Tasks(now time.Duration, m *wire.Tasks, fx *Effects) {
 	seen := q.seen
 	if m.Term > q.term {
@@ -184,16 +183,15 @@ func (q *Queue) HasUndelivered() bool { return q.delivered != q.last }
 // Empty reports whether every task has ended and all results are delivered.
 func (q *Queue) Empty() bool { return q.Idle() && !q.HasUndelivered() }
 
-// Renewed handles a heartbeat from the sweep's managing node. If that node does not know this queue yet,
-// Renewed sends it a report.
+// Renewed handles a heartbeat from the sweep's primary. If that node does not know this queue yet, Renewed sends
+// it a report.
 func (q *Queue) Renewed(now time.Duration, fx *Effects) {
 	if !q.greeted {
 		fx.Reports = append(fx.Reports, &wire.TaskReport{Job: q.job, Term: max(q.term, 1), Life: q.incarnation})
 	}
 }
 
-// Up records that the sweep's managing node has become reachable, and reports the unacknowledged results
-// again.
+// Up records that the sweep's primary has become reachable, and reports the unacknowledged results again.
 func (q *Queue) Up(now time.Duration, fx *Effects) {
 	q.inFlight = 0
 	q.Tick(now, fx)

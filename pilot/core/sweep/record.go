@@ -12,8 +12,7 @@ import (
 // otherwise run them again.
 const maxRecent = 4096
 
-// record is the state that a pilot sends to a sweep's new managing node, in addition to its undelivered
-// results.
+// record is the state that a pilot sends to a sweep's new primary, in addition to its undelivered results.
 type record struct {
 	held   []wire.HeldTasks // unanswered tasks, in the order in which they run
 	recent []uint32
@@ -62,11 +61,11 @@ func (q *Queue) Follow(now time.Duration, manager bool) {
 // UnderManager records that a new queue gets its tasks from a node that stands in for the launcher.
 func (q *Queue) UnderManager() { q.managed = true }
 
-// Joining reports whether the sweep's new managing node has yet to answer the Rejoin message.
+// Joining reports whether the sweep's new primary has yet to answer the Rejoin message.
 func (q *Queue) Joining() bool { return q.joining }
 
-// Rejoin returns the message for the sweep's new managing node, with the tasks that this pilot has or
-// recently finished. The caller adds the workers.
+// Rejoin returns the message for the sweep's new primary, with the tasks that this pilot has or recently finished.
+// The caller adds the workers.
 func (q *Queue) Rejoin() *wire.Rejoin {
 	var done []wire.Range
 	for _, i := range slices.Compact(slices.Sorted(slices.Values(q.recent))) {
@@ -76,8 +75,7 @@ func (q *Queue) Rejoin() *wire.Rejoin {
 		Held: slices.Clone(q.held[:min(len(q.held), wire.MaxTaskRanges)]), Done: wire.TaskSetOf(done)}
 }
 
-// Rejoined handles the answer of the sweep's new managing node, and reports whether the queue was waiting
-// for it.
+// Rejoined handles the answer of the sweep's new primary, and reports whether the queue was waiting for it.
 func (q *Queue) Rejoined(now time.Duration, m *wire.Rejoined, fx *Effects) bool {
 	if !q.joining || m.Life != q.incarnation {
 		return false

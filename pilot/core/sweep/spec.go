@@ -16,7 +16,7 @@ const RefusalName = ".zorilla-refusal"
 // with missing results.
 const RefusalStatus = 3
 
-// Spec describes a sweep to the node that manages the sweep's job (the primary).
+// Spec describes a sweep to its primary.
 type Spec struct {
 	Tasks    int          // number of tasks in the sweep's [Table]
 	Run      []wire.Range // tasks to run, in ascending order; nil means all, and empty means none
@@ -43,8 +43,8 @@ type Spec struct {
 	// reports before it assigns tasks.
 	Earlier []string
 
-	// Manager is set if the managing node stands in for a launcher. Such a node runs only the tasks in Run
-	// and those that it borrows or its pilots already have, and does not collect results.
+	// Manager is set if the primary stands in for a launcher. Such a node runs only the tasks in Run and those that it
+	// borrows or its pilots already have, and does not collect results.
 	Manager bool
 	// Partners are the sites with which a manager exchanges tasks; see [Loans].
 	Partners []wire.Partner

@@ -122,7 +122,7 @@ type pilot struct {
 	loss     *loss // the tasks that the pilot's end has interrupted; nil if there are none
 	isolates int   // while the pilot runs suspects of [Deaths]: the most that it may have at once
 
-	rejoined bool   // the pilot may have results of tasks that the sweep's previous managing node assigned
+	rejoined bool   // the pilot may have results of tasks that the sweep's previous primary assigned
 	replay   uint64 // number of the last result bundle that the pilot completed before it switched to this dispatcher
 	holds    bool   // when standing in for the launcher: the pilot stores results
 

@@ -19,7 +19,7 @@ const (
 const maxAttempt = 1 << 30
 
 // Takeover is the part of a [Dispatcher] that accepts the tasks and results of pilots that have worked for another
-// managing node.
+// primary.
 type Takeover struct {
 	*state
 	shares    *Shares
@@ -71,9 +71,9 @@ func (o *Takeover) extendRollCall(now time.Duration) {
 	}
 }
 
-// Rejoin takes over the tasks of a node that has worked for the sweep's previous managing node. It returns
-// the node's term, a counter that grows each time the node's tasks are requeued, and whether the message
-// was new. A term of 0 means that the node gets no answer now. [Dispatcher.Meet] must be called first.
+// Rejoin takes over the tasks of a node that has worked for the sweep's previous primary. It returns the node's
+// term, a counter that grows each time the node's tasks are requeued, and whether the message was new. A term of 0
+// means that the node gets no answer now. [Dispatcher.Meet] must be called first.
 func (o *Takeover) Rejoin(now time.Duration, id wire.NodeID, m *wire.Rejoin) (term uint32, isNew bool) {
 	p := o.index[id]
 	o.activate(p)
@@ -136,8 +136,8 @@ func (o *Takeover) hold(p *pilot, i, attempt uint32) {
 	p.assigned++
 }
 
-// adopt handles the end of an attempt that the sweep's previous managing node started. It reports whether
-// the attempt is the result of the unfinished task, in which case it becomes the attempt that counts.
+// adopt handles the end of an attempt that the sweep's previous primary started. It reports whether the attempt is
+// the result of the unfinished task, in which case it becomes the attempt that counts.
 func (o *Takeover) adopt(p *pilot, e wire.TaskEnd) bool {
 	t := &o.tasks[e.Index]
 	t.newest = max(t.newest, min(e.Attempt, maxAttempt))

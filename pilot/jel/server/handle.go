@@ -157,8 +157,7 @@ func (w *Worker) stream(c net.Conn, after int) {
 	}
 }
 
-// refusalTexts has the error message that a worker gets for each reason why the node that manages the job
-// refuses a request.
+// refusalTexts has the error message that a worker gets for each reason why the job's primary refuses a request.
 var refusalTexts = map[wire.MembershipRefusal]string{
 	wire.RefusedNotJoined:    "this worker has not joined the pool",
 	wire.RefusedEnded:        "this worker has left the pool, or was declared dead",

@@ -38,7 +38,7 @@ func jsonLine(v any) []byte {
 }
 
 // parseRequest parses the body of a request, which may be empty. The returned event has been validated for
-// sending to the node that manages the job.
+// sending to the job's primary.
 func parseRequest(kind wire.MembershipKind, body []byte) (wire.MembershipEvent, error) {
 	var in struct {
 		Name, Data, Member string
