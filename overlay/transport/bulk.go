@@ -8,7 +8,6 @@ import (
 	"io"
 	"net"
 	"sync"
-	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -30,21 +29,16 @@ const laneMagic = "Zlane/1\n"
 
 type ticket [wire.TicketSize]byte
 
-// bulk is an endpoint's state for streams that carry much data: their reorder buffers, and the separate
-// data connections that they wait for.
-type bulk struct {
-	held atomic.Int64 // bytes buffered for reordering, in all bulk data streams
-
-	pieces sync.Pool // reusable frame buffers, of type *piece
-
+// A ticketTable holds the one-time secrets of the lanes that peers are about to dial. The zero value is empty. It
+// is safe for concurrent use.
+type ticketTable struct {
 	mu      sync.Mutex
-	tickets map[ticket]*pendingLane
-	flows   map[flowKey]*flow // the bulk data streams that peers have opened
+	pending map[ticket]*pendingLane
 }
 
 // A pendingLane is a separate data connection (a [lane]) that the peer has not dialled yet.
 type pendingLane struct {
-	c    *carrier
+	kind CarrierKind // of the carrier on which the secret was agreed
 	conn chan net.Conn
 }
 
@@ -52,17 +46,19 @@ var errNoLane = errors.New("no separate connection is available for the stream")
 
 // expect registers the one-time secret t for a separate data connection, until forget is called. The
 // channel delivers the connection that presents the secret.
-func (b *bulk) expect(t ticket, c *carrier) (conn <-chan net.Conn, forget func()) {
-	w := &pendingLane{c: c, conn: make(chan net.Conn, 1)}
+func (b *ticketTable) expect(t ticket, kind CarrierKind) (conn <-chan net.Conn, forget func()) {
+	w := &pendingLane{kind: kind, conn: make(chan net.Conn, 1)}
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.tickets == nil {
-		b.tickets = make(map[ticket]*pendingLane)
+
+	if b.pending == nil {
+		b.pending = make(map[ticket]*pendingLane)
 	}
-	b.tickets[t] = w
+
+	b.pending[t] = w
 	return w.conn, func() {
 		b.mu.Lock()
-		delete(b.tickets, t)
+		delete(b.pending, t)
 		b.mu.Unlock()
 		select {
 		case conn := <-w.conn:
@@ -74,14 +70,14 @@ func (b *bulk) expect(t ticket, c *carrier) (conn <-chan net.Conn, forget func()
 
 // redeem passes a new data connection to the goroutine that waits for its secret t. A secret is valid
 // once, and only on a listener of the same kind as the connection on which it was agreed.
-func (b *bulk) redeem(t ticket, kind CarrierKind, conn net.Conn) error {
+func (b *ticketTable) redeem(t ticket, kind CarrierKind, conn net.Conn) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	w := b.tickets[t]
-	if w == nil || w.c.kind != kind {
+	w := b.pending[t]
+	if w == nil || w.kind != kind {
 		return errors.New("the one-time secret of the data connection is unknown or has expired")
 	}
-	delete(b.tickets, t)
+	delete(b.pending, t)
 	w.conn <- conn
 	return nil
 }
@@ -89,16 +85,18 @@ func (b *bulk) redeem(t ticket, kind CarrierKind, conn net.Conn) error {
 // classifyConn classifies an accepted connection by its first byte. If it is a separate data connection
 // for one stream, classifyConn passes it to the goroutine that waits for it and returns nil. It returns
 // any other connection with the first byte still readable.
-func (e *Endpoint) classifyConn(conn net.Conn, kind CarrierKind) (net.Conn, error) {
+func (b *ticketTable) classifyConn(conn net.Conn, kind CarrierKind) (net.Conn, error) {
 	_ = conn.SetReadDeadline(time.Now().Add(openTimeout))
 	var first [1]byte
 	if _, err := io.ReadFull(conn, first[:]); err != nil {
 		return nil, err
 	}
+
 	if first[0] != laneMagic[0] {
 		_ = conn.SetReadDeadline(time.Time{})
 		return &firstConn{Conn: conn, first: first[:]}, nil
 	}
+
 	var rest [len(laneMagic) - 1 + wire.TicketSize]byte
 	if _, err := io.ReadFull(conn, rest[:]); err != nil {
 		return nil, fmt.Errorf("read the one-time secret that authorises the data connection: %w", err)
@@ -106,8 +104,9 @@ func (e *Endpoint) classifyConn(conn net.Conn, kind CarrierKind) (net.Conn, erro
 	if string(rest[:len(laneMagic)-1]) != laneMagic[1:] {
 		return nil, errors.New("the connection uses an unknown protocol")
 	}
+
 	_ = conn.SetReadDeadline(time.Time{})
-	return nil, e.bulk.redeem(ticket(rest[len(laneMagic)-1:]), kind, conn)
+	return nil, b.redeem(ticket(rest[len(laneMagic)-1:]), kind, conn)
 }
 
 // firstConn replays the first byte of a connection, which has already been read.
@@ -133,6 +132,7 @@ func redial(conn net.Conn) func(context.Context) (io.ReadWriteCloser, error) {
 	if !ok {
 		return nil
 	}
+
 	to := tcp.RemoteAddr().String()
 	return func(ctx context.Context) (io.ReadWriteCloser, error) {
 		var algorithm string
@@ -149,26 +149,19 @@ func redial(conn net.Conn) func(context.Context) (io.ReadWriteCloser, error) {
 	}
 }
 
-// setDialer sets the function that opens further connections to the peer of the multiplexed connection c.
-func (c *carrier) setDialer(dial func(context.Context) (io.ReadWriteCloser, error)) {
-	c.e.mu.Lock()
-	defer c.e.mu.Unlock()
-	c.dial = dial
-}
-
 // canOpenLane reports whether a separate data connection (a [lane]) to the peer may be requested. It also
 // returns this end's dial function, which is nil if the peer must dial.
 func (c *carrier) canOpenLane() (dial func(context.Context) (io.ReadWriteCloser, error), ok bool) {
-	c.e.mu.Lock()
-	defer c.e.mu.Unlock()
-	return c.dial, len(c.lanes) < maxLanes && time.Now().After(c.laneRetryAt)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.dialled.more, len(c.lanes) < maxLanes && time.Now().After(c.laneRetryAt)
 }
 
 // laneFailed records that opening a separate data connection to the peer has failed, so that none is
 // requested for the duration laneRetry.
 func (c *carrier) laneFailed() {
-	c.e.mu.Lock()
-	defer c.e.mu.Unlock()
+	c.mu.Lock()
+	defer c.mu.Unlock()
 	c.laneRetryAt = time.Now().Add(laneRetry)
 }
 
@@ -180,10 +173,12 @@ func (c *carrier) openLane(ctx context.Context, o *wire.Open) (*lane, error) {
 	if !ok {
 		return nil, errNoLane
 	}
+
 	st, err := c.mux.OpenStream()
 	if err != nil {
 		return nil, fmt.Errorf("open a stream: %w", err)
 	}
+
 	limited, cancel := context.WithTimeout(ctx, laneTimeout)
 	defer cancel()
 	defer context.AfterFunc(limited, st.Reset)()
@@ -195,6 +190,7 @@ func (c *carrier) openLane(ctx context.Context, o *wire.Open) (*lane, error) {
 		}
 		return nil, fmt.Errorf("%w: %w", errNoLane, err)
 	}
+
 	_ = st.Close()
 	return l, nil
 }
@@ -208,12 +204,14 @@ func (c *carrier) negotiateLane(ctx context.Context, st *mux.Stream, o *wire.Ope
 	var arrived <-chan net.Conn
 	if request.Call {
 		var forget func()
-		arrived, forget = c.e.bulk.expect(t, c)
+		arrived, forget = c.tickets.expect(t, c.kind)
 		defer forget()
 	}
+
 	if err := wire.WriteFrame(st, &request); err != nil {
 		return nil, err
 	}
+
 	var conn net.Conn
 	if !request.Call {
 		var err error
@@ -221,12 +219,14 @@ func (c *carrier) negotiateLane(ctx context.Context, st *mux.Stream, o *wire.Ope
 			return nil, err
 		}
 	}
+
 	if err := readLane(st); err != nil {
 		if conn != nil {
 			conn.Close()
 		}
 		return nil, err
 	}
+
 	if request.Call {
 		select {
 		case conn = <-arrived:
@@ -274,13 +274,15 @@ func readLane(st io.Reader) error {
 }
 
 // acceptLane sets up the separate data connection (a [lane]) that an incoming stream requests.
-func (c *carrier) acceptLane(st *mux.Stream, o *wire.Open) (*lane, error) {
+func (c *carrier) acceptLane(ctx context.Context, st *mux.Stream, o *wire.Open) (*lane, error) {
 	dial, ok := c.canOpenLane()
 	if !ok || o.Call && dial == nil {
 		return nil, errNoLane
 	}
-	ctx, cancel := context.WithTimeout(c.e.ctx, laneTimeout)
+
+	ctx, cancel := context.WithTimeout(ctx, laneTimeout)
 	defer cancel()
+
 	_ = st.SetDeadline(time.Now().Add(laneTimeout))
 	t := ticket(o.Ticket)
 	if o.Call {
@@ -298,11 +300,13 @@ func (c *carrier) acceptLane(st *mux.Stream, o *wire.Open) (*lane, error) {
 		}
 		return c.addLane(conn)
 	}
-	arrived, forget := c.e.bulk.expect(t, c)
+
+	arrived, forget := c.tickets.expect(t, c.kind)
 	defer forget()
 	if err := wire.WriteFrame(st, &wire.Lane{}); err != nil {
 		return nil, err
 	}
+
 	select {
 	case conn := <-arrived:
 		return c.addLane(conn)

@@ -44,8 +44,8 @@ func (c *carrier) addLane(conn net.Conn) (*lane, error) {
 	if _, ok := conn.(mux.PipeConn); ok || conn.SetDeadline(time.Time{}) != nil {
 		l.noDeadlines = true
 	}
-	c.e.mu.Lock()
-	defer c.e.mu.Unlock()
+	c.mu.Lock()
+	defer c.mu.Unlock()
 	if c.mux.Session.IsClosed() {
 		conn.Close()
 		return nil, mux.ErrCarrierClosed
@@ -59,10 +59,10 @@ func (c *carrier) addLane(conn net.Conn) (*lane, error) {
 
 // endLanes resets the separate data connections that were negotiated on c, after c has ended.
 func (c *carrier) endLanes() {
-	c.e.mu.Lock()
+	c.mu.Lock()
 	lanes := c.lanes
 	c.lanes = nil
-	c.e.mu.Unlock()
+	c.mu.Unlock()
 	for l := range lanes {
 		l.Reset()
 	}
@@ -84,9 +84,9 @@ func (l *lane) Write(p []byte) (int, error) {
 func (l *lane) Close() error {
 	var err error
 	l.once.Do(func() {
-		l.c.e.mu.Lock()
+		l.c.mu.Lock()
 		delete(l.c.lanes, l)
-		l.c.e.mu.Unlock()
+		l.c.mu.Unlock()
 		err = l.Conn.Close()
 		l.mu.Lock()
 		defer l.mu.Unlock()

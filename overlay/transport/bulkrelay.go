@@ -25,10 +25,12 @@ func (c *carrier) forward(ctx context.Context, o *wire.Open) (pipe, error) {
 			return l, err
 		}
 	}
+
 	st, err := c.mux.OpenStream()
 	if err != nil {
 		return nil, err
 	}
+
 	st.Bulk = isBulk(o.Stream)
 	if err := wire.WriteFrame(st, o); err != nil {
 		st.Reset()
@@ -40,18 +42,18 @@ func (c *carrier) forward(ctx context.Context, o *wire.Open) (pipe, error) {
 // splice copies bytes in both directions between two pipes until both are closed. A reset of one pipe
 // resets the other. Between two unmultiplexed connections the kernel does the copying, where possible.
 // Bulk data is throttled to the endpoint's limits.
-func (e *Endpoint) splice(ctx context.Context, a, b pipe, bulk bool) {
+func (r *relay) splice(ctx context.Context, a, b pipe, bulk bool) {
 	defer context.AfterFunc(ctx, func() { a.Reset(); b.Reset() })()
 	var wg sync.WaitGroup
-	wg.Go(func() { e.copyPipe(a, b, bulk) })
-	e.copyPipe(b, a, bulk)
+	wg.Go(func() { r.copyPipe(a, b, bulk) })
+	r.copyPipe(b, a, bulk)
 	wg.Wait()
 	_ = a.Close()
 	_ = b.Close()
 }
 
 // copyPipe copies from one pipe to another, and propagates a close or reset.
-func (e *Endpoint) copyPipe(from, to pipe, bulk bool) {
+func (r *relay) copyPipe(from, to pipe, bulk bool) {
 	var err error
 	in, a := from.(*lane)
 	out, b := to.(*lane)
@@ -60,20 +62,23 @@ func (e *Endpoint) copyPipe(from, to pipe, bulk bool) {
 		in.meter.addReceived(bytes)
 		out.meter.addSent(bytes)
 	}
+
 	switch {
-	case inKernel && e.throttle == nil:
+	case inKernel && r.throttle == nil:
 		err = copyCounted(out.Conn, in.Conn, count)
 	case inKernel && bulk:
-		err = e.throttle.CopyCounted(out.Conn, in.Conn, count)
-	case e.throttle != nil && bulk:
-		err = e.throttle.Copy(to, from)
+		err = r.throttle.CopyCounted(out.Conn, in.Conn, count)
+	case r.throttle != nil && bulk:
+		err = r.throttle.Copy(to, from)
 	default:
-		err = copyGrowing(e.throttle.Control(to), from)
+		err = copyGrowing(r.throttle.Control(to), from)
 	}
+
 	// All data has been forwarded. Propagate a clean close, unless the end of file was really a reset.
 	if err == nil && from.ClosedCleanly() && to.EndWrite() == nil {
 		return
 	}
+
 	to.Reset()
 	from.Reset()
 }
@@ -86,6 +91,7 @@ func copyCounted(to, from net.Conn, count func(bytes int)) error {
 		count(int(n))
 		return err
 	}
+
 	for {
 		n, err := io.CopyN(to, from, 4<<20)
 		count(int(n))
@@ -105,21 +111,6 @@ func copyGrowing(to io.Writer, from io.Reader) error {
 	if err == nil && n == spliceBuffer {
 		_, err = io.CopyBuffer(to, onlyReader{from}, make([]byte, spliceBuffer))
 	}
-	return err
-}
-
-// SendFile writes a file to a connection as fast as the endpoint's limits allow. The connection must be
-// one that was passed to [Config].Request, and the caller must have checked that the request is
-// legitimate.
-func (e *Endpoint) SendFile(conn net.Conn, file io.Reader) error {
-	if first, ok := conn.(*firstConn); ok {
-		first.protect()
-		conn = first.Conn // unwrap, so that the kernel can do the copy
-	}
-	if e.throttle != nil {
-		return e.throttle.Copy(conn, file)
-	}
-	_, err := io.Copy(conn, file)
 	return err
 }
 

@@ -3,7 +3,6 @@ package transport
 import (
 	"context"
 	"crypto/tls"
-	"errors"
 	"net"
 	"net/netip"
 	"slices"
@@ -11,7 +10,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/zorilla-grid/zorilla/overlay/ca"
 	"github.com/zorilla-grid/zorilla/overlay/routing"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
@@ -34,28 +32,32 @@ const alpnObserve = "zorilla-observe/1"
 // keep the NAT's port mappings alive until then.
 func (r *puncher) describe(ctx context.Context, port uint16, listens, ask bool) (routing.End, func()) {
 	end := routing.End{Port: port, Listens: listens}
-	local, err := r.e.config.Network.Addresses()
+	local, err := r.network.Addresses()
 	if err != nil {
-		r.e.log.Warn("cannot list the network addresses of this host", "err", err)
+		r.log.Warn("cannot list the network addresses of this host", "err", err)
 	}
+
 	for _, p := range local {
 		if p.IsValid() && dialable(p.Addr()) && len(end.Local) < maxLocal {
 			end.Local = append(end.Local, p)
 		}
 	}
+
 	if !ask {
 		return end, func() {}
 	}
+
 	var mu sync.Mutex
 	var conns []net.Conn
 	ctx, cancel := context.WithTimeout(ctx, observeTimeout)
 	defer cancel()
+
 	var asked sync.WaitGroup
 	for _, observer := range r.observers(end.Local) {
 		asked.Go(func() {
 			seen, conn, err := r.observe(ctx, port, observer)
 			if err != nil {
-				r.e.log.Debug("cannot learn this node's external address", "by", observer.String(), "err", err)
+				r.log.Debug("cannot learn this node's external address", "by", observer.String(), "err", err)
 				return
 			}
 			mu.Lock()
@@ -66,6 +68,7 @@ func (r *puncher) describe(ctx context.Context, port uint16, listens, ask bool) 
 			}
 		})
 	}
+
 	asked.Wait()
 	return end, func() {
 		for _, c := range conns {
@@ -79,13 +82,12 @@ func (r *puncher) describe(ctx context.Context, port uint16, listens, ask bool) 
 // address. Listeners in the given local networks are left out, because no NAT lies before them. A
 // cluster's hub would otherwise do two TLS handshakes for each pair of its pilots.
 func (r *puncher) observers(local []netip.Prefix) []netip.AddrPort {
-	r.e.mu.Lock()
-	defer r.e.mu.Unlock()
 	var all []netip.AddrPort
-	for c := range r.e.carriers {
-		isLocal := slices.ContainsFunc(local, func(p netip.Prefix) bool { return p.Contains(c.acceptor.Addr()) })
-		if c.acceptor.IsValid() && !isLocal {
-			all = append(all, c.acceptor)
+	for _, c := range r.carriers.list() {
+		listener := c.dialling().listener
+		isLocal := slices.ContainsFunc(local, func(p netip.Prefix) bool { return p.Contains(listener.Addr()) })
+		if listener.IsValid() && !isLocal {
+			all = append(all, listener)
 		}
 	}
 	sort.Slice(all, func(i, j int) bool { return all[i].Compare(all[j]) < 0 })
@@ -106,8 +108,8 @@ func endpointOf(conn net.Conn) netip.AddrPort {
 // observe dials the listener at the address by from a local port, and asks it which external address it
 // sees. It also returns the open connection.
 func (r *puncher) observe(ctx context.Context, port uint16, by netip.AddrPort) (netip.AddrPort, net.Conn, error) {
-	id, _ := r.e.self()
-	conn, err := r.e.config.Network.Dial(ctx, port, by)
+	id, _ := r.self.get()
+	conn, err := r.network.Dial(ctx, port, by)
 	if err != nil {
 		return netip.AddrPort{}, nil, err
 	}
@@ -121,43 +123,8 @@ func (r *puncher) observe(ctx context.Context, port uint16, by netip.AddrPort) (
 		conn.Close()
 		return netip.AddrPort{}, nil, err
 	}
-	return seen.Endpoint, conn, nil
-}
 
-// serveObserve sends a member of the session the address from which it connects. It then holds the
-// connection for as long as NAT hole punching may take, to keep the NAT's port mapping alive. It calls the
-// function authenticated once the member has authenticated.
-func (r *puncher) serveObserve(conn net.Conn, id *ca.Identity, kind CarrierKind, authenticated func()) error {
-	defer conn.Close()
-	defer context.AfterFunc(r.e.ctx, func() { conn.Close() })()
-	c := tls.Server(conn, id.TLSConfig(alpnObserve))
-	if err := c.HandshakeContext(r.e.ctx); err != nil {
-		return err
-	}
-	m, err := id.Verify(c.ConnectionState(), alpnObserve)
-	if err == nil {
-		err = checkListenerAccess(m, kind)
-	}
-	if err != nil {
-		return err
-	}
-	authenticated()
-	seen := endpointOf(conn)
-	if !seen.IsValid() || seen.Port() == 0 || seen.Addr().Zone() != "" {
-		return errors.New("the client's address is not a valid TCP endpoint")
-	}
-	if err := wire.WriteFrame(c, &wire.Observed{Endpoint: seen}); err != nil {
-		return err
-	}
-	select {
-	case r.observed <- struct{}{}:
-		defer func() { <-r.observed }()
-	default:
-		return nil
-	}
-	_ = conn.SetDeadline(time.Now().Add(observeHold))
-	_, _ = c.Read(make([]byte, 1)) // wait until the other end closes the connection
-	return nil
+	return seen.Endpoint, conn, nil
 }
 
 // dialable reports whether this node may dial an address that a peer names. It must be a unicast address,

@@ -26,6 +26,22 @@
 // endpoint resets the links, rosters and job networks' streams that run through it, so that they are
 // reopened over other hubs.
 //
+// # Parts
+//
+// An [Endpoint] connects parts that each own their state, and its methods pass each call to the right one.
+//
+//	acceptor       limits incoming connections until they have authenticated
+//	connector      secures a connection, and makes it a carrier
+//	puncher        makes direct connections
+//	carrierTable   holds the carriers to each neighbour
+//	keepalive      pings silent carriers, and closes dead ones
+//	router         chooses a carrier and a route for each stream
+//	streamMaker    opens and accepts streams, and authenticates their ends
+//	streamServer   passes each incoming stream to a handler or to another part
+//	relay          forwards the streams of other nodes
+//	linkTable      keeps a link to each peer, with its queue and events
+//	admission      issues and obtains certificates, and forwards requests for them
+//
 // # Requests
 //
 // Most streams begin with a request. [Call] sends one and returns the reply, and [Handle] makes the

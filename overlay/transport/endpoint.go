@@ -8,13 +8,11 @@ import (
 	"log/slog"
 	"net"
 	"net/netip"
-	"sort"
-	"sync"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/backoff"
 	"github.com/zorilla-grid/zorilla/overlay/ca"
 	"github.com/zorilla-grid/zorilla/overlay/liveness"
-	"github.com/zorilla-grid/zorilla/overlay/transport/mux"
 	"github.com/zorilla-grid/zorilla/overlay/transport/throttle"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
@@ -92,311 +90,303 @@ type Config struct {
 	CountTraffic bool
 }
 
-// Limits of an endpoint.
-const (
-	maxEvents    = 256  // buffered events; when the buffer is full, no more messages are read from peers
-	maxPending   = 1000 // unauthenticated connections in each phase of their setup, see [listenerLimits]
-	acceptRate   = 500  // sustained handshakes per second
-	maxPublic    = 64   // maxPublic and publicRate limit the unauthenticated connections and the handshakes per second of a public listener
-	publicRate   = 50
-	publicJoins  = 16  // requests to join the session that are forwarded to the launcher at a time
-	maxSetups    = 128 // streams of one multiplexed connection that are being set up
-	maxCarriers  = 16  // multiplexed connections to one peer
-	maxLinks     = 8   // control streams to one peer, of which one is in use
-	closeTimeout = 2 * time.Second
-)
+// validate fills in the defaults, and checks the configuration.
+func (c *Config) validate() error {
+	if c.Signer != nil && c.Identity == nil {
+		return errors.New("an endpoint that issues certificates (Config.Signer) needs Config.Identity")
+	}
+
+	for kind := range c.Handlers {
+		if len(streamRules[kind].callers) == 0 {
+			return fmt.Errorf("streamRules lists no role that may open streams of kind %d", kind)
+		}
+	}
+
+	if c.Logger == nil {
+		c.Logger = slog.New(slog.DiscardHandler)
+	}
+
+	if c.Keepalive <= 0 {
+		c.Keepalive = liveness.KeepaliveTimeout(liveness.Period)
+	}
+
+	if c.DeadAfter <= 0 {
+		c.DeadAfter = liveness.ConnectionTimeout(liveness.Period)
+	}
+
+	if c.DeadAfter <= c.Keepalive {
+		return fmt.Errorf("the DeadAfter timeout (%v) must be longer than the Keepalive interval (%v)", c.DeadAfter, c.Keepalive)
+	}
+
+	if c.MaxStreams <= 0 {
+		c.MaxStreams = 4096
+	}
+	return nil
+}
 
 // An Endpoint is a node's connection to the overlay. It is safe for concurrent use. The caller must drain
 // [Endpoint.Events], or links are no longer read.
 type Endpoint struct {
-	config  Config
-	log     *slog.Logger
-	once    *onceLog
-	events  chan Event
-	started time.Time
-
-	ctx    context.Context // ends with Close
-	cancel context.CancelFunc
-	wg     sync.WaitGroup // goroutines that emit events or work for a stream
-
-	siteLimits    *listenerLimits // unauthenticated connections on the session's own listeners
-	publicLimits  *listenerLimits // unauthenticated connections on public listeners
-	quotas        streamQuotas
-	joins         chan struct{}
-	siteJoins     *connPool // limits concurrent requests to join the session that a hub of the site may serve
-	launcherJoins *connPool // limits concurrent requests to join the session that only the launcher may serve
-	admitting     chan struct{}
-	puncher       *puncher
-	bulk          bulk
-	throttle      *throttle.Throttle
-
-	mu       sync.Mutex
-	closed   bool
-	period   time.Duration // see [Endpoint.SetPeriod]
-	identity *ca.Identity
-	signer   *ca.Signer
-	carriers map[*carrier]struct{}
-	nodes    map[wire.NodeID]*node
-	meters   map[wire.NodeID]*nodeMeters
-	fallback wire.NodeID                   // the node through which streams go if they have no other route; zero if there is none
-	graph    map[wire.NodeID][]wire.NodeID // hubs to cross to reach each hub; replaced, never modified
-	hubTable hubTable
-	transit  transit
-
-	limitReportedAt [wire.LastLimit + 1]time.Time
-
-	validNodes map[string]wire.NodeID // by site: the only node that a guest with an expulsion may use; see [Endpoint.Expel]
+	// The parts, in the order of their dependencies. Each has its own lock, if it needs one. Locks are taken in
+	// the order links, router, carriers, one carrier. The other parts call nothing under their locks but
+	// [taskGroup.spawn].
+	tasks     *taskGroup
+	events    *eventQueue
+	throttle  *throttle.Throttle // may be nil
+	self      *credentials
+	expelled  *expulsions
+	meters    *meterTable
+	keepalive *keepalive
+	carriers  *carrierTable
+	router    *router
+	streams   *streamMaker
+	links     *linkTable
+	admission *admission
+	connector *connector
+	acceptor  *acceptor
+	puncher   *puncher
 }
 
 // New creates an endpoint. The caller must close it.
 func New(c Config) (*Endpoint, error) {
-	if c.Signer != nil && c.Identity == nil {
-		return nil, errors.New("an endpoint that issues certificates (Config.Signer) needs Config.Identity")
+	if err := c.validate(); err != nil {
+		return nil, err
 	}
-	for kind := range c.Handlers {
-		if len(streamRules[kind].callers) == 0 {
-			return nil, fmt.Errorf("streamRules lists no role that may open streams of kind %d", kind)
-		}
-	}
-	if c.Logger == nil {
-		c.Logger = slog.New(slog.DiscardHandler)
-	}
-	if c.Keepalive <= 0 {
-		c.Keepalive = liveness.KeepaliveTimeout(liveness.Period)
-	}
-	if c.DeadAfter <= 0 {
-		c.DeadAfter = liveness.ConnectionTimeout(liveness.Period)
-	}
-	if c.DeadAfter <= c.Keepalive {
-		return nil, fmt.Errorf("the DeadAfter timeout (%v) must be longer than the Keepalive interval (%v)", c.DeadAfter, c.Keepalive)
-	}
-	if c.MaxStreams <= 0 {
-		c.MaxStreams = 4096
-	}
+
+	once := newOnceLog(c.Logger)
+	tickets := new(ticketTable)
 	e := &Endpoint{
-		config:        c,
-		started:       time.Now(),
-		log:           c.Logger,
-		once:          newOnceLog(c.Logger),
-		events:        make(chan Event, maxEvents),
-		siteLimits:    newListenerLimits(maxPending, acceptRate),
-		publicLimits:  newListenerLimits(maxPublic, publicRate),
-		quotas:        streamQuotas{maxStreams: c.MaxStreams, open: make(map[account]int)},
-		joins:         make(chan struct{}, ca.MaxJoins),
-		siteJoins:     newConnPool(ca.MaxJoins-publicJoins, handshakeGrace),
-		launcherJoins: newConnPool(publicJoins, handshakeGrace),
-		admitting:     make(chan struct{}, 1),
-		identity:      c.Identity,
-		signer:        c.Signer,
-		carriers:      make(map[*carrier]struct{}),
-		nodes:         make(map[wire.NodeID]*node),
-		meters:        make(map[wire.NodeID]*nodeMeters),
-		validNodes:    make(map[string]wire.NodeID),
+		tasks:    newTaskGroup(),
+		self:     &credentials{identity: c.Identity, signer: c.Signer},
+		expelled: new(expulsions),
+		meters:   newMeterTable(c.CountTraffic),
 	}
-	e.puncher = newPuncher(e)
-	e.ctx, e.cancel = context.WithCancel(context.Background())
-	e.transit = newTransit(e.ctx)
-	e.throttle = throttle.New(c.Limits, e.ctx.Done())
+
+	e.events = newEventQueue(e.tasks)
+	e.throttle = throttle.New(c.Limits, e.tasks.ctx.Done())
+
+	// Carriers, and the routes over them.
+	e.keepalive = &keepalive{once: once, self: e.self, pingAfter: c.Keepalive, deadAfter: c.DeadAfter, started: time.Now()}
+	e.carriers = &carrierTable{
+		events:     e.events,
+		self:       e.self,
+		expelled:   e.expelled,
+		meters:     e.meters,
+		tickets:    tickets,
+		all:        make(map[*carrier]struct{}),
+		neighbours: make(map[wire.NodeID]*neighbour),
+	}
+
+	e.router = newRouter(e.tasks.ctx, e.self, e.carriers)
+
+	// Streams, and their users.
+	flows := &flowTable{tasks: e.tasks, log: c.Logger, router: e.router}
+	e.streams = &streamMaker{
+		tasks:    e.tasks,
+		once:     once,
+		self:     e.self,
+		expelled: e.expelled,
+		router:   e.router,
+		flows:    flows,
+		throttle: e.throttle,
+	}
+
+	e.links = &linkTable{
+		tasks:   e.tasks,
+		events:  e.events,
+		once:    once,
+		self:    e.self,
+		router:  e.router,
+		streams: e.streams,
+		nodes:   make(map[wire.NodeID]*linkedNode),
+	}
+
+	e.admission = &admission{
+		tasks:     e.tasks,
+		events:    e.events,
+		log:       c.Logger,
+		self:      e.self,
+		router:    e.router,
+		join:      c.Join,
+		admitting: make(chan struct{}, 1),
+		forwarded: make(chan struct{}, ca.MaxJoins),
+	}
+
+	// A stream can start a hole punch, which makes a carrier that has streams again. The server and the relay
+	// therefore reach the puncher through functions.
+	server := &streamServer{
+		handlers:   c.Handlers,
+		serveReach: func(ctx context.Context, s *Stream) { e.puncher.serveReach(ctx, s) },
+		noRelay:    c.NoRelay,
+		quotas:     &streamQuotas{maxStreams: c.MaxStreams, open: make(map[account]int)},
+		tasks:      e.tasks,
+		events:     e.events,
+		once:       once,
+		self:       e.self,
+		carriers:   e.carriers,
+		streams:    e.streams,
+		flows:      flows,
+		links:      e.links,
+		admission:  e.admission,
+		relay:      &relay{self: e.self, router: e.router, throttle: e.throttle, improve: e.Improve},
+	}
+
+	// The sources of new carriers.
+	e.connector = &connector{
+		tasks:     e.tasks,
+		self:      e.self,
+		carriers:  e.carriers,
+		keepalive: e.keepalive,
+		server:    server,
+		streams:   e.streams,
+		links:     e.links,
+		admission: e.admission,
+	}
+
+	e.acceptor = &acceptor{
+		tasks:     e.tasks,
+		events:    e.events,
+		once:      once,
+		self:      e.self,
+		tickets:   tickets,
+		connector: e.connector,
+		admission: e.admission,
+		request:   c.Request,
+		limits:    newAcceptLimits(),
+	}
+
+	e.puncher = &puncher{
+		network:   c.Network,
+		noListen:  c.NoListen,
+		tasks:     e.tasks,
+		log:       c.Logger,
+		self:      e.self,
+		carriers:  e.carriers,
+		streams:   e.streams,
+		links:     e.links,
+		connector: e.connector,
+		acceptor:  e.acceptor,
+		schedule:  newPunchSchedule(),
+	}
+
 	return e, nil
+}
+
+// Events returns the channel of events, which are in order for each peer. [Endpoint.Close] closes the
+// channel.
+func (e *Endpoint) Events() <-chan Event {
+	return e.events.c
+}
+
+// ID returns the node's ID, or zero before it is admitted.
+func (e *Endpoint) ID() wire.NodeID {
+	return e.self.id()
 }
 
 // Admit sets the identity that the endpoint received when it joined the session, or a renewed one (see
 // [ca.JoinRequest].Renew). The endpoint uses s to issue certificates to other nodes; s may be nil.
 func (e *Endpoint) Admit(id *ca.Identity, s *ca.Signer) error {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	if e.identity != nil && e.identity.ID != id.ID {
-		return fmt.Errorf("this node is already admitted as %s", e.identity.ID.Short())
-	}
-	e.identity, e.signer = id, s
-	return nil
+	return e.self.set(id, s)
 }
 
-// SiteAddress returns this end's address in a TCP connection to a hub of its site. It returns the zero
-// address if there is no such connection.
-func (e *Endpoint) SiteAddress() netip.Addr {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	for c := range e.carriers {
-		if c.kind == Local || c.peer.Role != wire.RoleHub || c.peer.Site != e.identity.Site {
-			continue
+// OfferAdmission offers a hub new certificates over an existing connection, as [Options].Admit does for a
+// new connection. A hub's certificate for admitting pilots is valid for one day. To keep admitting pilots,
+// the hub needs an offer well before the second half of that day ends. It is not an error if the hub does
+// not need one yet. OfferAdmission times out after 10 seconds.
+func (e *Endpoint) OfferAdmission(ctx context.Context, hub wire.NodeID) error {
+	id, signer := e.self.get()
+	if id == nil || signer == nil {
+		return errors.New("offer new certificates to a hub: this node cannot issue certificates")
+	}
+
+	c := e.carriers.pick(hub, false)
+	if c == nil {
+		return fmt.Errorf("offer new certificates to hub %s: %w", hub.Short(), ErrNoRoute)
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, ca.JoinTimeout)
+	defer cancel()
+	return e.admission.offer(ctx, c, id, signer)
+}
+
+// Expel makes the endpoint refuse all new connections and streams of the expelled nodes. It closes their
+// connections a second later, and with them the streams that it relays for those nodes. Each expulsion
+// replaces the previous one for its site.
+func (e *Endpoint) Expel(list []wire.Expulsion) {
+	e.expelled.add(list)
+
+	e.tasks.spawn(func() {
+		if !backoff.Sleep(e.tasks.ctx, expelDelay) {
+			return
 		}
-		if a, ok := c.conn.LocalAddr().(*net.TCPAddr); ok {
-			return a.AddrPort().Addr().Unmap()
+		for _, c := range e.carriers.list() {
+			if e.expelled.has(c.currentPeer()) {
+				c.close(errExpelled)
+			}
 		}
-	}
-	return netip.Addr{}
-}
-
-// ID returns the node's ID, or zero before it is admitted.
-func (e *Endpoint) ID() wire.NodeID {
-	if id, _ := e.self(); id != nil {
-		return id.ID
-	}
-	return wire.NodeID{}
-}
-
-func (e *Endpoint) self() (*ca.Identity, *ca.Signer) {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	return e.identity, e.signer
-}
-
-// Events returns the channel of events, which are in order for each peer. [Endpoint.Close] closes the
-// channel.
-func (e *Endpoint) Events() <-chan Event { return e.events }
-
-// spawn runs f in a goroutine that Close waits for. It returns false without running f if the endpoint has
-// ended.
-func (e *Endpoint) spawn(f func()) bool {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	if e.ctx.Err() != nil {
-		return false
-	}
-	e.wg.Go(f)
-	return true
-}
-
-// emit delivers an event. It blocks while the event buffer is full.
-func (e *Endpoint) emit(ev Event) {
-	select {
-	case e.events <- ev:
-	case <-e.ctx.Done():
-	}
-}
-
-// Peers returns the nodes to which this node has a link, sorted by ID.
-func (e *Endpoint) Peers() []Peer {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	var peers []Peer
-	for _, n := range e.nodes {
-		if n.link != nil {
-			peers = append(peers, n.link.peer)
-		}
-	}
-	sort.Slice(peers, func(i, j int) bool { return peers[i].ID.Compare(peers[j].ID) < 0 })
-	return peers
-}
-
-// Options configure the multiplexed connection that [Endpoint.Connect] creates.
-type Options struct {
-	// Bulk makes the connection an additional one, reserved for streams that carry much data. No control
-	// link is opened over it.
-	Bulk bool
-	// Admit makes Connect first offer the other end a certificate for the session, issued with
-	// Config.Signer. A node that already has one declines, which is not an error.
-	Admit bool
-	// More opens another connection to the peer process, for the bytes of one bulk stream. It must return
-	// soon after ctx ends. The endpoint owns the returned connection.
-	//
-	// If More is nil, a TCP connection is redialled at the same address, and other connections cannot be
-	// repeated. If this end cannot dial, the peer dials instead.
-	More func(ctx context.Context) (io.ReadWriteCloser, error)
-	// OnClose, if not nil, is called once when the connection ends, in a goroutine of its own, unless
-	// Connect itself failed. [Endpoint.Close] waits for it.
-	OnClose func(error)
-	// Path records how the connection was made, for information only. Zero means a direct dial, or a Unix
-	// socket if the connection is of kind [Local].
-	Path wire.Path
-
-	want wire.NodeID // the expected peer of a connection made by NAT hole punching; otherwise zero
+	})
 }
 
 // Connect starts multiplexing a connection that this end has dialled, opens a stream for control messages
 // on it, and returns the peer. It closes the connection on error, or if ctx ends first. After a success
 // the endpoint owns the connection. Closing the connection must unblock its Reads and Writes.
 func (e *Endpoint) Connect(ctx context.Context, conn io.ReadWriteCloser, kind CarrierKind, o Options) (Peer, error) {
-	p, err := e.connect(ctx, conn, kind, o)
+	p, err := e.connector.connect(ctx, conn, kind, o)
 	if err != nil {
 		return Peer{}, fmt.Errorf("connect: %w", err)
 	}
 	return p, nil
 }
 
-func (e *Endpoint) connect(ctx context.Context, conn io.ReadWriteCloser, kind CarrierKind, o Options) (Peer, error) {
-	id, signer := e.self()
-	if id == nil {
-		conn.Close()
-		return Peer{}, ErrNotAdmitted
-	}
-	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
-	defer cancel()
-	from := mux.Conn(conn)
-	if o.Path != 0 {
-		from = &pathConn{Conn: from, path: o.Path, want: o.want}
-	}
-	c, err := e.dialCarrier(ctx, from, kind, id)
-	if err != nil {
-		conn.Close()
-		return Peer{}, err
-	}
-	e.mu.Lock()
-	c.punched = !o.want.IsZero()
-	if kind == TCP && !c.punched {
-		c.acceptor = endpointOf(from)
-	}
-	e.mu.Unlock()
-	if o.More == nil && kind == TCP {
-		o.More = redial(unwrapConn(from))
-	}
-	c.setDialer(o.More)
-	stop := context.AfterFunc(ctx, func() { c.close(ctx.Err()) })
-	p, err := e.introduce(ctx, c, id, signer, o)
-	if !stop() && err == nil {
-		err = ctx.Err()
-	}
-	if err != nil {
-		c.close(err)
-		return Peer{}, err
-	}
-	if c.punched && o.Bulk {
-		e.spawn(func() { e.closeWhenIdle(c) })
-	}
-	if o.OnClose != nil {
-		e.spawn(func() {
-			<-c.gone
-			o.OnClose(c.cause())
-		})
-	}
-	return p, nil
+// Serve accepts connections until the listener fails, ctx ends or the endpoint is closed. It then closes
+// the listener, and returns an error only if the listener failed. A connection that does not authenticate
+// within 5 seconds is closed. See [listenerLimits] for the limits on such connections. Accepted connections
+// outlive Serve, but not the endpoint.
+func (e *Endpoint) Serve(ctx context.Context, l net.Listener, kind CarrierKind) error {
+	return e.acceptor.serve(ctx, l, kind)
 }
 
-// introduce performs the first steps on a new multiplexed connection: it offers to admit the peer to the
-// session, if requested, and opens the stream that authenticates the peer.
-func (e *Endpoint) introduce(ctx context.Context, c *carrier, id *ca.Identity, signer *ca.Signer, o Options) (Peer, error) {
-	var refused error
-	if o.Admit {
-		if signer == nil {
-			return Peer{}, errors.New("cannot admit the peer to the session: this node cannot issue certificates")
-		}
-		// A failed offer of certificates is not fatal: this node can still exchange messages with a hub
-		// that could not renew its certificates.
-		refused = c.offerAdmission(ctx, id, signer)
+// SendFile writes a file to a connection as fast as the endpoint's limits allow. The connection must be
+// one that was passed to [Config].Request, and the caller must have checked that the request is
+// legitimate.
+func (e *Endpoint) SendFile(conn net.Conn, file io.Reader) error {
+	if first, ok := conn.(*firstConn); ok {
+		first.protect()
+		conn = first.Conn // unwrap, so that the kernel can do the copy
 	}
-	kind := wire.StreamLink
-	if o.Bulk {
-		kind = wire.StreamBulk
+	if e.throttle != nil {
+		return e.throttle.Copy(conn, file)
 	}
-	s, err := c.open(ctx, id, (&nextHop{carrier: c}).open(wire.NodeID{}, id.ID, kind))
-	if err != nil {
-		return Peer{}, errors.Join(refused, err)
-	}
-	if err := s.confirmed(); err != nil {
-		s.raw.Reset()
-		return Peer{}, err
-	}
-	if err := e.setPeer(c, s.peer, o.Bulk); err != nil {
-		s.raw.Reset()
-		return Peer{}, err
-	}
-	s.peer = c.currentPeer()
-	if o.Bulk {
-		_ = s.Close()
-		return s.peer, nil
-	}
-	return s.peer, e.attach(s, true)
+	_, err := io.Copy(conn, file)
+	return err
+}
+
+// Send queues a message for a node and returns at once. If there is no link, it opens one in the
+// background. Messages to one node arrive in order while the link is up. After a [LinkDown], some may have
+// been lost.
+//
+// The error matches [ErrNoRoute] if there is no route. If more than 1 MiB is queued, Send closes the link
+// and the error matches [ErrOverflow].
+func (e *Endpoint) Send(dst wire.NodeID, m wire.Message) error {
+	return e.links.send(dst, m)
+}
+
+// Link waits until there is a link to a node, and opens one if necessary. The error matches [ErrNoRoute]
+// if there is no route.
+func (e *Endpoint) Link(ctx context.Context, dst wire.NodeID) error {
+	return e.links.await(ctx, dst)
+}
+
+// HangUp closes the links to a node that go through hubs. Direct links are not affected. Use it when the
+// node has become silent: if a hub's whole machine fails, the endpoint takes up to Config.DeadAfter to
+// notice. A [LinkDown] follows, and the next message opens a link over the route that is current then.
+func (e *Endpoint) HangUp(id wire.NodeID) {
+	e.links.hangUp(id)
+}
+
+// Peers returns the nodes to which this node has a link, sorted by ID.
+func (e *Endpoint) Peers() []Peer {
+	return e.links.peers()
 }
 
 // OpenStream opens a stream to a node, over a direct connection or through hubs. It gives up after 20
@@ -407,7 +397,7 @@ func (e *Endpoint) OpenStream(ctx context.Context, dst wire.NodeID, kind wire.St
 	case wire.StreamLink, wire.StreamJoin, wire.StreamAdmit, wire.StreamBulk, wire.StreamReach:
 		return nil, fmt.Errorf("open a stream: kind %d is reserved for the transport layer", kind)
 	}
-	s, err := e.openTo(ctx, dst, kind)
+	s, err := e.streams.openTo(ctx, dst, kind)
 	if err != nil {
 		return nil, fmt.Errorf("node %s: %w", dst.Short(), err)
 	}
@@ -417,62 +407,123 @@ func (e *Endpoint) OpenStream(ctx context.Context, dst wire.NodeID, kind wire.St
 	return s, nil
 }
 
-func (e *Endpoint) openTo(ctx context.Context, dst wire.NodeID, kind wire.StreamKind) (*Stream, error) {
-	id, _ := e.self()
-	if id == nil {
-		return nil, ErrNotAdmitted
+// SetRoutes replaces the routing table. It maps each hub to the hubs to cross after this node, in order,
+// ending with that hub. Open streams keep their route, except those through a launcher that has become
+// unreachable; see [transit]. The caller must not modify the map or its lists afterwards.
+func (e *Endpoint) SetRoutes(routes map[wire.NodeID][]wire.NodeID) {
+	if e.router.setRoutes(routes) {
+		e.links.interruptTransit()
 	}
-	w, ok := e.find(dst, kind)
-	if !ok || dst == id.ID {
-		return nil, ErrNoRoute
+}
+
+// SetDefaultRoute sets the node through which streams go if they have no other route. The zero ID means
+// none.
+func (e *Endpoint) SetDefaultRoute(via wire.NodeID) {
+	if e.router.setDefault(via) {
+		e.links.interruptTransit()
 	}
-	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
-	defer cancel()
-	return w.carrier.open(ctx, id, w.open(dst, id.ID, kind))
+}
+
+// SetHubs sets the hubs that relay to a node, best first. At most [wire.MaxHubs] are used, and an empty
+// list removes the node. The endpoint remembers the 16,384 nodes that were most recently set or used.
+// Streams to other nodes take the default route.
+func (e *Endpoint) SetHubs(id wire.NodeID, hubs []wire.NodeID) {
+	e.router.setHubs(id, hubs)
+}
+
+// HubsOf returns the hubs that are known to relay to a node.
+func (e *Endpoint) HubsOf(id wire.NodeID) []wire.NodeID {
+	return e.router.hubsOf(id)
+}
+
+// Path returns the kind of path that a new stream to a node would take, or false if there is no route.
+func (e *Endpoint) Path(id wire.NodeID) (wire.Path, bool) {
+	w, ok := e.router.find(id, wire.StreamLink)
+	if !ok {
+		return wire.PathRouted, false
+	}
+	if peer := w.carrier.currentPeer(); peer.ID == id {
+		return peer.Path, true
+	}
+	return wire.PathRouted, true
+}
+
+// RTT returns the smoothed round-trip time of the newest measured direct connection to a node, or false if
+// there is none. A connection is measured when it is created and when it is idle, at most once per
+// [Config].Keepalive.
+func (e *Endpoint) RTT(id wire.NodeID) (time.Duration, bool) {
+	return e.carriers.rtt(id)
+}
+
+// SiteAddress returns this end's address in a TCP connection to a hub of its site. It returns the zero
+// address if there is no such connection.
+func (e *Endpoint) SiteAddress() netip.Addr {
+	self, _ := e.self.get()
+	if self == nil {
+		return netip.Addr{}
+	}
+
+	for _, c := range e.carriers.list() {
+		peer := c.currentPeer()
+		toOwnHub := peer.Role == wire.RoleHub && peer.Site == self.Site
+		if c.kind == Local || !toOwnHub {
+			continue
+		}
+		if a, ok := c.conn.LocalAddr().(*net.TCPAddr); ok {
+			return a.AddrPort().Addr().Unmap()
+		}
+	}
+	return netip.Addr{}
+}
+
+// SetPeriod sets the interval of heartbeats between this node and its pilots or hubs. The timeouts of
+// connections with a pilot at either end grow with it, so that a large site sends few pings.
+func (e *Endpoint) SetPeriod(period time.Duration) {
+	e.keepalive.period.Store(int64(period))
+}
+
+// Improve requests a direct connection to a reachable node by NAT hole punching, and returns at once. Any
+// link to the node moves to the direct connection as soon as one exists.
+//
+// Improve may be called as often as desired. It does nothing if [Config].Network is nil, if a punch to the
+// node is in progress, or if eight punches that this node requested are running. It also starts no punch
+// within a minute of the last one to the node. That delay doubles after each failure, up to half an hour.
+//
+// A bulk stream that goes through hubs requests a direct connection automatically. Later streams use that
+// connection, but the link does not.
+func (e *Endpoint) Improve(id wire.NodeID) {
+	e.puncher.improve(id, Options{})
+}
+
+// Approach requests a direct connection to a node, as a bulk stream does, and waits for it. Use it before
+// opening a long-lived stream, because a stream keeps the path that it starts on.
+//
+// Approach gives up when the hole punch has made no progress for wait, plus the time that its negotiation has
+// taken. A slow negotiation means that the hosts or the hub are busy, and relaying the stream would load them
+// further. It never waits for more than 20 seconds. If wait is not positive, it returns at once.
+func (e *Endpoint) Approach(ctx context.Context, id wire.NodeID, wait time.Duration) {
+	e.puncher.approach(ctx, id, wait)
+}
+
+// Traffic returns the traffic with each node so far, including nodes that are gone. It is empty unless
+// [Config].CountTraffic is set. It may be called after [Endpoint.Close].
+func (e *Endpoint) Traffic() map[wire.NodeID]Traffic {
+	return e.meters.traffic()
 }
 
 // Close closes all control links gracefully, waiting at most two seconds. It then closes all connections
 // and streams, waits for the endpoint's goroutines, and closes the Events channel. Handlers must return
 // when their context ends or their stream fails.
 func (e *Endpoint) Close() error {
-	e.mu.Lock()
-	if e.closed {
-		e.mu.Unlock()
+	if !e.carriers.refuseNew() {
 		return nil
 	}
-	e.closed = true
-	var writers []chan struct{}
-	for _, n := range e.nodes {
-		for _, l := range n.links {
-			writers = append(writers, l.writeDone)
-		}
-		n.closeLinks()
-	}
-	e.mu.Unlock()
-	timer := time.NewTimer(closeTimeout)
-	defer timer.Stop()
-	for _, wrote := range writers {
-		select {
-		case <-wrote:
-			continue
-		case <-timer.C:
-		}
-		break
-	}
-	e.mu.Lock()
-	e.cancel()
-	var all []*carrier
-	for c := range e.carriers {
-		all = append(all, c)
-	}
-	e.mu.Unlock()
-	for _, c := range all {
-		c.close(ErrClosed)
-	}
-	for _, c := range all {
-		<-c.gone
-	}
-	e.wg.Wait()
-	close(e.events)
+	e.links.close()
+
+	e.tasks.stop()
+	e.carriers.closeAll()
+	e.tasks.wait()
+
+	close(e.events.c)
 	return nil
 }

@@ -2,6 +2,8 @@ package transport
 
 import (
 	"errors"
+	"sync"
+	"time"
 
 	"github.com/zorilla-grid/zorilla/overlay/ca"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -78,3 +80,43 @@ func (LinkUp) event()       {}
 func (LinkDown) event()     {}
 func (Received) event()     {}
 func (Joined) event()       {}
+
+const (
+	maxEvents     = 256         // buffered events; when the buffer is full, no more messages are read from peers
+	limitInterval = time.Minute // minimum time between two events about one limit
+)
+
+// An eventQueue delivers events to the endpoint's user. It is safe for concurrent use.
+type eventQueue struct {
+	tasks *taskGroup
+	c     chan Event
+
+	mu              sync.Mutex
+	limitReportedAt [wire.LastLimit + 1]time.Time
+}
+
+func newEventQueue(tasks *taskGroup) *eventQueue {
+	return &eventQueue{tasks: tasks, c: make(chan Event, maxEvents)}
+}
+
+// emit delivers an event. It blocks while the queue is full, and must be called from a goroutine that the task
+// group waits for.
+func (q *eventQueue) emit(ev Event) {
+	select {
+	case q.c <- ev:
+	case <-q.tasks.ctx.Done():
+	}
+}
+
+// reportLimit emits a [LimitReached] event, unless there was a recent one for that limit. It does not block.
+func (q *eventQueue) reportLimit(reached wire.LimitReached) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+
+	last := &q.limitReportedAt[reached.Limit]
+	if time.Since(*last) < limitInterval {
+		return
+	}
+	*last = time.Now()
+	q.tasks.spawn(func() { q.emit(LimitReached(reached)) })
+}

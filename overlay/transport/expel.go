@@ -2,6 +2,7 @@ package transport
 
 import (
 	"fmt"
+	"sync"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/overlay/ca"
@@ -14,44 +15,30 @@ const expelDelay = time.Second
 
 var errExpelled = fmt.Errorf("%w: the guest was revoked, or has joined again as another node", ca.ErrUntrusted)
 
-// Expel makes the endpoint refuse all new connections and streams of the expelled nodes. It closes their
-// connections a second later, and with them the streams that it relays for those nodes. Each expulsion
-// replaces the previous one for its site.
-func (e *Endpoint) Expel(list []wire.Expulsion) {
+// expulsions records which nodes of guests are no longer trusted. The zero value is empty. It is safe for
+// concurrent use.
+type expulsions struct {
+	mu    sync.Mutex
+	valid map[string]wire.NodeID // by site: the only node that a guest with an expulsion may use
+}
+
+// add records expulsions. Each replaces the previous one for its site.
+func (e *expulsions) add(list []wire.Expulsion) {
 	e.mu.Lock()
+	defer e.mu.Unlock()
+
+	if e.valid == nil {
+		e.valid = make(map[string]wire.NodeID)
+	}
 	for _, x := range list {
-		e.validNodes[x.Site] = x.Except
+		e.valid[x.Site] = x.Except
 	}
-	e.mu.Unlock()
-	e.spawn(func() {
-		select {
-		case <-time.After(expelDelay):
-			e.closeExpelled()
-		case <-e.ctx.Done():
-		}
-	})
 }
 
-func (e *Endpoint) closeExpelled() {
+// has reports whether p is expelled.
+func (e *expulsions) has(p Peer) bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	for c := range e.carriers {
-		if e.isExpelledLocked(c.peer) {
-			c.close(errExpelled)
-		}
-	}
-}
-
-func (e *Endpoint) isExpelled(p Peer) bool {
-	if !wire.IsGuest(p.Site) {
-		return false
-	}
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	return e.isExpelledLocked(p)
-}
-
-func (e *Endpoint) isExpelledLocked(p Peer) bool {
-	valid, ok := e.validNodes[p.Site]
+	valid, ok := e.valid[p.Site]
 	return ok && valid != p.ID
 }

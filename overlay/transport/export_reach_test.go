@@ -28,11 +28,11 @@ const LogAltered = logAltered
 
 // OpenReach opens the stream on which two nodes negotiate a direct connection.
 func (e *Endpoint) OpenReach(ctx context.Context, id wire.NodeID) (*Stream, error) {
-	return e.openTo(ctx, id, wire.StreamReach)
+	return e.streams.openTo(ctx, id, wire.StreamReach)
 }
 
 // ServeConn serves one connection that a test has accepted.
-func (e *Endpoint) ServeConn(conn net.Conn) error { return e.serveConn(conn, TCP) }
+func (e *Endpoint) ServeConn(conn net.Conn) error { return e.acceptor.serveConn(conn, TCP) }
 
 // Readers lists the functions that read replies, with the kinds of message that each accepts.
 var Readers = map[string]struct {
@@ -43,11 +43,11 @@ var Readers = map[string]struct {
 	"lane":  {func(c net.Conn) error { return readLane(c) }, []wire.Kind{wire.KindLane, wire.KindAccepted}},
 	"punch": {func(c net.Conn) error { _, err := readPunch(c); return err }, []wire.Kind{wire.KindPunch}},
 	"reach": {func(c net.Conn) error {
-		return (&punch{e: new(Endpoint), port: 1, ownSecret: make([]byte, wire.ReachSecret)}).exchange(c)
+		return (&punch{port: 1, ownSecret: make([]byte, wire.ReachSecret)}).exchange(c)
 	}, []wire.Kind{wire.KindReach}},
 }
 
 // LoopbackTag returns the tag that a node without addresses sends with a secret.
 func LoopbackTag(n Network, node wire.NodeID, secret []byte) []byte {
-	return (&punch{e: &Endpoint{config: Config{Network: n}}}).loopbackTag(node, secret)
+	return (&punch{network: n}).loopbackTag(node, secret)
 }

@@ -5,7 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/overlay/ca"
@@ -42,7 +44,7 @@ type (
 //
 // If a stripe fails while it is in use, the flow fails. Nothing is retransmitted.
 type flow struct {
-	e      *Endpoint
+	table  *flowTable
 	peer   wire.NodeID
 	self   *ca.Identity
 	name   flowName
@@ -76,35 +78,90 @@ type flow struct {
 	deadline deadline
 }
 
-// newFlow starts the framed transfer of bulk data (a [flow]) on a newly opened, authenticated stream.
-func (e *Endpoint) newFlow(c channel, o *wire.Open, self *ca.Identity, opener bool) (*flow, error) {
+// A flowTable has the state that the flows of an endpoint share: the buffers for reordering, and the flows that
+// peers may add stripes to. It is safe for concurrent use.
+type flowTable struct {
+	tasks  *taskGroup
+	log    *slog.Logger
+	router *router
+
+	held   atomic.Int64 // bytes buffered for reordering, in all flows
+	pieces sync.Pool    // reusable frame buffers, of type *piece
+
+	mu       sync.Mutex
+	accepted map[flowKey]*flow // the flows that peers have opened
+}
+
+// piece returns a frame buffer from the pool. Return it with free.
+func (t *flowTable) piece() *piece {
+	if p, ok := t.pieces.Get().(*piece); ok {
+		return p
+	}
+	return new(piece)
+}
+
+func (t *flowTable) free(p *piece) { t.pieces.Put(p) }
+
+// find returns a flow that a peer has opened, or nil.
+func (t *flowTable) find(key flowKey) *flow {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.accepted[key]
+}
+
+// remove removes a flow that a peer has opened.
+func (t *flowTable) remove(f *flow) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if key := (flowKey{f.peer, f.name}); t.accepted[key] == f {
+		delete(t.accepted, key)
+	}
+}
+
+// start starts the framed transfer of bulk data (a [flow]) on a newly opened, authenticated stream.
+func (t *flowTable) start(c channel, o *wire.Open, self *ca.Identity, opener bool) (*flow, error) {
 	name, err := c.name(o)
 	if err != nil {
 		return nil, err
 	}
+
 	first := newStripe(c, 0)
 	f := &flow{
-		e: e, peer: c.peer.ID, self: self, name: name, opener: opener,
-		stripes: []*stripe{first}, joined: make(chan struct{}), out: first, in: first, nextStripeAt: firstStripe,
+		table:        t,
+		peer:         c.peer.ID,
+		self:         self,
+		name:         name,
+		opener:       opener,
+		stripes:      []*stripe{first},
+		joined:       make(chan struct{}),
+		out:          first,
+		in:           first,
+		nextStripeAt: firstStripe,
 	}
+
 	if o.Stream == wire.StreamSwarm {
 		f.nextStripeAt = firstSwarmStripe
 	}
-	f.ctx, f.cancel = context.WithCancel(e.ctx)
+
+	f.ctx, f.cancel = context.WithCancel(t.tasks.ctx)
 	if opener {
 		return f, nil
 	}
-	e.bulk.mu.Lock()
-	defer e.bulk.mu.Unlock()
-	if e.bulk.flows == nil {
-		e.bulk.flows = make(map[flowKey]*flow)
+
+	t.mu.Lock()
+	defer t.mu.Unlock()
+
+	if t.accepted == nil {
+		t.accepted = make(map[flowKey]*flow)
 	}
+
 	key := flowKey{f.peer, name}
-	if e.bulk.flows[key] != nil {
+	if t.accepted[key] != nil {
 		f.cancel()
 		return nil, fmt.Errorf("%w: the ID of the bulk stream is already in use", ErrRefused)
 	}
-	e.bulk.flows[key] = f
+
+	t.accepted[key] = f
 	return f, nil
 }
 
@@ -112,11 +169,7 @@ func (e *Endpoint) newFlow(c channel, o *wire.Open, self *ca.Identity, opener bo
 func (f *flow) end() []*stripe {
 	f.cancel()
 	if !f.opener {
-		f.e.bulk.mu.Lock()
-		if key := (flowKey{f.peer, f.name}); f.e.bulk.flows[key] == f {
-			delete(f.e.bulk.flows, key)
-		}
-		f.e.bulk.mu.Unlock()
+		f.table.remove(f)
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -141,17 +194,20 @@ func (f *flow) Reset() {
 func (f *flow) join(s *stripe) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
+
 	if f.ctx.Err() != nil {
 		return ErrClosed
 	}
 	if f.stripeLocked(s.number) != nil {
 		return fmt.Errorf("%w: data connection %d of the stream already exists", ErrRefused, s.number)
 	}
+
 	if f.gather == nil {
 		_ = s.pipe.SetReadDeadline(f.readDeadline)
 	} else {
 		f.gather.read(f, s)
 	}
+
 	_ = s.pipe.SetWriteDeadline(f.writeDeadline)
 	f.stripes = append(f.stripes, s)
 	close(f.joined)
@@ -202,9 +258,11 @@ func (f *flow) lanes() []*stripe {
 func (f *flow) Write(p []byte) (int, error) {
 	f.sending.Lock()
 	defer f.sending.Unlock()
+
 	if f.ended {
 		return 0, ErrClosed
 	}
+
 	var done int
 	for done < len(p) {
 		if err := f.switchStripes(); err != nil {
@@ -228,6 +286,7 @@ func (f *flow) Write(p []byte) (int, error) {
 			return done, err
 		}
 	}
+
 	return done, nil
 }
 
@@ -237,6 +296,7 @@ func (f *flow) switchStripes() error {
 	if len(lanes) == 0 || f.spread != nil && len(lanes) == f.spread.stripes {
 		return nil
 	}
+
 	if f.out.number == 0 {
 		to := lanes[0]
 		if err := f.out.send(frame{frameSwitch, int(to.number), f.sent}, nil); err != nil {
@@ -245,15 +305,18 @@ func (f *flow) switchStripes() error {
 		f.out = to
 		f.policy = stripePolicy{}
 	}
+
 	if len(lanes) == 1 {
 		return nil
 	}
+
 	if f.spread == nil {
 		if err := f.out.send(frame{frameSpread, 0, f.sent}, nil); err != nil {
 			return err
 		}
 		f.spread = newSpreader(f)
 	}
+
 	f.spread.addStripes(lanes)
 	return nil
 }
@@ -273,6 +336,7 @@ func (f *flow) maybeAddStripes(begin time.Time) error {
 			return nil
 		}
 	}
+
 	if f.opener {
 		f.requestStripes(want)
 		return nil
@@ -313,6 +377,7 @@ func (f *flow) Read(p []byte) (int, error) {
 	if len(p) == 0 {
 		return 0, nil
 	}
+
 	for f.gather == nil {
 		if f.left > 0 {
 			n, err := f.in.r.Read(p[:min(len(p), f.left)])
@@ -334,6 +399,7 @@ func (f *flow) Read(p []byte) (int, error) {
 			return 0, err
 		}
 	}
+
 	return f.gather.Read(f, p)
 }
 
@@ -347,6 +413,7 @@ func (f *flow) handleFrame(h frame) error {
 	if h.offset != f.received {
 		return fmt.Errorf("%w: offset is %d, want %d", errFrame, h.offset, f.received)
 	}
+
 	switch h.kind {
 	case frameData:
 		if h.length == 0 || h.length > maxPiece {
@@ -369,6 +436,7 @@ func (f *flow) handleFrame(h frame) error {
 	default:
 		return fmt.Errorf("%w: unknown kind %d", errFrame, h.kind)
 	}
+
 	return nil
 }
 

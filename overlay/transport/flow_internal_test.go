@@ -50,7 +50,7 @@ func newFlowEnds(t *testing.T) *flowEnds {
 		if err != nil {
 			t.Fatal(err)
 		}
-		made, err := e.newFlow(channel{pipe: &memPipe{Conn: end}}, open, nil, i == 0)
+		made, err := e.streams.flows.start(channel{pipe: &memPipe{Conn: end}}, open, nil, i == 0)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -58,7 +58,7 @@ func newFlowEnds(t *testing.T) *flowEnds {
 		t.Cleanup(func() {
 			made.Reset()
 			e.Close()
-			if n := e.bulk.held.Load(); n != 0 {
+			if n := e.streams.flows.held.Load(); n != 0 {
 				t.Errorf("%d bytes are still buffered after the flow has ended", n)
 			}
 		})

@@ -48,7 +48,7 @@ func (f *flow) startGather() {
 		_ = s.pipe.SetReadDeadline(time.Time{}) // the reader's deadline does not apply to background reads
 		g.read(f, s)
 	}
-	f.e.spawn(func() {
+	f.table.tasks.spawn(func() {
 		<-f.ctx.Done()
 		g.mu.Lock()
 		defer g.mu.Unlock()
@@ -63,7 +63,7 @@ func (g *gatherer) read(f *flow, s *stripe) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.readers++
-	if !f.e.spawn(func() { g.finish(f, s, g.run(f, s)) }) {
+	if !f.table.tasks.spawn(func() { g.finish(f, s, g.run(f, s)) }) {
 		g.readers--
 	}
 }
@@ -104,7 +104,7 @@ func (g *gatherer) run(f *flow, s *stripe) error {
 
 // readFrame waits for buffer space and reads a data frame.
 func (g *gatherer) readFrame(f *flow, s *stripe, h frame) error {
-	all := &f.e.bulk.held
+	all := &f.table.held
 	g.mu.Lock()
 	for g.err == nil && h.offset > g.nextOffset && (g.bytes+h.length > maxGather || all.Load()+int64(h.length) > maxGatherAll) {
 		g.waiting++
@@ -116,7 +116,7 @@ func (g *gatherer) readFrame(f *flow, s *stripe, h frame) error {
 	g.bytes += h.length
 	all.Add(int64(h.length))
 	g.mu.Unlock()
-	p := f.e.bulk.piece()
+	p := f.table.piece()
 	p.frame, p.read = h, 0
 	if err == nil {
 		_, err = io.ReadFull(s.r, p.data[:h.length])
@@ -140,8 +140,8 @@ func (g *gatherer) readFrame(f *flow, s *stripe, h frame) error {
 // drop frees a frame. The caller holds the mutex.
 func (g *gatherer) drop(f *flow, p *piece) {
 	g.bytes -= p.length
-	f.e.bulk.held.Add(-int64(p.length))
-	f.e.bulk.free(p)
+	f.table.held.Add(-int64(p.length))
+	f.table.free(p)
 }
 
 func (g *gatherer) wake() {
@@ -182,7 +182,7 @@ func (g *gatherer) clearLocked(f *flow) {
 	if !g.closed || g.readers > 0 {
 		return
 	}
-	f.e.bulk.held.Add(-int64(g.bytes))
+	f.table.held.Add(-int64(g.bytes))
 	g.bytes, g.held = 0, nil
 }
 

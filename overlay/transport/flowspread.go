@@ -25,16 +25,6 @@ type piece struct {
 	data [spreadPiece]byte
 }
 
-// piece returns a frame buffer from the pool. Return it with free.
-func (b *bulk) piece() *piece {
-	if p, ok := b.pieces.Get().(*piece); ok {
-		return p
-	}
-	return new(piece)
-}
-
-func (b *bulk) free(p *piece) { b.pieces.Put(p) }
-
 func newSpreader(f *flow) *spreader {
 	return &spreader{f: f, frames: make(chan *piece), broken: make(chan struct{})}
 }
@@ -44,7 +34,7 @@ func (s *spreader) addStripes(lanes []*stripe) {
 	for _, lane := range lanes[s.stripes:] {
 		limitSendQueue(lane.pipe)
 		s.wg.Add(1)
-		if !s.f.e.spawn(func() { defer s.wg.Done(); s.run(lane) }) {
+		if !s.f.table.tasks.spawn(func() { defer s.wg.Done(); s.run(lane) }) {
 			s.wg.Done()
 			s.fail(ErrClosed)
 		}
@@ -61,7 +51,7 @@ func (s *spreader) run(lane *stripe) {
 				return
 			}
 			err := lane.send(p.frame, p.data[:p.size()])
-			s.f.e.bulk.free(p)
+			s.f.table.free(p)
 			if err != nil {
 				s.fail(err)
 				return
@@ -89,7 +79,7 @@ func (s *spreader) fail(err error) {
 
 // send queues one frame with the first bytes of p, and returns their number.
 func (s *spreader) send(p []byte, offset uint64) (int, error) {
-	next := s.f.e.bulk.piece()
+	next := s.f.table.piece()
 	n := copy(next.data[:], p)
 	next.frame = frame{frameData, n, offset}
 	return n, s.enqueue(next)
@@ -97,7 +87,7 @@ func (s *spreader) send(p []byte, offset uint64) (int, error) {
 
 // requestStripes asks the node that opened the stream to open parallel connections, up to a total of want.
 func (s *spreader) requestStripes(want int) error {
-	next := s.f.e.bulk.piece()
+	next := s.f.table.piece()
 	next.frame = frame{frameMore, want, 0}
 	return s.enqueue(next)
 }

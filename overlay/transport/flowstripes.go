@@ -15,16 +15,18 @@ import (
 func (f *flow) requestStripes(want int) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
+
 	if f.opening || len(f.stripes) > want {
 		return
 	}
-	f.opening = f.e.spawn(func() {
+
+	f.opening = f.table.tasks.spawn(func() {
 		err := f.grow(want)
 		f.mu.Lock()
 		f.opening = false
 		f.mu.Unlock()
 		if err != nil && f.ctx.Err() == nil {
-			f.e.log.Debug("cannot open an additional connection for a stream", "node", f.peer.Short(), "err", err)
+			f.table.log.Debug("cannot open an additional connection for a stream", "node", f.peer.Short(), "err", err)
 		}
 	})
 }
@@ -38,6 +40,7 @@ func (f *flow) grow(want int) error {
 			numbers = append(numbers, number)
 		}
 	}
+
 	f.mu.Unlock()
 	var all errgroup.Group
 	for _, number := range numbers {
@@ -53,6 +56,7 @@ func (f *flow) grow(want int) error {
 			return nil
 		})
 	}
+
 	return all.Wait()
 }
 
@@ -60,15 +64,18 @@ func (f *flow) grow(want int) error {
 func (f *flow) openStripe(number uint8) (*stripe, error) {
 	ctx, cancel := context.WithTimeout(f.ctx, dialTimeout)
 	defer cancel()
-	w, ok := f.e.find(f.peer, wire.StreamStripe)
+
+	w, ok := f.table.router.find(f.peer, wire.StreamStripe)
 	if !ok {
 		return nil, ErrNoRoute
 	}
+
 	o := w.open(f.peer, f.self.ID, wire.StreamStripe)
 	l, err := w.carrier.openLane(ctx, o)
 	if err != nil {
 		return nil, err
 	}
+
 	stop := context.AfterFunc(ctx, l.Reset)
 	s, err := f.introduce(ctx, w.carrier, l, o, number)
 	if !stop() && err == nil {
@@ -87,6 +94,7 @@ func (f *flow) introduce(ctx context.Context, by *carrier, l *lane, o *wire.Open
 	if err := readAccepted(l); err != nil {
 		return nil, err
 	}
+
 	c, err := by.authenticate(ctx, l, o, f.self, true)
 	if err != nil {
 		return nil, err
@@ -94,6 +102,7 @@ func (f *flow) introduce(ctx context.Context, by *carrier, l *lane, o *wire.Open
 	if c.peer.ID != f.peer {
 		return nil, fmt.Errorf("%w: node %s answered instead of node %s", ca.ErrUntrusted, c.peer.ID.Short(), f.peer.Short())
 	}
+
 	s := newStripe(c, number)
 	begin := time.Now()
 	if err := wire.WriteFrame(s, &wire.Stripe{Flow: f.name[:], Number: number}); err != nil {
@@ -102,39 +111,7 @@ func (f *flow) introduce(ctx context.Context, by *carrier, l *lane, o *wire.Open
 	if err := readAccepted(s.r); err != nil {
 		return nil, err
 	}
+
 	s.rtt = time.Since(begin)
 	return s, nil
-}
-
-// serveStripe adds an incoming data connection to the bulk stream that it names, and waits for that stream
-// to end.
-func (c *carrier) serveStripe(p pipe, o *wire.Open, id *ca.Identity, release func()) error {
-	ch, err := c.acceptPipe(p, o, id)
-	if err != nil {
-		return err
-	}
-	s := newStripe(ch, 0)
-	hello, err := wire.ReadAs[*wire.Stripe](s.r, maxAccepted)
-	if err != nil {
-		return fmt.Errorf("read the first frame of an additional data connection: %w", err)
-	}
-	c.e.bulk.mu.Lock()
-	f := c.e.bulk.flows[flowKey{ch.peer.ID, flowName(hello.Flow)}]
-	c.e.bulk.mu.Unlock()
-	if f == nil {
-		_ = wire.WriteFrame(s, &wire.Accepted{Error: "the stream that the data connection belongs to does not exist"})
-		_ = p.Close()
-		return nil // not an error, because the stream may just have ended
-	}
-	if err := accept(s); err != nil {
-		return err
-	}
-	_ = p.SetDeadline(time.Time{})
-	s.number = hello.Number
-	if err := f.join(s); err != nil {
-		return err
-	}
-	release()
-	<-f.ctx.Done()
-	return nil
 }

@@ -20,28 +20,69 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// Serve accepts connections until the listener fails, ctx ends or the endpoint is closed. It then closes
-// the listener, and returns an error only if the listener failed. A connection that does not authenticate
-// within 5 seconds is closed. See [listenerLimits] for the limits on such connections. Accepted connections
-// outlive Serve, but not the endpoint.
-func (e *Endpoint) Serve(ctx context.Context, l net.Listener, kind CarrierKind) error {
+// Limits on connections that have not authenticated.
+const (
+	maxPending  = 1000 // connections in each phase of their setup; see [listenerLimits]
+	acceptRate  = 500  // sustained handshakes per second
+	maxPublic   = 64   // maxPending of public listeners
+	publicRate  = 50   // acceptRate of public listeners
+	publicJoins = 16   // requests to join the session that are forwarded to the launcher at a time
+)
+
+// An acceptor serves incoming connections until they have authenticated, and limits their number and rate. It
+// is safe for concurrent use.
+type acceptor struct {
+	tasks     *taskGroup
+	events    *eventQueue
+	once      *onceLog
+	self      *credentials
+	tickets   *ticketTable
+	connector *connector
+	admission *admission
+	request   func(net.Conn) error // see Config.Request
+	limits    acceptLimits
+}
+
+// acceptLimits are the pools of an [acceptor].
+type acceptLimits struct {
+	site          *listenerLimits // for the session's own listeners
+	public        *listenerLimits // for public listeners
+	siteJoins     *connPool       // requests to join the session that a hub of the site may serve
+	launcherJoins *connPool       // requests to join the session that only the launcher may serve
+	observed      chan struct{}   // connections held open to keep other nodes' NAT port mappings alive
+}
+
+func newAcceptLimits() acceptLimits {
+	return acceptLimits{
+		site:          newListenerLimits(maxPending, acceptRate),
+		public:        newListenerLimits(maxPublic, publicRate),
+		siteJoins:     newConnPool(ca.MaxJoins-publicJoins, handshakeGrace),
+		launcherJoins: newConnPool(publicJoins, handshakeGrace),
+		observed:      make(chan struct{}, maxObserved),
+	}
+}
+
+// serve implements [Endpoint.Serve].
+func (a *acceptor) serve(ctx context.Context, l net.Listener, kind CarrierKind) error {
 	defer l.Close()
 	defer context.AfterFunc(ctx, func() { l.Close() })()
-	defer context.AfterFunc(e.ctx, func() { l.Close() })()
+	defer context.AfterFunc(a.tasks.ctx, func() { l.Close() })()
+
 	algorithm := disableListenerPacing(l)
-	from := e.siteLimits
+	from := a.limits.site
 	if kind == Public {
-		from = e.publicLimits
+		from = a.limits.public
 	}
+
 	for {
 		conn, err := l.Accept()
 		if err != nil {
 			switch {
-			case ctx.Err() != nil || e.ctx.Err() != nil:
+			case ctx.Err() != nil || a.tasks.ctx.Err() != nil:
 				return nil
 			case isTemporary(err):
 				if errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE) {
-					e.reportLimit(wire.LimitReached{Limit: wire.LimitOpenFiles})
+					a.events.reportLimit(wire.LimitReached{Limit: wire.LimitOpenFiles})
 				}
 				if !backoff.Sleep(ctx, 50*time.Millisecond) {
 					return nil
@@ -50,17 +91,18 @@ func (e *Endpoint) Serve(ctx context.Context, l net.Listener, kind CarrierKind) 
 			}
 			return fmt.Errorf("accept on %s: %w", l.Addr(), err)
 		}
-		v := newIncoming(e.ctx, conn)
-		if v.move(e.ctx, from.silent) != nil {
+
+		v := newIncoming(a.tasks.ctx, conn)
+		if v.move(a.tasks.ctx, from.silent) != nil {
 			conn.Close()
 			continue
 		}
-		if !e.spawn(func() {
+		if !a.tasks.spawn(func() {
 			defer func() { v.leave() }()
 			restorePacing(unwrapConn(conn), algorithm)
-			if err := e.serveIncoming(v, kind, from); err != nil {
+			if err := a.serveIncoming(v, kind, from); err != nil {
 				conn.Close()
-				e.once.warn("incoming connection refused", conn, v.explain(err))
+				a.once.warn("incoming connection refused", conn, v.explain(err))
 			}
 		}) {
 			v.leave()
@@ -68,6 +110,139 @@ func (e *Endpoint) Serve(ctx context.Context, l net.Listener, kind CarrierKind) 
 			return nil
 		}
 	}
+}
+
+// serveConn serves a connection that did not come from a listener of [acceptor.serve].
+func (a *acceptor) serveConn(conn net.Conn, kind CarrierKind) error {
+	v := newIncoming(a.tasks.ctx, conn)
+	defer func() { v.leave() }()
+	return a.serveIncoming(v, kind, a.limits.site)
+}
+
+// serveIncoming serves an accepted connection. Depending on its first bytes, it becomes a multiplexed
+// connection or a separate data connection, or carries one request, such as a request to join the session.
+func (a *acceptor) serveIncoming(v *incoming, kind CarrierKind, from *listenerLimits) error {
+	conn := v.conn
+	if kind == Local {
+		if err := checkOwner(conn); err != nil {
+			return err
+		}
+		conn, err := a.tickets.classifyConn(conn, Local)
+		if conn == nil {
+			return err
+		}
+		v.leave()
+		_, err = a.connector.start(conn, Local, false, mux.LocalWindow, nil)
+		return err
+	}
+
+	origin, raw := conn, unwrapConn(conn)
+	conn, err := a.tickets.classifyConn(raw, TCP)
+	if conn == nil {
+		return err
+	}
+
+	tuneTCP(raw)
+	first, ok := conn.(*firstConn)
+	isHTTP := ok && first.first[0] == 'G'
+	if isHTTP && a.request != nil {
+		defer conn.Close()
+		first.protect = v.leave
+		return a.request(conn)
+	}
+
+	_ = conn.SetDeadline(time.Now().Add(openTimeout))
+	conn, protocols, err := peekHello(conn)
+	if err != nil {
+		return err
+	}
+
+	id, signer := a.self.get()
+	if id == nil {
+		return ErrNotAdmitted
+	}
+	if err := v.move(v.ctx, from.handshakes); err != nil {
+		return err
+	}
+
+	if wait := from.rate.take(time.Now()); wait > 0 && !backoff.Sleep(v.ctx, wait) {
+		from.rate.refund()
+		return context.Cause(v.ctx)
+	}
+
+	_ = conn.SetDeadline(time.Now().Add(openTimeout))
+	if slices.Contains(protocols, alpnObserve) {
+		return a.serveObserve(conn, id, kind, v.leave)
+	}
+
+	byLauncher := slices.Contains(protocols, ca.LauncherProtocol)
+	if byLauncher || slices.Contains(protocols, ca.JoinProtocol) {
+		return a.serveJoin(v, conn, kind, signer, byLauncher)
+	}
+	return a.connector.secureAccepted(conn, origin, kind, id, v.leave)
+}
+
+// serveJoin serves or forwards the request to join the session that v carries. It reads from conn. If
+// byLauncher is set, only the launcher may serve the request.
+func (a *acceptor) serveJoin(v *incoming, conn net.Conn, kind CarrierKind, signer *ca.Signer, byLauncher bool) error {
+	if !byLauncher && kind == Public {
+		return fmt.Errorf("%w: only the launcher admits nodes on a hub's public address", ca.ErrRefused)
+	}
+
+	joins := a.limits.siteJoins
+	if byLauncher {
+		joins = a.limits.launcherJoins
+	}
+	if err := v.move(v.ctx, joins); err != nil {
+		return fmt.Errorf("too many concurrent requests to join the session (limit %d): %w", joins.size, err)
+	}
+
+	_ = conn.SetDeadline(time.Time{})
+	if signer != nil && (!byLauncher || signer.Launcher()) {
+		return a.admission.admit(v.ctx, signer, conn)
+	}
+	defer conn.Close()
+	return a.admission.forward(v.ctx, conn, wire.NodeID{}, wire.MaxHops, func(error) {})
+}
+
+// serveObserve sends a member of the session the address from which it connects. It then holds the
+// connection for as long as NAT hole punching may take, to keep the NAT's port mapping alive. It calls the
+// function authenticated once the member has authenticated.
+func (a *acceptor) serveObserve(conn net.Conn, id *ca.Identity, kind CarrierKind, authenticated func()) error {
+	defer conn.Close()
+	defer context.AfterFunc(a.tasks.ctx, func() { conn.Close() })()
+	c := tls.Server(conn, id.TLSConfig(alpnObserve))
+	if err := c.HandshakeContext(a.tasks.ctx); err != nil {
+		return err
+	}
+
+	m, err := id.Verify(c.ConnectionState(), alpnObserve)
+	if err == nil {
+		err = checkListenerAccess(m, kind)
+	}
+	if err != nil {
+		return err
+	}
+
+	authenticated()
+	seen := endpointOf(conn)
+	if !seen.IsValid() || seen.Port() == 0 || seen.Addr().Zone() != "" {
+		return errors.New("the client's address is not a valid TCP endpoint")
+	}
+	if err := wire.WriteFrame(c, &wire.Observed{Endpoint: seen}); err != nil {
+		return err
+	}
+
+	select {
+	case a.limits.observed <- struct{}{}:
+		defer func() { <-a.limits.observed }()
+	default:
+		return nil
+	}
+
+	_ = conn.SetDeadline(time.Now().Add(observeHold))
+	_, _ = c.Read(make([]byte, 1)) // wait until the other end closes the connection
+	return nil
 }
 
 // isTemporary reports whether Accept may succeed again, for example after running out of file descriptors,
@@ -154,11 +329,13 @@ type rateLimit struct {
 func (r *rateLimit) take(now time.Time) time.Duration {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+
 	if r.at.IsZero() {
 		r.tokens = r.burst
 	} else {
 		r.tokens = min(r.burst, r.tokens+now.Sub(r.at).Seconds()*r.perSecond)
 	}
+
 	r.at = now
 	r.tokens--
 	if r.tokens >= 0 {
@@ -174,103 +351,6 @@ func (r *rateLimit) refund() {
 	r.tokens++
 }
 
-// serveConn serves a connection that did not come from a listener of [Endpoint.Serve].
-func (e *Endpoint) serveConn(conn net.Conn, kind CarrierKind) error {
-	v := newIncoming(e.ctx, conn)
-	defer func() { v.leave() }()
-	return e.serveIncoming(v, kind, e.siteLimits)
-}
-
-// serveIncoming serves an accepted connection. Depending on its first bytes, it becomes a multiplexed
-// connection or a separate data connection, or carries one request, such as a request to join the session.
-func (e *Endpoint) serveIncoming(v *incoming, kind CarrierKind, from *listenerLimits) error {
-	conn := v.conn
-	if kind == Local {
-		if err := checkOwner(conn); err != nil {
-			return err
-		}
-		conn, err := e.classifyConn(conn, Local)
-		if conn == nil {
-			return err
-		}
-		v.leave()
-		_, err = e.startCarrier(conn, Local, false, mux.LocalWindow, nil)
-		return err
-	}
-	origin, raw := conn, unwrapConn(conn)
-	conn, err := e.classifyConn(raw, TCP)
-	if conn == nil {
-		return err
-	}
-	tuneTCP(raw)
-	if first, ok := conn.(*firstConn); ok && first.first[0] == 'G' && e.config.Request != nil {
-		defer conn.Close()
-		first.protect = v.leave
-		return e.config.Request(conn)
-	}
-	_ = conn.SetDeadline(time.Now().Add(openTimeout))
-	conn, protocols, err := peekHello(conn)
-	if err != nil {
-		return err
-	}
-	id, signer := e.self()
-	if id == nil {
-		return ErrNotAdmitted
-	}
-	if err := v.move(v.ctx, from.handshakes); err != nil {
-		return err
-	}
-	if wait := from.rate.take(time.Now()); wait > 0 && !backoff.Sleep(v.ctx, wait) {
-		from.rate.refund()
-		return context.Cause(v.ctx)
-	}
-	_ = conn.SetDeadline(time.Now().Add(openTimeout))
-	if slices.Contains(protocols, alpnObserve) {
-		return e.puncher.serveObserve(conn, id, kind, v.leave)
-	}
-	byLauncher := slices.Contains(protocols, ca.LauncherProtocol)
-	if byLauncher || slices.Contains(protocols, ca.JoinProtocol) {
-		joins := e.launcherJoins
-		if !byLauncher {
-			joins = e.siteJoins
-		}
-		if !byLauncher && kind == Public {
-			return fmt.Errorf("%w: only the launcher admits nodes on a hub's public address", ca.ErrRefused)
-		}
-		if err := v.move(v.ctx, joins); err != nil {
-			return fmt.Errorf("too many concurrent requests to join the session (limit %d): %w", joins.size, err)
-		}
-		_ = conn.SetDeadline(time.Time{})
-		if signer != nil && (!byLauncher || signer.Launcher()) {
-			return e.admit(v.ctx, signer, conn)
-		}
-		defer conn.Close()
-		return e.pipeJoin(v.ctx, conn, wire.NodeID{}, wire.MaxHops, func(error) {})
-	}
-	start := time.Now()
-	tcp := e.newVanishConn(conn)
-	c := tls.Server(tcp, carrierConfig(id))
-	if err := c.HandshakeContext(e.ctx); err != nil {
-		return err
-	}
-	m, err := id.Verify(c.ConnectionState(), alpnCarrier)
-	p := peerOf(m)
-	if err == nil {
-		err = checkListenerAccess(m, kind)
-	}
-	if err == nil {
-		err = checkPeerPath(origin, &p)
-	}
-	if err != nil {
-		return err
-	}
-	v.leave()
-	_ = conn.SetDeadline(time.Time{})
-	tcp.peer.Store(new(p.ID))
-	_, err = e.startCarrier(c, TCP, false, mux.WindowFor(time.Since(start)), &p)
-	return err
-}
-
 // checkListenerAccess rejects members on a public listener unless the launcher itself has admitted them. Otherwise a
 // site could insert its own pilots into other sites.
 func checkListenerAccess(m ca.Member, kind CarrierKind) error {
@@ -278,42 +358,6 @@ func checkListenerAccess(m ca.Member, kind CarrierKind) error {
 		return fmt.Errorf("%w: a hub of site %s admitted node %s, but a public hub accepts only nodes that the launcher admitted", ca.ErrUntrusted, m.Site, m.ID.Short())
 	}
 	return nil
-}
-
-// dialCarrier secures and starts multiplexing a connection that this end has dialled.
-func (e *Endpoint) dialCarrier(ctx context.Context, conn net.Conn, kind CarrierKind, id *ca.Identity) (*carrier, error) {
-	if kind == Local {
-		return e.startCarrier(conn, Local, true, mux.LocalWindow, nil)
-	}
-	tuneTCP(unwrapConn(conn))
-	start := time.Now()
-	tcp := e.newVanishConn(&replayConn{Conn: conn, r: bufio.NewReaderSize(conn, readAhead)})
-	c := tls.Client(tcp, carrierConfig(id))
-	if err := c.HandshakeContext(ctx); err != nil {
-		return nil, err
-	}
-	m, err := id.Verify(c.ConnectionState(), alpnCarrier)
-	p := peerOf(m)
-	if err == nil {
-		err = checkPeerPath(conn, &p)
-	}
-	if err != nil {
-		return nil, err
-	}
-	tcp.peer.Store(new(p.ID))
-	return e.startCarrier(c, TCP, true, mux.WindowFor(time.Since(start)), &p)
-}
-
-// alpnCarrier is the TLS protocol name (ALPN) of a multiplexed connection. A stream's ALPN name includes
-// its kind, so that a hub cannot substitute one kind for another.
-const alpnCarrier = "zorilla/1"
-
-func alpnStream(k wire.StreamKind) string { return fmt.Sprintf("zorilla-stream-%d/1", k) }
-
-func carrierConfig(id *ca.Identity) *tls.Config {
-	config := id.TLSConfig(alpnCarrier)
-	config.DynamicRecordSizingDisabled = true
-	return config
 }
 
 var (

@@ -21,7 +21,7 @@ type LoopbackNetwork interface {
 // key. The secret makes each tag different, so tags identify no host. The ID keeps a peer from sending a
 // node's own tag back. The addresses tell apart virtual machines that were cloned while running.
 func (a *punch) loopbackTag(node wire.NodeID, secret []byte) []byte {
-	network, ok := a.e.config.Network.(LoopbackNetwork)
+	network, ok := a.network.(LoopbackNetwork)
 	if !ok || network.LoopbackKey() == nil {
 		return nil
 	}

@@ -29,7 +29,9 @@ const (
 
 // A punch is this node's state in one attempt at NAT hole punching.
 type punch struct {
-	e              *Endpoint
+	network        Network
+	tasks          *taskGroup
+	schedule       *punchSchedule
 	self           wire.NodeID
 	peer           wire.NodeID
 	port           uint16
@@ -48,21 +50,26 @@ func (r *puncher) prepare(ctx context.Context, s *Stream) (*punch, error) {
 	if wire.IsGuest(s.Peer().Site) { // a guest must neither learn this host's addresses nor choose any that it dials
 		return nil, errPunchWithGuest
 	}
-	id, _ := r.e.self()
+
+	id, _ := r.self.get()
 	a := &punch{
-		e:              r.e,
+		network:        r.network,
+		tasks:          r.tasks,
+		schedule:       r.schedule,
 		self:           id.ID,
 		peer:           s.Peer().ID,
 		closeObservers: func() {},
 		sameSite:       id.Site == s.Peer().Site,
 		ownSecret:      make([]byte, wire.ReachSecret),
 	}
+
 	crand.Read(a.ownSecret)
-	if r.e.config.NoListen {
+	if r.noListen {
 		a.port = minSourcePort + uint16(rand.IntN(maxSourcePort-minSourcePort))
 	} else if err := a.listen(); err != nil {
 		return nil, err
 	}
+
 	a.own, a.closeObservers = r.describe(ctx, a.port, a.listener != nil, !s.peer.Direct)
 	if err := a.exchange(s); err != nil {
 		a.close()
@@ -73,7 +80,7 @@ func (r *puncher) prepare(ctx context.Context, s *Stream) (*punch, error) {
 
 // listen opens the socket on which the peer may connect during hole punching.
 func (a *punch) listen() error {
-	l, err := a.e.config.Network.Listen(0)
+	l, err := a.network.Listen(0)
 	if err != nil {
 		return err
 	}
@@ -96,6 +103,7 @@ func (a *punch) exchange(s io.ReadWriter) error {
 		Observed: a.own.Observed,
 		Loopback: a.loopbackTag(a.self, a.ownSecret),
 	}
+
 	if err := wire.WriteFrame(s, own); err != nil {
 		return err
 	}
@@ -107,6 +115,7 @@ func (a *punch) exchange(s io.ReadWriter) error {
 	if r.Error != "" {
 		return fmt.Errorf("%w: %s", ErrRefused, r.Error)
 	}
+
 	a.other, a.peerSecret = endOf(r), r.Secret
 	a.useLoopback(own.Loopback, r.Loopback)
 	return nil
@@ -156,7 +165,7 @@ func (a *punch) run(ctx context.Context, calls []routing.Call, accepted routing.
 				conn.Close()
 			}
 		}
-		a.e.puncher.setDialling(a.peer, true)
+		a.schedule.setDialling(a.peer, true)
 		for _, c := range calls {
 			busy.Go(func() {
 				if conn := a.call(ctx, c); conn != nil {
@@ -188,14 +197,16 @@ func (a *punch) call(ctx context.Context, c routing.Call) net.Conn {
 	if !backoff.Sleep(ctx, c.After) {
 		return nil
 	}
+
 	var port uint16
 	if c.Bound {
 		port = a.port
 	}
+
 	for {
-		conn, err := a.e.config.Network.Dial(ctx, port, c.To)
+		conn, err := a.network.Dial(ctx, port, c.To)
 		if err == nil {
-			a.e.puncher.setDialling(a.peer, false)
+			a.schedule.setDialling(a.peer, false)
 			if err = a.exchangeSecrets(ctx, conn, c.By); err == nil {
 				return conn
 			}
@@ -222,8 +233,8 @@ func (a *punch) acceptLoop(ctx context.Context, by routing.Method, deliver func(
 			}
 			return
 		}
-		a.e.puncher.setDialling(a.peer, false)
-		_, leave, err := callers.enter(ctx, a.e.ctx, conn)
+		a.schedule.setDialling(a.peer, false)
+		_, leave, err := callers.enter(ctx, a.tasks.ctx, conn)
 		if err != nil {
 			conn.Close()
 			continue

@@ -2,7 +2,6 @@ package transport
 
 import (
 	"sync"
-	"time"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
@@ -10,8 +9,6 @@ import (
 const (
 	programFactor = 4  // the connections of programs get this multiple of Config.MaxStreams
 	relayFactor   = 32 // a hub or launcher gets this multiple of a quota for all nodes behind it
-
-	limitInterval = time.Minute // minimum time between two events about one limit
 )
 
 // A streamClass is a group of stream kinds with its own quota, which other streams cannot use up.
@@ -97,20 +94,4 @@ func (q *streamQuotas) release(accounts ...account) {
 			delete(q.open, a)
 		}
 	}
-}
-
-// reportLimit emits a [LimitReached] event, unless there was a recent one for that limit. It does not block.
-func (e *Endpoint) reportLimit(reached wire.LimitReached) {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	e.reportLimitLocked(reached)
-}
-
-func (e *Endpoint) reportLimitLocked(reached wire.LimitReached) {
-	last := &e.limitReportedAt[reached.Limit]
-	if e.ctx.Err() != nil || time.Since(*last) < limitInterval {
-		return
-	}
-	*last = time.Now()
-	e.wg.Go(func() { e.emit(LimitReached(reached)) })
 }

@@ -2,76 +2,123 @@ package transport
 
 import (
 	"errors"
+	"fmt"
 	"io"
 	"net"
+	"sync"
 	"sync/atomic"
 	"syscall"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/overlay/liveness"
+	"github.com/zorilla-grid/zorilla/overlay/transport/mux"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// SetPeriod sets the interval of heartbeats between this node and its pilots or hubs. The timeouts of
-// connections with a pilot at either end grow with it, so that a large site sends few pings.
-func (e *Endpoint) SetPeriod(period time.Duration) {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	e.period = period
+// A keepalive pings silent carriers, and closes those that stay silent. It is safe for concurrent use.
+type keepalive struct {
+	once      *onceLog
+	self      *credentials
+	pingAfter time.Duration // see Config.Keepalive
+	deadAfter time.Duration // see Config.DeadAfter
+	started   time.Time
+	period    atomic.Int64 // a time.Duration; see [Endpoint.SetPeriod]
 }
 
-// timeouts returns the silence after which the connection is pinged, and that after which it is closed.
-func (c *carrier) timeouts() (keepalive, deadAfter time.Duration) {
-	e := c.e
-	e.mu.Lock()
-	defer e.mu.Unlock()
+// authTimeout is how long a multiplexed connection may exist before its peer has authenticated.
+const authTimeout = 30 * time.Second
 
-	keepalive, deadAfter = e.config.Keepalive, e.config.DeadAfter
-	hasPilot := c.peer.Role == wire.RolePilot || e.identity != nil && e.identity.Role == wire.RolePilot
-	if e.period <= liveness.Period || !hasPilot {
-		return keepalive, deadAfter
+// watch keeps the connection c alive with pings. It closes the connection if nothing arrives for too long,
+// or if the peer does not authenticate in time.
+func (k *keepalive) watch(c *carrier) {
+	var pings sync.WaitGroup
+	defer pings.Wait()
+	tick := time.NewTimer(k.untilCheck(k.pingAfter))
+	defer tick.Stop()
+	late := time.NewTimer(authTimeout)
+	defer late.Stop()
+
+	authenticated := c.authenticated
+	asked := make(chan struct{}, 1)
+	ask := func() {
+		select {
+		case asked <- struct{}{}:
+			pings.Go(func() { c.ping(); <-asked })
+		default: // the previous ping is still unanswered
+		}
 	}
-	return max(keepalive, liveness.KeepaliveTimeout(e.period)), max(deadAfter, liveness.ConnectionTimeout(e.period))
+
+	for {
+		select {
+		case <-c.mux.Session.CloseChan():
+			c.close(mux.ErrCarrierClosed)
+			return
+		case <-authenticated:
+			late.Stop()
+			authenticated = nil
+			ask()
+		case <-late.C:
+			k.once.warn("unauthenticated connection closed", c.conn, errors.New("the peer did not authenticate in time"))
+			c.close(errors.New("the peer did not authenticate in time"))
+		case <-tick.C:
+			pingAfter, deadAfter := k.timeouts(c.currentPeer())
+			tick.Reset(k.untilCheck(pingAfter))
+			switch silence := c.mux.Pipe.Silence(); {
+			case silence >= deadAfter:
+				c.close(fmt.Errorf("%w for %v", ErrSilent, silence.Round(time.Second)))
+			case silence >= pingAfter:
+				ask()
+			}
+		}
+	}
+}
+
+// timeouts returns the silence after which a connection to peer is pinged, and that after which it is closed.
+func (k *keepalive) timeouts(peer Peer) (pingAfter, deadAfter time.Duration) {
+	period := time.Duration(k.period.Load())
+	self, _ := k.self.get()
+	isPilot := self != nil && self.Role == wire.RolePilot
+	hasPilot := isPilot || peer.Role == wire.RolePilot
+
+	if period <= liveness.Period || !hasPilot {
+		return k.pingAfter, k.deadAfter
+	}
+	return max(k.pingAfter, liveness.KeepaliveTimeout(period)), max(k.deadAfter, liveness.ConnectionTimeout(period))
 }
 
 // untilCheck returns the time until a connection's silence is checked next. All connections are checked at the
 // same moments, so that an idle hub rarely wakes up.
-func (e *Endpoint) untilCheck(interval time.Duration) time.Duration {
-	return interval - time.Since(e.started)%interval
+func (k *keepalive) untilCheck(interval time.Duration) time.Duration {
+	return interval - time.Since(k.started)%interval
 }
 
 // A vanishConn is the TCP connection below a carrier's TLS. It notices when the peer's host ends the
 // connection. A live process ends TLS first, after which nothing more is read.
 type vanishConn struct {
 	net.Conn
-	e    *Endpoint
-	peer atomic.Pointer[wire.NodeID] // nil until the peer has authenticated
+	deadAfter time.Duration                // see Config.DeadAfter
+	vanished  func(wire.NodeID, time.Time) // called when the peer's host has ended the connection
+	peer      atomic.Pointer[wire.NodeID]  // nil until the peer has authenticated
 
 	// Used only by the reading goroutine.
 	readAt    time.Time
 	resumedAt time.Time // when the latest long silence ended
 }
 
-func (e *Endpoint) newVanishConn(conn net.Conn) *vanishConn {
-	return &vanishConn{Conn: conn, e: e, readAt: time.Now()}
-}
-
 func (c *vanishConn) Read(p []byte) (int, error) {
 	n, err := c.Conn.Read(p)
 	now := time.Now()
-	if now.Sub(c.readAt) > 3*c.e.config.DeadAfter/4 {
+	if now.Sub(c.readAt) > 3*c.deadAfter/4 {
 		c.resumedAt = now
 	}
+
 	c.readAt = now
 
 	// After a long silence, a live peer may have closed the connection without getting its last bytes through.
 	ended := err == io.EOF || errors.Is(err, syscall.ECONNRESET)
-	if id := c.peer.Load(); ended && id != nil && now.Sub(c.resumedAt) > liveness.Period {
-		c.e.mu.Lock()
-		defer c.e.mu.Unlock()
-		if peer := c.e.nodes[*id]; peer != nil {
-			peer.vanishedAt = now
-		}
+	working := now.Sub(c.resumedAt) > liveness.Period
+	if id := c.peer.Load(); id != nil && ended && working {
+		c.vanished(*id, now)
 	}
 	return n, err
 }

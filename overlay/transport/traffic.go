@@ -3,6 +3,7 @@ package transport
 import (
 	"crypto/tls"
 	"net"
+	"sync"
 	"sync/atomic"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -24,13 +25,58 @@ type Traffic struct {
 	Path wire.Path
 }
 
-// Traffic returns the traffic with each node so far, including nodes that are gone. It is empty unless
-// [Config].CountTraffic is set. It may be called after [Endpoint.Close].
-func (e *Endpoint) Traffic() map[wire.NodeID]Traffic {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	all := make(map[wire.NodeID]Traffic, len(e.meters))
-	for id, m := range e.meters {
+// A meterTable counts an endpoint's traffic with each node. It is safe for concurrent use.
+type meterTable struct {
+	enabled bool // see Config.CountTraffic
+
+	mu    sync.Mutex
+	nodes map[wire.NodeID]*nodeMeters
+}
+
+func newMeterTable(enabled bool) *meterTable {
+	return &meterTable{enabled: enabled, nodes: make(map[wire.NodeID]*nodeMeters)}
+}
+
+// direct returns the meter for a new connection to p, or nil if its traffic is not counted.
+func (mt *meterTable) direct(p Peer) *meter {
+	mt.mu.Lock()
+	defer mt.mu.Unlock()
+
+	m := mt.nodeLocked(p.ID)
+	if m == nil {
+		return nil
+	}
+	m.path = p.Path
+	return &m.direct
+}
+
+// relayed returns the meter for the streams to a node that hubs relay, or nil if its traffic is not counted.
+func (mt *meterTable) relayed(id wire.NodeID) *meter {
+	mt.mu.Lock()
+	defer mt.mu.Unlock()
+	if m := mt.nodeLocked(id); m != nil {
+		return &m.relayed
+	}
+	return nil
+}
+
+func (mt *meterTable) nodeLocked(id wire.NodeID) *nodeMeters {
+	m := mt.nodes[id]
+	hasRoom := mt.enabled && len(mt.nodes) < maxMeters
+	if m == nil && hasRoom {
+		m = new(nodeMeters)
+		mt.nodes[id] = m
+	}
+	return m
+}
+
+// traffic returns the totals so far.
+func (mt *meterTable) traffic() map[wire.NodeID]Traffic {
+	mt.mu.Lock()
+	defer mt.mu.Unlock()
+
+	all := make(map[wire.NodeID]Traffic, len(mt.nodes))
+	for id, m := range mt.nodes {
 		sent, received := m.relayed.sent.Load(), m.relayed.received.Load()
 		t := Traffic{Sent: m.direct.sent.Load(), Received: m.direct.received.Load(), Path: m.path}
 		if sent+received > t.Sent+t.Received {
@@ -46,7 +92,7 @@ func (e *Endpoint) Traffic() map[wire.NodeID]Traffic {
 // nodeMeters counts the traffic with one node.
 type nodeMeters struct {
 	direct, relayed meter
-	path            wire.Path // how the newest connection was made; guarded by the endpoint's mutex
+	path            wire.Path // how the newest connection was made; guarded by the table's mutex
 }
 
 // A meter counts bytes in both directions. A nil meter counts nothing.
@@ -62,26 +108,6 @@ func (m *meter) addReceived(bytes int) {
 	if m != nil {
 		m.received.Add(int64(bytes))
 	}
-}
-
-// metersLocked returns the meters of a node, or nil if its traffic is not counted.
-func (e *Endpoint) metersLocked(id wire.NodeID) *nodeMeters {
-	m := e.meters[id]
-	if m == nil && e.config.CountTraffic && len(e.meters) < maxMeters {
-		m = new(nodeMeters)
-		e.meters[id] = m
-	}
-	return m
-}
-
-// relayedMeter returns the meter for the streams to a node that hubs relay.
-func (e *Endpoint) relayedMeter(id wire.NodeID) *meter {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	if m := e.metersLocked(id); m != nil {
-		return &m.relayed
-	}
-	return nil
 }
 
 // A meteredConn counts the bytes of a multiplexed connection, from the moment that its peer is

@@ -2,7 +2,6 @@ package transport
 
 import (
 	"context"
-	"time"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
@@ -30,39 +29,34 @@ func isTransit(kind wire.StreamKind, via Peer, far wire.NodeID) bool {
 }
 
 // transitContext returns the context of the current transit.
-func (e *Endpoint) transitContext() context.Context {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	return e.transit.ctx
+func (r *router) transitContext() context.Context {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.transit.ctx
 }
 
-// avoidLocked ends the transit if the node id, which routes no longer use, is a neighbouring launcher.
-func (e *Endpoint) avoidLocked(id wire.NodeID) {
-	c := e.neighbourLocked(id, search{})
-	if c == nil || c.peer.Role != wire.RoleLauncher {
-		return
+// avoidLocked ends the transit if the node id, which routes no longer use, is a neighbouring launcher. It reports
+// whether it did.
+func (r *router) avoidLocked(id wire.NodeID) bool {
+	c := r.carriers.pick(id, false)
+	if c == nil || c.currentPeer().Role != wire.RoleLauncher {
+		return false
 	}
 
-	e.transit.end()
-	e.transit = newTransit(e.ctx)
-	for _, n := range e.nodes {
-		for _, l := range n.links {
-			if l.inTransit {
-				_ = l.raw.SetReadDeadline(time.Now()) // a reset could block on the stalled connection
-			}
-		}
-	}
+	r.transit.end()
+	r.transit = newTransit(r.ctx)
+	return true
 }
 
 // resetWithTransit arranges for a relayed stream to be reset when the transit ends, if it belongs to it. Only
 // the side away from the launcher is reset, which cannot block; the relay then resets the other. The returned
 // function cancels the arrangement.
-func (e *Endpoint) resetWithTransit(o *wire.Open, from, to *carrier, in, out pipe) (stop func() bool) {
+func (r *router) resetWithTransit(o *wire.Open, from, to *carrier, in, out pipe) (stop func() bool) {
 	switch {
 	case isTransit(o.Stream, to.currentPeer(), o.Dst):
-		return context.AfterFunc(e.transitContext(), in.Reset)
+		return context.AfterFunc(r.transitContext(), in.Reset)
 	case isTransit(o.Stream, from.currentPeer(), o.Src):
-		return context.AfterFunc(e.transitContext(), out.Reset)
+		return context.AfterFunc(r.transitContext(), out.Reset)
 	}
 	return func() bool { return false }
 }

@@ -46,11 +46,11 @@ func TestHostileRoute(t *testing.T) {
 	if _, err := pilot.Connect(t.Context(), conn, TCP, Options{}); err != nil {
 		t.Fatal(err)
 	}
-	w, ok := pilot.find(hub.ID(), wire.StreamFetch)
+	w, ok := pilot.router.find(hub.ID(), wire.StreamFetch)
 	if !ok {
 		t.Fatal("no route to the neighbouring hub")
 	}
-	id, _ := pilot.self()
+	id, _ := pilot.self.get()
 	for _, test := range []struct {
 		name, want string
 		src        wire.NodeID
@@ -63,7 +63,7 @@ func TestHostileRoute(t *testing.T) {
 		{"hub as the source", errBadSource.Error(), hub.ID(), 8, nil},
 		{"without a hop left", errHopLimit.Error(), pilot.ID(), 0, nil},
 	} {
-		_, err := w.carrier.open(t.Context(), id, &wire.Open{Dst: wire.NodeID{9}, Src: test.src, Stream: wire.StreamFetch, Hops: test.hops, Route: test.route})
+		_, err := pilot.streams.open(t.Context(), w.carrier, id, &wire.Open{Dst: wire.NodeID{9}, Src: test.src, Stream: wire.StreamFetch, Hops: test.hops, Route: test.route})
 		if text := reason(err); !strings.Contains(text, test.want) {
 			t.Errorf("%s: got error %q, want %q", test.name, text, test.want)
 		}

@@ -1,0 +1,255 @@
+package transport
+
+import (
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/overlay/ca"
+	"github.com/zorilla-grid/zorilla/overlay/transport/mux"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+)
+
+// Reasons why an incoming stream is refused.
+var (
+	errFirstFrame      = errors.New("cannot read the first frame of a stream")
+	errUnauthenticated = errors.New("the connection is not authenticated")
+	errNoHandler       = errors.New("the node does not serve streams of kind")
+)
+
+// A streamServer dispatches the streams that peers open: to a handler, to the relay, or to the part of the
+// endpoint that serves their kind. It is safe for concurrent use.
+type streamServer struct {
+	handlers   map[wire.StreamKind]Handler // see Config.Handlers
+	serveReach Handler                     // answers a hole punch
+	noRelay    bool                        // see Config.NoRelay
+	quotas     *streamQuotas
+
+	tasks     *taskGroup
+	events    *eventQueue
+	once      *onceLog
+	self      *credentials
+	carriers  *carrierTable
+	streams   *streamMaker
+	flows     *flowTable
+	links     *linkTable
+	admission *admission
+	relay     *relay
+}
+
+// acceptLoop serves the streams that the peer of c opens.
+func (v *streamServer) acceptLoop(c *carrier) {
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	for {
+		select {
+		case c.setups <- struct{}{}:
+		case <-c.mux.Session.CloseChan():
+			return
+		}
+		st, err := c.mux.AcceptStream()
+		if err != nil {
+			c.close(err)
+			return
+		}
+		wg.Go(func() {
+			if err := v.serve(c, st); err != nil {
+				v.once.warn("stream refused", c.conn, err)
+			}
+		})
+	}
+}
+
+// serve handles one stream that the other end has opened.
+func (v *streamServer) serve(c *carrier, st *mux.Stream) (err error) {
+	var once sync.Once
+	release := func() { once.Do(func() { <-c.setups }) }
+	defer release()
+	_ = st.SetDeadline(time.Now().Add(openTimeout))
+	o, err := wire.ReadAs[*wire.Open](st, maxOpen)
+	if err != nil {
+		st.Reset()
+		if c.mux.Session.IsClosed() {
+			return nil
+		}
+		return fmt.Errorf("%w: %w", errFirstFrame, err)
+	}
+
+	st.Bulk = isBulk(o.Stream)
+	id, signer := v.self.get()
+	if id == nil && o.Stream != wire.StreamAdmit {
+		id, signer = v.admission.await()
+	}
+
+	local := o.Dst.IsZero() || (id != nil && o.Dst == id.ID)
+
+	switch {
+	case v.noRelay && (!local || o.Stream == wire.StreamJoin):
+		refuse(st, errNoRelay)
+		return nil
+	case local && o.Stream == wire.StreamJoin:
+		return v.admission.serveJoin(c, st, o, signer)
+	case local && o.Stream == wire.StreamAdmit:
+		return v.admission.serveOffer(st)
+	case id == nil:
+		refuse(st, ErrNotAdmitted)
+		return nil
+	case local && (o.Stream == wire.StreamLink || o.Stream == wire.StreamBulk):
+		return v.serveLink(c, st, o, id)
+	}
+
+	// All other kinds of stream need an authenticated connection. Wait for that, because the control
+	// stream that authenticates the peer may still be in its handshake.
+	timer := time.NewTimer(openTimeout)
+	defer timer.Stop()
+	select {
+	case <-c.authenticated:
+	case <-timer.C:
+		refuse(st, errUnauthenticated)
+		return fmt.Errorf("%w: %w", ErrRefused, errUnauthenticated)
+	case <-c.mux.Session.CloseChan():
+		st.Reset()
+		return nil
+	}
+
+	releaseQuota, full := v.quotas.take(c.currentPeer(), o)
+	if full != nil {
+		v.events.reportLimit(*full)
+		tooMany := fmt.Errorf("too many open streams (limit %d)", full.Max)
+		refuse(st, tooMany)
+		return fmt.Errorf("%w: %w", ErrRefused, tooMany)
+	}
+	defer releaseQuota()
+
+	var p pipe = st
+	if len(o.Ticket) > 0 {
+		l, err := c.acceptLane(v.tasks.ctx, st, o)
+		if err != nil {
+			refuse(st, err)
+			return nil
+		}
+		_ = st.Close()
+		p = l
+	}
+
+	switch {
+	case !local:
+		release()
+		if err := v.relay.forward(v.tasks.ctx, c, p, o); err != nil {
+			refuse(p, err)
+		}
+		return nil // an unreachable destination is routine and is not logged
+	case o.Stream == wire.StreamStripe:
+		if err := v.serveStripe(c, p, o, id, release); err != nil {
+			p.Reset()
+			return fmt.Errorf("accept an additional data connection for a stream: %w", err)
+		}
+		return nil
+	}
+
+	return v.serveStream(c, p, o, id, release)
+}
+
+// serveStream runs the handler of a stream to this node.
+func (v *streamServer) serveStream(c *carrier, p pipe, o *wire.Open, id *ca.Identity, release func()) error {
+	handler := v.handlers[o.Stream]
+	if handler == nil && o.Stream == wire.StreamReach {
+		handler = v.serveReach
+	}
+
+	if handler == nil {
+		refuse(p, fmt.Errorf("%w %d", errNoHandler, o.Stream))
+		return nil
+	}
+
+	s, err := v.streams.acceptOn(c, p, o, id)
+	if err != nil {
+		p.Reset()
+		return err
+	}
+
+	release()
+	if s.peer.mayOpen(o.Stream) {
+		handler(v.tasks.ctx, s)
+	} else {
+		v.once.warn("stream refused", s, fmt.Errorf("a %v may not open streams of kind %d", s.peer.Role, o.Stream))
+		s.Reset()
+	}
+
+	_ = s.Close()
+	<-s.gone
+	return nil
+}
+
+// serveLink accepts a stream for control messages (a link), or the stream that reserves the connection c
+// for bulk data. A link without a destination comes from the peer of c, and authenticates that peer.
+func (v *streamServer) serveLink(c *carrier, st *mux.Stream, o *wire.Open, id *ca.Identity) error {
+	s, err := v.streams.acceptOn(c, st, o, id)
+	if err != nil {
+		st.Reset()
+		return err
+	}
+
+	if o.Dst.IsZero() || o.Stream == wire.StreamBulk {
+		if err := v.carriers.setPeer(c, s.peer, o.Stream == wire.StreamBulk); err != nil {
+			refuse(s, err)
+			return err
+		}
+		s.peer = c.currentPeer()
+	}
+
+	if o.Stream == wire.StreamBulk {
+		defer s.Close()
+		return accept(s.conn)
+	}
+
+	done := v.links.expect(s.peer.ID)
+	if err = accept(s.conn); err == nil {
+		err = s.confirmed()
+	}
+	if err != nil {
+		st.Reset()
+		err = fmt.Errorf("accept a link: %w", err)
+	} else {
+		err = v.links.attach(s, false)
+	}
+
+	done(err)
+	return err
+}
+
+// serveStripe adds an incoming data connection to the bulk stream that it names, and waits for that stream
+// to end.
+func (v *streamServer) serveStripe(c *carrier, p pipe, o *wire.Open, id *ca.Identity, release func()) error {
+	ch, err := v.streams.acceptPipe(c, p, o, id)
+	if err != nil {
+		return err
+	}
+
+	s := newStripe(ch, 0)
+	hello, err := wire.ReadAs[*wire.Stripe](s.r, maxAccepted)
+	if err != nil {
+		return fmt.Errorf("read the first frame of an additional data connection: %w", err)
+	}
+
+	f := v.flows.find(flowKey{ch.peer.ID, flowName(hello.Flow)})
+	if f == nil {
+		_ = wire.WriteFrame(s, &wire.Accepted{Error: "the stream that the data connection belongs to does not exist"})
+		_ = p.Close()
+		return nil // not an error, because the stream may just have ended
+	}
+	if err := accept(s); err != nil {
+		return err
+	}
+
+	_ = p.SetDeadline(time.Time{})
+	s.number = hello.Number
+	if err := f.join(s); err != nil {
+		return err
+	}
+
+	release()
+	<-f.ctx.Done()
+	return nil
+}
