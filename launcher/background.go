@@ -4,11 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
-	"os/exec"
 
 	"github.com/zorilla-grid/zorilla/gat/hint"
+	"github.com/zorilla-grid/zorilla/launcher/control"
 	"github.com/zorilla-grid/zorilla/launcher/daemon"
+	"github.com/zorilla-grid/zorilla/launcher/provision"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 )
 
@@ -70,30 +70,39 @@ func backgroundSession(cfg Config, client *daemon.Client, info Info, names []str
 	return &Session{cfg: cfg, client: client, sites: names, first: onlySites(info, names), running: make(map[*Job]bool)}
 }
 
-// StartBackground starts a session that outlives this process. It runs cmd, which must call
-// [ServeBackground] with the same Config and name. Until the session accepts jobs, it sends its events to
-// cfg.Events and its prompts to cfg.Ask, and stop can end it.
-//
-// StartBackground returns the state of the session. If the session has already ended, the state is nil and
-// the result has the reason.
-func StartBackground(cmd *exec.Cmd, cfg Config, name string, stop Stopper) (*Info, Result, error) {
+// ServeBackground runs a session that other processes can [Connect] to, and returns when it has ended. It calls up
+// when the session can take jobs. Until then, closing abort ends the session at once. When ctx ends, the session
+// shuts down gracefully.
+func ServeBackground(ctx context.Context, cfg Config, name string, abort <-chan struct{}, up func(Info)) (Result, error) {
 	session, err := cfg.forRunner()
 	if err != nil {
-		return nil, Result{}, &UsageError{err}
+		return Result{}, &UsageError{err}
 	}
 	session.Name = name
-	return daemon.Start(cmd, session, stop)
+	return daemon.Serve(ctx, session, abort, up), nil
 }
 
-// ServeBackground runs a session in the process that [StartBackground] starts. The arguments in and out
-// are the standard input and output of that process. It returns when the session has ended. When ctx ends,
-// the session shuts down gracefully.
-func ServeBackground(ctx context.Context, cfg Config, name string, in io.Reader, out io.Writer) error {
-	session, err := cfg.forRunner()
+// AddBackgroundSites adds the sites that cfg selects to a background session, one at a time. An empty name means the
+// session that is running. It waits for each login, and meanwhile passes the site's events to cfg.Events and the
+// prompts to cfg.Ask. A session that has only this machine cannot get other machines.
+func AddBackgroundSites(ctx context.Context, cfg Config, name string) error {
+	client, err := daemon.Find(cfg.StateDir, name)
 	if err != nil {
 		return &UsageError{err}
 	}
-	session.Name = name
-	daemon.Serve(ctx, session, in, out)
+	list, err := cfg.chooseSites(provision.RulesOf(cfg.newCatalog()), cfg.Sites, cfg.Set)
+	if err != nil {
+		return &UsageError{err}
+	}
+
+	for _, site := range list {
+		err := client.AddSite(ctx, site, cfg.Version, control.Follower{Event: cfg.Events, Ask: cfg.Ask})
+		if control.HasCode(err, control.CodeBadRequest) {
+			return &UsageError{err}
+		}
+		if err != nil {
+			return err
+		}
+	}
 	return nil
 }

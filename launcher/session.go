@@ -8,7 +8,6 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/launcher/daemon"
 	"github.com/zorilla-grid/zorilla/launcher/format"
@@ -30,9 +29,8 @@ type Session struct {
 	runner *runner.Runner // the session is in this process
 	client *daemon.Client // the session is in the background
 
-	backends []gat.Backend // the backends that runner was opened with
-	sites    []string      // the sites of a background session that jobs are restricted to; empty means all
-	first    Info          // the state of the session when Open or Connect returned
+	sites    []string // the sites of a background session that jobs are restricted to; empty means all
+	first    Info     // the state of the session when Open or Connect returned
 	packages workload.PackageCache
 
 	mu      sync.Mutex
@@ -52,7 +50,7 @@ func Open(ctx context.Context, cfg Config) (*Session, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Session{cfg: cfg, runner: r, backends: rc.Backends, first: r.Info(), running: make(map[*Job]bool)}, nil
+	return &Session{cfg: cfg, runner: r, first: r.Info(), running: make(map[*Job]bool)}, nil
 }
 
 // Name returns the name of the session.
@@ -132,6 +130,7 @@ func (s *Session) target() workload.Target {
 		t.Session = s.first.Name
 		t.Sites = s.sites
 		t.Remote = s.first.Remote
+		t.MoreSites = s.first.Remote && len(s.sites) == 0 // see AddBackgroundSites
 		t.PackageSites = s.first.PackageSites
 		t.Sandbox = s.first.RequiresSandbox()
 		t.Schedulers = func() []string { // a background session does not report schedulers, so use the sites file
@@ -145,28 +144,28 @@ func (s *Session) target() workload.Target {
 	return t
 }
 
-// AddSite adds a site to a session from [Open], and logs in there in the background. Jobs that are
-// already running can use it, but do not get the packages of its key "with". The site is given as in Config.Sites: by its name in the sites file, by
-// a URL, or by a host name. The settings have the form of Config.Set, which itself applies only to the
-// sites that the session was opened with.
+// AddSite adds a site to the session. Jobs that are already running can use it, but do not get the packages of its
+// key "with". The site is given as in Config.Sites: by its name in the sites file, by a URL, or by a host name. The
+// settings have the form of Config.Set, which itself applies only to the sites that the session was opened with.
+//
+// A session from [Open] logs in in the background. For a session from [Connect], see [AddBackgroundSites].
 func (s *Session) AddSite(site string, settings ...string) error {
-	if s.client != nil {
-		return fmt.Errorf("add a site to background session %s: %w", s.Name(), errors.ErrUnsupported)
-	}
 	s.mu.Lock()
 	closed := s.closed
 	s.mu.Unlock()
 	if closed {
 		return ErrClosed
 	}
+
+	if s.client != nil {
+		cfg := s.cfg
+		cfg.Sites, cfg.Set = []string{site}, settings
+		return AddBackgroundSites(context.Background(), cfg, s.Name())
+	}
+
 	list, err := s.cfg.chooseSites(provision.RulesOf(s.cfg.newCatalog()), []string{site}, settings)
 	if err != nil {
 		return &UsageError{err}
-	}
-	for _, u := range list[0].URLs {
-		if gat.Serving(s.backends, u.Scheme) == nil {
-			return &UsageError{fmt.Errorf("site %s: the session was opened without a backend for %s", list[0].Name, u.Scheme)}
-		}
 	}
 	return s.runner.AddSite(list[0])
 }

@@ -2,26 +2,22 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
-	"net"
 	"os"
-	"os/exec"
 	"os/signal"
 	"path/filepath"
-	"sync"
+	"strings"
 	"syscall"
 	"time"
 
 	"github.com/urfave/cli/v2"
 	"golang.org/x/term"
 
+	"github.com/zorilla-grid/zorilla/cmd/zorilla/internal/background"
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/terminal"
 	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/launcher"
-	"github.com/zorilla-grid/zorilla/launcher/control"
-	"github.com/zorilla-grid/zorilla/launcher/daemon"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/staging/disk"
@@ -29,19 +25,9 @@ import (
 
 // With --detach, the command starts itself again as a background process, which becomes the launcher of
 // the run. The foreground process shows the run's events and prompts until the run no longer needs the
-// user. The two processes communicate over a socket, because standard input may hold data for the workers.
+// user.
 
-const (
-	detachFlagName = "detach"
-	// detachVariable is the environment variable that gives the background process the path of the
-	// foreground process's socket.
-	detachVariable = "ZORILLA_DETACH_SOCKET"
-	// detachLogName is the file in the run's state directory that receives the standard error of the
-	// background process, which includes the output of --on-end.
-	detachLogName = "stderr"
-	// detachTimeout is how long the background process may take to connect to the foreground.
-	detachTimeout = time.Minute
-)
+const detachFlagName = "detach"
 
 func detachFlag() cli.Flag {
 	return &cli.BoolFlag{
@@ -60,45 +46,21 @@ type runFunc func(workload.Request) error
 // With --detach it does so in a background process.
 func withDetach(c *cli.Context, stdout, stderr *os.File, action func(runFunc) error) error {
 	if !c.Bool(detachFlagName) {
-		return action(func(r workload.Request) error { return run(c, r, r.Spec.View, stdout, stderr) })
+		return action(func(r workload.Request) error { return run(c, r, newTerminalDisplay(r.Spec.View, stdout, stderr)) })
 	}
-	socket := os.Getenv(detachVariable)
-	if socket == "" {
-		return startDetached(c, stdout, stderr)
-	}
-	_ = os.Unsetenv(detachVariable) // local workers must not inherit the variable
-	conn, err := control.Socket(socket)(c.Context)
+
+	parent, err := background.Connect[handover](c.Context)
 	if err != nil {
 		return err
 	}
-	defer conn.Close()
-	b := new(background)
-	b.connected, b.stream = control.NewPipeStream(conn, conn)
-	err = action(func(r workload.Request) error { return b.run(c, r, stderr) })
-	if err != nil {
-		message, status := explain(err)
-		b.handOver(handover{Outcome: record.OutcomeUsage, Exit: status, Error: message})
+	if parent == nil {
+		return startDetached(c, stdout, stderr)
 	}
-	b.handOver(handover{}) // release the foreground process if no message was sent yet, as when rerun had nothing to run
-	// Wait for the foreground process to disconnect. It stops listening when this process exits, so an
-	// earlier exit could lose a connection that it has not yet accepted.
-	select {
-	case <-b.connected.Done():
-	case <-time.After(detachTimeout):
-	}
+
+	d := &detachedDisplay{parent: parent, log: stderr}
+	err = action(func(r workload.Request) error { return run(c, r, d) })
+	parent.Finish(handoverOf(d.result, err), nil)
 	return nil
-}
-
-// A handover is the last message that the background process of --detach sends to the foreground process.
-type handover struct {
-	Run string // the run that continues in the background; empty if there is none
-
-	// Outcome and the fields after it describe a run that did not start.
-	Outcome   record.Outcome
-	Exit      int
-	Error     string
-	Session   string
-	Leftovers []record.Leftover
 }
 
 // startDetached runs in the foreground process of --detach. It starts the background process, and shows
@@ -112,214 +74,103 @@ func startDetached(c *cli.Context, stdout, stderr *os.File) error {
 	if err != nil {
 		return err
 	}
-	defer disk.Remove(dir) //nolint:errcheck // a leftover socket or log does not affect the run
-	screen := terminal.NewScreen(stdout, stderr, !c.Bool("quiet"))
-	defer screen.Close()
-	asker := terminal.NewAsker(screen)
-	defer asker.Close()
-	stop := interrupts(screen, asker)
-	defer stop.close()
-	printer := terminal.NewPrinter(screen, terminal.PrinterOptions{
-		JSON:         c.Bool("json"),
-		Quiet:        c.Bool("quiet"),
-		Verbose:      c.Bool("verbose"),
-		OnBrokenPipe: stop.outputClosed,
-	})
+	defer disk.Remove(dir) //nolint:errcheck // a leftover log does not affect the run
+	log, err := openLog(dir)
+	if err != nil {
+		return err
+	}
 
-	conn, err := spawnBackground(c, dir)
-	var end handover
-	if err == nil {
-		screen.Start()
-		end, err = control.FollowPipe[handover](conn, conn, control.Follower{
-			Event: func(e record.Event) {
-				stop.setRun(e.Run)
-				printer.Event(e)
-				if _, first := e.Data.(record.RunStarted); first && c.Bool("ui") {
-					announcePage(e.Run, screen)
-				}
-			},
-			Ask:     asker.Ask,
-			Stop:    stop.graceful,
-			StopNow: stop.now,
-		})
+	view := workload.View{JSON: c.Bool("json"), Quiet: c.Bool("quiet"), Verbose: c.Bool("verbose"), UI: c.Bool("ui")}
+	screen := terminal.NewScreen(stdout, stderr, !view.Quiet)
+	f := newForeground(screen, view)
+	defer f.close()
+
+	cmd := background.Command{Stderr: log, Follower: f.follower()}
+	for _, arg := range os.Args {
+		cmd.Args = append(cmd.Args, strings.Clone(arg)) // hideOnEnd overwrites the original's memory
 	}
+	hideOnEnd(os.Args[:len(os.Args)-c.NArg()])
+	if !term.IsTerminal(int(os.Stdin.Fd())) {
+		cmd.Stdin = os.Stdin
+	}
+	end, err := background.Start[handover](c.Context, state, cmd)
+	log.Close()
 	screen.Close()
-	log := filepath.Join(dir, detachLogName)
+
 	if end.Run == "" {
-		_ = copyOutput(log, terminal.PlainFile{File: stderr}) // the run's result is more important than its log
+		_ = copyOutput(log.Name(), terminal.PlainFile{File: stderr}) // the run's result is more important than its log
+		if err != nil {
+			return fmt.Errorf("start the run in the background: %w", err)
+		}
+		if view.JSON && end.Exit != 0 && !f.printer.Ended() {
+			printEnd(stdout, launcher.Result{Outcome: end.Outcome, Exit: end.Exit, Err: end.Failures.Err()})
+		}
+		return f.failed(end)
 	}
-	switch {
-	case err != nil:
-		return fmt.Errorf("start the run in the background: %w", err)
-	case end.Run == "":
-		showNotDetached(end, c.Bool("json"), printer, stdout)
-		reportLeftovers(screen, end.Session, end.Leftovers)
-		return statusOf(end.Exit)
+
+	if runDir, err := state.RunPath(end.Run); err == nil {
+		_ = os.Rename(log.Name(), filepath.Join(runDir, logName)) // the run works without its log
 	}
-	runDir, err := state.RunPath(end.Run)
-	if err == nil {
-		_ = os.Rename(log, filepath.Join(runDir, detachLogName)) // the run works without its log
-	}
-	if !c.Bool("quiet") {
+	if !view.Quiet {
 		advice := fmt.Sprintf("follow it with zorilla attach %s, or stop it with zorilla cancel %[1]s", end.Run)
 		screen.Printf("%s", hint.Add("run "+end.Run+" continues in the background", advice))
 	}
-	if c.Bool("json") {
+	if view.JSON {
 		return nil // do not print the run's name, because each JSON event contains it
 	}
 	_, err = fmt.Fprintln(stdout, end.Run)
 	return err
 }
 
-// showNotDetached prints why a run did not continue in the background.
-func showNotDetached(end handover, asJSON bool, printer *terminal.Printer, stdout *os.File) {
-	result := launcher.Result{Outcome: end.Outcome, Exit: end.Exit}
-	if end.Error != "" {
-		result.Err = errors.New(end.Error)
-		printer.Failed(result.Err)
-	}
-	if asJSON && end.Exit != 0 && !printer.Ended() {
-		printEnd(stdout, result)
-	}
+// A detachedDisplay is the [display] in the background process of --detach. It sends the run's events and prompts to
+// the foreground process, until the run no longer needs the user.
+type detachedDisplay struct {
+	parent *background.Parent[handover]
+	log    io.Writer
+	result launcher.Result // set by show
 }
 
-// spawnBackground starts this command again without a terminal, and returns the connection to it. The
-// socket and the log are created in dir.
-func spawnBackground(c *cli.Context, dir string) (net.Conn, error) {
-	self, err := os.Executable()
-	if err != nil {
-		return nil, err
-	}
-	socket := filepath.Join(dir, record.ControlSocket)
-	listener, err := control.Listen(socket)
-	if err != nil {
-		return nil, err
-	}
-	closeListener := sync.OnceFunc(func() { _ = listener.Close() })
-	defer closeListener()
-	log, err := os.OpenFile(filepath.Join(dir, detachLogName), os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600)
-	if err != nil {
-		return nil, err
-	}
-	defer log.Close()
-	cmd := &exec.Cmd{
-		Path:        self,
-		Args:        os.Args,
-		Env:         append(os.Environ(), detachVariable+"="+socket),
-		Stderr:      log,
-		SysProcAttr: daemon.Detached(),
-	}
-	if !term.IsTerminal(int(os.Stdin.Fd())) {
-		cmd.Stdin = os.Stdin
-	}
-	err = cmd.Start()
-	if err != nil {
-		return nil, err
-	}
-	hideOnEnd(os.Args[:len(os.Args)-c.NArg()])
-	// Nothing waits for this goroutine, because the background process normally outlives this one.
-	go func() {
-		_ = cmd.Wait() // the log explains an early exit
-		closeListener()
-	}()
-	timeout := time.AfterFunc(detachTimeout, closeListener)
-	defer timeout.Stop()
-	conn, err := listener.Accept()
-	if err != nil {
-		_ = cmd.Process.Kill() // it may have exited already
-		return nil, errors.New("the background process exited or did not answer")
-	}
-	return conn, nil
+func (d *detachedDisplay) ask(ctx context.Context, site, question string, secret bool) (string, error) {
+	return d.parent.Ask(ctx, site, question, secret)
 }
 
-// A background holds the state of the background process of --detach.
-type background struct {
-	stream    *control.Stream // the connection to the foreground process
-	connected context.Context // cancelled when the foreground process disconnects
+func (d *detachedDisplay) refuse(err error) error { return err }
 
-	mu   sync.Mutex
-	sent bool // the last message was sent to the foreground process
-}
-
-// handOver sends the last message to the foreground. Only the first call has an effect.
-func (b *background) handOver(h handover) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if !b.sent {
-		b.sent = true
-		b.stream.Finish(h, nil)
-	}
-}
-
-func (b *background) handedOver() bool {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.sent
-}
-
-// run runs a job to its end. It returns an error only if the request is refused.
-func (b *background) run(c *cli.Context, r workload.Request, log io.Writer) error {
-	submission, session, err := prepare(c.Context, r, b.stream.Ask)
-	if err != nil {
-		return addHints(c, r, err)
-	}
-	warn := func(format string, args ...any) {
-		b.stream.Event(record.Event{Time: time.Now(), Data: record.Warned{Text: fmt.Sprintf(format, args...)}})
-	}
+func (d *detachedDisplay) show(job *workload.Job, session *launcher.Session, execute executeFunc) error {
+	graceful, cancel := d.parent.WithStop(context.Background())
+	defer cancel()
 	if session != nil {
-		redialDetachedSites(b.connected, session, b.stream.Ask, warn)
+		redialDetachedSites(graceful, session, d.ask, d.warn)
 	}
-	if job := submission.Resolved(); job.Stdin == "" && job.StdinFrom == nil && hasPipedInput() {
-		warn("%s", unreadPipe)
+	if dropsPipedInput(job) {
+		d.warn("%s", unreadPipe)
 	}
-	graceful, release := b.stopRequests(c.Context)
-	defer release()
+
+	graceful, restoreSignals := signal.NotifyContext(graceful, os.Interrupt, syscall.SIGTERM)
+	defer restoreSignals()
+
 	start := startup{inSession: session != nil}
-	result := submission.Run(c.Context, launcher.Hooks{
-		Events: func(e record.Event) {
-			if _, output := e.Data.(record.OutputWritten); output || b.handedOver() {
-				return
-			}
-			b.stream.Event(e)
-			if start.add(e.Data) && graceful.Err() == nil {
-				b.handOver(handover{Run: e.Run})
-			}
-		},
-		Stop: launcher.Stopper{Graceful: graceful.Done(), Now: b.stream.StopNow()},
-	})
-	end := handover{Outcome: result.Outcome, Exit: result.Exit, Session: result.Session, Leftovers: result.Report.Leftovers}
-	if result.Err != nil {
-		end.Error = result.Err.Error()
+	detached := false
+	events := func(e record.Event) {
+		if _, output := e.Data.(record.OutputWritten); output || detached {
+			return
+		}
+		d.parent.Event(e)
+		if start.add(e.Data) && graceful.Err() == nil {
+			detached = true
+			d.parent.Detach(handover{Run: e.Run})
+		}
 	}
-	showOnEnd(log, runOnEnd(submission, result))
-	b.handOver(end)
+
+	stop := launcher.Stopper{Graceful: graceful.Done(), Now: d.parent.StopNow()}
+	result, onEnd := execute(context.Background(), launcher.Hooks{Events: events, Stop: stop})
+	showOnEnd(d.log, onEnd)
+	d.result = result
 	return nil
 }
 
-// stopRequests returns a context that is cancelled when the run must stop: after a signal, after Ctrl-C in
-// the foreground, or if the foreground dies before it has printed the run's name. The caller must call
-// release.
-func (b *background) stopRequests(ctx context.Context) (_ context.Context, release func()) {
-	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE, syscall.SIGHUP)
-	ctx, restoreSignals := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM)
-	ctx, cancel := context.WithCancel(ctx)
-	var wg sync.WaitGroup
-	wg.Go(func() {
-		select {
-		case <-b.stream.Stop():
-			cancel()
-		case <-b.connected.Done():
-			if !b.handedOver() {
-				cancel()
-			}
-		case <-ctx.Done():
-		}
-	})
-	return ctx, func() {
-		cancel()
-		restoreSignals()
-		wg.Wait()
-	}
+func (d *detachedDisplay) warn(format string, args ...any) {
+	d.parent.Event(record.Event{Time: time.Now(), Data: record.Warned{Text: fmt.Sprintf(format, args...)}})
 }
 
 // A startup follows the first events of a run, to decide when the run can continue without the user.
@@ -359,10 +210,10 @@ func (s *startup) add(event record.EventData) bool {
 	}
 	usable := false
 	for _, state := range s.sites {
-		switch state {
-		case "", record.SiteConnecting, record.SiteProbing, record.SiteUploading:
+		if state.LoggingIn() {
 			return false
-		case record.SiteUp, record.SiteQueued, record.SiteStandby:
+		}
+		if state == record.SiteUp || state == record.SiteQueued || state == record.SiteStandby {
 			usable = true
 		}
 	}

@@ -272,7 +272,7 @@ func (p psRun) notes() (notes []string) {
 		}
 	}
 	if s := p.Session; s != nil {
-		add(fmt.Sprintf("session %s: %s%s", p.Name, slotsText(s.info), costText(s.Usage)))
+		add(fmt.Sprintf("session %s: %s%s", p.Name, slotsText(s.info.Slots()), costText(s.Usage)))
 		notes = append(notes, jobLines(s.info)...)
 	}
 	return notes

@@ -73,20 +73,61 @@ func configOf(r workload.Request) launcher.Config {
 // commandLine returns the command line of this process as it is shown and recorded.
 func commandLine() []string { return append([]string{"zorilla"}, os.Args[1:]...) }
 
-// run runs a job and displays its progress. It is used by the commands run and rerun, and by attach when
-// it takes over a job whose launcher was killed.
-func run(c *cli.Context, r workload.Request, view workload.View, stdout, stderr *os.File) error {
-	screen := terminal.NewScreen(stdout, stderr, !view.Quiet)
-	asker := terminal.NewAsker(screen)
-	submission, session, err := prepare(c.Context, r, asker.Ask)
+// A display connects a job to the user.
+type display interface {
+	// ask is a [gat.Asker].
+	ask(ctx context.Context, site, question string, secret bool) (string, error)
+	// refuse returns the command's error for a job that cannot start.
+	refuse(err error) error
+	// show calls execute, presents the job's events and result, and returns the command's error. The session is
+	// nil if the job gets its own machines.
+	show(job *workload.Job, session *launcher.Session, execute executeFunc) error
+}
+
+// An executeFunc runs a job and then its --on-end command. It returns that command's output.
+type executeFunc func(context.Context, launcher.Hooks) (result launcher.Result, onEnd []byte)
+
+// run runs a job and displays its progress. It is used by the commands run and rerun, with or without --detach,
+// and by attach when it takes over a job whose launcher was killed.
+func run(c *cli.Context, r workload.Request, d display) error {
+	submission, session, err := prepare(c.Context, r, d.ask)
 	if errors.Is(err, errTaken) {
 		return err
 	}
 	if err != nil {
-		return refuse(addHints(c, r, err), view.JSON, stdout)
+		return d.refuse(addHints(c, r, err))
 	}
+
 	job := submission.Resolved()
 	defer job.LimitHeap()()
+
+	return d.show(job, session, func(ctx context.Context, hooks launcher.Hooks) (launcher.Result, []byte) {
+		result := submission.Run(ctx, hooks)
+		return result, runOnEnd(submission, result)
+	})
+}
+
+// A terminalDisplay is the [display] of a command that stays in the foreground.
+type terminalDisplay struct {
+	view           workload.View
+	stdout, stderr *os.File
+	screen         *terminal.Screen
+	asker          *terminal.Asker
+}
+
+func newTerminalDisplay(view workload.View, stdout, stderr *os.File) *terminalDisplay {
+	screen := terminal.NewScreen(stdout, stderr, !view.Quiet)
+	return &terminalDisplay{view: view, stdout: stdout, stderr: stderr, screen: screen, asker: terminal.NewAsker(screen)}
+}
+
+func (d *terminalDisplay) ask(ctx context.Context, site, question string, secret bool) (string, error) {
+	return d.asker.Ask(ctx, site, question, secret)
+}
+
+func (d *terminalDisplay) refuse(err error) error { return refuse(err, d.view.JSON, d.stdout) }
+
+func (d *terminalDisplay) show(job *workload.Job, session *launcher.Session, execute executeFunc) error {
+	view, screen, asker := d.view, d.screen, d.asker
 	stop := interrupts(screen, asker)
 	defer stop.close()
 	printer := terminal.NewPrinter(screen, terminal.PrinterOptions{
@@ -97,21 +138,23 @@ func run(c *cli.Context, r workload.Request, view workload.View, stdout, stderr 
 		Verbose:      view.Verbose,
 		OnBrokenPipe: stop.outputClosed,
 	})
+
 	warned := false
 	warnOfPipe := func() {
-		if !warned && job.Stdin == "" && job.StdinFrom == nil && hasPipedInput() {
+		if !warned && dropsPipedInput(job) {
 			warned = true
 			screen.Printf("warning: %s", unreadPipe)
 		}
 	}
 	hooks := launcher.Hooks{
 		Events: func(e record.Event) {
-			if _, ok := e.Data.(record.RunStarted); ok {
+			_, first := e.Data.(record.RunStarted)
+			if first {
 				stop.setRun(e.Run)
 				warnOfPipe()
 			}
 			printer.Event(e)
-			if _, first := e.Data.(record.RunStarted); first && view.UI {
+			if first && view.UI {
 				announcePage(e.Run, screen)
 			}
 		},
@@ -128,22 +171,23 @@ func run(c *cli.Context, r workload.Request, view workload.View, stdout, stderr 
 	if job.Resume {
 		ctx = stop.detachOnSignal(ctx)
 	}
-	result := submission.Run(ctx, hooks)
+	result, onEnd := execute(ctx, hooks)
+	defer showOnEnd(d.stderr, onEnd)
+	asker.Close()
+
 	if job.Resume && result.State == "" {
-		asker.Close()
 		printer.Close()
 		screen.Close()
 		return notFinished(result, screen.Printf)
 	}
-	defer showOnEnd(stderr, runOnEnd(submission, result))
 
-	asker.Close()
 	if view.JSON && !printer.Ended() { // the job was refused before it began
-		printEnd(stdout, result)
+		printEnd(d.stdout, result)
 	}
 	warnOfPipe() // check for piped input again, because the pipe's writer may have been slow
 	writeErr := printer.Close()
 	screen.Close()
+
 	if result.Err != nil {
 		printer.Failed(result.Err)
 	}
@@ -155,6 +199,7 @@ func run(c *cli.Context, r workload.Request, view workload.View, stdout, stderr 
 	} else {
 		reportLeftovers(screen, result.Session, result.Report.Leftovers)
 	}
+
 	if writeErr != nil && result.Exit == 0 {
 		screen.Printf("standard output is incomplete: %v; the full output is in %s", writeErr, terminal.ShortPath(result.Out))
 		return statusOf(record.ExitSites)
@@ -241,8 +286,11 @@ func printEnd(stdout *os.File, result launcher.Result) {
 // unreadPipe is the warning about piped input that no worker gets.
 var unreadPipe = hint.Add("piped input is not sent to the workers", "add --stdin - to send it")
 
-// hasPipedInput reports whether standard input is a pipe or a socket with unread data.
-func hasPipedInput() bool {
+// dropsPipedInput reports whether standard input is a pipe or a socket with unread data that the job does not send.
+func dropsPipedInput(job *workload.Job) bool {
+	if job.Stdin != "" || job.StdinFrom != nil {
+		return false
+	}
 	info, err := os.Stdin.Stat()
 	return err == nil && info.Mode()&(fs.ModeNamedPipe|fs.ModeSocket) != 0 && terminal.Unread(os.Stdin)
 }

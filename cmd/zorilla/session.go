@@ -71,7 +71,7 @@ func openSession(ctx context.Context, r workload.Request, stderr *os.File) (sess
 	session, err = launcher.Connect(ctx, cfg)
 	if err == nil {
 		if info, err := session.Info(ctx); err == nil && !view.Quiet {
-			screen.Printf("in session %s, with %s", info.Name, slotsText(info))
+			screen.Printf("in session %s, with %s", info.Name, slotsText(info.Slots()))
 		}
 		return session, redial(session, asker.Ask, screen.Printf), nil
 	}

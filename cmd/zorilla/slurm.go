@@ -1,29 +1,26 @@
 package main
 
 import (
-	"bufio"
 	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"os/exec"
 	"os/signal"
 	"runtime"
 	"slices"
-	"strings"
 	"syscall"
 	"time"
 
 	"github.com/urfave/cli/v2"
 	"golang.org/x/term"
 
+	"github.com/zorilla-grid/zorilla/cmd/zorilla/internal/background"
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/terminal"
 	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/gat/shellquote"
 	"github.com/zorilla-grid/zorilla/launcher"
-	"github.com/zorilla-grid/zorilla/launcher/daemon"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/slurm"
@@ -174,56 +171,64 @@ func runWithQueue(q *slurm.Queue, cmd *exec.Cmd, signals <-chan os.Signal, quiet
 // queueForShell starts this command again in the background, where it serves the emulated Slurm queue
 // until the session ends. It prints the export line with which the user's shell finds that queue.
 func queueForShell(c *cli.Context, r workload.Request, cfg slurm.Config, stdout, stderr *os.File) error {
-	session, err := launcher.Connect(c.Context, configOf(r))
-	if skipped, ok := errors.AsType[*launcher.SessionSkippedError](err); ok {
-		return usage(c.Command.HelpName, "without COMMAND, the sites must be in a running session, but session %s %s", skipped.Session, skipped.Reason)
-	}
-	if errors.Is(err, launcher.ErrNoSession) {
-		return hint.Errorf(usage("", "without COMMAND, zorilla slurm must use a running session"), "start one with zorilla up")
-	}
+	parent, err := background.Connect[string](c.Context)
 	if err != nil {
 		return err
 	}
-	if os.Getenv(backgroundVariable) != "" {
-		return serveQueue(c.Context, session, cfg, stdout)
+	if parent != nil {
+		return serveQueue(c, r, cfg, parent)
 	}
-	self, err := os.Executable()
+
+	if _, err := sessionForShell(c, r); err != nil {
+		return err
+	}
+	state, err := openState()
 	if err != nil {
 		return err
 	}
-	cmd := &exec.Cmd{Path: self, Args: os.Args, Env: append(os.Environ(), backgroundVariable+"=1"), SysProcAttr: daemon.Detached()}
+
+	cmd := background.Command{Args: os.Args}
 	if info, err := stderr.Stat(); err == nil && info.Mode().IsRegular() || term.IsTerminal(int(stderr.Fd())) {
 		cmd.Stderr = stderr // never a pipe, whose reader would wait for the background process
 	}
-	out, err := cmd.StdoutPipe()
-	if err == nil {
-		err = cmd.Start()
-	}
+	export, err := background.Start[string](c.Context, state, cmd)
 	if err != nil {
-		return err
+		return fmt.Errorf("cannot start the job queue in the background: %w", err)
 	}
-	line, _ := bufio.NewReader(out).ReadString(0) // a failure is reported through the exit status
-	if !strings.HasPrefix(line, "export ") {
-		return fmt.Errorf("cannot start the job queue in the background: %s", cmp.Or(line, fmt.Sprint(cmd.Wait())))
-	}
-	_, err = fmt.Fprintln(stdout, strings.TrimSuffix(line, "\x00"))
+	_, err = fmt.Fprintln(stdout, export)
 	return err
 }
 
-// serveQueue opens the emulated Slurm queue, and writes the export line for the user's shell, or an error,
-// to starter. It then serves the queue until the session ends.
-func serveQueue(ctx context.Context, session *launcher.Session, cfg slurm.Config, starter io.Writer) error {
-	_ = os.Unsetenv(backgroundVariable)
-	signal.Ignore(syscall.SIGPIPE, syscall.SIGHUP)
-	ctx, stop := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM)
-	defer stop()
-	cfg.Run, cfg.Info = session.Run, session.Info
-	q, err := slurm.Open(ctx, cfg)
-	if err != nil {
-		fmt.Fprint(starter, err)
-		return nil
+// sessionForShell returns the background session that gets the jobs of the user's shell.
+func sessionForShell(c *cli.Context, r workload.Request) (*launcher.Session, error) {
+	session, err := launcher.Connect(c.Context, configOf(r))
+	if skipped, ok := errors.AsType[*launcher.SessionSkippedError](err); ok {
+		return nil, usage(c.Command.HelpName, "without COMMAND, the sites must be in a running session, but session %s %s", skipped.Session, skipped.Reason)
 	}
-	fmt.Fprintf(starter, "export %s=%s PATH=%s:\"$PATH\"\x00", slurm.Variable, shellquote.Readable(q.Dir()), shellquote.Readable(q.Bin()))
+	if errors.Is(err, launcher.ErrNoSession) {
+		return nil, hint.Errorf(usage("", "without COMMAND, zorilla slurm must use a running session"), "start one with zorilla up")
+	}
+	return session, err
+}
+
+// serveQueue runs in the background process. It opens the emulated Slurm queue, replies with the export line for
+// the user's shell, and serves the queue until the session ends.
+func serveQueue(c *cli.Context, r workload.Request, cfg slurm.Config, parent *background.Parent[string]) error {
+	ctx, stop := signal.NotifyContext(c.Context, os.Interrupt, syscall.SIGTERM)
+	defer stop()
+
+	var q *slurm.Queue
+	session, err := sessionForShell(c, r)
+	if err == nil {
+		cfg.Run, cfg.Info = session.Run, session.Info
+		q, err = slurm.Open(ctx, cfg)
+	}
+	defer parent.Finish("", err)
+	if err != nil {
+		return nil //nolint:nilerr // the parent prints the error
+	}
+	parent.Detach(fmt.Sprintf(`export %s=%s PATH=%s:"$PATH"`, slurm.Variable, shellquote.Readable(q.Dir()), shellquote.Readable(q.Bin())))
+
 	for tick := time.Tick(time.Second); ctx.Err() == nil; <-tick {
 		if info, err := session.Info(ctx); info.Run != q.SessionRun() && !errors.Is(err, context.DeadlineExceeded) {
 			break

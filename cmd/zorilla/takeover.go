@@ -29,7 +29,7 @@ func takeOver(c *cli.Context, state *record.State, info record.RunInfo, stdout, 
 	if err := viewFlags(&now).apply(c); err != nil {
 		return err
 	}
-	err = run(c, r, now.Spec.View, stdout, stderr)
+	err = run(c, r, newTerminalDisplay(now.Spec.View, stdout, stderr))
 	if info.Session != "" && !errors.Is(err, errTaken) {
 		afterKilledSession(state, info, stderr)
 	}

@@ -20,9 +20,9 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/zorilla-grid/zorilla/cmd/zorilla/internal/background"
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/terminal"
 	"github.com/zorilla-grid/zorilla/gat/hint"
-	"github.com/zorilla-grid/zorilla/launcher/daemon"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/web"
@@ -62,7 +62,18 @@ func uiCommand(stdout, stderr *os.File) *cli.Command {
 			&cli.StringFlag{Name: "idle", Usage: "exit after `TIME` without an open page, but not while RUN is running", DefaultText: "never"},
 			&cli.BoolFlag{Name: "json", DisableDefaultText: true, Usage: "print the address as one line of JSON, and open no browser"},
 		},
-		Action: func(c *cli.Context) error { return serveUI(c, stdout, stderr) },
+		Action: func(c *cli.Context) error {
+			parent, err := background.Connect[pageAddress](c.Context)
+			if err != nil {
+				return err
+			}
+			if parent == nil {
+				return serveUI(c, stdout, stderr, func(pageAddress) {})
+			}
+
+			parent.Finish(pageAddress{}, serveUI(c, stdout, stderr, parent.Detach))
+			return nil
+		},
 	}
 }
 
@@ -74,7 +85,8 @@ type pageAddress struct {
 	Port int    `json:"port"`
 }
 
-func serveUI(c *cli.Context, stdout, stderr *os.File) error {
+// serveUI serves the page until it is interrupted or idle. It calls listening when the address is known.
+func serveUI(c *cli.Context, stdout, stderr *os.File, listening func(pageAddress)) error {
 	if c.NArg() > 1 {
 		return usage(c.Command.HelpName, "expected at most one RUN")
 	}
@@ -105,6 +117,7 @@ func serveUI(c *cli.Context, stdout, stderr *os.File) error {
 	defer stop()
 
 	address := pageAddress{V: 1, URL: server.URL(info.Header.Run), API: server.URL("") + "api", Port: server.Port()}
+	listening(address)
 	if c.Bool("json") {
 		_ = json.NewEncoder(stdout).Encode(address) // the server is useful even if nobody reads this
 	} else {
@@ -203,7 +216,7 @@ func openBrowser(state *record.State, address string) (remove func(), err error)
 		return remove, err
 	}
 	browser := exec.Command(command[0], append(command[1:], file)...)
-	browser.SysProcAttr = daemon.Detached() // Ctrl-C must not end the browser
+	browser.SysProcAttr = background.Attributes() // Ctrl-C must not end the browser
 	if err := browser.Start(); err != nil {
 		return remove, err
 	}
@@ -211,25 +224,17 @@ func openBrowser(state *record.State, address string) (remove func(), err error)
 	return remove, nil
 }
 
-// selfCommand returns a command that runs this program without a terminal.
-func selfCommand(ctx context.Context, args ...string) (*exec.Cmd, error) {
-	self, err := os.Executable()
-	if err != nil {
-		return nil, err
-	}
-	cmd := exec.CommandContext(ctx, self, args...)
-	cmd.Args[0] = os.Args[0]
-	cmd.SysProcAttr = daemon.Detached()
-	return cmd, nil
-}
-
 // rerunDetached runs "zorilla rerun --detach" for a sweep, and returns the name of the new run.
 func rerunDetached(ctx context.Context, sweep record.RunInfo) (string, error) {
-	cmd, err := selfCommand(ctx, "rerun", "--detach", "--quiet", sweep.Header.Run)
+	self, err := os.Executable()
 	if err != nil {
 		return "", err
 	}
+	cmd := exec.CommandContext(ctx, self, "rerun", "--detach", "--quiet", sweep.Header.Run)
+	cmd.Args[0] = os.Args[0]
 	cmd.Dir = sweep.Dir
+	cmd.SysProcAttr = background.Attributes() // the command must not prompt on the server's terminal
+
 	output, err := cmd.Output()
 	name := string(bytes.TrimSpace(output))
 	if exit, ok := errors.AsType[*exec.ExitError](err); ok && name == "" && len(exit.Stderr) > 0 {
@@ -252,25 +257,14 @@ func announcePage(run string, screen *terminal.Screen) {
 	screen.Printf("%s", withTunnelHint("the run's page is at "+address.URL, address.Port))
 }
 
-func startPageServer(run string) (address pageAddress, err error) {
-	cmd, err := selfCommand(context.Background(), "ui", "--json", "--idle", pageIdle.String(), run)
+func startPageServer(run string) (pageAddress, error) {
+	state, err := openState()
 	if err != nil {
-		return address, err
+		return pageAddress{}, err
 	}
-	output, err := cmd.StdoutPipe()
-	if err != nil {
-		return address, err
-	}
-	if err := cmd.Start(); err != nil {
-		return address, err
-	}
-	timeout := time.AfterFunc(pageStartTimeout, func() { _ = cmd.Process.Kill() })
-	defer timeout.Stop()
-	err = json.NewDecoder(output).Decode(&address)
-	// Nothing waits for this goroutine, because the server normally outlives this process.
-	go cmd.Wait() //nolint:errcheck // the page reports that its server has ended
-	if err != nil {
-		return address, errors.New("it exited or did not answer")
-	}
-	return address, nil
+
+	ctx, cancel := context.WithTimeout(context.Background(), pageStartTimeout)
+	defer cancel()
+	args := []string{os.Args[0], "ui", "--no-browser", "--idle", pageIdle.String(), run}
+	return background.Start[pageAddress](ctx, state, background.Command{Args: args})
 }

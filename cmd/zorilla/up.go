@@ -4,14 +4,15 @@ import (
 	"cmp"
 	"fmt"
 	"os"
-	"os/exec"
 	"os/signal"
 	"slices"
 	"syscall"
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/zorilla-grid/zorilla/cmd/zorilla/internal/background"
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/terminal"
+	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/launcher"
 	"github.com/zorilla-grid/zorilla/launcher/daemon"
 	"github.com/zorilla-grid/zorilla/launcher/format"
@@ -35,10 +36,6 @@ Exit status: 0 when the session is up; 2 for a mistake in the command, or if a s
 that name is already up; 3 if no site provided machines; 130 if interrupted, which ends the
 session.`
 
-// backgroundVariable is set in the environment of the background process that holds a session or serves a
-// Slurm queue.
-const backgroundVariable = "ZORILLA_IN_BACKGROUND"
-
 func upCommand(stdout, stderr *os.File) *cli.Command {
 	var r workload.Request
 	flags := slices.Concat(machineFlags(&r), viewFlags(&r).without("prefix", "ui"))
@@ -49,10 +46,14 @@ func upCommand(stdout, stderr *os.File) *cli.Command {
 		Description: upHelp,
 		Flags: slices.Concat([]cli.Flag{
 			&cli.StringFlag{Name: "name", Value: daemon.DefaultName, Usage: "call the session `NAME`"},
+			&cli.BoolFlag{Name: "add", DisableDefaultText: true, Usage: "add the sites of --site to the running session"},
 		}, flags.definitions()),
 		Action: func(c *cli.Context) error {
 			if err := cmp.Or(noArguments(c), flags.apply(c)); err != nil {
 				return err
+			}
+			if c.Bool("add") {
+				return addToSession(c, r, stdout, stderr)
 			}
 			return up(c, r, stdout, stderr)
 		},
@@ -60,60 +61,105 @@ func upCommand(stdout, stderr *os.File) *cli.Command {
 }
 
 func up(c *cli.Context, r workload.Request, stdout, stderr *os.File) error {
+	parent, err := background.Connect[handover](c.Context)
+	if err != nil {
+		return err
+	}
+	if parent == nil {
+		return startSession(c, r.Spec.View, stdout, stderr)
+	}
+
+	parent.Finish(handoverOf(serveSession(c, r, parent)), nil)
+	return nil
+}
+
+// startSession starts this command again in the background, and displays its events until the first slot
+// is available.
+func startSession(c *cli.Context, view workload.View, stdout, stderr *os.File) error {
 	state, err := openState()
 	if err != nil {
 		return err
 	}
 	name := c.String("name")
-	if _, err := state.SessionPath(name); err != nil {
+	dir, err := state.SessionPath(name)
+	if err != nil {
 		return usage("", "--name: %w", err)
 	}
-	if os.Getenv(backgroundVariable) == "" {
-		return startSession(r, name, stdout, stderr)
-	}
-	_ = os.Unsetenv(backgroundVariable)
-	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE, syscall.SIGHUP)
-	ctx, stop := signal.NotifyContext(c.Context, os.Interrupt, syscall.SIGTERM)
-	defer stop()
-	return launcher.ServeBackground(ctx, configOf(r), name, os.Stdin, stdout)
-}
-
-// startSession starts this command again in the background, and displays its events until the first slot
-// is available.
-func startSession(r workload.Request, name string, stdout, stderr *os.File) error {
-	self, err := os.Executable()
+	log, err := openLog(dir)
 	if err != nil {
 		return err
 	}
-	cfg, view := configOf(r), r.Spec.View
+	defer log.Close()
+
+	screen := terminal.NewScreen(stdout, stderr, false)
+	f := newForeground(screen, view)
+	defer f.close()
+
+	end, err := background.Start[handover](c.Context, state, background.Command{Args: os.Args, Stderr: log, Follower: f.follower()})
+	switch {
+	case err != nil:
+		return hint.Errorf(fmt.Errorf("start session %s: %w", name, err), "read its log in %s", log.Name())
+	case end.Run == "":
+		return f.failed(end)
+	case !view.Quiet:
+		screen.Printf("session %s is up, with %s; zorilla run uses it until you run zorilla down", name, slotsText(end.Slots))
+	}
+	return nil
+}
+
+// serveSession runs in the background process of up. It returns when the session has ended.
+func serveSession(c *cli.Context, r workload.Request, parent *background.Parent[handover]) (launcher.Result, error) {
+	ctx, restoreSignals := signal.NotifyContext(c.Context, os.Interrupt, syscall.SIGTERM)
+	defer restoreSignals()
+	abort, cancel := parent.WithStop(c.Context)
+	defer cancel()
+
+	cfg := configOf(r)
+	cfg.Ask, cfg.Events = parent.Ask, parent.Event
+	return launcher.ServeBackground(ctx, cfg, c.String("name"), abort.Done(), func(info launcher.Info) {
+		parent.Detach(handover{Run: info.Run, Slots: info.Slots()})
+	})
+}
+
+// addToSession implements --add.
+func addToSession(c *cli.Context, r workload.Request, stdout, stderr *os.File) error {
+	if len(r.Machines.Sites) == 0 {
+		return usage(c.Command.HelpName, "--add needs --site")
+	}
+	for _, f := range machineFlags(new(workload.Request)).without("site", "sites", "set") {
+		if c.IsSet(f.name()) {
+			return usage(c.Command.HelpName, "--%s applies to the whole session, so it cannot be used with --add", f.name())
+		}
+	}
+	name := "" // the session that zorilla run would use
+	if c.IsSet("name") {
+		name = c.String("name")
+	}
+
+	view := r.Spec.View
 	screen := terminal.NewScreen(stdout, stderr, false)
 	defer screen.Close()
 	asker := terminal.NewAsker(screen)
 	defer asker.Close()
-	stop := interrupts(screen, asker)
-	defer stop.close()
-	printer := terminal.NewPrinter(screen, terminal.PrinterOptions{JSON: view.JSON, Quiet: view.Quiet, Verbose: view.Verbose, OnBrokenPipe: stop.outputClosed})
-	cfg.Ask = asker.Ask
-	cfg.Events = func(e record.Event) {
-		stop.setRun(e.Run)
-		printer.Event(e)
-	}
-	screen.Start()
-	cmd := &exec.Cmd{Path: self, Args: os.Args, Env: append(os.Environ(), backgroundVariable+"=1")}
-	info, end, err := launcher.StartBackground(cmd, cfg, name, stop.stopper())
+	ctx, restoreSignals := interruptible(c.Context, screen, asker, "exiting; the session continues")
+	defer restoreSignals()
+	printer := terminal.NewPrinter(screen, terminal.PrinterOptions{JSON: view.JSON, Quiet: view.Quiet, Verbose: view.Verbose})
+
+	cfg := configOf(r)
+	cfg.Ask, cfg.Events = asker.Ask, printer.Event
+	err := launcher.AddBackgroundSites(ctx, cfg, name)
 	switch {
+	case ctx.Err() != nil:
+		return statusOf(record.ExitInterrupted)
 	case err != nil:
-		return err
-	case end.Err != nil:
-		printer.Failed(end.Err)
-	case info != nil && !view.Quiet:
-		screen.Printf("session %s is up, with %s; zorilla run uses it until you run zorilla down", info.Name, slotsText(*info))
+		_, status := explain(err)
+		printer.Failed(err)
+		return statusOf(status)
+	case !view.Quiet:
+		n := len(cfg.Sites)
+		screen.Printf("added %d %s to the session", n, format.Plural(n, "site"))
 	}
-	reportLeftovers(screen, end.Session, end.Report.Leftovers)
-	return statusOf(end.Exit)
+	return nil
 }
 
-func slotsText(info launcher.Info) string {
-	slots := info.Slots()
-	return fmt.Sprintf("%d %s", slots, format.Plural(slots, "slot"))
-}
+func slotsText(slots int) string { return fmt.Sprintf("%d %s", slots, format.Plural(slots, "slot")) }

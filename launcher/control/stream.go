@@ -52,7 +52,7 @@ const maxPipeLine = 64 << 10
 func NewPipeStream(in io.Reader, out io.Writer) (context.Context, *Stream) {
 	ctx, cancel := context.WithCancelCause(context.Background())
 	s := newStream(out, func(time.Time) error { return nil })
-	// Nothing waits for this goroutine, because a read of standard input cannot be interrupted.
+	// Nothing waits for this goroutine, which ends when in does.
 	go func() { cancel(s.receive(bufio.NewReader(in), maxPipeLine)) }()
 	return ctx, s
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/progress"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/runner"
+	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/software"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -105,6 +106,20 @@ func (c *Client) Down(ctx context.Context, now bool) (runner.Result, error) {
 	return end.decode(), c.explain(ctx, err)
 }
 
+// AddSite adds a site to the session, and returns when the login there has ended. The follower gets the site's
+// events and the prompts. If the session refuses the site, the error has [control.CodeBadRequest].
+func (c *Client) AddSite(ctx context.Context, site *sites.Site, version string, f control.Follower) error {
+	encoded, err := encode(site)
+	if err != nil {
+		return err
+	}
+	_, err = siteRoute.Follow(ctx, c.control, siteRequest{Version: version, Site: encoded}, f)
+	if control.HasCode(err, control.CodeFailed) { // the message names the site
+		return err
+	}
+	return c.explain(ctx, err)
+}
+
 // Run is [runner.Runner.RunJob] in the background session. An empty job.Dir means the current directory.
 // The end of ctx has the same effect as stop.Now.
 func (c *Client) Run(ctx context.Context, job workload.Job, opts runner.Options, stop runner.Stopper) runner.Result {
@@ -131,7 +146,7 @@ func (c *Client) run(ctx context.Context, job workload.Job, opts runner.Options,
 			return end, err
 		}
 	}
-	encoded, err := encodeJob(job)
+	encoded, err := encode(job)
 	if err != nil {
 		return end, err
 	}

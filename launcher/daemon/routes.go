@@ -10,14 +10,14 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/control"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/runner"
-	"github.com/zorilla-grid/zorilla/launcher/workload"
 )
 
 // The routes of a background session's control API. The documentation of package control lists all routes.
 const (
-	infoRoute   control.Route[control.None, runner.Info]   = "GET /v1/session"
-	submitRoute control.StreamRoute[submission, result]    = "POST /v1/session/jobs"
-	downRoute   control.Route[control.StopRequest, result] = "POST /v1/session/down"
+	infoRoute   control.Route[control.None, runner.Info]       = "GET /v1/session"
+	submitRoute control.StreamRoute[submission, result]        = "POST /v1/session/jobs"
+	siteRoute   control.StreamRoute[siteRequest, control.None] = "POST /v1/session/sites"
+	downRoute   control.Route[control.StopRequest, result]     = "POST /v1/session/down"
 )
 
 // timeout bounds three waits: for a client to send its request, for the session to report its state, and
@@ -33,21 +33,25 @@ type submission struct {
 	Job []byte `json:"job"`
 }
 
-func encodeJob(job workload.Job) ([]byte, error) {
+// A siteRequest is the request to add a site.
+type siteRequest struct {
+	Version string `json:"version"` // see [submission]
+	Site    []byte `json:"site"`    // a sites.Site in the encoding of package gob, because JSON would drop the user name of a URL
+}
+
+func encode(value any) ([]byte, error) {
 	var b bytes.Buffer
-	if err := gob.NewEncoder(&b).Encode(job); err != nil {
-		return nil, fmt.Errorf("encode the job: %w", err)
+	if err := gob.NewEncoder(&b).Encode(value); err != nil {
+		return nil, fmt.Errorf("encode the request: %w", err)
 	}
 	return b.Bytes(), nil
 }
 
-func decodeJob(data []byte) (workload.Job, error) {
-	var job workload.Job
-	if err := gob.NewDecoder(bytes.NewReader(data)).Decode(&job); err != nil {
-		text := fmt.Sprintf("the session cannot decode the job, probably because another version of zorilla started the session: %v", err)
-		return job, &control.Error{Code: control.CodeBadRequest, Message: text}
+func decode[T any](data []byte) (value T, err error) {
+	if err := gob.NewDecoder(bytes.NewReader(data)).Decode(&value); err != nil {
+		return value, badRequest(fmt.Errorf("the session cannot decode the request, probably because another version of zorilla started the session: %w", err))
 	}
-	return job, nil
+	return value, nil
 }
 
 // A result is a [runner.Result] with a JSON form.
@@ -73,10 +77,4 @@ func usageResult(err error) runner.Result {
 
 func sitesResult(err error) runner.Result {
 	return runner.Result{Outcome: record.OutcomeSites, Exit: record.ExitSites, Err: err}
-}
-
-// startResult is the last line that [Serve] sends to [Start].
-type startResult struct {
-	Info *runner.Info `json:"info,omitempty"` // set if the session is up
-	End  result       `json:"end"`            // the session's result, if Info is nil
 }

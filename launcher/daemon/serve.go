@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"net"
 	"path/filepath"
 	"slices"
@@ -19,47 +18,50 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 )
 
-// Serve is the main function of the background process. It starts the session that cfg.Name names and
-// serves requests until the session has ended. The arguments in and out are the pipes to [Start]. When ctx
-// ends, the session stops gracefully.
-func Serve(ctx context.Context, cfg runner.Config, in io.Reader, out io.Writer) {
-	starterCtx, starter := control.NewPipeStream(in, out)
-	fail := func(end runner.Result) { starter.Finish(startResult{End: encodeResult(end)}, nil) }
+// Serve runs the session that cfg.Name names, and serves requests until the session has ended. It calls up when
+// the session can take jobs. Until then, closing abort ends the session at once. When ctx ends, the session stops
+// gracefully.
+func Serve(ctx context.Context, cfg runner.Config, abort <-chan struct{}, up func(runner.Info)) runner.Result {
 	l, err := claim(cfg.State, cfg.Name)
 	if err != nil {
-		fail(usageResult(err))
-		return
+		return usageResult(err)
 	}
+
 	changed := make(chan struct{}, 1)
 	// Some site has had a slot; remembered because the first pilot may exit while another login is in
 	// progress.
 	var hadSlot atomic.Bool
-	cfg.Ask = starter.Ask
+	logins := new(loginRelay)
+	cfg.Ask = logins.asker(cfg.Ask)
+	events := cfg.Events
 	cfg.Events = func(e record.Event) {
 		if c, ok := e.Data.(record.SiteChanged); ok && c.Slots > 0 {
 			hadSlot.Store(true)
 		}
-		starter.Event(e)
+		if events != nil {
+			events(e)
+		}
+		logins.event(e)
 		select {
 		case changed <- struct{}{}:
 		default:
 		}
 	}
+
 	s, err := runner.Up(context.WithoutCancel(ctx), cfg)
 	if err != nil {
 		l.Close()
-		fail(sitesResult(err))
-		return
+		return sitesResult(err)
 	}
 	defer context.AfterFunc(ctx, func() { s.Stop(false) })()
-	srv := startServer(s, cfg.Version, l)
+	srv := startServer(s, cfg.Version, logins, l)
 
-	err = awaitSlot(starterCtx, s, starter, changed, hadSlot.Load)
+	err = awaitSlot(s, abort, changed, hadSlot.Load)
 	if err == nil {
-		starter.Finish(startResult{Info: new(s.Info())}, nil)
-		srv.wait()
-		return
+		up(s.Info())
+		return srv.wait()
 	}
+
 	s.Stop(true)
 	end := srv.wait()
 	if errors.Is(err, context.Canceled) {
@@ -67,7 +69,7 @@ func Serve(ctx context.Context, cfg runner.Config, in io.Reader, out io.Writer) 
 	} else {
 		end.Outcome, end.Exit, end.Err = record.OutcomeSites, record.ExitSites, err
 	}
-	fail(end)
+	return end
 }
 
 // claim locks the name of a session and listens on the session's socket. Closing the listener releases the
@@ -108,9 +110,9 @@ type lockedListener struct {
 
 func (l *lockedListener) Close() error { return errors.Join(l.Listener.Close(), l.unlock()) }
 
-// awaitSlot waits until the session can accept jobs. It returns [context.Canceled] if the user interrupts
-// it or ctx ends, and the sites' errors if no site can provide a slot.
-func awaitSlot(ctx context.Context, s *runner.Runner, starter *control.Stream, changed <-chan struct{}, hadSlot func() bool) error {
+// awaitSlot waits until the session can accept jobs. It returns [context.Canceled] if abort is closed
+// or the session stops, and the sites' errors if no site can provide a slot.
+func awaitSlot(s *runner.Runner, abort, changed <-chan struct{}, hadSlot func() bool) error {
 	for {
 		supplied, err := s.Exhausted()
 		if err != nil {
@@ -124,9 +126,7 @@ func awaitSlot(ctx context.Context, s *runner.Runner, starter *control.Stream, c
 			continue
 		case <-supplied:
 			continue
-		case <-starter.Stop():
-		case <-starter.StopNow():
-		case <-ctx.Done():
+		case <-abort:
 		case <-s.Stopping():
 		}
 		return context.Canceled

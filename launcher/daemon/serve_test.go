@@ -1,11 +1,8 @@
 package daemon
 
 import (
-	"io"
-	"sync"
 	"testing"
 
-	"github.com/zorilla-grid/zorilla/launcher/control"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/runner"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
@@ -14,14 +11,9 @@ import (
 // A session that cannot start reports the reason to "zorilla up", and frees its name.
 func TestServeFails(t *testing.T) {
 	dir, state := openState(t)
-	fromStarter, toServer := io.Pipe()
-	fromServer, toStarter := io.Pipe()
-	var wg sync.WaitGroup
-	wg.Go(func() { Serve(t.Context(), runner.Config{State: dir, Name: "nosites"}, fromStarter, toStarter) })
-	started, err := control.FollowPipe[startResult](fromServer, toServer, control.Follower{})
-	wg.Wait()
-	if end := started.End.decode(); err != nil || started.Info != nil || end.Exit != record.ExitSites || end.Err == nil {
-		t.Errorf("got %+v, %v; want the failure of the sites", started, err)
+	end := Serve(t.Context(), runner.Config{State: dir, Name: "nosites"}, nil, func(runner.Info) { t.Error("the session is up") })
+	if end.Exit != record.ExitSites || end.Err == nil {
+		t.Errorf("got %+v; want the failure of the sites", end)
 	}
 	if up, dead := state.SessionNames(); len(up)+len(dead) > 0 {
 		t.Errorf("sessions that are up: %v; dead: %v", up, dead)

@@ -9,6 +9,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/launcher/control"
 	"github.com/zorilla-grid/zorilla/launcher/runner"
+	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 )
 
@@ -21,6 +22,7 @@ const (
 type session interface {
 	Info() runner.Info
 	RunJob(context.Context, workload.Job, runner.Options, runner.Stopper) runner.Result
+	AddSite(*sites.Site) error
 	Stop(now bool)
 	Stopping() <-chan struct{}
 	Wait() runner.Result
@@ -30,17 +32,20 @@ type session interface {
 type server struct {
 	session  session
 	version  string
+	logins   *loginRelay
 	listener net.Listener
 	control  *control.Server
 	ended    chan struct{} // closed when the session has ended and its name is free
 }
 
-// startServer serves a session on l. The caller must call wait.
-func startServer(s session, version string, l net.Listener) *server {
-	srv := &server{session: s, version: version, listener: l, ended: make(chan struct{})}
+// startServer serves a session on l. The session must pass its events and prompts to logins. The caller must call
+// wait.
+func startServer(s session, version string, logins *loginRelay, l net.Listener) *server {
+	srv := &server{session: s, version: version, logins: logins, listener: l, ended: make(chan struct{})}
 	api := control.NewAPI(control.Limits{MaxConns: maxConns, MaxRequest: maxRequest, Timeout: timeout})
 	infoRoute.Handle(api, srv.info)
 	submitRoute.Handle(api, srv.submit)
+	siteRoute.Handle(api, srv.addSite)
 	downRoute.Handle(api, srv.down)
 	srv.control = api.Serve(l)
 	return srv
@@ -67,14 +72,17 @@ func (srv *server) down(_ context.Context, request control.StopRequest) (result,
 	return encodeResult(srv.session.Wait()), nil
 }
 
+// accepts reports whether a client of the given version may change the session.
+func (srv *server) accepts(version string) bool { return version == "" || version == srv.version }
+
 func (srv *server) submit(ctx context.Context, request submission, stream *control.Stream) (result, error) {
-	if request.Version != "" && request.Version != srv.version {
+	if !srv.accepts(request.Version) {
 		name := srv.session.Info().Name
 		err := fmt.Errorf("session %s runs zorilla %s, but this command is zorilla %s", name, srv.version, request.Version)
 		err = hint.Errorf(err, "run zorilla down %s to end the session, or add --new to run outside it", name)
 		return encodeResult(usageResult(err)), nil
 	}
-	job, err := decodeJob(request.Job)
+	job, err := decode[workload.Job](request.Job)
 	if err != nil {
 		return result{}, err
 	}

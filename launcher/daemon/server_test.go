@@ -18,6 +18,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/control/controltest"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/runner"
+	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/software"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/launcher/workload/jobscript"
@@ -33,6 +34,7 @@ type runFunc = func(context.Context, workload.Job, runner.Options, runner.Stoppe
 type fakeSession struct {
 	run  runFunc
 	info runner.Info
+	add  func(*sites.Site) error
 
 	stopping chan struct{}
 	stopOnce sync.Once
@@ -45,6 +47,8 @@ const cleanupTime = time.Minute
 
 func (s *fakeSession) Info() runner.Info         { return s.info }
 func (s *fakeSession) Stopping() <-chan struct{} { return s.stopping }
+
+func (s *fakeSession) AddSite(site *sites.Site) error { return s.add(site) }
 
 func (s *fakeSession) RunJob(ctx context.Context, job workload.Job, opts runner.Options, stop runner.Stopper) runner.Result {
 	s.jobs.Add(1)
@@ -73,6 +77,7 @@ func (s *fakeSession) Wait() runner.Result {
 type testServer struct {
 	*fakeSession
 	client *Client
+	logins loginRelay
 	closed chan struct{} // closed when the server's process would exit
 }
 
@@ -83,7 +88,7 @@ func startTestServer(t *testing.T, run runFunc) *testServer {
 		client:      &Client{Name: "test", dir: t.TempDir(), control: &control.Client{Dial: l.Dial}},
 		closed:      make(chan struct{}),
 	}
-	srv := startServer(s.fakeSession, testVersion, l)
+	srv := startServer(s.fakeSession, testVersion, &s.logins, l)
 	go func() {
 		defer close(s.closed)
 		srv.wait()
@@ -106,7 +111,7 @@ func (s *testServer) submit(ctx context.Context, opts runner.Options, stop runne
 // submitRaw sends a job without the client's handling of ctx. Cancelling ctx simulates that the command is
 // killed.
 func (s *testServer) submitRaw(ctx context.Context, job workload.Job, f control.Follower) (runner.Result, error) {
-	encoded, err := encodeJob(job)
+	encoded, err := encode(job)
 	if err != nil {
 		return runner.Result{}, err
 	}

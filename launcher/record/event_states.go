@@ -21,6 +21,11 @@ const (
 	SiteUnclean    SiteState = "unclean"    // something could not be removed
 )
 
+// LoggingIn reports whether the login to the site has yet to begin or to end, so that it may still prompt the user.
+func (s SiteState) LoggingIn() bool {
+	return s == "" || s == SiteConnecting || s == SiteProbing || s == SiteUploading
+}
+
 // The states of a guest that is no longer up.
 const (
 	SiteDisconnected SiteState = "disconnected" // the guest has lost its connection, and may return

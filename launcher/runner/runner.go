@@ -150,6 +150,12 @@ func (r *Runner) AddSite(site *sites.Site) error {
 	if closed(r.stopping) {
 		return provision.ErrStopped
 	}
+	for _, u := range site.URLs {
+		if gat.Serving(r.cfg.Backends, u.Scheme) == nil {
+			return gat.SiteErrorf(site.Name, "the session was opened without a backend for %s", u.Scheme)
+		}
+	}
+
 	// Limit the new site's lease, the time for which its workers run without the launcher. Running jobs
 	// renew their leases at a fixed interval, which sets the lower bound. The session has already recorded
 	// its longest lease on disk, which sets the upper bound.
