@@ -61,7 +61,6 @@ func (r *sitesReader) field(at []string, site string, key Key, t map[string]any)
 
 // table reads the keys of one TOML table of the sites file into s.
 func (r *sitesReader) table(at []string, site string, t map[string]any, s *Site, defaults bool) {
-	r.renameKeys(at, site, t)
 	lines := make(map[string]int)
 	maps.Copy(lines, s.Keys)
 	s.Keys = lines
@@ -79,23 +78,6 @@ func (r *sitesReader) table(at []string, site string, t map[string]any, s *Site,
 			r.errorf(path, site, "unknown key %q", name)
 			r.hintf("%s", suggest(name, "keys", keyNames()))
 		}
-	}
-}
-
-// renameKeys replaces the former names of keys in a table with their current names.
-func (r *sitesReader) renameKeys(at []string, site string, t map[string]any) {
-	for _, old := range slices.Sorted(maps.Keys(renamedKeys)) {
-		if t[old] == nil {
-			continue
-		}
-		name, path := renamedKeys[old], append(slices.Clone(at), old)
-		if t[name] != nil {
-			r.errorf(path, site, "%q is the former name of %q, and both are set", old, name)
-		} else {
-			t[name] = t[old]
-			r.lines[keyPath(append(slices.Clone(at), name)...)] = r.lineOf(path)
-		}
-		delete(t, old)
 	}
 }
 

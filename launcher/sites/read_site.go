@@ -12,7 +12,6 @@ import (
 func (r *sitesReader) site(s Site, t map[string]any) *Site {
 	path := []string{"site", s.Name}
 	before := len(r.errs)
-	r.renameKeys(path, s.Name, t)
 
 	// The URLs come first, because the kind of site determines the meaning of the other keys.
 	urls, others := maps.Clone(t), maps.Clone(t)

@@ -83,12 +83,9 @@ func (k Kinds) String() string {
 // Keys returns all keys of a site, with related keys next to each other.
 func Keys() []Key { return slices.Clone(keys) }
 
-// renamedKeys maps the former names of keys to their current names. The former names are still accepted.
-var renamedKeys = map[string]string{"patience": "queue_timeout"}
-
-// LookupKey returns the key that has, or formerly had, the given name.
+// LookupKey returns the key with the given name.
 func LookupKey(name string) (Key, bool) {
-	i := slices.IndexFunc(keys, func(k Key) bool { return k.Name == name || k.Name == renamedKeys[name] })
+	i := slices.IndexFunc(keys, func(k Key) bool { return k.Name == name })
 	if i < 0 {
 		return Key{}, false
 	}

@@ -1,7 +1,6 @@
 package sites
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -43,7 +42,7 @@ func splitSetting(text string) (site, key, value string) {
 	if i := strings.LastIndexByte(key, '.'); i > 0 {
 		site, key = key[:i], key[i+1:]
 	}
-	return site, cmp.Or(renamedKeys[key], key), value
+	return site, key, value
 }
 
 // parseSettings checks the keys of settings and the types of their values.

@@ -39,7 +39,7 @@ url = "ssh://me@lab.example.org"
 [site.das]
 urls = ["slurm+ssh://das"]
 queue = "short"
-patience = "1h"
+queue_timeout = "1h"
 setup = ["from the file"]
 `
 
@@ -103,7 +103,7 @@ func TestSettingValues(t *testing.T) {
 		"cores=4":                      int64(4),
 		"max_core_hours=1.5":           1.5,
 		"keep=false":                   false,
-		"patience=1h":                  "1h",
+		"queue_timeout=1h":             "1h",
 		"hosts=n[1,3], me@x:22":        []any{"n[1,3]", "me@x:22"},
 		"hosts=[::1],[::2]":            []any{"[::1]", "[::2]"},
 		`setup=["a # b"]`:              []any{"a # b"},
@@ -201,7 +201,7 @@ func TestDeferredSettings(t *testing.T) {
 
 func TestOverride(t *testing.T) {
 	t.Parallel()
-	got := Override([]string{"das.queue=a", "cores=1", "setup=x", "patience=1h"}, []string{"queue=b", "das.cores=2", "setup=y", "queue_timeout=2h"})
+	got := Override([]string{"das.queue=a", "cores=1", "setup=x", "queue_timeout=1h"}, []string{"queue=b", "das.cores=2", "setup=y", "queue_timeout=2h"})
 	want := []string{"cores=1", "queue=b", "das.cores=2", "setup=y", "queue_timeout=2h"}
 	if !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)

@@ -248,7 +248,7 @@ func TestParseSitesQueues(t *testing.T) {
 	got, err := sites.Parse("sites.toml", []byte(`
 [defaults]
 account = "physics"
-patience = "1h"
+queue_timeout = "1h"
 native = ["--qos=low"]
 gpus = 2
 
@@ -323,7 +323,7 @@ url = "ssh://me@d"
 func FuzzParseSites(f *testing.F) {
 	f.Add([]byte("[site.a]\nurls = [\"ssh://me@h\"]\nhosts = [\"n[01-16]\"]\n[defaults]\nlease = \"1d\"\n"))
 	f.Add([]byte("site.a = {url = \"local:\", setup = [\"x\", 1]}"))
-	f.Add([]byte("[site.q]\nurl = \"slurm+ssh://h\"\nqueue = \"a\"\nshape = \"multi\"\nnative = [\"-l\", \"x\"]\nshared = \"none\"\nmax_core_hours = 1.5\npatience = \"1h\"\n"))
+	f.Add([]byte("[site.q]\nurl = \"slurm+ssh://h\"\nqueue = \"a\"\nshape = \"multi\"\nnative = [\"-l\", \"x\"]\nshared = \"none\"\nmax_core_hours = 1.5\nqueue_timeout = \"1h\"\n"))
 	f.Add([]byte("[dialect.x]\nsubmit = \"s\"\nstatus = \"q\"\ncancel = \"c\"\nid = \"i\"\njob = \"j\"\nstates = {R = \"running\"}\n[site.q]\nurl = \"x+ssh://h\"\n"))
 	f.Fuzz(func(t *testing.T, data []byte) {
 		parsed, err := sites.Parse("f", data, sites.Rules{Kind: rules.Kind})
