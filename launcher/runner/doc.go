@@ -20,6 +20,10 @@
 //	remove     leave the session, and write the last results
 //	conclude   emit the last event, and write the report
 //
+// A job consists of parts, which Runner.newParts connects. The larger ones are the packages below internal: inputs,
+// packages, follow (live files and checkpoints), and the two kinds of job, gang and sweep. The runner uses those two
+// through the interfaces of package kind.
+//
 // Nothing is created at a site before the ledger records it, so that package cleanup can always
 // finish what a run could not.
 package runner

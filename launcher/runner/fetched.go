@@ -13,6 +13,8 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/results"
 	"github.com/zorilla-grid/zorilla/launcher/results/inplace"
+	"github.com/zorilla-grid/zorilla/launcher/runner/internal/attempt"
+	"github.com/zorilla-grid/zorilla/launcher/runner/internal/sweep"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -147,9 +149,9 @@ func (p placement) placeWorkers(ctx context.Context, placer results.Placer) erro
 }
 
 // placeTasks places the results of the tasks that still lack theirs, and updates the task table. It returns the
-// values of [failedTasks].
-func (p placement) placeTasks(ctx context.Context, placer results.Placer, sweep *tasks.Sweep) (failed map[string]bool, ended bool, err error) {
-	dir, err := results.Open(placer.Out.Path, sweep, placer.Out.Umask)
+// values of [sweep.FailedTasks].
+func (p placement) placeTasks(ctx context.Context, placer results.Placer, list *tasks.Sweep) (failed map[string]bool, ended bool, err error) {
+	dir, err := results.Open(placer.Out.Path, list, placer.Out.Umask)
 	if err != nil {
 		return nil, false, err
 	}
@@ -158,7 +160,7 @@ func (p placement) placeTasks(ctx context.Context, placer results.Placer, sweep 
 	var first error
 	var placed, originals []string
 	rows := make(map[int]tasks.Row)
-	indexOf := sweep.Indexer()
+	indexOf := list.Indexer()
 	for _, r := range p.fetched {
 		for from, t := range sessiondir.FetchedTasks(r.Fetched) {
 			index, name := indexOf(int(t.Number)), tasks.Name(int(t.Number))
@@ -177,7 +179,7 @@ func (p placement) placeTasks(ctx context.Context, placer results.Placer, sweep 
 		}
 	}
 
-	// The order is that of [sweepRun.commit].
+	// As in a running sweep, the files are synced before their rows are written, and the originals are removed last.
 	if err := disk.SyncTrees(placed...); err != nil {
 		return nil, false, err
 	}
@@ -189,7 +191,7 @@ func (p placement) placeTasks(ctx context.Context, placer results.Placer, sweep 
 			return nil, false, err
 		}
 	}
-	failed, ended = failedTasks(dir, sweep)
+	failed, ended = sweep.FailedTasks(dir, list)
 	return failed, ended, first
 }
 
@@ -204,9 +206,9 @@ func fetchedRow(t wire.TaskNumber, host, dir string) tasks.Row {
 	row := tasks.Row{
 		State:   tasks.Done,
 		Exit:    int(t.Status),
-		Seconds: roundedSeconds(t.Took),
-		Result:  tasks.LastLine(readEnd(filepath.Join(dir, "stdout"))),
-		CPU:     roundedSeconds(t.CPU),
+		Seconds: attempt.Seconds(t.Took),
+		Result:  tasks.LastLine(attempt.OutputEnd(filepath.Join(dir, "stdout"))),
+		CPU:     attempt.Seconds(t.CPU),
 		Memory:  t.Memory,
 	}
 	row.Site, row.Host, _ = strings.Cut(host, "/")

@@ -3,13 +3,11 @@ package runner
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"maps"
 	"slices"
 	"sync"
 	"time"
 
-	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/results"
 	"github.com/zorilla-grid/zorilla/launcher/session"
@@ -17,6 +15,7 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/agent"
 	"github.com/zorilla-grid/zorilla/pilot/core"
+	"github.com/zorilla-grid/zorilla/staging"
 )
 
 // A jobTable holds the jobs of a session, and passes each event to the job that it belongs to.
@@ -199,95 +198,86 @@ func withoutCosts(d record.SiteChanged) record.SiteChanged {
 // Tick implements [session.Jobs].
 func (t *jobTable) Tick() {
 	for _, j := range t.all() {
-		t.with(context.Background(), j.jobID, func(context.Context, *jobRun) {
-			j.checkOutDir()
-			j.countTasks()
-			j.reportTransfer(false)
-			j.reportWaitForGuests()
-		})
+		t.with(context.Background(), j.jobID, func(context.Context, *jobRun) { j.tick() })
 	}
 }
 
 // Event implements [session.Jobs].
 func (t *jobTable) Event(e core.Event) {
+	pass := func(id wire.JobID, to func(*jobRun)) {
+		if j := t.get(id); j != nil {
+			to(j)
+		}
+	}
+	toKind := func(j *jobRun) { j.run.Event(e) }
+
 	switch e := e.(type) {
 	case core.PeersDown:
 		for _, j := range t.all() {
-			j.checkpoints.Down(e.Peers)
+			j.follower.Checkpoints.Down(e.Peers)
 			for _, p := range e.Peers {
-				j.sink.Lost(p.ID)
+				j.outputs.Lost(p.ID)
 			}
 		}
+
 	case core.PilotShunned:
-		if j := t.get(e.Job); j != nil {
-			j.pilotExcluded(e)
-		}
+		pass(e.Job, func(j *jobRun) { j.pilots.excluded(e) })
 	case core.PilotSandboxed:
-		if j := t.get(e.Job); j != nil {
-			j.reportSandbox(e)
-		}
+		pass(e.Job, func(j *jobRun) { j.pilots.sandboxed(e) })
 	case core.SlotsBorrowed:
-		if j := t.get(e.Job); j != nil {
-			j.reportLowPriority(e.Peer)
-		}
+		pass(e.Job, func(j *jobRun) { j.pilots.borrowed(e.Peer) })
 	case core.GangDispersed:
-		if j := t.get(e.Job); j != nil {
-			j.gangReleased(e)
-		}
+		pass(e.Job, func(j *jobRun) { j.pilots.released(e) })
 	case core.GangWaits:
-		if j := t.get(e.Job); j != nil {
-			j.events.Emit(record.Warned{Text: fmt.Sprintf("a site that cannot be reached may be running the job, so no workers start elsewhere until it answers, for at most %s",
-				format.FormatDuration(j.cfg.leases().Agent))})
-		}
+		pass(e.Job, func(j *jobRun) { j.pilots.awaited() })
 	case core.SiteCovered:
-		if j := t.get(e.Job); j != nil {
-			j.updateReadiness(e.Site, func(r *readiness) { r.coverage, r.caches = e.Coverage, e.Caches })
-		}
+		pass(e.Job, func(j *jobRun) { j.readiness.covered(e) })
 	case core.WorkerChanged:
-		if j := t.get(e.Key.Job); j != nil {
-			j.worker(e)
-		}
-	case core.TasksDone:
-		if j := t.get(e.Job); j != nil && j.sweep != nil {
-			j.sweep.event(e)
-		}
-	case core.TasksAgain:
-		if j := t.get(e.Job); j != nil && j.sweep != nil {
-			j.sweep.event(e)
-		}
-	case agent.TasksListed:
-		if j := t.get(e.Job); j != nil && j.sweep != nil {
-			j.sweep.watcher.update(e.From, e.RunningTasks, time.Now())
-		}
-	case core.SweepNotice:
-		if j := t.get(e.Job); j != nil && j.sweep != nil {
-			j.sweep.event(e)
-		}
+		pass(e.Key.Job, func(j *jobRun) { j.workers.changed(e) })
 	case core.JobEnded:
-		if j := t.get(e.Job); j != nil {
-			j.end(e)
-		}
+		pass(e.Job, func(j *jobRun) { j.primary.end(e) })
+
+	case core.TasksDone:
+		pass(e.Job, toKind)
+	case core.TasksAgain:
+		pass(e.Job, toKind)
+	case core.SweepNotice:
+		pass(e.Job, toKind)
+	case agent.TasksListed:
+		pass(e.Job, toKind)
+	}
+}
+
+// Effects implements [session.Jobs]. It prepares the inputs of tasks.
+func (t *jobTable) Effects(ctx context.Context, a *agent.Agent, fx core.Effects) {
+	for _, p := range fx.InputRequests {
+		a.Go(func() {
+			var set staging.Name
+			err := results.ErrRunEnded
+			t.with(ctx, p.Job, func(ctx context.Context, j *jobRun) { set, err = j.run.TaskInputs(ctx, p.Batch.Ranges) })
+
+			text := ""
+			if err != nil {
+				text = err.Error()
+			}
+			a.Do(func(now time.Duration, n *core.Node) {
+				n.Prepared(now, p.Job, p.Batch.Seq, set.Root, set.Times, wire.Text(text))
+			})
+		})
 	}
 }
 
 // Collect implements [session.Jobs].
 func (t *jobTable) Collect(ctx context.Context, c core.Collect) error {
 	err := results.ErrRunEnded
-	t.with(ctx, c.Job, func(ctx context.Context, j *jobRun) {
-		if j.sweep != nil {
-			err = j.sweep.gather(ctx, c)
-		} else {
-			err = j.sink.Collect(ctx, c)
-			err = j.gang.collected(c, j.sink.Undelivered(c.ID().Key()), err)
-		}
-	})
+	t.with(ctx, c.Job, func(ctx context.Context, j *jobRun) { err = j.run.Collect(ctx, c) })
 	return err
 }
 
 // Rerouted implements [session.Jobs]. It makes a node continue its output streams on the new path.
 func (t *jobTable) Rerouted(node wire.NodeID) {
 	for _, j := range t.all() {
-		j.sink.Moved(node)
+		j.outputs.Moved(node)
 	}
 }
 

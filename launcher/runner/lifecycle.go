@@ -9,8 +9,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/launcher/progress"
 	"github.com/zorilla-grid/zorilla/launcher/record"
-	"github.com/zorilla-grid/zorilla/launcher/results"
-	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/launcher/runner/internal/inputs"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 )
 
@@ -74,7 +73,7 @@ func runJob(ctx context.Context, j *jobRun, in jobSession, stop Stopper) Result 
 
 	r, err := in.start(ctx, j)
 	if err != nil {
-		j.closeSweep()
+		j.results.Close(j.events.Emit)
 		return in.finish(ctx, nil, j, core.JobEnded{}, err, stop)
 	}
 	r.enter(ctx, j)
@@ -87,55 +86,15 @@ func runJob(ctx context.Context, j *jobRun, in jobSession, stop Stopper) Result 
 // enter adds a job to the session. From then on the sites request pilots for the job, and the job receives
 // events. The job's background work ends with ctx.
 func (r *Runner) enter(ctx context.Context, j *jobRun) {
-	j.attachment = attachment{
-		session:  r.session,
-		agent:    r.agent,
-		log:      r.log,
-		replicas: r.replicas,
-		keys:     r.keys,
-		runsDir:  filepath.Dir(r.dir.Path),
-		gateway:  newGateway(j.job.Workers, j.job.ReversePorts, r.agent.ReportLimit),
-		demand:   r.supply.Demand(j.jobID, j.job.Needs(), j.needs()),
-	}
-	j.work, j.halt = context.WithCancel(progress.WithReporter(ctx, j.events.Progress))
-	start := ""
-	if j.job.Project != nil {
-		start = j.job.Project.Dir
-	}
-	var missing func(wire.Attempt, string)
-	if j.sweep == nil && j.canBeTakenOver() {
-		j.gang = newGangState(j)
-		if j.job.Resume {
-			missing = j.gang.outputMissing
-		}
-	}
-	j.sink = results.NewOutputs(results.Config{
-		Session: r.session.ID(),
-		Job:     j.jobID,
-		Self:    r.session.NodeID(),
-		Dir:     j.dir,
-		Out:     j.out,
-		Wanted:  j.job.Outputs,
-		InPlace: j.job.InPlace,
-		Start:   start,
-		Copy:    j.job.InPlace && !r.session.Dedicated(), // the session's next job would see a new change time as an edit
-		Missing: missing,
-		Holders: holders{r.agent, r.session, r.cfg.leases()},
-		Library: j.agent.Library(),
-		Ledger:  r.dir.Ledger,
-		Events:  j.events,
-		Log:     r.log,
-	})
-	j.saves = j.sink.Saves
+	j.jobParts = r.newParts(ctx, j)
+
 	// A job from sbatch also needs the socket, because scancel sends signals through it.
 	if !j.job.Unlisted || j.job.Submitted() {
 		if err := j.gateway.listen(j.dir, j.agent.OpenAccess); err != nil {
 			j.events.Emit(record.Warned{Text: err.Error()})
 		}
 	}
-	if j.sweep != nil {
-		j.sweep.wg.Go(j.sweep.processEvents)
-	}
+
 	r.jobs.add(j, r.Sites())
 	if closed(r.stopping) { // cancel the job here, because a concurrent Stop may have missed it
 		j.cancel(true)
@@ -144,12 +103,13 @@ func (r *Runner) enter(ctx context.Context, j *jobRun) {
 
 // execute submits a job that has entered the session, and waits for its end.
 func (r *Runner) execute(ctx context.Context, j *jobRun, stop Stopper) (end core.JobEnded, err error) {
-	if !j.job.Unlisted && !isLaterPass(j) {
-		j.control, err = r.serveControl(j.record, j.cancel, j.sweep)
+	if !j.job.Unlisted && !j.laterPass {
+		j.control, err = r.serveControl(j.record, j.cancel, j.run.AddActions)
 		if err != nil {
 			j.events.Emit(record.Warned{Text: err.Error()})
 		}
 	}
+
 	err = j.interruptible(ctx, stop, func(ctx context.Context) error {
 		if err := j.prepareEnd(); err != nil {
 			return fmt.Errorf("save the state of the run: %w", err)
@@ -168,11 +128,12 @@ func (r *Runner) execute(ctx context.Context, j *jobRun, stop Stopper) (end core
 	if err != nil {
 		return end, err
 	}
+
 	end, err = j.wait(ctx, stop)
-	if len(j.late.failed) > 0 {
-		err = <-j.late.failed
+	if lateErr := j.late.Err(); lateErr != nil {
+		err = lateErr
 	}
-	j.exports.End(ctx) // stop serving the inputs that are stored at sites now, while their hubs are still running
+	j.remote.Exports.End(ctx) // stop serving the inputs that are stored at sites now, while their hubs are still running
 	return end, err
 }
 
@@ -184,7 +145,7 @@ func (r *Runner) moveStdin(j *jobRun) error {
 	if filepath.Dir(from) != dir {
 		return nil
 	}
-	j.job.Stdin = j.stdinCopy()
+	j.job.Stdin = inputs.StdinCopy(j.dir)
 	return os.Rename(from, j.job.Stdin)
 }
 
@@ -194,7 +155,7 @@ func (r *Runner) remove(j *jobRun) {
 	if r.jobs.get(j.jobID) == nil {
 		return
 	}
-	j.interrupt()
+	j.primary.interrupt()
 	j.halt()
 	r.jobs.remove(j)
 	j.demand.Forget()

@@ -57,17 +57,28 @@ func describeNetwork(job *workload.Job, n wire.Network) string {
 	return "network: host if all workers run at one site, otherwise job"
 }
 
-// reportNetwork emits a note when the workers get a different network. It also emits one when a worker is
-// lost and the network restricts its replacement to the same site.
-func reportNetwork(j *jobRun, e core.WorkerChanged) {
+// networkNotices tells the user which network a job's workers have. Only the event loop of the launcher's node uses it.
+type networkNotices struct {
+	job       *workload.Job
+	manySites bool
+	emit      func(record.EventData)
+
+	placement job.Placement // that of the worker which was most recently assigned to a pilot
+}
+
+// changed emits a note when the workers get a different network. It also emits one when a worker is lost and the network
+// restricts its replacement to the same site.
+func (n *networkNotices) changed(e core.WorkerChanged) {
+	restricted := n.placement.Bound && n.manySites
 	switch {
 	case e.Change == job.Granted:
-		if n := e.Placement.Network; n != j.history.placement.Network {
-			j.events.Emit(record.Noted{Text: describeNetwork(&j.job, n)})
+		if e.Placement.Network != n.placement.Network {
+			n.emit(record.Noted{Text: describeNetwork(n.job, e.Placement.Network)})
 		}
-		j.history.placement = e.Placement
-	case e.Change == job.Lost && j.history.placement.Bound && len(j.cfg.Sites) > 1:
-		j.history.placement.Bound = false // emit the note only once
-		j.events.Emit(record.Noted{Site: e.Peer.Site, Text: hint.Add("lost workers restart only at this site while other workers run there", "to let them restart at any site, add --network job")})
+		n.placement = e.Placement
+
+	case e.Change == job.Lost && restricted:
+		n.placement.Bound = false // emit the note only once
+		n.emit(record.Noted{Site: e.Peer.Site, Text: hint.Add("lost workers restart only at this site while other workers run there", "to let them restart at any site, add --network job")})
 	}
 }

@@ -5,28 +5,17 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
-	"strings"
 
 	"github.com/zorilla-grid/zorilla/gat/bytesize"
 	"github.com/zorilla-grid/zorilla/launcher/provision"
 	"github.com/zorilla-grid/zorilla/launcher/provision/binary"
+	"github.com/zorilla-grid/zorilla/launcher/runner/internal/inputs"
+	"github.com/zorilla-grid/zorilla/launcher/runner/internal/packages"
 	"github.com/zorilla-grid/zorilla/launcher/session"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/staging"
 )
-
-// copies returns the size in bytes of the inputs of which each worker gets its own copy.
-func (j *jobRun) copies(set *staging.Built) (n int64) {
-	shared := j.readOnlyInputs()
-	for f := range set.All() {
-		if !slices.ContainsFunc(shared, func(at string) bool { return f.Path == at || strings.HasPrefix(f.Path, at+"/") }) {
-			n += f.Size
-		}
-	}
-	return n
-}
 
 // PlanRun describes what [Run] would do. It changes nothing, and reads only the application, its inputs,
 // and pilot binaries that are already available. An invalid job or option is an error, as in a run. Too
@@ -40,17 +29,27 @@ func PlanRun(ctx context.Context, cfg Config, job workload.Job, opts Options) (*
 	if err := j.check(); err != nil {
 		return nil, err
 	}
+
 	pilots := dedicatedPilots(j)
-	set, err := staging.Build(ctx, j.inputs(), staging.BuildOptions{Exclude: job.Project.LeavesOut})
+	set, err := staging.Build(ctx, inputs.List(&j.job, j.app), staging.BuildOptions{Exclude: job.Project.LeavesOut})
 	if err != nil {
 		return nil, err
 	}
-	p := &provision.Plan{App: cmp.Or(job.Name, job.App), Kind: j.app.Kind.String(), Workers: j.job.Workers, Min: j.job.Min, Inputs: set.Size(), Copies: j.copies(set), InputsSummary: j.describeInputs(),
-		InPlace: job.InPlace, OnEnd: job.OnEnd != "",
-		Capacity: sites.CapacityOf(j.job.Needs(), provision.Requests(cfg.Sites, pilots.Needs))}
-	if j.sweep != nil {
-		p.Tasks, p.First = j.sweep.tasks.Count(), j.sweep.first(0)
+
+	p := &provision.Plan{
+		App:      cmp.Or(job.Name, job.App),
+		Kind:     j.app.Kind.String(),
+		Workers:  j.job.Workers,
+		Min:      j.job.Min,
+		Inputs:   set.Size(),
+		Copies:   inputs.CopiedSize(&j.job, set),
+		InPlace:  job.InPlace,
+		OnEnd:    job.OnEnd != "",
+		Capacity: sites.CapacityOf(j.job.Needs(), provision.Requests(cfg.Sites, pilots.Needs)),
 	}
+	p.InputsSummary, _ = j.describeInputs()
+	j.plan.Describe(p)
+
 	p.Notes = job.Remarks
 	if job.Script != nil {
 		p.Kind, p.Directives = "job script", job.Script.Directives
@@ -73,6 +72,7 @@ func PlanRun(ctx context.Context, cfg Config, job workload.Job, opts Options) (*
 			p.Notes = append(p.Notes, "the input "+in.Dst+" is not on this machine, and its size is not counted")
 		}
 	}
+
 	for _, n := range provision.SizeNotes(cfg.Sites, pilots.Needs) {
 		if n.Site == "" {
 			p.Notes = append(p.Notes, n.Text)
@@ -80,18 +80,20 @@ func PlanRun(ctx context.Context, cfg Config, job workload.Job, opts Options) (*
 	}
 	p.Notes = append(p.Notes, planSandboxes(&j.job, cfg.Sites)...)
 	if job.Guests {
-		p.Notes = append(p.Notes, j.planGuests(provision.Requests(cfg.Sites, pilots.Needs)))
+		p.Notes = append(p.Notes, planGuests(j.mayGetGuests(provision.Requests(cfg.Sites, pilots.Needs))))
 	}
 	if n := network(&j.job, cfg.Sites); n != "" {
 		p.Notes = append(p.Notes, describeNetwork(&j.job, n))
 	}
-	for _, text := range append(j.job.Warnings, j.inputWarnings(set)...) {
+
+	for _, text := range append(j.job.Warnings, inputs.Warnings(&j.job, set, j.mayRunElsewhere())...) {
 		p.Notes = append(p.Notes, "warning: "+text)
 	}
-	layers, warnings := planPackages(ctx, j.job.Packages, cfg.Sites)
+	layers, warnings := packages.Plan(ctx, j.job.Packages, cfg.Sites)
 	for _, text := range warnings {
 		p.Notes = append(p.Notes, "warning: "+text)
 	}
+
 	p.MaxWorkers, p.AllKnown = p.Capacity.Workers()
 	finder := binary.New(binary.Options{Pilot: cfg.Pilot, Self: cfg.SelfPilot, Go: "none"})
 	defer finder.Close()
@@ -101,6 +103,7 @@ func PlanRun(ctx context.Context, cfg Config, job workload.Job, opts Options) (*
 	} else if _, ok := errors.AsType[*binary.NotFoundError](err); !ok {
 		return nil, err
 	}
+
 	planOpts := provision.PlanOptions{Backends: cfg.Backends, Cloud: pilots.Cloud, BinarySize: p.Pilot, Walltime: j.job.Walltime}
 	planOpts.Packages = func(site *sites.Site) []provision.PackagesPlan { return layers[site.Name] }
 	settings := pilots.ProvisionConfig(id, cfg.Settings, cfg.leases())
@@ -111,6 +114,7 @@ func PlanRun(ctx context.Context, cfg Config, job workload.Job, opts Options) (*
 	if err != nil {
 		return nil, err
 	}
+
 	for i, site := range p.Sites {
 		if c := &p.Capacity.Sites[i]; site.Pilots < c.Pilots { // a cloud rents fewer instances than it may
 			c.Pilots, c.Workers = site.Pilots, c.Workers/c.Pilots*site.Pilots
@@ -120,8 +124,8 @@ func PlanRun(ctx context.Context, cfg Config, job workload.Job, opts Options) (*
 }
 
 // planGuests returns the note of a plan for a job that may run at guests.
-func (j *jobRun) planGuests(requests []sites.PilotRequest) string {
-	if !j.mayGetGuests(requests) {
+func planGuests(canJoin bool) string {
+	if !canJoin {
 		return "warning: " + noPublicHub()
 	}
 	return "the job also runs at the guests that join with zorilla invite; their slots are not counted here"

@@ -17,6 +17,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/provision"
 	"github.com/zorilla-grid/zorilla/launcher/provision/binary"
 	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/runner/internal/inputs"
 	"github.com/zorilla-grid/zorilla/launcher/session"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/software"
@@ -103,7 +104,7 @@ func newRunner(ctx context.Context, cfg Config, pilots session.Pilots, rec *sess
 	r.startSites = sync.OnceValue(func() error {
 		err := s.AddSite(cfg.Sites...)
 		if _, ok := errors.AsType[*session.SiteError](err); ok {
-			return &usageError{err}
+			return &inputs.UsageError{Err: err}
 		}
 		return err
 	})
@@ -127,7 +128,7 @@ func (r *Runner) streams() session.Streams {
 
 // serveOutput receives the stdout or stderr of one worker.
 func (r *Runner) serveOutput(ctx context.Context, st *transport.Stream, out *wire.Output) {
-	if !r.jobs.with(ctx, out.Job, func(ctx context.Context, j *jobRun) { j.sink.Serve(ctx, st, *out) }) {
+	if !r.jobs.with(ctx, out.Job, func(ctx context.Context, j *jobRun) { j.outputs.Serve(ctx, st, *out) }) {
 		r.log.Warn("refused output for an unknown job", "peer", st.Peer().ID.Short())
 		st.Reset()
 	}
@@ -197,14 +198,11 @@ func (r *Runner) Exhausted() (changed <-chan struct{}, err error) {
 }
 
 // serveControl opens the socket in a run's state directory through which other zorilla commands control
-// the run. The sweep is nil if the run is a session or another kind of job.
-func (r *Runner) serveControl(dir *record.Dir, cancel func(now bool), sweep *sweepRun) (*control.Server, error) {
+// the run. AddActions adds those of a job, and may be nil.
+func (r *Runner) serveControl(dir *record.Dir, cancel func(now bool), addActions func(*control.RunActions)) (*control.Server, error) {
 	actions := control.RunActions{Cancel: cancel, Redial: r.session.Redial, Overlay: r.session.Overlay, Guests: r.session.Guests}
-	if sweep != nil {
-		actions.RunningTasks = func(ctx context.Context) ([]control.RunningTask, error) { return sweep.latest().runningTasks(ctx) }
-		actions.Tail = func(ctx context.Context, request control.TailRequest) (control.Tail, error) {
-			return sweep.latest().tail(ctx, request)
-		}
+	if addActions != nil {
+		addActions(&actions)
 	}
 	return control.ServeRun(dir, actions)
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/zorilla-grid/zorilla/backends/local"
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/runner/internal/inputs"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -89,15 +90,15 @@ func TestSessionOfJobs(t *testing.T) {
 	for _, name := range []string{"a", "b"} {
 		for _, err := os.Stat(filepath.Join(dir, name)); err != nil; _, err = os.Stat(filepath.Join(dir, name)) {
 			select {
-			case over := <-a.ended:
+			case over := <-a.primary.ended:
 				t.Fatalf("job a has ended: %+v, %v", over, a.demand.Cause(over))
-			case over := <-b.ended:
+			case over := <-b.primary.ended:
 				t.Fatalf("job b has ended: %+v, %v", over, b.demand.Cause(over))
 			case <-time.After(10 * time.Millisecond):
 			}
 		}
 	}
-	set, err := staging.Build(t.Context(), a.inputs(), staging.BuildOptions{})
+	set, err := staging.Build(t.Context(), inputs.List(&a.job, a.app), staging.BuildOptions{})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -8,11 +8,9 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/launcher/provision"
-	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
-	"github.com/zorilla-grid/zorilla/pilot/core"
 	"github.com/zorilla-grid/zorilla/pilot/isolation"
 )
 
@@ -68,14 +66,6 @@ func refusalAtSites(job *workload.Job, list []*sites.Site, n wire.Network) error
 		}
 	}
 	return nil
-}
-
-// reportSandbox emits an event for the first pilot of a site with each kind of sandbox.
-func (j *jobRun) reportSandbox(e core.PilotSandboxed) {
-	if !j.sandboxes.First(fmt.Sprint(e.Peer.Site, e.Sandbox)) {
-		return
-	}
-	j.events.Emit(record.Sandboxed{Site: e.Peer.Site, Host: e.Peer.Name, Level: e.Sandbox.Level, Gaps: e.Sandbox.Gaps})
 }
 
 // planSandboxes returns notes for each site at which the job's workers run in a sandbox, or are expected to be refused.

@@ -97,16 +97,14 @@ func (s *dedicatedSession) finish(_ context.Context, r *Runner, j *jobRun, end c
 func pilotsFor(j *jobRun) session.Pilots {
 	pilots := session.Pilots{
 		Needs:      j.job.Needs(),
-		Programs:   j.programs(),
-		Paths:      j.remotePaths(),
+		Programs:   requiredPrograms(&j.job, j.app),
+		Paths:      remotePaths(&j.job, j.cfg.Sites),
 		PackageDir: j.job.Packages.StoreDir(),
 		JobNetwork: mayHaveNetwork(&j.job, j.cfg.Sites),
-		Cloud:      j.account(),
+		Cloud:      cloudAccount(j.cfg, &j.job, j.app),
 		Stay:       j.job.MaxMemory > 0,
 	}
-	if j.sweep != nil {
-		pilots.Needs.Remaining = j.sweep.remaining
-	}
+	pilots.Needs.Remaining = j.plan.Traits().Remaining
 	return pilots
 }
 
@@ -114,7 +112,7 @@ func pilotsFor(j *jobRun) session.Pilots {
 func dedicatedPilots(j *jobRun) session.Pilots {
 	pilots := pilotsFor(j)
 	pilots.Dedicated = true
-	pilots.Needs.Image = j.moveImageToPilots()
+	pilots.Needs.Image = moveImageToPilots(&j.job, j.cfg.Sites)
 	return pilots
 }
 
@@ -127,7 +125,7 @@ func (r *Runner) expectNoJobAfter(j *jobRun) {
 
 // downAfter shuts the session down after its last job. It returns the resources that may remain at the sites.
 func (r *Runner) downAfter(j *jobRun, end core.JobEnded, stop Stopper) []record.Leftover {
-	if !j.mayHaveResultsAtSites() { // if this process is killed during the cleanup, zorilla gc completes that
+	if !j.run.MayHaveResultsAtSites() { // if this process is killed during the cleanup, zorilla gc completes that
 		r.forgetJob(j.name)
 	}
 
@@ -145,9 +143,9 @@ func (r *Runner) downAfter(j *jobRun, end core.JobEnded, stop Stopper) []record.
 	r.down()
 	close(cleaned)
 	wg.Wait()
-	j.removeUnfinishedImage()
+	removeUnfinishedImage(j.job.Packages, r.log)
 
-	lostSites := end.Outcome == record.OutcomeSites && j.mayHaveResultsAtSites()
+	lostSites := end.Outcome == record.OutcomeSites && j.run.MayHaveResultsAtSites()
 	j.resumable = r.keys != nil && lostSites && r.session.AgentsLeft()
 	if !j.resumable {
 		r.forgetJob(j.name)

@@ -12,6 +12,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/control"
 	"github.com/zorilla-grid/zorilla/launcher/provision"
 	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/runner/internal/inputs"
 	"github.com/zorilla-grid/zorilla/launcher/session"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -52,7 +53,7 @@ func (t *takeOver) reopen(j *jobRun, events func(record.Event)) error {
 	j.secret = saved.Secret
 	j.job.Env = saved.Env
 	j.job.Stdin, j.job.StdinFrom = j.job.Path(saved.Stdin), nil
-	j.largeArgs, err = largeArguments(&j.job)
+	j.largeArgs, err = inputs.LargeArguments(&j.job)
 	if err != nil {
 		rec.closeRecord(nil)
 		return err
@@ -65,9 +66,7 @@ func (t *takeOver) reopen(j *jobRun, events func(record.Event)) error {
 // resumeRecord makes the job continue the record that the earlier launcher has written.
 func resumeRecord(j *jobRun, dir *record.Dir, events *record.Emitter) {
 	j.record, j.events = dir, events
-	if earlier := dir.Journal.Report().Sweep; earlier != nil && j.sweep != nil {
-		j.sweep.verified = earlier.Verification
-	}
+	j.results.Resume(dir.Journal.Report())
 }
 
 func (t *takeOver) start(ctx context.Context, j *jobRun) (*Runner, error) {
@@ -82,7 +81,7 @@ func (t *takeOver) entered(ctx context.Context, r *Runner, j *jobRun) {
 	ctx, cancel := context.WithCancel(ctx)
 	var watching sync.WaitGroup
 	var loginErr error
-	if j.sweep == nil {
+	if j.plan.Traits().Stateful {
 		watching.Go(func() {
 			loginErr = r.awaitFailedLogins(ctx)
 			if loginErr != nil {
@@ -103,7 +102,7 @@ func (t *takeOver) entered(ctx context.Context, r *Runner, j *jobRun) {
 func (t *takeOver) leaveIfAbandoned(ctx context.Context, r *Runner, j *jobRun, end core.JobEnded, err error) (Result, bool) {
 	if r != nil {
 		loginErr := t.stopWatching()
-		canceled := ctx.Err() != nil && !j.isOver.Load()
+		canceled := ctx.Err() != nil && !j.primary.hasEnded.Load()
 		if !canceled && end.Outcome != "" {
 			return Result{}, false
 		}
@@ -237,16 +236,16 @@ func (s *killedSharedSession) finish(ctx context.Context, r *Runner, j *jobRun, 
 // leaveAfter ends one job of a killed session. It leaves the sites running for the session's other
 // jobs.
 func (r *Runner) leaveAfter(j *jobRun, end core.JobEnded) {
-	j.stop(record.OutcomeInterrupted, false) // has no effect if the job has ended
+	j.primary.stop(record.OutcomeInterrupted, false) // has no effect if the job has ended
 	ticker := time.NewTicker(20 * time.Millisecond)
 	defer ticker.Stop()
 	deadline := time.Now().Add(haltTimeout)
-	for j.knownToNode() && time.Now().Before(deadline) {
+	for j.primary.hasJob() && time.Now().Before(deadline) {
 		<-ticker.C
 	}
 
 	r.leave()
-	j.resumable = end.Outcome == record.OutcomeSites && j.mayHaveResultsAtSites()
+	j.resumable = end.Outcome == record.OutcomeSites && j.run.MayHaveResultsAtSites()
 	if !j.resumable {
 		r.forgetJob(j.name)
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/hint"
+	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/session"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
@@ -44,8 +45,8 @@ func (s sharedSession) plan(j *jobRun) ([]record.Noted, error) {
 		return nil, s.runner.addHint(err)
 	}
 
-	if paths := j.remotePaths(); len(paths) > 0 {
-		text := fmt.Sprintf("every host of the session must have %s", formatFirstFew(paths))
+	if paths := remotePaths(&j.job, j.cfg.Sites); len(paths) > 0 {
+		text := fmt.Sprintf("every host of the session must have %s", format.FirstOf(paths, 3))
 		j.job.Warnings = append(slices.Clip(j.job.Warnings), hint.Add(text, "to use only the hosts that do, add --new"))
 	}
 	return nil, nil

@@ -153,21 +153,24 @@ func TestStrangerCannotManageSweep(t *testing.T) {
 
 func TestStrangerCannotReportPackages(t *testing.T) {
 	t.Parallel()
-	s, x := newStranger(t), newListsTest(t)
-	defer x.j.events.Close()
-	x.layer.Except = true // all sites use the layer
-	x.j.jobID, x.j.job = wire.JobID{1}, workload.Job{Packages: software.List{x.layer}}
-	x.j.agent = s.runner.agent // the session's periodic checks need these two fields
-	x.j.demand = s.runner.supply.Demand(x.j.jobID, x.j.job.Needs(), x.j.needs())
-	defer x.j.demand.Forget()
-	s.runner.jobs.add(x.j, nil)
-	defer s.runner.jobs.remove(x.j)
-	s.runner.jobs.Tick()
+	s := newStranger(t)
+	r := s.runner
+	layer := &software.Layer{From: "uv.lock"}
+	layer.Name, layer.Except = wire.Digest{1}, true // all sites use the layer
+
+	want := workload.Job{App: "true", Runtime: "command", Workers: 1, Packages: software.List{layer}, Out: filepath.Join(t.TempDir(), "out")}
+	j := newJobRun(&r.cfg, r.dir.Name, "stranger", want, Options{})
+	s.must(j.check())
+	s.must(j.open(func() error { return r.createJobRecord(j) }))
+	defer j.release()
+	defer j.events.Close()
+	r.enter(t.Context(), j)
+	defer r.remove(j)
 
 	stream, err := s.endpoint.OpenStream(t.Context(), s.runner.session.NodeID(), wire.StreamInventory)
 	s.must(err)
 	defer stream.Close()
-	report := inventory.Report{Job: x.j.jobID, Layer: x.layer.Name, Platform: software.LocalPlatform(), Emulated: "forged warning"}
+	report := inventory.Report{Job: j.jobID, Layer: layer.Name, Platform: software.LocalPlatform(), Emulated: "forged warning"}
 	if inventory.Send(t.Context(), stream, report, nil) == nil {
 		t.Error("the launcher accepted the report")
 	}

@@ -5,10 +5,13 @@ import (
 	"context"
 	"encoding/gob"
 	"fmt"
+	"log/slog"
 	"path/filepath"
+	"sync/atomic"
 
 	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/runner/internal/inputs"
 	"github.com/zorilla-grid/zorilla/launcher/software"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -22,60 +25,81 @@ type SavedJob struct {
 	Job workload.Job // the job, with its Sweep and Request fields cleared
 	App runtimes.App
 
-	inputs *snapshotIndex
+	inputs *inputs.Index
 }
 
-// canBeTakenOver reports whether another launcher could take the job over.
-func (j *jobRun) canBeTakenOver() bool { return j.keys != nil && j.managed() && !j.job.Unlisted }
+// A handover makes a job known to the launcher that would take it over, and to zorilla gc. It is safe for concurrent use.
+type handover struct {
+	keys     *record.Keys // the saved secrets of the session; nil if no launcher can take that over
+	run      string       // name of the job's run
+	possible bool         // another launcher could take the job over
+	log      *slog.Logger
+
+	begun atomic.Bool
+}
+
+// register adds the job to the keys.
+func (h *handover) register(saved record.SavedJob) error {
+	saved.Begun = h.begun.Load()
+	if err := h.keys.Add(h.run, saved); err != nil {
+		return err
+	}
+
+	if h.begun.Load() { // the job may have begun during the write
+		h.begin()
+	}
+	return nil
+}
+
+// begin records that the sites may get results of the job. If the launcher is killed from now on, zorilla gc
+// leaves the job alone.
+func (h *handover) begin() {
+	h.begun.Store(true)
+	if err := h.keys.Begin(h.run); err != nil {
+		h.log.Warn("cannot record that the job has begun", "error", err)
+	}
+}
 
 // prepareTakeOver saves the state that this launcher's successor could not derive from the command. In a successor,
 // it adds the state of the earlier launchers to spec.
 func (j *jobRun) prepareTakeOver(spec *job.Spec) error {
-	if !j.canBeTakenOver() {
+	h := j.handover
+	if !h.possible {
 		return nil
 	}
-	spec.Epoch = j.keys.Epoch
-	if j.sweep != nil && !isLaterPass(j) {
-		spec.Sweep.Earlier = j.session.EarlierSites()
-	}
+	spec.Epoch = h.keys.Epoch
 
 	if j.job.Resume {
-		if j.keys.Jobs[j.name].Packages != j.job.Packages.Digest() {
+		if h.keys.Jobs[j.name].Packages != j.job.Packages.Digest() {
 			j.events.Emit(record.Warned{Text: "the packages have changed since the run began, and new pilots will get the new versions"})
 		}
-		if j.sweep == nil {
-			j.gang.restore(j, spec)
-		}
+		j.run.Restore(spec)
 		return nil
 	}
 
-	command, err := j.encodeSaved()
+	command, err := encodeSaved(SavedJob{Job: j.job, App: j.app})
 	if err != nil {
 		return err
 	}
 	saved := record.SavedJob{
 		Job:      j.jobID,
-		Sweep:    j.sweep != nil,
+		Sweep:    j.plan.Traits().Rerunnable,
 		Env:      j.job.Env,
 		Stdin:    j.job.Stdin,
 		Packages: j.job.Packages.Digest(),
 		Command:  command,
 		Secret:   j.secret,
 	}
-	if j.sweep != nil {
-		return j.keys.Add(j.name, saved)
-	}
-	j.gang.saveSoon(j, saved, spec.Program.SiteInputs)
-	return nil
+	return j.run.Save(spec, func() error { return h.register(saved) })
 }
 
-// encodeSaved encodes the job for [ReadSavedJob].
-func (j *jobRun) encodeSaved() ([]byte, error) {
-	saved := SavedJob{Job: j.job, App: j.app}
+// encodeSaved encodes a job for [ReadSavedJob].
+func encodeSaved(saved SavedJob) ([]byte, error) {
 	// Omit the sweep and the request, which are saved in a separate file.
 	saved.Job.Sweep, saved.Job.Request = nil, workload.Request{}
 	saved.Job.Unsent, saved.Job.Remarks, saved.Job.Warnings = nil, nil, nil
 	saved.Job.OnEnd = "" // omit the --on-end command, which may contain a secret and is saved in a separate file
+
 	var b bytes.Buffer
 	if err := gob.NewEncoder(&b).Encode(saved); err != nil {
 		return nil, fmt.Errorf("save the state of the run: %w", err)
@@ -94,9 +118,10 @@ func ReadSavedJob(run record.RunInfo) *SavedJob {
 	if gob.NewDecoder(bytes.NewReader(entry.Command)).Decode(saved) != nil {
 		return nil
 	}
-	if saved.inputs, err = readSnapshotIndex(snapshotPath(run.Path, snapshotIndexName, entry.Sweep)); err != nil {
+	if saved.inputs, err = inputs.SnapshotIn(run.Path, entry.Sweep).ReadIndex(); err != nil {
 		return nil
 	}
+
 	job := &saved.Job
 	if job.Packages == nil {
 		return saved
@@ -110,10 +135,4 @@ func ReadSavedJob(run record.RunInfo) *SavedJob {
 			"restore the file that lists the packages")
 	})
 	return saved
-}
-
-// mayHaveResultsAtSites reports whether another launcher could still finish a job that has failed because of its
-// sites. For a gang that is true only after a take-over, which may have failed to log in.
-func (j *jobRun) mayHaveResultsAtSites() bool {
-	return j.sweep != nil || j.job.Resume && j.gang.unfinished(j.job.Workers)
 }

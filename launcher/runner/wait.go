@@ -8,6 +8,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/launcher/provision/host"
 	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/runner/internal/inputs"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 	"github.com/zorilla-grid/zorilla/pilot/core/job"
 )
@@ -30,16 +31,18 @@ func (j *jobRun) wait(ctx context.Context, stop Stopper) (core.JobEnded, error) 
 	end := func() {
 		if timeout == nil {
 			timeout = time.After(stopTimeout)
-			j.stop(job.Interrupted, true)
-			j.sink.StopWaiting()
+			j.primary.stop(job.Interrupted, true)
+			j.outputs.StopWaiting()
 		}
 	}
+
 	for {
 		select {
-		case over := <-j.ended:
+		case over := <-j.primary.ended:
 			err := j.demand.Cause(over)
-			if err != nil && j.job.Request.Spec.GPUModel != "" && !j.started.Load() && j.demand.AllFailedWith(host.ErrNoGPUModel) {
-				err = &usageError{err}
+			mayBeTypo := j.job.Request.Spec.GPUModel != "" && !j.hasStarted()
+			if err != nil && mayBeTypo && j.demand.AllFailedWith(host.ErrNoGPUModel) {
+				err = &inputs.UsageError{Err: err}
 			}
 			return over, err
 		case <-graceful:
@@ -49,13 +52,13 @@ func (j *jobRun) wait(ctx context.Context, stop Stopper) (core.JobEnded, error) 
 			requested = nil
 			end()
 		case <-timeout:
-			if !late || j.sink.Parking() {
+			if !late || j.outputs.Parking() {
 				late = true
-				j.sink.StopReceiving()
+				j.outputs.StopReceiving()
 				timeout = time.After(parkTimeout)
 				continue
 			}
-			j.stop(job.Interrupted, false)
+			j.primary.stop(job.Interrupted, false)
 		case <-stop.Now:
 			return interrupted, nil
 		case <-j.requests.Now:
@@ -64,27 +67,6 @@ func (j *jobRun) wait(ctx context.Context, stop Stopper) (core.JobEnded, error) 
 			return interrupted, nil
 		}
 	}
-}
-
-// interrupt cancels the job if it is still running, and waits briefly for its end.
-func (j *jobRun) interrupt() {
-	if j.over() || !j.knownToNode() {
-		return
-	}
-	j.stop(job.Interrupted, false)
-	select {
-	case <-j.ended:
-	case <-time.After(haltTimeout):
-	}
-}
-
-// knownToNode reports whether the launcher's node still has the job. That is true from the submission until all
-// pilots know that the job has ended.
-func (j *jobRun) knownToNode() bool {
-	return queryNode(context.Background(), j.agent, func(n *core.Node) bool {
-		_, ok := n.Job(j.jobID)
-		return ok
-	})
 }
 
 // During runs f with a context that is canceled when stop.Graceful or stop.Now is closed. If f fails after
@@ -114,11 +96,6 @@ func (j *jobRun) interruptible(ctx context.Context, stop Stopper, f func(context
 }
 
 var errInterrupted = fmt.Errorf("interrupted: %w", context.Canceled)
-
-// stop ends the job with an outcome.
-func (j *jobRun) stop(outcome job.Outcome, graceful bool) {
-	j.agent.Do(func(now time.Duration, n *core.Node) { n.Cancel(now, j.jobID, outcome, graceful) })
-}
 
 // stopRequests are the requests to stop a job that come from its session or its control socket.
 type stopRequests struct {

@@ -1,0 +1,72 @@
+package runner
+
+import (
+	"errors"
+	"slices"
+
+	"github.com/zorilla-grid/zorilla/gat/hint"
+	"github.com/zorilla-grid/zorilla/launcher/provision"
+	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/sites"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
+)
+
+// mayGetGuests reports whether guests can join a session with the given sites, and run the job.
+func (j *jobRun) mayGetGuests(requests []sites.PilotRequest) bool {
+	return j.job.Guests && provision.HasPublicHub(j.cfg.Listen, requests)
+}
+
+// checkCapacity returns an error if it is certain that the job cannot start in a session with the given sites.
+func (j *jobRun) checkCapacity(requests []sites.PilotRequest) error {
+	if j.mayGetGuests(requests) {
+		return nil
+	}
+	allowed := slices.DeleteFunc(slices.Clone(requests), func(r sites.PilotRequest) bool { return !j.job.AllowsSite(r.Site.Name) })
+	return sites.CapacityOf(j.job.Needs(), allowed).Err()
+}
+
+// checkVerify returns an error if a job has --verify, but no site at which it could verify tasks.
+func checkVerify(job *workload.Job, list []*sites.Site) error {
+	usable := func(s *sites.Site) bool { return job.AllowsSite(s.Name) }
+	if job.Verify > 0 && !slices.ContainsFunc(list, usable) {
+		return hint.Errorf(errors.New("--verify needs a site of your own, but the job may run only at guests"), "add a site with --site, or omit --verify")
+	}
+	return nil
+}
+
+// guestNotices tells the user when a job needs guests, and how to get them.
+type guestNotices struct {
+	sessionID string
+	emit      func(record.EventData)
+
+	waiting bool // the user knows that the job waits for guests
+}
+
+// announce tells the user how to get guests for a job that accepts them, unless the session has had an invitation.
+func (g *guestNotices) announce(canJoin, invited bool) {
+	switch {
+	case !canJoin:
+		g.emit(record.Warned{Text: noPublicHub()})
+	case !invited:
+		g.emit(record.Noted{Text: hint.Add("no guest is invited yet", g.inviteHint())})
+	}
+}
+
+// reportWait emits a warning when the job begins to wait for guests. Why is nil while it does not wait. Calls must not
+// overlap.
+func (g *guestNotices) reportWait(why error) {
+	if why != nil && !g.waiting {
+		g.emit(record.Warned{Text: hint.Add("waiting for guests: "+why.Error(), g.inviteHint()), Code: record.WarnAwaitsGuests})
+	}
+	g.waiting = why != nil
+}
+
+func (g *guestNotices) inviteHint() string {
+	return "to add a machine, run zorilla invite " + g.sessionID + " in another terminal"
+}
+
+// noPublicHub returns the warning for a job with --guests in a session that no guest can join.
+func noPublicHub() string {
+	return hint.Add("no guest can join, because the session has no public hub",
+		"start it with --listen HOST:PORT, or with --set SITE.public=HOST:PORT")
+}

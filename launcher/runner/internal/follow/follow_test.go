@@ -1,0 +1,81 @@
+package follow
+
+import (
+	"errors"
+	"os"
+	"path"
+	"testing"
+
+	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/staging/replica"
+)
+
+func newFollower(t *testing.T, job *workload.Job) (f *Follower, events *[]record.EventData) {
+	out := &record.Out{Path: t.TempDir()}
+	var err error
+	if out.Root, err = os.OpenRoot(out.Path); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { out.Root.Close() })
+
+	events = new([]record.EventData)
+	return New(Config{
+		Job:   job,
+		Units: Units{Name: func(rank uint32) string { return record.WorkerName(int(rank)) }},
+		Out:   out,
+		Emit:  func(e record.EventData) { *events = append(*events, e) },
+	}), events
+}
+
+// Of an earlier attempt, only the logs and the output files are kept.
+func TestEarlierStartKeepsLogsAndOutputs(t *testing.T) {
+	f, events := newFollower(t, &workload.Job{WorkerOptions: wire.WorkerOptions{Checkpoint: []string{"state.csv"}, Outputs: []string{"*.csv"}}})
+	root, dir := f.cfg.Out.Root, f.earlierStartDir(0, 1)
+	if err := root.MkdirAll(dir, 0o700); err != nil {
+		t.Fatal(err)
+	}
+	kept := map[string]bool{"stdout": true, "step.csv": true, "state.csv": false, "scratch": false}
+	for name := range kept {
+		if err := root.WriteFile(path.Join(dir, name), nil, 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+
+	f.reportEarlierStart(0, dir, nil)
+	for name, want := range kept {
+		if _, err := root.Lstat(path.Join(dir, name)); (err == nil) != want {
+			t.Errorf("%s: got %v, want it kept: %v", name, err, want)
+		}
+	}
+	if len(*events) != 1 {
+		t.Errorf("got the events %+v, want one warning", *events)
+	}
+	if next := f.earlierStartDir(0, 1); next == dir {
+		t.Errorf("the directory %s would be used twice", dir)
+	}
+}
+
+// A job without --live and --checkpoint has no checkpoints to give, and shows a pilot's warning once.
+func TestAnswersWithoutFiles(t *testing.T) {
+	f, events := newFollower(t, new(workload.Job))
+	if err := f.Start(t.Context(), nil, nil); err != nil {
+		t.Fatal(err)
+	}
+
+	for _, m := range []wire.Message{new(wire.CheckpointWanted), new(wire.DepotsWanted)} {
+		if _, err := f.Answer(t.Context(), wire.Peer{}, m, nil); !errors.Is(err, replica.ErrUnknownAttempt) {
+			t.Errorf("%T: got %v, want ErrUnknownAttempt", m, err)
+		}
+	}
+
+	for rank := range uint32(2) {
+		if _, err := f.Answer(t.Context(), wire.Peer{}, &wire.NewVersion{Of: wire.Attempt{Rank: rank}, Warning: "x"}, nil); err != nil {
+			t.Error(err)
+		}
+	}
+	if len(*events) != 1 {
+		t.Errorf("got the events %+v, want one warning", *events)
+	}
+}

@@ -1,0 +1,15 @@
+// Package sweep implements [kind.Plan] for a job whose workers run many tasks. It sends the tasks' arguments and files to
+// the pilots, and writes their results to the output directory.
+//
+// The job's primary decides which task runs where, and which of its attempts counts; see package sweep of pilot/core,
+// which is imported as coresweep here. The results of a bundle of tasks take this path:
+//
+//	receiver   downloads the bundle to a temporary directory, and the primary accepts some of its tasks
+//	queue      holds that decision, because the primary's loop must not wait for the disk
+//	comparer   compares the results with those of a guest, for --verify
+//	receiver   moves the accepted results to their final paths
+//	recorder   syncs them, writes their rows to the table, and only then lets the pilot delete the bundle
+//
+// A [Run] connects these parts with the others: the snapshot of the inputs, the files of --each (ownInputs), the hosts and
+// guests on which the dispatcher waits (hosts), and the list of running tasks (watcher).
+package sweep

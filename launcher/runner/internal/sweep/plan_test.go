@@ -1,0 +1,83 @@
+package sweep
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
+	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+)
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// newSweep returns a job with the tasks 10, 20 and 30.
+func newSweep(t *testing.T) *workload.Job {
+	return &workload.Job{App: "true", Out: t.TempDir(), Sweep: &tasks.Sweep{Numbers: []int{10, 20, 30}}}
+}
+
+// open plans a job and opens its results.
+func open(t *testing.T, job *workload.Job) *outcome {
+	t.Helper()
+	p, err := NewPlan(job, nil)
+	must(t, err)
+	results, err := p.Open("run", &record.Out{Path: job.Out})
+	must(t, err)
+	return results.(*outcome)
+}
+
+func ignore(record.EventData) {}
+
+// A rerun has workers only for the unfinished tasks, and for those of the guests that it distrusts.
+func TestRerunSelectsTasks(t *testing.T) {
+	job := newSweep(t)
+	first := open(t, job)
+	must(t, first.table.dir.Set(map[int]tasks.Row{0: {State: tasks.Done, Site: "lab"}, 1: {State: tasks.Done, Site: "guest-1"}}))
+	first.Close(ignore)
+	if first.Conclude().Missing == nil {
+		t.Error("the conclusion does not report the missing task")
+	}
+
+	for _, c := range []struct {
+		distrust []string
+		want     wire.Range
+	}{
+		{nil, wire.Range{First: 2, Count: 1}},
+		{[]string{"guest-1"}, wire.Range{First: 1, Count: 2}},
+	} {
+		again := *job
+		again.EarlierRun, again.Distrust = "first", c.distrust
+		o := open(t, &again)
+		o.Close(ignore)
+		if !slices.Equal(o.table.run, []wire.Range{c.want}) || again.Workers != int(c.want.Count) {
+			t.Errorf("distrusting %v: %d workers run %v, want one for each of %v", c.distrust, again.Workers, o.table.run, c.want)
+		}
+	}
+}
+
+// --verify confirms a guest's results only after enough checks, none of which has differed.
+func TestVerdict(t *testing.T) {
+	job := newSweep(t)
+	job.Verify = 10
+	o := open(t, job)
+	defer o.Close(ignore)
+	must(t, o.table.dir.Set(map[int]tasks.Row{0: {State: tasks.Done, Site: "guest-1"}}))
+
+	check := func(step string, want bool) {
+		t.Helper()
+		if _, err := o.checks.conclude("run"); (err == nil) != want {
+			t.Errorf("%s: got %v, want a confirmation: %v", step, err, want)
+		}
+	}
+	check("no check", false)
+	o.checks.tally.Add(record.TaskVerified{Task: 20, Guest: "guest-1"})
+	check("an equal result", true)
+	o.checks.tally.Add(record.TaskVerified{Task: 30, Guest: "guest-1", Differs: true})
+	check("a different result", false)
+}

@@ -1,0 +1,86 @@
+package sweep
+
+import (
+	"cmp"
+	"slices"
+	"testing"
+	"time"
+
+	gocmp "github.com/google/go-cmp/cmp"
+	"github.com/google/go-cmp/cmp/cmpopts"
+
+	"github.com/zorilla-grid/zorilla/launcher/control"
+	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/core"
+	coresweep "github.com/zorilla-grid/zorilla/pilot/core/sweep"
+)
+
+// A task is listed from its start until its results are recorded, and only for the pilot that was given it.
+func TestListRunning(t *testing.T) {
+	a, b := wire.NodeID{1}, wire.NodeID{2}
+	d, err := coresweep.New(wire.JobID{1}, coresweep.Spec{Tasks: 3, AwaitRecord: true}, time.Minute)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var fx coresweep.Effects
+	d.Meet(time.Second, coresweep.Pilot{ID: a, Host: "a"})
+	d.Slots(time.Second, a, 2, &fx) // gets the indices 0 and 1
+	d.Meet(time.Second, coresweep.Pilot{ID: b, Host: "b"})
+	d.Slots(time.Second, b, 1, &fx) // gets index 2
+	var q queue
+	w := newWatcher(wire.JobID{1}, &tasks.Sweep{Numbers: []int{10, 20, 30}}, nil, nil, q.unrecorded)
+	w.pilots = map[wire.NodeID]*watchedPilot{
+		a: {host: "a", tasks: make(map[taskAttempt]watchedTask)},
+		b: {host: "b", tasks: make(map[taskAttempt]watchedTask)},
+	}
+	start := time.Unix(1000, 0)
+	report := func(pilot wire.NodeID, after time.Duration, list ...wire.RunningTask) {
+		w.awaited, w.answered = map[wire.NodeID]bool{pilot: true}, make(chan struct{})
+		w.update(pilot, &wire.RunningTasks{Tasks: list}, start.Add(after))
+		w.update(pilot, new(wire.RunningTasks), start.Add(after)) // nobody asked for this one
+	}
+	check := func(step string, want ...control.RunningTask) {
+		t.Helper()
+		got := w.list(d)
+		slices.SortFunc(got, func(x, y control.RunningTask) int { return cmp.Compare(x.Task, y.Task) })
+		if diff := gocmp.Diff(want, got, cmpopts.EquateEmpty()); diff != "" {
+			t.Errorf("%s (-want +got):\n%s", step, diff)
+		}
+	}
+	first := control.RunningTask{Task: 10, Host: "a", Started: start}
+	third := control.RunningTask{Task: 30, Host: "b", Started: start}
+	check("assigned")
+
+	report(a, time.Second, wire.RunningTask{Index: 0, Attempt: 1, Elapsed: time.Second})
+	report(b, 0,
+		wire.RunningTask{Index: 2, Attempt: 1},
+		wire.RunningTask{Index: 2, Attempt: 2},
+		wire.RunningTask{Index: 1, Attempt: 1},
+		wire.RunningTask{Index: 99, Attempt: 1})
+	check("started, with false claims of b", first, third)
+
+	report(a, time.Hour, wire.RunningTask{Index: 0, Attempt: 1, Elapsed: 2 * time.Second})
+	check("a list was delayed", first, third)
+
+	d.Lost(time.Second, b, wire.Reason{}, &fx)
+	check("b is lost", first)
+
+	report(a, time.Hour)
+	first.Ended = true
+	check("exited", first)
+
+	results := wire.Bundle{Seq: 1, Root: wire.Digest{1}, Ended: []wire.TaskEnd{{Attempt: 1, Exit: wire.Exit{Reason: wire.ExitProgram}}}}
+	d.Report(time.Second, a, &wire.TaskReport{Term: 1, Life: 1, Bundles: []wire.Bundle{results}}, &fx)
+	check("collecting", first)
+
+	d.Collected(time.Second, a, 1, "", &fx)
+	q.add(core.TasksDone{Peer: wire.Peer{ID: a}, Bundle: fx.Done[0].Bundle})
+	check("collected", first)
+
+	q.waiting = nil
+	check("recorded")
+	if left := w.pilots[a].tasks; len(left) > 0 {
+		t.Errorf("the cache still has %v", left)
+	}
+}
