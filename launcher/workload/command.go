@@ -50,11 +50,11 @@ func (r *resolver) readCommand() (err error) {
 	case r.script != nil:
 		r.command = r.script.command(j.Dir, words)
 		name = r.script.file
-	case r.hasImage() && (r.detectsRuntime() || name == wire.EntryPoint):
+	case r.hasImage() && (r.spec.detectsRuntime() || name == wire.EntryPoint):
 		if r.command, err = r.readCommandInImage(words); err != nil {
 			return err
 		}
-	case !r.detectsRuntime():
+	case !r.spec.detectsRuntime():
 		r.command = command.Literal(j.Dir, words, j.Runtime == "command")
 		name = ""
 	default:
@@ -64,7 +64,7 @@ func (r *resolver) readCommand() (err error) {
 	}
 
 	c := r.command
-	needsJava := j.Runtime == "jvm" || r.detectsRuntime() && filepath.Ext(c.App) == ".jar"
+	needsJava := j.Runtime == "jvm" || r.spec.detectsRuntime() && filepath.Ext(c.App) == ".jar"
 	if r.hasImage() && !c.Site && needsJava {
 		c.UseSiteJava()
 	}
@@ -78,6 +78,7 @@ func (r *resolver) readCommand() (err error) {
 	r.redirected = c.Redirected()
 	j.App, j.Args, j.Name = c.App, c.Args, name
 	j.ShellLine = c.IsLine()
+
 	isTyped := c.App == wire.EntryPoint || filepath.Base(c.App) == filepath.Base(r.spec.Command[0])
 
 	if r.mayHaveEntrypoint() && r.script == nil && !isTyped {
@@ -107,7 +108,7 @@ func (r *resolver) startDir() string {
 	return project.Real(dir)
 }
 
-func (r *resolver) detectsRuntime() bool { return r.spec.Runtime == "" || r.spec.Runtime == "auto" }
+func (s *Spec) detectsRuntime() bool { return s.Runtime == "" || s.Runtime == "auto" }
 
 // schedulerPattern matches a placeholder in the name of an output file of sbatch.
 var schedulerPattern = lazyregexp.New(`%[0-9]*[jJAaxNnut]`)

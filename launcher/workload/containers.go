@@ -13,6 +13,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/software"
 	"github.com/zorilla-grid/zorilla/launcher/workload/command"
 	"github.com/zorilla-grid/zorilla/launcher/workload/jobscript"
+	"github.com/zorilla-grid/zorilla/launcher/workload/project"
 )
 
 // useContainerOptions applies the image that a script requests, unless the Spec has one. It removes those mounts from
@@ -20,7 +21,7 @@ import (
 func (r *resolver) useContainerOptions(s *jobscript.Script) error {
 	spec := &r.spec
 	if image := cmp.Or(spec.ScriptImage, s.Image); spec.Image == "" && image != "" {
-		if err := r.checkScriptImage(image); err != nil {
+		if err := checkScriptImage(r.boundary, r.job.Dir, image); err != nil {
 			return err
 		}
 		spec.Image = image
@@ -42,14 +43,14 @@ func (r *resolver) useContainerOptions(s *jobscript.Script) error {
 }
 
 // checkScriptImage returns an error if a script's image is invalid, or is a file that the script must not read.
-func (r *resolver) checkScriptImage(text string) error {
-	image, err := software.ParseImage(r.job.Dir, text)
+func checkScriptImage(b project.Boundary, dir, text string) error {
+	image, err := software.ParseImage(dir, text)
 	switch {
 	case err != nil:
 		return err
 	case image.Site != "": // the site may require a sandbox
 		err = errors.New("--container-image cannot name a file at a site")
-	case image.Path != "" && !r.boundary.Allows(image.Path):
+	case image.Path != "" && !b.Allows(image.Path):
 		err = errors.New("in a sandbox, --container-image cannot name a file outside the project")
 	default:
 		return nil

@@ -49,7 +49,7 @@ func (r *resolver) addFallbacks() error {
 
 	env := j.Env
 	if j.Untrusted {
-		env = r.userEnv()
+		env = r.spec.userEnv()
 	}
 	for _, kv := range env {
 		if value, ok := strings.CutPrefix(kv, "LD_LIBRARY_PATH="); ok {

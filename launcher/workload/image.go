@@ -53,7 +53,9 @@ func (r *resolver) mayHaveEntrypoint() bool {
 func (r *resolver) readCommandInImage(words []string) (*command.Command, error) {
 	program := words[0]
 	isLine := len(words) == 1 && strings.ContainsAny(program, " \t\n|;&<>")
-	inImage := program == wire.EntryPoint || strings.HasPrefix(program, "/") && !isLine && !project.Contains(r.job.Dir, r.spec.Project, program)
+	isAbsolute := strings.HasPrefix(program, "/") && !isLine
+	inImage := program == wire.EntryPoint || (isAbsolute && !project.Contains(r.job.Dir, r.spec.Project, program))
+
 	c, err := command.ReadInImage(r.job.Dir, words, inImage)
 	if r.mayHaveEntrypoint() && (err != nil || c.IsData()) {
 		return command.ReadInImage(r.job.Dir, append([]string{wire.EntryPoint}, words...), true)

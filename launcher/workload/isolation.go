@@ -54,7 +54,7 @@ func findSoftware(r *resolver) error {
 
 	env := j.Env
 	if j.Script != nil { // the directives of a script can set variables too
-		env = r.userEnv()
+		env = r.spec.userEnv()
 	}
 	dirs := searchpath.SoftwareDirs(env)
 	for _, entry := range j.SearchPaths {

@@ -21,10 +21,12 @@ func (r *resolver) findProject() error {
 		r.sendScriptAlone()
 		return nil
 	}
+
 	binds := r.spec.Binds
 	if r.script != nil {
 		binds = slices.Concat(binds, r.script.Binds)
 	}
+
 	p, err := project.New(project.Options{
 		WorkDir:     j.Dir,
 		Dir:         r.spec.Project,
@@ -41,6 +43,7 @@ func (r *resolver) findProject() error {
 	if err != nil {
 		return err
 	}
+
 	if r.script != nil {
 		reads := slices.DeleteFunc(slices.Clone(r.script.used.Reads), func(file string) bool { return command.InVirtualEnvironment(j.Path(file)) })
 		p.Script(reads, r.script.used.Writes)
@@ -48,6 +51,7 @@ func (r *resolver) findProject() error {
 	if j.Sweep != nil && j.Sweep.Each() < 0 {
 		r.nameFilesOfFirstTask(p)
 	}
+
 	untrustedArgs, err := r.interpreterArgs()
 	if err != nil {
 		return err
@@ -81,6 +85,7 @@ func (r *resolver) findProject() error {
 		}
 		return addArg(word)
 	}
+
 	// Register all paths first, because a word may contain a path that only a later word names.
 	c.Paths(func(word string) string {
 		workerWord(word)
@@ -88,6 +93,7 @@ func (r *resolver) findProject() error {
 	})
 	c.PathsAndPrefixes(workerWord, p.Args.Rewrite)
 	j.Args = c.Args
+
 	if r.mayHaveEntrypoint() {
 		if c.Site && filepath.IsLocal(c.App) { // to an entry point, the name may be that of a file or directory
 			p.Args.Add(c.App)
@@ -98,6 +104,7 @@ func (r *resolver) findProject() error {
 		}
 	}
 	r.warnOfUnsentPaths(p)
+
 	program := j.App
 	if c.Site {
 		program = ""
@@ -105,6 +112,7 @@ func (r *resolver) findProject() error {
 	if err := p.Program(program); err != nil {
 		return err
 	}
+
 	for i, in := range j.Inputs {
 		j.Inputs[i].Dst = p.Files.Input(in.Src, in.Dst)
 	}

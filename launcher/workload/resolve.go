@@ -105,7 +105,7 @@ func Resolve(spec Spec, target Target) (*Job, error) {
 	for _, step := range []func() error{
 		r.readScript,
 		r.readImage,
-		r.checkExpansion,
+		func() error { return r.values.checkExpansion(&r.spec) },
 		r.readSweep,
 		r.readCommand,
 		r.checkTypedLinks,
@@ -156,6 +156,7 @@ type resolver struct {
 	target Target
 
 	boundary project.Boundary // zero if the project is trusted
+	values   valueReader
 
 	job     *Job
 	script  *scriptFile    // nil unless the command is a job script
@@ -203,7 +204,13 @@ func (r *resolver) begin() error {
 		r.job.Out = ""
 		r.job.InPlace = true
 	}
-	r.findBoundary()
+
+	r.job.Untrusted = spec.Sandbox || r.target.Sandbox
+	if r.job.Untrusted {
+		r.boundary = sandboxBoundary(spec, r.job.Dir)
+		r.boundary.Self = r.target.Self
+	}
+	r.values = valueReader{dir: r.job.Dir, stdin: r.target.Stdin, boundary: r.boundary}
 	return r.job.adopt(r.spec, r.target.Machines)
 }
 

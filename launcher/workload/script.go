@@ -51,7 +51,7 @@ func (r *resolver) readScript() error {
 			return hint.Errorf(fmt.Errorf("%s is not needed, because zorilla reads the directives of %s itself", file, words[1]), "remove %s from the command", file)
 		}
 	}
-	if !r.detectsRuntime() {
+	if !r.spec.detectsRuntime() {
 		return nil
 	}
 

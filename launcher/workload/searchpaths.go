@@ -32,7 +32,7 @@ func (r *resolver) findSearchPaths() error {
 	f := &pathFinder{
 		job:       j,
 		dir:       project.Real(dir),
-		userEnv:   r.userEnv(),
+		userEnv:   r.spec.userEnv(),
 		programs:  r.calls.Programs(),
 		inSession: r.target.Session != "" && !r.target.Remote,
 		reports:   r.target.Remote && !r.target.SameLogin && !r.hasImage() && r.spec.Packages != software.None,

@@ -21,34 +21,30 @@ import (
 // If a job has a sandbox, its project is not trusted. The content of the project must then not make this process
 // run a program, send a file from outside the project, or send a variable. Only the Spec can request those.
 
-// findBoundary sets r.boundary if the job or one of its sites has a sandbox.
-func (r *resolver) findBoundary() {
-	spec, j := &r.spec, r.job
+// sandboxBoundary returns the boundary of a job that has a sandbox, or whose site has one. Dir is [Job].Dir.
+func sandboxBoundary(spec *Spec, dir string) (b project.Boundary) {
 	switch {
-	case !spec.Sandbox && !r.target.Sandbox:
-		return
 	case spec.Batch != nil && spec.Batch.Script.Submitted != nil:
-		r.boundary.Dir = spec.Batch.Script.Submitted.Root
-		for _, dir := range spec.Batch.ReadOnly {
-			r.boundary.Grant(dir)
+		b.Dir = spec.Batch.Script.Submitted.Root
+		for _, readOnly := range spec.Batch.ReadOnly {
+			b.Grant(readOnly)
 		}
 	case spec.Project == NoProject:
-		r.boundary = project.BoundaryOf(j.Dir, "")
+		b = project.BoundaryOf(dir, "")
 	default:
-		r.boundary = project.BoundaryOf(j.Dir, spec.Project)
+		b = project.BoundaryOf(dir, spec.Project)
 	}
 
 	for _, in := range spec.Inputs {
 		if !in.IsRemote() {
-			r.boundary.Grant(j.Path(in.Src))
+			b.Grant(format.PathIn(dir, in.Src))
 		}
 	}
 	if spec.Batch == nil { // otherwise a program has written the command
-		r.nameTypedFiles()
+		nameTypedFiles(&b, dir, spec.Command)
 	}
 
-	r.boundary.Self = r.target.Self
-	j.Untrusted = true
+	return b
 }
 
 // pathInLine matches a part of a word or shell command line that may be a path.
@@ -56,10 +52,9 @@ var pathInLine = lazyregexp.New(`[^\s=;&|<>()'"]+`)
 
 // nameTypedFiles lets this process read the files of the user's command. A program of an environment stands for that
 // environment. The project may have supplied a link, so its target does not count.
-func (r *resolver) nameTypedFiles() {
-	words := r.spec.Command
+func nameTypedFiles(b *project.Boundary, dir string, words []string) {
 	for _, word := range slices.Concat(words, pathInLine.FindAllString(strings.Join(words, " "), -1)) {
-		file := r.job.Path(word)
+		file := format.PathIn(dir, word)
 		if rest, ok := strings.CutPrefix(word, "~/"); ok {
 			home, _ := os.UserHomeDir() // without a home directory, the file does not exist
 			file = filepath.Join(home, rest)
@@ -69,8 +64,8 @@ func (r *resolver) nameTypedFiles() {
 		}
 
 		info, err := os.Lstat(file)
-		if err == nil && info.Mode()&os.ModeSymlink == 0 && !r.boundary.Leaves(file) {
-			r.boundary.Name(file)
+		if err == nil && info.Mode()&os.ModeSymlink == 0 && !b.Leaves(file) {
+			b.Name(file)
 		}
 	}
 }
@@ -109,19 +104,6 @@ func (r *resolver) checkTypedLinks() error {
 
 // outsidePath matches a path that is absolute or contains "..", in the places where an argument may have a path.
 var outsidePath = lazyregexp.New(`(?:^|[\s=,@])(?:-[A-Za-z])?(~?/|(?:\S*/)?\.\.(?:/|\s|$))\S*`)
-
-// checkList refuses a list of values in an untrusted project, if the values may name files outside the project.
-func (r *resolver) checkList(name string, data []byte) error {
-	file := r.job.Path(name)
-	if err := r.boundary.CheckLink(file); err != nil || !r.boundary.Contains(file) {
-		return err
-	}
-	if found := outsidePath.FindString(string(format.UTF8(data))); found != "" {
-		return hint.Errorf(fmt.Errorf("@%s names %q, which may be outside the project, so a sandbox does not get it", name, strings.TrimSpace(found)),
-			"if you trust the list, copy it to a directory outside the project")
-	}
-	return nil
-}
 
 // interpreterArgs returns the arguments that the first line of an untrusted script has added to the command. The
 // files that those arguments name must not be sent.
@@ -180,11 +162,11 @@ func (s *scriptFile) dropNames() {
 }
 
 // userEnv returns the variables of --env, as K=V. Unlike Job.Env, the result has none that a directive sets.
-func (r *resolver) userEnv() []string {
-	if r.spec.Batch != nil {
-		return r.spec.Batch.UserEnv
+func (s *Spec) userEnv() []string {
+	if s.Batch != nil {
+		return s.Batch.UserEnv
 	}
-	env, _ := ExpandEnv(r.spec.Env) // an earlier step has reported the error
+	env, _ := ExpandEnv(s.Env) // an earlier step has reported the error
 	return env
 }
 
@@ -199,12 +181,14 @@ func (r *resolver) distrust(query *software.Options) error {
 			"remove --build unless you trust them"))
 		return nil
 	}
+
 	query.Untrusted = r.boundary
-	for _, kv := range r.userEnv() {
+	for _, kv := range r.spec.userEnv() {
 		if name, value, _ := strings.Cut(kv, "="); value == os.Getenv(name) {
 			query.GrantedVariables = append(query.GrantedVariables, name)
 		}
 	}
+
 	if file := format.PathIn(cmp.Or(query.Dir, "."), query.Choice); query.Choice != "" && exists(file) {
 		if err := r.boundary.CheckLink(file); err != nil {
 			return fmt.Errorf("--packages: %w", err)

@@ -1,0 +1,164 @@
+package workload
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/bmatcuk/doublestar/v4"
+
+	"github.com/zorilla-grid/zorilla/gat/hint"
+	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/launcher/workload/project"
+)
+
+// A valueReader finds the values of a sweep in local files and on standard input.
+type valueReader struct {
+	dir      string    // see [Job].Dir
+	stdin    io.Reader // may be nil
+	boundary project.Boundary
+}
+
+func (v valueReader) path(name string) string { return format.PathIn(v.dir, name) }
+
+// maxListSize is the largest list of values, in bytes.
+const maxListSize = 256 << 20
+
+// readList reads a list of values from a file, or from standard input if the name is "-".
+func (v valueReader) readList(name string) ([]byte, error) {
+	from := v.stdin
+	if name != "-" {
+		f, err := os.Open(v.path(name))
+		if err != nil {
+			return nil, err
+		}
+		defer f.Close()
+		from = f
+	}
+	if from == nil {
+		return nil, errors.New("standard input is not available")
+	}
+
+	data, err := io.ReadAll(io.LimitReader(from, maxListSize+1))
+	if err == nil && len(data) > maxListSize {
+		err = fmt.Errorf("the list %s is larger than %d MiB", name, maxListSize>>20)
+	}
+	if err == nil && name != "-" {
+		err = v.checkList(name, data)
+	}
+	return data, err
+}
+
+// checkList refuses a list of values in an untrusted project, if the values may name files outside the project.
+func (v valueReader) checkList(name string, data []byte) error {
+	file := v.path(name)
+	if err := v.boundary.CheckLink(file); err != nil || !v.boundary.Contains(file) {
+		return err
+	}
+	if found := outsidePath.FindString(string(format.UTF8(data))); found != "" {
+		return hint.Errorf(fmt.Errorf("@%s names %q, which may be outside the project, so a sandbox does not get it", name, strings.TrimSpace(found)),
+			"if you trust the list, copy it to a directory outside the project")
+	}
+	return nil
+}
+
+// glob finds files as a shell does: sorted, and without hidden files.
+func (v valueReader) glob(pattern string) ([]string, error) {
+	if home, err := os.UserHomeDir(); err == nil && strings.HasPrefix(pattern, "~/") {
+		pattern = home + pattern[1:]
+	}
+	if v.dir == "" || filepath.IsAbs(pattern) {
+		found, err := doublestar.FilepathGlob(pattern, doublestar.WithNoHidden())
+		slices.Sort(found)
+		return found, err
+	}
+
+	// The name of Dir may contain wildcards, so it must not become part of the pattern.
+	base, rest := doublestar.SplitPattern(filepath.ToSlash(filepath.Clean(pattern)))
+	found, err := doublestar.Glob(os.DirFS(v.path(base)), rest, doublestar.WithNoHidden())
+	for i, name := range found {
+		found[i] = filepath.Join(base, name)
+	}
+	slices.Sort(found)
+	return found, err
+}
+
+// checkExpansion detects a glob or a list that the user's shell has expanded. The first value then
+// belongs to the flag, and the others look like the beginning of the command.
+func (v valueReader) checkExpansion(spec *Spec) error {
+	isFile := func(name string) bool { return exists(v.path(name)) }
+
+	for _, first := range spec.Each {
+		if strings.ContainsAny(first, "*?[{@") || first == "-" {
+			continue
+		}
+		more := leadingArgs(spec.Command, func(word string) bool { return v.likelySameGlob(first, word) && isFile(word) })
+		if len(more) > 0 && isFile(first) {
+			return hint.Errorf(errors.New("your shell expanded the pattern of --each"), "quote the pattern: --each '%s'", commonPattern(first, more))
+		}
+	}
+
+	for _, first := range spec.Grid {
+		name, value, _ := strings.Cut(first, "=")
+		values := []string{value}
+		for _, word := range leadingArgs(spec.Command, func(word string) bool { return strings.HasPrefix(word, name+"=") }) {
+			values = append(values, strings.TrimPrefix(word, name+"="))
+		}
+		if len(values) > 1 {
+			return hint.Errorf(errors.New("your shell expanded the braces in the value of --grid"), "use --grid %s=%s", name, strings.Join(values, ","))
+		}
+	}
+
+	for _, first := range spec.Array {
+		more := leadingArgs(spec.Command, func(word string) bool { return word != "" && strings.Trim(word, "0123456789") == "" && !isFile(word) })
+		if len(more) == 1 {
+			return hint.Errorf(errors.New("the numbers of --array must be a single argument"), "use --array %s,%s", first, more[0])
+		}
+		if len(more) > 1 {
+			return hint.Errorf(errors.New("the numbers of --array must be a single argument"), "use --array %s-%s", first, more[len(more)-1])
+		}
+	}
+	return nil
+}
+
+// leadingArgs returns the leading arguments of a command for which match is true. The result never
+// includes the last argument.
+func leadingArgs(words []string, match func(string) bool) []string {
+	n := 0
+	for n < len(words)-1 && match(words[n]) {
+		n++
+	}
+	return words[:n]
+}
+
+// likelySameGlob reports whether two files are in one directory and have the same extension. Without
+// an extension, the second file must not be executable.
+func (v valueReader) likelySameGlob(a, b string) bool {
+	if filepath.Dir(a) != filepath.Dir(b) || filepath.Ext(a) != filepath.Ext(b) {
+		return false
+	}
+	info, err := os.Stat(v.path(b))
+	return filepath.Ext(b) != "" || (err == nil && info.Mode()&0o111 == 0)
+}
+
+// commonPattern returns a glob with the directory and the extension that some file names share.
+func commonPattern(first string, more []string) string {
+	prefix, suffix := first, first
+	for _, name := range more {
+		for !strings.HasPrefix(name, prefix) {
+			prefix = prefix[:len(prefix)-1]
+		}
+		for !strings.HasSuffix(name, suffix) {
+			suffix = suffix[1:]
+		}
+	}
+	extension := ""
+	if i := strings.LastIndex(suffix, "."); i >= 0 {
+		extension = suffix[i:]
+	}
+	return prefix[:strings.LastIndex(prefix, "/")+1] + "*" + extension
+}
