@@ -7,9 +7,11 @@
 //	routing      the hubs that relay to this node, routes over hubs, datagrams (package routing)
 //	cards        other nodes' descriptions of themselves (package gossip)
 //	coordinates  the positions of nodes in the network (package vivaldi)
-//	watch        heartbeats, and the nodes that have become silent (package liveness)
+//	watch        the nodes that have become silent (package liveness)
 //	notices      the announcements of dead nodes
 //	peers        the members of the session, and those that have left
+//	Heartbeats   pings, and the time since a launcher was heard
+//	Orders       a launcher's tokens for sites, and its requests to leave
 //
 // A launcher knows every pilot. A hub knows the pilots that it serves. A pilot knows the nodes that
 // it has links to. Any other node is reached by its address: its identity and the hubs that relay

@@ -48,7 +48,7 @@ func (n *Node) receiveGreeting(now time.Duration, l *Link, m wire.Message) bool 
 		if !l.isGuest() {
 			n.coordinates.start(now, m.Coordinate)
 		}
-		n.hubAlive(now, l, m.Quiet)
+		n.Heartbeats.hubAlive(now, l, m.Quiet)
 		if fromRelay {
 			n.peers.receive(now, id, m.Peers, m.Down, nil)
 		}
@@ -60,9 +60,9 @@ func (n *Node) receiveGreeting(now time.Duration, l *Link, m wire.Message) bool 
 			n.peers.receive(now, id, m.Up, m.Down, m.Why)
 		}
 	case *wire.Ping:
-		n.receivePing(now, l, m)
+		n.Heartbeats.receivePing(now, l, m)
 	case *wire.Pong:
-		n.receivePong(now, l, m)
+		n.Heartbeats.receivePong(now, l, m)
 	case *wire.Notice:
 		n.receiveNotice(now, l, m)
 	case *wire.Leave:
@@ -78,23 +78,9 @@ func (n *Node) receiveGreeting(now time.Duration, l *Link, m wire.Message) bool 
 	default:
 		return false
 	}
+
 	return true
 }
-
-// hubAlive postpones the time at which this node exits for lack of contact (see Config.Lease). The quiet
-// argument is how long ago the neighbouring hub or launcher last heard from a launcher or from a primary.
-func (n *Node) hubAlive(now time.Duration, l *Link, quiet time.Duration) {
-	contact := now - quiet
-	betweenHubs := l.Peer.Role == wire.RoleHub && n.Config.Role == wire.RoleHub
-	mayBeEcho := betweenHubs && contact < n.lastContact+echoTime
-	if l.Peer.Role != wire.RolePilot && !mayBeEcho {
-		n.lastContact = max(n.lastContact, contact)
-	}
-}
-
-// echoTime is how much newer than a hub's own last contact the report of another hub must be. A report seems newer
-// by its time in transit, so hubs that repeated each other's reports would prolong their leases.
-const echoTime = time.Second
 
 // welcome answers a neighbour's Hello message with this node's network coordinate and the jobs' adverts. A hub
 // also sends a launcher the peers that it serves.
@@ -104,16 +90,18 @@ func (n *Node) welcome(now time.Duration, l *Link) {
 	if list != nil {
 		m.Down = n.peers.departed.latest(maxDown)
 	}
+
 	k := min(len(list), wire.MaxPeers)
 	m.Peers = list[:k:k]
 	n.Send(l.Peer.ID, m)
 	n.peers.sendPeers(l, list[k:])
 	if l.Peer.Role == wire.RoleHub {
-		n.sendTokens(l.Peer.ID, l.Peer.Site)
+		n.Orders.sendTokens(l.Peer.ID, l.Peer.Site)
 	}
+
 	n.sendAllExpulsions(l)
-	if _, retired := n.retirement(l.Peer.Site); retired {
-		n.sendRetire(now)
+	if _, retired := n.Orders.retirement(l.Peer.Site); retired {
+		n.Orders.sendRetire(now)
 	}
 }
 
@@ -144,22 +132,12 @@ func (n *Node) tickGreetings(now time.Duration) {
 	if n.peers.lostAt != 0 && now >= n.peers.lostAt {
 		n.peers.expireLost(now)
 	}
+
 	n.peers.tickRequeued(now)
-	if n.retireAt != 0 && now >= n.retireAt {
-		n.sendRetire(now)
+	if n.Orders.retireAt != 0 && now >= n.Orders.retireAt {
+		n.Orders.sendRetire(now)
 	}
 	n.Quiet(now)
-}
-
-// pong updates the round-trip time of the link l when the answer to the latest ping arrives.
-func (n *Node) pong(now time.Duration, l *Link) {
-	rtt := min(now-l.pingedAt, wire.MaxRTT*time.Millisecond)
-	micros := max(1, uint32(rtt.Microseconds()))
-	if l.rttMicros == 0 {
-		l.rttMicros = micros
-	}
-	l.rttMicros = (7*l.rttMicros + micros + 4) / 8
-	n.routing.measured(now, l, rtt)
 }
 
 // nextGreeting returns when tickGreetings should be called.
@@ -168,7 +146,7 @@ func (n *Node) nextGreeting(now time.Duration) time.Duration {
 		n.peers.changesAt = now + changeDelay
 	}
 	next := now + time.Hour
-	for _, t := range []time.Duration{n.peers.changesAt, n.refreshAt, n.notices.repeatAt, n.helloAt, n.peers.lostAt, n.peers.leaveAt, n.retireAt} {
+	for _, t := range []time.Duration{n.peers.changesAt, n.refreshAt, n.notices.repeatAt, n.helloAt, n.peers.lostAt, n.peers.leaveAt, n.Orders.retireAt} {
 		if t != 0 {
 			next = min(next, t)
 		}

@@ -88,18 +88,19 @@ type Node struct {
 	watch       watch
 	notices     notices
 	peers       peers
+	Heartbeats  Heartbeats
+	Orders      Orders
 	Board       flood.Board // the adverts of the open jobs
 
-	refreshAt time.Duration         // on a hub: when to send launchers the list of peers again
-	helloAt   time.Duration         // when to resend unanswered Hello messages to neighbours; 0 if all were answered
-	retireAt  time.Duration         // when to repeat the request to nodes to leave the session; 0 if no node is being asked to leave
-	orders    map[string]siteOrders // on a launcher: for each site, the tokens with which pilots join and whether its nodes must leave; the key "" stands for all sites, and wire.AllGuests for all guests
+	refreshAt time.Duration // on a hub: when to send launchers the list of peers again
+	helloAt   time.Duration // when to resend unanswered Hello messages to neighbours; 0 if all were answered
 }
 
 // New returns a node that has just started.
 func New(cfg Config, now time.Duration) *Node {
 	cfg.Lease = cmp.Or(cfg.Lease, DefaultLease)
 	cfg.Name = cfg.Name[:min(len(cfg.Name), wire.MaxName)]
+
 	n := &Node{linkTable: linkTable{Config: cfg, lastContact: now, lastLauncherContact: now, lastRemoteContact: now}}
 	links, routing := &n.linkTable, &n.routing
 	routing.linkTable = links
@@ -108,13 +109,18 @@ func New(cfg Config, now time.Duration) *Node {
 	n.watch.linkTable, n.watch.routing = links, routing
 	n.notices.linkTable = links
 	n.peers.linkTable, n.peers.routing, n.peers.cards, n.peers.coordinates, n.peers.watch = links, routing, &n.cards, &n.coordinates, &n.watch
+	n.Heartbeats = Heartbeats{linkTable: links, routing: routing, watch: &n.watch, peers: &n.peers}
+	n.Orders = Orders{linkTable: links, routing: routing, peers: &n.peers}
+
 	if cfg.Role != wire.RolePilot {
 		n.peers.known = make(map[wire.NodeID]*peer)
 	}
 	if cfg.Role == wire.RoleHub {
 		n.refreshAt = now + refreshInterval
 	}
+
 	n.watch.init(now)
+	n.Heartbeats.init(now)
 	n.routing.init(now)
 	n.routing.updateHubs()
 	n.cards.init(now)
@@ -123,15 +129,15 @@ func New(cfg Config, now time.Duration) *Node {
 }
 
 // Quiet returns the time since the last sign of life from a launcher or from a primary (see Config.Lease).
-func (n *Node) Quiet(now time.Duration) time.Duration {
-	if n.Config.Role == wire.RoleLauncher {
-		n.lastContact = now
+func (ls *linkTable) Quiet(now time.Duration) time.Duration {
+	if ls.Config.Role == wire.RoleLauncher {
+		ls.lastContact = now
 	}
-	return min(now-n.lastContact, wire.MaxTime)
+	return min(now-ls.lastContact, wire.MaxTime)
 }
 
 // ExtendLease records a sign of life from a launcher or from a primary, so that this node keeps running.
-func (n *Node) ExtendLease(now time.Duration) { n.lastContact = now }
+func (ls *linkTable) ExtendLease(now time.Duration) { ls.lastContact = now }
 
 // LauncherQuiet returns the time since this node last heard directly from a launcher, or since it started.
 func (ls *linkTable) LauncherQuiet(now time.Duration) time.Duration {
@@ -140,7 +146,7 @@ func (ls *linkTable) LauncherQuiet(now time.Duration) time.Duration {
 
 // LeaseEnds returns when this node must exit if there is no further sign of life from a launcher or from a
 // primary.
-func (n *Node) LeaseEnds() time.Duration { return n.lastContact + n.Config.Lease }
+func (ls *linkTable) LeaseEnds() time.Duration { return ls.lastContact + ls.Config.Lease }
 
 // Hubs returns the hubs that relay to this node, the best one first.
 func (n *Node) Hubs() []wire.NodeID { return n.routing.locality.Hubs }
@@ -248,7 +254,7 @@ func (n *Node) Ready() Effects {
 // the number of free slots, which the node publishes by gossip.
 func (n *Node) Tick(now time.Duration, free int) {
 	n.tickGreetings(now)
-	n.tickWatch(now)
+	n.Heartbeats.tick(now)
 	n.notices.tick(now)
 	n.routing.tick(now, n.cards.sampler)
 	n.cards.setPeriod(n.watch.period)
@@ -266,7 +272,7 @@ func (n *Node) Settle(now time.Duration) {
 
 // Next returns when Tick should be called.
 func (n *Node) Next(now time.Duration) time.Duration {
-	return min(n.nextGreeting(now), n.routing.next(now), n.watch.next(), n.cards.next(now), n.coordinates.next(now))
+	return min(n.nextGreeting(now), n.routing.next(now), n.Heartbeats.next(), n.cards.next(now), n.coordinates.next(now))
 }
 
 // Receive handles a message that arrived over a link. It returns false if the caller must process the

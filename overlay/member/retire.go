@@ -7,6 +7,16 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
+// Orders holds a launcher's standing orders to sites, and repeats them to the nodes that connect.
+type Orders struct {
+	*linkTable
+	routing *router
+	peers   *peers
+
+	bySite   map[string]siteOrders // the key "" stands for all sites, and wire.AllGuests for all guests
+	retireAt time.Duration         // when to repeat the request to leave the session; 0 if no node is being asked to leave
+}
+
 // siteOrders holds what a launcher sends to a site's nodes whenever they connect: the tokens with which
 // pilots may join, and whether the nodes must leave.
 type siteOrders struct {
@@ -16,94 +26,97 @@ type siteOrders struct {
 	reason   wire.Reason // why the nodes must leave
 }
 
-// updateOrders calls change to modify a site's join tokens or its order to leave the session.
-func (n *Node) updateOrders(site string, change func(*siteOrders)) {
-	if n.orders == nil {
-		n.orders = make(map[string]siteOrders)
+// update calls change to modify a site's join tokens or its order to leave the session.
+func (od *Orders) update(site string, change func(*siteOrders)) {
+	if od.bySite == nil {
+		od.bySite = make(map[string]siteOrders)
 	}
-	o := n.orders[site]
-	change(&o)
-	n.orders[site] = o
+	orders := od.bySite[site]
+	change(&orders)
+	od.bySite[site] = orders
 }
 
 // Admit sets the secret tokens with which pilots of a site may join the session, and sends them to the
 // site's hubs.
-func (n *Node) Admit(site string, tokens []wire.Token) {
-	n.updateOrders(site, func(o *siteOrders) { o.tokens, o.admitted = slices.Clone(tokens), true })
-	for _, l := range n.list {
+func (od *Orders) Admit(site string, tokens []wire.Token) {
+	od.update(site, func(o *siteOrders) { o.tokens, o.admitted = slices.Clone(tokens), true })
+	for _, l := range od.list {
 		if l.Peer.Role == wire.RoleHub && l.Peer.Site == site {
-			n.sendTokens(l.Peer.ID, site)
+			od.sendTokens(l.Peer.ID, site)
 		}
 	}
 }
 
-func (n *Node) sendTokens(hub wire.NodeID, site string) {
-	if o := n.orders[site]; o.admitted && n.Config.Role == wire.RoleLauncher {
-		n.Send(hub, &wire.Tokens{Tokens: o.tokens})
+func (od *Orders) sendTokens(hub wire.NodeID, site string) {
+	if orders := od.bySite[site]; orders.admitted && od.Config.Role == wire.RoleLauncher {
+		od.Send(hub, &wire.Tokens{Tokens: orders.tokens})
 	}
 }
 
 // Retire asks all nodes of a site to leave, now and whenever one connects. An empty site means all sites,
 // and [wire.AllGuests] means all guests.
 // Retire does nothing unless this node is a launcher.
-func (n *Node) Retire(now time.Duration, site string, reason wire.Reason) {
-	if n.Config.Role != wire.RoleLauncher {
+func (od *Orders) Retire(now time.Duration, site string, reason wire.Reason) {
+	if od.Config.Role != wire.RoleLauncher {
 		return
 	}
-	n.updateOrders(site, func(o *siteOrders) { o.retired, o.reason = true, reason.Clip(wire.MaxReason) })
-	n.sendRetire(now)
+	od.update(site, func(o *siteOrders) { o.retired, o.reason = true, reason.Clip(wire.MaxReason) })
+	od.sendRetire(now)
 }
 
 // retirement reports whether the nodes of a site must leave, and why.
-func (n *Node) retirement(site string) (wire.Reason, bool) {
-	o := n.orders[site]
+func (od *Orders) retirement(site string) (wire.Reason, bool) {
+	o := od.bySite[site]
 	if !o.retired && wire.IsGuest(site) {
-		o = n.orders[wire.AllGuests]
+		o = od.bySite[wire.AllGuests]
 	}
 	if !o.retired {
-		o = n.orders[""]
+		o = od.bySite[""]
 	}
 	return o.reason, o.retired
 }
 
-// sendRetire asks the nodes of the sites given to [Node.Retire] to leave the session. It sends the request
+// sendRetire asks the nodes of the sites given to [Orders.Retire] to leave the session. It sends the request
 // to their hubs, which forward it, and to the pilots that no hub of their own site serves.
-func (n *Node) sendRetire(now time.Duration) {
-	n.retireAt = 0
-	for _, p := range n.peers.peers() {
-		reason, retired := n.retirement(p.Site)
-		if !retired || p.Role == wire.RoleLauncher || p.Role == wire.RolePilot && n.servedBySiteHub(p) {
+func (od *Orders) sendRetire(now time.Duration) {
+	od.retireAt = 0
+	for _, p := range od.peers.peers() {
+		reason, retired := od.retirement(p.Site)
+		if !retired || p.Role == wire.RoleLauncher {
 			continue
 		}
-		if l := n.Link(p.ID); l != nil && l.Routed {
-			n.probeRoutedLink(now, l)
+		if p.Role == wire.RolePilot && od.servedBySiteHub(p) {
+			continue
 		}
-		n.Send(p.ID, &wire.Retire{Reason: reason})
-		n.retireAt = now + retireInterval
+		if l := od.Link(p.ID); l != nil && l.Routed {
+			od.probeRoutedLink(now, l)
+		}
+		od.Send(p.ID, &wire.Retire{Reason: reason})
+		od.retireAt = now + retireInterval
 	}
 }
 
 // probeRoutedLink checks that a link through hubs still works, because a hub on the route may fail long
 // before the transport notices. If the peer does not answer, the link is dropped, so that a new one uses
 // the current route.
-func (n *Node) probeRoutedLink(now time.Duration, l *Link) {
+func (od *Orders) probeRoutedLink(now time.Duration, l *Link) {
 	switch {
 	case now-l.probedAt < retireInterval:
 		return
 	case l.probedAt == 0 || l.lastSeen > l.probedAt:
-		n.Send(l.Peer.ID, n.routing.hello())
+		od.Send(l.Peer.ID, od.routing.hello())
 	default:
-		n.fx.Unresponsive = append(n.fx.Unresponsive, l.Peer.ID)
+		od.fx.Unresponsive = append(od.fx.Unresponsive, l.Peer.ID)
 	}
 	l.probedAt = now
 }
 
 // servedBySiteHub reports whether a pilot is served by a reachable hub of the pilot's own site.
-func (n *Node) servedBySiteHub(p wire.Peer) bool {
-	x := n.peers.known[p.ID]
+func (od *Orders) servedBySiteHub(p wire.Peer) bool {
+	x := od.peers.known[p.ID]
 	if x == nil || x.via.IsZero() {
 		return false
 	}
-	via := n.peers.known[x.via]
+	via := od.peers.known[x.via]
 	return via != nil && via.Role == wire.RoleHub && via.Site == p.Site && via.lostAt == 0
 }

@@ -41,7 +41,7 @@ func TestRetireOverDeadLink(t *testing.T) {
 	if len(closed) > 0 {
 		t.Fatalf("the launcher closed its links to %v before it needed them", closed)
 	}
-	w.do("L", func(n *node) { n.Retire(w.now, "", wire.Reason{Code: wire.ReasonRunOver}) })
+	w.do("L", func(n *node) { n.Orders.Retire(w.now, "", wire.Reason{Code: wire.ReasonRunOver}) })
 	w.run(9 * time.Second)
 	for _, pilot := range []string{"a0", "a1"} {
 		if w.node(pilot) != nil {

@@ -251,14 +251,14 @@ func TestLauncherSilence(t *testing.T) {
 	w := clusters(t, 1, map[string]string{"a": "L", "b": "hub-a"})
 	for range 60 {
 		w.run(time.Second)
-		if w.node("b0").IsLauncherSilent(w.now) {
+		if w.node("b0").Heartbeats.IsLauncherSilent(w.now) {
 			t.Fatal("a launcher behind two hubs counts as silent")
 		}
 	}
 
 	w.isolate("L")
 	w.run(10 * time.Second)
-	if !w.node("b0").IsLauncherSilent(w.now) {
+	if !w.node("b0").Heartbeats.IsLauncherSilent(w.now) {
 		t.Error("the launcher does not count as silent after 10s")
 	}
 }

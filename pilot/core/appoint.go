@@ -99,7 +99,7 @@ func (a *appointer) isSilent(site string) bool {
 // that work for the job. A pilot remains a manager for as long as it lives, so that no former manager is
 // left with an outdated appointment.
 func (a *appointer) choose(now time.Duration, allotted map[string]int) {
-	peers, works := a.overlay.Peers(), a.primary.RunsOn
+	peers, works := a.overlay.Peers(), a.primary.Pilots.RunsOn
 	hubs, pilots := make(map[string][]wire.NodeID), make(map[string][]wire.NodeID)
 	for _, p := range peers {
 		switch {
@@ -130,7 +130,7 @@ func (a *appointer) choose(now time.Duration, allotted map[string]int) {
 
 		s.Terms = a.terms(s.Name)
 		s.Reached = slices.ContainsFunc(list, func(id wire.NodeID) bool { return a.overlay.Link(id) != nil })
-		s.Idle = slices.ContainsFunc(pilots[s.Name], func(id wire.NodeID) bool { return !a.primary.Granted(id) })
+		s.Idle = slices.ContainsFunc(pilots[s.Name], func(id wire.NodeID) bool { return !a.primary.Pilots.Granted(id) })
 		s.MaxWorkers = allotted[s.Name]
 		s.Until = a.overlay.Date(now + s.Lease)
 		if s.Reached {
@@ -197,7 +197,7 @@ func (js *jobs) appoint(now time.Duration, p *primary) {
 	}
 	for _, e := range a.appointForGang(now) {
 		e.Job = p.id
-		js.emit(e)
+		js.out.emit(e)
 	}
 }
 

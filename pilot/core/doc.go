@@ -16,7 +16,7 @@
 // A Node has three parts:
 //   - its membership in the overlay (package member);
 //   - its own slots, and its information about free slots elsewhere;
-//   - its jobs: those that it manages, and those for which it runs workers.
+//   - its jobs: those of which it is the primary (type jobs), and those for which it runs workers (type hosting).
 //
 // A Node has no goroutine, lock, socket, clock or source of randomness of its own, and is deterministic.
 // One goroutine drives it: a select loop in the agent, or an event heap in the simulation. Time is a

@@ -33,7 +33,7 @@ func (js *jobs) admitGuest(now time.Duration, from wire.NodeID, site string, m w
 		return false
 	}
 
-	p.Introduce(now, from, site)
+	p.Pilots.Introduce(now, from, site)
 	return true
 }
 

@@ -17,30 +17,30 @@ var ErrNotSitePilot = errors.New("the hub accepts results only from pilots of th
 // is leaving.
 func (x *leaving) handOver(now time.Duration) {
 	x.handOverAt = 0
-	hub := x.jobs.resultsHub()
+	hub := x.jobs.mandates.resultsHub()
 	if hub.IsZero() || now >= x.until {
 		return
 	}
-	for _, c := range slices.Clone(x.jobs.hosted) {
+	for _, c := range slices.Clone(x.jobs.hosting.jobs) {
 		pause := x.pause
 		if x.orphaned(c) {
 			pause = 1 // the launcher will not collect the results itself
 		}
-		if pause != 0 && !c.Closing() {
-			if at := c.HandOver(now, pause, hub, x.jobs.jobEffects()); at != 0 && (x.handOverAt == 0 || at < x.handOverAt) {
+		if pause != 0 && !c.Workers.Closing() {
+			if at := c.Handovers.Start(now, pause, hub, x.jobs.out.jobEffects()); at != 0 && (x.handOverAt == 0 || at < x.handOverAt) {
 				x.handOverAt = at
 			}
-			x.jobs.absorb(now)
+			x.jobs.hosting.absorb(now)
 		}
 	}
 }
 
 // Handed reports that the hub has stored a bundle after a [Handover].
 func (n *Node) Handed(now time.Duration, id wire.BundleID) {
-	if c := n.jobs.hostedJob(id.Job); c != nil {
-		c.Handed(id)
-		n.jobs.releaseIfIdle(now, c)
-		n.jobs.absorb(now)
+	if c := n.jobs.hosting.job(id.Job); c != nil {
+		c.Handovers.Stored(id)
+		n.jobs.hosting.releaseIfIdle(now, c)
+		n.jobs.hosting.absorb(now)
 	}
 	n.settle(now)
 }
@@ -68,15 +68,15 @@ func (n *Node) MayRetain(from wire.NodeID, m *wire.Retain) (hub wire.NodeID, err
 	if from != m.Primary {
 		return hub, n.MayHold(from, &wire.Handover{Job: m.Bundle.Job, Primary: m.Primary})
 	}
-	c := n.jobs.hostedJob(m.Bundle.Job)
-	if c == nil || c.Launcher() != from || c.Closing() {
+	c := n.jobs.hosting.job(m.Bundle.Job)
+	if c == nil || c.Leadership.Launcher() != from || c.Workers.Closing() {
 		return hub, job.ErrNotPrimary
 	}
 	if n.overlay.Config.Job != "" {
-		hub = n.jobs.resultsHub()
+		hub = n.jobs.mandates.resultsHub()
 	}
 	if !hub.IsZero() {
-		c.AllowReader(hub)
+		c.Handovers.AllowReader(hub)
 	}
 	return hub, nil
 }
@@ -88,20 +88,20 @@ func (n *Node) Hold(now time.Duration, pilot wire.NodeID, m *wire.Handover) (wir
 	if err := n.MayHold(pilot, m); err != nil {
 		return wire.BundleID{}, err
 	}
-	c := n.jobs.hostedJob(m.Job)
+	c := n.jobs.hosting.job(m.Job)
 	if c == nil {
 		m.Primary = cmp.Or(n.jobs.primaryOf(m.Job), m.Primary)
 		c = &hostedJob{Pilot: job.NewHolder(now, m), id: m.Job}
-		n.jobs.hosted = append(n.jobs.hosted, c)
+		n.jobs.hosting.jobs = append(n.jobs.hosting.jobs, c)
 	}
 
 	m.Bundle.Host = n.overlay.Describe(pilot).Name
-	id, err := c.Hold(now, pilot, m, n.jobs.jobEffects())
+	id, err := c.Hold(now, pilot, m, n.jobs.out.jobEffects())
 	if ad := n.overlay.Board.Advert(m.Job); ad != nil && ad.Mandate != nil {
 		// Report the results to the manager before the pilot leaves.
 		n.jobs.applyAdvert(now, ad)
 	}
-	n.jobs.absorb(now)
+	n.jobs.hosting.absorb(now)
 	n.settle(now)
 	return id, err
 }

@@ -11,7 +11,6 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core/job"
 	"github.com/zorilla-grid/zorilla/pilot/core/membership"
-	"github.com/zorilla-grid/zorilla/pilot/core/sweep"
 )
 
 // MaxJobs is how many jobs one node can manage at a time.
@@ -21,21 +20,31 @@ const MaxJobs = 256
 // It avoids checking the timers for every message.
 const tickDelay = 50 * time.Millisecond
 
-// jobs holds the jobs that this node manages, and the jobs of other nodes for which it runs workers.
+// jobs holds the jobs of which this node is the primary or a standby manager. It receives all messages about jobs,
+// and passes those for a pilot on to hosting.
 type jobs struct {
-	overlay *member.Node
-	slots   *slots
+	overlay  *member.Node
+	slots    *slots
+	out      outbox
+	mandates mandates
+	hosting  hosting
 
-	fx           *buffer    // nil on an idle node, which saves memory
-	primaries    []*primary // jobs that this node manages, in order of submission
-	next         time.Duration
-	hosted       []*hostedJob  // jobs for which this node runs workers or stores results, in order of arrival
-	turnAt       time.Duration // when takeTurns is due; 0 means never
+	primaries    []*primary // in order of submission
 	managerRoles []*managerRole
-	takesTurns   bool // see Config.TakeTurns
-	hadJob       bool
-	workedAt     time.Duration  // when this node last dropped a job, or had a worker removed by a manager
+	next         time.Duration  // when tickJobs is due
 	allotted     map[string]int // maximum workers of one job, by site; see [Node.Allot]
+}
+
+func (js *jobs) init(now time.Duration, overlay *member.Node, ss *slots, takeTurns bool) {
+	*js = jobs{overlay: overlay, slots: ss, mandates: mandates{overlay}, next: now + time.Hour}
+	js.hosting = hosting{
+		overlay:     overlay,
+		slots:       ss,
+		out:         &js.out,
+		mandates:    js.mandates,
+		signedEndOf: func(id wire.JobID) *wire.Closed { return js.signedEnd(js.primary(id)) },
+		takesTurns:  takeTurns,
+	}
 }
 
 type primary struct {
@@ -65,16 +74,18 @@ func (js *jobs) primary(id wire.JobID) *primary {
 
 // receiveJob handles the messages about jobs.
 func (js *jobs) receiveJob(now time.Duration, from wire.NodeID, site string, m wire.Message) {
-	if js.receiveWork(now, from, m) {
+	if js.hosting.receive(now, from, m) {
 		return
 	}
 	if js.overlay.WasRequeued(from) {
 		js.overlay.Send(from, &wire.Retire{Reason: wire.Reason{Code: wire.ReasonRequeued}})
 		return
 	}
+
 	if wire.IsGuest(site) && !js.admitGuest(now, from, site, m) {
 		return
 	}
+
 	switch m := m.(type) {
 	case *wire.Welcome:
 		for _, ad := range m.Adverts {
@@ -93,7 +104,7 @@ func (js *jobs) receiveJob(now time.Duration, from wire.NodeID, site string, m w
 	case *wire.MembershipRequests:
 		js.receiveMembershipRequests(now, from, site, m)
 	case *wire.MembershipEvents:
-		js.receiveMembershipEvents(now, from, m)
+		js.hosting.receiveMembershipEvents(now, from, m)
 	case *wire.Found:
 		js.receiveFound(now, from, m)
 	case *wire.Appointment:
@@ -120,7 +131,7 @@ func (js *jobs) receiveJob(now time.Duration, from wire.NodeID, site string, m w
 		}
 	case *wire.Release:
 		if p := js.primary(m.Job); p != nil && p.Ended() == nil {
-			p.Release(now, from, m, js.jobEffects())
+			p.Release(now, from, m, js.out.jobEffects())
 			js.absorbJob(now, p)
 		}
 	case *wire.Report:
@@ -130,13 +141,13 @@ func (js *jobs) receiveJob(now time.Duration, from wire.NodeID, site string, m w
 		js.overlay.AddLocation(wire.Address{ID: from, Hubs: m.Hubs})
 		if p := js.openPrimary(from, m.Job, m.Epoch); p != nil {
 			if js.overlay.RoleOf(from) == wire.RoleHub {
-				p.HeldByHub(now, from, site, m, js.jobEffects())
+				p.HeldByHub(now, from, site, m, js.out.jobEffects())
 			} else {
-				p.Introduce(now, from, site)
-				p.Report(now, from, m, js.jobEffects())
+				p.Pilots.Introduce(now, from, site)
+				p.Report(now, from, m, js.out.jobEffects())
 			}
-			if c := p.Postponed(now, from); c != nil {
-				if limited := js.limitClaim(from, site, p, c); limited == c || !p.Granted(from) {
+			if c := p.Pilots.Postponed(now, from); c != nil {
+				if limited := js.limitClaim(from, site, p, c); limited == c || !p.Pilots.Granted(from) {
 					js.takeClaim(now, from, site, p, limited)
 				}
 			}
@@ -148,12 +159,12 @@ func (js *jobs) receiveJob(now time.Duration, from wire.NodeID, site string, m w
 			if js.overlay.RoleOf(from) == wire.RoleHub {
 				hubSite = site
 			}
-			p.Sweep().Report(now, from, hubSite, m, js.jobEffects())
+			p.Sweep().Report(now, from, hubSite, m, js.out.jobEffects())
 			js.absorbJob(now, p)
 		}
 	case *wire.Ack:
 		if p := js.primary(m.Job); p != nil {
-			p.Ack(now, from, m, js.jobEffects())
+			p.Ack(now, from, m, js.out.jobEffects())
 			js.absorbJob(now, p)
 		}
 	}
@@ -161,10 +172,10 @@ func (js *jobs) receiveJob(now time.Duration, from wire.NodeID, site string, m w
 
 func (js *jobs) takeClaim(now time.Duration, from wire.NodeID, site string, p *primary, m *wire.Claim) {
 	wanted := p.Wanted(now) > 0
-	if k := p.Claim(now, from, site, m, js.jobEffects()); k > 0 {
+	if k := p.Claim(now, from, site, m, js.out.jobEffects()); k > 0 {
 		p.search.Claimed(hubOf(m, js.overlay.Config.ID), k)
 		if m.LowPriority && wanted {
-			js.emit(SlotsBorrowed{Job: p.id, Peer: js.overlay.Describe(from)})
+			js.out.emit(SlotsBorrowed{Job: p.id, Peer: js.overlay.Describe(from)})
 		}
 	}
 }
@@ -183,27 +194,31 @@ func (n *Node) Allot(site string, workers int) {
 // [Node.Allot]). It returns m itself if m fits.
 func (js *jobs) limitClaim(from wire.NodeID, site string, p *primary, m *wire.Claim) *wire.Claim {
 	pilot := js.overlay.Describe(from)
-	all, more := p.Fits(from, &pilot.Offer)
+	all, more := p.Pilots.Fits(from, &pilot.Offer)
 	why := "it offers slots for only"
 	most, limited := js.allotted[site]
 	if p.mandate != nil {
-		more = min(more, max(0, int(p.mandate.At(site).Workers)-p.WorkersAt(site)))
+		more = min(more, max(0, int(p.mandate.At(site).Workers)-p.Pilots.WorkersAt(site)))
 	}
+
 	if limited {
 		if most < all {
 			all, why = most, "its site is limited to"
 		}
-		more = min(more, max(0, most-p.WorkersAt(site)))
+		more = min(more, max(0, most-p.Pilots.WorkersAt(site)))
 	}
+
 	if !p.AllowsSite(site) {
 		more = 0
 	}
 	if int(m.Workers) <= more {
 		return m
 	}
+
 	if l := js.overlay.Link(from); l != nil && int(m.Workers) > all {
 		js.overlay.ReportViolation(l, member.ReasonClaim, fmt.Sprintf("the pilot claimed slots for %d workers, but %s %d", m.Workers, why, all))
 	}
+
 	less := *m
 	less.Workers = uint32(more)
 	return &less
@@ -227,7 +242,7 @@ func (js *jobs) coresOf(pilot wire.NodeID, needs *wire.Requirements) int {
 // is unknown, it sends the pilot a Closed message and returns nil.
 func (js *jobs) openPrimary(from wire.NodeID, id wire.JobID, epoch uint32) *primary {
 	p := js.primary(id)
-	if js.managerRole(id) != nil && (p == nil || !p.mandate.Covers(js.siteOf(from))) {
+	if js.managerRole(id) != nil && (p == nil || !p.mandate.Covers(js.mandates.siteOf(from))) {
 		return nil
 	}
 	if p == nil || p.Ended() != nil {
@@ -245,6 +260,7 @@ func (js *jobs) receiveClosed(now time.Duration, from wire.NodeID, m *wire.Close
 	if from == js.overlay.Config.ID && js.primaryOf(m.Job) != from {
 		return // a manager cannot end the job
 	}
+
 	l := js.overlay.Link(from)
 	if l != nil && !js.overlay.Board.Closed(m.Job, m.Primary) && !js.mayClose(now, l, m) {
 		return
@@ -252,6 +268,7 @@ func (js *jobs) receiveClosed(now time.Duration, from wire.NodeID, m *wire.Close
 	if m.Ack && from == m.Primary {
 		js.overlay.Send(from, &wire.Ack{Job: m.Job, Epoch: m.Epoch, Of: wire.KindClosed})
 	}
+
 	if js.overlay.Board.Close(m.Job, m.Primary) && m.Author != nil {
 		on := *m
 		on.Ack = false
@@ -281,18 +298,19 @@ func (js *jobs) mayClose(now time.Duration, l *member.Link, m *wire.Closed) bool
 // primaryOf returns a job's primary or, if that stands in for a launcher, the launcher. It returns zero if the job
 // is unknown.
 func (js *jobs) primaryOf(id wire.JobID) wire.NodeID {
-	if c := js.hostedJob(id); c != nil {
-		return c.Launcher()
+	if c := js.hosting.job(id); c != nil {
+		return c.Leadership.Launcher()
 	}
 	if js.slots.own != nil {
 		for _, c := range js.slots.own.Claims() {
 			if c.Job == id {
-				return js.leader(c.Primary, c.Order, c.Place, c.Mandate).By
+				return js.mandates.leader(c.Primary, c.Order, c.Place, c.Mandate).By
 			}
 		}
 	}
+
 	if ad := js.overlay.Board.Advert(id); ad != nil {
-		return js.leaderOf(ad).By
+		return js.mandates.leaderOf(ad).By
 	}
 	return wire.NodeID{}
 }
@@ -312,50 +330,58 @@ func (js *jobs) tickSoon(now time.Duration) { js.next = min(js.next, now+tickDel
 // events.
 func (js *jobs) absorbJob(now time.Duration, p *primary) {
 	js.tickSoon(now)
-	jx := js.jobEffects()
+	jx := js.out.jobEffects()
 	adverts := jx.Adverts
 	for _, s := range jx.Sandboxed {
-		js.emit(PilotSandboxed{p.id, js.overlay.Describe(s.Node), s.Sandbox})
+		js.out.emit(PilotSandboxed{p.id, js.overlay.Describe(s.Node), s.Sandbox})
 	}
+
 	jx.Sandboxed = nil
 	for _, u := range jx.Updates {
-		js.emit(WorkerChanged{Key: u.Key, Change: u.Change,
+		js.out.emit(WorkerChanged{Key: u.Key, Change: u.Change,
 			Peer: js.overlay.Describe(u.Node), PID: u.PID, Result: u.Result, From: u.From, Reason: u.Reason, Placement: u.Placement, Adopted: u.Adopted})
 	}
+
 	p.updateMembership(now, jx.Updates)
 	js.scheduleRanks(now, p, jx.Updates)
 	for _, s := range jx.Shunned {
-		js.emit(PilotShunned{p.id, js.overlay.Describe(s.Node), s.Reason})
+		js.out.emit(PilotShunned{p.id, js.overlay.Describe(s.Node), s.Reason})
 	}
+
 	if d := jx.Dispersed; d != nil {
-		js.emit(GangDispersed{Job: p.id, Held: d.Held, Missing: d.Missing, Waited: d.Waited, Pause: d.Pause, Idle: p.Counts().Idle})
+		js.out.emit(GangDispersed{Job: p.id, Held: d.Held, Missing: d.Missing, Waited: d.Waited, Pause: d.Pause, Idle: p.Counts().Idle})
 	}
 	if jx.Outvoted {
-		js.emit(GangWaits{p.id})
+		js.out.emit(GangWaits{p.id})
 		jx.Outvoted = false
 	}
+
 	for _, d := range jx.Done {
 		peer := js.overlay.Describe(d.Node)
 		peer.Site = cmp.Or(peer.Site, d.Site) // the overlay forgets a guest that has left
-		js.emit(TasksDone{p.id, peer, d.Bundle, d.Checks})
+		js.out.emit(TasksDone{p.id, peer, d.Bundle, d.Checks})
 	}
+
 	for _, n := range jx.Notices {
 		peer := js.overlay.Describe(n.Node)
 		peer.Site = cmp.Or(peer.Site, p.Sweep().Dispatcher().Site(n.Node))
-		js.emit(SweepNotice{p.id, peer, n.Reason})
+		js.out.emit(SweepNotice{p.id, peer, n.Reason})
 	}
+
 	jx.Notices = nil
 	for _, a := range jx.Again { // a verdict may take back a failure that was reported just now
-		js.emit(TasksAgain{p.id, js.overlay.Describe(a.Node), a.Ended, a.Reason})
+		js.out.emit(TasksAgain{p.id, js.overlay.Describe(a.Node), a.Ended, a.Reason})
 	}
+
 	end := jx.Ended
 	jx.Adverts, jx.Updates, jx.Shunned, jx.Ended, jx.Dispersed, jx.Again, jx.Done = nil, nil, nil, nil, nil, nil, nil
 	for _, ad := range adverts {
 		js.advertise(now, p, ad)
 	}
-	js.absorb(now)
+
+	js.hosting.absorb(now)
 	if end != nil {
-		js.emit(JobEnded{p.id, end.Outcome, end.Exit, end.Reason, p.Counts().Idle})
+		js.out.emit(JobEnded{p.id, end.Outcome, end.Exit, end.Reason, p.Counts().Idle})
 		if js.overlay.Board.Close(p.id, js.overlay.Config.ID) {
 			js.overlay.Flood(js.overlay.Config.ID, js.signedEnd(p))
 		}
@@ -367,7 +393,8 @@ func (js *jobs) absorbJob(now time.Duration, p *primary) {
 // scheduleRanks makes the primary of a gang tell its successors soon if attempts have begun or ended.
 func (js *jobs) scheduleRanks(now time.Duration, p *primary, updates []job.Update) {
 	granted := slices.ContainsFunc(updates, func(u job.Update) bool { return u.Change == job.Granted })
-	if p.Gang() == nil || !granted && !slices.ContainsFunc(updates, func(u job.Update) bool { return u.Change >= job.HeldByHub }) {
+	ended := slices.ContainsFunc(updates, func(u job.Update) bool { return u.Change >= job.HeldByHub })
+	if p.Gang() == nil || !granted && !ended {
 		return
 	}
 
@@ -378,86 +405,12 @@ func (js *jobs) scheduleRanks(now time.Duration, p *primary, updates []job.Updat
 	}
 }
 
-// absorb acts on the pending effects that any job can have. They include all effects of the jobs for which
-// this node runs workers.
-func (js *jobs) absorb(now time.Duration) {
-	jx := js.jobEffects()
-	for _, s := range jx.Sends {
-		if c, ok := s.Msg.(*wire.Closed); ok {
-			end := *js.signedEnd(js.primary(c.Job))
-			end.Ack = c.Ack
-			s.Msg = &end
-		}
-		if r, ok := s.Msg.(*wire.Report); ok && js.hostedJob(r.Job) != nil && js.hostedJob(r.Job).HasChangedPrimary() {
-			r.Hubs = js.overlay.Hubs()
-		}
-		js.overlay.Send(s.To, s.Msg)
-	}
-
-	fx := js.effects()
-	for _, start := range jx.Starts {
-		start.LowPriority = js.slots.borrows && js.slots.own.Contended()
-		fx.Starts = append(fx.Starts, start)
-	}
-	if len(jx.Freed) > 0 {
-		js.slots.own.Free(jx.Freed)
-		js.slots.retry(wire.JobID{})
-	}
-	for _, id := range jx.DroppedJobs {
-		js.workedAt = now
-		js.hosted = slices.DeleteFunc(js.hosted, func(c *hostedJob) bool { return c.id == id })
-		fx.DroppedJobs = append(fx.DroppedJobs, id)
-	}
-	jx.Sends, jx.Starts, jx.Freed, jx.DroppedJobs = nil, nil, nil, nil
-}
-
-// A buffer collects a node's effects until [Node.Ready] returns them.
-type buffer struct {
-	node Effects
-	jobs job.Effects
-}
-
-func (js *jobs) buffer() *buffer {
-	if js.fx == nil {
-		js.fx = new(buffer)
-	}
-	return js.fx
-}
-
-// effects returns the part of the buffer to which this package appends.
-func (js *jobs) effects() *Effects { return &js.buffer().node }
-
-// jobEffects returns the part of the buffer to which the jobs' state machines append.
-func (js *jobs) jobEffects() *job.Effects { return &js.buffer().jobs }
-
-// takeEffects removes and returns the effects for the shell.
-func (js *jobs) takeEffects() (fx Effects) {
-	b := js.fx
-	if b == nil {
-		return fx
-	}
-
-	fx, b.node = b.node, Effects{}
-	fx.Work, b.jobs.Work = b.jobs.Work, job.Work{}
-	fx.Transfers, b.jobs.Transfers = b.jobs.Transfers, sweep.Transfers{}
-	if len(js.hosted) == 0 && len(js.primaries) == 0 {
-		js.fx = nil
-	}
-	return fx
-}
-
-// emit emits an event for the user of the node.
-func (js *jobs) emit(e Event) {
-	fx := js.effects()
-	fx.Events = append(fx.Events, e)
-}
-
 // Cancel ends a job that this node manages, with the given outcome. If graceful is true, the workers get
 // their grace period and their output files are collected. Otherwise the job ends immediately. Cancel does
 // nothing for other jobs.
 func (n *Node) Cancel(now time.Duration, id wire.JobID, outcome job.Outcome, graceful bool) {
 	if p := n.jobs.primary(id); p != nil {
-		p.Cancel(now, outcome, graceful, n.jobs.jobEffects())
+		p.Cancel(now, outcome, graceful, n.jobs.out.jobEffects())
 		n.jobs.absorbJob(now, p)
 	}
 	n.settle(now)
@@ -467,7 +420,7 @@ func (n *Node) Cancel(now time.Duration, id wire.JobID, outcome job.Outcome, gra
 // the failure, and the worker or the tasks count as lost.
 func (n *Node) Collected(now time.Duration, node wire.NodeID, id wire.BundleID, err string) {
 	if p := n.jobs.primary(id.Job); p != nil {
-		p.Collected(now, node, id, clip(err), n.jobs.jobEffects())
+		p.Collected(now, node, id, clip(err), n.jobs.out.jobEffects())
 		n.jobs.absorbJob(now, p)
 	}
 	n.settle(now)
@@ -477,7 +430,7 @@ func (n *Node) Collected(now time.Duration, node wire.NodeID, id wire.BundleID, 
 // that has them to store them at its site. The worker does not run again.
 func (n *Node) Retained(now time.Duration, key wire.Key, why string) {
 	if p := n.jobs.primary(key.Job); p != nil && p.Gang() != nil {
-		p.Gang().Retained(now, key, wire.ErrorReason(why), n.jobs.jobEffects())
+		p.Gang().Retained(now, key, wire.ErrorReason(why), n.jobs.out.jobEffects())
 		n.jobs.absorbJob(now, p)
 	}
 	n.settle(now)
@@ -496,19 +449,21 @@ func (js *jobs) tickJobs(now time.Duration) {
 	if now < js.next {
 		return
 	}
+
 	next := js.tickManagerRoles(now)
 	for _, p := range slices.Clone(js.primaries) {
 		if p.searchAt != 0 && now >= p.searchAt {
 			p.searchAt = 0
-			p.Advertise(now, js.jobEffects())
+			p.Advertise(now, js.out.jobEffects())
 		}
 		if js.overlay.IsCutOff(now) {
 			p.NoteCutOff(now)
 		}
-		p.Tick(now, js.jobEffects())
+		p.Tick(now, js.out.jobEffects())
 		js.absorbJob(now, p)
 		js.appoint(now, p)
 	}
+
 	js.primaries = slices.DeleteFunc(js.primaries, func(p *primary) bool { return p.Finished() })
 	js.next = next
 	for _, p := range js.primaries {
@@ -519,5 +474,29 @@ func (js *jobs) tickJobs(now time.Duration) {
 		if p.searchAt != 0 {
 			js.next = min(js.next, p.searchAt)
 		}
+	}
+}
+
+// closeJob ends the workers of a job that is over, and releases the slots offered to it.
+func (js *jobs) closeJob(now time.Duration, id wire.JobID, primary wire.NodeID) {
+	js.endManagerRole(id)
+	if ad := js.overlay.Board.Advert(id); ad != nil && ad.Mandate != nil {
+		js.overlay.Board.Withdraw(id, ad.Primary)
+	}
+
+	js.slots.interests = slices.DeleteFunc(js.slots.interests, func(s *interest) bool { return s.job == id })
+	if js.slots.own != nil {
+		for _, c := range slices.Clone(js.slots.own.Claims()) {
+			if c.Job == id && (c.Primary == primary || c.Mandate != nil) {
+				js.slots.own.Drop(c)
+				js.slots.retry(id)
+			}
+		}
+	}
+
+	js.hosting.hadJob = true
+	if c := js.hosting.job(id); c != nil && c.Leadership.Launcher() == primary {
+		c.Close(now, wire.ExitKilled, js.out.jobEffects())
+		js.hosting.absorb(now)
 	}
 }

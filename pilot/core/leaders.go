@@ -7,55 +7,30 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/flood"
 	"github.com/zorilla-grid/zorilla/overlay/member"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
-	"github.com/zorilla-grid/zorilla/pilot/core/job"
 )
-
-// leader describes node as the primary of a job. The mandate is nil for a launcher.
-func (js *jobs) leader(node wire.NodeID, order uint64, place uint8, m *wire.Mandate) job.Leader {
-	if m == nil {
-		return job.Leader{Node: node, Order: order, By: node, Source: node}
-	}
-
-	site := js.overlay.Config.Site
-	l := job.Leader{Node: node, Order: order, Place: place, By: m.By, Until: js.endOf(m, site), Source: js.resultsHub()}
-	l.Foreign = m.Site != site
-	if !l.Foreign && (l.Source.IsZero() || len(m.Sites) == 1) {
-		l.Source = node
-	}
-	return l
-}
-
-func (js *jobs) leaderOf(ad *wire.Advert) job.Leader {
-	return js.leader(ad.Primary, ad.Order, ad.Place, ad.Mandate)
-}
-
-// endOf returns when a mandate expires at a site, on this node's clock.
-func (js *jobs) endOf(m *wire.Mandate, site string) time.Duration {
-	return time.Duration(m.At(site).Until-js.overlay.Date(0)) * time.Second
-}
 
 // applyAdvert applies a verified advert to this node's jobs. In a job that can have managers, the advert is also the
 // primary's heartbeat. applyAdvert reports whether this node regards the sender as the job's primary.
 func (js *jobs) applyAdvert(now time.Duration, ad *wire.Advert) bool {
-	if c := js.hostedJob(ad.Job); c != nil {
-		c.Remind(now, ad, js.jobEffects())
-		js.absorb(now)
+	if c := js.hosting.job(ad.Job); c != nil {
+		c.Remind(now, ad, js.out.jobEffects())
+		js.hosting.absorb(now)
 	}
 	if ad.Beat == 0 {
 		return true
 	}
 
-	l := js.leaderOf(ad)
+	l := js.mandates.leaderOf(ad)
 	if o := js.managerRole(ad.Job); o != nil {
 		js.heardLeader(now, o, l, ad)
 	}
 
 	old := js.overlay.Board.Advert(ad.Job)
-	follows := old == nil || l.Precedes(js.leaderOf(old), js.overlay.Board.Age(now, ad.Job), ad.Beat)
-	if c := js.hostedJob(ad.Job); c != nil {
-		c.Follow(now, l, ad, js.jobEffects())
-		follows = c.Primary() == ad.Primary
-		js.absorb(now)
+	follows := old == nil || l.Precedes(js.mandates.leaderOf(old), js.overlay.Board.Age(now, ad.Job), ad.Beat)
+	if c := js.hosting.job(ad.Job); c != nil {
+		c.Follow(now, l, ad, js.out.jobEffects())
+		follows = c.Leadership.Primary() == ad.Primary
+		js.hosting.absorb(now)
 	}
 	if js.primary(ad.Job) != nil {
 		follows = ad.Primary == js.overlay.Config.ID
@@ -89,14 +64,15 @@ func (js *jobs) receiveManagerAdvert(now time.Duration, l *member.Link, ad *wire
 	m, self, ss := ad.Mandate, &js.overlay.Config, js.slots
 	flooded := len(ad.To) == 0
 	concerned := m.Covers(self.Site) || m.By == self.ID || len(m.Sites) > 1 && js.overlay.Relaying()
-	validBeat := ad.Beat != 0 && ad.Beat == m.Beat
-	if !concerned || ad.Primary == self.ID || !validBeat || now >= js.endOf(m, m.Site) {
+	valid := ad.Beat != 0 && ad.Beat == m.Beat && now < js.mandates.endOf(m, m.Site)
+	if !concerned || !valid || ad.Primary == self.ID {
 		return
 	}
+
 	if flooded && ss.tables.managed.Has(now, flood.QueryOf(ad)) {
 		return
 	}
-	if !ss.underLimit(now, ad.Primary) || !js.isMandated(now, l, ad) || !ss.countAdvert(now, ad.Primary) {
+	if !ss.underLimit(now, ad.Primary) || !js.mandates.isMandated(now, l, ad) || !ss.countAdvert(now, ad.Primary) {
 		return
 	}
 
@@ -113,7 +89,7 @@ func (js *jobs) receiveManagerAdvert(now time.Duration, l *member.Link, ad *wire
 		js.floodManaged(now, l.Peer.ID, ad)
 	default:
 		js.overlay.AddLocation(wire.Address{ID: ad.Primary, Hubs: ad.Hubs})
-		if !js.isValidHere(now, m) || !js.applyAdvert(now, ad) {
+		if !js.mandates.isValidHere(now, m) || !js.applyAdvert(now, ad) {
 			passing := *ad
 			passing.To = slices.DeleteFunc(slices.Clone(ad.To), func(a wire.Ask) bool { return a.Node == self.ID })
 			ad = &passing
@@ -122,20 +98,15 @@ func (js *jobs) receiveManagerAdvert(now time.Duration, l *member.Link, ad *wire
 	}
 }
 
-// isValidHere reports whether a mandate lists this node's site, and has not expired there.
-func (js *jobs) isValidHere(now time.Duration, m *wire.Mandate) bool {
-	site := js.overlay.Config.Site
-	return m.Covers(site) && now < js.endOf(m, site)
-}
-
 // floodManaged applies the advert of a manager, and forwards it to the sites of its mandate and to the launcher.
 func (js *jobs) floodManaged(now time.Duration, from wire.NodeID, ad *wire.Advert) {
 	m, own := ad.Mandate, from == js.overlay.Config.ID
 	js.slots.tables.managed.First(now, flood.QueryOf(ad))
-	if js.isValidHere(now, m) && js.applyAdvert(now, ad) {
-		js.hadJob = true
+	if js.mandates.isValidHere(now, m) && js.applyAdvert(now, ad) {
+		js.hosting.hadJob = true
 		js.overlay.Board.Post(now, ad)
 	}
+
 	if !own && !js.overlay.Relaying() {
 		return
 	}

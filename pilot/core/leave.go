@@ -122,7 +122,7 @@ func (x *leaving) drain(now time.Duration, reason wire.Reason, grace, collectTim
 			x.jobs.endManagerRole(o.Mandate.Job)
 		}
 		for _, p := range slices.Clone(x.jobs.primaries) {
-			p.Cancel(now, job.Interrupted, false, x.jobs.jobEffects())
+			p.Cancel(now, job.Interrupted, false, x.jobs.out.jobEffects())
 			x.jobs.absorbJob(now, p)
 		}
 	} else {
@@ -141,9 +141,9 @@ func (x *leaving) drain(now time.Duration, reason wire.Reason, grace, collectTim
 //   - a manager may want replacement workers. A pilot in a batch job waits for that only briefly.
 func (x *leaving) needed(now time.Duration) bool {
 	open := x.jobs.countOpenJobs()
-	spare := x.overlay.Config.Job == "" || now < x.jobs.workedAt+spareTime
+	spare := x.overlay.Config.Job == "" || now < x.jobs.hosting.workedAt+spareTime
 	managed := open.wanting > 0 || open.running > 0 && spare
-	if managed || slices.ContainsFunc(x.jobs.hosted, func(c *hostedJob) bool { return c.Needed() }) {
+	if managed || slices.ContainsFunc(x.jobs.hosting.jobs, func(c *hostedJob) bool { return c.Needed() }) {
 		return true
 	}
 	return x.overlay.Config.Role == wire.RoleHub &&
@@ -164,12 +164,12 @@ func (x *leaving) checkLease(now time.Duration) {
 		x.drain(now, wire.Reason{Code: wire.ReasonLeaseOver}, 0, 0)
 	}
 
-	idle := x.overlay.Config.Role == wire.RolePilot && x.idle >= 0 && x.jobs.hadJob &&
-		len(x.jobs.hosted) == 0 && len(x.jobs.primaries) == 0
+	idle := x.overlay.Config.Role == wire.RolePilot && x.idle >= 0 && x.jobs.hosting.hadJob &&
+		len(x.jobs.hosting.jobs) == 0 && len(x.jobs.primaries) == 0
 	if idle {
 		idle = x.jobs.countOpenJobs().all == 0
 	}
-	if x.jobs.takesTurns {
+	if x.jobs.hosting.takesTurns {
 		idle = x.idle >= 0 && x.jobs.unused()
 	}
 
@@ -199,31 +199,31 @@ func (x *leaving) tick(now time.Duration) {
 	over := now >= x.until
 
 	switch {
-	case !slices.ContainsFunc(x.jobs.hosted, x.stranded):
+	case !slices.ContainsFunc(x.jobs.hosting.jobs, x.stranded):
 		x.giveUpAt = 0
 	case x.giveUpAt == 0:
 		x.giveUpAt = now + reconnectTime
 	}
 
-	for _, c := range slices.Clone(x.jobs.hosted) {
-		idle := !c.Closing() && c.Recall(x.reason, x.jobs.jobEffects())
+	for _, c := range slices.Clone(x.jobs.hosting.jobs) {
+		idle := !c.Workers.Closing() && c.Tasks.Recall(x.reason, x.jobs.out.jobEffects())
 		switch {
-		case c.Closing():
+		case c.Workers.Closing():
 		case over, x.stranded(c) && now >= x.giveUpAt:
-			c.Close(now, wire.ExitDrained, x.jobs.jobEffects())
+			c.Close(now, wire.ExitDrained, x.jobs.out.jobEffects())
 		case c.Empty():
-			c.Close(now, wire.ExitDrained, x.jobs.jobEffects())
+			c.Close(now, wire.ExitDrained, x.jobs.out.jobEffects())
 		case idle || x.killAt != 0 && now >= x.killAt-1:
-			c.Drain(now, x.reason, x.grace, x.jobs.jobEffects())
+			c.Drain(now, x.reason, x.grace, x.jobs.out.jobEffects())
 		}
-		x.jobs.absorb(now)
+		x.jobs.hosting.absorb(now)
 	}
 	if x.killAt != 0 && now >= x.killAt-1 {
 		x.killAt = 0
 	}
 
 	x.handOver(now)
-	if len(x.jobs.hosted) > 0 && now < x.until+killTimeout {
+	if len(x.jobs.hosting.jobs) > 0 && now < x.until+killTimeout {
 		return
 	}
 	if now < x.waitUntil && slices.ContainsFunc(x.overlay.Links(), x.waitsFor) {
@@ -241,12 +241,12 @@ func (x *leaving) tick(now time.Duration) {
 		x.overlay.Send(l.Peer.ID, &wire.Leave{Reason: x.reason})
 	}
 	x.done = true
-	x.jobs.effects().Leave = &Leave{x.reason}
+	x.jobs.out.effects().Leave = &Leave{x.reason}
 }
 
 // orphaned reports whether this pilot was terminated and has no link to the launcher of a job.
 func (x *leaving) orphaned(c *hostedJob) bool {
-	return x.terminated && c.Launcher() != x.overlay.Config.ID && x.overlay.Link(c.Launcher()) == nil
+	return x.terminated && c.Leadership.Launcher() != x.overlay.Config.ID && x.overlay.Link(c.Leadership.Launcher()) == nil
 }
 
 // stranded reports whether an orphaned job has nothing left that a reachable node would accept. Only the
@@ -255,10 +255,10 @@ func (x *leaving) stranded(c *hostedJob) bool {
 	switch {
 	case !x.orphaned(c):
 		return false
-	case !x.jobs.resultsHub().IsZero():
-		return c.Stopped() && c.HandedOver()
+	case !x.jobs.mandates.resultsHub().IsZero():
+		return c.Workers.Stopped() && c.Handovers.AllStored()
 	}
-	return c.Stopped() || len(x.overlay.Hubs()) == 0
+	return c.Workers.Stopped() || len(x.overlay.Hubs()) == 0
 }
 
 // clean asks the agent, once, to remove the jobs' files. It reports whether that has finished or timed
@@ -266,7 +266,7 @@ func (x *leaving) stranded(c *hostedJob) bool {
 func (x *leaving) clean(now time.Duration) bool {
 	if x.cleanBy == 0 {
 		x.cleanBy = now + cleanTimeout
-		x.jobs.effects().Clean = true
+		x.jobs.out.effects().Clean = true
 	}
 	return x.cleaned || now >= x.cleanBy
 }

@@ -47,7 +47,7 @@ func (a *appointer) watchSites() {
 // receiveLoan handles a Borrow or a Lend. A node that does not manage the sweep ignores it.
 func (js *jobs) receiveLoan(now time.Duration, from wire.NodeID, site string, id wire.JobID, m wire.Message) {
 	if p := js.primary(id); p != nil && p.Sweep() != nil {
-		p.Sweep().Loan(now, from, site, m, js.jobEffects())
+		p.Sweep().Loan(now, from, site, m, js.out.jobEffects())
 		js.absorbJob(now, p)
 	}
 }

@@ -105,9 +105,9 @@ func (js *jobs) managerRole(id wire.JobID) *managerRole {
 func (js *jobs) receiveAppointment(now time.Duration, from wire.NodeID, a *wire.Appointment) {
 	m := &a.Mandate
 	byLauncher := js.overlay.RoleOf(from) == wire.RoleLauncher && m.By == from
-	byHub := a.Gang != nil && from == js.resultsHub() && js.isSigned(m) && a.Program.Sum() == m.Program
-	authorized := byLauncher || byHub
-	if !authorized || m.Site != js.overlay.Config.Site || js.slots.leaving || js.overlay.Board.Closed(m.Job, m.By) {
+	byHub := a.Gang != nil && from == js.mandates.resultsHub() && js.mandates.isSigned(m) && a.Program.Sum() == m.Program
+	authorized := (byLauncher || byHub) && m.Site == js.overlay.Config.Site
+	if !authorized || js.slots.leaving || js.overlay.Board.Closed(m.Job, m.By) {
 		return
 	}
 
@@ -123,7 +123,7 @@ func (js *jobs) receiveAppointment(now time.Duration, from wire.NodeID, a *wire.
 	clear(o.workers)
 	o.Appointment, o.leader, o.leaderSeenAt, o.age = a, from, now, 0
 
-	fx := js.effects()
+	fx := js.out.effects()
 	fx.Appointments = append(fx.Appointments, Appointment{m.Job, a})
 	js.tickSoon(now)
 }
@@ -146,7 +146,7 @@ func (js *jobs) resign(id wire.JobID) {
 
 	if gang := p.Gang(); gang != nil {
 		js.managerRole(id).setRanks(gang.Ranks(p.mandate))
-		fx := js.effects()
+		fx := js.out.effects()
 		fx.Resignations = append(fx.Resignations, id)
 	}
 	js.primaries = slices.DeleteFunc(js.primaries, func(other *primary) bool { return other == p })
@@ -159,7 +159,7 @@ func (js *jobs) endManagerRole(id wire.JobID) {
 	}
 	js.resign(id)
 	js.managerRoles = slices.DeleteFunc(js.managerRoles, func(o *managerRole) bool { return o.Mandate.Job == id })
-	fx := js.effects()
+	fx := js.out.effects()
 	fx.Appointments = append(fx.Appointments, Appointment{Job: id})
 }
 
@@ -168,7 +168,7 @@ func (js *jobs) endManagerRole(id wire.JobID) {
 func (js *jobs) tickManagerRoles(now time.Duration) time.Duration {
 	next := now + time.Hour
 	for _, o := range slices.Clone(js.managerRoles) {
-		id, end := o.Mandate.Job, js.endOf(&o.Mandate, o.Mandate.Site)
+		id, end := o.Mandate.Job, js.mandates.endOf(&o.Mandate, o.Mandate.Site)
 		switch {
 		case now >= end:
 			js.endManagerRole(id)
@@ -195,19 +195,21 @@ func (js *jobs) takeOver(now time.Duration, o *managerRole) bool {
 	if o.Gang != nil && (o.ranks == nil || len(o.ranks.Ranks) != int(o.Mandate.Size)) {
 		return false
 	}
+
 	p, err := js.lead(now, job.ManagerSpec(o.Appointment, js.overlay.Config.ID))
 	if err != nil {
 		return false
 	}
+
 	p.mandate, p.place = &o.Mandate, o.Place
-	fx := js.effects()
+	fx := js.out.effects()
 	fx.Takeovers = append(fx.Takeovers, p.id)
 
 	if gang := p.Gang(); gang != nil {
 		gang.Inherit(now, o.ranks)
 		for _, n := range o.ranks.Nodes {
 			if why, dead := o.dead[n.ID]; dead {
-				p.PilotsDown(now, []wire.NodeID{n.ID}, why, js.jobEffects())
+				p.PilotsDown(now, []wire.NodeID{n.ID}, why, js.out.jobEffects())
 			}
 		}
 		o.informAt = now
@@ -222,6 +224,7 @@ func (js *jobs) informSuccessors(now time.Duration, o *managerRole, p *primary) 
 	if now < o.informAt {
 		return
 	}
+
 	o.informAt = now + o.Beat/2
 	if p.InRollCall() {
 		return
@@ -234,9 +237,10 @@ func (js *jobs) informSuccessors(now time.Duration, o *managerRole, p *primary) 
 				pilots = append(pilots, l.Peer.ID)
 			}
 		}
-		o.successors = choosePilots(o.successors, pilots, p.RunsOn)
+		o.successors = choosePilots(o.successors, pilots, p.Pilots.RunsOn)
 		o.successors = o.successors[:min(len(o.successors), wire.MaxManagers-1)]
 	}
+
 	for i, id := range o.successors {
 		a := *o.Appointment
 		a.Place = uint8(len(o.Gang.Leaders) + i + 1)
@@ -262,6 +266,7 @@ func (js *jobs) heardLeader(now time.Duration, o *managerRole, l job.Leader, ad 
 	if l.Place == 0 {
 		o.age += min(now-o.leaderSeenAt, o.Beat)
 	}
+
 	o.leader, o.leaderSeenAt = l.Node, now
 	js.resign(ad.Job)
 	js.tickSoon(now)
@@ -274,30 +279,16 @@ func (js *jobs) heardLeader(now time.Duration, o *managerRole, l job.Leader, ad 
 func (js *jobs) receiveRejoin(now time.Duration, from wire.NodeID, site string, m *wire.Rejoin) {
 	if p := js.openPrimary(from, m.Job, 0); p != nil && p.Sweep() != nil {
 		room := func() int { return int(js.limitClaim(from, site, p, &wire.Claim{Workers: m.Workers}).Workers) }
-		p.Sweep().Rejoin(now, from, site, m, room, js.jobEffects())
+		p.Sweep().Rejoin(now, from, site, m, room, js.out.jobEffects())
 		js.absorbJob(now, p)
 	}
 }
 
-// reportWorkers tells the hub how many workers this pilot runs, if a manager of another site has granted them.
-func (js *jobs) reportWorkers(c *hostedJob) {
-	hub, n := js.resultsHub(), c.Running()
-	if !c.HasForeignManager() {
-		c.reportedWorkers = 0 // the hub forgets its counts when the launcher returns
-		return
-	}
-	if n == c.reportedWorkers || hub.IsZero() {
-		return
-	}
-	c.reportedWorkers = n
-	js.overlay.Send(hub, &wire.SiteWorkers{Job: c.id, Workers: uint32(n)})
-}
-
 // receiveSiteWorkers enforces the site's limit on workers. A hub counts them, and a pilot obeys its hub.
 func (js *jobs) receiveSiteWorkers(now time.Duration, from wire.NodeID, site string, m *wire.SiteWorkers) {
-	if c := js.hostedJob(m.Job); c != nil && c.Managed() && from == js.resultsHub() {
-		c.Limit(now, int(m.Workers), js.jobEffects())
-		js.absorb(now)
+	if c := js.hosting.job(m.Job); c != nil && c.Leadership.Managed() && from == js.mandates.resultsHub() {
+		c.Limit(now, int(m.Workers), js.out.jobEffects())
+		js.hosting.absorb(now)
 		return
 	}
 
@@ -305,26 +296,17 @@ func (js *jobs) receiveSiteWorkers(now time.Duration, from wire.NodeID, site str
 	if o == nil || site != o.Mandate.Site || js.overlay.Config.Role != wire.RoleHub {
 		return
 	}
+
 	delete(o.workers, from)
 	room := int(o.Mandate.At(site).Workers)
 	for _, n := range o.workers {
 		room -= n
 	}
+
 	o.workers[from] = max(0, min(room, int(m.Workers)))
 	if o.workers[from] < int(m.Workers) {
 		js.overlay.Send(from, &wire.SiteWorkers{Job: m.Job, Workers: uint32(o.workers[from])})
 	}
-}
-
-// siteOf returns the certified site of this node or a linked one, and "" for any other node.
-func (js *jobs) siteOf(id wire.NodeID) string {
-	if id == js.overlay.Config.ID {
-		return js.overlay.Config.Site
-	}
-	if l := js.overlay.Link(id); l != nil {
-		return l.Peer.Site
-	}
-	return ""
 }
 
 // openJobs counts the announced jobs by their need for this node's site.
@@ -347,5 +329,6 @@ func (js *jobs) countOpenJobs() (c openJobs) {
 		}
 		c.all++
 	}
+
 	return c
 }

@@ -11,13 +11,13 @@ import (
 // AskMembership passes a local worker's request (such as join or elect) to its job's membership service.
 // The answer arrives in [Effects].Membership, unless the job ends first.
 func (n *Node) AskMembership(now time.Duration, id wire.JobID, q membership.Request) {
-	if c := n.jobs.hostedJob(id); c != nil && !c.Closing() {
+	if c := n.jobs.hosting.job(id); c != nil && !c.Workers.Closing() {
 		if c.membership == nil {
-			c.membership = membership.NewReplica(id, c.First(), c.Primary())
+			c.membership = membership.NewReplica(id, c.First(), c.Leadership.Primary())
 		}
-		c.membership.Follow(c.Primary())
+		c.membership.Follow(c.Leadership.Primary())
 		if m := c.membership.Ask(now, q); m != nil {
-			n.overlay.Send(c.Primary(), m)
+			n.overlay.Send(c.Leadership.Primary(), m)
 		}
 	}
 	n.settle(now)
@@ -25,11 +25,11 @@ func (n *Node) AskMembership(now time.Duration, id wire.JobID, q membership.Requ
 
 func (js *jobs) receiveMembershipRequests(now time.Duration, from wire.NodeID, site string, m *wire.MembershipRequests) {
 	p := js.primary(m.Job)
-	if p == nil || p.membership == nil && !p.Granted(from) {
+	if p == nil || p.membership == nil && !p.Pilots.Granted(from) {
 		return
 	}
 	if p.membership == nil {
-		p.membership = membership.NewSequencer(now, p.id, p.Counts().Want, p)
+		p.membership = membership.NewSequencer(now, p.id, p.Counts().Want, membershipJob{p.Primary})
 		if p.interrupted {
 			p.membership.Interrupt()
 		}
@@ -41,31 +41,37 @@ func (js *jobs) receiveMembershipRequests(now time.Duration, from wire.NodeID, s
 	js.dropDiverged(now, p)
 }
 
+// A membershipJob shows a job to its membership service. It implements [membership.Job].
+type membershipJob struct{ *job.Primary }
+
+func (j membershipJob) Granted(pilot wire.NodeID) bool { return j.Primary.Pilots.Granted(pilot) }
+func (j membershipJob) Pilots() int                    { return j.Primary.Pilots.Working() }
+
 // dropDiverged counts the workers of the pilots that the job's membership service has fenced as lost.
 func (js *jobs) dropDiverged(now time.Duration, p *primary) {
 	if pilots := p.membership.Diverged(); len(pilots) > 0 {
-		p.PilotsDown(now, pilots, wire.Reason{Code: wire.ReasonHistoryDiverged}, js.jobEffects())
+		p.PilotsDown(now, pilots, wire.Reason{Code: wire.ReasonHistoryDiverged}, js.out.jobEffects())
 		js.absorbJob(now, p)
 	}
 }
 
-func (js *jobs) receiveMembershipEvents(now time.Duration, from wire.NodeID, m *wire.MembershipEvents) {
-	c := js.hostedJob(m.Job)
-	if c == nil || c.membership == nil || c.Primary() != from {
+func (h *hosting) receiveMembershipEvents(now time.Duration, from wire.NodeID, m *wire.MembershipEvents) {
+	c := h.job(m.Job)
+	if c == nil || c.membership == nil || c.Leadership.Primary() != from {
 		return
 	}
 
 	c.membership.Follow(from)
 	news, reply := c.membership.Receive(now, m)
 	if news.Diverged {
-		c.Fence(now, js.jobEffects())
-		js.absorb(now)
+		c.Fence(now, h.out.jobEffects())
+		h.absorb(now)
 		return
 	}
 	if reply != nil {
-		js.overlay.Send(from, reply)
+		h.overlay.Send(from, reply)
 	}
-	fx := js.effects()
+	fx := h.out.effects()
 	fx.Membership = append(fx.Membership, news)
 }
 
@@ -85,7 +91,9 @@ func (p *primary) updateMembership(now time.Duration, updates []job.Update) {
 }
 
 // hasMembership reports whether workers on this pilot may be using the job's membership service.
-func (c *hostedJob) hasMembership() bool { return c.membership != nil && !c.Closing() && !c.Empty() }
+func (c *hostedJob) hasMembership() bool {
+	return c.membership != nil && !c.Workers.Closing() && !c.Empty()
+}
 
 func (js *jobs) tickMembership(now time.Duration) {
 	for _, p := range js.primaries {
@@ -96,11 +104,11 @@ func (js *jobs) tickMembership(now time.Duration) {
 			js.dropDiverged(now, p)
 		}
 	}
-	for _, c := range js.hosted {
+	for _, c := range js.hosting.jobs {
 		if c.hasMembership() {
-			c.membership.Follow(c.Primary())
+			c.membership.Follow(c.Leadership.Primary())
 			if m := c.membership.Tick(now); m != nil {
-				js.overlay.Send(c.Primary(), m)
+				js.overlay.Send(c.Leadership.Primary(), m)
 			}
 		}
 	}
@@ -114,9 +122,9 @@ func (js *jobs) nextMembership(now time.Duration) time.Duration {
 			next = min(next, p.membership.Next())
 		}
 	}
-	for _, c := range js.hosted {
+	for _, c := range js.hosting.jobs {
 		if c.hasMembership() {
-			c.membership.Follow(c.Primary()) // a new primary makes the heartbeat due
+			c.membership.Follow(c.Leadership.Primary()) // a new primary makes the heartbeat due
 			next = min(next, c.membership.Next())
 		}
 	}

@@ -146,16 +146,14 @@ type Node struct {
 // New returns a node that has just started.
 func New(cfg Config, now time.Duration) *Node {
 	n := &Node{overlay: member.New(cfg.Config, now)}
-	n.slots.overlay, n.jobs.overlay, n.jobs.slots = n.overlay, n.overlay, &n.slots
+	n.jobs.init(now, n.overlay, &n.slots, cfg.TakeTurns)
 	n.exit.overlay, n.exit.jobs = n.overlay, &n.jobs
-	n.slots.jobs = &n.jobs
 
+	n.slots.overlay, n.slots.jobs = n.overlay, &n.jobs
 	n.slots.until, n.slots.runtimes, n.exit.idle = cfg.Until, cfg.Runtimes, cfg.Idle
 	n.slots.span = job.Span{Start: now, End: cmp.Or(cfg.StopAt, cfg.Until)}
 	n.slots.borrows = cfg.Borrow
 	n.slots.noNetwork = clip(cfg.NoNetwork)
-	n.jobs.next, n.jobs.takesTurns = now+time.Hour, cfg.TakeTurns
-
 	if cfg.Offer.Slots > 0 {
 		n.slots.own = flood.NewSlots(cfg.Offer)
 		n.slots.own.Withhold(int(cfg.Offer.Busy))
@@ -168,7 +166,8 @@ func New(cfg Config, now time.Duration) *Node {
 
 // Ready returns the effects that have accumulated since the last call of Ready.
 func (n *Node) Ready() Effects {
-	fx := n.jobs.takeEffects()
+	idle := len(n.jobs.hosting.jobs) == 0 && len(n.jobs.primaries) == 0
+	fx := n.jobs.out.take(idle)
 	fx.Effects = n.overlay.Ready()
 	return fx
 }
@@ -189,10 +188,10 @@ func (n *Node) Tick(now time.Duration) {
 	if n.slots.own != nil {
 		free = n.slots.freeSlots()
 	}
-	n.overlay.Tick(now, free)
 
+	n.overlay.Tick(now, free)
 	n.jobs.absorbEvents(now)
-	n.jobs.tickHosted(now)
+	n.jobs.hosting.tick(now)
 	n.jobs.tickJobs(now)
 	n.jobs.tickMembership(now)
 	n.exit.tick(now)
@@ -219,8 +218,9 @@ func (n *Node) settle(now time.Duration) {
 	if n.overlay.Relaying() && n.slots.tables.slotTable == nil {
 		n.slots.tables.slotTable = newSlotTable(now)
 	}
+
 	n.jobs.absorbEvents(now)
-	n.slots.claimForJobs(now, n.jobs.claimants(now))
+	n.slots.claimForJobs(now, n.jobs.hosting.claimants(now))
 	if n.slots.hasMoved(now) {
 		n.slots.checkSoon(now)
 	}
@@ -231,9 +231,9 @@ func (n *Node) settle(now time.Duration) {
 		return
 	}
 
-	next := min(n.overlay.Next(now), n.jobs.nextHosted(now), n.jobs.next, n.jobs.nextMembership(now), n.exit.next(now))
-	if n.jobs.turnAt > now {
-		next = min(next, n.jobs.turnAt)
+	next := min(n.overlay.Next(now), n.jobs.hosting.next(now), n.jobs.next, n.jobs.nextMembership(now), n.exit.next(now))
+	if n.jobs.hosting.turnAt > now {
+		next = min(next, n.jobs.hosting.turnAt)
 	}
 	if n.exit.idleAt != 0 {
 		next = min(next, n.exit.idleAt)
@@ -259,6 +259,7 @@ func (n *Node) Receive(now time.Duration, from wire.NodeID, m wire.Message) {
 		}
 		j.NoteContact(now, from)
 	}
+
 	if n.jobs.leads() {
 		n.overlay.ExtendLease(now)
 	}
@@ -280,6 +281,7 @@ func (n *Node) Submit(now time.Duration, spec job.Spec) error {
 	if !n.exit.reason.IsZero() {
 		return fmt.Errorf("submit job %s: the node is leaving: %s", spec.ID.Short(), n.exit.reason)
 	}
+
 	old := n.overlay.Board.Advert(spec.ID)
 	exists := n.jobs.primary(spec.ID) != nil || n.overlay.Board.Closed(spec.ID, n.overlay.Config.ID)
 	if exists || old != nil && old.Epoch >= spec.Epoch {
@@ -288,6 +290,7 @@ func (n *Node) Submit(now time.Duration, spec job.Spec) error {
 	if len(n.jobs.primaries) >= MaxJobs {
 		return fmt.Errorf("submit job %s: the node already manages the maximum of %d jobs", spec.ID.Short(), len(n.jobs.primaries))
 	}
+
 	if n.overlay.Config.Role != wire.RoleLauncher {
 		return fmt.Errorf("submit job %s: this node is not a launcher", spec.ID.Short())
 	}
@@ -323,6 +326,7 @@ func (js *jobs) lead(now time.Duration, spec job.Spec) (*primary, error) {
 		a.primary = jp
 		a.postpone(now)
 	}
+
 	p := &primary{Primary: jp, id: spec.ID, appointer: a}
 	js.primaries = append(js.primaries, p)
 	return p, nil

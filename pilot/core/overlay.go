@@ -31,19 +31,19 @@ func (n *Node) connect(now time.Duration, p wire.Peer, routed bool) {
 		if j.appointer != nil && j.appointer.reached(p) && isNew {
 			j.Resume(now, p.Site)
 		}
-		j.PilotUp(now, p.ID, n.jobs.jobEffects())
+		j.PilotUp(now, p.ID, n.jobs.out.jobEffects())
 		// The hub's site may have continued the job without this launcher, so announce the job at once.
 		if j.appointer != nil && p.Role == wire.RoleHub {
 			j.appointer.postpone(now)
-			j.Advertise(now, n.jobs.jobEffects())
+			j.Advertise(now, n.jobs.out.jobEffects())
 		}
 		n.jobs.absorbJob(now, j)
 	}
 
-	for _, c := range n.jobs.hosted {
-		if c.Primary() == p.ID {
-			c.Up(now, n.jobs.jobEffects())
-			n.jobs.absorb(now)
+	for _, c := range n.jobs.hosting.jobs {
+		if c.Leadership.Primary() == p.ID {
+			c.Up(now, n.jobs.out.jobEffects())
+			n.jobs.hosting.absorb(now)
 		}
 	}
 
@@ -75,7 +75,7 @@ func (js *jobs) absorbEvents(now time.Duration) {
 		for _, e := range list {
 			down, ok := e.(PeersDown)
 			if !ok || len(down.Peers) > 0 {
-				js.emit(e)
+				js.out.emit(e)
 			}
 			if !ok {
 				continue
@@ -88,7 +88,7 @@ func (js *jobs) absorbEvents(now time.Duration) {
 				if j.appointer != nil {
 					j.appointer.down(down)
 				}
-				j.PilotsDown(now, down.IDs, down.Reason, js.jobEffects())
+				j.PilotsDown(now, down.IDs, down.Reason, js.out.jobEffects())
 				js.absorbJob(now, j)
 			}
 		}
@@ -118,7 +118,7 @@ func (n *Node) Prove(now time.Duration, proof []byte) {
 // Admit sets the join tokens of a site. This node, which must be a launcher, sends them to the site's hubs
 // now and whenever one connects.
 func (n *Node) Admit(now time.Duration, site string, tokens []wire.Token) {
-	n.overlay.Admit(site, tokens)
+	n.overlay.Orders.Admit(site, tokens)
 	n.settle(now)
 }
 
@@ -132,7 +132,7 @@ func (n *Node) AddNear(site string) {
 // Retire asks all hubs and pilots of a site to leave, including those that connect later. An empty site
 // means all sites. Only a launcher may call it.
 func (n *Node) Retire(now time.Duration, site string, reason wire.Reason) {
-	n.overlay.Retire(now, site, reason)
+	n.overlay.Orders.Retire(now, site, reason)
 	n.settle(now)
 }
 
@@ -170,4 +170,6 @@ func (n *Node) Overview() member.Overview { return n.overlay.Overview() }
 func (n *Node) LauncherQuiet(now time.Duration) time.Duration { return n.overlay.LauncherQuiet(now) }
 
 // IsLauncherSilent reports whether the heartbeats show that no launcher is reachable.
-func (n *Node) IsLauncherSilent(now time.Duration) bool { return n.overlay.IsLauncherSilent(now) }
+func (n *Node) IsLauncherSilent(now time.Duration) bool {
+	return n.overlay.Heartbeats.IsLauncherSilent(now)
+}

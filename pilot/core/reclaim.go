@@ -22,9 +22,9 @@ func (n *Node) Pause(now time.Duration, reason wire.Reason) {
 			js.slots.release(c, reason)
 		}
 	}
-	for _, c := range slices.Clone(js.hosted) {
-		c.Pause(now, reason, pauseGrace, js.jobEffects())
-		js.absorb(now)
+	for _, c := range slices.Clone(js.hosting.jobs) {
+		c.Pause(now, reason, pauseGrace, js.out.jobEffects())
+		js.hosting.absorb(now)
 	}
 	n.settle(now)
 }
@@ -43,7 +43,7 @@ func (n *Node) Resume(now time.Duration) {
 // while the limit is exceeded, and the files are then removed after a short time.
 func (n *Node) Evict(now time.Duration, id wire.JobID, reason wire.Reason) {
 	js := &n.jobs
-	c := js.hostedJob(id)
+	c := js.hosting.job(id)
 	if c == nil {
 		return
 	}
@@ -53,10 +53,10 @@ func (n *Node) Evict(now time.Duration, id wire.JobID, reason wire.Reason) {
 		}
 	}
 	js.slots.interest(id).refusedUntil = now + wire.MaxTime
-	if c.Evict(now, reason, js.jobEffects()) >= evictGrace {
-		c.Close(now, wire.ExitKilled, js.jobEffects())
+	if c.Evict(now, reason, js.out.jobEffects()) >= evictGrace {
+		c.Close(now, wire.ExitKilled, js.out.jobEffects())
 	}
-	js.absorb(now)
+	js.hosting.absorb(now)
 	n.settle(now)
 }
 

@@ -35,7 +35,7 @@ func (js *jobs) advertise(now time.Duration, p *primary, ad *wire.Advert) {
 
 	step := p.search.Next(now, int(ad.Open), js.searchView(p, &ad.Needs))
 	for _, id := range step.Distrusted {
-		js.emit(Misbehaved{Peer: js.overlay.Describe(id), Reason: "the hub reported free slots that its pilots did not claim"})
+		js.out.emit(Misbehaved{Peer: js.overlay.Describe(id), Reason: "the hub reported free slots that its pilots did not claim"})
 	}
 	p.searchAt = step.Until
 	if p.search.Open() {
@@ -52,7 +52,7 @@ func (js *jobs) advertise(now time.Duration, p *primary, ad *wire.Advert) {
 		p.findSeq = js.slots.tables.findSeq
 		js.overlay.Send(js.slots.freeHub().Peer.ID, &wire.Find{Seq: p.findSeq, Needs: ad.Needs})
 	case len(step.To) > 0:
-		p.Invite(step.Spare)
+		p.Gathering.Invite(step.Spare)
 		for part := range slices.Chunk(step.To, wire.MaxAsks) {
 			one := *ad
 			one.To, one.Hops = part, wire.MaxHops
@@ -64,7 +64,7 @@ func (js *jobs) advertise(now time.Duration, p *primary, ad *wire.Advert) {
 	refreshDue := ad.Open == 0 && (now >= p.floodAt || ad.Beat > 0)
 	if step.Flood || refreshDue {
 		p.floodAt = now + ad.Lease/4
-		p.Open()
+		p.Gathering.Open()
 		if p.IsManager() {
 			js.floodManaged(now, js.overlay.Config.ID, ad)
 		} else {
@@ -82,9 +82,9 @@ func (js *jobs) searchView(p *primary, needs *wire.Requirements) flood.View {
 	}
 	return flood.View{
 		Tables:      &ss.tables.known,
-		Stale:       js.takesTurns,
+		Stale:       js.hosting.takesTurns,
 		Needs:       needs,
-		Existing:    p.Places(),
+		Existing:    p.Pilots.Places(),
 		Links:       ss.linksOf,
 		Reachable:   usable,
 		From:        ss.ownPlace(),
@@ -112,7 +112,7 @@ func (js *jobs) receiveFound(now time.Duration, from wire.NodeID, m *wire.Found)
 		if !m.More {
 			p.findSeq = 0
 			p.search.Found()
-			p.Advertise(now, js.jobEffects())
+			p.Advertise(now, js.out.jobEffects())
 			js.absorbJob(now, p)
 		}
 		return

@@ -61,8 +61,8 @@ func (n *Node) Stats(now time.Duration) Stats {
 			}
 		}
 	}
-	for _, c := range n.jobs.hosted {
-		s.Workers += c.Len()
+	for _, c := range n.jobs.hosting.jobs {
+		s.Workers += c.Workers.Len()
 	}
 	return s
 }

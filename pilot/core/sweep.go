@@ -16,9 +16,9 @@ type (
 
 // TasksEnded reports that tasks of a [TaskBatch] have ended. Bundle b describes their results.
 func (n *Node) TasksEnded(now time.Duration, id wire.JobID, b wire.Bundle) {
-	if c := n.jobs.hostedJob(id); c != nil {
-		c.TasksEnded(now, b, n.jobs.jobEffects())
-		n.jobs.absorb(now)
+	if c := n.jobs.hosting.job(id); c != nil {
+		c.TasksEnded(now, b, n.jobs.out.jobEffects())
+		n.jobs.hosting.absorb(now)
 	}
 	n.settle(now)
 }
@@ -27,7 +27,7 @@ func (n *Node) TasksEnded(now time.Duration, id wire.JobID, b wire.Bundle) {
 // Otherwise err describes the failure.
 func (n *Node) Prepared(now time.Duration, id wire.JobID, batch uint64, root, times wire.Digest, err string) {
 	if p := n.jobs.primary(id); p != nil && p.Sweep() != nil {
-		p.Sweep().Prepared(now, batch, root, times, clip(err), n.jobs.jobEffects())
+		p.Sweep().Prepared(now, batch, root, times, clip(err), n.jobs.out.jobEffects())
 		n.jobs.absorbJob(now, p)
 	}
 	n.settle(now)
@@ -36,7 +36,7 @@ func (n *Node) Prepared(now time.Duration, id wire.JobID, batch uint64, root, ti
 // Recorded reports that the results in a [TasksDone] event are on the launcher's disk.
 func (n *Node) Recorded(now time.Duration, e TasksDone) {
 	if p := n.jobs.primary(e.Job); p != nil && p.Sweep() != nil {
-		p.Sweep().Recorded(now, e.Peer.ID, e.Bundle.Seq, n.jobs.jobEffects())
+		p.Sweep().Recorded(now, e.Peer.ID, e.Bundle.Seq, n.jobs.out.jobEffects())
 		n.jobs.absorbJob(now, p)
 	}
 	n.settle(now)
@@ -77,7 +77,7 @@ func (n *Node) ExpectHosts(now time.Duration, id wire.JobID, wait time.Duration)
 func (n *Node) ExplainLoss(now time.Duration, pilot wire.NodeID, cause wire.Reason) {
 	for _, p := range n.jobs.primaries {
 		if p.Sweep() != nil {
-			p.Sweep().ExplainLoss(now, pilot, cause.Clip(wire.MaxReason), n.jobs.jobEffects())
+			p.Sweep().ExplainLoss(now, pilot, cause.Clip(wire.MaxReason), n.jobs.out.jobEffects())
 			n.jobs.absorbJob(now, p)
 		}
 	}

@@ -32,24 +32,24 @@ type turn struct {
 }
 
 // claimants returns the adverts of the jobs that may get slots now, in order of priority.
-func (js *jobs) claimants(now time.Duration) []*wire.Advert {
-	switch ss := js.slots; {
+func (h *hosting) claimants(now time.Duration) []*wire.Advert {
+	switch ss := h.slots; {
 	case ss.own == nil || ss.closed() || ss.overlay.Board.Len() == 0:
 		return nil
-	case js.takesTurns:
-		return js.takeTurns(now)
+	case h.takesTurns:
+		return h.takeTurns(now)
 	}
-	return js.overlay.Board.All() // the oldest job first
+	return h.overlay.Board.All() // the oldest job first
 }
 
 // takeTurns sets the sweeps' limits on workers, and returns the adverts of the jobs whose turn it is.
-func (js *jobs) takeTurns(now time.Duration) []*wire.Advert {
-	ss := js.slots
+func (h *hosting) takeTurns(now time.Duration) []*wire.Advert {
+	ss := h.slots
 	ads := ss.overlay.Board.All()
 	turns := make(map[wire.JobID]*interest, len(ads))
 	for _, ad := range ads {
 		s, slots := ss.interest(ad.Job), 0
-		if c := js.hostedJob(ad.Job); c != nil {
+		if c := h.job(ad.Job); c != nil {
 			slots = c.Use().Slots
 		}
 		if s.since == 0 || (slots == 0) != (s.slots == 0) {
@@ -63,20 +63,22 @@ func (js *jobs) takeTurns(now time.Duration) []*wire.Advert {
 		return cmp.Or(cmp.Compare(x.slots, y.slots), cmp.Compare(x.since, y.since))
 	})
 
-	sweeps := slices.DeleteFunc(slices.Clone(js.hosted), func(c *hostedJob) bool { return !c.Use().Sweep || turns[c.id] == nil })
-	js.turnAt = 0
+	sweeps := slices.DeleteFunc(slices.Clone(h.jobs), func(c *hostedJob) bool { return !c.Use().Sweep || turns[c.id] == nil })
+	h.turnAt = 0
 	if len(sweeps) == 0 {
 		return ads
 	}
-	js.turnAt = now + time.Second // no message signals the end of a turn, so poll
+
+	h.turnAt = now + time.Second // no message signals the end of a turn, so poll
 	slices.SortStableFunc(sweeps, func(a, b *hostedJob) int { return cmp.Compare(turns[b.id].slots, turns[a.id].slots) })
 
 	var keep map[wire.JobID]int
 	for i, ad := range ads {
 		s := turns[ad.Job]
 		per, fits := ss.fits(now, &ad.Needs)
-		wanted := fits && ad.Open != 0 && ad.Seq > s.settled
-		if !wanted || s.claim != 0 || now < s.refusedUntil {
+		wantsSlots := ad.Open > 0 && ad.Seq > s.settled
+		mayClaim := s.claim == 0 && now >= s.refusedUntil
+		if !fits || !wantsSlots || !mayClaim {
 			continue
 		}
 
@@ -96,12 +98,20 @@ func (js *jobs) takeTurns(now time.Duration) []*wire.Advert {
 		if !bounded {
 			most = -1
 		}
-		if c.SetQuota(most) {
-			fx := js.effects()
+		if c.setQuota(most) {
+			fx := h.out.effects()
 			fx.Quotas = append(fx.Quotas, Quota{c.id, most})
 		}
 	}
 	return ads
+}
+
+// setQuota records the limit on the job's workers on this pilot, where -1 means no limit. It reports whether the
+// limit has changed.
+func (c *hostedJob) setQuota(workers int) bool {
+	old := c.quota
+	c.quota = workers + 1
+	return c.quota != old
 }
 
 // makeRoom returns how many workers each sweep may keep, so that a waiting job gets the missing slots for
@@ -128,6 +138,7 @@ func makeRoom(now time.Duration, sweeps []*hostedJob, turns map[wire.JobID]*inte
 			}
 		}
 	}
+
 	return nil
 }
 
@@ -142,5 +153,5 @@ func (ss *slots) answered(id wire.JobID, granted int) {
 // unused reports whether no job has slots, tasks or results on this pilot.
 func (js *jobs) unused() bool {
 	return js.slots.own != nil && len(js.slots.own.Claims()) == 0 && len(js.primaries) == 0 &&
-		!slices.ContainsFunc(js.hosted, func(c *hostedJob) bool { return !c.Empty() })
+		!slices.ContainsFunc(js.hosting.jobs, func(c *hostedJob) bool { return !c.Empty() })
 }

@@ -21,18 +21,35 @@ const (
 // claimBackoff paces new claims after one has expired unanswered.
 var claimBackoff = backoff.Policy{First: claimEvery, Max: 30 * time.Second}
 
+// hosting holds the jobs for which this node runs workers or stores results. It carries out the orders of their
+// primaries, and divides the slots among them.
+type hosting struct {
+	overlay     *member.Node
+	slots       *slots
+	out         *outbox
+	mandates    mandates
+	signedEndOf func(wire.JobID) *wire.Closed // returns the Closed message for a job of which this node is the primary
+
+	jobs       []*hostedJob  // in order of arrival
+	takesTurns bool          // see Config.TakeTurns
+	turnAt     time.Duration // when takeTurns is due; 0 means never
+	hadJob     bool
+	workedAt   time.Duration // when this node last dropped a job, or had a worker removed by a manager
+}
+
 // hostedJob is a job for which this pilot runs workers.
 type hostedJob struct {
 	*job.Pilot
 	id wire.JobID
 
-	reportedWorkers int // see [jobs.reportWorkers]
+	quota           int // 1 + the limit on a sweep's workers; 0 means no limit
+	reportedWorkers int // see [hosting.reportWorkers]
 
 	membership *membership.Replica // this pilot's copy of the job's membership state; nil until a worker here uses it
 }
 
-func (js *jobs) hostedJob(id wire.JobID) *hostedJob {
-	for _, c := range js.hosted {
+func (h *hosting) job(id wire.JobID) *hostedJob {
+	for _, c := range h.jobs {
 		if c.id == id {
 			return c
 		}
@@ -40,26 +57,26 @@ func (js *jobs) hostedJob(id wire.JobID) *hostedJob {
 	return nil
 }
 
-// receiveWork handles the messages from a job's primary to a pilot. It returns false for any other message.
-func (js *jobs) receiveWork(now time.Duration, from wire.NodeID, m wire.Message) bool {
+// receive handles the messages from a job's primary to a pilot. It returns false for any other message.
+func (h *hosting) receive(now time.Duration, from wire.NodeID, m wire.Message) bool {
 	switch m := m.(type) {
 	case *wire.Hold:
-		js.hold(now, from, m)
+		h.hold(now, from, m)
 	case *wire.Grant:
-		js.grant(now, from, m)
+		h.grant(now, from, m)
 	case *wire.Refuse:
-		js.slots.refuse(now, from, m)
+		h.slots.refuse(now, from, m)
 	case *wire.Stop:
-		if c := js.hostedJob(m.Job); c != nil && c.Obeys(from) {
-			c.NoteContact(now)
-			c.Stop(now, m, js.jobEffects())
-			js.workedAt = now
-			js.releaseIfIdle(now, c)
-			js.reportWorkers(c)
-			js.absorb(now)
+		if c := h.job(m.Job); c != nil && c.Obeys(from) {
+			c.Leadership.NoteContact(now)
+			c.Stop(now, m, h.out.jobEffects())
+			h.workedAt = now
+			h.releaseIfIdle(now, c)
+			h.reportWorkers(c)
+			h.absorb(now)
 			break
 		}
-		if js.ignores(m.Job, from) {
+		if h.ignores(m.Job, from) {
 			break
 		}
 		for part := range slices.Chunk(m.Workers, wire.MaxWorkers) {
@@ -67,123 +84,126 @@ func (js *jobs) receiveWork(now time.Duration, from wire.NodeID, m wire.Message)
 			for _, a := range part {
 				gone.Workers = append(gone.Workers, wire.Status{Attempt: a, State: wire.WorkerGone})
 			}
-			js.overlay.Send(from, gone)
+			h.overlay.Send(from, gone)
 		}
 	case *wire.Renew:
-		js.renew(now, from, m)
+		h.renew(now, from, m)
 	case *wire.Tasks:
-		if c := js.hostedJob(m.Job); c != nil && c.Obeys(from) {
-			c.NoteContact(now)
-			c.Tasks(now, m, js.jobEffects())
-			if js.slots.paused {
-				c.ReturnTasks(js.jobEffects())
+		if c := h.job(m.Job); c != nil && c.Obeys(from) {
+			c.Leadership.NoteContact(now)
+			c.Tasks.Receive(now, m, h.out.jobEffects())
+			if h.slots.paused {
+				c.Tasks.Return(h.out.jobEffects())
 			}
-			js.absorb(now)
+			h.absorb(now)
 		}
 	case *wire.Rejoined:
-		if c := js.hostedJob(m.Job); c != nil && c.Primary() == from {
-			c.Rejoined(now, m, js.jobEffects())
-			js.absorb(now)
+		if c := h.job(m.Job); c != nil && c.Leadership.Primary() == from {
+			c.Rejoined(now, m, h.out.jobEffects())
+			h.absorb(now)
 		}
 	case *wire.Ack:
 		if m.Of != wire.KindReport {
 			return false
 		}
-		if c := js.hostedJob(m.Job); c != nil && c.Primary() == from {
-			c.NoteContact(now)
-			c.Ack(now, m.Seq, js.jobEffects())
-			js.releaseIfIdle(now, c)
-			js.absorb(now)
+		if c := h.job(m.Job); c != nil && c.Leadership.Primary() == from {
+			c.Leadership.NoteContact(now)
+			c.Reports.Ack(now, m.Seq, h.out.jobEffects())
+			h.releaseIfIdle(now, c)
+			h.absorb(now)
 		}
 	default:
 		return false
 	}
+
 	return true
 }
 
 // ignores reports whether a job continues on this pilot, but under another primary than node. The pilot must not
 // report to node that it has no work of the job, because node would then run that work again.
-func (js *jobs) ignores(id wire.JobID, node wire.NodeID) bool {
-	c := js.hostedJob(id)
-	return c != nil && !c.Closing() && !c.Obeys(node)
+func (h *hosting) ignores(id wire.JobID, node wire.NodeID) bool {
+	c := h.job(id)
+	return c != nil && !c.Workers.Closing() && !c.Obeys(node)
 }
 
-func (js *jobs) hold(now time.Duration, from wire.NodeID, m *wire.Hold) {
-	c := js.slots.claimOf(from, m.Job, m.Seq)
+func (h *hosting) hold(now time.Duration, from wire.NodeID, m *wire.Hold) {
+	c := h.slots.claimOf(from, m.Job, m.Seq)
 	if c == nil {
-		if w := js.hostedJob(m.Job); w == nil || w.Closing() {
-			js.overlay.Send(from, &wire.Release{Job: m.Job, Epoch: m.Epoch, Seq: m.Seq, Reason: wire.Reason{Code: wire.ReasonUnknownClaim}})
+		if w := h.job(m.Job); w == nil || w.Workers.Closing() {
+			h.overlay.Send(from, &wire.Release{Job: m.Job, Epoch: m.Epoch, Seq: m.Seq, Reason: wire.Reason{Code: wire.ReasonUnknownClaim}})
 		}
 		return
 	}
-	js.slots.closeOffer(m.Job, m.Seq)
-	js.slots.own.Hold(now, c, int(m.Workers), m.TTL)
-	js.slots.interest(m.Job).backoff = claimEvery
-	js.slots.retry(m.Job)
+	h.slots.closeOffer(m.Job, m.Seq)
+	h.slots.own.Hold(now, c, int(m.Workers), m.TTL)
+	h.slots.interest(m.Job).backoff = claimEvery
+	h.slots.retry(m.Job)
 }
 
-func (js *jobs) grant(now time.Duration, from wire.NodeID, m *wire.Grant) {
-	w := js.hostedJob(m.Job)
-	if w != nil && w.Obeys(from) && w.Granted(now, m, js.jobEffects()) {
-		js.absorb(now)
+func (h *hosting) grant(now time.Duration, from wire.NodeID, m *wire.Grant) {
+	w := h.job(m.Job)
+	if w != nil && w.Obeys(from) && w.Granted(now, m, h.out.jobEffects()) {
+		h.absorb(now)
 		return
 	}
 
-	c := js.slots.claimOf(from, m.Job, m.Seq)
+	c := h.slots.claimOf(from, m.Job, m.Seq)
 	if c != nil {
-		if why := js.mayGrant(now, m, c); why != "" {
-			if l := js.overlay.Link(from); l != nil {
-				js.overlay.ReportViolation(l, member.ReasonMandate, why)
+		if why := h.mandates.mayGrant(now, m, c); why != "" {
+			if l := h.overlay.Link(from); l != nil {
+				h.overlay.ReportViolation(l, member.ReasonMandate, why)
 			}
-			js.slots.release(c, wire.ErrorReason(why))
+			h.slots.release(c, wire.ErrorReason(why))
 			return
 		}
 	}
 
-	otherPrimary := w != nil && !w.Obeys(from)
-	if c == nil || js.overlay.Board.Closed(m.Job, from) || c.Workers() < len(m.Workers) || otherPrimary {
+	covered := c != nil && c.Workers() >= len(m.Workers)
+	followsOther := w != nil && !w.Obeys(from)
+	if !covered || followsOther || h.overlay.Board.Closed(m.Job, from) {
 		if c != nil {
-			js.slots.own.Drop(c)
-			js.slots.closeOffer(m.Job, m.Seq)
+			h.slots.own.Drop(c)
+			h.slots.closeOffer(m.Job, m.Seq)
 		}
-		js.overlay.Send(from, &wire.Release{Job: m.Job, Epoch: m.Epoch, Seq: m.Seq, Reason: wire.Reason{Code: wire.ReasonUnknownClaim}})
+		h.overlay.Send(from, &wire.Release{Job: m.Job, Epoch: m.Epoch, Seq: m.Seq, Reason: wire.Reason{Code: wire.ReasonUnknownClaim}})
 		return
 	}
 
-	js.slots.closeOffer(m.Job, m.Seq)
-	js.slots.interest(m.Job).backoff = claimEvery
-	js.slots.answered(m.Job, len(m.Workers))
-	slots := js.slots.own.Commit(c, len(m.Workers))
+	h.slots.closeOffer(m.Job, m.Seq)
+	h.slots.interest(m.Job).backoff = claimEvery
+	h.slots.answered(m.Job, len(m.Workers))
+	slots := h.slots.own.Commit(c, len(m.Workers))
 	if w == nil {
 		w = &hostedJob{Pilot: job.NewPilot(now, from, m), id: m.Job}
-		w.SetLease(js.workerLease(m.Lease))
-		w.SetSpan(js.slots.span)
+		w.Leadership.SetLease(h.workerLease(m.Lease))
+		w.SetSpan(h.slots.span)
 		if c.Mandate != nil {
-			w.SetManager(js.leader(from, c.Order, c.Place, c.Mandate), js.jobEffects())
+			w.SetManager(h.mandates.leader(from, c.Order, c.Place, c.Mandate), h.out.jobEffects())
 		}
-		js.hosted = append(js.hosted, w)
+		h.jobs = append(h.jobs, w)
 	}
 
-	js.hadJob = true
-	if !w.Managed() {
-		js.overlay.ExtendLease(now)
+	h.hadJob = true
+	if !w.Leadership.Managed() {
+		h.overlay.ExtendLease(now)
 	}
-	w.Grant(now, m, slots, js.jobEffects())
-	js.reportWorkers(w)
-	js.absorb(now)
-	js.slots.retry(m.Job)
+
+	w.Grant(now, m, slots, h.out.jobEffects())
+	h.reportWorkers(w)
+	h.absorb(now)
+	h.slots.retry(m.Job)
 }
 
 // workerLease returns how long workers on this pilot continue without the job's primary. The site's setting takes
 // precedence over the job's lease.
-func (js *jobs) workerLease(lease time.Duration) time.Duration {
-	return cmp.Or(js.overlay.Config.Alone, lease)
+func (h *hosting) workerLease(lease time.Duration) time.Duration {
+	return cmp.Or(h.overlay.Config.Alone, lease)
 }
 
 // renew handles a heartbeat from a job's primary. The reply shows which of its claims to the job this pilot no
 // longer has.
-func (js *jobs) renew(now time.Duration, from wire.NodeID, m *wire.Renew) {
-	if js.ignores(m.Job, from) {
+func (h *hosting) renew(now time.Duration, from wire.NodeID, m *wire.Renew) {
+	if h.ignores(m.Job, from) {
 		return
 	}
 
@@ -196,72 +216,49 @@ func (js *jobs) renew(now time.Duration, from wire.NodeID, m *wire.Renew) {
 		here = true
 	}
 
-	if js.slots.own != nil {
-		last = js.slots.own.Last()
-		js.slots.own.Renew(now, m.Job, from, min(m.Lease, js.overlay.Config.Lease))
-		for _, c := range js.slots.own.Claims() {
+	if h.slots.own != nil {
+		last = h.slots.own.Last()
+		h.slots.own.Renew(now, m.Job, from, min(m.Lease, h.overlay.Config.Lease))
+		for _, c := range h.slots.own.Claims() {
 			if c.Job == m.Job && c.Primary == from {
 				first(c.Seq)
 			}
 		}
 	}
-	if c := js.hostedJob(m.Job); c != nil && !c.Closing() && c.Primary() == from {
-		c.Renew(now, js.workerLease(m.Lease), js.jobEffects())
-		js.absorb(now)
+
+	if c := h.job(m.Job); c != nil && !c.Workers.Closing() && c.Leadership.Primary() == from {
+		c.Renew(now, h.workerLease(m.Lease), h.out.jobEffects())
+		h.absorb(now)
 		first(c.First())
 	}
 
 	if !here {
-		js.overlay.Send(from, &wire.Release{Job: m.Job, Epoch: m.Epoch, Seq: last, All: true, Reason: wire.Reason{Code: wire.ReasonUnknownJob}})
+		h.overlay.Send(from, &wire.Release{Job: m.Job, Epoch: m.Epoch, Seq: last, All: true, Reason: wire.Reason{Code: wire.ReasonUnknownJob}})
 		return
 	}
 
-	c := js.hostedJob(m.Job)
-	if c == nil || !c.Managed() {
-		js.overlay.ExtendLease(now)
+	c := h.job(m.Job)
+	if c == nil || !c.Leadership.Managed() {
+		h.overlay.ExtendLease(now)
 	}
-	js.overlay.Send(from, &wire.Ack{Job: m.Job, Epoch: m.Epoch, Of: wire.KindRenew, Seq: m.Seq, Before: before, Pending: c != nil && c.Pending()})
-}
-
-// closeJob ends the workers of a job that is over, and releases the slots offered to it.
-func (js *jobs) closeJob(now time.Duration, id wire.JobID, primary wire.NodeID) {
-	js.endManagerRole(id)
-	if ad := js.overlay.Board.Advert(id); ad != nil && ad.Mandate != nil {
-		js.overlay.Board.Withdraw(id, ad.Primary)
-	}
-
-	js.slots.interests = slices.DeleteFunc(js.slots.interests, func(s *interest) bool { return s.job == id })
-	if js.slots.own != nil {
-		for _, c := range slices.Clone(js.slots.own.Claims()) {
-			if c.Job == id && (c.Primary == primary || c.Mandate != nil) {
-				js.slots.own.Drop(c)
-				js.slots.retry(id)
-			}
-		}
-	}
-
-	js.hadJob = true
-	if c := js.hostedJob(id); c != nil && c.Launcher() == primary {
-		c.Close(now, wire.ExitKilled, js.jobEffects())
-		js.absorb(now)
-	}
+	h.overlay.Send(from, &wire.Ack{Job: m.Job, Epoch: m.Epoch, Of: wire.KindRenew, Seq: m.Seq, Before: before, Pending: c != nil && c.Reports.Pending()})
 }
 
 // Fetched answers a [Fetch]. An empty err means that the files have arrived. Otherwise err describes the
 // failure.
 func (n *Node) Fetched(now time.Duration, id wire.JobID, root wire.Digest, err string) {
-	if c := n.jobs.hostedJob(id); c != nil {
-		c.Fetched(now, root, clip(err), n.jobs.jobEffects())
-		n.jobs.absorb(now)
+	if c := n.jobs.hosting.job(id); c != nil {
+		c.Fetched(now, root, clip(err), n.jobs.out.jobEffects())
+		n.jobs.hosting.absorb(now)
 	}
 	n.settle(now)
 }
 
 // Started reports that a worker's process is running.
 func (n *Node) Started(now time.Duration, key wire.Key, pid int, sandbox wire.Sandbox) {
-	if c := n.jobs.hostedJob(key.Job); c != nil {
-		c.Started(now, key, pid, sandbox, n.jobs.jobEffects())
-		n.jobs.absorb(now)
+	if c := n.jobs.hosting.job(key.Job); c != nil {
+		c.Started(now, key, pid, sandbox, n.jobs.out.jobEffects())
+		n.jobs.hosting.absorb(now)
 	}
 	n.settle(now)
 }
@@ -270,10 +267,10 @@ func (n *Node) Started(now time.Duration, key wire.Key, pid int, sandbox wire.Sa
 // can be collected.
 func (n *Node) Exited(now time.Duration, key wire.Key, r wire.Result) {
 	r.Exit.Why, r.Warnings = r.Exit.Why.Clip(wire.MaxReason), clipAll(r.Warnings)
-	if c := n.jobs.hostedJob(key.Job); c != nil {
-		c.Exited(now, key, r, n.jobs.jobEffects())
-		n.jobs.reportWorkers(c)
-		n.jobs.absorb(now)
+	if c := n.jobs.hosting.job(key.Job); c != nil {
+		c.Exited(now, key, r, n.jobs.out.jobEffects())
+		n.jobs.hosting.reportWorkers(c)
+		n.jobs.hosting.absorb(now)
 	}
 	n.settle(now)
 }
@@ -297,61 +294,61 @@ func clipAll(list []string) []string {
 	return out
 }
 
-// tickHosted runs the timers of the tables of free slots, the claims, and the jobs for which this node runs
+// tick runs the timers of the tables of free slots, the claims, and the jobs for which this node runs
 // workers.
-func (js *jobs) tickHosted(now time.Duration) {
-	js.slots.tickTables(now)
-	for _, ad := range js.overlay.Board.Expire(now) {
-		js.slots.interests = slices.DeleteFunc(js.slots.interests, func(s *interest) bool { return s.job == ad.Job })
+func (h *hosting) tick(now time.Duration) {
+	h.slots.tickTables(now)
+	for _, ad := range h.overlay.Board.Expire(now) {
+		h.slots.interests = slices.DeleteFunc(h.slots.interests, func(s *interest) bool { return s.job == ad.Job })
 	}
 
-	if js.slots.own != nil {
-		for _, c := range js.slots.own.Expired(now) {
-			s := js.slots.interest(c.Job)
+	if h.slots.own != nil {
+		for _, c := range h.slots.own.Expired(now) {
+			s := h.slots.interest(c.Job)
 			if c.State == flood.Offered {
-				s.retryAt = now + s.backoff + time.Duration(js.overlay.Config.Seed%uint64(s.backoff/4))
+				s.retryAt = now + s.backoff + time.Duration(h.overlay.Config.Seed%uint64(s.backoff/4))
 				s.backoff = claimBackoff.Next(s.backoff)
 			}
-			js.slots.release(c, wire.Reason{Code: wire.ReasonClaimExpired})
-			js.slots.retry(c.Job)
+			h.slots.release(c, wire.Reason{Code: wire.ReasonClaimExpired})
+			h.slots.retry(c.Job)
 		}
-		for _, s := range js.slots.interests {
+		for _, s := range h.slots.interests {
 			if s.claim != 0 && now >= s.sendAt {
-				if c := js.slots.own.Find(s.job, s.claim); c != nil {
-					js.slots.sendClaim(now, c, s)
+				if c := h.slots.own.Find(s.job, s.claim); c != nil {
+					h.slots.sendClaim(now, c, s)
 				}
 			}
 		}
 	}
 
-	for _, c := range slices.Clone(js.hosted) {
-		c.Tick(now, js.jobEffects())
-		js.releaseIfIdle(now, c)
-		js.reportWorkers(c)
-		js.absorb(now)
+	for _, c := range slices.Clone(h.jobs) {
+		c.Tick(now, h.out.jobEffects())
+		h.releaseIfIdle(now, c)
+		h.reportWorkers(c)
+		h.absorb(now)
 	}
 }
 
 // releaseIfIdle lets a pilot in a batch job give up a job for which a manager has no more work.
-func (js *jobs) releaseIfIdle(now time.Duration, c *hostedJob) {
-	if js.overlay.Config.Job != "" {
-		c.ReleaseIfIdle(now, js.resultsHub(), js.jobEffects())
+func (h *hosting) releaseIfIdle(now time.Duration, c *hostedJob) {
+	if h.overlay.Config.Job != "" {
+		c.ReleaseIfIdle(now, h.mandates.resultsHub(), h.out.jobEffects())
 	}
 }
 
-// nextHosted returns when tickHosted must be called next, or when the adverts must be reconsidered.
-func (js *jobs) nextHosted(now time.Duration) time.Duration {
-	next := js.slots.nextTables(now)
-	if t, ok := js.overlay.Board.Next(); ok {
+// next returns when tick must be called next, or when the adverts must be reconsidered.
+func (h *hosting) next(now time.Duration) time.Duration {
+	next := h.slots.nextTables(now)
+	if t, ok := h.overlay.Board.Next(); ok {
 		next = min(next, t)
 	}
-	if js.slots.own != nil {
-		if t, ok := js.slots.own.Next(); ok {
+	if h.slots.own != nil {
+		if t, ok := h.slots.own.Next(); ok {
 			next = min(next, t)
 		}
 	}
 
-	for _, s := range js.slots.interests {
+	for _, s := range h.slots.interests {
 		switch {
 		case s.claim != 0:
 			next = min(next, s.sendAt)
@@ -365,7 +362,7 @@ func (js *jobs) nextHosted(now time.Duration) time.Duration {
 		}
 	}
 
-	for _, c := range js.hosted {
+	for _, c := range h.jobs {
 		if t, ok := c.Next(); ok {
 			next = min(next, t)
 		}
@@ -373,16 +370,53 @@ func (js *jobs) nextHosted(now time.Duration) time.Duration {
 	return next
 }
 
-// resultsHub returns the hub to which this pilot hands over its workers' results. That is its first hub,
-// if the hub is directly linked and at the same site. Otherwise it returns zero.
-func (js *jobs) resultsHub() wire.NodeID {
-	if js.overlay.Config.Role != wire.RolePilot || len(js.overlay.Hubs()) == 0 {
-		return wire.NodeID{}
+// absorb acts on the pending effects that any job can have. They include all effects of the jobs for which
+// this node runs workers.
+func (h *hosting) absorb(now time.Duration) {
+	jx := h.out.jobEffects()
+	for _, s := range jx.Sends {
+		if c, ok := s.Msg.(*wire.Closed); ok {
+			end := *h.signedEndOf(c.Job)
+			end.Ack = c.Ack
+			s.Msg = &end
+		}
+		if r, ok := s.Msg.(*wire.Report); ok {
+			if c := h.job(r.Job); c != nil && c.Leadership.HasChangedPrimary() {
+				r.Hubs = h.overlay.Hubs()
+			}
+		}
+		h.overlay.Send(s.To, s.Msg)
 	}
-	l := js.overlay.Link(js.overlay.Hubs()[0])
-	direct := l != nil && !l.Routed
-	if !direct || l.Peer.Role != wire.RoleHub || l.Peer.Site != js.overlay.Config.Site {
-		return wire.NodeID{}
+
+	fx := h.out.effects()
+	for _, start := range jx.Starts {
+		start.LowPriority = h.slots.borrows && h.slots.own.Contended()
+		fx.Starts = append(fx.Starts, start)
 	}
-	return l.Peer.ID
+
+	if len(jx.Freed) > 0 {
+		h.slots.own.Free(jx.Freed)
+		h.slots.retry(wire.JobID{})
+	}
+
+	for _, id := range jx.DroppedJobs {
+		h.workedAt = now
+		h.jobs = slices.DeleteFunc(h.jobs, func(c *hostedJob) bool { return c.id == id })
+		fx.DroppedJobs = append(fx.DroppedJobs, id)
+	}
+	jx.Sends, jx.Starts, jx.Freed, jx.DroppedJobs = nil, nil, nil, nil
+}
+
+// reportWorkers tells the hub how many workers this pilot runs, if a manager of another site has granted them.
+func (h *hosting) reportWorkers(c *hostedJob) {
+	hub, n := h.mandates.resultsHub(), c.Workers.Running()
+	if !c.Leadership.HasForeignManager() {
+		c.reportedWorkers = 0 // the hub forgets its counts when the launcher returns
+		return
+	}
+	if n == c.reportedWorkers || hub.IsZero() {
+		return
+	}
+	c.reportedWorkers = n
+	h.overlay.Send(hub, &wire.SiteWorkers{Job: c.id, Workers: uint32(n)})
 }

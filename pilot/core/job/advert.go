@@ -28,16 +28,17 @@ type advertiser struct {
 func (p *Primary) replan(now time.Duration) {
 	a := &p.advert
 	wanted := p.Wanted(now)
-	if wanted > a.open || (wanted == 0) != (a.open == 0) || a.running != p.takeover.running() {
+	demandChanged := wanted > a.open || (wanted == 0) != (a.open == 0)
+	if demandChanged || a.running != p.takeover.running() {
 		a.repeats = 0
-		a.due = min(a.due, max(now, a.sentAt+advertGap, p.gathering.woundedUntil))
+		a.due = min(a.due, max(now, a.sentAt+advertGap, p.Gathering.woundedUntil))
 	}
 }
 
 // Advertise sends a new advert as soon as possible. It is for a job whose last advert has not reached enough free
 // slots.
 func (p *Primary) Advertise(now time.Duration, fx *Effects) {
-	p.advert.due = min(p.advert.due, max(now, p.gathering.woundedUntil))
+	p.advert.due = min(p.advert.due, max(now, p.Gathering.woundedUntil))
 	p.advertiseIfDue(now, fx)
 }
 
@@ -45,32 +46,37 @@ func (p *Primary) Advertise(now time.Duration, fx *Effects) {
 // lost. Otherwise it happens just often enough that nodes do not forget the job.
 func (p *Primary) advertiseIfDue(now time.Duration, fx *Effects) {
 	a := &p.advert
-	if now < a.due || p.end != nil {
+	if now < a.due || p.state.end != nil {
 		return
 	}
+
 	wanted := p.Wanted(now)
 	every := p.spec.Lease / 3
 	if p.spec.Beat > 0 {
 		every = p.spec.Beat
 	}
+
 	if wanted > 0 {
 		every = min(every, advertBackoff.Delay(a.repeats))
 		a.repeats++
 	}
+
 	a.seq++
 	a.open, a.running = wanted, p.takeover.running()
 	a.sentAt = now
 	a.due = now + every
-	if wanted == 0 && now < p.gathering.pausedUntil {
-		a.due = min(a.due, p.gathering.pausedUntil)
+	if wanted == 0 && now < p.Gathering.pausedUntil {
+		a.due = min(a.due, p.Gathering.pausedUntil)
 	}
+
 	needs := p.spec.Needs
 	if p.policy.needsOwnSite() {
 		needs.Guests = false
 	}
+
 	fx.Adverts = append(fx.Adverts, &wire.Advert{
 		Job:     p.spec.ID,
-		Epoch:   p.epoch,
+		Epoch:   p.spec.Epoch,
 		Seq:     a.seq,
 		Primary: p.view.Self,
 		Order:   p.view.Order,

@@ -40,7 +40,7 @@ func TestPilotWithoutPrimary(t *testing.T) {
 				killed = now
 				p.Exited(now, wire.Key{Job: id, Rank: 1, Attempt: 1}, wire.Result{Exit: wire.Exit{Reason: wire.ExitKilled}}, &fx)
 			}
-			if p.Closing() {
+			if p.Workers.Closing() {
 				closed = now
 			} else if !p.Needed() {
 				t.Errorf("%+v: Needed() = false after %v, want true", c, now)

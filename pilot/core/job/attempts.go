@@ -10,10 +10,11 @@ import (
 
 // Report handles a pilot's report about its workers, and acknowledges it.
 func (p *Primary) Report(now time.Duration, from wire.NodeID, rep *wire.Report, fx *Effects) {
-	m := p.pilots.add(now, from)
+	m := p.Pilots.add(now, from)
 	if m == nil {
 		return
 	}
+
 	m.involved, m.answeredAt = true, now
 	if len(rep.Hubs) > 0 {
 		m.hub = rep.Hubs[0]
@@ -24,7 +25,7 @@ func (p *Primary) Report(now time.Duration, from wire.NodeID, rep *wire.Report, 
 		p.status(now, m, &rep.Workers[i], fx)
 	}
 	if rep.Seq > 0 {
-		fx.send(from, &wire.Ack{Job: p.spec.ID, Epoch: p.epoch, Of: wire.KindReport, Seq: rep.Seq})
+		fx.send(from, &wire.Ack{Job: p.spec.ID, Epoch: p.spec.Epoch, Of: wire.KindReport, Seq: rep.Seq})
 	}
 	p.advance(now, fx)
 }
@@ -32,10 +33,11 @@ func (p *Primary) Report(now time.Duration, from wire.NodeID, rep *wire.Report, 
 // HeldByHub handles the report of a site's hub, which holds the results of attempts whose pilots had
 // to leave. The hub takes the place of those pilots. It cannot take attempts from another site.
 func (p *Primary) HeldByHub(now time.Duration, hub wire.NodeID, site string, rep *wire.Report, fx *Effects) {
-	m := p.pilots.add(now, hub)
+	m := p.Pilots.add(now, hub)
 	if m == nil {
 		return
 	}
+
 	m.site = site
 	m.hub = hub
 	for _, s := range rep.Workers {
@@ -44,11 +46,11 @@ func (p *Primary) HeldByHub(now time.Duration, hub wire.NodeID, site string, rep
 			continue
 		}
 
-		if pilot := p.pilots.byID[s.Of]; pilot != nil {
+		if pilot := p.Pilots.byID[s.Of]; pilot != nil {
 			pilot.remove(s.Attempt.Rank)
 			p.policy.workersChanged(now, pilot, fx)
 			if p.IsManager() { // the pilot waits for this before it gives up its allocation
-				p.stop(now, pilot, stop{Attempt: s.Attempt, now: true}, fx)
+				p.courier.stop(now, pilot, stop{Attempt: s.Attempt, now: true}, fx)
 			}
 		}
 		m.live = insert(m.live, s.Attempt.Rank)
@@ -58,9 +60,10 @@ func (p *Primary) HeldByHub(now time.Duration, hub wire.NodeID, site string, rep
 		r.confirmed = true
 		r.postponed = nil
 		if !r.inherited {
-			p.update(fx, s.Attempt.Rank, HeldByHub, wire.Reason{}).Adopted = p.InRollCall()
+			p.ranks.update(fx, s.Attempt.Rank, HeldByHub, wire.Reason{}).Adopted = p.InRollCall()
 		}
 	}
+
 	p.Report(now, hub, rep, fx)
 }
 
@@ -73,31 +76,35 @@ func (p *Primary) status(now time.Duration, m *member, s *wire.Status, fx *Effec
 	if s.State == wire.WorkerGone {
 		m.stops = slices.DeleteFunc(m.stops, func(x stop) bool { return x.Attempt == a })
 	}
+
 	r := p.ranks.current(m.id, a)
 	if r == nil {
 		if s.State != wire.WorkerGone {
-			p.stop(now, m, stop{Attempt: a, now: true, reason: wire.Reason{Code: wire.ReasonSuperseded}}, fx)
+			p.courier.stop(now, m, stop{Attempt: a, now: true, reason: wire.Reason{Code: wire.ReasonSuperseded}}, fx)
 		}
 		return
 	}
+
 	r.confirmed = true
 	m.grantedAt = now
 	if rankState(s.State) <= r.state {
 		return
 	}
+
 	if s.Sandbox != (wire.Sandbox{}) && s.Sandbox != m.sandbox {
 		m.sandbox = s.Sandbox
 		fx.Sandboxed = append(fx.Sandboxed, Sandboxed{m.id, s.Sandbox})
 	}
+
 	switch s.State {
 	case wire.WorkerStaging:
 		r.state = rankStaging
-		p.update(fx, a.Rank, Staging, wire.Reason{})
+		p.ranks.update(fx, a.Rank, Staging, wire.Reason{})
 	case wire.WorkerRunning:
 		m.failedStarts, m.ranWorker = 0, true
 		r.state = rankRunning
 		r.began = now
-		p.update(fx, a.Rank, Running, wire.Reason{}).PID = int(s.PID)
+		p.ranks.update(fx, a.Rank, Running, wire.Reason{}).PID = int(s.PID)
 	case wire.WorkerExited:
 		m.stops = slices.DeleteFunc(m.stops, func(x stop) bool { return x.Attempt == a && x.keep })
 		r.result = s.Result
@@ -114,32 +121,21 @@ func (p *Primary) Collected(now time.Duration, node wire.NodeID, id wire.BundleI
 	p.policy.collected(now, node, id, err, fx)
 }
 
-// update reports a change of the newest attempt of rank i. The caller may complete the returned Update.
-func (p *Primary) update(fx *Effects, i uint32, c Change, reason wire.Reason) *Update {
-	r := &p.ranks.all[i]
-	u := Update{Key: wire.Key{Job: p.spec.ID, Rank: i, Attempt: r.attempt}, Change: c, Node: r.node, Reason: reason}
-	if r.result != nil {
-		u.Result = *r.result
-	}
-	fx.Updates = append(fx.Updates, u)
-	return &fx.Updates[len(fx.Updates)-1]
-}
-
 // unassign takes the attempt of rank i from its pilot, which kills it and removes its files.
 func (p *Primary) unassign(now time.Duration, i uint32, fx *Effects) {
 	p.ranks.live--
-	m := p.pilots.byID[p.ranks.all[i].node]
+	m := p.Pilots.byID[p.ranks.all[i].node]
 	if m == nil {
 		return
 	}
 	m.remove(i)
-	p.stop(now, m, stop{Attempt: p.ranks.newest(i), now: true}, fx)
+	p.courier.stop(now, m, stop{Attempt: p.ranks.newest(i), now: true}, fx)
 	p.policy.workersChanged(now, m, fx)
 }
 
 // restart ends the attempt of rank i with a final change, and reopens the rank.
 func (p *Primary) restart(now time.Duration, i uint32, c Change, reason wire.Reason, fx *Effects) {
-	p.update(fx, i, c, reason)
+	p.ranks.update(fx, i, c, reason)
 	p.unassign(now, i, fx)
 	p.ranks.reopen(i)
 }
@@ -153,13 +149,15 @@ func (p *Primary) lose(now time.Duration, i uint32, exit wire.Exit, fx *Effects)
 	if p.takeover.postponeLoss(now, r, exit) {
 		return
 	}
+
 	if r.result == nil {
 		r.result = &wire.Result{Exit: exit}
 	}
-	p.lastFailure = wire.Reason{Code: wire.ReasonAttemptLost, Number: int64(i)}.Because(whyEnded(exit))
-	p.update(fx, i, Lost, whyEnded(exit))
+
+	p.state.lastFailure = wire.Reason{Code: wire.ReasonAttemptLost, Number: int64(i)}.Because(whyEnded(exit))
+	p.ranks.update(fx, i, Lost, whyEnded(exit))
 	p.unassign(now, i, fx)
-	if p.stopping != nil {
+	if p.state.stopping != nil {
 		p.ranks.finish(i, rankStopped)
 		return
 	}
@@ -176,30 +174,4 @@ func (p *Primary) loseWhere(now time.Duration, m *member, why wire.Reason, fx *E
 			p.lose(now, i, wire.Exit{Reason: wire.ExitLost, Why: why}, fx)
 		}
 	}
-}
-
-// stop sends a pilot a Stop message for a worker, and stores the message for retransmission.
-func (p *Primary) stop(now time.Duration, m *member, s stop, fx *Effects) {
-	if m.gone {
-		return
-	}
-	i, found := slices.BinarySearchFunc(m.stops, s, func(a, b stop) int { return a.Compare(b.Attempt) })
-	if found {
-		m.stops[i] = s
-	} else if !m.isGuest() || len(m.stops) < maxGuestStops {
-		m.stops = slices.Insert(m.stops, i, s)
-	}
-	p.sendStop(m, s, fx)
-	m.expectAnswer(now)
-}
-
-func (p *Primary) sendStop(m *member, s stop, fx *Effects) {
-	fx.send(m.id, &wire.Stop{
-		Job:     p.spec.ID,
-		Epoch:   p.epoch,
-		Workers: []wire.Attempt{s.Attempt},
-		Keep:    s.keep,
-		Now:     s.now,
-		Reason:  s.reason,
-	})
 }

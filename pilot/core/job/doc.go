@@ -16,6 +16,9 @@
 //   - In a [Gang], each worker runs the program once, and its outputs are the job's results.
 //   - In a [Sweep], the workers run tasks, and the job ends when the last task has ended.
 //
+// A Primary keeps its pilots in a [PilotSet] and their claims in a [Gathering]. A Pilot consists of a [Leadership]
+// (whom it obeys), a [TaskQueue], a [WorkerSet], a [Reporter] and [Handovers]. Callers use these parts directly.
+//
 // While the launcher is away, a manager is the Primary; see [ManagerSpec]. It makes the same decisions,
 // but leaves all results with the pilots and hubs. The type takeover has the rules by which a gang
 // changes its primary without running as two halves.

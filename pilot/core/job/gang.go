@@ -52,7 +52,7 @@ func (g *Gang) waitsForPilots() bool                   { return g.p.IsManager() 
 func (g *Gang) postponeFailure(now time.Duration) bool { return g.p.takeover.postponeFailure(now) }
 func (g *Gang) needsOwnSite() bool                     { return false }
 func (g *Gang) remaining() int                         { return g.p.ranks.count(rankOpen, rankRunning) }
-func (g *Gang) uses(node wire.NodeID) bool             { return g.p.Granted(node) }
+func (g *Gang) uses(node wire.NodeID) bool             { return g.p.Pilots.Granted(node) }
 
 func (g *Gang) runs(node wire.NodeID, a wire.Attempt) bool {
 	r := g.p.ranks.current(node, a)
@@ -79,7 +79,7 @@ func (g *Gang) refusal(_ time.Duration, m *member, _ *wire.Claim, _ *Effects) ti
 func (g *Gang) tick(now time.Duration, fx *Effects) {
 	if at, ok := g.next(); ok && now >= at {
 		g.once.haltAt = 0
-		g.p.halt(now, g.p.sitesFailed(), fx)
+		g.p.halt(now, g.p.state.sitesFailed(), fx)
 	}
 }
 
@@ -98,9 +98,9 @@ func (g *Gang) exited(now time.Duration, m *member, i uint32, fx *Effects) {
 	r := &p.ranks.all[i]
 	res := r.result
 	reason := res.Exit.Reason
-	h.saving = p.stopping == nil && reason == wire.ExitDrained && !res.Root.IsZero() && p.spec.OnFailure == Replace
+	h.saving = p.state.stopping == nil && reason == wire.ExitDrained && !res.Root.IsZero() && p.spec.OnFailure == Replace
 	switch {
-	case h.saving || reason == wire.ExitLimit || p.stopping != nil:
+	case h.saving || reason == wire.ExitLimit || p.state.stopping != nil:
 		g.collect(i, h.saving, fx)
 	case reason == wire.ExitProgram && (res.Exit.OK() || h.retries >= p.spec.Retries):
 		g.collect(i, false, fx)
@@ -108,7 +108,7 @@ func (g *Gang) exited(now time.Duration, m *member, i uint32, fx *Effects) {
 		h.retries++
 		p.restart(now, i, Failed, wire.Reason{}, fx)
 	default:
-		p.checkStart(now, m, res, fx)
+		p.Gathering.checkStart(now, m, res, fx)
 		if reason == wire.ExitDrained && r.saved.futile(res, true) {
 			g.giveUp(now, i, fx)
 			return
@@ -124,7 +124,7 @@ func (g *Gang) exited(now time.Duration, m *member, i uint32, fx *Effects) {
 func (g *Gang) collect(i uint32, save bool, fx *Effects) {
 	r := &g.p.ranks.all[i]
 	r.state = rankExited
-	g.p.update(fx, i, Exited, wire.Reason{})
+	g.p.ranks.update(fx, i, Exited, wire.Reason{})
 	if g.p.IsManager() {
 		return
 	}
@@ -151,13 +151,13 @@ func (g *Gang) collected(now time.Duration, _ wire.NodeID, id wire.BundleID, err
 	}
 	p, h := g.p, &g.history[key.Rank]
 	switch {
-	case h.saving && p.stopping == nil:
+	case h.saving && p.state.stopping == nil:
 		h.saving = false
 		g.saved(now, key.Rank, err, fx)
-	case err != "" && p.stopping == nil:
+	case err != "" && p.state.stopping == nil:
 		r.result = nil
 		why := wire.Reason{Code: wire.ReasonCollectFailed, Detail: err}
-		g.countLoss(now, p.pilots.byID[r.node], key.Rank, why, fx)
+		g.countLoss(now, p.Pilots.byID[r.node], key.Rank, why, fx)
 		p.lose(now, key.Rank, wire.Exit{Reason: wire.ExitLost, Why: why}, fx)
 	default:
 		g.settle(now, key.Rank, err == "", wire.ErrorReason(err), fx)
@@ -188,11 +188,11 @@ func (g *Gang) settle(now time.Duration, i uint32, counts bool, reason wire.Reas
 	}
 	if counts && exit.Reason == wire.ExitProgram {
 		p.ranks.finish(i, rankDone)
-		p.update(fx, i, Done, reason)
+		p.ranks.update(fx, i, Done, reason)
 		return
 	}
 	p.ranks.finish(i, rankStopped)
-	p.update(fx, i, Stopped, reason)
+	p.ranks.update(fx, i, Stopped, reason)
 }
 
 // saved decides whether rank i restarts, after the files that its stopped worker changed have been
@@ -219,7 +219,7 @@ func (g *Gang) giveUp(now time.Duration, i uint32, fx *Effects) {
 	g.history[i].limit = why
 	p.unassign(now, i, fx)
 	p.ranks.finish(i, rankStopped)
-	p.update(fx, i, Stopped, why)
+	p.ranks.update(fx, i, Stopped, why)
 }
 
 func (g *Gang) lost(now time.Duration, i uint32, exit wire.Exit, fx *Effects) {
@@ -241,7 +241,7 @@ func (g *Gang) lost(now time.Duration, i uint32, exit wire.Exit, fx *Effects) {
 		p.ranks.finish(i, rankStopped)
 	case onFailure == Cancel || h.losses >= MaxFails:
 		p.ranks.finish(i, rankStopped)
-		p.halt(now, p.sitesFailed(), fx)
+		p.halt(now, p.state.sitesFailed(), fx)
 	default:
 		p.ranks.reopen(i)
 	}
@@ -289,7 +289,7 @@ func (g *Gang) verdict() End {
 	case !limit.IsZero():
 		return End{Outcome: Limit, Exit: ExitLimit, Reason: limit}
 	case done == 0, g.once != nil && done < len(g.history):
-		return g.p.sitesFailed()
+		return g.p.state.sitesFailed()
 	case failures > 0:
 		why := wire.Reason{Code: wire.ReasonWorkersFailed, Number: int64(failures), Total: int64(done)}
 		return End{Outcome: App, Exit: status, Reason: why}

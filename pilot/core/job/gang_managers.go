@@ -57,12 +57,12 @@ func (g *Gang) Appointments(groups [][]ManagedSite, age time.Duration) [][]SiteA
 		}
 
 		for _, site := range group {
-			a := p.appointment(site, p.spec.Want, limits)
+			a := newAppointment(p.spec, p.view.Self, site, p.spec.Want, limits)
 			a.Retries = uint32(p.spec.Retries)
 			a.Gang = &wire.GangTerms{Min: uint32(p.spec.Min), OnFailure: string(p.spec.OnFailure), Wait: p.spec.GangWait, MayStart: isHome}
 			mayGrant := coverage == Covered || 2*workers > p.ranks.live
 			if mayGrant && (idle || site.MayGetWorkers()) {
-				a.Queue = use[site.Name].cachesNow(&p.spec, site.Terms, p.ranks.live > 0, age)
+				a.Queue = use[site.Name].cachesNow(p.spec, site.Terms, p.ranks.live > 0, age)
 				a.Later = !a.Queue
 			}
 			all[k] = append(all[k], SiteAppointment{a, coverage})
@@ -83,11 +83,11 @@ type siteUse struct {
 
 func (g *Gang) useOfSites(age time.Duration) map[string]siteUse {
 	use, usedAt := make(map[string]siteUse), g.p.takeover.usedAt
-	for _, m := range g.p.pilots.sorted {
+	for _, m := range g.p.Pilots.sorted {
 		u := use[m.site]
 		u.held += m.claimed()
 		u.workers += len(m.live)
-		if g.p.RunsOn(m.id) {
+		if g.p.Pilots.RunsOn(m.id) {
 			u.running++
 		}
 		if u.workers > 0 {
@@ -129,7 +129,7 @@ func (use siteUse) cachesNow(spec *Spec, site Terms, started bool, age time.Dura
 // chooseHome chooses the one group of sites that may start the job: of those that are large enough, the one with the
 // most workers and reserved slots. The choice does not move away from sites that could not be told.
 func (t *takeover) chooseHome(groups [][]ManagedSite, use map[string]siteUse) {
-	spec := &t.p.spec
+	spec := t.p.spec
 	var best []string
 	bestScore := -1
 	for _, group := range groups {
@@ -292,7 +292,7 @@ func (t *takeover) inheritLive(now time.Duration, a wire.Attempt, node wire.Node
 	if node.IsZero() || a.Attempt == 0 {
 		return
 	}
-	if m := p.pilots.add(now, node); m != nil {
+	if m := p.Pilots.add(now, node); m != nil {
 		m.site = site
 		t.place(a, m)
 	}
@@ -304,7 +304,7 @@ func (t *takeover) inheritFinal(a wire.Attempt, state rankState, exit wire.Exit)
 }
 
 func (t *takeover) endInheritance() {
-	ranks := &t.p.ranks
+	ranks := t.p.ranks
 	ranks.open = slices.DeleteFunc(ranks.open, func(i uint32) bool { return ranks.all[i].state != rankOpen })
-	t.p.gathering.started = len(ranks.open) < len(ranks.all)
+	t.p.Gathering.started = len(ranks.open) < len(ranks.all)
 }

@@ -25,7 +25,7 @@ func (o *once) exited(now time.Duration, i uint32, fx *Effects) bool {
 	r := &p.ranks.all[i]
 	exit := r.result.Exit
 	switch {
-	case i > 0 && exit.Reason == wire.ExitKilled && p.ranks.all[0].state >= rankExited && p.stopping == nil:
+	case i > 0 && exit.Reason == wire.ExitKilled && p.ranks.all[0].state >= rankExited && p.state.stopping == nil:
 		// The worker was stopped because the program has ended, which is its normal end.
 		res := *r.result
 		res.Exit = wire.Exit{Reason: wire.ExitProgram}
@@ -48,9 +48,9 @@ func (o *once) exited(now time.Duration, i uint32, fx *Effects) bool {
 func (o *once) stopOthers(now time.Duration, fx *Effects) {
 	p := o.p
 	for i, r := range p.ranks.all {
-		m := p.pilots.byID[r.node]
+		m := p.Pilots.byID[r.node]
 		if i > 0 && m != nil && r.state < rankExited {
-			p.stop(now, m, stop{Attempt: p.ranks.newest(uint32(i)), keep: true, reason: wire.Reason{Code: wire.ReasonCommandEnded}}, fx)
+			p.courier.stop(now, m, stop{Attempt: p.ranks.newest(uint32(i)), keep: true, reason: wire.Reason{Code: wire.ReasonCommandEnded}}, fx)
 		}
 	}
 }
@@ -74,7 +74,7 @@ func (o *once) lost(now time.Duration, i uint32, exit wire.Exit, fx *Effects) {
 		why := wire.Reason{Code: wire.ReasonPilotsExpired}
 		p.halt(now, End{Outcome: Limit, Exit: ExitLimit, Reason: why}, fx)
 	case i == 0 || first < rankRunning:
-		p.halt(now, p.sitesFailed(), fx)
+		p.halt(now, p.state.sitesFailed(), fx)
 	case first == rankRunning && o.haltAt == 0:
 		o.haltAt = now + noticeTimeout
 	}
@@ -87,7 +87,7 @@ func (o *once) mayRestart() bool {
 			return false
 		}
 	}
-	return o.p.stopping == nil
+	return o.p.state.stopping == nil
 }
 
 // takeRetry uses one of the job's retries, and reports whether there was one.
@@ -100,7 +100,7 @@ func (o *once) takeRetry() bool {
 // restartAll ends all workers, and makes the job wait again until it has slots for all of them.
 func (o *once) restartAll(now time.Duration, fx *Effects) {
 	p := o.p
-	p.gathering.started = false
+	p.Gathering.started = false
 	for i := range p.ranks.all {
 		if p.ranks.all[i].state != rankOpen {
 			o.gang.history[i].saving = false

@@ -64,7 +64,7 @@ func newTakeover(now time.Duration, g *Gang) *takeover {
 	return t
 }
 
-func (t *takeover) inRollCall() bool { return t != nil && t.until != 0 && t.p.stopping == nil }
+func (t *takeover) inRollCall() bool { return t != nil && t.until != 0 && t.p.state.stopping == nil }
 func (t *takeover) acting() bool     { return t == nil || !t.inRollCall() && !t.outvoted }
 
 // next returns when tick is due, or 0.
@@ -148,7 +148,7 @@ func (t *takeover) needsLauncher(i uint32) bool {
 // running reports whether the job of a manager may need further workers.
 func (t *takeover) running() bool {
 	switch {
-	case t == nil || !t.p.IsManager() || t.p.stopping != nil:
+	case t == nil || !t.p.IsManager() || t.p.state.stopping != nil:
 		return false
 	case t.inRollCall() || !t.hadWorkers || t.followers > 0:
 		return true
@@ -245,7 +245,7 @@ func (t *takeover) report(now time.Duration, m *member, s *wire.Status, fx *Effe
 		r.claim = 0 // as in HeldByHub
 	}
 
-	u := p.update(fx, i, Granted, wire.Reason{})
+	u := p.ranks.update(fx, i, Granted, wire.Reason{})
 	u.From, u.Placement, u.Adopted = origin.From, p.network.placement(m, p.spec.Want), true
 }
 
@@ -255,7 +255,7 @@ func (t *takeover) mayAdopt(m *member, s *wire.Status) bool {
 	r := p.ranks.get(s.Attempt.Rank)
 
 	trusted := t.wasAway[m.site] || p.IsManager()
-	if !trusted || !p.active() || r == nil || r.state > rankExited {
+	if !trusted || !p.state.active() || r == nil || r.state > rankExited {
 		return false
 	}
 	if s.Attempt.Attempt <= r.attempt || s.Attempt.Attempt > wire.MaxAttempt || other.Round < t.ownRound {
@@ -305,10 +305,10 @@ func (t *takeover) vacate(now time.Duration, i uint32, why wire.Reason, fx *Effe
 		return
 	case r.postponed != nil:
 		r.result = &wire.Result{Exit: *r.postponed}
-		p.update(fx, i, Lost, whyEnded(*r.postponed))
+		p.ranks.update(fx, i, Lost, whyEnded(*r.postponed))
 		p.unassign(now, i, fx)
 	default:
-		p.update(fx, i, Stopped, why)
+		p.ranks.update(fx, i, Stopped, why)
 		p.unassign(now, i, fx)
 	}
 
@@ -323,13 +323,13 @@ func (t *takeover) place(a wire.Attempt, m *member) *rank {
 	r.attempt, r.node, r.site, r.inherited = a.Attempt, m.id, m.site, true
 	m.live = insert(m.live, a.Rank)
 	m.involved = true
-	t.p.gathering.started, t.hadWorkers = true, true
+	t.p.Gathering.started, t.hadWorkers = true, true
 	return r
 }
 
 // tick ends the roll call when that is due, and decides whether the primary acts.
 func (t *takeover) tick(now time.Duration, fx *Effects) {
-	if t == nil || t.p.end != nil {
+	if t == nil || t.p.state.end != nil {
 		return
 	}
 	p := t.p
@@ -348,11 +348,11 @@ func (t *takeover) tick(now time.Duration, fx *Effects) {
 	t.warned = waits
 
 	if !t.acting() { // another primary may need the slots, or have taken them
-		for _, m := range p.pilots.sorted {
-			p.refuseHeld(now, m, 0, fx)
+		for _, m := range p.Pilots.sorted {
+			p.Gathering.refuseHeld(now, m, 0, fx)
 			m.grantedAt = now
 		}
-		p.gathering.reset()
+		p.Gathering.reset()
 	}
 	if p.IsManager() && t.acting() {
 		t.resumeSaved(now, fx)
@@ -366,7 +366,7 @@ func (t *takeover) tick(now time.Duration, fx *Effects) {
 // rollCallOver reports whether the roll call has nothing more to wait for.
 func (t *takeover) rollCallOver(now time.Duration) bool {
 	p := t.p
-	if p.stopping != nil {
+	if p.state.stopping != nil {
 		return true
 	}
 
@@ -432,7 +432,7 @@ func (t *takeover) catchUp(now time.Duration, fx *Effects) {
 
 	for i := range uint32(len(p.ranks.all)) {
 		r := &p.ranks.all[i]
-		if m := p.pilots.byID[r.node]; m != nil && r.result != nil && r.state.between(rankGranted, rankRunning) {
+		if m := p.Pilots.byID[r.node]; m != nil && r.result != nil && r.state.between(rankGranted, rankRunning) {
 			p.policy.exited(now, m, i, fx)
 		}
 	}
@@ -443,7 +443,7 @@ func (t *takeover) resumeSaved(now time.Duration, fx *Effects) {
 	p := t.p
 	for i := range uint32(len(p.ranks.all)) {
 		r, h := &p.ranks.all[i], &t.gang.history[i]
-		if h.saving && r.state == rankExited && r.node == p.view.Self && p.stopping == nil {
+		if h.saving && r.state == rankExited && r.node == p.view.Self && p.state.stopping == nil {
 			h.saving = false
 			t.gang.saved(now, i, "", fx)
 		}
@@ -500,7 +500,7 @@ func (t *takeover) count(now time.Duration) {
 // follows reports whether the pilot of r can be reached, and takes its orders from this manager.
 func (t *takeover) follows(now time.Duration, r *rank) bool {
 	p := t.p
-	m := p.pilots.byID[r.node]
+	m := p.Pilots.byID[r.node]
 	if m == nil || r.inherited {
 		return false
 	}
@@ -524,6 +524,6 @@ func (t *takeover) restartRunning(now time.Duration, fx *Effects) {
 			p.restart(now, i, Stopped, wire.Reason{Code: wire.ReasonMajoritySilent}, fx)
 		}
 	}
-	p.gathering.started = false
+	p.Gathering.started = false
 	t.outvoted = false
 }

@@ -103,7 +103,7 @@ func TestSurplusClaimsAreRefused(t *testing.T) {
 	p, fx := gatherWith(t, spec(20), job.View{Place: func(h wire.NodeID, site string) flood.Place {
 		return flood.Place{Hub: h, Coordinate: &wire.Coordinate{Position: wire.Position{float32(h[1]) * 50}, Error: 0.1}}
 	}})
-	p.Invite(2)
+	p.Gathering.Invite(2)
 	claim(p, 0, 90, 1, fx) // a distant pilot
 	claim(p, 0, 91, 1, fx)
 	for i := range 20 {
@@ -129,7 +129,7 @@ func TestSurplusClaimsAreRefused(t *testing.T) {
 // for each waiting claim.
 func TestInvitedWait(t *testing.T) {
 	p, fx := gather(t, spec(10))
-	p.Invite(1)
+	p.Gathering.Invite(1)
 	for i := range 9 {
 		claim(p, 0, i, 1, fx)
 	}

@@ -21,9 +21,13 @@ const (
 // name comes from wound-wait deadlock prevention, in which an older transaction "wounds" a younger one.
 var woundBackoff = backoff.Policy{First: time.Second, Max: 16 * time.Second}
 
-// A gathering counts the pilots' claims, which stay reserved until there are enough for the job to start. Once the
-// job has started, each claim gets its workers at once.
-type gathering struct {
+// A Gathering holds the pilots' claims until there are enough for the job to start. Once the job has started, each
+// claim gets its workers at once. It also refuses claims, and excludes the pilots whose workers cannot start.
+type Gathering struct {
+	spec   *Spec
+	ranks  *rankTable
+	pilots *PilotSet
+
 	started bool
 
 	workers   int           // number of workers for which slots are reserved
@@ -36,7 +40,7 @@ type gathering struct {
 	settleAt    time.Duration // when the job stops waiting for spare claims; 0 if it does not wait
 	pausedUntil time.Duration // the job accepts no claims before this time
 
-	invited bool // only selected pilots were asked for slots; see [Primary.Invite]
+	invited bool // only selected pilots were asked for slots; see [Gathering.Invite]
 	spare   int  // number of workers requested beyond those that the job needs
 
 	wounds       int           // number of times that reserved slots were given up to older jobs
@@ -44,7 +48,7 @@ type gathering struct {
 }
 
 // hold records a pilot's claim as reserved.
-func (g *gathering) hold(now time.Duration, m *member, h heldClaim) {
+func (g *Gathering) hold(now time.Duration, m *member, h heldClaim) {
 	m.claims = append(m.claims, h)
 	g.count(now, h.workers, h.cores)
 	if g.since == 0 {
@@ -53,7 +57,7 @@ func (g *gathering) hold(now time.Duration, m *member, h heldClaim) {
 }
 
 // drop removes a pilot's claims with numbers from first to last, and reports whether there was one.
-func (g *gathering) drop(now time.Duration, m *member, first, last uint64) bool {
+func (g *Gathering) drop(now time.Duration, m *member, first, last uint64) bool {
 	before := len(m.claims)
 	m.claims = slices.DeleteFunc(m.claims, func(h heldClaim) bool {
 		if h.seq < first || h.seq > last {
@@ -66,10 +70,10 @@ func (g *gathering) drop(now time.Duration, m *member, first, last uint64) bool 
 }
 
 // dropAll removes all pending claims of a pilot.
-func (g *gathering) dropAll(now time.Duration, m *member) { g.drop(now, m, 0, m.claim) }
+func (g *Gathering) dropAll(now time.Duration, m *member) { g.drop(now, m, 0, m.claim) }
 
 // count changes the held workers and cores by the given amounts.
-func (g *gathering) count(now time.Duration, workers, cores int) {
+func (g *Gathering) count(now time.Duration, workers, cores int) {
 	g.idle += time.Duration(g.cores) * (now - g.changedAt)
 	g.workers += workers
 	g.cores += cores
@@ -77,7 +81,7 @@ func (g *gathering) count(now time.Duration, workers, cores int) {
 }
 
 // reset stops the timers, after all pending claims were accepted or refused.
-func (g *gathering) reset() {
+func (g *Gathering) reset() {
 	g.since = 0
 	g.holdAt = 0
 	g.settleAt = 0
@@ -86,7 +90,8 @@ func (g *gathering) reset() {
 
 // complete reports whether enough slots are reserved to assign workers to them. A job that needs all its
 // workers waits briefly for the spare slots that it has requested.
-func (g *gathering) complete(now time.Duration, spec *Spec, open int) bool {
+func (g *Gathering) complete(now time.Duration) bool {
+	spec, open := g.spec, len(g.ranks.open)
 	switch {
 	case g.started:
 		return true
@@ -98,12 +103,13 @@ func (g *gathering) complete(now time.Duration, spec *Spec, open int) bool {
 	case g.settleAt == 0:
 		g.settleAt = now + settleTime
 	}
+
 	return now >= g.settleAt
 }
 
 // wound delays the job's next advert after an older job has taken some of its reserved slots. Without the delay
 // the job would reserve other slots at once, and lose those too.
-func (g *gathering) wound(now time.Duration) {
+func (g *Gathering) wound(now time.Duration) {
 	if !g.started {
 		g.woundedUntil = now + woundBackoff.Delay(g.wounds)
 		g.wounds++
@@ -112,32 +118,30 @@ func (g *gathering) wound(now time.Duration) {
 
 // Invite records that only enough pilots were asked for slots to cover the job's workers plus spare more.
 // Their claims should arrive in a moment, so the job delays its Hold messages and chooses among the claims.
-func (p *Primary) Invite(spare int) {
-	p.gathering.invited = true
-	p.gathering.spare = max(0, spare)
+func (g *Gathering) Invite(spare int) {
+	g.invited = true
+	g.spare = max(0, spare)
 }
 
-// Open records that any pilot may offer slots at any time. It undoes [Primary.Invite].
-func (p *Primary) Open() {
-	p.gathering.invited = false
-	p.gathering.spare = 0
+// Open records that any pilot may offer slots at any time. It undoes [Gathering.Invite].
+func (g *Gathering) Open() {
+	g.invited = false
+	g.spare = 0
 }
 
 // disperse releases the job's reserved slots and pauses its search, so that other jobs can use the slots.
-func (p *Primary) disperse(now time.Duration, fx *Effects) {
-	g := &p.gathering
+func (g *Gathering) disperse(now time.Duration, fx *Effects) {
 	fx.Dispersed = &Dispersed{
 		Held:    g.workers,
-		Missing: p.spec.Min - g.workers,
+		Missing: g.spec.Min - g.workers,
 		Waited:  now - g.since,
-		Pause:   min(max(p.spec.GangWait/4, 2*time.Second), time.Minute),
+		Pause:   min(max(g.spec.GangWait/4, 2*time.Second), time.Minute),
 	}
-	for _, m := range p.pilots.sorted {
-		p.refuseHeld(now, m, 0, fx)
+	for _, m := range g.pilots.sorted {
+		g.refuseHeld(now, m, 0, fx)
 	}
 	g.reset()
 	g.pausedUntil = now + fx.Dispersed.Pause
-	p.replan(now)
 }
 
 // An allotment is the number of workers that a pilot's claim will get.
@@ -150,25 +154,27 @@ type allotment struct {
 // allot divides the ranks that need a worker among the pending claims. It goes in the order of sites and pilots,
 // so that neighbouring ranks are at the same site. If more slots are offered than needed, it takes those that are
 // near each other in the network.
-func (p *Primary) allot() []allotment {
+func (g *Gathering) allot() []allotment {
 	var list []allotment
-	for _, m := range p.pilots.sorted {
+	for _, m := range g.pilots.sorted {
 		for _, h := range m.claims {
 			list = append(list, allotment{m, h.seq, h.workers})
 		}
 	}
+
 	sort.SliceStable(list, func(i, j int) bool { return list[i].pilot.site < list[j].pilot.site })
 
-	open := len(p.ranks.open)
+	open := len(g.ranks.open)
 	surplus := make(map[wire.NodeID]int) // workers to leave out, by hub
-	if p.gathering.workers > open {
-		places := p.pilots.places(p.view, (*member).claimed)
+	if g.workers > open {
+		places := g.pilots.places((*member).claimed)
 		if len(places) > 0 && len(places) <= maxPlaces {
 			for i, n := range flood.Trim(places, open) {
 				surplus[places[i].Hub] = n
 			}
 		}
 	}
+
 	for i := range list {
 		a := &list[i]
 		left := min(surplus[a.pilot.hub], a.workers)
@@ -179,31 +185,69 @@ func (p *Primary) allot() []allotment {
 	return list
 }
 
-// Places returns, for each hub, its network position and the number of the job's workers that have slots
-// on its pilots.
-func (p *Primary) Places() []flood.Place {
-	return p.pilots.places(p.view, func(m *member) int { return m.claimed() + len(m.live) })
+// sendHolds asks the pilots to keep their offered slots reserved. It sends a Hold message for each pending
+// claim that has had no answer.
+func (g *Gathering) sendHolds(fx *Effects) {
+	g.holdAt = 0
+	for _, m := range g.pilots.sorted {
+		for i := range m.claims {
+			if !m.claims[i].holdSent {
+				g.sendHold(m, &m.claims[i], fx)
+			}
+		}
+	}
 }
 
-// places adds up the workers of the pilots by hub. It returns nil if view provides no network positions.
-func (s *pilotSet) places(view View, workers func(*member) int) []flood.Place {
-	if view.Place == nil {
-		return nil
+func (g *Gathering) sendHold(m *member, h *heldClaim, fx *Effects) {
+	h.holdSent = true
+	fx.send(m.id, &wire.Hold{Job: g.spec.ID, Epoch: g.spec.Epoch, Seq: h.seq, Workers: uint32(h.workers), TTL: g.spec.Lease})
+}
+
+// refuse refuses a pilot's claim with number seq. The pilot must not offer slots again during pause.
+func (g *Gathering) refuse(m *member, seq uint64, pause time.Duration, fx *Effects) {
+	fx.send(m.id, &wire.Refuse{Job: g.spec.ID, Epoch: g.spec.Epoch, Seq: seq, Backoff: pause})
+}
+
+// refuseHeld refuses and drops all pending claims of a pilot.
+func (g *Gathering) refuseHeld(now time.Duration, m *member, pause time.Duration, fx *Effects) {
+	for _, h := range m.claims {
+		g.refuse(m, h.seq, pause, fx)
 	}
-	index := make(map[wire.NodeID]int)
-	var list []flood.Place
-	for _, m := range s.sorted {
-		n := workers(m)
-		if n == 0 {
-			continue
-		}
-		i, ok := index[m.hub]
-		if !ok {
-			i = len(list)
-			index[m.hub] = i
-			list = append(list, view.Place(m.hub, m.site))
-		}
-		list[i].Workers += n
+	g.dropAll(now, m)
+}
+
+// shun excludes a pilot from the job. It refuses the pilot's pending and future claims.
+func (g *Gathering) shun(now time.Duration, m *member, why wire.Reason, fx *Effects) {
+	if m.shunned {
+		return
 	}
-	return list
+	m.shunned = true
+	if m.isGuest() { // the guest could return as a new node
+		g.pilots.markUnfit(m.site, why)
+	}
+	fx.Shunned = append(fx.Shunned, Shunned{m.id, why})
+	g.refuseHeld(now, m, g.spec.Lease, fx)
+}
+
+// checkStart excludes a pilot from the job if its workers repeatedly fail to start. A failure that would
+// certainly recur excludes the pilot, or its whole site, at once.
+func (g *Gathering) checkStart(now time.Duration, m *member, res *wire.Result, fx *Effects) {
+	why := res.Exit.Why
+	switch {
+	case res.Unfit == wire.UnfitSite:
+		g.shun(now, m, why, fx)
+		g.pilots.markUnfit(m.site, why)
+		for _, other := range g.pilots.sorted {
+			if other.site == m.site {
+				g.shun(now, other, why, fx)
+			}
+		}
+	case res.Unfit != 0:
+		g.shun(now, m, why, fx)
+	case res.Exit.Reason == wire.ExitStartFailed || res.Exit.Reason == wire.ExitStagingFailed:
+		m.failedStarts++
+		if m.failedStarts >= shunAfter {
+			g.shun(now, m, why, fx)
+		}
+	}
 }

@@ -28,7 +28,7 @@ type guest struct {
 func (m *member) isGuest() bool { return wire.IsGuest(m.site) }
 
 // guestOf returns the state of the guest whose node is m.
-func (s *pilotSet) guestOf(m *member) *guest {
+func (s *PilotSet) guestOf(m *member) *guest {
 	if s.guests == nil {
 		s.guests = make(map[string]*guest)
 	}
@@ -40,17 +40,17 @@ func (s *pilotSet) guestOf(m *member) *guest {
 
 // guestRoom returns the number of additional workers that the guest m may have.
 func (p *Primary) guestRoom(now time.Duration, m *member) int {
-	recent := max(0, p.pilots.guestOf(m).startsFull-now) / guestStartInterval
-	room := min(MaxGuestWorkers-p.WorkersAt(m.site), guestStartBurst-int(recent))
+	recent := max(0, p.Pilots.guestOf(m).startsFull-now) / guestStartInterval
+	room := min(MaxGuestWorkers-p.Pilots.WorkersAt(m.site), guestStartBurst-int(recent))
 	if s := p.Sweep(); s != nil && s.tasks.Guests.HasOwnSites() { // leave one rank, in which the user's sites can run backups
-		room = min(room, p.spec.Want-1-p.guestWorkers())
+		room = min(room, p.spec.Want-1-p.Pilots.guestWorkers())
 	}
 	return max(0, room)
 }
 
 // guestWorkers returns the number of the job's workers for which guests reserve slots.
-func (p *Primary) guestWorkers() (n int) {
-	for _, m := range p.pilots.sorted {
+func (s *PilotSet) guestWorkers() (n int) {
+	for _, m := range s.sorted {
 		if m.isGuest() {
 			n += m.claimed() + len(m.live)
 		}
@@ -70,9 +70,9 @@ func (g *Gang) countLoss(now time.Duration, m *member, i uint32, why wire.Reason
 		g.history[i].losses++
 		return
 	}
-	guest := g.p.pilots.guestOf(m)
+	guest := g.p.Pilots.guestOf(m)
 	guest.losses++
 	if guest.losses >= shunAfter {
-		g.p.shun(now, m, why, fx)
+		g.p.Gathering.shun(now, m, why, fx)
 	}
 }

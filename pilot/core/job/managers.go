@@ -1,7 +1,6 @@
 package job
 
 import (
-	"slices"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -52,21 +51,14 @@ func (p *Primary) Acting() bool { return p.policy.acting() }
 // InRollCall reports whether this node has taken over the job, and waits for pilots to report their work.
 func (p *Primary) InRollCall() bool { return p.policy.inRollCall() }
 
-// RunsOn reports whether a worker runs on a pilot, which therefore has the job's files and packages.
-func (p *Primary) RunsOn(pilot wire.NodeID) bool {
-	m := p.pilots.byID[pilot]
-	return m != nil && slices.ContainsFunc(m.live, func(i uint32) bool { return p.ranks.all[i].state == rankRunning })
-}
-
-// appointment returns the part of a site's appointment that sweeps and gangs have in common.
-func (p *Primary) appointment(site ManagedSite, size int, limits []wire.SiteLimit) wire.Appointment {
-	spec := &p.spec
+// newAppointment returns the part of a site's appointment that sweeps and gangs have in common.
+func newAppointment(spec *Spec, by wire.NodeID, site ManagedSite, size int, limits []wire.SiteLimit) wire.Appointment {
 	return wire.Appointment{
 		Mandate: wire.Mandate{
 			Job:     spec.ID,
 			Program: spec.Program.Sum(),
 			Size:    uint32(size),
-			By:      p.view.Self,
+			By:      by,
 			Site:    site.Name,
 			Pilots:  uint32(site.Pilots),
 			Beat:    spec.Beat,

@@ -81,6 +81,6 @@ func (n *networkChoice) choose(wanted wire.Network, list []allotment, open int, 
 }
 
 func (p *Primary) shunForNetwork(now time.Duration, m *member, fx *Effects) {
-	p.lastFailure = wire.Reason{Code: wire.ReasonNoNetwork, Detail: m.noNetwork}
-	p.shun(now, m, p.lastFailure, fx)
+	p.state.lastFailure = wire.Reason{Code: wire.ReasonNoNetwork, Detail: m.noNetwork}
+	p.Gathering.shun(now, m, p.state.lastFailure, fx)
 }

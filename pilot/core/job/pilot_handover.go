@@ -24,102 +24,98 @@ type Handover struct {
 	Msg wire.Handover // the sender sets Size and Now
 }
 
-// HandOver transfers to the hub the results of workers that ended at least pause ago. The pause lets the
-// launcher collect small results directly. HandOver returns the time at which it must be called again, or
-// 0 if that is not needed.
-func (c *Pilot) HandOver(now, pause time.Duration, hub wire.NodeID, fx *Effects) (next time.Duration) {
-	for _, w := range c.workers {
+// Handovers transfers the results of one job from a pilot to its hub.
+type Handovers struct {
+	job        wire.JobID
+	epoch      uint32
+	leadership *Leadership
+	tasks      *TaskQueue
+	workers    *WorkerSet
+
+	hub     wire.NodeID   // the hub that may fetch the workers' results; zero if none
+	tasksAt time.Duration // when a leaving pilot hands over task results; 0 if it is not leaving
+	handed  bool          // task results are being handed to the hub
+}
+
+// Start transfers to the hub the results of workers that ended at least pause ago. The pause lets the
+// launcher collect small results directly. Start returns the time at which it must be called again, or 0 if that
+// is not needed.
+func (h *Handovers) Start(now, pause time.Duration, hub wire.NodeID, fx *Effects) (next time.Duration) {
+	for _, w := range h.workers.all {
 		switch {
-		case w.handed || !c.hasResults(w):
+		case w.handed || !h.workers.hasResults(w):
 		case now < w.ended+pause:
 			if next == 0 || w.ended+pause < next {
 				next = w.ended + pause
 			}
 		default:
-			c.handOverWorker(w, hub, fx)
+			h.startWorker(w, hub, fx)
 		}
 	}
+
 	switch {
-	case c.queue == nil || c.handed:
-	case c.tasksAt == 0:
-		c.tasksAt = now + pause
+	case h.tasks.queue == nil || h.handed:
+	case h.tasksAt == 0:
+		h.tasksAt = now + pause
 		fallthrough
-	case now < c.tasksAt:
-		if next == 0 || c.tasksAt < next {
-			next = c.tasksAt
+	case now < h.tasksAt:
+		if next == 0 || h.tasksAt < next {
+			next = h.tasksAt
 		}
-	case c.queue.HasUndelivered():
-		c.handOverTasks(hub, fx)
+	case h.tasks.queue.HasUndelivered():
+		h.startTasks(hub, fx)
 	}
+
 	return next
 }
 
-// handOverTasks transfers the undelivered bundles of tasks to the hub. [Pilot.TasksEnded] transfers later ones.
-func (c *Pilot) handOverTasks(hub wire.NodeID, fx *Effects) {
-	c.handed = true
-	for _, b := range c.queue.HandOver() {
-		c.handOver(b, wire.Origin{}, hub, fx)
+// startTasks transfers the undelivered bundles of tasks to the hub. [Pilot.TasksEnded] transfers later ones.
+func (h *Handovers) startTasks(hub wire.NodeID, fx *Effects) {
+	h.handed = true
+	for _, b := range h.tasks.queue.HandOver() {
+		h.start(b, wire.Origin{}, hub, fx)
 	}
 }
 
-func (c *Pilot) handOverWorker(w *worker, hub wire.NodeID, fx *Effects) {
+func (h *Handovers) startWorker(w *worker, hub wire.NodeID, fx *Effects) {
 	w.handed = true
-	c.handOver(wire.WorkerBundle(w.local, *w.result), w.origin, hub, fx)
+	h.start(wire.WorkerBundle(w.local, *w.result), w.origin, hub, fx)
 }
 
-func (c *Pilot) handOver(b wire.Bundle, origin wire.Origin, hub wire.NodeID, fx *Effects) {
-	c.hub = hub
-	m := wire.Handover{Job: c.job, Epoch: c.epoch, Primary: c.launcher, Lease: c.lease, Bundle: b, Origin: origin}
+func (h *Handovers) start(b wire.Bundle, origin wire.Origin, hub wire.NodeID, fx *Effects) {
+	h.hub = hub
+	m := wire.Handover{Job: h.job, Epoch: h.epoch, Primary: h.leadership.launcher, Lease: h.leadership.lease, Bundle: b, Origin: origin}
 	fx.Handovers = append(fx.Handovers, Handover{hub, m})
 }
 
-// Handed records that the hub has stored a bundle.
-func (c *Pilot) Handed(id wire.BundleID) {
-	if w := c.worker(id.Key()); w != nil {
+// Stored records that the hub has stored a bundle.
+func (h *Handovers) Stored(id wire.BundleID) {
+	if w := h.workers.worker(id.Key()); w != nil {
 		w.stored = true
-	} else if c.queue != nil {
-		c.queue.Handed(id.Seq)
+	} else if h.tasks.queue != nil {
+		h.tasks.queue.Handed(id.Seq)
 	}
 }
 
-// Stopped reports whether all workers of the job on this pilot have exited.
-func (c *Pilot) Stopped() bool {
-	return !slices.ContainsFunc(c.workers, func(w *worker) bool { return w.state < wire.WorkerExited })
-}
-
-// HandedOver reports whether the hub has stored all results that the launcher has not collected.
-func (c *Pilot) HandedOver() bool {
-	pending := func(w *worker) bool { return c.hasResults(w) && !w.stored }
-	return !slices.ContainsFunc(c.workers, pending) && (c.queue == nil || c.queue.Safe())
-}
-
-// hasResults reports whether w has ended, and the launcher would collect its files.
-func (c *Pilot) hasResults(w *worker) bool {
-	if w.state != wire.WorkerExited {
-		return false
-	}
-	switch r := w.result; r.Exit.Reason {
-	case wire.ExitProgram, wire.ExitLimit:
-		return true
-	case wire.ExitDrained:
-		return !r.Root.IsZero()
-	case wire.ExitKilled: // the primary has stopped the worker, and wants its output
-		return w.started && c.queue == nil && c.evictedAt == 0
-	}
-	return false
+// AllStored reports whether the hub has stored all results that the launcher has not collected.
+func (h *Handovers) AllStored() bool {
+	pending := func(w *worker) bool { return h.workers.hasResults(w) && !w.stored }
+	return !slices.ContainsFunc(h.workers.all, pending) && (h.tasks.queue == nil || h.tasks.queue.Safe())
 }
 
 // MayRead reports whether a node may fetch the workers' results.
-func (c *Pilot) MayRead(with wire.NodeID) bool { return with == c.launcher || with == c.hub }
+func (h *Handovers) MayRead(with wire.NodeID) bool {
+	return with == h.leadership.launcher || with == h.hub
+}
 
 // AllowReader permits a hub to fetch the workers' results.
-func (c *Pilot) AllowReader(hub wire.NodeID) { c.hub = hub }
+func (h *Handovers) AllowReader(hub wire.NodeID) { h.hub = hub }
 
 // NewHolder returns the Pilot in which a hub tracks the results that leaving pilots have transferred to it
 // for one job.
 func NewHolder(now time.Duration, m *wire.Handover) *Pilot {
 	c := NewPilot(now, m.Primary, &wire.Grant{Job: m.Job, Epoch: m.Epoch, Lease: m.Lease})
-	c.primarySeenAt -= wire.MaxTime // the hub has not heard from the launcher yet
+	c.Leadership.primarySeenAt -= wire.MaxTime // the hub has not heard from the launcher yet
 	return c
 }
 
@@ -128,28 +124,27 @@ func NewHolder(now time.Duration, m *wire.Handover) *Pilot {
 func (c *Pilot) Hold(now time.Duration, pilot wire.NodeID, m *wire.Handover, fx *Effects) (wire.BundleID, error) {
 	id := m.Bundle.ID(c.job)
 	switch {
-	case c.closing:
+	case c.Workers.closing:
 		return id, ErrNotPrimary
 	case id.IsWorker():
 		return id, c.holdWorker(now, pilot, m.Bundle.Worker, m.Origin, fx)
-	case c.queue == nil:
-		c.queue = sweep.NewQueue(c.job, uint64(max(now, 1)))
+	case c.Tasks.queue == nil:
+		c.Tasks.queue = sweep.NewQueue(c.job, uint64(max(now, 1)))
 	}
-	c.withQueue(fx, func(sx *sweep.Effects) { id.Seq = c.queue.Hold(now, pilot, m.Bundle, sx) })
+	c.Tasks.withQueue(fx, func(sx *sweep.Effects) { id.Seq = c.Tasks.queue.Hold(now, pilot, m.Bundle, sx) })
 	return id, nil
 }
 
 func (c *Pilot) holdWorker(now time.Duration, pilot wire.NodeID, end *wire.WorkerEnd, origin wire.Origin, fx *Effects) error {
-	i, found := c.find(end.Attempt)
+	i, found := c.Workers.find(end.Attempt)
 	switch {
-	case found && c.workers[i].of != pilot:
+	case found && c.Workers.all[i].of != pilot:
 		return errors.New("another pilot has already handed over the results of this worker")
 	case found:
 		return nil
 	}
 	w := &worker{Attempt: end.Attempt, local: end.Attempt, origin: origin, state: wire.WorkerExited, started: true, result: &end.Result, of: pilot}
-	c.workers = slices.Insert(c.workers, i, w)
-	c.touch(w)
-	c.report(now, fx)
+	c.Workers.add(w)
+	c.Reports.report(now, fx)
 	return nil
 }

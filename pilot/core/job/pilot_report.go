@@ -10,49 +10,61 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/core/sweep"
 )
 
-// touch marks a worker as changed, to be reported.
-func (c *Pilot) touch(w *worker) {
-	c.seq++
-	w.changed = c.seq
+// A Reporter sends the state changes of a pilot's workers to the job's primary, until they are acknowledged.
+type Reporter struct {
+	job        wire.JobID
+	epoch      uint32
+	leadership *Leadership
+	tasks      *TaskQueue
+	workers    *WorkerSet
+
+	acked    uint64        // the job's primary has acknowledged the workers' state changes up to this number
+	inFlight uint64        // Seq of the unacknowledged report; 0 means none
+	due      time.Duration // when the unacknowledged report or Rejoin message is repeated
+	backoff  time.Duration
 }
 
 // report sends the workers' unacknowledged state changes to the job's primary. Only one report is in flight at a
 // time.
-func (c *Pilot) report(now time.Duration, fx *Effects) {
-	if c.inFlight == 0 && !c.closing && !c.joining() && c.acked < c.seq {
-		c.backoff = repeatBackoff.First
-		c.send(now, fx)
+func (r *Reporter) report(now time.Duration, fx *Effects) {
+	maySend := r.inFlight == 0 && !r.workers.closing && !r.tasks.joining()
+	if maySend && r.Pending() {
+		r.backoff = repeatBackoff.First
+		r.send(now, fx)
 	}
 }
 
-func (c *Pilot) send(now time.Duration, fx *Effects) {
+func (r *Reporter) send(now time.Duration, fx *Effects) {
 	var unacked []*worker
-	for _, w := range c.workers {
-		if w.changed > c.acked && w.Rank != noRank && !w.kept {
+	for _, w := range r.workers.all {
+		if w.changed > r.acked && w.Rank != noRank && !w.kept {
 			unacked = append(unacked, w)
 		}
 	}
+
 	if len(unacked) == 0 { // the changed workers were removed, which was reported separately
-		c.acked, c.inFlight = c.seq, 0
+		r.acked, r.inFlight = r.workers.seq, 0
 		return
 	}
+
 	slices.SortFunc(unacked, func(a, b *worker) int { return cmp.Compare(a.changed, b.changed) })
 	unacked = unacked[:min(len(unacked), wire.MaxWorkers)]
-	m := &wire.Report{Job: c.job, Epoch: c.epoch, Seq: unacked[len(unacked)-1].changed, Workers: make([]wire.Status, len(unacked))}
+	m := &wire.Report{Job: r.job, Epoch: r.epoch, Seq: unacked[len(unacked)-1].changed, Workers: make([]wire.Status, len(unacked))}
 	for i, w := range unacked {
 		m.Workers[i] = wire.Status{Attempt: w.Attempt, State: w.state, Result: w.result, Of: w.of, Sandbox: w.sandbox}
 		if w.origin.Generation.Start > 0 {
 			m.Workers[i].Origin = w.origin
 		}
-		if c.leader.Foreign {
+		if r.leadership.leader.Foreign {
 			conceal(&m.Workers[i])
 		}
 		if w.state == wire.WorkerRunning {
 			m.Workers[i].PID = int32(w.pid)
 		}
 	}
-	c.inFlight, c.due = m.Seq, now+c.backoff
-	fx.send(c.primary, m)
+
+	r.inFlight, r.due = m.Seq, now+r.backoff
+	fx.send(r.leadership.primary, m)
 }
 
 // conceal prepares a status for a manager of another site. Warnings name files, and digests are the keys with which
@@ -75,33 +87,29 @@ func conceal(s *wire.Status) {
 	}
 }
 
-func (c *Pilot) gone(a wire.Attempt) *wire.Report {
-	return &wire.Report{Job: c.job, Epoch: c.epoch, Workers: []wire.Status{{Attempt: a, State: wire.WorkerGone}}}
-}
-
 // Pending reports whether the primary has yet to acknowledge a change of the workers.
-func (c *Pilot) Pending() bool { return c.acked < c.seq }
+func (r *Reporter) Pending() bool { return r.acked < r.workers.seq }
 
 // Ack handles the acknowledgement of a report.
-func (c *Pilot) Ack(now time.Duration, seq uint64, fx *Effects) {
-	if seq > c.seq || seq <= c.acked {
+func (r *Reporter) Ack(now time.Duration, seq uint64, fx *Effects) {
+	if seq > r.workers.seq || seq <= r.acked {
 		return
 	}
-	c.acked = seq
-	if seq >= c.inFlight {
-		c.inFlight = 0
+	r.acked = seq
+	if seq >= r.inFlight {
+		r.inFlight = 0
 	}
-	c.report(now, fx)
+	r.report(now, fx)
 }
 
 // Up records that the job's primary is reachable, and repeats the unacknowledged messages.
 func (c *Pilot) Up(now time.Duration, fx *Effects) {
-	if c.joining() {
+	if c.Tasks.joining() {
 		c.rejoin(now, fx)
 	}
-	c.inFlight = 0
-	c.report(now, fx)
-	c.withQueue(fx, func(sx *sweep.Effects) { c.queue.Up(now, sx) })
+	c.Reports.inFlight = 0
+	c.Reports.report(now, fx)
+	c.Tasks.withQueue(fx, func(sx *sweep.Effects) { c.Tasks.queue.Up(now, sx) })
 }
 
 // remindAfter is how long a pilot waits for a lease renewal before it reports its workers again. It is
@@ -112,14 +120,14 @@ const remindAfter = 70 * time.Second
 // it considers the pilot dead. The workers would then occupy their slots for the whole lease. So Remind reports
 // the workers again, the primary stops them, and the slots become free.
 func (c *Pilot) Remind(now time.Duration, ad *wire.Advert, fx *Effects) {
-	if !c.Obeys(ad.Primary) || now < c.renewed+remindAfter {
+	if !c.Obeys(ad.Primary) || now < c.Leadership.renewed+remindAfter {
 		return
 	}
-	c.renewed = now
-	for _, w := range c.workers {
-		if w.state < wire.WorkerExited || c.queue != nil {
-			c.touch(w)
+	c.Leadership.renewed = now
+	for _, w := range c.Workers.all {
+		if w.state < wire.WorkerExited || c.Tasks.queue != nil {
+			c.Workers.touch(w)
 		}
 	}
-	c.report(now, fx)
+	c.Reports.report(now, fx)
 }

@@ -7,41 +7,53 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/core/sweep"
 )
 
-// Tasks handles a message in which a sweep's primary assigns or recalls tasks, or acknowledges results.
-func (c *Pilot) Tasks(now time.Duration, m *wire.Tasks, fx *Effects) {
-	c.withQueue(fx, func(sx *sweep.Effects) { c.queue.Tasks(now, m, sx) })
+// A TaskQueue connects the [sweep.Queue] of a pilot to the job's primary. Its methods do nothing if the job is not a
+// sweep.
+type TaskQueue struct {
+	leadership *Leadership
+	queue      *sweep.Queue // nil if the job is not a sweep, or was closed
+}
+
+// Receive handles a message in which a sweep's primary assigns or recalls tasks, or acknowledges results.
+func (q *TaskQueue) Receive(now time.Duration, m *wire.Tasks, fx *Effects) {
+	q.withQueue(fx, func(sx *sweep.Effects) { q.queue.Tasks(now, m, sx) })
 }
 
 // withQueue calls do, which operates on the task queue, and sends its reports. It does nothing if the
 // job is not a sweep.
-func (c *Pilot) withQueue(fx *Effects, do func(sx *sweep.Effects)) {
-	if c.queue == nil {
+func (q *TaskQueue) withQueue(fx *Effects, do func(sx *sweep.Effects)) {
+	if q.queue == nil {
 		return
 	}
 
 	do(&fx.Effects)
 	for _, r := range fx.Reports {
-		fx.send(c.primary, r)
+		fx.send(q.leadership.primary, r)
 	}
 	fx.Reports = nil
 }
 
-// TasksEnded records the executor's next bundle of task results.
-func (c *Pilot) TasksEnded(now time.Duration, b wire.Bundle, fx *Effects) {
-	c.withQueue(fx, func(sx *sweep.Effects) { c.queue.Ended(now, b, sx) })
-	if c.queue != nil && c.handed {
-		c.handOverTasks(c.hub, fx)
-	}
-}
-
 // Recall withdraws the tasks that have not started, because the pilot is leaving. It reports whether the
 // job is a sweep whose workers are now idle.
-func (c *Pilot) Recall(why wire.Reason, fx *Effects) bool {
-	c.withQueue(fx, func(sx *sweep.Effects) { c.queue.Drain(why, sx) })
-	return c.queue != nil && c.queue.Idle()
+func (q *TaskQueue) Recall(why wire.Reason, fx *Effects) bool {
+	q.withQueue(fx, func(sx *sweep.Effects) { q.queue.Drain(why, sx) })
+	return q.queue != nil && q.queue.Idle()
 }
 
-// ReturnTasks withdraws the tasks that have not started. Unlike [Pilot.Recall], it does not affect later batches.
-func (c *Pilot) ReturnTasks(fx *Effects) {
-	c.withQueue(fx, func(sx *sweep.Effects) { c.queue.Recall(sx) })
+// Return withdraws the tasks that have not started. Unlike [TaskQueue.Recall], it does not affect later batches.
+func (q *TaskQueue) Return(fx *Effects) {
+	q.withQueue(fx, func(sx *sweep.Effects) { q.queue.Recall(sx) })
+}
+
+// IsSweep reports whether the job is a sweep that is still active on this pilot.
+func (q *TaskQueue) IsSweep() bool { return q.queue != nil }
+
+func (q *TaskQueue) joining() bool { return q.queue != nil && q.queue.Joining() }
+
+// TasksEnded records the executor's next bundle of task results.
+func (c *Pilot) TasksEnded(now time.Duration, b wire.Bundle, fx *Effects) {
+	c.Tasks.withQueue(fx, func(sx *sweep.Effects) { c.Tasks.queue.Ended(now, b, sx) })
+	if c.Tasks.queue != nil && c.Handovers.handed {
+		c.Handovers.startTasks(c.Handovers.hub, fx)
+	}
 }

@@ -40,28 +40,23 @@ func renewEvery(lease time.Duration) time.Duration {
 //
 // Methods take the time on the node's monotonic clock and append to an [Effects].
 type Primary struct {
-	spec   Spec
-	view   View
-	epoch  uint32
-	policy policy
+	Pilots    *PilotSet
+	Gathering *Gathering
 
-	ranks     rankTable
-	pilots    pilotSet
-	gathering gathering
-	network   networkChoice
-	advert    advertiser
-	takeover  *takeover // nil unless the job is a gang that can have managers
+	spec     *Spec // shared with the parts, and never modified
+	view     *View
+	state    *runState
+	ranks    *rankTable
+	courier  *courier
+	network  networkChoice
+	advert   advertiser
+	policy   policy
+	takeover *takeover // nil unless the job is a gang that can have managers
 
 	cutOffUntil time.Duration // the last time at which this node was disconnected; see [Primary.NoteCutOff]
 	lastInput   time.Duration
 	wokeAt      time.Duration // the first input after this machine slept; 0 if it never did
 	stuckAt     time.Duration // when the job ends for lack of usable pilots; 0 if it has some
-	lastFailure wire.Reason
-
-	stopping     *End // the outcome, while the workers are being stopped
-	stopDeadline time.Duration
-	end          *End
-	endedAt      time.Duration
 }
 
 // A View gives the manager of a job, a [Primary], information about its node and the other nodes. The functions are
@@ -90,18 +85,25 @@ func NewPrimary(now time.Duration, spec Spec, view View) (*Primary, error) {
 	if err != nil {
 		return nil, err
 	}
+	spec.Epoch = max(1, spec.Epoch)
+
+	ranks := newRankTable(spec.ID, spec.Want)
+	pilots := &PilotSet{spec: &spec, view: &view, ranks: ranks, byID: make(map[wire.NodeID]*member)}
 	p := &Primary{
-		spec:   spec,
-		view:   view,
-		epoch:  max(1, spec.Epoch),
-		ranks:  newRankTable(spec.Want),
-		pilots: pilotSet{byID: make(map[wire.NodeID]*member)},
-		advert: advertiser{due: now},
+		Pilots:    pilots,
+		Gathering: &Gathering{spec: &spec, ranks: ranks, pilots: pilots},
+		spec:      &spec,
+		view:      &view,
+		state:     new(runState),
+		ranks:     ranks,
+		advert:    advertiser{due: now},
 	}
+
 	p.policy, err = newPolicy(now, p)
 	if err != nil {
 		return nil, err
 	}
+	p.courier = &courier{spec: &spec, self: view.Self, state: p.state, ranks: ranks, origins: p.takeover, uses: p.policy.uses}
 	return p, nil
 }
 
@@ -118,25 +120,22 @@ func (p *Primary) Sweep() *Sweep {
 }
 
 // Epoch returns the job's epoch, a number that grows each time a new launcher takes over the job.
-func (p *Primary) Epoch() uint32 { return p.epoch }
+func (p *Primary) Epoch() uint32 { return p.spec.Epoch }
 
 // Size returns the number of the job's ranks.
 func (p *Primary) Size() int { return p.spec.Want }
 
-// active reports whether the job is neither being stopped nor has ended.
-func (p *Primary) active() bool { return p.stopping == nil && p.end == nil }
-
 // Wanted returns the number of additional workers for which the job accepts claims now.
 func (p *Primary) Wanted(now time.Duration) int {
-	if !p.active() || now < p.gathering.pausedUntil {
+	if !p.state.active() || now < p.Gathering.pausedUntil {
 		return 0
 	}
-	return max(0, p.policy.wanted()-p.gathering.workers)
+	return max(0, p.policy.wanted()-p.Gathering.workers)
 }
 
 // Remaining returns the number of workers that the job has work for, including running ones.
 func (p *Primary) Remaining() int {
-	if !p.active() {
+	if !p.state.active() {
 		return 0
 	}
 	return p.policy.remaining()
@@ -148,23 +147,6 @@ func (p *Primary) Uses(id wire.NodeID) bool { return p.policy.uses(id) }
 
 // Runs reports whether a is the newest attempt of a rank or task, and is still running on node.
 func (p *Primary) Runs(node wire.NodeID, a wire.Attempt) bool { return p.policy.runs(node, a) }
-
-// Granted reports whether a pilot has workers of the job.
-func (p *Primary) Granted(pilot wire.NodeID) bool {
-	m := p.pilots.byID[pilot]
-	return m != nil && len(m.live) > 0
-}
-
-// Pilots returns the number of pilots that have workers of the job.
-func (p *Primary) Pilots() int {
-	n := 0
-	for _, m := range p.pilots.sorted {
-		if len(m.live) > 0 {
-			n++
-		}
-	}
-	return n
-}
 
 // Locate returns the pilot on which a worker's attempt runs. If it does not run, Locate returns zero, and
 // whether it is the newest attempt of its rank and has succeeded.
@@ -194,13 +176,14 @@ func (p *Primary) Counts() Counts {
 	c := Counts{
 		Want: p.spec.Want,
 		Open: len(p.ranks.open),
-		Held: p.gathering.workers,
+		Held: p.Gathering.workers,
 		Live: p.ranks.live,
 		Done: p.ranks.count(rankDone, rankDone),
-		Idle: p.gathering.idle,
+		Idle: p.Gathering.idle,
 	}
-	for _, m := range p.pilots.sorted {
-		if p.awaitsAnswer(m) {
+
+	for _, m := range p.Pilots.sorted {
+		if p.courier.awaitsAnswer(m) {
 			c.Waiting++
 		}
 	}

@@ -51,14 +51,15 @@ func (r *rank) hasSucceeded() bool {
 
 // A rankTable holds the ranks of a job.
 type rankTable struct {
+	job        wire.JobID
 	all        []rank
 	open       []uint32 // ranks that need an attempt, ascending
 	live       int      // attempts that are assigned to a pilot
 	unfinished int      // ranks that are not in a final state
 }
 
-func newRankTable(n int) rankTable {
-	t := rankTable{all: make([]rank, n), open: make([]uint32, n), unfinished: n}
+func newRankTable(job wire.JobID, n int) *rankTable {
+	t := &rankTable{job: job, all: make([]rank, n), open: make([]uint32, n), unfinished: n}
 	for i := range t.open {
 		t.open[i] = uint32(i)
 	}
@@ -164,4 +165,15 @@ func insert(list []uint32, v uint32) []uint32 {
 		return list
 	}
 	return slices.Insert(list, i, v)
+}
+
+// update reports a change of the newest attempt of rank i. The caller may complete the returned Update.
+func (t *rankTable) update(fx *Effects, i uint32, c Change, reason wire.Reason) *Update {
+	r := &t.all[i]
+	u := Update{Key: wire.Key{Job: t.job, Rank: i, Attempt: r.attempt}, Change: c, Node: r.node, Reason: reason}
+	if r.result != nil {
+		u.Result = *r.result
+	}
+	fx.Updates = append(fx.Updates, u)
+	return &fx.Updates[len(fx.Updates)-1]
 }

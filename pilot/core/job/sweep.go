@@ -30,7 +30,7 @@ func newSweep(now time.Duration, p *Primary) (*Sweep, error) {
 		return nil, err
 	}
 	s := &Sweep{p: p, tasks: tasks}
-	if s.p.IsManager() || p.epoch > 1 {
+	if s.p.IsManager() || p.spec.Epoch > 1 {
 		tasks.Takeover.Begin(now)
 	}
 	return s, nil
@@ -86,10 +86,10 @@ func (s *Sweep) Prepared(now time.Duration, batch uint64, root, times wire.Diges
 // collected runs the bundle's tasks again if their results could not be fetched.
 func (s *Sweep) collected(now time.Duration, node wire.NodeID, id wire.BundleID, err string, fx *Effects) {
 	s.dispatch(now, fx, func(sx *sweep.Effects) { s.tasks.Collected(now, node, id.Seq, err, sx) })
-	if s.p.stopping != nil && err == "" {
+	if s.p.state.stopping != nil && err == "" {
 		// Extend the deadline while downloads succeed: thousands of result bundles may have accumulated
 		// while the launcher was offline.
-		s.p.stopDeadline = max(s.p.stopDeadline, now+collectTimeout)
+		s.p.state.stopDeadline = max(s.p.state.stopDeadline, now+collectTimeout)
 	}
 	s.p.advance(now, fx)
 }
@@ -103,7 +103,7 @@ func (s *Sweep) Recorded(now time.Duration, node wire.NodeID, bundle uint64, fx 
 // dispatch calls the dispatcher through do, unless the job has ended, and applies its effects.
 func (s *Sweep) dispatch(now time.Duration, fx *Effects, do func(*sweep.Effects)) {
 	p := s.p
-	if p.end != nil {
+	if p.state.end != nil {
 		return
 	}
 
@@ -116,15 +116,15 @@ func (s *Sweep) dispatch(now time.Duration, fx *Effects, do func(*sweep.Effects)
 	broken, released := fx.Broken, fx.Released
 	fx.Broken, fx.Released = nil, nil
 	for _, b := range broken {
-		if m := p.pilots.byID[b.Node]; m != nil {
-			p.shun(now, m, b.Reason, fx)
+		if m := p.Pilots.byID[b.Node]; m != nil {
+			p.Gathering.shun(now, m, b.Reason, fx)
 			s.dismiss(now, m, b.Reason, fx)
 		}
 	}
 	for _, r := range released {
-		if m := p.pilots.byID[r.Node]; m != nil {
+		if m := p.Pilots.byID[r.Node]; m != nil {
 			s.dismiss(now, m, r.Reason, fx)
-			fx.send(m.id, &wire.Refuse{Job: p.spec.ID, Epoch: p.epoch, Backoff: p.spec.Lease, Final: r.Reason})
+			fx.send(m.id, &wire.Refuse{Job: p.spec.ID, Epoch: p.spec.Epoch, Backoff: p.spec.Lease, Final: r.Reason})
 		}
 	}
 }
@@ -177,10 +177,10 @@ func (s *Sweep) runs(node wire.NodeID, a wire.Attempt) bool {
 
 func (s *Sweep) exited(now time.Duration, m *member, i uint32, fx *Effects) {
 	p := s.p
-	if p.stopping != nil {
+	if p.state.stopping != nil {
 		p.unassign(now, i, fx)
 		p.ranks.finish(i, rankStopped)
-		p.update(fx, i, Stopped, wire.Reason{})
+		p.ranks.update(fx, i, Stopped, wire.Reason{})
 		return
 	}
 	res := p.ranks.all[i].result
@@ -189,14 +189,14 @@ func (s *Sweep) exited(now time.Duration, m *member, i uint32, fx *Effects) {
 		m.maxWorkers = p.ranks.occupying(m)
 		return
 	}
-	p.checkStart(now, m, res, fx)
+	p.Gathering.checkStart(now, m, res, fx)
 	p.lose(now, i, res.Exit, fx)
 }
 
 func (s *Sweep) lost(_ time.Duration, i uint32, _ wire.Exit, _ *Effects) { s.p.ranks.reopen(i) }
 
 func (s *Sweep) workersChanged(now time.Duration, m *member, fx *Effects) {
-	if s.p.stopping != nil {
+	if s.p.state.stopping != nil {
 		return
 	}
 	workers := s.p.ranks.occupying(m)
@@ -226,17 +226,17 @@ func (s *Sweep) ExpectHosts(wait time.Duration) { s.tasks.Hosts.Expect(wait) }
 // are left.
 func (s *Sweep) tick(now time.Duration, fx *Effects) {
 	p := s.p
-	for _, m := range p.pilots.sorted {
+	for _, m := range p.Pilots.sorted {
 		// Silence is measured in unanswered renewals and not in time, because this machine may have slept.
 		silence := time.Duration(m.unanswered) * renewEvery(p.spec.Shortest)
 		s.tasks.Silent(m.id, silence > 3*renewEvery(p.spec.Lease))
 	}
 	s.dispatch(now, fx, func(sx *sweep.Effects) { s.tasks.Tick(now, sx) })
-	if !p.active() {
+	if !p.state.active() {
 		return
 	}
 	for _, id := range s.tasks.Unused(now, len(p.ranks.open) == 0) {
-		if m := p.pilots.byID[id]; m != nil {
+		if m := p.Pilots.byID[id]; m != nil {
 			s.dismiss(now, m, wire.Reason{Code: wire.ReasonNoMoreTasks}, fx)
 		}
 	}
@@ -261,11 +261,11 @@ func (s *Sweep) finish(now time.Duration, fx *Effects) {
 	p := s.p
 	switch {
 	case s.p.IsManager(): // only the launcher ends the job
-	case p.stopping == nil && !s.tasks.Stopped().IsZero():
+	case p.state.stopping == nil && !s.tasks.Stopped().IsZero():
 		p.halt(now, s.verdict(), fx)
-	case s.tasks.Ended() && (p.stopping == nil || p.ranks.unfinished == 0):
+	case s.tasks.Ended() && (p.state.stopping == nil || p.ranks.unfinished == 0):
 		p.close(now, s.verdict(), fx)
-	case s.starved && p.stopping == nil:
+	case s.starved && p.state.stopping == nil:
 		p.Cancel(now, Sites, false, fx)
 	}
 }

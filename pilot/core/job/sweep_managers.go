@@ -17,14 +17,14 @@ func (s *Sweep) PartitionsStale() bool { return s.tasks.Shares.Stale() }
 // every call. near lists the sites whose pilots stop when the launcher does. The caller signs
 // the mandates.
 func (s *Sweep) Appointments(sites []ManagedSite, near []string) []wire.Appointment {
-	spec := &s.p.spec
+	spec := s.p.spec
 	var names []string
 	for _, site := range sites {
 		names = append(names, site.Name)
 	}
 	workers := make([]int, len(sites))
 	spare := spec.Want
-	for _, m := range s.p.pilots.sorted {
+	for _, m := range s.p.Pilots.sorted {
 		if i := slices.Index(names, m.site); i >= 0 {
 			workers[i] += len(m.live)
 		}
@@ -44,7 +44,7 @@ func (s *Sweep) Appointments(sites []ManagedSite, near []string) []wire.Appointm
 	var list []wire.Appointment
 	for i, partition := range s.tasks.Shares.Partitions(names, weights, near) {
 		size := max(1, workers[i])
-		a := s.p.appointment(sites[i], size, []wire.SiteLimit{sites[i].limit(size)})
+		a := newAppointment(spec, s.p.view.Self, sites[i], size, []wire.SiteLimit{sites[i].limit(size)})
 		a.Queue = sites[i].Queue || working[i] == 0 && weights[i] > 0
 		a.Tasks = uint32(spec.Sweep.Tasks)
 		a.Partition = wire.TaskSetOf(partition)
@@ -82,7 +82,7 @@ func (s *Sweep) Rejoin(now time.Duration, from wire.NodeID, site string, r *wire
 	if p.Beat() == 0 {
 		return
 	}
-	m := p.pilots.add(now, from)
+	m := p.Pilots.add(now, from)
 	if m == nil {
 		return
 	}
@@ -103,9 +103,9 @@ func (s *Sweep) Rejoin(now time.Duration, from wire.NodeID, site string, r *wire
 		workers := min(int(r.Workers), room(), len(p.ranks.open))
 		if m.isGuest() {
 			workers = min(workers, p.guestRoom(now, m))
-			p.pilots.guestOf(m).countStarts(now, workers)
+			p.Pilots.guestOf(m).countStarts(now, workers)
 		}
-		if _, unfit := p.pilots.unfitSites[site]; !m.shunned && !(unfit && m.isGuest()) {
+		if _, unfit := p.Pilots.unfitSites[site]; !m.shunned && !(unfit && m.isGuest()) {
 			s.adopt(m, r.Claim, workers, fx)
 		}
 	}
@@ -116,10 +116,10 @@ func (s *Sweep) Rejoin(now time.Duration, from wire.NodeID, site string, r *wire
 
 // adopt gives ranks to n workers that are already running on a pilot.
 func (s *Sweep) adopt(m *member, claim uint64, n int, fx *Effects) {
-	ranks := &s.p.ranks
+	ranks := s.p.ranks
 	for _, i := range ranks.assign(n, m, claim) {
 		ranks.all[i].confirmed = true
 		m.adopted = append(m.adopted, ranks.newest(i))
-		s.p.update(fx, i, Granted, wire.Reason{})
+		s.p.ranks.update(fx, i, Granted, wire.Reason{})
 	}
 }
