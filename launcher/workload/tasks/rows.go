@@ -12,8 +12,8 @@ import (
 type rows struct {
 	refs   []rowRef // by task index
 	blocks [][]byte // the encoded rows, in the order in which they were set
-	places []place
-	ids    map[place]int // index in places
+	labels []labels
+	ids    map[labels]int // index in labels
 	spill  spill
 }
 
@@ -29,9 +29,7 @@ const blockSize = math.MaxUint16
 
 var states = [...]State{Waiting, Done, Failed}
 
-type place struct{ site, host string }
-
-func newRows(n int) rows { return rows{refs: make([]rowRef, n), ids: make(map[place]int)} }
+func newRows(n int) rows { return rows{refs: make([]rowRef, n), ids: make(map[labels]int)} }
 
 func (s *rows) state(index int) State { return states[s.refs[index].state] }
 
@@ -49,7 +47,7 @@ func (s *rows) set(index int, r Row) {
 		r.Result = ""
 	}
 
-	const maxNumbers = 7 * binary.MaxVarintLen64
+	const maxNumbers = (len(numbers{}) + 3) * binary.MaxVarintLen64
 	size := maxNumbers + len(r.Result)
 	if len(s.blocks) == 0 || len(s.blocks[len(s.blocks)-1])+size > blockSize {
 		s.blocks = append(s.blocks, nil)
@@ -60,28 +58,22 @@ func (s *rows) set(index int, r Row) {
 
 	b := s.blocks[len(s.blocks)-1]
 	s.refs[index] = rowRef{uint32(len(s.blocks)), uint16(len(b)), uint8(max(0, slices.Index(states[:], r.State)))}
-	at := s.placeID(place{r.Site, r.Host})
-	for _, n := range [...]int64{int64(r.Exit), toMicros(r.Seconds), toMicros(r.CPU), r.Memory, int64(at), length, spilledAt} {
+	packed, text := r.pack()
+	for _, n := range packed {
+		b = binary.AppendVarint(b, n)
+	}
+	for _, n := range [...]int64{int64(s.labelsID(text)), length, spilledAt} {
 		b = binary.AppendVarint(b, n)
 	}
 	s.blocks[len(s.blocks)-1] = append(b, r.Result...)
 }
 
-// toMicros converts seconds to microseconds. It returns 0 for a time that is negative or absurdly long.
-func toMicros(seconds float64) int64 {
-	const maxSeconds = 1e9 // up to here, a float64 has room for six decimals
-	if seconds > 0 && seconds <= maxSeconds {
-		return int64(math.Round(seconds * 1e6))
-	}
-	return 0
-}
-
-func (s *rows) placeID(p place) int {
-	id, ok := s.ids[p]
+func (s *rows) labelsID(text labels) int {
+	id, ok := s.ids[text]
 	if !ok {
-		id = len(s.places)
-		s.ids[p] = id
-		s.places = append(s.places, p)
+		id = len(s.labels)
+		s.ids[text] = id
+		s.labels = append(s.labels, text)
 	}
 	return id
 }
@@ -99,8 +91,12 @@ func (s *rows) get(index int) Row {
 		return n
 	}
 
-	exit, seconds, cpu, memory := next(), next(), next(), next()
-	at, length, spilledAt := s.places[next()], next(), next()
+	var n numbers
+	for i := range n {
+		n[i] = next()
+	}
+	text, length, spilledAt := s.labels[next()], next(), next()
+
 	var result string
 	if spilledAt >= 0 {
 		result = s.spill.get(spilledAt, length)
@@ -108,14 +104,5 @@ func (s *rows) get(index int) Row {
 		result = string(b[:length])
 	}
 
-	return Row{
-		State:   states[ref.state],
-		Exit:    int(exit),
-		Seconds: float64(seconds) / 1e6,
-		Site:    at.site,
-		Host:    at.host,
-		Result:  result,
-		CPU:     float64(cpu) / 1e6,
-		Memory:  memory,
-	}
+	return unpackRow(states[ref.state], n, text, result)
 }

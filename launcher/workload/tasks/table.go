@@ -2,7 +2,6 @@ package tasks
 
 import (
 	"bytes"
-	"cmp"
 	"encoding/csv"
 	"errors"
 	"fmt"
@@ -17,38 +16,12 @@ import (
 // TableName is the name of the file in an output directory that lists the outcome of each task.
 const TableName = "tasks.csv"
 
-// columns lists the columns that every tasks.csv has. A column for each sweep parameter is inserted after
-// the first. The columns for the keys of JSON results follow the last.
-var columns = []string{"task", "state", "exit", "seconds", "site", "host", "result", "cpu_seconds", "peak_memory"}
-
 // eachColumn is the name of the column for the value of --each.
 const eachColumn = "value"
 
 // maxResult is the maximum number of bytes of a task's last output line in the table, unless the line is a
 // JSON object.
 const maxResult = 1000
-
-// A State is the outcome of a task.
-type State string
-
-// The states of tasks.
-const (
-	Waiting State = "waiting" // the task has not ended, or its results have not arrived
-	Done    State = "done"    // the task exited with status 0
-	Failed  State = "failed"
-)
-
-// A Row is the outcome of one task.
-type Row struct {
-	State   State
-	Exit    int     // exit status as a shell reports it: 128+n for signal n
-	Seconds float64 // run time of the task's program
-	Site    string
-	Host    string
-	Result  string  // the last line that the task printed
-	CPU     float64 // CPU time of the task's processes in seconds; 0 if unknown
-	Memory  int64   // peak memory use of the task's processes in bytes; 0 if unknown
-}
 
 // A Table holds the contents of tasks.csv, with one row for each task of a sweep. The file is standard
 // CSV. Each line has all values of its task, so a single line can replace an older one.
@@ -183,22 +156,7 @@ func (t *Table) AppendRow(b []byte, index int) []byte {
 func (t *Table) appendRow(b []byte, index int, r Row) []byte {
 	b = strconv.AppendInt(b, int64(t.sweep.Number(index)), 10)
 	b = appendCells(b, t.sweep.Values(index)...)
-	b = append(append(b, ','), r.State...)
-	if r.State == Waiting {
-		b = append(b, ",,"...)
-	} else {
-		b = strconv.AppendInt(append(b, ','), int64(r.Exit), 10)
-		b = strconv.AppendFloat(append(b, ','), r.Seconds, 'f', 3, 64)
-	}
-	b = append(appendCells(b, r.Site, r.Host, r.Result), ',')
-	if r.CPU > 0 {
-		b = strconv.AppendFloat(b, r.CPU, 'f', -1, 64)
-	}
-	b = append(b, ',')
-	if r.Memory > 0 {
-		b = strconv.AppendInt(b, r.Memory, 10)
-	}
-	return b
+	return r.appendTo(b)
 }
 
 // appendCells appends cells to a line of CSV, each after a comma.
@@ -301,16 +259,9 @@ func (t *Table) Read(in io.Reader) error {
 			return fmt.Errorf("%s: the sweep has no task %q", TableName, f[0])
 		}
 
-		row := Row{State: State(f[state]), Site: f[state+3], Host: f[state+4], Result: f[state+5]}
-		switch row.State {
-		case Waiting:
-			row = Row{}
-		case Done, Failed:
-			if err := row.parseNumbers(f[state:]); err != nil {
-				return fmt.Errorf("%s: task %d: %w", TableName, number, err)
-			}
-		default:
-			return fmt.Errorf("%s: task %d: unknown state %q", TableName, number, row.State)
+		row, err := parseRow(f[state:])
+		if err != nil {
+			return fmt.Errorf("%s: task %d: %w", TableName, number, err)
 		}
 		t.Set(index, row)
 	}
@@ -334,16 +285,6 @@ func (c *completeLines) Read(p []byte) (int, error) {
 	n := copy(p, c.buf.Next(min(len(p), c.complete)))
 	c.complete -= n
 	return n, nil
-}
-
-// parseNumbers sets the numeric fields of r. The cells start at the column "state".
-func (r *Row) parseNumbers(cells []string) error {
-	var errs [4]error
-	r.Exit, errs[0] = strconv.Atoi(cells[1])
-	r.Seconds, errs[1] = strconv.ParseFloat(cells[2], 64)
-	r.CPU, errs[2] = strconv.ParseFloat(cmp.Or(cells[6], "0"), 64)
-	r.Memory, errs[3] = strconv.ParseInt(cmp.Or(cells[7], "0"), 10, 64)
-	return errors.Join(errs[:]...)
 }
 
 // colourCode matches the escape sequences with which programs colour their output or move the cursor.

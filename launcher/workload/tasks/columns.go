@@ -1,0 +1,109 @@
+package tasks
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"math"
+	"strconv"
+)
+
+// columns lists the columns that every tasks.csv has. A column for each sweep parameter is inserted after
+// the first. The columns for the keys of JSON results follow the last.
+var columns = []string{"task", "state", "exit", "seconds", "site", "host", "result", "cpu_seconds", "peak_memory"}
+
+// A State is the outcome of a task.
+type State string
+
+// The states of tasks.
+const (
+	Waiting State = "waiting" // the task has not ended, or its results have not arrived
+	Done    State = "done"    // the task exited with status 0
+	Failed  State = "failed"
+)
+
+// A Row is the outcome of one task. Each field is a column, and the functions in this file are the only ones
+// that list them.
+type Row struct {
+	State   State
+	Exit    int     // exit status as a shell reports it: 128+n for signal n
+	Seconds float64 // run time of the task's program
+	Site    string
+	Host    string
+	Result  string  // the last line that the task printed
+	CPU     float64 // CPU time of the task's processes in seconds; 0 if unknown
+	Memory  int64   // peak memory use of the task's processes in bytes; 0 if unknown
+}
+
+// appendTo appends the cells of r from the column "state" on, each after a comma.
+func (r *Row) appendTo(b []byte) []byte {
+	b = append(append(b, ','), r.State...)
+	if r.State == Waiting {
+		b = append(b, ",,"...)
+	} else {
+		b = strconv.AppendInt(append(b, ','), int64(r.Exit), 10)
+		b = strconv.AppendFloat(append(b, ','), r.Seconds, 'f', 3, 64)
+	}
+
+	b = append(appendCells(b, r.Site, r.Host, r.Result), ',')
+	if r.CPU > 0 {
+		b = strconv.AppendFloat(b, r.CPU, 'f', -1, 64)
+	}
+	b = append(b, ',')
+	if r.Memory > 0 {
+		b = strconv.AppendInt(b, r.Memory, 10)
+	}
+	return b
+}
+
+// parseRow is the inverse of [Row.appendTo].
+func parseRow(cells []string) (Row, error) {
+	r := Row{State: State(cells[0]), Site: cells[3], Host: cells[4], Result: cells[5]}
+	if r.State == Waiting {
+		return Row{}, nil
+	}
+	if r.State != Done && r.State != Failed {
+		return Row{}, fmt.Errorf("unknown state %q", r.State)
+	}
+
+	var errs [len(numbers{})]error
+	r.Exit, errs[0] = strconv.Atoi(cells[1])
+	r.Seconds, errs[1] = strconv.ParseFloat(cells[2], 64)
+	r.CPU, errs[2] = strconv.ParseFloat(cmp.Or(cells[6], "0"), 64)
+	r.Memory, errs[3] = strconv.ParseInt(cmp.Or(cells[7], "0"), 10, 64)
+	return r, errors.Join(errs[:]...)
+}
+
+// The compact form in which [rows] stores the fields of a Row, other than State and Result.
+type (
+	numbers [4]int64
+	labels  struct{ site, host string } // text that many rows share, which is stored once
+)
+
+// pack returns the compact form of r.
+func (r *Row) pack() (numbers, labels) {
+	return numbers{int64(r.Exit), toMicros(r.Seconds), toMicros(r.CPU), r.Memory}, labels{r.Site, r.Host}
+}
+
+// unpackRow is the inverse of [Row.pack].
+func unpackRow(state State, n numbers, text labels, result string) Row {
+	return Row{
+		State:   state,
+		Exit:    int(n[0]),
+		Seconds: float64(n[1]) / 1e6,
+		Site:    text.site,
+		Host:    text.host,
+		Result:  result,
+		CPU:     float64(n[2]) / 1e6,
+		Memory:  n[3],
+	}
+}
+
+// toMicros converts seconds to microseconds. It returns 0 for a time that is negative or absurdly long.
+func toMicros(seconds float64) int64 {
+	const maxSeconds = 1e9 // up to here, a float64 has room for six decimals
+	if seconds > 0 && seconds <= maxSeconds {
+		return int64(math.Round(seconds * 1e6))
+	}
+	return 0
+}
