@@ -56,8 +56,16 @@ func (e *Error) Error() string {
 	return hint.Add(fmt.Sprintf("%s%s: %v", hint.SiteLabel(e.Site), e.operation(), e.Err), e.Advice())
 }
 
+// The parts of an error, for programs that display it.
+type (
+	// A Failure is a message with its site, code and hints.
+	Failure = hint.Failure
+	// Failures has one element for each error that was joined.
+	Failures = hint.Failures
+)
+
 // Failures implements [hint.Describer].
-func (e *Error) Failures() hint.Failures {
+func (e *Error) Failures() Failures {
 	cause := hint.Of(e.Err)
 	if cause == nil {
 		cause = hint.Failures{{Text: fmt.Sprint(e.Err)}}

@@ -43,15 +43,15 @@ var rules = []rule{
 	{packages: "pilot/... overlay/... staging/... cmd/zorilla-pilot", only: "overlay/... staging/... pilot/...",
 		never:  "github.com/pkg/sftp golang.org/x/crypto/ssh/... github.com/aws/... github.com/urfave/cli/...",
 		reason: "the pilot is copied to every host and must stay small"},
-	{packages: "launcher/...", except: "launcher launcher/e2e/...", never: "backends/... cmd/... examples/... github.com/urfave/cli/...",
+	{packages: "launcher/...", except: "launcher launcher/frontend launcher/e2e/...", never: "backends/... cmd/... examples/... github.com/urfave/cli/...",
 		reason: "the launcher gets its backends and its arguments from the caller"},
 	{packages: "launcher/format launcher/sites launcher/software/... launcher/tool launcher/workload/... launcher/record/... launcher/control/...",
-		never:  "launcher launcher/provision/... launcher/session launcher/results/... launcher/runner launcher/daemon/...",
+		never:  "launcher launcher/frontend launcher/provision/... launcher/session launcher/results/... launcher/runner launcher/daemon/...",
 		reason: "descriptions and records do not depend on a running session"},
-	{packages: "launcher/provision/... launcher/results/...", never: "launcher launcher/session launcher/runner launcher/daemon/...",
+	{packages: "launcher/provision/... launcher/results/...", never: "launcher launcher/frontend launcher/session launcher/runner launcher/daemon/...",
 		reason: "it gets a small interface, not the session"},
 	{packages: "cmd/... examples/... launcher/slurm/... launcher/python", never: "launcher/runner launcher/session",
-		reason: "a front end submits jobs only through package launcher"},
+		reason: "a front end submits jobs only through package frontend"},
 	{packages: "./...", except: "overlay/wire", never: "github.com/fxamacker/cbor/...",
 		reason: "only overlay/wire knows the encoding"},
 	{packages: pure, only: pure + " gat gat/iaas launcher/format", never: "net net/http/... os/... sync/... log/... syscall crypto/tls golang.org/x/sys/... gat/filelock gat/procstat",
@@ -132,7 +132,7 @@ func TestImportsReportsViolations(t *testing.T) {
 	}
 	want := []string{
 		"backends/ssh must not import pilot: a backend knows only the site API",
-		"cmd/zorilla must not import launcher/runner: a front end submits jobs only through package launcher",
+		"cmd/zorilla must not import launcher/runner: a front end submits jobs only through package frontend",
 		"gat calls RemoveAll, which empties what is mounted in a directory: use staging/disk",
 		"gat must not import golang.org/x/sys/unix: it needs only the standard library",
 		"internal is outside the fixed top-level folders",
@@ -154,12 +154,7 @@ func TestImportsReportsViolations(t *testing.T) {
 // inspect returns the sorted rule violations in a module.
 func inspect(t *testing.T, root fs.FS) []string {
 	t.Helper()
-	mod, err := fs.ReadFile(root, "go.mod")
-	if err != nil {
-		t.Fatal(err)
-	}
-	line, _, _ := bufio.NewReader(bytes.NewReader(mod)).ReadLine()
-	module := strings.TrimPrefix(string(line), "module ")
+	module := moduleOf(t, root)
 	found := make(map[string]bool)
 	report := func(format string, args ...any) { found[fmt.Sprintf(format, args...)] = true }
 
@@ -168,6 +163,17 @@ func inspect(t *testing.T, root fs.FS) []string {
 		return nil
 	}
 	return slices.Sorted(maps.Keys(found))
+}
+
+// moduleOf returns the path of a module.
+func moduleOf(t *testing.T, root fs.FS) string {
+	t.Helper()
+	mod, err := fs.ReadFile(root, "go.mod")
+	if err != nil {
+		t.Fatal(err)
+	}
+	line, _, _ := bufio.NewReader(bytes.NewReader(mod)).ReadLine()
+	return strings.TrimPrefix(string(line), "module ")
 }
 
 // eachFile parses each file of program code in a module.

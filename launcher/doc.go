@@ -26,16 +26,10 @@
 // For other machines a build comes before an installed program, because its version is certain.
 // Pilot and launcher must be of the same version of Zorilla.
 //
-// # Front ends
-//
-// The zorilla command, its sbatch and the Python pool submit all jobs through this package. They use
-// the lower-level [Submission], which delivers every event and blocks until the job ends. [Prepare]
-// makes one with a session of its own, as "zorilla run" does. [Connect] uses a session that
-// "zorilla up" has started.
-//
 // # Stability
 //
 // These packages have a stable API: launcher, gat, gat/iaas, gat/gattest, backends/all and
-// pilot/jel. All others, including the packages below this one, may change in any release. Where
-// this package has an alias for one of their types, use the alias.
+// pilot/jel. All others, including the packages below this one, may change in any release. This
+// package has an alias for each of their types that its API uses. Such a type is stable, but its
+// other name is not.
 package launcher

@@ -6,6 +6,8 @@ import (
 	"iter"
 	"sync"
 	"time"
+
+	"github.com/zorilla-grid/zorilla/launcher/frontend"
 )
 
 // A Job is a job that [Session.Submit] has started. It is safe for concurrent use.
@@ -19,17 +21,29 @@ type Job struct {
 	result Result
 }
 
+// A Result describes how a job ended.
+type Result struct {
+	Run     string // the name by which "zorilla logs" and other commands know the job
+	Out     string // the output directory
+	Outcome Outcome
+	Exit    int   // the exit status that "zorilla run" would have
+	Err     error // the failure, for the user; nil after a success
+}
+
 func newJob() *Job {
 	return &Job{cancel: make(chan struct{}), done: make(chan struct{})}
 }
 
 // run runs the job, and then its OnEnd command.
-func (j *Job) run(ctx context.Context, submission *Submission) {
+func (j *Job) run(ctx context.Context, submission *frontend.Submission) {
 	defer close(j.done)
 	defer j.events.close()
-	j.result = submission.Run(ctx, Hooks{Events: j.events.add, Stop: Stopper{Graceful: j.cancel}})
-	if _, err := submission.RunOnEnd(context.WithoutCancel(ctx), j.result); err != nil {
-		j.events.add(Event{Time: time.Now(), Run: j.result.Run, Data: Warned{Text: err.Error()}})
+
+	end := submission.Run(ctx, frontend.Hooks{Events: j.events.add, Stop: frontend.Stopper{Graceful: j.cancel}})
+	j.result = Result{Run: end.Run, Out: end.Out, Outcome: end.Outcome, Exit: end.Exit, Err: end.Err}
+
+	if _, err := submission.RunOnEnd(context.WithoutCancel(ctx), end); err != nil {
+		j.events.add(Event{Time: time.Now(), Run: end.Run, Data: Warned{Text: err.Error()}})
 	}
 }
 

@@ -67,9 +67,9 @@ func TestMistakes(t *testing.T) {
 	if _, ok := errors.AsType[*launcher.UsageError](err); !ok {
 		t.Errorf("Open with a missing sites file: %v, want a UsageError", err)
 	}
-	_, err = launcher.Prepare(launcher.Config{}, launcher.Spec{})
+	_, err = open(t, launcher.Config{}).Submit(t.Context(), launcher.Spec{})
 	if _, ok := errors.AsType[*launcher.UsageError](err); !ok || !errors.Is(err, workload.ErrNoCommand) {
-		t.Errorf("Prepare without a command: %v, want a UsageError for ErrNoCommand", err)
+		t.Errorf("Submit without a command: %v, want a UsageError for ErrNoCommand", err)
 	}
 	if _, err := launcher.Connect(t.Context(), launcher.Config{}); !errors.Is(err, launcher.ErrNoSession) {
 		t.Errorf("Connect without a session: %v, want ErrNoSession", err)

@@ -131,7 +131,7 @@ func bindParsed[T any](field *T, parse func(string) (T, error), f *cli.StringFla
 }
 
 // bindMemory binds a flag whose value is a size or a range of sizes.
-func bindMemory(s *workload.Spec, f *cli.StringFlag) boundFlag {
+func bindMemory(s *workload.FullSpec, f *cli.StringFlag) boundFlag {
 	return boundFlag{f, func(c *cli.Context) (err error) {
 		if s.Memory, s.MaxMemory, err = workload.ParseMemory(c.String(f.Name)); err != nil {
 			return fmt.Errorf("--%s: %w", f.Name, err)
@@ -155,7 +155,7 @@ func bindPorts(field *[]uint16, f *cli.StringSliceFlag) boundFlag {
 }
 
 // bindInputs binds a flag to the inputs of a Spec, whose Dir is the base of their paths.
-func bindInputs(s *workload.Spec, f *cli.StringSliceFlag) boundFlag {
+func bindInputs(s *workload.FullSpec, f *cli.StringSliceFlag) boundFlag {
 	return boundFlag{f, func(c *cli.Context) error {
 		for _, text := range c.StringSlice(f.Name) {
 			in, err := workload.ParseInput(s.Dir, text)

@@ -17,7 +17,7 @@ import (
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/internal/background"
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/terminal"
 	"github.com/zorilla-grid/zorilla/gat/hint"
-	"github.com/zorilla-grid/zorilla/launcher"
+	"github.com/zorilla-grid/zorilla/launcher/frontend"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/staging/disk"
@@ -103,7 +103,7 @@ func startDetached(c *cli.Context, stdout, stderr *os.File) error {
 			return fmt.Errorf("start the run in the background: %w", err)
 		}
 		if view.JSON && end.Exit != 0 && !f.printer.Ended() {
-			printEnd(stdout, launcher.Result{Outcome: end.Outcome, Exit: end.Exit, Err: end.Failures.Err()})
+			printEnd(stdout, frontend.Result{Outcome: end.Outcome, Exit: end.Exit, Err: end.Failures.Err()})
 		}
 		return f.failed(end)
 	}
@@ -127,7 +127,7 @@ func startDetached(c *cli.Context, stdout, stderr *os.File) error {
 type detachedDisplay struct {
 	parent *background.Parent[handover]
 	log    io.Writer
-	result launcher.Result // set by show
+	result frontend.Result // set by show
 }
 
 func (d *detachedDisplay) ask(ctx context.Context, site, question string, secret bool) (string, error) {
@@ -136,7 +136,7 @@ func (d *detachedDisplay) ask(ctx context.Context, site, question string, secret
 
 func (d *detachedDisplay) refuse(err error) error { return err }
 
-func (d *detachedDisplay) show(job *workload.Job, session *launcher.Session, execute executeFunc) error {
+func (d *detachedDisplay) show(job *workload.Job, session *frontend.Session, execute executeFunc) error {
 	graceful, cancel := d.parent.WithStop(context.Background())
 	defer cancel()
 	if session != nil {
@@ -162,8 +162,8 @@ func (d *detachedDisplay) show(job *workload.Job, session *launcher.Session, exe
 		}
 	}
 
-	stop := launcher.Stopper{Graceful: graceful.Done(), Now: d.parent.StopNow()}
-	result, onEnd := execute(context.Background(), launcher.Hooks{Events: events, Stop: stop})
+	stop := frontend.Stopper{Graceful: graceful.Done(), Now: d.parent.StopNow()}
+	result, onEnd := execute(context.Background(), frontend.Hooks{Events: events, Stop: stop})
 	showOnEnd(d.log, onEnd)
 	d.result = result
 	return nil

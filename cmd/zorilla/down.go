@@ -12,9 +12,9 @@ import (
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/terminal"
 	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/gat/shellquote"
-	"github.com/zorilla-grid/zorilla/launcher"
 	"github.com/zorilla-grid/zorilla/launcher/daemon"
 	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/launcher/frontend"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/record/receipt"
 )
@@ -152,7 +152,7 @@ func coreTime(seconds float64) string {
 }
 
 // jobLines returns a line for each running job of a session, up to a limit.
-func jobLines(info launcher.Info) (lines []string) {
+func jobLines(info frontend.Info) (lines []string) {
 	const maxLines = 10
 	for _, j := range info.Jobs[:min(maxLines, len(info.Jobs))] {
 		lines = append(lines, fmt.Sprintf("%s: in session %s, %d %s, %s: %s", j.Run, info.Name, j.Workers, format.Plural(j.Workers, "worker"),

@@ -149,7 +149,7 @@ func machineFlags(r *workload.Request) boundFlags {
 
 // sweepLimit returns the check for -j or --max-fails, which must be positive. A rerun also accepts 0,
 // which removes the earlier limit.
-func sweepLimit(s *workload.Spec, message string) func(int) error {
+func sweepLimit(s *workload.FullSpec, message string) func(int) error {
 	return func(n int) error {
 		if n < 1 && s.Earlier == nil {
 			return fmt.Errorf(message, n)
@@ -160,7 +160,7 @@ func sweepLimit(s *workload.Spec, message string) func(int) error {
 
 // minWorkers returns the check that --min is at least 1. The upper bound is checked later, because a job
 // script may set the number of workers.
-func minWorkers(s *workload.Spec) func(int) error {
+func minWorkers(s *workload.FullSpec) func(int) error {
 	return func(n int) error {
 		if n < 1 {
 			return workload.CheckMin(n, max(s.Workers, 1))

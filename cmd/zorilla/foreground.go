@@ -7,8 +7,8 @@ import (
 
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/terminal"
 	"github.com/zorilla-grid/zorilla/gat/hint"
-	"github.com/zorilla-grid/zorilla/launcher"
 	"github.com/zorilla-grid/zorilla/launcher/control"
+	"github.com/zorilla-grid/zorilla/launcher/frontend"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 )
@@ -27,10 +27,10 @@ type handover struct {
 }
 
 // handoverOf returns the reply for a run that has ended with result, or that was refused with err.
-func handoverOf(result launcher.Result, err error) handover {
+func handoverOf(result frontend.Result, err error) handover {
 	if err != nil {
 		message, status := explain(err)
-		result = launcher.Result{Outcome: record.OutcomeUsage, Exit: status}
+		result = frontend.Result{Outcome: record.OutcomeUsage, Exit: status}
 		if message != "" {
 			result.Err = errors.New(message)
 		}

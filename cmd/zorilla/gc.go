@@ -14,8 +14,8 @@ import (
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/terminal"
 	"github.com/zorilla-grid/zorilla/gat/bytesize"
 	"github.com/zorilla-grid/zorilla/gat/hint"
-	"github.com/zorilla-grid/zorilla/launcher"
 	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/launcher/frontend"
 	"github.com/zorilla-grid/zorilla/launcher/provision"
 	"github.com/zorilla-grid/zorilla/launcher/provision/cleanup"
 	"github.com/zorilla-grid/zorilla/launcher/record"
@@ -119,7 +119,7 @@ func gc(c *cli.Context, stdout, stderr *os.File) error {
 	result.Report, result.err = cleanup.Run(ctx, opts)
 	if state, err := openState(); err == nil {
 		for _, run := range result.Runs {
-			launcher.PlaceFetched(ctx, state, run, func(l inplace.Line) { screen.Printf("%s", inPlaceText(l)) })
+			frontend.PlaceFetched(ctx, state, run, func(l inplace.Line) { screen.Printf("%s", inPlaceText(l)) })
 		}
 	}
 	if len(opts.Runs) == 0 {

@@ -1,7 +1,7 @@
 // Command zorilla runs a command on every machine that you can log in to.
 //
-// It binds flags to a [launcher.Spec], prints the events of the run, and exits with the run's status.
-// Package launcher does everything else. Under the name zorilla-pilot this program is a pilot, so the
+// It binds flags to a [workload.FullSpec], prints the events of the run, and exits with the run's status.
+// Package frontend does everything else. Under the name zorilla-pilot this program is a pilot, so the
 // local site needs no other program.
 package main
 
@@ -20,6 +20,7 @@ import (
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/terminal"
 	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/launcher"
+	"github.com/zorilla-grid/zorilla/launcher/frontend"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/slurm"
 	"github.com/zorilla-grid/zorilla/launcher/slurm/commands"
@@ -73,7 +74,7 @@ func explain(err error) (message string, status int) {
 		}
 		return message, record.ExitUsage
 	}
-	if _, ok := errors.AsType[*launcher.UsageError](err); ok {
+	if _, ok := errors.AsType[*frontend.UsageError](err); ok {
 		return message, record.ExitUsage
 	}
 	if f, ok := errors.AsType[*failure](err); ok {

@@ -14,7 +14,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/zorilla-grid/zorilla/launcher"
+	"github.com/zorilla-grid/zorilla/launcher/frontend"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 )
 
@@ -69,7 +69,7 @@ func wipe(arg string) {
 
 // runOnEnd runs the command of --on-end for a run that this process has ended. It returns the command's
 // output instead of printing it, so that a blocked terminal cannot delay the command.
-func runOnEnd(submission *launcher.Submission, result launcher.Result) []byte {
+func runOnEnd(submission *frontend.Submission, result frontend.Result) []byte {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	return onEndText(submission.RunOnEnd(ctx, result))

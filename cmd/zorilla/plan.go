@@ -14,8 +14,8 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/bytesize"
 	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/gat/shellquote"
-	"github.com/zorilla-grid/zorilla/launcher"
 	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/launcher/frontend"
 	"github.com/zorilla-grid/zorilla/launcher/provision"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
@@ -62,7 +62,7 @@ func planCommand(stdout *os.File) *cli.Command {
 func showPlan(c *cli.Context, r workload.Request, stdout *os.File) error {
 	cfg := configOf(r)
 	cfg.Stdin = os.Stdin
-	p, err := launcher.Plan(c.Context, cfg, r.Spec)
+	p, err := frontend.Plan(c.Context, cfg, r.Spec)
 	if refused, ok := errors.AsType[*workload.ScriptError](err); ok && !c.Bool("json") {
 		printDirectives(terminal.PlainFile{File: stdout}, refused.Directives)
 	}

@@ -13,10 +13,10 @@ import (
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/terminal"
 	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/gat/shellquote"
-	"github.com/zorilla-grid/zorilla/launcher"
 	"github.com/zorilla-grid/zorilla/launcher/control"
 	"github.com/zorilla-grid/zorilla/launcher/daemon"
 	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/launcher/frontend"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/record/receipt"
 )
@@ -130,7 +130,7 @@ type psSession struct {
 	Usage *receipt.Usage `json:"usage,omitempty"`
 	Jobs  []psJob        `json:"jobs"` // the jobs that have not ended
 
-	info launcher.Info
+	info frontend.Info
 }
 
 type psJob struct {
@@ -186,7 +186,7 @@ func psRunOf(ctx context.Context, state *record.State, r record.RunInfo) psRun {
 	return p
 }
 
-func psSessionOf(info launcher.Info) *psSession {
+func psSessionOf(info frontend.Info) *psSession {
 	s := &psSession{Slots: info.Slots(), Usage: sessionUsage(info.Run), Jobs: []psJob{}, info: info}
 	for _, j := range info.Jobs {
 		s.Jobs = append(s.Jobs, psJob{
@@ -294,7 +294,7 @@ func guestLines(run string, sites []record.SiteStatus) (lines []string) {
 }
 
 // sessionNow returns the current state of r, if r is a running background session.
-func sessionNow(ctx context.Context, r record.RunInfo) (info launcher.Info, ok bool) {
+func sessionNow(ctx context.Context, r record.RunInfo) (info frontend.Info, ok bool) {
 	if !r.Running || r.Name == "" {
 		return info, false
 	}

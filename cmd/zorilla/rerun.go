@@ -10,8 +10,8 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/zorilla-grid/zorilla/gat/hint"
-	"github.com/zorilla-grid/zorilla/launcher"
 	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/launcher/frontend"
 	"github.com/zorilla-grid/zorilla/launcher/provision"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/results/inplace"
@@ -181,7 +181,7 @@ func canRerun(r record.RunInfo) bool {
 // finishInPlace moves the remaining result files of a run with "--out ." into the project directory, if no
 // task has to run again. It reports whether it did so.
 func finishInPlace(c *cli.Context, info record.RunInfo, stderr *os.File) (bool, error) {
-	put, err := launcher.FinishInPlace(info, func(l inplace.Line) {
+	put, err := frontend.FinishInPlace(info, func(l inplace.Line) {
 		if l.Warning || !c.Bool("quiet") {
 			fmt.Fprintf(stderr, "zorilla: %s\n", inPlaceText(l))
 		}

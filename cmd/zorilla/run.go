@@ -16,7 +16,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/gat/shellquote"
-	"github.com/zorilla-grid/zorilla/launcher"
+	"github.com/zorilla-grid/zorilla/launcher/frontend"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 )
@@ -58,8 +58,8 @@ func runCommand(stdout, stderr *os.File) *cli.Command {
 }
 
 // configOf returns the launcher configuration for the request r.
-func configOf(r workload.Request) launcher.Config {
-	cfg := launcher.Config{
+func configOf(r workload.Request) frontend.Config {
+	cfg := frontend.Config{
 		Machines:    r.Machines,
 		Sandbox:     r.Spec.Sandbox,
 		Self:        true,
@@ -81,11 +81,11 @@ type display interface {
 	refuse(err error) error
 	// show calls execute, presents the job's events and result, and returns the command's error. The session is
 	// nil if the job gets its own machines.
-	show(job *workload.Job, session *launcher.Session, execute executeFunc) error
+	show(job *workload.Job, session *frontend.Session, execute executeFunc) error
 }
 
 // An executeFunc runs a job and then its --on-end command. It returns that command's output.
-type executeFunc func(context.Context, launcher.Hooks) (result launcher.Result, onEnd []byte)
+type executeFunc func(context.Context, frontend.Hooks) (result frontend.Result, onEnd []byte)
 
 // run runs a job and displays its progress. It is used by the commands run and rerun, with or without --detach,
 // and by attach when it takes over a job whose launcher was killed.
@@ -101,7 +101,7 @@ func run(c *cli.Context, r workload.Request, d display) error {
 	job := submission.Resolved()
 	defer job.LimitHeap()()
 
-	return d.show(job, session, func(ctx context.Context, hooks launcher.Hooks) (launcher.Result, []byte) {
+	return d.show(job, session, func(ctx context.Context, hooks frontend.Hooks) (frontend.Result, []byte) {
 		result := submission.Run(ctx, hooks)
 		return result, runOnEnd(submission, result)
 	})
@@ -126,7 +126,7 @@ func (d *terminalDisplay) ask(ctx context.Context, site, question string, secret
 
 func (d *terminalDisplay) refuse(err error) error { return refuse(err, d.view.JSON, d.stdout) }
 
-func (d *terminalDisplay) show(job *workload.Job, session *launcher.Session, execute executeFunc) error {
+func (d *terminalDisplay) show(job *workload.Job, session *frontend.Session, execute executeFunc) error {
 	view, screen, asker := d.view, d.screen, d.asker
 	stop := interrupts(screen, asker)
 	defer stop.close()
@@ -146,7 +146,7 @@ func (d *terminalDisplay) show(job *workload.Job, session *launcher.Session, exe
 			screen.Printf("warning: %s", unreadPipe)
 		}
 	}
-	hooks := launcher.Hooks{
+	hooks := frontend.Hooks{
 		Events: func(e record.Event) {
 			_, first := e.Data.(record.RunStarted)
 			if first {
@@ -209,7 +209,7 @@ func (d *terminalDisplay) show(job *workload.Job, session *launcher.Session, exe
 
 // prepare returns the job of a request, and the background session that it runs in. The session is nil if
 // the job gets its own machines.
-func prepare(ctx context.Context, r workload.Request, ask gat.Asker) (*launcher.Submission, *launcher.Session, error) {
+func prepare(ctx context.Context, r workload.Request, ask gat.Asker) (*frontend.Submission, *frontend.Session, error) {
 	cfg := configOf(r)
 	cfg.Ask = ask
 	cfg.Stdin = os.Stdin
@@ -219,15 +219,15 @@ func prepare(ctx context.Context, r workload.Request, ask gat.Asker) (*launcher.
 	spec := r.Spec
 	spec.CommandLine = cfg.CommandLine
 	if spec.Earlier != nil && spec.Earlier.Resume {
-		submission, err := launcher.Prepare(cfg, spec)
+		submission, err := frontend.Prepare(cfg, spec)
 		if err != nil && finishedMeanwhile(spec.Earlier.Run) {
 			err = errTaken
 		}
 		return submission, nil, err
 	}
-	session, err := launcher.Connect(ctx, cfg)
-	if errors.Is(err, launcher.ErrNoSession) {
-		submission, prepareErr := launcher.Prepare(cfg, spec)
+	session, err := frontend.Connect(ctx, cfg)
+	if errors.Is(err, frontend.ErrNoSession) {
+		submission, prepareErr := frontend.Prepare(cfg, spec)
 		if prepareErr != nil {
 			return nil, nil, prepareErr
 		}
@@ -271,13 +271,13 @@ func addHints(c *cli.Context, r workload.Request, err error) error {
 // scripts can read the reason.
 func refuse(err error, asJSON bool, stdout *os.File) error {
 	if asJSON {
-		printEnd(stdout, launcher.Result{Outcome: record.OutcomeUsage, Exit: record.ExitUsage, Err: err})
+		printEnd(stdout, frontend.Result{Outcome: record.OutcomeUsage, Exit: record.ExitUsage, Err: err})
 	}
 	return err
 }
 
 // printEnd prints the end event of a run that had no events.
-func printEnd(stdout *os.File, result launcher.Result) {
+func printEnd(stdout *os.File, result frontend.Result) {
 	end := record.RunEnded{Outcome: result.Outcome, Exit: result.Exit}
 	end.SetError(result.Err)
 	_ = terminal.PrintEvent(stdout, record.Event{Time: time.Now(), Run: result.Run, Data: end})
@@ -311,6 +311,6 @@ func reportLeftovers(screen *terminal.Screen, session string, leftovers []record
 	if slices.ContainsFunc(leftovers, func(l record.Leftover) bool { return l.Kind == record.KindResults }) {
 		screen.Printf("%s", hint.Add("some results are still at a site", "to fetch them and clean up, run zorilla gc --fetch "+session))
 	} else if len(leftovers) > 0 {
-		screen.Printf("%v", &launcher.LeftoverError{Session: session, Leftovers: leftovers})
+		screen.Printf("%v", &frontend.LeftoverError{Session: session, Leftovers: leftovers})
 	}
 }

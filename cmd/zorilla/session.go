@@ -11,8 +11,8 @@ import (
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/terminal"
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/hint"
-	"github.com/zorilla-grid/zorilla/launcher"
 	"github.com/zorilla-grid/zorilla/launcher/control"
+	"github.com/zorilla-grid/zorilla/launcher/frontend"
 	"github.com/zorilla-grid/zorilla/launcher/provision"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
@@ -27,7 +27,7 @@ func sessionFlags(r *workload.Request) boundFlags {
 
 // redial logs in again to the disconnected sites of a background session that need a password or code from
 // the user. It runs in a goroutine until stop is called.
-func redial(session *launcher.Session, ask gat.Asker, printf func(string, ...any)) (stop func()) {
+func redial(session *frontend.Session, ask gat.Asker, printf func(string, ...any)) (stop func()) {
 	if !terminal.HaveTerminal() {
 		return func() {}
 	}
@@ -42,7 +42,7 @@ func redial(session *launcher.Session, ask gat.Asker, printf func(string, ...any
 
 // redialDetachedSites logs in again to the disconnected sites of a background session that need a password
 // or code from the user. It returns when the logins have ended.
-func redialDetachedSites(ctx context.Context, session *launcher.Session, ask gat.Asker, printf func(string, ...any)) {
+func redialDetachedSites(ctx context.Context, session *frontend.Session, ask gat.Asker, printf func(string, ...any)) {
 	info, err := session.Info(ctx)
 	isDetached := func(site record.SiteChanged) bool { return site.State == record.SiteDetached }
 	if err != nil || !slices.ContainsFunc(info.Sites, isDetached) {
@@ -63,12 +63,12 @@ func redialDetachedSites(ctx context.Context, session *launcher.Session, ask gat
 
 // openSession returns the background session, or a new session in this process, depending on the
 // [sessionFlags] in r. The events of a new session are shown on stderr. The caller must call closeSession.
-func openSession(ctx context.Context, r workload.Request, stderr *os.File) (session *launcher.Session, closeSession func(), err error) {
+func openSession(ctx context.Context, r workload.Request, stderr *os.File) (session *frontend.Session, closeSession func(), err error) {
 	screen := terminal.NewScreen(stderr, stderr, false)
 	asker := terminal.NewAsker(screen)
 	cfg, view := configOf(r), r.Spec.View
 
-	session, err = launcher.Connect(ctx, cfg)
+	session, err = frontend.Connect(ctx, cfg)
 	if err == nil {
 		if info, err := session.Info(ctx); err == nil && !view.Quiet {
 			screen.Printf("in session %s, with %s", info.Name, slotsText(info.Slots()))
@@ -76,23 +76,23 @@ func openSession(ctx context.Context, r workload.Request, stderr *os.File) (sess
 		return session, redial(session, asker.Ask, screen.Printf), nil
 	}
 
-	if !errors.Is(err, launcher.ErrNoSession) {
+	if !errors.Is(err, frontend.ErrNoSession) {
 		return nil, nil, err
 	}
-	if skipped, ok := errors.AsType[*launcher.SessionSkippedError](err); ok && !view.Quiet {
+	if skipped, ok := errors.AsType[*frontend.SessionSkippedError](err); ok && !view.Quiet {
 		screen.Printf("%v", skipped)
 	}
 
 	cfg.Ask = asker.Ask
 	cfg.Events = terminal.NewPrinter(screen, terminal.PrinterOptions{Quiet: view.Quiet, Verbose: view.Verbose}).Event
-	session, err = launcher.Open(context.WithoutCancel(ctx), cfg)
+	session, err = frontend.Open(context.WithoutCancel(ctx), cfg)
 	if err != nil {
 		return nil, nil, err
 	}
 
 	return session, func() {
 		asker.Close()
-		if left, ok := errors.AsType[*launcher.LeftoverError](session.Close()); ok {
+		if left, ok := errors.AsType[*frontend.LeftoverError](session.Close()); ok {
 			reportLeftovers(screen, left.Session, left.Leftovers)
 		}
 	}, nil

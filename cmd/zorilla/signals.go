@@ -12,7 +12,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/terminal"
 	"github.com/zorilla-grid/zorilla/gat/hint"
-	"github.com/zorilla-grid/zorilla/launcher"
+	"github.com/zorilla-grid/zorilla/launcher/frontend"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 )
 
@@ -174,8 +174,8 @@ func interrupts(s *terminal.Screen, a *terminal.Asker) *stopper {
 }
 
 // stopper returns the channels that are closed by the first interrupt (Graceful) and by the second (Now).
-func (st *stopper) stopper() launcher.Stopper {
-	return launcher.Stopper{Graceful: st.graceful, Now: st.now}
+func (st *stopper) stopper() frontend.Stopper {
+	return frontend.Stopper{Graceful: st.graceful, Now: st.now}
 }
 
 // detachOnSignal returns a context that is cancelled by SIGINT or SIGTERM. After this call, those signals

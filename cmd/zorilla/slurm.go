@@ -20,8 +20,8 @@ import (
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/terminal"
 	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/gat/shellquote"
-	"github.com/zorilla-grid/zorilla/launcher"
 	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/launcher/frontend"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/slurm"
 	"github.com/zorilla-grid/zorilla/launcher/slurm/commands"
@@ -200,12 +200,12 @@ func queueForShell(c *cli.Context, r workload.Request, cfg slurm.Config, stdout,
 }
 
 // sessionForShell returns the background session that gets the jobs of the user's shell.
-func sessionForShell(c *cli.Context, r workload.Request) (*launcher.Session, error) {
-	session, err := launcher.Connect(c.Context, configOf(r))
-	if skipped, ok := errors.AsType[*launcher.SessionSkippedError](err); ok {
+func sessionForShell(c *cli.Context, r workload.Request) (*frontend.Session, error) {
+	session, err := frontend.Connect(c.Context, configOf(r))
+	if skipped, ok := errors.AsType[*frontend.SessionSkippedError](err); ok {
 		return nil, usage(c.Command.HelpName, "without COMMAND, the sites must be in a running session, but session %s %s", skipped.Session, skipped.Reason)
 	}
-	if errors.Is(err, launcher.ErrNoSession) {
+	if errors.Is(err, frontend.ErrNoSession) {
 		return nil, hint.Errorf(usage("", "without COMMAND, zorilla slurm must use a running session"), "start one with zorilla up")
 	}
 	return session, err

@@ -9,8 +9,8 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/zorilla-grid/zorilla/gat/hint"
-	"github.com/zorilla-grid/zorilla/launcher"
 	"github.com/zorilla-grid/zorilla/launcher/daemon"
+	"github.com/zorilla-grid/zorilla/launcher/frontend"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 )
@@ -123,7 +123,7 @@ func finishedMeanwhile(run string) bool {
 
 // notFinished handles a takeover by "zorilla attach" that ended before the job did. It prints the reason
 // and how to continue, and returns the command's error.
-func notFinished(r launcher.Result, printf func(string, ...any)) error {
+func notFinished(r frontend.Result, printf func(string, ...any)) error {
 	if errors.Is(r.Err, record.ErrRunning) || errors.Is(r.Err, record.ErrOutInUse) || r.Err != nil && finishedMeanwhile(r.Run) {
 		return errTaken
 	}

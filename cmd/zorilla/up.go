@@ -13,9 +13,9 @@ import (
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/internal/background"
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/terminal"
 	"github.com/zorilla-grid/zorilla/gat/hint"
-	"github.com/zorilla-grid/zorilla/launcher"
 	"github.com/zorilla-grid/zorilla/launcher/daemon"
 	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/launcher/frontend"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 )
@@ -108,7 +108,7 @@ func startSession(c *cli.Context, view workload.View, stdout, stderr *os.File) e
 }
 
 // serveSession runs in the background process of up. It returns when the session has ended.
-func serveSession(c *cli.Context, r workload.Request, parent *background.Parent[handover]) (launcher.Result, error) {
+func serveSession(c *cli.Context, r workload.Request, parent *background.Parent[handover]) (frontend.Result, error) {
 	ctx, restoreSignals := signal.NotifyContext(c.Context, os.Interrupt, syscall.SIGTERM)
 	defer restoreSignals()
 	abort, cancel := parent.WithStop(c.Context)
@@ -116,7 +116,7 @@ func serveSession(c *cli.Context, r workload.Request, parent *background.Parent[
 
 	cfg := configOf(r)
 	cfg.Ask, cfg.Events = parent.Ask, parent.Event
-	return launcher.ServeBackground(ctx, cfg, c.String("name"), abort.Done(), func(info launcher.Info) {
+	return frontend.ServeBackground(ctx, cfg, c.String("name"), abort.Done(), func(info frontend.Info) {
 		parent.Detach(handover{Run: info.Run, Slots: info.Slots()})
 	})
 }
@@ -147,7 +147,7 @@ func addToSession(c *cli.Context, r workload.Request, stdout, stderr *os.File) e
 
 	cfg := configOf(r)
 	cfg.Ask, cfg.Events = asker.Ask, printer.Event
-	err := launcher.AddBackgroundSites(ctx, cfg, name)
+	err := frontend.AddBackgroundSites(ctx, cfg, name)
 	switch {
 	case ctx.Err() != nil:
 		return statusOf(record.ExitInterrupted)

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/zorilla-grid/zorilla/launcher"
+	"github.com/zorilla-grid/zorilla/launcher/frontend"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core/blame"
@@ -113,7 +113,7 @@ func hostName(site, host string) string { return fmt.Sprintf("%s (site %s)", hos
 
 // survey records the hosts that the session has or expects, and returns their number. It ignores machines that would
 // have to be rented.
-func (r *referee) survey(info launcher.Info) int {
+func (r *referee) survey(info frontend.Info) int {
 	r.pilots, r.starting = make(map[string]string), nil
 	for _, pilot := range info.Pilots {
 		if !wire.IsGuest(pilot.Site) {

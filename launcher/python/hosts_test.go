@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/zorilla-grid/zorilla/launcher"
+	"github.com/zorilla-grid/zorilla/launcher/frontend"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 )
 
@@ -54,7 +54,7 @@ func TestHoldTimeouts(t *testing.T) {
 func TestSearchForAnotherHost(t *testing.T) {
 	for state, want := range map[record.SiteState]time.Duration{record.SiteQueued: maxSearch, record.SiteStandby: 0, record.SiteFailed: 0} {
 		r := newReferee()
-		r.survey(launcher.Info{Sites: []record.SiteChanged{{Site: "other", State: state}}})
+		r.survey(frontend.Info{Sites: []record.SiteChanged{{Site: "other", State: state}}})
 		r.record(0, failures(5, false, map[string]int{"a": 1}))
 		got, rulings := untilRelease(r)
 
@@ -70,7 +70,7 @@ func TestSearchForAnotherHost(t *testing.T) {
 // Hosts that are broken too do not use up the runs of a call while a better one is expected.
 func TestTwoBrokenHosts(t *testing.T) {
 	r := newReferee()
-	r.survey(launcher.Info{Sites: []record.SiteChanged{{Site: "other", State: record.SiteStarting}}})
+	r.survey(frontend.Info{Sites: []record.SiteChanged{{Site: "other", State: record.SiteStarting}}})
 	news := failures(6, true, map[string]int{"a": 1, "c": 1})
 	for i := range 3 {
 		news.Ended[i].Host = "c"

@@ -14,8 +14,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/zorilla-grid/zorilla/launcher"
 	"github.com/zorilla-grid/zorilla/launcher/control"
+	"github.com/zorilla-grid/zorilla/launcher/frontend"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/results"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -95,7 +95,7 @@ func (j *job) run(ctx context.Context, workers int, env, sites []string) error {
 		}
 	})
 
-	r := submission.Run(context.WithoutCancel(ctx), launcher.Hooks{Events: j.event, Stop: launcher.Stopper{Graceful: ctx.Done()}})
+	r := submission.Run(context.WithoutCancel(ctx), frontend.Hooks{Events: j.event, Stop: frontend.Stopper{Graceful: ctx.Done()}})
 	switch r.Outcome {
 	case record.OutcomeOK, record.OutcomeApp: // Python was already notified of each worker's end
 		if j.neverConnected() {

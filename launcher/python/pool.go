@@ -13,7 +13,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/zorilla-grid/zorilla/launcher"
+	"github.com/zorilla-grid/zorilla/launcher/frontend"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 )
@@ -28,9 +28,9 @@ const rulingDelay = 5 * time.Millisecond
 // A Pool runs the workers of one Executor, the object in the user's Python process to which function calls
 // are submitted.
 type Pool struct {
-	Session *launcher.Session
+	Session *frontend.Session
 	// Spec describes the workers. The pool sets their number, their output and Spec.Pool.
-	Spec launcher.Spec
+	Spec workload.FullSpec
 	// Python is the path of the interpreter in which the Executor runs.
 	Python string
 	// TrustWorkers is [workload.Pool.TrustWorkers].
@@ -100,7 +100,7 @@ func (p *Pool) Serve(ctx context.Context, in io.Reader, out io.Writer) (err erro
 }
 
 // workerSpec returns the Spec of workers. Env lists the variables that the Python program has set, as K=V.
-func (p *Pool) workerSpec(env []string) launcher.Spec {
+func (p *Pool) workerSpec(env []string) workload.FullSpec {
 	spec := p.Spec
 	spec.Pool = &workload.Pool{Python: p.Python, Env: env, TrustWorkers: p.TrustWorkers}
 	spec.Unlisted = true
@@ -241,7 +241,7 @@ type yielder struct {
 	next   time.Time
 }
 
-func (y *yielder) due(now time.Time, jobs []launcher.JobInfo) bool {
+func (y *yielder) due(now time.Time, jobs []frontend.JobInfo) bool {
 	own := 0
 	// Keyed by command line, so that the many jobs of another pool count as one.
 	workers, waiting := make(map[string]int), make(map[string]bool)

@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/zorilla-grid/zorilla/launcher"
+	"github.com/zorilla-grid/zorilla/launcher/frontend"
 	"github.com/zorilla-grid/zorilla/launcher/software"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/launcher/workload/project"
@@ -16,9 +16,9 @@ import (
 
 // Config describes the session in which the jobs of a queue run, and the settings that they share.
 type Config struct {
-	// Run and Info are the methods of a [launcher.Session].
-	Run  func(context.Context, launcher.Spec, launcher.Hooks) launcher.Result
-	Info func(context.Context) (launcher.Info, error)
+	// Run and Info are the methods of a [frontend.Session].
+	Run  func(context.Context, workload.FullSpec, frontend.Hooks) frontend.Result
+	Info func(context.Context) (frontend.Info, error)
 
 	// Commands are the names of the Slurm commands, such as sbatch, for which the queue creates links to
 	// this program.
@@ -27,7 +27,7 @@ type Config struct {
 	Printf func(format string, args ...any)
 
 	// Spec has the settings that all jobs share, such as variables, ports and packages.
-	Spec launcher.Spec
+	Spec workload.FullSpec
 	// Root is the project directory of the jobs that are submitted below it. For other jobs, the project
 	// is derived from their working directory.
 	Root string

@@ -10,9 +10,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/zorilla-grid/zorilla/launcher"
 	"github.com/zorilla-grid/zorilla/launcher/control"
 	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/launcher/frontend"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
@@ -28,7 +28,7 @@ const (
 type Queue struct {
 	Config
 
-	session       launcher.Info // the session's state when the queue was opened
+	session       frontend.Info // the session's state when the queue was opened
 	listener      net.Listener
 	server        *control.Server
 	wake          chan struct{}

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/zorilla-grid/zorilla/launcher"
+	"github.com/zorilla-grid/zorilla/launcher/frontend"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/workload/jobscript"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -16,14 +16,14 @@ func TestCapacityAdmitsJobs(t *testing.T) {
 	pilot := []wire.Peer{{Offer: wire.Offer{Slots: 4, Cores: 4, GPUs: 1}}}
 	for _, c := range []struct {
 		name string
-		info launcher.Info
+		info frontend.Info
 		jobs [][2]int // the cores and GPUs that each job requests
 		want string
 	}{
-		{"small jobs do not overtake an older job", launcher.Info{Pilots: pilot}, [][2]int{{2}, {4}, {1}}, "[0]"},
-		{"jobs overtake one that waits for a GPU", launcher.Info{Pilots: pilot}, [][2]int{{1, 1}, {1, 1}, {3}, {1}}, "[0 2]"},
-		{"one oversized job is passed to the session", launcher.Info{Pilots: pilot}, [][2]int{{8}, {8}, {4}}, "[0 2]"},
-		{"extra jobs wait in the session to request pilots", launcher.Info{Sites: []record.SiteChanged{{Wanted: 2}}}, [][2]int{{1}, {1}, {1}, {1}}, "[0 1 2]"},
+		{"small jobs do not overtake an older job", frontend.Info{Pilots: pilot}, [][2]int{{2}, {4}, {1}}, "[0]"},
+		{"jobs overtake one that waits for a GPU", frontend.Info{Pilots: pilot}, [][2]int{{1, 1}, {1, 1}, {3}, {1}}, "[0 2]"},
+		{"one oversized job is passed to the session", frontend.Info{Pilots: pilot}, [][2]int{{8}, {8}, {4}}, "[0 2]"},
+		{"extra jobs wait in the session to request pilots", frontend.Info{Sites: []record.SiteChanged{{Wanted: 2}}}, [][2]int{{1}, {1}, {1}, {1}}, "[0 1 2]"},
 	} {
 		r := capacityOf(c.info)
 		var got []int

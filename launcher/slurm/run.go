@@ -12,8 +12,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/zorilla-grid/zorilla/launcher"
 	"github.com/zorilla-grid/zorilla/launcher/control"
+	"github.com/zorilla-grid/zorilla/launcher/frontend"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/pilot/access"
@@ -54,18 +54,18 @@ func (q *Queue) start(j *queuedJob) {
 }
 
 // execute runs the job, and returns when its files are in place on this machine.
-func (r *run) execute() launcher.Result {
+func (r *run) execute() frontend.Result {
 	out, err := makeIncomingDir(r.submitted.Root, &r.job.LoggedJob)
 	if err != nil {
-		return launcher.Result{Outcome: record.OutcomeUsage, Err: err}
+		return frontend.Result{Outcome: record.OutcomeUsage, Err: err}
 	}
 	defer cleanOutputDir(out, max(r.script.Hosts, 1))
-	hooks := launcher.Hooks{Events: r.event, Stop: launcher.Stopper{Graceful: r.job.stop}}
+	hooks := frontend.Hooks{Events: r.event, Stop: frontend.Stopper{Graceful: r.job.stop}}
 	return r.q.Run(r.q.ctx, r.spec(out), hooks)
 }
 
 // spec describes the job to the session. Out is its output directory.
-func (r *run) spec(out string) launcher.Spec {
+func (r *run) spec(out string) workload.FullSpec {
 	submitted := r.submitted
 	submitted.Number = r.job.Number
 	submitted.ArrayNumber = r.job.Array
@@ -87,7 +87,7 @@ func (r *run) spec(out string) launcher.Spec {
 	spec.Batch = batch
 	spec.Dir = r.dir
 	spec.Command = append([]string{r.command.App}, r.command.Args...)
-	spec.Inputs = []launcher.Input{{Src: r.file, Dst: scriptName}}
+	spec.Inputs = []workload.Input{{Src: r.file, Dst: scriptName}}
 	spec.Env = r.env
 	spec.Umask = r.umask
 	spec.Out = out
@@ -186,7 +186,7 @@ func (r *run) write(piece record.OutputWritten) {
 
 // conclude returns the final state of the job. A failure outside the job's script is shown to the user. It
 // is also appended to the job's stderr file, where the submitting program looks for errors.
-func (r *run) conclude(result launcher.Result) (state State, reason string, exit int) {
+func (r *run) conclude(result frontend.Result) (state State, reason string, exit int) {
 	var stoppedAs State
 	r.q.update(func() { stoppedAs = r.job.stoppedAs })
 	err := cmp.Or(result.Err, r.err)

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/zorilla-grid/zorilla/launcher"
+	"github.com/zorilla-grid/zorilla/launcher/frontend"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/workload/jobscript"
 )
@@ -29,7 +29,7 @@ const pollInterval = 250 * time.Millisecond
 
 // runScheduler submits pending jobs to the session until the queue is closed.
 func (q *Queue) runScheduler() {
-	var info launcher.Info
+	var info frontend.Info
 	var polledAt time.Time
 	var timer <-chan time.Time
 	for {
@@ -101,7 +101,7 @@ func (q *Queue) schedule(now time.Time, free capacity) {
 			return false
 		case b.maxActive > 0 && b.active >= b.maxActive:
 			reason = forTaskLimit
-		case len(q.active) < launcher.MaxJobs && free.admit(&b.script):
+		case len(q.active) < frontend.MaxJobs && free.admit(&b.script):
 			q.start(j)
 			return true
 		}
@@ -126,7 +126,7 @@ type capacity struct {
 	reserved  bool // an older job waits for slots, so newer jobs must not take the free ones
 }
 
-func capacityOf(info launcher.Info) capacity {
+func capacityOf(info frontend.Info) capacity {
 	var r capacity
 	for _, p := range info.Pilots {
 		r.all.slots += int64(p.Offer.Slots)

@@ -13,10 +13,11 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
 
-	"github.com/zorilla-grid/zorilla/launcher"
 	"github.com/zorilla-grid/zorilla/launcher/control"
 	"github.com/zorilla-grid/zorilla/launcher/control/controltest"
+	"github.com/zorilla-grid/zorilla/launcher/frontend"
 	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/launcher/workload/jobscript"
 )
 
@@ -40,7 +41,7 @@ func TestSubmissionIsExact(t *testing.T) {
 	}
 }
 
-type runFunc = func(context.Context, launcher.Spec, launcher.Hooks) launcher.Result
+type runFunc = func(context.Context, workload.FullSpec, frontend.Hooks) frontend.Result
 
 // openTestQueue opens a queue that runs jobs by calling run, and a client that reaches it in memory.
 // The caller closes the queue.
@@ -49,7 +50,7 @@ func openTestQueue(t *testing.T, run runFunc) (*Queue, *Client) {
 	l := controltest.NewListener()
 	cfg := Config{
 		Printf: t.Errorf,
-		Info:   func(context.Context) (launcher.Info, error) { return launcher.Info{}, nil },
+		Info:   func(context.Context) (frontend.Info, error) { return frontend.Info{}, nil },
 		Run:    run,
 	}
 	q, err := open(t.Context(), cfg, func(string) (net.Listener, error) { return l, nil })
@@ -75,14 +76,14 @@ func testSubmission(t *testing.T) Submission {
 // copied here, and scancel does not stop that. The timeout of requests does not apply to sbatch --wait.
 func TestJobLifecycle(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		exited := make(chan launcher.Stopper)
-		q, client := openTestQueue(t, func(_ context.Context, _ launcher.Spec, hooks launcher.Hooks) launcher.Result {
+		exited := make(chan frontend.Stopper)
+		q, client := openTestQueue(t, func(_ context.Context, _ workload.FullSpec, hooks frontend.Hooks) frontend.Result {
 			hooks.Events(record.Event{Data: record.WorkerChanged{State: record.WorkerGranted}})
 			hooks.Events(record.Event{Data: record.WorkerChanged{State: record.WorkerRunning}})
 			hooks.Events(record.Event{Data: record.WorkerChanged{State: record.WorkerExited, Exit: new(0)}})
 			exited <- hooks.Stop
 			<-time.After(2 * requestTimeout)
-			return launcher.Result{Outcome: record.OutcomeOK}
+			return frontend.Result{Outcome: record.OutcomeOK}
 		})
 		defer closeQueue(t, q)
 		start := time.Now()
@@ -119,12 +120,12 @@ func TestJobLifecycle(t *testing.T) {
 }
 
 // printUntilStopped is a job that prints every second until it is stopped.
-func printUntilStopped(_ context.Context, _ launcher.Spec, hooks launcher.Hooks) launcher.Result {
+func printUntilStopped(_ context.Context, _ workload.FullSpec, hooks frontend.Hooks) frontend.Result {
 	for {
 		hooks.Events(record.Event{Data: record.OutputWritten{Stream: record.Stderr, Data: []byte(controltest.Awkward)}})
 		select {
 		case <-hooks.Stop.Graceful:
-			return launcher.Result{Outcome: record.OutcomeInterrupted}
+			return frontend.Result{Outcome: record.OutcomeInterrupted}
 		case <-time.After(time.Second):
 		}
 	}

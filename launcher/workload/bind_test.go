@@ -52,7 +52,7 @@ func TestBindOfProject(t *testing.T) {
 		spec.Dir + "/private":       "",
 	} {
 		spec.Binds = []string{bind}
-		job, err := workload.Resolve(spec, workload.Target{})
+		job, err := workload.Resolve(workload.FullSpec{Spec: spec}, workload.Target{})
 		switch {
 		case err != nil && want != "":
 			t.Errorf("%s: %v", bind, err)

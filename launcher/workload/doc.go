@@ -2,9 +2,9 @@
 //
 //	flags, job script, sbatch, Python pool ──> [Spec] ── [Resolve] ──> [Job] ──> package runner
 //
-// A [Spec] is the user's request. It is plain data, and its zero values are the defaults. [Machines]
-// describes in the same way where to run. Both are saved with a run as a [Request], from which a rerun or
-// a take-over starts.
+// A [Spec] is the user's request. It is plain data, and its zero values are the defaults. Zorilla's own front
+// ends extend it to a [FullSpec]. [Machines] describes in the same way where to run. Both are saved with a
+// run as a [Request], from which a rerun or a take-over starts.
 //
 // [Resolve] reads the local files and the environment of this process. It interprets the command, applies
 // the directives of a job script, lists the tasks of a sweep, and finds the project and its packages. It

@@ -29,7 +29,7 @@ func (e *TrustError) Error() string {
 //
 // If the job lacks the user's consent, CheckTrust returns an error that wraps a [*TrustError]. In a sandbox, the flag
 // of a feature is itself the consent, unless Zorilla would run the workers' code. The user must then be shown remark.
-func (s *Spec) CheckTrust(sandboxed, inPlace bool) (remark string, err error) {
+func (s *FullSpec) CheckTrust(sandboxed, inPlace bool) (remark string, err error) {
 	var danger string
 	switch {
 	case s.TrustGuests:

@@ -19,15 +19,15 @@ func localTarget() workload.Target {
 
 func TestTrustingGuestsNeedsConsent(t *testing.T) {
 	dir := newProject(t)
-	for name, spec := range map[string]workload.Spec{
+	for name, spec := range map[string]workload.FullSpec{
 		"pool":     {Pool: &workload.Pool{Python: "python3"}},
 		"slurm":    {Batch: &workload.Batch{Script: jobscript.Script{Script: wire.Script{Submitted: &wire.Submitted{Root: dir}}}}},
-		"in place": {Out: "."},
-		"share":    {JobOptions: workload.JobOptions{ReversePorts: []uint16{8786}}},
+		"in place": {Spec: workload.Spec{Out: "."}},
+		"share":    {Spec: workload.Spec{JobOptions: workload.JobOptions{ReversePorts: []uint16{8786}}}},
 	} {
 		spec.Dir = dir
 		spec.Command = []string{"true"}
-		if resolve(t, spec, localTarget()).AllowsSite(wire.GuestSite(1)) {
+		if resolveFull(t, spec, localTarget()).AllowsSite(wire.GuestSite(1)) {
 			t.Errorf("%s: the job runs at guests without consent", name)
 		}
 		spec.Guests = true
@@ -38,7 +38,7 @@ func TestTrustingGuestsNeedsConsent(t *testing.T) {
 		golden.Check(t, name, err)
 		spec.Guests = false
 		spec.TrustGuests = true
-		if !resolve(t, spec, localTarget()).AllowsSite(wire.GuestSite(1)) {
+		if !resolveFull(t, spec, localTarget()).AllowsSite(wire.GuestSite(1)) {
 			t.Errorf("%s: the job does not run at trusted guests", name)
 		}
 	}
@@ -75,9 +75,9 @@ func TestUserIsToldAboutGuests(t *testing.T) {
 func TestPoolWithholdsSecretsFromGuests(t *testing.T) {
 	const secret = "API_TOKEN=x"
 	for _, guests := range []bool{false, true} {
-		spec := workload.Spec{Dir: newProject(t), Command: []string{"true"}, TrustGuests: guests}
+		spec := workload.FullSpec{Spec: workload.Spec{Dir: newProject(t), Command: []string{"true"}, TrustGuests: guests}}
 		spec.Pool = &workload.Pool{Python: "python3", Env: []string{secret}}
-		if sent := slices.Contains(resolve(t, spec, localTarget()).Env, secret); sent == guests {
+		if sent := slices.Contains(resolveFull(t, spec, localTarget()).Env, secret); sent == guests {
 			t.Errorf("with guests: %v, the secret is sent: %v", guests, sent)
 		}
 	}
@@ -93,7 +93,7 @@ func TestTrustingSandboxedWorkers(t *testing.T) {
 		base := workload.Spec{Dir: dir, Command: []string{"true"}, Packages: software.None}
 		base.Sandbox = !bySite
 
-		pool := base
+		pool := workload.FullSpec{Spec: base}
 		pool.Pool = &workload.Pool{Python: "python3"}
 		_, err := workload.Resolve(pool, target)
 		if _, ok := errors.AsType[*workload.TrustError](err); !ok {
@@ -102,7 +102,7 @@ func TestTrustingSandboxedWorkers(t *testing.T) {
 		golden.Check(t, "pool", err)
 
 		pool.Pool.TrustWorkers = true
-		resolve(t, pool, target)
+		resolveFull(t, pool, target)
 		pool.Guests = true
 		if _, err := workload.Resolve(pool, target); err == nil {
 			t.Error("the consent for a sandbox also applies to guests")

@@ -108,13 +108,13 @@ func TestRerunWithChangedImage(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if warnings := resolve(t, saved.Spec, workload.Target{}).Warnings; len(warnings) != 0 {
+	if warnings := resolveFull(t, saved.Spec, workload.Target{}).Warnings; len(warnings) != 0 {
 		t.Errorf("got the warnings %q for the same image", warnings)
 	}
 	if err := os.WriteFile(filepath.Join(dir, "image.tar"), []byte("new"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if warnings := resolve(t, saved.Spec, workload.Target{}).Warnings; len(warnings) != 1 {
+	if warnings := resolveFull(t, saved.Spec, workload.Target{}).Warnings; len(warnings) != 1 {
 		t.Errorf("got the warnings %q for a changed image, want one", warnings)
 	}
 	saved.Spec.Earlier.Same = true
@@ -132,16 +132,16 @@ func TestScriptImageIsNotTheUsers(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	spec := workload.Spec{Dir: dir, Command: []string{"./job.sh"}}
+	spec := workload.FullSpec{Spec: workload.Spec{Dir: dir, Command: []string{"./job.sh"}}}
 	for range 2 {
-		job := resolve(t, spec, workload.Target{})
+		job := resolveFull(t, spec, workload.Target{})
 		spec = job.Request.Spec
 		if job.Packages.Image() == nil || spec.Image != "" || spec.ScriptImage != image || len(job.Script.Names) != 2 {
 			t.Fatalf("got the layers %v, the images %q and %q, and the names %v", job.Packages.Wire(), spec.Image, spec.ScriptImage, job.Script.Names)
 		}
 	}
 
-	if names := resolve(t, spec, workload.Target{Sandbox: true}).Script.Names; len(names) > 0 {
+	if names := resolveFull(t, spec, workload.Target{Sandbox: true}).Script.Names; len(names) > 0 {
 		t.Errorf("a sandboxed script chooses the settings %v of pilots", names)
 	}
 }

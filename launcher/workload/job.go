@@ -12,6 +12,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/workload/project"
 	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 // A Job is the result of [Resolve], and is ready to run: its command has been interpreted, and its files
@@ -113,6 +114,8 @@ type Job struct {
 	// to that socket instead of a file.
 	Channel string
 
+	// Umask applies to the workers and to all results. Zero means the umask of this process.
+	Umask disk.Umask
 	// Out is the output directory. Empty means zorilla-runs/RUN in Dir.
 	Out string
 	// InPlace moves the result files, at the end, to where a local run would have put them.

@@ -15,7 +15,7 @@ import (
 // A Request is everything that the user asked for. It is saved in the state directory of each run.
 // The request of a session for many jobs has only Machines.
 type Request struct {
-	Spec     Spec     `json:"spec,omitzero"`
+	Spec     FullSpec `json:"spec,omitzero"`
 	Machines Machines `json:"machines,omitzero"`
 }
 

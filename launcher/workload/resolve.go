@@ -77,7 +77,7 @@ var ErrNoCommand = errors.New("no command to run")
 
 // Resolve returns the job that spec describes. All its errors are mistakes of the user. They include
 // [ErrNoCommand], [*ScriptError], [*RewriteError] and [*TrustError].
-func Resolve(spec Spec, target Target) (*Job, error) {
+func Resolve(spec FullSpec, target Target) (*Job, error) {
 	if spec.WantsGuests() {
 		target = target.withGuests()
 	}
@@ -152,7 +152,7 @@ func Resolve(spec Spec, target Target) (*Job, error) {
 
 // A resolver is the state of one call of [Resolve]. It never changes the slices of the Spec.
 type resolver struct {
-	spec   Spec
+	spec   FullSpec
 	target Target
 
 	boundary project.Boundary // zero if the project is trusted
@@ -177,6 +177,7 @@ func (r *resolver) begin() error {
 	r.job = &Job{
 		WorkerOptions: spec.WorkerOptions,
 		JobOptions:    spec.JobOptions,
+		Umask:         spec.Umask,
 		Dir:           spec.Dir,
 		Runtime:       spec.Runtime,
 		Workers:       cmp.Or(spec.Workers, 1),
@@ -215,7 +216,7 @@ func (r *resolver) begin() error {
 }
 
 // adopt copies to the job the parts of a request that describe the run rather than its program.
-func (j *Job) adopt(spec Spec, machines Machines) (err error) {
+func (j *Job) adopt(spec FullSpec, machines Machines) (err error) {
 	j.Guests = spec.WantsGuests()
 	j.TrustGuests = spec.TrustGuests
 	j.Verify = spec.Verify
@@ -248,7 +249,7 @@ func (j *Job) adopt(spec Spec, machines Machines) (err error) {
 // Restore completes a job that was saved by one launcher, so that another launcher can take it over.
 // Use it instead of [Resolve], which could fail or return a different job if the user has edited files
 // since. Spec.Earlier must be set.
-func (j *Job) Restore(spec Spec, target Target) error {
+func (j *Job) Restore(spec FullSpec, target Target) error {
 	j.Dir = spec.Dir
 	if spec.Earlier.Sweep != nil {
 		j.continueSweep(&spec)

@@ -47,6 +47,11 @@ func newProject(t *testing.T) string {
 
 func resolve(t *testing.T, spec workload.Spec, target workload.Target) *workload.Job {
 	t.Helper()
+	return resolveFull(t, workload.FullSpec{Spec: spec}, target)
+}
+
+func resolveFull(t *testing.T, spec workload.FullSpec, target workload.Target) *workload.Job {
+	t.Helper()
 	job, err := workload.Resolve(spec, target)
 	if err != nil {
 		t.Fatalf("Resolve(%+v): %v", spec, err)
@@ -63,7 +68,7 @@ var sameJob = cmp.Options{
 // Every field of a Spec must change the job. A new field needs a sample here.
 func TestResolveUsesEveryField(t *testing.T) {
 	dir := newProject(t)
-	samples := workload.Spec{
+	spec := workload.Spec{
 		Dir:         filepath.Join(dir, "data"),
 		Command:     []string{"false"},
 		Runtime:     "command",
@@ -81,7 +86,7 @@ func TestResolveUsesEveryField(t *testing.T) {
 		MaxFails:    1,
 		Verify:      5,
 		Retries:     1,
-		JobOptions:  workload.JobOptions{OnFailure: "cancel", GangWait: time.Second, Network: wire.NetworkJob, ReversePorts: []uint16{80}, Umask: 0o77, Unlisted: true},
+		JobOptions:  workload.JobOptions{OnFailure: "cancel", GangWait: time.Second, Network: wire.NetworkJob, ReversePorts: []uint16{80}, Unlisted: true},
 		Project:     workload.NoProject,
 		Inputs:      []workload.Input{{Src: "list"}},
 		Stdin:       "list",
@@ -94,14 +99,23 @@ func TestResolveUsesEveryField(t *testing.T) {
 		Out:         "out",
 		OnEnd:       "true",
 		CommandLine: []string{"name"},
-		Earlier:     &workload.Earlier{Run: "run", Sweep: &tasks.Sweep{Numbers: []int{1}}},
-		Batch:       &workload.Batch{Script: jobscript.Script{Script: wire.Script{Submitted: &wire.Submitted{Root: dir}}}},
-		Pool:        &workload.Pool{Python: "python3"},
+	}
+	samples := workload.FullSpec{
+		Spec:    spec,
+		Umask:   0o77,
+		Earlier: &workload.Earlier{Run: "run", Sweep: &tasks.Sweep{Numbers: []int{1}}},
+		Batch:   &workload.Batch{Script: jobscript.Script{Script: wire.Script{Submitted: &wire.Submitted{Root: dir}}}},
+		Pool:    &workload.Pool{Python: "python3"},
 	}
 	samples.WorkerOptions = controltest.Filled[wire.WorkerOptions]("A=b")
-	for field, sample := range reflect.ValueOf(samples).Fields() {
-		base := workload.Spec{Dir: dir, Command: []string{"true"}, Workers: 2}
+	for _, field := range reflect.VisibleFields(reflect.TypeOf(samples)) {
+		base := workload.FullSpec{Spec: workload.Spec{Dir: dir, Command: []string{"true"}, Workers: 2}}
+		if len(field.Index) > 2 {
+			continue // a field of WorkerOptions or JobOptions, which are copied whole
+		}
 		switch field.Name {
+		case "Spec": // its fields follow
+			continue
 		case "View": // View is only saved, and does not affect the job
 			continue
 		case "ScriptImage": // see TestScriptImageIsNotTheUsers
@@ -118,8 +132,8 @@ func TestResolveUsesEveryField(t *testing.T) {
 			base.Workers, base.Array = 0, []string{"1-2"}
 		}
 		changed := base
-		reflect.ValueOf(&changed).Elem().FieldByIndex(field.Index).Set(sample)
-		if cmp.Equal(resolve(t, base, workload.Target{}), resolve(t, changed, workload.Target{Packages: new(workload.PackageCache)}), sameJob) {
+		reflect.ValueOf(&changed).Elem().FieldByIndex(field.Index).Set(reflect.ValueOf(samples).FieldByIndex(field.Index))
+		if cmp.Equal(resolveFull(t, base, workload.Target{}), resolveFull(t, changed, workload.Target{Packages: new(workload.PackageCache)}), sameJob) {
 			t.Errorf("Spec.%s has no effect on the job, or no sample in this test", field.Name)
 		}
 	}
@@ -147,16 +161,16 @@ func TestRequestIsExact(t *testing.T) {
 // They also have the same tasks, even if the files that a glob matched have been deleted.
 func TestRerunAndTakeOverLoseNothing(t *testing.T) {
 	dir, state := newProject(t), t.TempDir()
-	spec := workload.Spec{
+	spec := workload.FullSpec{Spec: workload.Spec{
 		Dir:           dir,
 		Command:       []string{"./app.sh"},
 		Each:          []string{"data/*.csv"},
 		WorkerOptions: controltest.Filled[wire.WorkerOptions]("A=b"),
-		View:          workload.View{JSON: true},
-	}
+	}}
+	spec.View.JSON = true
 	spec.Entrypoint = nil // it needs an image
 	target := workload.Target{Machines: workload.Machines{Dir: dir, Sites: []string{"lab"}, Settings: workload.Settings{Lease: time.Hour}}}
-	first := resolve(t, spec, target)
+	first := resolveFull(t, spec, target)
 	if err := errors.Join(first.SaveRequest(state, "run", "/out"), os.Remove(filepath.Join(dir, "data", "a.csv"))); err != nil {
 		t.Fatal(err)
 	}
@@ -164,7 +178,7 @@ func TestRerunAndTakeOverLoseNothing(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	rerun := resolve(t, saved.Spec, workload.Target{Machines: saved.Machines})
+	rerun := resolveFull(t, saved.Spec, workload.Target{Machines: saved.Machines})
 	takenOver := *first
 	takenOver.Sweep, takenOver.Request = nil, workload.Request{} // the first launcher does not save these fields with the job
 	if err := takenOver.Restore(saved.Spec, workload.Target{Machines: saved.Machines}); err != nil {

@@ -125,7 +125,7 @@ func (r GPURequest) String() string {
 
 // checkGPUModel returns an error if the job names a model of GPU that its pilots do not select. Pilots select
 // their devices when they start.
-func checkGPUModel(model string, spec *Spec, target *Target) error {
+func checkGPUModel(model string, spec *FullSpec, target *Target) error {
 	switch {
 	case model == "":
 	case spec.WantsGuests():

@@ -81,9 +81,6 @@ type Spec struct {
 	// Image is the container image or virtual machine in which the workers run: a reference to a registry, a
 	// local file, or SITE:/PATH. Empty means the system of each host.
 	Image string `json:"image,omitempty"`
-	// ScriptImage replaces the image that the job script names. [Resolve] sets it in the saved request, so that a
-	// rerun uses the same digest.
-	ScriptImage string `json:"script_image,omitempty"`
 
 	// Guests lets the job also run at the guests of its session. A guest can read the job's files, arguments
 	// and variables, and can fake its results.
@@ -103,16 +100,6 @@ type Spec struct {
 
 	// CommandLine is what "zorilla ps" and the report show. Nil means Command.
 	CommandLine []string `json:"command_line,omitempty"`
-	// View holds the display flags, which are saved with the run for the zorilla command. It has no effect
-	// on the job.
-	View View `json:"view,omitzero"`
-
-	// Earlier is set if the job finishes the sweep of an earlier run, or takes a run over. See [ReadRequest].
-	Earlier *Earlier `json:"earlier,omitempty"`
-	// Batch is set by Zorilla's sbatch.
-	Batch *Batch `json:"batch,omitempty"`
-	// Pool is set if the job provides the workers of a process pool from Zorilla's Python package.
-	Pool *Pool `json:"pool,omitempty"`
 }
 
 // JobOptions is the part of a [Spec] that the launcher applies to the job as a whole. [Resolve] copies it to
@@ -130,10 +117,30 @@ type JobOptions struct {
 	// ReversePorts are ports of this machine that workers reach at their own localhost.
 	ReversePorts []uint16 `json:"reverse_ports,omitempty"`
 
-	// Umask applies to the workers and to all results. Zero means the umask of this process.
-	Umask disk.Umask `json:"umask,omitempty"`
 	// Unlisted hides the job from "zorilla ps" and "zorilla logs". It gets no report and cannot be run again.
 	Unlisted bool `json:"unlisted,omitempty"`
+}
+
+// A FullSpec is a [Spec] with the fields that only Zorilla's own front ends set. These are not part of the
+// stable API.
+type FullSpec struct {
+	Spec
+
+	// Umask applies to the workers and to all results. Zero means the umask of this process.
+	Umask disk.Umask `json:"umask,omitempty"`
+	// ScriptImage replaces the image that the job script names. [Resolve] sets it in the saved request, so that a
+	// rerun uses the same digest.
+	ScriptImage string `json:"script_image,omitempty"`
+	// View holds the display flags, which are saved with the run for the zorilla command. It has no effect
+	// on the job.
+	View View `json:"view,omitzero"`
+
+	// Earlier is set if the job finishes the sweep of an earlier run, or takes a run over. See [ReadRequest].
+	Earlier *Earlier `json:"earlier,omitempty"`
+	// Batch is set by Zorilla's sbatch.
+	Batch *Batch `json:"batch,omitempty"`
+	// Pool is set if the job provides the workers of a process pool from Zorilla's Python package.
+	Pool *Pool `json:"pool,omitempty"`
 }
 
 // None is an explicit zero, for the fields of [Spec] in which zero means a default.

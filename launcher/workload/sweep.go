@@ -91,7 +91,7 @@ func (s *Spec) checkVerify() error {
 }
 
 // continueSweep sets up the job to run the unfinished tasks of the sweep in spec.Earlier.
-func (j *Job) continueSweep(spec *Spec) {
+func (j *Job) continueSweep(spec *FullSpec) {
 	earlier := spec.Earlier
 	sweep := *earlier.Sweep
 	sweep.MaxFails = max(spec.MaxFails, 0)

@@ -89,7 +89,7 @@ func (v valueReader) glob(pattern string) ([]string, error) {
 
 // checkExpansion detects a glob or a list that the user's shell has expanded. The first value then
 // belongs to the flag, and the others look like the beginning of the command.
-func (v valueReader) checkExpansion(spec *Spec) error {
+func (v valueReader) checkExpansion(spec *FullSpec) error {
 	isFile := func(name string) bool { return exists(v.path(name)) }
 
 	for _, first := range spec.Each {

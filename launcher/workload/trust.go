@@ -22,7 +22,7 @@ import (
 // run a program, send a file from outside the project, or send a variable. Only the Spec can request those.
 
 // sandboxBoundary returns the boundary of a job that has a sandbox, or whose site has one. Dir is [Job].Dir.
-func sandboxBoundary(spec *Spec, dir string) (b project.Boundary) {
+func sandboxBoundary(spec *FullSpec, dir string) (b project.Boundary) {
 	switch {
 	case spec.Batch != nil && spec.Batch.Script.Submitted != nil:
 		b.Dir = spec.Batch.Script.Submitted.Root
@@ -162,7 +162,7 @@ func (s *scriptFile) dropNames() {
 }
 
 // userEnv returns the variables of --env, as K=V. Unlike Job.Env, the result has none that a directive sets.
-func (s *Spec) userEnv() []string {
+func (s *FullSpec) userEnv() []string {
 	if s.Batch != nil {
 		return s.Batch.UserEnv
 	}

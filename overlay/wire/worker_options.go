@@ -18,7 +18,7 @@ type WorkerOptions struct {
 
 	// Memory is how many bytes a worker may use. Zero means the share of its slots.
 	Memory int64 `cbor:"10,keyasint,omitempty" json:"memory,omitempty"`
-	// MaxMemory is the upper bound of a range of memory, or zero. See [WorkerOptions.Defers].
+	// MaxMemory is the upper bound of a range of memory, or zero. See [Exit.Deferred].
 	MaxMemory int64 `cbor:"120,keyasint,omitempty" json:"max_memory,omitempty"`
 	// PerGPU is the number of workers that share one GPU, if each has a fraction of one. Otherwise it is zero.
 	PerGPU int `cbor:"121,keyasint,omitempty" json:"per_gpu,omitempty"`
@@ -47,9 +47,9 @@ type WorkerOptions struct {
 	Entrypoint []string `cbor:"110,keyasint,omitempty" json:"entrypoint,omitempty"`
 }
 
-// Defers reports whether a task with the given exit is left to a later job, which has more memory. Such an exit is
+// Deferred reports whether a task with this exit is left to a later job, which has more memory. Such an exit is
 // no failure of this job. A pilot therefore reports it with status 0, and only Exit.Why tells it from a success.
-func (o *WorkerOptions) Defers(e Exit) bool {
+func (e Exit) Deferred(o *WorkerOptions) bool {
 	return e.Why.Code == ReasonOverMemory && o.Memory < o.MaxMemory
 }
 

@@ -229,7 +229,7 @@ func (t *attempt) finishTask(ctx context.Context, l *launch, end wire.TaskEnd, r
 	drained := t.killer.wasKilled() || end.Exit.Reason == wire.ExitDrained
 
 	if err == nil && !drained {
-		if l.program.Defers(end.Exit) {
+		if end.Exit.Deferred(&l.program.WorkerOptions) {
 			end.Exit.Code, end.Exit.Signal = 0, 0
 		}
 		var result taskResult

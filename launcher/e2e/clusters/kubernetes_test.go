@@ -79,7 +79,7 @@ func TestKubernetes(t *testing.T) {
 	})
 	run("image", func(t *testing.T, b *e2e.Bench) {
 		spec := workload.Spec{Dir: b.Dir, Command: []string{"greet", "hello"}, Image: "docker://" + c.Image(t)}
-		job, err := workload.Resolve(spec, workload.Target{Remote: true})
+		job, err := workload.Resolve(workload.FullSpec{Spec: spec}, workload.Target{Remote: true})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -89,7 +89,7 @@ func imageArchive(t *testing.T, img imagetest.Image) string {
 func mottoJob(t *testing.T, name string, workers int) workload.Job {
 	t.Helper()
 	spec := workload.Spec{Dir: t.TempDir(), Image: name, Command: []string{"cat", "/motto"}, Workers: workers, JobOptions: workload.JobOptions{Network: wire.NetworkHost}}
-	job, err := workload.Resolve(spec, workload.Target{Remote: true})
+	job, err := workload.Resolve(workload.FullSpec{Spec: spec}, workload.Target{Remote: true})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -224,7 +224,7 @@ func TestImageFromRegistry(t *testing.T) {
 
 	for password, tag := range map[string]string{"wrong": "1", "secret": "missing"} {
 		dockerLogin(t, address, password)
-		_, err := workload.Resolve(workload.Spec{Dir: t.TempDir(), Image: "docker://" + address + "/app:" + tag}, workload.Target{})
+		_, err := workload.Resolve(workload.FullSpec{Spec: workload.Spec{Dir: t.TempDir(), Image: "docker://" + address + "/app:" + tag}}, workload.Target{})
 		e2e.WantError(t, err, address+"/app:"+tag)
 	}
 

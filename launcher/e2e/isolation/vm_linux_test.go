@@ -80,7 +80,7 @@ func TestMachineKilledPilot(t *testing.T) {
 	b := e2e.NewBenchIn(t, w.Net)
 	host := w.Sites[0].Inner[0]
 	spec := workload.Spec{Dir: t.TempDir(), Image: tiny, Command: []string{"sleep", "1000"}, JobOptions: workload.JobOptions{OnFailure: "cancel"}}
-	job, err := workload.Resolve(spec, workload.Target{Remote: true})
+	job, err := workload.Resolve(workload.FullSpec{Spec: spec}, workload.Target{Remote: true})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -27,7 +27,7 @@ type Spec struct {
 
 	Walltime    time.Duration // time limit of each task; 0 means none
 	Checkpoints bool          // a task that is stopped can continue from its checkpoint
-	NextMemory  bool          // a later job repeats the tasks that run out of memory; see [wire.WorkerOptions.Defers]
+	NextMemory  bool          // a later job repeats the tasks that run out of memory; see [wire.Exit.Deferred]
 
 	// Proven is set if the command is known to work, so that the sweep never stops because all its tasks fail.
 	Proven bool

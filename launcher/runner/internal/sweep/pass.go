@@ -68,7 +68,7 @@ func (p *pass) sort(options *wire.WorkerOptions, ended []wire.TaskEnd) (final, d
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, t := range ended {
-		if options.Defers(t.Exit) {
+		if t.Exit.Deferred(options) {
 			p.deferred[t.Index] = true
 			deferred = append(deferred, t)
 			continue

@@ -12,7 +12,8 @@ import (
 func TestMemorySteps(t *testing.T) {
 	var steps []int64
 	options := wire.WorkerOptions{Memory: 3, MaxMemory: 20}
-	for options.Defers(wire.Exit{Why: wire.Reason{Code: wire.ReasonOverMemory}}) {
+	overMemory := wire.Exit{Why: wire.Reason{Code: wire.ReasonOverMemory}}
+	for overMemory.Deferred(&options) {
 		options.Memory = nextMemory(&options)
 		steps = append(steps, options.Memory)
 	}

@@ -114,7 +114,7 @@ func exitOf(e wire.Exit) int {
 	switch {
 	case e.Signal != 0:
 		return 128 + int(e.Signal)
-	case e.OK() && e.Why.Code == wire.ReasonOverMemory: // see [wire.WorkerOptions.Defers]
+	case e.OK() && e.Why.Code == wire.ReasonOverMemory: // see [wire.Exit.Deferred]
 		return exitKilled
 	case e.Reason == wire.ExitProgram:
 		return int(e.Code)

@@ -37,7 +37,7 @@ func NewRun(t testing.TB, state *record.State, started record.RunStarted, sweep 
 	}
 	t.Cleanup(r.Kill)
 	if sweep != nil {
-		request := workload.Request{Spec: workload.Spec{Earlier: &workload.Earlier{Run: name, Sweep: sweep, Out: r.Out}}}
+		request := workload.Request{Spec: workload.FullSpec{Earlier: &workload.Earlier{Run: name, Sweep: sweep, Out: r.Out}}}
 		if err := request.Save(r.Path); err != nil {
 			t.Fatal(err)
 		}

@@ -1,4 +1,4 @@
-package launcher
+package frontend
 
 import (
 	"context"
@@ -67,7 +67,7 @@ func backgroundSession(cfg Config, client *daemon.Client, info Info, names []str
 	if len(names) == len(info.Addresses) {
 		names = nil
 	}
-	return &Session{cfg: cfg, client: client, sites: names, first: onlySites(info, names), running: make(map[*Job]bool)}
+	return &Session{cfg: cfg, client: client, sites: names, first: onlySites(info, names)}
 }
 
 // ServeBackground runs a session that other processes can [Connect] to, and returns when it has ended. It calls up

@@ -1,4 +1,4 @@
-package launcher
+package frontend
 
 import (
 	"log/slog"
@@ -14,13 +14,12 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/runner"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
-	"github.com/zorilla-grid/zorilla/pilot"
 )
 
 // Config describes a session. The zero value uses all sites of the user's sites file, or this
 // machine if there is no such file.
 type Config struct {
-	Machines
+	workload.Machines
 
 	// Sandbox indicates that jobs will have Spec.Sandbox. A sites.toml in Dir is then an error, unless SitesFile
 	// names it. [Prepare] and [Plan] set it themselves.
@@ -29,9 +28,9 @@ type Config struct {
 	// Ask prompts the user for passwords, one-time codes and consent to spend money. If it is nil, a site
 	// that needs an answer fails.
 	Ask gat.Asker
-	// Events receives the events of the session itself, such as [SiteChanged], one call at a time.
+	// Events receives the events of the session itself, such as [record.SiteChanged], one call at a time.
 	// It must not block for long. It may be nil.
-	Events func(Event)
+	Events func(record.Event)
 	// Stdin is the file that "-" refers to in Spec.Stdin and Spec.Each. If it is a regular file, it is
 	// also the default for Spec.Stdin. It may be nil.
 	Stdin *os.File
@@ -48,7 +47,7 @@ type Config struct {
 	Log *slog.Logger
 
 	// Self allows the session to execute this program, as a pilot and as a helper of ssh. A program
-	// that sets it must call [RunRole] at the start of main. Without Self, an openssh:// site cannot
+	// that sets it must call launcher.RunRole at the start of main. Without Self, an openssh:// site cannot
 	// ask for a password.
 	Self bool
 
@@ -68,15 +67,6 @@ func (cfg *Config) updating(description string) {
 	if cfg.Updating != nil {
 		cfg.Updating(description)
 	}
-}
-
-// RunRole does the work of a pilot or of an ssh helper, if a session with Config.Self has started
-// this process as one. The program must then exit with the returned status. Args is [os.Args].
-func RunRole(args []string) (status int, ran bool) {
-	if pilot.Answers(args[0]) {
-		return pilot.Main(args), true
-	}
-	return all.Role()
 }
 
 // newCatalog returns the backends that the sites can use.

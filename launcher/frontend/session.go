@@ -1,12 +1,9 @@
-package launcher
+package frontend
 
 import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
-	"slices"
-	"sync"
 
 	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/launcher/daemon"
@@ -17,9 +14,6 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 )
-
-// ErrClosed is returned by a session after [Session.Close].
-var ErrClosed = errors.New("the session is closed")
 
 // A Session is a set of sites with pilots, on which jobs run. It is safe for concurrent use.
 type Session struct {
@@ -32,10 +26,6 @@ type Session struct {
 	sites    []string // the sites of a background session that jobs are restricted to; empty means all
 	first    Info     // the state of the session when Open or Connect returned
 	packages workload.PackageCache
-
-	mu      sync.Mutex
-	closed  bool
-	running map[*Job]bool
 }
 
 // Open starts a session in this process. It returns without waiting for the logins, and jobs may be
@@ -50,7 +40,7 @@ func Open(ctx context.Context, cfg Config) (*Session, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Session{cfg: cfg, runner: r, first: r.Info(), running: make(map[*Job]bool)}, nil
+	return &Session{cfg: cfg, runner: r, first: r.Info()}, nil
 }
 
 // Name returns the name of the session.
@@ -66,36 +56,9 @@ func (s *Session) Info(ctx context.Context) (Info, error) {
 	return s.runner.Info(), nil
 }
 
-// Submit starts a job and returns without waiting for it. It returns a [*UsageError] for a mistake that is
-// visible before the job starts. [Job.Wait] reports all other failures.
-//
-// When ctx ends, the job ends at once and its results are not collected. To stop the job and still collect
-// its results, use [Job.Cancel].
-func (s *Session) Submit(ctx context.Context, spec Spec) (*Job, error) {
-	submission, err := s.Prepare(spec)
-	if err != nil {
-		return nil, err
-	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.closed {
-		submission.closeStdin()
-		return nil, ErrClosed
-	}
-	j := newJob()
-	s.running[j] = true
-	go func() { // Job.Wait and Session.Close wait for this goroutine
-		j.run(ctx, submission)
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		delete(s.running, j)
-	}()
-	return j, nil
-}
-
 // Prepare checks a Spec and finds its files and packages. It starts nothing. Its errors are of type
 // [*UsageError].
-func (s *Session) Prepare(spec Spec) (*Submission, error) {
+func (s *Session) Prepare(spec workload.FullSpec) (*Submission, error) {
 	if spec.Earlier != nil && spec.Earlier.Resume {
 		return nil, &UsageError{errors.New("a run can be taken over only in its original session")}
 	}
@@ -110,11 +73,11 @@ func (s *Session) Prepare(spec Spec) (*Submission, error) {
 }
 
 // Run is [Session.Prepare] followed by [Submission.Run]. It reports a mistake in the Spec as a result
-// with [OutcomeUsage].
-func (s *Session) Run(ctx context.Context, spec Spec, hooks Hooks) Result {
+// with [record.OutcomeUsage].
+func (s *Session) Run(ctx context.Context, spec workload.FullSpec, hooks Hooks) Result {
 	submission, err := s.Prepare(spec)
 	if err != nil {
-		return Result{Outcome: OutcomeUsage, Exit: record.ExitUsage, Err: err}
+		return Result{Outcome: record.OutcomeUsage, Exit: record.ExitUsage, Err: err}
 	}
 	return submission.Run(ctx, hooks)
 }
@@ -150,13 +113,6 @@ func (s *Session) target() workload.Target {
 //
 // A session from [Open] logs in in the background. For a session from [Connect], see [AddBackgroundSites].
 func (s *Session) AddSite(site string, settings ...string) error {
-	s.mu.Lock()
-	closed := s.closed
-	s.mu.Unlock()
-	if closed {
-		return ErrClosed
-	}
-
 	if s.client != nil {
 		cfg := s.cfg
 		cfg.Sites, cfg.Set = []string{site}, settings
@@ -170,20 +126,9 @@ func (s *Session) AddSite(site string, settings ...string) error {
 	return s.runner.AddSite(list[0])
 }
 
-// Close cancels the jobs that [Session.Submit] has started, and waits for their results. It then removes
-// everything that a session from [Open] has created at its sites. If some resources may remain, the error
-// is a [*LeftoverError]. A session from [Connect] keeps running.
+// Close removes everything that a session from [Open] has created at its sites. If some resources may remain,
+// the error is a [*LeftoverError]. A session from [Connect] keeps running.
 func (s *Session) Close() error {
-	s.mu.Lock()
-	s.closed = true
-	jobs := slices.Collect(maps.Keys(s.running))
-	s.mu.Unlock()
-	for _, j := range jobs {
-		j.Cancel()
-	}
-	for _, j := range jobs {
-		<-j.done
-	}
 	if s.client != nil {
 		return nil
 	}

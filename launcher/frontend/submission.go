@@ -1,4 +1,4 @@
-package launcher
+package frontend
 
 import (
 	"cmp"
@@ -33,8 +33,8 @@ type runFunc func(context.Context, workload.Job, runner.Options, Stopper) Result
 // Hooks connect a running job to its caller. All fields are optional.
 type Hooks struct {
 	// Events receives every event of the job, in order, one call at a time. While it blocks, workers that
-	// write output may block too. The Data of an [OutputWritten] is valid only during the call.
-	Events func(Event)
+	// write output may block too. The Data of an [record.OutputWritten] is valid only during the call.
+	Events func(record.Event)
 	// HideTaskOutput suppresses the events with the output of a sweep's tasks.
 	HideTaskOutput bool
 	// Notes returns the caller's additions to the report. It is called after the last event.
@@ -43,7 +43,7 @@ type Hooks struct {
 	Stop Stopper
 }
 
-func newSubmission(cfg *Config, spec Spec, job *workload.Job, run runFunc) (*Submission, error) {
+func newSubmission(cfg *Config, spec workload.FullSpec, job *workload.Job, run runFunc) (*Submission, error) {
 	s := &Submission{job: job, run: run, version: cfg.Version}
 	if job.Resume || job.Submitted() { // the earlier launcher or sbatch has already chosen the standard input
 		return s, nil
@@ -60,7 +60,7 @@ func newSubmission(cfg *Config, spec Spec, job *workload.Job, run runFunc) (*Sub
 // type [*UsageError].
 //
 // If spec.Earlier.Resume is set, the job takes over the run of a killed launcher, with its session.
-func Prepare(cfg Config, spec Spec) (*Submission, error) {
+func Prepare(cfg Config, spec workload.FullSpec) (*Submission, error) {
 	job, err := resolveAlone(cfg, spec)
 	if err != nil {
 		return nil, &UsageError{err}
@@ -75,14 +75,15 @@ func Prepare(cfg Config, spec Spec) (*Submission, error) {
 // effect of Stop.Now, except in a take-over: the job then keeps running at its sites.
 // Run does not run the OnEnd command; see [Submission.RunOnEnd].
 func (s *Submission) Run(ctx context.Context, hooks Hooks) Result {
-	defer s.closeStdin()
+	defer s.Discard()
 	job := *s.job
 	job.HideTaskOutput = hooks.HideTaskOutput
 	opts := runner.Options{Version: s.version, Events: hooks.Events, Notes: hooks.Notes}
 	return s.run(ctx, job, opts, hooks.Stop)
 }
 
-func (s *Submission) closeStdin() {
+// Discard releases a job that will not run. [Submission.Run] calls it too.
+func (s *Submission) Discard() {
 	if s.stdin != nil {
 		_ = s.stdin.Close() // ignore the error, because the file was only read
 	}
@@ -99,13 +100,12 @@ func (s *Submission) RunOnEnd(ctx context.Context, result Result) (output []byte
 	return record.RunOnEnd(ctx, run)
 }
 
-// Resolved returns the job as the session gets it. The caller must not change it. Its type is not
-// part of the stable API.
+// Resolved returns the job as the session gets it. The caller must not change it.
 func (s *Submission) Resolved() *workload.Job { return s.job }
 
 // Plan describes what [Prepare] and [Submission.Run] would do. It only reads local files, and does not
-// read a pipe. The type of its result is not part of the stable API.
-func Plan(ctx context.Context, cfg Config, spec Spec) (*provision.Plan, error) {
+// read a pipe.
+func Plan(ctx context.Context, cfg Config, spec workload.FullSpec) (*provision.Plan, error) {
 	cfg.planOnly = true
 	s, sessionErr := Connect(ctx, cfg)
 	cfg.sessionSandbox = sessionErr == nil && s.first.RequiresSandbox()
@@ -157,7 +157,7 @@ type soleJob struct {
 }
 
 // resolveAlone resolves a job that gets a session of its own.
-func resolveAlone(cfg Config, spec Spec) (job soleJob, err error) {
+func resolveAlone(cfg Config, spec workload.FullSpec) (job soleJob, err error) {
 	if spec.Earlier != nil && spec.Earlier.Resume {
 		return resolveTakeOver(cfg, spec)
 	}
@@ -172,7 +172,7 @@ func resolveAlone(cfg Config, spec Spec) (job soleJob, err error) {
 }
 
 // resolveTakeOver restores a job whose launcher was killed, and the session that it ran in.
-func resolveTakeOver(cfg Config, spec Spec) (job soleJob, err error) {
+func resolveTakeOver(cfg Config, spec workload.FullSpec) (job soleJob, err error) {
 	state, err := record.OpenState(cfg.StateDir)
 	if err != nil {
 		return job, err
@@ -233,13 +233,12 @@ func killedSession(cfg Config, state *record.State, name string) (runner.Config,
 
 // FinishInPlace completes an earlier run with "--out ." that was killed or ran out of disk space, by
 // moving its remaining result files to their destinations. It does nothing and returns false if no files
-// remain or if tasks have to run first. Its parameters are not part of the stable API.
+// remain or if tasks have to run first.
 func FinishInPlace(run record.RunInfo, report func(inplace.Line)) (bool, error) {
 	return runner.FinishInPlace(run, report)
 }
 
-// PlaceFetched moves the results that "zorilla gc" has fetched to where their jobs would have put them. Its
-// parameters are not part of the stable API.
+// PlaceFetched moves the results that "zorilla gc" has fetched to where their jobs would have put them.
 func PlaceFetched(ctx context.Context, state *record.State, gc cleanup.RunReport, report func(inplace.Line)) {
 	runner.PlaceFetched(ctx, state, gc, report)
 }
