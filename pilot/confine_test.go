@@ -185,7 +185,7 @@ func (v *victim) run(j *hostileJob) (output, refusal string) {
 	v.submitSpec(j.Spec)
 	wait(v.world, func(e core.Event) bool {
 		switch e := e.(type) {
-		case core.PilotShunned:
+		case core.PilotExcluded:
 			if e.Job == j.ID {
 				refusal = e.Reason.String()
 				v.cancel(j)

@@ -220,7 +220,7 @@ func (t *jobTable) Event(e core.Event) {
 			}
 		}
 
-	case core.PilotShunned:
+	case core.PilotExcluded:
 		pass(e.Job, func(j *jobRun) { j.pilots.excluded(e) })
 	case core.PilotSandboxed:
 		pass(e.Job, func(j *jobRun) { j.pilots.sandboxed(e) })
@@ -239,7 +239,7 @@ func (t *jobTable) Event(e core.Event) {
 
 	case core.TasksDone:
 		pass(e.Job, toKind)
-	case core.TasksAgain:
+	case core.TasksRequeued:
 		pass(e.Job, toKind)
 	case core.SweepNotice:
 		pass(e.Job, toKind)

@@ -27,7 +27,7 @@ type pilotNotices struct {
 }
 
 // excluded records and reports a pilot that gets no more workers of the job, because they fail to start there.
-func (p *pilotNotices) excluded(e core.PilotShunned) {
+func (p *pilotNotices) excluded(e core.PilotExcluded) {
 	// The warning and the job's error have the same text, so that the user sees it only once.
 	text := fmt.Sprintf("%s gets no more workers: %s", e.Peer.Name, format.Reason(e.Reason))
 	p.exclude(e.Peer, text)

@@ -9,9 +9,9 @@ import (
 )
 
 // An Event is a notification for the user of a node. It is one of [PeerUp], [PeersDown], [Remains],
-// [Misbehaved], [WorkerChanged], [PilotShunned], [PilotSandboxed], [GangDispersed], [GangWaits],
+// [Misbehaved], [WorkerChanged], [PilotExcluded], [PilotSandboxed], [GangDispersed], [GangWaits],
 // [SlotsBorrowed], [TasksDone],
-// [TasksAgain], [SweepNotice], [SiteCovered] and [JobEnded].
+// [TasksRequeued], [SweepNotice], [SiteCovered] and [JobEnded].
 type Event any
 
 // A node's view of the overlay, and the overlay's events.
@@ -53,9 +53,9 @@ type PilotSandboxed struct {
 	Sandbox wire.Sandbox
 }
 
-// PilotShunned reports that a job assigns no more workers to a pilot, for example because workers
+// PilotExcluded reports that a job assigns no more workers to a pilot, for example because workers
 // repeatedly fail to start there.
-type PilotShunned struct {
+type PilotExcluded struct {
 	Job    wire.JobID
 	Peer   wire.Peer
 	Reason wire.Reason
@@ -82,8 +82,8 @@ type TasksDone struct {
 	Checks []uint32    // the tasks of Bundle whose results replace those of a guest, and must be compared with them
 }
 
-// TasksAgain reports tasks that have ended but will run again.
-type TasksAgain struct {
+// TasksRequeued reports tasks that have ended but will run again.
+type TasksRequeued struct {
 	Job    wire.JobID
 	Peer   wire.Peer
 	Ended  []wire.TaskEnd

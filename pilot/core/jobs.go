@@ -344,8 +344,8 @@ func (js *jobs) absorbJob(now time.Duration, p *primary) {
 
 	p.updateMembership(now, jx.Updates)
 	js.scheduleRanks(now, p, jx.Updates)
-	for _, s := range jx.Shunned {
-		js.out.emit(PilotShunned{p.id, js.overlay.Describe(s.Node), s.Reason})
+	for _, s := range jx.Excluded {
+		js.out.emit(PilotExcluded{p.id, js.overlay.Describe(s.Node), s.Reason})
 	}
 
 	if d := jx.Dispersed; d != nil {
@@ -370,11 +370,11 @@ func (js *jobs) absorbJob(now time.Duration, p *primary) {
 
 	jx.Notices = nil
 	for _, a := range jx.Again { // a verdict may take back a failure that was reported just now
-		js.out.emit(TasksAgain{p.id, js.overlay.Describe(a.Node), a.Ended, a.Reason})
+		js.out.emit(TasksRequeued{p.id, js.overlay.Describe(a.Node), a.Ended, a.Reason})
 	}
 
 	end := jx.Ended
-	jx.Adverts, jx.Updates, jx.Shunned, jx.Ended, jx.Dispersed, jx.Again, jx.Done = nil, nil, nil, nil, nil, nil, nil
+	jx.Adverts, jx.Updates, jx.Excluded, jx.Ended, jx.Dispersed, jx.Again, jx.Done = nil, nil, nil, nil, nil, nil, nil
 	for _, ad := range adverts {
 		js.advertise(now, p, ad)
 	}

@@ -394,14 +394,14 @@ func (s *stage) apply(name string, fx core.Effects) {
 			s.printf("%s! %s %v on %s%s", name, keyName(e.Key), e.Change, nodeName(e.Peer.ID), why)
 		case core.TasksDone:
 			s.printf("%s! tasks %v of %s done", name, indices(e.Bundle.Ended), jobName(e.Job))
-		case core.TasksAgain:
+		case core.TasksRequeued:
 			s.printf("%s! tasks %v of %s run again: %s", name, indices(e.Ended), jobName(e.Job), e.Reason)
 		case core.JobEnded:
 			s.printf("%s! job %s ended %v, exit %d %s", name, jobName(e.Job), e.Outcome, e.Exit, e.Reason)
 		case core.GangDispersed:
 			s.printf("%s! gang of %s dispersed: %d held, %d missing after %v, again in %v", name, jobName(e.Job), e.Held, e.Missing, e.Waited, e.Pause)
-		case core.PilotShunned:
-			s.printf("%s! pilot %s shunned", name, nodeName(e.Peer.ID))
+		case core.PilotExcluded:
+			s.printf("%s! pilot %s excluded", name, nodeName(e.Peer.ID))
 		case core.Remains:
 			s.printf("%s! %s left files in %s: %s", name, nodeName(e.Peer.ID), e.Dir, e.What)
 		case core.PeersDown:

@@ -285,8 +285,8 @@ func (w *world) event(n *node, e core.Event) {
 		}
 	case core.TasksDone:
 		w.record(n, e)
-	case core.TasksAgain:
-		w.tasksAgain(e)
+	case core.TasksRequeued:
+		w.tasksRequeued(e)
 	case core.JobEnded:
 		j := w.jobOf[e.Job]
 		if j.ended {

@@ -284,8 +284,8 @@ func (w *world) tasksDone(e core.TasksDone) {
 	}
 }
 
-// tasksAgain discards the results of tasks that will run again.
-func (w *world) tasksAgain(e core.TasksAgain) {
+// tasksRequeued discards the results of tasks that will run again.
+func (w *world) tasksRequeued(e core.TasksRequeued) {
 	s := w.jobOf[e.Job].sweep
 	for _, x := range e.Ended {
 		if t := &s.tasks[x.Index]; t.done != 0 {

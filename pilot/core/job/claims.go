@@ -29,11 +29,11 @@ func (p *Primary) Claim(now time.Duration, from wire.NodeID, site string, c *wir
 	room := p.room(now)
 	running := func() bool { return p.ranks.has(rankGranted, rankRunning) }
 	if why, unfit := p.Pilots.unfitSites[site]; unfit {
-		p.Gathering.shun(now, m, why, fx)
+		p.Gathering.exclude(now, m, why, fx)
 	}
-	lacksNetwork := !m.shunned && m.noNetwork != ""
+	lacksNetwork := !m.excluded && m.noNetwork != ""
 	if lacksNetwork && room > 0 && p.network.needsJobNetwork(p.spec, running) {
-		p.shunForNetwork(now, m, fx)
+		p.excludeForNetwork(now, m, fx)
 	}
 
 	n := min(int(c.Workers), room)
@@ -48,7 +48,7 @@ func (p *Primary) Claim(now time.Duration, from wire.NodeID, site string, c *wir
 	}
 
 	switch {
-	case m.shunned:
+	case m.excluded:
 		p.Gathering.refuse(m, c.Seq, p.spec.Lease, fx)
 		return 0
 	case refusal > 0:
@@ -132,7 +132,7 @@ func (p *Primary) grantHeld(now time.Duration, fx *Effects) {
 			break
 		}
 		for _, m := range unable {
-			p.shunForNetwork(now, m, fx)
+			p.excludeForNetwork(now, m, fx)
 		}
 		if !g.complete(now) {
 			g.sendHolds(fx)

@@ -83,7 +83,7 @@ func (p *Primary) tickPilot(now time.Duration, m *member, fx *Effects) {
 		// The pilot sends messages but does not confirm the workers assigned to it, so it has offered
 		// slots that it lacks.
 		why := wire.Reason{Code: wire.ReasonGrantIgnored}
-		p.Gathering.shun(now, m, why, fx)
+		p.Gathering.exclude(now, m, why, fx)
 		p.loseWhere(now, m, why, fx, func(r *rank) bool { return !r.confirmed })
 		p.replan(now)
 	default:
@@ -91,12 +91,12 @@ func (p *Primary) tickPilot(now time.Duration, m *member, fx *Effects) {
 	}
 }
 
-// haltIfStuck ends a job whose pilots have all been excluded from it (see [Gathering.shun]) for
+// haltIfStuck ends a job whose pilots have all been excluded from it (see [Gathering.exclude]) for
 // stuckTimeout.
 func (p *Primary) haltIfStuck(now time.Duration, fx *Effects) {
 	idle := p.state.active() && p.ranks.live == 0 && p.Gathering.workers == 0
 	switch {
-	case !idle || !p.Pilots.allShunned() || p.policy.waitsForPilots():
+	case !idle || !p.Pilots.allExcluded() || p.policy.waitsForPilots():
 		p.stuckAt = 0
 	case p.stuckAt == 0:
 		p.stuckAt = now + stuckTimeout

@@ -70,8 +70,8 @@ type Sandboxed struct {
 	Sandbox wire.Sandbox
 }
 
-// Shunned reports that a job assigns no more workers to a pilot.
-type Shunned struct {
+// Excluded reports that a job assigns no more workers to a pilot.
+type Excluded struct {
 	Node   wire.NodeID
 	Reason wire.Reason
 }
@@ -123,7 +123,7 @@ type Effects struct {
 	Freed       []int          // slots that workers no longer use
 	Adverts     []*wire.Advert // adverts to sign and send
 	Updates     []Update
-	Shunned     []Shunned
+	Excluded    []Excluded
 	Sandboxed   []Sandboxed
 	Dispersed   *Dispersed
 	Outvoted    bool // the launcher has begun to hold back grants, because silent sites may be running the gang

@@ -224,27 +224,27 @@ func TestPilotDeclaredDeadReturns(t *testing.T) {
 	}
 }
 
-// A pilot that claims slots and stays responsive, but never confirms its grants, is shunned. The job
+// A pilot that claims slots and stays responsive, but never confirms its grants, is excluded. The job
 // continues on other pilots.
-func TestPilotThatIgnoresGrantsIsShunned(t *testing.T) {
+func TestPilotThatIgnoresGrantsIsExcluded(t *testing.T) {
 	p, fx := gather(t, spec(3))
 	claim(p, 0, 1, wire.MaxSlots, fx)
 	if c := p.Counts(); c.Live != 3 {
 		t.Fatalf("%+v", c)
 	}
 	now := time.Second
-	for ; now < 3*time.Minute && len(fx.Shunned) == 0; now += time.Second {
+	for ; now < 3*time.Minute && len(fx.Excluded) == 0; now += time.Second {
 		p.NoteContact(now, node(1))
 		p.Tick(now, fx)
 	}
-	if len(fx.Shunned) != 1 || p.Counts().Open != 3 {
-		t.Fatalf("after %v: shunned %v, %+v", now, fx.Shunned, p.Counts())
+	if len(fx.Excluded) != 1 || p.Counts().Open != 3 {
+		t.Fatalf("after %v: excluded %v, %+v", now, fx.Excluded, p.Counts())
 	}
 	*fx = job.Effects{}
 	p.Claim(now, node(1), "site", &wire.Claim{Job: id, Epoch: 1, Seq: 2, Workers: 3}, fx)
 	claim(p, now, 2, 3, fx)
 	if n := sent(fx); n[wire.KindRefuse] != 1 || p.Counts().Live != 3 {
-		t.Errorf("messages %v, counts %+v; want a refusal for the shunned pilot and a grant for the other", n, p.Counts())
+		t.Errorf("messages %v, counts %+v; want a refusal for the excluded pilot and a grant for the other", n, p.Counts())
 	}
 }
 

@@ -216,16 +216,16 @@ func (g *Gathering) refuseHeld(now time.Duration, m *member, pause time.Duration
 	g.dropAll(now, m)
 }
 
-// shun excludes a pilot from the job. It refuses the pilot's pending and future claims.
-func (g *Gathering) shun(now time.Duration, m *member, why wire.Reason, fx *Effects) {
-	if m.shunned {
+// exclude excludes a pilot from the job. It refuses the pilot's pending and future claims.
+func (g *Gathering) exclude(now time.Duration, m *member, why wire.Reason, fx *Effects) {
+	if m.excluded {
 		return
 	}
-	m.shunned = true
+	m.excluded = true
 	if m.isGuest() { // the guest could return as a new node
 		g.pilots.markUnfit(m.site, why)
 	}
-	fx.Shunned = append(fx.Shunned, Shunned{m.id, why})
+	fx.Excluded = append(fx.Excluded, Excluded{m.id, why})
 	g.refuseHeld(now, m, g.spec.Lease, fx)
 }
 
@@ -235,19 +235,19 @@ func (g *Gathering) checkStart(now time.Duration, m *member, res *wire.Result, f
 	why := res.Exit.Why
 	switch {
 	case res.Unfit == wire.UnfitSite:
-		g.shun(now, m, why, fx)
+		g.exclude(now, m, why, fx)
 		g.pilots.markUnfit(m.site, why)
 		for _, other := range g.pilots.sorted {
 			if other.site == m.site {
-				g.shun(now, other, why, fx)
+				g.exclude(now, other, why, fx)
 			}
 		}
 	case res.Unfit != 0:
-		g.shun(now, m, why, fx)
+		g.exclude(now, m, why, fx)
 	case res.Exit.Reason == wire.ExitStartFailed || res.Exit.Reason == wire.ExitStagingFailed:
 		m.failedStarts++
-		if m.failedStarts >= shunAfter {
-			g.shun(now, m, why, fx)
+		if m.failedStarts >= excludeAfter {
+			g.exclude(now, m, why, fx)
 		}
 	}
 }

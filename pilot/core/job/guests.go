@@ -72,7 +72,7 @@ func (g *Gang) countLoss(now time.Duration, m *member, i uint32, why wire.Reason
 	}
 	guest := g.p.Pilots.guestOf(m)
 	guest.losses++
-	if guest.losses >= shunAfter {
-		g.p.Gathering.shun(now, m, why, fx)
+	if guest.losses >= excludeAfter {
+		g.p.Gathering.exclude(now, m, why, fx)
 	}
 }

@@ -28,7 +28,7 @@ type member struct {
 	involved     bool // the pilot must be notified of the job's end
 	failedStarts int  // number of consecutive failed starts
 	maxWorkers   int  // the most workers for which the pilot has room; 0 means no limit
-	shunned      bool // the pilot gets no more workers
+	excluded     bool // the pilot gets no more workers
 	gone         bool // the pilot is dead or has dropped its workers, so it gets no Stop messages
 
 	lastContact time.Duration
@@ -120,7 +120,7 @@ func (p *Primary) PilotsDown(now time.Duration, ids []wire.NodeID, reason wire.R
 		}
 		m.gone = false
 		m.involved = false
-		if !m.shunned {
+		if !m.excluded {
 			p.Pilots.remove(m)
 		}
 	}

@@ -80,7 +80,7 @@ func (n *networkChoice) choose(wanted wire.Network, list []allotment, open int, 
 	return nil
 }
 
-func (p *Primary) shunForNetwork(now time.Duration, m *member, fx *Effects) {
+func (p *Primary) excludeForNetwork(now time.Duration, m *member, fx *Effects) {
 	p.state.lastFailure = wire.Reason{Code: wire.ReasonNoNetwork, Detail: m.noNetwork}
-	p.Gathering.shun(now, m, p.state.lastFailure, fx)
+	p.Gathering.exclude(now, m, p.state.lastFailure, fx)
 }

@@ -19,12 +19,12 @@ func TestNetworkChoice(t *testing.T) {
 	}{
 		{"one site", wire.NetworkAuto, "a1 a2!", "a1:host a2:host"},
 		{"two sites", wire.NetworkAuto, "a1 b1", "a1:job b1:job"},
-		{"job network requested", wire.NetworkJob, "a1 a2! a3", "a2:shunned a1:job a3:job"},
+		{"job network requested", wire.NetworkJob, "a1 a2! a3", "a2:excluded a1:job a3:job"},
 		{"host network requested", wire.NetworkHost, "a1 b1! -a1 c1", "a1:host b1:host c1:host"},
-		{"one host without private network", wire.NetworkAuto, "a1 b1! c1", "b1:shunned a1:job c1:job"},
-		{"one site without private network", wire.NetworkAuto, "a1 b1! a2", "b1:shunned a1:host a2:host"},
+		{"one host without private network", wire.NetworkAuto, "a1 b1! c1", "b1:excluded a1:job c1:job"},
+		{"one site without private network", wire.NetworkAuto, "a1 b1! a2", "b1:excluded a1:host a2:host"},
 		{"replaced at the site", wire.NetworkAuto, "a1 a2 -a1 b1 a3", "a1:host a2:host a3:host"},
-		{"replaced anywhere", wire.NetworkAuto, "a1 b1 -a1 c1! c2", "a1:job b1:job c1:shunned c2:job"},
+		{"replaced anywhere", wire.NetworkAuto, "a1 b1 -a1 c1! c2", "a1:job b1:job c1:excluded c2:job"},
 		{"the site dies", wire.NetworkAuto, "a1 a2 -a1 -a2 b1 c1", "a1:host a2:host b1:job c1:job"},
 		{"the site returns", wire.NetworkAuto, "a1 a2 -a1 -a2 a3 b1 a4", "a1:host a2:host a3:host a4:host"},
 	} {
@@ -42,8 +42,8 @@ func TestNetworkChoice(t *testing.T) {
 				continue
 			}
 			p.Claim(1, wire.NodeID{step[0], step[1]}, step[:1], &wire.Claim{Job: id, Epoch: 1, Seq: 1, Workers: 1, NoNetwork: step[2:]}, &fx)
-			for _, s := range fx.Shunned {
-				got = append(got, fmt.Sprintf("%s:shunned", s.Node[:2]))
+			for _, s := range fx.Excluded {
+				got = append(got, fmt.Sprintf("%s:excluded", s.Node[:2]))
 			}
 			for _, u := range fx.Updates {
 				got = append(got, fmt.Sprintf("%s:%s", u.Node[:2], u.Placement.Network))

@@ -35,7 +35,7 @@ func TestGatheringShun(t *testing.T) {
 	g.hold(0, good, heldClaim{seq: 1, workers: 3})
 
 	var fx Effects
-	g.shun(0, bad, wire.Reason{}, &fx)
+	g.exclude(0, bad, wire.Reason{}, &fx)
 	if g.workers != 3 || len(fx.Sends) != 1 || fx.Sends[0].To != bad.id {
 		t.Errorf("got %d held workers and messages %v, want 3 and one refusal", g.workers, fx.Sends)
 	}

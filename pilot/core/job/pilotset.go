@@ -48,11 +48,11 @@ func (s *PilotSet) remove(m *member) {
 	s.sorted = slices.DeleteFunc(s.sorted, func(x *member) bool { return x == m })
 }
 
-// allShunned reports whether pilots of the user's own sites are excluded from the job, and so are all other pilots
+// allExcluded reports whether pilots of the user's own sites are excluded from the job, and so are all other pilots
 // that have ever offered slots. Excluded guests say nothing about the sites that are yet to come.
-func (s *PilotSet) allShunned() bool {
-	usable := func(m *member) bool { return !m.shunned && m.claim > 0 }
-	own := func(m *member) bool { return m.shunned && !m.isGuest() }
+func (s *PilotSet) allExcluded() bool {
+	usable := func(m *member) bool { return !m.excluded && m.claim > 0 }
+	own := func(m *member) bool { return m.excluded && !m.isGuest() }
 	return slices.ContainsFunc(s.sorted, own) && !slices.ContainsFunc(s.sorted, usable)
 }
 

@@ -10,9 +10,9 @@ import (
 
 // Limits and intervals of a Primary.
 const (
-	maxPilots = 64 << 10 // maximum number of pilots that may offer slots to one job
-	MaxFails  = 6        // attempts of one rank that may be lost before the job ends
-	shunAfter = 3        // consecutive failed starts after which a pilot gets no more workers
+	maxPilots    = 64 << 10 // maximum number of pilots that may offer slots to one job
+	MaxFails     = 6        // attempts of one rank that may be lost before the job ends
+	excludeAfter = 3        // consecutive failed starts after which a pilot gets no more workers
 
 	stuckTimeout   = 10 * time.Second // a job ends if all its pilots have been excluded from it for this long
 	grantTimeout   = 60 * time.Second // time for a reachable pilot to confirm the workers assigned to it

@@ -117,7 +117,7 @@ func (s *Sweep) dispatch(now time.Duration, fx *Effects, do func(*sweep.Effects)
 	fx.Broken, fx.Released = nil, nil
 	for _, b := range broken {
 		if m := p.Pilots.byID[b.Node]; m != nil {
-			p.Gathering.shun(now, m, b.Reason, fx)
+			p.Gathering.exclude(now, m, b.Reason, fx)
 			s.dismiss(now, m, b.Reason, fx)
 		}
 	}

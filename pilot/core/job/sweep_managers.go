@@ -105,7 +105,7 @@ func (s *Sweep) Rejoin(now time.Duration, from wire.NodeID, site string, r *wire
 			workers = min(workers, p.guestRoom(now, m))
 			p.Pilots.guestOf(m).countStarts(now, workers)
 		}
-		if _, unfit := p.Pilots.unfitSites[site]; !m.shunned && !(unfit && m.isGuest()) {
+		if _, unfit := p.Pilots.unfitSites[site]; !m.excluded && !(unfit && m.isGuest()) {
 			s.adopt(m, r.Claim, workers, fx)
 		}
 	}

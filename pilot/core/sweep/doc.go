@@ -52,7 +52,7 @@
 // The launcher's contract is as follows. A [Collect] requests the results of a bundle, and is
 // answered once. The launcher moves the results into place only when a TasksDone event names their tasks,
 // because another attempt may have become the one that counts in the meantime. A finished task can run
-// again if its host turns out to be broken. The TasksAgain event reports that, and the later attempt's
+// again if its host turns out to be broken. The TasksRequeued event reports that, and the later attempt's
 // output files replace the earlier ones. Results that the launcher cannot store count as collected once it
 // has arranged for them to remain on their host (see [wire.Retain]). The launcher answers each TasksDone
 // with Recorded when the results and their rows in the table are on its disk. Only then is the bundle

@@ -238,7 +238,7 @@ func cutObjectWarning() string {
 }
 
 // requeue marks tasks that run again as waiting, and reports them.
-func (r *recorder) requeue(e core.TasksAgain) {
+func (r *recorder) requeue(e core.TasksRequeued) {
 	if e.Reason.Code == wire.ReasonFailedAtGuest {
 		r.warnFailedAtGuest(e)
 	}
@@ -269,7 +269,7 @@ func (r *recorder) requeue(e core.TasksAgain) {
 }
 
 // warnFailedAtGuest reports tasks that run again because they have failed at a guest.
-func (r *recorder) warnFailedAtGuest(e core.TasksAgain) {
+func (r *recorder) warnFailedAtGuest(e core.TasksRequeued) {
 	for _, t := range e.Ended {
 		how := fmt.Sprintf("exit status %d", exitOf(t.Exit))
 		if t.Exit.OK() {

@@ -81,7 +81,7 @@ func TestCommitOrder(t *testing.T) {
 	}
 
 	events = nil
-	r.requeue(core.TasksAgain{Ended: ended})
+	r.requeue(core.TasksRequeued{Ended: ended})
 	if got := events[0].(record.TasksRequeued); got.Done != 1 || got.Failed != 2 || o.table.dir.Count(tasks.Waiting) != 3 {
 		t.Errorf("got the event %+v and %d waiting tasks, want 1 done and 2 failed tasks to wait again", got, o.table.dir.Count(tasks.Waiting))
 	}

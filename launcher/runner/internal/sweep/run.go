@@ -117,7 +117,7 @@ func (r *Run) apply(events []core.Event) {
 			r.hosts.ended(e.Peer, e.Bundle.Ended)
 			done = append(done, e)
 
-		case core.TasksAgain:
+		case core.TasksRequeued:
 			commit()
 			for part := range slices.Chunk(e.Ended, maxEventNumbers) {
 				e.Ended = part
@@ -272,7 +272,7 @@ func (r *Run) Start(inPlace *inplace.Run) ([]core.WorkerChanged, error) {
 // Event implements [kind.Handler]. It does not block.
 func (r *Run) Event(e core.Event) {
 	switch event := e.(type) {
-	case core.TasksDone, core.TasksAgain, core.SweepNotice:
+	case core.TasksDone, core.TasksRequeued, core.SweepNotice:
 		r.queue.add(e)
 	case agent.TasksListed:
 		r.watcher.update(event.From, event.RunningTasks, time.Now())
