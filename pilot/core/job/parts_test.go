@@ -28,7 +28,7 @@ func TestCourierRepeatsStop(t *testing.T) {
 }
 
 // Excluding a pilot refuses its held claims, and only those.
-func TestGatheringShun(t *testing.T) {
+func TestGatheringExclude(t *testing.T) {
 	g := &Gathering{spec: &Spec{Lease: time.Minute}}
 	bad, good := &member{id: wire.NodeID{1}, claim: 1}, &member{id: wire.NodeID{2}, claim: 1}
 	g.hold(0, bad, heldClaim{seq: 1, workers: 2})
