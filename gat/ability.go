@@ -35,12 +35,14 @@ func (s *Site) Run(ctx context.Context, c Command) (Process, error) {
 	if err := c.Validate(); err != nil {
 		return nil, &Error{Class: Invalid, Op: OpRun, Site: s.cfg.Name, Err: err}
 	}
+
 	var p Process
 	err := s.each(ctx, OpRun, s.routes, func(ctx context.Context, r *route, l Login) error {
 		a, err := ability[Runner](l, "run commands")
 		if err != nil {
 			return err
 		}
+
 		o := s.observe(r, OpRun, c.Text())
 		inner, err := a.Run(ctx, c)
 		if err != nil {
@@ -223,6 +225,7 @@ func (b inward) Check(*url.URL) error { return nil }
 
 func (b inward) Open(ctx context.Context, _ Target) (Login, error) {
 	slot := loginSlotOf(ctx, nil)
+
 	var tried []*Error
 	for _, r := range b.outer.routes {
 		var login Login

@@ -68,9 +68,11 @@ func (s *Site) status(ctx context.Context, ids []JobID, useLastKnown bool) ([]Jo
 	if err != nil {
 		return nil, err
 	}
+
 	// Ignore Unknown answers here, because only the periodic poll counts them towards declaring a job lost
 	// (SiteConfig.Grace).
 	maps.DeleteFunc(answers, func(_ JobID, st JobStatus) bool { return st.State == Unknown })
+
 	all := make([]JobStatus, len(ids))
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -51,6 +51,7 @@ func (s *Site) acquire(ctx context.Context, r *route) (Login, error) {
 		s.mu.Unlock()
 		return nil, ErrClosed
 	}
+
 	if l := r.login; l != nil {
 		if !ended(l) {
 			s.mu.Unlock()
@@ -58,11 +59,13 @@ func (s *Site) acquire(ctx context.Context, r *route) (Login, error) {
 		}
 		s.dropLocked(r, l)
 	}
+
 	_, explicit := ctx.Value(explicitKey{}).(bool)
 	if err := r.refusal(s.cfg.NeverRedial, explicit); err != nil {
 		s.mu.Unlock()
 		return nil, err
 	}
+
 	if r.dial == nil {
 		s.dialLocked(r)
 	}
@@ -75,6 +78,7 @@ func (s *Site) acquire(ctx context.Context, r *route) (Login, error) {
 		return d.login, d.err
 	case <-ctx.Done():
 	}
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	d.waiters--

@@ -145,6 +145,7 @@ func validate(argv, env []string, dir, out string) error {
 			return errors.New("an environment entry contains a NUL byte")
 		}
 	}
+
 	for _, a := range argv {
 		if strings.IndexByte(a, 0) >= 0 {
 			return errors.New("an argument contains a NUL byte")

@@ -49,7 +49,8 @@ func allocationOf(getenv func(string) string) allocation {
 		queue:   getenv("GAT_JOB_QUEUE"),
 		account: getenv("GAT_JOB_ACCOUNT"),
 	}
-	if len(g.job) > wire.MaxName || strings.ContainsFunc(g.job, func(r rune) bool { return r <= ' ' || r == 0x7f || r == utf8.RuneError }) {
+	invalid := func(r rune) bool { return r <= ' ' || r == 0x7f || r == utf8.RuneError }
+	if len(g.job) > wire.MaxName || strings.ContainsFunc(g.job, invalid) {
 		g.job = ""
 	}
 	return g

@@ -52,6 +52,7 @@ func (o *owner) sendActivity() {
 func reportToOwner(ctx context.Context, out io.Writer, run func(*owner) error) {
 	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE)
 	o := &owner{encoder: json.NewEncoder(out)}
+
 	ctx, stop := context.WithCancel(ctx)
 	var reporting sync.WaitGroup
 	reporting.Go(func() {
@@ -59,10 +60,12 @@ func reportToOwner(ctx context.Context, out io.Writer, run func(*owner) error) {
 			o.sendActivity()
 		}
 	})
+
 	err := run(o)
 	stop()
 	reporting.Wait()
 	o.sendActivity()
+
 	if err == nil {
 		o.send(guest.Event{Left: &o.left})
 		return

@@ -68,6 +68,7 @@ func (d *daemon) joinAny(ctx context.Context, request ca.JoinRequest) (*ca.Ident
 	if len(hubs) == 0 {
 		return nil, fmt.Errorf("no hub has published its address in %s yet", d.boot.HubsFile)
 	}
+
 	var errs []error
 	for len(hubs) > 0 {
 		c, err := dialFirst(ctx, hubs, d.dial)
@@ -75,6 +76,7 @@ func (d *daemon) joinAny(ctx context.Context, request ca.JoinRequest) (*ca.Ident
 			errs = append(errs, err)
 			break
 		}
+
 		request.ByLauncher = strings.HasPrefix(c.address, boot.Public+":")
 		identity, _, err := transport.Join(ctx, c.conn, c.kind, request)
 		if err == nil {

@@ -20,6 +20,7 @@ func eachThread(do func(tid int) error) error {
 		if err != nil {
 			return do(0) // the threads cannot be listed, so apply do to the current thread only
 		}
+
 		more := false
 		for _, name := range names {
 			tid, err := strconv.Atoi(name.Name())

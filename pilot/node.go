@@ -241,6 +241,7 @@ func (n *node) start(ctx context.Context, identity *ca.Identity, signer *ca.Sign
 	} else {
 		n.startPilot(ctx, &cfg)
 	}
+
 	cfg.NoNetwork = n.noNetwork()
 	if !n.passive() {
 		if err := n.ep.Admit(identity, nil); err != nil {
@@ -249,6 +250,7 @@ func (n *node) start(ctx context.Context, identity *ca.Identity, signer *ca.Sign
 		n.background.Go(func() { n.maintainConnection(ctx) })
 		n.background.Go(func() { n.renewCertificate(ctx, n.request, identity) })
 	}
+
 	if n.workers != nil && !n.allocation.inJob() { // a pilot in a batch job has checked its GPUs and programs before it joined
 		if err := n.allocation.check(ctx, n.boot, n.env); err != nil {
 			cfg.Offer = wire.Offer{} // offer no slots: the node runs only to report the error

@@ -29,6 +29,7 @@ func (s signals) release() { signal.Stop(s) }
 func (s signals) dispatch(f func(name string, before int), warned func(name string)) (stop func()) {
 	quit := make(chan struct{})
 	var wg sync.WaitGroup
+
 	wg.Go(func() {
 		for before := 0; before < 2; {
 			select {
@@ -44,6 +45,7 @@ func (s signals) dispatch(f func(name string, before int), warned func(name stri
 			}
 		}
 	})
+
 	return func() {
 		close(quit)
 		wg.Wait()

@@ -427,7 +427,8 @@ func destination(in *Input, isDir bool) (string, error) {
 	}
 
 	dst := path.Clean(in.Dst) // "" becomes "."
-	if in.Dst == "" || (strings.HasSuffix(in.Dst, "/") && dst != "." || in.Dst == "./") {
+	namesDir := strings.HasSuffix(in.Dst, "/") && dst != "." || in.Dst == "./"
+	if in.Dst == "" || namesDir {
 		abs, err := filepath.Abs(in.Src)
 		if err != nil {
 			return "", fmt.Errorf("input %s: %w", in.Src, err)

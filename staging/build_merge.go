@@ -202,11 +202,13 @@ func sameContent(one, two string) bool {
 		return false
 	}
 	defer x.Close()
+
 	y, err := os.Open(two)
 	if err != nil {
 		return false
 	}
 	defer y.Close()
+
 	var a, b [32 << 10]byte
 	for {
 		n, err := io.ReadFull(x, a[:])

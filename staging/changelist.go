@@ -104,6 +104,7 @@ func parseChange(line string) (c Change, ok bool) {
 	default:
 		return c, false
 	}
+
 	var err error
 	c.Path, err = strconv.Unquote(quoted)
 	return c, err == nil && wire.ValidPath(c.Path)

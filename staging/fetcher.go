@@ -409,11 +409,13 @@ func (s *fetchStream) next(it *item) (data []byte, missing *wire.Missing, err er
 	case missing == nil && it.Size != 0 && size != it.Size:
 		return nil, nil, fmt.Errorf("chunk %s has %d bytes instead of %d: %w", it.Digest, size, it.Size, ErrWrongBytes)
 	}
+
 	s.Touch()
 	if cap(s.buf) < int(size) {
 		s.buf = make([]byte, size)
 	}
 	data = s.buf[:size]
+
 	for part := range slices.Chunk(data, pieceSize) {
 		if _, err := io.ReadFull(s.r, part); err != nil {
 			return nil, nil, s.cause(err)

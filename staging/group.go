@@ -60,10 +60,12 @@ func (m *maker) hashGroup(group []*entry, h *hasher) (rest []*entry) {
 	if len(read) == 0 || disk.IsZero(data) {
 		return group
 	}
+
 	offsets := []int64{m.set.snapshot.add(data)}
 	if offsets[0] < 0 {
 		return group
 	}
+
 	chunks, offset := []wire.Chunk{{Digest: blake3.Sum256(data), Size: uint32(len(data))}}, uint32(0)
 	for _, e := range read {
 		e.file.Chunks, e.file.Offset, e.snapshotOffsets = chunks, offset, offsets

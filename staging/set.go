@@ -178,6 +178,7 @@ func (s *Set) leaf(n int) (*leaf, error) {
 			return r.leaf, nil
 		}
 	}
+
 	blobs, err := s.lists.all(context.Background(), s.leaves[n].name.Root, s.leaves[n].name.Times)
 	if err != nil {
 		return nil, err
@@ -186,6 +187,7 @@ func (s *Set) leaf(n int) (*leaf, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	if len(s.recent) == maxRecent {
 		s.recent = slices.Delete(s.recent, 0, 1)
 	}

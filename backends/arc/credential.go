@@ -33,6 +33,7 @@ func (b *Backend) credential(ctx context.Context, t gat.Target, paths gsi.Paths)
 	if token := strings.TrimSpace(b.getenv("BEARER_TOKEN")); token != "" {
 		return &credential{token: token, name: "token in BEARER_TOKEN"}, nil
 	}
+
 	file, err := b.tokenFile(t.Home)
 	if err != nil {
 		return nil, err
@@ -40,6 +41,7 @@ func (b *Backend) credential(ctx context.Context, t gat.Target, paths gsi.Paths)
 	if file != "" {
 		return &credential{tokenFile: file, name: "token in " + file}, nil
 	}
+
 	user, err := b.keys.User(ctx, t, paths, time.Now())
 	if errors.Is(err, fs.ErrNotExist) && b.getenv("X509_USER_CERT")+b.getenv("X509_USER_KEY") == "" {
 		return nil, denied(fmt.Errorf("found no token, no proxy certificate, and no certificate with a key in %s", filepath.Dir(paths.Cert)),
@@ -48,6 +50,7 @@ func (b *Backend) credential(ctx context.Context, t gat.Target, paths gsi.Paths)
 	if err != nil {
 		return nil, err
 	}
+
 	proxy, err := user.Proxy(time.Now())
 	if err != nil {
 		return nil, err

@@ -63,6 +63,7 @@ func (l *login) create(ctx context.Context, description string) (gat.JobID, erro
 	if len(list.Jobs) != 1 {
 		return "", invalidResponse(fmt.Sprintf("it has %d jobs instead of one", len(list.Jobs)))
 	}
+
 	reply := list.Jobs[0]
 	if reply.Code != http.StatusCreated {
 		err := &gat.Error{Class: gat.Permanent, Err: fmt.Errorf("the site rejected the job: %s", rest.Text(reply.Reason))}
@@ -73,6 +74,7 @@ func (l *login) create(ctx context.Context, description string) (gat.JobID, erro
 		}
 		return "", err
 	}
+
 	if !idSyntax.MatchString(string(reply.ID)) {
 		return "", invalidResponse(fmt.Sprintf("the job ID is %q", reply.ID))
 	}

@@ -153,6 +153,7 @@ func (d *Dialect) valid(spec gat.JobSpec) error {
 	if spec.Resources.Inside && d.Inside == nil {
 		return &gat.Error{Class: gat.Invalid, Op: gat.OpSubmit, Err: fmt.Errorf("pilots need a hub here, because %s cannot run a command inside a job: %w", d.Title, gat.ErrCannot), Hint: "use --set hub=auto, or --set hub=public with --listen HOST:PORT"}
 	}
+
 	if _, err := Native(spec.Resources.Native); err != nil {
 		return &gat.Error{Class: gat.Invalid, Op: gat.OpSubmit, Err: err, Key: "native"}
 	}

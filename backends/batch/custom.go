@@ -232,6 +232,7 @@ func (c *custom) values(j *Job) map[string]string {
 			v[name] = strconv.FormatInt(n, 10)
 		}
 	}
+
 	number("cores", int64(r.Cores))
 	number("gpus", int64(r.GPUs))
 	number("memory_kb", (r.Memory+1<<10-1)>>10)
@@ -243,6 +244,7 @@ func (c *custom) values(j *Job) map[string]string {
 		v["walltime_hm"] = fmt.Sprintf("%d:%02d", m/60, m%60)
 		v["walltime_hms"] = HMS(r.Walltime)
 	}
+
 	args, _ := Native(r.Native) // Dialect.valid has already checked the flags
 	v["native"] = shellquote.Join(args)
 	return v

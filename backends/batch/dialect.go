@@ -235,7 +235,9 @@ func (l *Listing) Find(id gat.JobID) (gat.JobStatus, bool) {
 		return st, true
 	}
 	for _, r := range l.Ranges {
-		if n, ok := r.number(string(id)); ok && n >= r.First && n <= r.Last && (n-r.First)%max(r.Step, 1) == 0 {
+		n, ok := r.number(string(id))
+		inRange := ok && n >= r.First && n <= r.Last
+		if inRange && (n-r.First)%max(r.Step, 1) == 0 {
 			st := r.Status
 			st.ID = id
 			return st, true

@@ -165,6 +165,7 @@ func (l *login) Inside(ctx context.Context, id gat.JobID, node int, c gat.Comman
 	if !l.d.ID(id) || node < 0 || node >= gat.MaxCount {
 		return nil, &gat.Error{Class: gat.NotFound, Op: op, Err: fmt.Errorf("%s has no job %q with node %d", l.d.Title, id, node)}
 	}
+
 	argv := c.Argv
 	if len(c.Env) > 0 {
 		argv = append(append([]string{"env", "--"}, c.Env...), argv...)
@@ -172,6 +173,7 @@ func (l *login) Inside(ctx context.Context, id gat.JobID, node int, c gat.Comman
 	if c.Dir != "" {
 		argv = append([]string{"/bin/sh", "-c", `cd "$1" && shift && exec "$@"`, "sh", c.Dir}, argv...)
 	}
+
 	text := l.d.tools() + l.d.Inside(id, node)
 	if c.Input != "" {
 		text = "exec <" + Quote(c.Input) + " || exit\n" + text

@@ -63,6 +63,7 @@ func (d *Dialect) script(j *Job, pack packer) string {
 			b.WriteString(line + "\n")
 		}
 	}
+
 	// The script is one compound command, so the shell reads all of it before it runs anything. This is
 	// needed because some schedulers pass the script on the shell's standard input.
 	b.WriteString("{\n" + startText + d.Env(j) + requestedDefaults(j.Spec.Resources))
@@ -74,6 +75,7 @@ func (d *Dialect) script(j *Job, pack packer) string {
 		b.WriteString("exit \"$gat_s\"\n}\n")
 		return b.String()
 	}
+
 	d.node(&b, j.Spec, pack)
 	b.WriteString("}\n")
 	return b.String()

@@ -87,6 +87,7 @@ func (l *login) list(ctx context.Context, ids []gat.JobID) (*Listing, time.Time,
 		l.listed(time.Now())
 		return nil, when, err
 	}
+
 	listing, err := l.d.States(string(out))
 	if err != nil {
 		return nil, when, l.d.transient(gat.OpStatus, err)

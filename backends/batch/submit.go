@@ -40,6 +40,7 @@ func (l *login) Submit(ctx context.Context, spec gat.JobSpec) ([]gat.JobID, erro
 	if err != nil {
 		return nil, err
 	}
+
 	var all []gat.JobID
 	for remaining := max(spec.Count, 1); remaining > 0; {
 		tasks, times := 1, remaining

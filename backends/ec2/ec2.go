@@ -149,7 +149,8 @@ func OwnAddress(ctx context.Context, service string) (netip.Prefix, error) {
 	defer r.Body.Close()
 	text, _ := io.ReadAll(io.LimitReader(r.Body, 64))
 	ip, err := netip.ParseAddr(strings.TrimSpace(string(text)))
-	if err != nil || r.StatusCode != http.StatusOK || !ip.Is4() || !ip.IsGlobalUnicast() {
+	isPublicIPv4 := ip.Is4() && ip.IsGlobalUnicast()
+	if err != nil || r.StatusCode != http.StatusOK || !isPublicIPv4 {
 		return netip.Prefix{}, fmt.Errorf("%s returned no public IPv4 address: status %d, body %q", service, r.StatusCode, text)
 	}
 	return netip.PrefixFrom(ip, 32), nil

@@ -35,6 +35,7 @@ func (c Code) explain(detail string) error {
 	if detail != "" {
 		e.Err = fmt.Errorf("%w: %.300q", c, detail)
 	}
+
 	switch c {
 	case 3, 10, 12, 31, 32, 71, 79, 94, 111, 124:
 		e.Class = gat.Transient

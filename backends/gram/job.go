@@ -132,6 +132,7 @@ func (j *job) update(ctx context.Context, query string) error {
 	if j.ended {
 		return nil
 	}
+
 	r := j.request(query)
 	answer, err := j.l.send(ctx, r)
 	if err != nil && !r.sent && ctx.Err() == nil {
@@ -139,6 +140,7 @@ func (j *job) update(ctx context.Context, query string) error {
 			answer, err = j.l.send(ctx, j.request(query))
 		}
 	}
+
 	switch {
 	case errors.Is(err, codeNoStateFile), answer.failure == codeNoJob:
 		j.status.State, j.status.Reason, j.ended = gat.Unknown, "", true

@@ -58,6 +58,7 @@ func (l *login) checkClock(ctx context.Context) error {
 		proxy, err := l.user.Backdated(l.backend.now(), age)
 		return err == nil && l.ping(ctx, proxy) == nil
 	}
+
 	low, high := gsi.Backdate, 26*time.Hour // the upper bound exceeds any clock error that a wrong time zone can cause
 	if !accepts(high) {
 		return nil
@@ -65,6 +66,7 @@ func (l *login) checkClock(ctx context.Context) error {
 	if accepts(low) {
 		return &gat.Error{Class: gat.Transient, Err: errors.New("the gatekeeper closed the connection")}
 	}
+
 	for high-low > gsi.Backdate {
 		if middle := (low + high) / 2; accepts(middle) {
 			high = middle
@@ -72,6 +74,7 @@ func (l *login) checkClock(ctx context.Context) error {
 			low = middle
 		}
 	}
+
 	about := strings.TrimSuffix(high.Round(2*gsi.Backdate).String(), "0s")
 	return &gat.Error{Class: gat.Denied, Err: fmt.Errorf("this machine's clock is about %s ahead of the gatekeeper's clock", about),
 		Hint: "run `date -u`: if the time is wrong, set this machine's clock, otherwise contact the site's administrator"}

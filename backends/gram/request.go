@@ -118,6 +118,7 @@ func (r *request) classify(err error) error {
 	if e, ok := errors.AsType[*url.Error](err); ok {
 		err = e.Err
 	}
+
 	e := gat.Error{Class: gat.Transient, Err: err}
 	switch known, ok := errors.AsType[*gat.Error](err); {
 	case ok:
@@ -133,6 +134,7 @@ func (r *request) classify(err error) error {
 	case !r.sent && !r.kind.toGatekeeper():
 		e.Hint = "ask the site to open the ports of its GLOBUS_TCP_PORT_RANGE in its firewalls"
 	}
+
 	if !r.kind.toGatekeeper() {
 		e.Err = fmt.Errorf("job manager at %s: %w", r.address, e.Err)
 	}
@@ -172,12 +174,14 @@ func parseReply(body string) (reply, error) {
 		}
 		fields[name] = value
 	}
+
 	number := func(name string, absent int) int {
 		if n, err := strconv.ParseUint(fields[name], 10, 16); err == nil {
 			return int(n)
 		}
 		return absent
 	}
+
 	r := reply{number("status", -1), Code(number("failure-code", 0)), Code(number("job-failure-code", 0)), number("exit-code", -1),
 		fields["job-manager-url"], fields["gt3-failure-message"]}
 	if fields["protocol-version"] != "2" || r.status < 0 {

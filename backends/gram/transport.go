@@ -152,6 +152,7 @@ func (t transport) delegateRenewal(s stream, post *http.Request) error {
 	}
 	ready.Body.Close()
 	s.Discard(s.Buffered()) //nolint:errcheck // a zero may follow the body
+
 	write := func(part []byte) error {
 		_, err := s.Write(append(binary.BigEndian.AppendUint32(nil, uint32(len(part))), part...))
 		return err
@@ -159,6 +160,7 @@ func (t transport) delegateRenewal(s stream, post *http.Request) error {
 	if err := write([]byte("D")); err != nil {
 		return err
 	}
+
 	var size uint32
 	if err := binary.Read(s, binary.BigEndian, &size); err != nil {
 		return err

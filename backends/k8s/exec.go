@@ -80,6 +80,7 @@ func (l *login) runningPod(ctx context.Context, id gat.JobID) (string, error) {
 func (l *login) dialExec(ctx context.Context, path string) (*websocket.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
+
 	options := &websocket.DialOptions{HTTPClient: l.client.HTTP(), HTTPHeader: make(http.Header), Subprotocols: []string{execProtocol}}
 	if _, err := l.credentials.authorize(ctx, options.HTTPHeader, nil); err != nil {
 		return nil, err
@@ -88,6 +89,7 @@ func (l *login) dialExec(ctx context.Context, path string) (*websocket.Conn, err
 	if e, ok := errors.AsType[*url.Error](err); ok {
 		err = e.Err // omit the URL, which contains the whole command
 	}
+
 	switch {
 	case err == nil && conn.Subprotocol() == execProtocol:
 		conn.SetReadLimit(maxMessage)

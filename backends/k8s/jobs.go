@@ -67,6 +67,7 @@ func (l *login) create(ctx context.Context, id gat.JobID, spec gat.JobSpec, scri
 	if err != nil {
 		return err
 	}
+
 	var created job
 	err = l.call(ctx, http.MethodPost, l.path("jobs"), manifest, &created)
 	if errors.Is(err, errExists) { // the response to the first attempt was lost
@@ -78,6 +79,7 @@ func (l *login) create(ctx context.Context, id gat.JobID, spec gat.JobSpec, scri
 	if err == nil || errors.Is(err, errExists) {
 		return nil
 	}
+
 	// The Job may exist even after a rejection, because that may be the response to a repeated request.
 	if l.delete(ctx, id, background) == nil {
 		return err

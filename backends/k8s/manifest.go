@@ -44,6 +44,7 @@ func complete(spec gat.JobSpec) (gat.JobSpec, error) {
 	if err := spec.Validate(); err != nil {
 		return spec, &gat.Error{Class: gat.Invalid, Err: err}
 	}
+
 	r := &spec.Resources
 	for _, setting := range []struct {
 		key string
@@ -53,6 +54,7 @@ func complete(spec gat.JobSpec) (gat.JobSpec, error) {
 			return spec, &gat.Error{Class: gat.Invalid, Err: fmt.Errorf("the setting %s does not apply to Kubernetes", setting.key), Hint: "remove it from the site"}
 		}
 	}
+
 	r.Walltime = cmp.Or(r.Walltime, defaultWalltime)
 	r.Image = cmp.Or(r.Image, DefaultImage)
 	spec.Stderr = cmp.Or(spec.Stderr, "/dev/termination-log") // the pod's status then has the output
@@ -167,12 +169,14 @@ func (Backend) Render(u *url.URL, spec gat.JobSpec) (gat.Rendering, error) {
 	if spec, err = complete(spec); err != nil {
 		return gat.Rendering{}, err
 	}
+
 	group := groupOf(spec.Name)
 	id := group + "-" + strings.Repeat("x", suffixLength)
 	manifest, err := a.jobManifest(gat.JobID(id), spec)
 	if err != nil {
 		return gat.Rendering{}, err
 	}
+
 	text, err := json.MarshalIndent(manifest, "", "  ")
 	selector := "?labelSelector=" + groupLabel + "=" + group
 	return gat.Rendering{

@@ -33,6 +33,7 @@ func put(ctx context.Context, path string, mode fs.FileMode, r io.Reader) (err e
 			os.Remove(part)
 		}
 	}()
+
 	if _, err := io.Copy(f, reader{ctx, r}); err != nil {
 		return err
 	}

@@ -125,18 +125,21 @@ func (c *connector) connectIn(ctx context.Context, m *master) (*line, error) {
 	if err := c.findConfig(m.dir); err != nil {
 		return nil, err
 	}
+
 	env := c.p.environment("", "")
 	s, err := c.p.resolve(ctx, env, c.options, c.to)
 	if err != nil {
 		return nil, err
 	}
 	c.user = s["user"]
+
 	if path := s.value("controlpath"); path != "" && !c.fresh {
 		if n := c.borrow(ctx, path); n != nil {
 			n.port = s["port"]
 			return n, nil
 		}
 	}
+
 	end, err := c.b.Handshakes.Begin(ctx, net.JoinHostPort(s["hostname"], s["port"]), c.t.Pause)
 	if err != nil {
 		return nil, err

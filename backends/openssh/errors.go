@@ -119,9 +119,11 @@ func bestLine(output, line string) string {
 			return "the host presented " + printable(strings.TrimSuffix(l, "."))
 		}
 	}
+
 	if !strings.Contains(strings.ToLower(line), "unknown port") {
 		return line
 	}
+
 	var before string
 	for l := range strings.Lines(output) {
 		l = printable(strings.TrimSpace(l))

@@ -57,6 +57,7 @@ func dialMux(ctx context.Context, path string) (*mux, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	m := &mux{conn.(*net.UnixConn)}
 	m.conn.SetDeadline(time.Now().Add(muxTimeout))
 	defer context.AfterFunc(ctx, func() { conn.Close() })()
@@ -69,6 +70,7 @@ func dialMux(ctx context.Context, path string) (*mux, error) {
 			}
 		}
 	}
+
 	if err != nil {
 		conn.Close()
 		return nil, err

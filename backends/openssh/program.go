@@ -54,6 +54,7 @@ func find(ctx context.Context, name string, limit time.Duration) (program, error
 		return p, problem(gat.Permanent, "install the OpenSSH client, or use ssh:// instead of openssh://", fmt.Errorf("find the ssh program: %w", err))
 	}
 	p.path = path
+
 	out, errs, err := p.run(ctx, nil, "-V")
 	if err != nil {
 		return p, fmt.Errorf("get the version of %s: %w", path, err)
@@ -62,6 +63,7 @@ func find(ctx context.Context, name string, limit time.Duration) (program, error
 	if m == nil {
 		return p, problem(gat.Permanent, "use ssh:// instead of openssh://", fmt.Errorf("%s is not OpenSSH: it reports the version %q", path, lastLine(out+errs)))
 	}
+
 	p.version.major, _ = strconv.Atoi(m[1])
 	p.version.minor, _ = strconv.Atoi(m[2])
 	if p.version.before(minVersion) {

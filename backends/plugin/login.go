@@ -153,6 +153,7 @@ func (l *login) read() (greeted bool, err error) {
 		if err != nil {
 			return greeted, err
 		}
+
 		if !greeted {
 			g, err := readGreeting(line)
 			if err != nil {
@@ -162,6 +163,7 @@ func (l *login) read() (greeted bool, err error) {
 			l.greeted <- g
 			continue
 		}
+
 		a, err := readAnswer(line)
 		if err == nil {
 			err = l.deliver(a)
@@ -201,12 +203,14 @@ func (l *login) deliver(a answer) error {
 	if a.Ask == "" {
 		delete(l.calls, a.ID)
 	}
+
 	if c.abandoned {
 		if c.opensStream && a.Error == nil {
 			l.wg.Go(func() { l.drop(c.id) })
 		}
 		return nil
 	}
+
 	select {
 	case c.answers <- a:
 		return nil

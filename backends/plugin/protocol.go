@@ -233,6 +233,7 @@ func (t text) MarshalJSON() ([]byte, error) {
 			}
 			bad += n
 		}
+
 		good, err := json.Marshal(s[:bad])
 		if err != nil {
 			return nil, err

@@ -23,6 +23,7 @@ var ciphers = [...]string{
 func algorithms(config *gossh.ClientConfig, host sshconfig.Host) {
 	config.Ciphers = ciphers[:]
 	config.SetDefaults()
+
 	old := gossh.InsecureAlgorithms()
 	for _, c := range []struct {
 		keyword string

@@ -57,6 +57,7 @@ func (t *authentication) factor(c *gossh.ClientAuthContext) (gossh.AuthMethod, e
 	if f.tries > 0 && !f.asked {
 		f.noPrompts = true
 	}
+
 	switch {
 	case slices.Contains(c.AllowedMethods, "keyboard-interactive") && !f.noPrompts:
 		if f.tries >= maxAnswers {

@@ -81,6 +81,7 @@ func (s *Shared) readKey(path, name string) (*key, error) {
 	if err != nil {
 		return nil, fmt.Errorf("read key: %w", err)
 	}
+
 	k := &key{name: name, path: path}
 	signer, err := gossh.ParsePrivateKey(data)
 	if err == nil {
@@ -90,6 +91,7 @@ func (s *Shared) readKey(path, name string) (*key, error) {
 	if missing, ok := errors.AsType[*gossh.PassphraseMissingError](err); ok {
 		return s.lockedKey(path, name, data, missing.PublicKey), nil
 	}
+
 	k.pub = parsePublic(data)
 	if k.pub == nil {
 		// For a hardware key, only the public half is usable here.

@@ -249,6 +249,7 @@ func (k *knownHosts) algorithms(h *hop) []string {
 			}
 		}
 	}
+
 	var order []string
 	for _, a := range append(first, hostKeyOrder[:]...) {
 		if !slices.Contains(order, a) {

@@ -204,6 +204,7 @@ func certificateCredential(certFile, keyFile string, ask prompt) (credential, er
 	if err != nil {
 		return credential{}, fmt.Errorf("read the certificate: %w", err)
 	}
+
 	key, err := readKey(keyFile, ask)
 	if err != nil {
 		return credential{}, err
@@ -212,6 +213,7 @@ func certificateCredential(certFile, keyFile string, ask prompt) (credential, er
 	if err != nil {
 		return credential{}, fmt.Errorf("read the key %s: %w", keyFile, err)
 	}
+
 	pair, err := tls.X509KeyPair(chain, pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der}))
 	if err != nil {
 		return credential{}, fmt.Errorf("read the certificate %s: %w", certFile, err)
@@ -220,6 +222,7 @@ func certificateCredential(certFile, keyFile string, ask prompt) (credential, er
 	if end := pair.Leaf.NotAfter; time.Now().After(end) {
 		return c, hint.Errorf(fmt.Errorf("%s expired at %s", c.name, end.UTC().Format(time.RFC3339)), "renew the certificate in %s", certFile)
 	}
+
 	c.tls = &tls.Config{Certificates: []tls.Certificate{pair}}
 	return c, nil
 }

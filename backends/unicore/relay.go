@@ -114,6 +114,7 @@ func (n *line) running(ctx context.Context) (*relay, error) {
 	case <-ctx.Done():
 		return nil, context.Cause(ctx)
 	}
+
 	if r := n.relay.Load(); r != nil || n.refusal != nil {
 		return r, n.refusal
 	}
@@ -124,6 +125,7 @@ func (n *line) running(ctx context.Context) (*relay, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	n.relay.Store(r)
 	go func() { // exits when the line is cut, which closes the stream
 		n.cut(r.control.discardHeartbeats())

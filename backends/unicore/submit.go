@@ -201,6 +201,7 @@ func (l *login) awaitDirectory(ctx context.Context, id gat.JobID) (string, error
 	timeout := &gat.Error{Class: gat.Transient, Err: fmt.Errorf("the server did not create the job's directory within %v", directoryTimeout)}
 	ctx, cancel := context.WithTimeoutCause(ctx, directoryTimeout, timeout)
 	defer cancel()
+
 	for wait := startBackoff.First; ; wait = startBackoff.Next(wait) {
 		var p properties
 		if err := l.get(ctx, jobPath(id), &p); err != nil {
@@ -209,6 +210,7 @@ func (l *login) awaitDirectory(ctx context.Context, id gat.JobID) (string, error
 		if p.status(id).State.Final() {
 			return "", l.rejection(ctx, p)
 		}
+
 		name, err := lastElement(p.Links.WorkingDirectory.Href)
 		if err != nil {
 			return "", err

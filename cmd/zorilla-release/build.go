@@ -100,6 +100,7 @@ func (b *builder) embedPilots(ctx context.Context) (overlay string, err error) {
 	if err != nil {
 		return "", err
 	}
+
 	replace := make(map[string]string)
 	for _, platform := range pilotPlatforms {
 		name := strings.ReplaceAll(platform, "/", "-")
@@ -112,6 +113,7 @@ func (b *builder) embedPilots(ctx context.Context) (overlay string, err error) {
 		}
 		replace[filepath.Join(embedded, name+".gz")] = pilot + ".gz"
 	}
+
 	text, err := json.Marshal(map[string]any{"Replace": replace})
 	if err != nil {
 		return "", err

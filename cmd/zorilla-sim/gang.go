@@ -165,6 +165,7 @@ func realMatrix(c *cli.Context) ([][]time.Duration, error) {
 	if c.String("rtt") == "" {
 		return nil, nil
 	}
+
 	unit := time.Millisecond
 	switch c.String("unit") {
 	case "ms":
@@ -173,6 +174,7 @@ func realMatrix(c *cli.Context) ([][]time.Duration, error) {
 	default:
 		return nil, fmt.Errorf("invalid --unit %q: want ms or s", c.String("unit"))
 	}
+
 	f, err := os.Open(c.String("rtt"))
 	if err != nil {
 		return nil, err

@@ -32,6 +32,7 @@ func runGossip(c *cli.Context, stdout io.Writer) error {
 	if c.Args().Present() {
 		return fmt.Errorf("gossip: unexpected argument %q", c.Args().First())
 	}
+
 	r, err := gossipsim.Run(gossipsim.Plan{
 		Config: gossipsim.Config{Nodes: c.Int("nodes"), Loss: c.Float64("loss"), Hidden: c.Float64("hidden"), Seed: c.Uint64("seed")},
 		Rounds: c.Int("rounds"),
@@ -40,6 +41,7 @@ func runGossip(c *cli.Context, stdout io.Writer) error {
 	if err != nil {
 		return err
 	}
+
 	if c.Bool("json") {
 		return json.NewEncoder(stdout).Encode(r)
 	}

@@ -58,15 +58,18 @@ func run(c *cli.Context, stdout, stderr io.Writer) error {
 	// A simulation allocates many short-lived objects in one goroutine. Use more memory so that the
 	// garbage collector runs less often.
 	defer debug.SetGCPercent(debug.SetGCPercent(300))
+
 	trace, err := openTrace(c)
 	if err != nil {
 		return err
 	}
 	defer trace.abandon()
+
 	var log func(time.Duration, string)
 	if c.Bool("log") {
 		log = func(now time.Duration, text string) { fmt.Fprintf(stderr, "%9.3f %s\n", now.Seconds(), text) }
 	}
+
 	if c.String("scenario") != "" {
 		err = play(c, stdout, stderr, log, trace)
 	} else {
@@ -198,6 +201,7 @@ func show(w io.Writer, r sim.Result, m measured) {
 		fmt.Fprintf(w, "  job %s: %d of %d %s done, %d attempts lost, %s (exit %d) after %.1f s\n",
 			j.ID, j.Done, j.Want, what, j.Lost, j.Outcome, j.Exit, j.Seconds)
 	}
+
 	var kinds []string
 	for name := range r.Kinds {
 		kinds = append(kinds, name)
@@ -207,6 +211,7 @@ func show(w io.Writer, r sim.Result, m measured) {
 		kinds[i] = fmt.Sprintf("%d %s", r.Kinds[name], name)
 	}
 	fmt.Fprintf(w, "  %s\n", strings.Join(kinds, ", "))
+
 	for _, v := range r.Violations {
 		fmt.Fprintln(w, "  VIOLATION:", v)
 	}

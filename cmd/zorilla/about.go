@@ -42,6 +42,7 @@ func version() string {
 	if v != "" && v != "(devel)" {
 		return v
 	}
+
 	revision, modified := "", ""
 	for _, s := range info.Settings {
 		switch s.Key {

@@ -35,6 +35,7 @@ func newCheckTable(out io.Writer, list []*sites.Site) checkTable {
 		table: terminal.NewTable(out, "SITE", "USABLE", "TYPE", "PLATFORM", "CORES", "MEMORY", "SCRATCH", "PYTHON", "JAVA", "SANDBOX"),
 		types: make(map[string]string),
 	}
+
 	name, kind, platform := len("SITE"), len("slurm"), len("linux/amd64")
 	for _, s := range list {
 		t.types[s.Name] = cmp.Or(s.Kind.Queue, s.URLs[0].Scheme)
@@ -44,6 +45,7 @@ func newCheckTable(out io.Writer, list []*sites.Site) checkTable {
 			platform = max(platform, len(runtime.GOOS+"/"+runtime.GOARCH))
 		}
 	}
+
 	t.widths = []int{name, len("USABLE"), kind, platform, len("CORES"), len("99.9 GB"), len("SCRATCH"), len("3.12.10")}
 	sandbox := len(wire.SandboxNamespaces)
 	java := reportWidth - sandbox - len("  ")
@@ -143,6 +145,7 @@ func printDetails(out io.Writer, s check.SiteCheck) {
 			printWrapped(out, "  ", label+": "+value)
 		}
 	}
+
 	if s.URL != "" {
 		detail("login", fmt.Sprintf("%s in %.1f s", s.URL, s.Login))
 	}
@@ -156,6 +159,7 @@ func printDetails(out io.Writer, s check.SiteCheck) {
 	detail("ssh port forwarding", s.Forwarding)
 	detail("route to the internet", map[string]string{"route": "yes", "none": "no"}[s.Outbound])
 	detail("private network for jobs", s.Network)
+
 	for _, java := range s.Java {
 		detail("java", java.Version+" in "+java.Path)
 	}
@@ -171,6 +175,7 @@ func printProbe(out io.Writer, p *check.ProbeCheck, verbose bool) {
 	for _, text := range p.Verified {
 		printWrapped(out, "  ", text)
 	}
+
 	if !verbose {
 		return
 	}

@@ -89,12 +89,14 @@ func invite(c *cli.Context, o inviteOptions, stdout, stderr *os.File) error {
 	case manages && (c.IsSet("count") || c.IsSet("for")):
 		return usage(c.Command.HelpName, "--count and --for apply only to a new token")
 	}
+
 	launcher, err := findInviter(c, o.session)
 	if err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(c.Context, inviteTimeout)
 	defer cancel()
+
 	switch {
 	case o.list:
 		return listGuests(ctx, launcher, o, stdout)

@@ -70,11 +70,13 @@ func liveRun(c *cli.Context, state *record.State) (string, error) {
 		}
 		return info.Header.Run, nil
 	}
+
 	running, err := state.Runs()
 	if err != nil {
 		return "", err
 	}
 	running = slices.DeleteFunc(running, func(r record.RunInfo) bool { return !r.Running })
+
 	switch len(running) {
 	case 0:
 		return "", errors.New("no run is running")

@@ -78,10 +78,12 @@ func listSites(flag string, out terminal.PlainFile) error {
 		fmt.Fprintln(out, hint.Add("there is no sites file, so zorilla run uses this machine", "add an SSH host or a cluster with zorilla sites add HOST"))
 		return nil
 	}
+
 	file, err := sites.Read(path, provision.RulesOf(newCatalog()))
 	if err != nil {
 		return &usageError{err: err}
 	}
+
 	fmt.Fprintf(out, "sites file: %s\n\n", path)
 	table := terminal.NewTable(out, "SITE", "URL", "KEYS")
 	for _, site := range file.List {

@@ -98,6 +98,7 @@ func argumentsBetweenFlags(c *cli.Context) ([]string, error) {
 			}
 		}
 	}
+
 	var args []string
 	for rest := c.Args().Slice(); len(rest) > 0; rest = flags.Args() {
 		args = append(args, rest[0])
@@ -156,6 +157,7 @@ func addSite(c *cli.Context, entry *sites.Entry, stdout, stderr *os.File) error 
 	if err != nil {
 		return &usageError{err: err}
 	}
+
 	screen := terminal.NewScreen(stdout, stderr, false)
 	asker := terminal.NewAsker(screen)
 	defer asker.Close()

@@ -103,7 +103,9 @@ func readHolders(f *os.File) ([]holder, error) {
 // conflicts reports whether two holders exclude each other. It leaves a conflict between two locks of flock(2)
 // to the file system, which notices the death of a host sooner.
 func (h holder) conflicts(other holder) bool {
-	return (h.mode == Exclusive || other.mode == Exclusive) && !(h.hasFlock && other.hasFlock)
+	exclusive := h.mode == Exclusive || other.mode == Exclusive
+	bothFlock := h.hasFlock && other.hasFlock
+	return exclusive && !bothFlock
 }
 
 // addHolder takes an emulated lock. If f is not open for writing, it only checks for conflicts.

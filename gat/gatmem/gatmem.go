@@ -46,6 +46,7 @@ func (b Backend) Open(ctx context.Context, t gat.Target) (gat.Login, error) {
 	if err := m.begin(ctx, gat.OpLogIn); err != nil {
 		return nil, err
 	}
+
 	if m.Password != "" {
 		if t.Ask == nil {
 			return nil, &gat.Error{Class: gat.Denied, Op: gat.OpLogIn, Err: errors.New("a password is required, but prompts are disabled")}

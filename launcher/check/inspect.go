@@ -55,6 +55,7 @@ func (c *SiteCheck) inUse(site *sites.Site, s hostProperties) {
 	if !traits.Remote || !traits.LoginRunsPilots {
 		return
 	}
+
 	left := hint.Add(", and runs prefer the free ones", "to use all of them, add --set "+site.Name+".use=all to zorilla run")
 	report := c.warn
 	if site.UseAll {
@@ -64,6 +65,7 @@ func (c *SiteCheck) inUse(site *sites.Site, s hostProperties) {
 	if cores := min((s.busy+500)/1000, c.Cores); cores > 0 {
 		report("%d of %d cores are in use%s", cores, c.Cores, left)
 	}
+
 	for _, number := range slices.Sorted(maps.Keys(s.gpus)) {
 		if s.gpus[number] {
 			c.BusyGPUs = append(c.BusyGPUs, number)
@@ -160,6 +162,7 @@ func inspect(ctx context.Context, h *host.Host, site *sites.Site) (g inspection,
 	if site.Shared != "none" {
 		shared = site.Shared
 	}
+
 	began := time.Now()
 	out, err := h.Script(ctx, inspectScript(), nil, site.Scratch, shared, strings.Join(site.Setup, "\n"))
 	_, rest, _ := strings.Cut("\n"+string(out), "\n== around\n")
@@ -170,12 +173,14 @@ func inspect(ctx context.Context, h *host.Host, site *sites.Site) (g inspection,
 	if about == "" && err != nil {
 		return g, fmt.Errorf("inspect the host: %w", err)
 	}
+
 	if g.facts, g.factsErr = host.ParseFacts([]byte(about + "\n")); g.factsErr == nil {
 		g.factsErr = g.facts.ScratchError(h.Name)
 	}
 	if g.factsErr != nil {
 		g.factsErr = fmt.Errorf("inspect the host: %w", g.factsErr)
 	}
+
 	g.python = parsePython(java)
 	g.javas, g.modules, g.javaErr = parseJava(java, asked, err)
 	return g, nil

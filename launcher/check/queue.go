@@ -28,6 +28,7 @@ func (c *SiteCheck) queue(site *sites.Site, o Options, info gat.QueueInfo, err e
 		c.fail("%v", gat.WithoutSite(site.Name, err))
 		return site
 	}
+
 	c.Queue = queueOf(info)
 	c.Notes = append(c.Notes, info.Notes...)
 	if o.Complete != nil {
@@ -38,6 +39,7 @@ func (c *SiteCheck) queue(site *sites.Site, o Options, info gat.QueueInfo, err e
 		}
 		site = completed
 	}
+
 	c.checkQueueSettings(site, info)
 	c.shared(site, f, about)
 	return site

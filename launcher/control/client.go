@@ -72,12 +72,14 @@ func roundTrip[Request any](ctx context.Context, c *Client, route string, reques
 	if err != nil {
 		return &DialError{err}
 	}
+
 	disconnect := func() {
 		conn.Close()
 		if rest != nil {
 			_ = rest.Close() // never fails
 		}
 	}
+
 	var writing sync.WaitGroup
 	defer writing.Wait()
 	defer disconnect()

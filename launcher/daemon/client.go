@@ -51,6 +51,7 @@ func Find(stateDir, name string) (*Client, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	up, dead := state.SessionNames()
 	all := slices.Concat(up, dead)
 	switch {
@@ -64,9 +65,11 @@ func Find(stateDir, name string) (*Client, error) {
 	default:
 		name = all[0]
 	}
+
 	if !slices.Contains(all, name) {
 		return nil, hint.Errorf(fmt.Errorf("%w with the name %q", ErrNone, name), "run zorilla ps to list the sessions")
 	}
+
 	dir, err := state.SessionPath(name)
 	if err != nil {
 		return nil, err
@@ -77,6 +80,7 @@ func Find(stateDir, name string) (*Client, error) {
 		dir:     dir,
 		control: &control.Client{Dial: control.Socket(filepath.Join(dir, record.ControlSocket))},
 	}
+
 	if slices.Contains(dead, name) {
 		return c, hint.Errorf(fmt.Errorf("session %s: %w", name, ErrDead), "run zorilla down %s to remove the session", name)
 	}

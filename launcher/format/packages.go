@@ -39,6 +39,7 @@ func ExpectedDifferences(list []inventory.Difference) string {
 		}
 		counts[d.Expected]++
 	}
+
 	for _, c := range []struct {
 		cause inventory.Cause
 		noun  string

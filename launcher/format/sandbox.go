@@ -38,6 +38,7 @@ func Sandbox(s wire.Sandbox) string {
 			actions = append(actions, gap.action)
 		}
 	}
+
 	if len(actions) == 0 {
 		return SandboxLevel(s.Level)
 	}

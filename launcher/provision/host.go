@@ -121,6 +121,7 @@ func (h *siteHost) clean(ctx context.Context) (left []string, err error) {
 	if err != nil {
 		return nil, err
 	}
+
 	if !clean {
 		left, err = h.Clean(ctx, s.cfg.Session, "", leaveTimeout)
 		if err != nil || len(left) > 0 {
@@ -133,6 +134,7 @@ func (h *siteHost) clean(ctx context.Context) (left []string, err error) {
 			return left, err
 		}
 	}
+
 	gone := s.ledger.open(h.Behind, func(m record.Resource) bool {
 		return m.Leftover() && !m.Kind.IsJob() && m.Kind != record.KindResults
 	})

@@ -194,6 +194,7 @@ func agentsLeave(ctx context.Context, h *siteHost) bool {
 	defer cancel()
 	tick := time.NewTicker(2 * time.Millisecond)
 	defer tick.Stop()
+
 	began := time.Now()
 	for {
 		if _, err := os.Lstat(h.dir()); errors.Is(err, fs.ErrNotExist) && !agentsRun(ctx, h) {
@@ -205,6 +206,7 @@ func agentsLeave(ctx context.Context, h *siteHost) bool {
 				return false
 			}
 		}
+
 		select {
 		case <-tick.C:
 		case <-ctx.Done():

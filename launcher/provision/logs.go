@@ -30,12 +30,14 @@ func (f *logFetcher) fetch(ctx context.Context) {
 		return // either logs are not wanted, or a download of the same log is in progress
 	}
 	defer f.busy.Unlock()
+
 	ctx, cancel := context.WithTimeout(ctx, logTimeout)
 	defer cancel()
 	agent, ok := f.source(ctx)
 	if !ok {
 		return
 	}
+
 	path := filepath.Join(s.deps.Run.Path, "log-"+s.Name())
 	data, err := s.deps.Hubs.Log(ctx, agent.ID)
 	if err == nil {

@@ -81,6 +81,7 @@ type HubPlan struct {
 // String returns a phrase such as "nice 19, at most 10% of a core and 10 MB/s, one internal port".
 func (h *HubPlan) String() string {
 	text := fmt.Sprintf("nice %d", h.Nice)
+
 	var caps []string
 	if h.CPU > 0 {
 		caps = append(caps, fmt.Sprintf("%g%% of a core", h.CPU))
@@ -91,6 +92,7 @@ func (h *HubPlan) String() string {
 	if len(caps) > 0 {
 		text += ", at most " + strings.Join(caps, " and ")
 	}
+
 	switch {
 	case h.Ports == 0 && h.Public == "":
 		text += ", no open port"
@@ -126,6 +128,7 @@ func Describe(cfg Config, list []*sites.Site, opts PlanOptions) ([]SitePlan, []S
 	requests := Requests(list, cfg.Needs)
 	paths := host.SurveyedPaths(cfg.Paths, list)
 	scripts := make(map[scriptName][]string)
+
 	for i, site := range list {
 		p := &sitePlanner{
 			cfg:     &cfg,

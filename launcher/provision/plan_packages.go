@@ -38,6 +38,7 @@ func (p *PackagesPlan) String() string {
 	if p.Image {
 		name = "image " + p.From
 	}
+
 	switch {
 	case p.Condition != "":
 		return p.Condition
@@ -52,6 +53,7 @@ func (p *PackagesPlan) String() string {
 	case p.Platform == "":
 		return fmt.Sprintf("install the %s%s in this machine's cache\n%s", name, p.size(), p.download())
 	}
+
 	platform := p.Platform
 	if p.Assumed {
 		platform += " (assumed until the first run at the site)"

@@ -180,7 +180,8 @@ const privateScript = `hostname -I 2>/dev/null || ip -o -4 addr 2>/dev/null | wh
 // private reports whether an address is in a private network or in the range for carrier-grade NAT.
 func private(address string) bool {
 	ip, err := netip.ParseAddr(address)
-	return err == nil && (ip.IsPrivate() || ip.Is4() && ip.As4()[0] == 100 && ip.As4()[1]&0xc0 == 64)
+	isShared := ip.Is4() && ip.As4()[0] == 100 && ip.As4()[1]&0xc0 == 64 // 100.64.0.0/10
+	return err == nil && (ip.IsPrivate() || isShared)
 }
 
 // hubText names the hubs that pilots try first, for messages.

@@ -39,6 +39,7 @@ func (queueKind) describe(p *sitePlanner) error {
 		p.step("run commands there through one job on the head node; if the site refuses that, only submit pilots, which need a public hub")
 		p.port("one TCP port of that job on the head node's loopback address, for connections that know a secret")
 	}
+
 	switch {
 	case p.traits.NeedsPublicHub:
 		p.step("start no hub on the head node; use %s there, and remove the run's files at the end", p.scratch())
@@ -56,6 +57,7 @@ func (queueKind) describe(p *sitePlanner) error {
 		p.hub(maxListen)
 	}
 	p.port("%s", directPort)
+
 	switch {
 	case sharedDir(site) != "":
 		p.step("upload %s to %s, where the compute nodes start it; remove the run's files at the end%s", p.binaryText(), site.Shared, p.keptText())
@@ -71,6 +73,7 @@ func (queueKind) describe(p *sitePlanner) error {
 	if sharedDir(site) == "" && site.Kind.ReadableSpool {
 		p.step("%s", readableSpoolWarning(site.Name))
 	}
+
 	p.runs(loginScripts...)
 	if !p.traits.NeedsPublicHub {
 		p.runs(insideScriptName)
@@ -100,6 +103,7 @@ func describeSubmission(p *sitePlanner) error {
 	site := p.site
 	spec := pilotJob(placeholderSession, pilotResources(p.request), p.Pilots)
 	spec.Resources.Walltime = pilotWalltime(p.request, p.opts.Walltime, 0, p.cfg.Needs.Elastic)
+
 	q := &QueuePlan{
 		Jobs:   spec.Count,
 		Nodes:  p.Pilots / spec.Count,
@@ -107,11 +111,13 @@ func describeSubmission(p *sitePlanner) error {
 		Cores:  p.Pilots * max(1, spec.Resources.Cores),
 	}
 	p.Queue = q
+
 	p.step("submit %s; cancel queued pilots once the job has all its workers", submissionText(spec, p.traits.Shell))
 	if r := spec.Resources; r.Walltime > 0 && r.Queue == "" && p.traits.Scheduler != wire.GridEngine && !site.Kind.Containers {
 		p.step("if the default queue does not allow %s, use a queue that does, or name the queues that fit", format.FormatDuration(r.Walltime))
 	}
 	p.step("use a scratch directory on each compute node: %s", cmp.Or(site.Scratch, "$TMPDIR, /local, /scratch/$USER, /var/tmp, /tmp or /dev/shm"))
+
 	switch {
 	case p.traits.Shell:
 		p.step("poll the scheduler at most once a minute, for all your runs together")
@@ -123,6 +129,7 @@ func describeSubmission(p *sitePlanner) error {
 	p.step("give up on the site if the scheduler holds or rejects pilots for %s", format.FormatDuration(holdTimeout(site)))
 	describeCost(p)
 	p.leases()
+
 	if err := addPlaceholderCommand(p, &spec); err != nil {
 		return err
 	}
@@ -144,6 +151,7 @@ func submissionText(spec gat.JobSpec, arrays bool) string {
 	default:
 		text = fmt.Sprintf("%d batch %s, with one pilot each", spec.Count, format.Plural(spec.Count, "job"))
 	}
+
 	separator := ": "
 	for _, part := range []struct {
 		set  bool
@@ -198,11 +206,13 @@ func addPlaceholderCommand(p *sitePlanner, spec *gat.JobSpec) error {
 	if StartsFromHome(site) {
 		shared = "/HOME"
 	}
+
 	if shared != "" {
 		dir := path.Join(shared, "zorilla-UID", sessiondir.Name(placeholderSession))
 		startFromShared(spec, placeholderSession, path.Join(dir, "zorilla-pilot"), path.Join(dir, fmt.Sprintf(bootName, 1)), path.Join(dir, stderrName))
 		return nil
 	}
+
 	p.runs(startScriptName)
 	rec := p.cfg.bootRecord(p.request, wire.RolePilot)
 	rec.Version = 1
@@ -212,6 +222,7 @@ func addPlaceholderCommand(p *sitePlanner, spec *gat.JobSpec) error {
 	if err != nil {
 		return err
 	}
+
 	program := host.Program{Digest: strings.Repeat("0", 64), Wait: p.cfg.agentLeaseAt(site)}
 	if !reachedInside(site) {
 		program.Hubs, program.Name = []string{address}, path.Join(strings.Repeat("A", 26), host.UsualPlatform)

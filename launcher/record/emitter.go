@@ -92,10 +92,12 @@ func (e *Emitter) deliver() {
 		case <-e.closing:
 			over = true
 		}
+
 		e.mu.Lock()
 		list := e.queue
 		e.queue = nil
 		e.mu.Unlock()
+
 		for _, t := range list {
 			_ = e.journal.Write(t.event) // the journal retains a write error, and its Close returns it
 			e.user(t.event)

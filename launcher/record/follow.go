@@ -32,9 +32,11 @@ func (r *Dir) Follow(ctx context.Context, write func(lines []byte) error, skippe
 	}
 	defer r.Journal.unfollow(f)
 	defer context.AfterFunc(ctx, f.end)()
+
 	if err := r.writeHistory(historySize, write); err != nil {
 		return err
 	}
+
 	for {
 		<-f.ready
 		lines, missed, ended := f.take()

@@ -395,6 +395,7 @@ func (m Resource) Name() string {
 	default:
 		s = fmt.Sprintf("%s %s", m.Kind, m.Details.Path)
 	}
+
 	if m.Host != "" {
 		s += " on " + m.Host
 	}

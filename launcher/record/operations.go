@@ -126,6 +126,7 @@ func (o *operations) take(key operationKey, op gat.Operation) {
 	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
+
 	c := o.known[key]
 	if c == nil && len(o.list) >= maxOperations {
 		key = operationKey{site: key.site, op: key.op, detail: anyDetail}
@@ -137,6 +138,7 @@ func (o *operations) take(key operationKey, op gat.Operation) {
 		c = &OperationCount{Number: o.last, Site: key.site, Host: key.host, URL: key.url, Op: key.op, Detail: key.detail, First: op.At.UTC()}
 		o.list, o.known[key] = append(o.list, c), c
 	}
+
 	c.add(op)
 	o.stale[c] = true
 	if isNew || time.Since(o.written) > operationsInterval {
@@ -157,6 +159,7 @@ func (c *OperationCount) add(op gat.Operation) {
 	if op.StartReported {
 		c.Open--
 	}
+
 	c.Up, c.Down, c.Seconds = c.Up+op.Up, c.Down+op.Down, c.Seconds+op.Took.Seconds()
 	if op.Err != nil {
 		c.Failed++

@@ -19,7 +19,8 @@ const maxSessionName = 40
 
 // SessionPath returns the directory of the named long-lived session. The directory need not exist.
 func (s *State) SessionPath(name string) (string, error) {
-	if name == "" || len(name) > maxSessionName || name[0] == '-' || strings.Trim(strings.ToLower(name), "abcdefghijklmnopqrstuvwxyz0123456789-_") != "" {
+	hasOtherCharacters := strings.Trim(strings.ToLower(name), "abcdefghijklmnopqrstuvwxyz0123456789-_") != ""
+	if name == "" || len(name) > maxSessionName || name[0] == '-' || hasOtherCharacters {
 		return "", hint.Errorf(fmt.Errorf("invalid session name %q", name), "use up to %d letters, digits, - and _", maxSessionName)
 	}
 	return filepath.Join(s.sessions(), name), nil

@@ -381,6 +381,7 @@ func readRun(name, path string) RunInfo {
 	// Check the lock first, so that a run that ends during the read is reported as running, not as dead.
 	held, lockErr := filelock.Held(filepath.Join(path, lockName))
 	info := RunInfo{Path: path, Running: held}
+
 	l, ledgerErr := ReadLedger(filepath.Join(path, ledgerName))
 	if ledgerErr == nil {
 		info.Header = l.Header()
@@ -392,10 +393,12 @@ func readRun(name, path string) RunInfo {
 			}
 		}
 	}
+
 	t, _, eventsErr := readTally(filepath.Join(path, eventsName))
 	info.Status = t.Status()
 	info.Ended = info.Status.Outcome != ""
 	info.Header.Run = name
+
 	if until := presumedAliveUntil(info.Header, path); !held && !info.Ended && time.Now().Before(until) {
 		info.Running, info.Until = true, until
 	}
@@ -413,6 +416,7 @@ func (s *State) Prune(age time.Duration) (int, error) {
 	}
 	var errs []error
 	n := 0
+
 	for _, d := range list {
 		name := d.Name()
 		info, err := d.Info()
@@ -423,6 +427,7 @@ func (s *State) Prune(age time.Duration) (int, error) {
 		if r.Running || r.Err != nil || len(r.Leftovers) > 0 {
 			continue
 		}
+
 		if err := s.Forget(name); err != nil {
 			errs = append(errs, err)
 			continue

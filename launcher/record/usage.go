@@ -140,9 +140,11 @@ func (u Usage) memoryAdvice(subject, noun string, typical bool) Advice {
 	} else {
 		text += " of memory"
 	}
+
 	advised := roundUp(int64(max(float64(u.PeakMemory)*memoryMargin, minAdvisedMemory)))
 	flag := "--memory " + strings.ReplaceAll(bytesize.FormatPrecise(advised), " ", "")
 	factor := u.Memory / advised
+
 	switch {
 	case u.Killed > 0:
 		text += fmt.Sprintf("; %d %s got SIGKILL, perhaps for lack of memory", u.Killed, format.Plural(u.Killed, noun))

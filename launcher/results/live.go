@@ -271,5 +271,6 @@ func (h *Mirrors) Close() (dirs []string) {
 // IsMirrorFault reports whether an error of Receive should be shown to the user. Network errors are not
 // shown, because they are retried automatically.
 func IsMirrorFault(err error) bool {
-	return !errors.Is(err, context.Canceled) && (errors.Is(err, staging.ErrDestination) || errors.Is(err, snapshot.ErrStore) || errors.Is(err, wire.ErrInvalid))
+	isFault := errors.Is(err, staging.ErrDestination) || errors.Is(err, snapshot.ErrStore) || errors.Is(err, wire.ErrInvalid)
+	return isFault && !errors.Is(err, context.Canceled)
 }

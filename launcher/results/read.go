@@ -184,9 +184,11 @@ func (p *Packed) update() error {
 		return err
 	}
 	defer f.Close()
+
 	if _, err := f.Seek(p.size, io.SeekStart); err != nil {
 		return err
 	}
+
 	for o, err := range sweep.Outputs(f) {
 		if err != nil {
 			break // the last record is incomplete

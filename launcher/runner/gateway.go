@@ -148,11 +148,13 @@ func servePilot(ctx context.Context, c net.Conn, from wire.NodeID, of func(wire.
 	if err != nil {
 		return
 	}
+
 	g := of(r.Worker.Job)
 	if g == nil || !g.granted(from) || !slices.Contains(g.reverse, r.Port) {
 		access.Answer(c, fmt.Errorf("port %d is not shared with this node", r.Port))
 		return
 	}
+
 	select {
 	case g.semaphore <- struct{}{}:
 		defer func() { <-g.semaphore }()
@@ -161,6 +163,7 @@ func servePilot(ctx context.Context, c net.Conn, from wire.NodeID, of func(wire.
 		access.Answer(c, access.ErrBusy)
 		return
 	}
+
 	switch r.Op {
 	case access.DialLauncher:
 		to, err := access.DialLocal(ctx, r.Port)

@@ -153,6 +153,7 @@ func (t *jobTable) guestsUp() (states []record.SiteChanged) {
 func (t *jobTable) forward(e record.Event) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+
 	data := e.Data
 	var site string
 	switch d := data.(type) {
@@ -180,6 +181,7 @@ func (t *jobTable) forward(e record.Event) {
 	default:
 		return
 	}
+
 	for _, entry := range t.jobs {
 		if site == "" || entry.job.job.AllowsSite(site) {
 			entry.job.events.Emit(data)

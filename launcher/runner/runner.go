@@ -72,6 +72,7 @@ func newRunner(ctx context.Context, cfg Config, pilots session.Pilots, rec *sess
 			return nil, err
 		}
 	}
+
 	r := &Runner{
 		cfg:           cfg,
 		log:           cmp.Or(cfg.Log, slog.New(slog.DiscardHandler)),
@@ -83,6 +84,7 @@ func newRunner(ctx context.Context, cfg Config, pilots session.Pilots, rec *sess
 		done:          make(chan struct{}),
 		lastUse:       time.Now().Round(0),
 	}
+
 	pilots.Binary = binary.Options{Pilot: cfg.Pilot, Self: cfg.SelfPilot}
 	s, err := session.Open(progress.WithReporter(ctx, rec.events.Progress), session.Config{
 		Access:   cfg.Access,
@@ -99,6 +101,7 @@ func newRunner(ctx context.Context, cfg Config, pilots session.Pilots, rec *sess
 	if err != nil {
 		return nil, err
 	}
+
 	r.session, r.agent, r.supply = s, s.Agent, s.Supply
 	r.replicas.Endpoint = s.Endpoint
 	r.startSites = sync.OnceValue(func() error {

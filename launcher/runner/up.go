@@ -33,6 +33,7 @@ func Up(ctx context.Context, cfg Config) (*Runner, error) {
 	if len(cfg.Sites) == 0 {
 		return nil, errors.New("the session has no sites")
 	}
+
 	id := string(session.NewID())
 	begun := record.Header{Run: id, Name: cmp.Or(cfg.Name, id), Time: time.Now()}
 	pilots := pilotsForAnyJob(&cfg)
@@ -40,15 +41,18 @@ func Up(ctx context.Context, cfg Config) (*Runner, error) {
 	if err := sites.CapacityOf(pilots.Needs, provision.Requests(cfg.Sites, pilots.Needs)).Err(); err != nil {
 		return nil, err
 	}
+
 	var keys *record.Keys
 	if cfg.Name != "" {
 		keys = new(record.Keys)
 	}
+
 	jobs := newJobTable()
 	rec, err := createRecord(&cfg, begun, keys, bothOf(jobs.forward, cfg.Events))
 	if err != nil {
 		return nil, err
 	}
+
 	rec.events.Emit(record.RunStarted{App: "session " + begun.Name, MaxCost: cfg.MaxCost.Dollars(), Sites: sites.Names(cfg.Sites)})
 	if err := (workload.Request{Machines: cfg.Request}).Save(rec.dir.Path); err != nil && keys != nil {
 		rec.events.Emit(record.Warned{Text: fmt.Sprintf("cannot save the sites of this session for zorilla attach: %v", err)})
@@ -66,6 +70,7 @@ func Up(ctx context.Context, cfg Config) (*Runner, error) {
 		rec.closeRecord(nil)
 		return nil, err
 	}
+
 	var server *control.Server
 	err = r.startSites()
 	if err == nil {
@@ -75,6 +80,7 @@ func Up(ctx context.Context, cfg Config) (*Runner, error) {
 		r.finish(nil, err)
 		return nil, err
 	}
+
 	go func() { // Runner.Wait waits for this goroutine
 		r.awaitStop(ctx)
 		r.calls.Wait()

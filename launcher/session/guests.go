@@ -103,6 +103,7 @@ func (g *Guests) dismiss(ctx context.Context) {
 	g.s.Agent.Do(func(now time.Duration, n *core.Node) {
 		n.Retire(now, wire.AllGuests, wire.Reason{Code: wire.ReasonRunOver})
 	})
+
 	for ctx.Err() == nil {
 		changed := g.s.Supply.NextChange()
 		if !slices.ContainsFunc(g.s.Supply.Pilots(), func(p wire.Peer) bool { return wire.IsGuest(p.Site) }) {
@@ -113,6 +114,7 @@ func (g *Guests) dismiss(ctx context.Context) {
 		case <-ctx.Done():
 		}
 	}
+
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	for _, site := range g.sites {

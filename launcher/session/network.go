@@ -136,6 +136,7 @@ func (s *Session) peerDown(p wire.Peer, reason wire.Reason) {
 	}
 	s.Guests.peerDown(p, reason) // before the supply decides whether jobs wait for the guest
 	s.Supply.peerDown(p, reason)
+
 	if p.Role == wire.RoleLauncher {
 		return
 	}
@@ -143,6 +144,7 @@ func (s *Session) peerDown(p wire.Peer, reason wire.Reason) {
 	if wire.IsGuest(p.Site) && reason.Code == wire.ReasonSignal {
 		text = "its owner has left the session"
 	}
+
 	s.cfg.Events.Emit(record.PilotChanged{
 		Site:   p.Site,
 		Node:   p.ID.String(),

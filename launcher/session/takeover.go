@@ -17,10 +17,12 @@ func (s *Session) Terms(name string, sweep *Demand) job.Terms {
 	if site == nil || !site.Traits().Managed || !sweep.needs.AllowsSite(name) {
 		return job.Terms{}
 	}
+
 	request, hub := site.Request(), site.Traits().Hub
 	if !hub && request.Count() > 1 {
 		return job.Terms{} // without a hub, the site's pilots cannot reach each other
 	}
+
 	pilots, submits := site.HubPilots()
 	terms := job.Terms{
 		Lease: s.cfg.Leases.At(request.Site),

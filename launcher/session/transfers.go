@@ -75,6 +75,7 @@ type Watch struct {
 func (w *Watch) Sample(now time.Time, p swarm.Progress, last bool) (e record.FilesSent, due bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
+
 	e.Size = p.Size
 	for _, l := range p.Links {
 		e.Links = append(e.Links, record.LinkBytes{From: l.From, To: l.To, Bytes: l.Bytes, Copies: math.Round(1000*float64(l.Content)/float64(p.Size)) / 1000})
@@ -82,6 +83,7 @@ func (w *Watch) Sample(now time.Time, p swarm.Progress, last bool) (e record.Fil
 	if slices.Equal(e.Links, w.links) {
 		return e, false
 	}
+
 	if w.since.IsZero() || p.Missing > w.missing {
 		w.since, w.missing = now, p.Missing
 	}
@@ -92,6 +94,7 @@ func (w *Watch) Sample(now time.Time, p swarm.Progress, last bool) (e record.Fil
 	if !last && p.Waiting > 0 {
 		e.Waiting, e.Missing, e.Rate = p.Waiting, p.Missing, int64(float64(w.missing-p.Missing)/passed.Seconds())
 	}
+
 	w.since, w.missing, w.links = now, p.Missing, e.Links
 	return e, true
 }

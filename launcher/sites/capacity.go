@@ -148,6 +148,7 @@ func (c Capacity) Table() string {
 	var b strings.Builder
 	w := tabwriter.NewWriter(&b, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(w, "SITE\tPILOTS\tSLOTS EACH\tWORKERS\t")
+
 	for _, s := range c.Sites {
 		slots, workers := fmt.Sprint(s.Slots), fmt.Sprint(s.Workers)
 		switch {
@@ -162,6 +163,7 @@ func (c Capacity) Table() string {
 		fmt.Fprintf(w, "%s\t%d\t%s\t%s\t%s\n", s.Site, s.Pilots, slots, workers, s.Reason)
 	}
 	_ = w.Flush()
+
 	lines := strings.Split(strings.TrimSuffix(b.String(), "\n"), "\n")
 	for i := range lines {
 		lines[i] = strings.TrimRight(lines[i], " ")

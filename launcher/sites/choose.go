@@ -73,10 +73,12 @@ func CheckProjectFile(rules Rules, dir, file string, args, settings []string, sa
 	if err != nil || file != "" || !needsFile(rules, args) {
 		return nil //nolint:nilerr // the directory has no sites file
 	}
+
 	user, _ := UserFile() // without a configuration directory, the user has no file
 	if own, err := os.Lstat(user); err == nil && os.SameFile(own, found) {
 		return nil
 	}
+
 	if f, err := Read(user, rules); err == nil {
 		sandbox = sandbox || slices.ContainsFunc(f.List, func(s *Site) bool { return s.Sandbox })
 	}
@@ -84,6 +86,7 @@ func CheckProjectFile(rules Rules, dir, file string, args, settings []string, sa
 		key, value, _ := strings.Cut(setting, "=")
 		return strings.HasSuffix("."+strings.TrimSpace(key), ".sandbox") && value != "false"
 	}
+
 	if !sandbox && !slices.ContainsFunc(settings, setsSandbox) {
 		return nil
 	}
@@ -97,6 +100,7 @@ func resolve(rules Rules, path string, listed []*Site, args []string) ([]*Site, 
 		return listed, nil
 	}
 	var err error
+
 	var names, typed []string
 	for i, arg := range args {
 		if slices.Contains(args[:i], arg) {

@@ -103,6 +103,7 @@ func (e *Entry) siteAfter(old string, rules Rules) (*Site, error) {
 			return nil, hint.Errorf(fmt.Errorf("%s cannot replace the address of a new site", s), "run zorilla sites add NAME URL")
 		}
 	}
+
 	f, err := Parse(e.Path, []byte(fmt.Sprintf("%s\n[site.%s]\nurl = %s\n", old, e.Name, tomlString(e.URL))), rules)
 	if problem, ok := errors.AsType[*FileError](err); ok && problem.Site == e.Name {
 		return nil, errors.New(problem.Text) // omit the line number, because the entry is not in the file yet
@@ -110,6 +111,7 @@ func (e *Entry) siteAfter(old string, rules Rules) (*Site, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	site := f.List[len(f.List)-1]
 	site.MayHaveScheduler = e.Detect
 	list, err := applySettings([]*Site{site}, settings)

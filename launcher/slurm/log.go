@@ -54,12 +54,14 @@ func CreateLog(logsDir string) (_ *Log, err error) {
 	if err := os.MkdirAll(logsDir, 0o700); err != nil {
 		return nil, err
 	}
+
 	old, _ := queueDirs(logsDir) // skip the cleanup after an error; ReadLogs reports it
 	for _, q := range old {
 		if !q.alive && time.Since(q.changed) > logRetention {
 			_ = disk.Remove(q.dir) // after a failure, the next call of CreateLog tries again
 		}
 	}
+
 	l := new(Log)
 	if l.Dir, err = os.MkdirTemp(logsDir, queuePrefix); err != nil {
 		return nil, err

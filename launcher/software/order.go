@@ -21,6 +21,7 @@ func (o *finder) layers() (list List, err error) {
 		o.nodeLayers,
 		o.withLayers,
 	}
+
 	interpreterLayers := func() (List, error) { return o.layersOf(o.interpreters...) }
 	if o.HasCondaProject() {
 		// The R or Julia of the project's environment must not hide the one that has the packages.
@@ -29,6 +30,7 @@ func (o *finder) layers() (list List, err error) {
 		// The conda packages of R or Julia may include a Python, which must not hide the project's.
 		order = append(order, interpreterLayers, o.projectLayers)
 	}
+
 	for _, next := range order {
 		layers, err := next()
 		if err != nil {

@@ -195,6 +195,7 @@ var rasterTypes = []string{"image/png", "image/jpeg", "image/gif", "image/webp",
 func (s *Server) serveFile(w http.ResponseWriter, r *http.Request) {
 	ctx, cancel := context.WithTimeout(r.Context(), requestTimeout)
 	defer cancel()
+
 	var file io.ReadSeekCloser
 	err := s.withRun(ctx, r.PathValue("run"), 0, func(run *view.Run) (err error) {
 		file, err = run.OpenFile(taskNumber(r), r.PathValue("path"))
@@ -205,12 +206,14 @@ func (s *Server) serveFile(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	defer file.Close()
+
 	head := make([]byte, 512)
 	n, _ := io.ReadFull(file, head) // a shorter file is not an error
 	kind, disposition := http.DetectContentType(head[:n]), "inline"
 	if !slices.Contains(rasterTypes, kind) {
 		kind, disposition = "application/octet-stream", "attachment"
 	}
+
 	w.Header().Set("Content-Type", kind)
 	w.Header().Set("Content-Disposition", mime.FormatMediaType(disposition, map[string]string{"filename": path.Base(r.PathValue("path"))}))
 	http.ServeContent(w, r, "", time.Time{}, file) // it seeks back to the start

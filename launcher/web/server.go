@@ -151,6 +151,7 @@ func (s *Server) withRun(ctx context.Context, name string, budget time.Duration,
 	if _, err := s.cfg.State.RunPath(name); err != nil {
 		return err
 	}
+
 	entry := s.entry(name)
 	select {
 	case entry.lock <- struct{}{}:
@@ -158,6 +159,7 @@ func (s *Server) withRun(ctx context.Context, name string, budget time.Duration,
 	case <-ctx.Done():
 		return ctx.Err()
 	}
+
 	if entry.run == nil {
 		run, err := view.Open(s.cfg.State, name)
 		if err != nil {

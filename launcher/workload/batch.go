@@ -109,7 +109,8 @@ func (r *resolver) resolveBatch() (err error) {
 	// project, which the worker's copy of the project hides. Packages of --with would also hide it. A sandbox
 	// gets a copy of an environment that only the script names.
 	isVisible := !disk.IsInside(submitted.Root, submitted.Environment) && (submitted.Environment == "" || isUsersEnvironment(r, submitted.Environment))
-	if !r.target.Remote && !usesTool && isVisible && query.Choice == "" && len(query.With) == 0 {
+	choosesNothing := query.Choice == "" && len(query.With) == 0
+	if !r.target.Remote && !usesTool && isVisible && choosesNothing {
 		query.Choice = software.None
 	}
 	for i := range query.Sites {

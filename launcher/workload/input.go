@@ -109,6 +109,7 @@ func parseRemoteInput(text string) (in Input, err error) {
 		in.Src, in.Dst, _ = strings.Cut(rest, ":")
 		name = path.Base(in.Src)
 	}
+
 	if in.Dst == "" || strings.HasSuffix(in.Dst, "/") {
 		in.Dst += name
 	}
@@ -124,12 +125,14 @@ func (in Input) check(dir string) error {
 			return hint.Errorf(errors.New("the URL contains a login, which would be saved in reports"), "move the login to ~/.netrc")
 		}
 	}
+
 	if in.IsRemote() {
 		if !inside || path.Clean(in.Dst) == "." {
 			return hint.Errorf(errors.New("a remote input needs a destination name inside the worker's directory"), "use --input SRC:NAME")
 		}
 		return nil
 	}
+
 	if in.Src == "" {
 		return hint.Errorf(errors.New("the source path is empty"), "use --input SRC or --input SRC:DST")
 	}

@@ -56,6 +56,7 @@ func (r *resolver) findProject() error {
 	if err != nil {
 		return err
 	}
+
 	added := make(map[string]string)
 	addArg := func(word string) string {
 		to, ok := added[word]
@@ -67,6 +68,7 @@ func (r *resolver) findProject() error {
 		}
 		return to
 	}
+
 	workerWord := func(word string) string {
 		if slices.Contains(untrustedArgs, word) {
 			return word

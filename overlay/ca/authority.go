@@ -123,6 +123,7 @@ func ParseAuthority(b []byte) (*Authority, error) {
 			key, _ = k.(ed25519.PrivateKey)
 		}
 	}
+
 	if der == nil || key == nil {
 		return nil, errors.New("read the session's CA: want a certificate and an Ed25519 key in PEM")
 	}

@@ -25,6 +25,7 @@ func (id *Identity) verifyChain(chain []*x509.Certificate) (Member, error) {
 	for _, c := range chain {
 		h.Write(c.Raw) // DER includes its length, so the concatenation is unambiguous
 	}
+
 	key, cache, now := [sha256.Size]byte(h.Sum(nil)), &id.verified, id.Now()
 	cache.mu.Lock()
 	m, ok := cache.members[key]
@@ -32,10 +33,12 @@ func (id *Identity) verifyChain(chain []*x509.Certificate) (Member, error) {
 	if ok && areCurrent(now, id.ca) && areCurrent(now, chain...) {
 		return m, nil
 	}
+
 	m, err := verify(chain, id.ca, id.Session, now)
 	if err != nil {
 		return Member{}, err
 	}
+
 	cache.mu.Lock()
 	defer cache.mu.Unlock()
 	if cache.members == nil || len(cache.members) >= maxCachedChains {

@@ -232,11 +232,13 @@ func newIdentity(key ed25519.PrivateKey, chain []*x509.Certificate, ca *x509.Cer
 	if !ok || !bytes.Equal(pub, key.Public().(ed25519.PublicKey)) {
 		return nil, errors.New("the issued certificate does not match this node's key")
 	}
+
 	id := &Identity{ID: p.ID, Role: p.Role, Site: p.Site, Session: session, key: key, ca: ca,
 		clock: clock{ca: at, start: time.Now()}, proof: proof}
 	for _, c := range chain {
 		id.chain = append(id.chain, c.Raw)
 	}
+
 	if err := id.checkProof(); err != nil {
 		return nil, err
 	}

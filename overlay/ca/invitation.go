@@ -71,7 +71,8 @@ func ParseInvitation(text string) (Invitation, error) {
 	n += copy(i.Secret[:], b[n:])
 	fields := strings.Split(string(b[n:end]), " ")
 	i.Session, i.Hubs = wire.SessionID(fields[0]), fields[1:]
-	if i.Session.Validate() != nil || len(i.Hubs) == 0 || len(i.Hubs) > MaxInvitationHubs || slices.ContainsFunc(i.Hubs, isInvalidAddress) {
+	invalidCount := len(i.Hubs) == 0 || len(i.Hubs) > MaxInvitationHubs
+	if i.Session.Validate() != nil || invalidCount || slices.ContainsFunc(i.Hubs, isInvalidAddress) {
 		return Invitation{}, ErrDamagedInvitation
 	}
 	return i, nil

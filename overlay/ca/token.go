@@ -103,6 +103,7 @@ func (s *Signer) redeem(name string, node wire.NodeID, matches func(secret []byt
 	if ok {
 		_, known = t.admitted[node]
 	}
+
 	switch {
 	case !ok:
 		return Token{}, ErrUnknownToken
@@ -115,6 +116,7 @@ func (s *Signer) redeem(name string, node wire.NodeID, matches func(secret []byt
 	case t.Joins <= 0:
 		return Token{}, ErrUsedUpToken
 	}
+
 	t.Joins--
 	t.admitted[node] = struct{}{}
 	return *t, nil

@@ -276,9 +276,11 @@ func (s *Slots) ToWound(ad *wire.Advert, per, workers int) []*Claim {
 			list = append(list, c)
 		}
 	}
+
 	slices.SortStableFunc(list, func(a, b *Claim) int {
 		return cmp.Or(cmp.Compare(b.Order, a.Order), b.Job.Compare(a.Job))
 	})
+
 	n := 0
 	for n < len(list) && free/per < workers {
 		free += len(list[n].slots)

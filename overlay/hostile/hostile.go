@@ -134,12 +134,14 @@ func newPeer(t testing.TB, role, victim wire.Role) *Peer {
 	t.Helper()
 	authority, err := ca.NewAuthority("abcdefgh", 0)
 	must(t, err)
+
 	p := new(Peer)
 	p.Identity, err = authority.Identity(victim, "victim")
 	must(t, err)
 	p.Victim, err = transport.New(transport.Config{Identity: p.Identity})
 	must(t, err)
 	t.Cleanup(func() { p.Victim.Close() })
+
 	handlers := make(map[wire.StreamKind]transport.Handler)
 	for kind := wire.StreamKind(1); kind <= lastStreamKind; kind++ {
 		if !transport.MayOpen(victim, kind) {
@@ -151,6 +153,7 @@ func newPeer(t testing.TB, role, victim wire.Role) *Peer {
 			io.Copy(io.Discard, s)              //nolint:errcheck // until the reader closes
 		}
 	}
+
 	p.ID = connect(t, authority, role, p.Victim, handlers).ID()
 	return p
 }
@@ -176,6 +179,7 @@ func connect(t testing.TB, authority *ca.Authority, role wire.Role, victim *tran
 	must(t, err)
 	ep, err := transport.New(transport.Config{Identity: id, Handlers: handlers})
 	must(t, err)
+
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	must(t, err)
 	var wg sync.WaitGroup
@@ -188,6 +192,7 @@ func connect(t testing.TB, authority *ca.Authority, role wire.Role, victim *tran
 		ep.Close()
 		wg.Wait()
 	})
+
 	conn, err := net.Dial("tcp", l.Addr().String())
 	must(t, err)
 	_, err = victim.Connect(t.Context(), conn, transport.TCP, transport.Options{})

@@ -45,6 +45,7 @@ func (ps *peers) tickRequeued(now time.Duration) {
 	if ps.leaveAt == 0 || now < ps.leaveAt {
 		return
 	}
+
 	ps.leaveAt = 0
 	var old []wire.NodeID
 	for id, q := range ps.known {
@@ -56,6 +57,7 @@ func (ps *peers) tickRequeued(now time.Duration) {
 			old = append(old, id)
 		}
 	}
+
 	slices.SortFunc(old, wire.NodeID.Compare)
 	for _, id := range old {
 		ps.routing.requeued.add(id)

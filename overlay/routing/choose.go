@@ -33,7 +33,8 @@ func Choose(site string, candidates []Candidate, n int) []wire.NodeID {
 			for _, o := range chosen {
 				shared += sharedCuts(*c, o)
 			}
-			if best == nil || shared < fewest || shared == fewest && prefers(site, c, best) {
+			better := best == nil || shared < fewest || shared == fewest && prefers(site, c, best)
+			if better {
 				best, fewest = c, shared
 			}
 		}

@@ -76,6 +76,7 @@ const (
 func Calls(asker, other End, sameSite bool) (asks, answers []Call) {
 	a, b := asker.view(), other.view()
 	near := sameSite || a.behindSameNAT(b)
+
 	var after time.Duration
 	stage := func(lead time.Duration, calls ...Call) {
 		asks = append(asks, calls...)
@@ -83,14 +84,17 @@ func Calls(asker, other End, sameSite bool) (asks, answers []Call) {
 			after += lead
 		}
 	}
+
 	within, outside := b.callable(a, near)
 	stage(lanLead, calls(within, after, Direct)...)
 	stage(publicLead, calls(outside, after, Direct)...)
+
 	within, outside = a.callable(b, near)
 	if back := calls(slices.Concat(within, outside), after, Reverse); len(back) > 0 {
 		answers = append(answers, back...)
 		after += reverseLead
 	}
+
 	if toB, back, ok := punch(a, b); ok {
 		asks = append(asks, bound(toB, after)...)
 		answers = append(answers, bound(back, after)...)

@@ -340,7 +340,8 @@ func (g *Graph) finishListing(n *neighbour) {
 // flush sends a neighbour the messages that are due, and records when more will be. The first message goes
 // out at once, and later ones are batched.
 func (g *Graph) flush(now time.Duration, n *neighbour) {
-	if due := n.ready || len(n.acks) > 0 || n.wakeAt != 0 && now >= n.wakeAt; !due {
+	timerDue := n.wakeAt != 0 && now >= n.wakeAt
+	if due := n.ready || len(n.acks) > 0 || timerDue; !due {
 		return
 	}
 	if now < n.nextSendAt {

@@ -177,6 +177,7 @@ func (g *Graph) LinkUp(now time.Duration, p Peer) {
 	if old := g.neighbours[p.ID]; old != nil {
 		n.rtt = old.rtt
 	}
+
 	g.neighbours[p.ID] = n
 	i, found := slices.BinarySearchFunc(g.sortedNeighbours, p.ID, func(n *neighbour, id wire.NodeID) int { return n.ID.Compare(id) })
 	if found {
@@ -184,6 +185,7 @@ func (g *Graph) LinkUp(now time.Duration, p Peer) {
 	} else {
 		g.sortedNeighbours = slices.Insert(g.sortedNeighbours, i, n)
 	}
+
 	if v := g.vertices[p.ID]; v != nil && v.state != nil && len(v.state.Links) > 0 {
 		n.relays = true // the peer has announced links before, so it relays even if it is a pilot
 	}

@@ -61,14 +61,17 @@ func (r *connPool) enter(ctx, parent context.Context, conn net.Conn) (inPool con
 		cancel(cause)
 		conn.Close()
 	}
+
 	leave = sync.OnceFunc(func() {
 		r.remove(c)
 		cancel(nil)
 	})
+
 	r.mu.Lock()
 	r.waiting = append(r.waiting, c)
 	r.dispatch()
 	r.mu.Unlock()
+
 	select {
 	case <-c.admitted:
 		return inPool, leave, nil
@@ -110,12 +113,14 @@ func (r *connPool) dispatch() {
 		c.since = time.Now()
 		close(c.admitted)
 	}
+
 	if r.timer != nil {
 		r.timer.Stop()
 	}
 	if len(r.waiting) == 0 || r.evicting {
 		return
 	}
+
 	victim := slices.MaxFunc(r.active, byCount)
 	if left := r.grace - time.Since(victim.since); left > 0 {
 		r.timer = time.AfterFunc(left, func() {

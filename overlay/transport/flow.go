@@ -268,6 +268,7 @@ func (f *flow) Write(p []byte) (int, error) {
 		if err := f.switchStripes(); err != nil {
 			return done, err
 		}
+
 		begin := time.Now()
 		var n int
 		var err error
@@ -280,6 +281,7 @@ func (f *flow) Write(p []byte) (int, error) {
 		if err != nil {
 			return done, err
 		}
+
 		done += n
 		f.sent += uint64(n)
 		if err := f.maybeAddStripes(begin); err != nil {

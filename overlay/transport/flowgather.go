@@ -82,6 +82,7 @@ func (g *gatherer) run(f *flow, s *stripe) error {
 		if err != nil {
 			return err
 		}
+
 		switch {
 		case h.kind == frameMore:
 			if err := f.handleStripeRequest(h); err != nil {
@@ -106,7 +107,8 @@ func (g *gatherer) run(f *flow, s *stripe) error {
 func (g *gatherer) readFrame(f *flow, s *stripe, h frame) error {
 	all := &f.table.held
 	g.mu.Lock()
-	for g.err == nil && h.offset > g.nextOffset && (g.bytes+h.length > maxGather || all.Load()+int64(h.length) > maxGatherAll) {
+	full := func() bool { return g.bytes+h.length > maxGather || all.Load()+int64(h.length) > maxGatherAll }
+	for g.err == nil && h.offset > g.nextOffset && full() {
 		g.waiting++
 		g.wake() // let the stream's reader check whether all connections are waiting for buffer space
 		g.room.Wait()
@@ -116,14 +118,18 @@ func (g *gatherer) readFrame(f *flow, s *stripe, h frame) error {
 	g.bytes += h.length
 	all.Add(int64(h.length))
 	g.mu.Unlock()
+
 	p := f.table.piece()
 	p.frame, p.read = h, 0
 	if err == nil {
 		_, err = io.ReadFull(s.r, p.data[:h.length])
 	}
+
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if _, twice := g.held[h.offset]; err == nil && (twice || h.offset < g.nextOffset || g.current != nil && h.offset == g.nextOffset) {
+	_, twice := g.held[h.offset]
+	delivered := h.offset < g.nextOffset || g.current != nil && h.offset == g.nextOffset
+	if err == nil && (twice || delivered) {
 		err = fmt.Errorf("%w: %d bytes at offset %d were sent twice", errFrame, h.length, h.offset)
 	}
 	if err != nil {
@@ -222,6 +228,7 @@ func (g *gatherer) Read(f *flow, p []byte) (int, error) {
 			stop(gap)
 			gap = nil
 		}
+
 		select {
 		case <-g.ready:
 		case <-f.deadline.wait():

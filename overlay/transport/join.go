@@ -17,17 +17,20 @@ import (
 func Join(ctx context.Context, conn io.ReadWriteCloser, kind CarrierKind, req ca.JoinRequest) (*ca.Identity, *ca.Signer, error) {
 	c := mux.Conn(conn)
 	defer c.Close()
+
 	ctx, cancel := context.WithTimeout(ctx, ca.JoinTimeout)
 	defer cancel()
 	if kind == TCP {
 		return ca.Join(ctx, c, req)
 	}
+
 	defer context.AfterFunc(ctx, func() { c.Close() })()
 	session, err := mux.New(c, true, mux.SmallWindow)
 	if err != nil {
 		return nil, nil, fmt.Errorf("join: %w", err)
 	}
 	defer session.Close()
+
 	st, err := session.OpenStream()
 	if err != nil {
 		return nil, nil, fmt.Errorf("join: %w", err)

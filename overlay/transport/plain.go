@@ -48,6 +48,7 @@ func (c *plainConn) Read(p []byte) (int, error) {
 		if c.end {
 			return 0, io.EOF
 		}
+
 		head, err := c.r.Peek(recordHeader) // Peek consumes nothing if a deadline passes
 		if err != nil {
 			if err == io.EOF {
@@ -59,6 +60,7 @@ func (c *plainConn) Read(p []byte) (int, error) {
 		c.end = c.left == 0
 		_, _ = c.r.Discard(recordHeader)
 	}
+
 	n, err := c.r.Read(p[:min(len(p), c.left)])
 	c.left -= n
 	if err == io.EOF {

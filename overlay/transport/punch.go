@@ -158,6 +158,7 @@ func (a *punch) run(ctx context.Context, calls []routing.Call, accepted routing.
 			a.close()
 			busy.Wait()
 		}()
+
 		deliver := func(conn net.Conn, by routing.Method) {
 			select {
 			case all <- punchedConn{conn, by}:
@@ -165,6 +166,7 @@ func (a *punch) run(ctx context.Context, calls []routing.Call, accepted routing.
 				conn.Close()
 			}
 		}
+
 		a.schedule.setDialling(a.peer, true)
 		for _, c := range calls {
 			busy.Go(func() {
@@ -178,6 +180,7 @@ func (a *punch) run(ctx context.Context, calls []routing.Call, accepted routing.
 			defer stop()
 			busy.Go(func() { a.acceptLoop(ctx, accepted, deliver) })
 		}
+
 		for {
 			select {
 			case f := <-all:
@@ -233,18 +236,21 @@ func (a *punch) acceptLoop(ctx context.Context, by routing.Method, deliver func(
 			}
 			return
 		}
+
 		a.schedule.setDialling(a.peer, false)
 		_, leave, err := callers.enter(ctx, a.tasks.ctx, conn)
 		if err != nil {
 			conn.Close()
 			continue
 		}
+
 		busy.Go(func() {
 			defer leave()
 			stop := context.AfterFunc(ctx, func() { _ = conn.SetDeadline(time.Now()) })
 			_ = conn.SetDeadline(time.Now().Add(secretTimeout))
 			method, err := a.readSecret(conn)
 			leave()
+
 			if err == nil && method != by && method != routing.Simultaneous {
 				err = fmt.Errorf("%w: the peer connected with unexpected method %d", ErrRefused, method)
 			}
@@ -255,6 +261,7 @@ func (a *punch) acceptLoop(ctx context.Context, by routing.Method, deliver func(
 				conn.Close()
 				return
 			}
+
 			_ = conn.SetDeadline(time.Time{})
 			deliver(conn, method)
 		})

@@ -245,6 +245,7 @@ func (r *puncher) answer(ctx context.Context, s *Stream) error {
 		return err
 	}
 	defer a.close()
+
 	_, answers := routing.Calls(a.other, a.own, a.sameSite)
 	var bound time.Duration
 	for n := 0; ; n++ {
@@ -274,6 +275,7 @@ func (r *puncher) answer(ctx context.Context, s *Stream) error {
 		_, _ = readPunch(s)
 	})
 	defer s.Reset()
+
 	for f := range a.run(ctx, answers, routing.Direct) {
 		conn := &pathConn{Conn: f.conn, want: s.Peer().ID, path: f.path()}
 		if !r.tasks.spawn(func() {

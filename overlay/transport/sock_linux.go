@@ -39,10 +39,12 @@ func checkOwner(conn net.Conn) error {
 	if !ok {
 		return nil
 	}
+
 	raw, err := u.SyscallConn()
 	if err != nil {
 		return fmt.Errorf("identify the socket's client: %w", err)
 	}
+
 	var cred *syscall.Ucred
 	if e := raw.Control(func(fd uintptr) {
 		cred, err = syscall.GetsockoptUcred(int(fd), syscall.SOL_SOCKET, syscall.SO_PEERCRED)

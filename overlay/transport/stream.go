@@ -211,12 +211,14 @@ func (s *Stream) finish() {
 		s.raw.Reset()
 		return
 	}
+
 	late := time.AfterFunc(dialTimeout, s.raw.Reset)
 	err := s.conn.CloseWrite()
 	if !late.Stop() || err != nil {
 		s.raw.Reset()
 		return
 	}
+
 	// Wake any blocked reader, then wait for the end of the other direction. Later calls of Read fail at once.
 	if !s.reading.TryLock() {
 		_ = s.raw.SetReadDeadline(time.Now())

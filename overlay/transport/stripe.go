@@ -139,6 +139,7 @@ func (s *stripe) send(h frame, data []byte) error {
 		_, err := s.w.Write(s.buf)
 		return err
 	}
+
 	h.put(s.whead[:])
 	if s.record == nil && !l.noDeadlines {
 		frame := net.Buffers{s.whead[:], data}
@@ -149,6 +150,7 @@ func (s *stripe) send(h frame, data []byte) error {
 		l.meter.addSent(int(n))
 		return err
 	}
+
 	// Send the header together with data. Alone, it would take a whole TLS record or SSH packet.
 	first := tlsRecord
 	if s.record == nil {
@@ -164,6 +166,7 @@ func (s *stripe) send(h frame, data []byte) error {
 			return err
 		}
 	}
+
 	if s.record == nil {
 		return nil
 	}

@@ -68,6 +68,7 @@ func (w *stripePolicy) update(c flowSample) int {
 		w.last = c
 		return 0
 	}
+
 	passed, period := c.at.Sub(w.last.at), max(sampleInterval, sampleTrips*c.rtt)
 	if w.rate > 0 {
 		period = max(trialPeriod, trialTrips*c.rtt)
@@ -75,12 +76,14 @@ func (w *stripePolicy) update(c flowSample) int {
 	if passed < period {
 		return 0
 	}
+
 	rate := float64(c.sent-w.last.sent) / passed.Seconds()
 	busy := float64(c.waited-w.last.waited) / float64(passed)
 	w.last = c
 	lossy := !w.lossAt.IsZero() && c.at.Sub(w.lossAt) < lossWindow
 	blind := c.firstHopRTT < c.rtt/2
 	full := rate*c.rtt.Seconds() > fullWindow*float64(c.stripes)
+
 	switch {
 	case c.rtt < minStripedRTT || busy < minBusyFraction || c.stripes >= wire.MaxStripes || c.at.Before(w.resume):
 		return 0
@@ -96,6 +99,7 @@ func (w *stripePolicy) update(c flowSample) int {
 	case !lossy && !blind || full:
 		return 0
 	}
+
 	w.rate, w.requestedAt = rate, c.at
 	w.requested = min(2*c.stripes, wire.MaxStripes)
 	if lossy && !blind && !c.queued {

@@ -88,6 +88,7 @@ func (n *Node) localityNumber(at *wire.Locality) uint16 {
 	if at == nil {
 		return 0
 	}
+
 	l := n.localities
 	i := slices.Index(l, at)
 	if i < 0 {
@@ -95,6 +96,7 @@ func (n *Node) localityNumber(at *wire.Locality) uint16 {
 			return x != nil && x.Site == at.Site && slices.Equal(x.Hubs, at.Hubs)
 		})
 	}
+
 	if i < 0 && len(l) == cap(l) {
 		n.prune()
 	}
@@ -105,6 +107,7 @@ func (n *Node) localityNumber(at *wire.Locality) uint16 {
 		i = len(l)
 		n.localities = append(growByOne(l, math.MaxUint16), nil)
 	}
+
 	n.localities[i] = at
 	return uint16(i + 1)
 }

@@ -78,6 +78,7 @@ func (n *Node) limitMove(before *position) {
 		moved += (n.self.x[k] - before.x[k]) * (n.self.x[k] - before.x[k])
 	}
 	moved = math.Sqrt(moved) + math.Abs(n.self.height-before.height)
+
 	if limit := maxMove * before.error; moved > limit {
 		f := limit / moved
 		for k := range n.self.x {
@@ -85,6 +86,7 @@ func (n *Node) limitMove(before *position) {
 		}
 		n.self.height = before.height + f*(n.self.height-before.height)
 	}
+
 	// Pull the position slightly towards the origin (gravity), so that the coordinates of all nodes do not
 	// drift away together.
 	square := 0.0

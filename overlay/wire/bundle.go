@@ -155,6 +155,7 @@ func (b *Bundle) Clip() {
 		left -= why.size()
 		b.Ended[i].Exit.Why = why
 	}
+
 	for i := range b.Ended {
 		var warnings []string
 		for _, text := range b.Ended[i].Warnings {
@@ -166,6 +167,7 @@ func (b *Bundle) Clip() {
 		}
 		b.Ended[i].Warnings = warnings
 	}
+
 	if b.copies() > left {
 		b.DropCopies()
 	}

@@ -84,7 +84,8 @@ func checkLayers(layers []Layer) error {
 		return invalidf("too many layers of packages: %d", len(layers))
 	}
 	for i, l := range layers {
-		if l.Image != "" && (i > 0 || l.Image != ImageContainer && l.Image != ImageMachine) {
+		knownImage := l.Image == ImageContainer || l.Image == ImageMachine
+		if l.Image != "" && (i > 0 || !knownImage) {
 			return invalidf("layer %d cannot be an image of kind %.64q", i, l.Image)
 		}
 		if err := l.validate(); err != nil {

@@ -129,6 +129,7 @@ func (s *Script) Validate() error {
 			return invalidf("job script has invalid output path %.64q", path)
 		}
 	}
+
 	return firstError(
 		s.Submitted.validate(),
 		checkList("names of a job script", []string{s.Name, s.SubmitHost, s.Warning.Signal}, 3, MaxName),

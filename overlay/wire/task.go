@@ -154,6 +154,7 @@ func (m *TaskReport) Validate() error {
 	if m.Term == 0 || m.Life == 0 || len(m.Bundles) > MaxBundles {
 		return invalidf("task report is out of range: assignment generation %d, restart counter %d, %d result groups", m.Term, m.Life, len(m.Bundles))
 	}
+
 	ended, texts := 0, 0
 	for i := range m.Bundles {
 		b := &m.Bundles[i]
@@ -168,6 +169,7 @@ func (m *TaskReport) Validate() error {
 		}
 		ended, texts = ended+len(b.Ended), texts+b.texts()
 	}
+
 	if ended > MaxEndedAll || texts > maxEndedTexts {
 		return invalidf("task report is too large: %d tasks, %d bytes of text", ended, texts)
 	}

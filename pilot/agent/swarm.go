@@ -29,6 +29,7 @@ func (a *Agent) Offer(job wire.JobID, set *staging.Set) {
 // JoinSwarm is [swarm.Node.Join] over the agent's network.
 func (a *Agent) JoinSwarm(ctx context.Context, c swarm.Config) *swarm.Member {
 	c.Log = a.log
+
 	c.Hub = func(ctx context.Context) wire.NodeID {
 		var hub wire.NodeID
 		if a.Call(ctx, func(_ time.Duration, n *core.Node) { hub = n.Hub() }) != nil {
@@ -36,6 +37,7 @@ func (a *Agent) JoinSwarm(ctx context.Context, c swarm.Config) *swarm.Member {
 		}
 		return hub
 	}
+
 	c.Open = func(ctx context.Context, to wire.Neighbour) (staging.Stream, error) {
 		if !to.Hub.IsZero() {
 			a.ep.SetHubs(to.ID, []wire.NodeID{to.Hub})

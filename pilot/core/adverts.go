@@ -76,6 +76,7 @@ func (ss *slots) countAdvert(now time.Duration, id wire.NodeID) bool {
 		if len(t.authors) >= maxAuthors {
 			return false
 		}
+
 		full := member.NewBucket(advertBurst, now)
 		b = &full
 		t.authors[id] = b

@@ -138,6 +138,7 @@ func (js *jobs) receiveJob(now time.Duration, from wire.NodeID, site string, m w
 		if p := js.primary(m.Job); m.Seq == 0 && (p == nil || p.Ended() != nil) {
 			return // this report only answers a Stop message and needs no reply
 		}
+
 		js.overlay.AddLocation(wire.Address{ID: from, Hubs: m.Hubs})
 		if p := js.openPrimary(from, m.Job, m.Epoch); p != nil {
 			if js.overlay.RoleOf(from) == wire.RoleHub {

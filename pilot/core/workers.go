@@ -76,6 +76,7 @@ func (h *hosting) receive(now time.Duration, from wire.NodeID, m wire.Message) b
 			h.absorb(now)
 			break
 		}
+
 		if h.ignores(m.Job, from) {
 			break
 		}

@@ -32,6 +32,7 @@ func initMain(address, user string) error {
 	if err != nil {
 		return err
 	}
+
 	// A batch scheduler may signal every process of a job. The signals are caught, because the program would
 	// inherit an ignored signal.
 	command.CatchSignals()
@@ -39,11 +40,13 @@ func initMain(address, user string) error {
 	if err := process.AdoptOrphans(); err != nil {
 		return err
 	}
+
 	conn, err := net.DialUnix("unix", nil, &net.UnixAddr{Net: "unix", Name: address})
 	if err != nil {
 		return fmt.Errorf("the container does not have the host's network: %w", err)
 	}
 	defer conn.Close()
+
 	streams, err := receiveStreams(conn)
 	if err != nil {
 		return err

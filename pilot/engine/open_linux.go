@@ -162,6 +162,7 @@ func Main(args []string) int {
 	default:
 		err = errors.New("only the pilot should run this command")
 	}
+
 	if err != nil {
 		fmt.Fprintln(os.Stderr, command.ErrorPrefix+err.Error())
 		return command.ExitNotStarted

@@ -92,6 +92,7 @@ func (s *settings) runOptions(mounts []string) []string {
 		"--user=0:0", "--cap-drop=all", "--cap-add=chown", "--cap-add=dac_override", "--cap-add=setuid", "--cap-add=setgid", "--cap-add=setfcap",
 		"--security-opt=no-new-privileges", "--security-opt=seccomp=unconfined", "--security-opt=label=disable",
 	}
+
 	limits := map[string]int{ // the engines replace these limits by their own defaults
 		"core":    unix.RLIMIT_CORE,
 		"memlock": unix.RLIMIT_MEMLOCK,
@@ -104,6 +105,7 @@ func (s *settings) runOptions(mounts []string) []string {
 			args = append(args, fmt.Sprintf("--ulimit=%s=%d:%d", name, int64(limit.Cur), int64(limit.Max)))
 		}
 	}
+
 	for _, m := range mounts {
 		args = append(args, "--volume="+m)
 	}

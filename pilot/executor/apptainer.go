@@ -24,6 +24,7 @@ func (f *fallback) supplyApptainer(ctx context.Context) (layer, error) {
 		err := fmt.Errorf("%s cannot start a container inside a sandbox", needs.Apptainer[0])
 		return f.without(ctx, hint.Errorf(err, "add --image IMAGE, and remove %s from the command", needs.Apptainer[0]))
 	}
+
 	i := slices.IndexFunc(needs.Apptainer, func(name string) bool {
 		_, err := runtimes.FindProgram(name, valueOf(f.env, "PATH"))
 		return err != nil
@@ -31,10 +32,12 @@ func (f *fallback) supplyApptainer(ctx context.Context) (layer, error) {
 	if i < 0 {
 		return layer{}, nil
 	}
+
 	name := needs.Apptainer[i]
 	if needs.Lenient && f.x.Environment.shells.ModuleWith(ctx, f.env, name) != "" {
 		return layer{}, nil // the command probably loads that module
 	}
+
 	supplied, err := f.requestApptainer(ctx)
 	if err == nil {
 		return supplied, nil

@@ -41,6 +41,7 @@ func buildEnvironment(ctx context.Context, l *launch) (func(), error) {
 	if p.Script != nil {
 		login = batchjob.Base(login, p.Script, host.fromTerminal)
 	}
+
 	env := mergeEnv(
 		l.torchVariables(slices.Concat(login, p.Env)),
 		login,
@@ -51,6 +52,7 @@ func buildEnvironment(ctx context.Context, l *launch) (func(), error) {
 		l.workerVariables(),
 		l.peers.variables(),
 	)
+
 	l.spec.Env = l.network.Environ(env)
 	l.spec.Limits = host.limits
 	return nil, nil

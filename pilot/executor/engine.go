@@ -54,10 +54,12 @@ func findEngine(ctx context.Context, e *enclosure) (*engine.Engine, error) {
 	if !engine.Installed(login) {
 		return nil, hint.Errorf(engine.ErrNotInstalled, "%s", e.x.apptainerHint(ctx, login, "ask its administrator to allow user namespaces"))
 	}
+
 	program, err := e.staticPilot()
 	if err != nil {
 		return nil, err
 	}
+
 	found, err := engine.Open(ctx, engine.Config{
 		Root:     realPath(e.system.image.dir),
 		Dir:      e.x.Dir.Own("engine-" + rand.Text()[:8]),

@@ -69,6 +69,7 @@ func privateFilesIn(dir string, depth int) (paths []string) {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return []string{dir}
 	}
+
 	for _, e := range entries {
 		if e.Type() == fs.ModeSymlink {
 			continue
@@ -83,6 +84,7 @@ func privateFilesIn(dir string, depth int) (paths []string) {
 			paths = append(paths, path)
 		}
 	}
+
 	if depth > 0 && len(paths) > maxPrivateFiles {
 		return []string{dir}
 	}

@@ -54,6 +54,7 @@ func (l *launch) runHook(ctx context.Context, argv, env []string) (string, error
 func (e *enclosure) output(ctx context.Context, spec process.Spec) (string, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, hookTimeout, fmt.Errorf("timed out after %v", hookTimeout))
 	defer cancel()
+
 	var stdout cappedOutput
 	var stderr outputTail
 	spec.Stdout = &stdout
@@ -62,6 +63,7 @@ func (e *enclosure) output(ctx context.Context, spec process.Spec) (string, erro
 	if err != nil {
 		return "", err
 	}
+
 	select {
 	case <-p.Done():
 	case <-ctx.Done():

@@ -137,12 +137,14 @@ func setSearchPaths(l *launch) error {
 				}
 				extend(name, nil, append(language.libraries(), added...))
 			}
+
 			if language.Last != "" {
 				// This includes the directories of the profile, which a script may read again.
 				ofSite := slices.DeleteFunc(searchPathOf(host.env, name), func(dir string) bool { return slices.Contains(ours, dir) })
 				extend(language.Last, nil, ofSite)
 			}
 		}
+
 		if language.Ecosystem == inventory.NPM {
 			if err := hideNodeUserDirs(l, language.UserDirs); err != nil {
 				return err

@@ -180,22 +180,26 @@ func (x *Executor) watchDisk(ctx context.Context, evicted func(wire.JobID, error
 	var next time.Time
 	var minFree int64
 	var loss quota.DiskLoss
+
 	for backoff.Sleep(ctx, watchInterval) {
 		began := time.Now()
 		free, freeErr := disk.Free(x.Dir.Path) // without this figure only the routine scans remain
 		if began.Before(next) && free >= minFree {
 			continue
 		}
+
 		w.forgetRemoved()
 		dirs, pids := w.owners()
 		usage := quota.Files(x.Dir.Path, dirs, pids)
 		usage.Add(wire.JobID{}, quota.Disk, -x.programSize())
 		w.diskUsed.Store(usage.Total(quota.Disk))
+
 		var shortage *quota.Excess
 		if freeErr == nil {
 			shortage = loss.Check(free, usage.Total(quota.Disk), w.limits[quota.Disk], w.hasJobs())
 		}
 		x.enforce(diskScan, usage, shortage, evicted)
+
 		minFree = free - max(0, w.limits[quota.Disk]-w.diskUsed.Load())
 		next = time.Now().Add(max(maxWatchInterval, watchFactor*time.Since(began)))
 	}

@@ -194,6 +194,7 @@ func guessFallbacks(ctx context.Context, p *wire.Program) []wire.PackagesWanted 
 		if layer.Needs == nil {
 			continue
 		}
+
 		verdict, _ := native.ThisHost(native.NewLoader("", "")).Check(layer.Needs) // an unfit host lacks nothing that can be sent
 		lacks := verdict.Lacks
 		if layer.Needs.Java > 0 {
@@ -207,6 +208,7 @@ func guessFallbacks(ctx context.Context, p *wire.Program) []wire.PackagesWanted 
 				lacks = []string{wire.LacksApptainer}
 			}
 		}
+
 		if len(lacks) > 0 {
 			wanted = append(wanted, wire.PackagesWanted{Layer: layer.Name, Platform: install.Platform(), Lacks: lacks})
 		}
@@ -265,6 +267,7 @@ func (s *sweepCache) missing(share []wire.Range) (list []uint32) {
 			block.lease.end()
 		}
 	}
+
 	for _, r := range share {
 		for i := r.First; i < r.First+r.Count; i++ {
 			if s.tasks[i] == nil {

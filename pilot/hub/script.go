@@ -25,6 +25,7 @@ var errTooMuchOutput = errors.New("the scheduler command printed too much output
 func runScript(ctx context.Context, text string, args []string) (string, error) {
 	ctx, stop := context.WithTimeout(ctx, scriptTimeout)
 	defer stop()
+
 	stdout := &limitedBuffer{limit: maxScriptOutput}
 	stderr := &limitedBuffer{limit: wire.MaxReason / 2}
 	cmd := exec.CommandContext(ctx, "/bin/sh", append([]string{"-s", "--"}, args...)...)
@@ -34,6 +35,7 @@ func runScript(ctx context.Context, text string, args []string) (string, error) 
 	cmd.Stderr = stderr
 	cmd.WaitDelay = time.Second
 	cancelAsGroup(cmd)
+
 	err := cmd.Run()
 	if err != nil && ctx.Err() != nil {
 		err = fmt.Errorf("the scheduler command timed out after %v", scriptTimeout)

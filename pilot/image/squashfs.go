@@ -422,6 +422,7 @@ func (f *squashFile) nextBlock() (data []byte, err error) {
 		}
 		return data[n.offset:][:want], nil
 	}
+
 	size := n.rest.uint32()
 	if n.rest.err != nil {
 		return nil, n.rest.err
@@ -429,6 +430,7 @@ func (f *squashFile) nextBlock() (data []byte, err error) {
 	if size == 0 { // a hole
 		return make([]byte, want), nil
 	}
+
 	data, f.next, err = f.fs.readData(f.next, size)
 	if err == nil && int64(len(data)) != want {
 		err = corruptf("a block has %d bytes instead of %d", len(data), want)

@@ -139,6 +139,7 @@ func (n *Node) job(r *roster.Roster, o Options) (*job, error) {
 	if j := n.jobs[r]; j != nil {
 		return j, nil
 	}
+
 	table, _ := r.Table()
 	if len(table.Members) > roster.MaxRanks {
 		return nil, hint.Errorf(fmt.Errorf("a private network supports at most %d workers", roster.MaxRanks), "add --network host")
@@ -147,6 +148,7 @@ func (n *Node) job(r *roster.Roster, o Options) (*job, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	j.roster = r
 	n.jobs[r] = j
 	go func() {

@@ -219,11 +219,13 @@ func (w *Worker) accept(s *transport.Stream, r request) bool {
 	if !n.reserve() {
 		return false
 	}
+
 	workerConn, err := w.dialFor(s.Peer(), r)
 	if err != nil {
 		n.release()
 		return false
 	}
+
 	c, end := w.track(connectionID{s.Peer().ID, r.ID}, workerConn, r.From)
 	transport.Reply(s, true)
 	c.Carry(s, r.Setup)

@@ -122,6 +122,7 @@ func (w *Worker) sendOutside(port uint16, to netip.AddrPort, data []byte) {
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
+
 	conn := w.outside[port]
 	if conn == nil {
 		var err error
@@ -138,6 +139,7 @@ func (w *Worker) sendOutside(port uint16, to netip.AddrPort, data []byte) {
 		w.outside[port] = conn
 		go w.receiveOutside(port, conn)
 	}
+
 	_ = conn.SetReadDeadline(time.Now().Add(datagramIdle))
 	_, _ = conn.WriteToUDPAddrPort(data, to)
 }

@@ -245,6 +245,7 @@ func forkIn(dir, program string, argv []string, attr *syscall.ProcAttr) (int, er
 	if dir == "" {
 		return syscall.ForkExec(program, argv, attr)
 	}
+
 	if unix.Access(filepath.Join(dir, "tasks"), unix.F_OK) == nil { // only cgroup v1 has the file "tasks"
 		// A child starts in the group of the thread that forks it. The caller is locked to this thread.
 		if writeValue(dir, "tasks", "0") == nil {
@@ -252,6 +253,7 @@ func forkIn(dir, program string, argv []string, attr *syscall.ProcAttr) (int, er
 		}
 		return syscall.ForkExec(program, argv, attr)
 	}
+
 	if fd, err := unix.Open(dir, unix.O_DIRECTORY|unix.O_CLOEXEC, 0); err == nil {
 		defer unix.Close(fd)
 		into := *attr.Sys

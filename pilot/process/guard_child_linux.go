@@ -164,6 +164,7 @@ func (g *guardState) reap() bool {
 		case pid == 0:
 			return true
 		}
+
 		g.exit.user += uint64(ru.Utime.Nano())
 		g.exit.system += uint64(ru.Stime.Nano())
 		g.exit.maxRSS = max(g.exit.maxRSS, uint64(ru.Maxrss)<<10)

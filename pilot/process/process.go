@@ -268,11 +268,13 @@ func (p *Process) addMemoryUse(e Exit) Exit {
 	m := &p.memory
 	m.mu.Lock()
 	defer m.mu.Unlock()
+
 	last := e.MaxRSS - m.files
 	if p.spec.Memory == 0 || !HasMemoryWatch {
 		e.Memory = max(m.peak, last)
 		return e
 	}
+
 	if m.end != nil {
 		peak, over := m.end()
 		m.peak, m.over = max(m.peak, peak), m.over || over
@@ -283,6 +285,7 @@ func (p *Process) addMemoryUse(e Exit) Exit {
 	if !m.over {
 		last = min(last, p.spec.Memory)
 	}
+
 	m.peak = max(m.peak, last) // include MaxRSS, because the last poll may have been a while ago
 	e.Memory, e.OverMemory = m.peak, m.over
 	return e

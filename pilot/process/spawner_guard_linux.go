@@ -169,6 +169,7 @@ func (g *guard) read(p *Process) error {
 		return err
 	}
 	g.in = g.in[:len(g.in)+n]
+
 	rest := g.in
 	for {
 		size, err := frameLen(rest)
@@ -183,6 +184,7 @@ func (g *guard) read(p *Process) error {
 		}
 		rest = rest[size:]
 	}
+
 	g.in = g.in[:copy(g.in[:cap(g.in)], rest)]
 	return nil
 }

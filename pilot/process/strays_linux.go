@@ -63,10 +63,12 @@ func marked(pid int, mark fs.FileInfo, root string) bool {
 	if unix.Stat(dir, &st) != nil || int(st.Uid) != os.Geteuid() {
 		return false
 	}
+
 	if env, err := os.ReadFile(dir + "/environ"); err == nil &&
 		bytes.Contains(append([]byte{0}, env...), []byte("\x00"+scratchVar+root+"/"+slotPrefix)) {
 		return true
 	}
+
 	fds, err := os.ReadDir(dir + "/fd")
 	if err != nil {
 		return false

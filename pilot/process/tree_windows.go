@@ -18,6 +18,7 @@ func (t *tree) start(cmd *exec.Cmd) error {
 	if err != nil {
 		return os.NewSyscallError("CreateJobObject", err)
 	}
+
 	var info windows.JOBOBJECT_EXTENDED_LIMIT_INFORMATION
 	info.BasicLimitInformation.LimitFlags = windows.JOB_OBJECT_LIMIT_KILL_ON_JOB_CLOSE
 	if _, err := windows.SetInformationJobObject(job, windows.JobObjectExtendedLimitInformation,
@@ -25,11 +26,13 @@ func (t *tree) start(cmd *exec.Cmd) error {
 		windows.CloseHandle(job)
 		return os.NewSyscallError("SetInformationJobObject", err)
 	}
+
 	cmd.SysProcAttr = &syscall.SysProcAttr{CreationFlags: windows.CREATE_NEW_PROCESS_GROUP}
 	if err := cmd.Start(); err != nil {
 		windows.CloseHandle(job)
 		return err
 	}
+
 	err = cmd.Process.WithHandle(func(h uintptr) {
 		if windows.AssignProcessToJobObject(job, windows.Handle(h)) != nil {
 			windows.TerminateProcess(windows.Handle(h), 1) // do not run a worker that could outlive the pilot

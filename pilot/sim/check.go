@@ -203,7 +203,8 @@ func (w *world) checkEnded() {
 			w.violate("job %s has not ended %v after the last fault: %+v", j.spec.ID.Short(), endBound, c)
 		}
 		if s := j.sweep; s != nil {
-			if j.ended && (j.end.Exit == 0 || j.end.Outcome == job.App) && s.done != len(s.tasks) {
+			ranToEnd := j.ended && (j.end.Exit == 0 || j.end.Outcome == job.App)
+			if ranToEnd && s.done != len(s.tasks) {
 				w.violate("job %s ended with %d of %d tasks done", j.spec.ID.Short(), s.done, len(s.tasks))
 			}
 			continue

@@ -183,14 +183,17 @@ func (w *world) crash(n *node, machine bool) {
 	if !n.leaves {
 		w.logf("%s dies (whole machine: %v)", n.spot.name(), machine)
 	}
+
 	for _, j := range w.jobs {
 		if j.primary == n && !j.ended {
 			j.orphaned = w.k.Now()
 		}
 	}
+
 	n.alive, n.killed = false, !machine
 	n.spot.trouble = w.k.Now()
 	n.processes, n.bundles = nil, nil
+
 	seen := resetTime
 	if machine {
 		seen = deadAfter

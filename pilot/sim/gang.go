@@ -190,6 +190,7 @@ func gangWorld(cfg worldConfig, nodes, sites int, rtt [][]time.Duration) *gangs 
 		rtt = synthetic(r, sites)
 	}
 	rows := r.Perm(len(rtt))[:sites]
+
 	l := layout{WAN: make([][]time.Duration, sites)}
 	for i, a := range rows {
 		l.WAN[i] = make([]time.Duration, sites)
@@ -205,6 +206,7 @@ func gangWorld(cfg worldConfig, nodes, sites int, rtt [][]time.Duration) *gangs 
 			Groups: []group{{Count: count, Offer: offer(1)}}})
 		l.LauncherRTT = append(l.LauncherRTT, time.Duration(4+r.IntN(120))*time.Millisecond)
 	}
+
 	cfg.Layout, cfg.Calm = l, true
 	return &gangs{newWorld(cfg)}
 }

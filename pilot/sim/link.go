@@ -177,15 +177,18 @@ func (w *world) connect(a, b *node, hops []hop) {
 			l.rate = loginRate
 		}
 	}
+
 	for _, h := range hops {
 		l.delay += h.link.delay
 		h.link.addRelayed(l)
 	}
+
 	w.k.Trace(1, uint64(a.spot.index), uint64(b.spot.index))
 	a.hold(l, b.id)
 	b.hold(l, a.id)
 	w.sendWaiting(a, b)
 	w.sendWaiting(b, a)
+
 	w.input(a, func(n *node) { n.linkUp(l) })
 	w.input(b, func(n *node) { n.linkUp(l) })
 }

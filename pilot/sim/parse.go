@@ -199,6 +199,7 @@ func (p *parser) job() error {
 	}
 	j.spec = job.Spec{Want: 1, Lease: 30 * time.Second, GangWait: time.Minute,
 		Program: wire.Program{Argv: []string{"app"}, KillGrace: time.Second, Root: wire.Digest{1, byte(len(p.s.jobs))}}}
+
 	err := p.options(map[string]func() error{
 		"workers":    func() (err error) { j.spec.Want, err = p.number("workers", 1, wire.MaxRanks); return },
 		"min":        func() (err error) { j.spec.Min, err = p.number("min", 1, wire.MaxRanks); return },
@@ -210,6 +211,7 @@ func (p *parser) job() error {
 		"on-failure": func() (err error) { j.spec.OnFailure, err = job.ParseFailurePolicy(p.token()); return },
 		"bare":       func() error { j.spec.Program.Root = wire.Digest{}; return nil },
 	})
+
 	if err == nil && j.spec.Min > j.spec.Want {
 		err = fmt.Errorf("min %d exceeds workers %d", j.spec.Min, j.spec.Want)
 	}

@@ -166,11 +166,13 @@ func (s *Session) deliver(n *node, news membership.News) {
 	same := func(a, b wire.MembershipEvent) bool {
 		return a.Kind == b.Kind && a.Member == b.Member && a.Name == b.Name
 	}
+
 	if !slices.EqualFunc(news.Events[:known], s.events[at.have:at.have+known], same) {
 		s.w.violate("after event %d, %s received different events than the rest of the pool", at.have, n.spot.name())
 	}
 	s.events = append(s.events, news.Events[known:]...)
 	at.have += len(news.Events)
+
 	s.After(0, func() {
 		for _, a := range news.Answers {
 			s.answers[a.Ticket](a.MembershipAnswer)

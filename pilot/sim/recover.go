@@ -37,6 +37,7 @@ func (r *recoveries) event(_ *node, e core.Event) {
 	if !ok {
 		return
 	}
+
 	now := r.w.k.Now()
 	for _, k := range r.list {
 		switch c.Change {

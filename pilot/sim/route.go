@@ -47,6 +47,7 @@ type search struct {
 // same order as the transport.
 func (w *world) findRoute(a, b *node) (hops []hop, delay time.Duration) {
 	s := search{dst: b.id, hubs: a.routes.locations[b.id]}
+
 	for x := a; len(hops) <= wire.MaxHops; {
 		l := s.nextHop(x)
 		if l == nil {
@@ -56,6 +57,7 @@ func (w *world) findRoute(a, b *node) (hops []hop, delay time.Duration) {
 		hops = append(hops, hop{l, l.side(x)})
 		delay += l.delay
 		x = l.end[1-l.side(x)]
+
 		if x == b {
 			return hops, max(delay, 1)
 		}
@@ -76,6 +78,7 @@ func (s *search) nextHop(x *node) *link {
 	if l := s.neighbour(x, s.dst); l != nil {
 		return l
 	}
+
 	if len(s.route) > 0 {
 		if l := s.neighbour(x, s.route[0]); l != nil {
 			s.route = s.route[1:]
@@ -83,9 +86,11 @@ func (s *search) nextHop(x *node) *link {
 		}
 	}
 	s.route = nil
+
 	if l := s.toward(x, s.dst, s.hubs); l != nil {
 		return l
 	}
+
 	if defaultRoute := x.routes.defaultRoute; !defaultRoute.IsZero() && defaultRoute != s.dst {
 		if l := s.neighbour(x, defaultRoute); l != nil {
 			return l

@@ -19,6 +19,7 @@ func writeOverlay(path string, size int64) error {
 		perTable    = cluster / 8 * cluster // bytes of the disk that one entry of the L1 table covers
 		clusters    = 4                     // the header, the refcount table, one refcount block and the L1 table
 	)
+
 	order := binary.BigEndian
 	image := make([]byte, clusters*cluster)
 	copy(image, "QFI\xfb")
@@ -29,6 +30,7 @@ func writeOverlay(path string, size int64) error {
 	order.PutUint64(image[40:], 3*cluster)                          // offset of the L1 table
 	order.PutUint64(image[48:], cluster)                            // offset of the refcount table
 	order.PutUint32(image[56:], 1)                                  // clusters of the refcount table
+
 	order.PutUint64(image[cluster:], 2*cluster)
 	for i := range clusters {
 		order.PutUint16(image[2*cluster+2*i:], 1)

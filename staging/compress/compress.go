@@ -181,6 +181,7 @@ func (r *Reader) next() (err error) {
 	if _, err := io.ReadFull(r.r, b[:]); err != nil {
 		return err
 	}
+
 	header := binary.BigEndian.Uint32(b[:])
 	size := int(header &^ compressed)
 	if size == 0 || size > BlockSize {
@@ -190,6 +191,7 @@ func (r *Reader) next() (err error) {
 		r.raw = size
 		return nil
 	}
+
 	r.in = slices.Grow(r.in[:0], size)[:size]
 	if _, err := io.ReadFull(r.r, r.in); err != nil {
 		return unexpected(err)

@@ -34,6 +34,7 @@ func (v mountDetector) enter(dir int, name string) (int, error) {
 	if err != nil {
 		return -1, err
 	}
+
 	var a, b unix.Stat_t
 	err = errors.Join(unix.Fstat(dir, &a), unix.Fstat(fd, &b))
 	if err == nil && a.Dev != b.Dev {

@@ -56,10 +56,12 @@ func (v mountDetector) openPath(dir int, name string) (int, error) {
 	if v == byOpenat2 {
 		return openWithin(dir, name, unix.O_PATH)
 	}
+
 	fd, err := unix.Openat(dir, name, unix.O_PATH|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return -1, err
 	}
+
 	var crossing bool
 	a, err := mountOf(dir)
 	b, err2 := mountOf(fd)
@@ -99,11 +101,13 @@ func (v mountDetector) enter(dir int, name string) (int, error) {
 			return fd, err
 		}
 	}
+
 	at, err := v.openPath(dir, name)
 	if err != nil {
 		return -1, err
 	}
 	defer unix.Close(at)
+
 	var st unix.Stat_t
 	if err := unix.Fstat(at, &st); err != nil {
 		return -1, err
@@ -111,6 +115,7 @@ func (v mountDetector) enter(dir int, name string) (int, error) {
 	if st.Mode&unix.S_IFMT != unix.S_IFDIR {
 		return -1, unix.ENOTDIR
 	}
+
 	if st.Mode&0o700 != 0o700 {
 		unix.Chmod(descriptor(at), 0o700) //nolint:errcheck // Openat reports a lack of permission
 	}
@@ -168,6 +173,7 @@ func unmount(dir int, name, _ string) error {
 	if err == nil || !errors.Is(err, unix.EPERM) {
 		return err
 	}
+
 	// Unprivileged users can unmount their own mounts through privileged helper programs.
 	ctx, cancel := context.WithTimeout(context.Background(), unmountTimeout)
 	defer cancel()

@@ -28,17 +28,20 @@ func OwnDir(parent string) (string, error) {
 	if err := CheckParent(parent); err != nil {
 		return "", err
 	}
+
 	base := filepath.Join(parent, BaseName(os.Getuid()))
 	err := SafeDir(base)
 	if _, taken := errors.AsType[*TakenError](err); !taken {
 		return base, err
 	}
+
 	others, _ := os.ReadDir(parent) // empty if the parent cannot be listed
 	for _, e := range others {
 		if path := filepath.Join(parent, e.Name()); path != base && IsBase(path) && CheckDir(path) == nil {
 			return path, nil
 		}
 	}
+
 	for range 3 {
 		path := base + "." + strings.ToLower(rand.Text()[:8])
 		if err = os.Mkdir(path, 0o700); err == nil {

@@ -192,6 +192,7 @@ func (c choice) match(name string, isDir bool) bool {
 		if states[end] { // a directory above the path has matched
 			return true
 		}
+
 		clear(next)
 		next[0] = c.anyDepth
 		for i, on := range states[:end] {
@@ -204,6 +205,7 @@ func (c choice) match(name string, isDir bool) bool {
 				next[i+1] = true
 			}
 		}
+
 		c.close(next)
 		states, next = next, states
 		if !slices.Contains(states, true) {

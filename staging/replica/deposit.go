@@ -149,6 +149,7 @@ func (f *Follower) deposit(ctx context.Context) {
 	if m == nil || depots == nil {
 		return
 	}
+
 	for _, hub := range depots.Hubs {
 		use := f.deposited[hub.ID]
 		switch {
@@ -163,6 +164,7 @@ func (f *Follower) deposit(ctx context.Context) {
 		default:
 			use.failed = time.Now()
 		}
+
 		f.deposited[hub.ID] = use
 		if use.has == m.Checkpoint {
 			return

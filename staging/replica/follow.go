@@ -153,7 +153,8 @@ func (f *Follower) End(stopRequested bool, exit wire.Exit) {
 	f.stop()
 	f.running.Wait()
 	f.succeeded = !stopRequested && exit.OK()
-	f.killed = !stopRequested || exit.Reason == wire.ExitLost || exit.Signal != 0 || exit.Code == 128+int32(syscall.SIGKILL)
+	bySignal := exit.Signal != 0 || exit.Code == 128+int32(syscall.SIGKILL)
+	f.killed = !stopRequested || exit.Reason == wire.ExitLost || bySignal
 }
 
 // Complete ensures that the directory contains a complete checkpoint, for a directory that is passed
@@ -441,11 +442,13 @@ func (f *Follower) queue(ctx context.Context, v *snapshot.Version, err error) {
 		}
 		return
 	}
+
 	f.count++
 	f.newest = &wire.NewVersion{Job: f.Job, Of: f.Of, Checkpoint: f.count, Step: snapshot.StepOf(context.WithoutCancel(ctx), v), Version: f.node.Hold(v)}
 	if f.newest.Step == wire.NoStep && v.Find(snapshot.MarkerName) != nil {
 		f.newest.Warning = "--checkpoint: the marker file does not contain an integer, so the checkpoint has no step number"
 	}
+
 	f.latest.Store(new(*f.newest))
 	f.wakeDepositor()
 	if len(f.waiting) == maxWaiting {

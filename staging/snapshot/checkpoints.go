@@ -76,7 +76,8 @@ type marker struct {
 
 // follows reports whether m exists and was written after old.
 func (m marker) follows(old marker) bool {
-	return m != marker{} && (m.Stamp != old.Stamp || m.text != old.text || m.event > old.event)
+	changed := m.Stamp != old.Stamp || m.text != old.text || m.event > old.event
+	return m != marker{} && changed
 }
 
 // A state is a captured checkpoint, together with the stamps that its files had in the directory.

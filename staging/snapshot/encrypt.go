@@ -154,6 +154,7 @@ func decrypting(key wire.Secret, forms map[wire.Digest]wire.Chunk, fetch FetchFu
 			}
 			plain[form.Digest] = append(plain[form.Digest], c.Digest)
 		}
+
 		return fetch(ctx, wanted, func(form wire.Digest, encrypted []byte) error {
 			for _, d := range plain[form] {
 				data := crypt(key, d, make([]byte, len(encrypted)), encrypted)

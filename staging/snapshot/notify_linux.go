@@ -126,6 +126,7 @@ func (n *notifier) close() {
 // open for writing. The processes see dir under the path seenAs.
 func BeingWritten(dir, seenAs string, pids []int) func(fs.FileInfo) bool {
 	inodes := make(map[uint64]bool)
+
 	for _, pid := range pids {
 		fds := "/proc/" + strconv.Itoa(pid) + "/fd/"
 		entries, _ := os.ReadDir(fds) // the process may have ended

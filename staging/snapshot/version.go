@@ -159,12 +159,14 @@ func Fetch(ctx context.Context, s *store.Store, r staging.Request, filter Filter
 		return nil, err
 	}
 	defer blobs.Close()
+
 	// Request a digest only once: an empty manifest and an empty list of modification times have the same
 	// one.
 	lists, err := blobs.Lists(ctx, slices.Compact([]wire.Digest{r.Set.Root, r.Set.Times})...)
 	if err != nil {
 		return nil, err
 	}
+
 	v := New(s)
 	v.Name, v.manifest, v.times = r.Set, lists[0], lists[len(lists)-1]
 	if err := v.decode(filter); err != nil {
@@ -229,6 +231,7 @@ func (v *Version) decode(filter Filter) error {
 	if err != nil {
 		return err
 	}
+
 	t, err := wire.DecodeTimes(v.times)
 	if err != nil {
 		return err
@@ -236,6 +239,7 @@ func (v *Version) decode(filter Filter) error {
 	if len(m.Parts) > 0 || len(t.Of) != len(m.Files) {
 		return fmt.Errorf("%w: got %d modification times for %d files", wire.ErrInvalid, len(t.Of), len(m.Files))
 	}
+
 	for i, f := range m.Files {
 		if filter.Allows != nil && !filter.Allows(f.Path) {
 			return fmt.Errorf("%w: %q matches none of the requested patterns", wire.ErrInvalid, f.Path)

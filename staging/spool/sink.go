@@ -184,6 +184,7 @@ func (k *Sink) advance(rank, attempt uint32) error {
 	if r != nil && attempt == r.attempt {
 		return nil
 	}
+
 	next := &sinkRank{attempt: attempt}
 	for fd := 1; fd <= 2; fd++ {
 		next.outputs[fd] = &sinkOutput{token: make(chan struct{}, 1)}
@@ -198,6 +199,7 @@ func (k *Sink) advance(rank, attempt uint32) error {
 		// closed the file.
 		next.outputs[fd].token = old.token
 	}
+
 	k.ranks[rank] = next
 	return nil
 }

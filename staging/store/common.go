@@ -57,6 +57,7 @@ func (s *Store) join(ctx context.Context, job wire.JobID) (*jobState, *jobDir) {
 	s.mu.Lock()
 	h := s.jobStateOf(job)
 	s.mu.Unlock()
+
 	h.join.Do(func() {
 		if s.Common == "" {
 			return
@@ -71,6 +72,7 @@ func (s *Store) join(ctx context.Context, job wire.JobID) (*jobState, *jobDir) {
 			d.leave() //nolint:errcheck // the files are removed with the session directory
 			return
 		}
+
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		h.common = d

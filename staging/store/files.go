@@ -115,6 +115,7 @@ func (s *Store) reserveFile(h *jobState, name string, f *wire.File, private bool
 		for _, at := range seg.extents() {
 			stored += at.size
 		}
+
 		if err := s.reserve(seg, stored); err != nil {
 			return nil, err
 		}
@@ -122,6 +123,7 @@ func (s *Store) reserveFile(h *jobState, name string, f *wire.File, private bool
 			h.awaited[d] = append(h.awaited[d], at)
 			seg.missing++
 		}
+
 		h.files[name] = seg
 		h.use(seg)
 		if !private && h.common.shareFile(name, seg) {

@@ -31,6 +31,7 @@ func awaitLock(ctx context.Context, path string, mode filelock.Mode) *os.File {
 	if runtime.GOOS == "windows" {
 		return nil // on Windows, stores share no files, because open files cannot be removed
 	}
+
 	var renewed time.Time // the lock file's last modification time, by the clock of the process that holds the lock
 	lastActive := time.Now()
 	for pause := lockBackoff.First; time.Since(lastActive) < lockTimeout; pause = lockBackoff.Next(pause) {

@@ -16,10 +16,12 @@ func (s *Store) AddToCache(job wire.JobID) error {
 	if s.Cache == nil {
 		return nil
 	}
+
 	fresh, err := s.seal(job)
 	if err != nil || len(fresh) == 0 {
 		return s.wrapError(err)
 	}
+
 	err = disk.SafeDir(s.Cache.Dir)
 	for name, seg := range fresh {
 		if err == nil {
@@ -32,6 +34,7 @@ func (s *Store) AddToCache(job wire.JobID) error {
 			s.mu.Unlock()
 		}
 	}
+
 	if err = errors.Join(err, s.Cache.Prune()); err != nil {
 		return fmt.Errorf("add files to the cache %s: %w", s.Cache.Dir, err)
 	}
@@ -92,6 +95,7 @@ func (s *Store) takeCachedFile(ctx context.Context, h *jobState, name string, f 
 	if seg == nil {
 		return false
 	}
+
 	seg.chunks = f.Chunks
 	var buf []byte
 	for d, at := range seg.extents() {
@@ -103,6 +107,7 @@ func (s *Store) takeCachedFile(ctx context.Context, h *jobState, name string, f 
 			return false
 		}
 	}
+
 	s.Cache.renew(name)
 	s.mu.Lock()
 	defer s.mu.Unlock()

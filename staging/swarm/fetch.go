@@ -103,6 +103,7 @@ func (f *fetch) apply(ctx context.Context, fx picker.Effects) {
 			delete(f.downloads, id)
 		}
 	}
+
 	for _, id := range fx.Opens {
 		from, _ := neighbour(f.known, id)
 		ctx, cancel := context.WithCancel(ctx)
@@ -113,6 +114,7 @@ func (f *fetch) apply(ctx context.Context, fx picker.Effects) {
 			f.post(ctx, d, func(now time.Duration) { f.ended(now, id, err) })
 		})
 	}
+
 	for _, a := range fx.Asks {
 		select {
 		case f.downloads[a.Source].asks <- a.PieceWanted:

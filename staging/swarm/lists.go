@@ -60,11 +60,13 @@ func (m *Member) listsFrom(ctx context.Context, from wire.Neighbour, digests []w
 		}
 		return &meter{Stream: s, far: from.Site != m.Site, read: func(n int) error { return m.received(from, count, n) }}, nil
 	}
+
 	source, err := staging.OpenBlobs(staging.Request{Job: m.Job, Holders: []wire.NodeID{from.ID}, Open: open, Stall: idleTimeout, Timeout: listTimeout})
 	if err != nil {
 		return err
 	}
 	defer source.Close()
+
 	blobs, err := source.Lists(ctx, digests...)
 	for i := 0; err == nil && i < len(blobs); i++ {
 		count.content.Add(int64(len(blobs[i])))

@@ -102,11 +102,13 @@ func (m *Member) Seed(files iter.Seq[*wire.File], size int64) {
 func (m *Member) Chunks(ctx context.Context, files iter.Seq[*wire.File], size int64) {
 	defer close(m.fetched)
 	defer context.AfterFunc(ctx, m.Leave)()
+
 	pieces := splitPieces(files, size)
 	if len(pieces) == 0 {
 		m.Leave()
 		return
 	}
+
 	have, missing := picker.None(len(pieces)), int64(0)
 	for i, p := range pieces {
 		if slices.ContainsFunc(p.chunks, func(c wire.Chunk) bool { return !m.Store.Holds(m.Job, c.Digest) }) {
@@ -115,6 +117,7 @@ func (m *Member) Chunks(ctx context.Context, files iter.Seq[*wire.File], size in
 			have.Add(i)
 		}
 	}
+
 	m.update(func() { m.pieces, m.have, m.missing = pieces, have, missing })
 	m.Enter()
 	if err := m.fetch(m.ctx); err != nil {
@@ -188,6 +191,7 @@ func (m *Member) serve(ctx context.Context, s staging.Stream, client Peer, join 
 	if !m.await(ctx, rosterWait, func() bool { return named(m.roster) }) {
 		return staging.ErrNotHeld
 	}
+
 	limited := &meter{Stream: s}
 	if client.Site != m.Site {
 		limited.wrote = m.out.Take
@@ -195,6 +199,7 @@ func (m *Member) serve(ctx context.Context, s staging.Stream, client Peer, join 
 	if join.Fetch {
 		return staging.Serve(ctx, limited, func(wire.JobID) (staging.Source, error) { return listSource{m}, nil })
 	}
+
 	if !m.await(ctx, idleTimeout, func() bool { return m.pieces != nil }) {
 		return staging.ErrNotHeld
 	}

@@ -121,11 +121,13 @@ func (u *upload) send(ctx context.Context, n int) error {
 	if n == wire.AnyPiece {
 		return wire.WriteFrame(u.out, &wire.Piece{Piece: n})
 	}
+
 	buf, err := u.buffer(ctx, u.pieces[n].size)
 	if err != nil {
 		return err
 	}
 	defer u.buffers.put(buf)
+
 	rest := *buf
 	for _, c := range u.pieces[n].chunks {
 		data, err := u.source.Blob(ctx, c.Digest, rest[:0:c.Size])
@@ -135,6 +137,7 @@ func (u *upload) send(ctx context.Context, n int) error {
 		// The copy has no effect, unless Blob returned its own memory instead of filling the buffer.
 		rest = rest[copy(rest[:c.Size], data):]
 	}
+
 	if err := wire.WriteFrame(u.out, &wire.Piece{Piece: n}); err != nil {
 		return err
 	}

@@ -97,6 +97,7 @@ func (ad jobAd) status() (gat.JobStatus, error) {
 	if !idForm.MatchString(string(st.ID)) {
 		return st, fmt.Errorf("invalid job ID %s", st.ID)
 	}
+
 	switch ad.JobStatus {
 	case running, transferringOutput:
 		st.State = gat.Running
@@ -111,6 +112,7 @@ func (ad jobAd) status() (gat.JobStatus, error) {
 	default:
 		return st, fmt.Errorf("job %s has the unknown status %d", st.ID, ad.JobStatus)
 	}
+
 	if st.State == gat.Failed && cmp.Or(ad.HoldReasonCode, ad.LastHoldReasonCode) == holdMemory {
 		st.Exceeded = gat.MemoryLimit
 	}

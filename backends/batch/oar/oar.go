@@ -72,6 +72,7 @@ func submit(j *batch.Job) ([]string, error) {
 		// It comes after half of the warning time, so that a command with a timer of its own ends first.
 		argv = append(argv, "--signal=15", fmt.Sprintf("--checkpoint=%d", batch.Seconds(min(r.Warning/2, maxWarning))))
 	}
+
 	if r.Queue != "" {
 		argv = append(argv, "--queue="+r.Queue)
 	}
@@ -81,6 +82,7 @@ func submit(j *batch.Job) ([]string, error) {
 	if r.Constraint != "" {
 		argv = append(argv, "--property="+r.Constraint)
 	}
+
 	native, err := batch.Native(r.Native)
 	return append(argv, native...), err
 }

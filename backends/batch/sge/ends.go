@@ -29,7 +29,8 @@ func finalStatus(ends []accountRecord) (gat.JobStatus, bool) {
 		}
 	}
 	ends = slices.DeleteFunc(ends, func(e accountRecord) bool {
-		return e.parallel && e.State == gat.Done && !e.started.IsZero() && e.started.Sub(e.submitted) <= maxTaskStartDelay
+		startedAtOnce := !e.started.IsZero() && e.started.Sub(e.submitted) <= maxTaskStartDelay
+		return e.parallel && e.State == gat.Done && startedAtOnce
 	})
 	if len(ends) == 0 {
 		return gat.JobStatus{}, false

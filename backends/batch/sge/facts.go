@@ -87,6 +87,7 @@ func (o siteFacts) environment(r gat.Resources) (name string, slots int, err err
 func (o siteFacts) memory() resource {
 	best := resource{name: "mem_free", consumable: "NO"}
 	rank := -1
+
 	for _, r := range o.resources {
 		i := slices.Index([]string{"h_vmem", "h_rss", "virtual_free", "mem_free"}, r.name)
 		if i < 0 || r.requestable == "NO" {
@@ -101,6 +102,7 @@ func (o siteFacts) memory() resource {
 		if r.name == "h_vmem" && r.consumable == "NO" && r.requestable != "FORCED" {
 			continue // skip h_vmem here: it would only limit the address space, not reserve memory
 		}
+
 		if i > rank {
 			best, rank = r, i
 		}

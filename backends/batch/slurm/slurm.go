@@ -169,6 +169,7 @@ func ids(out string, j *batch.Job) []gat.JobID {
 			found = append(found, gat.JobID(fmt.Sprintf("%s_%d%s", job, n, cluster)))
 		}
 	}
+
 	for line := range strings.Lines(out) {
 		line = strings.TrimSpace(line)
 		if m := parsable.FindStringSubmatch(line); m != nil {

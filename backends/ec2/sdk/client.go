@@ -183,7 +183,8 @@ func (c *Client) refusal(err error, o iaas.Order) iaas.Refusal {
 	}
 	class := gat.ClassOf(c.classify(err))
 	notVisibleYet := class == gat.NotFound && (has(err, "LaunchTemplate") || has(err, "InvalidGroup") && o.Firewall != "")
-	if notVisibleYet || r.Cause == iaas.Unknown && class == gat.Transient {
+	transient := r.Cause == iaas.Unknown && class == gat.Transient
+	if notVisibleYet || transient {
 		r.Cause = iaas.Busy
 	}
 	return r

@@ -135,6 +135,7 @@ func (c *Client) routes(ctx context.Context, q iaas.Query, cat *iaas.Catalogue) 
 	if err != nil || c.at.Endpoint != "" {
 		return nil //nolint:nilerr // a run needs no permission to read routes
 	}
+
 	const advice = "choose a public subnet with --set subnet=subnet-ID, or log in through a jump host with --set jump=HOST"
 	for _, subnet := range cat.Subnets {
 		gateway := tables.defaultRoute(subnet)
@@ -288,7 +289,8 @@ func (c *Client) rights(ctx context.Context, q iaas.Query, cat *iaas.Catalogue) 
 	}
 
 	at := slices.IndexFunc(cat.Types, func(t iaas.Type) bool {
-		return cat.Images[t.Arch].ID != "" && (len(q.Types) > 0 || !t.Special && t.GPUs > 0 == q.GPU)
+		suits := len(q.Types) > 0 || !t.Special && t.GPUs > 0 == q.GPU
+		return cat.Images[t.Arch].ID != "" && suits
 	})
 	if c.at.Endpoint != "" || at < 0 {
 		cat.Unverified = []string{"all permissions to create and remove resources"}

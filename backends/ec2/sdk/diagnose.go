@@ -66,10 +66,12 @@ func (c *Client) Diagnose(ctx context.Context, instance string) (iaas.Diagnosis,
 		Console: c.console(ctx, instance),
 		Command: fmt.Sprintf("aws ec2 get-console-output --region %s --instance-id %s --output text", c.at.Region, instance),
 	}
+
 	out, err := c.api.DescribeInstances(ctx, &api.DescribeInstancesInput{InstanceIds: []string{instance}})
 	if err != nil || len(out.Reservations) == 0 || len(out.Reservations[0].Instances) == 0 {
 		return d, nil //nolint:nilerr // see above
 	}
+
 	i := out.Reservations[0].Instances[0]
 	if ids := groupsOf(i); len(ids) > 0 {
 		if groups, err := c.api.DescribeSecurityGroups(ctx, &api.DescribeSecurityGroupsInput{GroupIds: ids}); err == nil {
@@ -79,6 +81,7 @@ func (c *Client) Diagnose(ctx context.Context, instance string) (iaas.Diagnosis,
 			}
 		}
 	}
+
 	subnet := aws.ToString(i.SubnetId)
 	if tables, err := c.routeTables(ctx, aws.ToString(i.VpcId)); err == nil && subnet != "" {
 		d.Network = append(d.Network, describeRoute(subnet, tables.defaultRoute(subnet)))

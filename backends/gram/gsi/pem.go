@@ -98,6 +98,7 @@ func parseKey(block *pem.Block, passphrase []byte) (_ crypto.Signer, err error) 
 			return nil, err
 		}
 	}
+
 	var key any
 	switch block.Type {
 	case "RSA PRIVATE KEY":
@@ -110,6 +111,7 @@ func parseKey(block *pem.Block, passphrase []byte) (_ crypto.Signer, err error) 
 	if err != nil {
 		return nil, err
 	}
+
 	signer, ok := key.(crypto.Signer)
 	if !ok {
 		return nil, errors.New("this type of key cannot create signatures")

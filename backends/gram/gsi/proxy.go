@@ -162,6 +162,7 @@ func stripProxies(chain []*x509.Certificate, now time.Time) ([]*x509.Certificate
 		if i+1 == len(chain) {
 			break
 		}
+
 		issuer, name := chain[i+1], nameParts(c)
 		sameBytes := func(a, b asn1.RawValue) bool { return bytes.Equal(a.FullBytes, b.FullBytes) }
 		switch language := info.Policy.Language; {
@@ -171,6 +172,7 @@ func stripProxies(chain []*x509.Certificate, now time.Time) ([]*x509.Certificate
 			issuer.CheckSignature(c.SignatureAlgorithm, c.RawTBSCertificate, c.Signature) != nil:
 			return nil, fmt.Errorf("the proxy certificate %q was not issued by %q", Subject(c), Subject(issuer))
 		}
+
 		if err := checkTime(c, now); err != nil {
 			return nil, fmt.Errorf("the proxy certificate %q %w", Subject(c), err)
 		}

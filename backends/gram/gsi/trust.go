@@ -32,6 +32,7 @@ var authorityFile = lazyregexp.New(`^[0-9a-f]{8}\.[0-9]$`)
 func ReadTrust(dir string) (*Trust, error) {
 	t := &Trust{dir, x509.NewCertPool(), x509.NewCertPool(), make(map[string]string)}
 	entries, err := os.ReadDir(dir)
+
 	for _, e := range entries {
 		if !authorityFile.MatchString(e.Name()) {
 			continue
@@ -48,6 +49,7 @@ func ReadTrust(dir string) (*Trust, error) {
 		pool.AddCert(ca)
 		t.files[string(ca.Raw)] = strings.TrimSuffix(path, filepath.Ext(path))
 	}
+
 	if len(t.files) == 0 {
 		return nil, denied(fmt.Errorf("no trusted certificate authorities found: %w", cmp.Or(err, fmt.Errorf("%s contains no certificate file named HASH.0", dir))),
 			"copy your grid's CA files to ~/.globus/certificates, or set X509_CERT_DIR to their directory")
@@ -65,6 +67,7 @@ func (t *Trust) Owner(chain []*x509.Certificate, now time.Time) (*x509.Certifica
 	if err := checkTime(owner, now); err != nil {
 		return nil, denied(fmt.Errorf("the certificate %q %w", Subject(owner), err), "")
 	}
+
 	// Intermediate authorities sent by the peer are ignored, because there is no local signing policy for
 	// them.
 	paths, err := owner.Verify(x509.VerifyOptions{Roots: t.roots, Intermediates: t.others, CurrentTime: now,
@@ -73,6 +76,7 @@ func (t *Trust) Owner(chain []*x509.Certificate, now time.Time) (*x509.Certifica
 		return nil, denied(fmt.Errorf("the certificate %q is not trusted: %w", Subject(owner), err),
 			fmt.Sprintf("if you trust the authority %q, copy its CA files to %s", owner.Issuer.CommonName, t.dir))
 	}
+
 	path := paths[0]
 	for i, ca := range path[1:] {
 		if err := cmp.Or(t.checkPolicy(ca, path[i]), t.checkRevoked(ca, path[i])); err != nil {

@@ -121,6 +121,7 @@ func readProxy(path string, now time.Time) (*Credential, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	c := &Credential{}
 	if c.Chain, err = parseChain(path, data); err != nil {
 		return nil, denied(err, renewHint)
@@ -128,6 +129,7 @@ func readProxy(path string, now time.Time) (*Credential, error) {
 	if c.Key, err = unlock(path, data, nil); err != nil {
 		return nil, err
 	}
+
 	switch err = checkTime(c.Chain[0], now); {
 	case err != nil:
 	case !c.keyMatches():

@@ -120,7 +120,8 @@ func dashed(name string) string {
 func flagText(d cli.DocGenerationFlag) string {
 	_, text := flagUsage(d)
 	def := strings.Trim(d.GetDefaultText(), `"`)
-	if d.TakesValue() && def != "" && def != "0" && !strings.Contains(text, ": "+def+",") {
+	hasDefault := d.TakesValue() && def != "" && def != "0"
+	if hasDefault && !strings.Contains(text, ": "+def+",") {
 		text += " (default: " + def + ")"
 	}
 	return text

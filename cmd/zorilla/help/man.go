@@ -50,6 +50,7 @@ This page describes the commands. For the guide, run "zorilla help". Its topics
 func manOf(b *strings.Builder, name string, c *cli.Command) {
 	fmt.Fprintf(b, ".SS %s\n", strings.TrimSpace(roff(name+" "+c.UsageText)))
 	manText(b, strings.ToUpper(c.Usage[:1])+c.Usage[1:]+".")
+
 	for _, f := range c.VisibleFlags() {
 		d, ok := f.(cli.DocGenerationFlag)
 		if !ok || f.Names()[0] == "help" {
@@ -66,6 +67,7 @@ func manOf(b *strings.Builder, name string, c *cli.Command) {
 		}
 		fmt.Fprintf(b, ".TP\n%s\n%s\n", head, roff(flagText(d)))
 	}
+
 	if c.Description != "" {
 		b.WriteString(".PP\n")
 		manText(b, c.Description)
@@ -93,6 +95,7 @@ func manText(b *strings.Builder, text string) {
 		}
 		b.WriteString(roff(strings.TrimPrefix(line, "   ")) + "\n")
 	}
+
 	if verbatim {
 		b.WriteString(".fi\n.RE\n")
 	}

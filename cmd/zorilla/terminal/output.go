@@ -66,11 +66,13 @@ func (o *output) Write(e record.OutputWritten) {
 	if e.Attempt > 0 && e.Attempt < o.newest[rank] {
 		return
 	}
+
 	s := o.streams[streamKey{rank, name}]
 	if s == nil {
 		s = o.open(rank, name)
 		o.streams[streamKey{rank, name}] = s
 	}
+
 	n, err := s.Write(p)
 	if bytes.IndexByte(p, '\n') >= 0 {
 		s.next = time.Time{}
@@ -78,6 +80,7 @@ func (o *output) Write(e record.OutputWritten) {
 	if name != record.Stdout {
 		return // a closed standard error must not end the run
 	}
+
 	o.wrote[rank] = true
 	o.file.wrote += int64(n)
 	if err != nil {

@@ -431,7 +431,8 @@ func endLine(st record.Status, d record.RunEnded) string {
 // brokenPipe reports whether a write failed because the reader closed the pipe.
 func brokenPipe(err error) bool {
 	const errorBrokenPipe, errorNoData = syscall.Errno(109), syscall.Errno(232)
-	return errors.Is(err, syscall.EPIPE) || runtime.GOOS == "windows" && (errors.Is(err, errorBrokenPipe) || errors.Is(err, errorNoData))
+	onWindows := errors.Is(err, errorBrokenPipe) || errors.Is(err, errorNoData)
+	return errors.Is(err, syscall.EPIPE) || runtime.GOOS == "windows" && onWindows
 }
 
 // stderrTailSize is the number of bytes that a stderrTail retains.

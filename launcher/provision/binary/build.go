@@ -109,6 +109,7 @@ func (f *Finder) build(ctx context.Context, gocmd, dir, platform string, flags [
 	// GOARM64=v8.0 because pilots may run on machines older than this one.
 	env := []string{"CGO_ENABLED=0", "GOOS=" + goos, "GOARCH=" + goarch, "GOAMD64=v1", "GOARM64=v8.0",
 		"GOFLAGS=-buildvcs=false", "GOWORK=off"}
+
 	var sizes map[string]int64
 	if f.opts.Progress != nil {
 		sizes = uncompiled(ctx, gocmd, dir, env, flags)
@@ -119,6 +120,7 @@ func (f *Finder) build(ctx context.Context, gocmd, dir, platform string, flags [
 	for _, size := range sizes {
 		step.Add(0, size)
 	}
+
 	log := &compileLog{sizes: sizes, started: func(size int64) { step.Add(size, 0) }}
 	cmd := goCmd(ctx, dir, env, gocmd, slices.Concat([]string{"build"}, flags, []string{"-o", out, pilotPackage})...)
 	cmd.Stderr = log
@@ -134,6 +136,7 @@ func (f *Finder) build(ctx context.Context, gocmd, dir, platform string, flags [
 func uncompiled(ctx context.Context, gocmd, dir string, env, flags []string) map[string]int64 {
 	args := slices.Concat([]string{"list", "-deps", "-json=ImportPath,Dir,GoFiles,Stale"}, flags, []string{pilotPackage})
 	out, _ := run(ctx, dir, env, gocmd, args...)
+
 	sizes := make(map[string]int64)
 	for list := json.NewDecoder(bytes.NewReader(out)); ; {
 		var pkg struct {
@@ -144,6 +147,7 @@ func uncompiled(ctx context.Context, gocmd, dir string, env, flags []string) map
 		if list.Decode(&pkg) != nil {
 			return sizes
 		}
+
 		sizes[pkg.ImportPath] = 0
 		if !pkg.Stale {
 			continue

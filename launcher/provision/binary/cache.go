@@ -119,6 +119,7 @@ func goBuildID(r io.ReaderAt) []byte {
 		}
 		return note
 	}
+
 	// In executable formats other than ELF, the build ID is at the start of the text segment.
 	head := make([]byte, 64<<10)
 	n, err := r.ReadAt(head, 0)
@@ -164,6 +165,7 @@ func prune(dir string) {
 	if err != nil {
 		return
 	}
+
 	var files []os.FileInfo
 	for _, d := range list {
 		info, err := d.Info()
@@ -176,6 +178,7 @@ func prune(dir string) {
 			os.Remove(filepath.Join(dir, d.Name())) // left over from a killed build
 		}
 	}
+
 	slices.SortFunc(files, func(a, b os.FileInfo) int {
 		return cmp.Or(b.ModTime().Compare(a.ModTime()), cmp.Compare(a.Name(), b.Name()))
 	})

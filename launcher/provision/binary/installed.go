@@ -85,7 +85,8 @@ func moduleVersion(info *debug.BuildInfo) string {
 		return ""
 	}
 	for _, m := range append([]*debug.Module{&info.Main}, info.Deps...) {
-		if m.Path == modulePath && m.Replace == nil && m.Version != "(devel)" && !strings.Contains(m.Version, "+dirty") {
+		isRelease := m.Version != "(devel)" && !strings.Contains(m.Version, "+dirty")
+		if m.Path == modulePath && m.Replace == nil && isRelease {
 			return m.Version
 		}
 	}

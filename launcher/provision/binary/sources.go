@@ -298,6 +298,7 @@ func runnable(path, platform string) error {
 		return err
 	}
 	defer f.Close()
+
 	info, err := f.Stat()
 	switch {
 	case err != nil:
@@ -307,6 +308,7 @@ func runnable(path, platform string) error {
 	case runtime.GOOS != "windows" && info.Mode().Perm()&0o100 == 0:
 		return hint.Errorf(fmt.Errorf("%s is not executable", path), "run chmod +x %s", path)
 	}
+
 	is, _, err := platformOf(f)
 	if err == nil && is != platform {
 		err = wrongPlatform(is, platform)

@@ -272,7 +272,8 @@ func (s *Planner) chooseHead() {
 
 // needed reports whether other sites, or other instances in states up to upTo, depend on the hub of in.
 func (s *Planner) needed(in *Instance, upTo state) bool {
-	if s.public && (in == s.head || s.head == nil && in.state < serving) {
+	mayBeHead := in == s.head || s.head == nil && in.state < serving
+	if s.public && mayBeHead {
 		return true
 	}
 	return in == s.head && s.has(func(other *Instance) bool { return other != in && other.state <= upTo })

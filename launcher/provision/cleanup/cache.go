@@ -29,6 +29,7 @@ func emptyCaches(ctx context.Context, o Options, state *record.State) ([]record.
 	if err != nil || slices.ContainsFunc(all, func(r record.RunInfo) bool { return r.Running }) {
 		return nil, err
 	}
+
 	c := caches{Options: o, sites: make(map[string]*gat.Site), removed: make(map[[3]string]bool)}
 	for _, r := range all {
 		if !slices.ContainsFunc(r.Kept, isCache) {
@@ -41,6 +42,7 @@ func emptyCaches(ctx context.Context, o Options, state *record.State) ([]record.
 		}
 		err = errors.Join(err, e)
 	}
+
 	for _, site := range c.sites {
 		if site != nil {
 			site.Close()

@@ -292,9 +292,11 @@ func logIn(ctx context.Context, o Options, run *record.Dir, name string, login r
 		}
 		urls = append(urls, u)
 	}
+
 	cfg := o.config
 	cfg.Name, cfg.URLs, cfg.Polls, cfg.Observe = name, urls, o.polls, run.Operations.Observe
 	cfg.Shells = run.Ledger.Shells(name)
+
 	site, err := gat.NewSite(cfg)
 	if err != nil {
 		return nil, err

@@ -76,6 +76,7 @@ func (s *rescue) save(ctx context.Context, h *host.Host, r Results, prefix, out 
 	if err != nil || len(names) == 0 {
 		return err
 	}
+
 	r.Run, r.Host = s.run.Name, h.Name
 	if s.Decide != nil {
 		r.Action = s.Decide(ctx, r)
@@ -85,6 +86,7 @@ func (s *rescue) save(ctx context.Context, h *host.Host, r Results, prefix, out 
 			return fmt.Errorf("cannot fetch the results in %s, so they remain on the host: %w", r.Path, err)
 		}
 	}
+
 	s.done = append(s.done, r)
 	if r.Action == Keep {
 		return errKept
@@ -121,6 +123,7 @@ func (s *rescue) removeParked(ctx context.Context, h *host.Host, made []record.R
 		if err != nil {
 			return err
 		}
+
 		removing, cancel := context.WithTimeout(ctx, timeout)
 		const script = `gat_remove "$1" >&2; { rmdir "${1%/*}" && rmdir "${1%/*/*}"; } 2>/dev/null; [ ! -e "$1" ]`
 		_, err = h.Script(removing, gat.RemoveScript+script, nil, m.Details.Path)

@@ -45,6 +45,7 @@ func (c *Client) removeAll(ctx context.Context, w *removal) error {
 	defer cancel()
 	w.filter.All, w.removed = true, make(map[string]iaas.Resource)
 	poll := backoff.Policy{First: 250 * time.Millisecond, Max: 10 * time.Second}
+
 	for wait, failures := poll.First, 0; ; wait = poll.Next(wait) {
 		l, listErr := call(ctx, c, iaas.Cloud.List, w.filter)
 		failures++
@@ -53,10 +54,12 @@ func (c *Client) removeAll(ctx context.Context, w *removal) error {
 		} else {
 			l = iaas.Listing{} // the listing failed, but the resources that are known to exist are still removed
 		}
+
 		left := w.remaining(l)
 		if len(left) == 0 && listErr == nil {
 			return nil
 		}
+
 		err := cmp.Or(listErr, c.removeRound(ctx, w, left))
 		if gat.ClassOf(err) == gat.Denied || failures >= removalFailures || !backoff.Sleep(ctx, wait) {
 			return cmp.Or(err, fmt.Errorf("the provider has not confirmed the removal of %s", Describe(left)))

@@ -48,6 +48,7 @@ func Open(ctx context.Context, cfg gat.SiteConfig, site string, u *url.URL, noti
 		err := fmt.Errorf("no backend supports the URL %s", u.Redacted())
 		return nil, hint.Errorf(err, "add --sites FILE with the sites file that the run used")
 	}
+
 	if b, ok := c.backend.(buildable); ok && !b.Installed() {
 		if err := b.CheckCredentials(); err != nil && notify != nil { // the user can fix this during the build
 			notify(err.Error())
@@ -101,11 +102,13 @@ func (c *Client) logIn(ctx context.Context) error {
 	c.Close()
 	ctx, cancel := context.WithTimeout(ctx, callTimeout+gat.DefaultAskTimeout) // the backend may prompt for a code
 	defer cancel()
+
 	login, err := c.backend.Open(ctx, c.target)
 	if err != nil {
 		return err
 	}
 	c.login, c.wasLoggedIn = login, true
+
 	provider, ok := login.(iaas.Cloud)
 	if !ok {
 		return errors.New("the site's backend cannot start cloud instances")
@@ -113,6 +116,7 @@ func (c *Client) logIn(ctx context.Context) error {
 	if c.account == "" {
 		return nil
 	}
+
 	l, err := provider.List(ctx, iaas.Filter{})
 	if err == nil && l.Account != c.account {
 		err = &gat.Error{Class: gat.Denied, Op: "login", Site: c.target.Site, Hint: "select the credentials that the run used, for example with AWS_PROFILE=NAME",

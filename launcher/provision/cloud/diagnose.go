@@ -69,12 +69,14 @@ func (s *Renter) explainUnreachable(ctx context.Context, id, failure string) str
 		err := gat.WithoutSite(x.login.Gat.Name(), *x.loginErr.Load())
 		findings[0] += ": " + format.Flat(hint.Of(err).Text()) // its hints are for the user's own SSH hosts
 	}
+
 	d, _ := call(ctx, s.client, iaas.Cloud.Diagnose, id)
 	if len(d.Network) == 0 && s.firewall.ID != "" {
 		d.Network = []string{fmt.Sprintf("its security group admits SSH from %v", s.firewall.Allow)}
 	}
 	console, scriptRan := describeConsole(d)
 	text := strings.Join(slices.Concat(findings, d.Network, []string{console}), "; ")
+
 	site, rules := s.config.Name, s.config.Cloud.Rules
 	switch {
 	case !scriptRan && len(d.Console) > 0:

@@ -235,10 +235,12 @@ func (s *Renter) updateFirewall(ctx context.Context, expires time.Time) error {
 		s.firewall = want
 		defer s.Run.Ledger.Confirm(entry, nil) //nolint:errcheck // an unconfirmed entry is enough for the cleanup
 	}
+
 	s.firewallChecked = time.Now()
 	if len(s.config.Cloud.Rules.Firewalls) > 0 {
 		return nil
 	}
+
 	got, err := callWithRetry(context.WithoutCancel(ctx), s.client, iaas.Cloud.Admit, want)
 	if err != nil {
 		return err
@@ -246,6 +248,7 @@ func (s *Renter) updateFirewall(ctx context.Context, expires time.Time) error {
 	if s.firewall.ID != "" && !slices.Equal(got.Allow, s.firewall.Allow) {
 		s.note("this machine's address changed, so the firewall now allows %v", got.Allow)
 	}
+
 	s.firewall = got
 	s.record(iaas.Resource{Kind: iaas.KindFirewall, ID: got.ID})
 	return nil

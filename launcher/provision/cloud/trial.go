@@ -162,9 +162,11 @@ func (t *Trial) Result() (proved []string, err error) {
 	case t.blocked:
 		firewall.proved += ", which admitted the login and blocked another port"
 	}
+
 	if t.expiry.proved == "" && t.expiry.err == nil {
 		t.expiry.err = errors.New("the trial ended before the fleet expired")
 	}
+
 	for _, f := range []finding{firewall, t.expiry} {
 		if f.proved != "" {
 			proved = append(proved, f.proved)

@@ -24,10 +24,12 @@ func DialPublic(ctx context.Context, dial gat.DialFunc, address string) error {
 	if dial == nil {
 		dial = new(net.Dialer).DialContext
 	}
+
 	conn, err := dial(ctx, "tcp", address)
 	if err == nil {
 		return conn.Close()
 	}
+
 	host, port, _ := net.SplitHostPort(address)
 	var unknown *net.DNSError
 	switch {

@@ -284,7 +284,8 @@ func (q *Queue) Up(now time.Time, id gat.JobID, node wire.NodeID, cores int) (ag
 func (q *Queue) likelyJob() *job {
 	var best *job
 	for _, j := range q.order {
-		if j.pending() > 0 && (best == nil || j.state == gat.Running && best.state != gat.Running) {
+		better := best == nil || j.state == gat.Running && best.state != gat.Running
+		if j.pending() > 0 && better {
 			best = j
 		}
 	}
@@ -312,6 +313,7 @@ func (q *Queue) Down(now time.Time, node wire.NodeID, why Loss) {
 		if !ok {
 			continue
 		}
+
 		delete(j.up, node)
 		switch {
 		case j.cancelled || q.drained:

@@ -270,6 +270,7 @@ func (k *Tracker) sendDrops(ctx context.Context) {
 		}
 		k.dropping[node] = true
 		m := &wire.Replicate{Drop: slices.Clone(tickets[:min(len(tickets), wire.MaxDropped)])}
+
 		k.running.Go(func() {
 			_, err := k.request(ctx, node, m, dropTimeout)
 			k.mu.Lock()

@@ -81,6 +81,7 @@ func (k *Tracker) Depots(from wire.Peer, of wire.Attempt) *wire.Depots {
 	}
 	defer k.change()()
 	k.recordRunner(from, of)
+
 	var far, own []wire.Peer
 	for _, p := range k.peers {
 		switch {
@@ -91,6 +92,7 @@ func (k *Tracker) Depots(from wire.Peer, of wire.Attempt) *wire.Depots {
 			far = append(far, p)
 		}
 	}
+
 	hubs := append(far, own...)
 	for _, p := range hubs {
 		if k.depots[p.ID] == nil {
@@ -187,6 +189,7 @@ func (k *Tracker) acceptDeposit(hub wire.Peer, x wire.Deposited) bool {
 func (k *Tracker) awaitDepots(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, depotTimeout)
 	defer cancel()
+
 	since := wallTime().Add(-time.Second)
 	for waits := true; waits; waits = waits && backoff.Sleep(ctx, 5*roundPause) {
 		waits = false

@@ -45,10 +45,12 @@ func (k *Tracker) writePart(ctx context.Context, v *snapshot.Version, site strin
 	if err := cmp.Or(k.remove(part), k.Umask.MkdirAll(k.Out, part, 0o777)); err != nil {
 		return err
 	}
+
 	root, err := k.Out.OpenRoot(part)
 	if err != nil {
 		return err
 	}
+
 	err = k.Umask.WriteFile(root, siteName, []byte(site))
 	var skipped []string
 	if err == nil {
@@ -246,12 +248,14 @@ func (k *Tracker) findEarlier() {
 	if k.Earlier == nil {
 		return
 	}
+
 	entries, _ := fs.ReadDir(k.Out.FS(), DirName) // the directory usually does not exist
 	for _, e := range entries {
 		index := k.Earlier.Index(numberOf(e.Name()))
 		if index < 0 {
 			continue
 		}
+
 		rank := uint32(index)
 		dir := k.dirOf(rank)
 		k.exported[rank] = nil
@@ -259,6 +263,7 @@ func (k *Tracker) findEarlier() {
 			k.runners[rank] = runner{attempt: math.MaxUint32}
 			continue
 		}
+
 		k.Out.Rename(dir+oldSuffix, dir) //nolint:errcheck // succeeds only if the newer checkpoint was not installed
 		if info, err := k.Out.Lstat(dir); err == nil && info.IsDir() {
 			k.earlier[rank] = new(earlierCheckpoint)
@@ -285,6 +290,7 @@ func (k *Tracker) readEarlier(ctx context.Context) {
 		}
 		e.begun = true
 		k.reading++
+
 		k.running.Go(func() {
 			dir := filepath.Join(k.Out.Name(), k.dirOf(rank))
 			site, _ := os.ReadFile(filepath.Join(dir, siteName))

@@ -170,6 +170,7 @@ func (l *Loaded) note(file string, kind fs.FileMode, root string) {
 	if kind == fs.ModeSymlink && (isCodePath(file, root) || isHidden(file, root)) {
 		l.Targets = append(l.Targets, linkTarget(file), project.Real(linkTarget(file)))
 	}
+
 	isScript := strings.HasSuffix(name, "makefile") || slices.Contains([]string{".mk", ".sh", ".bash", ".slurm", ".sbatch", ".pbs"}, filepath.Ext(name))
 	if !kind.IsRegular() || !isScript {
 		return
@@ -178,6 +179,7 @@ func (l *Loaded) note(file string, kind fs.FileMode, root string) {
 	if err != nil || info.Size() > maxScript {
 		return
 	}
+
 	text, _ := os.ReadFile(file) // ignore errors: the file was read successfully as an input a moment ago
 	for _, match := range includeLine.FindAllStringSubmatch(string(text), -1) {
 		for word := range strings.FieldsSeq(variable.ReplaceAllString(match[1], "*")) {

@@ -47,11 +47,13 @@ func duplicate(from, to string) error {
 	if err := link(from, to); err == nil || !info.Mode().IsRegular() {
 		return err
 	}
+
 	in, err := os.Open(from)
 	if err != nil {
 		return err
 	}
 	defer in.Close()
+
 	out, err := disk.NewUmask(0).OpenFile(disk.Paths{}, to, os.O_WRONLY|os.O_EXCL, info.Mode().Perm())
 	if err != nil {
 		return err

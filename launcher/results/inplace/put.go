@@ -435,6 +435,7 @@ func (p *putter) put(f *result) error {
 		}
 		return p.Umask.MkdirAll(disk.Paths{}, f.path, f.info.Mode().Perm()|0o700)
 	}
+
 	part := p.partOf(f.path)
 	if exists(part) { // left by a killed Put: a copy of the result, or the file that the result replaced
 		from := f.copies[0].path
@@ -538,12 +539,14 @@ func (p *putter) replace(f *result, from, part string) error {
 	if !unchanged(f.path, f.old) {
 		return errEdited
 	}
+
 	if err := duplicate(from, part); err != nil {
 		return err
 	}
 	if err := exchange(part, f.path); err != nil {
 		return errors.Join(err, os.Remove(part))
 	}
+
 	err := errEdited
 	if unchanged(part, f.old) {
 		err = p.backUp(f, part)
@@ -552,6 +555,7 @@ func (p *putter) replace(f *result, from, part string) error {
 		p.summary.replaced++
 		return nil
 	}
+
 	if back := exchange(part, f.path); back != nil {
 		return errors.Join(back, os.Rename(part, f.path))
 	}

@@ -106,7 +106,8 @@ func parseIDs(list string) (idSet, error) {
 }
 
 func (s idSet) has(j *slurm.LoggedJob) bool {
-	return s.jobs[j.Number] || s.jobs[j.Array] || slices.ContainsFunc(s.tasks[j.Array], func(r [2]int) bool { return r[0] <= j.Task && j.Task <= r[1] })
+	hasTask := func(r [2]int) bool { return r[0] <= j.Task && j.Task <= r[1] }
+	return s.jobs[j.Number] || s.jobs[j.Array] || slices.ContainsFunc(s.tasks[j.Array], hasTask)
 }
 
 // number parses a decimal integer. It returns 0 if text is not a number.

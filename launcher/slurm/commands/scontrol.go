@@ -69,6 +69,7 @@ func (c *invocation) scontrol(args []string) error {
 	if err != nil {
 		return err
 	}
+
 	positional = strings.Fields(strings.ToLower(strings.ReplaceAll(strings.Join(positional, " "), "=", " "))) // accept "show jobid=17" too
 	switch {
 	case len(positional) < 2:
@@ -101,6 +102,7 @@ func (c *invocation) showJobs(jobs []job, oneLine bool) {
 	if len(jobs) == 0 {
 		fmt.Fprintln(c.stdout, "No jobs in the system")
 	}
+
 	all := c.jobFields(true)
 	for _, j := range jobs {
 		fmt.Fprintf(c.stdout, "JobId=%d", j.Number)

@@ -99,6 +99,7 @@ func (c *invocation) squeue(args []string) error {
 	if err != nil {
 		return err
 	}
+
 	if !o.has("states") {
 		o["states"] = []string{"PD,R"}
 	}
@@ -106,10 +107,12 @@ func (c *invocation) squeue(args []string) error {
 	if err != nil {
 		return err
 	}
+
 	defaultFormat := "%.18i %.9P %.8j %.8u %.2t %.10M %.6D %R"
 	if o.has("long") {
 		defaultFormat = "%.18i %.9P %.8j %.8u %.9T %.10M %.10l %.6D %R"
 	}
+
 	columns := c.jobFields(false).columns(o, defaultFormat)
 	if !o.has("noheader") {
 		printTitles(c.stdout, columns)
@@ -174,6 +177,7 @@ func (c *invocation) sacctColumns(o options) (columns []column[job]) {
 			names = strings.Fields("JobID State ExitCode")
 		}
 	}
+
 	all := c.jobFields(true)
 	for _, one := range names {
 		name, size, _ := strings.Cut(strings.TrimSpace(one), "%")
@@ -186,6 +190,7 @@ func (c *invocation) sacctColumns(o options) (columns []column[job]) {
 		}
 		columns = append(columns, col)
 	}
+
 	if o.has("parsable2") {
 		columns[len(columns)-1].suffix = ""
 	}

@@ -195,6 +195,7 @@ func (d *Detail) listFiles(root *os.Root) {
 		if err != nil {
 			continue
 		}
+
 		entries, _ := dir.ReadDir(left)
 		dir.Close()
 		left -= len(entries)
@@ -210,6 +211,7 @@ func (d *Detail) listFiles(root *os.Root) {
 			}
 		}
 	}
+
 	d.MoreFiles = left == 0
 	slices.SortFunc(d.Files, func(a, b File) int { return strings.Compare(a.Path, b.Path) })
 }

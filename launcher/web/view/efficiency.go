@@ -46,6 +46,7 @@ func (r *Run) Efficiency(limit int) Efficiency {
 			e.Sites = append(e.Sites, SiteUsage{site.Site, site.Usage})
 		}
 	}
+
 	// Tasks of an earlier run have no start time. They are left out, because that run had its own request.
 	e.Memory = t.histogram(float64(r.started.Memory), func(one *row) (float64, bool) {
 		return float64(one.memory), one.memory > 0 && one.started()
@@ -53,6 +54,7 @@ func (r *Run) Efficiency(limit int) Efficiency {
 	e.CPU = t.histogram(float64(max(1, e.Cores)), func(one *row) (float64, bool) {
 		return float64(one.cpu / one.seconds), one.measured() && one.seconds > 0 && one.started()
 	})
+
 	hasMemory := func(i int) bool { return t.rows[i].memory > 0 && t.rows[i].started() }
 	largest, _ := t.top(maxBest, hasMemory, func(a, b int) int { return cmp.Compare(t.rows[b].memory, t.rows[a].memory) })
 	e.Largest = r.rowsAt(largest)

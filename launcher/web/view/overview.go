@@ -128,6 +128,7 @@ func (r *Run) sites(limit int) []Site {
 			pilots[p.site] = append(pilots[p.site], r.pilot(p, workers[p.node]))
 		}
 	}
+
 	list := []Site{}
 	for _, status := range first(r.info.Status.Sites, limit) {
 		status.Error = format.Shortened(status.Error, maxMessage)
@@ -136,6 +137,7 @@ func (r *Run) sites(limit int) []Site {
 		slices.SortStableFunc(all, func(a, b Pilot) int {
 			return cmp.Or(trueFirst(a.State == "died", b.State == "died"), trueFirst(a.State == "up", b.State == "up"), compareHosts(a.Host, b.Host))
 		})
+
 		site := Site{SiteStatus: status, Pilots: first(all, min(limit, maxSitePilots))}
 		site.MorePilots = len(all) - len(site.Pilots)
 		for _, p := range all {

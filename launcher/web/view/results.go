@@ -114,7 +114,8 @@ func (r *Run) Results(name string, points int) (Results, error) {
 	random := rand.New(rand.NewPCG(1, 1))
 	share := float64(points) / float64(count)
 	for i, y := range m.values {
-		if random.Float64() < share && has(i) || i == lowest[0] || i == highest[0] {
+		extreme := i == lowest[0] || i == highest[0]
+		if random.Float64() < share && has(i) || extreme {
 			x := each(axes, func(a *axis) float64 { return a.x[a.of(i)] })
 			res.Points = append(res.Points, Point{Task: t.sweep.Number(i), X: x, Y: y})
 		}

@@ -163,6 +163,7 @@ func (r *Run) since(t time.Time) float64 { return t.Sub(r.info.Time).Seconds() }
 func (r *Run) add(e record.Event) {
 	at := r.since(e.Time)
 	r.history.add(at, e.Data)
+
 	switch d := e.Data.(type) {
 	case record.RunStarted:
 		r.start(d)
@@ -223,6 +224,7 @@ func (r *Run) discard(index int) {
 func (r *Run) start(d record.RunStarted) {
 	r.started = d
 	r.lacksDone = d.Sweep != nil && d.Sweep.Done > 0
+
 	switch {
 	case len(r.table.rows) > 0: // the new launcher runs the failed tasks again
 		for i := range r.table.rows {
@@ -307,6 +309,7 @@ func (r *Run) setRunning(list []control.RunningTask) {
 			t.set(index, row{}, "")
 		}
 	}
+
 	t.running = t.running[:0]
 	t.busy = make(map[Place]int)
 	for _, task := range list {
@@ -314,6 +317,7 @@ func (r *Run) setRunning(list []control.RunningTask) {
 		if index < 0 || t.rows[index].state != waiting {
 			continue
 		}
+
 		one := row{state: running, place: t.places.id(Place{task.Site, task.Host}), start: math.NaN()}
 		if !task.Started.IsZero() {
 			one.start = r.since(task.Started)

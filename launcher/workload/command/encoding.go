@@ -18,10 +18,12 @@ func (c *Command) checkEncoding() {
 	if err != nil || info.Size() > maxScript {
 		return
 	}
+
 	data, err := os.ReadFile(c.path(c.Script))
 	if err != nil || isProgram(data) {
 		return
 	}
+
 	text := format.UTF8(data)
 	marked, crlf := !bytes.Equal(text, data), bytes.Contains(text, []byte("\r\n"))
 	switch {

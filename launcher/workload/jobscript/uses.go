@@ -211,6 +211,7 @@ func (u *usage) expand(parts []syntax.WordPart) string {
 			b.WriteString("*")
 		}
 	}
+
 	if b.Len() > maxValue {
 		return "*"
 	}

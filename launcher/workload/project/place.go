@@ -120,6 +120,7 @@ func (s *Selection) placeInputs() (list []staging.Input) {
 			empty[input.Dst] = true
 			input.Part = func(string) staging.Part { return staging.None }
 		}
+
 		list = append(list, input)
 	}
 	return list

@@ -198,6 +198,7 @@ func (p *parser) literal() bool {
 		}
 		return p.digits()
 	}
+
 	for _, name := range []string{"true", "false", "null", "NaN", "Infinity", "-Infinity"} {
 		if strings.HasPrefix(p.text[start:], name) {
 			p.at = start + len(name)

@@ -180,6 +180,7 @@ func each(text string, files Files) (list, error) {
 		}
 		return read(name, files)
 	}
+
 	found, err := files.Glob(text)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", text, err)
@@ -187,6 +188,7 @@ func each(text string, files Files) (list, error) {
 	if len(found) == 0 {
 		return nil, hint.Errorf(fmt.Errorf("'%s' matches no files", text), "for values that are not files, use --each @FILE or --grid NAME=VALUES")
 	}
+
 	var l list
 	for _, f := range found {
 		l = append(l, item{text: f})
@@ -224,6 +226,7 @@ func grid(text string, files Files) (string, list, error) {
 	case values == "":
 		return "", nil, fmt.Errorf("%s= has no values%s", name, emptyHint(""))
 	}
+
 	var l list
 	var err error
 	if file, ok := strings.CutPrefix(values, "@"); ok {

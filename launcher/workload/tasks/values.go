@@ -144,6 +144,7 @@ func parseList(text string) (list, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	var l list
 	for _, part := range parts {
 		part = strings.TrimSpace(part)
@@ -154,6 +155,7 @@ func parseList(text string) (list, error) {
 			l = append(l, item{text: strings.ReplaceAll(part[1:len(part)-1], `\`+quote, quote)})
 			continue
 		}
+
 		s, isRange, err := parseSpan(part)
 		if err != nil {
 			return nil, hint.Errorf(err, quoteHint)

@@ -81,6 +81,7 @@ func (w *World) Captured() (c Capture) {
 		if !n.alive || n.attacker != nil {
 			continue
 		}
+
 		list := n.Peers(w.k.Now())
 		var mine, steady float64
 		for i, e := range list {
@@ -92,6 +93,7 @@ func (w *World) Captured() (c Capture) {
 				steady++
 			}
 		}
+
 		bad, all = bad+mine, all+float64(len(list))
 		steadyBad, steadyAll = steadyBad+steady, steadyAll+float64(min(len(list), w.steady()))
 		c.Worst = max(c.Worst, mine/max(1, float64(len(list))))
@@ -168,6 +170,7 @@ func walk(from int32, edges [][]int32, seen []bool, done func(int32)) {
 	if seen[from] {
 		return
 	}
+
 	type step struct {
 		at   int32
 		next int
@@ -180,6 +183,7 @@ func walk(from int32, edges [][]int32, seen []bool, done func(int32)) {
 			stack = stack[:len(stack)-1]
 			continue
 		}
+
 		to := edges[top.at][top.next]
 		top.next++
 		if !seen[to] {

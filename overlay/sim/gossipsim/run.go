@@ -32,10 +32,12 @@ func Run(p Plan) (Result, error) {
 	if !(p.Kill >= 0 && p.Kill <= 1) {
 		return Result{}, fmt.Errorf("the fraction of nodes to kill must be from 0 to 1, not %v", p.Kill)
 	}
+
 	w, err := New(p.Config)
 	if err != nil {
 		return Result{}, err
 	}
+
 	clean := 0
 	if p.Kill > 0 {
 		w.Run(p.Rounds / 2)
@@ -44,6 +46,7 @@ func Run(p Plan) (Result, error) {
 	} else {
 		w.Run(p.Rounds)
 	}
+
 	r := Result{Seed: p.Seed, Nodes: w.Alive(), Degrees: w.Degrees(), DeadEntries: w.Dead(), RoundsToClean: clean,
 		Digest: fmt.Sprintf("%016x", w.digest())}
 	r.Components, r.Strong = w.Components()

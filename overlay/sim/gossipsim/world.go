@@ -118,6 +118,7 @@ func (w *World) start(n *node) {
 	}
 	n.Sampler = gossip.New(gossip.Config{Card: n.card, Sign: n.sign, Verify: verifier{w}, View: w.cfg.View, Exchange: w.cfg.Exchange,
 		Reach: func(c *wire.Card) gossip.Path { return w.reach(n, c) }, Seed: w.k.Rand().Uint64()}, w.k.Now())
+
 	if n.hub {
 		for _, h := range w.hubs {
 			if h != n && h.alive {
@@ -127,6 +128,7 @@ func (w *World) start(n *node) {
 			}
 		}
 	}
+
 	for _, h := range n.ownHubs {
 		w.link(n, h)
 	}
@@ -207,11 +209,13 @@ func (w *World) send(from *node, sends []gossip.Send) {
 		if from.attacker != nil {
 			from.attacker.replaceEntries(w, s.Msg)
 		}
+
 		msg := w.count(s.Msg)
 		to := w.byID[s.To]
 		if to == nil || w.k.Chance(w.cfg.Loss) || !w.passes(from, to, s.Via) {
 			continue
 		}
+
 		delay := w.k.Between(5*time.Millisecond, 100*time.Millisecond)
 		if to.hidden {
 			delay *= 3

@@ -148,12 +148,14 @@ func (c *Conn) writeSome(b []byte) (int, error) {
 		case len(b) == 0:
 			return 0, nil
 		}
+
 		delay := c.delay
 		c.roomFreed = false
 		// Never hold the locks of two connections at once.
 		c.mu.Unlock()
 		n, err := c.peer.put(b, delay, c)
 		c.mu.Lock()
+
 		if n > 0 || err != nil {
 			if err != nil {
 				err = c.error("write", err)

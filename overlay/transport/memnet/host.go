@@ -58,6 +58,7 @@ func (h *Host) dial(ctx context.Context, port uint16, remote netip.AddrPort) (*C
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
+
 	h.network.mu.Lock()
 	if port == 0 {
 		port = h.freePort()
@@ -70,6 +71,7 @@ func (h *Host) dial(ctx context.Context, port uint16, remote netip.AddrPort) (*C
 	h.sockets[c.ends] = c
 	h.sendSYN(c)
 	h.network.mu.Unlock()
+
 	timer := time.NewTimer(synTimeout)
 	defer timer.Stop()
 	for wait := synTimeout; ; {
@@ -164,6 +166,7 @@ func (h *Host) receive(p packet) {
 	if !h.firewall.in(&p) {
 		return
 	}
+
 	c := h.sockets[flow{p.dst, p.src}]
 	switch p.kind {
 	case syn:

@@ -86,6 +86,7 @@ func (n *Network) deliver(p packet) {
 		h.receive(p)
 		return
 	}
+
 	for _, inner := range n.below {
 		translates := inner.router.Mapping != None
 		if translates && inner.router.Addr == p.dst.Addr() || !translates && inner.prefix.Contains(p.dst.Addr()) {
@@ -93,6 +94,7 @@ func (n *Network) deliver(p packet) {
 			return
 		}
 	}
+
 	if n.above == nil || n.prefix.Contains(p.dst.Addr()) {
 		return // no host has this address
 	}

@@ -57,12 +57,14 @@ func New(conn io.ReadWriteCloser, client bool, window uint32) (*Mux, error) {
 	config.StreamOpenTimeout = sendTimeout
 	config.StreamCloseTimeout = closeTimeout
 	config.LogOutput = io.Discard // yamux also returns the errors that it logs
+
 	m := &Mux{config: config, Pipe: &framePipe{pipe: conn, start: time.Now()}}
 	m.Pipe.frames.r = bufio.NewReader(readerFunc(m.Pipe.read))
 	start := yamux.Server
 	if client {
 		start = yamux.Client
 	}
+
 	var err error
 	if m.Session, err = start(m.Pipe, config); err != nil {
 		return nil, err
@@ -144,6 +146,7 @@ func (s *Stream) Write(p []byte) (int, error) {
 				return done, err
 			}
 		}
+
 		s.mux.Pipe.calls.enter(s)
 		n, err := s.Stream.Write(piece)
 		done += n

@@ -140,6 +140,7 @@ func (p *pacer) run() {
 		p.room.Broadcast()
 		p.mu.Unlock()
 	}()
+
 	semaphore := make(chan struct{}, maxPings)
 	for {
 		select {
@@ -152,6 +153,7 @@ func (p *pacer) run() {
 			return
 		case semaphore <- struct{}{}:
 		}
+
 		p.mu.Lock()
 		mark := p.sent
 		unmarked := mark > p.marked
@@ -161,6 +163,7 @@ func (p *pacer) run() {
 			<-semaphore
 			continue
 		}
+
 		pings.Go(func() {
 			rtt, err := p.ping()
 			p.mu.Lock()

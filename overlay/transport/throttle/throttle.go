@@ -69,12 +69,14 @@ func (t *Throttle) Take(n int) error {
 	if t == nil {
 		return nil
 	}
+
 	select {
 	case t.turn <- struct{}{}:
 		defer func() { <-t.turn }()
 	case <-t.done:
 		return net.ErrClosed
 	}
+
 	for {
 		wait := t.try(n)
 		if wait <= 0 {
@@ -233,6 +235,7 @@ func (t *Throttle) CopyCounted(to io.Writer, from io.Reader, count func(bytes in
 			}
 		}
 	}
+
 	buf := make([]byte, copyBuffer)
 	for {
 		n, err := from.Read(buf[:min(t.Step(), len(buf))])

@@ -171,17 +171,20 @@ func (src *source) receiveRelayed(ctx context.Context, r referral) {
 		src.ep.SetHubs(r.Relay, []wire.NodeID{r.Hub})
 	}
 	src.ep.Approach(ctx, r.Relay, directWait)
+
 	s, err := transport.Send(ctx, src.ep, r.Relay, wire.StreamRoster, &hello{Job: src.id})
 	if err != nil {
 		return
 	}
 	defer s.Reset()
 	defer context.AfterFunc(ctx, s.Reset)()
+
 	for t := new(Table); ; {
 		t, _ = readTable(io.LimitReader(s, wire.MaxFrame+int64(r.Size)*maxEntryBytes), t, r.Size)
 		if t == nil || !ed25519.Verify(r.Key[:], t.digest(), t.signature()) {
 			return
 		}
+
 		// Skip older tables, which could revive a lost worker.
 		t.signer = r.Key
 		current, _ := src.Table()

@@ -28,10 +28,12 @@ func (j *Allocation) redirect(cmd *exec.Cmd) (flush func() error, err error) {
 		tees = append(tees, t)
 		return t.in
 	}
+
 	cmd.Stdout, cmd.Stderr = through(j.Stdout, os.Stdout), through(j.Stderr, os.Stderr)
 	if j.Join {
 		cmd.Stderr = cmd.Stdout
 	}
+
 	return func() (err error) {
 		for _, t := range tees {
 			err = cmp.Or(t.close(), err)

@@ -67,6 +67,7 @@ func Meet(ctx context.Context, t *roster.Table, own Offer, open func(context.Con
 	m := meeting{open, t.Network == wire.NetworkJob, make([]Offer, len(t.Members))}
 	m.offers[0] = own
 	hosts := Hosts(t)
+
 	group, ctx := errgroup.WithContext(ctx)
 	group.SetLimit(maxConcurrentHosts)
 	for _, ranks := range hosts {
@@ -75,6 +76,7 @@ func Meet(ctx context.Context, t *roster.Table, own Offer, open func(context.Con
 	if err := group.Wait(); err != nil {
 		return nil, Place{}, err
 	}
+
 	p := &Plan{Private: m.private}
 	for _, ranks := range hosts {
 		byDaemon := func(a, b int) int { return m.daemon(ranks, a) - m.daemon(ranks, b) }
@@ -110,6 +112,7 @@ func (m meeting) host(ctx context.Context, ranks []int) error {
 		}
 		conns = append(conns, c)
 	}
+
 	// The lowest rank comes first, because the host's other workers use the directory link that it
 	// creates.
 	for i, c := range conns {

@@ -14,11 +14,13 @@ func (p *Primary) Claim(now time.Duration, from wire.NodeID, site string, c *wir
 	if m == nil {
 		return 0
 	}
+
 	m.site = site
 	m.noNetwork = c.NoNetwork
 	if len(c.Hubs) > 0 {
 		m.hub = c.Hubs[0]
 	}
+
 	if c.Seq <= m.claim {
 		p.answerAgain(m, c.Seq, fx)
 		return 0
@@ -83,6 +85,7 @@ func (p *Primary) Claim(now time.Duration, from wire.NodeID, site string, c *wir
 	case g.holdAt == 0:
 		g.holdAt = now + holdDelay
 	}
+
 	p.replan(now)
 	return int(c.Workers)
 }

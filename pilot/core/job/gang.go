@@ -258,6 +258,7 @@ func (g *Gang) finish(now time.Duration, fx *Effects) {
 func (g *Gang) verdict() End {
 	var status, failures, done int
 	var missing, limit wire.Reason
+
 	for i, r := range g.p.ranks.all {
 		h := &g.history[i]
 		limit = cmp.Or(limit, h.limit)
@@ -267,6 +268,7 @@ func (g *Gang) verdict() End {
 			}
 			continue
 		}
+
 		done++
 		if missing.IsZero() && !h.missing.IsZero() {
 			missing = wire.Reason{Code: wire.ReasonOutputIncomplete, Number: int64(i)}.Because(h.missing)
@@ -275,6 +277,7 @@ func (g *Gang) verdict() End {
 		if exit.OK() {
 			continue
 		}
+
 		s := int(exit.Code)
 		if exit.Signal != 0 {
 			s = 128 + int(exit.Signal)
@@ -285,6 +288,7 @@ func (g *Gang) verdict() End {
 		status = s
 		failures++
 	}
+
 	switch {
 	case !limit.IsZero():
 		return End{Outcome: Limit, Exit: ExitLimit, Reason: limit}

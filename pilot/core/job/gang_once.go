@@ -66,6 +66,7 @@ func (o *once) lost(now time.Duration, i uint32, exit wire.Exit, fx *Effects) {
 		o.restartAll(now, fx)
 		return
 	}
+
 	h.missing = whyEnded(exit)
 	p.ranks.finish(i, rankStopped)
 	first := p.ranks.all[0].state

@@ -51,6 +51,7 @@ func (n *networkChoice) choose(wanted wire.Network, list []allotment, open int, 
 	if wanted == "" {
 		return nil
 	}
+
 	var sites []string
 	workers := 0
 	for _, a := range list {
@@ -64,6 +65,7 @@ func (n *networkChoice) choose(wanted wire.Network, list []allotment, open int, 
 		}
 	}
 	sites = slices.Compact(sites)
+
 	// After the job has started, claims arrive one by one. The remaining claims are expected from the same site if the
 	// job was there before, or if it could not run there with a private network.
 	oneSite := len(sites) == 1 && (workers == open || started && (sites[0] == n.onlySite || unable != nil))

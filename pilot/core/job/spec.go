@@ -111,6 +111,7 @@ func (s Spec) Complete() (Spec, error) {
 		}
 		s.Want, s.Min, s.OnFailure = min(s.Want, useful), 1, Replace
 	}
+
 	if s.Min == 0 {
 		s.Min = s.Want
 	}
@@ -133,6 +134,7 @@ func (s Spec) Complete() (Spec, error) {
 	if s.OnFailure == "" {
 		s.OnFailure = Replace
 	}
+
 	_, unknown := ParseFailurePolicy(string(s.OnFailure))
 	switch {
 	case s.ID == wire.JobID{}:
@@ -156,6 +158,7 @@ func (s Spec) Complete() (Spec, error) {
 	case s.GangWait < 0 || s.GangWait > wire.MaxTime:
 		return s, fmt.Errorf("invalid time %v to wait for all workers: want at most %v", s.GangWait, wire.MaxTime)
 	}
+
 	if err := s.Needs.Validate(); err != nil {
 		return s, err
 	}

@@ -86,11 +86,13 @@ func (s *Sweep) Rejoin(now time.Duration, from wire.NodeID, site string, r *wire
 	if m == nil {
 		return
 	}
+
 	s.meet(now, from, site, r.Lifetime)
 	term, isNew := s.tasks.Takeover.Rejoin(now, from, r)
 	if term == 0 {
 		return
 	}
+
 	if isNew {
 		m.gone = true // the node has dropped its old ranks and needs no Stop
 		s.dismiss(now, m, wire.Reason{Code: wire.ReasonRankChanged}, fx)
@@ -100,6 +102,7 @@ func (s *Sweep) Rejoin(now time.Duration, from wire.NodeID, site string, r *wire
 		m.site = site
 		m.involved = true
 		m.claim = max(m.claim, r.Claim, 1)
+
 		workers := min(int(r.Workers), room(), len(p.ranks.open))
 		if m.isGuest() {
 			workers = min(workers, p.guestRoom(now, m))
@@ -109,6 +112,7 @@ func (s *Sweep) Rejoin(now time.Duration, from wire.NodeID, site string, r *wire
 			s.adopt(m, r.Claim, workers, fx)
 		}
 	}
+
 	fx.send(from, &wire.Rejoined{Job: p.spec.ID, Life: r.Life, Term: term, Workers: m.adopted})
 	s.workersChanged(now, m, fx)
 	p.replan(now)

@@ -143,7 +143,8 @@ func (c *recovery) countRound() {
 func (c *recovery) choose(job Job) *registry {
 	c.advanced = false
 	reported, pilots := len(c.reports), job.Pilots()
-	waited := reported >= pilots || 2*reported > pilots && c.rounds >= majorityRounds || c.rounds >= minorityRounds
+	hasMajority := 2*reported > pilots && c.rounds >= majorityRounds
+	waited := reported >= pilots || hasMajority || c.rounds >= minorityRounds
 	if !waited || c.download != nil {
 		return nil
 	}

@@ -398,11 +398,13 @@ func (s *Sequencer) flush() (sends []Send) {
 		}
 		return f.awaits == 0
 	})
+
 	for _, f := range s.awaitingEvents {
 		if s.canSend(f) {
 			sends = append(sends, s.nextBatch(f))
 		}
 	}
+
 	var served []*follower
 	waiting := s.queue[:0]
 	for _, f := range s.queue {

@@ -136,11 +136,13 @@ func (g *Guests) queueBackups(now time.Duration, p *pilot, n int) {
 		if !g.isOverdue(now, i) {
 			continue
 		}
+
 		t := &g.tasks[i]
 		t.race = raceRunning
 		if t.state == taskCollecting {
 			t.race = raceCollecting
 		}
+
 		guest := g.pilots[t.pilot]
 		guest.races = append(guest.races, i)
 		g.release(i, nil)

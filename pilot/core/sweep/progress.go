@@ -32,7 +32,8 @@ func (s *state) AwaitsResult(node wire.NodeID, index, attempt uint32) bool {
 		return false
 	}
 	t := &s.tasks[index]
-	return (t.state == taskAssigned || t.state == taskCollecting) && t.attempt == attempt && s.pilots[t.pilot].id == node
+	active := t.state == taskAssigned || t.state == taskCollecting
+	return active && t.attempt == attempt && s.pilots[t.pilot].id == node
 }
 
 // Runs reports whether the given attempt of a task is the one that counts, is assigned to node, and has

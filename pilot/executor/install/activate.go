@@ -258,6 +258,7 @@ func assignments(plain, marked effect, dir string) (env []string) {
 			env = append(env, name+"+="+pattern, name+"?="+alone)
 		}
 	}
+
 	for _, name := range marked.changed() {
 		if marked.after[name] == "" && plain.after[name] == "" {
 			env = append(env, name+"=")

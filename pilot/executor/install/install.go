@@ -55,6 +55,7 @@ func (p *Place) Install(ctx context.Context, r *Recipe, files string, run Run) e
 			return fmt.Errorf("create the package directory: %w", err)
 		}
 	}
+
 	for _, s := range r.Steps {
 		err := run(ctx, p.expand(s.Argv, files), p.expand(s.Env, files))
 		switch {
@@ -66,6 +67,7 @@ func (p *Place) Install(ctx context.Context, r *Recipe, files string, run Run) e
 			return err
 		}
 	}
+
 	more, err := p.activate(ctx, r, files, run)
 	if err != nil {
 		return err

@@ -141,7 +141,8 @@ func (p *Place) read() *ready {
 	}
 	data, err := disk.ReadSmallFile(p.path, readyName) // a running installer can create this file
 	r := new(ready)
-	if err != nil || json.Unmarshal(data, r) != nil || p.store.MaxAge > 0 && time.Since(r.Made) > p.store.MaxAge {
+	expired := func() bool { return p.store.MaxAge > 0 && time.Since(r.Made) > p.store.MaxAge }
+	if err != nil || json.Unmarshal(data, r) != nil || expired() {
 		return nil
 	}
 	return r

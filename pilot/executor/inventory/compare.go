@@ -90,6 +90,7 @@ func (p pair) difference(k key, otherPlatform bool) (d Difference, differs bool)
 	version := func(p Package) string { return p.Version }
 	build := func(p Package) string { return p.Version + " " + p.Build }
 	d = Difference{Ecosystem: k.ecosystem, Name: k.name, Reference: join(p.want, version), Installed: join(p.got, version)}
+
 	switch {
 	case len(p.got) == 0:
 		d.Change = Missing

@@ -72,6 +72,7 @@ func (r reader) search(dir string, depth int) (list List) {
 			return list
 		}
 	}
+
 	entries := r.entries(dir)
 	for _, entry := range entries {
 		if entry.IsDir() && depth > 0 {

@@ -124,6 +124,7 @@ func (f *Finder) notFoundError(needed int) error {
 	if len(all) == 0 {
 		return hint.Errorf(fmt.Errorf("%w: the program needs %s, but there is no java in %s", ErrNoJava, wanted, where), JavaHint)
 	}
+
 	sort.SliceStable(all, func(i, j int) bool { return all[i].Version > all[j].Version })
 	const most = 4
 	var found []string
@@ -164,6 +165,7 @@ func (f *Finder) findAll(ctx context.Context) []Java {
 	if runtime.GOOS == "windows" {
 		name = "java.exe"
 	}
+
 	if home := f.getenv("JAVA_HOME"); home != "" {
 		s.add(ctx, filepath.Join(home, "bin", name), "JAVA_HOME")
 	}
@@ -172,6 +174,7 @@ func (f *Finder) findAll(ctx context.Context) []Java {
 			s.add(ctx, filepath.Join(d, name), "PATH")
 		}
 	}
+
 	for _, dir := range f.dirs() {
 		entries, _ := os.ReadDir(dir)
 		for _, e := range entries[:min(len(entries), jvmDirs)] {

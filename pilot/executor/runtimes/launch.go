@@ -49,6 +49,7 @@ func (f *Finder) Prepare(ctx context.Context, app App, o Options) (Launch, error
 	if !filepath.IsLocal(filepath.FromSlash(o.App)) {
 		return Launch{}, fmt.Errorf("prepare %q: not a path inside the working directory", o.App)
 	}
+
 	switch app.Kind {
 	case Native, Script:
 		return Launch{Argv: append([]string{o.path()}, o.Args...)}, nil
@@ -56,10 +57,12 @@ func (f *Finder) Prepare(ctx context.Context, app App, o Options) (Launch, error
 	default:
 		return Launch{}, fmt.Errorf("prepare %s: cannot run an application of kind %v", o.App, app.Kind)
 	}
+
 	args := slices.Concat(jvmFlags(o), o.JVMOpts, []string{"-jar", o.path()}, o.Args)
 	if o.InImage {
 		return Launch{Argv: append([]string{"java"}, args...)}, nil
 	}
+
 	java, err := f.Java(ctx, app.Java, o.JavaPath)
 	if err != nil {
 		return Launch{}, fmt.Errorf("prepare %s: %w", o.App, err)

@@ -19,8 +19,10 @@ func GPUsOfModel(ctx context.Context, all []process.GPU, model string) (found []
 			nvidia[f[0]], nvidia[f[1]] = f[2], f[2]
 		}
 	}
+
 	var amd map[string]map[string]string
 	json.Unmarshal([]byte(strings.Join(toolOutput(ctx, "rocm-smi", "--showproductname", "--json"), "\n")), &amd) //nolint:errcheck // invalid output means no AMD devices
+
 	for _, g := range all {
 		name := nvidia[g.CUDA]
 		for key, value := range amd["card"+g.ROCR] {

@@ -34,11 +34,13 @@ func readSample(proc string, uid int) (s Sample, ok bool) {
 	if err != nil || len(f) < 8 || f[0] != "cpu" {
 		return s, false
 	}
+
 	s.At = clock.Now()
 	for _, i := range []int{1, 2, 3, 6, 7} { // user, nice, system, irq and softirq; not idle or iowait
 		s.All += ticks(f[i])
 	}
 	s.Niced = ticks(f[2])
+
 	groups := newAutogroups(proc)
 	for _, p := range processes(proc, uid) {
 		used := p.CPU + p.ChildCPU

@@ -58,6 +58,7 @@ func ParseRate(s string) (int64, error) {
 	if err != nil {
 		return 0, fmt.Errorf(`bandwidth %q must be a number and a unit, such as "10MB/s"`, shorten(s))
 	}
+
 	for _, u := range rates {
 		switch v := n * u.bytes; {
 		case u.name != unit:
@@ -70,6 +71,7 @@ func ParseRate(s string) (int64, error) {
 			return int64(v + 0.5), nil
 		}
 	}
+
 	if !strings.HasSuffix(unit, "/s") {
 		return 0, fmt.Errorf(`bandwidth %q must be in bytes per second, such as "10MB/s"`, shorten(s))
 	}

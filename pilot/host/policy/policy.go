@@ -46,6 +46,7 @@ func Read(path string) (Policy, error) {
 		return Policy{}, err
 	}
 	defer f.Close()
+
 	if info, err := f.Stat(); err != nil || !info.Mode().IsRegular() {
 		return Policy{}, fmt.Errorf("%s: not a regular file", path)
 	}
@@ -53,6 +54,7 @@ func Read(path string) (Policy, error) {
 	if err != nil {
 		return Policy{}, err
 	}
+
 	p, err := Parse(data)
 	if err != nil {
 		return Policy{}, fmt.Errorf("%s: %w", path, err)

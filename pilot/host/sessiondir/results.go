@@ -119,11 +119,13 @@ func (s *Results) reserve(name string) (release func(), err error) {
 	if err := errors.Join(os.WriteFile(own, nil, 0o600), os.Chtimes(own, end, end)); err != nil {
 		return nil, err
 	}
+
 	release = func() {
 		os.Remove(own)
 		os.Remove(mark)
 		os.Remove(s.dir) // succeeds only if the directory is empty
 	}
+
 	for deadline := time.Now().Add(enterTimeout); ; {
 		if err = disk.SafeDir(s.dir); err == nil {
 			err = os.Rename(own, mark)

@@ -193,6 +193,7 @@ func (g *Growth) applyStatus(asked []string, out string) {
 			states[id] = state
 		}
 	}
+
 	for i := range g.jobs {
 		j := &g.jobs[i]
 		if !slices.Contains(asked, j.ID) {

@@ -100,6 +100,7 @@ func (w *Worker) ask(kind wire.MembershipKind, body []byte) *response {
 	if kind == wire.MemberJoined {
 		e.Host = wire.Clip(w.host, wire.MaxName)
 	}
+
 	w.asked.Store(true)
 	a := w.server.call(w.ctx.Done(), w.key.Job, e)
 	switch {
@@ -108,6 +109,7 @@ func (w *Worker) ask(kind wire.MembershipKind, body []byte) *response {
 	case kind == wire.MemberJoined:
 		w.joined.Store(true)
 	}
+
 	entries, _ := w.server.read(w.history)
 	// The event is not in the stored history, because the pilot has dropped the job and received it again.
 	if a.Event > uint64(len(entries)) {

@@ -68,12 +68,14 @@ func (c *call) finish(err error) {
 	if c.socket.cookie != 0 {
 		unix.Close(c.socket.fd) // close the copy before answering, or the socket could outlive the program's close
 	}
+
 	response := struct {
 		id    uint64
 		value int64
 		errno int32
 		flags uint32
 	}{id: c.id}
+
 	switch errno, ok := errors.AsType[unix.Errno](err); {
 	case err == nil:
 		response.value = int64(c.value)
@@ -86,6 +88,7 @@ func (c *call) finish(err error) {
 	default:
 		response.errno = -int32(errno)
 	}
+
 	_, _ = c.ioctl(unix.SECCOMP_IOCTL_NOTIF_SEND, unsafe.Pointer(&response)) // ignore the error: the thread may have exited
 }
 

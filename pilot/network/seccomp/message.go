@@ -43,11 +43,13 @@ func (c *call) message() (m message, ok bool) {
 		m.add(c.args[1], c.args[2])
 		return m, m.name != 0
 	}
+
 	h := c.read(c.args[1], unix.SizeofMsghdr)
 	field := func(at int) uint64 { return binary.NativeEndian.Uint64(h[at:]) }
 	if h == nil || field(nameAt) == 0 || field(vectorSizeAt) > maxVector {
 		return m, false
 	}
+
 	m = message{header: c.args[1], name: field(nameAt), nameSize: field(nameSizeAt), control: field(controlAt), controlSize: field(controlSizeAt), flags: int(int32(c.args[2]))}
 	m.multiple = c.number == unix.SYS_SENDMMSG || c.number == unix.SYS_RECVMMSG
 	if m.multiple {
@@ -56,6 +58,7 @@ func (c *call) message() (m message, ok bool) {
 	if c.number == unix.SYS_RECVMSG || c.number == unix.SYS_RECVMMSG {
 		m.nameSize = m.header + nameSizeAt
 	}
+
 	vector := c.read(field(vectorAt), int(field(vectorSizeAt))*unix.SizeofIovec)
 	for v := vector; len(v) > 0; v = v[unix.SizeofIovec:] {
 		m.add(binary.NativeEndian.Uint64(v), binary.NativeEndian.Uint64(v[8:]))

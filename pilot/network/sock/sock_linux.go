@@ -64,16 +64,19 @@ func (m Maker) Dial(ctx context.Context, from, to netip.AddrPort) (net.Conn, err
 	if !from.Addr().Is4() || !to.Addr().Is4() {
 		return nil, unix.EAFNOSUPPORT
 	}
+
 	fd, err := m.bound(from)
 	if err != nil {
 		return nil, err
 	}
+
 	f := os.NewFile(uintptr(fd), "socket")
 	defer f.Close()
 	raw, err := f.SyscallConn()
 	if err != nil {
 		return nil, err
 	}
+
 	_ = f.SetWriteDeadline(time.Now().Add(connectTimeout))
 	defer context.AfterFunc(ctx, func() { _ = f.SetWriteDeadline(time.Now()) })()
 	waitErr := raw.Write(func(uintptr) bool {

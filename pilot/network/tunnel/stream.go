@@ -127,6 +127,7 @@ func (t *Tunnel) receive(s Stream) {
 		if _, err := io.ReadFull(s, h); err != nil {
 			return
 		}
+
 		switch n := h.number(); {
 		case h.kind() == kindStart:
 			next = n
@@ -153,6 +154,7 @@ func (t *Tunnel) acknowledged(upTo uint32) (valid bool) {
 	if t.closed || n > uint32(len(t.unacked)) {
 		return false
 	}
+
 	cost := 0
 	for _, f := range t.unacked[:n] {
 		cost += f.cost()
@@ -162,6 +164,7 @@ func (t *Tunnel) acknowledged(upTo uint32) (valid bool) {
 	t.unackedCost -= cost
 	t.buffers.unacked.Add(-int64(cost))
 	t.window.acknowledged(time.Now(), cost)
+
 	if len(t.unacked) == 0 {
 		t.maySend.Signal()
 		if t.lastRead > kindData {
@@ -178,7 +181,8 @@ func (t *Tunnel) enqueue(number uint32, f frame) (valid bool) {
 	if number != t.received {
 		return int32(number-t.received) < 0 // a duplicate frame is valid and is ignored; a gap is invalid
 	}
-	if t.closed || t.queuedCost > 2*maxWindow || t.queuedCost > 2*reserved && t.buffers.queued.Load() > maxQueued {
+	overLimit := t.queuedCost > 2*maxWindow || t.queuedCost > 2*reserved && t.buffers.queued.Load() > maxQueued
+	if t.closed || overLimit {
 		return false
 	}
 	if f.kind() == kindReset {

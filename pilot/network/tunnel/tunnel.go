@@ -174,9 +174,11 @@ func (t *Tunnel) writeLocal() {
 			t.mayWrite.Wait()
 			continue
 		}
+
 		f := t.queue[0]
 		t.queue[0], t.queue = nil, t.queue[1:]
 		t.mu.Unlock()
+
 		var err error
 		switch f.kind() {
 		case kindData:
@@ -184,6 +186,7 @@ func (t *Tunnel) writeLocal() {
 		case kindEnd:
 			err = CloseWrite(t.local)
 		}
+
 		t.mu.Lock()
 		if !t.closed {
 			t.written(f, err)

@@ -186,10 +186,12 @@ func (b *builder) addBind(bind Bind) error {
 	if !filepath.IsAbs(bind.Path) || !filepath.IsAbs(bind.Real) { // the working directory is outside the new root
 		return fmt.Errorf("cannot mount %q at %q: both paths must be absolute", bind.Real, bind.Path)
 	}
+
 	fd, err := b.open(bind.Real)
 	if err != nil {
 		return err
 	}
+
 	real, err := os.Readlink("/proc/self/fd/" + strconv.Itoa(fd))
 	switch {
 	case err != nil:

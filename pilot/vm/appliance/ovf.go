@@ -122,6 +122,7 @@ func (a *Appliance) addDisk(e *envelope, id string, controller vm.Controller) (e
 	file, hasFile := find(e.Files, func(f fileReference) bool { return f.ID == d.File })
 	var source diskSource
 	added := vm.Disk{Controller: controller}
+
 	switch {
 	case len(a.disks) == vm.MaxDisks:
 		return invalidf("the appliance has more than %d disks", vm.MaxDisks)
@@ -136,6 +137,7 @@ func (a *Appliance) addDisk(e *envelope, id string, controller vm.Controller) (e
 	default:
 		source = diskSource{name: path.Clean(file.Name), gzipped: file.Compression == "gzip"}
 	}
+
 	a.disks = append(a.disks, source)
 	a.hardware.Disks = append(a.hardware.Disks, added)
 	return err

@@ -75,6 +75,7 @@ func (g *mesh[T]) connect(v *vertex[T]) {
 			}
 		}
 	}
+
 	for try := 0; try < draws && v.seniors() < min(minSeniors, len(older)); try++ {
 		if a := older[g.rand.IntN(len(older))]; !slices.Contains(v.edges, a) && max(len(a.edges), len(v.edges)) < g.degree+spareEdges {
 			g.link(v, a)

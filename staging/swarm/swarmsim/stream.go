@@ -111,6 +111,7 @@ func (w *world) serve(s *stream) {
 		s.unannounced = false
 		w.post(message{stream: s, kind: wire.KindHave, have: s.source.have})
 	}
+
 	for len(s.asks) > 0 && !s.busy && !s.source.stalls {
 		s.piece = s.asks[0].Piece
 		if s.source == w.origin {
@@ -121,6 +122,7 @@ func (w *world) serve(s *stream) {
 			w.post(message{stream: s, kind: wire.KindPiece, piece: s.piece})
 			continue
 		}
+
 		chunk := wire.ChunkSize(w.Size)
 		s.busy, s.left = true, float64(min(chunk, w.Size-int64(s.piece)*chunk))
 		w.sending = append(w.sending, s)

@@ -52,7 +52,8 @@ func (l *Logins) header(ctx context.Context, u *url.URL) string {
 		for n < min(len(one.path), len(u.Path)) && one.path[n] == u.Path[n] {
 			n++
 		}
-		if strings.EqualFold(one.host, u.Host) && (u.Scheme == "https" || !one.secure) && n > longest {
+		isSafe := u.Scheme == "https" || !one.secure
+		if strings.EqualFold(one.host, u.Host) && isSafe && n > longest {
 			best, longest = one.header, n
 		}
 	}

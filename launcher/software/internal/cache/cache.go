@@ -177,6 +177,7 @@ func (c *Cache) Prune(limit int64) error {
 	if err != nil {
 		return err
 	}
+
 	var infos []fs.FileInfo
 	used := make(map[string]time.Time)
 	for _, e := range entries {
@@ -185,6 +186,7 @@ func (c *Cache) Prune(limit int64) error {
 		}
 	}
 	slices.SortFunc(infos, func(a, b fs.FileInfo) int { return used[b.Name()].Compare(used[a.Name()]) })
+
 	var total int64
 	var errs []error
 	for _, info := range infos {

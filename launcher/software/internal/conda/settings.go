@@ -65,6 +65,7 @@ func configFiles() (files []string) {
 		dirs = append(dirs, filepath.Dir(filepath.Dir(t.path)))
 	}
 	dirs = append(dirs, filepath.Join(config, "conda"), filepath.Join(config, "mamba"), filepath.Join(home, ".conda"), filepath.Join(home, ".mamba"), home, os.Getenv("CONDA_PREFIX"))
+
 	for _, dir := range dirs {
 		if dir == "" {
 			continue
@@ -74,6 +75,7 @@ func configFiles() (files []string) {
 			files = append(files, found...)
 		}
 	}
+
 	userConfig, _ := os.UserConfigDir()
 	for _, dir := range []string{"/etc/pixi", filepath.Join(config, "pixi"), filepath.Join(userConfig, "pixi"), pixiHome()} {
 		files = append(files, filepath.Join(dir, "config.toml"))

@@ -105,6 +105,7 @@ func (t solver) run(ctx context.Context, dir string, env []string, result any, a
 		Writes:    []string{dir},
 		Settings:  sandboxSettings(),
 	})
+
 	if failure, ok := errors.AsType[*tool.Error](err); ok {
 		var report struct {
 			Exception string `json:"exception_name"`

@@ -45,6 +45,7 @@ func Relocate(data []byte, prefix, name string) (failed bool) {
 	if err != nil {
 		return true
 	}
+
 	for _, tag := range []elf.DynTag{elf.DT_RPATH, elf.DT_RUNPATH} {
 		paths, _ := f.DynString(tag) // a static program has none
 		for _, old := range paths {

@@ -61,6 +61,7 @@ func (s *Source) localCalls() (env []string, links []wire.Link) {
 			links = append(links, wire.Link{Path: filepath.ToSlash(path), Target: s.prefix})
 		}
 	}
+
 	for _, name := range []string{"CONDA_EXE", "CONDA_ENVS_PATH", "CONDA_ENVS_DIRS", "MAMBA_EXE", "MAMBA_ROOT_PREFIX"} {
 		if value := s.o.Getenv(name); value != "" && len(s.calls) > 0 {
 			env = append(env, name+"="+value)

@@ -72,6 +72,7 @@ func (o *Finder) Active() (source.Source, error) {
 	if len(o.active) == 0 {
 		return nil, nil
 	}
+
 	top := o.active[len(o.active)-1]
 	pythonPrefix := condaPrefixOf(o.pythonProgram())
 	switch {

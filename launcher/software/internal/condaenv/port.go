@@ -116,10 +116,12 @@ func (s *search) try(list []Package, spec func(Package) string) (bool, error) {
 	for _, p := range list {
 		group = append(group, spec(p))
 	}
+
 	key := strings.Join(group, "\n")
 	if s.failed[key] {
 		return false, nil
 	}
+
 	specs := slices.Concat(s.specs, group)
 	s.solves++
 	versions, err := s.solve(specs)
@@ -131,6 +133,7 @@ func (s *search) try(list []Package, spec func(Package) string) (bool, error) {
 	if err != nil {
 		return false, err
 	}
+
 	s.specs, s.versions = specs, versions
 	return true, nil
 }

@@ -236,6 +236,7 @@ func (s *Source) packagesFor(w *conda.Preparer, env *Env) ([]conda.Package, erro
 func portConda(w *conda.Preparer, env *Env, channels, added []string, sameBuilds bool) (list []conda.Package, _ []Difference, _ error) {
 	report := w.Report
 	defer func() { w.Report = report }()
+
 	differences, err := env.Port(added, sameBuilds, func(specs []string) (map[string]string, error) {
 		solution, err := w.Solve(conda.Request{Specs: specs, Channels: channels})
 		w.Report = func(string) {} // report only the first step of the search
@@ -248,6 +249,7 @@ func portConda(w *conda.Preparer, env *Env, channels, added []string, sameBuilds
 		if minor, name := conda.GlibcNeeded(solution); w.Host.IsLinux() && minor > w.Host.Minor {
 			return nil, Unsolvable{Err: fmt.Errorf("%s needs glibc 2.%d, but the host runs %v", name, minor, w.Host)}
 		}
+
 		list = solution
 		versions := make(map[string]string)
 		for _, p := range solution {

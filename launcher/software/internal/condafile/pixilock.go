@@ -107,6 +107,7 @@ func pixiPackages(references []pixiEntry, details map[string]pixiEntry) (list []
 			name, _, _ := strings.Cut(reference.CondaSource, "[") // NAME[HASH] @ LOCATION
 			p = Package{Kind: CondaSource, Name: cmp.Or(entry.Name, name)}
 		}
+
 		p.SHA256 = entry.SHA256
 		p.MD5 = entry.MD5
 		p.Size = entry.Size

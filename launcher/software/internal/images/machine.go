@@ -103,11 +103,13 @@ func (QEMU) Plan(p *source.Plan) error {
 	if !slices.Equal(w.Lacks, []string{wire.LacksQEMU}) {
 		return fmt.Errorf("the job has no items %.64q", w.Lacks)
 	}
+
 	names := []string{"qemu-system-" + w.Host.Machine, "qemu"}
 	offered, err := w.Search(names, nil)
 	if err != nil {
 		return err
 	}
+
 	for _, name := range names {
 		if conda.VersionIn(offered, name) == "" {
 			continue

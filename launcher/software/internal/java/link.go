@@ -83,11 +83,13 @@ func (k *JDK) Link(ctx context.Context, tools tool.Runner, dir string) error {
 	if err != nil {
 		return err
 	}
+
 	_, err = os.Stat(filepath.Join(k.home, "jmods"))
 	modules := linkableModules(list, err == nil)
 	if _, err := run(ctx, tools, k.home, "jlink", "--add-modules", strings.Join(modules, ","), "--no-header-files", "--no-man-pages", "--output", dir); err != nil {
 		return err
 	}
+
 	if err := k.copyConfiguration(dir); err != nil {
 		return fmt.Errorf("copy the configuration of %s: %w", k.home, err)
 	}
@@ -96,6 +98,7 @@ func (k *JDK) Link(ctx context.Context, tools tool.Runner, dir string) error {
 			return err
 		}
 	}
+
 	// Create the archive of shared classes, which halves the time to start. The runtime also works without it.
 	_, _ = run(ctx, tools, dir, "java", "-Xshare:dump")
 	return ctx.Err()

@@ -59,11 +59,13 @@ func Open(project, version string, read reader) (*Environment, error) {
 	if e.project, err = readTable(project, read); err != nil {
 		return nil, err
 	}
+
 	if path := firstFile(e.Dir(), "JuliaLocalPreferences.toml", PreferencesName); path != "" {
 		if e.preferences, err = read(path); err != nil {
 			return nil, err
 		}
 	}
+
 	dir := workspaceRoot(e.Dir(), read)
 	names := []string{"JuliaManifest.toml", ManifestName}
 	if name := text(e.project, "manifest"); name != "" {

@@ -98,6 +98,7 @@ func (in *Installation) Resolve(name, dir, script string) string {
 		name = "@."
 		dir = filepath.Clean(filepath.Dir(localfs.Absolute(dir, script)) + rest)
 	}
+
 	switch {
 	case name == "", name == "@", name == "@stdlib":
 		return ""

@@ -65,9 +65,11 @@ func (in *Installation) Instantiate(ctx context.Context, r Request) (*Result, er
 		}
 		args = append(args, dir, e.Dir())
 	}
+
 	if err := in.shareLogins(r.Depot); err != nil {
 		return nil, err
 	}
+
 	_, err := r.Tools.Run(ctx, tool.Command{
 		Program: in.Command[0],
 		Args:    slices.Concat(in.Command[1:], args),
@@ -88,6 +90,7 @@ func (in *Installation) Instantiate(ctx context.Context, r Request) (*Result, er
 			return nil, err
 		}
 	}
+
 	data, err := os.ReadFile(output)
 	if err != nil {
 		return nil, err

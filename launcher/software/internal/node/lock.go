@@ -146,7 +146,8 @@ func (l *lockFile) placesFor(on platform.Platform) (places []string) {
 		if p == nil || p["link"] == true || !strings.Contains(at, "node_modules/") || p["inBundle"] == true {
 			continue
 		}
-		if allows(p["os"], system) && allows(p["cpu"], machine) && (system != "linux" || allows(p["libc"], libc)) {
+		libcFits := system != "linux" || allows(p["libc"], libc)
+		if allows(p["os"], system) && allows(p["cpu"], machine) && libcFits {
 			places = append(places, at)
 		}
 	}

@@ -65,6 +65,7 @@ func (s *Environment) Installed() (*source.Installation, error) {
 	if !s.ws.usedInPlace(s.environment) {
 		return nil, nil
 	}
+
 	prefix := s.ws.path(".pixi", "envs", s.environment)
 	if s.environment == s.ws.active {
 		prefix = s.ws.o.Getenv("CONDA_PREFIX")
@@ -76,6 +77,7 @@ func (s *Environment) Installed() (*source.Installation, error) {
 			return nil, err
 		}
 	}
+
 	env, err := pydist.Open(prefix)
 	if err != nil {
 		return here, nil //nolint:nilerr // the environment has no Python, or a plan has not installed it

@@ -261,7 +261,8 @@ func (ws *usedWorkspace) chooseEnvironments() (err error) {
 			c.Environment = cmp.Or(c.Environment, ws.active)
 		}
 		uses = append(uses, c)
-		ws.guessed = ws.guessed || c.Environment == Unknown || c.Environment == "" && c.Program == Unknown
+		unknown := c.Environment == Unknown || c.Environment == "" && c.Program == Unknown
+		ws.guessed = ws.guessed || unknown
 	}
 	if ws.active != "" || len(ws.calls) == 0 {
 		ws.activated = cmp.Or(ws.active, Default)

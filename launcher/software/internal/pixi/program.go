@@ -103,16 +103,19 @@ func (s program) Plan(p *source.Plan) error {
 	if err != nil {
 		return hint.Errorf(fmt.Errorf("workers need pixi to run tasks and to activate environments: %w", err), "to use a pixi that the site has, add --packages none")
 	}
+
 	const prefix, home = install.Tree + "/pixi", install.Tree + "/home"
 	if err := w.Install(list, prefix); err != nil {
 		return err
 	}
+
 	for name, text := range homeFiles {
 		if err := w.Write("home/"+name, []byte(text)); err != nil {
 			return err
 		}
 	}
 	w.AddSteps(install.Step{Argv: []string{"sh", "-c", `chmod +x home/bin/pixi && cp -R home "$0"`, home}})
+
 	env, links := s.activation(prefix+"/bin/pixi", home)
 	w.Recipe.Env = append(env, "PIXI_CACHE_DIR="+install.Cache)
 	for _, link := range links {

@@ -100,6 +100,7 @@ func (m *manifest) featuresOf(definition any) (features []*feature, err error) {
 		features = append(features, inline)
 		definition = table["features"]
 	}
+
 	for _, name := range listOf(definition) {
 		if f := m.Feature[textOf(name)]; f != nil { // a dependency group of a pyproject.toml is a feature without a table
 			features = append(features, f)

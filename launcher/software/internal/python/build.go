@@ -50,6 +50,7 @@ func (s *wheelSet) addDirectory(name string, dir *LockedDirectory) error {
 func (s *wheelSet) installEditable(name, path string) error {
 	s.Report("building " + name)
 	start := time.Now()
+
 	dir, err := os.MkdirTemp(s.Scratch, "venv-")
 	if err != nil {
 		return err
@@ -57,10 +58,12 @@ func (s *wheelSet) installEditable(name, path string) error {
 	if _, err := s.uv.run(s.Ctx, s.Scratch, slices.Concat([]string{"venv", "--no-project", dir}, s.builder())...); err != nil {
 		return err
 	}
+
 	args := []string{"pip", "install", "--no-deps", "--python", dir, "--reinstall-package", name, "--editable", path}
 	if _, err := s.uv.run(s.Ctx, path, append(args, s.o.uv.Index...)...); err != nil {
 		return fmt.Errorf("build %s: %w", name, err)
 	}
+
 	env, err := pydist.Open(dir)
 	if err != nil {
 		return err

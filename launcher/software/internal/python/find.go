@@ -91,6 +91,7 @@ func (o *Finder) UVCommand() (source.Source, error) {
 	case o.uv.Tool:
 		return &packageSource{o: o, kind: commandLine}, nil
 	}
+
 	if project := o.uvProjectDir(); project != "" {
 		return o.uvProject(project)
 	}

@@ -117,6 +117,7 @@ func (s *wheelSet) addChanges(in standIn) error {
 		text := fmt.Sprintf("workers get the published wheel of %s %s, which differs from the build that is installed here", d.Name, d.Version)
 		s.Warn(hint.Add(text, "to send your build, install it by its path or URL: pip install --force-reinstall --no-deps PATH"))
 	}
+
 	changed, removed, err := d.Changes()
 	if err != nil {
 		return err

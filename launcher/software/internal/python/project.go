@@ -77,6 +77,7 @@ func (o *Finder) uvProject(dir string) (source.Source, error) {
 	if o.uv.has("--no-sync") && isVirtualEnvironment(env) {
 		return o.VirtualEnvironment(env), nil
 	}
+
 	synced := false
 	switch {
 	case o.uv.has("--no-sync"):
@@ -90,6 +91,7 @@ func (o *Finder) uvProject(dir string) (source.Source, error) {
 			return nil, err
 		}
 	}
+
 	s := &packageSource{o: o, kind: uvLock, path: o.lockFileOf(dir), env: o.uvEnvironment(dir), synced: synced}
 	if s.path == "" {
 		s.kind = requirements

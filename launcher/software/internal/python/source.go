@@ -351,12 +351,14 @@ func (w *Preparer) standalone(version string) (string, error) {
 	if !w.Host.IsLinux() {
 		return "", fmt.Errorf("no standalone Python %s exists for %v", version, w.Host)
 	}
+
 	libc := "gnu"
 	if w.Host.Family == "musllinux" {
 		libc = "musl"
 	}
 	dir := w.Cache.Tool("python")
 	name := fmt.Sprintf("cpython-%s-linux-%s-%s", version, w.Host.Machine, libc)
+
 	if noPythonDownloads() == "" {
 		w.Report("downloading Python " + version)
 		fetcher := w.uv.forUser().with("UV_PYTHON_DOWNLOADS=manual", "UV_HTTP_RETRIES=0")
@@ -364,6 +366,7 @@ func (w *Preparer) standalone(version string) (string, error) {
 			return "", err
 		}
 	}
+
 	found, _ := filepath.Glob(filepath.Join(dir, fmt.Sprintf("cpython-%s.*-linux-%s-%s", version, w.Host.Machine, libc)))
 	if len(found) == 0 {
 		return "", fmt.Errorf("uv has not installed %s", name)

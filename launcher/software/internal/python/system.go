@@ -98,6 +98,7 @@ func (o *Finder) importedModules() (modules, compiled []string) {
 			}
 		}
 	}
+
 	for _, call := range o.Calls {
 		if !slices.ContainsFunc(call.Words, source.Python.HasWord) || call.Plain {
 			continue
@@ -128,6 +129,7 @@ func (o *Finder) importedModules() (modules, compiled []string) {
 			read(files, queue[i].dir)
 		}
 	}
+
 	compiled = slices.DeleteFunc(compiled, func(file string) bool { return !o.Untrusted.MayRead(file) })
 	return slices.Sorted(maps.Keys(outside)), slices.Compact(slices.Sorted(slices.Values(compiled)))
 }

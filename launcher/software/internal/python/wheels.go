@@ -188,6 +188,7 @@ func (s *wheelSet) lookUp(dists []*pydist.Dist) map[string][]cache.File {
 	if len(dists) > 0 {
 		s.Report("looking up the installed versions in the package index")
 	}
+
 	found := make([][]LockedPackage, len(dists))
 	var g errgroup.Group
 	g.SetLimit(cache.MaxDownloads)
@@ -198,6 +199,7 @@ func (s *wheelSet) lookUp(dists []*pydist.Dist) map[string][]cache.File {
 		})
 	}
 	_ = g.Wait() // the installed files are sent instead
+
 	published := make(map[string][]cache.File)
 	for i, d := range dists {
 		if len(found[i]) == 1 && found[i][0].Version == d.Version {
@@ -270,6 +272,7 @@ func (s *wheelSet) addDists(dists []*pydist.Dist, published map[string][]cache.F
 	if len(dists) > 0 {
 		s.Report("packing the installed packages")
 	}
+
 	var errs []error
 	for _, d := range dists {
 		wheel, ok := best(published[d.Name], s.Host, minorOf(s.version))

@@ -65,12 +65,14 @@ func Open(reference string) (*Repository, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	t := &http.Transport{
 		Proxy:                 http.ProxyFromEnvironment,
 		DialContext:           (&net.Dialer{Timeout: 10 * time.Second}).DialContext,
 		TLSHandshakeTimeout:   10 * time.Second,
 		ResponseHeaderTimeout: stallTimeout,
 	}
+
 	puller, err := remote.NewPuller(
 		remote.WithAuthFromKeychain(authn.DefaultKeychain),
 		remote.WithTransport(t),

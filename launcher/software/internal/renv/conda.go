@@ -72,6 +72,7 @@ func (p *Project) Select(r string, available []Build) (s Selection) {
 			builds[b.Name] = append(builds[b.Name], b)
 		}
 	}
+
 	for _, pkg := range p.Packages {
 		name := pkg.CondaName()
 		i := slices.IndexFunc(builds[name], func(b Build) bool { return sameVersion(b.Version, pkg.Version) })

@@ -324,6 +324,7 @@ func warnOfDifferences(w *conda.Preparer, differences []Difference) {
 			advice = "run renv::restore() in R, so that packages without compiled code can be sent from your library"
 		}
 	}
+
 	if len(missing) > 0 {
 		w.Warn(hint.Add("workers do not get these R packages, because conda lacks them: "+strings.Join(missing, ", "), advice))
 	}

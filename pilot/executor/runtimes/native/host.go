@@ -116,6 +116,7 @@ func (c *check) run(origin string) error {
 			return hint.Errorf(fmt.Errorf("%w: %s needs the loader %s, which this host does not have", ErrGlibc, p.Name, p.Loader), glibcHint)
 		}
 	}
+
 	c.queue = []importer{{Binary: p, scope: c.scopeOf(p, origin)}}
 	for ; len(c.queue) > 0; c.queue = c.queue[1:] {
 		from := c.queue[0]

@@ -250,6 +250,7 @@ func (l *Loader) Resolve(programs []*File) (r Resolution) {
 				if f == nil {
 					continue
 				}
+
 				loaded[im.Name] = true
 				f.Name = im.Name
 				f.Own = !slices.ContainsFunc(l.SystemDirs, func(dir string) bool { return Contains(dir, f.Path) })
