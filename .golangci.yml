@@ -1,4 +1,4 @@
-# Configuration of golangci-lint v2. The import rules are in gat/imports_test.go.
+# Configuration of golangci-lint v2. The import rules are in cmd/internal/repocheck/imports_test.go.
 version: "2"
 linters:
   default: none

@@ -1,11 +1,10 @@
-package gat_test
+package repocheck
 
 import (
 	"fmt"
 	"go/ast"
 	"go/token"
 	"io/fs"
-	"os"
 	"regexp"
 	"slices"
 	"testing"
@@ -47,7 +46,7 @@ var (
 // Use errors.Is, errors.AsType or a wire.Reason instead.
 func TestNoMessageMatching(t *testing.T) {
 	t.Parallel()
-	found := messageMatchers(t, os.DirFS(".."))
+	found := messageMatchers(t, repository)
 	for _, name := range found {
 		if !slices.Contains(foreignText, name) {
 			t.Errorf("%s matches the text of a message: use a type or a code", name)

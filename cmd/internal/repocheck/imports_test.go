@@ -1,4 +1,4 @@
-package gat_test
+package repocheck
 
 import (
 	"bufio"
@@ -20,6 +20,9 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 )
+
+// repository is the root of the module.
+var repository = os.DirFS("../../..")
 
 // A rule restricts the imports of some packages. Lists are separated by spaces, and a name that
 // ends in "/..." includes the packages below it. Test files may import anything.
@@ -83,7 +86,7 @@ var ownRand = []string{"New", "NewPCG", "NewChaCha8", "NewSource", "NewZipf", "R
 
 func TestImports(t *testing.T) {
 	t.Parallel()
-	for _, wrong := range inspect(t, os.DirFS("..")) {
+	for _, wrong := range inspect(t, repository) {
 		t.Error(wrong)
 	}
 }
@@ -91,7 +94,7 @@ func TestImports(t *testing.T) {
 // Shell code must use gat_remove for every recursive removal.
 func TestScriptsRemove(t *testing.T) {
 	t.Parallel()
-	root := os.DirFS("..")
+	root := repository
 	recursive := regexp.MustCompile(`\brm -[a-zA-Z]*[rR]`)
 	err := fs.WalkDir(root, ".", func(name string, d fs.DirEntry, err error) error {
 		if err != nil || path.Ext(name) != ".sh" && path.Ext(name) != ".go" || strings.HasSuffix(name, "_test.go") ||

@@ -1,11 +1,10 @@
-package gat_test
+package repocheck
 
 import (
 	"go/ast"
 	"go/constant"
 	"go/token"
 	"go/types"
-	"os"
 	"regexp"
 	"testing"
 )
@@ -15,7 +14,7 @@ func TestLazyRegexpsCompile(t *testing.T) {
 	t.Parallel()
 	constants := literalConstants(t)
 	seen := 0
-	eachFile(t, os.DirFS(".."), func(pkg string, _ []byte, f *ast.File) {
+	eachFile(t, repository, func(pkg string, _ []byte, f *ast.File) {
 		for node := range ast.Preorder(f) {
 			call, ok := node.(*ast.CallExpr)
 			if !ok || types.ExprString(call.Fun) != "lazyregexp.New" {
@@ -39,7 +38,7 @@ func TestLazyRegexpsCompile(t *testing.T) {
 // literalConstants returns, for each package, its top-level constants whose values are string literals.
 func literalConstants(t *testing.T) map[string]*types.Package {
 	all := make(map[string]*types.Package)
-	eachFile(t, os.DirFS(".."), func(pkg string, _ []byte, f *ast.File) {
+	eachFile(t, repository, func(pkg string, _ []byte, f *ast.File) {
 		if all[pkg] == nil {
 			all[pkg] = types.NewPackage(pkg, f.Name.Name)
 		}

@@ -1,11 +1,10 @@
-package gat_test
+package repocheck
 
 import (
 	"fmt"
 	"go/ast"
 	"go/token"
 	"io/fs"
-	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -18,7 +17,7 @@ import (
 // The clause may declare variables, or assign an error or an ok value.
 func TestInitClauses(t *testing.T) {
 	t.Parallel()
-	for _, found := range hiddenWork(t, os.DirFS("..")) {
+	for _, found := range hiddenWork(t, repository) {
 		t.Errorf("%s: move this init clause to a line of its own", found)
 	}
 }

@@ -1,4 +1,4 @@
-package gat_test
+package repocheck
 
 import (
 	"fmt"
@@ -6,7 +6,6 @@ import (
 	"go/token"
 	"io/fs"
 	"maps"
-	"os"
 	"path"
 	"slices"
 	"strconv"
@@ -27,7 +26,7 @@ var openSets = []string{"launcher/record.Kind", "launcher/record.WarningCode", "
 // of another package becomes stable through an alias, together with its exported fields, methods and constants.
 func TestStableAPI(t *testing.T) {
 	t.Parallel()
-	for _, leak := range leaks(t, os.DirFS("..")) {
+	for _, leak := range leaks(t, repository) {
 		t.Error(leak)
 	}
 }
