@@ -15,7 +15,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/gatmem"
-	"github.com/zorilla-grid/zorilla/gat/golden"
+	"github.com/zorilla-grid/zorilla/gat/x/golden"
 )
 
 // site returns a site with the given URLs, and closes it and its machines at the end of the test.

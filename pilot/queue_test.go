@@ -17,7 +17,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/backends/testbed/load"
-	"github.com/zorilla-grid/zorilla/gat/procstat"
+	"github.com/zorilla-grid/zorilla/gat/x/procstat"
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/boot"

@@ -5,7 +5,7 @@ package pilot
 import (
 	"testing"
 
-	"github.com/zorilla-grid/zorilla/gat/golden"
+	"github.com/zorilla-grid/zorilla/gat/x/golden"
 	"github.com/zorilla-grid/zorilla/pilot/executor/install"
 )
 

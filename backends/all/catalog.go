@@ -9,7 +9,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/backends/plugin"
 	"github.com/zorilla-grid/zorilla/gat"
-	"github.com/zorilla-grid/zorilla/gat/hint"
+	"github.com/zorilla-grid/zorilla/gat/x/hint"
 )
 
 // A Catalog is a list of backends that can be extended with the custom dialects of a sites file and with

@@ -26,8 +26,8 @@ import (
 	"github.com/zorilla-grid/zorilla/backends/arc"
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/gattest"
-	"github.com/zorilla-grid/zorilla/gat/golden"
-	"github.com/zorilla-grid/zorilla/gat/hint"
+	"github.com/zorilla-grid/zorilla/gat/x/golden"
+	"github.com/zorilla-grid/zorilla/gat/x/hint"
 )
 
 func open(t testing.TB, env map[string]string, target gat.Target) gat.Login {

@@ -15,7 +15,7 @@ import (
 	"github.com/zorilla-grid/zorilla/backends/gram/gsi"
 	"github.com/zorilla-grid/zorilla/backends/rest"
 	"github.com/zorilla-grid/zorilla/gat"
-	"github.com/zorilla-grid/zorilla/gat/hint"
+	"github.com/zorilla-grid/zorilla/gat/x/hint"
 )
 
 // Backend serves arc:// URLs. Its logins share the keys that the user unlocks.

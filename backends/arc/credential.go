@@ -16,7 +16,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/backends/gram/gsi"
 	"github.com/zorilla-grid/zorilla/gat"
-	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
+	"github.com/zorilla-grid/zorilla/gat/x/lazyregexp"
 )
 
 // A credential identifies the user to a CE. Exactly one of user, token and tokenFile is set.

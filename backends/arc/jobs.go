@@ -12,7 +12,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/backends/rest"
 	"github.com/zorilla-grid/zorilla/gat"
-	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
+	"github.com/zorilla-grid/zorilla/gat/x/lazyregexp"
 )
 
 // maxOutcomes is the maximum number of removed jobs whose status a login caches.

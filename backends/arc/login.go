@@ -16,7 +16,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/backends/rest"
 	"github.com/zorilla-grid/zorilla/gat"
-	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
+	"github.com/zorilla-grid/zorilla/gat/x/lazyregexp"
 )
 
 // jobsPerRequest is the maximum number of jobs that one request names.

@@ -18,8 +18,8 @@ import (
 	"github.com/zorilla-grid/zorilla/backends/testbed/arcce"
 	"github.com/zorilla-grid/zorilla/backends/testbed/gatekeeper"
 	"github.com/zorilla-grid/zorilla/gat"
-	"github.com/zorilla-grid/zorilla/gat/backoff"
 	"github.com/zorilla-grid/zorilla/gat/gattest"
+	"github.com/zorilla-grid/zorilla/gat/x/backoff"
 )
 
 func TestMain(m *testing.M) { os.Exit(testbed.Main(m)) }

@@ -19,7 +19,7 @@ import (
 	"github.com/zorilla-grid/zorilla/backends/batch/batchtest"
 	"github.com/zorilla-grid/zorilla/backends/local"
 	"github.com/zorilla-grid/zorilla/gat"
-	"github.com/zorilla-grid/zorilla/gat/golden"
+	"github.com/zorilla-grid/zorilla/gat/x/golden"
 )
 
 // customSlurm returns a custom dialect for the fake Slurm.

@@ -16,7 +16,7 @@ import (
 	"github.com/zorilla-grid/zorilla/backends/batch/slurm"
 	"github.com/zorilla-grid/zorilla/backends/local"
 	"github.com/zorilla-grid/zorilla/gat"
-	"github.com/zorilla-grid/zorilla/gat/golden"
+	"github.com/zorilla-grid/zorilla/gat/x/golden"
 )
 
 // queue is a fake Slurm with a login.

@@ -14,7 +14,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/backends/testbed/long"
 	"github.com/zorilla-grid/zorilla/gat"
-	"github.com/zorilla-grid/zorilla/gat/golden"
+	"github.com/zorilla-grid/zorilla/gat/x/golden"
 )
 
 // A job's arguments, environment and directory arrive unchanged, whatever characters they contain.

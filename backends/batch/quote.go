@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/zorilla-grid/zorilla/gat/shellquote"
+	"github.com/zorilla-grid/zorilla/gat/x/shellquote"
 )
 
 // Quote is like [shellquote.Word] for a job script. It replaces line breaks with the variables

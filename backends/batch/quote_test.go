@@ -9,7 +9,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/zorilla-grid/zorilla/backends/batch"
-	"github.com/zorilla-grid/zorilla/gat/shellquote"
+	"github.com/zorilla-grid/zorilla/gat/x/shellquote"
 )
 
 // hostile lists strings that are special to a shell, a scheduler or a terminal.

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/zorilla-grid/zorilla/gat"
-	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
+	"github.com/zorilla-grid/zorilla/gat/x/lazyregexp"
 )
 
 // The shell code at the start of every job script, and the shell functions that manage a job's temporary

@@ -14,8 +14,8 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/backends/ec2"
-	"github.com/zorilla-grid/zorilla/gat/golden"
 	"github.com/zorilla-grid/zorilla/gat/iaas"
+	"github.com/zorilla-grid/zorilla/gat/x/golden"
 )
 
 func TestURL(t *testing.T) {

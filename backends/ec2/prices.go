@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/iaas"
-	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
+	"github.com/zorilla-grid/zorilla/gat/x/lazyregexp"
 )
 
 // table holds the prices for accounts that are not allowed to read Amazon's price list. The command

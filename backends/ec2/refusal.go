@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/zorilla-grid/zorilla/gat/iaas"
-	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
+	"github.com/zorilla-grid/zorilla/gat/x/lazyregexp"
 )
 
 // A Failure is an error as Amazon reports it: in the response to a call, in a record of a fleet's history, or

@@ -14,8 +14,8 @@ import (
 
 	"github.com/zorilla-grid/zorilla/backends/gram/gsi"
 	"github.com/zorilla-grid/zorilla/gat"
-	"github.com/zorilla-grid/zorilla/gat/hint"
-	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
+	"github.com/zorilla-grid/zorilla/gat/x/hint"
+	"github.com/zorilla-grid/zorilla/gat/x/lazyregexp"
 )
 
 // Backend serves gram:// URLs. Its logins share the keys that the user unlocks.

@@ -10,7 +10,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/backends/gram/gsi"
 	"github.com/zorilla-grid/zorilla/gat"
-	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
+	"github.com/zorilla-grid/zorilla/gat/x/lazyregexp"
 )
 
 // The queries that a job manager accepts.

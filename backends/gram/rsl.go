@@ -13,7 +13,7 @@ import (
 	"github.com/zorilla-grid/zorilla/backends/batch/sge"
 	"github.com/zorilla-grid/zorilla/backends/batch/slurm"
 	"github.com/zorilla-grid/zorilla/gat"
-	"github.com/zorilla-grid/zorilla/gat/hint"
+	"github.com/zorilla-grid/zorilla/gat/x/hint"
 )
 
 // commitTimeout is how long a site waits for the client to confirm (commit) a submitted job, and how long

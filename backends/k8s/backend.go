@@ -21,8 +21,8 @@ import (
 
 	"github.com/zorilla-grid/zorilla/backends/rest"
 	"github.com/zorilla-grid/zorilla/gat"
-	"github.com/zorilla-grid/zorilla/gat/hint"
-	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
+	"github.com/zorilla-grid/zorilla/gat/x/hint"
+	"github.com/zorilla-grid/zorilla/gat/x/lazyregexp"
 )
 
 // Backend serves k8s:// URLs.

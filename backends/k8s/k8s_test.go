@@ -26,7 +26,7 @@ import (
 	"github.com/zorilla-grid/zorilla/backends/k8s"
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/gattest"
-	"github.com/zorilla-grid/zorilla/gat/golden"
+	"github.com/zorilla-grid/zorilla/gat/x/golden"
 )
 
 // An api is a server that stores objects by name, and answers listings with fixed items.

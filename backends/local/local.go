@@ -20,7 +20,7 @@ import (
 	"syscall"
 
 	"github.com/zorilla-grid/zorilla/gat"
-	"github.com/zorilla-grid/zorilla/gat/hint"
+	"github.com/zorilla-grid/zorilla/gat/x/hint"
 )
 
 // Backend is the backend for "local:".

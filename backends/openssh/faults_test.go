@@ -22,8 +22,8 @@ import (
 	"github.com/zorilla-grid/zorilla/backends/testbed/load"
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/gattest"
-	"github.com/zorilla-grid/zorilla/gat/golden"
-	"github.com/zorilla-grid/zorilla/gat/hint"
+	"github.com/zorilla-grid/zorilla/gat/x/golden"
+	"github.com/zorilla-grid/zorilla/gat/x/hint"
 )
 
 func TestCheck(t *testing.T) {

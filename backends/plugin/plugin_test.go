@@ -18,7 +18,7 @@ import (
 	"github.com/zorilla-grid/zorilla/backends/testbed/load"
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/gattest"
-	"github.com/zorilla-grid/zorilla/gat/golden"
+	"github.com/zorilla-grid/zorilla/gat/x/golden"
 )
 
 const role = "ZORILLA_TEST_SERVE"

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/zorilla-grid/zorilla/gat/backoff"
+	"github.com/zorilla-grid/zorilla/gat/x/backoff"
 )
 
 // maxHandshakes is the maximum number of concurrent handshakes with one server. Servers drop new connections

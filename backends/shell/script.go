@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/zorilla-grid/zorilla/gat"
-	"github.com/zorilla-grid/zorilla/gat/shellquote"
+	"github.com/zorilla-grid/zorilla/gat/x/shellquote"
 )
 
 // maxScript is the maximum size of a script in bytes. Operating systems do not accept longer argument

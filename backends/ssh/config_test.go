@@ -26,7 +26,7 @@ import (
 	"github.com/zorilla-grid/zorilla/backends/testbed/load"
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/gattest"
-	"github.com/zorilla-grid/zorilla/gat/hint"
+	"github.com/zorilla-grid/zorilla/gat/x/hint"
 )
 
 // configure writes home/.ssh/config.

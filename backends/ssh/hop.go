@@ -11,7 +11,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/backends/ssh/sshconfig"
 	"github.com/zorilla-grid/zorilla/gat"
-	"github.com/zorilla-grid/zorilla/gat/hint"
+	"github.com/zorilla-grid/zorilla/gat/x/hint"
 )
 
 // A hop is an SSH server together with the user's configuration for it. Its endpoint is complete: the host

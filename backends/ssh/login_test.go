@@ -30,7 +30,7 @@ import (
 	"github.com/zorilla-grid/zorilla/backends/ssh"
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/gattest"
-	"github.com/zorilla-grid/zorilla/gat/golden"
+	"github.com/zorilla-grid/zorilla/gat/x/golden"
 )
 
 func TestCheck(t *testing.T) {

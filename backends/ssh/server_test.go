@@ -34,8 +34,8 @@ import (
 	"github.com/zorilla-grid/zorilla/backends/ssh"
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/gattest"
-	"github.com/zorilla-grid/zorilla/gat/golden"
-	"github.com/zorilla-grid/zorilla/gat/hint"
+	"github.com/zorilla-grid/zorilla/gat/x/golden"
+	"github.com/zorilla-grid/zorilla/gat/x/hint"
 )
 
 // server is an SSH server in this process. It runs commands on this machine.

@@ -15,7 +15,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/backends/ssh/sshconfig"
 	"github.com/zorilla-grid/zorilla/gat"
-	"github.com/zorilla-grid/zorilla/gat/filelock"
+	"github.com/zorilla-grid/zorilla/gat/x/filelock"
 )
 
 // A verifier decides whether to trust the host key that one server presents. A changed or revoked key is

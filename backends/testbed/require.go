@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/zorilla-grid/zorilla/gat/filelock"
+	"github.com/zorilla-grid/zorilla/gat/x/filelock"
 )
 
 // Env is the environment variable that decides whether tests may use the

@@ -25,8 +25,8 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"github.com/zorilla-grid/zorilla/gat"
-	"github.com/zorilla-grid/zorilla/gat/hint"
-	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
+	"github.com/zorilla-grid/zorilla/gat/x/hint"
+	"github.com/zorilla-grid/zorilla/gat/x/lazyregexp"
 )
 
 // signedLifetime is the validity of a token that is signed with an SSH key. It allows for differences between

@@ -19,7 +19,7 @@ import (
 	"github.com/zorilla-grid/zorilla/backends/rest"
 	"github.com/zorilla-grid/zorilla/backends/shell"
 	"github.com/zorilla-grid/zorilla/gat"
-	"github.com/zorilla-grid/zorilla/gat/backoff"
+	"github.com/zorilla-grid/zorilla/gat/x/backoff"
 )
 
 // relayProgram is the program of a relay. It is in Python, which UNICORE itself needs on a login node.

@@ -23,7 +23,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/backends/unicore"
 	"github.com/zorilla-grid/zorilla/gat"
-	"github.com/zorilla-grid/zorilla/gat/golden"
+	"github.com/zorilla-grid/zorilla/gat/x/golden"
 )
 
 // The job in the recorded responses, and the requests that concern it.

@@ -16,7 +16,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/internal/background"
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/terminal"
-	"github.com/zorilla-grid/zorilla/gat/hint"
+	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/launcher/frontend"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/workload"

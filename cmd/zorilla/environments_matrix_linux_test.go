@@ -16,7 +16,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/backends/testbed"
 	"github.com/zorilla-grid/zorilla/backends/testbed/long"
-	"github.com/zorilla-grid/zorilla/gat/shellquote"
+	"github.com/zorilla-grid/zorilla/gat/x/shellquote"
 )
 
 // TestEnvironmentsMatrix crosses kinds of environment, ways to start a program, and hosts. Each script creates one

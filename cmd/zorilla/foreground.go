@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/terminal"
-	"github.com/zorilla-grid/zorilla/gat/hint"
+	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/launcher/control"
 	"github.com/zorilla-grid/zorilla/launcher/frontend"
 	"github.com/zorilla-grid/zorilla/launcher/record"

@@ -21,7 +21,7 @@ import (
 	"golang.org/x/term"
 
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/terminal"
-	"github.com/zorilla-grid/zorilla/gat/hint"
+	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/workload"

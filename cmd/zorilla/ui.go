@@ -22,7 +22,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/internal/background"
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/terminal"
-	"github.com/zorilla-grid/zorilla/gat/hint"
+	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/web"

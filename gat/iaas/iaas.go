@@ -17,7 +17,7 @@ import (
 	"net/url"
 	"time"
 
-	"github.com/zorilla-grid/zorilla/gat/hint"
+	"github.com/zorilla-grid/zorilla/gat/x/hint"
 )
 
 // Lag is how long a provider may report a newly created resource as unknown.

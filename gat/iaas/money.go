@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/zorilla-grid/zorilla/gat/hint"
+	"github.com/zorilla-grid/zorilla/gat/x/hint"
 )
 
 // Money is an amount in millionths of a US dollar.

@@ -19,7 +19,7 @@ import (
 	"github.com/zorilla-grid/zorilla/backends/batch/pbs"
 	"github.com/zorilla-grid/zorilla/backends/local"
 	"github.com/zorilla-grid/zorilla/gat"
-	"github.com/zorilla-grid/zorilla/gat/golden"
+	"github.com/zorilla-grid/zorilla/gat/x/golden"
 	"github.com/zorilla-grid/zorilla/launcher/check"
 
 	"github.com/zorilla-grid/zorilla/launcher/runner"

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/zorilla-grid/zorilla/gat/hint"
+	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/launcher/provision/cloud"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 )

@@ -5,7 +5,7 @@ import (
 	"path"
 	"strings"
 
-	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
+	"github.com/zorilla-grid/zorilla/gat/x/lazyregexp"
 )
 
 // condaPackages maps programs to the conda packages that provide them, where the names differ or the channel

@@ -8,7 +8,7 @@ import (
 
 	"github.com/xrash/smetrics"
 
-	"github.com/zorilla-grid/zorilla/gat/hint"
+	"github.com/zorilla-grid/zorilla/gat/x/hint"
 )
 
 // Plural returns word if n is 1, and otherwise word with an "s" appended.

@@ -3,7 +3,7 @@ package record
 import (
 	"fmt"
 
-	"github.com/zorilla-grid/zorilla/gat/bytesize"
+	"github.com/zorilla-grid/zorilla/gat/x/bytesize"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/zorilla-grid/zorilla/gat/bytesize"
+	"github.com/zorilla-grid/zorilla/gat/x/bytesize"
 	"github.com/zorilla-grid/zorilla/pilot/executor/inventory"
 )
 

@@ -6,7 +6,7 @@ import (
 	"os"
 	"time"
 
-	"github.com/zorilla-grid/zorilla/gat/filelock"
+	"github.com/zorilla-grid/zorilla/gat/x/filelock"
 )
 
 // Lock locks the file at path exclusively until the returned file is closed. It returns [ErrRunning] if

@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
-	"github.com/zorilla-grid/zorilla/gat/filelock"
+	"github.com/zorilla-grid/zorilla/gat/x/filelock"
 )
 
 // pollsName is the subdirectory of the state directory that caches the answers of batch schedulers.

@@ -7,7 +7,7 @@ import (
 	"os"
 	"syscall"
 
-	"github.com/zorilla-grid/zorilla/gat/hint"
+	"github.com/zorilla-grid/zorilla/gat/x/hint"
 )
 
 // checkPrivate returns an error unless dir is a directory that belongs to the user and that other users

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
-	"github.com/zorilla-grid/zorilla/gat/golden"
+	"github.com/zorilla-grid/zorilla/gat/x/golden"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 )
 

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/zorilla-grid/zorilla/gat/hint"
+	"github.com/zorilla-grid/zorilla/gat/x/hint"
 )
 
 // A verdict is the result of evaluating a dependency.

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/zorilla-grid/zorilla/gat/golden"
+	"github.com/zorilla-grid/zorilla/gat/x/golden"
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/conda"
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/platform"
 )

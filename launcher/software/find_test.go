@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/zorilla-grid/zorilla/gat/golden"
+	"github.com/zorilla-grid/zorilla/gat/x/golden"
 )
 
 // writeFiles writes files below root, creating their directories. The keys are slash-separated paths.

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/zorilla-grid/zorilla/gat/golden"
-	"github.com/zorilla-grid/zorilla/gat/shellquote"
+	"github.com/zorilla-grid/zorilla/gat/x/golden"
+	"github.com/zorilla-grid/zorilla/gat/x/shellquote"
 )
 
 // scriptForms are ways to start a line. The file inner.sh and the makefile contain the line.

@@ -3,7 +3,7 @@ package tool
 import (
 	"strings"
 
-	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
+	"github.com/zorilla-grid/zorilla/gat/x/lazyregexp"
 )
 
 var (

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
+	"github.com/zorilla-grid/zorilla/gat/x/lazyregexp"
 	"github.com/zorilla-grid/zorilla/pilot/enter"
 	"github.com/zorilla-grid/zorilla/pilot/enter/restrict"
 	"github.com/zorilla-grid/zorilla/pilot/process/mountns"

@@ -11,8 +11,8 @@ import (
 
 	"golang.org/x/term"
 
-	"github.com/zorilla-grid/zorilla/gat/bytesize"
-	"github.com/zorilla-grid/zorilla/gat/hint"
+	"github.com/zorilla-grid/zorilla/gat/x/bytesize"
+	"github.com/zorilla-grid/zorilla/gat/x/hint"
 )
 
 // A File is an open [os.File].

@@ -10,7 +10,7 @@ import (
 	"net/netip"
 	"time"
 
-	"github.com/zorilla-grid/zorilla/gat/backoff"
+	"github.com/zorilla-grid/zorilla/gat/x/backoff"
 	"github.com/zorilla-grid/zorilla/overlay/ca"
 	"github.com/zorilla-grid/zorilla/overlay/liveness"
 	"github.com/zorilla-grid/zorilla/overlay/transport/throttle"

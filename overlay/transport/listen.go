@@ -14,7 +14,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/zorilla-grid/zorilla/gat/backoff"
+	"github.com/zorilla-grid/zorilla/gat/x/backoff"
 	"github.com/zorilla-grid/zorilla/overlay/ca"
 	"github.com/zorilla-grid/zorilla/overlay/transport/mux"
 	"github.com/zorilla-grid/zorilla/overlay/wire"

@@ -11,7 +11,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/zorilla-grid/zorilla/gat/backoff"
+	"github.com/zorilla-grid/zorilla/gat/x/backoff"
 	"github.com/zorilla-grid/zorilla/overlay/routing"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )

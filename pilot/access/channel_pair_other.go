@@ -6,7 +6,7 @@ import (
 	"errors"
 	"os"
 
-	"github.com/zorilla-grid/zorilla/gat/hint"
+	"github.com/zorilla-grid/zorilla/gat/x/hint"
 )
 
 // ChannelPair returns an error, because a socket cannot be used as standard input on this system.

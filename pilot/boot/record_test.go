@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
-	"github.com/zorilla-grid/zorilla/gat/golden"
+	"github.com/zorilla-grid/zorilla/gat/x/golden"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/boot"
 )

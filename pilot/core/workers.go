@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/zorilla-grid/zorilla/gat/backoff"
+	"github.com/zorilla-grid/zorilla/gat/x/backoff"
 	"github.com/zorilla-grid/zorilla/overlay/flood"
 	"github.com/zorilla-grid/zorilla/overlay/member"
 	"github.com/zorilla-grid/zorilla/overlay/wire"

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
+	"github.com/zorilla-grid/zorilla/gat/x/lazyregexp"
 	"github.com/zorilla-grid/zorilla/pilot/process/mountns"
 )
 

@@ -8,7 +8,7 @@ import (
 	"os/exec"
 	"sync"
 
-	"github.com/zorilla-grid/zorilla/gat/hint"
+	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/pilot/command"
 	"github.com/zorilla-grid/zorilla/pilot/engine"
 	"github.com/zorilla-grid/zorilla/pilot/enter"

@@ -11,8 +11,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/zorilla-grid/zorilla/gat/hint"
-	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
+	"github.com/zorilla-grid/zorilla/gat/x/hint"
+	"github.com/zorilla-grid/zorilla/gat/x/lazyregexp"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/isolation/discarded"
 	"github.com/zorilla-grid/zorilla/pilot/process/mountns"

@@ -11,7 +11,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/zorilla-grid/zorilla/gat/hint"
+	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/pilot/process/mountns"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )

@@ -12,7 +12,7 @@ import (
 	"strconv"
 	"sync"
 
-	"github.com/zorilla-grid/zorilla/gat/hint"
+	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/agent/roster"
 	"github.com/zorilla-grid/zorilla/pilot/boot"

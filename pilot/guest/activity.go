@@ -5,7 +5,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/zorilla-grid/zorilla/gat/shellquote"
+	"github.com/zorilla-grid/zorilla/gat/x/shellquote"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 

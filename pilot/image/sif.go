@@ -10,7 +10,7 @@ import (
 	"path"
 	"strings"
 
-	"github.com/zorilla-grid/zorilla/gat/hint"
+	"github.com/zorilla-grid/zorilla/gat/x/hint"
 )
 
 // A SIF file has a header, a table of descriptors, and the objects that they describe. All numbers are little-endian.

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"syscall"
 
-	"github.com/zorilla-grid/zorilla/gat/hint"
+	"github.com/zorilla-grid/zorilla/gat/x/hint"
 )
 
 // Errors for resource limits that users sometimes reach. Each includes a hint.

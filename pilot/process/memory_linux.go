@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/zorilla-grid/zorilla/gat/procstat"
+	"github.com/zorilla-grid/zorilla/gat/x/procstat"
 )
 
 // A worker's memory is polled, even if a control group also limits it. Per-process resource limits are

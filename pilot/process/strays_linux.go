@@ -11,8 +11,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/zorilla-grid/zorilla/gat/backoff"
-	"github.com/zorilla-grid/zorilla/gat/procstat"
+	"github.com/zorilla-grid/zorilla/gat/x/backoff"
+	"github.com/zorilla-grid/zorilla/gat/x/procstat"
 )
 
 // scratchVar is the variable that holds a worker's working directory. Along with the inherited lock, it

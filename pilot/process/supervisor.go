@@ -14,8 +14,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/zorilla-grid/zorilla/gat/backoff"
-	"github.com/zorilla-grid/zorilla/gat/hint"
+	"github.com/zorilla-grid/zorilla/gat/x/backoff"
+	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/pilot/process/mountns"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )

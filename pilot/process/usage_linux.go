@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/zorilla-grid/zorilla/gat/procstat"
+	"github.com/zorilla-grid/zorilla/gat/x/procstat"
 )
 
 // At a worker's exit the kernel reports only the memory of its largest process, and only the CPU time of

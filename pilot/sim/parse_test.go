@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/zorilla-grid/zorilla/gat/golden"
+	"github.com/zorilla-grid/zorilla/gat/x/golden"
 	"github.com/zorilla-grid/zorilla/pilot/sim"
 )
 

@@ -6,7 +6,7 @@ import (
 	"maps"
 	"time"
 
-	"github.com/zorilla-grid/zorilla/gat/backoff"
+	"github.com/zorilla-grid/zorilla/gat/x/backoff"
 	"github.com/zorilla-grid/zorilla/staging/changes"
 	"github.com/zorilla-grid/zorilla/staging/glob"
 	"github.com/zorilla-grid/zorilla/staging/snapshot"

@@ -16,7 +16,7 @@ import (
 
 	"github.com/zeebo/blake3"
 
-	"github.com/zorilla-grid/zorilla/gat/backoff"
+	"github.com/zorilla-grid/zorilla/gat/x/backoff"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 

@@ -9,7 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/zorilla-grid/zorilla/gat/filelock"
+	"github.com/zorilla-grid/zorilla/gat/x/filelock"
 )
 
 // maxFresh is the largest number of entries that one call to Freshen visits.

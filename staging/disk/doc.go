@@ -14,5 +14,5 @@
 //   - Many small files with few system calls: [DirCache] and [SmallReader].
 //   - Free space, and errors of a full disk: [Free] and [ErrFull].
 //
-// File locks are in package gat/filelock, because the backends need them too.
+// File locks are in package gat/x/filelock, because the backends need them too.
 package disk

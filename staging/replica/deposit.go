@@ -8,7 +8,7 @@ import (
 	"maps"
 	"time"
 
-	"github.com/zorilla-grid/zorilla/gat/backoff"
+	"github.com/zorilla-grid/zorilla/gat/x/backoff"
 	"github.com/zorilla-grid/zorilla/overlay/liveness"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )

@@ -7,7 +7,7 @@ import (
 	"io/fs"
 	"time"
 
-	"github.com/zorilla-grid/zorilla/gat/backoff"
+	"github.com/zorilla-grid/zorilla/gat/x/backoff"
 )
 
 // A notifier gets no events on this system, and only polls.

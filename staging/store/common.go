@@ -14,7 +14,7 @@ import (
 
 	"github.com/zeebo/blake3"
 
-	"github.com/zorilla-grid/zorilla/gat/filelock"
+	"github.com/zorilla-grid/zorilla/gat/x/filelock"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )

@@ -7,7 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/zorilla-grid/zorilla/gat/filelock"
+	"github.com/zorilla-grid/zorilla/gat/x/filelock"
 )
 
 func TestWaitForLiveHolderOnly(t *testing.T) {

@@ -10,7 +10,7 @@ import (
 	"os"
 	"time"
 
-	"github.com/zorilla-grid/zorilla/gat/bytesize"
+	"github.com/zorilla-grid/zorilla/gat/x/bytesize"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 

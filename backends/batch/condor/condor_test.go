@@ -13,7 +13,7 @@ import (
 	"github.com/zorilla-grid/zorilla/backends/batch/condor"
 	"github.com/zorilla-grid/zorilla/backends/local"
 	"github.com/zorilla-grid/zorilla/gat"
-	"github.com/zorilla-grid/zorilla/gat/golden"
+	"github.com/zorilla-grid/zorilla/gat/x/golden"
 )
 
 func recorded(t testing.TB, name string) string {

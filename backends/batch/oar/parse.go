@@ -10,7 +10,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/backends/batch"
 	"github.com/zorilla-grid/zorilla/gat"
-	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
+	"github.com/zorilla-grid/zorilla/gat/x/lazyregexp"
 )
 
 // A job is one entry in the output of oarstat -f -J. Depending on the database, numbers may be quoted.

@@ -8,7 +8,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/backends/batch"
 	"github.com/zorilla-grid/zorilla/gat"
-	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
+	"github.com/zorilla-grid/zorilla/gat/x/lazyregexp"
 )
 
 // siteFacts holds the facts about a site that are specific to Grid Engine.

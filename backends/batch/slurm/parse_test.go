@@ -9,7 +9,7 @@ import (
 	"github.com/zorilla-grid/zorilla/backends/batch/batchtest"
 	"github.com/zorilla-grid/zorilla/backends/batch/slurm"
 	"github.com/zorilla-grid/zorilla/gat"
-	"github.com/zorilla-grid/zorilla/gat/golden"
+	"github.com/zorilla-grid/zorilla/gat/x/golden"
 )
 
 func recorded(t testing.TB, name string) string {

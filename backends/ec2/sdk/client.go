@@ -32,8 +32,8 @@ import (
 
 	"github.com/zorilla-grid/zorilla/backends/ec2"
 	"github.com/zorilla-grid/zorilla/gat"
-	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/gat/iaas"
+	"github.com/zorilla-grid/zorilla/gat/x/hint"
 )
 
 // maxPages is the maximum number of calls for one listing.

@@ -15,7 +15,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
+	"github.com/zorilla-grid/zorilla/gat/x/lazyregexp"
 )
 
 // Trust holds the authorities of a CA directory. Each has a certificate HASH.0, the names that

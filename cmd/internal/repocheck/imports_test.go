@@ -57,13 +57,13 @@ var rules = []rule{
 		reason: "a front end submits jobs only through package frontend"},
 	{packages: "./...", except: "overlay/wire", never: "github.com/fxamacker/cbor/...",
 		reason: "only overlay/wire knows the encoding"},
-	{packages: pure, only: pure + " gat gat/iaas launcher/format", never: "net net/http/... os/... sync/... log/... syscall crypto/tls golang.org/x/sys/... gat/filelock gat/procstat",
+	{packages: pure, only: pure + " gat gat/iaas launcher/format", never: "net net/http/... os/... sync/... log/... syscall crypto/tls golang.org/x/sys/... gat/x/filelock gat/x/procstat",
 		reason: "a pure package has no I/O, lock or log"},
 }
 
 // anywhere lists the small packages that every rule's list of allowed imports includes implicitly.
 // They need only the standard library.
-const anywhere = "gat/backoff gat/bytesize gat/filelock gat/hint gat/lazyregexp gat/procstat gat/shellquote"
+const anywhere = "gat/x/backoff gat/x/bytesize gat/x/filelock gat/x/hint gat/x/lazyregexp gat/x/procstat gat/x/shellquote"
 
 // pure lists the packages that only make decisions. The simulator can run them.
 const pure = `
@@ -276,7 +276,7 @@ func inspectPure(pkg string, f *ast.File, imported map[string]string, report fun
 				break
 			}
 			from := imported[x.Name]
-			if strings.HasSuffix(from, "gat/backoff") && n.Sel.Name == "Sleep" {
+			if strings.HasSuffix(from, "gat/x/backoff") && n.Sel.Name == "Sleep" {
 				report("%s is pure and uses backoff.Sleep", pkg)
 			}
 			switch strings.TrimSuffix(from, "/v2") {

@@ -28,7 +28,7 @@ var foreignText = []string{
 	"backends/ssh.handshakeError",                  // x/crypto/ssh
 	"backends/ssh.noAuthority",                     // x/crypto/ssh
 	"cmd/zorilla/help.FlagMistake",                 // the flag parser
-	"gat/hint.Of",                                  // fmt.Errorf does not expose the context that it adds to its cause
+	"gat/x/hint.Of",                                // fmt.Errorf does not expose the context that it adds to its cause
 	"launcher/sites.tomlProblem",                   // the TOML parser
 	"launcher/software/internal/python.runCompile", // uv
 }

@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/help"
-	"github.com/zorilla-grid/zorilla/gat/golden"
+	"github.com/zorilla-grid/zorilla/gat/x/golden"
 )
 
 func TestPage(t *testing.T) {

@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/zorilla-grid/zorilla/gat/backoff"
+	"github.com/zorilla-grid/zorilla/gat/x/backoff"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/staging/spool"
 )

@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/term"
 
-	"github.com/zorilla-grid/zorilla/gat/hint"
+	"github.com/zorilla-grid/zorilla/gat/x/hint"
 )
 
 // A Table writes rows in aligned columns. If the table is wider than the terminal, its last column is

@@ -17,7 +17,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/backends/testbed"
-	"github.com/zorilla-grid/zorilla/gat/procstat"
+	"github.com/zorilla-grid/zorilla/gat/x/procstat"
 	"github.com/zorilla-grid/zorilla/launcher/e2e"
 	"github.com/zorilla-grid/zorilla/launcher/provision/binary"
 	"github.com/zorilla-grid/zorilla/pilot/process"

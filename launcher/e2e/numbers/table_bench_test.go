@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/backends/testbed"
-	"github.com/zorilla-grid/zorilla/gat/golden"
+	"github.com/zorilla-grid/zorilla/gat/x/golden"
 )
 
 // BenchmarkTable compares Zorilla with other tools, and prints the README's table:

@@ -9,8 +9,8 @@ import (
 	"runtime"
 	"strings"
 
-	"github.com/zorilla-grid/zorilla/gat/filelock"
-	"github.com/zorilla-grid/zorilla/gat/hint"
+	"github.com/zorilla-grid/zorilla/gat/x/filelock"
+	"github.com/zorilla-grid/zorilla/gat/x/hint"
 )
 
 // BackendName returns the file name of the program that serves a URL scheme.

@@ -16,7 +16,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/zorilla-grid/zorilla/gat/hint"
+	"github.com/zorilla-grid/zorilla/gat/x/hint"
 )
 
 // maxCached is the maximum number of files in the cache, which are pilot binaries and their compressed

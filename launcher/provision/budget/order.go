@@ -8,8 +8,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/gat/iaas"
+	"github.com/zorilla-grid/zorilla/gat/x/hint"
 )
 
 // An Order is one request for instances. Its exported fields never change.

@@ -13,9 +13,9 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
-	"github.com/zorilla-grid/zorilla/gat/backoff"
-	"github.com/zorilla-grid/zorilla/gat/hint"
 	"github.com/zorilla-grid/zorilla/gat/iaas"
+	"github.com/zorilla-grid/zorilla/gat/x/backoff"
+	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/provision/budget"
 	"github.com/zorilla-grid/zorilla/launcher/provision/cloud/bootstrap"

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/zorilla-grid/zorilla/gat/procstat"
+	"github.com/zorilla-grid/zorilla/gat/x/procstat"
 )
 
 // The guard removes a session's directory if no agent ever starts or all agents have died. It preserves

@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"github.com/zorilla-grid/zorilla/backends/testbed"
-	"github.com/zorilla-grid/zorilla/gat/golden"
+	"github.com/zorilla-grid/zorilla/gat/x/golden"
 	"github.com/zorilla-grid/zorilla/launcher/workload/command"
 )
 

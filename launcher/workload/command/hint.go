@@ -8,8 +8,8 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
-	"github.com/zorilla-grid/zorilla/gat/shellquote"
+	"github.com/zorilla-grid/zorilla/gat/x/lazyregexp"
+	"github.com/zorilla-grid/zorilla/gat/x/shellquote"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/tool"
 )

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/zorilla-grid/zorilla/gat/golden"
+	"github.com/zorilla-grid/zorilla/gat/x/golden"
 	"github.com/zorilla-grid/zorilla/launcher/workload/command"
 )
 

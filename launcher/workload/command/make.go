@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
+	"github.com/zorilla-grid/zorilla/gat/x/lazyregexp"
 )
 
 // followMake adds the calls that make may run if it gets the given arguments. The result is incomplete, because

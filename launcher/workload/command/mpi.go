@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
+	"github.com/zorilla-grid/zorilla/gat/x/lazyregexp"
 )
 
 // Starter returns the program in the command that starts many processes itself, such as mpirun or srun, or

@@ -9,10 +9,10 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/zorilla-grid/zorilla/gat/bytesize"
-	"github.com/zorilla-grid/zorilla/gat/hint"
-	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
-	"github.com/zorilla-grid/zorilla/gat/shellquote"
+	"github.com/zorilla-grid/zorilla/gat/x/bytesize"
+	"github.com/zorilla-grid/zorilla/gat/x/hint"
+	"github.com/zorilla-grid/zorilla/gat/x/lazyregexp"
+	"github.com/zorilla-grid/zorilla/gat/x/shellquote"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 )
 

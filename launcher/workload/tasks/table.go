@@ -10,7 +10,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
+	"github.com/zorilla-grid/zorilla/gat/x/lazyregexp"
 )
 
 // TableName is the name of the file in an output directory that lists the outcome of each task.

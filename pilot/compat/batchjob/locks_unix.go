@@ -13,8 +13,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/zorilla-grid/zorilla/gat/filelock"
-	"github.com/zorilla-grid/zorilla/gat/hint"
+	"github.com/zorilla-grid/zorilla/gat/x/filelock"
+	"github.com/zorilla-grid/zorilla/gat/x/hint"
 )
 
 // The processes of srun hold record locks (fcntl(2)). Such a lock survives exec, and is released when its

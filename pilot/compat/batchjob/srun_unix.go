@@ -16,7 +16,7 @@ import (
 	"strings"
 	"syscall"
 
-	"github.com/zorilla-grid/zorilla/gat/hint"
+	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/pilot/compat/getopt"
 	"github.com/zorilla-grid/zorilla/pilot/compat/mpi"
 )

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/zorilla-grid/zorilla/gat/filelock"
+	"github.com/zorilla-grid/zorilla/gat/x/filelock"
 	"github.com/zorilla-grid/zorilla/pilot/executor/inventory"
 	"github.com/zorilla-grid/zorilla/pilot/executor/runtimes/native"
 	"github.com/zorilla-grid/zorilla/staging/disk"

@@ -9,7 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/zorilla-grid/zorilla/gat/filelock"
+	"github.com/zorilla-grid/zorilla/gat/x/filelock"
 	"github.com/zorilla-grid/zorilla/pilot/enter/filter"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )

@@ -9,7 +9,7 @@ import (
 	"io"
 	"strings"
 
-	"github.com/zorilla-grid/zorilla/gat/hint"
+	"github.com/zorilla-grid/zorilla/gat/x/hint"
 )
 
 // Limits on how much of a jar is read. They keep a malicious archive from consuming much time or memory.

@@ -6,7 +6,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/zorilla-grid/zorilla/gat/procstat"
+	"github.com/zorilla-grid/zorilla/gat/x/procstat"
 )
 
 // Now returns the time since an arbitrary origin. It reads CLOCK_BOOTTIME, which includes the time during

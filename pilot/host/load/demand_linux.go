@@ -7,7 +7,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/zorilla-grid/zorilla/gat/procstat"
+	"github.com/zorilla-grid/zorilla/gat/x/procstat"
 	"github.com/zorilla-grid/zorilla/pilot/host/clock"
 )
 

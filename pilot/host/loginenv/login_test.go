@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/gattest"
-	"github.com/zorilla-grid/zorilla/gat/golden"
+	"github.com/zorilla-grid/zorilla/gat/x/golden"
 	"github.com/zorilla-grid/zorilla/pilot/host/loginenv"
 )
 

@@ -22,8 +22,8 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/zorilla-grid/zorilla/gat/bytesize"
-	"github.com/zorilla-grid/zorilla/gat/hint"
+	"github.com/zorilla-grid/zorilla/gat/x/bytesize"
+	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/pilot/image"
 	"github.com/zorilla-grid/zorilla/pilot/vm"
 	"github.com/zorilla-grid/zorilla/staging/disk"

@@ -13,7 +13,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
+	"github.com/zorilla-grid/zorilla/gat/x/lazyregexp"
 )
 
 // ErrChecksum is wrapped by the error for a file that differs from the appliance's manifest.

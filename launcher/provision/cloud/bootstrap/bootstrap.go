@@ -16,7 +16,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/zorilla-grid/zorilla/gat/shellquote"
+	"github.com/zorilla-grid/zorilla/gat/x/shellquote"
 	"github.com/zorilla-grid/zorilla/launcher/provision/budget"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/zorilla-grid/zorilla/gat/hint"
+	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/session"
 	"github.com/zorilla-grid/zorilla/launcher/sites"

@@ -14,7 +14,7 @@ import (
 
 	"github.com/jdx/go-netrc"
 
-	"github.com/zorilla-grid/zorilla/gat/hint"
+	"github.com/zorilla-grid/zorilla/gat/x/hint"
 )
 
 // An Access holds the user's settings for downloads from one kind of registry. The zero value has none.

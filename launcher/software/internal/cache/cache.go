@@ -18,8 +18,8 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/zorilla-grid/zorilla/gat/filelock"
-	"github.com/zorilla-grid/zorilla/gat/hint"
+	"github.com/zorilla-grid/zorilla/gat/x/filelock"
+	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/localfs"
 	"github.com/zorilla-grid/zorilla/pilot/executor/install"
 	"github.com/zorilla-grid/zorilla/staging/disk"

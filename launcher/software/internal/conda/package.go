@@ -16,7 +16,7 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
+	"github.com/zorilla-grid/zorilla/gat/x/lazyregexp"
 	"github.com/zorilla-grid/zorilla/launcher/tool"
 )
 

@@ -11,7 +11,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/zorilla-grid/zorilla/gat/hint"
+	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/conda"
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/condafile"
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/pydist"

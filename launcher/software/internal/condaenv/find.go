@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/zorilla-grid/zorilla/gat/hint"
+	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/localfs"
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/python"
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/source"

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/zorilla-grid/zorilla/gat/hint"
+	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/imageref"
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/source"
 	"github.com/zorilla-grid/zorilla/overlay/wire"

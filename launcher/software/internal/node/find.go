@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 	"slices"
 
-	"github.com/zorilla-grid/zorilla/gat/hint"
+	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/localfs"
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/source"
 	"github.com/zorilla-grid/zorilla/launcher/workload/command"

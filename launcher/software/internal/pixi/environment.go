@@ -6,7 +6,7 @@ import (
 	"io"
 	"path/filepath"
 
-	"github.com/zorilla-grid/zorilla/gat/hint"
+	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/conda"
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/condaenv"
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/pydist"

@@ -11,8 +11,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/zorilla-grid/zorilla/gat/hint"
-	"github.com/zorilla-grid/zorilla/gat/shellquote"
+	"github.com/zorilla-grid/zorilla/gat/x/hint"
+	"github.com/zorilla-grid/zorilla/gat/x/shellquote"
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/conda"
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/condaenv"
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/condafile"

@@ -15,7 +15,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
+	"github.com/zorilla-grid/zorilla/gat/x/lazyregexp"
 )
 
 // An Archive writes a zip file whose bytes depend only on the names, contents and executable bits of its files.

@@ -9,7 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 
-	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
+	"github.com/zorilla-grid/zorilla/gat/x/lazyregexp"
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/pydist"
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/source"
 	"github.com/zorilla-grid/zorilla/launcher/workload/project"

@@ -11,8 +11,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/zorilla-grid/zorilla/gat/hint"
-	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
+	"github.com/zorilla-grid/zorilla/gat/x/hint"
+	"github.com/zorilla-grid/zorilla/gat/x/lazyregexp"
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/localfs"
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/source"
 	"github.com/zorilla-grid/zorilla/launcher/workload/command"

@@ -18,7 +18,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/zorilla-grid/zorilla/gat/hint"
+	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/cache"
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/localfs"
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/platform"

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/zorilla-grid/zorilla/gat/hint"
+	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/localfs"
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/pydist"
 	"github.com/zorilla-grid/zorilla/launcher/workload/command"

@@ -12,8 +12,8 @@ import (
 	"github.com/pelletier/go-toml/v2"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/zorilla-grid/zorilla/gat/hint"
-	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
+	"github.com/zorilla-grid/zorilla/gat/x/hint"
+	"github.com/zorilla-grid/zorilla/gat/x/lazyregexp"
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/cache"
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/libraries"
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/localfs"

@@ -3,7 +3,7 @@ package source
 import (
 	"path/filepath"
 
-	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
+	"github.com/zorilla-grid/zorilla/gat/x/lazyregexp"
 	"github.com/zorilla-grid/zorilla/launcher/workload/command"
 	"github.com/zorilla-grid/zorilla/launcher/workload/project"
 )

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/zorilla-grid/zorilla/gat/lazyregexp"
+	"github.com/zorilla-grid/zorilla/gat/x/lazyregexp"
 )
 
 // instructionSet matches the processor features that add instructions which compilers generate, on x86-64 and

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/zorilla-grid/zorilla/gat/shellquote"
+	"github.com/zorilla-grid/zorilla/gat/x/shellquote"
 )
 
 func ExampleJoinReadable() {

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/zorilla-grid/zorilla/gat/hint"
+	"github.com/zorilla-grid/zorilla/gat/x/hint"
 )
 
 func TestHintsSurviveWrapping(t *testing.T) {

@@ -20,7 +20,7 @@ import (
 	"os"
 	"time"
 
-	"github.com/zorilla-grid/zorilla/gat/backoff"
+	"github.com/zorilla-grid/zorilla/gat/x/backoff"
 )
 
 // A Mode specifies whether other locks may be held at the same time.
