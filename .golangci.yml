@@ -58,7 +58,7 @@ linters:
           pilot/executor/install/(activate|install|platform|recipe)\\.go|\
           pilot/executor/inventory/|\
           pilot/image/|\
-          pilot/isolation/discarded/|\
+          pilot/internal/discarded/|\
           pilot/process/workdir\\.go|\
           pilot/vm/(appliance/|hardware\\.go|mirror)|\
           launcher/software/internal/images/)"

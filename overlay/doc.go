@@ -162,7 +162,7 @@
 //	pilot/core TestPilotFollowsOnlyValidManager
 //	pilot/core TestPowersOfAManager
 //	pilot/core/sweep TestResultsOutsideTheShare
-//	pilot/hub/grow TestMandatedPilots
+//	pilot/hub/internal/grow TestMandatedPilots
 //
 // Managers lend each other tasks, but only among the partners that the launcher has named in their appointments.
 // Those are sites that may run the sweep and reach each other, and never guests. A loan has only indices into the
@@ -194,7 +194,7 @@
 //
 //	pilot/core TestSiteAllotmentLimitsWorkers
 //	pilot/core TestLyingPilot
-//	launcher/runner TestQueueClaims
+//	launcher/internal/runner TestQueueClaims
 //
 // A pilot can report results only for the tasks that it was assigned. It accepts tasks only from
 // the primary of a job for which it has workers.
@@ -225,7 +225,7 @@
 // pilots with a grant.
 //
 //	staging/snapshot TestEncrypted
-//	launcher/results/checkpoints TestAcceptsOnlyAuthorizedDeposits
+//	launcher/internal/checkpoints TestAcceptsOnlyAuthorizedDeposits
 //	staging/replica TestStrangers
 //	staging/snapshot TestHostileVersions
 //
@@ -258,13 +258,13 @@
 //
 //	pilot TestRogueMember
 //	pilot TestOnlyWorkerZeroCommands
-//	launcher/runner TestServePilot
+//	launcher/internal/runner TestServePilot
 //	pilot/access TestFromOwnUser
 //
 // A valid message of the wrong kind ends its stream, and has no other effect.
 //
 //	pilot TestWrongKinds
-//	launcher/runner TestWrongKinds
+//	launcher/internal/runner TestWrongKinds
 //	overlay/hostile TestEveryReaderIsTested
 //
 // # Guests
@@ -360,7 +360,7 @@
 // All jobs together stay within the guest's limits. The pilot and its workers are pinned to the guest's cores.
 // A sandbox cannot change its cores or raise its priority, and lacks the system calls that hide memory or
 // allocate disk space at once. Memory, disk space, threads and process sessions are polled, and the jobs that
-// use most are evicted. Package pilot/host/quota lists what the polls miss. All bytes on the guest's
+// use most are evicted. Package pilot/internal/quota lists what the polls miss. All bytes on the guest's
 // connections count against its bandwidth.
 //
 //	cmd/zorilla TestScripts
@@ -368,11 +368,11 @@
 //	pilot TestGuestLimitsJobNetwork
 //	pilot/core TestScenarios
 //	pilot/enter TestLimits
-//	pilot/host/quota TestCheck
-//	pilot/host/quota TestShortage
-//	pilot/host/quota TestFiles
-//	pilot/host/quota TestDiskLoss
-//	pilot/host/quota TestProcesses
+//	pilot/internal/quota TestCheck
+//	pilot/internal/quota TestShortage
+//	pilot/internal/quota TestFiles
+//	pilot/internal/quota TestDiskLoss
+//	pilot/internal/quota TestProcesses
 //	overlay/transport/throttle TestConn
 //
 // With --when-idle, workers run at idle priority. They are killed within 5 s when the owner's programs keep
@@ -398,7 +398,7 @@
 //
 //	pilot/core TestHubIsolatesGuest
 //	overlay/transport TestNoPunchWithGuest
-//	pilot/agent/roster TestGuestGetsNoAddresses
+//	pilot/internal/roster TestGuestGetsNoAddresses
 //	pilot/core TestGuestNameIsPlain
 //
 // No other site depends on a guest. A guest is never a manager or a holder of checkpoints, and it exchanges
@@ -406,10 +406,10 @@
 // restored elsewhere only with --trust-guests.
 //
 //	pilot/core TestGuestIsNoManager
-//	launcher/results/checkpoints TestGuestHoldsNoCheckpoints
-//	staging/swarm/picker TestGuestsHaveTheirOwnSwarm
+//	launcher/internal/checkpoints TestGuestHoldsNoCheckpoints
+//	staging/swarm/internal/picker TestGuestsHaveTheirOwnSwarm
 //	overlay/transport TestStreamsClosedToGuests
-//	launcher/results/checkpoints TestGuestCheckpointStaysAtGuest
+//	launcher/internal/checkpoints TestGuestCheckpointStaysAtGuest
 //
 // A guest gets at most 256 workers of a job, and one new worker a second after the first 1,024. A guest at
 // which workers do not start or get lost is excluded from the job, also if it joins again, and the job
@@ -447,16 +447,16 @@
 // pilots, which then refuse the guest's other nodes although their certificates are valid. A hub closes
 // their connections within a second. A launcher that takes the session over keeps the list.
 //
-//	launcher/session TestRevokedGuestStaysOut
-//	launcher/session TestGuestHasOneNode
-//	launcher/session TestNextLauncherKeepsTheGuests
+//	launcher/internal/session TestRevokedGuestStaysOut
+//	launcher/internal/session TestGuestHasOneNode
+//	launcher/internal/session TestNextLauncherKeepsTheGuests
 //	overlay/member TestExpulsionReachesAllNodes
 //	overlay/member TestOnlyLauncherExpels
 //	overlay/transport TestExpelledGuestIsRefused
 //
 // A guest can delay the end of the session by at most two seconds.
 //
-//	launcher/session TestGuestCannotDelayTheEnd
+//	launcher/internal/session TestGuestCannotDelayTheEnd
 //
 // # Limits
 //

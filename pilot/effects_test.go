@@ -19,10 +19,10 @@ import (
 // effectHandlers lists, for each role that the comments of core.Effects may name, the directories
 // with that role's handlers.
 var effectHandlers = map[string][]string{
-	"all":      {"agent", "agent/roster"},
+	"all":      {"agent", "internal/roster"},
 	"pilot":    {".", "executor"},
 	"hub":      {"hub"},
-	"launcher": {"../launcher/runner", "../launcher/session"},
+	"launcher": {"../launcher/internal/runner", "../launcher/internal/session"},
 }
 
 // Every field of core.Effects must name the roles that handle it, and each of those roles must have

@@ -15,7 +15,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat/x/backoff"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
-	"github.com/zorilla-grid/zorilla/staging/compress"
+	"github.com/zorilla-grid/zorilla/staging/internal/compress"
 )
 
 // Limits on the outstanding requests of one stream.

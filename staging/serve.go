@@ -13,7 +13,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
-	"github.com/zorilla-grid/zorilla/staging/compress"
+	"github.com/zorilla-grid/zorilla/staging/internal/compress"
 )
 
 // Limits of a stream on which a peer downloads chunks and manifests.

@@ -18,12 +18,12 @@ import (
 	"github.com/zorilla-grid/zorilla/backends/batch/slurm"
 	"github.com/zorilla-grid/zorilla/backends/ec2"
 	"github.com/zorilla-grid/zorilla/backends/gram"
+	"github.com/zorilla-grid/zorilla/backends/internal/sshconfig"
 	"github.com/zorilla-grid/zorilla/backends/k8s"
 	"github.com/zorilla-grid/zorilla/backends/local"
 	"github.com/zorilla-grid/zorilla/backends/openssh"
 	"github.com/zorilla-grid/zorilla/backends/plugin"
 	"github.com/zorilla-grid/zorilla/backends/ssh"
-	"github.com/zorilla-grid/zorilla/backends/ssh/sshconfig"
 	"github.com/zorilla-grid/zorilla/backends/unicore"
 	"github.com/zorilla-grid/zorilla/gat"
 )

@@ -12,8 +12,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/zorilla-grid/zorilla/backends/gram/gsi"
-	"github.com/zorilla-grid/zorilla/backends/rest"
+	"github.com/zorilla-grid/zorilla/backends/internal/gsi"
+	"github.com/zorilla-grid/zorilla/backends/internal/rest"
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
 )

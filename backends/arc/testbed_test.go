@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/backends/arc"
-	"github.com/zorilla-grid/zorilla/backends/rest"
+	"github.com/zorilla-grid/zorilla/backends/internal/rest"
 	"github.com/zorilla-grid/zorilla/backends/testbed"
 	"github.com/zorilla-grid/zorilla/backends/testbed/arcce"
 	"github.com/zorilla-grid/zorilla/backends/testbed/gatekeeper"

@@ -12,7 +12,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/zorilla-grid/zorilla/backends/gram/gsi"
+	"github.com/zorilla-grid/zorilla/backends/internal/gsi"
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/gat/x/lazyregexp"

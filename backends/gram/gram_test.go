@@ -21,7 +21,7 @@ import (
 	"github.com/youmark/pkcs8"
 
 	"github.com/zorilla-grid/zorilla/backends/gram"
-	"github.com/zorilla-grid/zorilla/backends/gram/gsi"
+	"github.com/zorilla-grid/zorilla/backends/internal/gsi"
 	"github.com/zorilla-grid/zorilla/backends/testbed/gatekeeper"
 	"github.com/zorilla-grid/zorilla/gat"
 )

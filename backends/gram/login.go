@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/zorilla-grid/zorilla/backends/gram/gsi"
+	"github.com/zorilla-grid/zorilla/backends/internal/gsi"
 	"github.com/zorilla-grid/zorilla/gat"
 )
 

@@ -13,7 +13,7 @@ import (
 
 	"github.com/hashicorp/go-retryablehttp"
 
-	"github.com/zorilla-grid/zorilla/backends/gram/gsi"
+	"github.com/zorilla-grid/zorilla/backends/internal/gsi"
 	"github.com/zorilla-grid/zorilla/gat"
 )
 

@@ -17,7 +17,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/backends/gram"
-	"github.com/zorilla-grid/zorilla/backends/gram/gsi"
+	"github.com/zorilla-grid/zorilla/backends/internal/gsi"
 	"github.com/zorilla-grid/zorilla/backends/testbed"
 	"github.com/zorilla-grid/zorilla/backends/testbed/gatekeeper"
 	"github.com/zorilla-grid/zorilla/backends/testbed/load"

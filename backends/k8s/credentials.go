@@ -16,7 +16,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/zorilla-grid/zorilla/backends/rest"
+	"github.com/zorilla-grid/zorilla/backends/internal/rest"
 	"github.com/zorilla-grid/zorilla/gat"
 )
 

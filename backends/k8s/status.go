@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/zorilla-grid/zorilla/backends/rest"
+	"github.com/zorilla-grid/zorilla/backends/internal/rest"
 	"github.com/zorilla-grid/zorilla/gat"
 )
 

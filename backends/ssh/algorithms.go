@@ -7,7 +7,7 @@ import (
 
 	gossh "golang.org/x/crypto/ssh"
 
-	"github.com/zorilla-grid/zorilla/backends/ssh/sshconfig"
+	"github.com/zorilla-grid/zorilla/backends/internal/sshconfig"
 )
 
 // ciphers lists the ciphers in order of preference: authenticated ones first, and cheaper ones first

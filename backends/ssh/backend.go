@@ -8,8 +8,8 @@ import (
 	"net/url"
 	"os"
 
+	"github.com/zorilla-grid/zorilla/backends/internal/sshconfig"
 	"github.com/zorilla-grid/zorilla/backends/shell"
-	"github.com/zorilla-grid/zorilla/backends/ssh/sshconfig"
 	"github.com/zorilla-grid/zorilla/gat"
 )
 

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/zorilla-grid/zorilla/backends/ssh/sshconfig"
+	"github.com/zorilla-grid/zorilla/backends/internal/sshconfig"
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
 )

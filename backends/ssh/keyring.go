@@ -12,7 +12,7 @@ import (
 
 	gossh "golang.org/x/crypto/ssh"
 
-	"github.com/zorilla-grid/zorilla/backends/ssh/sshconfig"
+	"github.com/zorilla-grid/zorilla/backends/internal/sshconfig"
 	"github.com/zorilla-grid/zorilla/gat"
 )
 

@@ -13,7 +13,7 @@ import (
 	gossh "golang.org/x/crypto/ssh"
 	"golang.org/x/crypto/ssh/knownhosts"
 
-	"github.com/zorilla-grid/zorilla/backends/ssh/sshconfig"
+	"github.com/zorilla-grid/zorilla/backends/internal/sshconfig"
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/x/filelock"
 )

@@ -16,7 +16,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/backends/batch"
 	"github.com/zorilla-grid/zorilla/backends/batch/slurm"
-	"github.com/zorilla-grid/zorilla/backends/rest"
+	"github.com/zorilla-grid/zorilla/backends/internal/rest"
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/x/backoff"
 	"github.com/zorilla-grid/zorilla/gat/x/hint"

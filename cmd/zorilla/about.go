@@ -8,7 +8,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/zorilla-grid/zorilla/cmd/zorilla/help"
+	"github.com/zorilla-grid/zorilla/cmd/zorilla/internal/help"
 )
 
 func versionCommand(stdout *os.File) *cli.Command {

@@ -17,8 +17,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/zorilla-grid/zorilla/cmd/zorilla/terminal"
-	"github.com/zorilla-grid/zorilla/cmd/zorilla/terminal/terminaltest"
+	"github.com/zorilla-grid/zorilla/cmd/zorilla/internal/terminal"
+	"github.com/zorilla-grid/zorilla/cmd/zorilla/internal/terminal/terminaltest"
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/launcher/control"
 	"github.com/zorilla-grid/zorilla/launcher/record"

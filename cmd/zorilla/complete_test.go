@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/zorilla-grid/zorilla/cmd/zorilla/help"
+	"github.com/zorilla-grid/zorilla/cmd/zorilla/internal/help"
 )
 
 // TestShellCompletion runs the completion scripts in the shells that are installed.

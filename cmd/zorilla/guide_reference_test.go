@@ -19,7 +19,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/urfave/cli/v2"
 
-	"github.com/zorilla-grid/zorilla/cmd/zorilla/help"
+	"github.com/zorilla-grid/zorilla/cmd/zorilla/internal/help"
 	"github.com/zorilla-grid/zorilla/gat/x/golden"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 )

@@ -7,7 +7,7 @@ import (
 	"io"
 	"time"
 
-	"github.com/zorilla-grid/zorilla/cmd/zorilla/terminal"
+	"github.com/zorilla-grid/zorilla/cmd/zorilla/internal/terminal"
 	"github.com/zorilla-grid/zorilla/launcher/control"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 )

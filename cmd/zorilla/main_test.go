@@ -25,10 +25,10 @@ import (
 	"github.com/zorilla-grid/zorilla/backends/testbed/load"
 	"github.com/zorilla-grid/zorilla/backends/testbed/long"
 	"github.com/zorilla-grid/zorilla/launcher/control"
+	"github.com/zorilla-grid/zorilla/launcher/frontend"
 	"github.com/zorilla-grid/zorilla/launcher/provision"
 	"github.com/zorilla-grid/zorilla/launcher/provision/binary"
 	"github.com/zorilla-grid/zorilla/launcher/record"
-	"github.com/zorilla-grid/zorilla/launcher/runner"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/slurm/commands"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
@@ -321,7 +321,12 @@ func leftoverProcesses(work string) (left []string) {
 // Each example dialect is valid, and produces a job script and shell commands.
 func TestExampleDialects(t *testing.T) {
 	t.Parallel()
-	files, err := filepath.Glob(filepath.Join("..", "..", "examples", "dialects", "*.toml"))
+	examples, err := filepath.Abs(filepath.Join("..", "..", "examples"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	hello := filepath.Join(examples, "hello")
+	files, err := filepath.Glob(filepath.Join(examples, "dialects", "*.toml"))
 	if err != nil || len(files) == 0 {
 		t.Fatalf("%d files, %v", len(files), err)
 	}
@@ -335,8 +340,8 @@ func TestExampleDialects(t *testing.T) {
 			if len(file.Dialects) != 1 || len(file.List) != 1 {
 				t.Fatalf("%d dialects and %d sites, want one of each", len(file.Dialects), len(file.List))
 			}
-			app := filepath.Join("..", "..", "examples", "hello", "hello.sh")
-			p, err := runner.PlanRun(t.Context(), runner.Config{Sites: file.List, Access: sites.Access{Backends: catalog.Backends()}}, workload.Job{App: app, Workers: 1}, runner.Options{})
+			cfg := frontend.Config{Machines: workload.Machines{Dir: hello, SitesFile: path, New: true}, StateDir: t.TempDir()}
+			p, err := frontend.Plan(t.Context(), cfg, workload.FullSpec{Spec: workload.Spec{Command: []string{"./hello.sh"}, Dir: hello, Workers: 1}})
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -8,7 +8,7 @@ import (
 	"sync"
 
 	"github.com/zorilla-grid/zorilla/backends/all"
-	"github.com/zorilla-grid/zorilla/cmd/zorilla/terminal"
+	"github.com/zorilla-grid/zorilla/cmd/zorilla/internal/terminal"
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/launcher/control"

@@ -16,7 +16,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/backends/testbed"
 	"github.com/zorilla-grid/zorilla/backends/testbed/long"
-	"github.com/zorilla-grid/zorilla/cmd/zorilla/terminal/terminaltest"
+	"github.com/zorilla-grid/zorilla/cmd/zorilla/internal/terminal/terminaltest"
 	"github.com/zorilla-grid/zorilla/launcher/control"
 	"github.com/zorilla-grid/zorilla/launcher/daemon"
 	"github.com/zorilla-grid/zorilla/launcher/e2e"

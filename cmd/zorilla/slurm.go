@@ -17,7 +17,7 @@ import (
 	"golang.org/x/term"
 
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/internal/background"
-	"github.com/zorilla-grid/zorilla/cmd/zorilla/terminal"
+	"github.com/zorilla-grid/zorilla/cmd/zorilla/internal/terminal"
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/gat/x/shellquote"
 	"github.com/zorilla-grid/zorilla/launcher/format"

@@ -6,7 +6,7 @@ import (
 	"io"
 	"testing"
 
-	"github.com/zorilla-grid/zorilla/launcher/control/controltest"
+	"github.com/zorilla-grid/zorilla/launcher/internal/controltest"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 )
 

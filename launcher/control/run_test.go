@@ -16,7 +16,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/zorilla-grid/zorilla/gat"
-	"github.com/zorilla-grid/zorilla/launcher/control/controltest"
+	"github.com/zorilla-grid/zorilla/launcher/internal/controltest"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 )
 

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/launcher/control"
-	"github.com/zorilla-grid/zorilla/launcher/control/controltest"
+	"github.com/zorilla-grid/zorilla/launcher/internal/controltest"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 )
 

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/iaas"
-	"github.com/zorilla-grid/zorilla/launcher/provision/cloud/cloudtest"
+	"github.com/zorilla-grid/zorilla/launcher/provision/internal/cloudtest"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/record/receipt"
 	"github.com/zorilla-grid/zorilla/launcher/sites"

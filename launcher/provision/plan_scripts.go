@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/zorilla-grid/zorilla/launcher/provision/cloud/bootstrap"
 	"github.com/zorilla-grid/zorilla/launcher/provision/host"
+	"github.com/zorilla-grid/zorilla/launcher/provision/internal/bootstrap"
 )
 
 // ScriptPlan describes one of the launcher's own shell scripts. Only its arguments differ between runs.

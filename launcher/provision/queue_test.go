@@ -15,7 +15,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/gatmem"
 	"github.com/zorilla-grid/zorilla/gat/x/backoff"
 	"github.com/zorilla-grid/zorilla/launcher/provision"
-	"github.com/zorilla-grid/zorilla/launcher/provision/host/hosttest"
+	"github.com/zorilla-grid/zorilla/launcher/provision/internal/hosttest"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/overlay/wire"

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
-	"github.com/zorilla-grid/zorilla/launcher/provision/host/hosttest"
+	"github.com/zorilla-grid/zorilla/launcher/provision/internal/hosttest"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/pilot/boot"
 )

@@ -14,8 +14,8 @@ import (
 	"github.com/google/go-cmp/cmp/cmpopts"
 
 	"github.com/zorilla-grid/zorilla/launcher/control"
-	"github.com/zorilla-grid/zorilla/launcher/control/controltest"
 	"github.com/zorilla-grid/zorilla/launcher/frontend"
+	"github.com/zorilla-grid/zorilla/launcher/internal/controltest"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/launcher/workload/jobscript"

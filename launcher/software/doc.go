@@ -21,7 +21,7 @@
 // as for node_modules or a patched package. Workers on this machine use an installed environment in place.
 //
 // This package resolves no versions itself. It runs uv, Poetry, pixi, Julia, jlink, and the user's conda, mamba or
-// micromamba. Package [github.com/zorilla-grid/zorilla/launcher/tool] starts them, and confines them if the project is
+// micromamba. Package [github.com/zorilla-grid/zorilla/launcher/internal/tool] starts them, and confines them if the project is
 // not trusted. Credentials are used only for downloads to this machine, and are never sent to a site.
 //
 // # Internal packages

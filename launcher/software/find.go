@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
+	"github.com/zorilla-grid/zorilla/launcher/internal/command"
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/cache"
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/conda"
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/condaenv"
@@ -17,7 +18,6 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/pytool"
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/renv"
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/source"
-	"github.com/zorilla-grid/zorilla/launcher/workload/command"
 	"github.com/zorilla-grid/zorilla/staging/envdir"
 )
 

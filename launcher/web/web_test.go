@@ -13,10 +13,10 @@ import (
 	"testing"
 
 	"github.com/zorilla-grid/zorilla/launcher/control"
+	"github.com/zorilla-grid/zorilla/launcher/internal/viewtest"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/web"
 	"github.com/zorilla-grid/zorilla/launcher/web/view"
-	"github.com/zorilla-grid/zorilla/launcher/web/view/viewtest"
 	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
 )
 

@@ -5,7 +5,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/zorilla-grid/zorilla/launcher/tool"
+	"github.com/zorilla-grid/zorilla/launcher/internal/tool"
 	"github.com/zorilla-grid/zorilla/pilot/executor/install"
 	"github.com/zorilla-grid/zorilla/pilot/executor/inventory"
 	"github.com/zorilla-grid/zorilla/pilot/executor/searchpath"

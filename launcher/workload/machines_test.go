@@ -4,7 +4,7 @@ import (
 	"reflect"
 	"testing"
 
-	"github.com/zorilla-grid/zorilla/launcher/control/controltest"
+	"github.com/zorilla-grid/zorilla/launcher/internal/controltest"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 )
 

@@ -28,10 +28,10 @@ func TestMessagesHasEveryKind(t *testing.T) {
 // Every package that reads from the wire has a test with a hostile peer.
 func TestEveryReaderIsTested(t *testing.T) {
 	elsewhere := map[string]string{
-		"pilot/network":   "TestWrongKinds in package pilot covers its handler",
-		"pilot/hub/grow":  "the package reads only its own file",
-		"pilot/engine":    "the package reads only the attributes from its own stub; package command reads the rest",
-		"launcher/python": "the package reads only data that the launcher wrote to its socket",
+		"pilot/network":           "TestWrongKinds in package pilot covers its handler",
+		"pilot/hub/internal/grow": "the package reads only its own file",
+		"pilot/internal/engine":   "the package reads only the attributes from its own stub; package command reads the rest",
+		"launcher/python":         "the package reads only data that the launcher wrote to its socket",
 	}
 	reads := regexp.MustCompile(`wire\.Read(Frame|As|Value|Answer)?\b|transport\.(Call|Exchange|Receive|ReadRequest|Handle|HandleStream)[\[(]`)
 	root := os.DirFS("../..")

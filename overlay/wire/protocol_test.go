@@ -21,7 +21,7 @@ var protocolDigests = map[int]string{
 }
 
 // messagePackages lists the packages that declare messages between nodes.
-var messagePackages = []string{"overlay/wire", "pilot/access", "pilot/agent/roster", "pilot/network", "staging/replica"}
+var messagePackages = []string{"overlay/wire", "pilot/access", "pilot/internal/roster", "pilot/network", "staging/replica"}
 
 // A guest runs another build than its launcher, so every change of the messages needs a new version.
 // This test cannot see a change in the meaning of a field, or in an encoding that is written by hand.

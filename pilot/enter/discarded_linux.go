@@ -5,7 +5,7 @@ import (
 	"os"
 	"time"
 
-	"github.com/zorilla-grid/zorilla/pilot/isolation/discarded"
+	"github.com/zorilla-grid/zorilla/pilot/internal/discarded"
 )
 
 // reportTimeout limits the search for discarded files, with which the program's remaining processes can interfere.

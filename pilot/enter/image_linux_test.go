@@ -10,7 +10,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/enter"
-	"github.com/zorilla-grid/zorilla/pilot/isolation/discarded"
+	"github.com/zorilla-grid/zorilla/pilot/internal/discarded"
 	"github.com/zorilla-grid/zorilla/pilot/process/mountns"
 )
 

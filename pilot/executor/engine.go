@@ -10,8 +10,8 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/pilot/command"
-	"github.com/zorilla-grid/zorilla/pilot/engine"
 	"github.com/zorilla-grid/zorilla/pilot/enter"
+	"github.com/zorilla-grid/zorilla/pilot/internal/engine"
 	"github.com/zorilla-grid/zorilla/pilot/process"
 )
 

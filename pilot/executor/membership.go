@@ -8,9 +8,9 @@ import (
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/agent"
-	"github.com/zorilla-grid/zorilla/pilot/agent/roster"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 	"github.com/zorilla-grid/zorilla/pilot/core/membership"
+	"github.com/zorilla-grid/zorilla/pilot/internal/roster"
 	"github.com/zorilla-grid/zorilla/pilot/jel/server"
 )
 

@@ -14,7 +14,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
-	"github.com/zorilla-grid/zorilla/pilot/agent/roster"
+	"github.com/zorilla-grid/zorilla/pilot/internal/roster"
 	"github.com/zorilla-grid/zorilla/pilot/isolation"
 	"github.com/zorilla-grid/zorilla/pilot/network"
 	"github.com/zorilla-grid/zorilla/staging/disk"

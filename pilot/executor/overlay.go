@@ -14,10 +14,10 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
-	"github.com/zorilla-grid/zorilla/pilot/agent/roster"
 	"github.com/zorilla-grid/zorilla/pilot/boot"
 	"github.com/zorilla-grid/zorilla/pilot/core/sweep"
 	"github.com/zorilla-grid/zorilla/pilot/enter"
+	"github.com/zorilla-grid/zorilla/pilot/internal/roster"
 	"github.com/zorilla-grid/zorilla/pilot/isolation"
 	"github.com/zorilla-grid/zorilla/pilot/process"
 	"github.com/zorilla-grid/zorilla/pilot/process/mountns"

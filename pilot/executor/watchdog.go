@@ -13,7 +13,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/x/procstat"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
-	"github.com/zorilla-grid/zorilla/pilot/host/quota"
+	"github.com/zorilla-grid/zorilla/pilot/internal/quota"
 	"github.com/zorilla-grid/zorilla/pilot/isolation"
 	"github.com/zorilla-grid/zorilla/pilot/process"
 	"github.com/zorilla-grid/zorilla/staging/disk"

@@ -20,7 +20,7 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/core"
 	"github.com/zorilla-grid/zorilla/pilot/host/clock"
 	"github.com/zorilla-grid/zorilla/pilot/host/sessiondir"
-	"github.com/zorilla-grid/zorilla/pilot/hub/grow"
+	"github.com/zorilla-grid/zorilla/pilot/hub/internal/grow"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 

@@ -10,9 +10,9 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/zorilla-grid/zorilla/pilot/enter"
-	"github.com/zorilla-grid/zorilla/pilot/network/netns"
+	"github.com/zorilla-grid/zorilla/pilot/network/internal/netns"
+	"github.com/zorilla-grid/zorilla/pilot/network/internal/sock"
 	"github.com/zorilla-grid/zorilla/pilot/network/seccomp"
-	"github.com/zorilla-grid/zorilla/pilot/network/sock"
 )
 
 // drivers returns the mechanisms for intercepting a worker's traffic, in order of preference.

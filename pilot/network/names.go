@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/zorilla-grid/zorilla/pilot/agent/roster"
+	"github.com/zorilla-grid/zorilla/pilot/internal/roster"
 )
 
 // Workers resolve host names by DNS (RFC 1035). Whichever server they query, the pilot answers the queries

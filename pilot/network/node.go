@@ -12,9 +12,9 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
-	"github.com/zorilla-grid/zorilla/pilot/agent/roster"
 	"github.com/zorilla-grid/zorilla/pilot/enter"
-	"github.com/zorilla-grid/zorilla/pilot/network/tunnel"
+	"github.com/zorilla-grid/zorilla/pilot/internal/roster"
+	"github.com/zorilla-grid/zorilla/pilot/network/internal/tunnel"
 )
 
 // Limits of one pilot.

@@ -14,9 +14,9 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/x/backoff"
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
-	"github.com/zorilla-grid/zorilla/pilot/agent/roster"
-	"github.com/zorilla-grid/zorilla/pilot/network/sock"
-	"github.com/zorilla-grid/zorilla/pilot/network/tunnel"
+	"github.com/zorilla-grid/zorilla/pilot/internal/roster"
+	"github.com/zorilla-grid/zorilla/pilot/network/internal/sock"
+	"github.com/zorilla-grid/zorilla/pilot/network/internal/tunnel"
 )
 
 const (

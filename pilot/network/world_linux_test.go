@@ -15,10 +15,10 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/ca"
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
-	"github.com/zorilla-grid/zorilla/pilot/agent/roster"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 	jobs "github.com/zorilla-grid/zorilla/pilot/core/job"
 	"github.com/zorilla-grid/zorilla/pilot/enter"
+	"github.com/zorilla-grid/zorilla/pilot/internal/roster"
 )
 
 func TestMain(m *testing.M) {

@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/zorilla-grid/zorilla/pilot/isolation/discarded"
+	"github.com/zorilla-grid/zorilla/pilot/internal/discarded"
 	"github.com/zorilla-grid/zorilla/staging"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )

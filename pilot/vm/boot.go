@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/zorilla-grid/zorilla/pilot/agent/roster"
+	"github.com/zorilla-grid/zorilla/pilot/internal/roster"
 	"github.com/zorilla-grid/zorilla/pilot/process"
 )
 

@@ -19,7 +19,7 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/agent"
 	"github.com/zorilla-grid/zorilla/pilot/command"
-	"github.com/zorilla-grid/zorilla/pilot/isolation/discarded"
+	"github.com/zorilla-grid/zorilla/pilot/internal/discarded"
 	"github.com/zorilla-grid/zorilla/pilot/process"
 	"github.com/zorilla-grid/zorilla/staging"
 )

@@ -13,8 +13,8 @@ import (
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/staging"
-	"github.com/zorilla-grid/zorilla/staging/compress"
-	"github.com/zorilla-grid/zorilla/staging/swarm/picker"
+	"github.com/zorilla-grid/zorilla/staging/internal/compress"
+	"github.com/zorilla-grid/zorilla/staging/swarm/internal/picker"
 )
 
 // A fetch downloads the pieces of a file set that this pilot lacks, as its [picker.Picker] directs. One

@@ -16,7 +16,7 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/transport/throttle"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/staging"
-	"github.com/zorilla-grid/zorilla/staging/swarm/picker"
+	"github.com/zorilla-grid/zorilla/staging/swarm/internal/picker"
 )
 
 // Config specifies which file set a pilot downloads together with other pilots, and how it reaches them.

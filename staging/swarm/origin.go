@@ -9,7 +9,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/staging"
-	"github.com/zorilla-grid/zorilla/staging/swarm/picker"
+	"github.com/zorilla-grid/zorilla/staging/swarm/internal/picker"
 )
 
 // An origin is the state of one file set's distribution, on the node that has the original files.

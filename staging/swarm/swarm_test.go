@@ -14,7 +14,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/staging"
-	"github.com/zorilla-grid/zorilla/staging/swarm/picker"
+	"github.com/zorilla-grid/zorilla/staging/swarm/internal/picker"
 )
 
 func TestEachSiteReceivesOneCopy(t *testing.T) {

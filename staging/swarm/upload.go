@@ -12,8 +12,8 @@ import (
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/staging"
-	"github.com/zorilla-grid/zorilla/staging/compress"
-	"github.com/zorilla-grid/zorilla/staging/swarm/picker"
+	"github.com/zorilla-grid/zorilla/staging/internal/compress"
+	"github.com/zorilla-grid/zorilla/staging/swarm/internal/picker"
 )
 
 // An upload is the sending end of a stream that carries pieces of a file set to one peer.

@@ -18,7 +18,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/staging"
-	"github.com/zorilla-grid/zorilla/staging/compress"
+	"github.com/zorilla-grid/zorilla/staging/internal/compress"
 )
 
 func TestMain(m *testing.M) {

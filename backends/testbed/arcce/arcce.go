@@ -24,7 +24,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/zorilla-grid/zorilla/backends/gram/gsi"
+	"github.com/zorilla-grid/zorilla/backends/internal/gsi"
 	"github.com/zorilla-grid/zorilla/backends/testbed"
 	"github.com/zorilla-grid/zorilla/backends/testbed/gatekeeper"
 	"github.com/zorilla-grid/zorilla/backends/testbed/long"

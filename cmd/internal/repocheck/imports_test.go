@@ -48,12 +48,12 @@ var rules = []rule{
 		reason: "the pilot is copied to every host and must stay small"},
 	{packages: "launcher/...", except: "launcher launcher/frontend launcher/e2e/...", never: "backends/... cmd/... examples/... github.com/urfave/cli/...",
 		reason: "the launcher gets its backends and its arguments from the caller"},
-	{packages: "launcher/format launcher/sites launcher/software/... launcher/tool launcher/workload/... launcher/record/... launcher/control/...",
-		never:  "launcher launcher/frontend launcher/provision/... launcher/session launcher/results/... launcher/runner launcher/daemon/...",
+	{packages: "launcher/format launcher/sites launcher/internal/tool launcher/record/... launcher/control/... " + projectReaders,
+		never:  "launcher launcher/frontend launcher/provision/... launcher/internal/session launcher/results/... launcher/internal/runner/... launcher/daemon/...",
 		reason: "descriptions and records do not depend on a running session"},
-	{packages: "launcher/provision/... launcher/results/...", never: "launcher launcher/frontend launcher/session launcher/runner launcher/daemon/...",
+	{packages: "launcher/provision/... launcher/results/... launcher/internal/checkpoints", never: "launcher launcher/frontend launcher/internal/session launcher/internal/runner/... launcher/daemon/...",
 		reason: "it gets a small interface, not the session"},
-	{packages: "cmd/... examples/... launcher/slurm/... launcher/python", never: "launcher/runner launcher/session",
+	{packages: "cmd/... examples/... launcher/slurm/... launcher/python", never: "launcher/internal/runner/... launcher/internal/session",
 		reason: "a front end submits jobs only through package frontend"},
 	{packages: "./...", except: "overlay/wire", never: "github.com/fxamacker/cbor/...",
 		reason: "only overlay/wire knows the encoding"},
@@ -68,15 +68,15 @@ const anywhere = "gat/x/backoff gat/x/bytesize gat/x/filelock gat/x/hint gat/x/l
 // pure lists the packages that only make decisions. The simulator can run them.
 const pure = `
 	overlay/wire overlay/gossip overlay/vivaldi overlay/routing overlay/liveness overlay/flood overlay/member
-	overlay/sim overlay/sim/vivaldisim staging/swarm/picker pilot/core/... pilot/isolation pilot/hub/grow pilot/compat/getopt
-	launcher/provision/queue launcher/provision/budget/... launcher/workload/jobscript launcher/workload/tasks`
+	overlay/sim overlay/sim/vivaldisim staging/swarm/internal/picker pilot/core/... pilot/isolation pilot/hub/internal/grow pilot/compat/getopt
+	launcher/provision/internal/queue launcher/provision/budget/... launcher/workload/jobscript launcher/workload/tasks`
 
 // removers lists the packages that may call RemoveAll. It would also empty a file system that a
 // program has mounted in its directory.
 const removers = "staging/disk backends/testbed/... backends/batch/batchtest"
 
 // projectReaders lists the packages that examine a project, which may be untrusted.
-const projectReaders = "launcher/software/... launcher/workload/..."
+const projectReaders = "launcher/software/... launcher/workload/... launcher/internal/command launcher/internal/failure"
 
 // clocks lists the functions of package time that pure packages must not use.
 var clocks = []string{"Now", "Since", "Until", "Sleep", "After", "AfterFunc", "Tick", "NewTimer", "NewTicker"}
@@ -116,30 +116,30 @@ func TestScriptsRemove(t *testing.T) {
 func TestImportsReportsViolations(t *testing.T) {
 	t.Parallel()
 	tree := fstest.MapFS{
-		"go.mod":                      {Data: []byte("module example.org/m\n")},
-		"gat/a.go":                    {Data: []byte("package gat\nimport _ \"golang.org/x/sys/unix\"\n")},
-		"gat/b.go":                    {Data: []byte("package gat\nimport \"os\"\nfunc f(r *os.Root) { r.RemoveAll(\"x\") }\n")},
-		"gat/a_test.go":               {Data: []byte("package gat\nimport _ \"example.org/m/backends/ssh\"\n")},
-		"backends/ssh/a.go":           {Data: []byte("package ssh\nimport _ \"example.org/m/pilot\"\n")},
-		"pilot/core/a.go":             {Data: []byte("package core\nimport (\"time\"; _ \"log/slog\")\nfunc f() { go f(); _ = time.Now }\n")},
-		"pilot/core/job/a.go":         {Data: []byte("package job\nimport r \"math/rand/v2\"\nvar x = r.New(nil)\nvar y = r.IntN(3)\n")},
-		"overlay/flood/a.go":          {Data: []byte("package flood\nimport _ \"github.com/fxamacker/cbor/v2\"\nvar c chan int\n")},
-		"pilot/a.go":                  {Data: []byte("package pilot\nimport _ \"github.com/pkg/sftp\"\n")},
-		"launcher/types/a.go":         {Data: []byte("package types\n")},
-		"internal/a.go":               {Data: []byte("package internal\n")},
-		"launcher/runner/a.go":        {Data: []byte("package runner\nimport _ \"example.org/m/backends/all\"\n")},
-		"launcher/testdata/x/a.go":    {Data: []byte("package nothing\nimport _ \"example.org/m/backends/all\"\n")},
-		"cmd/zorilla/b.go":            {Data: []byte("package main\nimport _ \"example.org/m/launcher/runner\"\n")},
-		"cmd/zorilla/a.go":            {Data: []byte("package main\nimport _ \"example.org/m/backends/all\"\n")},
-		"pilot/executor/runtime/a.go": {Data: []byte("package runtime\nimport \"time\"\nvar _ = time.Now\n")},
+		"go.mod":                        {Data: []byte("module example.org/m\n")},
+		"gat/a.go":                      {Data: []byte("package gat\nimport _ \"golang.org/x/sys/unix\"\n")},
+		"gat/b.go":                      {Data: []byte("package gat\nimport \"os\"\nfunc f(r *os.Root) { r.RemoveAll(\"x\") }\n")},
+		"gat/a_test.go":                 {Data: []byte("package gat\nimport _ \"example.org/m/backends/ssh\"\n")},
+		"backends/ssh/a.go":             {Data: []byte("package ssh\nimport _ \"example.org/m/pilot\"\n")},
+		"pilot/core/a.go":               {Data: []byte("package core\nimport (\"time\"; _ \"log/slog\")\nfunc f() { go f(); _ = time.Now }\n")},
+		"pilot/core/job/a.go":           {Data: []byte("package job\nimport r \"math/rand/v2\"\nvar x = r.New(nil)\nvar y = r.IntN(3)\n")},
+		"overlay/flood/a.go":            {Data: []byte("package flood\nimport _ \"github.com/fxamacker/cbor/v2\"\nvar c chan int\n")},
+		"pilot/a.go":                    {Data: []byte("package pilot\nimport _ \"github.com/pkg/sftp\"\n")},
+		"launcher/types/a.go":           {Data: []byte("package types\n")},
+		"internal/a.go":                 {Data: []byte("package internal\n")},
+		"launcher/internal/runner/a.go": {Data: []byte("package runner\nimport _ \"example.org/m/backends/all\"\n")},
+		"launcher/testdata/x/a.go":      {Data: []byte("package nothing\nimport _ \"example.org/m/backends/all\"\n")},
+		"cmd/zorilla/b.go":              {Data: []byte("package main\nimport _ \"example.org/m/launcher/internal/runner\"\n")},
+		"cmd/zorilla/a.go":              {Data: []byte("package main\nimport _ \"example.org/m/backends/all\"\n")},
+		"pilot/executor/runtime/a.go":   {Data: []byte("package runtime\nimport \"time\"\nvar _ = time.Now\n")},
 	}
 	want := []string{
 		"backends/ssh must not import pilot: a backend knows only the site API",
-		"cmd/zorilla must not import launcher/runner: a front end submits jobs only through package frontend",
+		"cmd/zorilla must not import launcher/internal/runner: a front end submits jobs only through package frontend",
 		"gat calls RemoveAll, which empties what is mounted in a directory: use staging/disk",
 		"gat must not import golang.org/x/sys/unix: it needs only the standard library",
 		"internal is outside the fixed top-level folders",
-		"launcher/runner must not import backends/all: the launcher gets its backends and its arguments from the caller",
+		"launcher/internal/runner must not import backends/all: the launcher gets its backends and its arguments from the caller",
 		"launcher/types: the package name types is too generic",
 		"overlay/flood is pure and has a channel",
 		"overlay/flood must not import github.com/fxamacker/cbor/v2: only overlay/wire knows the encoding",
@@ -252,7 +252,7 @@ func inspectFile(pkg, module string, f *ast.File, report func(string, ...any)) {
 	if matches(pkg, projectReaders) {
 		ast.Inspect(f, func(n ast.Node) bool {
 			if s, ok := n.(*ast.SelectorExpr); ok && fmt.Sprint(s.X) == "exec" && strings.HasPrefix(s.Sel.Name, "Command") {
-				report("%s starts a program itself: use launcher/tool, which confines it for an untrusted project", pkg)
+				report("%s starts a program itself: use launcher/internal/tool, which confines it for an untrusted project", pkg)
 			}
 			return true
 		})

@@ -27,7 +27,7 @@ var foreignText = []string{
 	"backends/ssh.failure",                         // x/crypto/ssh
 	"backends/ssh.handshakeError",                  // x/crypto/ssh
 	"backends/ssh.noAuthority",                     // x/crypto/ssh
-	"cmd/zorilla/help.FlagMistake",                 // the flag parser
+	"cmd/zorilla/internal/help.FlagMistake",        // the flag parser
 	"gat/x/hint.Of",                                // fmt.Errorf does not expose the context that it adds to its cause
 	"launcher/sites.tomlProblem",                   // the TOML parser
 	"launcher/software/internal/python.runCompile", // uv

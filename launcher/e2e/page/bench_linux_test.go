@@ -16,8 +16,8 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat/x/procstat"
 	"github.com/zorilla-grid/zorilla/launcher/e2e"
+	"github.com/zorilla-grid/zorilla/launcher/internal/viewtest"
 	"github.com/zorilla-grid/zorilla/launcher/record"
-	"github.com/zorilla-grid/zorilla/launcher/web/view/viewtest"
 	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
 )
 

@@ -12,7 +12,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/gatmem"
 	"github.com/zorilla-grid/zorilla/launcher/provision/cleanup"
-	"github.com/zorilla-grid/zorilla/launcher/provision/host/hosttest"
+	"github.com/zorilla-grid/zorilla/launcher/provision/internal/hosttest"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )

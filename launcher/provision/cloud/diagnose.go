@@ -13,7 +13,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/provision/budget"
-	"github.com/zorilla-grid/zorilla/launcher/provision/cloud/bootstrap"
+	"github.com/zorilla-grid/zorilla/launcher/provision/internal/bootstrap"
 )
 
 const (

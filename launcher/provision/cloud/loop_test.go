@@ -14,7 +14,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/gatmem"
 	"github.com/zorilla-grid/zorilla/gat/iaas"
 	"github.com/zorilla-grid/zorilla/launcher/provision/budget"
-	"github.com/zorilla-grid/zorilla/launcher/provision/cloud/cloudtest"
+	"github.com/zorilla-grid/zorilla/launcher/provision/internal/cloudtest"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )

@@ -17,9 +17,9 @@ import (
 
 	diff "github.com/google/go-cmp/cmp"
 
+	"github.com/zorilla-grid/zorilla/launcher/internal/viewtest"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/web/view"
-	"github.com/zorilla-grid/zorilla/launcher/web/view/viewtest"
 	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )

@@ -12,7 +12,7 @@ import (
 
 	"github.com/git-pkgs/gitignore"
 
-	"github.com/zorilla-grid/zorilla/launcher/tool"
+	"github.com/zorilla-grid/zorilla/launcher/internal/tool"
 )
 
 // A gitRunner asks git about a repository's ignore rules and tracked files. It caches the answers, because a project

@@ -10,9 +10,9 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/zorilla-grid/zorilla/pilot/agent/roster"
 	"github.com/zorilla-grid/zorilla/pilot/compat/hostlist"
 	"github.com/zorilla-grid/zorilla/pilot/compat/mpi"
+	"github.com/zorilla-grid/zorilla/pilot/internal/roster"
 )
 
 // A stepNode is one of the nodes that a call of srun (a job step) uses, in a job on several hosts.

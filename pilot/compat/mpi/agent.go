@@ -15,8 +15,8 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/access"
-	"github.com/zorilla-grid/zorilla/pilot/agent/roster"
 	"github.com/zorilla-grid/zorilla/pilot/command"
+	"github.com/zorilla-grid/zorilla/pilot/internal/roster"
 )
 
 // AgentMain implements "zorilla-rsh [OPTION...] HOST WORD...". As with ssh, a shell on the host interprets

@@ -8,7 +8,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/overlay/hostile"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
-	"github.com/zorilla-grid/zorilla/pilot/agent/roster"
+	"github.com/zorilla-grid/zorilla/pilot/internal/roster"
 )
 
 func TestInvalidWorkerMessagesAreRejected(t *testing.T) {

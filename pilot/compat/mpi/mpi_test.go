@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
-	"github.com/zorilla-grid/zorilla/pilot/agent/roster"
+	"github.com/zorilla-grid/zorilla/pilot/internal/roster"
 )
 
 // Two sites have hosts with the same name, and the ranks on one host are not consecutive.

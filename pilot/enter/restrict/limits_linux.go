@@ -5,7 +5,7 @@ package restrict
 import (
 	"golang.org/x/sys/unix"
 
-	"github.com/zorilla-grid/zorilla/pilot/enter/filter"
+	"github.com/zorilla-grid/zorilla/pilot/internal/filter"
 )
 
 // The requests of ioctl(2) that allocate disk space as fallocate(2) does; see linux/falloc.h and xfs_fs.h.

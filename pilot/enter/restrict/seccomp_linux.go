@@ -8,7 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/zorilla-grid/zorilla/pilot/enter/filter"
+	"github.com/zorilla-grid/zorilla/pilot/internal/filter"
 )
 
 // Seccomp installs a filter on the calling thread that allows only the system calls of ordinary programs, and only

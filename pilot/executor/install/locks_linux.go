@@ -10,7 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/zorilla-grid/zorilla/gat/x/filelock"
-	"github.com/zorilla-grid/zorilla/pilot/enter/filter"
+	"github.com/zorilla-grid/zorilla/pilot/internal/filter"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 

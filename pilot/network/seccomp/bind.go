@@ -10,8 +10,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/zorilla-grid/zorilla/pilot/agent/roster"
-	"github.com/zorilla-grid/zorilla/pilot/network/sock"
+	"github.com/zorilla-grid/zorilla/pilot/internal/roster"
+	"github.com/zorilla-grid/zorilla/pilot/network/internal/sock"
 )
 
 func (w *Worker) endpoint(udp bool, port uint16) endpoint {

@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
-	"github.com/zorilla-grid/zorilla/pilot/enter/filter"
+	"github.com/zorilla-grid/zorilla/pilot/internal/filter"
 )
 
 // Install installs the filter of a job's network on the calling thread, and passes it to the [Worker] that listens

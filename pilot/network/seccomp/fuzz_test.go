@@ -12,8 +12,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/zorilla-grid/zorilla/pilot/agent/roster"
-	"github.com/zorilla-grid/zorilla/pilot/network/sock"
+	"github.com/zorilla-grid/zorilla/pilot/internal/roster"
+	"github.com/zorilla-grid/zorilla/pilot/network/internal/sock"
 )
 
 // An arena is the memory of a fuzzed program: a page for the headers of messages, a page of data, and a page that

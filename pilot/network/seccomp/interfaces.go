@@ -13,7 +13,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/zorilla-grid/zorilla/pilot/network/sock"
+	"github.com/zorilla-grid/zorilla/pilot/network/internal/sock"
 )
 
 // links returns the only two interfaces that a worker sees, so that a program cannot choose a wrong one.

@@ -8,7 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/zorilla-grid/zorilla/pilot/network/sock"
+	"github.com/zorilla-grid/zorilla/pilot/network/internal/sock"
 )
 
 // Offsets in struct mmsghdr, which begins with a struct msghdr.

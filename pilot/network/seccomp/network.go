@@ -12,8 +12,8 @@ import (
 	"strconv"
 	"sync"
 
-	"github.com/zorilla-grid/zorilla/pilot/agent/roster"
-	"github.com/zorilla-grid/zorilla/pilot/network/sock"
+	"github.com/zorilla-grid/zorilla/pilot/internal/roster"
+	"github.com/zorilla-grid/zorilla/pilot/network/internal/sock"
 )
 
 const (

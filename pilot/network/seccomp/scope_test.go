@@ -17,7 +17,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/zorilla-grid/zorilla/pilot/enter/restrict"
-	"github.com/zorilla-grid/zorilla/pilot/network/sock"
+	"github.com/zorilla-grid/zorilla/pilot/network/internal/sock"
 )
 
 func check(t testing.TB, errs ...error) {

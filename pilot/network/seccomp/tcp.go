@@ -11,9 +11,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/zorilla-grid/zorilla/pilot/agent/roster"
-	"github.com/zorilla-grid/zorilla/pilot/network/sock"
-	"github.com/zorilla-grid/zorilla/pilot/network/tunnel"
+	"github.com/zorilla-grid/zorilla/pilot/internal/roster"
+	"github.com/zorilla-grid/zorilla/pilot/network/internal/sock"
+	"github.com/zorilla-grid/zorilla/pilot/network/internal/tunnel"
 )
 
 // Dial connects to a port of the worker, with another worker's address as the source.

@@ -12,8 +12,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/zorilla-grid/zorilla/pilot/agent/roster"
-	"github.com/zorilla-grid/zorilla/pilot/network/sock"
+	"github.com/zorilla-grid/zorilla/pilot/internal/roster"
+	"github.com/zorilla-grid/zorilla/pilot/network/internal/sock"
 )
 
 // A Worker answers the intercepted system calls of all processes of one worker.

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
-	"github.com/zorilla-grid/zorilla/staging/swarm/picker"
+	"github.com/zorilla-grid/zorilla/staging/swarm/internal/picker"
 )
 
 // openTrips is how many round trips it takes to open a stream.

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
-	"github.com/zorilla-grid/zorilla/staging/swarm/picker"
+	"github.com/zorilla-grid/zorilla/staging/swarm/internal/picker"
 )
 
 // A world is the state of one simulation. Time advances in fixed steps.

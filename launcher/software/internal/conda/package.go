@@ -17,7 +17,7 @@ import (
 	"strconv"
 
 	"github.com/zorilla-grid/zorilla/gat/x/lazyregexp"
-	"github.com/zorilla-grid/zorilla/launcher/tool"
+	"github.com/zorilla-grid/zorilla/launcher/internal/tool"
 )
 
 // A Package is one build of a conda package. The JSON names are those of conda's package records. Only URL or

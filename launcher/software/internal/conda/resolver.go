@@ -13,8 +13,8 @@ import (
 	"strings"
 
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
+	"github.com/zorilla-grid/zorilla/launcher/internal/tool"
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/localfs"
-	"github.com/zorilla-grid/zorilla/launcher/tool"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 

@@ -19,7 +19,7 @@ import (
 	"github.com/pelletier/go-toml/v2"
 
 	"github.com/zorilla-grid/zorilla/gat/x/lazyregexp"
-	"github.com/zorilla-grid/zorilla/launcher/tool"
+	"github.com/zorilla-grid/zorilla/launcher/internal/tool"
 )
 
 // Settings are the parts of the user's conda and pixi configuration that affect downloads. The tools mask

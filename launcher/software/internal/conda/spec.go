@@ -8,7 +8,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/gat/x/lazyregexp"
-	"github.com/zorilla-grid/zorilla/launcher/tool"
+	"github.com/zorilla-grid/zorilla/launcher/internal/tool"
 )
 
 // splitSpec returns the channel of a spec such as "bioconda::samtools>=1.20", or "" if it has none, and the

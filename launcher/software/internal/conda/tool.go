@@ -16,8 +16,8 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/gat/x/lazyregexp"
+	"github.com/zorilla-grid/zorilla/launcher/internal/tool"
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/localfs"
-	"github.com/zorilla-grid/zorilla/launcher/tool"
 )
 
 // ErrNoTool reports that this machine has no program that can resolve conda packages.

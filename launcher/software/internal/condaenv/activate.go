@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/zorilla-grid/zorilla/launcher/tool"
+	"github.com/zorilla-grid/zorilla/launcher/internal/tool"
 )
 
 // ActivateDir is the directory of an environment's activation scripts, relative to its prefix.

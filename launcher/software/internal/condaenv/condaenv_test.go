@@ -15,9 +15,9 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/zorilla-grid/zorilla/launcher/internal/command"
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/conda"
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/source"
-	"github.com/zorilla-grid/zorilla/launcher/workload/command"
 )
 
 func writeFiles(t *testing.T, root string, files map[string]string) {

@@ -9,10 +9,10 @@ import (
 	"strconv"
 
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
+	"github.com/zorilla-grid/zorilla/launcher/internal/command"
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/localfs"
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/python"
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/source"
-	"github.com/zorilla-grid/zorilla/launcher/workload/command"
 	"github.com/zorilla-grid/zorilla/staging/envdir"
 )
 

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/zorilla-grid/zorilla/launcher/tool"
-	"github.com/zorilla-grid/zorilla/launcher/workload/command"
+	"github.com/zorilla-grid/zorilla/launcher/internal/command"
+	"github.com/zorilla-grid/zorilla/launcher/internal/tool"
 	"github.com/zorilla-grid/zorilla/staging/envdir"
 )
 

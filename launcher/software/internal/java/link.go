@@ -17,7 +17,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/zorilla-grid/zorilla/launcher/tool"
+	"github.com/zorilla-grid/zorilla/launcher/internal/tool"
 	"github.com/zorilla-grid/zorilla/pilot/executor/runtimes/native"
 )
 

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/x/lazyregexp"
+	"github.com/zorilla-grid/zorilla/launcher/internal/tool"
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/localfs"
-	"github.com/zorilla-grid/zorilla/launcher/tool"
 )
 
 // An Installation is the Julia of this machine.

@@ -13,7 +13,7 @@ import (
 	"github.com/pelletier/go-toml/v2"
 
 	"github.com/zorilla-grid/zorilla/gat/x/lazyregexp"
-	"github.com/zorilla-grid/zorilla/launcher/tool"
+	"github.com/zorilla-grid/zorilla/launcher/internal/tool"
 )
 
 var (

@@ -13,6 +13,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/gat/x/shellquote"
+	"github.com/zorilla-grid/zorilla/launcher/internal/tool"
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/conda"
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/condaenv"
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/condafile"
@@ -21,7 +22,6 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/pydist"
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/python"
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/source"
-	"github.com/zorilla-grid/zorilla/launcher/tool"
 )
 
 const lockName = "pixi.lock"

@@ -9,9 +9,9 @@ import (
 	"sync"
 
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
+	"github.com/zorilla-grid/zorilla/launcher/internal/command"
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/localfs"
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/pydist"
-	"github.com/zorilla-grid/zorilla/launcher/workload/command"
 )
 
 // uvRun holds the package settings from the flags of "uv run" or "uvx".

@@ -16,9 +16,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/launcher/internal/tool"
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/localfs"
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/python"
-	"github.com/zorilla-grid/zorilla/launcher/tool"
 )
 
 // A Tool is a project manager.

@@ -4,7 +4,7 @@ import (
 	"path/filepath"
 
 	"github.com/zorilla-grid/zorilla/gat/x/lazyregexp"
-	"github.com/zorilla-grid/zorilla/launcher/workload/command"
+	"github.com/zorilla-grid/zorilla/launcher/internal/command"
 	"github.com/zorilla-grid/zorilla/launcher/workload/project"
 )
 

@@ -1,0 +1,178 @@
+// Package help formats --help, the pages of the guide, the manual page, and the hints for a mistyped command
+// or flag.
+package help
+
+import (
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/urfave/cli/v2"
+
+	"github.com/zorilla-grid/zorilla/cmd/zorilla/internal/terminal"
+	"github.com/zorilla-grid/zorilla/launcher/format"
+)
+
+const (
+	helpWidth = 80 // maximum width of the help text, in columns
+	flagWidth = 21 // width of the column for a flag and its value
+)
+
+// OtherFlags is the last group of flags. It contains --help, and the flags without a category.
+const OtherFlags = "Other flags"
+
+// Width returns the width of help text on stdout, in columns.
+func Width(stdout *os.File) int {
+	if w := terminal.WidthOf(stdout); w > 0 {
+		return max(min(w, helpWidth), 20)
+	}
+	return helpWidth
+}
+
+// Set installs the help text of c and its subcommands, wrapped to the width of stdout. The argument parent
+// is the full name of the parent command.
+func Set(c *cli.Command, parent string, stdout *os.File) {
+	name := parent + " " + c.Name
+	// The cli library requires a template, so use one that is a single string constant.
+	c.CustomHelpTemplate = "{{" + strconv.Quote(Of(name, c, Width(stdout))) + "}}"
+	for _, s := range c.Subcommands {
+		Set(s, name, stdout)
+	}
+}
+
+// Of returns the --help text of a command: its usage, examples, flags and description, in that order. The
+// examples are the paragraph of c.Description that starts with "Examples:". Lines are wrapped at width
+// columns where possible.
+func Of(name string, c *cli.Command, width int) string {
+	var b strings.Builder
+	format.Wrap(&b, name+" - "+c.Usage, "", "   ", width)
+	b.WriteString("\nUsage:\n")
+	format.Wrap(&b, strings.TrimSpace(name+" "+c.UsageText), "   ", "      ", width)
+	paragraphs := strings.Split(c.Description, "\n\n")
+	if i := slices.IndexFunc(paragraphs, func(p string) bool { return strings.HasPrefix(p, "Examples:\n") }); i >= 0 {
+		b.WriteString("\n" + paragraphs[i] + "\n")
+		paragraphs = slices.Delete(paragraphs, i, i+1)
+	}
+	writeFlags(&b, c, width)
+	if text := strings.Join(paragraphs, "\n\n"); text != "" {
+		b.WriteString("\n")
+		writeText(&b, text, width)
+	}
+	return b.String()
+}
+
+// writeFlags writes the flags of a command, grouped by their categories in the order of first appearance.
+func writeFlags(b *strings.Builder, c *cli.Command, width int) {
+	var groups []string
+	flags := make(map[string][]cli.DocGenerationFlag)
+	for _, f := range c.VisibleFlags() {
+		d, ok := f.(cli.DocGenerationFlag)
+		if !ok || f.Names()[0] == "help" {
+			continue
+		}
+		group := OtherFlags
+		if c, ok := f.(cli.CategorizableFlag); ok && c.GetCategory() != "" {
+			group = c.GetCategory()
+		}
+		if group != OtherFlags && flags[group] == nil {
+			groups = append(groups, group)
+		}
+		flags[group] = append(flags[group], d)
+	}
+
+	for _, group := range append(groups, OtherFlags) {
+		heading := group
+		if len(groups) == 0 {
+			heading = "Flags"
+		}
+		b.WriteString("\n" + heading + ":\n")
+		for _, d := range flags[group] {
+			writeFlag(b, flagHead(d.Names(), d), flagText(d), width)
+		}
+	}
+	writeFlag(b, "--help, -h", "show this help", width)
+}
+
+// flagHead returns the names of a flag followed by the placeholder for its value.
+func flagHead(names []string, d cli.DocGenerationFlag) string {
+	var heads []string
+	for _, n := range names {
+		heads = append(heads, dashed(n))
+	}
+	head := strings.Join(heads, ", ")
+	if value, _ := flagUsage(d); value != "" {
+		head += " " + value
+	}
+	return head
+}
+
+// dashed returns the name of a flag with its leading dashes.
+func dashed(name string) string {
+	if len(name) == 1 {
+		return "-" + name
+	}
+	return "--" + name
+}
+
+// flagText returns the description of a flag. It includes the default value, unless that is zero or the first
+// of a list of choices in the description.
+func flagText(d cli.DocGenerationFlag) string {
+	_, text := flagUsage(d)
+	def := strings.Trim(d.GetDefaultText(), `"`)
+	hasDefault := d.TakesValue() && def != "" && def != "0"
+	if hasDefault && !strings.Contains(text, ": "+def+",") {
+		text += " (default: " + def + ")"
+	}
+	return text
+}
+
+// flagUsage returns the placeholder for a flag's value, and the flag's description.
+func flagUsage(d cli.DocGenerationFlag) (value, text string) {
+	text = d.GetUsage()
+	if before, rest, ok := strings.Cut(text, "`"); ok {
+		if word, after, ok := strings.Cut(rest, "`"); ok {
+			value, text = word, before+word+after
+		}
+	}
+	if value == "" && d.TakesValue() {
+		value = "VALUE"
+	}
+	return value, text
+}
+
+// writeFlag writes a flag and its description. The description gets a separate column if width allows it.
+func writeFlag(b *strings.Builder, head, text string, width int) {
+	const margin = "   "
+	column := margin + strings.Repeat(" ", flagWidth)
+	switch {
+	case width < helpWidth*3/4:
+		format.Wrap(b, head, margin, margin, width)
+		format.Wrap(b, text, margin+margin, margin+margin, width)
+	case len(head)+2 > flagWidth:
+		b.WriteString(margin + head + "\n")
+		format.Wrap(b, text, column, column, width)
+	default:
+		format.Wrap(b, text, margin+head+strings.Repeat(" ", flagWidth-len(head)), column, width)
+	}
+}
+
+// writeText rewraps the paragraphs of text to width columns. Indented lines are copied unchanged.
+func writeText(b *strings.Builder, text string, width int) {
+	var paragraph []string
+	end := func() {
+		if len(paragraph) > 0 {
+			format.Wrap(b, strings.Join(paragraph, " "), "", "", width)
+			paragraph = nil
+		}
+	}
+	for line := range strings.SplitSeq(strings.TrimRight(text, "\n"), "\n") {
+		if line == "" || strings.HasPrefix(line, "   ") {
+			end()
+			b.WriteString(line + "\n")
+			continue
+		}
+		paragraph = append(paragraph, line)
+	}
+	end()
+}

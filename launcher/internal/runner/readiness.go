@@ -1,0 +1,115 @@
+package runner
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/launcher/internal/runner/kind"
+	"github.com/zorilla-grid/zorilla/launcher/provision"
+	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/sites"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
+	"github.com/zorilla-grid/zorilla/pilot/core"
+	"github.com/zorilla-grid/zorilla/pilot/core/job"
+)
+
+// managed reports whether some site can continue the job while this machine is offline.
+func (j *jobRun) managed() bool {
+	hasManager := func(site *sites.Site) bool { return provision.TraitsOf(site).Managed }
+	return !j.plan.Traits().NeedsLauncher && slices.ContainsFunc(j.cfg.Sites, hasManager)
+}
+
+// A readinessTracker tells the user what will happen to a job at each site while this machine is offline. It is safe for
+// concurrent use.
+type readinessTracker struct {
+	independent bool   // a site needs no other site to continue the job
+	exceptions  string // see [offlineExceptions]
+
+	lease func(site string) time.Duration // how long the site continues without the launcher
+	over  func() bool                     // see [primary.over]
+	begin func()                          // see [handover.begin]
+	emit  func(record.EventData)
+
+	mu    sync.Mutex
+	sites map[string]*readiness
+}
+
+// readiness is what is known about a site's ability to continue a job without the launcher.
+type readiness struct {
+	answered bool   // the site's hub has reported on its files
+	problem  string // why the hub lacks files; empty if it has all
+	cached   bool   // the hub was asked to cache the files when it reported
+	caches   bool   // it is asked to now
+	coverage job.Coverage
+	reported record.EventData // the event that the user has last seen about the site
+}
+
+// answered records the report of a site's hub on its files.
+func (t *readinessTracker) answered(site string, cached bool, problem string) {
+	t.update(site, func(r *readiness) { r.answered, r.cached, r.problem = true, cached, problem })
+}
+
+// covered records what the job's primary knows about a site.
+func (t *readinessTracker) covered(e core.SiteCovered) {
+	t.update(e.Site, func(r *readiness) { r.coverage, r.caches = e.Coverage, e.Caches })
+}
+
+// update changes what is known about a site, and tells the user if that changes what will happen there.
+func (t *readinessTracker) update(site string, change func(*readiness)) {
+	lease := t.lease(site)
+	t.mu.Lock()
+	defer t.mu.Unlock()
+
+	r := t.sites[site]
+	if r == nil {
+		r = new(readiness)
+		t.sites[site] = r
+	}
+	change(r)
+	if t.independent {
+		r.coverage = job.Covered
+	}
+	if !r.answered {
+		return
+	}
+	t.begin()
+
+	stillCaching := r.caches && !r.cached
+	if stillCaching || r.coverage == job.Unused || t.over() {
+		return
+	}
+
+	var event record.EventData
+	switch {
+	case r.problem != "":
+		event = record.Warned{Site: site, Text: "the site cannot start workers while this machine is offline, because its hub lacks files: " + r.problem}
+	case r.coverage == job.Isolated:
+		event = record.Noted{Site: site, Text: "the site does not reach the job's other sites without this machine; while this machine is offline, running workers continue, but others may have to wait"}
+	default:
+		event = record.Noted{Site: site, Text: fmt.Sprintf("the site can now continue for %s without this machine%s", format.FormatDuration(lease), t.exceptions)}
+	}
+	if event != r.reported {
+		r.reported = event
+		t.emit(event)
+	}
+}
+
+// offlineExceptions lists the features of a job that do not work while this machine is offline, as the end of a sentence.
+func offlineExceptions(job *workload.Job, traits kind.Traits) string {
+	var list []string
+	if traits.Stateful && len(job.Checkpoint) > 0 {
+		list = append(list, "a lost worker waits for its checkpoint")
+	}
+	if len(job.ReversePorts) > 0 {
+		list = append(list, "the ports of --share do not answer")
+	}
+
+	if len(list) == 0 {
+		return ""
+	}
+	return ", except that " + strings.Join(list, " and ")
+}

@@ -1,0 +1,116 @@
+package sweep
+
+import (
+	"bufio"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/zeebo/blake3"
+
+	"github.com/zorilla-grid/zorilla/launcher/internal/runner/inputs"
+	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/staging"
+)
+
+// listName is the file in a run's state directory that lists the input files of the run's tasks. Each line
+// has the digest of a file's content and the file's quoted name.
+const listName = "files.list"
+
+// maxChanged is the maximum number of changed files that an event names.
+const maxChanged = 100
+
+// reportChanges lists the tasks' input files in the state directory dir. If the job continues an earlier run, it also
+// emits an event with the files that have changed since that run.
+func reportChanges(job *workload.Job, dir string, set *staging.Set, emit func(record.EventData)) error {
+	now := contents(set)
+	if !job.Resume { // a resumed run wrote the list when it first started
+		if err := writeContents(filepath.Join(dir, listName), now); err != nil || job.EarlierRun == "" {
+			return err
+		}
+	}
+
+	before, err := readContents(filepath.Join(earlierDir(job, dir), listName))
+	if errors.Is(err, fs.ErrNotExist) { // the earlier run ended before it read its inputs
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+
+	var changed []string
+	for path, digest := range now {
+		if before[path] != digest {
+			changed = append(changed, path)
+		}
+		delete(before, path)
+	}
+	changed = slices.AppendSeq(changed, maps.Keys(before))
+	slices.Sort(changed)
+
+	if len(changed) > 0 || !job.Resume {
+		emit(record.FilesChanged{Since: job.EarlierRun, Count: len(changed), Files: changed[:min(maxChanged, len(changed))]})
+	}
+	return nil
+}
+
+// contents returns the digest of each file in set, keyed by path. It omits directories and the files that Zorilla adds.
+func contents(set *staging.Set) map[string]string {
+	all := make(map[string]string)
+	for f := range set.All() {
+		if f.Mode&wire.ModeDir != 0 || inputs.IsInternal(f.Path) {
+			continue
+		}
+
+		h := blake3.New()
+		fmt.Fprintf(h, "%o %d %s", f.Mode, f.Size, f.Link)
+		for _, c := range f.Chunks {
+			_, _ = h.Write(c.Digest[:])
+		}
+		all[f.Path] = hex.EncodeToString(h.Sum(nil)[:16])
+	}
+	return all
+}
+
+func writeContents(file string, all map[string]string) error {
+	f, err := os.OpenFile(file, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
+	if err != nil {
+		return err
+	}
+
+	w := bufio.NewWriter(f)
+	for path, digest := range all {
+		fmt.Fprintf(w, "%s %s\n", digest, strconv.Quote(path))
+	}
+	return errors.Join(w.Flush(), f.Close())
+}
+
+func readContents(path string) (map[string]string, error) {
+	f, err := os.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+
+	all := make(map[string]string)
+	lines := bufio.NewScanner(f)
+	lines.Buffer(nil, 4*wire.MaxPath+64)
+	for lines.Scan() {
+		digest, quoted, _ := strings.Cut(lines.Text(), " ")
+		path, err := strconv.Unquote(quoted)
+		if err != nil {
+			return nil, fmt.Errorf("%s: %w", f.Name(), err)
+		}
+		all[path] = digest
+	}
+	return all, lines.Err()
+}

@@ -1,0 +1,253 @@
+package sweep
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/zeebo/blake3"
+
+	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/launcher/internal/runner/inputs"
+	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	coresweep "github.com/zorilla-grid/zorilla/pilot/core/sweep"
+	"github.com/zorilla-grid/zorilla/staging"
+)
+
+const (
+	maxOwnEntries = 200_000 // limit on copied --each files and directories; each takes about 300 bytes of memory
+	ownGroup      = 256     // number of --each values whose files are read together
+)
+
+// ownInputs provides the files that only some tasks get, as they were when the sweep began. It is safe for concurrent
+// use once the job is submitted.
+type ownInputs struct {
+	tasks    *tasks.Sweep
+	reader   *inputs.Reader
+	snapshot *staging.InputSnapshot
+
+	copies map[string]*inputs.OwnCopy // see [inputs.Index].Own
+	stale  string                     // why no task can run with the sweep's original inputs; usually empty
+}
+
+// any reports whether batches of tasks need a file set of their own. It is false if o is nil.
+func (o *ownInputs) any() bool { return o != nil && (len(o.copies) > 0 || o.stale != "") }
+
+// copy records the files of the tasks that are to run. It copies them into the input snapshot, smallest first, until the
+// snapshot is full. For the remaining files it records only a digest of their metadata, to detect changes.
+func (o *ownInputs) copy(ctx context.Context, each *eachFiles, run []wire.Range) (map[string]*inputs.OwnCopy, error) {
+	if len(each.own) == 0 {
+		return nil, nil
+	}
+
+	copies, sizes := make(map[string]*inputs.OwnCopy), make(map[string]ownSize)
+	param, leaveOut := o.tasks.Each(), o.reader.Excluded()
+	for _, r := range run {
+		for index := r.First; index < r.First+r.Count && ctx.Err() == nil; index++ {
+			value := o.tasks.Values(int(index))[param]
+			if f, ok := each.own[value]; ok && copies[value] == nil {
+				c := &inputs.OwnCopy{Inputs: each.inputsOf(f)}
+				c.Stamp, sizes[value] = stampOf(c.Inputs, leaveOut)
+				copies[value] = c
+			}
+		}
+	}
+	values := slices.SortedFunc(maps.Keys(copies), func(a, b string) int {
+		return cmp.Or(cmp.Compare(sizes[a].bytes, sizes[b].bytes), cmp.Compare(a, b))
+	})
+
+	var files []*inputs.OwnCopy
+	var groups [][]*inputs.OwnCopy
+	room, entries := o.snapshot.Room(), 0
+	for i, value := range values {
+		size := sizes[value]
+		room, entries = room-size.bytes, entries+size.entries
+		if room < 0 || entries > maxOwnEntries {
+			n := len(values) - i
+			o.reader.Emit(record.Noted{Text: fmt.Sprintf("--each: %d %s, such as %s, did not fit into the input snapshot, so a task fails if its file changes before it is sent",
+				n, format.Plural(n, "file"), value)})
+			break
+		}
+
+		if size.hasDir { // read each directory separately, so that a symbolic link never resolves to another task's files
+			groups = append(groups, []*inputs.OwnCopy{copies[value]})
+		} else {
+			files = append(files, copies[value])
+		}
+	}
+
+	for _, group := range slices.AppendSeq(groups, slices.Chunk(files, ownGroup)) {
+		if o.copyGroup(ctx, group, leaveOut) == nil || len(group) == 1 {
+			continue
+		}
+		for _, c := range group {
+			o.copyGroup(ctx, []*inputs.OwnCopy{c}, leaveOut) //nolint:errcheck // its task gets the error when the file is read again
+		}
+	}
+	return copies, context.Cause(ctx)
+}
+
+// copyGroup copies the files of a group of --each values into the snapshot. It sets Entries for each value
+// whose files were all copied.
+func (o *ownInputs) copyGroup(ctx context.Context, group []*inputs.OwnCopy, leaveOut func(string) bool) error {
+	lists, err := readOwn(ctx, group, staging.BuildOptions{Snapshot: o.snapshot, Exclude: leaveOut})
+	for i, list := range lists {
+		if !slices.ContainsFunc(list, func(e staging.Entry) bool { return !e.InSnapshot() }) {
+			group[i].Entries = list
+		}
+	}
+	return err
+}
+
+// assemble returns the file set that holds the files of a batch of tasks, or nil if they have none. If a task's files
+// are no longer available in their original state, the set holds a file with the reason instead, so that only this task
+// fails.
+func (o *ownInputs) assemble(ctx context.Context, batch []wire.Range) (*staging.Set, error) {
+	var all []staging.Entry
+	for _, r := range batch {
+		for index := r.First; index < r.First+r.Count; index++ {
+			entries, refusal := o.entries(ctx, int(index))
+			if ctx.Err() != nil {
+				return nil, context.Cause(ctx)
+			}
+			if refusal != "" {
+				entries = []staging.Entry{o.snapshot.Add(coresweep.RefusalName, []byte(wire.Text(refusal)))}
+			}
+			if len(entries) == 0 {
+				continue
+			}
+
+			dir := strconv.FormatUint(uint64(index), 10)
+			all = append(all, staging.Entry{File: wire.File{Path: dir, Mode: wire.ModeDir | 0o755}})
+			for _, e := range entries {
+				e.File.Path = dir + "/" + e.File.Path
+				all = append(all, e)
+			}
+		}
+	}
+
+	if len(all) == 0 {
+		return nil, nil
+	}
+	return staging.Assemble(ctx, o.snapshot, all)
+}
+
+// entries returns the files of a task as they were when the sweep began, or the reason why the task cannot run.
+func (o *ownInputs) entries(ctx context.Context, index int) (entries []staging.Entry, refusal string) {
+	const advice = "; zorilla rerun uses the current version"
+	if o.stale != "" {
+		return nil, o.stale + advice
+	}
+
+	value := valueOf(o.tasks, index)
+	c := o.copies[value]
+	if c == nil {
+		return nil, ""
+	}
+	if c.Entries != nil {
+		return c.Entries, ""
+	}
+
+	leaveOut := o.reader.Excluded()
+	lists, err := readOwn(ctx, []*inputs.OwnCopy{c}, staging.BuildOptions{Exclude: leaveOut, Digests: inputs.Digests(o.reader.RunsDir)})
+
+	// Check that the files' metadata is unchanged only after reading them. The digests of the chunks
+	// detect any later change.
+	if stamp, _ := stampOf(c.Inputs, leaveOut); stamp != c.Stamp {
+		return nil, value + " has changed since the run began, and was too large to copy" + advice
+	}
+	if err != nil {
+		return nil, err.Error()
+	}
+	return lists[0], ""
+}
+
+// readOwn reads the files of a group of --each values, and returns the entries of each value.
+func readOwn(ctx context.Context, group []*inputs.OwnCopy, o staging.BuildOptions) ([][]staging.Entry, error) {
+	var all []staging.Input
+	for i, c := range group {
+		for _, in := range c.Inputs {
+			all = append(all, staging.Input{Src: in.Src, Dst: path.Join(strconv.Itoa(i), in.Dst)})
+		}
+	}
+
+	built, err := staging.Build(ctx, all, o)
+	if err != nil {
+		return nil, err
+	}
+	if _, err := built.CompleteSnapshot(ctx); err != nil {
+		return nil, err
+	}
+
+	entries, err := built.Entries()
+	lists := make([][]staging.Entry, len(group))
+	for _, e := range entries {
+		if top, rest, ok := strings.Cut(e.File.Path, "/"); ok {
+			i, _ := strconv.Atoi(top)
+			e.File.Path = rest
+			lists[i] = append(lists[i], e)
+		}
+	}
+	return lists, err
+}
+
+// ownSize is the total size of the files of one --each value.
+type ownSize struct {
+	bytes   int64
+	entries int
+	hasDir  bool
+}
+
+// stampOf returns a digest that changes when any file of the inputs changes, and the size of the files. It
+// reads only metadata, not file contents.
+func stampOf(list []staging.Input, leaveOut func(string) bool) (stamp wire.Digest, size ownSize) {
+	var text []byte
+	add := func(name string, info fs.FileInfo) {
+		size.entries++
+		text = strconv.AppendQuote(text, name)
+		if !info.IsDir() {
+			size.bytes += info.Size()
+			text = fmt.Append(text, staging.StampOf(info))
+		}
+		if len(text) > 64<<10 {
+			sum := blake3.Sum256(text)
+			text = append(text[:0], sum[:]...)
+		}
+	}
+
+	for _, in := range list {
+		info, err := os.Stat(in.Src)
+		if err != nil {
+			continue
+		}
+		if !info.IsDir() {
+			add(in.Dst, info)
+			continue
+		}
+
+		size.hasDir = true
+		fs.WalkDir(os.DirFS(in.Src), ".", func(name string, d fs.DirEntry, err error) error { //nolint:errcheck // reading the files reports errors
+			if err != nil {
+				return nil
+			}
+			if name != "." && d.IsDir() && leaveOut(filepath.Join(in.Src, name)) {
+				return fs.SkipDir
+			}
+			if info, err := d.Info(); err == nil {
+				add(name, info)
+			}
+			return nil
+		})
+	}
+	return blake3.Sum256(text), size
+}

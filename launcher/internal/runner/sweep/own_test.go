@@ -1,0 +1,51 @@
+package sweep
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/zorilla-grid/zorilla/launcher/internal/runner/inputs"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
+	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
+	"github.com/zorilla-grid/zorilla/staging"
+)
+
+// A task whose files were too large to copy runs only if the files are unchanged.
+func TestUncopiedOwnFiles(t *testing.T) {
+	for name, change := range map[string]func(dir string) error{
+		"unchanged": nil,
+		"written":   func(dir string) error { return os.WriteFile(filepath.Join(dir, "a"), []byte("edited"), 0o600) },
+		"added":     func(dir string) error { return os.WriteFile(filepath.Join(dir, "b"), nil, 0o600) },
+		"renamed":   func(dir string) error { return os.Rename(filepath.Join(dir, "a"), filepath.Join(dir, "b")) },
+		"removed":   os.RemoveAll,
+	} {
+		t.Run(name, func(t *testing.T) {
+			dir, state := t.TempDir(), t.TempDir()
+			if err := os.WriteFile(filepath.Join(dir, "a"), []byte("first"), 0o600); err != nil {
+				t.Fatal(err)
+			}
+			reader := &inputs.Reader{Job: new(workload.Job), OutDir: state, RunsDir: filepath.Join(state, "runs")}
+			c := &inputs.OwnCopy{Inputs: []staging.Input{{Src: dir, Dst: "data"}}}
+			c.Stamp, _ = stampOf(c.Inputs, reader.Excluded())
+			own := &ownInputs{
+				tasks:  &tasks.Sweep{Params: []tasks.Param{{Values: []string{"data"}}}},
+				reader: reader,
+				copies: map[string]*inputs.OwnCopy{"data": c},
+			}
+			if change != nil {
+				if err := change(dir); err != nil {
+					t.Fatal(err)
+				}
+			}
+			entries, refusal := own.entries(t.Context(), 0)
+			if change == nil && (refusal != "" || len(entries) != 2) {
+				t.Errorf("got %d entries and the refusal %q, want the directory and its file", len(entries), refusal)
+			}
+			if change != nil && !strings.Contains(refusal, "data") {
+				t.Errorf("got the refusal %q, want one that names the input", refusal)
+			}
+		})
+	}
+}

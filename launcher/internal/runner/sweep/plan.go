@@ -1,0 +1,217 @@
+package sweep
+
+import (
+	"bufio"
+	"cmp"
+	"errors"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+
+	"github.com/zorilla-grid/zorilla/gat/x/hint"
+	"github.com/zorilla-grid/zorilla/launcher/internal/command"
+	"github.com/zorilla-grid/zorilla/launcher/internal/runner/follow"
+	"github.com/zorilla-grid/zorilla/launcher/internal/runner/inputs"
+	"github.com/zorilla-grid/zorilla/launcher/internal/runner/kind"
+	"github.com/zorilla-grid/zorilla/launcher/provision"
+	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/results"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
+	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	coresweep "github.com/zorilla-grid/zorilla/pilot/core/sweep"
+	"github.com/zorilla-grid/zorilla/staging"
+)
+
+// maxWorkers is the limit on the number of tasks that run at once, unless the job sets its own number of workers.
+const maxWorkers = 65_536
+
+// A Plan implements [kind.Plan].
+type Plan struct {
+	job     *workload.Job
+	saved   *inputs.Index // the original inputs, in a take-over or a later pass
+	command *tasks.Command
+	each    *eachFiles
+
+	// These fields are set only if the job continues an earlier run.
+	rows      *results.SavedTable // the rows of that run, until the table is opened
+	discarded map[int]tasks.Row   // new rows for the tasks of the guests that a rerun distrusts
+	remaining int                 // see [kind.Traits]
+}
+
+// NewPlan validates a sweep, sets the job's numbers of workers, and adds the files that the tasks name to the job's
+// project. Saved lists the original inputs in a take-over or a later pass, which read none of the user's files. Otherwise
+// it is nil.
+func NewPlan(job *workload.Job, saved *inputs.Index) (*Plan, error) {
+	list := job.Sweep
+	if err := list.Check(); err != nil {
+		return nil, err
+	}
+
+	if job.Workers == 0 {
+		job.Workers = min(list.Count(), maxWorkers)
+		if list.MaxConcurrent > 0 {
+			job.Workers = min(job.Workers, list.MaxConcurrent)
+		}
+	}
+	job.Min = 1
+
+	p := &Plan{
+		job:     job,
+		saved:   saved,
+		command: list.Command(append([]string{job.App}, job.Args...)),
+		each:    &eachFiles{job: job},
+	}
+	p.command.Own = p.each.place
+
+	// Each of these two steps takes about half a second for a million tasks.
+	var reading sync.WaitGroup
+	var readErr error
+	if job.EarlierRun != "" {
+		reading.Go(func() { p.rows, readErr = results.ReadTable(job.Out, list) })
+	}
+	err := p.findInputs()
+	reading.Wait()
+	if err := cmp.Or(readErr, err); err != nil {
+		return nil, err
+	}
+	if job.EarlierRun == "" {
+		return p, nil
+	}
+
+	if p.discarded, err = distrusted(job, p.rows); err != nil {
+		return nil, err
+	}
+	p.remaining = max(1, list.Count()-p.rows.Count(tasks.Done)+len(p.discarded))
+	// Reduce the workers only in a rerun: in a take-over, running workers may have any of the original ranks.
+	if !job.Resume {
+		job.Workers = min(job.Workers, p.remaining)
+	}
+	return p, nil
+}
+
+// findInputs finds the files that the tasks' arguments name.
+func (p *Plan) findInputs() error {
+	if p.saved != nil {
+		return nil
+	}
+	if err := p.each.find(); err != nil || p.job.Project == nil {
+		return err
+	}
+
+	// Expand every task's command before the project is scanned, so that the files named in the tasks'
+	// arguments are sent too.
+	p.command.Path, p.command.Existing = p.job.Project.Args.Add, p.job.Project.Args.Existing
+	if p.command.Varies() {
+		for i := range p.job.Sweep.Count() {
+			p.command.Task(i)
+		}
+	}
+	return nil
+}
+
+// Traits implements [kind.Plan].
+func (p *Plan) Traits() kind.Traits { return kind.Traits{Remaining: p.remaining, Rerunnable: true} }
+
+// Describe implements [kind.Plan].
+func (p *Plan) Describe(plan *provision.Plan) {
+	plan.Tasks, plan.First = p.job.Sweep.Count(), typedCommand(p.job, 0)
+}
+
+// typedCommand returns the command of a task as the user would have typed it.
+func typedCommand(job *workload.Job, index int) string {
+	typed := job.TypedCommand()
+	args := job.Sweep.Command(typed).Args(index)
+	if len(typed) == 1 { // a single argument may be a shell command line
+		return strings.Join(args, " ")
+	}
+	return command.Text(args)
+}
+
+// argumentsFile is the file in the job's state directory that has the arguments of all tasks, while the job runs.
+const argumentsFile = "tasks"
+
+// Generate implements [kind.Plan]. It writes the arguments of all tasks for the pilots.
+func (p *Plan) Generate(dir string) (_ []staging.Input, err error) {
+	f, err := os.OpenFile(filepath.Join(dir, argumentsFile), os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { err = errors.Join(err, f.Close()) }()
+
+	b := bufio.NewWriterSize(f, 256<<10)
+	w := coresweep.NewTable(b)
+	for i := range p.job.Sweep.Count() {
+		if err := w.Add(p.command.Task(i)); err != nil {
+			return nil, &inputs.UsageError{Err: err}
+		}
+	}
+	return []staging.Input{{Src: f.Name(), Dst: inputs.TableName}}, errors.Join(w.Close(), b.Flush())
+}
+
+// ReopenOut implements [kind.Plan]. It creates the directory again if the sweep never started.
+func (p *Plan) ReopenOut(stateDir string) (*record.Out, error) {
+	out, err := record.OpenOut(p.job.Out, p.job.Umask)
+	dir, run := record.SplitOut(p.job.Out)
+	if !errors.Is(err, os.ErrNotExist) || run == "" {
+		return out, err
+	}
+
+	state, stateErr := record.OpenState(stateDir)
+	if stateErr != nil {
+		return nil, stateErr
+	}
+	earlier, stateErr := state.Run(p.job.EarlierRun)
+	if stateErr != nil || !earlier.Status.Discarded() {
+		return nil, hint.Errorf(err, "start the sweep again with zorilla run")
+	}
+	return record.CreateOut(dir, "", run, p.job.Umask)
+}
+
+// Open implements [kind.Plan]. It determines which tasks to run, and returns an error if a rerun has none.
+func (p *Plan) Open(name string, out *record.Out) (_ kind.Results, err error) {
+	p.each.dropShared()
+	t, err := p.openTable(out)
+	if err != nil {
+		return nil, err
+	}
+	defer func() {
+		if err != nil {
+			t.dir.Close()
+		}
+	}()
+
+	if len(p.discarded) > 0 {
+		if err := t.dir.Set(p.discarded); err != nil {
+			return nil, err
+		}
+	}
+
+	t.before, t.run = t.dir.Count(tasks.Done), t.dir.Missing()
+	if len(t.run) == 0 {
+		if p.job.EarlierRun != "" {
+			follow.TidyFinished(out)
+		}
+		if !p.job.Resume {
+			return nil, t.nothingToRun()
+		}
+		// The earlier launcher was killed after the last result. This one cleans the sites and ends the run.
+		t.run = []wire.Range{}
+	}
+	return newOutcome(p, name, t, newPass(), &series{}), nil
+}
+
+// openTable opens the task table. The caller selects the tasks of the run.
+func (p *Plan) openTable(out *record.Out) (t *table, err error) {
+	t = &table{tasks: p.job.Sweep, out: out.Path}
+	if p.rows != nil {
+		t.dir, err = p.rows.Open(out.Path, p.job.Umask)
+		p.rows = nil
+	} else {
+		t.dir, err = results.Open(out.Path, p.job.Sweep, p.job.Umask)
+	}
+	return t, err
+}
+
+var _ kind.Plan = (*Plan)(nil)

@@ -1,0 +1,29 @@
+package queue_test
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/launcher/provision/internal/queue"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+)
+
+func TestOutdatedJobsAreReplacedUnlessTheyWork(t *testing.T) {
+	q, now, pilot := queue.New(queue.Limits{Pilots: 2, Lost: 5, Hold: time.Hour, Join: time.Minute}), time.Unix(1e9, 0), wire.NodeID{1}
+	replaced := func(id gat.JobID) {
+		t.Helper()
+		if d := q.Next(now); !slices.Equal(d.Cancel, []gat.JobID{id}) || d.Submit != 1 {
+			t.Fatalf("got %+v, want job %s replaced", d, id)
+		}
+		q.Submitted(now, []gat.JobID{"after-" + id}, 1)
+	}
+	q.Next(now)
+	q.Submitted(now, []gat.JobID{"works", "waits"}, 1)
+	q.Up(now, "works", pilot, 1)
+	q.Outdate()
+	replaced("waits")
+	q.Down(now, pilot, queue.Lost)
+	replaced("works")
+}
