@@ -343,6 +343,11 @@ func (a *Agent) apply(ctx context.Context, fx core.Effects) (leave bool) {
 		f(ctx, fx)
 	}
 
+	for _, e := range fx.Appointments {
+		if e.First {
+			a.log.Info("this node is a standby manager", "job", e.Job.Short(), "place", e.Appointment.Place)
+		}
+	}
 	for _, id := range fx.Takeovers {
 		a.log.Info("this node now manages a job in place of its launcher", "job", id.Short())
 	}

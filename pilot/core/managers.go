@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/overlay/member"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core/job"
 )
@@ -17,6 +18,7 @@ type PrimaryChange = job.PrimaryChange
 type Appointment struct {
 	Job         wire.JobID
 	Appointment *wire.Appointment // the launcher's latest instructions; nil if this node is no longer a standby manager
+	First       bool              // this node was not a standby manager before
 }
 
 const (
@@ -32,12 +34,13 @@ type managerRole struct {
 	leaderSeenAt time.Duration // time of its last heartbeat
 	age          time.Duration // for how long the launcher's heartbeats have arrived since it last renewed the appointment
 
+	successors []wire.NodeID // the pilots that this node has appointed while it manages the job
+	informAt   time.Duration // when it next updates the other managers
+
 	// The following fields are used only for a gang.
-	ranks      *wire.Ranks                 // the state that the leader has sent; nil until it has arrived
-	dead       map[wire.NodeID]wire.Reason // the dead nodes among those in ranks and the appointment
-	successors []wire.NodeID               // the pilots that this node has appointed while it manages the job
-	informAt   time.Duration               // when it next sends the other managers the state
-	workers    map[wire.NodeID]int         // on a hub: the workers of each pilot of the site; see [wire.SiteWorkers]
+	ranks   *wire.Ranks                 // the state that the leader has sent; nil until it has arrived
+	dead    map[wire.NodeID]wire.Reason // the dead nodes among those in ranks and the appointment
+	workers map[wire.NodeID]int         // on a hub: the workers of each pilot of the site; see [wire.SiteWorkers]
 }
 
 // takeOverAt returns when this node takes over the job. Each standby manager waits two heartbeat
@@ -100,19 +103,20 @@ func (js *jobs) managerRole(id wire.JobID) *managerRole {
 	return nil
 }
 
-// receiveAppointment makes this node a standby manager. The appointment comes from the launcher, or for a gang also
+// receiveAppointment makes this node a standby manager. The appointment comes from the launcher, or
 // from the hub of this pilot's site.
 func (js *jobs) receiveAppointment(now time.Duration, from wire.NodeID, a *wire.Appointment) {
 	m := &a.Mandate
 	byLauncher := js.overlay.RoleOf(from) == wire.RoleLauncher && m.By == from
-	byHub := a.Gang != nil && from == js.mandates.resultsHub() && js.mandates.isSigned(m) && a.Program.Sum() == m.Program
+	byHub := from == js.mandates.resultsHub() && js.mandates.isSigned(m) && a.Program.Sum() == m.Program
 	authorized := (byLauncher || byHub) && m.Site == js.overlay.Config.Site
 	if !authorized || js.slots.leaving || js.overlay.Board.Closed(m.Job, m.By) {
 		return
 	}
 
 	o := js.managerRole(m.Job)
-	if o == nil {
+	first := o == nil
+	if first {
 		if len(js.managerRoles) >= MaxJobs {
 			return
 		}
@@ -124,7 +128,7 @@ func (js *jobs) receiveAppointment(now time.Duration, from wire.NodeID, a *wire.
 	o.Appointment, o.leader, o.leaderSeenAt, o.age = a, from, now, 0
 
 	fx := js.out.effects()
-	fx.Appointments = append(fx.Appointments, Appointment{m.Job, a})
+	fx.Appointments = append(fx.Appointments, Appointment{m.Job, a, first})
 	js.tickSoon(now)
 }
 
@@ -180,8 +184,10 @@ func (js *jobs) tickManagerRoles(now time.Duration) time.Duration {
 			js.endManagerRole(id)
 		}
 
-		if p := js.primary(id); p != nil && p.Gang() != nil {
-			p.Gang().AllowStart(o.mayStart())
+		if p := js.primary(id); p != nil {
+			if gang := p.Gang(); gang != nil {
+				gang.AllowStart(o.mayStart())
+			}
 			js.informSuccessors(now, o, p)
 			next = min(next, o.informAt)
 		}
@@ -212,14 +218,14 @@ func (js *jobs) takeOver(now time.Duration, o *managerRole) bool {
 				p.PilotsDown(now, []wire.NodeID{n.ID}, why, js.out.jobEffects())
 			}
 		}
-		o.informAt = now
 		js.absorbJob(now, p)
 	}
+	o.informAt = now
 	return true
 }
 
-// informSuccessors sends the state of a gang that this node manages to the other managers, if that is due. A hub also
-// appoints pilots of its site, which may have started after the launcher left.
+// informSuccessors updates the other managers of a job that this node manages, if that is due. Those of a gang get
+// its ranks.
 func (js *jobs) informSuccessors(now time.Duration, o *managerRole, p *primary) {
 	if now < o.informAt {
 		return
@@ -230,21 +236,11 @@ func (js *jobs) informSuccessors(now time.Duration, o *managerRole, p *primary) 
 		return
 	}
 
-	if js.overlay.Config.Role == wire.RoleHub {
-		var pilots []wire.NodeID
-		for _, l := range js.overlay.Links() {
-			if js.overlay.Serves(l) && l.Peer.Site == o.Mandate.Site {
-				pilots = append(pilots, l.Peer.ID)
-			}
-		}
-		o.successors = choosePilots(o.successors, pilots, p.Pilots.RunsOn)
-		o.successors = o.successors[:min(len(o.successors), wire.MaxManagers-1)]
+	if js.overlay.Config.Role == wire.RoleHub && !o.Inputs { // only hubs cache the tasks' own input files
+		o.appointPilots(js.overlay, p.Pilots.RunsOn)
 	}
-
-	for i, id := range o.successors {
-		a := *o.Appointment
-		a.Place = uint8(len(o.Gang.Leaders) + i + 1)
-		js.overlay.Send(id, &a)
+	if o.Gang == nil {
+		return
 	}
 
 	ranks := p.Gang().Ranks(p.mandate)
@@ -252,6 +248,28 @@ func (js *jobs) informSuccessors(now time.Duration, o *managerRole, p *primary) 
 		if _, dead := o.dead[id]; !dead && id != js.overlay.Config.ID {
 			js.overlay.Send(id, ranks)
 		}
+	}
+}
+
+// appointPilots makes some of a hub's pilots its successors. They may have started after the launcher left.
+func (o *managerRole) appointPilots(overlay *member.Node, works func(wire.NodeID) bool) {
+	var pilots []wire.NodeID
+	for _, l := range overlay.Links() {
+		if overlay.Serves(l) && l.Peer.Site == o.Mandate.Site {
+			pilots = append(pilots, l.Peer.ID)
+		}
+	}
+	o.successors = choosePilots(o.successors, pilots, works)
+	o.successors = o.successors[:min(len(o.successors), wire.MaxManagers-1)]
+
+	before := int(o.Place)
+	if o.Gang != nil {
+		before = len(o.Gang.Leaders)
+	}
+	for i, id := range o.successors {
+		a := *o.Appointment
+		a.Place = uint8(before + i + 1)
+		overlay.Send(id, &a)
 	}
 }
 

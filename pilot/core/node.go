@@ -112,8 +112,8 @@ type Effects struct {
 
 	// Appointments make this node a standby manager of a job, or end that. A hub caches the files
 	// that it would have to serve. A pilot is appointed only if it needs no further files, so it
-	// ignores them.
-	// Roles: hub.
+	// only logs them.
+	// Roles: all, hub.
 	Appointments []Appointment
 
 	// Takeovers are the jobs that this node now manages in place of their launcher. The shell logs them.

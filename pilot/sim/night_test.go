@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -148,6 +149,24 @@ func TestManagersHostKilled(t *testing.T) {
 	x.boot(hub)
 	if r := x.finishNight(t, nightTestTasks/6); r.Successors == 0 || r.Runs > runs {
 		t.Errorf("%d pilots were managers, and %d tasks ran after the launcher returned; want at least 1, and 0", r.Successors, r.Runs-runs)
+	}
+}
+
+// The launcher has never seen the pilot that takes over from the hub.
+func TestHubAppointsNewPilots(t *testing.T) {
+	x := startNight(t, nightLease)
+	x.crash(x.launcher(), true)
+	x.job.sweep.took = 30 * time.Second
+	for _, n := range x.pilots() {
+		x.endPilot(n.spot, wire.ReasonSignal)
+	}
+	x.pass(2 * time.Minute)
+
+	hub := x.spots[1]
+	x.crash(hub.node, true)
+	x.pass(time.Minute)
+	if !slices.ContainsFunc(x.managing(), func(n *node) bool { return n.spot.site == hub.site }) {
+		t.Error("no pilot has taken over from the hub")
 	}
 }
 
