@@ -9,7 +9,7 @@ import (
 
 // The leftovers of an unreachable site all have the same reason, which is printed only once.
 func TestLeftoverText(t *testing.T) {
-	l := record.Leftover{Site: "lab", Name: "dir /tmp/x", Reason: "site lab: connection refused"}
+	l := record.Leftover{Site: "lab", Name: "dir /tmp/x", Reason: "connection refused"}
 	golden.Check(t, "first", leftoverText(l, ""))
 	golden.Check(t, "repeated", leftoverText(l, l.Reason))
 	l.Reason = ""
