@@ -20,7 +20,7 @@
 //	remove     leave the session, and write the last results
 //	conclude   emit the last event, and write the report
 //
-// A job consists of parts, which Runner.newParts connects. The larger ones are the packages below internal: inputs,
+// A job consists of parts, which Runner.newParts connects. The larger ones are the packages below this one: inputs,
 // packages, follow (live files and checkpoints), and the two kinds of job, gang and sweep. The runner uses those two
 // through the interfaces of package kind.
 //
