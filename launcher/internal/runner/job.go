@@ -100,8 +100,9 @@ func newJobRun(cfg *Config, sessionID, name string, want workload.Job, opts Opti
 // newExplainer returns the explainer for the failures of a job's program.
 func newExplainer(job *workload.Job) *failure.Explainer {
 	about := failure.Job{Env: job.Env, Mentions: func(string) bool { return false }}
-	if job.Project != nil && !job.Submitted() { // the project of an sbatch job is scanned while the job runs
-		about.Root, about.Mentions = job.Project.Root, job.Project.Contents.Sources.Mentions
+	if p := job.Project; p != nil && !job.Submitted() { // the project of an sbatch job is scanned while the job runs
+		about.Root = p.Root
+		about.Mentions = func(text string) bool { return p.Contents.Sources.Mentions(text) } // the scan replaces Contents
 	}
 	return failure.NewExplainer(about)
 }
