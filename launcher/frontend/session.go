@@ -9,6 +9,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/daemon"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/internal/runner"
+	"github.com/zorilla-grid/zorilla/launcher/internal/runner/inputs"
 	"github.com/zorilla-grid/zorilla/launcher/provision"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
@@ -123,7 +124,12 @@ func (s *Session) AddSite(site string, settings ...string) error {
 	if err != nil {
 		return &UsageError{err}
 	}
-	return s.runner.AddSite(list[0])
+
+	err = s.runner.AddSite(list[0])
+	if mistake, ok := errors.AsType[*inputs.UsageError](err); ok {
+		return &UsageError{mistake.Err}
+	}
+	return err
 }
 
 // Close removes everything that a session from [Open] has created at its sites. If some resources may remain,

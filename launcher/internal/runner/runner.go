@@ -156,7 +156,7 @@ func (r *Runner) AddSite(site *sites.Site) error {
 	}
 	for _, u := range site.URLs {
 		if gat.Serving(r.cfg.Backends, u.Scheme) == nil {
-			return gat.SiteErrorf(site.Name, "the session was opened without a backend for %s", u.Scheme)
+			return &inputs.UsageError{Err: gat.SiteErrorf(site.Name, "the session was opened without a backend for %s", u.Scheme)}
 		}
 	}
 
