@@ -32,7 +32,7 @@ func run(ctx context.Context, command []string) error {
 		case launcher.OutputWritten:
 			fmt.Printf("worker %d: %s", e.Rank, e.Data)
 		case launcher.Warned:
-			log.Print(e.Text)
+			log.Println(e.Site, e.Text)
 		}
 	}
 	result, err := job.Wait()

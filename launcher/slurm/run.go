@@ -127,8 +127,11 @@ func (r *run) event(e record.Event) {
 // warningText returns the text of a warning for the log of a job. The job's script runs in
 // worker 0, so that worker is not named.
 func warningText(w record.Warned) string {
-	if w.Worker != nil && *w.Worker == 0 {
+	switch {
+	case w.Worker != nil && *w.Worker == 0:
 		return w.Detail
+	case w.Site != "":
+		return "site " + w.Site + ": " + w.Text
 	}
 	return w.Text
 }
