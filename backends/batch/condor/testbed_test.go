@@ -6,9 +6,9 @@ import (
 
 	"github.com/zorilla-grid/zorilla/backends/batch"
 	"github.com/zorilla-grid/zorilla/backends/batch/condor"
-	"github.com/zorilla-grid/zorilla/backends/internal/queuetest"
 	"github.com/zorilla-grid/zorilla/backends/ssh"
 	"github.com/zorilla-grid/zorilla/backends/testbed"
+	"github.com/zorilla-grid/zorilla/backends/testbed/queuetest"
 	"github.com/zorilla-grid/zorilla/gat"
 )
 

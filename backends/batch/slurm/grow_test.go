@@ -5,7 +5,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/backends/batch/batchtest"
 	"github.com/zorilla-grid/zorilla/backends/batch/slurm"
-	"github.com/zorilla-grid/zorilla/backends/internal/queuetest"
+	"github.com/zorilla-grid/zorilla/backends/testbed/queuetest"
 )
 
 func TestGrowStatus(t *testing.T) {

@@ -9,9 +9,9 @@ import (
 
 	"github.com/zorilla-grid/zorilla/backends/batch"
 	"github.com/zorilla-grid/zorilla/backends/batch/slurm"
-	"github.com/zorilla-grid/zorilla/backends/internal/queuetest"
 	"github.com/zorilla-grid/zorilla/backends/ssh"
 	"github.com/zorilla-grid/zorilla/backends/testbed"
+	"github.com/zorilla-grid/zorilla/backends/testbed/queuetest"
 	"github.com/zorilla-grid/zorilla/gat"
 )
 
