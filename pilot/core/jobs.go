@@ -370,12 +370,12 @@ func (js *jobs) absorbJob(now time.Duration, p *primary) {
 	}
 
 	jx.Notices = nil
-	for _, a := range jx.Again { // a verdict may take back a failure that was reported just now
+	for _, a := range jx.Requeues { // a verdict may take back a failure that was reported just now
 		js.out.emit(TasksRequeued{p.id, js.overlay.Describe(a.Node), a.Ended, a.Reason})
 	}
 
 	end := jx.Ended
-	jx.Adverts, jx.Updates, jx.Excluded, jx.Ended, jx.Dispersed, jx.Again, jx.Done = nil, nil, nil, nil, nil, nil, nil
+	jx.Adverts, jx.Updates, jx.Excluded, jx.Ended, jx.Dispersed, jx.Requeues, jx.Done = nil, nil, nil, nil, nil, nil, nil
 	for _, ad := range adverts {
 		js.advertise(now, p, ad)
 	}

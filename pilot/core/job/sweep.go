@@ -109,7 +109,7 @@ func (s *Sweep) dispatch(now time.Duration, fx *Effects, do func(*sweep.Effects)
 
 	do(&fx.Effects)
 	if s.p.IsManager() { // only the launcher records results
-		fx.Again, fx.Done, fx.Notices = nil, nil, nil
+		fx.Requeues, fx.Done, fx.Notices = nil, nil, nil
 	}
 
 	// Dismissing a pilot calls dispatch again.

@@ -54,8 +54,8 @@ type Done struct {
 	Checks []uint32    // the tasks of Bundle whose results replace those of a guest; see [Verify]
 }
 
-// Again reports that tasks that have ended will run again.
-type Again struct {
+// Requeue reports that tasks that have ended will run again.
+type Requeue struct {
 	Node   wire.NodeID
 	Ended  []wire.TaskEnd
 	Reason wire.Reason
@@ -100,7 +100,7 @@ type Transfers struct {
 	Discards []wire.BundleID
 
 	// InputRequests ask for the file set with the inputs of a batch of tasks. Each is answered
-	// with Node.Prepared.
+	// with Node.Prepared. A pilot is never the primary of a sweep whose tasks have such inputs.
 	// Roles: launcher, hub.
 	InputRequests []InputRequest
 
@@ -118,7 +118,7 @@ type Effects struct {
 	Sends    []Send
 	Reports  []*wire.TaskReport // messages for the sweep's primary
 	Done     []Done
-	Again    []Again
+	Requeues []Requeue
 	Broken   []Broken
 	Released []Released
 	Notices  []Notice

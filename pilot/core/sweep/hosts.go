@@ -134,7 +134,7 @@ func (hs *Hosts) repeat(h *host, list []uint32, why wire.ReasonCode, fx *Effects
 		hs.queue(i)
 	}
 	if len(again) > 0 {
-		fx.Again = append(fx.Again, Again{h.latest.id, again, wire.Reason{Code: why}})
+		fx.Requeues = append(fx.Requeues, Requeue{h.latest.id, again, wire.Reason{Code: why}})
 	}
 }
 

@@ -178,7 +178,7 @@ func (d *Dispatcher) take(now time.Duration, p *pilot, b *wire.Bundle, fx *Effec
 			reserved = append(reserved, e)
 			continue
 		case wire.ReasonRetry:
-			again = t.appendAgain(again, e)
+			again = t.appendRequeued(again, e)
 			continue
 		}
 
@@ -192,10 +192,10 @@ func (d *Dispatcher) take(now time.Duration, p *pilot, b *wire.Bundle, fx *Effec
 	}
 
 	if len(again) > 0 {
-		fx.Again = append(fx.Again, Again{p.id, again, wire.Reason{Code: wire.ReasonRetry}})
+		fx.Requeues = append(fx.Requeues, Requeue{p.id, again, wire.Reason{Code: wire.ReasonRetry}})
 	}
 	if len(reserved) > 0 {
-		fx.Again = append(fx.Again, Again{p.id, reserved, wire.Reason{Code: wire.ReasonFailedAtGuest}})
+		fx.Requeues = append(fx.Requeues, Requeue{p.id, reserved, wire.Reason{Code: wire.ReasonFailedAtGuest}})
 	}
 
 	if len(want) == 0 {
@@ -311,9 +311,9 @@ func (d *Dispatcher) retry(t *task, why wire.ExitReason) bool {
 	return t.losses < maxLosses
 }
 
-// appendAgain appends the failed attempt e of t to the list for an [Again]. It omits a check, because the
+// appendRequeued appends the failed attempt e of t to the list for a [Requeue]. It omits a check, because the
 // guest's result stands until the check has ended.
-func (t *task) appendAgain(list []wire.TaskEnd, e wire.TaskEnd) []wire.TaskEnd {
+func (t *task) appendRequeued(list []wire.TaskEnd, e wire.TaskEnd) []wire.TaskEnd {
 	if t.check {
 		return list
 	}
@@ -454,7 +454,7 @@ func (d *Dispatcher) gathered(p *pilot, g *gather, err string, fx *Effects) {
 			}
 			if excused || d.retry(t, wire.ExitLost) {
 				d.queue(e.Index)
-				again = t.appendAgain(again, e)
+				again = t.appendRequeued(again, e)
 				continue
 			}
 			t.state, t.reason = taskGivenUp, wire.ExitLost
@@ -467,7 +467,7 @@ func (d *Dispatcher) gathered(p *pilot, g *gather, err string, fx *Effects) {
 	}
 
 	if len(again) > 0 {
-		fx.Again = append(fx.Again, Again{p.id, again, why})
+		fx.Requeues = append(fx.Requeues, Requeue{p.id, again, why})
 	}
 	if len(done) > 0 {
 		b := g.bundle

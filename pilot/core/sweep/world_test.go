@@ -305,7 +305,7 @@ func (w *world) apply(fx *sweep.Effects) {
 	for _, g := range fx.Collects {
 		w.gather(g)
 	}
-	for _, x := range fx.Again {
+	for _, x := range fx.Requeues {
 		w.again = append(w.again, fmt.Sprintf("%d at %s: %s", len(x.Ended), w.machine(x.Node).host, x.Reason))
 		for _, e := range x.Ended {
 			delete(w.done, e.Index)
