@@ -221,7 +221,7 @@ func (e *Entry) format(site *Site) (string, error) {
 
 	for _, name := range suggestedKeys {
 		key, _ := LookupKey(name)
-		if _, isSet := site.Keys[name]; isSet || key.For&site.kinds() == 0 {
+		if _, isSet := site.Keys[name]; isSet || key.For&classify(site.Kind) == 0 {
 			continue
 		}
 		b.WriteString("\n")
@@ -229,23 +229,6 @@ func (e *Entry) format(site *Site) (string, error) {
 		b.WriteString("# " + key.ExampleTOML() + "\n")
 	}
 	return b.String(), nil
-}
-
-// kinds returns the set that contains only the site's own kind.
-func (s *Site) kinds() Kinds {
-	switch {
-	case s.Kind.MakesHosts:
-		return ForCloud
-	case s.Kind.Containers:
-		return ForKubernetes
-	case s.Kind.NoShell:
-		return ForGrid
-	case s.hasQueue():
-		return ForCluster
-	case s.isLocal():
-		return ForLocal
-	}
-	return ForHost
 }
 
 // writeComment writes text as wrapped comment lines. It replaces all characters that are not printable with
