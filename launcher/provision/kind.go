@@ -77,8 +77,8 @@ type Traits struct {
 	// LoginRunsPilots is set if pilots run on the host that the launcher logs in to.
 	LoginRunsPilots bool
 
-	// Managed is set if nodes at the site can manage a sweep's tasks, so that the sweep continues there
-	// without the launcher.
+	// Managed is set if nodes at the site can be a job's primary, so that the job continues there without
+	// the launcher.
 	Managed bool
 
 	// Deferred is set if the launcher does not contact the site until a job has too few workers.

@@ -82,7 +82,7 @@ type Resource struct {
 	How       string
 }
 
-// RemovedByGC is the value of [Resource].Evidence for a resource that zorilla gc has removed. Other values are free
+// RemovedByGC is the value of [Resource].How for a resource that zorilla gc has removed. Other values are free
 // text.
 const RemovedByGC = "gc"
 

@@ -195,7 +195,7 @@ func TestRerunAndTakeOverLoseNothing(t *testing.T) {
 			t.Errorf("%s: values %q, want %q", name, got, want)
 		}
 		if job != first && (job.EarlierRun != "run" || job.Out != "/out") {
-			t.Errorf("%s: Again = %q, Out = %q; want run and /out", name, job.EarlierRun, job.Out)
+			t.Errorf("%s: EarlierRun = %q, Out = %q; want run and /out", name, job.EarlierRun, job.Out)
 		}
 	}
 }
