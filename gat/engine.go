@@ -29,10 +29,12 @@ func (s *Site) each(ctx context.Context, op Op, routes []*route, do step) error 
 		if err == nil {
 			return nil
 		}
+
 		e := s.fill(err, op, r)
 		tries = append(tries, e)
 		_, final := errors.AsType[*finalError](err)
-		if final || e.Class == Invalid || ctx.Err() != nil || errors.Is(err, ErrClosed) {
+		stopped := ctx.Err() != nil || errors.Is(err, ErrClosed)
+		if final || e.Class == Invalid || stopped {
 			break
 		}
 		s.log.Debug("operation failed for this URL", "op", op, "url", r.text, "err", err)
@@ -98,7 +100,8 @@ func (s *Site) suspend(ctx context.Context, r *route, err error) {
 	defer s.mu.Unlock()
 	idle := r.login == nil && r.held == nil
 	hasAlternative := len(s.routes) > 1
-	if ctx.Err() == nil && idle && hasAlternative && ClassOf(err) == Transient {
+	maySuspend := idle && hasAlternative
+	if ctx.Err() == nil && maySuspend && ClassOf(err) == Transient {
 		r.held, r.until = err, time.Now().Add(loginHold)
 	}
 }

@@ -226,6 +226,7 @@ func (s *Site) collectAnswers(answers map[JobID]JobStatus, asked []JobID, all []
 			s.poll.record(st.ID).origin = r
 		}
 	}
+
 	var remaining []JobID
 	for _, id := range asked {
 		if _, ok := answers[id]; !ok {
@@ -247,6 +248,7 @@ type group struct {
 func (s *Site) byOrigin(ids []JobID) []group {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	origins := make(map[*route][]JobID)
 	for _, id := range ids {
 		var origin *route
@@ -257,6 +259,7 @@ func (s *Site) byOrigin(ids []JobID) []group {
 		}
 		origins[origin] = append(origins[origin], id)
 	}
+
 	var groups []group
 	for _, origin := range append(slices.Clone(s.routes), nil) {
 		if all := origins[origin]; len(all) > 0 {
@@ -323,6 +326,7 @@ func (rec *record) merge(st JobStatus, grace int) bool {
 	if rec.status.State.Final() {
 		return first
 	}
+
 	if st.State == Unknown {
 		rec.missing++
 		if rec.missing < grace {
@@ -332,8 +336,11 @@ func (rec *record) merge(st JobStatus, grace int) bool {
 		rec.status.Reason = "the site no longer has a record of the job"
 		return true
 	}
+
 	rec.missing = 0
-	if st.State < rec.status.State && rec.status.State > Held || st == rec.status {
+
+	movesBack := st.State < rec.status.State && rec.status.State > Held
+	if movesBack || st == rec.status {
 		return first
 	}
 	rec.status = st

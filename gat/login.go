@@ -96,8 +96,9 @@ type explicitKey struct{}
 // refusal returns an error if a login over r is not allowed now. After a login that needed the user has
 // broken, or any login if neverRedial is set, only an explicit [Site.Login] may replace it.
 func (r *route) refusal(neverRedial, explicit bool) error {
+	needsLogin := r.lost && (neverRedial || r.prompted)
 	switch {
-	case r.lost && (neverRedial || r.prompted) && !explicit:
+	case needsLogin && !explicit:
 		return &Error{Class: Denied, Err: ErrDetached}
 	case r.held != nil && (r.until.IsZero() || time.Now().Before(r.until)):
 		return &heldError{r.held}

@@ -150,6 +150,7 @@ func (info *QueueInfo) Fitting(r Resources) []QueueState {
 			list = append(list, q)
 		}
 	}
+
 	limit := func(q QueueState) time.Duration { return cmp.Or(q.MaxWalltime, math.MaxInt64) }
 	slices.SortStableFunc(list, func(a, b QueueState) int { return cmp.Compare(limit(a), limit(b)) })
 	return list

@@ -139,6 +139,7 @@ func (s *Site) take(w *watcher) (updates []JobStatus, left int, err error) {
 		updates = append(updates, st)
 		return st.State.Final()
 	})
+
 	clear(w.pending)
 	err, w.err = w.err, nil
 	return updates, len(w.open), err
@@ -155,6 +156,7 @@ func (s *Site) pollLoop() {
 		}
 		wait := s.pollEveryLocked() - time.Since(s.poll.last)
 		s.mu.Unlock()
+
 		select {
 		case <-time.After(wait):
 			s.pollOnce()
@@ -170,6 +172,7 @@ func (s *Site) pollEveryLocked() time.Duration {
 	if s.cfg.PollEvery > 0 {
 		return s.cfg.PollEvery
 	}
+
 	var every time.Duration
 	for _, r := range s.routes {
 		if p, ok := r.login.(Paced); ok {
@@ -219,6 +222,7 @@ func (s *Site) mergeLocked(answers map[JobID]JobStatus) {
 	for id, st := range answers {
 		changed[id] = s.poll.record(id).merge(st, s.cfg.Grace)
 	}
+
 	for _, w := range s.poll.watchers {
 		for _, id := range w.open {
 			if changed[id] {

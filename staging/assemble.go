@@ -72,12 +72,14 @@ func Assemble(ctx context.Context, snapshot *InputSnapshot, entries []Entry) (*S
 	from := make(sourceFiles, len(entries))
 	m := newMaker(ctx, from, snapshot.dir)
 	m.set.snapshot, m.hashed = snapshot, true
+
 	for i, e := range entries {
 		from[i] = e.Source
 		if err := m.add(entry{file: e.File, mtime: e.Modified, input: uint32(i), snapshotOffsets: e.SnapshotOffsets}); err != nil {
 			return nil, err
 		}
 	}
+
 	set, err := m.finish()
 	if err != nil {
 		return nil, err

@@ -353,12 +353,14 @@ func (b *builder) entry(n uint32, f *changes.Entry) (*sourceEntry, error) {
 		return nil, fmt.Errorf("%.200s...: the path is longer than %d bytes", b.name(n, f.Path), wire.MaxPath)
 	}
 
+	isLink := f.Info.Mode()&fs.ModeSymlink != 0
+	mayBeExcluded := b.exclude != nil && (f.Info.IsDir() || isLink)
 	switch {
-	case (f.Info.IsDir() || f.Info.Mode()&fs.ModeSymlink != 0) && b.exclude != nil && b.exclude(b.local(n, f.Path)):
+	case mayBeExcluded && b.exclude(b.local(n, f.Path)):
 		return nil, nil
 	case f.Info.IsDir():
 		return directory(f.Path, f.Info, n), nil
-	case f.Info.Mode()&fs.ModeSymlink != 0:
+	case isLink:
 		target, err := f.Dir.Readlink(f.Base)
 		if errors.Is(err, fs.ErrNotExist) {
 			return nil, nil

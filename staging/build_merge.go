@@ -181,6 +181,7 @@ func (b *builder) join(old, g *sourceEntry) error {
 // isSame reports whether two entries are the same file, or have the same content.
 func (b *builder) isSame(x, y *sourceEntry) bool {
 	one, two := b.local(x.input, x.file.Path), b.local(y.input, y.file.Path)
+
 	fx, err := os.Stat(one)
 	if err != nil {
 		return false
@@ -189,6 +190,7 @@ func (b *builder) isSame(x, y *sourceEntry) bool {
 	if err != nil {
 		return false
 	}
+
 	if os.SameFile(fx, fy) {
 		return true
 	}

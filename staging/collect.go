@@ -56,15 +56,18 @@ func Collect(ctx context.Context, root *os.Root) (*Collected, error) {
 		c.dirCache.Close()
 		c.dirCache = nil
 	}()
+
 	c.maker = newMaker(ctx, c, root)
 	c.maker.onReadError = c.handleReadError
 	if err := c.walk(ctx); err != nil {
 		return nil, fmt.Errorf("collect outputs: %w", err)
 	}
+
 	set, err := c.maker.finish()
 	if err != nil {
 		return nil, fmt.Errorf("collect outputs: %w", err)
 	}
+
 	return &Collected{
 		Set:          set,
 		Skipped:      c.skipped.list,
@@ -212,14 +215,16 @@ func (c *collector) addParentDirs() error {
 func (c *collector) handleReadError(e *entry, tries int) (again bool, err error) {
 	name := e.file.Path
 	fi, err := c.root.Lstat(name)
+	isRegular := err == nil && fi.Mode().IsRegular()
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		*e = entry{} // the file no longer exists, so leave it out of the results
 		return false, nil
-	case err == nil && fi.Mode().IsRegular() && errors.Is(e.err, ErrChanged) && tries < changeTries:
+	case isRegular && errors.Is(e.err, ErrChanged) && tries < changeTries:
 		e.file.Size, e.mtime = fi.Size(), nanos(fi.ModTime())
 		return true, nil
 	}
+
 	why, detail := wire.AbsentRefused, errorText(e.err)
 	if errors.Is(e.err, ErrChanged) {
 		why, detail = wire.AbsentChanged, ""

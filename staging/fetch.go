@@ -76,6 +76,7 @@ func (r *Request) validate() error {
 	if r.Open == nil || len(r.Holders) == 0 {
 		return errors.New("no node is known to have the files")
 	}
+
 	if r.Streams <= 0 {
 		r.Streams = 2
 	}

@@ -95,6 +95,7 @@ func (f *fetcher) lists(ctx context.Context, digests ...wire.Digest) ([][]byte, 
 		got[c.Digest] = slices.Clone(data)
 		return nil
 	})
+
 	blobs := make([][]byte, len(digests))
 	for i, d := range digests {
 		blobs[i] = got[d]
@@ -110,7 +111,8 @@ func (f *fetcher) get(ctx context.Context, blobs []wire.Chunk, take func(wire.Ch
 	f.pending = make([]*item, 0, len(blobs))
 	for _, c := range blobs {
 		data, ok := f.inline[c.Digest]
-		if !ok || c.Size != 0 && int(c.Size) != len(data) {
+		wrongSize := c.Size != 0 && int(c.Size) != len(data)
+		if !ok || wrongSize {
 			f.pending = append(f.pending, &item{Chunk: c})
 			total += int64(c.Size)
 		} else if err := take(c, data); err != nil {
@@ -126,6 +128,7 @@ func (f *fetcher) get(ctx context.Context, blobs []wire.Chunk, take func(wire.Ch
 	if total >= minParallelBytes {
 		n = min(f.r.Streams, len(f.pending))
 	}
+
 	g, ctx := errgroup.WithContext(ctx)
 	for i := range n {
 		g.Go(func() error { return f.work(ctx, i, take) })
@@ -225,6 +228,7 @@ func (f *fetcher) failure(timedOut bool, idleTime time.Duration) error {
 	if timedOut {
 		errs = append(errs, fmt.Errorf("received no data for %v", idleTime.Round(time.Second)))
 	}
+
 	for _, h := range f.holders {
 		switch why, lacks := f.pending[0].lacking[h]; {
 		case lacks:
@@ -241,6 +245,7 @@ func (f *fetcher) failure(timedOut bool, idleTime time.Duration) error {
 func (f *fetcher) take(h *holder, blobs int, bytes int64) []*item {
 	f.mu.Lock()
 	defer f.mu.Unlock()
+
 	var got []*item
 	rest := f.pending[:0]
 	for n, it := range f.pending {
@@ -255,6 +260,7 @@ func (f *fetcher) take(h *holder, blobs int, bytes int64) []*item {
 		got = append(got, it)
 		bytes -= int64(it.Size)
 	}
+
 	clear(f.pending[len(rest):])
 	f.pending = rest
 	return got
@@ -347,12 +353,14 @@ func (f *fetcher) stream(ctx context.Context, h *holder) (*fetchStream, error) {
 		return &fetchStream{Watchdog: Watch(ctx, s.s, f.r.Stall), r: s.r, buf: s.buf}, nil
 	}
 	f.mu.Unlock()
+
 	openCtx, cancel := context.WithTimeout(ctx, f.r.Stall)
 	defer cancel()
 	raw, err := f.r.Open(openCtx, h.id)
 	if err != nil {
 		return nil, fmt.Errorf("open stream: %w", err)
 	}
+
 	s := &fetchStream{Watchdog: Watch(ctx, raw, f.r.Stall), r: bufio.NewReaderSize(raw, 16<<10)}
 	if far, ok := raw.(interface{ Far() bool }); ok && far.Far() {
 		s.r = compress.NewReader(s.r)

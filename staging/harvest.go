@@ -128,7 +128,8 @@ func (h *harvest) visitInProject(c changes.Change, name string) error {
 	if !isDir || c.Err != nil { // an empty directory is no sign that a glob is right
 		h.outputs.record(name, isDir)
 	}
-	whole := !isDir || c.Err != nil || len(h.sel.Globs) == 0 && old == nil
+	isNewWithoutGlobs := old == nil && len(h.sel.Globs) == 0
+	whole := !isDir || c.Err != nil || isNewWithoutGlobs
 	h.found = append(h.found, output{path: c.Path, isDir: isDir, whole: whole})
 	if c.Info.Mode()&fs.ModeSymlink != 0 {
 		return h.relink(c.Entry, name)
@@ -153,6 +154,7 @@ func (h *harvest) relink(e *changes.Entry, name string) error {
 	if err != nil || !filepath.IsAbs(target) {
 		return err
 	}
+
 	for _, dir := range h.space.cfg.Aliases {
 		if rel, inside := below(dir, target); inside {
 			if err := e.Dir.Remove(e.Base); err != nil {

@@ -149,7 +149,8 @@ func (m *maker) finishEntry(e *entry) error {
 
 	n := 0
 	for i, c := range e.file.Chunks {
-		if n > 0 && c.IsHole() && e.file.Chunks[n-1].IsHole() && e.file.Chunks[n-1].Size+c.Size <= wire.MaxHole {
+		followsHole := n > 0 && e.file.Chunks[n-1].IsHole()
+		if c.IsHole() && followsHole && e.file.Chunks[n-1].Size+c.Size <= wire.MaxHole {
 			e.file.Chunks[n-1].Size += c.Size
 			continue
 		}

@@ -59,8 +59,9 @@ func (b *builder) target(n uint32, at, target string) (to string, inside bool) {
 func (b *builder) hasDestination(n uint32, at string) bool {
 	for i := range b.inputs {
 		t := &b.inputs[i]
-		covers := t.dst == at || t.dst != "" && isBelow(at, t.dst) || t.dst == "" && i == int(n)
-		if covers && b.sends(t, strings.TrimPrefix(at[len(t.dst):], "/")) {
+		covers := t.dst == at || t.dst != "" && isBelow(at, t.dst)
+		isOwnTop := t.dst == "" && i == int(n)
+		if (covers || isOwnTop) && b.sends(t, strings.TrimPrefix(at[len(t.dst):], "/")) {
 			return true
 		}
 	}

@@ -61,6 +61,7 @@ func openListing(ctx context.Context, n Name, get getBlobs) (*listing, error) {
 	if !n.Times.IsZero() {
 		digests = append(digests, n.Times)
 	}
+
 	blobs, err := get(ctx, digests...)
 	if err != nil {
 		return nil, err
@@ -69,6 +70,7 @@ func openListing(ctx context.Context, n Name, get getBlobs) (*listing, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	l := &listing{get: get, parts: m.Parts, times: t.Parts}
 	switch {
 	case len(t.Parts) != 0 && len(t.Parts) != len(m.Parts):
@@ -216,6 +218,7 @@ func (s *Store) Files(ctx context.Context, set Name) iter.Seq2[*wire.File, error
 				}
 			}
 		}
+
 		if err != nil {
 			yield(nil, err)
 		}

@@ -69,17 +69,21 @@ func (m *maker) add(e entry) error {
 		err := fmt.Errorf("%s has %d bytes, but a file may have at most %d", m.set.from.name(e.input, e.file.Path), e.file.Size, int64(wire.MaxFileSize))
 		return hint.Errorf(err, "split the file, for example with split -b 1T FILE")
 	}
+
 	weight := int64(len(e.file.Path)+len(e.file.Link)) + 24
 	if e.file.Size > 0 {
 		weight += 42 * (e.file.Size/wire.ChunkSize(e.file.Size) + 1)
 	}
+
 	n := len(m.batch)
 	full := m.bytes+weight > maxLeafBytes || n >= maxLeafEntries
-	if n > 0 && (full || n >= minLeafEntries && isLeafBoundary(e.file.Path)) {
+	endsLeaf := full || n >= minLeafEntries && isLeafBoundary(e.file.Path)
+	if n > 0 && endsLeaf {
 		if err := m.flush(); err != nil {
 			return err
 		}
 	}
+
 	m.batch = append(m.batch, e)
 	m.bytes += weight
 	return nil

@@ -89,6 +89,7 @@ func (m *materializer) writeSet(ctx context.Context, set Name) error {
 	if err != nil {
 		return err
 	}
+
 	next, err := list.next(ctx)
 	for next != nil && err == nil {
 		current := next
@@ -100,6 +101,7 @@ func (m *materializer) writeSet(ctx context.Context, set Name) error {
 		err = m.writeLeaf(ctx, current)
 		err = cmp.Or(err, ahead.Wait())
 	}
+
 	if err != nil {
 		return err
 	}

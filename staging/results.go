@@ -193,11 +193,13 @@ func (h *Results) enter(ctx context.Context, rank, attempt uint32) (*rankDir, er
 	}
 	k.attempt = max(k.attempt, attempt)
 	h.mu.Unlock()
+
 	select {
 	case k.busy <- struct{}{}:
 	case <-ctx.Done():
 		return nil, context.Cause(ctx)
 	}
+
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if attempt < k.attempt {
@@ -215,6 +217,7 @@ func (k *rankDir) clear(worker *os.Root, attempt uint32, downloaded func() error
 			return DestinationError(err)
 		}
 	}
+
 	if k.installed == attempt {
 		return nil
 	}

@@ -237,7 +237,8 @@ func (s *Set) read(p *chunkRef, d wire.Digest, only bool, buf []byte) ([]byte, e
 
 	if offset := atomic.LoadInt64(&p.snapshotOffset); offset >= 0 {
 		err := s.snapshot.read(buf, offset)
-		if err == nil && (!only || offset >= s.hashed) && wire.Digest(blake3.Sum256(buf)) != d {
+		needsCheck := !only || offset >= s.hashed
+		if err == nil && needsCheck && wire.Digest(blake3.Sum256(buf)) != d {
 			err = fmt.Errorf("read the snapshot of the input files: %w", ErrWrongBytes)
 		}
 		if _, assembled := s.from.(sourceFiles); err == nil || !assembled {

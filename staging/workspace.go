@@ -71,7 +71,8 @@ func NewWorkspace(ctx context.Context, cfg WorkspaceConfig) (*Workspace, error) 
 		return nil, err
 	}
 
-	if cfg.Lower == nil && cfg.Notifier != nil && (cfg.Reused || changes.MissesMappedWrites(cfg.Dir)) {
+	mayWatch := cfg.Lower == nil && cfg.Notifier != nil
+	if mayWatch && (cfg.Reused || changes.MissesMappedWrites(cfg.Dir)) {
 		w.tracker.IsOriginal = func(e *changes.Entry) bool { return w.isOriginal(ctx, e) }
 		w.tracker.Watch = cfg.Notifier.Watch(cfg.Dir, w.tracker.Baseline, ProjectDir)
 	}
@@ -87,7 +88,8 @@ func (w *Workspace) Close() {
 // IsPristine reports whether nothing but temporary files has been written to the upper layer of an overlay.
 func (w *Workspace) IsPristine() bool {
 	names, err := changes.List(w.root)
-	return err == nil && (len(names) == 0 || len(names) == 1 && names[0] == TempDir)
+	onlyTemp := len(names) == 1 && names[0] == TempDir
+	return err == nil && (len(names) == 0 || onlyTemp)
 }
 
 // enter reports whether to descend into a directory. It gives the owner the permissions needed to list the
@@ -132,11 +134,14 @@ func (w *Workspace) AddTaskInputs(ctx context.Context, from string) error {
 	walker := changes.Walker{Visit: func(e *changes.Entry) error {
 		name := join(ProjectDir, e.Path)
 		old := w.tracker.Baseline.Lookup(name)
-		if e.Err != nil || e.Info.IsDir() && old != nil && old.Mode.IsDir() {
+		if e.Err != nil {
 			return e.Err
 		}
-		if e.Info.IsDir() && old != nil { // files must not be moved through a link
-			return &fs.PathError{Op: "mkdir", Path: e.Path, Err: fs.ErrExist}
+		if e.Info.IsDir() && old != nil {
+			if old.Mode.IsDir() {
+				return nil
+			}
+			return &fs.PathError{Op: "mkdir", Path: e.Path, Err: fs.ErrExist} // files must not be moved through a link
 		}
 
 		added = append(added, name)
@@ -148,6 +153,7 @@ func (w *Workspace) AddTaskInputs(ctx context.Context, from string) error {
 		}
 		return mover.Move(e.Path, name)
 	}}
+
 	if err := errors.Join(walker.Walk(ctx, src), w.taskInputs.Update(ctx, w.root, added)); err != nil {
 		return fmt.Errorf("move the task's own input files into its directory: %w", err)
 	}

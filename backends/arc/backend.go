@@ -44,7 +44,8 @@ func apiURL(u *url.URL) (string, error) {
 	port := cmp.Or(u.Port(), "443")
 	number, err := strconv.ParseUint(port, 10, 16)
 	hasExtras := u.User != nil || strings.Trim(u.Path, "/") != "" || u.RawQuery != "" || u.Fragment != ""
-	if err != nil || number == 0 || u.Hostname() == "" || hasExtras {
+	validPort := err == nil && number != 0
+	if !validPort || u.Hostname() == "" || hasExtras {
 		return "", hint.Errorf(errors.New("invalid ARC URL"), "write arc://HOST[:PORT] without a user name or path, such as arc://ce.example.org")
 	}
 	return "https://" + net.JoinHostPort(u.Hostname(), port) + "/arex/rest/1.0/", nil

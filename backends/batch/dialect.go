@@ -213,13 +213,18 @@ func (l *Listing) named(name string) []gat.JobStatus {
 			all = append(all, st)
 		}
 	}
+
 	for _, r := range l.Ranges {
-		for n := r.First; r.Name == name && !r.Status.State.Final() && n <= r.Last && len(all) < gat.MaxCount; n += max(r.Step, 1) {
+		if r.Name != name || r.Status.State.Final() {
+			continue
+		}
+		for n := r.First; n <= r.Last && len(all) < gat.MaxCount; n += max(r.Step, 1) {
 			st := r.Status
 			st.ID = gat.JobID(r.Prefix + strconv.Itoa(n) + r.Suffix)
 			all = append(all, st)
 		}
 	}
+
 	slices.SortFunc(all, func(a, b gat.JobStatus) int {
 		if d := len(a.ID) - len(b.ID); d != 0 {
 			return d // shorter IDs sort first, so that 9 comes before 10

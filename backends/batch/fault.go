@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"unicode"
 
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/x/lazyregexp"
@@ -171,8 +172,7 @@ func clean(s string) string {
 		if r == '\t' {
 			return ' '
 		}
-		control := r < ' ' || r == 0x7f || r >= 0x80 && r < 0xa0
-		if control || r == '\uFFFD' {
+		if unicode.IsControl(r) || r == '\uFFFD' {
 			return -1
 		}
 		return r

@@ -162,7 +162,8 @@ func (l *login) lookUp(ctx context.Context, listing *Listing, when time.Time, id
 		complete := listed && !exitUnknown && !l.d.needsLookup(st)
 		newerThanListing := !listed && m.submitted.After(when)
 		lookedUp := m.accounted.State.Final() || !m.lookedUpAt.Before(when)
-		if complete || newerThanListing || lookedUp || slices.Contains(missing, id) {
+		needsNoLookup := complete || newerThanListing || lookedUp
+		if needsNoLookup || slices.Contains(missing, id) {
 			continue
 		}
 		m.lookedUpAt = when
@@ -210,10 +211,12 @@ func (d *Dialect) needsLookup(st gat.JobStatus) bool {
 func (l *login) resolveStatus(id gat.JobID, listing *Listing, when time.Time) gat.JobStatus {
 	m := l.memo(id)
 	st, listed := listing.Find(id)
+	agree := listed && m.accounted.State == st.State
+
 	switch {
 	case m.accounted.State.Final() && (!listed || st.State.Final()):
 		st = m.accounted
-	case listed && m.accounted.State == st.State && l.d.needsLookup(st) && m.accounted.Reason != "":
+	case agree && l.d.needsLookup(st) && m.accounted.Reason != "":
 		st.Reason = m.accounted.Reason
 	case listed:
 	case m.submitted.After(when):

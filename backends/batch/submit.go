@@ -167,7 +167,10 @@ func (d *Dialect) unsure(a commandResult) bool {
 		return false
 	}
 	signalled := a.status > 128 && a.status <= 128+15 // statuses from 153 up are PBS rejections
-	return signalled || timedOut.MatchString(text) || d.Unsure != nil && d.Unsure.MatchString(text)
+	if signalled || timedOut.MatchString(text) {
+		return true
+	}
+	return d.Unsure != nil && d.Unsure.MatchString(text)
 }
 
 func (l *login) submitted(ids []gat.JobID) {

@@ -16,6 +16,7 @@ import (
 	"fmt"
 	"io/fs"
 	"net/url"
+	"slices"
 	"sync"
 	"syscall"
 
@@ -37,7 +38,7 @@ func (Backend) Schemes() []string { return []string{"local"} }
 func (Backend) Check(u *url.URL) error {
 	v := *u
 	v.Scheme = ""
-	if rest := v.String(); rest != "" && rest != "/" && rest != "//" && rest != "///" {
+	if rest := v.String(); !slices.Contains([]string{"", "/", "//", "///"}, rest) {
 		return hint.Errorf(fmt.Errorf("a local URL cannot have a host, path or option: %q", rest), "write only %q", "local:")
 	}
 	return nil

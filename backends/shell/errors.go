@@ -5,8 +5,10 @@ import (
 	"errors"
 	"io"
 	"net"
+	"slices"
 	"strings"
 	"syscall"
+	"unicode"
 
 	"github.com/zorilla-grid/zorilla/gat"
 )
@@ -41,8 +43,8 @@ func Classified(op gat.Op, url string, err error) error {
 
 // Broken reports whether err indicates a lost connection.
 func Broken(err error) bool {
-	return errors.Is(err, io.EOF) || errors.Is(err, net.ErrClosed) || errors.Is(err, syscall.ECONNRESET) ||
-		errors.Is(err, syscall.EPIPE) || errors.Is(err, io.ErrClosedPipe) || errors.Is(err, io.ErrUnexpectedEOF)
+	causes := []error{io.EOF, net.ErrClosed, syscall.ECONNRESET, syscall.EPIPE, io.ErrClosedPipe, io.ErrUnexpectedEOF}
+	return slices.ContainsFunc(causes, func(cause error) bool { return errors.Is(err, cause) })
 }
 
 // Printable makes untrusted text safe to display. It replaces control characters and truncates the text to
@@ -52,7 +54,7 @@ func Printable(s string) string { return PrintableUpTo(s, 200) }
 // PrintableUpTo is like [Printable], but truncates the text to about limit bytes.
 func PrintableUpTo(s string, limit int) string {
 	s = strings.Map(func(r rune) rune {
-		if r < ' ' || r == 0x7f || (r >= 0x80 && r < 0xa0) {
+		if unicode.IsControl(r) {
 			return '?'
 		}
 		return r

@@ -22,7 +22,8 @@ func (l *login) Inner(ctx context.Context, host string, dial gat.DialFunc) (gat.
 		return nil, l.Fault(gat.OpLogIn, problem(gat.Invalid, "", fmt.Errorf("inner host %q: %w", host, err)))
 	}
 	h, err := l.c.resolve(ctx, e)
-	if err == nil && e.user == "" && h.user == sshconfig.LocalUser() && h.user != l.link.server.user {
+	hasDefaultUser := err == nil && e.user == "" && h.user == sshconfig.LocalUser()
+	if hasDefaultUser && h.user != l.link.server.user {
 		e.user = l.link.server.user
 		h, err = l.c.resolve(ctx, e)
 	}

@@ -357,7 +357,9 @@ func (k *knownHosts) ssh(h *hop) string {
 // keygen returns the ssh-keygen command that removes h's keys from file.
 func (k *knownHosts) keygen(h *hop, file string) string {
 	name := shellquote.Readable(knownhosts.Normalize(h.name()))
-	if h, err := os.UserHomeDir(); k.standard && err == nil && file == filepath.Join(h, ".ssh", "known_hosts") || file == "" {
+	home, err := os.UserHomeDir()
+	isDefault := k.standard && err == nil && file == filepath.Join(home, ".ssh", "known_hosts")
+	if isDefault || file == "" {
 		return "ssh-keygen -R " + name
 	}
 	return "ssh-keygen -f " + shellquote.Readable(file) + " -R " + name

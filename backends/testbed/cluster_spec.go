@@ -77,7 +77,7 @@ func (s Spec) check() error {
 		return fmt.Errorf("%d nodes, want 1 to 16", s.Nodes)
 	case s.Shared != "" && (!path.IsAbs(s.Shared) || path.Clean(s.Shared) != s.Shared):
 		return fmt.Errorf("the shared directory %q is not a clean absolute path", s.Shared)
-	case s.System != Slurm && s.System != SGE && s.System != PBS && s.System != OAR && s.System != Condor:
+	case !slices.Contains([]System{Slurm, SGE, PBS, OAR, Condor}, s.System):
 		return fmt.Errorf("unknown scheduler %q", s.System)
 	case s.Firewalled && s.System != Slurm && s.System != SGE:
 		return fmt.Errorf("a firewall is not supported for %s, because its nodes use arbitrary ports", s.System)

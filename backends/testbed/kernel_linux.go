@@ -138,6 +138,7 @@ func makeRoot(lower, dir string, disks []disk) error {
 	if err := mountTmpfs(dir, "2g", "755", 0); err != nil {
 		return err
 	}
+
 	upper, work, root := filepath.Join(dir, "upper"), filepath.Join(dir, "work"), filepath.Join(dir, "root")
 	for _, d := range []string{upper, work, root} {
 		if err := os.Mkdir(d, 0o755); err != nil {
@@ -147,9 +148,11 @@ func makeRoot(lower, dir string, disks []disk) error {
 	if err := unix.Mount("overlay", root, "overlay", 0, "lowerdir="+lower+",upperdir="+upper+",workdir="+work); err != nil {
 		return fmt.Errorf("mount overlay on %s: %w", lower, err)
 	}
+
 	if err := hideMachine(root); err != nil {
 		return err
 	}
+
 	for _, m := range []struct{ path, size, mode string }{
 		{"dev", "1m", "755"}, {"dev/shm", "256m", "1777"},
 		{"run", "64m", "755"}, {"run/lock", "1m", "1777"},
@@ -164,6 +167,7 @@ func makeRoot(lower, dir string, disks []disk) error {
 			return err
 		}
 	}
+
 	if err := makeDev(filepath.Join(root, "dev")); err != nil {
 		return err
 	}
@@ -175,6 +179,7 @@ func makeRoot(lower, dir string, disks []disk) error {
 			return fmt.Errorf("mount %s on %s: %w", d.dir, d.at, err)
 		}
 	}
+
 	if err := os.Chdir(root); err != nil {
 		return err
 	}

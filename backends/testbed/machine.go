@@ -195,6 +195,7 @@ func (m *machine) populate(h *Host) error {
 			return err
 		}
 	}
+
 	// The machine's resolv.conf may be a symbolic link.
 	if err := os.RemoveAll("/etc/resolv.conf"); err != nil {
 		return err
@@ -202,6 +203,7 @@ func (m *machine) populate(h *Host) error {
 	if err := os.MkdirAll("/run/sshd", 0o755); err != nil {
 		return err
 	}
+
 	files := []hostFile{
 		{path: "/etc/hostname", content: []byte(h.Name + "\n"), mode: 0o644},
 		{path: "/etc/hosts", content: m.hosts, mode: 0o644},
@@ -221,6 +223,7 @@ func (m *machine) populate(h *Host) error {
 			return err
 		}
 	}
+
 	for _, a := range accounts() {
 		if !a.login {
 			continue
@@ -230,6 +233,7 @@ func (m *machine) populate(h *Host) error {
 		} else if err != nil {
 			return err
 		}
+
 		bashrc := ""
 		if h.noise {
 			bashrc = noise
@@ -238,6 +242,7 @@ func (m *machine) populate(h *Host) error {
 		if err := os.MkdirAll(dir, 0o700); err != nil {
 			return err
 		}
+
 		authorized, rc := filepath.Join(dir, "authorized_keys"), filepath.Join(a.home, ".bashrc")
 		if err := os.WriteFile(authorized, m.authorized, 0o600); err != nil {
 			return err

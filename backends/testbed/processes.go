@@ -92,6 +92,7 @@ func readProcess(pid int, sshd, session os.FileInfo) (Process, error) {
 	if err != nil {
 		return p, err
 	}
+
 	var name string
 	for line := range strings.Lines(string(status)) {
 		key, value, _ := strings.Cut(strings.TrimSuffix(line, "\n"), ":\t")
@@ -114,6 +115,7 @@ func readProcess(pid int, sshd, session os.FileInfo) (Process, error) {
 			p.User = userName(uint32(uid))
 		}
 	}
+
 	cmdline, err := os.ReadFile(filepath.Join(dir, "cmdline"))
 	if err != nil {
 		return p, err
@@ -122,12 +124,14 @@ func readProcess(pid int, sshd, session os.FileInfo) (Process, error) {
 	if p.Command == "" {
 		p.Command = "[" + name + "]"
 	}
+
 	// Any program can name itself sshd, so compare the executable file instead.
 	exe, err := os.Stat(filepath.Join(dir, "exe"))
 	if err != nil {
 		return p, err
 	}
 	p.sshd = os.SameFile(exe, sshd) || os.SameFile(exe, session)
+
 	fds, err := os.ReadDir(filepath.Join(dir, "fd"))
 	if err != nil {
 		return p, err

@@ -189,15 +189,19 @@ func (w *WAN) layOut(places []Place) error {
 	if len(places) > maxPlaces {
 		return fmt.Errorf("%d sites requested, and the limit is %d", len(places), maxPlaces)
 	}
+
 	w.Local = &Site{Name: "home", place: Place{Name: "home", Outbound: Masquerade, Inbound: Nothing}, Outer: publicAddr(0, outerNumber).String(), wan: w}
 	w.clientPort = port{device: "eth0", peer: "client", bridge: "br1", addr: netip.PrefixFrom(privateAddr(clientNumber), 24)}
 	w.clusters = &Grid{Net: w.Net}
+
 	names := []string{w.Local.Name}
 	var inner []*Host
 	for i, p := range places {
 		p.number = i + 1
+
+		badLetter := func(c byte) bool { return c < 'a' || c > 'z' }
 		switch {
-		case p.Name == "" || len(p.Name) > maxName || slices.ContainsFunc([]byte(p.Name), func(c byte) bool { return c < 'a' || c > 'z' }):
+		case p.Name == "" || len(p.Name) > maxName || slices.ContainsFunc([]byte(p.Name), badLetter):
 			return fmt.Errorf("site name %q: want up to %d lower-case letters", p.Name, maxName)
 		case slices.Contains(names, p.Name):
 			return fmt.Errorf("duplicate site name %s", p.Name)
@@ -207,6 +211,7 @@ func (w *WAN) layOut(places []Place) error {
 			return fmt.Errorf("site %s: %d inner hosts, want 0 to %d", p.Name, p.Inner, maxInner)
 		}
 		names = append(names, p.Name)
+
 		s := &Site{Name: p.Name, place: p, Outer: publicAddr(p.number, outerNumber).String(), wan: w}
 		s.Head = &Host{Name: p.Name, User: "alice", gateway: publicAddr(p.number, borderNumber),
 			Addr: publicAddr(p.number, headNumber).String()}
@@ -216,6 +221,7 @@ func (w *WAN) layOut(places []Place) error {
 			s.Head.ports = append(s.Head.ports, private(p.Name, "eth1", headNumber))
 		}
 		w.hosts = append(w.hosts, s.Head)
+
 		for j := range p.Inner {
 			h := &Host{Name: fmt.Sprintf("%s%d", p.Name, j+1), User: "alice", jump: s.Head}
 			number := byte(innerNumber + j)
@@ -232,6 +238,7 @@ func (w *WAN) layOut(places []Place) error {
 			h.Addr = h.ports[0].addr.Addr().String()
 			s.Inner = append(s.Inner, h)
 		}
+
 		if err := s.addCluster(); err != nil {
 			return fmt.Errorf("cluster %q: %w", p.Name, err)
 		}

@@ -59,7 +59,7 @@ func attach(c *cli.Context, stdout, stderr *os.File) error {
 		return err
 	}
 	info, err := chosenRun(c, state, anyRun)
-	if err == nil && !c.Args().Present() && !info.Running && !record.Resumable(info) {
+	if err == nil && !c.Args().Present() && hasEnded(info) {
 		// The newest run has ended, but its session was killed and has unfinished jobs to take over.
 		if session, err := state.Run(info.Session); err == nil && record.Resumable(session) {
 			info = session
@@ -68,6 +68,7 @@ func attach(c *cli.Context, stdout, stderr *os.File) error {
 	if err != nil {
 		return err
 	}
+
 	// Info is a session that was killed, so attach to its first unfinished job.
 	if jobs := record.WaitingJobs(info); info.Name != "" && len(jobs) > 0 {
 		if info, err = state.Run(jobs[0]); err != nil {
@@ -97,7 +98,10 @@ func attach(c *cli.Context, stdout, stderr *os.File) error {
 
 	st, err := launcher.Status(ctx)
 	// Retry for a while, because a launcher that has just taken the run over may not answer yet.
-	starting := func() bool { return (info.Running || taken && !info.Ended) && !info.Elsewhere() }
+	starting := func() bool {
+		hasLauncher := info.Running || taken && !info.Ended
+		return hasLauncher && !info.Elsewhere()
+	}
 	deadline := time.Now().Add(launcherStart)
 	for errors.Is(err, record.ErrNotRunning) && starting() && time.Now().Before(deadline) {
 		time.Sleep(50 * time.Millisecond) //nolint:forbidigo // it polls another process for at most launcherStart
@@ -186,6 +190,9 @@ func attach(c *cli.Context, stdout, stderr *os.File) error {
 	}
 	return err
 }
+
+// hasEnded reports whether a run has no launcher, and cannot be taken over.
+func hasEnded(info record.RunInfo) bool { return !info.Running && !record.Resumable(info) }
 
 // printRecorded prints the recorded events of a run that has no launcher, or only its end event. A script
 // thus gets the outcome whether it attaches before or after the end.

@@ -72,6 +72,7 @@ func (t checkTable) add(s check.SiteCheck) {
 	for i, cell := range cells {
 		cells[i] = terminal.CutTo(cell, t.widths[i])
 	}
+
 	t.table.Row(cells...)
 	_ = t.table.Flush(t.widths...)
 }
@@ -204,6 +205,7 @@ func printQueues(out io.Writer, queues []check.QueueLimit) {
 		if !q.Usable {
 			why += format.Because(q.Reason)
 		}
+
 		free := fmt.Sprint(q.Free)
 		if q.Slots == 0 {
 			free = orDash(q.Free) // the scheduler does not count slots, so 0 means unknown
@@ -211,6 +213,7 @@ func printQueues(out io.Writer, queues []check.QueueLimit) {
 		table.Row(name, limitOf(q), orDash(q.Nodes), free, orDash(q.Slots), why)
 	}
 	_ = table.Flush() // a strings.Builder cannot fail
+
 	for line := range strings.Lines(b.String()) {
 		fmt.Fprintln(out, terminal.CutTo("  "+strings.TrimSuffix(line, "\n"), widthFor(out)))
 	}
@@ -228,6 +231,7 @@ func printWrapped(out io.Writer, indent, message string) {
 	text, hints := hint.Split(message)
 	var b strings.Builder
 	format.Wrap(&b, text, indent, indent+"  ", widthFor(out))
+
 	for _, h := range hints {
 		first, rest := indent+"  hint: ", indent+"    "
 		// A hint often ends with a command, so break a long hint before its last clause.

@@ -64,9 +64,11 @@ func retentionOf(c *cli.Context) (retention, error) {
 	if r.keep < 0 {
 		return r, usage(c.Command.HelpName, "--keep %d: the number must be 0 or more", r.keep)
 	}
+
 	if !c.IsSet("older-than") {
 		return r, nil
 	}
+
 	var err error
 	r.olderThan, err = format.ParseDuration(c.String("older-than"))
 	if err != nil {
@@ -203,10 +205,12 @@ func namedOutput(c *cli.Context, state *record.State, here []record.Output, arg 
 	if strings.HasPrefix(arg, "-") {
 		return record.Output{}, usage(c.Command.HelpName, "flag %s must come before the runs", arg)
 	}
+
 	i := slices.IndexFunc(here, func(o record.Output) bool { return o.Run == arg || sameDir(o.Path, arg) })
 	if i >= 0 {
 		return here[i], nil
 	}
+
 	info, err := findRun(c, state, arg)
 	if err != nil {
 		return record.Output{}, err
@@ -244,8 +248,11 @@ func runsIn(o record.Output, all []record.RunInfo) (runs []record.RunInfo) {
 // namedAfterRun reports whether an output directory has the name of the run that created it. A name that
 // the user chose, such as "baseline", can have the same form as the name of a run.
 func namedAfterRun(o record.Output, all []record.RunInfo) bool {
-	if r := o.Report; r != nil && (r.Run == o.Run || r.Sweep != nil && r.Sweep.EarlierRun == o.Run) {
-		return true
+	if r := o.Report; r != nil {
+		continuesIt := r.Sweep != nil && r.Sweep.EarlierRun == o.Run
+		if r.Run == o.Run || continuesIt {
+			return true
+		}
 	}
 	return slices.ContainsFunc(all, func(r record.RunInfo) bool { return r.Header.Run == o.Run })
 }
@@ -294,6 +301,7 @@ func listOutputs(outputs []record.Output, runs []record.RunInfo, screen *termina
 		table.Row(terminal.ShortPath(o.Path), bytesize.Format(sizes[o.Path]), terminal.Since(o.Modified, time.Now()), state, command)
 	}
 	err := table.Flush()
+
 	for _, o := range outputs {
 		for _, what := range onlyCopies(o, runsIn(o, runs)) {
 			screen.Printf("warning: %s may hold the only copy of %s", terminal.ShortPath(o.Path), what)
@@ -308,6 +316,7 @@ func onlyCopies(o record.Output, runs []record.RunInfo) (list []string) {
 		entries, _ := os.ReadDir(filepath.Join(o.Path, name)) // a missing subdirectory is normal, and counts as empty
 		return len(entries) > 0
 	}
+
 	if hasFiles("replaced") {
 		list = append(list, "the files that the run replaced or removed, in replaced/")
 	}
@@ -365,6 +374,7 @@ func confirmClean(c *cli.Context, screen *terminal.Screen, what string) bool {
 		screen.Printf("%s", hint.Add("nothing was removed, because there is no terminal for a confirmation", "add --yes to remove "+what))
 		return false
 	}
+
 	answer, err := terminal.NewAsker(screen).Ask(c.Context, "", "Remove "+what+", including all results? [y/N]", false)
 	if err != nil || !slices.Contains([]string{"y", "yes"}, strings.ToLower(strings.TrimSpace(answer))) {
 		screen.Printf("nothing was removed")

@@ -89,17 +89,19 @@ func complete(commands []*cli.Command, words []string) candidates {
 		}
 	}
 
+	expectsCommand := at == nil || len(commands) > 0
 	switch {
 	case pendingFlag != nil:
 		return valuesOf(pendingFlag, values, typed).withPrefix(typed)
 	case takesFlag(at, arguments) && strings.HasPrefix(typed, "-"):
 		return flagsOf(at).withPrefix(typed)
-	case arguments == 0 && (at == nil || len(commands) > 0):
+	case arguments == 0 && expectsCommand:
 		return names(commands).withPrefix(typed)
 	}
 
 	found := argumentsOf(at, arguments)
-	wantsProgram := at != nil && (at.Name == "run" || at.Name == "plan") && arguments == 0
+	takesProgram := at != nil && (at.Name == "run" || at.Name == "plan")
+	wantsProgram := takesProgram && arguments == 0
 	if wantsProgram && typed != "" {
 		found.add("a program on this machine", programs(typed)...)
 	}
@@ -125,6 +127,7 @@ func programs(typed string) (found []string) {
 			}
 		}
 	}
+
 	slices.Sort(found)
 	return slices.Compact(found)
 }
@@ -236,6 +239,7 @@ func settingsLike(typed string) (found candidates) {
 			found.add(strings.TrimSuffix(summary, "."), prefix)
 			continue
 		}
+
 		if key.Type == sites.Boolean {
 			key.Choices = []string{"true", "false"}
 		}
@@ -255,6 +259,7 @@ func argumentsOf(c *cli.Command, number int) (found candidates) {
 		if number > 0 && c.Name != "gc" {
 			return found
 		}
+
 		state, err := record.OpenState("")
 		if err != nil {
 			return found

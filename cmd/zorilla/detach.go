@@ -188,6 +188,7 @@ func (s *startup) add(event record.EventData) bool {
 	if s.sites == nil {
 		s.sites = make(map[string]record.SiteState)
 	}
+
 	switch e := event.(type) {
 	case record.RunStarted:
 		for _, name := range e.Sites {
@@ -205,9 +206,11 @@ func (s *startup) add(event record.EventData) bool {
 	case record.RunEnded:
 		return !e.NotStarted
 	}
+
 	if !s.submitted || s.inSession {
 		return s.submitted
 	}
+
 	usable := false
 	for _, state := range s.sites {
 		if state.LoggingIn() {

@@ -73,7 +73,8 @@ func gc(c *cli.Context, stdout, stderr *os.File) error {
 		screen.Printf("warning: %v", err)
 	}
 
-	if c.Bool("yes") && (c.Bool("fetch") || !c.Args().Present()) {
+	mayDiscard := c.Args().Present() && !c.Bool("fetch")
+	if c.Bool("yes") && !mayDiscard {
 		return usage(c.Command.HelpName, "--yes discards results, so it requires a RUN and cannot be combined with --fetch")
 	}
 
@@ -122,6 +123,7 @@ func gc(c *cli.Context, stdout, stderr *os.File) error {
 			frontend.PlaceFetched(ctx, state, run, func(l inplace.Line) { screen.Printf("%s", inPlaceText(l)) })
 		}
 	}
+
 	if len(opts.Runs) == 0 {
 		clouds := slices.DeleteFunc(slices.Clone(list), func(s *sites.Site) bool { return !provision.TraitsOf(s).Paid })
 		result.clouds, err = cleanup.Clouds(ctx, opts, clouds)
@@ -183,12 +185,14 @@ func cleanPackageCache(empty bool) (cache packageCache, err error) {
 	if !empty {
 		return cache, nil
 	}
+
 	before := cache.Bytes
 	err = software.Clear("")
 	cache.Path, cache.Bytes = software.CacheSize("")
 	if err != nil {
 		return cache, fmt.Errorf("empty the package cache of this machine: %w", err)
 	}
+
 	cache.Removed = new(max(0, before-cache.Bytes))
 	return cache, nil
 }
@@ -272,6 +276,7 @@ func decideOnResults(c *cli.Context, asker *terminal.Asker) func(context.Context
 		case !c.Args().Present():
 			return cleanup.Keep
 		}
+
 		question := fmt.Sprintf("%s has the only copy of results of run %s. Fetch, discard or keep them? [f/d/K]", r.Host, r.Run)
 		answer, _ := asker.Ask(ctx, "", question, false) // without an answer the results are kept
 		switch strings.ToLower(strings.TrimSpace(answer)) {
@@ -292,6 +297,7 @@ func confirmDiscardOfSweeps(ctx context.Context, c *cli.Context, asker *terminal
 	if !record.HasWaitingSweep(run) || !record.Continues(run) || c.Bool("yes") {
 		return nil
 	}
+
 	risk := fmt.Sprintf("the sites of run %s may have the only copy of results, which zorilla attach %s can download", run.Header.Run, sweeps[0])
 	if !c.Bool("fetch") {
 		answer, _ := asker.Ask(ctx, "", risk+". Discard them? [y/N]", false) // an error counts as "no"
@@ -315,6 +321,7 @@ func resultsText(r cleanup.Results) string {
 		}
 		return text
 	}
+
 	until := ""
 	if !r.Until.IsZero() {
 		until = " until " + r.Until.Local().Format("Jan 2 15:04")

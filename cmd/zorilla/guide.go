@@ -72,6 +72,7 @@ func helpText(app *cli.App, args []string, width int) (string, error) {
 	if c := findCommand(app, args); c != nil {
 		return help.Of("zorilla "+name, c, width), nil
 	}
+
 	page, ok := docs.Page(strings.ReplaceAll(name, " ", "-"))
 	if !ok {
 		err := fmt.Errorf("unknown help topic %q", name)
@@ -80,6 +81,7 @@ func helpText(app *cli.App, args []string, width int) (string, error) {
 		}
 		return "", hint.Errorf(err, "run zorilla help to list the topics")
 	}
+
 	if name == docs.Index {
 		for _, topic := range docs.Topics() {
 			// Reduce the link to the topic's name; the index page explains how to open a topic.
@@ -108,6 +110,7 @@ func showPaged(ctx context.Context, text string, stdout, stderr *os.File) error 
 	if !isSet {
 		pager = "less -FX" // exits at once if the text fits on the screen
 	}
+
 	if argv := strings.Fields(pager); len(argv) > 0 && terminal.WidthOf(stdout) > 0 {
 		cmd := exec.CommandContext(ctx, argv[0], argv[1:]...)
 		cmd.Stdin = strings.NewReader(text)
@@ -119,6 +122,7 @@ func showPaged(ctx context.Context, text string, stdout, stderr *os.File) error 
 			return nil
 		}
 	}
+
 	_, err := io.WriteString(stdout, text)
 	return err
 }

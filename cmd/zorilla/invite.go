@@ -81,12 +81,14 @@ func checkGuestCount(n int) error {
 
 func invite(c *cli.Context, o inviteOptions, stdout, stderr *os.File) error {
 	manages := o.list || o.revoke != ""
+	namesBoth := c.NArg() == 1 && o.session != ""
+	forNewToken := c.IsSet("count") || c.IsSet("for")
 	switch {
-	case c.NArg() > 1 || c.NArg() == 1 && o.session != "":
+	case c.NArg() > 1 || namesBoth:
 		return usage(c.Command.HelpName, "expected at most one RUN or session, after the flags")
 	case o.list && o.revoke != "":
 		return usage(c.Command.HelpName, "--list and --revoke cannot be combined")
-	case manages && (c.IsSet("count") || c.IsSet("for")):
+	case manages && forNewToken:
 		return usage(c.Command.HelpName, "--count and --for apply only to a new token")
 	}
 
@@ -123,6 +125,7 @@ func findInviter(c *cli.Context, session string) (*control.RunClient, error) {
 	}
 
 	client, err := daemon.Find("", session)
+	noSession := errors.Is(err, daemon.ErrNone) || errors.Is(err, daemon.ErrDead)
 	switch {
 	case err == nil:
 		info, err := client.Info(c.Context)
@@ -130,7 +133,7 @@ func findInviter(c *cli.Context, session string) (*control.RunClient, error) {
 			return nil, err
 		}
 		return control.OpenRun(state, info.Run)
-	case session != "" || !errors.Is(err, daemon.ErrNone) && !errors.Is(err, daemon.ErrDead):
+	case session != "" || !noSession:
 		return nil, &usageError{err, c.Command.HelpName}
 	}
 

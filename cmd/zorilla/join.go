@@ -100,9 +100,12 @@ func restartWithoutToken(c *cli.Context) error {
 		}
 		token = invitation.Encode()
 	}
-	if len(rest) > 0 && (rest[0] == "-" || !strings.HasPrefix(rest[0], "-")) {
+
+	onlyFlagsFollow := len(rest) == 0 || rest[0] != "-" && strings.HasPrefix(rest[0], "-")
+	if !onlyFlagsFollow {
 		return usage(c.Command.HelpName, "unexpected argument after the token")
 	}
+
 	args := slices.Concat(os.Args[:len(os.Args)-c.NArg()], rest)
 	if token == "-" {
 		return restart(args, "")
@@ -121,10 +124,12 @@ func readInvitation(ctx context.Context, stdout, stderr *os.File) (ca.Invitation
 		defer cancel()
 		return scanInvitation(ctx, os.Stdin)
 	}
+
 	screen := terminal.NewScreen(stdout, stderr, false)
 	defer screen.Close()
 	asker := terminal.NewAsker(screen)
 	defer asker.Close()
+
 	text, err := asker.Ask(ctx, "", "Paste the token:", true)
 	if err != nil {
 		return ca.Invitation{}, err
@@ -145,6 +150,7 @@ func scanInvitation(ctx context.Context, in io.Reader) (ca.Invitation, error) {
 		}
 		done <- err
 	}()
+
 	select {
 	case err := <-done:
 		return invitation, err

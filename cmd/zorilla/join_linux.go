@@ -22,6 +22,7 @@ func restart(args []string, input string) error {
 			return err
 		}
 	}
+
 	self, err := os.Executable()
 	if err != nil {
 		return err

@@ -87,6 +87,7 @@ func (v *guestView) showJoined(j *guest.Joined) {
 func (v *guestView) showActivity(now time.Time, a *guest.Activity) {
 	v.workers += a.Workers
 	v.tasks += a.Tasks
+
 	for _, n := range a.Notes {
 		if n.Refused {
 			reason, _ := hint.Split(n.Text) // the hints are for the job's user
@@ -98,6 +99,7 @@ func (v *guestView) showActivity(now time.Time, a *guest.Activity) {
 	if a.Omitted > 0 {
 		v.printf("%d more starts or refusals are not shown", a.Omitted)
 	}
+
 	if a.Tasks > 0 && now.Sub(v.counted) >= countInterval {
 		v.counted = now
 		v.printf("%s so far; the latest: %s", countOf(v.tasks, "task"), a.LastTask)
@@ -111,6 +113,7 @@ func (v *guestView) end(reason wire.Reason, err error) error {
 	if v.joined {
 		v.printf("this machine has started %s and %s", countOf(v.tasks, "task"), countOf(v.workers, "other program"))
 	}
+
 	if f, ok := errors.AsType[*guest.Failure](err); ok {
 		return v.explain(f)
 	}

@@ -118,6 +118,7 @@ func (p logPrinter) open(number int, stream record.Stream, several bool) (w io.W
 		events := &outputEvents{out: p.stdout, run: p.run.Header.Run, head: head}
 		return events, events.Close
 	}
+
 	w, tty := io.Writer(p.stdout), p.screen.OutTTY
 	if stream == record.Stderr {
 		w, tty = afterFlush{p.stdout, p.screen.Stderr()}, p.screen.ErrTTY
@@ -125,6 +126,7 @@ func (p logPrinter) open(number int, stream record.Stream, several bool) (w io.W
 	if !several && !p.prefix {
 		return w, func() error { return nil } // the output is copied unchanged, as "zorilla run" does
 	}
+
 	opts := spool.LinesOptions{Terminate: true}
 	if p.prefix || tty {
 		opts.Prefix = fmt.Sprintf("[%d] ", number)
@@ -139,6 +141,7 @@ func (p logPrinter) printWorkers(arg string) error {
 	if err != nil {
 		return err
 	}
+
 	for _, rank := range ranks {
 		for _, stream := range []record.Stream{record.Stdout, record.Stderr} {
 			w, flush := p.open(rank, stream, len(ranks) > 1)
@@ -155,17 +158,20 @@ func (p logPrinter) printWorkers(arg string) error {
 // empty. A single argument that is a number names a run only if it is that run's full name.
 func logsTarget(c *cli.Context, state *record.State) (info record.RunInfo, number string, err error) {
 	name, number := c.Args().Get(0), c.Args().Get(1)
-	if c.NArg() == 1 && name != "" && strings.Trim(name, "0123456789") == "" {
+	isNumber := name != "" && strings.Trim(name, "0123456789") == ""
+	if c.NArg() == 1 && isNumber {
 		_, err := state.RunPath(name)
 		if err != nil {
 			name, number = record.LastOut, name
 		}
 	}
+
 	if c.NArg() == 0 || filepath.Clean(name) == record.LastOut {
 		info, err = newestRun(state, func(r record.RunInfo) bool { return r.Name == "" && !r.Status.Discarded() })
 	} else {
 		info, err = findRun(c, state, name)
 	}
+
 	if err == nil && info.Status.Discarded() {
 		err = usage("", "%s", hint.Add("run "+info.Header.Run+" never started, so it has no output", "see why with zorilla attach "+info.Header.Run))
 	}
@@ -179,17 +185,22 @@ func ranksOf(info record.RunInfo, arg string) ([]int, error) {
 	if err != nil {
 		return nil, fmt.Errorf("cannot read the output directory of run %s: %w", info.Header.Run, err)
 	}
+
 	var ranks []int
 	for _, d := range list {
 		digits, ok := strings.CutPrefix(d.Name(), "worker-")
-		if rank, err := strconv.Atoi(digits); ok && err == nil && d.IsDir() && record.WorkerName(rank) == d.Name() {
+		rank, err := strconv.Atoi(digits)
+		isWorkerName := ok && err == nil && record.WorkerName(rank) == d.Name()
+		if isWorkerName && d.IsDir() {
 			ranks = append(ranks, rank)
 		}
 	}
 	slices.Sort(ranks)
+
 	if arg == "" {
 		return ranks, nil
 	}
+
 	rank, err := strconv.Atoi(arg)
 	if err != nil || rank < 0 {
 		return nil, usage("zorilla logs", "%q is not a rank: expected a worker's number, starting at 0", arg)
@@ -232,6 +243,7 @@ func (p logPrinter) printTasks(ctx context.Context, arg string) error {
 			table := terminal.ShortPath(filepath.Join(info.Header.Out, tasks.TableName))
 			return hint.Errorf(usage("", "run %s has no task %s", info.Header.Run, arg), "see its tasks in %s", table)
 		}
+
 		running, err := readRunningOutput(ctx, info, number)
 		switch {
 		case running != nil:

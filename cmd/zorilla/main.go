@@ -67,6 +67,7 @@ func explain(err error) (message string, status int) {
 	if s, ok := errors.AsType[exitStatus](err); ok {
 		return "", int(s)
 	}
+
 	message = err.Error()
 	if u, ok := errors.AsType[*usageError](err); ok {
 		if u.help != "" && len(hint.Of(err).Hints()) == 0 {
@@ -253,6 +254,7 @@ func findRun(c *cli.Context, s *record.State, arg string) (record.RunInfo, error
 	if info, err := s.Run(arg); err == nil {
 		return info, nil
 	}
+
 	all, err := s.Runs()
 	if err != nil {
 		return record.RunInfo{}, err
@@ -263,6 +265,7 @@ func findRun(c *cli.Context, s *record.State, arg string) (record.RunInfo, error
 			found = append(found, r)
 		}
 	}
+
 	switch len(found) {
 	case 1:
 		return found[0], nil

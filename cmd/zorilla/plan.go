@@ -190,6 +190,7 @@ func printScripts(out io.Writer, scripts []provision.ScriptPlan, withText bool) 
 	if len(scripts) == 0 {
 		return
 	}
+
 	fmt.Fprint(out, "\nscripts that /bin/sh runs on the hosts\n")
 	for _, s := range scripts {
 		fmt.Fprintf(out, "  %s: %s (%d bytes, sha256 %s; %s)\n", s.Name, s.Purpose, s.Bytes, s.Digest, strings.Join(s.Sites, ", "))
@@ -198,6 +199,7 @@ func printScripts(out io.Writer, scripts []provision.ScriptPlan, withText bool) 
 		fmt.Fprintln(out, "  hint: add --scripts to print them")
 		return
 	}
+
 	for _, s := range scripts {
 		fmt.Fprintf(out, "\n%s\n", s.Name)
 		for line := range strings.Lines(s.Text) {

@@ -47,22 +47,26 @@ func servePool(c *cli.Context, r workload.Request, stdout, stderr *os.File) erro
 	signal.Notify(make(chan os.Signal, 1), os.Interrupt, syscall.SIGHUP, syscall.SIGPIPE)
 	ctx, stop := signal.NotifyContext(c.Context, syscall.SIGTERM)
 	defer stop()
+
 	sizeForManyJobs(&r.Machines)
 	session, closeSession, err := openSession(c.Context, r, stderr)
 	if err != nil {
 		return err
 	}
 	defer closeSession()
+
 	info, err := session.Info(ctx)
 	if err != nil {
 		return err
 	}
+
 	// Install no packages, because local workers run in the Python program's own environment. With --with,
 	// that environment must be a layer, so that it stays first on the PATH.
 	noPackages := r.Spec.Packages == "" && len(r.Spec.With) == 0
 	if !info.Remote && !r.Spec.WantsGuests() && noPackages {
 		r.Spec.Packages = software.None
 	}
+
 	pool := &python.Pool{
 		Session:      session,
 		Spec:         r.Spec,

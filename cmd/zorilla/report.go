@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"crypto/rand"
 	"encoding/json"
 	"errors"
@@ -91,7 +92,7 @@ func writeReport(c *cli.Context, stdout *os.File) error {
 	}
 
 	path := c.String("output")
-	if path == "-" || path == "" && name == "-" {
+	if cmp.Or(path, name) == "-" {
 		return write(stdout)
 	}
 

@@ -155,6 +155,7 @@ func useSitesOfKilledSession(m *workload.Machines, state *record.State, sweep re
 	if err != nil {
 		return err
 	}
+
 	killed := saved.Machines
 	m.New = true
 	m.Sites = killed.Sites
@@ -189,6 +190,7 @@ func finishInPlace(c *cli.Context, info record.RunInfo, stderr *os.File) (bool, 
 	if !put || err != nil {
 		return put, err
 	}
+
 	runMissedOnEnd(c.Context, info, stderr)
 	if st := info.Status; st.Sweep == nil && st.Done < st.Workers {
 		err := usage("", "run %s has unfinished workers, but only a sweep can be rerun", info.Header.Run)
@@ -219,14 +221,18 @@ func newestRun(s *record.State, match func(record.RunInfo) bool) (record.RunInfo
 	if err != nil {
 		return record.RunInfo{}, err
 	}
+
 	if last, err := os.Stat(record.LastOut); err == nil {
 		dir, _ := os.Getwd()
 		for _, r := range slices.Backward(all) {
-			if out, err := os.Stat(r.Header.Out); match(r) && (r.Dir == dir || err == nil && os.SameFile(out, last)) {
+			out, err := os.Stat(r.Header.Out)
+			isLast := err == nil && os.SameFile(out, last)
+			if match(r) && (r.Dir == dir || isLast) {
 				return r, nil
 			}
 		}
 	}
+
 	for _, r := range slices.Backward(all) {
 		if match(r) {
 			return r, nil

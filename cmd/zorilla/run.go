@@ -47,6 +47,7 @@ func runCommand(stdout, stderr *os.File) *cli.Command {
 				}
 				return showPlan(c, r, stdout)
 			}
+
 			return withDetach(c, stdout, stderr, func(run runFunc) error {
 				if err := flags.apply(c); err != nil {
 					return refuse(err, c.Bool("json"), stdout)
@@ -171,6 +172,7 @@ func (d *terminalDisplay) show(job *workload.Job, session *frontend.Session, exe
 	if job.Resume {
 		ctx = stop.detachOnSignal(ctx)
 	}
+
 	result, onEnd := execute(ctx, hooks)
 	defer showOnEnd(d.stderr, onEnd)
 	asker.Close()
@@ -216,8 +218,10 @@ func prepare(ctx context.Context, r workload.Request, ask gat.Asker) (*frontend.
 	if view := r.Spec.View; !view.Quiet && !view.JSON {
 		cfg.Updating = func(description string) { fmt.Fprintln(os.Stderr, "zorilla: "+description) }
 	}
+
 	spec := r.Spec
 	spec.CommandLine = cfg.CommandLine
+
 	if spec.Earlier != nil && spec.Earlier.Resume {
 		submission, err := frontend.Prepare(cfg, spec)
 		if err != nil && finishedMeanwhile(spec.Earlier.Run) {
@@ -225,6 +229,7 @@ func prepare(ctx context.Context, r workload.Request, ask gat.Asker) (*frontend.
 		}
 		return submission, nil, err
 	}
+
 	session, err := frontend.Connect(ctx, cfg)
 	if errors.Is(err, frontend.ErrNoSession) {
 		submission, prepareErr := frontend.Prepare(cfg, spec)
@@ -251,6 +256,7 @@ func addHints(c *cli.Context, r workload.Request, err error) error {
 	if !ok {
 		return err
 	}
+
 	before := commandLine()[:len(os.Args)-c.NArg()]
 	if rewrite.Sbatch {
 		before = []string{"zorilla", "slurm"}

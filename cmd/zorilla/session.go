@@ -48,6 +48,7 @@ func redialDetachedSites(ctx context.Context, session *frontend.Session, ask gat
 	if err != nil || !slices.ContainsFunc(info.Sites, isDetached) {
 		return
 	}
+
 	state, err := openState()
 	if err != nil {
 		return

@@ -209,10 +209,12 @@ func (st *stopper) interrupt(now time.Time) {
 		return
 	}
 	st.last = now
+
 	if st.detach != nil {
 		st.detach()
 		return
 	}
+
 	st.count++
 	switch st.count {
 	case 1:
@@ -267,13 +269,19 @@ func (st *stopper) hangUp() {
 func (st *stopper) outputClosed() {
 	st.mu.Lock()
 	defer st.mu.Unlock()
-	if st.count > 0 || st.closed || st.terminal && !terminal.HaveTerminal() {
+
+	if st.count > 0 || st.closed {
 		return
 	}
+	if st.terminal && !terminal.HaveTerminal() {
+		return
+	}
+
 	if st.detach != nil {
 		st.detach()
 		return
 	}
+
 	st.count++
 	close(st.graceful)
 	st.printf("standard output was closed; stopping the workers")

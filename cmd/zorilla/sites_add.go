@@ -211,10 +211,12 @@ func (v *interview) complete(ctx context.Context, site *sites.Site, q *check.Que
 	if v.entry.Detect {
 		v.entry.URL, v.entry.Detect = site.URLs[0].String(), false
 	}
+
 	if len(q.Queues) > 0 {
 		printWrapped(v.out, "", schedulerOf(q)+" has these queues:")
 		printQueues(v.out, q.Queues)
 	}
+
 	for _, question := range check.Questions(site, q) {
 		answer, err := v.answer(ctx, question)
 		if err != nil {
@@ -291,12 +293,14 @@ func factsOf(s check.SiteCheck, now time.Time) []string {
 	if s.Queue == nil {
 		return facts
 	}
+
 	var queues []string
 	for _, q := range s.Queue.Queues {
 		if q.Usable {
 			queues = append(queues, fmt.Sprintf("%s (time limit: %s)", q.Name, limitOf(q)))
 		}
 	}
+
 	if len(queues) > 0 {
 		facts = append(facts, "Your queues: "+strings.Join(queues, ", ")+".")
 	}
@@ -314,6 +318,7 @@ func printAdded(out io.Writer, entry *sites.Entry, text string) {
 			fmt.Fprint(out, "  "+line)
 		}
 	}
+
 	try := []string{"zorilla", "run", "--site", entry.Name, "hostname"}
 	if isDefaultSitesFile(entry.Path) {
 		fmt.Fprintln(out, `zorilla run without --site now uses all sites of this file; "--site local:" selects this machine`)

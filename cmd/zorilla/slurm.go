@@ -80,17 +80,20 @@ func runSlurm(c *cli.Context, r workload.Request, cfg slurm.Config, stdout, stde
 	if commands.NeedsNoQueue(c.Args().First()) {
 		return statusOf(commands.Main(c.Args().Slice(), os.Stdin, stdout, stderr))
 	}
+
 	cfg.Commands = commands.Names()
 	if err := cfg.Complete(); err != nil {
 		return &usageError{err, ""}
 	}
 	cfg.Printf = terminal.NewScreen(stderr, stderr, false).Printf
+
 	if !c.Args().Present() {
 		return queueForShell(c, r, cfg, stdout, stderr)
 	}
 	if _, err := exec.LookPath(c.Args().First()); err != nil && !slices.Contains(cfg.Commands, c.Args().First()) {
 		return usage("", "%s: %w", c.Args().First(), errors.Unwrap(err))
 	}
+
 	signals := make(chan os.Signal, 2)
 	signal.Notify(signals, os.Interrupt, syscall.SIGTERM)
 	defer signal.Stop(signals)
@@ -98,20 +101,24 @@ func runSlurm(c *cli.Context, r workload.Request, cfg slurm.Config, stdout, stde
 	if !signal.Ignored(syscall.SIGHUP) { // if SIGHUP is ignored (nohup), leave it so, because COMMAND must inherit that
 		signal.Notify(make(chan os.Signal, 1), syscall.SIGHUP)
 	}
+
 	// Unlike a single Slurm command, a program such as Snakemake may submit many jobs.
 	if !slices.Contains(cfg.Commands, c.Args().First()) {
 		sizeForManyJobs(&r.Machines)
 	}
+
 	session, closeSession, err := openSession(c.Context, r, stderr)
 	if err != nil {
 		return err
 	}
 	defer closeSession()
+
 	cfg.Run, cfg.Info = session.Run, session.Info
 	q, err := slurm.Open(c.Context, cfg)
 	if err != nil {
 		return err
 	}
+
 	// env searches the child's PATH, which has zorilla's Slurm commands first. This process's PATH is
 	// unchanged, so that sites use the real scheduler.
 	cmd := exec.Command("/usr/bin/env", c.Args().Slice()...)
@@ -127,6 +134,7 @@ func runWithQueue(q *slurm.Queue, cmd *exec.Cmd, signals <-chan os.Signal, quiet
 	}
 	ended := make(chan error, 1)
 	go func() { ended <- cmd.Wait() }()
+
 	var interrupted time.Time
 	for running := true; running; {
 		select {
@@ -140,10 +148,12 @@ func runWithQueue(q *slurm.Queue, cmd *exec.Cmd, signals <-chan os.Signal, quiet
 			}
 		}
 	}
+
 	status := cmd.ProcessState.ExitCode()
 	if s, ok := cmd.ProcessState.Sys().(syscall.WaitStatus); ok && s.Signaled() {
 		status = 128 + int(s.Signal())
 	}
+
 	// Only a recent Ctrl-C cancels the jobs. An interactive interpreter may have continued after an
 	// earlier one.
 	cancelled := time.Since(interrupted) < time.Minute
@@ -153,6 +163,7 @@ func runWithQueue(q *slurm.Queue, cmd *exec.Cmd, signals <-chan os.Signal, quiet
 	} else if left > 0 && !quiet {
 		q.Printf("waiting for %d %s; press Ctrl-C to cancel", left, format.Plural(left, "job"))
 	}
+
 	for waiting := true; waiting; {
 		select {
 		case <-done:
@@ -162,6 +173,7 @@ func runWithQueue(q *slurm.Queue, cmd *exec.Cmd, signals <-chan os.Signal, quiet
 			waiting, cancelled = !cancelled, true
 		}
 	}
+
 	if cancelled {
 		status = record.ExitInterrupted
 	}
@@ -188,7 +200,9 @@ func queueForShell(c *cli.Context, r workload.Request, cfg slurm.Config, stdout,
 	}
 
 	cmd := background.Command{Args: os.Args}
-	if info, err := stderr.Stat(); err == nil && info.Mode().IsRegular() || term.IsTerminal(int(stderr.Fd())) {
+	info, err := stderr.Stat()
+	isFile := err == nil && info.Mode().IsRegular()
+	if isFile || term.IsTerminal(int(stderr.Fd())) {
 		cmd.Stderr = stderr // never a pipe, whose reader would wait for the background process
 	}
 	export, err := background.Start[string](c.Context, state, cmd)

@@ -25,10 +25,12 @@ func takeOver(c *cli.Context, state *record.State, info record.RunInfo, stdout, 
 	if err != nil {
 		return err
 	}
+
 	var now workload.Request
 	if err := viewFlags(&now).apply(c); err != nil {
 		return err
 	}
+
 	err = run(c, r, newTerminalDisplay(now.Spec.View, stdout, stderr))
 	if info.Session != "" && !errors.Is(err, errTaken) {
 		afterKilledSession(state, info, stderr)
@@ -69,6 +71,7 @@ func takeOverInTurn(c *cli.Context, state *record.State, info record.RunInfo, st
 		if waits == 1 {
 			fmt.Fprintf(stderr, "zorilla: waiting for another job of the same session to finish; run %s continues at its sites\n", info.Header.Run)
 		}
+
 		time.Sleep(time.Second) //nolint:forbidigo // it polls another launcher
 		var err error
 		if info, err = state.Run(info.Header.Run); err != nil {
@@ -124,9 +127,11 @@ func finishedMeanwhile(run string) bool {
 // notFinished handles a takeover by "zorilla attach" that ended before the job did. It prints the reason
 // and how to continue, and returns the command's error.
 func notFinished(r frontend.Result, printf func(string, ...any)) error {
-	if errors.Is(r.Err, record.ErrRunning) || errors.Is(r.Err, record.ErrOutInUse) || r.Err != nil && finishedMeanwhile(r.Run) {
+	hasLauncher := errors.Is(r.Err, record.ErrRunning) || errors.Is(r.Err, record.ErrOutInUse)
+	if hasLauncher || r.Err != nil && finishedMeanwhile(r.Run) {
 		return errTaken
 	}
+
 	if r.Err != nil {
 		printf("%v", r.Err)
 	}

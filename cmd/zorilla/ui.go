@@ -90,6 +90,7 @@ func serveUI(c *cli.Context, stdout, stderr *os.File, listening func(pageAddress
 	if c.NArg() > 1 {
 		return usage(c.Command.HelpName, "expected at most one RUN")
 	}
+
 	var idle time.Duration
 	if c.IsSet("idle") {
 		var err error
@@ -98,6 +99,7 @@ func serveUI(c *cli.Context, stdout, stderr *os.File, listening func(pageAddress
 			return usage(c.Command.HelpName, "--idle: %v", err)
 		}
 	}
+
 	state, err := openState()
 	if err != nil {
 		return err
@@ -109,6 +111,7 @@ func serveUI(c *cli.Context, stdout, stderr *os.File, listening func(pageAddress
 			return err
 		}
 	}
+
 	server, err := web.Listen(web.Config{State: state, Port: c.Int("port"), Rerun: rerunDetached})
 	if err != nil {
 		return hint.Errorf(usage("", "cannot serve the page: %w", err), "choose another port with --port PORT")
@@ -124,6 +127,7 @@ func serveUI(c *cli.Context, stdout, stderr *os.File, listening func(pageAddress
 		fmt.Fprintln(stdout, address.URL)
 		printLine(stderr, "%s", withTunnelHint("serving the page at that address; Ctrl-C stops it", address.Port))
 	}
+
 	if !c.Bool("json") && !c.Bool("no-browser") {
 		remove, err := openBrowser(state, address.URL)
 		defer remove()
@@ -131,6 +135,7 @@ func serveUI(c *cli.Context, stdout, stderr *os.File, listening func(pageAddress
 			printLine(stderr, "%s", hint.Add("cannot start a browser: "+format.OneLine(err), "open the address yourself"))
 		}
 	}
+
 	if idle > 0 {
 		go func() {
 			defer stop()
@@ -145,6 +150,7 @@ func serveUI(c *cli.Context, stdout, stderr *os.File, listening func(pageAddress
 func awaitIdle(ctx context.Context, server *web.Server, state *record.State, run string, idle time.Duration) {
 	tick := time.NewTicker(min(idle/4, 15*time.Second))
 	defer tick.Stop()
+
 	var lastRunning time.Time
 	for {
 		if info, err := state.Run(run); err == nil && info.Running {
@@ -153,6 +159,7 @@ func awaitIdle(ctx context.Context, server *web.Server, state *record.State, run
 		if time.Since(lastRunning) > idle && time.Since(server.LastUsed()) > idle {
 			return
 		}
+
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
@@ -168,6 +175,7 @@ func withTunnelHint(message string, port int) string {
 	if len(connection) != 4 {
 		return message
 	}
+
 	// Prefer the host's own name, because the name that the user typed may stand for several login nodes.
 	host, _ := os.Hostname()
 	if !strings.Contains(host, ".") && net.ParseIP(connection[2]) != nil {
@@ -205,16 +213,19 @@ func openBrowser(state *record.State, address string) (remove func(), err error)
 	if command == nil {
 		return func() {}, nil
 	}
+
 	dir, err := state.TempDir()
 	if err != nil {
 		return func() {}, err
 	}
 	remove = func() { _ = disk.Remove(dir) } // the token in a leftover file is useless once the server has ended
+
 	file := filepath.Join(dir, "zorilla.html")
 	const redirect = `<!doctype html><meta http-equiv="refresh" content="0; url=%s"><title>Zorilla</title><a href="%[1]s">Open Zorilla</a>`
 	if err := os.WriteFile(file, fmt.Appendf(nil, redirect, html.EscapeString(address)), 0o600); err != nil {
 		return remove, err
 	}
+
 	browser := exec.Command(command[0], append(command[1:], file)...)
 	browser.SysProcAttr = background.Attributes() // Ctrl-C must not end the browser
 	if err := browser.Start(); err != nil {

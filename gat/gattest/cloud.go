@@ -21,6 +21,7 @@ func TestCloud(t *testing.T, open func() iaas.Cloud, q iaas.Query, f iaas.Firewa
 			t.Fatalf("%s: %v", what, err)
 		}
 	}
+
 	await := func(site string, kind iaas.Kind, want int) []iaas.Resource {
 		for t.Helper(); ; {
 			l, err := second.List(ctx, iaas.Filter{Run: f.Run, Site: site, All: true})
@@ -44,6 +45,7 @@ func TestCloud(t *testing.T, open func() iaas.Cloud, q iaas.Query, f iaas.Firewa
 		f, err = c.Admit(ctx, f)
 		must("admit", err)
 	}
+
 	image := cat.Images[cat.Types[0].Arch]
 	o := iaas.Order{Tags: f.Tags, Count: 2, Types: []string{cat.Types[0].Name}, Fleet: cat.Fleets, Image: image, GiB: image.GiB, Subnets: cat.Subnets, Firewall: f.ID, UserData: []byte("#cloud-config\n")}
 	o.Order = 1
@@ -52,6 +54,7 @@ func TestCloud(t *testing.T, open func() iaas.Cloud, q iaas.Query, f iaas.Firewa
 	if a, err := first.Launch(ctx, endless); err == nil && a.Refusal.Cause == "" {
 		t.Error("an order without an expiry was accepted")
 	}
+
 	fleets := 0
 	if cat.Fleets {
 		fleets = 1
@@ -61,6 +64,7 @@ func TestCloud(t *testing.T, open func() iaas.Cloud, q iaas.Query, f iaas.Firewa
 			t.Fatalf("launch: %+v, %v", a, err)
 		}
 	}
+
 	await("another", iaas.KindInstance, 0)
 	for _, want := range []struct {
 		kind  iaas.Kind

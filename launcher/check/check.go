@@ -205,6 +205,7 @@ func Sites(ctx context.Context, sites []*sites.Site, o Options) []SiteCheck {
 			<-semaphore
 
 			traits := provision.TraitsOf(site)
+			listensUntested := o.Listen != "" && o.Probe == nil
 			switch err := provision.CheckPublicHub(o.Listen, sites, site); {
 			case err != nil && o.Partial:
 				checks[i].warn("%v", err)
@@ -212,7 +213,7 @@ func Sites(ctx context.Context, sites []*sites.Site, o Options) []SiteCheck {
 				checks[i].fail("%v", err)
 			case traits.NeedsPublicHub && listenErr != nil:
 				checks[i].fail("%v", listenErr)
-			case traits.NeedsPublicHub && checks[i].Usable && o.Listen != "" && o.Probe == nil:
+			case traits.NeedsPublicHub && checks[i].Usable && listensUntested:
 				checks[i].warn("%s", hint.Add("it was not tested whether the site's nodes can reach "+o.Listen, "to submit a test job, add --deep"))
 			}
 

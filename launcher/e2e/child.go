@@ -63,11 +63,13 @@ func childMain(text string) int {
 		fmt.Fprintln(os.Stderr, err)
 		return 2
 	}
+
 	file, err := sites.Parse("sites.toml", []byte(c.Sites), rules)
 	if err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		return 2
 	}
+
 	o := runner.Config{Sites: useAllCores(file.List, c.Sites), Access: sites.Access{Home: c.Home}, State: c.State, SelfPilot: true}
 	ShortTimeouts(c.Lease)(&o)
 	o.Dial = func(ctx context.Context, network, addr string) (net.Conn, error) {
@@ -77,12 +79,14 @@ func childMain(text string) int {
 		}
 		return new(net.Dialer).DialContext(ctx, network, addr)
 	}
+
 	o.AgentLease = c.AgentLease
 	o.Poll = c.Poll
 	o.Listen = c.Listen
 	if c.Poll > 0 {
 		o.Backends = all.Registry()
 	}
+
 	var printing sync.Mutex // a session and its job emit events independently
 	o.Events = func(e record.Event) {
 		printing.Lock()
@@ -146,14 +150,17 @@ func (b *Bench) StartChild(c Child) *Launcher {
 	b.T.Helper()
 	c.Home, c.Out, c.State = b.Home, filepath.Join(b.Dir, "out"), filepath.Join(b.Dir, "state")
 	c.Names = b.Net.Names()
+
 	text, err := json.Marshal(c)
 	if err != nil {
 		b.T.Fatal(err)
 	}
+
 	self, err := os.Executable()
 	if err != nil {
 		b.T.Fatal(err)
 	}
+
 	x := &Launcher{b: b, Out: c.Out, Started: time.Now(), stdoutClosed: make(chan struct{})}
 	ctx, cancel := context.WithCancel(context.Background())
 	x.Cmd = b.Net.Command(ctx, self)
@@ -166,6 +173,7 @@ func (b *Bench) StartChild(c Child) *Launcher {
 	if err := x.Cmd.Start(); err != nil {
 		b.T.Fatal(err)
 	}
+
 	events := make(chan record.Event)
 	go func() {
 		defer close(x.stdoutClosed)
@@ -181,12 +189,14 @@ func (b *Bench) StartChild(c Child) *Launcher {
 			}
 		}
 	}()
+
 	b.T.Cleanup(func() {
 		cancel()
 		for range events { // drain the events, which have no reader after a failure
 		}
 		<-x.stdoutClosed
 	})
+
 	printed := make(map[int]bool)
 	timeout := load.After(cmp.Or(c.StartTimeout, time.Minute))
 	for len(printed) < cmp.Or(c.Min, c.Workers) {
@@ -203,6 +213,7 @@ func (b *Bench) StartChild(c Child) *Launcher {
 			b.T.Fatalf("got output from %d workers before the timeout, want %d", len(printed), c.Workers)
 		}
 	}
+
 	go func() {
 		for range events {
 		}

@@ -19,6 +19,7 @@ func Reason(r wire.Reason) string {
 	if r.Cause != nil {
 		cause = Reason(*r.Cause)
 	}
+
 	switch r.Code {
 	case wire.ReasonError:
 		return r.Detail

@@ -141,6 +141,7 @@ func (cfg *Config) target(list []*sites.Site) workload.Target {
 	if !cfg.planOnly {
 		t.Updating = cfg.updating
 	}
+
 	t.SamePath = len(list) > 0 && !t.Remote && !slices.ContainsFunc(list, hasSetup)
 	hasOwnLogin := func(s *sites.Site) bool { return !s.Kind.Here || len(s.Hosts) > 0 }
 	t.SameLogin = len(list) > 0 && !slices.ContainsFunc(list, hasOwnLogin)

@@ -102,6 +102,7 @@ func (s *Session) target() workload.Target {
 			return schedulersOf(list)
 		}
 	}
+
 	t.Size = s.first.Size
 	t.Running = true
 	t.Packages = &s.packages

@@ -80,6 +80,7 @@ func (h *siteHost) prepare(ctx context.Context, head *siteHost) error {
 	if head == nil {
 		s.status.set(record.SiteProbing)
 	}
+
 	err := s.installer.Probe(ctx, h.Host, s.config.Scratch)
 	if err == nil {
 		if head != nil {
@@ -87,6 +88,7 @@ func (h *siteHost) prepare(ctx context.Context, head *siteHost) error {
 		}
 		err = s.installer.Upload(ctx, h.Host, s.config.Keep)
 	}
+
 	if err != nil {
 		s.installer.SkipSurvey()
 		return err
@@ -101,11 +103,13 @@ func (h *siteHost) useHub(ctx context.Context, head *siteHost) {
 	if head.hubID().IsZero() || h.From == "" {
 		return
 	}
+
 	address, err := head.listen(ctx, wire.Listen{Host: h.From})
 	if err != nil {
 		s.log.Info("the hub cannot listen", "address", h.From, "error", err)
 		return
 	}
+
 	h.pilotHubs, h.pilotToken = []string{"tcp:" + address}, head.pilotToken
 	head.addHubAddresses(address)
 	if h.Platform == head.Platform {

@@ -63,7 +63,10 @@ func (h *siteHost) maintainConnection(ctx context.Context, socket string, up cha
 			s.log.Info("cannot connect to the agent", "host", h.Hostname, "error", err)
 		}
 
-		if s.ending() || ctx.Err() != nil || s.earlier != nil && !s.needed() {
+		if s.ending() || ctx.Err() != nil {
+			return
+		}
+		if s.earlier != nil && !s.needed() {
 			return
 		}
 

@@ -408,7 +408,10 @@ func (d *hostsDriver) nudge() {
 
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	for wake && len(d.idleHosts) > 0 && d.deploying < host.MaxHosts && !d.deps.Demand.Over() {
+	if !wake {
+		return
+	}
+	for len(d.idleHosts) > 0 && d.deploying < host.MaxHosts && !d.deps.Demand.Over() {
 		d.restartPilot(d.idleHosts[0])
 		d.idleHosts = d.idleHosts[1:]
 	}

@@ -18,6 +18,7 @@ func (c HubClient) Dial(ctx context.Context, hub wire.NodeID, address string) (n
 	if err != nil {
 		return nil, err
 	}
+
 	reply, err := transport.Exchange[wire.Accepted](ctx, s, wire.StreamDial, &wire.Dial{Address: address})
 	if err != nil {
 		return nil, err

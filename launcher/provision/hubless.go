@@ -47,6 +47,7 @@ func (hublessKind) describe(p *sitePlanner) error {
 	} else {
 		p.step("connect to the scheduler with %s; the site has no head node", p.logins())
 	}
+
 	p.step("%s", DescribeUpload(p.site, p.binaryText()))
 	p.step("%s", noHubWarning)
 	p.port("%s", directPort)

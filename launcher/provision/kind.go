@@ -168,6 +168,7 @@ func SizeNotes(list []*sites.Site, needs sites.Needs) []record.Noted {
 			notes = append(notes, record.Noted{Text: text})
 		}
 	}
+
 	for _, r := range Requests(list, needs) {
 		if r.Note != "" {
 			notes = append(notes, record.Noted{Site: r.Site.Name, Text: r.Note})

@@ -106,6 +106,7 @@ func (d localDriver) deploy(ctx context.Context) error {
 	if err := d.installer.HasPaths(ctx, h.Host); err != nil {
 		return err
 	}
+
 	err := d.makeScratch(ctx, h)
 	if err != nil {
 		return err
@@ -114,6 +115,7 @@ func (d localDriver) deploy(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	h.pilotHubs, h.pilotToken = []string{"unix:" + d.cfg.Socket}, d.newPilotToken()
 	if err := d.tokens.atLauncher(h.pilotToken); err != nil {
 		return err

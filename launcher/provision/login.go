@@ -94,6 +94,7 @@ func (l *login) redial(ctx context.Context, hosts []*siteHost) error {
 			return err
 		}
 	}
+
 	var errs []error
 	for _, h := range hosts {
 		if h.Gat != l.Site && h.Gat.Detached() {
@@ -101,6 +102,7 @@ func (l *login) redial(ctx context.Context, hosts []*siteHost) error {
 			errs = append(errs, h.Gat.Login(ctx))
 		}
 	}
+
 	if lost {
 		l.mu.Lock()
 		close(l.redialed)

@@ -55,7 +55,8 @@ func (c *queueChoice) fit(needs sites.Needs, waitsForWork bool) (fitted sites.Pi
 
 	// A parallel job needs all its workers, and a scheduler may run more of them than it has cores.
 	severalQueues := strings.Contains(c.requestedQueues(), ",")
-	if (needs.Elastic || waitsForWork) && !severalQueues {
+	anyCount := needs.Elastic || waitsForWork
+	if anyCount && !severalQueues {
 		job.queues = append(longerQueues(c.info, c.resources), c.chosen)
 	}
 	fitted = sizePilots(c.request.Site, job)

@@ -243,18 +243,20 @@ func (d *queueDriver) takeOver(report *wire.Grown) (changed bool, err error) {
 	d.call(func(l *queueLoop) {
 		for _, j := range report.Jobs {
 			id := gat.JobID(j.ID)
+			isNew := j.Ours && !slices.Contains(l.growth.jobs, id)
 			switch {
 			case j.Cancelled && l.queue.Knows(id) && !l.queue.Dropped(id):
 				cancelled = append(cancelled, id)
 			case j.State == wire.GrowDone && l.queue.Unseen(id) && d.login.recentlyDisconnected():
 				l.queue.Drop([]gat.JobID{id})
-			case j.Ours && !j.Cancelled && j.State != wire.GrowDone && !slices.Contains(l.growth.jobs, id):
+			case isNew && !j.Cancelled && j.State != wire.GrowDone:
 				grown = append(grown, id)
-			case j.Ours && !l.queue.Knows(id) && !slices.Contains(l.growth.jobs, id):
+			case isNew && !l.queue.Knows(id):
 				ended = append(ended, id)
 			}
 		}
 	})
+
 	if len(grown)+len(ended)+len(cancelled) == 0 {
 		return false, nil
 	}

@@ -75,6 +75,7 @@ func newQueueLoop(d *queueDriver) *queueLoop {
 		Cores:    d.request.RequestedCores(),
 		CoreTime: time.Duration(site.MaxCoreHours * float64(time.Hour)),
 	}
+
 	if reachedInside(site) {
 		limits.Join, limits.Setup = insideConnectDelay, 0
 	}
@@ -174,7 +175,8 @@ func (l *queueLoop) updateDemand(now time.Time) {
 	}
 
 	waiting := maxWaiting(d.sized(), d.deps.Demand.Workload())
-	if (d.waitsForWork() || d.runsTasks()) && d.deps.Cloud.Renting() {
+	expectsWork := d.waitsForWork() || d.runsTasks()
+	if expectsWork && d.deps.Cloud.Renting() {
 		wanted, waiting = true, -1 // keep pilots queued, so that later jobs and tasks can run here instead of on paid cloud instances
 	}
 

@@ -113,7 +113,9 @@ func describeSubmission(p *sitePlanner) error {
 	p.Queue = q
 
 	p.step("submit %s; cancel queued pilots once the job has all its workers", submissionText(spec, p.traits.Shell))
-	if r := spec.Resources; r.Walltime > 0 && r.Queue == "" && p.traits.Scheduler != wire.GridEngine && !site.Kind.Containers {
+	r := spec.Resources
+	choosesQueue := r.Queue == "" && p.traits.Scheduler != wire.GridEngine && !site.Kind.Containers
+	if r.Walltime > 0 && choosesQueue {
 		p.step("if the default queue does not allow %s, use a queue that does, or name the queues that fit", format.FormatDuration(r.Walltime))
 	}
 	p.step("use a scratch directory on each compute node: %s", cmp.Or(site.Scratch, "$TMPDIR, /local, /scratch/$USER, /var/tmp, /tmp or /dev/shm"))
@@ -185,10 +187,12 @@ func describeCost(p *sitePlanner) {
 	case r.Exclusive:
 		note = ", plus the unused cores of whole nodes"
 	}
+
 	q.CoreHours = float64(q.Cores) * p.opts.Walltime.Hours()
 	if limit > 0 && (q.CoreHours == 0 || limit < q.CoreHours) {
 		q.CoreHours = limit
 	}
+
 	if q.CoreHours > 0 {
 		p.step("use at most %.4g core hours%s", q.CoreHours, note)
 		return

@@ -43,7 +43,8 @@ func (queueKind) size(r *sites.PilotRequest, job sizing) {
 	}
 
 	choosesCount := r.Pilots == 0 && !r.Exclusive
-	choosesCores := choosesCount && r.Cores+r.Slots == 0 && (job.Workers > 1 || job.Cores > 1)
+	needsSeveral := job.Workers > 1 || job.Cores > 1
+	choosesCores := choosesCount && r.Cores+r.Slots == 0 && needsSeveral
 	if choosesCores {
 		workers := chooseWorkers(r, job)
 		r.Cores = workers * max(1, job.Cores)
@@ -60,7 +61,8 @@ func (queueKind) size(r *sites.PilotRequest, job sizing) {
 		r.FromJob = map[string]bool{"cores": job.Cores > 1, "memory": job.Memory > 0, "gpus": job.GPUs > 0}
 	}
 	deferToNative(r)
-	if job.Memory > 0 && r.Memory == 0 && (site.Exclusive || nativeExclusive.MatchString(nativeFlags(site))) {
+	memoryUnset := job.Memory > 0 && r.Memory == 0
+	if memoryUnset && (site.Exclusive || nativeExclusive.MatchString(nativeFlags(site))) {
 		requestWholeMemory(r)
 	}
 
@@ -76,6 +78,7 @@ func (queueKind) size(r *sites.PilotRequest, job sizing) {
 			r.UsefulPilots = useful
 		}
 	}
+
 	// A resumed sweep reuses its multi-node batch jobs, which have the original size.
 	reusesJobs := site.Shape == gat.Multi && job.Remaining < job.Workers
 	if job.Remaining > 0 && !reusesJobs {
@@ -291,6 +294,7 @@ func namesText(names, used []gat.Name) string {
 			unknown = append(unknown, n.String())
 		}
 	}
+
 	if len(known) > 0 {
 		parts = append(parts, "uses the script's "+strings.Join(known, ", "))
 	}
@@ -369,6 +373,7 @@ func pilotWalltime(r *sites.PilotRequest, worker, limit time.Duration, tasks boo
 	if fixed := r.Site.Walltime; fixed > 0 || worker == 0 {
 		return fixed
 	}
+
 	pilot := worker + startAllowance + r.StopBefore
 	switch {
 	case limit == 0:

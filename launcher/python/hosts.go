@@ -286,7 +286,10 @@ func (r *referee) ruleOnHost(now time.Duration, h *blame.Host, held int, out *ru
 
 	replaced := false
 	for other := range r.hosts {
-		replaced = replaced || !stalled && other.Workers() > 0 && !r.judge.Paused(other)
+		if !stalled && other.Workers() > 0 && !r.judge.Paused(other) {
+			replaced = true
+			break
+		}
 	}
 	if !replaced {
 		sites := r.untriedSites([]*blame.Host{h})
@@ -309,7 +312,8 @@ func (r *referee) untriedSites(excluded []*blame.Host) []string {
 	sites := slices.Compact(slices.Clone(r.starting))
 	for name, site := range r.pilots {
 		h := r.judge.Host(name)
-		if h.Workers() == 0 && !h.Faulty() && !slices.Contains(excluded, h) && !slices.Contains(sites, site) {
+		untried := h.Workers() == 0 && !h.Faulty() && !slices.Contains(excluded, h)
+		if untried && !slices.Contains(sites, site) {
 			sites = append(sites, site)
 		}
 	}

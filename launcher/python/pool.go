@@ -256,7 +256,9 @@ func (y *yielder) due(now time.Time, jobs []frontend.JobInfo) bool {
 	}
 	wanted, served := false, 0
 	for key, n := range workers {
-		wanted, served = wanted || waiting[key] && (n == 0 || n+1 < own), served+n
+		hasFewer := n == 0 || n+1 < own
+		wanted = wanted || waiting[key] && hasFewer
+		served += n
 	}
 	if !wanted || served > y.served {
 		*y = yielder{}

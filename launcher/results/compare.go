@@ -30,6 +30,7 @@ func FirstDifference(a, b Version) (string, error) {
 	if err := errors.Join(errA, errB); err != nil {
 		return ".", err
 	}
+
 	names := slices.AppendSeq(slices.Collect(maps.Keys(inA)), maps.Keys(inB))
 	slices.Sort(names)
 	for _, name := range slices.Insert(slices.Compact(names), 0, "stdout") {
@@ -51,6 +52,7 @@ func (v Version) list() (map[string]fs.FileMode, error) {
 	if _, err := os.Lstat(v.Dir); errors.Is(err, fs.ErrNotExist) {
 		return types, nil
 	}
+
 	err := filepath.WalkDir(v.Dir, func(path string, d fs.DirEntry, err error) error {
 		if err != nil {
 			return err
@@ -126,11 +128,13 @@ func (d *Dir) SetAside(index int, site string) (string, error) {
 	if err != nil {
 		return "", err
 	}
+
 	name := filepath.Join(site, filepath.Base(v.Dir))
 	to := filepath.Join(d.path, name)
 	if err := errors.Join(d.umask.MkdirAll(disk.Paths{}, filepath.Dir(to), 0o777), disk.Remove(to)); err != nil {
 		return "", err
 	}
+
 	err = os.Rename(v.Dir, to)
 	if errors.Is(err, fs.ErrNotExist) {
 		err = d.umask.Mkdir(disk.Paths{}, to, 0o777)
@@ -155,6 +159,7 @@ func createOutput(path string, data []byte, umask disk.Umask) error {
 	if err != nil {
 		return err
 	}
+
 	if len(data) > 0 {
 		_, err = f.Write(data)
 	}

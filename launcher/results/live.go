@@ -145,6 +145,7 @@ func (h *Mirrors) takeOver(rank uint32, cancel context.CancelFunc) *workerCopy {
 	if h == nil {
 		return nil
 	}
+
 	h.mu.Lock()
 	c := h.copies[rank]
 	if c != nil {
@@ -157,6 +158,7 @@ func (h *Mirrors) takeOver(rank uint32, cancel context.CancelFunc) *workerCopy {
 		c.cancel = cancel
 	}
 	h.mu.Unlock()
+
 	if c != nil {
 		c.Lock()
 	}
@@ -225,7 +227,8 @@ func TidyMirrors(out *os.Root, done func(dir string) bool) error {
 	entries, err := fs.ReadDir(out.FS(), ".")
 	for _, e := range entries {
 		dir, isEarlier := strings.CutSuffix(e.Name(), earlierSuffix)
-		if isEarlier && strings.HasPrefix(dir, "task-") && done(dir) || strings.HasPrefix(e.Name(), partPrefix) {
+		isObsolete := isEarlier && strings.HasPrefix(dir, "task-") && done(dir)
+		if isObsolete || strings.HasPrefix(e.Name(), partPrefix) {
 			err = errors.Join(err, disk.Remove(filepath.Join(out.Name(), e.Name())))
 		}
 	}
@@ -254,9 +257,11 @@ func (h *Mirrors) Close() (dirs []string) {
 	if h == nil {
 		return nil
 	}
+
 	h.mu.Lock()
 	ranks := slices.Sorted(maps.Keys(h.copies))
 	h.mu.Unlock()
+
 	for _, rank := range ranks {
 		if c := h.takeOver(rank, nil); c != nil {
 			if len(c.files) > 0 {

@@ -66,10 +66,13 @@ func (m *mirror) index() index {
 	x := make(index)
 	for name, f := range m.files {
 		at := path.Join(m.dir, name)
-		if now, err := m.out.Lstat(at); err != nil || f.info == nil || now.Size() != f.Size || !now.ModTime().Equal(f.info.ModTime()) {
+		now, err := m.out.Lstat(at)
+		known := err == nil && f.info != nil
+		if !known || now.Size() != f.Size || !now.ModTime().Equal(f.info.ModTime()) {
 			m.files[name] = mirrored{}
 			continue
 		}
+
 		for off, c := range f.Data() {
 			x[c.Digest] = chunkAt{c, at, off}
 		}
@@ -170,6 +173,7 @@ func (s source) extends(ctx context.Context, f *snapshot.File, old *mirrored) bo
 	if old.info == nil || !grew || f.Mode != old.Mode {
 		return false
 	}
+
 	var off int64
 	common := true
 	for i := 0; off < old.Size; i++ {
@@ -218,12 +222,14 @@ func (m *mirror) install(w *tree.Writer, f *snapshot.File, temp string) error {
 	if runtime.GOOS == "windows" && strings.ContainsAny(name, `\:`) {
 		return nil // skip a name that is invalid on Windows; the file arrives with the final results, under an escaped name
 	}
+
 	if top, _, nested := strings.Cut(name, "/"); nested {
 		top = path.Join(m.dir, top)
 		if _, err := m.out.Lstat(top); errors.Is(err, fs.ErrNotExist) {
 			m.tops[top] = true
 		}
 	}
+
 	_, ours := m.files[name]
 	err := w.Move(temp, path.Join(m.dir, name), ours)
 	if !ours && errors.Is(err, fs.ErrExist) {
@@ -264,6 +270,7 @@ func (m *mirror) clear() error {
 			return err
 		}
 	}
+
 	for top := range m.tops {
 		m.out.Rename(top, top+"~live") //nolint:errcheck // usually it no longer exists; after any other error the result gets another name
 	}

@@ -144,7 +144,8 @@ func (o *Outputs) logLedger(err error) {
 func fetchCommand(where Location, from, to string) string {
 	u, behind := where.Site.URLs[0], where.Behind
 	// The results are on this machine, which may also be a cluster's head node.
-	if where.Local || u.Hostname() == "" && behind == "" {
+	isHere := where.Local || u.Hostname() == "" && behind == ""
+	if isHere {
 		return "cp -a " + shellquote.Readable(from) + " " + shellquote.Readable(to)
 	}
 

@@ -92,6 +92,7 @@ func (r *Reader) Output(index int, stdout, stderr io.Writer) error {
 			return err
 		}
 	}
+
 	if !r.hasDirs {
 		_, errOut := stdout.Write(packed.Stdout)
 		_, errErr := stderr.Write(packed.Stderr)
@@ -162,11 +163,13 @@ func (p *Packed) Output(index int) (sweep.Output, error) {
 	if !ok {
 		return sweep.Output{}, nil
 	}
+
 	f, err := os.Open(p.path)
 	if err != nil {
 		return sweep.Output{}, err
 	}
 	defer f.Close()
+
 	o, err := sweep.OutputAt(f, at)
 	if err != nil {
 		return sweep.Output{}, err

@@ -106,12 +106,14 @@ func (v *Saves) Attempt(rank uint32) uint32 {
 func (v *Saves) Export(rank uint32, dir string, done func(error)) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
+
 	n := len(v.sets[rank]) - 1
 	saved := v.sets[rank][n]
 	v.sets[rank] = v.sets[rank][:n]
 	if n == 0 {
 		delete(v.sets, rank)
 	}
+
 	v.cfg.Library.Remove(v.cfg.Job, saved.store)
 	v.wg.Go(func() {
 		defer saved.store.Close()
@@ -122,6 +124,7 @@ func (v *Saves) Export(rank uint32, dir string, done func(error)) {
 func (v *Saves) export(saved savedSet, dir string) error {
 	ctx, cancel := context.WithTimeout(context.Background(), SaveTimeout)
 	defer cancel()
+
 	if err := v.cfg.Out.Umask.MkdirAll(v.cfg.Out.Root, dir, 0o777); err != nil {
 		return err
 	}
@@ -130,6 +133,7 @@ func (v *Saves) export(saved savedSet, dir string) error {
 		return err
 	}
 	defer root.Close()
+
 	request := staging.ResultRequest{
 		Request: localRequest(ctx, saved.store, saved.set),
 		Room:    v.outputs.Room(),
@@ -147,6 +151,7 @@ const maxNamed = 3
 func (v *Saves) Keep(rank uint32, root wire.Digest) (files int, names []string) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
+
 	var kept []savedSet
 	for _, one := range v.sets[rank] {
 		if one.set.Root == root && len(kept) == 0 {
@@ -156,6 +161,7 @@ func (v *Saves) Keep(rank uint32, root wire.Digest) (files int, names []string) 
 		v.cfg.Library.Remove(v.cfg.Job, one.store)
 		v.wg.Go(func() { one.store.Close() }) // ignore errors: remaining files are removed with the run's state directory
 	}
+
 	if len(kept) == 0 {
 		delete(v.sets, rank)
 		return 0, nil

@@ -71,8 +71,9 @@ func (f *siteField) labels() map[string]string {
 	for _, text := range f.texts("project=climate", true) {
 		key, value, ok := strings.Cut(text, "=")
 		_, repeated := labels[key]
+		wellFormed := ok && key != "" && !strings.ContainsFunc(text, unicode.IsControl)
 		switch {
-		case !ok || key == "" || repeated || strings.ContainsFunc(text, unicode.IsControl):
+		case !wellFormed || repeated:
 			f.errorf("%q is not KEY=VALUE, or repeats a key", text)
 			f.hintf("write, for example, %s", f.assignment("project=climate"))
 		case strings.HasPrefix(key, "zorilla-") || strings.HasPrefix(strings.ToLower(key), "aws:"):

@@ -62,7 +62,8 @@ func parseHost(s string) (string, error) {
 	invalid := func(c rune) bool {
 		return c <= ' ' || c >= 0x7f || strings.ContainsRune(`/\]"'$;&|<>*?(){}:`+"`", c)
 	}
-	if name == "" || name[0] == '-' || len(s) > 255 || strings.ContainsFunc(user+name, invalid) {
+	validName := name != "" && name[0] != '-'
+	if !validName || len(s) > 255 || strings.ContainsFunc(user+name, invalid) {
 		return "", hint.Errorf(fmt.Errorf("%q is not a host", s), "write NAME, USER@NAME or NAME:PORT")
 	}
 	return user + host + port, nil

@@ -203,12 +203,14 @@ func CheckPublicAddress(address, example string) error {
 	ip, ierr := netip.ParseAddr(host)
 	badIP := ierr == nil && (ip.IsUnspecified() || ip.Zone() != "")
 	badName := ierr != nil && strings.ContainsFunc(host, notInName)
+	badLength := host == "" || len(host) > 255
+
 	switch {
 	case err != nil || perr != nil || n == 0:
 		return hint.Errorf(fmt.Errorf("%q is not of the form HOST:PORT", address), "write, for example, %s", example)
 	case n < 1024:
 		return hint.Errorf(fmt.Errorf("only root can listen on port %d", n), "choose a port from 1024 to 65535")
-	case host == "" || len(host) > 255 || badIP || badName:
+	case badLength || badIP || badName:
 		return hint.Errorf(fmt.Errorf("%q is not a host that other sites can connect to", host), "write, for example, %s", example)
 	}
 	return nil

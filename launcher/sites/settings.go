@@ -120,8 +120,9 @@ func (t Type) items(text string) []string {
 	inner, opens := strings.CutPrefix(text, "[")
 	inner, closes := strings.CutSuffix(inner, "]")
 	isShellTest := strings.HasPrefix(inner, " ") || strings.HasPrefix(inner, "[ ")
+	isBracketed := opens && closes && !isShellTest
 	switch {
-	case opens && closes && !isShellTest && len(splitAtCommas(text)) == 1:
+	case isBracketed && len(splitAtCommas(text)) == 1:
 		return splitAtCommas(inner)
 	case t == List:
 		return splitAtCommas(text)

@@ -242,12 +242,15 @@ func validSiteName(s string) bool {
 		return false
 	}
 	for _, c := range []byte(s) {
-		if (c < 'a' || c > 'z') && (c < '0' || c > '9') && c != '-' {
+		if !isLowerOrDigit(rune(c)) && c != '-' {
 			return false
 		}
 	}
 	return true
 }
+
+// isLowerOrDigit reports whether c is a lower-case ASCII letter or a digit.
+func isLowerOrDigit(c rune) bool { return 'a' <= c && c <= 'z' || '0' <= c && c <= '9' }
 
 // NamesOf returns the names of the sites for which match reports true.
 func NamesOf(list []*Site, match func(*Site) bool) (names []string) {

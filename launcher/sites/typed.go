@@ -110,7 +110,7 @@ func (t typedSite) name(taken []string) string {
 // siteName converts a host name to a valid site name.
 func siteName(host string) string {
 	name := strings.Map(func(c rune) rune {
-		if c >= 'a' && c <= 'z' || c >= '0' && c <= '9' {
+		if isLowerOrDigit(c) {
 			return c
 		}
 		return '-'

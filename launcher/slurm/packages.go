@@ -29,7 +29,8 @@ func (q *Queue) environmentOf(script, path, root string) string {
 		return filepath.Clean(named[1])
 	}
 	sendsPackages := q.Spec.Packages != software.None && q.Spec.Image == ""
-	if named != nil && named[2] == "python" && q.remote() && sendsPackages {
+	namesPython := named != nil && named[2] == "python"
+	if namesPython && q.remote() && sendsPackages {
 		text := fmt.Sprintf("jobs use the Python in %s, so that Python and its packages must be installed on every host", named[1])
 		q.warn("", hint.Add(text, "use a virtual environment, which zorilla sends to the hosts: python3 -m venv .venv"))
 	}

@@ -194,7 +194,8 @@ func (q *Queue) chooseVariables(t *template, text string, env map[string]string)
 	}
 	v := t.script.Choose(names, func(name string) (string, bool) {
 		value, ok := env[name]
-		if ok && t.untrusted && os.Getenv(name) == value && !jobscript.OfHost(name) {
+		inherited := ok && os.Getenv(name) == value
+		if t.untrusted && inherited && !jobscript.OfHost(name) {
 			q.warn("", hint.Add(fmt.Sprintf("not sending %s, which the script reads, to a sandbox", name), "to send it, run zorilla slurm --env "+name))
 			return "", false
 		}

@@ -177,7 +177,10 @@ func (o *finder) submittedEnvironment() (source.Source, error) {
 func (o *finder) condaFiles() (source.Source, error) {
 	lock := o.Nearest(python.LockFiles...)
 	mayBePython := o.python.IsUsed() || slices.Contains(o.Calls.Programs(), "")
-	if mayBePython && lock != "" || !mayBePython && !o.MayNeedInstallation() {
+	if mayBePython && lock != "" {
+		return nil, nil
+	}
+	if !mayBePython && !o.MayNeedInstallation() {
 		return nil, nil
 	}
 
@@ -206,7 +209,10 @@ func (o *finder) condaFiles() (source.Source, error) {
 // pythonFiles is the rule for a project's list of Python packages.
 func (o *finder) pythonFiles() (source.Source, error) {
 	path := o.python.NearestFile()
-	if path == "" || !o.Calls.NeedPackages() || !o.python.IsUsed() && !o.MayNeedInstallation() {
+	if path == "" || !o.Calls.NeedPackages() {
+		return nil, nil
+	}
+	if !o.python.IsUsed() && !o.MayNeedInstallation() {
 		return nil, nil
 	}
 	return o.named(path)

@@ -130,9 +130,16 @@ func (o *finder) layersOf(sources ...source.Source) (list List, err error) {
 // mayUseInPlace reports whether workers on this machine may use an installation. A sandbox would have to contain its
 // paths, so it gets a copy of any installation that the project has chosen.
 func mayUseInPlace(q *source.Query, s source.Source, in *source.Installation) bool {
-	chosen, ok := s.(source.UserChosen)
+	if in.Untrusted {
+		return false
+	}
 	hasPaths := len(in.Env)+len(in.Links) > 0
-	return !in.Untrusted && (!q.Untrusted.IsSet() || !hasPaths || ok && chosen.IsUsers())
+	if !q.Untrusted.IsSet() || !hasPaths {
+		return true
+	}
+
+	chosen, ok := s.(source.UserChosen)
+	return ok && chosen.IsUsers()
 }
 
 // sentLayer returns the layer that hosts install for a source and the conda packages that are added to it. The

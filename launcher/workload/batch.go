@@ -110,7 +110,8 @@ func (r *resolver) resolveBatch() (err error) {
 	// gets a copy of an environment that only the script names.
 	isVisible := !disk.IsInside(submitted.Root, submitted.Environment) && (submitted.Environment == "" || isUsersEnvironment(r, submitted.Environment))
 	choosesNothing := query.Choice == "" && len(query.With) == 0
-	if !r.target.Remote && !usesTool && isVisible && choosesNothing {
+	needsNoLayer := !usesTool && isVisible && choosesNothing
+	if !r.target.Remote && needsNoLayer {
 		query.Choice = software.None
 	}
 	for i := range query.Sites {

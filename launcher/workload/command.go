@@ -80,7 +80,6 @@ func (r *resolver) readCommand() (err error) {
 	j.ShellLine = c.IsLine()
 
 	isTyped := c.App == wire.EntryPoint || filepath.Base(c.App) == filepath.Base(r.spec.Command[0])
-
 	if r.mayHaveEntrypoint() && r.script == nil && !isTyped {
 		j.Implied = 1 + len(c.Args) - len(r.spec.Command)
 	}
@@ -121,6 +120,7 @@ func checkForeignSyntax(words, outputs []string) error {
 				"give the values before the command, with --each 'GLOB', --each @FILE, --array 1-100 or --grid NAME=VALUES")
 		}
 	}
+
 	for _, output := range outputs {
 		if schedulerPattern.MatchString(output) {
 			return hint.Errorf(fmt.Errorf("--output %s looks like a log file name for sbatch, but --output selects the result files to download", output),
@@ -140,6 +140,7 @@ func (r *resolver) locateProgram(words []string) []string {
 	if r.spec.Project == "" || r.spec.Project == NoProject {
 		return words
 	}
+
 	for _, file := range []string{words[0], filepath.Join(r.spec.Project, words[0])} {
 		if info, err := os.Stat(j.Path(file)); err == nil && info.Mode().IsRegular() {
 			abs, _ := filepath.Abs(j.Path(file))
@@ -234,6 +235,7 @@ func (r *resolver) decideOnce() error {
 	if lacksWorkers || j.OnFailure == job.Ignore {
 		return hint.Errorf(errors.New("a command that runs only in worker 0 needs all of its workers"), "remove --min and --on-failure ignore")
 	}
+
 	j.Once = &wire.Once{MPI: r.command.MPIRun()}
 	return nil
 }
@@ -245,6 +247,7 @@ func (r *resolver) sweepOnManyHosts() error {
 	if script.Scheduler != wire.Slurm || len(spec.Each)+len(spec.Grid) > 0 {
 		return hint.Errorf(errors.New(problem), "request one node in the script, or start a separate run for each task")
 	}
+
 	words := []string{"sbatch", "--wait"}
 	if len(spec.Array) > 0 {
 		words = append(words, "--array", strings.Join(spec.Array, ","))
@@ -271,6 +274,7 @@ func (r *resolver) checkMPI() error {
 			Args:    append([]string{"--once"}, r.spec.Command...),
 		}
 	}
+
 	if user := c.MPIUser(); user != "" {
 		return &RewriteError{
 			Problem: user + " uses MPI, so its processes must be started by mpirun",

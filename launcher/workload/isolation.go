@@ -81,7 +81,9 @@ func findSoftware(r *resolver) error {
 		}
 	}
 
-	if s := j.Script; s != nil && s.Submitted != nil && s.Submitted.Environment != "" && isUsersEnvironment(r, s.Submitted.Environment) {
+	s := j.Script
+	namesEnvironment := s != nil && s.Submitted != nil && s.Submitted.Environment != ""
+	if namesEnvironment && isUsersEnvironment(r, s.Submitted.Environment) {
 		prefix := s.Submitted.Environment
 		dirs = append(dirs, wire.SearchDir{Variable: "VIRTUAL_ENV", Dir: prefix}, wire.SearchDir{Variable: "PATH", Dir: filepath.Join(prefix, "bin")})
 	}

@@ -42,7 +42,8 @@ func (r *resolver) resolvePool() {
 		name, value, _ := strings.Cut(kv, "=")
 		// Libraries set variables to the paths of their own files, which other sites do not have.
 		localOnly := jobscript.IsSecret(name, value) || filepath.IsAbs(value)
-		if !jobscript.OfHost(name) && !((remote || j.Untrusted) && localOnly) {
+		withheld := localOnly && (remote || j.Untrusted)
+		if !jobscript.OfHost(name) && !withheld {
 			env = append(env, kv)
 		}
 	}

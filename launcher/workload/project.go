@@ -131,6 +131,7 @@ func (r *resolver) environmentWord(word string) (to string, ok bool) {
 		home, _ := os.UserHomeDir() // without a home directory, the file does not exist
 		file = filepath.Join(home, rest)
 	}
+
 	file, err := filepath.Abs(r.job.Path(file))
 	switch {
 	case err != nil || !command.InVirtualEnvironment(file):
@@ -166,9 +167,11 @@ func (r *resolver) sendScriptAlone() {
 	j, script := r.job, r.command.Script
 	i := slices.Index(j.Args, script)
 	isScript := func(in Input) bool { return in.Src == script }
-	if !r.command.Site || script == "" || i < 0 || slices.ContainsFunc(j.Inputs, isScript) {
+	isInArgs := script != "" && i >= 0
+	if !r.command.Site || !isInArgs || slices.ContainsFunc(j.Inputs, isScript) {
 		return
 	}
+
 	if !filepath.IsLocal(script) {
 		j.Args[i] = filepath.Base(script)
 	}
@@ -197,9 +200,11 @@ func (j *Job) MissingInputs(output []byte) (missing []Input) {
 // missingInput returns the input that sends a file, if the file exists and was not sent.
 func (j *Job) missingInput(name string) (Input, bool) {
 	contains := func(in Input) bool { return disk.IsInside(in.Src, name) }
-	if !filepath.IsLocal(name) || name == "." || name == filepath.Clean(j.App) || slices.ContainsFunc(j.Inputs, contains) {
+	isBelow := filepath.IsLocal(name) && name != "."
+	if !isBelow || name == filepath.Clean(j.App) || slices.ContainsFunc(j.Inputs, contains) {
 		return Input{}, false
 	}
+
 	in := Input{Src: name}
 	if j.Project != nil {
 		return in, j.Project.Contents.WasOmitted(name)

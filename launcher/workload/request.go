@@ -84,7 +84,8 @@ func ReadSweep(stateDir string) (Request, error) {
 	run := filepath.Base(stateDir)
 	r, err := ReadRequest(stateDir)
 	earlier := r.Spec.Earlier
-	if errors.Is(err, fs.ErrNotExist) || err == nil && (earlier == nil || earlier.Sweep == nil) {
+	hasSweep := earlier != nil && earlier.Sweep != nil
+	if errors.Is(err, fs.ErrNotExist) || err == nil && !hasSweep {
 		return Request{}, fmt.Errorf("run %s: %w", run, ErrNoSweep)
 	}
 	if err == nil {

@@ -201,6 +201,7 @@ func (r *resolver) begin() error {
 		}
 		r.job.Dir = dir
 	}
+
 	if spec.Out != "" && sameFile(r.job.Path(spec.Out), r.job.Path(".")) {
 		r.job.Out = ""
 		r.job.InPlace = true

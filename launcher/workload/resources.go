@@ -19,7 +19,8 @@ import (
 func ParseMemory(text string) (low, high int64, err error) {
 	parts := strings.Split(text, "..")
 	isRange := len(parts) > 1
-	malformed := isRange && (len(parts) > 2 || parts[0] == "" || parts[1] == "" || strings.Contains(text, "..."))
+	twoSizes := len(parts) == 2 && parts[0] != "" && parts[1] != ""
+	malformed := isRange && (!twoSizes || strings.Contains(text, "..."))
 	if malformed {
 		return 0, 0, hint.Errorf(fmt.Errorf("%q is not a range", text), "write two sizes, such as 2GB..16GB")
 	}

@@ -136,7 +136,8 @@ func (r *resolver) applyScript() (err error) {
 	s.Path = j.Args[len(j.Args)-len(spec.Command)] // the script's path follows the interpreter's own arguments
 
 	source := s.Prefix
-	if spec.Cores != 0 || spec.GPUs != 0 || spec.Memory != 0 || spec.Walltime != 0 {
+	hasFlags := spec.Cores != 0 || spec.GPUs != 0 || spec.Memory != 0 || spec.Walltime != 0
+	if hasFlags {
 		source += " and your flags"
 	}
 	j.Remarks = append(j.Remarks, fmt.Sprintf("%s asks for %v (%s)", s.file, s.Script, source))

@@ -113,11 +113,12 @@ func (f *pathFinder) sendPath(language *searchpath.Language, name string, inheri
 		}
 	}
 
+	differsAtWorker := len(sent) > 0 || isRewritten || f.inSession
 	switch {
 	case isExplicit && isRewritten:
 		j.Env = append(slices.Clip(j.Env), name+"=")
 		j.SearchPaths = append(j.SearchPaths, entries...)
-	case !isExplicit && (len(sent) > 0 || isRewritten || f.inSession):
+	case !isExplicit && differsAtWorker:
 		j.SearchPaths = append(j.SearchPaths, entries...)
 	}
 	if len(sent) > 0 && j.Project != nil { // any program may start the interpreter
@@ -132,7 +133,9 @@ func (f *pathFinder) sendPath(language *searchpath.Language, name string, inheri
 		advice := fmt.Sprintf("to send one, add --input %s; if the program does not need them, run unset %s", shellquote.Readable(unsent[0]), name)
 		j.Warnings = append(j.Warnings, hint.Add(text, advice))
 	}
-	if len(unsent) > 0 && f.reports && name == searchpath.LibraryPath && len(j.Packages.ToInstall()) > 0 {
+
+	omitsLibraries := len(unsent) > 0 && name == searchpath.LibraryPath
+	if omitsLibraries && f.reports && len(j.Packages.ToInstall()) > 0 {
 		// Most programs load nothing from these directories, so this is not a warning.
 		text := fmt.Sprintf("packages on this machine may load libraries from %s, which is in %s and is not sent", project.Shown(f.dir, unsent[0]), name)
 		j.Remarks = append(j.Remarks, hint.Add(text, "if the program needs them, add --input "+shellquote.Readable(unsent[0])))
@@ -257,7 +260,11 @@ func (f *pathFinder) reportStartup(language *searchpath.Language) {
 			notes = append(notes, hint.Add(text, "if the program needs it, add --env "+name))
 		}
 	}
-	if len(notes) > 0 && (f.packagesOf(language) != nil || len(j.Packages.ToInstall()) > 0 && f.mayUse(language)) {
+
+	if len(notes) == 0 {
+		return
+	}
+	if f.packagesOf(language) != nil || len(j.Packages.ToInstall()) > 0 && f.mayUse(language) {
 		j.Remarks = append(j.Remarks, notes...)
 	}
 }

@@ -127,6 +127,7 @@ func (r *resolver) preparePlaceholders() error {
 	if err := j.Sweep.CheckPlaceholders(words); err != nil {
 		return err
 	}
+
 	j.Workers = 0
 	for _, name := range j.Sweep.Command(words).Unused() {
 		c.Notes = append(c.Notes, fmt.Sprintf("the command does not contain {%s}, so the values of --grid %[1]s are not passed to it", name))
@@ -135,6 +136,7 @@ func (r *resolver) preparePlaceholders() error {
 		c.Notes = append(c.Notes, hint.Add(found+" is a GNU parallel placeholder, which zorilla does not replace",
 			`use a shell command to get part of a value: 'f={}; echo "${f%.*}" "${f##*/}"'`))
 	}
+
 	if err := c.Separate(j.Sweep.IsPlaceholder, j.Sweep.Each() >= 0); err != nil {
 		return err
 	}

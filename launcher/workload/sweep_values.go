@@ -156,6 +156,7 @@ func commonPattern(first string, more []string) string {
 			suffix = suffix[1:]
 		}
 	}
+
 	extension := ""
 	if i := strings.LastIndex(suffix, "."); i >= 0 {
 		extension = suffix[i:]

@@ -43,12 +43,14 @@ func (b *Board) Post(now time.Duration, ad *wire.Advert) bool {
 	if !b.IsNew(ad) {
 		return false
 	}
+
 	p := boardEntry{ad, now + ad.Lease}
 	if i := b.index(ad.Job); i >= 0 {
 		b.entries = slices.Delete(b.entries, i, i+1)
 	} else if len(b.entries) >= MaxOpen || b.countByPrimary(ad.Primary) >= MaxOwn {
 		return false
 	}
+
 	i, _ := slices.BinarySearchFunc(b.entries, p, func(x, y boardEntry) int { return compareAge(x.ad, y.ad) })
 	b.entries = slices.Insert(b.entries, i, p)
 	return true

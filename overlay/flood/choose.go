@@ -35,10 +35,11 @@ type Place struct {
 // Between estimates the round-trip time between a worker at hub a and a worker at hub b. It uses
 // coordinates only if the time was not measured.
 func Between(a, b *Place) time.Duration {
-	switch {
-	case a.Hub == b.Hub || a.Site != "" && a.Site == b.Site:
+	sameSite := a.Site != "" && a.Site == b.Site
+	if a.Hub == b.Hub || sameSite {
 		return vivaldi.SiteDistance
 	}
+
 	d := max(a.measured(b.Hub), b.measured(a.Hub)) // either end may not have announced the link yet
 	if d == 0 {
 		d = relayed(a, b)
@@ -48,6 +49,7 @@ func Between(a, b *Place) time.Duration {
 		// workers of one site.
 		return d + vivaldi.SiteDistance
 	}
+
 	if a.Coordinate == nil || b.Coordinate == nil {
 		return unknownRTT
 	}
@@ -69,6 +71,7 @@ func relayed(a, b *Place) (best time.Duration) {
 	if len(a.Links) > fewLinks {
 		return 0
 	}
+
 	for _, l := range a.Links {
 		rest := b.measured(l.ID)
 		if d := time.Duration(l.RTT)*time.Microsecond + rest; rest > 0 && (best == 0 || d < best) {
@@ -104,6 +107,7 @@ func Choose(places []Place, existing []Place, want int) []int {
 	if want <= 0 || freeWorkers < want {
 		return nil
 	}
+
 	best, cost := []int(nil), 0.0
 	for _, centre := range centres(places, existing, want) {
 		s := newPlacement(places, existing, centre, want)
@@ -259,6 +263,7 @@ func (s *placement) improve() {
 				}
 			}
 		}
+
 		if from < 0 {
 			return
 		}

@@ -37,9 +37,10 @@ func PerWorker(o *wire.Offer, needs *wire.Requirements) (int, bool) {
 	if cores == 0 {
 		cores = n
 	}
-	ok := share(int64(needs.Cores), cores) && share(int64(needs.GPUs), int64(o.GPUs)*int64(max(1, needs.PerGPU))) &&
-		(o.Memory == 0 || share(needs.Memory, o.Memory)) &&
-		(o.Disk == 0 || share(needs.Disk, o.Disk))
+
+	fitsProcessors := share(int64(needs.Cores), cores) && share(int64(needs.GPUs), int64(o.GPUs)*int64(max(1, needs.PerGPU)))
+	fitsReported := func(need, have int64) bool { return have == 0 || share(need, have) }
+	ok := fitsProcessors && fitsReported(needs.Memory, o.Memory) && fitsReported(needs.Disk, o.Disk)
 	return int(per), ok
 }
 

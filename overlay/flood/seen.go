@@ -48,11 +48,13 @@ func (s *Seen) First(now time.Duration, q Query) bool {
 		s.at[q] = now // q keeps its old position in the ring buffer, so it is evicted earlier than a new entry would be
 		return true
 	}
+
 	s.at[q] = now
 	if len(s.ring) < MaxSeen {
 		s.ring = append(s.ring, q)
 		return true
 	}
+
 	delete(s.at, s.ring[s.next])
 	s.ring[s.next] = q
 	s.next = (s.next + 1) % MaxSeen

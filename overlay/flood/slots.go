@@ -85,6 +85,7 @@ func (s *Slots) Offer(now time.Duration, ad *wire.Advert, per, workers int) *Cla
 	if workers <= 0 {
 		return nil
 	}
+
 	s.last++
 	c := &Claim{Job: ad.Job, Epoch: ad.Epoch, Order: ad.Order, Primary: ad.Primary, Mandate: ad.Mandate, Place: ad.Place,
 		Seq: s.last, State: Offered, Expires: now + OfferTimeout, per: per}
@@ -94,6 +95,7 @@ func (s *Slots) Offer(now time.Duration, ad *wire.Advert, per, workers int) *Cla
 			c.slots = append(c.slots, i)
 		}
 	}
+
 	s.claims = append(s.claims, c)
 	return c
 }
@@ -119,6 +121,7 @@ func (s *Slots) Borrow(now time.Duration, ad *wire.Advert, per int) *Claim {
 	if workers == 0 {
 		return nil
 	}
+
 	missing := workers*per - s.Count(Free)
 	for i, st := range s.states {
 		if st == Withheld && missing > 0 {
@@ -126,6 +129,7 @@ func (s *Slots) Borrow(now time.Duration, ad *wire.Advert, per int) *Claim {
 			missing--
 		}
 	}
+
 	c := s.Offer(now, ad, per, workers)
 	c.Borrowed = true
 	return c

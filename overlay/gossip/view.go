@@ -128,7 +128,8 @@ func (s *Sampler) merge(now time.Duration, from wire.NodeID, entries []wire.Entr
 
 		worst, rank := v.worst()
 		steady := h == nil && v.rank(c.ID) < rank
-		if h == nil && !steady && (*quota <= 0 || slices.Contains(s.links, c.ID)) {
+		needsQuota := h == nil && !steady
+		if needsQuota && (*quota <= 0 || slices.Contains(s.links, c.ID)) {
 			continue // skip the node: no more may be added now, or it is already known through an open link
 		}
 

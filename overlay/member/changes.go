@@ -152,7 +152,8 @@ func (ps *peers) mayReportDeparture(by, id wire.NodeID) bool {
 // one. A hub that was cut off from the network may list pilots as gone that are alive at another hub.
 func (ps *peers) servedByOtherHub(id, hub wire.NodeID) bool {
 	p := ps.known[id]
-	if p == nil || p.lostAt != 0 || p.via.IsZero() || p.via == hub {
+	isRelayed := p != nil && p.lostAt == 0 && !p.via.IsZero()
+	if !isRelayed || p.via == hub {
 		return false
 	}
 	via := ps.known[p.via]

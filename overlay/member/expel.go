@@ -68,7 +68,8 @@ func (n *Node) removeExpelled(now time.Duration, p *wire.Peer) {
 // receiveExpel handles a list of expulsions. A node accepts it from a launcher, and a pilot also from its
 // own hubs. A guest ignores it, because it meets other guests only through hubs.
 func (n *Node) receiveExpel(now time.Duration, l *Link, m *wire.Expel) {
-	fromOwnHub := n.Config.Role == wire.RolePilot && l.Peer.Role == wire.RoleHub && (l.Peer.Site == n.Config.Site || slices.Contains(n.Hubs(), l.Peer.ID))
+	hubToPilot := n.Config.Role == wire.RolePilot && l.Peer.Role == wire.RoleHub
+	fromOwnHub := hubToPilot && (l.Peer.Site == n.Config.Site || slices.Contains(n.Hubs(), l.Peer.ID))
 	fromAuthority := l.Peer.Role == wire.RoleLauncher || fromOwnHub
 	if fromAuthority && !wire.IsGuest(n.Config.Site) {
 		n.Expel(now, m.List)

@@ -420,7 +420,8 @@ func (r *router) advise() {
 
 	for _, l := range r.list {
 		isLocal := l.Peer.Site == r.Config.Site || slices.Contains(r.Config.Near, l.Peer.Site)
-		if r.serves(l) && !l.advised && (isHub || !isLocal) {
+		needsAdvice := isHub || !isLocal
+		if r.serves(l) && !l.advised && needsAdvice {
 			l.advised = true
 			r.Send(l.Peer.ID, r.advice)
 		}

@@ -52,7 +52,11 @@ type origin struct {
 }
 
 func (o *origin) has(seq uint64) bool {
-	return o != nil && seq <= o.newest && (o.newest-seq >= seqWindow || o.seen&(1<<(o.newest-seq)) != 0)
+	if o == nil || seq > o.newest {
+		return false
+	}
+	age := o.newest - seq
+	return age >= seqWindow || o.seen&(1<<age) != 0
 }
 
 func (o *origin) add(seq uint64) {

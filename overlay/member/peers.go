@@ -215,7 +215,10 @@ func (ps *peers) isOwn(id wire.NodeID) bool {
 	if l == nil {
 		return true
 	}
-	return !l.Routed && (l.Peer.Role != wire.RolePilot || len(l.hubs) == 0 || ps.routing.serves(l))
+	if l.Routed {
+		return false
+	}
+	return l.Peer.Role != wire.RolePilot || len(l.hubs) == 0 || ps.routing.serves(l)
 }
 
 // maxOfflineDelay is the longest total silence before a launcher assumes that it is itself cut off, for example

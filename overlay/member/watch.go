@@ -38,8 +38,11 @@ func (w *watch) setPeriod(period time.Duration) {
 // judges only pilots on its own machine or at its public port, because the link to any other pilot also
 // closes when the launcher's login to that site ends.
 func (w *watch) judges(l *Link) bool {
+	if !w.routing.serves(l) {
+		return false
+	}
 	public := w.Config.PublicHub && l.Peer.Path != wire.PathSSH
-	return w.routing.serves(l) && (w.Config.Role != wire.RoleLauncher || public || slices.Contains(w.Config.Near, l.Peer.Site))
+	return w.Config.Role != wire.RoleLauncher || public || slices.Contains(w.Config.Near, l.Peer.Site)
 }
 
 // update tells the detector how to watch the peer of a link. A pilot watches a hub from its first ping on.

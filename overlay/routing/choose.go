@@ -89,11 +89,17 @@ func (g *Graph) Advice(deputies []wire.NodeID) *wire.Advice {
 	}
 	m := &wire.Advice{Deputies: deputies[:min(len(deputies), wire.MaxDeputies)]}
 	depends := func(c *Candidate) bool { return slices.Contains(c.Cuts, g.cfg.ID) }
+	better := func(a, b *Candidate) bool {
+		if depends(a) != depends(b) {
+			return depends(b)
+		}
+		return prefers(g.cfg.Site, a, b)
+	}
+
 	for len(m.Hubs) < wire.MaxAdvised && len(list) > 0 {
 		best := 0
 		for i := range list {
-			a, b := &list[i], &list[best]
-			if depends(a) != depends(b) && depends(b) || depends(a) == depends(b) && prefers(g.cfg.Site, a, b) {
+			if better(&list[i], &list[best]) {
 				best = i
 			}
 		}

@@ -193,13 +193,16 @@ func punch(a, b view) (toB, back []netip.AddrPort, ok bool) {
 	if a.dependent && b.dependent {
 		return nil, nil, false
 	}
+
 	toB, back = b.outside(), a.outside()
 	if len(toB) == 0 || len(back) == 0 {
 		return nil, nil, false // one of the two nodes has no address that is visible from outside its network
 	}
+
 	// If one node's NAT uses unpredictable ports, the other node must accept the connection on a listening
 	// socket, because its own dial is never answered.
-	if a.dependent && !b.Listens || b.dependent && !a.Listens {
+	unanswered := a.dependent && !b.Listens || b.dependent && !a.Listens
+	if unanswered {
 		return nil, nil, false
 	}
 	return toB, back, true

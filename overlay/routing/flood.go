@@ -137,7 +137,8 @@ func (g *Graph) handleStatement(now time.Duration, n *neighbour, s *wire.LinkSta
 	relayedByPilot := n.Role == wire.RolePilot && known != n
 	otherIdentity := known != nil && (s.Role != known.Role || s.Site != known.Site)
 	tooManyLinks := s.Role == wire.RolePilot && len(s.Links) > pilotLinks
-	if relayedByPilot || otherIdentity || tooManyLinks || s.Seq >= maxSeq {
+	forged := relayedByPilot || otherIdentity || tooManyLinks
+	if forged || s.Seq >= maxSeq {
 		g.recordForgery(now, n)
 		return
 	}

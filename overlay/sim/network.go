@@ -46,7 +46,10 @@ func (n *Network) Partition(group func(place int) int) { n.group = group }
 
 // connected reports whether a message could now travel between the two simulated hosts.
 func (n *Network) connected(from, to int) bool {
-	return !n.cut[from] && !n.cut[to] && (n.group == nil || n.group(from) == n.group(to))
+	if n.cut[from] || n.cut[to] {
+		return false
+	}
+	return n.group == nil || n.group(from) == n.group(to)
 }
 
 // Send sends a message and calls deliver when it arrives, which may be once, never or twice.

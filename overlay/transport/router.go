@@ -94,7 +94,8 @@ func (r *router) setDefault(via wire.NodeID) (transitEnded bool) {
 func (r *router) setHubs(id wire.NodeID, hubs []wire.NodeID) {
 	var kept []wire.NodeID
 	for _, hub := range hubs {
-		if len(kept) < wire.MaxHubs && !hub.IsZero() && hub != id && !slices.Contains(kept, hub) {
+		valid := !hub.IsZero() && hub != id
+		if len(kept) < wire.MaxHubs && valid && !slices.Contains(kept, hub) {
 			kept = append(kept, hub)
 		}
 	}

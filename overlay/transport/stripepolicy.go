@@ -83,9 +83,10 @@ func (w *stripePolicy) update(c flowSample) int {
 	lossy := !w.lossAt.IsZero() && c.at.Sub(w.lossAt) < lossWindow
 	blind := c.firstHopRTT < c.rtt/2
 	full := rate*c.rtt.Seconds() > fullWindow*float64(c.stripes)
+	needless := c.rtt < minStripedRTT || busy < minBusyFraction
 
 	switch {
-	case c.rtt < minStripedRTT || busy < minBusyFraction || c.stripes >= wire.MaxStripes || c.at.Before(w.resume):
+	case needless || c.stripes >= wire.MaxStripes || c.at.Before(w.resume):
 		return 0
 	case w.requested > c.stripes:
 		// Give up for a while, because the requested connections apparently cannot be opened.

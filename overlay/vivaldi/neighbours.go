@@ -177,7 +177,8 @@ func (n *Node) ReceiveHints(now time.Time, from wire.NodeID, hints []Hint) {
 		p := &h.Peer
 		sameSite := n.site != "" && n.site == p.site()
 		negative := h.Age < 0 || h.RTT < 0
-		if p.ID == n.id || negative || p.Coordinate.Validate() != nil || sameSite {
+		isLocal := p.ID == n.id || sameSite
+		if isLocal || negative || p.Coordinate.Validate() != nil {
 			continue
 		}
 

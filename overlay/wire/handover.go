@@ -68,7 +68,8 @@ func (*Retain) Kind() Kind { return KindRetain }
 // Validate implements [Message].
 func (m *Retain) Validate() error {
 	invalidTasks := (len(m.Tasks) == 0) != m.Bundle.IsWorker() || len(m.Tasks) > MaxEnded
-	if m.Primary.IsZero() || m.Lease <= 0 || m.Size < 0 || invalidTasks {
+	invalidAmounts := m.Lease <= 0 || m.Size < 0
+	if m.Primary.IsZero() || invalidAmounts || invalidTasks {
 		return invalidf("invalid request to retain %d tasks (%d bytes) for %v", len(m.Tasks), m.Size, m.Lease)
 	}
 	return checkTime("lease", m.Lease)

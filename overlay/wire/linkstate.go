@@ -184,7 +184,8 @@ func (*Serve) Kind() Kind { return KindServe }
 
 // Validate implements [Message].
 func (m *Serve) Validate() error {
-	if m.Hub.IsZero() || m.Term == 0 || m.Serves && !m.Answer {
+	servesUnasked := m.Serves && !m.Answer
+	if m.Hub.IsZero() || m.Term == 0 || servesUnasked {
 		return invalidf("invalid relay request or answer in attempt %d to replace lost hub %s", m.Term, m.Hub.Short())
 	}
 	return nil

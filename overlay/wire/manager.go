@@ -53,7 +53,8 @@ func (*Appointment) Kind() Kind { return KindAppointment }
 // Validate implements [Message].
 func (m *Appointment) Validate() error {
 	validKind := (m.Tasks == 0) == (m.Gang != nil)
-	if m.Place == 0 || m.Beat < MinBeat || m.Tasks > MaxTasks || !validKind {
+	inRange := m.Place != 0 && m.Beat >= MinBeat && m.Tasks <= MaxTasks
+	if !inRange || !validKind {
 		return invalidf("appointment for %d tasks with heartbeat interval %v at place %d is out of range", m.Tasks, m.Beat, m.Place)
 	}
 	if m.Gang != nil {
@@ -91,9 +92,11 @@ func (*Rejoin) Kind() Kind { return KindRejoin }
 
 // Validate implements [Message].
 func (m *Rejoin) Validate() error {
-	if m.Life == 0 || m.Workers > MaxSlots || m.Delivered > m.Last || len(m.Held) > MaxTaskRanges {
+	tooLarge := m.Workers > MaxSlots || len(m.Held) > MaxTaskRanges
+	if m.Life == 0 || m.Delivered > m.Last || tooLarge {
 		return invalidf("pilot's report to a sweep's new primary is out of range: restart counter %d, %d workers, %d of %d result groups delivered, %d task ranges", m.Life, m.Workers, m.Delivered, m.Last, len(m.Held))
 	}
+
 	tasks := 0
 	for _, h := range m.Held {
 		if err := CheckRanges([]Range{h.Tasks}); err != nil {
@@ -149,7 +152,8 @@ func (s TaskSet) Ranges() (list []Range) {
 	for next := uint64(0); len(s) > 0; {
 		gap, n := binary.Uvarint(s)
 		count, k := binary.Uvarint(s[max(n, 0):])
-		if n <= 0 || k <= 0 || count == 0 || max(gap, count, next+gap+count) > MaxTasks {
+		decoded := n > 0 && k > 0
+		if !decoded || count == 0 || max(gap, count, next+gap+count) > MaxTasks {
 			break
 		}
 		list = append(list, Range{uint32(next + gap), uint32(count)})

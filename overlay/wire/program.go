@@ -140,7 +140,7 @@ func (p *Program) Validate() error {
 			return invalidf("invalid path %.64q of a read-only input", at)
 		}
 	}
-	if n := p.Network; n != "" && n != NetworkHost && n != NetworkJob && n != NetworkAuto {
+	if n := p.Network; !slices.Contains([]Network{"", NetworkHost, NetworkJob, NetworkAuto}, n) {
 		return invalidf("unknown network %.64q", n)
 	}
 	if len(p.Holders) > MaxHolders {

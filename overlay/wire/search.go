@@ -72,9 +72,11 @@ type Row struct {
 
 // Validate reports the first field that is out of its limits.
 func (t *Table) Validate() error {
-	if t.Hub.IsZero() || t.Seq == 0 || t.Pilots > MaxCounted || len(t.Classes) > MaxClasses {
+	tooLarge := t.Pilots > MaxCounted || len(t.Classes) > MaxClasses
+	if t.Hub.IsZero() || t.Seq == 0 || tooLarge {
 		return invalidf("invalid summary of the free slots of hub %s: %d pilots in %d groups", t.Hub.Short(), t.Pilots, len(t.Classes))
 	}
+
 	for i := range t.Classes {
 		c := &t.Classes[i]
 		validPilots := c.Pilots != 0 && c.Pilots <= t.Pilots
@@ -86,6 +88,7 @@ func (t *Table) Validate() error {
 			return err
 		}
 	}
+
 	if t.Coordinate != nil {
 		if err := t.Coordinate.Validate(); err != nil {
 			return err

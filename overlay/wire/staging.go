@@ -209,7 +209,8 @@ func (*Exported) Kind() Kind { return KindExported }
 
 // Validate implements [Message].
 func (m *Exported) Validate() error {
-	if min(m.Size, m.Missing) < 0 || m.Size > MaxBytes || m.Waiting < 0 || len(m.Links) > MaxSiteLinks {
+	negative := min(m.Size, m.Missing) < 0 || m.Waiting < 0
+	if negative || m.Size > MaxBytes || len(m.Links) > MaxSiteLinks {
 		return invalidf("export status is out of range: %d bytes, %d links", m.Size, len(m.Links))
 	}
 	if err := checkText("links", m.Outside, MaxReason); err != nil {

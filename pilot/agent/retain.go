@@ -48,6 +48,7 @@ func (a *Agent) RequestRetention(ctx context.Context, node wire.NodeID, m *wire.
 		return none, err
 	}
 	defer s.Close()
+
 	answer, err := transport.Exchange[wire.Retained](ctx, s, wire.StreamRetain, m)
 	if err != nil {
 		return none, err

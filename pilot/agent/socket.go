@@ -89,6 +89,7 @@ func linkedSocket(path string) (short string, done func(), err error) {
 	if err != nil {
 		return "", nil, err
 	}
+
 	link := filepath.Join(tmp, "s")
 	done = func() {
 		os.Remove(link)

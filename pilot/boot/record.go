@@ -221,7 +221,7 @@ func (b *Record) validate() error {
 		return errors.New("secret is not 32 to 128 hexadecimal digits")
 	}
 
-	hasNoHub := len(b.Hubs) == 0 && b.HubsFile == "" && b.Socket == ""
+	namesHubs := len(b.Hubs) > 0 || b.HubsFile != ""
 	switch {
 	case b.Version != 1:
 		return fmt.Errorf("unsupported version %d", b.Version)
@@ -229,11 +229,11 @@ func (b *Record) validate() error {
 		return errors.New("a launcher needs no boot record")
 	case b.Role != wire.RolePilot && b.Role != wire.RoleHub:
 		return errors.New("invalid role")
-	case b.Role == wire.RolePilot && hasNoHub:
+	case b.Role == wire.RolePilot && !namesHubs && b.Socket == "":
 		return errors.New("a pilot needs hub addresses, a hubs file or a socket")
 	case b.Role == wire.RolePilot && len(b.Publish) > 0:
 		return errors.New("a pilot cannot publish hub addresses")
-	case b.Role == wire.RoleHub && (b.Socket == "" || len(b.Hubs) > 0 || b.HubsFile != ""):
+	case b.Role == wire.RoleHub && (b.Socket == "" || namesHubs):
 		return errors.New("a hub needs a socket, and must not have hub addresses or a hubs file")
 	case len(b.Hubs) > 64:
 		return fmt.Errorf("too many hub addresses (%d)", len(b.Hubs))
@@ -271,10 +271,12 @@ func (b *Record) validate() error {
 	}
 
 	for _, path := range append([]string{b.Base, b.Scratch, b.HubsFile, b.StopFile, b.FinishFile, b.Packages}, b.Publish...) {
-		if path != "" && !filepath.IsAbs(path) || strings.ContainsRune(path, 0) {
+		isRelative := path != "" && !filepath.IsAbs(path)
+		if isRelative || strings.ContainsRune(path, 0) {
 			return fmt.Errorf("%q is not an absolute path", path)
 		}
 	}
+
 	if slices.Contains(b.Publish, "") {
 		return errors.New("publish contains an empty path")
 	}

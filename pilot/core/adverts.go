@@ -100,9 +100,11 @@ func (ss *slots) forwardAdvert(now time.Duration, from wire.NodeID, ad *wire.Adv
 
 		next, ok := ss.nextHop(a.Node)
 		mayForward := ss.overlay.Relaying() || from == ss.overlay.Config.ID
-		if !ok || next == from || ad.Hops == 0 || !mayForward {
+		leadsOn := ok && next != from
+		if !leadsOn || ad.Hops == 0 || !mayForward {
 			continue
 		}
+
 		i := slices.IndexFunc(parts, func(p part) bool { return p.next == next })
 		if i < 0 {
 			i = len(parts)
@@ -146,6 +148,7 @@ func (ss *slots) handleAsk(now time.Duration, from wire.NodeID, ad *wire.Advert,
 			ss.overlay.ExtendLease(now)
 		}
 	}
+
 	if ss.overlay.Relaying() {
 		workers -= uint32(ss.askPilots(now, ad, int(workers)))
 	}
@@ -197,10 +200,12 @@ func (ss *slots) claimAsked(now time.Duration, ad *wire.Advert, workers int) {
 	if ss.own == nil || ss.closed() {
 		return
 	}
+
 	s := ss.interest(ad.Job)
 	if s.claim != 0 || now < s.refusedUntil {
 		return
 	}
+
 	if per, ok := ss.fits(now, &ad.Needs); ok {
 		if c := ss.own.Offer(now, ad, per, workers); c != nil {
 			s.tried, s.retryAt = ad.Seq, 0

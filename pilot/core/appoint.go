@@ -117,7 +117,11 @@ func (a *appointer) choose(now time.Duration, allotted map[string]int) {
 		if _, known := a.managers[p.Site]; known || wire.IsGuest(p.Site) {
 			continue
 		}
-		if t := a.terms(p.Site); t.Lease > 0 && (isGang || t.MayGetWorkers() || works(p.ID)) {
+		t := a.terms(p.Site)
+		if t.Lease <= 0 {
+			continue
+		}
+		if isGang || t.MayGetWorkers() || works(p.ID) {
 			a.sites, a.managers[p.Site] = append(a.sites, job.ManagedSite{Name: p.Site}), nil
 		}
 	}
@@ -157,8 +161,11 @@ func choosePilots(before, pilots []wire.NodeID, works func(wire.NodeID) bool) (l
 
 // due reports whether appointments should be sent now.
 func (a *appointer) due(now time.Duration) bool {
+	if now >= a.next {
+		return true
+	}
 	s := a.primary.Sweep()
-	return now >= a.next || s != nil && s.PartitionsStale() && now >= a.last+a.primary.Beat()/10
+	return s != nil && s.PartitionsStale() && now >= a.last+a.primary.Beat()/10
 }
 
 // changed schedules new appointments for a gang whose ranks have changed. The managers learn of grants as soon as

@@ -21,13 +21,17 @@ func (x *leaving) handOver(now time.Duration) {
 	if hub.IsZero() || now >= x.until {
 		return
 	}
+
 	for _, c := range slices.Clone(x.jobs.hosting.jobs) {
 		pause := x.pause
 		if x.orphaned(c) {
 			pause = 1 // the launcher will not collect the results itself
 		}
+
 		if pause != 0 && !c.Workers.Closing() {
-			if at := c.Handovers.Start(now, pause, hub, x.jobs.out.jobEffects()); at != 0 && (x.handOverAt == 0 || at < x.handOverAt) {
+			at := c.Handovers.Start(now, pause, hub, x.jobs.out.jobEffects())
+			isEarliest := x.handOverAt == 0 || at < x.handOverAt
+			if at != 0 && isEarliest {
 				x.handOverAt = at
 			}
 			x.jobs.hosting.absorb(now)
@@ -68,10 +72,12 @@ func (n *Node) MayRetain(from wire.NodeID, m *wire.Retain) (hub wire.NodeID, err
 	if from != m.Primary {
 		return hub, n.MayHold(from, &wire.Handover{Job: m.Bundle.Job, Primary: m.Primary})
 	}
+
 	c := n.jobs.hosting.job(m.Bundle.Job)
 	if c == nil || c.Leadership.Launcher() != from || c.Workers.Closing() {
 		return hub, job.ErrNotPrimary
 	}
+
 	if n.overlay.Config.Job != "" {
 		hub = n.jobs.mandates.resultsHub()
 	}

@@ -395,7 +395,8 @@ func (js *jobs) absorbJob(now time.Duration, p *primary) {
 func (js *jobs) scheduleRanks(now time.Duration, p *primary, updates []job.Update) {
 	granted := slices.ContainsFunc(updates, func(u job.Update) bool { return u.Change == job.Granted })
 	ended := slices.ContainsFunc(updates, func(u job.Update) bool { return u.Change >= job.HeldByHub })
-	if p.Gang() == nil || !granted && !ended {
+	changed := granted || ended
+	if p.Gang() == nil || !changed {
 		return
 	}
 

@@ -52,6 +52,7 @@ func (ss *slots) changePrimary(ad *wire.Advert) {
 			}
 		}
 	}
+
 	for _, s := range ss.interests {
 		if s.job == ad.Job {
 			s.tried, s.settled = 0, 0 // the new primary numbers its own adverts
@@ -63,7 +64,8 @@ func (ss *slots) changePrimary(ad *wire.Advert) {
 func (js *jobs) receiveManagerAdvert(now time.Duration, l *member.Link, ad *wire.Advert) {
 	m, self, ss := ad.Mandate, &js.overlay.Config, js.slots
 	flooded := len(ad.To) == 0
-	concerned := m.Covers(self.Site) || m.By == self.ID || len(m.Sites) > 1 && js.overlay.Relaying()
+	mayRelay := len(m.Sites) > 1 && js.overlay.Relaying()
+	concerned := m.Covers(self.Site) || m.By == self.ID || mayRelay
 	valid := ad.Beat != 0 && ad.Beat == m.Beat && now < js.mandates.endOf(m, m.Site)
 	if !concerned || !valid || ad.Primary == self.ID {
 		return
@@ -115,7 +117,9 @@ func (js *jobs) floodManaged(now time.Duration, from wire.NodeID, ad *wire.Adver
 		peer := l.Peer
 		onTheWay := len(m.Sites) > 1 && !l.Routed && peer.Role == wire.RoleHub
 		listed := peer.Site == js.overlay.Config.Site || !l.Routed && m.Covers(peer.Site)
-		if peer.ID != from && peer.ID != ad.Primary && (listed || onTheWay || peer.ID == m.By) {
+		hasIt := peer.ID == from || peer.ID == ad.Primary
+		needsIt := listed || onTheWay || peer.ID == m.By
+		if needsIt && !hasIt {
 			js.overlay.Send(peer.ID, ad)
 		}
 	}

@@ -160,12 +160,14 @@ func (x *leaving) checkLease(now time.Duration) {
 		x.overlay.ExtendLease(now)
 	}
 	expired := x.overlay.Config.Role != wire.RoleLauncher && x.overlay.Quiet(now) >= x.overlay.Config.Lease
-	if expired && x.reason.IsZero() && now >= x.neededUntil && !x.needed(now) {
+	mayLeave := x.reason.IsZero() && now >= x.neededUntil
+	if expired && mayLeave && !x.needed(now) {
 		x.drain(now, wire.Reason{Code: wire.ReasonLeaseOver}, 0, 0)
 	}
 
-	idle := x.overlay.Config.Role == wire.RolePilot && x.idle >= 0 && x.jobs.hosting.hadJob &&
-		len(x.jobs.hosting.jobs) == 0 && len(x.jobs.primaries) == 0
+	mayIdle := x.overlay.Config.Role == wire.RolePilot && x.idle >= 0
+	hasJobs := len(x.jobs.hosting.jobs) > 0 || len(x.jobs.primaries) > 0
+	idle := mayIdle && x.jobs.hosting.hadJob && !hasJobs
 	if idle {
 		idle = x.jobs.countOpenJobs().all == 0
 	}
@@ -293,6 +295,7 @@ func (x *leaving) next(now time.Duration) time.Duration {
 		}
 		return now + x.overlay.Config.Lease // the node is still needed; only an input can change that
 	}
+
 	next := now + time.Hour
 	for _, t := range []time.Duration{x.killAt, x.until, x.waitUntil, x.until + killTimeout, x.handOverAt, x.giveUpAt, x.cleanBy} {
 		if t > now {

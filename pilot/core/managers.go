@@ -135,7 +135,8 @@ func (js *jobs) receiveAppointment(now time.Duration, from wire.NodeID, a *wire.
 // receiveRanks stores the state of a gang, if it comes from the primary that this standby manager would succeed.
 func (js *jobs) receiveRanks(from wire.NodeID, m *wire.Ranks) {
 	o := js.managerRole(m.Job)
-	if o != nil && o.Gang != nil && from == o.leader && len(m.Ranks) == int(o.Mandate.Size) {
+	standsBy := o != nil && o.Gang != nil
+	if standsBy && from == o.leader && len(m.Ranks) == int(o.Mandate.Size) {
 		o.setRanks(m)
 	}
 }
@@ -277,7 +278,10 @@ func (o *managerRole) appointPilots(overlay *member.Node, works func(wire.NodeID
 // this node.
 func (js *jobs) heardLeader(now time.Duration, o *managerRole, l job.Leader, ad *wire.Advert) {
 	self := job.Leader{Node: js.overlay.Config.ID, Place: o.Place}
-	if !l.Before(self) || l.Place == 0 && !o.latest.Advance(ad) {
+	if !l.Before(self) {
+		return
+	}
+	if l.Place == 0 && !o.latest.Advance(ad) {
 		return
 	}
 

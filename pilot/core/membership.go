@@ -25,10 +25,14 @@ func (n *Node) AskMembership(now time.Duration, id wire.JobID, q membership.Requ
 
 func (js *jobs) receiveMembershipRequests(now time.Duration, from wire.NodeID, site string, m *wire.MembershipRequests) {
 	p := js.primary(m.Job)
-	if p == nil || p.membership == nil && !p.Pilots.Granted(from) {
+	if p == nil {
 		return
 	}
+
 	if p.membership == nil {
+		if !p.Pilots.Granted(from) {
+			return
+		}
 		p.membership = membership.NewSequencer(now, p.id, p.Counts().Want, membershipJob{p.Primary})
 		if p.interrupted {
 			p.membership.Interrupt()
@@ -104,6 +108,7 @@ func (js *jobs) tickMembership(now time.Duration) {
 			js.dropDiverged(now, p)
 		}
 	}
+
 	for _, c := range js.hosting.jobs {
 		if c.hasMembership() {
 			c.membership.Follow(c.Leadership.Primary())
@@ -122,6 +127,7 @@ func (js *jobs) nextMembership(now time.Duration) time.Duration {
 			next = min(next, p.membership.Next())
 		}
 	}
+
 	for _, c := range js.hosting.jobs {
 		if c.hasMembership() {
 			c.membership.Follow(c.Leadership.Primary()) // a new primary makes the heartbeat due

@@ -284,7 +284,8 @@ func (n *Node) Submit(now time.Duration, spec job.Spec) error {
 
 	old := n.overlay.Board.Advert(spec.ID)
 	exists := n.jobs.primary(spec.ID) != nil || n.overlay.Board.Closed(spec.ID, n.overlay.Config.ID)
-	if exists || old != nil && old.Epoch >= spec.Epoch {
+	advertised := old != nil && old.Epoch >= spec.Epoch
+	if exists || advertised {
 		return fmt.Errorf("submit job %s: a job with this ID already exists", spec.ID.Short())
 	}
 	if len(n.jobs.primaries) >= MaxJobs {

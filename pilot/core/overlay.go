@@ -80,10 +80,12 @@ func (js *jobs) absorbEvents(now time.Duration) {
 			if !ok {
 				continue
 			}
+
 			for _, o := range js.managerRoles {
 				o.down(down)
 				js.tickSoon(now)
 			}
+
 			for _, j := range js.primaries {
 				if j.appointer != nil {
 					j.appointer.down(down)

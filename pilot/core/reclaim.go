@@ -47,15 +47,18 @@ func (n *Node) Evict(now time.Duration, id wire.JobID, reason wire.Reason) {
 	if c == nil {
 		return
 	}
+
 	for _, claim := range slices.Clone(js.slots.own.Claims()) {
 		if claim.Job == id {
 			js.slots.release(claim, reason)
 		}
 	}
+
 	js.slots.interest(id).refusedUntil = now + wire.MaxTime
 	if c.Evict(now, reason, js.out.jobEffects()) >= evictGrace {
 		c.Close(now, wire.ExitKilled, js.out.jobEffects())
 	}
+
 	js.hosting.absorb(now)
 	n.settle(now)
 }

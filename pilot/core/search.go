@@ -59,6 +59,7 @@ func (js *jobs) advertise(now time.Duration, p *primary, ad *wire.Advert) {
 			js.slots.forwardAdvert(now, js.overlay.Config.ID, &one)
 		}
 	}
+
 	// Broadcast the advert periodically even if the job needs no workers. Pilots that have worked for the
 	// job then keep waiting for more of its work.
 	refreshDue := ad.Open == 0 && (now >= p.floodAt || ad.Beat > 0)
@@ -98,10 +99,12 @@ func (js *jobs) receiveFound(now time.Duration, from wire.NodeID, m *wire.Found)
 	if l == nil || l.Peer.ID != from {
 		return
 	}
+
 	for _, p := range js.primaries {
 		if p.findSeq != m.Seq || m.Seq == 0 {
 			continue
 		}
+
 		js.slots.tables.known.Expire(now)
 		for _, r := range m.Rows {
 			if js.slots.isNewTable(now, l, r.Table) {
@@ -109,6 +112,7 @@ func (js *jobs) receiveFound(now time.Duration, from wire.NodeID, m *wire.Found)
 			}
 			js.slots.tables.known.SetLinks(r.Table.Hub, r.Links)
 		}
+
 		if !m.More {
 			p.findSeq = 0
 			p.search.Found()

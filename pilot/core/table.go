@@ -265,9 +265,11 @@ func (ss *slots) tickTables(now time.Duration) {
 		}
 		return
 	}
+
 	if now < t.checkAt {
 		return
 	}
+
 	t.checkedAt, t.checkAt = now, now+tablePollInterval
 
 	hasSlots := len(t.pilots) > 0 || ss.own != nil

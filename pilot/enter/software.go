@@ -32,7 +32,10 @@ func (s *Spec) HideHome(home string) {
 
 // Shows reports whether an existing mount makes b unnecessary.
 func (s Spec) Shows(b mountns.Bind) bool {
-	if b.CoveredBy(s.Mounts) && !s.Hides(b.Real) || slices.Contains(s.Mounts, b) || slices.Contains(s.System, b) {
+	if b.CoveredBy(s.Mounts) && !s.Hides(b.Real) {
+		return true
+	}
+	if slices.Contains(s.Mounts, b) || slices.Contains(s.System, b) {
 		return true
 	}
 
@@ -150,7 +153,11 @@ func (s Software) addInstallation(programs string) {
 // above it.
 func (s Software) Add(path string) bool {
 	real, err := filepath.EvalSymlinks(path)
-	if err != nil || !filepath.IsAbs(path) || real == "/" || isBelow(s.Home, real) || s.refuses(path) {
+	if err != nil || !filepath.IsAbs(path) {
+		return false
+	}
+	containsHome := real == "/" || isBelow(s.Home, real)
+	if containsHome || s.refuses(path) {
 		return false
 	}
 

@@ -71,7 +71,8 @@ func newEnclosure(ctx context.Context, t *attempt, plan isolation.Plan) (enclosu
 	if err != nil {
 		return enclosure{}, err
 	}
-	hasGPUs := program.GPUs > 0 || program.Script != nil && program.Script.Exclusive && len(x.GPUs) > 0
+	hasWholeHost := program.Script != nil && program.Script.Exclusive
+	hasGPUs := program.GPUs > 0 || hasWholeHost && len(x.GPUs) > 0
 	e.entry.System = systemMounts(plan, hasGPUs)
 	e.entry.Hidden = x.secrets(login)
 	e.entry.HideHome(x.home())
@@ -284,7 +285,10 @@ func (e *enclosure) resolveVisible(path string) (real string, visible bool) {
 		parent := real
 		real = filepath.Join(parent, names[0])
 		names = names[1:]
-		if real == "/proc" || links > maxLinks || inJobDir() && !slices.ContainsFunc(own, isOnWay) {
+		if real == "/proc" || links > maxLinks {
+			return "", false
+		}
+		if inJobDir() && !slices.ContainsFunc(own, isOnWay) {
 			return "", false
 		}
 

@@ -70,10 +70,11 @@ func chooseEntrypoint(_ context.Context, l *launch) (func(), error) {
 func (e *entrypoint) chooseDir(l *launch, isDefault bool) {
 	inDir := func(word string) bool { return strings.Contains("="+word, "="+e.Dir+"/") }
 	isBound := slices.ContainsFunc(l.binds, func(b mountns.Bind) bool { return isBelow(e.Dir, b.Path) })
+	getsArguments := !e.RunsCommands && l.program.Runtime == runtimes.Command.String()
 
 	switch {
 	case e.Dir == "":
-	case isDefault || isBound && !e.RunsCommands && l.program.Runtime == runtimes.Command.String():
+	case isDefault || isBound && getsArguments:
 		l.entry.Dir = e.Dir
 		l.spec.Env = mergeEnv(l.spec.Env, []string{"PWD=" + e.Dir})
 	case slices.ContainsFunc(e.Words, inDir):
@@ -97,7 +98,10 @@ func (e *entrypoint) command(argv []string) []string {
 
 // forServer returns the entry point for the server that starts the ranks of p, which inherit its environment.
 func (e *entrypoint) forServer(p *wire.Program) *entrypoint {
-	if e == nil || !e.RunsCommands && p.Script == nil && p.Once.MPI == "" { // it may be mpirun itself
+	if e == nil {
+		return nil
+	}
+	if !e.RunsCommands && p.Script == nil && p.Once.MPI == "" { // it may be mpirun itself
 		return nil
 	}
 	return &entrypoint{Entry: e.Entry}

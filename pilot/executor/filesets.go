@@ -61,6 +61,7 @@ func (s *fileSets) expectOver(ctx context.Context, f core.Fetch, open opener) (f
 	if s.jobs == nil {
 		s.jobs = make(map[wire.JobID]*jobFiles)
 	}
+
 	j := s.jobs[f.Job]
 	if j == nil {
 		j = &jobFiles{previousRemoved: s.removing[f.Job], sets: make(map[staging.Name]bool), inputs: make(map[staging.Name]*jobInputs), holders: f.From}
@@ -68,6 +69,7 @@ func (s *fileSets) expectOver(ctx context.Context, f core.Fetch, open opener) (f
 		s.jobs[f.Job] = j
 	}
 	j.fetching.Add(1)
+
 	return func() error {
 		defer j.fetching.Done()
 		return s.fetch(j, f, open)

@@ -47,6 +47,7 @@ func readLongArguments(_ context.Context, l *launch) (func(), error) {
 	if l.program.ArgumentsFile == "" {
 		return nil, nil
 	}
+
 	p := *l.program
 	data, err := disk.ReadSmall(disk.FS{Dir: l.inputs.internal}, p.ArgumentsFile)
 	if err != nil {
@@ -56,6 +57,7 @@ func readLongArguments(_ context.Context, l *launch) (func(), error) {
 	if err != nil {
 		return nil, err
 	}
+
 	p.Argv = slices.Concat(p.Argv, extra.Args)
 	p.Env = slices.Concat(p.Env, extra.Env)
 	l.program = &p

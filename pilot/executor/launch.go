@@ -92,6 +92,7 @@ func (l *launch) start(ctx context.Context) (*process.Process, error) {
 			return nil, err
 		}
 	}
+
 	if l.openStdin != nil {
 		opened := spec // a separate copy, so that spec escapes to the heap only for processes with standard input
 		if err := l.openStdin(ctx, &opened); err != nil {
@@ -100,6 +101,7 @@ func (l *launch) start(ctx context.Context) (*process.Process, error) {
 		defer opened.Stdin.Close()
 		spec = opened
 	}
+
 	return l.startProcess(ctx, spec)
 }
 

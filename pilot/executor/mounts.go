@@ -91,7 +91,8 @@ func pinParents(l *launch) {
 			for dir := filepath.Dir(file); strings.HasPrefix(dir, outer.Real+"/"); dir = filepath.Dir(dir) {
 				pin := mountns.Bind{Path: outer.Path + strings.TrimPrefix(dir, outer.Real), Real: dir}
 				isMounted := slices.ContainsFunc(l.entry.Mounts, func(b mountns.Bind) bool {
-					return b.Path == pin.Path || b.ReadOnly && isBelow(dir, b.Real) && isBelow(b.Real, outer.Real)
+					coversReadOnly := b.ReadOnly && isBelow(dir, b.Real) && isBelow(b.Real, outer.Real)
+					return b.Path == pin.Path || coversReadOnly
 				})
 				if exists(dir) && !isMounted && !l.entry.Hides(dir) {
 					l.mount(pin)

@@ -31,7 +31,10 @@ import (
 // copy in ways that a program can notice, so by default it is used only where copying is expensive.
 func wantsOverlay(ctx context.Context, l *launch) bool {
 	x := l.x
-	if x.Overlay == boot.OverlayNever || x.Overlay != boot.OverlayAlways && !l.inputs.size.isExpensive(l.attempt.peersOnPilot) {
+	if x.Overlay == boot.OverlayNever {
+		return false
+	}
+	if x.Overlay != boot.OverlayAlways && !l.inputs.size.isExpensive(l.attempt.peersOnPilot) {
 		return false
 	}
 
@@ -58,6 +61,7 @@ func checkOverlay(l *launch) error {
 	p, plan := l.program, &l.plan
 	hasOwnNetwork := plan.Network.Kind == isolation.JobNetwork || plan.Network.Kind == isolation.PrivateNetwork
 	hasOwnHelper := plan.Sandbox.Level != "" && plan.Sandbox.Level != wire.SandboxFull
+	isIsolated := plan.Driver != isolation.Native || hasOwnNetwork || hasOwnHelper
 
 	switch {
 	case l.inputs.size.hardLinks:
@@ -66,7 +70,7 @@ func checkOverlay(l *launch) error {
 		return errors.New("the ranks of an MPI program could not share memory")
 	case len(l.gpus) > 0 && exists("/dev/nvidiactl") && !exists("/dev/nvidia-uvm"):
 		return errors.New("CUDA would need a setuid program to load its driver")
-	case plan.Driver != isolation.Native || hasOwnNetwork || hasOwnHelper || l.submitted() != nil:
+	case isIsolated || l.submitted() != nil:
 		return errors.New("the job needs namespaces of its own")
 	case l.x.watchdog != nil || l.x.Observer != nil:
 		return errors.New("the host is a guest")

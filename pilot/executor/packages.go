@@ -194,6 +194,7 @@ func (t installer) packages(ctx context.Context) ([]layer, error) {
 	if len(t.start.Program.Packages) == 0 {
 		return nil, nil
 	}
+
 	i := t.x.installs.of(t.start.Key.Job)
 	unlock, err := i.acquire(ctx)
 	if err != nil {
@@ -201,6 +202,7 @@ func (t installer) packages(ctx context.Context) ([]layer, error) {
 	}
 	defer unlock()
 	defer t.reportLayers(i)
+
 	if i.layers == nil {
 		err = t.installOnce(ctx, i, "install packages", func() (err error) {
 			i.layers, err = t.installLayers(ctx, i)
@@ -216,11 +218,13 @@ func (t *attempt) installOnce(ctx context.Context, i *installation, doing string
 	if i.err != nil && i.primary == t.primary().Source {
 		return i.err
 	}
+
 	i.primary, i.err = t.primary().Source, nil
 	err := install()
 	if err == nil {
 		return nil
 	}
+
 	if _, ok := errors.AsType[unfitError](err); !ok {
 		err = fmt.Errorf("%s: %w", doing, err)
 	}

@@ -116,6 +116,7 @@ func (p pipeline) prepare(ctx context.Context, l *launch) (undoList, error) {
 		if s.kinds&l.kind == 0 {
 			continue
 		}
+
 		undo, err := s.prepare(ctx, l)
 		if undo != nil {
 			list = append(list, undo)

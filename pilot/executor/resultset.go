@@ -151,11 +151,13 @@ func (r *resultSet) tryHandOver(hub wire.NodeID, m *wire.Handover) error {
 	}
 	defer s.Close()
 	defer context.AfterFunc(r.ctx, func() { s.Close() })()
+
 	for _, o := range r.outputs {
 		if err := o.spool.HandOver(s); err != nil {
 			return err
 		}
 	}
+
 	answer, err := transport.Receive[wire.Accepted](r.ctx, s, wire.StreamHandover)
 	if err != nil {
 		return err

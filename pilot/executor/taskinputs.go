@@ -49,6 +49,7 @@ func (in *taskInputs) fetch(ctx context.Context, s *bundles, b *wire.Batch, hold
 	if err := s.ready(); err != nil {
 		return err
 	}
+
 	at, err := os.MkdirTemp(s.dir, "inputs-") // use a random name: batch numbers restart when another node takes over the sweep
 	if err != nil {
 		return err
@@ -58,9 +59,11 @@ func (in *taskInputs) fetch(ctx context.Context, s *bundles, b *wire.Batch, hold
 		return err
 	}
 	defer root.Close()
+
 	in.dir = filepath.Join(at, "worker-0")
 	files := staging.NewResults(root)
 	defer files.Close()
+
 	set := staging.Name{Root: b.Root, Times: b.Times}
 	request := staging.Request{Job: s.job, Set: set, Holders: holders, Open: s.x.files.open, Log: s.log}
 	_, err = files.Fetch(ctx, staging.ResultRequest{Request: request}, 0, 1)
@@ -82,10 +85,12 @@ func (in *taskInputs) addTo(ctx context.Context, index uint32, space *staging.Wo
 	if in.err != nil {
 		return fmt.Errorf("download the task's input files: %w", in.err)
 	}
+
 	dir := filepath.Join(in.dir, strconv.FormatUint(uint64(index), 10))
 	if reason, err := disk.ReadSmallFile(dir, sweep.RefusalName); err == nil {
 		return refusal(reason)
 	}
+
 	err := space.AddTaskInputs(ctx, dir)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil // the task has no inputs of its own

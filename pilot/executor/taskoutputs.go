@@ -48,6 +48,7 @@ type taskStream struct {
 func (s *taskStream) Write(p []byte) (int, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	s.size += int64(len(p))
 	if s.err == nil && s.file == nil {
 		if len(s.short)+len(p) <= sweep.MaxPacked {
@@ -60,6 +61,7 @@ func (s *taskStream) Write(p []byte) (int, error) {
 		}
 		s.short = s.short[:0]
 	}
+
 	if s.err != nil {
 		return 0, s.err
 	}

@@ -68,10 +68,12 @@ func (r *runningTasks) tail(want *wire.TailWanted) *wire.Tail {
 	if outputs == nil {
 		return new(wire.Tail)
 	}
+
 	stream := &outputs.stdout
 	if want.Stderr {
 		stream = &outputs.stderr
 	}
+
 	data, size := stream.tail()
 	if r.find(want.Index, want.Attempt) != outputs { // the data may belong to the slot's next task
 		return new(wire.Tail)

@@ -265,7 +265,8 @@ func (l *launch) resetSlot(ctx context.Context, exit wire.Exit) (staging.Moved, 
 	}
 
 	moved, err := l.space.Reset(context.WithoutCancel(ctx), slot.outputs.dir, staging.Selection{Globs: slot.globs, KeepUnmatched: exit.OK()})
-	if err == nil && (l.program.Stdin != "" || len(l.binds) > 0) { // the stages of the next task open these files
+	opensFiles := l.program.Stdin != "" || len(l.binds) > 0 // in the stages of the next task
+	if err == nil && opensFiles {
 		err = l.dir.Chdir(staging.ProjectDir)
 	}
 	return moved, err

@@ -131,6 +131,7 @@ func (s *tasks) recall(ranges []wire.Range) (taken []task) {
 			}
 		}
 	}
+
 	s.waiting = remaining
 	return taken
 }

@@ -69,11 +69,13 @@ func ReadAddresses(path string) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	var addresses []string
 	for line := range strings.Lines(string(data)) {
 		line = strings.TrimSpace(line)
 		network, _, err := boot.SplitAddress(line)
-		if err == nil && network == "tcp" && len(addresses) < maxAddresses && !slices.Contains(addresses, line) {
+		isTCP := err == nil && network == "tcp"
+		if isTCP && len(addresses) < maxAddresses && !slices.Contains(addresses, line) {
 			addresses = append(addresses, line)
 		}
 	}

@@ -94,12 +94,13 @@ func applyMember(t *tree, h *tar.Header, content io.Reader) error {
 
 	dir, base := path.Dir(name), path.Base(name)
 	removed, isWhiteout := strings.CutPrefix(base, whiteoutPrefix)
+	namesNoFile := removed == "" || removed == "." || removed == ".."
 	switch {
 	case base == opaqueWhiteout:
 		return t.whiteout(dir, "")
 	case strings.HasPrefix(base, aufsPrefix):
 		return nil
-	case isWhiteout && (removed == "" || removed == "." || removed == ".."):
+	case isWhiteout && namesNoFile:
 		return fmt.Errorf("%w: the whiteout names no file", ErrUnsafe)
 	case isWhiteout:
 		return t.whiteout(dir, removed)

@@ -163,9 +163,13 @@ func (j *job) openStream(ctx context.Context, r *request, timeout time.Duration)
 	for wait := dialBackoff.First; ; wait = dialBackoff.Next(wait) {
 		table, _ := j.roster.Table()
 		m := table.Member(int(r.To.Rank))
-		if !isCurrentAttempt(table, r.To) || m.Node == j.roster.Self() || m.State != roster.Live && r.Kind != kindResume {
+		if !isCurrentAttempt(table, r.To) || m.Node == j.roster.Self() {
 			return nil, errRefused
 		}
+		if m.State != roster.Live && r.Kind != kindResume {
+			return nil, errRefused
+		}
+
 		s, err := j.tryOpenStream(ctx, m.Node, r)
 		if err == nil || errors.Is(err, errRefused) {
 			return s, err

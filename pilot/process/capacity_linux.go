@@ -94,14 +94,18 @@ func cgroups(read func(string) ([]byte, error), self string) limits {
 		n, err := strconv.ParseInt(strings.TrimSpace(string(b)), 10, 64)
 		return n, err == nil && n > 0 && n < 1<<60 // version 1 uses a huge number for no limit
 	}
+
 	memory := func(limit, used string) {
 		if n, ok := number(limit); ok && (l.memory == 0 || n < l.memory) {
 			l.memory = n
 			l.used, _ = number(used)
 		}
 	}
+
 	cores := func(quota, period float64) {
-		if n := quota / period; quota > 0 && period > 0 && (l.cores == 0 || n < l.cores) {
+		n := quota / period
+		isTighter := l.cores == 0 || n < l.cores
+		if quota > 0 && period > 0 && isTighter {
 			l.cores = n
 		}
 	}
@@ -111,6 +115,7 @@ func cgroups(read func(string) ([]byte, error), self string) limits {
 		if len(f) != 3 {
 			continue
 		}
+
 		for dir := path.Clean("/" + f[2]); ; dir = path.Dir(dir) {
 			switch {
 			case f[1] == "":
@@ -137,6 +142,7 @@ func cgroups(read func(string) ([]byte, error), self string) limits {
 				at := "/sys/fs/cgroup/" + f[1] + dir
 				memory(at+"/memory.limit_in_bytes", at+"/memory.usage_in_bytes")
 			}
+
 			if dir == "/" {
 				break
 			}

@@ -136,12 +136,14 @@ func (g *guardState) kill(seq uint64, grace time.Duration) {
 	if g.pid == 0 || seq != g.seq {
 		return
 	}
+
 	first := !g.killed
 	g.killed = true
 	at := time.Now().Add(max(0, grace))
 	if g.killAt.IsZero() || at.Before(g.killAt) {
 		g.killAt = at
 	}
+
 	if first && grace > 0 {
 		unix.Kill(-g.pid, unix.SIGTERM) //nolint:errcheck // the process may have exited already
 		unix.Kill(-g.pid, unix.SIGCONT) //nolint:errcheck // a stopped process must continue to handle SIGTERM
@@ -186,15 +188,18 @@ func (g *guardState) report(more bool) error {
 	if g.ended >= 0 {
 		unix.Close(g.ended)
 	}
+
 	g.mount.exited()
 	g.exit.killed = g.killed
 	if g.isInherited(g.exit.maxRSS) {
 		g.exit.maxRSS = 0
 	}
+
 	g.pid, g.ended, g.reaped = 0, -1, false
 	if g.reportAt.IsZero() {
 		g.out = g.out[:0]
 	}
+
 	g.reportAt = time.Time{}
 	return g.send(append(g.out, g.exit.append(nil)...))
 }
@@ -276,6 +281,7 @@ func (g *guardState) descendants() ([]procstat.Process, error) {
 	if !g.reap() { // without children there is no need to read all of /proc
 		return nil, nil
 	}
+
 	// Try the lists of children first. A thousand guards that each read all of /proc would take the CPU
 	// time that their workers need to exit.
 	self := os.Getpid()
@@ -285,9 +291,11 @@ func (g *guardState) descendants() ([]procstat.Process, error) {
 			living = append(living, p)
 		}
 	}
+
 	if len(living) > 0 || !g.reap() {
 		return living, nil
 	}
+
 	all, err := processes()
 	if err != nil {
 		return nil, err

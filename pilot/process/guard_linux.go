@@ -132,6 +132,7 @@ func CloseOnExec() {
 		}
 		return
 	}
+
 	defer d.Close()
 	names, _ := d.Readdirnames(-1)
 	for _, n := range names {

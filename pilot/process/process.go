@@ -79,6 +79,7 @@ func (c Config) validate() (Config, error) {
 	if hasGuards && len(c.Guard) == 0 {
 		return c, errors.New("open supervisor: no guard command given")
 	}
+
 	c.StartTimeout = cmp.Or(c.StartTimeout, defaultStartTimeout)
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)

@@ -36,15 +36,19 @@ func ListSharedMemory() SharedMemory {
 	seen := make(SharedMemory)
 	entries, _ := os.ReadDir(sharedFiles)
 	for _, e := range entries {
-		if info, err := e.Info(); err == nil && info.Mode().IsRegular() && ours(info) && !strings.HasPrefix(e.Name(), "zorilla-") {
+		info, err := e.Info()
+		isOurFile := err == nil && info.Mode().IsRegular() && ours(info)
+		if isOurFile && !strings.HasPrefix(e.Name(), "zorilla-") {
 			seen["rm "+filepath.Join(sharedFiles, e.Name())] = true
 		}
 	}
+
 	for _, v := range systemV {
 		data, _ := os.ReadFile(v.path)
 		for line := range bytes.Lines(data) {
 			f := strings.Fields(string(line))
-			if len(f) > v.owner && f[v.owner] == strconv.Itoa(os.Getuid()) && (v.users == 0 || f[v.users] == "0") {
+			isOurs := len(f) > v.owner && f[v.owner] == strconv.Itoa(os.Getuid())
+			if isOurs && (v.users == 0 || f[v.users] == "0") {
 				seen[v.command+f[1]] = true
 			}
 		}

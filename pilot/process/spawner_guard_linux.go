@@ -79,15 +79,18 @@ func (g *guard) launch(p *Process, l launch, rights []byte) error {
 	g.reading.Lock()
 	g.mu.Lock()
 	defer g.mu.Unlock()
+
 	g.seq++
 	l.seq = g.seq
 	l.keep = len(l.common) > 0 && len(l.common) == len(g.common) && &l.common[0] == &g.common[0]
 	g.common = l.common
 	g.out = l.append(g.out)
+
 	p.link.mu.Lock()
 	p.link.g, p.link.seq = g, l.seq
 	p.link.mu.Unlock()
 	g.cur = p
+
 	err := g.order(g.out, rights)
 	if err != nil {
 		g.cur = nil

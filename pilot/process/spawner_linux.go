@@ -242,11 +242,13 @@ func (k *spawner) close() error {
 		guards = append(guards, g)
 	}
 	k.mu.Unlock()
+
 	for _, g := range guards {
 		g.mu.Lock()
 		g.order(numbers(nil, frameLeave), nil) //nolint:errcheck // the process may have exited already
 		g.mu.Unlock()
 	}
+
 	k.wg.Wait()
 	if _, left := k.killStrays(); left > 0 {
 		return errors.New("cannot kill " + strconv.Itoa(left) + " of the workers' processes")

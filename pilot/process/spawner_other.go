@@ -122,12 +122,14 @@ func (k *spawner) kill(p *Process, grace time.Duration) {
 	if l.cmd == nil {
 		return
 	}
+
 	if l.timer != nil {
 		l.timer.Stop()
 	}
 	if !l.killed && grace > 0 {
 		l.tree.terminate()
 	}
+
 	l.killed = true
 	l.timer = time.AfterFunc(grace, func() {
 		l.mu.Lock()

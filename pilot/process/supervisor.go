@@ -422,13 +422,18 @@ func Find(name, dir string, env []string) (string, error) {
 		if !filepath.IsAbs(full) {
 			full = filepath.Join(dir, full)
 		}
-		if fi, err := os.Stat(full); err == nil && fi.Mode().IsRegular() && (!hasModeBits || fi.Mode()&0o111 != 0) {
+		if fi, err := os.Stat(full); err == nil && isExecutable(fi.Mode()) {
 			return full, nil
 		}
 	}
 
 	err := fmt.Errorf("%s: %w in the worker's PATH (%s)", name, fs.ErrNotExist, path)
 	return "", hint.Errorf(err, "to run a file in the working directory, write ./%s", name)
+}
+
+// isExecutable reports whether a file with the given mode can be started as a program.
+func isExecutable(mode fs.FileMode) bool {
+	return mode.IsRegular() && (!hasModeBits || mode&0o111 != 0)
 }
 
 // Startable returns an error if examining the program's file shows that it cannot be started in dir.

@@ -91,9 +91,10 @@ func (s *WorkDir) Remove() error {
 func slotDir(slot int) string { return slotPrefix + strconv.Itoa(slot) }
 
 func validID(id string) error {
-	if id == "" || len(id) > maxID || id[0] == '.' || id[0] == '-' {
+	if id == "" || len(id) > maxID || strings.ContainsAny(id[:1], ".-") {
 		return fmt.Errorf("invalid worker ID %q: must have 1 to %d bytes and not begin with '.' or '-'", id, maxID)
 	}
+
 	invalid := func(r rune) bool {
 		letter := 'a' <= r && r <= 'z' || 'A' <= r && r <= 'Z'
 		digit := '0' <= r && r <= '9'

@@ -202,6 +202,7 @@ func (w *world) checkEnded() {
 			c, _ := j.primary.core.Job(j.spec.ID)
 			w.violate("job %s has not ended %v after the last fault: %+v", j.spec.ID.Short(), endBound, c)
 		}
+
 		if s := j.sweep; s != nil {
 			ranToEnd := j.ended && (j.end.Exit == 0 || j.end.Outcome == job.App)
 			if ranToEnd && s.done != len(s.tasks) {
@@ -209,8 +210,10 @@ func (w *world) checkEnded() {
 			}
 			continue
 		}
+
 		needsAllRanks := j.spec.OnFailure == "" || j.spec.OnFailure == job.Replace
-		if j.ended && j.end.Exit == 0 && len(j.done) != j.spec.Want && needsAllRanks {
+		succeeded := j.ended && j.end.Exit == 0
+		if succeeded && needsAllRanks && len(j.done) != j.spec.Want {
 			w.violate("job %s succeeded with only %d of %d ranks done", j.spec.ID.Short(), len(j.done), j.spec.Want)
 		}
 	}

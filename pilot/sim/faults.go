@@ -17,6 +17,7 @@ func (w *world) planFaults(from, until time.Duration) {
 func (w *world) fault() {
 	k := w.k
 	w.faults++
+
 	switch k.Rand().IntN(10) {
 	case 0, 1: // a pilot's process or host dies; often the queue starts another one
 		if s := w.anyPilot(); s != nil {
@@ -270,20 +271,24 @@ func (w *world) troubled(n *node) bool {
 // checkDeath checks that a live, reachable node is never declared dead.
 func (w *world) checkDeath(n *node, p wire.Peer, reason wire.Reason) {
 	o := w.byID[p.ID]
-	if o != nil && !o.leaves {
+	if o == nil {
+		return
+	}
+	if !o.leaves {
 		w.deaths++
 	}
-	if o != nil && n == w.launcher() {
+	if n == w.launcher() {
 		o.declaredDead = true
 	}
-	if o != nil && o.misjudged {
+
+	if o.misjudged {
 		return // the verdict may reach other nodes much later
 	}
-	if o != nil && (w.troubled(n) || w.troubled(o)) {
+	if w.troubled(n) || w.troubled(o) {
 		o.misjudged = true
 		return
 	}
-	if o == nil || !o.alive || o.leaves || o.core.Stats(w.local(o)).Leaving {
+	if !o.alive || o.leaves || o.core.Stats(w.local(o)).Leaving {
 		return
 	}
 	w.violate("%s declared %s dead although it is alive: %s", n.spot.name(), o.spot.name(), reason)

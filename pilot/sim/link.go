@@ -71,7 +71,10 @@ func blocked(a, b *spot) bool {
 	if a.cut || b.cut {
 		return true
 	}
-	return a.site != b.site && (a.site.cut || b.site.cut || a.site.group != b.site.group)
+	if a.site == b.site {
+		return false
+	}
+	return a.site.cut || b.site.cut || a.site.group != b.site.group
 }
 
 // blocked reports whether the link can no longer carry traffic.
@@ -104,14 +107,17 @@ func (w *world) dialParent(n *node, to *spot) {
 	if !n.alive || w.parentLink(n, to) != nil {
 		return
 	}
+
 	again := func() { w.dialParent(n, to) }
 	up := to.node
 	if up == nil || !up.alive || blocked(n.spot, to) {
 		w.k.After(w.k.Between(time.Second, 3*time.Second), again)
 		return
 	}
+
 	w.k.After(2*w.rttSpots(n.spot, to), func() {
-		if n.alive && up.alive && !blocked(n.spot, to) && w.parentLink(n, to) == nil {
+		canConnect := n.alive && up.alive && !blocked(n.spot, to)
+		if canConnect && w.parentLink(n, to) == nil {
 			w.connect(n, up, nil)
 		} else {
 			again()

@@ -101,7 +101,8 @@ func (p *parser) time(what string, lo, hi time.Duration) (time.Duration, error) 
 func (p *parser) percent() (float64, error) {
 	w := p.token()
 	f, err := strconv.ParseFloat(strings.TrimSuffix(w, "%"), 64)
-	if err != nil || !strings.HasSuffix(w, "%") || !(f >= 0 && f <= 90) {
+	inRange := f >= 0 && f <= 90
+	if err != nil || !strings.HasSuffix(w, "%") || !inRange {
 		return 0, fmt.Errorf("invalid percentage %q: want 0%% to 90%%", w)
 	}
 	return f / 100, nil
@@ -154,12 +155,14 @@ func (p *parser) siteNamed(name string) (int, error) {
 func (p *parser) site() error {
 	l := &p.s.world.Layout
 	s := site{Name: p.token(), Hubs: 1, Behind: -1, LAN: 200 * time.Microsecond}
-	if s.Name == "" || strings.ContainsAny(s.Name, ".,*") || s.Name == "home" || s.Name == "launcher" {
+	reserved := s.Name == "home" || s.Name == "launcher"
+	if s.Name == "" || strings.ContainsAny(s.Name, ".,*") || reserved {
 		return fmt.Errorf("invalid site name %q", s.Name)
 	}
 	if _, err := p.siteNamed(s.Name); err == nil {
 		return fmt.Errorf("site %s is defined twice", s.Name)
 	}
+
 	launcherRTT := 20 * time.Millisecond
 	err := p.options(map[string]func() error{
 		"hubs":   func() (err error) { s.Hubs, err = p.number("hubs", 1, 8); return },

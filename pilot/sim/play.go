@@ -230,7 +230,8 @@ func (w *world) places(name string) ([]*spot, error) {
 
 	var list []*spot
 	for _, s := range w.spots[1:] {
-		if s.site == at && (s.role == wire.RoleHub) == hubs && s.number >= lo && s.number <= hi {
+		inRange := s.number >= lo && s.number <= hi
+		if s.site == at && (s.role == wire.RoleHub) == hubs && inRange {
 			list = append(list, s)
 		}
 	}

@@ -131,7 +131,8 @@ func (s *search) toward(x *node, dst wire.NodeID, hubs []wire.NodeID) *link {
 // or the stream has already visited that node.
 func (s *search) neighbour(x *node, id wire.NodeID) *link {
 	l := x.links[id]
-	if l == nil || l.hops != nil || l.blocked() || slices.Contains(s.visited, l.end[1-l.side(x)]) {
+	works := l != nil && l.hops == nil && !l.blocked()
+	if !works || slices.Contains(s.visited, l.end[1-l.side(x)]) {
 		return nil
 	}
 	return l
@@ -148,7 +149,8 @@ const (
 // one direct round trip each.
 func (w *world) dial(a, b *node) {
 	l := a.links[b.id]
-	if a == b || l != nil && l.hops == nil || a.dials >= maxDials {
+	isDirect := l != nil && l.hops == nil
+	if a == b || isDirect || a.dials >= maxDials {
 		return
 	}
 	_, oneWay := w.findRoute(a, b)
@@ -166,7 +168,8 @@ func (w *world) dial(a, b *node) {
 		a.dials--
 		l := a.links[b.id]
 		canConnect := reachable && a.alive && b.alive
-		if canConnect && !blocked(a.spot, b.spot) && (l == nil || l.hops != nil) {
+		isDirect := l != nil && l.hops == nil
+		if canConnect && !blocked(a.spot, b.spot) && !isDirect {
 			w.connect(a, b, nil)
 		}
 	})

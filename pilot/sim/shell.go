@@ -260,6 +260,7 @@ func (w *world) event(n *node, e core.Event) {
 		if e.Change.Final() {
 			delete(n.collects, e.Key)
 		}
+
 		switch e.Change {
 		case job.HeldByHub:
 			if _, collecting := n.collects[e.Key]; collecting {

@@ -61,15 +61,26 @@ func (t *tree) sendCheckpoint(ctx context.Context, conn io.ReadWriter, selected 
 	if len(names) == 0 {
 		return cancelTransfer(conn, nil)
 	}
+
 	t.awaitTick(ctx, now)
 	marked := now[snapshot.MarkerName] != nil
-	if marked && names[len(names)-1] != snapshot.MarkerName || !marked && t.anyOpen(now, processes()) {
+	var incomplete bool
+	if marked {
+		incomplete = names[len(names)-1] != snapshot.MarkerName
+	} else {
+		incomplete = t.anyOpen(now, processes())
+	}
+	if incomplete {
 		return cancelTransfer(conn, nil)
 	}
+
 	return t.send(ctx, conn, now, names, func() bool {
 		after, err := t.scan(ctx, selected)
 		unchanged := err == nil && maps.EqualFunc(now, after, sameStamp)
-		return unchanged && (marked || backoff.Sleep(ctx, settleTime) && len(processes()) > 0)
+		if !unchanged {
+			return false
+		}
+		return marked || backoff.Sleep(ctx, settleTime) && len(processes()) > 0
 	})
 }
 

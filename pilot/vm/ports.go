@@ -52,12 +52,17 @@ func listeningPorts() (ports []port) {
 
 // parsePorts returns the listening ports in a table such as /proc/net/tcp; see proc_net(5).
 func parsePorts(table string, udp bool) (ports []port) {
-	const listening, unconnected = "0A", "07"
+	state := "0A" // listening
+	if udp {
+		state = "07" // unconnected
+	}
+
 	for line := range strings.Lines(table) {
 		fields := strings.Fields(line)
-		if len(fields) < 4 || !udp && fields[3] != listening || udp && fields[3] != unconnected {
+		if len(fields) < 4 || fields[3] != state {
 			continue
 		}
+
 		address, digits, _ := strings.Cut(fields[1], ":")
 		number, err := strconv.ParseUint(digits, 16, 16)
 		// The addresses consist of little-endian words.

@@ -157,9 +157,13 @@ const maxPendingNames = 1 << 16
 // take returns the events since the last call of take or Restart, or nil if any file may have changed. It also returns a copy
 // of w.opened.
 func (w *Watch) take() (events, map[string]bool) {
-	if w == nil || w.size == 0 || w.listed != notListed && time.Since(w.since) >= remoteWriteTime {
+	if w == nil || w.size == 0 {
 		return nil, nil
 	}
+	if w.listed != notListed && time.Since(w.since) >= remoteWriteTime {
+		return nil, nil
+	}
+
 	w.notifier.mu.Lock()
 	defer w.notifier.mu.Unlock()
 	w.notifier.receive()

@@ -19,7 +19,8 @@ func BaseName(uid int) string { return fmt.Sprintf("zorilla-%d", uid) }
 func IsBase(path string) bool {
 	name := BaseName(os.Getuid())
 	rest, ok := strings.CutPrefix(filepath.Base(path), name)
-	return ok && (rest == "" || len(rest) == 9 && rest[0] == '.')
+	isSuffix := len(rest) == 9 && rest[0] == '.'
+	return ok && (rest == "" || isSuffix)
 }
 
 // OwnDir returns the user's private directory below parent, and creates it if necessary. The parent may be

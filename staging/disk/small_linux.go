@@ -41,15 +41,19 @@ func (r *SmallReader) Read(path string, buf []byte, mtime int64) bool {
 		}
 		r.dir, r.fd = dir, fd
 	}
+
 	fd, err := unix.Openat(r.fd, base, ReadFlags|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return false
 	}
 	defer unix.Close(fd)
+
 	var st unix.Stat_t
 	n, _ := unix.Pread(fd, buf, 0)
-	return n == len(buf) && unix.Fstat(fd, &st) == nil &&
-		st.Mode&unix.S_IFMT == unix.S_IFREG && st.Size == int64(n) && st.Mtim.Nano() == mtime
+	if n != len(buf) || unix.Fstat(fd, &st) != nil {
+		return false
+	}
+	return st.Mode&unix.S_IFMT == unix.S_IFREG && st.Size == int64(n) && st.Mtim.Nano() == mtime
 }
 
 // A smallWriter implements [CachedDir.WriteSmall] and [CachedDir.LinkFrom].

@@ -300,7 +300,10 @@ func (c *Checkpoints) read(ctx context.Context, judge func([]*entry)) (next stat
 	// While the program is still writing a file, keep the previous copy of that file in the checkpoint,
 	// even if it had a different name.
 	for name, old := range c.last.files {
-		if _, ok := next.files[name]; !ok && unfinished != "" && (found[name] != changes.Stamp{} || !c.replaced(name, next)) {
+		if _, ok := next.files[name]; ok || unfinished == "" {
+			continue
+		}
+		if found[name] != (changes.Stamp{}) || !c.replaced(name, next) {
 			updated = keep(old) && updated
 		}
 	}

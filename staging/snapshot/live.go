@@ -69,8 +69,11 @@ func PreviewFilter(live, outputs, checkpoint []string) (func(name string) bool, 
 	outputGlobs, err2 := glob.ParseList(outputs)
 	stateGlobs, err3 := glob.ParseList(checkpoint)
 	return func(name string) bool {
+		if liveGlobs.Match(name) {
+			return true
+		}
 		isResult := len(outputGlobs) == 0 || outputGlobs.Match(name)
-		return liveGlobs.Match(name) || len(stateGlobs) > 0 && isResult && !stateGlobs.Match(name)
+		return len(stateGlobs) > 0 && isResult && !stateGlobs.Match(name)
 	}, errors.Join(err1, err2, err3)
 }
 
@@ -163,10 +166,13 @@ func (l *Live) update(ctx context.Context, now time.Time, v *Version, files map[
 				timeout = rewriteTimeout
 			}
 			due := now.Sub(l.open[e.Path]) >= timeout
-			if e.file == nil || !e.complete && (!due || e.stamp == old.stamp) {
+			waits := !e.complete && (!due || e.stamp == old.stamp)
+			if e.file == nil || waits {
 				continue
 			}
-			if size := wire.ChunkSize(e.Size); grown && !e.complete && old.Size > largeFile && size == wire.ChunkSize(old.Size) {
+
+			isLargeLog := grown && !e.complete && old.Size > largeFile
+			if size := wire.ChunkSize(e.Size); isLargeLog && size == wire.ChunkSize(old.Size) {
 				e.Chunks = slices.Clone(old.Chunks[:old.Size/size])
 			}
 
@@ -187,7 +193,8 @@ func (l *Live) update(ctx context.Context, now time.Time, v *Version, files map[
 
 // extends reports whether the file appears to be the earlier copy old with more data appended.
 func (e *entry) extends(old *capturedFile) bool {
-	if e.file == nil || old.Size == 0 || e.Size <= old.Size || e.stamp.Inode != old.stamp.Inode {
+	grew := old.Size != 0 && e.Size > old.Size
+	if e.file == nil || !grew || e.stamp.Inode != old.stamp.Inode {
 		return false
 	}
 	last := old.Chunks[len(old.Chunks)-1]

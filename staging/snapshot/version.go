@@ -259,7 +259,10 @@ func (v *Version) Missing(filter Filter) (missing []wire.Chunk) {
 	listed := make(map[wire.Digest]bool)
 	for i := range v.Files {
 		for _, c := range v.Files[i].Data() {
-			if !listed[c.Digest] && !v.claim(c) && (filter.Has == nil || !filter.Has(c.Digest)) {
+			if listed[c.Digest] || v.claim(c) {
+				continue
+			}
+			if filter.Has == nil || !filter.Has(c.Digest) {
 				listed[c.Digest] = true
 				missing = append(missing, c)
 			}

@@ -91,7 +91,8 @@ func takeBlocks(r io.Reader, f *os.File, size int64, reserve func(int64) error) 
 		off, n := int64(binary.BigEndian.Uint64(head[:])), int64(binary.BigEndian.Uint32(head[8:]))
 		sum += n
 		tooLarge := n > maxBlock || sum > maxHandover
-		misplaced := off < next || off > size-n || n == 0 && off != size
+		endsEarly := n == 0 && off != size
+		misplaced := off < next || off > size-n || endsEarly
 		if tooLarge || misplaced {
 			return 0, fmt.Errorf("%w: a block of %d bytes at offset %d does not fit an output of %d bytes", wire.ErrInvalid, n, off, size)
 		}

@@ -334,8 +334,9 @@ func (k *Sink) acknowledge(ctx context.Context, s staging.Stream, o *sinkOutput,
 			return nil
 		}
 
+		worthAck := off-acked >= ackBytes || due && off > acked
 		switch {
-		case last || off-acked >= ackBytes || due && off > acked:
+		case last || worthAck:
 			if err := wire.WriteFrame(s, &wire.Received{Offset: off}); err != nil {
 				return err
 			}

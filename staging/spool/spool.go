@@ -174,13 +174,15 @@ func (s *Spool) room(ctx context.Context) ([]byte, error) {
 		if p == nil && s.ring.grow(s.o.Memory) {
 			p = s.ring.free()
 		}
-		if p == nil && (!s.online || s.o.Pause > 0) && s.spillSome() {
+		maySpill := !s.online || s.o.Pause > 0
+		if p == nil && maySpill && s.spillSome() {
 			p = s.ring.free()
 		}
 		s.mu.Unlock()
 		if p != nil {
 			return p, nil
 		}
+
 		select {
 		case <-s.space:
 		case <-ctx.Done():

@@ -147,7 +147,8 @@ func (c *Cache) list() (within []cached, over []string) {
 	for _, s := range all {
 		tooLarge := bytes+s.Size()+s.indexed > c.MaxBytes || indexed+s.indexed > int64(maxIndexed*indexRecord)
 		tooMany := len(within) == maxSegments || isPack(s.Name()) && packs == maxPacks
-		if c.expired(s) || !s.Mode().IsRegular() || tooLarge || tooMany {
+		exceeds := tooLarge || tooMany
+		if c.expired(s) || !s.Mode().IsRegular() || exceeds {
 			over = append(over, s.Name())
 			continue
 		}

@@ -144,7 +144,8 @@ func (at extent) read(buf []byte) (_ []byte, err error) {
 // verified is like read, but returns [ErrWrongBytes] unless the blob has the digest d.
 func (at extent) verified(d wire.Digest, buf []byte) ([]byte, error) {
 	buf, err := at.read(buf)
-	if errors.Is(err, io.EOF) || errors.Is(err, fs.ErrNotExist) || err == nil && !at.matches(d, buf) {
+	missing := errors.Is(err, io.EOF) || errors.Is(err, fs.ErrNotExist)
+	if missing || err == nil && !at.matches(d, buf) {
 		err = fmt.Errorf("%s: %w", d, ErrWrongBytes)
 	}
 	return buf, err

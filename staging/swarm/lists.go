@@ -40,7 +40,8 @@ func (m *Member) Lists(ctx context.Context, digests []wire.Digest) {
 // manifests. It prefers one at this site.
 func (m *Member) senior() (best wire.Neighbour, ok bool) {
 	for _, n := range m.currentRoster().Neighbours {
-		if n.Senior && !slices.Contains(m.failed, n.ID) && (!ok || n.Site == m.Site) {
+		isBetter := !ok || n.Site == m.Site
+		if n.Senior && !slices.Contains(m.failed, n.ID) && isBetter {
 			best, ok = n, true
 		}
 	}

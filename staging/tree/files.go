@@ -40,6 +40,7 @@ func (w *Writer) WriteBytes(e *Entry, data []byte) error {
 		w.named(e, e.base)
 		return nil
 	}
+
 	return w.Write(e, func(out *os.File) error {
 		_, err := out.Write(data)
 		return err
@@ -118,6 +119,7 @@ func (w *Writer) Append(name string, f *wire.File, modified int64, content Conte
 		if !info.Mode().IsRegular() {
 			return &fs.PathError{Op: "append", Path: name, Err: fs.ErrInvalid}
 		}
+
 		err = update(dir, base, func(out *os.File) error { return fill(out, f, content) })
 		if err != nil {
 			return err
@@ -153,6 +155,7 @@ func (w *Writer) createFile(e *Entry, modified int64, write func(out *os.File) e
 		if err != nil {
 			return err
 		}
+
 		err = writeAndClose(out, write)
 		if err == nil {
 			err = setTime(dir, base, modified)

@@ -18,6 +18,7 @@ func IsInnerLink(name, target string) bool {
 	if target == "" || target[0] == '/' || strings.ContainsAny(target, "\\\x00") {
 		return false
 	}
+
 	for elem := range strings.SplitSeq(target, "/") {
 		switch elem {
 		case "", ".":

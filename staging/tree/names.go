@@ -44,9 +44,11 @@ func (c Conflict) claim(dir *os.Root, base string, create func(base string) erro
 		}
 		return create(base)
 	}
+
 	if c == Rename {
 		return claimFreeName(base, try)
 	}
+
 	err := try(base)
 	if c == Replace && errors.Is(err, fs.ErrExist) {
 		if err := dir.Remove(base); err != nil {
@@ -87,7 +89,8 @@ func escapeName(name string) string {
 		last := i == len(name)-1
 		control := r < ' ' || r == 0x7F
 		reserved := strings.ContainsRune(`<>:"|?*\%`, r) || last && (r == '.' || r == ' ')
-		if size == 1 && (r == utf8.RuneError || control || reserved) {
+		escaped := r == utf8.RuneError || control || reserved
+		if size == 1 && escaped {
 			fmt.Fprintf(&b, "%%%02X", name[i])
 		} else {
 			b.WriteString(name[i : i+size])

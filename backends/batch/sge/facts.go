@@ -64,10 +64,12 @@ func (o siteFacts) environment(r gat.Resources) (name string, slots int, err err
 
 		fixed, isFixed := batch.Number(e.rule)
 		fits := fixed > 0 && (fixed == cores || r.Cores == 0)
+		oneNode := e.rule == "$pe_slots" || isFixed && fixed == cores
+		spreads := isFixed && e.slaves
 		switch {
-		case multi && isFixed && e.slaves && fits:
+		case multi && spreads && fits:
 			return e.name, fixed * nodes, nil
-		case !multi && (e.rule == "$pe_slots" || isFixed && fixed == cores):
+		case !multi && oneNode:
 			return e.name, cores, nil
 		}
 	}

@@ -148,7 +148,8 @@ func before(v string, major, minor int) bool {
 	parts := append(strings.Split(v, "."), "", "")
 	a, ok := batch.Number(parts[0])
 	b, _ := batch.Number(parts[1])
-	return ok && (a < major || a == major && b < minor)
+	older := a < major || a == major && b < minor
+	return ok && older
 }
 
 var (

@@ -103,7 +103,8 @@ func convert(dir fs.FS, extra string) (rows string, err error) {
 	for _, l := range listings {
 		region, name := codes[l.Region], l.Attributes.InstanceType
 		price, err := iaas.ParseMoney(l.PricePerUnit)
-		if err != nil || region == "" || l.Attributes.OperatingSystem != "Linux" || !ec2.InTable(name) {
+		usable := err == nil && region != ""
+		if !usable || l.Attributes.OperatingSystem != "Linux" || !ec2.InTable(name) {
 			continue
 		}
 

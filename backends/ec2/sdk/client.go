@@ -182,7 +182,9 @@ func (c *Client) refusal(err error, o iaas.Order) iaas.Refusal {
 		r = iaas.Refusal{Cause: iaas.Unknown, Text: failures.Text(), Hint: strings.Join(failures.Hints(), "; ")}
 	}
 	class := gat.ClassOf(c.classify(err))
-	notVisibleYet := class == gat.NotFound && (has(err, "LaunchTemplate") || has(err, "InvalidGroup") && o.Firewall != "")
+
+	namesNewResource := has(err, "LaunchTemplate") || has(err, "InvalidGroup") && o.Firewall != ""
+	notVisibleYet := class == gat.NotFound && namesNewResource
 	transient := r.Cause == iaas.Unknown && class == gat.Transient
 	if notVisibleYet || transient {
 		r.Cause = iaas.Busy

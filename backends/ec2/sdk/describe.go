@@ -71,7 +71,8 @@ func (c *Client) subnets(ctx context.Context, q iaas.Query, cat *iaas.Catalogue)
 		block, err := netip.ParsePrefix(aws.ToString(s.CidrBlock))
 		otherNetwork := network != cmp.Or(cat.Network, network)
 		localZone := c.at.Endpoint == "" && len(zone) != len(c.at.Region)+1
-		if err != nil || zones[zone] || otherNetwork || localZone {
+		unsuitable := zones[zone] || otherNetwork || localZone
+		if err != nil || unsuitable {
 			if len(q.Subnets) > 0 {
 				return hint.Errorf(fmt.Errorf("cannot use the subnet %s in %s", id, zone), "choose IPv4 subnets of one network, each in a different zone, and none in a Local Zone, which has other prices")
 			}

@@ -70,7 +70,8 @@ func (c *Client) logIn(ctx context.Context, ask gat.Asker) (aws.Config, error) {
 
 	e := &gat.Error{Class: gat.Denied, Err: fmt.Errorf("cannot log in with profile %q: %w", profile, err)}
 	shared := sharedConfig(cfg)
-	usesSSO := shared.SSOSessionName != "" || shared.SSOStartURL != "" || shared.Source != nil && shared.Source.SSOAccountID != ""
+	sourceUsesSSO := shared.Source != nil && shared.Source.SSOAccountID != ""
+	usesSSO := shared.SSOSessionName != "" || shared.SSOStartURL != "" || sourceUsesSSO
 	switch {
 	case shared.MFASerial != "":
 		e.Hint = fmt.Sprintf(`try the next code, or run eval "$(aws configure export-credentials --profile %s --format env)" and remove the key profile`, profile)
@@ -125,7 +126,8 @@ func (c codeCache) remove() {
 // write stores credentials. It ignores errors, because without the cache the user is only prompted again.
 func (c codeCache) write(found aws.Credentials) {
 	data, err := json.Marshal(found)
-	if c != "" && err == nil && found.CanExpire && os.MkdirAll(filepath.Dir(string(c)), 0o700) == nil {
+	cacheable := c != "" && err == nil && found.CanExpire
+	if cacheable && os.MkdirAll(filepath.Dir(string(c)), 0o700) == nil {
 		_ = os.WriteFile(string(c), data, 0o600)
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"strings"
 	"time"
+	"unicode"
 )
 
 // errTooOld is the error for an ssh without -G, which is older than OpenSSH 6.8 or is not OpenSSH.
@@ -131,7 +132,7 @@ func oneLine(s string) string {
 	var lines []string
 	for line := range strings.Lines(s) {
 		line = strings.Map(func(r rune) rune {
-			if r < ' ' || r == 0x7f || (r >= 0x80 && r < 0xa0) {
+			if unicode.IsControl(r) {
 				return -1
 			}
 			return r

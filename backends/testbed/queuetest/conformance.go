@@ -20,6 +20,7 @@ func Conformance(t *testing.T, h Harness) {
 	if _, err := c.Head.ExecAs(t.Context(), c.Head.User, "mkdir", dir); err != nil {
 		t.Fatal(err)
 	}
+
 	var mu sync.Mutex
 	conns := make(map[gat.Login]net.Conn)
 	var listing func(testing.TB) string
@@ -39,6 +40,7 @@ func Conformance(t *testing.T, h Harness) {
 			return string(out)
 		}
 	}
+
 	gattest.Test(t, gattest.Harness{
 		Listing:       listing,
 		PublicScripts: gat.KindOf(h.Backend).PublicScripts,
@@ -56,10 +58,12 @@ func Conformance(t *testing.T, h Harness) {
 				conn, err = c.Dial(ctx, network, addr)
 				return conn, err
 			}
+
 			l, err := h.Backend.Open(t.Context(), target)
 			if err != nil {
 				t.Fatal(err)
 			}
+
 			mu.Lock()
 			defer mu.Unlock()
 			conns[l] = conn
@@ -71,6 +75,7 @@ func Conformance(t *testing.T, h Harness) {
 			conns[l].Close()
 		},
 	})
+
 	if _, err := c.Head.ExecAs(t.Context(), c.Head.User, "rm", "-r", dir); err != nil {
 		t.Fatal(err)
 	}

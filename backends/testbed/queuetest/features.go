@@ -25,7 +25,9 @@ func testEnvironment(s *site) {
 	if got["GAT_JOB"] != string(ids[0]) || got["GAT_CORES"] != "2" && !s.Blocks {
 		s.Errorf("job %s with 2 cores has the environment %v", ids[0], got)
 	}
-	if left, err := strconv.Atoi(got["GAT_LEFT"]); (err != nil || left < 30 || left > 120) && !s.Blocks {
+	left, err := strconv.Atoi(got["GAT_LEFT"])
+	plausible := err == nil && left >= 30 && left <= 120
+	if !plausible && !s.Blocks {
 		s.Errorf("a job of two minutes starts with GAT_LEFT=%q, want 30 to 120", got["GAT_LEFT"])
 	}
 	s.done(ids)
@@ -181,7 +183,9 @@ func testEachNode(s *site) {
 		code, err := p.Wait()
 		p.Close()
 		name := strings.TrimSpace(string(out))
-		if node < n && (code != 0 || err != nil || name == s.Cluster.Head.Name || seen[name]) {
+		failed := code != 0 || err != nil
+		wrongHost := name == s.Cluster.Head.Name || seen[name]
+		if node < n && (failed || wrongHost) {
 			s.Errorf("on node %d of the job, hostname printed %q with status %d, %v; earlier nodes: %v", node, name, code, err, seen)
 		} else if node == n && code == 0 {
 			s.Errorf("a job with %d nodes has an additional node %q", n, name)

@@ -17,6 +17,7 @@ func Grow(t *testing.T, h Harness) {
 	s := h.site(t)
 	spec, out := s.script("echo $GAT_JOB; exec sleep 1000")
 	file := path.Join(s.Cluster.SharedDir(), "a script of "+path.Base(out))
+
 	grower, ok := s.login.(gat.Grower)
 	if !ok {
 		t.Fatal("the login does not implement gat.Grower")
@@ -28,6 +29,7 @@ func Grow(t *testing.T, h Harness) {
 	if err := s.login.(gat.Files).Put(s.ctx, file, 0o600, bytes.NewReader(g.Script)); err != nil {
 		t.Fatal(err)
 	}
+
 	run := func(text string, args ...string) string {
 		t.Helper()
 		p, err := s.login.(gat.Runner).Run(s.ctx, gat.Command{Argv: append([]string{"/bin/sh", "-s", "--"}, args...)})
@@ -35,6 +37,7 @@ func Grow(t *testing.T, h Harness) {
 			t.Fatal(err)
 		}
 		defer p.Close()
+
 		go func() {
 			_, _ = io.WriteString(p.Stdin(), text)
 			p.Stdin().Close()
@@ -44,6 +47,7 @@ func Grow(t *testing.T, h Harness) {
 			b, _ := io.ReadAll(p.Stderr())
 			stderr <- string(b)
 		}()
+
 		printed, err := io.ReadAll(p.Stdout())
 		if err != nil {
 			t.Fatal(err)
@@ -53,10 +57,12 @@ func Grow(t *testing.T, h Harness) {
 		}
 		return string(printed)
 	}
+
 	ids := strings.Fields(run(g.Submit, "2"))
 	if len(ids) != 2 || ids[0] == ids[1] {
 		t.Fatalf("submitting two jobs returned the IDs %q", ids)
 	}
+
 	states := func() map[string]string {
 		all := make(map[string]string)
 		for line := range strings.Lines(run(g.Status, ids...)) {
@@ -66,6 +72,7 @@ func Grow(t *testing.T, h Harness) {
 		}
 		return all
 	}
+
 	wait := func(what string, first, second func(state string) bool) {
 		t.Helper()
 		for deadline := time.Now().Add(waitTimeout); ; {
@@ -82,6 +89,7 @@ func Grow(t *testing.T, h Harness) {
 	running := func(state string) bool { return state == "running" }
 	over := func(state string) bool { return state == "" || state == "done" }
 	wait("both jobs run", running, running)
+
 	for deadline := time.Now().Add(waitTimeout); ; {
 		var names bytes.Buffer
 		err := s.login.(gat.Files).Get(s.ctx, out, &names, 1<<10)
@@ -93,10 +101,12 @@ func Grow(t *testing.T, h Harness) {
 		}
 		s.wait(pollInterval)
 	}
+
 	run(g.Cancel, ids[0])
 	wait("the first job has ended", over, running)
 	run(g.Cancel, ids...) // cancelling a job that has ended is not an error
 	wait("both jobs have ended", over, over)
+
 	run(g.Cancel, string(h.Foreign))
 	_ = s.login.(gat.Files).Remove(s.ctx, file, out)
 	s.login.Close()

@@ -90,6 +90,7 @@ func Test(t *testing.T, h Harness) {
 		run  func(*site)
 		skip bool // the dialect or the cluster lacks the feature
 	}
+
 	tests := []test{
 		{"job environment", testEnvironment, false},
 		{"files", testFiles, h.NoFiles},
@@ -111,17 +112,20 @@ func Test(t *testing.T, h Harness) {
 		{"head reboots", testReboot, h.Blocks || h.Database},
 		{"node dies", testDeadNode, h.Blocks || h.SlowDeath},
 	}
+
 	tests = slices.DeleteFunc(tests, func(c test) bool { return c.skip })
 	next := make(chan test, len(tests))
 	for _, c := range slices.Backward(tests) { // the slowest tests first
 		next <- c
 	}
 	close(next)
+
 	// The tests mostly wait for the scheduler, so they are spread over several clusters.
 	clusters := []*testbed.Cluster{h.Cluster}
 	for range h.MoreClusters {
 		clusters = append(clusters, testbed.SharedCluster(t, h.Cluster.Spec))
 	}
+
 	var wg sync.WaitGroup
 	for _, cluster := range clusters {
 		h := h

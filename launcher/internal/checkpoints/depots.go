@@ -65,8 +65,11 @@ func (k *Tracker) openNote(x wire.Deposited) (note replica.Note, site string, ok
 
 // findDepots adds the hubs at which pilots may have stored checkpoints under the previous launcher.
 func (k *Tracker) findDepots() {
+	if !k.takenOver() {
+		return
+	}
 	for _, p := range k.peers {
-		if k.takenOver() && p.Role == wire.RoleHub && k.Lease(p.Site) > 0 && k.depots[p.ID] == nil {
+		if p.Role == wire.RoleHub && k.Lease(p.Site) > 0 && k.depots[p.ID] == nil {
 			k.depots[p.ID] = &depot{hub: p}
 		}
 	}
@@ -159,7 +162,10 @@ func (k *Tracker) acceptDeposit(hub wire.Peer, x wire.Deposited) bool {
 	note, site, ok := k.openNote(x)
 	m := &note.Checkpoint
 	last := k.runners[m.Of.Rank]
-	if !ok || last != (runner{m.Of.Attempt, x.From}) && (int(m.Of.Rank) >= k.Tasks || m.Of.Attempt <= last.attempt) {
+	isCurrent := last == runner{m.Of.Attempt, x.From}
+	isNewer := int(m.Of.Rank) < k.Tasks && m.Of.Attempt > last.attempt
+	counts := isCurrent || isNewer
+	if !ok || !counts {
 		return false
 	}
 	if k.Earlier != nil && k.Earlier.Done(m.Of.Rank) {

@@ -165,7 +165,10 @@ func (k *Tracker) Announced(from wire.Peer, m *wire.NewVersion) (wait bool) {
 	}
 
 	copying := !p.atLauncher() && p.failures[launcher] < maxTries
-	return m.Last && copying && (!p.safe() || time.Since(p.announced) < lastCopyTimeout)
+	if !m.Last || !copying {
+		return false
+	}
+	return !p.safe() || time.Since(p.announced) < lastCopyTimeout
 }
 
 // Saving records that the directory of a stopped worker is being fetched. The caller must call done when

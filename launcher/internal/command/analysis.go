@@ -234,7 +234,9 @@ func (a *analysis) scriptPath(call *Call, word string) string {
 	isAbsolute := filepath.IsAbs(word) || strings.HasPrefix(word, "~")
 	isActivation := filepath.Base(path) == "activate" || filepath.Base(filepath.Dir(path)) == "profile.d"
 	switch {
-	case path == "" || isActivation || isSystem(path) || isInstalled(path):
+	case path == "" || isActivation:
+		return ""
+	case isSystem(path) || isInstalled(path):
 		return ""
 	case call.Script != "" && isAbsolute, a.mayRead != nil && !a.mayRead(path):
 		return ""

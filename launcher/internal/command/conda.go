@@ -17,7 +17,8 @@ func isCondaProgram(path string) bool {
 		return false
 	}
 	dir := filepath.Dir(path)
-	return filepath.Base(dir) == "bin" && envdir.IsConda(filepath.Dir(dir)) || filepath.IsAbs(path) && IsCondaTool(path)
+	inEnvironment := filepath.Base(dir) == "bin" && envdir.IsConda(filepath.Dir(dir))
+	return inEnvironment || filepath.IsAbs(path) && IsCondaTool(path)
 }
 
 // CondaWord returns the form in which workers get an argument that names a conda environment, one of its

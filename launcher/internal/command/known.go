@@ -28,7 +28,8 @@ var readers = []string{
 // readsDirectory reports whether a program, or one that it starts, may read any file in its start directory.
 func readsDirectory(name string) bool {
 	isBuiltin := name == "exec" || name == "command"
-	return slices.Contains(readers, name) || IsEnvironmentTool(name) || isWrapper(name) && !isBuiltin
+	startsOthers := isWrapper(name) && !isBuiltin
+	return slices.Contains(readers, name) || IsEnvironmentTool(name) || startsOthers
 }
 
 // The programs that run a command given by their arguments.

@@ -328,7 +328,8 @@ func Text(argv []string) string {
 			return shellquote.Readable(values[k-1])
 		})
 		argv = slices.Concat(argv[:i], []string{line}, argv[i+1:i+2], values[n:])
-		if i == 2 && len(argv) == 4 && argv[1] == "-c" && argv[3] == argv[0] {
+		isPlainShell := i == 2 && len(argv) == 4 && argv[1] == "-c"
+		if isPlainShell && argv[3] == argv[0] {
 			return line
 		}
 		break

@@ -66,7 +66,10 @@ func (c *Command) usesMPI(word string) bool {
 		path = found
 	}
 	info, err := os.Stat(path)
-	return err == nil && info.Mode().IsRegular() && (linksMPI(path) || importsMPI.MatchString(ScriptText(path)))
+	if err != nil || !info.Mode().IsRegular() {
+		return false
+	}
+	return linksMPI(path) || importsMPI.MatchString(ScriptText(path))
 }
 
 // importsMPI matches scripts that always use MPI. It does not match an indented import, because a script

@@ -139,11 +139,16 @@ func pathOf(w *syntax.Word) (text string, ok bool) {
 	if q, ok := parts[0].(*syntax.DblQuoted); ok && len(q.Parts) > 0 {
 		parts = slices.Concat(q.Parts, parts[1:])
 	}
-	if p, ok := parts[0].(*syntax.ParamExp); ok && p.Param != nil && p.Param.Value == "HOME" && int(p.End().Offset()-p.Pos().Offset()) <= len("${HOME}") {
+	if p, ok := parts[0].(*syntax.ParamExp); ok && isPlainHome(p) {
 		text, ok = textOf(parts[1:])
 		return "~" + text, ok && strings.HasPrefix(text, "/")
 	}
 	return textOf(w.Parts)
+}
+
+// isPlainHome reports whether p is $HOME or ${HOME}, without an operator.
+func isPlainHome(p *syntax.ParamExp) bool {
+	return p.Param != nil && p.Param.Value == "HOME" && int(p.End().Offset()-p.Pos().Offset()) <= len("${HOME}")
 }
 
 // wordsInReverse returns the words of a line in reverse order, so that replacing one does not change the
@@ -164,11 +169,17 @@ func mergePathPlaceholders(f *syntax.File, line string, names []string) (string,
 		pairs = append(pairs, string(firstMark+rune(i)), name)
 	}
 	unmark := strings.NewReplacer(pairs...)
+
 	for _, w := range wordsInReverse(f) {
 		text, ok := pathOf(w)
-		if !ok || !isPathWithPlaceholder(w, text) || strings.ContainsAny(line[w.Pos().Offset():w.End().Offset()], `\*?[{`) || len(names) >= maxPlaceholders {
+		if !ok || !isPathWithPlaceholder(w, text) {
 			continue
 		}
+		isExpanded := strings.ContainsAny(line[w.Pos().Offset():w.End().Offset()], `\*?[{`)
+		if isExpanded || len(names) >= maxPlaceholders {
+			continue
+		}
+
 		line = line[:w.Pos().Offset()] + string(firstMark+rune(len(names))) + line[w.End().Offset():]
 		names = append(names, unmark.Replace(text))
 	}

@@ -106,7 +106,8 @@ func (j *jobRun) resultOf(end core.JobEnded, err error, found kind.Conclusion) R
 	}
 
 	refused := r.Outcome == record.OutcomeUsage && j.out.Unused()
-	if refused || j.neverStarted(r) && j.out.Disposable() {
+	unneeded := refused || j.neverStarted(r) && j.out.Disposable()
+	if unneeded {
 		r.Out = "" // discard the output directory, so that the user has nothing to remove before the next try
 		return r
 	}
@@ -150,6 +151,7 @@ func (j *jobRun) report(undelivered []record.Undelivered, leftovers []record.Lef
 	report := journal.Report()
 	report.Command = j.job.CommandLine
 	report.Version = j.cfg.Version
+
 	if leftovers != nil {
 		report.Leftovers = leftovers
 	}

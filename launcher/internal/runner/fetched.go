@@ -211,6 +211,7 @@ func fetchedRow(t wire.TaskNumber, host, dir string) tasks.Row {
 		CPU:     attempt.Seconds(t.CPU),
 		Memory:  t.Memory,
 	}
+
 	row.Site, row.Host, _ = strings.Cut(host, "/")
 	if t.Status != 0 {
 		row.State = tasks.Failed

@@ -93,6 +93,7 @@ func (g *gateway) listen(dir string, open func(context.Context, wire.NodeID) (ne
 		return fmt.Errorf("zorilla forward and zorilla shell cannot connect to this run: %w", err)
 	}
 	g.listener = l
+
 	go access.Serve(l, maxClients, func(c net.Conn) {
 		defer context.AfterFunc(g.life, func() { c.Close() })()
 		switch r, err := access.Read(c); {
@@ -115,12 +116,14 @@ func (g *gateway) reach(r access.Request, open func(context.Context, wire.NodeID
 	g.mu.Lock()
 	w := g.workers[r.Worker.Rank]
 	g.mu.Unlock()
+
 	switch {
 	case w.state == 0:
 		return nil, fmt.Errorf("worker %d has not started yet", r.Worker.Rank)
 	case w.state > job.Running:
 		return nil, fmt.Errorf("worker %d has ended", r.Worker.Rank)
 	}
+
 	c, err := open(g.life, w.node)
 	if err != nil {
 		return nil, hint.Errorf(fmt.Errorf("cannot reach worker %d at site %s: %w", r.Worker.Rank, w.site, err),
@@ -190,6 +193,7 @@ var errClosed = errors.New("no program listens on the port")
 func (g *gateway) listens(port uint16, maxAge time.Duration) error {
 	g.pollMu.Lock()
 	defer g.pollMu.Unlock()
+
 	if time.Since(g.closed[port]) < maxAge {
 		return errClosed
 	}
@@ -199,6 +203,7 @@ func (g *gateway) listens(port uint16, maxAge time.Duration) error {
 	if c, err := access.DialLocal(g.life, port); err == nil {
 		return c.Close()
 	}
+
 	g.closed[port] = time.Now()
 	return errClosed
 }

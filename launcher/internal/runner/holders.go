@@ -30,6 +30,7 @@ func (h holders) Locate(ctx context.Context, node wire.NodeID) (results.Location
 	if err := h.Call(ctx, func(_ time.Duration, n *core.Node) { peer = n.Describe(node) }); err != nil {
 		return results.Location{}, err
 	}
+
 	if wire.IsGuest(peer.Site) {
 		return results.Location{}, errors.New("a guest stores no results after the run")
 	}
@@ -37,6 +38,7 @@ func (h holders) Locate(ctx context.Context, node wire.NodeID) (results.Location
 	if site == nil {
 		return results.Location{}, results.ErrNodeGone
 	}
+
 	config := site.Request().Site
 	return results.Location{
 		Role:   peer.Role,

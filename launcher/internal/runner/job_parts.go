@@ -152,6 +152,7 @@ func (r *Runner) newParts(ctx context.Context, j *jobRun) jobParts {
 		log:             r.log,
 		pilots:          make(map[wire.NodeID]wire.Peer),
 	}
+
 	p.pilots = &pilotNotices{
 		needs:     needs,
 		dedicated: r.session.Dedicated(),
@@ -159,6 +160,7 @@ func (r *Runner) newParts(ctx context.Context, j *jobRun) jobParts {
 		exclude:   p.demand.Exclude,
 		emit:      emit,
 	}
+
 	p.readiness = &readinessTracker{
 		independent: !traits.Stateful,
 		exceptions:  offlineExceptions(job, traits),

@@ -49,14 +49,17 @@ func newJobTable() *jobTable {
 func (t *jobTable) add(j *jobRun, list []*sites.Site) {
 	e := &tableEntry{job: j}
 	e.listed, e.unlist = context.WithCancel(context.Background())
+
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.jobs[j.jobID] = e
+
 	for _, state := range append(t.statesOf(list), t.guestsUp()...) {
 		if j.job.AllowsSite(state.Site) {
 			j.events.Emit(state)
 		}
 	}
+
 	if j.job.Unlisted {
 		return
 	}
@@ -92,6 +95,7 @@ func (t *jobTable) with(ctx context.Context, id wire.JobID, f func(context.Conte
 	e.users.Add(1)
 	t.mu.Unlock()
 	defer e.users.Done()
+
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(e.listed, cancel)()

@@ -35,6 +35,7 @@ func DescribeInstalled(session Info, job *workload.Job) (sentences []string) {
 				lack = append(lack, site.Name)
 			}
 		}
+
 		if len(have) > 0 {
 			sentences = append(sentences, fmt.Sprintf("session %s already has the %s at %s", session.Name, layer, strings.Join(have, ", ")))
 		}

@@ -290,6 +290,7 @@ func (r *Runner) Info() Info {
 	info.PackageSites = PackageSites(list)
 	info.Addresses = sites.Addresses(list)
 	info.RemoteSites = sites.NamesOf(list, provision.IsRemote)
+
 	var jobs []*jobRun
 	jobs, info.Ended, info.Sites = r.jobs.state(list)
 	for _, j := range jobs {

@@ -73,7 +73,8 @@ func planSandboxes(job *workload.Job, list []*sites.Site) (notes []string) {
 	for _, site := range list {
 		at := isolationAt(job, site, network(job, list))
 		policy := provision.KnownPolicy(site)
-		if !job.AllowsSite(site.Name) || !at.Sandbox && policy.Sandbox == isolation.SandboxOptional {
+		unsandboxed := !at.Sandbox && policy.Sandbox == isolation.SandboxOptional
+		if !job.AllowsSite(site.Name) || unsandboxed {
 			continue
 		}
 

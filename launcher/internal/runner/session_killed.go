@@ -131,6 +131,7 @@ func (r *Runner) awaitFailedLogins(ctx context.Context) error {
 				failures = append(failures, site.Failure())
 			}
 		}
+
 		if len(names) > 0 && len(failures) == len(names) && ctx.Err() == nil {
 			return errors.Join(failures...)
 		}

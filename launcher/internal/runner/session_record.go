@@ -46,6 +46,7 @@ func createRecord(cfg *Config, begun record.Header, keys *record.Keys, events fu
 	if err != nil {
 		return nil, err
 	}
+
 	machine := record.OnThisMachine()
 	_, lease := cfg.leases().Range(cfg.Sites)
 	begun.Command = maskedCommand(cfg.Command)
@@ -56,10 +57,12 @@ func createRecord(cfg *Config, begun record.Header, keys *record.Keys, events fu
 	begun.Machine = machine.Name
 	begun.MachineID = &machine
 	begun.Lease = lease.Seconds()
+
 	rec.dir, err = rec.state.Create(begun)
 	if err != nil {
 		return nil, err
 	}
+
 	if keys != nil {
 		keys.Epoch = 1
 		keys.Sites = sites.Names(cfg.Sites)
@@ -80,6 +83,7 @@ func reopenRecord(cfg *Config, id, name string, events func(record.Event)) (rec 
 	if err != nil {
 		return nil, nil, err
 	}
+
 	rec.keys, err = record.ReadKeys(rec.dir.Path)
 	names := sites.Names(cfg.Sites)
 	switch {
@@ -96,6 +100,7 @@ func reopenRecord(cfg *Config, id, name string, events func(record.Event)) (rec 
 		rec.dir.Close()
 		return nil, nil, err
 	}
+
 	rec.resumed = name
 	rec.events = record.NewEmitter(id, rec.dir.Journal, events)
 	return rec, added, nil

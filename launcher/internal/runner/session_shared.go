@@ -131,6 +131,7 @@ func (r *Runner) createJobRecord(j *jobRun) (err error) {
 	if err != nil {
 		return err
 	}
+
 	j.events = record.NewEmitter(j.name, j.record.Journal, j.opts.Events)
 	return nil
 }

@@ -145,6 +145,7 @@ func (r *Runner) finish(server *control.Server, err error) {
 	r.down()
 	end := r.emitEnd(err)
 	r.closeRecord(server)
+
 	dir := r.dir
 	r.result = Result{
 		Run:     dir.Name,

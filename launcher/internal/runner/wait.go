@@ -82,6 +82,7 @@ func (stop Stopper) During(ctx context.Context, f func(context.Context) error) e
 		}
 		cancel()
 	}()
+
 	err := f(ctx)
 	if err != nil && ctx.Err() != nil {
 		return errInterrupted

@@ -110,7 +110,8 @@ func (d *Demand) alone() bool {
 // Worker records a state change of the newest attempt of a rank.
 func (d *Demand) Worker(rank uint32, c job.Change) {
 	// The rank needs slots again, and its pilot may have been the last one.
-	if c == job.Lost || c == job.Stopped && d.job.Whole {
+	needsSlots := c == job.Lost || c == job.Stopped && d.job.Whole
+	if needsSlots {
 		d.u.update(func() { d.ranks[rank] = c })
 	} else {
 		d.u.mu.Lock()
@@ -169,6 +170,7 @@ func (d *Demand) failIfNoRoom() {
 	if d.count(job.Exited, job.Done) >= d.job.Workers {
 		return // do not fail the job: all its programs have exited, and their results may still be on a head node
 	}
+
 	room := d.room()
 	need := d.job.Min
 	if d.began && (!d.job.Whole || d.count(job.Granted, job.Staging, job.Running, job.Exited, job.Done) > 0) {
@@ -177,12 +179,14 @@ func (d *Demand) failIfNoRoom() {
 	if room >= need {
 		return
 	}
+
 	now := time.Now()
 	d.noRoomSince = cmp.Or(d.noRoomSince, now)
 	d.awaitsGuests = d.needs.Guests && d.u.expectsGuests != nil && d.u.expectsGuests(now, d.noRoomSince)
 	if d.awaitsGuests {
 		return
 	}
+
 	d.failed = d.explain(room, need)
 	// Use a goroutine, because this call may be running on the agent's loop.
 	go d.u.giveUp(d.id)
@@ -197,6 +201,7 @@ func (d *Demand) room() (n int) {
 			sites[p.Site] += d.fit(p)
 		}
 	}
+
 	for name, room := range sites {
 		if r := named(d.u.sites, name); r != nil {
 			if most := r.MaxWorkers(); most > 0 {
@@ -210,12 +215,11 @@ func (d *Demand) room() (n int) {
 
 // fit returns the number of workers that fit on a pilot when all its slots are free.
 func (d *Demand) fit(p wire.Peer) int {
-	if !d.needs.AllowsSite(p.Site) {
+	wrongPlatform := len(d.needs.Platforms) > 0 && !slices.Contains(d.needs.Platforms, p.Platform)
+	if !d.needs.AllowsSite(p.Site) || wrongPlatform || d.outlasts(p.Site) {
 		return 0
 	}
-	if len(d.needs.Platforms) > 0 && !slices.Contains(d.needs.Platforms, p.Platform) || d.outlasts(p.Site) {
-		return 0
-	}
+
 	per, ok := flood.NewSlots(p.Offer).PerWorker(&d.needs)
 	if !ok {
 		return 0
@@ -269,6 +273,7 @@ func (d *Demand) shortfall(p wire.Peer) string {
 	if d.fit(p) > 0 || !d.needs.AllowsSite(p.Site) {
 		return ""
 	}
+
 	has, needs := p.Offer, d.needs
 	if has.Slots == 0 {
 		return "" // the pilot joined only to report an error, such as a wrong GPU model

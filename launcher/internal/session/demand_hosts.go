@@ -32,10 +32,12 @@ func (d *Demand) Untried(tried map[string][]string, proven map[string]bool) (wai
 			wait = max(wait, untriedHostWait)
 		}
 	}
+
 	up := make(map[string]bool)
 	for id, p := range d.u.peers {
 		up[p.Site] = true
-		if !wire.IsGuest(p.Site) && d.excluded[id] == nil && d.fit(p) > 0 && !slices.Contains(tried[p.Site], p.Name) {
+		usable := !wire.IsGuest(p.Site) && d.excluded[id] == nil && d.fit(p) > 0
+		if usable && !slices.Contains(tried[p.Site], p.Name) {
 			expect(p.Site)
 		}
 	}

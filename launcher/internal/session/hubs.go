@@ -42,6 +42,7 @@ func (h Hubs) await(ctx context.Context, site string) (hub wire.NodeID, err erro
 				return p.ID, nil
 			}
 		}
+
 		if !backoff.Sleep(ctx, retryEvery) {
 			return hub, ctx.Err()
 		}
@@ -58,6 +59,7 @@ func (h Hubs) Download(ctx context.Context, url, sha256 string, begin func(site 
 	if !errors.Is(failed, software.ErrUnreachable) {
 		return file, failed
 	}
+
 	for _, s := range h.sites {
 		if CheckSource(h.sites, s.Name) != nil || ctx.Err() != nil {
 			continue

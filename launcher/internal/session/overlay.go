@@ -72,6 +72,7 @@ func (s *Session) saveOnRequest() {
 		case <-s.life.Done():
 			return
 		}
+
 		present := s.updateHistory()
 		if s.Supply.Over() {
 			continue // the session is about to end, and saves its network then
@@ -80,6 +81,7 @@ func (s *Session) saveOnRequest() {
 			s.askHubsForTraffic(present)
 			trafficDue = time.Now().Add(trafficInterval + time.Duration(len(present.Nodes))*trafficPerNode)
 		}
+
 		nodes := s.saveHistory()
 		backoff.Sleep(s.life, time.Duration(nodes)*savePausePerNode)
 	}
@@ -101,6 +103,7 @@ func (s *Session) updateHistory() core.Overview {
 func (s *Session) askHubsForTraffic(present core.Overview) {
 	ctx, cancel := context.WithTimeout(s.life, trafficTimeout)
 	defer cancel()
+
 	var asking sync.WaitGroup
 	for _, n := range present.Nodes {
 		if n.Role != wire.RoleHub || n.Lost {

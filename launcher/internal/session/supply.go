@@ -126,6 +126,7 @@ func (u *Supply) Workload() provision.Workload {
 			required = max(required, d.job.Walltime)
 		}
 	}
+
 	load := provision.Workload{
 		Jobs:         len(u.demands),
 		Cores:        u.minCores(),
@@ -154,10 +155,12 @@ func (u *Supply) full() bool {
 	if u.Over() {
 		return true
 	}
+
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	for _, d := range u.demands {
-		if !d.over && d.count(job.Running, job.Exited, job.Done) < d.job.Workers || d.lacksOwnPilot() {
+		lacksWorkers := !d.over && d.count(job.Running, job.Exited, job.Done) < d.job.Workers
+		if lacksWorkers || d.lacksOwnPilot() {
 			return false
 		}
 	}
@@ -309,12 +312,14 @@ func (u *Supply) peerUp(p wire.Peer) {
 	if p.Role != wire.RolePilot {
 		return
 	}
+
 	// Count the pilot before its site stops expecting it. Otherwise a job could be ended for lack of
 	// pilots between the two steps.
 	u.mu.Lock()
 	u.peers[p.ID] = p
 	u.remember(p, false)
 	u.mu.Unlock()
+
 	if r := u.site(p.Site); r != nil {
 		r.PilotUp(p)
 	}
@@ -326,12 +331,14 @@ func (u *Supply) peerDown(p wire.Peer, reason wire.Reason) {
 	if p.Role != wire.RolePilot {
 		return
 	}
+
 	u.mu.Lock()
 	delete(u.lifetimes, p.ID) // forget the pilot's end time first, or the site would request an extra replacement
 	u.mu.Unlock()
 	if r := u.site(p.Site); r != nil {
 		r.PilotDown(p, reason)
 	}
+
 	u.update(func() {
 		delete(u.peers, p.ID)
 		u.remember(p, reason.Code == wire.ReasonNoWork)
@@ -359,10 +366,12 @@ func (u *Supply) update(f func()) {
 	f()
 	close(u.changed)
 	u.changed = make(chan struct{})
+
 	waiting := func(d *Demand) bool { return d.opened && !d.over && d.failed == nil }
 	if u.undetected > 0 || !slices.ContainsFunc(u.demands, waiting) {
 		return
 	}
+
 	growing := slices.DeleteFunc(slices.Clone(u.sites), func(r source) bool { return !r.MayGrow() })
 	for _, d := range u.demands {
 		d.awaitsGuests = false
@@ -396,9 +405,13 @@ func (u *Supply) AwaitPilot(ctx context.Context, site string) (pilot wire.Peer, 
 				return p, true
 			}
 		}
-		if s := u.site(site); s != nil && !s.MayGrow() || u.Exhausted() != nil {
+
+		s := u.site(site)
+		siteExhausted := s != nil && !s.MayGrow()
+		if siteExhausted || u.Exhausted() != nil {
 			return pilot, false
 		}
+
 		select {
 		case <-changed:
 		case <-ctx.Done():

@@ -50,6 +50,7 @@ func (u *Supply) remember(p wire.Peer, idledOut bool) {
 	if !u.renews() || p.Offer.Slots == 0 {
 		return
 	}
+
 	h := u.seen[p.Site]
 	p.Offer.Busy = 0
 	alike := func(o wire.Peer) bool {
@@ -187,7 +188,10 @@ func (d *Demand) fitsAt(site string) (now, later bool) {
 	d.u.mu.Lock()
 	defer d.u.mu.Unlock()
 	for id, p := range d.u.peers {
-		now = now || p.Site == site && d.excluded[id] == nil && d.fit(p) > 0
+		if p.Site == site && d.excluded[id] == nil && d.fit(p) > 0 {
+			now = true
+			break
+		}
 	}
 	return now, d.mayFit(site)
 }

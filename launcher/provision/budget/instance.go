@@ -265,7 +265,10 @@ func (s *Planner) chooseHead() {
 
 	better := slices.ContainsFunc(s.orders, func(o *Order) bool { return !o.Spot && (o.awaited() || o.inUse()) })
 	hasPilot := func(in *Instance) bool { return in.state == serving || in.state == finishing }
-	if best != nil && (!best.Order.Spot || !better || s.has(hasPilot)) {
+	if best == nil {
+		return
+	}
+	if !best.Order.Spot || !better || s.has(hasPilot) {
 		s.head = best
 	}
 }

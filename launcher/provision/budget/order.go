@@ -116,8 +116,9 @@ func (s *Planner) explainNoOrder(d Demand, want, least int) error {
 		return s.explainQuota(d, least)
 	}
 	for _, site := range s.budget.sites {
+		unresolved := func(o *Order) bool { return !o.settled && !o.waiting && o.unseen() > 0 }
 		if site.has(func(in *Instance) bool { return in.state == ending }) ||
-			slices.ContainsFunc(site.orders, func(o *Order) bool { return !o.settled && !o.waiting && o.unseen() > 0 && !o.inUse() }) {
+			slices.ContainsFunc(site.orders, func(o *Order) bool { return unresolved(o) && !o.inUse() }) {
 			return nil // waiting may help, because some reserved money will be released
 		}
 	}
@@ -198,7 +199,8 @@ func (s *Planner) Unanswered(o *Order) { o.unanswered = true }
 // has failed, the provider has given a reason, and all instances that did start are listed.
 func (s *Planner) Explained(now time.Time, o *Order, p iaas.Progress) {
 	refused := p.Failed && p.Refusal.Cause != "" && len(o.instances) >= p.Started
-	if o.unseen() == 0 || o.explained || o.waiting && !refused {
+	keepsWaiting := o.waiting && !refused
+	if o.unseen() == 0 || o.explained || keepsWaiting {
 		return
 	}
 	// The remaining instances may still start, so their money remains reserved.

@@ -98,6 +98,7 @@ func (c *BridgeConn) Failure() error {
 	if c.status <= 0 {
 		return nil
 	}
+
 	select {
 	case text := <-c.stderr:
 		return fmt.Errorf("the relay command exited with status %d: %q", c.status, strings.TrimSpace(text))

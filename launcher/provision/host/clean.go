@@ -37,12 +37,14 @@ func (h *Host) cleanBase(ctx context.Context, base string, session wire.SessionI
 	if err != nil {
 		return nil, gat.SiteErrorf(h.Name, "clean up: %w", err)
 	}
+
 	var left []string
 	for line := range strings.Lines(string(out)) {
 		if text, ok := strings.CutPrefix(strings.TrimSpace(line), "left "); ok {
 			left = append(left, h.Name+": "+text)
 		}
 	}
+
 	if !strings.Contains(string(out), "end\n") {
 		return left, gat.SiteErrorf(h.Name, "clean up: unexpected output %q", firstLine(out))
 	}
@@ -59,6 +61,7 @@ func (h *Host) find(ctx context.Context, session wire.SessionID) ([]string, erro
 	if !strings.HasSuffix(string(out), "end\n") {
 		return nil, gat.SiteErrorf(h.Name, "search for the run's directory: unexpected output %q", firstLine(out))
 	}
+
 	var bases []string
 	for line := range strings.Lines(string(out)) {
 		if base, ok := strings.CutPrefix(strings.TrimSuffix(line, "\n"), "base "); ok && path.IsAbs(base) {

@@ -106,6 +106,7 @@ func (h *Host) Script(ctx context.Context, text string, stdin io.Reader, args ..
 	defer p.Close()
 	noteScriptProgress(ctx)
 	result, err := gat.Collect(ctx, watchedProcess{p, &countingReader{p.Stderr(), func(int) { noteScriptProgress(ctx) }}}, stdin, maxAnswer, maxAnswer)
+
 	switch {
 	case err != nil:
 		return result.Stdout, err

@@ -89,6 +89,7 @@ func (in *Installer) Probe(ctx context.Context, h *Host, scratch string) error {
 	if err != nil {
 		return err
 	}
+
 	digests := make(map[string]string)
 	if b := in.readyBinary(ctx, UsualPlatform); b != nil {
 		digests[UsualPlatform] = b.Digest
@@ -96,6 +97,7 @@ func (in *Installer) Probe(ctx context.Context, h *Host, scratch string) error {
 	if err := in.cfg.Retry(ctx, h, "probing "+h.Name, func() error { return h.Probe(ctx, in.cfg.Session, in.cfg.Lease, digests) }); err != nil {
 		return err
 	}
+
 	in.cfg.Progress.Answered(h.Platform)
 	if err := in.cfg.Ledger.Confirm(seq, func(w *record.Details) { w.Path = h.SessionDir(in.cfg.Session) }); err != nil {
 		return err

@@ -40,6 +40,7 @@ func (h *Host) Probe(ctx context.Context, session wire.SessionID, lease time.Dur
 	for platform, digest := range digests {
 		args = append(args, platform+"="+digest)
 	}
+
 	f, err := h.runProbe(ctx, args...)
 	if err != nil {
 		return err

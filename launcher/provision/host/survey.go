@@ -134,6 +134,7 @@ func (s *Survey) lacks(digits string) error {
 		if more < 0 || less {
 			continue
 		}
+
 		missing := s.paths[more]
 		if other.digits[more] == hasDirectory {
 			missing = path.Dir(missing)

@@ -30,9 +30,11 @@ func (s *Survey) Expect(site *sites.Site) {
 // the compute nodes of its cluster.
 func (in *Installer) HasPaths(ctx context.Context, h *Host) error {
 	paths := in.cfg.Survey.Paths()
-	if len(paths) == 0 || h.Behind == "" && len(in.cfg.Site.Hosts) > 0 {
+	isLoginHost := h.Behind == "" && len(in.cfg.Site.Hosts) > 0
+	if len(paths) == 0 || isLoginHost {
 		return nil
 	}
+
 	checkCtx, cancel := context.WithTimeout(ctx, pathsTimeout)
 	defer cancel()
 	digits, err := h.Script(checkCtx, SurveyScript, nil, paths...)

@@ -41,6 +41,7 @@ func (x installation) upload(ctx context.Context, compress bool, sent func(int))
 		return err
 	}
 	defer file.Close()
+
 	data, size, mode := io.Reader(file), x.binary.Size, "raw"
 	if compress {
 		packed, err := x.binary.Gzip()
@@ -49,6 +50,7 @@ func (x installation) upload(ctx context.Context, compress bool, sent func(int))
 		}
 		data, size, mode = bytes.NewReader(packed), int64(len(packed)), "gzip"
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, uploadTimeout)
 	defer cancel()
 	step := progress.Start(ctx, "uploading the pilot to "+x.host.Name, size)
@@ -63,6 +65,7 @@ func (x installation) install(ctx context.Context, mode string, stdin io.Reader)
 	if x.keep {
 		dir, name = h.Base, "pilot-"+x.binary.Digest
 	}
+
 	out, err := h.Script(ctx, UploadScript, stdin,
 		dir, name, mode, strconv.FormatInt(x.binary.Size, 10), h.SessionDir(x.session), seconds(x.lease), h.Beside)
 	if err != nil {
@@ -71,6 +74,7 @@ func (x installation) install(ctx context.Context, mode string, stdin io.Reader)
 	if strings.TrimSpace(string(out)) != "ok" {
 		return gat.SiteErrorf(h.Name, "upload the pilot: unexpected output %q", firstLine(out))
 	}
+
 	h.Binary = path.Join(dir, name)
 	return nil
 }

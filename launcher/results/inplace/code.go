@@ -105,7 +105,8 @@ func (r *Run) isCode(f *result) bool {
 	isMarker := f.info.Size() == 0 && f.old == nil && !isHidden(filepath.Dir(f.path), root)
 
 	for _, name := range []string{f.path, f.named} {
-		if isCodePath(name, root) || isHidden(name, root) && !isMarker || r.Loaded.has(name) {
+		hidden := isHidden(name, root) && !isMarker
+		if isCodePath(name, root) || hidden || r.Loaded.has(name) {
 			return true
 		}
 	}

@@ -49,7 +49,10 @@ func (r *Run) wasSent(path string) bool {
 func (r *Run) received(dir, path string) bool {
 	sent := func(path string) bool {
 		own := r.Each[dir]
-		return r.wasSent(path) || own != "" && (disk.IsInside(own, path) || disk.IsInside(path, own))
+		if r.wasSent(path) {
+			return true
+		}
+		return own != "" && (disk.IsInside(own, path) || disk.IsInside(path, own))
 	}
 	if sent(path) {
 		return true

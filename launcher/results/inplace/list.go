@@ -53,7 +53,10 @@ type listedChange struct {
 
 // removes reports whether the existing file or directory is to be removed.
 func (f *result) removes() bool {
-	return len(f.removers) > 0 && f.old != nil && (f.info == nil || f.info.IsDir() != f.old.IsDir())
+	if len(f.removers) == 0 || f.old == nil {
+		return false
+	}
+	return f.info == nil || f.info.IsDir() != f.old.IsDir()
 }
 
 // isFile reports whether the result is a regular file or a symbolic link.
@@ -237,7 +240,8 @@ func (p *putter) readChanges(dir string) (removed map[string]bool, err error) {
 		switch {
 		case !c.Removed:
 			isInput := isDir(f.path) && p.received(dir, f.path) && p.isWanted(f)
-			if why == "" && !hasMode[f.path] && (isResult || isInput) {
+			counts := isResult || isInput
+			if why == "" && !hasMode[f.path] && counts {
 				hasMode[f.path] = true
 				f = p.add(f)
 				f.modes = append(f.modes, c.Mode)
@@ -362,7 +366,8 @@ func (p *putter) agree(f *result) bool {
 // changed it. No file gains a permission that the umask forbids. A result from another machine cannot let
 // more users read or write an existing file.
 func (p *putter) chooseMode(f *result) {
-	exists := f.old != nil && !isLink(f.old) && (f.info == nil || f.old.Mode().Type() == f.info.Mode().Type())
+	hasOld := f.old != nil && !isLink(f.old)
+	exists := hasOld && (f.info == nil || f.old.Mode().Type() == f.info.Mode().Type())
 	switch {
 	case len(f.modes) > 0 && exists:
 		allowed := p.mask
@@ -412,7 +417,10 @@ func (p *putter) checkCode(list []*result) {
 			f.code = p.affectsTools(f.path)
 		}
 
-		if !f.code || p.Watched || p.isTrusted(f) || accepted.Match(f.name) {
+		if !f.code {
+			continue
+		}
+		if p.Watched || p.isTrusted(f) || accepted.Match(f.name) {
 			continue
 		}
 		f.skipped = true
@@ -436,7 +444,8 @@ func isDatabase(file string) bool {
 // journal that is replayed over another version of its database undoes changes, or damages it.
 func (p *putter) checkDatabases(list []*result) {
 	for _, db := range list {
-		if !db.isFile() || db.equal || db.skipped || db.conflicts() {
+		isChanged := db.isFile() && !db.equal
+		if !isChanged || db.skipped || db.conflicts() {
 			continue
 		}
 		for _, ending := range journalSuffixes {
@@ -457,7 +466,10 @@ func (p *putter) checkDatabases(list []*result) {
 
 	for _, j := range list {
 		i := slices.IndexFunc(journalSuffixes, func(ending string) bool { return strings.HasSuffix(j.path, ending) })
-		if i < 0 || j.skipped || !j.isFile() && !j.removes() {
+		if i < 0 || j.skipped {
+			continue
+		}
+		if !j.isFile() && !j.removes() {
 			continue
 		}
 		path := strings.TrimSuffix(j.path, journalSuffixes[i])

@@ -78,7 +78,8 @@ func (v *Preview) Show(dir string, names []string) {
 
 		f.info, err = os.Lstat(from)
 		usable := err == nil && s.dir != "" && f.info.Mode().IsRegular()
-		if !usable || p.guard.refuses(f, f.named, from) != "" || p.isCode(f) || isHidden(f.path, p.Layout.Root) {
+		allowed := usable && p.guard.refuses(f, f.named, from) == ""
+		if !allowed || p.isCode(f) || isHidden(f.path, p.Layout.Root) {
 			v.hide(f.path, s)
 		} else if v.show(p, f, s, name) == nil {
 			s.info, _ = os.Lstat(f.path)

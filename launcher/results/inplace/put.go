@@ -128,11 +128,15 @@ func (p *putter) makeRoom(list []*result) bool {
 		if f.old != nil && !f.edited {
 			p.unedited[f.path] = f.old
 		}
-		if f.removes() && (f.info != nil || f.isJournal || p.cleared[filepath.Dir(f.path)]) {
+		if !f.removes() {
+			continue
+		}
+		if f.info != nil || f.isJournal || p.cleared[filepath.Dir(f.path)] {
 			p.cleared[f.path] = true
 			inTheWay = append(inTheWay, f)
 		}
 	}
+
 	for _, f := range slices.Backward(inTheWay) {
 		p.remove(f) //nolint:errcheck // the next listing finds the paths that remain
 	}
@@ -485,7 +489,8 @@ func (p *putter) write(f *result, part string) (err error) {
 		return err
 	}
 
-	if names > 1 && anchor == "" && !f.equal && !isLink(f.info) {
+	needsAnchor := names > 1 && anchor == ""
+	if needsAnchor && !f.equal && !isLink(f.info) {
 		p.anchors[id] = f.path
 	}
 	p.dirty = append(p.dirty, f.path)

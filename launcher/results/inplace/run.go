@@ -127,7 +127,8 @@ func (r *Run) trustsAll() bool { return r.AllLocal || r.Watched }
 func (r *Run) StartsNow() error {
 	first, err := r.fileSystemTime()
 	now := first
-	for end := time.Now().Add(maxTickWait); err == nil && now.Nanosecond() == 0 && now.Equal(first) && time.Now().Before(end); {
+	sameSecond := func() bool { return now.Nanosecond() == 0 && now.Equal(first) }
+	for end := time.Now().Add(maxTickWait); err == nil && sameSecond() && time.Now().Before(end); {
 		time.Sleep(tickPollInterval) //nolint:forbidigo // the clock may be a server's, so it can only be polled
 		now, err = r.fileSystemTime()
 	}

@@ -56,7 +56,11 @@ func Names() []string { return slices.Sorted(maps.Keys(commands)) }
 // IsCommand reports whether a binary that was started under the name argv0 should call [Main]. Inside a job
 // script, package batchjob implements the commands instead.
 func IsCommand(argv0 string) bool {
-	return commands[filepath.Base(argv0)] != nil && (os.Getenv(slurm.Variable) != "" && !batchjob.Inside() || !batchjob.IsCommand(argv0))
+	if commands[filepath.Base(argv0)] == nil {
+		return false
+	}
+	usesQueue := os.Getenv(slurm.Variable) != "" && !batchjob.Inside()
+	return usesQueue || !batchjob.IsCommand(argv0)
 }
 
 // NeedsNoQueue reports whether the named command works without a current queue. Such a command uses only

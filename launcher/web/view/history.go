@@ -163,7 +163,8 @@ func (p *pilot) died() bool { return slices.Contains(deaths, p.Code) }
 
 func (h *history) addWorker(at float64, d record.WorkerChanged) {
 	w := h.running[d.Rank]
-	if w != nil && (d.Attempt > w.attempt || d.Attempt == w.attempt && d.State.Ended()) {
+	endsAttempt := func(attempt int) bool { return d.Attempt > attempt || d.Attempt == attempt && d.State.Ended() }
+	if w != nil && endsAttempt(w.attempt) {
 		w.to = at
 		delete(h.running, d.Rank)
 		h.addLastAttempt(w, d)

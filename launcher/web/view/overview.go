@@ -106,7 +106,8 @@ func (r *Run) Overview(limit int) Overview {
 
 	incomplete := o.Sweep && o.Done < o.Total && r.tableErr == nil
 	finished := !r.info.Running && !resumable && r.laterRun == ""
-	o.CanRerun = incomplete && finished && (o.Out != "" || status.NotStarted)
+	hasOut := o.Out != "" || status.NotStarted
+	o.CanRerun = incomplete && finished && hasOut
 
 	if !r.complete {
 		o.Loading = new(round(float64(r.tail.Offset) / float64(max(1, r.tail.Size))))

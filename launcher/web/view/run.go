@@ -336,7 +336,8 @@ func (r *Run) cutOff() bool { return r.complete && !r.info.Running && r.tail.Off
 
 // readMissingTasks copies the tasks that the events do not describe from tasks.csv.
 func (r *Run) readMissingTasks() {
-	repair := !r.info.Running && (r.damaged() || !r.info.Ended) && r.repaired != r.stamp
+	abandoned := !r.info.Running && (r.damaged() || !r.info.Ended)
+	repair := abandoned && r.repaired != r.stamp
 	hasWork := r.lacksDone || repair
 	if !r.isSweep() || r.tableErr != nil || !hasWork {
 		return

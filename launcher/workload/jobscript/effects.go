@@ -61,6 +61,7 @@ func set[T any](r *reader, to *T, f form[T], value, what, flag string) bool {
 		r.record(Ignored, "overridden by --"+flag)
 		return false
 	}
+
 	v, ok := f.parse(value)
 	if !ok {
 		why := cmp.Or(placeholderWarning(value), "expected "+f.expected)
@@ -71,6 +72,7 @@ func set[T any](r *reader, to *T, f form[T], value, what, flag string) bool {
 		}
 		return false
 	}
+
 	*to = v
 	r.apply(what, "%s: %s", what, f.show(v)).flag = flag
 	return true

@@ -108,6 +108,7 @@ func lsfResources(r *reader, value string) {
 	if sections == nil {
 		r.addName(gat.ConstraintName, value)
 	}
+
 	for _, s := range sections {
 		if s[1] != "rusage" && s[1] != "span" {
 			r.text = "-R " + s[0]
@@ -142,6 +143,7 @@ func lsfGPUs(r *reader, value string) {
 		name, value, _ := strings.Cut(field, "=")
 		fields[name] = value
 	}
+
 	number, per, _ := strings.Cut(cmp.Or(fields["num"], "1"), "/")
 	to := &r.GPUs
 	if per == "task" {

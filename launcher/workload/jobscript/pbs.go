@@ -125,10 +125,13 @@ func (r *reader) pbsChunks(option, value string) {
 
 	parts := strings.Split(value, ":")
 	r.hosts, r.text = 1, option+parts[0]
-	if _, err := strconv.Atoi(parts[0]); err == nil || placeholderWarning(parts[0]) != "" && !strings.Contains(parts[0], "=") {
+	_, err := strconv.Atoi(parts[0])
+	isResource := strings.Contains(parts[0], "=")
+	isCount := err == nil || !isResource && placeholderWarning(parts[0]) != ""
+	if isCount {
 		hosts(r, parts[0])
 		parts = parts[1:]
-	} else if !strings.Contains(parts[0], "=") {
+	} else if !isResource {
 		r.setName(gat.NodeName, parts[0])
 		parts = parts[1:]
 	}

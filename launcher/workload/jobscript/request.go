@@ -100,6 +100,7 @@ func (r *reader) divide() {
 	if hosts < 2 {
 		return
 	}
+
 	r.Hosts = hosts
 	each := func(all int) int { return (all + hosts - 1) / hosts }
 	if r.scheduler != wire.PBS { // the counts of PBS are already per chunk

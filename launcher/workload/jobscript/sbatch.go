@@ -20,6 +20,7 @@ func Sbatch(text string, options []getopt.Option) (s *Script, queue map[string]s
 	for name := range strings.FieldsSeq(queueOptions) {
 		r.handlers[name] = func(_ *reader, value string) { queue[name] = value }
 	}
+
 	readLines(text, Flags{}, r)
 	r.line, r.rest = 0, nil
 	for _, o := range options {

@@ -157,6 +157,7 @@ func (s *Script) Warnings(file string) []string {
 		}
 		lines[d.Warning] = slices.Compact(append(lines[d.Warning], strconv.Itoa(d.Line)))
 	}
+
 	for i, text := range texts {
 		texts[i] = fmt.Sprintf("%s, %s %s: %s", file, format.Plural(len(lines[text]), "line"), format.Shortened(strings.Join(lines[text], ", "), 80), text)
 	}

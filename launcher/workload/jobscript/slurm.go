@@ -155,12 +155,14 @@ func slurmSignal(r *reader, value string) {
 	if !ok {
 		to, rest = "", value
 	}
+
 	name, before, _ := strings.Cut(rest, "@")
 	n, err := strconv.ParseUint(cmp.Or(before, "60"), 10, 16)
 	if err != nil {
 		r.refuse("expected at most 65535 seconds after the @")
 		return
 	}
+
 	if set(r, &r.Warning.Signal, signal, name, keyWarning, "") {
 		r.Warning.Before, r.Warning.Shell = time.Duration(n)*time.Second, strings.ContainsAny(to, "Bb")
 		r.last().Meaning += ", " + strconv.Itoa(int(n)) + " s before the wall time of the job or of its pilot ends (stop_before)"

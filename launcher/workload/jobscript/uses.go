@@ -29,6 +29,7 @@ type Used struct {
 func Uses(text, dir string, shell bool, getenv func(string) string) Used {
 	u := &usage{dir: path.Clean(dir), values: make(map[string]string), getenv: getenv}
 	u.add(u.dir)
+
 	var file *syntax.File
 	var err error
 	if shell {
@@ -39,6 +40,7 @@ func Uses(text, dir string, shell bool, getenv func(string) string) Used {
 	} else {
 		u.guess(text)
 	}
+
 	slices.Sort(u.Reads)
 	slices.Sort(u.Variables)
 	return Used{slices.Compact(u.Reads), u.Writes, slices.Compact(u.Variables)}
@@ -119,6 +121,7 @@ func (u *usage) call(args []*syntax.Word) {
 	if len(args) == 0 {
 		return
 	}
+
 	switch name := u.expand(args[0].Parts); {
 	case name == "cd" && len(args) == 2:
 		if dir, ok := u.resolve(u.expand(args[1].Parts)); ok {
@@ -182,11 +185,14 @@ func (u *usage) resolve(word string) (string, bool) {
 	if rest, ok := strings.CutPrefix(word, submitDir); ok {
 		dir, word = ".", "./"+rest
 	}
+
 	first, rest, _ := strings.Cut(path.Clean(word), "/")
 	for first == ".." && rest != "" {
 		first, rest, _ = strings.Cut(rest, "/")
 	}
-	if word == "" || strings.Trim(first, "*") == "" || strings.ContainsAny(word[:1], "-~") || strings.Contains(word, submitDir) {
+
+	isUnknown := word == "" || strings.Trim(first, "*") == ""
+	if isUnknown || strings.ContainsAny(word[:1], "-~") || strings.Contains(word, submitDir) {
 		return "", false
 	}
 	return path.Join(dir, word), true
@@ -233,7 +239,8 @@ func (u *usage) output(p *syntax.CmdSubst) string {
 func (u *usage) value(p *syntax.ParamExp) string {
 	withDefault := p.Exp != nil && p.Exp.Word != nil && strings.ContainsAny(p.Exp.Op.String(), "-=")
 	isModified := p.Length || p.Index != nil || p.Slice != nil || p.Repl != nil
-	if p.Param == nil || isModified || p.Exp != nil && !withDefault {
+	otherOperator := p.Exp != nil && !withDefault
+	if p.Param == nil || isModified || otherOperator {
 		return "*"
 	}
 

@@ -69,10 +69,12 @@ func parseClock(s string, units ...time.Duration) (time.Duration, bool) {
 	if slices.Contains([]string{"UNLIMITED", "INFINITE", "INFINITY", "-1"}, strings.ToUpper(s)) {
 		return 0, true
 	}
+
 	parts := strings.Split(s, ":")
 	if s == "" || len(parts) > len(units) {
 		return 0, false
 	}
+
 	total := 0.0
 	for i, part := range parts {
 		n, err := strconv.ParseUint("0"+part, 10, 63)
@@ -81,6 +83,7 @@ func parseClock(s string, units ...time.Duration) (time.Duration, bool) {
 		}
 		total += float64(n) * float64(units[len(parts)-1-i])
 	}
+
 	if total > float64(wire.MaxTime-day) {
 		return 0, true
 	}

@@ -67,9 +67,13 @@ func (x *inspector) companions(file string) (list []string) {
 
 		other := filepath.Join(dir, name)
 		info, err := os.Stat(other)
-		if err != nil || !info.Mode().IsRegular() || (limited && info.Size() > maxCompanion) {
+		if err != nil || !info.Mode().IsRegular() {
 			continue
 		}
+		if limited && info.Size() > maxCompanion {
+			continue
+		}
+
 		isForbidden := isPrivate(dir, fs.FileInfoToDirEntry(info)) || x.linksToRestricted(other) || x.untrusted.Leaves(other)
 		if !isForbidden && canRead(other) {
 			list = append(list, other)

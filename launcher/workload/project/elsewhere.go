@@ -32,7 +32,8 @@ func (a *Args) newOrHostPath(word, at string) string {
 		matched, _ := path.Match(pattern, word) // a malformed pattern matches only itself
 		return matched || pattern == word
 	})
-	if !a.remote || isWritten || !isBelowBase || !path.IsAbs(typed.Rest()) {
+	isHostPath := isBelowBase && path.IsAbs(typed.Rest())
+	if !a.remote || isWritten || !isHostPath {
 		return mark(at)
 	}
 	return typed.Arg()

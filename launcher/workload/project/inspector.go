@@ -115,7 +115,7 @@ func (x *inspector) linksOutOf(dir string) (files, others []string) {
 		info, err := os.Stat(target)
 		switch {
 		case err != nil || in(dir, target):
-		case info.Mode().IsRegular() && !isSystem(target) && !x.isRestricted(target) && x.untrusted.Allows(target):
+		case info.Mode().IsRegular() && x.maySend(target):
 			files = append(files, slashed(dir, file))
 		default:
 			others = append(others, slashed(dir, file))
@@ -123,6 +123,11 @@ func (x *inspector) linksOutOf(dir string) (files, others []string) {
 		return nil
 	})
 	return files, others
+}
+
+// maySend reports whether the target of a link that leads out of a directory may be sent.
+func (x *inspector) maySend(target string) bool {
+	return !isSystem(target) && !x.isRestricted(target) && x.untrusted.Allows(target)
 }
 
 // matches returns the files that match a relative pattern, except system files. A private file matches

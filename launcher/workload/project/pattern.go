@@ -62,7 +62,8 @@ func matches(dir, pattern string) []string {
 			if err != nil || isPrivate(filepath.Dir(file), fs.FileInfoToDirEntry(info)) {
 				return true
 			}
-			if at == name && info.IsDir() && !isSystem(dir) && isShared(file) {
+			matchedDir := at == name && info.IsDir()
+			if matchedDir && !isSystem(dir) && isShared(file) {
 				return true
 			}
 		}

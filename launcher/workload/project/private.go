@@ -52,12 +52,15 @@ var (
 
 // isKey reports whether a file is a private key.
 func isKey(dir, name string) bool {
-	switch ext := filepath.Ext(name); {
+	ext := filepath.Ext(name)
+	isSSHIdentity := ext == "" && strings.HasPrefix(name, "id_")
+	switch {
 	case ext == ".ppk" || ext == ".p12" || ext == ".pfx":
 		return true
-	case ext != ".pem" && ext != ".key" && (ext != "" || !strings.HasPrefix(name, "id_")):
+	case ext != ".pem" && ext != ".key" && !isSSHIdentity:
 		return false
 	}
+
 	f, err := os.Open(filepath.Join(dir, name))
 	if err != nil {
 		return false

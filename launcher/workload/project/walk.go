@@ -80,7 +80,8 @@ func (w *walker) walk(dir, at string, list []fs.DirEntry, in rule, r *rules) err
 		}
 	}
 
-	if at != "" && in != sendAll && (has(list, gitRules) || has(list, ownRules)) {
+	followsRules := at != "" && in != sendAll
+	if followsRules && (has(list, gitRules) || has(list, ownRules)) {
 		r.enter(dir, at)
 	}
 	if has(list, ownRules) {

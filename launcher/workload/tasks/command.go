@@ -77,12 +77,14 @@ func (s *Sweep) parts(word string) (list []part) {
 		if p == noPlaceholder {
 			continue
 		}
+
 		if at[0] > from {
 			list = append(list, part{word[from:at[0]], noPlaceholder})
 		}
 		list = append(list, part{placeholder: p})
 		from = at[1]
 	}
+
 	if from < len(word) || len(list) == 0 {
 		list = append(list, part{word[from:], noPlaceholder})
 	}

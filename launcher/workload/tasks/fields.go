@@ -36,10 +36,12 @@ func Fields(result string) []Field {
 	if p.peek() != '{' {
 		return nil
 	}
+
 	p.fields = make([]Field, 0, min(strings.Count(result, ":"), MaxKeys))
 	if !p.object("", true, 0) {
 		return nil
 	}
+
 	p.peek()
 	if p.at < len(p.text) {
 		return nil
@@ -64,12 +66,15 @@ type parser struct {
 // peek skips white space and returns the next byte, or 0 at the end of the text.
 func (p *parser) peek() byte {
 	for ; p.at < len(p.text); p.at++ {
-		if c := p.text[p.at]; c != ' ' && c != '\t' && c != '\n' && c != '\r' {
+		if c := p.text[p.at]; !isSpace(c) {
 			return c
 		}
 	}
 	return 0
 }
+
+// isSpace reports whether c is white space in JSON.
+func isSpace(c byte) bool { return c == ' ' || c == '\t' || c == '\n' || c == '\r' }
 
 // accept skips white space, and then c if that is the next byte.
 func (p *parser) accept(c byte) bool {
@@ -86,6 +91,7 @@ func (p *parser) object(prefix string, keep bool, depth int) bool {
 	if p.accept('}') {
 		return true
 	}
+
 	for {
 		key, ok := p.string()
 		if !ok || !p.accept(':') || !p.value(prefix+key, keep, depth+1) {
@@ -151,6 +157,7 @@ func (p *parser) string() (string, bool) {
 	if !p.accept('"') {
 		return "", false
 	}
+
 	start := p.at
 	escaped := false
 	for ; p.at < len(p.text) && p.text[p.at] >= ' '; p.at++ {

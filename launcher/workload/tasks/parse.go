@@ -163,8 +163,11 @@ func (s *Sweep) array(text string) error {
 
 // pad records how many digits the newest number was written with; 0 means no leading zeros.
 func (s *Sweep) pad(width int) {
-	last := len(s.Widths) - 1
-	if last < 0 && width > 0 || last >= 0 && s.Widths[last].Digits != width {
+	previous := 0
+	if n := len(s.Widths); n > 0 {
+		previous = s.Widths[n-1].Digits
+	}
+	if width != previous {
 		s.Widths = append(s.Widths, Width{From: len(s.Numbers) - 1, Digits: width})
 	}
 }
@@ -258,6 +261,7 @@ func Ranges(numbers []int) string {
 		for n < len(numbers) && numbers[n] == numbers[0]+n {
 			n++
 		}
+
 		part := strconv.Itoa(numbers[0])
 		if n > 1 {
 			part += "-" + strconv.Itoa(numbers[n-1])

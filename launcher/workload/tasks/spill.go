@@ -48,6 +48,7 @@ func (s *spill) add(text string) int64 {
 	if s.file == nil || s.full {
 		return -1
 	}
+
 	if len(s.pending) >= spillBuffer {
 		if _, err := s.file.WriteAt(s.pending, s.size); err != nil {
 			s.full = true
@@ -56,6 +57,7 @@ func (s *spill) add(text string) int64 {
 		s.size += int64(len(s.pending))
 		s.pending = s.pending[:0]
 	}
+
 	offset := s.size + int64(len(s.pending))
 	s.pending = append(s.pending, text...)
 	return offset
@@ -66,6 +68,7 @@ func (s *spill) get(offset, length int64) string {
 	if offset >= s.size {
 		return string(s.pending[offset-s.size:][:length])
 	}
+
 	page := &s.cache[offset/cachePageSize%cachePages]
 	start, end := offset-offset%cachePageSize, offset+length
 	if page.offset != start || start+int64(len(page.data)) < end {

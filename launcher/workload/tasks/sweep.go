@@ -58,6 +58,7 @@ func (n *Numbers) UnmarshalJSON(data []byte) error {
 	if !bytes.HasPrefix(data, []byte("{")) {
 		return json.Unmarshal(data, (*[]int)(n))
 	}
+
 	var r numberRange
 	if err := json.Unmarshal(data, &r); err != nil {
 		return err
@@ -65,6 +66,7 @@ func (n *Numbers) UnmarshalJSON(data []byte) error {
 	if r.Count < 1 || r.Count > maxTasks {
 		return fmt.Errorf("invalid sweep with %d tasks", r.Count)
 	}
+
 	*n = make(Numbers, r.Count)
 	for i := range *n {
 		(*n)[i] = r.First + i
@@ -131,11 +133,13 @@ func (s *Sweep) Indexer() func(number int) int {
 	if len(s.Numbers) == 0 {
 		return s.Index
 	}
+
 	var indices map[int]int // only needed if the numbers are not consecutive
 	return func(number int) int {
 		if i := number - s.Numbers[0]; i >= 0 && i < len(s.Numbers) && s.Numbers[i] == number {
 			return i
 		}
+
 		if indices == nil {
 			indices = make(map[int]int, len(s.Numbers))
 			for i, n := range s.Numbers {

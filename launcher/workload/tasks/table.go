@@ -137,8 +137,12 @@ func (t *Table) Keys() (keys []string, omitted bool) {
 func (t *Table) appendHead(b []byte, keys []string) []byte {
 	head := t.head()
 	for _, key := range keys {
+		isTaken := func(name string) bool {
+			return slices.Contains(head, name) || name != key && slices.Contains(keys, name)
+		}
+
 		name := key
-		for name == "" || slices.Contains(head, name) || name != key && slices.Contains(keys, name) {
+		for name == "" || isTaken(name) {
 			name = "result." + name
 		}
 		head = append(head, name)
@@ -282,6 +286,7 @@ func (c *completeLines) Read(p []byte) (int, error) {
 		}
 		c.complete = bytes.LastIndexByte(c.buf.Bytes(), '\n') + 1
 	}
+
 	n := copy(p, c.buf.Next(min(len(p), c.complete)))
 	c.complete -= n
 	return n, nil
@@ -300,11 +305,15 @@ func LastLine(text []byte) string {
 	if bytes.IndexByte(line, '\x1b') >= 0 {
 		line = []byte(colourCode.ReplaceAllString(string(line), ""))
 	}
-	if len(line) > MaxObject || len(line) > maxResult && Fields(string(line)) == nil {
+
+	tooLong := len(line) > MaxObject || len(line) > maxResult && Fields(string(line)) == nil
+	if tooLong {
 		line = line[:maxResult]
 	}
+
 	return strings.Map(func(r rune) rune {
-		if r < ' ' && r != '\t' || r == 0x7f {
+		isControl := r < ' ' || r == 0x7f
+		if isControl && r != '\t' {
 			return -1
 		}
 		return r

@@ -177,6 +177,7 @@ func splitList(text string) ([]string, error) {
 	unmatched := func(c byte) error {
 		return hint.Errorf(fmt.Errorf("%s has an unmatched %c", text, c), quoteHint)
 	}
+	startsValue := func(i int) bool { return i == 0 || strings.IndexByte(" ,=:"+openers, text[i-1]) >= 0 }
 
 	var parts []string
 	var part strings.Builder
@@ -189,8 +190,7 @@ func splitList(text string) ([]string, error) {
 			if text[i] == ',' && len(open) == 0 {
 				from = i
 			}
-		case (c == '"' || c == '\'') && (i == 0 || strings.IndexByte(" ,=:"+openers, text[i-1]) >= 0):
-			// A quote that opens a value, not an apostrophe as in it's.
+		case (c == '"' || c == '\'') && startsValue(i): // not an apostrophe as in it's
 			i = closingQuote(text, i)
 			if i < 0 {
 				return nil, unmatched(c)
@@ -236,6 +236,7 @@ func (l list) checkOverlap() error {
 	if len(l) < 2 {
 		return nil
 	}
+
 	seen := make(map[string]string)
 	for _, one := range l {
 		if !one.isRange {
@@ -258,6 +259,7 @@ func lines(name string, data []byte) (list, error) {
 	if i := bytes.IndexByte(data, 0); i >= 0 {
 		return nil, fmt.Errorf("%s is not a text file: it has a NUL byte at offset %d", name, i)
 	}
+
 	var l list
 	for line := range bytes.Lines(data) {
 		line = bytes.TrimRight(line, "\r\n")
@@ -265,6 +267,7 @@ func lines(name string, data []byte) (list, error) {
 			l = append(l, item{text: string(line)})
 		}
 	}
+
 	if len(l) == 0 {
 		return nil, fmt.Errorf("%s contains no values", name)
 	}

@@ -289,7 +289,8 @@ func (w *World) Kill(share float64) {
 func (w *World) replaceHubs() {
 	w.hubs = slices.DeleteFunc(w.hubs, func(h *node) bool { return !h.alive })
 	for _, n := range w.nodes {
-		if len(w.hubs) < 2 && n.alive && !n.hidden && !n.hub {
+		eligible := n.alive && !n.hidden && !n.hub
+		if len(w.hubs) < 2 && eligible {
 			n.hub = true
 			w.hubs = append(w.hubs, n)
 		}

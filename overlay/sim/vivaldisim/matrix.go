@@ -62,7 +62,8 @@ func Read(r io.Reader, unit time.Duration) (Matrix, error) {
 		for j := range i {
 			a, b := rows[i][j], rows[j][i]
 			mean := (a + b) / 2 * float64(unit)
-			if a > 0 && b > 0 && mean >= 1 && mean < math.MaxInt64 {
+			measured := a > 0 && b > 0
+			if measured && mean >= 1 && mean < math.MaxInt64 {
 				m[i][j] = time.Duration(mean)
 				m[j][i] = m[i][j]
 			}

@@ -88,8 +88,13 @@ func (n *Network) deliver(p packet) {
 	}
 
 	for _, inner := range n.below {
-		translates := inner.router.Mapping != None
-		if translates && inner.router.Addr == p.dst.Addr() || !translates && inner.prefix.Contains(p.dst.Addr()) {
+		var accepts bool
+		if inner.router.Mapping == None {
+			accepts = inner.prefix.Contains(p.dst.Addr())
+		} else {
+			accepts = inner.router.Addr == p.dst.Addr()
+		}
+		if accepts {
 			inner.enter(p)
 			return
 		}

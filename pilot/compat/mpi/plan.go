@@ -140,7 +140,8 @@ func (p *Plan) WriteHosts(path string, ranks []int) ([]string, error) {
 // Warnings returns warnings about a placement that makes the ranks slower than necessary.
 func (p *Plan) Warnings() []string {
 	for i, w := range p.Workers {
-		if i > 0 && w.Daemon == w.Rank && w.Name == p.Workers[i-1].Name && strings.HasPrefix(w.MPI.Version, "Open MPI 5") {
+		secondPilotOnHost := i > 0 && w.Daemon == w.Rank && w.Name == p.Workers[i-1].Name
+		if secondPilotOnHost && strings.HasPrefix(w.MPI.Version, "Open MPI 5") {
 			text := w.Host + " has several pilots, but Open MPI 5 uses the cores and GPUs of only one"
 			return []string{hint.Add(text, "request whole nodes with --set cores=N and --set gpus=N, or add --network job")}
 		}

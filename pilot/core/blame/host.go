@@ -93,7 +93,10 @@ func (h *Host) credible() bool { return !h.untrusted && !h.Suspicious() }
 func (h *Host) isReference() bool { return h.workers > 0 && h.credible() }
 
 func (h *Host) isSuspect() bool {
-	return !h.faulty && !h.tried && (h.streak >= h.threshold || h.hangs(h.threshold))
+	if h.faulty || h.tried {
+		return false
+	}
+	return h.streak >= h.threshold || h.hangs(h.threshold)
 }
 
 // succeeded ends the streak. The threshold shrinks again, because tasks that fail are often neighbours.

@@ -134,7 +134,10 @@ func (j *Judge) Failed(now time.Duration, h *Host, a Attempt) (spoiled bool) {
 	}
 	first := !slices.ContainsFunc(t.failures, func(f *failure) bool { return !f.spoiled })
 	for _, f := range t.failures {
-		if f.elsewhere == unknown && (f.compared || f.host != h && h.credible()) {
+		if f.elsewhere != unknown {
+			continue
+		}
+		if f.compared || f.host != h && h.credible() {
 			f.elsewhere = failed
 		}
 	}
@@ -186,7 +189,8 @@ func (j *Judge) Review(now time.Duration, finished func(*Host) bool) (list []Ver
 			h.recovered = false
 			list = append(list, Verdict{Kind: Recover, Host: h})
 		}
-		if h.isSuspect() || h.streak > 0 && !h.tried && !h.faulty && finished(h) {
+		hasUntriedFailure := h.streak > 0 && !h.tried && !h.faulty
+		if h.isSuspect() || hasUntriedFailure && finished(h) {
 			h.startTrial(now)
 		}
 		if len(h.trial) > 0 {
@@ -257,7 +261,10 @@ func (j *Judge) ReferenceWorkers(h *Host) int { return j.referenceWorkers - h.co
 
 // Paused reports whether h may only get probes.
 func (j *Judge) Paused(h *Host) bool {
-	return h.faulty || h.failsOnTrial() && !h.credible() && j.HasReference(h)
+	if h.faulty {
+		return true
+	}
+	return h.failsOnTrial() && !h.credible() && j.HasReference(h)
 }
 
 // Probes returns how many tasks a paused host may start now. The caller must report them with [Judge.Probed].

@@ -29,7 +29,10 @@ func (s *runState) sitesFailed() End {
 // Cancel ends the job with an outcome. If graceful is true, the workers get their grace period and
 // their outputs are collected. Otherwise the job ends at once.
 func (p *Primary) Cancel(now time.Duration, outcome Outcome, graceful bool, fx *Effects) {
-	if p.state.end != nil || outcome == Sites && p.policy.postponeFailure(now) {
+	if p.state.end != nil {
+		return
+	}
+	if outcome == Sites && p.policy.postponeFailure(now) {
 		return
 	}
 

@@ -94,11 +94,14 @@ func (g *Gang) exited(now time.Duration, m *member, i uint32, fx *Effects) {
 	if g.once != nil && g.once.exited(now, i, fx) {
 		return
 	}
+
 	p, h := g.p, &g.history[i]
 	r := &p.ranks.all[i]
 	res := r.result
 	reason := res.Exit.Reason
-	h.saving = p.state.stopping == nil && reason == wire.ExitDrained && !res.Root.IsZero() && p.spec.OnFailure == Replace
+	leftFiles := reason == wire.ExitDrained && !res.Root.IsZero()
+	h.saving = p.state.stopping == nil && leftFiles && p.spec.OnFailure == Replace
+
 	switch {
 	case h.saving || reason == wire.ExitLimit || p.state.stopping != nil:
 		g.collect(i, h.saving, fx)
@@ -149,6 +152,7 @@ func (g *Gang) collected(now time.Duration, _ wire.NodeID, id wire.BundleID, err
 	if r == nil {
 		return
 	}
+
 	p, h := g.p, &g.history[key.Rank]
 	switch {
 	case h.saving && p.state.stopping == nil:
@@ -162,6 +166,7 @@ func (g *Gang) collected(now time.Duration, _ wire.NodeID, id wire.BundleID, err
 	default:
 		g.settle(now, key.Rank, err == "", wire.ErrorReason(err), fx)
 	}
+
 	p.advance(now, fx)
 }
 
@@ -183,9 +188,11 @@ func (g *Gang) settle(now time.Duration, i uint32, counts bool, reason wire.Reas
 	p := g.p
 	exit := p.ranks.all[i].result.Exit
 	p.unassign(now, i, fx)
+
 	if exit.Reason == wire.ExitLimit {
 		g.history[i].limit = wire.Reason{Code: wire.ReasonWorkerOverTime, Number: int64(i), Time: p.spec.Program.Walltime}
 	}
+
 	if counts && exit.Reason == wire.ExitProgram {
 		p.ranks.finish(i, rankDone)
 		p.ranks.update(fx, i, Done, reason)
@@ -225,6 +232,8 @@ func (g *Gang) giveUp(now time.Duration, i uint32, fx *Effects) {
 func (g *Gang) lost(now time.Duration, i uint32, exit wire.Exit, fx *Effects) {
 	p, h := g.p, &g.history[i]
 	onFailure := p.spec.OnFailure
+	keepsFailingToStage := exit.Reason == wire.ExitStagingFailed && h.losses >= MaxFails
+
 	switch {
 	case g.once != nil:
 		g.once.lost(now, i, exit, fx)
@@ -235,7 +244,7 @@ func (g *Gang) lost(now time.Duration, i uint32, exit wire.Exit, fx *Effects) {
 		p.ranks.reopen(i)
 	case onFailure == Ignore:
 		p.ranks.finish(i, rankIgnored)
-	case exit.Reason == wire.ExitStagingFailed && h.losses >= MaxFails && onFailure != Cancel && p.ranks.has(rankRunning, rankDone):
+	case keepsFailingToStage && onFailure != Cancel && p.ranks.has(rankRunning, rankDone):
 		// An input has changed during the run. That ends only the workers that do not have it yet.
 		h.missing = whyEnded(exit)
 		p.ranks.finish(i, rankStopped)

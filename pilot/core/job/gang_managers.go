@@ -110,6 +110,7 @@ func (g *Gang) useOfSites(age time.Duration) map[string]siteUse {
 func (use siteUse) cachesNow(spec *Spec, site Terms, started bool, age time.Duration) bool {
 	program, patience := &spec.Program, 2*spec.Beat
 	small, hasPackages := program.Size <= smallJob, len(program.Packages) > 0
+	neverUsedQueue := site.Queue && use.usedAt == 0
 
 	switch {
 	case program.Size <= tinyJob && !hasPackages:
@@ -118,7 +119,7 @@ func (use siteUse) cachesNow(spec *Spec, site Terms, started bool, age time.Dura
 		return small || age >= patience
 	case use.workers > 0:
 		return false
-	case site.Queue && use.usedAt == 0 && small && !hasPackages:
+	case neverUsedQueue && small && !hasPackages:
 		return true
 	case age < use.usedAt+patience:
 		return false

@@ -24,15 +24,19 @@ func (o *once) exited(now time.Duration, i uint32, fx *Effects) bool {
 	p := o.p
 	r := &p.ranks.all[i]
 	exit := r.result.Exit
+	killedAfterProgram := exit.Reason == wire.ExitKilled && p.ranks.all[0].state >= rankExited
+	programEnded := exit.Reason == wire.ExitProgram || exit.Reason == wire.ExitLimit
+	programFailed := exit.Reason == wire.ExitProgram && !exit.OK()
+
 	switch {
-	case i > 0 && exit.Reason == wire.ExitKilled && p.ranks.all[0].state >= rankExited && p.state.stopping == nil:
+	case i > 0 && killedAfterProgram && p.state.stopping == nil:
 		// The worker was stopped because the program has ended, which is its normal end.
 		res := *r.result
 		res.Exit = wire.Exit{Reason: wire.ExitProgram}
 		r.result = &res
-	case i > 0 || exit.Reason != wire.ExitProgram && exit.Reason != wire.ExitLimit:
+	case i > 0 || !programEnded:
 		return false
-	case exit.Reason == wire.ExitProgram && !exit.OK() && o.mayRestart() && o.takeRetry():
+	case programFailed && o.mayRestart() && o.takeRetry():
 		p.restart(now, i, Failed, wire.Reason{}, fx)
 		o.restartAll(now, fx)
 		return true
@@ -40,6 +44,7 @@ func (o *once) exited(now time.Duration, i uint32, fx *Effects) bool {
 		o.haltAt = 0
 		o.stopOthers(now, fx)
 	}
+
 	o.gang.collect(i, false, fx)
 	return true
 }
@@ -61,7 +66,9 @@ func (o *once) lost(now time.Duration, i uint32, exit wire.Exit, fx *Effects) {
 	r := &p.ranks.all[i]
 	free := p.ranks.all[0].state < rankRunning || r.result.Requeued
 	r.state = rankOpen // so that mayRestart ignores this rank
-	if o.mayRestart() && h.losses < MaxFails && (free || p.spec.OnFailure != Cancel && o.takeRetry()) {
+	mayRestart := o.mayRestart() && h.losses < MaxFails
+	mayRetry := func() bool { return p.spec.OnFailure != Cancel && o.takeRetry() }
+	if mayRestart && (free || mayRetry()) {
 		p.ranks.reopen(i)
 		o.restartAll(now, fx)
 		return

@@ -114,6 +114,7 @@ func (t *takeover) granting() {
 	if t == nil {
 		return
 	}
+
 	p, g := t.p, &t.generation
 	t.hadWorkers = true
 	if p.ranks.live == 0 {
@@ -131,7 +132,8 @@ func (t *takeover) mayGrant() bool {
 	if t == nil || !t.p.IsManager() {
 		return t.acting()
 	}
-	if !t.acting() || !t.hadWorkers && !t.mayStart {
+	mayRun := t.hadWorkers || t.mayStart
+	if !t.acting() || !mayRun {
 		return false
 	}
 	return !slices.ContainsFunc(t.p.ranks.open, t.needsLauncher)
@@ -176,7 +178,8 @@ func (t *takeover) postponeLoss(now time.Duration, r *rank, exit wire.Exit) bool
 	}
 
 	// The scheduler may report the end of a pilot before the launcher has reached the pilot's hub again.
-	if !IsTimeout(exit.Why) && t.until == 0 && !t.p.IsManager() && t.p.view.Silent(r.site) {
+	launcherNotCalling := t.until == 0 && !t.p.IsManager()
+	if !IsTimeout(exit.Why) && launcherNotCalling && t.p.view.Silent(r.site) {
 		t.resume(now, r.site)
 	}
 	if !t.inRollCall() {
@@ -255,7 +258,8 @@ func (t *takeover) mayAdopt(m *member, s *wire.Status) bool {
 	r := p.ranks.get(s.Attempt.Rank)
 
 	trusted := t.wasAway[m.site] || p.IsManager()
-	if !trusted || !p.state.active() || r == nil || r.state > rankExited {
+	unfinished := r != nil && r.state <= rankExited
+	if !trusted || !p.state.active() || !unfinished {
 		return false
 	}
 	if s.Attempt.Attempt <= r.attempt || s.Attempt.Attempt > wire.MaxAttempt || other.Round < t.ownRound {
@@ -376,11 +380,15 @@ func (t *takeover) rollCallOver(now time.Duration) bool {
 		if r.state > rankRunning {
 			continue
 		}
-		unknown = unknown || r.state != rankOpen && r.node.IsZero()
-		failure = failure || r.postponed != nil || r.result != nil && !r.result.Exit.OK()
-		silent = silent || r.state != rankOpen && t.isSilent(r)
-		unclear = unclear || unknown || failure || r.state == rankOpen || r.inherited
+
+		assigned := r.state != rankOpen
+		failed := r.result != nil && !r.result.Exit.OK()
+		unknown = unknown || assigned && r.node.IsZero()
+		failure = failure || r.postponed != nil || failed
+		silent = silent || assigned && t.isSilent(r)
+		unclear = unclear || !assigned || r.inherited
 	}
+	unclear = unclear || unknown || failure
 
 	// Some logins take longer than others, and a silent site may have the workers that nobody has reported. It may also
 	// have the explanation of a failure: a manager stops the other workers when an MPI program ends.
@@ -443,7 +451,8 @@ func (t *takeover) resumeSaved(now time.Duration, fx *Effects) {
 	p := t.p
 	for i := range uint32(len(p.ranks.all)) {
 		r, h := &p.ranks.all[i], &t.gang.history[i]
-		if h.saving && r.state == rankExited && r.node == p.view.Self && p.state.stopping == nil {
+		arrived := r.state == rankExited && r.node == p.view.Self
+		if h.saving && arrived && p.state.stopping == nil {
 			h.saving = false
 			t.gang.saved(now, i, "", fx)
 		}

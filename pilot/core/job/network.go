@@ -68,7 +68,12 @@ func (n *networkChoice) choose(wanted wire.Network, list []allotment, open int, 
 
 	// After the job has started, claims arrive one by one. The remaining claims are expected from the same site if the
 	// job was there before, or if it could not run there with a private network.
-	oneSite := len(sites) == 1 && (workers == open || started && (sites[0] == n.onlySite || unable != nil))
+	oneSite := false
+	if len(sites) == 1 {
+		expectsSameSite := sites[0] == n.onlySite || unable != nil
+		oneSite = workers == open || started && expectsSameSite
+	}
+
 	switch {
 	case oneSite && wanted != wire.NetworkJob && !wire.IsGuest(sites[0]): // a guest refuses its host's network
 		*n = networkChoice{kind: wire.NetworkHost, onlySite: sites[0]}

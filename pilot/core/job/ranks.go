@@ -78,7 +78,10 @@ func (t *rankTable) get(i uint32) *rank {
 // Otherwise it returns nil.
 func (t *rankTable) current(node wire.NodeID, a wire.Attempt) *rank {
 	r := t.get(a.Rank)
-	if r == nil || r.attempt != a.Attempt || r.node != node || !r.state.between(rankGranted, rankExited) {
+	if r == nil || r.attempt != a.Attempt {
+		return nil
+	}
+	if r.node != node || !r.state.between(rankGranted, rankExited) {
 		return nil
 	}
 	return r
@@ -94,6 +97,7 @@ func (t *rankTable) assign(n int, m *member, claim uint64) []uint32 {
 	assigned := slices.Clone(t.open[:n])
 	t.open = slices.Delete(t.open, 0, n)
 	t.live += n
+
 	for _, i := range assigned {
 		r := &t.all[i]
 		r.attempt++

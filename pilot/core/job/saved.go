@@ -59,16 +59,19 @@ func (s *savedFiles) futile(res *wire.Result, collected bool) bool {
 	if !res.FullWalltime {
 		return false
 	}
+
 	s.timeouts++
 	if s.moves >= maxMoves {
 		return true
 	}
+
 	complete := collected && res.Missing == 0
 	unchanged := complete && (res.Root == s.from.Root || res.Root.IsZero())
 	if complete && !unchanged {
 		s.fruitless = 0
 		return false
 	}
+
 	s.fruitless++
 	return s.fruitless > 1 || unchanged && s.timeouts > 1
 }

@@ -25,10 +25,12 @@ func newSweep(now time.Duration, p *Primary) (*Sweep, error) {
 	spec.Walltime = program.Walltime
 	spec.Checkpoints = len(program.Checkpoint) > 0
 	spec.NextMemory = program.Memory < program.MaxMemory
+
 	tasks, err := sweep.New(p.spec.ID, spec, p.spec.Lease)
 	if err != nil {
 		return nil, err
 	}
+
 	s := &Sweep{p: p, tasks: tasks}
 	if s.p.IsManager() || p.spec.Epoch > 1 {
 		tasks.Takeover.Begin(now)
@@ -60,6 +62,7 @@ func (s *Sweep) Report(now time.Duration, from wire.NodeID, hubSite string, rep 
 			s.tasks.Locate(from, hubSite)
 			s.tasks.AddHolder(from, true)
 		}
+
 		for i := range rep.Bundles {
 			b := &rep.Bundles[i]
 			if wire.IsGuest(s.tasks.Site(from)) {
@@ -71,6 +74,7 @@ func (s *Sweep) Report(now time.Duration, from wire.NodeID, hubSite string, rep 
 				b.Of = wire.NodeID{} // only the hub of a pilot's site may report its tasks
 			}
 		}
+
 		s.tasks.Report(now, from, rep, sx)
 	})
 	s.p.advance(now, fx)
@@ -183,12 +187,14 @@ func (s *Sweep) exited(now time.Duration, m *member, i uint32, fx *Effects) {
 		p.ranks.update(fx, i, Stopped, wire.Reason{})
 		return
 	}
+
 	res := p.ranks.all[i].result
 	if res.Unfit == wire.UnfitFurther && p.ranks.occupying(m) > 1 {
 		p.restart(now, i, Stopped, res.Exit.Why, fx)
 		m.maxWorkers = p.ranks.occupying(m)
 		return
 	}
+
 	p.Gathering.checkStart(now, m, res, fx)
 	p.lose(now, i, res.Exit, fx)
 }
@@ -231,10 +237,12 @@ func (s *Sweep) tick(now time.Duration, fx *Effects) {
 		silence := time.Duration(m.unanswered) * renewEvery(p.spec.Shortest)
 		s.tasks.Silent(m.id, silence > 3*renewEvery(p.spec.Lease))
 	}
+
 	s.dispatch(now, fx, func(sx *sweep.Effects) { s.tasks.Tick(now, sx) })
 	if !p.state.active() {
 		return
 	}
+
 	for _, id := range s.tasks.Unused(now, len(p.ranks.open) == 0) {
 		if m := p.Pilots.byID[id]; m != nil {
 			s.dismiss(now, m, wire.Reason{Code: wire.ReasonNoMoreTasks}, fx)

@@ -22,6 +22,7 @@ func (s *Sweep) Appointments(sites []ManagedSite, near []string) []wire.Appointm
 	for _, site := range sites {
 		names = append(names, site.Name)
 	}
+
 	workers := make([]int, len(sites))
 	spare := spec.Want
 	for _, m := range s.p.Pilots.sorted {
@@ -32,6 +33,7 @@ func (s *Sweep) Appointments(sites []ManagedSite, near []string) []wire.Appointm
 			spare -= len(m.live)
 		}
 	}
+
 	weights := weigh(sites, workers)
 	working := slices.Clone(workers)
 	for i, more := range sweep.Divide(spare, weights) {
@@ -66,6 +68,7 @@ func weigh(sites []ManagedSite, workers []int) []int {
 			working++
 		}
 	}
+
 	weights := make([]int, len(sites))
 	for i, s := range sites {
 		if s.Reached && (workers[i] > 0 || s.MayGetWorkers()) {

@@ -153,7 +153,10 @@ func (c *recovery) choose(job Job) *registry {
 	for _, r := range c.reports {
 		unknown := !r.checked && !c.best.extends(r.tip())
 		responsive := c.rounds-r.heard < suspectRounds
-		if unknown && responsive && (longest == nil || r.msg.Have > longest.msg.Have) {
+		if !unknown || !responsive {
+			continue
+		}
+		if longest == nil || r.msg.Have > longest.msg.Have {
 			longest = r
 		}
 	}

@@ -132,7 +132,10 @@ func (d *Dispatcher) feed(now time.Duration, p *pilot, fx *Effects) {
 	if !hasWork || d.Takeover.InRollCall() || !d.stopped.IsZero() {
 		return
 	}
-	if len(p.gathers) >= maxGathers || !p.available() || d.timing.isLate(now, p) || d.Hosts.withholds(p) {
+	if len(p.gathers) >= maxGathers || !p.available() {
+		return
+	}
+	if d.timing.isLate(now, p) || d.Hosts.withholds(p) {
 		return
 	}
 
@@ -145,7 +148,8 @@ func (d *Dispatcher) feed(now time.Duration, p *pilot, fx *Effects) {
 
 	most, least := d.prefetch(now, p)
 	n := p.slots + most - p.assigned
-	if n > 0 && (p.assigned < p.slots+least || n >= most/2) {
+	runsLow := p.assigned < p.slots+least || n >= most/2
+	if n > 0 && runsLow {
 		d.Guests.queueBackups(now, p, min(n, p.slots))
 		d.assign(now, p, n, d.Hosts.opening.samples(), fx)
 	} else if most > 0 && now >= p.recallDeadline {
@@ -272,7 +276,9 @@ func (d *Dispatcher) avoids(p *pilot, i uint32) bool {
 		return false
 	case !d.judge.Avoids(h, i):
 		return false
-	case d.wait.n > 0 || !h.Proven() || h.Suspicious() || h.Untrusted() || d.judge.Compares(i):
+	case !h.Proven() || h.Suspicious() || h.Untrusted():
+		return true
+	case d.wait.n > 0 || d.judge.Compares(i):
 		return true
 	}
 
@@ -409,7 +415,8 @@ func (d *Dispatcher) newest(p *pilot, n int, again bool) (list []uint32) {
 		i := p.order[at]
 		t := &d.tasks[i]
 		kept := keepOwn && (t.check || t.reserved)
-		if t.again == again && d.has(p, i) && !t.recalled && !kept {
+		recallable := !t.recalled && !kept
+		if t.again == again && d.has(p, i) && recallable {
 			list = append(list, i)
 		}
 	}

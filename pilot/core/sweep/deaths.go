@@ -84,13 +84,18 @@ func (ds *Deaths) lost(now time.Duration, p *pilot, why wire.Reason, pace time.D
 	if pace > 0 {
 		started += p.mostSlots * int((maxBundleWait+p.refillTime())/pace)
 	}
+
 	seen := make(map[uint32]bool)
 	for _, i := range p.order {
-		if ds.has(p, i) && !seen[i] && (len(seen) < started || ds.tasks[i].again) {
+		if !ds.has(p, i) || seen[i] {
+			continue
+		}
+		if len(seen) < started || ds.tasks[i].again {
 			seen[i] = true
 			ds.interrupted(p, i)
 		}
 	}
+
 	ds.count(now, p, fx)
 }
 
@@ -266,14 +271,17 @@ func (ds *Deaths) convict(now time.Duration, giveUp func(uint32, wire.Exit)) (ne
 		if !s.isGuilty() || ds.tasks[i].state > taskAssigned {
 			return true
 		}
+
 		exit, provisional := s.verdict()
 		if due := s.since + causeTimeout; provisional && now < due && ds.stopped.IsZero() {
 			next = cmp.Or(next, due)
 			return false
 		}
+
 		if exit.Why.Code == wire.ReasonPilotMemory && ds.spec.NextMemory {
 			exit.Signal, exit.Why = 0, wire.Reason{Code: wire.ReasonOverMemory, Total: exit.Why.Total}
 		}
+
 		delete(ds.suspects, i)
 		giveUp(i, exit)
 		return true

@@ -180,7 +180,8 @@ func (d *Dispatcher) checkPilot(now time.Duration, p *pilot, fx *Effects) {
 
 	brokenAt, broken := d.Hosts.givesUpAt(now, p)
 	d.wakeAt(now, brokenAt)
-	if p.excluded || p.assigned > 0 && !p.guest {
+	mustFinish := p.assigned > 0 && !p.guest
+	if p.excluded || mustFinish {
 		return
 	}
 

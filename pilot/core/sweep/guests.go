@@ -67,7 +67,8 @@ func (g *Guests) WaitsForOwnSite() bool {
 
 // OnlyOwnTasksWait reports whether tasks need a worker, and guests may run none of them.
 func (g *Guests) OnlyOwnTasksWait() bool {
-	return g.wait.n+g.again.n == 0 && (g.ownSites || g.reserved.n == 0) && g.WaitsForOwnSite()
+	guestsMayRun := g.wait.n+g.again.n != 0 || !g.ownSites && g.reserved.n != 0
+	return !guestsMayRun && g.WaitsForOwnSite()
 }
 
 // reserve requeues task i, whose attempt at a guest has no usable result, for the user's own sites.
@@ -97,7 +98,8 @@ func (g *Guests) findOverdue(now time.Duration) {
 
 	g.overdueAt = now + overdueCheck
 	g.overdue = g.overdue[:0]
-	if !g.ownSites || g.ownTook == 0 && g.wait.n > 0 {
+	waitingGoFirst := g.ownTook == 0 && g.wait.n > 0
+	if !g.ownSites || waitingGoFirst {
 		return
 	}
 
@@ -176,7 +178,8 @@ func (g *Guests) ignores(p *pilot, t *task, e *wire.TaskEnd) bool {
 		return false
 	}
 	current := t.pilot == p.index && t.attempt == e.Attempt
-	return t.check || t.race == raceCollecting || g.ownSites && !current && !e.Exit.OK()
+	cannotDisplace := g.ownSites && !current && !e.Exit.OK()
+	return t.check || t.race == raceCollecting || cannotDisplace
 }
 
 // cancelBackup makes the attempt e of the guest p count again, if its result has arrived before that of the

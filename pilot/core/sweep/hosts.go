@@ -125,6 +125,7 @@ func (hs *Hosts) repeat(h *host, list []uint32, why wire.ReasonCode, fx *Effects
 		if !t.failed() {
 			continue
 		}
+
 		again = append(again, wire.TaskEnd{Index: i, Attempt: t.attempt, Exit: wire.Exit{Reason: t.reason, Code: t.status}})
 		if t.state != taskCollecting {
 			hs.countLeft(i, +1)
@@ -133,6 +134,7 @@ func (hs *Hosts) repeat(h *host, list []uint32, why wire.ReasonCode, fx *Effects
 		hs.markAgain(i)
 		hs.queue(i)
 	}
+
 	if len(again) > 0 {
 		fx.Requeues = append(fx.Requeues, Requeue{h.latest.id, again, wire.Reason{Code: why}})
 	}

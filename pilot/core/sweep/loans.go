@@ -134,7 +134,8 @@ func (l *Loans) tick(now time.Duration, fx *Effects) time.Duration {
 	load := l.load(l.offers)
 	want := l.shortage(load)
 	interval := l.beats(1)
-	if want > 0 && l.slots > 0 || l.returned {
+	starving := want > 0 && l.slots > 0
+	if starving || l.returned {
 		interval = l.askInterval()
 	}
 	if l.askedAt == 0 || now >= l.askedAt+interval {
@@ -180,10 +181,11 @@ func (l *Loans) offers(p *pilot) int {
 
 // shortage returns how many tasks this site wants to borrow. It is 0 until half of the stock is used up.
 func (l *Loans) shortage(load wire.Load) int {
+	isEmpty := load.Workers == 0 && load.Tasks == 0 && l.slots == 0
 	switch {
 	case !l.stopped.IsZero():
 		return 0
-	case load.Workers == 0 && load.Tasks == 0 && l.slots == 0 && l.dispatcher.Hosts.AnySucceeded():
+	case isEmpty && l.dispatcher.Hosts.AnySucceeded():
 		return 1 // the site has released its pilots, and needs a task to submit new ones
 	case load.Workers == 0:
 		return 0
@@ -193,6 +195,7 @@ func (l *Loans) shortage(load wire.Load) int {
 	if load.Took > 0 {
 		stock *= float64(l.beats(stockBeats)) / float64(load.Took)
 	}
+
 	waiting := float64(load.Tasks) - float64(load.Workers)
 	if waiting >= stock/2 {
 		return 0

@@ -53,6 +53,7 @@ func (o *opening) hopeless(s *state) bool {
 	if o.over || o.sampled < sampleSize {
 		return false
 	}
+
 	for i := range s.again.all {
 		if s.tasks[i].sample != notAwaited {
 			return false

@@ -43,6 +43,7 @@ func (s *pending) next(i uint32) (uint32, bool) {
 			at, i = s.low, 0
 		}
 	}
+
 	for mask := ^uint64(0) << (i % 64); at < len(s.words); at, mask = at+1, ^uint64(0) {
 		if w := s.words[at] & mask; w != 0 {
 			return uint32(64*at + bits.TrailingZeros64(w)), true
@@ -67,6 +68,7 @@ func (s *pending) skip(i uint32, n int) (uint32, bool) {
 	if !ok || n == 0 {
 		return i, ok
 	}
+
 	for at, mask := int(i/64), ^uint64(0)<<(i%64); at < len(s.words); at, mask = at+1, ^uint64(0) {
 		w := s.words[at] & mask
 		if count := bits.OnesCount64(w); n >= count {

@@ -46,5 +46,10 @@ func (s *state) Runs(node wire.NodeID, index, attempt uint32) bool {
 // Busy reports whether a pilot has tasks or undelivered results.
 func (s *state) Busy(id wire.NodeID) bool {
 	p := s.index[id]
-	return p != nil && (p.assigned > 0 || len(p.gathers) > 0 || len(p.unrecorded) > 0 || p.holds)
+	if p == nil {
+		return false
+	}
+
+	hasResults := len(p.gathers) > 0 || len(p.unrecorded) > 0 || p.holds
+	return p.assigned > 0 || hasResults
 }

@@ -25,6 +25,7 @@ func (r *record) answered(e wire.TaskEnd) {
 		if r.held[i].Attempt != e.Attempt || e.Index < h.First || e.Index-h.First >= h.Count {
 			continue
 		}
+
 		rest := wire.Range{First: e.Index + 1, Count: h.First + h.Count - e.Index - 1}
 		h.Count = e.Index - h.First
 		switch {
@@ -35,6 +36,7 @@ func (r *record) answered(e wire.TaskEnd) {
 		case rest.Count > 0:
 			r.held = slices.Insert(r.held, i+1, wire.HeldTasks{Tasks: rest, Attempt: e.Attempt})
 		}
+
 		return
 	}
 }

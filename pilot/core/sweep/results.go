@@ -148,18 +148,24 @@ func (d *Dispatcher) take(now time.Duration, p *pilot, b *wire.Bundle, fx *Effec
 			want = append(want, e)
 			continue
 		}
-		if d.spec.Manager && t.state == taskDone && t.holder != 0 && fromHub {
+		isHeld := t.state == taskDone && t.holder != 0
+		if d.spec.Manager && isHeld && fromHub {
 			t.setHolder(at) // prefer the hub's copy of the result, because the hub outlives the pilot
 		}
-		if d.spec.Manager && t.state == taskExcluded && at.rejoined && e.Exit.OK() {
+		wasBorrowed := t.state == taskExcluded && at.rejoined
+		if d.spec.Manager && wasBorrowed && e.Exit.OK() {
 			d.include(e.Index) // an earlier manager has borrowed the task, and its lender must not run it again
 		}
 
-		if t.state != taskAssigned && t.state != taskWaiting || d.Guests.ignores(p, t, &e) {
+		unfinished := t.state == taskAssigned || t.state == taskWaiting
+		if !unfinished || d.Guests.ignores(p, t, &e) {
 			continue
 		}
-		switch old := b.Seq <= at.replay; {
-		case !old && t.earlier == e.Attempt && t.owner == p.index && e.Exit.Reason == wire.ExitProgram:
+
+		old := b.Seq <= at.replay
+		isLostAttempt := t.earlier == e.Attempt && t.owner == p.index
+		switch {
+		case !old && isLostAttempt && e.Exit.Reason == wire.ExitProgram:
 			d.release(e.Index, nil) // the lost pilot has returned with the result first
 			t.pilot, t.attempt = p.index, e.Attempt
 		case !old && t.pilot == p.index && t.attempt == e.Attempt:
@@ -244,8 +250,9 @@ func (d *Dispatcher) judgeEnd(now time.Duration, p *pilot, e *wire.TaskEnd, fx *
 	d.Deaths.cleared(e.Index)
 
 	excused := p.excuses(e.Index, e.Exit.Reason)
+	failed := !e.Exit.OK() || e.Missing > 0
 	switch {
-	case d.Guests.distrusts(p) && !excused && (!e.Exit.OK() || e.Missing > 0):
+	case d.Guests.distrusts(p) && !excused && failed:
 		d.Hosts.failed(now, p, e, false)
 		d.Guests.reserve(e.Index)
 		return wire.ReasonFailedAtGuest
@@ -261,7 +268,8 @@ func (d *Dispatcher) judgeEnd(now time.Duration, p *pilot, e *wire.TaskEnd, fx *
 	spoiled := p.host.Faulty() && e.Exit.Why.Code != wire.ReasonOverMemory
 	final := !spoiled && !excused && !d.retry(t, e.Exit.Reason)
 	lastCheck := t.check && int(t.retries) == d.spec.Retries+1
-	if final && lastCheck && d.Guests.ownSites && d.judge.HasReference(p.host.Host) {
+	accusesGuest := final && lastCheck && d.Guests.ownSites
+	if accusesGuest && d.judge.HasReference(p.host.Host) {
 		final = false // a broken host must not get a guest accused
 	}
 	d.Hosts.failed(now, p, e, final)

@@ -66,6 +66,7 @@ func (s *Spec) Validate() error {
 	if !(s.Verify.Percent >= 0 && s.Verify.Percent <= 100) {
 		return fmt.Errorf("invalid share of tasks to verify %v%%: want 0 to 100", s.Verify.Percent)
 	}
+
 	if len(s.Run) == 0 {
 		return nil
 	}

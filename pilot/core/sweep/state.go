@@ -271,8 +271,9 @@ func (s *state) has(p *pilot, i uint32) bool {
 
 // dormant reports whether p has no workers, tasks, results or pending messages.
 func (p *pilot) dormant() bool {
-	return p.slots == 0 && p.assigned == 0 && p.ackAt == 0 && p.idleAt == 0 &&
-		len(p.batches)+len(p.obsolete)+len(p.gathers)+len(p.unrecorded) == 0
+	idle := p.slots == 0 && p.assigned == 0
+	hasTimer := p.ackAt != 0 || p.idleAt != 0
+	return idle && !hasTimer && len(p.batches)+len(p.obsolete)+len(p.gathers)+len(p.unrecorded) == 0
 }
 
 // each calls f for each task in r that exists in the table.
@@ -296,6 +297,7 @@ func (s *state) release(i uint32, newOwner *pilot) {
 			p.obsolete = append(p.obsolete, i)
 		}
 	}
+
 	s.queueOf(i).remove(i)
 	t.state, t.earlier, t.recalled, t.lost, t.heldByHub = taskWaiting, 0, false, false, false
 }

@@ -162,9 +162,11 @@ func OpenTable(r io.ReaderAt, size int64) (*Table, error) {
 	if err := errors.Join(readFull(r, head[:], 0), readFull(r, last[:], size-4)); err != nil {
 		return nil, err
 	}
+
 	n := binary.LittleEndian.Uint32(last[:])
 	t := &Table{r, int(n), size - 4*int64(n) - 8}
-	if string(head[:]) != tableHead || n == 0 || n > wire.MaxTasks || t.from < int64(len(head)) {
+	validCount := n > 0 && n <= wire.MaxTasks
+	if string(head[:]) != tableHead || !validCount || t.from < int64(len(head)) {
 		return nil, fmt.Errorf("%w: header %q, %d tasks in %d bytes", ErrTable, head[:], n, size)
 	}
 	return t, nil
@@ -185,19 +187,23 @@ func (t *Table) Task(index int) (*Task, error) {
 	if index < 0 || index >= t.n {
 		return nil, fmt.Errorf("task index %d is out of range: the table has %d tasks", index, t.n)
 	}
+
 	var at [8]byte
 	if err := readFull(t.r, at[:], t.from+4*int64(index)); err != nil {
 		return nil, err
 	}
+
 	from, to := int64(binary.LittleEndian.Uint32(at[:])), int64(binary.LittleEndian.Uint32(at[4:]))
 	outside := from < int64(len(tableHead)) || to <= from || to > t.from
 	if outside || to-from > maxTask {
 		return nil, fmt.Errorf("%w: task index %d has the invalid offsets %d to %d", ErrTable, index, from, to)
 	}
+
 	b := make([]byte, to-from)
 	if err := readFull(t.r, b, from); err != nil {
 		return nil, err
 	}
+
 	task, ok := parseTask(b)
 	if !ok || task.check() != nil {
 		return nil, fmt.Errorf("%w: cannot decode task index %d", ErrTable, index)

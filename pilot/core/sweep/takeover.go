@@ -126,10 +126,13 @@ func (o *Takeover) hold(p *pilot, i, attempt uint32) {
 	if t.state == taskExcluded && o.spec.Manager { // the task is borrowed, or was assigned after the partition was computed
 		o.include(i)
 	}
-	if t.state != taskWaiting && t.state != taskAssigned || !o.mayHave(p, t) {
+
+	unfinished := t.state == taskWaiting || t.state == taskAssigned
+	if !unfinished || !o.mayHave(p, t) {
 		p.obsolete = append(p.obsolete, i)
 		return
 	}
+
 	o.release(i, p)
 	t.state, t.pilot, t.attempt, t.newest = taskAssigned, p.index, attempt, max(t.newest, min(attempt, maxAttempt))
 	p.order = append(p.order, i)
@@ -152,6 +155,7 @@ func (o *Takeover) adopt(p *pilot, e wire.TaskEnd) bool {
 		t.retried |= attemptBit(e.Attempt)
 		return false
 	}
+
 	o.release(e.Index, nil)
 	t.pilot, t.attempt = p.index, e.Attempt
 	return true

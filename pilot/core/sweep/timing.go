@@ -134,10 +134,12 @@ func (t *timing) cutOff(now time.Duration, p *pilot, e *wire.TaskEnd) overrun {
 		delete(t.overruns, e.Index)
 		return overrun{}
 	}
+
 	o := t.overruns[e.Index]
 	if o.lastBy == p {
 		return o // a pilot repeats its report to a new primary
 	}
+
 	o.lastBy = p
 	o.took = max(o.took, e.Took)
 	if total := cmp.Or(p.life.total, now-p.life.start); o.isFresh || e.Took >= total/5*4 {

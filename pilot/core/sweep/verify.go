@@ -68,12 +68,14 @@ func (c *Checks) sampleResults(p *pilot, done []wire.TaskEnd) {
 	if c.spec.Verify.Percent == 0 || !p.guest {
 		return
 	}
+
 	site := c.sites[p.id]
 	s := c.guests[site]
 	if s == nil {
 		s = new(sample)
 		c.guests[site] = s
 	}
+
 	for _, e := range done {
 		if e.Exit.Reason != wire.ExitProgram {
 			continue // the task has no result to compare, and counts as failed
@@ -101,15 +103,18 @@ func (c *Checks) choose(site string, wanted int) {
 	if s.Checked >= wanted {
 		return
 	}
+
 	for s.Checked < wanted && len(s.Unchecked) > 0 {
 		if s.block >= len(s.Unchecked) {
 			s.block = 0
 		}
+
 		last := len(s.Unchecked) - 1
 		at := s.block + c.rand.IntN(len(s.Unchecked)-s.block)
 		i := s.Unchecked[at]
 		s.Unchecked[at] = s.Unchecked[last]
 		s.Unchecked = s.Unchecked[:last]
+
 		if c.hasResultOf(site, i) {
 			c.queueCheck(i)
 			s.Checked++

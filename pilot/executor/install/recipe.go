@@ -121,7 +121,8 @@ func Environ(env, more []string) []string {
 			}
 			kept = append(kept, had)
 		}
-		if ifEmpty && old != "" || ifSet && old == "" {
+		unmet := ifEmpty && old != "" || ifSet && old == ""
+		if unmet {
 			continue
 		}
 		env = kept

@@ -242,9 +242,11 @@ func (s *Store) Prune(except string) error {
 	for _, k := range s.List() {
 		p := &Place{store: s, path: k.Path}
 		total += k.Bytes
-		if k.Path == except || p.read() != nil && (s.MaxBytes == 0 || total <= s.MaxBytes) {
+		fits := s.MaxBytes == 0 || total <= s.MaxBytes
+		if k.Path == except || p.read() != nil && fits {
 			continue
 		}
+
 		gone, err := p.remove()
 		if gone {
 			total -= k.Bytes

@@ -42,7 +42,8 @@ type Report struct {
 
 // Validate checks a report that came from the network.
 func (r *Report) Validate() error {
-	if r.Platform != printable(r.Platform) || len(r.Emulated) > wire.MaxReason || r.Count < 0 || r.Took < 0 {
+	negative := r.Count < 0 || r.Took < 0
+	if r.Platform != printable(r.Platform) || len(r.Emulated) > wire.MaxReason || negative {
 		return fmt.Errorf("%w: report of installed packages", wire.ErrInvalid)
 	}
 	return nil

@@ -206,9 +206,10 @@ func (s *search) add(ctx context.Context, path, from string) {
 		return
 	}
 	s.seen[real] = true
-	if fi, err := os.Stat(real); err != nil || !fi.Mode().IsRegular() || runtime.GOOS != "windows" && fi.Mode()&0o111 == 0 {
+	if fi, err := os.Stat(real); err != nil || !isProgram(fi) {
 		return
 	}
+
 	v := ReleaseVersion(filepath.Dir(filepath.Dir(real)))
 	if v == 0 && !s.noRun {
 		v = queryVersion(ctx, real)

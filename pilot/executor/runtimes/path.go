@@ -35,10 +35,15 @@ func FindProgramIf(name, path string, accept func(file string) bool) (string, er
 			if !accept(file) {
 				continue
 			}
-			if info, err := os.Stat(file); err == nil && info.Mode().IsRegular() && (runtime.GOOS == "windows" || info.Mode()&0o111 != 0) {
+			if info, err := os.Stat(file); err == nil && isProgram(info) {
 				return file, nil
 			}
 		}
 	}
 	return "", fmt.Errorf("there is no %s on the PATH: %w", name, fs.ErrNotExist)
+}
+
+// isProgram reports whether a file can be executed.
+func isProgram(info os.FileInfo) bool {
+	return info.Mode().IsRegular() && (runtime.GOOS == "windows" || info.Mode()&0o111 != 0)
 }

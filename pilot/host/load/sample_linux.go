@@ -135,7 +135,10 @@ func descendsFromPilot(all map[int]*procEntry, pid, depth int) bool {
 func isPilot(path string) bool {
 	b, err := os.ReadFile(path)
 	args := strings.Split(string(b), "\x00")
-	if err != nil || len(args) < 2 || args[1] != "agent" && args[1] != "guard" {
+	if err != nil || len(args) < 2 {
+		return false
+	}
+	if args[1] != "agent" && args[1] != "guard" {
 		return false
 	}
 	name := filepath.Base(args[0])

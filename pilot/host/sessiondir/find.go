@@ -29,12 +29,15 @@ func ScratchPlaces(getenv func(string) string) []string {
 			list = append(list, filepath.Clean(dir))
 		}
 	}
+
 	add(getenv("TMPDIR"))
 	if temp := filepath.Clean(getenv("TMPDIR")); strings.ContainsFunc(filepath.Base(temp), isSpecial) {
 		add(filepath.Dir(temp)) // PBS names the directory after the job, as in pbs.16[1].head; prefer its disk
 	}
 	add("/local")
-	if user := getenv("USER"); user != "" && user != "." && user != ".." && !strings.ContainsAny(user, "/\x00") {
+	user := getenv("USER")
+	isFileName := user != "." && user != ".." && !strings.ContainsAny(user, "/\x00")
+	if user != "" && isFileName {
 		add("/scratch/" + user)
 	}
 	for _, dir := range []string{"/var/tmp", "/tmp", "/dev/shm"} {

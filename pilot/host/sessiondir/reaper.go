@@ -33,9 +33,12 @@ func ReaperMain(pipe io.Reader, dir, suffix string) error {
 	if n, _ := io.ReadFull(pipe, message[:]); n == 1 && message[0] == reaperDone {
 		return nil
 	}
-	if suffix == "" || !filepath.IsAbs(dir) || !strings.HasPrefix(filepath.Base(dir), sessionPrefix) || disk.CheckDir(dir) != nil {
+
+	isSessionDir := filepath.IsAbs(dir) && strings.HasPrefix(filepath.Base(dir), sessionPrefix)
+	if suffix == "" || !isSessionDir || disk.CheckDir(dir) != nil {
 		return errors.New("this internal command can be started only by a pilot or a hub")
 	}
+
 	var err error
 	for deadline := time.Now().Add(reaperTimeout); time.Now().Before(deadline); time.Sleep(reaperPollInterval) { //nolint:forbidigo // this loop polls other processes until the deadline
 		// On NFS, the guards leave their directory empty, because they have its lock files open.

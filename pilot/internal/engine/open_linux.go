@@ -83,9 +83,11 @@ func (e *Engine) open(ctx context.Context) error {
 			return err
 		}
 	}
+
 	err := e.try(ctx)
 	// A setuid Apptainer allows only root to use a directory as the layer, and its settings may forbid any layer.
-	for err != nil && e.Layer < LayerNone && (e.Name == apptainer || e.Name == singularity) {
+	mayBeSetuid := e.Name == apptainer || e.Name == singularity
+	for err != nil && e.Layer < LayerNone && mayBeSetuid {
 		e.Layer++
 		err = e.try(ctx)
 	}

@@ -196,9 +196,11 @@ func (s *scan) deletedFiles(pid int, job wire.JobID, device uint64) {
 	dir := liveThread(p)
 	descriptors, err := os.ReadDir(dir + "/fd")
 	// The descriptors of an exiting process are unreadable too, but that process has no memory.
-	if err != nil && job != (wire.JobID{}) && len(readSizes(dir+"/status")) > 0 && !isHelper(dir) {
+	unreadableForJob := err != nil && job != (wire.JobID{})
+	if unreadableForJob && len(readSizes(dir+"/status")) > 0 && !isHelper(dir) {
 		s.failed(job, err)
 	}
+
 	for _, d := range descriptors {
 		var file unix.Stat_t
 		if unix.Stat(dir+"/fd/"+d.Name(), &file) == nil && file.Nlink == 0 && file.Dev == device {

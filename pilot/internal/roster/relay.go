@@ -71,7 +71,10 @@ func (src *source) addFollower(ctx context.Context, node wire.NodeID, direct boo
 // canServe reports whether the streams between the primary and f are open, and none belongs to node. The
 // primary may still have an old stream of a pilot that has reconnected.
 func (f *follower) canServe(node wire.NodeID) bool {
-	return f == nil || f.ctx.Err() == nil && f.pilot.Node != node && f.relay.canServe(node)
+	if f == nil {
+		return true
+	}
+	return f.ctx.Err() == nil && f.pilot.Node != node && f.relay.canServe(node)
 }
 
 func (src *source) removeFollower(f *follower) {

@@ -180,6 +180,7 @@ func (w *Worker) getsockname(c *call) error {
 	if id, ok := w.netlinkID(s); ok {
 		return c.writeAddr(c.args[1], c.args[2], netlinkAddr(id))
 	}
+
 	actual, peer := s.local(), s.peer()
 	a := w.net.visibleAddr(s.udp, actual)
 	if b, ok := w.net.bindingAt(s.udp, w.reachableAddr(s)); ok && b.cookie == s.cookie && !peer.IsValid() {
@@ -187,6 +188,7 @@ func (w *Worker) getsockname(c *call) error {
 	} else if to := w.peerOf(s, peer).Addr(); to.Is4() && !isLocalhost(to) && (s.udp || peer == w.net.hold.Addr) {
 		a = netip.AddrPortFrom(w.addr, a.Port()) // programs connect a UDP socket to any host to learn their own address
 	}
+
 	if a == actual {
 		return errPass
 	}

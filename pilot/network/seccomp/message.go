@@ -88,13 +88,18 @@ func (w *Worker) send(c *call) error {
 		return errPass
 	}
 	_, to := c.readAddr(m.name, m.nameSize)
-	if !to.IsValid() || !c.fetchSocket() || !c.socket.udp || c.socket.onlyV6() {
+	if !to.IsValid() || !c.fetchSocket() {
 		return errPass
 	}
+	if !c.socket.udp || c.socket.onlyV6() {
+		return errPass
+	}
+
 	at, err := w.datagramTarget(c.socket, to)
 	if err != nil {
 		return err
 	}
+
 	data := make([]byte, m.size)
 	if err := c.copy(unix.ProcessVMReadv, data, m.data); err != nil {
 		return err

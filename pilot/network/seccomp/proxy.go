@@ -31,9 +31,11 @@ func (w *Worker) datagramTarget(s socket, to netip.AddrPort) (netip.AddrPort, er
 	local := s.local()
 	_, own := w.onLocalhost(true, to)
 	confined := w.net.has(local.Addr()) // a socket bound to loopback cannot reach other hosts directly
-	if !own && !confined && !roster.Private(to.Addr()) && to.Port() != sock.DNSPort {
+	needsProxy := own || confined || roster.Private(to.Addr()) || to.Port() == sock.DNSPort
+	if !needsProxy {
 		return to, errPass
 	}
+
 	if local.Port() == 0 {
 		if err := s.bind(local.Addr(), 0); err != nil {
 			return to, err

@@ -84,7 +84,8 @@ func (w *Worker) connect(c *call) error {
 	}
 
 	at := w.target(to)
-	if !at.IsValid() && to.Addr().Is4() && to.Addr().IsGlobalUnicast() && w.net.has(s.local().Addr()) {
+	toOtherHost := to.Addr().Is4() && to.Addr().IsGlobalUnicast()
+	if !at.IsValid() && toOtherHost && w.net.has(s.local().Addr()) {
 		at = w.net.hold.Addr // a socket bound to loopback cannot reach other hosts directly
 	}
 	if !s.tcp || !at.IsValid() {

@@ -24,7 +24,8 @@ type Bind struct {
 func (b Bind) CoveredBy(binds []Bind) bool {
 	return slices.ContainsFunc(binds, func(other Bind) bool {
 		rest, inside := strings.CutPrefix(b.Path+"/", other.Path+"/")
-		return inside && filepath.Join(other.Real, rest) == b.Real && (b.ReadOnly || !other.ReadOnly)
+		hasAccess := b.ReadOnly || !other.ReadOnly
+		return inside && filepath.Join(other.Real, rest) == b.Real && hasAccess
 	})
 }
 

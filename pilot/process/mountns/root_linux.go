@@ -394,9 +394,13 @@ func (b *builder) mount(e entry) error {
 // an image's /etc/resolv.conf, whose target often does not exist.
 func mountPoint(path string, dir bool) error {
 	info, err := os.Lstat(path)
-	if err == nil && (info.Mode().Type() != fs.ModeSymlink || !dir && os.Remove(path) != nil) {
+	if err == nil && info.Mode().Type() != fs.ModeSymlink {
 		return nil
 	}
+	if err == nil && !dir && os.Remove(path) != nil {
+		return nil
+	}
+
 	if dir {
 		return os.MkdirAll(path, 0o755)
 	}

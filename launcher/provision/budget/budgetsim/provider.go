@@ -208,7 +208,8 @@ func (p *provider) list() iaas.Listing {
 	l := iaas.Listing{Now: p.now.Truncate(time.Second)}
 	for _, in := range p.instances {
 		stale := p.now.Sub(in.start) < iaas.Lag && p.fault(0.5)
-		if t := in.Resource; in.start.Before(in.end) && !p.now.Before(in.shown) && p.now.Sub(in.end) < time.Hour && !stale {
+		visible := in.start.Before(in.end) && !p.now.Before(in.shown) && p.now.Sub(in.end) < time.Hour
+		if t := in.Resource; visible && !stale {
 			if !p.now.Before(in.end) {
 				t.State = iaas.Gone
 			}

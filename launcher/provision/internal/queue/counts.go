@@ -65,6 +65,7 @@ func (q *Queue) Counts() (c Counts) {
 		if waits := j.state == gat.Held || j.state == gat.Queued; waits {
 			c.Since, c.Start = earlier(c.Since, j.since), earlier(c.Start, j.start)
 		}
+
 		switch j.state {
 		case gat.Held:
 			c.Held += n
@@ -81,6 +82,7 @@ func (q *Queue) Counts() (c Counts) {
 			c.Reason = j.reason
 		}
 	}
+
 	if held != "" {
 		c.Reason = held
 	}

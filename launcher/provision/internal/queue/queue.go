@@ -136,6 +136,7 @@ func (q *Queue) Submitted(now time.Time, ids []gat.JobID, each int) {
 	if len(ids) == 0 {
 		return
 	}
+
 	q.refused = 0
 	q.maxBatch *= 4
 	for _, id := range ids {
@@ -203,6 +204,7 @@ func (q *Queue) Refused(now time.Time, err error, final bool) {
 	}
 	q.refused++
 	q.maxBatch = max(1, q.lastBatch/2)
+
 	switch {
 	case final:
 		q.close(err)
@@ -227,17 +229,20 @@ func (q *Queue) UpdateStatus(now time.Time, st gat.JobStatus) {
 	if j == nil {
 		return
 	}
+
 	if st.State == gat.Unknown {
 		if j.state == gat.Queued {
 			j.reason = fmt.Sprintf("the scheduler does not list job %s: it may have ended without a pilot", st.ID)
 		}
 		return
 	}
+
 	q.account(now)
 	resumed := st.State == gat.Running && j.reason != "" && st.Reason == ""
 	if st.State != j.state || resumed {
 		j.since = now // time spent suspended does not count towards the join timeout
 	}
+
 	j.state, j.reason, j.exit, j.start = st.State, st.Reason, st.Exit, st.Start
 	j.limit = st.Exceeded
 	j.gone = st.State == gat.Failed && st.Exit < 0
@@ -345,13 +350,18 @@ func (q *Queue) Forgive(extra int) {
 // is given up as a result, its error wraps err.
 func (q *Queue) Fail(now time.Time, id gat.JobID, err error) {
 	j := q.jobs[id]
-	if j == nil || j.failed || j.cancelled || j.joined > 0 {
+	if j == nil {
 		return
 	}
+	if j.failed || j.cancelled || j.joined > 0 {
+		return
+	}
+
 	q.account(now)
 	j.failed, q.lastErr = true, err
 	q.failed++
 	q.lost++
+
 	if q.failed >= maxFailed && q.live() == 0 {
 		q.close(fmt.Errorf("%d jobs started, but no pilot connected: %w", q.failed, err))
 	}

@@ -210,7 +210,8 @@ func (d *downloader) get(ctx context.Context, url string, from int64) (io.ReadCl
 	}
 
 	res, err := d.client.Do(req)
-	if err == nil && mayNeedLogin(res) && (!d.relayed || req.URL.Scheme == "https") {
+	mayLogIn := !d.relayed || req.URL.Scheme == "https"
+	if err == nil && mayNeedLogin(res) && mayLogIn {
 		if header := d.Logins.header(ctx, req.URL); header != "" {
 			res.Body.Close()
 			req.Header.Set("Authorization", header) // a redirect to another host drops this header

@@ -317,7 +317,8 @@ func (o *Finder) Others() (sources []source.Source) {
 	own, _ := o.Project.(*Source)
 	return slices.DeleteFunc(append(sources, o.named...), func(s source.Source) bool {
 		env, ok := s.(*Source)
-		return s == o.Project || ok && own != nil && env.prefix == own.prefix
+		samePrefix := ok && own != nil && env.prefix == own.prefix
+		return s == o.Project || samePrefix
 	})
 }
 

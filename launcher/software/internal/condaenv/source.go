@@ -213,8 +213,10 @@ func (s *Source) packagesFor(w *conda.Preparer, env *Env) ([]conda.Package, erro
 		}
 	}
 
-	switch onlyGlibc := env.Fits(target.Subdir, math.MaxInt); {
-	case onlyGlibc && len(added) == 0 && (err != nil || len(missing) > 0):
+	onlyGlibc := env.Fits(target.Subdir, math.MaxInt)
+	unsolved := err != nil || len(missing) > 0
+	switch {
+	case onlyGlibc && len(added) == 0 && unsolved:
 		return installedBuilds(w, env), nil // Install reports that the host's glibc is too old
 	case err != nil:
 		return nil, err
@@ -282,7 +284,8 @@ func useCachedArchives(w *conda.Preparer, env *Env, list []conda.Package) {
 
 // IsUsers implements [source.UserChosen].
 func (s *Source) IsUsers() bool {
-	return (s.isNamed() || s.o.IsUsersEnvironment(s.prefix)) && (s.venv == "" || s.o.IsUsersEnvironment(s.venv))
+	chosen := s.isNamed() || s.o.IsUsersEnvironment(s.prefix)
+	return chosen && (s.venv == "" || s.o.IsUsersEnvironment(s.venv))
 }
 
 // isNamed reports whether the command selects one of the user's environments by its name. A path may lead to a part of

@@ -63,6 +63,7 @@ func parse(dir, text string) (img Image, err error) {
 
 	file, fileErr := locate(text)
 	scheme, rest, _ := strings.Cut(text, ":")
+
 	looksLikeFile := filepath.IsAbs(text) || strings.IndexAny(text, "./~") == 0 || slices.Contains(imageExtensions, strings.ToLower(filepath.Ext(text)))
 	switch {
 	case fileErr == nil:

@@ -83,7 +83,10 @@ func readRelease(class io.ReadCloser) int {
 		Magic        uint32
 		Minor, Major uint16
 	}
-	if binary.Read(class, binary.BigEndian, &header) != nil || header.Magic != 0xcafebabe || header.Major < 45 || header.Major > 1000 {
+	if binary.Read(class, binary.BigEndian, &header) != nil || header.Magic != 0xcafebabe {
+		return 0
+	}
+	if header.Major < 45 || header.Major > 1000 {
 		return 0
 	}
 	return int(header.Major) - 44

@@ -29,7 +29,8 @@ type Source struct {
 // Find returns the fallback for a command that runs Java, and nil for any other command.
 func Find(o *source.FallbackOptions) (source.Source, *wire.Needs) {
 	app := o.File(o.Calls[0], o.Calls[0].Words[0])
-	if o.Runtime == "jvm" || (o.Runtime == "" || o.Runtime == "auto") && IsJar(app) {
+	detects := o.Runtime == "" || o.Runtime == "auto"
+	if o.Runtime == "jvm" || detects && IsJar(app) {
 		return userJava(), &wire.Needs{Java: 1} // the job's program has the release that the jar needs
 	}
 	var s *Source

@@ -45,9 +45,13 @@ func Find(o *source.Query) (source.Interpreter, error) {
 	calls := o.InvocationsOf(source.Julia)
 	chosen := o.Chosen(ProjectFile.MatchString)
 	implied := len(calls) == 0 && chosen == ""
-	if implied && (o.Nearest(ProjectNames...) == "" || !source.Julia.IsUsedBy(o.Calls) && !o.MayNeedInstallation()) {
+	if implied && o.Nearest(ProjectNames...) == "" {
 		return nil, nil
 	}
+	if implied && !source.Julia.IsUsedBy(o.Calls) && !o.MayNeedInstallation() {
+		return nil, nil
+	}
+
 	in, prefix := localJulia(o, calls)
 	if implied && in.Command == nil {
 		return nil, nil // the command cannot run Julia on this machine either

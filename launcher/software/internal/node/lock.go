@@ -141,9 +141,11 @@ func (l *lockFile) placesFor(on platform.Platform) (places []string) {
 	if on.Family == "musllinux" {
 		libc = "musl"
 	}
+
 	for _, at := range slices.Sorted(maps.Keys(l.packages)) {
 		p := l.packages[at]
-		if p == nil || p["link"] == true || !strings.Contains(at, "node_modules/") || p["inBundle"] == true {
+		isDownloaded := p != nil && p["link"] != true && p["inBundle"] != true
+		if !isDownloaded || !strings.Contains(at, "node_modules/") {
 			continue
 		}
 		libcFits := system != "linux" || allows(p["libc"], libc)

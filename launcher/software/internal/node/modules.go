@@ -157,7 +157,9 @@ func (s *modulesSource) walk(at string, visit func(at, file string, info fs.File
 	top := s.local(at)
 	modules, _, _ := cutLast(at, "node_modules/")
 	modules, _ = filepath.EvalSymlinks(s.local(modules + "node_modules"))
-	if real, err := filepath.EvalSymlinks(top); err == nil && localfs.IsDir(real) && !disk.IsInside(s.root, real) && !disk.IsInside(modules, real) {
+	real, err := filepath.EvalSymlinks(top)
+	isOutside := err == nil && !disk.IsInside(s.root, real) && !disk.IsInside(modules, real)
+	if isOutside && localfs.IsDir(real) {
 		top = real
 	}
 	return filepath.WalkDir(top, func(file string, d fs.DirEntry, err error) error {
@@ -297,7 +299,8 @@ func (s *modulesSource) adapt(w *conda.Preparer, nodeEnv []string) error {
 	for _, at := range lock.placesFor(w.Host) {
 		p := lock.packages[at]
 		version := readNodeManifest(s.local(path.Join(below, at))).Version
-		forOtherPlatform := version == "" && (p["os"] != nil || p["cpu"] != nil || p["libc"] != nil)
+		namesPlatform := p["os"] != nil || p["cpu"] != nil || p["libc"] != nil
+		forOtherPlatform := version == "" && namesPlatform
 		switch {
 		case forOtherPlatform:
 			places = append(places, at)

@@ -153,7 +153,8 @@ func (o *Finder) Workspace() (source.Source, error) {
 // File is the rule for a manifest or lock file that the user chose.
 func (o *Finder) File(file string) (source.Source, error) {
 	base := filepath.Base(file)
-	if base != lockName && base != "pixi.toml" && (base != "pyproject.toml" || !o.isManifest(file)) {
+	hasPixiName := base == lockName || base == "pixi.toml"
+	if !hasPixiName && (base != "pyproject.toml" || !o.isManifest(file)) {
 		return nil, nil
 	}
 
@@ -433,7 +434,8 @@ func (ws *usedWorkspace) isInstalled(name string) bool {
 func (ws *usedWorkspace) checkProgram() error {
 	c, ok := ParseCall(ws.o.Command)
 	tasks := ws.Tasks()
-	if !ok || c.Executable || len(tasks) == 0 || slices.Contains(tasks, c.Program) {
+	runsByName := ok && !c.Executable
+	if !runsByName || len(tasks) == 0 || slices.Contains(tasks, c.Program) {
 		return nil
 	}
 
@@ -441,7 +443,8 @@ func (ws *usedWorkspace) checkProgram() error {
 	mayBeAdded := ws.Activates || len(ws.o.With) > 0 || slices.ContainsFunc(ws.o.Sites, func(s source.Site) bool { return len(s.With) > 0 })
 	mayBeInstalled := !ws.isInstalled(ws.needed[0]) || localfs.IsFile(filepath.Join(bin, c.Program)) || slices.Contains(ws.locks[ws.needed[0]].Names(), c.Program)
 	named := c.Program != "" && c.Program != Unknown
-	if mayBeAdded || mayBeInstalled || !named || !ws.o.IsMissing(c.Program) {
+	mayExist := mayBeAdded || mayBeInstalled
+	if mayExist || !named || !ws.o.IsMissing(c.Program) {
 		return nil
 	}
 	return hint.Errorf(fmt.Errorf("%s is neither a task of %s nor a program on this machine", c.Program, filepath.Base(ws.manifest)),

@@ -184,10 +184,12 @@ func (s *wheelSet) checkCompiled(wheel string) error {
 		return hint.Errorf(fmt.Errorf("%s is compiled for this machine, and no wheel of it was found for Python %s on %v", name, s.version, s.Host),
 			"use sites of this machine's platform, or list the other packages in a file and add --packages requirements.txt")
 	}
+
 	oldest := 0
 	for tag := range strings.SplitSeq(strings.TrimSuffix(parts[len(parts)-1], ".whl"), ".") {
 		made, err := platform.Parse(tag)
-		if err == nil && made.Family == "manylinux" && (oldest == 0 || made.Minor < oldest) {
+		isManylinux := err == nil && made.Family == "manylinux"
+		if isManylinux && (oldest == 0 || made.Minor < oldest) {
 			oldest = made.Minor
 		}
 	}

@@ -167,7 +167,10 @@ func sourceFiles(path string) (files []string) {
 		isOutput := filepath.Dir(file) == top && slices.Contains([]string{"build", "dist", "target"}, name)
 		isGenerated := name == "__pycache__" || name == "node_modules" || strings.HasSuffix(name, ".egg-info")
 		mayBeSource := name[0] != '.' && !isOutput && !isGenerated
-		if file != top && (!mayBeSource || isVirtualEnvironment(file) || project.IsResults(file)) {
+		if file == top {
+			return nil
+		}
+		if !mayBeSource || isVirtualEnvironment(file) || project.IsResults(file) {
 			return fs.SkipDir
 		}
 		return nil

@@ -97,7 +97,8 @@ func (s *packageSource) Identify(w io.Writer) error {
 // systemVersions returns the versions of the packages that the command would use on this machine, if it would
 // run there without an environment.
 func (s *packageSource) systemVersions() map[string]string {
-	if s.kind == environment || s.o.uv.Is || s.kind == exported || s.o.Choice != "" {
+	hasEnvironment := s.kind == environment || s.kind == exported || s.o.uv.Is
+	if hasEnvironment || s.o.Choice != "" {
 		return nil
 	}
 	return pydist.Versions(s.o.systemPython().Dirs)
@@ -105,7 +106,10 @@ func (s *packageSource) systemVersions() map[string]string {
 
 // inProject reports whether "uv run" would synchronize the environment with a project's lock file.
 func (s *packageSource) inProject() bool {
-	return s.kind != scriptList && s.kind != commandLine && (s.o.Nearest("pyproject.toml") != "" || localfs.IsFile(filepath.Join(filepath.Dir(s.path), "pyproject.toml")))
+	if s.kind == scriptList || s.kind == commandLine {
+		return false
+	}
+	return s.o.Nearest("pyproject.toml") != "" || localfs.IsFile(filepath.Join(filepath.Dir(s.path), "pyproject.toml"))
 }
 
 // references returns the files that name the packages, and the local files and directories that packages come

@@ -45,10 +45,13 @@ func compatibility(p platform.Platform, made platform.Platform) int {
 	case made.Family == "linux" && p.IsLinux():
 		return btoi(machine)
 	case p.Family == "win":
-		return btoi(made.Family == "win" && (machine || made.Machine == "32" && p.Machine == "amd64"))
+		emulated := made.Machine == "32" && p.Machine == "amd64"
+		return btoi(made.Family == "win" && (machine || emulated))
 	case p.Family == "macosx":
-		machine = machine || made.Machine == "universal2" || made.Machine == "universal" && p.Machine == "x86_64"
+		universal := made.Machine == "universal2" || made.Machine == "universal" && p.Machine == "x86_64"
+		machine = machine || universal
 	}
+
 	tooNew := made.Major > p.Major || made.Major == p.Major && made.Minor > p.Minor
 	if made.Family != p.Family || !machine || tooNew {
 		return 0

@@ -118,7 +118,8 @@ func readUVCall(call command.Call) (u uvRun) {
 	for words := argv[1:]; len(words) > 0; words = words[1:] {
 		word := words[0]
 		flag, value, joined := strings.Cut(word, "=")
-		takesValue := slices.Contains(uvValued, flag) || strings.HasPrefix(flag, "--") && strings.HasSuffix(flag, "-package")
+		isPackageFlag := strings.HasPrefix(flag, "--") && strings.HasSuffix(flag, "-package")
+		takesValue := slices.Contains(uvValued, flag) || isPackageFlag
 		if !joined && len(words) > 1 && takesValue {
 			value, words = words[1], words[1:]
 		}

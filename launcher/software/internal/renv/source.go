@@ -40,11 +40,12 @@ func Find(o *source.Query) (source.Interpreter, error) {
 		lock = cmp.Or(lock, o.NearestTo(call.Dir, LockName))
 	}
 	lock = cmp.Or(lock, o.Nearest(LockName))
+	implied := chosen == "" && len(calls) == 0
 	switch {
 	case lock == "":
 		warnOfSiteR(o, calls)
 		return nil, nil
-	case chosen == "" && len(calls) == 0 && !source.R.IsUsedBy(o.Calls) && !o.MayNeedInstallation():
+	case implied && !source.R.IsUsedBy(o.Calls) && !o.MayNeedInstallation():
 		return nil, nil
 	}
 	program := "Rscript"

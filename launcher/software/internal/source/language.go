@@ -154,7 +154,10 @@ func (o *Query) MayNeedInstallation() bool {
 func (o *Query) IsMissing(program string) bool {
 	isBuiltin := program == "source" || program == "." || program == "exec"
 	isName := !strings.Contains(program, "/") && !localfs.IsFile(localfs.Absolute(o.Dir, program))
-	return !isBuiltin && isName && (program == "" || o.ProgramPath(program) == "")
+	if isBuiltin || !isName {
+		return false
+	}
+	return program == "" || o.ProgramPath(program) == ""
 }
 
 // WithDoubt adds a hint to an error about packages, if the command shows no sign of needing them.

@@ -127,9 +127,13 @@ func (o *Query) IsUsersEnvironment(prefix string) bool {
 // stay in the project, or else in the environment. Hosts would get their targets, and a sandbox on this machine would
 // contain them.
 func (o *Query) CheckEnvironment(dir string) error {
-	if dir == "" || o.IsUsersEnvironment(dir) || !localfs.IsDir(dir) || slices.Contains(o.checked, dir) {
+	if dir == "" || o.IsUsersEnvironment(dir) {
 		return nil
 	}
+	if !localfs.IsDir(dir) || slices.Contains(o.checked, dir) {
+		return nil
+	}
+
 	mayBeOutside := (envdir.IsConda(dir) || dir == o.Prefix) && !o.Untrusted.Leaves(dir)
 	if err := o.CheckRead(dir); err != nil && !mayBeOutside {
 		return err

@@ -116,9 +116,10 @@ func (g *Growth) Next(v View) growStep {
 	have := v.Pilots + waiting
 
 	mayCancel := len(queued) > 0 && v.Now >= g.cancelAt
+	hasSurplus := have > wanted && mayCancel
 	maySubmit := v.Now >= g.submitAt && v.Now < g.receivedAt+g.Order.TTL && g.failed < maxFailedSubmits
 	switch {
-	case have > wanted && mayCancel && (wanted == 0 || g.polled()):
+	case hasSurplus && (wanted == 0 || g.polled()):
 		g.cancelAt = v.Now + g.Order.Interval
 		// Cancel the newest jobs, which are furthest from starting.
 		n := min(have-wanted, len(queued), MaxBatch)

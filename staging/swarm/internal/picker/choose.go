@@ -59,14 +59,19 @@ func (p *Picker) opensLater(now time.Duration, s *source) bool {
 // fill requests pieces of the file set from the peer s, until its limit of outstanding requests is
 // reached.
 func (p *Picker) fill(now time.Duration, s *source) {
-	if s.state != open || s.use == 0 || !s.near && p.awaitsSenior(now) {
+	if s.state != open || s.use == 0 {
 		return
 	}
+	if !s.near && p.awaitsSenior(now) {
+		return
+	}
+
 	for window := s.window(now); len(s.asks) < window; {
 		piece, ok := p.choose(now, s)
 		if !ok {
 			return
 		}
+
 		ask := Ask{s.id, wire.PieceWanted{Piece: piece}}
 		if piece == wire.AnyPiece {
 			ask.Among = s.use

@@ -197,15 +197,18 @@ func (p *Picker) Tick(now time.Duration) {
 	if p.Done() || !p.listed {
 		return
 	}
+
 	for s := range p.sources {
 		if s.state == open && len(s.asks) > 0 && now-s.since > p.paceOf(s).limit() {
 			s.state = late
 			p.release(s)
 		}
 	}
+
 	p.assign(now)
 	for s := range p.sources {
-		if s.state == closed && now >= s.retry && s.use != 0 && !p.opensLater(now, s) {
+		mayOpen := s.state == closed && now >= s.retry && s.use != 0
+		if mayOpen && !p.opensLater(now, s) {
 			s.state, s.since = opening, now
 			p.fx.Opens = append(p.fx.Opens, s.id)
 		}
