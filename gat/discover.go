@@ -93,12 +93,14 @@ func (s *Site) layer(r *route, queue string) error {
 	if !ok {
 		return errors.New("no backend supports the scheme " + u.Scheme)
 	}
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	r.url, r.text, r.backend = &u, printable(&u), b
 	if r.login == nil {
 		return nil
 	}
+
 	login, err := d.Over(Target{Site: s.cfg.Name, URL: r.url, PollEvery: s.cfg.PollEvery, Polls: s.cfg.Polls, Observe: s.backendObserver(r)}, r.login)
 	if err != nil {
 		return err

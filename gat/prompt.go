@@ -27,6 +27,7 @@ func (s *Site) prompt(ctx context.Context, site, question string, secret bool) (
 		return "", &Error{Class: Transient, Err: fmt.Errorf("%w: %w", errUnseen, context.Cause(ctx))}
 	}
 	defer func() { <-s.cfg.Questions }()
+
 	limit := s.cfg.AskTimeout
 	asking, cancel := context.WithTimeoutCause(ctx, limit, ErrUnanswered)
 	defer cancel()
@@ -34,6 +35,7 @@ func (s *Site) prompt(ctx context.Context, site, question string, secret bool) (
 	if err == nil {
 		return answer, nil
 	}
+
 	refusal := &Error{Class: Denied, Err: err}
 	if context.Cause(asking) == ErrUnanswered { //nolint:errorlint // the parent's cause may wrap the timeout of another question
 		refusal.Err = fmt.Errorf("%w within %v", ErrUnanswered, limit)

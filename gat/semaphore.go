@@ -61,12 +61,14 @@ func (p *loginSlot) acquire(ctx context.Context) error {
 	if p.semaphore == nil || inside {
 		return nil
 	}
+
 	p.timer.Stop()
 	defer p.timer.Reset(p.limit)
 	release, err := p.semaphore.Acquire(ctx)
 	if err != nil {
 		return err
 	}
+
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.freed {

@@ -33,6 +33,7 @@ func (s JobSpec) Validate() error {
 	if len(s.Argv) > 0 && len(s.Files) == 0 && !absolute(s.Argv[0]) {
 		return fmt.Errorf("the job's program %q is not an absolute path", s.Argv[0])
 	}
+
 	if err := s.validateFiles(); err != nil {
 		return err
 	}

@@ -156,6 +156,7 @@ func (a allocation) devices(root string, lookup func(string) (string, bool), lim
 			break
 		}
 	}
+
 	if !named && (!a.inJob() || limit > 0) {
 		found = process.HostGPUs(root)
 	}

@@ -32,6 +32,7 @@ func attach(ctx context.Context, socket string, in io.Reader, out io.Writer) err
 	}
 	defer conn.Close()
 	matchPeerPriority(conn)
+
 	go func() {
 		_, err := io.CopyBuffer(struct{ io.Writer }{conn}, struct{ io.Reader }{in}, make([]byte, 256<<10))
 		if err != nil {
@@ -40,6 +41,7 @@ func attach(ctx context.Context, socket string, in io.Reader, out io.Writer) err
 		}
 		_ = conn.CloseWrite() // ignore the error: the copy from conn to out reports a broken connection
 	}()
+
 	_, err = io.CopyBuffer(struct{ io.Writer }{out}, struct{ io.Reader }{conn}, make([]byte, 256<<10))
 	if err != nil && !errors.Is(err, net.ErrClosed) {
 		return fmt.Errorf("attach: %w", err)

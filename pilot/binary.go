@@ -39,10 +39,12 @@ func removeSentFiles(bootFile string) error {
 	if err != nil {
 		return nil // the boot file's directory was already removed
 	}
+
 	program, err := os.Readlink(selfLink)
 	if err != nil || filepath.Dir(program) != dir || disk.CheckDir(dir) != nil {
 		return nil // the binary did not come with the job, or its path is needed to re-execute it
 	}
+
 	if err := os.Chdir("/"); err != nil {
 		return fmt.Errorf("change out of directory %s: %w", dir, err)
 	}

@@ -116,6 +116,7 @@ var errUnresponsive = errors.New("the hub stopped responding")
 func (d *daemon) connectAny(ctx context.Context, hubs []string, timeout time.Duration) (conn net.Conn, address string, closed <-chan error, err error) {
 	ctx, stop := context.WithTimeout(ctx, timeout)
 	defer stop()
+
 	var errs []error
 	for hubs = slices.Clone(hubs); len(hubs) > 0; {
 		c, err := dialFirst(ctx, hubs, d.dial)
@@ -123,6 +124,7 @@ func (d *daemon) connectAny(ctx context.Context, hubs []string, timeout time.Dur
 			errs = append(errs, err)
 			break
 		}
+
 		ended := make(chan error, 1)
 		if _, err = d.ep.Connect(ctx, c.conn, c.kind, transport.Options{OnClose: func(err error) { ended <- err }}); err == nil {
 			return c.conn, c.address, ended, nil
@@ -148,6 +150,7 @@ func dialAddress(ctx context.Context, s string) (net.Conn, transport.CarrierKind
 	if err != nil {
 		return nil, 0, err
 	}
+
 	if network == boot.Public {
 		network = "tcp"
 	}
@@ -158,6 +161,7 @@ func dialAddress(ctx context.Context, s string) (net.Conn, transport.CarrierKind
 		}
 		return conn, transport.Local, nil
 	}
+
 	d := net.Dialer{Timeout: 10 * time.Second}
 	conn, err := d.DialContext(ctx, network, address)
 	return conn, transport.TCP, err

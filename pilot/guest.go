@@ -84,12 +84,14 @@ func (n *node) joinAsGuest(ctx context.Context) (*ca.Identity, error) {
 	if err := guest.CheckSandbox(sandbox, err, n.boot.Guest.Trust); err != nil {
 		return nil, err
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, guestJoinTimeout)
 	defer cancel()
 	identity, err := n.joinAny(ctx, n.request)
 	if err != nil {
 		return nil, joinFailure(err)
 	}
+
 	n.boot.Site = identity.Site
 	n.workers.executor.SetSite(identity.Site)
 	n.owner.send(guest.Event{Joined: &guest.Joined{

@@ -41,12 +41,14 @@ func bindToCores(numbers []int) {
 	if err := unix.SchedGetaffinity(0, &all); err != nil || all.Count() <= len(numbers) {
 		return
 	}
+
 	var cpus []int
 	for cpu := 0; len(cpus) < all.Count(); cpu++ {
 		if all.IsSet(cpu) {
 			cpus = append(cpus, cpu)
 		}
 	}
+
 	first := os.Getuid() * 7
 	for _, number := range numbers {
 		mine.Set(cpus[(first+number)%len(cpus)])

@@ -52,6 +52,7 @@ func (h *hubList) reload() error {
 	if h.file == "" {
 		return nil
 	}
+
 	addresses, err := hub.ReadAddresses(h.file)
 	if err != nil {
 		return fmt.Errorf("read hub addresses: %w", err)
@@ -61,6 +62,7 @@ func (h *hubList) reload() error {
 			addresses = append(addresses, address)
 		}
 	}
+
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.current = addresses

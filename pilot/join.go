@@ -108,6 +108,7 @@ func requestOf(b *boot.Record) (ca.JoinRequest, error) {
 	if err != nil {
 		return ca.JoinRequest{}, err
 	}
+
 	secret, err := hex.DecodeString(b.Secret)
 	request := ca.JoinRequest{
 		Pin:        pin,

@@ -36,6 +36,7 @@ func openLog(path string) (*logFile, error) {
 func (l *logFile) Write(p []byte) (int, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+
 	entry := p
 	if len(entry) > maxEntry {
 		entry = append(entry[:maxEntry-1:maxEntry-1], '\n')
@@ -45,6 +46,7 @@ func (l *logFile) Write(p []byte) (int, error) {
 			return 0, err
 		}
 	}
+
 	n, err := l.f.WriteAt(entry, l.size)
 	l.size += int64(n)
 	if err != nil {
@@ -60,10 +62,12 @@ func (l *logFile) halve() error {
 	if err != nil && err != io.EOF {
 		return err
 	}
+
 	rest = rest[:n]
 	if i := bytes.IndexByte(rest, '\n'); i >= 0 {
 		rest = rest[i+1:]
 	}
+
 	if err := l.f.Truncate(0); err != nil {
 		return err
 	}

@@ -152,6 +152,7 @@ func readBootFrom(name string) (*boot.Record, error) {
 	if name == "-" {
 		return readBootPipe(os.Stdin)
 	}
+
 	f, err := sessiondir.OpenOwn(name, 0o077)
 	if err != nil {
 		return nil, fmt.Errorf("open boot file: %w", err)
@@ -161,6 +162,7 @@ func readBootFrom(name string) (*boot.Record, error) {
 	if err == nil && boot.Keep {
 		return boot, nil
 	}
+
 	if rerr := os.Remove(name); rerr != nil && !errors.Is(rerr, os.ErrNotExist) {
 		return nil, fmt.Errorf("remove boot file: %w", rerr)
 	}

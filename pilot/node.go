@@ -220,12 +220,14 @@ func (n *node) joinWithinLease(ctx context.Context, cancel context.CancelCauseFu
 		identity, err := n.joinAsGuest(ctx)
 		return identity, nil, err
 	}
+
 	lease := time.AfterFunc(time.Duration(n.boot.Lease), func() { cancel(errLeaseExpired) })
 	defer lease.Stop()
 	identity, signer, err := n.join(ctx, n.request)
 	if err == nil {
 		return identity, signer, nil
 	}
+
 	err = fmt.Errorf("join the session: %w", err)
 	if errors.Is(context.Cause(ctx), errLeaseExpired) {
 		err = boot.NotAdmitted(err)

@@ -41,6 +41,7 @@ func unpackBeside(tree, temp string, unpack func(tree, temp string) error) error
 	if os.Rename(tree, work) != nil { // the directories are on different file systems
 		return unpack(tree, temp)
 	}
+
 	if err := os.Mkdir(tree, 0o700); err != nil { // the pilot watches the free space of this directory
 		return err
 	}

@@ -169,6 +169,7 @@ func (c *DigestCache) prune() {
 		}
 	}
 	slices.SortFunc(all, func(a, b fs.FileInfo) int { return b.ModTime().Compare(a.ModTime()) })
+
 	var size int64
 	for i, info := range all {
 		size += info.Size()

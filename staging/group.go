@@ -31,11 +31,13 @@ func (g *grouper) add(e *entry) bool {
 	if size == 0 || size > maxGroupedFile || isInternal(e.file.Path) {
 		return false
 	}
+
 	if size > g.room {
 		g.groups, g.room = append(g.groups, nil), wire.MaxGroup
 	}
 	last := &g.groups[len(g.groups)-1]
 	*last, g.room = append(*last, e), g.room-size
+
 	// Multiplier that spreads the hashes, which are similar for names that differ only in their last
 	// letter.
 	const mixer = 0x9e3779b1

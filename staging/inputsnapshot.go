@@ -69,6 +69,7 @@ func OpenInputSnapshot(path string) (*InputSnapshot, error) {
 	if err != nil {
 		return nil, fmt.Errorf("open the snapshot of the input files: %w", err)
 	}
+
 	k := &InputSnapshot{dir: dir}
 	if k.file, err = dir.OpenFile(filepath.Base(path), os.O_RDWR|os.O_CREATE, 0o600); err == nil {
 		k.end, err = k.file.Seek(0, io.SeekEnd)
@@ -77,6 +78,7 @@ func OpenInputSnapshot(path string) (*InputSnapshot, error) {
 		k.Close()
 		return nil, fmt.Errorf("open the snapshot of the input files: %w", err)
 	}
+
 	k.remaining = MaxSnapshotBytes
 	return k, nil
 }

@@ -41,6 +41,7 @@ func (b *builder) target(n uint32, at, target string) (to string, inside bool) {
 			return slashed, true
 		}
 	}
+
 	abs := target
 	if !filepath.IsAbs(target) {
 		abs = cmp.Or(real, filepath.Join(filepath.Dir(local), target))

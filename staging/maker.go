@@ -177,6 +177,7 @@ func (m *maker) finish() (*Set, error) {
 			return nil, err
 		}
 	}
+
 	s := m.set
 	slices.SortFunc(s.chunks, func(a, b chunkRef) int {
 		return cmp.Or(cmp.Compare(a.key, b.key), cmp.Compare(b.snapshotOffset, a.snapshotOffset), cmp.Compare(a.leaf, b.leaf), cmp.Compare(a.entry, b.entry))
@@ -185,6 +186,7 @@ func (m *maker) finish() (*Set, error) {
 		s.name = s.leaves[0].name
 		return s, nil
 	}
+
 	var err error
 	if s.name.Root, err = s.lists.put(wire.EncodeManifest(&m.root)); err != nil {
 		return nil, err

@@ -26,6 +26,7 @@ func (s *Store) readOnlyTree(ctx context.Context, job wire.JobID, set Name, path
 	if !s.Holds(job, set.Root) {
 		return "", errors.New("the job's files are not on this host")
 	}
+
 	policy := inputPolicy()
 	policy.Links = links
 	policy.HardLinks = false // large files are hard-linked to the store's copies instead of to each other
@@ -33,6 +34,7 @@ func (s *Store) readOnlyTree(ctx context.Context, job wire.JobID, set Name, path
 	wanted := func(f *wire.File) bool {
 		return isReadOnly(f.Path, paths) || slices.ContainsFunc(paths, func(p string) bool { return isBelow(p, f.Path) })
 	}
+
 	return s.Tree(ctx, job, func(dir string) error {
 		root, err := os.OpenRoot(dir)
 		if err != nil {

@@ -48,6 +48,7 @@ func (s *Store) withRepair(ctx context.Context, set Name, use func() error) erro
 	if !errors.Is(err, ErrWrongBytes) && !errors.Is(err, ErrNotHeld) {
 		return err
 	}
+
 	s.mu.Lock()
 	fetched := maps.Clone(s.fetched)
 	s.mu.Unlock()

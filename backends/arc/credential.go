@@ -102,6 +102,7 @@ func (c *credential) bearer() (string, error) {
 	if c.user != nil {
 		return "", nil
 	}
+
 	token := c.token
 	if c.tokenFile != "" {
 		data, err := os.ReadFile(c.tokenFile)
@@ -110,6 +111,7 @@ func (c *credential) bearer() (string, error) {
 		}
 		token = strings.TrimSpace(string(data))
 	}
+
 	if !tokenSyntax.MatchString(token) {
 		return "", denied(fmt.Errorf("the %s is empty or malformed", c.name), renewHint)
 	}

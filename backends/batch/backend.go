@@ -112,6 +112,7 @@ func (b backend) Render(u *url.URL, spec gat.JobSpec) (gat.Rendering, error) {
 	if err := b.d.valid(spec); err != nil {
 		return r, err
 	}
+
 	n := max(spec.Count, 1)
 	if b.d.MaxTasks == 0 || spec.Resources.Shape != gat.Array {
 		n = 1
@@ -121,6 +122,7 @@ func (b backend) Render(u *url.URL, spec gat.JobSpec) (gat.Rendering, error) {
 	if r.Submit, err = b.d.Submit(j); err != nil {
 		return r, invalid(gat.OpSubmit, err)
 	}
+
 	r.Script = b.d.script(j, shorten)
 	r.Status = shellCommand(b.d.Status(nil))
 	r.Cancel = b.d.Cancel([]gat.JobID{"ID"})

@@ -138,6 +138,7 @@ func OwnAddress(ctx context.Context, service string) (netip.Prefix, error) {
 	if err != nil {
 		return netip.Prefix{}, err
 	}
+
 	dial := func(ctx context.Context, _, address string) (net.Conn, error) {
 		return new(net.Dialer).DialContext(ctx, "tcp4", address)
 	}
@@ -147,6 +148,7 @@ func OwnAddress(ctx context.Context, service string) (netip.Prefix, error) {
 		return netip.Prefix{}, err
 	}
 	defer r.Body.Close()
+
 	text, _ := io.ReadAll(io.LimitReader(r.Body, 64))
 	ip, err := netip.ParseAddr(strings.TrimSpace(string(text)))
 	isPublicIPv4 := ip.Is4() && ip.IsGlobalUnicast()

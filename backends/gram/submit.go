@@ -57,6 +57,7 @@ func (l *login) submit(ctx context.Context, r rsl) (gat.JobID, error) {
 	if err != nil {
 		return "", err
 	}
+
 	err = l.withJob(ctx, id, func(j *job) error {
 		j.expires = expires
 		commit := j.request(queryCommit)

@@ -110,6 +110,7 @@ func (t transport) handshake(conn *tls.Conn, s stream) error {
 			return errNotGRAM
 		}
 	}
+
 	if e, ok := errors.AsType[*net.OpError](err); ok && e.Op == "remote error" {
 		return fmt.Errorf("%w: %w", errRejected, e.Err)
 	} else if _, ok := errors.AsType[tls.RecordHeaderError](err); ok {
@@ -117,6 +118,7 @@ func (t transport) handshake(conn *tls.Conn, s stream) error {
 	} else if err != nil {
 		return fmt.Errorf("TLS handshake: %w", err)
 	}
+
 	if t.kind == submitting {
 		return t.delegate(s)
 	}

@@ -54,6 +54,7 @@ func (c *credentials) authorize(ctx context.Context, header http.Header, rejecte
 	case <-ctx.Done():
 		return nil, context.Cause(ctx)
 	}
+
 	current := c.current.Load()
 	expiring := current != nil && !current.expires.IsZero() && time.Until(current.expires) < expiryMargin
 	if current == nil || current == rejected || expiring {
@@ -63,6 +64,7 @@ func (c *credentials) authorize(ctx context.Context, header http.Header, rejecte
 		}
 		c.current.Store(current)
 	}
+
 	if current.token != "" {
 		header.Set("Authorization", "Bearer "+current.token)
 	}

@@ -42,10 +42,12 @@ func (l *login) Inside(ctx context.Context, id gat.JobID, node int, c gat.Comman
 	if c.Input != "" || node != 0 {
 		return nil, &gat.Error{Class: gat.Invalid, Err: errors.New("a job on Kubernetes has one node, and no login host with input files")}
 	}
+
 	name, err := l.runningPod(ctx, id)
 	if err != nil {
 		return nil, err
 	}
+
 	argv := c.Argv
 	if len(c.Env) > 0 {
 		argv = slices.Concat([]string{"env", "--"}, c.Env, argv)
@@ -53,6 +55,7 @@ func (l *login) Inside(ctx context.Context, id gat.JobID, node int, c gat.Comman
 	if c.Dir != "" {
 		argv = slices.Concat([]string{"/bin/sh", "-c", `cd -- "$0" && exec "$@"`, c.Dir}, argv)
 	}
+
 	query := url.Values{"container": {containerName}, "command": argv, "stdin": {"1"}, "stdout": {"1"}, "stderr": {"1"}}
 	conn, err := l.dialExec(ctx, l.path("pods")+"/"+url.PathEscape(name)+"/exec?"+query.Encode())
 	if err != nil {

@@ -46,6 +46,7 @@ func (l *login) Submit(ctx context.Context, spec gat.JobSpec) ([]gat.JobID, erro
 	if len(script) > maxScript {
 		return nil, &gat.Error{Class: gat.Invalid, Err: fmt.Errorf("the job and its files have %d bytes, but a Secret holds at most %d", len(script), maxScript)}
 	}
+
 	var ids []gat.JobID
 	for range max(1, spec.Count) {
 		id := gat.JobID(groupOf(spec.Name) + "-" + strings.ToLower(rand.Text()[:suffixLength]))

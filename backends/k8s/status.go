@@ -72,6 +72,7 @@ func (l *login) Status(ctx context.Context, ids ...gat.JobID) ([]gat.JobStatus, 
 	if l.life.Err() != nil {
 		return nil, gat.ErrClosed
 	}
+
 	groups := make(map[string]bool)
 	for _, id := range ids {
 		groups[groupOfID(id)] = true
@@ -81,6 +82,7 @@ func (l *login) Status(ctx context.Context, ids ...gat.JobID) ([]gat.JobStatus, 
 	if err != nil {
 		return nil, err
 	}
+
 	all := make([]gat.JobStatus, len(ids))
 	for i, id := range ids {
 		st := listed[id]

@@ -116,6 +116,7 @@ func classify(op gat.Op, err error) error {
 	if _, ok := errors.AsType[*gat.Error](err); ok {
 		return err
 	}
+
 	e := &gat.Error{Class: gat.Permanent, Op: op, Err: err}
 	switch {
 	case errors.Is(err, fs.ErrNotExist), errors.Is(err, syscall.ENOTDIR):

@@ -104,6 +104,7 @@ func (p *process) start() error {
 			childEnds[i], parentEnds[i] = r, w
 		}
 	}
+
 	p.cmd.Stdin, p.cmd.Stdout, p.cmd.Stderr = childEnds[0], childEnds[1], childEnds[2]
 	p.stdin, p.stdout, p.stderr = parentEnds[0], parentEnds[1], parentEnds[2]
 	err := p.cmd.Start()

@@ -83,12 +83,14 @@ func (a *prompter) answer(conn net.Conn) {
 	if _, err := io.ReadFull(conn, prompt); err != nil {
 		return
 	}
+
 	ctx, cancel := context.WithCancel(a.ctx)
 	defer cancel()
 	go func() { // ssh cancels a prompt by ending the helper, which closes conn
 		_, _ = io.Copy(io.Discard, conn)
 		cancel()
 	}()
+
 	answer, err := a.showPrompt(ctx, head[0], strings.Join(shell.Lines(string(prompt)), "\n"))
 	if err == nil {
 		_, _ = conn.Write(append([]byte{'y'}, answer...)) // ssh may have withdrawn the prompt

@@ -53,6 +53,7 @@ func (n *line) newSpare(ctx context.Context, connect func(context.Context) (*lin
 	}
 	n.wg.Add(1)
 	n.mu.Unlock()
+
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(n.ctx, cancel)()
@@ -61,6 +62,7 @@ func (n *line) newSpare(ctx context.Context, connect func(context.Context) (*lin
 		n.wg.Done()
 		return nil, err
 	}
+
 	go func() { // exits when the spare connection is closed; line.Wait waits for it
 		defer n.wg.Done()
 		_ = more.Wait()
@@ -158,6 +160,7 @@ func (s *session) begin(command string, subsystem uint32) error {
 	} else if errors.Is(err, shell.ErrBroken) {
 		s.line.Cut() // close the connection explicitly, because the ssh ControlMaster may still be running
 	}
+
 	if err != nil {
 		s.abandon()
 		return err

@@ -36,6 +36,7 @@ func (l *login) Status(ctx context.Context, ids ...gat.JobID) ([]gat.JobStatus, 
 		if len(a.Jobs) != len(ids) {
 			return &gat.Error{Class: gat.Permanent, Op: op, Err: fmt.Errorf("%s was asked about %d jobs, but returned %d states", l.name, len(ids), len(a.Jobs))}
 		}
+
 		for i, j := range a.Jobs {
 			st := gat.JobStatus{ID: ids[i], Exit: -1, Reason: j.Reason}
 			st.State, _ = parseState(j.State)
@@ -49,6 +50,7 @@ func (l *login) Status(ctx context.Context, ids ...gat.JobID) ([]gat.JobStatus, 
 		}
 		return nil
 	})
+
 	if err != nil {
 		return nil, err
 	}

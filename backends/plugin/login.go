@@ -67,6 +67,7 @@ func (b Backend) start(ctx context.Context) (*login, error) {
 		host.Close()
 		return nil, fmt.Errorf("start %s: %w", b.Path, err)
 	}
+
 	l := &login{
 		name: filepath.Base(b.Path), timeout: b.Answer, host: host, process: p,
 		greeted: make(chan greeting, 1), lines: make(chan []byte), exited: make(chan struct{}), done: make(chan struct{}),

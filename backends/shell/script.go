@@ -51,10 +51,12 @@ func (n nonce) render(dir, body string) (string, error) {
 		}
 		fmt.Fprintf(&b, "cd %s >/dev/null 2>&1 || { %s; cd %s >/dev/null; exit 126; }\n", shellquote.Word(dir), n.frame("-"), shellquote.Word(dir))
 	}
+
 	b.WriteString(n.frame(`"$$"`))
 	b.WriteByte('\n')
 	b.WriteString(body)
 	b.WriteByte('\n')
+
 	s := b.String()
 	if strings.IndexByte(s, 0) >= 0 {
 		return "", Problem(gat.Invalid, "", errors.New("a NUL byte cannot be passed to a command"))
@@ -74,6 +76,7 @@ func commandLine(argv, env []string) string {
 	if len(env) == 0 && !dash {
 		return shellquote.Join(argv)
 	}
+
 	// Unlike export, env(1) also accepts names that are not valid shell identifiers.
 	w := "env "
 	if dash {

@@ -201,12 +201,14 @@ func (t *authentication) describe(h *hop, k *verifier) string {
 	default:
 		parts = append(parts, "key "+t.signed.name)
 	}
+
 	if t.answered {
 		parts = append(parts, "password or code")
 	}
 	if len(parts) == 0 {
 		parts = append(parts, "no authentication")
 	}
+
 	text := strings.Join(parts, " and ") + ", from " + h.config.Source
 	if k.note != "" {
 		text += "; " + k.note

@@ -110,6 +110,7 @@ func handshakeError(ctx context.Context, h *hop, timedOut bool, err error) error
 	if neg, ok := errors.AsType[*gossh.AlgorithmNegotiationError](err); ok {
 		return problem(gat.Permanent, algorithmHint(h.written.host, neg), fmt.Errorf("%s: %w", at, err))
 	}
+
 	msg := err.Error()
 	switch {
 	case strings.Contains(msg, "overflow reading version string"), strings.Contains(msg, "invalid characters in version"),

@@ -21,6 +21,7 @@ func (l *login) Inner(ctx context.Context, host string, dial gat.DialFunc) (gat.
 	if err != nil {
 		return nil, l.Fault(gat.OpLogIn, problem(gat.Invalid, "", fmt.Errorf("inner host %q: %w", host, err)))
 	}
+
 	h, err := l.c.resolve(ctx, e)
 	hasDefaultUser := err == nil && e.user == "" && h.user == sshconfig.LocalUser()
 	if hasDefaultUser && h.user != l.link.server.user {
@@ -30,6 +31,7 @@ func (l *login) Inner(ctx context.Context, host string, dial gat.DialFunc) (gat.
 	if err != nil {
 		return nil, l.Fault(gat.OpLogIn, fmt.Errorf("%s: %w", e, err))
 	}
+
 	h.jumps = []endpoint{l.link.server}
 	if dial == nil {
 		dial = l.link.dial

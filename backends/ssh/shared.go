@@ -80,6 +80,7 @@ func (t mutex) lock(ctx context.Context, clock *stepTimer, pause func(context.Co
 		return nil
 	default:
 	}
+
 	defer clock.pause()()
 	var err error
 	wait := func() {

@@ -90,12 +90,14 @@ func passwordCredential(e endpoint, ask prompt) (c credential, err error) {
 	} else {
 		password, err = ask(fmt.Sprintf("Password for %s@%s: ", e.user, e.address))
 	}
+
 	if errors.Is(err, errNoPrompt) {
 		err = hint.Errorf(err, "add ?%s=FILE to the URL", optionPassword)
 	}
 	if err != nil {
 		return c, fmt.Errorf("read the password: %w", err)
 	}
+
 	header := "Basic " + base64.StdEncoding.EncodeToString([]byte(e.user+":"+password))
 	return credential{
 		name:          "the password of " + e.user,
@@ -234,6 +236,7 @@ func readKey(file string, ask prompt) (crypto.PrivateKey, error) {
 	if err != nil {
 		return nil, fmt.Errorf("read the key: %w", err)
 	}
+
 	block, data := pem.Decode(data)
 	for block != nil && !strings.HasSuffix(block.Type, "PRIVATE KEY") {
 		block, data = pem.Decode(data)
@@ -241,6 +244,7 @@ func readKey(file string, ask prompt) (crypto.PrivateKey, error) {
 	if block == nil {
 		return nil, fmt.Errorf("%s contains no private key in PEM or OpenSSH format", file)
 	}
+
 	key, err := decodeKey(block, func() (string, error) { return ask(fmt.Sprintf("Passphrase for %s: ", file)) })
 	if err != nil {
 		return nil, fmt.Errorf("read the key %s: %w", file, err)

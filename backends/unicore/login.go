@@ -126,6 +126,7 @@ func (l *login) identify(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	l.version = rest.Text(about.Server.Version)
 	switch role := about.Client.Role.Selected; role {
 	case "":
@@ -143,6 +144,7 @@ func (l *login) Describe(ctx context.Context) (gat.QueueInfo, error) {
 	if err := l.get(ctx, "/factories/default_target_system_factory", &factory); err != nil {
 		return gat.QueueInfo{}, err
 	}
+
 	info := gat.QueueInfo{Scheduler: "UNICORE", Version: l.version}
 	names := slices.Sorted(maps.Keys(factory.Resources))
 	for _, name := range names[:min(len(names), maxQueues)] {

@@ -42,12 +42,14 @@ func runSwarm(c *cli.Context, stdout io.Writer) error {
 	if err != nil {
 		return fmt.Errorf("--size: %w", err)
 	}
+
 	defer debug.SetGCPercent(debug.SetGCPercent(300)) // use more memory so that the garbage collector runs less often
 	r, err := swarmsim.Run(swarmsim.Config{Nodes: c.Int("nodes"), Sites: c.Int("sites"), Size: size, WAN: c.Float64("wan"),
 		AllIsolated: c.Bool("apart"), Faults: c.Bool("faults"), Seed: c.Uint64("seed")})
 	if err != nil {
 		return err
 	}
+
 	if c.Bool("json") {
 		return json.NewEncoder(stdout).Encode(r)
 	}

@@ -127,6 +127,7 @@ func (l *login) Status(ctx context.Context, ids ...gat.JobID) ([]gat.JobStatus, 
 	if err := l.begin(ctx, gat.OpStatus); err != nil {
 		return nil, err
 	}
+
 	l.m.mu.Lock()
 	defer l.m.mu.Unlock()
 	all := make([]gat.JobStatus, len(ids))

@@ -116,6 +116,7 @@ func newRequest[Request any](route string, request Request, rest *io.PipeReader)
 			body = io.MultiReader(body, rest)
 		}
 	}
+
 	req, err := http.NewRequest(method, "http://zorilla"+path, body)
 	if err != nil {
 		return nil, err

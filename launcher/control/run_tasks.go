@@ -67,6 +67,7 @@ func ungroupTasks(hosts []hostTasks) ([]RunningTask, error) {
 		}
 		count += len(h.Tasks)
 	}
+
 	list := make([]RunningTask, 0, count)
 	for _, h := range hosts {
 		for i, number := range h.Tasks {

@@ -147,6 +147,7 @@ func sitesProblem(names, missing []string, info Info) string {
 	if n := len(missing); n > 0 {
 		return fmt.Sprintf("has no %s %s", format.Plural(n, "site"), strings.Join(missing, ", "))
 	}
+
 	restriction := wire.Requirements{Sites: names}
 	if len(names) < len(info.Addresses) && restriction.Validate() != nil {
 		return fmt.Sprintf("cannot restrict a job to as many as %d sites", len(names))

@@ -60,11 +60,13 @@ func (cloudKind) describe(p *sitePlanner) error {
 	if port := p.request.PublicPort; port != 0 {
 		p.Hub.Public = fmt.Sprint("INSTANCE:", port)
 	}
+
 	if groups := p.request.Site.Cloud.Rules.Firewalls; len(groups) > 0 {
 		p.port("SSH on each instance, as far as the security group %s admits it", strings.Join(groups, ", "))
 	} else {
 		p.port("SSH on each instance, open only to %s; all ports between the instances", cloud.Admitted(p.request.Site))
 	}
+
 	p.runs(bootScriptName)
 	p.runs(loginScripts...)
 	return nil
@@ -172,12 +174,14 @@ func (d *cloudDriver) Equip(ctx context.Context, id string, login *gat.Site) (cl
 		pilotToken:  d.token,
 		bulk:        true,
 	}
+
 	if err := d.installer.Probe(ctx, h.Host, bootstrap.Scratch); err != nil {
 		return nil, err
 	}
 	if err := d.installer.Upload(ctx, h.Host, false); err != nil {
 		return nil, err
 	}
+
 	h.Hostname = id
 	d.addHost(h)
 	return rentedHost{h, d}, d.installer.HasPaths(ctx, h.Host)

@@ -46,6 +46,7 @@ func (h *siteHost) claimDirect() (sockets []string) {
 	s := h.site
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	for number := range h.pilots {
 		socket := h.pilotSocket(number)
 		if h.direct[socket] || len(h.direct) >= maxDirect || !h.bulk {

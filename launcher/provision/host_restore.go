@@ -108,6 +108,7 @@ func (h *siteHost) reinstall(ctx context.Context) error {
 	if err := s.installer.Probe(ctx, fresh, h.Scratch); err != nil {
 		return err
 	}
+
 	store := fresh
 	if h.store != nil {
 		store = &host.Host{Name: h.Name, Gat: h.Gat, Beside: fresh.SessionDir(s.cfg.Session)}
@@ -115,6 +116,7 @@ func (h *siteHost) reinstall(ctx context.Context) error {
 			return err
 		}
 	}
+
 	if err := s.installer.Upload(ctx, store, path.Dir(h.Binary) == store.Base); err != nil {
 		return err
 	}

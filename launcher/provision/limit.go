@@ -26,6 +26,7 @@ func (s *Site) UpdateLimit() {
 		take, _ := flood.PerWorker(&wire.Offer{Slots: uint32(slots), Cores: uint32(cores)}, needs)
 		return max(1, slots/max(1, take))
 	}
+
 	var workers int
 	slots := cmp.Or(s.request.Slots, s.request.Cores)
 	known := slots > 0
@@ -34,6 +35,7 @@ func (s *Site) UpdateLimit() {
 	} else {
 		workers, known = s.driver.capacity(func(cores int) int { return fit(cores, cores) })
 	}
+
 	if known {
 		s.maxWorkers.Store(int64(workers))
 		s.deps.Node.Do(func(_ time.Duration, n *core.Node) { n.Allot(s.Name(), workers) })

@@ -58,6 +58,7 @@ func (f *logFetcher) source(ctx context.Context) (wire.Peer, bool) {
 			return wire.Peer{ID: hub, Role: wire.RoleHub, Name: h.Hostname}, true
 		}
 	}
+
 	var peers []wire.Peer
 	if err := s.deps.Node.Call(ctx, func(_ time.Duration, n *core.Node) { peers = n.Peers() }); err != nil {
 		return wire.Peer{}, false

@@ -77,6 +77,7 @@ func (p *PackagesPlan) size() string {
 	if p.Digest != "" {
 		parts = append(parts, p.Digest)
 	}
+
 	if len(parts) == 0 {
 		return ""
 	}
@@ -91,6 +92,7 @@ func (p *PackagesPlan) download() string {
 	if p.Unsized > 0 {
 		parts = append(parts, fmt.Sprintf("%d %s of unknown size", p.Unsized, format.Plural(p.Unsized, "package")))
 	}
+
 	switch {
 	case len(parts) > 0:
 		return "download " + strings.Join(parts, " and ") + " to this machine"

@@ -27,6 +27,7 @@ func (p *Pool) sendFileList() {
 		p.notify("failure", err.Error())
 		return
 	}
+
 	job := submission.Resolved()
 	inputs := []staging.Input{{Src: ".", Dst: ".", Part: func(string) staging.Part { return staging.None }}}
 	if job.Project != nil {
@@ -36,6 +37,7 @@ func (p *Pool) sendFileList() {
 			p.Events(record.Event{Data: record.Warned{Text: line}})
 		}
 	}
+
 	list, complete := listFiles(inputs, job.Inputs)
 	if !complete {
 		p.Events(record.Event{Data: record.Warned{Text: fmt.Sprintf("the pool watches only the first %d project files, so calls do not see changes to the others", maxWatched)}})

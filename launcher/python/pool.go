@@ -254,16 +254,19 @@ func (y *yielder) due(now time.Time, jobs []frontend.JobInfo) bool {
 		workers[key] += j.Workers
 		waiting[key] = waiting[key] || j.Waits
 	}
+
 	wanted, served := false, 0
 	for key, n := range workers {
 		hasFewer := n == 0 || n+1 < own
 		wanted = wanted || waiting[key] && hasFewer
 		served += n
 	}
+
 	if !wanted || served > y.served {
 		*y = yielder{}
 	}
 	y.served = served
+
 	if !wanted || now.Before(y.next) {
 		return false
 	}

@@ -24,12 +24,14 @@ func Choose(rules Rules, dir, file string, args []string, settings ...string) ([
 	if err != nil {
 		return nil, err
 	}
+
 	var path string
 	if file != "" || needsFile(rules, args) {
 		if path, err = Find(dir, file); err != nil {
 			return nil, err
 		}
 	}
+
 	listed, err := listedSites(path, rules)
 	if err != nil {
 		return nil, err

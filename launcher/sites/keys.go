@@ -339,6 +339,7 @@ func (f *siteField) texts(example string, single bool) []string {
 		f.errorf("the list is empty")
 		f.hintf("write, for example, %s = [%q], or remove the key", f.key, example)
 	}
+
 	var out []string
 	for i, v := range list {
 		s, ok := v.(string)

@@ -85,9 +85,11 @@ func readFile(path string) ([]byte, error) {
 		return nil, fileError(cmp.Or(errors.Unwrap(err), err).Error())
 	}
 	defer f.Close()
+
 	if info, err := f.Stat(); err == nil && info.IsDir() {
 		return nil, fileError(hint.Add("is a directory, not a sites file", "name a file, such as "+filepath.Join(path, "sites.toml")))
 	}
+
 	data, err := io.ReadAll(io.LimitReader(f, MaxSitesFile+1))
 	if err != nil {
 		return nil, fileError(cmp.Or(errors.Unwrap(err), err).Error())

@@ -69,11 +69,13 @@ func parseSetting(text string) (*setting, error) {
 		}
 		return nil, hint.Errorf(err, "write --set KEY=VALUE with one of the keys %s", strings.Join(keyNames(), ", "))
 	}
+
 	var ok bool
 	s.value, ok = key.Type.parse(value)
 	if ok && value != "" {
 		return s, nil
 	}
+
 	err := fmt.Errorf("%s: %q is not a valid %s", s, value, key.Type)
 	if value == "" {
 		err = fmt.Errorf("%s: the value is missing", s)
@@ -187,6 +189,7 @@ func (d *definition) read(settings []*setting) (site *Site, skipped []*setting, 
 	if len(r.errs) == 0 {
 		return site, nil, nil
 	}
+
 	var accepted []*setting
 	for _, s := range settings {
 		if slices.Contains(r.misplaced, s.key.Name) {
@@ -195,6 +198,7 @@ func (d *definition) read(settings []*setting) (site *Site, skipped []*setting, 
 			accepted = append(accepted, s)
 		}
 	}
+
 	if len(skipped) == 0 {
 		return nil, nil, r.err()
 	}
@@ -234,10 +238,12 @@ func (s *setting) sitesOf(chosen []*Site) ([]*Site, error) {
 	if s.site == "" {
 		return chosen, nil
 	}
+
 	names := Names(chosen)
 	if i := slices.Index(names, s.site); i >= 0 {
 		return chosen[i : i+1], nil
 	}
+
 	var found []*Site
 	for _, site := range chosen {
 		if slices.ContainsFunc(site.URLs, s.namesHostOf) {
@@ -247,6 +253,7 @@ func (s *setting) sitesOf(chosen []*Site) ([]*Site, error) {
 	if len(found) > 0 {
 		return found, nil
 	}
+
 	err := fmt.Errorf("%s %w: this command uses no site %q", s, ErrNotApplicable, s.site)
 	if near := format.Nearest(s.site, names); near != "" {
 		return nil, hint.Errorf(err, "did you mean %q?", near)

@@ -186,12 +186,14 @@ func (q *Queue) chooseVariables(t *template, text string, env map[string]string)
 		name, _, _ := strings.Cut(kv, "=")
 		delete(env, name)
 	}
+
 	names := jobscript.Uses(text, ".", t.command.InShell(), func(name string) string { return env[name] }).Variables
 	for name, value := range env {
 		if os.Getenv(name) != value {
 			names = append(names, name)
 		}
 	}
+
 	v := t.script.Choose(names, func(name string) (string, bool) {
 		value, ok := env[name]
 		inherited := ok && os.Getenv(name) == value
@@ -201,6 +203,7 @@ func (q *Queue) chooseVariables(t *template, text string, env map[string]string)
 		}
 		return value, ok
 	})
+
 	t.env, t.script.Defaults, t.script.Withheld = slices.Concat(q.Spec.Env, v.Set), v.Defaults, v.Withheld
 	for _, name := range v.NeedFlag {
 		text := fmt.Sprintf("the variable %s is not sent to jobs, because it may be secret or is too long", name)

@@ -104,6 +104,7 @@ func (j *Job) workerPath(file string) (string, bool) {
 			sent = append(sent, staging.Input{Src: j.Path(in.Src), Dst: cmp.Or(in.Dst, filepath.Base(in.Src))})
 		}
 	}
+
 	// Try the name that the command uses before the target of a symbolic link.
 	for _, name := range []string{filepath.Join(project.Real(filepath.Dir(file)), filepath.Base(file)), project.Real(file)} {
 		for _, in := range slices.Backward(sent) {

@@ -30,6 +30,7 @@ func (r *resolver) resolvePool() {
 	if len(pool.Sites) > 0 {
 		j.Sites = pool.Sites
 	}
+
 	j.App = "python3" // the worker script looks for the right version
 	var env []string
 	remote = remote || r.hasImage() // an image lacks the files of this machine
@@ -38,6 +39,7 @@ func (r *resolver) resolvePool() {
 		j.App = name
 		env = append(env, "PATH="+dir+string(os.PathListSeparator)+os.Getenv("PATH"))
 	}
+
 	for _, kv := range pool.Env {
 		name, value, _ := strings.Cut(kv, "=")
 		// Libraries set variables to the paths of their own files, which other sites do not have.
@@ -47,6 +49,7 @@ func (r *resolver) resolvePool() {
 			env = append(env, kv)
 		}
 	}
+
 	j.Env = append(env, j.Env...)
 	j.Unsent = unsentVariables(j, append(os.Environ(), pool.Env...))
 }

@@ -278,8 +278,10 @@ func (s *scriptFile) sendVariables(j *Job) {
 		}
 		return value, isSet
 	})
+
 	j.Env = append(v.Set, j.Env...)
 	s.Defaults, s.Withheld = v.Defaults, append(v.Withheld, withheld...)
+
 	if names := variableNames(v.Defaults); len(names) > 0 {
 		j.Remarks = append(j.Remarks, fmt.Sprintf("sending the %s %s, which %s reads", format.Plural(len(names), "variable"), strings.Join(names, ", "), s.file))
 	}

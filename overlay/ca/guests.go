@@ -65,6 +65,7 @@ func (g Guest) Expulsion() (wire.Expulsion, bool) {
 func (l *GuestList) Invite(count int, expires time.Time) (InvitationSecret, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+
 	left := MaxGuests - len(l.guests)
 	for _, i := range l.invited {
 		if !i.Revoked && time.Now().Before(i.Expires) {
@@ -77,6 +78,7 @@ func (l *GuestList) Invite(count int, expires time.Time) (InvitationSecret, erro
 	case count < 1 || count > left:
 		return InvitationSecret{}, fmt.Errorf("cannot invite %d guests: the session has room for %d more", count, left)
 	}
+
 	// Drop the monotonic reading, which stops while a laptop sleeps.
 	i := &Invited{Count: count, Expires: expires.Round(0)}
 	rand.Read(i.secret[:])

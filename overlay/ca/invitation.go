@@ -61,12 +61,14 @@ func ParseInvitation(text string) (Invitation, error) {
 	if !ok {
 		return Invitation{}, ErrNoInvitation
 	}
+
 	var i Invitation
 	b, err := invitationEncoding.DecodeString(text)
 	end := len(b) - crc32.Size
 	if err != nil || end < len(i.Pin)+len(i.Secret) || binary.BigEndian.Uint32(b[end:]) != crc32.ChecksumIEEE(b[:end]) {
 		return Invitation{}, ErrDamagedInvitation
 	}
+
 	n := copy(i.Pin[:], b)
 	n += copy(i.Secret[:], b[n:])
 	fields := strings.Split(string(b[n:end]), " ")

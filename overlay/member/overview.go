@@ -141,6 +141,7 @@ func (o *overviewBuilder) peer(p wire.Peer) {
 			o.link(p.ID, x.via, reported.path, time.Duration(reported.rttMicros)*time.Microsecond)
 		}
 	}
+
 	if l := o.n.Link(p.ID); l != nil && len(l.hubs) > 0 {
 		hubs = l.hubs
 	} else if c := o.n.cards.card(p.ID); c != nil && len(c.Hubs) > 0 {

@@ -181,10 +181,12 @@ func (g *Graph) mayAccept(now time.Duration, n *neighbour, v *vertex, s *wire.Li
 	} else if len(g.vertices) >= MaxVertices {
 		return false
 	}
+
 	startsRelaying := n.Role == wire.RolePilot && !n.relays && len(s.Links) != 0
 	if s.Origin != n.ID || !startsRelaying {
 		return true
 	}
+
 	serving := 0
 	for _, o := range g.sortedNeighbours {
 		if o.relays && o.Role == wire.RolePilot {
@@ -253,10 +255,12 @@ func (g *Graph) acknowledged(n *neighbour, v *vertex, seq uint64) bool {
 	if !n.listed && n.has != nil {
 		n.has[v.ID] = max(n.has[v.ID], seq)
 	}
+
 	p, found := n.pending[v.ID]
 	if !found || seq < max(p.seq, v.state.Seq) {
 		return false // no link state of v is queued for the neighbour, or the neighbour's copy is older than the queued one
 	}
+
 	delete(n.pending, v.ID)
 	if len(n.pending) == 0 {
 		n.pending, n.queue = nil, nil
@@ -264,6 +268,7 @@ func (g *Graph) acknowledged(n *neighbour, v *vertex, seq uint64) bool {
 	if p.seq == 0 {
 		return false
 	}
+
 	if n.inFlight >= window {
 		g.markReady(n)
 	}

@@ -231,6 +231,7 @@ func (r *puncher) serveReach(ctx context.Context, s *Stream) {
 		return
 	}
 	defer free()
+
 	ctx, cancel := context.WithTimeout(ctx, punchTimeout)
 	defer cancel()
 	defer context.AfterFunc(ctx, s.Reset)()

@@ -104,10 +104,12 @@ func New(o Options) (*Node, error) {
 	if o.Rand == nil {
 		return nil, errors.New("vivaldi: Options.Rand is nil")
 	}
+
 	n := &Node{id: o.ID, site: o.Site, interval: o.Interval, rand: o.Rand, salt: o.Rand.Uint64()}
 	if n.interval <= 0 {
 		n.interval = DefaultInterval
 	}
+
 	n.self = position{height: 1, error: wire.MaxError}
 	if o.Start != (wire.Coordinate{}) {
 		if err := o.Start.Validate(); err != nil {
@@ -118,6 +120,7 @@ func New(o Options) (*Node, error) {
 		}
 		n.self.height = float64(o.Start.Height)
 	}
+
 	n.published = n.current()
 	return n, nil
 }
@@ -166,10 +169,12 @@ func (n *Node) Observe(now time.Time, p Peer, rtt time.Duration) error {
 	if err := p.Coordinate.Validate(); err != nil {
 		return fmt.Errorf("%w: %s: %w", ErrRefused, p.ID.Short(), err)
 	}
+
 	if n.site != "" && n.site == p.site() {
 		n.Failed(p.ID) // remove the peer from those waiting for a probe: the round-trip time within a site need not be measured
 		return nil
 	}
+
 	s := n.sampleFor(p.ID)
 	s.packed, s.updated, s.measured = packCoordinate(&p.Coordinate), n.tick(now), n.tick(now)
 	s.at = cmp.Or(n.localityNumber(p.At), s.at)

@@ -168,6 +168,7 @@ func (n *Node) direction(p *constraint) (u [unknowns]float64, d float64) {
 		sum += u[k] * u[k]
 	}
 	d = math.Sqrt(sum)
+
 	length := d
 	for length < 1e-6 {
 		sum = 0
@@ -177,6 +178,7 @@ func (n *Node) direction(p *constraint) (u [unknowns]float64, d float64) {
 		}
 		length = math.Sqrt(sum)
 	}
+
 	for k := range n.self.x {
 		u[k] /= length
 	}

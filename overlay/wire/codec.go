@@ -215,6 +215,7 @@ func readFrame(r io.Reader, limit int) ([]byte, error) {
 	if limit <= 0 || limit > MaxFrame {
 		limit = MaxFrame
 	}
+
 	var head [4]byte
 	if _, err := io.ReadFull(r, head[:]); err != nil {
 		return nil, err
@@ -223,6 +224,7 @@ func readFrame(r io.Reader, limit int) ([]byte, error) {
 	if n == 0 || n > uint32(limit) {
 		return nil, invalidf("frame length %d is out of range", n)
 	}
+
 	b := make([]byte, n)
 	if _, err := io.ReadFull(r, b); err != nil {
 		if errors.Is(err, io.EOF) {

@@ -56,10 +56,12 @@ func (m *GrowOrder) Validate() error {
 			return err
 		}
 	}
+
 	noInterval := m.Seq > 0 && m.Interval <= 0
 	if noInterval || m.Pilots > MaxCounted || m.MaxSubmits > MaxCounted {
 		return invalidf("order to submit pilots is out of range: %d pilots, %d submissions, interval %v", m.Pilots, m.MaxSubmits, m.Interval)
 	}
+
 	for _, id := range m.Jobs {
 		if err := checkGrowJob(id); err != nil {
 			return err

@@ -93,6 +93,7 @@ func (r *Requirements) Validate() error {
 	if r.Gang > MaxRanks {
 		return invalidf("too many workers must start together: %d", r.Gang)
 	}
+
 	return firstError(
 		checkList("platforms", r.Platforms, MaxPlatform, MaxName),
 		checkList("sites", r.Sites, MaxJobSites, MaxName),

@@ -60,6 +60,7 @@ func (m *Tasks) Validate() error {
 	if m.Term == 0 || m.Delivered > m.Known || len(m.Batches) > MaxBatches {
 		return invalidf("task assignment is out of range: generation %d, %d of %d result groups delivered, %d batches", m.Term, m.Delivered, m.Known, len(m.Batches))
 	}
+
 	last, ranges := m.After, 0
 	for i := range m.Batches {
 		b := &m.Batches[i]
@@ -72,6 +73,7 @@ func (m *Tasks) Validate() error {
 		}
 		last, ranges = b.Seq, ranges+len(b.Ranges)
 	}
+
 	if ranges > MaxTaskRanges {
 		return invalidf("too many task ranges: %d", ranges)
 	}

@@ -154,6 +154,7 @@ func Join(ctx context.Context, a, b net.Conn) {
 	defer b.Close()
 	reset := func() { Reset(a); Reset(b) }
 	defer context.AfterFunc(ctx, reset)()
+
 	pass := func(to, from net.Conn) {
 		source := &reader{from: from}
 		if _, err := io.Copy(struct{ io.Writer }{to}, source); source.broken {
@@ -166,6 +167,7 @@ func Join(ctx context.Context, a, b net.Conn) {
 			to.Close()
 		}
 	}
+
 	var wg sync.WaitGroup
 	wg.Go(func() { pass(a, b) })
 	pass(b, a)

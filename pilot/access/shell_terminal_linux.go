@@ -32,6 +32,7 @@ func openTerminal(cmd *exec.Cmd, size command.TerminalSize, out io.Writer) (*ter
 	if err != nil {
 		return nil, fmt.Errorf("open /dev/ptmx: %w", err)
 	}
+
 	t := &terminal{master: os.NewFile(uintptr(fd), "ptmx"), copied: make(chan struct{})}
 	number, err := unix.IoctlGetUint32(fd, unix.TIOCGPTN)
 	if err = cmp.Or(err, unix.IoctlSetPointerInt(fd, unix.TIOCSPTLCK, 0)); err == nil {
@@ -41,6 +42,7 @@ func openTerminal(cmd *exec.Cmd, size command.TerminalSize, out io.Writer) (*ter
 		t.master.Close()
 		return nil, fmt.Errorf("open a terminal: %w", err)
 	}
+
 	t.resize(size)
 	cmd.Stdin, cmd.Stdout, cmd.Stderr, cmd.SysProcAttr.Setctty = t.slave, t.slave, t.slave, true
 	go func() {

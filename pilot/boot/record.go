@@ -187,6 +187,7 @@ func Read(r io.Reader) (*Record, error) {
 	if len(data) > MaxSize {
 		return nil, fmt.Errorf("boot record is larger than %d bytes", MaxSize)
 	}
+
 	dec := json.NewDecoder(bytes.NewReader(data))
 	dec.DisallowUnknownFields()
 	b := new(Record)
@@ -196,6 +197,7 @@ func Read(r io.Reader) (*Record, error) {
 	if _, err := dec.Token(); err != io.EOF {
 		return nil, errors.New("invalid boot record: unexpected data after the JSON object")
 	}
+
 	if err := b.validate(); err != nil {
 		return nil, fmt.Errorf("invalid boot record: %w", err)
 	}

@@ -67,11 +67,13 @@ func ProbeSandbox(ctx context.Context, program, dir string) (wire.Sandbox, error
 	if !supported {
 		return wire.Sandbox{}, errors.New("a sandbox needs Linux, but this host runs " + runtime.GOOS)
 	}
+
 	listener, err := net.Listen("tcp4", "127.0.0.1:0")
 	if err != nil {
 		return wire.Sandbox{}, err
 	}
 	defer listener.Close()
+
 	var reasons []string
 	if restrict.ABI() == 0 {
 		reasons = append(reasons, "the kernel has no Landlock")

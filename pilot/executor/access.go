@@ -97,6 +97,7 @@ func (x *Executor) liveAttempt(ctx context.Context, key wire.Key, started bool) 
 	if t == nil {
 		return nil, access.ErrNotStarted
 	}
+
 	g := &t.gate
 	if started {
 		select {
@@ -106,6 +107,7 @@ func (x *Executor) liveAttempt(ctx context.Context, key wire.Key, started bool) 
 			return nil, access.ErrNotStarted
 		}
 	}
+
 	if g.alive.Err() != nil {
 		return nil, fmt.Errorf("worker %d has ended", key.Rank)
 	}

@@ -52,10 +52,12 @@ func (f *fallback) requestApptainer(ctx context.Context) (layer, error) {
 	if err := enter.CheckBinds(ctx, mountns.Bind{Path: dir, Real: dir}); err != nil {
 		return layer{}, hint.Errorf(err, "%s", f.x.apptainerHint(ctx, f.env, "if it has Podman or Docker, run the program with --image IMAGE"))
 	}
+
 	place, err := f.request(ctx, []string{wire.LacksApptainer})
 	if err != nil {
 		return layer{}, err
 	}
+
 	// To extract a SIF file, Apptainer runs itself without its variables, and then creates this directory.
 	config := filepath.Join(f.x.home(), ".apptainer")
 	if _, err := os.Lstat(config); errors.Is(err, fs.ErrNotExist) {

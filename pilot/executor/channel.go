@@ -36,16 +36,19 @@ func (x *Executor) channelDir() string { return filepath.Join(x.Dir.Path, "chann
 func (l *launch) openChannel(ctx context.Context) (*os.File, error) {
 	ctx, cancel := context.WithTimeout(ctx, access.ChannelTimeout)
 	defer cancel()
+
 	t, x := l.attempt, l.x
 	stream, err := transport.Send(ctx, x.Agent, t.start.Primary, wire.StreamChannel, &t.start.Key)
 	if err != nil {
 		return nil, err
 	}
+
 	ours, theirs, err := l.channelPair()
 	if err != nil {
 		stream.Reset()
 		return nil, err
 	}
+
 	x.channels.add(1, x.channelDir())
 	x.Agent.Go(func() {
 		access.CopyChannel(x.Agent.Context(), ours, stream)

@@ -65,6 +65,7 @@ func nvidiaDriver(env []string) (files []string) {
 	if cuda == "" {
 		return nil
 	}
+
 	entries, _ := os.ReadDir(filepath.Dir(cuda)) // the loader has just read a file there
 	for _, e := range entries {
 		isDriver := func(prefix string) bool { return strings.HasPrefix(e.Name(), prefix) }
@@ -73,6 +74,7 @@ func nvidiaDriver(env []string) (files []string) {
 			files = append(files, file)
 		}
 	}
+
 	if smi, err := runtimes.FindProgram("nvidia-smi", valueOf(env, "PATH")); err == nil {
 		files = append(files, smi)
 	}

@@ -90,10 +90,12 @@ func (f *fallback) supplyJava(ctx context.Context) (layer, error) {
 	p, needs := f.start.Program, f.wanted.Needs
 	release := int(max(needs.Java, p.Java))
 	isJar := p.Runtime == runtimes.JVM.String()
+
 	preferred := valueOf(f.env, "PATH")
 	if isJar {
 		preferred = packagesVariable(f.earlier, "PATH")
 	}
+
 	java, err := f.view.runtimeFinder().Java(ctx, release, f.view.trustedJavaPath(preferred))
 	if errors.Is(err, runtimes.ErrNoJava) {
 		return f.requestJava(ctx, release, err)
@@ -101,6 +103,7 @@ func (f *fallback) supplyJava(ctx context.Context) (layer, error) {
 	if err != nil || isJar { // buildCommand asks the finder for a jar's Java
 		return layer{}, err
 	}
+
 	onPath, _ := runtimes.FindProgram("java", preferred)
 	if real, _ := filepath.EvalSymlinks(onPath); real == java.Path {
 		return layer{}, nil
@@ -266,6 +269,7 @@ func (l *launch) checkInstructions(exit wire.Exit) error {
 	if exit.Reason != wire.ExitProgram || !illegal {
 		return nil
 	}
+
 	i := slices.IndexFunc(l.program.Packages, func(l wire.Layer) bool { return l.Needs != nil && len(l.Needs.Features) > 0 })
 	if i < 0 {
 		return nil
@@ -274,6 +278,7 @@ func (l *launch) checkInstructions(exit wire.Exit) error {
 	if len(missing) == 0 {
 		return nil
 	}
+
 	err := fmt.Errorf("%w: the program died of an illegal instruction, and this host lacks features that your machine has: %s",
 		native.ErrProcessor, strings.Join(missing, ", "))
 	return unfit(hint.Errorf(err, native.ProcessorHint))

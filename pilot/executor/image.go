@@ -53,6 +53,7 @@ func (t installer) unpackImage(ctx context.Context, i *installation, wanted *wir
 		return err
 	}
 	i.places = append(i.places, place)
+
 	img := &jobImage{dir: place.Tree()}
 	if wanted.Image == wire.ImageContainer {
 		if img.dir, img.config, err = image.Installed(place.Tree()); err != nil {

@@ -135,11 +135,13 @@ func (x *Executor) copyProgram() (string, error) {
 	if err := os.MkdirAll(x.scriptsDir(), 0o700); err != nil {
 		return "", err
 	}
+
 	path := filepath.Join(x.scriptsDir(), "zorilla-pilot")
 	original, err := filepath.EvalSymlinks(x.Program)
 	if err == nil && os.Link(original, path) == nil {
 		return path, nil
 	}
+
 	from, err := os.Open(x.Program)
 	if err != nil {
 		return "", err

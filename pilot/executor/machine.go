@@ -202,6 +202,7 @@ type kvmTrial struct {
 func (k *kvmTrials) try(ctx context.Context, c *vm.Config, sandbox wire.SandboxLevel) error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
+
 	key := kvmTrial{c.QEMU, sandbox}
 	if err, ok := k.results[key]; ok {
 		return err
@@ -209,6 +210,7 @@ func (k *kvmTrials) try(ctx context.Context, c *vm.Config, sandbox wire.SandboxL
 	if k.results == nil {
 		k.results = make(map[kvmTrial]error)
 	}
+
 	err := c.TryKVM(ctx)
 	if ctx.Err() == nil {
 		k.results[key] = err

@@ -152,10 +152,12 @@ func describeAccount(_ context.Context, l *launch) (func(), error) {
 	if !l.plan.Root.IsOwn() || l.plan.Root.HasKernel() {
 		return nil, nil
 	}
+
 	dir := l.x.Dir.Own("etc-" + l.spec.ID)
 	if err := os.Mkdir(dir, 0o700); err != nil {
 		return nil, err
 	}
+
 	user := cmp.Or(valueOf(l.spec.Env, "USER"), l.x.Environment.getenv("USER"))
 	if user == "" || strings.ContainsAny(user, ":\n") {
 		user = "user"

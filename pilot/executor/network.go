@@ -33,11 +33,13 @@ func awaitRoster(ctx context.Context, l *launch) (func(), error) {
 	if l.program.Network == "" {
 		return nil, nil
 	}
+
 	key, rosters := l.attempt.start.Key, l.x.Agent.Rosters()
 	job := rosters.Job(key.Job)
 	if job == nil {
 		return nil, errors.New("the job has already ended")
 	}
+
 	listed := func(r *roster.Table) bool { return r.Member(int(key.Rank)).Attempt >= key.Attempt }
 	table, err := job.Wait(ctx, listed)
 	if err != nil {

@@ -65,6 +65,7 @@ func meetWorkers(ctx context.Context, l *launch) (func(), error) {
 	if l.peers == nil {
 		return nil, errors.New("cannot run the command in worker 0 only: the job has no network between its workers")
 	}
+
 	o := &once{l: l, dir: filepath.Join(l.x.scriptsDir(), l.spec.ID)}
 	l.once = o
 	l.onExit(o.exited)
@@ -197,6 +198,7 @@ func (o *once) dialMeeting(ctx context.Context, rank int) (net.Conn, error) {
 func (o *once) request(ctx context.Context, rank int, op access.Op) (c net.Conn, err error) {
 	l := o.l
 	x, peers := l.x, l.peers
+
 	switch node := peers.table.Member(rank).Node; {
 	case node == peers.roster.Self():
 		var other net.Conn
@@ -210,6 +212,7 @@ func (o *once) request(ctx context.Context, rank int, op access.Op) (c net.Conn,
 	if err != nil {
 		return nil, err
 	}
+
 	key := l.attempt.start.Key
 	key.Rank = uint32(rank)
 	return c, access.Ask(ctx, c, access.Request{Op: op, Worker: key})
@@ -224,12 +227,14 @@ func (o *once) relayAgent(c net.Conn) {
 	if err != nil || rank >= t.start.Size {
 		return
 	}
+
 	ctx, cancel := context.WithCancel(t.gate.alive)
 	defer cancel()
 	go func() {
 		defer cancel()
 		_, _ = job.Wait(ctx, func(r *roster.Table) bool { return r.Member(rank).State == roster.Lost }) // an error also ends the relay
 	}()
+
 	to, err := o.request(ctx, rank, access.Command)
 	access.Relay(ctx, c, to, err)
 }
@@ -337,10 +342,12 @@ func (o *once) applyPlace(place mpi.Place) {
 	l.root = place.Path
 	l.expose(place.Dir, readWrite) // the workers of a host share the first one's directory
 	moveBinds(l, place.Dir)
+
 	if s := l.submitted(); s != nil {
 		l.root = s.Root
 	}
 	l.spec.Memory *= int64(place.Workers)
+
 	env := []string{"PWD=" + filepath.Join(l.root, filepath.FromSlash(p.Dir))}
 	for _, name := range []string{"CUDA_VISIBLE_DEVICES", "ROCR_VISIBLE_DEVICES"} {
 		if len(l.gpus) > 0 && valueOf(l.spec.Env, name) != "" {

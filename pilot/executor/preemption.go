@@ -54,6 +54,7 @@ func (n *Preemption) classify(ctx context.Context, e wire.Exit, ended time.Time,
 	if e.Reason != wire.ExitProgram {
 		return e
 	}
+
 	wait := PreemptionTime
 	if e.OK() {
 		wait = min(wait, ran/50)
@@ -65,6 +66,7 @@ func (n *Preemption) classify(ctx context.Context, e wire.Exit, ended time.Time,
 	case <-late.C:
 	case <-ctx.Done():
 	}
+
 	select {
 	case <-n.occurred:
 		e.Reason, e.Why = wire.ExitDrained, n.reason

@@ -92,11 +92,13 @@ func reserveShellSlot(_ context.Context, l *launch) (func(), error) {
 	default:
 		return nil, hint.Errorf(fmt.Errorf("the worker's pilot has reached its limit of %d open shells", maxShells), "exit one of the other shells")
 	}
+
 	release := func() { l.x.shellSlots <- l.spec.Slot }
 	dir, err := l.x.supervisor.NewWorkDir(l.spec.Slot, l.spec.ID)
 	if err != nil {
 		return release, err
 	}
+
 	l.dir = dir
 	l.expose(dir.Path(), readOnly) // the pilot connects to the socket there, so the worker must not replace it
 	return func() {
@@ -117,6 +119,7 @@ func (l *launch) serveCommandsAt(socket string) error {
 	if err != nil {
 		return err
 	}
+
 	l.spec.Argv = []string{program, access.ServerSubcommand, l.root}
 	l.openStdin = func(_ context.Context, spec *process.Spec) error {
 		listener, err := agent.ListenUnix(socket)

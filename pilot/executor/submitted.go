@@ -34,6 +34,7 @@ func (t *attempt) fetchSubmittedInputs(ctx context.Context) (staging.Name, error
 	if err != nil {
 		return set, fmt.Errorf("request the job's input files: %w", err)
 	}
+
 	x, p := t.x, t.start.Program
 	fetch := x.files.expect(x.Agent.Context(), core.Fetch{
 		Job:   t.start.Key.Job,
@@ -42,6 +43,7 @@ func (t *attempt) fetchSubmittedInputs(ctx context.Context) (staging.Name, error
 		From:  p.Holders,
 		Swarm: p.Swarm,
 	})
+
 	done := make(chan error, 1)
 	x.Agent.Go(func() { done <- fetch() }) // the download ends at the latest when the job is dropped
 	select {

@@ -99,6 +99,7 @@ func (t tempDirs) take(slot int, isolated bool) (path string, err error) {
 	if len(path) > MaxTemporary && !isolated {
 		return "", nil
 	}
+
 	err = os.Mkdir(path, 0o700)
 	if errors.Is(err, fs.ErrNotExist) {
 		if err = disk.SafeDir(t.dir); err == nil {
@@ -160,12 +161,14 @@ func (t *taskTemp) clear() (err error) {
 	if t.path == "" || t.isUnused() {
 		return nil
 	}
+
 	if err := disk.Remove(t.path); err != nil {
 		return err
 	}
 	if err := os.Mkdir(t.path, 0o700); err != nil {
 		return err
 	}
+
 	t.empty = nil
 	if os.Chtimes(t.path, time.Time{}, time.Now().Add(-time.Hour)) != nil {
 		return nil // without an old modification time, the directory is recreated for each task

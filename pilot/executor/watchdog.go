@@ -68,6 +68,7 @@ func trackUsage(_ context.Context, l *launch) (func(), error) {
 	if w == nil {
 		return nil, nil
 	}
+
 	job := l.attempt.start.Key.Job
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -100,6 +101,7 @@ func (w *watchdog) apply(fx core.Effects) {
 	if w == nil {
 		return
 	}
+
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for _, f := range fx.Fetches {
@@ -125,6 +127,7 @@ func (w *watchdog) owners() (dirs map[string]wire.JobID, pids map[int]wire.JobID
 	dirs = maps.Clone(w.dirs)
 	slots, guards := maps.Clone(w.slots), maps.Clone(w.guards)
 	w.mu.Unlock()
+
 	pids = map[int]wire.JobID{os.Getpid(): {}}
 	for _, pid := range process.Descendants(os.Getpid()) {
 		pids[pid] = wire.JobID{}

@@ -49,6 +49,7 @@ func (l Limits) Resolve(ctx context.Context) (Limits, error) {
 		}
 		places = []string{dir}
 	}
+
 	base, err := sessiondir.FindBase(ctx, places)
 	if err != nil {
 		failure := hint.Of(err).Text()
@@ -56,6 +57,7 @@ func (l Limits) Resolve(ctx context.Context) (Limits, error) {
 	}
 	os.Remove(base) // succeeds only if the directory is empty
 	l.Scratch = filepath.Dir(base)
+
 	capacity, err := process.MeasureCapacity(l.Scratch)
 	if err != nil {
 		return l, err

@@ -168,6 +168,7 @@ func (s *sweepCache) fetchProgram(ctx context.Context, p *wire.Program) error {
 	if err := s.fetch(ctx, staging.Name{Root: p.Root, Times: p.Times}); err != nil || len(p.Packages) == 0 {
 		return err
 	}
+
 	if s.fallbacks == nil {
 		s.fallbacks = guessFallbacks(ctx, p)
 	}
@@ -175,11 +176,13 @@ func (s *sweepCache) fetchProgram(ctx context.Context, p *wire.Program) error {
 	if err != nil {
 		return err
 	}
+
 	for _, p := range answer.Packages {
 		if err := s.fetch(ctx, p.Set); err != nil {
 			return err
 		}
 	}
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.packages = answer.Packages

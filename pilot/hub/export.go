@@ -97,10 +97,12 @@ func (x *exports) begin(m *wire.Export) (*export, error) {
 	if err := x.ctx.Err(); err != nil {
 		return nil, err
 	}
+
 	x.sites.Do(func() { x.node.SetSites(x.ctx, m.Sites, m.Rate, x.site) })
 	ctx, stop := context.WithCancel(x.ctx)
 	e := &export{stop: stop, read: make(chan struct{})}
 	x.all[m.Key] = e
+
 	x.reading.Go(func() {
 		defer close(e.read)
 		if e.set, e.err = staging.Build(ctx, []staging.Input{{Src: m.Src, Dst: m.Dst}}, staging.BuildOptions{}); e.err == nil {

@@ -142,11 +142,13 @@ func (ls *listeners) listenPublicly(port uint16) (string, error) {
 func localAddressToward(ctx context.Context, host string) (netip.Addr, error) {
 	ctx, stop := context.WithTimeout(ctx, resolveTimeout)
 	defer stop()
+
 	ips, err := net.DefaultResolver.LookupNetIP(ctx, "ip", host)
 	if err != nil {
 		return netip.Addr{}, err
 	}
 	slices.SortStableFunc(ips, func(a, b netip.Addr) int { return a.Unmap().BitLen() - b.Unmap().BitLen() }) // IPv4 first
+
 	var errs []error
 	for _, ip := range ips {
 		conn, err := net.DialUDP("udp", nil, net.UDPAddrFromAddrPort(netip.AddrPortFrom(ip.Unmap(), 9)))

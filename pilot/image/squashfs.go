@@ -109,6 +109,7 @@ func (s *squashFS) decompress(data []byte, limit int) (_ []byte, err error) {
 	if s.zstd != nil {
 		return s.zstd.DecodeAll(data, make([]byte, 0, limit))
 	}
+
 	if s.zlib == nil {
 		s.zlib, err = zlib.NewReader(bytes.NewReader(data))
 	} else {
@@ -117,6 +118,7 @@ func (s *squashFS) decompress(data []byte, limit int) (_ []byte, err error) {
 	if err != nil {
 		return nil, err
 	}
+
 	out := bytes.NewBuffer(make([]byte, 0, limit+bytes.MinRead))
 	if _, err := out.ReadFrom(io.LimitReader(s.zlib, int64(limit)+1)); err != nil {
 		return nil, err

@@ -119,6 +119,7 @@ func (n *Node) newJob(ctx context.Context, size int, o Options) (*job, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	j := &job{
 		node:        n,
 		ctx:         ctx,

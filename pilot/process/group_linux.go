@@ -180,10 +180,12 @@ func (s *groups) removeStale() {
 	if own == "" {
 		return
 	}
+
 	dirs := []string{own}
 	if v2 && own != s.mount {
 		dirs = append(dirs, filepath.Dir(own))
 	}
+
 	var dead []string
 	for _, dir := range dirs {
 		found, _ := filepath.Glob(filepath.Join(dir, groupPrefix+"*-*"))

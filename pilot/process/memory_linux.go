@@ -106,6 +106,7 @@ func memoryOf(pids []int, limit int64) (used, files int64) {
 	if resident <= limit {
 		return used, files
 	}
+
 	used = 0
 	for _, pid := range pids {
 		n, ok := proportional(pid)

@@ -25,10 +25,12 @@ func openRoot(path string) (*os.Root, error) {
 	if err := os.Mkdir(path, 0o700); err != nil && !errors.Is(err, fs.ErrExist) {
 		return nil, fmt.Errorf("open supervisor: %w", err)
 	}
+
 	before, err := trusted(path)
 	if err != nil {
 		return nil, fmt.Errorf("open supervisor: %w", err)
 	}
+
 	root, err := os.OpenRoot(path)
 	if err != nil {
 		return nil, fmt.Errorf("open supervisor: %w", err)

@@ -252,6 +252,7 @@ func (a *agentServer) listen(ctx context.Context, s halfCloser, address string) 
 	}
 	s.Close()
 	defer context.AfterFunc(ctx, func() { l.Close() })()
+
 	access.Serve(l, maxAgentStreams, func(c net.Conn) {
 		s, err := a.mux.OpenStream()
 		if err != nil {

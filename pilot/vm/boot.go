@@ -139,11 +139,13 @@ func (c *Config) writeDisks() error {
 			return err
 		}
 	}
+
 	program, err := os.Open(c.Program)
 	if err != nil {
 		return err
 	}
 	defer program.Close()
+
 	// A new instance ID makes cloud-init run the script, even if the appliance has booted before.
 	metadata := fmt.Sprintf("instance-id: zorilla-%s\nlocal-hostname: %s\n", rand.Text(), roster.Name(c.Rank))
 	return writeSeed(filepath.Join(c.Dir, seedName),

@@ -136,11 +136,13 @@ func (t *tree) changes(now listing, selected selection) []string {
 			removed = append(removed, name)
 		}
 	}
+
 	for name, info := range now {
 		if info.changed {
 			changed = append(changed, name)
 		}
 	}
+
 	slices.Sort(removed)
 	slices.Reverse(removed)
 	slices.SortFunc(changed, func(a, b string) int {

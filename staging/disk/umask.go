@@ -124,6 +124,7 @@ func (u Umask) MkdirAll(dir Dir, name string, perm fs.FileMode) error {
 	if err == nil {
 		return nil
 	}
+
 	info, statErr := dir.Stat(name)
 	switch {
 	case statErr != nil:

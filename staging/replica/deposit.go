@@ -177,15 +177,18 @@ func (f *Follower) depositAt(ctx context.Context, hub wire.Address, depots *wire
 	if len(hub.Hubs) > 0 {
 		f.node.Endpoint.SetHubs(hub.ID, hub.Hubs)
 	}
+
 	// Check that the hub answers before encrypting, because the route to it may lead through the
 	// unreachable launcher.
 	if _, err := f.node.Request(ctx, hub.ID, d, depotTimeout); err != nil {
 		return err
 	}
+
 	v, err := f.node.encrypt(ctx, m.Version.Ticket, depots.Key)
 	if err != nil {
 		return err
 	}
+
 	d.Version = f.node.Hold(v)
 	defer f.node.Drop(d.Version.Ticket)
 	note := Note{*m, d.Version}

@@ -89,12 +89,14 @@ func (n *Node) Follow(ctx context.Context, p Program) (f *Follower, err error) {
 	f = &Follower{Program: p, node: n, stop: func() {}, waiting: make(chan *wire.NewVersion, maxWaiting),
 		changed: make(chan struct{}, 1), deposited: make(map[wire.NodeID]depotUse)}
 	cfg := snapshot.Config{Umask: p.Umask, Dir: p.Dir, Overlay: p.Overlay, Store: n.Store, Processes: p.Processes}
+
 	if cfg.Globs, err = glob.ParseList(p.Live); len(cfg.Globs) > 0 {
 		f.live, err = snapshot.NewLive(ctx, cfg)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("--live: %w", err)
 	}
+
 	if cfg.Globs, err = glob.ParseList(p.Checkpoint); len(cfg.Globs) > 0 {
 		f.checkpoints, err = snapshot.NewCheckpoints(ctx, cfg)
 	}

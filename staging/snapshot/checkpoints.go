@@ -160,12 +160,14 @@ func (c *Checkpoints) Take(ctx context.Context, now time.Time) (*Version, error)
 	if v, marked, err := c.takeMarked(ctx); marked {
 		return v, err
 	}
+
 	if c.pending.version == nil {
 		began := time.Now()
 		next, _, err := c.read(ctx, func(list []*entry) { c.findWriters(ctx, list) })
 		c.pending, c.due = next, now.Add(time.Since(began)+settleTime)
 		return nil, err
 	}
+
 	if now.Before(c.due) {
 		return nil, nil
 	}

@@ -65,6 +65,7 @@ func (v *Version) content() (chunks []wire.Chunk) {
 func (v *Version) Encrypt(ctx context.Context, key wire.Secret) (*Version, error) {
 	e := v.Clone()
 	e.encryption = &encryption{key, make(map[wire.Digest]wire.Digest), map[wire.Digest][]byte{v.Name.Root: v.manifest, v.Name.Times: v.times}}
+
 	file := wire.File{Path: "encrypted"}
 	var buf []byte
 	var err error
@@ -76,6 +77,7 @@ func (v *Version) Encrypt(ctx context.Context, key wire.Secret) (*Version, error
 		e.encryption.plain[d] = c.Digest
 		file.Chunks, file.Size = append(file.Chunks, wire.Chunk{Digest: d, Size: uint32(len(buf))}), file.Size+int64(len(buf))
 	}
+
 	e.Files = []File{{File: file}}
 	if err = cmp.Or(err, context.Cause(ctx), e.Seal()); err != nil {
 		e.Release()

@@ -288,6 +288,7 @@ func portableTarget(dir, name, target string) string {
 	if tree.IsInnerLink(name, target) {
 		return target
 	}
+
 	abs := target
 	if !filepath.IsAbs(target) {
 		abs = filepath.Dir(filepath.Join(dir, name)) + "/" + target // Join would remove ".." without regard to links
@@ -300,6 +301,7 @@ func portableTarget(dir, name, target string) string {
 		}
 		abs = filepath.Join(real, base)
 	}
+
 	rel, err := filepath.Rel(dir, abs)
 	if err != nil || !filepath.IsLocal(rel) {
 		return target

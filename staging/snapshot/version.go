@@ -208,12 +208,14 @@ func FromBlobs(s *store.Store, blobs [][]byte, filter Filter) (*Version, error) 
 	if len(blobs) < 2 {
 		return nil, fmt.Errorf("%w: the snapshot has no manifest", wire.ErrInvalid)
 	}
+
 	v := New(s)
 	v.manifest, v.times, v.inMemory = blobs[0], blobs[1], make(map[wire.Digest][]byte)
 	v.Name = staging.Name{Root: blake3.Sum256(v.manifest), Times: blake3.Sum256(v.times)}
 	if err := v.decode(filter); err != nil {
 		return nil, err
 	}
+
 	for _, data := range blobs[2:] {
 		v.inMemory[blake3.Sum256(data)] = data
 	}
@@ -310,6 +312,7 @@ func WriteFiles(ctx context.Context, v *Version, files []File, root *os.Root, um
 	w := NewWriter(root, umask)
 	defer w.Close()
 	w.Skipped = func(f *wire.File) { skipped = append(skipped, f.Path) }
+
 	for i := range files {
 		f := &files[i]
 		e, err := w.Add(&f.File, f.Modified)
@@ -320,6 +323,7 @@ func WriteFiles(ctx context.Context, v *Version, files []File, root *os.Root, um
 			return nil, fmt.Errorf("%q: %w", f.Path, disk.Error(err))
 		}
 	}
+
 	if err := w.Flush(nil); err != nil {
 		return nil, disk.Error(err)
 	}

@@ -140,6 +140,7 @@ func (k *Sink) enter(s staging.Stream, out wire.Output) (*sinkOutput, <-chan str
 	if err := out.Validate(); err != nil {
 		return nil, nil, err
 	}
+
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if k.closed {
@@ -151,6 +152,7 @@ func (k *Sink) enter(s staging.Stream, out wire.Output) (*sinkOutput, <-chan str
 	if err := k.advance(out.Rank, out.Attempt); err != nil {
 		return nil, nil, err
 	}
+
 	o := k.ranks[out.Rank].outputs[out.FD]
 	o.closeStream()
 	o.stream, o.replaced = s, make(chan struct{})

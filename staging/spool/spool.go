@@ -260,6 +260,7 @@ func (s *Spool) next(p []byte, off int64) (n int, end bool, err error) {
 	if off < s.acked {
 		return 0, false, fmt.Errorf("%w: offset %d was acknowledged before it was sent", wire.ErrInvalid, s.acked)
 	}
+
 	if off < s.ring.start {
 		at := off % s.o.MaxSpill
 		n := min(int64(len(p)), s.ring.start-off, s.o.MaxSpill-at)
@@ -268,6 +269,7 @@ func (s *Spool) next(p []byte, off int64) (n int, end bool, err error) {
 		}
 		return int(n), false, nil
 	}
+
 	if off == s.ring.end {
 		return 0, s.isEnd, nil
 	}

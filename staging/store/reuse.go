@@ -69,6 +69,7 @@ func (s *Store) link(h *jobState, name string) *segment {
 	s.mu.Lock()
 	seg := s.newSegment()
 	s.mu.Unlock()
+
 	if disk.CheckDir(s.Cache.Dir) != nil || os.Link(s.Cache.path(name), seg.path) != nil {
 		return nil
 	}
@@ -81,6 +82,7 @@ func (s *Store) link(h *jobState, name string) *segment {
 		os.Remove(seg.path)
 		return nil
 	}
+
 	seg.size = info.Size()
 	s.mu.Lock()
 	defer s.mu.Unlock()

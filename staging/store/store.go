@@ -282,6 +282,7 @@ func (s *Store) putSingle(d wire.Digest, data []byte) (extent, error) {
 			return extent{}, err
 		}
 	}
+
 	if err := os.WriteFile(seg.path, data, 0o600); err != nil {
 		if seg.users == 0 {
 			s.discard(seg) //nolint:errcheck // Close tries again and reports the error

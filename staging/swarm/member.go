@@ -235,6 +235,7 @@ func (m *Member) track(ctx context.Context) error {
 	}
 	w := staging.Watch(ctx, s, idleTimeout)
 	defer w.Stop()
+
 	g.Go(func() error { return m.report(ctx, s) })
 	g.Go(func() error {
 		for {

@@ -82,6 +82,7 @@ func GrowStatus(t *testing.T, d *batch.Dialect, command, listing string) {
 	if runtime.GOOS != "linux" {
 		t.Skip("the status script needs Linux")
 	}
+
 	bin := t.TempDir()
 	answer := filepath.Join(bin, "answer")
 	if err := os.WriteFile(answer, []byte(listing), 0o600); err != nil {
@@ -90,6 +91,7 @@ func GrowStatus(t *testing.T, d *batch.Dialect, command, listing string) {
 	if err := gattest.WriteProgram(filepath.Join(bin, command), []byte("#!/bin/sh\ncat "+batch.Quote(answer)+"\n"), 0o700); err != nil {
 		t.Fatal(err)
 	}
+
 	cmd := exec.Command("/bin/sh", "-s")
 	cmd.Stdin = strings.NewReader(d.Growing.Status)
 	cmd.Env = append(os.Environ(), "PATH="+bin+":"+os.Getenv("PATH"))
@@ -97,10 +99,12 @@ func GrowStatus(t *testing.T, d *batch.Dialect, command, listing string) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	want, err := d.States(listing)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	reported := make(map[gat.JobID]string)
 	for line := range strings.Lines(string(out)) {
 		f := strings.Fields(line)
@@ -110,6 +114,7 @@ func GrowStatus(t *testing.T, d *batch.Dialect, command, listing string) {
 		}
 		reported[gat.JobID(f[0])] = f[1]
 	}
+
 	for id, word := range reported {
 		st, ok := want.Find(id)
 		as := map[gat.State]string{gat.Queued: "queued", gat.Held: "held", gat.Running: "running"}[st.State]
@@ -120,6 +125,7 @@ func GrowStatus(t *testing.T, d *batch.Dialect, command, listing string) {
 			t.Errorf("the script reports job %s as %s, want %q (%v)", id, word, as, st)
 		}
 	}
+
 	for id := range want.Jobs {
 		if reported[id] == "" {
 			t.Errorf("the script does not report job %s", id)

@@ -73,6 +73,7 @@ func states(out string) (*batch.Listing, error) {
 	if strings.TrimSpace(out) == "" {
 		return listing, nil
 	}
+
 	_, rest, ok := strings.Cut("\n"+out, "\n[\n")
 	if !ok {
 		return nil, fmt.Errorf("no list of jobs in %.100q", out)
@@ -81,6 +82,7 @@ func states(out string) (*batch.Listing, error) {
 	if err := json.NewDecoder(strings.NewReader("[" + rest)).Decode(&ads); err != nil {
 		return nil, err
 	}
+
 	for _, ad := range ads {
 		st, err := ad.status()
 		if err != nil {

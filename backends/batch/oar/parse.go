@@ -52,6 +52,7 @@ func states(out string) (*batch.Listing, error) {
 	if strings.TrimSpace(out) == "" {
 		return &l, nil
 	}
+
 	start := strings.Index("\n"+out, "\n{")
 	if start < 0 {
 		return nil, fmt.Errorf("no JSON object in %.80q", out)
@@ -60,6 +61,7 @@ func states(out string) (*batch.Listing, error) {
 	if err := json.NewDecoder(strings.NewReader(out[start:])).Decode(&jobs); err != nil {
 		return nil, err
 	}
+
 	for id, j := range jobs {
 		if !idForm.MatchString(string(id)) {
 			return nil, fmt.Errorf("invalid job ID %.40q", id)

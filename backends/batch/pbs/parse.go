@@ -19,6 +19,7 @@ func states(out string) (*batch.Listing, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	gone := strings.Join(s["gone"], "\n")
 	for _, id := range s["ids"] {
 		m := idForm.FindStringSubmatch(strings.TrimSpace(id))

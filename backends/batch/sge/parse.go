@@ -133,6 +133,7 @@ func state(letters string) (gat.JobStatus, error) {
 	default:
 		st.State = gat.Queued
 	}
+
 	if has("d") {
 		st.Reason = letters + ": being deleted"
 	}
@@ -238,6 +239,7 @@ func recordStatus(r map[string]string) (gat.JobStatus, bool) {
 	if !ok || !idForm.MatchString(id) {
 		return gat.JobStatus{}, false
 	}
+
 	st := gat.JobStatus{ID: gat.JobID(id), State: gat.Done, Exit: exit}
 	failed, _, _ := strings.Cut(r["failed"], " ")
 	if failed != "0" && failed != "" {

@@ -262,10 +262,12 @@ func (c *Client) types(ctx context.Context, q iaas.Query, cat *iaas.Catalogue) e
 func (c *Client) Prices(ctx context.Context) (list []iaas.Type, err error) {
 	ctx, cancel := context.WithTimeout(ctx, pricesTimeout)
 	defer cancel()
+
 	in := &pricing.GetProductsInput{ServiceCode: aws.String("AmazonEC2")}
 	for field, value := range map[string]string{"regionCode": c.at.Region, "operation": "RunInstances", "tenancy": "Shared", "capacitystatus": "Used"} {
 		in.Filters = append(in.Filters, pricingtypes.Filter{Type: pricingtypes.FilterTypeTermMatch, Field: &field, Value: &value})
 	}
+
 	client := pricing.NewFromConfig(c.cfg, func(o *pricing.Options) { o.Region = "us-east-1" })
 	err = pages(ctx, pricing.NewGetProductsPaginator(client, in), func(p *pricing.GetProductsOutput) {
 		for _, text := range p.PriceList {

@@ -126,6 +126,7 @@ func (t *Trust) checkPolicy(ca, c *x509.Certificate) error {
 	if err != nil {
 		return fmt.Errorf("the certificate authority %q has no signing policy: %w", Subject(ca), err)
 	}
+
 	applies := false
 	for _, line := range policyLine.FindAllStringSubmatch(string(text), -1) {
 		value := cmp.Or(line[2:]...)

@@ -164,6 +164,7 @@ func (c *Client) classify(err error, sent bool) error {
 	if e, ok := errors.AsType[*url.Error](err); ok {
 		err = e.Err // gat.Site adds the URL
 	}
+
 	if _, ok := errors.AsType[*gat.Error](err); ok && !sent {
 		return err // from Options.Dial or a callback in Options.TLS
 	}
@@ -177,6 +178,7 @@ func (c *Client) classify(err error, sent bool) error {
 	if e, ok := errors.AsType[*net.OpError](err); ok && e.Op == "remote error" {
 		return &gat.Error{Class: gat.Denied, Err: err, Hint: "ask the site whether it accepts your certificate"}
 	}
+
 	if sent {
 		err = fmt.Errorf("%w: %w", ErrLost, err)
 	}

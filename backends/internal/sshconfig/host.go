@@ -204,6 +204,7 @@ func seconds(s string) (time.Duration, error) {
 	if n, err := strconv.ParseUint(s, 10, 31); err == nil {
 		return time.Duration(n) * time.Second, nil
 	}
+
 	var sum, n time.Duration
 	digits := false
 	for _, r := range strings.ToLower(s) {

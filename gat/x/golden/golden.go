@@ -59,6 +59,7 @@ func check(file, key, text string, update bool) error {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
+
 	entries := parse(string(data))
 	want, found := entries[key]
 	if found && text == want {
@@ -67,6 +68,7 @@ func check(file, key, text string, update bool) error {
 	if !update {
 		return fmt.Errorf("%s: got\n%s\nwant\n%s\nhint: if the change is right, run the test with ZORILLA_REWRITE=1", key, text, want)
 	}
+
 	entries[key] = text
 	if err := os.MkdirAll(filepath.Dir(file), 0o777); err != nil {
 		return err

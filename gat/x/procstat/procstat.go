@@ -53,6 +53,7 @@ func List(dir string) ([]Process, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	list := make([]Process, 0, len(names))
 	for _, name := range names {
 		if name[0] < '0' || name[0] > '9' {

@@ -149,6 +149,7 @@ func (b *catalog) common(ok func(*point) bool) int64 {
 			}
 		}
 	}
+
 	best := int64(wire.NoStep)
 	for step, n := range have {
 		if n == gang {
@@ -214,6 +215,7 @@ func (b *catalog) next(to place, can func(*point) bool) func(*unit) *point {
 		}
 		return nil
 	}
+
 	reached := true
 	for _, u := range b.units {
 		reached = reached && target(u) == nil
@@ -221,6 +223,7 @@ func (b *catalog) next(to place, can func(*point) bool) func(*unit) *point {
 	if reached {
 		b.targets[to] = b.common((*point).exists)
 	}
+
 	return func(u *unit) *point {
 		if p := cmp.Or(target(u), u.newest((*point).exists)); lacks(p) {
 			return p

@@ -171,6 +171,7 @@ func (k *Tracker) acceptDeposit(hub wire.Peer, x wire.Deposited) bool {
 	if k.Earlier != nil && k.Earlier.Done(m.Of.Rank) {
 		return false
 	}
+
 	u, p := k.unit(m.Of.Rank), k.tickets[m.Version.Ticket]
 	switch {
 	case u.start.decided && u.start.attempt > m.Of.Attempt, p == nil && len(u.points) >= maxPoints:
@@ -185,6 +186,7 @@ func (k *Tracker) acceptDeposit(hub wire.Peer, x wire.Deposited) bool {
 		p.cancel()
 		k.dropAt(p.copies[peer].ID, p.encrypted.Ticket)
 	}
+
 	p.copies[peer], p.encrypted = hub, note.Encrypted
 	p.encrypted.Ticket = x.Ticket
 	return true

@@ -130,6 +130,7 @@ func (g *Guests) Invite(ctx context.Context, count int, valid time.Duration) (re
 	if err != nil {
 		return record.Token{}, err
 	}
+
 	expires := time.Now().Add(valid)
 	secret, err := g.list.Invite(count, expires)
 	if err == nil {
@@ -138,6 +139,7 @@ func (g *Guests) Invite(ctx context.Context, count int, valid time.Duration) (re
 	if err != nil {
 		return record.Token{}, err
 	}
+
 	return record.Token{
 		Invitation: record.Invitation{ID: secret.ID(), State: record.InvitationOpen, Count: count, Expires: expires.UTC()},
 		Text:       ca.Invitation{Session: g.s.ID(), Pin: g.pin, Secret: secret, Hubs: hubs}.Encode(),
@@ -205,6 +207,7 @@ func (g *Guests) Revoke(ctx context.Context, name string) ([]string, error) {
 	if !known {
 		return nil, hint.Errorf(fmt.Errorf("the session has no invitation or guest %.64q", name), "list them with zorilla invite --list")
 	}
+
 	var names []string
 	g.mu.Lock()
 	for _, guest := range revoked {
@@ -212,6 +215,7 @@ func (g *Guests) Revoke(ctx context.Context, name string) ([]string, error) {
 		g.absent(g.site(guest), record.SiteRevoked, 0)
 	}
 	g.mu.Unlock()
+
 	err := errors.Join(g.save(), g.expel(ctx, revoked...))
 	g.s.Supply.Changed()
 	return names, err
@@ -307,6 +311,7 @@ func (g *Guests) expected(now, since time.Time) bool {
 	if slices.ContainsFunc(invited, func(i ca.Invited) bool { return stateOf(i, now) == record.InvitationOpen }) {
 		return true
 	}
+
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	for _, site := range g.sites {

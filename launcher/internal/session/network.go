@@ -66,6 +66,7 @@ func (s *Session) listen() error {
 	if err != nil {
 		return err
 	}
+
 	s.listening = true
 	s.wg.Go(func() {
 		if err := s.Endpoint.Serve(s.life, l, transport.Local); err != nil && s.life.Err() == nil {

@@ -52,6 +52,7 @@ func (s *Session) openAuthority() (authority *ca.Authority, err error) {
 	if err != nil || keys == nil {
 		return authority, err
 	}
+
 	keys.Program = s.binaryName
 	keys.Authority, err = authority.MarshalPEM()
 	if err != nil {

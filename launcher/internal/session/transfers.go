@@ -29,6 +29,7 @@ func SwarmFrom(requests []sites.PilotRequest, workers int, guests bool) int64 {
 	if guests {
 		pilots = workers
 	}
+
 	for _, r := range requests {
 		traits := provision.TraitsOf(r.Site)
 		switch {
@@ -39,6 +40,7 @@ func SwarmFrom(requests []sites.PilotRequest, workers int, guests bool) int64 {
 			pilots += r.Count()
 		}
 	}
+
 	pilots = min(pilots, workers)
 	if pilots < 2 {
 		return 0
@@ -123,6 +125,7 @@ func (s *Sending) Sample(now time.Time, p swarm.Progress, last bool) (u progress
 		s.since, s.reported = time.Time{}, false
 		return u, due
 	}
+
 	if s.since.IsZero() {
 		s.since = now
 	}

@@ -36,6 +36,7 @@ func NewRun(t testing.TB, state *record.State, started record.RunStarted, sweep 
 		t.Fatal(err)
 	}
 	t.Cleanup(r.Kill)
+
 	if sweep != nil {
 		request := workload.Request{Spec: workload.FullSpec{Earlier: &workload.Earlier{Run: name, Sweep: sweep, Out: r.Out}}}
 		if err := request.Save(r.Path); err != nil {
@@ -45,6 +46,7 @@ func NewRun(t testing.TB, state *record.State, started record.RunStarted, sweep 
 			started.Sweep = &record.SweepStarted{Tasks: sweep.Count()}
 		}
 	}
+
 	started.Out = r.Out
 	r.At(0, started)
 	return r

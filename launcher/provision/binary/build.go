@@ -257,9 +257,11 @@ func (f *Finder) goCommand() (string, error) {
 	default:
 		return f.opts.Go, nil
 	}
+
 	if path, err := exec.LookPath("go"); err == nil {
 		return filepath.Abs(path)
 	}
+
 	candidates := []string{"/usr/local/go/bin/go", "/usr/lib/go/bin/go"}
 	if root := os.Getenv("GOROOT"); root != "" {
 		candidates = append([]string{filepath.Join(root, "bin", "go")}, candidates...)

@@ -176,10 +176,12 @@ func (f *Finder) beside(_ context.Context, platform string) (*Binary, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	path := filepath.Join(filepath.Dir(self), LocalName)
 	if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
 		return nil, errAbsent
 	}
+
 	theirs, err := buildinfo.ReadFile(path)
 	if err != nil {
 		return nil, err

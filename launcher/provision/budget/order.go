@@ -115,6 +115,7 @@ func (s *Planner) explainNoOrder(d Demand, want, least int) error {
 	if s.quota.known() && s.quotaRoom() < max(1, least) {
 		return s.explainQuota(d, least)
 	}
+
 	for _, site := range s.budget.sites {
 		unresolved := func(o *Order) bool { return !o.settled && !o.waiting && o.unseen() > 0 }
 		if site.has(func(in *Instance) bool { return in.state == ending }) ||
@@ -122,6 +123,7 @@ func (s *Planner) explainNoOrder(d Demand, want, least int) error {
 			return nil // waiting may help, because some reserved money will be released
 		}
 	}
+
 	instances, workers := s.capacity()
 	switch some := s.Quote(want, 1); {
 	case s.Quote(want, least).Count > 0, some.Count > 0 && d.More:
@@ -132,6 +134,7 @@ func (s *Planner) explainNoOrder(d Demand, want, least int) error {
 	case instances >= s.cfg.Instances, s.cfg.Workers > 0 && workers >= s.cfg.Workers:
 		return ErrFull
 	}
+
 	err := fmt.Errorf("%w: the remaining %v is not enough for another instance", ErrCap, max(0, s.free()))
 	if s.cfg.Cap > 0 {
 		return hint.Errorf(err, "raise the caps with --max-cost DOLLARS and --set max_cost=DOLLARS")

@@ -72,6 +72,7 @@ func (w *removal) remaining(l iaas.Listing) (left []iaas.Resource) {
 	if w.choose != nil && !l.Now.IsZero() {
 		l.Resources = w.choose(l)
 	}
+
 	listed := make(map[string]bool)
 	for _, t := range l.Resources {
 		listed[t.ID] = true
@@ -82,6 +83,7 @@ func (w *removal) remaining(l iaas.Listing) (left []iaas.Resource) {
 			left = append(left, t)
 		}
 	}
+
 	for id, t := range w.recent {
 		if !listed[id] && (l.Now.IsZero() || time.Now().Before(t.until)) {
 			left = append(left, t.Resource)

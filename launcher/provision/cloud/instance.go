@@ -88,6 +88,7 @@ func (s *Renter) connect(ctx context.Context, in *budget.Instance) {
 func (s *Renter) release(ids []string) {
 	ctx, cancel := context.WithTimeout(context.Background(), sealTimeout)
 	defer cancel()
+
 	var wg sync.WaitGroup
 	for _, id := range ids {
 		x := s.instances[id]

@@ -361,10 +361,12 @@ func (s *Renter) close(ctx context.Context, o *budget.Order) error {
 	if state == nil {
 		return nil // the order was never sent
 	}
+
 	l, err := call(ctx, s.client, iaas.Cloud.List, iaas.Filter{Run: s.Run.Name, Site: s.config.Name, All: true})
 	if err != nil {
 		return err
 	}
+
 	old := o.Lifetime-s.remainingLifetime(o) > 2*iaas.Lag
 	done := make(map[string]bool)
 	for _, t := range slices.Concat(l.Resources, state.created) {
@@ -372,6 +374,7 @@ func (s *Renter) close(ctx context.Context, o *budget.Order) error {
 		if t.Order != o.Number || done[t.ID] || !isFleetPart {
 			continue
 		}
+
 		done[t.ID] = true
 		if t.State != iaas.Gone {
 			if err := s.client.remove(ctx, []iaas.Resource{t}); err != nil && (!old || gat.ClassOf(err) != gat.NotFound) {

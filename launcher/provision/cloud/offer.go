@@ -149,12 +149,14 @@ func candidates(site *sites.Site, job sites.Needs, cat iaas.Catalogue) (list []i
 	if cat.Images != nil && cat.Images[arch].ID == "" || slices.Equal(job.Platforms, []string{"linux/arm64"}) {
 		arch = "arm64"
 	}
+
 	if len(c.Types) == 0 {
 		return slices.DeleteFunc(slices.Clone(cat.Types), func(t iaas.Type) bool {
 			unneededGPUs := t.GPUs > 0 && job.GPUs+site.GPUs == 0
 			return t.Special || t.Arch != arch || unneededGPUs
 		}), nil
 	}
+
 	for _, name := range c.Types {
 		switch i := slices.IndexFunc(cat.Types, func(t iaas.Type) bool { return t.Name == name }); {
 		case i >= 0:

@@ -76,6 +76,7 @@ func (t *Trial) observe(now time.Time, in iaas.Resource, o iaas.Order) {
 		t.firewalls = strings.Join(slices.Sorted(slices.Values(in.Firewalls)), ", ")
 		t.ordered = strings.Join(slices.Sorted(slices.Values(o.Firewalls())), ", ")
 	}
+
 	late := now.Sub(o.Expires.Truncate(time.Second))
 	t.expired = late >= 0
 	inTime := late <= trialWindow-time.Minute // after that, the instance's own timer may have ended it

@@ -167,11 +167,13 @@ func (v *Preview) Close() error {
 	if v == nil {
 		return nil
 	}
+
 	v.run.mu.Lock()
 	defer v.run.mu.Unlock()
 	for path, s := range v.shown {
 		v.hide(path, s)
 	}
+
 	if v.run.Watched {
 		v.dirs = nil // keep the created directories, because other jobs are about to put files there
 	}
@@ -180,6 +182,7 @@ func (v *Preview) Close() error {
 		// Unlike os.Remove, this spares a file that has taken the directory's place.
 		syscall.Rmdir(dir) //nolint:errcheck // succeeds only if the directory is empty
 	}
+
 	v.shown = nil
 	v.written.file.Close() // closing a nil file is harmless
 	os.Remove(filepath.Join(v.run.state, previewLogName))

@@ -398,6 +398,7 @@ func (p *putter) remove(f *result) error {
 	if isRelinked(f.path) {
 		return errRelinked
 	}
+
 	var err error
 	switch {
 	case f.old.IsDir():
@@ -409,6 +410,7 @@ func (p *putter) remove(f *result) error {
 	default:
 		return nil // another job has removed it
 	}
+
 	if err == nil {
 		p.summary.removed.add(f.path)
 		p.dirty = append(p.dirty, f.path)

@@ -85,6 +85,7 @@ func Begin(r Run, state, earlier string) (*Run, error) {
 	if own, err := os.Stat(filepath.Join(r.Out, ".gitignore")); err == nil { // every output directory has this file
 		r.NoModes = own.Mode()&0o100 != 0
 	}
+
 	if earlier != "" {
 		switch old, err := Open(earlier); {
 		case err == nil:

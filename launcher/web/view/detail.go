@@ -224,12 +224,14 @@ func (r *Run) OpenFile(number int, name string) (io.ReadSeekCloser, error) {
 	if index < 0 {
 		return nil, missing
 	}
+
 	if dir, err := r.openTaskDir(number); err == nil {
 		defer dir.Close()
 		if f, _, err := openRegular(dir, filepath.FromSlash(name)); err == nil {
 			return f, nil
 		}
 	}
+
 	if !r.isSweep() || name != string(record.Stdout) && name != string(record.Stderr) {
 		return nil, missing
 	}

@@ -169,6 +169,7 @@ func (h *history) addWorker(at float64, d record.WorkerChanged) {
 		delete(h.running, d.Rank)
 		h.addLastAttempt(w, d)
 	}
+
 	mark := Mark{At: at, Site: d.Site, Host: d.Host, Text: format.Shortened(d.Reason, maxText)}
 	switch {
 	case d.State == record.WorkerLost:
@@ -184,6 +185,7 @@ func (h *history) addWorker(at float64, d record.WorkerChanged) {
 			h.lost--
 		}
 	}
+
 	if mark.Kind != "" {
 		h.marks = append(h.marks, mark)
 	}

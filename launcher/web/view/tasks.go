@@ -389,6 +389,7 @@ func (t *table) failures() []FailureGroup {
 		groups[id].Count++
 		groups[id].Varies = groups[id].Varies || groups[id].Error != t.reasons.values[one.reason]
 	}
+
 	list := make([]FailureGroup, 0, len(groups))
 	for group := range maps.Values(groups) {
 		list = append(list, *group)

@@ -186,6 +186,7 @@ func (r *Run) series(values bySite, buckets int) []Series {
 	largest := slices.Clone(names)
 	slices.SortStableFunc(largest, func(a, b string) int { return cmp.Compare(slices.Max(values[b]), slices.Max(values[a])) })
 	largest = first(largest, maxSeries)
+
 	list := []Series{}
 	rest := make([]float64, buckets)
 	for _, name := range names {
@@ -197,6 +198,7 @@ func (r *Run) series(values bySite, buckets int) []Series {
 			rest[i] += x
 		}
 	}
+
 	if len(names) > maxSeries {
 		list = append(list, Series{Values: each(rest, roundMean)})
 	}

@@ -194,6 +194,7 @@ func (g *governor) adjust(now time.Time, rate float64) float64 {
 	if g.fraction == 0 || passed < cpuPeriod {
 		return rate
 	}
+
 	used := g.time()
 	took, moved := (used - g.used).Seconds(), g.moved
 	g.at, g.used, g.moved = now, used, 0
@@ -202,11 +203,13 @@ func (g *governor) adjust(now time.Time, rate float64) float64 {
 		// Too few bytes were transferred to estimate their cost.
 		return max(rate, min(rate*2, g.fraction/initialCost))
 	}
+
 	cost := took / float64(max(moved, 1))
 	if g.cost > 0 {
 		cost = (cost + g.cost) / 2
 	}
 	g.cost = cost
+
 	// Repay excess use over the next half second.
 	want := min(max(g.fraction+2*g.credit, g.fraction/8), g.fraction*5/4)
 	return max(min(max(want/max(cost, 1e-12), rate/4), rate*2), minCPURate)

@@ -75,10 +75,12 @@ func (j *Allocation) showJob(id string) error {
 	if err := j.checkOwn(id); err != nil {
 		return err
 	}
+
 	nodes, limit := j.nodes(), "UNLIMITED"
 	if s := int(j.Walltime.Seconds()); s > 0 {
 		limit = fmt.Sprintf("%02d:%02d:%02d", s/3600, s/60%60, s%60)
 	}
+
 	_, err := fmt.Printf(`JobId=%d JobName=%s
    UserId=%s(%d)
    JobState=RUNNING Restarts=%d

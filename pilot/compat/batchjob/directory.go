@@ -84,11 +84,13 @@ func (j *Allocation) Refusals() (warnings []string) {
 	if j == nil {
 		return nil
 	}
+
 	text, err := disk.ReadSmallFile(string(j.dir), refusedName)
 	if err != nil {
 		return nil
 	}
 	j.dir.remove(refusedName)
+
 	for line := range strings.Lines(string(text)) {
 		message, err := strconv.Unquote(strings.TrimSpace(line))
 		if err != nil {

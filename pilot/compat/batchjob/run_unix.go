@@ -76,6 +76,7 @@ func (j *Allocation) changeDir(argv []string) error {
 	if j.Dir == "" {
 		return nil
 	}
+
 	dir := j.Dir
 	if !filepath.IsAbs(dir) {
 		dir = filepath.Join(j.SubmitDir, dir)
@@ -88,6 +89,7 @@ func (j *Allocation) changeDir(argv []string) error {
 	} else if err != nil {
 		return err
 	}
+
 	setenv("PWD", dir)
 	if i := slices.Index(argv, j.Path); i >= 0 {
 		argv[i] = j.scriptPath()

@@ -103,6 +103,7 @@ func runIn(rank int, argv []string) (int, error) {
 	if err != nil {
 		return 0, err
 	}
+
 	signals := make(chan os.Signal, 8)
 	signal.Notify(signals, forwardedSignals...)
 	conn, err := dial(ctx, dir)
@@ -113,6 +114,7 @@ func runIn(rank int, argv []string) (int, error) {
 	if err := access.Ask(ctx, conn, access.Request{Op: access.Command, Worker: wire.Key{Rank: uint32(rank)}}); err != nil {
 		return 0, err
 	}
+
 	cwd, _ := syscall.Getwd()
 	changes := access.EnvChanges(strings.Split(string(before), "\x00"), os.Environ(), hostDirVariables()...)
 	client := command.Client{Stdin: os.Stdin, Stdout: os.Stdout, Stderr: os.Stderr, Signals: signals}

@@ -215,6 +215,7 @@ func (s *Store) List() (list []CachedTree) {
 	if disk.CheckDir(s.Dir) != nil {
 		return nil
 	}
+
 	entries, _ := os.ReadDir(s.Dir)
 	for _, e := range entries {
 		p := &Place{store: s, path: filepath.Join(s.Dir, e.Name())}
@@ -230,6 +231,7 @@ func (s *Store) List() (list []CachedTree) {
 		}
 		list = append(list, k)
 	}
+
 	slices.SortFunc(list, func(a, b CachedTree) int { return b.Used.Compare(a.Used) })
 	return list
 }
@@ -284,6 +286,7 @@ func (s *Store) Clear() (removed []CachedTree, err error) {
 		}
 		errs = append(errs, err)
 	}
+
 	entries, _ := os.ReadDir(s.Dir)
 	for _, e := range entries {
 		if strings.HasSuffix(e.Name(), lockSuffix) {

@@ -89,6 +89,7 @@ func (f *Finder) Java(ctx context.Context, needed int, preferred string) (Java, 
 			return j, nil
 		}
 	}
+
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if !f.searched {
@@ -98,6 +99,7 @@ func (f *Finder) Java(ctx context.Context, needed int, preferred string) (Java, 
 		}
 		f.found, f.searched = found, true
 	}
+
 	if j, ok := choose(f.found, needed); ok {
 		return j, nil
 	}

@@ -19,6 +19,7 @@ import (
 func NewDemand() func() float64 {
 	var last time.Duration
 	var previous map[int]time.Duration
+
 	measure := func() float64 {
 		now := clock.Now()
 		cpu := make(map[int]time.Duration, len(previous))
@@ -35,6 +36,7 @@ func NewDemand() func() float64 {
 		last, previous = now, cpu
 		return max(cores, float64(runnable))
 	}
+
 	measure()
 	return measure
 }

@@ -38,6 +38,7 @@ func nvidiaInUse(ctx context.Context) map[string]bool {
 	if len(programs) == 0 {
 		return nil
 	}
+
 	mine := ours("/proc", os.Getuid())
 	used := make(map[string]bool)
 	for _, line := range programs {
@@ -47,6 +48,7 @@ func nvidiaInUse(ctx context.Context) map[string]bool {
 			used[strings.TrimSpace(name)] = true
 		}
 	}
+
 	for _, line := range toolOutput(ctx, "nvidia-smi", "--query-gpu=index,uuid", "--format=csv,noheader") {
 		if index, name, ok := strings.Cut(line, ","); ok && used[strings.TrimSpace(name)] {
 			used[strings.TrimSpace(index)] = true

@@ -132,6 +132,7 @@ func removeLocked(path string, lock *os.File) error {
 	if err != nil {
 		return err
 	}
+
 	var errs []error
 	for _, e := range entries {
 		if e.Name() != LockName {
@@ -141,6 +142,7 @@ func removeLocked(path string, lock *os.File) error {
 	if err := errors.Join(errs...); err != nil {
 		return err
 	}
+
 	gone := path + "." + rand.Text()[:8] // RemoveStale also finds this name if this process dies here
 	if err := os.Rename(path, gone); err != nil {
 		return err

@@ -85,6 +85,7 @@ func TryScratch(ctx context.Context, dir string) (base string, err error) {
 	if err := CheckPlain(dir); err != nil {
 		return "", err
 	}
+
 	made, err := disk.OwnDir(dir)
 	if errors.Is(err, os.ErrPermission) {
 		return "", fmt.Errorf("%s: not writable", dir)

@@ -66,6 +66,7 @@ func removeDead(dir, suffix string) error {
 		return err
 	}
 	defer filelock.Release(f)
+
 	if err := filelock.Try(f, filelock.Exclusive); err != nil {
 		own, _ := filepath.Glob(filepath.Join(dir, "*-"+suffix))
 		own = append(own, filepath.Join(dir, temporaryName(suffix)))
@@ -74,6 +75,7 @@ func removeDead(dir, suffix string) error {
 		}
 		return err
 	}
+
 	err = removeLocked(dir, f)
 	os.Remove(filepath.Dir(dir)) // succeeds only if the directory is empty
 	return err

@@ -216,6 +216,7 @@ func describe(path string, d fs.DirEntry) (string, error) {
 		target, err := os.Readlink(path)
 		return "-> " + target, err
 	}
+
 	info, err := d.Info()
 	if err != nil {
 		return "", err
@@ -226,6 +227,7 @@ func describe(path string, d fs.DirEntry) (string, error) {
 			mode |= octal
 		}
 	}
+
 	switch {
 	case d.IsDir():
 		return fmt.Sprintf("%o/", mode), nil

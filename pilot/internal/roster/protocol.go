@@ -276,6 +276,7 @@ func readTable(r io.Reader, old *Table, maxSize uint32) (*Table, *referral) {
 			return nil, nil
 		}
 	}
+
 	members := grow(slices.Clone(old.Members), int(u.Size))
 	var p *Pilot
 	for _, e := range list {

@@ -135,6 +135,7 @@ func (j *Roster) Soon(ctx context.Context, ok func(*Table) bool) (*Table, bool) 
 // Open opens a stream to another pilot of the job, or to the job's primary.
 func (j *Roster) Open(ctx context.Context, node wire.NodeID, kind wire.StreamKind) (*transport.Stream, error) {
 	self := j.Self()
+
 	j.mu.Lock()
 	j.update()
 	table := j.table
@@ -143,6 +144,7 @@ func (j *Roster) Open(ctx context.Context, node wire.NodeID, kind wire.StreamKin
 	}
 	wait := directWait - time.Since(j.firstOpenedAt[node])
 	j.mu.Unlock()
+
 	from, to := table.pilot(self), table.pilot(node)
 	if from != nil && to != nil {
 		if !to.Hub.IsZero() {

@@ -55,6 +55,7 @@ func (s *Server) Deliver(news membership.News) {
 	if h == nil {
 		return
 	}
+
 	for _, e := range news.Events {
 		h.entries = append(h.entries, entry{eventLine(len(h.entries)+1, &e), e.Kind, e.Member, e.To})
 	}
@@ -62,6 +63,7 @@ func (s *Server) Deliver(news membership.News) {
 		close(h.grown)
 		h.grown = make(chan struct{})
 	}
+
 	for _, a := range news.Answers {
 		if c := s.waiting[a.Ticket]; c != nil {
 			delete(s.waiting, a.Ticket)

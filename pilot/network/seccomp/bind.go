@@ -56,6 +56,7 @@ func (w *Worker) recordBinding(s socket, wanted netip.AddrPort) {
 	if wanted.Port() == 0 {
 		b.requested = netip.AddrPortFrom(wanted.Addr(), b.actual.Port())
 	}
+
 	n, at := w.net, endpoint{s.udp, b.actual}
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -67,6 +68,7 @@ func (w *Worker) recordBinding(s socket, wanted netip.AddrPort) {
 			delete(n.byRequested, key)
 		}
 	}
+
 	n.byActual[at] = b
 	if b.actual.Addr().Is4() {
 		n.byRequested[w.endpoint(s.udp, b.requested.Port())] = b

@@ -67,6 +67,7 @@ func (w *Worker) proxy(remote netip.AddrPort) (*proxy, error) {
 	if w.ctx.Err() != nil {
 		return nil, unix.ENETDOWN
 	}
+
 	p := w.proxies[remote]
 	if p == nil {
 		conn, err := net.ListenUDP("udp4", net.UDPAddrFromAddrPort(w.net.pilot(0)))
@@ -80,6 +81,7 @@ func (w *Worker) proxy(remote netip.AddrPort) (*proxy, error) {
 		w.proxies[remote], w.proxyAt[p.at] = p, p
 		w.running.Go(func() { w.forward(p) })
 	}
+
 	p.used = time.Now()
 	return p, nil
 }
@@ -126,12 +128,14 @@ func (w *Worker) forwardOne(p *proxy, fd int) bool {
 	if err != nil {
 		return !errors.Is(err, unix.EAGAIN)
 	}
+
 	data := make([]byte, size)
 	_, from, _ := unix.Recvfrom(fd, data, 0)
 	b, _ := w.net.bindingAt(true, sock.AddrPort(from))
 	if b.worker != w {
 		return true
 	}
+
 	w.mu.Lock()
 	p.used = time.Now()
 	w.mu.Unlock()

@@ -274,6 +274,7 @@ func (b *builder) mountBase(r *Root) (dir string, err error) {
 			return "", err
 		}
 	}
+
 	if err := b.tmpfs(staging, "755"); err != nil {
 		return "", fmt.Errorf("mount a tmpfs: %w", err)
 	}
@@ -286,6 +287,7 @@ func (b *builder) mountBase(r *Root) (dir string, err error) {
 			return "", fmt.Errorf("mount an overlay: %w", err)
 		}
 	}
+
 	// No recursive bind may copy the new root into itself. This comes last, because overlayfs refuses an unbindable layer.
 	return dir, unix.Mount("", staging, "", unix.MS_UNBINDABLE, "")
 }

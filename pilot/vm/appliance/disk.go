@@ -26,6 +26,7 @@ const convertHint = "if you trust the disk, run qemu-img convert -O qcow2 DISK n
 // inspectDisk returns QEMU's name for the format of the disk that starts with head, and its capacity in bytes.
 func inspectDisk(head []byte) (format string, size int64, err error) {
 	head = append(head[:len(head):len(head)], make([]byte, headSize)...)[:headSize]
+
 	var capacity uint64
 	switch {
 	case bytes.HasPrefix(head, []byte("QFI\xfb")):
@@ -39,6 +40,7 @@ func inspectDisk(head []byte) (format string, size int64, err error) {
 	default:
 		err = invalidf("the format is neither qcow2 nor sparse VMDK")
 	}
+
 	if err != nil {
 		return "", 0, hint.Errorf(err, convertHint)
 	}

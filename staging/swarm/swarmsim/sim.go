@@ -74,6 +74,7 @@ func Run(c Config) (Result, error) {
 	case !(c.WAN >= 0.001) || math.IsInf(c.WAN, 0):
 		return Result{}, errors.New("the WAN speed must be at least 0.001 times the speed of a network card")
 	}
+
 	w := newWorld(c)
 	for w.waiting > 0 {
 		w.advance()
@@ -81,6 +82,7 @@ func Run(c Config) (Result, error) {
 			return Result{}, fmt.Errorf("seed %d: %d nodes still lack pieces after %v", c.Seed, w.waiting, w.now())
 		}
 	}
+
 	size := float64(c.Size)
 	r := Result{Seed: c.Seed, Nodes: c.Nodes, Sites: c.Sites, Pieces: w.pieces, Time: w.now().Seconds(), Bound: c.bound(),
 		OriginCopies: w.origin.site.up.carried / size, Duplicates: float64(w.duplicates) / float64(w.pieces*c.Nodes), Digest: fmt.Sprintf("%016x", w.digest)}

@@ -60,12 +60,14 @@ func (l *Logins) header(ctx context.Context, u *url.URL) string {
 	if best != "" {
 		return best
 	}
+
 	home, _ := os.UserHomeDir()
 	if file, err := netrc.Parse(cmp.Or(os.Getenv("NETRC"), filepath.Join(home, ".netrc"))); err == nil {
 		if m := file.Machine(u.Hostname()); m != nil {
 			return Basic(m.Get("login"), m.Get("password"))
 		}
 	}
+
 	if l.Ask == nil {
 		return ""
 	}

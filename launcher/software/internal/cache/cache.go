@@ -205,6 +205,7 @@ func Clear(dir string) error {
 	if err != nil || !localfs.IsDir(path) {
 		return err
 	}
+
 	c := &Cache{path}
 	busy, cancel := context.WithTimeoutCause(context.Background(), time.Second, errors.New("that run is downloading packages"))
 	defer cancel()
@@ -213,6 +214,7 @@ func Clear(dir string) error {
 		return err
 	}
 	defer lock.Close()
+
 	installed := install.Store{Dir: c.Installed()}
 	_, err = installed.Clear()
 	errs := []error{err}

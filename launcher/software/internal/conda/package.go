@@ -94,6 +94,7 @@ func InstallOrder(list []Package) (ordered []Package) {
 	for _, p := range list {
 		waiting[p.Name] = p
 	}
+
 	var visit func(name string)
 	visit = func(name string) {
 		p, ok := waiting[name]
@@ -106,6 +107,7 @@ func InstallOrder(list []Package) (ordered []Package) {
 		}
 		ordered = append(ordered, p)
 	}
+
 	for _, p := range list {
 		visit(p.Name)
 	}

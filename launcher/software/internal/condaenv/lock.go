@@ -83,6 +83,7 @@ func (s *LockSource) readExplicitLists() error {
 		names = slices.DeleteFunc(slices.Clone(explicitLists), func(name string) bool { return !localfs.IsFile(filepath.Join(s.dir, name)) })
 	}
 	s.name = strings.Join(names, ", ")
+
 	s.lock = make(condafile.Lock)
 	for _, name := range names {
 		data, err := s.o.ReadText(filepath.Join(s.dir, name))
@@ -115,6 +116,7 @@ func (s *LockSource) Identify(w io.Writer) error {
 	if len(s.added) > 0 {
 		conda.IdentifySettings(s.o.Query, w)
 	}
+
 	local := make(map[string]condafile.Kind)
 	for _, list := range s.lock {
 		for _, p := range list {
@@ -123,6 +125,7 @@ func (s *LockSource) Identify(w io.Writer) error {
 			}
 		}
 	}
+
 	for _, file := range slices.Sorted(maps.Keys(local)) {
 		if local[file] == condafile.PyPI {
 			s.o.python.IdentifyLocal(w, python.Reference{Path: file, Editable: true})

@@ -64,6 +64,7 @@ func condaPackageAt(location string) (Package, error) {
 	if unescaped, err := url.PathUnescape(plain); err == nil {
 		plain = unescaped
 	}
+
 	file := path.Base(plain)
 	stem := strings.TrimSuffix(strings.TrimSuffix(file, ".conda"), ".tar.bz2")
 	parts := strings.Split(stem, "-")
@@ -72,6 +73,7 @@ func condaPackageAt(location string) (Package, error) {
 		// The rest of the location may contain a token.
 		return Package{}, fmt.Errorf("%q is not the file name of a conda package", file)
 	}
+
 	return Package{
 		Name:     strings.Join(parts[:n-2], "-"),
 		Version:  parts[n-2],

@@ -160,6 +160,7 @@ func cacheBlobs(w *source.Plan, blobs []cache.Blob, counter io.Writer) ([]string
 	files := make([]string, len(blobs))
 	g, ctx := errgroup.WithContext(w.Ctx)
 	g.SetLimit(maxBlobReads)
+
 	for i, b := range blobs {
 		if isRepeated(blobs, i) {
 			files[i] = w.Cache.BlobPath(b.Digest)

@@ -33,6 +33,7 @@ func Find(o *source.FallbackOptions) (source.Source, *wire.Needs) {
 	if o.Runtime == "jvm" || detects && IsJar(app) {
 		return userJava(), &wire.Needs{Java: 1} // the job's program has the release that the jar needs
 	}
+
 	var s *Source
 	needs := &wire.Needs{Lenient: true}
 	for _, call := range o.Calls {
@@ -47,6 +48,7 @@ func Find(o *source.FallbackOptions) (source.Source, *wire.Needs) {
 		needs.Java = max(needs.Java, uint32(NeededRelease(call.Words[i+1:], file, s.Java)))
 		needs.Lenient = needs.Lenient && call.Conditional
 	}
+
 	if s == nil {
 		return nil, nil
 	}

@@ -162,6 +162,7 @@ func (s *modulesSource) walk(at string, visit func(at, file string, info fs.File
 	if isOutside && localfs.IsDir(real) {
 		top = real
 	}
+
 	return filepath.WalkDir(top, func(file string, d fs.DirEntry, err error) error {
 		if err != nil {
 			return err
@@ -173,6 +174,7 @@ func (s *modulesSource) walk(at string, visit func(at, file string, info fs.File
 		if d.Name() == ".npmrc" || d.Name() == ".env" || d.Type()&^(fs.ModeDir|fs.ModeSymlink) != 0 {
 			return nil
 		}
+
 		info, err := d.Info()
 		if err != nil {
 			return err

@@ -118,6 +118,7 @@ func (s *Environment) Plan(p *source.Plan) error {
 		w.Link(s.ws.prefixInWorker(s.environment), install.Tree)
 		return w.Write("fail.sh", []byte(failActivation))
 	}
+
 	if variant := s.ws.variants[s.environment]; variant != "" {
 		w.Warn(fmt.Sprintf("the pixi environment %s has several variants of a platform, and other machines get the first one, %s", s.environment, variant))
 	}

@@ -65,6 +65,7 @@ func (o *Finder) Called() (source.Source, error) {
 		}
 		manifests = append(manifests, c.Manifest)
 	}
+
 	slices.Sort(manifests)
 	manifests = slices.Compact(manifests)
 	switch {
@@ -392,6 +393,7 @@ func (ws *usedWorkspace) install() error {
 	if ws.o.Updating == nil || flags.NoInstall {
 		return nil
 	}
+
 	flags.Locked = false
 	flags.Frozen = true
 	for _, name := range ws.needed {

@@ -49,10 +49,12 @@ func Open(prefix string) (*Env, error) {
 	if e.Site == "" {
 		return e, nil
 	}
+
 	entries, err := os.ReadDir(e.Site)
 	if err != nil {
 		return nil, err
 	}
+
 	for _, entry := range entries {
 		d := &Dist{Info: filepath.Join(e.Site, entry.Name()), prefix: prefix}
 		d.Name, d.Version = parseInfoName(entry.Name())
@@ -152,6 +154,7 @@ func (d *Dist) readOrigin() error {
 	if err != nil {
 		return err
 	}
+
 	var origin struct {
 		URL          string
 		Subdirectory string
@@ -160,6 +163,7 @@ func (d *Dist) readOrigin() error {
 	if err := json.Unmarshal(data, &origin); err != nil {
 		return err
 	}
+
 	d.Direct = true
 	if origin.Dir.Editable {
 		d.Source = filepath.Join(PathOfURL(origin.URL), origin.Subdirectory)

@@ -132,6 +132,7 @@ func (s *wheelSet) buildNow(name, path string) error {
 	if err != nil {
 		return err
 	}
+
 	// By default, setuptools builds in the source directory, and includes the files of earlier builds.
 	config := filepath.Join(dir, "setuptools.cfg")
 	if err := os.WriteFile(config, []byte("[build]\nbuild_base = "+filepath.Join(dir, "build")+"\n"), 0o600); err != nil {
@@ -141,6 +142,7 @@ func (s *wheelSet) buildNow(name, path string) error {
 	if _, err := uv.run(s.Ctx, dir, slices.Concat([]string{"build", "--wheel", "--out-dir", filepath.Join(dir, "out"), path}, s.builder(), s.o.uv.Index)...); err != nil {
 		return fmt.Errorf("build %s: %w", name, err)
 	}
+
 	made, _ := filepath.Glob(filepath.Join(dir, "out", "*.whl"))
 	if len(made) != 1 {
 		return fmt.Errorf("the build of %s produced %d wheels instead of one", name, len(made))
@@ -204,6 +206,7 @@ func (s *wheelSet) checkWheel(a cache.File) error {
 		return err
 	}
 	defer z.Close()
+
 	dir, err := os.MkdirTemp(s.Scratch, "wheel-")
 	if err != nil {
 		return err
@@ -212,6 +215,7 @@ func (s *wheelSet) checkWheel(a cache.File) error {
 	if err := os.CopyFS(dir, z); err != nil {
 		return err
 	}
+
 	var files []string
 	for _, f := range z.File {
 		files = append(files, filepath.Join(dir, filepath.FromSlash(f.Name)))

@@ -71,6 +71,7 @@ func (s *wheelSet) addAdditions(env *pydist.Env) error {
 	if err != nil {
 		return err
 	}
+
 	var compiled []string
 	for _, name := range names {
 		file := filepath.Join(env.Prefix, filepath.FromSlash(name))
@@ -82,6 +83,7 @@ func (s *wheelSet) addAdditions(env *pydist.Env) error {
 		libraries.CheckExtensions(s.Plan, name, []string{file}, env.Prefix)
 		s.changed[sitePrefix+name] = file
 	}
+
 	if len(compiled) > 0 {
 		text := fmt.Sprintf("files that were added to %s are left out, because they do not run on %v: %s", filepath.Base(env.Prefix), s.Host, format.SomeOf(compiled))
 		s.Warn(hint.Add(text, "if conda has the program, add --with NAME"))

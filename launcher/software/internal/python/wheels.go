@@ -151,6 +151,7 @@ func (s *wheelSet) addEnvironment(env *pydist.Env, wanted, all []LockedPackage, 
 			published[d.Name] = p.wheels()
 		}
 	}
+
 	locked := slices.Concat(all, wanted)
 	for _, d := range env.Dists {
 		if !slices.ContainsFunc(locked, func(p LockedPackage) bool { return pydist.Normalize(p.Name) == d.Name }) {
@@ -160,6 +161,7 @@ func (s *wheelSet) addEnvironment(env *pydist.Env, wanted, all []LockedPackage, 
 	if s.o.uv.has("--exact") && !synced {
 		unlocked = nil
 	}
+
 	if env.Site != "" && s.o.environmentVersion(env.Prefix) == s.version {
 		s.python = filepath.Join(binOf(env.Prefix), "python")
 	}

@@ -81,11 +81,13 @@ func (c *Call) Unsupported(manifest []byte) string {
 			return "the script or environment " + c.Args[0]
 		}
 	}
+
 	for _, name := range []string{"_", "pre_run", "post_run", "pre_script", "post_script"} {
 		if _, ok := scripts[name]; ok && t.Name == "pdm" {
 			return "the setting " + t.scripts + "." + name
 		}
 	}
+
 	const variables = "tool.hatch.envs.default.env-vars"
 	if t.Name == "hatch" && tableOf(manifest, variables) != nil {
 		return "the setting " + variables

@@ -67,6 +67,7 @@ func (o *Query) locate(program string) (path, prefix string) {
 	if named {
 		path = localfs.Absolute(o.Dir, program)
 	}
+
 	s, ok := o.Project.(Installed)
 	if !ok || !o.HasCondaProject() {
 		return path, ""
@@ -75,6 +76,7 @@ func (o *Query) locate(program string) (path, prefix string) {
 	if err != nil || in == nil { // the project's own layer reports the error
 		return path, ""
 	}
+
 	for _, prefix := range in.Dirs {
 		if own := filepath.Join(prefix, "bin", filepath.Base(program)); localfs.IsFile(own) && (!named || own == path) {
 			return own, prefix

@@ -163,6 +163,7 @@ func cachedPaths(data []byte) []string {
 	if start < 0 || len(data) < start+headerSize {
 		return paths
 	}
+
 	data = data[start:]
 	entries := data[headerSize:]
 	for n := binary.NativeEndian.Uint32(data[20:]); n > 0 && len(entries) >= entrySize; n-- {

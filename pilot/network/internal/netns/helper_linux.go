@@ -111,6 +111,7 @@ func makeOuter(inner sock.Link, innerThread int) (packets int, err error) {
 		return 0, fmt.Errorf("create a network namespace: %w", err)
 	}
 	clearSysctls("conf/all/rp_filter", "conf/default/rp_filter")
+
 	const peer = 1 // VETH_INFO_PEER
 	outer := inner
 	outer.Name, outer.Index = outerName, outerIndex
@@ -119,6 +120,7 @@ func makeOuter(inner sock.Link, innerThread int) (packets int, err error) {
 	if err != nil {
 		return 0, fmt.Errorf("create a veth device: %w", err)
 	}
+
 	if err := errors.Join(up(loIndex), up(outerIndex),
 		netlinkRequest(unix.RTM_NEWROUTE, sock.Route(defaultRoute(), unix.RT_TABLE_LOCAL, unix.RT_SCOPE_HOST, unix.RTN_LOCAL, loIndex)),
 		netlinkRequest(unix.RTM_NEWROUTE, sock.Route(netip.PrefixFrom(inner.Prefix.Addr(), 32), unix.RT_TABLE_LOCAL, unix.RT_SCOPE_UNIVERSE, unix.RTN_UNREACHABLE, 0)),

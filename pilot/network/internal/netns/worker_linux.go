@@ -199,6 +199,7 @@ func (w *Worker) inject(to netip.AddrPort, packet []byte) {
 func (w *Worker) watch(packets *os.File, loopback bool) {
 	defer packets.Close()
 	buf := make([]byte, sock.MTU)
+
 	next := func(fd uintptr) bool {
 		n, err := unix.Read(int(fd), buf)
 		switch p, data, ok := parse(buf[:max(n, 0)]); {
@@ -210,6 +211,7 @@ func (w *Worker) watch(packets *os.File, loopback bool) {
 		}
 		return !errors.Is(err, unix.EAGAIN)
 	}
+
 	raw, _ := packets.SyscallConn()
 	for raw.Read(next) == nil {
 	}
@@ -230,6 +232,7 @@ func (w *Worker) connect(syn packet, loopback bool) {
 	if skip {
 		return
 	}
+
 	side := sock.Maker(w.outerSocket)
 	if loopback {
 		side = w.inner.socket

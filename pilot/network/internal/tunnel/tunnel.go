@@ -200,6 +200,7 @@ func (t *Tunnel) written(f frame, err error) {
 	t.delivered++
 	t.pendingAck += f.cost()
 	t.lastDelivered = f.kind()
+
 	if t.lastDelivered != kindData {
 		t.pendingAck = ackAfter
 	}
@@ -207,6 +208,7 @@ func (t *Tunnel) written(f frame, err error) {
 		t.maySend.Signal()
 	}
 	t.buffers.put(f)
+
 	if err != nil && !t.broken {
 		t.broken = true
 		t.mayRead.Signal() // readLocal sends the remaining data, and then the reset

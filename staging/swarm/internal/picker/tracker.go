@@ -77,6 +77,7 @@ func (t *Tracker) Join(n wire.Neighbour) {
 		t.change(m)
 		return
 	}
+
 	s := t.sites[n.Site]
 	if s == nil {
 		s = &site{SiteRate: t.limits[n.Site], members: mesh[*member]{degree: siteDegree, rand: t.wide.rand, changed: t.change}}
@@ -88,6 +89,7 @@ func (t *Tracker) Join(n wire.Neighbour) {
 			s.vertex = t.meshOf(n.Site).add(s)
 		}
 	}
+
 	m := &member{Neighbour: n}
 	t.members[n.ID] = m
 	m.vertex = s.members.add(m)
@@ -101,6 +103,7 @@ func (t *Tracker) Leave(id wire.NodeID) {
 	if m == nil {
 		return
 	}
+
 	delete(t.members, id)
 	s := t.sites[m.Site]
 	s.members.remove(m.vertex)
@@ -108,6 +111,7 @@ func (t *Tracker) Leave(id wire.NodeID) {
 		t.appoint(s)
 		return
 	}
+
 	delete(t.sites, m.Site)
 	if s.vertex != nil {
 		sites := t.meshOf(m.Site)
