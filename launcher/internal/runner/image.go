@@ -1,9 +1,11 @@
 package runner
 
 import (
+	"fmt"
 	"log/slog"
 	"slices"
 
+	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/software"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
@@ -35,9 +37,11 @@ func moveImageToPilots(job *workload.Job, list []*sites.Site) string {
 	}
 
 	// A pod starts the pilot in place of the entry point, and the pilot cannot read the settings of its own image.
+	// The cluster may have access to a registry that this machine lacks, so a failure is no reason to refuse the job.
 	config, err := img.Config("", "amd64")
-	if err != nil {
-		return "" // the preparation of the layer reports the error
+	if err != nil && len(job.Entrypoint) == 0 {
+		text := fmt.Sprintf("pods will not run the image's entry point, because this machine cannot read it: %s", hint.Of(err).Text())
+		job.Warnings = append(slices.Clip(job.Warnings), hint.Add(text, "name it with --entrypoint PROG, or add --entrypoint '' if there is none"))
 	}
 	job.ImageDir = config.WorkingDir
 	if len(job.Entrypoint) == 0 {
