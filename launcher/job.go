@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/launcher/frontend"
+	"github.com/zorilla-grid/zorilla/launcher/record"
 )
 
 // A Job is a job that [Session.Submit] has started. It is safe for concurrent use.
@@ -43,7 +44,7 @@ func (j *Job) run(ctx context.Context, submission *frontend.Submission) {
 	j.result = Result{Run: end.Run, Out: end.Out, Outcome: end.Outcome, Exit: end.Exit, Err: end.Err}
 
 	if _, err := submission.RunOnEnd(context.WithoutCancel(ctx), end); err != nil {
-		j.events.add(Event{Time: time.Now(), Run: end.Run, Data: Warned{Text: err.Error()}})
+		j.events.add(Event{Time: time.Now(), Run: end.Run, Data: record.ErrorWarning("", err)})
 	}
 }
 

@@ -20,6 +20,7 @@ import (
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/internal/terminal"
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/internal/terminal/terminaltest"
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/launcher/control"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 )
@@ -44,7 +45,7 @@ func detachedRun(t *testing.T, redial func(context.Context, gat.Asker) error) (s
 	t.Cleanup(func() { server.Close() })
 	for _, d := range []record.EventData{
 		record.RunStarted{App: "app", Workers: 1, Min: 1, Sites: []string{"das"}},
-		record.SiteChanged{Site: "das", State: record.SiteDetached, Wanted: 1, Error: "LOGIN ERROR"},
+		record.SiteChanged{Site: "das", State: record.SiteDetached, Wanted: 1, Error: "LOGIN ERROR", Failures: hint.Failures{{Text: "LOGIN ERROR"}}},
 	} {
 		run.Journal.Write(record.Event{Time: time.Now(), Run: "abcdefgh", Data: d})
 	}

@@ -11,7 +11,6 @@ import (
 
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/internal/terminal"
 	"github.com/zorilla-grid/zorilla/gat/x/bytesize"
-	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/launcher/check"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
@@ -90,8 +89,8 @@ func printCheck(out io.Writer, s check.SiteCheck, verbose bool) {
 
 	fmt.Fprintln(out)
 	printWrapped(out, "", headingOf(s))
-	for _, text := range s.Problems {
-		printWrapped(out, "  ", "not usable: "+text)
+	for _, problem := range s.Problems {
+		printWrapped(out, "  ", "not usable: "+problem.Text, problem.Hints...)
 	}
 	if s.Queue != nil && len(s.Queue.Queues) > 0 {
 		printQueues(out, s.Queue.Queues)
@@ -104,8 +103,8 @@ func printCheck(out io.Writer, s check.SiteCheck, verbose bool) {
 		printDetails(out, s)
 	}
 
-	for _, text := range notes {
-		printWrapped(out, "  ", text)
+	for _, note := range notes {
+		printWrapped(out, "  ", note.Text, note.Hints...)
 	}
 	if s.Queue != nil && s.Host != "" && s.Probe == nil {
 		printWrapped(out, "  ", "the first table describes the login node; --deep checks a compute node")
@@ -227,8 +226,7 @@ func limitOf(q check.QueueLimit) string {
 }
 
 // printWrapped writes a message with an indentation, and each of its hints on a new line.
-func printWrapped(out io.Writer, indent, message string) {
-	text, hints := hint.Split(message)
+func printWrapped(out io.Writer, indent, text string, hints ...string) {
 	var b strings.Builder
 	format.Wrap(&b, text, indent, indent+"  ", widthFor(out))
 

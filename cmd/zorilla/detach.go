@@ -170,7 +170,7 @@ func (d *detachedDisplay) show(job *workload.Job, session *frontend.Session, exe
 }
 
 func (d *detachedDisplay) warn(format string, args ...any) {
-	d.parent.Event(record.Event{Time: time.Now(), Data: record.Warned{Text: fmt.Sprintf(format, args...)}})
+	d.parent.Event(record.Event{Time: time.Now(), Data: record.TextWarning(fmt.Sprintf(format, args...))})
 }
 
 // A startup follows the first events of a run, to decide when the run can continue without the user.

@@ -338,5 +338,5 @@ func leftoverText(l record.Leftover, last string) string {
 	if l.Reason != "" && l.Reason == last {
 		return text + ", for the same reason"
 	}
-	return text + format.Because(l.Reason)
+	return text + format.Because(format.WithHints(l.Reason, l.Hints))
 }

@@ -3,6 +3,7 @@ package main
 import (
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/launcher/provision/cleanup"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 )
@@ -16,6 +17,7 @@ type gcJSON struct {
 	Caches       []gcCache          `json:"caches"`
 	PackageCache packageCache       `json:"package_cache"`
 	Error        string             `json:"error,omitempty"`
+	Failures     hint.Failures      `json:"failures,omitempty"` // the parts of Error
 }
 
 // gcRun describes the cleanup of one run.
@@ -26,6 +28,7 @@ type gcRun struct {
 	Results   []cleanup.Results `json:"results"`             // results that existed only at a site
 	Unchecked []string          `json:"unchecked,omitempty"` // sites whose compute nodes could not be inspected
 	Error     string            `json:"error,omitempty"`     // why the run could not be examined; the lists are then empty
+	Failures  hint.Failures     `json:"failures,omitempty"`  // the parts of Error
 }
 
 // gcResource describes a resource that was removed.
@@ -76,7 +79,7 @@ func (r gcResult) json() gcJSON {
 		PackageCache: r.packages,
 	}
 	if r.err != nil {
-		j.Error = r.err.Error()
+		j.Error, j.Failures = r.err.Error(), hint.Of(r.err)
 	}
 
 	for _, run := range r.Runs {
@@ -84,7 +87,7 @@ func (r gcResult) json() gcJSON {
 	}
 	for _, failed := range r.Failed {
 		run := gcRunOf(cleanup.RunReport{Run: failed.Run})
-		run.Error = failed.Err.Error()
+		run.Error, run.Failures = failed.Err.Error(), hint.Of(failed.Err)
 		j.Runs = append(j.Runs, run)
 	}
 

@@ -90,8 +90,7 @@ func (v *guestView) showActivity(now time.Time, a *guest.Activity) {
 
 	for _, n := range a.Notes {
 		if n.Refused {
-			reason, _ := hint.Split(n.Text) // the hints are for the job's user
-			v.printf("job %s cannot run here: %s", n.Job, reason)
+			v.printf("job %s cannot run here: %s", n.Job, n.Text)
 		} else {
 			v.printf("job %s runs: %s", n.Job, n.Text)
 		}

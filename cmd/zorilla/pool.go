@@ -91,15 +91,15 @@ func poolPrinter(c *cli.Context, stderr *os.File, ownSession bool) func(record.E
 		show := false
 		switch d := e.Data.(type) {
 		case record.RunStarted:
-			e.Data, show = record.Noted{Text: "pool: " + d.Inputs}, d.Inputs != "" && reported.First("inputs")
+			e.Data, show = record.Noted{Text: "pool: " + d.Inputs, Hints: d.Hints}, d.Inputs != "" && reported.First("inputs")
 		case record.SiteChanged:
 			show = !ownSession
 		case record.Noted:
-			show = d.Site == "" && reported.First(d.Text)
+			show = d.Site == "" && reported.First(format.WithHints(d.Text, d.Hints))
 		case record.Warned:
 			aboutPilot := d.Code == record.WarnPilotExcluded || d.Code == record.WarnEmulated
 			concernsPool := !ownSession || d.Site == "" || aboutPilot
-			show = concernsPool && reported.First(d.Text)
+			show = concernsPool && reported.First(format.WithHints(d.Text, d.Hints))
 		case record.PackagesFound, record.ImageFound, record.Sandboxed:
 			show = reported.First(fmt.Sprint(d))
 		}

@@ -116,6 +116,7 @@ type psRun struct {
 	Session   *psSession      `json:"session,omitempty"`    // set for a session that answers
 	Status    record.Status   `json:"status"`               // from the launcher if it answers, else as of the last event
 	Error     string          `json:"error,omitempty"`      // why part of the run's record could not be read
+	Failures  hint.Failures   `json:"failures,omitempty"`   // the parts of Error
 }
 
 // psProgress counts the successful tasks or workers of a run, or the ended jobs of a session.
@@ -157,7 +158,7 @@ func psRunOf(ctx context.Context, state *record.State, r record.RunInfo) psRun {
 	}
 
 	if r.Err != nil {
-		p.Error = r.Err.Error()
+		p.Error, p.Failures = r.Err.Error(), hint.Of(r.Err)
 	}
 	if _, err := os.Stat(r.Header.Out); err == nil && !r.Status.Discarded() {
 		p.Out = r.Header.Out

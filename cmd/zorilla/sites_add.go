@@ -180,10 +180,10 @@ func addSite(c *cli.Context, entry *sites.Entry, stdout, stderr *os.File) error 
 			return exitStatus(record.ExitInterrupted)
 		}
 		if !found.Usable {
-			return &failure{fmt.Errorf("site %s was not added: %s", entry.Name, strings.Join(found.Problems, "\n")), exitUnusable}
+			return &failure{fmt.Errorf("site %s was not added: %w", entry.Name, found.Problems.Err()), exitUnusable}
 		}
-		for _, text := range found.Warnings {
-			screen.Printf("warning: %s", text)
+		for _, warning := range found.Warnings {
+			screen.Printf("warning: %s", format.WithHints(warning.Text, warning.Hints))
 		}
 		entry.Detect, entry.Comments = false, factsOf(found, time.Now())
 		printWrapped(out, "", "found "+summaryOf(found))

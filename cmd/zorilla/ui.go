@@ -249,7 +249,8 @@ func rerunDetached(ctx context.Context, sweep record.RunInfo) (string, error) {
 	output, err := cmd.Output()
 	name := string(bytes.TrimSpace(output))
 	if exit, ok := errors.AsType[*exec.ExitError](err); ok && name == "" && len(exit.Stderr) > 0 {
-		err = errors.New(strings.TrimPrefix(strings.TrimSpace(string(exit.Stderr)), "zorilla: "))
+		printed := strings.TrimPrefix(strings.TrimSpace(string(exit.Stderr)), "zorilla: ")
+		err = errors.New(strings.ReplaceAll(printed, "\n  ", "\n")) // undo the indentation of terminal.Plain
 	}
 	if err != nil {
 		return "", hint.Errorf(err, "in a terminal, run zorilla rerun %s", sweep.Header.Run)

@@ -60,13 +60,13 @@ const (
 
 // SiteCheck is the result of checking one site. The check leaves nothing behind there.
 type SiteCheck struct {
-	Site     string   `json:"site"`
-	Usable   bool     `json:"usable"`
-	Problems []string `json:"problems,omitempty"` // reasons why the site is not usable
-	Notes    []string `json:"notes,omitempty"`    // further information for the user, one sentence each
+	Site     string        `json:"site"`
+	Usable   bool          `json:"usable"`
+	Problems hint.Failures `json:"problems,omitempty"` // reasons why the site is not usable
+	Notes    hint.Failures `json:"notes,omitempty"`    // further information for the user, one sentence each
 
 	// Warnings are those Notes that the user may have to act on. The other notes are details.
-	Warnings []string `json:"warnings,omitempty"`
+	Warnings hint.Failures `json:"warnings,omitempty"`
 
 	// Unverified lists the permissions and limits of a cloud account that only a test job can check.
 	Unverified []string `json:"unverified,omitempty"`
@@ -132,6 +132,8 @@ type HostCheck struct {
 	Scratch  string `json:"scratch,omitempty"`
 	Free     int64  `json:"free,omitempty"`
 	Error    string `json:"error,omitempty"`
+
+	Failures hint.Failures `json:"failures,omitempty"` // the parts of Error
 }
 
 // QueueCheck describes a queueing system.
@@ -233,8 +235,8 @@ func Sites(ctx context.Context, sites []*sites.Site, o Options) []SiteCheck {
 				defer func() { <-probes }()
 				p := o.Probe(ctx, site)
 				checks[i].Probe = &p
-				if p.Error != "" {
-					checks[i].fail("the test job failed: %s", p.Error)
+				if err := p.Failures.Err(); err != nil {
+					checks[i].fail("the test job failed: %w", err)
 				}
 			}
 
@@ -265,12 +267,12 @@ func (o *Options) tryListen() error {
 // fail marks the site as unusable and records the reason.
 func (c *SiteCheck) fail(format string, args ...any) {
 	c.Usable = false
-	c.Problems = append(c.Problems, flatten(fmt.Sprintf(format, args...)))
+	c.Problems = append(c.Problems, flattenf(format, args...)...)
 }
 
 // note adds an informational message to the result of the site check.
 func (c *SiteCheck) note(format string, args ...any) {
-	c.Notes = append(c.Notes, flatten(fmt.Sprintf(format, args...)))
+	c.Notes = append(c.Notes, flattenf(format, args...)...)
 }
 
 // warn records a note that the user may have to act on.
@@ -279,14 +281,9 @@ func (c *SiteCheck) warn(format string, args ...any) {
 	c.Warnings = append(c.Warnings, c.Notes[len(c.Notes)-1])
 }
 
-// flatten joins the lines of a message, except that each hint remains on a line of its own.
-func flatten(message string) string {
-	text, hints := hint.Split(message)
-	text = strings.Join(strings.Fields(text), " ")
-	for _, h := range hints {
-		text = hint.Add(text, strings.Join(strings.Fields(h), " "))
-	}
-	return text
+// flattenf formats a message as [fmt.Errorf] does, and returns it as one failure on one line.
+func flattenf(message string, args ...any) hint.Failures {
+	return format.Flattened(fmt.Errorf(message, args...))
 }
 
 // maxPilotError limits the length of the message about a missing pilot, which may quote a failed build.
@@ -342,13 +339,13 @@ func (c *SiteCheck) check(ctx context.Context, site *sites.Site, o Options) *sit
 	var took atomic.Int64
 	g, err := o.siteOf(site, &took)
 	if err != nil {
-		c.fail("%v", err)
+		c.fail("%w", err)
 		return site
 	}
 	defer g.Close()
 
 	if err := g.Login(ctx); err != nil {
-		c.fail("%v", gat.WithoutSite(site.Name, err))
+		c.fail("%w", gat.WithoutSite(site.Name, err))
 		return site
 	}
 	c.URL, c.AuthMethod = g.Via(), g.How()
@@ -357,7 +354,7 @@ func (c *SiteCheck) check(ctx context.Context, site *sites.Site, o Options) *sit
 	if site.MayHaveScheduler {
 		detected, err := site.DetectScheduler(ctx, g)
 		if err != nil {
-			c.fail("%v", gat.WithoutSite(c.Site, err))
+			c.fail("%w", gat.WithoutSite(c.Site, err))
 			return site
 		}
 		site = detected
@@ -377,7 +374,7 @@ func (c *SiteCheck) check(ctx context.Context, site *sites.Site, o Options) *sit
 	if site.MayRefuseShell() {
 		usable, refusal, err := site.TryShell(ctx, g)
 		if err != nil {
-			c.fail("%v", gat.WithoutSite(c.Site, err))
+			c.fail("%w", gat.WithoutSite(c.Site, err))
 			return site
 		}
 		if refusal != nil {
@@ -446,7 +443,7 @@ func (c *SiteCheck) check(ctx context.Context, site *sites.Site, o Options) *sit
 	if traits.Scheduler != "" {
 		site = c.queue(site, o, info, queueErr, seen.facts, seen.properties)
 		if _, err := provision.Render(o.Backends, site, provision.SampleJob(site)); err != nil {
-			c.fail("%v", err)
+			c.fail("%w", err)
 		}
 	}
 	return site
@@ -551,29 +548,33 @@ func checkInnerHost(ctx context.Context, g *gat.Site, site *sites.Site, name str
 		inner, err = g.Inner(ctx, name, host.RelayThrough(g))
 	}
 	if err != nil {
-		c.Error = err.Error()
+		c.setError(err)
 		return c
 	}
 	defer inner.Close()
 	h := &host.Host{Name: inner.Name(), Gat: inner, Scratch: site.Scratch}
 	if err := h.Probe(ctx, host.InspectOnly, 0, nil); err != nil {
-		c.Error = err.Error()
+		c.setError(err)
 	}
 	c.Platform, c.Cores, c.Scratch, c.Free = h.Platform, h.Cores, h.Base, h.Free
 	return c
 }
 
+func (c *HostCheck) setError(err error) {
+	c.Failures = format.Flattened(err)
+	c.Error = c.Failures.String()
+}
+
 // reportInnerHosts adds notes for the inner hosts that failed. The site is unusable if all of them failed.
 func (c *SiteCheck) reportInnerHosts() {
 	bad := 0
-	for i, h := range c.InnerHosts {
+	for _, h := range c.InnerHosts {
 		if h.Error == "" {
 			continue
 		}
-		c.InnerHosts[i].Error = strings.Join(strings.Fields(h.Error), " ")
 		bad++
 		if bad <= 3 {
-			c.warn("host %s: %s", h.Host, h.Error)
+			c.warn("host %s: %w", h.Host, h.Failures.Err())
 		}
 	}
 	switch {

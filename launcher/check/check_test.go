@@ -114,7 +114,7 @@ func TestCheckSites(t *testing.T) {
 		t.Errorf("Java = %v, want the runtime from the setup line first", good.Java)
 	}
 	for i, want := range []string{1: shut, 2: "no such module", 3: `"nothing"`} {
-		if want != "" && (got[i].Usable || !strings.Contains(strings.Join(got[i].Problems, "\n"), want)) {
+		if want != "" && (got[i].Usable || !strings.Contains(got[i].Problems.String(), want)) {
 			t.Errorf("site %s: usable %v, wrong %q; want %q", got[i].Site, got[i].Usable, got[i].Problems, want)
 		}
 	}
@@ -178,13 +178,13 @@ func TestCheckSitesQueue(t *testing.T) {
 			site.Name, site.URLs, site.Kind = "big", []*url.URL{{Scheme: "q+local"}}, queued{}.Kind()
 			got := check.Sites(t.Context(), []*sites.Site{&site}, check.Options{
 				Access: sites.Access{Backends: []gat.Backend{queued{local.Backend{}, tt.info, tt.err}}}})[0]
-			if got.Usable != (tt.wrong == "") || !strings.Contains(strings.Join(got.Problems, "\n"), tt.wrong) {
+			if got.Usable != (tt.wrong == "") || !strings.Contains(got.Problems.String(), tt.wrong) {
 				t.Errorf("usable %v, wrong %q; want %q", got.Usable, got.Problems, tt.wrong)
 			}
-			if !strings.Contains(strings.Join(got.Notes, "\n"), tt.note) {
+			if !strings.Contains(got.Notes.String(), tt.note) {
 				t.Errorf("notes %q, want %q", got.Notes, tt.note)
 			}
-			golden.Check(t, "problems", strings.Join(got.Problems, "\n"))
+			golden.Check(t, "problems", got.Problems.String())
 			if tt.err != nil {
 				return
 			}
@@ -206,7 +206,7 @@ func TestUnsupportedRequestIsDetectedEarly(t *testing.T) {
 	backends := []gat.Backend{batch.New(pbs.Dialect(), local.Backend{})}
 	site := &sites.Site{Name: "big", URLs: []*url.URL{{Scheme: "pbs+local"}}, Kind: gat.KindOf(backends[0]), NoHub: true}
 	const want = "hub=auto"
-	if c := check.Sites(t.Context(), []*sites.Site{site}, check.Options{Access: sites.Access{Backends: backends}})[0]; c.Usable || !strings.Contains(strings.Join(c.Problems, "\n"), want) {
+	if c := check.Sites(t.Context(), []*sites.Site{site}, check.Options{Access: sites.Access{Backends: backends}})[0]; c.Usable || !strings.Contains(c.Problems.String(), want) {
 		t.Errorf("usable %v, wrong %q; want %q", c.Usable, c.Problems, want)
 	}
 	app := filepath.Join(t.TempDir(), "app")

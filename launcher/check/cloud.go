@@ -15,13 +15,18 @@ import (
 func (c *SiteCheck) cloud(ctx context.Context, site *sites.Site, o Options) {
 	client, err := cloud.Open(ctx, o.config, site.Name, site.URLs[0], o.Notify)
 	if err != nil {
-		c.fail("%v", err)
+		c.fail("%w", err)
 		return
 	}
 	defer client.Close()
 	began := time.Now()
-	if c.Notes, c.Unverified, err = client.Check(ctx, o.config, site); err != nil {
-		c.fail("%v", err)
+	notes, unverified, err := client.Check(ctx, o.config, site)
+	c.Unverified = unverified
+	for _, text := range notes {
+		c.note("%s", text)
+	}
+	if err != nil {
+		c.fail("%w", err)
 		return
 	}
 	if o.Probe != nil {

@@ -49,6 +49,15 @@ type ProbeCheck struct {
 	Hub      bool        `json:"hub,omitempty"`      // the pilot's connection that Link describes leads to a hub
 	Verified []string    `json:"verified,omitempty"` // for a cloud, the properties of the provider that were verified
 	Error    string      `json:"error,omitempty"`
+
+	Failures hint.Failures `json:"failures,omitempty"` // the parts of Error
+}
+
+// withError returns c with the reason why the test job failed.
+func (c ProbeCheck) withError(err error) ProbeCheck {
+	c.Failures = format.Flattened(err)
+	c.Error = c.Failures.String()
+	return c
 }
 
 // Limits of the test job that [ProbeSite] runs.
@@ -81,13 +90,13 @@ func ProbeSite(ctx context.Context, site *sites.Site, wait time.Duration, o Prob
 	p := &probe{ctx: ctx, stop: make(chan struct{}), began: time.Now()}
 	dir, err := os.MkdirTemp("", "zorilla-probe-")
 	if err != nil {
-		return ProbeCheck{Error: err.Error()}
+		return ProbeCheck{}.withError(err)
 	}
 	defer disk.Remove(dir) //nolint:errcheck // a leftover temporary directory does not change the result
 
 	app := filepath.Join(dir, "probe.sh")
 	if err := os.WriteFile(app, []byte(checkDeepScript+checkNetworkScript+checkSandboxScript+checkRuntimesScript), 0o700); err != nil {
-		return ProbeCheck{Error: err.Error()}
+		return ProbeCheck{}.withError(err)
 	}
 
 	cfg := runner.Config{
@@ -235,10 +244,10 @@ func (p *probe) event(e record.Event) {
 			p.polling.Go(func() { p.pollLink(p.ctx, e.Run, d.Node) })
 		}
 	case record.Noted:
-		p.say(d.Text)
+		p.say(format.WithHints(d.Text, d.Hints))
 	case record.Warned:
 		if !p.expiring { // the loss of the instance is expected then
-			p.say(d.Text)
+			p.say(format.WithHints(d.Text, d.Hints))
 		}
 	case record.OutputWritten:
 		if p.out.Len() < maxProbeOut && d.Stream == record.Stdout {
@@ -341,24 +350,22 @@ func (p *probe) conclude(r runner.Result, wait time.Duration) ProbeCheck {
 
 	switch {
 	case unproved != nil:
-		c.Error = format.OneLine(unproved)
+		return c.withError(unproved)
 	case p.timedOut && c.Waited == 0:
-		c.Error = fmt.Sprintf("no pilot joined within %v, and the site's state is %s", wait, p.site.State)
-		if p.site.Reason != "" {
-			c.Error += ": " + p.site.Reason
-		}
+		text := fmt.Sprintf("no pilot joined within %v, and the site's state is %s%s", wait, p.site.State, format.Because(p.site.Reason))
+		return c.withError(hint.Failures{{Text: text, Hints: p.site.Hints}}.Err())
 	case p.timedOut:
-		c.Error = fmt.Sprintf("the worker did not finish within %v", probeTimeout)
+		return c.withError(fmt.Errorf("the worker did not finish within %v", probeTimeout))
 	case !p.done && p.trial != nil && p.site.Error != "":
-		c.Error = p.site.Error
+		return c.withError(p.site.Failures.Err())
 	case !p.done && r.Err != nil:
-		c.Error = format.OneLine(r.Err)
+		return c.withError(r.Err)
 	case !p.done && r.Outcome != record.OutcomeOK:
-		c.Error = fmt.Sprintf("the worker exited with status %d", r.Exit)
+		return c.withError(fmt.Errorf("the worker exited with status %d", r.Exit))
 	case len(r.Report.Leftovers) > 0:
-		c.Error = hint.Add(fmt.Sprintf("%d %s may remain at the site", len(r.Report.Leftovers), format.Plural(len(r.Report.Leftovers), "resource")),
-			fmt.Sprintf("run zorilla gc %s", r.Run))
+		n := len(r.Report.Leftovers)
+		err := fmt.Errorf("%d %s may remain at the site", n, format.Plural(n, "resource"))
+		return c.withError(hint.Errorf(err, "run zorilla gc %s", r.Run))
 	}
-
 	return c
 }

@@ -232,11 +232,11 @@ func (c *SiteCheck) java(site *sites.Site, err error) {
 	_, failed := errors.AsType[*setupError](err)
 	switch {
 	case failed && provision.TraitsOf(site).LoginRunsPilots:
-		c.fail("%v", err)
+		c.fail("%w", err)
 	case failed:
-		c.warn("on the login host, which may differ from the compute nodes: %v", err)
+		c.warn("on the login host, which may differ from the compute nodes: %w", err)
 	case err != nil:
-		c.warn("search for java: %v", err)
+		c.warn("search for java: %w", err)
 	case len(c.Java) > 0:
 	default:
 		text := "java was not found in JAVA_HOME, PATH or /usr/lib/jvm, so jobs that need Java get a runtime from this machine"

@@ -18,7 +18,7 @@ func TestNetworkMethod(t *testing.T) {
 		out, err := exec.Command("sh", "-c", c.host+"\n"+checkNetworkScript).Output()
 		var got SiteCheck
 		got.recordProperties(parseProperties(out, time.Now()))
-		if err != nil || got.Network != c.way || !strings.Contains(strings.Join(got.Notes, ""), c.note) {
+		if err != nil || got.Network != c.way || !strings.Contains(got.Notes.String(), c.note) {
 			t.Errorf("%s: way %q, notes %q, error %v; want %q, %q", c.host, got.Network, got.Notes, err, c.way, c.note)
 		}
 	}

@@ -58,7 +58,7 @@ func TestCheckWithoutJava(t *testing.T) {
 		for _, modules := range [][]string{nil, {"java/17"}} {
 			c := SiteCheck{JavaModules: modules}
 			c.java(&sites.Site{Kind: gat.Kind{Here: here}}, nil)
-			text := strings.Join(c.Notes, "\n")
+			text := c.Notes.String()
 			if strings.Contains(text, "--deep") == here || strings.Contains(text, "java/17") != (modules != nil) {
 				t.Errorf("here %v, with modules %q: %s", here, modules, text)
 			}

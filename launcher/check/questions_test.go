@@ -7,6 +7,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/launcher/provision/binary"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 )
@@ -59,7 +60,7 @@ func TestMissingPilot(t *testing.T) {
 	}
 	c.InnerHosts = []HostCheck{{Platform: "linux/arm64"}, {Platform: "linux/arm64"}}
 	c.findPilots(t.Context(), amd64Only{})
-	if c.Usable || !cmp.Equal(c.Problems, []string{"linux/arm64"}) {
+	if c.Usable || !cmp.Equal(c.Problems, hint.Failures{{Text: "linux/arm64"}}) {
 		t.Errorf("hosts without a pilot: usable %v, problems %q", c.Usable, c.Problems)
 	}
 }

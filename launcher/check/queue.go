@@ -25,16 +25,18 @@ func (c *SiteCheck) queue(site *sites.Site, o Options, info gat.QueueInfo, err e
 		c.note("%s", hint.Add("this scheduler does not report its queues and limits",
 			"to submit a test job, run zorilla sites check --deep"))
 	case err != nil:
-		c.fail("%v", gat.WithoutSite(site.Name, err))
+		c.fail("%w", gat.WithoutSite(site.Name, err))
 		return site
 	}
 
 	c.Queue = queueOf(info)
-	c.Notes = append(c.Notes, info.Notes...)
+	for _, text := range info.Notes {
+		c.note("%s", text)
+	}
 	if o.Complete != nil {
 		completed, err := o.Complete(site, c.Queue)
 		if err != nil {
-			c.fail("%v", err)
+			c.fail("%w", err)
 			return site
 		}
 		site = completed

@@ -25,11 +25,11 @@ func (c *SiteCheck) resolveWith(ctx context.Context, site *sites.Site) {
 	}
 	layers, err := software.Find(software.Options{Command: []string{"true"}, Choice: software.None, With: site.With})
 	if err != nil {
-		c.fail("%v", err)
+		c.fail("%w", err)
 	}
 	for _, layer := range layers {
 		if _, err := layer.Plan(ctx, platform); err != nil {
-			c.fail("%v", err)
+			c.fail("%w", err)
 		}
 	}
 }

@@ -39,7 +39,7 @@ func (srv *server) addSite(ctx context.Context, request siteRequest, stream *con
 	select {
 	case end := <-l.ended:
 		if end.State == record.SiteFailed {
-			err = gat.AtSite(site.Name, errors.New(end.Error))
+			err = gat.AtSite(site.Name, end.Failures.Err())
 		}
 	case <-srv.session.Stopping():
 		err = provision.ErrStopped

@@ -18,6 +18,7 @@ import (
 	"github.com/zorilla-grid/zorilla/backends/testbed/load"
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
+	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/internal/runner"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
@@ -142,11 +143,11 @@ func SiteError(events []record.Event, site string) string {
 			}
 		case record.Warned:
 			if d.Site == site {
-				texts = append(texts, d.Text)
+				texts = append(texts, format.WithHints(d.Text, d.Hints))
 			}
 		case record.WorkerChanged:
 			if d.Site == site && d.Reason != "" {
-				texts = append(texts, d.Reason)
+				texts = append(texts, format.WithHints(d.Reason, d.Hints))
 			}
 		}
 	}

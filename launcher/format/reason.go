@@ -215,24 +215,31 @@ func Reason(r wire.Reason) string {
 		return hint.Add("the job was stopped because its pilots reached their wall time limit",
 			"request longer pilots with --set walltime=DURATION, or allow restarts with --retries and --checkpoint")
 	case wire.ReasonTasksFailed:
-		return fmt.Sprintf("%d of %d tasks failed", r.Number, r.Total) + cmp.Or(optional(", and ", SweepStopped(r)), taskOverTime(r))
+		stopped := hint.Failures{SweepStopped(r)}.String()
+		return fmt.Sprintf("%d of %d tasks failed", r.Number, r.Total) + cmp.Or(optional(", and ", stopped), taskOverTime(r))
 	}
 	return r.String()
 }
 
-// ReasonError returns an error with the sentence and the code of a reason.
-func ReasonError(r wire.Reason) error {
-	text, hints := hint.Split(Reason(r))
-	return hint.Failures{{Code: string(r.Code), Text: text, Hints: hints}}.Err()
+// ReasonFailure returns the code, the sentence and the hints of a reason. A pilot sends its hints as lines of
+// the reason's detail, and this is where they become fields.
+func ReasonFailure(r wire.Reason) hint.Failure { return failure(r.Code, Reason(r)) }
+
+func failure(code wire.ReasonCode, message string) hint.Failure {
+	text, hints := hint.Split(message)
+	return hint.Failure{Code: string(code), Text: text, Hints: hints}
 }
 
+// ReasonError returns [ReasonFailure] as an error.
+func ReasonError(r wire.Reason) error { return hint.Failures{ReasonFailure(r)}.Err() }
+
 // SweepStopped returns the part of a failed sweep's message that explains why no more tasks were started.
-// It returns "" for a sweep that started all its tasks, and for any other reason.
-func SweepStopped(r wire.Reason) string {
+// Its text is empty for a sweep that started all its tasks, and for any other reason.
+func SweepStopped(r wire.Reason) hint.Failure {
 	if r.Code != wire.ReasonTasksFailed || r.Cause == nil {
-		return ""
+		return hint.Failure{}
 	}
-	return "no more tasks were started: " + Reason(*r.Cause) + taskOverTime(r)
+	return failure(r.Cause.Code, "no more tasks were started: "+Reason(*r.Cause)+taskOverTime(r))
 }
 
 // taskOverTime returns the clause about a task that reached its wall time, or "" if none did.

@@ -7,8 +7,6 @@ import (
 	"unicode/utf8"
 
 	"github.com/xrash/smetrics"
-
-	"github.com/zorilla-grid/zorilla/gat/x/hint"
 )
 
 // Plural returns word if n is 1, and otherwise word with an "s" appended.
@@ -21,17 +19,6 @@ func Plural(n int, word string) string {
 
 // Because returns a reason after a colon, to be appended to a sentence. It returns "" for an empty reason.
 func Because(reason string) string { return optional(": ", reason) }
-
-// OneLine returns the message of err on a single line, with each run of white space replaced by one space.
-// Each hint follows on a line of its own.
-func OneLine(err error) string {
-	failures := hint.Of(err)
-	text := Flat(failures.Text())
-	for _, h := range failures.Hints() {
-		text = hint.Add(text, Flat(h))
-	}
-	return text
-}
 
 // Flat returns text on one line, with each run of white space replaced by one space.
 func Flat(text string) string { return strings.Join(strings.Fields(text), " ") }

@@ -53,16 +53,16 @@ func (s *Site) NoteRemains(e core.Remains) {
 	}
 }
 
-// UncleanReason returns why resources may remain at the site after the cleanup, or "" if the site is
+// UncleanReason returns why resources may remain at the site after the cleanup, or nil if the site is
 // clean.
-func (s *Site) UncleanReason() string {
+func (s *Site) UncleanReason() hint.Failures {
 	c := s.cleaner
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.err == nil {
-		return ""
+		return nil
 	}
-	return shortText(gat.WithoutSite(c.site.Name(), c.err))
+	return shortLine(gat.WithoutSite(c.site.Name(), c.err))
 }
 
 // finish ends the site's hubs and pilots, and removes everything that the session has created there.
@@ -208,7 +208,7 @@ func (c *cleaner) report(failure error, left []string) {
 		s.status.set(record.SiteClean)
 		return
 	}
-	c.setUnclean(err, shortText(gat.WithoutSite(s.Name(), err)), max(1, len(left)))
+	c.setUnclean(err, shortLine(gat.WithoutSite(s.Name(), err)), max(1, len(left)))
 	if failure == nil {
 		advice := fmt.Sprintf("remove them, or ask the administrator to; then run zorilla gc %s", s.cfg.Session)
 		s.status.warn(hint.Add("some files or processes of the run could not be removed", advice))
@@ -218,12 +218,13 @@ func (c *cleaner) report(failure error, left []string) {
 	s.status.warn(hint.Add(text, fmt.Sprintf("run zorilla gc %s to remove them sooner", s.cfg.Session)))
 }
 
-// setUnclean records why resources may be left, and shows the text to the user.
-func (c *cleaner) setUnclean(err error, text string, leftovers int) {
+// setUnclean records why resources may be left, and shows the failures to the user.
+func (c *cleaner) setUnclean(err error, failures hint.Failures, leftovers int) {
 	c.mu.Lock()
 	c.err = err
 	c.mu.Unlock()
 	c.site.status.change(func(status *record.SiteChanged) {
-		status.State, status.Leftovers, status.Error = record.SiteUnclean, leftovers, text
+		status.State, status.Leftovers = record.SiteUnclean, leftovers
+		status.SetFailures(failures)
 	})
 }

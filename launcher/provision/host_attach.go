@@ -127,7 +127,8 @@ func (h *siteHost) attached(ctx context.Context, peer transport.Peer, isHub bool
 	s.status.change(func(c *record.SiteChanged) {
 		hubSuffices := isHub && c.Submitted == 0 && h.upWithHub
 		if c.State == record.SiteDetached || c.State == record.SiteStarting && hubSuffices {
-			c.State, c.Error = record.SiteUp, ""
+			c.State = record.SiteUp
+			c.SetFailures(nil)
 		}
 	})
 	s.driver.nudge()

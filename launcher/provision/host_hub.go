@@ -119,7 +119,8 @@ func (h *siteHost) replaceHub(ctx context.Context) error {
 
 	s.status.change(func(c *record.SiteChanged) {
 		if c.State == record.SiteDetached || c.State == record.SiteProbing || c.State == record.SiteUploading {
-			c.State, c.Error = record.SiteUp, ""
+			c.State = record.SiteUp
+			c.SetFailures(nil)
 		}
 	})
 
@@ -200,6 +201,6 @@ func (h *siteHost) listenPublicly(ctx context.Context) {
 	}
 
 	if err != nil && ctx.Err() == nil && !s.ending() {
-		s.status.warn(s.status.line(s.request.Located(err)))
+		s.status.warnOf(s.request.Located(err))
 	}
 }

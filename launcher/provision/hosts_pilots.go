@@ -377,7 +377,7 @@ func (d *hostsDriver) restartPilot(h *siteHost) {
 	d.owner.spawn(func(ctx context.Context) {
 		err := h.restartAgent(ctx, func() error { return d.startPilot(ctx, h) })
 		if err != nil && ctx.Err() == nil {
-			d.status.warn(d.status.line(err))
+			d.status.warnOf(err)
 		}
 		canWait := err != nil && d.waitsForWork()
 		needsUser := canWait && errors.Is(err, gat.ErrDetached)

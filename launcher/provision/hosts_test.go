@@ -203,7 +203,7 @@ func TestSilentHostIsReportedUnclean(t *testing.T) {
 			t.Errorf("stopping took %v, want at most 10s", took)
 		}
 		w.want("lab", record.SiteUnclean, 0)
-		if left := w.leftovers(); !slices.Equal(left, []record.Kind{record.KindDir}) || w.p.Site("lab").UncleanReason() == "" {
+		if left := w.leftovers(); !slices.Equal(left, []record.Kind{record.KindDir}) || w.p.Site("lab").UncleanReason() == nil {
 			t.Errorf("the ledger lists %v; want the directory, and a reason", left)
 		}
 		if n := len(eventsOf[record.Warned](w)); n != 1 {

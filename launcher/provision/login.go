@@ -9,6 +9,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/x/backoff"
+	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/launcher/provision/host"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -115,14 +116,19 @@ func (l *login) redial(ctx context.Context, hosts []*siteHost) error {
 // reportDetached reports to the user that the connection has been lost since the given time, and how to
 // restore it.
 func (l *login) reportDetached(err error, since time.Time) {
-	text := l.status.line(err)
+	failures := l.status.line(err)
 	if errors.Is(err, gat.ErrDetached) || l.Detached() {
 		// Put the zorilla attach command in the message and not in a hint, so that one-line views such as
 		// "zorilla ps" show it too.
-		text = fmt.Sprintf("the site needs a new login, and \"zorilla attach %s\" brings it back; its workers continue until %s",
+		text := fmt.Sprintf("the site needs a new login, and \"zorilla attach %s\" brings it back; its workers continue until %s",
 			l.session, since.Add(l.lease).Format("15:04"))
+		failures = hint.Failures{{Text: text}}
 	}
-	l.status.changeIfNew(func(c *record.SiteChanged) { c.State, c.Error = record.SiteDetached, text })
+
+	l.status.changeIfNew(func(c *record.SiteChanged) {
+		c.State = record.SiteDetached
+		c.SetFailures(failures)
+	})
 }
 
 // retry repeats a step on a host after transient errors, and warns once. While the login is broken
@@ -156,7 +162,7 @@ func (l *login) retry(ctx context.Context, h *host.Host, step string, do func() 
 		}
 
 		if first {
-			l.status.warn(fmt.Sprintf("%s failed, retrying: %s", step, shortText(err)))
+			l.status.warnOf(fmt.Errorf("%s failed, retrying: %w", step, shortLine(err).Err()))
 		}
 		if detached {
 			l.reportDetached(err, firstFailure)

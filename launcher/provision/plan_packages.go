@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/zorilla-grid/zorilla/gat/x/bytesize"
+	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 )
@@ -16,6 +17,9 @@ type PackagesPlan struct {
 	Error   string `json:"error,omitempty"`    // why the packages are not available at the site
 	Image   bool   `json:"image,omitempty"`    // the layer is the job's image, and From is its name
 	Digest  string `json:"digest,omitempty"`   // the image's digest, if it is known
+
+	Failures hint.Failures `json:"failures,omitempty"` // the parts of Error
+
 	// Condition is a sentence that says when the packages are sent, if only hosts that lack them get them.
 	Condition string `json:"condition,omitempty"`
 

@@ -329,15 +329,17 @@ func (l *queueLoop) publish(now time.Time) {
 	d.status.changeIfNew(func(s *record.SiteChanged) {
 		s.Queued, s.Held = c.Queued, c.Held
 		s.Since, s.Start = c.Since.Round(0), c.Start.Round(0)
-		s.Reason = d.status.line(cmp.Or(c.Err, errors.New(c.Reason)))
+		reason := d.status.line(cmp.Or(c.Err, errors.New(c.Reason)))
+		s.Reason, s.Hints = reason.Text(), reason.Hints()
 		s.CoreHours, s.Estimated = coarse(s.CoreHours, hours, coreHoursStep), l.queue.Estimated()
 
 		isWaiting := c.Up == 0 && (c.Queued+c.Starting > 0 || c.Reason != "")
 		switch {
 		case failed && c.Up == 0 && !growing:
-			s.State, s.Error = record.SiteFailed, d.status.line(err)
+			s.State = record.SiteFailed
+			s.SetFailures(d.status.line(err))
 		case failed:
-			s.Error = d.status.line(err)
+			s.SetFailures(d.status.line(err))
 		case isWaiting && (s.State == record.SiteStarting || s.State == record.SiteUp):
 			s.State = record.SiteQueued
 		case s.Up > 0 && s.State == record.SiteStarting: // after a takeover, pilots can join a public hub before the login

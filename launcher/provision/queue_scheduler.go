@@ -177,7 +177,7 @@ func (s *scheduler) watch(ctx context.Context, ids []gat.JobID, update func(gat.
 			update(st)
 		case !silent:
 			s.log.Info("the scheduler does not respond", "error", err)
-			s.unanswered("the scheduler does not respond, retrying: " + shortText(err))
+			s.unanswered("the scheduler does not respond, retrying: " + shortLine(err).String())
 		}
 		silent = err != nil
 	}

@@ -229,7 +229,7 @@ func TestReadableSpoolWarns(t *testing.T) {
 		site.Kind.ReadableSpool = true
 		w.start(site)
 		pass(time.Second)
-		if list := eventsOf[record.Warned](w); len(list) != 1 || !strings.Contains(list[0].Text, "--set das.shared=") {
+		if list := eventsOf[record.Warned](w); len(list) != 1 || !strings.Contains(strings.Join(list[0].Hints, "\n"), "--set das.shared=") {
 			t.Errorf("got the warnings %v, want one that names the key shared", list)
 		}
 		w.endClean()

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/internal/command"
 	"github.com/zorilla-grid/zorilla/launcher/progress"
@@ -205,9 +206,9 @@ func (s *Site) run(ctx context.Context, detection error) {
 
 	switch {
 	case failed && errors.Is(err, host.ErrSkipped):
-		s.status.change(func(c *record.SiteChanged) { c.State, c.Error = record.SiteSkipped, s.status.message(err) })
+		s.status.fail(record.SiteSkipped, s.status.failures(err))
 	case failed:
-		s.status.fail(s.status.message(err))
+		s.status.fail(record.SiteFailed, s.status.failures(err))
 	}
 }
 
@@ -272,7 +273,7 @@ func (s *Site) update(f func()) {
 // giveUp marks the site as failed and stops its driver.
 func (s *Site) giveUp(err error) {
 	s.update(func() { s.err = err })
-	s.status.fail(s.status.line(err))
+	s.status.fail(record.SiteFailed, s.status.line(err))
 	s.driver.stop(err)
 	s.expectPilots(0)
 }
@@ -361,8 +362,10 @@ func goneText(p wire.Peer, reason wire.Reason) string {
 // each failed host can add to the message.
 const maxErrorText = 2500
 
-// shortText returns an error as one line of limited length.
-func shortText(err error) string { return format.Shortened(format.OneLine(err), maxErrorText) }
+// shortLine returns an error as one failure, on one line of limited length.
+func shortLine(err error) hint.Failures {
+	return format.ShortenedFailures(format.Flattened(err), maxErrorText)
+}
 
 // freeText describes the free part of a host that other users also use, for workers with the
 // given number of cores. It returns "" if the whole host is free.

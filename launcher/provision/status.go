@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -93,7 +94,7 @@ func (r *reporter) changeIfNew(f func(*record.SiteChanged)) {
 	defer r.mu.Unlock()
 	old := r.status
 	f(&r.status)
-	if r.status != old {
+	if !r.status.Equal(old) {
 		r.events.Emit(r.status)
 	}
 }
@@ -116,15 +117,20 @@ func (r *reporter) setMaxCoreHours(hours float64) {
 	r.status.MaxCoreHours = hours
 }
 
-// message returns the text of err for an event. It omits the site's name, which is a field of the event.
-func (r *reporter) message(err error) string { return gat.WithoutSite(r.site, err).Error() }
+// failures returns the parts of err for an event. It omits the site's name, which is a field of the event.
+func (r *reporter) failures(err error) hint.Failures { return hint.Of(gat.WithoutSite(r.site, err)) }
 
-// line is like message, but the text is on one line, apart from its hints.
-func (r *reporter) line(err error) string { return format.OneLine(gat.WithoutSite(r.site, err)) }
+// line is like failures, but returns one failure whose text is on one line.
+func (r *reporter) line(err error) hint.Failures {
+	return format.Flattened(gat.WithoutSite(r.site, err))
+}
 
-// fail marks the site as failed, with a message for the user.
-func (r *reporter) fail(text string) {
-	r.change(func(c *record.SiteChanged) { c.State, c.Error = record.SiteFailed, text })
+// fail changes the site's state, and records the failures that caused the change.
+func (r *reporter) fail(state record.SiteState, failures hint.Failures) {
+	r.change(func(c *record.SiteChanged) {
+		c.State = state
+		c.SetFailures(failures)
+	})
 }
 
 // pilotFailed shows why a pilot has not joined. The site fails only if no other pilot is up.
@@ -133,7 +139,7 @@ func (r *reporter) pilotFailed(err error) {
 		if c.Up == 0 {
 			c.State = record.SiteFailed
 		}
-		c.Error = r.message(err)
+		c.SetFailures(r.failures(err))
 	})
 }
 
@@ -153,6 +159,9 @@ func countDown(c *record.SiteChanged, p wire.Peer) {
 }
 
 func (r *reporter) warn(text string) { r.events.Emit(record.Warned{Site: r.site, Text: text}) }
+
+// warnOf emits an error as a warning on one line.
+func (r *reporter) warnOf(err error) { r.events.Emit(record.ErrorWarning(r.site, r.line(err).Err())) }
 
 // note emits a note, unless the text is empty.
 func (r *reporter) note(text string) {

@@ -34,7 +34,7 @@ func (p *Pool) sendFileList() {
 		job.Project.Scan() //nolint:errcheck // the next job reports it; the running workers can continue
 		inputs = job.Project.Inputs()
 		if line, likely := job.Project.Contents.Omitted(); likely {
-			p.Events(record.Event{Data: record.Warned{Text: line}})
+			p.Events(record.Event{Data: record.TextWarning(line)})
 		}
 	}
 

@@ -199,7 +199,7 @@ func (r *referee) review(now time.Duration) (events []record.Event) {
 		switch {
 		case v.Kind == blame.Convict && v.Host.Faulty():
 			text := fmt.Sprintf("%s is paused, because calls that fail there succeed on other hosts: %s", v.Host.Name, r.hosts[v.Host])
-			events = append(events, record.Event{Data: record.Warned{Text: text}})
+			events = append(events, record.Event{Data: record.TextWarning(text)})
 		case v.Kind == blame.Recover:
 			events = append(events, record.Event{Data: record.Noted{Text: v.Host.Name + " runs calls again"}})
 		}

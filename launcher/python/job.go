@@ -10,11 +10,11 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
-	"strings"
 	"sync"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/launcher/control"
+	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/frontend"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/results"
@@ -150,7 +150,7 @@ func (j *job) ended(w record.WorkerChanged) {
 	default:
 	}
 	if w.Exit != nil && *w.Exit != exitDisconnected {
-		a.exitText = strings.TrimSuffix(cmp.Or(w.Signal, fmt.Sprintf("exit status %d", *w.Exit))+": "+w.Reason, ": ")
+		a.exitText = cmp.Or(w.Signal, fmt.Sprintf("exit status %d", *w.Exit)) + format.Because(format.WithHints(w.Reason, w.Hints))
 	}
 	close(a.ended)
 }

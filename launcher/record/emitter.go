@@ -4,6 +4,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/launcher/progress"
 )
 
@@ -39,8 +40,11 @@ func NewEmitter(run string, journal *Journal, user func(Event)) *Emitter {
 }
 
 // Emit queues an event and returns at once. If a site has exceeded its quota of warnings, notes or state
-// changes, Emit drops the event.
+// changes, Emit drops the event. The text of a warning or note may end with hints from [hint.Add], which Emit
+// moves to the event's Hints.
 func (e *Emitter) Emit(d EventData) {
+	d = separateHints(d)
+
 	now := time.Now()
 	e.mu.Lock()
 	d = e.quotas.admit(now, d)
@@ -48,6 +52,20 @@ func (e *Emitter) Emit(d EventData) {
 	if d != nil {
 		e.put(queuedEvent{event: Event{Time: now, Run: e.run, Data: d}})
 	}
+}
+
+func separateHints(d EventData) EventData {
+	switch d := d.(type) {
+	case Warned:
+		text, hints := hint.Split(d.Text)
+		d.Text, d.Hints = text, append(hints, d.Hints...)
+		return d
+	case Noted:
+		text, hints := hint.Split(d.Text)
+		d.Text, d.Hints = text, append(hints, d.Hints...)
+		return d
+	}
+	return d
 }
 
 // Progress queues the update of a slow step. It is a reporter for [progress.WithReporter].

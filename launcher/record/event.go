@@ -2,6 +2,7 @@ package record
 
 import (
 	"fmt"
+	"reflect"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
@@ -38,6 +39,8 @@ type RunStarted struct {
 	Inputs  string   `json:"inputs_summary,omitempty"` // short description of the files that are sent to the workers
 	Resumed bool     `json:"resumed,omitempty"`        // true if this launcher takes the run over from one that was killed
 
+	Hints []string `json:"hints,omitempty"` // advice for the user about files that are not sent
+
 	Sweep *SweepStarted `json:"sweep,omitempty"` // set only if the job is a sweep
 }
 
@@ -53,11 +56,14 @@ type SiteChanged struct {
 	Up        int       `json:"up"`                  // number of pilots that are running and connected
 	Slots     int       `json:"slots"`               // total slots of the connected pilots
 	Busy      int       `json:"busy,omitempty"`      // number of those slots that other users occupied when the pilots joined
-	Error     string    `json:"error,omitempty"`     // why the site failed, as a message for people
+	Error     string    `json:"error,omitempty"`     // why the site failed, in printed form
 	Platform  string    `json:"platform,omitempty"`  // operating system and architecture, such as "linux/amd64"
 	Leftovers int       `json:"leftovers,omitempty"` // number of resources that the cleanup could not remove
 
 	Guest string `json:"guest,omitempty"` // for a guest: USER@HOST, as the guest claims it
+
+	// the parts of Error, each with its "text", and with "code" and "hints" if it has them
+	Failures hint.Failures `json:"failures,omitempty"`
 
 	// The following fields are set for sites with a batch scheduler.
 
@@ -67,6 +73,7 @@ type SiteChanged struct {
 	Queued    int       `json:"queued,omitempty"`        // number of pilots that are waiting in the scheduler's queue
 	Held      int       `json:"held,omitempty"`          // number of queued pilots that will not start without intervention
 	Reason    string    `json:"reason,omitempty"`        // the scheduler's reason why one of the queued pilots is waiting
+	Hints     []string  `json:"hints,omitempty"`         // advice for the user about Reason
 	Since     time.Time `json:"since,omitzero"`          // when the pilot that has waited longest entered the queue
 	Start     time.Time `json:"expected_start,omitzero"` // earliest start of a queued pilot, as estimated by the scheduler
 	CoreHours float64   `json:"core_hours,omitempty"`    // core hours that the pilots have used so far
@@ -82,6 +89,14 @@ type SiteChanged struct {
 	MaxCost float64 `json:"max_usd,omitempty"` // cap on that cost in US dollars
 }
 
+// Equal reports whether c and other have the same fields.
+func (c SiteChanged) Equal(other SiteChanged) bool { return reflect.DeepEqual(c, other) }
+
+// SetFailures records why the site failed. An empty list clears the previous error.
+func (c *SiteChanged) SetFailures(failures hint.Failures) {
+	c.Error, c.Failures = failures.String(), failures
+}
+
 // EventType implements [EventData].
 func (SiteChanged) EventType() string { return "site" }
 
@@ -95,7 +110,8 @@ type PilotChanged struct {
 	Slots int        `json:"slots,omitempty"` // number of slots that the pilot offers
 	Cores int        `json:"cores,omitempty"` // total cores of all its slots
 
-	Reason string `json:"reason,omitempty"` // why the node is gone, as a message for people
+	Reason string   `json:"reason,omitempty"` // why the node is gone, as a message for people
+	Hints  []string `json:"hints,omitempty"`  // advice for the user about Reason
 	// Code identifies the reason, with values such as "walltime", "no-work", "run-over", "signal", "killed",
 	// "silent" or "spot-reclaimed"
 	Code wire.ReasonCode `json:"code,omitempty"`
@@ -115,6 +131,7 @@ type WorkerChanged struct {
 	Exit        *int         `json:"exit,omitempty"`        // exit status of the program, once it is known
 	Signal      string       `json:"signal,omitempty"`      // the signal that ended the program, such as "SIGKILL"
 	Reason      string       `json:"reason,omitempty"`      // why the attempt ended, as a message for people
+	Hints       []string     `json:"hints,omitempty"`       // advice for the user about Reason
 	Resumes     bool         `json:"resumes,omitempty"`     // true in the state "granted" if the attempt resumes from the files that the previous attempt saved
 	Undelivered *Undelivered `json:"undelivered,omitempty"` // set if some of the worker's output files were not delivered to this machine
 	Memory      int64        `json:"memory,omitempty"`      // peak memory use of all the worker's processes in bytes; omitted if unknown
@@ -155,9 +172,10 @@ func (Transferred) EventType() string { return "transfer" }
 
 // Warned reports a warning for the user.
 type Warned struct {
-	Site string      `json:"site,omitempty"` // the site that the warning is about, if any
-	Text string      `json:"text"`           // the message for people; lines that start with "hint: " may follow
-	Code WarningCode `json:"code,omitempty"` // set only for the kinds of warning that scripts can recognize
+	Site  string      `json:"site,omitempty"`  // the site that the warning is about, if any
+	Text  string      `json:"text"`            // the message for people
+	Hints []string    `json:"hints,omitempty"` // advice for the user
+	Code  WarningCode `json:"code,omitempty"`  // the code of the error that is reported, if it has one, or a kind of warning that scripts can recognize
 
 	Worker *int   `json:"worker,omitempty"` // rank of the worker, if the warning is about one worker
 	Detail string `json:"detail,omitempty"` // Text without the worker's rank, if Worker is set
@@ -178,14 +196,26 @@ const (
 	WarnAwaitsGuests    WarningCode = "awaits-guests"    // a job has no room, and waits for guests
 )
 
-// WorkerWarning returns a warning about one worker.
-func WorkerWarning(site string, rank int, text string) Warned {
-	return Warned{
-		Site:   site,
-		Text:   fmt.Sprintf("worker %d: %s", rank, text),
-		Worker: &rank,
-		Detail: text,
-	}
+// ErrorWarning returns a warning with the text, the code and the hints of err, which must not be nil. The
+// site may be empty.
+func ErrorWarning(site string, err error) Warned {
+	failures := hint.Of(err)
+	return Warned{Site: site, Text: failures.Text(), Hints: failures.Hints(), Code: WarningCode(failures[0].Code)}
+}
+
+// TextWarning returns the warning for a message that may end with hints from [hint.Add]. It is needed only
+// for events that do not pass through [Emitter.Emit].
+func TextWarning(message string) Warned {
+	text, hints := hint.Split(message)
+	return Warned{Text: text, Hints: hints}
+}
+
+// WorkerWarning returns a warning about one worker. The message may end with hints.
+func WorkerWarning(site string, rank int, message string) Warned {
+	w := TextWarning(message)
+	w.Site, w.Worker, w.Detail = site, &rank, w.Text
+	w.Text = fmt.Sprintf("worker %d: %s", rank, w.Detail)
+	return w
 }
 
 // EventType implements [EventData].
@@ -194,8 +224,9 @@ func (Warned) EventType() string { return "warning" }
 // Noted reports information for the user, such as a choice that was made automatically and how to override
 // it.
 type Noted struct {
-	Site string `json:"site,omitempty"` // the site that the note is about, if any
-	Text string `json:"text"`           // the message for people; lines that start with "hint: " may follow
+	Site  string   `json:"site,omitempty"`  // the site that the note is about, if any
+	Text  string   `json:"text"`            // the message for people
+	Hints []string `json:"hints,omitempty"` // advice for the user
 }
 
 // EventType implements [EventData].
@@ -229,7 +260,7 @@ type RunEnded struct {
 	// failed), "limit" (a limit that the user set was reached) or "interrupted"
 	Outcome Outcome `json:"outcome"`
 	Exit    int     `json:"exit"`                       // exit status of the zorilla command
-	Error   string  `json:"error,omitempty"`            // why the run failed, as a message for people
+	Error   string  `json:"error,omitempty"`            // why the run failed, in printed form
 	Out     string  `json:"out,omitempty"`              // path of the output directory
 	Wall    float64 `json:"wall_s"`                     // duration of the run in seconds
 	Idle    float64 `json:"held_idle_core_s,omitempty"` // core-seconds for which slots were reserved for workers that waited for other workers
@@ -240,7 +271,8 @@ type RunEnded struct {
 
 	Reported bool `json:"reported,omitempty"` // true if Error only counts the workers or tasks whose failures earlier events reported
 
-	Stopped string `json:"stopped,omitempty"` // why a sweep did not start all its tasks; Error contains this text too
+	// why a sweep did not start all its tasks, with "code", "text" and any "hints"; Error contains this text too
+	Stopped hint.Failure `json:"stopped,omitzero"`
 
 	// the parts of Error, each with its "text", and with "site", "code" and "hints" if it has them
 	Failures hint.Failures `json:"failures,omitempty"`

@@ -1,6 +1,7 @@
 package record_test
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
@@ -47,6 +49,10 @@ func TestEventJSON(t *testing.T) {
 		{record.TasksRequeued{Site: "x", Host: "h", Tasks: 5, Failed: 5, Reason: "r"}, `"tasks_requeued","site":"x","host":"h","tasks":5,"failed":5,"reason":"r"}`},
 		{record.Transferred{Site: "x", Up: 1, Down: 2}, `"transfer","site":"x","up":1,"down":2}`},
 		{record.Warned{Text: "careful"}, `"warning","text":"careful"}`},
+		{record.ErrorWarning("x", fmt.Errorf("a: %w", hint.Failures{{Code: "c", Text: "b", Hints: []string{"h"}}}.Err())), `"warning","site":"x","text":"a: b","hints":["h"],"code":"c"}`},
+		{record.WorkerWarning("x", 0, hint.Add("a", "h")), `"warning","site":"x","text":"worker 0: a","hints":["h"],"worker":0,"detail":"a"}`},
+		{record.TasksEnded{Tasks: []record.TaskEnded{{Reason: "a", Hints: []string{"h", "i"}}}},
+			`"tasks","site":"","host":"","tasks":[{"task":0,"exit":0,"seconds":0,"reason":"a","hints":["h","i"]}]}`},
 		{record.RunEnded{Outcome: record.OutcomeApp, Exit: 3, Wall: 1.5}, `"end","outcome":"app","exit":3,"wall_s":1.5}`},
 	} {
 		e := record.Event{Time: at, Run: "abcdefgh", Data: tt.data}

@@ -99,6 +99,8 @@ func lexTaskEnded(l *jlexer.Lexer) (t TaskEnded, ok bool) {
 			t.Result = l.String()
 		case "reason":
 			t.Reason = l.String()
+		case "hints":
+			t.Hints = lexStrings(l)
 		case "code":
 			t.Code = wire.ReasonCode(l.String())
 		case "from_stderr":
@@ -110,6 +112,17 @@ func lexTaskEnded(l *jlexer.Lexer) (t TaskEnded, ok bool) {
 	}
 	l.Delim('}')
 	return t, l.Ok()
+}
+
+func lexStrings(l *jlexer.Lexer) []string {
+	list := []string{}
+	l.Delim('[')
+	for !l.IsDelim(']') {
+		list = append(list, l.String())
+		l.WantComma()
+	}
+	l.Delim(']')
+	return list
 }
 
 // lexKey returns the next key of an object. The string shares memory with the lexer's input.

@@ -39,6 +39,8 @@ type TaskEnded struct {
 	Result  string  `json:"result,omitempty"`  // the last line that the task printed; shortened unless it is a JSON object
 	Reason  string  `json:"reason,omitempty"`  // why the task failed: the last line of its stderr, or the cause of its termination
 
+	Hints []string `json:"hints,omitempty"` // advice for the user about Reason
+
 	FromStderr bool `json:"from_stderr,omitempty"` // true if Reason is the last line of the task's stderr
 
 	Code wire.ReasonCode `json:"code,omitempty"` // why the pilot ended the task, such as "over-time" or "over-memory"
@@ -54,6 +56,8 @@ type TasksRequeued struct {
 	Done    int    `json:"done,omitempty"`    // how many of them a "tasks" event had reported as successful
 	Failed  int    `json:"failed,omitempty"`  // how many of them a "tasks" event had reported as failed
 	Reason  string `json:"reason"`            // why the tasks run again, as a message for people
+
+	Hints []string `json:"hints,omitempty"` // advice for the user about Reason
 
 	Verify bool `json:"verify,omitempty"` // true if the task has run again for --verify; the next "tasks" event with it has the new result
 

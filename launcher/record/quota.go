@@ -67,12 +67,12 @@ func (q quotas) admit(now time.Time, d EventData) EventData {
 	case Warned:
 		if d.Site != "" {
 			d.Detail = format.Shortened(d.Detail, maxMessage)
-			d.Text = format.Shortened(d.Text, maxMessage)
+			d.Text, d.Hints = format.ShortenedMessage(d.Text, d.Hints, maxMessage)
 			return q.ofMessages(d.Site).message(now, d.Site, d)
 		}
 	case Noted:
 		if d.Site != "" {
-			d.Text = format.Shortened(d.Text, maxMessage)
+			d.Text, d.Hints = format.ShortenedMessage(d.Text, d.Hints, maxMessage)
 			return q.ofMessages(d.Site).message(now, d.Site, d)
 		}
 	case PilotChanged:

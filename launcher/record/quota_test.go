@@ -8,7 +8,10 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/google/go-cmp/cmp"
+
 	"github.com/zorilla-grid/zorilla/gat/x/golden"
+	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
@@ -51,6 +54,28 @@ func TestEventsOfASiteAreBounded(t *testing.T) {
 			t.Errorf("got %d changes of pilots, want 50000; other warnings: %q, %q", pilots, warnings["good"], warnings[""])
 		}
 	})
+}
+
+func TestEmitSeparatesHints(t *testing.T) {
+	journal, err := record.OpenJournal(filepath.Join(t.TempDir(), "events"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer journal.Close()
+
+	var got []record.EventData
+	e := record.NewEmitter("run", journal, func(e record.Event) { got = append(got, e.Data) })
+	e.Emit(record.Warned{Site: "a", Text: hint.Add(hint.Add("x", "h"), "i")})
+	e.Emit(record.Noted{Text: hint.Add("y", "h")})
+	e.Close()
+
+	want := []record.EventData{
+		record.Warned{Site: "a", Text: "x", Hints: []string{"h", "i"}},
+		record.Noted{Text: "y", Hints: []string{"h"}},
+	}
+	if diff := cmp.Diff(want, got); diff != "" {
+		t.Errorf("events (-want +got):\n%s", diff)
+	}
 }
 
 func TestGuestsShareOneQuota(t *testing.T) {

@@ -6,6 +6,8 @@ import (
 	"os"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/hint"
+	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
@@ -22,6 +24,8 @@ type Report struct {
 	Exit    int     `json:"exit"`
 	Error   string  `json:"error,omitempty"`
 	Wall    float64 `json:"wall_s"` // seconds from the start of the run to its end
+
+	Failures hint.Failures `json:"failures,omitempty"` // the parts of Error
 
 	// Efficiency is the fraction of the workers' time, from 0 to 1, that was spent running their final
 	// attempts; see [Tally.Report].
@@ -76,6 +80,7 @@ type WorkerReport struct {
 	Exit        *int            `json:"exit,omitempty"`
 	Signal      string          `json:"signal,omitempty"`
 	Reason      string          `json:"reason,omitempty"`
+	Hints       []string        `json:"hints,omitempty"`
 	Code        wire.ReasonCode `json:"code,omitempty"`
 	Started     time.Time       `json:"started,omitzero"` // when the program started
 	Ended       time.Time       `json:"ended,omitzero"`
@@ -126,7 +131,8 @@ type SiteReport struct {
 
 	Usage Usage `json:"usage,omitzero"`
 
-	Error string `json:"error,omitempty"`
+	Error    string        `json:"error,omitempty"`
+	Failures hint.Failures `json:"failures,omitempty"` // the parts of Error
 }
 
 // Leftover is a resource that may not have been removed.
@@ -136,24 +142,29 @@ type Leftover struct {
 	Kind   Kind   `json:"kind"`
 	Name   string `json:"name"`             // description for the user
 	Reason string `json:"reason,omitempty"` // why the resource could not be removed
+
+	Hints []string `json:"hints,omitempty"` // advice for the user about Reason
 }
 
 // LeftoversOf lists the resources of a ledger that should have been removed and may still exist. If reason
 // is not nil, it returns why a resource could not be removed. Duplicates are merged: a submission that was
 // tried six times is listed as "jobs named X" only once.
-func LeftoversOf(made []Resource, reason func(Resource) string) []Leftover {
+func LeftoversOf(made []Resource, reason func(Resource) hint.Failures) []Leftover {
 	out := []Leftover{}
-	seen := make(map[Leftover]bool)
+	seen := make(map[[5]string]bool)
 	for _, m := range made {
 		if !m.Leftover() {
 			continue
 		}
 		l := Leftover{Site: m.Site, Host: m.Host, Kind: m.Kind, Name: m.Name()}
 		if reason != nil {
-			l.Reason = reason(m)
+			failures := reason(m)
+			l.Reason, l.Hints = failures.Text(), failures.Hints()
 		}
-		if !seen[l] {
-			seen[l] = true
+
+		key := [...]string{l.Site, l.Host, string(l.Kind), l.Name, l.Reason}
+		if !seen[key] {
+			seen[key] = true
 			out = append(out, l)
 		}
 	}
@@ -182,12 +193,15 @@ type Undelivered struct {
 	Path   string    `json:"path,omitempty"`  // directory on that host with all the files; omitted if the files are lost
 	Fetch  string    `json:"fetch,omitempty"` // shell command that copies the files to this machine
 	Until  time.Time `json:"until,omitzero"`  // when the host deletes the files
+
+	Hints []string `json:"hints,omitempty"` // advice for the user about Reason
 }
 
 // String describes in one line why the files were not delivered and where they are.
 func (a *Undelivered) String() string {
+	reason := format.WithHints(a.Reason, a.Hints)
 	if a.Path == "" {
-		return a.Reason + "; the remaining files are lost"
+		return reason + "; the remaining files are lost"
 	}
-	return fmt.Sprintf("%s; the files remain on %s until %s; to fetch them, run: %s", a.Reason, a.Host, a.Until.Local().Format("Jan 2 15:04"), a.Fetch)
+	return fmt.Sprintf("%s; the files remain on %s until %s; to fetch them, run: %s", reason, a.Host, a.Until.Local().Format("Jan 2 15:04"), a.Fetch)
 }

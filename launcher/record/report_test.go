@@ -5,7 +5,6 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -13,6 +12,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/zorilla-grid/zorilla/gat/x/golden"
+	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 )
 
@@ -108,12 +108,12 @@ func TestLeftoversOf(t *testing.T) {
 	other.Details.Job = "17"
 	gone := other
 	gone.Details.Job, gone.Removed = "18", true
-	got := record.LeftoversOf([]record.Resource{job, job, other, gone, job}, func(record.Resource) string { return "no answer" })
+	got := record.LeftoversOf([]record.Resource{job, job, other, gone, job}, func(record.Resource) hint.Failures { return hint.Failures{{Text: "no answer"}} })
 	want := []record.Leftover{
 		{Site: "q", Kind: record.KindJob, Name: job.Name(), Reason: "no answer"},
 		{Site: "q", Kind: record.KindJob, Name: other.Name(), Reason: "no answer"},
 	}
-	if !slices.Equal(got, want) {
+	if !cmp.Equal(got, want) {
 		t.Errorf("got %v, want %v", got, want)
 	}
 }

@@ -5,6 +5,8 @@ import (
 	"maps"
 	"slices"
 	"time"
+
+	"github.com/zorilla-grid/zorilla/gat/x/hint"
 )
 
 // Status summarizes the progress of a run.
@@ -39,6 +41,8 @@ type Status struct {
 	Outcome Outcome `json:"outcome,omitempty"` // empty while the run is active
 	Exit    int     `json:"exit"`
 	Error   string  `json:"error,omitempty"`
+
+	Failures hint.Failures `json:"failures,omitempty"` // the parts of Error
 
 	NotStarted bool `json:"not_started,omitempty"` // the run failed before its program started anywhere
 }
@@ -182,7 +186,10 @@ func (t *Tally) worker(at time.Time, d WorkerChanged) {
 	w.Site, w.Node, w.Host = cmp.Or(d.Site, w.Site), cmp.Or(d.Node, w.Node), cmp.Or(d.Host, w.Host)
 	w.Memory, w.CPU, w.Seconds = cmp.Or(d.Memory, w.Memory), cmp.Or(d.CPU, w.CPU), cmp.Or(d.Seconds, w.Seconds)
 	w.Code = cmp.Or(d.Code, w.Code)
-	w.Signal, w.Reason = cmp.Or(d.Signal, w.Signal), cmp.Or(d.Reason, w.Reason)
+	w.Signal = cmp.Or(d.Signal, w.Signal)
+	if d.Reason != "" {
+		w.Reason, w.Hints = d.Reason, d.Hints
+	}
 	if d.Undelivered != nil {
 		w.Undelivered = d.Undelivered
 	}
@@ -207,7 +214,8 @@ func (w *WorkerReport) failed() bool {
 func (t *Tally) Status() Status {
 	s := Status{Run: t.Name, App: t.Run.App, Out: t.Run.Out, Started: t.Started, Ended: t.Ended, Workers: t.Run.Workers}
 	if t.End != nil {
-		s.Outcome, s.Exit, s.Error = t.End.Outcome, t.End.Exit, t.End.Error
+		s.Outcome, s.Exit = t.End.Outcome, t.End.Exit
+		s.Error, s.Failures = t.End.Error, t.End.Failures
 		s.NotStarted = t.End.NotStarted
 		if t.End.Out != "" || s.NotStarted {
 			s.Out = t.End.Out
@@ -270,7 +278,7 @@ func (t *Tally) Status() Status {
 // they ran tasks.
 func (t *Tally) Report() Report {
 	s := t.Status()
-	r := Report{V: 1, Run: t.Name, App: t.Run.App, Outcome: s.Outcome, Exit: s.Exit, Error: s.Error, Started: t.Started,
+	r := Report{V: 1, Run: t.Name, App: t.Run.App, Outcome: s.Outcome, Exit: s.Exit, Error: s.Error, Failures: s.Failures, Started: t.Started,
 		Workers: []WorkerReport{}, Sites: []SiteReport{}, Leftovers: []Leftover{}, Files: t.Files, Usage: s.Usage}
 	if t.End != nil {
 		r.Wall, r.Idle = t.End.Wall, t.End.Idle
@@ -315,7 +323,7 @@ func (t *Tally) Report() Report {
 	for _, site := range s.Sites {
 		r.Sites = append(r.Sites, SiteReport{Site: site.Site, State: site.State, Platform: site.Platform, Pilots: site.Submitted,
 			Workers: site.Done, Tasks: site.Tasks, Sent: site.Sent, Received: site.Received, CoreHours: site.CoreHours, Estimated: site.Estimated,
-			Cost: site.Cost, Usage: site.Usage, Error: site.Error})
+			Cost: site.Cost, Usage: site.Usage, Error: site.Error, Failures: site.Failures})
 	}
 	return r
 }

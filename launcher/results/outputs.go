@@ -262,7 +262,7 @@ func (o *Outputs) Collect(ctx context.Context, c core.Collect) error {
 		away = parked.Undelivered
 	} else if err != nil {
 		if ctx.Err() == nil && !errors.Is(err, ErrNodeGone) && !errors.Is(err, staging.ErrSuperseded) {
-			o.cfg.Events.Emit(record.Warned{Text: fmt.Sprintf("cannot fetch the output files of worker %d: %v", key.Rank, err)})
+			o.cfg.Events.Emit(record.ErrorWarning("", fmt.Errorf("cannot fetch the output files of worker %d: %w", key.Rank, err)))
 		}
 		return err
 	} else if err := o.Sync(record.WorkerName(int(key.Rank))); err != nil {

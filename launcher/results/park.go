@@ -48,12 +48,14 @@ func (o *Outputs) Park(ctx context.Context, set *ResultSet, why error) record.Un
 		holder := o.holder(set)
 		away, err := o.parkAt(ctx, holder, set)
 		if err == nil {
-			away.Reason = format.OneLine(why)
+			reason := format.Flattened(why)
+			away.Reason, away.Hints = reason.Text(), reason.Hints()
 			o.parking.moved.Store(true)
 			return away
 		}
 		if holder == o.holder(set) { // give up, unless the pilot has just handed the results over to a hub, which is then asked
-			return record.Undelivered{Reason: format.OneLine(fmt.Errorf("%w, and the results could not be retained on their host: %w", why, err))}
+			reason := format.Flattened(fmt.Errorf("%w, and the results could not be retained on their host: %w", why, err))
+			return record.Undelivered{Reason: reason.Text(), Hints: reason.Hints()}
 		}
 	}
 }

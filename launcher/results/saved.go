@@ -192,7 +192,7 @@ func (v *Saves) Close() {
 		switch {
 		case errors.Is(err, staging.ErrSuperseded): // a later attempt's results are already there
 		case err != nil:
-			v.cfg.Events.Emit(record.Warned{Text: fmt.Sprintf("the files that worker %d saved when it was stopped are lost: %v", rank, err)})
+			v.cfg.Events.Emit(record.ErrorWarning("", fmt.Errorf("the files that worker %d saved when it was stopped are lost: %w", rank, err)))
 		default:
 			v.cfg.Events.Emit(record.Warned{Text: fmt.Sprintf("worker %d did not finish; the files that it saved when it was stopped are in %s", rank, filepath.Join(v.cfg.Out.Path, record.WorkerName(int(rank))))})
 			// Remove the checkpoint's marker file; most results have none.

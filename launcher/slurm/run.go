@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/launcher/control"
+	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/frontend"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
@@ -113,9 +114,9 @@ func (r *run) event(e record.Event) {
 	case record.OutputWritten:
 		r.write(d)
 	case record.Warned:
-		r.q.warn(r.job.ID(), warningText(d))
+		r.q.warn(r.job.ID(), format.WithHints(warningText(d), d.Hints))
 		if d.Code == record.WarnPilotExcluded {
-			r.excluded = append(r.excluded, "site "+d.Site+": "+d.Text)
+			r.excluded = append(r.excluded, "site "+d.Site+": "+format.WithHints(d.Text, d.Hints))
 		}
 	case record.Sandboxed:
 		r.q.warn("", fmt.Sprintf("site %s: the sandbox is %s", d.Site, d))
@@ -146,7 +147,7 @@ func (r *run) workerChanged(name string, w record.WorkerChanged) {
 		}
 	}
 
-	r.endReason = w.Reason
+	r.endReason = format.WithHints(w.Reason, w.Hints)
 	q, j := r.q, r.job
 	q.update(func() {
 		switch w.State {

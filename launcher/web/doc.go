@@ -6,7 +6,8 @@
 //
 // # Routes
 //
-// Every path starts with the server's token. A reply is JSON unless noted, and an error is {"error": TEXT}.
+// Every path starts with the server's token. A reply is JSON unless noted. An error is
+// {"error": TEXT, "failures": PARTS}, as in the events.
 //
 //	GET  /TOKEN/                                      the page
 //	GET  /TOKEN/api/runs                              all runs

@@ -123,7 +123,7 @@ func writeError(w http.ResponseWriter, err error) {
 	}
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(status)
-	_ = json.NewEncoder(w).Encode(map[string]string{"error": err.Error()}) // the client notices a broken connection
+	_ = json.NewEncoder(w).Encode(map[string]any{"error": err.Error(), "failures": hint.Of(err)}) // the client notices a broken connection
 }
 
 // A form parses the query of a URL. It records the first invalid value.

@@ -12,6 +12,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/launcher/control"
 	"github.com/zorilla-grid/zorilla/launcher/internal/viewtest"
 	"github.com/zorilla-grid/zorilla/launcher/record"
@@ -193,7 +194,7 @@ func TestReportOfHostileRunIsSmallAndInert(t *testing.T) {
 	for i := range size {
 		site := fmt.Sprint("site", i)
 		task := record.TaskEnded{Task: i + 1, Exit: i % 2, Reason: markup(i), Result: fmt.Sprintf(`{"%s": %d}`, markup(i % 4)[:99], i)}
-		r.At(1, record.TasksEnded{Site: site, Host: markup(i), Tasks: []record.TaskEnded{task}}, record.SiteChanged{Site: site, Error: markup(i)})
+		r.At(1, record.TasksEnded{Site: site, Host: markup(i), Tasks: []record.TaskEnded{task}}, record.SiteChanged{Site: site, Failures: hint.Failures{{Text: markup(i), Hints: []string{markup(i)}}}})
 	}
 	run, err := view.Open(f.state, r.Name)
 	if err == nil {

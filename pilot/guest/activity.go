@@ -5,6 +5,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/gat/x/shellquote"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
@@ -53,11 +54,11 @@ func (r *Recorder) Started(job wire.JobID, argv []string, isTask bool) {
 	r.note(Note{Job: job.Short(), Text: cut(argv[0])}, command)
 }
 
-// Refused records that a worker of a job could not start.
+// Refused records that a worker of a job could not start. It omits the hints, which are for the job's user.
 func (r *Recorder) Refused(job wire.JobID, err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.note(Note{Job: job.Short(), Refused: true}, cut(err.Error()))
+	r.note(Note{Job: job.Short(), Refused: true}, cut(hint.Of(err).Text()))
 }
 
 // note adds key with the given text, unless key has been noted before. The caller holds r.mu.

@@ -15,6 +15,7 @@ import (
 	"github.com/zorilla-grid/zorilla/backends/testbed/gatekeeper"
 	"github.com/zorilla-grid/zorilla/launcher/check"
 	"github.com/zorilla-grid/zorilla/launcher/e2e"
+	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/internal/runner"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
@@ -110,7 +111,7 @@ func (s arcSite) restart() {
 		s.OpenGates(s.ce.Host)
 		x.Await("a note about the cleanup", time.Minute, func(e record.Event) bool {
 			note, ok := e.Data.(record.Noted)
-			return ok && strings.Contains(note.Text, "zorilla gc "+x.Name)
+			return ok && strings.Contains(format.WithHints(note.Text, note.Hints), "zorilla gc "+x.Name)
 		})
 	})
 	e2e.WantOK(s.T, x.End(5*time.Minute))

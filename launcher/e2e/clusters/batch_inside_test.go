@@ -11,6 +11,7 @@ import (
 	"github.com/zorilla-grid/zorilla/backends/testbed/long"
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/launcher/e2e"
+	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/pilot/host/loginenv"
@@ -74,7 +75,7 @@ func silentPilot(t *testing.T, spec testbed.Spec, setup string, wantNetwork, wan
 	}
 	got := x.Count(func(e record.Event) bool {
 		n, ok := e.Data.(record.Noted)
-		return ok && strings.Contains(n.Text, "setup") && slices.Contains(e2e.Numbers(n.Text), int(loginenv.SetupTimeout.Minutes()))
+		return ok && strings.Contains(format.WithHints(n.Text, n.Hints), "setup") && slices.Contains(e2e.Numbers(format.WithHints(n.Text, n.Hints)), int(loginenv.SetupTimeout.Minutes()))
 	})
 	if got != wantSetup {
 		t.Errorf("got %d notes about the timeout of the setup lines, want %d", got, wantSetup)

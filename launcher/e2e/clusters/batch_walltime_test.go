@@ -9,6 +9,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/backends/testbed"
 	"github.com/zorilla-grid/zorilla/launcher/e2e"
+	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -85,7 +86,7 @@ func TestWorkerRestartsAfterJobIsKilled(t *testing.T) {
 	b.Exec(b.Host(first.Host), "pkill", "-KILL", "-u", c.Head.User)
 	warning := x.Await("a warning about attempt 2 of worker 0", time.Minute, func(e record.Event) bool {
 		w, ok := e.Data.(record.Warned)
-		return ok && slices.Equal(e2e.Numbers(w.Text), []int{0, 2})
+		return ok && slices.Equal(e2e.Numbers(format.WithHints(w.Text, w.Hints)), []int{0, 2})
 	})
 	x.OutputAfter(1, warning.Time, time.Minute)
 	b.Exec(c.Head, "scancel", queued(b, c)[0])

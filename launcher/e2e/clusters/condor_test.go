@@ -13,6 +13,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/launcher/check"
 	"github.com/zorilla-grid/zorilla/launcher/e2e"
+	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/internal/runner"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
@@ -32,7 +33,7 @@ func condorPool(t *testing.T) (*testbed.Cluster, *e2e.Bench) {
 func awaitWarning(x *e2e.Live, parts ...string) {
 	x.Await("a warning about "+strings.Join(parts, " and "), 2*time.Minute, func(e record.Event) bool {
 		w, ok := e.Data.(record.Warned)
-		return ok && !slices.ContainsFunc(parts, func(part string) bool { return !strings.Contains(w.Text, part) })
+		return ok && !slices.ContainsFunc(parts, func(part string) bool { return !strings.Contains(format.WithHints(w.Text, w.Hints), part) })
 	})
 }
 

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/zorilla-grid/zorilla/launcher/e2e"
+	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/internal/runner"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
@@ -30,7 +31,7 @@ func TestSchedulerIsDetected(t *testing.T) {
 	var notes []string
 	for _, e := range events {
 		if n, ok := e.Data.(record.Noted); ok {
-			notes = append(notes, n.Text)
+			notes = append(notes, format.WithHints(n.Text, n.Hints))
 		}
 	}
 	detected := func(note string) bool { return strings.Contains(note, "sge") && strings.Contains(note, "ssh://") }

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/launcher/e2e"
+	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 )
 
@@ -83,7 +84,7 @@ func testHubReplacesPilot(t *testing.T, killed bool) {
 	e2e.Eventually(t, "the launcher has adopted the hub's job", 2*time.Minute, func() bool {
 		return slices.ContainsFunc(e2e.ReadEvents(events), func(e record.Event) bool {
 			w, _ := e.Data.(record.Warned)
-			return w.Code == record.WarnHubSubmitted && slices.Contains(e2e.Numbers(w.Text), 1)
+			return w.Code == record.WarnHubSubmitted && slices.Contains(e2e.Numbers(format.WithHints(w.Text, w.Hints)), 1)
 		})
 	})
 	b.Exec(c.Head, "touch", gate)

@@ -46,7 +46,7 @@ func TestKubernetes(t *testing.T) {
 	}
 	run("check", func(t *testing.T, b *e2e.Bench) {
 		got := check.Sites(t.Context(), b.Sites(kubernetesSite(kubernetes.QuotaURL)), check.Options{Access: b.Access()})[0]
-		if !got.Usable || !strings.HasPrefix(got.Queue.Version, "v1.") || !strings.Contains(strings.Join(got.Notes, "\n"), "pods 0") {
+		if !got.Usable || !strings.HasPrefix(got.Queue.Version, "v1.") || !strings.Contains(got.Notes.String(), "pods 0") {
 			t.Errorf("got %+v, want a usable site with its version and quota", got)
 		}
 	})

@@ -8,6 +8,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/backends/testbed"
 	"github.com/zorilla-grid/zorilla/launcher/e2e"
+	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/internal/runner"
 	"github.com/zorilla-grid/zorilla/launcher/provision/cleanup"
 	"github.com/zorilla-grid/zorilla/launcher/record"
@@ -109,7 +110,7 @@ func wantUnclean(b *e2e.Bench, x *e2e.Live, r runner.Result, site string) {
 	}
 	n := x.Count(func(e record.Event) bool {
 		w, ok := e.Data.(record.Warned)
-		return ok && w.Site == site && strings.Contains(w.Text, "zorilla gc "+r.Run)
+		return ok && w.Site == site && strings.Contains(format.WithHints(w.Text, w.Hints), "zorilla gc "+r.Run)
 	})
 	if n != 1 {
 		b.T.Errorf("got %d warnings that mention zorilla gc %s, want 1", n, r.Run)

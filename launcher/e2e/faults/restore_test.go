@@ -10,6 +10,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/backends/testbed"
 	"github.com/zorilla-grid/zorilla/launcher/e2e"
+	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/internal/runner"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
@@ -57,7 +58,7 @@ func TestVerboseSavesLog(t *testing.T) {
 	path := filepath.Join(b.Dir, "state", "runs", x.Name, "log-plain")
 	x.Await("a warning with the path of the log", 30*time.Second, func(e record.Event) bool {
 		w, ok := e.Data.(record.Warned)
-		return ok && strings.Contains(w.Text, path)
+		return ok && strings.Contains(format.WithHints(w.Text, w.Hints), path)
 	})
 	x.Worker(0, 2, record.WorkerRunning, 30*time.Second)
 	b.OpenGates()

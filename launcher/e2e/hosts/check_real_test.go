@@ -57,7 +57,7 @@ func TestCheckSSH(t *testing.T) {
 			t.Errorf("site %s: by %q, forwarding %q, outbound %q, file system %q, clock off by %v s; want %q", name, c.AuthMethod, c.Forwarding, c.Outbound, c.Kind, c.ClockOffset, want)
 		}
 	}
-	if c := found["gone"]; c.Usable || !strings.Contains(strings.Join(c.Problems, "\n"), "nobody") {
+	if c := found["gone"]; c.Usable || !strings.Contains(c.Problems.String(), "nobody") {
 		t.Errorf("site with an unknown user: %+v", c)
 	}
 	farm.NoLeftovers(t)
@@ -98,7 +98,7 @@ shared = "/nosuch"
 				t.Errorf("the probe reported %+v", p)
 			}
 			for name, want := range map[string]string{"typo": `"nosuch"`, "lost": "/nosuch"} {
-				if c := found[name]; c.Usable || !strings.Contains(strings.Join(c.Problems, "\n"), want) {
+				if c := found[name]; c.Usable || !strings.Contains(c.Problems.String(), want) {
 					t.Errorf("site %s: usable %v, problems %q; want a problem that mentions %q", name, c.Usable, c.Problems, want)
 				}
 			}
@@ -139,7 +139,7 @@ func TestCheckPolicies(t *testing.T) {
 		t.Errorf("got %d logins for one check, want 1", n)
 	}
 	for name, want := range map[string]string{"none": "use the nodes of cluster2", "odd": "policy.toml"} {
-		if c := found[name]; c.Usable || c.Policy != "denied" || !strings.Contains(strings.Join(c.Problems, "\n"), want) {
+		if c := found[name]; c.Usable || c.Policy != "denied" || !strings.Contains(c.Problems.String(), want) {
 			t.Errorf("site %s: %+v", name, c)
 		}
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/backends/testbed"
 	"github.com/zorilla-grid/zorilla/launcher/e2e"
+	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 )
@@ -43,7 +44,7 @@ func TestBusyHostRunsAtLowPriority(t *testing.T) {
 	x := b.Start(workload.Job{App: b.Script("nice\n"), Workers: 1}, fmt.Sprintf("[site.plain]\nurl = %q\nuse = \"free\"\n", b.URL(farm.Plain)), nil)
 	x.Await("a note that the host is busy", time.Minute, func(e record.Event) bool {
 		n, ok := e.Data.(record.Noted)
-		return ok && n.Site == "plain" && strings.Contains(n.Text, "plain.use=all")
+		return ok && n.Site == "plain" && strings.Contains(format.WithHints(n.Text, n.Hints), "plain.use=all")
 	})
 	r := x.End(2 * time.Minute)
 	e2e.WantOK(t, r)

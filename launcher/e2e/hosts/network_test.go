@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/zorilla-grid/zorilla/launcher/e2e"
+	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 )
@@ -29,7 +30,7 @@ print $in->peerhost, " ", scalar <$in>'`)}, sites, nil)
 	}
 	if !slices.ContainsFunc(events, func(e record.Event) bool {
 		n, _ := e.Data.(record.Noted)
-		return strings.Contains(n.Text, "worker-0") && strings.Contains(n.Text, "worker-1")
+		return strings.Contains(format.WithHints(n.Text, n.Hints), "worker-0") && strings.Contains(format.WithHints(n.Text, n.Hints), "worker-1")
 	}) {
 		t.Error("no note gives the workers' host names")
 	}

@@ -7,7 +7,9 @@ import (
 	"testing"
 
 	"github.com/zorilla-grid/zorilla/backends/testbed"
+	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/launcher/e2e"
+	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 )
@@ -32,7 +34,7 @@ nft add rule ip door in ip daddr "$1" tcp dport != 22 ct state new counter drop 
 	wantNote := func(want string, warning bool) {
 		t.Helper()
 		c := checkSites(b, lab, false)["lab"]
-		mentions := func(note string) bool { return strings.Contains(note, want) }
+		mentions := func(note hint.Failure) bool { return strings.Contains(format.WithHints(note.Text, note.Hints), want) }
 		if !c.Usable || !slices.ContainsFunc(c.Notes, mentions) || slices.ContainsFunc(c.Warnings, mentions) != warning {
 			t.Errorf("the check has the notes %q and the warnings %q; want %q, as a warning: %v", c.Notes, c.Warnings, want, warning)
 		}

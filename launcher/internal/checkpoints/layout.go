@@ -1,6 +1,10 @@
 package checkpoints
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/zorilla-grid/zorilla/gat/x/hint"
+)
 
 // A Layout tracks which workers of an MPI job share a host, across restarts. A host's checkpoint belongs
 // to its lowest-ranked worker, so a rank does not find its own checkpoint if that worker changes.
@@ -11,8 +15,8 @@ type Layout struct {
 }
 
 // LayoutChanged is the warning for a rank for which [Layout.Granted] reports a change.
-const LayoutChanged = "the workers are distributed over hosts differently than before, so this rank cannot find its checkpoint" +
-	"\nhint: let only rank 0 write the checkpoint, or give all sites the same number of cores"
+var LayoutChanged = hint.Add("the workers are distributed over hosts differently than before, so this rank cannot find its checkpoint",
+	"let only rank 0 write the checkpoint, or give all sites the same number of cores")
 
 // Granted records the host of a rank, and must be called in rank order each time the job starts. It
 // reports whether the lowest rank on that host differs from the last start that ran. The name is empty if

@@ -34,7 +34,7 @@ func (j *jobRun) conclude(end core.JobEnded, err error, summary sessionSummary) 
 		if placeErr != nil && r.Exit == 0 {
 			r.fail(placeErr)
 		} else if placeErr != nil {
-			j.events.Emit(record.Warned{Text: placeErr.Error()})
+			j.events.Emit(record.ErrorWarning("", placeErr))
 		}
 	}
 
@@ -51,7 +51,7 @@ func (j *jobRun) conclude(end core.JobEnded, err error, summary sessionSummary) 
 	if err == nil {
 		last.Stopped = format.SweepStopped(end.Reason)
 		_, onlyCount := r.Err.(countError) //nolint:errorlint // a joined error has more to report
-		last.Reported = onlyCount && (r.Outcome == record.OutcomeApp || last.Stopped != "")
+		last.Reported = onlyCount && (r.Outcome == record.OutcomeApp || last.Stopped.Text != "")
 	}
 
 	for _, w := range found.Warnings {

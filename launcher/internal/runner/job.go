@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/launcher/control"
 	"github.com/zorilla-grid/zorilla/launcher/internal/failure"
 	"github.com/zorilla-grid/zorilla/launcher/internal/runner/attempt"
@@ -217,7 +218,7 @@ func (j *jobRun) open(writeRecord func() error) (err error) {
 		return nil
 	}
 	if err := j.job.SaveRequest(j.dir, j.name, j.out.Path); err != nil && j.plan.Traits().Rerunnable {
-		j.events.Emit(record.Warned{Text: fmt.Sprintf("cannot save the sweep for zorilla rerun: %v", err)})
+		j.events.Emit(record.ErrorWarning("", fmt.Errorf("cannot save the sweep for zorilla rerun: %w", err)))
 	}
 	return nil
 }
@@ -257,7 +258,9 @@ func (j *jobRun) announce(notes []record.Noted) {
 		Resumed: j.job.Resume,
 		MaxCost: j.cfg.MaxCost.Dollars(),
 	}
-	began.Inputs, j.sized = j.describeInputs()
+	phrase, sized := j.describeInputs()
+	began.Inputs, began.Hints = hint.Split(phrase)
+	j.sized = sized
 	if j.job.MaxMemory > 0 {
 		began.Memory = 0
 	}

@@ -164,7 +164,7 @@ func (t *jobTable) forward(e record.Event) {
 	case record.SiteChanged:
 		site = d.Site
 		d = withoutCosts(d)
-		if d == t.siteStates[d.Site] {
+		if d.Equal(t.siteStates[d.Site]) {
 			return
 		}
 		t.siteStates[d.Site] = d

@@ -91,7 +91,7 @@ func (r *Runner) enter(ctx context.Context, j *jobRun) {
 	// A job from sbatch also needs the socket, because scancel sends signals through it.
 	if !j.job.Unlisted || j.job.Submitted() {
 		if err := j.gateway.listen(j.dir, j.agent.OpenAccess); err != nil {
-			j.events.Emit(record.Warned{Text: err.Error()})
+			j.events.Emit(record.ErrorWarning("", err))
 		}
 	}
 
@@ -106,7 +106,7 @@ func (r *Runner) execute(ctx context.Context, j *jobRun, stop Stopper) (end core
 	if !j.job.Unlisted && !j.laterPass {
 		j.control, err = r.serveControl(j.record, j.cancel, j.run.AddActions)
 		if err != nil {
-			j.events.Emit(record.Warned{Text: err.Error()})
+			j.events.Emit(record.ErrorWarning("", err))
 		}
 	}
 

@@ -35,7 +35,7 @@ func TestQueueWithoutShellNeedsPublicHub(t *testing.T) {
 
 	_, err := runner.PlanRun(t.Context(), o, job, runner.Options{})
 	e2e.WantError(t, err, "fake", want)
-	if c := check.Sites(t.Context(), o.Sites, check.Options{Access: o.Access})[0]; len(c.Problems) != 1 || !strings.Contains(c.Problems[0], want) {
+	if c := check.Sites(t.Context(), o.Sites, check.Options{Access: o.Access})[0]; len(c.Problems) != 1 || !strings.Contains(c.Problems.String(), want) {
 		t.Errorf("the check reported %q, want only the missing public hub", c.Problems)
 	}
 	r, _ := b.Run(job, e2e.BadURL("local:"), noShell(q))

@@ -17,6 +17,7 @@ import (
 	"github.com/zorilla-grid/zorilla/backends/local"
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/launcher/e2e"
+	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/internal/runner"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
@@ -194,7 +195,7 @@ func TestQueueWithoutHub(t *testing.T) {
 	}
 	if n := x.Count(func(e record.Event) bool {
 		w, ok := e.Data.(record.Warned)
-		return ok && strings.Contains(w.Text, ".hub=auto")
+		return ok && strings.Contains(format.WithHints(w.Text, w.Hints), ".hub=auto")
 	}); n != 1 {
 		t.Errorf("got %d warnings that results can be lost without a hub, want 1", n)
 	}
@@ -247,7 +248,7 @@ func startUnwritable(b *e2e.Bench, q *fakeQueue) (x *e2e.Live, dir string, fix f
 func awaitWarning(x *e2e.Live, text string) {
 	x.Await(text, time.Minute, func(e record.Event) bool {
 		w, ok := e.Data.(record.Warned)
-		return ok && strings.Contains(w.Text, text)
+		return ok && strings.Contains(format.WithHints(w.Text, w.Hints), text)
 	})
 }
 

@@ -179,7 +179,7 @@ func (r *Runner) AddSite(site *sites.Site) error {
 		r.events.Emit(record.Noted{Site: site.Name, Text: note})
 	}
 	if err := r.keys.AddSite(site); err != nil {
-		r.events.Emit(record.Warned{Site: site.Name, Text: fmt.Sprintf("cannot save this site for zorilla attach: %v", err)})
+		r.events.Emit(record.ErrorWarning(site.Name, fmt.Errorf("cannot save this site for zorilla attach: %w", err)))
 	}
 	return nil
 }

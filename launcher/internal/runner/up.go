@@ -55,7 +55,7 @@ func Up(ctx context.Context, cfg Config) (*Runner, error) {
 
 	rec.events.Emit(record.RunStarted{App: "session " + begun.Name, MaxCost: cfg.MaxCost.Dollars(), Sites: sites.Names(cfg.Sites)})
 	if err := (workload.Request{Machines: cfg.Request}).Save(rec.dir.Path); err != nil && keys != nil {
-		rec.events.Emit(record.Warned{Text: fmt.Sprintf("cannot save the sites of this session for zorilla attach: %v", err)})
+		rec.events.Emit(record.ErrorWarning("", fmt.Errorf("cannot save the sites of this session for zorilla attach: %w", err)))
 	}
 	for _, n := range notes {
 		rec.events.Emit(n)

@@ -164,7 +164,8 @@ func workerEvent(e core.WorkerChanged) record.WorkerChanged {
 			reason = exit.Why
 		}
 	}
-	w.Reason, w.Code = format.Reason(reason), reason.Code
+	why := format.ReasonFailure(reason)
+	w.Reason, w.Hints, w.Code = why.Text, why.Hints, reason.Code
 
 	if e.Change >= job.Exited && exit.Reason == wire.ExitProgram {
 		code := int(exit.Code)

@@ -244,7 +244,7 @@ func (g *Guests) admitted(guest ca.Guest, _ wire.NodeID) {
 	}
 	g.mu.Unlock()
 	if err := g.save(); err != nil {
-		g.s.cfg.Events.Emit(record.Warned{Site: guest.Site, Text: err.Error()})
+		g.s.cfg.Events.Emit(record.ErrorWarning(guest.Site, err))
 	}
 	_ = g.expel(g.s.life, guest) // fails only if the session has ended
 }

@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 
+	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/overlay/ca"
@@ -141,9 +142,9 @@ func (s *Session) peerDown(p wire.Peer, reason wire.Reason) {
 	if p.Role == wire.RoleLauncher {
 		return
 	}
-	text := format.Reason(reason)
+	why := format.ReasonFailure(reason)
 	if wire.IsGuest(p.Site) && reason.Code == wire.ReasonSignal {
-		text = "its owner has left the session"
+		why = hint.Failure{Text: "its owner has left the session"}
 	}
 
 	s.cfg.Events.Emit(record.PilotChanged{
@@ -152,7 +153,8 @@ func (s *Session) peerDown(p wire.Peer, reason wire.Reason) {
 		Name:   p.Name,
 		Role:   p.Role,
 		State:  record.PilotGone,
-		Reason: text,
+		Reason: why.Text,
+		Hints:  why.Hints,
 		Code:   reason.Code,
 	})
 }

@@ -32,7 +32,7 @@ func (s *Session) openPublicPort() (net.Listener, error) {
 // servePublic accepts pilots until the session ends, with the limits of any public hub.
 func (s *Session) servePublic(l net.Listener) {
 	if err := s.Endpoint.Serve(s.life, l, transport.Public); err != nil {
-		s.cfg.Events.Emit(record.Warned{Text: fmt.Sprintf("pilots can no longer connect to %s: %v", s.cfg.Listen, err)})
+		s.cfg.Events.Emit(record.ErrorWarning("", fmt.Errorf("pilots can no longer connect to %s: %w", s.cfg.Listen, err)))
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/launcher/provision"
 	"github.com/zorilla-grid/zorilla/launcher/provision/binary"
 	"github.com/zorilla-grid/zorilla/launcher/provision/cloud"
@@ -273,10 +274,10 @@ func (s *Session) stopNode() {
 // the reasons.
 func (s *Session) Leftovers() []record.Leftover {
 	ledger := s.cfg.Record.Ledger
-	return record.LeftoversOf(ledger.All(), func(m record.Resource) string {
+	return record.LeftoversOf(ledger.All(), func(m record.Resource) hint.Failures {
 		if site := s.Site(m.Site); site != nil {
 			return site.UncleanReason()
 		}
-		return ""
+		return nil
 	})
 }

@@ -189,7 +189,7 @@ func cleanRun(ctx context.Context, o Options, state *record.State, name string) 
 
 	var mu sync.Mutex
 	var wg sync.WaitGroup
-	reasons := make(map[siteHost]string)
+	reasons := make(map[siteHost]hint.Failures)
 	kept := make(map[int]bool) // numbers of the ledger entries whose resources are not removed, because they hold results
 	done := func(p siteHost, err error) {
 		mu.Lock()
@@ -200,9 +200,9 @@ func cleanRun(ctx context.Context, o Options, state *record.State, name string) 
 				continue
 			}
 			if err != nil {
-				reasons[p] = format.OneLine(gat.WithoutSite(m.Site, err))
+				reasons[p] = format.Flattened(gat.WithoutSite(m.Site, err))
 			} else if err := run.Ledger.Remove(m.Seq, record.RemovedByGC); err != nil {
-				reasons[p] = format.OneLine(err)
+				reasons[p] = format.Flattened(err)
 			} else {
 				report.Removed = append(report.Removed, m)
 			}
@@ -257,7 +257,7 @@ func cleanRun(ctx context.Context, o Options, state *record.State, name string) 
 	os.Remove(filepath.Join(run.Path, record.AccessSocket))
 
 	left := slices.DeleteFunc(run.Ledger.All(), func(m record.Resource) bool { return kept[m.Seq] })
-	report.Left = record.LeftoversOf(left, func(m record.Resource) string { return reasons[siteHost{m.Site, m.Host, m.Local}] })
+	report.Left = record.LeftoversOf(left, func(m record.Resource) hint.Failures { return reasons[siteHost{m.Site, m.Host, m.Local}] })
 	slices.SortFunc(report.Removed, func(a, b record.Resource) int { return a.Seq - b.Seq })
 	slices.Sort(report.Unchecked)
 	return report, nil

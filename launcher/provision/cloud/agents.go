@@ -34,10 +34,13 @@ func UpdateStatus(c *record.SiteChanged, instances int, err error) {
 	switch {
 	case c.Up > 0:
 	case instances > 0:
-		c.State, c.Error = record.SiteStarting, ""
+		c.State = record.SiteStarting
+		c.SetFailures(nil)
 	case err != nil:
-		c.State, c.Error = record.SiteFailed, format.OneLine(gat.WithoutSite(c.Site, err))
+		c.State = record.SiteFailed
+		c.SetFailures(format.Flattened(gat.WithoutSite(c.Site, err)))
 	default:
-		c.State, c.Error = record.SiteStandby, ""
+		c.State = record.SiteStandby
+		c.SetFailures(nil)
 	}
 }

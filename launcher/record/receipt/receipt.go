@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 )
@@ -29,6 +30,8 @@ type Receipt struct {
 	Written time.Time       `json:"written"`
 	Exit    int             `json:"exit"`
 	Error   string          `json:"error,omitempty"`
+
+	Failures hint.Failures `json:"failures,omitempty"` // the parts of Error
 
 	// Listen lists the addresses, HOST:PORT, at which the user's machine accepted pilots.
 	Listen []string `json:"listen,omitempty"`
@@ -74,6 +77,9 @@ type Site struct {
 	URLs  []string         `json:"urls,omitempty"`
 	State record.SiteState `json:"state,omitempty"`
 	Error string           `json:"error,omitempty"`
+
+	Failures hint.Failures `json:"failures,omitempty"` // the parts of Error
+
 	Usage
 
 	// CoreHours is the usage of the site's pilots, computed from their batch jobs. It is 0 for a site
@@ -159,7 +165,8 @@ func newReceipt(h record.History, use *cores) Receipt {
 
 	begun, st := h.Header, use.tally.Status()
 	r.User, r.Machine, r.Command, r.Dir, r.Version = begun.User, begun.Machine, record.MaskSecrets(begun.Command), begun.Dir, begun.Version
-	r.App, r.Workers, r.Ended, r.Exit, r.Error = st.App, st.Workers, st.Ended.UTC(), st.Exit, st.Error
+	r.App, r.Workers, r.Ended, r.Exit = st.App, st.Workers, st.Ended.UTC(), st.Exit
+	r.Error, r.Failures = st.Error, st.Failures
 	if st.Sweep != nil {
 		r.Tasks = st.Sweep.Tasks
 	}
@@ -211,7 +218,8 @@ func (r *Receipt) sites(made []record.Resource, st record.Status, done []record.
 
 	for _, site := range st.Sites {
 		s := at(site.Site)
-		s.State, s.Error, s.CoreHours = site.State, site.Error, site.CoreHours
+		s.State, s.CoreHours = site.State, site.CoreHours
+		s.Error, s.Failures = site.Error, site.Failures
 		s.Estimated, s.Guest = site.Estimated, site.Guest
 	}
 

@@ -76,7 +76,7 @@ async function fetchJSON(path, query, { method = "GET", cost = {} } = {}) {
   if (response.status === 403) throw Object.assign(new Error(await response.text()), { offline: true });
   cost.server = Number(response.headers.get("Server-Timing")?.split("=")[1] ?? 0);
   const reply = await response.json();
-  if (!response.ok) throw new Error(reply.error);
+  if (!response.ok) throw Object.assign(new Error(reply.error), { failures: reply.failures });
   return reply;
 }
 
@@ -324,21 +324,21 @@ function ask(question) {
 function confirmDialog() {
   const d = page.dialog;
   const confirm = async () => {
-    Object.assign(d, { busy: true, error: null });
+    Object.assign(d, { busy: true, failures: null });
     render();
     try {
       const reply = await fetchJSON(`runs/${d.run}/${d.action}`, "", { method: "POST" });
       page.dialog = null;
       if (reply.run !== d.run) location.hash = `#/${reply.run}`;
     } catch (error) {
-      Object.assign(d, { busy: false, error: error.message });
+      Object.assign(d, { busy: false, failures: error.failures ?? [{ text: error.message }] });
     }
     render();
   };
   return h("dialog.confirm", { key: "confirm", "aria-labelledby": "question", onclose: () => ask(null) }, d && [
     h("h2", { id: "question" }, d.title),
     h("p", d.text),
-    h("div", d.error && notice("bad", message(d.error))),
+    h("div", d.failures && notice("bad", d.failures.map(message))),
     h("div.buttons",
       h("button", { autofocus: true, onclick: () => ask(null) }, d.busy ? "Close" : d.decline),
       h("button", { class: d.action === "cancel" ? "danger" : "primary", disabled: d.busy, onclick: confirm }, d.busy ? "Working…" : d.button)),

@@ -145,8 +145,7 @@ function withFlags(text) {
   return text.split(/(--[a-z]+ \w+)/).map((part, i) => (i % 2 ? h("code.fit", part) : part));
 }
 
-// message draws a message of the launcher. Its hints get their own lines.
-function message(text) {
-  const [first, ...hints] = text.split(/\n\s*hint: /);
-  return [h("div.text", first), hints.map((hint) => h("div.hint", hint))];
+// message draws a warning, or one part of an error. Its hints get their own lines.
+function message({ site, text, hints = [] }) {
+  return [h("div.text", site ? `site ${site}: ${text}` : text), hints.map((hint) => h("div.hint", hint))];
 }

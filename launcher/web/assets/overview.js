@@ -25,7 +25,7 @@ function outcomeNotices(o) {
     ? ["The job may continue at its sites. To take it over, run ", h("code", `zorilla attach ${o.run}`), "."]
     : ["To clean up its sites, run ", h("code", `zorilla gc ${o.run}`), "."];
   return [
-    o.error && notice(o.state === "interrupted" ? "warn" : "bad", message(o.error), failures),
+    o.failures && notice(o.state === "interrupted" ? "warn" : "bad", o.failures.map(message), failures),
     o.state === "dead" && notice("bad", h("strong", "The launcher was killed. "), (o.can_attach || o.leftovers > 0) && next),
     o.state !== "dead" && o.leftovers > 0 && notice("warn", `${plural(o.leftovers, "resource")} may remain at the sites. `, next),
     o.advice?.filter((a) => a.wasteful).map((a) => notice("warn", h("strong", "Efficiency: "), withFlags(a.text), ". ", h("a", { href: link("efficiency") }, "Details"))),
@@ -106,7 +106,7 @@ const siteStates = {
 
 // siteNote explains why a site, or a part of it, is idle.
 function siteNote(site, o) {
-  if (site.error) return notice(site.state === "failed" ? "bad" : "warn", message(site.error));
+  if (site.failures) return notice(site.state === "failed" ? "bad" : "warn", site.failures.map(message));
   const explanation = siteStates[site.state]?.[1];
   if (o.state !== "running") return site.state === "unclean" && notice("bad", explanation);
   if (site.queued > 0) {
@@ -114,10 +114,10 @@ function siteNote(site, o) {
       h("strong", `${plural(site.queued, "pilot")} queued`),
       site.since && ` since ${clock(site.since)}`,
       site.held > 0 && `, ${count(site.held)} held`,
-      site.reason && h("div.text", "Scheduler: ", site.reason),
+      site.reason && message({ text: `Scheduler: ${site.reason}`, hints: site.hints }),
       site.expected_start && h("div.text", `Expected to start at ${clock(site.expected_start)}`));
   }
-  if (explanation || site.reason) return h("p.muted", explanation ?? site.reason);
+  if (explanation || site.reason) return h("p.muted", explanation ?? [site.reason, ...(site.hints ?? [])].join("\nhint: "));
   if (site.up === 0) return h("p.muted", site.wanted ? "No pilot is running." : "The run needs no pilots here now.");
   if (site.slots_in_use > 0 || o.name) return null;
   if (site.busy >= site.slots) return h("p.muted", "Other users' programs occupied all slots when the pilots joined.");
@@ -159,5 +159,5 @@ function warningRow(warning) {
   return h("li",
     h("span.when", elapsed(warning.at_s, 1)),
     badge(warning.note ? "idle" : "warn", warning.note ? "note" : "warning"),
-    h("div.what", siteName(warning.site), message(warning.text), warning.count > 1 && h("div.small.muted", `${count(warning.count)} times`)));
+    h("div.what", siteName(warning.site), message({ text: warning.text, hints: warning.hints }), warning.count > 1 && h("div.small.muted", `${count(warning.count)} times`)));
 }

@@ -82,11 +82,12 @@ const (
 
 // A Warning is a warning or a note of the run.
 type Warning struct {
-	At    float64 `json:"at_s"` // when it was last reported
-	Site  string  `json:"site,omitempty"`
-	Text  string  `json:"text"`
-	Note  bool    `json:"note,omitempty"` // it is only information
-	Count int     `json:"count"`
+	At    float64  `json:"at_s"` // when it was last reported
+	Site  string   `json:"site,omitempty"`
+	Text  string   `json:"text"`
+	Hints []string `json:"hints,omitempty"`
+	Note  bool     `json:"note,omitempty"` // it is only information
+	Count int      `json:"count"`
 }
 
 // deaths are the reasons for which a pilot ends without a plan.
@@ -119,12 +120,17 @@ func (h *history) add(at float64, event record.EventData) {
 	case record.FilesSent:
 		h.files = &d
 	case record.Warned:
-		h.warn(Warning{At: at, Site: d.Site, Text: d.Text})
+		h.warn(Warning{At: at, Site: d.Site, Text: d.Text, Hints: d.Hints})
 	case record.Noted:
-		h.warn(Warning{At: at, Site: d.Site, Text: d.Text, Note: true})
+		h.warn(Warning{At: at, Site: d.Site, Text: d.Text, Hints: d.Hints, Note: true})
 	}
 
 	h.last = max(h.last, at)
+}
+
+// reasonText returns a reason and its hints as the page shows them in a tooltip or a cell.
+func reasonText(reason string, hints []string) string {
+	return format.Shortened(format.WithHints(reason, hints), maxText)
 }
 
 func (h *history) addSite(at float64, d record.SiteChanged) {
@@ -136,7 +142,7 @@ func (h *history) addSite(at float64, d record.SiteChanged) {
 		h.waiting[d.Site] = wait
 	}
 	if queued {
-		wait.Reason = cmp.Or(format.Shortened(d.Reason, maxText), wait.Reason)
+		wait.Reason = cmp.Or(reasonText(d.Reason, d.Hints), wait.Reason)
 	} else if wait != nil {
 		wait.To = at
 		delete(h.waiting, d.Site)
@@ -152,7 +158,7 @@ func (h *history) addPilot(at float64, d record.PilotChanged) {
 		h.byNode[d.Node] = p
 	case d.State == record.PilotGone && p != nil:
 		p.to = min(p.to, at)
-		p.State, p.Code, p.Reason = d.State, d.Code, format.Shortened(d.Reason, maxText)
+		p.State, p.Code, p.Reason = d.State, d.Code, reasonText(d.Reason, d.Hints)
 		if p.died() {
 			h.marks = append(h.marks, Mark{At: at, Kind: PilotDied, Site: d.Site, Host: d.Name, Text: p.Reason})
 		}
@@ -170,7 +176,7 @@ func (h *history) addWorker(at float64, d record.WorkerChanged) {
 		h.addLastAttempt(w, d)
 	}
 
-	mark := Mark{At: at, Site: d.Site, Host: d.Host, Text: format.Shortened(d.Reason, maxText)}
+	mark := Mark{At: at, Site: d.Site, Host: d.Host, Text: reasonText(d.Reason, d.Hints)}
 	switch {
 	case d.State == record.WorkerLost:
 		mark.Kind = WorkerLost
@@ -236,9 +242,11 @@ func (h *history) closeAll() {
 
 // warn adds a warning, or counts the repetition of one.
 func (h *history) warn(w Warning) {
-	w.Text = format.Shortened(w.Text, maxMessage)
+	w.Text, w.Hints = format.ShortenedMessage(w.Text, w.Hints, maxMessage)
 	w.At = round(w.At)
-	i := slices.IndexFunc(h.warnings, func(old Warning) bool { return old.Site == w.Site && old.Text == w.Text })
+	i := slices.IndexFunc(h.warnings, func(old Warning) bool {
+		return old.Site == w.Site && old.Text == w.Text && slices.Equal(old.Hints, w.Hints)
+	})
 	switch {
 	case i >= 0:
 		w.Count = h.warnings[i].Count

@@ -6,6 +6,7 @@ import (
 	"os"
 	"slices"
 
+	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -25,6 +26,8 @@ type Overview struct {
 	EarlierRun string  `json:"earlier_run,omitempty"` // the run whose unfinished tasks this run executes
 	LaterRun   string  `json:"later_run,omitempty"`   // a rerun, which may have replaced the output of this run's unfinished tasks
 	MaxCost    float64 `json:"max_usd,omitempty"`
+
+	Failures hint.Failures `json:"failures,omitempty"` // the parts of Error
 
 	CanCancel bool `json:"can_cancel"`
 	CanRerun  bool `json:"can_rerun"`
@@ -70,6 +73,7 @@ func (r *Run) Overview(limit int) Overview {
 		Seconds:   round(r.now),
 		Exit:      status.Exit,
 		Error:     format.Shortened(status.Error, maxMessage),
+		Failures:  format.ShortenedFailures(status.Failures, maxMessage),
 		Dir:       r.info.Dir,
 		MaxCost:   r.started.MaxCost,
 		LaterRun:  r.laterRun,
@@ -132,8 +136,8 @@ func (r *Run) sites(limit int) []Site {
 
 	list := []Site{}
 	for _, status := range first(r.info.Status.Sites, limit) {
-		status.Error = format.Shortened(status.Error, maxMessage)
-		status.Reason = format.Shortened(status.Reason, maxText)
+		status.SetFailures(format.ShortenedFailures(status.Failures, maxMessage))
+		status.Reason, status.Hints = format.ShortenedMessage(status.Reason, status.Hints, maxText)
 		all := append([]Pilot{}, pilots[status.Site]...)
 		slices.SortStableFunc(all, func(a, b Pilot) int {
 			return cmp.Or(trueFirst(a.State == "died", b.State == "died"), trueFirst(a.State == "up", b.State == "up"), compareHosts(a.Host, b.Host))

@@ -203,7 +203,7 @@ func (r *Run) addTask(at float64, place Place, t *record.TaskEnded) {
 		memory:  t.Memory,
 		result:  t.Result,
 	}
-	r.table.set(r.table.index(t.Task), one, t.Reason)
+	r.table.set(r.table.index(t.Task), one, format.WithHints(t.Reason, t.Hints))
 	r.history.taskEnded(place, one.start+seconds)
 }
 
@@ -277,7 +277,7 @@ func (r *Run) addWorker(at float64, d record.WorkerChanged) {
 	case d.State == record.WorkerRunning:
 		one.state, one.start = running, at
 	case d.State == record.WorkerLost || d.State == record.WorkerStopped:
-		one.state, reason = stopped, d.Reason
+		one.state, reason = stopped, format.WithHints(d.Reason, d.Hints)
 	case d.State == record.WorkerDone && one.exit == 0 && d.Signal == "":
 		one.state = done
 	case d.State == record.WorkerDone:
@@ -289,7 +289,7 @@ func (r *Run) addWorker(at float64, d record.WorkerChanged) {
 // workerError returns why a worker failed: the cause of its termination, or the last line of its stderr.
 func (r *Run) workerError(d record.WorkerChanged) string {
 	if d.Signal != "" && d.Reason != "" {
-		return d.Reason
+		return format.WithHints(d.Reason, d.Hints)
 	}
 	if d.Signal != "" {
 		return "killed by " + d.Signal
@@ -298,7 +298,7 @@ func (r *Run) workerError(d record.WorkerChanged) string {
 	if line := tasks.LastLine([]byte(stderr.Text)); line != "" {
 		return line
 	}
-	return d.Reason
+	return format.WithHints(d.Reason, d.Hints)
 }
 
 // setRunning marks the listed tasks of a sweep as running, and the other unfinished tasks as waiting.

@@ -133,13 +133,13 @@ func (p *Printer) Event(e record.Event) {
 	}
 
 	if text := p.line(e); text != "" {
-		p.screen.Printf("%s", p.repeats.newHints(text))
+		p.screen.Printf("%s", text)
 	}
 
 	// The output of tasks that ended before this Printer existed is not shown.
 	stderrShown := p.tasks.shows(record.Stderr) && !p.o.JSON && e.Time.After(p.created)
-	for _, text := range p.sweep.lines(e, p.o.Verbose, stderrShown) {
-		p.screen.Printf("%s", p.repeats.newHints(text))
+	for _, text := range p.sweep.lines(e, &p.repeats, p.o.Verbose, stderrShown) {
+		p.screen.Printf("%s", text)
 	}
 }
 
@@ -190,7 +190,8 @@ func (p *Printer) Notes() []string {
 	return nil
 }
 
-// line returns the permanent line for an event, or "" if it has none.
+// line returns the permanent line for an event, or "" if it has none. Hints that were not printed before
+// follow it, and count as printed.
 func (p *Printer) line(e record.Event) string {
 	live := p.screen.live
 	switch d := e.Data.(type) {
@@ -202,45 +203,41 @@ func (p *Printer) line(e record.Event) string {
 		}
 		switch {
 		case d.Inputs != "" && d.Sweep != nil:
-			p.screen.Printf("run %s: %s", e.Run, d.Inputs)
+			p.screen.Printf("run %s: %s", e.Run, format.WithHints(d.Inputs, d.Hints))
 			return p.sweep.begin(d.Sweep)
 		case d.Sweep != nil:
 			return fmt.Sprintf("run %s: %s", e.Run, p.sweep.begin(d.Sweep))
 		case d.Resumed:
 			return fmt.Sprintf("run %s: taking over from a launcher that was killed; earlier output is in %s", e.Run, ShortPath(d.Out))
 		case d.Inputs != "":
-			return fmt.Sprintf("run %s: %s", e.Run, d.Inputs)
+			return fmt.Sprintf("run %s: %s", e.Run, p.repeats.addNewHints(d.Inputs, d.Hints...))
 		}
 		return fmt.Sprintf("run %s: %s, %d %s", e.Run, d.App, d.Workers, format.Plural(d.Workers, "worker"))
 	case record.Noted:
-		switch {
-		case p.o.Quiet:
-		case d.Site != "":
-			return fmt.Sprintf("site %s: %s", d.Site, d.Text)
-		default:
-			return d.Text
+		if !p.o.Quiet {
+			return p.repeats.addNewHints(hint.SiteLabel(d.Site)+d.Text, d.Hints...)
 		}
 	case record.Warned:
 		if d.Site != "" {
-			if p.lastReason[d.Site] == flatReason(d.Text) {
+			if p.lastReason[d.Site] == format.Flat(d.Text) {
 				return "" // the site has just failed with this error
 			}
 			short := p.repeats.brief(d.Text)
 			p.repeats.remember(d.Site, d.Text)
-			return fmt.Sprintf("warning: site %s: %s", d.Site, short)
+			return p.repeats.addNewHints(fmt.Sprintf("warning: site %s: %s", d.Site, short), d.Hints...)
 		}
 		p.repeats.remember("", d.Text)
-		return "warning: " + d.Text
+		return p.repeats.addNewHints("warning: "+d.Text, d.Hints...)
 	case record.SiteChanged:
 		return p.siteLine(d, live)
 	case record.PilotChanged:
 		if p.o.Verbose {
-			return fmt.Sprintf("%s %s on %s: %s%s", d.Role, d.Name, d.Site, d.State, format.Because(d.Reason))
+			return fmt.Sprintf("%s %s on %s: %s%s", d.Role, d.Name, d.Site, d.State, p.repeats.because(d.Reason, d.Hints))
 		}
 		goneEarly := d.State == record.PilotGone && d.Code != wire.ReasonRunOver
 		hidden := live || p.o.Quiet
 		if wire.IsGuest(d.Site) && goneEarly && !hidden {
-			return fmt.Sprintf("site %s: gone%s", d.Site, format.Because(d.Reason))
+			return fmt.Sprintf("site %s: gone%s", d.Site, p.repeats.because(d.Reason, d.Hints))
 		}
 	case record.WorkerChanged:
 		return p.workerLine(d)
@@ -260,7 +257,8 @@ func (p *Printer) line(e record.Event) string {
 		}
 	case record.Sandboxed:
 		if d.Gaps != 0 {
-			return hint.Add(fmt.Sprintf("warning: site %s: the sandbox on %s is %s", d.Site, d.Host, d), "for the limits of this level, run zorilla help sandbox")
+			text := fmt.Sprintf("warning: site %s: the sandbox on %s is %s", d.Site, d.Host, d)
+			return p.repeats.addNewHints(text, "for the limits of this level, run zorilla help sandbox")
 		}
 		if !p.o.Quiet {
 			return fmt.Sprintf("site %s: the sandbox is %s", d.Site, d)
@@ -297,16 +295,16 @@ func (p *Printer) siteLine(d record.SiteChanged, live bool) string {
 		}
 		fallthrough
 	case record.SiteFailed, record.SiteUnclean, record.SiteDetached:
-		reason := d.Error
-		key := string(d.State) + reason
+		reason := leadingText(d.Failures)
+		key := string(d.State) + d.Error
 		if p.lastLine[d.Site] == key {
 			return ""
 		}
-		p.lastLine[d.Site], p.lastReason[d.Site] = key, flatReason(reason)
+		p.lastLine[d.Site], p.lastReason[d.Site] = key, format.Flat(reason)
 		if p.repeats.remember(d.Site, reason) {
 			return fmt.Sprintf("site %s: %s, for the same reason", d.Site, d.State)
 		}
-		return fmt.Sprintf("site %s: %s%s", d.Site, d.State, format.Because(reason))
+		return fmt.Sprintf("site %s: %s%s", d.Site, d.State, format.Because(p.repeats.withNewHints(d.Failures)))
 	case record.SiteUp:
 		text = fmt.Sprintf("site %s: %d of %d %s up, %d %s", d.Site, d.Up, max(d.Up, d.Wanted), format.Plural(max(d.Up, d.Wanted), "pilot"), d.Slots, format.Plural(d.Slots, "slot"))
 		if d.Busy > 0 {
@@ -341,10 +339,7 @@ func (p *Printer) siteLine(d record.SiteChanged, live bool) string {
 	p.lastLine[d.Site] = same
 
 	if text != "" && d.State == record.SiteQueued {
-		_, hints := hint.Split(d.Reason)
-		for _, h := range hints {
-			text = hint.Add(text, h)
-		}
+		text = p.repeats.addNewHints(text, d.Hints...)
 	}
 	return text
 }
@@ -361,7 +356,7 @@ func (p *Printer) workerLine(d record.WorkerChanged) string {
 
 	switch {
 	case d.State == record.WorkerDone && d.Code == wire.ReasonOverMemory:
-		return fmt.Sprintf("worker %d %s", d.Rank, d.Reason)
+		return p.repeats.addNewHints(fmt.Sprintf("worker %d %s", d.Rank, d.Reason), d.Hints...)
 	case d.State == record.WorkerDone && d.Signal != "":
 		return fmt.Sprintf("worker %d%s: killed by %s", d.Rank, where, d.Signal)
 	case d.State == record.WorkerDone && d.Exit != nil && *d.Exit != 0:
@@ -375,14 +370,14 @@ func (p *Printer) workerLine(d record.WorkerChanged) string {
 			return "" // a start is tried several times, and fails in the same way for each worker
 		}
 		p.repeats.remember(d.Site, d.Reason)
-		return fmt.Sprintf("worker %d%s: could not start: %s", d.Rank, where, d.Reason)
+		return fmt.Sprintf("worker %d%s: could not start%s", d.Rank, where, p.repeats.because(d.Reason, d.Hints))
 	case d.State == record.WorkerLost:
 		if p.repeats.remember(d.Site, d.Reason) {
 			return fmt.Sprintf("worker %d%s: lost, for the same reason", d.Rank, where)
 		}
-		return fmt.Sprintf("worker %d%s: lost%s", d.Rank, where, format.Because(d.Reason))
+		return fmt.Sprintf("worker %d%s: lost%s", d.Rank, where, p.repeats.because(d.Reason, d.Hints))
 	case p.o.Verbose:
-		return fmt.Sprintf("worker %d%s: %s%s", d.Rank, where, d.State, format.Because(d.Reason))
+		return fmt.Sprintf("worker %d%s: %s%s", d.Rank, where, d.State, p.repeats.because(d.Reason, d.Hints))
 	}
 	return ""
 }

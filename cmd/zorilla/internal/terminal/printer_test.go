@@ -2,6 +2,7 @@ package terminal
 
 import (
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -28,7 +29,7 @@ func TestPrinterUsesCodes(t *testing.T) {
 	}{
 		{"over its memory", worker, record.WorkerChanged{State: record.WorkerDone, Signal: "SIGKILL", Reason: text, Code: wire.ReasonOverMemory}, true},
 		{"killed", worker, record.WorkerChanged{State: record.WorkerDone, Signal: "SIGKILL", Reason: text}, false},
-		{"sweep stopped", sweep, record.RunEnded{Stopped: text}, true},
+		{"sweep stopped", sweep, record.RunEnded{Stopped: hint.Failure{Text: text}}, true},
 		{"sweep complete", sweep, record.RunEnded{Error: text}, false},
 	} {
 		var out strings.Builder
@@ -54,17 +55,24 @@ func TestOnlyWasteIsPrinted(t *testing.T) {
 	}
 }
 
+func failedSite(site string, err error) record.SiteChanged {
+	changed := record.SiteChanged{Site: site, State: record.SiteFailed}
+	changed.SetFailures(hint.Of(err))
+	return changed
+}
+
 func TestEachFailureIsPrintedOnce(t *testing.T) {
-	reason := hint.Add("FAILURE; tried:\n  DETAIL", "ADVICE")
-	flattened := format.OneLine(errors.New(reason))
-	failed := record.SiteChanged{Site: "a", State: record.SiteFailed, Error: reason}
-	lost := record.WorkerChanged{Site: "a", State: record.WorkerLost, Reason: reason}
+	const text = "FAILURE; tried:\n  DETAIL"
+	hints := []string{"ADVICE"}
+	err := hint.Failures{{Text: text, Hints: hints}}.Err()
+	failed := failedSite("a", err)
+	lost := record.WorkerChanged{Site: "a", State: record.WorkerLost, Reason: text, Hints: hints}
 	for name, events := range map[string][]record.EventData{
 		"site":             {failed, failed},
-		"site on one line": {record.SiteChanged{Site: "a", State: record.SiteFailed, Error: flattened}},
-		"two sites":        {failed, record.SiteChanged{Site: "b", State: record.SiteFailed, Error: reason}},
-		"site and warning": {failed, record.Warned{Site: "a", Text: flattened}},
-		"start of worker":  {lost, lost, lost, record.Warned{Site: "a", Text: "host x: " + reason}},
+		"site on one line": {failedSite("a", format.Flattened(err).Err())},
+		"two sites":        {failed, failedSite("b", err)},
+		"site and warning": {failed, record.ErrorWarning("a", format.Flattened(err).Err())},
+		"start of worker":  {lost, lost, lost, record.ErrorWarning("a", fmt.Errorf("host x: %w", err))},
 		"only at the end":  nil,
 	} {
 		var out strings.Builder
@@ -72,7 +80,7 @@ func TestEachFailureIsPrintedOnce(t *testing.T) {
 		for _, e := range events {
 			p.Event(record.Event{Data: e})
 		}
-		p.Failed(errors.Join(errors.New("SUMMARY"), gat.SiteErrorf("a", "%s", reason)))
+		p.Failed(errors.Join(errors.New("SUMMARY"), gat.AtSite("a", err)))
 		for _, part := range []string{"SUMMARY", "FAILURE", "DETAIL", "ADVICE"} {
 			if n := strings.Count(out.String(), part); n != 1 {
 				t.Errorf("%s: %s is printed %d times:\n%s", name, part, n, out.String())
@@ -91,7 +99,7 @@ func TestDifferentFailureIsNotHidden(t *testing.T) {
 	} {
 		var out strings.Builder
 		p := NewPrinter(&Screen{stdout: &out, stderr: &out}, PrinterOptions{Workers: 1})
-		p.Event(record.Event{Data: record.SiteChanged{Site: "a", State: record.SiteFailed, Error: tt.printed}})
+		p.Event(record.Event{Data: failedSite("a", errors.New(tt.printed))})
 		out.Reset()
 		p.Failed(errors.Join(errors.New("SUMMARY"), gat.SiteErrorf(tt.site, "%s", tt.final)))
 		if !strings.Contains(format.Flat(out.String()), format.Flat(tt.final)) {
@@ -103,7 +111,7 @@ func TestDifferentFailureIsNotHidden(t *testing.T) {
 func TestHintOfQueuedSite(t *testing.T) {
 	var out strings.Builder
 	p := NewPrinter(&Screen{stdout: &out, stderr: &out}, PrinterOptions{Workers: 1})
-	p.Event(record.Event{Data: record.SiteChanged{Site: "a", State: record.SiteQueued, Reason: hint.Add("FAILURE", "ADVICE")}})
+	p.Event(record.Event{Data: record.SiteChanged{Site: "a", State: record.SiteQueued, Reason: "FAILURE", Hints: []string{"ADVICE"}}})
 	_, last, _ := strings.Cut(out.String(), "FAILURE\n")
 	if !strings.Contains(last, "ADVICE") {
 		t.Errorf("the hint is not on its own line:\n%s", out.String())

@@ -24,10 +24,13 @@ type siteFailure struct {
 	reason string // without hints, and on one line
 }
 
-// flatReason returns a reason in the form in which it is remembered.
-func flatReason(reason string) string {
-	failure, _ := hint.Split(reason)
-	return format.Flat(failure)
+// leadingText returns the text of failures up to their first hint. That is the reason by which they are
+// remembered.
+func leadingText(failures hint.Failures) string {
+	if i := slices.IndexFunc(failures, func(f hint.Failure) bool { return len(f.Hints) > 0 }); i >= 0 {
+		failures = failures[:i+1]
+	}
+	return failures.Text()
 }
 
 func appendLimited[T any](list []T, item T) []T {
@@ -37,7 +40,7 @@ func appendLimited[T any](list []T, item T) []T {
 // remember records that a reason is printed for a site. It reports whether the previous reason, at any
 // site, was the same.
 func (r *repeats) remember(site, reason string) bool {
-	f := siteFailure{site, flatReason(reason)}
+	f := siteFailure{site, format.Flat(reason)}
 	if f.reason == "" {
 		return false
 	}
@@ -53,26 +56,27 @@ func (r *repeats) remember(site, reason string) bool {
 
 // known reports whether a reason was printed before for a site.
 func (r *repeats) known(site, reason string) bool {
-	return slices.Contains(r.failures, siteFailure{site, flatReason(reason)})
+	return slices.Contains(r.failures, siteFailure{site, format.Flat(reason)})
 }
 
 // brief removes the reason from the end of a message if that reason was printed before.
 func (r *repeats) brief(message string) string {
-	failure, _ := hint.Split(message)
 	for _, f := range r.failures {
-		short, ok := strings.CutSuffix(format.Flat(failure), ": "+f.reason)
+		short, ok := strings.CutSuffix(format.Flat(message), ": "+f.reason)
 		if ok {
-			return short + message[len(failure):]
+			return short
 		}
 	}
 	return message
 }
 
-// newHints returns a message without the hints that were printed before, and remembers the others.
-func (r *repeats) newHints(message string) string { return r.addNewHints(hint.Split(message)) }
+// because is like [format.Because], and adds the hints that were not printed before.
+func (r *repeats) because(reason string, hints []string) string {
+	return r.addNewHints(format.Because(reason), hints...)
+}
 
 // addNewHints returns text with those hints that were not printed before, and remembers them.
-func (r *repeats) addNewHints(text string, hints []string) string {
+func (r *repeats) addNewHints(text string, hints ...string) string {
 	for _, h := range hints {
 		if !slices.Contains(r.hints, h) {
 			r.hints = appendLimited(r.hints, h)
@@ -80,6 +84,15 @@ func (r *repeats) addNewHints(text string, hints []string) string {
 		}
 	}
 	return text
+}
+
+// withNewHints returns the printed form of failures, without the hints that were printed before.
+func (r *repeats) withNewHints(failures hint.Failures) string {
+	lines := make([]string, len(failures))
+	for i, f := range failures {
+		lines[i] = r.addNewHints(f.Heading(), f.Hints...)
+	}
+	return strings.Join(lines, "\n")
 }
 
 // unseen returns the part of a final error that was not printed before. Such an error has a summary,
@@ -96,7 +109,7 @@ func (r *repeats) unseen(failures hint.Failures) string {
 		case !r.covers(f):
 			text += "\n" + f.Heading()
 		}
-		text = r.addNewHints(text, f.Hints)
+		text = r.addNewHints(text, f.Hints...)
 	}
 	return strings.TrimRight(text, "\n")
 }

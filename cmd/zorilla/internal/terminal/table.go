@@ -9,8 +9,6 @@ import (
 	"unicode/utf8"
 
 	"golang.org/x/term"
-
-	"github.com/zorilla-grid/zorilla/gat/x/hint"
 )
 
 // A Table writes rows in aligned columns. If the table is wider than the terminal, its last column is
@@ -51,10 +49,9 @@ func WidthOf(out io.Writer) int {
 	return width
 }
 
-// Row adds a row with one cell for each column. A cell is shown on one line, without its hints.
+// Row adds a row with one cell for each column. A cell is shown on one line.
 func (t *Table) Row(cells ...string) {
 	for i, c := range cells {
-		c, _ = hint.Split(c)
 		cells[i] = CutTo(strings.ReplaceAll(c, "\n", " "), 1<<16)
 	}
 	t.rows = append(t.rows, cells)

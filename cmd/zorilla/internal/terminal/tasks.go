@@ -123,10 +123,10 @@ type sweepPrinter struct {
 
 // lines returns the permanent lines for an event. If stderrShown is set, they do not repeat the last line
 // of a failed task's standard error.
-func (s *sweepPrinter) lines(e record.Event, verbose, stderrShown bool) []string {
+func (s *sweepPrinter) lines(e record.Event, printed *repeats, verbose, stderrShown bool) []string {
 	switch d := e.Data.(type) {
 	case record.TasksEnded:
-		return s.ended(d, verbose, stderrShown)
+		return s.ended(d, printed, verbose, stderrShown)
 	case record.FilesChanged:
 		return []string{changed(d)}
 	case record.TasksRequeued:
@@ -136,7 +136,7 @@ func (s *sweepPrinter) lines(e record.Event, verbose, stderrShown bool) []string
 		if d.Done+d.Failed == 0 && !verbose {
 			return nil // none of these tasks was reported as ended
 		}
-		return []string{fmt.Sprintf("running %d %s from %s again%s", d.Tasks, format.Plural(d.Tasks, "task"), cmp.Or(d.Host, d.Site), format.Because(d.Reason))}
+		return []string{fmt.Sprintf("running %d %s from %s again%s", d.Tasks, format.Plural(d.Tasks, "task"), cmp.Or(d.Host, d.Site), printed.because(d.Reason, d.Hints))}
 	}
 	return nil
 }
@@ -165,7 +165,7 @@ func (s *sweepPrinter) begin(d *record.SweepStarted) string {
 const maxResultText = 200
 
 // ended returns a line for each failed task. If verbose is set, it includes successful tasks.
-func (s *sweepPrinter) ended(d record.TasksEnded, verbose, stderrShown bool) (lines []string) {
+func (s *sweepPrinter) ended(d record.TasksEnded, printed *repeats, verbose, stderrShown bool) (lines []string) {
 	for _, t := range d.Tasks {
 		if t.Exit == 0 {
 			if verbose {
@@ -178,7 +178,7 @@ func (s *sweepPrinter) ended(d record.TasksEnded, verbose, stderrShown bool) (li
 			t.Reason = ""
 		}
 		if s.failures <= maxFailures || verbose {
-			lines = append(lines, fmt.Sprintf("task %d failed at %s, exit %d%s", t.Task, d.Site, t.Exit, format.Because(t.Reason)))
+			lines = append(lines, fmt.Sprintf("task %d failed at %s, exit %d%s", t.Task, d.Site, t.Exit, printed.because(t.Reason, t.Hints)))
 		}
 		if s.failures == maxFailures+1 && !verbose {
 			lines = append(lines, "further failures are listed only in tasks.csv")
@@ -189,8 +189,8 @@ func (s *sweepPrinter) ended(d record.TasksEnded, verbose, stderrShown bool) (li
 
 // end returns the last lines about a sweep.
 func (s *sweepPrinter) end(st *record.TasksStatus, d record.RunEnded, run string) (lines []string) {
-	if d.Stopped != "" {
-		lines = append(lines, d.Stopped)
+	if d.Stopped.Text != "" {
+		lines = append(lines, format.WithHints(d.Stopped.Text, d.Stopped.Hints))
 	}
 
 	text := fmt.Sprintf("%d of %d %s done", st.Done, st.Tasks, format.Plural(st.Tasks, "task"))

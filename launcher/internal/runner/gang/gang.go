@@ -95,7 +95,7 @@ func (d workerDirs) Enter(ctx context.Context, env kind.Env) kind.Run {
 
 		list, err := r.collections.load()
 		if err != nil {
-			env.Events.Emit(record.Warned{Text: fmt.Sprintf("cannot tell which workers are done, so they may run again: %v", err)})
+			env.Events.Emit(record.ErrorWarning("", fmt.Errorf("cannot tell which workers are done, so they may run again: %w", err)))
 		}
 		r.earlier.markCollected(list)
 		r.saver.skip()

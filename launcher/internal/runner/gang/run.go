@@ -101,7 +101,7 @@ func (r *run) Save(spec *job.Spec, register func() error) error {
 			err = register()
 		}
 		if err != nil {
-			r.env.Events.Emit(record.Warned{Text: fmt.Sprintf("cannot save the job for zorilla attach: %v", err)})
+			r.env.Events.Emit(record.ErrorWarning("", fmt.Errorf("cannot save the job for zorilla attach: %w", err)))
 		}
 	})
 	return nil

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/zorilla-grid/zorilla/gat/x/golden"
+	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/software"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
@@ -113,7 +114,7 @@ func TestListsAreComparedWithThisMachine(t *testing.T) {
 	if len(x.warnings) != 1 || x.warnings[0].Site != "das" || x.warnings[0].Code != record.WarnPackagesDiffer {
 		t.Fatalf("got the warnings %+v, want one for site das", x.warnings)
 	}
-	golden.Check(t, "", filepath.ToSlash(x.warnings[0].Text))
+	golden.Check(t, "", filepath.ToSlash(format.WithHints(x.warnings[0].Text, x.warnings[0].Hints)))
 }
 
 // A site gets one note if its complete list is this machine's, and the interpreters may be asked here.

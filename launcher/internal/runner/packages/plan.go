@@ -71,7 +71,8 @@ func Plan(ctx context.Context, layers software.List, list []*sites.Site) (plans 
 
 			plan := planLayer(layer, r.Estimate, site, platform)
 			if r.err != nil {
-				plan.Error = format.OneLine(r.err)
+				plan.Failures = format.Flattened(r.err)
+				plan.Error = plan.Failures.String()
 			}
 			plans[site.Name] = append(plans[site.Name], plan)
 

@@ -100,7 +100,7 @@ func (s *Server) Prepare(ctx context.Context) error {
 		return errors.Join(errs...)
 	}
 	for _, err := range errs { // only warn, because other sites can still run workers
-		s.cfg.Emit(record.Warned{Text: format.OneLine(err)})
+		s.cfg.Emit(record.ErrorWarning("", format.Flattened(err).Err()))
 	}
 	return nil
 }

@@ -98,7 +98,7 @@ type parkedGroup struct {
 }
 
 func (all *parkedTasks) add(site string, location record.Undelivered, list []wire.TaskNumber) {
-	i := slices.IndexFunc(*all, func(g *parkedGroup) bool { return g.site == site && g.location == location })
+	i := slices.IndexFunc(*all, func(g *parkedGroup) bool { return g.site == site && sameLocation(g.location, location) })
 	if i < 0 {
 		i = len(*all)
 		*all = append(*all, &parkedGroup{location: location, site: site})
@@ -108,6 +108,12 @@ func (all *parkedTasks) add(site string, location record.Undelivered, list []wir
 	for _, t := range list {
 		g.numbers = append(g.numbers, int(t.Number))
 	}
+}
+
+// sameLocation reports whether two sets of results remain in the same place for the same reason.
+func sameLocation(a, b record.Undelivered) bool {
+	samePlace := a.Host == b.Host && a.Path == b.Path && a.Fetch == b.Fetch
+	return samePlace && a.Until.Equal(b.Until) && a.Reason == b.Reason
 }
 
 // report returns the locations for the report, and a warning for each.

@@ -121,11 +121,13 @@ func (r *recorder) deferTasks(e *core.TasksDone, rows map[int]tasks.Row) {
 		return
 	}
 
+	why := format.ReasonFailure(deferred[0].Exit.Why)
 	event := record.TasksRequeued{
 		Site:       e.Peer.Site,
 		Host:       e.Peer.Name,
 		Tasks:      len(deferred),
-		Reason:     format.Reason(deferred[0].Exit.Why),
+		Reason:     why.Text,
+		Hints:      why.Hints,
 		NextMemory: nextMemory(&r.job.WorkerOptions),
 	}
 	for i, t := range deferred {
@@ -225,7 +227,8 @@ func (r *recorder) explain(one *record.TaskEnded, exit wire.Exit, output taskOut
 		r.warnings.Task(one.Task, site, text)
 	}
 
-	one.Reason = format.Shortened(cmp.Or(format.Reason(exit.Why), output.lastError), attempt.MaxText)
+	why := format.ReasonFailure(exit.Why)
+	one.Reason, one.Hints = format.ShortenedMessage(cmp.Or(why.Text, output.lastError), why.Hints, attempt.MaxText)
 	one.FromStderr = exit.Why.IsZero() && output.lastError != "" && script == nil
 	if one.Reason == "" && exit.Signal != 0 {
 		one.Reason = "killed by " + attempt.SignalName(int(exit.Signal))
@@ -244,7 +247,8 @@ func (r *recorder) requeue(e core.TasksRequeued) {
 	}
 	r.pass.forget(e.Ended)
 
-	event := record.TasksRequeued{Site: e.Peer.Site, Host: e.Peer.Name, Tasks: len(e.Ended), Reason: format.Reason(e.Reason)}
+	why := format.ReasonFailure(e.Reason)
+	event := record.TasksRequeued{Site: e.Peer.Site, Host: e.Peer.Name, Tasks: len(e.Ended), Reason: why.Text, Hints: why.Hints}
 	rows := make(map[int]tasks.Row, len(e.Ended))
 	for i := range e.Ended {
 		t := &e.Ended[i]
@@ -295,6 +299,9 @@ func splitEnded(e record.TasksEnded) (parts []record.TasksEnded) {
 	first, size := 0, 0
 	for i, t := range e.Tasks {
 		n := len(t.Result) + len(t.Reason)
+		for _, h := range t.Hints {
+			n += len(h)
+		}
 		if size+n > maxEventBytes {
 			parts = append(parts, record.TasksEnded{Site: e.Site, Host: e.Host, Tasks: e.Tasks[first:i]})
 			first, size = i, 0

@@ -183,7 +183,7 @@ func (c *comparer) compare(row tasks.Row, site string, t *wire.TaskEnd, b *bundl
 		v.File, err = results.FirstDifference(guests, own)
 	}
 	if err != nil {
-		c.emit(record.Warned{Text: fmt.Sprintf("cannot verify task %d of %s: %v", v.Task, v.Guest, err)})
+		c.emit(record.ErrorWarning("", fmt.Errorf("cannot verify task %d of %s: %w", v.Task, v.Guest, err)))
 		return
 	}
 
@@ -191,7 +191,7 @@ func (c *comparer) compare(row tasks.Row, site string, t *wire.TaskEnd, b *bundl
 	if v.Differs {
 		c.setRows(map[int]tasks.Row{index: {State: tasks.Waiting}})
 		if v.GuestDir, err = c.table.dir.SetAside(index, v.Guest); err != nil {
-			c.emit(record.Warned{Text: fmt.Sprintf("cannot keep the result of task %d from %s: %v", v.Task, v.Guest, err)})
+			c.emit(record.ErrorWarning("", fmt.Errorf("cannot keep the result of task %d from %s: %w", v.Task, v.Guest, err)))
 		}
 	}
 
