@@ -80,7 +80,7 @@ const parallelSubmits = 4
 
 // submitSeparately submits n pilots to a site without a shell. There the join token is part of the job's
 // description, which the middleware may store anywhere. Each job therefore gets its own token, which
-// admits only its pilots, once. The [queueLoop] invalidates the token when it stops waiting for them.
+// admits one node for each of its pilots. The [queueLoop] withdraws the token when it stops waiting for them.
 func (d *queueDriver) submitSeparately(ctx, sctx context.Context, n int) (ids []gat.JobID, each int, err error) {
 	jobs := make([][]gat.JobID, d.job(n).Count)
 	each = n / len(jobs)

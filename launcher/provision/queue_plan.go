@@ -89,9 +89,9 @@ func DescribeUpload(site *sites.Site, binary string) string {
 	case traits.NeedsPublicHub && traits.Shell:
 		from = "downloads " + binary + " from a public hub"
 	case traits.NeedsPublicHub:
-		token, from = "the job description contains a single-use join token", "downloads "+binary+" from a public hub"
+		token, from = "the job description contains the job's own join token", "downloads "+binary+" from a public hub"
 	case site.Kind.Containers:
-		token, from = "a Secret contains a single-use join token", "receives "+binary+" from this machine"
+		token, from = "a Secret contains the pod's own join token", "receives "+binary+" from this machine"
 	case !traits.Hub:
 		from = "receives " + binary + " from the head node through the scheduler's commands"
 	}

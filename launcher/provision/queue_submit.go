@@ -16,7 +16,7 @@ import (
 const (
 	submitTimeout   = 2 * time.Minute
 	submitStopGrace = 3 * time.Second // how long a submission may continue after the session has stopped
-	maxBatchToken   = 64              // number of recent submissions whose join tokens remain valid
+	maxBatchToken   = 64              // number of recent submissions whose join tokens remain valid at the site's hub
 	joinsPerPilot   = 3               // joins that a token allows for each pilot; more than one, because a scheduler may rerun a job
 )
 

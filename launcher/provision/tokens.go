@@ -15,10 +15,15 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/core"
 )
 
-// tokenTTL is the longest time for which a join token is valid. Tokens also expire with the session.
+// tokenTTL is how long a site's hub accepts a join token after it has received it. The launcher has no such limit: it
+// accepts a token until that is revoked or the session ends.
 const tokenTTL = 30 * 24 * time.Hour
 
 // newToken returns a join token that admits the given number of hubs or pilots to the session.
+//
+// Most tokens admit several nodes. The pilots of one submission run the same script, and every restart of a pilot or hub
+// is a new node. A node that presents the token again, to renew its certificate, is not counted again. The launcher and
+// each hub count separately, and in memory only.
 func newToken(role wire.Role, joins int) wire.Token {
 	secret := make([]byte, 32)
 	rand.Read(secret)
