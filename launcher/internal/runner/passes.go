@@ -6,7 +6,7 @@ import (
 	"fmt"
 
 	"github.com/zorilla-grid/zorilla/gat/x/bytesize"
-	"github.com/zorilla-grid/zorilla/launcher/internal/runner/sweep"
+	"github.com/zorilla-grid/zorilla/launcher/internal/runner/kind"
 	"github.com/zorilla-grid/zorilla/launcher/provision"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/pilot/core"
@@ -14,11 +14,11 @@ import (
 )
 
 // executePasses executes a job that has entered the session. If it is a sweep with a range for --memory, further passes
-// may follow; see [sweep.Run.NextPass]. It returns the last pass, which the caller must remove and conclude.
+// may follow; see [kind.Passes]. It returns the last pass, which the caller must remove and conclude.
 func (r *Runner) executePasses(ctx context.Context, j *jobRun, stop Stopper) (*jobRun, core.JobEnded, error) {
 	end, err := r.execute(ctx, j, stop)
 	for {
-		pass, hasPasses := j.run.(*sweep.Run)
+		pass, hasPasses := j.run.(kind.Passes)
 		if err != nil || !hasPasses || j.job.MaxMemory == 0 {
 			return j, end, err
 		}
@@ -46,17 +46,17 @@ func (r *Runner) executePasses(ctx context.Context, j *jobRun, stop Stopper) (*j
 
 // enterNextPass replaces the job old, whose pass has ended, with a job for the next pass. Like a launcher that takes the
 // sweep over, the new job reads none of the user's files.
-func (r *Runner) enterNextPass(ctx context.Context, old *jobRun, pass *sweep.Run, next *sweep.NextPass) (_ *jobRun, err error) {
+func (r *Runner) enterNextPass(ctx context.Context, old *jobRun, pass kind.Passes, next *kind.NextPass) (_ *jobRun, err error) {
 	want, opts := old.job, old.opts
 	want.Memory = next.Memory
-	want.Workers = min(want.Workers, next.Tasks)
+	want.Workers = min(want.Workers, len(next.Tasks))
 	want.Out, want.Resume, want.Same, want.Distrust = old.out.Path, false, false, nil
 	want.EarlierRun = cmp.Or(want.EarlierRun, old.name)
 	opts.Saved = &SavedJob{App: old.app, inputs: next.Inputs}
 	j := newJobRun(old.cfg, old.sessionID, old.name, want, opts)
 
 	needs, requests := j.job.Needs(), r.session.Requests()
-	needs.Remaining = next.Tasks
+	needs.Remaining = len(next.Tasks)
 	if r.session.Dedicated() {
 		requests = provision.Requests(j.cfg.Sites, needs)
 	}
@@ -74,7 +74,7 @@ func (r *Runner) enterNextPass(ctx context.Context, old *jobRun, pass *sweep.Run
 	if err := j.check(); err != nil {
 		return nil, err
 	}
-	if j.results, err = pass.OpenNext(next, j.plan.(*sweep.Plan)); err != nil {
+	if j.results, err = pass.OpenNext(next, j.plan); err != nil {
 		return nil, err
 	}
 

@@ -147,6 +147,29 @@ type Run interface {
 	Placement(localSites []string) (Placement, bool)
 }
 
+// Passes is the optional ability of a [Run] to repeat tasks with more memory. Each pass is a job of its own.
+type Passes interface {
+	// NextPass returns the pass that follows this one, given its end. The result is nil if this pass is the last.
+	NextPass(core.JobEnded) *NextPass
+
+	// KeepInputs saves the snapshot of the inputs for the next pass, and keeps [Run.Close] from removing it.
+	KeepInputs() error
+
+	// OpenNext is like [Plan.Open] for the next pass, whose plan must be of the same kind. This pass must be closed.
+	OpenNext(*NextPass, Plan) (Results, error)
+
+	// EndPasses returns the end of the whole job, given the end of this pass, which is its last.
+	EndPasses(core.JobEnded) core.JobEnded
+}
+
+// A NextPass describes the pass that follows one which has ended.
+type NextPass struct {
+	Memory int64         // for each task
+	Tasks  []uint32      // the indices of the tasks, in ascending order
+	Names  string        // names the tasks, as in "tasks 3,7-9"
+	Inputs *inputs.Index // the snapshot of the inputs
+}
+
 // A Submission has the steps that submit a job. The runner calls them once, in this order.
 type Submission interface {
 	// Freeze takes the snapshot of the inputs, and returns the file set that every worker gets. It is not called for a

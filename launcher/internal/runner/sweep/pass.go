@@ -108,18 +108,8 @@ func (p *pass) results() (deferred []uint32, failed map[uint32]wire.Exit) {
 // nextMemory returns the memory for the next pass.
 func nextMemory(o *wire.WorkerOptions) int64 { return min(2*o.Memory, o.MaxMemory) }
 
-// A NextPass describes the pass that follows one which has ended.
-type NextPass struct {
-	Memory int64         // for each task
-	Tasks  int           // number of tasks
-	Names  string        // names the tasks, as in "tasks 3,7-9"
-	Inputs *inputs.Index // for [NewPlan]
-
-	deferred []uint32
-}
-
-// NextPass returns the pass that follows this one, given its end. The result is nil if this pass is the last.
-func (r *Run) NextPass(end core.JobEnded) *NextPass {
+// NextPass implements [kind.Passes].
+func (r *Run) NextPass(end core.JobEnded) *kind.NextPass {
 	someFailed := end.Reason.Code == wire.ReasonTasksFailed && end.Reason.Cause == nil
 	if end.Outcome != job.OK && !someFailed { // the pass has ended with tasks left
 		return nil
@@ -133,12 +123,11 @@ func (r *Run) NextPass(end core.JobEnded) *NextPass {
 		return nil
 	}
 
-	next := &NextPass{
-		Memory:   nextMemory(&r.job.WorkerOptions),
-		Tasks:    len(deferred),
-		Names:    r.table.describe(deferred),
-		Inputs:   new(inputs.Index),
-		deferred: deferred,
+	next := &kind.NextPass{
+		Memory: nextMemory(&r.job.WorkerOptions),
+		Tasks:  deferred,
+		Names:  r.table.describe(deferred),
+		Inputs: new(inputs.Index),
 	}
 	if r.snapshot != nil {
 		next.Inputs = r.snapshot.index
@@ -146,7 +135,7 @@ func (r *Run) NextPass(end core.JobEnded) *NextPass {
 	return next
 }
 
-// KeepInputs writes the snapshot of the inputs for the next pass, and keeps Close from removing it.
+// KeepInputs implements [kind.Passes].
 func (r *Run) KeepInputs() error {
 	if r.snapshot == nil {
 		return nil
@@ -157,19 +146,19 @@ func (r *Run) KeepInputs() error {
 	return err
 }
 
-// OpenNext is like [Plan.Open] for the plan of the next pass. This pass must be closed.
-func (r *Run) OpenNext(next *NextPass, p *Plan) (kind.Results, error) {
+// OpenNext implements [kind.Passes].
+func (r *Run) OpenNext(next *kind.NextPass, plan kind.Plan) (kind.Results, error) {
+	p := plan.(*Plan)
 	t, err := p.openTable(r.env.Out)
 	if err != nil {
 		return nil, err
 	}
 
 	t.run, t.before = r.table.run, r.table.before
-	return newOutcome(p, r.outcome.name, t, r.pass.next(next.deferred), r.outcome.series), nil
+	return newOutcome(p, r.outcome.name, t, r.pass.next(next.Tasks), r.outcome.series), nil
 }
 
-// EndPasses returns the end of a whole sweep, given the end of this pass, which is its last. It warns of the failed
-// tasks that need more than the upper bound of the range.
+// EndPasses implements [kind.Passes]. It warns of the failed tasks that need more than the upper bound of the range.
 func (r *Run) EndPasses(last core.JobEnded) core.JobEnded {
 	if last.Outcome != job.Interrupted {
 		r.queue.flush(r.work)
@@ -222,3 +211,5 @@ func endOfPasses(last core.JobEnded, failed map[uint32]wire.Exit, total int) cor
 	}
 	return last
 }
+
+var _ kind.Passes = (*Run)(nil)
