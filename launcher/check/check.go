@@ -313,8 +313,8 @@ func (c *SiteCheck) findPilots(ctx context.Context, binaries provision.Binaries)
 // siteOf returns a [gat.Site] without retries for checking site. The duration of its login is stored in
 // took.
 func (o *Options) siteOf(site *sites.Site, took *atomic.Int64) (*gat.Site, error) {
-	cfg := o.config
-	cfg.Name, cfg.URLs, cfg.Retries, cfg.LoginTimeout = site.Name, site.URLs, -1, loginTimeout
+	cfg := site.LoginConfig(o.config)
+	cfg.Retries, cfg.LoginTimeout = -1, loginTimeout
 	cfg.Observe = func(op gat.Operation) {
 		if op.Op == gat.OpLogIn && op.Site == site.Name {
 			took.Store(int64(op.Took))

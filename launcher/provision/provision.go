@@ -148,8 +148,7 @@ func (p *Provisioner) newPendingSite(request sites.PilotRequest, number int) (*p
 	site := request.Site
 	traits := TraitsOf(site)
 
-	cfg := p.deps.Login
-	cfg.Name, cfg.URLs = site.Name, site.URLs
+	cfg := site.LoginConfig(p.deps.Login)
 	cfg.PollEvery, cfg.Grace = traits.polling(p.cfg.Poll)
 	cfg.Shells = p.deps.Run.Ledger.Shells(site.Name)
 	conn, err := gat.NewSite(cfg)

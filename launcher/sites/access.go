@@ -26,11 +26,21 @@ type Access struct {
 	OpenPort func(network, address string) (net.Listener, error)
 }
 
-// Config returns a site configuration without the site's name and URLs. All sites created from copies of
+// Config returns the configuration that [Site.LoginConfig] completes. All sites created from copies of
 // it share the limit [maxLogins], and prompt the user one at a time.
 func (a Access) Config() gat.SiteConfig {
 	return gat.SiteConfig{
 		Backends: a.Backends, Dial: a.Dial, Home: a.Home, Logger: a.Log, Ask: a.Ask, AskTimeout: a.AskTimeout,
 		Logins: gat.NewSemaphore(maxLogins), Questions: make(chan struct{}, 1),
 	}
+}
+
+// LoginConfig adds the site's own settings to shared, a result of [Access.Config]. A run, "zorilla sites check" and
+// "zorilla gc" all log in with this configuration.
+//
+// The ledger has only the name and the URLs for gc. A key that changes the login must therefore become an option of the
+// URLs, as the key "profile" of a cloud does.
+func (s *Site) LoginConfig(shared gat.SiteConfig) gat.SiteConfig {
+	shared.Name, shared.URLs = s.Name, s.URLs
+	return shared
 }

@@ -281,7 +281,7 @@ func removeCheckpoints(run *record.Dir) error {
 
 // logIn logs in to a site.
 func logIn(ctx context.Context, o Options, run *record.Dir, name string, login record.Details) (*gat.Site, error) {
-	var urls []*url.URL
+	recorded := sites.Site{Name: name}
 	for _, text := range login.URLs {
 		u, err := url.Parse(text)
 		if err != nil {
@@ -290,11 +290,11 @@ func logIn(ctx context.Context, o Options, run *record.Dir, name string, login r
 		if !slices.ContainsFunc(o.config.Backends, func(b gat.Backend) bool { return slices.Contains(b.Schemes(), u.Scheme) }) {
 			return nil, hint.Errorf(fmt.Errorf("unknown scheme %q", u.Scheme), "add --sites FILE, with the file that defines this dialect")
 		}
-		urls = append(urls, u)
+		recorded.URLs = append(recorded.URLs, u)
 	}
 
-	cfg := o.config
-	cfg.Name, cfg.URLs, cfg.Polls, cfg.Observe = name, urls, o.polls, run.Operations.Observe
+	cfg := recorded.LoginConfig(o.config)
+	cfg.Polls, cfg.Observe = o.polls, run.Operations.Observe
 	cfg.Shells = run.Ledger.Shells(name)
 
 	site, err := gat.NewSite(cfg)
