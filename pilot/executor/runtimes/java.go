@@ -188,13 +188,6 @@ func (f *Finder) findAll(ctx context.Context) []Java {
 	return s.found
 }
 
-// JavaAt describes the java program at path, and reports whether it is one.
-func JavaAt(ctx context.Context, path string) (Java, bool) {
-	s := search{seen: make(map[string]bool)}
-	s.add(ctx, path, "PATH")
-	return choose(s.found, 0)
-}
-
 type search struct {
 	seen  map[string]bool
 	found []Java
@@ -268,6 +261,11 @@ func queryVersion(ctx context.Context, java string) int {
 	if err != nil {
 		return 0
 	}
+	return PrintedVersion(out)
+}
+
+// PrintedVersion returns the major version in the output of java -version, or 0 if there is none.
+func PrintedVersion(out []byte) int {
 	for line := range bytes.Lines(out) {
 		if _, rest, ok := strings.Cut(string(line), ` version "`); ok {
 			return parseVersion(rest)

@@ -1,6 +1,7 @@
 package java
 
 import (
+	"context"
 	"crypto/sha256"
 	"errors"
 	"fmt"
@@ -10,7 +11,9 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
+	"github.com/zorilla-grid/zorilla/launcher/internal/tool"
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/conda"
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/localfs"
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/platform"
@@ -122,7 +125,7 @@ func (s *Source) Plan(p *source.Plan) error {
 
 // addRuntime adds the user's Java if it suits the host and is at least the release needed, and otherwise a conda package.
 func (s *Source) addRuntime(w *conda.Preparer, needed int) error {
-	user, _ := runtimes.JavaAt(w.Ctx, s.Java) // the version is 0 if the user has no Java
+	user := runtimes.Java{Path: s.Java, Version: s.release(w.Ctx, w.Tools)}
 	if user.Version < max(needed, 1) || slices.Contains(w.Lacks, runsUserJava) {
 		return addOpenJDK(w, needed, user.Version)
 	}
@@ -137,6 +140,31 @@ func (s *Source) addRuntime(w *conda.Preparer, needed int) error {
 		return fmt.Errorf("%w; %w", err, condaErr)
 	}
 	return nil
+}
+
+// versionTimeout limits java -version. It allows for a slow shared file system.
+const versionTimeout = 10 * time.Second
+
+// release returns the release of the user's Java, or 0 if the user has none that works. It starts that Java only if it
+// has no release file.
+func (s *Source) release(ctx context.Context, tools tool.Runner) int {
+	if !localfs.IsFile(s.Java) {
+		return 0
+	}
+	if release := runtimes.ReleaseVersion(runtimes.Java{Path: s.Java}.Home()); release > 0 {
+		return release
+	}
+
+	out, err := tools.Run(ctx, tool.Command{
+		Program:   s.Java,
+		Args:      []string{"-XX:-UsePerfData", "-version"},
+		Timeout:   versionTimeout,
+		KillGroup: true,
+	})
+	if err != nil {
+		return 0
+	}
+	return runtimes.PrintedVersion(slices.Concat(out.Stderr, out.Stdout))
 }
 
 // addLinked adds a runtime that jlink makes from the user's JDK. The cache holds one such runtime for each JDK.
