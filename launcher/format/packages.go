@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/zorilla-grid/zorilla/gat/x/shortlist"
 	"github.com/zorilla-grid/zorilla/pilot/executor/inventory"
 )
 
@@ -22,10 +23,7 @@ func UnexpectedDifferences(list []inventory.Difference) string {
 			}
 		}
 	}
-	if more := len(phrases) - maxDifferences; more > 0 {
-		phrases = append(phrases[:maxDifferences], fmt.Sprintf("and %d more", more))
-	}
-	return strings.Join(phrases, ", ")
+	return shortlist.Of(phrases, maxDifferences)
 }
 
 // ExpectedDifferences summarizes the differences that have a usual cause, as in "python 3.12.9 instead of

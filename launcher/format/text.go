@@ -1,12 +1,13 @@
 package format
 
 import (
-	"fmt"
 	"strconv"
 	"strings"
 	"unicode/utf8"
 
 	"github.com/xrash/smetrics"
+
+	"github.com/zorilla-grid/zorilla/gat/x/shortlist"
 )
 
 // Plural returns word if n is 1, and otherwise word with an "s" appended.
@@ -49,19 +50,7 @@ func Wrap(b *strings.Builder, text, first, others string, width int) {
 }
 
 // SomeOf returns the first five names of a list, and the number of the others.
-func SomeOf(names []string) string { return FirstOf(names, 5) }
-
-// FirstOf returns the first n names of a list and the number of the others, as in "a, b and 3 more".
-func FirstOf(names []string, n int) string { return AndMore(names[:min(n, len(names))], len(names)) }
-
-// AndMore returns the first names of a list that has total entries, and the number of the others.
-func AndMore(first []string, total int) string {
-	text := strings.Join(first, ", ")
-	if more := total - len(first); more > 0 {
-		text += fmt.Sprintf(" and %d more", more)
-	}
-	return text
-}
+func SomeOf(names []string) string { return shortlist.Of(names, 5) }
 
 // maxEdits is the largest edit distance at which [Nearest] suggests a word.
 const maxEdits = 2

@@ -7,10 +7,10 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 	"syscall"
 
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
+	"github.com/zorilla-grid/zorilla/gat/x/shortlist"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/host/sessiondir"
 	"github.com/zorilla-grid/zorilla/pilot/process"
@@ -100,10 +100,7 @@ func (t *attempt) findResults(l *launch, all bool, result *wire.Result) (*stagin
 func sharedMemoryWarning(commands []string) string {
 	slices.Sort(commands)
 	host, _ := os.Hostname()
-	text := strings.Join(commands[:min(len(commands), 3)], "; ")
-	if more := len(commands) - 3; more > 0 {
-		text += fmt.Sprintf("; and %d more", more)
-	}
+	text := shortlist.JoinClauses(commands[:min(len(commands), 3)], len(commands))
 	warning := fmt.Sprintf("shared memory objects created while the worker ran still exist on %s", host)
 	return hint.Add(warning, "unless another of your programs needs them, run on that host: "+text)
 }

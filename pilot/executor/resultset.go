@@ -6,12 +6,12 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
-	"strings"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/x/backoff"
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/gat/x/shellquote"
+	"github.com/zorilla-grid/zorilla/gat/x/shortlist"
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
@@ -101,10 +101,7 @@ func outputWarnings(moved staging.Moved) (warnings []string) {
 	if len(environments) == 0 {
 		return warnings
 	}
-	names := strings.Join(environments[:min(len(environments), maxShownEnvironments)], ", ")
-	if more := len(environments) - maxShownEnvironments; more > 0 {
-		names += fmt.Sprintf(" and %d more", more)
-	}
+	names := shortlist.Of(environments, maxShownEnvironments)
 	advice := "to get them too, add --output '**' --output " + shellquote.Readable(glob.Literal(environments[0]))
 	return append(warnings, hint.Add("installed packages left out of the results: "+names, advice))
 }

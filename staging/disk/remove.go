@@ -2,8 +2,8 @@ package disk
 
 import (
 	"errors"
-	"fmt"
-	"strings"
+
+	"github.com/zorilla-grid/zorilla/gat/x/shortlist"
 )
 
 // ErrMounted means that a file system is mounted inside a directory that was to be removed, and could not
@@ -20,17 +20,11 @@ type Leftover struct {
 }
 
 func (l *Leftover) Error() string {
-	var b strings.Builder
-	for i, err := range l.Errs {
-		if i > 0 {
-			b.WriteString("; ")
-		}
-		b.WriteString(err.Error())
+	var texts []string
+	for _, err := range l.Errs {
+		texts = append(texts, err.Error())
 	}
-	if l.More > 0 {
-		fmt.Fprintf(&b, "; and %d more", l.More)
-	}
-	return b.String()
+	return shortlist.JoinClauses(texts, len(texts)+l.More)
 }
 
 // Unwrap returns l.Errs, for [errors.Is].

@@ -63,7 +63,7 @@ var rules = []rule{
 
 // anywhere lists the small packages that every rule's list of allowed imports includes implicitly.
 // They need only the standard library.
-const anywhere = "gat/x/backoff gat/x/bytesize gat/x/filelock gat/x/hint gat/x/lazyregexp gat/x/procstat gat/x/shellquote"
+const anywhere = "gat/x/backoff gat/x/bytesize gat/x/filelock gat/x/hint gat/x/lazyregexp gat/x/procstat gat/x/shellquote gat/x/shortlist"
 
 // pure lists the packages that only make decisions. The simulator can run them.
 const pure = `

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
-	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/gat/x/shortlist"
 	"github.com/zorilla-grid/zorilla/launcher/internal/session"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
@@ -46,7 +46,7 @@ func (s sharedSession) plan(j *jobRun) ([]record.Noted, error) {
 	}
 
 	if paths := remotePaths(&j.job, j.cfg.Sites); len(paths) > 0 {
-		text := fmt.Sprintf("every host of the session must have %s", format.FirstOf(paths, 3))
+		text := fmt.Sprintf("every host of the session must have %s", shortlist.Of(paths, 3))
 		j.job.Warnings = append(slices.Clip(j.job.Warnings), hint.Add(text, "to use only the hosts that do, add --new"))
 	}
 	return nil, nil

@@ -9,6 +9,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/x/backoff"
+	"github.com/zorilla-grid/zorilla/gat/x/shortlist"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/provision/host"
 	"github.com/zorilla-grid/zorilla/launcher/record"
@@ -162,5 +163,5 @@ func jobNames(list []gat.JobStatus) string {
 	for _, st := range list[:min(len(list), 3)] {
 		names = append(names, fmt.Sprintf("%s (%s)", st.ID, st.State))
 	}
-	return format.Plural(len(list), "job") + " " + format.AndMore(names, len(list))
+	return format.Plural(len(list), "job") + " " + shortlist.Join(names, len(list))
 }

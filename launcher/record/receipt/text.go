@@ -11,6 +11,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/iaas"
 	"github.com/zorilla-grid/zorilla/gat/x/bytesize"
+	"github.com/zorilla-grid/zorilla/gat/x/shortlist"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 )
@@ -358,7 +359,7 @@ func (w *receiptWriter) resources(s Site, kinds ...record.Kind) (texts []string)
 const maxIDs = 200
 
 func resourceText(t Resource) string {
-	ids := format.FirstOf(t.IDs, maxIDs)
+	ids := shortlist.Of(t.IDs, maxIDs)
 	var text string
 	switch t.Kind {
 	case record.KindJob:

@@ -10,6 +10,7 @@ import (
 	"syscall"
 
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
+	"github.com/zorilla-grid/zorilla/gat/x/shortlist"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/workload/project"
 )
@@ -225,5 +226,5 @@ func (s *summary) names(list names, limit int) string {
 	for _, path := range list.first[:min(limit, len(list.first))] {
 		shown = append(shown, s.name(path))
 	}
-	return format.AndMore(shown, list.count)
+	return shortlist.Join(shown, list.count)
 }

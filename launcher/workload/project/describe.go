@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/zorilla-grid/zorilla/gat/x/shortlist"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 )
 
@@ -34,10 +35,7 @@ func (p *Project) String() string {
 		return ""
 	}
 
-	if n := len(what) - 3; n > 0 {
-		what = append(what[:3], fmt.Sprintf("%d more", n))
-	}
-	text := fmt.Sprintf("sending %s: %s", strings.Join(what, ", "), p.Contents.tally.amount)
+	text := fmt.Sprintf("sending %s: %s", shortlist.Of(what, 3), p.Contents.tally.amount)
 	if p.note != "" {
 		text += " (" + p.note + ")"
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/gat/x/lazyregexp"
 	"github.com/zorilla-grid/zorilla/gat/x/shellquote"
+	"github.com/zorilla-grid/zorilla/gat/x/shortlist"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 )
 
@@ -91,15 +92,12 @@ func (c *Contents) Omitted() (line string, likely bool) {
 			}
 			names = append(names, name)
 		}
-		if n := len(list) - len(names); n > 0 {
-			names = append(names, fmt.Sprintf("%d more", n))
-		}
 
 		pronoun := "it"
 		if len(flags) > 1 {
 			pronoun = "them"
 		}
-		parts = append(parts, OmittedPrefix+strings.Join(names, ", "))
+		parts = append(parts, OmittedPrefix+shortlist.Join(names, len(list)))
 		hints = append(hints, fmt.Sprintf("to send %s, add %s", pronoun, strings.Join(flags, " ")))
 	}
 

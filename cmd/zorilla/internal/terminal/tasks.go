@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
+	"github.com/zorilla-grid/zorilla/gat/x/shortlist"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
@@ -147,7 +148,7 @@ func changed(d record.FilesChanged) string {
 		return "no file has changed since run " + d.Since
 	}
 	shown := d.Files[:min(5, len(d.Files))]
-	return fmt.Sprintf("changed since run %s: %s", d.Since, format.AndMore(shown, d.Count))
+	return fmt.Sprintf("changed since run %s: %s", d.Since, shortlist.Join(shown, d.Count))
 }
 
 // begin returns the first line about a sweep.

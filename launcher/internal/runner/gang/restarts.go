@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
-	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/gat/x/shortlist"
 	"github.com/zorilla-grid/zorilla/launcher/internal/runner/attempt"
 	"github.com/zorilla-grid/zorilla/launcher/internal/runner/follow"
 	"github.com/zorilla-grid/zorilla/launcher/results"
@@ -60,7 +60,7 @@ func (r *restarts) restarted(e core.WorkerChanged) {
 		r.warnings.Worker(rank, "", fmt.Sprintf("attempt %d starts from the beginning, because %s", e.Key.Attempt, why))
 		return
 	}
-	r.warnings.Worker(rank, "", continues+": "+format.AndMore(first, files))
+	r.warnings.Worker(rank, "", continues+": "+shortlist.Join(first, files))
 }
 
 // whyNoFiles returns the reason why a worker's new attempt at a site would get no files. SavedAt is the site at which the

@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
-	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/gat/x/shortlist"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/executor/runtimes"
@@ -159,16 +159,16 @@ func missingVariables(job *workload.Job, remote bool) []string {
 // Remote says whether some worker may run on another machine.
 func Warnings(job *workload.Job, set *staging.Built, remote bool) (list []string) {
 	if len(set.Skipped) > 0 {
-		list = append(list, "inputs that cannot be sent are left out: "+format.FirstOf(set.Skipped, 3))
+		list = append(list, "inputs that cannot be sent are left out: "+shortlist.Of(set.Skipped, 3))
 	}
 
 	switch {
 	case len(set.Outside) == 0:
 	case job.Untrusted:
-		list = append(list, hint.Add("a sandbox does not get the targets of these symbolic links: "+format.FirstOf(set.Outside, 3),
+		list = append(list, hint.Add("a sandbox does not get the targets of these symbolic links: "+shortlist.Of(set.Outside, 3),
 			"if you trust the project with a target, add --input TARGET or --bind TARGET:ro"))
 	case remote:
-		list = append(list, hint.Add("these inputs are symbolic links whose targets are not sent and must exist at each site: "+format.FirstOf(set.Outside, 3),
+		list = append(list, hint.Add("these inputs are symbolic links whose targets are not sent and must exist at each site: "+shortlist.Of(set.Outside, 3),
 			"to send a target, add --input TARGET"))
 	}
 	return list

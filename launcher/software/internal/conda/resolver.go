@@ -13,6 +13,7 @@ import (
 	"strings"
 
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
+	"github.com/zorilla-grid/zorilla/gat/x/shortlist"
 	"github.com/zorilla-grid/zorilla/launcher/internal/tool"
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/localfs"
 	"github.com/zorilla-grid/zorilla/staging/disk"
@@ -132,11 +133,7 @@ func otherVersions(list, usual []Package) string {
 			changed = append(changed, fmt.Sprintf("%s %s instead of %s", p.Name, p.Version, usual[i].Version))
 		}
 	}
-	const maxListed = 5
-	if more := len(changed) - maxListed; more > 0 {
-		changed = append(changed[:maxListed], fmt.Sprintf("and %d more", more))
-	}
-	return strings.Join(changed, ", ")
+	return shortlist.Of(changed, 5)
 }
 
 // pinned returns the request with additional specs that keep the packages of base. The specs that base lacks
