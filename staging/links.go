@@ -136,8 +136,8 @@ func relative(from, to string) string {
 
 // below returns name relative to dir, and reports whether name is inside dir.
 func below(dir, name string) (string, bool) {
-	rel, err := filepath.Rel(dir, name)
-	if err != nil || !filepath.IsLocal(rel) {
+	rel, ok := disk.RelInside(dir, name)
+	if !ok {
 		return "", false
 	}
 	if rel == "." {

@@ -204,8 +204,8 @@ type librarySearch struct {
 func (s *librarySearch) add(name, target string) {
 	entry := "$ORIGIN/" + name
 	for _, dir := range s.programDirs {
-		at, err := filepath.Rel(s.root, dir)
-		if err != nil || !filepath.IsLocal(at) { // the program is in a read-only input, where no link can be created
+		at, ok := disk.RelInside(s.root, dir)
+		if !ok { // the program is in a read-only input, where no link can be created
 			entry = target
 			continue
 		}

@@ -302,8 +302,8 @@ func portableTarget(dir, name, target string) string {
 		abs = filepath.Join(real, base)
 	}
 
-	rel, err := filepath.Rel(dir, abs)
-	if err != nil || !filepath.IsLocal(rel) {
+	rel, ok := disk.RelInside(dir, abs)
+	if !ok {
 		return target
 	}
 	return strings.Repeat("../", strings.Count(name, "/")) + filepath.ToSlash(rel)

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/zorilla-grid/zorilla/gat/x/lazyregexp"
+	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 // rootMarkers lists the files that identify the root of a project.
@@ -105,10 +106,7 @@ func isSystem(path string) bool {
 }
 
 // in reports whether path is dir or is inside dir.
-func in(dir, path string) bool {
-	rel, err := filepath.Rel(dir, path)
-	return err == nil && filepath.IsLocal(rel)
-}
+func in(dir, path string) bool { return disk.IsInside(dir, path) }
 
 // Real resolves the symbolic links in the part of path that exists, and appends the rest unchanged.
 func Real(path string) string {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/pilot/executor/inventory"
+	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 // QueryTimeout limits the time for one call of [Files.AreAllThatIsLoaded].
@@ -59,8 +60,7 @@ func isInOne(dirs []string, path string) bool {
 	path, err := filepath.EvalSymlinks(path)
 	return err == nil && slices.ContainsFunc(dirs, func(dir string) bool {
 		dir, _ = filepath.EvalSymlinks(dir) // a missing directory contains nothing
-		rel, err := filepath.Rel(dir, path)
-		return filepath.IsAbs(dir) && err == nil && filepath.IsLocal(rel)
+		return filepath.IsAbs(dir) && disk.IsInside(dir, path)
 	})
 }
 

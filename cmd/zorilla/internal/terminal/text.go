@@ -7,6 +7,8 @@ import (
 	"strings"
 	"time"
 	"unicode/utf8"
+
+	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 // printable returns r, or a question mark if r is a control character or changes the direction of text.
@@ -80,8 +82,8 @@ func ShortPath(path string) string {
 	if err != nil {
 		return path
 	}
-	rel, err := filepath.Rel(wd, path)
-	if err != nil || !filepath.IsLocal(rel) {
+	rel, ok := disk.RelInside(wd, path)
+	if !ok {
 		return path
 	}
 	return "." + string(filepath.Separator) + rel

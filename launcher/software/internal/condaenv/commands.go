@@ -19,6 +19,7 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/compat/mpi"
 	"github.com/zorilla-grid/zorilla/pilot/executor/install"
 	"github.com/zorilla-grid/zorilla/pilot/host/loginenv"
+	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 // condaFunctions defines the shell functions that stand in for conda, mamba and micromamba on a host.
@@ -56,8 +57,8 @@ func (s *Source) localCalls() (env []string, links []wire.Link) {
 		if c.Activate && localfs.IsFile(functions) && s.o.Getenv("BASH_ENV") == "" {
 			env = append(env, "BASH_ENV="+functions)
 		}
-		path, err := filepath.Rel(s.o.Root, s.prefix)
-		if c.Prefix != "" && err == nil && filepath.IsLocal(path) {
+		path, inProject := disk.RelInside(s.o.Root, s.prefix)
+		if c.Prefix != "" && inProject {
 			links = append(links, wire.Link{Path: filepath.ToSlash(path), Target: s.prefix})
 		}
 	}
