@@ -69,7 +69,7 @@ func (d *queueDriver) drain(ctx context.Context) error {
 	var estimated bool
 	d.call(func(l *queueLoop) {
 		l.estimateSleep()
-		hours, estimated = max(l.coreHours(time.Now()), hubHours), l.queue.Estimated() || d.earlier != nil
+		hours, estimated = max(l.coreHours(time.Now()), hubHours), l.queue.Meter.Estimated() || d.earlier != nil
 	})
 	d.status.change(func(c *record.SiteChanged) { c.Queued, c.Held, c.CoreHours, c.Estimated = 0, 0, hours, estimated })
 

@@ -331,7 +331,7 @@ func (l *queueLoop) publish(now time.Time) {
 		s.Since, s.Start = c.Since.Round(0), c.Start.Round(0)
 		reason := d.status.line(cmp.Or(c.Err, errors.New(c.Reason)))
 		s.Reason, s.Hints = reason.Text(), reason.Hints()
-		s.CoreHours, s.Estimated = coarse(s.CoreHours, hours, coreHoursStep), l.queue.Estimated()
+		s.CoreHours, s.Estimated = coarse(s.CoreHours, hours, coreHoursStep), l.queue.Meter.Estimated()
 
 		isWaiting := c.Up == 0 && (c.Queued+c.Starting > 0 || c.Reason != "")
 		switch {

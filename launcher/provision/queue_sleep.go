@@ -159,7 +159,7 @@ func (d *queueDriver) countSleep(ctx context.Context) (*wire.Grown, error) {
 	var uncounted bool
 	var sleeps int
 	d.call(func(l *queueLoop) {
-		since, uncounted = l.queue.Uncounted()
+		since, uncounted = l.queue.Meter.Uncounted()
 		sleeps = l.sleep.count
 	})
 
@@ -183,7 +183,7 @@ func (d *queueDriver) countSleep(ctx context.Context) (*wire.Grown, error) {
 
 // estimateSleep estimates the core hours of a sleep that the hub has not measured, if there is one.
 func (l *queueLoop) estimateSleep() {
-	if _, uncounted := l.queue.Uncounted(); uncounted {
+	if _, uncounted := l.queue.Meter.Uncounted(); uncounted {
 		l.queue.Estimate(time.Now(), l.walltime())
 	}
 }
@@ -198,7 +198,7 @@ func (d *queueDriver) countLastHours(ctx context.Context) (hubHours float64) {
 	defer cancel()
 
 	var uncounted bool
-	d.call(func(l *queueLoop) { _, uncounted = l.queue.Uncounted() })
+	d.call(func(l *queueLoop) { _, uncounted = l.queue.Meter.Uncounted() })
 	if uncounted {
 		if _, err := d.countSleep(ctx); err != nil {
 			d.log.Info("cannot get the core hours of a sleep from the hub", "error", err)

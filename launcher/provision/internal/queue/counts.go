@@ -131,7 +131,7 @@ func (q *Queue) Idle() []gat.JobID {
 // Spent returns the core time (cores multiplied by time) that pilots have used until now.
 func (q *Queue) Spent(now time.Time) time.Duration {
 	q.account(now)
-	return q.spent
+	return q.Meter.spent
 }
 
 // rate returns the number of cores currently in use.
@@ -147,19 +147,9 @@ func (q *Queue) rate() (cores int) {
 	return cores
 }
 
-// account adds the core time used since the last call. It uses the wall clock, which continues while this
-// machine sleeps. After [Queue.Slept] it leaves the time to [Queue.Count] or [Queue.Estimate].
-func (q *Queue) account(now time.Time) {
-	if !q.uncounted.IsZero() {
-		return
-	}
-
-	now = now.Round(0)
-	if passed := now.Sub(q.spentAt); !q.spentAt.IsZero() && passed > 0 {
-		q.spent += passed * time.Duration(q.rate())
-	}
-	q.spentAt = now
-}
+// account adds the core time used since the last call. After [Queue.Slept] it leaves the time to [Queue.Count] or
+// [Queue.Estimate].
+func (q *Queue) account(now time.Time) { q.Meter.advance(now, q.rate()) }
 
 // ids lists the jobs that match which, in order of submission. It omits jobs that the scheduler has not
 // confirmed, because the caller must not act on those.

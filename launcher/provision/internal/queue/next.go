@@ -166,7 +166,7 @@ func (q *Queue) checkCoreTime(now time.Time, d *Actions, by func(time.Time)) {
 	if q.lim.CoreTime == 0 {
 		return
 	}
-	left := q.lim.CoreTime - q.spent
+	left := q.lim.CoreTime - q.Meter.spent
 	if left <= 0 {
 		q.close(ErrCoreTime)
 		d.Drain, q.drained = !q.drained, true

@@ -46,6 +46,9 @@ type Limits struct {
 
 // A Queue tracks the batch jobs of a site. It is not safe for concurrent use.
 type Queue struct {
+	// Meter counts the core time of the queue's pilots.
+	Meter Meter
+
 	lim   Limits
 	jobs  map[gat.JobID]*job
 	order []*job // jobs in order of submission
@@ -68,14 +71,10 @@ type Queue struct {
 	full   bool      // the application has all the workers it wants
 	fullAt time.Time // when the application got all the workers it wants
 
-	spent   time.Duration // core time used so far
-	spentAt time.Time     // when spent was last updated
 	drained bool
 	offered int // cores of the pilot that connected last
 
-	stale     bool      // the jobs' states date from before a sleep; see [Queue.Slept]
-	uncounted time.Time // start of the period whose core time is not yet in spent; zero if there is none
-	estimated bool      // spent includes an estimate
+	stale bool // the jobs' states date from before a sleep; see [Queue.Slept]
 }
 
 // job is one job of the site's scheduler. It runs one pilot, or several if it spans several nodes.
@@ -187,7 +186,7 @@ func (q *Queue) assignPilots() {
 
 func (q *Queue) newJob(now time.Time, id gat.JobID) *job {
 	j := &job{id: id, pilots: 1, state: gat.Queued, exit: -1, since: now, up: make(map[wire.NodeID]pilot)}
-	j.mayHaveRun = !q.uncounted.IsZero()
+	_, j.mayHaveRun = q.Meter.Uncounted()
 	q.jobs[id] = j
 	q.order = append(q.order, j)
 	return j

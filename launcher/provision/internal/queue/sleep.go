@@ -15,12 +15,12 @@ import (
 // added until [Queue.Count] or [Queue.Estimate] is called.
 func (q *Queue) Slept(since time.Time) {
 	q.stale = true
-	if !q.uncounted.IsZero() {
+	if _, uncounted := q.Meter.Uncounted(); uncounted {
 		return
 	}
 
 	q.account(since)
-	q.uncounted = since.Round(0)
+	q.Meter.openPeriod(since)
 	for _, j := range q.order {
 		j.mayHaveRun = len(j.up) > 0 || !j.state.Final() && !j.cancelled
 	}
@@ -55,15 +55,8 @@ func (q *Queue) Resume(now time.Time) {
 	}
 }
 
-// Uncounted returns the start of the period whose core time is missing from [Queue.Spent], and whether there is
-// such a period.
-func (q *Queue) Uncounted() (since time.Time, ok bool) { return q.uncounted, !q.uncounted.IsZero() }
-
 // Count adds the usage that the site's hub has measured during the uncounted period, which ends now.
-func (q *Queue) Count(now time.Time, u wire.PilotUsage) { q.closePeriod(now, q.CoreTime(u)) }
-
-// maxCoreTime limits the core time, so that a hub cannot make it overflow.
-const maxCoreTime = 1_000_000 * time.Hour
+func (q *Queue) Count(now time.Time, u wire.PilotUsage) { q.Meter.closePeriod(now, q.CoreTime(u)) }
 
 // CoreTime returns the core time that the site charges for a usage.
 func (q *Queue) CoreTime(u wire.PilotUsage) time.Duration {
@@ -78,7 +71,8 @@ func (q *Queue) CoreTime(u wire.PilotUsage) time.Duration {
 // started has run for the whole period, or for the wall time if that is shorter and not 0. The estimate errs on the
 // high side, because it also enforces [Limits.CoreTime].
 func (q *Queue) Estimate(now time.Time, walltime time.Duration) {
-	period := max(0, now.Round(0).Sub(q.uncounted))
+	since, _ := q.Meter.Uncounted()
+	period := max(0, now.Round(0).Sub(since))
 	period = min(period, cmp.Or(walltime, period))
 
 	cores := 0
@@ -86,18 +80,8 @@ func (q *Queue) Estimate(now time.Time, walltime time.Duration) {
 		started := j.joined > 0 || j.state > gat.Held || j.unobserved
 		if j.mayHaveRun && started {
 			cores += j.pilots * cmp.Or(q.lim.Cores, q.offered)
-			q.estimated = true
+			q.Meter.estimated = true
 		}
 	}
-	q.closePeriod(now, period*time.Duration(cores))
+	q.Meter.closePeriod(now, period*time.Duration(cores))
 }
-
-func (q *Queue) closePeriod(now time.Time, used time.Duration) {
-	if !q.uncounted.IsZero() {
-		q.spent = min(q.spent+used, maxCoreTime)
-		q.spentAt, q.uncounted = now.Round(0), time.Time{}
-	}
-}
-
-// Estimated reports whether [Queue.Spent] includes an estimate.
-func (q *Queue) Estimated() bool { return q.estimated }

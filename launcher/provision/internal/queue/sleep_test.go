@@ -35,8 +35,8 @@ func (x *trial) resume(ids []gat.JobID, states ...gat.State) {
 
 func (x *trial) wantSpent(want time.Duration, estimated bool) {
 	x.Helper()
-	if got := x.Spent(x.now); got != want || x.Estimated() != estimated {
-		x.Errorf("spent %v, estimated %v; want %v, %v", got, x.Estimated(), want, estimated)
+	if got := x.Spent(x.now); got != want || x.Meter.Estimated() != estimated {
+		x.Errorf("spent %v, estimated %v; want %v, %v", got, x.Meter.Estimated(), want, estimated)
 	}
 }
 
@@ -117,7 +117,7 @@ func TestHubCountsSleep(t *testing.T) {
 	began := x.pass(time.Minute).now
 	x.sleep(5 * time.Hour)
 	x.sleep(5 * time.Hour)
-	if since, ok := x.Uncounted(); !ok || !since.Equal(began) {
+	if since, ok := x.Meter.Uncounted(); !ok || !since.Equal(began) {
 		t.Errorf("Uncounted() = %v, %v; want the start of the first sleep", since, ok)
 	}
 
