@@ -16,7 +16,9 @@ type (
 	Config = frontend.Config
 	// A Spec describes a job. Only its Command is required.
 	Spec = workload.Spec
-	// WorkerOptions is the part of a Spec that concerns each worker: environment, limits and result files.
+	// Resources is the part of a Spec or a Size that says what each worker needs: cores, GPUs, memory, disk and time.
+	Resources = sites.Resources
+	// WorkerOptions is the part of a Spec that concerns each worker: environment, sandbox and result files.
 	WorkerOptions = wire.WorkerOptions
 	// JobOptions is the part of a Spec that concerns the job as a whole: its network, and lost workers.
 	JobOptions = workload.JobOptions

@@ -106,10 +106,10 @@ type Demand interface {
 	Unpaid(site string) (demand budget.Demand, unfit []wire.JobID)
 }
 
-// A Workload summarizes the jobs that pilots are needed for.
+// A Workload summarizes all the jobs that pilots are needed for. Its fields are minima and maxima over those jobs.
 type Workload struct {
 	Jobs     int           // the number of jobs
-	Cores    int           // the cores of the smallest worker; 0 means one slot
+	MinCores int           // the cores of the smallest worker; 0 means one slot
 	Walltime time.Duration // how long the longest worker needs a pilot; 0 means unknown
 
 	// SoftWalltime allows a pilot's batch job to request less than Walltime if the queue's time limit is

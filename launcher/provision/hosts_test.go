@@ -401,7 +401,7 @@ func TestHostsBehindTheLogin(t *testing.T) {
 		nodes := w.behind(site, head, "a", "b", "down")
 		nodes[1].Cores = 8
 		nodes[2].Fault(gat.OpLogIn, -1, gatmem.Fail(gat.Denied, "no"))
-		w.workload.Cores = 2
+		w.workload.MinCores = 2
 		w.start(site)
 		pass(time.Second)
 		w.want("lab", record.SiteUp, 2)

@@ -74,9 +74,9 @@ func compareOrigins(t *testing.T, url string, settings ...string) {
 		cmpopts.IgnoreUnexported(sites.Site{}),
 	}
 	for _, needs := range []sites.Needs{
-		{Size: sites.Size{Workers: 1}},
-		{Size: sites.Size{Workers: 20, Cores: 2, Memory: 1 << 30, Disk: 1 << 30}, Elastic: true},
-		{Size: sites.Size{Workers: 2, GPUs: 1}},
+		{Workers: 1},
+		{Workers: 20, Resources: sites.Resources{Cores: 2, Memory: 1 << 30, Disk: 1 << 30}, Elastic: true},
+		{Workers: 2, Resources: sites.Resources{GPUs: 1}},
 	} {
 		want := submissionAt(typed, needs)
 		r := want.Request

@@ -68,7 +68,7 @@ func choiceFor(site *sites.Site) *queueChoice {
 		{Name: "day", MaxWalltime: 24 * time.Hour, Usable: true, General: true},
 	}}
 	request := site.Request()
-	return newQueueChoice(&request, info, pilotResources(&request), sites.Needs{Size: sites.Size{Workers: 1}}, false)
+	return newQueueChoice(&request, info, pilotResources(&request), sites.Needs{Workers: 1}, false)
 }
 
 func TestChosenAndLongestQueue(t *testing.T) {
@@ -100,12 +100,12 @@ func TestPilotsForRemainingTasks(t *testing.T) {
 		needs sites.Needs
 		want  int
 	}{
-		{"first run", sites.Site{Pilots: 10, Cores: 4}, sites.Needs{Size: sites.Size{Workers: 1}}, 10},
-		{"rerun", sites.Site{Pilots: 10, Cores: 4}, sites.Needs{Size: sites.Size{Workers: 5}, Remaining: 5}, 2},
-		{"large tasks", sites.Site{Pilots: 10, Cores: 4}, sites.Needs{Size: sites.Size{Workers: 5, Cores: 3}, Remaining: 5}, 5},
-		{"GPU tasks", sites.Site{Pilots: 10, Cores: 4}, sites.Needs{Size: sites.Size{Workers: 5, GPUs: 1}, Remaining: 5}, 5},
-		{"many tasks", sites.Site{Pilots: 10, Cores: 4}, sites.Needs{Size: sites.Size{Workers: 99}, Remaining: 99}, 10},
-		{"take-over", sites.Site{}, sites.Needs{Size: sites.Size{Workers: 40}, Remaining: 1}, 1},
+		{"first run", sites.Site{Pilots: 10, Cores: 4}, sites.Needs{Workers: 1}, 10},
+		{"rerun", sites.Site{Pilots: 10, Cores: 4}, sites.Needs{Workers: 5, Remaining: 5}, 2},
+		{"large tasks", sites.Site{Pilots: 10, Cores: 4}, sites.Needs{Workers: 5, Resources: sites.Resources{Cores: 3}, Remaining: 5}, 5},
+		{"GPU tasks", sites.Site{Pilots: 10, Cores: 4}, sites.Needs{Workers: 5, Resources: sites.Resources{GPUs: 1}, Remaining: 5}, 5},
+		{"many tasks", sites.Site{Pilots: 10, Cores: 4}, sites.Needs{Workers: 99, Remaining: 99}, 10},
+		{"take-over", sites.Site{}, sites.Needs{Workers: 40, Remaining: 1}, 1},
 	}
 	for _, tt := range tests {
 		r := tt.site.Request()

@@ -11,7 +11,7 @@ import (
 )
 
 func TestPilotsFitTheQueue(t *testing.T) {
-	sweep := sites.Needs{Size: sites.Size{Workers: 1000}, Elastic: true}
+	sweep := sites.Needs{Workers: 1000, Elastic: true}
 	withGPU, withMemory, short := sweep, sweep, sweep
 	withGPU.GPUs, withMemory.Memory, short.Workers = 1, 20<<30, 12
 	small := gat.QueueState{Nodes: 2, Slots: 4, NodeCores: 2}

@@ -361,7 +361,7 @@ func TestCoreHoursEndThePilots(t *testing.T) {
 
 func TestRequestFitsTheQueue(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
-		w.cfg.Needs = sites.Needs{Size: sites.Size{Workers: 16, Memory: 1 << 30, Disk: 1 << 30}}
+		w.cfg.Needs = sites.Needs{Workers: 16, Resources: sites.Resources{Memory: 1 << 30, Disk: 1 << 30}}
 		w.workload = provision.Workload{Jobs: 1, Walltime: 4 * time.Hour, SoftWalltime: true}
 		site, q := w.queueSite("das", 0)
 		site.Cores = 0
@@ -399,7 +399,7 @@ func TestQueueWorkerLimit(t *testing.T) {
 				site, q := w.queueSite("das", 3)
 				site.Slots, site.Cores = c.slots, c.cores
 				if c.slots == 0 {
-					w.workload.Cores = 2
+					w.workload.MinCores = 2
 				}
 				for _, cores := range c.nodeCores {
 					q.info.Queues = append(q.info.Queues, gat.QueueState{NodeCores: cores})
@@ -518,7 +518,7 @@ func TestPlanAgreesWithRun(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			inWorld(t, func(t *testing.T, w *world) {
-				w.cfg.Needs, w.workload.Walltime = sites.Needs{Size: sites.Size{Workers: 20}}, time.Hour
+				w.cfg.Needs, w.workload.Walltime = sites.Needs{Workers: 20}, time.Hour
 				site, q := w.queueSite("das", 3)
 				change(site)
 				if site.UsesPublicHub {
@@ -555,18 +555,18 @@ func outline(spec gat.JobSpec) []any {
 
 func TestResizeReplacesSmallPilots(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
-		w.cfg.Needs = sites.Needs{Size: sites.Size{Workers: 2, Memory: 1 << 30}, Elastic: true}
+		w.cfg.Needs = sites.Needs{Workers: 2, Resources: sites.Resources{Memory: 1 << 30}, Elastic: true}
 		site, q := w.queueSite("das", 0)
 		site.Cores = 0
 		w.start(site)
 		pass(time.Second)
 		q.start(0)
 
-		w.p.Resize(sites.Needs{Size: sites.Size{Workers: 2, Memory: 2 << 30}, Elastic: true})
+		w.p.Resize(sites.Needs{Workers: 2, Resources: sites.Resources{Memory: 2 << 30}, Elastic: true})
 		pass(time.Second)
 		q.wantSubmissions(1) // one worker still fits
 
-		w.p.Resize(sites.Needs{Size: sites.Size{Workers: 1, Memory: 4 << 30}, Elastic: true})
+		w.p.Resize(sites.Needs{Workers: 1, Resources: sites.Resources{Memory: 4 << 30}, Elastic: true})
 		if !w.p.Site("das").MayGrow() {
 			t.Error("MayGrow() = false, so the job would end before its pilot arrives")
 		}

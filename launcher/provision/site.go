@@ -150,7 +150,7 @@ func (s *Site) PilotUp(p wire.Peer) {
 	if p.Offer.Slots == 0 {
 		return // the pilot has joined only to report why it cannot work
 	}
-	s.status.note(freeText(s.Name(), p.Offer, s.deps.Demand.Workload().Cores, s.runsTasks()))
+	s.status.note(freeText(s.Name(), p.Offer, s.deps.Demand.Workload().MinCores, s.runsTasks()))
 	s.driver.pilotUp(p)
 }
 

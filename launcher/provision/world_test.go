@@ -166,7 +166,7 @@ func (w *world) start(list ...*sites.Site) {
 		Binaries: binaries{w.binary},
 		Rerouted: func(wire.NodeID) {},
 		Login:    login,
-		Cloud:    &cloud.Account{Job: sites.Needs{Size: sites.Size{Workers: 1}, Min: 1}},
+		Cloud:    &cloud.Account{Job: sites.Needs{Workers: 1, Min: 1}},
 		Log:      slog.New(slog.DiscardHandler),
 		Events:   w.emitter,
 		Run:      w.run,

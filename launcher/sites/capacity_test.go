@@ -33,24 +33,24 @@ func TestCapacity(t *testing.T) {
 		all   bool
 		fails bool
 	}{
-		{"fits", sites.Needs{Size: sites.Size{Workers: 8}}, []*sites.Site{declared}, 8, true, false},
-		{"too many", sites.Needs{Size: sites.Size{Workers: 9}}, []*sites.Site{declared}, 8, true, true},
-		{"min is enough", sites.Needs{Size: sites.Size{Workers: 9}, Min: 8}, []*sites.Site{declared}, 8, true, false},
-		{"site of unknown size", sites.Needs{Size: sites.Size{Workers: 900}}, []*sites.Site{declared, asked}, 8, false, false},
-		{"two slots each", sites.Needs{Size: sites.Size{Workers: 5, Cores: 3}}, []*sites.Site{declared}, 4, true, true},
-		{"memory of three slots", sites.Needs{Size: sites.Size{Workers: 1, Memory: 9e9}}, []*sites.Site{declared}, 2, true, false},
-		{"too many cores", sites.Needs{Size: sites.Size{Workers: 1, Cores: 9}}, []*sites.Site{declared}, 0, true, true},
-		{"too much memory", sites.Needs{Size: sites.Size{Workers: 1, Memory: 17e9}}, []*sites.Site{declared}, 0, true, true},
-		{"too long", sites.Needs{Size: sites.Size{Workers: 1, Walltime: 2 * time.Hour}}, []*sites.Site{declared}, 0, true, true},
-		{"gpus", sites.Needs{Size: sites.Size{Workers: 1, GPUs: 1}}, []*sites.Site{asked}, 0, false, false},
-		{"number of GPUs unknown", sites.Needs{Size: sites.Size{Workers: 1, GPUs: 1}}, []*sites.Site{declared}, 0, false, false},
-		{"a GPU each", sites.Needs{Size: sites.Size{Workers: 9, GPUs: 1}}, []*sites.Site{gpus}, 8, true, true},
-		{"two GPUs each", sites.Needs{Size: sites.Size{Workers: 4, GPUs: 2}}, []*sites.Site{gpus}, 4, true, false},
-		{"too many GPUs", sites.Needs{Size: sites.Size{Workers: 1, GPUs: 5}}, []*sites.Site{gpus}, 0, true, true},
-		{"more cores than GPUs", sites.Needs{Size: sites.Size{Workers: 9, GPUs: 1, Cores: 6}}, []*sites.Site{gpus}, 4, true, true},
-		{"no GPUs requested", sites.Needs{Size: sites.Size{Workers: 1, GPUs: 1}}, []*sites.Site{queue}, 0, true, true},
-		{"pilots times cores", sites.Needs{Size: sites.Size{Workers: 640}}, []*sites.Site{queue}, 640, true, false},
-		{"size chosen by the queue", sites.Needs{Size: sites.Size{Workers: 640}}, []*sites.Site{granted}, 0, false, false},
+		{"fits", sites.Needs{Workers: 8}, []*sites.Site{declared}, 8, true, false},
+		{"too many", sites.Needs{Workers: 9}, []*sites.Site{declared}, 8, true, true},
+		{"min is enough", sites.Needs{Workers: 9, Min: 8}, []*sites.Site{declared}, 8, true, false},
+		{"site of unknown size", sites.Needs{Workers: 900}, []*sites.Site{declared, asked}, 8, false, false},
+		{"two slots each", sites.Needs{Workers: 5, Resources: sites.Resources{Cores: 3}}, []*sites.Site{declared}, 4, true, true},
+		{"memory of three slots", sites.Needs{Workers: 1, Resources: sites.Resources{Memory: 9e9}}, []*sites.Site{declared}, 2, true, false},
+		{"too many cores", sites.Needs{Workers: 1, Resources: sites.Resources{Cores: 9}}, []*sites.Site{declared}, 0, true, true},
+		{"too much memory", sites.Needs{Workers: 1, Resources: sites.Resources{Memory: 17e9}}, []*sites.Site{declared}, 0, true, true},
+		{"too long", sites.Needs{Workers: 1, Resources: sites.Resources{Walltime: 2 * time.Hour}}, []*sites.Site{declared}, 0, true, true},
+		{"gpus", sites.Needs{Workers: 1, Resources: sites.Resources{GPUs: 1}}, []*sites.Site{asked}, 0, false, false},
+		{"number of GPUs unknown", sites.Needs{Workers: 1, Resources: sites.Resources{GPUs: 1}}, []*sites.Site{declared}, 0, false, false},
+		{"a GPU each", sites.Needs{Workers: 9, Resources: sites.Resources{GPUs: 1}}, []*sites.Site{gpus}, 8, true, true},
+		{"two GPUs each", sites.Needs{Workers: 4, Resources: sites.Resources{GPUs: 2}}, []*sites.Site{gpus}, 4, true, false},
+		{"too many GPUs", sites.Needs{Workers: 1, Resources: sites.Resources{GPUs: 5}}, []*sites.Site{gpus}, 0, true, true},
+		{"more cores than GPUs", sites.Needs{Workers: 9, Resources: sites.Resources{GPUs: 1, Cores: 6}}, []*sites.Site{gpus}, 4, true, true},
+		{"no GPUs requested", sites.Needs{Workers: 1, Resources: sites.Resources{GPUs: 1}}, []*sites.Site{queue}, 0, true, true},
+		{"pilots times cores", sites.Needs{Workers: 640}, []*sites.Site{queue}, 640, true, false},
+		{"size chosen by the queue", sites.Needs{Workers: 640}, []*sites.Site{granted}, 0, false, false},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			c := sites.CapacityOf(tt.job, requests(tt.sites...))
@@ -69,7 +69,7 @@ func TestCapacity(t *testing.T) {
 }
 
 func TestCapacityTable(t *testing.T) {
-	c := sites.CapacityOf(sites.Needs{Size: sites.Size{Workers: 1, Cores: 3}}, requests([]*sites.Site{
+	c := sites.CapacityOf(sites.Needs{Workers: 1, Resources: sites.Resources{Cores: 3}}, requests([]*sites.Site{
 		{Name: "das", Pilots: 2, Slots: 4, Cores: 8}, {Name: "lab"},
 		{Name: "big", Pilots: 40, Kind: gat.Kind{Queue: "sge"}},
 	}...))

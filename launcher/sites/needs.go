@@ -7,22 +7,29 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// Size is a number of workers, and the resources of each.
-type Size struct {
-	Workers  int           `json:"workers,omitempty"`
+// Resources are what each worker needs. A request for a job, the resolved job and the size of a session all embed this
+// struct.
+type Resources struct {
 	Cores    int           `json:"cores,omitempty"` // 0 means one slot
 	GPUs     int           `json:"gpus,omitempty"`
-	PerGPU   int           `json:"per_gpu,omitempty"`   // the workers that share one GPU; 0 means 1
-	GPUModel string        `json:"gpu_model,omitempty"` // empty means any
-	Memory   int64         `json:"memory,omitempty"`    // in bytes; 0 means the memory that comes with a slot
+	PerGPU   int           `json:"per_gpu,omitempty"`   // for a fraction of a GPU: the workers that share it, with GPUs set to 1
+	GPUModel string        `json:"gpu_model,omitempty"` // such as "a100"; empty means any
+	Memory   int64         `json:"memory,omitempty"`    // in bytes; 0 means the memory that comes with the worker's slots
 	Disk     int64         `json:"disk,omitempty"`      // bytes of scratch space
-	Walltime time.Duration `json:"walltime,omitempty"`  // 0 means that the time is not known
+	Walltime time.Duration `json:"walltime,omitempty"`  // how long a worker may run; 0 means that no limit is set
+}
+
+// Size is a number of workers, and the resources of each.
+type Size struct {
+	Workers int `json:"workers,omitempty"`
+	Resources
 }
 
 // Needs describes a job to the code that sizes pilots and counts the workers that fit on them.
 type Needs struct {
-	Size
+	Resources
 
+	Workers int
 	Min     int  // the minimum number of workers for the job to start; 0 means Workers
 	Elastic bool // the job can also run with fewer workers, as a sweep can
 	Whole   bool // a worker can restart only together with all others
@@ -43,8 +50,7 @@ type Needs struct {
 
 // SessionNeeds returns the needs of a session whose jobs are not known in advance.
 func SessionNeeds(size Size) Needs {
-	size.Workers = max(size.Workers, 1)
-	return Needs{Size: size, Min: 1}
+	return Needs{Resources: size.Resources, Workers: max(size.Workers, 1), Min: 1}
 }
 
 // PerWorker returns the resources that one worker takes from a pilot.

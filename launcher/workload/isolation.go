@@ -25,6 +25,7 @@ func (j *Job) Isolation(site string) isolation.Job {
 		Channel:       j.Channel != "",
 		Once:          j.Once,
 		GPUs:          uint32(j.GPUs),
+		Memory:        j.Memory,
 	}
 	if j.Script != nil {
 		p.Script = &j.Script.Script

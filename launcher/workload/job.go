@@ -22,6 +22,8 @@ type Job struct {
 	// WorkerOptions are passed to the executor unchanged.
 	wire.WorkerOptions
 	JobOptions
+	// Resources include those of a job script, and the defaults of the session.
+	sites.Resources
 
 	// Request is the request that the job was resolved from. It is saved with the run.
 	Request Request
@@ -60,13 +62,8 @@ type Job struct {
 	// Resume takes over the earlier run, whose launcher was killed, instead of starting a new run.
 	Resume bool
 
-	Workers int   // at least 1; in a sweep, 0 means as many as there are slots
-	Min     int   // workers needed to start; 0 means Workers
-	Cores   int   // per worker; 0 means one slot
-	GPUs    int   // per worker
-	Disk    int64 // bytes of scratch space per worker
-
-	GPUModel string // the model of the GPUs; empty means any
+	Workers int // at least 1; in a sweep, 0 means as many as there are slots
+	Min     int // workers needed to start; 0 means Workers
 
 	// Sites restricts the job to these sites of its session. Empty means all sites.
 	Sites []string
@@ -136,23 +133,14 @@ type Job struct {
 
 // Needs returns the description of the job from which the size of its pilots is chosen.
 func (j *Job) Needs() sites.Needs {
-	size := sites.Size{
-		Workers:  j.Workers,
-		Cores:    j.Cores,
-		GPUs:     j.GPUs,
-		PerGPU:   j.PerGPU,
-		GPUModel: j.GPUModel,
-		Memory:   j.Memory,
-		Disk:     j.Disk,
-		Walltime: j.Walltime,
-	}
 	return sites.Needs{
-		Size:    size,
-		Min:     j.Min,
-		Elastic: j.Sweep != nil,
-		Whole:   j.Once != nil,
-		MPI:     j.Once != nil && j.Script == nil,
-		Script:  j.Script,
+		Resources: j.Resources,
+		Workers:   j.Workers,
+		Min:       j.Min,
+		Elastic:   j.Sweep != nil,
+		Whole:     j.Once != nil,
+		MPI:       j.Once != nil && j.Script == nil,
+		Script:    j.Script,
 	}
 }
 

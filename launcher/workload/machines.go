@@ -91,7 +91,7 @@ func (m *Machines) Check() error {
 	if err := CheckListen(m.Listen); err != nil {
 		return err
 	}
-	return cmp.Or(CheckWorkers(cmp.Or(m.Size.Workers, 1)), CheckCores(cmp.Or(m.Size.Cores, 1)), gpusOf(m.Size).check())
+	return cmp.Or(CheckWorkers(cmp.Or(m.Size.Workers, 1)), CheckCores(cmp.Or(m.Size.Cores, 1)), gpusOf(m.Size.Resources).check())
 }
 
 // CheckListen returns an error if address is not valid for [Settings].Listen.

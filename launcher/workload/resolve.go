@@ -175,6 +175,7 @@ func (r *resolver) begin() error {
 	spec.Binds = splitBinds(spec.Binds)
 
 	r.job = &Job{
+		Resources:     spec.Resources,
 		WorkerOptions: spec.WorkerOptions,
 		JobOptions:    spec.JobOptions,
 		Umask:         spec.Umask,
@@ -182,10 +183,6 @@ func (r *resolver) begin() error {
 		Runtime:       spec.Runtime,
 		Workers:       cmp.Or(spec.Workers, 1),
 		Min:           spec.Min,
-		Cores:         spec.Cores,
-		GPUs:          count(spec.GPUs),
-		GPUModel:      spec.GPUModel,
-		Disk:          spec.Disk,
 		Retries:       count(spec.Retries),
 		Inputs:        slices.Clone(spec.Inputs),
 		Stdin:         spec.Stdin,
@@ -193,6 +190,7 @@ func (r *resolver) begin() error {
 		Out:           spec.Out,
 		Sites:         r.target.Sites,
 	}
+	r.job.GPUs = count(spec.GPUs)
 	r.job.ReversePorts = slices.Compact(slices.Sorted(slices.Values(spec.ReversePorts)))
 	if spec.Dir != "" {
 		dir, err := filepath.Abs(spec.Dir)
@@ -275,7 +273,7 @@ func (r *resolver) checkNumbers() error {
 	if j.Sweep == nil {
 		errs = append(errs, CheckWorkers(j.Workers))
 	}
-	errs = append(errs, CheckCores(cmp.Or(j.Cores, 1)), GPURequest{j.GPUs, j.PerGPU, j.GPUModel}.check())
+	errs = append(errs, CheckCores(cmp.Or(j.Cores, 1)), gpusOf(j.Resources).check())
 	errs = append(errs, checkGPUModel(j.GPUModel, &r.spec, &r.target), checkMemoryRange(j))
 	if j.Min != 0 {
 		errs = append(errs, CheckMin(j.Min, j.Workers))
@@ -366,7 +364,7 @@ func (r *resolver) adoptSessionSize() {
 	}
 	if j.Script == nil && r.spec.GPUs == 0 && target.Size.GPUs > 0 {
 		j.GPUs, j.PerGPU = target.Size.GPUs, target.Size.PerGPU
-		remark += fmt.Sprintf(", with its --gpus %v", gpusOf(target.Size))
+		remark += fmt.Sprintf(", with its --gpus %v", gpusOf(target.Size.Resources))
 	}
 
 	if target.Session != "" && !j.Unlisted {

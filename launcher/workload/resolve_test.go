@@ -75,10 +75,7 @@ func TestResolveUsesEveryField(t *testing.T) {
 		Workers:     3,
 		Min:         1,
 		Once:        true,
-		Cores:       2,
-		GPUs:        1,
-		GPUModel:    "a100",
-		Disk:        1,
+		Resources:   sites.Resources{Cores: 2, GPUs: 1, GPUModel: "a100", Disk: 1},
 		Array:       []string{"3"},
 		Each:        []string{"@list"},
 		Grid:        []string{"x=1"},
@@ -111,7 +108,7 @@ func TestResolveUsesEveryField(t *testing.T) {
 	for _, field := range reflect.VisibleFields(reflect.TypeOf(samples)) {
 		base := workload.FullSpec{Spec: workload.Spec{Dir: dir, Command: []string{"true"}, Workers: 2}}
 		if len(field.Index) > 2 {
-			continue // a field of WorkerOptions or JobOptions, which are copied whole
+			continue // a field of Resources, WorkerOptions or JobOptions, which are copied whole
 		}
 		switch field.Name {
 		case "Spec": // its fields follow
@@ -121,9 +118,7 @@ func TestResolveUsesEveryField(t *testing.T) {
 		case "ScriptImage": // see TestScriptImageIsNotTheUsers
 			continue
 		case "WorkerOptions":
-			base.Image = samples.Image
-		case "GPUModel":
-			base.GPUs = 1
+			base.Image, base.Memory = samples.Image, samples.MaxMemory
 		case "Array", "Each", "Grid":
 			base.Workers = 0
 		case "Verify":
@@ -157,7 +152,7 @@ func TestRequestIsExact(t *testing.T) {
 	}
 }
 
-// The first run, a rerun and a takeover have the same worker options, including any field added later.
+// The first run, a rerun and a takeover have the same resources and worker options, including any field added later.
 // They also have the same tasks, even if the files that a glob matched have been deleted.
 func TestRerunAndTakeOverLoseNothing(t *testing.T) {
 	dir, state := newProject(t), t.TempDir()
@@ -165,6 +160,7 @@ func TestRerunAndTakeOverLoseNothing(t *testing.T) {
 		Dir:           dir,
 		Command:       []string{"./app.sh"},
 		Each:          []string{"data/*.csv"},
+		Resources:     controltest.Filled[sites.Resources]("a100"),
 		WorkerOptions: controltest.Filled[wire.WorkerOptions]("A=b"),
 	}}
 	spec.View.JSON = true
@@ -185,7 +181,7 @@ func TestRerunAndTakeOverLoseNothing(t *testing.T) {
 		t.Fatal(err)
 	}
 	for name, job := range map[string]*workload.Job{"first run": first, "rerun": rerun, "take-over": &takenOver} {
-		if d := cmp.Diff(spec.WorkerOptions, job.WorkerOptions); d != "" {
+		if d := cmp.Diff(spec.WorkerOptions, job.WorkerOptions) + cmp.Diff(spec.Resources, job.Resources); d != "" {
 			t.Errorf("%s: options of the workers (-want +got):\n%s", name, d)
 		}
 		if d := cmp.Diff(workload.Request{Spec: spec, Machines: target.Machines}, job.Request); d != "" {
@@ -230,8 +226,8 @@ func TestDefaults(t *testing.T) {
 		{"job.slurm", workload.None, 0, 0},
 		{"job.slurm", 3, 3, 3},
 	} {
-		spec := workload.Spec{Dir: dir, Command: []string{tt.program}, GPUs: tt.given, Retries: tt.given}
-		job := resolve(t, spec, workload.Target{Size: sites.Size{GPUs: 4}})
+		spec := workload.Spec{Dir: dir, Command: []string{tt.program}, Resources: sites.Resources{GPUs: tt.given}, Retries: tt.given}
+		job := resolve(t, spec, workload.Target{Size: sites.Size{Resources: sites.Resources{GPUs: 4}}})
 		if job.GPUs != tt.wantGPUs || job.Retries != tt.wantRetries {
 			t.Errorf("%+v: got %d GPUs and %d retries", tt, job.GPUs, job.Retries)
 		}

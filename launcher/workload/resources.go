@@ -65,12 +65,12 @@ func checkMemoryRange(j *Job) error {
 // A GPURequest is the value of --gpus.
 type GPURequest struct {
 	Count  int    // the devices that a worker sees
-	PerGPU int    // see [wire.WorkerOptions.PerGPU]
+	PerGPU int    // see [sites.Resources.PerGPU]
 	Model  string // empty means any
 }
 
 // gpusOf returns the GPUs of each worker.
-func gpusOf(size sites.Size) GPURequest { return GPURequest{size.GPUs, size.PerGPU, size.GPUModel} }
+func gpusOf(r sites.Resources) GPURequest { return GPURequest{r.GPUs, r.PerGPU, r.GPUModel} }
 
 // The parts of the value of --gpus.
 var (

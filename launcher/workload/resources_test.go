@@ -49,9 +49,9 @@ func TestParseGPUs(t *testing.T) {
 }
 
 func TestGPUModelNeedsItsOwnPilots(t *testing.T) {
-	spec := workload.Spec{Dir: t.TempDir(), Command: []string{"true"}, GPUs: 1, GPUModel: "a100"}
+	spec := workload.Spec{Dir: t.TempDir(), Command: []string{"true"}, Resources: sites.Resources{GPUs: 1, GPUModel: "a100"}}
 	for model, ok := range map[string]bool{"": false, "v100": false, "A100": true} {
-		_, err := workload.Resolve(workload.FullSpec{Spec: spec}, workload.Target{Running: true, Size: sites.Size{GPUs: 1, GPUModel: model}})
+		_, err := workload.Resolve(workload.FullSpec{Spec: spec}, workload.Target{Running: true, Size: sites.Size{Resources: sites.Resources{GPUs: 1, GPUModel: model}}})
 		if (err == nil) != ok {
 			t.Errorf("in a session with the model %q: error %v, want success: %v", model, err, ok)
 		}

@@ -23,6 +23,9 @@ type Spec struct {
 	// Runtime is "command", "native" or "jvm". If it is empty or "auto", it is detected.
 	Runtime string `json:"runtime,omitempty"`
 
+	// Resources are those of each worker. A zero field means what the job script asks for. Zero Cores and GPUs
+	// otherwise mean what the session asks for, and [None] for GPUs means no GPU.
+	sites.Resources
 	// WorkerOptions are passed to the executor of each worker. In a Spec, an entry of Env may also be only
 	// a name, which stands for the value of that variable in this process.
 	wire.WorkerOptions
@@ -36,17 +39,6 @@ type Spec struct {
 	// Once runs the command only in worker 0. The command, for example mpirun, starts the processes in the
 	// other workers itself.
 	Once bool `json:"once,omitempty"`
-
-	// Cores is the number of cores of each worker. Zero means what the job script or the session
-	// asks for, else one slot.
-	Cores int `json:"cores,omitempty"`
-	// GPUs is the number of GPUs of each worker. Zero means what the job script or the session
-	// asks for. [None] means no GPU.
-	GPUs int `json:"gpus,omitempty"`
-	// GPUModel restricts the GPUs to one model, such as "a100". For a fraction of a GPU, set GPUs to 1, and PerGPU.
-	GPUModel string `json:"gpu_model,omitempty"`
-	// Disk is the scratch space of each worker, in bytes.
-	Disk int64 `json:"disk,omitempty"`
 
 	// Array, Each and Grid make the job a sweep. They take the values of the flags of these
 	// names, such as "1-100", "data/*.csv" and "lr=0.1,0.01".

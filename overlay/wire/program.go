@@ -84,6 +84,12 @@ type Program struct {
 	Locale string `cbor:"82,keyasint,omitempty"`
 	// Cores is the number of cores that the user has requested for each worker. Zero means one slot.
 	Cores uint32 `cbor:"83,keyasint,omitempty"`
+	// PerGPU is the number of workers that share one GPU, if each has a fraction of one. Otherwise it is zero.
+	PerGPU int `cbor:"121,keyasint,omitempty"`
+	// Memory is how many bytes a worker may use. Zero means the share of its slots.
+	Memory int64 `cbor:"10,keyasint,omitempty"`
+	// Walltime is how long a worker may run. Zero means no limit.
+	Walltime time.Duration `cbor:"15,keyasint,omitempty"`
 
 	// Script is set when the program is a job script.
 	Script *Script `cbor:"21,keyasint,omitempty"`
@@ -146,6 +152,17 @@ func (p *Program) Validate() error {
 	if len(p.Holders) > MaxHolders {
 		return invalidf("too many nodes listed as sources of the job's files: %d", len(p.Holders))
 	}
+
+	if p.Memory < 0 || p.Memory > MaxBytes {
+		return invalidf("memory limit of %d bytes is out of range", p.Memory)
+	}
+	invalidRange := p.Memory == 0 || p.MaxMemory < p.Memory || p.MaxMemory > MaxBytes
+	if p.MaxMemory != 0 && invalidRange {
+		return invalidf("memory range from %d to %d bytes is invalid", p.Memory, p.MaxMemory)
+	}
+	if p.PerGPU < 0 || p.PerGPU > MaxPerGPU {
+		return invalidf("number of workers on a GPU is out of range: %d", p.PerGPU)
+	}
 	if p.GPUs > MaxCores {
 		return invalidf("too many GPUs: %d", p.GPUs)
 	}
@@ -171,6 +188,7 @@ func (p *Program) Validate() error {
 		checkText("standard input", p.Stdin, MaxPath),
 		checkText("locale", p.Locale, MaxName),
 		checkText("runtime", p.Runtime, 64),
+		checkTime("wall time", p.Walltime),
 		checkTime("grace period", p.KillGrace))
 }
 

@@ -17,7 +17,7 @@ import (
 
 // protocolDigests has the digest of the messages for each value of [wire.Protocol].
 var protocolDigests = map[int]string{
-	1: "9f6f0ccef5cf4402a9a202390d39bbca",
+	1: "d3eb752a021463db1d71a4f757194f43",
 }
 
 // messagePackages lists the packages that declare messages between nodes.

@@ -42,7 +42,7 @@ var (
 	advert = wire.Advert{Job: jobID, Epoch: 1, Seq: 3, Primary: id(1), Order: 9, Open: 40,
 		Needs: wire.Requirements{Cores: 2, Memory: 4 << 30, Disk: 1 << 30, GPUs: 1, Platforms: []string{"linux/amd64", "linux/arm64"}, Runtime: "jvm", Walltime: 2 * time.Hour, Exclusive: true},
 		Lease: 10 * time.Minute, Hubs: []wire.NodeID{id(2)}, To: []wire.Ask{{Node: id(4), Workers: 12}, {Node: id(5), Workers: 1}}, Hops: 3, Author: &author, Mandate: &mandate, Place: 1}
-	program = wire.Program{Argv: []string{"app.jar", "-x", "é"}, WorkerOptions: wire.WorkerOptions{Env: []string{"A=b", "C="}, JVM: []string{"-Xss1m"}, Outputs: []string{"*.csv"}, Memory: 1 << 30, Walltime: 3 * time.Hour}, Runtime: "jvm", Java: 17,
+	program = wire.Program{Argv: []string{"app.jar", "-x", "é"}, WorkerOptions: wire.WorkerOptions{Env: []string{"A=b", "C="}, JVM: []string{"-Xss1m"}, Outputs: []string{"*.csv"}}, Memory: 1 << 30, Walltime: 3 * time.Hour, Runtime: "jvm", Java: 17,
 		Root: digest, Holders: []wire.NodeID{id(2), id(1)}, Stdin: "in/data", KillGrace: 5 * time.Second, GPUs: 2, Times: wire.Digest{4, 5}, ArgumentsFile: "words", Table: "tasks", Packages: []wire.Layer{{Name: digest, Sites: []string{"a"}, Except: true, Env: []string{"A=b"}, Links: []wire.Link{{Path: "a", Target: "/b"}}, Needs: &needs}}, Script: &script}
 	script = wire.Script{Scheduler: wire.Slurm, Name: "sim", Path: "sim.sh", SubmitHost: "laptop", Cores: 8, Processes: 4, PerHost: true, ProcessCores: 2, ProcessGPUs: 1, MemoryPerCore: 1 << 30,
 		Exclusive: true, Stdout: "%j.out", Stderr: "%j.err", Join: true, Append: true, Dir: "run", Warning: wire.Warning{Signal: "USR1", Before: time.Minute, Shell: true},

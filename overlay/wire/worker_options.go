@@ -2,7 +2,6 @@ package wire
 
 import (
 	"strings"
-	"time"
 )
 
 // WorkerOptions are the settings of a job that concern each of its workers. The launcher's job
@@ -16,14 +15,8 @@ type WorkerOptions struct {
 	// JVM lists options for the java command.
 	JVM []string `cbor:"5,keyasint,omitempty" json:"jvm,omitempty"`
 
-	// Memory is how many bytes a worker may use. Zero means the share of its slots.
-	Memory int64 `cbor:"10,keyasint,omitempty" json:"memory,omitempty"`
-	// MaxMemory is the upper bound of a range of memory, or zero. See [Exit.Deferred].
+	// MaxMemory is the upper bound of a range that starts at the worker's memory, or zero. See [Exit.Deferred].
 	MaxMemory int64 `cbor:"120,keyasint,omitempty" json:"max_memory,omitempty"`
-	// PerGPU is the number of workers that share one GPU, if each has a fraction of one. Otherwise it is zero.
-	PerGPU int `cbor:"121,keyasint,omitempty" json:"per_gpu,omitempty"`
-	// Walltime is how long a worker may run. Zero means no limit.
-	Walltime time.Duration `cbor:"15,keyasint,omitempty" json:"walltime,omitempty"`
 
 	// Outputs are globs of the result files. Without any, all new and changed files are results.
 	Outputs []string `cbor:"9,keyasint,omitempty" json:"outputs,omitempty"`
@@ -49,8 +42,8 @@ type WorkerOptions struct {
 
 // Deferred reports whether a task with this exit is left to a later job, which has more memory. Such an exit is
 // no failure of this job. A pilot therefore reports it with status 0, and only Exit.Why tells it from a success.
-func (e Exit) Deferred(o *WorkerOptions) bool {
-	return e.Why.Code == ReasonOverMemory && o.Memory < o.MaxMemory
+func (e Exit) Deferred(memory, maxMemory int64) bool {
+	return e.Why.Code == ReasonOverMemory && memory < maxMemory
 }
 
 // textSize returns the bytes of text that count towards [MaxProgram].
@@ -75,16 +68,6 @@ func (o *WorkerOptions) validate() error {
 		}
 	}
 
-	if o.Memory < 0 || o.Memory > MaxBytes {
-		return invalidf("memory limit of %d bytes is out of range", o.Memory)
-	}
-	invalidRange := o.Memory == 0 || o.MaxMemory < o.Memory || o.MaxMemory > MaxBytes
-	if o.MaxMemory != 0 && invalidRange {
-		return invalidf("memory range from %d to %d bytes is invalid", o.Memory, o.MaxMemory)
-	}
-	if o.PerGPU < 0 || o.PerGPU > MaxPerGPU {
-		return invalidf("number of workers on a GPU is out of range: %d", o.PerGPU)
-	}
 	for _, text := range o.Binds {
 		if _, err := ParseBind(text); err != nil {
 			return invalidf("bind %.64q: %v", text, err)
@@ -98,6 +81,5 @@ func (o *WorkerOptions) validate() error {
 		checkList("JVM options", o.JVM, MaxArgs, MaxText),
 		checkList("outputs", o.Outputs, MaxOutputs, MaxPath),
 		checkList("live files", o.Live, MaxOutputs, MaxPath),
-		checkList("checkpoints", o.Checkpoint, MaxOutputs, MaxPath),
-		checkTime("wall time", o.Walltime))
+		checkList("checkpoints", o.Checkpoint, MaxOutputs, MaxPath))
 }

@@ -151,7 +151,7 @@ func (s *stage) command(line string) {
 		}
 		spec := job.Spec{ID: jobID(arg(1)), Want: number(opt["want"]), Min: number(opt["min"]), Retries: number(opt["retries"]), OnFailure: policy,
 			Lease: span(opt["lease"]), Alone: span(opt["alone"]), GangWait: span(opt["gangwait"]), Needs: wire.Requirements{Cores: uint32(number(opt["cores"])), Walltime: span(opt["walltime"])},
-			Program: wire.Program{Argv: []string{"app"}, KillGrace: 2 * time.Second, WorkerOptions: wire.WorkerOptions{Walltime: span(opt["limit"])}}}
+			Program: wire.Program{Argv: []string{"app"}, KillGrace: 2 * time.Second, Walltime: span(opt["limit"])}}
 		if opt["platform"] != "" {
 			spec.Needs.Platforms = []string{opt["platform"]}
 		}

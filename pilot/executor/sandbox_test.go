@@ -42,9 +42,9 @@ var guestFields = map[string]string{
 		Batch.Times Task.Inputs From.Root From.Times SiteInput.Root SiteInput.Times SiteInput.Hub SiteInput.Key SiteInput.Site`,
 	"it has an effect only in a network namespace":                          "Program.Channel ReversePorts.Ports ReversePorts.Launcher ReversePorts.Localhost",
 	"it has no effect with namespaces, and the job is refused without them": "Submitted.Link",
-	"only the offered resources can be reserved":                            "Program.GPUs WorkerOptions.PerGPU Script.Exclusive",
+	"only the offered resources can be reserved":                            "Program.GPUs Program.PerGPU Script.Exclusive",
 	"it names no file, program or address": `Program.Java Program.KillGrace Program.ResumeBelow Program.Swarm Program.Size Program.Locale Program.Cores
-		WorkerOptions.Memory WorkerOptions.MaxMemory WorkerOptions.Walltime WorkerOptions.Sandbox Layer.Sites Layer.Except Layer.BootTimeout Needs.Java
+		Program.Memory WorkerOptions.MaxMemory Program.Walltime WorkerOptions.Sandbox Layer.Sites Layer.Except Layer.BootTimeout Needs.Java
 		Needs.Features Needs.Lenient Grant.Job Grant.Epoch Grant.Seq Grant.Lease Grant.Size Grant.Workers Grant.Generation From.Used From.Retries Batch.Seq
 		Batch.Attempt Batch.Ranges Batch.Recall Batch.First Recipe.Image Step.Lacks Script.Cores Script.Processes Script.PerHost
 		Script.ProcessCores Script.ProcessGPUs Script.MemoryPerCore Script.Hosts Script.AllProcesses Submitted.Number

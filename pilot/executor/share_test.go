@@ -24,7 +24,7 @@ func TestFitToShare(t *testing.T) {
 		want    [3]string // OMP_NUM_THREADS, JAVA_TOOL_OPTIONS and JDK_JAVA_OPTIONS
 	}{
 		"only worker":    {kindWorker, 1, wire.Program{}, "", [3]string{}},
-		"memory":         {kindWorker, 1, wire.Program{WorkerOptions: wire.WorkerOptions{Memory: 200 << 20}}, "", [3]string{"", "-Xmx136m", ""}},
+		"memory":         {kindWorker, 1, wire.Program{Memory: 200 << 20}, "", [3]string{"", "-Xmx136m", ""}},
 		"cores":          {kindWorker, 1, wire.Program{Cores: 3}, "", [3]string{"3", heap, processors + "3"}},
 		"task":           {kindSweep, 1, wire.Program{}, "", [3]string{"4", heap, processors + "4"}},
 		"rank":           {kindWorker, 2, wire.Program{Once: &wire.Once{}}, "", [3]string{"1", heap, processors + "1"}},

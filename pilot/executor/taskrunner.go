@@ -229,7 +229,7 @@ func (t *attempt) finishTask(ctx context.Context, l *launch, end wire.TaskEnd, r
 	drained := t.killer.wasKilled() || end.Exit.Reason == wire.ExitDrained
 
 	if err == nil && !drained {
-		if end.Exit.Deferred(&l.program.WorkerOptions) {
+		if end.Exit.Deferred(l.program.Memory, l.program.MaxMemory) {
 			end.Exit.Code, end.Exit.Signal = 0, 0
 		}
 		var result taskResult

@@ -539,7 +539,7 @@ func TestTaskReportedWhileNextRuns(t *testing.T) {
 
 // A task that exceeds its wall time is killed, and the next task runs.
 func TestTasksWalltime(t *testing.T) {
-	s := newSweep(t, 1, nil, wire.Program{Argv: []string{"/bin/sh", "-c", "?"}, WorkerOptions: wire.WorkerOptions{Walltime: 300 * time.Millisecond}}, taskWithArgs("echo on; exec sleep 1000"), taskWithArgs("echo two"))
+	s := newSweep(t, 1, nil, wire.Program{Argv: []string{"/bin/sh", "-c", "?"}, Walltime: 300 * time.Millisecond}, taskWithArgs("echo on; exec sleep 1000"), taskWithArgs("echo two"))
 	s.sendBatch(false, 0, 2)
 	ends, places := s.awaitEnds(2)
 	if got, want := exits(ends), "0:limit:-1 1:exited:0"; got != want || ends[0].Took < 300*time.Millisecond {

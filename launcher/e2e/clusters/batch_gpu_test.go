@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/launcher/e2e"
+	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 )
 
@@ -13,9 +14,9 @@ import (
 func TestEachWorkerGetsOwnGPU(t *testing.T) {
 	c, b := e2e.Cluster(t, e2e.Tulip())
 	x := b.Start(workload.Job{
-		App:     b.Script("echo \"$CUDA_VISIBLE_DEVICES $ROCR_VISIBLE_DEVICES\"\n"),
-		Workers: 2,
-		GPUs:    1,
+		App:       b.Script("echo \"$CUDA_VISIBLE_DEVICES $ROCR_VISIBLE_DEVICES\"\n"),
+		Workers:   2,
+		Resources: sites.Resources{GPUs: 1},
 	}, "[site.tulip]\nurl = \""+e2e.QueueURL(c)+"\"\ngpus = 2\ncores = 2\n", nil)
 	r := x.End(2 * time.Minute)
 	e2e.WantOK(t, r)

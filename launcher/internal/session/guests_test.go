@@ -213,7 +213,7 @@ func (l *lobby) submitForGuests() *Demand {
 	l.nextID++
 	spec := job.Spec{ID: wire.JobID{l.nextID}, Want: 3, Min: 3, Needs: wire.Requirements{Guests: true}}
 	spec.Program.Argv = []string{"true"}
-	d := l.session.Supply.Demand(spec.ID, sites.Needs{Size: sites.Size{Workers: 3}, Min: 3}, spec.Needs)
+	d := l.session.Supply.Demand(spec.ID, sites.Needs{Workers: 3, Min: 3}, spec.Needs)
 	var err error
 	must(l.t, l.session.Agent.Call(l.t.Context(), func(now time.Duration, n *core.Node) { err = n.Submit(now, spec) }))
 	must(l.t, err)

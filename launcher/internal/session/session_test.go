@@ -138,7 +138,7 @@ func (w *world) submit(workers int) *Demand {
 	spec := job.Spec{ID: wire.JobID{w.nextID}, Want: workers, Min: workers}
 	spec.Program.Argv = []string{"true"}
 	s := w.session
-	d := s.Supply.Demand(spec.ID, sites.Needs{Size: sites.Size{Workers: workers}, Min: workers}, spec.Needs)
+	d := s.Supply.Demand(spec.ID, sites.Needs{Workers: workers, Min: workers}, spec.Needs)
 	var err error
 	must(w.t, s.Agent.Call(w.t.Context(), func(now time.Duration, n *core.Node) { err = n.Submit(now, spec) }))
 	must(w.t, err)

@@ -129,7 +129,7 @@ func (u *Supply) Workload() provision.Workload {
 
 	load := provision.Workload{
 		Jobs:         len(u.demands),
-		Cores:        u.minCores(),
+		MinCores:     u.minCores(),
 		Walltime:     u.longestWalltime(),
 		SoftWalltime: u.walltime > 0,
 		Required:     required,

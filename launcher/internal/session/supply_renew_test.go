@@ -41,7 +41,7 @@ func TestWants(t *testing.T) {
 			u.peerDown(p, wire.Reason{Code: wire.ReasonNoWork})
 		}
 		if c.workers > 0 {
-			d := u.Demand(wire.JobID{1}, sites.Needs{Size: sites.Size{Workers: c.workers, Walltime: c.needs.Walltime}, Min: 1}, c.needs)
+			d := u.Demand(wire.JobID{1}, sites.Needs{Workers: c.workers, Resources: sites.Resources{Walltime: c.needs.Walltime}, Min: 1}, c.needs)
 			d.Tasks(c.tasks)
 			d.Open()
 			for rank := range c.running {

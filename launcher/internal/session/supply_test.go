@@ -19,7 +19,7 @@ func TestJoiningPilotIsAlwaysCounted(t *testing.T) {
 	u := newSupply(Pilots{}, func(wire.JobID) {})
 	r := &slowSource{counting: make(chan struct{}), more: true}
 	u.add(r)
-	want := u.Demand(wire.JobID{1}, sites.Needs{Size: sites.Size{Workers: 1}, Min: 1}, wire.Requirements{})
+	want := u.Demand(wire.JobID{1}, sites.Needs{Workers: 1, Min: 1}, wire.Requirements{})
 	want.Open()
 
 	counted := make(chan struct{})
@@ -102,9 +102,9 @@ func TestRestrictedJobsAtCloud(t *testing.T) {
 		u.add(plainSource{name: "cheap", paid: true})
 		u.peerUp(wire.Peer{ID: wire.NodeID{1}, Role: wire.RolePilot, Site: "lab", Offer: wire.Offer{Slots: 8, Cores: 8}})
 		for i, names := range tt.jobs {
-			wanted := sites.Needs{Size: sites.Size{Workers: 2}, Min: 2}
+			wanted := sites.Needs{Workers: 2, Min: 2}
 			if len(names) > 0 && names[0] == "lab" {
-				wanted = sites.Needs{Size: sites.Size{Workers: 20}, Min: 20}
+				wanted = sites.Needs{Workers: 20, Min: 20}
 			}
 			u.Demand(wire.JobID{byte(i)}, wanted, wire.Requirements{Sites: names})
 		}
@@ -123,7 +123,7 @@ func TestNoMoreInstancesForJobThatCannotStart(t *testing.T) {
 	u := newSupply(Pilots{}, func(wire.JobID) {})
 	u.add(plainSource{name: "lab"})
 	u.add(plainSource{name: "cloud", paid: true})
-	d := u.Demand(wire.JobID{1}, sites.Needs{Size: sites.Size{Workers: 3}, Min: 1}, wire.Requirements{})
+	d := u.Demand(wire.JobID{1}, sites.Needs{Workers: 3, Min: 1}, wire.Requirements{})
 	d.Open()
 	var pilots []wire.Peer
 	for i := range byte(2) {
@@ -146,7 +146,7 @@ func TestSiteExplainsItsWalltimeLimit(t *testing.T) {
 	u.add(plainSource{name: "das"})
 	p := wire.Peer{ID: wire.NodeID{1}, Site: "das", Offer: wire.Offer{Slots: 1}}
 	u.Lasts(time.Now(), p, time.Hour, time.Hour)
-	d := u.Demand(wire.JobID{1}, sites.Needs{Size: sites.Size{Walltime: 5 * time.Hour}}, wire.Requirements{Walltime: 5 * time.Hour})
+	d := u.Demand(wire.JobID{1}, sites.Needs{Resources: sites.Resources{Walltime: 5 * time.Hour}}, wire.Requirements{Walltime: 5 * time.Hour})
 	if got := d.shortfall(p); !strings.Contains(got, "limit for 5h") {
 		t.Errorf("got %q, want the site's explanation", got)
 	}

@@ -63,7 +63,7 @@ func TestLeaseIsLimitedToIdleTime(t *testing.T) {
 
 func TestLimitsReachThePlanner(t *testing.T) {
 	catalogue := iaas.Catalogue{Types: []iaas.Type{{Arch: "amd64", Cores: 1, Price: 1}}, Fees: iaas.Fees{Out: 9}}
-	account := &Account{Idle: time.Hour, Job: sites.Needs{Size: sites.Size{Walltime: time.Hour}}}
+	account := &Account{Idle: time.Hour, Job: sites.Needs{Resources: sites.Resources{Walltime: time.Hour}}}
 	site := &sites.Site{Cloud: sites.Cloud{MaxCost: iaas.Dollar, Idle: time.Minute}}
 	o, err := account.offerOf(&sites.PilotRequest{Site: site, Pilots: 5, MaxWorkers: 3}, catalogue)
 	must(t, err)

@@ -74,7 +74,7 @@ func inWorld(t *testing.T, test func(t *testing.T, w *world)) {
 			t:        t,
 			provider: new(cloudtest.Provider),
 			machine:  gatmem.New(),
-			account:  &Account{Cap: 100 * iaas.Dollar, Job: sites.Needs{Size: sites.Size{Workers: 1}, Min: 1}},
+			account:  &Account{Cap: 100 * iaas.Dollar, Job: sites.Needs{Workers: 1, Min: 1}},
 			site:     &sites.Site{Name: "sky", URLs: []*url.URL{{Scheme: "ec2", Host: "region"}}, Pilots: 3},
 			demand:   budget.Demand{Min: 1, Busy: make(map[string]bool)},
 		}

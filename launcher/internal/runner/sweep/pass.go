@@ -13,6 +13,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/internal/runner/inputs"
 	"github.com/zorilla-grid/zorilla/launcher/internal/runner/kind"
 	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 	"github.com/zorilla-grid/zorilla/pilot/core/job"
@@ -60,15 +61,15 @@ func (p *pass) next(deferred []uint32) *pass {
 }
 
 // sort records the ends of tasks, and separates those that are final from those that the next pass repeats.
-func (p *pass) sort(options *wire.WorkerOptions, ended []wire.TaskEnd) (final, deferred []wire.TaskEnd) {
-	if options.MaxMemory == 0 {
+func (p *pass) sort(j *workload.Job, ended []wire.TaskEnd) (final, deferred []wire.TaskEnd) {
+	if j.MaxMemory == 0 {
 		return ended, nil
 	}
 
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, t := range ended {
-		if t.Exit.Deferred(options) {
+		if t.Exit.Deferred(j.Memory, j.MaxMemory) {
 			p.deferred[t.Index] = true
 			deferred = append(deferred, t)
 			continue
@@ -106,7 +107,7 @@ func (p *pass) results() (deferred []uint32, failed map[uint32]wire.Exit) {
 }
 
 // nextMemory returns the memory for the next pass.
-func nextMemory(o *wire.WorkerOptions) int64 { return min(2*o.Memory, o.MaxMemory) }
+func nextMemory(j *workload.Job) int64 { return min(2*j.Memory, j.MaxMemory) }
 
 // NextPass implements [kind.Passes].
 func (r *Run) NextPass(end core.JobEnded) *kind.NextPass {
@@ -124,7 +125,7 @@ func (r *Run) NextPass(end core.JobEnded) *kind.NextPass {
 	}
 
 	next := &kind.NextPass{
-		Memory: nextMemory(&r.job.WorkerOptions),
+		Memory: nextMemory(r.job),
 		Tasks:  deferred,
 		Names:  r.table.describe(deferred),
 		Inputs: new(inputs.Index),

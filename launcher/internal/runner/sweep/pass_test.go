@@ -4,18 +4,25 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 	"github.com/zorilla-grid/zorilla/pilot/core/job"
 )
 
+func jobWithMemory(low, high int64) *workload.Job {
+	j := new(workload.Job)
+	j.Memory, j.MaxMemory = low, high
+	return j
+}
+
 func TestMemorySteps(t *testing.T) {
 	var steps []int64
-	options := wire.WorkerOptions{Memory: 3, MaxMemory: 20}
+	j := jobWithMemory(3, 20)
 	overMemory := wire.Exit{Why: wire.Reason{Code: wire.ReasonOverMemory}}
-	for overMemory.Deferred(&options) {
-		options.Memory = nextMemory(&options)
-		steps = append(steps, options.Memory)
+	for overMemory.Deferred(j.Memory, j.MaxMemory) {
+		j.Memory = nextMemory(j)
+		steps = append(steps, j.Memory)
 	}
 	if want := []int64{6, 12, 20}; !slices.Equal(steps, want) {
 		t.Errorf("steps = %v, want %v", steps, want)
@@ -31,13 +38,13 @@ func TestPassDefersOnlyForMemory(t *testing.T) {
 		{Index: 3, Exit: wire.Exit{Reason: wire.ExitProgram, Signal: 9}},
 	}
 	p := newPass()
-	p.sort(&wire.WorkerOptions{Memory: 1, MaxMemory: 2}, ended)
+	p.sort(jobWithMemory(1, 2), ended)
 	if deferred, failed := p.results(); !slices.Equal(deferred, []uint32{1, 2}) || len(failed) != 1 {
 		t.Errorf("below the upper bound: deferred %v and failed %v, want tasks 1 and 2, and task 3", deferred, failed)
 	}
 
 	p = newPass()
-	p.sort(&wire.WorkerOptions{Memory: 2, MaxMemory: 2}, ended)
+	p.sort(jobWithMemory(2, 2), ended)
 	if deferred, failed := p.counts(); deferred != 0 || failed != 3 {
 		t.Errorf("at the upper bound: %d deferred and %d failed, want 0 and 3", deferred, failed)
 	}

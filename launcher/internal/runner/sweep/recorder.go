@@ -116,7 +116,7 @@ func (r *recorder) place(ctx context.Context, e core.TasksDone, mayExist bool) *
 // deferTasks removes the tasks that the next pass repeats from e, adds their rows, and reports them.
 func (r *recorder) deferTasks(e *core.TasksDone, rows map[int]tasks.Row) {
 	var deferred []wire.TaskEnd
-	e.Bundle.Ended, deferred = r.pass.sort(&r.job.WorkerOptions, e.Bundle.Ended)
+	e.Bundle.Ended, deferred = r.pass.sort(r.job, e.Bundle.Ended)
 	if len(deferred) == 0 {
 		return
 	}
@@ -128,7 +128,7 @@ func (r *recorder) deferTasks(e *core.TasksDone, rows map[int]tasks.Row) {
 		Tasks:      len(deferred),
 		Reason:     why.Text,
 		Hints:      why.Hints,
-		NextMemory: nextMemory(&r.job.WorkerOptions),
+		NextMemory: nextMemory(r.job),
 	}
 	for i, t := range deferred {
 		rows[int(t.Index)] = tasks.Row{State: tasks.Waiting}
