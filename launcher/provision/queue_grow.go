@@ -26,6 +26,7 @@ const (
 	growEvery        = time.Minute      // how often the hub may run each scheduler command
 	growOfflineAfter = 30 * time.Second // how long the launcher must be silent before the hub submits or cancels pilots
 	growTTL          = 24 * time.Hour   // how long a hub follows a [wire.GrowOrder]; as long as its permission to admit pilots lasts
+	growWait         = time.Minute      // timeout of [Site.AwaitHubOrder]; a site that submits no pilots never gets an order
 	growRenew        = 4 * time.Hour    // the hub's job script is renewed after this time, so that it remains valid through a night
 )
 
@@ -47,6 +48,8 @@ type growth struct {
 	sending   bool        // an order is being sent to the hub
 	to        wire.NodeID // the hub that the last order was sent to
 	notBefore time.Time   // earliest time of the next order to the same hub
+
+	settled chan struct{} // closed when the hub needs no further order; nil unless [Site.AwaitHubOrder] waits for that
 }
 
 // A growScript holds the commands with which a hub submits a pilot. It does not change.
@@ -90,7 +93,44 @@ func (s *Site) HubPilots() (n int, ok bool) {
 }
 
 // A hubSubmitter is a driver whose hub can submit pilots.
-type hubSubmitter interface{ hubPilots() int }
+type hubSubmitter interface {
+	hubPilots() int
+	orderSettled() <-chan struct{}
+}
+
+// AwaitHubOrder waits until the site's hub can submit pilots that fit the session's current jobs, so that the
+// launcher may disconnect. It returns at once if the hub cannot submit pilots, and after a minute at the latest.
+func (s *Site) AwaitHubOrder(ctx context.Context) {
+	submitter, ok := s.driver.(hubSubmitter)
+	if !ok || !s.traits.Hub {
+		return
+	}
+
+	select {
+	case <-submitter.orderSettled():
+	case <-time.After(growWait):
+	case <-ctx.Done():
+	}
+}
+
+// orderSettled returns a channel that is closed when the hub needs no further order.
+func (d *queueDriver) orderSettled() (settled <-chan struct{}) {
+	d.call(func(l *queueLoop) {
+		if l.growth.settled == nil {
+			l.growth.settled = make(chan struct{})
+		}
+		settled = l.growth.settled
+	})
+	return settled
+}
+
+// settle ends the waits for the hub's order.
+func (g *growth) settle() {
+	if g.settled != nil {
+		close(g.settled)
+		g.settled = nil
+	}
+}
 
 // hubPilots returns the number of submissions that a hub may make. For each pilot it allows the successors
 // that are needed during the lease, plus three replacements for losses. A wall time that the sites file
@@ -108,10 +148,14 @@ func (d *queueDriver) hubPilots() int {
 // it needs them. If it is too early for that, it returns when to try again.
 func (l *queueLoop) updateOrder(now time.Time) (again time.Time) {
 	d, g := l.d, &l.growth
+	if g.unsupported || l.inside {
+		g.settle()
+		return time.Time{}
+	}
+
 	hub := d.head.linkedHub()
-	hubCanGrow := !g.unsupported && !l.inside && !hub.IsZero()
 	hasWork := l.submissions > 0 && !d.deps.Demand.Over()
-	if !hubCanGrow || !hasWork {
+	if hub.IsZero() || !hasWork {
 		return time.Time{}
 	}
 	if g.sending || l.sleep.catchingUp {
@@ -142,6 +186,7 @@ func (l *queueLoop) updateOrder(now time.Time) (again time.Time) {
 	}
 
 	if o == nil || l.hubHas(hub, o) {
+		g.settle()
 		return now.Add(growRenew / 4)
 	}
 	if g.to == hub && now.Before(g.notBefore) {

@@ -21,7 +21,6 @@ import (
 
 const (
 	retryDelay  = time.Minute // retry delay after a failed download
-	orderWait   = time.Minute // how long the hub delays its "ready" report while it waits for instructions to submit pilots; some sites never get any
 	nearHolders = 2           // number of pilots that are asked for files before the launcher
 )
 
@@ -73,8 +72,7 @@ func (s *sweepCache) run(ctx context.Context) {
 		cached   bool
 	}
 	var reported state
-	began := time.Now()
-	for retryAt := began; ; {
+	for retryAt := time.Now(); ; {
 		select {
 		case <-s.wake:
 		case <-ctx.Done():
@@ -90,9 +88,6 @@ func (s *sweepCache) run(ctx context.Context) {
 			now.trouble, retryAt = wire.Text(err.Error()), time.Now().Add(retryDelay)
 		}
 
-		if s.appointment.Load().Mandate.Pilots > 0 && !s.hub.ordered.Load() && time.Since(began) < orderWait {
-			continue
-		}
 		if now != reported {
 			if _, err := s.ask(ctx, Query{Trouble: now.trouble, Cached: now.cached}); err == nil {
 				reported = now

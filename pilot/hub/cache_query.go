@@ -27,6 +27,9 @@ type Query struct {
 	Fallbacks []wire.PackagesWanted
 }
 
+// IsReport reports whether q requests no files, and only tells the launcher the state of the hub's cache.
+func (q *Query) IsReport() bool { return len(q.Tasks) == 0 && q.Platform == "" }
+
 // Validate checks a query that came from the network.
 func (q *Query) Validate() error {
 	if len(q.Tasks) > maxTasks {

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"log/slog"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/overlay/transport"
@@ -26,8 +25,6 @@ type caches struct {
 	storage *storage
 	log     *slog.Logger
 
-	ordered atomic.Bool // the hub has the launcher's instructions for submitting pilots
-
 	mu   sync.Mutex
 	jobs map[wire.JobID]*sweepCache
 }
@@ -40,18 +37,6 @@ func (m *caches) of(job wire.JobID) *sweepCache {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.jobs[job]
-}
-
-// growOrdered records that the hub has the launcher's instructions for submitting pilots, and so can
-// replace pilots.
-func (m *caches) growOrdered() {
-	m.ordered.Store(true)
-
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	for _, s := range m.jobs {
-		s.wakeUp()
-	}
 }
 
 // anyComplete reports whether a new pilot would find all files of at least one sweep here.

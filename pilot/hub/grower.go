@@ -111,7 +111,6 @@ func (g *grower) serveOrder(ctx context.Context, _ transport.Peer, o *wire.GrowO
 
 // run follows the launcher's current instructions for submitting pilots until the hub closes.
 func (g *grower) run() {
-	g.caches.growOrdered()
 	for g.ctx.Err() == nil {
 		interval := g.step(g.ctx)
 		backoff.Sleep(g.ctx, min(max(interval/8, 50*time.Millisecond), maxGrowPoll))

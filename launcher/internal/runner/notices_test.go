@@ -43,12 +43,15 @@ func TestReadiness(t *testing.T) {
 	r.answered("lab", false, "")
 	events.want(t, "before the hub caches the files", 0)
 	r.answered("lab", true, "")
+	events.want(t, "before the hub can submit pilots for the job", 0)
+	r.ordered("lab")
 	r.answered("lab", true, "")
 	events.want(t, "ready", 1)
 	r.covered(core.SiteCovered{Site: "lab", Coverage: job.Isolated, Caches: true})
 	events.want(t, "isolated", 1)
 
 	r.answered("das", true, "")
+	r.ordered("das")
 	events.want(t, "a site that a gang does not use", 0)
 	r.independent = true
 	r.answered("das", true, "")

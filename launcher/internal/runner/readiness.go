@@ -41,6 +41,8 @@ type readinessTracker struct {
 // readiness is what is known about a site's ability to continue a job without the launcher.
 type readiness struct {
 	answered bool   // the site's hub has reported on its files
+	awaited  bool   // the wait for ordered has begun
+	ordered  bool   // the hub has the instructions that it needs to submit pilots for the job
 	problem  string // why the hub lacks files; empty if it has all
 	cached   bool   // the hub was asked to cache the files when it reported
 	caches   bool   // it is asked to now
@@ -51,6 +53,17 @@ type readiness struct {
 // answered records the report of a site's hub on its files.
 func (t *readinessTracker) answered(site string, cached bool, problem string) {
 	t.update(site, func(r *readiness) { r.answered, r.cached, r.problem = true, cached, problem })
+}
+
+// beginOrderWait reports whether the caller is the first to wait for the instructions of a site's hub.
+func (t *readinessTracker) beginOrderWait(site string) (first bool) {
+	t.update(site, func(r *readiness) { first, r.awaited = !r.awaited, true })
+	return first
+}
+
+// ordered records that a site's hub needs no further instructions.
+func (t *readinessTracker) ordered(site string) {
+	t.update(site, func(r *readiness) { r.ordered = true })
 }
 
 // covered records what the job's primary knows about a site.
@@ -78,8 +91,8 @@ func (t *readinessTracker) update(site string, change func(*readiness)) {
 	}
 	t.begin()
 
-	stillCaching := r.caches && !r.cached
-	if stillCaching || r.coverage == job.Unused || t.over() {
+	preparing := r.caches && !r.cached || !r.ordered
+	if preparing || r.coverage == job.Unused || t.over() {
 		return
 	}
 

@@ -188,11 +188,34 @@ func (r *Runner) serveManagerFiles(ctx context.Context, from transport.Peer, q *
 	if err != nil {
 		return &hub.Answer{Error: wire.Text(err.Error())}
 	}
+
+	if q.IsReport() {
+		go r.awaitHubOrder(context.WithoutCancel(ctx), q.Job, from.Site) // the hub goes on caching meanwhile
+	}
 	return &answer
+}
+
+// awaitHubOrder tells a job's [readinessTracker] when the site's hub can submit pilots for the job.
+func (r *Runner) awaitHubOrder(ctx context.Context, id wire.JobID, name string) {
+	r.jobs.with(ctx, id, func(ctx context.Context, j *jobRun) {
+		site := r.session.Site(name)
+		if site == nil || !j.readiness.beginOrderWait(name) {
+			return
+		}
+
+		site.AwaitHubOrder(ctx)
+		if ctx.Err() == nil {
+			j.readiness.ordered(name)
+		}
+	})
 }
 
 func (j *jobRun) answerHub(ctx context.Context, site string, q *hub.Query) (a hub.Answer, err error) {
 	switch {
+	case q.IsReport():
+		j.run.AwaitSaved(ctx) // the user may switch the machine off as soon as the site is reported as ready
+		j.readiness.answered(site, q.Cached, wire.Text(q.Trouble))
+
 	case len(q.Tasks) > 0:
 		ranges := make([]wire.Range, len(q.Tasks))
 		for i, index := range q.Tasks {
@@ -200,12 +223,8 @@ func (j *jobRun) answerHub(ctx context.Context, site string, q *hub.Query) (a hu
 		}
 		a.Inputs, err = j.run.TaskInputs(ctx, ranges)
 
-	case q.Platform != "":
-		a.Packages, err = j.packages.ForHub(ctx, site, q)
-
 	default:
-		j.run.AwaitSaved(ctx) // the user may switch the machine off as soon as the site is reported as ready
-		j.readiness.answered(site, q.Cached, wire.Text(q.Trouble))
+		a.Packages, err = j.packages.ForHub(ctx, site, q)
 	}
 	return a, err
 }
