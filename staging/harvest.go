@@ -72,6 +72,10 @@ func (h *harvest) run(ctx context.Context) error {
 	return nil
 }
 
+// homeCacheName is the directory in which programs keep caches. Under zorilla slurm the directory above the project
+// often has the path of the user's home, and a program such as Snakemake writes to its cache there in every job.
+const homeCacheName = ".cache"
+
 func (h *harvest) visit(c changes.Change) error {
 	name, isInProject := inProject(c.Path)
 	if c.Old != nil && c.Kind != changes.Unchanged {
@@ -94,6 +98,8 @@ func (h *harvest) visit(c changes.Change) error {
 	case containsProject(c.Path):
 		return c.Err
 	case h.space.isMount(c.Entry) && c.Old == nil:
+		return h.omit(c)
+	case !isInProject && c.Base == homeCacheName && c.Info.IsDir() && c.Old == nil:
 		return h.omit(c)
 	case !isInProject:
 		h.found = append(h.found, output{path: c.Path, isDir: c.Info.IsDir(), whole: true})

@@ -231,6 +231,7 @@ func TestWorkspaceReset(t *testing.T) {
 		"outside": {script: `mkdir ../results; echo 1 >../results/a; echo 2 >../../b; echo 3 >../../../c`, globs: []string{"none"}, unmatched: []string{"none"},
 			want: map[string]string{"zorilla-outside": "/", "zorilla-outside/results": "/", "zorilla-outside/results/a": "1\n",
 				"zorilla-outside-2": "/", "zorilla-outside-2/b": "2\n", "zorilla-outside-3": "/", "zorilla-outside-3/c": "3\n"}},
+		"cache beside the project": {script: `mkdir -p ../.cache/tool; echo 1 >../.cache/tool/a`},
 		"mistyped glob": {script: `echo 1 >a.csv; echo 2 >sub/b.png; echo 3 >c.tmp`, globs: []string{"*.csv", "*.pgn", "!*.tmp"}, keep: true, unmatched: []string{"*.pgn"},
 			want: map[string]string{"a.csv": "1\n", "zorilla-unmatched": "/", "zorilla-unmatched/sub": "/", "zorilla-unmatched/sub/b.png": "2\n"}},
 		"matching glob": {script: `echo 1 >a.csv; echo 2 >b.png`, globs: []string{"*.csv"}, keep: true, want: map[string]string{"a.csv": "1\n"}},
