@@ -7,6 +7,7 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/launcher/control"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
@@ -29,7 +30,11 @@ func TestAddSite(t *testing.T) {
 			s := startTestServer(t, nil)
 			s.info.Remote = test.remote
 			emit := func(site string, state record.SiteState) {
-				s.logins.event(record.Event{Data: record.SiteChanged{Site: site, State: state}})
+				change := record.SiteChanged{Site: site, State: state}
+				if state == record.SiteFailed {
+					change.SetFailures(hint.Failures{{Text: "wrong password"}})
+				}
+				s.logins.event(record.Event{Data: change})
 			}
 			s.add = func(site *sites.Site) error {
 				go func() {

@@ -47,7 +47,7 @@ type readiness struct {
 	cached   bool   // the hub was asked to cache the files when it reported
 	caches   bool   // it is asked to now
 	coverage job.Coverage
-	reported record.EventData // the event that the user has last seen about the site
+	reported string // the text that the user has last seen about the site
 }
 
 // answered records the report of a site's hub on its files.
@@ -96,18 +96,24 @@ func (t *readinessTracker) update(site string, change func(*readiness)) {
 		return
 	}
 
-	var event record.EventData
+	var text string
 	switch {
 	case r.problem != "":
-		event = record.Warned{Site: site, Text: "the site cannot start workers while this machine is offline, because its hub lacks files: " + r.problem}
+		text = "the site cannot start workers while this machine is offline, because its hub lacks files: " + r.problem
 	case r.coverage == job.Isolated:
-		event = record.Noted{Site: site, Text: "the site does not reach the job's other sites without this machine; while this machine is offline, running workers continue, but others may have to wait"}
+		text = "the site does not reach the job's other sites without this machine; while this machine is offline, running workers continue, but others may have to wait"
 	default:
-		event = record.Noted{Site: site, Text: fmt.Sprintf("the site can now continue for %s without this machine%s", format.FormatDuration(lease), t.exceptions)}
+		text = fmt.Sprintf("the site can now continue for %s without this machine%s", format.FormatDuration(lease), t.exceptions)
 	}
-	if event != r.reported {
-		r.reported = event
-		t.emit(event)
+	if text == r.reported {
+		return
+	}
+
+	r.reported = text
+	if r.problem != "" {
+		t.emit(record.Warned{Site: site, Text: text})
+	} else {
+		t.emit(record.Noted{Site: site, Text: text})
 	}
 }
 

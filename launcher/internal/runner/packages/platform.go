@@ -3,6 +3,7 @@ package packages
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"sync"
 	"time"
 
@@ -66,8 +67,19 @@ func learnPlatform(ctx context.Context, site *sites.Site, supply *session.Supply
 		return
 	}
 
-	platform, err := transport.Call[string](ctx, node, pilot.ID, wire.StreamPlatform, new(struct{}))
-	if err == nil && software.DescribePlatform(*platform) != "" {
-		provision.NotePlatform(site, *platform)
+	if platform, err := askPlatform(ctx, node, pilot.ID); err == nil {
+		provision.NotePlatform(site, platform)
 	}
+}
+
+// askPlatform returns the platform that a pilot reports.
+func askPlatform(ctx context.Context, node transport.Opener, pilot wire.NodeID) (string, error) {
+	platform, err := transport.Call[string](ctx, node, pilot, wire.StreamPlatform, new(struct{}))
+	if err != nil {
+		return "", err
+	}
+	if software.DescribePlatform(*platform) == "" {
+		return "", fmt.Errorf("%w: unknown platform", wire.ErrInvalid)
+	}
+	return *platform, nil
 }

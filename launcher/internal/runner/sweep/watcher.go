@@ -201,12 +201,17 @@ func (w *watcher) tail(ctx context.Context, request control.TailRequest) (contro
 		return control.Tail{}, err
 	}
 
-	reply, err := transport.Call[wire.Tail](ctx, w.agent, pilot.ID, wire.StreamTail, &want)
+	return askTail(ctx, w.agent, pilot, request.Task, &want)
+}
+
+// askTail asks a pilot for the end of the output of the task with the given number.
+func askTail(ctx context.Context, node transport.Opener, pilot wire.Peer, task int, want *wire.TailWanted) (control.Tail, error) {
+	reply, err := transport.Call[wire.Tail](ctx, node, pilot.ID, wire.StreamTail, want)
 	if err != nil && ctx.Err() != nil {
-		return control.Tail{}, fmt.Errorf("cannot read the output of task %d, because host %s does not answer", request.Task, pilot.Name)
+		return control.Tail{}, fmt.Errorf("cannot read the output of task %d, because host %s does not answer", task, pilot.Name)
 	}
 	if err != nil {
-		return control.Tail{}, fmt.Errorf("read the output of task %d on %s: %w", request.Task, pilot.Name, err)
+		return control.Tail{}, fmt.Errorf("read the output of task %d on %s: %w", task, pilot.Name, err)
 	}
 	return control.Tail(*reply), nil
 }
