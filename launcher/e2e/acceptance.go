@@ -129,7 +129,6 @@ func (r RealRun) cancel(b *Bench) string {
 
 // gc uses the default lease, which is too long for the pilots to end by themselves.
 func (r RealRun) gc(b *Bench) string {
-	buildPilot(b.Sites(r.Sites))
 	x := b.StartChild(Child{App: b.Script(endless), Workers: 2, Sites: r.Sites, Only: []string{r.Site}, Poll: time.Second, StartTimeout: r.Timeout, Listen: r.Listen})
 	if err := x.Cmd.Process.Kill(); err != nil {
 		b.T.Fatal(err)

@@ -150,6 +150,7 @@ func (b *Bench) StartChild(c Child) *Launcher {
 	b.T.Helper()
 	c.Home, c.Out, c.State = b.Home, filepath.Join(b.Dir, "out"), filepath.Join(b.Dir, "state")
 	c.Names = b.Net.Names()
+	buildPilot(b.Sites(c.Sites))
 
 	text, err := json.Marshal(c)
 	if err != nil {
