@@ -38,7 +38,8 @@ func gcCommand(stdout, stderr *os.File) *cli.Command {
 		},
 		Description: `Logs in to the sites of runs that no longer have a launcher, stops their processes and
 batch jobs, and removes their files. It does not touch running runs. Without RUN, it cleans
-up all runs, and also the sites' caches and expired cloud instances.
+up all runs except those that continue at their sites, and also the sites' caches and expired
+cloud instances. To stop a run that continues, name it.
 
 Results that exist only at a site are listed and kept. They are discarded only if you name
 their run and confirm. For details, run "zorilla help runs".

@@ -102,7 +102,7 @@ func afterKilledSession(state *record.State, job record.RunInfo, stderr *os.File
 func waitingJobText(run, session string) string {
 	return hint.Add(
 		"the job continues at its sites without a launcher",
-		fmt.Sprintf("download its results with zorilla attach %s, or discard them with zorilla gc %s", run, session))
+		fmt.Sprintf("download its results with zorilla attach %s, or stop it and discard them with zorilla gc %s", run, session))
 }
 
 // waitingJobTexts returns a message with a hint for each job of run that continues at its sites

@@ -37,7 +37,7 @@ const (
 type Options struct {
 	sites.Access
 
-	Runs  []string // names of runs; empty means all runs that have ended
+	Runs  []string // names of runs; empty means all runs without a launcher, except those in [Report.Alone]
 	State string   // state directory; empty means the default
 
 	// Decide chooses what happens to results of which a host has the only copy. It may be called
