@@ -17,7 +17,8 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 )
 
-const storedBytes = 12_000_000
+// storedBytes is more than the 16 MiB up to which the hub of a cluster gets its own copy while the pilots are queued.
+const storedBytes = 18_000_000
 
 // readers returns a job whose workers print the inode, size and checksum of their input, and their host.
 func readers(b *e2e.Bench, workers int) workload.Job {
