@@ -180,8 +180,21 @@ func TestUnansweredBorrowerLeaves(t *testing.T) {
 	x.finishNight(t, 0)
 }
 
+// lastTaskIsStranded reports whether one task is left, the queued site is disconnected from the other hubs, and the
+// other sites need no pilots any more. A lender keeps its last task from a site without workers, because it would
+// lose its place in its own queue.
+func (x *night) lastTaskIsStranded() bool {
+	queued := x.spots[1].node
+	for site := 1; site < x.hubs; site++ {
+		if queued.links[x.spots[1+site].node.id] != nil || x.needsPilots(site) {
+			return false
+		}
+	}
+	return x.notRun() == 1
+}
+
 // Messages are lost, sites are cut off, and pilots and a borrower's manager die. Every task must run before the
-// launcher returns, although its site may never get a pilot.
+// launcher returns, although the queued site gets a pilot only if it asks for one to run a stranded last task.
 func TestLoansUnderFaults(t *testing.T) {
 	for seed := range long.Amount[uint64](6, 300) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
@@ -207,6 +220,7 @@ func TestLoansUnderFaults(t *testing.T) {
 			}
 			x.pass(2 * time.Minute)
 			x.noise = 0
+			stranded := x.lastTaskIsStranded()
 
 			// The hub replaces its pilots while it has tasks.
 			for end := k.Now() + night - 2*time.Minute; k.Now() < end && x.notRun() > 0 && len(x.violations) == 0; {
@@ -217,6 +231,11 @@ func TestLoansUnderFaults(t *testing.T) {
 				}
 				x.linkHubs()
 				x.pass(5 * time.Second)
+			}
+			if stranded && x.notRun() == 1 && x.needsPilots(0) {
+				x.logf("the queued site gets a pilot for the stranded task")
+				x.boot(x.spots[1+x.hubs])
+				x.pass(30 * time.Second)
 			}
 			if n := x.notRun(); n > 0 {
 				t.Errorf("%d tasks have not run", n)

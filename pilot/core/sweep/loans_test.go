@@ -92,6 +92,18 @@ func TestLenderKeepsWhatItStartsSooner(t *testing.T) {
 	}
 }
 
+// A queued site gives up its last task, and with it its place in the queue, only to a site that has workers.
+func TestQueuedLenderKeepsLastTask(t *testing.T) {
+	last := wire.Range{Count: 1}
+	a := newLendingSite(t, "a", last, 0)
+	if got := a.borrow("b", wire.Borrow{Want: 1}); got != nil {
+		t.Errorf("lent %v to a site without workers", got)
+	}
+	if got := a.borrow("b", wire.Borrow{Load: wire.Load{Workers: 1}, Want: 1}); !slices.Equal(got, []wire.Range{last}) {
+		t.Errorf("lent %v to a site with a worker, want the last task", got)
+	}
+}
+
 func TestLenderTakesTasksBack(t *testing.T) {
 	a := newLendingSite(t, "a", wire.Range{Count: 40}, 0)
 	check := func(when string, want int) {
