@@ -49,7 +49,9 @@ func TestCutWithinLease(t *testing.T) {
 		x.Site(site, record.SiteDetached, 20*time.Second)
 	}
 	t.Logf("detached after %v", time.Since(at))
-	<-time.After(3 * time.Second)
+
+	// The bastion's hub is cut off from its pilot too, and waits 9.5 s for it. TCP retransmits after 6.2 and 12.6 s.
+	<-time.After(time.Until(at.Add(5 * time.Second)))
 	restore(b, farm.Plain, farm.Bastion)
 	at = time.Now()
 	x.OutputAfter(3, at, 30*time.Second)
