@@ -23,8 +23,8 @@ type Spec struct {
 	// Runtime is "command", "native" or "jvm". If it is empty or "auto", it is detected.
 	Runtime string `json:"runtime,omitempty"`
 
-	// Resources are those of each worker. A zero field means what the job script asks for. Zero Cores and GPUs
-	// otherwise mean what the session asks for, and [None] for GPUs means no GPU.
+	// Resources holds the requirements of each worker. A zero field defaults to the job script's value. If Cores or
+	// GPUs is still zero, it defaults to the session's value. Set GPUs to [None] to request no GPU.
 	sites.Resources
 	// WorkerOptions are passed to the executor of each worker. In a Spec, an entry of Env may also be only
 	// a name, which stands for the value of that variable in this process.

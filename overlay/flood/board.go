@@ -56,8 +56,7 @@ func (b *Board) Post(now time.Duration, ad *wire.Advert) bool {
 	return true
 }
 
-// IsNew reports whether ad is newer than what the board has stored for that job. It returns false if the job has
-// ended.
+// IsNew reports whether ad is newer than the stored advert of its job. It returns false if the job has ended.
 func (b *Board) IsNew(ad *wire.Advert) bool {
 	if b.Closed(ad.Job, ad.Primary) {
 		return false

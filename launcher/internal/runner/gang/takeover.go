@@ -105,7 +105,8 @@ func (all earlierWorkers) hadSucceeded(rank uint32) bool {
 // collectedName is the file in a run's state directory that has one [collection] on each line.
 const collectedName = record.SavedPrefix + "collected.jsonl"
 
-// A collection records what has arrived from one attempt. A later line replaces an earlier one.
+// A collection is a saved record of the results that the launcher has downloaded from one attempt. A later record
+// replaces an earlier one.
 type collection struct {
 	Attempt     wire.Attempt
 	Exit        *wire.Exit          `json:",omitempty"` // set once the final results are on the disk

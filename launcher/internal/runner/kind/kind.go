@@ -101,7 +101,7 @@ type Conclusion struct {
 	Warnings    []record.Warned      // a warning for each of those places
 }
 
-// Env is what a [Run] gets from the runner.
+// Env holds the dependencies that the runner provides to a [Run].
 type Env struct {
 	ID     wire.JobID
 	Record *record.Dir

@@ -13,8 +13,8 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/core"
 )
 
-// hosts connects the dispatcher with the sites: it tells the dispatcher which hosts and sites it may wait for, and tells
-// the sites what it is waiting for. Only the queue's goroutine may call the methods that change it.
+// hosts connects the dispatcher with the sites. It tells the dispatcher which hosts and sites it may wait for, and
+// passes the dispatcher's demand to the sites. Only the queue's goroutine may call the methods that change it.
 type hosts struct {
 	job      *workload.Job
 	id       wire.JobID
