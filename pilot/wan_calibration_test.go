@@ -43,10 +43,10 @@ const (
 // tries is the number of real runs that may be tried, because other load on the machine can disturb one.
 const tries = 2
 
-// latencyMessages are the kinds of messages with which hubs report changed latencies. Simulated latencies
-// are constant. Real ones vary with the machine's load, so up to latencyMessageFactor times as many are
-// sent.
-var latencyMessages = []string{"linkstates", "linksheld"}
+// latencyMessages are the kinds of messages with which hubs report changed latencies, or coordinates
+// that have moved by 2 ms. Simulated latencies are constant. Real ones vary with the machine's load, so up to
+// latencyMessageFactor times as many are sent.
+var latencyMessages = []string{"linkstates", "linksheld", "placed"}
 
 const latencyMessageFactor = 3
 
