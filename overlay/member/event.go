@@ -16,6 +16,10 @@ type PeersDown struct {
 	IDs    []wire.NodeID
 	Peers  []wire.Peer // descriptions of the departed nodes, omitting those that this node did not know
 	Reason wire.Reason
+
+	// Judge is the site of the hub or pilot that has declared the nodes dead because they did not answer it. It is
+	// empty if a launcher has done so, or if there is other evidence.
+	Judge string
 }
 
 // Remains is the event that a departing node could not remove some files from its host. The Dir field is

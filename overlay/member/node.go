@@ -161,6 +161,9 @@ func (n *Node) IsRelay(l *Link) bool { return n.routing.isRelay(l) }
 // Serves reports whether a link leads directly to a pilot that uses this node as its main hub.
 func (n *Node) Serves(l *Link) bool { return n.routing.serves(l) }
 
+// Answers reports whether this node has a link to a hub or launcher, and does not suspect it of being dead.
+func (n *Node) Answers(id wire.NodeID) bool { return n.Link(id) != nil && !n.routing.suspected[id] }
+
 // HubLinks returns the links that a hub has to other hubs, with the round-trip times
 // that it has measured.
 func (n *Node) HubLinks(hub wire.NodeID) []wire.HubLink { return n.routing.hubLinks(hub) }

@@ -193,7 +193,7 @@ func (n *Node) receiveNotice(now time.Duration, l *Link, m *wire.Notice) {
 			n.watch.detector.Challenge(now, id, liveness.Challenge{Within: within, Reason: m.Reason, Probe: true, Hearsay: true})
 		}
 	}
-	n.peers.died(now, dead, m.Reason)
+	n.peers.died(now, dead, m.Reason, judgeAt(m.Author.Role, m.Author.Site))
 
 	// All pilots of a hub are witnesses of its death, and one of their notices is enough.
 	if n.Relaying() && (isNews || m.Author.Role != wire.RolePilot) {
@@ -219,12 +219,20 @@ func (ps *peers) isResponsible(origin wire.NodeID, author *wire.Author, p wire.P
 	return l != nil && len(l.hubs) > 0 && l.hubs[0] == origin
 }
 
+// judgeAt returns [PeersDown].Judge for the decision of a node with the given role and site.
+func judgeAt(role wire.Role, site string) string {
+	if role == wire.RoleLauncher {
+		return ""
+	}
+	return site
+}
+
 // died removes nodes that were declared dead, and reports them in one event.
-func (ps *peers) died(now time.Duration, ids []wire.NodeID, reason wire.Reason) {
+func (ps *peers) died(now time.Duration, ids []wire.NodeID, reason wire.Reason, judge string) {
 	for _, id := range ids {
 		if l := ps.Link(id); l != nil {
 			l.dead = true
 		}
 	}
-	ps.down(now, ids, ps.Config.ID, reason, false)
+	ps.remove(now, ids, ps.Config.ID, PeersDown{Reason: reason, Judge: judge}, false)
 }

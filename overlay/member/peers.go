@@ -174,7 +174,12 @@ func (ps *peers) up(now time.Duration, p *wire.Peer, via, from wire.NodeID) {
 // down removes nodes that have left permanently, and reports them in one event. If spread is set, this
 // node also reports them to other hubs.
 func (ps *peers) down(now time.Duration, ids []wire.NodeID, from wire.NodeID, reason wire.Reason, spread bool) {
-	event := PeersDown{Reason: reason}
+	ps.remove(now, ids, from, PeersDown{Reason: reason}, spread)
+}
+
+// remove implements down. It adds the nodes to the event.
+func (ps *peers) remove(now time.Duration, ids []wire.NodeID, from wire.NodeID, event PeersDown, spread bool) {
+	reason := event.Reason
 	for _, id := range ids {
 		if id == ps.Config.ID {
 			continue

@@ -133,7 +133,7 @@ func (n *Node) applyDetectorEffects(now time.Duration) {
 		if !first.Hearsay {
 			n.notices.announce(now, ids, first.Reason)
 		}
-		n.peers.died(now, ids, first.Reason)
+		n.peers.died(now, ids, first.Reason, judgeAt(n.Config.Role, n.Config.Site))
 	}
 }
 

@@ -92,7 +92,7 @@ func (a *appointer) isSilent(site string) bool {
 		return false
 	}
 	hub, mandated := a.hubs[site]
-	return mandated && a.overlay.Link(hub) == nil
+	return mandated && !a.overlay.Answers(hub)
 }
 
 // choose updates the nodes that would manage the job at each site: the site's hub first, then pilots

@@ -75,10 +75,24 @@ func (o *managerRole) down(e PeersDown) {
 	}
 	for _, id := range e.IDs {
 		delete(o.workers, id)
-		if o.lists(id) {
+		if o.lists(id) && job.ManagerBelieves(o.Mandate.Site, o.siteOf(id), e.Judge) {
 			o.dead[id] = e.Reason
 		}
 	}
+}
+
+// siteOf returns the site of a pilot that has one of the gang's workers. It returns the empty string for any other
+// node, and for sites that the mandate does not list.
+func (o *managerRole) siteOf(id wire.NodeID) string {
+	if o.ranks == nil || slices.Contains(o.Gang.Leaders, id) {
+		return ""
+	}
+	for _, n := range o.ranks.Nodes {
+		if n.ID == id {
+			return job.SiteOf(n, &o.Mandate)
+		}
+	}
+	return ""
 }
 
 // lists reports whether a node is one of a gang's first managers, or has one of its workers.
@@ -92,6 +106,21 @@ func (o *managerRole) lists(id wire.NodeID) bool {
 func (o *managerRole) setRanks(ranks *wire.Ranks) {
 	o.ranks = ranks
 	maps.DeleteFunc(o.dead, func(id wire.NodeID, _ wire.Reason) bool { return !o.lists(id) })
+}
+
+// awaitPredecessor makes a pilot wait for heartbeats again when it connects to a hub that precedes it as the manager
+// of a gang. The pilot may have been cut off, and its workers may have been replaced meanwhile.
+func (js *jobs) awaitPredecessor(now time.Duration, hub wire.Peer) {
+	if js.overlay.Config.Role != wire.RolePilot || hub.Role != wire.RoleHub {
+		return
+	}
+	for _, o := range js.managerRoles {
+		if o.Gang != nil && hub.Site == o.Mandate.Site && slices.Contains(o.Gang.Leaders, hub.ID) {
+			delete(o.dead, hub.ID)
+			o.leaderSeenAt = now
+			js.resign(o.Mandate.Job)
+		}
+	}
 }
 
 func (js *jobs) managerRole(id wire.JobID) *managerRole {

@@ -25,6 +25,7 @@ func (n *Node) connect(now time.Duration, p wire.Peer, routed bool) {
 
 	isNew := n.overlay.Link(p.ID) == nil
 	n.overlay.LinkUp(now, p, routed)
+	n.jobs.awaitPredecessor(now, p)
 
 	for _, j := range n.jobs.primaries {
 		j.NoteContact(now, p.ID)
@@ -90,7 +91,11 @@ func (js *jobs) absorbEvents(now time.Duration) {
 				if j.appointer != nil {
 					j.appointer.down(down)
 				}
-				j.PilotsDown(now, down.IDs, down.Reason, js.out.jobEffects())
+				ids := down.IDs
+				if gang := j.Gang(); gang != nil {
+					ids = gang.CertainlyDead(ids, down.Judge)
+				}
+				j.PilotsDown(now, ids, down.Reason, js.out.jobEffects())
 				js.absorbJob(now, j)
 			}
 		}

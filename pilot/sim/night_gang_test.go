@@ -523,26 +523,99 @@ func TestLauncherInTheMinority(t *testing.T) {
 	x := newGangNight(1, gangNightConfig{sites: 2, spec: job.Spec{Want: 8}, runs: 20 * time.Minute}, nil)
 	x.until(x.k.Now() + 10*time.Second)
 
-	bySite := make(map[*siteState]int)
-	larger := x.sites[0]
-	for _, a := range x.attempts {
-		bySite[a.pilot.spot.site]++
-		if bySite[a.pilot.spot.site] > 4 {
-			larger = a.pilot.spot.site
-		}
-	}
-	if bySite[larger] <= 4 {
-		t.Fatalf("no site has most workers: %v", bySite)
-	}
-
+	larger, want := x.largerSite(t)
 	x.cutSite(larger, 10*time.Minute)
 	x.until(x.k.Now() + 9*time.Minute)
-	if want := bySite[larger]; x.count() != want {
+	if x.count() != want {
 		t.Errorf("%d workers run during the partition, want only the %d of the majority", x.count(), want)
 	}
 	x.endFaults()
 	x.end()
 	for _, v := range x.violations {
 		t.Error(v)
+	}
+}
+
+// largerSite returns the site that has most of the workers.
+func (x *gangNight) largerSite(t *testing.T) (site *siteState, workers int) {
+	bySite := make(map[*siteState]int)
+	for _, a := range x.attempts {
+		bySite[a.pilot.spot.site]++
+	}
+	for site, workers := range bySite {
+		if 2*workers > len(x.attempts) {
+			return site, workers
+		}
+	}
+	t.Fatalf("no site has most workers: %v", bySite)
+	return nil, 0
+}
+
+// awaitLink runs the simulation until just after a node has connected to another.
+func (x *gangNight) awaitLink(t *testing.T, from, to *node) {
+	const step = 100 * time.Millisecond
+	for end := x.k.Now() + time.Minute; from.links[to.id] == nil; x.until(x.k.Now() + step) {
+		if x.k.Now() > end {
+			t.Fatalf("%s has not connected to %s", from.spot.name(), to.spot.name())
+		}
+	}
+	x.until(x.k.Now() + step)
+}
+
+// A site's pilots have moved to the hub of another site when the network splits. That hub declares them dead, but
+// they follow their own hub again.
+func TestPartitionAfterPilotsChangedHubs(t *testing.T) {
+	t.Parallel()
+	for name, asleep := range map[string]bool{"launcher": false, "manager": true} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			x := newGangNight(1, gangNightConfig{sites: 2, spec: job.Spec{Want: 8}, runs: 20 * time.Minute}, nil)
+			x.until(x.k.Now() + 10*time.Second)
+			larger, _ := x.largerSite(t)
+			if asleep {
+				x.sleep(15 * time.Minute)
+			}
+
+			hub := x.spots[1+larger.index].node
+			x.cutSpot(hub.spot, 40*time.Second)
+			x.until(x.k.Now() + 39*time.Second)
+			if !asleep {
+				x.awaitLink(t, x.launcher(), hub)
+			}
+
+			x.cutSite(larger, 10*time.Minute)
+			x.until(x.k.Now() + 40*time.Second)
+			if len(x.attempts) != 8 {
+				t.Errorf("the minority has replaced %d workers", len(x.attempts)-8)
+			}
+
+			x.until(x.k.Now() + 15*time.Minute)
+			x.endFaults()
+			x.end()
+			for _, v := range x.violations {
+				t.Error(v)
+			}
+		})
+	}
+}
+
+// A pilot has taken over while it was cut off, and its workers have been replaced. Its ranks are outdated, so it must
+// resign as soon as it reaches its hub.
+func TestReturningPilotResigns(t *testing.T) {
+	t.Parallel()
+	x := newGangNight(1, gangNightConfig{sites: 1, spec: job.Spec{Want: 4}, runs: 20 * time.Minute}, nil)
+	x.until(x.k.Now() + 10*time.Second)
+	pilot, hub := x.attempts[0].pilot, x.spots[1].node
+
+	x.cutSpot(pilot.spot, 90*time.Second)
+	x.until(x.k.Now() + 89*time.Second)
+	if !slices.Contains(x.managing(), pilot) {
+		t.Fatal("the pilot has not taken over")
+	}
+
+	x.sleep(5 * time.Minute) // its heartbeats would make the pilot resign too
+	x.awaitLink(t, pilot, hub)
+	if slices.Contains(x.managing(), pilot) {
+		t.Error("the pilot is still a manager")
 	}
 }

@@ -198,10 +198,17 @@ func (g *Gang) Ranks(m *wire.Mandate) *wire.Ranks {
 	return table
 }
 
+// SiteOf returns the name of a node's site, or the empty string if the mandate does not list that site.
+func SiteOf(n wire.RankNode, m *wire.Mandate) string {
+	if n.Site == 0 || int(n.Site) > len(m.Sites) {
+		return ""
+	}
+	return m.Sites[n.Site-1].Site
+}
+
 // Inherit gives a new manager the state that the previous primary has sent. The table must have a row for each rank.
 func (g *Gang) Inherit(now time.Duration, table *wire.Ranks) {
 	p, t := g.p, g.p.takeover
-	sites := p.spec.appointment.Mandate.Sites
 	t.generation = table.Generation
 	p.network = networkChoice{kind: table.Generation.Network, onlySite: table.Generation.OnlySite}
 
@@ -212,11 +219,8 @@ func (g *Gang) Inherit(now time.Duration, table *wire.Ranks) {
 
 		switch row.State {
 		case wire.RankLive, wire.RankResumed:
-			node, site := table.Nodes[row.Node], ""
-			if 0 < node.Site && int(node.Site) <= len(sites) {
-				site = sites[node.Site-1].Site
-			}
-			t.inheritLive(now, a, node.ID, site)
+			node := table.Nodes[row.Node]
+			t.inheritLive(now, a, node.ID, SiteOf(node, &p.spec.appointment.Mandate))
 		case wire.RankDone:
 			t.inheritFinal(a, rankDone, wire.Exit{Reason: wire.ExitProgram})
 		case wire.RankEnded:
