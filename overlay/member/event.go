@@ -17,8 +17,8 @@ type PeersDown struct {
 	Peers  []wire.Peer // descriptions of the departed nodes, omitting those that this node did not know
 	Reason wire.Reason
 
-	// Judge is the site of the hub or pilot that has declared the nodes dead because they did not answer it. It is
-	// empty if a launcher has done so, or if there is other evidence.
+	// Judge is the site of the hub or pilot whose failure detector has declared the nodes dead. It is empty if
+	// that was a launcher's, or if the event does not come from a failure detector or its notice.
 	Judge string
 }
 

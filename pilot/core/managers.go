@@ -69,30 +69,41 @@ func (o *managerRole) mayStart() bool {
 }
 
 // down records the deaths that matter if this node takes over a gang.
-func (o *managerRole) down(e PeersDown) {
+func (o *managerRole) down(overlay *member.Node, e PeersDown) {
 	if o.Gang == nil {
 		return
 	}
 	for _, id := range e.IDs {
 		delete(o.workers, id)
-		if o.lists(id) && job.ManagerBelieves(o.Mandate.Site, o.siteOf(id), e.Judge) {
+		if slices.Contains(o.Gang.Leaders, id) {
 			o.dead[id] = e.Reason
+		}
+	}
+	if o.ranks == nil {
+		return
+	}
+
+	for _, n := range o.ranks.Nodes {
+		if slices.Contains(e.IDs, n.ID) && o.believes(overlay, job.SiteOf(n, &o.Mandate), e.Judge) {
+			o.dead[n.ID] = e.Reason
 		}
 	}
 }
 
-// siteOf returns the site of a pilot that has one of the gang's workers. It returns the empty string for any other
-// node, and for sites that the mandate does not list.
-func (o *managerRole) siteOf(id wire.NodeID) string {
-	if o.ranks == nil || slices.Contains(o.Gang.Leaders, id) {
-		return ""
+// believes reports whether this manager accepts the death of a pilot at a site; see [job.Gang.CertainlyDead] and
+// [member.PeersDown].Judge. It does not if the pilot may be following the hub of its own site.
+func (o *managerRole) believes(overlay *member.Node, site, judge string) bool {
+	if judge == "" || site == judge || site == o.Mandate.Site {
+		return true
 	}
-	for _, n := range o.ranks.Nodes {
-		if n.ID == id {
-			return job.SiteOf(n, &o.Mandate)
-		}
+
+	i := slices.IndexFunc(o.Mandate.Sites, func(s wire.SiteLimit) bool { return s.Site == site })
+	if i < 0 || i >= len(o.Gang.Leaders) {
+		return true
 	}
-	return ""
+	leader := o.Gang.Leaders[i]
+	_, dead := o.dead[leader]
+	return dead || overlay.Describe(leader).Role == wire.RolePilot
 }
 
 // lists reports whether a node is one of a gang's first managers, or has one of its workers.
@@ -110,12 +121,15 @@ func (o *managerRole) setRanks(ranks *wire.Ranks) {
 
 // awaitPredecessor makes a pilot wait for heartbeats again when it connects to a hub that precedes it as the manager
 // of a gang. The pilot may have been cut off, and its workers may have been replaced meanwhile.
-func (js *jobs) awaitPredecessor(now time.Duration, hub wire.Peer) {
+func (js *jobs) awaitPredecessor(now time.Duration, hub wire.Peer, routed bool) {
 	if js.overlay.Config.Role != wire.RolePilot || hub.Role != wire.RoleHub {
 		return
 	}
 	for _, o := range js.managerRoles {
-		if o.Gang != nil && hub.Site == o.Mandate.Site && slices.Contains(o.Gang.Leaders, hub.ID) {
+		if o.Gang == nil {
+			continue
+		}
+		if hub.Site == o.Mandate.Site || !routed && slices.Contains(o.Gang.Leaders, hub.ID) {
 			delete(o.dead, hub.ID)
 			o.leaderSeenAt = now
 			js.resign(o.Mandate.Job)

@@ -25,7 +25,7 @@ func (n *Node) connect(now time.Duration, p wire.Peer, routed bool) {
 
 	isNew := n.overlay.Link(p.ID) == nil
 	n.overlay.LinkUp(now, p, routed)
-	n.jobs.awaitPredecessor(now, p)
+	n.jobs.awaitPredecessor(now, p, routed)
 
 	for _, j := range n.jobs.primaries {
 		j.NoteContact(now, p.ID)
@@ -83,7 +83,7 @@ func (js *jobs) absorbEvents(now time.Duration) {
 			}
 
 			for _, o := range js.managerRoles {
-				o.down(down)
+				o.down(js.overlay, down)
 				js.tickSoon(now)
 			}
 
@@ -91,15 +91,25 @@ func (js *jobs) absorbEvents(now time.Duration) {
 				if j.appointer != nil {
 					j.appointer.down(down)
 				}
-				ids := down.IDs
-				if gang := j.Gang(); gang != nil {
-					ids = gang.CertainlyDead(ids, down.Judge)
-				}
-				j.PilotsDown(now, ids, down.Reason, js.out.jobEffects())
+				j.PilotsDown(now, js.certainlyDead(j, down), down.Reason, js.out.jobEffects())
 				js.absorbJob(now, j)
 			}
 		}
 	}
+}
+
+// certainlyDead returns the departed nodes that the primary p gives up; see [job.Gang.CertainlyDead].
+func (js *jobs) certainlyDead(p *primary, e PeersDown) []wire.NodeID {
+	gang := p.Gang()
+	if gang == nil || e.Judge == "" {
+		return e.IDs
+	}
+	return gang.CertainlyDead(e.IDs, func(site string) bool {
+		if p.IsManager() {
+			return js.managerRole(p.id).believes(js.overlay, site, e.Judge)
+		}
+		return site == e.Judge || !p.appointer.isSilent(site)
+	})
 }
 
 // Gone reports that a peer's process is known to have ended, for example because this shell started it and

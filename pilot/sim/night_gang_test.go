@@ -418,6 +418,21 @@ func TestGangWithoutLauncher(t *testing.T) {
 				expect(t, "running workers", x.count(), 10)
 			}, 12,
 		},
+		"a pilot dies after its site's hub": {
+			gangNightConfig{sites: 3, spec: job.Spec{Want: 14}, runs: 10 * time.Minute},
+			func(t *testing.T, x *gangNight) {
+				pass(x, time.Minute)
+				manager := x.managing()[0].spot.site
+				pilot := x.attempts[slices.IndexFunc(x.attempts, func(a *gangAttempt) bool { return a.pilot.spot.site != manager })].pilot
+				hub := x.spots[1+pilot.spot.site.index]
+				x.crash(hub.node, false)
+				pass(x, time.Minute)
+				x.crash(pilot, true)
+				pass(x, time.Minute)
+				expect(t, "running workers", x.count(), 14)
+				x.k.After(night-3*time.Minute, func() { x.boot(hub) })
+			}, 16,
+		},
 		"a pilot succeeds the hub": {
 			gangNightConfig{sites: 1, queued: true, spec: job.Spec{Want: 4}, runs: 10 * time.Minute},
 			func(t *testing.T, x *gangNight) {

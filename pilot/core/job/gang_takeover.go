@@ -22,7 +22,7 @@ const (
 // Exits and losses wait until the end of the roll call, because another primary may have dealt with them.
 //
 // These rules keep a gang from running as two halves:
-//   - A manager replaces a worker only if the worker's own site has reported it as lost; see [Gang.CertainlyDead].
+//   - A manager replaces a worker only if it is certainly lost; see [Gang.CertainlyDead].
 //   - A primary acts only while most workers follow it; see [takeover.count].
 //   - If the launcher gives up most workers because their sites are silent, it restarts the others too.
 //   - A primary adopts only workers of its own [wire.Generation], or changes to a newer one completely.
@@ -191,33 +191,16 @@ func (t *takeover) postponeLoss(now time.Duration, r *rank, exit wire.Exit) bool
 	return true
 }
 
-// CertainlyDead returns those of the pilots that this primary may give up after a node at the site judge has declared
-// them dead. An empty judge stands for a launcher or for other evidence.
+// CertainlyDead returns the pilots that this primary may give up, of those that a node has declared dead. The
+// function believed reports whether that node can tell for the pilots of a site.
 //
 // A pilot that has lost its hub for a while is served by the hub of another site. That hub cannot tell a death from a
-// partition, after which the pilot follows the manager at its own site. The workers of such a pilot keep their votes.
-func (g *Gang) CertainlyDead(pilots []wire.NodeID, judge string) []wire.NodeID {
-	p := g.p
-	if p.takeover == nil || judge == "" {
-		return pilots
-	}
-
+// partition, after which the pilot follows its own hub again. The workers of such a pilot keep their votes.
+func (g *Gang) CertainlyDead(pilots []wire.NodeID, believed func(site string) bool) []wire.NodeID {
 	return slices.DeleteFunc(slices.Clone(pilots), func(id wire.NodeID) bool {
-		m := p.Pilots.byID[id]
-		switch {
-		case m == nil || len(m.live) == 0:
-			return false
-		case p.IsManager():
-			return !ManagerBelieves(p.spec.appointment.Mandate.Site, m.site, judge)
-		}
-		return m.site != judge && p.view.Silent(m.site)
+		m := g.p.Pilots.byID[id]
+		return m != nil && len(m.live) > 0 && !believed(m.site)
 	})
-}
-
-// ManagerBelieves reports whether a manager at the site own believes a node at the site judge that a pilot at the
-// given site is dead. An empty site is one that has no managers.
-func ManagerBelieves(own, site, judge string) bool {
-	return judge == "" || site == "" || site == judge || site == own
 }
 
 // IsTimeout reports whether a launcher has given up a node for the reason why only because it could not reach the
@@ -501,7 +484,10 @@ func (t *takeover) count(now time.Duration) {
 
 	for i := range p.ranks.all {
 		r := &p.ranks.all[i]
-		if !r.state.between(rankGranted, rankRunning) || r.postponed != nil {
+		if !r.state.between(rankGranted, rankRunning) {
+			continue
+		}
+		if r.postponed != nil && (p.IsManager() || !t.isSilent(r)) { // a silent site has not confirmed the loss
 			continue
 		}
 		total++
