@@ -77,7 +77,11 @@ func newEnclosure(ctx context.Context, t *attempt, plan isolation.Plan) (enclosu
 	e.entry.Hidden = x.secrets(login)
 	e.entry.HideHome(x.home())
 	if plan.Mounts.Anonymous {
-		e.entry.Hidden = append(e.entry.Hidden, x.privateFiles()...)
+		private, err := awaitPaths(ctx, x.privateFiles)
+		if err != nil {
+			return enclosure{}, err
+		}
+		e.entry.Hidden = append(e.entry.Hidden, private...)
 	}
 	if plan.Mounts.SharedMemory {
 		e.entry.Unlisted = []string{sharedMemory}

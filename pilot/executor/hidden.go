@@ -58,6 +58,20 @@ func findPrivateFiles() (paths []string) {
 	return paths
 }
 
+// awaitPaths returns the result of find, or an error if ctx ends first. The search for private files takes minutes on
+// a busy machine with much software, and a worker must be able to stop meanwhile.
+func awaitPaths(ctx context.Context, find func() []string) ([]string, error) {
+	found := make(chan []string, 1)
+	go func() { found <- find() }()
+
+	select {
+	case paths := <-found:
+		return paths, nil
+	case <-ctx.Done():
+		return nil, context.Cause(ctx)
+	}
+}
+
 // maxPrivateFiles limits the private files of a directory that are hidden one by one, because each costs a mount for
 // every task. A subdirectory with more is hidden as a whole.
 const maxPrivateFiles = 64
