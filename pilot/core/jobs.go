@@ -110,7 +110,7 @@ func (js *jobs) receiveJob(now time.Duration, from wire.NodeID, site string, m w
 	case *wire.Appointment:
 		js.receiveAppointment(now, from, m)
 	case *wire.Ranks:
-		js.receiveRanks(from, m)
+		js.receiveRanks(now, from, m)
 	case *wire.SiteWorkers:
 		js.receiveSiteWorkers(now, from, site, m)
 	case *wire.Rejoin:

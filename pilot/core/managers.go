@@ -38,9 +38,15 @@ type managerRole struct {
 	informAt   time.Duration // when it next updates the other managers
 
 	// The following fields are used only for a gang.
-	ranks   *wire.Ranks                 // the state that the leader has sent; nil until it has arrived
-	dead    map[wire.NodeID]wire.Reason // the dead nodes among those in ranks and the appointment
-	workers map[wire.NodeID]int         // on a hub: the workers of each pilot of the site; see [wire.SiteWorkers]
+	ranks   *wire.Ranks           // the state that the leader has sent; nil until it has arrived
+	dead    map[wire.NodeID]death // the dead nodes among those in ranks and the appointment
+	workers map[wire.NodeID]int   // on a hub: the workers of each pilot of the site; see [wire.SiteWorkers]
+}
+
+// A death records why and when a node was declared dead. The node may return.
+type death struct {
+	why wire.Reason
+	at  time.Duration
 }
 
 // takeOverAt returns when this node takes over the job. Each standby manager waits two heartbeat
@@ -68,15 +74,21 @@ func (o *managerRole) mayStart() bool {
 	return o.Gang.MayStart && o.deadPredecessors() == int(o.Place)-1
 }
 
+// isIsolated reports whether this node has no links, and is not the first manager of its site. The site then regards
+// it as dead, if the site still works.
+func (o *managerRole) isIsolated(overlay *member.Node) bool {
+	return len(overlay.Links()) == 0 && !slices.Contains(o.Gang.Leaders, overlay.Config.ID)
+}
+
 // down records the deaths that matter if this node takes over a gang.
-func (o *managerRole) down(overlay *member.Node, e PeersDown) {
+func (o *managerRole) down(now time.Duration, overlay *member.Node, e PeersDown) {
 	if o.Gang == nil {
 		return
 	}
 	for _, id := range e.IDs {
 		delete(o.workers, id)
 		if slices.Contains(o.Gang.Leaders, id) {
-			o.dead[id] = e.Reason
+			o.dead[id] = death{e.Reason, now}
 		}
 	}
 	if o.ranks == nil {
@@ -85,7 +97,7 @@ func (o *managerRole) down(overlay *member.Node, e PeersDown) {
 
 	for _, n := range o.ranks.Nodes {
 		if slices.Contains(e.IDs, n.ID) && o.believes(overlay, job.SiteOf(n, &o.Mandate), e.Judge) {
-			o.dead[n.ID] = e.Reason
+			o.dead[n.ID] = death{e.Reason, now}
 		}
 	}
 }
@@ -116,21 +128,23 @@ func (o *managerRole) lists(id wire.NodeID) bool {
 
 func (o *managerRole) setRanks(ranks *wire.Ranks) {
 	o.ranks = ranks
-	maps.DeleteFunc(o.dead, func(id wire.NodeID, _ wire.Reason) bool { return !o.lists(id) })
+	maps.DeleteFunc(o.dead, func(id wire.NodeID, _ death) bool { return !o.lists(id) })
 }
 
-// awaitPredecessor makes a pilot wait for heartbeats again when it connects to a hub that precedes it as the manager
-// of a gang. The pilot may have been cut off, and its workers may have been replaced meanwhile.
-func (js *jobs) awaitPredecessor(now time.Duration, hub wire.Peer, routed bool) {
-	if js.overlay.Config.Role != wire.RolePilot || hub.Role != wire.RoleHub {
-		return
-	}
+// managerConnected handles a new link to p on a standby manager of gangs.
+//
+// A pilot that connects to a hub that precedes it waits for heartbeats again. It may have been cut off, and its
+// workers may have been replaced meanwhile.
+func (js *jobs) managerConnected(now time.Duration, p wire.Peer, routed bool) {
+	pilotToHub := js.overlay.Config.Role == wire.RolePilot && p.Role == wire.RoleHub
 	for _, o := range js.managerRoles {
 		if o.Gang == nil {
 			continue
 		}
-		if hub.Site == o.Mandate.Site || !routed && slices.Contains(o.Gang.Leaders, hub.ID) {
-			delete(o.dead, hub.ID)
+		delete(o.dead, p.ID)
+
+		precedes := p.Site == o.Mandate.Site || !routed && slices.Contains(o.Gang.Leaders, p.ID)
+		if pilotToHub && precedes {
 			o.leaderSeenAt = now
 			js.resign(o.Mandate.Job)
 		}
@@ -163,7 +177,7 @@ func (js *jobs) receiveAppointment(now time.Duration, from wire.NodeID, a *wire.
 		if len(js.managerRoles) >= MaxJobs {
 			return
 		}
-		o = &managerRole{dead: make(map[wire.NodeID]wire.Reason), workers: make(map[wire.NodeID]int)}
+		o = &managerRole{dead: make(map[wire.NodeID]death), workers: make(map[wire.NodeID]int)}
 		js.managerRoles = append(js.managerRoles, o)
 	}
 	js.resign(m.Job)
@@ -176,11 +190,19 @@ func (js *jobs) receiveAppointment(now time.Duration, from wire.NodeID, a *wire.
 }
 
 // receiveRanks stores the state of a gang, if it comes from the primary that this standby manager would succeed.
-func (js *jobs) receiveRanks(from wire.NodeID, m *wire.Ranks) {
+func (js *jobs) receiveRanks(now time.Duration, from wire.NodeID, m *wire.Ranks) {
 	o := js.managerRole(m.Job)
 	standsBy := o != nil && o.Gang != nil
-	if standsBy && from == o.leader && len(m.Ranks) == int(o.Mandate.Size) {
-		o.setRanks(m)
+	if !standsBy || from != o.leader || len(m.Ranks) != int(o.Mandate.Size) {
+		return
+	}
+	o.setRanks(m)
+
+	// A node has returned if it has workers long after the leader must have heard of its death.
+	for _, n := range m.Nodes {
+		if d, dead := o.dead[n.ID]; dead && now > d.at+o.Beat {
+			delete(o.dead, n.ID)
+		}
 	}
 }
 
@@ -231,6 +253,7 @@ func (js *jobs) tickManagerRoles(now time.Duration) time.Duration {
 		if p := js.primary(id); p != nil {
 			if gang := p.Gang(); gang != nil {
 				gang.AllowStart(o.mayStart())
+				gang.SetIsolated(o.isIsolated(js.overlay))
 			}
 			js.informSuccessors(now, o, p)
 			next = min(next, o.informAt)
@@ -258,8 +281,8 @@ func (js *jobs) takeOver(now time.Duration, o *managerRole) bool {
 	if gang := p.Gang(); gang != nil {
 		gang.Inherit(now, o.ranks)
 		for _, n := range o.ranks.Nodes {
-			if why, dead := o.dead[n.ID]; dead {
-				p.PilotsDown(now, []wire.NodeID{n.ID}, why, js.out.jobEffects())
+			if d, dead := o.dead[n.ID]; dead {
+				p.PilotsDown(now, []wire.NodeID{n.ID}, d.why, js.out.jobEffects())
 			}
 		}
 		js.absorbJob(now, p)

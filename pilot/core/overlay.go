@@ -25,7 +25,7 @@ func (n *Node) connect(now time.Duration, p wire.Peer, routed bool) {
 
 	isNew := n.overlay.Link(p.ID) == nil
 	n.overlay.LinkUp(now, p, routed)
-	n.jobs.awaitPredecessor(now, p, routed)
+	n.jobs.managerConnected(now, p, routed)
 
 	for _, j := range n.jobs.primaries {
 		j.NoteContact(now, p.ID)
@@ -83,7 +83,7 @@ func (js *jobs) absorbEvents(now time.Duration) {
 			}
 
 			for _, o := range js.managerRoles {
-				o.down(js.overlay, down)
+				o.down(now, js.overlay, down)
 				js.tickSoon(now)
 			}
 

@@ -209,7 +209,7 @@ func (x *gangNight) checkHalves() {
 			if older.run != newer.run || p.by == p.of {
 				continue
 			}
-			if older.key.Rank == newer.key.Rank {
+			if older.key.Rank == newer.key.Rank && !x.isStranded(older) && !x.isStranded(newer) {
 				replaced[p] = true
 			}
 			if replaced[p] && replaced[pair{p.of, p.by}] {
@@ -233,6 +233,12 @@ func (x *gangNight) checkHalves() {
 // isGivenUp reports whether the primary that a's pilot follows does not have a as a worker, and so will stop it.
 func (x *gangNight) isGivenUp(a *gangAttempt) bool {
 	return x.views[x.byID[x.follows[a.pilot]]][a.key.Rank] != a
+}
+
+// isStranded reports whether a's pilot is cut off from all other nodes, and no primary acts for it. The other
+// nodes cannot tell such a pilot from a dead one, so it is no half of a run. Its workers stop when it returns.
+func (x *gangNight) isStranded(a *gangAttempt) bool {
+	return a.pilot.spot.cut && !x.acts(x.follows[a.pilot], a)
 }
 
 // acts reports whether a node acts as the primary of a.
@@ -632,5 +638,28 @@ func TestReturningPilotResigns(t *testing.T) {
 	x.awaitLink(t, pilot, hub)
 	if slices.Contains(x.managing(), pilot) {
 		t.Error("the pilot is still a manager")
+	}
+}
+
+// A pilot is cut off just after it has heard that the gang's only other pilot has died. It has all remaining votes,
+// but the launcher replaces its workers too.
+func TestIsolatedPilotDoesNotAct(t *testing.T) {
+	t.Parallel()
+	x := newGangNight(1, gangNightConfig{sites: 1, spec: job.Spec{Want: 3}, runs: 20 * time.Minute}, nil)
+	x.until(x.k.Now() + 10*time.Second)
+	full, isolated := x.attempts[0].pilot, x.attempts[2].pilot
+
+	x.crash(full, false)
+	for end := x.k.Now() + time.Minute; len(x.attempts) == 3 && x.k.Now() < end; {
+		x.until(x.k.Now() + time.Millisecond)
+	}
+	x.cutSpot(isolated.spot, 5*time.Minute)
+	x.until(x.k.Now() + 2*time.Minute)
+
+	if !slices.Contains(x.managing(), isolated) {
+		t.Fatal("the pilot has not taken over")
+	}
+	if isolated.core.Stats(x.local(isolated)).Acts > 0 {
+		t.Error("the pilot acts")
 	}
 }

@@ -160,6 +160,10 @@ func (t *takeover) chooseHome(groups [][]ManagedSite, use map[string]siteUse) {
 // AllowStart sets whether this manager may start a job that had no workers when it took over.
 func (g *Gang) AllowStart(allow bool) { g.p.takeover.mayStart = allow }
 
+// SetIsolated sets whether this manager is a pilot that reaches no other node. Such a manager renews the leases of its
+// own workers, but does not act, because another primary may have replaced them.
+func (g *Gang) SetIsolated(isolated bool) { g.p.takeover.isolated = isolated }
+
 // Ranks returns the state of the gang for the managers with mandate m.
 func (g *Gang) Ranks(m *wire.Mandate) *wire.Ranks {
 	p := g.p

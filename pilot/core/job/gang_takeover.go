@@ -23,7 +23,7 @@ const (
 //
 // These rules keep a gang from running as two halves:
 //   - A manager replaces a worker only if it is certainly lost; see [Gang.CertainlyDead].
-//   - A primary acts only while most workers follow it; see [takeover.count].
+//   - A primary acts only while most workers follow it, and it is not isolated; see [takeover.count].
 //   - If the launcher gives up most workers because their sites are silent, it restarts the others too.
 //   - A primary adopts only workers of its own [wire.Generation], or changes to a newer one completely.
 type takeover struct {
@@ -42,6 +42,7 @@ type takeover struct {
 	followers  int  // running workers that follow this primary
 	hadWorkers bool // the job has had live attempts under this primary
 	mayStart   bool // see [Gang.AllowStart]
+	isolated   bool // see [Gang.SetIsolated]
 	outdated   bool // this manager has inherited the ranks of an older generation, and so cannot tell which have workers
 
 	mandated    map[string]bool // on a launcher: the sites that were given a mandate
@@ -514,7 +515,7 @@ func (t *takeover) count(now time.Duration) {
 		return
 	}
 
-	t.outvoted = total > 0 && 2*t.followers <= total
+	t.outvoted = t.isolated || total > 0 && 2*t.followers <= total
 	isHub := p.view.Role == wire.RoleHub
 	for site := range absent {
 		t.outvoted = t.outvoted || present[site] || !isHub
