@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"slices"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/overlay/sim"
@@ -228,6 +229,9 @@ func (n *node) hold(l *link, to wire.NodeID) {
 		old.dead, old.up[old.side(n)] = true, false
 		n.drop(old)
 		n.w.sever(old, resetTime)
+		if old.hops == nil && l.hops != nil {
+			n.w.redial(n, old.end[1-old.side(n)].spot)
+		}
 	}
 	n.links[to] = l
 	n.order = append(n.order, l)
@@ -310,11 +314,14 @@ func (w *world) unlink(l *link, i int) {
 	})
 
 	if l.hops == nil {
-		for _, p := range n.spot.parents {
-			if p == o.spot {
-				w.k.After(w.k.Between(time.Second, 3*time.Second), func() { w.dialParent(n, p) })
-			}
-		}
+		w.redial(n, o.spot)
+	}
+}
+
+// redial replaces a connection that n has lost, if it led to one of n's hubs.
+func (w *world) redial(n *node, to *spot) {
+	if slices.Contains(n.spot.parents, to) {
+		w.k.After(w.k.Between(time.Second, 3*time.Second), func() { w.dialParent(n, to) })
 	}
 }
 
