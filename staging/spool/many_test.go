@@ -8,6 +8,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/backends/testbed/long"
@@ -21,9 +22,14 @@ type memoryStream struct{ net.Conn }
 func (s memoryStream) CloseWrite() error { return s.Close() }
 
 // All workers print a line and exit at the same moment, while the launcher is busy for a second. All lines
-// arrive, and refused workers do not flood the launcher with retries.
+// arrive, and refused workers do not flood the launcher with retries. The time is virtual, because the number
+// of retries would otherwise grow with the machine's load.
 func TestManyWorkers(t *testing.T) {
 	long.Require(t)
+	synctest.Test(t, testManyWorkers)
+}
+
+func testManyWorkers(t *testing.T) {
 	const workers = 10_000
 	ended, free := make(chan struct{}), make(chan struct{})
 	var streams, taken atomic.Int64
