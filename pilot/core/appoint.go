@@ -20,7 +20,7 @@ type appointer struct {
 	sites    []job.ManagedSite
 	managers map[string][]wire.NodeID // the managers of each site, in the order in which they take over
 	hubs     map[string]wire.NodeID   // the first manager, normally the hub, of each site that has a mandate; zero if an earlier launcher gave it
-	coverage map[string]SiteCovered   // as last reported for each site of a gang
+	coverage map[string]SiteCovered   // as last reported for each site
 
 	submitted  time.Duration
 	last, next time.Duration // when appointments were last sent, and when they are due
@@ -198,11 +198,13 @@ func (js *jobs) appoint(now time.Duration, p *primary) {
 
 	a.last, a.next = now, now+p.Beat()/2
 	a.choose(now, js.allotted)
+	var changes []SiteCovered
 	if p.Sweep() != nil {
-		a.appointForSweep()
-		return
+		changes = a.appointForSweep()
+	} else {
+		changes = a.appointForGang(now)
 	}
-	for _, e := range a.appointForGang(now) {
+	for _, e := range changes {
 		e.Job = p.id
 		js.out.emit(e)
 	}
@@ -219,14 +221,22 @@ func (a *appointer) send(appointment wire.Appointment, managers []wire.NodeID, p
 	}
 }
 
-// appointForSweep gives the managers of each site their share of the tasks.
-func (a *appointer) appointForSweep() {
+// appointForSweep gives the managers of each site their share of the tasks. It returns the sites that have got
+// their first partners.
+func (a *appointer) appointForSweep() (changes []SiteCovered) {
 	a.watchSites() // some may be new
 	partners := a.partners()
 	for i, appointment := range a.primary.Sweep().Appointments(a.sites, a.overlay.Config.Near) {
-		appointment.Partners = partners[a.sites[i].Name]
-		a.send(appointment, a.managers[a.sites[i].Name], func(i int) int { return i + 1 })
+		site := a.sites[i].Name
+		appointment.Partners = partners[site]
+		a.send(appointment, a.managers[site], func(i int) int { return i + 1 })
+
+		if len(partners[site]) > 0 && !a.coverage[site].Lends {
+			a.coverage[site] = SiteCovered{Site: site, Coverage: job.Covered, Lends: true}
+			changes = append(changes, a.coverage[site])
+		}
 	}
+	return changes
 }
 
 // appointForGang gives the managers of each group of sites the whole job. The first managers of the group's sites

@@ -38,12 +38,13 @@ type WorkerChanged struct {
 	Adopted   bool          // for Granted and HeldByHub: that happened under an earlier primary
 }
 
-// SiteCovered reports a change of what a site can do for a gang while the launcher is away.
+// SiteCovered reports a change of what a site can do for a job while the launcher is away.
 type SiteCovered struct {
 	Job      wire.JobID
 	Site     string
 	Coverage job.Coverage
 	Caches   bool // the site is ready only once its hub has cached the job's files
+	Lends    bool // the site can exchange a sweep's tasks with another site
 }
 
 // PilotSandboxed reports that a pilot has begun to run a job's workers in a sandbox.

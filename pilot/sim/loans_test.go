@@ -9,6 +9,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/backends/testbed/long"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/core"
 	"github.com/zorilla-grid/zorilla/pilot/core/job"
 	"github.com/zorilla-grid/zorilla/pilot/core/sweep"
 )
@@ -73,6 +74,12 @@ func TestPartners(t *testing.T) {
 			got[to.spot.site.name] = sites
 		}
 	}
+	var lenders []string
+	w.onEvent = func(_ *node, e core.Event) {
+		if c, ok := e.(core.SiteCovered); ok && c.Lends {
+			lenders = append(lenders, c.Site)
+		}
+	}
 	terms := func(site string) job.Terms {
 		if site == "site3" {
 			return job.Terms{}
@@ -87,6 +94,9 @@ func TestPartners(t *testing.T) {
 	want := map[string][]string{"site0": {"site1"}, "site1": {"site0"}, "site2": nil}
 	if !maps.EqualFunc(got, want, slices.Equal) {
 		t.Errorf("the partners are %q, want %q", got, want)
+	}
+	if slices.Sort(lenders); !slices.Equal(lenders, []string{"site0", "site1"}) {
+		t.Errorf("the launcher reports partners for %q", lenders)
 	}
 }
 

@@ -56,6 +56,9 @@ func TestReadiness(t *testing.T) {
 	r.independent = true
 	r.answered("das", true, "")
 	events.want(t, "a site of a sweep", 1)
+	r.covered(core.SiteCovered{Site: "das", Lends: true})
+	r.covered(core.SiteCovered{Site: "das", Lends: true})
+	events.want(t, "a site with a partner", 1)
 }
 
 func TestEachWaitForGuestsIsReportedOnce(t *testing.T) {

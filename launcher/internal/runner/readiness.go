@@ -36,6 +36,7 @@ type readinessTracker struct {
 
 	mu    sync.Mutex
 	sites map[string]*readiness
+	lends bool // the user knows that sites can exchange tasks
 }
 
 // readiness is what is known about a site's ability to continue a job without the launcher.
@@ -46,6 +47,7 @@ type readiness struct {
 	problem  string // why the hub lacks files; empty if it has all
 	cached   bool   // the hub was asked to cache the files when it reported
 	caches   bool   // it is asked to now
+	lends    bool   // the site can exchange tasks with another site
 	coverage job.Coverage
 	reported string // the text that the user has last seen about the site
 }
@@ -68,7 +70,7 @@ func (t *readinessTracker) ordered(site string) {
 
 // covered records what the job's primary knows about a site.
 func (t *readinessTracker) covered(e core.SiteCovered) {
-	t.update(e.Site, func(r *readiness) { r.coverage, r.caches = e.Coverage, e.Caches })
+	t.update(e.Site, func(r *readiness) { r.coverage, r.caches, r.lends = e.Coverage, e.Caches, e.Lends })
 }
 
 // update changes what is known about a site, and tells the user if that changes what will happen there.
@@ -105,15 +107,20 @@ func (t *readinessTracker) update(site string, change func(*readiness)) {
 	default:
 		text = fmt.Sprintf("the site can now continue for %s without this machine%s", format.FormatDuration(lease), t.exceptions)
 	}
-	if text == r.reported {
-		return
-	}
 
-	r.reported = text
-	if r.problem != "" {
+	switch {
+	case text == r.reported:
+	case r.problem != "":
 		t.emit(record.Warned{Site: site, Text: text})
-	} else {
+	default:
 		t.emit(record.Noted{Site: site, Text: text})
+	}
+	r.reported = text
+
+	// Hubs find each other some seconds after they are ready, and only while the launcher is online.
+	if r.lends && r.problem == "" && !t.lends {
+		t.lends = true
+		t.emit(record.Noted{Text: "sites that reach each other can now also exchange tasks without this machine"})
 	}
 }
 
