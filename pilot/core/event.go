@@ -38,7 +38,7 @@ type WorkerChanged struct {
 	Adopted   bool          // for Granted and HeldByHub: that happened under an earlier primary
 }
 
-// SiteCovered reports a change of what a site can do for a job while the launcher is away.
+// SiteCovered reports that a site's ability to continue a job without the launcher has changed.
 type SiteCovered struct {
 	Job      wire.JobID
 	Site     string

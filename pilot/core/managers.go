@@ -74,8 +74,8 @@ func (o *managerRole) mayStart() bool {
 	return o.Gang.MayStart && o.deadPredecessors() == int(o.Place)-1
 }
 
-// isIsolated reports whether this node has no links, and is not the first manager of its site. The site then regards
-// it as dead, if the site still works.
+// isIsolated reports whether this node has no links, and is not the first manager of its site. The site's hub
+// may then have declared this node dead and replaced its workers.
 func (o *managerRole) isIsolated(overlay *member.Node) bool {
 	return len(overlay.Links()) == 0 && !slices.Contains(o.Gang.Leaders, overlay.Config.ID)
 }

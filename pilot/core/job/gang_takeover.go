@@ -193,7 +193,7 @@ func (t *takeover) postponeLoss(now time.Duration, r *rank, exit wire.Exit) bool
 }
 
 // CertainlyDead returns the pilots that this primary may give up, of those that a node has declared dead. The
-// function believed reports whether that node can tell for the pilots of a site.
+// function believed reports whether that node's decision is reliable for the pilots of a site.
 //
 // A pilot that has lost its hub for a while is served by the hub of another site. That hub cannot tell a death from a
 // partition, after which the pilot follows its own hub again. The workers of such a pilot keep their votes.
@@ -488,7 +488,7 @@ func (t *takeover) count(now time.Duration) {
 		if !r.state.between(rankGranted, rankRunning) {
 			continue
 		}
-		if r.postponed != nil && (p.IsManager() || !t.isSilent(r)) { // a silent site has not confirmed the loss
+		if r.postponed != nil && (p.IsManager() || !t.isSilent(r)) { // a loss at a silent site is unconfirmed, and keeps its vote
 			continue
 		}
 		total++
