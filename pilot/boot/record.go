@@ -273,7 +273,7 @@ func (b *Record) validate() error {
 	}
 
 	for _, path := range append([]string{b.Base, b.Scratch, b.HubsFile, b.StopFile, b.FinishFile, b.Packages}, b.Publish...) {
-		isRelative := path != "" && !filepath.IsAbs(path)
+		isRelative := path != "" && !isAbs(path)
 		if isRelative || strings.ContainsRune(path, 0) {
 			return fmt.Errorf("%q is not an absolute path", path)
 		}
@@ -288,6 +288,12 @@ func (b *Record) validate() error {
 		}
 	}
 	return b.Session.Validate()
+}
+
+// isAbs reports whether name is absolute at a site or on this machine. A launcher writes
+// records for both, and on Windows their paths differ in form.
+func isAbs(name string) bool {
+	return strings.HasPrefix(name, "/") || filepath.IsAbs(name)
 }
 
 // Public is the network name of public hubs in the addresses of a boot record.
