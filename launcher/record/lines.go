@@ -45,7 +45,9 @@ func openLinesFrom(path string, offset int64, maxLine int, take func(line []byte
 	}
 	r, err := readLinesFrom(f, offset, maxLine, take)
 	if err == nil {
-		err = f.Truncate(r.completeBytes) // cut off an incomplete last line, which is from a write that never returned
+		// Cut off an incomplete last line, which is from a write that never returned. Windows
+		// cannot truncate through a file that is open for appending.
+		err = os.Truncate(path, r.completeBytes)
 	}
 	if err != nil {
 		f.Close()

@@ -156,31 +156,42 @@ func (s *State) Create(b Header) (*Dir, error) {
 	}
 	_, _ = s.Prune(RunRetention) // ignore errors: a run that could not be removed just remains listed
 
-	path := filepath.Join(s.dir, b.Run)
-	// Use a hidden name, so that no other process sees the run before it is locked.
-	hidden := filepath.Join(s.dir, ".new-"+b.Run)
-	if err := os.Mkdir(hidden, 0o700); err != nil {
+	r, err := s.create(b)
+	if err != nil {
 		return nil, fmt.Errorf("create the state directory of run %s: %w", b.Run, err)
 	}
+	r.Ledger.newDirs = []string{r.Path, s.dir}
+	r.startHeartbeat()
+	return r, nil
+}
 
-	r, err := openRun(b.Run, hidden)
+// hiddenPrefix and a run's name form the name of an empty file that hides the run from other processes until
+// it is locked and has a header. The directory cannot be prepared under another name, because Windows does
+// not rename a directory that contains open files.
+const hiddenPrefix = ".new-"
+
+func (s *State) create(b Header) (*Dir, error) {
+	path, marker := filepath.Join(s.dir, b.Run), filepath.Join(s.dir, hiddenPrefix+b.Run)
+	if err := os.WriteFile(marker, nil, 0o600); err != nil {
+		return nil, err
+	}
+	if err := os.Mkdir(path, 0o700); err != nil {
+		return nil, errors.Join(err, os.Remove(marker))
+	}
+
+	r, err := openRun(b.Run, path)
 	if err == nil {
 		if err = r.Ledger.Begin(b); err == nil {
-			err = os.Rename(hidden, path)
+			err = os.Remove(marker)
 		}
 		if err != nil {
 			r.Close()
 		}
 	}
 	if err != nil {
-		_ = disk.Remove(hidden) // best effort: the error that caused the removal is the one to report
-		return nil, fmt.Errorf("create the state directory of run %s: %w", b.Run, err)
+		_, _ = disk.Remove(path), os.Remove(marker) // best effort: the error that caused the removal is the one to report
+		return nil, err
 	}
-
-	r.Path, r.Ledger.newDirs = path, []string{path, s.dir}
-	r.Journal.file.path = filepath.Join(path, eventsName)
-	r.Operations.file.path = filepath.Join(path, operationsName)
-	r.startHeartbeat()
 	return r, nil
 }
 
@@ -267,7 +278,9 @@ func (s *State) RunPath(name string) (string, error) {
 		return "", fmt.Errorf("%w: %w", ErrNoRun, err)
 	}
 	path := filepath.Join(s.dir, name)
-	if _, err := os.Lstat(path); err != nil {
+	_, err := os.Lstat(path)
+	_, markerErr := os.Lstat(filepath.Join(s.dir, hiddenPrefix+name))
+	if err != nil || markerErr == nil {
 		return "", fmt.Errorf("%w: %q", ErrNoRun, name)
 	}
 	return path, nil
@@ -352,9 +365,14 @@ func (s *State) Names() ([]string, error) {
 	if err != nil {
 		return nil, fmt.Errorf("list runs: %w", err)
 	}
+
 	var names []string
-	for _, d := range list {
-		if d.IsDir() && wire.SessionID(d.Name()).Validate() == nil {
+	hidden := make(map[string]bool)
+	for _, d := range list { // the markers sort before the runs
+		if name, ok := strings.CutPrefix(d.Name(), hiddenPrefix); ok {
+			hidden[name] = true
+		}
+		if d.IsDir() && !hidden[d.Name()] && wire.SessionID(d.Name()).Validate() == nil {
 			names = append(names, d.Name())
 		}
 	}
@@ -410,17 +428,16 @@ func readRun(name, path string) RunInfo {
 // returns the number of removed runs. To be cheap, it reads only directories that have not been modified
 // for that long.
 func (s *State) Prune(age time.Duration) (int, error) {
-	list, err := os.ReadDir(s.dir)
+	names, err := s.Names()
 	if err != nil {
-		return 0, fmt.Errorf("list runs: %w", err)
+		return 0, err
 	}
 	var errs []error
 	n := 0
 
-	for _, d := range list {
-		name := d.Name()
-		info, err := d.Info()
-		if err != nil || time.Since(info.ModTime()) < age || wire.SessionID(name).Validate() != nil {
+	for _, name := range names {
+		info, err := os.Lstat(filepath.Join(s.dir, name))
+		if err != nil || time.Since(info.ModTime()) < age {
 			continue
 		}
 		r := readRun(name, filepath.Join(s.dir, name))

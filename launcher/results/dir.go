@@ -274,7 +274,7 @@ func (d *Dir) AddOutputs(packed []byte) error {
 		return err
 	}
 	if _, err := d.outputs.Write(packed); err != nil {
-		return errors.Join(err, d.outputs.Truncate(at))
+		return errors.Join(err, os.Truncate(d.outputs.Name(), at))
 	}
 	return nil
 }
@@ -306,7 +306,7 @@ func (d *Dir) Set(rows map[int]tasks.Row) error {
 		return err
 	}
 	if _, err := d.log.Write(lines); err != nil {
-		return errors.Join(err, d.log.Truncate(end))
+		return errors.Join(err, os.Truncate(d.log.Name(), end))
 	}
 	return disk.Sync(d.log.Name())
 }
@@ -350,7 +350,8 @@ func (d *Dir) save() error {
 		return err
 	}
 
-	if err := d.log.Truncate(0); err != nil {
+	// Windows cannot truncate through a file that is open for appending.
+	if err := os.Truncate(d.log.Name(), 0); err != nil {
 		return err
 	}
 	d.unsaved = false
