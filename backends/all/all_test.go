@@ -4,13 +4,13 @@ import (
 	"errors"
 	"net/url"
 	"path/filepath"
-	"runtime"
 	"slices"
 	"strings"
 	"testing"
 
 	"github.com/zorilla-grid/zorilla/backends/all"
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/x/skip"
 )
 
 func TestSchemes(t *testing.T) {
@@ -97,9 +97,7 @@ func TestCustom(t *testing.T) {
 
 // A plugin can serve as the shell of a scheduler.
 func TestProgram(t *testing.T) {
-	if runtime.GOOS == "windows" {
-		t.Skip("the example plugin is a script")
-	}
+	skip.UnlessShell(t)
 	dir, err := filepath.Abs(filepath.Join("..", "..", "examples", "backend"))
 	if err != nil {
 		t.Fatal(err)

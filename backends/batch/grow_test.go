@@ -5,7 +5,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -19,6 +18,7 @@ import (
 	"github.com/zorilla-grid/zorilla/backends/batch/slurm"
 	"github.com/zorilla-grid/zorilla/backends/local"
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/x/skip"
 )
 
 // TestGrow submits, lists and cancels jobs with the scripts that Grow returns, as a hub does.
@@ -27,9 +27,7 @@ func TestGrow(t *testing.T) {
 	for name, fake := range map[string]func(testing.TB, *batch.Dialect, gat.Backend) *batchtest.Fake{"slurm": batchtest.Slurm, "sge": batchtest.SGE, "pbs": batchtest.PBS} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			if runtime.GOOS != "linux" {
-				t.Skip("the fake queues need Linux")
-			}
+			skip.UnlessLinux(t, "the fake scheduler needs setsid and /proc")
 			dialect := map[string]func() *batch.Dialect{"slurm": slurm.Dialect, "sge": sge.Dialect, "pbs": pbs.Dialect}[name]()
 			f := fake(t, dialect, local.Backend{})
 			l := f.Open(t)

@@ -5,7 +5,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -18,6 +17,7 @@ import (
 	"github.com/zorilla-grid/zorilla/backends/batch/slurm"
 	"github.com/zorilla-grid/zorilla/backends/local"
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/x/skip"
 )
 
 // TestHostileEnvironment runs each dialect's commands in an environment with the variables of an enclosing
@@ -25,9 +25,7 @@ import (
 // those. Variables that configure the scheduler must reach both.
 func TestHostileEnvironment(t *testing.T) {
 	t.Parallel()
-	if runtime.GOOS != "linux" {
-		t.Skip("the fake queues need Linux")
-	}
+	skip.UnlessLinux(t, "the fake scheduler needs setsid and /proc")
 	everywhere := []string{"PMI_RANK=3", "PMIX_RANK=3", "PMI_FD=9", "OMPI_COMM_WORLD_RANK=3", "OMPI_UNIVERSE_SIZE=64", "GAT_JOB=15_7", "CUDA_VISIBLE_DEVICES=5"}
 	ofSlurm := []string{"SLURM_JOB_ID=16", "SLURM_ARRAY_JOB_ID=15", "SLURM_ARRAY_TASK_ID=7", "SLURM_MEM_PER_CPU=100", "SLURM_CPUS_PER_TASK=2", "SLURM_NTASKS=9",
 		"SLURM_TRES_PER_TASK=cpu:4", "SBATCH_ARRAY_INX=1-9", "SINFO_PARTITION=big", "SQUEUE_STATES=PENDING", "SCANCEL_NAME=other", "SLURM_TIME_FORMAT=relative",

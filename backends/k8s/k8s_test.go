@@ -27,6 +27,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/gattest"
 	"github.com/zorilla-grid/zorilla/gat/x/golden"
+	"github.com/zorilla-grid/zorilla/gat/x/skip"
 )
 
 // An api is a server that stores objects by name, and answers listings with fixed items.
@@ -191,9 +192,7 @@ func TestRefusedLogins(t *testing.T) {
 
 // A plugin's token is cached until the server rejects it.
 func TestPlugin(t *testing.T) {
-	if runtime.GOOS == "windows" {
-		t.Skip("the plugin is cat")
-	}
+	skip.UnlessUnix(t, "the plugin is cat")
 	a, dir := newAPI(t), t.TempDir()
 	file := write(t, dir, "credential", `{"status": {"token": "valid"}}`)
 	l := openWith(t, a.backend(t, dir, fmt.Sprintf("{exec: {command: cat, args: [%q]}}", file)))

@@ -11,6 +11,7 @@ import (
 	"github.com/zorilla-grid/zorilla/backends/local"
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/gattest"
+	"github.com/zorilla-grid/zorilla/gat/x/skip"
 )
 
 func open(t testing.TB) gat.Login {
@@ -22,9 +23,7 @@ func open(t testing.TB) gat.Login {
 }
 
 func TestConformance(t *testing.T) {
-	if runtime.GOOS == "windows" {
-		t.Skip("the suite's tools need /bin/sh")
-	}
+	skip.UnlessShell(t)
 	dir, err := filepath.EvalSymlinks(t.TempDir())
 	if err != nil {
 		t.Fatal(err)
@@ -53,9 +52,7 @@ func TestCheck(t *testing.T) {
 
 // A process that has reused a job's process ID is not mistaken for the job.
 func TestReusedPid(t *testing.T) {
-	if runtime.GOOS == "windows" {
-		t.Skip("needs /bin/sh")
-	}
+	skip.UnlessShell(t)
 	t.Parallel()
 	l := open(t)
 	defer l.Close()

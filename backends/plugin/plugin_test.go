@@ -19,6 +19,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/gattest"
 	"github.com/zorilla-grid/zorilla/gat/x/golden"
+	"github.com/zorilla-grid/zorilla/gat/x/skip"
 )
 
 const role = "ZORILLA_TEST_SERVE"
@@ -112,9 +113,7 @@ var target = gat.Target{Site: "lab", URL: &url.URL{Scheme: "test", Host: "host"}
 // script writes a plugin in sh and returns its path.
 func script(t *testing.T, text string) string {
 	t.Helper()
-	if runtime.GOOS == "windows" {
-		t.Skip("the test plugins need sh")
-	}
+	skip.UnlessShell(t)
 	path := filepath.Join(t.TempDir(), plugin.Prefix+"test")
 	if err := gattest.WriteProgram(path, []byte("#!/bin/sh\n"+text+"\n"), 0o700); err != nil {
 		t.Fatal(err)
@@ -187,9 +186,7 @@ func TestFaultyPlugin(t *testing.T) {
 // A plugin's background processes are killed when it ends. Only processes with their own session, such as
 // jobs, survive.
 func TestChildren(t *testing.T) {
-	if runtime.GOOS != "linux" {
-		t.Skip("processes are found on Linux only")
-	}
+	skip.UnlessLinux(t, "the test finds processes in /proc")
 	t.Parallel()
 	mark := "mark-" + rand.Text()
 	for name, end := range map[string]string{"ends": "exit 4", "ends with its input": "exec cat", "is killed": "kill -9 $$", "violates the protocol": "echo; exec sleep 1000"} {

@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/zorilla-grid/zorilla/backends/testbed/long"
+	"github.com/zorilla-grid/zorilla/gat/x/skip"
 )
 
 func TestPythonVersion(t *testing.T) {
@@ -81,9 +82,7 @@ func TestPipInstallFromClone(t *testing.T) {
 // complete. It compiles for two architectures.
 func TestInstall(t *testing.T) {
 	long.Require(t)
-	if runtime.GOOS != "linux" {
-		t.Skip("needs Linux")
-	}
+	skip.UnlessLinux(t, "the test runs the Linux program")
 	clone, bin := filepath.Join(t.TempDir(), "clone"), t.TempDir()
 	if out, err := exec.Command("cp", "-R", "../..", clone).CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)

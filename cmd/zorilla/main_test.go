@@ -24,6 +24,7 @@ import (
 	"github.com/zorilla-grid/zorilla/backends/batch/batchtest"
 	"github.com/zorilla-grid/zorilla/backends/testbed/load"
 	"github.com/zorilla-grid/zorilla/backends/testbed/long"
+	"github.com/zorilla-grid/zorilla/gat/x/skip"
 	"github.com/zorilla-grid/zorilla/launcher/control"
 	"github.com/zorilla-grid/zorilla/launcher/frontend"
 	"github.com/zorilla-grid/zorilla/launcher/provision"
@@ -114,9 +115,7 @@ func params(t *testing.T, dir string) testscript.Params {
 
 func TestScripts(t *testing.T) {
 	t.Parallel()
-	if runtime.GOOS == "windows" {
-		t.Skip("the scripts need a POSIX shell")
-	}
+	skip.UnlessShell(t)
 	testscript.Run(t, params(t, "testdata"))
 }
 
@@ -124,9 +123,7 @@ func TestScripts(t *testing.T) {
 // start immediately, regardless of the limit on parallel tests, so that they overlap with the other scripts.
 func TestWaitingScripts(t *testing.T) {
 	t.Parallel()
-	if runtime.GOOS == "windows" {
-		t.Skip("the scripts need a POSIX shell")
-	}
+	skip.UnlessShell(t)
 	p := params(t, filepath.Join("testdata", "waiting"))
 	p.Deadline, _ = t.Deadline()
 	var scripts sync.WaitGroup
@@ -369,9 +366,7 @@ func TestExampleDialects(t *testing.T) {
 // TestExamples runs the script of each example, which follows that example's README.
 func TestExamples(t *testing.T) {
 	t.Parallel()
-	if runtime.GOOS == "windows" {
-		t.Skip("the scripts need a POSIX shell")
-	}
+	skip.UnlessShell(t)
 	for _, name := range []string{"backend", "dialects", "hello", "jobscript", "montecarlo", "pool", "sites", "sweep", "uv"} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -6,7 +6,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
-	"runtime"
 	"strconv"
 	"strings"
 	"sync"
@@ -19,6 +18,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/backends/testbed/load"
 	"github.com/zorilla-grid/zorilla/backends/testbed/long"
+	"github.com/zorilla-grid/zorilla/gat/x/skip"
 )
 
 // waitTimeout limits each wait in a script.
@@ -101,9 +101,7 @@ func poll(ts *testscript.TestScript, met func() bool) {
 
 func TestWatchdogEndsHungScript(t *testing.T) {
 	t.Parallel()
-	if runtime.GOOS != "linux" {
-		t.Skip("finds the script's processes in /proc")
-	}
+	skip.UnlessLinux(t, "finds the script's processes in /proc")
 	work := t.TempDir()
 	cmd := exec.CommandContext(t.Context(), "sh", "-c", "trap '' QUIT; sleep 120; echo survived")
 	cmd.Dir = work

@@ -6,7 +6,6 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
-	"runtime"
 	"slices"
 	"strconv"
 	"strings"
@@ -22,6 +21,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/x/golden"
 	"github.com/zorilla-grid/zorilla/launcher/check"
 
+	"github.com/zorilla-grid/zorilla/gat/x/skip"
 	"github.com/zorilla-grid/zorilla/launcher/internal/runner"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
@@ -60,9 +60,7 @@ func (l queuedLogin) Describe(context.Context) (gat.QueueInfo, error) { return l
 // isolate gives a test its own home and temporary directories, and checks that both are empty at its end.
 func isolate(t *testing.T) (home string) {
 	t.Helper()
-	if runtime.GOOS == "windows" {
-		t.Skip("the check scripts need a shell")
-	}
+	skip.UnlessShell(t)
 	home, tmp := t.TempDir(), t.TempDir()
 	t.Setenv("HOME", home)
 	t.Setenv("TMPDIR", tmp)

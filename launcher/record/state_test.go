@@ -12,6 +12,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/zorilla-grid/zorilla/gat/x/golden"
+	"github.com/zorilla-grid/zorilla/gat/x/skip"
 	"github.com/zorilla-grid/zorilla/launcher/provision/cleanup"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 )
@@ -156,9 +157,7 @@ func TestRunsAndPrune(t *testing.T) {
 }
 
 func TestOpenStateRefuses(t *testing.T) {
-	if runtime.GOOS == "windows" {
-		t.Skip("directories have no modes on Windows")
-	}
+	skip.UnlessUnix(t, "directories have no modes on Windows")
 	dir := t.TempDir()
 	open := filepath.Join(dir, "open")
 	if err := os.MkdirAll(filepath.Join(open, "runs"), 0o700); err != nil {

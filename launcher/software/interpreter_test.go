@@ -4,12 +4,12 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
-	"runtime"
 	"strings"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/zorilla-grid/zorilla/gat/x/skip"
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/conda"
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/julia"
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/renv"
@@ -20,9 +20,7 @@ import (
 // default environment of Julia. It returns options for a command in the project.
 func interpreterProject(t *testing.T, files map[string]string, command string) Options {
 	t.Helper()
-	if runtime.GOOS == "windows" {
-		t.Skip("needs a POSIX shell")
-	}
+	skip.UnlessShell(t)
 	home := t.TempDir()
 	all := map[string]string{
 		"bin/julia":                               "#!/bin/sh\necho julia version 1.12.5\n",

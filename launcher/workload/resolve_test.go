@@ -14,6 +14,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
 
+	"github.com/zorilla-grid/zorilla/gat/x/skip"
 	"github.com/zorilla-grid/zorilla/launcher/internal/controltest"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
@@ -26,9 +27,7 @@ import (
 // glob characters.
 func newProject(t *testing.T) string {
 	t.Helper()
-	if runtime.GOOS == "windows" {
-		t.Skip("the test project has shell scripts")
-	}
+	skip.UnlessShell(t)
 	dir := filepath.Join(t.TempDir(), "[a]*")
 	for name, text := range map[string]string{
 		"app.sh":     "#!/bin/sh\n",

@@ -5,11 +5,11 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"runtime"
 	"strconv"
 	"strings"
 	"testing"
 
+	"github.com/zorilla-grid/zorilla/gat/x/skip"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
@@ -65,9 +65,7 @@ func TestRemove(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			if runtime.GOOS == "windows" {
-				t.Skip("Windows has no Unix modes, and restricts symbolic links")
-			}
+			skip.UnlessUnix(t, "Windows has no Unix modes, and restricts symbolic links")
 			parent := t.TempDir()
 			dir, beside := filepath.Join(parent, "tree"), filepath.Join(parent, "beside", "file")
 			must(t, os.MkdirAll(filepath.Dir(beside), 0o700))

@@ -13,7 +13,6 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
-	"runtime"
 	"strings"
 	"testing"
 	"time"
@@ -21,6 +20,7 @@ import (
 	"github.com/zorilla-grid/zorilla/backends/batch"
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/gattest"
+	"github.com/zorilla-grid/zorilla/gat/x/skip"
 )
 
 // The fakes' shell code: the common part, and the commands of each scheduler.
@@ -136,9 +136,7 @@ func stop(t testing.TB, queue string) {
 
 func fake(t testing.TB, d *batch.Dialect, shell gat.Backend, system string) *Fake {
 	t.Helper()
-	if runtime.GOOS != "linux" {
-		t.Skip("the fake scheduler needs setsid and /proc")
-	}
+	skip.UnlessLinux(t, "the fake scheduler needs setsid and /proc")
 	dir := t.TempDir()
 	f := &Fake{Dir: filepath.Join(dir, "queue"), Every: 20 * time.Millisecond, dialect: d.Name}
 	bin := filepath.Join(dir, "bin")

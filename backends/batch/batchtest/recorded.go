@@ -4,7 +4,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"runtime"
 	"strings"
 	"testing"
 
@@ -13,6 +12,7 @@ import (
 	"github.com/zorilla-grid/zorilla/backends/batch"
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/gattest"
+	"github.com/zorilla-grid/zorilla/gat/x/skip"
 )
 
 // Recorded returns the named file of a txtar archive that holds command output recorded on a real
@@ -79,9 +79,7 @@ func Parse(t testing.TB, d *batch.Dialect, text string) {
 // listing, which is the output of the named scheduler command.
 func GrowStatus(t *testing.T, d *batch.Dialect, command, listing string) {
 	t.Helper()
-	if runtime.GOOS != "linux" {
-		t.Skip("the status script needs Linux")
-	}
+	skip.UnlessLinux(t, "the status script uses its tools")
 
 	bin := t.TempDir()
 	answer := filepath.Join(bin, "answer")

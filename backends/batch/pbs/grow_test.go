@@ -4,7 +4,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"runtime"
 	"strings"
 	"testing"
 
@@ -12,14 +11,13 @@ import (
 	"github.com/zorilla-grid/zorilla/backends/batch/pbs"
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/gattest"
+	"github.com/zorilla-grid/zorilla/gat/x/skip"
 )
 
 // TestGrowStatus checks that the status script for hubs and the dialect's parser agree on recorded output.
 func TestGrowStatus(t *testing.T) {
 	t.Parallel()
-	if runtime.GOOS != "linux" {
-		t.Skip("the status script needs Linux")
-	}
+	skip.UnlessLinux(t, "the status script uses its tools")
 	d := pbs.Dialect()
 	for _, name := range []string{"full", "tasks", "history"} {
 		bin := t.TempDir()

@@ -5,12 +5,12 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
-	"runtime"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/x/filelock"
+	"github.com/zorilla-grid/zorilla/gat/x/skip"
 )
 
 func mustLock(t *testing.T, path string, mode filelock.Mode) *os.File {
@@ -66,9 +66,7 @@ func TestWaitPath(t *testing.T) {
 }
 
 func TestReplacedFile(t *testing.T) {
-	if runtime.GOOS == "windows" {
-		t.Skip("Windows cannot remove an open file")
-	}
+	skip.UnlessUnix(t, "Windows cannot remove an open file")
 	path := filepath.Join(t.TempDir(), "lock")
 	f := mustLock(t, path, filelock.Exclusive)
 	if err := errors.Join(os.Remove(path), os.Symlink("elsewhere", path)); err != nil {

@@ -2,9 +2,10 @@ package procstat
 
 import (
 	"os"
-	"runtime"
 	"slices"
 	"testing"
+
+	"github.com/zorilla-grid/zorilla/gat/x/skip"
 )
 
 func TestParse(t *testing.T) {
@@ -33,9 +34,7 @@ func TestParse(t *testing.T) {
 }
 
 func TestList(t *testing.T) {
-	if runtime.GOOS != "linux" {
-		t.Skip("needs /proc")
-	}
+	skip.UnlessLinux(t, "the test reads /proc")
 	all, err := List("/proc")
 	isSelf := func(p Process) bool { return p.PID == os.Getpid() && p.Parent == os.Getppid() }
 	if err != nil || !slices.ContainsFunc(all, isSelf) {

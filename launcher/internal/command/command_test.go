@@ -6,20 +6,18 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"runtime"
 	"strings"
 	"testing"
 
 	"github.com/zorilla-grid/zorilla/backends/testbed"
 	"github.com/zorilla-grid/zorilla/gat/x/golden"
+	"github.com/zorilla-grid/zorilla/gat/x/skip"
 	"github.com/zorilla-grid/zorilla/launcher/internal/command"
 )
 
 // TestRead checks how commands are interpreted in a directory with various kinds of files.
 func TestRead(t *testing.T) {
-	if runtime.GOOS == "windows" {
-		t.Skip("Windows has no executable permission bit")
-	}
+	skip.UnlessUnix(t, "Windows has no executable permission bit")
 	t.Chdir(t.TempDir())
 	for name, text := range map[string]string{
 		"sim.py": "print()", "fit.R": "1", "exec.py": "#!/usr/bin/env -S python3 -u\n", "marked.py": "\xef\xbb\xbf#!/usr/bin/python3\n", "job.sh": "echo\r\n",

@@ -5,11 +5,11 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"runtime"
 	"slices"
 	"testing"
 
 	"github.com/zorilla-grid/zorilla/gat/x/golden"
+	"github.com/zorilla-grid/zorilla/gat/x/skip"
 	"github.com/zorilla-grid/zorilla/launcher/internal/command"
 )
 
@@ -18,9 +18,7 @@ const nasty = "a  b'\"$(touch bad)`touch bad`;touch bad;\\ *\n#{}"
 
 // A value is never parsed as shell code, in any quoting context.
 func TestSeparate(t *testing.T) {
-	if runtime.GOOS == "windows" {
-		t.Skip("Windows has no sh")
-	}
+	skip.UnlessShell(t)
 	for _, tt := range []struct{ line, want string }{
 		{`printf %s {}`, nasty},
 		{`printf %s "{}"`, nasty},

@@ -18,6 +18,7 @@ import (
 	"testing"
 
 	"github.com/zorilla-grid/zorilla/gat/x/golden"
+	"github.com/zorilla-grid/zorilla/gat/x/skip"
 	"github.com/zorilla-grid/zorilla/launcher/provision/binary"
 )
 
@@ -172,9 +173,7 @@ func TestExplicitRefused(t *testing.T) {
 
 // A dynamically linked pilot would run only on hosts with the same C library.
 func TestDynamicRefused(t *testing.T) {
-	if runtime.GOOS != "linux" {
-		t.Skip("looks for a dynamic ELF file")
-	}
+	skip.UnlessLinux(t, "looks for a dynamic ELF file")
 	cache := hermetic(t)
 	for _, path := range []string{"/bin/ls", "/usr/bin/env"} {
 		_, err := find(t, binary.Options{Pilot: path, Cache: cache}, here)
@@ -199,9 +198,7 @@ func TestNotFound(t *testing.T) {
 }
 
 func TestHostileCache(t *testing.T) {
-	if runtime.GOOS == "windows" {
-		t.Skip("directories have no modes on Windows")
-	}
+	skip.UnlessUnix(t, "directories have no modes on Windows")
 	cache := hermetic(t)
 	if err := errors.Join(os.Mkdir(cache, 0o700), os.Chmod(cache, 0o777)); err != nil {
 		t.Fatal(err)
@@ -301,9 +298,7 @@ func TestFindStopsWithContext(t *testing.T) {
 }
 
 func TestLocal(t *testing.T) {
-	if runtime.GOOS == "windows" {
-		t.Skip("makes symbolic links")
-	}
+	skip.UnlessSymlinks(t)
 	cache := hermetic(t)
 	dir := t.TempDir()
 	f := binary.New(binary.Options{Cache: cache, Go: "none", Self: true})

@@ -2,14 +2,13 @@ package project
 
 import (
 	"path/filepath"
-	"runtime"
 	"testing"
+
+	"github.com/zorilla-grid/zorilla/gat/x/skip"
 )
 
 func TestArgsLeavePathsOfBindsAndImages(t *testing.T) {
-	if runtime.GOOS == "windows" {
-		t.Skip("binds and images have POSIX paths")
-	}
+	skip.UnlessUnix(t, "binds and images have POSIX paths")
 	loc := newTree(t, "a", "../far/x")
 	far := loc.localPath("../far/x")
 	for _, tt := range []struct {

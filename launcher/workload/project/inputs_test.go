@@ -4,12 +4,12 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"runtime"
 	"slices"
 	"strings"
 	"testing"
 
 	"github.com/zorilla-grid/zorilla/gat/x/golden"
+	"github.com/zorilla-grid/zorilla/gat/x/skip"
 	"github.com/zorilla-grid/zorilla/launcher/workload/project"
 	"github.com/zorilla-grid/zorilla/staging"
 )
@@ -25,9 +25,7 @@ func sent(t *testing.T, top string, p *project.Project) string {
 
 func symlinks(t *testing.T, pairs ...string) {
 	t.Helper()
-	if runtime.GOOS == "windows" {
-		t.Skip("links need privileges on Windows")
-	}
+	skip.UnlessSymlinks(t)
 	for _, pair := range pairs {
 		name, target, _ := strings.Cut(pair, " -> ")
 		if err := os.Symlink(target, name); err != nil {

@@ -4,7 +4,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -12,6 +11,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/zorilla-grid/zorilla/gat/x/golden"
+	"github.com/zorilla-grid/zorilla/gat/x/skip"
 	"github.com/zorilla-grid/zorilla/launcher/workload/project"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/staging"
@@ -202,9 +202,7 @@ func TestIgnoredFilesAreNotSent(t *testing.T) {
 
 // Special and unreadable files do not prevent the other files from being sent.
 func TestSpecialFiles(t *testing.T) {
-	if runtime.GOOS == "windows" {
-		t.Skip("Windows has no such special files")
-	}
+	skip.UnlessUnix(t, "Windows has no such special files")
 	top := tree(t, "p", "p/a.py", "p/secret", "p/locked/x", "p/\xff\xfe")
 	for _, err := range []error{
 		os.Symlink("loop", "loop"), os.Symlink("..", "up"), os.Symlink("nowhere", "dangling"),

@@ -244,7 +244,7 @@ func (w *walker) scanPlace(o place) error {
 	name := Shown(w.loc.start, o.src)
 	return filepath.WalkDir(src, func(file string, d fs.DirEntry, err error) error {
 		if o.kind == linked && file != src && !isSendable(file) {
-			return skip(d)
+			return skipEntry(d)
 		}
 		if err != nil || d.IsDir() {
 			return err
@@ -266,8 +266,8 @@ func (w *walker) scanPlace(o place) error {
 	})
 }
 
-// skip returns the error with which [filepath.WalkDir] omits an entry.
-func skip(d fs.DirEntry) error {
+// skipEntry returns the error with which [filepath.WalkDir] omits an entry.
+func skipEntry(d fs.DirEntry) error {
 	if d != nil && d.IsDir() {
 		return fs.SkipDir
 	}

@@ -6,20 +6,18 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
-	"runtime"
 	"strings"
 	"syscall"
 	"testing"
 
+	"github.com/zorilla-grid/zorilla/gat/x/skip"
 	"github.com/zorilla-grid/zorilla/pilot/executor/install"
 	"github.com/zorilla-grid/zorilla/pilot/image/imagetest"
 )
 
 // An absolute link in an image refers to the image's own file, never to the host's.
 func TestPlatformOfFollowsLinksInside(t *testing.T) {
-	if runtime.GOOS != "linux" {
-		t.Skip("images need Linux")
-	}
+	skip.UnlessLinux(t, "the test uses images")
 	libc := func(name, version string) []imagetest.Member {
 		return []imagetest.Member{imagetest.File(name, "GNU C Library stable release version "+version+".\n")}
 	}

@@ -7,13 +7,13 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"runtime"
 	"strings"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/zorilla-grid/zorilla/gat/gattest"
+	"github.com/zorilla-grid/zorilla/gat/x/skip"
 	"github.com/zorilla-grid/zorilla/pilot/executor/runtimes"
 )
 
@@ -21,9 +21,7 @@ import (
 // release file instead, and java fails if it is run.
 func fakeJava(t *testing.T, dir, version string, release bool) string {
 	t.Helper()
-	if runtime.GOOS == "windows" {
-		t.Skip("the fake java is a shell script")
-	}
+	skip.UnlessShell(t)
 	if err := os.MkdirAll(filepath.Join(dir, "bin"), 0o755); err != nil {
 		t.Fatal(err)
 	}

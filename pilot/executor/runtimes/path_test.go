@@ -5,17 +5,15 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"runtime"
 	"strings"
 	"testing"
 
+	"github.com/zorilla-grid/zorilla/gat/x/skip"
 	"github.com/zorilla-grid/zorilla/pilot/executor/runtimes"
 )
 
 func TestFindProgram(t *testing.T) {
-	if runtime.GOOS == "windows" {
-		t.Skip("Windows has no execute permission")
-	}
+	skip.UnlessUnix(t, "Windows has no execute permission")
 	top := t.TempDir()
 	for name, mode := range map[string]fs.FileMode{
 		"old/python": 0o755, "both/python": 0o755, "both/python3": 0o755, "data/python3": 0o644, "old/sim": 0o755,

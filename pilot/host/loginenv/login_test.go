@@ -6,7 +6,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"runtime"
 	"slices"
 	"strings"
 	"sync"
@@ -15,14 +14,13 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat/gattest"
 	"github.com/zorilla-grid/zorilla/gat/x/golden"
+	"github.com/zorilla-grid/zorilla/gat/x/skip"
 	"github.com/zorilla-grid/zorilla/pilot/host/loginenv"
 )
 
 func makeHome(t *testing.T, files map[string]string) (dir string, env []string) {
 	t.Helper()
-	if runtime.GOOS != "linux" {
-		t.Skip("the test uses the startup files of bash on Linux")
-	}
+	skip.UnlessLinux(t, "the test uses the startup files of bash on Linux")
 	dir = t.TempDir()
 	for name, text := range files {
 		if err := gattest.WriteProgram(filepath.Join(dir, name), []byte(text), 0o700); err != nil {

@@ -4,13 +4,13 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
-	"runtime"
 	"strings"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
 
+	"github.com/zorilla-grid/zorilla/gat/x/skip"
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/pixi"
 )
 
@@ -111,9 +111,7 @@ func TestRecent(t *testing.T) {
 
 // Pixi breaks a long URL into lines, possibly right before the token.
 func TestErrorHasNoToken(t *testing.T) {
-	if runtime.GOOS == "windows" {
-		t.Skip("needs a POSIX shell")
-	}
+	skip.UnlessShell(t)
 	tool := &pixi.Tool{Path: filepath.Join(t.TempDir(), "pixi")}
 	const script = "#!/bin/sh\necho 'Error:   × 401 for url (https://host/t/\n  │ SECRET/channel)' >&2\nexit 1\n"
 	if err := os.WriteFile(tool.Path, []byte(script), 0o700); err != nil {

@@ -3,10 +3,11 @@ package pydist
 import (
 	"os"
 	"path/filepath"
-	"runtime"
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/zorilla-grid/zorilla/gat/x/skip"
 )
 
 func writeFiles(t *testing.T, root string, files map[string]string) {
@@ -81,9 +82,7 @@ func TestAdditions(t *testing.T) {
 }
 
 func TestRelocate(t *testing.T) {
-	if runtime.GOOS == "windows" {
-		t.Skip("the loaders have Unix paths")
-	}
+	skip.UnlessUnix(t, "the loaders have Unix paths")
 	project := t.TempDir()
 	const moved = `__import__('os').path.normpath(__import__('os').environ.get('ZORILLA_SCRATCH', '/nonexistent') + "/src")`
 	for _, c := range []struct{ name, text, want string }{
