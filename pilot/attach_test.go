@@ -153,8 +153,10 @@ func TestAttachWaitsForSocket(t *testing.T) {
 }
 
 // attach fails if the socket refuses connections, or does not appear before the context ends.
+//
+// The test is not parallel. A process that another test starts has a copy of the listener until it calls exec,
+// so the socket would accept connections after Close.
 func TestAttachWithoutAgent(t *testing.T) {
-	t.Parallel()
 	path := filepath.Join(t.TempDir(), "s")
 	listenAt(t, path).Close()
 	err := attach(t.Context(), path, strings.NewReader(""), io.Discard)
