@@ -1,7 +1,6 @@
 package staging
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,6 +10,7 @@ import (
 	"path"
 	"path/filepath"
 	"strings"
+	"sync"
 
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -55,9 +55,9 @@ type BuildOptions struct {
 	// Exclude reports whether a directory or symbolic link, given by its local path, is excluded. If it
 	// is nil, none is excluded.
 	Exclude func(dir string) bool
-	// Replacements maps a local file to another file whose content is sent in its place. The keys are absolute
-	// paths without symbolic links.
-	Replacements map[string]string
+	// Adapt, if not nil, is called for each regular file, and returns the file to send in its place. The argument's
+	// path is absolute and has no symbolic links. Its mode is the result of [ModeOf].
+	Adapt func(LocalFile) (LocalFile, error)
 	// Digests, if not nil, caches the digests of files, so that later builds need not read unchanged
 	// files. A value can be used for only one build. Files that are copied to Snapshot are read in any
 	// case.
@@ -65,6 +65,12 @@ type BuildOptions struct {
 	// Progress, if not nil, is called with the bytes just hashed, and with the bytes newly found to need
 	// hashing. It must be safe for concurrent use.
 	Progress func(done, total int64)
+}
+
+// A LocalFile gives the content and the permissions of a regular file that is sent.
+type LocalFile struct {
+	Path string
+	Mode fs.FileMode
 }
 
 // Built is the result of [Build].
@@ -118,14 +124,14 @@ func (b *builder) source(input uint32, f *wire.File) (string, fs.FileMode) {
 	return file, 0
 }
 
-// Build makes a set of files and directories. It preserves permission bits, times, and symbolic links
-// below a directory.
+// Build makes a set of files and directories. It preserves permission bits (see [ModeOf]), times, and
+// symbolic links below a directory.
 //
 // Inputs may overlap. Directories with the same destination are merged, and so are files that are the same
 // or have the same content. Two different files with one destination cause an error that names both. A
 // named pipe is an error too. If a file changes while it is read, the error matches [ErrChanged].
 func Build(ctx context.Context, inputs []Input, o BuildOptions) (*Built, error) {
-	b := &builder{ctx: ctx, snapshots: o.Snapshot != nil, exclude: o.Exclude, replacements: o.Replacements, out: new(Built)}
+	b := &builder{ctx: ctx, snapshots: o.Snapshot != nil, exclude: o.Exclude, adapt: o.Adapt, out: new(Built)}
 	for i := range inputs {
 		if err := b.addInput(&inputs[i]); err != nil {
 			return nil, err
@@ -173,14 +179,15 @@ type builder struct {
 	inputs       []resolvedInput
 	exclude      func(string) bool
 	snapshots    bool // input files are copied to an [InputSnapshot] when they are read
-	replacements map[string]string
+	adapt        func(LocalFile) (LocalFile, error)
+	replacements sync.Map                    // for each path that adapt has replaced, the path of the replacement
 	bySource     map[string][]*resolvedInput // the inputs by their local paths without links; see destinationOf
 	out          *Built
 }
 
 // A resolvedInput is an input whose type and destination are known.
 type resolvedInput struct {
-	src  string // local path; symbolic links are resolved if it is a directory
+	src  string // local path; symbolic links are resolved if it is a directory, or may be adapted
 	name string // path as the user gave it
 	dst  string // path in the file set; empty for the set's root
 	info fs.FileInfo
@@ -210,12 +217,8 @@ func (b *builder) addInput(in *Input) error {
 		}
 	case !fi.Mode().IsRegular():
 		return fmt.Errorf("input %s is a %s, which cannot be sent to workers", in.Src, absenceOf(fi.Mode()))
-	case len(b.replacements) > 0:
-		if t.src, err = RealPath(in.Src); err == nil && b.replacements[t.src] != "" {
-			t.src = b.replacements[t.src]
-			t.info, err = os.Stat(t.src)
-		}
-		if err != nil {
+	case b.adapt != nil:
+		if t.src, err = RealPath(in.Src); err != nil {
 			return fmt.Errorf("input %s: %w", in.Src, err)
 		}
 	}
@@ -226,13 +229,21 @@ func (b *builder) addInput(in *Input) error {
 
 // local returns the local path from which an entry is read.
 func (b *builder) local(input uint32, at string) string {
+	file := b.original(input, at)
+	if other, ok := b.replacements.Load(file); ok {
+		return other.(string)
+	}
+	return file
+}
+
+// original is like local, but ignores the replacements of [BuildOptions.Adapt].
+func (b *builder) original(input uint32, at string) string {
 	t := &b.inputs[input]
 	rest := strings.TrimPrefix(at[min(len(t.dst), len(at)):], "/")
 	if rest == "" || !t.info.IsDir() {
 		return t.src
 	}
-	file := filepath.Join(t.src, filepath.FromSlash(rest))
-	return cmp.Or(b.replacements[file], file)
+	return filepath.Join(t.src, filepath.FromSlash(rest))
 }
 
 // RealPath returns the absolute path of a file, with symbolic links resolved.
@@ -287,7 +298,7 @@ func (b *builder) entries(n int) iter.Seq2[*sourceEntry, error] {
 		}
 
 		if !t.info.IsDir() {
-			yield(regular(t.dst, t.info, uint32(n)), nil)
+			yield(b.regular(t.dst, t.info, uint32(n)))
 			return
 		}
 		if t.dst != "" && !yield(directory(t.dst, t.info, uint32(n)), nil) {
@@ -332,16 +343,30 @@ func (b *builder) entries(n int) iter.Seq2[*sourceEntry, error] {
 	}
 }
 
-func regular(at string, fi fs.FileInfo, input uint32) *sourceEntry {
-	g := &sourceEntry{entry: entry{file: wire.File{Path: at, Mode: uint32(fi.Mode().Perm()), Size: fi.Size()}, mtime: nanos(fi.ModTime()), input: input, stamp: StampOf(fi)}, info: fi}
+// regular returns the entry for a regular file.
+func (b *builder) regular(at string, fi fs.FileInfo, input uint32) (_ *sourceEntry, err error) {
+	file := b.original(input, at)
+	sent := LocalFile{Path: file, Mode: ModeOf(file, fi)}
+	if b.adapt != nil {
+		sent, err = b.adapt(sent)
+	}
+	if err == nil && sent.Path != file {
+		b.replacements.Store(file, sent.Path)
+		fi, err = os.Stat(sent.Path)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", b.name(input, at), err)
+	}
+
+	g := &sourceEntry{entry: entry{file: wire.File{Path: at, Mode: uint32(sent.Mode), Size: fi.Size()}, mtime: nanos(fi.ModTime()), input: input, stamp: StampOf(fi)}, info: fi}
 	if _, names := disk.HardLinks(fi); names > 1 {
 		g.linked = fi
 	}
-	return g
+	return g, nil
 }
 
 func directory(at string, fi fs.FileInfo, input uint32) *sourceEntry {
-	return &sourceEntry{entry: entry{file: wire.File{Path: at, Mode: wire.ModeDir | uint32(fi.Mode().Perm())}, mtime: nanos(fi.ModTime()), input: input}, info: fi}
+	return &sourceEntry{entry: entry{file: wire.File{Path: at, Mode: wire.ModeDir | uint32(ModeOf("", fi))}, mtime: nanos(fi.ModTime()), input: input}, info: fi}
 }
 
 // entry converts a file found by a walk to an entry. It returns nil if the file is not sent.
@@ -381,15 +406,7 @@ func (b *builder) entry(n uint32, f *changes.Entry) (*sourceEntry, error) {
 		}
 		return nil, nil
 	}
-
-	info := f.Info
-	if len(b.replacements) > 0 {
-		var err error
-		if info, err = os.Stat(b.local(n, f.Path)); err != nil {
-			return nil, fmt.Errorf("%s: %w", b.name(n, f.Path), err)
-		}
-	}
-	return regular(f.Path, info, n), nil
+	return b.regular(f.Path, f.Info, n)
 }
 
 // changeTries is the number of attempts to read a file that keeps changing.

@@ -313,7 +313,12 @@ func TestBuildReplacesFiles(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	o := staging.BuildOptions{Replacements: map[string]string{script: filepath.Join(dir, "fixed")}}
+	o := staging.BuildOptions{Adapt: func(f staging.LocalFile) (staging.LocalFile, error) {
+		if f.Path == script {
+			f.Path = filepath.Join(dir, "fixed")
+		}
+		return f, nil
+	}}
 	want, err := staging.Build(t.Context(), []staging.Input{{Src: filepath.Join(dir, "fixed"), Dst: "a/run.sh"}}, staging.BuildOptions{})
 	if err != nil {
 		t.Fatal(err)

@@ -90,7 +90,7 @@ func (r *resolver) resolveBatch() (err error) {
 		j.Inputs = append(j.Inputs, in)
 	}
 
-	r.calls = r.batchCalls()
+	r.readBatchScript()
 	query := software.Options{
 		Command: []string{"sh"},
 		Calls:   environmentCalls(r.calls, submitted.Root),
@@ -141,14 +141,15 @@ func (r *resolver) resolveBatch() (err error) {
 	return cmp.Or(r.checkContainerCalls(), findSoftware(r))
 }
 
-// batchCalls returns the calls of a job from Zorilla's sbatch. Its script is the first input.
-func (r *resolver) batchCalls() command.Calls {
+// readBatchScript finds the calls and scripts of a job from Zorilla's sbatch. Its own script is the first input.
+func (r *resolver) readBatchScript() {
 	if len(r.spec.Inputs) == 0 {
-		return nil
+		return
 	}
 	c := command.Literal(r.job.Dir, []string{r.job.App, r.spec.Inputs[0].Src}, true)
 	c.MayRead = r.boundary.MayRead
-	return c.Calls()
+	r.calls = c.Calls()
+	r.job.Scripts = c.ScriptsIn(r.job.Dir)
 }
 
 // environmentCalls returns the calls of a batch job that select an environment, and one of an unknown program in

@@ -17,6 +17,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/workload/project"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core/job"
+	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 // A RewriteError reports a command that has to be written in another way.
@@ -87,10 +88,25 @@ func (r *resolver) readCommand() (err error) {
 	if c.Site {
 		j.Runtime = "command"
 	}
-	if c.NeedsFix {
-		j.ScriptToFix = c.Script
-	}
+	j.Scripts = c.ScriptsIn(r.startDir())
+	j.EachHasScripts = r.eachHasScripts()
 	return nil
+}
+
+// eachHasScripts reports whether the first task runs its file of --each, or a file in that directory.
+func (r *resolver) eachHasScripts() bool {
+	j := r.job
+	if j.Sweep == nil || j.Sweep.Each() < 0 {
+		return false
+	}
+	first, err := command.Read(j.Dir, j.Sweep.Command(r.spec.Command).Args(0))
+	if err != nil {
+		return false // the task will fail and report the error
+	}
+
+	first.MayRead = r.boundary.MayRead
+	own := project.Resolved(j.Path(j.Sweep.Values(0)[j.Sweep.Each()]))
+	return slices.ContainsFunc(first.ScriptsIn(r.startDir()).Run, func(file string) bool { return disk.IsInside(own, file) })
 }
 
 // startDir returns the local directory in which the command runs. Like the project's directory, it has no symbolic

@@ -41,9 +41,10 @@ type Job struct {
 	Implied int
 	// ImageDir is [wire.Program.ImageDir].
 	ImageDir string
-	// ScriptToFix is the local path of a script that must be fixed for the workers: they get a copy without
-	// Windows line endings and byte order mark. It is empty if no script needs that.
-	ScriptToFix string
+	// Scripts selects the files of which workers get a copy without Windows line endings.
+	Scripts command.Scripts
+	// EachHasScripts is set if Scripts also applies to the files of --each.
+	EachHasScripts bool
 	// Script holds the directives if the program is a job script, and is nil otherwise. The resources that
 	// the script requests are already copied to the job's other fields.
 	Script *jobscript.Script
@@ -168,14 +169,13 @@ func (j *Job) Submitted() bool { return j.Script != nil && j.Script.Submitted !=
 // Path resolves a file name given by the user against Dir.
 func (j *Job) Path(name string) string { return format.PathIn(j.Dir, name) }
 
-// Locate resolves the job's relative local paths (program, standard input, script and inputs) against Dir.
+// Locate resolves the job's relative local paths (program, standard input and inputs) against Dir.
 func (j *Job) Locate() {
 	if j.Runtime != "command" {
 		j.Name = cmp.Or(j.Name, j.App)
 		j.App = j.Path(j.App)
 	}
 	j.Stdin = j.Path(j.Stdin)
-	j.ScriptToFix = j.Path(j.ScriptToFix)
 	j.Inputs = slices.Clone(j.Inputs)
 	for i, in := range j.Inputs {
 		if !in.IsRemote() {

@@ -10,6 +10,8 @@ import (
 
 	"mvdan.cc/sh/v3/expand"
 	"mvdan.cc/sh/v3/syntax"
+
+	"github.com/zorilla-grid/zorilla/gat/x/lazyregexp"
 )
 
 // Calls returns the command itself, followed by the simple commands that it may run. It reads shell command
@@ -17,7 +19,9 @@ import (
 func (c *Command) Calls() Calls { return c.CallsIn(c.dir) }
 
 // CallsIn is like [Command.Calls] for a command that starts in dir.
-func (c *Command) CallsIn(dir string) Calls {
+func (c *Command) CallsIn(dir string) Calls { return c.analyze(dir).calls }
+
+func (c *Command) analyze(dir string) *analysis {
 	dir, _ = filepath.Abs(dir) // without a current directory, no file is found
 	a := &analysis{mayRead: c.MayRead, parsed: make(map[string]bool), functions: make(map[string]*syntax.Stmt)}
 	top := &scope{dirs: []string{dir}, values: map[string]string{"HOME": "~"}}
@@ -29,7 +33,7 @@ func (c *Command) CallsIn(dir string) Calls {
 	if words := firstLine(ScriptText(c.path(c.Script))); c.hasInterpreter && words != nil {
 		a.add(top, append(words, c.Script))
 	}
-	return a.calls
+	return a
 }
 
 // Limits on the work of an analysis, whose scripts may be hostile. Anything beyond them counts as unknown.
@@ -49,6 +53,9 @@ type analysis struct {
 	functions map[string]*syntax.Stmt // the bodies of shell functions; nil after the first unconditional call
 	assigned  []string                // for the next [Call.Assigned]
 	depth     int
+
+	scripts    []string // the local files that calls run or source
+	redirected []string // the local paths from which calls read their standard input
 }
 
 // A scope is the state of a shell at some point of a script. See [Call] for most fields.
@@ -157,10 +164,31 @@ func (a *analysis) follow(s *scope, call *Call) (understood string) {
 			return ""
 		}
 		if path := a.scriptPath(call, word); path != "" && a.followFile(process, word, path) {
+			a.scripts = append(a.scripts, path)
 			return word
+		}
+		if i > 0 && takesData(call, i) {
+			return ""
 		}
 	}
 	return ""
+}
+
+// takesData reports whether word i of a wrapper's call is a program that runs none of the later words, as wc in
+// "time wc job.sh".
+func takesData(call *Call, i int) bool {
+	word := call.Words[i]
+	if isWrapper(filepath.Base(word)) || IsEnvironmentTool(word) {
+		return false
+	}
+	if strings.HasPrefix(call.Words[i-1], "-") { // the word may be the value of an option, as in srun -p test
+		return false
+	}
+	if slices.Contains(utilities, word) {
+		return true
+	}
+	head, _ := readHead(call.File(word)) // a missing file has no content
+	return isProgram(head)
 }
 
 func wordIf(word string, ok bool) string {
@@ -187,8 +215,11 @@ func (a *analysis) followBuiltin(s *scope, call *Call) bool {
 		}
 		return true
 	}
-	return a.addScript(s, a.scriptPath(call, args[0]))
+	return a.runScript(s, a.scriptPath(call, args[0]))
 }
+
+// takesValue matches the options of a shell that are followed by a value, as in -euo pipefail.
+var takesValue = lazyregexp.New(`^([-+][A-Za-z]*[oO]|--rcfile|--init-file)$`)
 
 // followShell adds the calls of a shell's command line or script, and reports whether it has found them. The words
 // begin with the shell.
@@ -196,9 +227,14 @@ func (a *analysis) followShell(s *scope, call *Call, words []string) bool {
 	if i := lineIndex(words); i > 0 {
 		return words[i] != "" && a.addText(s, words[i])
 	}
-	for _, word := range words[1:] {
-		if word == "" || call.File(word) != "" {
-			return a.addScript(s, a.scriptPath(call, word))
+	for i, word := range words[1:] {
+		if word == "-s" { // the script is the standard input
+			break
+		}
+		isOption := strings.HasPrefix(word, "-") || strings.HasPrefix(word, "+")
+		isValue := i > 0 && takesValue.MatchString(words[i])
+		if word == "" || !isOption && !isValue {
+			return a.runScript(s, a.scriptPath(call, word))
 		}
 	}
 	return false
@@ -242,6 +278,14 @@ func (a *analysis) scriptPath(call *Call, word string) string {
 		return ""
 	}
 	return path
+}
+
+// runScript is like addScript, and records the file as a script.
+func (a *analysis) runScript(s *scope, path string) bool {
+	if path != "" {
+		a.scripts = append(a.scripts, path)
+	}
+	return a.addScript(s, path)
 }
 
 // addScript adds the calls in the shell script at path, and reports whether its syntax was understood. It reads a
@@ -312,6 +356,10 @@ func (a *analysis) walk(s *scope, tree syntax.Node) {
 			s.set(n.Name.Value, unknown)
 		case *syntax.Assign:
 			a.addStored(s, n)
+		case *syntax.Redirect:
+			if n.Op == syntax.RdrIn {
+				a.redirected = append(a.redirected, pathIn(s.dirs[0], knownPart(s.expand(n.Word.Parts))))
+			}
 		case *syntax.DeclClause:
 			a.assign(s, n.Args)
 		case *syntax.CallExpr:

@@ -35,8 +35,6 @@ type Command struct {
 	// Script is the local path of the script that runs, or empty if there is none. It is App or one of
 	// Args.
 	Script string
-	// NeedsFix is set if Script has Windows line endings or a byte order mark; see [FixEncoding].
-	NeedsFix bool
 
 	// Notes are warnings for the user about the ways in which the command is changed before it runs.
 	Notes []string
@@ -139,6 +137,10 @@ func read(dir string, words []string, inImage bool) (*Command, error) {
 // path returns the path by which this process finds a file that the command names.
 func (c *Command) path(name string) string { return format.PathIn(c.dir, name) }
 
+func (c *Command) warn(format string, args ...any) {
+	c.Notes = append(c.Notes, fmt.Sprintf(format, args...))
+}
+
 // assignment matches a shell variable assignment, such as A=1 before a command.
 var assignment = lazyregexp.New(`^[A-Za-z_][A-Za-z0-9_]*=`)
 
@@ -151,7 +153,6 @@ func (c *Command) useSiteProgram(name string) {
 		c.findJar()
 	case isInterpreter(name):
 		c.findScript()
-		c.checkEncoding()
 	}
 	c.findLine()
 }

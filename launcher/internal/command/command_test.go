@@ -38,7 +38,7 @@ func TestRead(t *testing.T) {
 	for _, tt := range []struct {
 		words []string
 		want  string // the resulting command, with "./" before a local program; "!" if Read must fail
-		flags string // r: Reads is set, m: the script needs fixing, n: there is a warning
+		flags string // r: Reads is set, n: there is a warning
 	}{
 		{[]string{"python3", "sim.py", "1"}, "python3 sim.py 1", "r"},
 		{[]string{"python3", "-m", "http.server"}, "python3 -m http.server", "r"},
@@ -51,11 +51,11 @@ func TestRead(t *testing.T) {
 		{[]string{"sh", "-x"}, "sh -x", "r"}, // the text file named sh is not the program
 		{[]string{"sim.py", "1"}, "python3 sim.py 1", "r"},
 		{[]string{"./fit.R"}, "Rscript ./fit.R", "r"},
-		{[]string{"job.sh", "a"}, shell + " job.sh a", "rmn"},
-		{[]string{"bash", "job.sh"}, "bash job.sh", "rmn"},
+		{[]string{"job.sh", "a"}, shell + " job.sh a", "r"},
+		{[]string{"bash", "job.sh"}, "bash job.sh", "r"},
 		{[]string{"exec.py"}, "./exec.py", "r"},
-		{[]string{"marked.py", "1"}, "python3 marked.py 1", "rmn"},
-		{[]string{"wide.sh"}, "sh wide.sh", "rmn"},
+		{[]string{"marked.py", "1"}, "python3 marked.py 1", "r"},
+		{[]string{"wide.sh"}, "sh wide.sh", "r"},
 		{[]string{"old", "1"}, "sh old 1", "rn"},
 		{[]string{"my prog", "1"}, "./my prog 1", "r"},
 		{[]string{"my prog"}, "./my prog", "r"},
@@ -90,7 +90,7 @@ func TestRead(t *testing.T) {
 		for _, f := range []struct {
 			is   bool
 			name string
-		}{{c.Reads, "r"}, {c.NeedsFix, "m"}, {len(c.Notes) > 0, "n"}} {
+		}{{c.Reads, "r"}, {len(c.Notes) > 0, "n"}} {
 			if f.is {
 				flags += f.name
 			}

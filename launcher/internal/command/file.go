@@ -12,6 +12,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/gat/x/shellquote"
 	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/staging"
 )
 
 // inspectFile determines how to start the local file c.App: directly, or through an interpreter.
@@ -23,10 +24,10 @@ func (c *Command) inspectFile(info fs.FileInfo) error {
 
 	if first, ok := bytes.CutPrefix(head, []byte("#!")); ok {
 		c.Script, c.Reads = c.App, true
-		c.checkEncoding()
 		line, _, _ := bytes.Cut(first, []byte("\n"))
-		executable := info.Mode()&0o111 != 0 || filepath.Separator == '\\'
-		if !c.NeedsFix && !hasLocalInterpreter(string(line)) && executable {
+		data := readScript(c.path(c.App))
+		runsAsItIs := staging.ModeOf(c.path(c.App), info)&0o111 != 0 && bytes.Equal(data, FixEncoding(data))
+		if runsAsItIs && !hasLocalInterpreter(string(line)) {
 			return nil
 		}
 		if words := interpreterOf(string(line)); len(words) > 0 {
@@ -45,17 +46,16 @@ func (c *Command) inspectFile(info fs.FileInfo) error {
 			}
 		}
 		c.Script, c.Reads = c.App, true
-		c.checkEncoding()
 		c.useInterpreter([]string{name})
 		return nil
 	}
 
 	// As a shell does, run an executable text file without a "#!" line as a shell script.
-	executable := filepath.Separator == '/' && info.Mode()&0o111 != 0
+	// On Windows, the user cannot mark it as executable, so a name without an extension is enough.
+	executable := info.Mode()&0o111 != 0 || !staging.HasModes && filepath.Ext(c.App) == ""
 	isText := len(head) > 0 && !isProgram(head) && !bytes.Contains(head, []byte{0})
 	if executable && isText {
 		c.Script, c.Reads = c.App, true
-		c.checkEncoding()
 		c.warn("%s has no #! line, such as #!/bin/sh, so it is run with sh", c.App)
 		c.useInterpreter([]string{"sh"})
 	}

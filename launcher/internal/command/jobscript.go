@@ -1,9 +1,7 @@
 package command
 
 import (
-	"bytes"
 	"cmp"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -11,24 +9,13 @@ import (
 
 // ScriptText returns the text of the file at path, fixed as by [FixEncoding]. It returns "" if the file cannot be
 // a script.
-func ScriptText(path string) string {
-	info, err := os.Stat(path)
-	if err != nil || !info.Mode().IsRegular() || info.Size() > maxScript {
-		return ""
-	}
-	if head, err := readHead(path); err != nil || isProgram(head) || bytes.Contains(head, []byte{0}) {
-		return ""
-	}
-	data, _ := os.ReadFile(path) // an unreadable file is treated as no job script; [Read] reports the error later
-	return string(FixEncoding(data))
-}
+func ScriptText(path string) string { return string(FixEncoding(readScript(path))) }
 
 // JobScript is like [Read], for a command that begins with a job script whose text is given. As with
 // sbatch and qsub, the script need not be executable. The interpreter is shell if that is not empty.
 // Otherwise it comes from the script's first line or file extension, and the default is sh.
 func JobScript(dir string, words []string, text, shell string) *Command {
 	c := &Command{Script: words[0], Args: slices.Clone(words[1:]), Reads: true, dir: dir}
-	c.checkEncoding()
 	first, _, _ := strings.Cut(text, "\n")
 	var interpreter []string
 	if line, ok := strings.CutPrefix(first, "#!"); ok {

@@ -52,6 +52,7 @@ func (a *analysis) readMakefile(path, dir string) string {
 		if a.mayRead != nil && !a.mayRead(path) {
 			return ""
 		}
+		a.scripts = append(a.scripts, path)
 		return ScriptText(path)
 	}
 

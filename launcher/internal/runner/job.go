@@ -234,7 +234,7 @@ func (j *jobRun) release() {
 		os.Remove(inputs.StdinCopy(j.dir))
 		j.results.RemoveSaved(j.dir)
 	}
-	os.Remove(inputs.ScriptCopy(j.dir))
+	disk.Remove(inputs.ScriptCopies(j.dir)) //nolint:errcheck // a leftover is removed with the run
 
 	j.out.Close()
 	j.record.Close()

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/zorilla-grid/zorilla/gat/x/bytesize"
 	"github.com/zorilla-grid/zorilla/launcher/internal/runner/inputs"
@@ -31,7 +32,8 @@ func PlanRun(ctx context.Context, cfg Config, job workload.Job, opts Options) (*
 	}
 
 	pilots := dedicatedPilots(j)
-	set, err := staging.Build(ctx, inputs.List(&j.job, j.app), staging.BuildOptions{Exclude: job.Project.LeavesOut})
+	adapter := inputs.NewAdapter(&j.job, "")
+	set, err := staging.Build(ctx, inputs.List(&j.job, j.app), staging.BuildOptions{Exclude: job.Project.LeavesOut, Adapt: adapter.Common})
 	if err != nil {
 		return nil, err
 	}
@@ -50,7 +52,8 @@ func PlanRun(ctx context.Context, cfg Config, job workload.Job, opts Options) (*
 	p.InputsSummary, _ = j.describeInputs()
 	j.plan.Describe(p)
 
-	p.Notes = job.Remarks
+	corrections := adapter.Report()
+	p.Notes = slices.Concat(job.Remarks, corrections.Notes, corrections.Warnings)
 	if job.Script != nil {
 		p.Kind, p.Directives = "job script", job.Script.Directives
 	}

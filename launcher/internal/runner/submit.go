@@ -95,6 +95,7 @@ func (j *jobRun) offerInputs(ctx context.Context) (*staging.Set, error) {
 		RunsDir:   j.runsDir,
 		OutDir:    j.out.Path,
 		Generate:  j.plan.Generate,
+		Adapter:   inputs.NewAdapter(&j.job, inputs.ScriptCopies(j.dir)),
 		InPlace:   j.inPlace,
 		Emit:      j.events.Emit,
 	}

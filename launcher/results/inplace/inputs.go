@@ -7,6 +7,7 @@ import (
 	"os"
 	"slices"
 
+	"github.com/zorilla-grid/zorilla/launcher/internal/command"
 	"github.com/zorilla-grid/zorilla/launcher/workload/project"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
@@ -29,6 +30,31 @@ func (r *Run) NoteInputs(paths iter.Seq2[string, fs.FileMode]) error {
 	slices.Sort(r.Sent)
 	r.Sent = slices.Compact(r.Sent)
 	return r.save()
+}
+
+// NoteCorrected records the local paths of scripts that workers got with other line endings. Such a copy does not
+// replace the user's file, unless a worker has changed it. NoteCorrected does nothing if r is nil.
+func (r *Run) NoteCorrected(scripts []string) error {
+	if r == nil || len(scripts) == 0 {
+		return nil
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.Corrected = append(r.Corrected, scripts...)
+	return r.save()
+}
+
+// isCorrectedCopy reports whether a result is the copy that workers got of the existing script.
+func (r *Run) isCorrectedCopy(f *result) bool {
+	if !f.info.Mode().IsRegular() || !slices.Contains(r.Corrected, f.path) {
+		return false
+	}
+	sent := command.ScriptText(f.path)
+	if f.info.Size() != int64(len(sent)) {
+		return false
+	}
+	got, err := os.ReadFile(f.copies[0].path)
+	return err == nil && string(got) == sent
 }
 
 // hashPath returns the key of a path in [Run.Sent]. A collision matters only between two paths

@@ -320,7 +320,7 @@ func (p *putter) compare(f *result) bool {
 	}
 
 	if f.old != nil {
-		f.equal = equal(f.copies[0].path, f.path)
+		f.equal = equal(f.copies[0].path, f.path) || p.isCorrectedCopy(f)
 		f.edited = f.edited || f.old.IsDir()
 		f.unsent = !f.edited && !p.mayReplace(f)
 	}
@@ -411,7 +411,7 @@ func (p *putter) checkCode(list []*result) {
 			continue
 		case f.isFile():
 			id, _ := disk.HardLinks(f.info)
-			unchanged := f.equal && (isLink(f.info) || f.mode&^f.old.Mode()&0o111 == 0)
+			unchanged := f.equal && (isLink(f.info) || !p.isExecutable(f.mode&^f.old.Mode()))
 			f.code = (f.code || linked[id]) && !unchanged
 		case f.removes() && !f.old.IsDir():
 			f.code = p.affectsTools(f.path)

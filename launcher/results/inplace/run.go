@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/launcher/workload/project"
+	"github.com/zorilla-grid/zorilla/staging"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
@@ -32,13 +33,15 @@ type Run struct {
 	AllLocal bool            // no program of the run, or of earlier runs of its sweep, runs on another machine
 	Local    map[string]bool // if AllLocal is false: directories of the tasks and workers that ran on this machine
 
-	// NoModes reports that the file system shows every file as executable, as FAT and Windows shares do.
-	// [Begin] sets it.
+	// NoModes reports that the file system does not record which files are executable. FAT and Windows shares show
+	// every file as executable, and Windows none. [Begin] sets it.
 	NoModes bool
 
 	// [Run.NoteInputs] sets the following fields, which describe the run's inputs.
 	Sent   []uint64 // sorted hashes of the inputs' paths
 	Loaded Loaded
+
+	Corrected []string // see [Run.NoteCorrected]
 
 	// Watched reports that a local program waits for the files, and may treat the job's last file as the
 	// sign that the job has ended. The files therefore appear in the order in which they were written.
@@ -83,7 +86,7 @@ func Begin(r Run, state, earlier string) (*Run, error) {
 		return nil, err
 	}
 	if own, err := os.Stat(filepath.Join(r.Out, ".gitignore")); err == nil { // every output directory has this file
-		r.NoModes = own.Mode()&0o100 != 0
+		r.NoModes = own.Mode()&0o100 != 0 || !staging.HasModes
 	}
 
 	if earlier != "" {
@@ -91,6 +94,7 @@ func Begin(r Run, state, earlier string) (*Run, error) {
 		case err == nil:
 			r.Since, r.SinceHere, r.Placed = old.Since, old.SinceHere, old.Placed
 			r.Sent, r.Loaded, r.AllLocal = old.Sent, old.Loaded, r.AllLocal && old.AllLocal
+			r.Corrected = old.Corrected
 			r.Each, r.Own = merged(old.Each, r.Each), merged(old.Own, r.Own)
 			r.undoPreview(earlier)
 		case !errors.Is(err, fs.ErrNotExist):

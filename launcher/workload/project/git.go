@@ -19,7 +19,7 @@ import (
 // is scanned several times.
 type gitRunner struct {
 	untrusted Boundary
-	output    map[[2]string]string // by directory and first argument
+	output    map[[2]string]string // by directory and arguments
 }
 
 func newGitRunner(untrusted Boundary) *gitRunner {
@@ -99,7 +99,7 @@ func (g *gitRunner) trackedIgnored(dir string) []string {
 
 // run returns the output of a git command in a directory, or "" if it fails or git is missing.
 func (g *gitRunner) run(tools tool.Runner, dir string, args ...string) string {
-	key := [2]string{dir, args[0]}
+	key := [2]string{dir, strings.Join(args, " ")}
 	if out, ok := g.output[key]; ok {
 		return out
 	}

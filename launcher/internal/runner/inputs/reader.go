@@ -2,6 +2,7 @@ package inputs
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -10,7 +11,6 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat/x/bytesize"
 	"github.com/zorilla-grid/zorilla/launcher/format"
-	"github.com/zorilla-grid/zorilla/launcher/internal/command"
 	"github.com/zorilla-grid/zorilla/launcher/progress"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/results/inplace"
@@ -34,6 +34,7 @@ type Reader struct {
 
 	// Generate writes further files for the workers to a directory, and returns them.
 	Generate func(dir string) ([]staging.Input, error)
+	Adapter  *Adapter
 	InPlace  *inplace.Run // nil without "--out ."
 	Emit     func(record.EventData)
 }
@@ -59,20 +60,16 @@ func (r *Reader) Read(ctx context.Context, snapshot *staging.InputSnapshot) (*st
 	if err != nil {
 		return nil, err
 	}
-	fixed, err := r.fixScript()
-	if err != nil {
-		return nil, err
-	}
 
 	step := progress.Start(ctx, "reading inputs", 0)
 	set, err := staging.Build(ctx, append(list, generated...), staging.BuildOptions{
-		Snapshot:     snapshot,
-		Group:        r.Group,
-		HardLinks:    true,
-		Exclude:      r.Excluded(),
-		Replacements: fixed,
-		Digests:      Digests(r.RunsDir),
-		Progress:     step.Add,
+		Snapshot:  snapshot,
+		Group:     r.Group,
+		HardLinks: true,
+		Exclude:   r.Excluded(),
+		Adapt:     r.Adapter.Common,
+		Digests:   Digests(r.RunsDir),
+		Progress:  step.Add,
 	})
 	step.End()
 	if err != nil {
@@ -82,7 +79,7 @@ func (r *Reader) Read(ctx context.Context, snapshot *staging.InputSnapshot) (*st
 	for _, text := range Warnings(r.Job, set, r.Remote) {
 		r.Emit(record.Warned{Text: text})
 	}
-	if err := r.InPlace.NoteInputs(set.Sources()); err != nil {
+	if err := errors.Join(r.ReportCorrections(), r.InPlace.NoteInputs(set.Sources())); err != nil {
 		return nil, fmt.Errorf("save the state of the run: %w", err)
 	}
 	return set, nil
@@ -109,28 +106,17 @@ func (r *Reader) Copy(ctx context.Context, snapshot *staging.InputSnapshot) (*st
 	return set, nil
 }
 
-// fixScript writes a fixed copy of the job's script (see [command.FixEncoding]) and returns a map from the original's
-// path to the copy's path. It returns nil if no script needs fixing.
-func (r *Reader) fixScript() (map[string]string, error) {
-	if r.Job.ScriptToFix == "" {
-		return nil, nil
+// ReportCorrections tells the user about the scripts that the adapter has corrected since the previous call. It also
+// records them for "--out .".
+func (r *Reader) ReportCorrections() error {
+	c := r.Adapter.Report()
+	for _, text := range c.Notes {
+		r.Emit(record.Noted{Text: text})
 	}
-
-	script, err := staging.RealPath(r.Job.ScriptToFix)
-	if err != nil {
-		return nil, &UsageError{err}
+	for _, text := range c.Warnings {
+		r.Emit(record.Warned{Text: text})
 	}
-	data, err := os.ReadFile(script)
-	if err != nil {
-		return nil, &UsageError{err}
-	}
-	info, err := os.Stat(script)
-	if err != nil {
-		return nil, &UsageError{err}
-	}
-
-	fixed := ScriptCopy(r.Dir)
-	return map[string]string{script: fixed}, os.WriteFile(fixed, command.FixEncoding(data), info.Mode().Perm()|0o600)
+	return r.InPlace.NoteCorrected(c.Scripts)
 }
 
 // Excluded returns a function that reports whether a directory inside an input must not be sent. That applies to the
@@ -154,10 +140,6 @@ func (r *Reader) Excluded() func(dir string) bool {
 func Digests(runsDir string) *staging.DigestCache {
 	return staging.OpenDigestCache(filepath.Join(runsDir, "..", "digests"), time.Now())
 }
-
-// ScriptCopy returns the path of the fixed copy of a job's script, in the job's state directory. The file set is served
-// from the copy, so it must exist until the run ends.
-func ScriptCopy(dir string) string { return filepath.Join(dir, "script") }
 
 // StdinCopy returns the path of the copy of a job's standard input, in the job's state directory.
 func StdinCopy(dir string) string { return filepath.Join(dir, "stdin") }

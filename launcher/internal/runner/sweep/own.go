@@ -94,13 +94,13 @@ func (o *ownInputs) copy(ctx context.Context, each *eachFiles, run []wire.Range)
 			o.copyGroup(ctx, []*inputs.OwnCopy{c}, leaveOut) //nolint:errcheck // its task gets the error when the file is read again
 		}
 	}
-	return copies, context.Cause(ctx)
+	return copies, cmp.Or(context.Cause(ctx), o.reader.ReportCorrections())
 }
 
 // copyGroup copies the files of a group of --each values into the snapshot. It sets Entries for each value
 // whose files were all copied.
 func (o *ownInputs) copyGroup(ctx context.Context, group []*inputs.OwnCopy, leaveOut func(string) bool) error {
-	lists, err := readOwn(ctx, group, staging.BuildOptions{Snapshot: o.snapshot, Exclude: leaveOut})
+	lists, err := readOwn(ctx, group, staging.BuildOptions{Snapshot: o.snapshot, Exclude: leaveOut, Adapt: o.reader.Adapter.Own})
 	for i, list := range lists {
 		if !slices.ContainsFunc(list, func(e staging.Entry) bool { return !e.InSnapshot() }) {
 			group[i].Entries = list
@@ -159,14 +159,14 @@ func (o *ownInputs) entries(ctx context.Context, index int) (entries []staging.E
 	}
 
 	leaveOut := o.reader.Excluded()
-	lists, err := readOwn(ctx, []*inputs.OwnCopy{c}, staging.BuildOptions{Exclude: leaveOut, Digests: inputs.Digests(o.reader.RunsDir)})
+	lists, err := readOwn(ctx, []*inputs.OwnCopy{c}, staging.BuildOptions{Exclude: leaveOut, Adapt: o.reader.Adapter.Own, Digests: inputs.Digests(o.reader.RunsDir)})
 
 	// Check that the files' metadata is unchanged only after reading them. The digests of the chunks
 	// detect any later change.
 	if stamp, _ := stampOf(c.Inputs, leaveOut); stamp != c.Stamp {
 		return nil, value + " has changed since the run began, and was too large to copy" + advice
 	}
-	if err != nil {
+	if err := cmp.Or(err, o.reader.ReportCorrections()); err != nil {
 		return nil, err.Error()
 	}
 	return lists[0], ""

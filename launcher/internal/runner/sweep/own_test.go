@@ -27,6 +27,7 @@ func TestUncopiedOwnFiles(t *testing.T) {
 				t.Fatal(err)
 			}
 			reader := &inputs.Reader{Job: new(workload.Job), OutDir: state, RunsDir: filepath.Join(state, "runs")}
+			reader.Adapter = inputs.NewAdapter(reader.Job, "")
 			c := &inputs.OwnCopy{Inputs: []staging.Input{{Src: dir, Dst: "data"}}}
 			c.Stamp, _ = stampOf(c.Inputs, reader.Excluded())
 			own := &ownInputs{

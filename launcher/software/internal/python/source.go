@@ -325,6 +325,7 @@ func (w *Preparer) installSteps(venv, version string, flags ...string) {
 		})
 	}
 
+	w.AddSteps(install.Step{Argv: []string{"./uv", "--version"}, Env: offline}) // a uv that does not start says nothing about Python
 	w.AddSteps(install.Step{Argv: append([]string{"./uv", "venv", "--no-project", "--python", interpreter, venv}, flags...), Env: offline, Lacks: lacks},
 		install.Step{Argv: []string{"./uv", "pip", "sync", "--preview-features", "pylock", "--python", venv, "--compile-bytecode", "--link-mode", "hardlink", "pylock.toml"}, Env: offline})
 }
