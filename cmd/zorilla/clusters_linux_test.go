@@ -122,6 +122,17 @@ func atNodes(t *testing.T, system testbed.System, nodes int, dir string, env ...
 
 // atGrid is like atCluster, in a grid whose first cluster is das.
 func atGrid(t *testing.T, grid *testbed.Grid, dir string, env ...string) {
+	runIn(t, grid.Net, gridParams(t, grid, dir), gridSites(grid), env)
+}
+
+// gridSites returns the sites file that [atCluster] describes.
+func gridSites(grid *testbed.Grid) string {
+	const format = "[site.lab]\nurl = 'ssh://%s@%s'\nuse = 'all'\ncores = 2\n[site.das]\nurl = %q\n"
+	return fmt.Sprintf(format, grid.Plain.User, grid.Plain.Addr, e2e.QueueURL(grid.Clusters[0]))
+}
+
+// gridParams returns the parameters for the scripts in testdata/dir, with the commands that reach the grid's hosts.
+func gridParams(t *testing.T, grid *testbed.Grid, dir string) testscript.Params {
 	cluster := grid.Clusters[0]
 	on := func(ts *testscript.TestScript, h *testbed.Host, args ...string) {
 		out, err := h.ExecAs(remoteContext(ts), h.User, append([]string{"sh", "-c"}, args...)...)
@@ -152,8 +163,7 @@ func atGrid(t *testing.T, grid *testbed.Grid, dir string, env ...string) {
 			return len(slices.Compact(lines)) >= want
 		})
 	}
-	sites := fmt.Sprintf("[site.lab]\nurl = 'ssh://%s@%s'\nuse = 'all'\ncores = 2\n[site.das]\nurl = %q\n", grid.Plain.User, grid.Plain.Addr, e2e.QueueURL(cluster))
-	runIn(t, grid.Net, p, sites, env)
+	return p
 }
 
 // runIn runs scripts one at a time. It gives them the program client, a sites file, and the SSH keys of
