@@ -11,6 +11,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/backends/internal/gsi"
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/x/usershell"
 )
 
 // maxConnections is the maximum number of connections that a login has open at a time.
@@ -77,7 +78,7 @@ func (l *login) checkClock(ctx context.Context) error {
 
 	about := strings.TrimSuffix(high.Round(2*gsi.Backdate).String(), "0s")
 	return &gat.Error{Class: gat.Denied, Err: fmt.Errorf("this machine's clock is about %s ahead of the gatekeeper's clock", about),
-		Hint: "run `date -u`: if the time is wrong, set this machine's clock, otherwise contact the site's administrator"}
+		Hint: "run `" + usershell.Current().PrintTime() + "`: if the time is wrong, set this machine's clock, otherwise contact the site's administrator"}
 }
 
 var (

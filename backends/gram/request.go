@@ -15,6 +15,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/backends/internal/gsi"
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/x/usershell"
 )
 
 // maxMessage is the size of GRAM's buffers, in bytes.
@@ -124,7 +125,7 @@ func (r *request) classify(err error) error {
 	case ok:
 		e = *known
 	case errors.Is(err, errRejected):
-		e.Class, e.Hint = gat.Denied, "check this machine's clock with `date -u`, and ask the site whether it trusts your certificate authority"
+		e.Class, e.Hint = gat.Denied, "check this machine's clock with `"+usershell.Current().PrintTime()+"`, and ask the site whether it trusts your certificate authority"
 	case errors.Is(err, errNotGRAM):
 		e.Class, e.Hint = gat.Permanent, "check the host and the port in the URL"
 	case errors.Is(err, errTimeout) && r.sent && r.kind == submitting:

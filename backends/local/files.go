@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/x/quoted"
 )
 
 // Put writes to a temporary file beside path and renames it.
@@ -83,7 +84,7 @@ func (l *login) fileOp(ctx context.Context, op gat.Op, path string) error {
 		return err
 	}
 	if !filepath.IsAbs(path) {
-		return &gat.Error{Class: gat.Invalid, Op: op, Err: fmt.Errorf("path %q is not absolute", path)}
+		return &gat.Error{Class: gat.Invalid, Op: op, Err: fmt.Errorf("path %s is not absolute", quoted.Path(path))}
 	}
 	return nil
 }

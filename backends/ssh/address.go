@@ -11,6 +11,7 @@ import (
 	"unicode"
 
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
+	"github.com/zorilla-grid/zorilla/gat/x/quoted"
 )
 
 // maxJumps bounds the chain of jump hosts in a URL.
@@ -119,7 +120,7 @@ func parseURL(u *url.URL) (address, error) {
 		case "identity":
 			a.identity = v[0]
 			if !path.IsAbs(a.identity) && !strings.HasPrefix(a.identity, "~/") {
-				return a, syntaxErrorf("write identity=/PATH or identity=~/PATH", "the identity %q is not an absolute path", v[0])
+				return a, syntaxErrorf("write identity=/PATH or identity=~/PATH", "the identity %s is not an absolute path", quoted.Path(v[0]))
 			}
 		default:
 			return a, syntaxErrorf(optionSyntax, "unknown option %q in the URL", k)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/x/lazyregexp"
+	"github.com/zorilla-grid/zorilla/gat/x/usershell"
 )
 
 // manyKeys is the number of offered keys after which a strict server disconnects (MaxAuthTries of
@@ -151,9 +152,9 @@ func (t *authentication) failure(ctx context.Context, timedOut bool, err error) 
 		return problem(gat.Denied, "use openssh:// for this host: the system's ssh supports more authentication methods",
 			fmt.Errorf("%s: the server accepts no keys, only these methods: %s", at, strings.Join(t.allowed, ", ")))
 	case t.stillLocked != nil:
-		key = "run `ssh-add " + t.stillLocked.name + "` to load the key into ssh-agent"
+		key = "run `ssh-add " + usershell.Current().QuotePath(t.stillLocked.name) + "` to load the key into ssh-agent"
 	case t.ring.securityKey != nil:
-		key = "run `ssh-add " + t.ring.securityKey.name + "` to load the key into ssh-agent, or use openssh:// for this host"
+		key = "run `ssh-add " + usershell.Current().QuotePath(t.ring.securityKey.name) + "` to load the key into ssh-agent, or use openssh:// for this host"
 	case len(t.tried) == 0:
 		key = "create a key with ssh-keygen, and add its .pub file to ~/.ssh/authorized_keys on the host"
 	}

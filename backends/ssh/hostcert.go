@@ -9,6 +9,7 @@ import (
 	"golang.org/x/crypto/ssh/knownhosts"
 
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/x/usershell"
 )
 
 // hostCertOrder is the order of preference for certificate algorithms. It is used for hosts with a known
@@ -50,7 +51,7 @@ func (k *knownHosts) checkCertificate(h *hop, cert *gossh.Certificate, why error
 		return bad("use one of these names in the URL, or set HostKeyAlias to it in ~/.ssh/config",
 			", is valid only for other host names: %s", printable(strings.Join(cert.ValidPrincipals, ", ")))
 	case strings.Contains(reason, "expired"), strings.Contains(reason, "not yet valid"):
-		return bad("check this machine's clock with `date -u`; if it is right, ask the host's administrator to renew the certificate", ": %v", why)
+		return bad("check this machine's clock with `"+usershell.Current().PrintTime()+"`; if it is right, ask the host's administrator to renew the certificate", ": %v", why)
 	default:
 		return bad("ask the host's administrator for a new certificate", ": %v", &untrustedError{why})
 	}

@@ -18,7 +18,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/backends/internal/sshconfig"
 	"github.com/zorilla-grid/zorilla/gat"
-	"github.com/zorilla-grid/zorilla/gat/x/shellquote"
+	"github.com/zorilla-grid/zorilla/gat/x/usershell"
 )
 
 // maxKnownHosts bounds a known_hosts file in bytes.
@@ -339,9 +339,9 @@ func (k *knownHosts) noCommonKey(h *hop, neg *gossh.AlgorithmNegotiationError) e
 func (k *knownHosts) ssh(h *hop) string {
 	command := "ssh "
 	if !k.standard && k.file != "" {
-		command += "-o UserKnownHostsFile=" + shellquote.Readable(k.file) + " "
+		command += "-o UserKnownHostsFile=" + usershell.Quote(k.file) + " "
 		if h.written.host != h.host {
-			command += "-F " + shellquote.Readable(filepath.Join(k.home, ".ssh", "config")) + " "
+			command += "-F " + usershell.Quote(filepath.Join(k.home, ".ssh", "config")) + " "
 		}
 	}
 	if len(h.jumps) > 0 {
@@ -356,13 +356,13 @@ func (k *knownHosts) ssh(h *hop) string {
 
 // keygen returns the ssh-keygen command that removes h's keys from file.
 func (k *knownHosts) keygen(h *hop, file string) string {
-	name := shellquote.Readable(knownhosts.Normalize(h.name()))
+	name := usershell.Quote(knownhosts.Normalize(h.name()))
 	home, err := os.UserHomeDir()
 	isDefault := k.standard && err == nil && file == filepath.Join(home, ".ssh", "known_hosts")
 	if isDefault || file == "" {
 		return "ssh-keygen -R " + name
 	}
-	return "ssh-keygen -f " + shellquote.Readable(file) + " -R " + name
+	return "ssh-keygen -f " + usershell.Quote(file) + " -R " + name
 }
 
 // hostAddr is a [net.Addr] that holds the name under which a host's keys are stored.

@@ -27,6 +27,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/gat/x/lazyregexp"
+	"github.com/zorilla-grid/zorilla/gat/x/usershell"
 )
 
 // signedLifetime is the validity of a token that is signed with an SSH key. It allows for differences between
@@ -169,7 +170,7 @@ func sshKeyCredential(user, file string, ask prompt) (credential, error) {
 
 	return credential{
 		name:          "the SSH key " + file,
-		hint:          "check that the site has the public key for the account " + user + ", and check this machine's clock with `date -u`",
+		hint:          "check that the site has the public key for the account " + user + ", and check this machine's clock with `" + usershell.Current().PrintTime() + "`",
 		authorization: authorization,
 	}, nil
 }

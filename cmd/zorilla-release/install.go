@@ -7,9 +7,11 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
-	"github.com/zorilla-grid/zorilla/gat/x/shellquote"
+	"github.com/zorilla-grid/zorilla/gat/x/quoted"
+	"github.com/zorilla-grid/zorilla/gat/x/usershell"
 )
 
 // defaultInstallDir returns $GOBIN if that is set, and otherwise ~/.local/bin. It returns "" if the user has
@@ -29,7 +31,7 @@ func defaultInstallDir() string {
 func install(ctx context.Context, b *builder, dir string) error {
 	// Check the directory first, because the build takes minutes.
 	if err := checkWritable(dir); err != nil {
-		return hint.Errorf(fmt.Errorf("cannot install in %q: %w", dir, err), "choose another directory with --dir")
+		return hint.Errorf(fmt.Errorf("cannot install in %s: %w", quoted.Path(dir), err), "choose another directory with --dir")
 	}
 	dir, err := filepath.Abs(dir)
 	if err != nil {
@@ -50,10 +52,19 @@ func install(ctx context.Context, b *builder, dir string) error {
 	}
 
 	if !isOnPath(filepath.Join(dir, filepath.Base(p.paths[0]))) {
-		advice := fmt.Sprintf(`run export PATH=%s:"$PATH", and add that line to your shell's startup file`, shellquote.Word(dir))
+		advice := pathAdvice(usershell.Current(), runtime.GOOS, dir)
 		logf("%s", hint.Add("warning: your shell will not find this zorilla in its PATH", advice))
 	}
 	return nil
+}
+
+// pathAdvice says how to put dir on the PATH, both in the current shell and permanently.
+func pathAdvice(shell usershell.Shell, goos, dir string) string {
+	permanently := "add that line to your shell's startup file"
+	if goos == "windows" {
+		permanently = `add the directory to Path under "Edit environment variables for your account" in the Start menu`
+	}
+	return "run " + shell.PrependPath(dir) + ", and " + permanently
 }
 
 // checkWritable creates dir if necessary, and returns an error unless a file can be created in it.
@@ -68,7 +79,7 @@ func checkWritable(dir string) error {
 	return errors.Join(f.Close(), os.Remove(f.Name()))
 }
 
-// replaceProgram copies a program atomically. A running process of the old program is not disturbed.
+// replaceProgram copies a program. A running process of the old program is not disturbed.
 func replaceProgram(to, from string) error {
 	data, err := os.ReadFile(from)
 	if err != nil {
@@ -83,7 +94,17 @@ func replaceProgram(to, from string) error {
 	if err := errors.Join(err, f.Chmod(0o755), f.Close()); err != nil {
 		return err
 	}
-	return os.Rename(f.Name(), to)
+
+	// Windows can rename a running program, but cannot replace or remove it. A later installation removes it.
+	old := to + ".old"
+	if runtime.GOOS == "windows" {
+		os.Remove(old)
+	}
+	err = os.Rename(f.Name(), to)
+	if err != nil && runtime.GOOS == "windows" && os.Rename(to, old) == nil {
+		return os.Rename(f.Name(), to)
+	}
+	return err
 }
 
 // isOnPath reports whether a search of the PATH for the program's name finds that very file.

@@ -12,6 +12,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat/x/bytesize"
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
+	"github.com/zorilla-grid/zorilla/gat/x/quoted"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
@@ -160,7 +161,7 @@ func bindInputs(s *workload.FullSpec, f *cli.StringSliceFlag) boundFlag {
 		for _, text := range c.StringSlice(f.Name) {
 			in, err := workload.ParseInput(s.Dir, text)
 			if err != nil {
-				return fmt.Errorf("--%s %q: %w", f.Name, text, err)
+				return fmt.Errorf("--%s %s: %w", f.Name, quoted.Path(text), err)
 			}
 			s.Inputs = append(s.Inputs, in)
 		}

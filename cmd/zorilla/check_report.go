@@ -11,6 +11,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/internal/terminal"
 	"github.com/zorilla-grid/zorilla/gat/x/bytesize"
+	"github.com/zorilla-grid/zorilla/gat/x/usershell"
 	"github.com/zorilla-grid/zorilla/launcher/check"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
@@ -231,6 +232,7 @@ func printWrapped(out io.Writer, indent, text string, hints ...string) {
 	format.Wrap(&b, text, indent, indent+"  ", widthFor(out))
 
 	for _, h := range hints {
+		h = usershell.Current().Requote(h)
 		first, rest := indent+"  hint: ", indent+"    "
 		// A hint often ends with a command, so break a long hint before its last clause.
 		if i := strings.LastIndex(h, ", "); i >= 0 && len(first+h) > widthFor(out) {

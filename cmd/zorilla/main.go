@@ -19,6 +19,7 @@ import (
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/internal/help"
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/internal/terminal"
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
+	"github.com/zorilla-grid/zorilla/gat/x/quoted"
 	"github.com/zorilla-grid/zorilla/launcher"
 	"github.com/zorilla-grid/zorilla/launcher/frontend"
 	"github.com/zorilla-grid/zorilla/launcher/record"
@@ -208,7 +209,7 @@ func newApp(stdout, stderr *os.File) *cli.App {
 			case c.Bool("version"):
 				return printVersion(stdout)
 			case word != "":
-				return usage("zorilla", "%s", hint.Add(fmt.Sprintf("unknown command %q", word), help.UnknownCommand(word, commands)))
+				return usage("zorilla", "%s", hint.Add(fmt.Sprintf("unknown command %s", quoted.Path(word)), help.UnknownCommand(word, commands)))
 			}
 			_ = cli.ShowAppHelp(c)
 			return exitStatus(record.ExitUsage)
@@ -231,7 +232,7 @@ the topics of the guide. If you are new to Zorilla, run "zorilla help tutorial".
 // noArguments returns an error if the command was given an argument.
 func noArguments(c *cli.Context) error {
 	if c.Args().Present() {
-		return usage(c.Command.HelpName, "unexpected argument %q", c.Args().First())
+		return usage(c.Command.HelpName, "unexpected argument %s", quoted.Path(c.Args().First()))
 	}
 	return nil
 }
@@ -270,7 +271,7 @@ func findRun(c *cli.Context, s *record.State, arg string) (record.RunInfo, error
 	case 1:
 		return found[0], nil
 	case 0:
-		return record.RunInfo{}, withRunsHint(usage("", "no run %q", arg))
+		return record.RunInfo{}, withRunsHint(usage("", "no run %s", quoted.Path(arg)))
 	}
 	return record.RunInfo{}, hint.Errorf(usage("", "%d runs have a name that starts with %q", len(found), arg), "give more of the name; zorilla ps lists the runs")
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
+	"github.com/zorilla-grid/zorilla/gat/x/quoted"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/frontend"
 	"github.com/zorilla-grid/zorilla/launcher/provision"
@@ -56,7 +57,7 @@ func rerunFlags(r *workload.Request) boundFlags {
 
 func rerun(c *cli.Context, run runFunc, stdout, stderr *os.File) error {
 	if c.NArg() > 1 {
-		return usage(c.Command.HelpName, "unexpected argument %q: rerun always uses the sweep's original command", c.Args().Get(1))
+		return usage(c.Command.HelpName, "unexpected argument %s: rerun always uses the sweep's original command", quoted.Path(c.Args().Get(1)))
 	}
 
 	state, err := openState()

@@ -15,7 +15,7 @@ import (
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/internal/terminal"
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
-	"github.com/zorilla-grid/zorilla/gat/x/shellquote"
+	"github.com/zorilla-grid/zorilla/gat/x/usershell"
 	"github.com/zorilla-grid/zorilla/launcher/frontend"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
@@ -305,7 +305,7 @@ func dropsPipedInput(job *workload.Job) bool {
 func suggestInputs(screen *terminal.Screen, missing []workload.Input) {
 	var flags []string
 	for _, in := range missing {
-		flags = append(flags, "--input "+shellquote.Readable(in.String()))
+		flags = append(flags, "--input "+usershell.Quote(in.String()))
 	}
 	if len(flags) > 0 {
 		screen.Printf("%s", hint.Add("the program's error output names files that were not sent", "add "+strings.Join(flags, " ")))

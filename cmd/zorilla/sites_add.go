@@ -19,7 +19,7 @@ import (
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/internal/terminal"
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
-	"github.com/zorilla-grid/zorilla/gat/x/shellquote"
+	"github.com/zorilla-grid/zorilla/gat/x/usershell"
 	"github.com/zorilla-grid/zorilla/launcher/check"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/provision"
@@ -325,7 +325,7 @@ func printAdded(out io.Writer, entry *sites.Entry, text string) {
 	} else {
 		try = slices.Insert(try, 2, "--sites", entry.Path)
 	}
-	fmt.Fprintln(out, "try it with:", shellquote.JoinReadable(try))
+	fmt.Fprintln(out, "try it with:", usershell.Join(try...))
 }
 
 // isDefaultSitesFile reports whether commands in the current directory use the file at path without --sites.

@@ -241,7 +241,7 @@ func (c *SiteCheck) java(site *sites.Site, err error) {
 	default:
 		text := "java was not found in JAVA_HOME, PATH or /usr/lib/jvm, so jobs that need Java get a runtime from this machine"
 		if len(c.JavaModules) > 0 {
-			text = hint.Add(text, "add "+sites.SetFlag(site.Name, "setup", "module load "+shellquote.Readable(c.JavaModules[0])))
+			text = hint.Add(text, "add "+sites.SetFlag(site.Name, "setup", loadCommand(c.JavaModules[0])))
 		}
 		// The check does not run shell startup files, because they may start an agent that only a pilot
 		// would clean up.
@@ -251,3 +251,6 @@ func (c *SiteCheck) java(site *sites.Site, err error) {
 		c.note("%s", text)
 	}
 }
+
+// loadCommand returns the command that loads a module at a site.
+func loadCommand(module string) string { return "module load " + shellquote.Readable(module) }

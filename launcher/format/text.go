@@ -1,12 +1,12 @@
 package format
 
 import (
-	"strconv"
 	"strings"
 	"unicode/utf8"
 
 	"github.com/xrash/smetrics"
 
+	"github.com/zorilla-grid/zorilla/gat/x/quoted"
 	"github.com/zorilla-grid/zorilla/gat/x/shortlist"
 )
 
@@ -74,7 +74,7 @@ func Nearest(typed string, known []string) string {
 // Shown formats a file name for display. It quotes the name if it is empty or contains characters that
 // need escaping.
 func Shown(name string) string {
-	if q := strconv.Quote(name); q != `"`+name+`"` || name == "" {
+	if q := quoted.Path(name); q != `"`+name+`"` || name == "" {
 		return q
 	}
 	return name

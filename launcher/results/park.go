@@ -11,7 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/zorilla-grid/zorilla/gat/x/shellquote"
+	"github.com/zorilla-grid/zorilla/gat/x/usershell"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -148,7 +148,7 @@ func fetchCommand(where Location, from, to string) string {
 	// The results are on this machine, which may also be a cluster's head node.
 	isHere := where.Local || u.Hostname() == "" && behind == ""
 	if isHere {
-		return "cp -a " + shellquote.Readable(from) + " " + shellquote.Readable(to)
+		return usershell.Current().CopyDir(from, to)
 	}
 
 	login := u.Hostname()
@@ -162,7 +162,7 @@ func fetchCommand(where Location, from, to string) string {
 			login += ":" + u.Port()
 		}
 		if login != "" {
-			args = append(args, "-J", shellquote.Readable(login))
+			args = append(args, "-J", usershell.Quote(login))
 		}
 		login = behind
 		if name := u.User.Username(); name != "" && !strings.Contains(behind, "@") {
@@ -171,5 +171,5 @@ func fetchCommand(where Location, from, to string) string {
 	} else if u.Port() != "" {
 		args = append(args, "-P", u.Port())
 	}
-	return strings.Join(append(args, shellquote.Readable(login+":"+from), shellquote.Readable(to)), " ")
+	return strings.Join(append(args, usershell.Quote(login+":"+from), usershell.Quote(to)), " ")
 }

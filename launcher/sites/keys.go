@@ -17,6 +17,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat/x/bytesize"
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
+	"github.com/zorilla-grid/zorilla/gat/x/quoted"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/software"
 )
@@ -239,7 +240,7 @@ func bounded[N int | int64](f *siteField, example string, parse func(string) (N,
 func (f *siteField) absolute() string {
 	s, ok := f.text("/scratch/me")
 	if ok && !usablePath(s) {
-		f.errorf("%q must be an absolute path other than /, and variables are not expanded", s)
+		f.errorf("%s must be an absolute path other than /, and variables are not expanded", quoted.Path(s))
 		f.hintf("to use the site's $TMPDIR, remove the key")
 	}
 	return path.Clean(s)

@@ -12,7 +12,7 @@ import (
 	"github.com/pelletier/go-toml/v2"
 
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
-	"github.com/zorilla-grid/zorilla/gat/x/shellquote"
+	"github.com/zorilla-grid/zorilla/gat/x/usershell"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 )
 
@@ -27,7 +27,7 @@ type setting struct {
 	value any // the parsed value, of the type that the TOML library returns for the key
 }
 
-func (s *setting) String() string { return "--set " + shellquote.Readable(s.text) }
+func (s *setting) String() string { return "--set " + usershell.Quote(s.text) }
 
 // SetFlag returns the flag that sets a key of a site, for use in a hint. The flag is quoted for a shell,
 // because the value may be untrusted text from the site.

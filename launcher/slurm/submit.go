@@ -13,7 +13,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
-	"github.com/zorilla-grid/zorilla/gat/x/shellquote"
+	"github.com/zorilla-grid/zorilla/gat/x/usershell"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/internal/command"
 	"github.com/zorilla-grid/zorilla/launcher/record"
@@ -137,7 +137,7 @@ func (q *Queue) templateOf(s *Submission) (t *template, err error) {
 	}
 	if _, ok := disk.RelInside(root, t.dir); !ok && t.untrusted { // a directive may have chosen the directory
 		return nil, hint.Errorf(fmt.Errorf("a job with a sandbox cannot start in %s, which is outside the project", t.dir),
-			"if you trust the job with that directory, run zorilla slurm --dir %s", shellquote.Readable(t.dir))
+			"if you trust the job with that directory, run zorilla slurm --dir %s", usershell.Quote(t.dir))
 	} else if !ok {
 		if root, err = project.RootFor(t.dir); err != nil {
 			return nil, err

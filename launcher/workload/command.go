@@ -11,7 +11,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/gat/x/lazyregexp"
-	"github.com/zorilla-grid/zorilla/gat/x/shellquote"
+	"github.com/zorilla-grid/zorilla/gat/x/usershell"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/internal/command"
 	"github.com/zorilla-grid/zorilla/launcher/workload/project"
@@ -32,7 +32,7 @@ type RewriteError struct {
 }
 
 func (e *RewriteError) Error() string {
-	return hint.Add(e.Problem, "use this command instead: "+shellquote.JoinReadable(e.Args))
+	return hint.Add(e.Problem, "use this command instead: "+usershell.Join(e.Args...))
 }
 
 // readCommand sets the job's program and arguments from the command.
@@ -128,8 +128,23 @@ func (s *Spec) detectsRuntime() bool { return s.Runtime == "" || s.Runtime == "a
 // schedulerPattern matches a placeholder in the name of an output file of sbatch.
 var schedulerPattern = lazyregexp.New(`%[0-9]*[jJAaxNnut]`)
 
-// checkForeignSyntax refuses the syntax of GNU parallel and of sbatch, which means something else here.
+// hasScriptBlock reports whether PowerShell has taken a placeholder such as {} for a script block. It passes a
+// script block to every program in a form that only PowerShell itself understands.
+func hasScriptBlock(words []string) bool {
+	isPowerShell := func(word string) bool {
+		name := strings.TrimSuffix(strings.ToLower(filepath.Base(word)), ".exe")
+		return name == "pwsh" || name == "powershell"
+	}
+	return slices.Contains(words, "-encodedCommand") && slices.Contains(words, "-inputFormat") && !slices.ContainsFunc(words, isPowerShell)
+}
+
+// checkForeignSyntax refuses the syntax of PowerShell, GNU parallel and sbatch, which means something else here.
 func checkForeignSyntax(words, outputs []string) error {
+	if hasScriptBlock(words) {
+		return hint.Errorf(errors.New("PowerShell replaced the braces in the command with -encodedCommand"),
+			"quote each argument that contains braces, as in '{}' or 'out-{seed}.txt'")
+	}
+
 	for _, word := range words[1:] {
 		if word == ":::" || word == "::::" {
 			return hint.Errorf(fmt.Errorf("%s is GNU parallel syntax, which zorilla does not support", word),

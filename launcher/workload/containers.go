@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
-	"github.com/zorilla-grid/zorilla/gat/x/shellquote"
+	"github.com/zorilla-grid/zorilla/gat/x/usershell"
 	"github.com/zorilla-grid/zorilla/launcher/internal/command"
 	"github.com/zorilla-grid/zorilla/launcher/software"
 	"github.com/zorilla-grid/zorilla/launcher/workload/jobscript"
@@ -55,7 +55,7 @@ func checkScriptImage(b project.Boundary, dir, text string) error {
 	default:
 		return nil
 	}
-	return hint.Errorf(err, "if you trust the script with that file, add --image %s", shellquote.Readable(text))
+	return hint.Errorf(err, "if you trust the script with that file, add --image %s", usershell.Quote(text))
 }
 
 // checkContainerCalls examines the calls with which the command starts containers itself. It sends their image

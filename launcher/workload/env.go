@@ -9,6 +9,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/gat/x/lazyregexp"
+	"github.com/zorilla-grid/zorilla/gat/x/quoted"
 	"github.com/zorilla-grid/zorilla/launcher/workload/jobscript"
 )
 
@@ -23,7 +24,7 @@ func ExpandEnv(entries []string) (env []string, err error) {
 	for _, entry := range entries {
 		kv, err := expandVariable(entry)
 		if err != nil {
-			return nil, fmt.Errorf("--env %q: %w", entry, err)
+			return nil, fmt.Errorf("--env %s: %w", quoted.Path(entry), err)
 		}
 		env = append(env, kv)
 	}

@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
-	"github.com/zorilla-grid/zorilla/gat/x/shellquote"
+	"github.com/zorilla-grid/zorilla/gat/x/usershell"
 	"github.com/zorilla-grid/zorilla/launcher/internal/command"
 	"github.com/zorilla-grid/zorilla/launcher/software"
 	"github.com/zorilla-grid/zorilla/launcher/workload/project"
@@ -85,7 +85,7 @@ func (r *resolver) warnOfUnsentPaths(p *project.Project) {
 		r.job.Warnings = append(r.job.Warnings, hint.Add(
 			fmt.Sprintf("%s: an absolute path outside the project refers to the image, so no file is sent or downloaded for it", strings.Join(files, ", ")),
 			fmt.Sprintf("write %[2]s in the command, and add --input %[1]s if it is an input; to use each host's own files, add --bind %[3]s",
-				shellquote.Readable(files[0]), shellquote.Readable(filepath.Base(files[0])), shellquote.Readable(filepath.Dir(files[0])))))
+				usershell.Quote(files[0]), usershell.Quote(filepath.Base(files[0])), usershell.Quote(filepath.Dir(files[0])))))
 	}
 }
 

@@ -12,6 +12,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/gat/x/lazyregexp"
+	"github.com/zorilla-grid/zorilla/gat/x/quoted"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
@@ -140,7 +141,7 @@ func (in Input) check(dir string) error {
 		return errors.Unwrap(err)
 	}
 	if in.Dst != "" && !inside {
-		return fmt.Errorf("the destination %q is outside the worker's directory", in.Dst)
+		return fmt.Errorf("the destination %s is outside the worker's directory", quoted.Path(in.Dst))
 	}
 	return nil
 }
@@ -148,7 +149,7 @@ func (in Input) check(dir string) error {
 func (r *resolver) checkInputs() error {
 	for _, in := range r.job.Inputs {
 		if err := in.check(r.job.Dir); err != nil {
-			return fmt.Errorf("--input %q: %w", in, err)
+			return fmt.Errorf("--input %s: %w", quoted.Path(in.String()), err)
 		}
 	}
 	return nil

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
-	"github.com/zorilla-grid/zorilla/gat/x/shellquote"
+	"github.com/zorilla-grid/zorilla/gat/x/usershell"
 	"github.com/zorilla-grid/zorilla/launcher/internal/command"
 	"github.com/zorilla-grid/zorilla/launcher/workload/project"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -110,7 +110,7 @@ func (s *librarySurvey) advice() string {
 	for _, file := range s.found {
 		input, _ := filepath.Rel(project.Real(current), file) // all these paths are absolute
 		dir, _ := filepath.Rel(s.start, filepath.Dir(file))
-		flags = append(flags, "--input "+shellquote.Readable(input))
+		flags = append(flags, "--input "+usershell.Quote(input))
 		if !slices.Contains(dirs, dir) {
 			dirs = append(dirs, dir)
 		}
@@ -120,5 +120,5 @@ func (s *librarySurvey) advice() string {
 	if s.hasRPath || len(names) < len(s.found) { // one search path cannot serve two builds
 		return "link with a path that is relative to the program, as in -Wl,-rpath,'$ORIGIN/../lib'"
 	}
-	return "to send your own build, add " + strings.Join(flags, " ") + " --env LD_LIBRARY_PATH=" + shellquote.Readable(strings.Join(dirs, ":"))
+	return "to send your own build, add " + strings.Join(flags, " ") + " --env LD_LIBRARY_PATH=" + usershell.Quote(strings.Join(dirs, ":"))
 }

@@ -12,7 +12,7 @@ import (
 	"sync"
 
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
-	"github.com/zorilla-grid/zorilla/gat/x/shellquote"
+	"github.com/zorilla-grid/zorilla/gat/x/usershell"
 	"github.com/zorilla-grid/zorilla/launcher/software"
 	"github.com/zorilla-grid/zorilla/launcher/workload/project"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -130,7 +130,7 @@ func (f *pathFinder) sendPath(language *searchpath.Language, name string, inheri
 			shown = append(shown, project.Shown(f.dir, dir))
 		}
 		text := fmt.Sprintf("workers at other sites do not get these directories of %s: %s", name, strings.Join(shown, ", "))
-		advice := fmt.Sprintf("to send one, add --input %s; if the program does not need them, run unset %s", shellquote.Readable(unsent[0]), name)
+		advice := fmt.Sprintf("to send one, add --input %s; if the program does not need them, run %s", usershell.Quote(unsent[0]), usershell.Current().UnsetEnv(name))
 		j.Warnings = append(j.Warnings, hint.Add(text, advice))
 	}
 
@@ -138,7 +138,7 @@ func (f *pathFinder) sendPath(language *searchpath.Language, name string, inheri
 	if omitsLibraries && f.reports && len(j.Packages.ToInstall()) > 0 {
 		// Most programs load nothing from these directories, so this is not a warning.
 		text := fmt.Sprintf("packages on this machine may load libraries from %s, which is in %s and is not sent", project.Shown(f.dir, unsent[0]), name)
-		j.Remarks = append(j.Remarks, hint.Add(text, "if the program needs them, add --input "+shellquote.Readable(unsent[0])))
+		j.Remarks = append(j.Remarks, hint.Add(text, "if the program needs them, add --input "+usershell.Quote(unsent[0])))
 	}
 }
 
@@ -232,8 +232,8 @@ func (f *pathFinder) reportUserDirs(language *searchpath.Language) {
 		}
 
 		advice := "install the packages that the program needs in the environment"
-		if d.Off != "" {
-			advice = fmt.Sprintf("run export %s to ignore the directory here too, and %s", d.Off, advice)
+		if name, value, ok := strings.Cut(d.Off, "="); ok {
+			advice = fmt.Sprintf("run %s to ignore the directory here too, and %s", usershell.Current().SetEnv(name, value), advice)
 		}
 		for _, dir := range matchUserFile(d, strings.ReplaceAll(d.Path, placeholder, version)) {
 			text := fmt.Sprintf("%s on this machine also loads packages from %s, which workers at other sites do not get", language.Name, project.Shown(f.dir, dir))

@@ -12,6 +12,7 @@ import (
 	"github.com/bmatcuk/doublestar/v4"
 
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
+	"github.com/zorilla-grid/zorilla/gat/x/usershell"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/workload/project"
 )
@@ -109,14 +110,14 @@ func (v valueReader) checkExpansion(spec *FullSpec) error {
 			values = append(values, strings.TrimPrefix(word, name+"="))
 		}
 		if len(values) > 1 {
-			return hint.Errorf(errors.New("your shell expanded the braces in the value of --grid"), "use --grid %s=%s", name, strings.Join(values, ","))
+			return hint.Errorf(errors.New("your shell expanded the braces in the value of --grid"), "use --grid %s", usershell.Quote(name+"="+strings.Join(values, ",")))
 		}
 	}
 
 	for _, first := range spec.Array {
 		more := leadingArgs(spec.Command, func(word string) bool { return word != "" && strings.Trim(word, "0123456789") == "" && !isFile(word) })
 		if len(more) == 1 {
-			return hint.Errorf(errors.New("the numbers of --array must be a single argument"), "use --array %s,%s", first, more[0])
+			return hint.Errorf(errors.New("the numbers of --array must be a single argument"), "use --array %s", usershell.Quote(first+","+more[0]))
 		}
 		if len(more) > 1 {
 			return hint.Errorf(errors.New("the numbers of --array must be a single argument"), "use --array %s-%s", first, more[len(more)-1])

@@ -11,7 +11,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/gat/x/lazyregexp"
-	"github.com/zorilla-grid/zorilla/gat/x/shellquote"
+	"github.com/zorilla-grid/zorilla/gat/x/usershell"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/software"
 	"github.com/zorilla-grid/zorilla/launcher/workload/project"
@@ -118,7 +118,7 @@ func (r *resolver) interpreterArgs() (args []string, err error) {
 			continue
 		case outsidePath.MatchString(word), j.Sweep != nil && j.Sweep.HasPlaceholder(word):
 			return nil, hint.Errorf(fmt.Errorf("the first line of %s names %q, which may be outside the project, so a sandbox does not get it", c.Script, word),
-				"if you trust the line, write it in the command: %s", shellquote.JoinReadable(append([]string{c.App}, c.Args...)))
+				"if you trust the line, write it in the command: %s", usershell.Join(append([]string{c.App}, c.Args...)...))
 		}
 		args = append(args, word)
 	}
@@ -156,7 +156,7 @@ func (s *scriptFile) dropNames() {
 		}
 
 		s.warn(hint.Add("the %s %s is left out, because it would act outside the sandbox", "if you trust it, add --set %s"),
-			n.Kind, n.Value, shellquote.Readable(setting))
+			n.Kind, n.Value, usershell.Quote(setting))
 		return true
 	})
 }

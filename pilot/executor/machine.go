@@ -239,7 +239,7 @@ func explainBoot(ctx context.Context, err error) error {
 	case ctx.Err() != nil:
 		return err
 	case errors.Is(err, vm.ErrNoAgent):
-		advice += "; if the VM is only slow, run export " + wire.BootTimeoutVariable + "=15m"
+		advice += "; if the VM is only slow, set " + wire.BootTimeoutVariable + " to 15m in your environment"
 	case errors.Is(err, vm.ErrNoFirmware):
 		advice = "install the host's package ovmf or edk2, or use an image that boots with a BIOS"
 	case !errors.Is(err, vm.ErrStopped):

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
+	"github.com/zorilla-grid/zorilla/gat/x/quoted"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
@@ -55,7 +56,7 @@ func (e *SyntaxError) Error() string {
 	if len(e.Pattern) > wire.MaxPath {
 		return fmt.Sprintf("%s %.64q...: %v", e.Role, e.Pattern, e.Err)
 	}
-	return fmt.Sprintf("%s %q: %v", e.Role, e.Pattern, e.Err)
+	return fmt.Sprintf("%s %s: %v", e.Role, quoted.Path(e.Pattern), e.Err)
 }
 
 // parse parses a pattern. The error is a [SyntaxError].

@@ -20,6 +20,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/credentials/stscreds"
 
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/x/usershell"
 )
 
 const (
@@ -74,7 +75,7 @@ func (c *Client) logIn(ctx context.Context, ask gat.Asker) (aws.Config, error) {
 	usesSSO := shared.SSOSessionName != "" || shared.SSOStartURL != "" || sourceUsesSSO
 	switch {
 	case shared.MFASerial != "":
-		e.Hint = fmt.Sprintf(`try the next code, or run eval "$(aws configure export-credentials --profile %s --format env)" and remove the key profile`, profile)
+		e.Hint = "try the next code, or run " + exportCommand(usershell.Current(), profile) + " and remove the key profile"
 	case usesSSO:
 		e.Hint = "run aws sso login --profile " + profile
 	default:
@@ -130,4 +131,16 @@ func (c codeCache) write(found aws.Credentials) {
 	if cacheable && os.MkdirAll(filepath.Dir(string(c)), 0o700) == nil {
 		_ = os.WriteFile(string(c), data, 0o600)
 	}
+}
+
+// exportCommand returns the command that puts the credentials of a profile into the environment of a shell.
+func exportCommand(shell usershell.Shell, profile string) string {
+	export := shell.Join("aws", "configure", "export-credentials", "--profile", profile, "--format")
+	switch shell {
+	case usershell.PowerShell:
+		return export + " powershell | Invoke-Expression"
+	case usershell.Cmd:
+		return `for /f "delims=" %c in ('` + export + ` windows-cmd') do @%c`
+	}
+	return `eval "$(` + export + ` env)"`
 }

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/x/usershell"
 )
 
 // Paths holds the locations of a user's credential files.
@@ -89,7 +90,7 @@ func Load(p Paths, ask Prompt, now time.Time) (*User, error) {
 func (u *User) checkTime(now time.Time) error {
 	err := checkTime(u.own.Chain[0], now)
 	if err != nil {
-		return denied(fmt.Errorf("your certificate %s %w", u.paths.Cert, err), "check this machine's clock with `date -u`; if it is right, ask your certificate authority for a new certificate")
+		return denied(fmt.Errorf("your certificate %s %w", u.paths.Cert, err), "check this machine's clock with `"+usershell.Current().PrintTime()+"`; if it is right, ask your certificate authority for a new certificate")
 	}
 	return nil
 }
@@ -116,7 +117,7 @@ func (u *User) Backdated(now time.Time, by time.Duration) (*Credential, error) {
 }
 
 func readProxy(path string, now time.Time) (*Credential, error) {
-	const renewHint = "run grid-proxy-init, or unset X509_USER_PROXY to use your certificate"
+	renewHint := "run grid-proxy-init, or " + usershell.Current().UnsetEnv("X509_USER_PROXY") + " to use your certificate"
 	data, err := readPrivate(path)
 	if err != nil {
 		return nil, err

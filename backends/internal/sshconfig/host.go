@@ -8,6 +8,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/zorilla-grid/zorilla/gat/x/quoted"
 )
 
 // Host holds the settings with which ssh would connect to one host. Paths are absolute.
@@ -188,7 +190,7 @@ func (v values) expand(h *Host, q query) error {
 
 	if c := v.one("proxycommand"); c != "" {
 		if h.ProxyCommand, err = t.command(c); err != nil {
-			return fmt.Errorf("ProxyCommand %q: %w", c, err)
+			return fmt.Errorf("ProxyCommand %s: %w", quoted.Path(c), err)
 		}
 	}
 	return nil

@@ -13,7 +13,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/gat/x/lazyregexp"
-	"github.com/zorilla-grid/zorilla/gat/x/shellquote"
+	"github.com/zorilla-grid/zorilla/gat/x/usershell"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
@@ -104,10 +104,10 @@ func read(dir string, words []string, inImage bool) (*Command, error) {
 	switch {
 	case err != nil && len(strings.Fields(c.App)) == 1 && strings.HasPrefix(c.App, "docker://"):
 		return nil, hint.Errorf(fmt.Errorf("%s is a container image, not a program", c.App),
-			"write zorilla run --image %s COMMAND", shellquote.Readable(c.App))
+			"write zorilla run --image %s COMMAND", usershell.Quote(c.App))
 	case isFile && filepath.Ext(c.App) == ".ipynb":
 		return nil, hint.Errorf(fmt.Errorf("%s is a notebook, not a program", c.App),
-			"write zorilla run jupyter nbconvert --to notebook --execute %s", shellquote.Readable(c.App))
+			"write zorilla run jupyter nbconvert --to notebook --execute %s", usershell.Quote(c.App))
 	case isFile && isInterpreter(c.App) && !bare, err == nil && (isSystem(c.App) || isInstalled(c.path(c.App))):
 		c.useSiteProgram(filepath.Base(c.App))
 		c.Reads = c.Reads || isInstalled(c.path(words[0]))
@@ -118,7 +118,7 @@ func read(dir string, words []string, inImage bool) (*Command, error) {
 	case !bare && isInterpreter(c.App) && errors.Is(err, os.ErrNotExist): // the path may be that of a site's interpreter
 		c.useSiteProgram(filepath.Base(c.App))
 	case assignment.MatchString(c.App):
-		return nil, hint.Errorf(fmt.Errorf("%s is a variable assignment, not a program", c.App), "to set the variable, put --env %s before the command", shellquote.Readable(c.App))
+		return nil, hint.Errorf(fmt.Errorf("%s is a variable assignment, not a program", c.App), "to set the variable, put --env %s before the command", usershell.Quote(c.App))
 	case bare:
 		c.useSiteProgram(c.App)
 		if path, err := exec.LookPath(words[0]); err == nil && isInstalled(path) {

@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
-	"github.com/zorilla-grid/zorilla/gat/x/shellquote"
+	"github.com/zorilla-grid/zorilla/gat/x/usershell"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/staging"
 )
@@ -117,7 +117,7 @@ func isProgram(head []byte) bool {
 func readHead(path string) ([]byte, error) {
 	f, err := os.Open(path)
 	if err != nil {
-		return nil, hint.Errorf(fmt.Errorf("cannot read the program: %w", err), "run chmod +r %s", shellquote.Readable(path))
+		return nil, hint.Errorf(fmt.Errorf("cannot read the program: %w", err), "run chmod +r %s", usershell.Quote(path))
 	}
 	defer f.Close()
 	head := make([]byte, 512)

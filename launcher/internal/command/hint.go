@@ -9,7 +9,7 @@ import (
 	"sync"
 
 	"github.com/zorilla-grid/zorilla/gat/x/lazyregexp"
-	"github.com/zorilla-grid/zorilla/gat/x/shellquote"
+	"github.com/zorilla-grid/zorilla/gat/x/usershell"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/internal/tool"
 )
@@ -32,7 +32,7 @@ func MissingProgramHint(program, module, site string) string {
 	if isSystem(path) || strings.HasPrefix(path, "/usr/") {
 		return text
 	}
-	return fmt.Sprintf("to send the program from this machine, give its path: %s; or %s", shellquote.Readable(path), text)
+	return fmt.Sprintf("to send the program from this machine, give its path: %s; or %s", usershell.Quote(path), text)
 }
 
 // WithHint is like [format.WithHint], but suggests the version of Python that this machine has.

@@ -15,7 +15,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/gat/x/lazyregexp"
-	"github.com/zorilla-grid/zorilla/gat/x/shellquote"
+	"github.com/zorilla-grid/zorilla/gat/x/usershell"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/internal/command"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -116,7 +116,7 @@ func inputFlag(file, dst string) string {
 	if real, err := filepath.EvalSymlinks(file); err == nil {
 		file = real
 	}
-	return "--input " + shellquote.Readable(file+":"+dst)
+	return "--input " + usershell.Quote(file+":"+dst)
 }
 
 // sets reports whether the job's --env sets a variable.

@@ -11,6 +11,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
 	"sync"
@@ -53,7 +54,8 @@ func cacheDir(dir string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	if !info.IsDir() || info.Mode().Perm()&0o022 != 0 {
+	isShared := runtime.GOOS != "windows" && info.Mode().Perm()&0o022 != 0 // Windows reports mode 0777 for a private directory too
+	if !info.IsDir() || isShared {
 		return "", hint.Errorf(fmt.Errorf("other users can write to %s (mode %04o)", dir, info.Mode().Perm()), "run chmod 700 %s", dir)
 	}
 	return dir, nil

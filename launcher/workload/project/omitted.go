@@ -12,8 +12,8 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/x/bytesize"
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/gat/x/lazyregexp"
-	"github.com/zorilla-grid/zorilla/gat/x/shellquote"
 	"github.com/zorilla-grid/zorilla/gat/x/shortlist"
+	"github.com/zorilla-grid/zorilla/gat/x/usershell"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 )
 
@@ -144,10 +144,7 @@ func shellArgument(name string) string {
 	if strings.HasPrefix(name, `"`) { // a name with unprintable characters is quoted already
 		return name
 	}
-	if rest, ok := strings.CutPrefix(name, "~/"); ok { // a shell does not expand a quoted tilde
-		return "~/" + shellquote.Readable(rest)
-	}
-	return shellquote.Readable(name)
+	return usershell.Current().QuotePath(name)
 }
 
 // listOmitted returns the entries that [Contents.Omitted] lists, the most important first.

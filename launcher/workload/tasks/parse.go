@@ -10,6 +10,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/gat/x/lazyregexp"
+	"github.com/zorilla-grid/zorilla/gat/x/quoted"
 )
 
 // Flags holds the values of the flags that define a sweep.
@@ -221,7 +222,7 @@ func grid(text string, files Files) (string, list, error) {
 	name, values, ok := strings.Cut(text, "=")
 	switch {
 	case text == "" || !ok || name == "":
-		return "", nil, fmt.Errorf("%q: expected NAME=VALUES, such as lr=1e-3,1e-4 or seed=1-10%s", text, emptyHint(text))
+		return "", nil, fmt.Errorf("%s: expected NAME=VALUES, such as lr=1e-3,1e-4 or seed=1-10%s", quoted.Path(text), emptyHint(text))
 	case !gridName.MatchString(name):
 		return "", nil, fmt.Errorf("%q: a parameter name consists of letters, digits and _, and does not start with a digit", name)
 	case slices.Contains(columns, name):

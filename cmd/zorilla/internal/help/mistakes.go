@@ -11,7 +11,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/gat/x/lazyregexp"
-	"github.com/zorilla-grid/zorilla/gat/x/shellquote"
+	"github.com/zorilla-grid/zorilla/gat/x/usershell"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 )
 
@@ -59,13 +59,13 @@ func UnknownCommand(name string, commands []*cli.Command) string {
 		}
 	}
 	if info, err := os.Stat(name); err == nil && info.Mode().IsRegular() {
-		return "run it with zorilla run " + shellquote.Readable(name)
+		return "run it with zorilla run " + usershell.Quote(name)
 	}
 	if n := format.Nearest(name, known); n != "" {
 		return "did you mean " + n + "?"
 	}
 	if _, err := exec.LookPath(name); err == nil {
-		return "run it with zorilla run " + shellquote.Readable(name)
+		return "run it with zorilla run " + usershell.Quote(name)
 	}
 	return ""
 }

@@ -8,6 +8,8 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"github.com/zorilla-grid/zorilla/gat/x/hint"
+	"github.com/zorilla-grid/zorilla/gat/x/usershell"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
@@ -23,8 +25,14 @@ func printable(r rune) rune {
 
 // Plain makes a message safe to print. Messages can contain untrusted text from file names, remote
 // programs and servers. Plain replaces control characters and shortens very long lines. It indents all
-// lines but the first, so that they cannot be mistaken for separate zorilla messages.
+// lines but the first, so that they cannot be mistaken for separate zorilla messages. It quotes the
+// arguments in hints for the user's shell.
 func Plain(s string) string {
+	s, hints := hint.Split(s)
+	for _, h := range hints {
+		s = hint.Add(s, usershell.Current().Requote(h))
+	}
+
 	lines := strings.Split(strings.TrimRight(s, "\n"), "\n")
 	for i, l := range lines {
 		lines[i] = shorten(strings.Map(printable, strings.ReplaceAll(l, "\t", "  ")))

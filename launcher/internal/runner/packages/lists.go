@@ -9,7 +9,7 @@ import (
 	"sync"
 
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
-	"github.com/zorilla-grid/zorilla/gat/x/shellquote"
+	"github.com/zorilla-grid/zorilla/gat/x/usershell"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
@@ -227,7 +227,7 @@ func (p *Lists) record(layer *software.Layer, site string, report *inventory.Rep
 	}
 	text := fmt.Sprintf("the %s differ from those of %s: %s", layer, e.ComparedWith, unexpected)
 	if !p.job.Unlisted { // an unlisted job has no report
-		path := shellquote.JoinReadable([]string{filepath.Join(p.outDir, "report.json")})
+		path := usershell.Quote(filepath.Join(p.outDir, "report.json"))
 		text = hint.Add(text, "after the run, list all differences with jq '.packages[].differences' "+path)
 	}
 	p.emit(record.Warned{Site: site, Text: text, Code: record.WarnPackagesDiffer})

@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
-	"github.com/zorilla-grid/zorilla/gat/x/shellquote"
+	"github.com/zorilla-grid/zorilla/gat/x/usershell"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/results"
@@ -218,7 +218,7 @@ func (c *comparer) describeDifference(v record.TaskVerified) string {
 
 	own := filepath.Join(c.table.out, tasks.Name(v.Task))
 	guests := filepath.Join(c.table.out, v.GuestDir)
-	return hint.Add(text, "compare them with diff -r "+shellquote.JoinReadable([]string{own, guests}))
+	return hint.Add(text, "compare them with "+usershell.Current().CompareDirs(own, guests))
 }
 
 // distrusted returns the rows that mark as waiting the tasks whose results are from the guests of

@@ -8,6 +8,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/gat/x/lazyregexp"
+	"github.com/zorilla-grid/zorilla/gat/x/quoted"
 	"github.com/zorilla-grid/zorilla/launcher/internal/tool"
 )
 
@@ -44,9 +45,9 @@ func CheckSpec(spec string) error {
 		return hint.Errorf(errors.New("the channel contains a password or token, which would be recorded with the run"),
 			"add the channel's full URL to ~/.condarc, and write %s", tool.Redact(spec))
 	case fileName.MatchString(rest):
-		return hint.Errorf(fmt.Errorf("%q is a file, not a conda package", spec), "for a list of packages, use --packages FILE")
+		return hint.Errorf(fmt.Errorf("%s is a file, not a conda package", quoted.Path(spec)), "for a list of packages, use --packages FILE")
 	case NameOf(spec) == "" || strings.HasPrefix(spec, "-") || strings.ContainsFunc(spec, unicode.IsControl):
-		return hint.Errorf(fmt.Errorf("%q is not a conda package", spec), "write NAME, NAME=VERSION or CHANNEL::NAME, such as r-base=4.4")
+		return hint.Errorf(fmt.Errorf("%s is not a conda package", quoted.Path(spec)), "write NAME, NAME=VERSION or CHANNEL::NAME, such as r-base=4.4")
 	case twoPackages.MatchString(rest):
 		return hint.Errorf(fmt.Errorf("%q is not a single conda package", spec), "give each package separately: --with a --with b, or with = [\"a\", \"b\"] for a site")
 	}

@@ -16,6 +16,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/gat/x/lazyregexp"
+	"github.com/zorilla-grid/zorilla/gat/x/usershell"
 	"github.com/zorilla-grid/zorilla/launcher/internal/tool"
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/localfs"
 )
@@ -67,7 +68,13 @@ func findTool() (solver, error) {
 			}
 		}
 	}
-	return solver{}, hint.Errorf(ErrNoTool, `install micromamba: "${SHELL}" <(curl -L micro.mamba.pm/install.sh)`)
+	return solver{}, hint.Errorf(ErrNoTool, "install micromamba: %s", micromambaInstaller.Command(runtime.GOOS))
+}
+
+// micromambaInstaller installs micromamba on this machine.
+var micromambaInstaller = usershell.Installer{
+	Unix:          `"${SHELL}" <(curl -L micro.mamba.pm/install.sh)`,
+	WindowsScript: "https://micro.mamba.pm/install.ps1",
 }
 
 // HasTool reports whether this machine has a program that can resolve conda packages.

@@ -12,7 +12,7 @@ import (
 	"strings"
 
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
-	"github.com/zorilla-grid/zorilla/gat/x/shellquote"
+	"github.com/zorilla-grid/zorilla/gat/x/usershell"
 	"github.com/zorilla-grid/zorilla/launcher/internal/command"
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/conda"
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/localfs"
@@ -222,7 +222,7 @@ func (s *Source) packagesFor(w *conda.Preparer, env *Env) ([]conda.Package, erro
 		return nil, err
 	case onlyGlibc && len(missing) > 0:
 		err := fmt.Errorf("the added packages cannot be installed together with %s", strings.Join(missing, ", "))
-		return nil, hint.Errorf(err, "run conda install %s to see the conflict", shellquote.JoinReadable(added))
+		return nil, hint.Errorf(err, "run conda install %s to see the conflict", usershell.Join(added...))
 	case len(missing) > 0:
 		w.Warn(fmt.Sprintf("%s: these packages are left out, because they are not available for %s: %s", s.name, target.Subdir, strings.Join(missing, ", ")))
 	}

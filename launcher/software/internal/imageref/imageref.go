@@ -11,7 +11,7 @@ import (
 	"strings"
 
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
-	"github.com/zorilla-grid/zorilla/gat/x/shellquote"
+	"github.com/zorilla-grid/zorilla/gat/x/usershell"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/registry"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -78,7 +78,7 @@ func parse(dir, text string) (img Image, err error) {
 		return img, err
 	case scheme == "docker-daemon" || scheme == "containers-storage":
 		return img, hint.Errorf(errors.New("zorilla does not read images from a container engine"),
-			"run docker save -o image.tar %s, and use --image image.tar", shellquote.Readable(strings.TrimPrefix(rest, "//")))
+			"run docker save -o image.tar %s, and use --image image.tar", usershell.Quote(strings.TrimPrefix(rest, "//")))
 	case (scheme == "docker" || scheme == "oras") && strings.HasPrefix(rest, "//"):
 		img.Reference = rest[2:]
 	case strings.HasPrefix(rest, "//"):

@@ -15,7 +15,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/gat/x/lazyregexp"
-	"github.com/zorilla-grid/zorilla/gat/x/shellquote"
+	"github.com/zorilla-grid/zorilla/gat/x/usershell"
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/conda"
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/localfs"
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/platform"
@@ -115,7 +115,7 @@ func (s *Source) addJulia(w *conda.Preparer) (program string, err error) {
 
 	if got := conda.VersionIn(list, "julia"); got != version {
 		w.Warn(hint.Add(fmt.Sprintf("this machine has Julia %s, but workers get Julia %s from conda", version, got),
-			fmt.Sprintf("to use the same version here, run juliaup add %s && juliaup default %[1]s", got)))
+			"to use the same version here, run "+usershell.Current().And("juliaup add "+got, "juliaup default "+got)))
 	}
 	// The environment is not activated, because conda's script would replace the depots and the project.
 	return conda.Prefix + "/bin/julia", w.Install(list, conda.Prefix)
@@ -137,7 +137,7 @@ func (s *Source) warnOfSettings(w *conda.Preparer) {
 	for _, e := range s.environments {
 		if e.NeedsResolving() {
 			w.Warn(hint.Add(e.Project+" has no manifest, so workers get the versions that Julia resolved for the first run",
-				"run julia --project="+shellquote.Readable(e.Dir())+" -e 'import Pkg; Pkg.instantiate()'"))
+				"run julia "+usershell.Quote("--project="+e.Dir())+" -e 'import Pkg; Pkg.instantiate()'"))
 		}
 	}
 }
@@ -229,7 +229,7 @@ func (s *Source) addDepot(w *conda.Preparer) error {
 		Temp:         temp,
 	})
 	if err != nil && w.Ctx.Err() == nil {
-		return hint.Errorf(err, "check that this works: julia --project=%s -e 'import Pkg; Pkg.instantiate()'", shellquote.Readable(s.environments[0].Dir()))
+		return hint.Errorf(err, "check that this works: julia %s -e 'import Pkg; Pkg.instantiate()'", usershell.Quote("--project="+s.environments[0].Dir()))
 	} else if err != nil {
 		return err
 	}

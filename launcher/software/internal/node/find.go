@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
+	"github.com/zorilla-grid/zorilla/gat/x/usershell"
 	"github.com/zorilla-grid/zorilla/launcher/internal/command"
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/localfs"
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/source"
@@ -34,7 +35,7 @@ func Find(o *source.Query) source.Source {
 	lock = cmp.Or(lock, o.Nearest("yarn.lock", "pnpm-lock.yaml", "bun.lock"))
 	if lock != "" && source.JavaScript.IsUsedBy(o.Calls) && !reinstalls {
 		text := fmt.Sprintf("workers do not get the packages of %s, because the project has no node_modules", filepath.Base(lock))
-		o.Warn(hint.Add(text, "run "+nodeInstallers[filepath.Base(lock)]))
+		o.Warn(hint.Add(text, "run "+installCommand(filepath.Base(lock))))
 	}
 	return nil
 }
@@ -51,12 +52,17 @@ func FindRuntime(o *source.Query) source.Source {
 	return nil
 }
 
-// nodeInstallers has the command that creates node_modules from each lock file.
-var nodeInstallers = map[string]string{
-	"package-lock.json": "npm ci",
-	"yarn.lock":         "YARN_NODE_LINKER=node-modules yarn install",
-	"pnpm-lock.yaml":    "pnpm install",
-	"bun.lock":          "bun install",
+// installCommand returns the command that creates node_modules from the lock file with the given name.
+func installCommand(lock string) string {
+	switch lock {
+	case "yarn.lock":
+		return usershell.Current().WithEnv("YARN_NODE_LINKER", "node-modules", "yarn install")
+	case "pnpm-lock.yaml":
+		return "pnpm install"
+	case "bun.lock":
+		return "bun install"
+	}
+	return "npm ci"
 }
 
 // nodeDirs returns the directories of the project from which the command may start Node.js or load a script.

@@ -8,11 +8,12 @@ import (
 	"io/fs"
 	"path"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
 
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
-	"github.com/zorilla-grid/zorilla/gat/x/shellquote"
+	"github.com/zorilla-grid/zorilla/gat/x/usershell"
 	"github.com/zorilla-grid/zorilla/launcher/internal/tool"
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/conda"
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/condaenv"
@@ -107,7 +108,7 @@ func (o *Finder) checkPixiExec() error {
 	}
 	var words []string
 	for _, spec := range c.Specs {
-		words = append(words, "--with", shellquote.Readable(spec))
+		words = append(words, "--with", usershell.Quote(spec))
 	}
 	return hint.Errorf(errors.New("pixi exec would download its packages at each site"), "replace pixi exec and its flags by %s", strings.Join(words, " "))
 }
@@ -323,7 +324,7 @@ func (ws *usedWorkspace) updateLock() error {
 		}
 		return ws.readLock()
 	case ws.tool == nil && !exists:
-		return hint.Errorf(fmt.Errorf("%s has no lock file, and this machine has no pixi to create one", filepath.Base(ws.manifest)), "install pixi: %s", InstallCommand)
+		return hint.Errorf(fmt.Errorf("%s has no lock file, and this machine has no pixi to create one", filepath.Base(ws.manifest)), "install pixi: %s", installer.Command(runtime.GOOS))
 	case ws.tool == nil || flags.Frozen && exists:
 		return ws.readLock()
 	}

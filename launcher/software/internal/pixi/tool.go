@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/x/lazyregexp"
+	"github.com/zorilla-grid/zorilla/gat/x/usershell"
 	"github.com/zorilla-grid/zorilla/launcher/internal/tool"
 )
 
@@ -22,8 +23,11 @@ const (
 // MinVersion is the oldest version of pixi that workers can use. Older versions ignore PIXI_NO_INSTALL.
 const MinVersion = "0.67.2"
 
-// InstallCommand is the command that installs pixi.
-const InstallCommand = "curl -fsSL https://pixi.sh/install.sh | sh"
+// installer installs pixi on this machine.
+var installer = usershell.Installer{
+	Unix:          "curl -fsSL https://pixi.sh/install.sh | sh",
+	WindowsScript: "https://pixi.sh/install.ps1",
+}
 
 // A Tool is the pixi program on this machine.
 type Tool struct {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/gat/x/lazyregexp"
+	"github.com/zorilla-grid/zorilla/gat/x/usershell"
 	"github.com/zorilla-grid/zorilla/launcher/internal/command"
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/localfs"
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/source"
@@ -264,7 +265,7 @@ func (o *Finder) warnAboutNamedEnvironments() {
 	relative := !filepath.IsAbs(first.typed) && !strings.HasPrefix(first.typed, "~")
 	if !(inProject && relative) && first.inScript {
 		text := fmt.Sprintf("a script names %s, but other machines get that virtual environment at another path", first.typed)
-		o.Warn(hint.Add(text, fmt.Sprintf("remove the path from the script, and run source %s before zorilla", filepath.Join(binOf(first.dir), "activate"))))
+		o.Warn(hint.Add(text, fmt.Sprintf("remove the path from the script, and run %s before zorilla", usershell.Current().Activate(binOf(first.dir)))))
 	}
 
 	if !strings.Contains(o.Calls.Text(), "bin/activate") {

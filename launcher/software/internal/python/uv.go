@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
+	"github.com/zorilla-grid/zorilla/gat/x/usershell"
 	"github.com/zorilla-grid/zorilla/launcher/internal/tool"
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/cache"
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/localfs"
@@ -27,8 +28,11 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/unpack"
 )
 
-// installUV is the command that installs uv on a machine without pip.
-const installUV = "curl -LsSf https://astral.sh/uv/install.sh | sh"
+// uvInstaller installs uv on a machine without pip.
+var uvInstaller = usershell.Installer{
+	Unix:          "curl -LsSf https://astral.sh/uv/install.sh | sh",
+	WindowsScript: "https://astral.sh/uv/install.ps1",
+}
 
 // A uvTool is the uv program on this machine.
 type uvTool struct {
@@ -83,7 +87,7 @@ func findUV(ctx context.Context, c *cache.Cache, tools tool.Runner, report func(
 	err := uvByPip(ctx, c, tools, t.path)
 	if err != nil {
 		err = errors.Join(errors.New("uv is needed to prepare packages, but no usable version is installed and pip cannot download one"), err, old)
-		return nil, hint.Errorf(err, "install uv: %s", installUV)
+		return nil, hint.Errorf(err, "install uv: %s", uvInstaller.Command(runtime.GOOS))
 	}
 	return t, nil
 }
