@@ -77,7 +77,7 @@ func runOnEnd(submission *frontend.Submission, result frontend.Result) []byte {
 
 // runMissedOnEnd runs the command of --on-end for a run of this machine whose launcher was killed.
 func runMissedOnEnd(ctx context.Context, run record.RunInfo, stderr io.Writer) {
-	if run.Running || run.MachineID == nil || !run.MachineID.MayBe(record.OnThisMachine()) {
+	if run.Running || run.MachineID == nil || !run.MachineID.MayBeHere(run.Path) {
 		return
 	}
 	if !run.Ended {

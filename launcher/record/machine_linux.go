@@ -1,25 +1,6 @@
 package record
 
-import (
-	"os"
-	"strings"
-
-	"golang.org/x/sys/unix"
-)
-
-func systemID() string {
-	for _, name := range []string{"/etc/machine-id", "/var/lib/dbus/machine-id"} {
-		if text, err := os.ReadFile(name); err == nil {
-			return strings.TrimSpace(string(text))
-		}
-	}
-	return ""
-}
-
-func bootID() string {
-	text, _ := os.ReadFile("/proc/sys/kernel/random/boot_id")
-	return strings.TrimSpace(string(text))
-}
+import "golang.org/x/sys/unix"
 
 // isSharedFileSystem reports whether a directory is probably shared with other machines.
 func isSharedFileSystem(dir string) bool {

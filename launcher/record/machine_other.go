@@ -1,11 +1,6 @@
-//go:build !linux
+//go:build !linux && !darwin
 
 package record
 
-// Login nodes run Linux. On other systems, a machine is identified by its name alone, and its home
-// directory is assumed not to be shared.
-func systemID() string { return "" }
-func bootID() string   { return "" }
-
-// isSharedFileSystem reports whether a directory is probably shared with other machines.
+// isSharedFileSystem returns false. On this system, a home directory is assumed not to be shared.
 func isSharedFileSystem(string) bool { return false }

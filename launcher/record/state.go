@@ -339,8 +339,8 @@ const heartbeatSlack = heartbeatInterval + time.Minute
 // presumedAliveUntil returns the time until which a launcher is presumed alive although its lock is free. It returns
 // zero if the free lock proves that the launcher is dead.
 func presumedAliveUntil(b Header, path string) time.Time {
-	here := OnThisMachine()
-	if b.MachineID == nil || *b.MachineID == here || b.MachineID.MayBe(here) && !isSharedFileSystem(path) {
+	here := thisMachine(filepath.Dir(path))
+	if b.MachineID == nil || *b.MachineID == here || b.MachineID.mayBe(here) && !isSharedFileSystem(path) {
 		return time.Time{}
 	}
 	info, err := os.Stat(filepath.Join(path, heartbeatName))

@@ -208,11 +208,12 @@ func TestStateDir(t *testing.T) {
 // The test is not parallel. Child processes of other tests briefly inherit open files, and with them the
 // locks.
 func TestRunOfAnotherMachine(t *testing.T) {
-	here := record.OnThisMachine()
+	here := openState(t).Machine()
 	for name, on := range map[string]record.MachineID{
 		"another login node":            {Name: "login2", Key: here.Key, Boot: here.Boot},
 		"a container of the same name":  {Name: here.Name, Key: "other", Boot: here.Boot},
 		"another machine of that image": {Name: "login2", Key: here.Key, Boot: "other"},
+		"the original of a copy":        {Name: "login2", Key: here.Key, Boot: here.Boot, Disk: here.Disk},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := openState(t)
@@ -251,4 +252,29 @@ func TestRunOfAnotherMachine(t *testing.T) {
 			again.Close()
 		})
 	}
+}
+
+// A laptop may get another host name in each network, and reboot in between.
+//
+// The test is not parallel, for the same reason as [TestRunOfAnotherMachine].
+func TestRunUnderEarlierHostName(t *testing.T) {
+	skip.UnlessUnix(t, "Windows does not take its name from the network")
+	s := openState(t)
+	before := s.Machine()
+	if record.IsSharedFileSystem(t.TempDir()) {
+		t.Skip("the temporary directory is not on a local disk")
+	}
+	before.Name, before.Boot = "laptop.campus.example", "earlier"
+	r := createRun(t, s, record.Header{Run: "abcdefgh", Machine: before.Name, MachineID: &before, Lease: 600})
+	r.Close()
+
+	info, err := s.Run(r.Name)
+	if err != nil || info.Running || !info.MachineID.MayBeHere(info.Path) {
+		t.Errorf("running %v, machine %+v, error %v; want a dead run of %+v", info.Running, info.MachineID, err, s.Machine())
+	}
+	again, err := s.TakeOver(r.Name)
+	if err != nil {
+		t.Fatal(err)
+	}
+	again.Close()
 }

@@ -6,7 +6,6 @@ import (
 	"context"
 	"errors"
 	"net"
-	"os"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
@@ -14,11 +13,8 @@ import (
 // This file has stubs for systems other than Linux. There, workers run only on the user's own machine, so
 // no ports need to be forwarded for --share.
 
-// Localhost names this machine's loopback interface.
-func Localhost() string {
-	name, _ := os.Hostname()
-	return name
-}
+// Localhost names this machine's loopback interface. It does not use the host name, which may change during a job.
+func Localhost() string { return "launcher" }
 
 // FromOwnUser returns true, because this system does not report the owner of a connection.
 func FromOwnUser(net.Conn) bool { return true }

@@ -47,7 +47,7 @@ func createRecord(cfg *Config, begun record.Header, keys *record.Keys, events fu
 		return nil, err
 	}
 
-	machine := record.OnThisMachine()
+	machine := rec.state.Machine()
 	_, lease := cfg.leases().Range(cfg.Sites)
 	begun.Command = maskedCommand(cfg.Command)
 	begun.Dir, _ = filepath.Abs(cfg.Request.Dir)

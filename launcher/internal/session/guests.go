@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -48,7 +49,8 @@ type guestSite struct {
 // newGuests makes signer admit the guests of s, including those of a previous launcher.
 func newGuests(s *Session, pin ca.Pin, signer *ca.Signer) (*Guests, error) {
 	g := &Guests{s: s, pin: pin, sites: make(map[string]*guestSite)}
-	g.list.Inviter = record.UserName() + "@" + record.OnThisMachine().Name
+	machine, _ := os.Hostname()
+	g.list.Inviter = record.UserName() + "@" + machine
 	g.list.Version = s.cfg.Record.Ledger.Header().Version
 	g.list.Admitted = g.admitted
 	signer.AdmitGuests(&g.list)

@@ -348,7 +348,7 @@ func cleanHost(ctx context.Context, r *rescue, site *gat.Site, p siteHost, login
 // cleanFiles ends the run's processes on a host and removes the run's files.
 func cleanFiles(ctx context.Context, r *rescue, site *gat.Site, h *host.Host, p siteHost, made []record.Resource) error {
 	run := r.run
-	if begun := run.Ledger.Header(); site.Kind().Here && begun.MachineID != nil && !begun.MachineID.MayBe(record.OnThisMachine()) {
+	if begun := run.Ledger.Header(); site.Kind().Here && begun.MachineID != nil && !begun.MachineID.MayBeHere(run.Path) {
 		err := fmt.Errorf("the run's files are on another machine, %s", begun.MachineID.Name)
 		return hint.Errorf(err, "run zorilla gc %s on %s", run.Name, begun.MachineID.Name)
 	}
