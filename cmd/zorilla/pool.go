@@ -13,6 +13,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/internal/terminal"
 	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/launcher/provision/host"
 	"github.com/zorilla-grid/zorilla/launcher/python"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/software"
@@ -49,7 +50,7 @@ func servePool(c *cli.Context, r workload.Request, stdout, stderr *os.File) erro
 	defer stop()
 
 	sizeForManyJobs(&r.Machines)
-	session, closeSession, err := openSession(c.Context, r, stderr)
+	session, closeSession, err := openSession(c.Context, r, host.Placement{}, stderr)
 	if err != nil {
 		return err
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/control"
 	"github.com/zorilla-grid/zorilla/launcher/frontend"
 	"github.com/zorilla-grid/zorilla/launcher/provision"
+	"github.com/zorilla-grid/zorilla/launcher/provision/host"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
@@ -63,8 +64,9 @@ func redialDetachedSites(ctx context.Context, session *frontend.Session, ask gat
 }
 
 // openSession returns the background session, or a new session in this process, depending on the
-// [sessionFlags] in r. The events of a new session are shown on stderr. The caller must call closeSession.
-func openSession(ctx context.Context, r workload.Request, stderr *os.File) (session *frontend.Session, closeSession func(), err error) {
+// [sessionFlags] in r. The events of a new session are shown on stderr. The placement applies only to a new
+// session. The caller must call closeSession.
+func openSession(ctx context.Context, r workload.Request, placement host.Placement, stderr *os.File) (session *frontend.Session, closeSession func(), err error) {
 	screen := terminal.NewScreen(stderr, stderr, false)
 	asker := terminal.NewAsker(screen)
 	cfg, view := configOf(r), r.Spec.View
@@ -84,6 +86,7 @@ func openSession(ctx context.Context, r workload.Request, stderr *os.File) (sess
 		screen.Printf("%v", skipped)
 	}
 
+	cfg.Placement = placement
 	cfg.Ask = asker.Ask
 	cfg.Events = terminal.NewPrinter(screen, terminal.PrinterOptions{Quiet: view.Quiet, Verbose: view.Verbose}).Event
 	session, err = frontend.Open(context.WithoutCancel(ctx), cfg)

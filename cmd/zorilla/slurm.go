@@ -22,6 +22,8 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/x/shellquote"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/frontend"
+	"github.com/zorilla-grid/zorilla/launcher/provision"
+	"github.com/zorilla-grid/zorilla/launcher/provision/host"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/slurm"
 	"github.com/zorilla-grid/zorilla/launcher/slurm/commands"
@@ -46,7 +48,7 @@ Examples:
    zorilla slurm sacct
    eval "$(zorilla slurm)"
 
-Exit status: that of COMMAND; 2 for a mistake in the command; 3 if there is no session; 130
+Exit status: that of COMMAND; 2 for a mistake in the command; 3 if no site is usable; 130
 if interrupted, which cancels all its jobs.`
 
 func slurmCommand(stdout, stderr *os.File) *cli.Command {
@@ -107,14 +109,20 @@ func runSlurm(c *cli.Context, r workload.Request, cfg slurm.Config, stdout, stde
 		sizeForManyJobs(&r.Machines)
 	}
 
-	session, closeSession, err := openSession(c.Context, r, stderr)
+	var placement host.Placement
+	if cfg.Spec.Image == "" { // a container or a virtual machine can have any path
+		placement = host.Placement{Path: cfg.Root, Link: cfg.Link}
+	}
+	session, closeSession, err := openSession(c.Context, r, placement, stderr)
 	if err != nil {
 		return err
 	}
 	defer closeSession()
 
-	cfg.Run, cfg.Info = session.Run, session.Info
-	q, err := slurm.Open(c.Context, cfg)
+	if err := awaitSite(c.Context, session); err != nil {
+		return err
+	}
+	q, err := openQueue(c.Context, session, cfg)
 	if err != nil {
 		return err
 	}
@@ -125,6 +133,30 @@ func runSlurm(c *cli.Context, r workload.Request, cfg slurm.Config, stdout, stde
 	cmd.Env = append(os.Environ(), slurm.Variable+"="+q.Dir(), "PATH="+q.Bin()+":"+os.Getenv("PATH"))
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = os.Stdin, stdout, stderr
 	return cmp.Or(runWithQueue(q, cmd, signals, c.Bool("quiet")), q.Close())
+}
+
+// awaitSite waits for a usable site, so that a workflow does not start if none of its jobs could run.
+func awaitSite(ctx context.Context, session *frontend.Session) error {
+	ctx, stop := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM)
+	defer stop()
+
+	err := session.AwaitSite(ctx)
+	switch {
+	case errors.Is(err, frontend.ErrSitesFailed):
+		return statusOf(record.ExitSites) // the session has printed the reasons
+	case err != nil:
+		return statusOf(record.ExitInterrupted)
+	}
+	return nil
+}
+
+// openQueue opens the emulated Slurm queue of a session.
+func openQueue(ctx context.Context, session *frontend.Session, cfg slurm.Config) (*slurm.Queue, error) {
+	if info, err := session.Info(ctx); err == nil && !info.Remote && runtime.GOOS != "linux" {
+		return nil, provision.ErrPlacementNeedsLinux
+	}
+	cfg.Run, cfg.Info = session.Run, session.Info
+	return slurm.Open(ctx, cfg)
 }
 
 // runWithQueue runs a command, and then waits for the jobs that it submitted.
@@ -234,8 +266,7 @@ func serveQueue(c *cli.Context, r workload.Request, cfg slurm.Config, parent *ba
 	var q *slurm.Queue
 	session, err := sessionForShell(c, r)
 	if err == nil {
-		cfg.Run, cfg.Info = session.Run, session.Info
-		q, err = slurm.Open(ctx, cfg)
+		q, err = openQueue(ctx, session, cfg)
 	}
 	defer parent.Finish("", err)
 	if err != nil {

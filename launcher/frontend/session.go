@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/launcher/daemon"
@@ -55,6 +56,48 @@ func (s *Session) Info(ctx context.Context) (Info, error) {
 		return onlySites(info, s.sites), err
 	}
 	return s.runner.Info(), nil
+}
+
+// ErrSitesFailed indicates that all sites of a session have failed. Their events have the reasons.
+var ErrSitesFailed = errors.New("no site is usable")
+
+// AwaitSite waits until the login to one site of a session from [Open] has succeeded, or all logins have ended. It
+// returns [ErrSitesFailed] if no site is left. Each step of a login has its own timeout.
+func (s *Session) AwaitSite(ctx context.Context) error {
+	if s.client != nil {
+		return nil
+	}
+	for tick := time.Tick(20 * time.Millisecond); ; {
+		states := make(map[string]record.SiteState)
+		for _, site := range s.runner.Info().Sites {
+			states[site.Site] = site.State
+		}
+
+		var loggingIn, deferred bool
+		for _, site := range s.runner.Sites() {
+			switch state := states[site.Name]; {
+			case state == record.SiteFailed:
+			case site.After > 0: // its login begins only when jobs are waiting
+				deferred = true
+			case state.LoggingIn():
+				loggingIn = true
+			default:
+				return nil
+			}
+		}
+		if !loggingIn && deferred {
+			return nil
+		}
+		if !loggingIn {
+			return ErrSitesFailed
+		}
+
+		select {
+		case <-tick:
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
 }
 
 // Prepare checks a Spec and finds its files and packages. It starts nothing. Its errors are of type

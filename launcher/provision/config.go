@@ -11,6 +11,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/provision/binary"
 	"github.com/zorilla-grid/zorilla/launcher/provision/budget"
 	"github.com/zorilla-grid/zorilla/launcher/provision/cloud"
+	"github.com/zorilla-grid/zorilla/launcher/provision/host"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
@@ -50,6 +51,8 @@ type Config struct {
 	// Paths lists the paths in the command that do not exist on this machine. A host gets no pilots if it
 	// lacks one of them that another host has.
 	Paths []string
+	// Placement excludes the hosts that cannot give the project its path on this machine.
+	Placement host.Placement
 
 	Socket     string // the launcher's Unix socket, which pilots on this machine dial
 	BinaryName string // the secret name under which hubs serve the pilot binary

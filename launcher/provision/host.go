@@ -83,6 +83,9 @@ func (h *siteHost) prepare(ctx context.Context, head *siteHost) error {
 
 	err := s.installer.Probe(ctx, h.Host, s.config.Scratch)
 	if err == nil {
+		err = s.installer.CanPlace(ctx, h.Host)
+	}
+	if err == nil {
 		if head != nil {
 			h.useHub(ctx, head)
 		}

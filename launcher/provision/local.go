@@ -8,10 +8,12 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/provision/host"
 	"github.com/zorilla-grid/zorilla/launcher/record"
@@ -94,11 +96,19 @@ func (localKind) describe(p *sitePlanner) error {
 
 func (localKind) newDriver(s *Site) driver { return localDriver{newHostsDriver(s)} }
 
+// ErrPlacementNeedsLinux is the error of the local site of other systems, if the session has a [host.Placement].
+var ErrPlacementNeedsLinux = hint.Errorf(errors.New("the jobs of zorilla slurm need Linux, so they cannot run on this machine"),
+	"add --site HOST for a Linux host, or run the workflow without Slurm")
+
 // A localDriver starts pilots on this machine. They dial the launcher's own socket, so nothing is
 // uploaded and no port is opened. It is also the [maintainer] of its host.
 type localDriver struct{ *hostsDriver }
 
 func (d localDriver) deploy(ctx context.Context) error {
+	if d.cfg.Placement.Path != "" && runtime.GOOS != "linux" {
+		return ErrPlacementNeedsLinux
+	}
+
 	d.status.set(record.SiteStarting)
 	h := &siteHost{Host: &host.Host{Name: d.Name(), Gat: d.login.Site}, site: d.Site, maintainer: d}
 	d.login.noteAnswer()

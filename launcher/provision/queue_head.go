@@ -84,6 +84,9 @@ func (h *headNode) prepare(ctx context.Context) error {
 			return err
 		}
 	}
+	if err := s.installer.CanPlace(ctx, head.Host); err != nil {
+		return err
+	}
 	if err := s.installer.HasPaths(ctx, head.Host); err != nil {
 		return err
 	}

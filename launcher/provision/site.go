@@ -99,6 +99,7 @@ func newSite(p *Provisioner, pending *pendingSite) *Site {
 		Lease:       p.cfg.agentLeaseAt(config),
 		LoginHub:    s.traits.Hub,
 		LoginPilots: s.traits.LoginRunsPilots,
+		Placement:   p.cfg.Placement,
 		Ledger:      s.ledger,
 		Binaries:    p.deps.Binaries,
 		Survey:      pending.survey,

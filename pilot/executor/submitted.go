@@ -181,7 +181,8 @@ func (p *submitPaths) link(ctx context.Context, binds []mountns.Bind) (undoList,
 			err = link.Err // drop the worker's directory from the message, so that all jobs report the same error
 		}
 		if err != nil {
-			return undo, unfit(fmt.Errorf("this host allows neither a mount namespace nor a symbolic link at %s: %w", b.Path, err))
+			err = fmt.Errorf("this host allows neither a mount namespace nor a symbolic link at %s: %w", b.Path, err)
+			return undo, unfit(hint.Errorf(err, "run the whole workflow as one job, without Slurm: zorilla run --cores N --out . COMMAND"))
 		}
 		undo = append(undo, remove)
 	}

@@ -5,6 +5,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/launcher/internal/session"
 	"github.com/zorilla-grid/zorilla/launcher/provision/cloud"
+	"github.com/zorilla-grid/zorilla/launcher/provision/host"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
@@ -22,6 +23,8 @@ type Config struct {
 	// Request is the user's choice of sites and limits. [Up] saves it, so that another launcher can take
 	// the session over if this one is killed. Its Size and Idle describe the pilots of [Up].
 	Request workload.Machines
+	// Placement excludes hosts from the session of [Up].
+	Placement host.Placement
 
 	// Name is the name by which other commands find the session. Empty means the name of its run.
 	Name string

@@ -99,6 +99,7 @@ func pilotsForAnyJob(cfg *Config) session.Pilots {
 		Walltime:         cmp.Or(size.Walltime, defaultPilotTime),
 		RequiredWalltime: size.Walltime,
 		JobNetwork:       true,
+		Placement:        cfg.Placement,
 		Cloud:            &cloud.Account{Cap: cfg.MaxCost, Job: needs, Idle: idle},
 	}
 	pilots.PackageDir, _ = software.InstallDir("") // the first job with packages reports the error

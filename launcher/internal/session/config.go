@@ -8,6 +8,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/provision"
 	"github.com/zorilla-grid/zorilla/launcher/provision/binary"
 	"github.com/zorilla-grid/zorilla/launcher/provision/cloud"
+	"github.com/zorilla-grid/zorilla/launcher/provision/host"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
@@ -66,6 +67,8 @@ type Pilots struct {
 	JobNetwork bool     // pilots check that they can give a job a network of its own
 	PackageDir string   // where pilots on this machine cache installed packages; empty disables that
 
+	Placement host.Placement // a host gets no pilots if it cannot give the project this path
+
 	Cloud *cloud.Account // the budget of all cloud sites; nil means no overall cap
 }
 
@@ -82,6 +85,7 @@ func (p *Pilots) ProvisionConfig(id wire.SessionID, settings workload.Settings, 
 		Stay:       p.Stay,
 		Boot:       boot.Record{Programs: p.Programs, JobNetwork: p.JobNetwork},
 		Paths:      p.Paths,
+		Placement:  p.Placement,
 		PackageDir: p.PackageDir,
 	}
 }

@@ -35,6 +35,8 @@ type InstallConfig struct {
 	// checked against that host's policy.
 	LoginHub, LoginPilots bool
 
+	Placement Placement // checked by [Installer.CanPlace]
+
 	Ledger   Ledger
 	Binaries Finder
 	Survey   *Survey // checks which hosts have the paths that the command uses; may be nil

@@ -30,8 +30,7 @@ func (s *Survey) Expect(site *sites.Site) {
 // the compute nodes of its cluster.
 func (in *Installer) HasPaths(ctx context.Context, h *Host) error {
 	paths := in.cfg.Survey.Paths()
-	isLoginHost := h.Behind == "" && len(in.cfg.Site.Hosts) > 0
-	if len(paths) == 0 || isLoginHost {
+	if len(paths) == 0 || in.onlyLeadsToHosts(h) {
 		return nil
 	}
 
@@ -42,6 +41,11 @@ func (in *Installer) HasPaths(ctx context.Context, h *Host) error {
 		in.cfg.Log.Info("cannot check the command's paths", "host", h.Name, "error", err)
 	}
 	return in.cfg.Survey.Answer(ctx, in.cfg.Site.Name, h.Name, string(digits))
+}
+
+// onlyLeadsToHosts reports whether h is the login host of a site whose workers run on the hosts behind it.
+func (in *Installer) onlyLeadsToHosts(h *Host) bool {
+	return h.Behind == "" && len(in.cfg.Site.Hosts) > 0
 }
 
 // SkipSurvey records that one host of the site will not report which of the command's paths it has.
