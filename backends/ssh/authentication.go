@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"runtime"
 	"slices"
 	"strings"
 
@@ -152,13 +153,22 @@ func (t *authentication) failure(ctx context.Context, timedOut bool, err error) 
 		return problem(gat.Denied, "use openssh:// for this host: the system's ssh supports more authentication methods",
 			fmt.Errorf("%s: the server accepts no keys, only these methods: %s", at, strings.Join(t.allowed, ", ")))
 	case t.stillLocked != nil:
-		key = "run `ssh-add " + usershell.Current().QuotePath(t.stillLocked.name) + "` to load the key into ssh-agent"
+		key = unlockHint(runtime.GOOS, usershell.Current().QuotePath(t.stillLocked.name))
 	case t.ring.securityKey != nil:
 		key = "run `ssh-add " + usershell.Current().QuotePath(t.ring.securityKey.name) + "` to load the key into ssh-agent, or use openssh:// for this host"
 	case len(t.tried) == 0:
 		key = "create a key with ssh-keygen, and add its .pub file to ~/.ssh/authorized_keys on the host"
 	}
 	return problem(gat.Denied, key, fmt.Errorf("%s: permission denied: %s", at, tried))
+}
+
+// unlockHint says how to use an encrypted key without a prompt. Only Apple's own ssh and ssh-add can get its passphrase
+// from the keychain.
+func unlockHint(goos, key string) string {
+	if goos == "darwin" {
+		return "run `/usr/bin/ssh-add --apple-use-keychain " + key + "` to load the key into ssh-agent, or use openssh:// for this host"
+	}
+	return "run `ssh-add " + key + "` to load the key into ssh-agent"
 }
 
 // disconnectPattern matches the SSH library's error text for a server's disconnect message (RFC 4253, section

@@ -15,6 +15,9 @@ var (
 	ErrClosedInHandshake = shell.ErrDropped
 )
 
+// UnlockHint differs between systems.
+var UnlockHint = unlockHint
+
 // IsUnknownHost reports whether err is the error for a host that has no known key.
 func IsUnknownHost(err error) bool {
 	_, ok := errors.AsType[*unknownHost](err)

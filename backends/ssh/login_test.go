@@ -312,6 +312,10 @@ func lockKey(t testing.TB, home, passphrase string, withPub bool) (fingerprint s
 	return gossh.FingerprintSHA256(pub)
 }
 
+func TestKeychainHint(t *testing.T) {
+	golden.Check(t, "", ssh.UnlockHint("darwin", "~/.ssh/id_ecdsa"))
+}
+
 func TestPassphrase(t *testing.T) {
 	t.Parallel()
 	lock := func(t *testing.T, withPub bool, answers ...string) (*server, gat.Target, *questions, string) {

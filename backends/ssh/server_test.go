@@ -19,6 +19,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"runtime"
 	"slices"
 	"strings"
 	"sync"
@@ -368,6 +369,8 @@ func checkMessage(t testing.TB, label string, err error, oldnew ...string) {
 		text = hint.Add(e.Err.Error(), e.Hint)
 	}
 	text = fingerprintPattern.ReplaceAllLiteralString(text, "$KEY")
+	const key = "~/.ssh/id_ecdsa"
+	oldnew = append(oldnew, ssh.UnlockHint(runtime.GOOS, key), ssh.UnlockHint("linux", key))
 	golden.Check(t, label, text, append(oldnew, shell.HintExpired, "$HINT_EXPIRED")...)
 }
 
