@@ -1,7 +1,8 @@
 # gat_remove PATH: removes an absolute path recursively, without following links. File
 # systems that are mounted below it are unmounted or skipped, never emptied. It prints one
 # line for each path that it cannot remove, at most three. If gat_tell is set and rm has
-# -v, it writes a newline to standard error for every 1000 files.
+# -v, it writes a newline to standard error for every 100 files.
+# The /bin/sh of macOS is bash 3.2, which needs both parentheses around a pattern inside $( ).
 gat_remove() (
 	gat_d=$(cd "${1%/*}/" && pwd -P) 2>/dev/null || return 0
 	gat_d=${gat_d%/}/${1##*/}
@@ -28,8 +29,8 @@ gat_list() {
 	gat_e=$(printf '%s\n' "$gat_d" | sed 's/\\/\\134/g; s/ /\\040/g; s/	/\\011/g')
 	gat_m=$(grep -F -- " $gat_e" /proc/self/mountinfo | cut -d " " -f 5 | while read -r gat_l; do
 		case $gat_l in
-		"$gat_e" | "$gat_e"/*) ;;
-		*) continue ;;
+		("$gat_e" | "$gat_e"/*) ;;
+		(*) continue ;;
 		esac
 		printf "$(printf '%s\n' "$gat_l" | sed 's/%/%%/g')\n"
 	done)
@@ -74,7 +75,7 @@ gat_prune() {
 		;;
 	esac
 	if [ -n "$gat_tell" ]; then # if rm lacks -v, the next rm does the work
-		rm -rf -v $gat_o "$1" 2>/dev/null | awk 'NR % 1000 == 0 { system("echo >&2") }'
+		rm -rf -v $gat_o "$1" 2>/dev/null | awk 'NR % 100 == 0 { system("echo >&2") }'
 	fi
 	rm -rf $gat_o "$1" 2>/dev/null && return
 	# A program may have removed the permissions from its own directories.

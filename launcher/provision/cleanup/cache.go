@@ -86,7 +86,7 @@ func (c *caches) emptyOf(ctx context.Context, run *record.Dir) (err error) {
 }
 
 func removeCache(ctx context.Context, site *gat.Site, m record.Resource) (err error) {
-	ctx, cancel := context.WithTimeout(ctx, timeout)
+	ctx, cancel := whileResponsive(ctx)
 	defer cancel()
 	if m.Host != "" {
 		if site, err = innerHost(ctx, site, m.Host); err != nil {
@@ -97,7 +97,7 @@ func removeCache(ctx context.Context, site *gat.Site, m record.Resource) (err er
 		site = site.Head()
 		defer site.Close()
 	}
-	const script = `gat_remove "$1" >&2; rmdir "${1%/*}" 2>/dev/null; [ ! -e "$1" ]`
+	const script = `gat_tell=yes; gat_remove "$1" >&2; rmdir "${1%/*}" 2>/dev/null; [ ! -e "$1" ]`
 	h := &host.Host{Name: site.Name(), Behind: m.Host, Gat: site}
 	_, err = h.Script(ctx, gat.RemoveScript+script, nil, m.Details.Path)
 	return err

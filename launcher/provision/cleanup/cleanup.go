@@ -29,7 +29,8 @@ import (
 
 // Limits of the cleanup.
 const (
-	timeout           = time.Minute // timeout for cleaning one host, excluding the login, and for the response of a scheduler
+	timeout           = time.Minute // how long a host or a scheduler may be unresponsive
+	removalTimeout    = time.Hour   // limit for a removal of files, even if it makes progress
 	maxConcurrentRuns = 8           // number of runs cleaned concurrently
 )
 
@@ -372,7 +373,7 @@ func cleanFiles(ctx context.Context, r *rescue, site *gat.Site, h *host.Host, p 
 		return err
 	}
 
-	ctx, cancel := context.WithTimeout(ctx, timeout)
+	ctx, cancel := whileResponsive(ctx)
 	defer cancel()
 	var jobs []gat.JobID
 	for _, m := range made {
@@ -406,6 +407,17 @@ func cleanFiles(ctx context.Context, r *rescue, site *gat.Site, h *host.Host, p 
 		errs = append(errs, err)
 	}
 	return errors.Join(errs...)
+}
+
+// whileResponsive returns a context for the removal of files, which can take long on a network file system. It ends
+// when the host's scripts have stopped reporting progress, and at the latest after removalTimeout.
+func whileResponsive(ctx context.Context) (context.Context, context.CancelFunc) {
+	ctx, cancel := context.WithTimeout(ctx, removalTimeout)
+	ctx, watchdog := host.WithWatchdog(ctx, timeout, timeout)
+	return ctx, func() {
+		watchdog.Stop()
+		cancel()
+	}
 }
 
 // dirLocation describes where a session's directory is, or where to search for it.

@@ -139,6 +139,40 @@ func TestResultsRemainAfterFailedFetch(t *testing.T) {
 	}
 }
 
+// A removal from a slow file system may take many minutes, as long as it reports progress.
+func TestSlowRemoval(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		progress      string
+		removed, left int
+	}{
+		"with progress": {"\n", 1, 0},
+		"silent":        {"", 0, 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inBubble(t, func(t *testing.T, r *deadRun) {
+				r.site("mem", "lab").Install("/bin/sh", func(ctx context.Context, p *gatmem.Proc) int {
+					if p.Args[2] != host.CleanScript {
+						return 0
+					}
+					for range 20 {
+						select {
+						case <-time.After(30 * time.Second):
+							fmt.Fprint(p.Stderr, c.progress)
+						case <-ctx.Done():
+							return 1
+						}
+					}
+					fmt.Fprintln(p.Stdout, "end")
+					return 0
+				})
+				r.made(record.Resource{Site: "lab", Kind: record.KindDir, Details: record.Details{Path: "/scratch/" + sessiondir.Name(session)}})
+				r.wantGC(c.removed, c.left)
+			})
+		})
+	}
+}
+
 func TestIncompleteCleanupRemainsInLedger(t *testing.T) {
 	t.Parallel()
 	const found = "base /scratch\nend\n"

@@ -124,8 +124,8 @@ func (s *rescue) removeParked(ctx context.Context, h *host.Host, made []record.R
 			return err
 		}
 
-		removing, cancel := context.WithTimeout(ctx, timeout)
-		const script = `gat_remove "$1" >&2; { rmdir "${1%/*}" && rmdir "${1%/*/*}"; } 2>/dev/null; [ ! -e "$1" ]`
+		removing, cancel := whileResponsive(ctx)
+		const script = `gat_tell=yes; gat_remove "$1" >&2; { rmdir "${1%/*}" && rmdir "${1%/*/*}"; } 2>/dev/null; [ ! -e "$1" ]`
 		_, err = h.Script(removing, gat.RemoveScript+script, nil, m.Details.Path)
 		cancel()
 		if err != nil {
