@@ -14,6 +14,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/pilot/host/loginenv"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
@@ -31,14 +32,15 @@ const activationTimeout = 2 * time.Minute
 // also written to standard error.
 const sourceScripts = `_zorilla_dir=$1
 shift
-env -0 >"$_zorilla_dir/before"
+_zorilla_env() { command -p env -0 2>/dev/null || ` + loginenv.PerlEnv + `; }
+_zorilla_env >"$_zorilla_dir/before"
 for _zorilla_script; do
 	printf %s "${_zorilla_script##*/}" >"$_zorilla_dir/script"
 	set +eu --
 	. "$_zorilla_script" 2>"$_zorilla_dir/stderr"
 	[ $? = 0 ] || [ ! -s "$_zorilla_dir/stderr" ] || exit 1
 done
-command -p env -0 >"$_zorilla_dir/after"`
+_zorilla_env >"$_zorilla_dir/after"`
 
 // preferBash is a shell script that runs the script $0 with bash, for which conda's scripts are written. It uses
 // sh on a host without bash.

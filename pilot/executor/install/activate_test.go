@@ -105,6 +105,21 @@ func TestActivationWithoutBash(t *testing.T) {
 }
 
 // The error names the script, and has its output.
+// The env of macOS 12 has no option -0. An exported function makes the env of this machine fail too.
+func TestActivationWithOldEnv(t *testing.T) {
+	t.Parallel()
+	for _, program := range []string{"bash", "/usr/bin/perl"} {
+		if _, err := exec.LookPath(program); err != nil {
+			t.Skip(err)
+		}
+	}
+	const oldEnv = `BASH_FUNC_command%%=() { [ "$2" != env ] && builtin command "$@"; }`
+	got, err := activate(t.Context(), t, map[string]string{"etc/conda/activate.d/a.sh": "export A='one\ntwo'"}, oldEnv)
+	if err != nil || !slices.Contains(got, "A=one\ntwo") {
+		t.Errorf("got %q, error %v; want A with two lines", got, err)
+	}
+}
+
 func TestActivationFails(t *testing.T) {
 	t.Parallel()
 	for script, output := range map[string]string{

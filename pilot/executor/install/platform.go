@@ -1,12 +1,13 @@
 package install
 
 import (
-	"bytes"
 	"fmt"
-	"io"
 	"io/fs"
+	"os"
 	"runtime"
 
+	"github.com/zorilla-grid/zorilla/gat/x/lazyregexp"
+	"github.com/zorilla-grid/zorilla/pilot/executor/runtimes/native"
 	"github.com/zorilla-grid/zorilla/pilot/image"
 )
 
@@ -15,19 +16,6 @@ var libraryDirs = []string{"usr/lib/*-linux-gnu", "lib/*-linux-gnu", "lib64", "u
 
 // maxLibraryDirs limits the matches of one pattern that are tried, because an image may have any number.
 const maxLibraryDirs = 16
-
-// glibcVersion finds the version in the file of glibc, which has a line such as
-// "GNU C Library (Debian GLIBC 2.36-9) stable release version 2.36."
-func glibcVersion(file []byte) (major, minor int, ok bool) {
-	for _, rest := range bytes.Split(file, []byte("GNU C Library "))[1:] {
-		line, _, _ := bytes.Cut(rest, []byte("\n"))
-		_, version, _ := bytes.Cut(line, []byte("version "))
-		if _, err := fmt.Sscanf(string(version), "%d.%d", &major, &minor); err == nil {
-			return major, minor, true
-		}
-	}
-	return 0, 0, false
-}
 
 // machines maps GOARCH to the processor name in a platform tag.
 var machines = map[string]string{"amd64": "x86_64", "arm64": "aarch64", "386": "i686"}
@@ -44,10 +32,7 @@ func PlatformOf(root string) string {
 	}
 	switch runtime.GOOS {
 	case "darwin":
-		if runtime.GOARCH == "arm64" {
-			machine = "arm64"
-		}
-		return "macosx_14_0_" + machine
+		return macPlatform(os.DirFS("/"), runtime.GOARCH) //nolint:forbidigo // macOS runs no images
 	case "windows":
 		return "win_" + runtime.GOARCH
 	}
@@ -62,9 +47,8 @@ func PlatformOf(root string) string {
 	for _, pattern := range libraryDirs {
 		dirs, _ := fs.Glob(system, pattern)
 		for _, dir := range dirs[:min(len(dirs), maxLibraryDirs)] {
-			data, err := readLibrary(system, dir+"/libc.so.6")
-			if major, minor, ok := glibcVersion(data); err == nil && ok {
-				return fmt.Sprintf("manylinux_%d_%d_%s", major, minor, machine)
+			if minor := native.GlibcRelease(system, dir+"/libc.so.6"); minor > 0 {
+				return fmt.Sprintf("manylinux_2_%d_%s", minor, machine)
 			}
 		}
 	}
@@ -74,12 +58,20 @@ func PlatformOf(root string) string {
 	return common
 }
 
-// readLibrary reads at most 64 MiB of a file.
-func readLibrary(system fs.FS, name string) ([]byte, error) {
-	f, err := system.Open(name)
-	if err != nil {
-		return nil, err
+// productVersion matches the major version of macOS in SystemVersion.plist.
+var productVersion = lazyregexp.New(`<key>ProductVersion</key>\s*<string>(\d+)`)
+
+// macPlatform returns the platform tag of a macOS system. Only its major version decides which wheels run.
+func macPlatform(system fs.FS, goarch string) string {
+	major := "12" // the oldest version on which this program runs
+	text, _ := fs.ReadFile(system, "System/Library/CoreServices/SystemVersion.plist")
+	if m := productVersion.FindStringSubmatch(string(text)); m != nil {
+		major = m[1]
 	}
-	defer f.Close()
-	return io.ReadAll(io.LimitReader(f, 64<<20))
+
+	machine := goarch
+	if goarch == "amd64" {
+		machine = "x86_64"
+	}
+	return "macosx_" + major + "_0_" + machine
 }

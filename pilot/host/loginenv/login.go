@@ -155,8 +155,12 @@ func printEnvCommand() string {
 	if runtime.GOOS == "linux" {
 		return "/usr/bin/env cat /proc/self/environ " + limitsFile
 	}
-	return "/usr/bin/env -0"
+	return PerlEnv
 }
+
+// PerlEnv is a command that prints the environment as "env -0" does. The env of macOS 12 lacks that option, but
+// every macOS has Perl.
+const PerlEnv = `/usr/bin/perl -e 'print "$_=$ENV{$_}", chr 0 for keys %ENV'`
 
 // run runs a shell in its own session. It returns when the shell exits, when its output is complete, or
 // when ctx ends. A shell that is still running then is ended in the background.

@@ -13,6 +13,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/launcher/internal/tool"
+	"github.com/zorilla-grid/zorilla/launcher/software/internal/platform"
 )
 
 // A Target describes the hosts for which packages are resolved.
@@ -22,8 +23,13 @@ type Target struct {
 	CUDA   string // the newest version of CUDA that the GPU driver supports; empty means no GPU
 }
 
-// macOSVersion is the version that is assumed for hosts with macOS.
-const macOSVersion = "14.0"
+// macOSVersion returns the version that is assumed for hosts with macOS. This machine is the only such host of a run.
+func macOSVersion() string {
+	if here := platform.Local(); here.Family == "macosx" {
+		return fmt.Sprintf("%d.%d", here.Major, here.Minor)
+	}
+	return "14.0"
+}
 
 // kernel returns the version of Linux that is assumed for the hosts. The versions are those of CentOS 7 and
 // RHEL 8, for which conda-forge builds.
@@ -43,7 +49,7 @@ func (t Target) overrides() []string {
 	}
 	env := []string{"CONDA_SUBDIR=" + t.Subdir, "CONDA_OVERRIDE_ARCHSPEC=" + processor, "CONDA_OVERRIDE_CUDA=" + t.CUDA}
 	if t.Glibc == 0 {
-		return append(env, "CONDA_OVERRIDE_OSX="+macOSVersion)
+		return append(env, "CONDA_OVERRIDE_OSX="+macOSVersion())
 	}
 	return append(env, fmt.Sprintf("CONDA_OVERRIDE_GLIBC=2.%d", t.Glibc), "CONDA_OVERRIDE_LINUX="+t.kernel())
 }
@@ -175,7 +181,7 @@ func records(link, fetch []json.RawMessage, caches []string) ([]Package, error) 
 // solveWithPixi locks a temporary workspace in dir, because pixi has no dry run. If several specs name the same
 // package, pixi uses the last one.
 func (t solver) solveWithPixi(ctx context.Context, dir string, channels, specs []string, on Target) ([]Package, error) {
-	system := map[string]string{"macos": macOSVersion}
+	system := map[string]string{"macos": macOSVersion()}
 	if on.Glibc > 0 {
 		system = map[string]string{"libc": fmt.Sprintf("2.%d", on.Glibc), "linux": on.kernel()}
 	}

@@ -1,10 +1,12 @@
 package native
 
 import (
+	"bytes"
 	"debug/elf"
 	"encoding/binary"
 	"fmt"
 	"io"
+	"io/fs"
 	"math/bits"
 	"slices"
 	"strconv"
@@ -151,6 +153,30 @@ func Glibc(b *wire.Binary) (minor int) {
 		}
 	}
 	return minor
+}
+
+// maxLibc limits the bytes that [GlibcRelease] reads.
+const maxLibc = 64 << 20
+
+// GlibcRelease returns N if the named file is the libc.so.6 of glibc 2.N, and 0 otherwise. It reads a line such as
+// "GNU C Library (Debian GLIBC 2.36-9) stable release version 2.36." The symbol versions would not do, because
+// some releases add none.
+func GlibcRelease(system fs.FS, name string) (minor int) {
+	f, err := system.Open(name)
+	if err != nil {
+		return 0
+	}
+	defer f.Close()
+	data, _ := io.ReadAll(io.LimitReader(f, maxLibc)) // after an error, the line may be missing
+
+	for _, rest := range bytes.Split(data, []byte("GNU C Library "))[1:] {
+		line, _, _ := bytes.Cut(rest, []byte("\n"))
+		_, version, _ := bytes.Cut(line, []byte("version "))
+		if _, err := fmt.Sscanf(string(version), "2.%d", &minor); err == nil {
+			return minor
+		}
+	}
+	return 0
 }
 
 // neededLevel returns the x86-64 level in the GNU property note of a segment, or 0 if there is none. The

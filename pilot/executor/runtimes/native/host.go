@@ -1,6 +1,7 @@
 package native
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -234,7 +235,8 @@ func (c *check) checkUnsent(from importer, im wire.Import, suitable bool) error 
 func (c *check) oldGlibc(from importer, im wire.Import) error {
 	has := "no glibc"
 	if libc := c.find(from.scope, "libc.so.6"); libc != nil {
-		has = fmt.Sprintf("glibc 2.%d", newestGlibc(libc.Defines))
+		release := GlibcRelease(os.DirFS(filepath.Dir(libc.Path)), filepath.Base(libc.Path))
+		has = fmt.Sprintf("glibc 2.%d", cmp.Or(release, newestGlibc(libc.Defines)))
 	}
 	needs := im.Name
 	if minor := Glibc(from.Binary); minor > 0 {

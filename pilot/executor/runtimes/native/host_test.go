@@ -124,3 +124,19 @@ func TestCheckJobFiles(t *testing.T) {
 		t.Errorf("error %v, verdict (-want +got):\n%s", err, d)
 	}
 }
+
+// glibc 2.31 has no symbol version of its own.
+func TestOldGlibcIsNamedByItsRelease(t *testing.T) {
+	dir := t.TempDir()
+	libc := &File{Binary: describe(""), Path: filepath.Join(dir, "libc.so.6"), Defines: []string{"GLIBC_2.30"}}
+	if err := os.WriteFile(libc.Path, []byte("\x00GNU C Library (Debian GLIBC 2.31-13) stable release version 2.31.\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	host := oldHost()
+	host.Loader = &Loader{SystemDirs: []string{dir}, files: map[string]*File{libc.Path: libc}}
+
+	_, err := host.Check(&wire.Needs{Programs: []wire.Binary{describe("sim", "libc.so.6@GLIBC_2.34")}})
+	if !errors.Is(err, ErrGlibc) || !strings.Contains(err.Error(), "2.31") {
+		t.Errorf("got error %v, want one that names the release 2.31", err)
+	}
+}
