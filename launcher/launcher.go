@@ -121,7 +121,7 @@ func (s *Session) Close() error {
 // RunRole does the work of a pilot or of an ssh helper, if a session with Config.Self has started
 // this process as one. The program must then exit with the returned status. Args is [os.Args].
 func RunRole(args []string) (status int, ran bool) {
-	if pilot.Answers(args[0]) {
+	if pilot.Answers(args) {
 		return pilot.Main(args), true
 	}
 	return all.Role()

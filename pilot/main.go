@@ -37,12 +37,24 @@ To remove the files and processes of earlier runs, use "zorilla gc".
 `
 
 // Main runs the agent program and returns its exit status. args[0] is the program's name.
-func Main(args []string) int { return mainWithPolicy(policy.Path, args) }
+func Main(args []string) int { return mainWithPolicy(policy.Path, withoutProgram(args)) }
 
-// Answers reports whether a binary started as argv0 should call [Main]. That is the case for zorilla-pilot
-// and for its helper commands, such as srun.
-func Answers(argv0 string) bool {
-	return strings.TrimSuffix(filepath.Base(argv0), ".exe") == "zorilla-pilot" || commandNamed(argv0) != nil || enter.IsProgram(argv0)
+// programName is the name under which another program acts as the pilot.
+const programName = "zorilla-pilot"
+
+// Answers reports whether a binary with the command line args should call [Main]. That is the case for zorilla-pilot
+// and for its helper commands, such as srun. The name zorilla-pilot may also be the first argument.
+func Answers(args []string) bool {
+	argv0 := withoutProgram(args)[0]
+	return strings.TrimSuffix(filepath.Base(argv0), ".exe") == programName || commandNamed(argv0) != nil || enter.IsProgram(argv0)
+}
+
+// withoutProgram removes args[0] if the pilot's name follows it.
+func withoutProgram(args []string) []string {
+	if len(args) > 2 && args[1] == programName && commandNamed(args[0]) == nil {
+		return args[1:]
+	}
+	return args
 }
 
 // commandNamed returns the main function of a command that runs inside workers, or nil.

@@ -38,7 +38,7 @@ import (
 
 // TestMain lets the test binary act as zorilla in the scripts, and as zorilla-pilot at their sites.
 func TestMain(m *testing.M) {
-	if strings.TrimSuffix(filepath.Base(os.Args[0]), ".exe") == "zorilla" || pilot.Answers(os.Args[0]) || commands.IsCommand(os.Args[0]) {
+	if strings.TrimSuffix(filepath.Base(os.Args[0]), ".exe") == "zorilla" || pilot.Answers(os.Args) || commands.IsCommand(os.Args[0]) {
 		os.Exit(runMain(os.Args, os.Stdout, os.Stderr))
 	}
 	load.Oversubscribe()

@@ -35,7 +35,7 @@ import (
 // Main is the TestMain of a package whose tests run jobs. It lets the test binary also act as the pilot of
 // the local site, as a backend's helper, or as a [Child] launcher.
 func Main(m *testing.M) {
-	if pilot.Answers(os.Args[0]) {
+	if pilot.Answers(os.Args) {
 		os.Exit(pilot.Main(os.Args)) // the local site's pilot, if no pilot binary is available
 	}
 	if status, played := all.Role(); played {

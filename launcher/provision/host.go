@@ -58,9 +58,9 @@ type maintainer interface {
 	// restore prepares the host again if the directory or the binary is gone.
 	restore(ctx context.Context, h *siteHost) error
 
-	// halt ends processes that would not leave by themselves. It reports whether the host is
-	// known to be clean, so that no script has to check.
-	halt(ctx context.Context, h *siteHost) (clean bool, err error)
+	// remove ends the session's processes on the host and removes its directory. It returns a description of each item
+	// that remains.
+	remove(ctx context.Context, h *siteHost) (left []string, err error)
 }
 
 // life returns a context that ends when the host's hubs and pilots no longer need to be monitored.
@@ -124,16 +124,9 @@ func (h *siteHost) useHub(ctx context.Context, head *siteHost) {
 // returns a description of each item that remains.
 func (h *siteHost) clean(ctx context.Context) (left []string, err error) {
 	s := h.site
-	clean, err := h.maintainer.halt(ctx, h)
-	if err != nil {
-		return nil, err
-	}
-
-	if !clean {
-		left, err = h.Clean(ctx, s.cfg.Session, "", leaveTimeout)
-		if err != nil || len(left) > 0 {
-			return left, err
-		}
+	left, err = h.maintainer.remove(ctx, h)
+	if err != nil || len(left) > 0 {
+		return left, err
 	}
 	if h.store != nil {
 		left, err = h.store.Clean(ctx, s.cfg.Session, "", 0)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
+	"github.com/zorilla-grid/zorilla/launcher/provision/binary"
 	"github.com/zorilla-grid/zorilla/launcher/provision/host"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -53,10 +54,14 @@ func (h *siteHost) startAgent(ctx context.Context, kind record.Kind, rec boot.Re
 		h.hubStarted.Store(int32(p.number))
 	}
 
+	program := []string{h.Binary}
+	if !s.Traits().Remote {
+		program = binary.LocalCommand(h.Binary)
+	}
 	err = s.login.retry(ctx, h.Host, fmt.Sprintf("starting a %s on %s", kind, h.Hostname), func() error {
 		ids, err := h.Gat.Submit(ctx, gat.JobSpec{
 			Name:   jobName(s.cfg.Session),
-			Argv:   []string{h.Binary, "agent", string(s.cfg.Session), "-"},
+			Argv:   append(program, "agent", string(s.cfg.Session), "-"),
 			Stdin:  data,
 			Stderr: p.stderr,
 		})

@@ -54,13 +54,14 @@ func (remoteMaintainer) equipped(ctx context.Context, h *siteHost) (bool, error)
 	return h.Equipped(ctx, h.site.cfg.Session)
 }
 
-// halt ends the site's setup commands, which may still run.
-func (remoteMaintainer) halt(ctx context.Context, h *siteHost) (clean bool, err error) {
-	ids := h.processes()
-	if len(h.site.config.Setup) > 0 && len(ids) > 0 {
-		return false, h.Gat.Cancel(ctx, ids...)
+// remove first ends the site's setup commands, which may still run.
+func (remoteMaintainer) remove(ctx context.Context, h *siteHost) (left []string, err error) {
+	if ids := h.processes(); len(h.site.config.Setup) > 0 && len(ids) > 0 {
+		if err := h.Gat.Cancel(ctx, ids...); err != nil {
+			return nil, err
+		}
 	}
-	return false, nil
+	return h.Clean(ctx, h.site.cfg.Session, "", leaveTimeout)
 }
 
 // restore installs the session's files on a host again if they are gone, as after a reboot. It fails if

@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"runtime"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
@@ -82,7 +83,6 @@ func (localKind) configure(rec *boot.Record, cfg *Config, _ *sites.Site) {
 func (localKind) describe(p *sitePlanner) error {
 	p.step("start %s on this machine, with files in %s; remove the run's files at the end", p.pilotsText(), cmp.Or(p.site.Scratch, "$TMPDIR or /tmp"))
 	p.port("none")
-	p.runs(cleanScriptName)
 	var facts host.Facts
 	facts.Hostname, _ = os.Hostname()
 	facts.Policy, facts.PolicyErr = policy.Read(policy.Path)
@@ -133,11 +133,23 @@ func (d localDriver) deploy(ctx context.Context) error {
 	return d.startPilots(ctx, h, d.request.Count())
 }
 
+// scratchPlaces returns the scratch directories of this machine in order of preference, given its system and its
+// directory for temporary files.
+func scratchPlaces(goos, temp string) []string {
+	switch {
+	case goos == "windows":
+		return []string{temp}
+	case strings.HasPrefix(temp, "/var/folders/"): // the default of macOS is too long for the Unix sockets of workers
+		return []string{"/tmp", temp}
+	}
+	return []string{temp, "/tmp", "/var/tmp", "/dev/shm"}
+}
+
 // makeScratch creates the session's directory in the first usable scratch directory.
 func (d localDriver) makeScratch(ctx context.Context, h *siteHost) error {
 	candidates := []string{d.config.Scratch}
 	if d.config.Scratch == "" {
-		candidates = []string{os.TempDir(), "/tmp", "/var/tmp", "/dev/shm"}
+		candidates = scratchPlaces(runtime.GOOS, os.TempDir())
 	}
 
 	var errs []error
@@ -191,16 +203,23 @@ func (localDriver) equipped(_ context.Context, h *siteHost) (bool, error) {
 	return !errors.Is(err, os.ErrNotExist), nil
 }
 
-func (localDriver) halt(ctx context.Context, h *siteHost) (clean bool, err error) {
-	if _, err := (remoteMaintainer{}).halt(ctx, h); err != nil {
-		return false, err
+// remove needs no shell, which Windows lacks.
+func (localDriver) remove(ctx context.Context, h *siteHost) (left []string, err error) {
+	mayBeInSetup := len(h.site.config.Setup) > 0
+	if ids := h.processes(); len(ids) > 0 && (mayBeInSetup || !agentsLeave(ctx, h)) {
+		if err := h.Gat.Cancel(ctx, ids...); err != nil {
+			return nil, err
+		}
 	}
-	return agentsLeave(ctx, h), nil
+
+	if err := sessiondir.Remove(h.Base, h.site.cfg.Session); err != nil {
+		left = append(left, h.Name+": "+err.Error())
+	}
+	return left, nil
 }
 
-// agentsLeave waits until the pilots on this machine have exited and removed the session's directory,
-// which is faster than the cleanup script. It reports whether they have. Each pilot creates a file there
-// when it starts. Without any such file the wait is short.
+// agentsLeave waits until the pilots on this machine have exited and removed the session's directory.
+// It reports whether they have. Each pilot creates a file there when it starts. Without any such file the wait is short.
 func agentsLeave(ctx context.Context, h *siteHost) bool {
 	ctx, cancel := context.WithTimeout(ctx, leaveTimeout)
 	defer cancel()
@@ -210,8 +229,7 @@ func agentsLeave(ctx context.Context, h *siteHost) bool {
 	began := time.Now()
 	for {
 		if _, err := os.Lstat(h.dir()); errors.Is(err, fs.ErrNotExist) && !agentsRun(ctx, h) {
-			renamed, _ := filepath.Glob(h.dir() + ".*") // remains on NFS, because it held the pilot's open stderr
-			return len(renamed) == 0
+			return true
 		}
 		if time.Since(began) > leaveTimeout/6 {
 			if files, _ := filepath.Glob(filepath.Join(h.dir(), "agent-*")); len(files) == 0 {

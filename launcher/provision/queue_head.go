@@ -227,5 +227,7 @@ func (h *headNode) askUsage(ctx context.Context, period time.Duration) (*wire.Gr
 // headMaintainer is the maintainer of a host that runs no pilots.
 type headMaintainer struct{ remoteMaintainer }
 
-// halt does nothing on a head node: [queueDriver.drain] ends the batch jobs, and the hub exits by itself.
-func (headMaintainer) halt(context.Context, *siteHost) (clean bool, err error) { return false, nil }
+// remove cancels nothing on a head node: [queueDriver.drain] ends the batch jobs, and the hub exits by itself.
+func (headMaintainer) remove(ctx context.Context, h *siteHost) (left []string, err error) {
+	return h.Clean(ctx, h.site.cfg.Session, "", leaveTimeout)
+}

@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/zorilla-grid/zorilla/gat/x/filelock"
@@ -147,6 +148,16 @@ func RemoveStale(root string) ([]string, error) {
 		}
 	}
 	return cleaned, errors.Join(errs...)
+}
+
+// AnyInUse reports whether a pilot or a guard still uses a supervisor directory in parent. Call it after a
+// successful [RemoveStale], which has removed the others.
+func AnyInUse(parent string) bool {
+	entries, _ := os.ReadDir(parent) // a directory that is gone is not in use
+	return slices.ContainsFunc(entries, func(e fs.DirEntry) bool {
+		_, err := os.Lstat(filepath.Join(parent, e.Name(), pilotLock))
+		return err == nil && e.IsDir()
+	})
 }
 
 func removeIfStale(path string) (bool, error) {

@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
+	"strings"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -34,7 +35,7 @@ func killOrphansOf(root *os.Root) (*os.File, error) {
 		}
 		self := os.Getpid()
 		return descendantsOf(all, func(p procstat.Process) bool {
-			return p.PID != self && !p.Zombie && marked(p.PID, mark, root.Name())
+			return p.PID != self && !p.Zombie && marked(p, mark, root.Name())
 		}, true), nil
 	}
 
@@ -56,9 +57,10 @@ func killOrphansOf(root *os.Root) (*os.File, error) {
 }
 
 // marked reports whether a process of this user was started from the supervisor directory root. That is so
-// if it has the useLock file open, or was started with ZORILLA_SCRATCH set to a working directory in root.
-func marked(pid int, mark fs.FileInfo, root string) bool {
-	dir := "/proc/" + strconv.Itoa(pid)
+// if it has the useLock file open, or was started with ZORILLA_SCRATCH set to a working directory in root. It is also so
+// if its current directory is there, unless it has a terminal and so may be the user's own shell.
+func marked(p procstat.Process, mark fs.FileInfo, root string) bool {
+	dir := "/proc/" + strconv.Itoa(p.PID)
 	var st unix.Stat_t
 	if unix.Stat(dir, &st) != nil || int(st.Uid) != os.Geteuid() {
 		return false
@@ -66,6 +68,10 @@ func marked(pid int, mark fs.FileInfo, root string) bool {
 
 	if env, err := os.ReadFile(dir + "/environ"); err == nil &&
 		bytes.Contains(append([]byte{0}, env...), []byte("\x00"+scratchVar+root+"/"+slotPrefix)) {
+		return true
+	}
+
+	if cwd, err := os.Readlink(dir + "/cwd"); err == nil && !p.Terminal && strings.HasPrefix(cwd, root+"/"+slotPrefix) {
 		return true
 	}
 

@@ -24,6 +24,7 @@ type Process struct {
 	Parent   int
 	Group    int
 	Session  int
+	Terminal bool          // the process has a controlling terminal
 	CPU      time.Duration // user and system time
 	ChildCPU time.Duration // user and system time of the children that it has waited for
 	Nice     int
@@ -117,6 +118,7 @@ func parse(line []byte) (Process, error) {
 		Parent:   int(number(4)),
 		Group:    int(number(5)),
 		Session:  int(number(6)),
+		Terminal: number(7) != 0,
 		CPU:      time.Duration(number(14)+number(15)) * Tick,
 		ChildCPU: time.Duration(number(16)+number(17)) * Tick,
 		Nice:     int(number(19)),

@@ -35,7 +35,11 @@ func (f *Finder) cachePath(platform string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	return filepath.Join(dir, id+"-"+fileName(platform)), nil
+	name := id + "-" + fileName(platform)
+	if strings.HasPrefix(platform, "windows/") {
+		name += ".exe" // a program cannot be started without it
+	}
+	return filepath.Join(dir, name), nil
 }
 
 // cacheDir creates the cache directory if necessary, and returns its path. See [Options.Cache] for dir.

@@ -224,7 +224,8 @@ func (f *Finder) self(_ context.Context, platform string) (*Binary, error) {
 // [Finder.Find], Local builds one only as a last resort, and never with Options.Self.
 //
 // A program acts as the pilot only under the name zorilla-pilot, so Local may create a link of that
-// name in dir. That directory must be the caller's own, and the caller removes the link.
+// name in dir. That directory must be the caller's own, and the caller removes the link. On Windows it creates
+// no link, so the caller must start the pilot with [LocalCommand].
 func (f *Finder) Local(ctx context.Context, dir string) (string, error) {
 	platform := runtime.GOOS + "/" + runtime.GOARCH
 
@@ -260,17 +261,27 @@ func (f *Finder) Local(ctx context.Context, dir string) (string, error) {
 		return "", err
 	}
 
-	link := filepath.Join(dir, LocalName)
 	if runtime.GOOS == "windows" {
-		link += ".exe"
-		err = os.Link(program, link) // symbolic links need a privilege on Windows
-	} else {
-		err = os.Symlink(program, link)
+		return program, nil
 	}
+
+	link := filepath.Join(dir, LocalName)
+	err = os.Symlink(program, link)
 	if err != nil && !errors.Is(err, fs.ErrExist) {
 		return "", &NotFoundError{platform, err}
 	}
 	return link, nil
+}
+
+// LocalCommand returns the start of the command line for the pilot that [Finder.Local] has returned.
+//
+// On Windows the pilot's name is the first argument. A symbolic link needs a privilege there. A hard link cannot be
+// made on another drive, and cannot be removed while the program runs.
+func LocalCommand(pilot string) []string {
+	if runtime.GOOS == "windows" {
+		return []string{pilot, LocalName}
+	}
+	return []string{pilot}
 }
 
 // localProgram returns the path of a program that can be the pilot on this machine.

@@ -97,10 +97,8 @@ func removeCache(ctx context.Context, site *gat.Site, m record.Resource) (err er
 		site = site.Head()
 		defer site.Close()
 	}
-	const script = `gat_tell=yes; gat_remove "$1" >&2; rmdir "${1%/*}" 2>/dev/null; [ ! -e "$1" ]`
 	h := &host.Host{Name: site.Name(), Behind: m.Host, Gat: site}
-	_, err = h.Script(ctx, gat.RemoveScript+script, nil, m.Details.Path)
-	return err
+	return filesOf(h, m.Local).remove(ctx, m.Details.Path, 1)
 }
 
 // innerHost logs in to a host behind a site's login host.

@@ -24,6 +24,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/host/sessiondir"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
@@ -229,7 +230,7 @@ func cleanRun(ctx context.Context, o Options, state *record.State, name string) 
 					continue
 				}
 				cleaned.Go(func() {
-					r := &rescue{Options: o, run: run, kept: make(map[int]bool)}
+					r := &rescue{Options: o, run: run, local: p.local, kept: make(map[int]bool)}
 					err := cleanHost(ctx, r, site, p, logins[name], made[p])
 					mu.Lock()
 					report.Results = append(report.Results, r.done...)
@@ -390,8 +391,8 @@ func cleanFiles(ctx context.Context, r *rescue, site *gat.Site, h *host.Host, p 
 	if !slices.ContainsFunc(made, func(m record.Resource) bool { return m.Kind != record.KindResults }) {
 		return nil
 	}
-	if p.local && !slices.ContainsFunc(dirs, func(d dirLocation) bool { return d.base != "" }) {
-		return removeLocal(made)
+	if p.local {
+		return removeLocal(made, wire.SessionID(run.Name))
 	}
 
 	var errs []error
@@ -459,15 +460,13 @@ func parentOf(dir string, local bool) string {
 	return dir[:max(i, 1)]
 }
 
-// removeLocal removes the directories that the run may have created on this machine.
-func removeLocal(made []record.Resource) error {
+// removeLocal removes the directories that the session may have created on this machine.
+func removeLocal(made []record.Resource, session wire.SessionID) error {
 	var errs []error
 	for _, m := range made {
-		if m.Kind != record.KindDir || m.Details.Path == "" {
-			continue
+		if m.Kind == record.KindDir && m.Details.Path != "" {
+			errs = append(errs, sessiondir.Remove(filepath.Dir(m.Details.Path), session))
 		}
-		errs = append(errs, disk.Remove(m.Details.Path))
-		os.Remove(filepath.Dir(m.Details.Path)) // succeeds only if the parent is empty
 	}
 	return errors.Join(errs...)
 }

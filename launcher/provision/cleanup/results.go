@@ -10,7 +10,6 @@ import (
 	"os"
 	"path"
 	"path/filepath"
-	"strings"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
@@ -58,21 +57,17 @@ var errKept = errors.New("the host has results that were not fetched")
 // action.
 type rescue struct {
 	Options
-	run  *record.Dir
-	done []Results
-	kept map[int]bool // numbers of the ledger entries whose results remain on the host
+	run   *record.Dir
+	local bool // the host is the local site
+	done  []Results
+	kept  map[int]bool // numbers of the ledger entries whose results remain on the host
 }
-
-// listScript prints the names that match the pattern "$2*" in the directory $1.
-const listScript = `cd "$1" 2>/dev/null || exit 0; for f in "$2"*; do [ -d "$f" ] && echo "$f"; done; exit 0`
 
 // save handles the results in those subdirectories of r.Path whose names begin with prefix. It returns
 // [errKept] if the results must not be removed. Fetched results are written to the directory out.
 func (s *rescue) save(ctx context.Context, h *host.Host, r Results, prefix, out string) error {
-	listing, cancel := context.WithTimeout(ctx, timeout)
-	defer cancel()
-	text, err := h.Script(listing, listScript, nil, r.Path, prefix)
-	names := strings.Fields(string(text))
+	files := filesOf(h, s.local)
+	names, err := files.subdirs(ctx, r.Path, prefix)
 	if err != nil || len(names) == 0 {
 		return err
 	}
@@ -82,7 +77,7 @@ func (s *rescue) save(ctx context.Context, h *host.Host, r Results, prefix, out 
 		r.Action = s.Decide(ctx, r)
 	}
 	if r.Action == Fetch {
-		if err := fetch(ctx, h, &r, names, cmp.Or(out, s.run.Ledger.Header().Out, ".")); err != nil {
+		if err := fetch(ctx, files, &r, names, cmp.Or(out, s.run.Ledger.Header().Out, ".")); err != nil {
 			return fmt.Errorf("cannot fetch the results in %s, so they remain on the host: %w", r.Path, err)
 		}
 	}
@@ -124,11 +119,7 @@ func (s *rescue) removeParked(ctx context.Context, h *host.Host, made []record.R
 			return err
 		}
 
-		removing, cancel := whileResponsive(ctx)
-		const script = `gat_tell=yes; gat_remove "$1" >&2; { rmdir "${1%/*}" && rmdir "${1%/*/*}"; } 2>/dev/null; [ ! -e "$1" ]`
-		_, err = h.Script(removing, gat.RemoveScript+script, nil, m.Details.Path)
-		cancel()
-		if err != nil {
+		if err := filesOf(h, s.local).remove(ctx, m.Details.Path, 2); err != nil {
 			return gat.SiteErrorf(h.Name, "remove %s: %w", m.Details.Path, err)
 		}
 	}
@@ -137,7 +128,7 @@ func (s *rescue) removeParked(ctx context.Context, h *host.Host, made []record.R
 
 // fetch copies the named subdirectories of r.Path, which may be links, to a new directory in out. If it
 // returns nil, the copy has been synced to disk.
-func fetch(ctx context.Context, h *host.Host, r *Results, names []string, out string) (err error) {
+func fetch(ctx context.Context, files hostFiles, r *Results, names []string, out string) (err error) {
 	if err := os.MkdirAll(out, 0o777); err != nil {
 		return err
 	}
@@ -152,53 +143,16 @@ func fetch(ctx context.Context, h *host.Host, r *Results, names []string, out st
 		}
 	}()
 
-	argv := []string{"/bin/sh", "-c", `cd "$1" && shift && exec tar -cf - "$@" 2>/dev/null`, "zorilla", r.Path}
-	for _, name := range names {
-		argv = append(argv, "./"+name+"/.")
-	}
-
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	stalled := time.AfterFunc(timeout, func() { cancel(fmt.Errorf("the host sent no data for %v", timeout)) })
-	defer stalled.Stop()
-
-	p, err := h.Gat.Run(ctx, gat.Command{Argv: argv})
+	err = files.archive(ctx, r.Path, names, func(archive io.Reader) (err error) {
+		r.Skipped, err = extract(archive, dir)
+		return err
+	})
 	if err != nil {
 		return err
-	}
-	defer p.Close()
-	defer context.AfterFunc(ctx, func() { p.Close() })()
-	p.Stdin().Close()
-	go io.Copy(io.Discard, p.Stderr()) //nolint:errcheck // it ends with the process
-
-	archive := watchedReader{p.Stdout(), stalled}
-	if r.Skipped, err = extract(archive, dir); err != nil {
-		return cmp.Or(context.Cause(ctx), err)
-	}
-	io.CopyN(io.Discard, archive, 1<<20) //nolint:errcheck // this is only padding; the exit status shows whether the archive is complete
-
-	status, err := p.Wait()
-	if err != nil {
-		return err
-	}
-	if status != 0 {
-		return fmt.Errorf("tar exited with status %d on the host, possibly because some files are not readable", status)
 	}
 
 	r.Fetched = dir
 	return disk.SyncTrees(dir)
-}
-
-// A watchedReader resets a timer after each read.
-type watchedReader struct {
-	io.Reader
-	timer *time.Timer
-}
-
-func (r watchedReader) Read(p []byte) (int, error) {
-	n, err := r.Reader.Read(p)
-	r.timer.Reset(timeout)
-	return n, err
 }
 
 // entryCost is the number of bytes that each entry of an archive is assumed to take besides its content.

@@ -1,6 +1,7 @@
 package sessiondir
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -10,6 +11,7 @@ import (
 	"math"
 	"os"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
 	"time"
@@ -119,9 +121,24 @@ func (d *Dir) Leave() error {
 	if err := filelock.Try(d.lock, filelock.Exclusive); err != nil {
 		return nil // other agents still use the directory
 	}
+	if runtime.GOOS == "windows" { // the output of a pilot is a file in the directory, and an open file cannot be removed
+		closeIfIn(d.Path, os.Stdout, os.Stderr)
+	}
 	err := removeLocked(d.Path, d.lock)
 	os.Remove(d.base) // succeeds only if the directory is empty
 	return err
+}
+
+// closeIfIn closes each of the files that is an entry of dir.
+func closeIfIn(dir string, files ...*os.File) {
+	entries, _ := os.ReadDir(dir) // the removal reports an error
+	for _, e := range entries {
+		for _, f := range files {
+			if filelock.IsAt(f, filepath.Join(dir, e.Name())) {
+				f.Close()
+			}
+		}
+	}
 }
 
 // removeLocked removes a session directory whose lock this process holds. An agent that starts meanwhile
@@ -141,6 +158,13 @@ func removeLocked(path string, lock *os.File) error {
 	}
 	if err := errors.Join(errs...); err != nil {
 		return err
+	}
+
+	// Windows cannot rename a directory with an open file. There, an agent that has opened the lock file makes the
+	// removal fail.
+	if runtime.GOOS == "windows" {
+		filelock.Release(lock)
+		return cmp.Or(os.Remove(filepath.Join(path, LockName)), os.Remove(path))
 	}
 
 	gone := path + "." + rand.Text()[:8] // RemoveStale also finds this name if this process dies here

@@ -1,0 +1,200 @@
+package cleanup
+
+import (
+	"archive/tar"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/launcher/provision/host"
+	"github.com/zorilla-grid/zorilla/staging/disk"
+)
+
+// hostFiles gives access to the results and caches on one host.
+type hostFiles interface {
+	// subdirs returns the names in dir that begin with prefix and are directories, or links to directories. It is not
+	// an error if dir does not exist.
+	subdirs(ctx context.Context, dir, prefix string) ([]string, error)
+
+	// archive calls read with a tar archive of the named subdirectories of dir. It returns an error if the archive is
+	// incomplete.
+	archive(ctx context.Context, dir string, names []string, read func(io.Reader) error) error
+
+	// remove removes a directory and its contents. It then removes as many as the given number of parents, if they
+	// are empty.
+	remove(ctx context.Context, dir string, parents int) error
+}
+
+// filesOf returns the files of a host. If local is set, the host is the local site.
+func filesOf(h *host.Host, local bool) hostFiles {
+	if local {
+		return localFiles{}
+	}
+	return remoteFiles{h}
+}
+
+// remoteFiles runs shell scripts over a login.
+type remoteFiles struct{ host *host.Host }
+
+func (f remoteFiles) subdirs(ctx context.Context, dir, prefix string) ([]string, error) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	const script = `cd "$1" 2>/dev/null || exit 0; for f in "$2"*; do [ -d "$f" ] && echo "$f"; done; exit 0`
+	text, err := f.host.Script(ctx, script, nil, dir, prefix)
+	return strings.Fields(string(text)), err
+}
+
+func (f remoteFiles) archive(ctx context.Context, dir string, names []string, read func(io.Reader) error) error {
+	argv := []string{"/bin/sh", "-c", `cd "$1" && shift && exec tar -cf - "$@" 2>/dev/null`, "zorilla", dir}
+	for _, name := range names {
+		argv = append(argv, "./"+name+"/.")
+	}
+
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	stalled := time.AfterFunc(timeout, func() { cancel(fmt.Errorf("the host sent no data for %v", timeout)) })
+	defer stalled.Stop()
+
+	p, err := f.host.Gat.Run(ctx, gat.Command{Argv: argv})
+	if err != nil {
+		return err
+	}
+	defer p.Close()
+	defer context.AfterFunc(ctx, func() { p.Close() })()
+	p.Stdin().Close()
+	go io.Copy(io.Discard, p.Stderr()) //nolint:errcheck // it ends with the process
+
+	archive := watchedReader{p.Stdout(), stalled}
+	if err := read(archive); err != nil {
+		return cmp.Or(context.Cause(ctx), err)
+	}
+	io.CopyN(io.Discard, archive, 1<<20) //nolint:errcheck // this is only padding; the exit status shows whether the archive is complete
+
+	status, err := p.Wait()
+	if err == nil && status != 0 {
+		err = fmt.Errorf("tar exited with status %d on the host, possibly because some files are not readable", status)
+	}
+	return err
+}
+
+func (f remoteFiles) remove(ctx context.Context, dir string, parents int) error {
+	ctx, cancel := whileResponsive(ctx)
+	defer cancel()
+	script := `gat_tell=yes; gat_remove "$1" >&2; d=$1; ` + strings.Repeat(`d=${d%/*}; rmdir "$d" 2>/dev/null; `, parents) + `[ ! -e "$1" ]`
+	_, err := f.host.Script(ctx, gat.RemoveScript+script, nil, dir)
+	return err
+}
+
+// A watchedReader resets a timer after each read.
+type watchedReader struct {
+	io.Reader
+	timer *time.Timer
+}
+
+func (r watchedReader) Read(p []byte) (int, error) {
+	n, err := r.Reader.Read(p)
+	r.timer.Reset(timeout)
+	return n, err
+}
+
+// localFiles uses the file system of this machine, which may have no shell.
+type localFiles struct{}
+
+func (localFiles) subdirs(_ context.Context, dir, prefix string) (names []string, err error) {
+	entries, err := os.ReadDir(dir)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	for _, e := range entries {
+		info, err := os.Stat(filepath.Join(dir, e.Name()))
+		if err == nil && info.IsDir() && strings.HasPrefix(e.Name(), prefix) {
+			names = append(names, e.Name())
+		}
+	}
+	return names, err
+}
+
+func (localFiles) archive(ctx context.Context, dir string, names []string, read func(io.Reader) error) error {
+	r, w := io.Pipe()
+	defer context.AfterFunc(ctx, func() { w.CloseWithError(context.Cause(ctx)) })()
+
+	written := make(chan error, 1)
+	go func() {
+		entries := tar.NewWriter(w)
+		var err error
+		for _, name := range names {
+			err = cmp.Or(err, addTree(entries, filepath.Join(dir, name), name))
+		}
+		err = cmp.Or(err, entries.Close())
+		w.CloseWithError(err)
+		written <- err
+	}()
+
+	err := read(r)
+	r.Close()
+	return cmp.Or(err, <-written)
+}
+
+// addTree adds the directory dir to an archive, under the given name.
+func addTree(archive *tar.Writer, dir, name string) error {
+	root, err := os.OpenRoot(dir)
+	if err != nil {
+		return err
+	}
+	defer root.Close()
+
+	return fs.WalkDir(disk.FS{Dir: root}, ".", func(file string, e fs.DirEntry, err error) error {
+		if err != nil || e.Type() == fs.ModeSocket { // tar has no entry for a socket
+			return err
+		}
+		return addEntry(archive, root, file, path.Join(name, file))
+	})
+}
+
+// addEntry adds one file of root to an archive, under the given name.
+func addEntry(archive *tar.Writer, root *os.Root, file, name string) error {
+	info, err := root.Lstat(file)
+	if err != nil {
+		return err
+	}
+	target, _ := root.Readlink(file) // empty unless the file is a link
+	header, err := tar.FileInfoHeader(info, filepath.ToSlash(target))
+	if err != nil {
+		return err
+	}
+	header.Name = name
+	if err := archive.WriteHeader(header); err != nil || !info.Mode().IsRegular() {
+		return err
+	}
+
+	f, err := disk.FS{Dir: root}.OpenRegular(file)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	_, err = io.Copy(archive, f)
+	return err
+}
+
+func (localFiles) remove(_ context.Context, dir string, parents int) error {
+	err := disk.Remove(dir)
+	for range parents {
+		dir = filepath.Dir(dir)
+		os.Remove(dir) // succeeds only if the directory is empty
+	}
+	return err
+}
+
+var (
+	_ hostFiles = remoteFiles{}
+	_ hostFiles = localFiles{}
+)
