@@ -4,7 +4,7 @@
 // A job ID contains the process ID, the process's start time and the machine's boot ID, so that a reused
 // process ID is never mistaken for the job. It also contains a random mark that all descendants inherit in
 // their environment (GAT_MARK). On Linux, cancelling a job uses the mark to find descendants that have
-// left the session. On other systems, cancelling reaches only the process group.
+// left the session. On macOS, cancelling reaches only the process group, and on Windows only the process.
 //
 // The operating system has no record of a process that has ended. Only the login that submitted a job
 // knows its exit status. For any other login, a job that has ended is unknown.
@@ -27,7 +27,7 @@ import (
 // Backend is the backend for "local:".
 type Backend struct {
 	// KillGroup makes Run kill a command's whole process group when the command exits. Otherwise its
-	// background processes continue, as they do with any other login.
+	// background processes continue, as they do with any other login. On Windows they are always killed.
 	KillGroup bool
 }
 

@@ -2,24 +2,26 @@ package local
 
 import (
 	"os"
-	"os/exec"
-	"strconv"
 	"syscall"
 
 	"golang.org/x/sys/windows"
 )
 
-// detached gives a process a group and no console.
+// detached gives a process its own group and a hidden console. Without any console, each of its children would open
+// a window.
 func detached() *syscall.SysProcAttr {
-	return &syscall.SysProcAttr{CreationFlags: windows.CREATE_NEW_PROCESS_GROUP | windows.DETACHED_PROCESS}
+	return &syscall.SysProcAttr{CreationFlags: windows.CREATE_NEW_PROCESS_GROUP | windows.CREATE_NO_WINDOW}
 }
 
-// killGroup kills a process with its descendants.
-func killGroup(p *os.Process) { signal(p.Pid, true) }
+// killGroup kills a process. Its descendants end when its job object is closed.
+func killGroup(p *os.Process) { _ = p.Kill() } // the process may have ended
 
-// signal kills a process and its descendants. On Windows it never asks them to terminate first.
+// signal kills a process. Windows has no signal that asks it to end.
 func signal(pid int, _ bool) {
-	exec.Command("taskkill", "/T", "/F", "/PID", strconv.Itoa(pid)).Run()
+	if p, err := os.FindProcess(pid); err == nil {
+		killGroup(p)
+		_ = p.Release()
+	}
 }
 
 func exitCode(st *os.ProcessState) int {

@@ -9,12 +9,14 @@ import (
 	"sync"
 
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/x/jobobject"
 )
 
 // process is a command started by Run. It is a session leader. Killing it reaches its process group, but
 // not other groups in the session.
 type process struct {
 	cmd                   *exec.Cmd
+	job                   jobobject.Job
 	stdin, stdout, stderr *os.File
 	done                  chan struct{}
 	exit                  int // valid when done is closed
@@ -67,6 +69,7 @@ func (l *login) Run(ctx context.Context, c gat.Command) (gat.Process, error) {
 			// IDs are assigned in sequence, so one that was just freed is not reused yet either.
 			killGroup(cmd.Process)
 		}
+		p.job.Close()
 
 		p.mu.Lock()
 		p.ended = true
@@ -107,7 +110,8 @@ func (p *process) start() error {
 
 	p.cmd.Stdin, p.cmd.Stdout, p.cmd.Stderr = childEnds[0], childEnds[1], childEnds[2]
 	p.stdin, p.stdout, p.stderr = parentEnds[0], parentEnds[1], parentEnds[2]
-	err := p.cmd.Start()
+	var err error
+	p.job, err = jobobject.Start(p.cmd)
 	closeAll(childEnds[:])
 	if err != nil {
 		closeAll(parentEnds[:])

@@ -16,6 +16,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/backends/shell"
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/x/jobobject"
 	"github.com/zorilla-grid/zorilla/gat/x/lazyregexp"
 )
 
@@ -84,7 +85,7 @@ func (p program) run(ctx context.Context, env []string, args ...string) (out, er
 	cmd.Stdout, cmd.Stderr, cmd.Env, cmd.WaitDelay = &stdout, &stderr, env, time.Second
 	detach(cmd)
 	cmd.Cancel = func() error { killAll(cmd); return nil }
-	err = cmd.Run()
+	err = jobobject.Run(cmd)
 	switch cause := context.Cause(ctx); {
 	case err != nil && errors.Is(cause, errHung):
 		err = problem(gat.Transient, "check that no Match exec command in ~/.ssh/config hangs", fmt.Errorf("%w within %v", cause, p.limit))

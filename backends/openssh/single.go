@@ -15,6 +15,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/backends/shell"
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/x/jobobject"
 )
 
 // failStatus is the exit status of ssh when it fails itself. A remote command may exit with the same
@@ -143,10 +144,11 @@ func (s *singleSession) begin(command string, flags ...string) error {
 	cmd.Env = s.line.env
 	detach(cmd)
 
+	var job jobobject.Job
 	ours, theirs, err := newStreams()
 	if err == nil {
 		cmd.Stdin, cmd.Stdout, cmd.Stderr = theirs[0], theirs[1], theirs[2]
-		if err = cmd.Start(); err != nil {
+		if job, err = jobobject.Start(cmd); err != nil {
 			ours.close()
 		}
 		closeAll(theirs)
@@ -159,6 +161,7 @@ func (s *singleSession) begin(command string, flags ...string) error {
 	s.streams, s.cmd, s.closed = ours, cmd, false
 	go func() { // exits when ssh exits
 		_ = cmd.Wait()
+		job.Close()
 		logData, _ := os.ReadFile(s.log)
 		os.Remove(s.log)
 		s.mu.Lock()

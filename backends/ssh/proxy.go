@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/x/jobobject"
 )
 
 const (
@@ -56,7 +57,7 @@ func startProxy(command string) (*proxyConn, error) {
 	p.cmd.Stderr = (*proxyStderr)(p)
 	p.cmd.WaitDelay = proxyExitTimeout
 
-	err = p.cmd.Start()
+	job, err := jobobject.Start(p.cmd)
 	w.Close()
 	if err != nil {
 		r.Close()
@@ -66,6 +67,7 @@ func startProxy(command string) (*proxyConn, error) {
 	go func() { // exits when the command is killed, at the latest
 		err := p.cmd.Wait()
 		killGroup(p.cmd) // kills the command's background processes
+		job.Close()
 		p.mu.Lock()
 		p.err = err
 		close(p.ended)

@@ -19,5 +19,5 @@ func shellCommand(command string) *exec.Cmd {
 	return cmd
 }
 
-// killGroup kills a started command. Its child processes are left to exit when their input ends.
+// killGroup kills a started command. Its child processes end when its job object is closed.
 func killGroup(cmd *exec.Cmd) { _ = cmd.Process.Kill() } // the process may have exited

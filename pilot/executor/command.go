@@ -16,6 +16,7 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/compat/batchjob"
 	"github.com/zorilla-grid/zorilla/pilot/executor/runtimes"
 	"github.com/zorilla-grid/zorilla/pilot/host/loginenv"
+	"github.com/zorilla-grid/zorilla/pilot/process/wincmd"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 	"github.com/zorilla-grid/zorilla/staging/snapshot"
 )
@@ -82,6 +83,9 @@ func (e *enclosure) baseEnvironment(ctx context.Context) ([]string, error) {
 // mergeEnv concatenates environments. If a variable occurs twice, only its last value remains.
 func mergeEnv(lists ...[]string) []string {
 	cmd := exec.Cmd{Env: slices.Concat(lists...)}
+	if runtime.GOOS == "windows" {
+		return wincmd.WithPATH(cmd.Environ())
+	}
 	return cmd.Environ()
 }
 
@@ -110,7 +114,13 @@ func (l *launch) workerVariables() []string {
 func buildCommand(ctx context.Context, l *launch) (func(), error) {
 	const line = 2 // index in "sh -c LINE"
 	given := l.program
-	if !given.ShellLine || len(given.Argv) <= line || runtime.GOOS == "windows" { // there, bash may start WSL
+	if !given.ShellLine || len(given.Argv) <= line {
+		return nil, setCommand(ctx, l)
+	}
+	if runtime.GOOS == "windows" { // there, bash may start WSL, and the sh of Git is bash
+		inSh := *given
+		inSh.Argv = append([]string{"sh"}, given.Argv[1:]...)
+		l.program = &inSh
 		return nil, setCommand(ctx, l)
 	}
 

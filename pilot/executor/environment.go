@@ -204,7 +204,7 @@ func valueOf(env []string, name string) (value string) {
 // those of the scheduler's job, and those of a process manager such as mpirun. A worker that inherited the
 // latter would contact the process manager in place of the pilot.
 func environ() []string {
-	return slices.DeleteFunc(os.Environ(), func(kv string) bool {
+	return slices.DeleteFunc(mergeEnv(os.Environ()), func(kv string) bool {
 		return slices.ContainsFunc([]string{"GAT_", "PMI_", "PMI2_", "PMIX_", "OMPI_COMM_WORLD_", "MPI_LOCALRANKID=", "PALS_"}, func(own string) bool {
 			return strings.HasPrefix(kv, own)
 		})

@@ -1,8 +1,8 @@
-//go:build !linux
+//go:build !unix
 
 package executor
 
 import "os"
 
-// isDrained always reports false, because it cannot check a pipe for unread data on this system.
+// isDrained always reports false, because no descendant of a worker can outlive it and hold its pipe on Windows.
 func isDrained(*os.File) bool { return false }

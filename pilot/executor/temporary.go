@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"runtime"
 	"strconv"
 	"sync"
 	"time"
@@ -23,6 +24,10 @@ import (
 // bytes, and Open MPI's about 40.
 const MaxTemporary = 66
 
+// isTooLong reports whether path exceeds [MaxTemporary]. The limit does not apply to Windows, whose programs use named
+// pipes.
+func isTooLong(path string) bool { return len(path) > MaxTemporary && runtime.GOOS != "windows" }
+
 // makeTempDir gives the worker an empty directory for temporary files.
 func makeTempDir(_ context.Context, l *launch) (func(), error) {
 	temps, slot, log := l.x.temps, l.spec.Slot, l.attempt.log
@@ -32,7 +37,7 @@ func makeTempDir(_ context.Context, l *launch) (func(), error) {
 	}
 	l.temp, l.tempDir = path, path
 	l.expose(path, readWrite)
-	if len(path) > MaxTemporary {
+	if isTooLong(path) {
 		shortenTempDir(l)
 	}
 	if l.dir.HasOverlay() && !l.plan.Root.IsIsolated() {
@@ -96,7 +101,7 @@ func (t tempDirs) homeOf(slot int) string { return t.of(slot) + "h" }
 // do that, so it gets a path of any length.
 func (t tempDirs) take(slot int, isolated bool) (path string, err error) {
 	path = t.of(slot)
-	if len(path) > MaxTemporary && !isolated {
+	if isTooLong(path) && !isolated {
 		return "", nil
 	}
 

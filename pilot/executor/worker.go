@@ -71,11 +71,12 @@ func startClock(_ context.Context, l *launch) (func(), error) {
 // watchMemory warns about a memory limit that this system cannot enforce, and about shared memory
 // that the worker leaves behind.
 func watchMemory(_ context.Context, l *launch) (func(), error) {
+	if l.program.Memory > 0 && !process.HasMemoryWatch {
+		l.warn(memoryNotWatched)
+	}
+
 	before := process.ListSharedMemory()
 	l.onExit(func(o *outcome) {
-		if l.program.Memory > 0 && !process.HasMemoryWatch {
-			o.Warnings = append(o.Warnings, memoryNotWatched)
-		}
 		if left := before.Leftovers(); len(left) > 0 {
 			o.Warnings = append(o.Warnings, sharedMemoryWarning(left))
 		}

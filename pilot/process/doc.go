@@ -29,7 +29,11 @@
 // The package does not confine a worker, and knows nothing of jobs, ranks or the network. Package
 // executor decides what to run, and package enter applies namespaces and filters.
 //
-// Guards need Linux. On other systems a worker is a plain child in its own process group (on Windows,
-// a job object), which is killed as a whole when the worker exits. Only Windows also covers the
-// death of the pilot.
+// These guards need Linux. On other systems a worker is a plain child, which is killed with its descendants when it
+// exits or the pilot dies:
+//
+//   - On Windows each worker has a job object. Opening a Supervisor also puts the pilot into one, so none of its later
+//     children outlives it.
+//   - On macOS each worker has a process group, and one guard of package groupguard watches the pilot. A daemon that
+//     leaves the group is not killed.
 package process

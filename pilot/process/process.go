@@ -56,7 +56,7 @@ type Config struct {
 	Program string
 	// Shielded makes workers start with SIGUSR1 and SIGUSR2 ignored. A batch scheduler sends these signals
 	// to every process of a job as a warning. A program that does not handle them would exit before the
-	// pilot stops it, with nothing saved. Shielded is unused on systems without guards.
+	// pilot stops it, with nothing saved. Shielded needs Linux.
 	Shielded bool
 	// Slots is the number of slots, from 1 to [MaxSlots].
 	Slots int

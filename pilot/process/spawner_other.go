@@ -12,19 +12,18 @@ import (
 	"runtime"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 )
-
-const hasGuards = false
 
 // HasMemoryWatch reports whether Spec.Memory is enforced on this system.
 const HasMemoryWatch = false
 
 // spawner runs workers as plain children.
 type spawner struct {
-	sup *Supervisor
-	wg  sync.WaitGroup
+	forest forest
+	wg     sync.WaitGroup
 }
 
 // link is the spawner's state for a process.
@@ -34,9 +33,13 @@ type link struct {
 	tree   tree
 	killed bool
 	timer  *time.Timer
+	copies []*outputCopy
 }
 
-func newSpawner(sup *Supervisor) (*spawner, error) { return &spawner{sup: sup}, nil }
+func newSpawner(sup *Supervisor) (*spawner, error) {
+	forest, err := newForest(sup.cfg)
+	return &spawner{forest: forest}, err
+}
 
 func (k *spawner) ready(_ int, overlay bool) error {
 	if overlay {
@@ -50,20 +53,17 @@ func (k *spawner) overlayGuard(int) int { return 0 }
 func (k *spawner) setBatch(bool) {}
 
 func (k *spawner) launch(_ context.Context, p *Process, program, dir string) error {
-	outputs := []io.Writer{p.spec.Stdout, p.spec.Stderr}
+	var outputs [2]*os.File
 	for i, ours := range []**os.File{&p.Stdout, &p.Stderr} {
-		if outputs[i] == nil {
-			r, w, err := os.Pipe()
-			if err != nil {
-				return err
-			}
-			defer w.Close()
-			*ours, outputs[i] = r, w
+		r, w, err := os.Pipe()
+		if err != nil {
+			return err
 		}
+		defer w.Close()
+		*ours, outputs[i] = r, w
 	}
 
 	cmd := &exec.Cmd{Path: program, Args: p.spec.Argv, Env: slices.Concat(p.spec.Common, p.spec.Env), Dir: dir, Stdout: outputs[0], Stderr: outputs[1]}
-	cmd.WaitDelay = time.Second // for descendants that hold an output pipe open
 	if p.spec.Stdin != nil {
 		cmd.Stdin = p.spec.Stdin
 	}
@@ -72,11 +72,19 @@ func (k *spawner) launch(_ context.Context, p *Process, program, dir string) err
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	var err error
-	p.spec.Umask.During(func() { err = l.tree.start(cmd) })
+	p.spec.Umask.During(func() { l.tree, err = k.forest.start(cmd) })
 	if err != nil {
 		return err
 	}
 	l.cmd, p.pid = cmd, cmd.Process.Pid
+
+	for i, pipe := range []**os.File{&p.Stdout, &p.Stderr} {
+		if w := []io.Writer{p.spec.Stdout, p.spec.Stderr}[i]; w != nil {
+			c := &outputCopy{pipe: *pipe, done: make(chan struct{})}
+			*pipe, l.copies = nil, append(l.copies, c)
+			p.copying.Go(func() { c.run(w) })
+		}
+	}
 	k.wg.Go(func() { k.wait(p) })
 	return nil
 }
@@ -87,18 +95,21 @@ func (k *spawner) wait(p *Process) {
 
 	l := &p.link
 	l.mu.Lock()
-	l.tree.kill()
-	l.tree.close()
+	left := l.tree.close()
 	l.cmd = nil
 	if l.timer != nil {
 		l.timer.Stop()
 	}
-	e := Exit{Killed: l.killed}
+	e := Exit{Killed: l.killed, Left: left}
 	l.mu.Unlock()
+
+	for _, c := range l.copies {
+		p.copying.Go(c.closeIfHeld)
+	}
 
 	var ee *exec.ExitError
 	switch {
-	case err == nil, errors.Is(err, exec.ErrWaitDelay):
+	case err == nil:
 	case errors.As(err, &ee):
 		e.Code = ee.ExitCode()
 		if ws, ok := ee.Sys().(syscall.WaitStatus); ok && ws.Signaled() {
@@ -142,6 +153,7 @@ func (k *spawner) kill(p *Process, grace time.Duration) {
 
 func (k *spawner) close() error {
 	k.wg.Wait()
+	k.forest.close()
 	return nil
 }
 
@@ -151,8 +163,52 @@ func AdoptOrphans() error { return nil }
 // killOrphansOf only tries the use lock, because it cannot identify the processes of a dead pilot on this system.
 func killOrphansOf(root *os.Root) (*os.File, error) { return lockFile(root, useLock, false) }
 
-// GuardMain is the main function of a guard, which this system does not have.
-func GuardMain([]string) int {
-	fmt.Fprintln(os.Stderr, "guard: not available on this system")
-	return 1
+// Limits on the output that is read after a worker has exited. A daemon that has left the worker's process group may
+// hold the pipe open for ever.
+const (
+	heldProbe     = 250 * time.Millisecond
+	maxHeldProbes = 4       // probes that find the pipe empty
+	maxBuffered   = 1 << 20 // bytes; more than a pipe holds
+)
+
+// An outputCopy copies a worker's pipe to a writer of its [Spec].
+type outputCopy struct {
+	pipe    *os.File
+	done    chan struct{}
+	reading atomic.Bool  // the copy waits for the pipe, and not for the writer
+	size    atomic.Int64 // bytes read so far
+}
+
+func (c *outputCopy) run(w io.Writer) {
+	defer close(c.done)
+	defer c.pipe.Close()
+	_, _ = io.Copy(w, c) // the writer knows its own error
+}
+
+func (c *outputCopy) Read(p []byte) (int, error) {
+	c.reading.Store(true)
+	defer c.reading.Store(false)
+	n, err := c.pipe.Read(p)
+	c.size.Add(int64(n))
+	return n, err
+}
+
+// closeIfHeld waits for the end of the pipe of a worker that has exited. It closes a pipe that another process holds
+// open, but only after the worker's own output has been read.
+func (c *outputCopy) closeIfHeld() {
+	probe := time.NewTicker(heldProbe)
+	defer probe.Stop()
+
+	limit := c.size.Load() + maxBuffered
+	for held := 0; held < maxHeldProbes && c.size.Load() < limit; {
+		select {
+		case <-c.done:
+			return
+		case <-probe.C:
+			if c.reading.Load() {
+				held++
+			}
+		}
+	}
+	c.pipe.Close()
 }

@@ -1,49 +1,53 @@
 package process
 
 import (
+	"fmt"
 	"os"
 	"os/exec"
 	"syscall"
-	"unsafe"
 
-	"golang.org/x/sys/windows"
+	"github.com/zorilla-grid/zorilla/gat/x/jobobject"
+	"github.com/zorilla-grid/zorilla/pilot/process/wincmd"
 )
 
-// tree is a job object. Its processes are killed when the last handle to it is closed, at the latest when
-// this process exits.
-type tree struct{ job windows.Handle }
+const hasGuards = false
 
-func (t *tree) start(cmd *exec.Cmd) error {
-	job, err := windows.CreateJobObject(nil, nil)
+// A forest starts the workers of a supervisor. Windows kills them if this process dies.
+type forest struct{}
+
+func newForest(Config) (forest, error) { return forest{}, jobobject.ContainSelf() }
+
+func (forest) start(cmd *exec.Cmd) (tree, error) {
+	program, line, err := wincmd.Line(cmd.Path, cmd.Args[1:], os.Getenv("ComSpec"))
 	if err != nil {
-		return os.NewSyscallError("CreateJobObject", err)
+		return tree{}, err
 	}
+	cmd.Path = program
+	cmd.SysProcAttr = &syscall.SysProcAttr{CmdLine: line, CreationFlags: syscall.CREATE_NEW_PROCESS_GROUP}
 
-	var info windows.JOBOBJECT_EXTENDED_LIMIT_INFORMATION
-	info.BasicLimitInformation.LimitFlags = windows.JOB_OBJECT_LIMIT_KILL_ON_JOB_CLOSE
-	if _, err := windows.SetInformationJobObject(job, windows.JobObjectExtendedLimitInformation,
-		uintptr(unsafe.Pointer(&info)), uint32(unsafe.Sizeof(info))); err != nil {
-		windows.CloseHandle(job)
-		return os.NewSyscallError("SetInformationJobObject", err)
-	}
-
-	cmd.SysProcAttr = &syscall.SysProcAttr{CreationFlags: windows.CREATE_NEW_PROCESS_GROUP}
-	if err := cmd.Start(); err != nil {
-		windows.CloseHandle(job)
-		return err
-	}
-
-	err = cmd.Process.WithHandle(func(h uintptr) {
-		if windows.AssignProcessToJobObject(job, windows.Handle(h)) != nil {
-			windows.TerminateProcess(windows.Handle(h), 1) // do not run a worker that could outlive the pilot
-		}
-	})
-	t.job = job
-	return err
+	job, err := jobobject.Start(cmd)
+	return tree{job}, err
 }
 
-func (t *tree) terminate() {} // Windows has no signal that asks a program to end
-func (t *tree) kill()      { windows.TerminateJobObject(t.job, 1) }
-func (t *tree) close()     { windows.CloseHandle(t.job) }
+func (forest) close() {}
+
+// A tree is a job object.
+type tree struct{ job jobobject.Job }
+
+func (t tree) terminate() { t.job.Kill() } // Windows has no signal that asks a program to end
+func (t tree) kill()      { t.job.Kill() }
+
+func (t tree) close() (left int) {
+	if t.job.Close() != nil {
+		return 1
+	}
+	return 0
+}
 
 func signalName(s syscall.Signal) string { return s.String() }
+
+// GuardMain is the main function of a guard, which Windows does not need.
+func GuardMain([]string) int {
+	fmt.Fprintln(os.Stderr, "guard: not available on this system")
+	return 1
+}

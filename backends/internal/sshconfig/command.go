@@ -11,6 +11,8 @@ import (
 	"strings"
 	"time"
 	"unicode"
+
+	"github.com/zorilla-grid/zorilla/gat/x/jobobject"
 )
 
 // errTooOld is the error for an ssh without -G, which is older than OpenSSH 6.8 or is not OpenSSH.
@@ -52,7 +54,7 @@ func (q query) runSSH(ctx context.Context, program string, limit time.Duration) 
 	cmd.WaitDelay = time.Second
 	out, stderr := capped{limit: maxOutput}, capped{limit: maxStderr}
 	cmd.Stdout, cmd.Stderr = &out, &stderr
-	err := cmd.Run()
+	err := jobobject.Run(cmd)
 	if errors.Is(err, exec.ErrWaitDelay) && limited.Err() == nil {
 		err = nil // ssh succeeded; a process left by Match exec holds its output open
 	}

@@ -5,7 +5,7 @@ import (
 	"syscall"
 )
 
-// detach detaches cmd from the console and its Ctrl-C. Cancelling cmd does not kill its child processes.
+// detach detaches cmd from the console and its Ctrl-C.
 func detach(cmd *exec.Cmd) {
 	const createNoWindow = 0x08000000
 	cmd.SysProcAttr = &syscall.SysProcAttr{CreationFlags: createNoWindow | syscall.CREATE_NEW_PROCESS_GROUP}

@@ -57,13 +57,13 @@ var rules = []rule{
 		reason: "a front end submits jobs only through package frontend"},
 	{packages: "./...", except: "overlay/wire", never: "github.com/fxamacker/cbor/...",
 		reason: "only overlay/wire knows the encoding"},
-	{packages: pure, only: pure + " gat gat/iaas launcher/format", never: "net net/http/... os/... sync/... log/... syscall crypto/tls golang.org/x/sys/... gat/x/filelock gat/x/procstat gat/x/usershell",
+	{packages: pure, only: pure + " gat gat/iaas launcher/format", never: "net net/http/... os/... sync/... log/... syscall crypto/tls golang.org/x/sys/... gat/x/filelock gat/x/jobobject gat/x/procstat gat/x/usershell",
 		reason: "a pure package has no I/O, lock or log"},
 }
 
 // anywhere lists the small packages that every rule's list of allowed imports includes implicitly.
 // They need only the standard library.
-const anywhere = "gat/x/backoff gat/x/bytesize gat/x/filelock gat/x/hint gat/x/lazyregexp gat/x/procstat gat/x/quoted gat/x/shellquote gat/x/shortlist gat/x/usershell"
+const anywhere = "gat/x/backoff gat/x/bytesize gat/x/filelock gat/x/hint gat/x/jobobject gat/x/lazyregexp gat/x/procstat gat/x/quoted gat/x/shellquote gat/x/shortlist gat/x/usershell"
 
 // pure lists the packages that only make decisions. The simulator can run them.
 const pure = `

@@ -2,7 +2,12 @@
 
 package tool
 
-import "os/exec"
+import (
+	"os/exec"
 
-// runChild runs cmd. If this process is killed, cmd continues until it has finished.
-func runChild(cmd *exec.Cmd, _ bool) error { return cmd.Run() }
+	"github.com/zorilla-grid/zorilla/gat/x/jobobject"
+)
+
+// runChild runs cmd. On Windows, cmd and its children end with this process. On macOS, they continue until they have
+// finished.
+func runChild(cmd *exec.Cmd, _ bool) error { return jobobject.Run(cmd) }

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/x/filelock"
+	"github.com/zorilla-grid/zorilla/gat/x/jobobject"
 	"github.com/zorilla-grid/zorilla/launcher/progress"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 )
@@ -124,7 +125,7 @@ func (f *Finder) build(ctx context.Context, gocmd, dir, platform string, flags [
 	log := &compileLog{sizes: sizes, started: func(size int64) { step.Add(size, 0) }}
 	cmd := goCmd(ctx, dir, env, gocmd, slices.Concat([]string{"build"}, flags, []string{"-o", out, pilotPackage})...)
 	cmd.Stderr = log
-	if err := cmd.Run(); err != nil {
+	if err := jobobject.Run(cmd); err != nil {
 		return goError(ctx, cmd, err, log.String())
 	}
 	return nil
@@ -214,7 +215,7 @@ func run(ctx context.Context, dir string, env []string, name string, args ...str
 	cmd := goCmd(ctx, dir, env, name, args...)
 	var stdout, stderr bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &stdout, &stderr
-	if err := cmd.Run(); err != nil {
+	if err := jobobject.Run(cmd); err != nil {
 		return nil, goError(ctx, cmd, err, stderr.String())
 	}
 	return stdout.Bytes(), nil

@@ -16,6 +16,7 @@ import (
 	"strings"
 
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
+	"github.com/zorilla-grid/zorilla/pilot/process/wincmd"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
@@ -187,6 +188,8 @@ func inspect(r io.ReaderAt, size int64, kind Kind, name string) (App, error) {
 		app, err = inspectMachO(r)
 	case magic("MZ"):
 		app, err = inspectPE(r)
+	case wincmd.IsBatch(name):
+		app = App{Kind: Native, OS: "windows", Machine: "amd64,arm64"}
 	case strings.HasSuffix(name, ".java"):
 		err = hint.Errorf(fmt.Errorf("%w: it is Java source code", ErrUnknown),
 			"build a jar with javac -d classes %s && jar --create --file app.jar --main-class %s -C classes .", name, strings.TrimSuffix(name, ".java"))

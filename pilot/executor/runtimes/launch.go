@@ -3,7 +3,9 @@ package runtimes
 import (
 	"context"
 	"fmt"
+	"path"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
 )
@@ -52,6 +54,9 @@ func (f *Finder) Prepare(ctx context.Context, app App, o Options) (Launch, error
 
 	switch app.Kind {
 	case Native, Script:
+		if app.Kind == Script && runtime.GOOS == "windows" {
+			return withInterpreter(o)
+		}
 		return Launch{Argv: append([]string{o.path()}, o.Args...)}, nil
 	case JVM:
 	default:
@@ -68,6 +73,33 @@ func (f *Finder) Prepare(ctx context.Context, app App, o Options) (Launch, error
 		return Launch{}, fmt.Errorf("prepare %s: %w", o.App, err)
 	}
 	return Launch{Argv: append([]string{java.Path}, args...), Env: []string{"JAVA_HOME=" + java.Home()}}, nil
+}
+
+// withInterpreter returns the command for a script on a system that does not read "#!" lines. The interpreter is the
+// program of the same name on the worker's PATH.
+func withInterpreter(o Options) (Launch, error) {
+	script, err := InspectAs(filepath.Join(o.Dir, filepath.FromSlash(o.App)), Auto)
+	if err != nil {
+		return Launch{}, err
+	}
+	words := strings.Fields(script.Interpreter)
+	for len(words) > 1 && (path.Base(words[0]) == "env" || words[0] == "-S") {
+		words = words[1:]
+	}
+	if len(words) == 0 {
+		return Launch{}, fmt.Errorf("prepare %s: %w", o.App, ErrUnknown)
+	}
+
+	var dirs string
+	for _, kv := range o.Env {
+		if value, ok := strings.CutPrefix(kv, "PATH="); ok {
+			dirs = value
+		}
+	}
+	if words[0], err = FindProgram(path.Base(words[0]), dirs); err != nil {
+		return Launch{}, fmt.Errorf("find the interpreter of %s: %w", o.App, err)
+	}
+	return Launch{Argv: slices.Concat(words, []string{o.path()}, o.Args)}, nil
 }
 
 // path returns the path of the application relative to the start directory.

@@ -6,26 +6,23 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
+
+	"github.com/zorilla-grid/zorilla/pilot/process/wincmd"
 )
 
 // FindProgram searches the directories of path for a program, as a shell does. The error matches
 // fs.ErrNotExist if there is none.
 //
 // For the name "python" it prefers python3 within each directory. Users mean Python 3, and the python next
-// to a python3 is either the same program or an older version.
+// to a python3 is either the same program or an older version. On Windows, "python3" also matches python.exe, which
+// is the only name that the usual installer creates.
 func FindProgram(name, path string) (string, error) {
 	return FindProgramIf(name, path, func(string) bool { return true })
 }
 
 // FindProgramIf is like [FindProgram], but skips the files for which accept returns false.
 func FindProgramIf(name, path string, accept func(file string) bool) (string, error) {
-	names := []string{name}
-	switch {
-	case runtime.GOOS == "windows":
-		names = []string{name + ".exe", name + ".cmd", name + ".bat", name}
-	case name == "python":
-		names = []string{"python3", "python"}
-	}
+	names := fileNames(runtime.GOOS, name)
 	for _, dir := range filepath.SplitList(path) {
 		if !filepath.IsAbs(dir) { // a relative entry would be inside the worker's directory
 			continue
@@ -43,7 +40,23 @@ func FindProgramIf(name, path string, accept func(file string) bool) (string, er
 	return "", fmt.Errorf("there is no %s on the PATH: %w", name, fs.ErrNotExist)
 }
 
+// fileNames returns the names of the files that a command may refer to on a system, in order of preference.
+func fileNames(goos, command string) []string {
+	switch pathExt := os.Getenv("PATHEXT"); {
+	case goos == "windows" && command == "python3":
+		return append(wincmd.FileNames("python3", pathExt), "python.exe")
+	case goos == "windows":
+		return wincmd.FileNames(command, pathExt)
+	case command == "python":
+		return []string{"python3", "python"}
+	}
+	return []string{command}
+}
+
 // isProgram reports whether a file can be executed.
 func isProgram(info os.FileInfo) bool {
-	return info.Mode().IsRegular() && (runtime.GOOS == "windows" || info.Mode()&0o111 != 0)
+	if runtime.GOOS == "windows" {
+		return !info.IsDir() // a program of the Microsoft Store is not a regular file
+	}
+	return info.Mode().IsRegular() && info.Mode()&0o111 != 0
 }

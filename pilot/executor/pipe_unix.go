@@ -1,3 +1,5 @@
+//go:build unix
+
 package executor
 
 import (
@@ -12,11 +14,11 @@ func isDrained(pipe *os.File) bool {
 	if err != nil {
 		return false
 	}
-	n := -1
+	drained := false
 	err = raw.Control(func(fd uintptr) { // avoid pipe.Fd, which makes reads uninterruptible
-		if unread, err := unix.IoctlGetInt(int(fd), unix.TIOCINQ); err == nil {
-			n = unread
-		}
+		fds := []unix.PollFd{{Fd: int32(fd), Events: unix.POLLIN}}
+		_, err := unix.Poll(fds, 0)
+		drained = err == nil && fds[0].Revents&unix.POLLIN == 0
 	})
-	return err == nil && n == 0
+	return err == nil && drained
 }

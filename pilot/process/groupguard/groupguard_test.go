@@ -1,0 +1,77 @@
+//go:build unix
+
+package groupguard
+
+import (
+	"io"
+	"os"
+	"os/exec"
+	"syscall"
+	"testing"
+	"time"
+)
+
+func TestMain(m *testing.M) {
+	if os.Args[0] == "guard" {
+		Main(os.Stdin)
+		syscall.Exit(0) // not os.Exit: the race detector would wait a second
+	}
+	os.Exit(m.Run())
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// startGroup starts a shell with a child in a guarded group. The pipe ends when both have exited.
+func startGroup(t *testing.T, g *Guard) (*exec.Cmd, *os.File) {
+	r, w, err := os.Pipe()
+	must(t, err)
+	defer w.Close()
+
+	cmd := exec.Command("/bin/sh", "-c", "sleep 600 & echo; wait")
+	cmd.Stdout, cmd.SysProcAttr = w, &syscall.SysProcAttr{Setpgid: true}
+	must(t, cmd.Start())
+	t.Cleanup(func() {
+		syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL)
+		cmd.Wait()
+		r.Close()
+	})
+
+	must(t, g.Add(cmd.Process.Pid))
+	r.SetReadDeadline(time.Now().Add(time.Minute))
+	_, err = r.Read(make([]byte, 1))
+	must(t, err)
+	return cmd, r
+}
+
+func TestGroupsEndWithThePipe(t *testing.T) {
+	self, err := os.Executable()
+	must(t, err)
+	g, err := Start(self, []string{"guard"})
+	must(t, err)
+	_, first := startGroup(t, g)
+
+	// The next guard process must also learn about the first group.
+	g.cmd.Process.Kill()
+	g.cmd.Process.Wait()
+	_, second := startGroup(t, g)
+	removed, _ := startGroup(t, g)
+	g.Remove(removed.Process.Pid)
+
+	g.Close() // the death of the parent closes the pipe too
+	for _, pipe := range []*os.File{first, second} {
+		if _, err := io.ReadAll(pipe); err != nil {
+			t.Errorf("a guarded group still runs: %v", err)
+		}
+	}
+
+	syscall.Kill(-removed.Process.Pid, syscall.SIGUSR1)
+	removed.Wait()
+	if got := removed.ProcessState.Sys().(syscall.WaitStatus).Signal(); got != syscall.SIGUSR1 {
+		t.Errorf("a group that was no longer guarded got the signal %q", got)
+	}
+}
