@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
 	"time"
@@ -461,7 +462,13 @@ func (s *State) Forget(name string) error {
 	if err != nil {
 		return err
 	}
-	defer r.Close()
+
+	// The run stays locked while it is removed, except on Windows, which cannot remove open files.
+	if runtime.GOOS == "windows" {
+		r.Close()
+	} else {
+		defer r.Close()
+	}
 	if err := disk.Remove(r.Path); err != nil {
 		return fmt.Errorf("remove the state of run %s: %w", name, err)
 	}
