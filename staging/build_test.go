@@ -15,6 +15,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/zorilla-grid/zorilla/gat/x/golden"
+	"github.com/zorilla-grid/zorilla/gat/x/skip"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/staging"
 )
@@ -39,6 +40,7 @@ func list(s interface{ All() iter.Seq[*wire.File] }) (out []string) {
 }
 
 func TestBuild(t *testing.T) {
+	skip.UnlessSymlinks(t)
 	dir := t.TempDir()
 	write(t, dir+"/app.sh", []byte("#!/bin/sh\n"), 0o755)
 	write(t, dir+"/data/b.txt", []byte("b"), 0o640)
@@ -108,6 +110,7 @@ func TestBuildRejectsInvalidInputs(t *testing.T) {
 
 // A file that is listed twice, or two files with the same destination and content, become one entry.
 func TestBuildOverlap(t *testing.T) {
+	skip.UnlessSymlinks(t)
 	dir := t.TempDir()
 	write(t, dir+"/p/main", []byte("main"), 0o755)
 	write(t, dir+"/p/lib/x", []byte("x"), 0o644)
@@ -131,6 +134,7 @@ func TestBuildOverlap(t *testing.T) {
 // Links to files in the set are made relative. Other links point to the absolute path of their local
 // target.
 func TestBuildLinks(t *testing.T) {
+	skip.UnlessSymlinks(t)
 	dir, err := filepath.EvalSymlinks(t.TempDir())
 	if err != nil {
 		t.Fatal(err)

@@ -12,6 +12,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/zeebo/blake3"
 
+	"github.com/zorilla-grid/zorilla/gat/x/skip"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/staging"
 	"github.com/zorilla-grid/zorilla/staging/glob"
@@ -148,6 +149,7 @@ func TestCollectSkips(t *testing.T) {
 
 // Files without read permission are still collected, and have their original mode in the set.
 func TestCollectReadsUnreadableFiles(t *testing.T) {
+	skip.UnlessUnix(t, "file modes")
 	dir := scratch(t)
 	write(t, dir+"/d/answer", []byte("42"), 0)
 	must(t, os.Chmod(dir+"/d", 0))

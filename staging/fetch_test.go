@@ -14,12 +14,14 @@ import (
 
 	"github.com/zeebo/blake3"
 
+	"github.com/zorilla-grid/zorilla/gat/x/skip"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/staging"
 )
 
 // sample builds a set of about 10 MiB that contains two identical files.
 func sample(t testing.TB) (*staging.Built, []byte) {
+	skip.UnlessSymlinks(t)
 	dir := t.TempDir()
 	big := random(5<<20 + 77)
 	write(t, dir+"/in/big", big, 0o644)

@@ -15,6 +15,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/zorilla-grid/zorilla/gat/x/skip"
 	"github.com/zorilla-grid/zorilla/staging"
 	"github.com/zorilla-grid/zorilla/staging/changes"
 	"github.com/zorilla-grid/zorilla/staging/disk"
@@ -367,6 +368,7 @@ func TestResetRemovesNothingThroughLinks(t *testing.T) {
 // A package's hook changes the directory before the baseline is taken, so a restored input can differ from the
 // baseline. The baseline can then list a hard link whose path leads out of the workspace.
 func TestResetMovesNothingThroughLinks(t *testing.T) {
+	skip.UnlessSymlinks(t)
 	src, outside := t.TempDir(), t.TempDir()
 	write(t, outside+"/x", nil, 0o600)
 	symlink(t, "b", src+"/a")

@@ -20,6 +20,7 @@ import (
 	"github.com/zorilla-grid/zorilla/backends/local"
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/x/golden"
+	"github.com/zorilla-grid/zorilla/gat/x/skip"
 )
 
 // customSlurm returns a custom dialect for the fake Slurm.
@@ -135,6 +136,7 @@ func TestCustomRendering(t *testing.T) {
 // The example dialects are valid, and render syntactically correct shell code.
 func TestCustomExamples(t *testing.T) {
 	t.Parallel()
+	skip.UnlessShell(t)
 	files, err := filepath.Glob("../../examples/dialects/*.toml")
 	if err != nil || len(files) == 0 {
 		t.Fatalf("found the examples %q, %v; want some", files, err)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/backends/batch"
 	"github.com/zorilla-grid/zorilla/gat/x/shellquote"
+	"github.com/zorilla-grid/zorilla/gat/x/skip"
 )
 
 // hostile lists strings that are special to a shell, a scheduler or a terminal.
@@ -22,6 +23,7 @@ var hostile = []string{
 // Every installed sh reads a quoted word back as the original string.
 func TestQuote(t *testing.T) {
 	t.Parallel()
+	skip.UnlessShell(t)
 	shells := []string{"/bin/sh"}
 	for _, name := range []string{"dash", "bash", "busybox", "ksh", "zsh"} {
 		if path, err := exec.LookPath(name); err == nil {

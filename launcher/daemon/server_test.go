@@ -14,6 +14,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
 
+	"github.com/zorilla-grid/zorilla/gat/x/skip"
 	"github.com/zorilla-grid/zorilla/launcher/control"
 	"github.com/zorilla-grid/zorilla/launcher/internal/controltest"
 	"github.com/zorilla-grid/zorilla/launcher/internal/runner"
@@ -127,6 +128,7 @@ func outputEvent(data []byte) record.Event {
 
 // Every field and every byte of a job, its output and its result arrives unchanged.
 func TestJobIsExact(t *testing.T) {
+	skip.UnlessUnix(t, "a directory whose name is not valid Unicode")
 	synctest.Test(t, func(t *testing.T) {
 		job := controltest.Filled[workload.Job](controltest.Awkward)
 		job.Dir = filepath.Join(t.TempDir(), controltest.Awkward[:4])

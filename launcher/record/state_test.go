@@ -191,6 +191,7 @@ func TestOpenStateRefuses(t *testing.T) {
 }
 
 func TestStateDir(t *testing.T) {
+	skip.UnlessUnix(t, "the test has paths of Unix")
 	t.Setenv("XDG_STATE_HOME", "/x/state")
 	if got, err := record.StateDir(); err != nil || got != "/x/state/zorilla" {
 		t.Errorf("StateDir = %q, %v", got, err)

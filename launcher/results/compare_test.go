@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/zorilla-grid/zorilla/gat/x/skip"
 	"github.com/zorilla-grid/zorilla/launcher/results"
 	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
 	"github.com/zorilla-grid/zorilla/pilot/core/sweep"
@@ -38,6 +39,7 @@ func newVersion(t *testing.T, files map[string]string) results.Version {
 }
 
 func TestFirstDifference(t *testing.T) {
+	skip.UnlessSymlinks(t)
 	type files = map[string]string
 	long := strings.Repeat("x", 128<<10)
 	for name, c := range map[string]struct {

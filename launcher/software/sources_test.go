@@ -12,6 +12,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/zorilla-grid/zorilla/gat/x/skip"
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/cache"
 )
 
@@ -133,6 +134,7 @@ func TestPrivateRegistry(t *testing.T) {
 
 func TestPrivateNPMRegistry(t *testing.T) {
 	t.Parallel()
+	skip.UnlessShell(t)
 	served, host := startPrivateRegistry(t)
 	writeFiles(t, served, map[string]string{"package/package.json": `{"name": "small", "version": "1.0.0"}`, "package/index.js": "module.exports = 'a word'"})
 	sh(t, served, "tar czf small.tgz package")

@@ -5,12 +5,15 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/zorilla-grid/zorilla/gat/x/skip"
 )
 
 // A slot's temporary directory is empty for the next worker, even if the previous one removed it or
 // changed its mode.
 func TestTempDirsCleared(t *testing.T) {
 	t.Parallel()
+	skip.UnlessUnix(t, "/tmp and file modes")
 	dir, err := os.MkdirTemp("/tmp", "z") //nolint:usetesting // the path must be short
 	if err != nil {
 		t.Fatal(err)

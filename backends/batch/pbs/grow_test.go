@@ -77,6 +77,7 @@ func TestGrowStatus(t *testing.T) {
 // The launcher and the hub agree on which answers of qdel mean that a job has ended.
 func TestCancelEndedJob(t *testing.T) {
 	t.Parallel()
+	skip.UnlessShell(t)
 	d := pbs.Dialect()
 	for answer, ended := range map[string]bool{
 		"qdel: Request invalid for finished array subjob 46[1].head": true,

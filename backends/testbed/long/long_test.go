@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/rogpeppe/go-internal/testscript"
+	"github.com/zorilla-grid/zorilla/gat/x/skip"
 )
 
 const root = "../../.."
@@ -51,6 +52,7 @@ func TestCoveredPathsExist(t *testing.T) {
 
 // TestScript runs .ci/suites with another table, and with a stand-in for the go command.
 func TestScript(t *testing.T) {
+	skip.UnlessShell(t)
 	script, _, err := readTable()
 	if err != nil {
 		t.Fatal(err)

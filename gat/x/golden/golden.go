@@ -16,6 +16,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"runtime"
 	"slices"
 	"strings"
 	"sync"
@@ -41,11 +42,17 @@ var mu sync.Mutex
 //
 // The remaining arguments are pairs of a string that varies between runs, such as a port, and its placeholder.
 // Directories from [testing.T.TempDir] become $TMP. Check is safe for concurrent use.
+//
+// The entries have the paths, quotes and system errors of Unix. On Windows, Check therefore compares only the
+// absence of a message, such as a nil error.
 func Check(t testing.TB, label string, got any, oldnew ...string) {
 	t.Helper()
 	text := strings.NewReplacer(oldnew...).Replace(fmt.Sprint(got))
 	text = tempDir.ReplaceAllLiteralString(text, "$TMP")
 	key := strings.TrimSpace(t.Name() + " " + strings.ReplaceAll(label, "\n", `\n`))
+	if runtime.GOOS == "windows" && got != nil && text != "" {
+		return
+	}
 	if err := check(filepath.Join(packageDir, "testdata", "messages.golden"), key, text, rewrite); err != nil {
 		t.Error(err)
 	}

@@ -3,6 +3,8 @@ package golden
 import (
 	"path/filepath"
 	"testing"
+
+	"github.com/zorilla-grid/zorilla/gat/x/skip"
 )
 
 func TestCheck(t *testing.T) {
@@ -27,6 +29,7 @@ func TestCheck(t *testing.T) {
 }
 
 func TestTempDir(t *testing.T) {
+	skip.UnlessUnix(t, "messages are not compared on Windows")
 	t.Run("sub/test", func(t *testing.T) {
 		if dir := t.TempDir(); tempDir.FindString(dir) != dir {
 			t.Errorf("%s would not be replaced", dir)

@@ -13,6 +13,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/backends/local"
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/x/skip"
 	"github.com/zorilla-grid/zorilla/launcher/internal/runner/inputs"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
@@ -36,6 +37,7 @@ func (c counted) Open(ctx context.Context, t gat.Target) (gat.Login, error) {
 // logs in once, each job has its own files and results, and the pilot does not serve one job's files to
 // the other.
 func TestSessionOfJobs(t *testing.T) {
+	skip.UnlessShell(t)
 	dir := t.TempDir()
 	var logins atomic.Int32
 	site := sites.LocalSite()

@@ -6,10 +6,13 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+
+	"github.com/zorilla-grid/zorilla/gat/x/skip"
 )
 
 // A malicious archive cannot write or link outside the directory that it is extracted to.
 func TestExtractHostile(t *testing.T) {
+	skip.UnlessSymlinks(t)
 	dir := func(name string) tar.Header { return tar.Header{Typeflag: tar.TypeDir, Name: name} }
 	file := func(name string) tar.Header { return tar.Header{Typeflag: tar.TypeReg, Name: name, Mode: 0o6777} }
 	link := func(name, to string) tar.Header {

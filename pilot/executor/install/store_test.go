@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/skip"
 	"github.com/zorilla-grid/zorilla/pilot/executor/install"
 )
 
@@ -29,6 +30,7 @@ func run(dir string) install.Run {
 // newStore returns an empty store that is cleared when the test ends. Installed trees
 // are read-only, so only root could remove them with the temporary directory.
 func newStore(t *testing.T) *install.Store {
+	skip.UnlessShell(t) // for the steps of an installation
 	s := &install.Store{Dir: filepath.Join(t.TempDir(), "packages")}
 	t.Cleanup(func() {
 		if _, err := s.Clear(); err != nil {

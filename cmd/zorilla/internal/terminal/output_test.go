@@ -12,6 +12,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/zorilla-grid/zorilla/gat/x/skip"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 )
 
@@ -36,6 +37,9 @@ func TestOutputOfRestartedWorker(t *testing.T) {
 		{"shared", os.O_APPEND, true, "before\nfirst, longother\nsecond", true},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
+			if tt.flags == os.O_APPEND && !tt.mixed {
+				skip.UnlessUnix(t, "Windows cannot truncate a file that is open for appending")
+			}
 			path := filepath.Join(t.TempDir(), "out")
 			if err := os.WriteFile(path, []byte("before\n"), 0o600); err != nil {
 				t.Fatal(err)

@@ -28,8 +28,10 @@ func must(t *testing.T, err error) {
 func newReader(t *testing.T) (*Reader, string) {
 	data, state := t.TempDir(), t.TempDir()
 	must(t, os.WriteFile(filepath.Join(data, "a"), []byte("first"), 0o600))
+	job := &workload.Job{Inputs: []workload.Input{{Src: data, Dst: "data"}}}
 	return &Reader{
-		Job:      &workload.Job{Inputs: []workload.Input{{Src: data, Dst: "data"}}},
+		Job:      job,
+		Adapter:  NewAdapter(job, ScriptCopies(state)),
 		App:      runtimes.App{Kind: runtimes.Command},
 		Dir:      state,
 		RunsDir:  filepath.Join(state, "runs"),
