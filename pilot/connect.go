@@ -7,9 +7,11 @@ import (
 	"net"
 	"os"
 	"slices"
+	"syscall"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/x/backoff"
+	"github.com/zorilla-grid/zorilla/gat/x/errno"
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/agent"
@@ -166,3 +168,6 @@ func dialAddress(ctx context.Context, s string) (net.Conn, transport.CarrierKind
 	conn, err := d.DialContext(ctx, network, address)
 	return conn, transport.TCP, err
 }
+
+// isRefused reports whether err means that no process listens on the socket.
+func isRefused(err error) bool { return errno.Is(err, syscall.ECONNREFUSED) }

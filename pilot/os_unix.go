@@ -3,13 +3,9 @@
 package pilot
 
 import (
-	"errors"
 	"os"
 	"syscall"
 )
-
-// isRefused reports whether err means that no process listens on the socket.
-func isRefused(err error) bool { return errors.Is(err, syscall.ECONNREFUSED) }
 
 // terminationSignals returns the signals that ask this process to exit. Grid Engine sends SIGUSR2 to a job that it is
 // about to kill.

@@ -21,6 +21,7 @@ import (
 	"syscall"
 
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/x/errno"
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
 )
 
@@ -123,10 +124,9 @@ func classify(op gat.Op, err error) error {
 		e.Class = gat.NotFound
 	case errors.Is(err, fs.ErrPermission):
 		e.Class = gat.Denied
-	case errors.Is(err, syscall.ENOEXEC):
+	case errno.Is(err, syscall.ENOEXEC):
 		e.Hint = "check that the program was built for this operating system and processor"
-	case errors.Is(err, syscall.EAGAIN), errors.Is(err, syscall.ENOMEM), errors.Is(err, syscall.EMFILE),
-		errors.Is(err, syscall.ENFILE), errors.Is(err, syscall.ETXTBSY), errors.Is(err, context.DeadlineExceeded):
+	case errno.Is(err, syscall.EAGAIN, syscall.ENOMEM, syscall.EMFILE, syscall.ENFILE, syscall.ETXTBSY), errors.Is(err, context.DeadlineExceeded):
 		e.Class = gat.Transient
 	}
 	return e

@@ -11,6 +11,7 @@ import (
 	"unicode"
 
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/x/errno"
 )
 
 // A fault is an error that has a class and a hint but no operation yet.
@@ -43,8 +44,9 @@ func Classified(op gat.Op, url string, err error) error {
 
 // Broken reports whether err indicates a lost connection.
 func Broken(err error) bool {
-	causes := []error{io.EOF, net.ErrClosed, syscall.ECONNRESET, syscall.EPIPE, io.ErrClosedPipe, io.ErrUnexpectedEOF}
-	return slices.ContainsFunc(causes, func(cause error) bool { return errors.Is(err, cause) })
+	causes := []error{io.EOF, net.ErrClosed, io.ErrClosedPipe, io.ErrUnexpectedEOF}
+	return errno.Is(err, syscall.ECONNRESET, syscall.EPIPE) ||
+		slices.ContainsFunc(causes, func(cause error) bool { return errors.Is(err, cause) })
 }
 
 // Printable makes untrusted text safe to display. It replaces control characters and truncates the text to

@@ -14,6 +14,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/backends/shell"
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/x/errno"
 )
 
 // errTimeout is the error for a step that exceeded its timeout. The wrapping error names the step.
@@ -56,9 +57,9 @@ func dialError(ctx context.Context, e endpoint, err error) error {
 		timeout = true
 	}
 	switch {
-	case errors.Is(err, syscall.ECONNREFUSED):
+	case errno.Is(err, syscall.ECONNREFUSED):
 		return problem(gat.Transient, port, rewordedError{at + ": connection refused", err})
-	case errors.Is(err, syscall.EHOSTUNREACH), errors.Is(err, syscall.ENETUNREACH):
+	case errno.Is(err, syscall.EHOSTUNREACH, syscall.ENETUNREACH):
 		return problem(gat.Transient, "check this machine's network connection and VPN", rewordedError{at + ": no route to the host", err})
 	case timeout:
 		return problem(gat.Transient, "check that the host is up and that no firewall blocks port "+e.port, fmt.Errorf("%s: %w: %w", at, errTimeout, err))
@@ -116,7 +117,7 @@ func handshakeError(ctx context.Context, h *hop, timedOut bool, err error) error
 	case strings.Contains(msg, "overflow reading version string"), strings.Contains(msg, "invalid characters in version"),
 		strings.Contains(msg, "first packet should be msgKexInit"), strings.Contains(msg, "max packet length"), strings.Contains(msg, "invalid packet length"):
 		return problem(gat.Permanent, fmt.Sprintf("check that %s is the host's SSH port", h.port), fmt.Errorf("%s: the response is not from an SSH server: %w", at, err))
-	case errors.Is(err, io.EOF), errors.Is(err, syscall.ECONNRESET), errors.Is(err, io.ErrUnexpectedEOF), errors.Is(err, io.ErrClosedPipe):
+	case errors.Is(err, io.EOF), errno.Is(err, syscall.ECONNRESET), errors.Is(err, io.ErrUnexpectedEOF), errors.Is(err, io.ErrClosedPipe):
 		return problem(gat.Transient, "try again later, or ask the host's administrator whether the server limits connections (MaxStartups) or blocks your address", fmt.Errorf("%s: %w: %w", at, shell.ErrDropped, err))
 	}
 	return problem(gat.Transient, "", fmt.Errorf("%s: %w", at, err))

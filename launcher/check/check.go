@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/x/errno"
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/gat/x/shellquote"
 	"github.com/zorilla-grid/zorilla/launcher/format"
@@ -431,7 +432,7 @@ func (c *SiteCheck) check(ctx context.Context, site *sites.Site, o Options) *sit
 
 	switch {
 	case site.Public == "":
-	case errors.Is(public, syscall.ECONNREFUSED):
+	case errno.Is(public, syscall.ECONNREFUSED):
 		c.note("the public address %s is reachable, and a hub will listen there", site.Public)
 	case public == nil:
 		c.warn("%s", hint.Add(fmt.Sprintf("the public address %s is already in use, by the hub of another run or by another program", site.Public),

@@ -14,6 +14,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/errno"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 )
 
@@ -169,5 +170,5 @@ func readError(body *bufio.Reader) error {
 
 // disconnected reports whether a read failed because the server closed the connection.
 func disconnected(err error) bool {
-	return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, syscall.ECONNRESET)
+	return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errno.Is(err, syscall.ECONNRESET)
 }

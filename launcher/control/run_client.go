@@ -9,6 +9,7 @@ import (
 	"syscall"
 
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/x/errno"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 )
 
@@ -97,7 +98,7 @@ func (c *RunClient) explain(ctx context.Context, err error) error {
 		return nil
 	case ctx.Err() != nil:
 		return ctx.Err()
-	case errors.Is(err, fs.ErrNotExist), errors.Is(err, syscall.ECONNREFUSED), HasCode(err, CodeEnded):
+	case errors.Is(err, fs.ErrNotExist), errno.Is(err, syscall.ECONNREFUSED), HasCode(err, CodeEnded):
 		err = record.ErrNotRunning
 	case errors.Is(err, ErrNoReply), errors.Is(err, ErrDisconnected):
 		err = fmt.Errorf("%w: %w", record.ErrNotRunning, ErrDisconnected)

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/x/errno"
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/launcher/provision/host"
 	"github.com/zorilla-grid/zorilla/launcher/record"
@@ -195,7 +196,7 @@ func (h *siteHost) listenPublicly(ctx context.Context) {
 	} else if address != "" { // test the public port; a cloud site has no configured address, and the session opens its firewall itself
 		s.publicPort.Store(portOpen)
 		err = host.DialPublic(ctx, s.deps.Login.Dial, address)
-		if errors.Is(err, syscall.ECONNREFUSED) {
+		if errno.Is(err, syscall.ECONNREFUSED) {
 			err = fmt.Errorf("%s refuses connections, although the hub on %s listens on port %d: a firewall rejects them, or the name belongs to another host", address, h.Hostname, port)
 		}
 	}

@@ -13,9 +13,9 @@ import (
 
 	"github.com/pelletier/go-toml/v2"
 
+	"github.com/zorilla-grid/zorilla/gat/x/bom"
 	"github.com/zorilla-grid/zorilla/gat/x/filelock"
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
-	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
@@ -82,7 +82,7 @@ func (e *Entry) readOthers() (string, error) {
 	if err != nil {
 		return "", err
 	}
-	data = format.UTF8(data)
+	data = bom.UTF8(data)
 	var tree map[string]any
 	_ = toml.Unmarshal(data, &tree) // Parse reports syntax errors later
 	if tables, _ := tree["site"].(map[string]any); tables[e.Name] != nil {

@@ -16,6 +16,7 @@ import (
 	"github.com/pelletier/go-toml/v2/unstable"
 
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/x/bom"
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -127,7 +128,7 @@ type Rules struct {
 
 // Parse is like [Read], but takes the content of the file. The name is used in errors.
 func Parse(name string, data []byte, rules Rules) (*File, error) {
-	data = format.UTF8(data)
+	data = bom.UTF8(data)
 	var tree map[string]any
 	if err := toml.Unmarshal(data, &tree); err != nil {
 		e := &FileError{File: name, Text: tomlProblem(err)}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/bmatcuk/doublestar/v4"
 
+	"github.com/zorilla-grid/zorilla/gat/x/bom"
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/gat/x/usershell"
 	"github.com/zorilla-grid/zorilla/launcher/format"
@@ -60,7 +61,7 @@ func (v valueReader) checkList(name string, data []byte) error {
 	if err := v.boundary.CheckLink(file); err != nil || !v.boundary.Contains(file) {
 		return err
 	}
-	if found := outsidePath.FindString(string(format.UTF8(data))); found != "" {
+	if found := outsidePath.FindString(string(bom.UTF8(data))); found != "" {
 		return hint.Errorf(fmt.Errorf("@%s names %q, which may be outside the project, so a sandbox does not get it", name, strings.TrimSpace(found)),
 			"if you trust the list, copy it to a directory outside the project")
 	}

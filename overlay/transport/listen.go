@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/x/backoff"
+	"github.com/zorilla-grid/zorilla/gat/x/errno"
 	"github.com/zorilla-grid/zorilla/overlay/ca"
 	"github.com/zorilla-grid/zorilla/overlay/transport/mux"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -81,7 +82,7 @@ func (a *acceptor) serve(ctx context.Context, l net.Listener, kind CarrierKind) 
 			case ctx.Err() != nil || a.tasks.ctx.Err() != nil:
 				return nil
 			case isTemporary(err):
-				if errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE) {
+				if errno.Is(err, syscall.EMFILE, syscall.ENFILE) {
 					a.events.reportLimit(wire.LimitReached{Limit: wire.LimitOpenFiles})
 				}
 				if !backoff.Sleep(ctx, 50*time.Millisecond) {

@@ -4,7 +4,6 @@ import (
 	"context"
 	crand "crypto/rand"
 	"crypto/subtle"
-	"errors"
 	"fmt"
 	"io"
 	"iter"
@@ -15,6 +14,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/x/backoff"
+	"github.com/zorilla-grid/zorilla/gat/x/errno"
 	"github.com/zorilla-grid/zorilla/overlay/routing"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
@@ -216,7 +216,7 @@ func (a *punch) call(ctx context.Context, c routing.Call) net.Conn {
 			conn.Close()
 		}
 		// A NAT may refuse the dial until the peer has opened its filter.
-		again := errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, syscall.ECONNRESET)
+		again := errno.Is(err, syscall.ECONNREFUSED, syscall.ECONNRESET)
 		if !c.Bound || !again || !backoff.Sleep(ctx, redialDelay) {
 			return nil
 		}

@@ -10,6 +10,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/errno"
 	"github.com/zorilla-grid/zorilla/overlay/liveness"
 	"github.com/zorilla-grid/zorilla/overlay/transport/mux"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -115,7 +116,7 @@ func (c *vanishConn) Read(p []byte) (int, error) {
 	c.readAt = now
 
 	// After a long silence, a live peer may have closed the connection without getting its last bytes through.
-	ended := err == io.EOF || errors.Is(err, syscall.ECONNRESET)
+	ended := err == io.EOF || errno.Is(err, syscall.ECONNRESET)
 	working := now.Sub(c.resumedAt) > liveness.Period
 	if id := c.peer.Load(); id != nil && ended && working {
 		c.vanished(*id, now)

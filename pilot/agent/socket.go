@@ -57,6 +57,10 @@ func DialUnix(ctx context.Context, path string) (*net.UnixConn, error) {
 	var d net.Dialer
 	conn, err := d.DialContext(ctx, "unix", short)
 	if err != nil {
+		// Windows reports a missing socket as a refusal, and a missing directory as a dead network.
+		if _, missing := os.Lstat(path); runtime.GOOS == "windows" && os.IsNotExist(missing) {
+			return nil, missing
+		}
 		return nil, err
 	}
 	return conn.(*net.UnixConn), nil

@@ -5,6 +5,9 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"syscall"
+
+	"github.com/zorilla-grid/zorilla/gat/x/errno"
 )
 
 // ErrFull means that a disk, a quota or a store is full.
@@ -16,7 +19,7 @@ type FileID struct{ device, inode uint64 }
 // Error wraps err so that it matches [ErrFull] if it is a system error for lack of space. It returns other
 // errors unchanged.
 func Error(err error) error {
-	if noSpace(err) && !errors.Is(err, ErrFull) {
+	if errno.Is(err, syscall.ENOSPC, syscall.EDQUOT) && !errors.Is(err, ErrFull) {
 		return fmt.Errorf("%w: %w", ErrFull, err)
 	}
 	return err

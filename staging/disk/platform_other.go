@@ -16,12 +16,6 @@ const ReadFlags = os.O_RDONLY
 // CreateFlags are the flags for creating a new file.
 const CreateFlags = os.O_WRONLY | os.O_CREATE | os.O_EXCL
 
-// noSpace reports whether err means that a disk is full.
-func noSpace(err error) bool {
-	const handleDiskFull, diskFull = syscall.Errno(39), syscall.Errno(112) // ERROR_HANDLE_DISK_FULL, ERROR_DISK_FULL
-	return errors.Is(err, handleDiskFull) || errors.Is(err, diskFull)
-}
-
 // IsBadName reports whether err means that the file system does not accept a name.
 func IsBadName(err error) bool {
 	const invalidName, pathTooLong = syscall.Errno(123), syscall.Errno(206) // ERROR_INVALID_NAME, ERROR_FILENAME_EXCED_RANGE

@@ -19,11 +19,6 @@ const ReadFlags = os.O_RDONLY | syscall.O_NONBLOCK
 // package os four system calls.
 const CreateFlags = os.O_WRONLY | os.O_CREATE | os.O_EXCL | syscall.O_NONBLOCK
 
-// noSpace reports whether err means that a disk or a quota is full.
-func noSpace(err error) bool {
-	return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT)
-}
-
 // IsBadName reports whether err means that the file system does not accept a name.
 func IsBadName(err error) bool {
 	return errors.Is(err, syscall.EILSEQ) || errors.Is(err, syscall.EINVAL) || errors.Is(err, syscall.ENAMETOOLONG)

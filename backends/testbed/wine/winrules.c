@@ -78,7 +78,7 @@ static int WINAPI my_connect(SOCKET s, const struct sockaddr *a, int size) {
 
 	struct sockaddr_in in = loopback();
 	HANDLE f = socketFile(a, GENERIC_READ, OPEN_EXISTING);
-	if (f == INVALID_HANDLE_VALUE) return fail(WSAECONNREFUSED) - 1;
+	if (f == INVALID_HANDLE_VALUE) return fail(GetLastError() == ERROR_PATH_NOT_FOUND ? WSAENETDOWN : WSAECONNREFUSED) - 1;
 	bind(s, (void *)&in, sizeof in);
 
 	DWORD n;

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/gat/x/bom"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
@@ -19,7 +19,7 @@ const maxScript = 16 << 20
 // converted to Unix ones. Unix treats a carriage return as part of the line, and so as part of the interpreter's name or
 // of an argument.
 func FixEncoding(data []byte) []byte {
-	return bytes.ReplaceAll(format.UTF8(data), []byte("\r\n"), []byte("\n"))
+	return bytes.ReplaceAll(bom.UTF8(data), []byte("\r\n"), []byte("\n"))
 }
 
 // Scripts tells the scripts of a command from its data. Workers get scripts as [FixEncoding] returns them, and data
@@ -59,7 +59,7 @@ func (s *Scripts) Correct(file string, mode fs.FileMode) ([]byte, Correction) {
 		return nil, Unchanged
 	case !isRun && slices.ContainsFunc(s.Arguments, func(named string) bool { return disk.IsInside(named, file) }):
 		return nil, Doubtful
-	case bytes.Equal(format.UTF8(data), data):
+	case bytes.Equal(bom.UTF8(data), data):
 		return text, LineEndings
 	}
 	return text, ByteOrderMark

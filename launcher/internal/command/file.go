@@ -9,9 +9,9 @@ import (
 	"path/filepath"
 	"strings"
 
+	"github.com/zorilla-grid/zorilla/gat/x/bom"
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/gat/x/usershell"
-	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/staging"
 )
 
@@ -122,5 +122,5 @@ func readHead(path string) ([]byte, error) {
 	defer f.Close()
 	head := make([]byte, 512)
 	n, _ := f.Read(head)
-	return format.UTF8(head[:n]), nil
+	return bom.UTF8(head[:n]), nil
 }

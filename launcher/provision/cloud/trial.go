@@ -15,6 +15,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/iaas"
 	"github.com/zorilla-grid/zorilla/gat/x/backoff"
+	"github.com/zorilla-grid/zorilla/gat/x/errno"
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/provision/budget"
@@ -145,7 +146,7 @@ func (t *Trial) probeFirewall(ctx context.Context, dial gat.DialFunc, address ne
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.unguarded, t.blocked = errors.Is(err, syscall.ECONNREFUSED), errors.Is(ctx.Err(), context.DeadlineExceeded) || errors.Is(err, os.ErrDeadlineExceeded)
+	t.unguarded, t.blocked = errno.Is(err, syscall.ECONNREFUSED), errors.Is(ctx.Err(), context.DeadlineExceeded) || errors.Is(err, os.ErrDeadlineExceeded)
 }
 
 // Result returns one sentence for each property that the trial has proved, and an error for the others.

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/x/errno"
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
 )
 
@@ -36,7 +37,7 @@ func DialPublic(ctx context.Context, dial gat.DialFunc, address string) error {
 	case errors.As(err, &unknown):
 		err = fmt.Errorf("cannot resolve %s, the host name of the public hub: %w", host, err)
 		return hint.Errorf(err, "use the host's public name or IP address: --set SITE.public=HOST:%s", port)
-	case errors.Is(err, syscall.EHOSTUNREACH), errors.Is(err, syscall.EACCES), errors.Is(err, syscall.EPERM):
+	case errno.Is(err, syscall.EHOSTUNREACH, syscall.EACCES, syscall.EPERM):
 		err = fmt.Errorf("a firewall rejects connections to %s, probably the firewall of %s itself", address, host)
 		return hint.Errorf(err, "ask its administrator to run firewall-cmd --add-port=%s/tcp", port)
 	case errors.Is(err, os.ErrDeadlineExceeded), errors.Is(err, context.DeadlineExceeded):

@@ -9,9 +9,9 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/zorilla-grid/zorilla/gat/x/bom"
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/gat/x/lazyregexp"
-	"github.com/zorilla-grid/zorilla/launcher/format"
 )
 
 // A span is a range of numbers: first, first+step, ... up to last. Decimal numbers are stored as scaled
@@ -255,7 +255,7 @@ func (l list) checkOverlap() error {
 // lines returns the values in a file, one for each non-blank line. Everything except the line ending is
 // part of the value, including commas.
 func lines(name string, data []byte) (list, error) {
-	data = format.UTF8(data)
+	data = bom.UTF8(data)
 	if i := bytes.IndexByte(data, 0); i >= 0 {
 		return nil, fmt.Errorf("%s is not a text file: it has a NUL byte at offset %d", name, i)
 	}

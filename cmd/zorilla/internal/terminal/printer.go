@@ -3,16 +3,15 @@ package terminal
 import (
 	"bufio"
 	"cmp"
-	"errors"
 	"fmt"
 	"io"
-	"runtime"
 	"slices"
 	"strings"
 	"sync"
 	"syscall"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/errno"
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/progress"
@@ -159,7 +158,7 @@ func (p *Printer) check(err error) {
 	}
 	p.writeErr = err
 	switch {
-	case brokenPipe(err):
+	case errno.Is(err, syscall.EPIPE):
 		p.o.OnBrokenPipe()
 	case p.screen.OutTTY:
 		// The terminal was closed. The run continues.
@@ -176,7 +175,7 @@ func (p *Printer) Close() error {
 	for _, text := range p.Notes() {
 		p.screen.Printf("%s", text)
 	}
-	if p.screen.OutTTY || brokenPipe(p.writeErr) {
+	if p.screen.OutTTY || errno.Is(p.writeErr, syscall.EPIPE) {
 		return nil
 	}
 	return p.writeErr
@@ -421,13 +420,6 @@ func endLine(st record.Status, d record.RunEnded) string {
 		text += "; results in " + ShortPath(d.Out)
 	}
 	return text
-}
-
-// brokenPipe reports whether a write failed because the reader closed the pipe.
-func brokenPipe(err error) bool {
-	const errorBrokenPipe, errorNoData = syscall.Errno(109), syscall.Errno(232)
-	onWindows := errors.Is(err, errorBrokenPipe) || errors.Is(err, errorNoData)
-	return errors.Is(err, syscall.EPIPE) || runtime.GOOS == "windows" && onWindows
 }
 
 // stderrTailSize is the number of bytes that a stderrTail retains.

@@ -18,6 +18,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/errno"
 	"github.com/zorilla-grid/zorilla/gat/x/filelock"
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/localfs"
@@ -247,7 +248,7 @@ func (c *Cache) Put(name string, write func(io.Writer) error) (string, error) {
 		to = io.MultiWriter(buffer, sum)
 	}
 	err = cmp.Or(write(to), buffer.Flush(), f.Close())
-	if errors.Is(err, syscall.ENOSPC) {
+	if errno.Is(err, syscall.ENOSPC, syscall.EDQUOT) {
 		return "", hint.Errorf(fmt.Errorf("the disk of %s is full", c.Dir), "free some space, or choose another disk with XDG_CACHE_HOME=DIR")
 	}
 	if err != nil {

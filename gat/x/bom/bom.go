@@ -1,4 +1,5 @@
-package format
+// Package bom decodes text files that start with a byte order mark.
+package bom
 
 import (
 	"bytes"
