@@ -7,10 +7,11 @@ import (
 	"syscall"
 )
 
-// detach makes cmd start in its own process group, so that an interrupt of this process does not reach it.
+// detach makes cmd start with a hidden console of its own. It then cannot prompt on the user's console, and
+// neither Ctrl-C nor Ctrl-Break reaches it.
 func detach(cmd *exec.Cmd) {
-	const newProcessGroup = 0x200
-	cmd.SysProcAttr = &syscall.SysProcAttr{CreationFlags: newProcessGroup}
+	const createNoWindow = 0x08000000
+	cmd.SysProcAttr = &syscall.SysProcAttr{CreationFlags: createNoWindow | syscall.CREATE_NEW_PROCESS_GROUP}
 }
 
 // killAll kills a command.

@@ -6,6 +6,7 @@ import (
 	"net/netip"
 	"net/url"
 	"path"
+	"path/filepath"
 	"strconv"
 	"strings"
 	"unicode"
@@ -119,7 +120,7 @@ func parseURL(u *url.URL) (address, error) {
 			}
 		case "identity":
 			a.identity = v[0]
-			if !path.IsAbs(a.identity) && !strings.HasPrefix(a.identity, "~/") {
+			if !path.IsAbs(a.identity) && !filepath.IsAbs(a.identity) && !strings.HasPrefix(a.identity, "~/") {
 				return a, syntaxErrorf("write identity=/PATH or identity=~/PATH", "the identity %s is not an absolute path", quoted.Path(v[0]))
 			}
 		default:

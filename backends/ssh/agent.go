@@ -1,9 +1,11 @@
 package ssh
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
-	"net"
+	"io/fs"
 	"os"
 	"time"
 
@@ -19,14 +21,18 @@ const (
 // agentKeys returns the keys of the agent at path, or nil if there is no agent. An agent that does not
 // respond is skipped, and the errors give the reason.
 func agentKeys(path string) ([]*key, []error) {
-	if path == "" {
-		path = os.Getenv("SSH_AUTH_SOCK")
-	}
+	configured := cmp.Or(path, os.Getenv("SSH_AUTH_SOCK"))
+	path = cmp.Or(configured, systemAgent)
 	if path == "" || path == "none" {
 		return nil, nil
 	}
 
-	conn, err := net.DialTimeout("unix", path, agentTimeout)
+	ctx, cancel := context.WithTimeout(context.Background(), agentTimeout)
+	defer cancel()
+	conn, err := dialAgent(ctx, path)
+	if configured == "" && errors.Is(err, fs.ErrNotExist) { // the system's agent is disabled by default
+		return nil, nil
+	}
 	if err != nil {
 		return nil, []error{fmt.Errorf("connect to ssh-agent: %w", err)}
 	}
@@ -61,12 +67,15 @@ func agentKeys(path string) ([]*key, []error) {
 func (k *key) agentSign(ctx context.Context, data []byte, algorithm string) (*gossh.Signature, error) {
 	ctx, cancel := context.WithTimeout(ctx, agentSignTimeout)
 	defer cancel()
-	conn, err := (&net.Dialer{Timeout: agentTimeout}).DialContext(ctx, "unix", k.agent)
+	dialing, stop := context.WithTimeout(ctx, agentTimeout)
+	defer stop()
+	conn, err := dialAgent(dialing, k.agent)
 	if err != nil {
 		return nil, err
 	}
 	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { conn.Close() })()
+
 	var flags agent.SignatureFlags
 	switch algorithm {
 	case gossh.KeyAlgoRSASHA256:

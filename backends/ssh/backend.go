@@ -21,8 +21,8 @@ type Backend struct {
 	// to a keepalive.
 	shell.Limits
 
-	// Agent is the path of the agent's socket; "none" means no agent. Empty
-	// means as configured (IdentityAgent), else $SSH_AUTH_SOCK.
+	// Agent is the path of the agent's socket or named pipe; "none" means no agent. Empty
+	// means as configured (IdentityAgent), else $SSH_AUTH_SOCK, else the agent service of Windows.
 	Agent string
 
 	// Config resolves the user's ssh configuration.

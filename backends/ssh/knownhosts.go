@@ -18,6 +18,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/backends/internal/sshconfig"
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/x/bom"
 	"github.com/zorilla-grid/zorilla/gat/x/usershell"
 )
 
@@ -152,7 +153,7 @@ func validKnownHostsLine(line []byte) bool {
 	return true
 }
 
-// readFile reads a file of at most limit bytes.
+// readFile reads a text file of at most limit bytes, and converts it to UTF-8.
 func readFile(name string, limit int64) ([]byte, error) {
 	f, err := os.Open(name)
 	if err != nil {
@@ -163,7 +164,7 @@ func readFile(name string, limit int64) ([]byte, error) {
 	if err == nil && int64(len(data)) > limit {
 		err = fmt.Errorf("%s is larger than %d bytes", name, limit)
 	}
-	return data, err
+	return bom.UTF8(data), err
 }
 
 // keysOf returns the known keys and authorities of h.

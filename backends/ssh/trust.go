@@ -15,6 +15,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/backends/internal/sshconfig"
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/x/bom"
 	"github.com/zorilla-grid/zorilla/gat/x/filelock"
 )
 
@@ -164,6 +165,11 @@ func (k *verifier) save(key gossh.PublicKey) error {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()
 	filelock.WaitSystem(ctx, f, filelock.Exclusive) //nolint:errcheck // see above
+
+	head := make([]byte, 2)
+	if n, _ := f.ReadAt(head, 0); bom.IsUTF16(head[:n]) { // a line of UTF-8 would make the whole file unreadable
+		return fmt.Errorf("%s must first be converted from UTF-16 to UTF-8", file)
+	}
 
 	line := []byte(knownhosts.Line([]string{name}, key) + "\n")
 	if end, err := f.Stat(); err != nil {

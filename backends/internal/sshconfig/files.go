@@ -6,14 +6,12 @@ import (
 	"io"
 	"io/fs"
 	"os"
-	"runtime"
 	"strings"
 
 	"github.com/kevinburke/ssh_config"
-)
 
-// systemConfig is the machine's configuration.
-const systemConfig = "/etc/ssh/ssh_config"
+	"github.com/zorilla-grid/zorilla/gat/x/bom"
+)
 
 // The ssh_config keywords that are read when ssh -G is not available. Those in multiple may occur several
 // times.
@@ -32,8 +30,8 @@ func (q query) read() (Host, error) {
 	v := values{}
 	var sources []string
 	files := []string{q.config()}
-	if q.own && runtime.GOOS != "windows" {
-		files = append(files, systemConfig)
+	if q.own {
+		files = append(files, nativePath(systemDir+"ssh_config"))
 	}
 
 	for _, name := range files {
@@ -73,7 +71,7 @@ func (q query) read() (Host, error) {
 		v["userknownhostsfile"] = []string{"~/.ssh/known_hosts ~/.ssh/known_hosts2"}
 	}
 	if len(v["globalknownhostsfile"]) == 0 {
-		v["globalknownhostsfile"] = []string{"/etc/ssh/ssh_known_hosts /etc/ssh/ssh_known_hosts2"}
+		v["globalknownhostsfile"] = []string{systemDir + "ssh_known_hosts", systemDir + "ssh_known_hosts2"}
 	}
 
 	h, err := v.host(q)
@@ -108,8 +106,8 @@ func (v values) add(c *ssh_config.Config, host string) error {
 	return nil
 }
 
-// decode reads a configuration file.
-func decode(name string) (c *ssh_config.Config, err error) {
+// readFile returns the text of a configuration file, as UTF-8.
+func readFile(name string) ([]byte, error) {
 	f, err := os.Open(name)
 	if err != nil {
 		return nil, err
@@ -121,6 +119,15 @@ func decode(name string) (c *ssh_config.Config, err error) {
 	}
 	if len(data) > maxOutput {
 		return nil, fmt.Errorf("the file is larger than %d bytes", maxOutput)
+	}
+	return bom.UTF8(data), nil
+}
+
+// decode reads a configuration file.
+func decode(name string) (c *ssh_config.Config, err error) {
+	data, err := readFile(name)
+	if err != nil {
+		return nil, err
 	}
 	defer func() { // the library's parser panics on some unexpected input
 		if r := recover(); r != nil {

@@ -2,7 +2,7 @@ package sshconfig
 
 import (
 	"bufio"
-	"io"
+	"bytes"
 	"os"
 	"path"
 	"path/filepath"
@@ -38,13 +38,12 @@ func namesOf(file, home string, seen map[string]bool, all *[]string) {
 	}
 	seen[file] = true
 
-	f, err := os.Open(file)
+	text, err := readFile(file)
 	if err != nil {
 		return
 	}
-	defer f.Close()
 
-	lines := bufio.NewScanner(io.LimitReader(f, maxOutput))
+	lines := bufio.NewScanner(bytes.NewReader(text))
 	for lines.Scan() && len(*all) < maxNames {
 		line := strings.TrimSpace(lines.Text())
 		end := strings.IndexAny(line, " \t=")

@@ -112,9 +112,11 @@ func (t tokens) path(s string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	s = strings.Replace(s, "__PROGRAMDATA__", os.Getenv("ProgramData"), 1) // ssh on Windows
+	s = nativePath(s)
 
 	switch {
+	case s == os.DevNull:
+		return s, nil
 	case s == "~":
 		return t.home, nil
 	case strings.HasPrefix(s, "~/") || strings.HasPrefix(s, `~\`):
