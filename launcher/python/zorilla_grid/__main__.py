@@ -1,6 +1,7 @@
 """Starts the zorilla program that was installed with this package."""
 
 import os
+import signal
 import subprocess
 import sys
 
@@ -13,6 +14,8 @@ def main():
     except FileNotFoundError as e:
         sys.exit(f"zorilla-grid: {e}")
     if os.name == "nt":
+        for interrupt in signal.SIGINT, signal.SIGBREAK:  # else Python would kill the program before it has cleaned up
+            signal.signal(interrupt, lambda *_: None)
         sys.exit(subprocess.call(argv))
     os.execv(argv[0], argv)
 

@@ -18,9 +18,11 @@ New memory costs several times more than a copy, so the pool reuses segments. Tw
 import contextlib
 import copyreg
 import functools
+import inspect
 import io
 import mmap
 import os
+import pathlib
 import pickle
 import sys
 import time
@@ -73,6 +75,22 @@ def _reduce_array(value):
 
 
 @functools.lru_cache(None)
+def _windows_names():
+    """Returns reductions for os.path, and for the functions of os and os.path, by their id.
+
+    They would otherwise be pickled as parts of nt and ntpath, which do not work at a worker.
+    """
+    if os.name != "nt":
+        return {}
+    names = {id(os.path): (getattr, (os, "path"))}
+    for module in os, os.path:
+        for name, value in vars(module).items():
+            if inspect.isroutine(value) and value.__module__ in ("nt", "ntpath") and not name.startswith("_"):
+                names[id(value)] = getattr, (module, name)
+    return names
+
+
+@functools.lru_cache(None)
 def _pickler():
     import cloudpickle  # imported late, so that the command line works without cloudpickle
 
@@ -81,7 +99,9 @@ def _pickler():
             if issubclass(type(value), getattr(sys.modules.get("numpy"), "ndarray", ())):
                 if reduced := __package__ and _mappings.reduce(value) or _reduce_array(value):
                     return reduced
-            return super().reducer_override(value)
+            if type(value) in (pathlib.PosixPath, pathlib.WindowsPath):  # each class works on only one system
+                return pathlib.Path, (value.as_posix(),)
+            return _windows_names().get(id(value)) or super().reducer_override(value)
 
     return Pickler
 

@@ -62,12 +62,11 @@ def _setting(key, value):
 
 
 def _initial_environment():
-    """Returns the variables that this process started with, or the current ones if /proc is missing."""
-    try:
-        with open("/proc/self/environ", "rb") as f:
+    """Returns the variables that this process started with. Only Linux reports those, so elsewhere it returns the current ones."""
+    if sys.platform == "linux":
+        with contextlib.suppress(OSError), open("/proc/self/environ", "rb") as f:
             return {os.fsdecode(entry) for entry in f.read().split(b"\0")}
-    except OSError:
-        return {f"{name}={value}" for name, value in os.environ.items()}
+    return {f"{name}={value}" for name, value in os.environ.items()}
 
 
 _INITIAL_ENVIRONMENT = _initial_environment()

@@ -4,6 +4,7 @@ import base64
 import itertools
 import os
 import posixpath
+import re
 import shutil
 import stat
 import tempfile
@@ -14,6 +15,8 @@ from ._stamps import COARSE_RESOLUTION, RESOLUTION, Stamps
 
 MAX_SENT = 64 << 20  # bytes in one update; a larger change starts new workers, which share the transfer
 MAX_IN_MEMORY = 16 << 20  # bytes of a worker's file that are buffered in memory; a larger file is buffered on disk
+# Windows refuses such a part of a path, changes it, or takes it for a device or for a stream of another file.
+NOT_ON_WINDOWS = re.compile(r'[<>:"|?*\0-\37]|[. ]$|^(con|prn|aux|nul|com\d|lpt\d) *(\.|$)', re.IGNORECASE)
 
 
 def _names(directory):
@@ -30,6 +33,12 @@ def _has_content(path, content):
             if f.read(len(data)) != data:
                 return False
         return not f.read(1)
+
+
+def _remove(path):
+    if os.name == "nt":  # Windows cannot remove a read-only file
+        os.chmod(path, stat.S_IWRITE)
+    os.remove(path)
 
 
 def new_content():
@@ -132,6 +141,8 @@ class Files:
                 try:
                     with open(path, "rb") as f:
                         data = f.read()
+                    if os.name == "nt":  # Windows has no executable bits
+                        mode = stat.S_IFREG | (0o755 if data.startswith((b"#!", b"\x7fELF")) else 0o644)
                 except OSError:
                     mode = 0
             entries.append((name, mode, data))
@@ -142,9 +153,11 @@ class Files:
         directory = name
         while directory and directory not in self._paths:
             directory = posixpath.dirname(directory)
-        rest = name[len(directory) :].lstrip("/").split("/")
+        rest = name[len(directory) :].lstrip("/").replace(os.sep, "/").split("/")
         if not self._paths.get(directory) or ".." in rest or name.startswith("/"):
             raise Conflict("the file is outside the project")
+        if os.name == "nt" and any(map(NOT_ON_WINDOWS.search, rest)):
+            raise Conflict("Windows does not allow this name")
         return os.path.normpath(os.path.join(self._paths[directory], *rest))
 
     def write(self, worker, name, how, detail, version, content):
@@ -177,7 +190,7 @@ class Files:
             self._refuse(content, path, how, "the file was changed at the same time, locally or by another call")
         else:
             if exists and (how in ("removed", "link") or os.path.islink(path) or not os.access(path, os.W_OK)):
-                os.remove(path)
+                _remove(path)
             if how == "link":
                 os.symlink(detail, path)
             elif how != "removed":

@@ -200,7 +200,10 @@ class Main:
         if type(own) is not type(sent) or not issubclass(type(own), (str, pathlib.PurePath)):
             return sent
         here, there = self._roots
-        return own if str(sent) in (str(own).replace(root, there, 1) for root in (here, os.path.realpath(here))) else sent
+        text = str(sent)
+        if not there.startswith("/"):  # the program runs on Windows
+            text, there = text.replace("\\", "/"), there.replace("\\", "/")
+        return own if text in (str(own).replace(root, there, 1) for root in (here, os.path.realpath(here))) else sent
 
     def _merge(self, old, new):
         """Returns old with the state of new if that is possible, because other objects may refer to old. Else it returns new."""

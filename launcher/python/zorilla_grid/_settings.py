@@ -52,6 +52,13 @@ def _file(module):
     return path if isinstance(path, str) else ""
 
 
+def _relative(path, start=os.curdir):
+    """Returns a path relative to start, with the slashes that workers need."""
+    with contextlib.suppress(ValueError):  # the path is on another drive
+        path = os.path.relpath(path, start)
+    return path.replace(os.sep, "/")
+
+
 def is_library(module):
     """Returns whether a module is installed, as opposed to the user's own."""
     return module is not None and module is not sys.modules["__main__"] and (not _file(module).endswith(".py") or _is_installed(_file(module)))
@@ -133,7 +140,7 @@ def _logger(logger):
     add = "; h.setLevel(v[1]); h.setFormatter(v[2]); logger.addHandler(h)"
     for h in logger.handlers:
         if isinstance(h, logging.FileHandler):  # only this process rotates the file
-            yield find + "h = m.FileHandler(v[3], 'a', v[4], True)" + add, (h.level, h.formatter, os.path.relpath(h.baseFilename), h.encoding)
+            yield find + "h = m.FileHandler(v[3], 'a', v[4], True)" + add, (h.level, h.formatter, _relative(h.baseFilename), h.encoding)
         elif type(h) is logging.StreamHandler and h.stream in (sys.stdout, sys.stderr):
             yield find + "h = m.StreamHandler(getattr(m.sys, v[3]))" + add, (h.level, h.formatter, "stdout" if h.stream is sys.stdout else "stderr")
 
@@ -143,7 +150,7 @@ def program(directory, one_worker, with_settings):
     main = sys.modules["__main__"]
     settings = _libraries(one_worker) if with_settings else []
     if os.getcwd() != directory:
-        settings.insert(0, ("os", "m.chdir(v)", pickle.dumps(os.path.relpath(os.getcwd(), directory))))
+        settings.insert(0, ("os", "m.chdir(v)", pickle.dumps(_relative(os.getcwd(), directory))))
     return {
         "file": os.path.isfile(_file(main)) and os.path.abspath(_file(main)),
         "package": getattr(main, "__package__", None),
@@ -160,9 +167,11 @@ def add_hint(error):
         if is_library(module):
             error.msg += "\nhint: run this program in a virtual environment, which is sent to the workers"
         else:
-            error.msg += f"\nhint: only the project's files are sent to the workers; add Executor(input=[{os.path.relpath(path)!r}])"
+            error.msg += f"\nhint: only the project's files are sent to the workers; add Executor(input=[{_relative(path)!r}])"
     elif type(error) is FileNotFoundError and os.path.isabs(path := str(error.filename)) and os.path.exists(path):
         error.strerror = f"{error.strerror}\nhint: the worker's host lacks this path; use a relative path in the project instead of"
+    elif type(error) is FileNotFoundError and "\\" in (path := str(error.filename)) and os.path.exists(path):
+        error.strerror = f"{error.strerror}\nhint: the worker's host runs Linux; use pathlib.Path or forward slashes instead of"
     elif type(error) is NameError or type(error) is AttributeError and "__main__" in str(error):
         for name in re.findall(r"'(\w+)'", str(error)):
             if name in vars(sys.modules["__main__"]):

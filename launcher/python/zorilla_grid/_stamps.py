@@ -39,8 +39,9 @@ class Stamps:
             self._seen[path] = (stat.S_IFDIR, 0), None
             return old != (stat.S_IFDIR, 0)
         stamp = info.st_mode, info.st_size, info.st_mtime_ns, info.st_ctime_ns
-        resolution = RESOLUTION if info.st_ctime_ns % 1_000_000_000 else COARSE_RESOLUTION
-        recent = time.time_ns() - info.st_ctime_ns < resolution and stat.S_ISREG(info.st_mode) and info.st_size <= MAX_COMPARED
+        changed_at = info.st_mtime_ns if os.name == "nt" else info.st_ctime_ns  # on Windows, st_ctime is the time of creation
+        resolution = RESOLUTION if changed_at % 1_000_000_000 else COARSE_RESOLUTION
+        recent = time.time_ns() - changed_at < resolution and stat.S_ISREG(info.st_mode) and info.st_size <= MAX_COMPARED
         new_sum = checksum(path, 0, info.st_size) if recent or stamp == old and old_sum is not None else None
         self._seen[path] = stamp, new_sum if recent else None
         return stamp != old or old_sum is not None and new_sum != old_sum
