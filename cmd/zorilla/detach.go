@@ -8,7 +8,6 @@ import (
 	"os/signal"
 	"path/filepath"
 	"strings"
-	"syscall"
 	"time"
 
 	"github.com/urfave/cli/v2"
@@ -146,7 +145,7 @@ func (d *detachedDisplay) show(job *workload.Job, session *frontend.Session, exe
 		d.warn("%s", unreadPipe)
 	}
 
-	graceful, restoreSignals := signal.NotifyContext(graceful, os.Interrupt, syscall.SIGTERM)
+	graceful, restoreSignals := signal.NotifyContext(graceful, stopsRun()...)
 	defer restoreSignals()
 
 	start := startup{inSession: session != nil}

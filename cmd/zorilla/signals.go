@@ -4,6 +4,8 @@ import (
 	"context"
 	"os"
 	"os/signal"
+	"runtime"
+	"slices"
 	"sync"
 	"syscall"
 	"time"
@@ -25,6 +27,9 @@ import (
 //
 // SIGHUP and SIGPIPE are caught, not ignored, because child processes inherit ignored signals. If SIGHUP
 // was already ignored at startup (nohup), it remains ignored, for child processes too.
+//
+// On Windows, Ctrl-C and Ctrl-Break arrive as SIGINT. SIGTERM means that the console is closing, or that the user is
+// logging out, and Windows kills the process a few seconds later. See [stopsRun].
 
 // exitTimeout limits the time for printing the last message before an immediate exit, because output to
 // the terminal may be blocked.
@@ -33,6 +38,15 @@ const exitTimeout = time.Second
 // sameInterrupt is the time within which signals count as one. The timeout command signals both its child
 // and its process group, and wrapper scripts forward signals that the terminal has already sent.
 const sameInterrupt = 100 * time.Millisecond
+
+// stopsRun returns the signals that stop a run. On Windows they do not include SIGTERM. The run must survive
+// a closed terminal, which it can do only at its sites, and a stop would be cut off halfway.
+func stopsRun() []os.Signal {
+	if runtime.GOOS == "windows" {
+		return []os.Signal{os.Interrupt}
+	}
+	return []os.Signal{os.Interrupt, syscall.SIGTERM}
+}
 
 // listen relays the handled signals to c. It omits SIGHUP if that signal is ignored.
 func listen(c chan os.Signal) {
@@ -142,13 +156,13 @@ func interrupts(s *terminal.Screen, a *terminal.Asker) *stopper {
 		for {
 			select {
 			case sig := <-st.signals:
-				switch sig {
-				case syscall.SIGHUP:
-					st.hangUp()
-				case syscall.SIGQUIT:
-					exitNow(s, a, st.exitMessage())
-				case os.Interrupt, syscall.SIGTERM:
+				switch {
+				case slices.Contains(stopsRun(), sig):
 					st.interrupt(time.Now())
+				case sig == syscall.SIGHUP:
+					st.hangUp()
+				case sig == syscall.SIGQUIT, sig == syscall.SIGTERM:
+					exitNow(s, a, st.exitMessage())
 				}
 			case <-st.done:
 				return
