@@ -27,7 +27,9 @@ import (
 // The scripts run on Linux, with the commands of [atCluster]. These two programs run on Windows:
 //
 //	zorilla ARG...        zorilla.exe; kill -INT is Ctrl-C
-//	wine PROGRAM ARG...   another program, such as cmd
+//	wine PROGRAM ARG...   another program, such as cmd or testdata/windows/helper
+//
+// The command python installs Python for Windows with Zorilla's package, and sets PYTHON to the interpreter.
 //
 // The scripts have these additional variables:
 //
@@ -49,6 +51,15 @@ func TestWindows(t *testing.T) {
 
 	p := gridParams(t, grid, "windows")
 	p.WorkdirRoot = users
+	p.Cmds["python"] = func(ts *testscript.TestScript, _ bool, _ []string) {
+		dir := testbed.Conda(t, "windows-python", "--platform", "win-64", "python=3.11", "cloudpickle")
+		ts.Setenv("PYTHON", filepath.Join(dir, "python.exe"))
+		ts.Setenv("PYTHONDONTWRITEBYTECODE", "1")
+
+		// On Linux, micromamba puts the packages without compiled code into Linux's directory.
+		ts.Setenv("PYTHONPATH", "Z:"+pythonPath()+";Z:"+filepath.Join(dir, "lib", "python3.11", "site-packages"))
+	}
+
 	var one sync.Mutex
 	setup := p.Setup
 	p.Setup = func(e *testscript.Env) error {
@@ -68,6 +79,7 @@ func TestWindows(t *testing.T) {
 
 		start := "#!/bin/sh\nexec " + strings.Join(machine.Command(context.Background()).Args, " ")
 		for name, text := range map[string]string{
+			".bin/client":                        "#!/bin/sh\nexec " + strings.Join(grid.Command(context.Background(), `"$@"`).Args, " "),
 			".bin/wine":                          start + ` "$@"`,
 			".bin/zorilla":                       fmt.Sprintf(`%s '%s\zorilla.exe' "$@"`, start, machine.Path(programs)),
 			"AppData/Roaming/zorilla/sites.toml": gridSites(grid),
@@ -82,10 +94,10 @@ func TestWindows(t *testing.T) {
 	testscript.Run(t, p)
 }
 
-// installOnWindows builds zorilla.exe in dir, and puts the pilot for Linux beside it.
+// installOnWindows builds zorilla.exe and helper.exe in dir, and puts the pilot for Linux beside them.
 func installOnWindows(t *testing.T, dir string) {
 	t.Helper()
-	build := exec.CommandContext(t.Context(), "go", "build", "-buildvcs=false", "-ldflags=-s -w", "-o", dir, ".")
+	build := exec.CommandContext(t.Context(), "go", "build", "-buildvcs=false", "-ldflags=-s -w", "-o", dir, ".", "./testdata/windows/helper")
 	build.Env = append(os.Environ(), "CGO_ENABLED=0", "GOOS=windows", "GOARCH=amd64")
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("build zorilla.exe: %v\n%s", err, out)

@@ -1,0 +1,75 @@
+//go:build windows
+
+// Helper stands in for the parts of Windows that the scripts need and Wine lacks.
+//
+//	helper agent PIPE KEY    serves an SSH agent with one key on a named pipe
+//	helper relay HOST PORT   connects its standard input and output to a server, as a ProxyCommand does
+//	helper event NUMBER      sends a console event to each zorilla.exe: 1 is Ctrl-Break, and 2 closes the console
+package main
+
+import (
+	"fmt"
+	"io"
+	"log"
+	"net"
+	"os"
+	"strconv"
+	"unsafe"
+
+	"github.com/Microsoft/go-winio"
+	"golang.org/x/crypto/ssh"
+	"golang.org/x/crypto/ssh/agent"
+	"golang.org/x/sys/windows"
+)
+
+func main() {
+	switch args := os.Args[2:]; os.Args[1] {
+	case "agent":
+		serveAgent(args[0], args[1])
+	case "relay":
+		conn := must(net.Dial("tcp", net.JoinHostPort(args[0], args[1])))
+		go func() {
+			io.Copy(conn, os.Stdin)
+			conn.Close()
+		}()
+		io.Copy(os.Stdout, conn)
+	case "event":
+		sendEvent(must(strconv.Atoi(args[0])))
+	}
+}
+
+func must[T any](value T, err error) T {
+	if err != nil {
+		log.Fatal(err)
+	}
+	return value
+}
+
+func serveAgent(pipe, keyFile string) {
+	keys := agent.NewKeyring()
+	must(0, keys.Add(agent.AddedKey{PrivateKey: must(ssh.ParseRawPrivateKey(must(os.ReadFile(keyFile))))}))
+
+	listener := must(winio.ListenPipe(pipe, nil))
+	fmt.Println("listening")
+	for {
+		go agent.ServeAgent(keys, must(listener.Accept()))
+	}
+}
+
+// sendEvent does what a console does: it starts a thread in the process, which calls the program's handlers.
+func sendEvent(event int) {
+	routine := windows.NewLazySystemDLL("kernelbase.dll").NewProc("CtrlRoutine").Addr()
+	createRemoteThread := windows.NewLazySystemDLL("kernel32.dll").NewProc("CreateRemoteThread")
+
+	processes := must(windows.CreateToolhelp32Snapshot(windows.TH32CS_SNAPPROCESS, 0))
+	p := windows.ProcessEntry32{Size: uint32(unsafe.Sizeof(windows.ProcessEntry32{}))}
+	for err := windows.Process32First(processes, &p); err == nil; err = windows.Process32Next(processes, &p) {
+		if windows.UTF16ToString(p.ExeFile[:]) != "zorilla.exe" {
+			continue
+		}
+		process := must(windows.OpenProcess(windows.PROCESS_ALL_ACCESS, false, p.ProcessID))
+		if thread, _, err := createRemoteThread.Call(uintptr(process), 0, 0, routine, uintptr(event), 0, 0); thread == 0 {
+			log.Fatal(err)
+		}
+	}
+}
