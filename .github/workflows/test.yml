@@ -15,8 +15,19 @@ jobs:
       - uses: actions/setup-go@v5
         with: {go-version: "1.26.x", check-latest: true}
       - run: go vet ./...
-      - run: GOOS=windows go vet ./...
       - run: go test -timeout 30m ./... # the job daemons also uses the race detector
+  windows:
+    runs-on: windows-latest
+    timeout-minutes: 45
+    steps:
+      - uses: actions/checkout@v4
+        with: {persist-credentials: false}
+      - uses: actions/setup-go@v5
+        with: {go-version: "1.26.x", check-latest: true}
+      - run: go vet ./...
+      - name: the first command of the README
+        run: Invoke-Expression (Select-String '^go run ./cmd/zorilla run ' README.md)[0].Line
+      - run: go test -short -timeout 30m ./...
   daemons:
     runs-on: ubuntu-latest
     timeout-minutes: 60
