@@ -175,7 +175,7 @@ func (r *resolver) locateProgram(words []string) []string {
 	for _, file := range []string{words[0], filepath.Join(r.spec.Project, words[0])} {
 		if info, err := os.Stat(j.Path(file)); err == nil && info.Mode().IsRegular() {
 			abs, _ := filepath.Abs(j.Path(file))
-			return append([]string{abs}, words[1:]...)
+			return append([]string{filepath.ToSlash(abs)}, words[1:]...)
 		}
 	}
 	return words

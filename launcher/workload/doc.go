@@ -12,5 +12,5 @@
 // directory.
 //
 // The packages below this one each do one part of that work: command, jobscript, tasks, project and
-// packages.
+// packages. On Windows, package winpath first converts the paths of the Spec.
 package workload

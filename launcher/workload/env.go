@@ -13,8 +13,9 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/workload/jobscript"
 )
 
-func (r *resolver) expandEnv() (err error) {
-	r.job.Env, err = ExpandEnv(r.spec.Env)
+func (r *resolver) expandEnv() error {
+	env, err := ExpandEnv(r.spec.Env)
+	r.job.Env = r.windows.variables(env)
 	return err
 }
 

@@ -74,8 +74,8 @@ func ParseInput(dir, text string) (Input, error) {
 
 	in := Input{Src: text}
 	if _, err := os.Lstat(format.PathIn(dir, text)); err != nil {
-		if i := strings.LastIndexByte(text, ':'); i > 0 {
-			in.Src, in.Dst = text[:i], text[i+1:]
+		if i := strings.LastIndexByte(text, ':'); i > 0 && i >= len(filepath.VolumeName(text)) {
+			in.Src, in.Dst = text[:i], filepath.ToSlash(text[i+1:])
 		}
 	}
 
@@ -111,6 +111,7 @@ func parseRemoteInput(text string) (in Input, err error) {
 		name = path.Base(in.Src)
 	}
 
+	in.Dst = filepath.ToSlash(in.Dst)
 	if in.Dst == "" || strings.HasSuffix(in.Dst, "/") {
 		in.Dst += name
 	}

@@ -86,7 +86,7 @@ func findSoftware(r *resolver) error {
 	namesEnvironment := s != nil && s.Submitted != nil && s.Submitted.Environment != ""
 	if namesEnvironment && isUsersEnvironment(r, s.Submitted.Environment) {
 		prefix := s.Submitted.Environment
-		dirs = append(dirs, wire.SearchDir{Variable: "VIRTUAL_ENV", Dir: prefix}, wire.SearchDir{Variable: "PATH", Dir: filepath.Join(prefix, "bin")})
+		dirs = append(dirs, wire.SearchDir{Variable: "VIRTUAL_ENV", Dir: prefix}, wire.SearchDir{Variable: "PATH", Dir: prefix + "/bin"})
 	}
 	j.Software = dirs
 	return nil

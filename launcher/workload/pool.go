@@ -46,10 +46,10 @@ func (r *resolver) resolvePool() {
 		localOnly := jobscript.IsSecret(name, value) || filepath.IsAbs(value)
 		withheld := localOnly && (remote || j.Untrusted)
 		if !jobscript.OfHost(name) && !withheld {
-			env = append(env, kv)
+			env = append(env, r.windows.variables([]string{kv})...)
 		}
 	}
 
 	j.Env = append(env, j.Env...)
-	j.Unsent = unsentVariables(j, append(os.Environ(), pool.Env...))
+	j.Unsent = unsentVariables(j, append(r.windows.environ(), pool.Env...))
 }

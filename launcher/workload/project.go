@@ -3,6 +3,7 @@ package workload
 import (
 	"bytes"
 	"os"
+	"path"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -133,17 +134,18 @@ func (r *resolver) environmentWord(word string) (to string, ok bool) {
 	}
 
 	file, err := filepath.Abs(r.job.Path(file))
+	hasSameLayout := !r.target.Remote || filepath.Base(filepath.Dir(file)) == "bin" // Windows has Scripts instead
 	switch {
 	case err != nil || !command.InVirtualEnvironment(file):
 		return "", false
-	case filepath.IsLocal(word) && file == filepath.Join(r.job.Request.Spec.Dir, word) && r.spec.Packages == "":
+	case hasSameLayout && filepath.IsLocal(word) && file == filepath.Join(r.job.Request.Spec.Dir, word) && r.spec.Packages == "":
 		return word, true // each worker has a link to its environment at the same path
-	case !r.target.Remote || r.spec.Packages == software.None:
+	case hasSameLayout && (!r.target.Remote || r.spec.Packages == software.None):
 		return file, true
 	case filepath.Base(file) == "activate":
 		return "/dev/null", true // the worker's environment is already active
 	}
-	return filepath.Base(file), true
+	return command.SiteName(file), true
 }
 
 // nameFilesOfFirstTask registers the relative paths among the first task's arguments with p. If one names
@@ -175,7 +177,7 @@ func (r *resolver) sendScriptAlone() {
 	if !filepath.IsLocal(script) {
 		j.Args[i] = filepath.Base(script)
 	}
-	j.Inputs = append(j.Inputs, Input{Src: script, Dst: filepath.Clean(j.Args[i])})
+	j.Inputs = append(j.Inputs, Input{Src: script, Dst: path.Clean(filepath.ToSlash(j.Args[i]))})
 }
 
 // maxMissingInputs limits the result of [Job.MissingInputs].

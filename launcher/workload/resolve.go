@@ -135,6 +135,7 @@ func Resolve(spec FullSpec, target Target) (*Job, error) {
 
 	if spec.Pool != nil {
 		r.resolvePool()
+		r.windows.finish(r.job, r.target.PackageSites)
 		return r.job, findSoftware(r)
 	}
 
@@ -142,7 +143,8 @@ func Resolve(spec FullSpec, target Target) (*Job, error) {
 		return nil, err
 	}
 
-	r.job.Unsent = unsentVariables(r.job, os.Environ())
+	r.job.Unsent = unsentVariables(r.job, r.windows.environ())
+	r.windows.finish(r.job, r.target.PackageSites)
 	r.job.Warnings = slices.Concat(r.command.Notes, r.job.Warnings)
 	if r.script != nil {
 		r.job.Warnings = append(r.job.Warnings, r.script.warnings...)
@@ -157,6 +159,7 @@ type resolver struct {
 
 	boundary project.Boundary // zero if the project is trusted
 	values   valueReader
+	windows  *translator
 
 	job     *Job
 	script  *scriptFile    // nil unless the command is a job script
@@ -173,6 +176,17 @@ type resolver struct {
 func (r *resolver) begin() error {
 	spec := &r.spec
 	spec.Binds = splitBinds(spec.Binds)
+	typed := *spec // a rerun converts the request again
+	if onWindows {
+		dir, err := filepath.Abs(spec.Dir)
+		if err != nil {
+			return err
+		}
+		r.windows = newTranslator(dir, r.target.Remote)
+	}
+	if err := cmp.Or(r.windows.checkEnv(spec.Env), r.windows.spec(&spec.Spec)); err != nil {
+		return err
+	}
 
 	r.job = &Job{
 		Resources:     spec.Resources,
@@ -211,7 +225,7 @@ func (r *resolver) begin() error {
 		r.boundary.Self = r.target.Self
 	}
 	r.values = valueReader{dir: r.job.Dir, stdin: r.target.Stdin, boundary: r.boundary}
-	return r.job.adopt(r.spec, r.target.Machines)
+	return r.job.adopt(typed, r.target.Machines)
 }
 
 // adopt copies to the job the parts of a request that describe the run rather than its program.

@@ -151,7 +151,7 @@ func (r *resolver) applyScript() (err error) {
 		s.UseDefaultOutput()
 	}
 	s.locateFiles(j)
-	s.sendVariables(j)
+	s.sendVariables(j, r.windows)
 	return s.Validate()
 }
 
@@ -263,14 +263,16 @@ func (s *scriptFile) warn(format string, args ...any) {
 }
 
 // sendVariables gives the job the variables that the script reads.
-func (s *scriptFile) sendVariables(j *Job) {
+func (s *scriptFile) sendVariables(j *Job, windows *translator) {
 	given := variableNames(j.Env)
+	environ := windows.environ()
+	set := variableNames(environ) // unlike os.LookupEnv on Windows, a script minds the case of a name
 	var withheld []string
 	v := s.Choose(s.used.Variables, func(name string) (string, bool) {
 		if slices.Contains(given, name) {
 			return "", false
 		}
-		value, isSet := os.LookupEnv(name)
+		value, isSet := valueOf(environ, name), slices.Contains(set, name)
 		if isSet && j.Untrusted && !jobscript.OfHost(name) { // an untrusted script must not choose the variables that it gets
 			s.warn(hint.Add("not sending %s, which the script reads, to a sandbox", "add --env %[1]s"), name)
 			withheld = append(withheld, name)
@@ -280,7 +282,7 @@ func (s *scriptFile) sendVariables(j *Job) {
 	})
 
 	j.Env = append(v.Set, j.Env...)
-	s.Defaults, s.Withheld = v.Defaults, append(v.Withheld, withheld...)
+	s.Defaults, s.Withheld = windows.variables(v.Defaults), append(v.Withheld, withheld...)
 
 	if names := variableNames(v.Defaults); len(names) > 0 {
 		j.Remarks = append(j.Remarks, fmt.Sprintf("sending the %s %s, which %s reads", format.Plural(len(names), "variable"), strings.Join(names, ", "), s.file))

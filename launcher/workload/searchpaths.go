@@ -13,6 +13,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/gat/x/usershell"
+	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/software"
 	"github.com/zorilla-grid/zorilla/launcher/workload/project"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -86,28 +87,30 @@ func (f *pathFinder) sendPath(language *searchpath.Language, name string, inheri
 
 	var entries []wire.SearchDir
 	var sent, unsent []string
-	isRewritten := false
-	for _, entry := range filepath.SplitList(value) {
+	isRewritten := onWindows && strings.Contains(value, ";") // each pilot joins the entries with its own separator
+	for _, entry := range format.SplitPaths(value) {
 		dir, pattern := f.locate(entry)
 		at, isSent := f.workerPath(dir)
 		isInstalled := f.inEnvironment(dir) // the activation of the environment adds it again
-		isRelative := !filepath.IsAbs(entry) && !strings.HasPrefix(entry, "~")
+		isRelative := !format.IsAbs(entry) && !strings.HasPrefix(entry, "~")
+		isOfSite := isExplicit && filepath.VolumeName(entry) == ""
 		switch {
 		case isSent && isRelative && disk.IsInside(f.root(), dir):
 			entries = append(entries, wire.SearchDir{Variable: name, Dir: filepath.ToSlash(entry)})
 		case isSent:
 			entries = append(entries, wire.SearchDir{Variable: name, Dir: wire.DirMark + path.Join("/", at, pattern)})
 			isRewritten = true
-		case isExplicit:
-			entries = append(entries, wire.SearchDir{Variable: name, Dir: entry})
+		case isOfSite:
+			entries = append(entries, wire.SearchDir{Variable: name, Dir: filepath.ToSlash(entry)})
 		default:
+			isRewritten = isRewritten || isExplicit
 			entries = append(entries, wire.SearchDir{Variable: name, Dir: filepath.Join(dir, pattern), Local: true})
 		}
 		switch {
 		case isInstalled:
 		case isSent:
 			sent = append(sent, dir)
-		case isExplicit: // the directory is the site's
+		case isOfSite:
 		case entry != "" && searchpath.HasContent(dir):
 			unsent = append(unsent, dir)
 		}
@@ -153,7 +156,7 @@ func (f *pathFinder) locate(entry string) (dir, pattern string) {
 	if rest, ok := strings.CutPrefix(entry, "~/"); ok {
 		return inHome(rest), pattern
 	}
-	if filepath.IsAbs(entry) {
+	if format.IsAbs(entry) {
 		return filepath.Clean(entry), pattern
 	}
 	return filepath.Join(f.dir, entry), pattern

@@ -113,7 +113,7 @@ func pathOf(f File, info os.FileInfo) string {
 // "zorilla plan" must not read a pipe.
 func (r *resolver) checkStdin() error {
 	j := r.job
-	if j.Stdin == "" || j.Stdin == "-" {
+	if j.Stdin == "" || j.Stdin == "-" || j.Stdin == "/dev/null" { // a job script may name that file on Windows too
 		j.Stdin = ""
 		return nil
 	}

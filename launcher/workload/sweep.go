@@ -58,6 +58,7 @@ func (r *resolver) readSweep() error {
 		return err
 	}
 
+	r.windows.values(sweep)
 	sweep.MaxFails = max(spec.MaxFails, 0)
 	r.job.Sweep = sweep
 	return nil

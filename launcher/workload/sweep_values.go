@@ -70,7 +70,7 @@ func (v valueReader) checkList(name string, data []byte) error {
 
 // glob finds files as a shell does: sorted, and without hidden files.
 func (v valueReader) glob(pattern string) ([]string, error) {
-	if home, err := os.UserHomeDir(); err == nil && strings.HasPrefix(pattern, "~/") {
+	if home, err := os.UserHomeDir(); err == nil && strings.HasPrefix(filepath.ToSlash(pattern), "~/") {
 		pattern = home + pattern[1:]
 	}
 	if v.dir == "" || filepath.IsAbs(pattern) {
@@ -163,5 +163,5 @@ func commonPattern(first string, more []string) string {
 	if i := strings.LastIndex(suffix, "."); i >= 0 {
 		extension = suffix[i:]
 	}
-	return prefix[:strings.LastIndex(prefix, "/")+1] + "*" + extension
+	return prefix[:strings.LastIndex(filepath.ToSlash(prefix), "/")+1] + "*" + extension
 }

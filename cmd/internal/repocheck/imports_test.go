@@ -57,6 +57,8 @@ var rules = []rule{
 		reason: "a front end submits jobs only through package frontend"},
 	{packages: "./...", except: "overlay/wire", never: "github.com/fxamacker/cbor/...",
 		reason: "only overlay/wire knows the encoding"},
+	{packages: sitePaths, except: "backends/batch/batchtest", never: "path/filepath",
+		reason: "its paths are those of a site or a project, which have slashes on every system"},
 	{packages: pure, only: pure + " gat gat/iaas launcher/format", never: "net net/http/... os/... sync/... log/... syscall crypto/tls golang.org/x/sys/... gat/x/filelock gat/x/jobobject gat/x/procstat gat/x/usershell",
 		reason: "a pure package has no I/O, lock or log"},
 }
@@ -69,7 +71,11 @@ const anywhere = "gat/x/backoff gat/x/bom gat/x/bytesize gat/x/errno gat/x/filel
 const pure = `
 	overlay/wire overlay/gossip overlay/vivaldi overlay/routing overlay/liveness overlay/flood overlay/member
 	overlay/sim overlay/sim/vivaldisim staging/swarm/internal/picker pilot/core/... pilot/isolation pilot/hub/internal/grow pilot/compat/getopt
-	launcher/provision/internal/queue launcher/provision/budget/... launcher/workload/jobscript launcher/workload/tasks`
+	launcher/provision/internal/queue launcher/provision/budget/... launcher/workload/jobscript launcher/workload/tasks launcher/workload/winpath`
+
+// sitePaths lists the packages that handle no path of this machine.
+const sitePaths = pure + `
+	backends/batch/... backends/gram launcher/provision/host staging/glob`
 
 // removers lists the packages that may call RemoveAll. It would also empty a file system that a
 // program has mounted in its directory.

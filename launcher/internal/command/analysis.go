@@ -12,6 +12,7 @@ import (
 	"mvdan.cc/sh/v3/syntax"
 
 	"github.com/zorilla-grid/zorilla/gat/x/lazyregexp"
+	"github.com/zorilla-grid/zorilla/launcher/format"
 )
 
 // Calls returns the command itself, followed by the simple commands that it may run. It reads shell command
@@ -267,7 +268,7 @@ func firstLine(text string) []string {
 // They use the host's file for an absolute path in a script, and their own scripts to activate an environment.
 func (a *analysis) scriptPath(call *Call, word string) string {
 	path := call.File(word)
-	isAbsolute := filepath.IsAbs(word) || strings.HasPrefix(word, "~")
+	isAbsolute := format.IsAbs(word) || strings.HasPrefix(word, "~")
 	isActivation := filepath.Base(path) == "activate" || filepath.Base(filepath.Dir(path)) == "profile.d"
 	switch {
 	case path == "" || isActivation:

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/zorilla-grid/zorilla/gat/x/lazyregexp"
+	"github.com/zorilla-grid/zorilla/launcher/format"
 )
 
 // A Call is a simple command that a [Command] may run.
@@ -128,7 +129,7 @@ func pathIn(dir, word string) string {
 		home, _ := os.UserHomeDir() // without a home directory, the file does not exist
 		return filepath.Join(home, rest)
 	}
-	if filepath.IsAbs(word) {
+	if format.IsAbs(word) {
 		return word
 	}
 	return filepath.Join(dir, word)

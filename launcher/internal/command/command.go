@@ -98,6 +98,9 @@ func read(dir string, words []string, inImage bool) (*Command, error) {
 	c := Literal(dir, words, false)
 	c.inImage = inImage
 	info, err := os.Stat(c.path(c.App))
+	if format.IsSitePath(c.App) {
+		info, err = nil, os.ErrNotExist
+	}
 	bare := !strings.ContainsAny(c.App, `/`+string(filepath.Separator))
 	isFile := err == nil && info.Mode().IsRegular()
 
@@ -108,15 +111,18 @@ func read(dir string, words []string, inImage bool) (*Command, error) {
 	case isFile && filepath.Ext(c.App) == ".ipynb":
 		return nil, hint.Errorf(fmt.Errorf("%s is a notebook, not a program", c.App),
 			"write zorilla run jupyter nbconvert --to notebook --execute %s", usershell.Quote(c.App))
-	case isFile && isInterpreter(c.App) && !bare, err == nil && (isSystem(c.App) || isInstalled(c.path(c.App))):
-		c.useSiteProgram(filepath.Base(c.App))
+	case isFile && !bare && (isInterpreter(c.App) || isCommonExe(c.App)), err == nil && (isSystem(c.App) || isInstalled(c.path(c.App))):
+		c.useSiteProgram(SiteName(c.App))
 		c.Reads = c.Reads || isInstalled(c.path(words[0]))
 	case isFile && !(bare && c.isData(info)):
 		return c, c.inspectFile(info)
-	case len(words) == 1 && strings.ContainsAny(c.App, " \t\n|;&<>"):
+	case isLine(words):
 		return c, c.setLine(c.App)
 	case !bare && isInterpreter(c.App) && errors.Is(err, os.ErrNotExist): // the path may be that of a site's interpreter
+		c.useSiteProgram(SiteName(c.App))
+	case format.IsSitePath(c.App):
 		c.useSiteProgram(filepath.Base(c.App))
+		c.App = words[0]
 	case assignment.MatchString(c.App):
 		return nil, hint.Errorf(fmt.Errorf("%s is a variable assignment, not a program", c.App), "to set the variable, put --env %s before the command", usershell.Quote(c.App))
 	case bare:
@@ -132,6 +138,11 @@ func read(dir string, words []string, inImage bool) (*Command, error) {
 		return nil, fmt.Errorf("%s: %w", c.App, errors.Unwrap(err))
 	}
 	return c, nil
+}
+
+// isCommonExe reports whether a path is that of a common program's build for Windows, such as java.exe.
+func isCommonExe(path string) bool {
+	return SiteName(path) != filepath.Base(path) && IsCommon(SiteName(path))
 }
 
 // path returns the path by which this process finds a file that the command names.

@@ -16,9 +16,26 @@ func isCondaProgram(path string) bool {
 	if err != nil || !info.Mode().IsRegular() || filepath.Base(path) == "activate" {
 		return false
 	}
+	inBin := filepath.Base(filepath.Dir(path)) == "bin" || filepath.Ext(path) == ".exe"
+	return inBin && CondaPrefixOf(path) != "" || filepath.IsAbs(path) && IsCondaTool(path)
+}
+
+// condaProgramDirs lists the directories with the programs of a conda environment, on any system.
+var condaProgramDirs = []string{"Library/bin", "bin", "Scripts"}
+
+// CondaPrefixOf returns the conda environment that has the program at path, or "".
+func CondaPrefixOf(path string) string {
 	dir := filepath.Dir(path)
-	inEnvironment := filepath.Base(dir) == "bin" && envdir.IsConda(filepath.Dir(dir))
-	return inEnvironment || filepath.IsAbs(path) && IsCondaTool(path)
+	for _, name := range condaProgramDirs {
+		prefix := filepath.Join(dir, strings.Repeat("../", 1+strings.Count(name, "/")))
+		if filepath.Join(prefix, name) == dir && envdir.IsConda(prefix) {
+			return prefix
+		}
+	}
+	if envdir.IsConda(dir) { // python.exe is at the top
+		return dir
+	}
+	return ""
 }
 
 // CondaWord returns the form in which workers get an argument that names a conda environment, one of its
@@ -35,7 +52,7 @@ func (c *Command) CondaWord(word string) (_ string, ok bool) {
 	}
 	path = c.path(path)
 	if isCondaProgram(path) && word != c.Script {
-		return filepath.Base(path), true
+		return SiteName(path), true
 	}
 	for _, script := range []string{"/etc/profile.d/conda.sh", "/etc/profile.d/mamba.sh", "/bin/activate"} {
 		path = strings.TrimSuffix(path, script)

@@ -3,6 +3,7 @@ package command
 import (
 	"os"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
 
@@ -58,6 +59,18 @@ func IsEnvironmentTool(program string) bool {
 // programName returns the name of a program that is given by its name or path.
 func programName(program string) string { return strings.TrimSuffix(filepath.Base(program), ".exe") }
 
+// SiteName returns the name by which workers find a local program on their PATH. Windows finds a program without its
+// extension too.
+func SiteName(program string) string {
+	if runtime.GOOS == "windows" {
+		return programName(program)
+	}
+	return filepath.Base(program)
+}
+
+// IsCommon reports whether the named program is an interpreter or a tool that exists for every system.
+func IsCommon(name string) bool { return isInterpreter(name) || readsDirectory(name) }
+
 // utilities are the shell's commands and the standard programs that need no packages, and start no other program.
 var utilities = strings.Fields(`: [ break cd continue echo exit false getopts kill ml module popd printf pushd pwd read return set shift
 	shopt test true ulimit umask unset wait
@@ -76,16 +89,16 @@ var packaged = lazyregexp.New(`^(python|pypy|node)[0-9.]*$`)
 // isSystem reports whether path is in a directory of system programs, such as /usr/bin. Each site has its
 // own build of such a program.
 func isSystem(path string) bool {
-	return slices.Contains([]string{"/bin", "/sbin", "/usr/bin", "/usr/sbin"}, filepath.Dir(path))
+	return slices.Contains([]string{"/bin", "/sbin", "/usr/bin", "/usr/sbin"}, filepath.ToSlash(filepath.Dir(path)))
 }
 
 // isInstalled reports whether path is a program in a Python virtual environment or a conda environment. Such
 // a program contains paths of this machine, so the sites get their own copy by installing the packages.
 func isInstalled(path string) bool { return InVirtualEnvironment(path) || isCondaProgram(path) }
 
-// InVirtualEnvironment reports whether path is in the bin directory of a Python virtual environment.
+// InVirtualEnvironment reports whether path is in the directory with the programs of a Python virtual environment.
 func InVirtualEnvironment(path string) bool {
-	if filepath.Base(filepath.Dir(path)) != "bin" {
+	if dir := filepath.Base(filepath.Dir(path)); dir != "bin" && dir != "Scripts" {
 		return false
 	}
 	_, err := os.Stat(filepath.Join(path, "..", "..", "pyvenv.cfg"))

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/zorilla-grid/zorilla/gat/x/lazyregexp"
+	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
@@ -68,7 +69,7 @@ func (a *Args) Rewrite(text string) string {
 		}
 
 		file, _ := a.absolute(known)
-		to := mark(a.files.at(file))
+		to := a.mark(a.files.at(file))
 		if !in(a.loc.Root, file) {
 			to, _ = a.path(known) // the argument is a path, because it was placed before
 		}
@@ -151,10 +152,14 @@ func (a *Args) existsLocally(word string) bool {
 }
 
 // absolute returns the absolute path that an argument refers to. Portable reports whether the argument
-// also works unchanged on a worker: it is relative and never leaves Root.
+// also works unchanged on a worker: it is relative and never leaves Root. The path is empty if the argument can
+// only refer to a file at a site.
 func (a *Args) absolute(word string) (file string, portable bool) {
 	if rest, ok := strings.CutPrefix(word, "~/"); ok && home() != "" {
 		return filepath.Join(home(), rest), false
+	}
+	if format.IsSitePath(word) {
+		return "", false
 	}
 	if filepath.IsAbs(word) {
 		return filepath.Clean(word), false
@@ -166,6 +171,12 @@ func (a *Args) absolute(word string) (file string, portable bool) {
 func (a *Args) path(word string) (to string, ok bool) {
 	if !mayBePath(word) || strings.Contains(word, "://") {
 		return "", false
+	}
+	if format.IsSitePath(word) {
+		if a.remote && a.image == nil && !a.isBound(word) {
+			a.addSitePath(word)
+		}
+		return word, true
 	}
 	if a.inImage(word) {
 		return word, true
@@ -184,6 +195,9 @@ func (a *Args) path(word string) (to string, ok bool) {
 
 		// A path to be created must have an existing directory. An argument without a slash is not a path.
 		info, err := os.Stat(filepath.Dir(typed))
+		if err != nil && filepath.VolumeName(word) != "" {
+			return a.belowNewDir(typed)
+		}
 		if err != nil || !info.IsDir() || !strings.ContainsRune(filepath.ToSlash(word), '/') {
 			return "", false
 		}
@@ -221,7 +235,18 @@ func (a *Args) path(word string) (to string, ok bool) {
 	if !isHere && !inside && len(companions) == 0 {
 		return a.newOrHostPath(word, at) + slash, true
 	}
-	return mark(at) + slash, true
+	return a.mark(at) + slash, true
+}
+
+// belowNewDir is [Args.path] for an absolute path of Windows whose directory does not exist yet. Linux would take the
+// drive for a directory, so the path is replaced all the same.
+func (a *Args) belowNewDir(file string) (to string, ok bool) {
+	dir := filepath.Dir(file)
+	if dir == file {
+		return "", false
+	}
+	to, ok = a.path(dir)
+	return to + "/" + filepath.Base(file), ok
 }
 
 // AddPerTask registers a sweep value that may name a file. The file is sent only to the tasks that have this
@@ -250,7 +275,7 @@ func (a *Args) AddPerTask(value string) (word, at string) {
 	if direct && portable {
 		return value, at
 	}
-	return mark(at), at
+	return a.mark(at), at
 }
 
 // isBound reports whether an argument is a path at or below the target of a bind.
@@ -259,8 +284,13 @@ func (a *Args) isBound(word string) bool {
 }
 
 // mark returns a path in the worker's directory in the form used in arguments, starting with
-// [wire.DirMark].
-func mark(at string) string { return wire.DirMark + "/" + at }
+// [wire.DirMark]. It has the separators of this machine if all workers run here.
+func (a *Args) mark(at string) string {
+	if !a.remote {
+		return wire.DirMark + filepath.FromSlash("/"+at)
+	}
+	return wire.DirMark + "/" + at
+}
 
 // mayBePath reports whether a word has the length and the characters of a path that can be sent.
 func mayBePath(word string) bool {

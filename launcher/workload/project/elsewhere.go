@@ -3,6 +3,7 @@ package project
 import (
 	"os"
 	"path"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -32,9 +33,9 @@ func (a *Args) newOrHostPath(word, at string) string {
 		matched, _ := path.Match(pattern, word) // a malformed pattern matches only itself
 		return matched || pattern == word
 	})
-	isHostPath := isBelowBase && path.IsAbs(typed.Rest())
+	isHostPath := isBelowBase && path.IsAbs(typed.Rest()) && filepath.VolumeName(word) == ""
 	if !a.remote || isWritten || !isHostPath {
-		return mark(at)
+		return a.mark(at)
 	}
 	return typed.Arg()
 }
@@ -42,7 +43,7 @@ func (a *Args) newOrHostPath(word, at string) string {
 // elsewhere reports whether an argument that names no local file may be a path at a site, and if so
 // records it. That is the case for an absolute path that cannot be a local output file.
 func (a *Args) elsewhere(word string) bool {
-	if !path.IsAbs(word) {
+	if !path.IsAbs(word) || filepath.VolumeName(word) != "" { // a network path of Windows also starts with a slash
 		return false
 	}
 
@@ -54,11 +55,17 @@ func (a *Args) elsewhere(word string) bool {
 		return false
 	}
 
+	a.addSitePath(file)
+	return true
+}
+
+// addSitePath records an absolute path or pattern for [Args.SitePaths].
+func (a *Args) addSitePath(file string) {
+	file = path.Clean(file)
 	if strings.ContainsAny(file, "*?[") {
 		file, _ = doublestar.SplitPattern(file)
 	}
 	if len(a.sitePaths) < maxElsewhere && !slices.Contains(a.sitePaths, file) {
 		a.sitePaths = append(a.sitePaths, file)
 	}
-	return true
 }

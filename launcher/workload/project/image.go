@@ -77,6 +77,9 @@ func Contains(workDir, dir, file string) bool {
 	if err != nil {
 		return false
 	}
+	if format.IsSitePath(file) {
+		return false
+	}
 	start = Real(start)
 	root := rootOf(start)
 	return inProject(start, file) || !isShared(root) && inProject(root, file)

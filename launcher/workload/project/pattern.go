@@ -47,7 +47,7 @@ func (a *Args) pattern(word, file string, portable bool) (to string, ok bool) {
 	if strings.HasSuffix(word, "/") {
 		rest += "/"
 	}
-	return mark(join(a.files.at(dir), rest)), true
+	return a.mark(join(a.files.at(dir), rest)), true
 }
 
 // matches returns the paths below dir that match a pattern. It omits private files, because the pattern

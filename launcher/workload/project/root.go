@@ -77,14 +77,14 @@ func exists(path string) bool {
 }
 
 // isShared reports whether a directory holds more than one project. That applies to the home directory,
-// temporary directories, their ancestors, and system directories.
+// temporary directories, their ancestors, system directories, and the top of a drive.
 func isShared(dir string) bool {
 	for _, d := range []string{home(), os.TempDir(), "/tmp", "/var/tmp"} {
 		if d != "" && in(dir, Real(d)) {
 			return true
 		}
 	}
-	return isSystem(dir)
+	return isSystem(dir) || filepath.VolumeName(dir) != "" && filepath.Dir(dir) == dir
 }
 
 // home returns the home directory, or "" if there is none.

@@ -5,6 +5,8 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+
+	"github.com/zorilla-grid/zorilla/launcher/format"
 )
 
 // Script records the files that a script's commands read and write, given as patterns relative to its
@@ -107,6 +109,9 @@ func (p *Project) moveRootUp(root string) {
 func (p *Project) Inside(file string) (at string, ok bool) {
 	if rest, ok := strings.CutPrefix(file, "~/"); ok {
 		file = filepath.Join(home(), rest)
+	}
+	if format.IsSitePath(file) {
+		return "", false
 	}
 	if !filepath.IsAbs(file) {
 		file = filepath.Join(p.start, file)

@@ -152,14 +152,10 @@ func (o *Finder) condaOnPath() (prefixes []string) {
 
 // condaPrefixOf returns the conda environment that has the program at an absolute path, or "".
 func condaPrefixOf(program string) string {
-	dir := filepath.Dir(program)
-	if base := filepath.Base(dir); base == "bin" || base == "Scripts" {
-		dir = filepath.Dir(dir)
-	}
-	if !filepath.IsAbs(dir) || !envdir.IsConda(dir) {
+	if !filepath.IsAbs(program) {
 		return ""
 	}
-	return dir
+	return command.CondaPrefixOf(program)
 }
 
 // isActive reports whether the user has activated a conda environment, possibly below another one.

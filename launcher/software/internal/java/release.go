@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/pilot/executor/runtimes"
 )
 
@@ -55,7 +56,7 @@ func NeededRelease(args []string, file func(string) string, java string) int {
 
 // classRelease returns the release that the named class file in a class path needs, or 0 if it is not found.
 func classRelease(classPath, name string, file func(string) string) int {
-	for _, entry := range filepath.SplitList(classPath) {
+	for _, entry := range format.SplitPaths(classPath) {
 		if f, err := os.Open(file(filepath.Join(entry, name))); err == nil {
 			return readRelease(f)
 		}
