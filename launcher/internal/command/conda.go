@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"os"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
 
@@ -16,24 +17,29 @@ func isCondaProgram(path string) bool {
 	if err != nil || !info.Mode().IsRegular() || filepath.Base(path) == "activate" {
 		return false
 	}
-	inBin := filepath.Base(filepath.Dir(path)) == "bin" || filepath.Ext(path) == ".exe"
-	return inBin && CondaPrefixOf(path) != "" || filepath.IsAbs(path) && IsCondaTool(path)
+	return CondaPrefixOf(path) != "" || filepath.IsAbs(path) && IsCondaTool(path)
 }
 
-// condaProgramDirs lists the directories with the programs of a conda environment, on any system.
-var condaProgramDirs = []string{"Library/bin", "bin", "Scripts"}
+// CondaProgramDirs returns the directories that the activation of a conda environment adds to the PATH on a system.
+func CondaProgramDirs(goos, prefix string) (dirs []string) {
+	names := []string{"bin"}
+	if goos == "windows" {
+		names = []string{".", "Library/mingw-w64/bin", "Library/usr/bin", "Library/bin", "Scripts", "bin"}
+	}
+	for _, name := range names {
+		dirs = append(dirs, filepath.Join(prefix, name))
+	}
+	return dirs
+}
 
 // CondaPrefixOf returns the conda environment that has the program at path, or "".
 func CondaPrefixOf(path string) string {
 	dir := filepath.Dir(path)
-	for _, name := range condaProgramDirs {
-		prefix := filepath.Join(dir, strings.Repeat("../", 1+strings.Count(name, "/")))
-		if filepath.Join(prefix, name) == dir && envdir.IsConda(prefix) {
+	for _, up := range []string{"..", ".", "../..", "../../.."} {
+		prefix := filepath.Join(dir, up)
+		if slices.Contains(CondaProgramDirs(runtime.GOOS, prefix), dir) && envdir.IsConda(prefix) {
 			return prefix
 		}
-	}
-	if envdir.IsConda(dir) { // python.exe is at the top
-		return dir
 	}
 	return ""
 }

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"net/url"
 	"os"
 	"path/filepath"
 	"slices"
@@ -222,8 +221,8 @@ func (w *Preparer) complete(list []Package) ([]Package, error) {
 		if !ok {
 			return nil, fmt.Errorf("%s is not the archive of a conda package", cmp.Or(p.URL, p.Path, p.Name))
 		}
-		if u, err := url.Parse(p.URL); err == nil && u.Scheme == "file" && p.Path == "" {
-			p.Path = filepath.FromSlash(u.Path)
+		if file := pydist.PathOfURL(p.URL); file != p.URL && p.Path == "" {
+			p.Path = file
 		}
 		if info, err := os.Stat(p.Path); err == nil {
 			p.Size = info.Size()

@@ -17,6 +17,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/gat/x/lazyregexp"
 	"github.com/zorilla-grid/zorilla/gat/x/usershell"
+	"github.com/zorilla-grid/zorilla/launcher/internal/command"
 	"github.com/zorilla-grid/zorilla/launcher/internal/tool"
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/localfs"
 )
@@ -46,20 +47,29 @@ func findTool() (solver, error) {
 		dirs = append(dirs, filepath.Join(home, name))
 	}
 	dirs = append(dirs, "/opt/conda", "/opt/miniconda3", "/opt/anaconda3", "/opt/homebrew/Caskroom/miniforge/base")
-	bin := "bin"
-	if runtime.GOOS == "windows" {
-		bin = "Scripts"
+	for _, variable := range []string{"LOCALAPPDATA", "ProgramData"} { // on Windows
+		for _, name := range []string{"micromamba", "miniforge3", "miniconda3", "anaconda3"} {
+			dirs = append(dirs, filepath.Join(os.Getenv(variable), name))
+		}
+	}
+	for _, dir := range filepath.SplitList(os.Getenv("PATH")) {
+		if filepath.Base(dir) == "condabin" {
+			dirs = append(dirs, filepath.Dir(dir))
+		}
 	}
 
 	for _, dir := range dirs {
 		for _, name := range toolNames {
-			candidates = append(candidates, filepath.Join(dir, bin, name))
+			for _, bin := range command.CondaProgramDirs(runtime.GOOS, dir) {
+				candidates = append(candidates, filepath.Join(bin, name))
+			}
 		}
 	}
 
 	for _, candidate := range candidates {
 		path, err := exec.LookPath(candidate)
-		if err != nil || !filepath.IsAbs(path) {
+		isBatchFile := filepath.Ext(path) == ".bat" // cmd.exe would take the > of numpy>=2 for a redirection
+		if err != nil || !filepath.IsAbs(path) || isBatchFile {
 			continue
 		}
 		for _, name := range toolNames {

@@ -6,10 +6,12 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/launcher/internal/command"
 	"github.com/zorilla-grid/zorilla/launcher/internal/tool"
 )
 
@@ -25,7 +27,7 @@ for name in $(compgen -e); do printf '%s=%s\0' "$name" "${!name}"; done`
 // base before. It runs the environment's activation scripts with bash, so the environment must be trusted.
 func Activate(prefix string, base map[string]string) (map[string]string, error) {
 	set := map[string]string{
-		"PATH":         filepath.Join(prefix, "bin") + string(os.PathListSeparator) + base["PATH"],
+		"PATH":         strings.Join(append(command.CondaProgramDirs(runtime.GOOS, prefix), base["PATH"]), string(os.PathListSeparator)),
 		"CONDA_PREFIX": prefix,
 	}
 	configured, err := Variables(prefix)

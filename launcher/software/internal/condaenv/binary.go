@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"debug/elf"
 	"debug/macho"
+	"debug/pe"
 	"io"
 	"path/filepath"
 	"slices"
@@ -19,6 +20,9 @@ var elfPlatforms = map[elf.Machine]string{elf.EM_X86_64: "linux-64", elf.EM_AARC
 func RunsOn(file io.ReaderAt, subdir string, glibcMinor int) bool {
 	if f, err := macho.NewFile(file); err == nil {
 		return subdir == "osx-arm64" || subdir == "osx-64" && f.Cpu == macho.CpuAmd64
+	}
+	if f, err := pe.NewFile(file); err == nil && f.OptionalHeader != nil {
+		return false
 	}
 	f, err := elf.NewFile(file)
 	if err != nil {

@@ -93,6 +93,7 @@ func (e *Env) Changes(ctx context.Context) ([]Change, error) {
 		return nil, err
 	}
 
+	spelling := e.layout().spellings(files)
 	changes := make(map[string]Change)
 	intact := make(map[string]bool) // several packages may install one file, so one match is enough
 	for i := range e.Packages {
@@ -103,13 +104,14 @@ func (e *Env) Changes(ctx context.Context) ([]Change, error) {
 				return nil, context.Cause(ctx)
 			}
 
-			name = filepath.ToSlash(name)
+			recorded := filepath.ToSlash(name)
+			name = cmp.Or(spelling[strings.ToLower(recorded)], recorded)
 			file := filepath.Join(e.Prefix, name)
 			info, found := files[name]
 			switch {
 			case !found && path.Ext(name) != ".pyc" && isMissing(file):
 				changes[name] = Change{Path: name, Owner: p, Removed: true}
-			case found && p.isModified(records[name], file, info):
+			case found && p.isModified(records[recorded], file, info):
 				changes[name] = Change{Path: name, Owner: p}
 			default:
 				intact[name] = true
@@ -141,7 +143,7 @@ func (p *Package) pathRecords() map[string]pathRecord {
 	// For a pure Python package, conda records the paths of the archive, which lack the Python version.
 	pythonDir := ""
 	for _, name := range p.Files {
-		if dir, _, ok := strings.Cut(name, "/site-packages/"); ok {
+		if dir, _, ok := strings.Cut(filepath.ToSlash(name), "/site-packages/"); ok {
 			pythonDir = dir
 			break
 		}

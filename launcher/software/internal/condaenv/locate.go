@@ -20,7 +20,7 @@ func (o *Finder) locate(c command.Conda, dir string) string {
 	getenv := o.Getenv
 	absolute := func(path string) string {
 		if rest, ok := strings.CutPrefix(path, "~/"); ok {
-			return filepath.Join(getenv("HOME"), rest)
+			return filepath.Join(o.Home(), rest)
 		}
 		if path == "" || filepath.IsAbs(path) {
 			return path
@@ -85,7 +85,7 @@ func (o *Finder) candidates(c command.Conda) (dirs []string) {
 	if program := o.programOf(c); program != "" {
 		roots = append(roots, filepath.Dir(filepath.Dir(program)))
 	}
-	if home := cmp.Or(getenv("HOME"), getenv("USERPROFILE")); home != "" {
+	if home := o.Home(); home != "" {
 		for _, name := range []string{".conda", "miniforge3", "miniconda3", "mambaforge", "anaconda3", "micromamba", ".local/share/mamba"} {
 			roots = append(roots, filepath.Join(home, name))
 		}

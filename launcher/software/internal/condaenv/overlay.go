@@ -18,6 +18,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/x/lazyregexp"
 	"github.com/zorilla-grid/zorilla/gat/x/shellquote"
 	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/launcher/internal/command"
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/conda"
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/localfs"
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/patch"
@@ -26,9 +27,9 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/workload/project"
 )
 
-// addPip adds the Python packages that pip installed into the environment, or into its virtual environment.
-// It returns the changes that those packages do not explain.
-func (s *Source) addPip(w *conda.Preparer, changes []Change) ([]Change, error) {
+// addPip adds the Python packages that pip installed into the environment, or into its virtual environment, for a
+// version of Python. It returns the changes that those packages do not explain.
+func (s *Source) addPip(w *conda.Preparer, version string, changes []Change) ([]Change, error) {
 	venv := new(pydist.Env)
 	if s.venv != "" {
 		var err error
@@ -63,15 +64,15 @@ func (s *Source) addPip(w *conda.Preparer, changes []Change) ([]Change, error) {
 
 		infos[filepath.Join(s.prefix, dir)] = true
 		for _, row := range rows {
-			files[path.Join(dir, "..", row[0])] = true
+			files[path.Join(dir, "..", filepath.ToSlash(row[0]))] = true
 		}
 	}
 
 	changes = slices.DeleteFunc(changes, func(c Change) bool { return files[c.Path] })
 	if s.venv != "" {
-		return changes, s.o.python.Preparer(w).AddInstalled(s.venv, func(string) bool { return true }, conda.Prefix)
+		return changes, s.o.python.Preparer(w).AddInstalled(s.venv, func(string) bool { return true }, version, conda.Prefix)
 	}
-	return changes, s.o.python.Preparer(w).AddInstalled(s.prefix, func(info string) bool { return infos[info] }, conda.Prefix)
+	return changes, s.o.python.Preparer(w).AddInstalled(s.prefix, func(info string) bool { return infos[info] }, version, conda.Prefix)
 }
 
 // variablesScript is the activation script that sets the configured variables on a host. Its name sorts before
@@ -85,8 +86,9 @@ const maxRewrittenFile = 256 << 20
 // An overlay collects the files that hosts write over the installed packages of an environment.
 type overlay struct {
 	*Source
-	w     *conda.Preparer
-	patch *patch.Patch
+	w      *conda.Preparer
+	patch  *patch.Patch
+	layout layout
 
 	prefixInText *regexp.Regexp // matches the environment's directory, and captures the next character
 
@@ -97,8 +99,8 @@ type overlay struct {
 
 // addChanges adds the files that were changed in the environment, and its configured variables. The hosts
 // install the packages in list.
-func (s *Source) addChanges(w *conda.Preparer, list []conda.Package, changes []Change) error {
-	v := &overlay{Source: s, w: w, patch: patch.New(w.Plan, "conda-changes")}
+func (s *Source) addChanges(w *conda.Preparer, l layout, list []conda.Package, changes []Change) error {
+	v := &overlay{Source: s, w: w, patch: patch.New(w.Plan, "conda-changes"), layout: l}
 	v.prefixInText = regexp.MustCompile(regexp.QuoteMeta(s.prefix) + `([^\w.-]|$)`)
 
 	for _, c := range changes {
@@ -111,7 +113,7 @@ func (s *Source) addChanges(w *conda.Preparer, list []conda.Package, changes []C
 			if slices.ContainsFunc(list, func(p conda.Package) bool { return p.Name == c.Owner.Name && p.SHA256 == c.Owner.SHA256 }) {
 				v.patch.Remove(c.Path)
 			}
-		case c.Owner != nil && !slices.ContainsFunc(list, sameVersion):
+		case c.Owner != nil && !slices.ContainsFunc(list, sameVersion), l.onHost(c.Path) == "":
 			v.unfit = append(v.unfit, c.Path)
 		default:
 			if err := v.add(c.Path); err != nil {
@@ -133,7 +135,7 @@ func (s *Source) addChanges(w *conda.Preparer, list []conda.Package, changes []C
 
 // add copies one file or symbolic link of the environment.
 func (v *overlay) add(name string) error {
-	file := filepath.Join(v.prefix, name)
+	file, at := filepath.Join(v.prefix, name), v.layout.onHost(name)
 	info, err := os.Lstat(file)
 	switch {
 	case err != nil:
@@ -158,7 +160,7 @@ func (v *overlay) add(name string) error {
 		v.unfit = append(v.unfit, name)
 		return nil
 	case info.Size() > maxRewrittenFile:
-		v.patch.Copy(name, file, info)
+		v.patch.Copy(at, file, info)
 		return nil
 	}
 
@@ -169,16 +171,16 @@ func (v *overlay) add(name string) error {
 
 	switch isBinary := bytes.Contains(data, []byte{0}); {
 	case isBinary && !bytes.Contains(data, []byte(v.prefix)):
-		v.patch.Copy(name, file, info)
+		v.patch.Copy(at, file, info)
 	case isBinary:
 		if Relocate(data, v.prefix, name) {
 			v.outside = append(v.outside, name)
 		}
-		v.patch.Write(name, data, info.Mode())
+		v.patch.Write(at, data, info.Mode())
 	case path.Base(path.Dir(name)) == "activate.d":
-		v.writeText(name, []byte(ExportLine.ReplaceAllStringFunc(string(data), v.filterExport)), info.Mode())
+		v.writeText(at, []byte(ExportLine.ReplaceAllStringFunc(string(command.FixEncoding(data)), v.filterExport)), info.Mode())
 	default:
-		v.writeText(name, data, info.Mode())
+		v.writeText(at, data, info.Mode())
 	}
 	return nil
 }
@@ -210,16 +212,16 @@ func (v *overlay) addLink(name string) error {
 		return nil
 	}
 	target, err = filepath.Rel(filepath.Dir(file), target)
-	v.patch.Symlink(name, target)
+	v.patch.Symlink(v.layout.onHost(name), target)
 	return err
 }
 
 // absoluteLine matches a line that is an absolute path.
-var absoluteLine = lazyregexp.New(`(?m)^/.*`)
+var absoluteLine = lazyregexp.New(`(?m)^(/|[A-Za-z]:\\).*`)
 
 // writeText adds a text file. Hosts replace the environment's directory in it with their own.
 func (v *overlay) writeText(name string, text []byte, mode fs.FileMode) {
-	marked := v.prefixInText.ReplaceAll(text, []byte(patch.PrefixMarker+"$1"))
+	marked := v.layout.withSlashes(v.prefixInText.ReplaceAll(text, []byte(patch.PrefixMarker+"$1")))
 	isOutside := func(line string) bool { return !strings.HasPrefix(line, patch.PrefixMarker) }
 	if path.Ext(name) == ".pth" && slices.ContainsFunc(absoluteLine.FindAllString(string(marked), -1), isOutside) {
 		v.outside = append(v.outside, name)

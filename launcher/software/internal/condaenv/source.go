@@ -16,6 +16,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/internal/command"
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/conda"
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/localfs"
+	"github.com/zorilla-grid/zorilla/launcher/software/internal/python"
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/source"
 	"github.com/zorilla-grid/zorilla/launcher/workload/jobscript"
 	"github.com/zorilla-grid/zorilla/staging/envdir"
@@ -101,7 +102,7 @@ func (s *Source) localVariables() (env []string, err error) {
 	}
 	set["CONDA_DEFAULT_ENV"] = filepath.Base(s.prefix)
 	if s.venv != "" {
-		set["PATH"] = filepath.Join(s.venv, "bin") + string(os.PathListSeparator) + set["PATH"]
+		set["PATH"] = python.BinOf(s.venv) + string(os.PathListSeparator) + set["PATH"]
 		set["VIRTUAL_ENV"] = s.venv
 	}
 
@@ -169,10 +170,11 @@ func (s *Source) Plan(p *source.Plan) error {
 	if err != nil {
 		return err
 	}
-	if changes, err = s.addPip(w, changes); err != nil {
+	l := env.layout()
+	if changes, err = s.addPip(w, l.python, changes); err != nil {
 		return err
 	}
-	if err := s.addChanges(w, list, changes); err != nil {
+	if err := s.addChanges(w, l, list, changes); err != nil {
 		return err
 	}
 

@@ -12,6 +12,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat/x/bom"
 	"github.com/zorilla-grid/zorilla/gat/x/lazyregexp"
+	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
@@ -101,7 +102,7 @@ func Sum(data []byte) string {
 // Absolute returns path resolved relative to dir. The result is clean, so it names the same file as a prefix of
 // [filepath.Join] does, even if a link precedes "..".
 func Absolute(dir, path string) string {
-	if filepath.IsAbs(path) {
+	if format.IsAbs(path) {
 		return filepath.Clean(path)
 	}
 	return filepath.Join(dir, path)

@@ -16,6 +16,7 @@ import (
 	"strings"
 
 	"github.com/zorilla-grid/zorilla/gat/x/lazyregexp"
+	"github.com/zorilla-grid/zorilla/staging"
 )
 
 // An Archive writes a zip file whose bytes depend only on the names, contents and executable bits of its files.
@@ -75,7 +76,7 @@ func (a *Archive) AddFile(name, file string, edit func(string) string) error {
 		}
 		content = strings.NewReader(edit(string(text)))
 	}
-	return a.Add(name, info.Mode()&0o100 != 0, content)
+	return a.Add(name, staging.ModeOf(file, info)&0o100 != 0, content)
 }
 
 // Close completes the archive.

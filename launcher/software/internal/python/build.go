@@ -158,7 +158,10 @@ func (w *Preparer) sourceOf(p LockedPackage, dir string) (string, error) {
 			return "", err
 		}
 		archive := filepath.Join(dir, a.FileName()) // uv detects the type of an archive from its name
-		return archive, os.Symlink(cached, archive)
+		if os.Symlink(cached, archive) == nil {
+			return archive, nil
+		}
+		return archive, os.Link(cached, archive) // most users of Windows may not create symbolic links
 	}
 	if p.VCS == nil || !localfs.IsHex(p.VCS.Commit) || !filepath.IsLocal(cmp.Or(p.VCS.Subdirectory, ".")) {
 		return "", errors.New("the lock file lists neither a source archive nor a git commit")
@@ -166,7 +169,7 @@ func (w *Preparer) sourceOf(p LockedPackage, dir string) (string, error) {
 
 	clone := filepath.Join(dir, "clone")
 	for _, args := range [][]string{
-		{"clone", "--quiet", "--no-checkout", "--filter=blob:none", "--", p.VCS.URL, clone},
+		{"clone", "--quiet", "--config", "core.autocrlf=false", "--no-checkout", "--filter=blob:none", "--", p.VCS.URL, clone},
 		{"-C", clone, "checkout", "--quiet", "--detach", p.VCS.Commit},
 		{"-C", clone, "submodule", "update", "--quiet", "--init", "--recursive"},
 	} {

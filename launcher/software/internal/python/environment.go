@@ -129,7 +129,7 @@ func (s *packageSource) Installed() (*source.Installation, error) {
 
 	const separator = string(os.PathListSeparator)
 	here := &source.Installation{Dirs: []string{s.env}}
-	here.Env = append(here.Env, "PATH="+binOf(s.env)+separator+"{PATH}", "VIRTUAL_ENV="+s.env)
+	here.Env = append(here.Env, "PATH="+BinOf(s.env)+separator+"{PATH}", "VIRTUAL_ENV="+s.env)
 	if s.inProject() { // uv must not install the worker's copy of the project in the user's environment
 		here.Env = append(here.Env, "UV_PROJECT_ENVIRONMENT="+s.env, "UV_NO_SYNC=1")
 	}

@@ -75,7 +75,10 @@ func (o *Finder) IsUsed() bool {
 	}
 
 	env := cmp.Or(o.ActiveEnvironment(), o.ProjectEnvironment())
-	isInEnvironment := func(program string) bool { return localfs.IsFile(filepath.Join(binOf(env), program)) }
+	isInEnvironment := func(program string) bool {
+		file := filepath.Join(BinOf(env), program)
+		return localfs.IsFile(file) || localfs.IsFile(file+".exe")
+	}
 	return env != "" && slices.ContainsFunc(source.StartedPrograms(o.Calls), isInEnvironment)
 }
 
@@ -128,8 +131,8 @@ func isVirtualEnvironment(dir string) bool {
 	return dir != "" && localfs.IsFile(filepath.Join(dir, "pyvenv.cfg"))
 }
 
-// binOf returns the directory with the programs of a virtual environment on this machine.
-func binOf(dir string) string {
+// BinOf returns the directory with the programs of a virtual environment on this machine.
+func BinOf(dir string) string {
 	if runtime.GOOS == "windows" {
 		return filepath.Join(dir, "Scripts")
 	}
@@ -265,13 +268,13 @@ func (o *Finder) warnAboutNamedEnvironments() {
 	relative := !filepath.IsAbs(first.typed) && !strings.HasPrefix(first.typed, "~")
 	if !(inProject && relative) && first.inScript {
 		text := fmt.Sprintf("a script names %s, but other machines get that virtual environment at another path", first.typed)
-		o.Warn(hint.Add(text, fmt.Sprintf("remove the path from the script, and run %s before zorilla", usershell.Current().Activate(binOf(first.dir)))))
+		o.Warn(hint.Add(text, fmt.Sprintf("remove the path from the script, and run %s before zorilla", usershell.Current().Activate(BinOf(first.dir)))))
 	}
 
 	if !strings.Contains(o.Calls.Text(), "bin/activate") {
 		return
 	}
-	script := o.ReadScript(filepath.Join(binOf(first.dir), "activate")) // a missing script exports nothing
+	script := o.ReadScript(filepath.Join(BinOf(first.dir), "activate")) // a missing script exports nothing
 	for _, m := range exportLine.FindAllStringSubmatch(script, -1) {
 		if !standardVariables.MatchString(m[1]) && o.Getenv(m[1]) == "" {
 			text := fmt.Sprintf("%s/bin/activate was changed to set %s, but other machines get the standard script", first.typed, m[1])

@@ -53,9 +53,9 @@ func (o *Finder) IdentifyInstalled(w io.Writer, local string, keep distFilter) e
 }
 
 // AddInstalled adds the Python packages that are installed in the environment local on this machine,
-// and that keep selects. Hosts install them in the existing environment prefix, which must have the same
-// minor version of Python. It adds nothing if no package is selected.
-func (w *Preparer) AddInstalled(local string, keep distFilter, prefix string) error {
+// and that keep selects. Hosts install them in the existing environment prefix, which must have the given
+// minor version of Python, as local does. It adds nothing if no package is selected.
+func (w *Preparer) AddInstalled(local string, keep distFilter, version, prefix string) error {
 	env, err := pydist.Open(local)
 	if err != nil {
 		return err
@@ -64,7 +64,6 @@ func (w *Preparer) AddInstalled(local string, keep distFilter, prefix string) er
 	if len(dists) == 0 && !isVirtualEnvironment(local) {
 		return nil
 	}
-	version := pydist.MinorVersion(strings.TrimPrefix(env.Site, local))
 	return w.addToPrefix(version, prefix, func(s *wheelSet) error {
 		if !isVirtualEnvironment(local) { // in a conda environment, files without a package may belong to conda
 			return s.addInstalled(dists, env)

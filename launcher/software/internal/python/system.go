@@ -156,7 +156,7 @@ func usesSystemPackages(dir string) bool {
 
 // warnAboutBasePackages warns about the packages that a virtual environment takes from its base Python.
 func (w *Preparer) warnAboutBasePackages(env *pydist.Env) {
-	base := pydist.Versions(w.o.describePython(filepath.Join(binOf(env.Prefix), "python"), nil).Dirs)
+	base := pydist.Versions(w.o.describePython(filepath.Join(BinOf(env.Prefix), "python"), nil).Dirs)
 	maps.DeleteFunc(base, func(name, _ string) bool { return env.Named(name) != nil })
 	if len(base) > 0 {
 		text := fmt.Sprintf("the virtual environment %s also uses the packages of its base Python, which are not sent: %s; other machines use their own, if they have them",

@@ -163,7 +163,7 @@ func (s *wheelSet) addEnvironment(env *pydist.Env, wanted, all []LockedPackage, 
 	}
 
 	if env.Site != "" && s.o.environmentVersion(env.Prefix) == s.version {
-		s.python = filepath.Join(binOf(env.Prefix), "python")
+		s.python = filepath.Join(BinOf(env.Prefix), "python")
 	}
 	return errors.Join(s.addLocked(missing), s.addDists(dists, published), s.addInstalled(unlocked, env))
 }

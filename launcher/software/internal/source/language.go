@@ -3,6 +3,7 @@ package source
 import (
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
 
@@ -78,7 +79,8 @@ func (o *Query) locate(program string) (path, prefix string) {
 	}
 
 	for _, prefix := range in.Dirs {
-		if own := filepath.Join(prefix, "bin", filepath.Base(program)); localfs.IsFile(own) && (!named || own == path) {
+		own := findProgram(command.CondaProgramDirs(runtime.GOOS, prefix), filepath.Base(program))
+		if own != "" && (!named || own == path) {
 			return own, prefix
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
 
@@ -235,7 +236,7 @@ func (o *Query) TypedPrograms() []string {
 // ProgramPath returns the absolute path of a program of the command on this machine, or "" if it has none.
 func (o *Query) ProgramPath(program string) string {
 	if rest, ok := strings.CutPrefix(program, "~/"); ok {
-		return filepath.Join(o.Getenv("HOME"), rest)
+		return filepath.Join(o.Home(), rest)
 	}
 	if filepath.Base(program) != program {
 		return localfs.Absolute(o.Dir, program)
@@ -245,10 +246,25 @@ func (o *Query) ProgramPath(program string) string {
 
 // SearchPath returns the path of the named program on the command's PATH, or "" if there is none.
 func (o *Query) SearchPath(name string) string {
-	for _, dir := range filepath.SplitList(o.Getenv("PATH")) {
-		if path, err := exec.LookPath(filepath.Join(dir, name)); err == nil && filepath.IsAbs(path) {
-			return path
+	return findProgram(filepath.SplitList(o.Getenv("PATH")), name)
+}
+
+// findProgram returns the absolute path of the named program in the first of dirs that has it, or "".
+func findProgram(dirs []string, name string) string {
+	names := []string{name}
+	if runtime.GOOS == "windows" && name == "python3" { // environments and most installations have only python.exe
+		names = append(names, "python")
+	}
+
+	for _, dir := range dirs {
+		for _, name := range names {
+			if path, err := exec.LookPath(filepath.Join(dir, name)); err == nil && filepath.IsAbs(path) {
+				return path
+			}
 		}
 	}
 	return ""
 }
+
+// Home returns the user's home directory, or "" if it is unknown.
+func (o *Query) Home() string { return cmp.Or(o.Getenv("HOME"), o.Getenv("USERPROFILE")) }
