@@ -49,6 +49,9 @@ func WithHint(program string) string {
 	if program == "bash" {
 		return "write the command for sh, or install bash from a conda package: add --with bash"
 	}
+	if program == "sh" { // no conda package has this name
+		return "run the program without a shell, or use a host that has one"
+	}
 	if name := condaPackages[program]; name != "" {
 		return "to install it from a conda package, add --with " + name
 	}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/launcher/format"
@@ -168,6 +169,11 @@ func resolveAlone(cfg Config, spec workload.FullSpec) (job soleJob, err error) {
 	}
 	job.session = session
 	job.Job, err = workload.Resolve(spec, cfg.target(session.Sites))
+	if err == nil { // start no pilot on this machine if its system cannot run the job
+		job.session.Sites = slices.DeleteFunc(session.Sites, func(s *sites.Site) bool {
+			return !provision.IsRemote(s) && !job.AllowsSite(s.Name)
+		})
+	}
 	return job, cmp.Or(err, sitesErr) // a mistake in the command is reported first
 }
 

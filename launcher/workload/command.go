@@ -17,6 +17,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/workload/project"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core/job"
+	"github.com/zorilla-grid/zorilla/pilot/executor/runtimes"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
@@ -191,8 +192,18 @@ func (r *resolver) checkProgram() error {
 	if filepath.Base(program) != program {
 		program = j.Path(program)
 	}
-	if _, err := exec.LookPath(program); err != nil {
-		return hint.Errorf(fmt.Errorf("%s is neither a local file nor a program on the PATH", j.App), "%s", format.WithHint(filepath.Base(j.App)))
+	_, err := exec.LookPath(program)
+	advice := format.WithHint(filepath.Base(j.App))
+	if err != nil && r.target.system() == "windows" {
+		if j.ShellLine { // checkSystem has found sh, which runs every line there
+			return nil
+		}
+		_, err = runtimes.FindProgram(program, os.Getenv("PATH")) // python3 may be called python
+		advice = "install it, or add --site with a host that runs Linux; put cmd /c before a command of cmd.exe, such as echo"
+	}
+
+	if err != nil {
+		return hint.Errorf(fmt.Errorf("%s is neither a local file nor a program on the PATH", j.App), "%s", advice)
 	}
 	return nil
 }

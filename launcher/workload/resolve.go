@@ -28,6 +28,8 @@ type Target struct {
 	// Schedulers returns the scheduler of each site. If a job script has directives for several
 	// schedulers, the result decides which are used. It may be nil.
 	Schedulers func() []string
+	// System is the GOOS of the local sites. Empty means that of this program.
+	System string
 	// Remote is set if some site is another machine.
 	Remote bool
 	// SamePath is set if all workers have the PATH of this process. A missing program is then an
@@ -76,7 +78,7 @@ func (t Target) withGuests() Target {
 var ErrNoCommand = errors.New("no command to run")
 
 // Resolve returns the job that spec describes. All its errors are mistakes of the user. They include
-// [ErrNoCommand], [*ScriptError], [*RewriteError] and [*TrustError].
+// [ErrNoCommand], [*ScriptError], [*RewriteError], [*SystemError] and [*TrustError].
 func Resolve(spec FullSpec, target Target) (*Job, error) {
 	if spec.WantsGuests() {
 		target = target.withGuests()
@@ -101,9 +103,11 @@ func Resolve(spec FullSpec, target Target) (*Job, error) {
 		return r.job, err
 	}
 
-	// Each step may use the results of those before it.
+	// Each step may use the results of those before it. checkSystem is repeated, so that a job is refused before the
+	// slow steps if possible.
 	for _, step := range []func() error{
 		r.readScript,
+		r.checkSystem,
 		r.readImage,
 		func() error { return r.values.checkExpansion(&r.spec) },
 		r.readSweep,
@@ -113,6 +117,7 @@ func Resolve(spec FullSpec, target Target) (*Job, error) {
 		r.adoptRanks,
 		r.checkNumbers,
 		r.decideOnce,
+		r.checkSystem,
 		r.checkInputs,
 		r.findProject,
 		func() error { return sendBinds(r.job, r.boundary) },
@@ -120,6 +125,7 @@ func Resolve(spec FullSpec, target Target) (*Job, error) {
 		r.applyScript,
 		r.checkStdin,
 		r.findPackages,
+		r.checkSystem,
 		r.compareImage,
 		r.addFallbacks,
 		r.findSearchPaths,
