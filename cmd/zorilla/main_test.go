@@ -367,7 +367,7 @@ func TestExampleDialects(t *testing.T) {
 func TestExamples(t *testing.T) {
 	t.Parallel()
 	skip.UnlessShell(t)
-	for _, name := range []string{"backend", "dialects", "hello", "jobscript", "montecarlo", "pool", "sites", "sweep", "uv"} {
+	for _, name := range []string{"backend", "dialects", "hello", "jobscript", "montecarlo", "pool", "primes", "sites", "sweep", "uv"} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			dir, err := filepath.Abs(filepath.Join("..", "..", "examples", name))
@@ -378,6 +378,9 @@ func TestExamples(t *testing.T) {
 			setup := p.Setup
 			p.Setup = func(env *testscript.Env) error {
 				env.Setenv("EXAMPLE", dir)
+				if cache, err := exec.Command("go", "env", "GOCACHE").Output(); err == nil { // an empty cache would take long to fill
+					env.Setenv("GOCACHE", strings.TrimSpace(string(cache)))
+				}
 				for _, name := range []string{"SSL_CERT_FILE", "SSL_CERT_DIR"} { // for tools that download packages
 					if value, ok := os.LookupEnv(name); ok {
 						env.Setenv(name, value)
