@@ -189,7 +189,7 @@ func inspect(r io.ReaderAt, size int64, kind Kind, name string) (App, error) {
 	case magic("MZ"):
 		app, err = inspectPE(r)
 	case wincmd.IsBatch(name):
-		app = App{Kind: Native, OS: "windows", Machine: "amd64,arm64"}
+		return App{Kind: Native, OS: "windows", Machine: "amd64,arm64"}, nil
 	case strings.HasSuffix(name, ".java"):
 		err = hint.Errorf(fmt.Errorf("%w: it is Java source code", ErrUnknown),
 			"build a jar with javac -d classes %s && jar --create --file app.jar --main-class %s -C classes .", name, strings.TrimSuffix(name, ".java"))
