@@ -189,7 +189,9 @@ func (localFiles) remove(_ context.Context, dir string, parents int) error {
 	err := disk.Remove(dir)
 	for range parents {
 		dir = filepath.Dir(dir)
-		os.Remove(dir) // succeeds only if the directory is empty
+		if info, err := os.Lstat(dir); err == nil && info.IsDir() { // the user may have put a link there
+			os.Remove(dir) // succeeds only if the directory is empty
+		}
 	}
 	return err
 }
