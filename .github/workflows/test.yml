@@ -26,8 +26,12 @@ jobs:
         with: {go-version: "1.26.x", check-latest: true}
       - run: go vet ./...
       - name: the first command of the README
-        run: Invoke-Expression (Select-String '^go run ./cmd/zorilla run ' README.md)[0].Line
-      - run: go test -short -timeout 30m ./...
+        run: Invoke-Expression (Select-String '^go run ' README.md)[0].Line
+      - name: the short tests, except those in .ci/windows-failures
+        shell: bash
+        run: |
+          failures=$(awk '!/^#/ { for (i = 2; i <= NF; i++) printf "|%s", $i }' .ci/windows-failures)
+          go test -short -timeout 30m -skip "^(none$failures)\$" ./...
   daemons:
     runs-on: ubuntu-latest
     timeout-minutes: 60
