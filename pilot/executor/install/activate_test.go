@@ -104,7 +104,6 @@ func TestActivationWithoutBash(t *testing.T) {
 	}
 }
 
-// The error names the script, and has its output.
 // The env of macOS 12 has no option -0. An exported function makes the env of this machine fail too.
 func TestActivationWithOldEnv(t *testing.T) {
 	t.Parallel()
@@ -120,6 +119,7 @@ func TestActivationWithOldEnv(t *testing.T) {
 	}
 }
 
+// The error names the script, and has its output.
 func TestActivationFails(t *testing.T) {
 	t.Parallel()
 	for script, output := range map[string]string{
