@@ -39,6 +39,7 @@ import (
 func TestWindows(t *testing.T) {
 	long.Require(t)
 	wine.Require(t)
+	testbed.Require(t, "curl")
 	t.Parallel()
 
 	drive := t.TempDir()

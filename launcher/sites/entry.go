@@ -139,8 +139,13 @@ func (e *Entry) Append(ctx context.Context, rules Rules) (string, error) {
 	if err != nil {
 		return "", fmt.Errorf("lock %s: %w", e.Path, err)
 	}
-	defer filelock.Release(lock)
-	defer os.Remove(lock.Name())
+	defer func() {
+		err := os.Remove(lock.Name())
+		filelock.Release(lock)
+		if err != nil { // Windows removes a file only when no process has it open
+			os.Remove(lock.Name())
+		}
+	}()
 
 	old, err := e.readOthers()
 	if err != nil {
