@@ -16,7 +16,6 @@ import (
 	"strconv"
 	"unsafe"
 
-	"github.com/Microsoft/go-winio"
 	"golang.org/x/crypto/ssh"
 	"golang.org/x/crypto/ssh/agent"
 	"golang.org/x/sys/windows"
@@ -49,10 +48,18 @@ func serveAgent(pipe, keyFile string) {
 	keys := agent.NewKeyring()
 	must(0, keys.Add(agent.AddedKey{PrivateKey: must(ssh.ParseRawPrivateKey(must(os.ReadFile(keyFile))))}))
 
-	listener := must(winio.ListenPipe(pipe, nil))
+	// The listener of go-winio keeps an idle instance of the pipe, to which Wine would connect the clients.
+	name := must(windows.UTF16PtrFromString(pipe))
+	create := func() windows.Handle {
+		return must(windows.CreateNamedPipe(name, windows.PIPE_ACCESS_DUPLEX, 0, windows.PIPE_UNLIMITED_INSTANCES, 4096, 4096, 0, nil))
+	}
+	next := create()
 	fmt.Println("listening")
 	for {
-		go agent.ServeAgent(keys, must(listener.Accept()))
+		windows.ConnectNamedPipe(next, nil) // fails if a client has connected already
+		conn := os.NewFile(uintptr(next), pipe)
+		next = create()
+		go agent.ServeAgent(keys, conn)
 	}
 }
 
