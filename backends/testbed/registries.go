@@ -30,6 +30,18 @@ func TryConda(t testing.TB, name string, packages ...string) (string, error) {
 	return ensureDir(t, name, `micromamba create -y -q -p "$0" -c conda-forge "$@"`, packages...)
 }
 
+// Wheels is like [Conda], but returns a directory with the wheels of some Python packages. They are for a version of
+// Python on a platform such as "win_amd64".
+func Wheels(t testing.TB, name, python, platform string, packages ...string) string {
+	t.Helper()
+	args := append([]string{"--python-version", python, "--platform", platform}, packages...)
+	dir, err := ensureDir(t, name, `python3 -m pip download -q --only-binary :all: --no-deps -d "$0" "$@"`, args...)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return dir
+}
+
 // ensureDir returns the directory for name in condaRoot. If it is missing, ensureDir creates it by running the
 // shell command line with the directory as $0.
 func ensureDir(t testing.TB, name, line string, args ...string) (string, error) {

@@ -52,6 +52,7 @@ func TestWindows(t *testing.T) {
 
 	p := gridParams(t, grid, "windows")
 	p.WorkdirRoot = users
+	addPackageTools(t, &p)
 	p.Cmds["python"] = func(ts *testscript.TestScript, _ bool, _ []string) {
 		dir := testbed.Conda(t, "windows-python", "--platform", "win-64", "python=3.11", "cloudpickle")
 		ts.Setenv("PYTHON", filepath.Join(dir, "python.exe"))
