@@ -20,7 +20,8 @@
 //	        └─ noforward ─── inner3      sshd forbids all forwarding
 //
 // Two kinds of host boot a root file system of their own. A [Server] has Debian packages that the machine
-// must not have, and a [SystemdHost] has systemd as process 1.
+// must not have, and a [SystemdHost] has systemd as process 1. An [NFSHost] is a virtual machine with a
+// kernel of its own.
 //
 // The client is only a network namespace. [Net.Dial] makes connections from it, and [Net.Command] runs
 // programs in it, which see the machine's files.
