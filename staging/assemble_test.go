@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"testing"
 
+	"github.com/zorilla-grid/zorilla/gat/x/skip"
 	"github.com/zorilla-grid/zorilla/staging"
 )
 
@@ -57,6 +58,7 @@ func TestAssemble(t *testing.T) {
 }
 
 func TestAssembleFilesThatShareChunks(t *testing.T) {
+	skip.UnlessLinux(t, "other systems do not group small files")
 	src := t.TempDir()
 	for i := range 1100 {
 		must(t, os.WriteFile(filepath.Join(src, strconv.Itoa(i)), []byte(strconv.Itoa(i)), 0o600))

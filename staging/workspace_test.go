@@ -65,6 +65,7 @@ func newSpace(t testing.TB, method, src, setup string) *testSpace {
 		cfg.Notifier, cfg.Reused = new(changes.Notifier), true
 		t.Cleanup(cfg.Notifier.Close)
 	case byOverlay:
+		skip.UnlessLinux(t, "other systems have no overlays")
 		if err := overlaysWork(); err != nil {
 			t.Skip("this host allows no overlays:", err)
 		}
