@@ -68,6 +68,7 @@ func NFS(t testing.TB) *NFSHost {
 		"-drive", "format=raw,if=virtio,file="+filepath.Join(system, "disk"),
 		"-nic", "user,model=virtio,restrict=on,hostfwd=tcp:"+NFSAddr+":22-:22")
 	qemu.Stdout, qemu.Stderr = console, console
+	ownSession(qemu) // the kernel divides a busy processor among sessions first
 	if err := qemu.Start(); err != nil {
 		t.Fatal(err)
 	}
