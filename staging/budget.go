@@ -17,7 +17,7 @@ const (
 	MaxDepth   = 256              // maximum number of directories above an entry
 	MaxHoles   = wire.MaxFileSize // maximum total bytes in the holes of all sparse files
 	maxChunks  = 2 * maxEntries
-	maxNames   = 512 << 20 // maximum total length of all file paths, in bytes
+	maxNames   = 512 << 20 // maximum total length of all file paths and link targets, in bytes
 )
 
 // Space that a file, directory or link takes on a typical disk, in bytes.
@@ -64,7 +64,7 @@ func (b *budget) take(f *wire.File, dense bool) error {
 	next := *b
 	next.entries++
 	next.chunks += int64(len(f.Chunks))
-	next.names += int64(len(f.Path))
+	next.names += int64(len(f.Path) + len(f.Link))
 
 	var size int64
 	for _, c := range f.Chunks {

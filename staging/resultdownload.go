@@ -121,6 +121,7 @@ func (a *resultDownload) fetch(ctx context.Context, r *ResultRequest, root *os.R
 	if err := a.writer.Finish(); err != nil {
 		return DestinationError(err)
 	}
+	a.out.Substitutes = a.writer.Substitutes()
 	return nil
 }
 
@@ -129,14 +130,9 @@ func (a *resultDownload) fetch(ctx context.Context, r *ResultRequest, root *os.R
 func (a *resultDownload) resume(ctx context.Context, r *ResultRequest, root *os.Root, f *fetcher) (err error) {
 	a.request = r
 	a.writer.Root = root
-	a.writer.Policy = tree.Policy{
-		Conflict:  tree.Rename,
-		TopName:   a.topName,
-		Links:     tree.InnerLinks,
-		HardLinks: true,
-		Umask:     r.Umask,
-		OwnerBits: 0o400,
-	}
+	a.writer.Policy = tree.ResultPolicy(r.Umask)
+	a.writer.Policy.TopName = a.topName
+	a.writer.Policy.CopyTarget = a.hasOwnName
 	a.writer.Created = a.reportIfChanged
 	a.writer.Skipped = func(f *wire.File) { a.out.skip(f, wire.AbsentLink) }
 
@@ -191,8 +187,9 @@ func (a *resultDownload) fetchLeaf(ctx context.Context, f *fetcher) error {
 	}
 	a.reportProgress() // linked files are complete
 
+	twins := caseTwins(l.entries)
 	for i, e := range l.entries {
-		if err := a.prepare(e, l.remaining[i]); err != nil {
+		if err := a.prepare(e, l.remaining[i], twins[e]); err != nil {
 			return writeError(e.File, err)
 		}
 	}
@@ -275,7 +272,7 @@ func (a *resultDownload) charge(f *wire.File, isHardLink bool) error {
 }
 
 func (a *resultDownload) isWanted(f *wire.File) bool {
-	if f.Mode&wire.ModeDir != 0 || len(a.wanted) == 0 || isChanges(f.Path) {
+	if f.Mode&wire.ModeDir != 0 || len(a.wanted) == 0 || isChanges(f.Path) || path.Base(f.Path) == tree.ListName {
 		return true
 	}
 	if !a.nested {
@@ -290,6 +287,15 @@ func (a *resultDownload) isWanted(f *wire.File) bool {
 func (a *resultDownload) isOutput(f *wire.File) bool {
 	_, name, _ := strings.Cut(f.Path, "/")
 	return a.nested && (name == "stdout" || name == "stderr")
+}
+
+// hasOwnName reports whether a path of the file set is stored under the name that its program used. A link to
+// a program's file stdout must not become a copy of the stream.
+func (a *resultDownload) hasOwnName(name string) bool {
+	if a.nested {
+		_, name, _ = strings.Cut(name, "/")
+	}
+	return ResultName(name) == name
 }
 
 // isLinkInsideTask reports whether a symbolic link, in a file set with the results of several tasks, points
@@ -326,11 +332,29 @@ func (l *pendingLeaf) missing() []wire.Chunk {
 	return chunks
 }
 
+// caseTwins returns the entries whose paths differ from that of another only in case.
+func caseTwins(entries []*tree.Entry) map[*tree.Entry]bool {
+	twins := make(map[*tree.Entry]bool)
+	seen := make(map[string]*tree.Entry, len(entries))
+	for _, e := range entries {
+		if e == nil {
+			continue
+		}
+		key := strings.ToLower(e.File.Path)
+		if other := seen[key]; other != nil {
+			twins[other], twins[e] = true, true
+		}
+		seen[key] = e
+	}
+	return twins
+}
+
 // prepare creates a file that waits for the given number of chunks. A file of one chunk is not
-// created until that chunk arrives, so that it is opened only once.
-func (a *resultDownload) prepare(e *tree.Entry, chunks int32) error {
+// created until that chunk arrives, so that it is opened only once. If it has a twin, it is created at once, so
+// that the order of the manifest decides which of them keeps its name.
+func (a *resultDownload) prepare(e *tree.Entry, chunks int32, hasTwin bool) error {
 	switch {
-	case e == nil || e.Name != "" || isOneChunk(e.File):
+	case e == nil || e.Name != "" || isOneChunk(e.File) && !hasTwin:
 		return nil
 	case e.File.Size == 0:
 		return a.writer.WriteBytes(e, nil)
@@ -382,7 +406,7 @@ func (a *resultDownload) storeChunk(c wire.Chunk, data []byte) error {
 // write writes a chunk to one offset in a result file, and sets the file's mode and time if that was its
 // last chunk.
 func (a *resultDownload) write(e *tree.Entry, at chunkTarget, data []byte) error {
-	if isOneChunk(e.File) {
+	if isOneChunk(e.File) && e.Name == "" {
 		return a.writer.WriteBytes(e, data)
 	}
 
@@ -413,12 +437,7 @@ func (a *resultDownload) writeCopy(e *tree.Entry, original string) error {
 	if err := a.budget.reserve(e.File.Size); err != nil {
 		return err
 	}
-	in, err := a.writer.Root.Open(original)
-	if err != nil {
-		return err
-	}
-	defer in.Close()
-	return a.writer.Write(e, func(out *os.File) error { return disk.CopyRange(out, 0, in, 0, e.File.Size) })
+	return a.writer.Copy(e, original)
 }
 
 func (a *resultDownload) reportProgress() {

@@ -13,7 +13,7 @@ const escapeSuffix = ".file"
 // Those are names such as stdout or stderr.start-1, followed by [escapeSuffix] any number of times. It
 // ignores case, as some file systems do.
 func isReserved(top string) bool {
-	top = strings.ToLower(top)
+	top = strings.ToLower(strings.ToUpper(top))
 	for strings.HasSuffix(top, escapeSuffix) {
 		top = strings.TrimSuffix(top, escapeSuffix)
 	}

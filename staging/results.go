@@ -13,6 +13,7 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/staging/changes"
 	"github.com/zorilla-grid/zorilla/staging/disk"
+	"github.com/zorilla-grid/zorilla/staging/tree"
 )
 
 // Results fetches the output files of a job's workers into the directories DIR/worker-RANK. Each
@@ -31,8 +32,8 @@ type rankDir struct {
 	busy      chan struct{}   // a lock, held during a fetch
 	attempt   uint32          // the newest attempt that was requested
 	download  *resultDownload // the unfinished download of the worker's output files, or nil
-	installed uint32          // the attempt whose files are in the directory
-	names     []string        // the top-level names of the files that the installed attempt put into the directory
+	installed uint32          // the attempt whose files are being moved into the directory
+	names     []string        // the top-level names of the files that the last attempt put into the directory
 }
 
 // NewResults returns a Results that writes to dir, which must stay open until Close.
@@ -80,6 +81,8 @@ type Arrived struct {
 	// created here. SkippedCount counts all of them.
 	Skipped      []Skipped
 	SkippedCount int
+	// Substitutes lists the entries that this machine's file system cannot represent.
+	Substitutes []tree.Substitute
 	// Outside is the name of the first file that a program wrote above its working directory, or "".
 	// [OutsidePath] accepts it, after the directory of the task if the set has the results of several.
 	Outside string
@@ -116,7 +119,7 @@ func (a *Arrived) skip(f *wire.File, why wire.Absence) {
 // After an error, another call for the same attempt resumes the download.
 //
 // Symbolic links that lead out of the file set are reported and not created. A file gets another name if
-// the file system rejects its own, or if it would hide stdout or stderr: see [ResultName].
+// it would hide stdout or stderr: see [ResultName]. See [tree.Substitute] for entries that the file system rejects.
 func (h *Results) Fetch(ctx context.Context, r ResultRequest, rank, attempt uint32) (*Arrived, error) {
 	out, err := h.fetch(ctx, r, rank, attempt)
 	if err != nil {
@@ -179,6 +182,7 @@ func (h *Results) fetch(ctx context.Context, r ResultRequest, rank, attempt uint
 
 	out := &k.download.out
 	k.download = nil
+	k.installed = 0 // if the attempt arrives again, its files replace these
 	return out, nil
 }
 
@@ -238,29 +242,27 @@ func (k *rankDir) install(dir, root, worker *os.Root, part, to string) error {
 	if err != nil {
 		return err
 	}
-	existing, err := changes.List(worker)
-	if err != nil {
-		return err
+	isTaken := func(name string) bool { // the file system decides, because it may ignore case
+		_, err := worker.Lstat(name)
+		return err == nil
 	}
 
-	taken := make(map[string]bool, len(existing))
-	for _, name := range existing {
-		taken[name] = true
-	}
-
+	out := &k.download.out
 	for _, name := range names {
 		as := name
-		for n := 2; taken[as]; n++ { // the directory already has a file with this name
+		for n := 2; isTaken(as); n++ {
 			as = name + "~" + strconv.Itoa(n)
-		}
-		if as != name {
-			k.download.out.changed(&wire.File{Path: name}, as)
 		}
 		if err := dir.Rename(part+"/"+name, to+"/"+as); err != nil {
 			return err
 		}
+		if as != name {
+			out.changed(&wire.File{Path: name}, as)
+			out.Substitutes = append(out.Substitutes, tree.Substitute{Reason: tree.NameTaken, Path: name, Name: as})
+		}
 		k.names = append(k.names, as)
 	}
+	root.Close() // Windows does not remove an open directory
 	return dir.Remove(part)
 }
 

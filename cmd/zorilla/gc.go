@@ -22,6 +22,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/results/inplace"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/software"
+	"github.com/zorilla-grid/zorilla/staging/tree"
 )
 
 func gcCommand(stdout, stderr *os.File) *cli.Command {
@@ -319,6 +320,9 @@ func resultsText(r cleanup.Results) string {
 		text := fmt.Sprintf("fetched the results from %s to %s", r.Host, terminal.ShortPath(r.Fetched))
 		if r.Skipped > 0 {
 			text += fmt.Sprintf("; skipped special files and links that lead outside the results: %d", r.Skipped)
+		}
+		if r.Substitutes > 0 {
+			text += fmt.Sprintf("; names and links that this file system cannot represent: %d, listed in the files %s", r.Substitutes, tree.ListName)
 		}
 		return text
 	}

@@ -223,8 +223,8 @@ func newestRun(s *record.State, match func(record.RunInfo) bool) (record.RunInfo
 		return record.RunInfo{}, err
 	}
 
-	if last, err := os.Stat(record.LastOut); err == nil {
-		dir, _ := os.Getwd()
+	dir, _ := os.Getwd()
+	if last, err := os.Stat(record.LastTarget(dir)); err == nil {
 		for _, r := range slices.Backward(all) {
 			out, err := os.Stat(r.Header.Out)
 			isLast := err == nil && os.SameFile(out, last)

@@ -194,6 +194,7 @@ const (
 	WarnHubSubmitted    WarningCode = "hub-submitted"    // the hub submitted or cancelled pilots while the launcher was disconnected
 	WarnEmulated        WarningCode = "emulated"         // virtual machines run without KVM
 	WarnAwaitsGuests    WarningCode = "awaits-guests"    // a job has no room, and waits for guests
+	WarnSubstitute      WarningCode = "substitute"       // a result has another name or form, because this machine cannot represent it
 )
 
 // ErrorWarning returns a warning with the text, the code and the hints of err, which must not be nil. The

@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"io"
 	"os"
+
+	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 // lineFile is an append-only file of JSON lines, such as a run's ledger, events or operations. The holder
@@ -64,7 +66,7 @@ func (f *lineFile) write(lines []byte, sync bool) error {
 	n, err := f.file.Write(lines)
 	f.size += int64(n)
 	if err == nil && sync {
-		err = f.file.Sync()
+		err = disk.SyncFile(f.file)
 	}
 	f.err = err
 	return err

@@ -1,6 +1,7 @@
 package record
 
 import (
+	"crypto/rand"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -124,8 +125,8 @@ func (o *Out) becomeLast() {
 		return
 	}
 	dir, _ := SplitOut(o.Path)
-	o.before = lastTarget(dir)
-	pointLast(dir, o.Path)
+	o.before = LastTarget(dir)
+	pointLast(dir, o.Path, pointers(o.Umask))
 }
 
 // A .gitignore excludes the output directory from the surrounding project, so that neither git nor the
@@ -217,11 +218,25 @@ func (o *Out) WriteReport(r Report) error {
 // WriteFile writes a file in the directory atomically.
 func (o *Out) WriteFile(name string, data []byte) error {
 	part := "." + name + ".part"
-	if err := o.Umask.WriteFile(o.Root, part, data); err != nil {
-		o.Root.Remove(part)
-		return err
+	err := o.Umask.WriteFile(o.Root, part, data)
+	if err == nil {
+		err = disk.RetryHeld(func() error { return o.Root.Rename(part, name) })
 	}
-	return o.Root.Rename(part, name)
+	if err != nil {
+		o.Root.Remove(part)
+	}
+	return err
+}
+
+// DiskAdvice returns the start of a hint for an error from writing a file.
+func DiskAdvice(err error) string {
+	switch {
+	case errors.Is(disk.Error(err), disk.ErrFull):
+		return "make room on the disk"
+	case disk.IsHeld(err):
+		return "close the program that has the file open"
+	}
+	return "fix the problem"
 }
 
 // Unused reports whether nothing was put into the directory.
@@ -244,12 +259,14 @@ func (o *Out) Removed() bool {
 			return false
 		}
 	}
-	const probe = ".zorilla-probe"
-	err = o.Root.WriteFile(probe, nil, 0o600)
-	if err == nil {
-		err = o.Root.Remove(probe)
-	}
-	return errors.Is(err, os.ErrNotExist)
+	return errors.Is(o.Probe(), os.ErrNotExist)
+}
+
+// Probe returns an error if no file can be created in the directory.
+func (o *Out) Probe() error {
+	probe := ".zorilla-probe-" + rand.Text()
+	defer o.Root.Remove(probe)
+	return o.Root.WriteFile(probe, nil, 0o600)
 }
 
 // Disposable reports whether a run that never started can remove the output directory without a loss. That

@@ -50,6 +50,11 @@ type Report struct {
 
 	Checkpoints []Checkpoint `json:"checkpoints,omitempty"`
 
+	// Substitutes lists the first results that have another name or form, because this machine's file system cannot
+	// represent them. Relative paths start at the output directory. MoreSubstitutes counts the others.
+	Substitutes     []FileReport `json:"substitutes,omitempty"`
+	MoreSubstitutes int          `json:"more_substitutes,omitempty"`
+
 	// Image is the image in which the workers ran, if any.
 	Image *ImageFound `json:"image,omitempty"`
 
@@ -100,13 +105,13 @@ type FilesReport struct {
 	More       int          `json:"more,omitempty"`        // number of further files that are not listed
 }
 
-// FileReport describes one file of a [FilesReport].
+// FileReport describes one file of a [FilesReport], or of [Report.Substitutes].
 type FileReport struct {
 	Name      string `json:"name"`                 // the file's path in the worker's directory
 	Bytes     []byte `json:"bytes,omitempty"`      // the raw bytes of the path, if it is not UTF-8
 	LocalPath string `json:"local_path,omitempty"` // the file's path on this machine
 	Mode      string `json:"mode,omitempty"`       // the file's mode at the worker, in octal
-	Reason    string `json:"reason,omitempty"`     // why the file was not created on this machine
+	Reason    string `json:"reason,omitempty"`     // why the file was not created on this machine, or the kind of its substitute
 	Link      string `json:"link,omitempty"`       // target of the link
 }
 

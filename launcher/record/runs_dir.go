@@ -18,7 +18,8 @@ import (
 const (
 	// RunsDir holds the default output directories. Each is named after its run.
 	RunsDir = "zorilla-runs"
-	// LastOut is the symbolic link to the newest default output directory.
+	// LastOut is the symbolic link to the newest default output directory. Where the user cannot create one,
+	// it is a junction, or else a text file with the directory's path. [LastTarget] reads all three.
 	LastOut = "zorilla-last"
 )
 
@@ -59,47 +60,17 @@ func addIgnore(dir string, umask disk.Umask) {
 	}
 }
 
-// pointLast atomically points the LastOut link in dir at an output directory. It does nothing if that
-// name exists and is not a link, or if links cannot be created.
-func pointLast(dir, out string) {
-	last := filepath.Join(dir, LastOut)
-	info, err := os.Lstat(last)
-	if err == nil && info.Mode()&os.ModeSymlink == 0 {
-		return
-	}
-	target, err := filepath.Rel(dir, out)
-	if err != nil {
-		return
-	}
-	temp := filepath.Join(dir, ".zorilla-last-"+filepath.Base(out))
-	if os.Symlink(target, temp) == nil && os.Rename(temp, last) != nil {
-		os.Remove(temp)
-	}
-}
-
-// lastTarget returns the path that the LastOut link in dir points at, or "" if there is no such link.
-func lastTarget(dir string) string {
-	target, err := os.Readlink(filepath.Join(dir, LastOut))
-	if err != nil {
-		return ""
-	}
-	if filepath.IsAbs(target) {
-		return target
-	}
-	return filepath.Join(dir, target)
-}
-
 // forgetOut updates the link to the latest output directory ([LastOut]) after a default output directory
 // was removed. If the link points at that directory, it is moved to previous if that exists, or else to
 // the newest remaining output directory, or else removed. [RunsDir] is removed if it is empty.
 func forgetOut(path, previous string, umask disk.Umask) {
 	dir, _ := SplitOut(path)
-	if lastTarget(dir) == path {
+	if LastTarget(dir) == path {
 		_, err := os.Stat(previous)
 		if err == nil {
-			pointLast(dir, previous)
+			pointLast(dir, previous, pointers(umask))
 		} else if rest := ListOutputs(dir); len(rest) > 0 {
-			pointLast(dir, rest[len(rest)-1].Path)
+			pointLast(dir, rest[len(rest)-1].Path, pointers(umask))
 		} else {
 			os.Remove(filepath.Join(dir, LastOut))
 		}

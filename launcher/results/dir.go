@@ -2,6 +2,7 @@ package results
 
 import (
 	"bufio"
+	"cmp"
 	"crypto/rand"
 	"errors"
 	"fmt"
@@ -9,6 +10,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
 	"sync"
@@ -27,6 +29,23 @@ const (
 	partName    = ".part"      // subdirectory for incoming results, and for results that are being replaced
 	oldPrefix   = "old-"
 )
+
+// NewTableName is the file that has the complete table of a sweep if tasks.csv cannot be replaced.
+const NewTableName = "tasks.new.csv"
+
+// A StaleTableError reports that tasks.csv cannot be replaced, usually because a spreadsheet program on Windows
+// has it open. No row is lost: the next [Open] or [ReadTable] finds them all.
+type StaleTableError struct{ Err error }
+
+func (e *StaleTableError) Error() string { return e.Err.Error() }
+
+// Unwrap returns e.Err.
+func (e *StaleTableError) Unwrap() error { return e.Err }
+
+func isStale(err error) bool {
+	_, ok := errors.AsType[*StaleTableError](err)
+	return ok
+}
 
 // A Dir is the directory of a sweep's results. It is safe for concurrent use.
 type Dir struct {
@@ -83,7 +102,7 @@ func (t *SavedTable) Open(path string, umask disk.Umask) (*Dir, error) {
 	if err == nil && d.unsaved {
 		err = d.save()
 	}
-	if err != nil {
+	if err != nil && !isStale(err) {
 		d.log.Close() // closing a nil file is harmless
 		t.Close()
 		return nil, fmt.Errorf("results in %s: %w", path, err)
@@ -234,7 +253,7 @@ func mayHaveTaskDirs(path string) bool {
 func (d *Dir) Place(index int, from string) error {
 	name := tasks.Name(d.sweep.Number(index))
 	to := filepath.Join(d.path, name)
-	err := syscall.Rename(from, to) // avoids the extra Lstat in os.Rename
+	err := rename(from, to)
 	if err == nil {
 		return nil
 	}
@@ -254,6 +273,14 @@ func (d *Dir) Place(index int, from string) error {
 		return errors.Join(err, os.Rename(old, to))
 	}
 	return disk.Remove(old)
+}
+
+// rename avoids the extra Lstat of [os.Rename] on Unix. On Windows only that function accepts long paths.
+func rename(from, to string) error {
+	if runtime.GOOS == "windows" {
+		return os.Rename(from, to)
+	}
+	return syscall.Rename(from, to)
 }
 
 // AddOutputs appends encoded records with the stdout and stderr of tasks that have no directory to the
@@ -298,7 +325,10 @@ func (d *Dir) Set(rows map[int]tasks.Row) error {
 
 	// In a rerun of failed tasks, no row is waiting from the start.
 	if d.toEnd <= 0 && d.table.Count(tasks.Waiting) == 0 {
-		return d.save() // all tasks have ended: write tasks.csv now, while the caller can still wait for free disk space
+		// All tasks have ended. Write tasks.csv now, while the caller can still wait for free disk space.
+		if err := d.save(); !isStale(err) {
+			return err
+		}
 	}
 
 	end, err := d.log.Seek(0, io.SeekEnd)
@@ -317,7 +347,8 @@ const (
 	savePause    = 60 * time.Microsecond // the pause for each row: a minute for a million rows
 )
 
-// SaveDue writes tasks.csv if it has changed and was not written recently.
+// SaveDue writes tasks.csv if it has changed and was not written recently. The error may be
+// a [*StaleTableError].
 func (d *Dir) SaveDue() error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -344,8 +375,12 @@ func (d *Dir) save() error {
 	}
 
 	if err := os.Rename(part, filepath.Join(d.path, tasks.TableName)); err != nil {
-		return err
+		if errors.Is(disk.Error(err), disk.ErrFull) {
+			return err
+		}
+		return &StaleTableError{err}
 	}
+	os.Remove(filepath.Join(d.path, NewTableName))
 	if err := disk.Sync(d.path); err != nil {
 		return err
 	}
@@ -356,6 +391,14 @@ func (d *Dir) save() error {
 	}
 	d.unsaved = false
 	return nil
+}
+
+// saveBeside gives the name [NewTableName] to the table that save has written.
+func (d *Dir) saveBeside() error {
+	if err := os.Rename(filepath.Join(d.path, partName, tasks.TableName), filepath.Join(d.path, NewTableName)); err != nil {
+		return err
+	}
+	return disk.Sync(d.path)
 }
 
 // Row returns the tasks.csv row of the task with the given index.
@@ -396,23 +439,28 @@ func (d *Dir) Missing() (list []wire.Range) {
 	return list
 }
 
-// Close writes tasks.csv and closes the directory. It removes incomplete incoming results.
+// Close writes tasks.csv and closes the directory. It removes incomplete incoming results. If the error is
+// a [*StaleTableError], the table is in the file [NewTableName].
 func (d *Dir) Close() error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	var err error
 	if d.unsaved {
-		err = d.save()
+		err = disk.RetryHeld(d.save)
+	}
+	if isStale(err) {
+		err = cmp.Or(d.saveBeside(), err)
 	}
 
 	d.table.Close()
-	err = errors.Join(err, d.log.Close(), disk.Remove(filepath.Join(d.path, partName)))
+	removePart := func() error { return disk.Remove(filepath.Join(d.path, partName)) }
+	err = errors.Join(err, d.log.Close(), disk.RetryHeld(removePart))
 	if d.outputs != nil {
 		err = errors.Join(err, d.outputs.Close())
 	}
 
 	if err == nil {
-		err = os.Remove(filepath.Join(d.path, logName))
+		err = disk.RetryHeld(func() error { return os.Remove(filepath.Join(d.path, logName)) })
 	}
 	return err
 }

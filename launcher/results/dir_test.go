@@ -244,3 +244,27 @@ func TestLongResults(t *testing.T) {
 		t.Errorf("the directory has %v, want only the table", files)
 	}
 }
+
+// A directory in the place of tasks.csv prevents its replacement, as a program on Windows does that has it open.
+func TestTableCannotBeReplaced(t *testing.T) {
+	path, s := t.TempDir(), sweepOf(t, "1-1")
+	table, beside := filepath.Join(path, tasks.TableName), filepath.Join(path, results.NewTableName)
+	d, err := results.Open(path, s, 0)
+	must(t, err)
+	must(t, errors.Join(os.Rename(table, table+".old"), os.Mkdir(table, 0o700)))
+
+	must(t, d.Set(map[int]tasks.Row{0: {State: tasks.Done, Result: "answer"}}))
+	if _, ok := errors.AsType[*results.StaleTableError](d.Close()); !ok {
+		t.Error("Close did not report the stale table")
+	}
+	complete, err := os.ReadFile(beside)
+	must(t, errors.Join(err, os.Remove(table), os.Rename(table+".old", table)))
+
+	d, err = results.Open(path, s, 0)
+	must(t, err)
+	must(t, d.Close())
+	got, _ := os.ReadFile(table)
+	if _, err := os.Stat(beside); err == nil || !strings.Contains(string(got), "answer") || string(got) != string(complete) {
+		t.Errorf("the tables are %q and %q (%v); want the row in both, and the second one removed", got, complete, err)
+	}
+}

@@ -20,17 +20,25 @@ import (
 // writeBackoff paces the attempts to write results after a disk error.
 var writeBackoff = backoff.Policy{First: time.Second, Max: 30 * time.Second}
 
+// writeTimeout is how long a write is repeated if the output directory is usable and its disk has room. Such an
+// error, for example a file that is too large for FAT, may never end.
+const writeTimeout = 30 * time.Second
+
 // A diskWaiter delays the download of results, which remain at their pilots or hubs, while this machine
 // cannot write them. It warns the user once for all delayed results. It is safe for concurrent use.
 type diskWaiter struct {
 	events *record.Emitter
-	dir    string
-	gone   func() bool // reports whether the output directory was removed, which has its own warning
+	out    *record.Out
 
-	mu      sync.Mutex
-	warned  bool
-	waiting int           // number of calls of wait in progress
-	abort   chan struct{} // closed by StopWaiting
+	mu       sync.Mutex
+	warned   bool
+	waiting  int             // number of calls of wait in progress
+	hopeless map[string]bool // each [DiskReason] that has lasted for writeTimeout
+	abort    chan struct{}   // closed by StopWaiting
+}
+
+func newDiskWaiter(out *record.Out, events *record.Emitter) *diskWaiter {
+	return &diskWaiter{events: events, out: out, hopeless: make(map[string]bool), abort: make(chan struct{})}
 }
 
 // DiskReason returns the system's message of an error from writing a file, without the path.
@@ -46,32 +54,57 @@ func DiskReason(err error) string {
 
 // Retry calls write until it returns an error that does not match [staging.ErrDestination], or nil. After
 // a failure it warns the user, and waits until the disk has room for the number of bytes that write
-// returned. It gives up, and returns the last error, if the run is interrupted or ctx ends.
+// returned. It gives up, and returns the last error, if the run is interrupted or ctx ends. It also gives up
+// after [writeTimeout], unless the disk is full or the whole directory is unavailable.
 func (h *diskWaiter) Retry(ctx context.Context, write func() (need int64, err error)) error {
+	var deadline time.Time
 	for pause := writeBackoff.First; ; pause = writeBackoff.Next(pause) {
-		need, err := write()
+		var need int64
+		err := disk.RetryHeld(func() (err error) {
+			need, err = write()
+			return err
+		})
 		if err == nil {
 			h.reportRecovery()
 		}
-		if !errors.Is(err, staging.ErrDestination) || ctx.Err() != nil || !h.wait(ctx, err, need, pause) {
+		if !errors.Is(err, staging.ErrDestination) || ctx.Err() != nil || h.out.Removed() { // a removal has its own warning
+			return err
+		}
+
+		mustWait := errors.Is(err, disk.ErrFull) || h.out.Probe() != nil
+		if mustWait || deadline.IsZero() {
+			deadline = time.Now().Add(writeTimeout)
+		}
+		if !mustWait && h.isHopeless(err, deadline) {
+			return err
+		}
+		if !h.wait(ctx, err, need, min(pause, time.Until(deadline))) {
 			return err
 		}
 	}
 }
 
-// wait warns of an error, pauses, and then waits until the disk has room for need bytes.
+// isHopeless reports whether the same error has lasted until a deadline, in this or an earlier write. The
+// tasks of a sweep thus do not wait one after the other.
+func (h *diskWaiter) isHopeless(err error, deadline time.Time) bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if !time.Now().Before(deadline) {
+		h.hopeless[DiskReason(err)] = true
+		h.warned = false // the next write that succeeds is not a recovery
+	}
+	return h.hopeless[DiskReason(err)]
+}
+
+// wait warns of an error, pauses, and then waits until a full disk has room for need bytes.
 // It reports whether the caller should try again.
 func (h *diskWaiter) wait(ctx context.Context, err error, need int64, pause time.Duration) bool {
-	if h.gone() {
-		return false
-	}
-
 	h.mu.Lock()
 	h.waiting++
 	if !h.warned {
 		h.warned = true
-		text := fmt.Sprintf("cannot write results to %s: %s; the results wait at their sites, and the program is not run again", h.dir, DiskReason(err))
-		h.events.Emit(record.Warned{Text: hint.Add(text, "make room on the disk, or press Ctrl-C to leave the results at the sites")})
+		text := fmt.Sprintf("cannot write results to %s: %s; the results wait at their sites, and the program is not run again", h.out.Path, DiskReason(err))
+		h.events.Emit(record.Warned{Text: hint.Add(text, record.DiskAdvice(err)+", or press Ctrl-C to leave the results at the sites")})
 	}
 	h.mu.Unlock()
 	defer func() {
@@ -80,12 +113,15 @@ func (h *diskWaiter) wait(ctx context.Context, err error, need int64, pause time
 		h.mu.Unlock()
 	}()
 
+	if !errors.Is(err, disk.ErrFull) {
+		need = 0
+	}
 	timer := time.NewTimer(pause)
 	defer timer.Stop()
 	for {
 		select {
 		case <-timer.C:
-			free, err := disk.Free(h.dir)
+			free, err := disk.Free(h.out.Path)
 			if err != nil || free >= need {
 				return true
 			}

@@ -16,6 +16,8 @@
 // At the local site, Receive creates hard links to the pilot's files where it can, and downloads the others. The
 // pilot's copy thus remains complete until the launcher has synced its own.
 //
+// A file that this machine cannot represent gets a substitute (see package staging/tree), which [Substitutes] reports.
+//
 // The stdout and stderr of a worker arrive while it runs. [Outputs] accepts them only from the pilot that
 // has the rank's newest attempt. [Saves] stores the files of a stopped worker for its next attempt.
 //

@@ -40,6 +40,8 @@ type MirrorConfig struct {
 	Room   func() int64 // returns the free bytes in Out; 0 means unknown
 	// Changed is called with the files in a directory that were written or removed.
 	Changed func(dir string, names []string)
+	// Renamed is called after an update with the first file whose name this machine cannot represent.
+	Renamed func(rank uint32, name, local string)
 }
 
 // Mirrors holds the live files of one job: copies of files that its programs are still writing (--live).
@@ -107,6 +109,10 @@ func (h *Mirrors) Receive(ctx context.Context, from wire.NodeID, m *wire.NewVers
 
 	changed, err := c.update(ctx, v, here, h.Room())
 	h.Changed(c.dir, changed)
+	if len(c.renamed) > 0 {
+		name := slices.Min(slices.Collect(maps.Keys(c.renamed)))
+		h.Renamed(m.Of.Rank, name, c.renamed[name])
+	}
 	return false, err
 }
 

@@ -11,8 +11,6 @@ import (
 	"os"
 	"path"
 	"path/filepath"
-	"runtime"
-	"slices"
 	"strconv"
 	"strings"
 
@@ -33,7 +31,8 @@ type mirror struct {
 	out     *os.Root
 	umask   disk.Umask
 	dir     string
-	files   map[string]mirrored // the files that the mirror has written, by their paths in dir
+	files   map[string]mirrored // the files that the mirror has written, by their names among the results
+	renamed map[string]string   // the path in dir of each file whose name this machine cannot represent
 	tops    map[string]bool     // top-level directories in dir that the mirror created
 	cleared []string            // the files that clear has removed
 }
@@ -44,16 +43,29 @@ type mirrored struct {
 }
 
 func newMirror(out *os.Root, umask disk.Umask, dir string) mirror {
-	return mirror{out: out, umask: umask, dir: dir, files: make(map[string]mirrored), tops: make(map[string]bool)}
+	return mirror{out: out, umask: umask, dir: dir, files: make(map[string]mirrored), renamed: make(map[string]string), tops: make(map[string]bool)}
 }
 
-func (m *mirror) names() []string { return slices.Collect(maps.Keys(m.files)) }
+// local returns the path in m.dir of the file with the given name among the results.
+func (m *mirror) local(name string) string { return cmp.Or(m.renamed[name], name) }
+
+// pathOf is like local, but returns the path in the output directory.
+func (m *mirror) pathOf(name string) string { return path.Join(m.dir, m.local(name)) }
+
+// names returns the paths of the files in m.dir.
+func (m *mirror) names() (names []string) {
+	for name := range m.files {
+		names = append(names, m.local(name))
+	}
+	return names
+}
 
 // index maps each chunk to its location in a mirror's files.
 type index map[wire.Digest]chunkAt
 
 type chunkAt struct {
 	wire.Chunk
+	name string // the file's key in mirror.files
 	path string // relative to the output directory
 	off  int64
 }
@@ -65,7 +77,7 @@ func (x index) has(d wire.Digest) bool { return x[d].path != "" }
 func (m *mirror) index() index {
 	x := make(index)
 	for name, f := range m.files {
-		at := path.Join(m.dir, name)
+		at := m.pathOf(name)
 		now, err := m.out.Lstat(at)
 		known := err == nil && f.info != nil
 		if !known || now.Size() != f.Size || !now.ModTime().Equal(f.info.ModTime()) {
@@ -74,7 +86,7 @@ func (m *mirror) index() index {
 		}
 
 		for off, c := range f.Data() {
-			x[c.Digest] = chunkAt{c, at, off}
+			x[c.Digest] = chunkAt{c, name, at, off}
 		}
 	}
 	return x
@@ -96,7 +108,7 @@ func (s source) Blob(ctx context.Context, d wire.Digest, buf []byte) ([]byte, er
 	}
 	data = s.read(at.path, at.off, int64(at.Size))
 	if staging.ChunkOf(data) != at.Chunk {
-		s.files[at.path[len(s.dir)+1:]] = mirrored{}
+		s.files[at.name] = mirrored{}
 		return nil, fmt.Errorf("%s: %w", at.path, staging.ErrChanged)
 	}
 	return data, nil
@@ -122,6 +134,7 @@ func (m *mirror) update(ctx context.Context, v *snapshot.Version, here index, ro
 	defer disk.Remove(filepath.Join(m.out.Name(), part)) //nolint:errcheck // the next update fails if files remain
 	w := snapshot.NewWriter(m.out, m.umask)
 	defer w.Close()
+	w.Policy.Lenient = true
 
 	gone, left := maps.Clone(m.files), room
 	var written []*snapshot.File
@@ -144,7 +157,7 @@ func (m *mirror) update(ctx context.Context, v *snapshot.Version, here index, ro
 		case room > 0 && left < 0:
 			err = disk.ErrFull
 		case grows:
-			changed, err = append(changed, name), from.append(ctx, w, f, old.Size)
+			changed, err = append(changed, m.local(name)), from.append(ctx, w, f, old.Size)
 		default:
 			err = from.stage(ctx, w, f, path.Join(part, strconv.Itoa(len(written))))
 			written = append(written, f)
@@ -155,10 +168,12 @@ func (m *mirror) update(ctx context.Context, v *snapshot.Version, here index, ro
 	}
 
 	for name := range gone {
-		changed, err = append(changed, name), cmp.Or(err, m.remove(name))
+		changed = append(changed, m.local(name))
+		err = cmp.Or(err, m.remove(name))
 	}
-	for i, f := range written { // an invalid name does not prevent installing the other files
-		changed, err = append(changed, staging.ResultName(f.Path)), cmp.Or(err, m.install(w, f, path.Join(part, strconv.Itoa(i))))
+	for i, f := range written { // an error does not prevent installing the other files
+		err = cmp.Or(err, m.install(w, f, path.Join(part, strconv.Itoa(i))))
+		changed = append(changed, m.local(staging.ResultName(f.Path)))
 	}
 
 	if err != nil {
@@ -182,7 +197,7 @@ func (s source) extends(ctx context.Context, f *snapshot.File, old *mirrored) bo
 		if !common {
 			data, err := snapshot.Read(ctx, s, c)
 			n := min(int64(c.Size), old.Size-off)
-			if err != nil || !bytes.Equal(data[:n], s.read(path.Join(s.dir, staging.ResultName(f.Path)), off, n)) {
+			if err != nil || !bytes.Equal(data[:n], s.read(s.pathOf(staging.ResultName(f.Path)), off, n)) {
 				return false
 			}
 		}
@@ -194,7 +209,7 @@ func (s source) extends(ctx context.Context, f *snapshot.File, old *mirrored) bo
 // append appends to a mirrored file whose current size is start.
 func (s source) append(ctx context.Context, w *tree.Writer, f *snapshot.File, start int64) error {
 	name := staging.ResultName(f.Path)
-	err := w.Append(path.Join(s.dir, name), &f.File, f.Modified, f.Content(ctx, s, start))
+	err := w.Append(s.pathOf(name), &f.File, f.Modified, f.Content(ctx, s, start))
 	if err == nil {
 		return s.note(f)
 	}
@@ -219,41 +234,52 @@ func (s source) stage(ctx context.Context, w *tree.Writer, f *snapshot.File, tem
 // has put there.
 func (m *mirror) install(w *tree.Writer, f *snapshot.File, temp string) error {
 	name := staging.ResultName(f.Path)
-	if runtime.GOOS == "windows" && strings.ContainsAny(name, `\:`) {
-		return nil // skip a name that is invalid on Windows; the file arrives with the final results, under an escaped name
-	}
-
-	if top, _, nested := strings.Cut(name, "/"); nested {
-		top = path.Join(m.dir, top)
-		if _, err := m.out.Lstat(top); errors.Is(err, fs.ErrNotExist) {
-			m.tops[top] = true
+	if _, ours := m.files[name]; ours {
+		if err := m.umask.MkdirAll(m.out, path.Dir(m.pathOf(name)), 0o777); err != nil { // the user may have removed it
+			return err
 		}
+		if err := m.out.Rename(temp, m.pathOf(name)); err != nil {
+			return err
+		}
+		return m.note(f)
 	}
 
-	_, ours := m.files[name]
-	err := w.Move(temp, path.Join(m.dir, name), ours)
-	if !ours && errors.Is(err, fs.ErrExist) {
+	top, _, nested := strings.Cut(name, "/")
+	_, noTop := m.out.Lstat(path.Join(m.dir, top))
+	at, err := w.Move(temp, path.Join(m.dir, name))
+	if errors.Is(err, fs.ErrExist) {
 		return nil
 	}
 	if err != nil {
 		return err
 	}
+
+	local := at[len(m.dir)+1:]
+	if local != name {
+		m.renamed[name] = local
+	}
+	if nested && noTop != nil {
+		top, _, _ = strings.Cut(local, "/")
+		m.tops[path.Join(m.dir, top)] = true
+	}
 	return m.note(f)
 }
 
 func (m *mirror) note(f *snapshot.File) error {
-	info, err := m.out.Lstat(path.Join(m.dir, staging.ResultName(f.Path)))
+	info, err := m.out.Lstat(m.pathOf(staging.ResultName(f.Path)))
 	m.files[staging.ResultName(f.Path)] = mirrored{*f, info}
 	return err
 }
 
 // remove removes a file and any parent directories that become empty.
 func (m *mirror) remove(name string) error {
-	if err := m.out.Remove(path.Join(m.dir, name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	local := m.local(name)
+	if err := m.out.Remove(path.Join(m.dir, local)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	delete(m.files, name)
-	for dir := path.Dir(name); dir != "." && m.out.Remove(path.Join(m.dir, dir)) == nil; {
+	delete(m.renamed, name)
+	for dir := path.Dir(local); dir != "." && m.out.Remove(path.Join(m.dir, dir)) == nil; {
 		dir = path.Dir(dir)
 	}
 	return nil

@@ -82,8 +82,9 @@ type Location struct {
 type Outputs struct {
 	*diskWaiter
 
-	Saves *Saves
-	Seen  staging.Seen
+	Saves       *Saves
+	Seen        staging.Seen
+	Substitutes Substitutes
 
 	cfg         Config
 	live        *Mirrors             // copies of the files that workers are still writing; nil without --live
@@ -131,7 +132,8 @@ func NewOutputs(cfg Config) *Outputs {
 		reportedErrors: make(map[string]bool),
 		undelivered:    make(map[wire.Key]*record.Undelivered),
 	}
-	o.diskWaiter = &diskWaiter{events: cfg.Events, dir: cfg.Out.Path, gone: cfg.Out.Removed, abort: make(chan struct{})}
+	o.diskWaiter = newDiskWaiter(cfg.Out, cfg.Events)
+	o.Substitutes.events = cfg.Events
 	o.downloads.report = cfg.Events.Progress
 	o.Saves = &Saves{cfg: &o.cfg, outputs: o, sets: make(map[uint32][]savedSet)}
 
@@ -375,11 +377,16 @@ const SkippedWarning = "is left out of the results"
 const maxSkippedWarnings = 20
 
 // WarnSkipped warns of the symbolic links, sockets and other special files of a result set that are not
-// created on this machine, and of files that were written beside the project. The function place maps a name
-// in the set to its path in the output directory.
+// created on this machine, of substitutes, and of files that were written beside the project. The function place
+// maps a name in the set to its slash-separated path in the output directory.
 func (o *Outputs) WarnSkipped(files *staging.Arrived, place func(name string) string) {
 	if files.Outside != "" {
 		o.outsideOnce.Do(func() { o.warnOutside(place(files.Outside)) })
+	}
+
+	for _, s := range files.Substitutes {
+		s.Path, s.Name = place(s.Path), place(s.Name)
+		o.Substitutes.Warn(s)
 	}
 
 	for _, s := range files.Skipped {
@@ -457,6 +464,8 @@ func (o *Outputs) Close() {
 // ReportFiles adds to a report the output files of each worker that were skipped, or stored with a different
 // name or mode.
 func (o *Outputs) ReportFiles(r *record.Report) {
+	o.Substitutes.report(r)
+
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	for i := range r.Workers {
@@ -467,23 +476,15 @@ func (o *Outputs) ReportFiles(r *record.Report) {
 
 		f := &record.FilesReport{More: a.ChangedCount - len(a.Changed) + a.SkippedCount - len(a.Skipped)}
 		for _, c := range a.Changed {
-			f.Changed = append(f.Changed, fileNamed(c.Name, record.FileReport{LocalPath: c.Local, Mode: fmt.Sprintf("%04o", c.Mode)}))
+			f.Changed = append(f.Changed, record.FileReport{LocalPath: c.Local, Mode: fmt.Sprintf("%04o", c.Mode)}.Named(c.Name))
 		}
 		for _, s := range a.Skipped {
 			one := record.FileReport{Reason: s.Reason.String()}
 			if s.Reason == wire.AbsentLink {
 				one.Link = s.Detail
 			}
-			f.NotCreated = append(f.NotCreated, fileNamed(s.Name, one))
+			f.NotCreated = append(f.NotCreated, one.Named(s.Name))
 		}
 		r.Workers[i].Files = f
 	}
-}
-
-func fileNamed(name string, f record.FileReport) record.FileReport {
-	f.Name = strings.ToValidUTF8(name, "\uFFFD")
-	if f.Name != name {
-		f.Bytes = []byte(name)
-	}
-	return f
 }

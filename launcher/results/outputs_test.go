@@ -374,3 +374,19 @@ func TestParkingFails(t *testing.T) {
 		})
 	}
 }
+
+// An error that waiting does not end parks the results. Later results with the same error do not wait.
+func TestLastingWriteError(t *testing.T) {
+	withFixture(t, func(t *testing.T, w *fixture) {
+		began := time.Now()
+		for rank := range uint32(2) {
+			set := &ResultSet{Holder: pilotA.ID, ID: wire.Key{Job: testJob, Rank: rank, Attempt: 1}.Bundle()}
+			err := w.outputs.Receive(t.Context(), set, func(context.Context, staging.ResultRequest) error {
+				return staging.DestinationError(syscall.EFBIG)
+			})
+			if _, ok := errors.AsType[*ParkedError](err); !ok || time.Since(began) != writeTimeout {
+				t.Errorf("Receive: %v after %v, want a parked set after %v", err, time.Since(began), writeTimeout)
+			}
+		}
+	})
+}

@@ -139,7 +139,10 @@ func (v *Saves) export(saved savedSet, dir string) error {
 		Room:    v.outputs.Room(),
 		Umask:   v.cfg.Out.Umask,
 	}
-	_, err = new(staging.Gathered).Fetch(ctx, request, root)
+	files, err := new(staging.Gathered).Fetch(ctx, request, root)
+	if err == nil {
+		v.outputs.Substitutes.WarnIn(filepath.ToSlash(dir), files.Substitutes)
+	}
 	return err
 }
 
@@ -188,13 +191,14 @@ func (v *Saves) Close() {
 			Downloaded: func() error { return v.outputs.makeRoom(rank) },
 		}
 
-		_, err := v.outputs.sets.Fetch(ctx, request, rank, last.attempt)
+		files, err := v.outputs.sets.Fetch(ctx, request, rank, last.attempt)
 		switch {
 		case errors.Is(err, staging.ErrSuperseded): // a later attempt's results are already there
 		case err != nil:
 			v.cfg.Events.Emit(record.ErrorWarning("", fmt.Errorf("the files that worker %d saved when it was stopped are lost: %w", rank, err)))
 		default:
 			v.cfg.Events.Emit(record.Warned{Text: fmt.Sprintf("worker %d did not finish; the files that it saved when it was stopped are in %s", rank, filepath.Join(v.cfg.Out.Path, record.WorkerName(int(rank))))})
+			v.outputs.Substitutes.WarnIn(record.WorkerName(int(rank)), files.Substitutes)
 			// Remove the checkpoint's marker file; most results have none.
 			v.cfg.Out.Root.Remove(filepath.Join(record.WorkerName(int(rank)), snapshot.MarkerName))
 		}

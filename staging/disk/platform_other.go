@@ -19,7 +19,15 @@ const CreateFlags = os.O_WRONLY | os.O_CREATE | os.O_EXCL
 // IsBadName reports whether err means that the file system does not accept a name.
 func IsBadName(err error) bool {
 	const invalidName, pathTooLong = syscall.Errno(123), syscall.Errno(206) // ERROR_INVALID_NAME, ERROR_FILENAME_EXCED_RANGE
-	return errors.Is(err, invalidName) || errors.Is(err, pathTooLong)
+	return errors.Is(err, invalidName) || errors.Is(err, pathTooLong) || errors.Is(err, syscall.ENAMETOOLONG)
+}
+
+// IsHeld reports whether err can mean that another program has a file open. Windows denies access to
+// a rename that would replace such a file, or move its directory.
+func IsHeld(err error) bool {
+	const accessDenied, sharingViolation, lockViolation, userMappedFile = 5, 32, 33, 1224
+	errno, _ := errors.AsType[syscall.Errno](err)
+	return errno == accessDenied || errno == sharingViolation || errno == lockViolation || errno == userMappedFile
 }
 
 // HardLinks returns a link count of 1 for every file, because this system does not report it.

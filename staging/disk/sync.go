@@ -5,7 +5,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"runtime"
+	"slices"
 	"syscall"
 )
 
@@ -21,12 +21,12 @@ func WriteFile(path string, data []byte, perm fs.FileMode) error {
 	}
 	_, err = f.Write(data)
 	if err == nil {
-		err = syncFile(f)
+		err = SyncFile(f)
 	}
 	if err := errors.Join(err, f.Close()); err != nil {
 		return errors.Join(err, os.Remove(part))
 	}
-	if err := os.Rename(part, path); err != nil {
+	if err := RetryHeld(func() error { return os.Rename(part, path) }); err != nil {
 		return errors.Join(err, os.Remove(part))
 	}
 	return Sync(filepath.Dir(path))
@@ -43,7 +43,7 @@ func Replace(path string, data []byte) error {
 	_, err = f.Write(data)
 	err = errors.Join(err, f.Close())
 	if err == nil {
-		err = os.Rename(f.Name(), path)
+		err = RetryHeld(func() error { return os.Rename(f.Name(), path) })
 	}
 	if err != nil {
 		os.Remove(f.Name())
@@ -51,30 +51,56 @@ func Replace(path string, data []byte) error {
 	return err
 }
 
-// Sync writes one file, or the list of names in one directory, to the disk.
-func Sync(path string) error {
-	flags := ReadFlags
-	if runtime.GOOS == "windows" {
-		// Windows flushes only files that are open for writing, and no directories.
-		if info, err := os.Stat(path); err != nil || info.IsDir() || info.Mode()&0o200 == 0 {
-			return err
-		}
-		flags = os.O_WRONLY
-	}
-	f, err := os.OpenFile(path, flags, 0)
-	if err != nil {
-		return err
-	}
-	return errors.Join(syncFile(f), f.Close())
+// A flusher has the calls with which one operating system writes data to a disk.
+type flusher struct {
+	// file writes one file or directory to the drive.
+	file func(*os.File) error
+	// drive empties the cache of the drive that has the file. It is nil if the function file does that too.
+	drive func(*os.File) error
+	// fileSystem writes all unwritten data of the file system that has the file. It may be nil.
+	fileSystem func(*os.File) error
+	// needsWriting means that only a file that is open for writing can be flushed, and thus no directory.
+	needsWriting bool
 }
 
-// syncFile is [os.File.Sync], but succeeds on file systems that cannot sync.
-func syncFile(f *os.File) error {
-	err := f.Sync()
+// SyncFile is [os.File.Sync], but succeeds on file systems that cannot sync.
+func SyncFile(f *os.File) error { return ignoreUnsupported(f.Sync()) }
+
+// Flush is like [SyncFile] for one file of a batch. On macOS the data may stay in the drive's cache until the call
+// of [SyncTrees] that ends the batch.
+func Flush(f *os.File) error { return ignoreUnsupported(systemFlusher().file(f)) }
+
+func ignoreUnsupported(err error) error {
 	if errors.Is(err, errors.ErrUnsupported) || errors.Is(err, syscall.EINVAL) {
 		return nil
 	}
 	return err
+}
+
+// Sync writes one file, or the list of names in one directory, to the disk.
+func Sync(path string) error { return systemFlusher().apply((*os.File).Sync, Paths{}, path) }
+
+// apply opens a file or directory in the way that the system requires, and calls flush with it.
+func (s flusher) apply(flush func(*os.File) error, dir Dir, name string) error {
+	flags := ReadFlags
+	if s.needsWriting {
+		info, err := dir.Stat(name)
+		if err != nil || info.IsDir() {
+			return err
+		}
+		if mode := info.Mode().Perm(); mode&0o200 == 0 && dir.Chmod(name, mode|0o200) == nil {
+			defer dir.Chmod(name, mode) //nolint:errcheck // the same call has just succeeded
+		}
+		flags = os.O_WRONLY
+	}
+
+	return RetryHeld(func() error {
+		f, err := dir.OpenFile(name, flags, 0)
+		if err != nil {
+			return err
+		}
+		return errors.Join(ignoreUnsupported(flush(f)), f.Close())
+	})
 }
 
 // syncLimit is the largest number of files and directories that [SyncTrees] syncs one by one. Above it,
@@ -86,52 +112,103 @@ const syncLimit = 32
 // disk, together with the directories that contain the paths. It ignores paths
 // that do not exist and does not follow symbolic links. Callers should collect
 // many paths for one call, because each call waits for the disk.
-func SyncTrees(paths ...string) error {
-	var names []string
-	parents := map[string]bool{}
-	bulk := false // whether to sync whole file systems
+func SyncTrees(paths ...string) error { return systemFlusher().syncTrees(paths) }
 
+func (s flusher) syncTrees(paths []string) error {
+	parents := make(map[string]bool)
 	for _, path := range paths {
 		parents[filepath.Dir(path)] = true
-		if bulk {
-			continue
+	}
+
+	if s.fileSystem != nil && !areFew(paths) {
+		return s.onEachDevice(s.fileSystem, parents)
+	}
+	for _, path := range paths {
+		if err := s.syncTree(path); err != nil {
+			return err
 		}
-		err := filepath.WalkDir(path, func(name string, d fs.DirEntry, err error) error {
-			if err == nil && (d.IsDir() || d.Type().IsRegular()) {
-				names = append(names, name)
-			}
-			if hasSyncFS && (len(names) > syncLimit || errors.Is(err, fs.ErrPermission)) {
-				bulk = true
-				return fs.SkipAll
-			}
-			return ignoreUnreadable(err)
-		})
-		if err != nil {
+	}
+	for parent := range parents {
+		if err := ignoreUnreadable(s.apply(s.file, Paths{}, parent)); err != nil {
 			return err
 		}
 	}
 
-	for _, name := range names {
-		if bulk {
-			break
+	if s.drive == nil {
+		return nil
+	}
+	return s.onEachDevice(s.drive, parents)
+}
+
+// areFew reports whether the trees have at most [syncLimit] files and directories, all of which can be opened.
+func areFew(paths []string) bool {
+	count := 0
+	visit := func(name string, d fs.DirEntry, err error) error {
+		if err == nil && (d.IsDir() || d.Type().IsRegular()) {
+			count++
+			var f *os.File
+			if f, err = os.OpenFile(name, ReadFlags, 0); err == nil {
+				f.Close()
+			}
 		}
-		err := Sync(name)
-		bulk = hasSyncFS && errors.Is(err, fs.ErrPermission)
+		if count > syncLimit {
+			return fs.ErrInvalid
+		}
+		if errors.Is(err, fs.ErrNotExist) {
+			return nil
+		}
+		return err
+	}
+	return !slices.ContainsFunc(paths, func(path string) bool { return filepath.WalkDir(path, visit) != nil })
+}
+
+// syncTree flushes the files and directories at and below path.
+func (s flusher) syncTree(path string) error {
+	info, err := os.Lstat(path)
+	switch {
+	case err != nil:
+	case info.IsDir():
+		err = s.syncDir(OpenRoot(path))
+	case info.Mode().IsRegular():
+		err = s.apply(s.file, Paths{}, path)
+	}
+	return ignoreUnreadable(err)
+}
+
+// syncDir flushes a directory that was just opened, with everything below it, and closes it. It uses no paths,
+// because a result can have a longer one than this system accepts.
+func (s flusher) syncDir(dir *os.Root, err error) error {
+	if err != nil {
+		return err
+	}
+	defer dir.Close()
+
+	entries, err := fs.ReadDir(FS{dir}, ".")
+	if err != nil {
+		return err
+	}
+	for _, e := range entries {
+		var err error
+		if e.IsDir() {
+			err = s.syncDir(OpenDir(dir, e.Name()))
+		} else if e.Type().IsRegular() {
+			err = s.apply(s.file, dir, e.Name())
+		}
 		if err := ignoreUnreadable(err); err != nil {
 			return err
 		}
 	}
+	return s.apply(s.file, dir, ".")
+}
 
-	synced := map[uint64]bool{} // file systems, by device
-	for parent := range parents {
-		info, err := os.Stat(parent)
-		switch {
-		case err != nil:
-		case !bulk:
-			err = Sync(parent)
-		case !synced[DeviceOf(info)]:
-			synced[DeviceOf(info)] = true
-			err = syncFS(parent)
+// onEachDevice calls flush with one of the directories on each file system.
+func (s flusher) onEachDevice(flush func(*os.File) error, dirs map[string]bool) error {
+	done := make(map[uint64]bool)
+	for dir := range dirs {
+		info, err := os.Stat(dir)
+		if err == nil && !done[DeviceOf(info)] {
+			err = s.apply(flush, Paths{}, dir)
+			done[DeviceOf(info)] = err == nil
 		}
 		if err := ignoreUnreadable(err); err != nil {
 			return err
@@ -140,9 +217,10 @@ func SyncTrees(paths ...string) error {
 	return nil
 }
 
-// ignoreUnreadable returns nil if err means that a file is gone or may not be opened.
+// ignoreUnreadable returns nil if err means that a file is gone or may not be opened, for example because
+// another program has it open.
 func ignoreUnreadable(err error) error {
-	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrPermission) {
+	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrPermission) || IsHeld(err) {
 		return nil
 	}
 	return err

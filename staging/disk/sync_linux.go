@@ -1,22 +1,18 @@
 package disk
 
 import (
-	"errors"
 	"os"
 
 	"golang.org/x/sys/unix"
 )
 
-const hasSyncFS = true
+func systemFlusher() flusher {
+	return flusher{file: (*os.File).Sync, fileSystem: syncFS}
+}
 
-// syncFS writes all unwritten data of the file system that contains dir to the disk.
-func syncFS(dir string) error {
-	f, err := os.Open(dir)
-	if err != nil {
-		return err
+func syncFS(f *os.File) error {
+	if err := unix.Syncfs(int(f.Fd())); err != nil {
+		return &os.PathError{Op: "syncfs", Path: f.Name(), Err: err}
 	}
-	if err = unix.Syncfs(int(f.Fd())); err != nil {
-		err = &os.PathError{Op: "syncfs", Path: dir, Err: err}
-	}
-	return errors.Join(err, f.Close())
+	return nil
 }

@@ -1,9 +1,12 @@
-//go:build !linux
+//go:build !linux && !darwin
 
 package disk
 
-import "errors"
+import (
+	"os"
+	"runtime"
+)
 
-const hasSyncFS = false
-
-func syncFS(string) error { return errors.ErrUnsupported }
+func systemFlusher() flusher {
+	return flusher{file: (*os.File).Sync, needsWriting: runtime.GOOS == "windows"}
+}

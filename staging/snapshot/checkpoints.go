@@ -102,18 +102,6 @@ func NewCheckpoints(ctx context.Context, cfg Config) (*Checkpoints, error) {
 	return c, nil
 }
 
-// ReadCheckpoint returns the checkpoint in a directory, or nil if there is none. No program may be writing
-// to the directory.
-func ReadCheckpoint(ctx context.Context, cfg Config) (*Version, error) {
-	t, err := newScanner(cfg, InCheckpoint(cfg.Globs))
-	if err != nil {
-		return nil, err
-	}
-	c := &Checkpoints{scanner: t}
-	defer c.Close()
-	return c.TakeAll(ctx)
-}
-
 // Close stops watching the directory and releases the captured checkpoints.
 func (c *Checkpoints) Close() {
 	c.events.close()

@@ -311,8 +311,11 @@ func NewWriter(root *os.Root, umask disk.Umask) *tree.Writer {
 func WriteFiles(ctx context.Context, v *Version, files []File, root *os.Root, umask disk.Umask) (skipped []string, err error) {
 	w := NewWriter(root, umask)
 	defer w.Close()
-	w.Skipped = func(f *wire.File) { skipped = append(skipped, f.Path) }
+	return writeAll(ctx, w, v, files)
+}
 
+func writeAll(ctx context.Context, w *tree.Writer, v *Version, files []File) (skipped []string, err error) {
+	w.Skipped = func(f *wire.File) { skipped = append(skipped, f.Path) }
 	for i := range files {
 		f := &files[i]
 		e, err := w.Add(&f.File, f.Modified)
@@ -328,7 +331,7 @@ func WriteFiles(ctx context.Context, v *Version, files []File, root *os.Root, um
 		return nil, disk.Error(err)
 	}
 	if err := w.Finish(); err != nil {
-		return nil, err
+		return nil, disk.Error(err)
 	}
 	return skipped, nil
 }

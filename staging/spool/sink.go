@@ -424,7 +424,7 @@ func (k *Sink) prepare(f *os.File, out wire.Output) (offset int64, err error) {
 	if err := f.Truncate(0); err != nil {
 		return 0, err
 	}
-	return 0, f.Sync()
+	return 0, disk.SyncFile(f)
 }
 
 func (k *Sink) failed(out wire.Output, err error) {

@@ -20,6 +20,10 @@
 // The caller drives the writer because content arrives in different ways: a pilot copies inputs
 // from its store, while the launcher writes the chunks of results in the order in which they arrive.
 //
+// The file system of a laptop may ignore case, forbid names, or have no links. With [ResultPolicy], a Writer finds
+// that out by trying, and stores a [Substitute] for each entry that does not fit. It lists the substitutes of
+// a directory in the file [ListName], from which [Lists] recovers the originals.
+//
 // The package does not sync files and does not limit their total size. Callers do that for a
 // whole set, with [disk.SyncTrees] and the limits of package staging.
 package tree

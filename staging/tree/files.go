@@ -2,9 +2,11 @@ package tree
 
 import (
 	"cmp"
+	"errors"
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -21,7 +23,7 @@ func (w *Writer) Write(e *Entry, content Content) error {
 		if err := fill(out, e.File, content); err != nil {
 			return err
 		}
-		return out.Chmod(w.Policy.FileMode(e.File))
+		return w.Policy.tolerate(out.Chmod(w.Policy.FileMode(e.File)))
 	})
 }
 
@@ -30,7 +32,7 @@ func (w *Writer) Write(e *Entry, content Content) error {
 func (w *Writer) WriteBytes(e *Entry, data []byte) error {
 	written := false
 	err := w.in(e.dir, func(dir *disk.CachedDir) error {
-		written = dir.WriteSmall(e.base, data, w.Policy.FileMode(e.File), e.modified)
+		written = !mayBeChanged(e.base) && dir.WriteSmall(e.base, data, w.Policy.FileMode(e.File), e.modified)
 		return nil
 	})
 	switch {
@@ -45,6 +47,16 @@ func (w *Writer) WriteBytes(e *Entry, data []byte) error {
 		_, err := out.Write(data)
 		return err
 	})
+}
+
+// Copy is like [Writer.Write] for the content of another file in the tree, which has the given [Entry.Name].
+func (w *Writer) Copy(e *Entry, original string) error {
+	in, err := disk.FS{Dir: w.Root}.OpenRegular(original)
+	if err != nil {
+		return err
+	}
+	defer in.Close()
+	return w.Write(e, func(out *os.File) error { return disk.CopySparse(out, in, e.File.Size) })
 }
 
 // Adopt calls the function link to create e as a hard link to a file outside the tree, and then sets its
@@ -75,7 +87,7 @@ func (w *Writer) Link(e *Entry, from *disk.CachedDir) bool {
 	defer dir.Release()
 
 	_, old := split(e.File.Path)
-	linked := checkName(e.base) == nil && dir.LinkFrom(from, old, e.base, e.File.Size, w.Policy.FileMode(e.File), e.modified)
+	linked := !mayBeChanged(e.base) && dir.LinkFrom(from, old, e.base, e.File.Size, w.Policy.FileMode(e.File), e.modified)
 	if linked {
 		w.named(e, e.base)
 	}
@@ -100,10 +112,10 @@ func (w *Writer) WriteAt(e *Entry, data []byte, off int64) error {
 func (w *Writer) Complete(e *Entry) error {
 	parent, base := split(e.Name)
 	return w.in(parent, func(dir *disk.CachedDir) error {
-		if err := disk.Chmod(dir, base, w.Policy.FileMode(e.File)); err != nil {
+		if err := w.Policy.tolerate(disk.Chmod(dir, base, w.Policy.FileMode(e.File))); err != nil {
 			return err
 		}
-		return setTime(dir, base, e.modified)
+		return w.setTime(dir, base, e.modified)
 	})
 }
 
@@ -124,23 +136,48 @@ func (w *Writer) Append(name string, f *wire.File, modified int64, content Conte
 		if err != nil {
 			return err
 		}
-		return setTime(dir, base, modified)
+		return w.setTime(dir, base, modified)
 	})
 }
 
-// Move renames a complete file, and creates the parent directories of its new name. If replace is
-// true, it replaces an existing file atomically. Otherwise the error matches [fs.ErrExist].
-func (w *Writer) Move(from, to string, replace bool) error {
-	parent, base := split(to)
-	if err := cmp.Or(checkName(base), w.makeParents(parent)); err != nil {
-		return err
-	}
-	if !replace {
-		if _, err := w.Root.Lstat(to); err == nil {
-			return &fs.PathError{Op: "rename", Path: to, Err: fs.ErrExist}
+// Move renames a complete file to a path that does not exist, and creates the parent directories. It returns the
+// new name, whose elements are chosen as under the rule [Rename]. If a file with exactly that name exists, the
+// error matches [fs.ErrExist].
+func (w *Writer) Move(from, to string) (name string, err error) {
+	parents, base := split(to)
+	for elem := range strings.FieldsFuncSeq(parents, func(r rune) bool { return r == '/' }) {
+		err := w.in(name, func(dir *disk.CachedDir) error {
+			elem, err := claimFreeName(dir.Root, elem, func(elem string) error {
+				if err := w.Policy.Umask.Mkdir(dir, elem, 0o777); !errors.Is(err, fs.ErrExist) {
+					return err
+				}
+				return nil
+			})
+			name = join(name, elem)
+			return err
+		})
+		if err != nil {
+			return "", err
 		}
 	}
-	return w.Root.Rename(from, to)
+
+	exists := false
+	err = w.in(name, func(dir *disk.CachedDir) error {
+		base, err = claimFreeName(dir.Root, base, func(base string) error {
+			if _, err := dir.Lstat(base); err != nil {
+				return w.Root.Rename(from, join(name, base))
+			}
+			if exists = isListed(dir.Root, base); exists {
+				return nil
+			}
+			return fs.ErrExist
+		})
+		return err
+	})
+	if exists {
+		err = &fs.PathError{Op: "rename", Path: to, Err: fs.ErrExist}
+	}
+	return join(name, base), err
 }
 
 // createFile creates a regular file with mode 0600 under the name that the policy chooses, calls
@@ -158,7 +195,7 @@ func (w *Writer) createFile(e *Entry, modified int64, write func(out *os.File) e
 
 		err = writeAndClose(out, write)
 		if err == nil {
-			err = setTime(dir, base, modified)
+			err = w.setTime(dir, base, modified)
 		}
 		if err != nil {
 			dir.Remove(base) // best effort
@@ -200,9 +237,9 @@ func fill(out *os.File, f *wire.File, content Content) error {
 
 // setTime sets a modification time, unless it is 0. The access time stays the current time, because
 // the cleaners of scratch directories remove files whose access time is old.
-func setTime(dir *disk.CachedDir, base string, modified int64) error {
+func (w *Writer) setTime(dir *disk.CachedDir, base string, modified int64) error {
 	if modified == 0 {
 		return nil
 	}
-	return dir.Chtimes(base, time.Time{}, time.Unix(0, modified))
+	return w.Policy.tolerate(dir.Chtimes(base, time.Time{}, time.Unix(0, modified)))
 }

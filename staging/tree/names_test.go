@@ -14,6 +14,9 @@ func (n restrictiveDir) create(base string) error {
 	if !utf8.ValidString(base) || strings.ContainsAny(base, ":?") || len(base) > 255 {
 		return badName
 	}
+	if strings.Contains(base, "|") {
+		return fs.ErrNotExist
+	}
 	key := strings.ToLower(base)
 	if n[key] {
 		return &fs.PathError{Op: "open", Path: base, Err: fs.ErrExist}
@@ -34,6 +37,7 @@ func TestRename(t *testing.T) {
 		{"12:30?", "12%3A30%3F"},
 		{long, ""},
 		{long + "x", ""},
+		{"a|b", "a%7Cb"},
 	} {
 		got, err := Rename.claim(nil, tt.base, dir.create)
 		if err != nil || tt.want != "" && got != tt.want {
@@ -43,9 +47,26 @@ func TestRename(t *testing.T) {
 }
 
 func TestEscapeName(t *testing.T) {
-	for name, want := range map[string]string{"nul.txt": "_nul.txt", "COM1": "_COM1", "common": "common", "a.": "a%2E", "100%": "100%25", "é\x01": "é%01"} {
+	for name, want := range map[string]string{"nul.txt": "_nul.txt", "COM1": "_COM1", "common": "common", "a.": "a%2E", "100%": "100%25", "é\x01": "é%01",
+		"aux .c": "_aux .c", "conin$": "_conin$", "lpt²": "_lpt²", "com10": "com10", `a\b `: "a%5Cb%20"} {
 		if got := escapeName(name); got != want {
 			t.Errorf("%q becomes %q, want %q", name, got, want)
+		}
+	}
+}
+
+func TestShortenedName(t *testing.T) {
+	long := strings.Repeat("é:", 80)
+	a, b := escapeName(long+"a.csv"), escapeName(long+"b.csv")
+	if a == b || len(a) > maxEscaped || !utf8.ValidString(a) || !strings.HasSuffix(a, ".csv") {
+		t.Errorf("got %q and %q; want two short, valid names with the extension", a, b)
+	}
+}
+
+func TestSpecialBytes(t *testing.T) {
+	for name, want := range map[string]bool{"100% é.txt": false, ".a b": false, "a.": true, "a ": true, "a:b": true, `a\b`: true, "a\n": true, "\xff": true} {
+		if got := hasSpecialBytes(name); got != want {
+			t.Errorf("%q: got %v, want %v", name, got, want)
 		}
 	}
 }

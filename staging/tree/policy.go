@@ -1,6 +1,7 @@
 package tree
 
 import (
+	"errors"
 	"io/fs"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -17,6 +18,9 @@ type Policy struct {
 	Links LinkRule
 	// HardLinks makes hard links of entries with the same [wire.File.Inode]. Otherwise each is a copy.
 	HardLinks bool
+	// CopyTarget reports whether a link to the given path may be stored as a copy, where the file system has no
+	// links. If it is nil, only the text of such a link is stored. It applies under the rule [Rename].
+	CopyTarget func(path string) bool
 
 	// Umask limits the modes of files and directories. With the zero value they get exactly the
 	// modes of the manifest, whatever the umask of this process is.
@@ -25,10 +29,26 @@ type Policy struct {
 	OwnerBits fs.FileMode
 	// ReadOnly removes all write permissions from files and from finished directories.
 	ReadOnly bool
+	// Lenient accepts a file system that refuses to set modes and times, as FAT and many shares do.
+	Lenient bool
 
 	// DefaultTime is the modification time of files for which the manifest has none, in nanoseconds
 	// since 1970. If it is 0, such files keep the time at which they were written.
 	DefaultTime int64
+}
+
+// ResultPolicy returns the policy for a program's files on the user's machine, whose file system may be unable to
+// represent them.
+func ResultPolicy(umask disk.Umask) Policy {
+	return Policy{
+		Conflict:   Rename,
+		Links:      InnerLinks,
+		HardLinks:  true,
+		CopyTarget: func(string) bool { return true },
+		Umask:      umask,
+		OwnerBits:  0o400,
+		Lenient:    true,
+	}
 }
 
 // A Conflict specifies what happens to an entry whose name already exists.
@@ -41,7 +61,8 @@ const (
 	// existing directory is used and gets the entry's mode.
 	Replace
 	// Rename gives the entry the first free name of NAME~2, NAME~3 and so on. It also escapes a
-	// name that the file system rejects, which is an error under the other rules.
+	// name that the file system rejects, and replaces a link that cannot be created. Both are errors under the
+	// other rules. Each such change is a [Substitute]. All directories must be listed, and all links must be inner.
 	Rename
 )
 
@@ -66,6 +87,14 @@ func (p *Policy) FileMode(f *wire.File) fs.FileMode {
 		mode &= 0o555
 	}
 	return mode
+}
+
+// tolerate returns the error from setting a mode or a time, or nil if the policy accepts it.
+func (p *Policy) tolerate(err error) error {
+	if p.Lenient && (errors.Is(err, fs.ErrPermission) || errors.Is(err, errors.ErrUnsupported)) {
+		return nil
+	}
+	return err
 }
 
 // dirMode returns the permissions that a directory has while it is being filled.

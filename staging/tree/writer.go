@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
-	"path/filepath"
 	"strings"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -39,6 +38,10 @@ type Writer struct {
 	hardLinks []*Entry         // hard links that Flush will create
 	symlinks  []*Entry         // symbolic links that Flush will create
 	unchecked []*Entry         // symbolic links that Finish must check for leading out of the root
+
+	size   int64   // estimate of the bytes that the added entries take
+	linker *linker // nil until Finish needs it
+	log    substituteLog
 }
 
 // An Entry is an entry of a manifest and its place in the tree.
@@ -91,10 +94,12 @@ func (w *Writer) Add(f *wire.File, modified int64) (*Entry, error) {
 		return nil, err
 	}
 	e.modified = modified
+	w.size = min(w.size+f.Size+entryCost, wire.MaxFileSize)
 	switch {
 	case f.Mode&wire.ModeDir != 0:
 		return nil, w.addDir(e)
 	case isLink:
+		e.File = new(*f) // the link may wait until Finish, and must not keep its manifest in memory
 		w.symlinks = append(w.symlinks, e)
 		return nil, nil
 	}
@@ -160,7 +165,7 @@ func (w *Writer) leaveDirs(path string) {
 
 // makeParents creates a directory that no manifest lists, and its parents, as mkdir -p does.
 func (w *Writer) makeParents(name string) error {
-	if err := checkName(cmp.Or(name, ".")); err != nil {
+	if err := checkPath(name); err != nil {
 		return err
 	}
 
@@ -211,11 +216,12 @@ func (w *Writer) mkdir(dir *disk.CachedDir, base string, mode fs.FileMode) error
 	if err := dir.Mkdir(base, 0o700); err != nil || mode == 0o700 {
 		return err
 	}
-	return disk.Chmod(dir, base, mode)
+	return w.Policy.tolerate(disk.Chmod(dir, base, mode))
 }
 
 // Flush ends a manifest. It creates the links that were added, and sets the times of the finished
 // directories. Links come after the files, so a link never takes the name of a file's directory.
+// Under the rule [Rename], symbolic links wait for [Writer.Finish].
 //
 // If the file system cannot make a hard link, Flush calls writeCopy with the entry and the Name of
 // the original, and writeCopy must write the entry's content. It may be nil without [Policy.HardLinks].
@@ -233,14 +239,21 @@ func (w *Writer) Flush(writeCopy func(e *Entry, original string) error) error {
 		w.hardLinks = w.hardLinks[1:]
 	}
 
+	if w.Policy.Conflict == Rename && len(w.symlinks)+len(w.log.all) > 0 {
+		return nil // Finish adds files to the directories, which would change their times
+	}
+
 	for len(w.symlinks) > 0 {
 		e := w.symlinks[0]
-		if err := w.symlink(e); err != nil {
+		if err := w.symlink(e, e.File.Link); err != nil {
 			return fmt.Errorf("%q: %w", e.File.Path, err)
 		}
 		w.symlinks = w.symlinks[1:]
 	}
+	return w.finishDirs()
+}
 
+func (w *Writer) finishDirs() error {
 	for len(w.finished) > 0 {
 		d := w.finished[0]
 		if err := w.finishDir(d); err != nil {
@@ -254,17 +267,13 @@ func (w *Writer) Flush(writeCopy func(e *Entry, original string) error) error {
 func (w *Writer) hardLink(e *Entry, writeCopy func(e *Entry, original string) error) error {
 	original := w.inodes[inodeOf(e.File)]
 	err := w.create(e, func(_ *disk.CachedDir, base string) error { return w.Root.Link(original, join(e.dir, base)) })
-	if err != nil { // write a copy instead, because the file system may have no hard links, or limit their number
-		return writeCopy(e, original)
+	if err == nil {
+		return nil
 	}
-	return nil
-}
 
-func (w *Writer) symlink(e *Entry) error {
-	target := filepath.FromSlash(e.File.Link)
-	err := w.create(e, func(dir *disk.CachedDir, base string) error { return dir.Symlink(target, base) })
-	if err == nil && w.Policy.Links == ResolvedLinks {
-		w.unchecked = append(w.unchecked, e)
+	// The file system may have no hard links, or limit their number.
+	if err = writeCopy(e, original); err == nil && w.Policy.Conflict == Rename {
+		w.log.add(HardLinkCopied, e)
 	}
 	return err
 }
@@ -277,14 +286,24 @@ func (w *Writer) finishDir(d directory) error {
 				return err
 			}
 		}
-		return setTime(dir, base, d.modified)
+		return w.setTime(dir, base, d.modified)
 	})
 }
 
 // Finish must be called after the [Writer.Flush] of the last manifest. It sets the times of the remaining
 // directories. Under the rule [ResolvedLinks], it also removes new symbolic links that lead out of the
-// root.
+// root. Under the rule [Rename], it creates the symbolic links and the lists of substitutes.
 func (w *Writer) Finish() error {
+	if len(w.symlinks) > 0 {
+		if w.linker == nil {
+			w.linker = newLinker(w)
+		}
+		if err := w.linker.createAll(); err != nil {
+			return err
+		}
+		w.symlinks = nil
+	}
+
 	for len(w.unchecked) > 0 {
 		e := w.unchecked[0]
 		if LinkEscapes(w.Root, e.Name) {
@@ -295,8 +314,12 @@ func (w *Writer) Finish() error {
 		}
 		w.unchecked = w.unchecked[1:]
 	}
+
+	if err := w.writeLists(); err != nil {
+		return err
+	}
 	w.leaveDirs("")
-	return w.Flush(nil)
+	return w.finishDirs()
 }
 
 // Close closes the directories that the Writer has opened. It does not close the root.
@@ -326,6 +349,9 @@ func (w *Writer) create(e *Entry, f func(dir *disk.CachedDir, base string) error
 // named sets e.Name after the entry has been created under the name base, and calls w.Created.
 func (w *Writer) named(e *Entry, base string) {
 	e.Name = join(e.dir, base)
+	if base != e.base {
+		w.log.add(reasonFor(e.base, base), e)
+	}
 	if w.Created != nil {
 		w.Created(e)
 	}

@@ -83,6 +83,9 @@ func describe(t *testing.T, root *os.Root) map[string]string {
 		}
 		data, _ := root.ReadFile(name)
 		all[name] = fmt.Sprintf("%o %s", info.Mode().Perm(), data)
+		if name == tree.ListName {
+			all[name] = "list"
+		}
 		if target, err := root.Readlink(name); err == nil {
 			all[name] = "-> " + target
 		}
@@ -110,7 +113,7 @@ func TestPolicies(t *testing.T) {
 		{"replace", tree.Policy{Conflict: tree.Replace}, []wire.File{dir("alias"), file("alias/f"), file("old"), dir("real")},
 			map[string]string{"alias": "777 ", "alias/f": "666 new", "old": "666 new", "real": "777 "}, nil},
 		{"rename", tree.Policy{Conflict: tree.Rename}, []wire.File{dir("alias"), file("alias/f"), file("old")},
-			map[string]string{"alias~2": "777 ", "alias~2/f": "666 new", "old~2": "666 new"}, nil},
+			map[string]string{"alias~2": "777 ", "alias~2/f": "666 new", "old~2": "666 new", tree.ListName: "list"}, nil},
 		{"top name", upper, []wire.File{dir("d"), file("d/f")},
 			map[string]string{"D": "777 ", "D/f": "666 new"}, nil},
 		{"umask and unlisted parent", tree.Policy{Umask: disk.NewUmask(0o027)}, []wire.File{dir("d"), file("d/e/f")},
@@ -153,7 +156,7 @@ func TestNothingIsWrittenThroughLinks(t *testing.T) {
 	}
 	w := &tree.Writer{Root: root}
 	defer w.Close()
-	if err := w.Move("old", "alias/f", true); !errors.Is(err, syscall.ENOTDIR) {
+	if _, err := w.Move("old", "alias/f"); !errors.Is(err, syscall.ENOTDIR) {
 		t.Errorf("Move: got %v, want ENOTDIR", err)
 	}
 	if err := w.Append("shortcut", new(file("shortcut")), 0, nil); !errors.Is(err, fs.ErrInvalid) {

@@ -20,6 +20,7 @@ import (
 	"github.com/zorilla-grid/zorilla/staging"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 	"github.com/zorilla-grid/zorilla/staging/snapshot"
+	"github.com/zorilla-grid/zorilla/staging/tree"
 )
 
 const (
@@ -38,6 +39,10 @@ func (k *Tracker) dirOf(rank uint32) string { return path.Join(DirName, k.Name(r
 
 func (k *Tracker) remove(name string) error { return disk.Remove(filepath.Join(k.Out.Name(), name)) }
 
+func (k *Tracker) rename(from, to string) error {
+	return disk.RetryHeld(func() error { return k.Out.Rename(from, to) })
+}
+
 // writePart writes a checkpoint into a temporary directory next to its final one. It skips links that lead
 // outside the directory.
 func (k *Tracker) writePart(ctx context.Context, v *snapshot.Version, site string, rank uint32) error {
@@ -52,11 +57,14 @@ func (k *Tracker) writePart(ctx context.Context, v *snapshot.Version, site strin
 	}
 
 	err = k.Umask.WriteFile(root, siteName, []byte(site))
-	var skipped []string
+	var written snapshot.Exported
 	if err == nil {
-		skipped, err = snapshot.WriteFiles(ctx, v, v.Files, root, k.Umask)
+		written, err = snapshot.Export(ctx, v, root, k.Umask)
 	}
-	if len(skipped) > 0 {
+	if len(written.Substitutes) > 0 {
+		k.Warn(rank, fmt.Sprintf("this file system cannot represent some files in %s; the files %s list their substitutes, and a rerun gets the originals", DirName, tree.ListName))
+	}
+	if skipped := written.Skipped; len(skipped) > 0 {
 		k.Warn(rank, fmt.Sprintf("symbolic links that point outside the working directory are not stored in %s, so a rerun will not find them: %s", DirName, format.Shortened(strconv.Quote(skipped[0]), 200)))
 	}
 	root.Close()
@@ -86,7 +94,7 @@ func (k *Tracker) install(ranks []uint32) (err error) {
 			err = k.retire(dir)
 		}
 		if err == nil {
-			err = k.Out.Rename(dir+partSuffix, dir)
+			err = k.rename(dir+partSuffix, dir)
 		}
 	}
 
@@ -107,7 +115,7 @@ func (k *Tracker) install(ranks []uint32) (err error) {
 // retire renames a checkpoint's directory before it is removed, so that a killed launcher cannot leave a
 // partial checkpoint under the real name.
 func (k *Tracker) retire(dir string) error {
-	err := cmp.Or(k.remove(dir+oldSuffix), k.Out.Rename(dir, dir+oldSuffix))
+	err := cmp.Or(k.remove(dir+oldSuffix), k.rename(dir, dir+oldSuffix))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}

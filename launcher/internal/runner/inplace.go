@@ -74,14 +74,17 @@ func (j *jobRun) putInPlace() error {
 
 	j.inPlace.Local = placement.Local
 	err := j.inPlace.Put(placement.Failed, func(l inplace.Line) {
-		if l.Warning {
+		switch {
+		case l.Substitute != nil && j.outputs != nil:
+			j.outputs.Substitutes.Warn(*l.Substitute)
+		case l.Warning:
 			j.events.Emit(record.Warned{Text: l.Text})
-		} else {
+		default:
 			j.events.Emit(record.Noted{Text: l.Text})
 		}
 	})
 	if err != nil && !j.job.Unlisted {
-		return hint.Errorf(err, "fix the problem, then run zorilla rerun %s", j.name)
+		return hint.Errorf(err, "%s, then run zorilla rerun %s", record.DiskAdvice(err), j.name)
 	}
 	return err
 }

@@ -273,6 +273,9 @@ func (j *jobRun) announce(notes []record.Noted) {
 	for _, n := range notes {
 		j.events.Emit(n)
 	}
+	if path := j.out.LastAsText(); path != "" {
+		j.events.Emit(record.Noted{Text: fmt.Sprintf("%s is a text file, because links cannot be created here; the results will be in %s", record.LastOut, path)})
+	}
 	for _, text := range j.job.Warnings {
 		j.events.Emit(record.Warned{Text: text})
 	}

@@ -33,6 +33,10 @@ type Results struct {
 	Action  Action `json:"action"`            // the action that [Run] took
 	Fetched string `json:"fetched,omitempty"` // the directory on this machine, after [Fetch]
 	Skipped int    `json:"skipped,omitempty"` // number of entries that were not fetched: special files, and links that point outside the results
+
+	// Substitutes is the number of changes of name or form that this machine's file system needed. The files
+	// [tree.ListName] list them.
+	Substitutes int `json:"substitutes,omitempty"`
 }
 
 // An Action is what [Run] does with [Results].
@@ -143,8 +147,9 @@ func fetch(ctx context.Context, files hostFiles, r *Results, names []string, out
 		}
 	}()
 
-	err = files.archive(ctx, r.Path, names, func(archive io.Reader) (err error) {
-		r.Skipped, err = extract(archive, dir)
+	err = files.archive(ctx, r.Path, names, func(archive io.Reader) error {
+		skipped, substitutes, err := extract(archive, dir)
+		r.Skipped, r.Substitutes = skipped, len(substitutes)
 		return err
 	})
 	if err != nil {
@@ -161,69 +166,91 @@ const entryCost = 4096
 // extract unpacks a tar archive from an untrusted host. It writes only below dir, and returns
 // [disk.ErrFull] if the archive exceeds the free disk space. It skips special files and links that point
 // outside dir, and returns their number.
-func extract(archive io.Reader, dir string) (skipped int, err error) {
+func extract(archive io.Reader, dir string) (skipped int, _ []tree.Substitute, err error) {
 	root, err := os.OpenRoot(dir)
 	if err != nil {
-		return 0, err
+		return 0, nil, err
 	}
 	defer root.Close()
+	w := &tree.Writer{Root: root, Policy: tree.ResultPolicy(disk.ProcessUmask()), Skipped: func(*wire.File) { skipped++ }}
+	defer w.Close()
 
 	free, err := disk.Free(dir)
 	if err != nil {
-		return 0, err
+		return 0, nil, err
+	}
+	reserve := func(size int64) error {
+		if size > free-entryCost {
+			return disk.ErrFull
+		}
+		free -= entryCost + max(size, 0)
+		return nil
 	}
 
-	links := make(map[string]bool)
+	regular := make(map[string]wire.File)
 	for entries := tar.NewReader(archive); ; {
 		h, err := entries.Next()
 		if errors.Is(err, io.EOF) {
-			return skipped, nil
+			break
 		}
 		if err != nil {
-			return skipped, err
+			return skipped, nil, err
+		}
+		if err := reserve(h.Size); err != nil {
+			return skipped, nil, err
 		}
 
-		name := path.Clean(h.Name)
-		if h.Size > free-entryCost {
-			return skipped, disk.ErrFull
-		}
-		free -= entryCost + max(h.Size, 0)
-		for parent := name; parent != "." && parent != "/"; parent = path.Dir(parent) {
-			if links[parent] { // IsInnerLink relies on the parents being directories
-				return skipped, fmt.Errorf("the path of archive entry %q contains a symbolic link", name)
-			}
-		}
-
-		mode := h.FileInfo().Mode().Perm()
+		f, ok := fileOf(h, regular)
 		switch {
-		case h.Typeflag == tar.TypeDir:
-			err = root.MkdirAll(name, mode|0o700)
-		case h.Typeflag == tar.TypeReg:
-			err = extractFile(root, name, mode|0o400, h.ModTime, entries)
-		case h.Typeflag == tar.TypeLink && isRegular(root, path.Clean(h.Linkname)):
-			err = root.Link(path.Clean(h.Linkname), name)
-		case h.Typeflag == tar.TypeSymlink && tree.IsInnerLink(name, h.Linkname):
-			links[name] = true
-			err = root.Symlink(h.Linkname, name)
-		default:
+		case !wire.ValidPath(f.Path):
+			return skipped, nil, fmt.Errorf("%w: the archive has an entry with the path %.200q", wire.ErrInvalid, h.Name)
+		case !ok:
 			skipped++
+			continue
+		}
+
+		e, err := w.Add(&f, h.ModTime.UnixNano())
+		if e != nil {
+			err = w.Write(e, func(out *os.File) error {
+				_, err := io.Copy(out, entries)
+				return err
+			})
 		}
 		if err != nil {
-			return skipped, err
+			return skipped, nil, err
 		}
 	}
-}
 
-func isRegular(root *os.Root, name string) bool {
-	info, err := root.Lstat(name)
-	return err == nil && info.Mode().IsRegular()
-}
-
-func extractFile(root *os.Root, name string, mode os.FileMode, modified time.Time, content io.Reader) error {
-	f, err := root.OpenFile(name, disk.CreateFlags, mode)
-	if err != nil {
-		return err
+	err = w.Flush(func(e *tree.Entry, original string) error {
+		if err := reserve(e.File.Size); err != nil {
+			return err
+		}
+		return w.Copy(e, original)
+	})
+	if err == nil {
+		err = w.Finish()
 	}
-	_, err = io.Copy(f, content)
-	return errors.Join(err, f.Close(), root.Chtimes(name, time.Time{}, modified))
+	return skipped, w.Substitutes(), err
+}
+
+// fileOf converts an entry of an archive, and reports whether it can be created. It adds a regular file to the
+// map regular, in which later hard links find it.
+func fileOf(h *tar.Header, regular map[string]wire.File) (f wire.File, ok bool) {
+	f = wire.File{Path: path.Clean(h.Name), Mode: uint32(h.FileInfo().Mode().Perm())}
+	switch h.Typeflag {
+	case tar.TypeDir:
+		f.Mode |= wire.ModeDir
+	case tar.TypeSymlink:
+		f.Mode, f.Link = wire.ModeLink, h.Linkname
+	case tar.TypeReg:
+		f.Size, f.Inode = h.Size, uint32(len(regular)+1)
+		regular[f.Path] = f
+	case tar.TypeLink:
+		original, ok := regular[path.Clean(h.Linkname)]
+		f.Size, f.Inode = original.Size, original.Inode
+		return f, ok
+	default:
+		return f, false
+	}
+	return f, true
 }

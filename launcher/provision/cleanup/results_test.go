@@ -28,7 +28,8 @@ func TestExtractHostile(t *testing.T) {
 		"parent":              {entries: []tar.Header{file("../f")}, refused: true},
 		"absolute":            {entries: []tar.Header{file("/f")}, refused: true},
 		"links outside":       {entries: []tar.Header{link("a", "/etc"), link("b", ".."), hard("c", "../f")}, skipped: 3},
-		"link behind a link":  {entries: []tar.Header{link("a", "."), link("a/b", "..")}, refused: true},
+		"link behind a link":  {entries: []tar.Header{link("a", "."), link("a/b", "../..")}, skipped: 1},
+		"file behind a link":  {entries: []tar.Header{dir("d"), link("d/a", ".."), link("d/a/b", "../.."), file("d/a/b/f")}},
 		"hard link to a link": {entries: []tar.Header{dir("a"), link("a/l", ".."), hard("l", "a/l")}, skipped: 1},
 		"device":              {entries: []tar.Header{{Typeflag: tar.TypeChar, Name: "null"}}, skipped: 1},
 		"larger than a disk":  {entries: []tar.Header{{Typeflag: tar.TypeReg, Name: "f", Size: 1 << 62}}, refused: true},
@@ -47,7 +48,7 @@ func TestExtractHostile(t *testing.T) {
 			if err := os.Mkdir(into, 0o700); err != nil {
 				t.Fatal(err)
 			}
-			skipped, err := extract(&archive, into)
+			skipped, _, err := extract(&archive, into)
 			if skipped != c.skipped || (err != nil) != c.refused {
 				t.Errorf("skipped %d, error %v; want %d skipped, refused: %t", skipped, err, c.skipped, c.refused)
 			}

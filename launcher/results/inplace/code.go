@@ -85,7 +85,7 @@ func (r *Run) hasCode(file string) bool {
 	start := head(file)
 	// Treat a *.pth text file as code, because Python runs its lines. PyTorch uses the same extension for
 	// zip files and pickles, which do not count.
-	isPathFile := filepath.Ext(file) == ".pth" && !bytes.HasPrefix(start, []byte("PK\x03\x04")) && !bytes.HasPrefix(start, []byte{0x80})
+	isPathFile := fold(filepath.Ext(file)) == ".pth" && !bytes.HasPrefix(start, []byte("PK\x03\x04")) && !bytes.HasPrefix(start, []byte{0x80})
 	return r.isExecutable(info.Mode()) || isPathFile ||
 		slices.ContainsFunc(codeMagics, func(s string) bool { return bytes.HasPrefix(start, []byte(s)) })
 }
@@ -104,14 +104,14 @@ func (r *Run) isCode(f *result) bool {
 	root, from := r.Layout.Root, f.copies[0].path
 	isMarker := f.info.Size() == 0 && f.old == nil && !isHidden(filepath.Dir(f.path), root)
 
-	for _, name := range []string{f.path, f.named} {
+	for _, name := range []string{f.path, f.named, f.stored} {
 		hidden := isHidden(name, root) && !isMarker
 		if isCodePath(name, root) || hidden || r.Loaded.has(name) {
 			return true
 		}
 	}
 	if target, err := os.Readlink(from); err == nil {
-		if slices.ContainsFunc(r.Loaded.Targets, func(loaded string) bool { return disk.IsInside(f.path, loaded) }) {
+		if slices.ContainsFunc(r.Loaded.Targets, func(loaded string) bool { return disk.IsInside(fold(f.path), fold(loaded)) }) {
 			return true // the link replaces a parent directory of a code file
 		}
 		// Treat a link to code as code: a later program that writes data through the link would change the
@@ -203,8 +203,11 @@ func linkTarget(link string) string {
 
 func (l *Loaded) has(file string) bool {
 	matches := func(pattern string) bool {
-		ok, _ := path.Match(pattern, filepath.Base(file))
+		ok, _ := path.Match(fold(pattern), fold(filepath.Base(file)))
+		if !ok { // folding can change a pattern such as [A-z]
+			ok, _ = path.Match(pattern, filepath.Base(file))
+		}
 		return ok
 	}
-	return slices.ContainsFunc(l.Patterns, matches) || slices.ContainsFunc(l.Targets, func(target string) bool { return disk.IsInside(target, file) })
+	return slices.ContainsFunc(l.Patterns, matches) || slices.ContainsFunc(l.Targets, func(target string) bool { return disk.IsInside(fold(target), fold(file)) })
 }

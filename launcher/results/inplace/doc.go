@@ -16,6 +16,11 @@
 // Each file appears atomically. It is removed from its task's directory only after its new name is on
 // disk. A Put that was killed, lost power or found the disk full can therefore be repeated.
 //
+// # Names that the file system treats as equal
+//
+// A result never replaces a file that has its name in another spelling (spelling.go). It is stored beside that file,
+// unless the program has removed the file, as a rename does. Directories with such names are merged.
+//
 // # Trust
 //
 // Nothing is written or removed outside the project and the paths that the command names, or in places

@@ -4,6 +4,7 @@ package inplace
 
 import (
 	"io/fs"
+	"os"
 	"time"
 )
 
@@ -11,4 +12,10 @@ import (
 func changeTime(info fs.FileInfo) time.Time { return info.ModTime() }
 
 // exchange swaps the names of two files. It is not atomic.
-func exchange(part, path string) error { return exchangeInSteps(part, path) }
+func exchange(part, path string) error {
+	// This fails if another program has the file open. A second name of such a file could not be removed.
+	if err := os.Rename(path, path); err != nil {
+		return err
+	}
+	return exchangeInSteps(part, path)
+}

@@ -6,7 +6,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"unicode"
 
 	"github.com/zorilla-grid/zorilla/gat/x/lazyregexp"
 	"github.com/zorilla-grid/zorilla/launcher/workload/project"
@@ -31,6 +30,7 @@ type guard struct {
 	home      string
 	forbidden map[string][]string // directories that must not receive results, keyed by the reason shown to the user
 	known     map[string]string   // cached results of guard.entry, by path
+	speller
 }
 
 func newGuard(r *Run) *guard {
@@ -98,6 +98,11 @@ func (g *guard) path(base, path string) string {
 			return why
 		}
 	}
+	return cmp.Or(g.entries(base, path), g.entries(base, g.stored(base, path)))
+}
+
+// entries calls entry with path and with its parent directories below base, and returns the first reason.
+func (g *guard) entries(base, path string) string {
 	for ; len(path) > len(base); path = filepath.Dir(path) {
 		why, ok := g.known[path]
 		if !ok {
@@ -157,16 +162,4 @@ func forbiddenName(name string) string {
 		}
 	}
 	return ""
-}
-
-// plainName normalizes a name by removing the differences that some file systems ignore: case, invisible
-// characters (HFS+), and trailing dots, trailing spaces and stream names (NTFS).
-func plainName(name string) string {
-	name, _, _ = strings.Cut(name, ":")
-	return strings.TrimRight(strings.Map(func(r rune) rune {
-		if unicode.Is(unicode.Cf, r) {
-			return -1
-		}
-		return unicode.ToLower(unicode.ToUpper(r))
-	}, name), ". ")
 }

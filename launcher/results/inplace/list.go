@@ -14,6 +14,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/workload/project"
 	"github.com/zorilla-grid/zorilla/staging"
 	"github.com/zorilla-grid/zorilla/staging/disk"
+	"github.com/zorilla-grid/zorilla/staging/tree"
 )
 
 // A result is a path that one or more tasks have written, removed, or given another mode.
@@ -22,6 +23,9 @@ type result struct {
 	named string // destination before those links were resolved
 	base  string // the directory that contains the destination: the project, or one for a path that the command names
 	name  string // the result's path in the directory of a worker
+	// stored is the destination with the names that its existing elements have on the disk. It differs from
+	// path if the file system treats two names as one.
+	stored string
 
 	info     fs.FileInfo // file info of the first task's copy; nil if no task wrote the path
 	copies   []source
@@ -35,6 +39,7 @@ type result struct {
 	mode      fs.FileMode // the permissions to apply
 	code      bool        // applying the result changes code on this machine
 	isJournal bool        // the path is a database's journal, which is removed before the database is replaced
+	respelled string      // for a path that is removed: the destination of a result whose name the file system treats as the same
 	skipped   bool        // the result is not applied; the reason is reported to the user
 }
 
@@ -82,7 +87,8 @@ var (
 // isIgnored reports whether a name in a worker's directory is a cache, a file of Zorilla's own, or a file
 // that stays in the output directory; see [staging.IsSetAside].
 func isIgnored(name string) bool {
-	return staging.IsSetAside(name) || strings.Contains("/"+name+"/", "/__pycache__/") || name == staging.ChangesName
+	return staging.IsSetAside(name) || strings.Contains("/"+name+"/", "/__pycache__/") || name == staging.ChangesName ||
+		path.Base(name) == tree.ListName
 }
 
 // list returns the results that may be applied, each directory before its contents.
@@ -93,6 +99,7 @@ func (p *putter) list() ([]*result, error) {
 	}
 
 	p.found, p.walked, p.changeLists = make(map[string]*result), nil, make(map[string][]listedChange)
+	p.guard.speller = speller{} // makeRoom may have removed names
 	for _, d := range dirs {
 		if !d.IsDir() || !sourceName.MatchString(d.Name()) {
 			continue
@@ -105,6 +112,9 @@ func (p *putter) list() ([]*result, error) {
 	var list []*result
 	for _, path := range slices.Sorted(maps.Keys(p.found)) {
 		f := p.found[path]
+		if other := p.found[f.stored]; f.info != nil && other != nil && other != f {
+			other.respelled = f.path
+		}
 		f.skipped = !p.compare(f)
 		list = append(list, f)
 	}
@@ -124,17 +134,43 @@ func (p *putter) parentSkipped(f *result) bool {
 
 // locate returns an empty result for a name in a task's directory, or nil if the name has no destination
 // on this machine.
-func (r *Run) locate(dir, name string) *result {
-	base, named := r.Layout.LocalPath(name, r.Own[dir])
+func (p *putter) locate(dir, name string) *result {
+	base, named := p.Layout.LocalPath(name, p.Own[dir])
 	if named == "" {
 		return nil
 	}
+	path := filepath.Join(project.Real(filepath.Dir(named)), filepath.Base(named))
 	return &result{
-		path:  filepath.Join(project.Real(filepath.Dir(named)), filepath.Base(named)),
-		named: named,
-		base:  base,
-		name:  name,
+		path:   path,
+		named:  named,
+		base:   base,
+		name:   name,
+		stored: p.guard.stored(base, path),
 	}
+}
+
+// restoreName returns the name of a file in a task's directory, which is called numbered there. The output directory
+// has given the number to one of two files whose names it treats as equal. If the project has that file under its
+// original name, the result belongs there.
+func (p *putter) restoreName(dir, numbered string, s tree.Substitute) string {
+	if !tree.IsNumbered(s.Name, s.Path) {
+		return numbered
+	}
+	name := path.Join(path.Dir(numbered), s.Path)
+	f := p.locate(dir, staging.OriginalName(name))
+	if f == nil || isIgnored(name) || !exists(f.path) {
+		return numbered
+	}
+	if filepath.Base(f.stored) != filepath.Base(f.path) || !isDir(f.path) && !p.isWanted(f) {
+		return numbered
+	}
+	return name
+}
+
+// isPartialCopy reports whether a directory stands for a link to a directory of the project. Such a copy has only
+// the files that the program changed.
+func isPartialCopy(f *result, s tree.Substitute) bool {
+	return s.Reason == tree.LinkCopied && f.info.IsDir() && isDir(filepath.Join(filepath.Dir(f.path), filepath.FromSlash(s.Link)))
 }
 
 // add returns the result already recorded for the path of f. If there is none, it records and returns f.
@@ -153,7 +189,19 @@ func (p *putter) walk(dir string) error {
 		return err
 	}
 
+	root, err := os.OpenRoot(top)
+	if err != nil {
+		return err
+	}
+	defer root.Close()
+	substitutes := tree.Lists{Root: root}
+	parents := make(map[string]string) // the name of each directory among the results, by its path
+
 	return filepath.WalkDir(top, func(file string, d fs.DirEntry, err error) error {
+		if disk.IsBadName(err) {
+			p.summary.refuse(file, reasonTooLong)
+			return nil
+		}
 		if err != nil || file == top {
 			return err
 		}
@@ -163,7 +211,11 @@ func (p *putter) walk(dir string) error {
 			skip = fs.SkipDir
 			p.walked = append(p.walked, file)
 		}
-		name := filepath.ToSlash(file[len(top)+1:])
+		substitute, _ := substitutes.Lookup(filepath.ToSlash(file[len(top)+1:]))
+		name := p.restoreName(dir, path.Join(parents[filepath.Dir(file)], d.Name()), substitute)
+		if d.IsDir() {
+			parents[file] = name
+		}
 		if streamName.MatchString(name) || isIgnored(name) || plainName(d.Name()) == "__pycache__" {
 			return skip
 		}
@@ -175,11 +227,21 @@ func (p *putter) walk(dir string) error {
 			}
 			return nil
 		}
-		if d.IsDir() && !removed[f.path] {
+		isRenamed := f.stored != f.path && removed[f.stored] && !p.cleared[f.stored]
+		if d.IsDir() && !removed[f.path] && !isRenamed {
 			f.path = project.Real(f.path)
+			f.stored = p.guard.stored(f.base, f.path)
 		}
-		if f.info, err = d.Info(); err != nil {
+		f.info, err = d.Info()
+		switch {
+		case disk.IsBadName(err):
+			p.summary.refuse(file, reasonTooLong)
+			return skip
+		case err != nil:
 			return err
+		case isPartialCopy(f, substitute):
+			p.summary.refuse(file, ReasonPartialCopy)
+			return skip
 		}
 
 		if why := p.guard.refuses(f, f.named, file); why != "" {
@@ -193,7 +255,7 @@ func (p *putter) walk(dir string) error {
 			f.info = info
 		}
 		f.copies = append(f.copies, source{dir, file})
-		if d.IsDir() && removed[f.path] && !isDir(f.path) {
+		if d.IsDir() && (isRenamed || removed[f.path] && !isDir(f.path)) {
 			return skip // skip the directory's contents; they are listed once the local file or link in its place is removed
 		}
 		return nil
@@ -248,6 +310,8 @@ func (p *putter) readChanges(dir string) (removed map[string]bool, err error) {
 				p.changeLists[file] = append(p.changeLists[file], listedChange{c, f})
 			}
 		case removed[f.path] || !exists(f.path):
+		case f.stored != f.path && isResult:
+			// Do not remove the file: an earlier Put has given it the new spelling of its name.
 		case f.path != f.named && p.isBelowFile(dir, c.Path):
 			// Do not remove the file: a link has already replaced its directory, so the path now leads to
 			// another file of the same name.
@@ -323,6 +387,9 @@ func (p *putter) compare(f *result) bool {
 		f.equal = equal(f.copies[0].path, f.path) || p.isCorrectedCopy(f)
 		f.edited = f.edited || f.old.IsDir()
 		f.unsent = !f.edited && !p.mayReplace(f)
+		if f.stored != f.path && !f.old.IsDir() && !p.mayReplace(f) {
+			f.equal = false // the existing file has another name, and may be replaced or removed under that name
+		}
 	}
 
 	switch {

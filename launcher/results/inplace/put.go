@@ -43,6 +43,8 @@ type putter struct {
 	anchors  map[disk.FileID]string // for a result with hard links: one of its names that is already in place
 	dirty    []string               // paths that were changed and not synced
 	applied  []*result              // results that were put in place, so that the tasks' copies can be removed
+
+	impatient bool // see patiently
 }
 
 // Put applies the results, and calls report with each message for the user. The map failed holds the
@@ -118,8 +120,8 @@ func (p *putter) prepare(failed map[string]bool) (list []*result, err error) {
 	return list, disk.SyncTrees(files...)
 }
 
-// makeRoom removes the paths whose type a task has changed, and the old journals of
-// databases. It reports whether there was anything to remove.
+// makeRoom removes the paths whose type a task has changed, the old journals of databases, and the paths that
+// this file system cannot tell from the name of a result. It reports whether there was anything to remove.
 func (p *putter) makeRoom(list []*result) bool {
 	var inTheWay []*result
 	p.cleared = make(map[string]bool)
@@ -131,16 +133,32 @@ func (p *putter) makeRoom(list []*result) bool {
 		if !f.removes() {
 			continue
 		}
-		if f.info != nil || f.isJournal || p.cleared[filepath.Dir(f.path)] {
+		isInTheWay := f.info != nil || f.isJournal || f.respelled != ""
+		if isInTheWay || p.cleared[filepath.Dir(f.path)] {
 			p.cleared[f.path] = true
 			inTheWay = append(inTheWay, f)
 		}
 	}
 
 	for _, f := range slices.Backward(inTheWay) {
-		p.remove(f) //nolint:errcheck // the next listing finds the paths that remain
+		err := p.patiently(p.remove, f) // the next listing finds the paths that remain
+		if errors.Is(err, errNotEmpty) && f.respelled != "" && p.found[f.respelled].info.IsDir() {
+			// The directory also has files that were not sent, and a local rename would take them along.
+			syscall.Rename(f.path, f.respelled) //nolint:errcheck // otherwise the results are added under the old name
+		}
 	}
 	return len(inTheWay) > 0
+}
+
+// patiently calls apply, and repeats it while another program briefly has the file open. It does not wait after
+// the first failure, because Windows reports a missing permission in the same way, perhaps for every file.
+func (p *putter) patiently(apply func(*result) error, f *result) error {
+	if p.impatient {
+		return apply(f)
+	}
+	err := disk.RetryHeld(func() error { return apply(f) })
+	p.impatient = disk.IsHeld(err)
+	return err
 }
 
 // linkAnchors prepares for results that are hard links to each other. An existing file with the right
@@ -259,7 +277,7 @@ func (p *putter) putAll(list []*result) {
 	}
 
 	for _, f := range files {
-		err := p.put(f)
+		err := p.patiently(p.put, f)
 		if err == nil {
 			p.applied = append(p.applied, f)
 			continue
@@ -275,7 +293,7 @@ func (p *putter) putAll(list []*result) {
 	}
 
 	for _, f := range slices.Backward(removals) {
-		switch err := p.remove(f); {
+		switch err := p.patiently(p.remove, f); {
 		case errors.Is(err, errEdited):
 			p.summary.notRemoved(f.path, ReasonEdited)
 		case errors.Is(err, errNotEmpty):
@@ -333,7 +351,7 @@ func (p *putter) cleanUp() error {
 			continue
 		}
 		for _, c := range f.copies {
-			if err := os.Remove(c.path); err != nil {
+			if err := disk.RetryHeld(func() error { return os.Remove(c.path) }); err != nil {
 				return err
 			}
 		}
@@ -390,7 +408,7 @@ var (
 func isRelinked(path string) bool {
 	dir := filepath.Dir(path)
 	now, err := filepath.EvalSymlinks(dir)
-	return err == nil && now != dir
+	return err == nil && fold(now) != fold(dir) // on Windows, now has the stored names
 }
 
 // remove moves a file or an empty directory to replaced/.
@@ -438,6 +456,9 @@ func (p *putter) put(f *result) error {
 	if f.info.IsDir() {
 		if f.old == nil {
 			p.dirty = append(p.dirty, f.path)
+		}
+		if stored := p.guard.stored(f.base, f.named); filepath.Base(stored) != filepath.Base(f.named) {
+			p.summary.substitute(f.named, stored)
 		}
 		return p.Umask.MkdirAll(disk.Paths{}, f.path, f.info.Mode().Perm()|0o700)
 	}
@@ -536,7 +557,11 @@ func (p *putter) writeBeside(f *result, part string) error {
 		}
 	}
 	p.dirty = append(p.dirty, beside)
-	p.summary.beside(f, beside)
+	if p.guard.stored(f.base, f.path) != f.path && !p.mayReplace(f) {
+		p.summary.substitute(f.path, beside)
+	} else {
+		p.summary.beside(f, beside)
+	}
 	return nil
 }
 

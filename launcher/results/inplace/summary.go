@@ -12,7 +12,9 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/gat/x/shortlist"
 	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/workload/project"
+	"github.com/zorilla-grid/zorilla/staging/tree"
 )
 
 // Reasons why a result is not applied as the program wrote it. Each is a part of the [Line] that names the path.
@@ -28,6 +30,8 @@ const (
 	ReasonRemoteCode      = "they are scripts, programs or settings from another machine"
 	ReasonRemovesSettings = "a program on another machine may remove settings only if --output matches them"
 	ReasonAppended        = "appended the same text, and each copy has that text only once"
+	ReasonPartialCopy     = "they stand for links to directories of the project, and have only the changed files"
+	reasonTooLong         = "their paths are too long for this system"
 	ReasonPermissions     = "have fewer permissions than the program gave them"
 )
 
@@ -35,6 +39,8 @@ const (
 type Line struct {
 	Text    string
 	Warning bool
+
+	Substitute *tree.Substitute // set if the line reports a result that is stored under another name
 }
 
 // Limits on the number of paths in messages.
@@ -127,6 +133,13 @@ func (s *summary) beside(f *result, path string) {
 	default:
 		s.warn("%s %s, because it was edited on this machine after the run started; the run's version is %s", name, ReasonNotReplaced, s.name(path))
 	}
+}
+
+// substitute reports a result that is stored under another path, because the file system treats its name as that
+// of another file or directory.
+func (s *summary) substitute(path, stored string) {
+	one := tree.Substitute{Reason: tree.NameTaken, Path: path, Name: stored}
+	s.report(Line{Text: record.DescribeSubstitute(one), Warning: true, Substitute: &one})
 }
 
 // kindOf returns "task" or "worker".

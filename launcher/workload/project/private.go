@@ -98,5 +98,6 @@ func IsResults(dir string) bool {
 // IsWithheld reports whether an entry of dir is sent only when it is named explicitly, because it is private or
 // holds the results of a run.
 func IsWithheld(dir string, d fs.DirEntry) bool {
-	return isPrivate(dir, d) || !d.Type().IsRegular() && IsResults(filepath.Join(dir, d.Name()))
+	mayBeResults := !d.Type().IsRegular() || d.Name() == lastResults // that link may be a text file
+	return isPrivate(dir, d) || mayBeResults && IsResults(filepath.Join(dir, d.Name()))
 }

@@ -6,6 +6,7 @@ package follow
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"path/filepath"
 	"slices"
@@ -135,6 +136,12 @@ func (f *Follower) Start(ctx context.Context, inPlace *inplace.Run, earlier *che
 			f.preview.Show(dir, slices.DeleteFunc(slices.Clone(names), func(name string) bool {
 				return !liveGlobs.Match(staging.OriginalName(name))
 			}))
+		},
+		Renamed: func(rank uint32, name, local string) {
+			const text = "this file system cannot represent the names of some --live files; %s is stored as %s"
+			if f.warned.First(text) {
+				f.warn(rank, fmt.Sprintf(text, format.Shown(format.Shortened(name, 200)), format.Shown(format.Shortened(local, 200))))
+			}
 		},
 	})
 

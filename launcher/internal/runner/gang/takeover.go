@@ -22,6 +22,7 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/agent"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 	"github.com/zorilla-grid/zorilla/pilot/core/job"
+	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 // The launchers of a gang pass two things on to each other, which take the place of a sweep's task table.
@@ -219,7 +220,7 @@ func (c *collections) append(line []byte) error {
 
 	_, err = fmt.Fprintf(f, "\n%s\n", line)
 	if err == nil && c.durable.Load() {
-		err = f.Sync()
+		err = disk.SyncFile(f)
 	}
 	return errors.Join(err, f.Close())
 }

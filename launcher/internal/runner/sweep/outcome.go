@@ -2,6 +2,7 @@ package sweep
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"path/filepath"
 	"slices"
@@ -76,7 +77,10 @@ func (o *outcome) Conclude() (c kind.Conclusion) {
 	}
 	if o.closeErr != nil {
 		err := fmt.Errorf("cannot write %s: %s", filepath.Join(t.out, tasks.TableName), results.DiskReason(o.closeErr))
-		c.Unwritten = hint.Errorf(err, "make room on the disk, then run zorilla rerun %s", o.name)
+		if _, ok := errors.AsType[*results.StaleTableError](o.closeErr); ok {
+			err = fmt.Errorf("%w; the complete table is in %s", err, filepath.Join(t.out, results.NewTableName))
+		}
+		c.Unwritten = hint.Errorf(err, "%s, then run zorilla rerun %s", record.DiskAdvice(o.closeErr), o.name)
 	}
 
 	c.Verified, c.Doubt = o.checks.conclude(o.name)

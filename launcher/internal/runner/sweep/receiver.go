@@ -6,6 +6,7 @@ import (
 	"errors"
 	"log/slog"
 	"os"
+	"path"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -110,21 +111,27 @@ func (r *receiver) fetch(ctx context.Context, b *bundle, request staging.ResultR
 		return err
 	}
 
-	r.outputs.WarnSkipped(files, func(name string) string {
-		return strings.TrimPrefix(r.placeOf(name), r.table.out+string(filepath.Separator))
-	})
+	r.outputs.WarnSkipped(files, r.nameOf)
 	return b.readOutputs()
 }
 
 // placeOf returns the final local path of a file in a bundle, or "" if the file belongs to no task.
 func (r *receiver) placeOf(name string) string {
+	if name = r.nameOf(name); name == "" {
+		return ""
+	}
+	return filepath.Join(r.table.out, name)
+}
+
+// nameOf is like placeOf, but returns the slash-separated path in the output directory.
+func (r *receiver) nameOf(name string) string {
 	top, rest, _ := strings.Cut(name, "/")
 	index, err := strconv.Atoi(top)
 	isTask := err == nil && index >= 0 && index < r.table.tasks.Count()
 	if !isTask {
 		return ""
 	}
-	return filepath.Join(r.table.out, r.table.dirName(uint32(index)), rest)
+	return path.Join(r.table.dirName(uint32(index)), rest)
 }
 
 // take removes and returns the bundle that the primary has decided on, or nil if none was downloaded.

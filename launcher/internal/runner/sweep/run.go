@@ -41,6 +41,7 @@ type Run struct {
 	recorder *recorder
 	hosts    *hosts
 	watcher  *watcher
+	saver    *saver
 
 	// Freeze sets these fields. They remain nil for a job from Zorilla's sbatch, whose files are read when it starts.
 	snapshot *snapshot
@@ -93,6 +94,7 @@ func newRun(ctx context.Context, o *outcome, env kind.Env) *Run {
 		proven:   make(map[string]bool),
 	}
 
+	r.saver = &saver{table: o.table, log: env.Log, emit: env.Events.Emit}
 	r.queue = newQueue(r.apply, r.tick)
 	r.watcher = newWatcher(env.ID, o.table.tasks, env.Agent, env.Ended, r.queue.unrecorded)
 	o.series.watcher.Store(r.watcher)
@@ -134,7 +136,7 @@ func (r *Run) apply(events []core.Event) {
 
 // tick does the periodic work of the queue's goroutine.
 func (r *Run) tick() {
-	logTable(r.env.Log, r.table.dir.SaveDue())
+	r.saver.save()
 	r.hosts.requireOwnSites()
 	r.hosts.watchOwnSites()
 	r.hosts.update()

@@ -1,0 +1,95 @@
+package inplace
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"unicode"
+
+	"golang.org/x/text/unicode/norm"
+
+	"github.com/zorilla-grid/zorilla/staging/disk"
+)
+
+// A speller finds the names under which files are stored. A file system may also open a file under its name in
+// another case or Unicode form, or under a short name such as MAKEFI~1. The zero value is ready for use.
+type speller struct {
+	listed map[string][]string // the sorted names in each directory
+}
+
+// stored returns path with the stored name of each existing element below base.
+func (s *speller) stored(base, path string) string {
+	rel, ok := disk.RelInside(base, path)
+	if !ok || rel == "." {
+		return path
+	}
+
+	path = base
+	for name := range strings.SplitSeq(rel, string(filepath.Separator)) {
+		path = filepath.Join(path, s.storedName(path, name))
+	}
+	return path
+}
+
+func (s *speller) storedName(dir, name string) string {
+	if _, ok := slices.BinarySearch(s.listed[dir], name); ok {
+		return name
+	}
+	info, err := os.Lstat(filepath.Join(dir, name))
+	if err != nil {
+		return name
+	}
+
+	names := s.list(dir) // list the directory again, because the file may be new
+	if _, ok := slices.BinarySearch(names, name); ok {
+		return name
+	}
+
+	// Compare the names first, because FUSE may give each spelling its own inode number.
+	folded := fold(name)
+	i := slices.IndexFunc(names, func(other string) bool { return fold(other) == folded })
+	if i < 0 {
+		i = slices.IndexFunc(names, func(other string) bool {
+			otherInfo, err := os.Lstat(filepath.Join(dir, other))
+			return err == nil && os.SameFile(info, otherInfo)
+		})
+	}
+	if i < 0 {
+		return name
+	}
+	return names[i]
+}
+
+func (s *speller) list(dir string) (names []string) {
+	entries, _ := os.ReadDir(dir) // in a directory that cannot be listed, each name counts as stored
+	for _, e := range entries {
+		names = append(names, e.Name())
+	}
+
+	if s.listed == nil {
+		s.listed = make(map[string][]string)
+	}
+	s.listed[dir] = names
+	return names
+}
+
+// ligatures are the letters that APFS treats as several ASCII letters.
+var ligatures = strings.NewReplacer("ß", "ss", "ﬀ", "ff", "ﬁ", "fi", "ﬂ", "fl", "ﬃ", "ffi", "ﬄ", "ffl", "ﬅ", "st", "ﬆ", "st")
+
+// fold removes the differences between names that some file systems ignore: case, Unicode form, and invisible
+// characters (HFS+).
+func fold(name string) string {
+	return ligatures.Replace(strings.Map(func(r rune) rune {
+		if unicode.Is(unicode.Cf, r) {
+			return -1
+		}
+		return unicode.ToLower(unicode.ToUpper(r))
+	}, norm.NFD.String(name)))
+}
+
+// plainName is like [fold], but also removes what NTFS ignores: dots and spaces at the end, and the name of a stream.
+func plainName(name string) string {
+	name, _, _ = strings.Cut(name, ":")
+	return strings.TrimRight(fold(name), ". ")
+}
