@@ -9,6 +9,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strconv"
 	"syscall"
@@ -289,13 +290,19 @@ func (o *Out) Disposable() bool {
 }
 
 // Discard is for runs that failed before any worker ran. It removes the directory if CreateOut created it
-// and it is unused or [Out.Disposable], and restores the link to the latest output directory.
+// and it is unused or [Out.Disposable], and restores the link to the latest output directory. Afterwards, the
+// caller may only close o.
 func (o *Out) Discard() {
+	disposable, unused := o.Disposable(), o.Unused()
+	if runtime.GOOS == "windows" {
+		o.Close() // Windows cannot remove an open directory
+	}
+
 	switch {
-	case o.Disposable():
+	case disposable:
 		_ = disk.RemoveExceptMounts(o.Path) // best effort: "zorilla clean" removes any remaining files
 		forgetOut(o.Path, o.before, o.Umask)
-	case o.Unused():
+	case unused:
 		removeIgnore(o.Path)
 		if o.made {
 			os.Remove(o.Path)

@@ -144,8 +144,10 @@ func TestCreateOut(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := record.CreateOut("", "empty", "hgfedcba", 0); runtime.GOOS != "windows" && !errors.Is(err, record.ErrOutInUse) {
-		t.Errorf("CreateOut of a directory in use = %v, want ErrOutInUse", err)
+	if runtime.GOOS != "windows" { // Windows cannot lock a directory
+		if _, err := record.CreateOut("", "empty", "hgfedcba", 0); !errors.Is(err, record.ErrOutInUse) {
+			t.Errorf("CreateOut of a directory in use = %v, want ErrOutInUse", err)
+		}
 	}
 	o.Discard()
 	o.Close()
