@@ -71,7 +71,8 @@ func TestOpenRecoversAfterKill(t *testing.T) {
 	must(t, d.Set(map[int]tasks.Row{1: {State: tasks.Done, Result: "six", CPU: 0.5, Memory: 1000}}))
 	must(t, d.Place(2, write(t, d, "seven\n")))
 	must(t, d.Set(map[int]tasks.Row{2: {State: tasks.Failed, Exit: 1}}))
-	write(t, d, "half") // the Dir is not closed, which simulates that the launcher is killed here
+	write(t, d, "half")
+	d.Kill()
 	must(t, os.Rename(filepath.Join(path, "task-7"), filepath.Join(path, ".part", "old-task-7")))
 	log, err := os.OpenFile(filepath.Join(path, ".tasks.log"), os.O_APPEND|os.O_WRONLY, 0)
 	must(t, err)
@@ -118,6 +119,7 @@ func TestOpenAfterTableHasChanged(t *testing.T) {
 	table, err := results.ReadTable(path, s)
 	must(t, err)
 	must(t, other.Set(map[int]tasks.Row{1: {State: tasks.Done}}))
+	other.Kill()
 	d, err := table.Open(path, 0)
 	must(t, err)
 	if got := d.Count(tasks.Done); got != 1 {
@@ -188,6 +190,7 @@ func TestPacked(t *testing.T) {
 	must(t, d.AddOutputs(append(pack(0, "a", "b"), pack(2, "c", "")...)))
 	must(t, d.AddOutputs(pack(0, "d", "e")))
 	must(t, d.Place(1, write(t, d, "long")))
+	d.Kill()
 	f, err := os.OpenFile(filepath.Join(path, "outputs"), os.O_APPEND|os.O_WRONLY, 0)
 	must(t, err)
 	_, err = f.Write(pack(2, "half", "")[:18])

@@ -1,6 +1,7 @@
 package results
 
 import (
+	"crypto/rand"
 	"errors"
 	"os"
 )
@@ -15,12 +16,9 @@ type spillFile struct {
 
 func (s *spillFile) WriteAt(p []byte, offset int64) (int, error) {
 	if s.file == nil {
-		f, err := os.CreateTemp(s.dir, ".spill-")
+		f, err := createNameless(s.dir)
 		if err != nil {
 			return 0, err
-		}
-		if err := os.Remove(f.Name()); err != nil { // Windows cannot remove an open file
-			return 0, errors.Join(err, f.Close(), os.Remove(f.Name()))
 		}
 		s.file = f
 	}
@@ -29,4 +27,24 @@ func (s *spillFile) WriteAt(p []byte, offset int64) (int, error) {
 
 func (s *spillFile) close() {
 	s.file.Close() // closing a nil file is harmless
+}
+
+// createNameless creates a file in dir and removes its name. Windows can remove an open file only if it was
+// opened through an [os.Root].
+func createNameless(dir string) (*os.File, error) {
+	root, err := os.OpenRoot(dir)
+	if err != nil {
+		return nil, err
+	}
+	defer root.Close()
+
+	name := ".spill-" + rand.Text()
+	f, err := root.OpenFile(name, os.O_RDWR|os.O_CREATE|os.O_EXCL, 0o600)
+	if err != nil {
+		return nil, err
+	}
+	if err := root.Remove(name); err != nil {
+		return nil, errors.Join(err, f.Close(), root.Remove(name))
+	}
+	return f, nil
 }
