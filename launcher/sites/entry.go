@@ -128,7 +128,7 @@ func (e *Entry) Append(ctx context.Context, rules Rules) (string, error) {
 	if err := os.MkdirAll(filepath.Dir(e.Path), 0o700); err != nil {
 		return "", err
 	}
-	path, mode, err := writableTarget(e.Path)
+	path, mode, err := targetOf(e.Path)
 	if err != nil {
 		return "", err
 	}
@@ -147,6 +147,10 @@ func (e *Entry) Append(ctx context.Context, rules Rules) (string, error) {
 		}
 	}()
 
+	// Open the file only under the lock, because on Windows an open file cannot be replaced.
+	if err := checkWritable(e.Path); err != nil {
+		return "", err
+	}
 	old, err := e.readOthers()
 	if err != nil {
 		return "", err
@@ -177,18 +181,24 @@ func (e *Entry) Append(ctx context.Context, rules Rules) (string, error) {
 	return text, os.Chmod(path, mode) // the umask may have removed permissions
 }
 
-// writableTarget returns the file that path links to, and its mode. It returns an error if the file exists
-// and the user may not write to it.
-func writableTarget(path string) (string, fs.FileMode, error) {
+// checkWritable returns an error if a file exists and the user may not write to it.
+func checkWritable(path string) error {
 	f, err := os.OpenFile(path, os.O_WRONLY, 0)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	return f.Close()
+}
+
+// targetOf returns the file that path links to, and its mode.
+func targetOf(path string) (string, fs.FileMode, error) {
+	info, err := os.Stat(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return path, 0o600, nil
 	}
-	if err != nil {
-		return "", 0, err
-	}
-	defer f.Close()
-	info, err := f.Stat()
 	if err != nil {
 		return "", 0, err
 	}
