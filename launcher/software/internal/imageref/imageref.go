@@ -72,8 +72,9 @@ func parse(dir, text string) (img Image, err error) {
 	case scheme == "docker-archive" || scheme == "oci-archive" || scheme == "oci":
 		rest = strings.TrimPrefix(rest, "//")
 		if img.Path, err = locate(rest); err != nil {
-			rest, img.Tag, _ = strings.Cut(rest, ":")
-			img.Path, err = locate(rest)
+			drive := filepath.VolumeName(rest) // its colon does not start a tag
+			rest, img.Tag, _ = strings.Cut(rest[len(drive):], ":")
+			img.Path, err = locate(drive + rest)
 		}
 		return img, err
 	case scheme == "docker-daemon" || scheme == "containers-storage":
