@@ -10,6 +10,7 @@
 // that are known:
 //
 //   - It emulates Unix sockets with TCP, so real socket files are not tested.
+//   - It lets a program remove read-only files.
 //   - It forbids symbolic links, as Windows does for ordinary users.
 //   - It forbids truncating a file that is open for appending, and renaming a directory with an open file.
 //

@@ -43,9 +43,14 @@ static WCHAR *nameOf(HANDLE h, WCHAR *path) {
 
 static struct sockaddr_in loopback(void) { return (struct sockaddr_in){AF_INET, 0, {{{127, 77, 0, 1}}}}; }
 
+static char boundPaths[1 << 16][108]; // the paths of this process's listeners, by port
+
 static int disguise(struct sockaddr *a) {
-	if (a->sa_family == AF_INET && ((struct sockaddr_in *)a)->sin_addr.s_addr == loopback().sin_addr.s_addr)
-		*a = (struct sockaddr){AF_UNIX, "socket"};
+	struct sockaddr_in in = *(struct sockaddr_in *)a;
+	if (in.sin_family != AF_INET || in.sin_addr.s_addr != loopback().sin_addr.s_addr) return 0;
+
+	a->sa_family = AF_UNIX;
+	strcpy((char *)a + sizeof a->sa_family, *boundPaths[in.sin_port] ? boundPaths[in.sin_port] : "socket");
 	return 0;
 }
 
@@ -70,6 +75,7 @@ static int WINAPI my_bind(SOCKET s, const struct sockaddr *a, int size) {
 	HANDLE f = socketFile(a, GENERIC_WRITE, CREATE_NEW);
 	if (f == INVALID_HANDLE_VALUE) return fail(WSAEADDRINUSE) - 1;
 	WriteFile(f, &in.sin_port, 2, &n, 0);
+	lstrcpynA(boundPaths[in.sin_port], a->sa_data, sizeof *boundPaths);
 	return CloseHandle(f) - 1;
 }
 
@@ -159,9 +165,15 @@ static BOOL WINAPI my_MoveFileExW(WCHAR *from, WCHAR *to, DWORD flags) {
 
 static NTSTATUS NTAPI my_NtSetInformationFile(HANDLE h, IO_STATUS_BLOCK *io, void *info, ULONG size, int class) {
 	const NTSTATUS notImplemented = 0xC0000002, invalidClass = 0xC0000003, accessDenied = 0xC0000022;
-	const int rename = 10, renameEx = 65;
+	const int rename = 10, dispositionEx = 64, renameEx = 65;
 	WCHAR path[LONGEST];
 	if ((class == rename || class == renameEx) && hasOpenFile(nameOf(h, path))) return accessDenied;
+
+	// Windows removes a read-only file on request. Wine cannot, and it also refuses Go's way to clear the attribute.
+	if (class == dispositionEx) {
+		DWORD attributes = GetFileAttributesW(nameOf(h, path));
+		if (attributes != INVALID_FILE_ATTRIBUTES && attributes & FILE_ATTRIBUTE_READONLY) SetFileAttributesW(path, FILE_ATTRIBUTE_NORMAL);
+	}
 
 	// Wine 8 lacks the newer classes. Go falls back to the older ones only if the class is invalid.
 	NTSTATUS status = NtSetInformationFile(h, io, info, size, class);
