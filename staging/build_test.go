@@ -162,6 +162,7 @@ func TestBuildLinks(t *testing.T) {
 }
 
 func TestBuildExcludesEntries(t *testing.T) {
+	skip.UnlessUnix(t, "the test lists the file of a socket")
 	dir := t.TempDir()
 	write(t, dir+"/zorilla-old/worker-0/x", []byte("x"), 0o644)
 	write(t, dir+"/a", nil, 0o644)

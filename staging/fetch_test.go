@@ -6,6 +6,7 @@ import (
 	"errors"
 	"io"
 	"os"
+	"runtime"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -263,7 +264,7 @@ func TestStore(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if fi, _ := os.Stat(dir); fi.Mode().Perm() != 0o700 {
+	if fi, _ := os.Stat(dir); fi.Mode().Perm() != 0o700 && runtime.GOOS != "windows" {
 		t.Errorf("the store's directory has mode %v, want 0700", fi.Mode())
 	}
 	d := wire.Digest(blake3.Sum256(data))
@@ -305,7 +306,9 @@ func TestStore(t *testing.T) {
 		t.Errorf("after both jobs were dropped: files %v, %d bytes used", left, s.Used())
 	}
 	// Opening a store removes the files of an earlier process.
-	s.Put(one, d, data)
+	if err := errors.Join(s.Close(), os.Mkdir(dir, 0o700)); err != nil {
+		t.Fatal(err)
+	}
 	write(t, dir+"/new-x", []byte("half"), 0o600)
 	s, err = staging.OpenStore(dir, 0)
 	if err != nil {

@@ -99,7 +99,7 @@ func FuzzMaterialize(f *testing.F) {
 				return err
 			},
 		} {
-			dir := outer + "/in"
+			dir := filepath.Join(outer, "in")
 			if err := os.Mkdir(dir, 0o700); err != nil {
 				t.Fatal(err)
 			}
@@ -109,7 +109,7 @@ func FuzzMaterialize(f *testing.F) {
 				if err != nil {
 					return err
 				}
-				if to, err := filepath.EvalSymlinks(name); i == 1 && err == nil && to != dir && !strings.HasPrefix(to, dir+"/") {
+				if to, err := filepath.EvalSymlinks(name); i == 1 && err == nil && to != dir && !strings.HasPrefix(to, dir+string(filepath.Separator)) {
 					t.Errorf("writer %d: %s points outside the root, to %s", i, name, to)
 				}
 				return nil
@@ -117,6 +117,7 @@ func FuzzMaterialize(f *testing.F) {
 			if err != nil {
 				t.Fatal(err)
 			}
+			root.Close() // Windows cannot remove an open directory
 			if err := os.RemoveAll(dir); err != nil {
 				t.Fatal(err)
 			}

@@ -287,7 +287,11 @@ func TestFollowersAreBounded(t *testing.T) {
 
 // The socket is private, may have a long path, replaces a stale one, and is removed at the end.
 func TestRunSocket(t *testing.T) {
-	state, err := record.OpenState(filepath.Join(t.TempDir(), strings.Repeat("d", 120), strings.Repeat("e", 120)))
+	stateDir := filepath.Join(t.TempDir(), "state")
+	if runtime.GOOS != "windows" { // there a long path needs the right to create symbolic links
+		stateDir = filepath.Join(stateDir, strings.Repeat("d", 120), strings.Repeat("e", 120))
+	}
+	state, err := record.OpenState(stateDir)
 	if err != nil {
 		t.Fatal(err)
 	}

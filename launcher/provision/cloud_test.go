@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/iaas"
+	"github.com/zorilla-grid/zorilla/gat/x/skip"
 	"github.com/zorilla-grid/zorilla/launcher/provision/internal/cloudtest"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/record/receipt"
@@ -29,6 +30,7 @@ func (w *world) cloudSite() *sites.Site {
 // A cloud site reports the cap that the user has approved, and its cost while instances run. The final
 // cost is that of the receipt, and a launcher that takes over continues from it.
 func TestCloudCost(t *testing.T) {
+	skip.UnlessLinux(t, "the expected costs assume a boot-time clock, which ignores the fake time")
 	inWorld(t, func(t *testing.T, w *world) {
 		site := w.cloudSite()
 		w.start(site)

@@ -3,11 +3,13 @@ package software
 import (
 	"os"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
 	"testing"
 
 	"github.com/zorilla-grid/zorilla/gat/x/golden"
+	"github.com/zorilla-grid/zorilla/gat/x/skip"
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/conda"
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/platform"
 )
@@ -26,10 +28,17 @@ const (
 // Rscript, and a pixi that does nothing.
 func findIn(t *testing.T, files map[string]string, choice string, command ...string) (List, error) {
 	t.Helper()
+	if files["pixi.toml"] != "" {
+		skip.UnlessShell(t) // Find runs pixi, which is a script here
+	}
 	root, bin := t.TempDir(), t.TempDir()
 	writeFiles(t, root, files)
-	writeFiles(t, bin, map[string]string{"sh": "", "hostname": "", "tool": "", "Rscript": "", "pixi": "#!/bin/sh\n"})
-	env := map[string]string{"PATH": bin, "PIXI_EXE": filepath.Join(bin, "pixi")}
+	pixi := "pixi"
+	if runtime.GOOS == "windows" {
+		pixi += ".exe"
+	}
+	writeFiles(t, bin, map[string]string{"sh": "", "hostname": "", "tool": "", "Rscript": "", pixi: "#!/bin/sh\n"})
+	env := map[string]string{"PATH": bin, "PIXI_EXE": filepath.Join(bin, pixi)}
 	t.Setenv("PIXI_EXE", env["PIXI_EXE"]) // for conda.HasTool
 	return Find(Options{
 		Command: command,

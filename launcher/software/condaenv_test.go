@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/zorilla-grid/zorilla/gat/x/skip"
 	"github.com/zorilla-grid/zorilla/launcher/internal/command"
 	"github.com/zorilla-grid/zorilla/pilot/executor/install"
 )
@@ -68,6 +69,7 @@ func condaOptions(t *testing.T, home, active string, words ...string) Options {
 }
 
 func TestFindConda(t *testing.T) {
+	skip.UnlessUnix(t, "the environments have the layout and the programs of Unix")
 	t.Parallel()
 	home := condaHome(t)
 	for _, c := range []struct {
@@ -124,6 +126,7 @@ func TestFindConda(t *testing.T) {
 }
 
 func TestCondaInPlace(t *testing.T) {
+	skip.UnlessUnix(t, "the environments have the layout and the programs of Unix")
 	t.Parallel()
 	home := condaHome(t)
 	o := condaOptions(t, home, "", home+"/miniconda3/envs/lab/bin/show")
@@ -183,6 +186,7 @@ func TestCondaCommands(t *testing.T) {
 }
 
 func TestCondaChangedFiles(t *testing.T) {
+	skip.UnlessUnix(t, "the environments have the layout and the programs of Unix")
 	t.Parallel()
 	home := condaHome(t)
 	lab := home + "/miniconda3/envs/lab"
@@ -216,6 +220,7 @@ func TestCondaChangedFiles(t *testing.T) {
 
 // Hosts install an environment again only if --env names one of its own variables.
 func TestCondaIdentityWithEnvFlag(t *testing.T) {
+	skip.UnlessUnix(t, "the environments have the layout and the programs of Unix")
 	t.Parallel()
 	o := condaOptions(t, condaHome(t), "lab", "show")
 	before, err := Find(o)

@@ -8,12 +8,14 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/zorilla-grid/zorilla/gat/x/skip"
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/localfs"
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/platform"
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/pydist"
 )
 
 func TestFindPython(t *testing.T) {
+	skip.UnlessUnix(t, "the environments have the layout and the programs of Unix")
 	t.Parallel()
 	const makefile = "PY = python3\nall: sim\nsim: sim.f90\n\tgfortran -o sim sim.f90\nplot: sim\n\t$(PY) plot\n"
 	for name, c := range map[string]struct {

@@ -2,12 +2,14 @@ package software
 
 import (
 	"fmt"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 
 	"github.com/zorilla-grid/zorilla/gat/x/golden"
 	"github.com/zorilla-grid/zorilla/gat/x/shellquote"
+	"github.com/zorilla-grid/zorilla/gat/x/skip"
 )
 
 // scriptForms are ways to start a line. The file inner.sh and the makefile contain the line.
@@ -42,6 +44,7 @@ func findInForm(t *testing.T, active string, files map[string]string, form, line
 
 // The choice of an environment does not depend on the form of the script that selects it.
 func TestToolsInScriptForms(t *testing.T) {
+	skip.UnlessUnix(t, "the environments have the layout and the programs of Unix")
 	t.Parallel()
 	const project = "[project]\nname = 'p'\nversion = '1'\n"
 	for _, c := range []struct {
@@ -79,7 +82,7 @@ func TestTwoUVProjects(t *testing.T) {
 
 	for _, form := range scriptForms {
 		_, warnings, err := findInForm(t, "", files, form, "uv run --no-sync --project old x.py; (cd new && uv run x.py)")
-		if report := fmt.Sprint(warnings, err); !strings.Contains(report, "/p/new") {
+		if report := fmt.Sprint(warnings, err); !strings.Contains(filepath.ToSlash(report), "/p/new") {
 			t.Errorf("%s: no message names the second project: %s", form, report)
 		}
 	}
@@ -102,6 +105,7 @@ func TestListIsNotInstalledForLocalProgram(t *testing.T) {
 }
 
 func TestUnsentBaseIsNamed(t *testing.T) {
+	skip.UnlessUnix(t, "the environments have the layout and the programs of Unix")
 	t.Parallel()
 	home := condaHome(t)
 	for program, want := range map[string]int{"./sim": 1, "hostname": 0, "python": 0} {

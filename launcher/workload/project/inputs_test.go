@@ -184,7 +184,7 @@ func TestLeftReportsOmittedFiles(t *testing.T) {
 			p, _ := begin(t, project.Options{}, "main.py")
 			workerFiles(t, p)
 			got, likely := p.Contents.Omitted()
-			if !strings.Contains(got, tt.want) || (got == "") != (tt.want == "") || likely != tt.likely {
+			if !strings.Contains(filepath.ToSlash(got), tt.want) || (got == "") != (tt.want == "") || likely != tt.likely {
 				t.Errorf("Omitted() = %q, %v; want %q in the message, %v", got, likely, tt.want, tt.likely)
 			}
 			if got != "" {

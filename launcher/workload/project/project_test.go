@@ -28,6 +28,7 @@ func tree(t *testing.T, at string, files ...string) string {
 	// Move TMPDIR, so that no parent of the tree counts as a shared temporary directory.
 	t.Setenv("TMPDIR", filepath.Join(top, "tmp"))
 	t.Setenv("HOME", filepath.Join(top, "home"))
+	t.Setenv("USERPROFILE", filepath.Join(top, "home"))
 	t.Setenv("XDG_CONFIG_HOME", filepath.Join(top, "home", ".config"))
 	for _, f := range append(files, "home/.hidden") {
 		name, text, _ := strings.Cut(f, "=")
@@ -76,9 +77,12 @@ func workerFiles(t *testing.T, p *project.Project) []string {
 	return list
 }
 
-// short replaces the worker's path for files outside the project, but below top, with OUT.
+// short replaces the worker's path for files outside the project, but below top, with OUT. The result has slashes.
 func short(top, text string) string {
-	return strings.ReplaceAll(text, "outside"+filepath.ToSlash(top), "OUT")
+	if drive := filepath.VolumeName(top); drive != "" {
+		top = "/" + drive[:1] + top[len(drive):]
+	}
+	return strings.ReplaceAll(filepath.ToSlash(text), "outside"+filepath.ToSlash(top), "OUT")
 }
 
 func left(p *project.Project) string {
@@ -138,7 +142,7 @@ func TestWhichDirectory(t *testing.T) {
 			if got = short(top, got); got != tt.want {
 				t.Errorf("got  %s\nwant %s", got, tt.want)
 			}
-			if got := strings.Join(args, " "); got != tt.args {
+			if got := filepath.ToSlash(strings.Join(args, " ")); got != tt.args {
 				t.Errorf("got the arguments %q, want %q", got, tt.args)
 			}
 		})
@@ -147,6 +151,7 @@ func TestWhichDirectory(t *testing.T) {
 
 // A path in the command refers to the same file on the worker as on this machine.
 func TestPaths(t *testing.T) {
+	skip.UnlessUnix(t, "the command has paths such as /etc/hosts")
 	top := tree(t, "p/sub", "p/.git/HEAD", "p/data/in", "p/sub/x", "models/a.pt", "more/a.pt", "set/one", "set/two", "results/")
 	in := []string{"--in=" + top + "/p/data/in", top + "/models/a.pt", "../../more/a.pt", top + "/set", top + "/set/two", "--out", top + "/results/new",
 		"/usr/bin/env", "/etc/hosts", "/dev/null", "/", "/new", top, "s/a/b/", "https://x.org/a", "x", "--lr=0.1", "=", "", top + "/nowhere/x", "a=~/.hidden"}
@@ -308,6 +313,7 @@ func TestIgnoreRulesMatchGit(t *testing.T) {
 
 // A path that only a host may have is decided there, and a path has one meaning in the whole command.
 func TestHostPaths(t *testing.T) {
+	skip.UnlessUnix(t, "the absolute paths of this machine must be valid on hosts")
 	top := tree(t, "p", "p/x", "home/data/here", "ref/g.fa")
 	p, err := project.New(project.Options{Remote: true, Written: []string{"~/log-*"}})
 	if err != nil {

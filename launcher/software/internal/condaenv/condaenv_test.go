@@ -15,6 +15,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/zorilla-grid/zorilla/gat/x/skip"
 	"github.com/zorilla-grid/zorilla/launcher/internal/command"
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/conda"
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/source"
@@ -34,6 +35,7 @@ func writeFiles(t *testing.T, root string, files map[string]string) {
 }
 
 func TestLocate(t *testing.T) {
+	skip.UnlessShell(t)
 	home := t.TempDir()
 	writeFiles(t, home, map[string]string{
 		"c/conda-meta/history":                     "",
