@@ -27,11 +27,7 @@ jobs:
       - run: go vet ./...
       - name: the first command of the README
         run: Invoke-Expression (Select-String '^go run ' README.md)[0].Line
-      - name: the short tests, except those in .ci/windows-failures
-        shell: bash
-        run: |
-          failures=$(awk '!/^#/ { for (i = 2; i <= NF; i++) printf "|%s", $i }' .ci/windows-failures)
-          go test -short -timeout 30m -skip "^(none$failures)\$" ./...
+      - run: go test -short -timeout 30m ./...
   daemons:
     runs-on: ubuntu-latest
     timeout-minutes: 60
