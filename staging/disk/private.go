@@ -12,8 +12,13 @@ import (
 
 // BaseName returns the name of the per-user directory that Zorilla creates in a scratch directory. It
 // contains the user's sessions and cached pilot binaries. If another user has taken the name, [OwnDir]
-// appends a dot and eight characters.
-func BaseName(uid int) string { return fmt.Sprintf("zorilla-%d", uid) }
+// appends a dot and eight characters. On Windows, which has no user IDs, uid is -1.
+func BaseName(uid int) string {
+	if uid < 0 {
+		return "zorilla-tmp"
+	}
+	return fmt.Sprintf("zorilla-%d", uid)
+}
 
 // IsBase reports whether the last element of path is this user's [BaseName], with or without the suffix.
 func IsBase(path string) bool {
