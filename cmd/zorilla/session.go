@@ -86,10 +86,9 @@ func openSession(ctx context.Context, r workload.Request, placement host.Placeme
 		screen.Printf("%v", skipped)
 	}
 
-	cfg.Placement = placement
 	cfg.Ask = asker.Ask
 	cfg.Events = terminal.NewPrinter(screen, terminal.PrinterOptions{Quiet: view.Quiet, Verbose: view.Verbose}).Event
-	session, err = frontend.Open(context.WithoutCancel(ctx), cfg)
+	session, err = frontend.OpenWithPlacement(context.WithoutCancel(ctx), cfg, placement)
 	if err != nil {
 		return nil, nil, err
 	}

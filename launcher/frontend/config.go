@@ -11,7 +11,6 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/internal/runner"
 	"github.com/zorilla-grid/zorilla/launcher/provision"
-	"github.com/zorilla-grid/zorilla/launcher/provision/host"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
@@ -25,9 +24,6 @@ type Config struct {
 	// Sandbox indicates that jobs will have Spec.Sandbox. A sites.toml in Dir is then an error, unless SitesFile
 	// names it. [Prepare] and [Plan] set it themselves.
 	Sandbox bool
-	// Placement is set if the jobs of a session from [Open] must see their project at its path on this machine.
-	// A site that cannot provide that fails before it gets pilots.
-	Placement host.Placement
 
 	// Ask prompts the user for passwords, one-time codes and consent to spend money. If it is nil, a site
 	// that needs an answer fails.
@@ -121,7 +117,6 @@ func (cfg *Config) forRunner() (runner.Config, error) {
 		Sites:     list,
 		State:     cfg.StateDir,
 		Request:   m,
-		Placement: cfg.Placement,
 		SelfPilot: cfg.Self,
 		Version:   cfg.Version,
 		Command:   commandLine,

@@ -12,6 +12,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/internal/runner"
 	"github.com/zorilla-grid/zorilla/launcher/internal/runner/inputs"
 	"github.com/zorilla-grid/zorilla/launcher/provision"
+	"github.com/zorilla-grid/zorilla/launcher/provision/host"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
@@ -34,10 +35,18 @@ type Session struct {
 // submitted at once. The caller must call [Session.Close]. When ctx ends, the session stops all jobs and
 // cleans up.
 func Open(ctx context.Context, cfg Config) (*Session, error) {
+	return OpenWithPlacement(ctx, cfg, host.Placement{})
+}
+
+// OpenWithPlacement is like [Open], for jobs that must see their project at its path on this machine. A site that
+// cannot provide that path fails before it gets pilots.
+func OpenWithPlacement(ctx context.Context, cfg Config, placement host.Placement) (*Session, error) {
 	rc, err := cfg.forRunner()
 	if err != nil {
 		return nil, &UsageError{err}
 	}
+	rc.Placement = placement
+
 	r, err := runner.Up(ctx, rc)
 	if err != nil {
 		return nil, err
