@@ -167,7 +167,8 @@ func (w *Writer) Move(from, to string) (name string, err error) {
 			if _, err := dir.Lstat(base); err != nil {
 				return w.Root.Rename(from, join(name, base))
 			}
-			if exists = isListed(dir.Root, base); exists {
+			exists = isListed(dir.Root, base)
+			if exists {
 				return nil
 			}
 			return fs.ErrExist

@@ -117,7 +117,8 @@ func (r *receiver) fetch(ctx context.Context, b *bundle, request staging.ResultR
 
 // placeOf returns the final local path of a file in a bundle, or "" if the file belongs to no task.
 func (r *receiver) placeOf(name string) string {
-	if name = r.nameOf(name); name == "" {
+	name = r.nameOf(name)
+	if name == "" {
 		return ""
 	}
 	return filepath.Join(r.table.out, name)
