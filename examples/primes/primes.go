@@ -1,5 +1,5 @@
-// Primes counts the prime numbers in one block of ten million integers. Its argument is the number of the block,
-// from 1.
+// Primes counts the prime numbers in one block of ten million integers. The task's number, in the variable
+// ZORILLA_TASK, selects the block.
 package main
 
 import (
@@ -12,9 +12,9 @@ import (
 const blockSize = 10_000_000
 
 func main() {
-	block, err := strconv.Atoi(os.Args[len(os.Args)-1])
+	block, err := strconv.Atoi(os.Getenv("ZORILLA_TASK"))
 	if err != nil || block < 1 {
-		log.Fatal("usage: primes BLOCK")
+		log.Fatal("set ZORILLA_TASK to the number of a block, from 1")
 	}
 
 	from, to := (block-1)*blockSize, block*blockSize
