@@ -110,8 +110,9 @@ func (s *Source) addChanges(w *conda.Preparer, l layout, list []conda.Package, c
 			return w.Ctx.Err()
 		case path.Dir(c.Path) == VariablesDir: // addVariables sends the variables without the secrets
 		case c.Removed:
-			if slices.ContainsFunc(list, func(p conda.Package) bool { return p.Name == c.Owner.Name && p.SHA256 == c.Owner.SHA256 }) {
-				v.patch.Remove(c.Path)
+			sameBuild := func(p conda.Package) bool { return p.Name == c.Owner.Name && p.SHA256 == c.Owner.SHA256 }
+			if name := l.onHost(c.Path); name != "" && slices.ContainsFunc(list, sameBuild) {
+				v.patch.Remove(name)
 			}
 		case c.Owner != nil && !slices.ContainsFunc(list, sameVersion), l.onHost(c.Path) == "":
 			v.unfit = append(v.unfit, c.Path)

@@ -23,6 +23,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/source"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/executor/install"
+	"github.com/zorilla-grid/zorilla/staging"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
@@ -259,7 +260,7 @@ func (s *modulesSource) pack(w *source.Plan, at string) error {
 
 // writeTarEntry writes a file, directory or symbolic link to an archive, without its owner and times.
 func writeTarEntry(archive *tar.Writer, name, file string, info fs.FileInfo) (err error) {
-	header := &tar.Header{Name: name, Mode: int64(info.Mode().Perm())}
+	header := &tar.Header{Name: name, Mode: int64(staging.ModeOf(file, info))}
 	switch {
 	case info.IsDir():
 		header.Typeflag = tar.TypeDir
@@ -270,6 +271,7 @@ func writeTarEntry(archive *tar.Writer, name, file string, info fs.FileInfo) (er
 		if header.Linkname, err = os.Readlink(file); err != nil {
 			return err
 		}
+		header.Linkname = filepath.ToSlash(header.Linkname)
 		return archive.WriteHeader(header)
 	}
 
