@@ -8,6 +8,7 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strconv"
 	"strings"
@@ -408,7 +409,10 @@ var (
 func isRelinked(path string) bool {
 	dir := filepath.Dir(path)
 	now, err := filepath.EvalSymlinks(dir)
-	return err == nil && fold(now) != fold(dir) // on Windows, now has the stored names
+	if runtime.GOOS == "windows" { // EvalSymlinks returns the names as they are stored
+		now, dir = fold(now), fold(dir)
+	}
+	return err == nil && now != dir
 }
 
 // remove moves a file or an empty directory to replaced/.
