@@ -143,7 +143,10 @@ func (c *Call) arguments() (paths []string) {
 		if _, value, _ := strings.Cut(word, "="); value != "" {
 			paths = append(paths, pathIn(c.Dirs[0], value))
 		}
-		if strings.ContainsAny(word, "*?[") {
+
+		// A script's absolute pattern refers to the site. Expanding it here could list a whole file system.
+		isAtSite := c.Script != "" && (word[0] == '/' || word[0] == '~')
+		if strings.ContainsAny(word, "*?[") && !isAtSite {
 			matches, _ := filepath.Glob(pathIn(c.Dirs[0], word)) // a malformed pattern matches nothing
 			paths = append(paths, matches...)
 		}
