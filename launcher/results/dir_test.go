@@ -230,7 +230,7 @@ func TestLongResults(t *testing.T) {
 			rows[i] = tasks.Row{State: tasks.Done, Result: result(i)}
 		}
 		must(t, d.Set(rows))
-		if used := heap() - before; used > count*length/3 && runtime.GOOS != "windows" {
+		if used := heap() - before; used > count*length/3 {
 			t.Errorf("run %d: the table takes %d bytes of memory", run, used)
 		}
 		must(t, d.Close())
@@ -242,6 +242,9 @@ func TestLongResults(t *testing.T) {
 		if got := saved.Row(i).Result; got != result(i) {
 			t.Fatalf("the result of task %d is %.20q", i, got)
 		}
+	}
+	if runtime.GOOS == "windows" {
+		saved.Close() // some file systems list a removed file until it is closed
 	}
 	if files, _ := os.ReadDir(path); len(files) != 1 {
 		t.Errorf("the directory has %v, want only the table", files)
