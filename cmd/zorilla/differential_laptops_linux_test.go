@@ -34,9 +34,6 @@ func TestLaptopsDifferential(t *testing.T) {
 			mount: fmt.Sprintf("cc -o foldfs '%s' $(pkg-config --cflags --libs fuse3) && mkdir files && ./foldfs files mnt", source)},
 	} {
 		t.Run(kind.name, func(t *testing.T) {
-			if kind.name == "exfat" && os.Getenv("ZORILLA_KNOWN_FAULTS") == "" {
-				t.Skip("known fault: on exfat-fuse, --out . takes some untouched inputs for edited; set ZORILLA_KNOWN_FAULTS=1 to run")
-			}
 			t.Parallel()
 			testbed.Require(t, kind.packages...)
 			laptop := kind.mountForTest(t)

@@ -148,6 +148,8 @@ func (p *putter) makeRoom(list []*result) bool {
 			syscall.Rename(f.path, f.respelled) //nolint:errcheck // otherwise the results are added under the old name
 		}
 	}
+
+	awaitNameCache(inTheWay)
 	return len(inTheWay) > 0
 }
 

@@ -149,7 +149,9 @@ const (
 
 // fileSystemTime returns the current time on the clock of the output directory's file system.
 func (r *Run) fileSystemTime() (time.Time, error) {
-	os.Chtimes(r.Out, time.Time{}, time.Now()) //nolint:errcheck // some shares refuse this; an earlier time only makes more files count as edited
+	// Set both times, because exfat-fuse ignores a call that sets only one.
+	now := time.Now()
+	os.Chtimes(r.Out, now, now) //nolint:errcheck // some shares refuse this; an earlier time only makes more files count as edited
 	info, err := os.Stat(r.Out)
 	if err != nil {
 		return time.Time{}, err

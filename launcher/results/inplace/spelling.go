@@ -5,6 +5,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 	"unicode"
 
 	"golang.org/x/text/unicode/norm"
@@ -72,6 +73,20 @@ func (s *speller) list(dir string) (names []string) {
 	}
 	s.listed[dir] = names
 	return names
+}
+
+// maxNameCache is the longest wait for the kernel's cache of names. FUSE caches a name for one second by default.
+const maxNameCache = 3 * time.Second
+
+// awaitNameCache waits until the files that were removed no longer appear under the new spellings of their names. On
+// a FUSE file system that ignores case, the kernel caches each spelling separately.
+func awaitNameCache(removed []*result) {
+	isCached := func(f *result) bool {
+		return f.respelled != "" && !exists(f.path) && exists(f.respelled)
+	}
+	for end := time.Now().Add(maxNameCache); slices.ContainsFunc(removed, isCached) && time.Now().Before(end); {
+		time.Sleep(tickPollInterval) //nolint:forbidigo // the kernel does not announce that a name has expired
+	}
 }
 
 // ligatures are the letters that APFS treats as several ASCII letters.
