@@ -41,4 +41,9 @@ mount -t nfs -o vers=4.2 127.0.0.1:/home /home
 mount -t nfs -o vers=4.2 127.0.0.1:/nfs4 /nfs4
 mount -t nfs -o vers=3 127.0.0.1:/export/nfs3 /nfs3
 
+# The server grants no lock during its grace period, and a pilot needs one to start.
+for dir in /nfs3 /nfs4; do
+	flock $dir/probe rm $dir/probe
+done
+
 exec tini -- /usr/sbin/sshd -D -h /boot/host_key -o AuthorizedKeysFile=/boot/authorized_keys -o UsePAM=no
