@@ -69,7 +69,7 @@ func (l *login) Run(ctx context.Context, c gat.Command) (gat.Process, error) {
 			// IDs are assigned in sequence, so one that was just freed is not reused yet either.
 			killGroup(cmd.Process)
 		}
-		p.job.Close()
+		_ = p.job.Close() // nothing more can be done about a process that remains
 
 		p.mu.Lock()
 		p.ended = true

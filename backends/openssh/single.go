@@ -161,7 +161,7 @@ func (s *singleSession) begin(command string, flags ...string) error {
 	s.streams, s.cmd, s.closed = ours, cmd, false
 	go func() { // exits when ssh exits
 		_ = cmd.Wait()
-		job.Close()
+		_ = job.Close() // nothing more can be done about a process that remains
 		logData, _ := os.ReadFile(s.log)
 		os.Remove(s.log)
 		s.mu.Lock()

@@ -77,7 +77,7 @@ func TestArgument(t *testing.T) {
 		{`data\.csv`, "", "doubt"},
 		{`out\run1`, "", "doubt"},
 		{`Q:\data\x.csv`, "", "doubt"},
-		{`\\other\share\x`, "", "doubt"},
+		{`\\elsewhere\share\x`, "", "doubt"},
 		{`data\a.fq,\d+`, "", "doubt"},
 		{`open(r"C:\Users\Me\ref.fa")`, "", "doubt"},
 
