@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"path"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -408,9 +409,9 @@ func (o *Outputs) WarnSkipped(files *staging.Arrived, place func(name string) st
 }
 
 // warnLimited warns, once for a job, that the umask has removed permissions from a result file.
-// With --out . the modes are decided and reported when the files are put in place.
+// With --out . the modes are decided and reported when the files are put in place. Windows has no umask.
 func (o *Outputs) warnLimited(name string, mode fs.FileMode) {
-	if o.cfg.InPlace {
+	if o.cfg.InPlace || runtime.GOOS == "windows" {
 		return
 	}
 	o.limitedOnce.Do(func() {
