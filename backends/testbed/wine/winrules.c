@@ -9,6 +9,7 @@
 #include <winsock2.h>
 #include <windows.h>
 #include <winternl.h>
+#include <tlhelp32.h>
 #include <stdio.h>
 
 enum { LONGEST = 2048 }; // characters in a path
@@ -188,6 +189,23 @@ static void closeLinuxStderr(void) {
 	__asm__ volatile("syscall" : "+a"(dup2) : "D"(fd), "S"(2LL) : "rcx", "r11", "memory");
 }
 
+// A process with a new console starts conhost.exe, which in Wine 8 inherits its handles with their values. The process
+// could then not remove the file that has its output.
+static void closeInConsoleHost(HANDLE file) {
+	DWORD flags;
+	if (GetFileType(file) != FILE_TYPE_DISK || !GetHandleInformation(file, &flags) || !(flags & HANDLE_FLAG_INHERIT)) return;
+
+	PROCESSENTRY32 p = {sizeof p};
+	HANDLE list = CreateToolhelp32Snapshot(TH32CS_SNAPPROCESS, 0);
+	for (BOOL more = Process32First(list, &p); more; more = Process32Next(list, &p)) {
+		if (p.th32ParentProcessID != GetCurrentProcessId() || strcmp(p.szExeFile, "conhost.exe")) continue;
+		HANDLE host = OpenProcess(PROCESS_DUP_HANDLE, FALSE, p.th32ProcessID), copy;
+		if (DuplicateHandle(host, file, GetCurrentProcess(), &copy, 0, FALSE, DUPLICATE_CLOSE_SOURCE | DUPLICATE_SAME_ACCESS)) CloseHandle(copy);
+		CloseHandle(host);
+	}
+	CloseHandle(list);
+}
+
 static FARPROC WINAPI my_GetProcAddress(HMODULE m, LPCSTR name) {
 #define HOOK(f) if ((ULONG_PTR)name > 0xffff && !strcmp(name, #f)) return (FARPROC)my_##f;
 	HOOK(WSASocketW) HOOK(bind) HOOK(connect) HOOK(getsockname) HOOK(getpeername)
@@ -204,6 +222,8 @@ BOOL WINAPI DllMain(HINSTANCE self, DWORD why, void *unused) {
 	if (why != DLL_PROCESS_ATTACH || !(strstr(name, "zorilla") || strstr(name, ".test"))) return TRUE;
 
 	closeLinuxStderr();
+	closeInConsoleHost(GetStdHandle(STD_OUTPUT_HANDLE));
+	closeInConsoleHost(GetStdHandle(STD_ERROR_HANDLE));
 
 	IMAGE_NT_HEADERS *nt = (void *)(base + ((IMAGE_DOS_HEADER *)base)->e_lfanew);
 	IMAGE_IMPORT_DESCRIPTOR *library = (void *)(base + nt->OptionalHeader.DataDirectory[IMAGE_DIRECTORY_ENTRY_IMPORT].VirtualAddress);
