@@ -5,6 +5,7 @@
 //	helper agent PIPE KEY    serves an SSH agent with one key on a named pipe
 //	helper relay HOST PORT   connects its standard input and output to a server, as a ProxyCommand does
 //	helper event NUMBER      sends a console event to each zorilla.exe: 1 is Ctrl-Break, and 2 closes the console
+//	helper nest DEPTH        starts a chain of detached processes, whose last prints "started" and sleeps
 package main
 
 import (
@@ -13,7 +14,10 @@ import (
 	"log"
 	"net"
 	"os"
+	"os/exec"
 	"strconv"
+	"syscall"
+	"time"
 	"unsafe"
 
 	"golang.org/x/crypto/ssh"
@@ -34,6 +38,8 @@ func main() {
 		io.Copy(os.Stdout, conn)
 	case "event":
 		sendEvent(must(strconv.Atoi(args[0])))
+	case "nest":
+		nest(must(strconv.Atoi(args[0])))
 	}
 }
 
@@ -79,4 +85,17 @@ func sendEvent(event int) {
 			log.Fatal(err)
 		}
 	}
+}
+
+func nest(depth int) {
+	if depth == 0 {
+		fmt.Println("started")
+		time.Sleep(time.Hour)
+		return
+	}
+
+	child := exec.Command(must(os.Executable()), "nest", strconv.Itoa(depth-1))
+	child.Stdout = os.Stdout
+	child.SysProcAttr = &syscall.SysProcAttr{CreationFlags: windows.DETACHED_PROCESS | windows.CREATE_NEW_PROCESS_GROUP}
+	must(0, child.Run())
 }
