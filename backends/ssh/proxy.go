@@ -67,7 +67,7 @@ func startProxy(command string) (*proxyConn, error) {
 	go func() { // exits when the command is killed, at the latest
 		err := p.cmd.Wait()
 		killGroup(p.cmd) // kills the command's background processes
-		_ = job.Close() // nothing more can be done about a process that remains
+		_ = job.Close()  // nothing more can be done about a process that remains
 		p.mu.Lock()
 		p.err = err
 		close(p.ended)
