@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/x/backoff"
 )
 
@@ -72,8 +73,12 @@ type semaphore struct {
 // acquire waits until another handshake may start. If pause is not nil, acquire waits inside a call of
 // pause, which suspends the caller's timeout.
 func (d *semaphore) acquire(ctx context.Context, pause func(context.Context, func())) error {
-	for {
+	for since := time.Now(); ; {
 		d.mu.Lock()
+		if d.loggedIn.After(since) {
+			since = d.loggedIn
+			gat.NoteProgress(ctx) // the server has served another login
+		}
 		delay := time.Until(d.loggedIn.Add(d.delay))
 		if d.used < d.limit && delay <= 0 {
 			d.used++

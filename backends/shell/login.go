@@ -304,7 +304,7 @@ func (l *Login) open(ctx context.Context) (Session, error) {
 }
 
 // retryRefused calls do, which opens a session. It retries if the server allows fewer sessions than the login does.
-// It gives up after sessionRetryTimeout, unless other callers get sessions meanwhile.
+// It gives up after sessionRetryTimeout, unless other callers get sessions or make a connection meanwhile.
 func (l *Login) retryRefused(ctx context.Context, do func() error) error {
 	began, admitted := time.Now(), l.admitted.Load()
 	end := began.Add(sessionRetryTimeout)
@@ -317,7 +317,9 @@ func (l *Login) retryRefused(ctx context.Context, do func() error) error {
 			return err
 		}
 
-		if now := l.admitted.Load(); now != admitted && time.Since(began) < sessionQueueTimeout {
+		gat.NoteProgress(ctx) // a refusal is a response
+		now := l.admitted.Load()
+		if (now != admitted || errors.Is(err, errSparePending)) && time.Since(began) < sessionQueueTimeout {
 			admitted = now
 			end = time.Now().Add(sessionRetryTimeout)
 		}

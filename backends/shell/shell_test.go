@@ -15,6 +15,7 @@ import (
 	"syscall"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/zorilla-grid/zorilla/backends/shell"
 	"github.com/zorilla-grid/zorilla/gat"
@@ -223,6 +224,49 @@ func TestRefused(t *testing.T) {
 		_, err := never.Run(t.Context(), gat.Command{Argv: []string{"true"}})
 		if gat.ClassOf(err) != gat.Transient || !errors.Is(err, shell.ErrRefused) || !strings.Contains(err.Error(), "MaxSessions") {
 			t.Errorf("%v", err)
+		}
+	})
+}
+
+// A crowded line has no session for any caller, and never completes an additional connection.
+type crowded struct {
+	here
+	spares *shell.Spares[int]
+}
+
+func (c *crowded) Open(ctx context.Context) (shell.Session, error) {
+	s, err := c.here.Open(ctx)
+	if err != nil {
+		return nil, c.spares.Use(ctx, err, func(int) error { return shell.ErrRefused })
+	}
+	return s, nil
+}
+
+// While one caller makes an additional connection, another keeps asking the login's own connection for a session.
+func TestRefusedWhileSpareIsPending(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		dialing := make(chan struct{})
+		line := &crowded{here: here{refuse: 1 << 30, cut: make(chan struct{})}}
+		line.spares = shell.NewSpares(1, func(ctx context.Context) (int, error) {
+			close(dialing)
+			<-ctx.Done()
+			return 0, ctx.Err()
+		}, func(int) {})
+		l := shell.New(line, shell.Config{URL: "here:", Host: "here", Sessions: 4})
+		defer l.Close()
+
+		var dialer sync.WaitGroup
+		defer dialer.Wait()
+		ctx, cancel := context.WithCancel(t.Context())
+		defer cancel()
+		dialer.Go(func() { _, _ = l.Run(ctx, gat.Command{Argv: []string{"true"}}) })
+		<-dialing
+
+		began := time.Now()
+		_, err := l.Run(watched(t), gat.Command{Argv: []string{"true"}})
+		if !errors.Is(err, shell.ErrRefused) || time.Since(began) < time.Minute {
+			t.Errorf("after %v: %v; want a refusal after a minute", time.Since(began), err)
 		}
 	})
 }

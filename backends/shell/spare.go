@@ -13,6 +13,13 @@ import (
 // still be counting a session that has just ended.
 const spareAfter = 300 * time.Millisecond
 
+// spareWait is how long a caller waits for another caller's new connection. Then it tries the login's own connection
+// again, on which a session may have ended.
+const spareWait = time.Second
+
+// errSparePending is part of a refusal that is worth retrying, because another caller is making a connection.
+var errSparePending = errors.New("an additional connection is not ready yet")
+
 // Spares holds further connections to a server that allows fewer sessions per connection than the login
 // needs. With MaxSessions 1, for example, a connection runs a single command at a time. Spares are made
 // one at a time and stay open until the login ends. Making one must not prompt the user. Spares is safe
@@ -62,6 +69,8 @@ func (s *Spares[C]) Use(ctx context.Context, refused error, use func(C) error) e
 	select {
 	case s.semaphore <- struct{}{}:
 		defer func() { <-s.semaphore }()
+	case <-time.After(spareWait):
+		return fmt.Errorf("%w, and %w", refused, errSparePending)
 	case <-ctx.Done():
 		return fmt.Errorf("wait for an additional connection: %w", context.Cause(ctx))
 	}

@@ -104,8 +104,8 @@ func (h *Host) Script(ctx context.Context, text string, stdin io.Reader, args ..
 		return nil, err
 	}
 	defer p.Close()
-	noteScriptProgress(ctx)
-	result, err := gat.Collect(ctx, watchedProcess{p, &countingReader{p.Stderr(), func(int) { noteScriptProgress(ctx) }}}, stdin, maxAnswer, maxAnswer)
+	gat.NoteProgress(ctx)
+	result, err := gat.Collect(ctx, watchedProcess{p, &countingReader{p.Stderr(), func(int) { gat.NoteProgress(ctx) }}}, stdin, maxAnswer, maxAnswer)
 
 	switch {
 	case err != nil:
