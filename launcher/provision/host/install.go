@@ -127,9 +127,8 @@ func (in *Installer) Upload(ctx context.Context, h *Host, keep bool) error {
 		return gat.AtSite(h.Name, err)
 	}
 
-	if keep && h.Platform != UsualPlatform {
-		// Probe again for a cached pilot binary, because the first probe checked only for one of
-		// UsualPlatform.
+	if h.Unchecked {
+		// The first probe had no digest, because the host has an unusual platform or the binary was not ready.
 		if err := h.Probe(ctx, in.cfg.Session, in.cfg.Lease, map[string]string{h.Platform: b.Digest}); err != nil {
 			return err
 		}

@@ -22,6 +22,7 @@ type Facts struct {
 	Home        string   // the user's home directory; empty if unknown
 	Base        string   // the user's own directory in the scratch space
 	CachedPilot string   // path of a pilot binary with the right digest, or empty
+	Unchecked   bool     // some pilot binary is cached, but the probe had no digest to check it with
 	Cores       int      // number of cores; 0 if unknown
 	Free        int64    // free scratch space in bytes
 	Gzip        bool     // gzip is installed
@@ -104,6 +105,8 @@ func ParseFacts(out []byte) (Facts, error) {
 			f.Base = value
 		case "pilot":
 			f.CachedPilot = value
+		case "unchecked":
+			f.Unchecked = true
 		case "cores":
 			f.Cores, _ = strconv.Atoi(value)
 		case "free":

@@ -130,7 +130,9 @@ for parent in "$@"; do
 	mkdir "$dir" 2>/dev/null || [ -O "$dir" ] || { echo "refused $dir: cannot create the directory"; continue; }
 	guard "$dir" "$lease" "$beside"
 	disk_info "$base"
-	if [ -n "$digest" ] && [ -f "$base/pilot-$digest" ] && [ -x "$base/pilot-$digest" ] && intact "$base/pilot-$digest"; then
+	if [ -z "$digest" ]; then
+		for kept in "$base"/pilot-*; do [ -f "$kept" ] && echo unchecked && break; done
+	elif [ -f "$base/pilot-$digest" ] && [ -x "$base/pilot-$digest" ] && intact "$base/pilot-$digest"; then
 		touch "$base/pilot-$digest" # mark the cached binary as recently used
 		echo "pilot $base/pilot-$digest"
 	fi

@@ -3,6 +3,8 @@
 package host
 
 import (
+	"crypto/sha256"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -101,4 +103,39 @@ func pipe(t *testing.T) (r, w *os.File) {
 	}
 	t.Cleanup(func() { r.Close(); w.Close() })
 	return r, w
+}
+
+// A probe without a digest reports a cached pilot binary, so that the installer asks again before it uploads one.
+func TestProbeWithoutDigest(t *testing.T) {
+	t.Parallel()
+	scratch := t.TempDir()
+	probe := func(digests ...string) Facts {
+		args := append([]string{"-c", ProbeScript, "sh", "abcdefgh", scratch, "1", ""}, digests...)
+		out, err := exec.Command("/bin/sh", args...).Output()
+		if err != nil {
+			t.Fatal(err)
+		}
+		facts, err := ParseFacts(out)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return facts
+	}
+
+	first := probe()
+	if first.Unchecked {
+		t.Error("a host without a cached binary needs a second probe")
+	}
+
+	digest := fmt.Sprintf("%x", sha256.Sum256(nil))
+	pilot := filepath.Join(first.Base, "pilot-"+digest)
+	if err := os.WriteFile(pilot, nil, 0o700); err != nil {
+		t.Fatal(err)
+	}
+	if f := probe(); !f.Unchecked || f.CachedPilot != "" {
+		t.Errorf("without a digest: %+v", f)
+	}
+	if f := probe(first.Platform + "=" + digest); f.Unchecked || f.CachedPilot != pilot {
+		t.Errorf("with the digest: %+v", f)
+	}
 }
