@@ -32,6 +32,7 @@ func (c *Converter) Command(words []string) []string {
 		}
 	}
 
+	c.noteCaseVariants(args)
 	mayGuess := true
 	for _, word := range args {
 		previous := converted[len(converted)-1]
@@ -50,6 +51,20 @@ func (c *Converter) Command(words []string) []string {
 		converted = append(converted, word)
 	}
 	return converted
+}
+
+// noteCaseVariants records the arguments that differ only in case from another one, as in mv IMG.JPG img.jpg. Their
+// case is deliberate.
+func (c *Converter) noteCaseVariants(args []string) {
+	first := make(map[string]string) // by the lower-case form
+	for _, arg := range args {
+		folded := strings.ToLower(arg)
+		if other, ok := first[folded]; !ok {
+			first[folded] = arg
+		} else if other != arg {
+			c.caseVariants[other], c.caseVariants[arg] = true, true
+		}
+	}
 }
 
 // program converts the first word of a command.

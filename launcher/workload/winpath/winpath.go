@@ -17,6 +17,8 @@ type Converter struct {
 	disk     *disk
 	isCommon func(program string) bool
 	reported map[string]bool
+
+	caseVariants map[string]bool // texts that do not get the case of their file's name
 }
 
 // A Guess is a text that was converted, although no file has exactly that name.
@@ -28,7 +30,12 @@ type Guess struct{ Typed, Sent string }
 // with slashes. The function isCommon reports whether Linux has a program, such as "python", that has the same name
 // plus ".exe" on Windows.
 func New(dir string, list func(dir string) ([]string, bool), isCommon func(program string) bool) *Converter {
-	return &Converter{disk: newDisk(Slashed(dir), list), isCommon: isCommon, reported: make(map[string]bool)}
+	return &Converter{
+		disk:         newDisk(Slashed(dir), list),
+		isCommon:     isCommon,
+		reported:     make(map[string]bool),
+		caseVariants: make(map[string]bool),
+	}
 }
 
 // Slashed converts a text that is known to be a path.
@@ -63,6 +70,9 @@ func (c *Converter) argument(text string, mayGuess bool) string {
 		return text
 	}
 	if c.Exists(text) {
+		if c.caseVariants[text] {
+			return Slashed(text)
+		}
 		to, v := c.path(text, mayGuess)
 		return c.settle(text, to, v)
 	}

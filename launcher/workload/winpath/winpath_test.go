@@ -123,6 +123,8 @@ func TestCommand(t *testing.T) {
 		{`java --class-path=lib/a.jar;r`, `java --class-path=lib/a.jar:r`, ""},
 		{`java -cp lib/a.jar:/opt/b.jar`, `java -cp lib/a.jar:/opt/b.jar`, ""},
 		{`java -cp C:\Users\Me;lib`, `java -cp C:\Users\Me;lib`, "doubt"},
+		{`mv job.sh JOB.SH`, `mv job.sh JOB.SH`, ""},
+		{`mv data\a.fq data\A.fq`, `mv data/a.fq data/A.fq`, ""},
 		{`printf one\ntwo`, `printf one\ntwo`, ""},
 		{`time grep data\next data\a.fq`, `time grep data\next data/a.fq`, "doubt"},
 		{`perl -ne x\ny r\new.txt`, `perl -ne x\ny r/new.txt`, "guess"},
