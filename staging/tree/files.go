@@ -236,11 +236,12 @@ func fill(out *os.File, f *wire.File, content Content) error {
 	return nil
 }
 
-// setTime sets a modification time, unless it is 0. The access time stays the current time, because
-// the cleaners of scratch directories remove files whose access time is old.
+// setTime sets a modification time, unless it is 0. The access time becomes the current time, because
+// the cleaners of scratch directories remove files whose access time is old. It is set explicitly, because some FUSE
+// file systems ignore a request that changes only one of the two times.
 func (w *Writer) setTime(dir *disk.CachedDir, base string, modified int64) error {
 	if modified == 0 {
 		return nil
 	}
-	return w.Policy.tolerate(dir.Chtimes(base, time.Time{}, time.Unix(0, modified)))
+	return w.Policy.tolerate(dir.Chtimes(base, time.Now(), time.Unix(0, modified)))
 }

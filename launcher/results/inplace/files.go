@@ -59,7 +59,7 @@ func duplicate(from, to string) error {
 		return err
 	}
 	err = disk.CopySparse(out, in, info.Size())
-	if err = errors.Join(err, disk.Flush(out), out.Close(), os.Chtimes(to, time.Time{}, info.ModTime())); err != nil {
+	if err = errors.Join(err, disk.Flush(out), out.Close(), os.Chtimes(to, time.Now(), info.ModTime())); err != nil {
 		os.Remove(to)
 	}
 	return err

@@ -533,7 +533,7 @@ func (p *putter) touch(f *result) {
 	if f.edited || isLink(f.info) {
 		return
 	}
-	os.Chtimes(f.path, time.Time{}, f.info.ModTime()) //nolint:errcheck // the time matters only to tools such as make
+	os.Chtimes(f.path, time.Now(), f.info.ModTime()) //nolint:errcheck // the time matters only to tools such as make
 	if !f.unsent && f.mode != f.old.Mode().Perm() {
 		os.Chmod(f.path, f.mode) //nolint:errcheck // some file systems have no modes
 	}
