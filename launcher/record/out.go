@@ -14,7 +14,6 @@ import (
 	"strconv"
 	"syscall"
 
-	"github.com/zorilla-grid/zorilla/gat/x/filelock"
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
 	"github.com/zorilla-grid/zorilla/staging/disk"
@@ -32,7 +31,7 @@ type Out struct {
 	Root   *os.Root
 	Umask  disk.Umask // umask of the command that requested the results; applies to all files here
 	made   bool       // CreateOut created the directory
-	lock   *os.File   // lock that excludes other runs; may be nil
+	unlock func()     // ends the lock that excludes other runs
 	named  bool       // the user chose the path
 	before string     // previous target of the link to the latest output directory ([LastOut]); empty if none
 }
@@ -70,16 +69,16 @@ func CreateOut(dir, path, run string, umask disk.Umask) (*Out, error) {
 	}
 
 	// Lock the directory, because another run may have started at the same moment with the same directory.
-	if o.lock, err = lockDir(path); err != nil {
+	if o.unlock, err = lockDir(path); err != nil {
 		return nil, fmt.Errorf("output directory %s: %w", path, err)
 	}
 	if err := checkEmpty(path); err != nil {
-		filelock.Release(o.lock)
+		o.unlock()
 		return nil, fmt.Errorf("output directory %s: %w", path, err)
 	}
 
 	if o.Root, err = os.OpenRoot(path); err != nil {
-		filelock.Release(o.lock)
+		o.unlock()
 		return nil, fmt.Errorf("output directory: %w", err)
 	}
 	if err := umask.WriteFile(o.Root, ignoreName, []byte(ignoreAll)); err != nil {
@@ -109,11 +108,11 @@ func LockOut(path string, umask disk.Umask) (*Out, error) {
 	_, run := SplitOut(path)
 	o := &Out{Path: path, Umask: umask, named: run == ""}
 	var err error
-	if o.lock, err = lockDir(path); err != nil {
+	if o.unlock, err = lockDir(path); err != nil {
 		return nil, fmt.Errorf("output directory %s: %w", path, err)
 	}
 	if o.Root, err = os.OpenRoot(path); err != nil {
-		filelock.Release(o.lock)
+		o.unlock()
 		return nil, fmt.Errorf("output directory: %w", err)
 	}
 	return o, nil
@@ -312,7 +311,7 @@ func (o *Out) Discard() {
 
 // Close unlocks and closes the directory.
 func (o *Out) Close() error {
-	filelock.Release(o.lock)
+	o.unlock()
 	return o.Root.Close()
 }
 

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
-	"runtime"
 	"strings"
 	"testing"
 	"time"
@@ -144,10 +143,8 @@ func TestCreateOut(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if runtime.GOOS != "windows" { // Windows cannot lock a directory
-		if _, err := record.CreateOut("", "empty", "hgfedcba", 0); !errors.Is(err, record.ErrOutInUse) {
-			t.Errorf("CreateOut of a directory in use = %v, want ErrOutInUse", err)
-		}
+	if _, err := record.CreateOut("", "empty", "hgfedcba", 0); !errors.Is(err, record.ErrOutInUse) {
+		t.Errorf("CreateOut of a directory in use = %v, want ErrOutInUse", err)
 	}
 	o.Discard()
 	o.Close()

@@ -9,7 +9,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/zorilla-grid/zorilla/gat/x/filelock"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
@@ -148,11 +147,11 @@ func RemoveOutput(path string) error {
 	if err != nil {
 		return err
 	}
-	lock, err := lockDir(path)
+	unlock, err := lockDir(path)
 	if err != nil {
 		return err
 	}
-	defer filelock.Release(lock)
+	defer unlock()
 	err = disk.RemoveExceptMounts(path)
 	if err != nil {
 		// Restore the .gitignore that marks the directory as Zorilla's, so that a later call can remove

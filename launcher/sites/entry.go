@@ -139,13 +139,7 @@ func (e *Entry) Append(ctx context.Context, rules Rules) (string, error) {
 	if err != nil {
 		return "", fmt.Errorf("lock %s: %w", e.Path, err)
 	}
-	defer func() {
-		err := os.Remove(lock.Name())
-		filelock.Release(lock)
-		if err != nil { // Windows removes a file only when no process has it open
-			os.Remove(lock.Name())
-		}
-	}()
+	defer filelock.Remove(lock) //nolint:errcheck // the next edit uses a remaining lock file
 
 	// Open the file only under the lock, because on Windows an open file cannot be replaced.
 	if err := checkWritable(e.Path); err != nil {

@@ -12,7 +12,7 @@ import (
 //
 // The rule is a stricter form of git's. The file and its directory must belong to the user or to root,
 // and nobody else may write to them. A group whose only member is the user does not count as somebody
-// else. The same rule applies to the target of a symbolic link.
+// else. The same rule applies to the target of a symbolic link. On Windows, only the owners are checked.
 func CheckOwnership(path string) error {
 	path, err := filepath.Abs(path)
 	if err != nil {
@@ -27,7 +27,7 @@ func CheckOwnership(path string) error {
 		if err != nil {
 			return err
 		}
-		if why := untrustedReason(file); why != "" {
+		if why := untrustedReason(p, file); why != "" {
 			return fmt.Errorf("%s %s", p, why)
 		}
 
@@ -35,7 +35,7 @@ func CheckOwnership(path string) error {
 		if err != nil {
 			return err
 		}
-		if why := untrustedReason(dir); why != "" {
+		if why := untrustedReason(filepath.Dir(p), dir); why != "" {
 			return fmt.Errorf("the directory %s %s", filepath.Dir(p), why)
 		}
 	}

@@ -15,7 +15,7 @@ import (
 
 // untrustedReason returns the reason why another user may have created or changed a file or directory, or "" if
 // none can have.
-func untrustedReason(info fs.FileInfo) string {
+func untrustedReason(_ string, info fs.FileInfo) string {
 	st, ok := info.Sys().(*syscall.Stat_t)
 	if !ok {
 		return ""

@@ -141,7 +141,7 @@ func Resolve(spec FullSpec, target Target) (*Job, error) {
 
 	if spec.Pool != nil {
 		r.resolvePool()
-		r.windows.finish(r.job, r.target.PackageSites)
+		r.windows.finish(r.job, &r.target)
 		return r.job, findSoftware(r)
 	}
 
@@ -150,7 +150,7 @@ func Resolve(spec FullSpec, target Target) (*Job, error) {
 	}
 
 	r.job.Unsent = unsentVariables(r.job, r.windows.environ())
-	r.windows.finish(r.job, r.target.PackageSites)
+	r.windows.finish(r.job, &r.target)
 	r.job.Warnings = slices.Concat(r.command.Notes, r.job.Warnings)
 	if r.script != nil {
 		r.job.Warnings = append(r.job.Warnings, r.script.warnings...)

@@ -135,13 +135,22 @@ func (t *translator) environ() []string {
 }
 
 // finish completes a resolved job, and tells the user about the texts that may have been misunderstood.
-func (t *translator) finish(j *Job, sites []software.Site) {
-	if !t.converts() {
+func (t *translator) finish(j *Job, target *Target) {
+	if t == nil {
+		return
+	}
+	if !t.forLinux {
+		// The command is not converted, so it must not run at a site that is added later.
+		if target.MoreSites && len(j.Sites) == 0 {
+			for _, s := range target.PackageSites {
+				j.Sites = append(j.Sites, s.Name)
+			}
+		}
 		return
 	}
 
 	// Python 3 is called python on Windows. Many Linux systems have only python3.
-	hasLocalSite := slices.ContainsFunc(sites, func(s software.Site) bool { return s.Local })
+	hasLocalSite := slices.ContainsFunc(target.PackageSites, func(s software.Site) bool { return s.Local })
 	if j.App == "python" && j.Runtime == "command" && !hasLocalSite && j.Packages.Image() == nil {
 		j.App = "python3"
 	}

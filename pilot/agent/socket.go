@@ -7,6 +7,8 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
+
+	"github.com/zorilla-grid/zorilla/gat/x/hint"
 )
 
 // maxSocketPath is the length of the longest Unix socket path that works on every system. On some systems
@@ -101,7 +103,8 @@ func linkedSocket(path string) (short string, done func(), err error) {
 	}
 	if err := os.Symlink(dir, link); err != nil {
 		done()
-		return "", nil, fmt.Errorf("the path of socket %s is longer than %d bytes: %w", path, maxSocketPath, err)
+		err = fmt.Errorf("the path of socket %s is longer than %d bytes: %w", path, maxSocketPath, err)
+		return "", nil, hint.Errorf(err, "set XDG_STATE_HOME and TMP to directories with short paths, such as C:\\tmp")
 	}
 	return filepath.Join(link, filepath.Base(path)), done, nil
 }

@@ -93,8 +93,7 @@ func removeUnused(path string) error {
 	if err != nil {
 		return nil // another pilot's store still uses the directory
 	}
-	defer filelock.Release(f)
-	return errors.Join(disk.Remove(path), os.Remove(f.Name()))
+	return errors.Join(disk.Remove(path), filelock.Remove(f))
 }
 
 // removeStale removes the job directories that killed pilots left behind. It skips the directory except.

@@ -18,6 +18,7 @@ import (
 	"errors"
 	"io/fs"
 	"os"
+	"runtime"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/x/backoff"
@@ -120,6 +121,16 @@ func Release(f *os.File) {
 	}
 	unlock(f)
 	f.Close()
+}
+
+// Remove removes the lock file f, which the caller has locked exclusively, and releases it.
+func Remove(f *os.File) error {
+	if runtime.GOOS == "windows" { // Windows removes a file only when no process has it open
+		Release(f)
+	} else {
+		defer Release(f)
+	}
+	return os.Remove(f.Name())
 }
 
 // poll calls try until it returns something other than [ErrLocked]. Most locks are held only for

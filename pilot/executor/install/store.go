@@ -267,11 +267,11 @@ func (p *Place) remove() (gone bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	defer filelock.Release(f)
 	if err := disk.Remove(p.path); err != nil {
+		filelock.Release(f)
 		return false, err
 	}
-	return true, os.Remove(p.path + lockSuffix)
+	return true, filelock.Remove(f)
 }
 
 // Clear removes all package installations that are not in use, and then the store's directory if it is
