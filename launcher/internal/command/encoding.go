@@ -106,10 +106,7 @@ func (c *Command) ScriptsIn(dir string) Scripts {
 	for _, call := range a.calls {
 		named = append(named, call.arguments()...)
 	}
-	start := realPaths([]string{dir})
-	s.Arguments = slices.DeleteFunc(realPaths(named), func(file string) bool { // "." stands for the project, not for data
-		return len(start) > 0 && disk.IsInside(file, start[0])
-	})
+	s.Arguments = realPaths(named)
 	return s
 }
 

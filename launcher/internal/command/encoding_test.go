@@ -46,7 +46,7 @@ func TestScripts(t *testing.T) {
 		{[]string{"time", "wc", "lib/dos.sh"}, ""},
 		{[]string{"bash", "install.sh"}, ""},
 		{[]string{"make"}, "Makefile " + guessed},
-		{[]string{"python3", "sim.py", "."}, guessed},
+		{[]string{"python3", "sim.py", "."}, "job.sh? lib/dos.sh? tool?"},
 		{[]string{"python3", "-u", "marked.py"}, "job.sh lib/dos.sh marked.py tool"},
 		{[]string{"chmod +x tool; python3 sim.py"}, guessed},
 		{[]string{"perl", "-ne", "print", "data.csv"}, guessed},
