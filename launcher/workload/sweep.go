@@ -23,7 +23,7 @@ func (r *resolver) readSweep() error {
 	}
 	if spec.Earlier != nil {
 		r.job.continueSweep(spec)
-		return nil
+		return r.windows.checkValues(r.job.Sweep)
 	}
 
 	wanted := spec.sweepFlags()

@@ -96,6 +96,22 @@ func (t *translator) values(sweep *tasks.Sweep) {
 	}
 }
 
+// checkValues refuses to continue a sweep on Linux if its values were saved for workers on Windows.
+func (t *translator) checkValues(sweep *tasks.Sweep) error {
+	if !t.converts() {
+		return nil
+	}
+	for _, p := range sweep.Params {
+		for _, value := range p.Values {
+			if strings.Contains(value, `\`) && t.paths.Exists(value) {
+				err := fmt.Errorf("the sweep was started for this machine, and its value %s is not a path on Linux", value)
+				return hint.Errorf(err, "rerun it on this machine, or start it again with zorilla run")
+			}
+		}
+	}
+	return nil
+}
+
 // variables converts a list of K=V. The search paths of interpreters keep their semicolons, for
 // [resolver.findSearchPaths].
 func (t *translator) variables(env []string) []string {

@@ -178,6 +178,8 @@ func (c *Converter) path(text string, mayGuess bool) (string, verdict) {
 		return to, guessed
 	case found.dirs > 0, isName && !isEscape && (mayGuess || hasExtension):
 		return text, doubtful
+	case isName && mayGuess && len(found.missing[0]) > 1: // such as run\1
+		return text, doubtful
 	}
 	return text, notPath
 }
@@ -209,7 +211,10 @@ func (c *Converter) Pattern(text string) (_ string, ok bool) {
 	body := strings.TrimPrefix(text, "!")
 	to := Slashed(body)
 	if found, ok := c.disk.find(body); ok && strings.Contains(to, "/") {
-		to = found.String()
+		// The last name keeps its case, because the program may create that spelling beside an existing one.
+		dir, _ := path.Split(found.String())
+		_, name := path.Split(to)
+		to = dir + name
 	}
 
 	if absoluteRoot.MatchString(to) {

@@ -76,6 +76,8 @@ func TestArgument(t *testing.T) {
 		{`r\t`, "", "doubt"},
 		{`data\.csv`, "", "doubt"},
 		{`out\run1`, "", "doubt"},
+		{`run\1`, "", "doubt"},
+		{`out\*`, "", "doubt"},
 		{`Q:\data\x.csv`, "", "doubt"},
 		{`\\elsewhere\share\x`, "", "doubt"},
 		{`data\a.fq,\d+`, "", "doubt"},
@@ -141,6 +143,7 @@ func TestPattern(t *testing.T) {
 	for text, want := range map[string]string{ // an empty want means a refusal
 		`*.csv`:                 `*.csv`,
 		`R\**\*.csv`:            `r/**/*.csv`,
+		`DATA\A.fq`:             `data/A.fq`,
 		`!out\tmp\`:             `!out/tmp/`,
 		`c:\users\me\p\r\*.txt`: `./r/*.txt`,
 		`C:\Users\Me\*.txt`:     ``,
