@@ -3,6 +3,9 @@ module github.com/zorilla-grid/zorilla
 // Earlier releases lack a security fix for os.Root, which confines all files that come from other machines.
 go 1.26.5
 
+// Treat a junction as a symbolic link. It is the only link to a directory that every user of Windows may create.
+godebug winsymlink=0
+
 require (
 	github.com/Microsoft/go-winio v0.6.2
 	github.com/aws/aws-sdk-go-v2 v1.51.1

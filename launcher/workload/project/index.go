@@ -1,26 +1,27 @@
 package project
 
 import (
+	"io/fs"
 	"path/filepath"
 	"strings"
 )
 
-// An Index finds the files that git records as executable. On Windows, only git's index has that information. An Index
-// is not safe for concurrent use.
+// An Index finds the files that git records as executable or as symbolic links. On Windows, only git's index has that
+// information. An Index is not safe for concurrent use.
 type Index struct {
-	git         *gitRunner
-	tops        map[string]string          // the work tree of each directory; empty outside a repository
-	executables map[string]map[string]bool // for each work tree, slash-separated paths
+	git   *gitRunner
+	tops  map[string]string                 // the work tree of each directory; empty outside a repository
+	modes map[string]map[string]fs.FileMode // for each work tree, by slash-separated path; omits plain files
 }
 
 // NewIndex returns an Index that asks git when it first sees a file of a repository.
 func NewIndex(untrusted Boundary) *Index {
-	return &Index{git: newGitRunner(untrusted), tops: make(map[string]string), executables: make(map[string]map[string]bool)}
+	return &Index{git: newGitRunner(untrusted), tops: make(map[string]string), modes: make(map[string]map[string]fs.FileMode)}
 }
 
-// IsExecutable reports whether the file at an absolute path is tracked with the mode 100755. It reports false if git
-// is not installed.
-func (x *Index) IsExecutable(file string) bool {
+// Mode returns 0o111 if the file at an absolute path is tracked as an executable, and [fs.ModeSymlink] if it is
+// tracked as a link. It returns 0 for other files, and if git is not installed.
+func (x *Index) Mode(file string) fs.FileMode {
 	dir := filepath.Dir(file)
 	top, ok := x.tops[dir]
 	if !ok {
@@ -28,22 +29,26 @@ func (x *Index) IsExecutable(file string) bool {
 		x.tops[dir] = top
 	}
 	if top == "" {
-		return false
+		return 0
 	}
 
-	if x.executables[top] == nil {
-		x.executables[top] = x.read(top)
+	if x.modes[top] == nil {
+		x.modes[top] = x.read(top)
 	}
-	return x.executables[top][slashed(top, file)]
+	return x.modes[top][slashed(top, file)]
 }
 
-// read returns the executable files of a work tree.
-func (x *Index) read(top string) map[string]bool {
-	files := make(map[string]bool)
+// read returns the modes of the executables and links of a work tree.
+func (x *Index) read(top string) map[string]fs.FileMode {
+	files := make(map[string]fs.FileMode)
 	list := x.git.run(x.git.untrusted.Tools(nil), top, "ls-files", "-z", "--stage")
 	for entry := range strings.SplitSeq(list, "\x00") {
-		if _, name, _ := strings.Cut(entry, "\t"); strings.HasPrefix(entry, "100755 ") {
-			files[name] = true
+		_, name, _ := strings.Cut(entry, "\t")
+		switch mode, _, _ := strings.Cut(entry, " "); mode {
+		case "100755":
+			files[name] = 0o111
+		case "120000":
+			files[name] = fs.ModeSymlink
 		}
 	}
 	return files

@@ -157,7 +157,7 @@ func (s *Selection) route(typed string) (file string, direct bool) {
 		}
 
 		from := s.loc.localPath(at)
-		target, err := evalLink(from)
+		target, err := filepath.EvalSymlinks(from)
 		if err != nil {
 			break
 		}
@@ -195,23 +195,11 @@ func (s *Selection) firstLink(file string) string {
 		}
 		at = join(at, elem)
 		info, err := os.Lstat(s.loc.localPath(at))
-		if err == nil && (info.Mode()&fs.ModeSymlink != 0 || elem == lastResults && isJunction(info)) {
+		if err == nil && info.Mode()&fs.ModeSymlink != 0 {
 			return at
 		}
 	}
 	return ""
-}
-
-func isJunction(info fs.FileInfo) bool { return info.Mode()&fs.ModeIrregular != 0 }
-
-// evalLink is [filepath.EvalSymlinks] for a link that may be a junction, which that function does not follow.
-func evalLink(link string) (string, error) {
-	if info, err := os.Lstat(link); err == nil && isJunction(info) {
-		if link, err = os.Readlink(link); err != nil {
-			return "", err
-		}
-	}
-	return filepath.EvalSymlinks(link)
 }
 
 // onlyPassed reports whether a path in the command passes through the link, but no argument names the link

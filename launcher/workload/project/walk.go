@@ -182,7 +182,10 @@ func (w *walker) file(path, at string, d fs.DirEntry) error {
 	}
 
 	switch {
-	case info.Mode()&(fs.ModeSocket|fs.ModeNamedPipe|fs.ModeDevice|fs.ModeIrregular) != 0:
+	case info.Mode()&fs.ModeIrregular != 0: // on Windows, a file that only its own driver can read
+		w.recordUnreadable(at, staging.None)
+		return nil
+	case info.Mode()&(fs.ModeSocket|fs.ModeNamedPipe|fs.ModeDevice) != 0:
 		w.found.excluded[at] = staging.None // special files have no content to send
 		return nil
 	case info.Mode().IsRegular() && info.Mode().Perm()&0o444 != 0o444:

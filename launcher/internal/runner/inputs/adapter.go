@@ -32,6 +32,7 @@ type Adapter struct {
 	decided  map[string]command.Correction // by local path; omits the unchanged files
 	reported int                           // the number of the files in order that have been reported
 	order    []string                      // the keys of decided
+	links    []string                      // the files that git has written in place of links; not yet reported
 }
 
 // NewAdapter returns the adapter for a job. It writes corrected copies to dir, which must exist until the job ends. An
@@ -69,8 +70,10 @@ func (a *Adapter) withMode(f staging.LocalFile) staging.LocalFile {
 
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if a.index.IsExecutable(f.Path) {
-		f.Mode |= 0o111
+	mode := a.index.Mode(f.Path)
+	f.Mode |= mode.Perm()
+	if mode == fs.ModeSymlink && !slices.Contains(a.links, f.Path) {
+		a.links = append(a.links, f.Path)
 	}
 	return f
 }
@@ -151,6 +154,15 @@ func (a *Adapter) Report() (c Corrections) {
 	if list := names[command.Doubtful]; list != nil {
 		text := subject(list) + " Windows line endings, which are not corrected in a file that the command passes to a program"
 		c.Warnings = append(c.Warnings, hint.Add(text, "if the program runs such a file, save it with Unix (LF) line endings"))
+	}
+
+	if len(a.links) > 0 {
+		for i, file := range a.links {
+			a.links[i] = project.Shown(here, file)
+		}
+		text := "git has checked out symbolic links as text files, which workers get unchanged: " + shortlist.Of(a.links, 3)
+		c.Warnings = append(c.Warnings, hint.Add(text, "turn on Windows' Developer Mode, and clone again with git clone -c core.symlinks=true"))
+		a.links = nil
 	}
 	return c
 }
