@@ -65,6 +65,9 @@ func WaitSystem(ctx context.Context, f *os.File, mode Mode) error {
 // the locking, TryPath returns [ErrLocked], and the next try creates a new file.
 func TryPath(path string, mode Mode) (*os.File, error) {
 	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE|noFollow, 0o600)
+	if isBeingRemoved(err) {
+		err = &fs.PathError{Op: "lock", Path: path, Err: ErrLocked}
+	}
 	if err != nil {
 		return nil, err
 	}

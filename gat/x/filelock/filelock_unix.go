@@ -18,6 +18,8 @@ func Unsupported(err error) bool {
 	return errors.Is(err, errors.ErrUnsupported) || errors.Is(err, syscall.ENOLCK) || errors.Is(err, syscall.EINVAL) || errors.Is(err, errNotSupported)
 }
 
+func isBeingRemoved(error) bool { return false }
+
 func lock(f *os.File, mode Mode) error {
 	err := systemLock(f, mode)
 	switch {

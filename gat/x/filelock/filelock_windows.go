@@ -13,7 +13,8 @@ const (
 	failImmediately = 1 // LOCKFILE_FAIL_IMMEDIATELY
 	exclusiveLock   = 2 // LOCKFILE_EXCLUSIVE_LOCK
 
-	errLockViolation = syscall.Errno(33) // ERROR_LOCK_VIOLATION
+	errSharingViolation = syscall.Errno(32) // ERROR_SHARING_VIOLATION
+	errLockViolation    = syscall.Errno(33) // ERROR_LOCK_VIOLATION
 )
 
 var (
@@ -25,6 +26,9 @@ var (
 // lockedByte returns the offset of the one byte that is locked. Locks on Windows are mandatory, so
 // the byte lies far beyond the end of the file, where it blocks no reader or writer.
 func lockedByte() *syscall.Overlapped { return &syscall.Overlapped{OffsetHigh: 1 << 30} }
+
+// isBeingRemoved reports whether a lock file could not be opened because its last holder is removing it.
+func isBeingRemoved(err error) bool { return errors.Is(err, errSharingViolation) }
 
 func lock(f *os.File, mode Mode) error { return systemLock(f, mode) }
 
