@@ -8,6 +8,8 @@ import (
 	"runtime"
 	"slices"
 	"strings"
+
+	"github.com/zorilla-grid/zorilla/gat/x/lazyregexp"
 )
 
 // Options describe the environment in which an application will run.
@@ -75,6 +77,9 @@ func (f *Finder) Prepare(ctx context.Context, app App, o Options) (Launch, error
 	return Launch{Argv: append([]string{java.Path}, args...), Env: []string{"JAVA_HOME=" + java.Home()}}, nil
 }
 
+// wslBash matches the paths of the bash.exe that starts WSL. It would run a script without the worker's variables.
+var wslBash = lazyregexp.New(`(?i)\\(System32|WindowsApps)\\bash\.exe$`)
+
 // withInterpreter returns the command for a script on a system that does not read "#!" lines. The interpreter is the
 // program of the same name on the worker's PATH.
 func withInterpreter(o Options) (Launch, error) {
@@ -96,7 +101,7 @@ func withInterpreter(o Options) (Launch, error) {
 			dirs = value
 		}
 	}
-	if words[0], err = FindProgram(path.Base(words[0]), dirs); err != nil {
+	if words[0], err = FindProgramIf(path.Base(words[0]), dirs, func(file string) bool { return !wslBash.MatchString(file) }); err != nil {
 		return Launch{}, fmt.Errorf("find the interpreter of %s: %w", o.App, err)
 	}
 	return Launch{Argv: slices.Concat(words, []string{o.path()}, o.Args)}, nil
