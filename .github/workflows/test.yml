@@ -18,7 +18,7 @@ jobs:
       - run: go test -timeout 30m ./... # the job daemons also uses the race detector
   windows:
     runs-on: windows-latest
-    timeout-minutes: 45
+    timeout-minutes: 60
     steps:
       - uses: actions/checkout@v4
         with: {persist-credentials: false}
@@ -27,7 +27,7 @@ jobs:
       - run: go vet ./...
       - name: the first command of the README
         run: Invoke-Expression (Select-String '^go run ' README.md)[0].Line
-      - run: go test -short -timeout 30m ./...
+      - run: go test -timeout 40m ./...
   daemons:
     runs-on: ubuntu-latest
     timeout-minutes: 60

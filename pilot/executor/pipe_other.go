@@ -4,5 +4,5 @@ package executor
 
 import "os"
 
-// isDrained always reports false, because no descendant of a worker can outlive it and hold its pipe on Windows.
+// isDrained is never needed on Windows, where no descendant of a worker can outlive it and hold its pipe.
 func isDrained(*os.File) bool { return false }

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/zorilla-grid/zorilla/gat/x/skip"
 )
 
 // taskDirs creates directories with three files each, and returns their paths.
@@ -80,6 +82,7 @@ func TestReadOnlyFileIsFlushedThroughAWritableHandle(t *testing.T) {
 }
 
 func TestFileWithTooLongAPathIsFlushed(t *testing.T) {
+	skip.UnlessUnix(t, "the test exceeds PATH_MAX")
 	top := t.TempDir()
 	root, err := os.OpenRoot(top)
 	if err != nil {

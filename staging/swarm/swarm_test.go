@@ -12,6 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/skip"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/staging"
 	"github.com/zorilla-grid/zorilla/staging/swarm/internal/picker"
@@ -225,9 +226,7 @@ func TestFileShrinks(t *testing.T) {
 }
 
 func TestDiskFillsUp(t *testing.T) {
-	if _, err := os.Stat("/dev/full"); err != nil {
-		t.Skip(err)
-	}
+	skip.UnlessLinux(t, "the test uses /dev/full")
 	inWorld(t, func(w *world) {
 		full := w.node("a")
 		failed := make(chan error, 1)

@@ -42,6 +42,7 @@ var edits = strings.NewReplacer(
 	`runtime.GOOS != "linux"`, `runtime.GOOS != "none"`,
 	`runtime.GOOS == "darwin"`, `runtime.GOOS == "linux"`,
 	`runtime.GOOS != "darwin"`, `runtime.GOOS != "linux"`,
+	`cmp.Or(t.System, runtime.GOOS)`, `cmp.Or(t.System, map[string]string{"linux": "darwin"}[runtime.GOOS])`,
 	// The pilots that tests build need the overlay too.
 	`"GOFLAGS=-buildvcs=false"`, `"GOFLAGS=-buildvcs=false " + os.Getenv("GOFLAGS")`,
 )

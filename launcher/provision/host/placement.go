@@ -44,6 +44,7 @@ func (in *Installer) CanPlace(ctx context.Context, h *Host) error {
 	switch method := strings.TrimSpace(string(out)); {
 	case method == "none":
 		err = hint.Errorf(err, "run the whole workflow as one job, without Slurm: zorilla run --site %s --cores N --out . COMMAND", in.cfg.Site.Name)
+		err = hint.Errorf(err, "if the jobs use a container, name it with zorilla slurm --image")
 	case method == "link" && !p.Link:
 		err = hint.Errorf(err, "run zorilla slurm --link to use a symbolic link instead")
 	default:
