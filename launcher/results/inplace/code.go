@@ -48,7 +48,7 @@ var records = strings.NewReplacer("/.snakemake/", "/", "/.submitit/", "/", "/.hy
 // spellings returns the names under which file systems may know a file. NTFS ignores everything
 // from a colon on, and other file systems do not.
 func spellings(name string) []string {
-	return []string{plainName(name), plainName(strings.ReplaceAll(name, ":", "_"))}
+	return slices.Compact([]string{plainName(name), plainName(strings.ReplaceAll(name, ":", "_"))})
 }
 
 func isSettingName(name string) bool {
@@ -104,7 +104,7 @@ func (r *Run) isCode(f *result) bool {
 	root, from := r.Layout.Root, f.copies[0].path
 	isMarker := f.info.Size() == 0 && f.old == nil && !isHidden(filepath.Dir(f.path), root)
 
-	for _, name := range []string{f.path, f.named, f.stored} {
+	for _, name := range slices.Compact([]string{f.path, f.named, f.stored}) {
 		hidden := isHidden(name, root) && !isMarker
 		if isCodePath(name, root) || hidden || r.Loaded.has(name) {
 			return true

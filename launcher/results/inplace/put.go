@@ -45,7 +45,7 @@ type putter struct {
 	dirty    []string               // paths that were changed and not synced
 	applied  []*result              // results that were put in place, so that the tasks' copies can be removed
 
-	impatient bool // see patiently
+	skipRetries bool // see retryHeld
 }
 
 // Put applies the results, and calls report with each message for the user. The map failed holds the
@@ -142,7 +142,7 @@ func (p *putter) makeRoom(list []*result) bool {
 	}
 
 	for _, f := range slices.Backward(inTheWay) {
-		err := p.patiently(p.remove, f) // the next listing finds the paths that remain
+		err := p.retryHeld(p.remove, f) // the next listing finds the paths that remain
 		if errors.Is(err, errNotEmpty) && f.respelled != "" && p.found[f.respelled].info.IsDir() {
 			// The directory also has files that were not sent, and a local rename would take them along.
 			syscall.Rename(f.path, f.respelled) //nolint:errcheck // otherwise the results are added under the old name
@@ -153,14 +153,14 @@ func (p *putter) makeRoom(list []*result) bool {
 	return len(inTheWay) > 0
 }
 
-// patiently calls apply, and repeats it while another program briefly has the file open. It does not wait after
+// retryHeld calls apply, and repeats it while another program briefly has the file open. It does not wait after
 // the first failure, because Windows reports a missing permission in the same way, perhaps for every file.
-func (p *putter) patiently(apply func(*result) error, f *result) error {
-	if p.impatient {
+func (p *putter) retryHeld(apply func(*result) error, f *result) error {
+	if p.skipRetries {
 		return apply(f)
 	}
 	err := disk.RetryHeld(func() error { return apply(f) })
-	p.impatient = disk.IsHeld(err)
+	p.skipRetries = disk.IsHeld(err)
 	return err
 }
 
@@ -280,7 +280,7 @@ func (p *putter) putAll(list []*result) {
 	}
 
 	for _, f := range files {
-		err := p.patiently(p.put, f)
+		err := p.retryHeld(p.put, f)
 		if err == nil {
 			p.applied = append(p.applied, f)
 			continue
@@ -296,7 +296,7 @@ func (p *putter) putAll(list []*result) {
 	}
 
 	for _, f := range slices.Backward(removals) {
-		switch err := p.patiently(p.remove, f); {
+		switch err := p.retryHeld(p.remove, f); {
 		case errors.Is(err, errEdited):
 			p.summary.notRemoved(f.path, ReasonEdited)
 		case errors.Is(err, errNotEmpty):
@@ -463,8 +463,10 @@ func (p *putter) put(f *result) error {
 		if f.old == nil {
 			p.dirty = append(p.dirty, f.path)
 		}
-		if stored := p.guard.stored(f.base, f.named); filepath.Base(stored) != filepath.Base(f.named) {
-			p.summary.substitute(f.named, stored)
+		if exists(f.named) { // resolving the path of each new directory would list its ancestors again and again
+			if stored := p.guard.stored(f.base, f.named); filepath.Base(stored) != filepath.Base(f.named) {
+				p.summary.substitute(f.named, stored)
+			}
 		}
 		return p.Umask.MkdirAll(disk.Paths{}, f.path, f.info.Mode().Perm()|0o700)
 	}

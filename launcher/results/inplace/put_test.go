@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"testing"
 	"time"
@@ -296,4 +297,29 @@ func TestWatchedFilesAppearInWriteOrder(t *testing.T) {
 	r.Watched = true
 	must(t, r.Put(nil, r.report))
 	r.mentions(t, "link, result, .exitcode")
+}
+
+// Allocations stand for the work, because they do not depend on the machine's load.
+func TestLargeDirectoryIsNotListedForEachTask(t *testing.T) {
+	const tasks, siblings = 50, 1000
+	allocations := func(existing int) int {
+		here, results := files{}, files{}
+		for i := range existing {
+			here[fmt.Sprint("out/", i)] = ""
+		}
+		for i := range tasks {
+			results[fmt.Sprintf("task-%d/out/run-%[1]d/ckpt/f", i)] = ""
+		}
+		r := begin(t, here, results)
+
+		var before, after runtime.MemStats
+		runtime.ReadMemStats(&before)
+		must(t, r.Put(nil, r.report))
+		runtime.ReadMemStats(&after)
+		return int(after.Mallocs - before.Mallocs)
+	}
+
+	if large, small := allocations(siblings), allocations(1); large-small > tasks*siblings/2 {
+		t.Errorf("%d allocations beside %d files, and %d beside one", large, siblings, small)
+	}
 }
