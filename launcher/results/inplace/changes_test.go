@@ -3,6 +3,7 @@
 package inplace_test
 
 import (
+	"fmt"
 	"io/fs"
 	"maps"
 	"os"
@@ -12,6 +13,7 @@ import (
 	"testing"
 
 	"github.com/zorilla-grid/zorilla/launcher/results/inplace"
+	"github.com/zorilla-grid/zorilla/staging/tree"
 )
 
 // removed returns a list of changes that removes the given names, which are separated by spaces.
@@ -209,4 +211,21 @@ func TestHardLinks(t *testing.T) {
 			t.Errorf("%s and %s are not hard links to one file: %v, %v", pair[0], pair[1], errA, errB)
 		}
 	}
+}
+
+func TestLinkAsTextRemovesTheOldFile(t *testing.T) {
+	here := files{"m/best": "old", "m/edited": "old", "m/ignored": "old", "m/.env": "old"}
+	results, want := files{}, files{"m/edited": "own", "m/ignored": "old", "m/.env": "old"}
+	for _, link := range []string{"best", "edited", "ignored", ".env", "new"} {
+		text := link + tree.TextSuffix
+		results["task-1/m/"+text], want["m/"+text] = "3\n", "3\n"
+		results["task-1/m/"+tree.ListName] += fmt.Sprintf("%s %q %q %q\n", tree.LinkAsText, text, link, "3")
+	}
+	r := begin(t, here, results)
+	files{"m/edited": "own"}.write(t, r.root)
+
+	must(t, r.Put(nil, r.report))
+	wantFiles(t, r.root, want)
+	wantFiles(t, filepath.Join(r.Out, "replaced"), files{"m/best": "old"})
+	r.mentions(t, inplace.ReasonEdited, inplace.ReasonSettings, "m/ignored")
 }

@@ -249,6 +249,10 @@ func (p *putter) walk(dir string) error {
 			return skip
 		}
 
+		if substitute.Reason == tree.LinkAsText {
+			p.removeReplaced(dir, path.Join(path.Dir(name), substitute.Path), removed)
+		}
+
 		info := f.info
 		f = p.add(f)
 		if f.info == nil {
@@ -260,6 +264,34 @@ func (p *putter) walk(dir string) error {
 		}
 		return nil
 	})
+}
+
+// removeReplaced adds the removal of the file that a task has replaced by a link, unless the task's list has it. The
+// link's text has another name, so the old file would otherwise pass for the link's target.
+func (p *putter) removeReplaced(dir, link string, removed map[string]bool) {
+	f := p.locate(dir, staging.OriginalName(link))
+	if f == nil || isIgnored(link) || removed[f.path] {
+		return
+	}
+	if exists(f.path) && p.checkRemoval(dir, f) {
+		f = p.add(f)
+		f.removers = append(f.removers, dir)
+	}
+}
+
+// checkRemoval reports whether a task may remove an existing file. If not, it records the reason.
+func (p *putter) checkRemoval(dir string, f *result) bool {
+	switch why := p.guard.path(f.base, f.path); {
+	case !p.received(dir, f.path):
+		p.summary.notRemoved(f.path, "the worker did not receive them as inputs")
+	case why != "":
+		p.summary.notRemoved(f.path, why)
+	case !p.isWanted(f):
+		p.summary.notRemoved(f.path, "--output does not match them")
+	default:
+		return true
+	}
+	return false
 }
 
 // readChanges adds the removed files and changed modes that one task has listed, and returns the removed
@@ -298,12 +330,11 @@ func (p *putter) readChanges(dir string) (removed map[string]bool, err error) {
 			continue
 		}
 
-		why := p.guard.path(f.base, f.path)
 		switch {
 		case !c.Removed:
 			isInput := isDir(f.path) && p.received(dir, f.path) && p.isWanted(f)
 			counts := isResult || isInput
-			if why == "" && !hasMode[f.path] && counts {
+			if p.guard.path(f.base, f.path) == "" && !hasMode[f.path] && counts {
 				hasMode[f.path] = true
 				f = p.add(f)
 				f.modes = append(f.modes, c.Mode)
@@ -315,13 +346,7 @@ func (p *putter) readChanges(dir string) (removed map[string]bool, err error) {
 		case f.path != f.named && p.isBelowFile(dir, c.Path):
 			// Do not remove the file: a link has already replaced its directory, so the path now leads to
 			// another file of the same name.
-		case !p.received(dir, f.path):
-			p.summary.notRemoved(f.path, "the worker did not receive them as inputs")
-		case why != "":
-			p.summary.notRemoved(f.path, why)
-		case !p.isWanted(f):
-			p.summary.notRemoved(f.path, "--output does not match them")
-		default:
+		case p.checkRemoval(dir, f):
 			removed[f.path] = true
 			f = p.add(f)
 			f.removers = append(f.removers, dir)
