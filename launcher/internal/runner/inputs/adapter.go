@@ -54,8 +54,16 @@ func (a *Adapter) Common(f staging.LocalFile) (staging.LocalFile, error) {
 	return a.correct(f, f.Mode)
 }
 
-// Own is like Common for the files of --each.
-func (a *Adapter) Own(f staging.LocalFile) (staging.LocalFile, error) {
+// Own returns [staging.BuildOptions].Adapt for the files of --each. It returns nil if no file can need a change, which
+// saves resolving the path of each file.
+func (a *Adapter) Own() func(staging.LocalFile) (staging.LocalFile, error) {
+	if staging.HasModes && !a.job.EachHasScripts {
+		return nil
+	}
+	return a.own
+}
+
+func (a *Adapter) own(f staging.LocalFile) (staging.LocalFile, error) {
 	f = a.withMode(f)
 	if !a.job.EachHasScripts {
 		return f, nil

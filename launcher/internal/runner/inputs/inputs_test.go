@@ -118,3 +118,12 @@ func TestLateInputs(t *testing.T) {
 		t.Errorf("without the input: got the error %v and %d stops, want a usage error and one stop", err, stops)
 	}
 }
+
+func TestDataFilesOfEachAreNotAdapted(t *testing.T) {
+	for _, hasScripts := range []bool{false, true} {
+		got := NewAdapter(&workload.Job{EachHasScripts: hasScripts}, "").Own() != nil
+		if want := hasScripts || !staging.HasModes; got != want {
+			t.Errorf("with scripts %t: adapts %t, want %t", hasScripts, got, want)
+		}
+	}
+}

@@ -100,7 +100,7 @@ func (o *ownInputs) copy(ctx context.Context, each *eachFiles, run []wire.Range)
 // copyGroup copies the files of a group of --each values into the snapshot. It sets Entries for each value
 // whose files were all copied.
 func (o *ownInputs) copyGroup(ctx context.Context, group []*inputs.OwnCopy, leaveOut func(string) bool) error {
-	lists, err := readOwn(ctx, group, staging.BuildOptions{Snapshot: o.snapshot, Exclude: leaveOut, Adapt: o.reader.Adapter.Own})
+	lists, err := readOwn(ctx, group, staging.BuildOptions{Snapshot: o.snapshot, Exclude: leaveOut, Adapt: o.reader.Adapter.Own()})
 	for i, list := range lists {
 		if !slices.ContainsFunc(list, func(e staging.Entry) bool { return !e.InSnapshot() }) {
 			group[i].Entries = list
@@ -159,7 +159,7 @@ func (o *ownInputs) entries(ctx context.Context, index int) (entries []staging.E
 	}
 
 	leaveOut := o.reader.Excluded()
-	lists, err := readOwn(ctx, []*inputs.OwnCopy{c}, staging.BuildOptions{Exclude: leaveOut, Adapt: o.reader.Adapter.Own, Digests: inputs.Digests(o.reader.RunsDir)})
+	lists, err := readOwn(ctx, []*inputs.OwnCopy{c}, staging.BuildOptions{Exclude: leaveOut, Adapt: o.reader.Adapter.Own(), Digests: inputs.Digests(o.reader.RunsDir)})
 
 	// Check that the files' metadata is unchanged only after reading them. The digests of the chunks
 	// detect any later change.
