@@ -236,7 +236,7 @@ func DiskAdvice(err error) string {
 	case disk.IsHeld(err):
 		return "close the program that has the file open"
 	}
-	return "fix the problem"
+	return "check the directory's permissions and the file system's limits"
 }
 
 // Unused reports whether nothing was put into the directory.

@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"sync"
+	"syscall"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/x/backoff"
@@ -30,15 +31,15 @@ type diskWaiter struct {
 	events *record.Emitter
 	out    *record.Out
 
-	mu       sync.Mutex
-	warned   bool
-	waiting  int             // number of calls of wait in progress
-	hopeless map[string]bool // each [DiskReason] that has lasted for writeTimeout
-	abort    chan struct{}   // closed by StopWaiting
+	mu        sync.Mutex
+	warned    bool
+	waiting   int                         // number of calls of wait in progress
+	permanent map[syscall.Errno]time.Time // until when each error is not retried
+	abort     chan struct{}               // closed by StopWaiting
 }
 
 func newDiskWaiter(out *record.Out, events *record.Emitter) *diskWaiter {
-	return &diskWaiter{events: events, out: out, hopeless: make(map[string]bool), abort: make(chan struct{})}
+	return &diskWaiter{events: events, out: out, permanent: make(map[syscall.Errno]time.Time), abort: make(chan struct{})}
 }
 
 // DiskReason returns the system's message of an error from writing a file, without the path.
@@ -75,7 +76,7 @@ func (h *diskWaiter) Retry(ctx context.Context, write func() (need int64, err er
 		if mustWait || deadline.IsZero() {
 			deadline = time.Now().Add(writeTimeout)
 		}
-		if !mustWait && h.isHopeless(err, deadline) {
+		if !mustWait && h.isPermanent(err, deadline) {
 			return err
 		}
 		if !h.wait(ctx, err, need, min(pause, time.Until(deadline))) {
@@ -84,16 +85,19 @@ func (h *diskWaiter) Retry(ctx context.Context, write func() (need int64, err er
 	}
 }
 
-// isHopeless reports whether the same error has lasted until a deadline, in this or an earlier write. The
-// tasks of a sweep thus do not wait one after the other.
-func (h *diskWaiter) isHopeless(err error, deadline time.Time) bool {
+// isPermanent reports whether the same error has lasted until a deadline, in this write or in one that gave up
+// less than [writeTimeout] ago. The tasks of a sweep thus do not wait one after the other.
+func (h *diskWaiter) isPermanent(err error, deadline time.Time) bool {
+	errno, _ := errors.AsType[syscall.Errno](err) // all errors without a number count as one
+	now := time.Now()
+
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if !time.Now().Before(deadline) {
-		h.hopeless[DiskReason(err)] = true
+	if !now.Before(deadline) {
+		h.permanent[errno] = now.Add(writeTimeout)
 		h.warned = false // the next write that succeeds is not a recovery
 	}
-	return h.hopeless[DiskReason(err)]
+	return now.Before(h.permanent[errno])
 }
 
 // wait warns of an error, pauses, and then waits until a full disk has room for need bytes.

@@ -3,6 +3,7 @@ package results
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"net/url"
 	"os"
@@ -375,17 +376,25 @@ func TestParkingFails(t *testing.T) {
 	}
 }
 
-// An error that waiting does not end parks the results. Later results with the same error do not wait.
+// An error that waiting does not end parks the results. For a while, later results with the same error do not wait.
 func TestLastingWriteError(t *testing.T) {
 	withFixture(t, func(t *testing.T, w *fixture) {
-		began := time.Now()
-		for rank := range uint32(2) {
-			set := &ResultSet{Holder: pilotA.ID, ID: wire.Key{Job: testJob, Rank: rank, Attempt: 1}.Bundle()}
+		for rank, step := range []struct {
+			err  error
+			wait time.Duration
+		}{
+			{syscall.EFBIG, writeTimeout},
+			{fmt.Errorf("another text: %w", syscall.EFBIG), 0},
+			{syscall.EIO, writeTimeout},
+			{syscall.EFBIG, writeTimeout}, // its entry has expired during the previous step
+		} {
+			began := time.Now()
+			set := &ResultSet{Holder: pilotA.ID, ID: wire.Key{Job: testJob, Rank: uint32(rank), Attempt: 1}.Bundle()}
 			err := w.outputs.Receive(t.Context(), set, func(context.Context, staging.ResultRequest) error {
-				return staging.DestinationError(syscall.EFBIG)
+				return staging.DestinationError(step.err)
 			})
-			if _, ok := errors.AsType[*ParkedError](err); !ok || time.Since(began) != writeTimeout {
-				t.Errorf("Receive: %v after %v, want a parked set after %v", err, time.Since(began), writeTimeout)
+			if _, ok := errors.AsType[*ParkedError](err); !ok || time.Since(began) != step.wait {
+				t.Errorf("step %d: %v after %v, want a parked set after %v", rank, err, time.Since(began), step.wait)
 			}
 		}
 	})
