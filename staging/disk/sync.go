@@ -124,7 +124,11 @@ func (s flusher) syncTrees(paths []string) error {
 		return s.onEachDevice(s.fileSystem, parents)
 	}
 	for _, path := range paths {
-		if err := s.syncTree(path); err != nil {
+		err := s.syncTree(path)
+		if s.needsFileSystem(err) {
+			return s.onEachDevice(s.fileSystem, parents)
+		}
+		if err := ignoreUnreadable(err); err != nil {
 			return err
 		}
 	}
@@ -140,16 +144,17 @@ func (s flusher) syncTrees(paths []string) error {
 	return s.onEachDevice(s.drive, parents)
 }
 
-// areFew reports whether the trees have at most [syncLimit] files and directories, all of which can be opened.
+// needsFileSystem reports whether err is about a file that may not be opened, but that s.fileSystem can flush.
+func (s flusher) needsFileSystem(err error) bool {
+	return s.fileSystem != nil && errors.Is(err, fs.ErrPermission)
+}
+
+// areFew reports whether the trees can be listed, and have at most [syncLimit] files and directories.
 func areFew(paths []string) bool {
 	count := 0
-	visit := func(name string, d fs.DirEntry, err error) error {
+	visit := func(_ string, d fs.DirEntry, err error) error {
 		if err == nil && (d.IsDir() || d.Type().IsRegular()) {
 			count++
-			var f *os.File
-			if f, err = os.OpenFile(name, ReadFlags, 0); err == nil {
-				f.Close()
-			}
 		}
 		if count > syncLimit {
 			return fs.ErrInvalid
@@ -172,7 +177,7 @@ func (s flusher) syncTree(path string) error {
 	case info.Mode().IsRegular():
 		err = s.apply(s.file, Paths{}, path)
 	}
-	return ignoreUnreadable(err)
+	return err
 }
 
 // syncDir flushes a directory that was just opened, with everything below it, and closes it. It uses no paths,
@@ -194,7 +199,7 @@ func (s flusher) syncDir(dir *os.Root, err error) error {
 		} else if e.Type().IsRegular() {
 			err = s.apply(s.file, dir, e.Name())
 		}
-		if err := ignoreUnreadable(err); err != nil {
+		if s.needsFileSystem(err) || ignoreUnreadable(err) != nil {
 			return err
 		}
 	}

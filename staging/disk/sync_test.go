@@ -63,6 +63,26 @@ func TestFlushesOfABatch(t *testing.T) {
 	}
 }
 
+func TestUnreadableFileInABatch(t *testing.T) {
+	var log callLog
+	file := func(f *os.File) error {
+		if filepath.Base(f.Name()) == "result" { // the first name in each directory
+			return os.ErrPermission
+		}
+		return log.call("f")(f)
+	}
+	for want, s := range map[string]flusher{
+		"S":     {file: file, fileSystem: log.call("S")},
+		"ffffD": {file: file, drive: log.call("D")},
+	} {
+		log = nil
+		err := s.syncTrees(taskDirs(t, 1))
+		if got := strings.Join(log, ""); got != want || err != nil {
+			t.Errorf("got the calls %s, %v; want %s", got, err, want)
+		}
+	}
+}
+
 func TestReadOnlyFileIsFlushedThroughAWritableHandle(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "file")
 	if err := os.WriteFile(path, nil, 0o444); err != nil {
