@@ -242,17 +242,10 @@ func (k *rankDir) install(dir, root, worker *os.Root, part, to string) error {
 	if err != nil {
 		return err
 	}
-	isTaken := func(name string) bool { // the file system decides, because it may ignore case
-		_, err := worker.Lstat(name)
-		return err == nil
-	}
 
 	out := &k.download.out
 	for _, name := range names {
-		as := name
-		for n := 2; isTaken(as); n++ {
-			as = name + "~" + strconv.Itoa(n)
-		}
+		as := FreeName(worker, name)
 		if err := dir.Rename(part+"/"+name, to+"/"+as); err != nil {
 			return err
 		}
@@ -264,6 +257,18 @@ func (k *rankDir) install(dir, root, worker *os.Root, part, to string) error {
 	}
 	root.Close() // Windows does not remove an open directory
 	return dir.Remove(part)
+}
+
+// FreeName returns name, or name with a number if dir has such an entry. The file system decides, because it may
+// ignore case.
+func FreeName(dir *os.Root, name string) string {
+	free := name
+	for n := 2; ; n++ {
+		if _, err := dir.Lstat(free); err != nil {
+			return free
+		}
+		free = name + "~" + strconv.Itoa(n)
+	}
 }
 
 // Close removes the files of incomplete fetches. No Fetch may be in progress.

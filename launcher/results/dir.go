@@ -266,14 +266,26 @@ func (d *Dir) Place(index int, from string) error {
 	}
 
 	old := filepath.Join(d.path, partName, oldPrefix+name)
-	if err := errors.Join(disk.Remove(old), os.Rename(to, old)); err != nil {
+	if err := disk.Remove(old); err != nil {
 		return err
 	}
-	if err := os.Rename(from, to); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err := os.Rename(to, old); err != nil {
+		return &occupiedError{err}
+	}
+	switch err := os.Rename(from, to); {
+	case errors.Is(err, fs.ErrNotExist):
+		return disk.Remove(old)
+	case err != nil:
 		return errors.Join(err, os.Rename(old, to))
 	}
-	return disk.Remove(old)
+	disk.Remove(old) //nolint:errcheck // Close removes it; a repeated Place would find no from, and remove the new results
+	return nil
 }
+
+// An occupiedError reports that the older directory of a task cannot be moved away.
+type occupiedError struct{ error }
+
+func (e *occupiedError) Unwrap() error { return e.error }
 
 // rename avoids the extra Lstat of [os.Rename] on Unix. On Windows only that function accepts long paths.
 func rename(from, to string) error {

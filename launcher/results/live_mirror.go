@@ -11,6 +11,7 @@ import (
 	"os"
 	"path"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -286,15 +287,13 @@ func (m *mirror) remove(name string) error {
 }
 
 // clear removes all mirrored files. If a local program, such as a log viewer, has added files to a
-// directory, clear renames that directory, because the result needs its name.
+// directory, clear renames that directory, because the result needs its name. The error may be a [*heldError].
 func (m *mirror) clear() error {
 	if len(m.files) > 0 {
 		m.cleared = m.names()
 	}
-	for name := range m.files {
-		if err := m.remove(name); err != nil {
-			return err
-		}
+	if err := removeEach(slices.Sorted(maps.Keys(m.files)), m.remove); err != nil {
+		return err
 	}
 
 	for top := range m.tops {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io/fs"
 	"log/slog"
+	"os"
 	"path"
 	"path/filepath"
 	"runtime"
@@ -356,19 +357,19 @@ func (o *Outputs) fetchFiles(ctx context.Context, c core.Collect, request stagin
 // makeRoom removes the files that a worker's results replace: its live files, and any files that an earlier
 // launcher has put into its directory.
 func (o *Outputs) makeRoom(rank uint32) error {
-	if err := o.live.Clear(rank); err != nil || o.cfg.Missing == nil {
-		return err
+	dir := record.WorkerName(int(rank))
+	err := o.live.Clear(rank)
+	if o.cfg.Missing == nil || err != nil && !disk.IsHeld(err) {
+		return o.skipHeld(dir, err)
 	}
 
-	dir := record.WorkerName(int(rank))
-	entries, err := fs.ReadDir(o.cfg.Out.Root.FS(), dir)
-	for _, e := range entries {
-		name, _, _ := strings.Cut(e.Name(), ".start-")
-		if stream := record.Stream(name); stream != record.Stdout && stream != record.Stderr {
-			err = errors.Join(err, disk.RemoveBelow(o.cfg.Out.Root, path.Join(dir, e.Name())))
+	return o.skipHeld(dir, removeEntries(o.cfg.Out.Root, dir, func(root *os.Root, file string) error {
+		name, _, _ := strings.Cut(path.Base(file), ".start-")
+		if stream := record.Stream(name); stream == record.Stdout || stream == record.Stderr {
+			return nil
 		}
-	}
-	return err
+		return disk.RemoveBelow(root, file)
+	}))
 }
 
 // SkippedWarning follows the name of a file in a warning of [Outputs.WarnSkipped].

@@ -158,6 +158,9 @@ func (r *receiver) place(ctx context.Context, b *bundle, accepted []wire.TaskEnd
 			t := rest[0]
 			r.follower.Live.Clear(t.Index) //nolint:errcheck // the whole directory is replaced
 			hasDir, err := r.placeTask(b, t, mayExist)
+			if errors.Is(err, results.ErrPartlyPlaced) {
+				return 0, err
+			}
 			if err != nil {
 				return 0, staging.DestinationError(err)
 			}
@@ -195,7 +198,7 @@ func (r *receiver) placeTask(b *bundle, t wire.TaskNumber, mayExist bool) (bool,
 
 	dir := b.taskDir(t.Index)
 	if r.table.packs() || one.Attempt == 0 { // a task that did not start has no packed outputs
-		return one.hasDir, r.table.dir.Place(int(t.Index), dir)
+		return one.hasDir, r.outputs.PlaceTask(r.table.dir, int(t.Index), dir)
 	}
 
 	// Most short tasks have neither files nor older results. Their directory is created at its final path,
@@ -212,7 +215,7 @@ func (r *receiver) placeTask(b *bundle, t wire.TaskNumber, mayExist bool) (bool,
 
 	err := results.WriteOutput(dir, one.Output, r.umask)
 	if err == nil && dir != final {
-		err = r.table.dir.Place(int(t.Index), dir)
+		err = r.outputs.PlaceTask(r.table.dir, int(t.Index), dir)
 	}
 	return true, err
 }
