@@ -23,6 +23,7 @@ func newForest(cfg Config) (forest, error) {
 
 func (f forest) start(cmd *exec.Cmd) (tree, error) {
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+	cmd.Env = append(cmd.Env, f.guard.Mark())
 	if err := cmd.Start(); err != nil {
 		return tree{}, err
 	}

@@ -4,29 +4,38 @@
 // the kernel cannot do that.
 //
 // The guard is a second process, which reads the IDs of the groups from a pipe. When the pipe ends, the guard kills the
-// groups that are still listed. It does not reach a process that has left its group, such as a daemon.
+// groups that are still listed. It also kills the processes that have inherited the variable of [Guard.Mark]. That reaches
+// a daemon that has left its group, and a group that was started just before its parent died.
 package groupguard
 
 import (
 	"bufio"
+	"context"
+	"crypto/rand"
 	"fmt"
 	"io"
 	"os"
 	"os/exec"
 	"os/signal"
+	"slices"
 	"strconv"
+	"strings"
 	"sync"
 	"syscall"
 	"time"
 )
 
 // timeout limits a write to the guard process, and the wait for its exit.
-const timeout = 5 * time.Second
+const timeout = 10 * time.Second
+
+// markName is the name of the environment variable that marks the guarded processes.
+const markName = "ZORILLA_GUARD"
 
 // A Guard is the parent's end of a guard process. It is safe for concurrent use.
 type Guard struct {
 	program string
 	args    []string
+	mark    string
 
 	mu     sync.Mutex
 	groups map[int]bool
@@ -36,9 +45,12 @@ type Guard struct {
 
 // Start starts a guard process, whose program must call [Main]. The arguments include its name.
 func Start(program string, args []string) (*Guard, error) {
-	g := &Guard{program: program, args: args, groups: make(map[int]bool)}
+	g := &Guard{program: program, args: args, mark: markName + "=" + rand.Text(), groups: make(map[int]bool)}
 	return g, g.start()
 }
+
+// Mark returns a variable, as K=V, for the environment of the guarded processes.
+func (g *Guard) Mark() string { return g.mark }
 
 // start starts the guard process, and sends it all groups.
 func (g *Guard) start() error {
@@ -52,7 +64,7 @@ func (g *Guard) start() error {
 		Path:        g.program,
 		Args:        g.args,
 		Dir:         "/",
-		Env:         []string{"GOMAXPROCS=1"},
+		Env:         []string{"GOMAXPROCS=1", g.mark},
 		Stdin:       r,
 		SysProcAttr: &syscall.SysProcAttr{Setpgid: true}, // it must survive a kill of the parent's group
 	}
@@ -137,5 +149,25 @@ func Main(pipe io.Reader) {
 
 	for id := range groups {
 		_ = syscall.Kill(-id, syscall.SIGKILL) // the group may have exited
+	}
+	if value := os.Getenv(markName); value != "" {
+		killMarked(markName + "=" + value)
+	}
+}
+
+// killMarked kills the other processes whose environment has the variable mark, as far as ps shows that.
+func killMarked(mark string) {
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
+	defer cancel()
+	ps := exec.CommandContext(ctx, "/bin/ps", "xeww", "-o", "pid=", "-o", "command=")
+	ps.Env = []string{}
+	table, _ := ps.Output() // use the lines that ps has printed; nobody remains to be told of an error
+
+	for line := range strings.Lines(string(table)) {
+		if fields := strings.Fields(line); slices.Contains(fields, mark) {
+			if pid, _ := strconv.Atoi(fields[0]); pid > 1 && pid != os.Getpid() {
+				_ = syscall.Kill(pid, syscall.SIGKILL) // the process may have exited
+			}
+		}
 	}
 }

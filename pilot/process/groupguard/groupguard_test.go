@@ -16,6 +16,10 @@ func TestMain(m *testing.M) {
 		Main(os.Stdin)
 		syscall.Exit(0) // not os.Exit: the race detector would wait a second
 	}
+	if os.Args[0] == "daemon" { // macOS hides the environment of its own programs, such as sleep
+		io.Copy(io.Discard, os.Stdin)
+		return
+	}
 	os.Exit(m.Run())
 }
 
@@ -73,5 +77,35 @@ func TestGroupsEndWithThePipe(t *testing.T) {
 	removed.Wait()
 	if got := removed.ProcessState.Sys().(syscall.WaitStatus).Signal(); got != syscall.SIGUSR1 {
 		t.Errorf("a group that was no longer guarded got the signal %q", got)
+	}
+}
+
+// A process outside every guarded group ends if it has the mark of this guard.
+func TestMarkedProcessesEnd(t *testing.T) {
+	if _, err := os.Stat("/bin/ps"); err != nil {
+		t.Skip(err)
+	}
+	self, err := os.Executable()
+	must(t, err)
+	g, err := Start(self, []string{"guard"})
+	must(t, err)
+
+	daemons := map[syscall.Signal]*exec.Cmd{}
+	for want, mark := range map[syscall.Signal]string{syscall.SIGKILL: g.Mark(), syscall.SIGTERM: g.Mark() + "2"} {
+		cmd := exec.CommandContext(t.Context(), self)
+		cmd.Args[0], cmd.Env, cmd.SysProcAttr = "daemon", []string{mark}, &syscall.SysProcAttr{Setsid: true}
+		_, err := cmd.StdinPipe()
+		must(t, err)
+		must(t, cmd.Start())
+		daemons[want] = cmd
+	}
+
+	g.Close()
+	for want, cmd := range daemons {
+		cmd.Process.Signal(syscall.SIGTERM)
+		cmd.Wait()
+		if got := cmd.ProcessState.Sys().(syscall.WaitStatus).Signal(); got != want {
+			t.Errorf("the process with %s ended with %q, want %q", cmd.Env, got, want)
+		}
 	}
 }
