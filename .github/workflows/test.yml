@@ -27,6 +27,13 @@ jobs:
       - run: go vet ./...
       - name: the first command of the README
         run: Invoke-Expression (Select-String '^go run ' README.md)[0].Line
+      - name: the quick start, which reads through zorilla-last
+        run: |
+          go build -o $env:RUNNER_TEMP ./cmd/zorilla ./cmd/zorilla-pilot
+          mkdir $env:RUNNER_TEMP/demo; cd $env:RUNNER_TEMP/demo
+          Set-Content square.py 'import sys; print(int(sys.argv[1]) ** 2)'
+          ../zorilla.exe run --array 1-10 python square.py '{}'
+          Get-Content zorilla-last/tasks.csv
       - run: go test -timeout 40m ./...
   daemons:
     runs-on: ubuntu-latest

@@ -56,6 +56,7 @@ func TestWindows(t *testing.T) {
 	p.Cmds["python"] = func(ts *testscript.TestScript, _ bool, _ []string) {
 		dir := testbed.Conda(t, "windows-python", "--platform", "win-64", "python=3.11", "cloudpickle")
 		ts.Setenv("PYTHON", filepath.Join(dir, "python.exe"))
+		addToPath(ts, dir)
 		ts.Setenv("PYTHONDONTWRITEBYTECODE", "1")
 
 		// On Linux, micromamba puts the packages without compiled code into Linux's directory.
