@@ -1,6 +1,7 @@
 package sweep
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -112,16 +113,24 @@ func (w *watcher) askPilots(n *core.Node, active []wire.NodeID) <-chan struct{} 
 
 	w.askedAt, w.awaited, w.answered = time.Now(), make(map[wire.NodeID]bool), make(chan struct{})
 	for _, id := range active {
-		if w.pilots[id] == nil {
-			peer := n.Describe(id)
-			w.pilots[id] = &watchedPilot{site: peer.Site, host: peer.Name, tasks: make(map[taskAttempt]watchedTask)}
-		}
+		w.watch(n.Describe(id))
 		w.awaited[id] = true
 		w.agent.Send(id, &wire.RunningTasksWanted{Job: w.id})
 	}
 
 	maps.DeleteFunc(w.pilots, func(id wire.NodeID, p *watchedPilot) bool { return !w.awaited[id] && len(p.tasks) == 0 })
 	return w.answered
+}
+
+// watch adds a pilot, or completes its description. A pilot's first claim precedes its greeting, so it can have
+// workers before the launcher knows the name of its host.
+func (w *watcher) watch(peer wire.Peer) {
+	p := w.pilots[peer.ID]
+	if p == nil {
+		p = &watchedPilot{tasks: make(map[taskAttempt]watchedTask)}
+		w.pilots[peer.ID] = p
+	}
+	p.site, p.host = cmp.Or(p.site, peer.Site), cmp.Or(p.host, peer.Name)
 }
 
 // update stores a pilot's list, which arrived at the time now. It accepts one list for each question.

@@ -84,3 +84,15 @@ func TestListRunning(t *testing.T) {
 		t.Errorf("the cache still has %v", left)
 	}
 }
+
+// The page matches tasks with workers by their host, whose name may be unknown when the pilot is first asked.
+func TestHostNamedLate(t *testing.T) {
+	id := wire.NodeID{1}
+	w := newWatcher(wire.JobID{1}, nil, nil, nil, nil)
+	w.watch(wire.Peer{ID: id, Site: "lab"})
+	w.watch(wire.Peer{ID: id, Site: "lab", Name: "plain"})
+	w.watch(wire.Peer{ID: id}) // the overlay has forgotten the pilot
+	if p := w.pilots[id]; p.site != "lab" || p.host != "plain" {
+		t.Errorf("the pilot is on host %q at site %q, want plain at lab", p.host, p.site)
+	}
+}
