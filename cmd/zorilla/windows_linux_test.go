@@ -29,7 +29,7 @@ import (
 //	zorilla ARG...        zorilla.exe; kill -INT is Ctrl-C
 //	wine PROGRAM ARG...   another program, such as cmd or testdata/windows/helper
 //
-// The command python installs Python for Windows with Zorilla's package, and sets PYTHON to the interpreter.
+// The command python installs Python for Windows with Zorilla's package, puts it on the PATH, and sets PYTHON to it.
 //
 // The scripts have these additional variables:
 //

@@ -11,13 +11,16 @@ import (
 	"github.com/zorilla-grid/zorilla/backends/testbed"
 )
 
+// addToPath adds a directory to the PATH of Windows.
+func addToPath(ts *testscript.TestScript, dir string) {
+	ts.Setenv("WINEPATH", ts.Getenv("WINEPATH")+";Z:"+dir)
+}
+
 // addPackageTools adds two commands to the scripts of [TestWindows], whose machines reach no registry:
 //
 //	uv          puts uv and Python on the PATH of Windows, and gives uv wheels of markupsafe for Windows and Linux
 //	micromamba  puts micromamba on that PATH, and sets LINUX_MICROMAMBA to a build for the sites
 func addPackageTools(t *testing.T, p *testscript.Params) {
-	addToPath := func(ts *testscript.TestScript, dir string) { ts.Setenv("WINEPATH", ts.Getenv("WINEPATH")+";Z:"+dir) }
-
 	p.Cmds["uv"] = func(ts *testscript.TestScript, _ bool, _ []string) {
 		addToPath(ts, testbed.Conda(t, "windows-python", "--platform", "win-64", "python=3.11", "cloudpickle"))
 		wheel := testbed.Wheels(t, "wheels-windows-uv", "3.11", "win_amd64", "uv")
