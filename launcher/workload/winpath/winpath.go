@@ -178,7 +178,7 @@ func (c *Converter) path(text string, mayGuess bool) (string, verdict) {
 		return to, guessed
 	case found.dirs > 0, isName && !isEscape && (mayGuess || hasExtension):
 		return text, doubtful
-	case isName && mayGuess && len(found.missing[0]) > 1: // such as run\1
+	case isName && mayGuess && len(found.existing) == 0 && len(found.missing[0]) > 1: // such as run\1
 		return text, doubtful
 	}
 	return text, notPath
