@@ -168,7 +168,7 @@ func (a *analysis) follow(s *scope, call *Call) (understood string) {
 			a.scripts = append(a.scripts, path)
 			return word
 		}
-		if i > 0 && takesData(call, i) {
+		if i > 0 && a.takesData(call, i) {
 			return ""
 		}
 	}
@@ -177,7 +177,7 @@ func (a *analysis) follow(s *scope, call *Call) (understood string) {
 
 // takesData reports whether word i of a wrapper's call is a program that runs none of the later words, as wc in
 // "time wc job.sh".
-func takesData(call *Call, i int) bool {
+func (a *analysis) takesData(call *Call, i int) bool {
 	word := call.Words[i]
 	if isWrapper(filepath.Base(word)) || IsEnvironmentTool(word) {
 		return false
@@ -188,7 +188,12 @@ func takesData(call *Call, i int) bool {
 	if slices.Contains(utilities, word) {
 		return true
 	}
-	head, _ := readHead(call.File(word)) // a missing file has no content
+
+	file := call.File(word)
+	if file == "" || a.mayRead != nil && !a.mayRead(file) {
+		return false
+	}
+	head, _ := readHead(file) // an unreadable file has no content
 	return isProgram(head)
 }
 
