@@ -137,9 +137,8 @@ func newTable(sweep *tasks.Sweep) *table {
 		retries:  make(map[int]int),
 	}
 	t.count[waiting] = len(t.rows)
-	stride := len(t.rows)
-	for _, p := range sweep.Params {
-		stride /= len(p.Values)
+	for i, stride := range sweep.Strides() {
+		p := sweep.Params[i]
 		t.params = append(t.params, &param{name: cmp.Or(p.Name, "value"), values: p.Values, stride: stride, numbers: parseNumbers(p.Values)})
 	}
 	return t

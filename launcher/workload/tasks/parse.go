@@ -86,7 +86,7 @@ func Parse(w Flags, files Files) (*Sweep, error) {
 		if err := l.checkOverlap(); err != nil {
 			return nil, fmt.Errorf("--grid %s: %w", names[i], err)
 		}
-		s.Params = append(s.Params, Param{names[i], l.values()})
+		s.Params = append(s.Params, Param{Name: names[i], Values: l.values()})
 	}
 	return s, nil
 }

@@ -85,6 +85,10 @@ type Width struct {
 type Param struct {
 	Name   string   `json:"name"` // as in {NAME}; empty for --each, whose placeholder is {}
 	Values []string `json:"values"`
+
+	// Joined means that the parameter varies together with the previous one, like the columns of a table. Both
+	// have the same number of values, and a value may occur more than once.
+	Joined bool `json:"joined,omitempty"`
 }
 
 // Count returns how many tasks there are.
@@ -94,9 +98,24 @@ func (s *Sweep) Count() int {
 	}
 	n := 1
 	for _, p := range s.Params {
-		n *= len(p.Values)
+		if !p.Joined {
+			n *= len(p.Values)
+		}
 	}
 	return n
+}
+
+// Strides returns, for each parameter, how many consecutive tasks use the same element of its Values.
+func (s *Sweep) Strides() []int {
+	strides := make([]int, len(s.Params))
+	stride := 1
+	for i, p := range slices.Backward(s.Params) {
+		strides[i] = stride
+		if !p.Joined {
+			stride *= len(p.Values)
+		}
+	}
+	return strides
 }
 
 // Number returns the number of the task with the given index.
@@ -158,7 +177,9 @@ func (s *Sweep) Values(index int) []string {
 	values := make([]string, len(s.Params))
 	for i, p := range slices.Backward(s.Params) {
 		values[i] = p.Values[index%len(p.Values)]
-		index /= len(p.Values)
+		if !p.Joined {
+			index /= len(p.Values)
+		}
 	}
 	return values
 }
@@ -173,8 +194,9 @@ func Name(number int) string { return "task-" + strconv.Itoa(number) }
 
 // Check validates a sweep that was read from a file.
 func (s *Sweep) Check() error {
-	for _, p := range s.Params {
-		if len(p.Values) == 0 || len(p.Values) > maxTasks {
+	for i, p := range s.Params {
+		ragged := p.Joined && (i == 0 || len(p.Values) != len(s.Params[i-1].Values))
+		if len(p.Values) == 0 || len(p.Values) > maxTasks || ragged {
 			return fmt.Errorf("parameter %q has an invalid number of values: %d", p.Name, len(p.Values))
 		}
 	}

@@ -279,3 +279,30 @@ func TestNumbersInJSON(t *testing.T) {
 		}
 	}
 }
+
+func TestJoinedParams(t *testing.T) {
+	s := &tasks.Sweep{Params: []tasks.Param{
+		{Name: "a", Values: []string{"1", "2"}},
+		{Name: "b", Values: []string{"x", "y"}, Joined: true},
+		{Name: "c", Values: []string{"p", "q", "r"}},
+	}}
+	if err := s.Check(); err != nil {
+		t.Fatal(err)
+	}
+
+	var got []string
+	for i := range s.Count() {
+		got = append(got, strings.Join(s.Values(i), ""))
+	}
+	if diff := cmp.Diff([]string{"1xp", "1xq", "1xr", "2yp", "2yq", "2yr"}, got); diff != "" {
+		t.Error(diff)
+	}
+	if diff := cmp.Diff([]int{3, 3, 1}, s.Strides()); diff != "" {
+		t.Error(diff)
+	}
+
+	s.Params[2].Joined = true
+	if s.Check() == nil {
+		t.Error("Check accepts joined parameters of different lengths")
+	}
+}
