@@ -68,7 +68,7 @@ func TestOpenRecoversAfterKill(t *testing.T) {
 	d, err := results.Open(path, s, 0)
 	must(t, err)
 	must(t, d.Place(1, write(t, d, "six\n")))
-	must(t, d.Set(map[int]tasks.Row{1: {State: tasks.Done, Result: "six", CPU: 0.5, Memory: 1000}}))
+	must(t, d.Set(map[int]tasks.Row{1: {State: tasks.Done, Result: "six", CPU: 0.5, Memory: 1000, Run: "first"}}))
 	must(t, d.Place(2, write(t, d, "seven\n")))
 	must(t, d.Set(map[int]tasks.Row{2: {State: tasks.Failed, Exit: 1}}))
 	write(t, d, "half")
@@ -100,7 +100,7 @@ func TestOpenRecoversAfterKill(t *testing.T) {
 	}
 	table, err := os.ReadFile(filepath.Join(path, "tasks.csv"))
 	must(t, err)
-	want := "task,state,exit,seconds,site,host,result,cpu_seconds,peak_memory\n5,waiting,,,,,,,\n6,done,0,0.000,,,six,0.5,1000\n7,done,0,0.000,,,new,,\n8,waiting,,,,,,,\n"
+	want := "task,state,exit,seconds,site,host,result,cpu_seconds,peak_memory,zorilla_run\n5,waiting,,,,,,,,\n6,done,0,0.000,,,six,0.5,1000,first\n7,done,0,0.000,,,new,,,\n8,waiting,,,,,,,,\n"
 	if diff := cmp.Diff(want, string(table)); diff != "" {
 		t.Error(diff)
 	}

@@ -46,19 +46,30 @@ func PlaceFetched(ctx context.Context, state *record.State, gc cleanup.RunReport
 		if list == nil {
 			continue
 		}
-		p := placement{state: state, run: run, fetched: list, report: report}
+		p := placement{state: state, run: run, producer: producer(runs, gc.Run, run.Header.Out), fetched: list, report: report}
 		if err := p.placeAll(ctx, complete); err != nil {
 			report(inplace.Line{Warning: true, Text: fmt.Sprintf("cannot add all fetched results to run %s: %v", run.Header.Run, err)})
 		}
 	}
 }
 
+// producer returns the ID of the newest run that the session of the given run has executed for an output directory.
+func producer(runs []record.RunInfo, session, out string) string {
+	for _, run := range slices.Backward(runs) {
+		if run.Owner() == session && run.Header.Out == out {
+			return run.Header.Run
+		}
+	}
+	return ""
+}
+
 // A placement adds fetched results to the output directory of one run.
 type placement struct {
-	state   *record.State
-	run     record.RunInfo
-	fetched []*cleanup.Results
-	report  func(inplace.Line)
+	state    *record.State
+	run      record.RunInfo // the newest run of the directory
+	producer string         // ID of the run that made the results
+	fetched  []*cleanup.Results
+	report   func(inplace.Line)
 }
 
 // placeAll places the results. If the run has "--out ." and no more results are expected, it then moves them into
@@ -174,7 +185,7 @@ func (p placement) placeTasks(ctx context.Context, placer results.Placer, list *
 				continue
 			}
 			to := filepath.Join(placer.Out.Path, name)
-			rows[index] = fetchedRow(t, r.Host, to)
+			rows[index] = fetchedRow(t, p.producer, r.Host, to)
 			placed, originals = append(placed, to), append(originals, from)
 		}
 	}
@@ -202,7 +213,7 @@ func lacksResults(row tasks.Row) bool {
 }
 
 // fetchedRow returns the row of a task whose results were fetched from a host, and are now in dir.
-func fetchedRow(t wire.TaskNumber, host, dir string) tasks.Row {
+func fetchedRow(t wire.TaskNumber, run, host, dir string) tasks.Row {
 	row := tasks.Row{
 		State:   tasks.Done,
 		Exit:    int(t.Status),
@@ -210,6 +221,7 @@ func fetchedRow(t wire.TaskNumber, host, dir string) tasks.Row {
 		Result:  tasks.LastLine(attempt.OutputEnd(filepath.Join(dir, "stdout"))),
 		CPU:     attempt.Seconds(t.CPU),
 		Memory:  t.Memory,
+		Run:     run,
 	}
 
 	row.Site, row.Host, _ = strings.Cut(host, "/")

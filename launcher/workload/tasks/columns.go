@@ -9,8 +9,12 @@ import (
 )
 
 // columns lists the columns that every tasks.csv has. A column for each sweep parameter is inserted after
-// the first. The columns for the keys of JSON results follow the last.
-var columns = []string{"task", "state", "exit", "seconds", "site", "host", "result", "cpu_seconds", "peak_memory"}
+// the first. The columns for the keys of JSON results are inserted before the last.
+var columns = []string{"task", "state", "exit", "seconds", "site", "host", "result", "cpu_seconds", "peak_memory", runColumn}
+
+// runColumn is the last column, which older tables lack. Its name has a prefix, because "run" and "run_id" are common
+// names of parameters and keys.
+const runColumn = "zorilla_run"
 
 // A State is the outcome of a task.
 type State string
@@ -33,10 +37,12 @@ type Row struct {
 	Result  string  // the last line that the task printed
 	CPU     float64 // CPU time of the task's processes in seconds; 0 if unknown
 	Memory  int64   // peak memory use of the task's processes in bytes; 0 if unknown
+	Run     string  // the ID of the run in which the task ended; empty if unknown
 }
 
-// appendTo appends the cells of r from the column "state" on, each after a comma.
-func (r *Row) appendTo(b []byte) []byte {
+// appendTo appends the cells of r from the column "state" on, each after a comma. Keyed holds the cells of the
+// columns for keys.
+func (r *Row) appendTo(b []byte, keyed []string) []byte {
 	b = append(append(b, ','), r.State...)
 	if r.State == Waiting {
 		b = append(b, ",,"...)
@@ -53,12 +59,15 @@ func (r *Row) appendTo(b []byte) []byte {
 	if r.Memory > 0 {
 		b = strconv.AppendInt(b, r.Memory, 10)
 	}
-	return b
+	return appendCells(appendCells(b, keyed...), r.Run)
 }
 
-// parseRow is the inverse of [Row.appendTo].
-func parseRow(cells []string) (Row, error) {
+// parseRow is the inverse of [Row.appendTo]. HasRun is false for a row without [runColumn].
+func parseRow(cells []string, hasRun bool) (Row, error) {
 	r := Row{State: State(cells[0]), Site: cells[3], Host: cells[4], Result: cells[5]}
+	if hasRun {
+		r.Run = cells[len(cells)-1]
+	}
 	if r.State == Waiting {
 		return Row{}, nil
 	}
@@ -77,12 +86,12 @@ func parseRow(cells []string) (Row, error) {
 // The compact form in which [rows] stores the fields of a Row, other than State and Result.
 type (
 	numbers [4]int64
-	labels  struct{ site, host string } // text that many rows share, which is stored once
+	labels  struct{ site, host, run string } // text that many rows share, which is stored once
 )
 
 // pack returns the compact form of r.
 func (r *Row) pack() (numbers, labels) {
-	return numbers{int64(r.Exit), toMicros(r.Seconds), toMicros(r.CPU), r.Memory}, labels{r.Site, r.Host}
+	return numbers{int64(r.Exit), toMicros(r.Seconds), toMicros(r.CPU), r.Memory}, labels{r.Site, r.Host, r.Run}
 }
 
 // unpackRow is the inverse of [Row.pack].
@@ -96,6 +105,7 @@ func unpackRow(state State, n numbers, text labels, result string) Row {
 		Result:  result,
 		CPU:     float64(n[2]) / 1e6,
 		Memory:  n[3],
+		Run:     text.run,
 	}
 }
 

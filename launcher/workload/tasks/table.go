@@ -88,7 +88,7 @@ func (t *Table) Count(s State) int {
 	return t.sweep.Count() - t.done - t.failed
 }
 
-// head returns the column names, without those for keys.
+// head returns the names of the columns that precede those for keys.
 func (t *Table) head() []string {
 	head := []string{columns[0]}
 	for _, p := range t.sweep.Params {
@@ -98,7 +98,7 @@ func (t *Table) head() []string {
 			head = append(head, p.Name)
 		}
 	}
-	return append(head, columns[1:]...)
+	return append(head, columns[1:len(columns)-1]...)
 }
 
 // Keys returns the keys of the JSON objects that the tasks printed, which have their own columns. The keys
@@ -138,7 +138,7 @@ func (t *Table) appendHead(b []byte, keys []string) []byte {
 	head := t.head()
 	for _, key := range keys {
 		isTaken := func(name string) bool {
-			return slices.Contains(head, name) || name != key && slices.Contains(keys, name)
+			return name == runColumn || slices.Contains(head, name) || name != key && slices.Contains(keys, name)
 		}
 
 		name := key
@@ -147,20 +147,21 @@ func (t *Table) appendHead(b []byte, keys []string) []byte {
 		}
 		head = append(head, name)
 	}
+	head = append(head, runColumn)
 	return append(appendCells(appendCell(b, head[0]), head[1:]...), '\n')
 }
 
 // AppendRow appends the CSV line of the task with the given index to b. The line lacks the columns for keys,
 // whose values are all in the column "result".
 func (t *Table) AppendRow(b []byte, index int) []byte {
-	return append(t.appendRow(b, index, t.Row(index)), '\n')
+	return append(t.appendRow(b, index, t.Row(index), nil), '\n')
 }
 
-// appendRow appends a task's values for the columns that [Table.head] returns.
-func (t *Table) appendRow(b []byte, index int, r Row) []byte {
+// appendRow appends the cells of a task. Keyed holds those of the columns for keys.
+func (t *Table) appendRow(b []byte, index int, r Row, keyed []string) []byte {
 	b = strconv.AppendInt(b, int64(t.sweep.Number(index)), 10)
 	b = appendCells(b, t.sweep.Values(index)...)
-	return r.appendTo(b)
+	return r.appendTo(b, keyed)
 }
 
 // appendCells appends cells to a line of CSV, each after a comma.
@@ -213,7 +214,7 @@ func (t *Table) Write(w io.Writer) error {
 				values[at] = f.Value
 			}
 		}
-		b = append(appendCells(t.appendRow(b, i, row), values...), '\n')
+		b = append(t.appendRow(b, i, row, values), '\n')
 		if len(b) > 64<<10 {
 			if _, err := w.Write(b); err != nil {
 				return err
@@ -236,6 +237,7 @@ func (t *Table) Read(in io.Reader) error {
 	r.ReuseRecord = true
 	state := 1 + len(t.sweep.Params)
 	indexOf := t.sweep.Indexer()
+	isOld := false // the header lacks runColumn
 
 	for {
 		f, err := r.Read()
@@ -251,6 +253,7 @@ func (t *Table) Read(in io.Reader) error {
 			if !complete || !slices.Equal(f[:len(head)], head) {
 				return fmt.Errorf("the columns of %s do not match this sweep: %s", TableName, strings.Join(f, ","))
 			}
+			isOld = f[len(f)-1] != runColumn
 			continue
 		}
 		if !complete {
@@ -263,7 +266,7 @@ func (t *Table) Read(in io.Reader) error {
 			return fmt.Errorf("%s: the sweep has no task %q", TableName, f[0])
 		}
 
-		row, err := parseRow(f[state:])
+		row, err := parseRow(f[state:], !isOld && len(f) > len(head))
 		if err != nil {
 			return fmt.Errorf("%s: task %d: %w", TableName, number, err)
 		}

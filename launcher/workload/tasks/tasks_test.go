@@ -136,17 +136,17 @@ func TestTable(t *testing.T) {
 		t.Fatal(err)
 	}
 	table := tasks.NewTable(s)
-	table.Set(1, tasks.Row{State: tasks.Done, Seconds: 1.25, Site: "lab", Host: "pc1", Result: "loss, 0.5", CPU: 1.125, Memory: 3_000_000})
+	table.Set(1, tasks.Row{State: tasks.Done, Seconds: 1.25, Site: "lab", Host: "pc1", Result: "loss, 0.5", CPU: 1.125, Memory: 3_000_000, Run: "ab12cd34"})
 	table.Set(2, tasks.Row{State: tasks.Failed, Exit: 137, Seconds: 0.5, Site: "lab", Host: "pc2"})
 	var b strings.Builder
 	if err := table.Write(&b); err != nil {
 		t.Fatal(err)
 	}
-	want := `task,lr,note,state,exit,seconds,site,host,result,cpu_seconds,peak_memory
-1,0.1,plain,waiting,,,,,,,
-2,0.1,"with, ""quotes""",done,0,1.250,lab,pc1,"loss, 0.5",1.125,3000000
-3,0.2,plain,failed,137,0.500,lab,pc2,,,
-4,0.2,"with, ""quotes""",waiting,,,,,,,
+	want := `task,lr,note,state,exit,seconds,site,host,result,cpu_seconds,peak_memory,zorilla_run
+1,0.1,plain,waiting,,,,,,,,
+2,0.1,"with, ""quotes""",done,0,1.250,lab,pc1,"loss, 0.5",1.125,3000000,ab12cd34
+3,0.2,plain,failed,137,0.500,lab,pc2,,,,
+4,0.2,"with, ""quotes""",waiting,,,,,,,,
 `
 	if diff := cmp.Diff(want, b.String()); diff != "" {
 		t.Error(diff)
@@ -173,6 +173,25 @@ func TestTable(t *testing.T) {
 	for _, bad := range []string{"9,0.1,plain,done,0,1,a,b,c,,\n", "1,0.1,plain,lost,0,1,a,b,c,,\n", "1,done\n", "1,0.1,plain,done,0,1,a,b,c,1\n", "1,0.1,plain,done,0,1,a,b,c,1,x\n", "task,x,note,state,exit,seconds,site,host,result\n", "1,0.1,plain,done,x,1,a,b,c,,\n"} {
 		if err := again.Read(strings.NewReader(bad)); err == nil {
 			t.Errorf("Read(%q) succeeded, want an error", bad)
+		}
+	}
+}
+
+func TestRunColumn(t *testing.T) {
+	s, err := tasks.Parse(tasks.Flags{Grid: []string{"run=7"}}, tasks.Files{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	const head, row = "task,run,state,exit,seconds,site,host,result,cpu_seconds,peak_memory", `1,7,done,0,1.000,a,b,"{""k"":5}",,`
+	for text, want := range map[string]string{
+		head + ",k,zorilla_run\n" + row + ",5,ab12cd34\n": "ab12cd34",
+		row + ",ab12cd34\n":          "ab12cd34",
+		head + ",k\n" + row + ",5\n": "",
+		row + "\n":                   "",
+	} {
+		table := tasks.NewTable(s)
+		if err := table.Read(strings.NewReader(text)); err != nil || table.Row(0).Run != want {
+			t.Errorf("Read(%q) = %v, with the run %q; want %q", text, err, table.Row(0).Run, want)
 		}
 	}
 }

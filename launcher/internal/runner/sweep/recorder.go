@@ -26,6 +26,7 @@ import (
 
 // A recorder writes the ends of tasks to the task table, and reports them to the user. Only the queue's goroutine uses it.
 type recorder struct {
+	run    string // ID of the run
 	job    *workload.Job
 	table  *table
 	pass   *pass
@@ -209,6 +210,7 @@ func (r *recorder) ended(e core.TasksDone, b *bundle, rows map[int]tasks.Row) re
 			Result:  output.result,
 			CPU:     one.CPU,
 			Memory:  one.Memory,
+			Run:     r.run,
 		}
 		event.Tasks = append(event.Tasks, one)
 	}

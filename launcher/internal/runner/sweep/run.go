@@ -67,6 +67,7 @@ func newRun(ctx context.Context, o *outcome, env kind.Env) *Run {
 		bundles:  make(map[bundleKey]*bundle),
 	}
 	r.recorder = &recorder{
+		run:       o.name,
 		job:       job,
 		table:     o.table,
 		pass:      o.pass,
