@@ -46,6 +46,7 @@ func jobFlags(r *workload.Request) boundFlags {
 
 		bindList(&s.Array, &cli.StringSliceFlag{Name: "array", Category: groupSweep, Usage: "one task for each number in `RANGE`, such as 1-100"}),
 		bindList(&s.Each, &cli.StringSliceFlag{Name: "each", Category: groupSweep, Usage: "one task for each file in `GLOB`, or each line of @FILE"}),
+		bindName(&s.Table, &cli.StringFlag{Name: "table", Category: groupSweep, Usage: "one task for each row of the CSV or TSV `FILE`"}),
 		bindList(&s.Grid, &cli.StringSliceFlag{Name: "grid", Category: groupSweep, Usage: "one task for each value in `NAME=A,B`; repeat for a grid"}),
 		bindIntOrNone(&s.Jobs, sweepLimit(s, "-j %d: the value must be at least 1"), &cli.IntFlag{Name: "jobs", Aliases: []string{"j"}, Category: groupSweep, Usage: "run at most `N` tasks at once"}),
 		bindInt(&s.MaxFails, sweepLimit(s, "--max-fails %d: the value must be at least 1"), &cli.IntFlag{Name: "max-fails", Category: groupSweep, Usage: "stop starting tasks after `N` have failed"}),

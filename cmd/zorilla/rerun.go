@@ -52,7 +52,7 @@ Exit status: as for "zorilla run"; 2 if there is no such sweep, or nothing to do
 
 // rerunFlags are the flags of run, except those that define the tasks and the output directory.
 func rerunFlags(r *workload.Request) boundFlags {
-	return slices.Concat(jobFlags(r).without("array", "each", "grid", "workers", "min", "out"), viewFlags(r))
+	return slices.Concat(jobFlags(r).without("array", "each", "table", "grid", "workers", "min", "out"), viewFlags(r))
 }
 
 func rerun(c *cli.Context, run runFunc, stdout, stderr *os.File) error {

@@ -31,7 +31,7 @@ type Config struct {
 	// Events receives the events of the session itself, such as [record.SiteChanged], one call at a time.
 	// It must not block for long. It may be nil.
 	Events func(record.Event)
-	// Stdin is the file that "-" refers to in Spec.Stdin and Spec.Each. If it is a regular file, it is
+	// Stdin is the file that "-" refers to in Spec.Stdin, Spec.Each and Spec.Table. If it is a regular file, it is
 	// also the default for Spec.Stdin. It may be nil.
 	Stdin *os.File
 

@@ -94,10 +94,10 @@ func (r *resolver) readCommand() (err error) {
 	return nil
 }
 
-// eachHasScripts reports whether the first task runs its file of --each, or a file in that directory.
+// eachHasScripts reports whether the first task runs one of its own files, or a file in such a directory.
 func (r *resolver) eachHasScripts() bool {
 	j := r.job
-	if j.Sweep == nil || j.Sweep.Each() < 0 {
+	if j.Sweep == nil || len(j.Sweep.FileValues(0)) == 0 {
 		return false
 	}
 	first, err := command.Read(j.Dir, j.Sweep.Command(r.spec.Command).Args(0))
@@ -106,8 +106,11 @@ func (r *resolver) eachHasScripts() bool {
 	}
 
 	first.MayRead = r.boundary.MayRead
-	own := project.Resolved(j.Path(j.Sweep.Values(0)[j.Sweep.Each()]))
-	return slices.ContainsFunc(first.ScriptsIn(r.startDir()).Run, func(file string) bool { return disk.IsInside(own, file) })
+	scripts := first.ScriptsIn(r.startDir()).Run
+	return slices.ContainsFunc(j.Sweep.FileValues(0), func(value string) bool {
+		own := project.Resolved(j.ValuePath(value))
+		return slices.ContainsFunc(scripts, func(file string) bool { return disk.IsInside(own, file) })
+	})
 }
 
 // startDir returns the local directory in which the command runs. Like the project's directory, it has no symbolic
@@ -149,7 +152,7 @@ func checkForeignSyntax(words, outputs []string) error {
 	for _, word := range words[1:] {
 		if word == ":::" || word == "::::" {
 			return hint.Errorf(fmt.Errorf("%s is GNU parallel syntax, which zorilla does not support", word),
-				"give the values before the command, with --each 'GLOB', --each @FILE, --array 1-100 or --grid NAME=VALUES")
+				"give the values before the command, with --each 'GLOB', --each @FILE, --table FILE, --array 1-100 or --grid NAME=VALUES")
 		}
 	}
 
@@ -286,7 +289,7 @@ func (r *resolver) decideOnce() error {
 func (r *resolver) sweepOnManyHosts() error {
 	spec, script := &r.spec, r.script
 	problem := fmt.Sprintf("%s requests %d hosts, but each task of a sweep runs on one host", script.file, script.Hosts)
-	if script.Scheduler != wire.Slurm || len(spec.Each)+len(spec.Grid) > 0 {
+	if script.Scheduler != wire.Slurm || len(spec.Each)+len(spec.Table)+len(spec.Grid) > 0 {
 		return hint.Errorf(errors.New(problem), "request one node in the script, or start a separate run for each task")
 	}
 

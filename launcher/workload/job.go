@@ -43,7 +43,7 @@ type Job struct {
 	ImageDir string
 	// Scripts selects the files of which workers get a copy without Windows line endings.
 	Scripts command.Scripts
-	// EachHasScripts is set if Scripts also applies to the files of --each.
+	// EachHasScripts is set if Scripts also applies to the tasks' own files, from --each and --table.
 	EachHasScripts bool
 	// Script holds the directives if the program is a job script, and is nil otherwise. The resources that
 	// the script requests are already copied to the job's other fields.

@@ -49,7 +49,7 @@ func (r *resolver) findProject() error {
 		reads := slices.DeleteFunc(slices.Clone(r.script.used.Reads), func(file string) bool { return command.InVirtualEnvironment(j.Path(file)) })
 		p.Script(reads, r.script.used.Writes)
 	}
-	if j.Sweep != nil && j.Sweep.Each() < 0 {
+	if j.Sweep != nil && j.Sweep.Each() < 0 && j.Sweep.Columns() == nil {
 		r.nameFilesOfFirstTask(p)
 	}
 

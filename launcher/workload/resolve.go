@@ -58,7 +58,7 @@ type Target struct {
 
 	// OwnDirs are Zorilla's state and cache directories. They are never sent to workers.
 	OwnDirs []string
-	// Stdin is read if Spec.Each contains "-". It may be nil.
+	// Stdin is read if Spec.Each or Spec.Table is "-". It may be nil.
 	Stdin io.Reader
 	// Updating is [software.Options.Updating]. It is nil for a plan.
 	Updating func(string)
@@ -114,6 +114,7 @@ func Resolve(spec FullSpec, target Target) (*Job, error) {
 		r.readCommand,
 		r.checkTypedLinks,
 		r.preparePlaceholders,
+		r.checkTable,
 		r.adoptRanks,
 		r.checkNumbers,
 		r.decideOnce,

@@ -40,10 +40,11 @@ type Spec struct {
 	// other workers itself.
 	Once bool `json:"once,omitempty"`
 
-	// Array, Each and Grid make the job a sweep. They take the values of the flags of these
-	// names, such as "1-100", "data/*.csv" and "lr=0.1,0.01".
+	// Array, Each, Table and Grid make the job a sweep. They take the values of the flags of these
+	// names, such as "1-100", "data/*.csv", "samples.csv" and "lr=0.1,0.01".
 	Array []string `json:"array,omitempty"`
 	Each  []string `json:"each,omitempty"`
+	Table string   `json:"table,omitempty"`
 	Grid  []string `json:"grid,omitempty"`
 	// Jobs limits the number of tasks that run at once. Zero means the limit in Array, if any.
 	// [None] means no limit.
@@ -219,5 +220,5 @@ func count(n int) int {
 
 // sweepFlags returns the fields that describe a sweep.
 func (s *Spec) sweepFlags() tasks.Flags {
-	return tasks.Flags{Array: s.Array, Each: s.Each, Grid: s.Grid, MaxConcurrent: count(s.Jobs)}
+	return tasks.Flags{Array: s.Array, Each: s.Each, Table: s.Table, Grid: s.Grid, MaxConcurrent: count(s.Jobs)}
 }

@@ -9,7 +9,6 @@ import (
 	"strings"
 
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
-	"github.com/zorilla-grid/zorilla/gat/x/lazyregexp"
 	"github.com/zorilla-grid/zorilla/launcher/workload/jobscript"
 	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
 	"github.com/zorilla-grid/zorilla/staging/disk"
@@ -35,22 +34,25 @@ func (r *resolver) readSweep() error {
 		wanted.Array = []string{script.Tasks}
 	}
 
+	const advice = "define the tasks with --array, --each, --table or --grid"
 	switch {
 	case !wanted.Any() && spec.Jobs != 0:
-		return hint.Errorf(errors.New("--jobs applies only to a sweep"), "define the tasks with --array, --each or --grid")
+		return hint.Errorf(errors.New("--jobs applies only to a sweep"), advice)
 	case !wanted.Any() && spec.MaxFails != 0:
-		return hint.Errorf(errors.New("--max-fails applies only to a sweep"), "define the tasks with --array, --each or --grid")
+		return hint.Errorf(errors.New("--max-fails applies only to a sweep"), advice)
 	case !wanted.Any() && spec.Verify != 0:
-		return hint.Errorf(errors.New("--verify applies only to a sweep"), "define the tasks with --array, --each or --grid")
+		return hint.Errorf(errors.New("--verify applies only to a sweep"), advice)
 	case !wanted.Any():
 		return nil
 	case spec.Workers != 0, spec.Min != 0:
 		return hint.Errorf(errors.New("-n and --min apply to a parallel job, not to a sweep"), "a sweep uses all free slots; to run at most N tasks at once, use -j N")
 	case slices.Contains(wanted.Each, "-") && spec.Stdin == "-":
 		return errors.New("--each - and --stdin - cannot both read standard input")
+	case wanted.Table == "-" && (spec.Stdin == "-" || slices.Contains(wanted.Each, "-")):
+		return errors.New("--table - cannot share standard input with --each - or --stdin -")
 	}
 
-	sweep, err := tasks.Parse(wanted, tasks.Files{Read: r.values.readList, Glob: r.values.glob})
+	sweep, err := tasks.Parse(wanted, tasks.Files{Read: r.values.readList, CheckList: r.values.checkList, Glob: r.values.glob})
 	if err != nil && fromScript {
 		return fmt.Errorf("%s:%d: %w", script.file, script.Setting(jobscript.FlagArray).Line, err)
 	}
@@ -115,10 +117,6 @@ func (j *Job) continueRun(earlier *Earlier) {
 	}
 }
 
-// parallelPlaceholder matches the placeholders of GNU parallel that select a part of a value, such as {.}
-// and {/}.
-var parallelPlaceholder = lazyregexp.New(`\{(\.|/|//|/\.)\}`)
-
 // preparePlaceholders checks the placeholders in the command of a sweep, and prepares it for the values.
 func (r *resolver) preparePlaceholders() error {
 	j, c, words := r.job, r.command, r.spec.Command
@@ -128,14 +126,21 @@ func (r *resolver) preparePlaceholders() error {
 	if err := j.Sweep.CheckPlaceholders(words); err != nil {
 		return err
 	}
+	for _, text := range c.Unquoted() { // in a shell command line, only quotes can hold the text of a program
+		if err := j.Sweep.CheckPlaceholders([]string{text}); err != nil {
+			return err
+		}
+	}
 
 	j.Workers = 0
-	for _, name := range j.Sweep.Command(words).Unused() {
-		c.Notes = append(c.Notes, fmt.Sprintf("the command does not contain {%s}, so the values of --grid %[1]s are not passed to it", name))
+	typed := j.Sweep.Command(words)
+	for i, p := range j.Sweep.Params {
+		if !p.Column && !typed.Uses(i) {
+			c.Notes = append(c.Notes, fmt.Sprintf("the command does not contain {%s}, so the values of --grid %[1]s are not passed to it", p.Name))
+		}
 	}
-	if found := parallelPlaceholder.FindString(strings.Join(words, " ")); found != "" {
-		c.Notes = append(c.Notes, hint.Add(found+" is a GNU parallel placeholder, which zorilla does not replace",
-			`use a shell command to get part of a value: 'f={}; echo "${f%.*}" "${f##*/}"'`))
+	if columns := j.Sweep.Columns(); columns != nil && !usesColumn(j.Sweep, typed) {
+		c.Notes = append(c.Notes, hint.Add("the command names no column of --table, so the cells are not passed to it", "add a placeholder such as {"+columns[0]+"}"))
 	}
 
 	if err := c.Separate(j.Sweep.IsPlaceholder, j.Sweep.Each() >= 0); err != nil {

@@ -50,16 +50,15 @@ func (v valueReader) readList(name string) ([]byte, error) {
 		err = fmt.Errorf("the list %s is larger than %d MiB", name, maxListSize>>20)
 	}
 	if err == nil && name != "-" {
-		err = v.checkList(name, data)
+		err = v.boundary.CheckLink(v.path(name))
 	}
 	return data, err
 }
 
 // checkList refuses a list of values in an untrusted project, if the values may name files outside the project.
 func (v valueReader) checkList(name string, data []byte) error {
-	file := v.path(name)
-	if err := v.boundary.CheckLink(file); err != nil || !v.boundary.Contains(file) {
-		return err
+	if name == "-" || !v.boundary.Contains(v.path(name)) {
+		return nil
 	}
 	if found := outsidePath.FindString(string(bom.UTF8(data))); found != "" {
 		return hint.Errorf(fmt.Errorf("@%s names %q, which may be outside the project, so a sandbox does not get it", name, strings.TrimSpace(found)),

@@ -160,9 +160,30 @@ func leaves(f *syntax.File) (list []leaf, words []*syntax.Word) {
 	return list, words
 }
 
+// Unquoted returns the pieces of literal text in the shell command line that are outside any quotes.
+func (c *Command) Unquoted() (texts []string) {
+	if c.line == 0 {
+		return nil
+	}
+	line := c.Args[c.line]
+	f, err := parse(c.shell, line)
+	if err != nil {
+		return nil // the shell will report the syntax error
+	}
+
+	list, _ := leaves(f)
+	for _, l := range list {
+		isDescriptor := strings.IndexAny(line[l.to:], "<>") == 0 // as in exec {fd}>file
+		if l.quoting == plain && !isDescriptor {
+			texts = append(texts, line[l.from:l.to])
+		}
+	}
+	return texts
+}
+
 // placeholderPattern matches possible placeholders, such as {} or {seed}. It also matches a shell's ${NAME}, so that
 // the caller can skip it.
-var placeholderPattern = lazyregexp.New(`\$?\{(#|[A-Za-z_][A-Za-z0-9_.-]*)?\}`)
+var placeholderPattern = lazyregexp.New(`\$?\{[^{}]*\}`)
 
 // variablePrefix is the name prefix of the shell variables that pass a task's values to a shell command
 // line.
@@ -241,8 +262,8 @@ func (c *Command) Separate(isPlaceholder func(name string) bool, appendValue boo
 
 		value := "${" + variablePrefix + fmt.Sprint(i+1) + "}"
 		j := slices.IndexFunc(texts, func(l leaf) bool { return at >= l.from && at < l.to })
-		if j < 0 { // the placeholder is in a shell comment, so leave it unchanged
-			b.WriteString(names[i])
+		if j < 0 { // the placeholder is in a shell comment, which a value with a line break would end
+			b.WriteString(value)
 			continue
 		}
 		switch texts[j].quoting {

@@ -74,11 +74,8 @@ func (r *Run) wasSent(path string) bool {
 // received reports whether the task with the given directory got a path as an input.
 func (r *Run) received(dir, path string) bool {
 	sent := func(path string) bool {
-		own := r.Each[dir]
-		if r.wasSent(path) {
-			return true
-		}
-		return own != "" && (disk.IsInside(own, path) || disk.IsInside(path, own))
+		overlaps := func(own string) bool { return disk.IsInside(own, path) || disk.IsInside(path, own) }
+		return r.wasSent(path) || slices.ContainsFunc(r.Each[dir], overlaps)
 	}
 	if sent(path) {
 		return true

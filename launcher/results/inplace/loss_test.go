@@ -110,9 +110,9 @@ func TestDirectoryDoesNotReplaceAFile(t *testing.T) {
 func TestTaskChangesOnlyItsOwnInput(t *testing.T) {
 	r := begin(t, files{"ignored1": "1", "ignored2": "2", "ignored3": "3"},
 		files{"task-1/ignored1": "new", "task-1/ignored2": "new", changes1: removed("ignored3")})
-	r.Each = make(map[string]string)
+	r.Each = make(map[string][]string)
 	for _, n := range []string{"1", "2", "3"} {
-		r.Each["task-"+n] = filepath.Join(r.root, "ignored"+n)
+		r.Each["task-"+n] = []string{filepath.Join(r.root, "ignored"+n)}
 	}
 
 	must(t, r.Put(nil, r.report))
@@ -122,7 +122,7 @@ func TestTaskChangesOnlyItsOwnInput(t *testing.T) {
 // One of the two tasks has written the file without having seen its content.
 func TestFileIsReplacedOnlyIfAllWritersReceivedIt(t *testing.T) {
 	r := begin(t, files{"ignored": "own"}, files{"task-1/ignored": "new", "task-2/ignored": "new"})
-	r.Each = map[string]string{"task-1": filepath.Join(r.root, "ignored")}
+	r.Each = map[string][]string{"task-1": {filepath.Join(r.root, "ignored")}}
 
 	must(t, r.Put(nil, r.report))
 	wantFiles(t, r.root, files{"ignored": "own", "ignored." + outName: "new"})

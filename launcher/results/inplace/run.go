@@ -26,8 +26,8 @@ type Run struct {
 	Dir    string     // the directory in which the run was started; empty means the parent of Out
 	Umask  disk.Umask // umask of the command that requested the results
 	Layout project.Layout
-	Own    map[string]project.Place // each task's --each file, if it is outside the project, by the task's directory
-	Each   map[string]string        // local path of each task's file of --each, by the directory of the task
+	Own    map[string][]project.Place // each task's own files that are outside the project, by the task's directory
+	Each   map[string][]string        // local paths of each task's own files, by the directory of the task
 
 	Outputs  []string        // the globs of --output
 	AllLocal bool            // no program of the run, or of earlier runs of its sweep, runs on another machine

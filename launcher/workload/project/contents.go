@@ -92,7 +92,7 @@ func (c *Contents) WasOmitted(name string) bool {
 // because the command also names it or a link leads to it.
 func (c *Contents) Shared(at string) bool { return c.shared[at] }
 
-// Companions returns the extra files that a task needs with its --each file, whose path at is a result of
+// Companions returns the extra files that a task needs with one of its own files, whose path at is a result of
 // [Args.AddPerTask]. They are index files that are not sent to all tasks anyway and, if at is a
 // directory, the links that lead out of it, which are sent as copies. The paths have slashes and are
 // relative to the parent of at. Companions may be called concurrently.

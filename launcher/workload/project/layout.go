@@ -3,6 +3,7 @@ package project
 import (
 	"path"
 	"path/filepath"
+	"slices"
 	"strings"
 )
 
@@ -47,13 +48,13 @@ func (s *Selection) Layout() Layout {
 }
 
 // LocalPath returns the local path for a name in a worker's directory, and a base directory that this path
-// must not escape. Both are empty if the name has no local equivalent. Own locates the task's --each file,
-// if that file is outside the project.
-func (l Layout) LocalPath(name string, own Place) (base, file string) {
+// must not escape. Both are empty if the name has no local equivalent. Own locates the task's own files that
+// are outside the project.
+func (l Layout) LocalPath(name string, own []Place) (base, file string) {
 	for at := name; at != ""; at = parent(at) {
 		to, ok := l.Places[at]
-		if at == own.At {
-			to, ok = own.Path, true
+		if i := slices.IndexFunc(own, func(o Place) bool { return o.At == at }); i >= 0 {
+			to, ok = own[i].Path, true
 		}
 		switch {
 		case ok && at == name:
@@ -63,7 +64,8 @@ func (l Layout) LocalPath(name string, own Place) (base, file string) {
 		}
 	}
 
-	if top, _, _ := strings.Cut(name, "/"); top != l.Outside && top != parent(own.At) {
+	top, _, _ := strings.Cut(name, "/")
+	if top != l.Outside && !slices.ContainsFunc(own, func(o Place) bool { return parent(o.At) == top }) {
 		file = filepath.Join(l.Root, filepath.FromSlash(name))
 		switch {
 		case l.Limit == "" || in(l.Limit, l.Root):
@@ -87,7 +89,9 @@ func (l Layout) LocalPath(name string, own Place) (base, file string) {
 			best = o
 		}
 	}
-	try(own)
+	for _, o := range own {
+		try(o)
+	}
 	for at, to := range l.Places {
 		try(Place{at, to})
 	}

@@ -87,6 +87,13 @@ func isShared(dir string) bool {
 	return isSystem(dir) || filepath.VolumeName(dir) != "" && filepath.Dir(dir) == dir
 }
 
+// BelongsToHost reports whether a path outside the directory root is never sent for an argument of a command, because
+// each host has its own: a system file, or a directory such as /tmp.
+func BelongsToHost(root, file string) bool {
+	real, err := located(file)
+	return err == nil && !in(root, real) && isShared(real)
+}
+
 // home returns the home directory, or "" if there is none.
 func home() string {
 	dir, err := os.UserHomeDir()

@@ -86,7 +86,7 @@ func (s *scanner) share(found *Contents) {
 	for _, dir := range slices.Sorted(maps.Keys(byDir)) {
 		var total amount
 		if slices.ContainsFunc(byDir[dir], func(at string) bool { return !measure(s.files.perTask[at], &total) }) {
-			found.notes = append(found.notes, fmt.Sprintf("each task gets only its own --each file from %s, because the files are too large to send to every task", s.loc.shown(dir)))
+			found.notes = append(found.notes, fmt.Sprintf("each task gets only its own files from %s, because the files are too large to send to every task", s.loc.shown(dir)))
 			continue
 		}
 		for _, at := range byDir[dir] {
@@ -127,6 +127,6 @@ func (s *scanner) findCompanions(found *Contents) {
 		if s.local.untrusted.IsSet() {
 			problem = "will not work in a sandbox, unless --bind or --input names the target"
 		}
-		found.notes = append(found.notes, fmt.Sprintf("%d symbolic %s in the --each directories, such as %s, %s", n, format.Plural(n, "link"), slices.Min(broken), problem))
+		found.notes = append(found.notes, fmt.Sprintf("%d symbolic %s in the tasks' own directories, such as %s, %s", n, format.Plural(n, "link"), slices.Min(broken), problem))
 	}
 }

@@ -1,15 +1,16 @@
 // Package tasks defines the tasks of a sweep.
 //
 // A sweep runs one command many times, each time with different values. [Parse] turns the flags --array,
-// --each and --grid into a [Sweep], which holds the parameters, their values and the task numbers. A
+// --each, --table and --grid into a [Sweep], which holds the parameters, their values and the task numbers. A
 // [Command] is the user's command with placeholders for the values:
 //
 //	{}      the value of --each, or the number of --array
 //	{#}     the task's number
-//	{NAME}  the value of a parameter of --grid
+//	{NAME}  the value of a parameter of --grid, or the cell in a column of --table
 //
-// Nothing else is replaced. In a shell command line, a placeholder is written as a quoted variable, so
-// that the shell never interprets a value as code.
+// As in GNU parallel, {.} and {NAME.} remove the extension of a value, {/} is its base name, {//} its directory, and
+// {/.} its base name without the extension. Nothing else is replaced. In a shell command line, a placeholder is
+// written as a quoted variable, so that the shell never interprets a value as code.
 //
 // The package also defines the format of tasks.csv, the table of task outcomes. It does no file I/O, which
 // is left to the launcher.

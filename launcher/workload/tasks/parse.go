@@ -17,17 +17,21 @@ import (
 type Flags struct {
 	Array         []string // --array
 	Each          []string // --each
+	Table         string   // --table
 	Grid          []string // --grid
 	MaxConcurrent int      // -j
 }
 
 // Any reports whether the flags request a sweep.
-func (w Flags) Any() bool { return len(w.Array)+len(w.Each)+len(w.Grid) > 0 }
+func (w Flags) Any() bool { return len(w.Array)+len(w.Each)+len(w.Table)+len(w.Grid) > 0 }
 
 // Files provides the file access that [Parse] needs for lists and globs.
 type Files struct {
 	Read func(name string) ([]byte, error)      // reads a file; "-" means standard input
 	Glob func(pattern string) ([]string, error) // returns the matching paths, in order
+
+	// CheckList may refuse the content of a file with one value on each line. It may be nil.
+	CheckList func(name string, data []byte) error
 }
 
 // Parse builds a sweep from the flags. Any error is a usage error.
@@ -35,8 +39,8 @@ func Parse(w Flags, files Files) (*Sweep, error) {
 	s := &Sweep{MaxConcurrent: w.MaxConcurrent}
 
 	if len(w.Array) > 0 {
-		if len(w.Each)+len(w.Grid) > 0 {
-			return nil, hint.Errorf(errors.New("--array cannot be combined with --each or --grid"), "replace it with --grid n=1-10, and use {n} in the command")
+		if len(w.Each)+len(w.Table)+len(w.Grid) > 0 {
+			return nil, hint.Errorf(errors.New("--array cannot be combined with --each, --table or --grid"), "replace it with --grid n=1-10, and use {n} in the command")
 		}
 		for _, text := range w.Array {
 			if err := s.array(text); err != nil {
@@ -44,6 +48,13 @@ func Parse(w Flags, files Files) (*Sweep, error) {
 			}
 		}
 		return s, nil
+	}
+
+	if w.Table != "" {
+		var err error
+		if s.Params, err = readSheet(w.Table, files); err != nil {
+			return nil, err
+		}
 	}
 
 	var names []string
@@ -68,13 +79,16 @@ func Parse(w Flags, files Files) (*Sweep, error) {
 		if name == eachColumn && len(w.Each) > 0 {
 			return nil, hint.Errorf(fmt.Errorf("--grid %s: the name is reserved for the --each column of tasks.csv", name), "choose another parameter name")
 		}
+		if slices.Contains(s.Columns(), name) {
+			return nil, hint.Errorf(fmt.Errorf("--grid %s: %s has a column of that name", name, w.Table), "choose another parameter name")
+		}
 		if slices.Contains(names, name) {
 			return nil, hint.Errorf(fmt.Errorf("--grid %s is given twice", name), "list all values in one flag: --grid %s=1,2,3", name)
 		}
 		names, lists = append(names, name), append(lists, l)
 	}
 
-	n := big.NewInt(1)
+	n := big.NewInt(int64(max(1, s.Count())))
 	for _, l := range lists {
 		n.Mul(n, l.count())
 	}
@@ -205,6 +219,9 @@ func read(name string, files Files) (list, error) {
 		return nil, errors.New("@: the file name is missing")
 	}
 	data, err := files.Read(name)
+	if err == nil && files.CheckList != nil {
+		err = files.CheckList(name, data)
+	}
 	if err != nil {
 		return nil, err
 	}

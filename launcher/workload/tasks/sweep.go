@@ -89,7 +89,12 @@ type Param struct {
 	// Joined means that the parameter varies together with the previous one, like the columns of a table. Both
 	// have the same number of values, and a value may occur more than once.
 	Joined bool `json:"joined,omitempty"`
+	// Column is set for a column of --table.
+	Column bool `json:"column,omitempty"`
 }
+
+// NamesFiles reports whether a value of the parameter that names a file makes that file an input of its tasks only.
+func (p *Param) NamesFiles() bool { return p.Name == "" || p.Column }
 
 // Count returns how many tasks there are.
 func (s *Sweep) Count() int {
@@ -187,6 +192,27 @@ func (s *Sweep) Values(index int) []string {
 // Each returns the index of the --each parameter in Params, or -1 if there is none.
 func (s *Sweep) Each() int {
 	return slices.IndexFunc(s.Params, func(p Param) bool { return p.Name == "" })
+}
+
+// Columns returns the names of the columns of --table, or nil if the sweep has none.
+func (s *Sweep) Columns() (names []string) {
+	for _, p := range s.Params {
+		if p.Column {
+			names = append(names, p.Name)
+		}
+	}
+	return names
+}
+
+// FileValues returns the values that may name the own files of the task with the given index: its value of --each, and
+// its cells of --table. The values are distinct, and not empty.
+func (s *Sweep) FileValues(index int) (list []string) {
+	for i, value := range s.Values(index) {
+		if s.Params[i].NamesFiles() && value != "" && !slices.Contains(list, value) {
+			list = append(list, value)
+		}
+	}
+	return list
 }
 
 // Name returns the name of the directory for the task with the given number, such as "task-7".

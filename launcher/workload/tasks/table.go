@@ -2,6 +2,7 @@ package tasks
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/csv"
 	"errors"
 	"fmt"
@@ -89,14 +90,20 @@ func (t *Table) Count(s State) int {
 }
 
 // head returns the names of the columns that precede those for keys.
+// A column of --table gets the prefix "table." if another column has its name.
 func (t *Table) head() []string {
 	head := []string{columns[0]}
 	for _, p := range t.sweep.Params {
-		if p.Name == "" {
-			head = append(head, eachColumn)
-		} else {
-			head = append(head, p.Name)
+		isTaken := func(name string) bool {
+			isOtherParam := name != p.Name && t.sweep.placeholder(name) != noPlaceholder
+			return slices.Contains(columns, name) || name == eachColumn && t.sweep.Each() >= 0 || isOtherParam
 		}
+
+		name := cmp.Or(p.Name, eachColumn)
+		for p.Column && isTaken(name) {
+			name = "table." + name
+		}
+		head = append(head, name)
 	}
 	return append(head, columns[1:len(columns)-1]...)
 }

@@ -27,6 +27,7 @@ var otherTools = []struct{ names, advice string }{
 	{"S sshlogin sshloginfile slf H host hostfile machinefile M clusters", "use --site HOST or --sites FILE"},
 
 	{"arg-file each-line from-json", "use --each @FILE"},
+	{"colsep csv header", "use --table FILE, and {NAME} for the column with that header"},
 	{"P max-procs", "use -j N"},
 	{"halt halt-now", "use --max-fails N"},
 	{"retry-failed resume resume-failed", "use zorilla rerun RUN"},

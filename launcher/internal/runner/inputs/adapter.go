@@ -54,7 +54,7 @@ func (a *Adapter) Common(f staging.LocalFile) (staging.LocalFile, error) {
 	return a.correct(f, f.Mode)
 }
 
-// Own returns [staging.BuildOptions].Adapt for the files of --each. It returns nil if no file can need a change, which
+// Own returns [staging.BuildOptions].Adapt for the tasks' own files. It returns nil if no file can need a change, which
 // saves resolving the path of each file.
 func (a *Adapter) Own() func(staging.LocalFile) (staging.LocalFile, error) {
 	if staging.HasModes && !a.job.EachHasScripts {

@@ -23,12 +23,12 @@ const SaveAfter = time.Second
 // An Index lists the inputs of a job as they were when the job began.
 type Index struct {
 	Common []staging.Entry     // the files that all workers get
-	Own    map[string]*OwnCopy // the files that only some tasks get, by the --each value that names them
+	Own    map[string]*OwnCopy // the files that only some tasks get, by the value that names them
 
 	SiteInputs []wire.SiteInput // the inputs that are stored at sites; they are not copied, but their digests reveal a change
 }
 
-// An OwnCopy describes the files that one value of --each named when the sweep began.
+// An OwnCopy describes the files that one value of --each or cell of --table named when the sweep began.
 type OwnCopy struct {
 	Inputs  []staging.Input // the files to send, with their destinations in the task's directory
 	Stamp   wire.Digest     // digest of the names, sizes and times of the files

@@ -10,6 +10,6 @@
 //	receiver   moves the accepted results to their final paths
 //	recorder   syncs them, writes their rows to the table, and only then lets the pilot delete the bundle
 //
-// A [Run] connects these parts with the others: the snapshot of the inputs, the files of --each (ownInputs), the hosts and
+// A [Run] connects these parts with the others: the snapshot of the inputs, the tasks' own files (ownInputs), the hosts and
 // guests on which the dispatcher waits (hosts), and the list of running tasks (watcher).
 package sweep

@@ -7,46 +7,107 @@ import (
 	"os"
 	"path"
 	"path/filepath"
+	"strings"
+	"syscall"
 
+	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/launcher/workload/project"
 	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
 	"github.com/zorilla-grid/zorilla/staging"
+	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
-// eachFiles lists the local files that the values of --each name.
+// eachFiles lists the local files that the values of --each and the cells of --table name.
 type eachFiles struct {
 	job    *workload.Job
 	own    map[string]ownFile // the files that are sent only to their own tasks, by the value that names them
 	shared map[string]string  // for the files that every task gets, the argument that refers to the file, by value
 }
 
-// An ownFile is a file or directory that is sent only to the tasks whose --each value names it.
+// An ownFile is a file or directory that is sent only to the tasks that have a value which names it.
 type ownFile struct {
 	src string // path on this machine
 	arg string // argument that refers to the file in the worker's command
 	at  string // path in the worker's working directory
 }
 
-// find determines which values of --each name a local file or directory.
+// find determines which values name a local file or directory.
 func (e *eachFiles) find() error {
-	i := e.job.Sweep.Each()
-	if i < 0 {
+	e.own = make(map[string]ownFile)
+	for _, p := range e.job.Sweep.Params {
+		if !p.NamesFiles() {
+			continue
+		}
+		for _, value := range p.Values {
+			if err := e.examine(value, p.Column); err != nil {
+				return err
+			}
+		}
+	}
+	return e.checkPlaces()
+}
+
+// examine adds the file that a value names, if any.
+func (e *eachFiles) examine(value string, isCell bool) error {
+	if _, ok := e.own[value]; ok {
 		return nil
 	}
 
-	e.own = make(map[string]ownFile)
-	for _, value := range e.job.Sweep.Params[i].Values {
-		switch _, err := os.Stat(e.job.Path(value)); {
-		case err == nil:
-			if f := e.add(value); f.at != "" {
-				e.own[value] = f
+	file := e.job.ValuePath(value)
+	info, err := os.Stat(file)
+	isUnreachable := errors.Is(err, fs.ErrPermission) || errors.Is(err, syscall.ELOOP)
+	switch {
+	case isUnreachable && filepath.IsLocal(value):
+		return fmt.Errorf("a task's input: %w", err)
+	case err != nil: // the value is text, which may be too long for a file name
+		return nil
+	case isCell && !e.isInput(file, info):
+		return nil
+	}
+
+	if f := e.add(value); f.at != "" {
+		e.own[value] = f
+	}
+	return nil
+}
+
+// isInput reports whether an existing file that a cell names is an input. Cells such as "/", ".." and "/dev/null" are
+// treated like any other argument.
+func (e *eachFiles) isInput(file string, info fs.FileInfo) bool {
+	dir := project.Resolved(e.job.Path("."))
+	if info.IsDir() && disk.IsInside(project.Resolved(file), dir) {
+		return false
+	}
+	if p := e.job.Project; p != nil {
+		dir = p.Root
+	}
+	return (info.IsDir() || info.Mode().IsRegular()) && !project.BelongsToHost(dir, file)
+}
+
+// checkPlaces returns an error if two files of one task have the same path on the worker. A project prevents that.
+func (e *eachFiles) checkPlaces() error {
+	for i := 0; e.job.Project == nil && len(e.own) > 0 && i < e.job.Sweep.Count(); i++ {
+		sources := make(map[string]string)
+		for _, f := range e.of(i) {
+			if other, ok := sources[f.at]; ok && project.Resolved(other) != project.Resolved(f.src) {
+				err := fmt.Errorf("task %d would get both %s and %s as %s", e.job.Sweep.Number(i), other, f.src, f.at)
+				return hint.Errorf(err, "remove --dir none")
 			}
-		case !errors.Is(err, fs.ErrNotExist) && filepath.IsLocal(value):
-			return fmt.Errorf("--each: %w", err)
+			sources[f.at] = f.src
 		}
 	}
 	return nil
+}
+
+// of returns the own files of the task with the given index.
+func (e *eachFiles) of(index int) (files []ownFile) {
+	for _, value := range e.job.Sweep.FileValues(index) {
+		if f, ok := e.own[value]; ok {
+			files = append(files, f)
+		}
+	}
+	return files
 }
 
 // add returns the placement of the file that value names, and adds the file to the project. A file below the command's
@@ -54,11 +115,11 @@ func (e *eachFiles) find() error {
 func (e *eachFiles) add(value string) ownFile {
 	if p := e.job.Project; p != nil {
 		arg, at := p.Args.AddPerTask(value)
-		return ownFile{src: e.job.Path(value), arg: arg, at: at}
+		return ownFile{src: e.job.ValuePath(value), arg: arg, at: at}
 	}
 
-	f := ownFile{src: e.job.Path(value), arg: value, at: path.Clean(filepath.ToSlash(value))}
-	if !filepath.IsLocal(value) {
+	f := ownFile{src: e.job.ValuePath(value), arg: value, at: path.Clean(filepath.ToSlash(value))}
+	if !filepath.IsLocal(value) || strings.HasPrefix(value, "~/") {
 		f.arg = filepath.Base(value)
 		f.at = f.arg
 	}
@@ -101,31 +162,35 @@ func (e *eachFiles) inputsOf(f ownFile) []staging.Input {
 }
 
 // outsideOf returns the tasks' files that are outside the project's root, keyed by the name of their task's directory.
-func (e *eachFiles) outsideOf(root string) map[string]project.Place {
+func (e *eachFiles) outsideOf(root string) map[string][]project.Place {
 	list := e.job.Sweep
-	places := make(map[string]project.Place)
+	places := make(map[string][]project.Place)
 	for i := 0; len(e.own) > 0 && i < list.Count(); i++ {
-		f := e.own[valueOf(list, i)]
-		if _, err := os.Lstat(filepath.Join(root, f.at)); err != nil {
-			abs, _ := filepath.Abs(f.src)
-			places[tasks.Name(list.Number(i))] = project.Place{At: f.at, Path: project.Real(abs)}
+		name := tasks.Name(list.Number(i))
+		for _, f := range e.of(i) {
+			if _, err := os.Lstat(filepath.Join(root, f.at)); err != nil {
+				places[name] = append(places[name], project.Place{At: f.at, Path: f.realPath()})
+			}
 		}
 	}
 	return places
 }
 
 // sources returns the local paths of the tasks' files, keyed by the name of their task's directory.
-func (e *eachFiles) sources() map[string]string {
+func (e *eachFiles) sources() map[string][]string {
 	list := e.job.Sweep
-	sources := make(map[string]string)
+	sources := make(map[string][]string)
 	for i := 0; len(e.own) > 0 && i < list.Count(); i++ {
-		if f, ok := e.own[valueOf(list, i)]; ok {
-			abs, _ := filepath.Abs(f.src)
-			sources[tasks.Name(list.Number(i))] = project.Real(abs)
+		name := tasks.Name(list.Number(i))
+		for _, f := range e.of(i) {
+			sources[name] = append(sources[name], f.realPath())
 		}
 	}
 	return sources
 }
 
-// valueOf returns the value of --each for the task with the given index.
-func valueOf(list *tasks.Sweep, index int) string { return list.Values(index)[list.Each()] }
+// realPath returns the file's absolute path on this machine, without symbolic links.
+func (f ownFile) realPath() string {
+	abs, _ := filepath.Abs(f.src) // the file exists, so the current directory does
+	return project.Real(abs)
+}

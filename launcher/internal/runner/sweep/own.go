@@ -25,8 +25,8 @@ import (
 )
 
 const (
-	maxOwnEntries = 200_000 // limit on copied --each files and directories; each takes about 300 bytes of memory
-	ownGroup      = 256     // number of --each values whose files are read together
+	maxOwnEntries = 200_000 // limit on copied own files and directories; each takes about 300 bytes of memory
+	ownGroup      = 256     // number of values whose files are read together
 )
 
 // ownInputs provides the files that only some tasks get, as they were when the sweep began. It is safe for concurrent
@@ -51,14 +51,15 @@ func (o *ownInputs) copy(ctx context.Context, each *eachFiles, run []wire.Range)
 	}
 
 	copies, sizes := make(map[string]*inputs.OwnCopy), make(map[string]ownSize)
-	param, leaveOut := o.tasks.Each(), o.reader.Excluded()
+	leaveOut := o.reader.Excluded()
 	for _, r := range run {
 		for index := r.First; index < r.First+r.Count && ctx.Err() == nil; index++ {
-			value := o.tasks.Values(int(index))[param]
-			if f, ok := each.own[value]; ok && copies[value] == nil {
-				c := &inputs.OwnCopy{Inputs: each.inputsOf(f)}
-				c.Stamp, sizes[value] = stampOf(c.Inputs, leaveOut)
-				copies[value] = c
+			for _, value := range o.tasks.FileValues(int(index)) {
+				if f, ok := each.own[value]; ok && copies[value] == nil {
+					c := &inputs.OwnCopy{Inputs: each.inputsOf(f)}
+					c.Stamp, sizes[value] = stampOf(c.Inputs, leaveOut)
+					copies[value] = c
+				}
 			}
 		}
 	}
@@ -74,7 +75,7 @@ func (o *ownInputs) copy(ctx context.Context, each *eachFiles, run []wire.Range)
 		room, entries = room-size.bytes, entries+size.entries
 		if room < 0 || entries > maxOwnEntries {
 			n := len(values) - i
-			o.reader.Emit(record.Noted{Text: fmt.Sprintf("--each: %d %s, such as %s, did not fit into the input snapshot, so a task fails if its file changes before it is sent",
+			o.reader.Emit(record.Noted{Text: fmt.Sprintf("%d %s of single tasks, such as %s, did not fit into the input snapshot, so a task fails if its file changes before it is sent",
 				n, format.Plural(n, "file"), value)})
 			break
 		}
@@ -97,7 +98,7 @@ func (o *ownInputs) copy(ctx context.Context, each *eachFiles, run []wire.Range)
 	return copies, cmp.Or(context.Cause(ctx), o.reader.ReportCorrections())
 }
 
-// copyGroup copies the files of a group of --each values into the snapshot. It sets Entries for each value
+// copyGroup copies the files of a group of values into the snapshot. It sets Entries for each value
 // whose files were all copied.
 func (o *ownInputs) copyGroup(ctx context.Context, group []*inputs.OwnCopy, leaveOut func(string) bool) error {
 	lists, err := readOwn(ctx, group, staging.BuildOptions{Snapshot: o.snapshot, Exclude: leaveOut, Adapt: o.reader.Adapter.Own()})
@@ -144,12 +145,31 @@ func (o *ownInputs) assemble(ctx context.Context, batch []wire.Range) (*staging.
 
 // entries returns the files of a task as they were when the sweep began, or the reason why the task cannot run.
 func (o *ownInputs) entries(ctx context.Context, index int) (entries []staging.Entry, refusal string) {
-	const advice = "; zorilla rerun uses the current version"
 	if o.stale != "" {
-		return nil, o.stale + advice
+		return nil, o.stale + rerunAdvice
 	}
 
-	value := valueOf(o.tasks, index)
+	// The files of two values may overlap, and usually have common parent directories.
+	seen := make(map[string]bool)
+	for _, value := range o.tasks.FileValues(index) {
+		list, refusal := o.entriesOf(ctx, value)
+		if refusal != "" {
+			return nil, refusal
+		}
+		for _, e := range list {
+			if !seen[e.File.Path] {
+				seen[e.File.Path] = true
+				entries = append(entries, e)
+			}
+		}
+	}
+	return entries, ""
+}
+
+const rerunAdvice = "; zorilla rerun uses the current version"
+
+// entriesOf is like entries, for the files that one value names.
+func (o *ownInputs) entriesOf(ctx context.Context, value string) (entries []staging.Entry, refusal string) {
 	c := o.copies[value]
 	if c == nil {
 		return nil, ""
@@ -164,7 +184,7 @@ func (o *ownInputs) entries(ctx context.Context, index int) (entries []staging.E
 	// Check that the files' metadata is unchanged only after reading them. The digests of the chunks
 	// detect any later change.
 	if stamp, _ := stampOf(c.Inputs, leaveOut); stamp != c.Stamp {
-		return nil, value + " has changed since the run began, and was too large to copy" + advice
+		return nil, value + " has changed since the run began, and was too large to copy" + rerunAdvice
 	}
 	if err := cmp.Or(err, o.reader.ReportCorrections()); err != nil {
 		return nil, err.Error()
@@ -172,7 +192,7 @@ func (o *ownInputs) entries(ctx context.Context, index int) (entries []staging.E
 	return lists[0], ""
 }
 
-// readOwn reads the files of a group of --each values, and returns the entries of each value.
+// readOwn reads the files of a group of values, and returns the entries of each value.
 func readOwn(ctx context.Context, group []*inputs.OwnCopy, o staging.BuildOptions) ([][]staging.Entry, error) {
 	var all []staging.Input
 	for i, c := range group {
@@ -201,7 +221,7 @@ func readOwn(ctx context.Context, group []*inputs.OwnCopy, o staging.BuildOption
 	return lists, err
 }
 
-// ownSize is the total size of the files of one --each value.
+// ownSize is the total size of the files of one value.
 type ownSize struct {
 	bytes   int64
 	entries int

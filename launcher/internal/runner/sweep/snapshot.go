@@ -54,7 +54,7 @@ func openSnapshot(job *workload.Job, dir string, saved *inputs.Index, emit func(
 	}
 
 	if s.earlier != nil {
-		// Make the paths of the files of --each independent of this launcher's current directory.
+		// Make the paths of the tasks' own files independent of this launcher's current directory.
 		for _, own := range s.earlier.Own {
 			for i, in := range own.Inputs {
 				own.Inputs[i].Src = job.Path(in.Src)
@@ -82,7 +82,7 @@ func linkOrMove(from, to string) error {
 
 // freeze lists the inputs of all tasks, and returns the file set that every task gets. The built argument holds the
 // files that this run has read. That is normally all files, with --same only the files that Zorilla adds, and nil in a
-// take-over. CopyOwn is called for the files of --each, unless those of the earlier run are used.
+// take-over. CopyOwn is called for the tasks' own files, unless those of the earlier run are used.
 func (s *snapshot) freeze(ctx context.Context, built *staging.Built, copyOwn func() (map[string]*inputs.OwnCopy, error)) (set *staging.Set, err error) {
 	s.index = new(inputs.Index)
 	if built != nil {

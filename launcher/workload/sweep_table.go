@@ -1,0 +1,163 @@
+package workload
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/zorilla-grid/zorilla/gat/x/hint"
+	"github.com/zorilla-grid/zorilla/gat/x/lazyregexp"
+	"github.com/zorilla-grid/zorilla/gat/x/usershell"
+	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/launcher/workload/project"
+	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
+)
+
+// ValuePath returns the local path that a value of a sweep may name. As in an argument, "~/" is the home directory.
+func (j *Job) ValuePath(value string) string {
+	if rest, ok := strings.CutPrefix(value, "~/"); ok {
+		if home, err := os.UserHomeDir(); err == nil {
+			return filepath.Join(home, rest)
+		}
+	}
+	return j.Path(value)
+}
+
+// checkTable examines the cells of --table. The placeholders of a shell command line must be separate arguments.
+func (r *resolver) checkTable() error {
+	j := r.job
+	if j.Sweep == nil || j.Sweep.Columns() == nil {
+		return nil
+	}
+	if j.Untrusted {
+		if err := r.confineCells(); err != nil {
+			return err
+		}
+	}
+	if warning := r.missedFile(); warning != "" {
+		j.Warnings = append(j.Warnings, warning)
+	}
+	return nil
+}
+
+// missedFile returns a warning about the first cell that names no file, but was probably meant to.
+func (r *resolver) missedFile() string {
+	j, dir := r.job, filepath.Dir(r.spec.Table)
+	for _, p := range j.Sweep.Params {
+		hasDir := func(word string) bool { return strings.Contains(word, "/{"+p.Name+"}") }
+		if !p.Column || slices.ContainsFunc(r.spec.Command, hasDir) {
+			continue
+		}
+
+		for _, cell := range p.Values {
+			trimmed := strings.TrimSpace(cell)
+			mayBeElsewhere := dir != "." || trimmed != cell
+			if !mayBeElsewhere || !strings.ContainsAny(cell, "./") || exists(j.Path(cell)) {
+				continue
+			}
+
+			problem := fmt.Sprintf("--table: the cell %q of column %s names no file", cell, p.Name)
+			switch beside := filepath.Join(dir, cell); {
+			case exists(j.Path(trimmed)):
+				return hint.Add(problem+", because spaces are part of a cell", "remove the spaces around it")
+			case !format.IsAbs(cell) && exists(j.Path(beside)):
+				return hint.Add(fmt.Sprintf("%s in the current directory, but %s exists", problem, format.Shown(beside)),
+					fmt.Sprintf("run the command in %s, or write %s in the command", usershell.Quote(dir), usershell.Quote(filepath.ToSlash(dir)+"/{"+p.Name+"}")))
+			}
+		}
+	}
+	return ""
+}
+
+// confineCells refuses a table whose cells lead out of an untrusted project. It does not matter where the table is
+// stored. Cells that are harmless alone may form such a path together, so the arguments of each task are checked too.
+func (r *resolver) confineCells() error {
+	j := r.job
+	for _, p := range j.Sweep.Params {
+		if !p.Column {
+			continue
+		}
+		for _, cell := range p.Values {
+			if err := r.confine(cell, r.boundary); err != nil {
+				return fmt.Errorf("--table: the cell %q of column %s: %w", cell, p.Name, err)
+			}
+		}
+	}
+
+	for _, word := range j.Args {
+		argument := j.Sweep.Command([]string{word})
+		if !usesColumn(j.Sweep, argument) {
+			continue
+		}
+
+		// The user has chosen the directory before the first placeholder, as in /data/{id}.fq.
+		boundary := r.boundary
+		boundary.Granted = slices.Clip(boundary.Granted)
+		typed, _, _ := strings.Cut(word, "{")
+		for _, dir := range pathsIn(typed[:strings.LastIndex(typed, "/")+1]) {
+			if dir != "" && !boundary.Leaves(j.ValuePath(dir)) {
+				boundary.Grant(j.ValuePath(dir))
+			}
+		}
+
+		for i := range j.Sweep.Count() {
+			if err := r.confine(argument.Args(i)[0], boundary); err != nil {
+				return fmt.Errorf("--table: %s in task %d: %w", word, j.Sweep.Number(i), err)
+			}
+		}
+	}
+	return nil
+}
+
+// confine returns an error if an argument may be taken for a path that the boundary does not allow.
+func (r *resolver) confine(word string, boundary project.Boundary) error {
+	for _, name := range pathsIn(word) {
+		file := r.job.ValuePath(name)
+		isBound := func(target string) bool { return strings.HasPrefix(name+"/", target+"/") && !exists(file) }
+		hasParent, isPattern := strings.Contains(name, ".."), strings.ContainsAny(name, "*?[{}")
+		hasDir := strings.Contains(filepath.ToSlash(name), "/")
+
+		switch {
+		case name == os.DevNull:
+		case !hasDir && !isPattern && !exists(file): // the name is only text
+		case !hasParent && slices.ContainsFunc(bindTargets(r.spec.Binds), isBound):
+		case hasParent && hasDir && isPattern:
+			return hint.Errorf(fmt.Errorf("the pattern %q may match files outside the project, so a sandbox does not get them", name), "write it without ..")
+		default:
+			// The system resolves ".." after links, and package project before them.
+			for _, file := range []string{file, filepath.Clean(file)} {
+				if err := boundary.Check(file); err != nil {
+					return err
+				}
+			}
+		}
+	}
+	return nil
+}
+
+// optionPrefix matches the text that may come directly before a path.
+var optionPrefix = lazyregexp.New(`^(@|-[A-Za-z])`)
+
+// pathsIn returns the parts of an argument that [project.Args.Add] may take for paths.
+func pathsIn(word string) []string {
+	paths := []string{word}
+	if _, value, ok := strings.Cut(word, "="); ok {
+		paths, word = append(paths, value), value
+	}
+	paths = append(paths, strings.Split(word, ",")...)
+	paths = append(paths, strings.Split(optionPrefix.ReplaceAllString(word, ""), ",")...)
+	slices.Sort(paths)
+	return slices.Compact(paths)
+}
+
+// usesColumn reports whether a command has a placeholder for a column of --table.
+func usesColumn(sweep *tasks.Sweep, c *tasks.Command) bool {
+	for i, p := range sweep.Params {
+		if p.Column && c.Uses(i) {
+			return true
+		}
+	}
+	return false
+}
