@@ -62,6 +62,7 @@ func planCommand(stdout *os.File) *cli.Command {
 func showPlan(c *cli.Context, r workload.Request, stdout *os.File) error {
 	cfg := configOf(r)
 	cfg.Stdin = os.Stdin
+	cfg.Ask = newTerminalDisplay(workload.View{Quiet: true}, stdout, os.Stderr).ask
 	p, err := frontend.Plan(c.Context, cfg, r.Spec)
 	if refused, ok := errors.AsType[*workload.ScriptError](err); ok && !c.Bool("json") {
 		printDirectives(terminal.PlainFile{File: stdout}, refused.Directives)

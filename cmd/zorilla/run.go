@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"os/signal"
 	"slices"
 	"strings"
 	"time"
@@ -122,6 +123,9 @@ func newTerminalDisplay(view workload.View, stdout, stderr *os.File) *terminalDi
 }
 
 func (d *terminalDisplay) ask(ctx context.Context, site, question string, secret bool) (string, error) {
+	// A prompt may come before the run handles signals, and must restore the terminal after Ctrl-C.
+	ctx, stop := signal.NotifyContext(ctx, os.Interrupt)
+	defer stop()
 	return d.asker.Ask(ctx, site, question, secret)
 }
 
@@ -230,7 +234,7 @@ func prepare(ctx context.Context, r workload.Request, ask gat.Asker) (*frontend.
 		return submission, nil, err
 	}
 
-	session, err := frontend.Connect(ctx, cfg)
+	session, err := frontend.Connect(ctx, cfg.ForData(&spec.Spec))
 	if errors.Is(err, frontend.ErrNoSession) {
 		submission, prepareErr := frontend.Prepare(cfg, spec)
 		if prepareErr != nil {
@@ -277,7 +281,7 @@ func addHints(c *cli.Context, r workload.Request, err error) error {
 // scripts can read the reason.
 func refuse(err error, asJSON bool, stdout *os.File) error {
 	if asJSON {
-		printEnd(stdout, frontend.Result{Outcome: record.OutcomeUsage, Exit: record.ExitUsage, Err: err})
+		printEnd(stdout, frontend.Refused(err))
 	}
 	return err
 }

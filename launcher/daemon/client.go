@@ -18,6 +18,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/internal/runner"
 	"github.com/zorilla-grid/zorilla/launcher/progress"
 	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/sitefiles"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/software"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
@@ -122,6 +123,20 @@ func (c *Client) AddSite(ctx context.Context, site *sites.Site, version string, 
 		return err
 	}
 	return c.explain(ctx, err)
+}
+
+// AskFiles is [runner.Runner.AskFiles] in the background session.
+func (c *Client) AskFiles(ctx context.Context, q sitefiles.Query) (sitefiles.Reply, error) {
+	ctx, cancel := context.WithTimeout(ctx, 2*sitefiles.Timeout) // the session may also have to log in
+	defer cancel()
+	reply, err := filesRoute.Call(ctx, c.control, q)
+	switch {
+	case err != nil:
+		return sitefiles.Reply{}, &sitefiles.SiteError{Err: c.explain(ctx, err)}
+	case reply.SiteFailed:
+		return sitefiles.Reply{}, &sitefiles.SiteError{Err: reply.Failures.Err()}
+	}
+	return reply.Reply, reply.Failures.Err()
 }
 
 // Run is [runner.Runner.RunJob] in the background session. An empty job.Dir means the current directory.

@@ -10,6 +10,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/control"
 	"github.com/zorilla-grid/zorilla/launcher/internal/runner"
 	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/sitefiles"
 )
 
 // The routes of a background session's control API. The documentation of package control lists all routes.
@@ -17,6 +18,7 @@ const (
 	infoRoute   control.Route[control.None, runner.Info]       = "GET /v1/session"
 	submitRoute control.StreamRoute[submission, result]        = "POST /v1/session/jobs"
 	siteRoute   control.StreamRoute[siteRequest, control.None] = "POST /v1/session/sites"
+	filesRoute  control.Route[sitefiles.Query, filesReply]     = "POST /v1/session/files"
 	downRoute   control.Route[control.StopRequest, result]     = "POST /v1/session/down"
 )
 
@@ -37,6 +39,13 @@ type submission struct {
 type siteRequest struct {
 	Version string `json:"version"` // see [submission]
 	Site    []byte `json:"site"`    // a sites.Site in the encoding of package gob, because JSON would drop the user name of a URL
+}
+
+// A filesReply is the result of a query about the files of a site.
+type filesReply struct {
+	sitefiles.Reply
+	Failures   hint.Failures `json:"failures,omitempty"`    // the parts of the error
+	SiteFailed bool          `json:"site_failed,omitempty"` // the error is a [*sitefiles.SiteError]
 }
 
 func encode(value any) ([]byte, error) {

@@ -2,6 +2,7 @@ package daemon
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"sync"
@@ -9,6 +10,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/launcher/control"
 	"github.com/zorilla-grid/zorilla/launcher/internal/runner"
+	"github.com/zorilla-grid/zorilla/launcher/sitefiles"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 )
@@ -23,6 +25,7 @@ type session interface {
 	Info() runner.Info
 	RunJob(context.Context, workload.Job, runner.Options, runner.Stopper) runner.Result
 	AddSite(*sites.Site) error
+	AskFiles(context.Context, sitefiles.Query) (sitefiles.Reply, error)
 	Stop(now bool)
 	Stopping() <-chan struct{}
 	Wait() runner.Result
@@ -46,6 +49,7 @@ func startServer(s session, version string, logins *loginRelay, l net.Listener) 
 	infoRoute.Handle(api, srv.info)
 	submitRoute.Handle(api, srv.submit)
 	siteRoute.Handle(api, srv.addSite)
+	filesRoute.Handle(api, srv.askFiles)
 	downRoute.Handle(api, srv.down)
 	srv.control = api.Serve(l)
 	return srv
@@ -64,6 +68,12 @@ func (srv *server) wait() runner.Result {
 
 func (srv *server) info(context.Context, control.None) (runner.Info, error) {
 	return srv.session.Info(), nil
+}
+
+func (srv *server) askFiles(ctx context.Context, q sitefiles.Query) (filesReply, error) {
+	reply, err := srv.session.AskFiles(ctx, q)
+	_, failed := errors.AsType[*sitefiles.SiteError](err)
+	return filesReply{Reply: reply, Failures: hint.Of(err), SiteFailed: failed}, nil
 }
 
 func (srv *server) down(_ context.Context, request control.StopRequest) (result, error) {

@@ -19,6 +19,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/internal/controltest"
 	"github.com/zorilla-grid/zorilla/launcher/internal/runner"
 	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/sitefiles"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/software"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
@@ -50,6 +51,10 @@ func (s *fakeSession) Info() runner.Info         { return s.info }
 func (s *fakeSession) Stopping() <-chan struct{} { return s.stopping }
 
 func (s *fakeSession) AddSite(site *sites.Site) error { return s.add(site) }
+
+func (s *fakeSession) AskFiles(_ context.Context, q sitefiles.Query) (sitefiles.Reply, error) {
+	return sitefiles.Reply{}, &sitefiles.SiteError{Err: errors.New(q.Site)}
+}
 
 func (s *fakeSession) RunJob(ctx context.Context, job workload.Job, opts runner.Options, stop runner.Stopper) runner.Result {
 	s.jobs.Add(1)

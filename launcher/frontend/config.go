@@ -80,6 +80,10 @@ func (cfg *Config) newCatalog() *all.Catalog {
 	return all.NewCatalog(all.RegistryWith(""))
 }
 
+func (cfg *Config) access(catalog *all.Catalog) sites.Access {
+	return sites.Access{Backends: catalog.Backends(), Ask: cfg.Ask, Log: cfg.Log}
+}
+
 // chooseSites is [sites.Choose] for the session. It refuses the sites file of a project that is not trusted.
 func (cfg *Config) chooseSites(rules sites.Rules, args, settings []string) ([]*sites.Site, error) {
 	if err := sites.CheckProjectFile(rules, cfg.Dir, cfg.SitesFile, args, settings, cfg.Sandbox); err != nil {
@@ -112,7 +116,7 @@ func (cfg *Config) forRunner() (runner.Config, error) {
 	settings := m.Settings
 	settings.Pilot = format.PathIn(cfg.Dir, m.Pilot)
 	return runner.Config{
-		Access:    sites.Access{Backends: catalog.Backends(), Ask: cfg.Ask, Log: cfg.Log},
+		Access:    cfg.access(catalog),
 		Settings:  settings,
 		Sites:     list,
 		State:     cfg.StateDir,

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
@@ -14,6 +16,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/provision"
 	"github.com/zorilla-grid/zorilla/launcher/provision/host"
 	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/sitefiles"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 )
@@ -110,14 +113,14 @@ func (s *Session) AwaitSite(ctx context.Context) error {
 }
 
 // Prepare checks a Spec and finds its files and packages. It starts nothing. Its errors are of type
-// [*UsageError].
+// [*UsageError], unless a site at which the Spec names a path does not answer.
 func (s *Session) Prepare(spec workload.FullSpec) (*Submission, error) {
 	if spec.Earlier != nil && spec.Earlier.Resume {
 		return nil, &UsageError{errors.New("a run can be taken over only in its original session")}
 	}
-	job, err := workload.Resolve(spec, s.target())
+	job, err := s.resolve(spec)
 	if err != nil {
-		return nil, &UsageError{err}
+		return nil, refusal(err)
 	}
 	if s.client != nil {
 		return newSubmission(&s.cfg, spec, job, s.client.Run)
@@ -130,32 +133,82 @@ func (s *Session) Prepare(spec workload.FullSpec) (*Submission, error) {
 func (s *Session) Run(ctx context.Context, spec workload.FullSpec, hooks Hooks) Result {
 	submission, err := s.Prepare(spec)
 	if err != nil {
-		return Result{Outcome: record.OutcomeUsage, Exit: record.ExitUsage, Err: err}
+		return Refused(err)
 	}
 	return submission.Run(ctx, hooks)
 }
 
-// target describes the session to [workload.Resolve].
-func (s *Session) target() workload.Target {
+// resolve resolves a job for the session.
+func (s *Session) resolve(spec workload.FullSpec) (job *workload.Job, err error) {
+	err = resolveWithData(&spec.Spec, func(typed []string) (err error) {
+		target := s.target(s.first, s.sites)
+		if len(typed) > 0 {
+			if target, err = s.targetForData(typed); err != nil {
+				return err
+			}
+		}
+		target.Data.Files = s.askFiles
+		job, err = workload.Resolve(spec, target)
+		return err
+	})
+	return job, err
+}
+
+// targetForData describes the part of the session that runs a job with paths at the typed sites. It consists of those
+// sites, and the sites that the user has named.
+func (s *Session) targetForData(typed []string) (_ workload.Target, err error) {
+	var info Info
+	if s.client == nil {
+		info = s.runner.Info()
+	} else if info, err = s.client.Info(context.Background()); err != nil {
+		return workload.Target{}, &sitefiles.SiteError{Err: err}
+	}
+
+	names := s.cfg.namesOf(typed, info.Addresses)
+	used := slices.AppendSeq(slices.Clone(s.sites), maps.Values(names))
+	slices.Sort(used)
+	used = slices.Compact(used)
+	allNamed := len(s.cfg.Sites) > 0 && len(s.sites) == 0
+	if allNamed || len(used) == len(info.Addresses) {
+		used = nil
+	}
+
+	t := s.target(onlySites(info, used), used)
+	t.Machines = s.cfg.withSites(typed).Machines
+	t.Data.Names = names
+	return t, nil
+}
+
+func (s *Session) askFiles(q sitefiles.Query) (sitefiles.Reply, error) {
+	if s.client != nil {
+		return s.client.AskFiles(context.Background(), q)
+	}
+	return s.runner.AskFiles(context.Background(), q)
+}
+
+// target describes the session to [workload.Resolve]. If only is not empty, the job runs only at those sites, and info
+// must have no others.
+func (s *Session) target(info Info, only []string) workload.Target {
 	var t workload.Target
 	if s.client == nil {
-		t = s.cfg.target(s.runner.Sites())
-		t.MoreSites = true // see AddSite
+		unused := func(site *sites.Site) bool { return len(only) > 0 && !slices.Contains(only, site.Name) }
+		t = s.cfg.target(slices.DeleteFunc(s.runner.Sites(), unused))
+		t.MoreSites = len(only) == 0 // see AddSite
 	} else {
 		t = s.cfg.target(nil)
-		t.Session = s.first.Name
-		t.Sites = s.sites
-		t.Remote = s.first.Remote
-		t.MoreSites = s.first.Remote && len(s.sites) == 0 // see AddBackgroundSites
-		t.PackageSites = s.first.PackageSites
-		t.Sandbox = s.first.RequiresSandbox()
+		t.Session = info.Name
+		t.Remote = info.Remote
+		t.MoreSites = info.Remote && len(only) == 0 // see AddBackgroundSites
+		t.PackageSites = info.PackageSites
+		t.Sandbox = info.RequiresSandbox()
 		t.Schedulers = func() []string { // a background session does not report schedulers, so use the sites file
 			list, _ := sites.Choose(provision.RulesOf(s.cfg.newCatalog()), s.cfg.Dir, "", nil)
 			return schedulersOf(list)
 		}
 	}
 
-	t.Size = s.first.Size
+	t.Sites = only
+	t.Size = info.Size
 	t.Running = true
 	t.Packages = &s.packages
 	return t

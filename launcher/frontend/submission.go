@@ -25,7 +25,8 @@ type Submission struct {
 	job     *workload.Job
 	run     runFunc
 	version string
-	stdin   *os.File // opened for Spec.Stdin; may be nil
+	early   *provision.EarlyLogins // may be nil
+	stdin   *os.File               // opened for Spec.Stdin; may be nil
 }
 
 // A runFunc runs a job in some session.
@@ -57,19 +58,27 @@ func newSubmission(cfg *Config, spec workload.FullSpec, job *workload.Job, run r
 }
 
 // Prepare checks a Spec for a job that gets a session of its own. That session requests the resources that
-// this job needs from queues and clouds, and ends with the job. Prepare starts nothing. Its errors are of
-// type [*UsageError].
+// this job needs from queues and clouds, and ends with the job. Prepare starts nothing, but it logs in to the
+// sites at which the Spec names paths. Its errors are of type [*UsageError], unless such a site does not answer.
 //
 // If spec.Earlier.Resume is set, the job takes over the run of a killed launcher, with its session.
-func Prepare(cfg Config, spec workload.FullSpec) (*Submission, error) {
-	job, err := resolveAlone(cfg, spec)
-	if err != nil {
-		return nil, &UsageError{err}
+func Prepare(cfg Config, spec workload.FullSpec) (s *Submission, err error) {
+	logins := provision.NewEarlyLogins(cfg.access(cfg.newCatalog()))
+	job, err := resolveAlone(cfg, spec, logins)
+	if err == nil {
+		job.session.Early = logins
+		s, err = newSubmission(&cfg, spec, job.Job, func(ctx context.Context, j workload.Job, opts runner.Options, stop Stopper) Result {
+			opts.Saved = job.saved
+			return runner.Run(ctx, job.session, j, opts, stop)
+		})
 	}
-	return newSubmission(&cfg, spec, job.Job, func(ctx context.Context, j workload.Job, opts runner.Options, stop Stopper) Result {
-		opts.Saved = job.saved
-		return runner.Run(ctx, job.session, j, opts, stop)
-	})
+	if err != nil {
+		logins.Close()
+		return nil, refusal(err)
+	}
+
+	s.early = logins
+	return s, nil
 }
 
 // Run runs the job and returns when its results are in the output directory. The end of ctx has the
@@ -85,6 +94,7 @@ func (s *Submission) Run(ctx context.Context, hooks Hooks) Result {
 
 // Discard releases a job that will not run. [Submission.Run] calls it too.
 func (s *Submission) Discard() {
+	s.early.Close()
 	if s.stdin != nil {
 		_ = s.stdin.Close() // ignore the error, because the file was only read
 	}
@@ -104,16 +114,18 @@ func (s *Submission) RunOnEnd(ctx context.Context, result Result) (output []byte
 // Resolved returns the job as the session gets it. The caller must not change it.
 func (s *Submission) Resolved() *workload.Job { return s.job }
 
-// Plan describes what [Prepare] and [Submission.Run] would do. It only reads local files, and does not
-// read a pipe.
+// Plan describes what [Prepare] and [Submission.Run] would do. It does not read a pipe. It logs in only to
+// a site whose files define the tasks, to list them.
 func Plan(ctx context.Context, cfg Config, spec workload.FullSpec) (*provision.Plan, error) {
 	cfg.planOnly = true
-	s, sessionErr := Connect(ctx, cfg)
+	s, sessionErr := Connect(ctx, cfg.ForData(&spec.Spec))
 	cfg.sessionSandbox = sessionErr == nil && s.first.RequiresSandbox()
 
-	job, err := resolveAlone(cfg, spec)
+	logins := provision.NewEarlyLogins(cfg.access(cfg.newCatalog()))
+	defer logins.Close()
+	job, err := resolveAlone(cfg, spec, logins)
 	if err != nil {
-		return nil, &UsageError{err}
+		return nil, refusal(err)
 	}
 
 	switch {
@@ -121,7 +133,7 @@ func Plan(ctx context.Context, cfg Config, spec workload.FullSpec) (*provision.P
 		slots := s.first.Slots()
 		job.Remarks = append(job.Remarks, fmt.Sprintf("the job would run in session %s, which has %d %s, but this plan shows the sites for a run with --new",
 			s.Name(), slots, format.Plural(slots, "slot")))
-		if inSession, err := workload.Resolve(spec, s.target()); err == nil { // the session's sites may need other packages
+		if inSession, err := s.resolve(spec); err == nil { // the session's sites may need other packages
 			job.Remarks = append(job.Remarks, runner.DescribeInstalled(s.first, inSession)...)
 		}
 	case !errors.Is(sessionErr, ErrNoSession):
@@ -158,17 +170,32 @@ type soleJob struct {
 }
 
 // resolveAlone resolves a job that gets a session of its own.
-func resolveAlone(cfg Config, spec workload.FullSpec) (job soleJob, err error) {
+func resolveAlone(cfg Config, spec workload.FullSpec, logins *provision.EarlyLogins) (job soleJob, err error) {
 	if spec.Earlier != nil && spec.Earlier.Resume {
-		return resolveTakeOver(cfg, spec)
+		return resolveTakeOver(cfg, spec, logins)
 	}
 	cfg.Sandbox = spec.Sandbox
+	err = resolveWithData(&spec.Spec, func(typed []string) (err error) {
+		job, err = resolveAt(cfg.withSites(typed), spec, typed, logins)
+		return err
+	})
+	return job, err
+}
+
+// resolveAt resolves a job for the sites of cfg. Typed lists those at which the job names paths.
+func resolveAt(cfg Config, spec workload.FullSpec, typed []string, logins *provision.EarlyLogins) (job soleJob, err error) {
 	session, sitesErr := cfg.forRunner()
+	if sitesErr != nil && len(typed) > 0 {
+		return job, sitesErr
+	}
 	if sitesErr != nil { // a site may require a sandbox, and the search for packages may run code of the project
 		spec.Packages = software.None
 	}
+
+	target := cfg.target(session.Sites)
+	target.Data = cfg.earlyData(typed, session.Sites, logins)
 	job.session = session
-	job.Job, err = workload.Resolve(spec, cfg.target(session.Sites))
+	job.Job, err = workload.Resolve(spec, target)
 	if err == nil { // start no pilot on this machine if its system cannot run the job
 		job.session.Sites = slices.DeleteFunc(session.Sites, func(s *sites.Site) bool {
 			return !provision.IsRemote(s) && !job.AllowsSite(s.Name)
@@ -178,7 +205,7 @@ func resolveAlone(cfg Config, spec workload.FullSpec) (job soleJob, err error) {
 }
 
 // resolveTakeOver restores a job whose launcher was killed, and the session that it ran in.
-func resolveTakeOver(cfg Config, spec workload.FullSpec) (job soleJob, err error) {
+func resolveTakeOver(cfg Config, spec workload.FullSpec, logins *provision.EarlyLogins) (job soleJob, err error) {
 	state, err := record.OpenState(cfg.StateDir)
 	if err != nil {
 		return job, err
@@ -211,7 +238,11 @@ func resolveTakeOver(cfg Config, spec workload.FullSpec) (job soleJob, err error
 		if run.Session != "" && len(cfg.Sites) > 0 {
 			target.Sites, _ = matchSites(cfg.typedSites(), Info{Addresses: sites.Addresses(job.session.Sites)})
 		}
-		job.Job, err = workload.Resolve(spec, target)
+		err = resolveWithData(&spec.Spec, func(typed []string) (err error) {
+			target.Data = cfg.earlyData(typed, job.session.Sites, logins)
+			job.Job, err = workload.Resolve(spec, target)
+			return err
+		})
 		return job, err
 	}
 	job.Job = &job.saved.Job

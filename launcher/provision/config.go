@@ -73,6 +73,7 @@ type Deps struct {
 	Rerouted func(wire.NodeID)
 
 	Login  gat.SiteConfig // the template for all logins, without a site's name and URLs
+	Early  *EarlyLogins   // logins that the sites take over; may be nil
 	Cloud  *cloud.Account // the budget that all cloud sites share
 	Log    *slog.Logger
 	Events *record.Emitter

@@ -51,6 +51,7 @@ type Provisioner struct {
 	mu       sync.Mutex
 	stopping bool
 	requests []sites.PilotRequest // pilots requested at each added site, in order, including sites that are still being checked for a scheduler
+	logins   map[string]*gat.Site // the login to each added site, by name
 	sites    []*Site              // the sites that are not, or no longer, being checked for a scheduler
 }
 
@@ -58,6 +59,7 @@ type Provisioner struct {
 // must outlive the cleanup.
 func New(ctx context.Context, cfg Config, deps Deps) *Provisioner {
 	p := &Provisioner{cfg: cfg, deps: deps, survey: host.NewSurvey(cfg.Paths, nil), life: ctx, hurried: make(chan struct{})}
+	p.logins = make(map[string]*gat.Site)
 	p.work, p.halt = context.WithCancel(ctx)
 	return p
 }
@@ -138,6 +140,7 @@ func (p *Provisioner) register(list []*sites.Site) ([]*pendingSite, error) {
 		if site.rediscover {
 			p.rediscoveries.Add(1)
 		}
+		p.logins[site.request.Site.Name] = site.login.Site
 		p.requests = append(slices.Clip(p.requests), site.request)
 	}
 	return added, nil
@@ -151,7 +154,7 @@ func (p *Provisioner) newPendingSite(request sites.PilotRequest, number int) (*p
 	cfg := site.LoginConfig(p.deps.Login)
 	cfg.PollEvery, cfg.Grace = traits.polling(p.cfg.Poll)
 	cfg.Shells = p.deps.Run.Ledger.Shells(site.Name)
-	conn, err := gat.NewSite(cfg)
+	conn, err := p.deps.Early.take(cfg)
 	if err != nil {
 		return nil, err
 	}

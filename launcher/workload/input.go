@@ -14,6 +14,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/x/lazyregexp"
 	"github.com/zorilla-grid/zorilla/gat/x/quoted"
 	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
@@ -41,10 +42,14 @@ func (in Input) IsImage() bool { return in.Site != "" && path.Dir(in.Dst) == wir
 
 // String returns the source and the destination in the syntax of --input.
 func (in Input) String() string {
-	if in.Dst == "" {
-		return in.Src
+	src := in.Src
+	if in.Site != "" {
+		src = sites.Path{Site: in.Site, Path: in.Src}.String()
 	}
-	return in.Src + ":" + in.Dst
+	if in.Dst == "" || in.Site != "" && in.Dst == path.Base(in.Src) {
+		return src
+	}
+	return src + ":" + in.Dst
 }
 
 // ParseInput parses a value of --input: SRC[:DST][:ro], where SRC may be SITE:/PATH or
@@ -66,10 +71,13 @@ func ParseInput(dir, text string) (Input, error) {
 		return in, nil
 	}
 
-	site, _, remote := strings.Cut(text, ":/")
-	looksRemote := remote && site != "" && !strings.ContainsAny(site, "/:") && filepath.VolumeName(text) == ""
-	if looksRemote && !isFile(text) && !isFile(site) {
-		return parseRemoteInput(text)
+	if !isFile(text) {
+		if p, ok := sites.ParsePath(text); ok && !isRegular(format.PathIn(dir, p.Site)) {
+			return parseSiteInput(p)
+		}
+		if sites.IsURL(text) && strings.Contains(text, "://") {
+			return parseURLInput(text)
+		}
 	}
 
 	in := Input{Src: text}
@@ -88,29 +96,36 @@ func ParseInput(dir, text string) (Input, error) {
 	return in, nil
 }
 
+func isRegular(path string) bool {
+	info, err := os.Stat(path)
+	return err == nil && info.Mode().IsRegular()
+}
+
 var urlInput = lazyregexp.New(`^(https?://[^#]+)#sha256=([0-9a-fA-F]{64})(?::(.+))?$`)
 
-// parseRemoteInput parses SITE:/PATH[:DST] or URL#sha256=DIGEST[:DST].
-func parseRemoteInput(text string) (in Input, err error) {
-	site, rest, _ := strings.Cut(text, ":")
-	var name string
-	switch m := urlInput.FindStringSubmatch(text); {
-	case m != nil:
-		u, err := url.Parse(m[1])
-		if err != nil {
-			return in, errors.Unwrap(err)
-		}
-		in = Input{Src: m[1], SHA256: m[2], Dst: m[3]}
-		name = path.Base(u.Path)
-	case strings.HasPrefix(rest, "//"):
-		return in, hint.Errorf(errors.New("a URL input must use http or https and have a SHA-256 digest"),
-			"use --input 'https://HOST/PATH#sha256=DIGEST', with the digest that sha256sum prints for the file")
-	default:
-		in.Site = site
-		in.Src, in.Dst, _ = strings.Cut(rest, ":")
-		name = path.Base(in.Src)
-	}
+// parseSiteInput parses SITE:/PATH[:DST].
+func parseSiteInput(p sites.Path) (Input, error) {
+	in := Input{Site: p.Site}
+	in.Src, in.Dst, _ = strings.Cut(p.Path, ":")
+	return in.named(path.Base(in.Src))
+}
 
+// parseURLInput parses URL#sha256=DIGEST[:DST].
+func parseURLInput(text string) (Input, error) {
+	m := urlInput.FindStringSubmatch(text)
+	if m == nil {
+		return Input{}, hint.Errorf(errors.New("a URL input must use http or https and have a SHA-256 digest"),
+			"use --input 'https://HOST/PATH#sha256=DIGEST', with the digest that sha256sum prints for the file")
+	}
+	u, err := url.Parse(m[1])
+	if err != nil {
+		return Input{}, errors.Unwrap(err)
+	}
+	return Input{Src: m[1], SHA256: m[2], Dst: m[3]}.named(path.Base(u.Path))
+}
+
+// named completes the destination of a remote input whose source has the given name, and checks the input.
+func (in Input) named(name string) (Input, error) {
 	in.Dst = filepath.ToSlash(in.Dst)
 	if in.Dst == "" || strings.HasSuffix(in.Dst, "/") {
 		in.Dst += name
@@ -148,8 +163,12 @@ func (in Input) check(dir string) error {
 }
 
 func (r *resolver) checkInputs() error {
-	for _, in := range r.job.Inputs {
-		if err := in.check(r.job.Dir); err != nil {
+	for i, in := range r.job.Inputs {
+		err := in.check(r.job.Dir)
+		if err == nil && in.Site != "" {
+			err = r.target.Data.checkInput(&r.job.Inputs[i])
+		}
+		if err != nil {
 			return fmt.Errorf("--input %s: %w", quoted.Path(in.String()), err)
 		}
 	}

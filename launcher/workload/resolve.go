@@ -56,6 +56,9 @@ type Target struct {
 	// Running is set if the session's pilots were requested before this job.
 	Running bool
 
+	// Data gives access to the files at sites.
+	Data Data
+
 	// OwnDirs are Zorilla's state and cache directories. They are never sent to workers.
 	OwnDirs []string
 	// Stdin is read if Spec.Each or Spec.Table is "-". It may be nil.

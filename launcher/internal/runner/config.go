@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/launcher/internal/session"
+	"github.com/zorilla-grid/zorilla/launcher/provision"
 	"github.com/zorilla-grid/zorilla/launcher/provision/cloud"
 	"github.com/zorilla-grid/zorilla/launcher/provision/host"
 	"github.com/zorilla-grid/zorilla/launcher/record"
@@ -19,6 +20,9 @@ type Config struct {
 
 	Sites []*sites.Site // at least one
 	State string        // state directory; empty means $XDG_STATE_HOME/zorilla or its default
+
+	// Early has the logins that were made to resolve the first job. The session takes them over. It may be nil.
+	Early *provision.EarlyLogins
 
 	// Request is the user's choice of sites and limits. [Up] saves it, so that another launcher can take
 	// the session over if this one is killed. Its Size and Idle describe the pilots of [Up].

@@ -19,6 +19,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/provision"
 	"github.com/zorilla-grid/zorilla/launcher/provision/binary"
 	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/sitefiles"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/software"
 	"github.com/zorilla-grid/zorilla/overlay/transport"
@@ -94,6 +95,7 @@ func newRunner(ctx context.Context, cfg Config, pilots session.Pilots, rec *sess
 		Polls:    rec.polls,
 		Keys:     rec.keys,
 		Resumed:  rec.resumed,
+		Early:    cfg.Early,
 		Leases:   cfg.leases(),
 		Pilots:   pilots,
 		Poll:     cfg.Poll,
@@ -189,6 +191,11 @@ func (r *Runner) name() string { return cmp.Or(r.cfg.Name, r.dir.Name) }
 
 // Sites returns the sites of the session. The caller must not change them.
 func (r *Runner) Sites() []*sites.Site { return r.session.Sites() }
+
+// AskFiles answers a query about the files of one of the session's sites.
+func (r *Runner) AskFiles(ctx context.Context, q sitefiles.Query) (sitefiles.Reply, error) {
+	return r.session.AskFiles(ctx, q)
+}
 
 // Overlay returns the overlay network as the launcher sees it.
 func (r *Runner) Overlay(ctx context.Context) (record.Overlay, error) { return r.session.Overlay(ctx) }

@@ -37,6 +37,8 @@ type Config struct {
 	// of the previous launcher. It is empty for a new session.
 	Resumed string
 
+	Early *provision.EarlyLogins // logins that the session takes over; may be nil
+
 	Leases Leases // Settings.Lease and the lease of agents, with their defaults
 	Pilots Pilots
 

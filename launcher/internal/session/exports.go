@@ -11,9 +11,6 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/x/backoff"
-	"github.com/zorilla-grid/zorilla/gat/x/hint"
-	"github.com/zorilla-grid/zorilla/launcher/provision"
-	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/agent"
@@ -25,22 +22,6 @@ type Refusal struct{ Site, Reason string }
 
 func (e *Refusal) Error() string {
 	return gat.SiteErrorf(e.Site, "%s", e.Reason).Error()
-}
-
-// CheckSource returns an error if the named site cannot serve inputs. The site must be in list, be remote,
-// and have a hub from the start of the run.
-func CheckSource(list []*sites.Site, name string) error {
-	i := slices.IndexFunc(list, func(s *sites.Site) bool { return s.Name == name })
-	switch {
-	case i < 0:
-		return hint.Errorf(fmt.Errorf("the file does not exist, and the run has no site %s", name), "add --site %s", name)
-	case !provision.IsRemote(list[i]):
-		return hint.Errorf(fmt.Errorf("site %s is this machine", name), "write the path without %s:", name)
-	case !provision.TraitsOf(list[i]).HubFromStart:
-		return hint.Errorf(fmt.Errorf("site %s cannot send its files, because it has no hub when the run begins", name),
-			"copy the files to this machine first")
-	}
-	return nil
 }
 
 // Exports are the inputs of a job that are stored at sites. The zero value is ready to use, and is safe

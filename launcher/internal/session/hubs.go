@@ -61,7 +61,7 @@ func (h Hubs) Download(ctx context.Context, url, sha256 string, begin func(site 
 	}
 
 	for _, s := range h.sites {
-		if CheckSource(h.sites, s.Name) != nil || ctx.Err() != nil {
+		if provision.CheckStorage(h.sites, s.Name) != nil || ctx.Err() != nil {
 			continue
 		}
 		hub, err := h.await(ctx, s.Name)

@@ -155,6 +155,7 @@ func (s *Session) newProvisioner(authority *ca.Authority, signer *ca.Signer) *pr
 		Binaries: s.binaries,
 		Rerouted: s.jobs.Rerouted,
 		Login:    login,
+		Early:    cfg.Early,
 		Cloud:    cmp.Or(pilots.Cloud, new(cloud.Account)),
 		Log:      s.log,
 		Events:   cfg.Events,

@@ -1,6 +1,7 @@
 package session
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -8,6 +9,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/launcher/provision"
+	"github.com/zorilla-grid/zorilla/launcher/sitefiles"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
@@ -80,6 +82,11 @@ func (s *Session) Requests() []sites.PilotRequest { return s.provisioner.Request
 // Site returns the state of a site. It returns nil if there is no such site, or if the kind of
 // the site is still being detected.
 func (s *Session) Site(name string) *provision.Site { return s.provisioner.Site(name) }
+
+// AskFiles answers a query about the files of one of the session's sites.
+func (s *Session) AskFiles(ctx context.Context, q sitefiles.Query) (sitefiles.Reply, error) {
+	return s.provisioner.AskFiles(ctx, q)
+}
 
 // UpdateLimits recomputes and reports how many workers fit at each site. The answer depends on the
 // size of the workers, so it can change with each new job.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/launcher/internal/session"
+	"github.com/zorilla-grid/zorilla/launcher/provision"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
@@ -25,7 +26,7 @@ func CheckRemote(job *workload.Job, list []*sites.Site) error {
 			continue
 		}
 
-		if err := session.CheckSource(list, in.Site); err != nil {
+		if err := provision.CheckStorage(list, in.Site); err != nil {
 			flag := "input"
 			if in.IsImage() {
 				flag = "image"

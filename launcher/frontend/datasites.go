@@ -1,0 +1,85 @@
+package frontend
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/zorilla-grid/zorilla/launcher/provision"
+	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/sitefiles"
+	"github.com/zorilla-grid/zorilla/launcher/sites"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
+)
+
+// ForData returns cfg with the sites at which spec names paths added to its Sites. Other sites are then used only if cfg
+// names them. Pass the result to [Connect]. [Prepare] and [Plan] call ForData themselves.
+func (cfg Config) ForData(spec *workload.Spec) Config { return cfg.withSites(spec.DataSites()) }
+
+// withSites returns cfg with those of the typed sites added that it does not select yet.
+func (cfg Config) withSites(typed []string) Config {
+	for _, site := range typed {
+		var selected []*sites.Site
+		if len(cfg.Sites) > 0 { // an error is reported when the sites are used
+			selected, _ = sites.Choose(provision.RulesOf(cfg.newCatalog()), cfg.Dir, cfg.SitesFile, cfg.Sites)
+		}
+		if !slices.Contains(cfg.Sites, site) && len(cfg.namesOf([]string{site}, sites.Addresses(selected))) == 0 {
+			cfg.Sites = append(slices.Clip(cfg.Sites), site)
+		}
+	}
+	return cfg
+}
+
+// namesOf maps the sites of paths, as the user wrote them, to the names of the sites with the given addresses. It omits
+// those that match none.
+func (cfg Config) namesOf(typed []string, addresses map[string]string) map[string]string {
+	cfg.Sites = typed
+	names := make(map[string]string)
+	for _, site := range cfg.typedSites() {
+		if found, _ := matchSites([]typedSite{site}, Info{Addresses: addresses}); len(found) > 0 {
+			names[site.arg] = found[0]
+		}
+	}
+	return names
+}
+
+// earlyData returns the access to the files of the listed sites, for a job whose session does not exist yet.
+func (cfg *Config) earlyData(typed []string, list []*sites.Site, logins *provision.EarlyLogins) workload.Data {
+	ask := func(q sitefiles.Query) (sitefiles.Reply, error) {
+		if cfg.planOnly && q.Optional {
+			return sitefiles.Reply{Skipped: true}, provision.CheckStorage(list, q.Site)
+		}
+		return logins.AskFiles(context.Background(), list, q)
+	}
+	return workload.Data{Names: cfg.namesOf(typed, sites.Addresses(list)), Files: ask}
+}
+
+// resolveWithData calls resolve with the sites at which spec names paths. Only reading a list or a table shows the sites
+// that it names, so resolve is called again if it finds more.
+func resolveWithData(spec *workload.Spec, resolve func(typed []string) error) error {
+	typed := spec.DataSites()
+	for {
+		err := resolve(typed)
+		more, ok := errors.AsType[*workload.DataSiteError](err)
+		if !ok || slices.Contains(typed, more.Sites[0]) || len(typed) > sites.MaxSites {
+			return err
+		}
+		typed = append(typed, more.Sites...)
+	}
+}
+
+// refusal returns the error for a job that cannot be resolved. It is a [*UsageError] unless a site has failed.
+func refusal(err error) error {
+	if _, failed := errors.AsType[*sitefiles.SiteError](err); failed {
+		return err
+	}
+	return &UsageError{err}
+}
+
+// Refused returns the result of a job for which Prepare has returned err.
+func Refused(err error) Result {
+	if _, failed := errors.AsType[*sitefiles.SiteError](err); failed {
+		return Result{Outcome: record.OutcomeSites, Exit: record.ExitSites, Err: err}
+	}
+	return Result{Outcome: record.OutcomeUsage, Exit: record.ExitUsage, Err: err}
+}
