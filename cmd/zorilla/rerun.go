@@ -23,41 +23,47 @@ import (
 func rerunCommand(stdout, stderr *os.File) *cli.Command {
 	return &cli.Command{
 		Name:      "rerun",
-		Usage:     "run the failed and missing tasks of a sweep",
+		Usage:     "run the failed and new tasks of a sweep",
 		UsageText: "[flags] [RUN]",
-		Description: `Runs the tasks that failed or never ran, with your current files, and updates the same
-output directory. RUN defaults to the newest sweep. Flags are added to those of the
-original run; only --max-cost must be given again. If a killed sweep has continued at its
-sites, use "zorilla attach" instead. For details, run "zorilla help sweeps".
+		Description: `Runs the tasks that failed or are new, with your current files, and updates the same output
+directory. It also repeats tasks whose own input changed or whose results were deleted.
+RUN defaults to the newest sweep. Flags are added to those of the original run, but those
+that name tasks replace them; --max-cost must be given again. If a killed sweep continues
+at its sites, use "zorilla attach" instead. For details, run "zorilla help sweeps".
 
 For any run with --out ., rerun also puts in place the results that a full disk or a crash
 left in the output directory.
 
 Examples:
    zorilla rerun
+   zorilla rerun --array 1-150
    zorilla rerun --memory 8GB ab12cd34
 
 Exit status: as for "zorilla run"; 2 if there is no such sweep, or nothing to do.`,
 		Flags: slices.Concat(
 			[]cli.Flag{
-				&cli.BoolFlag{Name: "same", DisableDefaultText: true, Usage: "use the files of the original run"},
+				&cli.BoolFlag{Name: "same", DisableDefaultText: true, Usage: "use the files and tasks of the original run"},
 				&cli.StringFlag{Name: "distrust", Usage: "also rerun the tasks of `GUESTS`, and use no guests"},
 			},
-			rerunFlags(new(workload.Request)).definitions(detachFlag())),
+			rerunFlags(new(workload.Request), new(workload.Request)).definitions(detachFlag())),
 		Action: func(c *cli.Context) error {
 			return withDetach(c, stdout, stderr, func(run runFunc) error { return rerun(c, run, stdout, stderr) })
 		},
 	}
 }
 
-// rerunFlags are the flags of run, except those that define the tasks and the output directory.
-func rerunFlags(r *workload.Request) boundFlags {
-	return slices.Concat(jobFlags(r).without("array", "each", "table", "grid", "workers", "min", "out"), viewFlags(r))
+// taskFlags are the names of the flags that define the tasks of a sweep.
+var taskFlags = []string{"array", "each", "table", "grid"}
+
+// rerunFlags are the flags of run, except those for a parallel job's size and the output directory. Those that define
+// the tasks are bound to given, and the others to r.
+func rerunFlags(r, given *workload.Request) boundFlags {
+	return slices.Concat(jobFlags(given).only(taskFlags...), jobFlags(r).without(taskFlags...).without("workers", "min", "out"), viewFlags(r))
 }
 
 func rerun(c *cli.Context, run runFunc, stdout, stderr *os.File) error {
 	if c.NArg() > 1 {
-		return usage(c.Command.HelpName, "unexpected argument %s: rerun always uses the sweep's original command", quoted.Path(c.Args().Get(1)))
+		return extraRerunArgument(c)
 	}
 
 	state, err := openState()
@@ -69,6 +75,12 @@ func rerun(c *cli.Context, run runFunc, stdout, stderr *os.File) error {
 		return err
 	}
 
+	// A later run may have added tasks to the same output directory.
+	chosen := info
+	if info, err = latestRunOf(state, chosen); err != nil {
+		return err
+	}
+
 	if info.Running {
 		return hint.Errorf(usage("", "run %s is still running", info.Header.Run), "follow it with zorilla attach %s", info.Header.Run)
 	}
@@ -76,12 +88,13 @@ func rerun(c *cli.Context, run runFunc, stdout, stderr *os.File) error {
 		return &usageError{fmt.Errorf("run %s: %s", info.Header.Run, strings.Join(waitingJobTexts(info), "\n")), ""}
 	}
 	if !c.IsSet("distrust") {
-		if put, err := finishInPlace(c, info, stderr); put || err != nil {
+		put, err := finishInPlace(c, info, stderr)
+		if err != nil || put && !slices.ContainsFunc(taskFlags, c.IsSet) {
 			return err
 		}
 	}
 
-	r, err := readSweep(info)
+	r, err := readContinuedSweep(chosen, info, c.Bool("same"))
 	if err != nil {
 		return err
 	}
@@ -103,8 +116,12 @@ func rerun(c *cli.Context, run runFunc, stdout, stderr *os.File) error {
 	r.Machines.MaxCost = 0 // the spending limit applied only to the first run
 	r.Spec.View.UI = false // a rerun from the page must not start another server
 
-	if err := rerunFlags(&r).apply(c); err != nil {
+	var given workload.Request
+	if err := rerunFlags(&r, &given).apply(c); err != nil {
 		return refuse(err, r.Spec.View.JSON || c.Bool("json"), stdout)
+	}
+	if err := r.Spec.Extend(&given.Spec.Spec); err != nil {
+		return refuse(&usageError{err: err}, r.Spec.View.JSON, stdout)
 	}
 	if c.IsSet("guests") && !c.IsSet("trust-guests") { // --guests, or --guests=false, withdraws the earlier trust
 		r.Spec.TrustGuests = false
@@ -117,6 +134,67 @@ func rerun(c *cli.Context, run runFunc, stdout, stderr *os.File) error {
 	}
 
 	return run(r)
+}
+
+// extraRerunArgument returns the error for a second argument of rerun.
+func extraRerunArgument(c *cli.Context) error {
+	extra := c.Args().Get(1)
+	switch {
+	case strings.HasPrefix(extra, "-"):
+		return hint.Errorf(usage("", "unexpected argument %s", quoted.Path(extra)), "put the flags before the name of the run")
+	case c.IsSet("each"):
+		return hint.Errorf(usage("", "unexpected argument %s", quoted.Path(extra)), "quote the pattern of --each, and omit the command")
+	}
+	return usage(c.Command.HelpName, "unexpected argument %s: rerun always uses the sweep's original command", quoted.Path(extra))
+}
+
+// latestRunOf returns the newest run in the output directory of a sweep, which may be that sweep itself. It returns any
+// other run unchanged.
+func latestRunOf(state *record.State, sweep record.RunInfo) (record.RunInfo, error) {
+	if !isSweep(sweep) {
+		return sweep, nil
+	}
+	all, err := state.Runs()
+	if err != nil {
+		return sweep, err
+	}
+
+	latest := sweep
+	at := slices.IndexFunc(all, func(r record.RunInfo) bool { return r.Header.Run == sweep.Header.Run })
+	for _, r := range all[at+1:] {
+		if r.Header.Out == sweep.Header.Out && isSweep(r) {
+			latest = r
+		}
+	}
+	return latest, nil
+}
+
+// readContinuedSweep returns the request of the chosen run, with the tasks of the latest run of the same sweep. If same
+// is set, the request refers to the files of the chosen run.
+func readContinuedSweep(chosen, latest record.RunInfo, same bool) (workload.Request, error) {
+	r, err := readSweep(chosen)
+	if err != nil || latest.Header.Run == chosen.Header.Run {
+		return r, err
+	}
+	later, err := readSweep(latest)
+	if err != nil {
+		return r, err
+	}
+
+	if later.Spec.Dir != r.Spec.Dir || !slices.Equal(later.Spec.Command, r.Spec.Command) {
+		err := usage("", "the results of run %s no longer exist: run %s has used %s for another command", chosen.Header.Run, latest.Header.Run, quoted.Path(latest.Header.Out))
+		return r, hint.Errorf(err, "start the sweep again with zorilla run")
+	}
+
+	r.Spec.UseTasksOf(&later.Spec)
+	switch {
+	case !same:
+		r.Spec.Earlier = later.Spec.Earlier
+	case later.Spec.Earlier.Sweep.Count() != r.Spec.Earlier.Sweep.Count():
+		err := usage("", "--same: run %s has no files for the tasks that were added later", chosen.Header.Run)
+		return r, hint.Errorf(err, "remove --same, or name run %s", latest.Header.Run)
+	}
+	return r, nil
 }
 
 // dropUnusedSettings removes, with a warning, the earlier run's --set values that apply to none of the

@@ -186,6 +186,10 @@ func checkEmpty(path string) error {
 	}
 	hasOtherFiles := slices.ContainsFunc(names, func(n string) bool { return !slices.Contains(reports, n) })
 	hasRun := slices.ContainsFunc(report.Workers, func(w WorkerReport) bool { return !w.Started.IsZero() })
+	if report.Sweep != nil && hasOtherFiles {
+		return hint.Errorf(errors.New("the directory contains the results of an earlier sweep"),
+			"to add tasks to it, run zorilla rerun [--array, --each, --grid or --table] %s; otherwise remove it, or choose another directory with --out DIR", report.Run)
+	}
 	if hasOtherFiles || hasRun {
 		return hint.Errorf(errors.New("the directory contains the results of an earlier run"), "remove it, or choose another directory with --out DIR")
 	}

@@ -51,6 +51,9 @@ type State struct {
 	dir string // parent of the runs' directories
 }
 
+// RunsDir returns the directory that holds the state directories of all runs.
+func (s *State) RunsDir() string { return s.dir }
+
 // StateDir returns the default state directory: $XDG_STATE_HOME/zorilla, or
 // ~/.local/state/zorilla.
 func StateDir() (string, error) {

@@ -59,7 +59,7 @@ type Dir struct {
 	outputs *os.File // shared file with the output of tasks that have no directory; nil until it is first written
 	packed  *Packed  // index of outputs; nil until [Dir.Version] needs it
 	unsaved bool
-	toEnd   int       // number of tasks that were not done at Open, minus those that have ended since
+	toEnd   int       // number of tasks that were to run at Open, minus those that have ended since
 	due     time.Time // earliest time at which tasks.csv is written again
 }
 
@@ -83,13 +83,18 @@ func (t *SavedTable) Open(path string, umask disk.Umask) (*Dir, error) {
 		}
 	}
 
+	if n := t.Unknown(); n > 0 { // writing the table would lose their rows
+		t.Close()
+		return nil, fmt.Errorf("results in %s: %s has the results of tasks that this run does not know, %d in all", path, tasks.TableName, n)
+	}
+
 	d := &Dir{
 		path:    path,
 		sweep:   t.sweep,
 		umask:   umask,
 		table:   t,
 		unsaved: t.csv == nil || t.log != nil && t.log.Size() > 0,
-		toEnd:   t.sweep.Count() - t.Count(tasks.Done),
+		toEnd:   t.Count(tasks.Waiting) + t.Count(tasks.Failed),
 	}
 
 	err := d.recover()
@@ -120,6 +125,9 @@ type SavedTable struct {
 
 // Close releases the table's temporary file. The results in its rows may be empty afterwards.
 func (t *SavedTable) Close() { t.spill.close() }
+
+// WasClosed reports whether the latest launcher has written tasks.csv and closed the directory.
+func (t *SavedTable) WasClosed() bool { return t.csv != nil && t.log == nil }
 
 // ReadTable returns the rows of a sweep's results directory, including those that are not yet in tasks.csv.
 // It changes nothing, and may be called while the sweep runs. If the directory has no table, all tasks are
@@ -435,13 +443,13 @@ func (d *Dir) OmitsKeys() bool {
 	return omitted
 }
 
-// Missing returns the index ranges of the tasks that are not done.
+// Missing returns the index ranges of the tasks that are waiting or have failed.
 func (d *Dir) Missing() (list []wire.Range) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for i := range d.sweep.Count() {
 		switch n := len(list) - 1; {
-		case d.table.State(i) == tasks.Done:
+		case d.table.State(i) == tasks.Done, d.table.State(i) == tasks.Skipped:
 		case n >= 0 && int(list[n].First+list[n].Count) == i:
 			list[n].Count++
 		default:

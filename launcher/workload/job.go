@@ -54,9 +54,16 @@ type Job struct {
 	// Sweep lists the tasks. If it is nil, each worker runs the program once. App and Args
 	// contain the placeholders for the values of a task.
 	Sweep *tasks.Sweep
+	// Lists holds the contents of the files from which the values of Sweep were read, by name. A rerun uses those that
+	// it cannot read again, such as standard input.
+	Lists map[string][]byte
 	// EarlierRun is the ID of an earlier run whose unfinished tasks this job runs, in the same output
 	// directory.
 	EarlierRun string
+	// Added is the number of tasks at the end of Sweep that EarlierRun did not have.
+	Added int
+	// Unnamed has the indices of the tasks of EarlierRun that the flags no longer name, in order. They do not run.
+	Unnamed []int
 	// Same makes the tasks use the input files that were saved with the earlier run (see EarlierRun), instead
 	// of the current files.
 	Same bool

@@ -53,6 +53,7 @@ func (j *Job) SaveRequest(stateDir, run, out string) error {
 	r.Spec.Earlier = &Earlier{
 		Run:      run,
 		Sweep:    j.Sweep,
+		Lists:    j.Lists,
 		Out:      out,
 		Umask:    j.Umask,
 		HasOnEnd: j.HasOnEnd,

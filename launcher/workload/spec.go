@@ -154,7 +154,7 @@ type View struct {
 // Earlier describes an earlier run.
 type Earlier struct {
 	Run string `json:"run"`
-	// Sweep has the tasks of that run. Its globs and lists are not read again. It may be nil only with Resume.
+	// Sweep has the tasks of that run. It may be nil only with Resume.
 	Sweep *tasks.Sweep `json:"sweep"`
 	Out   string       `json:"out"` // absolute path of its output directory
 	Umask disk.Umask   `json:"umask"`
@@ -162,8 +162,12 @@ type Earlier struct {
 	HasOnEnd bool `json:"has_on_end,omitempty"`
 	// Image identifies the image of that run, if it had one.
 	Image string `json:"image,omitempty"`
+	// Lists is [Job].Lists of that run.
+	Lists map[string][]byte `json:"lists,omitempty"`
 
-	// Same gives the tasks the files that the earlier run had, not the current ones.
+	// Given holds the flags that [FullSpec.Extend] has put in place of the earlier ones.
+	Given tasks.Flags `json:"given,omitzero"`
+	// Same gives the tasks the files that the earlier run had, not the current ones. It adds no tasks.
 	Same bool `json:"same,omitempty"`
 	// Distrust names guests whose finished tasks run again too.
 	Distrust []string `json:"distrust,omitempty"`

@@ -20,18 +20,21 @@ func (r *resolver) readSweep() error {
 	if err := spec.checkVerify(); err != nil {
 		return err
 	}
-	if spec.Earlier != nil {
-		r.job.continueSweep(spec)
-		return r.windows.checkValues(r.job.Sweep)
-	}
 
 	wanted := spec.sweepFlags()
-	fromScript := script != nil && script.Tasks != ""
-	if fromScript {
+	if script != nil && script.Tasks != "" {
 		if spec.Jobs != 0 {
 			script.Tasks, _, _ = strings.Cut(script.Tasks, "%")
 		}
 		wanted.Array = []string{script.Tasks}
+	}
+
+	if earlier := spec.Earlier; earlier != nil {
+		r.job.continueSweep(spec)
+		if err := r.windows.checkValues(r.job.Sweep); err != nil || earlier.Same || earlier.Resume || !wanted.Any() {
+			return err
+		}
+		return r.extendSweep(wanted)
 	}
 
 	const advice = "define the tasks with --array, --each, --table or --grid"
@@ -52,18 +55,37 @@ func (r *resolver) readSweep() error {
 		return errors.New("--table - cannot share standard input with --each - or --stdin -")
 	}
 
-	sweep, err := tasks.Parse(wanted, tasks.Files{Read: r.values.readList, CheckList: r.values.checkList, Glob: r.values.glob})
-	if err != nil && fromScript {
-		return fmt.Errorf("%s:%d: %w", script.file, script.Setting(jobscript.FlagArray).Line, err)
-	}
+	sweep, err := r.parseSweep(wanted, r.values.glob)
 	if err != nil {
 		return err
 	}
-
-	r.windows.values(sweep)
 	sweep.MaxFails = max(spec.MaxFails, 0)
 	r.job.Sweep = sweep
 	return nil
+}
+
+// parseSweep returns the tasks that wanted names. It adds the lists that it reads to the job.
+func (r *resolver) parseSweep(wanted tasks.Flags, glob func(string) ([]string, error)) (*tasks.Sweep, error) {
+	var lists map[string][]byte
+	read := func(name string) (data []byte, err error) {
+		if lists == nil {
+			lists = make(map[string][]byte)
+		}
+		lists[name], err = r.values.readList(name)
+		return lists[name], err
+	}
+
+	sweep, err := tasks.Parse(wanted, tasks.Files{Read: read, CheckList: r.values.checkList, Glob: glob})
+	if script := r.script; err != nil && script != nil && script.Tasks != "" {
+		return nil, fmt.Errorf("%s:%d: %w", script.file, script.Setting(jobscript.FlagArray).Line, err)
+	}
+	if err != nil {
+		return nil, err
+	}
+
+	r.windows.values(sweep)
+	r.job.Lists = lists
+	return sweep, nil
 }
 
 // ParseVerify parses the value of --verify, such as "5%". The value "0" turns verification off.
@@ -102,6 +124,7 @@ func (j *Job) continueSweep(spec *FullSpec) {
 		sweep.MaxConcurrent = max(spec.Jobs, 0)
 	}
 	j.Sweep = &sweep
+	j.Lists = earlier.Lists
 	j.Same = earlier.Same
 	j.Distrust = earlier.Distrust
 	j.continueRun(earlier)

@@ -23,6 +23,8 @@ type valueReader struct {
 	dir      string    // see [Job].Dir
 	stdin    io.Reader // may be nil
 	boundary project.Boundary
+
+	saved map[string][]byte // see [Job].Lists
 }
 
 func (v valueReader) path(name string) string { return format.PathIn(v.dir, name) }
@@ -32,6 +34,10 @@ const maxListSize = 256 << 20
 
 // readList reads a list of values from a file, or from standard input if the name is "-".
 func (v valueReader) readList(name string) ([]byte, error) {
+	if data, ok := v.saved[name]; ok && !v.canReadAgain(name) {
+		return data, nil
+	}
+
 	from := v.stdin
 	if name != "-" {
 		f, err := os.Open(v.path(name))

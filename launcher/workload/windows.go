@@ -96,6 +96,31 @@ func (t *translator) values(sweep *tasks.Sweep) {
 	}
 }
 
+// keepValues gives the values of a sweep for this machine the slashes that they have in the earlier run for Linux, so
+// that they name the same tasks.
+func (t *translator) keepValues(sweep, earlier *tasks.Sweep) {
+	if t == nil || t.forLinux {
+		return
+	}
+
+	known := make(map[string]bool)
+	for _, p := range earlier.Params {
+		for _, value := range p.Values {
+			known[value] = true
+		}
+	}
+	for _, p := range sweep.Params {
+		for i, value := range p.Values {
+			if known[value] {
+				continue
+			}
+			if converted := t.paths.Argument(value); known[converted] {
+				p.Values[i] = converted
+			}
+		}
+	}
+}
+
 // checkValues refuses to continue a sweep on Linux if its values were saved for workers on Windows.
 func (t *translator) checkValues(sweep *tasks.Sweep) error {
 	if !t.converts() {

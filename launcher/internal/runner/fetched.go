@@ -194,6 +194,9 @@ func (p placement) placeTasks(ctx context.Context, placer results.Placer, list *
 	if err := disk.SyncTrees(placed...); err != nil {
 		return nil, false, err
 	}
+	if err := dir.ListFiles(rows); err != nil {
+		return nil, false, err
+	}
 	if err := dir.Set(rows); err != nil {
 		return nil, false, err
 	}
@@ -209,7 +212,7 @@ func (p placement) placeTasks(ctx context.Context, placer results.Placer, list *
 // lacksResults reports whether a task has no results, or failed because they were incomplete or lost. Otherwise it
 // has run again, and the newer attempt counts.
 func lacksResults(row tasks.Row) bool {
-	return row.State == tasks.Waiting || row.State == tasks.Failed && row.Exit == record.ExitSites
+	return !row.State.Ended() || row.State == tasks.Failed && row.Exit == record.ExitSites
 }
 
 // fetchedRow returns the row of a task whose results were fetched from a host, and are now in dir.

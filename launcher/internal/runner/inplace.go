@@ -14,6 +14,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/launcher/workload/project"
+	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
 )
 
 // prepareEnd saves in the state directory the actions to take on this machine when the run ends: the
@@ -116,7 +117,9 @@ func FinishInPlace(run record.RunInfo, report func(inplace.Line)) (bool, error) 
 		if err := dir.Close(); err != nil || len(dir.Missing()) > 0 {
 			return false, err
 		}
-		follow.TidyFinished(out)
+		if dir.Count(tasks.Skipped) == 0 { // a skipped task may still continue from its checkpoint
+			follow.TidyFinished(out)
+		}
 	} else if !errors.Is(err, workload.ErrNoSweep) {
 		return false, err
 	}

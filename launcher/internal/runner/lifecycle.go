@@ -60,6 +60,9 @@ func runJob(ctx context.Context, j *jobRun, in jobSession, stop Stopper) Result 
 	if err := j.check(); err != nil {
 		return j.refuse(record.OutcomeUsage, record.ExitUsage, err)
 	}
+	if err := j.plan.Review(ctx, j.cfg.State); err != nil {
+		return j.refuse(record.OutcomeUsage, record.ExitUsage, err)
+	}
 	notes, err := in.plan(j)
 	if err != nil {
 		return j.refuse(record.OutcomeSites, record.ExitSites, err)

@@ -97,6 +97,7 @@ func (j *jobRun) prepareTakeOver(spec *job.Spec) error {
 func encodeSaved(saved SavedJob) ([]byte, error) {
 	// Omit the sweep and the request, which are saved in a separate file.
 	saved.Job.Sweep, saved.Job.Request = nil, workload.Request{}
+	saved.Job.Lists, saved.Job.Added, saved.Job.Unnamed = nil, 0, nil
 	saved.Job.Unsent, saved.Job.Remarks, saved.Job.Warnings = nil, nil, nil
 	saved.Job.OnEnd = "" // omit the --on-end command, which may contain a secret and is saved in a separate file
 

@@ -44,6 +44,7 @@ type putter struct {
 	anchors  map[disk.FileID]string // for a result with hard links: one of its names that is already in place
 	dirty    []string               // paths that were changed and not synced
 	applied  []*result              // results that were put in place, so that the tasks' copies can be removed
+	removed  []string               // paths that were removed
 
 	skipRetries bool // see retryHeld
 }
@@ -74,7 +75,7 @@ func (r *Run) Put(failed map[string]bool, report func(Line)) error {
 	}
 
 	p.putAll(list)
-	if err := p.cleanUp(); err != nil {
+	if err := p.cleanUp(failed); err != nil {
 		p.summary.fail(r.Out, err)
 	}
 	if err := p.summary.end(); err != nil || len(failed) > 0 || r.Watched {
@@ -114,7 +115,8 @@ func (p *putter) prepare(failed map[string]bool) (list []*result, err error) {
 	shareModes(list)
 
 	if len(failed) > 0 {
-		if err := p.recordPlaced(list, failed); err != nil {
+		p.notePlaced(list, failed)
+		if err := p.save(); err != nil {
 			return nil, err
 		}
 	}
@@ -332,7 +334,7 @@ func (p *putter) applyMode(f *result) {
 }
 
 // cleanUp syncs the changes in one batch, and then removes the applied results from the tasks' directories.
-func (p *putter) cleanUp() error {
+func (p *putter) cleanUp(failed map[string]bool) error {
 	p.dirty = slices.DeleteFunc(p.dirty, func(path string) bool { return !isDir(filepath.Dir(path)) }) // skip paths whose directory was removed
 	if len(p.dirty) > 0 {
 		if err := disk.SyncTrees(append(p.dirty, filepath.Join(p.Out, replacedName))...); err != nil {
@@ -340,6 +342,11 @@ func (p *putter) cleanUp() error {
 		}
 	}
 
+	if p.IsSweep {
+		if err := p.saveHistory(failed); err != nil {
+			return err
+		}
+	}
 	if p.summary.err != nil {
 		return nil // keep the tasks' copies, so that the next Put starts from the same results
 	}
@@ -437,6 +444,7 @@ func (p *putter) remove(f *result) error {
 
 	if err == nil {
 		p.summary.removed.add(f.path)
+		p.removed = append(p.removed, f.path)
 		p.dirty = append(p.dirty, f.path)
 	}
 	return err

@@ -29,6 +29,10 @@ type Run struct {
 	Own    map[string][]project.Place // each task's own files that are outside the project, by the task's directory
 	Each   map[string][]string        // local paths of each task's own files, by the directory of the task
 
+	// IsSweep is set if later runs may add results to Out. Such a run has a [History].
+	IsSweep bool
+	Unnamed map[string]bool // directories of the tasks that are no longer part of the sweep; other tasks may replace their files
+
 	Outputs  []string        // the globs of --output
 	AllLocal bool            // no program of the run, or of earlier runs of its sweep, runs on another machine
 	Local    map[string]bool // if AllLocal is false: directories of the tasks and workers that ran on this machine
@@ -67,7 +71,7 @@ func labelOf(out string) string {
 	return "zorilla-" + strings.TrimPrefix(filepath.Base(out), "zorilla-")
 }
 
-// Placed is a file that was put in place while some tasks had failed.
+// Placed is a file that a run of a sweep has put in place.
 type Placed struct {
 	Done     string // directory of a task that wrote the file and will not run again; empty if none
 	Size     int64
@@ -98,6 +102,9 @@ func Begin(r Run, state, earlier string) (*Run, error) {
 			r.Each, r.Own = merged(old.Each, r.Each), merged(old.Own, r.Own)
 			r.undoPreview(earlier)
 		case !errors.Is(err, fs.ErrNotExist):
+			return nil, err
+		}
+		if err := r.continueHistory(); err != nil {
 			return nil, err
 		}
 	}
@@ -187,9 +194,8 @@ func (r *Run) save() error {
 	return disk.WriteFile(filepath.Join(r.state, recordName), b.Bytes(), 0o600)
 }
 
-// recordPlaced records the files that are about to be put in place, for the later run that repeats the failed
-// tasks.
-func (r *Run) recordPlaced(list []*result, failed map[string]bool) error {
+// notePlaced adds the files in list to r.Placed, for the later runs of the sweep.
+func (r *Run) notePlaced(list []*result, failed map[string]bool) {
 	if r.Placed == nil {
 		r.Placed = make(map[string]Placed)
 	}
@@ -205,7 +211,6 @@ func (r *Run) recordPlaced(list []*result, failed map[string]bool) error {
 		}
 		r.Placed[f.path] = p
 	}
-	return r.save()
 }
 
 // edited reports whether a local file has been changed since the start of the run.

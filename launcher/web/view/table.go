@@ -103,13 +103,32 @@ type table struct {
 // A param is a parameter of a sweep.
 type param struct {
 	name    string
-	values  []string
+	values  []string  // the distinct values
 	stride  int       // number of consecutive tasks with the same value
+	order   []int32   // for each element of the sweep's list of values, its position in values
 	numbers []float64 // the values as numbers; nil unless all are numbers
 }
 
 // of returns the position of a task's value in p.values.
-func (p *param) of(index int) int { return index / p.stride % len(p.values) }
+func (p *param) of(index int) int { return int(p.order[index/p.stride%len(p.order)]) }
+
+// newParam returns the view of a parameter. The parameters of a table or an extended sweep repeat their values.
+func newParam(from tasks.Param, stride int) *param {
+	p := &param{name: cmp.Or(from.Name, "value"), stride: stride, order: make([]int32, len(from.Values))}
+	positions := make(map[string]int32)
+	for i, value := range from.Values {
+		at, ok := positions[value]
+		if !ok {
+			at = int32(len(p.values))
+			positions[value] = at
+			p.values = append(p.values, value)
+		}
+		p.order[i] = at
+	}
+
+	p.numbers = parseNumbers(p.values)
+	return p
+}
 
 // A metric is a number that tasks print: their whole last line, or a key of the JSON object in it.
 type metric struct {
@@ -138,8 +157,7 @@ func newTable(sweep *tasks.Sweep) *table {
 	}
 	t.count[waiting] = len(t.rows)
 	for i, stride := range sweep.Strides() {
-		p := sweep.Params[i]
-		t.params = append(t.params, &param{name: cmp.Or(p.Name, "value"), values: p.Values, stride: stride, numbers: parseNumbers(p.Values)})
+		t.params = append(t.params, newParam(sweep.Params[i], stride))
 	}
 	return t
 }

@@ -309,6 +309,28 @@ func TestRerunIncludesEarlierTasks(t *testing.T) {
 	check(t, "tasks on the timeline", run.Timeline(view.Window{Buckets: 1}).Tasks, 1)
 }
 
+// The parameters of an extended sweep repeat their values, and its table may have tasks of a later run.
+func TestExtendedSweep(t *testing.T) {
+	state := newState(t)
+	sweep := &tasks.Sweep{Params: []tasks.Param{
+		{Name: "n", Values: []string{"1", "2", "1"}},
+		{Name: "opt", Values: []string{"sgd", "sgd", "adam"}, Joined: true},
+	}}
+	r := viewtest.NewRun(t, state, record.RunStarted{Sweep: &record.SweepStarted{Tasks: 3, Done: 2, EarlierRun: "earlier"}}, sweep)
+	r.WriteFile("tasks.csv", tableOf(sweep, map[int]tasks.Row{1: {State: tasks.Done, Result: "1"}, 2: {State: tasks.Done, Result: "3"}})+"4,2,adam,done,0,1,,,9,,,\n")
+	r.At(1, ended("lab", record.TaskEnded{Task: 3, Result: "5"}))
+	run := open(t, state, r.Name)
+
+	page := query(t, run, view.Query{Params: map[string]string{"n": "1"}})
+	check(t, "choices", page.Params, []view.Param{{Name: "n", Values: []string{"1", "2"}}, {Name: "opt", Values: []string{"sgd", "adam"}}})
+	check(t, "tasks with n=1", numbers(page.Rows), []int{1, 3})
+	results, _ := run.Results("", 10)
+	check(t, "bins of opt", results.Plots[1].Bins, []view.Bin{
+		{Label: "sgd", Count: 2, Min: 1, Mean: 2, Max: 3},
+		{Label: "adam", From: 1, To: 1, Count: 1, Min: 5, Mean: 5, Max: 5},
+	})
+}
+
 func TestRunThatWasContinuedCannotBeRerun(t *testing.T) {
 	state := newState(t)
 	r := viewtest.NewRun(t, state, record.RunStarted{}, array(1))

@@ -24,7 +24,11 @@ const (
 	Waiting State = "waiting" // the task has not ended, or its results have not arrived
 	Done    State = "done"    // the task exited with status 0
 	Failed  State = "failed"
+	Skipped State = "skipped" // the task is not done, and the flags of the latest run do not name it
 )
+
+// Ended reports whether a task in state s has an outcome.
+func (s State) Ended() bool { return s == Done || s == Failed }
 
 // A Row is the outcome of one task. Each field is a column, and the functions in this file are the only ones
 // that list them.
@@ -44,7 +48,7 @@ type Row struct {
 // columns for keys.
 func (r *Row) appendTo(b []byte, keyed []string) []byte {
 	b = append(append(b, ','), r.State...)
-	if r.State == Waiting {
+	if !r.State.Ended() {
 		b = append(b, ",,"...)
 	} else {
 		b = strconv.AppendInt(append(b, ','), int64(r.Exit), 10)
@@ -71,7 +75,10 @@ func parseRow(cells []string, hasRun bool) (Row, error) {
 	if r.State == Waiting {
 		return Row{}, nil
 	}
-	if r.State != Done && r.State != Failed {
+	if r.State == Skipped {
+		return Row{State: Skipped}, nil
+	}
+	if !r.State.Ended() {
 		return Row{}, fmt.Errorf("unknown state %q", r.State)
 	}
 

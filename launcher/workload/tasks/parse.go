@@ -20,6 +20,28 @@ type Flags struct {
 	Table         string   // --table
 	Grid          []string // --grid
 	MaxConcurrent int      // -j
+
+	// MayMatchNothing allows patterns without matches. The sweep may then have no tasks.
+	MayMatchNothing bool
+}
+
+// Lists returns the names that [Parse] passes to Files.Read.
+func (w Flags) Lists() (names []string) {
+	if w.Table != "" {
+		names = append(names, w.Table)
+	}
+	for _, text := range w.Each {
+		if name, isFile := strings.CutPrefix(text, "@"); isFile || text == "-" {
+			names = append(names, name)
+		}
+	}
+	for _, text := range w.Grid {
+		_, values, _ := strings.Cut(text, "=")
+		if name, isFile := strings.CutPrefix(values, "@"); isFile {
+			names = append(names, name)
+		}
+	}
+	return names
 }
 
 // Any reports whether the flags request a sweep.
@@ -62,7 +84,7 @@ func Parse(w Flags, files Files) (*Sweep, error) {
 	if len(w.Each) > 0 {
 		var all list
 		for _, text := range w.Each {
-			l, err := each(text, files)
+			l, err := each(text, files, w.MayMatchNothing)
 			if err != nil {
 				return nil, fmt.Errorf("--each %w", err)
 			}
@@ -188,7 +210,7 @@ func (s *Sweep) pad(width int) {
 }
 
 // each returns the values of one --each flag: a glob, a list in a file, or a list on standard input.
-func each(text string, files Files) (list, error) {
+func each(text string, files Files, mayMatchNothing bool) (list, error) {
 	switch name, isFile := strings.CutPrefix(text, "@"); {
 	case text == "":
 		return nil, errors.New("has an empty value" + emptyHint(text))
@@ -203,7 +225,7 @@ func each(text string, files Files) (list, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", text, err)
 	}
-	if len(found) == 0 {
+	if len(found) == 0 && !mayMatchNothing {
 		return nil, hint.Errorf(fmt.Errorf("'%s' matches no files", text), "for values that are not files, use --each @FILE or --grid NAME=VALUES")
 	}
 

@@ -133,11 +133,19 @@ func (s *Sweep) Number(index int) int {
 
 // paddedNumber returns the number of the task with the given index, with the leading zeros that the user wrote.
 func (s *Sweep) paddedNumber(index int) string {
+	if digits := s.digits(index); digits > 0 {
+		return fmt.Sprintf("%0*d", digits, s.Number(index))
+	}
+	return strconv.Itoa(s.Number(index))
+}
+
+// digits returns the minimum number of digits in the number of the task with the given index.
+func (s *Sweep) digits(index int) int {
 	next := sort.Search(len(s.Widths), func(i int) bool { return s.Widths[i].From > index })
 	if next == 0 {
-		return strconv.Itoa(s.Number(index))
+		return 0
 	}
-	return fmt.Sprintf("%0*d", s.Widths[next-1].Digits, s.Number(index))
+	return s.Widths[next-1].Digits
 }
 
 // Index returns the index of the task with the given number, or -1 if there is none.

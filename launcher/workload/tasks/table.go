@@ -33,6 +33,8 @@ type Table struct {
 	rows       rows
 	done       int
 	failed     int
+	skipped    int
+	unknown    int     // see [Table.Unknown]
 	hasObjects bool    // some result may be a JSON object
 	scanned    keyScan // the keys of the first rows, which [Table.Keys] need not parse again
 }
@@ -75,6 +77,8 @@ func (t *Table) count(s State, n int) {
 		t.done += n
 	case Failed:
 		t.failed += n
+	case Skipped:
+		t.skipped += n
 	}
 }
 
@@ -85,9 +89,15 @@ func (t *Table) Count(s State) int {
 		return t.done
 	case Failed:
 		return t.failed
+	case Skipped:
+		return t.skipped
 	}
-	return t.sweep.Count() - t.done - t.failed
+	return t.sweep.Count() - t.done - t.failed - t.skipped
 }
+
+// Unknown returns the number of outcomes that [Table.Read] has ignored, because the sweep lacks their tasks. A later
+// run has added those.
+func (t *Table) Unknown() int { return t.unknown }
 
 // head returns the names of the columns that precede those for keys.
 // A column of --table gets the prefix "table." if another column has its name.
@@ -269,8 +279,14 @@ func (t *Table) Read(in io.Reader) error {
 
 		number, err := strconv.Atoi(f[0])
 		index := indexOf(number)
-		if err != nil || index < 0 {
-			return fmt.Errorf("%s: the sweep has no task %q", TableName, f[0])
+		if err != nil {
+			return fmt.Errorf("%s: invalid task number %q", TableName, f[0])
+		}
+		if index < 0 {
+			if State(f[state]).Ended() {
+				t.unknown++
+			}
+			continue
 		}
 
 		row, err := parseRow(f[state:], !isOld && len(f) > len(head))

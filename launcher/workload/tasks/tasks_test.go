@@ -170,7 +170,7 @@ func TestTable(t *testing.T) {
 	if d, f, w := again.Count(tasks.Done), again.Count(tasks.Failed), again.Count(tasks.Waiting); d != 2 || f != 0 || w != 2 {
 		t.Errorf("got %d done, %d failed, %d waiting, want 2, 0 and 2", d, f, w)
 	}
-	for _, bad := range []string{"9,0.1,plain,done,0,1,a,b,c,,\n", "1,0.1,plain,lost,0,1,a,b,c,,\n", "1,done\n", "1,0.1,plain,done,0,1,a,b,c,1\n", "1,0.1,plain,done,0,1,a,b,c,1,x\n", "task,x,note,state,exit,seconds,site,host,result\n", "1,0.1,plain,done,x,1,a,b,c,,\n"} {
+	for _, bad := range []string{"x,0.1,plain,done,0,1,a,b,c,,\n", "1,0.1,plain,lost,0,1,a,b,c,,\n", "1,done\n", "1,0.1,plain,done,0,1,a,b,c,1\n", "1,0.1,plain,done,0,1,a,b,c,1,x\n", "task,x,note,state,exit,seconds,site,host,result\n", "1,0.1,plain,done,x,1,a,b,c,,\n"} {
 		if err := again.Read(strings.NewReader(bad)); err == nil {
 			t.Errorf("Read(%q) succeeded, want an error", bad)
 		}

@@ -41,6 +41,8 @@ func (p plan) Traits() kind.Traits {
 	return kind.Traits{Stateful: true, NeedsLauncher: dependent || p.job.Workers > wire.MaxManagedRanks}
 }
 
+func (plan) Review(context.Context, string) error { return nil }
+
 func (plan) Describe(*provision.Plan) {}
 
 func (plan) Generate(string) ([]staging.Input, error) { return nil, nil }

@@ -47,6 +47,10 @@ type Traits struct {
 type Plan interface {
 	Traits() Traits
 
+	// Review compares the job with the results of the earlier run that it continues, if any. It changes no file. The job's
+	// project must have been scanned. State is as for ReopenOut.
+	Review(ctx context.Context, state string) error
+
 	// Describe adds to the output of "zorilla plan".
 	Describe(*provision.Plan)
 

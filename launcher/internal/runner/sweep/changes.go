@@ -30,8 +30,8 @@ const listName = "files.list"
 const maxChanged = 100
 
 // reportChanges lists the tasks' input files in the state directory dir. If the job continues an earlier run, it also
-// emits an event with the files that have changed since that run.
-func reportChanges(job *workload.Job, dir string, set *staging.Set, emit func(record.EventData)) error {
+// emits an event with the files that have changed since that run. If none has, it does so only if evenNone is set.
+func reportChanges(job *workload.Job, dir string, set *staging.Set, evenNone bool, emit func(record.EventData)) error {
 	now := contents(set)
 	if !job.Resume { // a resumed run wrote the list when it first started
 		if err := writeContents(filepath.Join(dir, listName), now); err != nil || job.EarlierRun == "" {
@@ -57,7 +57,7 @@ func reportChanges(job *workload.Job, dir string, set *staging.Set, emit func(re
 	changed = slices.AppendSeq(changed, maps.Keys(before))
 	slices.Sort(changed)
 
-	if len(changed) > 0 || !job.Resume {
+	if len(changed) > 0 || evenNone {
 		emit(record.FilesChanged{Since: job.EarlierRun, Count: len(changed), Files: changed[:min(maxChanged, len(changed))]})
 	}
 	return nil
@@ -70,15 +70,22 @@ func contents(set *staging.Set) map[string]string {
 		if f.Mode&wire.ModeDir != 0 || inputs.IsInternal(f.Path) {
 			continue
 		}
-
-		h := blake3.New()
-		fmt.Fprintf(h, "%o %d %s", f.Mode, f.Size, f.Link)
-		for _, c := range f.Chunks {
-			_, _ = h.Write(c.Digest[:])
-		}
-		all[f.Path] = hex.EncodeToString(h.Sum(nil)[:16])
+		all[f.Path] = fileDigest(fmt.Sprintf("%o ", f.Mode), *f)
 	}
 	return all
+}
+
+// contentDigest returns the digest of a file's content, or of a link's target.
+func contentDigest(f wire.File) string { return fileDigest("", f) }
+
+// fileDigest is like contentDigest, but also covers prefix.
+func fileDigest(prefix string, f wire.File) string {
+	h := blake3.New()
+	fmt.Fprintf(h, "%s%d %s", prefix, f.Size, f.Link)
+	for _, c := range f.Chunks {
+		_, _ = h.Write(c.Digest[:])
+	}
+	return hex.EncodeToString(h.Sum(nil)[:16])
 }
 
 func writeContents(file string, all map[string]string) error {

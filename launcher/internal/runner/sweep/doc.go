@@ -12,4 +12,7 @@
 //
 // A [Run] connects these parts with the others: the snapshot of the inputs, the tasks' own files (ownInputs), the hosts and
 // guests on which the dispatcher waits (hosts), and the list of running tasks (watcher).
+//
+// A rerun starts with a review of the earlier results. It compares the own files of each task with the record of the run
+// in which the task ended (ownRecord), and marks the outdated tasks as waiting before any task starts.
 package sweep

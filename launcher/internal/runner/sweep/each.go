@@ -11,9 +11,11 @@ import (
 	"syscall"
 
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
+	"github.com/zorilla-grid/zorilla/launcher/internal/runner/inputs"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/launcher/workload/project"
 	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/staging"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
@@ -22,7 +24,7 @@ import (
 type eachFiles struct {
 	job    *workload.Job
 	own    map[string]ownFile // the files that are sent only to their own tasks, by the value that names them
-	shared map[string]string  // for the files that every task gets, the argument that refers to the file, by value
+	shared map[string]ownFile // the files that every task gets, likewise
 }
 
 // An ownFile is a file or directory that is sent only to the tasks that have a value which names it.
@@ -132,10 +134,10 @@ func (e *eachFiles) dropShared() {
 		return
 	}
 
-	e.shared = make(map[string]string)
+	e.shared = make(map[string]ownFile)
 	for value, f := range e.own {
 		if e.job.Project.Contents.Shared(f.at) {
-			e.shared[value] = f.arg
+			e.shared[value] = f
 			delete(e.own, value)
 		}
 	}
@@ -147,7 +149,19 @@ func (e *eachFiles) place(value string) (arg, at string) {
 	if f, ok := e.own[value]; ok {
 		return f.arg, f.at
 	}
-	return e.shared[value], ""
+	return e.shared[value].arg, ""
+}
+
+// any reports whether some value names a file.
+func (e *eachFiles) any() bool { return len(e.own)+len(e.shared) > 0 }
+
+// file returns the file that a value names, whether or not every task gets it.
+func (e *eachFiles) file(value string) (ownFile, bool) {
+	if f, ok := e.own[value]; ok {
+		return f, true
+	}
+	f, ok := e.shared[value]
+	return f, ok
 }
 
 // inputsOf returns the inputs that place a task's file, and the related files that the project sends with it.
@@ -159,6 +173,21 @@ func (e *eachFiles) inputsOf(f ownFile) []staging.Input {
 		}
 	}
 	return list
+}
+
+// sharedOf returns the files that the given tasks name and that every task gets, by value.
+func (e *eachFiles) sharedOf(run []wire.Range) map[string]*inputs.OwnCopy {
+	files := make(map[string]*inputs.OwnCopy)
+	for _, r := range run {
+		for index := r.First; len(e.shared) > 0 && index < r.First+r.Count; index++ {
+			for _, value := range e.job.Sweep.FileValues(int(index)) {
+				if f, ok := e.shared[value]; ok && files[value] == nil {
+					files[value] = &inputs.OwnCopy{Inputs: e.inputsOf(f)}
+				}
+			}
+		}
+	}
+	return files
 }
 
 // outsideOf returns the tasks' files that are outside the project's root, keyed by the name of their task's directory.

@@ -37,7 +37,12 @@ func newOutcome(p *Plan, name string, t *table, pass *pass, s *series) *outcome 
 
 func (o *outcome) Announce(e *record.RunStarted) {
 	job, t := o.plan.job, o.table
-	e.Sweep = &record.SweepStarted{Tasks: t.tasks.Count(), Done: t.before, EarlierRun: job.EarlierRun, Resumed: job.Resume}
+	e.Sweep = &record.SweepStarted{
+		Tasks:      t.tasks.Count() - t.dir.Count(tasks.Skipped),
+		Done:       t.before,
+		EarlierRun: job.EarlierRun,
+		Resumed:    job.Resume,
+	}
 	if len(t.run) > 0 {
 		e.Sweep.First = typedCommand(job, int(t.run[0].First))
 	}
@@ -58,6 +63,12 @@ func (o *outcome) AddPlaces(r *inplace.Run) {
 		r.Own = o.plan.each.outsideOf(r.Layout.Root)
 	}
 	r.Each = o.plan.each.sources()
+
+	r.IsSweep = !o.plan.job.Unlisted
+	r.Unnamed = make(map[string]bool)
+	for _, index := range o.plan.job.Unnamed {
+		r.Unnamed[o.table.dirName(uint32(index))] = true
+	}
 }
 
 func (o *outcome) Enter(ctx context.Context, env kind.Env) kind.Run { return newRun(ctx, o, env) }
@@ -72,7 +83,7 @@ func (o *outcome) Close(emit func(record.EventData)) {
 
 func (o *outcome) Conclude() (c kind.Conclusion) {
 	t := o.table
-	if missing := t.tasks.Count() - t.dir.Count(tasks.Done); missing > 0 {
+	if missing := t.unfinished(); missing > 0 {
 		c.Missing = fmt.Errorf("the results of %d %s were not downloaded", missing, format.Plural(missing, "task"))
 	}
 	if o.closeErr != nil {

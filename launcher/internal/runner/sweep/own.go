@@ -3,6 +3,7 @@ package sweep
 import (
 	"cmp"
 	"context"
+	"encoding/hex"
 	"fmt"
 	"io/fs"
 	"maps"
@@ -12,6 +13,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 
 	"github.com/zeebo/blake3"
 
@@ -35,9 +37,12 @@ type ownInputs struct {
 	tasks    *tasks.Sweep
 	reader   *inputs.Reader
 	snapshot *staging.InputSnapshot
+	record   *ownRecord
 
 	copies map[string]*inputs.OwnCopy // see [inputs.Index].Own
 	stale  string                     // why no task can run with the sweep's original inputs; usually empty
+
+	warning sync.Once // of an incomplete record
 }
 
 // any reports whether batches of tasks need a file set of their own. It is false if o is nil.
@@ -189,7 +194,51 @@ func (o *ownInputs) entriesOf(ctx context.Context, value string) (entries []stag
 	if err := cmp.Or(err, o.reader.ReportCorrections()); err != nil {
 		return nil, err.Error()
 	}
+
+	o.record.add(value, c, lists[0])
+	o.saveRecord()
 	return lists[0], ""
+}
+
+// recordCopies records the files of the tasks that are to run, except those that are read only when a task needs them.
+// Shared has the files that values name, and that every task gets.
+func (o *ownInputs) recordCopies(ctx context.Context, shared map[string]*inputs.OwnCopy) {
+	for _, value := range slices.Sorted(maps.Keys(o.copies)) {
+		if c := o.copies[value]; c.Entries != nil {
+			o.record.add(value, c, c.Entries)
+		}
+	}
+
+	leaveOut := o.reader.Excluded()
+	for values := range slices.Chunk(slices.Sorted(maps.Keys(shared)), ownGroup) {
+		var group []*inputs.OwnCopy
+		for _, value := range values {
+			shared[value].Stamp, _ = stampOf(shared[value].Inputs, leaveOut)
+			group = append(group, shared[value])
+		}
+
+		lists, err := readOwn(ctx, group, staging.BuildOptions{Exclude: leaveOut, Adapt: o.reader.Adapter.Own(), Digests: inputs.Digests(o.reader.RunsDir)})
+		if err != nil {
+			o.warnOfRecord(err)
+			continue
+		}
+		for i, value := range values {
+			o.record.add(value, group[i], lists[i])
+		}
+	}
+	o.saveRecord()
+}
+
+func (o *ownInputs) saveRecord() {
+	if err := o.record.flush(); err != nil {
+		o.warnOfRecord(err)
+	}
+}
+
+func (o *ownInputs) warnOfRecord(err error) {
+	o.warning.Do(func() {
+		o.reader.Emit(record.ErrorWarning("", fmt.Errorf("cannot record the tasks' inputs, so zorilla rerun may not notice their changes: %w", err)))
+	})
 }
 
 // readOwn reads the files of a group of values, and returns the entries of each value.
@@ -227,6 +276,9 @@ type ownSize struct {
 	entries int
 	hasDir  bool
 }
+
+// stampText returns the form in which a result of stampOf is recorded.
+func stampText(stamp wire.Digest) string { return hex.EncodeToString(stamp[:8]) }
 
 // stampOf returns a digest that changes when any file of the inputs changes, and the size of the files. It
 // reads only metadata, not file contents.

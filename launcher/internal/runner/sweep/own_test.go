@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/zorilla-grid/zorilla/launcher/internal/runner/inputs"
+	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
 	"github.com/zorilla-grid/zorilla/staging"
@@ -30,7 +31,11 @@ func TestUncopiedOwnFiles(t *testing.T) {
 			reader.Adapter = inputs.NewAdapter(reader.Job, "")
 			c := &inputs.OwnCopy{Inputs: []staging.Input{{Src: dir, Dst: "data"}}}
 			c.Stamp, _ = stampOf(c.Inputs, reader.Excluded())
+			out, err := record.LockOut(state, 0)
+			must(t, err)
+			defer out.Close()
 			own := &ownInputs{
+				record: &ownRecord{out: out, run: "run"},
 				tasks:  &tasks.Sweep{Params: []tasks.Param{{Values: []string{"data"}}}},
 				reader: reader,
 				copies: map[string]*inputs.OwnCopy{"data": c},
@@ -43,6 +48,10 @@ func TestUncopiedOwnFiles(t *testing.T) {
 			entries, refusal := own.entries(t.Context(), 0)
 			if change == nil && (refusal != "" || len(entries) != 2) {
 				t.Errorf("got %d entries and the refusal %q, want the directory and its file", len(entries), refusal)
+			}
+			versions, err := readOwnRecord(state, "run")
+			if isRecorded := versions["data"] != nil; err != nil || isRecorded != (change == nil) {
+				t.Errorf("the record of the inputs is %v, %v; want the files only if the task runs", versions, err)
 			}
 			if change != nil && !strings.Contains(refusal, "data") {
 				t.Errorf("got the refusal %q, want one that names the input", refusal)

@@ -3,9 +3,12 @@ package sweep
 import (
 	"bufio"
 	"cmp"
+	"context"
 	"errors"
+	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 
@@ -36,7 +39,8 @@ type Plan struct {
 
 	// These fields are set only if the job continues an earlier run.
 	rows      *results.SavedTable // the rows of that run, until the table is opened
-	discarded map[int]tasks.Row   // new rows for the tasks of the guests that a rerun distrusts
+	review    *review             // the changes to those rows
+	explained bool                // the review has found a reason for the rerun other than failed tasks
 	remaining int                 // see [kind.Traits]
 }
 
@@ -80,15 +84,50 @@ func NewPlan(job *workload.Job, saved *inputs.Index) (*Plan, error) {
 		return p, nil
 	}
 
-	if p.discarded, err = distrusted(job, p.rows); err != nil {
+	p.review = &review{job: job, saved: p.rows, rows: make(map[int]tasks.Row)}
+	discarded, err := distrusted(job, p.rows)
+	if err != nil {
 		return nil, err
 	}
-	p.remaining = max(1, list.Count()-p.rows.Count(tasks.Done)+len(p.discarded))
-	// Reduce the workers only in a rerun: in a take-over, running workers may have any of the original ranks.
-	if !job.Resume {
-		job.Workers = min(job.Workers, p.remaining)
-	}
+	maps.Copy(p.review.rows, discarded)
+	p.remaining = max(1, p.review.remaining())
 	return p, nil
+}
+
+// Review implements [kind.Plan]. In a rerun, it decides which tasks to skip and to repeat, and adds the reasons to the
+// job's remarks.
+func (p *Plan) Review(ctx context.Context, stateDir string) error {
+	p.each.dropShared()
+	job, r := p.job, p.review
+	if job.EarlierRun == "" || job.Resume { // in a take-over, running workers may have any of the original ranks
+		return nil
+	}
+
+	if !job.Same {
+		state, err := record.OpenState(stateDir)
+		if err != nil {
+			return err
+		}
+		reader := &inputs.Reader{Job: job, RunsDir: state.RunsDir(), OutDir: job.Out}
+		digests := func() *staging.DigestCache { return inputs.Digests(reader.RunsDir) }
+
+		if err := r.checkAdded(); err != nil {
+			return err
+		}
+		r.skipUnnamed()
+		if err := r.repeatOutdated(ctx, p.each, reader.Excluded(), digests); err != nil {
+			return err
+		}
+		job.Remarks, p.explained = slices.Concat(job.Remarks, r.remarks), len(r.remarks) > 0
+	}
+
+	if r.remaining() == 0 && len(r.rows) == 0 && p.rows.WasClosed() { // leave the output directory untouched
+		defer p.rows.Close()
+		return nothingToRun(job.Sweep, p.rows)
+	}
+	p.remaining = max(1, r.remaining())
+	job.Workers = min(job.Workers, p.remaining)
+	return nil
 }
 
 // findInputs finds the files that the tasks' arguments name.
@@ -171,7 +210,7 @@ func (p *Plan) ReopenOut(stateDir string) (*record.Out, error) {
 
 // Open implements [kind.Plan]. It determines which tasks to run, and returns an error if a rerun has none.
 func (p *Plan) Open(name string, out *record.Out) (_ kind.Results, err error) {
-	p.each.dropShared()
+	hadWaiting := p.rows != nil && p.rows.Count(tasks.Waiting) > 0
 	t, err := p.openTable(out)
 	if err != nil {
 		return nil, err
@@ -182,19 +221,24 @@ func (p *Plan) Open(name string, out *record.Out) (_ kind.Results, err error) {
 		}
 	}()
 
-	if len(p.discarded) > 0 {
-		if err := t.dir.Set(p.discarded); err != nil {
+	if r := p.review; r != nil && len(r.rows)+p.job.Added > 0 { // tasks.csv then also gets the rows of the added tasks
+		if err := t.dir.Set(r.rows); err != nil {
 			return nil, err
 		}
 	}
+	p.review = nil
 
 	t.before, t.run = t.dir.Count(tasks.Done), t.dir.Missing()
 	if len(t.run) == 0 {
-		if p.job.EarlierRun != "" {
+		if p.job.EarlierRun != "" && t.dir.Count(tasks.Skipped) == 0 {
 			follow.TidyFinished(out)
 		}
 		if !p.job.Resume {
-			return nil, t.nothingToRun()
+			err := nothingToRun(t.tasks, t.dir)
+			if p.job.InPlace && hadWaiting {
+				err = hint.Errorf(err, "to put the results of the other tasks in place, run zorilla rerun %s", p.job.EarlierRun)
+			}
+			return nil, err
 		}
 		// The earlier launcher was killed after the last result. This one cleans the sites and ends the run.
 		t.run = []wire.Range{}

@@ -1,6 +1,8 @@
 package sweep
 
 import (
+	"os"
+	"path/filepath"
 	"slices"
 	"testing"
 
@@ -27,6 +29,7 @@ func open(t *testing.T, job *workload.Job) *outcome {
 	t.Helper()
 	p, err := NewPlan(job, nil)
 	must(t, err)
+	must(t, p.Review(t.Context(), filepath.Join(t.TempDir(), "state")))
 	results, err := p.Open("run", &record.Out{Path: job.Out})
 	must(t, err)
 	return results.(*outcome)
@@ -40,6 +43,9 @@ func TestRerunSelectsTasks(t *testing.T) {
 	first := open(t, job)
 	must(t, first.table.dir.Set(map[int]tasks.Row{0: {State: tasks.Done, Site: "lab"}, 1: {State: tasks.Done, Site: "guest-1"}}))
 	first.Close(ignore)
+	for _, number := range []int{10, 20} {
+		must(t, os.Mkdir(filepath.Join(job.Out, tasks.Name(number)), 0o700))
+	}
 	if first.Conclude().Missing == nil {
 		t.Error("the conclusion does not report the missing task")
 	}
@@ -58,6 +64,21 @@ func TestRerunSelectsTasks(t *testing.T) {
 		if !slices.Equal(o.table.run, []wire.Range{c.want}) || again.Workers != int(c.want.Count) {
 			t.Errorf("distrusting %v: %d workers run %v, want one for each of %v", c.distrust, again.Workers, o.table.run, c.want)
 		}
+	}
+}
+
+// If the list of an extended sweep was lost, the results of its new tasks must not count for other values.
+func TestAddedTaskWithResult(t *testing.T) {
+	job := newSweep(t)
+	first := open(t, job)
+	must(t, first.table.dir.Set(map[int]tasks.Row{2: {State: tasks.Failed}}))
+	first.Close(ignore)
+
+	job.EarlierRun, job.Added = "first", 1
+	p, err := NewPlan(job, nil)
+	must(t, err)
+	if p.Review(t.Context(), filepath.Join(t.TempDir(), "state")) == nil {
+		t.Error("the rerun accepts the row of a task that it has added")
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"slices"
@@ -43,6 +44,7 @@ type recorder struct {
 	setRows func(map[int]tasks.Row)
 	do      func(func(time.Duration, *core.Node))
 	emit    func(record.EventData)
+	log     *slog.Logger
 
 	failed map[int]bool // by index, the tasks that have failed in this run; the table also has those of earlier runs
 }
@@ -74,6 +76,7 @@ func (r *recorder) commit(ctx context.Context, list []core.TasksDone) {
 		r.deferTasks(&list[i], rows)
 		events[i] = r.ended(list[i], b, rows)
 	}
+	r.listFiles(bundles, rows)
 	r.setRows(rows)
 
 	r.do(func(now time.Duration, n *core.Node) {
@@ -96,6 +99,25 @@ func (r *recorder) commit(ctx context.Context, list []core.TasksDone) {
 		if !r.job.HideTaskOutput && bundles[i].undelivered == nil {
 			r.printer.print(e, bundles[i])
 		}
+	}
+}
+
+// listFiles records the result files of the tasks that have a row, so that a rerun can tell if some were deleted.
+func (r *recorder) listFiles(bundles []*bundle, rows map[int]tasks.Row) {
+	withFiles := make(map[int]tasks.Row)
+	for _, b := range bundles {
+		if !b.hasPart {
+			continue
+		}
+		for index, output := range b.outputs {
+			if row, ok := rows[int(index)]; ok && output.hasDir {
+				withFiles[int(index)] = row
+			}
+		}
+	}
+
+	if err := r.table.dir.ListFiles(withFiles); err != nil {
+		r.log.Warn("cannot list the result files of tasks", "error", err)
 	}
 }
 

@@ -80,6 +80,7 @@ func newRun(ctx context.Context, o *outcome, env kind.Env) *Run {
 		explainer: env.Explainer,
 		sync:      env.Outputs.Sync,
 		setRows:   setRows,
+		log:       env.Log,
 		do:        env.Agent.Do,
 		emit:      env.Events.Emit,
 		failed:    make(map[int]bool),
@@ -176,7 +177,12 @@ func (r *Run) Freeze(ctx context.Context, reader *inputs.Reader) (_ *staging.Set
 		}
 	}
 
-	own := &ownInputs{tasks: r.table.tasks, reader: reader, snapshot: r.snapshot.data}
+	own := &ownInputs{
+		tasks:    r.table.tasks,
+		reader:   reader,
+		snapshot: r.snapshot.data,
+		record:   &ownRecord{out: r.env.Out, run: r.outcome.name},
+	}
 	set, err := r.snapshot.freeze(ctx, built, func() (map[string]*inputs.OwnCopy, error) {
 		return own.copy(ctx, plan.each, r.table.run)
 	})
@@ -185,9 +191,13 @@ func (r *Run) Freeze(ctx context.Context, reader *inputs.Reader) (_ *staging.Set
 	}
 	own.copies = r.snapshot.index.Own
 	r.own = own
+	if plan.saved == nil && !r.job.Unlisted {
+		own.recordCopies(ctx, plan.each.sharedOf(r.table.run))
+	}
 
 	if !r.pass.isLater() {
-		if err := reportChanges(r.job, dir, set, r.env.Events.Emit); err != nil {
+		evenNone := !r.job.Resume && !plan.explained
+		if err := reportChanges(r.job, dir, set, evenNone, r.env.Events.Emit); err != nil {
 			r.env.Log.Warn("cannot determine which input files have changed", "error", err)
 		}
 	}

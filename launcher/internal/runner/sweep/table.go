@@ -49,9 +49,13 @@ func (t *table) numbers(ended []wire.TaskEnd) []wire.TaskNumber {
 
 // describe names the tasks with the given indices, as in "tasks 3,7-9".
 func (t *table) describe(indices []uint32) string {
+	return describeTasks(t.tasks, indices)
+}
+
+func describeTasks[T int | uint32](list *tasks.Sweep, indices []T) string {
 	numbers := make([]int, len(indices))
 	for i, index := range indices {
-		numbers[i] = t.number(index)
+		numbers[i] = list.Number(int(index))
 	}
 	return format.Plural(len(numbers), "task") + " " + format.Shortened(tasks.Ranges(numbers), attempt.MaxText)
 }
@@ -74,13 +78,26 @@ func (t *table) isDoneDir(name string) bool {
 	return index >= 0 && t.isDone(uint32(index))
 }
 
-func (t *table) allDone() bool { return t.dir.Count(tasks.Done) == t.tasks.Count() }
+// unfinished returns the number of tasks that are neither done nor skipped.
+func (t *table) unfinished() int { return t.dir.Count(tasks.Waiting) + t.dir.Count(tasks.Failed) }
 
-// nothingToRun returns the error for the rerun of a sweep whose tasks are all done.
-func (t *table) nothingToRun() error {
-	err := fmt.Errorf("all %d tasks are done, so there is nothing to run again", t.tasks.Count())
-	for i := range t.tasks.Count() {
-		if site := t.dir.Row(i).Site; wire.IsGuest(site) {
+func (t *table) allDone() bool { return t.unfinished() == 0 }
+
+// taskRows is a task table, which need not be open.
+type taskRows interface {
+	Count(tasks.State) int
+	Row(index int) tasks.Row
+}
+
+// nothingToRun returns the error for the rerun of a sweep whose tasks are all done or skipped.
+func nothingToRun(list *tasks.Sweep, rows taskRows) error {
+	err := fmt.Errorf("all %d tasks are done, so there is nothing to run again", list.Count())
+	if skipped := rows.Count(tasks.Skipped); skipped > 0 {
+		err = fmt.Errorf("there is nothing to run again: the sweep no longer names its %d unfinished %s", skipped, format.Plural(skipped, "task"))
+	}
+
+	for i := range list.Count() {
+		if site := rows.Row(i).Site; wire.IsGuest(site) {
 			return hint.Errorf(err, "to repeat the tasks that a guest ran, use zorilla rerun --distrust %s", site)
 		}
 	}

@@ -1,0 +1,147 @@
+package sweep
+
+import (
+	"bytes"
+	"encoding/csv"
+	"errors"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strconv"
+	"sync"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/launcher/internal/runner/inputs"
+	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/staging"
+)
+
+// ownRecordName returns the path in the output directory of the table that lists the own files of a run's tasks. A
+// row of tasks.csv names the run whose table applies to it.
+func ownRecordName(run string) string { return filepath.Join("runs", run, "task-inputs.csv") }
+
+// ownColumns are the columns of that table. The stamp covers all files of a value; see [stampOf].
+var ownColumns = []string{"value", "file", "bytes", "modified", "digest", "stamp"}
+
+// An ownRecord writes the table of a run's own files. It is safe for concurrent use.
+type ownRecord struct {
+	out *record.Out
+	run string
+
+	mu      sync.Mutex
+	pending bytes.Buffer    // rows that are not in the file yet
+	listed  map[string]bool // the values that have rows
+}
+
+// add adds the rows for the files that a value names, unless it has some. Entries are those files as the tasks get them.
+func (r *ownRecord) add(value string, c *inputs.OwnCopy, entries []staging.Entry) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.listed[value] {
+		return
+	}
+	if r.listed == nil {
+		r.listed = make(map[string]bool)
+	}
+	r.listed[value] = true
+
+	stamp := stampText(c.Stamp)
+	var rows [][]string
+	for _, e := range entries {
+		if e.File.Mode&wire.ModeDir == 0 {
+			modified := time.Unix(0, e.Modified).UTC().Format(time.RFC3339Nano)
+			rows = append(rows, []string{value, localName(value, c, e), strconv.FormatInt(int64(e.File.Size), 10), modified, contentDigest(e.File), stamp})
+		}
+	}
+	if rows == nil { // an empty directory
+		rows = [][]string{{value, "", "", "", "", stamp}}
+	}
+	csv.NewWriter(&r.pending).WriteAll(rows) //nolint:errcheck // it writes to memory
+}
+
+// flush appends the added rows to the file. After an error, the next call tries again.
+func (r *ownRecord) flush() error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.pending.Len() == 0 {
+		return nil
+	}
+
+	name := ownRecordName(r.run)
+	if err := r.out.Umask.MkdirAll(r.out.Root, filepath.Dir(name), 0o777); err != nil {
+		return err
+	}
+	f, err := r.out.Umask.OpenFile(r.out.Root, name, os.O_WRONLY|os.O_APPEND, 0o666)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+
+	size, err := f.Seek(0, io.SeekEnd)
+	if err == nil && size == 0 {
+		err = csv.NewWriter(f).WriteAll([][]string{ownColumns})
+	}
+	if err == nil {
+		_, err = r.pending.WriteTo(f)
+	}
+	if err == nil {
+		r.pending = bytes.Buffer{}
+	}
+	return err
+}
+
+// localName returns the path by which the user knows one of the files that a value names.
+func localName(value string, c *inputs.OwnCopy, e staging.Entry) string {
+	rel, _ := filepath.Rel(c.Inputs[0].Dst, e.File.Path) // both are relative to the task's directory
+	return filepath.ToSlash(filepath.Join(value, rel))
+}
+
+// An ownVersion describes the files that a value named in some run.
+type ownVersion struct {
+	stamp string
+	files []ownDigest
+}
+
+type ownDigest struct{ name, digest string }
+
+// readOwnRecord returns the table of a run in the output directory out, by value. It is empty if the run has none.
+func readOwnRecord(out, run string) (map[string]*ownVersion, error) {
+	f, err := os.Open(filepath.Join(out, ownRecordName(run)))
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+
+	versions := make(map[string]*ownVersion)
+	rows := csv.NewReader(f)
+	rows.ReuseRecord = true
+	for {
+		row, err := rows.Read()
+		if _, isDamaged := errors.AsType[*csv.ParseError](err); isDamaged || err == nil && len(row) < len(ownColumns) {
+			continue // a launcher was killed while it wrote the row
+		}
+		if errors.Is(err, io.EOF) {
+			return versions, nil
+		}
+		if err != nil {
+			return nil, err
+		}
+
+		value, name, digest, stamp := row[0], row[1], row[4], row[5]
+		if stamp == ownColumns[5] { // the header
+			continue
+		}
+		if versions[value] == nil {
+			versions[value] = &ownVersion{stamp: stamp}
+		}
+		// If a launcher that took the run over has read other files, the older ones count, so that no change is missed.
+		if v := versions[value]; v.stamp == stamp && name != "" {
+			v.files = append(v.files, ownDigest{name, digest})
+		}
+	}
+}

@@ -1,0 +1,167 @@
+package sweep
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"github.com/zorilla-grid/zorilla/gat/x/hint"
+	"github.com/zorilla-grid/zorilla/gat/x/shortlist"
+	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/launcher/internal/runner/inputs"
+	"github.com/zorilla-grid/zorilla/launcher/results"
+	"github.com/zorilla-grid/zorilla/launcher/results/inplace"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
+	"github.com/zorilla-grid/zorilla/launcher/workload/project"
+	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
+	"github.com/zorilla-grid/zorilla/staging"
+	"github.com/zorilla-grid/zorilla/staging/disk"
+)
+
+// A review decides which tasks of an earlier run change their state in a rerun.
+type review struct {
+	job   *workload.Job
+	saved *results.SavedTable
+
+	rows    map[int]tasks.Row // the new rows, by index
+	remarks []string          // the reasons, for the user
+}
+
+// isNamed reports whether the flags of the rerun name a task.
+func (r *review) isNamed(index int) bool {
+	_, found := slices.BinarySearch(r.job.Unnamed, index)
+	return !found
+}
+
+// checkAdded reports the new tasks. It returns an error if the table has results under their numbers, because those may
+// be for other values.
+func (r *review) checkAdded() error {
+	var added []int
+	for index := r.job.Sweep.Count() - r.job.Added; index < r.job.Sweep.Count(); index++ {
+		if r.saved.State(index).Ended() {
+			err := fmt.Errorf("%s has a result for task %d, which run %s does not know", tasks.TableName, r.job.Sweep.Number(index), r.job.EarlierRun)
+			return hint.Errorf(err, "remove the rows from that task on, or start another sweep with zorilla run")
+		}
+		added = append(added, index)
+	}
+
+	if len(added) > 0 {
+		r.remarks = append(r.remarks, "adding "+describeTasks(r.job.Sweep, added))
+	}
+	return nil
+}
+
+// skipUnnamed skips the unfinished tasks that the flags no longer name, and restores those that they name again.
+func (r *review) skipUnnamed() {
+	for index := 0; r.saved.Count(tasks.Skipped) > 0 && index < r.job.Sweep.Count(); index++ {
+		if r.saved.State(index) == tasks.Skipped && r.isNamed(index) {
+			r.rows[index] = tasks.Row{State: tasks.Waiting}
+		}
+	}
+
+	var skipped []int
+	for _, index := range r.job.Unnamed {
+		_, isDistrusted := r.rows[index]
+		if state := r.saved.State(index); state == tasks.Waiting || state == tasks.Failed || isDistrusted {
+			r.rows[index] = tasks.Row{State: tasks.Skipped}
+			skipped = append(skipped, index)
+		}
+	}
+	if len(skipped) > 0 {
+		r.remarks = append(r.remarks, fmt.Sprintf("skipping the unfinished %s, which the sweep no longer names", describeTasks(r.job.Sweep, skipped)))
+	}
+
+	kept := slices.DeleteFunc(slices.Clone(r.job.Unnamed), func(index int) bool { return r.stateOf(index) != tasks.Done })
+	if len(kept) > 0 {
+		r.remarks = append(r.remarks, fmt.Sprintf("keeping the results of %s, which the sweep no longer names", describeTasks(r.job.Sweep, kept)))
+	}
+}
+
+// stateOf returns the state that a task has after the review.
+func (r *review) stateOf(index int) tasks.State {
+	if row, ok := r.rows[index]; ok {
+		return row.State
+	}
+	return r.saved.State(index)
+}
+
+// repeatOutdated repeats the finished tasks whose own files have changed, or whose results were deleted. Digests opens
+// the cache of the local files' digests.
+func (r *review) repeatOutdated(ctx context.Context, each *eachFiles, excluded func(dir string) bool, digests func() *staging.DigestCache) error {
+	history, err := inplace.ReadHistory(r.job.Out)
+	if err != nil {
+		return err
+	}
+
+	copies := "" // for corrected scripts, whose digests are those of the files that the tasks got
+	if r.job.EachHasScripts {
+		if copies, err = os.MkdirTemp("", "zorilla-scripts-"); err != nil {
+			return err
+		}
+		defer disk.Remove(copies) //nolint:errcheck // it holds only copies
+	}
+	adapt := inputs.NewAdapter(r.job, copies).Own()
+
+	finder := changeFinder{each: each, history: history, build: func() staging.BuildOptions {
+		return staging.BuildOptions{Exclude: excluded, Adapt: adapt, Digests: digests()}
+	}}
+	changed, err := finder.find(ctx, r.saved, r.isNamed)
+	if err != nil {
+		return err
+	}
+	r.repeat(changed, "input has changed")
+
+	deleted, err := r.saved.Deleted(r.job.Out, history.Moved)
+	if err != nil {
+		return err
+	}
+	r.repeat(deleted, "results were deleted")
+	return nil
+}
+
+// repeat marks the named tasks among the keys of files as waiting. The values are the paths that are the reason.
+func (r *review) repeat(files map[int]string, why string) {
+	maps.DeleteFunc(files, func(index int, _ string) bool { return !r.isNamed(index) || r.stateOf(index) != tasks.Done })
+	if len(files) == 0 {
+		return
+	}
+
+	const maxShown = 3
+	var shown []string
+	seen := make(map[string]bool)
+	indices := slices.Sorted(maps.Keys(files))
+	for _, index := range indices {
+		r.rows[index] = tasks.Row{State: tasks.Waiting}
+		file := files[index]
+		if !seen[file] && len(shown) < maxShown {
+			shown = append(shown, r.shown(file))
+		}
+		seen[file] = true
+	}
+	r.remarks = append(r.remarks, fmt.Sprintf("repeating %s, whose %s: %s", describeTasks(r.job.Sweep, indices), why, shortlist.Join(shown, len(seen))))
+}
+
+// shown formats a local path for a message.
+func (r *review) shown(file string) string {
+	if !filepath.IsAbs(file) {
+		return format.Shown(file)
+	}
+	return project.Shown(project.Resolved(r.job.Path(".")), project.Real(file))
+}
+
+// remaining returns the number of tasks that are to run.
+func (r *review) remaining() int {
+	n := r.saved.Count(tasks.Waiting) + r.saved.Count(tasks.Failed)
+	for index, row := range r.rows {
+		if was := r.saved.State(index); was == tasks.Waiting || was == tasks.Failed {
+			n--
+		}
+		if row.State == tasks.Waiting {
+			n++
+		}
+	}
+	return n
+}

@@ -1,0 +1,189 @@
+package results
+
+import (
+	"bufio"
+	"errors"
+	"io/fs"
+	"os"
+	"path"
+	"path/filepath"
+	"strconv"
+	"strings"
+
+	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
+	"github.com/zorilla-grid/zorilla/pilot/core/sweep"
+	"github.com/zorilla-grid/zorilla/staging"
+	"github.com/zorilla-grid/zorilla/staging/disk"
+)
+
+// filesName is the file in a sweep's directory that lists the result files of its tasks. A line has a task's number,
+// the run in which it ended, and the quoted names of its files. The last line of a task counts. Tasks without result
+// files have no line.
+const filesName = ".tasks.files"
+
+// maxFilesLine limits the bytes in a line of the file [filesName]. Further files of a task are not listed.
+const maxFilesLine = 16 << 20
+
+// ListFiles records which files the given tasks have in their directories, for [SavedTable.Deleted]. The keys of rows
+// are the tasks' indices. Call it before [Dir.Set].
+func (d *Dir) ListFiles(rows map[int]tasks.Row) error {
+	var lines []byte
+	for index, row := range rows {
+		if row.State == tasks.Done {
+			lines = d.appendFiles(lines, d.sweep.Number(index), row.Run)
+		}
+	}
+	if len(lines) == 0 {
+		return nil
+	}
+
+	f, err := d.umask.OpenFile(disk.Paths{}, filepath.Join(d.path, filesName), os.O_WRONLY|os.O_APPEND, 0o666)
+	if err != nil {
+		return err
+	}
+	_, err = f.Write(append(lines, '\n')) // each line also starts with a newline, which ends an interrupted write
+	return errors.Join(err, f.Close())
+}
+
+// appendFiles appends the line of a task, if it has files.
+func (d *Dir) appendFiles(b []byte, number int, run string) []byte {
+	var names []byte
+	top := filepath.Join(d.path, tasks.Name(number))
+	filepath.WalkDir(top, func(file string, e fs.DirEntry, err error) error { //nolint:errcheck // an unreadable file is not listed
+		if err != nil || file == top {
+			return nil
+		}
+
+		name := filepath.ToSlash(file[len(top)+1:])
+		switch {
+		case len(names) > maxFilesLine:
+			return fs.SkipAll
+		case e.IsDir() && e.Name() == "__pycache__":
+			return fs.SkipDir
+		case e.IsDir(), name == "stderr", name == staging.ChangesName:
+		case name == "stdout" && isEmpty(e):
+		default:
+			names = strconv.AppendQuote(names, name)
+		}
+		return nil
+	})
+	if len(names) == 0 {
+		return b
+	}
+
+	b = strconv.AppendInt(append(b, '\n'), int64(number), 10)
+	return append(append(b, " "+run+" "...), names...)
+}
+
+func isEmpty(e fs.DirEntry) bool {
+	info, err := e.Info()
+	return err == nil && info.Size() == 0
+}
+
+// Deleted returns the tasks that are done, but whose results in the directory dir are no longer complete. It maps the
+// index of each to the path of a missing file or directory. Moved has the current paths of the files that
+// "--out ." has moved, by their slash-separated names in dir.
+func (t *SavedTable) Deleted(dir string, moved map[string]string) (map[int]string, error) {
+	deleted, err := t.withoutOutput(dir)
+	if err != nil {
+		return nil, err
+	}
+	files, err := t.readFiles(dir)
+	if err != nil {
+		return nil, err
+	}
+
+	for index, names := range files {
+		task := tasks.Name(t.sweep.Number(index))
+		for deleted[index] == "" {
+			quoted, err := strconv.QuotedPrefix(names)
+			if err != nil {
+				break
+			}
+			names = names[len(quoted):]
+			name, _ := strconv.Unquote(quoted)
+
+			name = path.Join(task, name)
+			file := filepath.Join(dir, filepath.FromSlash(name))
+			if to, ok := moved[name]; ok && isMissing(file) {
+				file = to
+			}
+			if isMissing(file) {
+				deleted[index] = file
+			}
+		}
+	}
+	return deleted, nil
+}
+
+func isMissing(file string) bool {
+	_, err := os.Lstat(file)
+	return errors.Is(err, fs.ErrNotExist)
+}
+
+// withoutOutput is like Deleted, but checks only the place of each task's stdout. That is its directory or, in a large
+// sweep, the shared file. A sweep that was extended can have tasks of both kinds.
+func (t *SavedTable) withoutOutput(dir string) (map[int]string, error) {
+	packed := filepath.Join(dir, outputsName)
+	count, hasPacked := t.sweep.Count(), !isMissing(packed)
+	if hasPacked {
+		count = min(count, sweep.PackOver) // the other tasks have never been part of a small sweep
+	}
+
+	deleted := make(map[int]string)
+	hasDirs := mayHaveTaskDirs(dir)
+	for index := range count {
+		if t.State(index) != tasks.Done {
+			continue
+		}
+		task := filepath.Join(dir, tasks.Name(t.sweep.Number(index)))
+		if !hasDirs || isMissing(task) {
+			deleted[index] = task
+		} else if stdout := filepath.Join(task, "stdout"); t.Row(index).Result != "" && isMissing(stdout) {
+			deleted[index] = stdout
+		}
+	}
+	if !hasPacked || len(deleted) == 0 {
+		return deleted, nil
+	}
+
+	f, err := os.Open(packed)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	for o, err := range sweep.Outputs(f) {
+		if err != nil || len(deleted) == 0 { // the last record may be incomplete
+			break
+		}
+		delete(deleted, int(o.Index))
+	}
+	return deleted, nil
+}
+
+// readFiles returns the quoted names of the files of each task that is done, by index.
+func (t *SavedTable) readFiles(dir string) (map[int]string, error) {
+	f, err := os.Open(filepath.Join(dir, filesName))
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+
+	files := make(map[int]string)
+	indexOf := t.sweep.Indexer()
+	lines := bufio.NewScanner(f)
+	lines.Buffer(nil, 2*maxFilesLine)
+	for lines.Scan() {
+		digits, rest, _ := strings.Cut(lines.Text(), " ")
+		run, names, _ := strings.Cut(rest, " ")
+		number, err := strconv.Atoi(digits)
+		index := indexOf(number)
+		if err == nil && index >= 0 && t.State(index) == tasks.Done && t.Row(index).Run == run {
+			files[index] = names
+		}
+	}
+	return files, lines.Err()
+}

@@ -1,0 +1,147 @@
+package workload
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/zorilla-grid/zorilla/gat/x/hint"
+	"github.com/zorilla-grid/zorilla/gat/x/lazyregexp"
+	"github.com/zorilla-grid/zorilla/launcher/results/inplace"
+	"github.com/zorilla-grid/zorilla/launcher/workload/project"
+	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
+	"github.com/zorilla-grid/zorilla/staging/disk"
+)
+
+// NamesTasks reports whether the Spec has a field that defines the tasks of a sweep.
+func (s *Spec) NamesTasks() bool { return s.sweepFlags().Any() }
+
+// Extend replaces the fields that define the tasks of a saved sweep by those that are set in given. An element of
+// given.Grid replaces only the parameter of its name. Earlier must be set. Any error is a usage error.
+func (s *FullSpec) Extend(given *Spec) error {
+	sweep := s.Earlier.Sweep
+	isArray := len(sweep.Params) == 0
+	switch {
+	case !given.NamesTasks():
+		return nil
+	case s.Earlier.Same:
+		return hint.Errorf(fmt.Errorf("--same cannot add tasks, because run %s has not saved their files", s.Earlier.Run), "remove --same")
+	case len(given.Array) > 0 && !isArray:
+		return sweep.NoSuchParam("--array")
+	case len(given.Each) > 0 && isArray:
+		return sweep.NoSuchParam("--each")
+	case given.Table != "" && sweep.Columns() == nil:
+		return sweep.NoSuchParam("--table")
+	case len(given.Grid) > 0 && isArray:
+		return sweep.NoSuchParam("--grid")
+	}
+
+	if len(given.Array) > 0 {
+		s.Array = given.Array
+	}
+	if len(given.Each) > 0 {
+		s.Each = given.Each
+	}
+	s.Table = cmp.Or(given.Table, s.Table)
+
+	kept := slices.Clone(s.Grid)
+	s.Grid = slices.Clone(s.Grid)
+	for _, text := range given.Grid {
+		name, _, _ := strings.Cut(text, "=")
+		i := slices.IndexFunc(kept, func(old string) bool { return strings.HasPrefix(old, name+"=") })
+		if i < 0 {
+			s.Grid = append(s.Grid, text)
+			continue
+		}
+		s.Grid[i], kept[i] = text, ""
+	}
+
+	s.Earlier.Given = given.sweepFlags()
+	return nil
+}
+
+// UseTasksOf makes s continue the tasks of a later run of the same sweep.
+func (s *FullSpec) UseTasksOf(later *FullSpec) {
+	s.Array, s.Each, s.Table, s.Grid = later.Array, later.Each, later.Table, later.Grid
+}
+
+// extendSweep adds the tasks that wanted names to those of the earlier run. It expands patterns and reads lists again.
+func (r *resolver) extendSweep(wanted tasks.Flags) error {
+	j, earlier := r.job, r.spec.Earlier
+	r.values.saved = maps.Clone(earlier.Lists)
+	for _, name := range earlier.Given.Lists() {
+		delete(r.values.saved, name)
+	}
+
+	isResult, err := r.resultFilter()
+	if err != nil {
+		return err
+	}
+	glob := func(pattern string) ([]string, error) {
+		found, err := r.values.glob(pattern)
+		return slices.DeleteFunc(found, isResult), err
+	}
+
+	wanted.MayMatchNothing = len(earlier.Given.Each) == 0 // the tasks may have removed their files
+	named, err := r.parseSweep(wanted, glob)
+	if err == nil {
+		r.windows.keepValues(named, j.Sweep)
+		j.Sweep, j.Unnamed, err = j.Sweep.Extend(named)
+	}
+	if err != nil {
+		if !earlier.Given.Any() {
+			err = hint.Errorf(err, "add --same to run the unfinished tasks of run %s with its files", earlier.Run)
+		}
+		return err
+	}
+
+	if r.spec.Jobs == 0 {
+		j.Sweep.MaxConcurrent = cmp.Or(named.MaxConcurrent, j.Sweep.MaxConcurrent)
+	}
+	j.Added = j.Sweep.Count() - earlier.Sweep.Count()
+	if s := r.script; s != nil && j.Added > 0 {
+		if name := arrayBound.FindString(s.text); name != "" {
+			s.warn(hint.Add("the script reads %s, which may now differ from the value that the finished tasks had",
+				"if it divides the work by that value, start another sweep with zorilla run"), name)
+		}
+	}
+	return nil
+}
+
+// arrayBound matches the variables of a job script that describe the whole array.
+var arrayBound = lazyregexp.New(`\b(SLURM_ARRAY_TASK_(COUNT|MIN|MAX|STEP)|SGE_TASK_(FIRST|LAST|STEPSIZE)|LSB_JOBINDEX_(END|STEP))\b`)
+
+// resultFilter returns a function that reports whether a path is a result of the sweep itself, and no task's value.
+// Such a file must not become the input of a new task.
+func (r *resolver) resultFilter() (func(name string) bool, error) {
+	j := r.job
+	values := make(map[string]bool)
+	if i := j.Sweep.Each(); i >= 0 {
+		for _, value := range j.Sweep.Params[i].Values {
+			values[value] = true
+		}
+	}
+
+	history, err := inplace.ReadHistory(j.Out)
+	out := project.Real(j.Out)
+	return func(name string) bool {
+		if values[name] || values[filepath.ToSlash(name)] {
+			return false
+		}
+		file := j.Path(name)
+		return project.IsResults(file) || disk.IsInside(out, project.Real(file)) || history.Created(file)
+	}, err
+}
+
+// canReadAgain reports whether a list of values can be read a second time.
+func (v valueReader) canReadAgain(name string) bool {
+	if name == "-" || strings.HasPrefix(name, "/dev/fd/") || name == "/dev/stdin" || strings.HasPrefix(name, "/proc/") {
+		return false
+	}
+	info, err := os.Stat(v.path(name))
+	return err == nil && info.Mode().IsRegular()
+}
