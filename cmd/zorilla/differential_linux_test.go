@@ -257,6 +257,16 @@ func (l *lab) testSeed(t *testing.T, p *program) {
 		}
 		l.record(t, p, m, c)
 	}
+
+	m := modes(p.seed)[0].inSession()
+	m.name += ", for the second time"
+	c, err := s.compareSecond(m)
+	if err != nil {
+		c = &comparison{faults: []string{err.Error()}}
+	}
+	if c != nil {
+		l.record(t, p, m, c)
+	}
 }
 
 func (l *lab) record(t *testing.T, p *program, m mode, c *comparison) {
@@ -303,11 +313,22 @@ type result struct {
 
 // run runs a command in a new copy of the project that lacks the files in omit.
 func (s *subject) run(state string, omit []string, argv ...string) (*result, error) {
-	s.copies++
-	dir := filepath.Join(s.dir, strconv.Itoa(s.copies))
-	if err := s.create(dir, omit); err != nil {
+	dir, err := s.newCopy(omit)
+	if err != nil {
 		return nil, err
 	}
+	return s.runIn(dir, state, argv...)
+}
+
+// newCopy returns the directory of a new copy of the project that lacks the files in omit.
+func (s *subject) newCopy(omit []string) (string, error) {
+	s.copies++
+	dir := filepath.Join(s.dir, strconv.Itoa(s.copies))
+	return dir, s.create(dir, omit)
+}
+
+// runIn runs a command in a copy of the project.
+func (s *subject) runIn(dir, state string, argv ...string) (*result, error) {
 	before, err := readTree(dir)
 	if err != nil {
 		return nil, err
@@ -363,6 +384,51 @@ func (s *subject) compare(m mode) (*comparison, error) {
 	}
 	c.check(want, complete, omit)
 	return c, nil
+}
+
+// compareSecond runs the program twice in a session and twice directly, and compares the second runs. Git ignores
+// every file that the program creates. The result is nil if the first runs differ already.
+func (s *subject) compareSecond(m mode) (*comparison, error) {
+	rules := "*\n"
+	for _, f := range s.project {
+		if !slices.Contains(s.ignored, f.name) {
+			rules += "!/" + f.name + "\n"
+		}
+	}
+	var dirs [2]string
+	for i := range dirs {
+		dir, err := s.newCopy(s.ignored)
+		if err == nil {
+			err = os.WriteFile(filepath.Join(dir, ".gitignore"), []byte(rules), 0o644)
+		}
+		if err != nil {
+			return nil, err
+		}
+		dirs[i] = dir
+	}
+
+	compareNext := func() (*comparison, error) {
+		want, err := s.runIn(dirs[0], s.dir, "sh", plainScript)
+		if err != nil {
+			return nil, err
+		}
+		got, err := s.runIn(dirs[1], s.home, slices.Concat([]string{"zorilla", "run", "--out", ".", "--in", overlayOf(s.seed)}, m.args)...)
+		if err != nil {
+			return nil, err
+		}
+		c := newComparison(m, s.umask, got)
+		c.check(want, want, nil)
+		return c, nil
+	}
+
+	first, err := compareNext()
+	switch {
+	case err != nil || len(first.faults) > 0:
+		return first, err
+	case len(first.classes) > 0:
+		return nil, nil
+	}
+	return compareNext()
 }
 
 // A tree has the entries below a directory by their relative paths.

@@ -142,6 +142,9 @@ func (cfg *Config) target(list []*sites.Site) workload.Target {
 		OwnDirs:      cfg.ownDirs(),
 		Packages:     new(workload.PackageCache),
 	}
+	if dir := cfg.stateDir(); dir != "" {
+		t.HistoryDir = filepath.Join(dir, "placed")
+	}
 	if !cfg.planOnly {
 		t.Updating = cfg.updating
 	}
@@ -160,6 +163,15 @@ func schedulersOf(list []*sites.Site) (names []string) {
 		names = append(names, provision.TraitsOf(site).Scheduler)
 	}
 	return names
+}
+
+// stateDir returns the absolute path of the state directory, or "" if there is none.
+func (cfg *Config) stateDir() string {
+	dir, _ := record.StateDir() // a run reports the error when it opens the directory
+	if cfg.StateDir != "" {
+		dir, _ = filepath.Abs(cfg.StateDir)
+	}
+	return dir
 }
 
 // ownDirs returns Zorilla's state and cache directories.

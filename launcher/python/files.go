@@ -88,7 +88,7 @@ func listFiles(projectInputs []staging.Input, given []workload.Input) (list []by
 			part := staging.Whole
 			if rel != "" && in.Part != nil {
 				part = in.Part(rel)
-			} else if rel != "" && !d.Type().IsRegular() && project.IsResults(file) {
+			} else if rel != "" && !d.Type().IsRegular() && project.IsRuns(file) {
 				part = staging.None
 			}
 

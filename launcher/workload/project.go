@@ -28,6 +28,11 @@ func (r *resolver) findProject() error {
 		binds = slices.Concat(binds, r.script.Binds)
 	}
 
+	out := ""
+	if j.Out != "" {
+		out = r.physical(j.Out)
+	}
+
 	p, err := project.New(project.Options{
 		WorkDir:     j.Dir,
 		Dir:         r.spec.Project,
@@ -40,6 +45,9 @@ func (r *resolver) findProject() error {
 		Untrusted:   r.boundary,
 		Remote:      r.target.Remote,
 		Written:     r.redirected,
+		History:     j.History,
+		InPlace:     j.InPlace,
+		Out:         out,
 	})
 	if err != nil {
 		return err
@@ -94,7 +102,10 @@ func (r *resolver) findProject() error {
 		workerWord(word)
 		return word
 	})
-	c.PathsAndPrefixes(workerWord, p.Args.Rewrite)
+	c.PathsAndPrefixes(workerWord, func(dir string) string {
+		p.Args.AddResults(dir)
+		return p.Args.Rewrite(dir)
+	})
 	j.Args = c.Args
 
 	if r.mayHaveEntrypoint() {
@@ -121,6 +132,24 @@ func (r *resolver) findProject() error {
 	}
 	j.Project = p
 	return nil
+}
+
+// physical returns the absolute path without links of a path that the user has typed.
+func (r *resolver) physical(name string) string {
+	file, _ := filepath.Abs(r.job.Path(name)) // [project.New] reports a missing current directory
+	return project.Real(file)
+}
+
+// history returns the record of the results that earlier runs have put in the job's project.
+func (r *resolver) history() project.History {
+	if r.target.HistoryDir == "" {
+		return project.History{}
+	}
+	start := "."
+	if r.spec.Project != "" && r.spec.Project != NoProject {
+		start = r.spec.Project
+	}
+	return project.History{Store: r.target.HistoryDir, Start: r.physical(start)}
 }
 
 // environmentWord returns the replacement for a word of the command that names a program in a virtual environment.

@@ -61,6 +61,8 @@ type Target struct {
 
 	// OwnDirs are Zorilla's state and cache directories. They are never sent to workers.
 	OwnDirs []string
+	// HistoryDir is the Store of a [project.History]. If it is empty, a job knows no earlier results.
+	HistoryDir string
 	// Stdin is read if Spec.Each or Spec.Table is "-". It may be nil.
 	Stdin io.Reader
 	// Updating is [software.Options.Updating]. It is nil for a plan.
@@ -186,6 +188,7 @@ type resolver struct {
 func (r *resolver) begin() error {
 	spec := &r.spec
 	spec.Binds = splitBinds(spec.Binds)
+	spec.pinLast()
 	typed := *spec // a rerun converts the request again
 	if onWindows {
 		dir, err := filepath.Abs(spec.Dir)
@@ -229,6 +232,7 @@ func (r *resolver) begin() error {
 		r.job.InPlace = true
 	}
 
+	r.job.History = r.history()
 	r.job.Untrusted = spec.Sandbox || r.target.Sandbox
 	if r.job.Untrusted {
 		r.boundary = sandboxBoundary(spec, r.job.Dir)

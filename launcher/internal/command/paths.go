@@ -17,9 +17,9 @@ func (c *Command) Paths(change func(word string) string) {
 	c.PathsAndPrefixes(change, func(dir string) string { return dir })
 }
 
-// leadingDir matches the start of a shell word that is an absolute directory. It captures an opening quote and the
+// leadingDir matches the start of a shell word that is a directory. It captures an opening quote and the
 // directory.
-var leadingDir = lazyregexp.New(`^(?:(")?((?:\$HOME|\$\{HOME\})?/[\w./+-]+)|(~/[\w./+-]+))/`)
+var leadingDir = lazyregexp.New(`^(?:(")?((?:\$HOME/|\$\{HOME\}/|[\w./+-])[\w./+-]*)|(~/[\w./+-]+))/`)
 
 // homeVariable replaces the spellings of the home directory with the one that [Command.Paths] uses.
 var homeVariable = strings.NewReplacer("${HOME}", "~", "$HOME", "~")
@@ -59,7 +59,7 @@ func (c *Command) PathsAndPrefixes(change, changeDir func(string) string) {
 	c.Args[c.line] = line
 }
 
-// changeLeadingDir replaces the absolute directory at the start of shell text, if there is one.
+// changeLeadingDir replaces the directory at the start of shell text, if there is one.
 func changeLeadingDir(text string, change func(dir string) string) string {
 	m := leadingDir.FindStringSubmatch(text)
 	if m == nil {

@@ -25,6 +25,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/results/inplace"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
+	"github.com/zorilla-grid/zorilla/launcher/workload/project"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/executor/runtimes"
 	"github.com/zorilla-grid/zorilla/staging/disk"
@@ -216,6 +217,11 @@ func (j *jobRun) open(writeRecord func() error) (err error) {
 
 	if j.job.Unlisted {
 		return nil
+	}
+	if dir, run := record.SplitOut(j.out.Path); run != "" {
+		project.IgnoreLast(dir)
+	} else if err := j.job.History.AddOutput(j.out.Path); err != nil {
+		j.events.Emit(record.ErrorWarning("", fmt.Errorf("cannot record the output directory for later runs: %w", err)))
 	}
 	if err := j.job.SaveRequest(j.dir, j.name, j.out.Path); err != nil && j.plan.Traits().Rerunnable {
 		j.events.Emit(record.ErrorWarning("", fmt.Errorf("cannot save the sweep for zorilla rerun: %w", err)))

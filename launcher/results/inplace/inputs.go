@@ -84,9 +84,16 @@ func (r *Run) received(dir, path string) bool {
 	return err == nil && isLink(info) && sent(project.Real(path)) // the target was sent under the link's name
 }
 
-// mayReplace reports whether a result may replace the existing file. That is so if every task that wrote
-// the result received the existing file as an input, or if an earlier run of the sweep created the file.
-func (r *Run) mayReplace(f *result) bool {
+// mayReplace reports whether a result may replace the existing file. That is so if the tasks knew that file, or if it is
+// itself the result of an earlier run.
+func (p *putter) mayReplace(f *result) bool {
+	was, isResult := p.earlier[f.path]
+	return isResult && !was.Type.IsDir() || p.knew(f)
+}
+
+// knew reports whether every task that wrote a result received the existing file as an input, or an earlier run of the
+// sweep created that file.
+func (r *Run) knew(f *result) bool {
 	if _, ok := r.Placed[f.path]; ok {
 		return true
 	}

@@ -30,6 +30,7 @@ type putter struct {
 	summary *summary
 	mask    fs.FileMode // the permissions that the user's umask allows
 	outputs glob.List
+	earlier map[string]project.PlacedFile // the results of earlier runs, by local path
 
 	// The list method sets the following fields.
 	found       map[string]*result        // the results of all tasks, by destination path
@@ -43,6 +44,7 @@ type putter struct {
 	unedited map[string]fs.FileInfo
 	anchors  map[disk.FileID]string // for a result with hard links: one of its names that is already in place
 	dirty    []string               // paths that were changed and not synced
+	written  []*result              // results that are at their destinations, rather than beside them
 	applied  []*result              // results that were put in place, so that the tasks' copies can be removed
 	removed  []string               // paths that were removed
 
@@ -64,6 +66,7 @@ func (r *Run) Put(failed map[string]bool, report func(Line)) error {
 		guard:   newGuard(r),
 		summary: &summary{out: r.Out, from: r.startDir(), report: report},
 		mask:    out.Mode().Perm(),
+		earlier: r.History.Files(),
 	}
 	if r.Watched {
 		p.summary.from = r.Layout.Root
@@ -75,6 +78,9 @@ func (r *Run) Put(failed map[string]bool, report func(Line)) error {
 	}
 
 	p.putAll(list)
+	if err := p.remember(p.written, true); err != nil {
+		p.summary.fail(r.History.Store, err)
+	}
 	if err := p.cleanUp(failed); err != nil {
 		p.summary.fail(r.Out, err)
 	}
@@ -120,7 +126,38 @@ func (p *putter) prepare(failed map[string]bool) (list []*result, err error) {
 			return nil, err
 		}
 	}
+	if err := p.remember(list, false); err != nil {
+		return nil, err
+	}
 	return list, disk.SyncTrees(files...)
+}
+
+// remember adds results to the history of the project. It is called before they are put in place, because the process
+// may be killed. It is called again afterwards, because the file system may have stored other times.
+//
+// A file of the user does not become a result if a task merely writes the content that it already has. Otherwise a
+// site could claim a file by guessing its content, and get the later versions.
+func (p *putter) remember(list []*result, arePlaced bool) error {
+	accepted := p.outputs.Anchored()
+	files := make(map[string]project.PlacedFile)
+	for _, f := range list {
+		was, known := p.earlier[f.path]
+		isUsers := f.edited || f.unsent || f.isFile() && f.equal && !known
+		if f.info == nil || isUsers || !disk.IsInside(p.Layout.Root, f.path) {
+			continue
+		}
+
+		info, err := f.info, error(nil)
+		if arePlaced {
+			info, err = os.Lstat(f.path)
+		}
+		if err == nil {
+			file := project.NewPlacedFile(info)
+			file.Sandboxed = p.Sandboxed && f.code && !accepted.Match(f.name) || f.equal && was.Sandboxed
+			files[f.path] = file
+		}
+	}
+	return p.History.Add(files)
 }
 
 // makeRoom removes the paths whose type a task has changed, the old journals of databases, and the paths that
@@ -471,6 +508,7 @@ func (p *putter) put(f *result) error {
 		if f.old == nil {
 			p.dirty = append(p.dirty, f.path)
 		}
+		p.written = append(p.written, f)
 		if exists(f.named) { // resolving the path of each new directory would list its ancestors again and again
 			if stored := p.guard.stored(f.base, f.named); filepath.Base(stored) != filepath.Base(f.named) {
 				p.summary.substitute(f.named, stored)
@@ -533,6 +571,7 @@ func (p *putter) write(f *result, part string) (err error) {
 		p.anchors[id] = f.path
 	}
 	p.dirty = append(p.dirty, f.path)
+	p.written = append(p.written, f)
 	p.summary.placed.add(f.path)
 	p.noteAmbiguities(f)
 	return nil
@@ -561,6 +600,9 @@ func (p *putter) noteAmbiguities(f *result) {
 	case hasContent && len(f.copies) > 1 && !f.equal:
 		p.summary.repeated.add(f.path)
 		p.summary.kind = kindOf(f)
+	}
+	if f.old != nil && !f.unsent && !f.edited && !p.knew(f) {
+		p.summary.unseen.add(f.path)
 	}
 }
 

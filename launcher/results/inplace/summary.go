@@ -81,6 +81,7 @@ type summary struct {
 	unlinked    names // replaced files whose other hard links were not replaced
 	recreated   names // files that were removed locally since the start and written again
 	unsentEqual names // files that were not sent and already have the result's content
+	unseen      names // results of earlier runs that were not sent, and are replaced
 	repeated    names // files that several tasks wrote with the same content
 }
 
@@ -220,6 +221,9 @@ func (s *summary) end() error {
 			text += fmt.Sprintf("; %d replaced %s moved to %s", s.replaced, format.Plural(s.replaced, "file"), replaced)
 		}
 		s.report(Line{Text: text})
+	}
+	if s.unseen.count > 0 {
+		s.report(Line{Text: "the program could not read or append to these earlier results, because they were not sent: " + s.names(s.unseen, namesInNote)})
 	}
 	if n := s.removed.count; n > 0 {
 		s.report(Line{Text: fmt.Sprintf("moved %d %s that the program removed to %s: %s", n, format.Plural(n, "path"), replaced, s.names(s.removed, namesInNote))})

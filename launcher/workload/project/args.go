@@ -48,6 +48,9 @@ func (a *Args) Add(word string) string {
 	if to := a.word(word, a.path); to != word {
 		return to
 	}
+	if strings.ContainsAny(word, `'"`) { // the argument may be a program, as for python3 -c
+		a.AddResults(word)
+	}
 	return a.Rewrite(word)
 }
 

@@ -24,6 +24,11 @@ type Contents struct {
 	shared         map[string]bool     // per-task files that are sent to every task; see [Contents.Shared]
 	companionFiles map[string][]string // extra files for each per-task file; see [Contents.Companions]
 
+	placed      map[string]bool  // entries that are sent only because they are results of earlier runs
+	outputs     map[string]bool  // output directories of which only the results are sent
+	placedTotal amount           // placed files that are sent although the command does not name them
+	placedBytes map[string]int64 // their sizes, by the file or ignored directory that could be left out
+
 	omitted    []omittedEntry // unsent entries that the program may need
 	unreadable []string       // entries that cannot be read
 	notes      []string       // warnings about other ways in which workers see different files than a local run
@@ -39,6 +44,9 @@ func newContents(loc *Location, files *Selection, command []string) *Contents {
 		sparse:         make(map[string]bool),
 		shared:         make(map[string]bool),
 		companionFiles: make(map[string][]string),
+		placed:         make(map[string]bool),
+		outputs:        make(map[string]bool),
+		placedBytes:    make(map[string]int64),
 	}
 }
 
@@ -49,7 +57,7 @@ func (c *Contents) part(at string) staging.Part {
 		return part
 	}
 
-	isUnnamed := c.sparse[parent(at)] && !c.files.requires(at)
+	isUnnamed := c.sparse[parent(at)] && !c.files.requires(at) && !c.placed[at]
 	if isUnnamed || (c.files.all && isTemporaryResult(at)) {
 		return staging.None
 	}

@@ -17,6 +17,8 @@ func (p *Project) String() string {
 	var what []string
 	switch {
 	case !p.Files.sendsRoot():
+	case !p.Files.needsRoot():
+		what = append(what, "the results of earlier runs")
 	case p.Files.namedOnly:
 		for _, n := range slices.Sorted(maps.Keys(p.Files.named)) {
 			if n != p.App {

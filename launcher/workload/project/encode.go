@@ -19,7 +19,7 @@ func (p *Project) state() []any {
 // state returns pointers to all fields except the dependencies.
 func (s *Selection) state() []any {
 	return []any{
-		&s.script, &s.namedOnly, &s.all, &s.thin,
+		&s.script, &s.namedOnly, &s.all, &s.withPlaced, &s.thin,
 		&s.named, &s.forced, &s.requiredDirs, &s.inputs,
 		&s.places, &s.placeOf, &s.withheld,
 		&s.perTask, &s.common, &s.via, &s.bound,

@@ -10,9 +10,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/git-pkgs/gitignore"
-
 	"github.com/zorilla-grid/zorilla/launcher/internal/tool"
+	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 // A gitRunner asks git about a repository's ignore rules and tracked files. It caches the answers, because a project
@@ -29,7 +28,8 @@ func newGitRunner(untrusted Boundary) *gitRunner {
 // rootRules reads the rules that apply in root: the user's, the repository's, and those of the directories
 // from the top of the repository down to root. If noGit is set, it reads only .zorillaignore files.
 func (g *gitRunner) rootRules(root string, noGit bool) *rules {
-	r := &rules{all: gitignore.New(""), own: gitignore.New(""), noGit: noGit, untrusted: g.untrusted}
+	r := noRules(g.untrusted)
+	r.noGit = noGit
 	top := above(root, ".git")
 	if top == "" || noGit {
 		r.read(root, "")
@@ -76,6 +76,43 @@ func (b Boundary) gitDir(top string) string {
 		dir = relativeTo(top, strings.TrimSpace(to))
 	}
 	return relativeTo(dir, strings.TrimSpace(string(b.readRules(filepath.Join(dir, "commondir")))))
+}
+
+// IgnoreLast makes the git repository around dir ignore zorilla-last. Unlike a directory, a link cannot ignore itself,
+// so the rule is added to the repository's info/exclude, which is not committed. Errors are ignored, because no result
+// depends on the rule.
+func IgnoreLast(dir string) {
+	top := above(physical(dir), ".git")
+	if top == "" {
+		return
+	}
+	root, err := os.OpenRoot(Boundary{}.gitDir(top))
+	if err != nil {
+		return
+	}
+	defer root.Close()
+
+	const name = "info/exclude"
+	if info, err := root.Lstat("objects"); err != nil || !info.IsDir() {
+		return // not a repository
+	}
+	if info, err := root.Lstat(name); err == nil && !info.Mode().IsRegular() {
+		return
+	}
+	text, _ := disk.ReadSmall(disk.FS{Dir: root}, name)
+	if slices.Contains(strings.Fields(string(text)), lastResults) {
+		return
+	}
+
+	line := lastResults + "\n"
+	if len(text) > 0 && text[len(text)-1] != '\n' {
+		line = "\n" + line
+	}
+	_ = root.Mkdir(path.Dir(name), 0o777)
+	if f, err := root.OpenFile(name, os.O_WRONLY|os.O_APPEND|os.O_CREATE, 0o666); err == nil {
+		_, _ = f.WriteString(line)
+		_ = f.Close()
+	}
 }
 
 // trackedIgnored returns the files that git tracks although they match an ignore rule, as slash-separated paths

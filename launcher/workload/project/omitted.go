@@ -22,11 +22,12 @@ const OmittedPrefix = "files left out: "
 
 // omittedEntry is a file or directory below Root that is not sent.
 type omittedEntry struct {
-	at       string
-	mention  string // a text that a program which uses the entry contains besides its name; may be empty
-	likely   bool   // the program probably reads the entry
-	unlikely bool   // list the entry only if the program mentions it
-	excluded bool   // .zorillaignore excludes the entry, so list it only if it is large
+	at        string
+	mention   string // a text that a program which uses the entry contains besides its name; may be empty
+	likely    bool   // the program probably reads the entry
+	unlikely  bool   // list the entry only if the program mentions it
+	inProgram bool   // only a mention in the program itself counts, and not one in the command or in another script
+	excluded  bool   // .zorillaignore excludes the entry, so list it only if it is large
 	amount
 }
 
@@ -53,15 +54,21 @@ func (w *walker) recordOmitted(dir, at string, d fs.DirEntry, list []fs.DirEntry
 	name := d.Name()
 	switch {
 	case slices.Contains(vcsDirs, name), name == "__pycache__", name == "node_modules", name == "sites.toml", isTemporaryResult(at):
-	case byproducts.MatchString(name):
-	case d.IsDir() && len(list) == 0, w.isEnvironment(at, list), !d.Type().IsRegular() && IsResults(filepath.Join(dir, name)):
+	case byproducts.MatchString(name), !w.files.needsRoot(), name == RunsDir:
+	case d.IsDir() && len(list) == 0, w.isEnvironment(at, list), w.found.outputs[parent(at)] && slices.Contains(recordDirs, name):
+	case name == lastResults:
+		if parent(at) == w.loc.Dir {
+			w.found.omitted = append(w.found.omitted, omittedEntry{at: at, unlikely: true, inProgram: true})
+		}
+	case w.found.outputs[parent(at)]:
+		w.found.omitted = append(w.found.omitted, omittedEntry{at: at, unlikely: true})
 	default:
 		e := omittedEntry{at: at, excluded: r.excluded(at, d.IsDir())}
 		isDotenv := strings.HasPrefix(name, ".env")
 		// In a directory with many projects, such as the home directory, nearly everything is left out.
 		inSharedDir := w.files.namedOnly && w.found.sparse[parent(at)]
 		e.unlikely = !isDotenv && (inSharedDir || generated.MatchString(name) || isPrivate(dir, d))
-		e.likely = !e.unlikely && settings.MatchString(name)
+		e.likely = !e.unlikely && settings.MatchString(name) || w.placed.has(at, false)
 
 		if d.IsDir() && generated.MatchString(name) {
 			e.mention = name + "/" // "build" and "target" are also common words
@@ -149,10 +156,6 @@ func shellArgument(name string) string {
 
 // listOmitted returns the entries that [Contents.Omitted] lists, the most important first.
 func (c *Contents) listOmitted() []omittedEntry {
-	if len(c.omitted) == 0 {
-		return nil
-	}
-
 	mentioned := c.Sources.mentionedNames(c.omitted)
 	companions := make(map[string]bool)
 	for at, names := range c.companionFiles {
@@ -169,6 +172,9 @@ func (c *Contents) listOmitted() []omittedEntry {
 			continue
 		}
 		isMentioned := mentioned(path.Base(e.at), !e.unlikely)
+		if e.inProgram {
+			isMentioned = c.Sources.programMentions(path.Base(e.at))
+		}
 		if e.mention != "" {
 			isMentioned = isMentioned && c.Sources.Mentions(e.mention)
 		}

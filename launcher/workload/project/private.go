@@ -81,13 +81,19 @@ const (
 	lastResults = "zorilla-last" // links to the results of the newest run
 )
 
-// IsResults reports whether dir holds the results of a run, or is zorilla's link to them. Results are
-// written to the directory that runs start from, and are sent only when they are named explicitly.
-func IsResults(dir string) bool {
+// IsRuns reports whether a path is the directory of the default output directories, or the link to the newest one.
+// They are sent only when they are named explicitly.
+func IsRuns(dir string) bool {
 	name := filepath.Base(dir)
-	if name == lastResults || name == RunsDir {
+	return name == lastResults || name == RunsDir
+}
+
+// IsResults reports whether dir holds the results of a run, or is zorilla's link to them.
+func IsResults(dir string) bool {
+	if IsRuns(dir) {
 		return true
 	}
+	name := filepath.Base(dir)
 	isDefaultOut := filepath.Base(filepath.Dir(dir)) == RunsDir && wire.SessionID(name).Validate() == nil
 	if isDefaultOut { // the run may still be in progress
 		return strings.TrimSpace(string(readIn(dir, gitRules))) == "*" || exists(filepath.Join(dir, "report.json"))
@@ -95,7 +101,7 @@ func IsResults(dir string) bool {
 	return exists(filepath.Join(dir, "report.json")) && exists(filepath.Join(dir, "receipt.json"))
 }
 
-// IsWithheld reports whether an entry of dir is sent only when it is named explicitly, because it is private or
+// IsWithheld reports whether an entry of dir is no part of a package's sources, because it is private or
 // holds the results of a run.
 func IsWithheld(dir string, d fs.DirEntry) bool {
 	mayBeResults := !d.Type().IsRegular() || d.Name() == lastResults // that link may be a text file

@@ -39,6 +39,13 @@ type Options struct {
 	Remote bool
 	// Written lists the paths that the command certainly writes, as patterns in the form of its arguments.
 	Written []string
+
+	// History lists the results that earlier runs have put in the project.
+	History History
+	// InPlace is set if the results of this run are put in the project too.
+	InPlace bool
+	// Out is the run's own output directory, if that is known. The path is absolute and has no links.
+	Out string
 }
 
 // A Location gives the directories of a command, on this machine and on a worker. The parts of a [Project] share one.
@@ -140,8 +147,11 @@ func newProject(o Options, loc *Location) *Project {
 // Call Program after the last call of [Args.Add] for the arguments.
 func (p *Project) Program(file string) error {
 	if file == "" {
-		if !p.Files.script && !p.Files.sendsRoot() {
+		if !p.Files.script && !p.Files.needsRoot() {
 			p.Root, p.Dir, p.note = p.start, "", ""
+		}
+		if p.options.InPlace && !p.Files.needsRoot() { // the program may append to its earlier results
+			p.Files.withPlaced = len(p.scanner.placedFiles().files) > 0
 		}
 		return nil
 	}
@@ -171,10 +181,10 @@ func (p *Project) Inputs() []staging.Input {
 	return append(list, p.Files.placeInputs()...)
 }
 
-// LeavesOut reports whether dir holds the results of a run and the command names no file in it. It may be
+// LeavesOut reports whether dir is zorilla-runs or zorilla-last, and the command names no file in it. It may be
 // called on a nil Project.
 func (p *Project) LeavesOut(dir string) bool {
-	if !IsResults(dir) {
+	if !IsRuns(dir) {
 		return false
 	}
 	if p == nil || !in(p.Root, dir) {

@@ -35,6 +35,11 @@ type rules struct {
 // A ruleFile is an ignore file that applies to the directory at.
 type ruleFile struct{ path, at string }
 
+// noRules returns rules that ignore nothing.
+func noRules(untrusted Boundary) *rules {
+	return &rules{all: gitignore.New(""), own: gitignore.New(""), untrusted: untrusted}
+}
+
 // restart returns the rules for a directory in which git's rules from above do not apply. At is
 // its path below Root. The caller still has to enter the directory.
 func (r *rules) restart(at string, excludes []string) *rules {
@@ -119,7 +124,7 @@ func (r *rules) reincluded(dir, at string) []string {
 	for line := range strings.Lines(string(data)) {
 		name, ok := strings.CutPrefix(strings.TrimSpace(line), "!")
 		name = strings.Trim(name, "/")
-		isLiteral := name != "" && !strings.ContainsAny(name, `*?[\`)
+		isLiteral := filepath.IsLocal(name) && !strings.ContainsAny(name, `*?[\`)
 		if ok && isLiteral && exists(filepath.Join(dir, filepath.FromSlash(name))) {
 			list = append(list, path.Join(at, name))
 		}

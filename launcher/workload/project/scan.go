@@ -20,7 +20,8 @@ type scanner struct {
 	git     *gitRunner
 	options Options
 
-	followed amount // total size of the link targets that are sent only because of a link
+	placed   *placedTree // cache of [scanner.placedFiles]
+	followed amount      // total size of the link targets that are sent only because of a link
 }
 
 func newScanner(loc *Location, files *Selection, local *inspector, o Options) *scanner {
@@ -48,12 +49,29 @@ func (s *scanner) scanOnce() (*Contents, error) {
 	found := newContents(s.loc, s.files, s.options.Command)
 	s.share(found)
 
-	w := walker{loc: s.loc, files: s.files, git: s.git, ownDirs: s.options.Own, noPackages: s.options.NoPackages, found: found}
+	w := walker{
+		loc:        s.loc,
+		files:      s.files,
+		git:        s.git,
+		ownDirs:    s.options.Own,
+		noPackages: s.options.NoPackages,
+		out:        s.options.Out,
+		placed:     s.placedFiles(),
+		found:      found,
+	}
 	err := w.run()
 	if !s.files.all && (err == nil || errors.Is(err, errTooManyFiles)) {
 		err = found.tally.check(describeDir(s.loc.start, s.loc.Root), s.followed)
 	}
 	return found, err
+}
+
+// placedFiles returns the results that earlier runs have put in Root.
+func (s *scanner) placedFiles() *placedTree {
+	if s.placed == nil || s.placed.root != s.loc.Root {
+		s.placed = newPlacedTree(s.loc.Root, s.options.History.Files())
+	}
+	return s.placed
 }
 
 // share decides which of the per-task files must be sent to every task.

@@ -16,10 +16,11 @@ type Selection struct {
 	loc   *Location
 	local *inspector
 
-	script    bool   // the command may need any file in Root; see [Options.Script]
-	namedOnly bool   // send only named files, because Root holds more than one project
-	all       bool   // send files that git ignores too, with no size limit; see [Whole]
-	thin      string // directory of which only selected paths are sent; see [Selection.Thin]
+	script     bool   // the command may need any file in Root; see [Options.Script]
+	namedOnly  bool   // send only named files, because Root holds more than one project
+	all        bool   // send files that git ignores too, with no size limit; see [Whole]
+	withPlaced bool   // send the files that earlier runs have placed, even if the command needs no other file of Root
+	thin       string // directory of which only selected paths are sent; see [Selection.Thin]
 
 	// The keys of these maps are paths below Root.
 	named        map[string]bool // paths that the command names
@@ -54,11 +55,14 @@ func newSelection(loc *Location, local *inspector, script bool) *Selection {
 	}
 }
 
-// sendsRoot reports whether the project directory is sent.
-func (s *Selection) sendsRoot() bool { return (s.script && !s.namedOnly) || len(s.named) > 0 }
+// needsRoot reports whether the command needs the project directory.
+func (s *Selection) needsRoot() bool { return (s.script && !s.namedOnly) || len(s.named) > 0 }
+
+// sendsRoot reports whether the project directory, or a part of it, is sent.
+func (s *Selection) sendsRoot() bool { return s.needsRoot() || s.withPlaced }
 
 // SendsAll reports whether the whole directory Root is sent, except for the files that are ignored.
-func (s *Selection) SendsAll() bool { return s.sendsRoot() && !s.namedOnly }
+func (s *Selection) SendsAll() bool { return s.needsRoot() && !s.namedOnly }
 
 // Require makes the project send files below Root even if they are ignored.
 func (s *Selection) Require(files []string) {
@@ -78,6 +82,9 @@ func (s *Selection) Input(src, dst string) string {
 		return dst // an absolute destination is rejected later
 	}
 	if dst != "" {
+		if top, _, _ := strings.Cut(dst, "/"); top == lastResults {
+			s.inputs[join(s.loc.Dir, top)] = true
+		}
 		at := path.Join(s.loc.Dir, dst)
 		if strings.HasSuffix(dst, "/") {
 			at += "/"
@@ -213,6 +220,16 @@ func (s *Selection) commonAbove(at string) string {
 		at = parent(at)
 	}
 	return at
+}
+
+// hasPerTaskIn reports whether a directory contains a file that only some tasks get.
+func (s *Selection) hasPerTaskIn(dir string) bool {
+	for at := range s.perTask {
+		if strings.HasPrefix(at, dir+"/") {
+			return true
+		}
+	}
+	return false
 }
 
 // searchesUpwardIn reports whether a search for settings may reach the directory at. Such a search goes upward from

@@ -116,8 +116,13 @@ func (s *Sources) mentionedNames(omitted []omittedEntry) func(name string, loose
 	found := make(map[string]bool)
 	for _, e := range omitted {
 		for _, form := range forms(path.Base(e.at)) {
-			found[form] = false
+			if !e.inProgram {
+				found[form] = false
+			}
 		}
+	}
+	if len(found) == 0 {
+		return func(string, bool) bool { return false }
 	}
 
 	for text := range s.texts() {
@@ -167,20 +172,41 @@ func (s *Sources) Variables(names []string) []string {
 // upwardPath matches a relative path that begins above the current directory.
 var upwardPath = lazyregexp.New(`(?:^|[^\w./])(\.\./[\w./-]*\w)`)
 
+// programs yields the path and the content of the program, and of the source files that the command names.
+func (s *Sources) programs() iter.Seq2[string, []byte] {
+	return func(yield func(string, []byte) bool) {
+		for _, source := range s.paths {
+			at := s.files.at(source)
+			if at != s.loc.App && !s.files.named[at] {
+				return
+			}
+
+			info, err := os.Stat(source)
+			if err != nil || info.Size() > maxSourceBytes {
+				continue
+			}
+			text, _ := os.ReadFile(source) // an unreadable program is reported when it is sent
+			if !yield(source, text) {
+				return
+			}
+		}
+	}
+}
+
+// programMentions reports whether one of [Sources.programs] contains a name.
+func (s *Sources) programMentions(name string) bool {
+	for _, text := range s.programs() {
+		if bytes.Contains(text, []byte(name)) {
+			return true
+		}
+	}
+	return false
+}
+
 // mentionedOutside returns a note about the first file above Root that the program mentions, or "".
 // Only the paths in the command are rewritten, so such a path leads nowhere at a worker.
 func (s *Sources) mentionedOutside() string {
-	for _, source := range s.paths {
-		at := s.files.at(source)
-		if at != s.loc.App && !s.files.named[at] {
-			break
-		}
-
-		info, err := os.Stat(source)
-		if err != nil || info.Size() > maxSourceBytes {
-			continue
-		}
-		text, _ := os.ReadFile(source) // an unreadable program is reported when it is sent
+	for source, text := range s.programs() {
 		if !bytes.Contains(text, []byte("../")) {
 			continue
 		}

@@ -17,7 +17,8 @@ type rule int
 const (
 	sendUnignored rule = iota // send everything that is not ignored
 	sendAll                   // the directory is ignored but named: send everything that is not private
-	sendNamed                 // send only named entries
+	sendNamed                 // send only named and placed entries
+	sendResults               // the directory holds results: git's rules do not apply, and its own files have no effect on the scan
 )
 
 // A walker makes one pass over the selected directories, and decides for each entry whether it is sent.
@@ -27,6 +28,11 @@ type walker struct {
 	git        *gitRunner
 	ownDirs    []string // see [Options.Own]
 	noPackages bool     // see [Options]
+	out        string   // see [Options]
+	placed     *placedTree
+
+	outputs  amount // total size of the directories that [walker.admitOutput] has admitted
+	examined int    // number of entries that it has examined
 
 	found *Contents // receives the result
 }
@@ -35,7 +41,7 @@ type walker struct {
 func (w *walker) run() error {
 	if w.files.sendsRoot() {
 		in := sendUnignored
-		if w.files.namedOnly {
+		if !w.files.SendsAll() {
 			in = sendNamed
 		} else if !w.files.all {
 			w.files.forceAll("", w.git.trackedIgnored(w.loc.Root))
@@ -46,6 +52,9 @@ func (w *walker) run() error {
 		list, err := os.ReadDir(w.loc.Root)
 		if err != nil {
 			return err
+		}
+		if ok, _ := isOutput(w.loc.Root, list); ok && in != sendNamed {
+			in = sendResults
 		}
 		if err := w.walk(w.loc.Root, "", list, in, w.git.rootRules(w.loc.Root, w.files.all)); err != nil {
 			return err
@@ -62,6 +71,21 @@ func (w *walker) run() error {
 
 // walk scans the entries of dir, whose path below Root is at.
 func (w *walker) walk(dir, at string, list []fs.DirEntry, in rule, r *rules) error {
+	if in != sendResults {
+		in, r = w.readRules(dir, at, list, in, r)
+	}
+
+	w.found.sparse[at] = in == sendNamed
+	for _, d := range list {
+		if err := w.entry(dir, join(at, d.Name()), d, in, r); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// readRules reads the ignore files of a directory, and returns the rule and the rules for its entries.
+func (w *walker) readRules(dir, at string, list []fs.DirEntry, in rule, r *rules) (rule, *rules) {
 	// Even if only some entries of this directory are sent, one of its subdirectories may be sent
 	// completely.
 	sendsAll := in != sendNamed
@@ -73,7 +97,7 @@ func (w *walker) walk(dir, at string, list []fs.DirEntry, in rule, r *rules) err
 			in = sendUnignored
 			w.files.forceAll(at, w.git.trackedIgnored(dir))
 		}
-	case (sendsAll || !w.files.namedOnly) && r.isUnversioned(dir, at, w.loc.start):
+	case (sendsAll || w.files.SendsAll()) && r.isUnversioned(dir, at, w.loc.start):
 		r, in = r.restart(at, nil), sendUnignored
 		if at == "" {
 			r.enter(dir, at)
@@ -89,14 +113,7 @@ func (w *walker) walk(dir, at string, list []fs.DirEntry, in rule, r *rules) err
 			w.files.force(name)
 		}
 	}
-
-	w.found.sparse[at] = in == sendNamed
-	for _, d := range list {
-		if err := w.entry(dir, join(at, d.Name()), d, in, r); err != nil {
-			return err
-		}
-	}
-	return nil
+	return in, r
 }
 
 // entry decides how much of a directory entry is sent, and scans its content.
@@ -122,10 +139,18 @@ func (w *walker) entry(dir, at string, d fs.DirEntry, in rule, r *rules) error {
 			w.recordUnreadable(at, staging.Empty)
 			return nil
 		}
+
+		ok, ended := isOutput(path, list)
+		if d.Name() == RunsDir || ok && in != sendResults {
+			return w.output(path, at, list, ended, in, r)
+		}
 	}
 
+	// A link among the results does not cause its target to be sent, because a site has chosen that target.
 	defaultPart := w.defaultPart(dir, at, d, list, in, r)
-	if d.Type()&fs.ModeSymlink != 0 && (defaultPart == staging.Whole || w.files.forced[at]) {
+	isPlaced := w.placed.has(at, d.IsDir())
+	isUsers := defaultPart == staging.Whole && in != sendResults && !isPlaced
+	if d.Type()&fs.ModeSymlink != 0 && (isUsers || w.files.forced[at]) {
 		w.found.links = append(w.found.links, link{path: path, at: at, partial: defaultPart != staging.Whole && w.files.onlyPassed(at)})
 	}
 
@@ -135,12 +160,15 @@ func (w *walker) entry(dir, at string, d fs.DirEntry, in rule, r *rules) error {
 			in = sendUnignored
 		}
 		isIgnored := defaultPart != staging.Whole && in == sendUnignored && r.ignored(at, d.IsDir())
-		if isIgnored || slices.Contains(w.files.bound, at) {
+		if isIgnored || in != sendResults && slices.Contains(w.files.bound, at) {
 			in = sendAll
 		}
 	case defaultPart == staging.Whole:
 	case d.IsDir() && w.files.requiredDirs[at]: // the directory contains an entry that is sent
 		in = sendNamed
+	case isPlaced && w.sendsPlaced(dir, at, d, list, r):
+		in = sendNamed
+		w.found.placed[at] = true
 	default:
 		w.found.excluded[at] = defaultPart
 		w.recordOmitted(dir, at, d, list, r)
@@ -150,7 +178,18 @@ func (w *walker) entry(dir, at string, d fs.DirEntry, in rule, r *rules) error {
 	if d.IsDir() {
 		return w.walk(path, at, list, in, r)
 	}
-	return w.file(path, at, d)
+	return w.file(path, at, d, in)
+}
+
+// sendsPlaced reports whether a placed entry is sent, although it is ignored or its directory is not sent.
+func (w *walker) sendsPlaced(dir, at string, d fs.DirEntry, list []fs.DirEntry, r *rules) bool {
+	leavesSandbox := w.placed.files[at].Sandboxed && !r.untrusted.IsSet()
+	return !leavesSandbox && !w.isWithheld(dir, at, d, list) && !r.excluded(at, d.IsDir())
+}
+
+// isWithheld reports whether an entry is sent only if the command names it, whatever the ignore rules say.
+func (w *walker) isWithheld(dir, at string, d fs.DirEntry, list []fs.DirEntry) bool {
+	return isPrivate(dir, d) || w.isEnvironment(at, list) || d.Name() == "__pycache__" || IsRuns(at)
 }
 
 // defaultPart returns how much of an entry is sent if the command does not name it.
@@ -158,11 +197,9 @@ func (w *walker) defaultPart(dir, at string, d fs.DirEntry, list []fs.DirEntry, 
 	switch {
 	case in == sendNamed, at == w.files.thin, w.files.all && isTemporaryResult(at):
 		return staging.None
-	case isPrivate(dir, d), w.isEnvironment(at, list), d.Name() == "__pycache__":
+	case w.isWithheld(dir, at, d, list):
 		return staging.None
-	case (d.IsDir() || d.Type()&fs.ModeSymlink != 0) && IsResults(filepath.Join(dir, d.Name())):
-		return staging.None
-	case in == sendUnignored && r.ignored(at, d.IsDir()):
+	case in == sendUnignored && r.ignored(at, d.IsDir()), in == sendResults && r.excluded(at, d.IsDir()):
 		return staging.Empty
 	}
 	return staging.Whole
@@ -175,7 +212,7 @@ func (w *walker) recordUnreadable(at string, part staging.Part) {
 }
 
 // file counts a file that is to be sent. It excludes special and unreadable files.
-func (w *walker) file(path, at string, d fs.DirEntry) error {
+func (w *walker) file(path, at string, d fs.DirEntry, in rule) error {
 	info, err := d.Info()
 	if err != nil {
 		return nil // the file was removed meanwhile
@@ -201,7 +238,13 @@ func (w *walker) file(path, at string, d fs.DirEntry) error {
 		w.found.Sources.add(path, at)
 		w.found.recordExecutable(path, info)
 	}
-	return w.found.tally.file(at, info, w.files.named[at] || w.files.all)
+
+	// The size limits do not apply to results, so that one run cannot make the next one fail.
+	isPlaced := w.placed.has(at, false)
+	if isPlaced && !w.files.named[at] && w.files.commonAbove(at) == "" {
+		w.found.countPlaced(at, info.Size())
+	}
+	return w.found.tally.file(at, info, w.files.named[at] || w.files.all || isPlaced || in == sendResults)
 }
 
 // excludeOwnDirs excludes zorilla's own directories, which describe all of the user's runs and sites. It also

@@ -128,6 +128,9 @@ func ScanProject(job *workload.Job, remote bool) (leftOut string, err error) {
 	} else {
 		leftOut = line
 	}
+	if text := job.Project.Contents.LargeResults(); text != "" {
+		job.Warnings = append(job.Warnings, text)
+	}
 
 	if names := missingVariables(job, remote); len(names) > 0 {
 		text := fmt.Sprintf("the program may read %s, which is set here but not sent to the workers", strings.Join(names, ", "))

@@ -119,11 +119,11 @@ func (r *Reader) ReportCorrections() error {
 	return r.InPlace.NoteCorrected(c.Scripts)
 }
 
-// Excluded returns a function that reports whether a directory inside an input must not be sent. That applies to the
-// results of runs, and to the state directory of all runs, which contains their keys.
+// Excluded returns a function that reports whether a directory inside an input must not be sent. That applies to
+// zorilla-runs, to the run's own output directory, and to the state directory of all runs, which contains their keys.
 func (r *Reader) Excluded() func(dir string) bool {
 	var ours []os.FileInfo // the output and state directories, compared by file identity and not by path
-	for _, path := range []string{r.OutDir, r.RunsDir} {
+	for _, path := range []string{r.OutDir, r.RunsDir, r.Job.History.Store} {
 		if fi, err := os.Stat(path); err == nil {
 			ours = append(ours, fi)
 		}

@@ -1,0 +1,52 @@
+//go:build unix
+
+package inplace_test
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/zorilla-grid/zorilla/launcher/results/inplace"
+	"github.com/zorilla-grid/zorilla/launcher/workload/project"
+)
+
+func TestResultsAreRemembered(t *testing.T) {
+	here := files{"ignored.old": "old", "ignored.same": "same", "ignored.guessed": "mine", "ignored.mine": "mine"}
+	r := beginAs(t, inplace.Run{AllLocal: true, Sandboxed: true}, here, files{
+		"task-1/ignored.old": "new", "task-1/ignored.same": "same", "task-1/ignored.guessed": "mine", "task-1/ignored.mine": "theirs",
+		"task-1/new": "new", "task-1/code.py": "new", "task-1/log": "1", "task-2/log": "2",
+	})
+	r.History = project.History{Store: t.TempDir(), Start: r.root}
+	must(t, r.History.Add(map[string]project.PlacedFile{filepath.Join(r.root, "ignored.old"): {}, filepath.Join(r.root, "ignored.same"): {}}))
+	must(t, r.Put(nil, r.report))
+
+	wantFiles(t, r.root, files{
+		"ignored.old": "new", "ignored.same": "same", "ignored.guessed": "mine", "ignored.mine": "mine", "ignored.mine." + outName: "theirs",
+		"new": "new", "code.py": "new",
+	})
+	wantFiles(t, r.Out, files{"replaced/ignored.old": "old", "task-1/log": "1", "task-2/log": "2"})
+
+	got := r.History.Files()
+	for _, name := range []string{"ignored.old", "ignored.same", "new", "code.py"} {
+		f, ok := got[filepath.Join(r.root, name)]
+		if !ok || f.Sandboxed != (name == "code.py") {
+			t.Errorf("the entry of %s is %+v, %t", name, f, ok)
+		}
+	}
+	if len(got) != 4 {
+		t.Errorf("the history has %v, want 4 files", got)
+	}
+}
+
+// A process that is killed while it places files must not leave any that the history lacks.
+func TestResultsAreRememberedBeforeTheyArePlaced(t *testing.T) {
+	r := begin(t, nil, files{"task-1/new": "new"})
+	r.History = project.History{Store: filepath.Join(r.state, "clock"), Start: r.root} // a file, so nothing can be recorded
+	if err := r.Put(nil, r.report); err == nil {
+		t.Error("Put succeeded without a history")
+	}
+	if _, err := os.Lstat(filepath.Join(r.root, "new")); err == nil {
+		t.Error("the result was put in place")
+	}
+}

@@ -1,0 +1,54 @@
+package workload
+
+import (
+	"cmp"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/zorilla-grid/zorilla/gat/x/lazyregexp"
+	"github.com/zorilla-grid/zorilla/launcher/record"
+)
+
+// lastInText matches zorilla-last as the first element of a relative path, and captures the text around it.
+var lastInText = lazyregexp.New(`((?:^|[\s'"=@,<(])(?:\.[/\\])?)` + record.LastOut + `($|[\s'"/\\,;|&)])`)
+
+// pinLast replaces zorilla-last in the request with the directory to which it leads now. Once the run has started, and
+// in a rerun, it leads to the run's own results. The slices of the Spec are not changed.
+func (s *FullSpec) pinLast() {
+	if s.Batch != nil || s.Earlier != nil {
+		return
+	}
+	dir, _ := filepath.Abs(s.Dir) // a later step reports a missing current directory
+	parent, run := record.SplitOut(record.LastTarget(dir))
+	if run == "" || parent != dir {
+		return
+	}
+
+	pin := func(text string) string {
+		if !strings.Contains(text, record.LastOut) {
+			return text
+		}
+		return lastInText.ReplaceAllString(text, "${1}"+path.Join(record.RunsDir, run)+"${2}")
+	}
+	pinAll := func(list []string) []string {
+		list = slices.Clone(list)
+		for i, text := range list {
+			list[i] = pin(text)
+		}
+		return list
+	}
+	if s.Project == "" { // otherwise the command runs in another directory
+		s.Command, s.Each, s.Grid = pinAll(s.Command), pinAll(s.Each), pinAll(s.Grid)
+	}
+	s.Stdin, s.Table = pin(s.Stdin), pin(s.Table)
+
+	s.Inputs = slices.Clone(s.Inputs)
+	for i, in := range s.Inputs {
+		if src := pin(in.Src); src != in.Src && !in.IsRemote() {
+			s.Inputs[i].Src = src
+			s.Inputs[i].Dst = cmp.Or(in.Dst, path.Clean(filepath.ToSlash(in.Src)))
+		}
+	}
+}

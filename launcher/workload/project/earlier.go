@@ -1,0 +1,222 @@
+package project
+
+import (
+	"cmp"
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/zorilla-grid/zorilla/gat/x/hint"
+	"github.com/zorilla-grid/zorilla/gat/x/lazyregexp"
+	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/staging"
+)
+
+// Limits for the results of earlier runs that are sent although the command does not name them.
+const (
+	maxEarlierBytes = 50_000_000
+	maxOutputFiles  = 2000   // output directories are left out above this total, or above maxEarlierBytes
+	maxPlacedFiles  = 10_000 // placed files cause a warning above this total, or above maxEarlierBytes
+)
+
+// A placedTree holds the entries of a [History] that are inside Root, by their paths below Root.
+type placedTree struct {
+	root  string
+	files map[string]PlacedFile
+	dirs  map[string]bool // placed directories, and the parents of all entries
+}
+
+func newPlacedTree(root string, history map[string]PlacedFile) *placedTree {
+	t := &placedTree{root: root, files: make(map[string]PlacedFile, len(history)), dirs: make(map[string]bool)}
+	prefix := root + string(filepath.Separator)
+	for file, f := range history {
+		at, ok := strings.CutPrefix(file, prefix)
+		if !ok {
+			continue
+		}
+
+		at = filepath.ToSlash(at)
+		if !f.Type.IsDir() {
+			t.files[at] = f
+			at = parent(at)
+		}
+		for ; at != "" && !t.dirs[at]; at = parent(at) {
+			t.dirs[at] = true
+		}
+	}
+	return t
+}
+
+// has reports whether an entry was placed, or is a directory that contains such an entry.
+func (t *placedTree) has(at string, isDir bool) bool {
+	if isDir {
+		return t.dirs[at]
+	}
+	_, ok := t.files[at]
+	return ok
+}
+
+// countPlaced adds a placed file that is sent to the totals for [Contents.LargeResults].
+func (c *Contents) countPlaced(at string, size int64) {
+	for parent(at) != "" && c.sparse[parent(at)] {
+		at = parent(at)
+	}
+	c.placedTotal.add(size)
+	c.placedBytes[at] += size
+}
+
+// LargeResults returns a warning if the files that earlier runs have put in place are a lot of data, and otherwise "".
+func (c *Contents) LargeResults() string {
+	if c.placedTotal.bytes <= maxEarlierBytes && c.placedTotal.files <= maxPlacedFiles {
+		return ""
+	}
+
+	largest := slices.MaxFunc(slices.Sorted(maps.Keys(c.placedBytes)), func(a, b string) int {
+		return cmp.Compare(c.placedBytes[a], c.placedBytes[b])
+	})
+	return hint.Add(fmt.Sprintf("the results of earlier runs are sent with the project: %s", c.placedTotal),
+		fmt.Sprintf("if the program does not read them, list them in %s, such as /%s", c.loc.shown(ownRules), format.Shown(largest)))
+}
+
+// isOutput reports whether dir, which has the given entries, is the output directory of a run. A run that has not
+// ended has written no report yet.
+func isOutput(dir string, list []fs.DirEntry) (ok, ended bool) {
+	if has(list, "report.json") && has(list, "receipt.json") {
+		return true, true
+	}
+	hasResults := has(list, "tasks.csv") || has(list, "worker-0")
+	return hasResults && has(list, gitRules) && string(readIn(dir, gitRules)) == "*\n", false
+}
+
+// resultName matches the entries of an output directory that hold results. The others describe the user's sites and
+// runs.
+var resultName = lazyregexp.New(`^((task|worker)-\d+|tasks\.csv)$`)
+
+// recordDirs lists the other directories that zorilla creates in an output directory.
+var recordDirs = []string{"runs", "replaced", "checkpoints"}
+
+// output scans the directory zorilla-runs, or the output directory of an earlier run.
+func (w *walker) output(dir, at string, list []fs.DirEntry, ended bool, in rule, r *rules) error {
+	staysHome := path.Base(at) == RunsDir || path.Base(parent(at)) == RunsDir || dir == w.out
+	excluded := r.excluded(at, true)
+	isCandidate := !staysHome && !excluded && (in != sendNamed || w.placed.dirs[at])
+	isInNamedDir := !staysHome && w.files.commonAbove(at) != "" && (in == sendAll || !excluded)
+	isNamed := dir != w.out && (w.files.forced[at] || at == w.loc.Dir)
+
+	switch {
+	case isNamed, isInNamedDir, isCandidate && w.files.all:
+		if excluded {
+			r = noRules(r.untrusted)
+		}
+		w.found.placed[at] = true
+		return w.walk(dir, at, list, sendResults, r)
+
+	case isCandidate && ended && w.admitOutput(dir, at, list, r):
+		w.found.placed[at], w.found.outputs[at] = true, true
+		for _, d := range list {
+			inner := sendNamed
+			if resultName.MatchString(d.Name()) {
+				inner = sendResults
+			}
+			if err := w.entry(dir, join(at, d.Name()), d, inner, r); err != nil {
+				return err
+			}
+		}
+		return nil
+
+	case dir != w.out && w.files.requiredDirs[at]:
+		// The command has chosen some files. List the others as one entry.
+		listed := len(w.found.omitted)
+		err := w.walk(dir, at, list, sendNamed, r)
+		w.found.omitted = w.found.omitted[:listed]
+		if isCandidate {
+			w.found.omitted = append(w.found.omitted, omittedEntry{at: at, inProgram: true})
+		}
+		return err
+	}
+
+	w.found.excluded[at] = staging.None
+	if !staysHome && !w.files.hasPerTaskIn(at) && w.files.needsRoot() {
+		w.found.omitted = append(w.found.omitted, omittedEntry{at: at, likely: isCandidate, unlikely: !isCandidate, excluded: excluded})
+	}
+	return nil
+}
+
+// admitOutput reports whether an output directory is sent although the command does not name it, and if so adds it to
+// the total of such directories. It must be small. It must also contain no code, because a site wrote its files, and a
+// test runner or build tool at another site would find them.
+func (w *walker) admitOutput(dir, at string, list []fs.DirEntry, r *rules) bool {
+	own, err := os.Stat(filepath.Join(dir, "report.json"))
+	hasModes := err == nil && own.Mode()&0o111 == 0 // on some file systems every file is executable
+
+	total := w.outputs
+	visit := func(file string, d fs.DirEntry, err error) error {
+		w.examined++
+		if err != nil {
+			return err
+		}
+		if r.excluded(at+filepath.ToSlash(file[len(dir):]), d.IsDir()) {
+			return skipEntry(d)
+		}
+		if d.IsDir() {
+			return nil
+		}
+
+		info, err := d.Info()
+		if err != nil {
+			return err
+		}
+		total.add(info.Size())
+		isCode := sourceName.MatchString(d.Name()) || hasModes && d.Type().IsRegular() && info.Mode()&0o111 != 0
+		if isCode || total.files > maxOutputFiles || total.bytes > maxEarlierBytes || w.examined > maxExamined {
+			return fs.ErrInvalid
+		}
+		return nil
+	}
+
+	for _, d := range list {
+		if resultName.MatchString(d.Name()) && filepath.WalkDir(filepath.Join(dir, d.Name()), visit) != nil {
+			return false
+		}
+	}
+	w.outputs = total
+	return true
+}
+
+// relativePath matches the start of a relative path at the beginning of a text or after a quote. It captures that
+// path and a space after it, which marks the first word of a message.
+var relativePath = lazyregexp.New(`(?:^|['"])([\w.+-][\w./+-]*)( ?)`)
+
+// AddResults sends the results that text names by a path which the program completes, as in sweep/task-$i or
+// glob('sweep/*'). It sends the part of the path that exists, if that is in an output directory.
+func (a *Args) AddResults(text string) {
+	for _, m := range relativePath.FindAllStringSubmatch(text, maxPathsInText) {
+		first, _, _ := strings.Cut(m[1], "/")
+		file, portable := a.absolute(m[1])
+		mayExist := first == "." || first == ".." || a.existsLocally(first)
+		if !portable || !mayExist || m[2] != "" {
+			continue
+		}
+
+		for !exists(file) && file != a.loc.Root {
+			file = filepath.Dir(file)
+		}
+		if Real(file) != file || a.local.isRestricted(file) {
+			continue
+		}
+		for dir := file; dir != a.loc.Root; dir = filepath.Dir(dir) {
+			if IsResults(dir) && (dir == file || !IsRuns(dir)) {
+				a.files.send(file)
+				break
+			}
+		}
+	}
+}
+
+// maxPathsInText limits the work of [Args.AddResults].
+const maxPathsInText = 1000

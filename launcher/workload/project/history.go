@@ -1,0 +1,248 @@
+package project
+
+import (
+	"bytes"
+	"context"
+	"crypto/sha256"
+	"encoding/gob"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/gat/x/filelock"
+	"github.com/zorilla-grid/zorilla/gat/x/lazyregexp"
+	"github.com/zorilla-grid/zorilla/staging/disk"
+)
+
+// A History records the results that runs have put in a project. They count as a part of the project, even if git
+// ignores them.
+//
+// Each project has one file in Store. That is outside the project, so neither a job nor the author of a project can
+// add an entry. It is also outside the state of any run, so it lasts as long as the project. The zero History records
+// nothing.
+type History struct {
+	Store string // a private directory
+	Start string // absolute path of the directory in which the command runs
+}
+
+// A PlacedFile describes a result as it was put in place.
+type PlacedFile struct {
+	Type     fs.FileMode
+	Size     int64
+	Modified int64 // in nanoseconds since 1970
+
+	// Sandboxed is set for code that a sandboxed job has written. Only other sandboxed jobs get it.
+	Sandboxed bool
+	// Guarded is set if the file stops being a result when it changes. Otherwise a job could plant an empty
+	// credentials.json, and get that file after the user has filled it in. [History.Add] sets it.
+	Guarded bool
+}
+
+// NewPlacedFile returns the description of a file, link or directory.
+func NewPlacedFile(info fs.FileInfo) PlacedFile {
+	if info.IsDir() {
+		return PlacedFile{Type: fs.ModeDir}
+	}
+	return PlacedFile{Type: info.Mode().Type(), Size: info.Size(), Modified: info.ModTime().UnixNano()}
+}
+
+// isAt reports whether the file at path is unchanged.
+func (f PlacedFile) isAt(path string) bool {
+	info, err := os.Lstat(path)
+	if err != nil {
+		return false
+	}
+	now := NewPlacedFile(info)
+	return now.Type == f.Type && now.Size == f.Size && now.Modified == f.Modified
+}
+
+// secretName matches the paths of files that may hold secrets.
+var secretName = lazyregexp.New(`(?i)secret|credential|passw|token|auth|key|login|private`)
+
+const (
+	historySuffix    = ".gob"
+	historyLockWait  = time.Minute
+	historyRetention = 90 * 24 * time.Hour // for a project that no longer exists
+)
+
+// Files returns the results of earlier runs by their local paths. Some may have been edited or removed since. A record
+// that cannot be read counts as empty.
+func (h History) Files() map[string]PlacedFile {
+	list := h.records()
+	if len(list) == 0 {
+		return nil
+	}
+
+	// A run that started in a directory above or below this one may have had another project directory.
+	dir := h.project()
+	files := ownFiles(list, dir)
+	for _, r := range list {
+		isRelated := in(r.dir, dir) || in(dir, r.dir) && !isShared(dir)
+		if r.dir == dir || !isRelated {
+			continue
+		}
+		for path, f := range r.files(r.dir) {
+			_, known := files[path]
+			if in(dir, path) && (!known || f.isAt(path)) {
+				files[path] = f
+			}
+		}
+	}
+	return files
+}
+
+// Add records results durably, and forgets those that no longer exist. The keys of files are local paths. Several
+// processes may call Add at once.
+func (h History) Add(files map[string]PlacedFile) error {
+	if h.Store == "" || len(files) == 0 {
+		return nil
+	}
+	if err := os.MkdirAll(h.Store, 0o700); err != nil {
+		return err
+	}
+
+	dir := h.project()
+	name := filepath.Join(h.Store, fmt.Sprintf("%.16x", sha256.Sum256([]byte(dir))))
+	ctx, cancel := context.WithTimeout(context.Background(), historyLockWait)
+	defer cancel()
+	lock, err := filelock.WaitPath(ctx, name+".lock", filelock.Exclusive)
+	if err != nil {
+		return fmt.Errorf("lock %s.lock: %w", name, err)
+	}
+	defer filelock.Remove(lock) //nolint:errcheck // the next call can use a lock file that remains
+
+	list := h.records()
+	old := ownFiles(list, dir)
+	all := maps.Clone(old)
+	for path, f := range files {
+		was, known := old[path]
+		isLink := f.Type == fs.ModeSymlink
+		if known && was.Type == f.Type {
+			f.Guarded = was.Guarded
+		} else if !f.Type.IsDir() {
+			f.Guarded = isLink || settings.MatchString(filepath.Base(path)) || secretName.MatchString(slashed(dir, path))
+		}
+		all[path] = f
+	}
+	isRecorded := slices.ContainsFunc(list, func(r historyRecord) bool { return r.dir == dir })
+	if isRecorded && maps.Equal(all, old) {
+		return nil
+	}
+
+	relative := make(map[string]PlacedFile, len(all))
+	for path, f := range all {
+		if _, isNew := files[path]; isNew || exists(path) {
+			relative[slashed(dir, path)] = f
+		}
+	}
+	var b bytes.Buffer
+	enc := gob.NewEncoder(&b)
+	if err := errors.Join(enc.Encode(dir), enc.Encode(inodeOf(dir)), enc.Encode(relative)); err != nil {
+		return err
+	}
+
+	for _, r := range list {
+		r.removeIfExpired()
+	}
+	return disk.WriteFile(name+historySuffix, b.Bytes(), 0o600)
+}
+
+// AddOutput records an output directory, so that a scan finds it even in an ignored directory. It does nothing for a
+// directory outside the project.
+func (h History) AddOutput(dir string) error {
+	dir = Real(dir)
+	if h.Store == "" || !in(h.project(), dir) {
+		return nil
+	}
+	return h.Add(map[string]PlacedFile{dir: {Type: fs.ModeDir}})
+}
+
+// project returns the directory under which results are recorded. Unlike Root, it does not depend on the command.
+func (h History) project() string { return BoundaryOf(h.Start, "").Dir }
+
+// A historyRecord is the file of one project in a [History]. It holds three gob values: the project's path, the inode
+// number of that directory, and the results by their relative paths.
+type historyRecord struct {
+	file  string
+	dir   string
+	inode uint64
+}
+
+// records returns the records of all projects.
+func (h History) records() (list []historyRecord) {
+	entries, _ := os.ReadDir(h.Store) // the directory does not exist before the first result
+	for _, d := range entries {
+		r := historyRecord{file: filepath.Join(h.Store, d.Name())}
+		if filepath.Ext(r.file) == historySuffix && r.read(&r.dir, &r.inode) == nil {
+			list = append(list, r)
+		}
+	}
+	return list
+}
+
+// ownFiles returns the results in the record of the project at dir. A project that was moved is recognized by its inode
+// number.
+func ownFiles(list []historyRecord, dir string) map[string]PlacedFile {
+	if i := slices.IndexFunc(list, func(r historyRecord) bool { return r.dir == dir }); i >= 0 {
+		return list[i].files(dir)
+	}
+
+	files := make(map[string]PlacedFile)
+	inode := inodeOf(dir)
+	for _, r := range list {
+		if inode != 0 && r.inode == inode && inodeOf(r.dir) != inode {
+			maps.Copy(files, r.files(dir))
+		}
+	}
+	return files
+}
+
+// files returns the record's results for a project that is now at dir. If either its path or its inode number has
+// changed, it may be another project, so only unchanged files count.
+func (r historyRecord) files(dir string) map[string]PlacedFile {
+	var relative map[string]PlacedFile
+	r.read(new(string), new(uint64), &relative) //nolint:errcheck // the files then count as ignored, and are reported as such
+
+	isSameProject := dir == r.dir && inodeOf(dir) == r.inode
+	files := make(map[string]PlacedFile, len(relative))
+	for name, f := range relative {
+		path := filepath.Join(dir, filepath.FromSlash(name))
+		if isSameProject && !f.Guarded || f.isAt(path) {
+			files[path] = f
+		}
+	}
+	return files
+}
+
+// read decodes the first values of the record.
+func (r historyRecord) read(values ...any) error {
+	f, err := os.Open(r.file)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	return decodeAll(gob.NewDecoder(f), values)
+}
+
+// removeIfExpired removes an old record whose project no longer exists.
+func (r historyRecord) removeIfExpired() {
+	info, err := os.Stat(r.file)
+	if err == nil && time.Since(info.ModTime()) > historyRetention && !exists(r.dir) {
+		os.Remove(r.file)
+	}
+}
+
+// inodeOf returns the inode number of a directory, or 0 if it is unknown.
+func inodeOf(dir string) uint64 {
+	info, err := os.Stat(dir)
+	if err != nil {
+		return 0
+	}
+	inode, _ := disk.ChangeStamp(info)
+	return inode
+}
