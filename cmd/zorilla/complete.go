@@ -204,7 +204,7 @@ func flagDescription(f cli.Flag) string {
 // line, and typed is the incomplete value.
 func valuesOf(f cli.Flag, given map[string]string, typed string) (found candidates) {
 	switch f.Names()[0] {
-	case "sites", "input", "out", "stdin", "pilot", "dir", "packages", "image":
+	case "sites", "table", "input", "out", "stdin", "pilot", "dir", "packages", "image":
 		found.files = true
 	case "site":
 		list, err := sites.Choose(provision.RulesOf(newCatalog()), "", given["sites"], nil)

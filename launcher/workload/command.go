@@ -38,6 +38,12 @@ func (e *RewriteError) Error() string {
 
 // readCommand sets the job's program and arguments from the command.
 func (r *resolver) readCommand() (err error) {
+	list := r.commandList(r.job.Sweep)
+	r.spec.Command = r.spec.sweepCommand()
+	if _, hasShell, _ := command.LinePlaceholder(r.spec.Command); list != nil && !hasShell {
+		r.spec.Command = []string{"eval {" + list.Name + "}"} // a shell command line
+	}
+
 	if len(r.spec.Command) == 0 {
 		return ErrNoCommand
 	}
@@ -66,6 +72,11 @@ func (r *resolver) readCommand() (err error) {
 	}
 
 	c := r.command
+	if list != nil {
+		c.UseLines("{"+list.Name+"}", list.Values)
+		j.Lines = c.Lines // findProject rewrites their paths
+	}
+
 	needsJava := j.Runtime == "jvm" || r.spec.detectsRuntime() && filepath.Ext(c.App) == ".jar"
 	if r.hasImage() && !c.Site && needsJava {
 		c.UseSiteJava()

@@ -57,6 +57,8 @@ type Job struct {
 	// Lists holds the contents of the files from which the values of Sweep were read, by name. A rerun uses those that
 	// it cannot read again, such as standard input.
 	Lists map[string][]byte
+	// Lines is [tasks.Command.Lines].
+	Lines map[string]string
 	// EarlierRun is the ID of an earlier run whose unfinished tasks this job runs, in the same output
 	// directory.
 	EarlierRun string

@@ -97,6 +97,8 @@ func (r *resolver) findProject() error {
 		return addArg(word)
 	}
 
+	workerWord = r.confineLines(workerWord)
+
 	// Register all paths first, because a word may contain a path that only a later word names.
 	c.Paths(func(word string) string {
 		workerWord(word)

@@ -77,6 +77,7 @@ func TestResolveUsesEveryField(t *testing.T) {
 		Resources:   sites.Resources{Cores: 2, GPUs: 1, GPUModel: "a100", Disk: 1},
 		Array:       []string{"3"},
 		Each:        []string{"@list"},
+		Table:       "list",
 		Grid:        []string{"x=1"},
 		Jobs:        1,
 		MaxFails:    1,
@@ -118,7 +119,7 @@ func TestResolveUsesEveryField(t *testing.T) {
 			continue
 		case "WorkerOptions":
 			base.Image, base.Memory = samples.Image, samples.MaxMemory
-		case "Array", "Each", "Grid":
+		case "Array", "Each", "Table", "Grid":
 			base.Workers = 0
 		case "Verify":
 			base.Workers, base.Array, base.Guests = 0, []string{"1-2"}, true

@@ -83,7 +83,7 @@ func (r *resolver) parseSweep(wanted tasks.Flags, glob func(string) ([]string, e
 		return nil, err
 	}
 
-	r.windows.values(sweep)
+	r.windows.values(sweep, r.commandList(sweep))
 	r.job.Lists = lists
 	return sweep, nil
 }

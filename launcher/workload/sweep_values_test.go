@@ -16,10 +16,10 @@ func TestUntrustedListNamesNoOutsideFile(t *testing.T) {
 			t.Fatal(err)
 		}
 
-		if got, err := trusted.readList("list"); err != nil || string(got) != list {
-			t.Errorf("trusted list %q: got %q, %v", list, got, err)
+		if err := trusted.checkList("list", []byte(list)); err != nil {
+			t.Errorf("trusted list %q: %v", list, err)
 		}
-		if _, err := untrusted.readList("list"); (err == nil) != allowed {
+		if err := untrusted.checkList("list", []byte(list)); (err == nil) != allowed {
 			t.Errorf("untrusted list %q: got the error %v, want allowed = %v", list, err, allowed)
 		}
 	}

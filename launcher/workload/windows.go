@@ -84,14 +84,18 @@ func (t *translator) command(words []string) []string {
 	return command.Convert(words, t.paths.Exists(words[0]), t.paths.Command)
 }
 
-// values converts the values of a new sweep.
-func (t *translator) values(sweep *tasks.Sweep) {
+// values converts the values of a new sweep. Those of commandList, which may be nil, are shell command lines.
+func (t *translator) values(sweep *tasks.Sweep, commandList *tasks.Param) {
 	if !t.converts() {
 		return
 	}
 	for _, p := range sweep.Params {
 		for i, value := range p.Values {
-			p.Values[i] = t.paths.Argument(value)
+			if commandList != nil && p.Name == commandList.Name {
+				p.Values[i] = t.command([]string{value})[0]
+			} else {
+				p.Values[i] = t.paths.Argument(value)
+			}
 		}
 	}
 }

@@ -109,12 +109,14 @@ func (l *launch) workerVariables() []string {
 	return env
 }
 
+// lineArg is the index of LINE in "sh -c LINE".
+const lineArg = 2
+
 // buildCommand sets the command line, the start directory and the limits of the process. A shell command line runs in
 // bash if the worker has it. The choice is made here so that a task starts only one shell.
 func buildCommand(ctx context.Context, l *launch) (func(), error) {
-	const line = 2 // index in "sh -c LINE"
 	given := l.program
-	if !given.ShellLine || len(given.Argv) <= line {
+	if !given.ShellLine || len(given.Argv) <= lineArg {
 		return nil, setCommand(ctx, l)
 	}
 	if runtime.GOOS == "windows" { // there, bash may start WSL, and the sh of Git is bash
@@ -127,7 +129,7 @@ func buildCommand(ctx context.Context, l *launch) (func(), error) {
 	inBash := *given
 	inBash.Argv = slices.Clone(given.Argv)
 	inBash.Argv[0] = "bash"
-	inBash.Argv[line] = loginenv.WithFunctions(given.Argv[line])
+	inBash.Argv[lineArg] = loginenv.WithFunctions(given.Argv[lineArg])
 	l.program = &inBash
 
 	err := setCommand(ctx, l)

@@ -36,7 +36,7 @@ func (s *tasks) fetchInputs(b *wire.Batch, holders []wire.NodeID) *taskInputs {
 	x := s.results.x
 	x.running.Go(func() {
 		defer close(in.fetched)
-		if in.err = in.fetch(s.ctx, s.results, b, holders); in.err != nil {
+		if in.err = in.fetch(s.ctx, s.results, &s.kept, b, holders); in.err != nil {
 			s.results.log.Warn("cannot download per-task input files", "batch", b.Seq, "error", in.err)
 		}
 	})
@@ -45,7 +45,7 @@ func (s *tasks) fetchInputs(b *wire.Batch, holders []wire.NodeID) *taskInputs {
 
 // fetch downloads the files into a new directory for the batch, in the same way as the launcher downloads
 // results.
-func (in *taskInputs) fetch(ctx context.Context, s *bundles, b *wire.Batch, holders []wire.NodeID) error {
+func (in *taskInputs) fetch(ctx context.Context, s *bundles, kept *keptInputs, b *wire.Batch, holders []wire.NodeID) error {
 	if err := s.ready(); err != nil {
 		return err
 	}
@@ -66,8 +66,16 @@ func (in *taskInputs) fetch(ctx context.Context, s *bundles, b *wire.Batch, hold
 
 	set := staging.Name{Root: b.Root, Times: b.Times}
 	request := staging.Request{Job: s.job, Set: set, Holders: holders, Open: s.x.files.open, Log: s.log}
-	_, err = files.Fetch(ctx, staging.ResultRequest{Request: request}, 0, 1)
-	return err
+	place := func(name string) string { return kept.place(in.dir, name) }
+	if _, err := files.Fetch(ctx, staging.ResultRequest{Request: request, Seen: &kept.seen, Place: place}, 0, 1); err != nil {
+		return err
+	}
+
+	free, _ := s.x.diskFree(at)
+	if err := kept.adopt(in.dir, free); err != nil {
+		s.log.Warn("cannot keep per-task input files for later tasks", "error", err)
+	}
+	return nil
 }
 
 // A refusal is the launcher's reason why a task must not run. The task would fail on any other host too.

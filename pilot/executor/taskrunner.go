@@ -17,6 +17,7 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/compat/batchjob"
 	"github.com/zorilla-grid/zorilla/pilot/core/sweep"
 	"github.com/zorilla-grid/zorilla/pilot/host/clock"
+	"github.com/zorilla-grid/zorilla/pilot/host/loginenv"
 	"github.com/zorilla-grid/zorilla/pilot/process"
 	"github.com/zorilla-grid/zorilla/staging"
 	"github.com/zorilla-grid/zorilla/staging/disk"
@@ -305,6 +306,10 @@ func buildTaskCommand(ctx context.Context, l *launch) (func(), error) {
 	}
 
 	argv := expandArgs(l, row.Argv(p.Argv))
+	hasOwnLine := p.ShellLine && len(p.Argv) > lineArg && argv[lineArg] != p.Argv[lineArg]
+	if hasOwnLine && p.Argv[0] == "bash" {
+		argv[lineArg] = loginenv.WithFunctions(argv[lineArg])
+	}
 	if argv[0] == p.Argv[0] {
 		prefix := len(spec.Argv) - len(p.Argv) + 1 // the program, and what its runtime puts before it
 		spec.Argv = append(slices.Clip(spec.Argv[:prefix]), argv[1:]...)

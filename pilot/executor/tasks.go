@@ -19,6 +19,7 @@ import (
 // workers take them one at a time.
 type tasks struct {
 	results *bundles
+	kept    keptInputs
 	running runningTasks
 	ctx     context.Context // context for all work on these tasks
 	cancel  context.CancelFunc
@@ -53,6 +54,7 @@ func (x *Executor) tasksOf(ctx context.Context, job wire.JobID) *tasks {
 		s = &tasks{workers: make(map[wire.Key]bool), quota: -1}
 		s.ctx, s.cancel = context.WithCancel(ctx)
 		s.results = newBundles(s.ctx, x, job)
+		s.kept.dir = s.results.dir
 		x.tasks[job] = s
 		x.supervisor.SetBatch(true)
 	}

@@ -27,7 +27,11 @@ func (c *Command) analyze(dir string) *analysis {
 	a := &analysis{mayRead: c.MayRead, parsed: make(map[string]bool), functions: make(map[string]*syntax.Stmt)}
 	top := &scope{dirs: []string{dir}, values: map[string]string{"HOME": "~"}}
 
-	a.add(top, append([]string{c.App}, c.Args...))
+	words := append([]string{c.App}, c.Args...)
+	if c.line > 0 {
+		words[1+c.line] = c.shellText()
+	}
+	a.add(top, words)
 	if !c.Site && c.Script == "" {
 		a.calls[0].Plain = false // a local file may have the name of a standard utility
 	}

@@ -39,6 +39,9 @@ type Command struct {
 	// Notes are warnings for the user about the ways in which the command is changed before it runs.
 	Notes []string
 
+	// Lines maps each line of [Command.UseLines] to its form on the workers. It is nil for any other command.
+	Lines map[string]string
+
 	// MayRead reports whether [Command.Calls] may read a file that a call names. Nil allows every file.
 	MayRead func(path string) bool
 
@@ -47,6 +50,9 @@ type Command struct {
 	shell    string // the shell that runs that line
 	lineOnly bool   // the shell command line was the user's only argument
 	inImage  bool   // the command runs in an image
+
+	parsable []string // the keys of Lines whose syntax is valid, in their original order
+	samples  []string // those of parsable that [Command.Calls] examines
 
 	hasInterpreter bool // the user typed only Script, and App is its interpreter
 }

@@ -203,9 +203,9 @@ const maxPlaceholders = 1000
 //
 // The function isPlaceholder reports which names are placeholders. If appendValue is set and the line was
 // the user's only argument, a line without placeholders gets {} appended. Separate does nothing if the
-// command has no shell command line.
+// command has no shell command line, or a list of them.
 func (c *Command) Separate(isPlaceholder func(name string) bool, appendValue bool) error {
-	if c.line == 0 {
+	if c.line == 0 || c.Lines != nil {
 		return nil
 	}
 

@@ -32,14 +32,19 @@ func (c *Command) PathsAndPrefixes(change, changeDir func(string) string) {
 			c.Args[i] = change(a)
 		}
 	}
-	if c.line == 0 {
-		return
+	if c.line > 0 && c.Lines == nil {
+		c.Args[c.line] = changePaths(c.shell, c.Args[c.line], change, changeDir)
 	}
+	for _, line := range c.parsable {
+		c.Lines[line] = changePaths(c.shell, c.Lines[line], change, changeDir)
+	}
+}
 
-	line := c.Args[c.line]
-	f, err := parse(c.shell, line)
+// changePaths applies the functions of [Command.PathsAndPrefixes] to a shell command line.
+func changePaths(shell, line string, change, changeDir func(string) string) string {
+	f, err := parse(shell, line)
 	if err != nil {
-		return // the shell will report the syntax error
+		return line // the shell will report the syntax error
 	}
 
 	for _, w := range wordsInReverse(f) {
@@ -56,7 +61,7 @@ func (c *Command) PathsAndPrefixes(change, changeDir func(string) string) {
 			line = line[:w.Pos().Offset()] + to + line[w.End().Offset():]
 		}
 	}
-	c.Args[c.line] = line
+	return line
 }
 
 // changeLeadingDir replaces the directory at the start of shell text, if there is one.
@@ -80,7 +85,7 @@ func (c *Command) Redirected() (patterns []string) {
 	if c.line == 0 {
 		return nil
 	}
-	f, err := parse(c.shell, c.Args[c.line])
+	f, err := parse(c.shell, c.shellText())
 	if err != nil {
 		return nil // the shell will report the syntax error
 	}
@@ -183,7 +188,19 @@ func mergePathPlaceholders(f *syntax.File, line string, names []string) (string,
 		line = line[:w.Pos().Offset()] + string(firstMark+rune(len(names))) + line[w.End().Offset():]
 		names = append(names, unmark.Replace(text))
 	}
-	return line, names
+	return dropUnusedMarks(line, names)
+}
+
+// dropUnusedMarks removes the names whose marks are not in the line. An argument such as {//} would send a directory.
+func dropUnusedMarks(line string, names []string) (_ string, used []string) {
+	var pairs []string
+	for i, name := range names {
+		if mark := firstMark + rune(i); strings.ContainsRune(line, mark) {
+			pairs = append(pairs, string(mark), string(firstMark+rune(len(used))))
+			used = append(used, name)
+		}
+	}
+	return strings.NewReplacer(pairs...).Replace(line), used
 }
 
 // plainName matches a file name that consists of letters, digits and placeholder marks.

@@ -21,6 +21,8 @@ type Command struct {
 	// Existing is like Path, but only for the path of an existing file. It is called for arguments that
 	// need not be paths, so it must be fast. It is nil if Path is.
 	Existing func(word string) string
+	// Lines maps each value that a shell runs as a command line to its form on the worker. It may be nil.
+	Lines map[string]string
 
 	sweep *Sweep
 	words [][]part
@@ -130,6 +132,11 @@ var pathPrefix = lazyregexp.New(`([=,@]|^-[A-Za-z]|(^|=)\./)$`)
 
 // argument returns an argument of a task in its form on the worker.
 func (c *Command) argument(w []part, v *taskValues) string {
+	if len(w) == 1 && c.Lines != nil {
+		if line, ok := c.Lines[c.expand(w, v.index, v.typed)]; ok {
+			return line
+		}
+	}
 	if c.Path == nil {
 		return c.expand(w, v.index, v.sent)
 	}

@@ -10,7 +10,8 @@
 //
 // As in GNU parallel, {.} and {NAME.} remove the extension of a value, {/} is its base name, {//} its directory, and
 // {/.} its base name without the extension. Nothing else is replaced. In a shell command line, a placeholder is
-// written as a quoted variable, so that the shell never interprets a value as code.
+// written as a quoted variable, so that the shell never interprets a value as code. The exception is a
+// placeholder that is the whole line; see [Command.Lines].
 //
 // The package also defines the format of tasks.csv, the table of task outcomes. It does no file I/O, which
 // is left to the launcher.

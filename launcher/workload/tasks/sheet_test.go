@@ -96,6 +96,7 @@ func TestSheetInTable(t *testing.T) {
 	if want := "task,table.table.site,table.task,table.site,table.value,value,k,state,"; !strings.HasPrefix(b.String(), want) {
 		t.Errorf("got the table\n%s\nwant the header %s", &b, want)
 	}
+	b.WriteString("1,x,\"1\n") // an interrupted write
 	if err := read.Read(&b); err != nil || read.Row(1).Site != "das" {
 		t.Errorf("Read: got %v and the row %+v", err, read.Row(1))
 	}

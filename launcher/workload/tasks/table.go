@@ -261,6 +261,11 @@ func (t *Table) Read(in io.Reader) error {
 		if errors.Is(err, io.EOF) {
 			return nil
 		}
+		if errors.Is(err, csv.ErrQuote) && t.sweep.Columns() != nil {
+			if _, next := r.Read(); errors.Is(next, io.EOF) { // a write was interrupted after a line break in a cell
+				return nil
+			}
+		}
 		if err != nil {
 			return fmt.Errorf("%s: %w", TableName, err)
 		}

@@ -12,6 +12,11 @@ import (
 // which the task fails.
 const RefusalName = ".zorilla-refusal"
 
+// KeptDir is a directory beside those of the tasks in a batch's file set. It has a further copy of each input that
+// several tasks have, in a subdirectory whose name changes with the input. A pilot keeps these copies for later batches.
+// The name sorts after the tasks' indices, so a download writes them last.
+const KeptDir = "kept"
+
 // RefusalStatus is the exit status of a task refused through [RefusalName]. It equals the status of a run
 // with missing results.
 const RefusalStatus = 3

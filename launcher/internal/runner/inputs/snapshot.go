@@ -33,6 +33,7 @@ type OwnCopy struct {
 	Inputs  []staging.Input // the files to send, with their destinations in the task's directory
 	Stamp   wire.Digest     // digest of the names, sizes and times of the files
 	Entries []staging.Entry // the files' copies in the snapshot; nil if they were not copied, and are read when a task needs them
+	Keep    bool            // several tasks get the files, and they are large enough for pilots to keep a copy
 }
 
 // SnapshotFiles are the paths of the two files in which the snapshot of a job's inputs outlives the launcher, for attach

@@ -27,8 +27,9 @@ import (
 )
 
 const (
-	maxOwnEntries = 200_000 // limit on copied own files and directories; each takes about 300 bytes of memory
-	ownGroup      = 256     // number of values whose files are read together
+	maxOwnEntries = 200_000  // limit on copied own files and directories; each takes about 300 bytes of memory
+	ownGroup      = 256      // number of values whose files are read together
+	minKeptBytes  = 16 << 10 // smaller files are sent again with each batch of tasks
 )
 
 // ownInputs provides the files that only some tasks get, as they were when the sweep began. It is safe for concurrent
@@ -60,7 +61,9 @@ func (o *ownInputs) copy(ctx context.Context, each *eachFiles, run []wire.Range)
 	for _, r := range run {
 		for index := r.First; index < r.First+r.Count && ctx.Err() == nil; index++ {
 			for _, value := range o.tasks.FileValues(int(index)) {
-				if f, ok := each.own[value]; ok && copies[value] == nil {
+				if c := copies[value]; c != nil {
+					c.Keep = sizes[value].bytes >= minKeptBytes
+				} else if f, ok := each.own[value]; ok {
 					c := &inputs.OwnCopy{Inputs: each.inputsOf(f)}
 					c.Stamp, sizes[value] = stampOf(c.Inputs, leaveOut)
 					copies[value] = c
@@ -120,6 +123,7 @@ func (o *ownInputs) copyGroup(ctx context.Context, group []*inputs.OwnCopy, leav
 // fails.
 func (o *ownInputs) assemble(ctx context.Context, batch []wire.Range) (*staging.Set, error) {
 	var all []staging.Entry
+	kept := make(map[string]bool) // the values whose files go into [coresweep.KeptDir]
 	for _, r := range batch {
 		for index := r.First; index < r.First+r.Count; index++ {
 			entries, refusal := o.entries(ctx, int(index))
@@ -133,11 +137,11 @@ func (o *ownInputs) assemble(ctx context.Context, batch []wire.Range) (*staging.
 				continue
 			}
 
-			dir := strconv.FormatUint(uint64(index), 10)
-			all = append(all, staging.Entry{File: wire.File{Path: dir, Mode: wire.ModeDir | 0o755}})
-			for _, e := range entries {
-				e.File.Path = dir + "/" + e.File.Path
-				all = append(all, e)
+			all = appendDir(all, strconv.FormatUint(uint64(index), 10), entries)
+			for _, value := range o.tasks.FileValues(int(index)) {
+				if c := o.copies[value]; c != nil && c.Keep && refusal == "" {
+					kept[value] = true
+				}
 			}
 		}
 	}
@@ -145,7 +149,33 @@ func (o *ownInputs) assemble(ctx context.Context, batch []wire.Range) (*staging.
 	if len(all) == 0 {
 		return nil, nil
 	}
+	if len(kept) > 0 {
+		all = appendDir(all, coresweep.KeptDir, o.keptEntries(ctx, kept))
+	}
 	return staging.Assemble(ctx, o.snapshot, all)
+}
+
+// keptEntries returns the content of [coresweep.KeptDir] for a set of values.
+func (o *ownInputs) keptEntries(ctx context.Context, values map[string]bool) (all []staging.Entry) {
+	seen := make(map[wire.Digest]bool) // two values may name the same file
+	for value := range values {
+		if stamp := o.copies[value].Stamp; !seen[stamp] {
+			seen[stamp] = true
+			entries, _ := o.entriesOf(ctx, value) // a file that has just changed is not worth keeping
+			all = appendDir(all, stamp.String(), entries)
+		}
+	}
+	return all
+}
+
+// appendDir appends a directory with the given entries to a list.
+func appendDir(list []staging.Entry, dir string, entries []staging.Entry) []staging.Entry {
+	list = append(list, staging.Entry{File: wire.File{Path: dir, Mode: wire.ModeDir | 0o755}})
+	for _, e := range entries {
+		e.File.Path = dir + "/" + e.File.Path
+		list = append(list, e)
+	}
+	return list
 }
 
 // entries returns the files of a task as they were when the sweep began, or the reason why the task cannot run.

@@ -67,7 +67,7 @@ func NewPlan(job *workload.Job, saved *inputs.Index) (*Plan, error) {
 		command: list.Command(append([]string{job.App}, job.Args...)),
 		each:    &eachFiles{job: job},
 	}
-	p.command.Own = p.each.place
+	p.command.Own, p.command.Lines = p.each.place, job.Lines
 
 	// Each of these two steps takes about half a second for a million tasks.
 	var reading sync.WaitGroup
@@ -162,7 +162,7 @@ func (p *Plan) Describe(plan *provision.Plan) {
 func typedCommand(job *workload.Job, index int) string {
 	typed := job.TypedCommand()
 	args := job.Sweep.Command(typed).Args(index)
-	if len(typed) == 1 { // a single argument may be a shell command line
+	if len(typed) <= 1 { // a single argument may be a shell command line
 		return strings.Join(args, " ")
 	}
 	return command.Text(args)

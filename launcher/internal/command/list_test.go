@@ -1,0 +1,50 @@
+package command
+
+import (
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+)
+
+func TestLinePlaceholder(t *testing.T) {
+	for command, want := range map[string]bool{ // arguments are separated by "|"
+		"{c}":                    true,
+		"eval|{c}":               true,
+		`eval "{c}"`:             true,
+		"timeout|9|bash|-ec|{c}": true,
+		"sh|-c|eval {c}":         true,
+		"{c}|x":                  false,
+		"echo {c}":               false,
+		`sh|-c|"{c}"`:            false,
+		"sh|-c|echo $0|{c}":      false,
+		"python3|-c|{c}":         false,
+	} {
+		if name, _, ok := LinePlaceholder(strings.Split(command, "|")); ok != want || ok && name != "c" {
+			t.Errorf("%s: got %q and %v, want %v", command, name, ok, want)
+		}
+	}
+}
+
+// Every line of a long list counts, even after one that is not valid.
+func TestUseLines(t *testing.T) {
+	lines := []string{"# comment", "echo 'open"}
+	for i := range 2 * maxSamples {
+		lines = append(lines, "echo "+strconv.Itoa(i))
+	}
+	const last = "[[ -e in ]] && Rscript fit.R"
+
+	c, err := Read(t.TempDir(), []string{"eval {}"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	c.UseLines("{}", append(lines, last))
+	if programs := c.Calls().Programs(); !slices.Contains(programs, "fit.R") || !c.Reads || c.App != "bash" {
+		t.Errorf("got the programs %q, Reads = %v and the shell %s, want fit.R, true and bash", programs, c.Reads, c.App)
+	}
+
+	c.Paths(strings.NewReplacer("fit.R", "new.R").Replace)
+	if got, want := c.Lines[last], "[[ -e in ]] && Rscript 'new.R'"; got != want {
+		t.Errorf("got the line %q, want %q", got, want)
+	}
+}

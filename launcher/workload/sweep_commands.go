@@ -1,0 +1,62 @@
+package workload
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/zorilla-grid/zorilla/launcher/internal/command"
+	"github.com/zorilla-grid/zorilla/launcher/workload/project"
+	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
+)
+
+// sweepCommand returns Command. As in GNU parallel, a list of values needs no command, because they are commands.
+func (s *Spec) sweepCommand() []string {
+	isGlob := func(each string) bool { return each != "-" && !strings.HasPrefix(each, "@") }
+	if len(s.Command) == 0 && len(s.Each) > 0 && !slices.ContainsFunc(s.Each, isGlob) {
+		return []string{"{}"}
+	}
+	return s.Command
+}
+
+// commandList returns the parameter of a sweep whose values are shell command lines, or nil if there is none. That is so
+// if the command is only a placeholder, or gives one to eval or a shell. Values that all name files are programs
+// instead, whose names may have any characters. The sweep may be nil.
+func (r *resolver) commandList(sweep *tasks.Sweep) *tasks.Param {
+	words := r.spec.sweepCommand()
+	name, _, ok := command.LinePlaceholder(words)
+	isForEntrypoint := r.mayHaveEntrypoint() && slices.Equal(words, []string{"{" + name + "}"})
+	if sweep == nil || !ok || isForEntrypoint {
+		return nil
+	}
+
+	i := slices.IndexFunc(sweep.Params, func(p tasks.Param) bool { return p.Name == name })
+	isLine := func(value string) bool { return !exists(r.job.ValuePath(value)) }
+	if i < 0 || !slices.ContainsFunc(sweep.Params[i].Values, isLine) {
+		return nil
+	}
+	return &sweep.Params[i]
+}
+
+// confineLines returns a function that calls change for a word of the command, unless the word comes from a list of
+// commands and leads out of an untrusted project. Such a list has no more rights than a script.
+func (r *resolver) confineLines(change func(word string) string) func(string) string {
+	j := r.job
+	if !j.Untrusted || r.command.Lines == nil {
+		return change
+	}
+
+	warned := false
+	return func(word string) string {
+		err := r.confine(word, r.boundary)
+		if err == nil || slices.Contains(r.spec.Command, word) {
+			return change(word)
+		}
+
+		file := j.ValuePath(word)
+		if !warned && exists(file) && !project.BelongsToHost(r.boundary.Dir, file) {
+			j.Warnings = append(j.Warnings, "in the list of commands: "+err.Error())
+			warned = true
+		}
+		return word
+	}
+}
