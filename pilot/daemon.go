@@ -44,6 +44,7 @@ type daemon struct {
 	allocation  allocation
 	permit      *permit
 	env         *executor.Environment // the environment in which workers run; nil on a hub
+	cache       *siteCache            // nil unless the site retains packages and files for later runs
 	loadMonitor *loadMonitor          // nil unless the pilot yields to other users of the host
 
 	dir  *sessiondir.Dir
@@ -179,6 +180,8 @@ func runDaemon(ctx context.Context, boot *boot.Record, policyFile, self, program
 	}
 	if boot.Guest != nil {
 		d.bandwidth = throttle.New(throttle.Limits{Bandwidth: boot.Guest.Bandwidth}, ctx.Done())
+	} else if d.cache, err = openCache(ctx, boot, found); err != nil {
+		d.log.Warn("continuing without the site's cache", "error", err)
 	}
 	return d.run(ctx, policyFile)
 }

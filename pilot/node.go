@@ -184,6 +184,9 @@ func (n *node) shutdown() {
 	if n.service != nil {
 		_ = n.service.Close()
 	}
+	if err := n.cache.trim(); err != nil {
+		n.log.Warn("cannot reduce the site's cache to its limit", "error", err)
+	}
 
 	// Close the links. This waits for the stream handlers.
 	if n.socket != nil {
@@ -207,6 +210,7 @@ func (n *node) newHub(ctx context.Context) *hub.Hub {
 		Program:     n.program,
 		Name:        n.self,
 		Log:         n.log,
+		Cache:       n.cache.files(),
 		Checkpoints: n.replicas.Store,
 		Serve:       n.serve,
 		SendFile:    func(conn net.Conn, f io.Reader) error { return n.ep.SendFile(conn, f) },

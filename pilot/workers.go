@@ -1,7 +1,6 @@
 package pilot
 
 import (
-	"cmp"
 	"context"
 	"path/filepath"
 	"time"
@@ -123,10 +122,6 @@ func (n *node) startPilot(ctx context.Context, cfg *core.Config) {
 	n.background.Go(func() { n.watchNotices(ctx) })
 }
 
-// maxPackageAge is how long packages that are cached in scratch are assumed to be complete. Hosts
-// remove old files from scratch one by one, starting after about ten days.
-const maxPackageAge = 7 * 24 * time.Hour
-
 // guestCacheShare is the fraction of a guest's disk space that each of its caches may take from later jobs.
 const guestCacheShare = 8
 
@@ -137,12 +132,8 @@ func (d *daemon) packageStore() install.Store {
 		return install.Store{Dir: filepath.Join(d.dir.Path, "packages"), MaxBytes: d.boot.Disk / guestCacheShare}
 	case d.boot.Packages != "" && sessiondir.CheckPlain(filepath.Dir(d.boot.Packages)) == nil:
 		return install.Store{Dir: d.boot.Packages, MaxBytes: install.MaxCacheBytes}
-	case d.boot.CachePackages:
-		return install.Store{
-			Dir:      filepath.Join(d.boot.Base, "packages"),
-			MaxBytes: cmp.Or(d.boot.Cache, install.MaxCacheBytes),
-			MaxAge:   maxPackageAge,
-		}
+	case d.cache != nil:
+		return d.cache.packages()
 	}
 	return install.Store{Dir: filepath.Join(d.dir.Path, "packages")}
 }
@@ -152,8 +143,8 @@ func (d *daemon) fileCache() *store.Cache {
 	switch {
 	case d.boot.Guest != nil:
 		return sessiondir.Files(d.dir.Path, min(d.boot.Disk/guestCacheShare, sessiondir.MaxFiles))
-	case d.boot.CacheFiles:
-		return sessiondir.Files(d.boot.Base, cmp.Or(d.boot.Cache, sessiondir.MaxFiles))
+	case d.cache != nil:
+		return d.cache.files()
 	case d.boot.Idle != 0: // a pilot that waits for more jobs caches files, because later jobs may need the same ones
 		return sessiondir.Files(d.dir.Path, sessiondir.MaxFiles)
 	}

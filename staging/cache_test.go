@@ -208,3 +208,18 @@ func TestCacheBounds(t *testing.T) {
 		t.Errorf("the cache directory exists after its lease expired: %v", err)
 	}
 }
+
+// A cache on another file system than the store holds copies instead of hard links.
+func TestCacheOnOtherFileSystem(t *testing.T) {
+	t.Parallel()
+	other, err := os.MkdirTemp("/dev/shm", "test") //nolint:usetesting // it must not be beside t.TempDir
+	if err != nil {
+		t.Skip("no second file system:", err)
+	}
+	defer os.RemoveAll(other)
+
+	p := newCachedProject(t)
+	p.cache.Dir = filepath.Join(other, "cache")
+	p.run(projectBytes)
+	p.run(0)
+}

@@ -44,7 +44,7 @@ func TestDifferential(t *testing.T) {
 	t.Run("ssh", func(t *testing.T) {
 		hosts := testbed.OddHosts(t, testbed.Oddity{Name: "lab"})
 		host := hosts.Host("lab")
-		site := fmt.Sprintf("url = 'ssh://%s@%s'\nkeep = true\nuse = 'all'", host.User, host.Addr)
+		site := fmt.Sprintf("url = 'ssh://%s@%s'\ncache = '20GB'\nuse = 'all'", host.User, host.Addr)
 		newLab(t, labSetup{home: t.TempDir(), site: site, net: hosts.Net}).test(t, first, last)
 	})
 }

@@ -34,13 +34,13 @@ func gcCommand(stdout, stderr *os.File) *cli.Command {
 			&cli.StringFlag{Name: "sites", Usage: "read clouds and custom schedulers from `FILE`"},
 			&cli.BoolFlag{Name: "fetch", DisableDefaultText: true, Usage: "download results that remain at a site, then remove them"},
 			&cli.BoolFlag{Name: "yes", Aliases: []string{"y"}, DisableDefaultText: true, Usage: "discard the remaining results of RUN without asking"},
-			&cli.BoolFlag{Name: "packages", DisableDefaultText: true, Usage: "also empty the package cache of this machine"},
+			&cli.BoolFlag{Name: "packages", DisableDefaultText: true, Usage: "also empty the caches of the sites and of this machine"},
 			&cli.BoolFlag{Name: "json", DisableDefaultText: true, Usage: "print what was removed and kept as one line of JSON"},
 		},
 		Description: `Logs in to the sites of runs that no longer have a launcher, stops their processes and
 batch jobs, and removes their files. It does not touch running runs. Without RUN, it cleans
-up all runs except those that continue at their sites, and also the sites' caches and expired
-cloud instances. To stop a run that continues, name it.
+up all runs except those that continue at their sites, and also expired cloud instances. To
+stop a run that continues, name it. It lists the sites' caches, and --packages removes them.
 
 Results that exist only at a site are listed and kept. They are discarded only if you name
 their run and confirm. For details, run "zorilla help runs".
@@ -57,7 +57,7 @@ could not be reached.`,
 
 func gc(c *cli.Context, stdout, stderr *os.File) error {
 	screen := terminal.NewScreen(stderr, stderr, false)
-	opts := cleanup.Options{Access: sites.Access{Backends: all.Registry()}}
+	opts := cleanup.Options{Access: sites.Access{Backends: all.Registry()}, Caches: c.Bool("packages")}
 
 	var list []*sites.Site
 	path, err := sites.Find("", c.String("sites"))
@@ -242,17 +242,17 @@ func (r gcResult) print(screen *terminal.Screen) {
 	}
 
 	for _, m := range r.Emptied {
-		screen.Printf("site %s: removed the cache %s", m.Site, strings.TrimPrefix(m.Host+":"+m.Details.Path, ":"))
+		screen.Printf("site %s: removed the %s", m.Site, terminal.Plain(m.Name()))
 	}
-	for _, k := range r.Kept {
-		expiry := "removed after 30 days without use"
-		switch k.Kind {
-		case record.KindPackages:
-			expiry = "removed by the first run there after a week"
-		case record.KindFiles:
-			expiry = "safe to delete; removed by the first run there after a week without use"
+	for i, m := range r.Kept {
+		text := fmt.Sprintf("site %s: kept the %s", m.Site, terminal.Plain(m.Name()))
+		if m.Kind == record.KindNodeCaches {
+			text += ", unless they share that of the head node"
 		}
-		screen.Printf("site %s caches %s for later runs (%s)", k.Site, k.Details.Path, expiry)
+		if i == len(r.Kept)-1 && r.packages.Removed == nil {
+			text = hint.Add(text, "remove all caches with zorilla gc --packages")
+		}
+		screen.Printf("%s", text)
 	}
 
 	cache := r.packages

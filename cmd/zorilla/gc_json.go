@@ -66,6 +66,7 @@ type gcCache struct {
 	Host    string      `json:"host,omitempty"`
 	Kind    record.Kind `json:"kind"`
 	Path    string      `json:"path"`
+	Nodes   []string    `json:"nodes,omitempty"` // the compute nodes, for the kind "node-caches"
 	Removed bool        `json:"removed"`
 }
 
@@ -99,10 +100,10 @@ func (r gcResult) json() gcJSON {
 	}
 
 	for _, m := range r.Emptied {
-		j.Caches = append(j.Caches, gcCache{Site: m.Site, Host: m.Host, Kind: m.Kind, Path: m.Details.Path, Removed: true})
+		j.Caches = append(j.Caches, gcCache{Site: m.Site, Host: m.Host, Kind: m.Kind, Path: m.Details.Path, Nodes: m.Details.Hosts, Removed: true})
 	}
 	for _, m := range r.Kept {
-		j.Caches = append(j.Caches, gcCache{Site: m.Site, Host: m.Host, Kind: m.Kind, Path: m.Details.Path})
+		j.Caches = append(j.Caches, gcCache{Site: m.Site, Host: m.Host, Kind: m.Kind, Path: m.Details.Path, Nodes: m.Details.Hosts})
 	}
 	return j
 }

@@ -35,12 +35,13 @@ HOST is what you would give to ssh, such as lab or me@head.example.org. If the h
 scheduler, jobs are submitted to it. A URL is more exact: ssh://HOST is the host itself,
 slurm+ssh://HOST is its Slurm, and local: is this machine. NAME defaults to the host's name.
 
-On a terminal, it asks for the queue and the account if there is a choice. Otherwise it
-uses the flags and the scheduler's defaults.
+On a terminal, it asks for the queue and the account if there is a choice, and whether to
+keep packages at the site between runs. Otherwise it uses the flags and the defaults.
 
 Examples:
    zorilla sites add lab
    zorilla sites add das me@head.example.org --queue long --account physics
+   zorilla sites add das --cache /scratch/me
    zorilla sites add here local: --set slots=4
 
 Exit status: 0 if the site was added; 1 if it is not usable or the file cannot be written;
@@ -60,6 +61,7 @@ func addSiteCommand(stdout, stderr *os.File) *cli.Command {
 		Flags: []cli.Flag{
 			&cli.StringFlag{Name: "queue", Aliases: []string{"partition"}, Usage: "submit to `QUEUE`"},
 			&cli.StringFlag{Name: "account", Usage: "charge jobs to `ACCOUNT`"},
+			&cli.StringFlag{Name: "cache", Usage: "keep packages at the site, up to `SIZE`, or in DIR or DIR:SIZE"},
 			set,
 			sitesFileFlag(),
 			&cli.BoolFlag{Name: "no-check", DisableDefaultText: true, Usage: "add a URL without logging in"},
@@ -143,7 +145,7 @@ func entryOf(c *cli.Context, args []string) (*sites.Entry, error) {
 	}
 
 	entry.Settings = c.StringSlice("set")
-	for _, key := range []string{"queue", "account"} {
+	for _, key := range []string{"queue", "account", "cache"} {
 		if c.IsSet(key) {
 			entry.Settings = append(entry.Settings, key+"="+c.String(key))
 		}
@@ -165,8 +167,8 @@ func addSite(c *cli.Context, entry *sites.Entry, stdout, stderr *os.File) error 
 	defer stop()
 	out := terminal.PlainFile{File: stdout}
 
+	v := &interview{entry: entry, out: out}
 	if !c.Bool("no-check") {
-		v := &interview{entry: entry, out: out}
 		if term.IsTerminal(int(os.Stdin.Fd())) && terminal.HaveTerminal() {
 			v.ask = asker.Ask
 		}
@@ -189,16 +191,23 @@ func addSite(c *cli.Context, entry *sites.Entry, stdout, stderr *os.File) error 
 		printWrapped(out, "", "found "+summaryOf(found))
 	}
 
+	cacheHint, err := v.offerCache(ctx)
+	if ctx.Err() != nil {
+		return exitStatus(record.ExitInterrupted)
+	}
+	if err != nil {
+		return &failure{fmt.Errorf("site %s was not added: %w", entry.Name, err), exitUnusable}
+	}
+
 	text, err := entry.Append(ctx, provision.RulesOf(newCatalog()))
 	if err != nil {
 		return &failure{fmt.Errorf("site %s was not added: %w", entry.Name, err), exitUnusable}
 	}
-	printAdded(out, entry, text)
+	printAdded(out, entry, text, cacheHint)
 	return nil
 }
 
-// An interview asks the user for the queue and the account of a new sites file entry, for a site that has
-// a scheduler.
+// An interview asks the user for the queue, the account and the cache of a new sites file entry.
 type interview struct {
 	entry *sites.Entry
 	out   io.Writer
@@ -270,6 +279,50 @@ func (v *interview) answer(ctx context.Context, q check.Question) (string, error
 	return "", fmt.Errorf("no valid %s was chosen", q.Key)
 }
 
+// offerCache asks whether the site should keep packages between runs, unless that is decided. Without a
+// terminal it returns a hint instead.
+func (v *interview) offerCache(ctx context.Context) (advice string, err error) {
+	rules := provision.RulesOf(newCatalog())
+	site, err := v.entry.Site(rules)
+	if err != nil {
+		return "", err
+	}
+	if _, decided := site.Keys["cache"]; decided || site.Cache.On() || !site.AcceptsCache() {
+		return "", nil
+	}
+	if v.ask == nil {
+		return fmt.Sprintf("to keep packages at the site between runs, add cache = %q to the entry", sites.DefaultCache), nil
+	}
+
+	dir := "a directory"
+	if provision.TraitsOf(site).Scheduler != "" {
+		dir += " that the nodes share"
+	}
+	prompt := fmt.Sprintf("Keep up to %s of packages at the site between runs (y, n, a size, or %s)? [n]", sites.DefaultCache, dir)
+	for range maxAnswers {
+		answer, err := v.ask(ctx, "", prompt, false)
+		if err != nil {
+			return "", fmt.Errorf("ask for the cache: %w", err)
+		}
+		answer = strings.TrimSpace(answer)
+		switch strings.ToLower(answer) {
+		case "", "n", "no":
+			return "", nil
+		case "y", "yes":
+			answer = sites.DefaultCache
+		}
+
+		with := *v.entry
+		with.Settings = append(slices.Clip(with.Settings), "cache="+answer)
+		if _, err := with.Site(rules); err == nil {
+			*v.entry = with
+			return "", nil
+		}
+		fmt.Fprintf(v.out, "%q is neither a size nor an absolute path\n", answer)
+	}
+	return "", errors.New("no valid cache was chosen")
+}
+
 // summaryOf describes a checked site in one phrase.
 func summaryOf(s check.SiteCheck) string {
 	var parts []string
@@ -310,8 +363,9 @@ func factsOf(s check.SiteCheck, now time.Time) []string {
 	return facts
 }
 
-// printAdded prints the keys of a new entry, and explains how it changes later commands.
-func printAdded(out io.Writer, entry *sites.Entry, text string) {
+// printAdded prints the keys of a new entry, and explains how it changes later commands. The advice
+// may be empty.
+func printAdded(out io.Writer, entry *sites.Entry, text, advice string) {
 	fmt.Fprintf(out, "added site %s to %s:\n", entry.Name, entry.Path)
 	for line := range strings.Lines(text) {
 		if line != "\n" && !strings.HasPrefix(line, "#") {
@@ -324,6 +378,9 @@ func printAdded(out io.Writer, entry *sites.Entry, text string) {
 		fmt.Fprintln(out, `zorilla run without --site now uses all sites of this file; "--site local:" selects this machine`)
 	} else {
 		try = slices.Insert(try, 2, "--sites", entry.Path)
+	}
+	if advice != "" {
+		fmt.Fprintln(out, "hint:", advice)
 	}
 	fmt.Fprintln(out, "try it with:", usershell.Join(try...))
 }

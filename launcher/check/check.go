@@ -411,6 +411,10 @@ func (c *SiteCheck) check(ctx context.Context, site *sites.Site, o Options) *sit
 		wg.Go(func() { c.Forwarding = forwarding(ctx, g) })
 	}
 	wg.Go(func() { c.InnerHosts = checkInnerHosts(ctx, g, site) })
+	var cacheErr error
+	if site.Cache.Dir != "" && len(site.Hosts) == 0 {
+		wg.Go(func() { _, cacheErr = head.CacheBase(ctx, site.Cache.Dir) })
+	}
 	var public error
 	if site.Public != "" {
 		wg.Go(func() { public = host.DialPublic(ctx, o.Dial, site.Public) })
@@ -418,6 +422,9 @@ func (c *SiteCheck) check(ctx context.Context, site *sites.Site, o Options) *sit
 	wg.Wait()
 
 	c.facts(site, seen.facts, cmp.Or(inspectErr, seen.factsErr))
+	if inspectErr == nil && cacheErr != nil {
+		c.fail("%v", gat.WithoutSite(site.Name, cacheErr))
+	}
 	c.recordProperties(seen.properties)
 	c.checkSandbox(site)
 	c.inUse(site, seen.properties)

@@ -143,7 +143,8 @@ func ProbeSite(ctx context.Context, site *sites.Site, wait time.Duration, o Prob
 func reduceForProbe(site *sites.Site) *sites.Site {
 	one := *site
 	one.Pilots, one.After = 1, 0
-	one.Sandbox = false // the test job inspects the host
+	one.Cache = sites.Cache{} // a check leaves nothing behind
+	one.Sandbox = false       // the test job inspects the host
 	if len(one.Hosts) > 1 {
 		one.Hosts = one.Hosts[:1]
 	}

@@ -14,13 +14,20 @@ import (
 // returns the project's directory.
 func LockedProject(t testing.TB) (dir string) {
 	t.Helper()
+	return LockedProjectWith(t, nil)
+}
+
+// LockedProjectWith is like [LockedProject], but the wheel also has a file with the given data.
+func LockedProjectWith(t testing.TB, data []byte) (dir string) {
+	t.Helper()
 	var wheel bytes.Buffer
 	z := zip.NewWriter(&wheel)
 	for _, file := range [][2]string{
 		{"small.py", "word = 'installed'\n"},
+		{"small.bin", string(data)},
 		{"small-1.0.dist-info/METADATA", "Metadata-Version: 2.1\nName: small\nVersion: 1.0\n"},
 		{"small-1.0.dist-info/WHEEL", "Wheel-Version: 1.0\nGenerator: test\nRoot-Is-Purelib: true\nTag: py3-none-any\n"},
-		{"small-1.0.dist-info/RECORD", "small.py,,\nsmall-1.0.dist-info/METADATA,,\nsmall-1.0.dist-info/WHEEL,,\nsmall-1.0.dist-info/RECORD,,\n"},
+		{"small-1.0.dist-info/RECORD", "small.py,,\nsmall.bin,,\nsmall-1.0.dist-info/METADATA,,\nsmall-1.0.dist-info/WHEEL,,\nsmall-1.0.dist-info/RECORD,,\n"},
 	} {
 		f, err := z.Create(file[0])
 		if err == nil {

@@ -44,6 +44,10 @@ func (c *Config) bootRecord(r *sites.PilotRequest, role wire.Role) boot.Record {
 	rec.Lease = boot.Duration(c.agentLeaseAt(site))
 	rec.Alone = boot.Duration(c.leaseAt(site))
 
+	if site.Cache.On() {
+		rec.Cache, rec.CacheDir = site.Cache.Bytes, cacheDir(site)
+	}
+
 	if role == wire.RolePilot { // a hub outlives the wall time of pilots
 		rec.StopBefore = boot.Duration(r.StopBefore)
 		rec.Walltime = boot.Duration(site.Walltime)
@@ -51,9 +55,6 @@ func (c *Config) bootRecord(r *sites.PilotRequest, role wire.Role) boot.Record {
 		rec.GPUModel = r.GPUModel
 		rec.Sandbox = site.Sandbox
 		rec.Overlay = site.Overlay
-		rec.Cache = site.Cache
-		rec.CacheFiles = site.KeepsFiles()
-		rec.CachePackages = site.KeepsFiles() && c.PackageDir != ""
 	} else {
 		rec.Programs, rec.JobNetwork = nil, false // a hub runs no workers
 		rec.Nice = hubNice

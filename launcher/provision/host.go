@@ -86,10 +86,13 @@ func (h *siteHost) prepare(ctx context.Context, head *siteHost) error {
 		err = s.installer.CanPlace(ctx, h.Host)
 	}
 	if err == nil {
+		err = s.installer.PrepareCache(ctx, h.Host)
+	}
+	if err == nil {
 		if head != nil {
 			h.useHub(ctx, head)
 		}
-		err = s.installer.Upload(ctx, h.Host, s.config.Keep)
+		err = s.installer.Upload(ctx, h.Host, s.config.Cache.On())
 	}
 
 	if err != nil {

@@ -15,7 +15,6 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/boot"
-	"github.com/zorilla-grid/zorilla/pilot/host/sessiondir"
 	"github.com/zorilla-grid/zorilla/pilot/process"
 )
 
@@ -77,25 +76,6 @@ func (h *siteHost) startAgent(ctx context.Context, kind record.Kind, rec boot.Re
 		return agentProcess{}, err
 	}
 	return p, s.ledger.Confirm(seq, func(w *record.Details) { w.Job = string(p.id) })
-}
-
-// recordCaches adds to the ledger the directories that pilots retain on the host for later runs.
-func (h *siteHost) recordCaches(rec boot.Record) error {
-	ledger := h.site.ledger
-	add := func(kind record.Kind, name string) error {
-		_, err := ledger.Add(kind, h.Behind, record.Details{Path: path.Join(h.Base, name), Keep: true, Cache: rec.Cache > 0})
-		return err
-	}
-
-	if rec.CacheFiles {
-		if err := add(record.KindFiles, sessiondir.FilesName); err != nil {
-			return err
-		}
-	}
-	if rec.CachePackages {
-		return add(record.KindPackages, "packages")
-	}
-	return nil
 }
 
 // awaitExit waits until the process of a hub or pilot exits. It returns false if it cannot observe the

@@ -123,11 +123,6 @@ func (d *hostsDriver) startPilot(ctx context.Context, h *siteHost) error {
 	if h.bulk || dialed {
 		rec.Socket = h.pilotSocket(number)
 	}
-	if number == 0 {
-		if err := h.recordCaches(rec); err != nil {
-			return err
-		}
-	}
 
 	p, err := h.startAgent(ctx, record.KindPilot, rec, token)
 	if err != nil {

@@ -281,13 +281,8 @@ func (p *sitePlanner) binaryText() string {
 
 // keptText names the files that are not removed at the end, as a clause that starts with a comma.
 func (p *sitePlanner) keptText() string {
-	switch site := p.site; {
-	case site.Keep && p.traits.Scheduler == "":
-		return ", except the pilot, input files and packages, which are kept for the next run"
-	case site.Cache > 0 && site.KeepsFiles():
-		return ", except input files and packages, which are cached until zorilla gc"
-	case site.Keep:
-		return ", except the pilot, which is kept for the next run"
+	if !p.site.Cache.On() {
+		return ""
 	}
-	return ""
+	return fmt.Sprintf(", except a cache of at most %s in %s", bytesize.Format(p.site.Cache.Bytes), cmp.Or(cacheDir(p.site), "the scratch directory"))
 }

@@ -75,6 +75,7 @@ func holdTimeout(site *sites.Site) time.Duration {
 type queueDriver struct {
 	*Site
 	scheduler     *scheduler
+	caches        *nodeCaches
 	noteSlowSetup func()
 
 	calls chan loopCall
@@ -99,6 +100,7 @@ func newQueueDriver(s *Site) *queueDriver {
 	d := &queueDriver{
 		Site:          s,
 		scheduler:     newScheduler(s),
+		caches:        &nodeCaches{site: s.config, ledger: s.ledger},
 		noteSlowSetup: slowSetupNote(s),
 		calls:         make(chan loopCall),
 		wake:          make(chan struct{}, 1),
@@ -210,6 +212,9 @@ func (d *queueDriver) pilotUp(p wire.Peer) {
 	d.mu.Lock()
 	d.joined++
 	d.mu.Unlock()
+	if err := d.caches.add(p.Name); err != nil {
+		d.log.Warn("cannot record the cache of a node", "node", p.Name, "error", err)
+	}
 	d.call(func(l *queueLoop) { l.pilotUp(p) })
 }
 

@@ -91,10 +91,14 @@ func (h *headNode) prepare(ctx context.Context) error {
 		return err
 	}
 
+	if err := s.installer.PrepareCache(ctx, head.Host); err != nil {
+		return err
+	}
+
 	store := head.Host
-	shared := s.config.Shared
+	shared, keep := s.config.Shared, s.config.Cache.On()
 	if StartsFromHome(s.config) && !head.Networked() {
-		shared = head.Home
+		shared, keep = head.Home, false // the user has not named that directory
 	}
 	switch {
 	case shared == sharedNone:
@@ -118,7 +122,7 @@ func (h *headNode) prepare(ctx context.Context) error {
 		head.publish = []string{h.hubsFile()}
 	}
 
-	if err := s.installer.Upload(ctx, store, s.config.Keep); err != nil {
+	if err := s.installer.Upload(ctx, store, keep); err != nil {
 		return err
 	}
 	head.Binary = store.Binary
@@ -132,7 +136,7 @@ func (h *headNode) prepare(ctx context.Context) error {
 			c.Files = filesFromHub
 		}
 	})
-	return head.recordCaches(s.cfg.bootRecord(&s.request, wire.RolePilot))
+	return nil
 }
 
 // hubsFile returns the path of the file in which the hub publishes its addresses.

@@ -2,6 +2,7 @@ package provision
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -75,6 +76,7 @@ func (h *headNode) addSharedFiles(ctx context.Context, spec *gat.JobSpec, rec bo
 	}
 	if h.shared == h.host.Host {
 		rec.Scratch = "" // the scratch directory is shared between nodes, so let each pilot choose a local one
+		rec.CacheDir = cmp.Or(rec.CacheDir, path.Dir(h.shared.Base))
 	}
 	data, err := s.tokens.encodeBoot(rec, t)
 	if err != nil {

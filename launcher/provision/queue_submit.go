@@ -83,6 +83,9 @@ func (d *queueDriver) trySubmit(ctx, sctx context.Context, n int, t wire.Token) 
 	if err := d.addPilotCommand(ctx, &spec, t); err != nil {
 		return nil, each, err
 	}
+	if err := d.caches.declare(spec.Resources); err != nil {
+		return nil, each, err
+	}
 	ids, err = d.scheduler.submit(sctx, spec)
 	return ids, each, err
 }

@@ -18,21 +18,21 @@ type Kind string
 
 // The kinds of resources. The fields of [Details] that each kind uses are in parentheses.
 const (
-	KindLogin    Kind = "login"    // the site itself: how to log in again (URLs, Hosts)
-	KindDir      Kind = "dir"      // a directory (Path), removed with its contents
-	KindFile     Kind = "file"     // a file (Path)
-	KindBinary   Kind = "binary"   // a pilot binary (Path, Digest); retained if Keep is set
-	KindHub      Kind = "hub"      // a hub's process (PID, Start, Path of its socket)
-	KindPilot    Kind = "pilot"    // a pilot's process (PID, Start, Path of its directory)
-	KindJob      Kind = "job"      // jobs of the site's scheduler (Name, and Jobs once they are known)
-	KindShell    Kind = "shell"    // a job that runs commands on the login node (Name, and Jobs once it is known)
-	KindSocket   Kind = "socket"   // a unix socket (Path)
-	KindResults  Kind = "results"  // a directory of undelivered results (Path), removed when its lease expires
-	KindLocalDir Kind = "localdir" // a directory on this machine (Path)
-	KindFiles    Kind = "files"    // a directory with the files of jobs (Path), retained for later runs
-	KindPackages Kind = "packages" // a directory of installed packages (Path), retained for later runs
-	KindOrder    Kind = "order"    // a request to a cloud (Name, which is its token; Cost); its resources have the run's tags
-	KindRented   Kind = "rented"   // a cloud resource (Name of its kind, ID; Type and Cost of an instance)
+	KindLogin      Kind = "login"       // the site itself: how to log in again (URLs, Hosts)
+	KindDir        Kind = "dir"         // a directory (Path), removed with its contents
+	KindFile       Kind = "file"        // a file (Path)
+	KindBinary     Kind = "binary"      // a pilot binary (Path, Digest)
+	KindHub        Kind = "hub"         // a hub's process (PID, Start, Path of its socket)
+	KindPilot      Kind = "pilot"       // a pilot's process (PID, Start, Path of its directory)
+	KindJob        Kind = "job"         // jobs of the site's scheduler (Name, and Jobs once they are known)
+	KindShell      Kind = "shell"       // a job that runs commands on the login node (Name, and Jobs once it is known)
+	KindSocket     Kind = "socket"      // a unix socket (Path)
+	KindResults    Kind = "results"     // a directory of undelivered results (Path), removed when its lease expires
+	KindLocalDir   Kind = "localdir"    // a directory on this machine (Path)
+	KindCache      Kind = "cache"       // a directory with the site's cache (Path), retained for later runs
+	KindNodeCaches Kind = "node-caches" // the caches of compute nodes (Hosts; Path of the preferred place; Queue, Account and Native of a job there)
+	KindOrder      Kind = "order"       // a request to a cloud (Name, which is its token; Cost); its resources have the run's tags
+	KindRented     Kind = "rented"      // a cloud resource (Name of its kind, ID; Type and Cost of an instance)
 )
 
 // IsJob reports whether resources of this kind are removed by cancelling them at the site's scheduler.
@@ -48,15 +48,17 @@ type Details struct {
 	Name   string   `json:"name,omitempty"`   // name of the batch jobs; for cloud resources, see [KindOrder] and [KindRented]
 	Jobs   []string `json:"jobs,omitempty"`   // job IDs assigned by the middleware
 	URLs   []string `json:"urls,omitempty"`   // login URLs, in order
-	Hosts  []string `json:"hosts,omitempty"`  // hosts behind the login host
+	Hosts  []string `json:"hosts,omitempty"`  // hosts behind the login host, or compute nodes
 	Digest string   `json:"digest,omitempty"` // digest of a file's content, in hexadecimal
 	Keep   bool     `json:"keep,omitempty"`   // the resource is retained on purpose, so the cleanup does not remove it
-	Cache  bool     `json:"cache,omitempty"`  // the retained resource is a cache, which zorilla gc removes; set only together with Keep
+
+	Queue  string   `json:"queue,omitempty"`  // queue of a scheduler
+	Native []string `json:"native,omitempty"` // flags for a scheduler's submit command
 
 	Out   string    `json:"out,omitempty"`  // for undelivered results stored on a host: the output directory that they belong in
 	Until time.Time `json:"until,omitzero"` // for undelivered results stored on a host: when the host removes them
 
-	Account string  `json:"account,omitempty"` // cloud account
+	Account string  `json:"account,omitempty"` // account of a cloud or a scheduler
 	ID      string  `json:"id,omitempty"`      // resource ID assigned by a cloud
 	Type    string  `json:"type,omitempty"`    // instance type
 	Cost    float64 `json:"usd,omitempty"`     // maximum cost in US dollars; an order's cost includes its instances
@@ -380,6 +382,8 @@ func (m Resource) Name() string {
 	switch {
 	case m.Kind == KindOrder:
 		s = "cloud request " + m.Details.Name
+	case m.Kind == KindNodeCaches:
+		s = "caches of the compute nodes " + strings.Join(m.Details.Hosts, ", ")
 	case m.Kind == KindRented:
 		s = m.Details.Name + " " + m.Details.ID
 	case m.Details.PID != 0:
@@ -407,4 +411,10 @@ func (l *Ledger) Close() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.file.close()
+}
+
+// SamePlace reports whether two resources are at the same path of the same hosts.
+func (m Resource) SamePlace(other Resource) bool {
+	sameHosts := m.Site == other.Site && m.Host == other.Host && slices.Equal(m.Details.Hosts, other.Details.Hosts)
+	return sameHosts && m.Kind == other.Kind && m.Details.Path == other.Details.Path
 }

@@ -428,15 +428,17 @@ func readRun(name, path string) RunInfo {
 	return info
 }
 
-// Prune removes the state of runs that ended more than age ago and whose resources were all removed. It
-// returns the number of removed runs. To be cheap, it reads only directories that have not been modified
-// for that long.
+// Prune removes the state of runs that ended more than age ago and whose resources were all removed. For each cache
+// at a site it spares one run, so that "zorilla gc" still finds that cache. It returns the number of removed runs.
+// To be cheap, it reads only directories that have not been modified for that long.
 func (s *State) Prune(age time.Duration) (int, error) {
 	names, err := s.Names()
 	if err != nil {
 		return 0, err
 	}
 	var errs []error
+	var caches []Resource
+	isNew := func(m Resource) bool { return !slices.ContainsFunc(caches, m.SamePlace) }
 	n := 0
 
 	for _, name := range names {
@@ -446,6 +448,10 @@ func (s *State) Prune(age time.Duration) (int, error) {
 		}
 		r := readRun(name, filepath.Join(s.dir, name))
 		if r.Running || r.Err != nil || len(r.Leftovers) > 0 {
+			continue
+		}
+		if slices.ContainsFunc(r.Kept, isNew) {
+			caches = append(caches, r.Kept...)
 			continue
 		}
 

@@ -30,7 +30,7 @@ const (
 )
 
 // suggestedKeys are the keys that a new entry shows as comments, if they apply to its kind of site.
-var suggestedKeys = []string{"queue", "account", "walltime", "use", "cores", "setup", "scratch", "max_cost", "type"}
+var suggestedKeys = []string{"queue", "account", "walltime", "use", "cores", "setup", "scratch", "cache", "max_cost", "type"}
 
 // An Entry is a site that is about to be added to a sites file.
 type Entry struct {

@@ -149,10 +149,6 @@ func (r *sitesReader) checkCombination(path []string, t map[string]any, s *Site)
 		r.hub(path, t, s)
 	}
 
-	if _, here := t["cache"]; here && kind == ForCluster && !s.KeepsFiles() {
-		r.misplacedf(append(path, "cache"), s.Name, `"cache" applies only to remote hosts, and to clusters where "scratch" and "shared" are the same directory`)
-		r.hintf("remove the key, or set those two keys")
-	}
 	if s.Pilots > 0 && s.Pilots < len(s.Hosts) {
 		r.errorf(append(path, "pilots"), s.Name, "the site has only %d %s for %d hosts", s.Pilots, format.Plural(s.Pilots, "pilot"), len(s.Hosts))
 		r.hintf(`remove "pilots" to get one on each host`)
@@ -208,10 +204,5 @@ func (r *sitesReader) usesPublicHub(path []string, t map[string]any, s *Site) {
 			r.hintf(`write hub = "none", or add the scheduler to the URL`)
 		}
 		s.UsesPublicHub = false
-		return
-	}
-	if _, here := t["keep"]; here && (s.Shared == "" || s.Shared == "none") {
-		r.misplacedf(append(path, "keep"), s.Name, `with hub = "public", "keep" applies only to the directory that "shared" names`)
-		r.hintf("remove the key")
 	}
 }

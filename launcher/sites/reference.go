@@ -23,6 +23,7 @@ type Key struct {
 	PerSite bool     // the key belongs to a single site, so it is invalid in [defaults]
 	Doc     string   // description of the key for users, in one or two sentences
 
+	former   bool             // the key is still accepted, but is not listed or suggested
 	needsHub bool             // the key configures the site's hub, so it is invalid if there is none
 	instead  map[Kinds]string // hints for kinds of site that do not accept the key; the sets must not overlap
 	read     func(f *siteField, s *Site)
@@ -81,7 +82,9 @@ func (k Kinds) String() string {
 }
 
 // Keys returns all keys of a site, with related keys next to each other.
-func Keys() []Key { return slices.Clone(keys) }
+func Keys() []Key {
+	return slices.DeleteFunc(slices.Clone(keys), func(k Key) bool { return k.former })
+}
 
 // LookupKey returns the key with the given name.
 func LookupKey(name string) (Key, bool) {
@@ -105,7 +108,7 @@ func keysIn(t map[string]any) (list []Key) {
 // keyNames returns the names of all keys in alphabetical order.
 func keyNames() []string {
 	var names []string
-	for _, k := range keys {
+	for _, k := range Keys() {
 		names = append(names, k.Name)
 	}
 	slices.Sort(names)
@@ -300,24 +303,27 @@ var keys = []Key{
 		read:    func(f *siteField, s *Site) { s.Overlay = boot.Overlay(strings.TrimPrefix(f.choice(), "auto")) },
 	},
 	{
+		Name:    "cache",
+		Type:    Text,
+		Example: DefaultCache,
+		Default: "none",
+		For:     ForHost | ForCluster,
+		Doc: `Keep packages and input files at the site, so that the next run neither sends nor installs them. The value is a size limit, a directory, or both, as in "/scratch/me:50GB". ` +
+			"At a cluster, name a directory that the nodes share.",
+		instead: map[Kinds]string{
+			ForCloud: "remove the key, because files are deleted with their instance",
+			ForLocal: "remove the key, because this machine always caches packages",
+		},
+		read: readCache,
+	},
+	{
 		Name:    "keep",
 		Type:    Boolean,
 		Example: "true",
-		Default: "false",
 		For:     ForLocal | ForHost | ForCluster,
-		Doc:     "Leave the pilot program at the site for the next run. An ssh host also caches your files and packages.",
-		instead: map[Kinds]string{ForCloud: "remove the key, because files are deleted with their instance"},
-		read:    func(f *siteField, s *Site) { s.Keep = f.boolean() },
-	},
-	{
-		Name:    "cache",
-		Type:    Bytes,
-		Example: "20GB",
-		Default: "no cache, or 10GB with keep",
-		For:     ForHost | ForCluster,
-		Doc:     "The size of each host's caches of your files and of packages, which zorilla gc removes. At a cluster, scratch and shared must name the same directory.",
-		instead: map[Kinds]string{ForCloud: "remove the key, because files are deleted with their instance"},
-		read:    func(f *siteField, s *Site) { s.Cache = f.size() },
+		Doc:     `The former way to write cache = "` + DefaultCache + `".`,
+		former:  true,
+		read:    readKeep,
 	},
 	{
 		Name:    "keep_data",

@@ -72,8 +72,7 @@ type Site struct {
 	Lease time.Duration // how long workers run without contact to the launcher; 0 means the session's lease
 
 	Scratch string // directory for all of Zorilla's files; empty means the site's $TMPDIR or /tmp
-	Keep    bool   // keep the pilot binary and cached files for later runs; a run without Keep leaves an existing binary
-	Cache   int64  // bytes of files, and of packages, that each host caches for later runs; if 0, Keep decides
+	Cache   Cache
 
 	DataStaysAtSite bool // the workers' files go only to the launcher, never to another site
 
@@ -152,14 +151,6 @@ const (
 // isLocal reports whether the site is this machine.
 func (s *Site) isLocal() bool {
 	return s.Kind.Here && s.Kind.Queue == ""
-}
-
-// KeepsFiles reports whether the site's pilots cache the files of jobs for later runs.
-func (s *Site) KeepsFiles() bool {
-	if s.hasQueue() { // zorilla gc can reach the cache only in a shared directory
-		return s.Cache > 0 && s.Scratch != "" && s.Scratch == s.Shared && !s.Kind.NoShell
-	}
-	return !s.isLocal() && (s.Keep || s.Cache > 0)
 }
 
 // hasQueue reports whether the site's pilots go through a queueing system.

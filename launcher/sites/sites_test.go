@@ -99,7 +99,7 @@ url = "local:"
 			Hosts: []string{"node09", "node10", "node11", "r1n1", "r1n3", "r2n1", "r2n3", "me@x:22"},
 			Slots: 4, Cores: 8, Memory: 16e9, Disk: 3 << 39,
 			Walltime: 90 * time.Minute, After: 2 * time.Minute, Lease: 24 * time.Hour,
-			Scratch: "/scratch/me", Keep: true, NoHub: true,
+			Scratch: "/scratch/me", Cache: sites.Cache{Bytes: 20e9}, NoHub: true,
 			Setup: []string{"a", "b", "c"}, SetupAt: "sites.toml:19",
 			File: "sites.toml", Line: 6,
 		},

@@ -93,16 +93,13 @@ type Record struct {
 	// also makes the session directory its current directory.
 	Socket string `json:"socket,omitempty"`
 
-	// Packages is a directory in which the installed packages of jobs are cached for later sessions.
-	// CachePackages caches them in Base instead. If neither is set, they are removed with this session.
-	Packages      string `json:"packages,omitempty"`
-	CachePackages bool   `json:"keep_packages,omitempty"`
+	// Packages is a directory in which a pilot on the launcher's machine caches installed packages for later sessions.
+	Packages string `json:"packages,omitempty"`
 
-	// CacheFiles caches the files of jobs in Base for later sessions.
-	CacheFiles bool `json:"keep_files,omitempty"`
-	// Cache limits the size in bytes of the file cache, and of the package cache in Base. 0 means the
-	// default limits.
-	Cache int64 `json:"cache,omitempty"`
+	// Cache is the size limit in bytes of the site's cache of packages and files. 0 means that there is none.
+	// The agent puts the cache below CacheDir if that is usable on its host, and otherwise in scratch space.
+	Cache    int64  `json:"cache,omitempty"`
+	CacheDir string `json:"cache_dir,omitempty"`
 
 	Name   string `json:"name,omitempty"`   // the host's name; empty means the system's host name
 	Start  uint32 `json:"start,omitempty"`  // see [wire.Peer]
@@ -272,7 +269,7 @@ func (b *Record) validate() error {
 		return fmt.Errorf("host name is too long (%d bytes)", len(b.Name))
 	}
 
-	for _, path := range append([]string{b.Base, b.Scratch, b.HubsFile, b.StopFile, b.FinishFile, b.Packages}, b.Publish...) {
+	for _, path := range append([]string{b.Base, b.Scratch, b.HubsFile, b.StopFile, b.FinishFile, b.Packages, b.CacheDir}, b.Publish...) {
 		isRelative := path != "" && !isAbs(path)
 		if isRelative || strings.ContainsRune(path, 0) {
 			return fmt.Errorf("%q is not an absolute path", path)

@@ -230,8 +230,15 @@ func (s *sweepCache) fetch(ctx context.Context, set staging.Name) error {
 	if err == nil {
 		err = s.store.Fetch(ctx, s.request(set, near...))
 	}
-	s.sets[set] = err == nil
-	return err
+	if err != nil {
+		return err
+	}
+
+	s.sets[set] = true
+	if err := s.store.AddToCache(s.job); err != nil {
+		s.hub.log.Warn("cannot add files to the site's cache", "error", err)
+	}
+	return nil
 }
 
 func (s *sweepCache) packagesFor(want *wire.PackagesWanted) (staging.Name, bool) {

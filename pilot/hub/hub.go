@@ -41,6 +41,8 @@ type Config struct {
 	Name    string // argv[0] for the processes that it starts from that binary
 	Log     *slog.Logger
 
+	// Cache retains the files and packages of jobs for later sessions. It may be nil.
+	Cache *store.Cache
 	// Checkpoints is the node's store for checkpoints, which must still be empty. New sets its quota.
 	Checkpoints *store.Store
 	// Serve accepts connections of other nodes in the background, until ctx ends.
@@ -71,6 +73,7 @@ func New(ctx context.Context, cfg Config) *Hub {
 		path:    cfg.Dir.Own,
 		free:    func() (int64, error) { return disk.Free(cfg.Dir.Path) },
 		library: cfg.Agent.Library(),
+		cache:   cfg.Cache,
 		warn:    cfg.Agent.ReportLimit,
 		log:     cfg.Log,
 	}

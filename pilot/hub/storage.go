@@ -25,6 +25,7 @@ type storage struct {
 	path    func(name string) string // returns a path for a new directory
 	free    func() (int64, error)    // returns the free space of the disk, in bytes
 	library *staging.Library
+	cache   *store.Cache            // see [Config]
 	warn    func(wire.LimitReached) // sends a warning to the user; must not block
 	log     *slog.Logger
 
@@ -209,7 +210,7 @@ func (l *lease) openStore(ctx context.Context, job wire.JobID) (files *staging.S
 		if files, err = staging.OpenStore(filepath.Join(l.dir, "files"), 0); err != nil {
 			return err
 		}
-		files.Quota = l
+		files.Quota, files.Cache = l, l.storage.cache
 
 		library := l.storage.library
 		library.Add(job, files)

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -22,6 +23,7 @@ import (
 //	file-DIGEST          a whole file
 //	pack-DIGEST          small files and manifests
 //	NAME.index           digest and size of each chunk of NAME; a file of one chunk needs none
+//	NAME.new             a file that is being added
 //
 // DIGEST is the digest of the index. A cached file's modification time is the time of its last use. The
 // directory is used only if the user owns it and other users have no access.
@@ -35,8 +37,12 @@ const (
 	filePrefix  = "file-"
 	packPrefix  = "pack-"
 	indexSuffix = ".index"
+	draftSuffix = ".new"
 	indexRecord = len(wire.Digest{}) + 4
 )
+
+// draftTimeout is how long a copy into a [Cache] may make no progress before its writer is presumed dead.
+const draftTimeout = 10 * time.Minute
 
 // Limits on the contents of a [Cache], which bound the cost of reading it.
 const (
@@ -80,10 +86,70 @@ func decodeIndex(b []byte) (chunks []wire.Chunk) {
 	return chunks
 }
 
-// add hard-links a completely downloaded file of the store into the cache.
+// usableSize returns the size of a cached file, or -1 if it does not exist or has expired.
+func (c *Cache) usableSize(name string) int64 {
+	info, err := os.Lstat(c.path(name))
+	if err != nil || !info.Mode().IsRegular() || c.expired(info) {
+		return -1
+	}
+	return info.Size()
+}
+
+// put gives the cache a hard link to the file src, or else a copy. Many hosts may share the cache and download the
+// same file, so it leaves the copying to the first of them.
+func (c *Cache) put(name, src string) error {
+	draft := c.path(name + draftSuffix)
+	if os.Link(src, draft) == nil {
+		defer os.Remove(draft) // the renaming does nothing if both are links to one file
+		return os.Rename(draft, c.path(name))
+	}
+
+	if info, err := os.Lstat(src); err != nil || info.Size() > c.MaxBytes || info.Size() == c.usableSize(name) {
+		return err
+	}
+	if info, err := os.Lstat(draft); err == nil && time.Since(info.ModTime()) > draftTimeout {
+		os.Remove(draft)
+	}
+	err := copyFile(src, draft)
+	if errors.Is(err, fs.ErrExist) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	return os.Rename(draft, c.path(name))
+}
+
+// get creates dst as a hard link to a cached file, or else as a copy. It reports whether it did.
+func (c *Cache) get(name, dst string) bool {
+	if disk.CheckDir(c.Dir) != nil || c.usableSize(name) < 0 {
+		return false
+	}
+	return os.Link(c.path(name), dst) == nil || copyFile(c.path(name), dst) == nil
+}
+
+// copyFile copies src to dst, which must not exist. It leaves no partial copy.
+func copyFile(src, dst string) error {
+	in, err := os.Open(src)
+	if err != nil {
+		return err
+	}
+	defer in.Close()
+	out, err := os.OpenFile(dst, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+	if err != nil {
+		return err
+	}
+
+	_, err = io.Copy(out, in)
+	if err = errors.Join(err, out.Close()); err != nil {
+		os.Remove(dst)
+	}
+	return err
+}
+
+// add adds a completely downloaded file of the store to the cache.
 func (c *Cache) add(name string, seg *segment) error {
-	os.Remove(c.path(name)) // remove any existing entry, which must be unusable because the content had to be downloaded
-	if err := os.Link(seg.path, c.path(name)); err != nil && !errors.Is(err, fs.ErrExist) {
+	if err := c.put(name, seg.path); err != nil {
 		return err
 	}
 	c.renew(name)

@@ -63,18 +63,18 @@ func (s *Store) seal(job wire.JobID) (map[string]*segment, error) {
 	return fresh, nil
 }
 
-// link hard-links a cached file into the store for a job, without verifying it. It returns nil if the
+// link links or copies a cached file into the store for a job, without verifying it. It returns nil if the
 // cache has no usable file of that name.
 func (s *Store) link(h *jobState, name string) *segment {
 	s.mu.Lock()
 	seg := s.newSegment()
 	s.mu.Unlock()
 
-	if disk.CheckDir(s.Cache.Dir) != nil || os.Link(s.Cache.path(name), seg.path) != nil {
+	if !s.Cache.get(name, seg.path) {
 		return nil
 	}
 	info, err := os.Lstat(seg.path)
-	usable := err == nil && info.Mode().IsRegular() && !s.Cache.expired(info)
+	usable := err == nil && info.Mode().IsRegular()
 	if usable && isPack(name) {
 		seg.file, err = os.Open(seg.path)
 	}
@@ -122,7 +122,7 @@ func (s *Store) takeCachedFile(ctx context.Context, h *jobState, name string, f 
 type cacheView struct {
 	mu     sync.Mutex
 	blobs  map[wire.Digest]cachedBlob // location in the cache of each chunk, by digest; nil until the cache's index files have been read
-	linked map[string]*segment        // cached files that have been hard-linked into the store, by name; nil for one that is missing or unusable
+	linked map[string]*segment        // cached files that have been linked or copied into the store, by name; nil for one that is missing or unusable
 	buf    []byte
 }
 

@@ -45,8 +45,8 @@ type Quota interface {
 // A Store holds blobs (chunks of files, and manifests) in a directory for as long as a job or a [Refs]
 // refers to them. It is safe for concurrent use.
 type Store struct {
-	// Cache, if not nil, is searched for missing blobs and filled by [Store.AddToCache]. It must be
-	// on the same file system. Set it before the store is used.
+	// Cache, if not nil, is searched for missing blobs and filled by [Store.AddToCache]. If it is on
+	// another file system, its files are copied instead of linked. Set it before the store is used.
 	Cache *Cache
 	// Common, if not empty, is a private directory on the same file system. Stores with the same
 	// Common fetch and store a job's files only once. Set it before the store is used.

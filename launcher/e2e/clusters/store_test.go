@@ -88,7 +88,7 @@ func TestStoreOnSharedFileSystem(t *testing.T) {
 			t.Errorf("%d bytes were sent, want %d", sent, want)
 		}
 	}
-	if report, err := cleanup.Run(t.Context(), cleanup.Options{Access: b.Access(), State: filepath.Join(b.Dir, "state")}); err != nil || len(report.Emptied) != 1 {
+	if report, err := cleanup.Run(t.Context(), cleanup.Options{Access: b.Access(), Caches: true, State: filepath.Join(b.Dir, "state")}); err != nil || len(report.Emptied) != 1 {
 		t.Errorf("gc: %+v, error %v", report, err)
 	}
 	c.NoLeftovers(t)

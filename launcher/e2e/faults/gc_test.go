@@ -45,7 +45,7 @@ func TestRunEndsWhileSiteStarts(t *testing.T) {
 	t.Parallel()
 	farm := testbed.SSH(t)
 	for _, state := range []record.SiteState{record.SiteConnecting, record.SiteProbing, record.SiteUploading, record.SiteStarting} {
-		for _, site := range []string{"", "keep = true\n", "hosts = [\"inner1\"]\n"} {
+		for _, site := range []string{"", "cache = '20GB'\n", "hosts = [\"inner1\"]\n"} {
 			b := e2e.NewBench(t, farm)
 			app, listener := b.WaitForSite("slow", state)
 			r, _ := b.Run(workload.Job{App: app, Workers: 1}, e2e.LocalSite+fmt.Sprintf("[site.slow]\nurl = %q\n", b.URL(farm.Bastion))+site,
@@ -55,7 +55,7 @@ func TestRunEndsWhileSiteStarts(t *testing.T) {
 			if r.Report.Wall > load.Stretch(10*time.Second).Seconds() {
 				t.Errorf("site keys %q, state %s: the run took %.1f s, want at most 10", site, state, r.Report.Wall)
 			}
-			e2e.OnHost(t, farm.Bastion, "rm -rf /tmp/zorilla-*/pilot-* /tmp/zorilla-*/files && rmdir /tmp/zorilla-* 2>/dev/null; true")
+			e2e.OnHost(t, farm.Bastion, "rm -rf /tmp/zorilla-*/pilot-* /tmp/zorilla-*/files /tmp/zorilla-*/hosts && rmdir /tmp/zorilla-* 2>/dev/null; true")
 		}
 		farm.NoLeftovers(t)
 	}

@@ -23,7 +23,7 @@ func TestKeep(t *testing.T) {
 	b := e2e.NewBench(t, farm)
 	site := e2e.BadURL(b.URL(farm.Plain))
 	list := func() string {
-		return e2e.OnHost(t, farm.Plain, "cd /tmp && find . -mindepth 1 -name files -prune -o -printf '%M %U %p\\n' | sort -k3")
+		return e2e.OnHost(t, farm.Plain, "cd /tmp && find . -mindepth 1 \\( -name files -o -name hosts \\) -prune -o -printf '%M %U %p\\n' | sort -k3")
 	}
 	// run runs a job, and returns the number of bytes sent and a listing of the files left on the host.
 	run := func(site string) (sent int64, left string) {
@@ -43,19 +43,19 @@ func TestKeep(t *testing.T) {
 		return sent, list()
 	}
 
-	first, kept := run(site + "keep = true\n")
+	first, kept := run(site + "cache = '20GB'\n")
 	lines := strings.Fields(kept)
 	if first < cold || len(lines) != 6 || lines[0] != "drwx------" || lines[3] != "-rwx------" || !strings.Contains(lines[5], "/pilot-") {
 		t.Fatalf("the first run sent %d bytes and left\n%s\nwant the private directory and the binary in it", first, kept)
 	}
 	binary := "/tmp/" + strings.TrimPrefix(lines[5], "./")
 
-	if sent, left := run(site + "keep = true\n"); sent >= cold || left != kept {
+	if sent, left := run(site + "cache = '20GB'\n"); sent >= cold || left != kept {
 		t.Errorf("the second run sent %d bytes and left\n%s\nwant\n%s", sent, left, kept)
 	}
-	// A run without keep does not remove files that an earlier run has kept.
+	// A run without a cache does not remove files that an earlier run has kept.
 	if sent, left := run(site); sent >= cold || left != kept {
-		t.Errorf("a run without keep sent %d bytes and left\n%s\nwant\n%s", sent, left, kept)
+		t.Errorf("a run without a cache sent %d bytes and left\n%s\nwant\n%s", sent, left, kept)
 	}
 	// A cached binary is trusted only if its content is right.
 	for what, damage := range map[string]string{
@@ -67,7 +67,7 @@ func TestKeep(t *testing.T) {
 		"is a link to itself": `rm "$1" && ln -s "$1" "$1"`,
 	} {
 		e2e.OnHostAs(t, farm.Plain, "alice", damage, binary)
-		if sent, left := run(site + "keep = true\n"); left != kept {
+		if sent, left := run(site + "cache = '20GB'\n"); left != kept {
 			t.Errorf("where the kept binary %s, a run sent %d bytes and left\n%s\nwant\n%s", what, sent, left, kept)
 		}
 	}
@@ -75,7 +75,7 @@ func TestKeep(t *testing.T) {
 	farm.NoLeftovers(t)
 }
 
-// With keep, the second run sends only the files that have changed. Gc lists the host's file cache, and
+// With a cache, the second run sends only the files that have changed. Gc lists the host's file cache, and
 // any run removes the cache when its lease has expired.
 func TestKeepFiles(t *testing.T) {
 	t.Parallel()
@@ -89,21 +89,21 @@ func TestKeepFiles(t *testing.T) {
 		e2e.WantOK(t, r)
 		return r.Report.Sites[0].Sent, b.Stdout(r, 0)
 	}
-	_, sum := run(site+"keep = true\n", "cksum data; echo spoilt >data\n")
-	if sent, got := run(site+"keep = true\n", "cksum data\n"); sent >= cold || got != sum {
+	_, sum := run(site+"cache = '20GB'\n", "cksum data; echo spoilt >data\n")
+	if sent, got := run(site+"cache = '20GB'\n", "cksum data\n"); sent >= cold || got != sum {
 		t.Errorf("the second run sent %d bytes and printed %q, want %q", sent, got, sum)
 	}
 	report, err := cleanup.Run(t.Context(), cleanup.Options{State: filepath.Join(b.Dir, "state")})
-	i := slices.IndexFunc(report.Kept, func(m record.Resource) bool { return m.Kind == record.KindFiles })
+	i := slices.IndexFunc(report.Kept, func(m record.Resource) bool { return m.Kind == record.KindCache })
 	if err != nil || i < 0 {
 		t.Fatalf("gc lists %+v, error %v", report.Kept, err)
 	}
-	dir := report.Kept[i].Details.Path
+	dir := report.Kept[i].Details.Path + "/files"
 	if got := e2e.OnHost(t, farm.Plain, `stat -c '%a %U' "$1" && touch -d '8 days ago' "$1"/*`, dir); strings.TrimSpace(got) != "700 alice" {
 		t.Errorf("%s has the mode and owner %q, want 700 alice", dir, got)
 	}
 	run(site, "true\n")
-	e2e.OnHost(t, farm.Plain, "rm /tmp/zorilla-*/pilot-* && rmdir /tmp/zorilla-*")
+	e2e.OnHost(t, farm.Plain, "rm -r /tmp/zorilla-*/pilot-* /tmp/zorilla-*/hosts && rmdir /tmp/zorilla-*")
 	farm.NoLeftovers(t)
 }
 
@@ -121,7 +121,7 @@ func TestCache(t *testing.T) {
 			t.Errorf("%d bytes were sent, want about %d", sent, want)
 		}
 	}
-	report, err := cleanup.Run(t.Context(), cleanup.Options{Access: b.Access(), State: filepath.Join(b.Dir, "state")})
+	report, err := cleanup.Run(t.Context(), cleanup.Options{Access: b.Access(), Caches: true, State: filepath.Join(b.Dir, "state")})
 	if err != nil || len(report.Emptied) != 1 || len(report.Kept) != 0 {
 		t.Errorf("gc: %+v, error %v", report, err)
 	}
@@ -135,7 +135,7 @@ func TestPlantedBinary(t *testing.T) {
 	farm := testbed.SSH(t)
 	b := e2e.NewBench(t, farm)
 	farm.Plain.Scratch(t, "/shared", 64<<20, false)
-	site := badScratch(b, farm.Plain, "/shared") + "keep = true\n"
+	site := badScratch(b, farm.Plain, "/shared") + "cache = '20GB'\n"
 	r, _ := b.Run(workload.Job{App: b.Script("true\n"), Workers: 1}, site, nil)
 	e2e.WantOK(t, r)
 	name := strings.TrimSpace(e2e.OnHost(t, farm.Plain, "cd /shared && echo zorilla-*/pilot-* && rm -r zorilla-*"))

@@ -16,7 +16,7 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/executor/inventory"
 )
 
-// A host without uv and without access to a package index gets the packages from the launcher. With keep,
+// A host without uv and without access to a package index gets the packages from the launcher. With a cache,
 // the next run uses the same installation.
 func TestPackages(t *testing.T) {
 	testbed.Require(t)
@@ -35,7 +35,7 @@ func TestPackages(t *testing.T) {
 	found[0].Dirs = []string{here}
 	job := workload.Job{App: command[0], Args: command[1:], Runtime: "command", Workers: 2, Packages: found}
 	var places []string
-	for _, keep := range []string{"keep = true\n", "keep = true\n", ""} {
+	for _, keep := range []string{"cache = '20GB'\n", "cache = '20GB'\n", ""} {
 		r, events := b.Run(job, site+keep, nil)
 		e2e.WantOK(t, r)
 		word, place, _ := strings.Cut(strings.TrimSpace(b.Stdout(r, 0)), " ")
@@ -63,5 +63,5 @@ func TestPackages(t *testing.T) {
 	}
 	// The files that are kept for later runs, including the pilot, are all in the user's directory.
 	dir := places[0][:strings.Index(places[0], "/packages/")]
-	e2e.OnHost(t, farm.Plain, `cd "$1" && chmod -R u+w packages && find packages files pilot-* -delete; rmdir "$1" 2>/dev/null || ls "$1"`, dir)
+	e2e.OnHost(t, farm.Plain, `cd "$1" && chmod -R u+w packages && find packages files hosts pilot-* -delete; rmdir "$1" 2>/dev/null || ls "$1"`, dir)
 }

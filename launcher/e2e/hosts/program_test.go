@@ -26,7 +26,7 @@ func TestProgramFails(t *testing.T) {
 	t.Parallel()
 	farm := testbed.SSH(t)
 	b := e2e.NewBench(t, farm)
-	site := fmt.Sprintf("[site.plain]\nurl = %q\nslots = 3\nkeep = true\n", b.URL(farm.Plain))
+	site := fmt.Sprintf("[site.plain]\nurl = %q\nslots = 3\ncache = '20GB'\n", b.URL(farm.Plain))
 	for _, c := range []struct {
 		name, body string
 		exit       int
@@ -52,7 +52,7 @@ func TestProgramFails(t *testing.T) {
 			}
 		}
 	}
-	b.Exec(farm.Plain, "sh", "-c", "rm -r /tmp/zorilla-*") // keep = true has left the pilot and the file cache
+	b.Exec(farm.Plain, "sh", "-c", "rm -r /tmp/zorilla-*") // the key "cache" has left the pilot and the file cache
 	farm.NoLeftovers(t)
 }
 

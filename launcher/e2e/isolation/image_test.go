@@ -347,7 +347,7 @@ func TestImageTraffic(t *testing.T) {
 	// run returns the bytes that the run has sent over the link, with the headers of the packets.
 	run := func(job workload.Job) (runner.Result, float64) {
 		before := w.Traffic(w.Local, lab).Bytes
-		r, _ := b.Run(job, b.Cluster(lab, "scratch = \"/scratch\"\nkeep = true\n"), nil)
+		r, _ := b.Run(job, b.Cluster(lab, "scratch = \"/scratch\"\ncache = '20GB'\n"), nil)
 		e2e.WantOK(t, r)
 		return r, float64(w.Traffic(w.Local, lab).Bytes - before)
 	}

@@ -39,16 +39,16 @@ func BenchmarkEnvironment(b *testing.B) {
 		lab := newCondaLab(b)
 		packed := lab.condaPack()
 		unkept := lab.run("", false)
-		first := lab.run("keep = true\n", true)
+		first := lab.run("cache = '20GB'\n", true)
 		var more []time.Duration
 		var idle labRun
 		for range 2*longRounds + 1 {
-			idle = lab.run("keep = true\n", false)
-			more = append(more, lab.run("keep = true\n", true).took-idle.took)
+			idle = lab.run("cache = '20GB'\n", false)
+			more = append(more, lab.run("cache = '20GB'\n", true).took-idle.took)
 		}
 		lab.onHosts("chmod -R u+w zorilla-*/packages && find zorilla-*/packages -delete") // frees memory; the package files remain
 		lab.micromamba("install", "--freeze-installed", "babel")
-		added := lab.run("keep = true\n", true)
+		added := lab.run("cache = '20GB'\n", true)
 
 		check := func(unit string, got, limit float64) {
 			b.ReportMetric(got, unit)

@@ -142,7 +142,7 @@ func (p *programs) smallFiles(b *testing.B, h *e2e.Bench, host *testbed.Host, fi
 	for i := range files {
 		change(i)
 	}
-	write(sites, fmt.Appendf(nil, "[site.a]\nurl = %q\nslots = 1\nuse = \"all\"\nkeep = true\nscratch = \"/tmp\"\n", h.URL(host)))
+	write(sites, fmt.Appendf(nil, "[site.a]\nurl = %q\nslots = 1\nuse = \"all\"\ncache = '20GB'\nscratch = \"/tmp\"\n", h.URL(host)))
 	took, sent := make(map[string][]time.Duration), make(map[string]int64)
 	run := func(name, dir string) {
 		cmd := p.run(b, h, "--sites", sites, "--dir", dir, "echo", "here")

@@ -44,7 +44,7 @@ func sshTarget(ssh time.Duration) time.Duration { return ssh*3/2 + 200*time.Mill
 // sshCached is the table's row for a host that has the pilot.
 func (t *tableRun) sshCached(b *testing.B) []timing {
 	h := t.newSSHHost(b)
-	ours := h.withZorilla("--sites", t.siteFile(b, h.bench, "keep = true\n"))
+	ours := h.withZorilla("--sites", t.siteFile(b, h.bench, "cache = '20GB'\n"))
 	ours.run() // uploads the pilot
 	times := compete(b, rounds, []contender{ours, h.withSSH("ssh")})
 	b.ReportMetric(times[0].took.Seconds()/sshTarget(times[1].took).Seconds(), "x-target")

@@ -124,7 +124,7 @@ func TestFiftySitesOfOneServer(t *testing.T) {
 	const n = 50
 	var sites strings.Builder
 	for i := range n {
-		fmt.Fprintf(&sites, "[site.s%d]\nurl = %q\nslots = 1\nhub = \"none\"\nkeep = true\n", i, b.URL(farm.Plain))
+		fmt.Fprintf(&sites, "[site.s%d]\nurl = %q\nslots = 1\nhub = \"none\"\ncache = '20GB'\n", i, b.URL(farm.Plain))
 	}
 	checked := 0
 	for _, c := range check.Sites(t.Context(), b.Sites(sites.String()), check.Options{Access: b.Access()}) {

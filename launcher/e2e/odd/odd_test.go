@@ -91,7 +91,7 @@ func TestOtherArchitecture(t *testing.T) {
 	sites := fmt.Sprintf(`
 [defaults]
 slots = 1
-keep = true
+cache = '20GB'
 [site.arm]
 url = %q
 hub = "none"

@@ -30,9 +30,11 @@ import (
 
 // Limits of the cleanup.
 const (
-	timeout           = time.Minute // how long a host or a scheduler may be unresponsive
-	removalTimeout    = time.Hour   // limit for a removal of files, even if it makes progress
-	maxConcurrentRuns = 8           // number of runs cleaned concurrently
+	timeout           = time.Minute      // how long a host or a scheduler may be unresponsive
+	removalTimeout    = time.Hour        // limit for a removal of files, even if it makes progress
+	nodeJobWalltime   = 5 * time.Minute  // time limit of a job that removes the cache of a compute node
+	nodeJobTimeout    = 90 * time.Second // how long to wait for such jobs
+	maxConcurrentRuns = 8                // number of runs cleaned concurrently
 )
 
 // Options configure [Run] and [Clouds].
@@ -41,6 +43,8 @@ type Options struct {
 
 	Runs  []string // names of runs; empty means all runs without a launcher, except those in [Report.Alone]
 	State string   // state directory; empty means the default
+
+	Caches bool // also remove the caches of the sites, unless Runs is set
 
 	// Decide chooses what happens to results of which a host has the only copy. It may be called
 	// concurrently. Nil keeps all of them.
@@ -56,8 +60,8 @@ type Report struct {
 	Failed    []FailedRun       // runs that could not be examined
 	Elsewhere []record.RunInfo  // skipped runs that may still be active on another machine
 	Alone     []record.RunInfo  // runs that were skipped because they can be resumed, and whose sites may hold results
-	Kept      []record.Resource // pilot binaries, files and packages that sites retain for later runs, without duplicates
-	Emptied   []record.Resource // cache directories that were removed from the sites
+	Kept      []record.Resource // caches that sites retain for later runs, without duplicates
+	Emptied   []record.Resource // caches that were removed from the sites
 }
 
 // A FailedRun is a run that [Run] could not examine.
@@ -99,12 +103,8 @@ func Run(ctx context.Context, o Options) (Report, error) {
 		if err != nil {
 			return report, err
 		}
+		report.Kept = keptCaches(reports)
 		for _, r := range reports {
-			for _, m := range r.Kept {
-				if !slices.ContainsFunc(report.Kept, samePlace(m)) {
-					report.Kept = append(report.Kept, m)
-				}
-			}
 			switch {
 			case len(r.Leftovers) == 0:
 			case record.Continues(r):
@@ -138,11 +138,11 @@ func Run(ctx context.Context, o Options) (Report, error) {
 		}
 	}
 
-	if len(report.Kept) > 0 {
-		report.Emptied, err = emptyCaches(ctx, o, state)
+	if o.Caches && len(report.Kept) > 0 {
+		report.Emptied, err = removeCaches(ctx, o, state)
 		errs = append(errs, err)
-		for _, m := range report.Emptied {
-			report.Kept = slices.DeleteFunc(report.Kept, samePlace(m))
+		if runs, err := state.Runs(); err == nil {
+			report.Kept = keptCaches(runs)
 		}
 	}
 
@@ -152,10 +152,25 @@ func Run(ctx context.Context, o Options) (Report, error) {
 	return report, errors.Join(errs...)
 }
 
-func samePlace(m record.Resource) func(record.Resource) bool {
-	return func(k record.Resource) bool {
-		return k.Site == m.Site && k.Host == m.Host && k.Details.Path == m.Details.Path
+// keptCaches returns the caches that the runs have left at their sites, without duplicates. The compute nodes of a
+// site have one element together.
+func keptCaches(runs []record.RunInfo) (list []record.Resource) {
+	for _, r := range runs {
+		for _, m := range r.Kept {
+			i := slices.IndexFunc(list, func(k record.Resource) bool {
+				return k.SamePlace(m) || k.Site == m.Site && len(k.Details.Hosts) > 0 && len(m.Details.Hosts) > 0
+			})
+			switch {
+			case i >= 0:
+				all := slices.Concat(list[i].Details.Hosts, m.Details.Hosts)
+				slices.Sort(all)
+				list[i].Details.Hosts = slices.Compact(all)
+			case m.Kind != record.KindNodeCaches || len(m.Details.Hosts) > 0:
+				list = append(list, m)
+			}
+		}
 	}
+	return list
 }
 
 // siteHost identifies the host of a site on which resources were created.

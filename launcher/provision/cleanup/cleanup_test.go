@@ -272,19 +272,44 @@ func TestRunningSessionIsLeftAlone(t *testing.T) {
 	})
 }
 
-// The cleanup preserves files that a site retains for later runs, but empties caches.
-func TestKeptFilesAndCaches(t *testing.T) {
+// The cleanup lists the caches of sites, and removes them only on request.
+func TestCaches(t *testing.T) {
 	inBubble(t, func(t *testing.T, r *deadRun) {
 		h := r.site("mem", "lab")
-		r.made(record.Resource{Site: "lab", Kind: record.KindBinary, Details: record.Details{Path: "/scratch/pilot", Keep: true}})
-		r.made(record.Resource{Site: "lab", Kind: record.KindFiles, Details: record.Details{Path: "/scratch/files", Keep: true, Cache: true}})
-		r.made(record.Resource{Site: "lab", Kind: record.KindPackages, Details: record.Details{Path: "/scratch/packages", Keep: true, Cache: true}})
-		report := r.gc()
-		if len(report.Kept) != 1 || report.Kept[0].Kind != record.KindBinary || len(report.Emptied) != 2 || h.Calls(gat.OpRun) != 2 {
-			t.Errorf("got %+v, want the binary kept and two caches emptied", report)
+		for _, dir := range []string{"/tmp/zorilla-1", "/scratch/zorilla-1", "/tmp/zorilla-1"} {
+			r.made(record.Resource{Site: "lab", Kind: record.KindCache, Details: record.Details{Path: dir, Keep: true}})
+		}
+		if report := r.gc(); len(report.Kept) != 2 || h.Calls(gat.OpRun) > 0 {
+			t.Errorf("got %+v, want two caches kept", report)
+		}
+
+		r.opts.Caches = true
+		if report := r.gc(); len(report.Kept) > 0 || len(report.Emptied) != 2 || h.Calls(gat.OpRun) != 2 {
+			t.Errorf("got %+v, want two caches removed", report)
 		}
 		if again := r.gc(); len(again.Emptied) > 0 {
-			t.Errorf("the second cleanup emptied %+v, want nothing", again.Emptied)
+			t.Errorf("the second cleanup removed %+v, want nothing", again.Emptied)
 		}
 	})
+}
+
+// The record of one run outlives its retention, because only it says where a cache is.
+func TestOldRunsRememberCache(t *testing.T) {
+	t.Parallel()
+	r := newRun(t)
+	cache := record.Resource{Site: "lab", Kind: record.KindCache, Details: record.Details{Path: "/tmp/zorilla-1", Keep: true}}
+	r.made(cache)
+	other := r.another(record.Header{})
+	_, err := other.Ledger.Declare(cache)
+	must(t, err)
+	other.Close()
+	r.run.Close()
+
+	state, err := record.OpenState(r.opts.State)
+	must(t, err)
+	for _, want := range []int{1, 0} {
+		if n, err := state.Prune(-time.Hour); n != want || err != nil {
+			t.Errorf("Prune removed %d runs, error %v; want %d", n, err, want)
+		}
+	}
 }

@@ -19,7 +19,7 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
-// hostFiles gives access to the results and caches on one host.
+// hostFiles gives access to the results on one host.
 type hostFiles interface {
 	// subdirs returns the names in dir that begin with prefix and are directories, or links to directories. It is not
 	// an error if dir does not exist.

@@ -78,15 +78,20 @@ func TestRunningSessionIsNotCleanedByName(t *testing.T) {
 	})
 }
 
-func TestCacheRemainsWhileAnyRunIsActive(t *testing.T) {
+func TestCacheRemainsWhileRunUsesIt(t *testing.T) {
 	inBubble(t, func(t *testing.T, r *deadRun) {
 		head, node := r.site("mem", "lab"), r.newHost("node")
 		head.Behind = map[string]*gatmem.Machine{"node": node.Machine}
-		r.made(record.Resource{Site: "lab", Host: "node", Kind: record.KindFiles, Details: record.Details{Path: "/scratch/files", Keep: true, Cache: true}})
+		cache := record.Resource{Site: "lab", Host: "node", Kind: record.KindCache, Details: record.Details{Path: "/scratch/zorilla-1", Keep: true}}
+		r.made(cache)
+		r.run.Close()
+		r.opts.Caches = true
 
 		active := r.another(record.Header{})
-		if report := r.gc(); len(report.Emptied) > 0 || node.Calls(gat.OpRun) > 0 {
-			t.Errorf("beside an active run: got %+v, want no removal", report)
+		_, err := active.Ledger.Declare(cache)
+		must(t, err)
+		if report, err := cleanup.Run(t.Context(), r.opts); err == nil || len(report.Emptied) > 0 || node.Calls(gat.OpRun) > 0 {
+			t.Errorf("beside an active run: got %+v, %v; want an error and no removal", report, err)
 		}
 		active.Close()
 

@@ -3,7 +3,7 @@ package host
 import (
 	"context"
 	"log/slog"
-	"path"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -77,6 +77,7 @@ type Installer struct {
 	uploads chan struct{} // semaphore that limits concurrent uploads to maxUploads
 
 	failedDownloads atomic.Int32
+	caches          sync.Map // has a key for each cache in the ledger: its host and its path
 }
 
 // NewInstaller returns the installer of a site.
@@ -117,6 +118,11 @@ func Platforms() []string { return []string{UsualPlatform, "linux/arm64"} }
 // binary outlives the session. A host with a [Host.Hub] downloads it from there if it can, so that the binary
 // crosses the link to a site only once.
 func (in *Installer) Upload(ctx context.Context, h *Host, keep bool) error {
+	if keep {
+		if err := in.recordCache(h, h.Base); err != nil {
+			return err
+		}
+	}
 	if h.CachedPilot != "" {
 		h.Binary = h.CachedPilot
 		return nil
@@ -135,13 +141,6 @@ func (in *Installer) Upload(ctx context.Context, h *Host, keep bool) error {
 		if h.CachedPilot != "" {
 			h.Binary = h.CachedPilot
 			return nil
-		}
-	}
-
-	if keep {
-		what := record.Details{Path: path.Join(h.Base, "pilot-"+b.Digest), Digest: b.Digest, Keep: true}
-		if _, err := in.cfg.Ledger.Add(record.KindBinary, h.Behind, what); err != nil {
-			return err
 		}
 	}
 

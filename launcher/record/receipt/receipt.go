@@ -118,8 +118,9 @@ type Resource struct {
 	Host      string      `json:"host,omitempty"` // host behind the login host, if any
 	Kind      record.Kind `json:"kind"`
 	Path      string      `json:"path,omitempty"`
-	IDs       []string    `json:"ids,omitempty"`  // IDs of jobs, processes or cloud resources
-	Name      string      `json:"name,omitempty"` // name of the jobs, or of the cloud resource
+	IDs       []string    `json:"ids,omitempty"`   // IDs of jobs, processes or cloud resources
+	Name      string      `json:"name,omitempty"`  // name of the jobs, or of the cloud resource
+	Nodes     []string    `json:"nodes,omitempty"` // compute nodes that have used a cache
 	Created   time.Time   `json:"created,omitzero"`
 	Confirmed bool        `json:"confirmed"` // the resource's creation was confirmed; otherwise it may never have existed
 	Removed   time.Time   `json:"removed,omitzero"`
@@ -267,6 +268,9 @@ func (r *Receipt) sites(made []record.Resource, st record.Status, done []record.
 func resourceOf(m record.Resource) Resource {
 	t := Resource{Host: m.Host, Kind: m.Kind, Path: m.Details.Path, Name: m.Details.Name, Created: m.Time.UTC(), Confirmed: m.Confirmed, Removed: m.RemovedAt, Evidence: m.How,
 		Kept: m.Details.Keep && !m.Removed, Leftover: m.Leftover(), Local: m.Local, IDs: m.Details.Jobs, Type: m.Details.Type, Cost: m.Details.Cost}
+	if m.Kind == record.KindNodeCaches {
+		t.Nodes = m.Details.Hosts
+	}
 	if m.Details.ID != "" {
 		t.IDs = []string{m.Details.ID}
 	}

@@ -111,38 +111,61 @@ func (s *Store) createDir() error {
 	return nil
 }
 
-// tryLock takes a shared lock if the tree is installed, and an exclusive lock if it is not.
+// tryLock takes a shared lock if the tree is installed, and an exclusive lock if it must be installed. An expired
+// tree counts as installed while another process uses it, because it cannot be replaced until then.
 // The error matches [filelock.ErrLocked] if the caller should try again.
 func (p *Place) tryLock() error {
-	for _, mode := range []filelock.Mode{filelock.Shared, filelock.Exclusive} {
-		f, err := filelock.TryPath(p.path+lockSuffix, mode)
-		if err != nil {
-			return fmt.Errorf("lock the package directory: %w", err)
-		}
-		p.ready = p.read()
-		switch {
-		case p.ready != nil && mode == filelock.Shared:
-			p.markUsed()
-			p.lock = f
-			return nil
-		case p.ready == nil && mode == filelock.Exclusive:
-			p.lock = f
-			return nil
-		}
-		filelock.Release(f)
+	err := p.lockIf(filelock.Shared, p.store.isFresh)
+	if errors.Is(err, filelock.ErrLocked) {
+		err = p.lockIf(filelock.Exclusive, func(r *ready) bool { return !p.store.isFresh(r) })
 	}
-	return filelock.ErrLocked // another process installed the tree between the two locks
+	if errors.Is(err, filelock.ErrLocked) {
+		err = p.lockIf(filelock.Shared, func(r *ready) bool { return r != nil })
+	}
+	return err
+}
+
+// lockIf locks the tree, and holds the lock if its ready file is suitable. Otherwise it returns [filelock.ErrLocked].
+func (p *Place) lockIf(mode filelock.Mode, suitable func(*ready) bool) error {
+	f, err := filelock.TryPath(p.path+lockSuffix, mode)
+	if err != nil {
+		return fmt.Errorf("lock the package directory: %w", err)
+	}
+	r := p.readAny()
+	if !suitable(r) {
+		filelock.Release(f)
+		return filelock.ErrLocked
+	}
+
+	p.lock = f
+	if mode == filelock.Shared {
+		p.ready = r
+		p.markUsed()
+	}
+	return nil
+}
+
+// isFresh reports whether r belongs to a tree that is complete and has not expired.
+func (s *Store) isFresh(r *ready) bool {
+	return r != nil && (s.MaxAge == 0 || time.Since(r.Made) <= s.MaxAge)
 }
 
 // read returns the content of the tree's ready file, or nil if the tree is incomplete or expired.
 func (p *Place) read() *ready {
+	if r := p.readAny(); p.store.isFresh(r) {
+		return r
+	}
+	return nil
+}
+
+// readAny is like read, but accepts an expired tree.
+func (p *Place) readAny() *ready {
 	if disk.CheckDir(p.path) != nil {
 		return nil
 	}
 	data, err := disk.ReadSmallFile(p.path, readyName) // a running installer can create this file
 	r := new(ready)
-	expired := func() bool { return p.store.MaxAge > 0 && time.Since(r.Made) > p.store.MaxAge }
-	if err != nil || json.Unmarshal(data, r) != nil || expired() {
+	if err != nil || json.Unmarshal(data, r) != nil {
 		return nil
 	}
 	return r

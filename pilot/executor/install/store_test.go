@@ -187,6 +187,30 @@ func TestPruneEvictsLeastRecentlyUsed(t *testing.T) {
 	}
 }
 
+// An expired tree is installed again, but nobody waits for the end of a job that still uses it.
+func TestExpiredTree(t *testing.T) {
+	t.Parallel()
+	s, files := newStore(t), t.TempDir()
+	first := open(t, s, "name")
+	if err := first.Install(t.Context(), script("true"), files, run(files)); err != nil {
+		t.Fatal(err)
+	}
+	s.MaxAge = time.Nanosecond
+
+	second := open(t, s, "name")
+	if !second.Ready() {
+		t.Error("a tree that is in use would be replaced")
+	}
+	first.Close()
+	second.Close()
+
+	third := open(t, s, "name")
+	defer third.Close()
+	if third.Ready() {
+		t.Error("an expired tree is used although it could be replaced")
+	}
+}
+
 // A child process shares its parent's locks between fork and exec. That must not protect closed packages.
 func TestClearWhileProcessesStart(t *testing.T) {
 	t.Parallel()

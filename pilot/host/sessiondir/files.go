@@ -9,14 +9,14 @@ import (
 )
 
 // FilesName is the name of the file cache, a directory beside the session directories. A site with the
-// setting "keep" stores the files of jobs there for later runs.
+// key "cache" stores the files of jobs there for later runs.
 const FilesName = "files"
 
 // Limits of the file cache. Every pilot or hub that starts on the host removes the expired files. One that
 // adds files enforces the size limit.
 const (
 	filesLease = 7 * 24 * time.Hour // how long a cached file is stored after its last use
-	MaxFiles   = 10e9               // default size limit in bytes; a site can override it
+	MaxFiles   = 10e9               // size limit in bytes of a cache that ends with its session
 )
 
 // Files returns the file cache in a base directory. Its size is limited to maxBytes, and to half of the

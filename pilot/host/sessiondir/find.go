@@ -46,6 +46,18 @@ func ScratchPlaces(getenv func(string) string) []string {
 	return list
 }
 
+// LastingPlaces returns those [ScratchPlaces] whose files outlive a batch job and use no memory. The script cache.sh
+// has the same list.
+func LastingPlaces(getenv func(string) string) []string {
+	list := ScratchPlaces(func(name string) string {
+		if name == "TMPDIR" {
+			return ""
+		}
+		return getenv(name)
+	})
+	return slices.DeleteFunc(list, func(dir string) bool { return dir == "/dev/shm" })
+}
+
 // isHome reports whether dir is the home directory or is inside it.
 func isHome(dir, home string) bool {
 	home = filepath.Clean(home)

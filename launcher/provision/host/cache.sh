@@ -1,0 +1,46 @@
+# Removes the user's caches in the directories given as arguments, except what a run is
+# using. The argument "-" stands for the usual places on a compute node. It prints
+# "host NAME" for each host that has used one of the caches, and fails if anything remains.
+# The function gat_remove is defined above.
+gat_tell=yes status=0
+
+# remove_packages TREE removes installed packages, unless a pilot has locked them. A file
+# system without locks has records in the lock file instead, which last ten minutes.
+remove_packages() (
+	exec 9<>"$1.lock"
+	flock -xn 9 2>/dev/null
+	[ $? != 1 ] && [ -z "$(find "$1.lock" -size +0 -mmin -10)" ] || exit
+	rm -f "$1/ready" # a tree without this file is never used
+	gat_remove "$1" >&2
+	rm -f "$1.lock"
+)
+
+remove_cache() {
+	ls "$1/hosts" 2>/dev/null | sed 's/^/host /'
+	for tree in "$1"/packages/*; do
+		[ ! -e "$tree" ] || remove_packages "${tree%.lock}"
+	done
+	rmdir "$1/packages" 2>/dev/null
+	gat_remove "$1/files" >&2
+	ls -d "$1"/s-* >/dev/null 2>&1 || rm -f "$1"/pilot-* # a session may start more pilots
+
+	for rest in "$1/packages" "$1/files" "$1"/pilot-*; do
+		[ -e "$rest" ] || continue
+		echo "$rest is in use or cannot be removed" >&2
+		status=1
+		return
+	done
+	gat_remove "$1/hosts" >&2
+	rmdir "$1" 2>/dev/null
+}
+
+for parent; do
+	[ "$parent" != - ] || set -- "$@" /local "/scratch/${USER:-$(id -un)}" /var/tmp /tmp
+done
+for parent; do
+	for base in "$parent/zorilla-$(id -u)" "$parent/zorilla-$(id -u)".????????; do
+		case $base in /*) ;; *) continue ;; esac
+		[ -d "$base" ] && [ ! -L "$base" ] && [ -O "$base" ] && remove_cache "$base"
+	done
+done
+exit $status
