@@ -89,7 +89,7 @@ func (h *harvest) visit(c changes.Change) error {
 		}
 		return fs.SkipDir
 	case c.Kind == changes.Removed:
-		if isInProject {
+		if isInProject && !h.space.isAddedGit(c.Path) {
 			h.list.addRemoval(name)
 		}
 		return nil
@@ -97,7 +97,9 @@ func (h *harvest) visit(c changes.Change) error {
 		return errors.New("the program replaced its working directory with a file or link")
 	case containsProject(c.Path):
 		return c.Err
-	case h.space.isMount(c.Entry) && c.Old == nil:
+	case h.space.isAddedGit(c.Path) && c.Info.IsDir() && c.Old != nil:
+		return c.Err
+	case h.space.isAddedGit(c.Path), h.space.isMount(c.Entry) && c.Old == nil:
 		return h.omit(c)
 	case !isInProject && c.Base == homeCacheName && c.Info.IsDir() && c.Old == nil:
 		return h.omit(c)

@@ -108,6 +108,15 @@ func (w *Workspace) isMount(e *changes.Entry) bool {
 	return e.Info.IsDir() && disk.DeviceOf(e.Info) != disk.DeviceOf(w.top)
 }
 
+// GitMarker is a file in a directory .git that Zorilla has added to the inputs. Nothing in that directory is a result.
+const GitMarker = "zorilla"
+
+// isAddedGit reports whether a path is or is in a directory with [GitMarker].
+func (w *Workspace) isAddedGit(name string) bool {
+	top, _, ok := strings.Cut(name+"/", "/.git/")
+	return ok && w.tracker.Baseline.Lookup(top+"/.git/"+GitMarker) != nil
+}
+
 // isOriginal reports whether an input file still has the content that was sent.
 func (w *Workspace) isOriginal(ctx context.Context, e *changes.Entry) bool {
 	f, err := disk.FS{Dir: e.Dir}.OpenRegular(e.Base)

@@ -270,6 +270,10 @@ func argumentsOf(c *cli.Command, number int) (found candidates) {
 		}
 		for _, r := range runs {
 			found.add(r.StateText()+": "+terminal.CutTo(shellquote.JoinReadable(r.Header.Command), 60), r.Header.Run)
+			isListed := slices.ContainsFunc(found.list, func(c candidate) bool { return c.word == r.RunName })
+			if r.RunName != "" && !isListed {
+				found.add("the newest run of this name", r.RunName)
+			}
 		}
 	case "help":
 		if number == 0 {

@@ -93,6 +93,7 @@ func jobFlags(r *workload.Request) boundFlags {
 		bindName(&s.Image, &cli.StringFlag{Name: "image", Category: groupIsolation, Usage: "run in `IMAGE`: docker://NAME, or a SIF, tar or OVA file"}),
 		bindParsed(&s.Entrypoint, parseEntrypoint, &cli.StringFlag{Name: "entrypoint", Category: groupIsolation, Usage: "use `PROG` as the image's entry point; '' for none"}),
 
+		bindName(&s.Name, &cli.StringFlag{Name: "name", Category: groupOther, Usage: "call the run `NAME`, for ps and in place of RUN"}),
 		bindOnEnd(&s.OnEnd, &cli.StringFlag{Name: onEndFlag, Category: groupOther, Usage: "run the shell command `CMD` here when the run ends"}),
 	}
 }

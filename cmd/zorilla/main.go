@@ -20,12 +20,15 @@ import (
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/internal/terminal"
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/gat/x/quoted"
+	"github.com/zorilla-grid/zorilla/gat/x/shortlist"
 	"github.com/zorilla-grid/zorilla/launcher"
 	"github.com/zorilla-grid/zorilla/launcher/frontend"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/slurm"
 	"github.com/zorilla-grid/zorilla/launcher/slurm/commands"
+	"github.com/zorilla-grid/zorilla/launcher/workload/project"
 	"github.com/zorilla-grid/zorilla/pilot/process"
+	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 func main() { os.Exit(runMain(os.Args, os.Stdout, os.Stderr)) }
@@ -260,6 +263,11 @@ func findRun(c *cli.Context, s *record.State, arg string) (record.RunInfo, error
 	if err != nil {
 		return record.RunInfo{}, err
 	}
+	named := slices.DeleteFunc(slices.Clone(all), func(r record.RunInfo) bool { return arg == "" || r.RunName != arg })
+	if len(named) > 0 {
+		return chooseNamed(named)
+	}
+
 	var found []record.RunInfo
 	for _, r := range all {
 		if arg != "" && strings.HasPrefix(r.Header.Run, arg) {
@@ -273,5 +281,43 @@ func findRun(c *cli.Context, s *record.State, arg string) (record.RunInfo, error
 	case 0:
 		return record.RunInfo{}, withRunsHint(usage("", "no run %s", quoted.Path(arg)))
 	}
-	return record.RunInfo{}, hint.Errorf(usage("", "%d runs have a name that starts with %q", len(found), arg), "give more of the name; zorilla ps lists the runs")
+	return record.RunInfo{}, hint.Errorf(usage("", "%d runs have an ID that starts with %q", len(found), arg), "give more of the ID; zorilla ps --all lists the runs")
 }
+
+// chooseNamed returns the run that a name means, given all runs of that name, oldest first. It prefers the runs of the
+// current project, then one that is running, and then the newest.
+func chooseNamed(runs []record.RunInfo) (record.RunInfo, error) {
+	ambiguous := func(list []record.RunInfo, what string) error {
+		var ids []string
+		for _, r := range slices.Backward(list) {
+			ids = append(ids, r.Header.Run)
+		}
+		return hint.Errorf(usage("", "%s have the name %q", what, list[0].RunName), "give an ID: %s", shortlist.Of(ids, 5))
+	}
+
+	here := currentProject()
+	if own := slices.DeleteFunc(slices.Clone(runs), func(r record.RunInfo) bool { return !here.has(r) }); len(own) > 0 {
+		runs = own
+	} else if other := projectOf(runs[0].Dir); slices.ContainsFunc(runs, func(r record.RunInfo) bool { return !other.has(r) }) {
+		return record.RunInfo{}, ambiguous(runs, "runs of several other projects")
+	}
+
+	switch running := slices.DeleteFunc(slices.Clone(runs), func(r record.RunInfo) bool { return !r.Running }); len(running) {
+	case 0:
+		return runs[len(runs)-1], nil
+	case 1:
+		return running[0], nil
+	default:
+		return record.RunInfo{}, ambiguous(running, "several running runs")
+	}
+}
+
+// A projectDir is the top directory of a project, without symbolic links.
+type projectDir string
+
+func projectOf(dir string) projectDir { return projectDir(project.BoundaryOf(dir, "").Dir) }
+
+func currentProject() projectDir { return projectOf(".") }
+
+// has reports whether a run was started in the project or below it.
+func (p projectDir) has(r record.RunInfo) bool { return disk.IsInside(string(p), project.Real(r.Dir)) }

@@ -24,7 +24,7 @@ import (
 // to an Executor. Its arguments are the command line of a worker.
 func poolCommand(stdout, stderr *os.File) *cli.Command {
 	var r workload.Request
-	flags := slices.Concat(jobFlags(&r), viewFlags(&r).without("ui"), machineFlags(&r).only("idle"))
+	flags := slices.Concat(jobFlags(&r).without("name"), viewFlags(&r).without("ui"), machineFlags(&r).only("idle"))
 	return &cli.Command{
 		Name:   "__pool",
 		Hidden: true,

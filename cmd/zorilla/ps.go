@@ -22,13 +22,16 @@ import (
 )
 
 // psWidth is the width of the narrowest terminal on which ps shows all its columns.
-const psWidth = 115
+const psWidth = 126
 
 func psCommand(stdout, stderr *os.File) *cli.Command {
 	return &cli.Command{
 		Name:  "ps",
-		Usage: "list your runs and sessions",
-		Description: `STATE is one of:
+		Usage: "list the runs of this project, and your sessions",
+		Description: `Lists the runs that were started in this project. It adds those of other projects that are
+running or need your attention. --all lists every run, and so does --json.
+
+STATE is one of:
    running            the run has not ended
    up                 a session; DONE and RUNNING count its jobs
    done               all workers or tasks succeeded
@@ -57,8 +60,9 @@ Examples:
    zorilla ps --overlay --json ab12cd34 | jq .
 
 Exit status: 0; 2 if there is no such run; 3 if its launcher does not answer.`,
-		UsageText: "[--json] [--overlay [RUN]]",
+		UsageText: "[--all] [--json] [--overlay [RUN]]",
 		Flags: []cli.Flag{
+			&cli.BoolFlag{Name: "all", Aliases: []string{"a"}, DisableDefaultText: true, Usage: "also list the ended runs of other projects"},
 			&cli.BoolFlag{Name: "overlay", DisableDefaultText: true, Usage: "show the overlay network of the running run, or of RUN"},
 			&cli.BoolFlag{Name: "json", DisableDefaultText: true, Usage: "print one line of JSON"},
 		},
@@ -79,8 +83,13 @@ Exit status: 0; 2 if there is no such run; 3 if its launcher does not answer.`,
 				return err
 			}
 
-			list := []psRun{}
+			list, here := []psRun{}, currentProject()
 			for _, r := range runs {
+				needsAttention := r.Running || r.Err != nil || len(r.Leftovers) > 0 || record.Resumable(r)
+				isListed := c.Bool("all") || c.Bool("json") || needsAttention || here.has(r)
+				if !isListed {
+					continue
+				}
 				if r.Err != nil {
 					printLine(stderr, "run %s: %v", r.Header.Run, r.Err)
 				}
@@ -93,7 +102,11 @@ Exit status: 0; 2 if there is no such run; 3 if its launcher does not answer.`,
 					Runs []psRun `json:"runs"`
 				}{jsonVersion, list})
 			}
-			return printRuns(stdout, list)
+			err = printRuns(stdout, list)
+			if n := len(runs) - len(list); n > 0 {
+				printLine(stderr, "%d more %s in other projects; list them with zorilla ps --all", n, format.Plural(n, "run"))
+			}
+			return err
 		},
 	}
 }
@@ -117,6 +130,9 @@ type psRun struct {
 	Status    record.Status   `json:"status"`               // from the launcher if it answers, else as of the last event
 	Error     string          `json:"error,omitempty"`      // why part of the run's record could not be read
 	Failures  hint.Failures   `json:"failures,omitempty"`   // the parts of Error
+
+	RunName string `json:"run_name,omitempty"` // the value of --name
+	Dir     string `json:"dir,omitempty"`      // working directory of the command
 }
 
 // psProgress counts the successful tasks or workers of a run, or the ended jobs of a session.
@@ -155,6 +171,8 @@ func psRunOf(ctx context.Context, state *record.State, r record.RunInfo) psRun {
 		InSession: r.Session,
 		Name:      r.Name,
 		Status:    r.Status,
+		RunName:   r.RunName,
+		Dir:       r.Dir,
 	}
 
 	if r.Err != nil {
@@ -203,9 +221,16 @@ func psSessionOf(info frontend.Info) *psSession {
 
 // printRuns writes the table of runs, followed by their notes.
 func printRuns(stdout *os.File, list []psRun) error {
-	t := terminal.NewTable(stdout, "RUN", "STATE", "AGE", "DONE", "RUNNING", "LEFTOVERS", "DIRECTORY", "COMMAND")
+	t := terminal.NewTable(stdout, "RUN", "NAME", "STATE", "STARTED", "DONE", "RUNNING", "LEFTOVERS", "DIRECTORY", "COMMAND")
 
-	anyLeft := false
+	width := terminal.WidthOf(stdout)
+	isNarrow := width > 0 && width < psWidth
+	layout := "2006-01-02 15:04"
+	if isNarrow {
+		layout = "Jan _2 15:04"
+	}
+
+	anyLeft, anyNamed := false, false
 	for _, p := range list {
 		done, dir := "-", "-"
 		if p.Progress != nil {
@@ -215,12 +240,19 @@ func printRuns(stdout *os.File, list []psRun) error {
 			dir = filepath.Clean(terminal.ShortPath(p.Out))
 		}
 		anyLeft = anyLeft || p.Leftovers > 0
-		t.Row(p.Run, p.StateText, terminal.Since(p.Started, time.Now()), done,
+		anyNamed = anyNamed || p.RunName != ""
+		t.Row(p.Run, cmp.Or(p.RunName, "-"), p.StateText, p.Started.Local().Format(layout), done,
 			fmt.Sprint(p.Running), fmt.Sprint(p.Leftovers), dir, commandText(p.Command))
 	}
 
-	if width := terminal.WidthOf(stdout); width > 0 && width < psWidth {
+	if !anyNamed {
+		t.Drop("NAME")
+	}
+	if isNarrow {
 		t.Drop("RUNNING")
+		if anyNamed {
+			t.Drop("DIRECTORY")
+		}
 		if !anyLeft {
 			t.Drop("LEFTOVERS")
 		}

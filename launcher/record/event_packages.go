@@ -72,14 +72,16 @@ type PackagesReport struct {
 	PackageList
 }
 
-func (t *Tally) addPackages(d PackagesInstalled) {
+// AddPackages adds the list of packages that an event reports to the known lists.
+func AddPackages(lists []PackagesReport, d PackagesInstalled) []PackagesReport {
 	same := func(r PackagesReport) bool { return r.From == d.From && r.ID == d.ID && r.InPlace == d.InPlace }
-	i := slices.IndexFunc(t.Packages, same)
+	i := slices.IndexFunc(lists, same)
 	if i < 0 {
-		i = len(t.Packages)
-		t.Packages = append(t.Packages, PackagesReport{PackageList: d.PackageList})
+		i = len(lists)
+		lists = append(lists, PackagesReport{PackageList: d.PackageList})
 	}
-	if r := &t.Packages[i]; !slices.Contains(r.Sites, d.Site) {
+	if r := &lists[i]; !slices.Contains(r.Sites, d.Site) {
 		r.Sites = append(r.Sites, d.Site)
 	}
+	return lists
 }

@@ -100,8 +100,9 @@ type Header struct {
 	User    string    `json:"user,omitempty"` // local user who started the run
 	Machine string    `json:"machine,omitempty"`
 
-	Name    string `json:"name,omitempty"`    // name of a long-lived session
-	Session string `json:"session,omitempty"` // for a job that runs in a long-lived session: the name of the session's run, whose ledger lists the resources
+	RunName string `json:"run_name,omitempty"` // the name that the user has given to the run
+	Name    string `json:"name,omitempty"`     // name of a long-lived session
+	Session string `json:"session,omitempty"`  // for a job that runs in a long-lived session: the name of the session's run, whose ledger lists the resources
 
 	// MachineID is the machine that the launcher runs on. If a ledger has none, it is taken to be this machine.
 	// Lease is how many seconds the remote resources survive without the launcher, as the maximum over all

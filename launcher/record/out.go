@@ -8,6 +8,7 @@ import (
 	"io"
 	"io/fs"
 	"os"
+	"path"
 	"path/filepath"
 	"runtime"
 	"slices"
@@ -25,7 +26,8 @@ import (
 //	worker-0/stderr
 //	worker-0/stdout.start-1  the stdout of its first attempt, if the next one resumed from its files
 //	worker-0/...             its output files
-//	report.json              the run's report
+//	report.json              the newest run's report
+//	runs/RUN/                what made the results of each run; see [Provenance]
 type Out struct {
 	Path   string // absolute path of the output directory
 	Root   *os.Root
@@ -150,10 +152,12 @@ func removeIgnore(dir string) {
 }
 
 // reports are the files that a run writes next to its workers' directories.
-var reports = []string{"report.json", "receipt.json", "receipt.txt"}
+var reports = []string{"report.json", receiptName, "receipt.txt"}
+
+const receiptName = "receipt.json"
 
 // checkEmpty returns an error if a directory cannot be used for output. If the directory holds only the
-// reports of a run in which no worker ran, checkEmpty removes them.
+// reports and the record of a run in which no worker ran, checkEmpty removes them.
 func checkEmpty(path string) error {
 	d, err := os.Open(path)
 	if err != nil {
@@ -161,37 +165,29 @@ func checkEmpty(path string) error {
 	}
 	defer d.Close()
 
-	names, err := d.Readdirnames(len(reports) + 2)
-	if i := slices.Index(names, ignoreName); i >= 0 {
-		names = slices.Delete(names, i, i+1)
-		if len(names) == 0 {
-			removeIgnore(path)
-			_, err = d.Seek(0, io.SeekStart)
-			if err == nil {
-				_, err = d.Readdirnames(1) // check again: the .gitignore remains if CreateOut did not write it
-			}
-		}
-	}
-
-	if err == io.EOF {
-		return nil
-	}
-	if err != nil {
+	names, err := d.Readdirnames(len(reports) + 3)
+	if err != nil && err != io.EOF {
 		return err
 	}
+	hasRecords := hasOurRecords(path)
+	names = slices.DeleteFunc(names, func(n string) bool {
+		return n == ignoreName && hasOurIgnore(path) || n == RecordsDir && hasRecords
+	})
 
-	report, err := ReadReport(filepath.Join(path, reports[0]))
-	if err != nil || report.Run == "" { // the directory has no report.json, or one that another program wrote
-		return hint.Errorf(errors.New("the directory is not empty"), "choose another directory with --out DIR")
-	}
-	hasOtherFiles := slices.ContainsFunc(names, func(n string) bool { return !slices.Contains(reports, n) })
-	hasRun := slices.ContainsFunc(report.Workers, func(w WorkerReport) bool { return !w.Started.IsZero() })
-	if report.Sweep != nil && hasOtherFiles {
-		return hint.Errorf(errors.New("the directory contains the results of an earlier sweep"),
-			"to add tasks to it, run zorilla rerun [--array, --each, --grid or --table] %s; otherwise remove it, or choose another directory with --out DIR", report.Run)
-	}
-	if hasOtherFiles || hasRun {
-		return hint.Errorf(errors.New("the directory contains the results of an earlier run"), "remove it, or choose another directory with --out DIR")
+	if len(names) > 0 {
+		report, err := ReadReport(filepath.Join(path, reports[0]))
+		if err != nil || report.Run == "" { // the directory has no report.json, or one that another program wrote
+			return hint.Errorf(errors.New("the directory is not empty"), "choose another directory with --out DIR")
+		}
+		hasOtherFiles := slices.ContainsFunc(names, func(n string) bool { return !slices.Contains(reports, n) })
+		hasRun := slices.ContainsFunc(report.Workers, func(w WorkerReport) bool { return !w.Started.IsZero() })
+		if report.Sweep != nil && hasOtherFiles {
+			return hint.Errorf(errors.New("the directory contains the results of an earlier sweep"),
+				"to add tasks to it, run zorilla rerun [--array, --each, --grid or --table] %s; otherwise remove it, or choose another directory with --out DIR", report.Run)
+		}
+		if hasOtherFiles || hasRun {
+			return hint.Errorf(errors.New("the directory contains the results of an earlier run"), "remove it, or choose another directory with --out DIR")
+		}
 	}
 
 	removeIgnore(path)
@@ -199,6 +195,9 @@ func checkEmpty(path string) error {
 		if err := os.Remove(filepath.Join(path, n)); err != nil {
 			return err
 		}
+	}
+	if hasRecords {
+		return disk.RemoveExceptMounts(filepath.Join(path, RecordsDir))
 	}
 	return nil
 }
@@ -219,9 +218,10 @@ func (o *Out) WriteReport(r Report) error {
 	return nil
 }
 
-// WriteFile writes a file in the directory atomically.
+// WriteFile writes a file in the directory atomically. Its name has slashes.
 func (o *Out) WriteFile(name string, data []byte) error {
-	part := "." + name + ".part"
+	dir, base := path.Split(name)
+	part := dir + "." + base + ".part"
 	err := o.Umask.WriteFile(o.Root, part, data)
 	if err == nil {
 		err = disk.RetryHeld(func() error { return o.Root.Rename(part, name) })
@@ -243,15 +243,16 @@ func DiskAdvice(err error) string {
 	return "check the directory's permissions and the file system's limits"
 }
 
-// Unused reports whether nothing was put into the directory.
+// Unused reports whether nothing but the record of the run was put into the directory.
 func (o *Out) Unused() bool {
 	d, err := o.Root.Open(".")
 	if err != nil {
 		return false
 	}
 	defer d.Close()
-	names, err := d.Readdirnames(2)
-	return err == io.EOF || len(names) == 1 && names[0] == ignoreName
+	names, err := d.Readdirnames(3)
+	isUsed := slices.ContainsFunc(names, func(name string) bool { return name != ignoreName && name != RecordsDir })
+	return err == io.EOF || err == nil && !isUsed
 }
 
 // Removed reports whether the directory has been removed. A directory that was only moved remains usable
@@ -274,12 +275,15 @@ func (o *Out) Probe() error {
 }
 
 // Disposable reports whether a run that never started can remove the output directory without a loss. That
-// is true of a new default directory that holds only empty files and tasks.csv.
+// is true of a new default directory that holds only empty files, tasks.csv and the record of the run.
 func (o *Out) Disposable() bool {
 	if o.named || !o.made {
 		return false
 	}
 	err := fs.WalkDir(o.Root.FS(), ".", func(name string, d fs.DirEntry, err error) error {
+		if err == nil && name == RecordsDir {
+			return fs.SkipDir
+		}
 		if err != nil || d.IsDir() || name == ignoreName || name == tasks.TableName {
 			return err
 		}
@@ -306,6 +310,7 @@ func (o *Out) Discard() {
 		_ = disk.RemoveExceptMounts(o.Path) // best effort: "zorilla clean" removes any remaining files
 		forgetOut(o.Path, o.before, o.Umask)
 	case unused:
+		_ = disk.RemoveExceptMounts(filepath.Join(o.Path, RecordsDir)) // the next run with this directory tries again
 		removeIgnore(o.Path)
 		if o.made {
 			os.Remove(o.Path)

@@ -15,8 +15,10 @@ import (
 type Report struct {
 	V       int       `json:"v"` // format version, always 1
 	Run     string    `json:"run"`
+	Name    string    `json:"name,omitempty"` // the value of --name
 	App     string    `json:"app"`
 	Command []string  `json:"command,omitempty"`
+	Commit  string    `json:"commit,omitempty"`  // of the project; see [Provenance]
 	Version string    `json:"version,omitempty"` // version of the program that started the run
 	Started time.Time `json:"started,omitzero"`
 

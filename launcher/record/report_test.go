@@ -120,9 +120,10 @@ func TestLeftoversOf(t *testing.T) {
 func TestCreateOut(t *testing.T) {
 	dir := t.TempDir()
 	t.Chdir(dir)
-	for path, content := range map[string]string{"full/notes": "x", "other/report.json": "{}", "file": "x",
+	for path, content := range map[string]string{"full/notes": "x", "board/runs/abcdefgh/run.json": "{}", "other/report.json": "{}", "file": "x",
 		"old/report.json":   `{"v": 1, "run": "aaaaaaaa", "workers": [{"rank": 0, "started": "2026-01-01T00:00:00Z"}]}`,
-		"again/report.json": `{"v": 1, "run": "aaaaaaaa", "workers": [{"rank": 0}]}`, "again/receipt.txt": "x"} {
+		"again/report.json": `{"v": 1, "run": "aaaaaaaa", "workers": [{"rank": 0}]}`, "again/receipt.txt": "x",
+		"again/runs/aaaaaaaa/run.json": `{"v": 1, "run": "aaaaaaaa"}`} {
 		if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, []byte(content), 0o644)); err != nil {
 			t.Fatal(err)
 		}
@@ -130,6 +131,9 @@ func TestCreateOut(t *testing.T) {
 	for _, path := range []string{"full", "other", "old", "file"} {
 		_, err := record.CreateOut("", path, "abcdefgh", 0)
 		golden.Check(t, path, err, filepath.Join(dir, path), "$OUT")
+	}
+	if _, err := record.CreateOut("", "board", "abcdefgh", 0); err == nil {
+		t.Error("CreateOut accepts a directory whose runs/ belongs to another program")
 	}
 	again, err := record.CreateOut("", "again", "abcdefgh", 0)
 	if err != nil {

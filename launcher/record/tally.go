@@ -152,7 +152,7 @@ func (t *Tally) Add(e Event) {
 	case ImageFound:
 		t.Image = &d
 	case PackagesInstalled:
-		t.addPackages(d)
+		t.Packages = AddPackages(t.Packages, d)
 	case RunEnded:
 		t.End, t.Ended = &d, e.Time
 	}

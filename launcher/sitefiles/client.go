@@ -45,13 +45,14 @@ func (c Client) Stat(site string, paths []string) (map[string]File, error) {
 	return files, err
 }
 
-// Check returns an error unless p is a readable file or directory. It returns nil if the site is not asked, as for a plan.
-func (c Client) Check(p sites.Path) error {
+// Check describes p, and returns an error unless it is a readable file or directory. The File is zero if the site is not
+// asked, as for a plan.
+func (c Client) Check(p sites.Path) (File, error) {
 	files, skipped, err := c.stat(Query{Site: p.Site, Optional: true}, []string{p.Path})
 	if err == nil && !skipped && len(files) == 0 {
-		return fs.ErrNotExist
+		return File{}, fs.ErrNotExist
 	}
-	return err
+	return files[path.Clean(p.Path)], err
 }
 
 func (c Client) stat(q Query, paths []string) (files map[string]File, skipped bool, err error) {

@@ -77,11 +77,11 @@ func TestStat(t *testing.T) {
 		}
 	}
 
-	if err := c.Check(at(dir + "/missing")); !errors.Is(err, fs.ErrNotExist) {
+	if _, err := c.Check(at(dir + "/missing")); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("a missing file: %v", err)
 	}
 	must(t, os.Chmod(dir+"/a.fq", 0))
-	if err := c.Check(at(dir + "/a.fq")); os.Getuid() != 0 && !errors.Is(err, fs.ErrPermission) {
+	if _, err := c.Check(at(dir + "/a.fq")); os.Getuid() != 0 && !errors.Is(err, fs.ErrPermission) {
 		t.Errorf("an unreadable file: %v", err)
 	}
 }

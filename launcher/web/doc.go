@@ -19,6 +19,7 @@
 //	GET  /TOKEN/api/runs/RUN/tasks/N/files/PATH       the content of a file
 //	GET  /TOKEN/api/runs/RUN/results                  ?metric=
 //	GET  /TOKEN/api/runs/RUN/efficiency
+//	GET  /TOKEN/api/runs/RUN/provenance
 //	POST /TOKEN/api/runs/RUN/cancel
 //	POST /TOKEN/api/runs/RUN/rerun                    the reply names the new run
 //

@@ -83,6 +83,9 @@ func (s *Server) newRoutes() http.Handler {
 	route("/efficiency", func(run *view.Run, _ *http.Request, _ *form) (any, error) {
 		return run.Efficiency(maxItems), nil
 	})
+	route("/provenance", func(run *view.Run, _ *http.Request, _ *form) (any, error) {
+		return run.Provenance(maxItems), nil
+	})
 
 	mux.HandleFunc("GET /api/runs/{run}/tasks/{task}/files/{path...}", s.serveFile)
 	mux.Handle("POST /api/runs/{run}/cancel", jsonHandler(s.cancel))

@@ -91,7 +91,7 @@ func TestEveryRouteChecksTokenHostAndOrigin(t *testing.T) {
 		r.Header.Set("Origin", "http://localhost:8000")
 	}
 	routes := []string{"GET " + f.server.URL(""), "GET " + f.server.URL("") + "api/runs", "POST " + f.api + "/rerun"}
-	for _, suffix := range []string{"", "/network", "/timeline", "/tasks", "/tasks/1", "/tasks/1/files/stdout", "/results", "/efficiency"} {
+	for _, suffix := range []string{"", "/network", "/timeline", "/tasks", "/tasks/1", "/tasks/1/files/stdout", "/results", "/efficiency", "/provenance"} {
 		routes = append(routes, "GET "+f.api+suffix)
 	}
 	for _, route := range routes {

@@ -54,10 +54,10 @@ func (d Data) Locate(p sites.Path) (sites.Path, error) {
 }
 
 // checkInput checks that an input at a site exists, and gives it the name that the site has in the session.
-func (d Data) checkInput(in *Input) error {
+func (d Data) checkInput(in *Input) (sitefiles.File, error) {
 	p, err := d.Locate(sites.Path{Site: in.Site, Path: in.Src})
 	if err != nil {
-		return err
+		return sitefiles.File{}, err
 	}
 	in.Site = p.Site
 	return d.Files.Check(p)

@@ -14,6 +14,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/x/lazyregexp"
 	"github.com/zorilla-grid/zorilla/gat/x/quoted"
 	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/launcher/sitefiles"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
@@ -166,7 +167,9 @@ func (r *resolver) checkInputs() error {
 	for i, in := range r.job.Inputs {
 		err := in.check(r.job.Dir)
 		if err == nil && in.Site != "" {
-			err = r.target.Data.checkInput(&r.job.Inputs[i])
+			var file sitefiles.File
+			file, err = r.target.Data.checkInput(&r.job.Inputs[i])
+			r.job.SiteFiles = append(r.job.SiteFiles, file)
 		}
 		if err != nil {
 			return fmt.Errorf("--input %s: %w", quoted.Path(in.String()), err)

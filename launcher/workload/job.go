@@ -6,6 +6,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/internal/command"
+	"github.com/zorilla-grid/zorilla/launcher/sitefiles"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/software"
 	"github.com/zorilla-grid/zorilla/launcher/workload/jobscript"
@@ -39,6 +40,8 @@ type Job struct {
 	ShellLine bool
 	// Implied is [wire.Program.Implied].
 	Implied int
+	// UsesGit is [wire.Program.UsesGit]. It is set when the files are read.
+	UsesGit bool
 	// ImageDir is [wire.Program.ImageDir].
 	ImageDir string
 	// Scripts selects the files of which workers get a copy without Windows line endings.
@@ -91,6 +94,8 @@ type Job struct {
 	// Project holds the local files that the workers get. If it is nil, they get App and Inputs.
 	Project *project.Project
 	Inputs  []Input
+	// SiteFiles describes those of the Inputs that are at sites, as they were when the job was resolved.
+	SiteFiles []sitefiles.File
 	// Untrusted is set if the job or one of its sites has a sandbox. The content of the project has then not
 	// chosen any variable or any file outside the project.
 	Untrusted bool
@@ -138,6 +143,7 @@ type Job struct {
 	// still written to the output directory.
 	HideTaskOutput bool
 
+	RunName     string   // see [Spec].Name
 	CommandLine []string // the command line that ps and the report show
 	Remarks     []string // informational messages, printed when the job starts
 	Warnings    []string // warnings, printed when the job starts

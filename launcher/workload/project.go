@@ -234,7 +234,7 @@ func (j *Job) MissingInputs(output []byte) (missing []Input) {
 func (j *Job) missingInput(name string) (Input, bool) {
 	contains := func(in Input) bool { return disk.IsInside(in.Src, name) }
 	isBelow := filepath.IsLocal(name) && name != "."
-	if !isBelow || name == filepath.Clean(j.App) || slices.ContainsFunc(j.Inputs, contains) {
+	if !isBelow || name == ".git" || name == filepath.Clean(j.App) || slices.ContainsFunc(j.Inputs, contains) {
 		return Input{}, false
 	}
 

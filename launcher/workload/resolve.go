@@ -187,6 +187,12 @@ type resolver struct {
 // begin creates the job from the fields of the Spec that need no interpretation.
 func (r *resolver) begin() error {
 	spec := &r.spec
+	if spec.Name != "" {
+		if err := CheckName(spec.Name); err != nil {
+			return err
+		}
+	}
+
 	spec.Binds = splitBinds(spec.Binds)
 	spec.pinLast()
 	typed := *spec // a rerun converts the request again
@@ -247,6 +253,7 @@ func (j *Job) adopt(spec FullSpec, machines Machines) (err error) {
 	j.Guests = spec.WantsGuests()
 	j.TrustGuests = spec.TrustGuests
 	j.Verify = spec.Verify
+	j.RunName = cmp.Or(spec.Name, j.RunName)
 	j.OnEnd = spec.OnEnd
 	j.HasOnEnd = spec.OnEnd != "" || spec.Earlier != nil && spec.Earlier.HasOnEnd
 	j.CommandLine = spec.CommandLine

@@ -130,7 +130,10 @@ func (r *resolver) applyScript() (err error) {
 	if s.NoRequeue && spec.OnFailure == "" {
 		j.OnFailure = job.Cancel
 	}
-	s.Name = strings.ToValidUTF8(format.Shortened(cmp.Or(s.Name, filepath.Base(s.file)), wire.MaxName/2), "_")
+	if CheckName(s.Name) == nil {
+		j.RunName = cmp.Or(spec.Name, s.Name)
+	}
+	s.Name = strings.ToValidUTF8(format.Shortened(cmp.Or(spec.Name, s.Name, filepath.Base(s.file)), wire.MaxName/2), "_")
 	s.SubmitHost, _ = os.Hostname()
 	s.Array = arrayOf(j.Sweep)
 	s.Path = j.Args[len(j.Args)-len(spec.Command)] // the script's path follows the interpreter's own arguments

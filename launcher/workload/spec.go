@@ -2,7 +2,10 @@ package workload
 
 import (
 	"fmt"
+	"strings"
 	"time"
+	"unicode"
+	"unicode/utf8"
 
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
@@ -91,6 +94,9 @@ type Spec struct {
 	// OnEnd is a shell command that runs on this machine when the job has ended.
 	OnEnd string `json:"on_end,omitempty"`
 
+	// Name is a name for the run, which commands accept in place of its ID. Several runs may have the same name.
+	// Empty means the name that the job script gives, if any.
+	Name string `json:"name,omitempty"`
 	// CommandLine is what "zorilla ps" and the report show. Nil means Command.
 	CommandLine []string `json:"command_line,omitempty"`
 }
@@ -181,6 +187,27 @@ const (
 	maxCores   = 1 << 16
 	maxRetries = 1000
 )
+
+// CheckName returns an error if a run cannot have a name.
+func CheckName(name string) error {
+	const maxLength = 64
+	isForbidden := func(r rune) bool { return r == '/' || r == '\\' || !unicode.IsPrint(r) || r == utf8.RuneError }
+
+	var problem string
+	switch {
+	case len(name) > maxLength:
+		problem = fmt.Sprintf("the name is longer than %d bytes", maxLength)
+	case strings.ContainsFunc(name, isForbidden), strings.HasPrefix(name, "-"):
+		problem = "a name cannot contain slashes or control characters, or start with -"
+	case strings.Trim(name, "0123456789") == "":
+		problem = "a name cannot be a number, because that means a task"
+	case name == "zorilla-last":
+		problem = "that name means the newest run"
+	default:
+		return nil
+	}
+	return fmt.Errorf("--name %.100q: %s", name, problem)
+}
 
 // CheckWorkers returns an error if a job cannot have n workers.
 func CheckWorkers(n int) error {

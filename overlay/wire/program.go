@@ -80,6 +80,8 @@ type Program struct {
 	Implied uint32 `cbor:"87,keyasint,omitempty"`
 	// ImageDir is the working directory of the job's image, for pilots that themselves run in that image.
 	ImageDir string `cbor:"88,keyasint,omitempty"`
+	// UsesGit is set if the program seems to run git. A worker then warns if it has none.
+	UsesGit bool `cbor:"140,keyasint,omitempty"`
 	// Locale is the name of the user's locale if that uses UTF-8, and otherwise empty.
 	Locale string `cbor:"82,keyasint,omitempty"`
 	// Cores is the number of cores that the user has requested for each worker. Zero means one slot.

@@ -54,6 +54,7 @@ func newPipeline() pipeline {
 		{worker | sweep, fitToShare},
 		{worker | sweep, chooseEntrypoint},
 		{worker | sweep, buildCommand},
+		{worker | sweep, findGit},
 		{worker | sweep, reportComplete},
 		{worker | sweep, exposeGPUs},
 		{worker | sweep, connectStdin},

@@ -82,7 +82,7 @@ const sitePaths = pure + `
 const removers = "staging/disk backends/testbed/... backends/batch/batchtest"
 
 // projectReaders lists the packages that examine a project, which may be untrusted.
-const projectReaders = "launcher/software/... launcher/workload/... launcher/internal/command launcher/internal/failure"
+const projectReaders = "launcher/software/... launcher/workload/... launcher/internal/command launcher/internal/failure launcher/internal/git"
 
 // clocks lists the functions of package time that pure packages must not use.
 var clocks = []string{"Now", "Since", "Until", "Sleep", "After", "AfterFunc", "Tick", "NewTimer", "NewTicker"}

@@ -30,7 +30,7 @@ func (b *browser) eachView(run string) {
 		b.resize(width, 900)
 		for _, v := range [][2]string{
 			{"overview", ".site"}, {"network", ".node"}, {"timeline", ".area"},
-			{"tasks", "tr.link"}, {"results", ".star"}, {"efficiency", ".column"},
+			{"tasks", "tr.link"}, {"results", ".star"}, {"efficiency", ".column"}, {"provenance", ".provenance"},
 		} {
 			b.visit(run+"/"+v[0], v[1])
 			b.await("document.documentElement.scrollWidth <= innerWidth")

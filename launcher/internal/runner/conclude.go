@@ -20,6 +20,7 @@ func (e countError) Unwrap() error { return e.error }
 
 // conclude emits the job's last event, writes its report and returns its result.
 func (j *jobRun) conclude(end core.JobEnded, err error, summary sessionSummary) Result {
+	j.origin.wait()
 	found := j.results.Conclude()
 	r := j.resultOf(end, err, found)
 
@@ -149,7 +150,9 @@ func (r *Result) fail(err error) {
 func (j *jobRun) report(undelivered []record.Undelivered, leftovers []record.Leftover) record.Report {
 	journal := j.record.Journal
 	report := journal.Report()
+	report.Name = j.job.RunName
 	report.Command = j.job.CommandLine
+	report.Commit = j.origin.recorder.Commit()
 	report.Version = j.cfg.Version
 
 	if leftovers != nil {

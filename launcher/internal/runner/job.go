@@ -41,6 +41,7 @@ type jobRun struct {
 	job       workload.Job
 	opts      Options
 	began     time.Time
+	command   []string // the whole command line, without secrets
 
 	// The fields in this group are set by [jobRun.check].
 	plan      kind.Plan
@@ -74,6 +75,7 @@ type jobFiles struct {
 	record   *record.Dir
 	events   *record.Emitter
 	warnings *attempt.Warnings
+	origin   *origin
 	control  *control.Server // nil if the job has no control socket
 }
 
@@ -81,7 +83,8 @@ type jobFiles struct {
 func newJobRun(cfg *Config, sessionID, name string, want workload.Job, opts Options) *jobRun {
 	want.Locate()
 	want.Umask = cmp.Or(want.Umask, disk.ProcessUmask())
-	want.CommandLine = maskedCommand(want.CommandLine)
+	command := record.MaskSecrets(want.CommandLine)
+	want.CommandLine = record.ShortCommand(command)
 
 	j := &jobRun{
 		cfg:       cfg,
@@ -90,6 +93,7 @@ func newJobRun(cfg *Config, sessionID, name string, want workload.Job, opts Opti
 		job:       want,
 		opts:      opts,
 		began:     time.Now(),
+		command:   command,
 		meter:     new(session.Meter),
 		explainer: newExplainer(&want),
 		requests:  newStopRequests(),
@@ -241,6 +245,7 @@ func (j *jobRun) release() {
 		j.results.RemoveSaved(j.dir)
 	}
 	disk.Remove(inputs.ScriptCopies(j.dir)) //nolint:errcheck // a leftover is removed with the run
+	disk.Remove(inputs.GitCopies(j.dir))    //nolint:errcheck // likewise
 
 	j.out.Close()
 	j.record.Close()

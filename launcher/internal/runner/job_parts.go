@@ -12,6 +12,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/internal/runner/packages"
 	"github.com/zorilla-grid/zorilla/launcher/internal/session"
 	"github.com/zorilla-grid/zorilla/launcher/progress"
+	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/results"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/agent"
@@ -52,6 +53,11 @@ type jobParts struct {
 func (r *Runner) newParts(ctx context.Context, j *jobRun) jobParts {
 	job, id, emit := &j.job, j.jobID, j.events.Emit
 	needs, traits := requirements(job, j.app), j.plan.Traits()
+	recorder := j.origin.recorder
+	recordAndEmit := func(e record.EventData) {
+		recorder.Observe(e)
+		emit(e)
+	}
 
 	p := jobParts{
 		session:  r.session,
@@ -61,7 +67,7 @@ func (r *Runner) newParts(ctx context.Context, j *jobRun) jobParts {
 		demand:   r.supply.Demand(id, job.Needs(), needs),
 		handover: &handover{keys: r.keys, run: j.name, log: r.log},
 		remote:   inputs.NewRemote(r.session.Hubs, len(j.cfg.Sites), emit),
-		lists:    packages.NewLists(job, j.out.Path, emit),
+		lists:    packages.NewLists(job, j.out.Path, recordAndEmit),
 		gateway:  newGateway(job.Workers, job.ReversePorts, r.agent.ReportLimit),
 		guests:   &guestNotices{sessionID: j.sessionID, emit: emit},
 	}
@@ -75,7 +81,7 @@ func (r *Runner) newParts(ctx context.Context, j *jobRun) jobParts {
 		Sized:   j.sized,
 		Digests: func() *staging.DigestCache { return inputs.Digests(p.runsDir) },
 		Offer:   func(set *staging.Set) { r.agent.Offer(id, set) },
-		Emit:    emit,
+		Emit:    recordAndEmit,
 	})
 
 	outputs := results.Config{
@@ -148,7 +154,7 @@ func (r *Runner) newParts(ctx context.Context, j *jobRun) jobParts {
 		explainer:       j.explainer,
 		warnings:        j.warnings,
 		begin:           p.handover.begin,
-		emit:            emit,
+		emit:            recordAndEmit,
 		log:             r.log,
 		pilots:          make(map[wire.NodeID]wire.Peer),
 	}
@@ -180,6 +186,7 @@ func (j *jobRun) close() {
 	j.agent.Swarms().Withdraw(j.jobID)
 	j.agent.Library().Drop(j.jobID)
 
+	j.origin.wait() // it reads the snapshot of the inputs
 	j.run.Close()
 	j.lists.Wait()
 	if err := j.late.Close(); err != nil {

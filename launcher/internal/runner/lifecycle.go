@@ -73,6 +73,7 @@ func runJob(ctx context.Context, j *jobRun, in jobSession, stop Stopper) Result 
 	}
 	defer func() { j.release() }() // j changes with each pass
 	j.announce(notes)
+	j.origin = newOrigin(ctx, j)
 
 	r, err := in.start(ctx, j)
 	if err != nil {

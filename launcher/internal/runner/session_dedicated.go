@@ -71,7 +71,7 @@ func (s *dedicatedSession) openRecord(j *jobRun) (err error) {
 		keys = new(record.Keys)
 	}
 
-	s.record, err = createRecord(j.cfg, record.Header{Run: j.name, Time: j.began, Out: j.out.Path}, keys, j.opts.Events)
+	s.record, err = createRecord(j.cfg, record.Header{Run: j.name, RunName: j.job.RunName, Time: j.began, Out: j.out.Path}, keys, j.opts.Events)
 	if err != nil {
 		return err
 	}

@@ -122,6 +122,7 @@ func (r *Runner) createJobRecord(j *jobRun) (err error) {
 		begun.Session = begun.Run
 		begun.Run = j.name
 		begun.Name = ""
+		begun.RunName = j.job.RunName
 		begun.Time = j.began
 		begun.Command = j.job.CommandLine
 		begun.Dir = cmp.Or(j.job.Dir, begun.Dir)

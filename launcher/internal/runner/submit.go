@@ -86,18 +86,20 @@ func (j *jobRun) submit(ctx context.Context) error {
 // gets an empty set, because its inputs are read later; see [inputs.Late].
 func (j *jobRun) offerInputs(ctx context.Context) (*staging.Set, error) {
 	reader := &inputs.Reader{
-		Job:       &j.job,
-		App:       j.app,
-		Arguments: j.largeArgs,
-		Remote:    j.mayRunElsewhere(),
-		Group:     !j.plan.Traits().Rerunnable, // a rerun reports the changed files, so it needs a digest of each
-		Dir:       j.dir,
-		RunsDir:   j.runsDir,
-		OutDir:    j.out.Path,
-		Generate:  j.plan.Generate,
-		Adapter:   inputs.NewAdapter(&j.job, inputs.ScriptCopies(j.dir)),
-		InPlace:   j.inPlace,
-		Emit:      j.events.Emit,
+		Job:          &j.job,
+		App:          j.app,
+		Arguments:    j.largeArgs,
+		Remote:       j.mayRunElsewhere(),
+		Group:        !j.plan.Traits().Rerunnable, // a rerun reports the changed files, so it needs a digest of each
+		Dir:          j.dir,
+		RunsDir:      j.runsDir,
+		OutDir:       j.out.Path,
+		Generate:     j.plan.Generate,
+		Adapter:      inputs.NewAdapter(&j.job, inputs.ScriptCopies(j.dir)),
+		Repositories: j.origin.repositories,
+		Record:       j.origin.recorder.Inputs,
+		InPlace:      j.inPlace,
+		Emit:         j.events.Emit,
 	}
 
 	if j.job.Submitted() {
@@ -113,6 +115,9 @@ func (j *jobRun) offerInputs(ctx context.Context) (*staging.Set, error) {
 	set, err := j.run.Freeze(ctx, reader)
 	if err != nil {
 		return nil, err
+	}
+	if reader.Repositories != nil {
+		j.job.UsesGit = reader.Repositories().Used
 	}
 	j.agent.Offer(j.jobID, set)
 	return set, nil
@@ -141,6 +146,7 @@ func (j *jobRun) spec(set *staging.Set) job.Spec {
 		ShellLine:     want.ShellLine,
 		Implied:       uint32(want.Implied),
 		ImageDir:      want.ImageDir,
+		UsesGit:       want.UsesGit,
 		Locale:        want.Locale,
 		Cores:         uint32(want.Cores),
 		PerGPU:        want.PerGPU,

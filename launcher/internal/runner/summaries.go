@@ -37,7 +37,10 @@ func (w summaryWriter) write(out *record.Out) error {
 	if err := w.writeReport(out); err != nil || out.Removed() {
 		return err
 	}
-	return w.session.writeReceipt(out)
+	if err := w.session.writeReceipt(out); err != nil {
+		return err
+	}
+	return out.KeepReports(w.report.Run)
 }
 
 // writeReport writes report.json. If that fails, it writes the report to the run's state directory,

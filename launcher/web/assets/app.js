@@ -32,6 +32,7 @@ function views() {
     tasks: { title: sweep ? "Tasks" : "Workers", draw: tasksView, request: tasksRequest, hidden: name },
     results: { title: "Results", draw: resultsView, request: (q) => q, hidden: !sweep },
     efficiency: { title: "Efficiency", draw: efficiencyView, request: (q) => q, hidden: name },
+    provenance: { title: "Provenance", draw: provenanceView, request: (q) => q, hidden: name },
   };
 }
 
@@ -170,14 +171,14 @@ function render() {
   const gutter = innerWidth < 640 ? 12 : 24;
   page.width = Math.max(320, Math.min(1280, document.body.clientWidth)) - 2 * gutter;
   const o = page.overview;
-  const logs = [...app.querySelectorAll("pre")].filter((log) => log.scrollTop + log.clientHeight < log.scrollHeight - 20);
+  const logs = [...app.querySelectorAll("pre:not(.patch)")].filter((log) => log.scrollTop + log.clientHeight < log.scrollHeight - 20);
   patch(app, [topBar(), h("main", connectionNotice(), page.route.run ? runPage() : runsView()), taskDialog(), confirmDialog()]);
   for (const dialog of app.querySelectorAll("dialog")) {
     if (dialog.firstChild && !dialog.open) dialog.showModal();
     if (!dialog.firstChild && dialog.open) dialog.close();
   }
   // Follow new output, unless the reader has scrolled up.
-  for (const log of app.querySelectorAll("pre")) {
+  for (const log of app.querySelectorAll("pre:not(.patch)")) {
     if (!logs.includes(log)) log.scrollTop = log.scrollHeight;
   }
   const progress = o?.state === "running" && o.sweep ? percent((o.done + o.failed) / o.total) : o?.state_text;
@@ -288,7 +289,7 @@ function runHeader(o) {
     o.out && ["results in ", h("span.mono", o.out.startsWith(`${o.dir}/`) ? o.out.slice(o.dir.length + 1) : o.out)],
   ];
   return h("div.run-head",
-    h("div.run-title", h("h1", o.name ? `Session ${o.name}` : `Run ${o.run}`), stateBadge(o), h("div.actions", !snapshot && actions(o))),
+    h("div.run-title", h("h1", o.name ? `Session ${o.name}` : `Run ${o.run_name ?? o.run}`), stateBadge(o), h("div.actions", !snapshot && actions(o))),
     h("div.command", o.command),
     h("ul.facts", facts.filter(Boolean).map((fact) => h("li", fact))));
 }

@@ -100,6 +100,7 @@ function tasksTable(tasks, o) {
       column("State", "state", (task) => [taskBadge(task), task.retries && h("span.small.muted", ` attempt ${task.retries + 1}`)], "fit"),
       ...tasks.params.map((p, i) => column(p.name, `param.${p.name}`, (task) => shorten(task.params[i], 40), "fit mono")),
       ...metrics.map((name) => column(name, `metric.${name}`, (task) => number(metricOf(task, name)), "number")),
+      o.earlier_run && { title: "Run", cell: (task) => h("span.mono", task.run), class: "fit" },
       column("Site", "site", (task) => siteName(task.site), "fit"),
       column("Host", "host", (task) => shorten(task.host ?? "", 24), "fit"),
       column("Time", "seconds", (task) => task.seconds && duration(task.seconds), "number"),
@@ -137,6 +138,7 @@ function taskDetail(d) {
   const facts = [
     ...(d.param_names ?? []).map((name, i) => [name, h("span.mono", d.params[i])]),
     ...Object.entries(d.metrics ?? {}).filter(([name]) => !d.param_names?.includes(name)).map(([name, value]) => [name, number(value, 6)]),
+    ["Run", d.run && h("span.mono", d.run)],
     ["Site", siteName(d.site)],
     ["Host", d.host],
     ["Started", d.start_s != null && `${elapsed(d.start_s, 0.1)} into the run`],

@@ -27,9 +27,10 @@ const (
 // A Summary is one line in the list of runs.
 type Summary struct {
 	Run       string          `json:"run"`
-	Name      string          `json:"name,omitempty"`    // name of the session, if the run is a session
-	Session   string          `json:"session,omitempty"` // the run of the session that this job runs in
-	App       string          `json:"app"`               // name of the job or its program
+	RunName   string          `json:"run_name,omitempty"` // the value of --name
+	Name      string          `json:"name,omitempty"`     // name of the session, if the run is a session
+	Session   string          `json:"session,omitempty"`  // the run of the session that this job runs in
+	App       string          `json:"app"`                // name of the job or its program
 	Command   string          `json:"command"`
 	State     record.RunState `json:"state"`
 	StateText string          `json:"state_text"` // the state as zorilla ps shows it
@@ -101,6 +102,7 @@ func (s *source) summary() Summary {
 	info, status := s.info, s.info.Status
 	line := Summary{
 		Run:       info.Header.Run,
+		RunName:   info.RunName,
 		Name:      info.Name,
 		Session:   info.Session,
 		App:       format.Shortened(status.App, maxText),

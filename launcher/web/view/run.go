@@ -1,6 +1,7 @@
 package view
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -334,6 +335,9 @@ func (r *Run) damaged() bool { return r.tail.Damaged > 0 || r.cutOff() }
 // cutOff reports whether the record ends in the middle of a line that no launcher will complete.
 func (r *Run) cutOff() bool { return r.complete && !r.info.Running && r.tail.Offset < r.tail.Size }
 
+// unknownRun is the run of a task whose row in tasks.csv names none.
+const unknownRun = "unknown"
+
 // readMissingTasks copies the tasks that the events do not describe from tasks.csv.
 func (r *Run) readMissingTasks() {
 	abandoned := !r.info.Running && (r.damaged() || !r.info.Ended)
@@ -368,6 +372,7 @@ func (r *Run) readMissingTasks() {
 			state:   stateOfExit(from.Exit),
 			exit:    int16(from.Exit),
 			place:   r.table.places.id(Place{from.Site, from.Host}),
+			run:     r.table.runs.id(cmp.Or(from.Run, unknownRun)),
 			start:   math.NaN(),
 			seconds: float32(from.Seconds),
 			cpu:     float32(from.CPU),

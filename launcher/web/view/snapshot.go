@@ -14,6 +14,7 @@ type Snapshot struct {
 	Timeline   Timeline   `json:"timeline"`
 	Results    []Results  `json:"results"` // one for each metric
 	Efficiency Efficiency `json:"efficiency"`
+	Provenance Provenance `json:"provenance"`
 
 	// Tasks has all tasks if they fit. Otherwise it has examples of each failure, the tasks that other views
 	// list, and then failed, slow and early tasks. They are sorted by index.
@@ -34,6 +35,7 @@ func (r *Run) Snapshot(ctx context.Context, rows int) Snapshot {
 		Timeline:   r.Timeline(Window{Buckets: min(max(100, rows), 1200), Bars: rows}),
 		Results:    []Results{},
 		Efficiency: r.Efficiency(items),
+		Provenance: r.Provenance(items),
 		Details:    []Detail{},
 	}
 	s.Tasks, _ = r.Tasks(Query{}) // an empty query is valid

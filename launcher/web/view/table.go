@@ -45,6 +45,7 @@ type row struct {
 	seconds float32
 	cpu     float32
 	place   int32 // in table.places
+	run     int32 // in table.runs; 0 for this run
 	reason  int32 // in table.reasons
 	attempt int32 // only for workers
 	exit    int16
@@ -95,6 +96,7 @@ type table struct {
 	knowsRunning bool          // the launcher answered the last request for them
 
 	places   interner[Place]
+	runs     interner[string]
 	reasons  interner[string]
 	patterns interner[string] // the groups of failures; see failurePattern
 	groups   []int32          // the pattern of each reason
@@ -150,6 +152,7 @@ func newTable(sweep *tasks.Sweep) *table {
 		index:    sweep.Indexer(),
 		rows:     make([]row, sweep.Count()),
 		places:   newInterner[Place](),
+		runs:     newInterner[string](),
 		reasons:  newInterner[string](),
 		patterns: newInterner[string](),
 		groups:   []int32{0},

@@ -26,6 +26,7 @@ type Task struct {
 	Task   int      `json:"task"`
 	State  string   `json:"state"`            // "waiting", "running", "done" or "failed"; for a worker also "stopped"
 	Params []string `json:"params,omitempty"` // the value of each parameter
+	Run    string   `json:"run,omitempty"`    // the run in which the task ended
 	Place
 	Start   *float64           `json:"start_s,omitempty"`
 	Seconds float64            `json:"seconds,omitempty"`
@@ -156,6 +157,9 @@ func (r *Run) rowsAt(indices []int) []Task {
 	return list
 }
 
+// runOf returns the run in which a task has ended.
+func (r *Run) runOf(one *row) string { return cmp.Or(r.table.runs.values[one.run], r.info.Header.Run) }
+
 func (r *Run) rowAt(index int) Task {
 	t := r.table
 	one := &t.rows[index]
@@ -172,6 +176,9 @@ func (r *Run) rowAt(index int) Task {
 		Error:   t.reasons.values[one.reason],
 	}
 
+	if one.state.ended() {
+		task.Run = r.runOf(one)
+	}
 	if one.started() {
 		task.Start = new(round(one.start))
 	}

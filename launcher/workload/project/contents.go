@@ -19,6 +19,7 @@ type Contents struct {
 	excluded    map[string]staging.Part // entries that are not sent, or are sent without content
 	sparse      map[string]bool         // directories of which only named entries are sent
 	links       []link                  // symbolic links that are sent
+	nested      []string                // the git repositories below Root
 	executables []string                // see [Project.Executables]
 
 	shared         map[string]bool     // per-task files that are sent to every task; see [Contents.Shared]
@@ -69,8 +70,13 @@ func (c *Contents) sent(file string) bool {
 	if !in(c.loc.Root, file) {
 		return c.files.placed(file) != ""
 	}
+	return c.Sends(slashed(c.loc.Root, file))
+}
+
+// Sends reports whether the slash-separated path at below Root is sent to every worker, or would be if it existed.
+func (c *Contents) Sends(at string) bool {
 	sent := c.files.sendsRoot()
-	for at := slashed(c.loc.Root, file); at != ""; at = parent(at) {
+	for ; at != ""; at = parent(at) {
 		if c.files.inputs[at] {
 			return true
 		}

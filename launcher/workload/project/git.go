@@ -8,8 +8,8 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"time"
 
+	"github.com/zorilla-grid/zorilla/launcher/internal/git"
 	"github.com/zorilla-grid/zorilla/launcher/internal/tool"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
@@ -141,15 +141,7 @@ func (g *gitRunner) run(tools tool.Runner, dir string, args ...string) string {
 		return out
 	}
 
-	// The repository may belong to another user, so its configuration must not make git run programs. A partial clone
-	// would fetch missing objects with the configured transport, so no transport is allowed.
-	result, err := tools.Run(context.Background(), tool.Command{
-		Program: "git",
-		Args:    append([]string{"-c", "core.fsmonitor=false"}, args...),
-		Dir:     dir,
-		Env:     []string{"GIT_OPTIONAL_LOCKS=0", "GIT_ALLOW_PROTOCOL="},
-		Timeout: 5 * time.Second,
-	})
+	result, err := tools.Run(context.Background(), git.Command(dir, args...))
 	out := result.Stdout
 	if err != nil {
 		out = nil

@@ -19,21 +19,27 @@ var vcsDirs = []string{".git", ".hg", ".svn", ".jj", ".bzr"}
 // to version control metadata, passwords, keys, and the list of the user's sites.
 func isPrivate(dir string, d fs.DirEntry) bool {
 	name := d.Name()
-	switch {
-	case slices.Contains(vcsDirs, name), name == ".ssh", name == ".netrc", name == "_netrc", name == "sites.toml", name == ".env":
-		return true
-	case strings.HasPrefix(name, ".env."): // .env.example has no secrets, but .env.local does
-		return !slices.Contains([]string{"example", "sample", "template", "dist"}, name[len(".env."):])
-	case !d.Type().IsRegular():
-		return false
-	case slices.Contains(registrySettings, name):
+	read := func() []byte {
 		text, _ := os.ReadFile(filepath.Join(dir, name))
-		return password.Match(text)
-	case condaLists.MatchString(name):
-		text, _ := os.ReadFile(filepath.Join(dir, name))
-		return channelSecret.Match(text)
+		return text
 	}
-	return isKey(dir, name)
+	return hasPrivateName(name) || d.Type().IsRegular() && (hasLogin(name, read) || isKey(dir, name))
+}
+
+// hasPrivateName reports whether a file or directory is private whatever it contains.
+func hasPrivateName(name string) bool {
+	if kind, ok := strings.CutPrefix(name, ".env."); ok { // .env.example has no secrets, but .env.local does
+		return !slices.Contains([]string{"example", "sample", "template", "dist"}, kind)
+	}
+	return slices.Contains(vcsDirs, name) || slices.Contains([]string{".ssh", ".netrc", "_netrc", "sites.toml", ".env"}, name)
+}
+
+// hasLogin reports whether a file of settings has a password. It calls read only if the file may have one.
+func hasLogin(name string, read func() []byte) bool {
+	if slices.Contains(registrySettings, name) {
+		return password.Match(read())
+	}
+	return condaLists.MatchString(name) && channelSecret.Match(read())
 }
 
 // registrySettings lists files that may hold a password for a package registry. No site needs that
@@ -50,12 +56,20 @@ var (
 	channelSecret = lazyregexp.New(`://[^/\s:]+:[^/\s$][^/\s]*@|://[^/\s]+/t/[^/\s$]+/`)
 )
 
+// privateKey is a part of the first line of a private key.
+const privateKey = "PRIVATE KEY-----"
+
+// hasKeyName reports whether a file has the name of a private key in a format without that line.
+func hasKeyName(name string) bool {
+	return slices.Contains([]string{".ppk", ".p12", ".pfx"}, filepath.Ext(name))
+}
+
 // isKey reports whether a file is a private key.
 func isKey(dir, name string) bool {
 	ext := filepath.Ext(name)
 	isSSHIdentity := ext == "" && strings.HasPrefix(name, "id_")
 	switch {
-	case ext == ".ppk" || ext == ".p12" || ext == ".pfx":
+	case hasKeyName(name):
 		return true
 	case ext != ".pem" && ext != ".key" && !isSSHIdentity:
 		return false
@@ -68,7 +82,7 @@ func isKey(dir, name string) bool {
 	defer f.Close()
 	head := make([]byte, 4096)
 	n, _ := f.Read(head)
-	return bytes.Contains(head[:n], []byte("PRIVATE KEY-----"))
+	return bytes.Contains(head[:n], []byte(privateKey))
 }
 
 func has(list []fs.DirEntry, name string) bool {

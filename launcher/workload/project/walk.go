@@ -89,9 +89,14 @@ func (w *walker) readRules(dir, at string, list []fs.DirEntry, in rule, r *rules
 	// Even if only some entries of this directory are sent, one of its subdirectories may be sent
 	// completely.
 	sendsAll := in != sendNamed
+	isNested := at != "" && has(list, ".git")
+	if isNested {
+		w.found.nested = append(w.found.nested, at)
+	}
+
 	switch {
 	case w.files.all:
-	case at != "" && has(list, ".git"):
+	case isNested:
 		r = r.restart(at, w.git.excludes(dir))
 		if sendsAll {
 			in = sendUnignored
@@ -124,6 +129,11 @@ func (w *walker) entry(dir, at string, d fs.DirEntry, in rule, r *rules) error {
 	isPerTask := w.files.perTask[at] != "" && !w.found.shared[at]
 	if w.files.inputs[at] || isPerTask { // the entry is sent separately
 		w.found.excluded[at] = staging.Empty
+		return nil
+	}
+
+	if d.Name() == ".git" { // even if the command names it, because it has credentials and hooks
+		w.found.excluded[at] = staging.None
 		return nil
 	}
 

@@ -41,7 +41,7 @@ var otherTools = []struct{ names, advice string }{
 	{"wrap", "put the command after the flags, and quote it if it needs a shell: 'COMMAND | COMMAND'"},
 	{"test-only plan", "use --dry-run"},
 	{"dependency depend hold_jid", "join two runs with &&; zorilla run returns when its job has ended"},
-	{"J job-name name", "remove the flag; runs are named automatically, and --out DIR names the output directory"},
+	{"J job-name", "use --name NAME"},
 	{"mail-type mail-user", "use --on-end CMD to run a command, such as mail, when the run ends"},
 	{"I k keep-order u ungroup eta bar progress wait sync parsable rm it restart cleanup pin oversubscribe map-by bind-to", "remove the flag"},
 }

@@ -34,9 +34,14 @@ type Reader struct {
 
 	// Generate writes further files for the workers to a directory, and returns them.
 	Generate func(dir string) ([]staging.Input, error)
-	Adapter  *Adapter
-	InPlace  *inplace.Run // nil without "--out ."
-	Emit     func(record.EventData)
+	// Repositories returns the copies of the project's git repositories. It may be nil.
+	Repositories func() Repositories
+	// Record receives the result of Copy. It may be nil.
+	Record func(*staging.Built)
+
+	Adapter *Adapter
+	InPlace *inplace.Run // nil without "--out ."
+	Emit    func(record.EventData)
 }
 
 // Read builds the file set for every worker's working directory, and copies the small files into the snapshot.
@@ -44,6 +49,14 @@ func (r *Reader) Read(ctx context.Context, snapshot *staging.InputSnapshot) (*st
 	list := List(r.Job, r.App)
 	if r.Job.Same { // with rerun --same, read only stdin; the other inputs come from the earlier run
 		list = slices.DeleteFunc(list, func(in staging.Input) bool { return in.Dst != StdinName })
+	}
+
+	if r.Repositories != nil { // wait for them before Generate, which changes the project
+		repositories := r.Repositories()
+		list = append(list, repositories.Inputs...)
+		for _, text := range repositories.Warnings {
+			r.Emit(record.Warned{Text: text})
+		}
 	}
 
 	if r.Arguments.Size() > 0 {
@@ -102,6 +115,9 @@ func (r *Reader) Copy(ctx context.Context, snapshot *staging.InputSnapshot) (*st
 	if rest.Files > 0 {
 		r.Emit(record.Warned{Text: fmt.Sprintf("%s (%s, %d %s in all) is too large to copy and must not change during the run: a worker that starts after a change fails",
 			rest.First, bytesize.Format(rest.Bytes), rest.Files, format.Plural(rest.Files, "file"))})
+	}
+	if r.Record != nil {
+		r.Record(set)
 	}
 	return set, nil
 }

@@ -67,7 +67,7 @@ func reportChanges(job *workload.Job, dir string, set *staging.Set, evenNone boo
 func contents(set *staging.Set) map[string]string {
 	all := make(map[string]string)
 	for f := range set.All() {
-		if f.Mode&wire.ModeDir != 0 || inputs.IsInternal(f.Path) {
+		if f.Mode&wire.ModeDir != 0 || inputs.IsInternal(f.Path) || inputs.IsGit(f.Path) {
 			continue
 		}
 		all[f.Path] = fileDigest(fmt.Sprintf("%o ", f.Mode), *f)

@@ -1,0 +1,143 @@
+package inputs
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/zorilla-grid/zorilla/gat/x/hint"
+	"github.com/zorilla-grid/zorilla/gat/x/lazyregexp"
+	"github.com/zorilla-grid/zorilla/launcher/internal/git"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
+	"github.com/zorilla-grid/zorilla/launcher/workload/project"
+	"github.com/zorilla-grid/zorilla/staging"
+)
+
+// maxRepositories limits the repositories that workers get, including submodules.
+const maxRepositories = 32
+
+// IsGit reports whether a path in a job's file set belongs to the directory .git of a repository.
+func IsGit(name string) bool { return strings.Contains("/"+name+"/", "/.git/") }
+
+// GitCopies returns the directory for the copies of a job's repositories, in the job's state directory.
+func GitCopies(dir string) string { return filepath.Join(dir, "git") }
+
+// Repositories are the copies of a project's git repositories that workers get; see [git.Repo.Copy].
+type Repositories struct {
+	Inputs   []staging.Input
+	Used     bool     // the program seems to need them
+	Warnings []string // about the answers of git that differ at a worker
+}
+
+// CopyRepositories copies the repositories of a job's project to dir. The project must have been scanned, and must not
+// change during the call.
+func CopyRepositories(ctx context.Context, job *workload.Job, open git.Opener, dir string) (r Repositories) {
+	here := project.Real(job.Path("."))
+	if job.Project != nil {
+		here = job.Project.Root
+	}
+	tops, err := repositoriesOf(job)
+	if len(tops) == 0 && (err == nil || project.WorkTree(here) == "") {
+		return r
+	}
+
+	calls := sync.OnceValue(func() string { return strings.Join(job.Project.GitCalls(job.TypedCommand(), programFiles(job)), "\n") })
+	if job.Submitted() && calls() == "" { // a workflow has very many jobs
+		return r
+	}
+
+	var lacksTags atomic.Bool
+	g, ctx := errgroup.WithContext(ctx)
+	g.SetLimit(4)
+	for i, at := range tops {
+		in := staging.Input{Src: filepath.Join(dir, strconv.Itoa(i)), Dst: path.Join(at, ".git")}
+		r.Inputs = append(r.Inputs, in)
+		g.Go(func() error {
+			lacks, err := copyRepository(ctx, job.Project, open, at, in.Src)
+			lacksTags.CompareAndSwap(false, lacks)
+			return err
+		})
+	}
+	used := calls() != ""
+
+	// Send all or none, because git would answer for a submodule with the commit of its parent.
+	if err = errors.Join(err, g.Wait()); err != nil {
+		if !used {
+			return Repositories{}
+		}
+		return Repositories{Warnings: []string{"the program may ask git about the project, but the workers have no repository: " + err.Error()}}
+	}
+
+	r.Used = used
+	if lacksTags.Load() && strings.Contains(calls(), "describe") {
+		text := fmt.Sprintf("git describe may give another answer in the job, which has only the newest %d commits", git.MaxHistory)
+		r.Warnings = append(r.Warnings, hint.Add(text, passAnswer))
+	}
+	if remoteCall.MatchString(calls()) {
+		r.Warnings = append(r.Warnings, hint.Add("the program may ask git for remotes or other branches, which are not sent", passAnswer))
+	}
+	return r
+}
+
+const passAnswer = "run that command here, and pass its answer with --env NAME=VALUE"
+
+// remoteCall matches the questions to which a copy of a repository gives an empty or shorter answer.
+var remoteCall = lazyregexp.New(`\bgit\b.*\b(remote\b|branch["',\s]+(-a|-r|--all)\b)`)
+
+// repositoriesOf returns the paths of the repositories that workers get, or the reason why they get none.
+func repositoriesOf(job *workload.Job) ([]string, error) {
+	if job.Project == nil {
+		return nil, errors.New("the project is not sent")
+	}
+	tops, err := job.Project.Repositories()
+
+	for _, in := range job.Inputs { // the user may send the original
+		_, statErr := os.Lstat(filepath.Join(in.Src, ".git"))
+		tops = slices.DeleteFunc(tops, func(at string) bool {
+			return statErr == nil && path.Clean(in.Dst) == path.Clean(at) || strings.HasPrefix(in.Dst+"/", path.Join(at, ".git")+"/")
+		})
+	}
+
+	switch {
+	case len(tops) > 0 && job.Guests:
+		return nil, hint.Errorf(errors.New("guests must not see its history"), passAnswer)
+	case len(tops) > maxRepositories:
+		return nil, fmt.Errorf("it has more than %d submodules", maxRepositories)
+	}
+	return tops, err
+}
+
+// programFiles returns the local files besides those of the project that may be a part of the program.
+func programFiles(job *workload.Job) (files []string) {
+	if job.Runtime != "command" && job.Project == nil {
+		files = append(files, job.App)
+	}
+	for _, in := range job.Inputs {
+		if !in.IsRemote() && project.IsSource(filepath.Base(in.Src)) {
+			files = append(files, in.Src)
+		}
+	}
+	return files
+}
+
+// copyRepository copies the repository with the path at in a project to dir.
+func copyRepository(ctx context.Context, p *project.Project, open git.Opener, at, dir string) (lacksTags bool, err error) {
+	repo, err := open(filepath.Join(p.Root, filepath.FromSlash(at)))
+	if err != nil {
+		return false, err
+	}
+	return repo.Copy(ctx, dir, git.CopyConfig{
+		Sent:     func(name string) bool { return p.Contents.Sends(path.Join(at, name)) },
+		IsSecret: project.IsSecret,
+	})
+}

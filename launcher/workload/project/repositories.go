@@ -1,0 +1,114 @@
+package project
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"path"
+	"path/filepath"
+	"slices"
+
+	"github.com/git-pkgs/gitignore"
+
+	"github.com/zorilla-grid/zorilla/gat/x/hint"
+	"github.com/zorilla-grid/zorilla/gat/x/lazyregexp"
+)
+
+// WorkTree returns the top of the git repository that contains a directory, or "" if there is none.
+func WorkTree(dir string) string { return above(dir, ".git") }
+
+// Repositories returns the slash-separated paths of the git repositories whose work trees are sent.
+// Root has the path "". The error says why the repository of Root is not among them. Call it after
+// [Project.Scan].
+func (p *Project) Repositories() ([]string, error) {
+	top := WorkTree(p.Root)
+	own := gitignore.New("")
+	own.AddPatterns(p.options.Untrusted.readRules(filepath.Join(p.Root, ownRules)), "")
+
+	list := slices.Clone(p.Contents.nested)
+	switch {
+	case top == "":
+	case p.Files.namedOnly:
+		return nil, errors.New("the directory holds more than one project, so only the files that the command names are sent")
+	case !p.Files.needsRoot():
+		return nil, hint.Errorf(errors.New("the command names no file of the project, so that is not sent"), "add --dir .")
+	case top != p.Root:
+		return nil, fmt.Errorf("only a part of the repository %s is sent", Shown(p.workDir, top))
+	default:
+		list = append(list, "")
+	}
+
+	if len(list) > 0 && own.MatchPath(".git", true) {
+		return nil, errors.New(ownRules + " excludes .git")
+	}
+	return list, nil
+}
+
+// Coverage returns a function for local paths that is like [Contents.Sends], but ignores the files that are sent only because something names
+// them. That function may be called while the project is in use. Coverage may be called on a nil Project.
+func (p *Project) Coverage() func(file string) bool {
+	if p == nil || !p.Files.SendsAll() {
+		return func(string) bool { return false }
+	}
+
+	root, c := p.Root, p.Contents
+	return func(file string) bool {
+		covered := in(root, file)
+		for at := slashed(root, file); covered && at != ""; at = parent(at) {
+			_, isExcluded := c.excluded[at]
+			covered = !isExcluded && !c.sparse[parent(at)]
+		}
+		return covered
+	}
+}
+
+// secretFile matches the names of files that probably hold a secret, although they are sent with a project.
+var secretFile = lazyregexp.New(`(?i)(^|[._-])(secrets?|credentials?|passwords?|passwd|api[_-]?keys?)([._-]|$)|(^|[._-])tokens?(\.(txt|json|ya?ml))?$|\.env$|^\.envrc$`)
+
+// IsSecret reports whether a version of a file may hold a password or key. Name is its slash-separated path.
+func IsSecret(name string, content []byte) bool {
+	for dir := name; dir != ""; dir = parent(dir) {
+		if hasPrivateName(path.Base(dir)) || secretFile.MatchString(path.Base(dir)) {
+			return true
+		}
+	}
+	base := path.Base(name)
+	return hasLogin(base, func() []byte { return content }) || hasKeyName(base) || bytes.Contains(content, []byte(privateKey))
+}
+
+// IsSource reports whether a file has the name of a source file.
+func IsSource(name string) bool { return sourceName.MatchString(name) }
+
+var (
+	// gitCall matches the use of git, of a library for it, or of an experiment tracker that records the commit.
+	gitCall = lazyregexp.New(`\bgit(\s+-[Cc]\s+\S+|\s+--[\w-]+)*["',\s\[(c]+(rev-parse|rev-list|describe|log|show|status|diff|ls-files|branch|tag|symbolic-ref|remote|config)\b|` +
+		`\b(import|from|using|library)[ (]+(git|pygit2|git2r|gert|LibGit2|DrWatson|sacred|mlflow|wandb|setuptools_scm)\b`)
+	gitWords = []string{"git", "gert", "LibGit2", "DrWatson", "sacred", "mlflow", "wandb", "setuptools_scm"}
+)
+
+// GitCalls returns the lines that seem to ask git about the project. It searches a command, the given files, and the
+// source files that are sent. It may be called on a nil Project.
+func (p *Project) GitCalls(command, files []string) (calls []string) {
+	const maxCalls = 1000
+	s := &Sources{command: command, paths: files}
+	if p != nil {
+		s.paths = slices.Concat(p.Contents.Sources.paths, files)
+	}
+
+	for text := range s.texts() {
+		for _, word := range gitWords { // much faster than the regular expression
+			for rest := text; len(calls) < maxCalls; {
+				at := bytes.Index(rest, []byte(word))
+				if at < 0 {
+					break
+				}
+				line, after, _ := bytes.Cut(rest[bytes.LastIndexByte(rest[:at], '\n')+1:], []byte("\n"))
+				if !bytes.HasPrefix(bytes.TrimSpace(line), []byte("#")) && gitCall.Match(line) {
+					calls = append(calls, string(line))
+				}
+				rest = after
+			}
+		}
+	}
+	return calls
+}
