@@ -50,6 +50,7 @@
 //	spool      stdout and stderr of workers
 //	compress   compression for slow links
 //	glob       the patterns of --output
+//	codefile   recognizes files that could run as code
 //	envdir     recognizes installed environments, which are not results
 //
 // The package does not open connections or schedule work. It uses a [Stream] that its caller has

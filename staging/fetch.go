@@ -21,6 +21,8 @@ type Request struct {
 	Holders []wire.NodeID // nodes that should have the file set; the nearest comes first, and the node that built the set last
 	// Inline are blobs of the set that have arrived in a message, and so need not be downloaded; see [Set.Blobs].
 	Inline [][]byte
+	// Only, if not nil, selects the files and links to download, by their paths. It does not apply to a [Swarm].
+	Only func(path string) bool
 	// Open opens a stream for downloading from one of the nodes in Holders. It may be called from several
 	// goroutines at once, and must return when its context ends.
 	Open func(context.Context, wire.NodeID) (Stream, error)
@@ -90,6 +92,11 @@ func (r *Request) validate() error {
 		r.Log = slog.New(slog.DiscardHandler)
 	}
 	return nil
+}
+
+// selects reports whether an entry is to be downloaded. With [Request.Only], no directory is.
+func (r *Request) selects(f *wire.File) bool {
+	return r.Only == nil || f.Mode&wire.ModeDir == 0 && r.Only(f.Path)
 }
 
 // A callKey identifies the download of one file set for one job. Several workers may wait for the same
@@ -262,6 +269,9 @@ func (s *Store) fetchFiles(ctx context.Context, f *fetcher, l *listing, room int
 		var missing []wire.Chunk
 		for i := range next.files {
 			file := &next.files[i]
+			if !r.selects(file) {
+				continue
+			}
 			if limits != nil {
 				if err := limits.take(file, false); err != nil {
 					return fmt.Errorf("%.200q: %w", file.Path, err)

@@ -33,12 +33,19 @@ type resultDownload struct {
 	writer  tree.Writer
 	budget  budget
 	local   localFiles
+	parents []omittedDir // the directories above the current entry that wait for a selected entry; see [Request.Only]
 	list    *listing     // nil until the root manifest has been read
 	leaf    *pendingLeaf // the manifest whose files are being downloaded; nil between two manifests
 
 	mu          sync.Mutex // guards the fields out, done and total, and also leaf.targets and leaf.remaining, while chunks arrive
 	out         Arrived
 	done, total int64 // bytes of file content received so far, and expected in total
+}
+
+// An omittedDir is a directory that is created only if some entry in it is downloaded.
+type omittedDir struct {
+	file     wire.File
+	modified int64
 }
 
 // localFiles are the files of a set in the directory that [ResultRequest.Local] opens.
@@ -171,8 +178,12 @@ func (a *resultDownload) begin(next *leaf) {
 		targets:   make(map[wire.Digest][]chunkTarget),
 	}
 	for i := range next.files {
-		// Subtract the holes of sparse files from the expected total, because they are not sent.
-		a.total -= next.files[i].Size - storedBytes(&next.files[i])
+		// Subtract the bytes that are not sent from the expected total: omitted files, and the holes of sparse files.
+		f := &next.files[i]
+		a.total -= f.Size
+		if a.request.selects(f) {
+			a.total += storedBytes(f)
+		}
 	}
 }
 
@@ -210,6 +221,13 @@ func writeError(f *wire.File, err error) error {
 // add checks entry i of the current manifest and passes it to the writer.
 func (a *resultDownload) add(i int) error {
 	f := &a.leaf.files[i]
+	if isRegular := f.Mode&(wire.ModeDir|wire.ModeLink) == 0 && f.Absent == 0; isRegular && a.request.Listed != nil {
+		a.request.Listed(f.Path)
+	}
+	if selected, err := a.choose(f, a.leaf.time(i)); !selected || err != nil {
+		return err
+	}
+
 	isHardLink := a.writer.IsHardLink(f)
 	before := a.budget
 	if err := a.charge(f, isHardLink); err != nil {
@@ -250,6 +268,48 @@ func (a *resultDownload) add(i int) error {
 		a.out.Outside = f.Path
 	}
 	return nil
+}
+
+// choose reports whether an entry is to be downloaded. If so, it creates the omitted directories above it.
+func (a *resultDownload) choose(f *wire.File, modified int64) (bool, error) {
+	for n := len(a.parents); n > 0 && !isBelow(f.Path, a.parents[n-1].file.Path); n-- {
+		a.parents = a.parents[:n-1]
+	}
+
+	if !a.request.selects(f) {
+		switch isLink := f.Mode&wire.ModeLink != 0; {
+		case f.Mode&wire.ModeDir != 0:
+			a.parents = append(a.parents, omittedDir{*f, modified})
+		case f.Absent != 0:
+			a.out.skip(f, f.Absent)
+		case isLink && (!tree.IsInnerLink(f.Path, f.Link) || a.nested && !a.isLinkInsideTask(f)):
+			a.out.skip(f, wire.AbsentLink)
+		}
+		return false, nil
+	}
+
+	for ; len(a.parents) > 0; a.parents = a.parents[1:] {
+		dir := a.parents[0]
+		if err := a.charge(&dir.file, false); err != nil {
+			return false, fmt.Errorf("%.200q: %w", dir.file.Path, err)
+		}
+		if _, err := a.writer.Add(&dir.file, dir.modified); err != nil {
+			return false, writeError(&dir.file, err)
+		}
+	}
+	return true, nil
+}
+
+// LogsAnd returns a filter for [Request.Only] that selects the stdout and stderr in a set of results, and the files that
+// match globs. Nested is [Gathered.Nested].
+func LogsAnd(globs glob.List, nested bool) func(path string) bool {
+	if !nested {
+		return globs.Match
+	}
+	return func(path string) bool {
+		_, name, isOfProgram := strings.Cut(path, "/")
+		return !isOfProgram || name == "stdout" || name == "stderr" || globs.Match(OriginalName(name))
+	}
 }
 
 // isOutside reports whether a program wrote an entry above its working directory.

@@ -64,6 +64,9 @@ type ResultRequest struct {
 	// program may use that directory any more. Where possible, its files become hard links in the destination, and
 	// are neither copied nor verified. The holder completes the move when it removes the directory.
 	Local func() *os.Root
+	// Listed, if not nil, is called with the path of each regular file in the set, even if it is not downloaded. After an
+	// error it may be called again for the same file.
+	Listed func(path string)
 	// Downloaded, if not nil, is called by [Results.Fetch] when all files have arrived, before they are
 	// moved into the worker's directory.
 	Downloaded func() error
@@ -311,6 +314,8 @@ type Gathered struct {
 	// Nested means that each directory at the top of the file set belongs to a different program. A link that
 	// points outside its program's directory is reported and not created.
 	Nested bool
+	// TopName is [tree.Policy.TopName].
+	TopName func(string) string
 
 	download resultDownload
 }
@@ -320,7 +325,7 @@ type Gathered struct {
 func (g *Gathered) Fetch(ctx context.Context, r ResultRequest, into *os.Root) (*Arrived, error) {
 	err := r.validate()
 	if err == nil {
-		g.download.set, g.download.nested = r.Set, g.Nested
+		g.download.set, g.download.nested, g.download.topName = r.Set, g.Nested, g.TopName
 		err = g.download.fetch(ctx, &r, into)
 	}
 	if err != nil {

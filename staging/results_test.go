@@ -253,3 +253,25 @@ func TestResultsAreBounded(t *testing.T) {
 		t.Errorf("with enough space: %v", err)
 	}
 }
+
+// Files that are not selected need no room, and leave no empty directories.
+func TestOnlySelectedResults(t *testing.T) {
+	from, to := t.TempDir(), t.TempDir()
+	for _, name := range []string{"0/big", "0/deep/er/big", "0/deep/est/a.txt", "0/stdout", "1/big"} {
+		write(t, filepath.Join(from, name), random(100_000), 0o600)
+	}
+	found, err := staging.Collect(t.Context(), openRoot(t, from))
+	must(t, err)
+
+	listed := 0
+	r := resultRequest(serving(t, found.Set), found.Set.Name())
+	r.Only, r.Room = staging.LogsAnd(selecting(t, "*.txt").Globs, true), 250_000
+	r.Listed = func(string) { listed++ }
+	_, err = (&staging.Gathered{Nested: true}).Fetch(t.Context(), r, openRoot(t, to))
+	must(t, err)
+
+	got := tree(t, to)
+	if len(got) != 5 || got[filepath.FromSlash("0/deep/est/a.txt")] == "" || got[filepath.FromSlash("0/stdout")] == "" || listed != 5 {
+		t.Errorf("got %q and %d listed files; want a.txt and stdout with their directories, and 5", got, listed)
+	}
+}

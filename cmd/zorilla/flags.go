@@ -72,7 +72,7 @@ func jobFlags(r *workload.Request) boundFlags {
 		bindInputs(s, &cli.StringSliceFlag{Name: "input", Category: groupFiles, Usage: "also send `SRC[:DST]`: a path, SITE:/PATH or a URL"}),
 		bindName(&s.Stdin, &cli.StringFlag{Name: "stdin", Category: groupFiles, Usage: "use `FILE` as standard input; - reads a pipe"}),
 		bindList(&s.Outputs, &cli.StringSliceFlag{Name: "output", Category: groupFiles, Usage: "return only the files that match `GLOB`"}),
-		bindName(&s.Out, &cli.StringFlag{Name: "out", Category: groupFiles, Usage: "write results to `DIR`; . puts them in place"}),
+		bindName(&s.Out, &cli.StringFlag{Name: "out", Category: groupFiles, Usage: "write results to `DIR`, . (in place) or SITE:/PATH"}),
 		bindList(&s.Live, &cli.StringSliceFlag{Name: "live", Category: groupFiles, Usage: "copy back files matching `GLOB` during the run"}),
 		bindList(&s.Checkpoint, &cli.StringSliceFlag{Name: "checkpoint", Category: groupFiles, Usage: "save files matching `GLOB`, and restart from them"}),
 

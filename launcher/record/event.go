@@ -266,6 +266,9 @@ type RunEnded struct {
 	Wall    float64 `json:"wall_s"`                     // duration of the run in seconds
 	Idle    float64 `json:"held_idle_core_s,omitempty"` // core-seconds for which slots were reserved for workers that waited for other workers
 
+	// SiteOut is the output directory at a site, as SITE:/PATH, if the run has one; Out then has the logs
+	SiteOut string `json:"site_out,omitempty"`
+
 	// NotStarted is true if the run failed before its program started anywhere; Out is then omitted,
 	// unless the user chose the directory or it has earlier results
 	NotStarted bool `json:"not_started,omitempty"`

@@ -31,6 +31,7 @@ const (
 	KindLocalDir   Kind = "localdir"    // a directory on this machine (Path)
 	KindCache      Kind = "cache"       // a directory with the site's cache (Path), retained for later runs
 	KindNodeCaches Kind = "node-caches" // the caches of compute nodes (Hosts; Path of the preferred place; Queue, Account and Native of a job there)
+	KindOut        Kind = "out"         // the output directory of --out SITE:/PATH (Path); it is the user's, and is never removed
 	KindOrder      Kind = "order"       // a request to a cloud (Name, which is its token; Cost); its resources have the run's tags
 	KindRented     Kind = "rented"      // a cloud resource (Name of its kind, ID; Type and Cost of an instance)
 )

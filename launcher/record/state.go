@@ -410,7 +410,7 @@ func readRun(name, path string) RunInfo {
 		for _, m := range l.All() {
 			if m.Leftover() {
 				info.Leftovers = append(info.Leftovers, m)
-			} else if m.Details.Keep && !m.Removed {
+			} else if m.Details.Keep && !m.Removed && m.Kind != KindOut {
 				info.Kept = append(info.Kept, m)
 			}
 		}

@@ -7,9 +7,11 @@ import (
 	"os"
 	"path"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 
+	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
 	"github.com/zorilla-grid/zorilla/pilot/core/sweep"
 	"github.com/zorilla-grid/zorilla/staging"
@@ -18,19 +20,19 @@ import (
 
 // filesName is the file in a sweep's directory that lists the result files of its tasks. A line has a task's number,
 // the run in which it ended, and the quoted names of its files. The last line of a task counts. Tasks without result
-// files have no line.
+// files have no line. The name of a file in an output directory at a site begins with a slash.
 const filesName = ".tasks.files"
 
 // maxFilesLine limits the bytes in a line of the file [filesName]. Further files of a task are not listed.
 const maxFilesLine = 16 << 20
 
 // ListFiles records which files the given tasks have in their directories, for [SavedTable.Deleted]. The keys of rows
-// are the tasks' indices. Call it before [Dir.Set].
-func (d *Dir) ListFiles(rows map[int]tasks.Row) error {
+// are the tasks' indices. AtSite has the files of each in an output directory at a site. Call it before [Dir.Set].
+func (d *Dir) ListFiles(rows map[int]tasks.Row, atSite map[int][]string) error {
 	var lines []byte
 	for index, row := range rows {
 		if row.State == tasks.Done {
-			lines = d.appendFiles(lines, d.sweep.Number(index), row.Run)
+			lines = d.appendFiles(lines, d.sweep.Number(index), row.Run, atSite[index])
 		}
 	}
 	if len(lines) == 0 {
@@ -46,8 +48,16 @@ func (d *Dir) ListFiles(rows map[int]tasks.Row) error {
 }
 
 // appendFiles appends the line of a task, if it has files.
-func (d *Dir) appendFiles(b []byte, number int, run string) []byte {
+func (d *Dir) appendFiles(b []byte, number int, run string, atSite []string) []byte {
 	var names []byte
+	for _, name := range atSite {
+		name = "/" + name
+		isListable := !strings.Contains(name, "/.") && !strings.Contains(name, "/__pycache__/") // see [SiteFiles]
+		if isListable && name != "/stderr" && len(names) <= maxFilesLine {
+			names = strconv.AppendQuote(names, name)
+		}
+	}
+
 	top := filepath.Join(d.path, tasks.Name(number))
 	filepath.WalkDir(top, func(file string, e fs.DirEntry, err error) error { //nolint:errcheck // an unreadable file is not listed
 		if err != nil || file == top {
@@ -80,10 +90,24 @@ func isEmpty(e fs.DirEntry) bool {
 	return err == nil && info.Size() == 0
 }
 
+// SiteFiles lists the contents of an output directory at a site. The zero value means that there is no such directory.
+type SiteFiles struct {
+	Dir   sites.Path
+	Names []string // the sorted paths in Dir, except hidden ones
+}
+
+// missing returns a name in the directory in the form SITE:/PATH if it does not exist, and otherwise "".
+func (s SiteFiles) missing(name string) string {
+	if _, found := slices.BinarySearch(s.Names, name); found || s.Dir.Site == "" {
+		return ""
+	}
+	return s.Dir.String() + "/" + name
+}
+
 // Deleted returns the tasks that are done, but whose results in the directory dir are no longer complete. It maps the
 // index of each to the path of a missing file or directory. Moved has the current paths of the files that
 // "--out ." has moved, by their slash-separated names in dir.
-func (t *SavedTable) Deleted(dir string, moved map[string]string) (map[int]string, error) {
+func (t *SavedTable) Deleted(dir string, moved map[string]string, site SiteFiles) (map[int]string, error) {
 	deleted, err := t.withoutOutput(dir)
 	if err != nil {
 		return nil, err
@@ -91,6 +115,12 @@ func (t *SavedTable) Deleted(dir string, moved map[string]string) (map[int]strin
 	files, err := t.readFiles(dir)
 	if err != nil {
 		return nil, err
+	}
+
+	for index := 0; site.Dir.Site != "" && index < t.sweep.Count(); index++ {
+		if dir := site.missing(tasks.Name(t.sweep.Number(index))); dir != "" && t.State(index) == tasks.Done {
+			deleted[index] = dir
+		}
 	}
 
 	for index, names := range files {
@@ -102,6 +132,12 @@ func (t *SavedTable) Deleted(dir string, moved map[string]string) (map[int]strin
 			}
 			names = names[len(quoted):]
 			name, _ := strconv.Unquote(quoted)
+			if strings.HasPrefix(name, "/") {
+				if file := site.missing(task + name); file != "" {
+					deleted[index] = file
+				}
+				continue
+			}
 
 			name = path.Join(task, name)
 			file := filepath.Join(dir, filepath.FromSlash(name))

@@ -38,14 +38,14 @@ func TestDeleted(t *testing.T) {
 		part := write(t, d, "")
 		must(t, os.Rename(filepath.Join(part, "stdout"), filepath.Join(part, "a b.data")))
 		must(t, d.Place(last, part))
-		must(t, d.ListFiles(map[int]tasks.Row{last: done}))
+		must(t, d.ListFiles(map[int]tasks.Row{last: done}, nil))
 		must(t, d.Set(map[int]tasks.Row{0: done, 1: done, 2: done, last - 1: done, last: done}))
 		must(t, d.Close())
 
 		must(t, os.RemoveAll(filepath.Join(path, removed)))
 		table, err := results.ReadTable(path, s)
 		must(t, err)
-		deleted, err := table.Deleted(path, nil)
+		deleted, err := table.Deleted(path, nil, results.SiteFiles{})
 		table.Close()
 		if got := slices.Sorted(maps.Keys(deleted)); err != nil || !slices.Equal(got, want) {
 			t.Errorf("without %s: got %v, %v; want the indices %v", removed, deleted, err, want)

@@ -381,6 +381,16 @@ func (d *Dir) SaveDue() error {
 	return err
 }
 
+// Save writes tasks.csv if it has changed.
+func (d *Dir) Save() error {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if !d.unsaved {
+		return nil
+	}
+	return d.save()
+}
+
 // save replaces tasks.csv atomically and durably, and empties the log of newer rows.
 func (d *Dir) save() error {
 	part := filepath.Join(d.path, partName, tasks.TableName)

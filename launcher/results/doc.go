@@ -21,6 +21,11 @@
 // The stdout and stderr of a worker arrive while it runs. [Outputs] accepts them only from the pilot that
 // has the rank's newest attempt. [Saves] stores the files of a stopped worker for its next attempt.
 //
+// # An output directory at a site
+//
+// With "--out SITE:/PATH", a [SiteDir] has the hub of that site download each set, before this machine downloads the
+// set's logs. The hub renames the results when this machine would, and the holder drops its copy after both have synced.
+//
 // # Live files
 //
 // [Mirrors] keeps copies of files that programs are still writing (--live). A live file is only a preview.

@@ -42,6 +42,9 @@ type Config struct {
 	InPlace bool     // the results go to the user's directory, by --out .
 	Start   string   // the slash-separated directory in which programs start, below their working directory
 
+	// Site is the output directory at a site, or nil. With one, Out gets only the logs and the files that Site wants.
+	Site *SiteDir
+
 	// Copy forbids taking results from a pilot on this machine as hard links. Such a file's change time is updated
 	// when the pilot removes its own link.
 	Copy bool
@@ -269,6 +272,8 @@ func (o *Outputs) Collect(ctx context.Context, c core.Collect) error {
 			o.cfg.Events.Emit(record.ErrorWarning("", fmt.Errorf("cannot fetch the output files of worker %d: %w", key.Rank, err)))
 		}
 		return err
+	} else if err := o.placeWorkerAtSite(ctx, set); err != nil {
+		away = o.Park(ctx, set, err)
 	} else if err := o.Sync(record.WorkerName(int(key.Rank))); err != nil {
 		away = o.Park(ctx, set, NotWritten(err))
 	} else if missing > 0 {

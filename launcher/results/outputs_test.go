@@ -121,7 +121,7 @@ func (w *fixture) OpenFetch(ctx context.Context, node wire.NodeID) (staging.Stre
 	if set == nil {
 		return nil, errConnection
 	}
-	here, there := newPipe()
+	here, there := staging.NewPipe()
 	w.serving.Go(func() {
 		staging.Serve(context.Background(), there, func(wire.JobID) (staging.Source, error) { return set, nil })
 	})

@@ -28,11 +28,21 @@ type ResultSet struct {
 
 	// Incomplete means that the pilot has files of the set that it cannot send.
 	Incomplete bool
+	// Saved means that the files are those of a stopped worker, for its next attempt.
+	Saved bool
+	// AtSite lists the files of tasks that [Outputs.Receive] has stored in a [SiteDir], by their paths in the set.
+	AtSite []string
 }
 
 // NewResultSet returns the set that c requests, without its tasks.
 func NewResultSet(c core.Collect) ResultSet {
-	return ResultSet{ID: c.ID(), Holder: c.Node, Files: staging.Name{Root: c.Bundle.Root, Times: c.Bundle.Times}, Inline: c.Bundle.Blobs}
+	return ResultSet{
+		ID:     c.ID(),
+		Holder: c.Node,
+		Files:  staging.Name{Root: c.Bundle.Root, Times: c.Bundle.Times},
+		Inline: c.Bundle.Blobs,
+		Saved:  c.Save,
+	}
 }
 
 // Reasons to stop receiving a result set.
@@ -45,6 +55,9 @@ var (
 // which store sets the fields Wanted and Place. While store fails because this machine cannot write,
 // Receive waits and calls it again. If the run ends first, the set is left on its host, and the error is a
 // [*ParkedError]. It is safe for concurrent use.
+//
+// If the job has a [SiteDir], Receive first stores the set there in the same way. The request then selects only the
+// files that this machine gets too.
 func (o *Outputs) Receive(ctx context.Context, set *ResultSet, store func(context.Context, staging.ResultRequest) error) error {
 	receiving, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -71,7 +84,7 @@ func (o *Outputs) Receive(ctx context.Context, set *ResultSet, store func(contex
 			return o.cfg.Holders.OpenFetch(ctx, o.holder(set))
 		},
 		Progress: func(done, total int64) {
-			if missing < 0 {
+			if missing < 0 && o.cfg.Site == nil {
 				o.countBytes(total)
 			}
 			missing = total - done
@@ -89,9 +102,12 @@ func (o *Outputs) Receive(ctx context.Context, set *ResultSet, store func(contex
 
 	err := o.Retry(receiving, func() (int64, error) {
 		for receiving.Err() == nil {
-			request.Room = o.Room()
 			holder := o.holder(set)
-			err := store(receiving, request)
+			err := o.storeAtSite(receiving, set, &request)
+			if err == nil {
+				request.Room = o.Room()
+				err = store(receiving, request)
+			}
 			if err == nil || holder == o.holder(set) { // try again only if a hub has taken the results over from the pilot
 				return missing, err
 			}
@@ -100,6 +116,7 @@ func (o *Outputs) Receive(ctx context.Context, set *ResultSet, store func(contex
 	})
 
 	download.end()
+	_, failedAtSite := errors.AsType[*SiteError](err)
 	switch {
 	case err == nil:
 		return nil
@@ -109,7 +126,7 @@ func (o *Outputs) Receive(ctx context.Context, set *ResultSet, store func(contex
 		return errors.Join(err, context.Cause(receiving))
 	case errors.Is(err, staging.ErrDestination):
 		return &ParkedError{o.Park(ctx, set, NotWritten(err))}
-	case errors.Is(err, staging.ErrTooLarge):
+	case errors.Is(err, staging.ErrTooLarge), failedAtSite:
 		return &ParkedError{o.Park(ctx, set, err)}
 	}
 	return err
@@ -214,4 +231,11 @@ type syncer struct {
 type syncBatch struct {
 	paths []string
 	err   error
+}
+
+// localRequest returns a request that reads a file set from a source in this process.
+func localRequest(ctx context.Context, source staging.Source, set staging.Name) staging.Request {
+	request := staging.LocalRequest(ctx, func(wire.JobID) (staging.Source, error) { return source, nil })
+	request.Set = set
+	return request
 }

@@ -130,6 +130,11 @@ type Job struct {
 	Umask disk.Umask
 	// Out is the output directory. Empty means zorilla-runs/RUN in Dir.
 	Out string
+	// SiteOut is the output directory at a site, or zero. Out then gets only the logs, the records, and the files that
+	// match Outputs or Live.
+	SiteOut sites.Path
+	// SiteOutFiles lists the directories and files of the tasks in SiteOut, for a rerun. It is sorted, and omits hidden files.
+	SiteOutFiles []string
 	// InPlace moves the result files, at the end, to where a local run would have put them.
 	InPlace bool
 	// History records the results that are put in the project, for later runs.
@@ -175,6 +180,18 @@ func (j *Job) PackagesMayProvide(program string) bool {
 	}
 	programs := j.Packages.Programs()
 	return programs == software.AnyProgram || programs == software.LanguagePrograms && command.Packaged(program)
+}
+
+// HasSiteOut reports whether the results go to a directory at a site.
+func (j *Job) HasSiteOut() bool { return j.SiteOut.Site != "" }
+
+// OnlyOutputs returns the globs of the only files that are results, or nil if all are. With a directory at a site, --output
+// discards nothing.
+func (j *Job) OnlyOutputs() []string {
+	if j.HasSiteOut() {
+		return nil
+	}
+	return j.Outputs
 }
 
 // TypedCommand returns the command as the user wrote it.

@@ -89,7 +89,8 @@ type Spec struct {
 	Verify float64 `json:"verify,omitempty"`
 
 	// Out is the output directory, which must be new or empty. Empty means zorilla-runs/RUN in Dir. If
-	// Out is Dir itself, result files go where a local run would have put them.
+	// Out is Dir itself, result files go where a local run would have put them. If it is SITE:/PATH, they go to
+	// that directory at a site, and zorilla-runs/RUN gets the logs and the files that match Outputs.
 	Out string `json:"out,omitempty"`
 	// OnEnd is a shell command that runs on this machine when the job has ended.
 	OnEnd string `json:"on_end,omitempty"`

@@ -68,6 +68,22 @@ var streamRules = map[wire.StreamKind]streamRule{
 		requestTimeout: 10 * time.Second,
 		replyTimeout:   10 * time.Second,
 	},
+	wire.StreamOutDir: {
+		callers:        launchers,
+		requestTimeout: time.Minute,
+	},
+	// The caller must be the launcher of the job that it names.
+	wire.StreamReader: {
+		callers:        launchers,
+		maxRequest:     128,
+		requestTimeout: 10 * time.Second,
+	},
+	// The caller must be a pilot of the hub's site.
+	wire.StreamDeliver: {
+		callers:        members,
+		noGuests:       true,
+		requestTimeout: 10 * time.Second,
+	},
 	wire.StreamPlatform: {
 		callers:        launchers,
 		maxRequest:     16,

@@ -70,6 +70,9 @@ type Program struct {
 	// ReadOnly paths.
 	SiteInputs []SiteInput `cbor:"31,keyasint,omitempty"`
 
+	// SiteOut is set if the results go to a directory at a site.
+	SiteOut *SiteOut `cbor:"130,keyasint,omitempty"`
+
 	// Umask is the umask of the user's command, as a value of disk.Umask. Zero means the pilot's own.
 	Umask uint16 `cbor:"80,keyasint,omitempty"`
 	// ShellLine is set if Argv is "sh -c LINE" or "bash -c LINE", and the user has not chosen that shell. Workers then
@@ -180,6 +183,7 @@ func (p *Program) Validate() error {
 		p.Script.Validate(),
 		p.ReversePorts.validate(),
 		p.Once.validate(),
+		p.SiteOut.validate(),
 		checkSiteInputs(p.SiteInputs),
 		checkLayers(p.Packages),
 		checkSearchPaths(p.SearchPaths),

@@ -42,6 +42,10 @@ const (
 
 	StreamTraffic StreamKind = 27 // asks a hub for the traffic of its links; see [HubTraffic]
 
+	StreamOutDir  StreamKind = 22 // asks a hub to write a job's output directory on its host; see [OutRequest]
+	StreamDeliver StreamKind = 23 // asks a hub to download a pilot's results into that directory; see [OutSet]
+	StreamReader  StreamKind = 24 // asks a node to let that hub download its results; see [AllowReader]
+
 	StreamRoster  StreamKind = 30 // the locations of a job's workers, from the job's primary, or a relay, to a pilot
 	StreamNetwork StreamKind = 31 // a connection, or datagrams, between workers in a job's own network
 

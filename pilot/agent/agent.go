@@ -106,6 +106,7 @@ func New(receiver Receiver, log *slog.Logger) *Agent {
 func (a *Agent) Handlers() map[wire.StreamKind]transport.Handler {
 	return map[wire.StreamKind]transport.Handler{
 		wire.StreamFetch:  a.serveFetch,
+		wire.StreamReader: transport.Handle(a.serveReader),
 		wire.StreamSwarm:  a.serveSwarm,
 		wire.StreamRoster: transport.HandleStream(a.rosters.Serve),
 	}

@@ -87,6 +87,26 @@ func (n *Node) MayRetain(from wire.NodeID, m *wire.Retain) (hub wire.NodeID, err
 	return hub, nil
 }
 
+// AllowReader lets a hub fetch the results of a job from this node, if from is the job's launcher. It reports whether
+// that is so.
+func (n *Node) AllowReader(from wire.NodeID, m *wire.AllowReader) bool {
+	allowed := n.IsLauncherOf(m.Job, from)
+	if allowed {
+		n.jobs.hosting.job(m.Job).Handovers.AllowWriter(m.Hub)
+	}
+	return allowed
+}
+
+// AllowOwnHub lets the hub of this pilot's site fetch the results of a job, and returns that hub. It returns zero if
+// the pilot has none.
+func (n *Node) AllowOwnHub(id wire.JobID) wire.NodeID {
+	hub := n.jobs.mandates.resultsHub()
+	if c := n.jobs.hosting.job(id); c != nil && !hub.IsZero() {
+		c.Handovers.AllowWriter(hub)
+	}
+	return hub
+}
+
 // Hold records that this hub has stored a bundle that it received from a leaving pilot. The hub reports the
 // results to the job's primary, and the launcher collects them from the hub. Hold returns the bundle's identity on
 // this hub. The bundle is released when [Effects].Discards has that identity, or when the job is dropped.

@@ -20,7 +20,7 @@ func (ss *slots) isLaunchers(now time.Duration, l *member.Link, id wire.NodeID, 
 
 // MayRead reports whether the node with may fetch files of a job from this node:
 //   - A node that was granted workers may fetch the job's inputs from the primary.
-//   - The launcher may fetch the results of this node's workers.
+//   - The launcher may fetch the results of this node's workers. So may a hub that writes them to its site.
 //   - A hub that is a standby manager may fetch the inputs from the launcher, or from the pilots of its site.
 //   - While the launcher is away, the pilots of a site may fetch the inputs from their hub.
 func (n *Node) MayRead(id wire.JobID, with wire.NodeID) bool {

@@ -1,6 +1,7 @@
 package executor
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -56,6 +57,9 @@ type bundle struct {
 	times      []time.Time // end time of each task
 	packed     []byte      // short stdout and stderr of the tasks, in the format of [sweep.Output]
 	closeTimer *time.Timer
+
+	siteOut *wire.SiteOut // see [wire.Program]
+	numbers []uint32      // the number of each task, if siteOut is set
 }
 
 func newBundles(ctx context.Context, x *Executor, job wire.JobID) *bundles {
@@ -87,6 +91,9 @@ type taskResult struct {
 	dir      string // directory with the task's files and long outputs; "" if there are none
 	packed   []byte // short outputs, in the format of [sweep.Output]
 	warnings []string
+
+	siteOut *wire.SiteOut // see [wire.Program]
+	number  uint32        // of the task, if siteOut is set
 }
 
 // add adds an ended task and its output to the open bundle, and opens one if necessary.
@@ -121,6 +128,7 @@ func (s *bundles) add(end wire.TaskEnd, result taskResult) {
 		}
 	}
 
+	b.siteOut, b.numbers = cmp.Or(b.siteOut, result.siteOut), append(b.numbers, result.number)
 	b.Ended, b.times = append(b.Ended, end), append(b.times, now)
 	if len(b.Ended) == wire.MaxEnded || len(b.packed) >= sweep.BundleBytes {
 		s.finishLocked(b)
@@ -258,13 +266,25 @@ func (b *bundle) collect() (err error) {
 	name := b.set.offer(found)
 	b.Root, b.Times = name.Root, name.Times
 
-	if b.Bulky {
+	if b.siteOut != nil {
+		delivery{b.set, b.root, b.siteOut, b.succeeded()}.start()
+	} else if b.Bulky {
 		b.Blobs = found.Set.Blobs(b.set.ctx, maxInlineFiles)
 	}
 	if found.Lost > 0 {
 		b.noteMissing(found)
 	}
 	return nil
+}
+
+// succeeded returns the tasks whose results are likely to be final.
+func (b *bundle) succeeded() (units []wire.OutUnit) {
+	for i, e := range b.Ended {
+		if e.Exit.OK() && e.Exit.Why.IsZero() {
+			units = append(units, wire.OutUnit{Index: e.Index, Number: b.numbers[i]})
+		}
+	}
+	return units
 }
 
 // noteMissing attributes the files that cannot be sent to the tasks that created them.

@@ -103,6 +103,7 @@ type Executor struct {
 	privateFiles  func() []string              // returns the files that an anonymous sandbox hides; calls findPrivateFiles once
 	parked        *sessiondir.Results
 	handovers     *semaphore.Weighted // limits the concurrent transfers of results to a hub
+	deliveries    *semaphore.Weighted // likewise for those to an output directory
 	watchdog      *watchdog           // nil unless the policy has limits
 
 	// apptainerConfig is the path of Apptainer's directory in the home directory, if that did not exist when this
@@ -188,6 +189,7 @@ func New(cfg Config) (*Executor, error) {
 		shellSlots:   newShellSlots(int(cfg.Offer.Slots)),
 		parked:       sessiondir.NewResults(cfg.Dir, cfg.Program, cfg.Name),
 		handovers:    semaphore.NewWeighted(maxHandovers),
+		deliveries:   semaphore.NewWeighted(maxHandovers),
 		attempts:     make(map[wire.Key]*attempt),
 		tasks:        make(map[wire.JobID]*tasks),
 		siteInputs:   make(map[wire.JobID][]*siteInput),

@@ -47,6 +47,9 @@ func (t *attempt) collect(l *launch, all bool, result *wire.Result) {
 		set := t.results.offer(found)
 		result.Root, result.Times = set.Root, set.Times
 	}
+	if rank := t.start.Key.Rank; !all && result.Exit.OK() {
+		delivery{t.results, t.resultRoot, l.program.SiteOut, []wire.OutUnit{{Index: rank, Number: rank}}}.start()
+	}
 }
 
 // findResults reduces the project to the files for [attempt.collect], and adds the warnings about them to result.

@@ -38,6 +38,7 @@ type resultSet struct {
 	files   *staging.Collected // nil if there are no files
 	link    string             // leads a launcher on this host to dir; empty if there is none
 	outputs []*output          // a worker's stdout and stderr; those of tasks are among the files
+	tried   chan struct{}      // closed after the first try of a [delivery]; nil if there is none
 }
 
 func (x *Executor) newResultSet(ctx context.Context, id wire.BundleID, log *slog.Logger, discard func()) *resultSet {
@@ -115,6 +116,9 @@ const maxHandovers = 16
 
 // handOver transfers the set to a hub, and reports that to the core. It retries until the set is withdrawn.
 func (r *resultSet) handOver(h core.Handover) {
+	if r.tried != nil { // the hub needs no room for files that are in the output directory
+		<-r.tried
+	}
 	m := &h.Msg
 	m.Size = r.hubBytes()
 

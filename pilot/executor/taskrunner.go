@@ -32,6 +32,7 @@ type taskSlot struct {
 	globs   glob.List // of --output
 	temp    taskTemp
 	outputs *taskOutputs
+	number  uint32 // of the current task
 }
 
 // openTaskSlot does the work that all tasks of a worker have in common, so that a task only adds
@@ -236,6 +237,7 @@ func (t *attempt) finishTask(ctx context.Context, l *launch, end wire.TaskEnd, r
 		var result taskResult
 		result, err = l.slot.outputs.take(l.task, files)
 		if err == nil {
+			result.siteOut, result.number = l.program.SiteOut, l.slot.number
 			result.warnings = slices.Concat(result.warnings, l.script.Refusals(), l.warnings, t.x.Environment.warnings)
 			t.tasks.ended(l.task, end, result)
 			return nil
@@ -322,6 +324,7 @@ func buildTaskCommand(ctx context.Context, l *launch) (func(), error) {
 		spec.Program = ""
 	}
 
+	l.slot.number = uint32(row.Number)
 	number := strconv.FormatUint(row.Number, 10)
 	index := strconv.FormatUint(uint64(l.task.index), 10)
 	attempt := strconv.FormatUint(uint64(l.task.attempt), 10)

@@ -35,6 +35,7 @@ type holder struct {
 	agent    *agent.Agent
 	ctx      context.Context // ends when the hub closes
 	storage  *storage
+	outDirs  *outDirs
 	link     func(wire.Key) string // returns the path of the link to a finished worker's files; see [sessiondir.Dir.Finished]
 	parked   *sessiondir.Results
 	log      *slog.Logger
@@ -60,11 +61,12 @@ type heldJob struct {
 	bundles map[wire.BundleID]context.CancelFunc // stops the work on a bundle, by the identity that [core.Node.Hold] has returned
 }
 
-func newHolder(ctx context.Context, cfg Config, st *storage) *holder {
+func newHolder(ctx context.Context, cfg Config, st *storage, outDirs *outDirs) *holder {
 	return &holder{
 		agent:    cfg.Agent,
 		ctx:      ctx,
 		storage:  st,
+		outDirs:  outDirs,
 		link:     cfg.Dir.Finished,
 		parked:   sessiondir.NewResults(cfg.Dir, cfg.Program, cfg.Name),
 		log:      cfg.Log,
@@ -106,6 +108,13 @@ func (k *holder) receive(ctx context.Context, s *transport.Stream, h *wire.Hando
 	}
 	defer done()
 	defer context.AfterFunc(ctx, func() { s.Close() })()
+
+	// Of a bundle that is in the job's output directory, the hub holds only the files that the launcher wants.
+	request := k.request(h.Job, filesOf(&h.Bundle), pilot)
+	request.Only = k.outDirs.wantedOf(h.Job, &h.Bundle)
+	if request.Only != nil {
+		h.Size = 0
+	}
 	j, release, err := k.reserve(h.Job, h.Size)
 	if err != nil {
 		return err
@@ -116,8 +125,8 @@ func (k *holder) receive(ctx context.Context, s *transport.Stream, h *wire.Hando
 	if h.Bundle.Worker != nil {
 		err = output.read(s, j.id, h.Bundle.Worker, k.log)
 	}
-	if set := filesOf(&h.Bundle); err == nil && !set.Root.IsZero() {
-		err = j.store.Fetch(ctx, k.request(j.id, set, pilot))
+	if err == nil && !request.Set.Root.IsZero() {
+		err = j.store.Fetch(ctx, request)
 	}
 	if err != nil {
 		output.drop()
@@ -196,7 +205,7 @@ func (k *holder) add(j *heldJob, id wire.BundleID, output *heldOutput, h *wire.H
 	})
 
 	finished := h.Bundle.Worker.Result.Exit.Reason == wire.ExitProgram
-	if finished && !h.Bundle.Root.IsZero() {
+	if finished && h.Size > 0 && !h.Bundle.Root.IsZero() { // without a size, the files are in the output directory
 		k.start(j, func() {
 			err := k.expose(ctx, j, id.Key(), filesOf(&h.Bundle))
 			if err != nil && ctx.Err() == nil {

@@ -10,6 +10,7 @@
 //   - It holds the results of pilots that must exit before the launcher has stored them.
 //   - It caches the files that it needs to manage a sweep in place of the launcher.
 //   - It serves inputs that are stored on its host.
+//   - It writes the results of "--out SITE:/PATH" to a directory on its host. Package outdir has the details.
 //
 // Results, cached files and the checkpoints of package replica share one quota. Cached files are evicted
 // to make room for the other two.
@@ -64,6 +65,7 @@ type Hub struct {
 	holder    *holder
 	caches    *caches
 	exports   *exports
+	outDirs   *outDirs
 }
 
 // New returns a hub. Its background work continues until Close is called or ctx ends.
@@ -79,6 +81,7 @@ func New(ctx context.Context, cfg Config) *Hub {
 	}
 	cfg.Checkpoints.Quota = storage.newLease(contentCheckpoints)
 	caches := newCaches(cfg.Agent, storage, cfg.Log)
+	outDirs := newOutDirs(ctx, cfg)
 
 	return &Hub{
 		agent:     cfg.Agent,
@@ -88,7 +91,8 @@ func New(ctx context.Context, cfg Config) *Hub {
 		tokens:    &tokens{site: cfg.Boot.Site, log: cfg.Log},
 		grower:    newGrower(ctx, cfg, caches),
 		storage:   storage,
-		holder:    newHolder(ctx, cfg, storage),
+		holder:    newHolder(ctx, cfg, storage, outDirs),
+		outDirs:   outDirs,
 		caches:    caches,
 		exports:   newExports(ctx, cfg.Agent.Swarms(), cfg.Boot.Site),
 	}
@@ -104,6 +108,8 @@ func (h *Hub) Handlers() map[wire.StreamKind]transport.Handler {
 		wire.StreamRetain:   h.agent.RetainHandler(h.holder.park),
 		wire.StreamPackages: transport.Handle(h.caches.servePackages),
 		wire.StreamExport:   transport.Handle(h.exports.serveExport),
+		wire.StreamOutDir:   transport.Handle(h.outDirs.serveLauncher),
+		wire.StreamDeliver:  transport.Handle(h.outDirs.servePilot),
 		wire.StreamTraffic:  transport.Handle(h.serveTraffic),
 	}
 }
@@ -155,6 +161,7 @@ func (h *Hub) Close() error {
 		h.grower.cancelAll()
 		h.listeners.removePublished()
 	}
+	h.outDirs.close()
 	h.holder.close()
 	h.storage.close()
 	h.exports.close()

@@ -39,6 +39,10 @@ func (j *jobRun) conclude(end core.JobEnded, err error, summary sessionSummary) 
 		}
 	}
 
+	if j.siteOut != nil && j.siteOut.err != nil {
+		r.fail(j.siteOut.err)
+	}
+
 	last := record.RunEnded{
 		Outcome: r.Outcome,
 		Exit:    r.Exit,
@@ -47,6 +51,9 @@ func (j *jobRun) conclude(end core.JobEnded, err error, summary sessionSummary) 
 		Idle:    end.Idle.Seconds(),
 
 		NotStarted: j.neverStarted(r),
+	}
+	if j.job.HasSiteOut() && !last.NotStarted {
+		last.SiteOut = j.job.SiteOut.String()
 	}
 	last.SetError(r.Err)
 	if err == nil {

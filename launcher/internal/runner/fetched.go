@@ -9,12 +9,14 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/launcher/internal/runner/attempt"
 	"github.com/zorilla-grid/zorilla/launcher/internal/runner/sweep"
 	"github.com/zorilla-grid/zorilla/launcher/provision/cleanup"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/results"
 	"github.com/zorilla-grid/zorilla/launcher/results/inplace"
+	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -80,6 +82,15 @@ func (p placement) placeAll(ctx context.Context, complete bool) error {
 		return err
 	}
 	spec := request.Spec
+	if at, ok := sites.ParsePath(spec.Out); ok { // the task table must describe the directory at the site
+		text := fmt.Sprintf("the fetched results of run %s are on this machine, and not in %v", p.run.Header.Run, at)
+		advice := "copy them there with scp"
+		if spec.Earlier != nil {
+			advice = "to complete that directory and its table, run zorilla rerun " + p.run.Header.Run
+		}
+		p.report(inplace.Line{Warning: true, Text: hint.Add(text, advice)})
+		return nil
+	}
 	if spec.Earlier != nil {
 		spec.Umask = spec.Earlier.Umask
 	}
@@ -194,7 +205,7 @@ func (p placement) placeTasks(ctx context.Context, placer results.Placer, list *
 	if err := disk.SyncTrees(placed...); err != nil {
 		return nil, false, err
 	}
-	if err := dir.ListFiles(rows); err != nil {
+	if err := dir.ListFiles(rows, nil); err != nil {
 		return nil, false, err
 	}
 	if err := dir.Set(rows); err != nil {

@@ -40,6 +40,7 @@ type jobParts struct {
 	lists    *packages.Lists
 
 	outputs  *results.Outputs
+	siteOut  *siteOut // nil without "--out SITE:/PATH"
 	follower *follow.Follower
 	gateway  *gateway
 
@@ -90,7 +91,7 @@ func (r *Runner) newParts(ctx context.Context, j *jobRun) jobParts {
 		Self:    r.session.NodeID(),
 		Dir:     j.dir,
 		Out:     j.out,
-		Wanted:  job.Outputs,
+		Wanted:  job.OnlyOutputs(),
 		InPlace: job.InPlace,
 		Copy:    job.InPlace && !r.session.Dedicated(), // the session's next job would see a new change time as an edit
 		Holders: holders{r.agent, r.session, r.cfg.leases()},
@@ -98,6 +99,10 @@ func (r *Runner) newParts(ctx context.Context, j *jobRun) jobParts {
 		Ledger:  r.dir.Ledger,
 		Events:  j.events,
 		Log:     r.log,
+	}
+	if job.HasSiteOut() {
+		p.siteOut = r.newSiteOut(j, outputs.Holders)
+		outputs.Site = p.siteOut.dir
 	}
 	if job.Project != nil {
 		outputs.Start = job.Project.Dir
@@ -187,6 +192,9 @@ func (j *jobRun) close() {
 	j.agent.Library().Drop(j.jobID)
 
 	j.origin.wait() // it reads the snapshot of the inputs
+	if j.siteOut != nil {
+		j.siteOut.dir.Close()
+	}
 	j.run.Close()
 	j.lists.Wait()
 	if err := j.late.Close(); err != nil {

@@ -84,6 +84,7 @@ func runJob(ctx context.Context, j *jobRun, in jobSession, stop Stopper) Result 
 	in.entered(ctx, r, j)
 
 	j, end, err := r.executePasses(ctx, j, stop)
+	j.endSiteOut(ctx, stop)
 	return in.finish(ctx, r, j, end, err, stop)
 }
 

@@ -61,6 +61,9 @@ func PlanRun(ctx context.Context, cfg Config, job workload.Job, opts Options) (*
 		p.Notes = append(p.Notes, fmt.Sprintf("tasks start with %s of memory; those that run out of it are repeated with twice as much, up to %s",
 			bytesize.FormatPrecise(job.Memory), bytesize.FormatPrecise(job.MaxMemory)))
 	}
+	if job.HasSiteOut() {
+		p.Notes = append(p.Notes, fmt.Sprintf("the results go to %v; this machine gets the logs, and the files that match --output", job.SiteOut))
+	}
 	if job.GPUModel != "" {
 		p.Notes = append(p.Notes, "pilots use only GPUs of model "+job.GPUModel)
 	}

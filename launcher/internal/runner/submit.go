@@ -38,6 +38,9 @@ func (j *jobRun) submit(ctx context.Context) error {
 		return err
 	}
 
+	if err := j.siteOut.open(ctx); err != nil {
+		return err
+	}
 	packages.LearnPlatforms(ctx, &j.job, j.cfg.Sites, j.session.Supply, j.agent)
 	if err := j.packages.Prepare(ctx); err != nil {
 		return &inputs.UsageError{Err: err}
@@ -167,6 +170,9 @@ func (j *jobRun) spec(set *staging.Set) job.Spec {
 	if want.Project != nil {
 		p.Dir = want.Project.Dir
 		p.Argv[0] = cmp.Or(want.Project.App, p.Argv[0])
+	}
+	if j.siteOut != nil {
+		p.Outputs, p.SiteOut = nil, &wire.SiteOut{Site: want.SiteOut.Site, Wanted: wantedHere(want)}
 	}
 	if want.Script != nil {
 		p.Script = &want.Script.Script

@@ -64,7 +64,7 @@ func (x *Exports) Add(ctx context.Context, h Hubs, site, src, dst string) (outsi
 	}()
 
 	for lastReply := time.Now(); ; {
-		if e.hub, err = h.await(ctx, site); err == nil {
+		if e.hub, err = h.Await(ctx, site); err == nil {
 			e.last, err = e.ask(ctx)
 		}
 		switch {

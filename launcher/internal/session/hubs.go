@@ -30,8 +30,8 @@ type Hubs struct {
 	failure func(site string) error // returns why the hub of a site will not come up, or nil
 }
 
-// await waits until the hub of a site is up, and returns its ID.
-func (h Hubs) await(ctx context.Context, site string) (hub wire.NodeID, err error) {
+// Await waits until the hub of a site is up, and returns its ID.
+func (h Hubs) Await(ctx context.Context, site string) (hub wire.NodeID, err error) {
 	for began := time.Now(); time.Since(began) < hubTimeout; {
 		var known []wire.Peer
 		if err := errors.Join(h.failure(site), h.agent.Call(ctx, func(_ time.Duration, n *core.Node) { known = n.Peers() })); err != nil {
@@ -64,7 +64,7 @@ func (h Hubs) Download(ctx context.Context, url, sha256 string, begin func(site 
 		if provision.CheckStorage(h.sites, s.Name) != nil || ctx.Err() != nil {
 			continue
 		}
-		hub, err := h.await(ctx, s.Name)
+		hub, err := h.Await(ctx, s.Name)
 		if err == nil {
 			file, err = software.Download(ctx, "", url, sha256, h.dialFrom(hub), func() { begin(s.Name) })
 		}

@@ -167,7 +167,9 @@ func (w *receiptWriter) site(r Receipt, s Site) {
 		}
 	}
 	for _, t := range s.Resources {
-		if t.Kept {
+		if t.Kind == record.KindOut {
+			w.item(labelWidth, "kept as requested (--out): %s", resourceText(t))
+		} else if t.Kept {
 			w.item(labelWidth, "retained for later runs, until zorilla gc --packages: %s", resourceText(t))
 		}
 	}
@@ -197,7 +199,7 @@ func (w *receiptWriter) site(r Receipt, s Site) {
 	w.list("Rented", w.resources(s, record.KindRented))
 	w.list("Batch jobs", w.resources(s, record.KindJob))
 	w.list("Processes", w.resources(s, record.KindShell, record.KindHub, record.KindPilot))
-	w.list("Files", append(w.resources(s, record.KindDir, record.KindFile, record.KindBinary, record.KindSocket, record.KindResults, record.KindLocalDir, record.KindCache, record.KindNodeCaches), w.operations(s, gat.OpPut, gat.OpGet, gat.OpRemove)...))
+	w.list("Files", append(w.resources(s, record.KindDir, record.KindFile, record.KindBinary, record.KindSocket, record.KindResults, record.KindOut, record.KindLocalDir, record.KindCache, record.KindNodeCaches), w.operations(s, gat.OpPut, gat.OpGet, gat.OpRemove)...))
 	w.list("Ports", w.ports(s))
 	w.list("Commands", w.operations(s, gat.OpRun, gat.OpRunInside, gat.OpCommand))
 	w.list("Requests", w.operations(s, gat.OpSubmit, gat.OpStatus, gat.OpCancel, gat.OpFindJobs, gat.OpDescribe, gat.OpRender, gat.OpForward))
@@ -383,6 +385,8 @@ func resourceText(t Resource) string {
 		text = "the cache in " + t.Path
 	case record.KindNodeCaches:
 		text = "a cache on each compute node that does not share the head node's: " + cmp.Or(strings.Join(t.Nodes, ", "), "none so far")
+	case record.KindOut:
+		text = "the output directory " + t.Path
 	case record.KindBinary:
 		text = "the pilot executable " + t.Path
 	default:

@@ -8,6 +8,7 @@ import (
 	"os"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/staging/codefile"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
@@ -158,7 +159,7 @@ func head(path string) []byte {
 		return nil
 	}
 	defer f.Close()
-	b := make([]byte, 64)
+	b := make([]byte, codefile.HeadSize)
 	n, _ := io.ReadFull(f, b)
 	return b[:n]
 }

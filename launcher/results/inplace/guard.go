@@ -9,21 +9,16 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat/x/lazyregexp"
 	"github.com/zorilla-grid/zorilla/launcher/workload/project"
+	"github.com/zorilla-grid/zorilla/staging/codefile"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 // Patterns for the names of files and directories that results must not be written to. They match names as
-// [plainName] normalizes them. Names with ~ are Windows short names.
+// [codefile.PlainName] normalizes them. Names with ~ are Windows short names.
 var (
-	versionControlName = lazyregexp.New(`^(\.(git|hg|svn|jj|bzr)|(git|hg|svn|jj|bzr)~\d+)$`)
-	settingsName       = lazyregexp.New(`^(\.ssh|ssh~\d+|[._]netrc|\.env|\.envrc|\.direnv|\.venv|pyvenv\.cfg|sites\.toml|sites~\d+\.tom|\.zorillaignore)$`)
-	homeName           = lazyregexp.New(`^(\..*|bin|library|appdata)$`)
-	reservedName       = lazyregexp.New(`^(\.zorilla-.*|zorilla-last|zorilla-runs)$`)
+	homeName     = lazyregexp.New(`^(\..*|bin|library|appdata)$`)
+	reservedName = lazyregexp.New(`^(\.zorilla-.*|zorilla-last|zorilla-runs)$`)
 )
-
-// gitHead matches the content of a HEAD file that makes git treat any directory as a repository and obey
-// the config file in it.
-var gitHead = lazyregexp.New(`^(ref:|[0-9a-fA-F]{40})`)
 
 // A guard decides which paths must not receive files from a site.
 type guard struct {
@@ -63,7 +58,7 @@ func (g *guard) refuses(f *result, named, from string) string {
 	if why := cmp.Or(forbiddenName(filepath.Base(named)), g.path(f.base, f.path)); why != "" {
 		return why
 	}
-	if plainName(filepath.Base(named)) == "head" && (isLink(f.info) || gitHead.Match(head(from))) {
+	if codefile.PlainName(filepath.Base(named)) == "head" && (isLink(f.info) || codefile.IsGitHead(head(from))) {
 		return ReasonVersionControl
 	}
 	if isLink(f.info) {
@@ -123,7 +118,7 @@ func (g *guard) entry(path string) string {
 	if why := forbiddenName(name); why != "" {
 		return why
 	}
-	if homeName.MatchString(plainName(name)) && sameFile(filepath.Dir(path), g.home) {
+	if homeName.MatchString(codefile.PlainName(name)) && sameFile(filepath.Dir(path), g.home) {
 		return ReasonSettings
 	}
 
@@ -132,7 +127,7 @@ func (g *guard) entry(path string) string {
 	}
 	has := func(name string) bool { return exists(filepath.Join(path, name)) }
 	switch {
-	case gitHead.Match(head(filepath.Join(path, "HEAD"))):
+	case codefile.IsGitHead(head(filepath.Join(path, "HEAD"))):
 		return ReasonVersionControl
 	case has("pyvenv.cfg"), has("conda-meta"):
 		return ReasonSettings
@@ -151,11 +146,11 @@ func (g *guard) entry(path string) string {
 // forbiddenName returns the reason why a name is forbidden in every directory, or "" if it is allowed.
 func forbiddenName(name string) string {
 	for part := range strings.SplitSeq(name, `\`) {
-		part = plainName(part)
+		part = codefile.PlainName(part)
 		switch {
-		case versionControlName.MatchString(part):
+		case codefile.IsVersionControl(part):
 			return ReasonVersionControl
-		case settingsName.MatchString(part):
+		case codefile.IsProtected(part):
 			return ReasonSettings
 		case reservedName.MatchString(part):
 			return ReasonReserved

@@ -13,6 +13,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/x/lazyregexp"
 	"github.com/zorilla-grid/zorilla/launcher/workload/project"
 	"github.com/zorilla-grid/zorilla/staging"
+	"github.com/zorilla-grid/zorilla/staging/codefile"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 	"github.com/zorilla-grid/zorilla/staging/tree"
 )
@@ -216,7 +217,7 @@ func (p *putter) walk(dir string) error {
 		if d.IsDir() {
 			parents[file] = name
 		}
-		if streamName.MatchString(name) || isIgnored(name) || plainName(d.Name()) == "__pycache__" {
+		if streamName.MatchString(name) || isIgnored(name) || codefile.PlainName(d.Name()) == "__pycache__" {
 			return skip
 		}
 

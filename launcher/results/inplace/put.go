@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/launcher/workload/project"
+	"github.com/zorilla-grid/zorilla/staging/codefile"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 	"github.com/zorilla-grid/zorilla/staging/glob"
 )
@@ -456,7 +457,7 @@ func isRelinked(path string) bool {
 	dir := filepath.Dir(path)
 	now, err := filepath.EvalSymlinks(dir)
 	if runtime.GOOS == "windows" { // EvalSymlinks returns the names as they are stored
-		now, dir = fold(now), fold(dir)
+		now, dir = codefile.Fold(now), codefile.Fold(dir)
 	}
 	return err == nil && now != dir
 }

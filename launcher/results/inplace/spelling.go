@@ -6,10 +6,8 @@ import (
 	"slices"
 	"strings"
 	"time"
-	"unicode"
 
-	"golang.org/x/text/unicode/norm"
-
+	"github.com/zorilla-grid/zorilla/staging/codefile"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
@@ -48,8 +46,8 @@ func (s *speller) storedName(dir, name string) string {
 	}
 
 	// Compare the names first, because FUSE may give each spelling its own inode number.
-	folded := fold(name)
-	i := slices.IndexFunc(names, func(other string) bool { return fold(other) == folded })
+	folded := codefile.Fold(name)
+	i := slices.IndexFunc(names, func(other string) bool { return codefile.Fold(other) == folded })
 	if i < 0 {
 		i = slices.IndexFunc(names, func(other string) bool {
 			otherInfo, err := os.Lstat(filepath.Join(dir, other))
@@ -87,24 +85,4 @@ func awaitNameCache(removed []*result) {
 	for end := time.Now().Add(maxNameCache); slices.ContainsFunc(removed, isCached) && time.Now().Before(end); {
 		time.Sleep(tickPollInterval) //nolint:forbidigo // the kernel does not announce that a name has expired
 	}
-}
-
-// ligatures are the letters that APFS treats as several ASCII letters.
-var ligatures = strings.NewReplacer("ß", "ss", "ﬀ", "ff", "ﬁ", "fi", "ﬂ", "fl", "ﬃ", "ffi", "ﬄ", "ffl", "ﬅ", "st", "ﬆ", "st")
-
-// fold removes the differences between names that some file systems ignore: case, Unicode form, and invisible
-// characters (HFS+).
-func fold(name string) string {
-	return ligatures.Replace(strings.Map(func(r rune) rune {
-		if unicode.Is(unicode.Cf, r) {
-			return -1
-		}
-		return unicode.ToLower(unicode.ToUpper(r))
-	}, norm.NFD.String(name)))
-}
-
-// plainName is like [fold], but also removes what NTFS ignores: dots and spaces at the end, and the name of a stream.
-func plainName(name string) string {
-	name, _, _ = strings.Cut(name, ":")
-	return strings.TrimRight(fold(name), ". ")
 }

@@ -1,6 +1,10 @@
 package inplace
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/zorilla-grid/zorilla/staging/codefile"
+)
 
 func TestGuardsSeeThroughSpellings(t *testing.T) {
 	for _, name := range []string{".ßh", ".ſſh", ".ENVRC.", "pyvenv.cfg:stream"} {
@@ -8,7 +12,7 @@ func TestGuardsSeeThroughSpellings(t *testing.T) {
 			t.Errorf("%q is allowed", name)
 		}
 	}
-	if !isCodeName("Makeﬁle") {
+	if !codefile.IsName("Makeﬁle") {
 		t.Error("a ligature hides a makefile")
 	}
 	if loaded := (Loaded{Patterns: []string{"r\u00e9glages.dat"}}); !loaded.has("RE\u0301GLAGES.DAT") {

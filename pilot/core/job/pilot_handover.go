@@ -33,6 +33,7 @@ type Handovers struct {
 	workers    *WorkerSet
 
 	hub     wire.NodeID   // the hub that may fetch the workers' results; zero if none
+	writer  wire.NodeID   // the hub that writes the output directory at its site, and may fetch them too; zero if none
 	tasksAt time.Duration // when a leaving pilot hands over task results; 0 if it is not leaving
 	handed  bool          // task results are being handed to the hub
 }
@@ -105,11 +106,14 @@ func (h *Handovers) AllStored() bool {
 
 // MayRead reports whether a node may fetch the workers' results.
 func (h *Handovers) MayRead(with wire.NodeID) bool {
-	return with == h.leadership.launcher || with == h.hub
+	return with == h.leadership.launcher || with == h.hub || with == h.writer
 }
 
 // AllowReader permits a hub to fetch the workers' results.
 func (h *Handovers) AllowReader(hub wire.NodeID) { h.hub = hub }
+
+// AllowWriter permits the hub that writes the job's output directory to fetch the workers' results.
+func (h *Handovers) AllowWriter(hub wire.NodeID) { h.writer = hub }
 
 // NewHolder returns the Pilot in which a hub tracks the results that leaving pilots have transferred to it
 // for one job.

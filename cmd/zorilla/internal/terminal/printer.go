@@ -416,7 +416,9 @@ func endLine(st record.Status, d record.RunEnded) string {
 	if hours > 0 {
 		text += fmt.Sprintf(", %s%.3g core hours at clusters", about, hours)
 	}
-	if d.Out != "" {
+	if d.SiteOut != "" {
+		text += "; results in " + d.SiteOut + ", logs in " + ShortPath(d.Out)
+	} else if d.Out != "" {
 		text += "; results in " + ShortPath(d.Out)
 	}
 	return text

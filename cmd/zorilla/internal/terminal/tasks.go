@@ -206,6 +206,9 @@ func (s *sweepPrinter) end(st *record.TasksStatus, d record.RunEnded, run string
 		text += fmt.Sprintf(", %d not run", missing)
 	}
 	text += ", in " + Seconds(d.Wall)
+	if d.SiteOut != "" {
+		text += "; results in " + d.SiteOut
+	}
 	if d.Out != "" {
 		text += "; table in " + ShortPath(filepath.Join(d.Out, tasks.TableName))
 	}

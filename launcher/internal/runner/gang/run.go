@@ -203,6 +203,8 @@ func (*run) AddActions(*control.RunActions) {}
 
 func (*run) ReportDemand() {}
 
+func (*run) Flush(context.Context) error { return nil }
+
 func (r *run) Close() {
 	if r.saver != nil {
 		r.saver.wait()

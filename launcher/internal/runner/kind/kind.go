@@ -138,6 +138,9 @@ type Run interface {
 	// ReportDemand tells the session how much work is left. It is called periodically.
 	ReportDemand()
 
+	// Flush brings the records in the output directory up to date.
+	Flush(context.Context) error
+
 	// Close writes the last results, and closes the snapshot of the inputs. The job has left the session, and the
 	// context of [Results.Enter] has ended.
 	Close()

@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
+	"strings"
 
 	"github.com/zorilla-grid/zorilla/launcher/internal/runner/attempt"
 	"github.com/zorilla-grid/zorilla/launcher/record"
@@ -54,6 +55,21 @@ func (b *bundle) createPart() error {
 
 func (b *bundle) taskDir(index uint32) string {
 	return filepath.Join(b.part, strconv.FormatUint(uint64(index), 10))
+}
+
+// listAtSite adds the files that the accepted tasks have in an output directory at a site to lists, by the tasks' indices.
+func (b *bundle) listAtSite(lists map[int][]string) {
+	if len(b.set.AtSite) == 0 {
+		return
+	}
+	byDir := make(map[string][]string)
+	for _, file := range b.set.AtSite {
+		dir, name, _ := strings.Cut(file, "/")
+		byDir[dir] = append(byDir[dir], name)
+	}
+	for _, t := range b.set.Tasks {
+		lists[int(t.Index)] = byDir[strconv.FormatUint(uint64(t.Index), 10)]
+	}
 }
 
 // readOutputs reads the stdout and stderr of the bundle's tasks into b.outputs: the full text of the short

@@ -145,6 +145,17 @@ func (r *receiver) take(e core.TasksDone) *bundle {
 	return b
 }
 
+// placeAtSite moves the results of the accepted tasks to their final paths in the output directory at a site, if the job
+// has one. If that fails, they are left on their host for a later download.
+func (r *receiver) placeAtSite(ctx context.Context, b *bundle, accepted []wire.TaskEnd) {
+	b.set.Tasks = r.table.numbers(accepted)
+	started := slices.DeleteFunc(slices.Clone(b.set.Tasks), func(t wire.TaskNumber) bool { return b.outputs[t.Index].Attempt == 0 })
+	if err := r.outputs.PlaceAtSite(ctx, &b.set, started); err != nil {
+		r.removePart(b)
+		r.park(ctx, b, err)
+	}
+}
+
 // place moves the results of the accepted tasks to their final paths in the output directory. If they cannot be written,
 // it waits and retries. If ctx ends first, the results are left at the site for a later download. If mayExist is false,
 // no task has an older directory.

@@ -11,6 +11,8 @@ import (
 	"slices"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/internal/failure"
@@ -49,6 +51,9 @@ type recorder struct {
 	failed map[int]bool // by index, the tasks that have failed in this run; the table also has those of earlier runs
 }
 
+// maxPlacing is the number of bundles that the hub of an output directory at a site is asked to place at a time.
+const maxPlacing = 16
+
 // commit stores several bundles of task results with one disk sync. The order of the steps protects the
 // results against a power failure. First the files are synced to disk, then the rows that mark the tasks
 // as done are written, and only then may pilots and hubs delete their copies.
@@ -58,10 +63,21 @@ func (r *recorder) commit(ctx context.Context, list []core.TasksDone) {
 	}
 
 	bundles := make([]*bundle, len(list))
+	var atSite errgroup.Group
+	atSite.SetLimit(maxPlacing)
+	for i, e := range list {
+		b := r.receiver.take(e)
+		bundles[i] = b
+		if r.job.HasSiteOut() && b != nil && b.undelivered == nil {
+			atSite.Go(func() error { r.receiver.placeAtSite(ctx, b, e.Bundle.Ended); return nil })
+		}
+	}
+	atSite.Wait() //nolint:errcheck // a failure is in its bundle
+
 	var names []string
 	mayExist := !r.table.packs() || r.table.dir.MayHaveTaskDirs()
 	for i, e := range list {
-		bundles[i] = r.place(ctx, e, mayExist)
+		bundles[i] = r.place(ctx, e, bundles[i], mayExist)
 		names = append(names, bundles[i].placed...)
 		mayExist = mayExist || bundles[i].hasPart
 	}
@@ -104,27 +120,27 @@ func (r *recorder) commit(ctx context.Context, list []core.TasksDone) {
 
 // listFiles records the result files of the tasks that have a row, so that a rerun can tell if some were deleted.
 func (r *recorder) listFiles(bundles []*bundle, rows map[int]tasks.Row) {
-	withFiles := make(map[int]tasks.Row)
+	withFiles, atSite := make(map[int]tasks.Row), make(map[int][]string)
 	for _, b := range bundles {
+		b.listAtSite(atSite)
 		if !b.hasPart {
 			continue
 		}
 		for index, output := range b.outputs {
-			if row, ok := rows[int(index)]; ok && output.hasDir {
+			if row, ok := rows[int(index)]; ok && (output.hasDir || len(atSite[int(index)]) > 0) {
 				withFiles[int(index)] = row
 			}
 		}
 	}
 
-	if err := r.table.dir.ListFiles(withFiles); err != nil {
+	if err := r.table.dir.ListFiles(withFiles, atSite); err != nil {
 		r.log.Warn("cannot list the result files of tasks", "error", err)
 	}
 }
 
 // place verifies the results of the accepted tasks of a bundle, and moves them to their final paths. If mayExist is
 // false, no task has an older directory.
-func (r *recorder) place(ctx context.Context, e core.TasksDone, mayExist bool) *bundle {
-	b := r.receiver.take(e)
+func (r *recorder) place(ctx context.Context, e core.TasksDone, b *bundle, mayExist bool) *bundle {
 	switch {
 	case b == nil: // the tasks have no results
 		b = new(bundle)

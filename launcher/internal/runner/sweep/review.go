@@ -114,7 +114,8 @@ func (r *review) repeatOutdated(ctx context.Context, each *eachFiles, excluded f
 	}
 	r.repeat(changed, "input has changed")
 
-	deleted, err := r.saved.Deleted(r.job.Out, history.Moved)
+	deleted, err := r.saved.Deleted(r.job.Out, history.Moved, results.SiteFiles{Dir: r.job.SiteOut, Names: r.job.SiteOutFiles})
+	r.job.SiteOutFiles = nil // the job is saved for a take-over, which does not need them
 	if err != nil {
 		return err
 	}

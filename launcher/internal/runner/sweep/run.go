@@ -59,7 +59,7 @@ func newRun(ctx context.Context, o *outcome, env kind.Env) *Run {
 	setRows := rowWriter(ctx, o.table.dir, env.Outputs, env.Log)
 	r.receiver = &receiver{
 		table:    o.table,
-		wanted:   job.Outputs,
+		wanted:   job.OnlyOutputs(),
 		umask:    job.Umask,
 		outputs:  env.Outputs,
 		follower: env.Follower,
@@ -340,6 +340,12 @@ func (r *Run) ReportDemand() {
 		left += r.table.dir.Count(tasks.Failed)
 	}
 	r.env.Demand.Tasks(left)
+}
+
+// Flush implements [kind.Run].
+func (r *Run) Flush(ctx context.Context) error {
+	r.queue.flush(ctx)
+	return r.table.dir.Save()
 }
 
 // Close implements [kind.Run]. It first records the remaining events. No further events may arrive.

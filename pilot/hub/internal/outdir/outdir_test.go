@@ -1,0 +1,162 @@
+package outdir_test
+
+import (
+	"errors"
+	"io/fs"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/zorilla-grid/zorilla/gat/x/skip"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/hub/internal/outdir"
+	"github.com/zorilla-grid/zorilla/staging"
+)
+
+func must(t *testing.T, errs ...error) {
+	t.Helper()
+	if err := errors.Join(errs...); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// open opens the directory of a sweep as a new hub does.
+func open(t *testing.T, path string, accepted ...string) *outdir.Dir {
+	t.Helper()
+	skip.UnlessShell(t)
+	d, err := outdir.Open(wire.JobID{1}, &wire.OpenOut{Path: path, Runs: []string{"run"}, Sweep: true, Accepted: accepted})
+	must(t, err)
+	t.Cleanup(d.Close)
+	return d
+}
+
+// store stores the files that a script writes as the results of task 7, whose index is 0.
+func store(t *testing.T, d *outdir.Dir, trusted bool, script string) (set *wire.OutSet, withheld []string) {
+	t.Helper()
+	root, err := os.OpenRoot(t.TempDir())
+	must(t, err)
+	defer root.Close()
+	must(t, exec.CommandContext(t.Context(), "sh", "-ec", `mkdir "$0/0"; cd "$0/0"; `+script, root.Name()).Run())
+	found, err := staging.Collect(t.Context(), root)
+	must(t, err)
+
+	set = &wire.OutSet{Root: found.Set.Root(), Times: found.Set.Name().Times, Units: []wire.OutUnit{{Index: 0, Number: 7}}}
+	withheld, err = d.Store(t.Context(), set, trusted, func() staging.Request {
+		return staging.LocalRequest(t.Context(), func(wire.JobID) (staging.Source, error) { return found.Set, nil })
+	})
+	must(t, err)
+	return set, withheld
+}
+
+func wantEntries(t *testing.T, dir string, want ...string) {
+	t.Helper()
+	got, err := fs.Glob(os.DirFS(dir), "*")
+	must(t, err)
+	if diff := cmp.Diff(want, got); diff != "" {
+		t.Errorf("entries of %s (-want +got):\n%s", dir, diff)
+	}
+}
+
+func TestOnlyOneAttemptIsInPlace(t *testing.T) {
+	path := t.TempDir()
+	task := filepath.Join(path, "task-7")
+	d := open(t, path)
+	must(t, os.MkdirAll(filepath.Join(task, "of-an-earlier-run"), 0o700))
+	first, _ := store(t, d, true, "echo >first")
+	second, _ := store(t, d, true, "echo >second")
+
+	must(t, d.Preview(first), d.Preview(second))
+	wantEntries(t, task, "first")
+	must(t, d.Place(second), d.Preview(first), open(t, path).Place(second))
+	wantEntries(t, task, "second")
+
+	// The launcher was killed before it recorded the second attempt, and its successor accepts the first.
+	must(t, open(t, path).Place(first))
+	wantEntries(t, task, "first")
+
+	must(t, os.Rename(task, filepath.Join(path, "moved")))
+	if err := d.Place(first); !errors.Is(err, outdir.ErrMissing) {
+		t.Errorf("Place of results that the user has moved: %v, want %v", err, outdir.ErrMissing)
+	}
+	must(t, d.End(t.Context(), staging.Request{}))
+	wantEntries(t, path, "moved", "runs")
+}
+
+// A hub is killed after each step of replacing one attempt by another. Its successor can still place either.
+func TestKilledWhileReplacing(t *testing.T) {
+	for steps := range 5 {
+		for _, name := range []string{"old", "new"} {
+			path := t.TempDir()
+			task := filepath.Join(path, "task-7")
+			d := open(t, path)
+			sets, dirs := make(map[string]*wire.OutSet), make(map[string]string)
+			for _, name := range []string{"old", "new"} {
+				sets[name], _ = store(t, d, true, "echo >"+name)
+				found, _ := filepath.Glob(path + "/.zorilla-part/*/sets/*/files/0/" + name)
+				dirs[name] = filepath.Dir(found[0])
+			}
+			must(t, d.Place(sets["old"]))
+
+			records, _ := filepath.Glob(path + "/.zorilla-part/*/placed/task-7")
+			for _, step := range []func() error{
+				func() error { return os.Rename(task, dirs["old"]) },
+				func() error { return os.Truncate(records[0], 0) },
+				func() error {
+					return os.WriteFile(records[0], []byte(strings.TrimPrefix(dirs["new"], path+"/")), 0o600)
+				},
+				func() error { return os.Rename(dirs["new"], task) },
+			}[:steps] {
+				must(t, step())
+			}
+
+			must(t, open(t, path).Place(sets[name]))
+			wantEntries(t, task, name)
+		}
+	}
+}
+
+func TestDirectoryBelongsToOneRun(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "new", "out")
+	first := open(t, path)
+	openAs := func(runs ...string) (*outdir.Dir, error) {
+		return outdir.Open(wire.JobID{2}, &wire.OpenOut{Path: path, Runs: runs})
+	}
+	if _, err := openAs("other", "earlier"); !errors.Is(err, outdir.ErrOccupied) {
+		t.Errorf("Open for another run: %v, want %v", err, outdir.ErrOccupied)
+	}
+
+	rerun, err := openAs("rerun", "run")
+	must(t, err)
+	defer rerun.Close()
+	must(t, rerun.End(t.Context(), staging.Request{}), first.End(t.Context(), staging.Request{}))
+	wantEntries(t, path) // so the same command can be tried again
+}
+
+func TestCodeFromOtherSitesIsWithheld(t *testing.T) {
+	const script = `mkdir -p .git bin src/bin bare
+		for f in data.csv job.sh Makefile .bashrc .envrc .git/config bin/tool.py src/bin/tool.py runs; do echo 1 >$f; done
+		chmod +x runs; echo '#!/bin/sh' | tee script >stdout; echo 'ref: x' >bare/HEAD; touch .marker; ln -s data.csv link.py`
+	path := t.TempDir()
+	d := open(t, path, "bin", ".envrc")
+	set, withheld := store(t, d, false, script)
+
+	want := strings.Fields("0/.bashrc 0/.envrc 0/.git 0/Makefile 0/bare/HEAD 0/job.sh 0/link.py 0/runs 0/script 0/src/bin/tool.py")
+	if diff := cmp.Diff(want, withheld); diff != "" {
+		t.Errorf("withheld (-want +got):\n%s", diff)
+	}
+	again, err := open(t, path).Store(t.Context(), set, true, nil)
+	if err != nil || !slices.Equal(again, want) {
+		t.Errorf("a second Store returned %q, %v; want %q", again, err, want)
+	}
+	must(t, d.Place(set))
+	wantEntries(t, filepath.Join(path, "task-7"), ".marker", "bare", "bin", "data.csv", "src", "stdout")
+
+	if _, withheld := store(t, d, true, script); len(withheld) > 0 {
+		t.Errorf("withheld %q of the directory's own site", withheld)
+	}
+}
