@@ -143,7 +143,7 @@ func (cfg *Config) target(list []*sites.Site) workload.Target {
 		Packages:     new(workload.PackageCache),
 	}
 	if dir := cfg.stateDir(); dir != "" {
-		t.HistoryDir = filepath.Join(dir, "placed")
+		t.PlacedDir = filepath.Join(dir, "placed")
 	}
 	if !cfg.planOnly {
 		t.Updating = cfg.updating

@@ -137,8 +137,8 @@ type Job struct {
 	SiteOutFiles []string
 	// InPlace moves the result files, at the end, to where a local run would have put them.
 	InPlace bool
-	// History records the results that are put in the project, for later runs.
-	History project.History
+	// PlacedList records the results that are put in the project, for later runs.
+	PlacedList project.PlacedList
 	// OnEnd is a shell command that is saved in the state of the run, for the caller to run.
 	OnEnd string
 	// HasOnEnd is set if the job has an OnEnd command, or inherits one from the earlier run.

@@ -45,7 +45,7 @@ func (r *resolver) findProject() error {
 		Untrusted:   r.boundary,
 		Remote:      r.target.Remote,
 		Written:     r.redirected,
-		History:     j.History,
+		PlacedList:  j.PlacedList,
 		InPlace:     j.InPlace,
 		Out:         out,
 	})
@@ -142,16 +142,16 @@ func (r *resolver) physical(name string) string {
 	return project.Real(file)
 }
 
-// history returns the record of the results that earlier runs have put in the job's project.
-func (r *resolver) history() project.History {
-	if r.target.HistoryDir == "" {
-		return project.History{}
+// placedList returns the record of the results that earlier runs have put in the job's project.
+func (r *resolver) placedList() project.PlacedList {
+	if r.target.PlacedDir == "" {
+		return project.PlacedList{}
 	}
 	start := "."
 	if r.spec.Project != "" && r.spec.Project != NoProject {
 		start = r.spec.Project
 	}
-	return project.History{Store: r.target.HistoryDir, Start: r.physical(start)}
+	return project.PlacedList{Store: r.target.PlacedDir, Start: r.physical(start)}
 }
 
 // environmentWord returns the replacement for a word of the command that names a program in a virtual environment.

@@ -61,8 +61,8 @@ type Target struct {
 
 	// OwnDirs are Zorilla's state and cache directories. They are never sent to workers.
 	OwnDirs []string
-	// HistoryDir is the Store of a [project.History]. If it is empty, a job knows no earlier results.
-	HistoryDir string
+	// PlacedDir is the Store of a [project.PlacedList]. If it is empty, a job knows no earlier results.
+	PlacedDir string
 	// Stdin is read if Spec.Each or Spec.Table is "-". It may be nil.
 	Stdin io.Reader
 	// Updating is [software.Options.Updating]. It is nil for a plan.
@@ -239,7 +239,7 @@ func (r *resolver) begin() error {
 		r.job.InPlace = true
 	}
 
-	r.job.History = r.history()
+	r.job.PlacedList = r.placedList()
 	r.job.Untrusted = spec.Sandbox || r.target.Sandbox
 	if r.job.Untrusted {
 		r.boundary = sandboxBoundary(spec, r.job.Dir)

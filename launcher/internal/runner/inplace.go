@@ -43,13 +43,13 @@ func (j *jobRun) prepareEnd() (err error) {
 
 	dir, _ := record.SplitOut(j.out.Path)
 	r := inplace.Run{
-		Out:       j.out.Path,
-		Dir:       project.Real(dir),
-		Umask:     j.job.Umask,
-		Watched:   j.job.Submitted(),
-		Layout:    project.Layout{Root: project.Real(dir)},
-		History:   j.job.History,
-		Sandboxed: j.job.Untrusted,
+		Out:        j.out.Path,
+		Dir:        project.Real(dir),
+		Umask:      j.job.Umask,
+		Watched:    j.job.Submitted(),
+		Layout:     project.Layout{Root: project.Real(dir)},
+		PlacedList: j.job.PlacedList,
+		Sandboxed:  j.job.Untrusted,
 	}
 	if j.job.Project != nil {
 		r.Layout = j.job.Project.Files.Layout()

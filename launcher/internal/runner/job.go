@@ -224,7 +224,7 @@ func (j *jobRun) open(writeRecord func() error) (err error) {
 	}
 	if dir, run := record.SplitOut(j.out.Path); run != "" {
 		project.IgnoreLast(dir)
-	} else if err := j.job.History.AddOutput(j.out.Path); err != nil {
+	} else if err := j.job.PlacedList.AddOutput(j.out.Path); err != nil {
 		j.events.Emit(record.ErrorWarning("", fmt.Errorf("cannot record the output directory for later runs: %w", err)))
 	}
 	if err := j.job.SaveRequest(j.dir, j.name, j.out.Path); err != nil && j.plan.Traits().Rerunnable {

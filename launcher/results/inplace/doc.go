@@ -9,7 +9,7 @@
 //
 // A file that is replaced or removed is moved to zorilla-runs/RUN/replaced. A file is left unchanged if it was
 // edited since the start, or if the worker did not receive it. The worker's version is then stored beside
-// it. A result of an earlier run is replaced even if the worker did not receive it; see [project.History].
+// it. A result of an earlier run is replaced even if the worker did not receive it; see [project.PlacedList].
 //
 // A path about which tasks disagree is not changed. Tasks disagree if they wrote different content, or
 // if one removed a file that another wrote. A task that did not touch a file does not disagree with any

@@ -17,8 +17,8 @@ func TestResultsAreRemembered(t *testing.T) {
 		"task-1/ignored.old": "new", "task-1/ignored.same": "same", "task-1/ignored.guessed": "mine", "task-1/ignored.mine": "theirs",
 		"task-1/new": "new", "task-1/code.py": "new", "task-1/log": "1", "task-2/log": "2",
 	})
-	r.History = project.History{Store: t.TempDir(), Start: r.root}
-	must(t, r.History.Add(map[string]project.PlacedFile{filepath.Join(r.root, "ignored.old"): {}, filepath.Join(r.root, "ignored.same"): {}}))
+	r.PlacedList = project.PlacedList{Store: t.TempDir(), Start: r.root}
+	must(t, r.PlacedList.Add(map[string]project.PlacedFile{filepath.Join(r.root, "ignored.old"): {}, filepath.Join(r.root, "ignored.same"): {}}))
 	must(t, r.Put(nil, r.report))
 
 	wantFiles(t, r.root, files{
@@ -27,7 +27,7 @@ func TestResultsAreRemembered(t *testing.T) {
 	})
 	wantFiles(t, r.Out, files{"replaced/ignored.old": "old", "task-1/log": "1", "task-2/log": "2"})
 
-	got := r.History.Files()
+	got := r.PlacedList.Files()
 	for _, name := range []string{"ignored.old", "ignored.same", "new", "code.py"} {
 		f, ok := got[filepath.Join(r.root, name)]
 		if !ok || f.Sandboxed != (name == "code.py") {
@@ -35,16 +35,16 @@ func TestResultsAreRemembered(t *testing.T) {
 		}
 	}
 	if len(got) != 4 {
-		t.Errorf("the history has %v, want 4 files", got)
+		t.Errorf("the list has %v, want 4 files", got)
 	}
 }
 
-// A process that is killed while it places files must not leave any that the history lacks.
+// A process that is killed while it places files must not leave any that the list lacks.
 func TestResultsAreRememberedBeforeTheyArePlaced(t *testing.T) {
 	r := begin(t, nil, files{"task-1/new": "new"})
-	r.History = project.History{Store: filepath.Join(r.state, "clock"), Start: r.root} // a file, so nothing can be recorded
+	r.PlacedList = project.PlacedList{Store: filepath.Join(r.state, "clock"), Start: r.root} // a file, so nothing can be recorded
 	if err := r.Put(nil, r.report); err == nil {
-		t.Error("Put succeeded without a history")
+		t.Error("Put succeeded without a list")
 	}
 	if _, err := os.Lstat(filepath.Join(r.root, "new")); err == nil {
 		t.Error("the result was put in place")

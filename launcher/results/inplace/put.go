@@ -67,7 +67,7 @@ func (r *Run) Put(failed map[string]bool, report func(Line)) error {
 		guard:   newGuard(r),
 		summary: &summary{out: r.Out, from: r.startDir(), report: report},
 		mask:    out.Mode().Perm(),
-		earlier: r.History.Files(),
+		earlier: r.PlacedList.Files(),
 	}
 	if r.Watched {
 		p.summary.from = r.Layout.Root
@@ -80,7 +80,7 @@ func (r *Run) Put(failed map[string]bool, report func(Line)) error {
 
 	p.putAll(list)
 	if err := p.remember(p.written, true); err != nil {
-		p.summary.fail(r.History.Store, err)
+		p.summary.fail(r.PlacedList.Store, err)
 	}
 	if err := p.cleanUp(failed); err != nil {
 		p.summary.fail(r.Out, err)
@@ -133,7 +133,7 @@ func (p *putter) prepare(failed map[string]bool) (list []*result, err error) {
 	return list, disk.SyncTrees(files...)
 }
 
-// remember adds results to the history of the project. It is called before they are put in place, because the process
+// remember adds results to the project's list of placed files. It is called before they are put in place, because the process
 // may be killed. It is called again afterwards, because the file system may have stored other times.
 //
 // A file of the user does not become a result if a task merely writes the content that it already has. Otherwise a
@@ -158,7 +158,7 @@ func (p *putter) remember(list []*result, arePlaced bool) error {
 			files[f.path] = file
 		}
 	}
-	return p.History.Add(files)
+	return p.PlacedList.Add(files)
 }
 
 // makeRoom removes the paths whose type a task has changed, the old journals of databases, and the paths that

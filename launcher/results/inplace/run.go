@@ -37,8 +37,8 @@ type Run struct {
 	AllLocal bool            // no program of the run, or of earlier runs of its sweep, runs on another machine
 	Local    map[string]bool // if AllLocal is false: directories of the tasks and workers that ran on this machine
 
-	History   project.History // records the results for later runs, and lists those of earlier ones
-	Sandboxed bool            // the job is not trusted
+	PlacedList project.PlacedList // records the results for later runs, and lists those of earlier ones
+	Sandboxed  bool               // the job is not trusted
 
 	// NoModes reports that the file system does not record which files are executable. FAT and Windows shares show
 	// every file as executable, and Windows none. [Begin] sets it.

@@ -12,7 +12,7 @@
 // Secrets, system files and very large directories are not sent, and package staging reports links to
 // them. [Contents.Omitted] lists the files that are not sent although the program may read them.
 //
-// The results of earlier runs are inputs too. A [History] lists the files that "--out ." has placed, which are sent
+// The results of earlier runs are inputs too. A [PlacedList] lists the files that "--out ." has placed, which are sent
 // unless .zorillaignore excludes them. An output directory is sent if it is named, or if it is small and has no code.
 //
 // A project that runs in a sandbox is not trusted. Its links and its job script then send no file from outside its

@@ -24,17 +24,17 @@ const (
 	maxPlacedFiles  = 10_000 // placed files cause a warning above this total, or above maxEarlierBytes
 )
 
-// A placedTree holds the entries of a [History] that are inside Root, by their paths below Root.
+// A placedTree holds the entries of a [PlacedList] that are inside Root, by their paths below Root.
 type placedTree struct {
 	root  string
 	files map[string]PlacedFile
 	dirs  map[string]bool // placed directories, and the parents of all entries
 }
 
-func newPlacedTree(root string, history map[string]PlacedFile) *placedTree {
-	t := &placedTree{root: root, files: make(map[string]PlacedFile, len(history)), dirs: make(map[string]bool)}
+func newPlacedTree(root string, placed map[string]PlacedFile) *placedTree {
+	t := &placedTree{root: root, files: make(map[string]PlacedFile, len(placed)), dirs: make(map[string]bool)}
 	prefix := root + string(filepath.Separator)
-	for file, f := range history {
+	for file, f := range placed {
 		at, ok := strings.CutPrefix(file, prefix)
 		if !ok {
 			continue

@@ -20,12 +20,12 @@ func check(t *testing.T, err error) {
 	}
 }
 
-// place records existing files below the current directory as results, and returns the history.
-func place(t *testing.T, top string, names ...string) project.History {
+// place records existing files below the current directory as results, and returns the list.
+func place(t *testing.T, top string, names ...string) project.PlacedList {
 	t.Helper()
 	dir, err := os.Getwd()
 	check(t, err)
-	h := project.History{Store: filepath.Join(top, "state"), Start: dir}
+	h := project.PlacedList{Store: filepath.Join(top, "state"), Start: dir}
 	files := map[string]project.PlacedFile{}
 	for _, name := range names {
 		info, err := os.Lstat(name)
@@ -55,16 +55,16 @@ func TestPlacedFilesAreSent(t *testing.T) {
 	check(t, os.WriteFile("r/1", []byte("edited"), 0o644))
 	check(t, os.Truncate("x.dat", 1))
 
-	wantSent(t, project.Options{Script: true, History: h}, "", "a.py r/1 r/deep/2 r/empty/ x.dat")
-	wantSent(t, project.Options{InPlace: true, History: h}, "", "r/1 r/deep/2 r/empty/ x.dat")
-	wantSent(t, project.Options{History: h}, "", "")
+	wantSent(t, project.Options{Script: true, PlacedList: h}, "", "a.py r/1 r/deep/2 r/empty/ x.dat")
+	wantSent(t, project.Options{InPlace: true, PlacedList: h}, "", "r/1 r/deep/2 r/empty/ x.dat")
+	wantSent(t, project.Options{PlacedList: h}, "", "")
 
 	check(t, os.WriteFile(".zorillaignore", []byte("/r\n"), 0o644))
-	wantSent(t, project.Options{Script: true, History: h}, "", "a.py r/ x.dat")
-	wantSent(t, project.Options{Script: true, History: h}, "r/mine", "a.py r/mine x.dat")
+	wantSent(t, project.Options{Script: true, PlacedList: h}, "", "a.py r/ x.dat")
+	wantSent(t, project.Options{Script: true, PlacedList: h}, "r/mine", "a.py r/mine x.dat")
 
 	check(t, os.Truncate("x.dat", 2<<30))
-	p, _ := begin(t, project.Options{Script: true, History: h}, "")
+	p, _ := begin(t, project.Options{Script: true, PlacedList: h}, "")
 	if err := p.Scan(); err != nil || !strings.Contains(p.Contents.LargeResults(), "/x.dat") {
 		t.Errorf("Scan() = %v, LargeResults() = %q; want no error and a warning about x.dat", err, p.Contents.LargeResults())
 	}
@@ -76,11 +76,11 @@ func TestPlacedFilesOfOtherDirectories(t *testing.T) {
 	h := place(t, top, "x.dat")
 	t.Chdir("..")
 	h.Start = filepath.Dir(h.Start)
-	wantSent(t, project.Options{Script: true, History: h}, "", "sub/x.dat")
+	wantSent(t, project.Options{Script: true, PlacedList: h}, "", "sub/x.dat")
 
 	t.Chdir("..")
 	h = place(t, top, "log.dat")
-	wantSent(t, project.Options{Script: true, History: h}, "a.py", "a.py log.dat")
+	wantSent(t, project.Options{Script: true, PlacedList: h}, "a.py", "a.py log.dat")
 }
 
 func TestPlacedFilesRevealNoSecret(t *testing.T) {
@@ -91,14 +91,14 @@ func TestPlacedFilesRevealNoSecret(t *testing.T) {
 	h := place(t, top, "link", "r/link", "r/.env.local", "r/credentials.json", "r/config.yaml", "r/sandboxed.py")
 	check(t, os.WriteFile("r/credentials.json", []byte("filled in"), 0o644))
 
-	p := wantSent(t, project.Options{Script: true, History: h}, "", "link r/config.yaml r/link")
+	p := wantSent(t, project.Options{Script: true, PlacedList: h}, "", "link r/config.yaml r/link")
 	if line, likely := p.Contents.Omitted(); !likely || !strings.Contains(line, "sandboxed.py") {
 		t.Errorf("Omitted() = %q, %t; want a warning about sandboxed.py", line, likely)
 	}
-	wantSent(t, project.Options{Script: true, History: h, Untrusted: project.BoundaryOf(".", "")}, "", "link r/config.yaml r/link r/sandboxed.py")
+	wantSent(t, project.Options{Script: true, PlacedList: h, Untrusted: project.BoundaryOf(".", "")}, "", "link r/config.yaml r/link r/sandboxed.py")
 }
 
-func TestHistoryOfConcurrentRuns(t *testing.T) {
+func TestPlacedListOfConcurrentRuns(t *testing.T) {
 	top := tree(t, "p", "p/0", "p/1", "p/2", "p/3", "p/4", "p/5")
 	var wg sync.WaitGroup
 	for i := range 6 {
@@ -109,7 +109,7 @@ func TestHistoryOfConcurrentRuns(t *testing.T) {
 	check(t, os.Remove("0"))
 	check(t, os.WriteFile("6", nil, 0o644))
 	if got := place(t, top, "6").Files(); len(got) != 6 {
-		t.Errorf("the history has %v, want the files 1 to 6", got)
+		t.Errorf("the list has %v, want the files 1 to 6", got)
 	}
 }
 
@@ -147,7 +147,7 @@ func TestOutputDirectories(t *testing.T) {
 			top := tree(t, "p", tt.files...)
 			h := place(t, top)
 			check(t, h.AddOutput(filepath.Join(top, "p", "r", "o")))
-			p := wantSent(t, project.Options{Script: true, History: h}, tt.words, tt.want)
+			p := wantSent(t, project.Options{Script: true, PlacedList: h}, tt.words, tt.want)
 			if line, likely := p.Contents.Omitted(); likely != tt.warns {
 				t.Errorf("Omitted() = %q, %t; want %t", line, likely, tt.warns)
 			}

@@ -40,8 +40,8 @@ type Options struct {
 	// Written lists the paths that the command certainly writes, as patterns in the form of its arguments.
 	Written []string
 
-	// History lists the results that earlier runs have put in the project.
-	History History
+	// PlacedList lists the results that earlier runs have put in the project.
+	PlacedList PlacedList
 	// InPlace is set if the results of this run are put in the project too.
 	InPlace bool
 	// Out is the run's own output directory, if that is known. The path is absolute and has no links.

@@ -69,7 +69,7 @@ func (s *scanner) scanOnce() (*Contents, error) {
 // placedFiles returns the results that earlier runs have put in Root.
 func (s *scanner) placedFiles() *placedTree {
 	if s.placed == nil || s.placed.root != s.loc.Root {
-		s.placed = newPlacedTree(s.loc.Root, s.options.History.Files())
+		s.placed = newPlacedTree(s.loc.Root, s.options.PlacedList.Files())
 	}
 	return s.placed
 }

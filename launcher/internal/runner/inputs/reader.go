@@ -139,7 +139,7 @@ func (r *Reader) ReportCorrections() error {
 // zorilla-runs, to the run's own output directory, and to the state directory of all runs, which contains their keys.
 func (r *Reader) Excluded() func(dir string) bool {
 	var ours []os.FileInfo // the output and state directories, compared by file identity and not by path
-	for _, path := range []string{r.OutDir, r.RunsDir, r.Job.History.Store} {
+	for _, path := range []string{r.OutDir, r.RunsDir, r.Job.PlacedList.Store} {
 		if fi, err := os.Stat(path); err == nil {
 			ours = append(ours, fi)
 		}

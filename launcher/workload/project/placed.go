@@ -19,13 +19,13 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
-// A History records the results that runs have put in a project. They count as a part of the project, even if git
+// A PlacedList records the results that runs have put in a project. They count as a part of the project, even if git
 // ignores them.
 //
 // Each project has one file in Store. That is outside the project, so neither a job nor the author of a project can
-// add an entry. It is also outside the state of any run, so it lasts as long as the project. The zero History records
+// add an entry. It is also outside the state of any run, so it lasts as long as the project. The zero PlacedList records
 // nothing.
-type History struct {
+type PlacedList struct {
 	Store string // a private directory
 	Start string // absolute path of the directory in which the command runs
 }
@@ -39,7 +39,7 @@ type PlacedFile struct {
 	// Sandboxed is set for code that a sandboxed job has written. Only other sandboxed jobs get it.
 	Sandboxed bool
 	// Guarded is set if the file stops being a result when it changes. Otherwise a job could plant an empty
-	// credentials.json, and get that file after the user has filled it in. [History.Add] sets it.
+	// credentials.json, and get that file after the user has filled it in. [PlacedList.Add] sets it.
 	Guarded bool
 }
 
@@ -65,21 +65,21 @@ func (f PlacedFile) isAt(path string) bool {
 var secretName = lazyregexp.New(`(?i)secret|credential|passw|token|auth|key|login|private`)
 
 const (
-	historySuffix    = ".gob"
-	historyLockWait  = time.Minute
-	historyRetention = 90 * 24 * time.Hour // for a project that no longer exists
+	recordSuffix    = ".gob"
+	recordLockWait  = time.Minute
+	recordRetention = 90 * 24 * time.Hour // for a project that no longer exists
 )
 
 // Files returns the results of earlier runs by their local paths. Some may have been edited or removed since. A record
 // that cannot be read counts as empty.
-func (h History) Files() map[string]PlacedFile {
-	list := h.records()
+func (l PlacedList) Files() map[string]PlacedFile {
+	list := l.records()
 	if len(list) == 0 {
 		return nil
 	}
 
 	// A run that started in a directory above or below this one may have had another project directory.
-	dir := h.project()
+	dir := l.project()
 	files := ownFiles(list, dir)
 	for _, r := range list {
 		isRelated := in(r.dir, dir) || in(dir, r.dir) && !isShared(dir)
@@ -98,17 +98,17 @@ func (h History) Files() map[string]PlacedFile {
 
 // Add records results durably, and forgets those that no longer exist. The keys of files are local paths. Several
 // processes may call Add at once.
-func (h History) Add(files map[string]PlacedFile) error {
-	if h.Store == "" || len(files) == 0 {
+func (l PlacedList) Add(files map[string]PlacedFile) error {
+	if l.Store == "" || len(files) == 0 {
 		return nil
 	}
-	if err := os.MkdirAll(h.Store, 0o700); err != nil {
+	if err := os.MkdirAll(l.Store, 0o700); err != nil {
 		return err
 	}
 
-	dir := h.project()
-	name := filepath.Join(h.Store, fmt.Sprintf("%.16x", sha256.Sum256([]byte(dir))))
-	ctx, cancel := context.WithTimeout(context.Background(), historyLockWait)
+	dir := l.project()
+	name := filepath.Join(l.Store, fmt.Sprintf("%.16x", sha256.Sum256([]byte(dir))))
+	ctx, cancel := context.WithTimeout(context.Background(), recordLockWait)
 	defer cancel()
 	lock, err := filelock.WaitPath(ctx, name+".lock", filelock.Exclusive)
 	if err != nil {
@@ -116,7 +116,7 @@ func (h History) Add(files map[string]PlacedFile) error {
 	}
 	defer filelock.Remove(lock) //nolint:errcheck // the next call can use a lock file that remains
 
-	list := h.records()
+	list := l.records()
 	old := ownFiles(list, dir)
 	all := maps.Clone(old)
 	for path, f := range files {
@@ -129,7 +129,7 @@ func (h History) Add(files map[string]PlacedFile) error {
 		}
 		all[path] = f
 	}
-	isRecorded := slices.ContainsFunc(list, func(r historyRecord) bool { return r.dir == dir })
+	isRecorded := slices.ContainsFunc(list, func(r placedRecord) bool { return r.dir == dir })
 	if isRecorded && maps.Equal(all, old) {
 		return nil
 	}
@@ -149,36 +149,36 @@ func (h History) Add(files map[string]PlacedFile) error {
 	for _, r := range list {
 		r.removeIfExpired()
 	}
-	return disk.WriteFile(name+historySuffix, b.Bytes(), 0o600)
+	return disk.WriteFile(name+recordSuffix, b.Bytes(), 0o600)
 }
 
 // AddOutput records an output directory, so that a scan finds it even in an ignored directory. It does nothing for a
 // directory outside the project.
-func (h History) AddOutput(dir string) error {
+func (l PlacedList) AddOutput(dir string) error {
 	dir = Real(dir)
-	if h.Store == "" || !in(h.project(), dir) {
+	if l.Store == "" || !in(l.project(), dir) {
 		return nil
 	}
-	return h.Add(map[string]PlacedFile{dir: {Type: fs.ModeDir}})
+	return l.Add(map[string]PlacedFile{dir: {Type: fs.ModeDir}})
 }
 
 // project returns the directory under which results are recorded. Unlike Root, it does not depend on the command.
-func (h History) project() string { return BoundaryOf(h.Start, "").Dir }
+func (l PlacedList) project() string { return BoundaryOf(l.Start, "").Dir }
 
-// A historyRecord is the file of one project in a [History]. It holds three gob values: the project's path, the inode
+// A placedRecord is the file of one project in a [PlacedList]. It holds three gob values: the project's path, the inode
 // number of that directory, and the results by their relative paths.
-type historyRecord struct {
+type placedRecord struct {
 	file  string
 	dir   string
 	inode uint64
 }
 
 // records returns the records of all projects.
-func (h History) records() (list []historyRecord) {
-	entries, _ := os.ReadDir(h.Store) // the directory does not exist before the first result
+func (l PlacedList) records() (list []placedRecord) {
+	entries, _ := os.ReadDir(l.Store) // the directory does not exist before the first result
 	for _, d := range entries {
-		r := historyRecord{file: filepath.Join(h.Store, d.Name())}
-		if filepath.Ext(r.file) == historySuffix && r.read(&r.dir, &r.inode) == nil {
+		r := placedRecord{file: filepath.Join(l.Store, d.Name())}
+		if filepath.Ext(r.file) == recordSuffix && r.read(&r.dir, &r.inode) == nil {
 			list = append(list, r)
 		}
 	}
@@ -187,8 +187,8 @@ func (h History) records() (list []historyRecord) {
 
 // ownFiles returns the results in the record of the project at dir. A project that was moved is recognized by its inode
 // number.
-func ownFiles(list []historyRecord, dir string) map[string]PlacedFile {
-	if i := slices.IndexFunc(list, func(r historyRecord) bool { return r.dir == dir }); i >= 0 {
+func ownFiles(list []placedRecord, dir string) map[string]PlacedFile {
+	if i := slices.IndexFunc(list, func(r placedRecord) bool { return r.dir == dir }); i >= 0 {
 		return list[i].files(dir)
 	}
 
@@ -204,7 +204,7 @@ func ownFiles(list []historyRecord, dir string) map[string]PlacedFile {
 
 // files returns the record's results for a project that is now at dir. If either its path or its inode number has
 // changed, it may be another project, so only unchanged files count.
-func (r historyRecord) files(dir string) map[string]PlacedFile {
+func (r placedRecord) files(dir string) map[string]PlacedFile {
 	var relative map[string]PlacedFile
 	r.read(new(string), new(uint64), &relative) //nolint:errcheck // the files then count as ignored, and are reported as such
 
@@ -220,7 +220,7 @@ func (r historyRecord) files(dir string) map[string]PlacedFile {
 }
 
 // read decodes the first values of the record.
-func (r historyRecord) read(values ...any) error {
+func (r placedRecord) read(values ...any) error {
 	f, err := os.Open(r.file)
 	if err != nil {
 		return err
@@ -230,9 +230,9 @@ func (r historyRecord) read(values ...any) error {
 }
 
 // removeIfExpired removes an old record whose project no longer exists.
-func (r historyRecord) removeIfExpired() {
+func (r placedRecord) removeIfExpired() {
 	info, err := os.Stat(r.file)
-	if err == nil && time.Since(info.ModTime()) > historyRetention && !exists(r.dir) {
+	if err == nil && time.Since(info.ModTime()) > recordRetention && !exists(r.dir) {
 		os.Remove(r.file)
 	}
 }
