@@ -12,7 +12,7 @@ import (
 )
 
 // lastInText matches zorilla-last as the first element of a relative path, and captures the text around it.
-var lastInText = lazyregexp.New(`((?:^|[\s'"=@,<(])(?:\.[/\\])?)` + record.LastOut + `($|[\s'"/\\,;|&)])`)
+var lastInText = lazyregexp.New(`((?:^|[\s'"=@,<(])(?:\.[/\\])?)zorilla-last($|[\s'"/\\,;|&)])`)
 
 // pinLast replaces zorilla-last in the request with the directory to which it leads now. Once the run has started, and
 // in a rerun, it leads to the run's own results. The slices of the Spec are not changed.
