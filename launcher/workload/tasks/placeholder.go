@@ -2,7 +2,7 @@ package tasks
 
 import (
 	"fmt"
-	"os"
+	"runtime"
 	"slices"
 	"strings"
 
@@ -44,7 +44,11 @@ var modifiers = []modifier{stem, dirName, baseName, noExtension}
 
 // apply returns the selected part of a value.
 func (m modifier) apply(value string) string {
-	const separators = "/" + string(os.PathSeparator)
+	separators := "/"
+	if runtime.GOOS == "windows" { // values keep their backslashes if all workers run on Windows
+		separators = `/\`
+	}
+
 	switch m {
 	case noExtension:
 		if i := strings.LastIndexAny(value, separators+"."); i >= 0 && value[i] == '.' {
