@@ -76,7 +76,8 @@ func (r *Repo) Copy(ctx context.Context, dir string, cfg CopyConfig) (lacksTags 
 		}
 	}
 	slices.Sort(objects) // the same state gives the same pack, which hosts may have cached
-	if objects = append(past.objects, objects...); len(objects) > 0 {
+	objects = append(past.objects, objects...)
+	if len(objects) > 0 {
 		pack := filepath.Join(dir, "objects", "pack", "pack")
 		if _, err := c.run(ctx, join(objects, "\n"), "pack-objects", "--quiet", "--window=0", "--threads=1", pack); err != nil {
 			return false, err

@@ -2,11 +2,15 @@ package runner
 
 import (
 	"context"
+	"slices"
 	"sync"
 
 	"github.com/zorilla-grid/zorilla/launcher/internal/git"
 	"github.com/zorilla-grid/zorilla/launcher/internal/runner/inputs"
 	"github.com/zorilla-grid/zorilla/launcher/internal/runner/provenance"
+	"github.com/zorilla-grid/zorilla/launcher/provision"
+	"github.com/zorilla-grid/zorilla/launcher/sites"
+	"github.com/zorilla-grid/zorilla/launcher/workload/project"
 )
 
 // An origin says what made the results of a run: to the user in the output directory, and to git in the workers.
@@ -21,7 +25,13 @@ type origin struct {
 // newOrigin begins the record of a job that has been opened. Git then runs in the background while the session starts.
 func newOrigin(ctx context.Context, j *jobRun) *origin {
 	job, o := &j.job, new(origin)
-	open := git.NewOpener(context.WithoutCancel(ctx), job.PackagesFrom.Untrusted.Tools(nil))
+	boundary := job.PackagesFrom.Untrusted
+	if job.Untrusted && !boundary.IsSet() { // the packages are not confined, for example because of --build
+		boundary = project.BoundaryOf(job.Dir, "")
+		boundary.Self = j.cfg.SelfPilot
+	}
+	open := git.NewOpener(context.WithoutCancel(ctx), boundary.Tools(nil))
+
 	if !job.Unlisted {
 		o.recorder = provenance.Begin(provenance.Config{
 			Job:     job,
@@ -29,6 +39,7 @@ func newOrigin(ctx context.Context, j *jobRun) *origin {
 			Began:   j.began,
 			Command: j.command,
 			Version: j.cfg.Version,
+			Local:   slices.ContainsFunc(j.cfg.Sites, func(s *sites.Site) bool { return !provision.IsRemote(s) }),
 			State:   j.cfg.State,
 			Out:     j.out,
 			Open:    open,

@@ -42,7 +42,7 @@ function changesFact(run, git, dir) {
     git.compared && !git.patch && omitted.length === 0 && "none",
     git.patch && folded(`${plural(git.changed_files, "file")} in ${dir}/${git.patch}`,
       h("pre.patch", { tabindex: 0 }, lines), run.patch_cut && h("p.muted", "The file has the rest.")),
-    omitted.length > 0 && folded(`${plural(omitted.length + (git.more_omitted ?? 0), "file")} may have changed, but not in the patch`, h("ul.files", omitted)),
+    omitted.length > 0 && folded(`${plural(omitted.length + (git.more_omitted ?? 0), "file")} that may have changed, outside the patch`, h("ul.files", omitted)),
   ];
 }
 

@@ -123,7 +123,8 @@ func programFiles(job *workload.Job) (files []string) {
 		files = append(files, job.App)
 	}
 	for _, in := range job.Inputs {
-		if !in.IsRemote() && project.IsSource(filepath.Base(in.Src)) {
+		mayBeScript := job.Submitted() || project.IsSource(filepath.Base(in.Src))
+		if mayBeScript && !in.IsRemote() {
 			files = append(files, in.Src)
 		}
 	}

@@ -65,7 +65,8 @@ func listFiles(built *staging.Built, piped bool) ([]*file, error) {
 
 	content, room := &reader{set: built.Set}, int64(maxRead)
 	for _, f := range slices.SortedStableFunc(slices.Values(files), func(a, b *file) int { return cmp.Compare(a.File.Size, b.File.Size) }) {
-		if room -= f.File.Size; room >= 0 {
+		room -= f.File.Size
+		if room >= 0 {
 			f.content = content
 		}
 	}

@@ -31,6 +31,7 @@ type Config struct {
 	Began   time.Time
 	Command []string // this launcher's command line, without secrets
 	Version string
+	Local   bool // some worker may run on this machine
 
 	State string // the state directory; empty means the default
 	Out   *record.Out
@@ -183,7 +184,8 @@ func (r *Recorder) Inputs(built *staging.Built) {
 	remote := remoteInputs(job)
 
 	r.working.Go(func() {
-		if built.Len() > manyFiles || built.Size() > manyBytes {
+		isLarge := built.Len() > manyFiles || built.Size() > manyBytes
+		if isLarge && r.cfg.Local {
 			select {
 			case <-r.hurried:
 			case <-time.After(maxDelay):
