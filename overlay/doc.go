@@ -247,7 +247,8 @@
 // Each kind of stream has a list of the roles that may open it, in package transport. Only a
 // launcher can make a hub listen, connect to other hosts, submit jobs to the site's scheduler, send
 // its log, export files of its host, or write an output directory there. Exported files go to any
-// node that knows a secret key, which is in the grants of their job. Results enter that directory
+// node that knows a secret key, which is in the grants of their job. For a task's own file, the node
+// also needs the launcher's proof of its path. Results enter that directory
 // on a launcher's request, or from the pilots of the hub's own site.
 //
 //	overlay/transport TestRolesThatMayOpenStreams

@@ -257,7 +257,7 @@ func TestOnlyLaunchersAsk(t *testing.T) {
 		wire.StreamDial:   &wire.Dial{Address: l.Addr().String()},
 		wire.StreamListen: &wire.Listen{Host: "127.0.0.1"},
 		wire.StreamGrow:   &wire.GrowOrder{Seq: 1, Submit: "true", Status: "true", Cancel: "true", Pilots: 1, MaxSubmits: 1, Interval: time.Minute, Away: time.Minute, TTL: time.Hour},
-		wire.StreamExport: &wire.Export{Src: "/nothing", Dst: "x"},
+		wire.StreamExport: &wire.Export{Src: "/nothing"},
 		wire.StreamLog:    struct{}{},
 	} {
 		for _, by := range []*transport.Endpoint{r.ep, w.ep} {

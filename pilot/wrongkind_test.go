@@ -20,10 +20,11 @@ func TestWrongKinds(t *testing.T) {
 	w := newWorld(t)
 	head, hub := w.hub()
 	obeyed := map[wire.StreamKind]wire.Kind{
-		wire.StreamDial:   wire.KindDial,
-		wire.StreamListen: wire.KindListen,
-		wire.StreamGrow:   wire.KindGrowOrder,
-		wire.StreamExport: wire.KindExport,
+		wire.StreamDial:     wire.KindDial,
+		wire.StreamListen:   wire.KindListen,
+		wire.StreamGrow:     wire.KindGrowOrder,
+		wire.StreamExport:   wire.KindExport,
+		wire.StreamSiteFile: wire.KindSiteFileWanted,
 	}
 	if served := hostile.Requests(t, w.ep, hub, obeyed); !slices.Contains(served, wire.StreamHandover) {
 		t.Errorf("the hub serves only the streams %v", served)

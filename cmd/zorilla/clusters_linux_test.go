@@ -42,6 +42,12 @@ func TestJobScriptsWithPrograms(t *testing.T) {
 		"LIGHTNING="+testbed.Conda(t, "lightning", "pytorch-cpu", "pytorch-lightning"))
 }
 
+// TestDataAtSite runs jobs whose inputs are stored at the cluster or at the SSH host.
+func TestDataAtSite(t *testing.T) {
+	long.Require(t)
+	atNodes(t, testbed.Slurm, 2, "data")
+}
+
 // TestSweepsWithoutLauncher stops or kills the launcher during sweeps, with the real timeouts.
 func TestSweepsWithoutLauncher(t *testing.T) {
 	long.Require(t)
@@ -108,6 +114,9 @@ func TestARC(t *testing.T) {
 //	client PROGRAM...   a program that runs PROGRAM in the network that can reach the sites
 //	everywhere LINE     runs a shell command as the user on all hosts
 //	head LINE           runs a shell command as the user on the head node
+//	node N LINE         likewise on the compute node with the index N
+//	lab LINE            likewise on the SSH host
+//	finally LINE        runs a shell command on all hosts when the script ends
 //	untilAll N LINE     waits until a shell command prints N distinct lines on all hosts together
 //	sbatch SCRIPT ARG   runs a script under the real Slurm, and prints its output
 func atCluster(t *testing.T, system testbed.System, dir string, env ...string) {
@@ -150,6 +159,20 @@ func gridParams(t *testing.T, grid *testbed.Grid, dir string) testscript.Params 
 		on(ts, cluster.Head, append([]string{submit, ts.ReadFile(args[0])}, args[1:]...)...)
 	}
 	p.Cmds["head"] = func(ts *testscript.TestScript, _ bool, args []string) { on(ts, cluster.Head, args...) }
+	p.Cmds["finally"] = func(ts *testscript.TestScript, _ bool, args []string) {
+		ctx := t.Context()
+		ts.Defer(func() {
+			for _, h := range grid.Hosts() {
+				_, _ = h.ExecAs(ctx, h.User, "sh", "-c", args[0]) // the check for leftovers reports a failure
+			}
+		})
+	}
+	p.Cmds["lab"] = func(ts *testscript.TestScript, _ bool, args []string) { on(ts, grid.Plain, args...) }
+	p.Cmds["node"] = func(ts *testscript.TestScript, _ bool, args []string) {
+		i, err := strconv.Atoi(args[0])
+		ts.Check(err)
+		on(ts, cluster.Nodes[i], args[1:]...)
+	}
 	p.Cmds["untilAll"] = func(ts *testscript.TestScript, _ bool, args []string) {
 		want, err := strconv.Atoi(args[0])
 		ts.Check(err)

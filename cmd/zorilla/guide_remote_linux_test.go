@@ -140,6 +140,11 @@ func readerOf(t *testing.T, page string) *guideReader {
 		r.setup = ""
 		r.replace("me.example.org", grid.AddressFor(t, grid.Clusters[0].Head))
 		r.before("zorilla run --site strict", "zorilla sites add strict das --set hub=public")
+	case "data":
+		e2e.OnHost(t, grid.Clusters[0].Head, `mkdir -p /shared/data/ref && cd /shared/data && echo @a >a.fq && echo @b >b.fq && echo ACGT >ref/genome.fa &&
+			printf 'sample,r1,r2\nab,a.fq,b.fq\n' >samples.csv`)
+		r.replace("das:/data", "das:/shared/data")
+		r.cleanup = "zorilla run --site ssh://das rm -r /shared/data"
 	case "guests":
 		r.setup = addLab
 		r.replace("laptop.example.org", grid.AddressFor(t, grid.Plain))

@@ -24,8 +24,8 @@ import (
 
 const planHelp = `Takes the flags of "zorilla run", and shows how many workers fit at each site, which files
 are copied to which host and when they are removed, and which ports are opened. For a
-cluster it shows the scheduler commands and the maximum cost. plan only reads local files,
-and does not log in.
+cluster it shows the scheduler commands and the maximum cost. plan changes nothing, and logs
+in only to list the files of --each or --table at a site.
 
 Zorilla's own scripts are listed with the SHA-256 digests that receipts use. In paths,
 SESSION stands for the name of the run, and UID for your user ID at the site.

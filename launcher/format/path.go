@@ -32,3 +32,13 @@ func PathIn(dir, name string) string {
 	}
 	return dir + string(filepath.Separator) + name
 }
+
+// CutSite reports whether text has the form SITE:/PATH, and splits it. A URL does not have that form. On Windows, neither
+// has a path with a drive letter.
+func CutSite(text string) (site, path string, ok bool) {
+	site, rest, found := strings.Cut(text, ":/")
+	if !found || site == "" || strings.ContainsAny(site, "/:") || strings.HasPrefix(rest, "/") || filepath.VolumeName(text) != "" {
+		return "", "", false
+	}
+	return site, "/" + rest, true
+}

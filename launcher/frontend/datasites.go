@@ -3,8 +3,11 @@ package frontend
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
+	"strings"
 
+	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/launcher/provision"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/sitefiles"
@@ -44,28 +47,40 @@ func (cfg Config) namesOf(typed []string, addresses map[string]string) map[strin
 }
 
 // earlyData returns the access to the files of the listed sites, for a job whose session does not exist yet.
-func (cfg *Config) earlyData(typed []string, list []*sites.Site, logins *provision.EarlyLogins) workload.Data {
+func (cfg *Config) earlyData(typed []string, list []*sites.Site, logins *provision.EarlyLogins, lists map[string][]byte) workload.Data {
 	ask := func(q sitefiles.Query) (sitefiles.Reply, error) {
 		if cfg.planOnly && q.Optional {
 			return sitefiles.Reply{Skipped: true}, provision.CheckStorage(list, q.Site)
 		}
 		return logins.AskFiles(context.Background(), list, q)
 	}
-	return workload.Data{Names: cfg.namesOf(typed, sites.Addresses(list)), Files: ask}
+	return workload.Data{Names: cfg.namesOf(typed, sites.Addresses(list)), Files: ask, Lists: lists}
 }
 
 // resolveWithData calls resolve with the sites at which spec names paths. Only reading a list or a table shows the sites
-// that it names, so resolve is called again if it finds more.
-func resolveWithData(spec *workload.Spec, resolve func(typed []string) error) error {
-	typed := spec.DataSites()
+// that it names, so resolve is called again if it finds more. Lists is for [workload.Data].
+func resolveWithData(spec *workload.Spec, resolve func(typed []string, lists map[string][]byte) error) error {
+	typed, lists := spec.DataSites(), make(map[string][]byte)
 	for {
-		err := resolve(typed)
+		err := resolve(typed, lists)
 		more, ok := errors.AsType[*workload.DataSiteError](err)
 		if !ok || slices.Contains(typed, more.Sites[0]) || len(typed) > sites.MaxSites {
 			return err
 		}
 		typed = append(typed, more.Sites...)
 	}
+}
+
+// checkListedSites refuses the sites among typed that only a list or table names, unless cfg selects them or they are the
+// user's own names. The content of a file must not choose any host to log in to.
+func (cfg Config) checkListedSites(typed []string) error {
+	for _, site := range typed {
+		isAddress := strings.ContainsAny(site, ".@")
+		if isAddress && len(cfg.withSites([]string{site}).Sites) > len(cfg.Sites) {
+			return hint.Errorf(fmt.Errorf("a value of the sweep names a file at %s, which is not a site of the run", site), "add --site %s", site)
+		}
+	}
+	return nil
 }
 
 // refusal returns the error for a job that cannot be resolved. It is a [*UsageError] unless a site has failed.

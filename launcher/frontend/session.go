@@ -140,14 +140,14 @@ func (s *Session) Run(ctx context.Context, spec workload.FullSpec, hooks Hooks) 
 
 // resolve resolves a job for the session.
 func (s *Session) resolve(spec workload.FullSpec) (job *workload.Job, err error) {
-	err = resolveWithData(&spec.Spec, func(typed []string) (err error) {
+	err = resolveWithData(&spec.Spec, func(typed []string, lists map[string][]byte) (err error) {
 		target := s.target(s.first, s.sites)
 		if len(typed) > 0 {
 			if target, err = s.targetForData(typed); err != nil {
 				return err
 			}
 		}
-		target.Data.Files = s.askFiles
+		target.Data.Files, target.Data.Lists = s.askFiles, lists
 		job, err = workload.Resolve(spec, target)
 		return err
 	})

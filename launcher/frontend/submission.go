@@ -175,17 +175,22 @@ func resolveAlone(cfg Config, spec workload.FullSpec, logins *provision.EarlyLog
 		return resolveTakeOver(cfg, spec, logins)
 	}
 	cfg.Sandbox = spec.Sandbox
-	err = resolveWithData(&spec.Spec, func(typed []string) (err error) {
-		job, err = resolveAt(cfg.withSites(typed), spec, typed, logins)
+	err = resolveWithData(&spec.Spec, func(typed []string, lists map[string][]byte) (err error) {
+		if err := cfg.ForData(&spec.Spec).checkListedSites(typed); err != nil {
+			return err
+		}
+		data := func(list []*sites.Site) workload.Data { return cfg.earlyData(typed, list, logins, lists) }
+		job, err = resolveAt(cfg.withSites(typed), spec, len(typed) > 0, data)
 		return err
 	})
 	return job, err
 }
 
-// resolveAt resolves a job for the sites of cfg. Typed lists those at which the job names paths.
-func resolveAt(cfg Config, spec workload.FullSpec, typed []string, logins *provision.EarlyLogins) (job soleJob, err error) {
+// resolveAt resolves a job for the sites of cfg. Data returns the access to their files, and hasData is set if the job
+// names some.
+func resolveAt(cfg Config, spec workload.FullSpec, hasData bool, data func([]*sites.Site) workload.Data) (job soleJob, err error) {
 	session, sitesErr := cfg.forRunner()
-	if sitesErr != nil && len(typed) > 0 {
+	if sitesErr != nil && hasData {
 		return job, sitesErr
 	}
 	if sitesErr != nil { // a site may require a sandbox, and the search for packages may run code of the project
@@ -193,7 +198,7 @@ func resolveAt(cfg Config, spec workload.FullSpec, typed []string, logins *provi
 	}
 
 	target := cfg.target(session.Sites)
-	target.Data = cfg.earlyData(typed, session.Sites, logins)
+	target.Data = data(session.Sites)
 	job.session = session
 	job.Job, err = workload.Resolve(spec, target)
 	if err == nil { // start no pilot on this machine if its system cannot run the job
@@ -238,8 +243,8 @@ func resolveTakeOver(cfg Config, spec workload.FullSpec, logins *provision.Early
 		if run.Session != "" && len(cfg.Sites) > 0 {
 			target.Sites, _ = matchSites(cfg.typedSites(), Info{Addresses: sites.Addresses(job.session.Sites)})
 		}
-		err = resolveWithData(&spec.Spec, func(typed []string) (err error) {
-			target.Data = cfg.earlyData(typed, job.session.Sites, logins)
+		err = resolveWithData(&spec.Spec, func(typed []string, lists map[string][]byte) (err error) {
+			target.Data = cfg.earlyData(typed, job.session.Sites, logins, lists)
 			job.Job, err = workload.Resolve(spec, target)
 			return err
 		})

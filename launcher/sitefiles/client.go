@@ -166,6 +166,18 @@ func widen(pattern string) []string {
 	return []string{strings.Join(names, "/")}
 }
 
+// Entries returns the sorted paths of the entries of some directories, without hidden files. It may also return paths
+// that do not exist.
+func (c Client) Entries(site string, dirs []string) ([]string, error) {
+	if len(dirs) == 0 {
+		return nil, nil
+	}
+	output, _, err := c.output(Query{Site: site, Op: opEntries, Input: []byte(strings.Join(dirs, "\x00") + "\x00")})
+	paths := records(output)
+	slices.Sort(paths)
+	return paths, err
+}
+
 // Read returns the content of a regular file.
 func (c Client) Read(p sites.Path) ([]byte, error) {
 	data, _, err := c.output(Query{Site: p.Site, Op: opRead, Args: []string{p.Path}})

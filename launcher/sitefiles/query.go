@@ -47,6 +47,7 @@ type Op string
 const (
 	opStat     Op = "stat"
 	opMatch    Op = "match"
+	opEntries  Op = "entries"
 	opRead     Op = "read"
 	opWritable Op = "writable"
 )
@@ -78,6 +79,11 @@ done
 exit 0
 `
 
+// entriesScript reads directories that end with a zero byte, and prints the paths in them that are not hidden.
+const entriesScript = `# list directories
+exec xargs -0 sh -c 'for d; do printf "%s//\n" "${d%/}"/*; done' sh
+`
+
 const readScript = `# read a file
 [ -f "$1" ] || [ ! -e "$1" ] || { echo "not a regular file" >&2; exit 1; }
 exec cat "$1"
@@ -92,7 +98,13 @@ while [ ! -e "$p" ] && [ ! -h "$p" ]; do p=${p%/*}; p=${p:-/}; done
 if [ "$p" != "$1" ]; then echo missing; elif [ -z "$(ls -A "$p" | head -n 1)" ]; then echo empty; else echo used; fi
 `
 
-var scripts = map[Op]string{opStat: statScript, opMatch: matchScript, opRead: readScript, opWritable: writableScript}
+var scripts = map[Op]string{
+	opStat:     statScript,
+	opMatch:    matchScript,
+	opEntries:  entriesScript,
+	opRead:     readScript,
+	opWritable: writableScript,
+}
 
 // A SiteError reports that a site did not answer a query. All other errors of this package are mistakes of the user.
 type SiteError struct{ Err error }

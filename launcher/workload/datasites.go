@@ -8,6 +8,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/launcher/sitefiles"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
+	"github.com/zorilla-grid/zorilla/launcher/software"
 )
 
 // DataSites returns the sites that the flags name in paths of the form SITE:/PATH, as the user wrote them. The job
@@ -18,8 +19,10 @@ func (s *Spec) DataSites() (typed []string) {
 			typed = append(typed, in.Site)
 		}
 	}
-	if p, ok := sites.ParsePath(s.Out); ok {
-		typed = append(typed, p.Site)
+	for _, text := range append([]string{s.Table, s.Out}, s.Each...) {
+		if p, ok := sites.ParsePath(strings.TrimPrefix(text, "@")); ok {
+			typed = append(typed, p.Site)
+		}
 	}
 	slices.Sort(typed)
 	return slices.Compact(typed)
@@ -31,6 +34,9 @@ type Data struct {
 	Names map[string]string
 	// Files examines the files. If it is nil, every path at a site is an error.
 	Files sitefiles.Client
+	// Lists, if not nil, caches the lists and tables that have been read, by name. A second call of Resolve needs it
+	// because a pipe cannot be read again.
+	Lists map[string][]byte
 }
 
 // A DataSiteError is the error of [Resolve] for paths whose sites are not in [Data].Names. The caller may select these
@@ -61,4 +67,77 @@ func (d Data) checkInput(in *Input) (sitefiles.File, error) {
 	}
 	in.Site = p.Site
 	return d.Files.Check(p)
+}
+
+// read returns the content of the file SITE:/PATH.
+func (d Data) read(name string) ([]byte, error) {
+	typed, _ := sites.ParsePath(name)
+	at, err := d.Locate(typed)
+	if err != nil {
+		return nil, err
+	}
+	data, err := d.Files.Read(at)
+	if err != nil {
+		return nil, fmt.Errorf("read %s: %w", name, err)
+	}
+	return data, nil
+}
+
+// glob returns the files that match a pattern, in the form SITE:/PATH.
+func (d Data) glob(pattern sites.Path) ([]string, error) {
+	at, err := d.Locate(pattern)
+	if err != nil {
+		return nil, err
+	}
+	found, err := d.Files.Glob(at)
+	for i, name := range found {
+		found[i] = sites.Path{Site: pattern.Site, Path: name}.String()
+	}
+	return found, err
+}
+
+// refuseSitePaths returns an error if a flag has a value of the form SITE:/PATH that it cannot use.
+func (r *resolver) refuseSitePaths() error {
+	spec := &r.spec
+	var gridLists, binds []string
+	for _, text := range spec.Grid {
+		if _, name, ok := strings.Cut(text, "=@"); ok {
+			gridLists = append(gridLists, name)
+		}
+	}
+	for _, text := range spec.Binds { // SOURCE:/TARGET has the same form
+		if slices.ContainsFunc(r.target.PackageSites, func(s software.Site) bool { return strings.HasPrefix(text, s.Name+":/") }) {
+			binds = append(binds, text)
+		}
+	}
+	program := slices.DeleteFunc(slices.Clone(spec.Command[:min(1, len(spec.Command))]), func(word string) bool { return strings.Contains(word, " ") })
+
+	const copyHere, useOut = "copy it to this machine", "give a pattern in the working directory; to leave results at a site, use --out SITE:/PATH"
+	for _, flag := range []struct {
+		name   string
+		values []string
+		advice string
+	}{
+		{"--dir", []string{spec.Project}, "to use a directory at a site, write --input SITE:/PATH"},
+		{"--stdin", []string{spec.Stdin}, "use --input SITE:/PATH:in, and a shell command such as 'PROGRAM < in'"},
+		{"--packages", []string{spec.Packages}, copyHere},
+		{"--grid", gridLists, "use --each @SITE:/PATH or --table SITE:/PATH"},
+		{"--output", spec.Outputs, useOut},
+		{"--live", spec.Live, useOut},
+		{"--checkpoint", spec.Checkpoint, useOut},
+		{"--bind", binds, "write the path without its site, or use --input SITE:/PATH"},
+		{"the program", program, "write the path without its site, and add --site SITE"},
+	} {
+		for _, value := range flag.values {
+			p, ok := parseSiteValue(value)
+			if ok && !exists(r.job.Path(value)) && (flag.name != "--bind" || !exists(r.job.Path(p.Site))) {
+				return hint.Errorf(fmt.Errorf("%s cannot be a path at a site: %s", flag.name, value), "%s", flag.advice)
+			}
+		}
+	}
+
+	if list, ok := spec.listAtSite(); ok && len(spec.Each) > 1 {
+		return hint.Errorf(fmt.Errorf("--each @%s cannot be combined with another --each", list), "put all values in one list")
+	}
+	return nil
 }

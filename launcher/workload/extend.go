@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"os"
+	"path"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -12,6 +13,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/gat/x/lazyregexp"
 	"github.com/zorilla-grid/zorilla/launcher/results/inplace"
+	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/workload/project"
 	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
 	"github.com/zorilla-grid/zorilla/staging/disk"
@@ -131,6 +133,10 @@ func (r *resolver) resultFilter() (func(name string) bool, error) {
 	return func(name string) bool {
 		if values[name] || values[filepath.ToSlash(name)] {
 			return false
+		}
+		if at, ok := sites.ParsePath(name); ok {
+			siteOut, _ := sites.ParsePath(r.spec.Out)
+			return at.Site == siteOut.Site && strings.HasPrefix(at.Path, path.Clean(siteOut.Path)+"/")
 		}
 		file := j.Path(name)
 		return project.IsResults(file) || disk.IsInside(out, project.Real(file)) || history.Created(file)

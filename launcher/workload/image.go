@@ -11,6 +11,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/gat/x/usershell"
 	"github.com/zorilla-grid/zorilla/launcher/internal/command"
+	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/software"
 	"github.com/zorilla-grid/zorilla/launcher/workload/project"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -110,6 +111,11 @@ func (r *resolver) useImage(query *software.Options) (err error) {
 	}
 
 	if r.image.Site != "" {
+		if files := r.target.Data.Files; files != nil {
+			if _, err := files.Check(sites.Path{Site: r.image.Site, Path: r.image.Path}); err != nil {
+				return fmt.Errorf("image %s: %w", r.image.Name, err)
+			}
+		}
 		j.Inputs = append(j.Inputs, Input{Site: r.image.Site, Src: r.image.Path, Dst: r.image.InputPath()})
 	}
 

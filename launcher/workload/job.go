@@ -62,6 +62,8 @@ type Job struct {
 	Lists map[string][]byte
 	// Lines is [tasks.Command.Lines].
 	Lines map[string]string
+	// SiteValues describes the values of Sweep that concern files at sites.
+	SiteValues SiteValues
 	// EarlierRun is the ID of an earlier run whose unfinished tasks this job runs, in the same output
 	// directory.
 	EarlierRun string

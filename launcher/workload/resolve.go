@@ -111,6 +111,7 @@ func Resolve(spec FullSpec, target Target) (*Job, error) {
 	// Each step may use the results of those before it. checkSystem is repeated, so that a job is refused before the
 	// slow steps if possible.
 	for _, step := range []func() error{
+		r.refuseSitePaths,
 		r.checkSiteOut,
 		r.readScript,
 		r.checkSystem,
@@ -126,6 +127,7 @@ func Resolve(spec FullSpec, target Target) (*Job, error) {
 		r.decideOnce,
 		r.checkSystem,
 		r.checkInputs,
+		r.findSiteValues,
 		r.findProject,
 		func() error { return sendBinds(r.job, r.boundary) },
 		r.expandEnv,
@@ -245,7 +247,7 @@ func (r *resolver) begin() error {
 		r.boundary = sandboxBoundary(spec, r.job.Dir)
 		r.boundary.Self = r.target.Self
 	}
-	r.values = valueReader{dir: r.job.Dir, stdin: r.target.Stdin, boundary: r.boundary}
+	r.values = valueReader{dir: r.job.Dir, stdin: r.target.Stdin, boundary: r.boundary, data: r.target.Data}
 	return r.job.adopt(typed, r.target.Machines)
 }
 

@@ -30,7 +30,10 @@ func (r *resolver) commandList(sweep *tasks.Sweep) *tasks.Param {
 	}
 
 	i := slices.IndexFunc(sweep.Params, func(p tasks.Param) bool { return p.Name == name })
-	isLine := func(value string) bool { return !exists(r.job.ValuePath(value)) }
+	isLine := func(value string) bool {
+		_, isAtSite := parseSiteValue(value)
+		return !isAtSite && !exists(r.job.ValuePath(value))
+	}
 	if i < 0 || !slices.ContainsFunc(sweep.Params[i].Values, isLine) {
 		return nil
 	}
@@ -38,17 +41,25 @@ func (r *resolver) commandList(sweep *tasks.Sweep) *tasks.Param {
 }
 
 // confineLines returns a function that calls change for a word of the command, unless the word comes from a list of
-// commands and leads out of an untrusted project. Such a list has no more rights than a script.
+// commands and leads out of an untrusted project. Such a list has no more rights than a script. The words of a list at a
+// site name no files of this machine.
 func (r *resolver) confineLines(change func(word string) string) func(string) string {
 	j := r.job
-	if !j.Untrusted || r.command.Lines == nil {
+	fromSite := r.command.Lines != nil && (j.SiteValues.ListAtSite || j.SiteValues.TableAtSite)
+	if !fromSite && (!j.Untrusted || r.command.Lines == nil) {
 		return change
 	}
 
 	warned := false
 	return func(word string) string {
+		if slices.Contains(r.spec.Command, word) {
+			return change(word)
+		}
+		if fromSite {
+			return word
+		}
 		err := r.confine(word, r.boundary)
-		if err == nil || slices.Contains(r.spec.Command, word) {
+		if err == nil {
 			return change(word)
 		}
 

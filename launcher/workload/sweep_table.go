@@ -11,6 +11,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/x/lazyregexp"
 	"github.com/zorilla-grid/zorilla/gat/x/usershell"
 	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/workload/project"
 	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
 )
@@ -29,6 +30,9 @@ func (j *Job) ValuePath(value string) string {
 func (r *resolver) checkTable() error {
 	j := r.job
 	if j.Sweep == nil || j.Sweep.Columns() == nil {
+		return nil
+	}
+	if _, atSite := sites.ParsePath(r.spec.Table); atSite { // its cells name no local files
 		return nil
 	}
 	if j.Untrusted {

@@ -1,6 +1,7 @@
 package workload
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -13,16 +14,19 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat/x/bom"
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
+	"github.com/zorilla-grid/zorilla/gat/x/lazyregexp"
 	"github.com/zorilla-grid/zorilla/gat/x/usershell"
 	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/workload/project"
 )
 
-// A valueReader finds the values of a sweep in local files and on standard input.
+// A valueReader finds the values of a sweep in files, here or at a site, and on standard input.
 type valueReader struct {
 	dir      string    // see [Job].Dir
 	stdin    io.Reader // may be nil
 	boundary project.Boundary
+	data     Data
 
 	saved map[string][]byte // see [Job].Lists
 }
@@ -34,6 +38,22 @@ const maxListSize = 256 << 20
 
 // readList reads a list of values from a file, or from standard input if the name is "-".
 func (v valueReader) readList(name string) ([]byte, error) {
+	if data, ok := v.data.Lists[name]; ok {
+		return data, nil
+	}
+
+	read := v.readLocalList
+	if _, ok := sites.ParsePath(name); ok {
+		read = v.data.read
+	}
+	data, err := read(name)
+	if err == nil && v.data.Lists != nil {
+		v.data.Lists[name] = data
+	}
+	return data, err
+}
+
+func (v valueReader) readLocalList(name string) ([]byte, error) {
 	if data, ok := v.saved[name]; ok && !v.canReadAgain(name) {
 		return data, nil
 	}
@@ -61,12 +81,16 @@ func (v valueReader) readList(name string) ([]byte, error) {
 	return data, err
 }
 
+// siteLine matches a line that may have the form SITE:/PATH.
+var siteLine = lazyregexp.New(`(?:^|\s)[\w.@-]+:/(?:[^/]\S*|$)`)
+
 // checkList refuses a list of values in an untrusted project, if the values may name files outside the project.
 func (v valueReader) checkList(name string, data []byte) error {
-	if name == "-" || !v.boundary.Contains(v.path(name)) {
+	if _, atSite := sites.ParsePath(name); atSite || name == "-" || !v.boundary.Contains(v.path(name)) {
 		return nil
 	}
-	if found := outsidePath.FindString(string(bom.UTF8(data))); found != "" {
+	text := string(bom.UTF8(data))
+	if found := cmp.Or(outsidePath.FindString(text), siteLine.FindString(text)); found != "" {
 		return hint.Errorf(fmt.Errorf("@%s names %q, which may be outside the project, so a sandbox does not get it", name, strings.TrimSpace(found)),
 			"if you trust the list, copy it to a directory outside the project")
 	}
@@ -75,6 +99,9 @@ func (v valueReader) checkList(name string, data []byte) error {
 
 // glob finds files as a shell does: sorted, and without hidden files.
 func (v valueReader) glob(pattern string) ([]string, error) {
+	if p, ok := sites.ParsePath(pattern); ok {
+		return v.data.glob(p)
+	}
 	if home, err := os.UserHomeDir(); err == nil && strings.HasPrefix(filepath.ToSlash(pattern), "~/") {
 		pattern = home + pattern[1:]
 	}

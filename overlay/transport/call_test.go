@@ -58,6 +58,8 @@ func TestRolesThatMayOpenStreams(t *testing.T) {
 		wire.StreamManagerFiles: "hub",
 		wire.StreamDeliver:      all,
 		wire.StreamHandover:     all,
+		wire.StreamSiteCopy:     all,
+		wire.StreamSiteFile:     all,
 		wire.StreamRetain:       all,
 		wire.StreamPackages:     all,
 		wire.StreamInventory:    all,

@@ -84,6 +84,15 @@ var streamRules = map[wire.StreamKind]streamRule{
 		noGuests:       true,
 		requestTimeout: 10 * time.Second,
 	},
+	wire.StreamSiteFile: { // the hub checks the export's key, and the proof of a path
+		callers:        members,
+		requestTimeout: 10 * time.Second,
+		replyTimeout:   time.Minute, // the hub first waits for its file system
+	},
+	wire.StreamSiteCopy: { // the caller must know the key of the copy
+		callers: members,
+		bulk:    true,
+	},
 	wire.StreamPlatform: {
 		callers:        launchers,
 		maxRequest:     16,

@@ -85,6 +85,8 @@ var messageTypes = typesByKind(
 	new(Piece),
 	new(Export),
 	new(Exported),
+	new(SiteFileWanted),
+	new(SiteFile),
 	new(Output),
 	new(Resume),
 	new(Received),

@@ -42,6 +42,9 @@ const (
 
 	StreamTraffic StreamKind = 27 // asks a hub for the traffic of its links; see [HubTraffic]
 
+	StreamSiteCopy StreamKind = 28 // like a StreamSwarm for the copy of an exported file, but launchers relay it
+	StreamSiteFile StreamKind = 29 // asks a hub for the stamp or a copy of an exported file; see [SiteFileWanted]
+
 	StreamOutDir  StreamKind = 22 // asks a hub to write a job's output directory on its host; see [OutRequest]
 	StreamDeliver StreamKind = 23 // asks a hub to download a pilot's results into that directory; see [OutSet]
 	StreamReader  StreamKind = 24 // asks a node to let that hub download its results; see [AllowReader]

@@ -107,7 +107,7 @@ func (a *Agent) Handlers() map[wire.StreamKind]transport.Handler {
 	return map[wire.StreamKind]transport.Handler{
 		wire.StreamFetch:  a.serveFetch,
 		wire.StreamReader: transport.Handle(a.serveReader),
-		wire.StreamSwarm:  a.serveSwarm,
+		wire.StreamSwarm:  a.ServeSwarm,
 		wire.StreamRoster: transport.HandleStream(a.rosters.Serve),
 	}
 }

@@ -55,7 +55,8 @@ func (a *Agent) JoinSwarm(ctx context.Context, c swarm.Config) *swarm.Member {
 	return a.swarms.Join(ctx, c)
 }
 
-func (a *Agent) serveSwarm(ctx context.Context, s *transport.Stream) {
+// ServeSwarm answers the requests for files on a stream that begins with a [wire.SwarmJoin].
+func (a *Agent) ServeSwarm(ctx context.Context, s *transport.Stream) {
 	from := s.Peer()
 	granted := func(job wire.JobID) bool {
 		shared := false
@@ -66,12 +67,21 @@ func (a *Agent) serveSwarm(ctx context.Context, s *transport.Stream) {
 	}
 }
 
-// OpenExport opens a stream to download an input that is stored at a site and served by that site's hub.
-// The launcher does not relay the stream.
-func (a *Agent) OpenExport(ctx context.Context, in wire.SiteInput) (staging.Stream, error) {
-	s, err := transport.Send(ctx, a.ep, in.Hub, wire.StreamSwarm, &wire.SwarmJoin{Job: in.Key, Root: in.Root, Fetch: true})
+// AskSiteFile asks a hub about an input that is stored at its site.
+func (a *Agent) AskSiteFile(ctx context.Context, hub wire.NodeID, m *wire.SiteFileWanted) (*wire.SiteFile, error) {
+	return transport.Call[wire.SiteFile](ctx, a.ep, hub, wire.StreamSiteFile, m)
+}
+
+// OpenExport opens a stream to download the copy of an input that a hub serves. The launcher relays the stream only if
+// detour is set.
+func (a *Agent) OpenExport(ctx context.Context, hub wire.NodeID, f *wire.SiteFile, detour bool) (staging.Stream, error) {
+	kind := wire.StreamSwarm
+	if detour {
+		kind = wire.StreamSiteCopy
+	}
+	s, err := transport.Send(ctx, a.ep, hub, kind, &wire.SwarmJoin{Job: f.Key, Root: f.Root, Fetch: true})
 	if err != nil {
-		a.ep.Approach(ctx, in.Hub, 0)
+		a.ep.Approach(ctx, hub, 0)
 		return nil, err
 	}
 	return s, nil

@@ -270,7 +270,7 @@ func (x *Executor) applyToJobs(ctx context.Context, fx core.Effects) {
 	workers := countWorkers(x.attempts, fx.Starts)
 	for _, s := range fx.Starts {
 		t, starting := newAttempt(ctx, x, s)
-		t.siteInputs = x.fetchSiteInputs(ctx, s)
+		t.siteInputs = x.openSiteInputs(ctx, s)
 		if s.Program.Table != "" {
 			t.tasks = x.tasksOf(ctx, s.Key.Job)
 		}

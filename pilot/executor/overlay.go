@@ -68,7 +68,7 @@ func checkOverlay(l *launch) error {
 		return errors.New("an overlay would separate the hard links among the inputs")
 	case p.Once != nil:
 		return errors.New("the ranks of an MPI program could not share memory")
-	case len(l.gpus) > 0 && exists("/dev/nvidiactl") && !exists("/dev/nvidia-uvm"):
+	case needsCUDADriver(l):
 		return errors.New("CUDA would need a setuid program to load its driver")
 	case isIsolated || l.submitted() != nil:
 		return errors.New("the job needs namespaces of its own")
@@ -86,6 +86,11 @@ func checkOverlay(l *launch) error {
 		return *reason
 	}
 	return nil
+}
+
+// needsCUDADriver reports whether CUDA must still load its driver, with a setuid program that no user namespace can run.
+func needsCUDADriver(l *launch) bool {
+	return len(l.gpus) > 0 && exists("/dev/nvidiactl") && !exists("/dev/nvidia-uvm")
 }
 
 // errNeedsCopies makes a worker start again with a copy of the inputs.

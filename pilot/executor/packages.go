@@ -279,7 +279,7 @@ func (t installer) install(ctx context.Context, report *inventory.Report, lacks 
 
 	name := install.NameOf(variantOf(report.Layer, append(t.imageVariant(), lacks...)), report.Platform)
 	if in := t.imageInput(report.Layer); in != nil {
-		name = install.NameOf(in.Root, report.Platform)
+		name = install.NameOf(in.Stamp.Digest, report.Platform)
 	}
 	if t.x.installs.store.Installing(name) {
 		t.reportWaiting(ctx, *report)
@@ -360,7 +360,7 @@ func (t installer) installSet(ctx context.Context, place *install.Place, want *w
 		if err := image.link(ctx, workDir.Root(), replaceWithLink); err != nil {
 			return err
 		}
-		in.expose(image.dir, readOnly)
+		in.expose(image.file, readOnly)
 	}
 
 	data, err := disk.ReadSmall(disk.FS{Dir: workDir.Root()}, install.RecipeName)

@@ -76,6 +76,7 @@ func newPipeline() pipeline {
 		// The following stages run for every task, so they must be cheap.
 		{task, captureTaskOutput},
 		{task, addTaskInputs},
+		{task, linkTaskSiteFiles},
 		{task, restoreBinds},
 		{task, followTaskFiles},
 		{task, buildTaskCommand},

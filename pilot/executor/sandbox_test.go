@@ -39,7 +39,8 @@ var guestFields = map[string]string{
 		WorkerOptions.Outputs WorkerOptions.Live WorkerOptions.Checkpoint Link.Path Recipe.Links Recipe.Activate SiteInput.Path
 		WorkerOptions.Entrypoint Program.ImageDir`,
 	"it names files of the session, which package tree writes": `Program.Root Program.Times Program.Holders Batch.Root
-		Batch.Times Task.Inputs From.Root From.Times SiteInput.Root SiteInput.Times SiteInput.Hub SiteInput.Key SiteInput.Site`,
+		Batch.Times Task.Inputs From.Root From.Times SiteInput.Hub SiteInput.Key SiteInput.Site`,
+	"a guest never opens the path, and gets a copy from the hub":            "SiteInput.Src SiteInput.Stamp Task.SiteFiles",
 	"it has an effect only in a network namespace":                          "Program.Channel ReversePorts.Ports ReversePorts.Launcher ReversePorts.Localhost",
 	"it has no effect with namespaces, and the job is refused without them": "Submitted.Link",
 	"only the offered resources can be reserved":                            "Program.GPUs Program.PerGPU Script.Exclusive",

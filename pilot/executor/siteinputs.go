@@ -2,112 +2,206 @@ package executor
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"math/rand/v2"
 	"os"
-	"path/filepath"
 	"slices"
-	"strings"
 	"sync"
 
+	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
-	"github.com/zorilla-grid/zorilla/staging"
+	"github.com/zorilla-grid/zorilla/pilot/core/sweep"
+	"github.com/zorilla-grid/zorilla/pilot/enter"
+	"github.com/zorilla-grid/zorilla/pilot/process/mountns"
+	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
-// A siteInput is an input that is stored at a site and served by that site's hub. Its files are stored as
-// if they belonged to a separate job, whose ID is the input's Key.
-type siteInput struct {
-	wire.SiteInput
-	start func()        // starts the fetch, unless it has been started
-	done  chan struct{} // closed when dir and err are set
-	dir   string        // directory with the single copy that all workers read
-	err   error
-}
-
-// isImage reports whether the input is the job's image.
-func (in *siteInput) isImage() bool { return strings.HasPrefix(in.Path, wire.ImageInputDir+"/") }
-
-func (in *siteInput) failed() bool {
-	select {
-	case <-in.done:
-		return in.err != nil
-	default:
-		return false
-	}
-}
-
-// fetchSiteInputs returns the inputs of a worker's job that come from a site instead of the launcher. It
-// starts to fetch those that are neither present nor already being fetched.
-func (x *Executor) fetchSiteInputs(ctx context.Context, s core.Start) (list []*siteInput) {
-	old := x.siteInputs[s.Key.Job]
+// openSiteInputs returns the inputs of a worker's job that are stored at sites, and starts those that are new or have
+// failed. The workers of a job share them. It is called on the agent's loop.
+func (x *Executor) openSiteInputs(ctx context.Context, s core.Start) (list []*siteInput) {
 	for _, want := range s.Program.SiteInputs {
-		if i := slices.IndexFunc(old, func(in *siteInput) bool { return in.SiteInput == want && !in.failed() }); i >= 0 {
-			list = append(list, old[i])
+		all := x.siteInputs[s.Key.Job]
+		i := slices.IndexFunc(all, func(in *siteInput) bool { return in.SiteInput == want })
+		if i >= 0 && !all[i].failed() {
+			list = append(list, all[i])
 			continue
 		}
+		if i >= 0 {
+			all[i].drop()
+			all = slices.Delete(all, i, i+1)
+		}
 
-		in := &siteInput{SiteInput: want, done: make(chan struct{})}
-		list = append(list, in)
-		open := func(ctx context.Context, _ wire.NodeID) (staging.Stream, error) { return x.Agent.OpenExport(ctx, want) }
-		in.start = sync.OnceFunc(func() {
-			fetch := x.files.expectOver(ctx, core.Fetch{Job: in.Key, Root: in.Root, Times: in.Times, From: []wire.NodeID{in.Hub}, Swarm: s.Program.Swarm}, open)
-			x.Agent.Go(func() {
-				defer close(in.done)
-				share := x.files.store.ConfinedReadOnlyTree
-				if in.Site == x.Site {
-					share = x.files.store.ReadOnlyTree
-				}
-				if in.err = fetch(); in.err == nil {
-					in.dir, in.err = share(ctx, in.Key, staging.Name{Root: in.Root, Times: in.Times}, []string{in.Path})
-				}
-			})
-		})
-		if !in.isImage() { // an image is fetched only if this host has not unpacked it
+		in := newSiteInput(ctx, x, want)
+		in.swarm = s.Program.Swarm
+		if in.Src != "" && !in.isImage() { // an image is needed only if this host has not unpacked it
 			in.start()
 		}
-	}
-
-	if list != nil {
-		x.siteInputs[s.Key.Job] = list
+		list = append(list, in)
+		x.siteInputs[s.Key.Job] = append(all, in)
 	}
 	return list
 }
 
 func (x *Executor) dropSiteInputs(job wire.JobID) {
 	for _, in := range x.siteInputs[job] {
-		if remove := x.files.drop(in.Key); remove != nil {
-			x.running.Go(func() { <-in.done; remove() })
-		}
+		x.running.Go(in.drop)
 	}
 	delete(x.siteInputs, job)
 }
 
-// linkSiteInputs waits for the job's inputs that come from a site instead of the launcher, and links to
-// them from the worker's directory.
+// linkSiteInputs waits for the inputs that all workers get from sites, and links to them from the worker's directory.
 func linkSiteInputs(ctx context.Context, l *launch) (func(), error) {
 	for _, in := range l.attempt.siteInputs {
-		if in.isImage() {
+		if in.Src == "" || in.isImage() {
 			continue
 		}
-		if err := in.link(ctx, l.dir.Root(), l.inputs.addLink); err != nil {
-			return nil, fmt.Errorf("input %s: %w", in.Path, err)
+		err := in.link(ctx, l.dir.Root(), l.inputs.addLink)
+		if err == nil {
+			err = showSiteInput(ctx, l, in, in)
 		}
-		l.expose(in.dir, readOnly)
+		if err != nil {
+			return nil, fmt.Errorf("input %s: %w", in, err)
+		}
 	}
 	return nil, nil
 }
 
-// link waits until the input is on this host, and links to it from root with create.
-func (in *siteInput) link(ctx context.Context, root *os.Root, create func(*os.Root, wire.Link) error) error {
-	in.start()
-	select {
-	case <-in.done:
-	case <-ctx.Done():
-		return context.Cause(ctx)
+// linkTaskSiteFiles links to a task's own files at sites from its directory. resetSlot removes the links.
+func linkTaskSiteFiles(ctx context.Context, l *launch) (func(), error) {
+	t := l.attempt
+	if !slices.ContainsFunc(t.siteInputs, func(in *siteInput) bool { return in.Src == "" }) {
+		return nil, nil
 	}
-	if in.err != nil {
-		return in.err
+	row, err := t.tasks.table.Task(int(l.task.index))
+	if err != nil || len(row.SiteFiles) == 0 {
+		return nil, err
 	}
-	name := filepath.FromSlash(in.Path)
-	return create(root, wire.Link{Path: name, Target: filepath.Join(in.dir, name)})
+
+	dir, err := os.MkdirTemp(t.tasks.results.dir, "links-")
+	if err != nil {
+		return nil, stagingFailure(err)
+	}
+	defer disk.Remove(dir) //nolint:errcheck // a leftover is removed with the job's results
+	links, err := os.OpenRoot(dir)
+	if err != nil {
+		return nil, stagingFailure(err)
+	}
+	defer links.Close()
+
+	var undo undoList
+	for _, f := range row.SiteFiles {
+		i := slices.IndexFunc(t.siteInputs, func(in *siteInput) bool { return in.Src == "" && in.Site == f.Site })
+		if i < 0 {
+			return undo.run, stagingFailure(fmt.Errorf("the job has no files at site %s", f.Site))
+		}
+		source := t.siteInputs[i]
+		in := newTaskSiteFile(source, f)
+		undo = append(undo, in.drop)
+
+		err := in.link(ctx, links, replaceWithLink)
+		if err == nil {
+			err = showSiteInput(ctx, l, in, source)
+		}
+		if reason, ok := errors.AsType[refusal](err); ok {
+			return undo.run, reason.failure()
+		}
+		if err != nil {
+			return undo.run, stagingFailure(fmt.Errorf("input %s: %w", in, err))
+		}
+	}
+
+	if err := l.space.AddTaskInputs(ctx, dir); err != nil {
+		return undo.run, stagingFailure(err)
+	}
+	return undo.run, nil
+}
+
+// newTaskSiteFile returns the input for a task's own file, given the job's input that names the hub.
+func newTaskSiteFile(source *siteInput, f sweep.SiteFile) *siteInput {
+	want := source.SiteInput
+	want.Src, want.Path, want.Stamp = f.Src, f.Path, f.Listed
+	in := newSiteInput(source.ctx, source.x, want)
+	in.route = source.route
+	in.request = wire.SiteFileWanted{Key: want.Key, Src: f.Src, Proof: f.Proof, Listed: f.Listed, Nonce: rand.Uint64()}
+	return in
+}
+
+// showSiteInput lets the processes of l read a finished input, and keeps them from changing it where that is possible.
+// Source is the input of the job that it belongs to. The warnings name only that, so that the user sees each once.
+func showSiteInput(ctx context.Context, l *launch, in, source *siteInput) error {
+	name := source.String()
+	if source.Src == "" {
+		name = "the files at site " + source.Site
+	}
+
+	switch {
+	case !in.isInPlace():
+		if in.Site == l.x.Site && l.x.Policy.Denied == 0 {
+			host, _ := os.Hostname() // the warning is still useful without the name
+			l.warn(hint.Add(fmt.Sprintf("host %s gets a copy of %s, because it does not see the same data at that path", host, name),
+				"to avoid the copy, use a file system that all hosts mount"))
+		}
+		if in.route.detoured.Load() && !wire.IsGuest(l.x.Site) {
+			l.warn(hint.Add(fmt.Sprintf("the copy of %s passes through your machine, because site %s cannot reach that site", name, l.x.Site),
+				"to avoid that, run only at site "+in.Site))
+		}
+		if in.outside != "" {
+			l.warn(hint.Add(fmt.Sprintf("workers at other sites do not get the symbolic links that point outside %s: %s", in, in.outside),
+				"add --input for each target"))
+		}
+		l.expose(in.file, readOnly)
+
+	case l.entry.Hides(in.file):
+		return errors.New("the path holds keys or other jobs' files")
+	case l.plan.Root.IsIsolated():
+		l.expose(in.file, readOnly)
+
+	default:
+		binds := []mountns.Bind{{Path: in.file, Real: in.file, ReadOnly: true}}
+		if own := realPath(l.x.Dir.Path); isBelow(own, in.file) {
+			binds = append(binds, mountns.Bind{Path: own, Real: own})
+		}
+		if err := source.protection.check(ctx, l, binds); err != nil {
+			l.warn(hint.Add(fmt.Sprintf("the program can change %s, because %v", name, err), "to protect the data, remove its write permissions"))
+			return nil
+		}
+		l.entry.Binds = slices.Concat(l.entry.Binds, binds)
+	}
+	return nil
+}
+
+// A bindTrial finds out once whether this host can make an input read-only for a worker without a root of its own.
+type bindTrial struct {
+	mu   sync.Mutex
+	done bool
+	err  error
+}
+
+// check returns the reason why the processes of l cannot start with the binds, or nil.
+func (b *bindTrial) check(ctx context.Context, l *launch, binds []mountns.Bind) error {
+	callsApptainer := func(layer wire.Layer) bool { return layer.Needs != nil && len(layer.Needs.Apptainer) > 0 }
+	switch {
+	case l.program.Once != nil:
+		return errors.New("the ranks of an MPI program could not share memory in a mount namespace")
+	case needsCUDADriver(l):
+		return errors.New("CUDA could not load its driver in a mount namespace")
+	case slices.ContainsFunc(l.program.Packages, callsApptainer):
+		return errors.New("a setuid Apptainer would not work in a mount namespace")
+	}
+
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if !b.done {
+		trial, cancel := context.WithTimeout(ctx, probeTimeout)
+		defer cancel()
+		b.err = nil
+		if err := enter.CheckBinds(trial, binds...); err != nil {
+			l.attempt.log.Info("cannot mount an input read-only", "error", err)
+			b.err = errors.New("the host allows no mount namespace")
+		}
+		b.done = ctx.Err() == nil
+	}
+	return b.err
 }

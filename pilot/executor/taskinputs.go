@@ -83,6 +83,11 @@ type refusal string
 
 func (r refusal) Error() string { return string(r) }
 
+// failure returns the error with which the refusal ends its task.
+func (r refusal) failure() error {
+	return taskFailure{wire.Exit{Reason: wire.ExitProgram, Code: sweep.RefusalStatus, Why: wire.ReasonOf(r)}}
+}
+
 // addTo puts a task's own files into its directory.
 func (in *taskInputs) addTo(ctx context.Context, index uint32, space *staging.Workspace) error {
 	select {

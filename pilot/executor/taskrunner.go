@@ -15,7 +15,6 @@ import (
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/compat/batchjob"
-	"github.com/zorilla-grid/zorilla/pilot/core/sweep"
 	"github.com/zorilla-grid/zorilla/pilot/host/clock"
 	"github.com/zorilla-grid/zorilla/pilot/host/loginenv"
 	"github.com/zorilla-grid/zorilla/pilot/process"
@@ -290,8 +289,8 @@ func addTaskInputs(ctx context.Context, l *launch) (func(), error) {
 		return nil, nil
 	}
 	err := inputs.addTo(ctx, l.task.index, l.space)
-	if _, ok := errors.AsType[refusal](err); ok {
-		return nil, taskFailure{wire.Exit{Reason: wire.ExitProgram, Code: sweep.RefusalStatus, Why: wire.ReasonOf(err)}}
+	if reason, ok := errors.AsType[refusal](err); ok {
+		return nil, reason.failure()
 	}
 	if err != nil {
 		return nil, stagingFailure(err)

@@ -2,46 +2,75 @@ package hub
 
 import (
 	"context"
+	"crypto/hmac"
+	"crypto/rand"
+	"errors"
+	"io/fs"
+	"path"
+	"slices"
 	"strings"
 	"sync"
 	"time"
 
+	"golang.org/x/sync/semaphore"
+
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/internal/stamp"
 	"github.com/zorilla-grid/zorilla/staging"
 	"github.com/zorilla-grid/zorilla/staging/swarm"
 )
 
-// replyTimeout is how long the hub delays its reply to the launcher while it reads an input's files. The
-// launcher then asks again.
+// replyTimeout is how long the hub delays its reply while it reads an input's files. The caller then asks again.
 const replyTimeout = 2 * time.Second
+
+const (
+	maxCopies  = 4096 // copies of one export that are served at a time; a further one replaces the oldest
+	maxReading = 4    // copies whose files are hashed at a time
+)
 
 // exports lets a hub serve input files that are stored on its host. It is safe for concurrent use.
 //
-// Only a launcher can name a path. The hub reads the files in place and writes nothing. Until the job
-// ends, it serves them to every node that knows the input's key, which pilots receive with their workers.
+// Only a launcher can choose a path. The hub reads a file only when a pilot that does not see it asks for a copy, and
+// writes nothing. Until the job ends, it answers every node that knows the export's key, which pilots receive with their
+// workers.
 type exports struct {
 	node    *swarm.Node
 	site    string
 	sites   sync.Once // ensures that the list of the session's sites, which never changes, is set only once
 	ctx     context.Context
 	cancel  context.CancelFunc
+	turns   *semaphore.Weighted
 	reading sync.WaitGroup
 
-	mu  sync.Mutex
+	mu  sync.Mutex // also guards the copies and the traffic of each export
 	all map[wire.JobID]*export
 }
 
+// An export is an input of all workers of a job, or the own files of all its tasks.
 type export struct {
-	stop context.CancelFunc
-	read chan struct{} // closed when set and err are valid
-	set  *staging.Built
-	err  error
+	wire.Export
+	examined chan struct{} // closed when stamp and err are valid
+	stamp    wire.Stamp
+	err      error
+
+	copies  []*exportCopy  // oldest first
+	earlier swarm.Progress // the traffic of the copies that have been replaced
+}
+
+// An exportCopy is the file set of one path.
+type exportCopy struct {
+	src   string
+	nonce uint64
+	key   wire.JobID
+	stop  context.CancelFunc
+	read  chan struct{} // closed when reply is valid
+	reply wire.SiteFile
 }
 
 // newExports returns an empty set of exports, which node serves from site.
 func newExports(ctx context.Context, node *swarm.Node, site string) *exports {
-	x := &exports{node: node, site: site, all: make(map[wire.JobID]*export)}
+	x := &exports{node: node, site: site, turns: semaphore.NewWeighted(maxReading), all: make(map[wire.JobID]*export)}
 	x.ctx, x.cancel = context.WithCancel(ctx)
 	return x
 }
@@ -54,72 +83,189 @@ func (x *exports) close() {
 	x.reading.Wait()
 }
 
-// serveExport starts to serve an input from the hub's host, unless it is already served, and reports the
-// progress of its distribution.
+// serveExport begins an export, unless it has begun already, and reports the progress of its copies.
 func (x *exports) serveExport(ctx context.Context, _ transport.Peer, m *wire.Export) *wire.Exported {
-	ctx, cancel := context.WithTimeout(ctx, replyTimeout)
-	defer cancel()
-
 	if m.End {
 		x.forget(m.Key)
 		return new(wire.Exported)
 	}
 
-	e, err := x.begin(m)
-	if err != nil {
+	e := x.begin(m)
+	switch {
+	case e == nil:
 		return nil // the hub is closing
-	}
-
-	select {
-	case <-e.read:
-	case <-ctx.Done():
+	case !awaitBriefly(ctx, e.examined):
 		return new(wire.Exported)
-	}
-	if e.err != nil {
+	case e.err != nil:
 		return &wire.Exported{Error: wire.Text(e.err.Error())}
 	}
 
-	p := x.node.Progress(m.Key)
-	a := &wire.Exported{Root: e.set.Root(), Times: e.set.Name().Times, Size: p.Size, Waiting: p.Waiting, Missing: p.Missing}
-	a.Outside = wire.Text(strings.Join(e.set.Outside, ", "))
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	var p swarm.Progress
+	p.Add(e.earlier)
+	for _, c := range e.copies {
+		p.Add(x.node.Progress(c.key))
+	}
+
+	a := &wire.Exported{Ready: true, Stamp: e.stamp, Size: min(p.Size, wire.MaxBytes), Waiting: p.Waiting, Missing: p.Missing}
 	for _, l := range p.Links[:min(len(p.Links), wire.MaxSiteLinks)] {
 		a.Links = append(a.Links, wire.SiteLink{To: l.To, From: wire.Traffic{Site: l.From, Content: l.Content, Bytes: l.Bytes}})
 	}
 	return a
 }
 
-func (x *exports) begin(m *wire.Export) (*export, error) {
+// awaitBriefly reports whether done is closed within [replyTimeout].
+func awaitBriefly(ctx context.Context, done <-chan struct{}) bool {
+	select {
+	case <-done:
+		return true
+	case <-time.After(replyTimeout):
+	case <-ctx.Done():
+	}
+	return false
+}
+
+func (x *exports) begin(m *wire.Export) *export {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	if e := x.all[m.Key]; e != nil {
-		return e, nil
-	}
-	if err := x.ctx.Err(); err != nil {
-		return nil, err
+	if e := x.all[m.Key]; e != nil || x.ctx.Err() != nil {
+		return e
 	}
 
 	x.sites.Do(func() { x.node.SetSites(x.ctx, m.Sites, m.Rate, x.site) })
-	ctx, stop := context.WithCancel(x.ctx)
-	e := &export{stop: stop, read: make(chan struct{})}
+	e := &export{Export: *m, examined: make(chan struct{})}
 	x.all[m.Key] = e
 
 	x.reading.Go(func() {
-		defer close(e.read)
-		if e.set, e.err = staging.Build(ctx, []staging.Input{{Src: m.Src, Dst: m.Dst}}, staging.BuildOptions{}); e.err == nil {
-			x.node.Export(m.Key, e.set.Set)
+		defer close(e.examined)
+		if e.Src != "" {
+			e.stamp, e.err = stamp.Of(x.ctx, e.Src, e.Whole)
 		}
 	})
-	return e, nil
+	return e
 }
 
 func (x *exports) forget(key wire.JobID) {
 	x.mu.Lock()
-	e := x.all[key]
-	delete(x.all, key)
-	x.mu.Unlock()
-	if e != nil {
-		e.stop()
-		<-e.read
-		x.node.Withdraw(key)
+	defer x.mu.Unlock()
+	if e := x.all[key]; e != nil {
+		for _, c := range e.copies {
+			x.withdraw(c)
+		}
+		delete(x.all, key)
 	}
+}
+
+// withdraw stops reading and serving a copy. x.mu must be held.
+func (x *exports) withdraw(c *exportCopy) {
+	c.stop()
+	x.node.Withdraw(c.key)
+}
+
+// serveSiteFile answers a pilot that is not sure to see an exported file.
+func (x *exports) serveSiteFile(ctx context.Context, _ transport.Peer, m *wire.SiteFileWanted) *wire.SiteFile {
+	x.mu.Lock()
+	e := x.all[m.Key]
+	x.mu.Unlock()
+	if e == nil || !e.allows(m) {
+		return &wire.SiteFile{Error: "the site's hub does not serve this file"}
+	}
+
+	wanted := *m
+	if e.Src != "" { // all pilots share one copy, and so can pass it on to each other
+		wanted = wire.SiteFileWanted{Copy: m.Copy, Src: e.Src}
+	}
+	if !m.Copy {
+		return new(e.examine(ctx, &wanted))
+	}
+
+	c := x.copyOf(e, &wanted)
+	switch {
+	case c == nil:
+		return nil // the job has ended
+	case !awaitBriefly(ctx, c.read):
+		return new(wire.SiteFile)
+	case c.reply.Root.IsZero(): // a later request tries again
+		x.mu.Lock()
+		e.copies = slices.DeleteFunc(e.copies, func(other *exportCopy) bool { return other == c })
+		x.withdraw(c)
+		x.mu.Unlock()
+	}
+	return &c.reply
+}
+
+// allows reports whether the launcher has chosen the path that m asks for.
+func (e *export) allows(m *wire.SiteFileWanted) bool {
+	if e.Src != "" {
+		return m.Src == ""
+	}
+	proof := wire.ProveSiteFile(e.Secret, m.Src)
+	return hmac.Equal(proof[:], m.Proof[:])
+}
+
+// examine returns the current stamp of the wanted file, or why the file cannot be used.
+func (e *export) examine(ctx context.Context, m *wire.SiteFileWanted) wire.SiteFile {
+	now, err := stamp.Of(ctx, m.Src, e.Whole)
+	isOwn := e.Src == ""
+	switch {
+	case isOwn && errors.Is(err, fs.ErrNotExist):
+		return wire.SiteFile{Changed: true}
+	case err != nil:
+		return wire.SiteFile{Error: wire.Text(err.Error())}
+	case isOwn && !m.Listed.IsDir && !now.IsFile(m.Listed):
+		return wire.SiteFile{Changed: true}
+	}
+	return wire.SiteFile{Stamp: now}
+}
+
+// copyOf returns the copy that m asks for, and starts to read it if it is new. It returns nil if the export has ended.
+func (x *exports) copyOf(e *export, m *wire.SiteFileWanted) *exportCopy {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if x.all[e.Key] != e || x.ctx.Err() != nil {
+		return nil
+	}
+	if i := slices.IndexFunc(e.copies, func(c *exportCopy) bool { return c.nonce == m.Nonce && c.src == m.Src }); i >= 0 {
+		return e.copies[i]
+	}
+
+	if len(e.copies) == maxCopies {
+		oldest := x.node.Progress(e.copies[0].key)
+		e.earlier.Add(swarm.Progress{Size: oldest.Size, Links: oldest.Links})
+		x.withdraw(e.copies[0])
+		e.copies = slices.Delete(e.copies, 0, 1)
+	}
+
+	ctx, stop := context.WithCancel(x.ctx)
+	c := &exportCopy{src: m.Src, nonce: m.Nonce, stop: stop, read: make(chan struct{})}
+	rand.Read(c.key[:])
+	e.copies = append(e.copies, c)
+	x.reading.Go(func() {
+		defer close(c.read)
+		c.reply = x.offer(ctx, e, c.key, m)
+	})
+	return c
+}
+
+// offer hashes the wanted file, and serves it under key.
+func (x *exports) offer(ctx context.Context, e *export, key wire.JobID, m *wire.SiteFileWanted) wire.SiteFile {
+	if err := x.turns.Acquire(ctx, 1); err != nil {
+		return wire.SiteFile{Error: wire.Text(err.Error())}
+	}
+	set, err := staging.Build(ctx, []staging.Input{{Src: m.Src, Dst: path.Base(m.Src)}}, staging.BuildOptions{})
+	x.turns.Release(1)
+
+	// Examine the file after reading it. The digests of the chunks detect any later change.
+	if state := e.examine(ctx, m); state.Changed || state.Error != "" {
+		return state
+	}
+
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if err := errors.Join(err, ctx.Err()); err != nil {
+		return wire.SiteFile{Error: wire.Text(err.Error())}
+	}
+	x.node.Export(key, set.Set)
+	return wire.SiteFile{Key: key, Root: set.Root(), Times: set.Name().Times, Outside: wire.Text(strings.Join(set.Outside, ", "))}
 }

@@ -110,6 +110,8 @@ func (h *Hub) Handlers() map[wire.StreamKind]transport.Handler {
 		wire.StreamExport:   transport.Handle(h.exports.serveExport),
 		wire.StreamOutDir:   transport.Handle(h.outDirs.serveLauncher),
 		wire.StreamDeliver:  transport.Handle(h.outDirs.servePilot),
+		wire.StreamSiteCopy: h.agent.ServeSwarm,
+		wire.StreamSiteFile: transport.Handle(h.exports.serveSiteFile),
 		wire.StreamTraffic:  transport.Handle(h.serveTraffic),
 	}
 }

@@ -221,7 +221,7 @@ func (o *outDirs) end(ctx context.Context, launcher wire.NodeID, job wire.JobID,
 		Holders: []wire.NodeID{launcher},
 		Log:     o.log,
 		Open: func(ctx context.Context, _ wire.NodeID) (staging.Stream, error) {
-			return o.agent.OpenExport(ctx, wire.SiteInput{Hub: launcher, Key: m.Key, Root: m.Root})
+			return o.agent.OpenExport(ctx, launcher, &wire.SiteFile{Key: m.Key, Root: m.Root}, false)
 		},
 	})
 }

@@ -183,3 +183,19 @@ func (n *Node) Progress(job wire.JobID) (p Progress) {
 	}
 	return p
 }
+
+// Add adds the progress of other files to p.
+func (p *Progress) Add(other Progress) {
+	p.Size += other.Size
+	p.Waiting = max(p.Waiting, other.Waiting)
+	p.Missing += other.Missing
+	for _, l := range other.Links {
+		i := slices.IndexFunc(p.Links, func(o Link) bool { return o.From == l.From && o.To == l.To })
+		if i < 0 {
+			p.Links = append(p.Links, l)
+			continue
+		}
+		p.Links[i].Content += l.Content
+		p.Links[i].Bytes += l.Bytes
+	}
+}

@@ -142,6 +142,29 @@ func TestWANInputAtSite(t *testing.T) {
 	b.WantClean(r.Run)
 }
 
+// TestWANInputWithoutRoute sends a file that is at one site to a site that cannot reach it.
+func TestWANInputWithoutRoute(t *testing.T) {
+	long.Require(t)
+	t.Parallel()
+	w := testbed.WideArea(t, testbed.Place{Name: "east", NoUDP: true}, testbed.Place{Name: "west", NoUDP: true})
+	east, west := w.Sites[0], w.Sites[1]
+	b := e2e.NewBenchIn(t, w.Net)
+	sites := fmt.Sprintf("[site.east]\nurl = %q\nslots = 1\n[site.west]\nurl = %q\nslots = 1\n", b.URL(east.Head), b.URL(west.Head))
+	e2e.OnHost(t, east.Head, "echo stored >/var/tmp/data")
+
+	job := workload.Job{App: b.Script("grep stored data\n"), Workers: 2, Inputs: []workload.Input{{Site: "east", Src: "/var/tmp/data", Dst: "data"}}}
+	r, events := b.Run(job, sites, nil)
+	e2e.WantOK(t, r)
+	if !slices.ContainsFunc(events, func(e record.Event) bool {
+		warning, ok := e.Data.(record.Warned)
+		return ok && warning.Site == "west" && strings.Contains(warning.Text, "east:/var/tmp/data")
+	}) {
+		t.Error("no warning names the input")
+	}
+	e2e.OnHost(t, east.Head, "rm /var/tmp/data")
+	b.WantClean(r.Run)
+}
+
 // servedAt returns the input "page", whose URL only the given host can reach.
 func servedAt(t *testing.T, h *testbed.Host) (workload.Input, *http.Server) {
 	text := "inside " + rand.Text()

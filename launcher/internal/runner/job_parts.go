@@ -67,7 +67,7 @@ func (r *Runner) newParts(ctx context.Context, j *jobRun) jobParts {
 		runsDir:  filepath.Dir(r.dir.Path),
 		demand:   r.supply.Demand(id, job.Needs(), needs),
 		handover: &handover{keys: r.keys, run: j.name, log: r.log},
-		remote:   inputs.NewRemote(r.session.Hubs, len(j.cfg.Sites), emit),
+		remote:   inputs.NewRemote(r.session.Hubs, emit),
 		lists:    packages.NewLists(job, j.out.Path, recordAndEmit),
 		gateway:  newGateway(job.Workers, job.ReversePorts, r.agent.ReportLimit),
 		guests:   &guestNotices{sessionID: j.sessionID, emit: emit},

@@ -45,7 +45,7 @@ func (j *jobRun) submit(ctx context.Context) error {
 	if err := j.packages.Prepare(ctx); err != nil {
 		return &inputs.UsageError{Err: err}
 	}
-	if err := j.remote.Export(ctx, j.job.Inputs); err != nil {
+	if err := j.remote.Export(ctx, &j.job); err != nil {
 		return err
 	}
 

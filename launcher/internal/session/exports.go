@@ -33,20 +33,33 @@ type Exports struct {
 	following sync.WaitGroup
 }
 
+// An Export names the files at a site that the workers of a job may get.
+type Export struct {
+	Site string
+
+	// Src is the path of an input of all workers, and Dst its path in their directories. If both are empty, the
+	// files are the tasks' own, whose proofs were made with Secret.
+	Src, Dst string
+	Secret   wire.Secret
+	Whole    bool // see [wire.Export]
+}
+
 type export struct {
 	agent   *agent.Agent
 	site    string
+	dst     string
 	hub     wire.NodeID
 	request wire.Export
+	stamp   wire.Stamp
 	last    *wire.Exported // the hub's latest reply; guarded by Exports.mu
 }
 
-// Add asks the hub of a site to serve the path src at that site to workers as the input dst, and waits
-// until the hub has read the files. It returns a description of the symbolic links that point outside src,
-// which other sites do not get. The error is a [*Refusal] if the request is invalid or the hub cannot read
-// the input.
-func (x *Exports) Add(ctx context.Context, h Hubs, site, src, dst string) (outside string, err error) {
-	e := &export{agent: h.agent, site: site, request: wire.Export{Src: src, Dst: dst, Sites: bandwidths(h.sites)}}
+// Add asks the hub of a site to serve files, and waits until it is ready. The hub reads no content until a pilot asks for
+// it. The error is a [*Refusal] if the request is invalid or the hub cannot open the input.
+func (x *Exports) Add(ctx context.Context, h Hubs, want Export) (err error) {
+	site := want.Site
+	request := wire.Export{Src: want.Src, Secret: want.Secret, Whole: want.Whole, Sites: bandwidths(h.sites)}
+	e := &export{agent: h.agent, site: site, dst: want.Dst, request: request}
 	rand.Read(e.request.Key[:])
 	for _, s := range e.request.Sites {
 		if s.Site == site {
@@ -54,7 +67,7 @@ func (x *Exports) Add(ctx context.Context, h Hubs, site, src, dst string) (outsi
 		}
 	}
 	if err := e.request.Validate(); err != nil {
-		return "", &Refusal{site, err.Error()}
+		return &Refusal{site, err.Error()}
 	}
 
 	defer func() {
@@ -70,20 +83,20 @@ func (x *Exports) Add(ctx context.Context, h Hubs, site, src, dst string) (outsi
 		switch {
 		case err != nil:
 			if failed := h.failure(site); failed != nil || time.Since(lastReply) > hubTimeout {
-				return "", fmt.Errorf("input %s:%s: %w", site, src, cmp.Or(failed, err))
+				return fmt.Errorf("use the files at a site: %w", cmp.Or(failed, gat.AtSite(site, err)))
 			}
 		case e.last.Error != "":
-			return "", &Refusal{site, e.last.Error}
-		case e.last.Root.IsZero():
+			return &Refusal{site, e.last.Error}
+		case !e.last.Ready:
 			lastReply = time.Now()
 		default:
-			outside = e.last.Outside
+			e.stamp = e.last.Stamp
 			x.add(ctx, e)
-			return outside, nil
+			return nil
 		}
 
 		if !backoff.Sleep(ctx, retryEvery) {
-			return "", ctx.Err()
+			return ctx.Err()
 		}
 	}
 }
@@ -135,7 +148,7 @@ func (x *Exports) Inputs() (list []wire.SiteInput) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	for _, e := range x.list {
-		list = append(list, wire.SiteInput{Hub: e.hub, Key: e.request.Key, Root: e.last.Root, Times: e.last.Times, Path: e.request.Dst, Site: e.site})
+		list = append(list, wire.SiteInput{Hub: e.hub, Key: e.request.Key, Path: e.dst, Site: e.site, Src: e.request.Src, Stamp: e.stamp})
 	}
 	return list
 }
@@ -169,19 +182,14 @@ func (x *Exports) With(p swarm.Progress) swarm.Progress {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	for _, e := range x.list {
-		p.Size, p.Waiting, p.Missing = p.Size+e.last.Size, max(p.Waiting, e.last.Waiting), p.Missing+e.last.Missing
+		served := swarm.Progress{Size: e.last.Size, Waiting: e.last.Waiting, Missing: e.last.Missing}
 		for _, l := range e.last.Links {
 			from := cmp.Or(l.From.Site, e.site)
-			if !e.knows(from) || !e.knows(l.To) || e.last.Size == 0 {
-				continue
+			if e.knows(from) && e.knows(l.To) && served.Size > 0 {
+				served.Links = append(served.Links, swarm.Link{From: from, To: l.To, Content: l.From.Content, Bytes: l.From.Bytes})
 			}
-			i := slices.IndexFunc(p.Links, func(o swarm.Link) bool { return o.From == from && o.To == l.To })
-			if i < 0 {
-				i, p.Links = len(p.Links), append(p.Links, swarm.Link{From: from, To: l.To})
-			}
-			p.Links[i].Content += l.From.Content
-			p.Links[i].Bytes += l.From.Bytes
 		}
+		p.Add(served)
 	}
 	return p
 }

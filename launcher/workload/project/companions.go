@@ -17,6 +17,9 @@ var indexExtensions = []string{
 	".shx", ".dbf", ".prj", ".cpg", ".ovr", ".tfw", ".hdr", ".bval", ".bvec", // maps and images
 }
 
+// IsIndex reports whether a file has the extension of an index file.
+func IsIndex(name string) bool { return slices.Contains(indexExtensions, filepath.Ext(name)) }
+
 // databaseSuffixes are added to the name of an SQLite database for its uncommitted and newest data.
 var databaseSuffixes = []string{"-wal", "-shm", "-journal"}
 
@@ -50,7 +53,7 @@ func (x *inspector) companions(file string) (list []string) {
 
 		suffix, extends := strings.CutPrefix(name, base)
 		ext := filepath.Ext(name)
-		isIndex := slices.Contains(indexExtensions, ext)
+		isIndex := IsIndex(name)
 		limited := false
 		switch {
 		case name == base:

@@ -15,6 +15,9 @@ type Command struct {
 	// argument to use on the worker, and the file's path in the worker's directory. At is empty for a file
 	// that every task receives. Both results are empty for any other value. Own may be nil.
 	Own func(value string) (word, at string)
+	// AtSite reports whether such a value was read at a site or names a file there, and returns its form on the worker.
+	// A path in that value is not one of this machine, so it is passed to none of the other functions. AtSite may be nil.
+	AtSite func(p *Param, value string) (word string, ok bool)
 	// Path translates an argument that may be a path to its form on the worker. If Path is nil, arguments
 	// are not changed.
 	Path func(word string) string
@@ -94,10 +97,18 @@ func (c *Command) Task(index int) *sweep.Task {
 	v := taskValues{index: index, typed: c.sweep.Values(index)}
 	v.sent = v.typed
 
-	for i, p := range c.sweep.Params {
+	for i := range c.sweep.Params {
+		p := &c.sweep.Params[i]
 		if !p.NamesFiles() || c.Own == nil {
 			continue
 		}
+		if c.AtSite != nil {
+			if word, ok := c.AtSite(p, v.typed[i]); ok {
+				v.typed[i], v.sent[i], v.atSite = word, word, append(v.atSite, placeholder(i))
+				continue
+			}
+		}
+
 		word, at := c.Own(v.typed[i])
 		if at != "" && !slices.Contains(t.Inputs, at) {
 			t.Inputs = append(t.Inputs, at)
@@ -125,6 +136,20 @@ type taskValues struct {
 	typed []string      // as the user wrote them
 	sent  []string      // with the workers' paths for files
 	files []placeholder // the values that name a file
+
+	atSite []placeholder // the values for which [Command.AtSite] reports true; typed has their form on the worker
+}
+
+// hasSitePath reports whether an argument is a value from a site, or has a part of one that could lead to any directory.
+func (v *taskValues) hasSitePath(w []part) bool {
+	return slices.ContainsFunc(w, func(p part) bool {
+		if !slices.Contains(v.atSite, p.placeholder) {
+			return false
+		}
+		text := p.modifier.apply(v.typed[p.placeholder])
+		isWhole := len(w) == 1 && p.modifier == whole
+		return isWhole || strings.ContainsAny(text, `/\~`) || strings.Trim(text, ".") == ""
+	})
 }
 
 // pathPrefix matches the text before a path in an argument: an option, or a list separator.
@@ -137,7 +162,7 @@ func (c *Command) argument(w []part, v *taskValues) string {
 			return line
 		}
 	}
-	if c.Path == nil {
+	if c.Path == nil || v.hasSitePath(w) {
 		return c.expand(w, v.index, v.sent)
 	}
 

@@ -30,6 +30,17 @@ type Task struct {
 	Args   []Arg    // arguments that differ from the program's
 	Env    []string // environment variables, as K=V
 	Inputs []string // paths of input files that only this task receives
+
+	SiteFiles []SiteFile // input files of only this task that are stored at sites
+}
+
+// A SiteFile is a task's own file or directory that is stored at a site.
+type SiteFile struct {
+	Site   string
+	Src    string     // absolute path at the site
+	Path   string     // path in the worker's directory
+	Listed wire.Stamp // its state when the run began
+	Proof  wire.SiteFileProof
 }
 
 // Arg is an argument of a task's command. It replaces one of the program's arguments.
@@ -88,6 +99,9 @@ func (t *TableWriter) Add(task *Task) error {
 			b = appendText(b, s)
 		}
 	}
+	for _, f := range task.SiteFiles {
+		b = appendSiteFile(b, f)
+	}
 	t.buf = b
 
 	switch {
@@ -124,6 +138,17 @@ func appendText(b []byte, s string) []byte {
 	return append(binary.AppendUvarint(b, uint64(len(s))), s...)
 }
 
+func appendSiteFile(b []byte, f SiteFile) []byte {
+	for _, text := range []string{f.Site, f.Src, f.Path, string(f.Proof[:])} {
+		b = appendText(b, text)
+	}
+	sizeAndKind := uint64(f.Listed.Size) << 1
+	if f.Listed.IsDir {
+		sizeAndKind |= 1
+	}
+	return binary.AppendUvarint(binary.AppendUvarint(b, sizeAndKind), uint64(f.Listed.ModTime))
+}
+
 // check returns an error if an argument, variable or input path of t is invalid.
 func (t *Task) check() error {
 	for _, w := range t.Args {
@@ -139,6 +164,11 @@ func (t *Task) check() error {
 	for _, s := range t.Inputs {
 		if !wire.ValidPath(s) {
 			return fmt.Errorf("task %d: invalid input path %.64q", t.Number, s)
+		}
+	}
+	for _, f := range t.SiteFiles {
+		if !wire.ValidSitePath(f.Src) || !wire.ValidPath(f.Path) {
+			return fmt.Errorf("task %d: invalid input path %.64q", t.Number, f.Src)
 		}
 	}
 	return nil
@@ -224,7 +254,10 @@ func parseTask(b []byte) (*Task, bool) {
 	for range p.count() {
 		t.Inputs = append(t.Inputs, p.text())
 	}
-	return t, p.ok && len(p.rest) == 0
+	for len(p.rest) > 0 { // the files at sites have no count, so they cost other tasks nothing
+		t.SiteFiles = append(t.SiteFiles, p.siteFile())
+	}
+	return t, p.ok
 }
 
 // parser consumes values from the front of a byte slice. The first malformed value sets ok to false.
@@ -259,4 +292,12 @@ func (p *parser) text() string {
 	s := string(p.rest[:n])
 	p.rest = p.rest[n:]
 	return s
+}
+
+func (p *parser) siteFile() SiteFile {
+	f := SiteFile{Site: p.text(), Src: p.text(), Path: p.text()}
+	copy(f.Proof[:], p.text())
+	sizeAndKind := p.number()
+	f.Listed = wire.Stamp{Size: int64(sizeAndKind >> 1), IsDir: sizeAndKind&1 != 0, ModTime: int64(p.number())}
+	return f
 }

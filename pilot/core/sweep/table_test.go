@@ -65,6 +65,7 @@ func TestTableRejectsInvalidTasks(t *testing.T) {
 	for name, task := range map[string]*sweep.Task{
 		"negative argument position": {Args: []sweep.Arg{{At: -1}}},
 		"variable without a name":    {Env: []string{"=x"}},
+		"relative path at a site":    {SiteFiles: []sweep.SiteFile{{Site: "das", Src: "x", Path: "x"}}},
 		"input outside the project":  {Inputs: []string{"../x"}},
 		"arguments too long":         {Args: []sweep.Arg{{Text: strings.Repeat("x", wire.MaxExecTotal)}}},
 	} {

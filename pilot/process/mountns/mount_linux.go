@@ -21,6 +21,9 @@ func Mount(binds []Bind) error {
 	held := slices.Clone(binds)
 	named := slices.Concat(os.Args, os.Environ())
 	for i, b := range binds {
+		if b.ReadOnly {
+			continue
+		}
 		named = append(named, b.Path, b.Real)
 		path, err := openPath(b.Real)
 		if err != nil {
@@ -50,6 +53,10 @@ func bind(from, to string) error { return unix.Mount(from, to, "", unix.MS_BIND|
 // mount performs the bind mount. If b.Path does not exist, its deepest existing ancestor is covered with a
 // tmpfs that has the same entries, and b.Path is created there. For named, see [entriesOf].
 func (b Bind) mount(named []string) error {
+	if b.ReadOnly {
+		return protect(b.Path)
+	}
+
 	dir := existing(b.Path)
 	if dir == b.Path {
 		return bind(b.Real, b.Path)
@@ -94,6 +101,14 @@ func (b Bind) mount(named []string) error {
 		}
 	}
 	return bind(b.Real, b.Path)
+}
+
+// protect makes a file or directory read-only, with all mounts below it.
+func protect(path string) error {
+	if err := bind(path, path); err != nil {
+		return err
+	}
+	return makeTreeReadOnly(path, "/proc/self/mountinfo")
 }
 
 // maxEntries is the largest number of entries for which a directory remains fully visible after a tmpfs is

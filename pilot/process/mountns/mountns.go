@@ -17,7 +17,7 @@ import (
 // A Bind makes the directory or file Real appear at Path. Both paths are absolute.
 type Bind struct {
 	Path, Real string
-	ReadOnly   bool // applies only in a [Root]
+	ReadOnly   bool // outside a [Root], Path must be Real, and have no symbolic links
 }
 
 // CoveredBy reports whether one of the binds already makes b.Real appear at b.Path, with at least the access of b.

@@ -378,7 +378,7 @@ func (b *builder) mount(e entry) error {
 		return err
 	}
 	if e.readOnly {
-		if err := makeTreeReadOnly(path); err != nil {
+		if err := makeTreeReadOnly(path, "../mountinfo"); err != nil {
 			return err
 		}
 	}
@@ -424,15 +424,15 @@ func remountReadOnly(path string) error {
 	return unix.Mount("", path, "", unix.MS_REMOUNT|unix.MS_BIND|unix.MS_RDONLY|kept, "")
 }
 
-// makeTreeReadOnly makes the mounts at and below path read-only. The path must have no symbolic links, and the working
-// directory must be /proc/self/fd.
-func makeTreeReadOnly(path string) error {
+// makeTreeReadOnly makes the mounts at and below path read-only. The path must have no symbolic links. MountinfoPath
+// leads to /proc/self/mountinfo.
+func makeTreeReadOnly(path, mountinfoPath string) error {
 	if unix.MountSetattr(unix.AT_FDCWD, path, unix.AT_RECURSIVE, &unix.MountAttr{Attr_set: unix.MOUNT_ATTR_RDONLY}) == nil {
 		return nil
 	}
 
 	// Before Linux 5.12, each mount must be changed by itself.
-	table, err := os.Open("../mountinfo")
+	table, err := os.Open(mountinfoPath)
 	if err != nil {
 		return err
 	}

@@ -72,13 +72,10 @@ func (*run) Specify(*job.Spec) {}
 func (r *run) Restore(spec *job.Spec) {
 	spec.Earlier = &job.Earlier{Sites: r.env.Session.EarlierSites(), Workers: r.earlier.byRank()}
 
-	// All workers must see the same inputs, so the job keeps asking for the original content.
-	for i, in := range spec.Program.SiteInputs {
-		for _, was := range r.saved.SiteInputs {
-			if was.Path == in.Path && was.Root != in.Root {
-				spec.Program.SiteInputs[i] = was
-				r.env.Events.Emit(record.Warned{Site: in.Site, Text: fmt.Sprintf("input %s has changed since the run began, so new workers may fail to start", in.Path)})
-			}
+	for _, in := range spec.Program.SiteInputs {
+		changed := func(was wire.SiteInput) bool { return was.Path == in.Path && was.Stamp.Digest != in.Stamp.Digest }
+		if slices.ContainsFunc(r.saved.SiteInputs, changed) {
+			r.env.Events.Emit(record.Warned{Site: in.Site, Text: fmt.Sprintf("input %s has changed since the run began, and new workers get the current version", in.Path)})
 		}
 	}
 }

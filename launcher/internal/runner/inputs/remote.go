@@ -20,7 +20,7 @@ import (
 
 // CheckRemote validates the inputs that are stored at sites.
 func CheckRemote(job *workload.Job, list []*sites.Site) error {
-	n := 0
+	n := len(job.SiteValues.Sites)
 	for _, in := range job.Inputs {
 		if in.Site == "" {
 			continue
@@ -33,11 +33,11 @@ func CheckRemote(job *workload.Job, list []*sites.Site) error {
 			}
 			return fmt.Errorf("%s %s:%s: %w", flag, in.Site, in.Src, err)
 		}
-
 		n++
-		if n > wire.MaxSiteInputs {
-			return hint.Errorf(fmt.Errorf("more than %d inputs are stored at sites", wire.MaxSiteInputs), "pass their parent directories to --input")
-		}
+	}
+
+	if n > wire.MaxSiteInputs {
+		return hint.Errorf(fmt.Errorf("more than %d inputs are stored at sites", wire.MaxSiteInputs), "pass their parent directories to --input")
 	}
 	return nil
 }
@@ -47,17 +47,16 @@ func CheckRemote(job *workload.Job, list []*sites.Site) error {
 type Remote struct {
 	Exports session.Exports // the inputs that hubs serve
 
-	hubs      func() session.Hubs
-	manySites bool
-	emit      func(record.EventData)
+	hubs func() session.Hubs
+	emit func(record.EventData)
 
 	sent    session.Watch
 	sending session.Sending
 }
 
-// NewRemote returns the remote inputs of a job with the given number of sites.
-func NewRemote(hubs func() session.Hubs, sites int, emit func(record.EventData)) *Remote {
-	return &Remote{hubs: hubs, manySites: sites > 1, emit: emit}
+// NewRemote returns the remote inputs of a job.
+func NewRemote(hubs func() session.Hubs, emit func(record.EventData)) *Remote {
+	return &Remote{hubs: hubs, emit: emit}
 }
 
 // Download downloads the inputs that are URLs. It returns a copy of list that has their local files instead.
@@ -78,20 +77,20 @@ func (r *Remote) Download(ctx context.Context, list []workload.Input) ([]workloa
 	return list, nil
 }
 
-// Export asks hubs to read and serve the inputs that are stored at their sites.
-func (r *Remote) Export(ctx context.Context, list []workload.Input) error {
-	for _, in := range list {
-		if in.Site == "" {
-			continue
+// Export asks hubs to serve the job's files at their sites to the hosts that do not see them.
+func (r *Remote) Export(ctx context.Context, job *workload.Job) error {
+	var wanted []session.Export
+	for _, in := range job.Inputs {
+		if in.Site != "" {
+			wanted = append(wanted, session.Export{Site: in.Site, Src: path.Clean(in.Src), Dst: path.Clean(in.Dst), Whole: in.IsImage()})
 		}
+	}
+	for _, site := range job.SiteValues.Sites {
+		wanted = append(wanted, session.Export{Site: site, Secret: job.SiteValues.Secret})
+	}
 
-		r.emit(record.Noted{Site: in.Site, Text: "reading " + in.Src})
-		outside, err := r.Exports.Add(ctx, r.hubs(), in.Site, in.Src, path.Clean(in.Dst))
-		if outside != "" && r.manySites {
-			text := fmt.Sprintf("workers at other sites do not get the symbolic links that point outside %s: %s", in.Src, outside)
-			r.emit(record.Warned{Site: in.Site, Text: hint.Add(text, "add --input for each target")})
-		}
-
+	for _, want := range wanted {
+		err := r.Exports.Add(ctx, r.hubs(), want)
 		if _, ok := errors.AsType[*session.Refusal](err); ok {
 			return &UsageError{err}
 		}

@@ -25,7 +25,7 @@ type Index struct {
 	Common []staging.Entry     // the files that all workers get
 	Own    map[string]*OwnCopy // the files that only some tasks get, by the value that names them
 
-	SiteInputs []wire.SiteInput // the inputs that are stored at sites; they are not copied, but their digests reveal a change
+	SiteInputs []wire.SiteInput // the inputs that are stored at sites; they are not copied, but their stamps reveal a change
 }
 
 // An OwnCopy describes the files that one value of --each or cell of --table named when the sweep began.

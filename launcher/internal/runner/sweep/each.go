@@ -38,7 +38,7 @@ type ownFile struct {
 func (e *eachFiles) find() error {
 	e.own = make(map[string]ownFile)
 	for _, p := range e.job.Sweep.Params {
-		if !p.NamesFiles() {
+		if !p.NamesFiles() || e.job.SiteValues.FromSite(&p) {
 			continue
 		}
 		for _, value := range p.Values {
@@ -52,7 +52,8 @@ func (e *eachFiles) find() error {
 
 // examine adds the file that a value names, if any.
 func (e *eachFiles) examine(value string, isCell bool) error {
-	if _, ok := e.own[value]; ok {
+	_, isAtSite := e.job.SiteValues.Files[value]
+	if _, ok := e.own[value]; ok || isAtSite {
 		return nil
 	}
 

@@ -33,7 +33,8 @@ func (c *changeFinder) find(ctx context.Context, rows *results.SavedTable, named
 	verdicts := make(map[ownUse]string)                // the changed file, or ""
 	changed := make(map[int]string)
 
-	for index := 0; c.each.any() && index < job.Sweep.Count(); index++ {
+	hasFiles := c.each.any() || len(job.SiteValues.Files) > 0
+	for index := 0; hasFiles && index < job.Sweep.Count(); index++ {
 		if rows.State(index) != tasks.Done || !named(index) {
 			continue
 		}
@@ -70,6 +71,9 @@ func (c *changeFinder) find(ctx context.Context, rows *results.SavedTable, named
 // the files only if their metadata has changed. A value whose file is gone has not changed, because its task could not
 // run again.
 func (c *changeFinder) compare(ctx context.Context, value string, was *ownVersion) (string, error) {
+	if f, ok := c.each.job.SiteValues.Files[value]; ok && siteStamp(f) != was.stamp {
+		return f.String(), nil
+	}
 	f, ok := c.each.file(value)
 	if !ok {
 		return "", nil

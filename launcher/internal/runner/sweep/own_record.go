@@ -14,6 +14,8 @@ import (
 
 	"github.com/zorilla-grid/zorilla/launcher/internal/runner/inputs"
 	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/sitefiles"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/staging"
 )
@@ -39,13 +41,9 @@ type ownRecord struct {
 func (r *ownRecord) add(value string, c *inputs.OwnCopy, entries []staging.Entry) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.listed[value] {
+	if !r.isNew(value) {
 		return
 	}
-	if r.listed == nil {
-		r.listed = make(map[string]bool)
-	}
-	r.listed[value] = true
 
 	stamp := stampText(c.Stamp)
 	var rows [][]string
@@ -59,6 +57,33 @@ func (r *ownRecord) add(value string, c *inputs.OwnCopy, entries []staging.Entry
 		rows = [][]string{{value, "", "", "", "", stamp}}
 	}
 	csv.NewWriter(&r.pending).WriteAll(rows) //nolint:errcheck // it writes to memory
+}
+
+// addAtSite adds the rows for a value that names a file at a site, unless it has some. Such a file has no digest.
+func (r *ownRecord) addAtSite(value string, v workload.SiteValue) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if !r.isNew(value) {
+		return
+	}
+
+	var rows [][]string
+	for _, f := range append([]sitefiles.File{v.File}, v.Indexes...) {
+		rows = append(rows, []string{value, f.String(), strconv.FormatInt(f.Size, 10), f.ModTime.UTC().Format(time.RFC3339Nano), "", siteStamp(v)})
+	}
+	csv.NewWriter(&r.pending).WriteAll(rows) //nolint:errcheck // it writes to memory
+}
+
+// isNew reports whether a value has no rows yet, and notes that it gets some. r.mu must be held.
+func (r *ownRecord) isNew(value string) bool {
+	if r.listed[value] {
+		return false
+	}
+	if r.listed == nil {
+		r.listed = make(map[string]bool)
+	}
+	r.listed[value] = true
+	return true
 }
 
 // flush appends the added rows to the file. After an error, the next call tries again.

@@ -68,6 +68,7 @@ func NewPlan(job *workload.Job, saved *inputs.Index) (*Plan, error) {
 		each:    &eachFiles{job: job},
 	}
 	p.command.Own, p.command.Lines = p.each.place, job.Lines
+	p.command.AtSite = siteFiles{job}.place
 
 	// Each of these two steps takes about half a second for a million tasks.
 	var reading sync.WaitGroup
@@ -103,7 +104,11 @@ func (p *Plan) Review(ctx context.Context, stateDir string) error {
 		return nil
 	}
 
-	if !job.Same {
+	if job.Same {
+		if err := (siteFiles{job}).checkSame(p.rows); err != nil {
+			return err
+		}
+	} else {
 		state, err := record.OpenState(stateDir)
 		if err != nil {
 			return err
@@ -182,7 +187,9 @@ func (p *Plan) Generate(dir string) (_ []staging.Input, err error) {
 	b := bufio.NewWriterSize(f, 256<<10)
 	w := coresweep.NewTable(b)
 	for i := range p.job.Sweep.Count() {
-		if err := w.Add(p.command.Task(i)); err != nil {
+		task := p.command.Task(i)
+		task.SiteFiles = siteFiles{p.job}.of(i)
+		if err := w.Add(task); err != nil {
 			return nil, &inputs.UsageError{Err: err}
 		}
 	}

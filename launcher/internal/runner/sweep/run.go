@@ -192,6 +192,7 @@ func (r *Run) Freeze(ctx context.Context, reader *inputs.Reader) (_ *staging.Set
 	own.copies = r.snapshot.index.Own
 	r.own = own
 	if plan.saved == nil && !r.job.Unlisted {
+		siteFiles{r.job}.record(own.record, r.table.run)
 		own.recordCopies(ctx, plan.each.sharedOf(r.table.run))
 	}
 

@@ -115,7 +115,7 @@ func (s *snapshot) freezeSiteInputs(list []wire.SiteInput) (stale string) {
 
 	s.index.SiteInputs = s.earlier.SiteInputs
 	for _, in := range list {
-		changed := func(was wire.SiteInput) bool { return was.Path == in.Path && was.Root != in.Root }
+		changed := func(was wire.SiteInput) bool { return was.Path == in.Path && was.Stamp.Digest != in.Stamp.Digest }
 		if slices.ContainsFunc(s.earlier.SiteInputs, changed) {
 			stale = fmt.Sprintf("input %s has changed at site %s since the run began", in.Path, in.Site)
 		}

@@ -31,14 +31,14 @@ func TestSameReusesSnapshot(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "data")
 	must(t, os.WriteFile(file, []byte("first"), 0o600))
 	first, original := freeze(new(workload.Job), "first", staging.Input{Src: file, Dst: "data"})
-	first.freezeSiteInputs([]wire.SiteInput{{Path: "big", Root: wire.Digest{1}}})
+	first.freezeSiteInputs([]wire.SiteInput{{Path: "big", Stamp: wire.Stamp{Digest: wire.Digest{1}}}})
 	must(t, errors.Join(first.save(), first.data.Close(), first.removeUnneeded(false), os.Remove(file)))
 
 	second, reused := freeze(&workload.Job{EarlierRun: "first", Same: true}, "second")
 	if !maps.Equal(contents(reused), contents(original)) {
 		t.Errorf("got the files %v, want %v", contents(reused), contents(original))
 	}
-	if second.freezeSiteInputs([]wire.SiteInput{{Path: "big", Root: wire.Digest{2}}}) == "" {
+	if second.freezeSiteInputs([]wire.SiteInput{{Path: "big", Stamp: wire.Stamp{Digest: wire.Digest{2}}}}) == "" {
 		t.Error("the changed input at a site was not noticed")
 	}
 

@@ -65,6 +65,7 @@ func parse(dir, text string) (img Image, err error) {
 	scheme, rest, _ := strings.Cut(text, ":")
 
 	looksLikeFile := filepath.IsAbs(text) || strings.IndexAny(text, "./~") == 0 || slices.Contains(imageExtensions, strings.ToLower(filepath.Ext(text)))
+	site, sitePath, isAtSite := format.CutSite(text)
 	switch {
 	case fileErr == nil:
 		img.Path = file
@@ -86,9 +87,9 @@ func parse(dir, text string) (img Image, err error) {
 		img.Name = scheme + "://" // omit the rest, which may contain a login
 		return img, hint.Errorf(errors.New("zorilla cannot download from this kind of source"),
 			"download the image with apptainer pull image.sif URL, and use --image image.sif")
-	case strings.HasPrefix(rest, "/") && !strings.Contains(scheme, "/") && filepath.VolumeName(text) == "":
-		img.Site = scheme
-		img.Path = path.Clean(rest)
+	case isAtSite:
+		img.Site = site
+		img.Path = path.Clean(sitePath)
 		return img, nil
 	case looksLikeFile:
 		return img, hint.Errorf(fileErr, "for a file at a site, use --image SITE:/PATH; for a registry, use --image docker://NAME")

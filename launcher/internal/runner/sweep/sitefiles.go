@@ -1,0 +1,110 @@
+package sweep
+
+import (
+	"fmt"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/zeebo/blake3"
+
+	"github.com/zorilla-grid/zorilla/gat/x/hint"
+	"github.com/zorilla-grid/zorilla/launcher/results"
+	"github.com/zorilla-grid/zorilla/launcher/sitefiles"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
+	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	coresweep "github.com/zorilla-grid/zorilla/pilot/core/sweep"
+)
+
+// siteFiles gives the tasks of a job their own files at sites. Those never pass through this machine.
+type siteFiles struct{ job *workload.Job }
+
+// place implements [tasks.Command.AtSite].
+func (s siteFiles) place(p *tasks.Param, value string) (word string, ok bool) {
+	if f, ok := s.job.SiteValues.Files[value]; ok {
+		return f.Arg, true
+	}
+	return value, s.job.SiteValues.FromSite(p)
+}
+
+// of returns the files of the task with the given index.
+func (s siteFiles) of(index int) (list []coresweep.SiteFile) {
+	values := &s.job.SiteValues
+	if len(values.Files) == 0 {
+		return nil
+	}
+	start := ""
+	if s.job.Project != nil {
+		start = s.job.Project.Dir
+	}
+
+	add := func(f sitefiles.File, at string) {
+		listed := wire.Stamp{ModTime: f.ModTime.UnixNano(), IsDir: f.IsDir}
+		if !f.IsDir {
+			listed.Size = f.Size
+		}
+		src := f.Path.Path
+		list = append(list, coresweep.SiteFile{Site: f.Site, Src: src, Path: at, Listed: listed, Proof: wire.ProveSiteFile(values.Secret, src)})
+	}
+	for _, value := range s.job.Sweep.FileValues(index) {
+		if f, ok := values.Files[value]; ok {
+			at := path.Join(start, f.Arg)
+			add(f.File, at)
+			for _, index := range f.Indexes {
+				add(index, path.Join(path.Dir(at), path.Base(index.Path.Path)))
+			}
+		}
+	}
+
+	// The link to a directory already leads to the files in it.
+	slices.SortFunc(list, func(a, b coresweep.SiteFile) int { return wire.ComparePaths(a.Path, b.Path) })
+	var outermost []coresweep.SiteFile
+	for _, f := range list {
+		if n := len(outermost); n == 0 || !strings.HasPrefix(f.Path+"/", outermost[n-1].Path+"/") {
+			outermost = append(outermost, f)
+		}
+	}
+	return outermost
+}
+
+// record adds the files of the given tasks to the run's record.
+func (s siteFiles) record(r *ownRecord, run []wire.Range) {
+	files := s.job.SiteValues.Files
+	for _, part := range run {
+		for index := part.First; len(files) > 0 && index < part.First+part.Count; index++ {
+			for _, value := range s.job.Sweep.FileValues(int(index)) {
+				if f, ok := files[value]; ok {
+					r.addAtSite(value, f)
+				}
+			}
+		}
+	}
+}
+
+// checkSame returns an error if the file of an unfinished task is not as it was in the earlier run.
+func (s siteFiles) checkSame(rows *results.SavedTable) error {
+	job := s.job
+	if len(job.SiteValues.Files) == 0 {
+		return nil
+	}
+	versions, err := readOwnRecord(job.Out, job.EarlierRun)
+	if err != nil {
+		return err
+	}
+
+	for index := range job.Sweep.Count() {
+		for _, value := range job.Sweep.FileValues(index) {
+			f, ok := job.SiteValues.Files[value]
+			if was := versions[value]; ok && was != nil && was.stamp != siteStamp(f) && rows.State(index) != tasks.Done {
+				return hint.Errorf(fmt.Errorf("--same: %s has changed since run %s", f, job.EarlierRun), "remove --same to use the current files")
+			}
+		}
+	}
+	return nil
+}
+
+// siteStamp returns the text in the record that changes when the path, size or time of a value's file does.
+func siteStamp(v workload.SiteValue) string {
+	return stampText(blake3.Sum256(fmt.Appendln(nil, v.Path.Path, v.Size, v.ModTime.UnixNano())))
+}
