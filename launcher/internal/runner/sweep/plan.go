@@ -116,9 +116,10 @@ func (p *Plan) Review(ctx context.Context, stateDir string) error {
 		reader := &inputs.Reader{Job: job, RunsDir: state.RunsDir(), OutDir: job.Out}
 		digests := func() *staging.DigestCache { return inputs.Digests(reader.RunsDir) }
 
-		if err := r.checkAdded(); err != nil {
+		if err := checkAdded(job, p.rows); err != nil {
 			return err
 		}
+		r.reportAdded()
 		r.skipUnnamed()
 		if err := r.repeatOutdated(ctx, p.each, reader.Excluded(), digests); err != nil {
 			return err
@@ -228,6 +229,10 @@ func (p *Plan) Open(name string, out *record.Out) (_ kind.Results, err error) {
 		}
 	}()
 
+	// Another rerun may have extended the sweep before this one locked the directory.
+	if err := checkAdded(p.job, t.dir); err != nil {
+		return nil, err
+	}
 	if r := p.review; r != nil && len(r.rows)+p.job.Added > 0 { // tasks.csv then also gets the rows of the added tasks
 		if err := t.dir.Set(r.rows); err != nil {
 			return nil, err

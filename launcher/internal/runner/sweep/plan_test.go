@@ -78,7 +78,10 @@ func TestAddedTaskWithResult(t *testing.T) {
 	p, err := NewPlan(job, nil)
 	must(t, err)
 	if p.Review(t.Context(), filepath.Join(t.TempDir(), "state")) == nil {
-		t.Error("the rerun accepts the row of a task that it has added")
+		t.Error("the review accepts the row of a task that the rerun has added")
+	}
+	if _, err := p.Open("run", &record.Out{Path: job.Out}); err == nil {
+		t.Error("Open accepts that row, which another rerun may write after the review")
 	}
 }
 

@@ -36,22 +36,27 @@ func (r *review) isNamed(index int) bool {
 	return !found
 }
 
-// checkAdded reports the new tasks. It returns an error if the table has results under their numbers, because those may
-// be for other values.
-func (r *review) checkAdded() error {
+// checkAdded returns an error if the table has results under the numbers of a job's new tasks, because those may be for
+// other values.
+func checkAdded(job *workload.Job, rows taskRows) error {
+	for index := job.Sweep.Count() - job.Added; index < job.Sweep.Count(); index++ {
+		if rows.Row(index).State.Ended() {
+			err := fmt.Errorf("%s has a result for task %d, which run %s does not know", tasks.TableName, job.Sweep.Number(index), job.EarlierRun)
+			return hint.Errorf(err, "try again; if that fails too, remove the rows from that task on")
+		}
+	}
+	return nil
+}
+
+// reportAdded names the new tasks.
+func (r *review) reportAdded() {
 	var added []int
 	for index := r.job.Sweep.Count() - r.job.Added; index < r.job.Sweep.Count(); index++ {
-		if r.saved.State(index).Ended() {
-			err := fmt.Errorf("%s has a result for task %d, which run %s does not know", tasks.TableName, r.job.Sweep.Number(index), r.job.EarlierRun)
-			return hint.Errorf(err, "remove the rows from that task on, or start another sweep with zorilla run")
-		}
 		added = append(added, index)
 	}
-
 	if len(added) > 0 {
 		r.remarks = append(r.remarks, "adding "+describeTasks(r.job.Sweep, added))
 	}
-	return nil
 }
 
 // skipUnnamed skips the unfinished tasks that the flags no longer name, and restores those that they name again.

@@ -1,6 +1,7 @@
 package sweep
 
 import (
+	"errors"
 	"fmt"
 	"strconv"
 	"strings"
@@ -92,6 +93,9 @@ type taskRows interface {
 // nothingToRun returns the error for the rerun of a sweep whose tasks are all done or skipped.
 func nothingToRun(list *tasks.Sweep, rows taskRows) error {
 	err := fmt.Errorf("all %d tasks are done, so there is nothing to run again", list.Count())
+	if list.Count() == 1 {
+		err = errors.New("the task is done, so there is nothing to run again")
+	}
 	if skipped := rows.Count(tasks.Skipped); skipped > 0 {
 		err = fmt.Errorf("there is nothing to run again: the sweep no longer names its %d unfinished %s", skipped, format.Plural(skipped, "task"))
 	}
