@@ -128,7 +128,7 @@ func (r *resolver) resultFilter() (func(name string) bool, error) {
 		}
 	}
 
-	history, err := inplace.ReadHistory(j.Out)
+	history, err := inplace.ReadSweepHistory(j.Out)
 	out := project.Real(j.Out)
 	return func(name string) bool {
 		if values[name] || values[filepath.ToSlash(name)] {

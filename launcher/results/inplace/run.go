@@ -29,7 +29,7 @@ type Run struct {
 	Own    map[string][]project.Place // each task's own files that are outside the project, by the task's directory
 	Each   map[string][]string        // local paths of each task's own files, by the directory of the task
 
-	// IsSweep is set if later runs may add results to Out. Such a run has a [History].
+	// IsSweep is set if later runs may add results to Out. Such a run has a [SweepHistory].
 	IsSweep bool
 	Unnamed map[string]bool // directories of the tasks that are no longer part of the sweep; other tasks may replace their files
 

@@ -19,7 +19,7 @@ import (
 // A changeFinder finds the finished tasks whose own files have changed.
 type changeFinder struct {
 	each    *eachFiles
-	history *inplace.History
+	history *inplace.SweepHistory
 	build   func() staging.BuildOptions // for reading the current files
 }
 

@@ -96,7 +96,7 @@ func (r *review) stateOf(index int) tasks.State {
 // repeatOutdated repeats the finished tasks whose own files have changed, or whose results were deleted. Digests opens
 // the cache of the local files' digests.
 func (r *review) repeatOutdated(ctx context.Context, each *eachFiles, excluded func(dir string) bool, digests func() *staging.DigestCache) error {
-	history, err := inplace.ReadHistory(r.job.Out)
+	history, err := inplace.ReadSweepHistory(r.job.Out)
 	if err != nil {
 		return err
 	}

@@ -17,12 +17,12 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
-// historyName is the file in the output directory of a sweep that stores its [History].
+// historyName is the file in the output directory of a sweep that stores its [SweepHistory].
 const historyName = ".inplace-history"
 
-// A History records what the runs of a sweep have done to the user's files. A later run needs it to tell results
+// A SweepHistory records what the runs of a sweep have done to the user's files. A later run needs it to tell results
 // from the user's own changes. Its local paths have no links in their parent directories.
-type History struct {
+type SweepHistory struct {
 	Placed  map[string]Placed // the files that were put in place, by local path
 	Moved   map[string]string // the local path of each result, by the slash-separated name that it had in the output directory
 	Dirs    map[string]bool   // the directories that were created
@@ -35,9 +35,9 @@ type History struct {
 	Remote bool // some task may have run on another machine
 }
 
-// ReadHistory returns the history of the sweep with the given output directory. It is empty if no result was put in place.
-func ReadHistory(out string) (*History, error) {
-	h := &History{
+// ReadSweepHistory returns the history of the sweep with the given output directory. It is empty if no result was put in place.
+func ReadSweepHistory(out string) (*SweepHistory, error) {
+	h := &SweepHistory{
 		Placed:  make(map[string]Placed),
 		Moved:   make(map[string]string),
 		Dirs:    make(map[string]bool),
@@ -60,14 +60,14 @@ func ReadHistory(out string) (*History, error) {
 }
 
 // Created reports whether the sweep has created an absolute path.
-func (h *History) Created(path string) bool {
+func (h *SweepHistory) Created(path string) bool {
 	path = historyKey(path)
 	_, isPlaced := h.Placed[path]
 	return isPlaced && h.Edits[path] == nil || h.Dirs[path]
 }
 
 // Explains reports whether the sweep, and not the user, has caused the current state of an absolute path.
-func (h *History) Explains(path string) bool {
+func (h *SweepHistory) Explains(path string) bool {
 	path = historyKey(path)
 	placed, isPlaced := h.Placed[path]
 	info, err := os.Lstat(path)
@@ -103,7 +103,7 @@ func digestOf(path string) []byte {
 
 // continueHistory lets a further run of a sweep treat the files of the earlier runs as theirs.
 func (r *Run) continueHistory() error {
-	h, err := ReadHistory(r.Out)
+	h, err := ReadSweepHistory(r.Out)
 	if err != nil {
 		return err
 	}
@@ -122,7 +122,7 @@ func (r *Run) continueHistory() error {
 // saveHistory adds the applied results to the sweep's history. It must be called before they are removed from the
 // tasks' directories.
 func (p *putter) saveHistory(failed map[string]bool) error {
-	h, err := ReadHistory(p.Out)
+	h, err := ReadSweepHistory(p.Out)
 	if err != nil {
 		return err
 	}
