@@ -241,7 +241,7 @@ func TestOnlyWorkerZeroCommands(t *testing.T) {
 	w.checkCleanExit(p)
 }
 
-// A hub dials, listens, submits, exports files and sends its log only for a launcher. It does not reply to
+// A hub dials, listens, submits, exports and stores files, and sends its log only for a launcher. It does not reply to
 // other members.
 func TestOnlyLaunchersAsk(t *testing.T) {
 	t.Parallel()
@@ -258,6 +258,7 @@ func TestOnlyLaunchersAsk(t *testing.T) {
 		wire.StreamListen: &wire.Listen{Host: "127.0.0.1"},
 		wire.StreamGrow:   &wire.GrowOrder{Seq: 1, Submit: "true", Status: "true", Cancel: "true", Pilots: 1, MaxSubmits: 1, Interval: time.Minute, Away: time.Minute, TTL: time.Hour},
 		wire.StreamExport: &wire.Export{Src: "/nothing"},
+		wire.StreamOutDir: &wire.OutRequest{End: new(wire.EndOut)},
 		wire.StreamLog:    struct{}{},
 	} {
 		for _, by := range []*transport.Endpoint{r.ep, w.ep} {

@@ -60,7 +60,6 @@ type SiteDir struct {
 	opening  sync.Mutex
 	openedAt wire.NodeID // the hub that knows the directory; zero if none does
 
-	readers sync.Map   // from a holder to the hub that it lets fetch results
 	placing sync.Mutex // orders the attempts of workers
 
 	wasOpened, warnedFull, warnedCode atomic.Bool
@@ -242,16 +241,14 @@ func (d *SiteDir) store(ctx context.Context, set *ResultSet, holder wire.NodeID)
 }
 
 // allowReader asks a holder to let a hub fetch its results. A failure does not matter if the hub has them already, and
-// otherwise the hub reports it.
+// otherwise the hub reports it. The request is repeated for each set, because a holder forgets a job while it is idle.
 func (d *SiteDir) allowReader(ctx context.Context, holder, hub wire.NodeID) {
-	if allowed, _ := d.readers.Load(holder); allowed == hub || holder == hub {
+	if holder == hub {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, answerTimeout)
 	defer cancel()
-	if _, err := transport.Call[wire.Accepted](ctx, d.cfg.Agent, holder, wire.StreamReader, &wire.AllowReader{Job: d.cfg.Job, Hub: hub}); err == nil {
-		d.readers.Store(holder, hub)
-	}
+	_, _ = transport.Call[wire.Accepted](ctx, d.cfg.Agent, holder, wire.StreamReader, &wire.AllowReader{Job: d.cfg.Job, Hub: hub})
 }
 
 // warnCode warns, once for a job, of a file in a set that the hub has withheld.

@@ -15,6 +15,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/core"
 )
 
 // wantedHere returns the globs of the files that this machine gets of a job with a directory at a site. They include the
@@ -31,15 +32,17 @@ type siteOut struct {
 	dir    *results.SiteDir
 	path   sites.Path
 	ledger *record.Ledger
-	isNew  bool // no launcher has run the job yet
+	isNew  bool   // no launcher has run the job yet
+	advice string // for a directory that the hub refuses
 
 	err error // why the directory lacks the records of the run
 }
 
 func (r *Runner) newSiteOut(j *jobRun, holders results.Holders) *siteOut {
 	job, at := &j.job, j.job.SiteOut
-	runs := []string{j.name}
+	runs, advice := []string{j.name}, "choose another directory with --out "+at.Site+":/PATH"
 	if job.EarlierRun != "" {
+		advice = "restore the directory with its folder runs, or move it away to repeat all tasks"
 		runs = append(runs, job.EarlierRun)
 		earlier, _ := os.ReadDir(filepath.Join(j.out.Path, record.RecordsDir)) // EarlierRun usually suffices
 		for _, e := range earlier[:min(len(earlier), wire.MaxOutRuns-len(runs))] {
@@ -59,11 +62,21 @@ func (r *Runner) newSiteOut(j *jobRun, holders results.Holders) *siteOut {
 			Accepted: job.Outputs[min(len(job.Outputs), len(job.Live)):],
 		},
 		Agent:   r.agent,
-		Hub:     func(ctx context.Context) (wire.NodeID, error) { return r.session.Hubs().Await(ctx, at.Site) },
+		Hub:     func(ctx context.Context) (wire.NodeID, error) { return r.hubOf(ctx, at.Site) },
 		Holders: holders,
 		Events:  j.events,
 	})
-	return &siteOut{dir: dir, path: at, ledger: r.dir.Ledger, isNew: !job.Resume && !j.laterPass}
+	return &siteOut{dir: dir, path: at, ledger: r.dir.Ledger, isNew: !job.Resume && !j.laterPass, advice: advice}
+}
+
+// hubOf waits for the hub of a site. A site that has failed to provide pilots may still have one.
+func (r *Runner) hubOf(ctx context.Context, site string) (wire.NodeID, error) {
+	for _, p := range queryNode(ctx, r.agent, (*core.Node).Peers) {
+		if p.Role == wire.RoleHub && p.Site == site {
+			return p.ID, nil
+		}
+	}
+	return r.session.Hubs().Await(ctx, site)
 }
 
 // open creates the directory, and lists it in the ledger. It does nothing if s is nil.
@@ -78,7 +91,7 @@ func (s *siteOut) open(ctx context.Context) error {
 	case !s.isNew:
 		return err
 	case ok && failed.Fault != wire.OutSource:
-		return &inputs.UsageError{Err: hint.Errorf(err, "choose another directory with --out %s:/PATH", s.path.Site)}
+		return &inputs.UsageError{Err: hint.Errorf(err, "%s", s.advice)}
 	case err != nil:
 		return err
 	}
