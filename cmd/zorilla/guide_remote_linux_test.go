@@ -141,7 +141,8 @@ func readerOf(t *testing.T, page string) *guideReader {
 		r.replace("me.example.org", grid.AddressFor(t, grid.Clusters[0].Head))
 		r.before("zorilla run --site strict", "zorilla sites add strict das --set hub=public")
 	case "data":
-		e2e.OnHost(t, grid.Clusters[0].Head, `mkdir -p /shared/data/ref && cd /shared/data && echo @a >a.fq && echo @b >b.fq && echo ACGT >ref/genome.fa &&
+		head := grid.Clusters[0].Head
+		e2e.OnHostAs(t, head, head.User, `mkdir -p /shared/data/ref && cd /shared/data && echo @a >a.fq && echo @b >b.fq && echo ACGT >ref/genome.fa &&
 			printf 'sample,r1,r2\nab,a.fq,b.fq\n' >samples.csv`)
 		r.replace("das:/data", "das:/shared/data")
 		r.cleanup = "zorilla run --site ssh://das rm -r /shared/data"

@@ -146,8 +146,9 @@ func TestWANInputAtSite(t *testing.T) {
 func TestWANInputWithoutRoute(t *testing.T) {
 	long.Require(t)
 	t.Parallel()
-	w := testbed.WideArea(t, testbed.Place{Name: "east", NoUDP: true}, testbed.Place{Name: "west", NoUDP: true})
+	w := testbed.WideArea(t, testbed.Place{Name: "east"}, testbed.Place{Name: "west"})
 	east, west := w.Sites[0], w.Sites[1]
+	w.SetPath(east, west, testbed.Line{Loss: 1})
 	b := e2e.NewBenchIn(t, w.Net)
 	sites := fmt.Sprintf("[site.east]\nurl = %q\nslots = 1\n[site.west]\nurl = %q\nslots = 1\n", b.URL(east.Head), b.URL(west.Head))
 	e2e.OnHost(t, east.Head, "echo stored >/var/tmp/data")
