@@ -12,7 +12,6 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/gat/x/lazyregexp"
-	"github.com/zorilla-grid/zorilla/launcher/results/inplace"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/workload/project"
 	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
@@ -128,7 +127,7 @@ func (r *resolver) resultFilter() (func(name string) bool, error) {
 		}
 	}
 
-	history, err := inplace.ReadSweepHistory(j.Out)
+	history, err := project.ReadSweepHistory(j.Out)
 	out := project.Real(j.Out)
 	return func(name string) bool {
 		if values[name] || values[filepath.ToSlash(name)] {

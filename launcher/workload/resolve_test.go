@@ -94,6 +94,7 @@ func TestResolveUsesEveryField(t *testing.T) {
 		Guests:      true,
 		TrustGuests: true,
 		Out:         "out",
+		Name:        "first-try",
 		OnEnd:       "true",
 		CommandLine: []string{"name"},
 	}

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"syscall"
 
+	"github.com/zorilla-grid/zorilla/launcher/workload/project"
 	"github.com/zorilla-grid/zorilla/staging"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
@@ -138,9 +139,9 @@ func swap(from, path, part string, was fs.FileInfo) error {
 func (v *Preview) notEdited(path string) {
 	if info, err := os.Lstat(path); err == nil {
 		if v.run.Placed == nil {
-			v.run.Placed = make(map[string]Placed)
+			v.run.Placed = make(map[string]project.SweepFile)
 		}
-		v.run.Placed[path] = Placed{Done: v.run.Placed[path].Done, Size: info.Size(), Modified: info.ModTime()}
+		v.run.Placed[path] = project.SweepFile{Done: v.run.Placed[path].Done, Size: info.Size(), Modified: info.ModTime()}
 	}
 }
 

@@ -29,7 +29,7 @@ type Run struct {
 	Own    map[string][]project.Place // each task's own files that are outside the project, by the task's directory
 	Each   map[string][]string        // local paths of each task's own files, by the directory of the task
 
-	// IsSweep is set if later runs may add results to Out. Such a run has a [SweepHistory].
+	// IsSweep is set if later runs may add results to Out. Such a run has a [project.SweepHistory].
 	IsSweep bool
 	Unnamed map[string]bool // directories of the tasks that are no longer part of the sweep; other tasks may replace their files
 
@@ -59,7 +59,7 @@ type Run struct {
 	// clock of the project's file system, which may be a server's. SinceHere is on this machine's clock.
 	Since, SinceHere time.Time
 
-	Placed map[string]Placed // files that earlier runs of the sweep put in place, by local path
+	Placed map[string]project.SweepFile // files that earlier runs of the sweep put in place, by local path
 
 	state string
 	mu    *sync.Mutex // held by NoteInputs and by a Preview
@@ -72,13 +72,6 @@ func (r *Run) startDir() string { return cmp.Or(r.Dir, filepath.Dir(r.Out)) }
 // that the run creates next to the user's files.
 func labelOf(out string) string {
 	return "zorilla-" + strings.TrimPrefix(filepath.Base(out), "zorilla-")
-}
-
-// Placed is a file that a run of a sweep has put in place.
-type Placed struct {
-	Done     string // directory of a task that wrote the file and will not run again; empty if none
-	Size     int64
-	Modified time.Time
 }
 
 // recordName is the file that stores a [Run]. It uses gob rather than JSON, because file names can be
@@ -200,13 +193,13 @@ func (r *Run) save() error {
 // notePlaced adds the files in list to r.Placed, for the later runs of the sweep.
 func (r *Run) notePlaced(list []*result, failed map[string]bool) {
 	if r.Placed == nil {
-		r.Placed = make(map[string]Placed)
+		r.Placed = make(map[string]project.SweepFile)
 	}
 	for _, f := range list {
 		if !f.isFile() || f.edited || f.unsent {
 			continue
 		}
-		p := Placed{Done: r.Placed[f.path].Done, Size: f.info.Size(), Modified: f.info.ModTime()}
+		p := project.SweepFile{Done: r.Placed[f.path].Done, Size: f.info.Size(), Modified: f.info.ModTime()}
 		for _, c := range f.copies {
 			if p.Done == "" && !failed[c.dir] {
 				p.Done = c.dir
@@ -218,7 +211,7 @@ func (r *Run) notePlaced(list []*result, failed map[string]bool) {
 
 // edited reports whether a local file has been changed since the start of the run.
 func (r *Run) edited(path string, info fs.FileInfo) bool {
-	if p, ok := r.Placed[path]; ok && p.Size == info.Size() && p.Modified.Equal(info.ModTime()) {
+	if p, ok := r.Placed[path]; ok && p.Describes(info) {
 		return false
 	}
 	since, changed := r.Since, changeTime(info)

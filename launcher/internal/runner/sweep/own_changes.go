@@ -9,7 +9,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/launcher/internal/runner/inputs"
 	"github.com/zorilla-grid/zorilla/launcher/results"
-	"github.com/zorilla-grid/zorilla/launcher/results/inplace"
+	"github.com/zorilla-grid/zorilla/launcher/workload/project"
 	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/staging"
@@ -19,7 +19,7 @@ import (
 // A changeFinder finds the finished tasks whose own files have changed.
 type changeFinder struct {
 	each    *eachFiles
-	history *inplace.SweepHistory
+	history *project.SweepHistory
 	build   func() staging.BuildOptions // for reading the current files
 }
 

@@ -13,7 +13,6 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/internal/runner/inputs"
 	"github.com/zorilla-grid/zorilla/launcher/results"
-	"github.com/zorilla-grid/zorilla/launcher/results/inplace"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/launcher/workload/project"
 	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
@@ -96,7 +95,7 @@ func (r *review) stateOf(index int) tasks.State {
 // repeatOutdated repeats the finished tasks whose own files have changed, or whose results were deleted. Digests opens
 // the cache of the local files' digests.
 func (r *review) repeatOutdated(ctx context.Context, each *eachFiles, excluded func(dir string) bool, digests func() *staging.DigestCache) error {
-	history, err := inplace.ReadSweepHistory(r.job.Out)
+	history, err := project.ReadSweepHistory(r.job.Out)
 	if err != nil {
 		return err
 	}

@@ -1,0 +1,127 @@
+package project
+
+import (
+	"bytes"
+	"encoding/gob"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"time"
+
+	"github.com/zeebo/blake3"
+
+	"github.com/zorilla-grid/zorilla/staging/disk"
+)
+
+// historyName is the file in the output directory of a sweep that stores its [SweepHistory].
+const historyName = ".inplace-history"
+
+// A SweepHistory records what the runs of a sweep have done to the user's files. A later run needs it to tell results
+// from the user's own changes. Its local paths have no links in their parent directories.
+//
+// A [PlacedList] has another purpose: it decides which files later runs send, and does not know which run wrote them.
+type SweepHistory struct {
+	Placed  map[string]SweepFile // the files that were put in place, by local path
+	Moved   map[string]string    // the local path of each result, by the slash-separated name that it had in the output directory
+	Dirs    map[string]bool      // the directories that were created
+	Removed map[string]bool      // the paths that tasks have removed
+
+	// Edits holds the digests of the results that replaced a file of the user, by local path. It is empty unless tasks
+	// have their own inputs.
+	Edits map[string][]byte
+
+	Remote bool // some task may have run on another machine
+}
+
+// A SweepFile is a file that a run of a sweep has put in place.
+type SweepFile struct {
+	Done     string // directory of a task that wrote the file and will not run again; empty if none
+	Size     int64
+	Modified time.Time
+}
+
+// Describes reports whether the file has not changed.
+func (f SweepFile) Describes(info fs.FileInfo) bool {
+	return f.Size == info.Size() && f.Modified.Equal(info.ModTime())
+}
+
+// ReadSweepHistory returns the history of the sweep with the given output directory. It is empty if no result was put in place.
+func ReadSweepHistory(out string) (*SweepHistory, error) {
+	h := &SweepHistory{
+		Placed:  make(map[string]SweepFile),
+		Moved:   make(map[string]string),
+		Dirs:    make(map[string]bool),
+		Removed: make(map[string]bool),
+		Edits:   make(map[string][]byte),
+	}
+	f, err := os.Open(filepath.Join(out, historyName))
+	if errors.Is(err, fs.ErrNotExist) {
+		return h, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+
+	if err := gob.NewDecoder(f).Decode(h); err != nil {
+		return nil, fmt.Errorf("read %s: %w", f.Name(), err)
+	}
+	return h, nil
+}
+
+// Save writes the history to an output directory durably.
+func (h *SweepHistory) Save(out string, perm fs.FileMode) error {
+	var b bytes.Buffer
+	if err := gob.NewEncoder(&b).Encode(h); err != nil {
+		return err
+	}
+	return disk.WriteFile(filepath.Join(out, historyName), b.Bytes(), perm)
+}
+
+// AddEdit records that the file at a local path is a result that has replaced a file of the user.
+func (h *SweepHistory) AddEdit(path string) { h.Edits[path] = editDigest(path) }
+
+// Created reports whether the sweep has created an absolute path.
+func (h *SweepHistory) Created(path string) bool {
+	path = historyKey(path)
+	_, isPlaced := h.Placed[path]
+	return isPlaced && h.Edits[path] == nil || h.Dirs[path]
+}
+
+// Explains reports whether the sweep, and not the user, has caused the current state of an absolute path.
+func (h *SweepHistory) Explains(path string) bool {
+	path = historyKey(path)
+	placed, isPlaced := h.Placed[path]
+	info, err := os.Lstat(path)
+	switch {
+	case isPlaced && h.Edits[path] == nil:
+		return true
+	case err != nil:
+		return h.Removed[path]
+	case !isPlaced || placed.Size != info.Size():
+		return false
+	}
+	return bytes.Equal(editDigest(path), h.Edits[path])
+}
+
+func historyKey(path string) string {
+	return filepath.Join(Real(filepath.Dir(path)), filepath.Base(path))
+}
+
+// editDigest returns the digest of a regular file, or nil if it cannot be read.
+func editDigest(path string) []byte {
+	f, err := os.OpenFile(path, disk.ReadFlags, 0)
+	if err != nil {
+		return nil
+	}
+	defer f.Close()
+
+	h := blake3.New()
+	if _, err := io.Copy(h, f); err != nil {
+		return nil
+	}
+	return h.Sum(nil)
+}
