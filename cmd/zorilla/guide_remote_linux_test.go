@@ -151,6 +151,9 @@ func readerOf(t *testing.T, page string) *guideReader {
 		r.replace("laptop.example.org", grid.AddressFor(t, grid.Plain))
 		r.before("zorilla invite --list", "join_as_guest 1; join_as_guest 2")
 		r.cleanup = "zorilla down; wait"
+	case "pipelines":
+		r.replace("das:/scratch/me", "das:/shared")
+		r.programsLeave = "/shared/prepared /shared/scores"
 	case "laptop":
 		r.before("zorilla attach", "start_sweep das; kill_launcher")
 	case "logins":

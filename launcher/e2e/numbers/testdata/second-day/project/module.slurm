@@ -1,0 +1,5 @@
+#!/bin/bash
+#SBATCH --time=5
+. /shared/modules/init.sh
+module load solver
+solver >solution.txt
