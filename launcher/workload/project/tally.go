@@ -67,11 +67,15 @@ func (t *tally) file(at string, info fs.FileInfo, named bool) error {
 		}
 		t.entries[at].add(bytes)
 	}
-	if t.files > maxSeen {
+	if t.isFull() {
 		return errTooManyFiles
 	}
 	return nil
 }
+
+// isFull reports whether the walk has to stop. It implies that [tally.check] fails, because the entries that a walk has
+// not examined would all be sent.
+func (t *tally) isFull() bool { return t.files-t.named.files > maxSeen }
 
 // check returns an error if the limits are exceeded. The error lists the largest entries and a hint. Dir
 // describes the project's directory. Followed is the size of the links' targets, which has its own limit.
@@ -82,7 +86,7 @@ func (t *tally) check(dir string, followed amount) error {
 	}
 
 	more := ""
-	if t.files > maxSeen {
+	if t.isFull() {
 		more = "more than "
 	}
 	largest := t.largest()
