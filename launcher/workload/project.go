@@ -142,9 +142,10 @@ func (r *resolver) physical(name string) string {
 	return project.Real(file)
 }
 
-// placedList returns the record of the results that earlier runs have put in the job's project.
+// placedList returns the record of the results that earlier runs have put in the job's project. A job of sbatch has
+// none: it gets ignored files anyway, and each of many such jobs would rewrite the whole record.
 func (r *resolver) placedList() project.PlacedList {
-	if r.target.PlacedDir == "" {
+	if r.target.PlacedDir == "" || r.spec.Batch != nil {
 		return project.PlacedList{}
 	}
 	start := "."

@@ -86,7 +86,7 @@ func (j *jobRun) putInPlace() error {
 			j.events.Emit(record.Noted{Text: l.Text})
 		}
 	})
-	if err != nil && !j.job.Unlisted {
+	if err != nil && !j.job.Unlisted && !errors.Is(err, inplace.ErrStale) {
 		return hint.Errorf(err, "%s, then run zorilla rerun %s", record.DiskAdvice(err), j.name)
 	}
 	return err

@@ -222,10 +222,12 @@ func (j *jobRun) open(writeRecord func() error) (err error) {
 	if j.job.Unlisted {
 		return nil
 	}
-	if dir, run := record.SplitOut(j.out.Path); run != "" {
+	if dir, run := record.SplitOut(j.out.Path); run == "" {
+		if err := j.job.PlacedList.AddOutput(j.out.Path); err != nil {
+			j.events.Emit(record.ErrorWarning("", fmt.Errorf("cannot record the output directory for later runs: %w", err)))
+		}
+	} else if !j.job.Untrusted {
 		project.IgnoreLast(dir)
-	} else if err := j.job.PlacedList.AddOutput(j.out.Path); err != nil {
-		j.events.Emit(record.ErrorWarning("", fmt.Errorf("cannot record the output directory for later runs: %w", err)))
 	}
 	if err := j.job.SaveRequest(j.dir, j.name, j.out.Path); err != nil && j.plan.Traits().Rerunnable {
 		j.events.Emit(record.ErrorWarning("", fmt.Errorf("cannot save the sweep for zorilla rerun: %w", err)))

@@ -3,6 +3,7 @@
 package inplace_test
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"testing"
@@ -48,5 +49,44 @@ func TestResultsAreRememberedBeforeTheyArePlaced(t *testing.T) {
 	}
 	if _, err := os.Lstat(filepath.Join(r.root, "new")); err == nil {
 		t.Error("the result was put in place")
+	}
+}
+
+func TestStaleResultIsAnError(t *testing.T) {
+	for _, tt := range []struct {
+		name, file   string
+		editedBefore bool // the user changed the result before the run
+		editedDuring bool
+		placedDuring bool // another run placed the result during the run
+		want         error
+	}{
+		{name: "concurrent run", file: "x", placedDuring: true, want: inplace.ErrStale},
+		{name: "edit during the run", file: "x", editedDuring: true},
+		{name: "edited settings", file: "ignored.yaml", editedBefore: true, want: inplace.ErrStale},
+		{name: "edited data", file: "ignored-keypoints.csv", editedBefore: true},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			r := begin(t, files{tt.file: "old"}, files{"task-1/" + tt.file: "new"})
+			r.PlacedList = project.PlacedList{Store: t.TempDir(), Start: r.root}
+			if tt.placedDuring {
+				files{tt.file: "other"}.write(t, r.root)
+			}
+
+			path := filepath.Join(r.root, tt.file)
+			info, err := os.Lstat(path)
+			must(t, err)
+			placed := project.NewPlacedFile(info)
+			if tt.editedBefore {
+				placed.Size++
+			}
+			must(t, r.PlacedList.Add(map[string]project.PlacedFile{path: placed}))
+			if tt.editedDuring {
+				files{tt.file: "edited"}.write(t, r.root)
+			}
+
+			if err := r.Put(nil, r.report); !errors.Is(err, tt.want) {
+				t.Errorf("Put() = %v, want %v", err, tt.want)
+			}
+		})
 	}
 }

@@ -15,6 +15,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/launcher/workload/project"
 	"github.com/zorilla-grid/zorilla/staging/codefile"
 	"github.com/zorilla-grid/zorilla/staging/disk"
@@ -47,6 +48,7 @@ type putter struct {
 	dirty    []string               // paths that were changed and not synced
 	written  []*result              // results that are at their destinations, rather than beside them
 	applied  []*result              // results that were put in place, so that the tasks' copies can be removed
+	besides  []*result              // results that were stored beside a conflicting local file
 	removed  []string               // paths that were removed
 
 	skipRetries bool // see retryHeld
@@ -54,7 +56,8 @@ type putter struct {
 
 // Put applies the results, and calls report with each message for the user. The map failed holds the
 // directories of the tasks that may run again. When Put returns, its changes are on disk. After an error,
-// the files that are not in place remain in the tasks' directories, and Put can be called again.
+// the files that are not in place remain in the tasks' directories, and Put can be called again. The exception is
+// [ErrStale], after which nothing remains to be done.
 func (r *Run) Put(failed map[string]bool, report func(Line)) error {
 	r.undoPreview(r.state)
 	out, err := os.Stat(r.Out)
@@ -69,6 +72,7 @@ func (r *Run) Put(failed map[string]bool, report func(Line)) error {
 		mask:    out.Mode().Perm(),
 		earlier: r.PlacedList.Files(),
 	}
+	maps.DeleteFunc(p.earlier, func(_ string, f project.PlacedFile) bool { return f.Lapsed })
 	if r.Watched {
 		p.summary.from = r.Layout.Root
 	}
@@ -85,10 +89,40 @@ func (r *Run) Put(failed map[string]bool, report func(Line)) error {
 	if err := p.cleanUp(failed); err != nil {
 		p.summary.fail(r.Out, err)
 	}
-	if err := p.summary.end(); err != nil || len(failed) > 0 || r.Watched {
+	if err := p.summary.end(); err != nil {
 		return err
 	}
-	return os.Remove(filepath.Join(r.state, recordName))
+
+	if len(failed) == 0 && !r.Watched {
+		if err := os.Remove(filepath.Join(r.state, recordName)); err != nil {
+			return err
+		}
+	}
+	return p.checkStale()
+}
+
+// ErrStale is the error of [Run.Put] if the result of another run remains at the path of a new result.
+var ErrStale = errors.New("the results of another run were not replaced")
+
+// checkStale returns [ErrStale] if the next program would read an old result in place of a new one. A result that the
+// user has edited during the run does not count.
+func (p *putter) checkStale() error {
+	if len(p.besides) == 0 {
+		return nil
+	}
+
+	var stale names
+	placed := p.PlacedList.Files() // another run may have added some since Put began
+	for _, f := range p.besides {
+		if was, ok := placed[f.path]; ok && (!f.edited || was.IsAt(f.path)) {
+			stale.add(f.path)
+		}
+	}
+	if stale.count == 0 {
+		return nil
+	}
+	return hint.Errorf(fmt.Errorf("%w: %s", ErrStale, p.summary.names(stale, namesInNote)),
+		"to use the new results, rename each NAME.%s to NAME", labelOf(p.Out))
 }
 
 // prepare lists the results, makes room for those that change the type of a path, and syncs the new files.
@@ -133,8 +167,8 @@ func (p *putter) prepare(failed map[string]bool) (list []*result, err error) {
 	return list, disk.SyncTrees(files...)
 }
 
-// remember adds results to the project's list of placed files. It is called before they are put in place, because the process
-// may be killed. It is called again afterwards, because the file system may have stored other times.
+// remember adds results to the project's list of placed files. It is called before they are put in place, because the
+// process may be killed. It is called again afterwards, because the file system may have stored other times.
 //
 // A file of the user does not become a result if a task merely writes the content that it already has. Otherwise a
 // site could claim a file by guessing its content, and get the later versions.
@@ -144,7 +178,7 @@ func (p *putter) remember(list []*result, arePlaced bool) error {
 	for _, f := range list {
 		was, known := p.earlier[f.path]
 		isUsers := f.edited || f.unsent || f.isFile() && f.equal && !known
-		if f.info == nil || isUsers || !disk.IsInside(p.Layout.Root, f.path) {
+		if f.info == nil || isUsers {
 			continue
 		}
 
@@ -620,6 +654,7 @@ func (p *putter) writeBeside(f *result, part string) error {
 		p.summary.substitute(f.path, beside)
 	} else {
 		p.summary.beside(f, beside)
+		p.besides = append(p.besides, f)
 	}
 	return nil
 }

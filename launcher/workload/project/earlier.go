@@ -36,7 +36,7 @@ func newPlacedTree(root string, placed map[string]PlacedFile) *placedTree {
 	prefix := root + string(filepath.Separator)
 	for file, f := range placed {
 		at, ok := strings.CutPrefix(file, prefix)
-		if !ok {
+		if !ok || f.Lapsed {
 			continue
 		}
 
@@ -85,12 +85,13 @@ func (c *Contents) LargeResults() string {
 
 // isOutput reports whether dir, which has the given entries, is the output directory of a run. A run that has not
 // ended has written no report yet.
+//
+// Git's rules do not apply in such a directory. It must therefore have zorilla's ignore file, because a site can put
+// the other names in any directory of the project.
 func isOutput(dir string, list []fs.DirEntry) (ok, ended bool) {
-	if has(list, "report.json") && has(list, "receipt.json") {
-		return true, true
-	}
-	hasResults := has(list, "tasks.csv") || has(list, "worker-0")
-	return hasResults && has(list, gitRules) && string(readIn(dir, gitRules)) == "*\n", false
+	ended = has(list, "report.json") && has(list, "receipt.json")
+	hasResults := ended || has(list, "tasks.csv") || has(list, "worker-0")
+	return hasResults && has(list, gitRules) && string(readIn(dir, gitRules)) == "*\n", ended
 }
 
 // resultName matches the entries of an output directory that hold results. The others describe the user's sites and

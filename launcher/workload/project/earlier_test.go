@@ -141,6 +141,8 @@ func TestOutputDirectories(t *testing.T) {
 		{"named in a program", withCode, "glob('o/task-*')", all, false},
 		{"pattern", withCode, "o/task-*/v", "o/task-1/v", false},
 		{"in a named directory", output("r/o", "task-1/x.py"), "r", strings.ReplaceAll(all, "o/", "r/o/"), false},
+		{"planted at the top", []string{"p/.gitignore=mine", "p/mine", "p/receipt.json", "p/report.json"}, "", "receipt.json report.json", false},
+		{"planted in a named directory", []string{"p/.gitignore=mine", "p/d/mine", "p/d/receipt.json", "p/d/report.json"}, "d", "d/receipt.json d/report.json", false},
 		{"default", output("zorilla-runs/abcdefgh"), "", "", false},
 	} {
 		t.Run(tt.name, func(t *testing.T) {

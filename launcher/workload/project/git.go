@@ -80,10 +80,10 @@ func (b Boundary) gitDir(top string) string {
 
 // IgnoreLast makes the git repository around dir ignore zorilla-last. Unlike a directory, a link cannot ignore itself,
 // so the rule is added to the repository's info/exclude, which is not committed. Errors are ignored, because no result
-// depends on the rule.
+// depends on the rule. The project must be trusted, because its .git may lead to any other repository.
 func IgnoreLast(dir string) {
 	top := above(physical(dir), ".git")
-	if top == "" {
+	if top == "" || isShared(top) {
 		return
 	}
 	root, err := os.OpenRoot(Boundary{}.gitDir(top))

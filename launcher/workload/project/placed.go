@@ -20,7 +20,7 @@ import (
 )
 
 // A PlacedList records the results that runs have put in a project. They count as a part of the project, even if git
-// ignores them.
+// ignores them. It also records the results that were put outside the project, so that a later run can replace them.
 //
 // Each project has one file in Store. That is outside the project, so neither a job nor the author of a project can
 // add an entry. It is also outside the state of any run, so it lasts as long as the project. The zero PlacedList records
@@ -39,8 +39,11 @@ type PlacedFile struct {
 	// Sandboxed is set for code that a sandboxed job has written. Only other sandboxed jobs get it.
 	Sandboxed bool
 	// Guarded is set if the file stops being a result when it changes. Otherwise a job could plant an empty
-	// credentials.json, and get that file after the user has filled it in. [PlacedList.Add] sets it.
+	// credentials.json, and get that file after the user has filled it in. A file outside the project is guarded too,
+	// because it may be replaced by a job that has not seen it. [PlacedList.Add] sets the field.
 	Guarded bool
+	// Lapsed is set by [PlacedList.Files] if a guarded file has changed. It then belongs to the user.
+	Lapsed bool
 }
 
 // NewPlacedFile returns the description of a file, link or directory.
@@ -51,8 +54,8 @@ func NewPlacedFile(info fs.FileInfo) PlacedFile {
 	return PlacedFile{Type: info.Mode().Type(), Size: info.Size(), Modified: info.ModTime().UnixNano()}
 }
 
-// isAt reports whether the file at path is unchanged.
-func (f PlacedFile) isAt(path string) bool {
+// IsAt reports whether the file at path is unchanged.
+func (f PlacedFile) IsAt(path string) bool {
 	info, err := os.Lstat(path)
 	if err != nil {
 		return false
@@ -62,7 +65,7 @@ func (f PlacedFile) isAt(path string) bool {
 }
 
 // secretName matches the paths of files that may hold secrets.
-var secretName = lazyregexp.New(`(?i)secret|credential|passw|token|auth|key|login|private`)
+var secretName = lazyregexp.New(`(?i)secret|credential|passw|(token|auth|key|login|private)s?([^a-z]|$)`)
 
 const (
 	recordSuffix    = ".gob"
@@ -88,7 +91,7 @@ func (l PlacedList) Files() map[string]PlacedFile {
 		}
 		for path, f := range r.files(r.dir) {
 			_, known := files[path]
-			if in(dir, path) && (!known || f.isAt(path)) {
+			if in(dir, path) && (!known || f.IsAt(path)) {
 				files[path] = f
 			}
 		}
@@ -121,11 +124,11 @@ func (l PlacedList) Add(files map[string]PlacedFile) error {
 	all := maps.Clone(old)
 	for path, f := range files {
 		was, known := old[path]
-		isLink := f.Type == fs.ModeSymlink
 		if known && was.Type == f.Type {
 			f.Guarded = was.Guarded
 		} else if !f.Type.IsDir() {
-			f.Guarded = isLink || settings.MatchString(filepath.Base(path)) || secretName.MatchString(slashed(dir, path))
+			isSensitive := settings.MatchString(filepath.Base(path)) || secretName.MatchString(slashed(dir, path))
+			f.Guarded = isSensitive || f.Type == fs.ModeSymlink || !in(dir, path)
 		}
 		all[path] = f
 	}
@@ -136,8 +139,10 @@ func (l PlacedList) Add(files map[string]PlacedFile) error {
 
 	relative := make(map[string]PlacedFile, len(all))
 	for path, f := range all {
-		if _, isNew := files[path]; isNew || exists(path) {
-			relative[slashed(dir, path)] = f
+		_, isNew := files[path]
+		name := slashed(dir, path) // empty for another drive of Windows
+		if name != "" && (isNew || exists(path)) {
+			relative[name] = f
 		}
 	}
 	var b bytes.Buffer
@@ -212,7 +217,8 @@ func (r placedRecord) files(dir string) map[string]PlacedFile {
 	files := make(map[string]PlacedFile, len(relative))
 	for name, f := range relative {
 		path := filepath.Join(dir, filepath.FromSlash(name))
-		if isSameProject && !f.Guarded || f.isAt(path) {
+		if isSameProject || f.IsAt(path) {
+			f.Lapsed = f.Guarded && !f.IsAt(path)
 			files[path] = f
 		}
 	}

@@ -171,7 +171,7 @@ func TestIgnoredFilesAreNotSent(t *testing.T) {
 	key := "=-----BEGIN OPENSSH PRIVATE KEY-----\n"
 	files := []string{"p/.git/HEAD", "p/.gitignore=data/\n*.log\n/results\n", "p/a.py", "p/x.log", "p/data/raw/big", "p/data/raw/.env", "p/data/small", "p/results/old",
 		"p/.env", "p/.env.local", "p/.env.example", "p/.netrc", "p/.ssh/config", "p/id_rsa" + key, "p/id_rsa.pub", "p/host.pem" + key, "p/ca.pem=-----BEGIN CERTIFICATE-----", "p/sites.toml",
-		"p/venv/pyvenv.cfg", "p/venv/bin/python", "p/conda/conda-meta/history", "p/zorilla-runs/abcdefgh/report.json", "p/zorilla-examples/x", "p/out/report.json", "p/out/receipt.json", "p/out/x",
+		"p/venv/pyvenv.cfg", "p/venv/bin/python", "p/conda/conda-meta/history", "p/zorilla-runs/abcdefgh/report.json", "p/zorilla-examples/x", "p/out/.gitignore=*\n", "p/out/report.json", "p/out/receipt.json", "p/out/x",
 		"p/now/.gitignore=*", "p/now/y", "p/lib/__pycache__/a.pyc", "p/lib/a.py"}
 	always := []string{".env.example", ".gitignore", "a.py", "ca.pem", "id_rsa.pub", "lib/a.py", "now/", "out/", "zorilla-examples/x"}
 	for _, tt := range []struct {
