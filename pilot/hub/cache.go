@@ -38,6 +38,8 @@ type sweepCache struct {
 	store *staging.Store
 	sets  map[staging.Name]bool // file sets that are in the store
 
+	seen staging.Seen // the chunks of the tasks' inputs, so that a file of many tasks is downloaded once
+
 	fallbacks []wire.PackagesWanted // the result of guessFallbacks; nil until it is known
 
 	mu       sync.Mutex
@@ -293,7 +295,7 @@ func (s *sweepCache) fetchTasks(ctx context.Context, tasks []uint32) error {
 
 	block := &taskBlock{lease: s.hub.storage.newLease(contentInputs), tasks: len(tasks)}
 	if !answer.Inputs.Root.IsZero() {
-		err := block.lease.use(ctx, func(ctx context.Context) error { return block.fetch(ctx, s.request(answer.Inputs)) })
+		err := block.lease.use(ctx, func(ctx context.Context) error { return block.fetch(ctx, s.request(answer.Inputs), &s.seen) })
 		if err != nil {
 			block.lease.end()
 			return err
@@ -309,16 +311,17 @@ func (s *sweepCache) fetchTasks(ctx context.Context, tasks []uint32) error {
 }
 
 // fetch downloads the block's files, and counts them against the quota.
-func (b *taskBlock) fetch(ctx context.Context, r staging.Request) error {
+func (b *taskBlock) fetch(ctx context.Context, r staging.Request, seen *staging.Seen) error {
 	room, err := b.lease.room()
 	if err != nil {
 		return err
 	}
 	var size int64
 	r.Progress = func(_, total int64) { size = total }
+	place := func(name string) string { return filepath.Join(b.lease.dir, name) }
 
 	return withNewDir(b.lease.dir, func(root *os.Root) error {
-		arrived, err := new(staging.Gathered).Fetch(ctx, staging.ResultRequest{Request: r, Room: max(room, 1)}, root)
+		arrived, err := new(staging.Gathered).Fetch(ctx, staging.ResultRequest{Request: r, Room: max(room, 1), Seen: seen, Place: place}, root)
 		if err != nil {
 			return err
 		}

@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"sync/atomic"
 	"testing"
 
 	"github.com/zeebo/blake3"
@@ -182,20 +183,48 @@ func TestTaskBlocksCountAgainstQuota(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	source := &countedSource{Source: set}
 	open := func(context.Context, wire.NodeID) (staging.Stream, error) {
 		near, far := net.Pipe()
-		go staging.Serve(t.Context(), pipeStream{far}, func(wire.JobID) (staging.Source, error) { return set, nil })
+		go staging.Serve(t.Context(), pipeStream{far}, func(wire.JobID) (staging.Source, error) { return source, nil })
 		return pipeStream{near}, nil
 	}
+	request := staging.Request{Set: set.Name(), Holders: []wire.NodeID{{1}}, Open: open}
 
 	st := newTestStorage(t, size*3/2)
 	for _, want := range []error{nil, disk.ErrFull} {
 		block := &taskBlock{lease: st.newLease(contentInputs), tasks: 1}
-		err := block.fetch(t.Context(), staging.Request{Set: set.Name(), Holders: []wire.NodeID{{1}}, Open: open})
+		err := block.fetch(t.Context(), request, new(staging.Seen))
 		if !errors.Is(err, want) || st.used < size {
 			t.Errorf("fetch returned %v with %d bytes in use, want %v and at least %d", err, st.used, want, size)
 		}
 	}
+
+	// A file of several blocks is downloaded once.
+	st = newTestStorage(t, 10*size)
+	source.bytes.Store(0)
+	var seen staging.Seen
+	for range 3 {
+		block := &taskBlock{lease: st.newLease(contentInputs), tasks: 1}
+		if err := block.fetch(t.Context(), request, &seen); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if got, most := source.bytes.Load(), set.Payload()*3/2; got > most {
+		t.Errorf("three blocks downloaded %d bytes, want at most %d", got, most)
+	}
+}
+
+// A countedSource counts the bytes that it serves.
+type countedSource struct {
+	staging.Source
+	bytes atomic.Int64
+}
+
+func (s *countedSource) Blob(ctx context.Context, d wire.Digest, buf []byte) ([]byte, error) {
+	data, err := s.Source.Blob(ctx, d, buf)
+	s.bytes.Add(int64(len(data)))
+	return data, err
 }
 
 // A task must not start without its files, which would look like a task that has none.
