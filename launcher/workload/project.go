@@ -79,6 +79,9 @@ func (r *resolver) findProject() error {
 	}
 
 	workerWord := func(word string) string {
+		if _, ok := added[word]; ok { // the lines of a list of commands repeat most words
+			return addArg(word)
+		}
 		if slices.Contains(untrustedArgs, word) {
 			return word
 		}

@@ -149,11 +149,6 @@ func (r *resolver) preparePlaceholders() error {
 	if err := j.Sweep.CheckPlaceholders(words); err != nil {
 		return err
 	}
-	for _, text := range c.Unquoted() { // in a shell command line, only quotes can hold the text of a program
-		if err := j.Sweep.CheckPlaceholders([]string{text}); err != nil {
-			return err
-		}
-	}
 
 	j.Workers = 0
 	typed := j.Sweep.Command(words)
@@ -162,8 +157,8 @@ func (r *resolver) preparePlaceholders() error {
 			c.Notes = append(c.Notes, fmt.Sprintf("the command does not contain {%s}, so the values of --grid %[1]s are not passed to it", p.Name))
 		}
 	}
-	if columns := j.Sweep.Columns(); columns != nil && !usesColumn(j.Sweep, typed) {
-		c.Notes = append(c.Notes, hint.Add("the command names no column of --table, so the cells are not passed to it", "add a placeholder such as {"+columns[0]+"}"))
+	if err := r.checkColumnNames(typed); err != nil {
+		return err
 	}
 
 	if err := c.Separate(j.Sweep.IsPlaceholder, j.Sweep.Each() >= 0); err != nil {

@@ -11,11 +11,15 @@ import (
 
 // sweepCommand returns Command. As in GNU parallel, a list of values needs no command, because they are commands.
 func (s *Spec) sweepCommand() []string {
-	isGlob := func(each string) bool { return each != "-" && !strings.HasPrefix(each, "@") }
-	if len(s.Command) == 0 && len(s.Each) > 0 && !slices.ContainsFunc(s.Each, isGlob) {
+	if len(s.Command) == 0 && len(s.Each) > 0 && !s.hasGlob() {
 		return []string{"{}"}
 	}
 	return s.Command
+}
+
+// hasGlob reports whether some values of --each come from a pattern, and not from a list.
+func (s *Spec) hasGlob() bool {
+	return slices.ContainsFunc(s.Each, func(each string) bool { return each != "-" && !strings.HasPrefix(each, "@") })
 }
 
 // commandList returns the parameter of a sweep whose values are shell command lines, or nil if there is none. That is so
@@ -25,7 +29,8 @@ func (r *resolver) commandList(sweep *tasks.Sweep) *tasks.Param {
 	words := r.spec.sweepCommand()
 	name, _, ok := command.LinePlaceholder(words)
 	isForEntrypoint := r.mayHaveEntrypoint() && slices.Equal(words, []string{"{" + name + "}"})
-	if sweep == nil || !ok || isForEntrypoint {
+	areFileNames := name == "" && r.spec.hasGlob() // even if a file no longer exists, as in a rerun
+	if sweep == nil || !ok || isForEntrypoint || areFileNames {
 		return nil
 	}
 

@@ -26,6 +26,26 @@ func (j *Job) ValuePath(value string) string {
 	return j.Path(value)
 }
 
+// checkColumnNames returns an error if a shell command line names a column that the table lacks. It warns if the
+// command names no column.
+func (r *resolver) checkColumnNames(typed *tasks.Command) error {
+	sweep, c := r.job.Sweep, r.command
+	columns := sweep.Columns()
+	if columns == nil {
+		return nil
+	}
+
+	for _, text := range c.PlainText() {
+		if err := sweep.CheckPlaceholders([]string{text}); err != nil {
+			return err
+		}
+	}
+	if !usesColumn(sweep, typed) {
+		c.Notes = append(c.Notes, hint.Add("the command names no column of --table, so the cells are not passed to it", "add a placeholder such as {"+columns[0]+"}"))
+	}
+	return nil
+}
+
 // checkTable examines the cells of --table. The placeholders of a shell command line must be separate arguments.
 func (r *resolver) checkTable() error {
 	j := r.job
@@ -90,7 +110,7 @@ func (r *resolver) confineCells() error {
 		}
 	}
 
-	for _, word := range j.Args {
+	for _, word := range append([]string{j.App}, j.Args...) {
 		argument := j.Sweep.Command([]string{word})
 		if !usesColumn(j.Sweep, argument) {
 			continue

@@ -160,8 +160,12 @@ func leaves(f *syntax.File) (list []leaf, words []*syntax.Word) {
 	return list, words
 }
 
-// Unquoted returns the pieces of literal text in the shell command line that are outside any quotes.
-func (c *Command) Unquoted() (texts []string) {
+// pathWithBraces matches a path that contains a possible placeholder.
+var pathWithBraces = lazyregexp.New(`^[\w./-]*\{[^{}]*\}[\w./-]*$`)
+
+// PlainText returns the pieces of literal text in the shell command line that are unlikely to be the text of another
+// program: those outside any quotes, and paths in double quotes.
+func (c *Command) PlainText() (texts []string) {
 	if c.line == 0 {
 		return nil
 	}
@@ -173,9 +177,10 @@ func (c *Command) Unquoted() (texts []string) {
 
 	list, _ := leaves(f)
 	for _, l := range list {
+		text := line[l.from:l.to]
 		isDescriptor := strings.IndexAny(line[l.to:], "<>") == 0 // as in exec {fd}>file
-		if l.quoting == plain && !isDescriptor {
-			texts = append(texts, line[l.from:l.to])
+		if l.quoting == plain && !isDescriptor || l.quoting == double && pathWithBraces.MatchString(text) {
+			texts = append(texts, text)
 		}
 	}
 	return texts

@@ -142,6 +142,9 @@ func (s *Sweep) placeholder(name string) placeholder {
 // usesBraces matches programs whose own language uses braces.
 var usesBraces = lazyregexp.New(`(^|[\s/;|&(])([gmn]?awk|perl|ruby|jq|sed|find)(\s|$)`)
 
+// usesModifiers matches programs that replace {.} and the like themselves.
+var usesModifiers = lazyregexp.New(`(^|[\s/;|&(])(parallel|fd|fdfind)(\s|$)`)
+
 // CheckPlaceholders returns an error if the command contains a {name} that matches no parameter, because every
 // task would receive it unchanged. It accepts any braces in an argument that may be the text of a program.
 func (s *Sweep) CheckPlaceholders(typed []string) error {
@@ -156,10 +159,12 @@ func (s *Sweep) CheckPlaceholders(typed []string) error {
 		for _, at := range braces.FindAllStringSubmatchIndex(w, -1) {
 			afterSigil := at[0] > 0 && strings.ContainsRune("$@{", rune(w[at[0]-1]))
 			beforeBrace := at[1] < len(w) && w[at[1]] == '}'
-			if afterSigil || beforeBrace {
+			text := w[at[2]:at[3]]
+			isNested := slices.Contains(modifiers, modifier(text)) && slices.ContainsFunc(typed, usesModifiers.MatchString)
+			if afterSigil || beforeBrace || isNested {
 				continue
 			}
-			if err := s.checkPlaceholder(w[at[2]:at[3]]); err != nil {
+			if err := s.checkPlaceholder(text, at[1]-at[0] == len(w)); err != nil {
 				return err
 			}
 		}
@@ -180,8 +185,9 @@ func (s *Sweep) isMisspelledColumn(word string) bool {
 // columnName matches a name of several words, which is neither JSON nor a list for the shell.
 var columnName = lazyregexp.New(`^\pL[\pL\pN_.-]*( [\pL\pN_.-]+)*$`)
 
-// checkPlaceholder returns an error if the text between two braces looks like a placeholder, but is none.
-func (s *Sweep) checkPlaceholder(text string) error {
+// checkPlaceholder returns an error if the text between two braces looks like a placeholder, but is none. IsAlone
+// means that the braces enclose a whole argument.
+func (s *Sweep) checkPlaceholder(text string, isAlone bool) error {
 	name, m := cutModifier(text)
 	if text == "" || s.IsPlaceholder(text) {
 		return nil
@@ -196,8 +202,9 @@ func (s *Sweep) checkPlaceholder(text string) error {
 	}
 
 	columns := s.Columns()
-	isRange := strings.Contains(name, "..") // such as {a..z}
-	isName := gridName.MatchString(name) || columns != nil && columnName.MatchString(name)
+	isRange := strings.Contains(name, "..")                       // such as {a..z}
+	isOddName := isAlone && !strings.ContainsAny(name, `,:;=$"'`) // such as {1} or {mass (g)}
+	isName := gridName.MatchString(name) || columns != nil && (columnName.MatchString(name) || isOddName)
 	if !isName || isRange {
 		return nil
 	}
