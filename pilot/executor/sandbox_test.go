@@ -37,7 +37,7 @@ var guestFields = map[string]string{
 		Needs.Programs Needs.Libraries Submitted.Environment Submitted.Inputs Submitted.Root SearchDir.Dir`,
 	"the pilot opens it through an os.Root": `Program.Stdin Program.ArgumentsFile Program.Table Program.ReadOnly
 		WorkerOptions.Outputs WorkerOptions.Live WorkerOptions.Checkpoint Link.Path Recipe.Links Recipe.Activate SiteInput.Path
-		WorkerOptions.Entrypoint Program.ImageDir`,
+		WorkerOptions.Entrypoint Program.ImageDir SiteOut.Wanted`,
 	"it names files of the session, which package tree writes": `Program.Root Program.Times Program.Holders Batch.Root
 		Batch.Times Task.Inputs From.Root From.Times SiteInput.Hub SiteInput.Key SiteInput.Site`,
 	"a guest never opens the path, and gets a copy from the hub":            "SiteInput.Src SiteInput.Stamp Task.SiteFiles",
@@ -49,9 +49,9 @@ var guestFields = map[string]string{
 		Needs.Features Needs.Lenient Grant.Job Grant.Epoch Grant.Seq Grant.Lease Grant.Size Grant.Workers Grant.Generation From.Used From.Retries Batch.Seq
 		Batch.Attempt Batch.Ranges Batch.Recall Batch.First Recipe.Image Step.Lacks Script.Cores Script.Processes Script.PerHost
 		Script.ProcessCores Script.ProcessGPUs Script.MemoryPerCore Script.Hosts Script.AllProcesses Submitted.Number
-		Submitted.ArrayNumber Task.Number`,
+		Submitted.ArrayNumber Task.Number SiteOut.Site`,
 	"its own fields are listed": `Grant.Program Grant.From Program.WorkerOptions Program.Packages Program.ReversePorts
-		Program.SiteInputs Program.Script Layer.Links Layer.Needs Script.Submitted Recipe.Steps Program.SearchPaths`,
+		Program.SiteInputs Program.Script Layer.Links Layer.Needs Script.Submitted Recipe.Steps Program.SearchPaths Program.SiteOut`,
 }
 
 // A new field needs a decision: make a guest refuse it, or add it to guestFields with the reason why it is safe.
@@ -63,7 +63,7 @@ func TestGuestFields(t *testing.T) {
 	for _, value := range []any{
 		wire.Grant{}, wire.From{}, wire.Program{}, wire.WorkerOptions{}, wire.Layer{}, wire.Link{}, wire.Needs{},
 		wire.Script{}, wire.Submitted{}, wire.ReversePorts{}, wire.Once{}, wire.SiteInput{}, wire.Batch{},
-		wire.SearchDir{}, sweep.Task{}, install.Recipe{}, install.Step{},
+		wire.SearchDir{}, wire.SiteOut{}, sweep.Task{}, install.Recipe{}, install.Step{},
 	} {
 		kind := reflect.TypeOf(value)
 		for field := range kind.Fields() {
