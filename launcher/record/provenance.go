@@ -21,8 +21,9 @@ const RecordsDir = "runs"
 // The files in the record of a run. It also has copies of the run's report and receipt.
 const (
 	ProvenanceName = "run.json"
-	PatchName      = "changes.patch" // the uncommitted changes
-	DigestsName    = "inputs.sha256" // in the format of sha256sum
+	PatchName      = "changes.patch"   // the uncommitted changes
+	DigestsName    = "inputs.sha256"   // in the format of sha256sum
+	TaskInputsName = "task-inputs.csv" // the own files of a sweep's tasks
 )
 
 // Provenance is the content of run.json, which says what made the results of a run.

@@ -238,7 +238,8 @@ func (j *Job) MissingInputs(output []byte) (missing []Input) {
 func (j *Job) missingInput(name string) (Input, bool) {
 	contains := func(in Input) bool { return disk.IsInside(in.Src, name) }
 	isBelow := filepath.IsLocal(name) && name != "."
-	if !isBelow || name == ".git" || name == filepath.Clean(j.App) || slices.ContainsFunc(j.Inputs, contains) {
+	isGit := slices.Contains(strings.Split(filepath.ToSlash(name), "/"), ".git")
+	if !isBelow || isGit || name == filepath.Clean(j.App) || slices.ContainsFunc(j.Inputs, contains) {
 		return Input{}, false
 	}
 

@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -21,8 +22,8 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
-// MaxHistory is the number of commits in a copy. A command that needs an older one fails. The copy is not marked as
-// shallow, because commands such as git rev-list --count would then give a wrong answer.
+// MaxHistory is the number of commits in a copy. A command that needs an older one fails. The copy is shallow only
+// if the original is, because commands such as git rev-list --count would otherwise give a wrong answer.
 const MaxHistory = 256
 
 // A CopyConfig describes the work tree that a copy of a repository belongs to.
@@ -31,29 +32,38 @@ type CopyConfig struct {
 	Sent func(name string) bool
 	// IsSecret reports whether a version of a file must stay out of the copy.
 	IsSecret func(name string, content []byte) bool
+	// Archives reports whether the program needs git archive, which reads all files of the commit. It may be nil.
+	Archives func() bool
+}
+
+// Gaps lists the commands that may need something that a copy of a repository lacks.
+type Gaps struct {
+	Describe bool
+	Archive  bool // set only if [CopyConfig].Archives asks for it
 }
 
 // Copy creates a small, read-only repository in dir, for a worker's copy of the work tree. It has:
 //
 //   - the newest commits, with the current branch and the tags that point to them;
 //   - the directories of the current commit, and the index;
-//   - the committed and staged versions of the files that have changed, for git diff.
+//   - the committed and staged versions of the files that have changed, for git diff;
+//   - if the program needs git archive, the committed versions of the other files that are sent.
 //
-// It has no other file's content, and none of the configuration, remotes and hooks. Copy reports whether git describe
-// may need a tag that the copy lacks.
-func (r *Repo) Copy(ctx context.Context, dir string, cfg CopyConfig) (lacksTags bool, err error) {
+// It has no other file's content, and none of the configuration, remotes and hooks.
+func (r *Repo) Copy(ctx context.Context, dir string, cfg CopyConfig) (gaps Gaps, err error) {
 	if err := os.MkdirAll(dir, 0o777); err != nil {
-		return false, err
+		return gaps, err
 	}
 	root, err := os.OpenRoot(dir)
 	if err != nil {
-		return false, err
+		return gaps, err
 	}
 	defer root.Close()
 	c := &copier{Repo: r, cfg: cfg, dir: dir, root: root}
 
 	var past history
-	var objects []string
+	var blobs map[string][]byte
+	archives := sync.OnceValue(func() bool { return cfg.Archives != nil && cfg.Archives() })
 	g, groupCtx := errgroup.WithContext(ctx)
 	g.Go(func() (err error) {
 		past, err = r.history(groupCtx)
@@ -61,18 +71,23 @@ func (r *Repo) Copy(ctx context.Context, dir string, cfg CopyConfig) (lacksTags 
 	})
 	g.Go(func() (err error) {
 		if err = c.create(); err == nil {
-			objects, err = c.adaptIndex(groupCtx)
+			blobs, err = c.adaptIndex(groupCtx, archives)
 		}
 		return err
 	})
 	tree, err := r.tree()
 	if err := errors.Join(err, g.Wait()); err != nil {
-		return false, err
+		return gaps, err
 	}
 
+	gaps.Describe = past.lacksTags
+	objects := slices.Collect(maps.Keys(blobs))
 	for _, e := range tree {
 		if e.mode == modeTree {
 			objects = append(objects, e.id)
+		}
+		if _, has := blobs[e.id]; e.isBlob() && !has && archives() {
+			gaps.Archive = true
 		}
 	}
 	slices.Sort(objects) // the same state gives the same pack, which hosts may have cached
@@ -80,33 +95,36 @@ func (r *Repo) Copy(ctx context.Context, dir string, cfg CopyConfig) (lacksTags 
 	if len(objects) > 0 {
 		pack := filepath.Join(dir, "objects", "pack", "pack")
 		if _, err := c.run(ctx, join(objects, "\n"), "pack-objects", "--quiet", "--window=0", "--threads=1", pack); err != nil {
-			return false, err
+			return gaps, err
 		}
 	}
 
-	if r.Branch != "" && r.Commit != "" { // some programs read this file without git
-		ref := "refs/heads/" + r.Branch
-		if err := errors.Join(root.MkdirAll(path.Dir(ref), 0o777), c.write(map[string]string{ref: r.Commit + "\n"})); err != nil {
-			return false, err
-		}
-	}
-	return past.lacksTags, c.write(map[string]string{
+	files := map[string]string{
 		"config":      c.config() + past.abbrev,
 		"packed-refs": past.refs,
 
 		// The locks make the commands fail whose work would be lost.
-		"index.lock":  "",
-		"HEAD.lock":   "",
-		"config.lock": "",
+		"index.lock": "",
+		"HEAD.lock":  "",
 
 		staging.GitMarker: "Zorilla has added this read-only repository, which is not returned. See: zorilla help runs\n",
-	})
+	}
+	if past.shallow != "" {
+		files["shallow"] = past.shallow
+	}
+	if r.Branch != "" && r.Commit != "" { // some programs read this file without git
+		ref := "refs/heads/" + r.Branch
+		files[ref] = r.Commit + "\n"
+		err = root.MkdirAll(path.Dir(ref), 0o777)
+	}
+	return gaps, errors.Join(err, c.write(files))
 }
 
 // A history describes the newest commits of a repository.
 type history struct {
 	objects   []string // the commits, their tags, and the top directory of the newest
 	refs      string   // the tags, in the format of the file packed-refs
+	shallow   string   // the commits at which a shallow clone ends, one on each line
 	abbrev    string   // the setting that makes short IDs as long as in the repository
 	lacksTags bool
 }
@@ -115,32 +133,48 @@ func (r *Repo) history(ctx context.Context) (h history, err error) {
 	if r.Commit == "" {
 		return h, nil
 	}
-	newest, err := r.run(ctx, "", "rev-list", "--max-count=1", "--format=%T %h", r.Commit)
-	fields := strings.Fields(newest) // "commit", its ID, and the format
-	if err != nil || len(fields) != 4 {
-		return h, errors.Join(err, fmt.Errorf("git rev-list printed %.100q", newest))
-	}
-	h.abbrev = fmt.Sprintf("[core]\nabbrev = %d\n", len(fields[3]))
 
-	list, err := r.run(ctx, "", "rev-list", "--max-count="+strconv.Itoa(MaxHistory), r.Commit)
-	if err != nil {
+	var log, tags string
+	var g errgroup.Group
+	g.Go(func() (err error) {
+		tags, err = r.run(ctx, "", "for-each-ref", "--format=%(refname) %(objectname) %(*objectname)", "refs/tags")
+		return err
+	})
+	log, err = r.run(ctx, "", "rev-list", "--max-count="+strconv.Itoa(MaxHistory), "--format=%H %T %h %P", r.Commit)
+	if err := errors.Join(err, g.Wait()); err != nil {
 		return h, err
 	}
-	commits := split(list, "\n")
-	h.objects = append(slices.Clone(commits), fields[2])
 
-	list, err = r.run(ctx, "", "for-each-ref", "--format=%(refname) %(objectname) %(*objectname)", "refs/tags")
-	tags, hasAnnotated := split(list, "\n"), false
-	for _, line := range tags {
+	commits := make(map[string]bool)
+	for _, line := range split(log, "\n") {
+		fields := strings.Fields(line)
+		if len(fields) < 3 { // the header of a commit
+			continue
+		}
+		id, tree, short, parents := fields[0], fields[1], fields[2], fields[3:]
+
+		commits[id] = true
+		h.objects = append(h.objects, id)
+		if id == r.Commit {
+			h.objects = append(h.objects, tree)
+			h.abbrev = fmt.Sprintf("[core]\nabbrev = %d\n", len(short))
+		}
+		if r.isShallow && len(parents) == 0 {
+			h.shallow += id + "\n"
+		}
+	}
+
+	hasAnnotated := false
+	for _, line := range split(tags, "\n") {
 		tag := strings.Fields(line)
-		if len(tag) >= 2 && slices.Contains(commits, tag[len(tag)-1]) {
+		if len(tag) >= 2 && commits[tag[len(tag)-1]] {
 			h.objects = append(h.objects, tag[1])
 			h.refs += tag[1] + " " + tag[0] + "\n"
 			hasAnnotated = hasAnnotated || len(tag) > 2
 		}
 	}
-	h.lacksTags = len(commits) == MaxHistory && len(tags) > 0 && !hasAnnotated
-	return h, err
+	h.lacksTags = len(commits) == MaxHistory && tags != "" && !hasAnnotated
+	return h, nil
 }
 
 // A copier writes the copy of a repository.
@@ -166,9 +200,8 @@ func (c *copier) run(ctx context.Context, stdin string, args ...string) (string,
 // originals, so the index is valid there if git compares nothing else.
 func (c *copier) config() string {
 	text := "[core]\nbare = false\ncheckStat = minimal\ntrustctime = false\n"
-	settings := c.settings()
-	for _, key := range slices.Sorted(maps.Keys(settings)) {
-		text += key + " = " + settings[key] + "\n"
+	for _, key := range slices.Sorted(maps.Keys(c.settings)) {
+		text += key + " = " + c.settings[key] + "\n"
 	}
 	if len(c.Commit) == 2*sha256.Size {
 		text += "repositoryformatversion = 1\n[extensions]\nobjectFormat = sha256\n"
@@ -223,17 +256,17 @@ func (c *copier) write(files map[string]string) (err error) {
 }
 
 // adaptIndex updates the copy's index, so that unchanged files do not count as removed if they are not sent. It returns
-// the objects that git diff needs.
-func (c *copier) adaptIndex(ctx context.Context) ([]string, error) {
-	tree, err := c.tree()
-	if err != nil {
-		return nil, err
-	}
+// the versions of files that belong in the copy, by their IDs.
+func (c *copier) adaptIndex(ctx context.Context, archives func() bool) (map[string][]byte, error) {
 	modified, err := c.run(ctx, "", "update-index", "--unmerged", "--ignore-submodules", "--no-untracked-cache", "--refresh")
 	if err != nil {
 		return nil, err
 	}
 	staged, err := c.run(ctx, "", "ls-files", "-z", "--stage")
+	if err != nil {
+		return nil, err
+	}
+	tree, err := c.tree()
 	if err != nil {
 		return nil, err
 	}
@@ -262,11 +295,17 @@ func (c *copier) adaptIndex(ctx context.Context) ([]string, error) {
 			nameOf[fields[1]] = name
 		}
 	}
+	var rest []string // the other versions that git archive needs
 	for name, e := range tree {
-		if e.isBlob() && !unchanged[name] && c.cfg.Sent(name) {
+		switch {
+		case !e.isBlob() || !c.cfg.Sent(name):
+		case !unchanged[name]:
 			nameOf[e.id] = name
+		case archives():
+			rest = append(rest, e.id)
 		}
 	}
+	slices.Sort(rest)
 
 	if len(unsent) > 0 {
 		if _, err := c.run(ctx, join(unsent, "\x00"), "update-index", "--skip-worktree", "-z", "--stdin"); err != nil {
@@ -274,7 +313,11 @@ func (c *copier) adaptIndex(ctx context.Context) ([]string, error) {
 		}
 	}
 
-	versions, err := c.blobs(ctx, slices.Sorted(maps.Keys(nameOf)), maxTracked)
-	maps.DeleteFunc(versions, func(id string, content []byte) bool { return c.cfg.IsSecret(nameOf[id], content) })
-	return slices.Collect(maps.Keys(versions)), err
+	versions, err := c.blobs(ctx, append(slices.Sorted(maps.Keys(nameOf)), rest...), maxTracked)
+	for id, name := range nameOf { // the workers have the content of the rest anyway
+		if c.cfg.IsSecret(name, versions[id]) {
+			delete(versions, id)
+		}
+	}
+	return versions, err
 }

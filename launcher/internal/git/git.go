@@ -46,14 +46,14 @@ type Repo struct {
 	Commit string // empty if the repository has no commit yet
 	Branch string // empty if HEAD is detached
 
-	tools   tool.Runner
-	index   string // absolute path of the index
-	objects string // absolute path of the directory of objects
+	tools     tool.Runner
+	index     string // absolute path of the index
+	objects   string // absolute path of the directory of objects
+	isShallow bool
+	settings  map[string]string // those of the section "core" that decide whether a file counts as changed
 
 	// tree returns the files and directories of Commit, by slash-separated path.
 	tree func() (map[string]entry, error)
-	// settings returns the settings of the section "core" that decide whether a file counts as changed.
-	settings func() map[string]string
 }
 
 // An entry is a file, link, directory or submodule in a commit or in the index.
@@ -74,7 +74,7 @@ func (e entry) isBlob() bool { return e.mode != "" && e.mode != modeTree && e.mo
 // commit. It is safe for concurrent use.
 type Opener func(top string) (*Repo, error)
 
-// NewOpener returns an Opener. Ctx also applies when a repository reads its commit and its settings.
+// NewOpener returns an Opener. Ctx also applies when a repository reads its commit.
 func NewOpener(ctx context.Context, tools tool.Runner) Opener {
 	var opened sync.Map
 	return func(top string) (*Repo, error) {
@@ -86,10 +86,10 @@ func NewOpener(ctx context.Context, tools tool.Runner) Opener {
 func open(ctx context.Context, tools tool.Runner, top string) (*Repo, error) {
 	r := &Repo{Top: top, tools: tools}
 
-	var branch string
 	var wg sync.WaitGroup
-	wg.Go(func() { branch, _ = r.run(ctx, "", "symbolic-ref", "--quiet", "HEAD") }) // rev-parse reports the same errors
-	out, err := r.run(ctx, "", "rev-parse", "--git-path", "index", "--git-path", "objects", "--quiet", "--verify", "HEAD^{commit}")
+	wg.Go(func() { r.settings = r.readSettings(ctx) })
+	out, err := r.run(ctx, "", "rev-parse", "--is-shallow-repository", "--git-path", "index", "--git-path", "objects",
+		"--revs-only", "HEAD^{commit}", "--symbolic-full-name", "HEAD")
 	wg.Wait()
 	if errors.Is(err, exec.ErrNotFound) {
 		return nil, ErrNotInstalled
@@ -98,14 +98,21 @@ func open(ctx context.Context, tools tool.Runner, top string) (*Repo, error) {
 		return nil, err
 	}
 
-	lines := append(split(out, "\n"), "")
-	if len(lines) < 3 {
+	lines := append(split(out, "\n"), "", "") // the last two are missing before the first commit
+	if len(lines) < 5 {
 		return nil, fmt.Errorf("git rev-parse printed %.100q", out)
 	}
-	r.index, r.objects, r.Commit = r.absolute(lines[0]), r.absolute(lines[1]), lines[2]
-	r.Branch = strings.TrimPrefix(strings.TrimSpace(branch), "refs/heads/")
+	r.isShallow, r.index, r.objects, r.Commit = lines[0] == "true", r.absolute(lines[1]), r.absolute(lines[2]), lines[3]
+
+	ref := lines[4]
+	if r.Commit == "" || ref == "" {
+		ref, _ = r.run(ctx, "", "symbolic-ref", "--quiet", "HEAD") // rev-parse has reported the same errors
+	}
+	if ref != "HEAD" {
+		r.Branch = strings.TrimPrefix(strings.TrimSpace(ref), "refs/heads/")
+	}
+
 	r.tree = sync.OnceValues(func() (map[string]entry, error) { return r.readTree(ctx) })
-	r.settings = sync.OnceValue(func() map[string]string { return r.readSettings(ctx) })
 	return r, nil
 }
 
@@ -164,7 +171,7 @@ func (r *Repo) readSettings(ctx context.Context) map[string]string {
 }
 
 // hasModes reports whether the work tree can store executable bits.
-func (r *Repo) hasModes() bool { return r.settings()["filemode"] != "false" }
+func (r *Repo) hasModes() bool { return r.settings["filemode"] != "false" }
 
 // blobs returns the content of objects by their IDs. It omits those that do not fit into room bytes.
 func (r *Repo) blobs(ctx context.Context, ids []string, room int) (map[string][]byte, error) {

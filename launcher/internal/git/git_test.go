@@ -34,14 +34,19 @@ func TestCopy(t *testing.T) {
 	const ask = "git rev-parse HEAD --abbrev-ref HEAD; git rev-parse --short HEAD; git log -1; git status --porcelain; git diff HEAD;"
 	for _, tt := range []struct {
 		name, setup, same, fails string
-		lacksTags                bool
+		archives                 bool
+		gaps                     git.Gaps
 	}{
 		{name: "clean", setup: "git init;" + commit, same: ask + "git describe --dirty", fails: "git show HEAD:unsent"},
 		{name: "detached", setup: "git init;" + commit + "git checkout --detach; echo 22 >sent", same: ask + "git describe --dirty", fails: "git add sent"},
 		{name: "sha256", setup: "git init --object-format=sha256;" + commit + "echo 22 >sent; git add sent", same: ask, fails: "git commit -m two"},
-		{name: "linked", setup: "git init ../main; cd ../main;" + commit + "git worktree add -b b ../here", same: ask, fails: "git config a.b c"},
+		{name: "linked", setup: "git init ../main; cd ../main;" + commit + "git worktree add -b b ../here", same: ask, fails: "git checkout -b c"},
+		{name: "shallow", setup: "git init ../main; cd ../main;" + commit + "git commit -m two --allow-empty; git clone --depth 1 file://$PWD ../here",
+			same: ask + "git log; git config a.b c; git init -q; git config a.b", fails: "git log HEAD^"},
+		{name: "archive", setup: "git init; echo 1 >sent; git add .; git commit -m one", archives: true, same: "git archive HEAD", fails: "git add sent"},
+		{name: "part", setup: "git init; echo 2 >unsent2;" + commit, archives: true, same: ask, fails: "git archive HEAD", gaps: git.Gaps{Archive: true}},
 		{name: "unborn", setup: "git init; echo 1 >sent; git add sent", same: "git status --porcelain", fails: "git rev-parse --verify HEAD"},
-		{name: "long", setup: "git init;" + commit + long, same: ask, fails: "git rev-list --count HEAD", lacksTags: true},
+		{name: "long", setup: "git init;" + commit + long, same: ask, fails: "git rev-list --count HEAD", gaps: git.Gaps{Describe: true}},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
@@ -55,12 +60,13 @@ func TestCopy(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			lacksTags, err := repo.Copy(t.Context(), filepath.Join(worker, ".git"), git.CopyConfig{
+			gaps, err := repo.Copy(t.Context(), filepath.Join(worker, ".git"), git.CopyConfig{
 				Sent:     func(name string) bool { return !strings.HasPrefix(name, "un") },
 				IsSecret: func(string, []byte) bool { return false },
+				Archives: func() bool { return tt.archives },
 			})
-			if err != nil || lacksTags != tt.lacksTags {
-				t.Fatalf("Copy returned %v, %v; want %v", lacksTags, err, tt.lacksTags)
+			if err != nil || gaps != tt.gaps {
+				t.Fatalf("Copy returned %v, %v; want %v", gaps, err, tt.gaps)
 			}
 
 			want, _ := shell(here, tt.same)

@@ -19,6 +19,7 @@ function contributionCard(run, o) {
     ["Commit", commitFact(git)],
     ["Changes", (git.top || git.patch) && changesFact(run, git, dir)],
     ["Inputs", run.inputs ? inputsFact(run, dir) : h("span.muted", "not recorded")],
+    ["Task inputs", run.task_inputs && folded(`listed in ${dir}/task-inputs.csv`, h("pre.patch", { tabindex: 0 }, run.task_inputs))],
     ["Image", run.image && h("span.mono", [run.image.name, run.image.digest].filter(Boolean).join(" "))],
     ["Packages", run.packages?.map(packagesFact) ?? run.package_sources?.join(", ") ?? h("span.muted", "none were sent")],
   ];

@@ -37,6 +37,8 @@ type Contribution struct {
 	PatchCut bool   `json:"patch_cut,omitempty"`
 	Digests  string `json:"digests,omitempty"` // the first lines of the list of digests
 
+	TaskInputs string `json:"task_inputs,omitempty"` // the first lines of the table of the tasks' own files
+
 	PackageSources []string           `json:"package_sources,omitempty"`
 	Packages       []PackageList      `json:"packages,omitempty"`
 	Image          *record.ImageFound `json:"image,omitempty"`
@@ -110,6 +112,7 @@ func contributionOf(out *os.Root, p record.Provenance, limit int) Contribution {
 		in.Other = first(in.Other, limit)
 		c.Digests, _ = readLines(out, record.RecordPath(p.Run, in.Digests), 100*limit)
 	}
+	c.TaskInputs, _ = readLines(out, record.RecordPath(p.Run, record.TaskInputsName), 200*limit)
 
 	for _, list := range first(p.Packages, limit) {
 		short := PackageList{From: list.From, Sites: first(list.Sites, limit), Count: len(list.Packages), Packages: []string{}}

@@ -14,6 +14,7 @@ type Contents struct {
 
 	loc   *Location
 	files *Selection
+	rules *rules // those of Root; nil if Root is not sent
 
 	tally       *tally
 	excluded    map[string]staging.Part // entries that are not sent, or are sent without content
@@ -75,7 +76,7 @@ func (c *Contents) sent(file string) bool {
 
 // Sends reports whether the slash-separated path at below Root is sent to every worker, or would be if it existed.
 func (c *Contents) Sends(at string) bool {
-	sent := c.files.sendsRoot()
+	sent := c.files.sendsRoot() && !c.wouldExclude(at)
 	for ; at != ""; at = parent(at) {
 		if c.files.inputs[at] {
 			return true
@@ -83,6 +84,12 @@ func (c *Contents) Sends(at string) bool {
 		sent = sent && c.part(at) == staging.Whole
 	}
 	return sent
+}
+
+// wouldExclude reports whether a file does not exist, and a .zorillaignore file matches it. The walk has not seen such
+// a file, but git may have its content.
+func (c *Contents) wouldExclude(at string) bool {
+	return c.rules != nil && c.rules.excluded(at, false) && !exists(filepath.Join(c.loc.Root, filepath.FromSlash(at)))
 }
 
 // WasOmitted reports whether an existing file in the project was not sent. Name is relative to the directory

@@ -7,11 +7,13 @@ import (
 	"path"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"github.com/git-pkgs/gitignore"
 
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/gat/x/lazyregexp"
+	"github.com/zorilla-grid/zorilla/staging"
 )
 
 // WorkTree returns the top of the git repository that contains a directory, or "" if there is none.
@@ -44,8 +46,33 @@ func (p *Project) Repositories() ([]string, error) {
 	return list, nil
 }
 
-// Coverage returns a function for local paths that is like [Contents.Sends], but ignores the files that are sent only because something names
-// them. That function may be called while the project is in use. Coverage may be called on a nil Project.
+// gitLogin matches a password or token in the configuration of a repository.
+var gitLogin = lazyregexp.New(`(?i)https?://[^/\s@]+@|extraheader|pass(word)?\s*=|token\s*=`)
+
+// WithoutGitSecrets returns the [staging.Input].Part of a directory that is sent completely. Of the repositories below
+// it, that omits the hooks, and the configuration if it has a login.
+func WithoutGitSecrets(src string) func(at string) staging.Part {
+	return func(at string) staging.Part {
+		name := path.Base(at)
+		isSetting := name == "config" || name == "config.worktree"
+		if !isSetting && name != "hooks" || !strings.Contains("/"+at, "/.git/") {
+			return staging.Whole
+		}
+
+		file := filepath.Join(src, filepath.FromSlash(at))
+		if !exists(filepath.Join(filepath.Dir(file), "HEAD")) { // a branch of that name
+			return staging.Whole
+		}
+		if isSetting && !gitLogin.Match(Boundary{}.readRules(file)) {
+			return staging.Whole
+		}
+		return staging.None
+	}
+}
+
+// Coverage returns a function that is like [Contents.Sends], but takes local paths. It ignores the files that are sent
+// only because something names them. The function may be called while the project is in use. Coverage may be called
+// on a nil Project.
 func (p *Project) Coverage() func(file string) bool {
 	if p == nil || !p.Files.SendsAll() {
 		return func(string) bool { return false }
@@ -53,7 +80,7 @@ func (p *Project) Coverage() func(file string) bool {
 
 	root, c := p.Root, p.Contents
 	return func(file string) bool {
-		covered := in(root, file)
+		covered := in(root, file) && !c.wouldExclude(slashed(root, file))
 		for at := slashed(root, file); covered && at != ""; at = parent(at) {
 			_, isExcluded := c.excluded[at]
 			covered = !isExcluded && !c.sparse[parent(at)]
@@ -81,7 +108,7 @@ func IsSource(name string) bool { return sourceName.MatchString(name) }
 
 var (
 	// gitCall matches the use of git, of a library for it, or of an experiment tracker that records the commit.
-	gitCall = lazyregexp.New(`\bgit(\s+-[Cc]\s+\S+|\s+--[\w-]+)*["',\s\[(c]+(rev-parse|rev-list|describe|log|show|status|diff|ls-files|branch|tag|symbolic-ref|remote|config)\b|` +
+	gitCall = lazyregexp.New(`\bgit(\s+-[Cc]\s+\S+|\s+--[\w-]+)*["',\s\[(c]+(rev-parse|rev-list|archive|describe|log|show|status|diff|ls-files|branch|tag|symbolic-ref|remote|config)\b|` +
 		`\b(import|from|using|library)[ (]+(git|pygit2|git2r|gert|LibGit2|DrWatson|sacred|mlflow|wandb|setuptools_scm)\b`)
 	gitWords = []string{"git", "gert", "LibGit2", "DrWatson", "sacred", "mlflow", "wandb", "setuptools_scm"}
 )
@@ -110,5 +137,32 @@ func (p *Project) GitCalls(command, files []string) (calls []string) {
 			}
 		}
 	}
+
+	if p != nil && p.buildsFromGit() {
+		calls = append(calls, "git describe", "git archive")
+	}
 	return calls
+}
+
+var (
+	scmPlugin    = lazyregexp.New(`setuptools[-_]scm|use_scm_version`)
+	packageBuild = lazyregexp.New(`\b(pip3? +(install|wheel)|uv +build|-m +build|setup\.py +[a-z])`)
+)
+
+// buildsFromGit reports whether the program seems to build the project with setuptools-scm. That asks git for the
+// version and for the list of files.
+func (p *Project) buildsFromGit() bool {
+	usesPlugin := slices.ContainsFunc([]string{"pyproject.toml", "setup.py", "setup.cfg"}, func(name string) bool {
+		return scmPlugin.Match(p.options.Untrusted.readRules(filepath.Join(p.Root, name)))
+	})
+	if !usesPlugin {
+		return false
+	}
+
+	for text := range p.Contents.Sources.texts() {
+		if packageBuild.Match(text) {
+			return true
+		}
+	}
+	return false
 }

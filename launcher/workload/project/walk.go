@@ -56,7 +56,8 @@ func (w *walker) run() error {
 		if ok, _ := isOutput(w.loc.Root, list); ok && in != sendNamed {
 			in = sendResults
 		}
-		if err := w.walk(w.loc.Root, "", list, in, w.git.rootRules(w.loc.Root, w.files.all)); err != nil {
+		w.found.rules = w.git.rootRules(w.loc.Root, w.files.all)
+		if err := w.walk(w.loc.Root, "", list, in, w.found.rules); err != nil {
 			return err
 		}
 	}

@@ -11,7 +11,6 @@ import (
 	"strconv"
 	"strings"
 	"sync"
-	"sync/atomic"
 
 	"golang.org/x/sync/errgroup"
 
@@ -56,15 +55,15 @@ func CopyRepositories(ctx context.Context, job *workload.Job, open git.Opener, d
 		return r
 	}
 
-	var lacksTags atomic.Bool
+	archives := func() bool { return archiveCall.MatchString(calls()) }
+	gaps := make([]git.Gaps, len(tops))
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(4)
 	for i, at := range tops {
 		in := staging.Input{Src: filepath.Join(dir, strconv.Itoa(i)), Dst: path.Join(at, ".git")}
 		r.Inputs = append(r.Inputs, in)
-		g.Go(func() error {
-			lacks, err := copyRepository(ctx, job.Project, open, at, in.Src)
-			lacksTags.CompareAndSwap(false, lacks)
+		g.Go(func() (err error) {
+			gaps[i], err = copyRepository(ctx, job.Project, open, at, in.Src, archives)
 			return err
 		})
 	}
@@ -79,7 +78,11 @@ func CopyRepositories(ctx context.Context, job *workload.Job, open git.Opener, d
 	}
 
 	r.Used = used
-	if lacksTags.Load() && strings.Contains(calls(), "describe") {
+	if slices.ContainsFunc(gaps, func(g git.Gaps) bool { return g.Archive }) {
+		const text = "git archive fails in the job, because some committed files are too large or are not sent; setuptools-scm then omits data files"
+		r.Warnings = append(r.Warnings, hint.Add(text, "add --input .git, which also sends the repository's credentials"))
+	}
+	if slices.ContainsFunc(gaps, func(g git.Gaps) bool { return g.Describe }) && strings.Contains(calls(), "describe") {
 		text := fmt.Sprintf("git describe may give another answer in the job, which has only the newest %d commits", git.MaxHistory)
 		r.Warnings = append(r.Warnings, hint.Add(text, passAnswer))
 	}
@@ -90,6 +93,8 @@ func CopyRepositories(ctx context.Context, job *workload.Job, open git.Opener, d
 }
 
 const passAnswer = "run that command here, and pass its answer with --env NAME=VALUE"
+
+var archiveCall = lazyregexp.New(`\bgit\b.*[\s"']archive([\s"']|$)`)
 
 // remoteCall matches the questions to which a copy of a repository gives an empty or shorter answer.
 var remoteCall = lazyregexp.New(`\bgit\b.*\b(remote\b|branch["',\s]+(-a|-r|--all)\b)`)
@@ -132,13 +137,14 @@ func programFiles(job *workload.Job) (files []string) {
 }
 
 // copyRepository copies the repository with the path at in a project to dir.
-func copyRepository(ctx context.Context, p *project.Project, open git.Opener, at, dir string) (lacksTags bool, err error) {
+func copyRepository(ctx context.Context, p *project.Project, open git.Opener, at, dir string, archives func() bool) (git.Gaps, error) {
 	repo, err := open(filepath.Join(p.Root, filepath.FromSlash(at)))
 	if err != nil {
-		return false, err
+		return git.Gaps{}, err
 	}
 	return repo.Copy(ctx, dir, git.CopyConfig{
 		Sent:     func(name string) bool { return p.Contents.Sends(path.Join(at, name)) },
 		IsSecret: project.IsSecret,
+		Archives: archives,
 	})
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/gat/x/shortlist"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
+	"github.com/zorilla-grid/zorilla/launcher/workload/project"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/executor/runtimes"
 	"github.com/zorilla-grid/zorilla/staging"
@@ -43,6 +44,12 @@ func List(job *workload.Job, app runtimes.App) []staging.Input {
 	for _, in := range job.Inputs {
 		if !in.IsRemote() {
 			list = append(list, staging.Input{Src: in.Src, Dst: filepath.ToSlash(in.Dst)})
+		}
+	}
+
+	for i, in := range list {
+		if in.Part == nil {
+			list[i].Part = project.WithoutGitSecrets(in.Src)
 		}
 	}
 

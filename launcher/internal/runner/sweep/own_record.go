@@ -23,7 +23,7 @@ import (
 // ownRecordName returns the path in the output directory of the table that lists the own files of a run's tasks. A
 // row of tasks.csv names the run whose table applies to it.
 func ownRecordName(run string) string {
-	return filepath.Join(record.RecordsDir, run, "task-inputs.csv")
+	return filepath.Join(record.RecordsDir, run, record.TaskInputsName)
 }
 
 // ownColumns are the columns of that table. The stamp covers all files of a value; see [stampOf].
