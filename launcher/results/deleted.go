@@ -27,7 +27,8 @@ const filesName = ".tasks.files"
 const maxFilesLine = 16 << 20
 
 // ListFiles records which files the given tasks have in their directories, for [SavedTable.Deleted]. The keys of rows
-// are the tasks' indices. AtSite has the files of each in an output directory at a site. Call it before [Dir.Set].
+// are the tasks' indices. AtSite has the files of each in an output directory at a site. Call it before [Dir.Set],
+// so that the record is on disk before the rows are.
 func (d *Dir) ListFiles(rows map[int]tasks.Row, atSite map[int][]string) error {
 	var lines []byte
 	for index, row := range rows {
@@ -44,7 +45,7 @@ func (d *Dir) ListFiles(rows map[int]tasks.Row, atSite map[int][]string) error {
 		return err
 	}
 	_, err = f.Write(append(lines, '\n')) // each line also starts with a newline, which ends an interrupted write
-	return errors.Join(err, f.Close())
+	return errors.Join(err, f.Close(), disk.Sync(f.Name()))
 }
 
 // appendFiles appends the line of a task, if it has files.

@@ -19,6 +19,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/workload/project"
+	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
 )
 
 // A valueReader finds the values of a sweep in files, here or at a site, and on standard input.
@@ -105,6 +106,32 @@ func (v valueReader) glob(pattern string) ([]string, error) {
 	if home, err := os.UserHomeDir(); err == nil && strings.HasPrefix(filepath.ToSlash(pattern), "~/") {
 		pattern = home + pattern[1:]
 	}
+
+	found, err := v.globLocal(pattern)
+	if strings.Contains(pattern, "**") {
+		found = slices.DeleteFunc(found, func(name string) bool { return v.isStray(pattern, name) })
+	}
+	return found, err
+}
+
+// recordNames are the entries of an output directory that describe its runs, and that a pattern for data may match.
+var recordNames = []string{tasks.TableName, "report.json", "receipt.json", "runs"}
+
+// isStray reports whether a match of a pattern is in zorilla-runs or among the records of an output directory, although
+// the pattern does not name those. Each run adds such files, so they would become new tasks of every rerun.
+func (v valueReader) isStray(pattern, match string) bool {
+	named := strings.Split(filepath.ToSlash(pattern), "/")
+	for path := match; path != filepath.Dir(path); path = filepath.Dir(path) {
+		name := filepath.Base(path)
+		isOurs := project.IsRuns(path) || slices.Contains(recordNames, name) && project.IsResults(v.path(filepath.Dir(path)))
+		if isOurs && !slices.Contains(named, name) {
+			return true
+		}
+	}
+	return false
+}
+
+func (v valueReader) globLocal(pattern string) ([]string, error) {
 	if v.dir == "" || filepath.IsAbs(pattern) {
 		found, err := doublestar.FilepathGlob(pattern, doublestar.WithNoHidden())
 		slices.Sort(found)

@@ -27,9 +27,9 @@ const (
 	// DirName is the subdirectory of the output directory that holds the checkpoints of unfinished workers
 	// and tasks.
 	DirName = "checkpoints"
-	// siteName is a file in each checkpoint's directory that names the site where the checkpoint was
-	// written.
-	siteName = ".zorilla-site"
+	// originName is a file in each checkpoint's directory. Its two lines name the site and the run in which the
+	// checkpoint was written.
+	originName = ".zorilla-site"
 
 	partSuffix = ".part" // marks a directory that is being written
 	oldSuffix  = ".old"  // marks a directory that is being removed
@@ -56,7 +56,7 @@ func (k *Tracker) writePart(ctx context.Context, v *snapshot.Version, site strin
 		return err
 	}
 
-	err = k.Umask.WriteFile(root, siteName, []byte(site))
+	err = k.Umask.WriteFile(root, originName, []byte(site+"\n"+k.Run))
 	var written snapshot.Exported
 	if err == nil {
 		written, err = snapshot.Export(ctx, v, root, k.Umask)
@@ -233,6 +233,42 @@ func ResumeBelow(out *os.Root, index func(number int) int) (below uint32) {
 	return below
 }
 
+// Runs returns the run that wrote each checkpoint in the output directory of a sweep, by the number of its task. The
+// run is empty if it is unknown.
+func Runs(out string) map[int]string {
+	runs := make(map[int]string)
+	entries, _ := os.ReadDir(filepath.Join(out, DirName)) // the directory usually does not exist
+	for _, e := range entries {
+		number := numberOf(e.Name())
+		_, hasNewer := runs[number] // a name sorts before the same name with a suffix
+		if number >= 0 && !hasNewer && !strings.HasSuffix(e.Name(), partSuffix) {
+			_, runs[number] = originOf(filepath.Join(out, DirName, e.Name()))
+		}
+	}
+	return runs
+}
+
+// originOf returns the site and the run in which the checkpoint in dir was written. They are empty if they are unknown.
+func originOf(dir string) (site, run string) {
+	text, _ := os.ReadFile(filepath.Join(dir, originName))
+	site, run, _ = strings.Cut(string(text), "\n")
+	return site, run
+}
+
+// Discard removes the checkpoint with a name such as "task-17" from an output directory. No [Tracker] may be using it.
+func Discard(out, name string) error {
+	dir := filepath.Join(out, DirName, name)
+	if err := cmp.Or(disk.Remove(dir+oldSuffix), disk.Remove(dir+partSuffix)); err != nil {
+		return err
+	}
+
+	// A killed launcher must not leave a partial checkpoint under the real name.
+	if err := os.Rename(dir, dir+partSuffix); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return disk.Remove(dir + partSuffix)
+}
+
 // numberOf returns the task number in the name of a checkpoint's directory, such as "task-17", or -1.
 func numberOf(name string) int {
 	name, _, _ = strings.Cut(name, ".")
@@ -301,14 +337,14 @@ func (k *Tracker) readEarlier(ctx context.Context) {
 
 		k.running.Go(func() {
 			dir := filepath.Join(k.Out.Name(), k.dirOf(rank))
-			site, _ := os.ReadFile(filepath.Join(dir, siteName))
+			site, _ := originOf(dir)
 			v, err := snapshot.ReadCheckpoint(ctx, snapshot.Config{Dir: dir, Globs: k.Globs, Store: k.Node.Store})
 			defer k.change()()
 			e.read, k.reading = true, k.reading-1
 			if err != nil {
 				e.err = hint.Errorf(err, "remove %s to start the task from the beginning", dir)
 			} else if v != nil {
-				p := &point{name: k.Node.Hold(v), order: orderOf(0, 1), step: snapshot.StepOf(ctx, v), site: earlierSite(string(site)), announced: time.Now()}
+				p := &point{name: k.Node.Hold(v), order: orderOf(0, 1), step: snapshot.StepOf(ctx, v), site: earlierSite(site), announced: time.Now()}
 				p.copies[launcher], k.tickets[p.name.Ticket], k.exported[rank] = k.self(), p, p
 				k.add(rank, p)
 			} else {

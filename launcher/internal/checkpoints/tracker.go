@@ -40,6 +40,8 @@ const (
 type Config struct {
 	Ranks int // number of ranks; 0 for a sweep
 	Tasks int // number of tasks of a sweep
+	// Run is the ID of the run of a sweep; see [Runs].
+	Run string
 	// Earlier is set for a sweep that runs the remaining tasks of an earlier run, or takes that run over.
 	Earlier *Earlier
 	// TrustGuests lets the checkpoints of guests be restored at other sites.

@@ -30,8 +30,9 @@ type Run struct {
 	Each   map[string][]string        // local paths of each task's own files, by the directory of the task
 
 	// IsSweep is set if later runs may add results to Out. Such a run has a [project.SweepHistory].
-	IsSweep bool
-	Unnamed map[string]bool // directories of the tasks that are no longer part of the sweep; other tasks may replace their files
+	IsSweep    bool
+	NamesFiles bool            // the values of the sweep can name files
+	Unnamed    map[string]bool // directories of the tasks that are no longer part of the sweep; other tasks may replace their files
 
 	Outputs  []string        // the globs of --output
 	AllLocal bool            // no program of the run, or of earlier runs of its sweep, runs on another machine

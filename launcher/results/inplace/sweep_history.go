@@ -45,7 +45,7 @@ func (p *putter) saveHistory(failed map[string]bool) error {
 			h.Moved[filepath.ToSlash(c.path[len(p.Out)+1:])] = f.path
 		}
 		_, wasPlaced := h.Placed[f.path]
-		editsInput := f.old != nil && !wasPlaced && len(p.Each) > 0 || h.Edits[f.path] != nil
+		editsInput := f.old != nil && !wasPlaced && p.NamesFiles || h.Edits[f.path] != nil
 		if editsInput && !f.conflicts() {
 			h.AddEdit(f.path)
 		}

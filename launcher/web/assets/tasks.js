@@ -4,7 +4,7 @@ const maxPreviews = 12;
 const maxPreviewBytes = 20e6;
 
 // taskStates has the kind of badge for each state of a task.
-const taskStates = { done: "good", failed: "bad", running: "busy", waiting: "idle", stopped: "warn" };
+const taskStates = { done: "good", failed: "bad", running: "busy", waiting: "idle", skipped: "idle", stopped: "warn" };
 
 function tasksRequest(query) {
   query.set("limit", pageSize);
@@ -149,6 +149,7 @@ function taskDetail(d) {
   ];
   const list = h("dl", facts.filter(([, value]) => value).map(([name, value]) => h("div", h("dt", name), h("dd", value))));
   const head = [h("div", d.error && notice("bad", h("span.mono", d.error)), d.problem && notice("warn", d.problem)), list];
+  if (d.state === "skipped") return [head, h("p.muted", "The task was skipped, because the sweep no longer names it.")];
   if (d.state === "waiting" && page.overview.sweep) return [head, h("p.muted", "The task has no output, because it has not finished in this run.")];
   if (d.omitted || !d.stdout) {
     const command = h("code", `zorilla logs ${page.route.run} ${d.task}`);

@@ -59,7 +59,7 @@ func (r *Run) Detail(ctx context.Context, number, limit int) (Detail, error) {
 	d.ParamNames = each(r.table.params, func(p *param) string { return p.name })
 
 	state := r.table.rows[index].state
-	if r.isSweep() && state == waiting {
+	if r.isSweep() && (state == waiting || state == skipped) {
 		return d, nil // any files belong to an earlier run
 	}
 

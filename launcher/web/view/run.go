@@ -44,8 +44,8 @@ type Run struct {
 
 	// The record lacks the tasks of an earlier run, and those whose events were lost. They are read from
 	// tasks.csv.
-	lacksDone bool         // tasks were done before the newest launcher started, and tasks.csv has not been read
-	repaired  record.Stamp // state of a damaged record when tasks.csv was last read
+	lacksEarlier bool         // tasks were done or skipped before the newest launcher started, and tasks.csv has not been read
+	repaired     record.Stamp // state of a damaged record when tasks.csv was last read
 }
 
 // Open returns a run of which no event has been read. The error matches [record.ErrNoRun] if the run does
@@ -224,7 +224,6 @@ func (r *Run) discard(index int) {
 // start handles the first event of a launcher. A run has several if it was taken over.
 func (r *Run) start(d record.RunStarted) {
 	r.started = d
-	r.lacksDone = d.Sweep != nil && d.Sweep.Done > 0
 
 	switch {
 	case len(r.table.rows) > 0: // the new launcher runs the failed tasks again
@@ -246,6 +245,9 @@ func (r *Run) start(d record.RunStarted) {
 		}
 		r.table = newTable(&tasks.Sweep{Numbers: ranks})
 	}
+
+	// The number of tasks in the event omits the skipped ones.
+	r.lacksEarlier = d.Sweep != nil && (d.Sweep.Done > 0 || d.Sweep.Tasks < len(r.table.rows))
 }
 
 // maxWorkers limits the memory that a damaged record can claim for the table of workers.
@@ -342,12 +344,12 @@ const unknownRun = "unknown"
 func (r *Run) readMissingTasks() {
 	abandoned := !r.info.Running && (r.damaged() || !r.info.Ended)
 	repair := abandoned && r.repaired != r.stamp
-	hasWork := r.lacksDone || repair
+	hasWork := r.lacksEarlier || repair
 	if !r.isSweep() || r.tableErr != nil || !hasWork {
 		return
 	}
 
-	r.lacksDone = false
+	r.lacksEarlier = false
 	if repair {
 		r.repaired = r.stamp
 	}
@@ -364,6 +366,9 @@ func (r *Run) readMissingTasks() {
 
 	for i := range r.table.rows {
 		from := saved.Row(i)
+		if from.State == tasks.Skipped && r.table.rows[i].state == waiting {
+			r.table.set(i, row{state: skipped, start: math.NaN()}, "")
+		}
 		missing := from.State == tasks.Done || from.State == tasks.Failed && repair
 		if !missing || r.table.rows[i].state.ended() {
 			continue

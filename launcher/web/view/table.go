@@ -18,13 +18,14 @@ type state uint8
 const (
 	waiting state = iota
 	running
+	skipped // unfinished, and no longer named by the sweep
 	done
 	failed
 	stopped // only for workers: the attempt was lost or stopped
 	stateCount
 )
 
-var stateNames = [stateCount]string{"waiting", "running", "done", "failed", "stopped"}
+var stateNames = [stateCount]string{"waiting", "running", "skipped", "done", "failed", "stopped"}
 
 func (s state) String() string { return stateNames[s] }
 

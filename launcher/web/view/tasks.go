@@ -24,7 +24,7 @@ const (
 // A Task is one row of the table of tasks.
 type Task struct {
 	Task   int      `json:"task"`
-	State  string   `json:"state"`            // "waiting", "running", "done" or "failed"; for a worker also "stopped"
+	State  string   `json:"state"`            // "waiting", "running", "skipped", "done" or "failed"; for a worker also "stopped"
 	Params []string `json:"params,omitempty"` // the value of each parameter
 	Run    string   `json:"run,omitempty"`    // the run in which the task ended
 	Place
@@ -323,7 +323,9 @@ func (r *Run) order(column string, descending bool) (func(a, b int) int, error) 
 	case "start_s":
 		return byNumber(func(i int) float64 { return ifKnown(t.rows[i].start, t.rows[i].started()) }), nil
 	case "seconds":
-		return byNumber(func(i int) float64 { return ifKnown(r.seconds(&t.rows[i]), t.rows[i].state != waiting) }), nil
+		return byNumber(func(i int) float64 {
+			return ifKnown(r.seconds(&t.rows[i]), t.rows[i].state != waiting && t.rows[i].state != skipped)
+		}), nil
 	case "cpu_s":
 		return byNumber(func(i int) float64 { return ifKnown(float64(t.rows[i].cpu), t.rows[i].measured()) }), nil
 	case "memory":

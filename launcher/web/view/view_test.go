@@ -113,7 +113,7 @@ func gridRun(t *testing.T) *view.Run {
 func TestTasks(t *testing.T) {
 	run := gridRun(t)
 	all := query(t, run, view.Query{})
-	check(t, "states", all.States, map[string]int{"waiting": 2, "running": 0, "done": 3, "failed": 3, "stopped": 0})
+	check(t, "states", all.States, map[string]int{"waiting": 2, "running": 0, "skipped": 0, "done": 3, "failed": 3, "stopped": 0})
 	check(t, "failures", all.Failures, []view.FailureGroup{
 		{ID: 1, Count: 2, Task: 4, Error: "no solution for seed 17", Varies: true},
 		{ID: 2, Count: 1, Task: 6, Error: "disk full"},
@@ -329,6 +329,17 @@ func TestExtendedSweep(t *testing.T) {
 		{Label: "sgd", Count: 2, Min: 1, Mean: 2, Max: 3},
 		{Label: "adam", From: 1, To: 1, Count: 1, Min: 5, Mean: 5, Max: 5},
 	})
+}
+
+func TestSkippedTask(t *testing.T) {
+	state := newState(t)
+	sweep := &tasks.Sweep{Numbers: []int{1, 2}}
+	r := viewtest.NewRun(t, state, record.RunStarted{Sweep: &record.SweepStarted{Tasks: 1, EarlierRun: "earlier"}}, sweep)
+	r.WriteFile("tasks.csv", tableOf(sweep, map[int]tasks.Row{1: {State: tasks.Skipped}}))
+	run := open(t, state, r.Name)
+
+	check(t, "skipped tasks", numbers(query(t, run, view.Query{State: "skipped"}).Rows), []int{1})
+	check(t, "waiting tasks", numbers(query(t, run, view.Query{State: "waiting"}).Rows), []int{2})
 }
 
 func TestRunThatWasContinuedCannotBeRerun(t *testing.T) {

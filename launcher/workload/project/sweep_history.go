@@ -107,6 +107,17 @@ func (h *SweepHistory) Explains(path string) bool {
 	return bytes.Equal(editDigest(path), h.Edits[path])
 }
 
+// IsAsLeft reports whether the sweep has written or removed an absolute path, and nothing has changed it since.
+func (h *SweepHistory) IsAsLeft(path string) bool {
+	path = historyKey(path)
+	info, err := os.Lstat(path)
+	if err != nil {
+		return h.Removed[path]
+	}
+	placed, isPlaced := h.Placed[path]
+	return isPlaced && placed.Describes(info)
+}
+
 func historyKey(path string) string {
 	return filepath.Join(Real(filepath.Dir(path)), filepath.Base(path))
 }

@@ -39,6 +39,7 @@ type Units struct {
 	Count int
 	Tasks bool                     // they are tasks, whose stdout and stderr are not streamed
 	Name  func(rank uint32) string // returns the name of the directory
+	Run   string                   // ID of the run, if they are tasks
 	// IsFinal reports whether the directory with the given name is known to have final results.
 	IsFinal func(dir string) bool
 }
@@ -176,7 +177,7 @@ func (f *Follower) trackCheckpoints(ctx context.Context, earlier *checkpoints.Ea
 		Warn:        f.warn,
 	}
 	if f.cfg.Units.Tasks {
-		cfg.Tasks = f.cfg.Units.Count
+		cfg.Tasks, cfg.Run = f.cfg.Units.Count, f.cfg.Units.Run
 	} else {
 		cfg.Ranks = f.cfg.Units.Count
 	}

@@ -154,8 +154,11 @@ func (r *Reader) Excluded() func(dir string) bool {
 
 // Digests opens the cache of local file digests that the runs in runsDir share. Use the result for one file set only.
 func Digests(runsDir string) *staging.DigestCache {
-	return staging.OpenDigestCache(filepath.Join(runsDir, "..", "digests"), time.Now())
+	return staging.OpenDigestCache(DigestsDir(runsDir), time.Now())
 }
+
+// DigestsDir returns the directory of that cache. Files in it expire.
+func DigestsDir(runsDir string) string { return filepath.Join(runsDir, "..", "digests") }
 
 // StdinCopy returns the path of the copy of a job's standard input, in the job's state directory.
 func StdinCopy(dir string) string { return filepath.Join(dir, "stdin") }

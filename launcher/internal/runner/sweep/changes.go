@@ -18,6 +18,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/internal/runner/inputs"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
+	"github.com/zorilla-grid/zorilla/launcher/workload/project"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/staging"
 )
@@ -56,6 +57,14 @@ func reportChanges(job *workload.Job, dir string, set *staging.Set, evenNone boo
 	}
 	changed = slices.AppendSeq(changed, maps.Keys(before))
 	slices.Sort(changed)
+
+	if job.InPlace && job.Project != nil { // omit the sweep's own results
+		history, err := project.ReadSweepHistory(job.Out)
+		if err != nil {
+			return err
+		}
+		changed = slices.DeleteFunc(changed, func(path string) bool { return history.IsAsLeft(filepath.Join(job.Project.Root, path)) })
+	}
 
 	if len(changed) > 0 || evenNone {
 		emit(record.FilesChanged{Since: job.EarlierRun, Count: len(changed), Files: changed[:min(maxChanged, len(changed))]})

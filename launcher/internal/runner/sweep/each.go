@@ -7,6 +7,7 @@ import (
 	"os"
 	"path"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 
@@ -32,6 +33,11 @@ type ownFile struct {
 	src string // path on this machine
 	arg string // argument that refers to the file in the worker's command
 	at  string // path in the worker's working directory
+}
+
+// namesFiles reports whether the values of a sweep can name files.
+func namesFiles(s *tasks.Sweep) bool {
+	return slices.ContainsFunc(s.Params, func(p tasks.Param) bool { return p.NamesFiles() })
 }
 
 // find determines which values name a local file or directory.

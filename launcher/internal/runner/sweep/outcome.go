@@ -55,7 +55,7 @@ func (o *outcome) Resume(earlier record.Report) {
 }
 
 func (o *outcome) Units() follow.Units {
-	return follow.Units{Count: o.table.tasks.Count(), Tasks: true, Name: o.table.dirName, IsFinal: o.table.isDoneDir}
+	return follow.Units{Count: o.table.tasks.Count(), Tasks: true, Run: o.name, Name: o.table.dirName, IsFinal: o.table.isDoneDir}
 }
 
 func (o *outcome) AddPlaces(r *inplace.Run) {
@@ -65,6 +65,7 @@ func (o *outcome) AddPlaces(r *inplace.Run) {
 	r.Each = o.plan.each.sources()
 
 	r.IsSweep = !o.plan.job.Unlisted
+	r.NamesFiles = namesFiles(o.table.tasks)
 	r.Unnamed = make(map[string]bool)
 	for _, index := range o.plan.job.Unnamed {
 		r.Unnamed[o.table.dirName(uint32(index))] = true

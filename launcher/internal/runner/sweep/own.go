@@ -233,6 +233,15 @@ func (o *ownInputs) entriesOf(ctx context.Context, value string) (entries []stag
 // recordCopies records the files of the tasks that are to run, except those that are read only when a task needs them.
 // Shared has the files that values name, and that every task gets.
 func (o *ownInputs) recordCopies(ctx context.Context, shared map[string]*inputs.OwnCopy) {
+	if o.reader.Job.Same {
+		// The tasks do not get the current files. An empty version makes the next rerun repeat the tasks whose
+		// files the earlier run has not recorded.
+		for value, c := range shared {
+			o.record.add(value, c, nil)
+		}
+		shared = nil
+	}
+
 	for _, value := range slices.Sorted(maps.Keys(o.copies)) {
 		if c := o.copies[value]; c.Entries != nil {
 			o.record.add(value, c, c.Entries)

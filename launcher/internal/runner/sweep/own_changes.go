@@ -3,59 +3,64 @@ package sweep
 import (
 	"context"
 	"fmt"
+	"iter"
 	"maps"
+	"os"
 	"path/filepath"
 	"slices"
+	"strings"
+
+	"github.com/zeebo/blake3"
 
 	"github.com/zorilla-grid/zorilla/launcher/internal/runner/inputs"
-	"github.com/zorilla-grid/zorilla/launcher/results"
 	"github.com/zorilla-grid/zorilla/launcher/workload/project"
-	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/staging"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
-// A changeFinder finds the finished tasks whose own files have changed.
+// A changeFinder finds the tasks whose own files have changed.
 type changeFinder struct {
 	each    *eachFiles
 	history *project.SweepHistory
 	build   func() staging.BuildOptions // for reading the current files
+	touched *touchedCache
 }
 
 // An ownUse is a value as the tasks of one run had it.
 type ownUse struct{ run, value string }
 
-// find returns the path of a changed file for each such task, by index. It ignores the tasks that named does not report.
-func (c *changeFinder) find(ctx context.Context, rows *results.SavedTable, named func(index int) bool) (map[int]string, error) {
+// find compares the current files of tasks with those that they had in a run. Runs yields the index of each task and
+// that run. Changed has the path of a changed file for each such task, by index. Unrecorded has the path of a file for
+// each task whose run has no record.
+func (c *changeFinder) find(ctx context.Context, runs iter.Seq2[int, string]) (changed, unrecorded map[int]string, err error) {
 	job := c.each.job
+	if !c.each.any() && len(job.SiteValues.Files) == 0 {
+		return nil, nil, nil
+	}
+
 	records := make(map[string]map[string]*ownVersion) // by run
 	verdicts := make(map[ownUse]string)                // the changed file, or ""
-	changed := make(map[int]string)
-
-	hasFiles := c.each.any() || len(job.SiteValues.Files) > 0
-	for index := 0; hasFiles && index < job.Sweep.Count(); index++ {
-		if rows.State(index) != tasks.Done || !named(index) {
-			continue
-		}
-
-		run := rows.Row(index).Run
+	changed, unrecorded = make(map[int]string), make(map[int]string)
+	for index, run := range runs {
 		versions, ok := records[run]
-		if !ok && wire.SessionID(run).Validate() == nil {
-			var err error
+		if !ok {
 			if versions, err = readOwnRecord(job.Out, run); err != nil {
-				return nil, err
+				return nil, nil, err
 			}
 			records[run] = versions
 		}
 
 		for _, value := range job.Sweep.FileValues(index) {
+			if versions == nil && c.namesInput(value) {
+				unrecorded[index] = value
+			}
+
 			use := ownUse{run, value}
 			file, ok := verdicts[use]
 			if was := versions[value]; !ok && was != nil {
-				var err error
-				if file, err = c.compare(ctx, value, was); err != nil {
-					return nil, fmt.Errorf("cannot tell whether the input of task %d has changed: %w", job.Sweep.Number(index), err)
+				if file, err = c.compare(ctx, use, was); err != nil {
+					return nil, nil, fmt.Errorf("cannot tell whether the input of task %d has changed: %w", job.Sweep.Number(index), err)
 				}
 				verdicts[use] = file
 			}
@@ -64,13 +69,23 @@ func (c *changeFinder) find(ctx context.Context, rows *results.SavedTable, named
 			}
 		}
 	}
-	return changed, nil
+	return changed, unrecorded, nil
+}
+
+// namesInput reports whether a value names a file that the sweep has not created.
+func (c *changeFinder) namesInput(value string) bool {
+	if f, ok := c.each.file(value); ok {
+		return !c.history.Created(f.realPath())
+	}
+	_, isAtSite := c.each.job.SiteValues.Files[value]
+	return isAtSite
 }
 
 // compare returns the path of a file of a value that differs from its earlier version, or "" if none does. It reads
 // the files only if their metadata has changed. A value whose file is gone has not changed, because its task could not
 // run again.
-func (c *changeFinder) compare(ctx context.Context, value string, was *ownVersion) (string, error) {
+func (c *changeFinder) compare(ctx context.Context, use ownUse, was *ownVersion) (string, error) {
+	value := use.value
 	if f, ok := c.each.job.SiteValues.Files[value]; ok && siteStamp(f) != was.stamp {
 		return f.String(), nil
 	}
@@ -80,7 +95,13 @@ func (c *changeFinder) compare(ctx context.Context, value string, was *ownVersio
 	}
 	options := c.build()
 	now := &inputs.OwnCopy{Inputs: c.each.inputsOf(f)}
-	if stamp, _ := stampOf(now.Inputs, options.Exclude); stampText(stamp) == was.stamp {
+	stamp, _ := stampOf(now.Inputs, options.Exclude)
+	if stampText(stamp) == was.stamp {
+		return "", nil
+	}
+	key := stampText(blake3.Sum256(fmt.Appendln(stamp[:], use.run, value)))
+	if c.touched.old[key] {
+		c.touched.used[key] = true
 		return "", nil
 	}
 
@@ -119,5 +140,35 @@ func (c *changeFinder) compare(ctx context.Context, value string, was *ownVersio
 			return name, err
 		}
 	}
+	c.touched.used[key] = true
 	return "", nil
+}
+
+// A touchedCache remembers the values whose files have other metadata than in some run, but the same content. Later
+// reruns then need not read those files. A file that is missing or cannot be written is not an error.
+type touchedCache struct {
+	file      string
+	old, used map[string]bool
+}
+
+// openTouchedCache returns the cache for the sweep with the output directory out. It is a file in dir.
+func openTouchedCache(dir, out string) *touchedCache {
+	c := &touchedCache{
+		file: filepath.Join(dir, "touched-"+stampText(blake3.Sum256([]byte(out)))),
+		old:  make(map[string]bool),
+		used: make(map[string]bool),
+	}
+	text, _ := os.ReadFile(c.file)
+	for key := range strings.FieldsSeq(string(text)) {
+		c.old[key] = true
+	}
+	return c
+}
+
+// save replaces the keys in the file by those that were used.
+func (c *touchedCache) save() {
+	if !maps.Equal(c.old, c.used) && os.MkdirAll(filepath.Dir(c.file), 0o700) == nil {
+		text := strings.Join(slices.Collect(maps.Keys(c.used)), "\n")
+		os.WriteFile(c.file, []byte(text), 0o600) //nolint:errcheck // the next rerun reads the files again
+	}
 }

@@ -18,10 +18,12 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/staging"
+	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 // ownRecordName returns the path in the output directory of the table that lists the own files of a run's tasks. A
-// row of tasks.csv names the run whose table applies to it.
+// row of tasks.csv names the run whose table applies to it. The table exists even if it has no rows, unless the sweep's
+// values cannot name files.
 func ownRecordName(run string) string {
 	return filepath.Join(record.RecordsDir, run, record.TaskInputsName)
 }
@@ -37,6 +39,7 @@ type ownRecord struct {
 	mu      sync.Mutex
 	pending bytes.Buffer    // rows that are not in the file yet
 	listed  map[string]bool // the values that have rows
+	exists  bool            // the file has been written
 }
 
 // add adds the rows for the files that a value names, unless it has some. Entries are those files as the tasks get them.
@@ -76,6 +79,27 @@ func (r *ownRecord) addAtSite(value string, v workload.SiteValue) {
 	csv.NewWriter(&r.pending).WriteAll(rows) //nolint:errcheck // it writes to memory
 }
 
+// inherit adds the rows of an earlier run, whose files this run uses.
+func (r *ownRecord) inherit(run string) error {
+	versions, err := readOwnRecord(r.out.Path, run)
+	if versions == nil {
+		return err
+	}
+	table, err := r.out.Root.ReadFile(ownRecordName(run))
+	if err != nil {
+		return err
+	}
+
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	_, rows, _ := bytes.Cut(table, []byte("\n"))
+	r.pending.Write(rows)
+	for value := range versions {
+		r.isNew(value)
+	}
+	return nil
+}
+
 // isNew reports whether a value has no rows yet, and notes that it gets some. r.mu must be held.
 func (r *ownRecord) isNew(value string) bool {
 	if r.listed[value] {
@@ -88,11 +112,12 @@ func (r *ownRecord) isNew(value string) bool {
 	return true
 }
 
-// flush appends the added rows to the file. After an error, the next call tries again.
+// flush appends the added rows to the file, and syncs them. After an error, the next call tries again.
 func (r *ownRecord) flush() error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.pending.Len() == 0 {
+	hasRows := r.pending.Len() > 0
+	if r.exists && !hasRows {
 		return nil
 	}
 
@@ -113,8 +138,11 @@ func (r *ownRecord) flush() error {
 	if err == nil {
 		_, err = r.pending.WriteTo(f)
 	}
+	if err == nil && hasRows {
+		err = disk.Sync(filepath.Join(r.out.Path, name))
+	}
 	if err == nil {
-		r.pending = bytes.Buffer{}
+		r.pending, r.exists = bytes.Buffer{}, true
 	}
 	return err
 }
@@ -133,8 +161,12 @@ type ownVersion struct {
 
 type ownDigest struct{ name, digest string }
 
-// readOwnRecord returns the table of a run in the output directory out, by value. It is empty if the run has none.
+// readOwnRecord returns the table of a run in the output directory out, by value. It returns nil if the table is
+// missing or damaged. A value that the table lacks has named no file.
 func readOwnRecord(out, run string) (map[string]*ownVersion, error) {
+	if wire.SessionID(run).Validate() != nil {
+		return nil, nil
+	}
 	f, err := os.Open(filepath.Join(out, ownRecordName(run)))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
@@ -144,13 +176,13 @@ func readOwnRecord(out, run string) (map[string]*ownVersion, error) {
 	}
 	defer f.Close()
 
-	versions := make(map[string]*ownVersion)
+	var versions map[string]*ownVersion
 	rows := csv.NewReader(f)
-	rows.ReuseRecord = true
+	rows.ReuseRecord, rows.FieldsPerRecord = true, len(ownColumns)
 	for {
 		row, err := rows.Read()
-		if _, isDamaged := errors.AsType[*csv.ParseError](err); isDamaged || err == nil && len(row) < len(ownColumns) {
-			continue // a launcher was killed while it wrote the row
+		if _, isDamaged := errors.AsType[*csv.ParseError](err); isDamaged {
+			return nil, nil
 		}
 		if errors.Is(err, io.EOF) {
 			return versions, nil
@@ -160,7 +192,8 @@ func readOwnRecord(out, run string) (map[string]*ownVersion, error) {
 		}
 
 		value, name, digest, stamp := row[0], row[1], row[4], row[5]
-		if stamp == ownColumns[5] { // the header
+		if versions == nil { // the header
+			versions = make(map[string]*ownVersion)
 			continue
 		}
 		if versions[value] == nil {

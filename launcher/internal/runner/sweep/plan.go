@@ -113,15 +113,12 @@ func (p *Plan) Review(ctx context.Context, stateDir string) error {
 		if err != nil {
 			return err
 		}
-		reader := &inputs.Reader{Job: job, RunsDir: state.RunsDir(), OutDir: job.Out}
-		digests := func() *staging.DigestCache { return inputs.Digests(reader.RunsDir) }
-
 		if err := checkAdded(job, p.rows); err != nil {
 			return err
 		}
 		r.reportAdded()
 		r.skipUnnamed()
-		if err := r.repeatOutdated(ctx, p.each, reader.Excluded(), digests); err != nil {
+		if err := r.repeatOutdated(ctx, p.each, state.RunsDir()); err != nil {
 			return err
 		}
 		job.Remarks, p.explained = slices.Concat(job.Remarks, r.remarks), len(r.remarks) > 0
@@ -233,8 +230,8 @@ func (p *Plan) Open(name string, out *record.Out) (_ kind.Results, err error) {
 	if err := checkAdded(p.job, t.dir); err != nil {
 		return nil, err
 	}
-	if r := p.review; r != nil && len(r.rows)+p.job.Added > 0 { // tasks.csv then also gets the rows of the added tasks
-		if err := t.dir.Set(r.rows); err != nil {
+	if p.review != nil {
+		if err := p.review.apply(t); err != nil {
 			return nil, err
 		}
 	}

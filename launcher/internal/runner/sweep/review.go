@@ -11,7 +11,9 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/gat/x/shortlist"
 	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/launcher/internal/checkpoints"
 	"github.com/zorilla-grid/zorilla/launcher/internal/runner/inputs"
+	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/results"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/launcher/workload/project"
@@ -25,8 +27,9 @@ type review struct {
 	job   *workload.Job
 	saved *results.SavedTable
 
-	rows    map[int]tasks.Row // the new rows, by index
-	remarks []string          // the reasons, for the user
+	rows     map[int]tasks.Row // the new rows, by index
+	outdated []int             // the indices of the tasks whose checkpoints are for other inputs
+	remarks  []string          // the reasons, for the user
 }
 
 // isNamed reports whether the flags of the rerun name a task.
@@ -92,9 +95,9 @@ func (r *review) stateOf(index int) tasks.State {
 	return r.saved.State(index)
 }
 
-// repeatOutdated repeats the finished tasks whose own files have changed, or whose results were deleted. Digests opens
-// the cache of the local files' digests.
-func (r *review) repeatOutdated(ctx context.Context, each *eachFiles, excluded func(dir string) bool, digests func() *staging.DigestCache) error {
+// repeatOutdated repeats the finished tasks whose own files have changed, or whose results were deleted. It also finds
+// the checkpoints that were made from other versions of a task's files.
+func (r *review) repeatOutdated(ctx context.Context, each *eachFiles, runsDir string) error {
 	history, err := project.ReadSweepHistory(r.job.Out)
 	if err != nil {
 		return err
@@ -109,14 +112,23 @@ func (r *review) repeatOutdated(ctx context.Context, each *eachFiles, excluded f
 	}
 	adapt := inputs.NewAdapter(r.job, copies).Own()
 
-	finder := changeFinder{each: each, history: history, build: func() staging.BuildOptions {
-		return staging.BuildOptions{Exclude: excluded, Adapt: adapt, Digests: digests()}
-	}}
-	changed, err := finder.find(ctx, r.saved, r.isNamed)
+	excluded := (&inputs.Reader{Job: r.job, RunsDir: runsDir, OutDir: r.job.Out}).Excluded()
+	finder := changeFinder{
+		each:    each,
+		history: history,
+		touched: openTouchedCache(inputs.DigestsDir(runsDir), r.job.Out),
+		build: func() staging.BuildOptions {
+			return staging.BuildOptions{Exclude: excluded, Adapt: adapt, Digests: inputs.Digests(runsDir)}
+		},
+	}
+	defer finder.touched.save()
+
+	changed, unrecorded, err := finder.find(ctx, r.finished)
 	if err != nil {
 		return err
 	}
-	r.repeat(changed, "input has changed")
+	r.repeat(changed, whyChanged)
+	r.repeat(unrecorded, whyUnrecorded)
 
 	deleted, err := r.saved.Deleted(r.job.Out, history.Moved, results.SiteFiles{Dir: r.job.SiteOut, Names: r.job.SiteOutFiles})
 	r.job.SiteOutFiles = nil // the job is saved for a take-over, which does not need them
@@ -124,12 +136,70 @@ func (r *review) repeatOutdated(ctx context.Context, each *eachFiles, excluded f
 		return err
 	}
 	r.repeat(deleted, "results were deleted")
-	return nil
+
+	changed, unrecorded, err = finder.find(ctx, r.checkpointed)
+	r.restart(changed, whyChanged)
+	r.restart(unrecorded, whyUnrecorded)
+	return err
+}
+
+// Reasons why the earlier work of a task does not count. They follow "whose".
+const (
+	whyChanged    = "input has changed"
+	whyUnrecorded = "input may have changed, because its record in " + record.RecordsDir + "/ is missing or damaged"
+)
+
+// finished yields the index of each named task that is done, and the run in which it ended.
+func (r *review) finished(yield func(index int, run string) bool) {
+	for index := range r.job.Sweep.Count() {
+		if r.saved.State(index) == tasks.Done && r.isNamed(index) && !yield(index, r.saved.Row(index).Run) {
+			return
+		}
+	}
+}
+
+// checkpointed yields the index of each task that is to run and has a checkpoint, and the run that wrote it.
+func (r *review) checkpointed(yield func(index int, run string) bool) {
+	indexOf := r.job.Sweep.Indexer()
+	for number, run := range checkpoints.Runs(r.job.Out) {
+		index := indexOf(number)
+		isToRun := index >= 0 && r.isNamed(index) && r.stateOf(index) != tasks.Done
+		if isToRun && !yield(index, run) {
+			return
+		}
+	}
+}
+
+// restart marks the checkpoints of the tasks among the keys of files as outdated. The values are as for repeat.
+func (r *review) restart(files map[int]string, why string) {
+	r.outdated = slices.AppendSeq(r.outdated, maps.Keys(files))
+	r.explain("discarding the "+format.Plural(len(files), "checkpoint")+" of", files, why)
+}
+
+// apply writes the decisions to the output directory, which must be locked.
+func (r *review) apply(t *table) error {
+	for _, index := range r.outdated {
+		if err := checkpoints.Discard(t.out, t.dirName(uint32(index))); err != nil {
+			return fmt.Errorf("cannot remove an outdated checkpoint: %w", err)
+		}
+	}
+	if len(r.rows)+r.job.Added == 0 {
+		return nil
+	}
+	return t.dir.Set(r.rows) // tasks.csv also gets the rows of the added tasks
 }
 
 // repeat marks the named tasks among the keys of files as waiting. The values are the paths that are the reason.
 func (r *review) repeat(files map[int]string, why string) {
 	maps.DeleteFunc(files, func(index int, _ string) bool { return !r.isNamed(index) || r.stateOf(index) != tasks.Done })
+	for index := range files {
+		r.rows[index] = tasks.Row{State: tasks.Waiting}
+	}
+	r.explain("repeating", files, why)
+}
+
+// explain adds a remark about an action on the tasks among the keys of files, if there are any.
+func (r *review) explain(action string, files map[int]string, why string) {
 	if len(files) == 0 {
 		return
 	}
@@ -139,14 +209,13 @@ func (r *review) repeat(files map[int]string, why string) {
 	seen := make(map[string]bool)
 	indices := slices.Sorted(maps.Keys(files))
 	for _, index := range indices {
-		r.rows[index] = tasks.Row{State: tasks.Waiting}
 		file := files[index]
 		if !seen[file] && len(shown) < maxShown {
 			shown = append(shown, r.shown(file))
 		}
 		seen[file] = true
 	}
-	r.remarks = append(r.remarks, fmt.Sprintf("repeating %s, whose %s: %s", describeTasks(r.job.Sweep, indices), why, shortlist.Join(shown, len(seen))))
+	r.remarks = append(r.remarks, fmt.Sprintf("%s %s, whose %s: %s", action, describeTasks(r.job.Sweep, indices), why, shortlist.Join(shown, len(seen))))
 }
 
 // shown formats a local path for a message.

@@ -191,7 +191,12 @@ func (r *Run) Freeze(ctx context.Context, reader *inputs.Reader) (_ *staging.Set
 	}
 	own.copies = r.snapshot.index.Own
 	r.own = own
-	if plan.saved == nil && !r.job.Unlisted {
+	if plan.saved == nil && !r.job.Unlisted && namesFiles(r.table.tasks) {
+		if r.job.Same {
+			if err := own.record.inherit(r.job.EarlierRun); err != nil {
+				own.warnOfRecord(err)
+			}
+		}
 		siteFiles{r.job}.record(own.record, r.table.run)
 		own.recordCopies(ctx, plan.each.sharedOf(r.table.run))
 	}

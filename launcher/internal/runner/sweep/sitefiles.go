@@ -93,11 +93,19 @@ func (s siteFiles) checkSame(rows *results.SavedTable) error {
 		return err
 	}
 
+	const advice = "remove --same to use the current files"
+	if versions == nil {
+		return hint.Errorf(fmt.Errorf("--same: run %s has no record of its files at sites", job.EarlierRun), advice)
+	}
+
 	for index := range job.Sweep.Count() {
+		if state := rows.State(index); state == tasks.Done || state == tasks.Skipped {
+			continue
+		}
 		for _, value := range job.Sweep.FileValues(index) {
 			f, ok := job.SiteValues.Files[value]
-			if was := versions[value]; ok && was != nil && was.stamp != siteStamp(f) && rows.State(index) != tasks.Done {
-				return hint.Errorf(fmt.Errorf("--same: %s has changed since run %s", f, job.EarlierRun), "remove --same to use the current files")
+			if was := versions[value]; ok && was != nil && was.stamp != siteStamp(f) {
+				return hint.Errorf(fmt.Errorf("--same: %s has changed since run %s", f, job.EarlierRun), advice)
 			}
 		}
 	}
