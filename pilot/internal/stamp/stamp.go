@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 // sample is the number of a directory's entries that are examined, from the top. Each may cost a request to a file server.
@@ -70,7 +71,11 @@ func read(ctx context.Context, name string, limit int) (wire.Stamp, error) {
 	describe(sum, name, info)
 	switch {
 	case info.IsDir():
-		describeEntries(ctx, sum, name, limit)
+		if complete := describeEntries(ctx, sum, name, limit); !complete {
+			// A copy may differ in the other entries, so only the directory itself must match. No copy keeps this time.
+			_, changed := disk.ChangeStamp(info)
+			fmt.Fprintln(sum, changed)
+		}
 	case info.Mode().IsRegular():
 		s.Size = info.Size()
 	default:
@@ -80,15 +85,16 @@ func read(ctx context.Context, name string, limit int) (wire.Stamp, error) {
 	return s, ctx.Err()
 }
 
-// describeEntries describes at most limit entries below top, level by level, and the names of their siblings.
-func describeEntries(ctx context.Context, w io.Writer, top string, limit int) {
-	for dirs := []string{"."}; len(dirs) > 0 && limit > 0; dirs = dirs[1:] {
+// describeEntries describes at most limit entries below top, level by level, and the names of their siblings. It
+// reports whether it has described all entries.
+func describeEntries(ctx context.Context, w io.Writer, top string, limit int) (complete bool) {
+	for dirs := []string{"."}; len(dirs) > 0; dirs = dirs[1:] {
 		names, err := list(filepath.Join(top, dirs[0]))
 		fmt.Fprintf(w, "%q %t\n", names, err == nil)
 
-		for _, name := range names[:min(len(names), limit)] {
-			if ctx.Err() != nil {
-				return
+		for _, name := range names {
+			if limit == 0 || ctx.Err() != nil {
+				return false
 			}
 			limit--
 			name = path.Join(dirs[0], name)
@@ -109,6 +115,7 @@ func describeEntries(ctx context.Context, w io.Writer, top string, limit int) {
 			}
 		}
 	}
+	return true
 }
 
 func list(dir string) ([]string, error) {

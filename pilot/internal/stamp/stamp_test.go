@@ -4,10 +4,12 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"strconv"
 	"testing"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/pilot/internal/stamp"
+	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 func TestDirectory(t *testing.T) {
@@ -37,5 +39,34 @@ func TestDirectory(t *testing.T) {
 		if same := before.Digest == after.Digest; same != c.same {
 			t.Errorf("%s: the stamps are equal: %v, want %v", name, same, c.same)
 		}
+	}
+}
+
+// The results of two sweeps have the same directories, and the sample reaches none of their files.
+func TestLargeDirectory(t *testing.T) {
+	if !disk.HasChangeTime {
+		t.Skip("files have no change time")
+	}
+	dir := filepath.Join(t.TempDir(), "out")
+	create := func(text string) (err error) {
+		for i := range 1000 {
+			err = errors.Join(err, os.MkdirAll(filepath.Join(dir, strconv.Itoa(i)), 0o755))
+		}
+		return errors.Join(err, os.WriteFile(filepath.Join(dir, "999", "result"), []byte(text), 0o644))
+	}
+
+	err := create("one")
+	first, firstErr := stamp.Of(t.Context(), dir, false)
+	again, againErr := stamp.Of(t.Context(), dir, false)
+	replaceErr := errors.Join(os.RemoveAll(dir), create("another"))
+	second, secondErr := stamp.Of(t.Context(), dir, false)
+	if err := errors.Join(err, firstErr, againErr, replaceErr, secondErr); err != nil {
+		t.Fatal(err)
+	}
+	if first != again {
+		t.Error("the same directory has two stamps")
+	}
+	if first.Digest == second.Digest {
+		t.Error("directories with different files have the same stamp")
 	}
 }
