@@ -11,6 +11,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/launcher/results"
 	"github.com/zorilla-grid/zorilla/launcher/sitefiles"
+	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -40,6 +41,9 @@ func (s siteFiles) of(index int) (list []coresweep.SiteFile) {
 	}
 
 	add := func(f sitefiles.File, at string) {
+		if s.isShared(f.Path, at) {
+			return
+		}
 		listed := wire.Stamp{ModTime: f.ModTime.UnixNano(), IsDir: f.IsDir}
 		if !f.IsDir {
 			listed.Size = f.Size
@@ -66,6 +70,17 @@ func (s siteFiles) of(index int) (list []coresweep.SiteFile) {
 		}
 	}
 	return outermost
+}
+
+// isShared reports whether an input of all tasks already puts a file at the path at of the worker's directory.
+func (s siteFiles) isShared(file sites.Path, at string) bool {
+	return slices.ContainsFunc(s.job.Inputs, func(in workload.Input) bool {
+		if in.Site != file.Site {
+			return false
+		}
+		rest, isInside := strings.CutPrefix(at+"/", path.Clean(in.Dst)+"/")
+		return isInside && path.Join(in.Src, rest) == file.Path
+	})
 }
 
 // record adds the files of the given tasks to the run's record.
