@@ -48,6 +48,7 @@ const (
 	opStat     Op = "stat"
 	opMatch    Op = "match"
 	opEntries  Op = "entries"
+	opLinked   Op = "linked"
 	opRead     Op = "read"
 	opWritable Op = "writable"
 )
@@ -84,6 +85,16 @@ const entriesScript = `# list directories
 exec xargs -0 sh -c 'for d; do printf "%s//\n" "${d%/}"/*; done' sh
 `
 
+// linkedScript reads paths below the directory $1 that end with a zero byte, and prints the symbolic links on the way from
+// that directory to each.
+const linkedScript = `# find links
+exec xargs -0 sh -c '
+	top=$1; shift
+	for p; do
+		while [ ${#p} -gt ${#top} ]; do [ ! -h "$p" ] || printf "%s//\n" "$p"; p=${p%/*}; done
+	done' sh "$1"
+`
+
 const readScript = `# read a file
 [ -f "$1" ] || [ ! -e "$1" ] || { echo "not a regular file" >&2; exit 1; }
 exec cat "$1"
@@ -102,6 +113,7 @@ var scripts = map[Op]string{
 	opStat:     statScript,
 	opMatch:    matchScript,
 	opEntries:  entriesScript,
+	opLinked:   linkedScript,
 	opRead:     readScript,
 	opWritable: writableScript,
 }

@@ -109,7 +109,38 @@ func (r *resolver) findSiteValues() error {
 		}
 	}
 	rand.Read(values.Secret[:])
-	return nil
+	return r.refuseLinkedCells()
+}
+
+// refuseLinkedCells returns an error if a table at a site reaches a file for a sandbox through a symbolic link. The link
+// could lead out of the table's directory.
+func (r *resolver) refuseLinkedCells() error {
+	j := r.job
+	table, isAtSite := sites.ParsePath(r.spec.Table)
+	if !isAtSite || !j.Untrusted {
+		return nil
+	}
+
+	dir := sites.Path{Path: path.Dir(table.Path)}
+	paths := make(map[string]bool)
+	for _, p := range j.Sweep.Params {
+		for _, value := range p.Values {
+			if f, ok := j.SiteValues.Files[value]; ok && p.Column {
+				dir.Site, paths[f.Path.Path] = f.Site, true
+				for _, index := range f.Indexes {
+					paths[index.Path.Path] = true
+				}
+			}
+		}
+	}
+
+	links, err := r.target.Data.Files.Links(dir, slices.Sorted(maps.Keys(paths)))
+	if err != nil || len(links) == 0 {
+		return err
+	}
+	link := sites.Path{Site: table.Site, Path: links[0]}
+	return hint.Errorf(fmt.Errorf("--table: in a sandbox, a cell cannot lead through the symbolic link %q", link),
+		"copy the table to this machine, and name the data with --input %s:/DIR", table.Site)
 }
 
 // siteCandidates returns the distinct values that may name files at sites.

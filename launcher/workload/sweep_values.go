@@ -98,11 +98,23 @@ func (v valueReader) checkList(name string, data []byte) error {
 	return nil
 }
 
-// glob finds files as a shell does: sorted, and without hidden files.
+// glob finds files as a shell does: sorted, and without hidden files. Only a pattern at a site gives results of the form
+// SITE:/PATH, even if a local directory has a name such as "das:".
 func (v valueReader) glob(pattern string) ([]string, error) {
 	if p, ok := sites.ParsePath(pattern); ok {
 		return v.data.glob(p)
 	}
+
+	found, err := v.globLocal(pattern)
+	for i, name := range found {
+		if _, ok := parseSiteValue(name); ok {
+			found[i] = "./" + name
+		}
+	}
+	return found, err
+}
+
+func (v valueReader) globLocal(pattern string) ([]string, error) {
 	if home, err := os.UserHomeDir(); err == nil && strings.HasPrefix(filepath.ToSlash(pattern), "~/") {
 		pattern = home + pattern[1:]
 	}
