@@ -104,17 +104,6 @@ func (v valueReader) glob(pattern string) ([]string, error) {
 	if p, ok := sites.ParsePath(pattern); ok {
 		return v.data.glob(p)
 	}
-
-	found, err := v.globLocal(pattern)
-	for i, name := range found {
-		if _, ok := parseSiteValue(name); ok {
-			found[i] = "./" + name
-		}
-	}
-	return found, err
-}
-
-func (v valueReader) globLocal(pattern string) ([]string, error) {
 	if home, err := os.UserHomeDir(); err == nil && strings.HasPrefix(filepath.ToSlash(pattern), "~/") {
 		pattern = home + pattern[1:]
 	}
@@ -122,6 +111,11 @@ func (v valueReader) globLocal(pattern string) ([]string, error) {
 	found, err := v.globLocal(pattern)
 	if strings.Contains(pattern, "**") {
 		found = slices.DeleteFunc(found, func(name string) bool { return v.isStray(pattern, name) })
+	}
+	for i, name := range found {
+		if _, ok := parseSiteValue(name); ok {
+			found[i] = "./" + name
+		}
 	}
 	return found, err
 }
