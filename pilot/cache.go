@@ -76,7 +76,7 @@ func (c *siteCache) addHost() error {
 }
 
 func (c *siteCache) packages() install.Store {
-	return install.Store{Dir: filepath.Join(c.base, "packages"), MaxBytes: c.maxBytes, MaxAge: maxPackageAge}
+	return install.Store{Dir: filepath.Join(c.base, "packages"), MaxBytes: c.maxBytes, Strict: true, MaxAge: maxPackageAge}
 }
 
 // files returns the file cache, which may use the space that the installed packages leave. It returns nil if c is nil.

@@ -48,6 +48,7 @@ type installation struct {
 	lock    chan struct{}    // semaphore, held by the attempt that installs
 	layers  []layer          // the layers that are ready; nil until all are
 	places  []*install.Place // the locked directories of the layers
+	bytes   int64            // the size of the layers and the image; constant once layers is set
 	err     error            // why the packages cannot be installed on this host
 	primary wire.NodeID      // the job's primary when err occurred; another primary may have the packages
 
@@ -141,6 +142,14 @@ func installPackages(ctx context.Context, l *launch) (_ func(), err error) {
 	if l.layers, err = newInstaller(&l.enclosure).packages(ctx); err != nil {
 		return nil, err
 	}
+	if store := l.x.installs.store; l.layers != nil && store.Strict {
+		if size := l.x.installs.of(l.attempt.start.Key.Job).bytes; size > store.MaxBytes {
+			text := fmt.Sprintf("the packages take %s, but the cache of site %s holds %s, so the next run installs them again",
+				bytesize.Format(size), l.x.Site, bytesize.Format(store.MaxBytes))
+			l.warn(hint.Add(text, `raise the size in the site's key "cache"`))
+		}
+	}
+
 	for _, layer := range l.layers {
 		l.expose(layer.dir, readOnly)
 		for _, link := range layer.links {
@@ -267,6 +276,10 @@ func (t installer) installLayers(ctx context.Context, i *installation) ([]layer,
 			}
 			layers = append(layers, installed)
 		}
+	}
+
+	for _, place := range i.places {
+		i.bytes += place.Bytes()
 	}
 	return layers, nil
 }
@@ -511,7 +524,11 @@ func (t installer) runStep(ctx context.Context, in *enclosure, spec process.Spec
 	}
 
 	if errors.Is(cause, errDiskFull) {
-		return hint.Errorf(cause, "free some space, or choose another disk with --set %s.scratch=DIR (on your own machine, with XDG_CACHE_HOME=DIR)", t.x.Site)
+		key := "scratch"
+		if t.x.installs.store.Strict {
+			key = "cache"
+		}
+		return hint.Errorf(cause, "free some space, or choose another disk with --set %s.%s=DIR (on your own machine, with XDG_CACHE_HOME=DIR)", t.x.Site, key)
 	}
 	if cause != nil {
 		return fmt.Errorf("run %s: %w", spec.Argv[0], cause)

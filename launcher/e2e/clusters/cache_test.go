@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/backends/testbed/long"
+	"github.com/zorilla-grid/zorilla/gat/x/bytesize"
 	"github.com/zorilla-grid/zorilla/launcher/e2e"
 	"github.com/zorilla-grid/zorilla/launcher/provision/cleanup"
 	"github.com/zorilla-grid/zorilla/launcher/record"
@@ -70,8 +71,16 @@ func TestPackageCache(t *testing.T) {
 		gc(want > 1)
 	}
 
-	// Packages that exceed the limit are used, and removed at the end.
-	run("/shared:2MB")
+	// Packages that exceed the limit are used with a warning, and removed at the end.
+	r, events := b.Run(job, e2e.SiteOf(c, "cores = 2\ncache = '/shared:2MB'"), e2e.PollOften)
+	e2e.WantOK(t, r)
+	warned := slices.ContainsFunc(events, func(e record.Event) bool {
+		w, ok := e.Data.(record.Warned)
+		return ok && strings.Contains(w.Text, bytesize.Format(2e6))
+	})
+	if !warned {
+		t.Error("no warning names the limit")
+	}
 	if left := strings.TrimSpace(e2e.OnHost(t, c.Head, "find /shared -type f -size +1M")); left != "" {
 		t.Errorf("a cache of 2 MB holds %s", left)
 	}

@@ -32,7 +32,7 @@ const (
 //
 //	x-conda-pack       the first run, divided by conda-pack followed by scp and unpacking on all hosts at once
 //	copies             bytes that the first run adds to the link, divided by the size of the packages
-//	ms-more-kept       time that the packages add to a later run with keep
+//	ms-more-kept       time that the packages add to a later run with a cache
 //	copies-of-added    bytes that a run adds to the link after one package was added, divided by that package's size
 func BenchmarkEnvironment(b *testing.B) {
 	for b.Loop() {

@@ -50,7 +50,7 @@ func wantNoneRefused(t *testing.T, h *testbed.Host, logins int) {
 	}
 }
 
-// placePilots puts a pilot binary on each host, as an earlier run with keep would. Uploading it to fifty
+// placePilots puts a pilot binary on each host, as an earlier run with a cache would. Uploading it to fifty
 // hosts on this machine would take too long. The returned function removes the binaries.
 func placePilots(t *testing.T, hosts []*testbed.Host) (remove func()) {
 	t.Helper()

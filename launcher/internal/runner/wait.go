@@ -40,8 +40,8 @@ func (j *jobRun) wait(ctx context.Context, stop Stopper) (core.JobEnded, error) 
 		select {
 		case over := <-j.primary.ended:
 			err := j.demand.Cause(over)
-			mayBeTypo := j.job.Request.Spec.GPUModel != "" && !j.hasStarted()
-			if err != nil && mayBeTypo && j.demand.AllFailedWith(host.ErrNoGPUModel) {
+			wrongModel := j.job.Request.Spec.GPUModel != "" && j.demand.AllFailedWith(host.ErrNoGPUModel)
+			if err != nil && !j.hasStarted() && (wrongModel || j.demand.AllFailedWith(host.ErrCacheDir)) {
 				err = &inputs.UsageError{Err: err}
 			}
 			return over, err

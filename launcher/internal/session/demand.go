@@ -322,11 +322,12 @@ func (d *Demand) Cause(end core.JobEnded) error {
 	return nil
 }
 
-// AllFailedWith reports whether each site that the job may use has failed with an error that matches target.
+// AllFailedWith reports whether the job may use any site, and each of those has failed with an error that matches target.
 func (d *Demand) AllFailedWith(target error) bool {
 	d.u.mu.Lock()
 	defer d.u.mu.Unlock()
-	return !d.allowsAny(func(r source) bool { return !errors.Is(r.Failure(), target) })
+	failed := func(r source) bool { return errors.Is(r.Failure(), target) }
+	return d.allowsAny(failed) && !d.allowsAny(func(r source) bool { return !failed(r) })
 }
 
 // WalltimeMargin is the amount by which a pilot's remaining time may fall short of a job's wall time, and

@@ -3,6 +3,7 @@ package host
 import (
 	"context"
 	_ "embed"
+	"errors"
 	"fmt"
 	"strings"
 
@@ -16,6 +17,9 @@ var cacheText string
 // CacheScript removes the caches of a host. See cache.sh.
 var CacheScript = gat.RemoveScript + cacheText
 
+// ErrCacheDir matches the error of a host that cannot use the directory in the key "cache".
+var ErrCacheDir = errors.New("no usable directory")
+
 // CacheBase returns the user's private directory for a cache in dir, or the reason why dir is not usable. The rules
 // are those for a scratch directory. It creates nothing.
 func (h *Host) CacheBase(ctx context.Context, dir string) (string, error) {
@@ -27,7 +31,7 @@ func (h *Host) CacheBase(ctx context.Context, dir string) (string, error) {
 		Class: gat.Permanent,
 		Op:    "open the cache",
 		Site:  h.Name,
-		Err:   fmt.Errorf("no usable directory: %s", strings.Join(f.Refused, "; ")),
+		Err:   fmt.Errorf("%w: %s", ErrCacheDir, strings.Join(f.Refused, "; ")),
 		Hint:  "add --set cache=DIR with a directory of yours that exists, or --set cache=none",
 	}
 }

@@ -18,7 +18,7 @@ remove_packages() (
 remove_cache() {
 	ls "$1/hosts" 2>/dev/null | sed 's/^/host /'
 	for tree in "$1"/packages/*; do
-		[ ! -e "$tree" ] || remove_packages "${tree%.lock}"
+		[ -L "$1/packages" ] || [ ! -e "$tree" ] || remove_packages "${tree%.lock}"
 	done
 	rmdir "$1/packages" 2>/dev/null
 	gat_remove "$1/files" >&2

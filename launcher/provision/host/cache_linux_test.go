@@ -62,3 +62,29 @@ func TestCacheScript(t *testing.T) {
 		t.Errorf("the script printed %q, error %v, and left %v; want the host's name and no files", out, err, left)
 	}
 }
+
+// The directory of a cache may hold the user's own files. The script touches none, and follows no link to them.
+func TestCacheScriptSparesOtherFiles(t *testing.T) {
+	t.Parallel()
+	parent := t.TempDir()
+	base := filepath.Join(parent, disk.BaseName(os.Getuid()))
+	if err := os.Mkdir(base, 0o700); err != nil {
+		t.Fatal(err)
+	}
+	names := []string{"packages", "files", "hosts", "pilot-study"}
+	for _, name := range names {
+		if err := os.MkdirAll(filepath.Join(parent, name, "mine"), 0o700); err != nil {
+			t.Fatal(err)
+		}
+		if err := os.Symlink(filepath.Join(parent, name), filepath.Join(base, name)); err != nil {
+			t.Fatal(err)
+		}
+	}
+
+	out, _ := exec.Command("/bin/sh", "-c", host.CacheScript, "zorilla", parent).CombinedOutput() // may fail, because a link remains
+	for _, name := range names {
+		if _, err := os.Stat(filepath.Join(parent, name, "mine")); err != nil {
+			t.Errorf("%v; the script printed %q", err, out)
+		}
+	}
+}

@@ -34,6 +34,10 @@ const MaxCacheBytes = 20e9
 // lockRetryInterval is the interval between attempts to take a lock that another process holds.
 const lockRetryInterval = 100 * time.Millisecond
 
+// replaceTries is how often a process tries to lock an expired tree for its replacement, before it uses the tree as it is.
+// One try is not enough, because other processes lock the tree for a moment to examine it.
+const replaceTries = 10
+
 // A Store holds installed packages in a dedicated directory, with one directory tree for each set of
 // packages.
 type Store struct {
@@ -41,6 +45,9 @@ type Store struct {
 	// MaxBytes limits the total size in bytes of all installed packages. A new installation evicts the
 	// least recently used ones. 0 means no limit.
 	MaxBytes int64
+	// Strict is set if the store is also pruned when its pilot exits, so that it cannot retain an installation
+	// above MaxBytes.
+	Strict bool
 	// MaxAge is how long after its creation an installation is trusted to be complete. Some hosts remove
 	// old files from scratch space one by one. 0 means no limit.
 	MaxAge time.Duration
@@ -85,8 +92,8 @@ func (s *Store) Open(ctx context.Context, name string) (*Place, error) {
 		return nil, err
 	}
 	p := &Place{store: s, path: filepath.Join(s.Dir, name)}
-	for {
-		if err := p.tryLock(); !errors.Is(err, filelock.ErrLocked) {
+	for try := 1; ; try++ {
+		if err := p.tryLock(try >= replaceTries); !errors.Is(err, filelock.ErrLocked) {
 			return p, err
 		}
 		if !backoff.Sleep(ctx, lockRetryInterval) {
@@ -111,15 +118,15 @@ func (s *Store) createDir() error {
 	return nil
 }
 
-// tryLock takes a shared lock if the tree is installed, and an exclusive lock if it must be installed. An expired
-// tree counts as installed while another process uses it, because it cannot be replaced until then.
+// tryLock takes a shared lock if the tree is installed, and an exclusive lock if it must be installed. With
+// acceptExpired, an expired tree counts as installed while another process uses it, because it cannot be replaced.
 // The error matches [filelock.ErrLocked] if the caller should try again.
-func (p *Place) tryLock() error {
+func (p *Place) tryLock(acceptExpired bool) error {
 	err := p.lockIf(filelock.Shared, p.store.isFresh)
 	if errors.Is(err, filelock.ErrLocked) {
 		err = p.lockIf(filelock.Exclusive, func(r *ready) bool { return !p.store.isFresh(r) })
 	}
-	if errors.Is(err, filelock.ErrLocked) {
+	if acceptExpired && errors.Is(err, filelock.ErrLocked) {
 		err = p.lockIf(filelock.Shared, func(r *ready) bool { return r != nil })
 	}
 	return err
@@ -180,6 +187,9 @@ func (p *Place) Dir() string { return p.path }
 // Tree returns the path at which the packages are installed.
 func (p *Place) Tree() string { return filepath.Join(p.path, treeName) }
 
+// Bytes returns the size of the installed packages.
+func (p *Place) Bytes() int64 { return p.ready.Bytes }
+
 // Env returns the variables that a program needs to find the packages, in the form that [Environ] applies.
 func (p *Place) Env() []string { return p.ready.Env }
 
@@ -199,7 +209,7 @@ func (p *Place) Close() (err error) {
 		return nil
 	}
 	if p.ready == nil {
-		err = disk.Remove(p.path)
+		err = p.erase()
 		os.Remove(p.path + lockSuffix)
 	}
 	filelock.Release(p.lock)
@@ -207,9 +217,18 @@ func (p *Place) Close() (err error) {
 	return err
 }
 
+// erase removes the tree, which the caller has locked exclusively. It removes the ready file first, so that a process
+// that is killed meanwhile leaves nothing that counts as installed.
+func (p *Place) erase() error {
+	if disk.CheckDir(p.path) == nil {
+		os.Remove(filepath.Join(p.path, readyName))
+	}
+	return disk.Remove(p.path)
+}
+
 // begin creates an empty directory for the tree, and prunes the store to make room for it.
 func (p *Place) begin() error {
-	err := disk.Remove(p.path)
+	err := p.erase()
 	if errors.Is(err, fs.ErrNotExist) {
 		err = nil
 	}
@@ -290,7 +309,7 @@ func (p *Place) remove() (gone bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	if err := disk.Remove(p.path); err != nil {
+	if err := p.erase(); err != nil {
 		filelock.Release(f)
 		return false, err
 	}

@@ -8,12 +8,15 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/filelock"
 	"github.com/zorilla-grid/zorilla/gat/x/skip"
 	"github.com/zorilla-grid/zorilla/pilot/executor/install"
 )
@@ -209,6 +212,61 @@ func TestExpiredTree(t *testing.T) {
 	if third.Ready() {
 		t.Error("an expired tree is used although it could be replaced")
 	}
+}
+
+// Pilots that start together lock an expired tree for a moment each. That does not make it count as in use.
+func TestExpiredTreeIsExamined(t *testing.T) {
+	s := newStore(t)
+	synctest.Test(t, func(t *testing.T) {
+		first := open(t, s, "name")
+		if err := errors.Join(first.Install(t.Context(), &install.Recipe{}, "", nil), first.Close()); err != nil {
+			t.Fatal(err)
+		}
+		s.MaxAge = -1
+
+		lock, err := filelock.TryPath(first.Dir()+".lock", filelock.Shared)
+		if err != nil {
+			t.Fatal(err)
+		}
+		time.AfterFunc(time.Millisecond, func() { filelock.Release(lock) })
+		second := open(t, s, "name")
+		defer second.Close()
+		if second.Ready() {
+			t.Error("an expired tree is used although no job uses it")
+		}
+	})
+}
+
+// A pilot may be killed at any time while it removes a tree, so a tree that lacks files must not count as installed.
+func TestPartlyRemovedTree(t *testing.T) {
+	t.Parallel()
+	s := newStore(t)
+	p := open(t, s, "name")
+	if err := errors.Join(p.Install(t.Context(), &install.Recipe{}, "", nil), p.Close()); err != nil {
+		t.Fatal(err)
+	}
+	const files = 1000
+	for i := range files {
+		if err := os.Mkdir(filepath.Join(p.Dir(), strconv.Itoa(i)), 0o700); err != nil {
+			t.Fatal(err)
+		}
+	}
+
+	var done atomic.Bool
+	var observer sync.WaitGroup
+	observer.Go(func() {
+		for !done.Load() {
+			if left, _ := os.ReadDir(p.Dir()); len(left) < files && s.Has("name") {
+				t.Errorf("a tree with %d of %d files counts as installed", len(left), files)
+				return
+			}
+		}
+	})
+	if removed, err := s.Clear(); err != nil || len(removed) != 1 {
+		t.Errorf("removed %v, error %v", removed, err)
+	}
+	done.Store(true)
+	observer.Wait()
 }
 
 // A child process shares its parent's locks between fork and exec. That must not protect closed packages.
