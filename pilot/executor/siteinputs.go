@@ -79,12 +79,12 @@ func linkTaskSiteFiles(ctx context.Context, l *launch) (func(), error) {
 		return nil, err
 	}
 
-	dir, err := os.MkdirTemp(t.tasks.results.dir, "links-")
+	dir, err := os.MkdirTemp(t.tasks.results.dir, "links-") //nolint:forbidigo // the directory is the pilot's
 	if err != nil {
 		return nil, stagingFailure(err)
 	}
-	defer disk.Remove(dir) //nolint:errcheck // a leftover is removed with the job's results
-	links, err := os.OpenRoot(dir)
+	defer disk.Remove(dir) //nolint:errcheck,forbidigo // the directory is the pilot's, and a leftover is removed with the job's results
+	links, err := disk.OpenRoot(dir)
 	if err != nil {
 		return nil, stagingFailure(err)
 	}

@@ -55,7 +55,7 @@ func (r *ownRecord) add(value string, c *inputs.OwnCopy, entries []staging.Entry
 	for _, e := range entries {
 		if e.File.Mode&wire.ModeDir == 0 {
 			modified := time.Unix(0, e.Modified).UTC().Format(time.RFC3339Nano)
-			rows = append(rows, []string{value, localName(value, c, e), strconv.FormatInt(int64(e.File.Size), 10), modified, contentDigest(e.File), stamp})
+			rows = append(rows, []string{value, localName(value, c, e), strconv.FormatInt(e.File.Size, 10), modified, contentDigest(e.File), stamp})
 		}
 	}
 	if rows == nil { // an empty directory
