@@ -23,8 +23,8 @@ func CheckStorage(list []*sites.Site, name string) error {
 	case !IsRemote(list[i]):
 		return hint.Errorf(fmt.Errorf("site %s is this machine", name), "write the path without %s:", name)
 	case !TraitsOf(list[i]).HubFromStart:
-		return hint.Errorf(fmt.Errorf("site %s cannot send its files, because it has no hub when the run begins", name),
-			"copy the files to this machine first")
+		return hint.Errorf(fmt.Errorf("site %s cannot read or write files for a run, because it has no hub when the run begins", name),
+			"use a path on this machine or at another site")
 	}
 	return nil
 }

@@ -115,7 +115,8 @@ func (o *outDirs) reply(err error) *wire.OutReply {
 		fault = wire.OutUnwritable
 	case errors.Is(err, outdir.ErrOccupied):
 		fault = wire.OutOccupied
-	case errors.Is(err, staging.ErrTooLarge), errors.Is(err, outdir.ErrMissing), errors.Is(err, errNoOutDir):
+	case errors.Is(err, staging.ErrTooLarge), errors.Is(err, outdir.ErrMissing), errors.Is(err, outdir.ErrUnplaced),
+		errors.Is(err, errNoOutDir):
 		fault = wire.OutRefused
 	}
 
@@ -193,14 +194,14 @@ func (o *outDirs) wantedOf(job wire.JobID, b *wire.Bundle) (isWanted func(string
 	return isWanted
 }
 
-// end completes the output directory of a job. It also closes those of the earlier passes of a sweep, which have the same
-// path.
+// end completes the output directory of a job. It also closes those of the earlier passes of a sweep, which belong to the
+// same run.
 func (o *outDirs) end(ctx context.Context, launcher wire.NodeID, job wire.JobID, m *wire.EndOut) error {
 	o.mu.Lock()
 	last := o.all[job]
 	var ending []*openDir
 	for id, d := range o.all {
-		if last != nil && d.Path == last.Path {
+		if last != nil && d.Path == last.Path && d.Run == last.Run {
 			ending = append(ending, d)
 			delete(o.all, id)
 		}

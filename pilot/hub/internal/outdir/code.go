@@ -24,9 +24,10 @@ func (d *Dir) withholdCode(files, setDir string) error {
 		if err != nil || file == files {
 			return err
 		}
-		inSet := file[len(files)+1:]
-		name := inSet
+		name := file[len(files)+1:]
+		inSet := staging.OriginalName(name) // the download has renamed a worker's file "stdout"
 		if d.sweep {
+			inSet = name
 			_, name, _ = strings.Cut(inSet, "/")
 		}
 		if name == "" || !d.isRefused(file, name, e) {

@@ -12,8 +12,8 @@
 // counts, but results should appear while it is away. [Dir.Preview] therefore places the first successful attempt. If
 // another attempt is placed later, the first one moves back, because a launcher that takes over may still choose it.
 //
-// All state is on the disk, and every operation may be repeated. A hub can thus be killed at any moment, and its
-// replacement continues.
+// The results and their records are on the disk, and every operation may be repeated. A hub can thus be killed at any
+// moment, and its replacement continues. Only the newest job can write, because [Open] removes the other jobs' parts.
 package outdir
 
 import (
@@ -52,23 +52,26 @@ const (
 var (
 	ErrOccupied = errors.New("the directory is not empty")
 	ErrMissing  = errors.New("the results were moved or removed before the run had recorded them")
+	ErrUnplaced = errors.New("some results could not be renamed, and remain in the folder " + partName)
 )
 
 // A Dir is the output directory of one job. It is safe for concurrent use.
 type Dir struct {
 	Path string
+	Run  string
 	// IsWanted reports whether the launcher downloads a file of a set of results.
 	IsWanted func(name string) bool
 
 	root     *os.Root
-	run      string
 	part     string // the job's temporary directory, below root
 	sweep    bool
 	umask    disk.Umask
 	accepted glob.List
 
 	storing singleflight.Group // by the directory of the set
-	placing sync.Mutex
+
+	placing  sync.Mutex
+	unplaced map[string]bool // the names to which the disk has refused to move results
 }
 
 // Open creates or opens the output directory of a job. No other Dir may be open for that job.
@@ -83,12 +86,13 @@ func Open(job wire.JobID, m *wire.OpenOut) (_ *Dir, err error) {
 	}
 	d := &Dir{
 		Path:     m.Path,
+		Run:      m.Runs[0],
 		IsWanted: staging.LogsAnd(wanted, m.Sweep),
-		run:      m.Runs[0],
 		part:     path.Join(partName, job.Short()),
 		sweep:    m.Sweep,
 		umask:    disk.Umask(m.Umask),
 		accepted: accepted.Anchored(),
+		unplaced: make(map[string]bool),
 	}
 
 	if err := d.umask.MkdirAll(disk.Paths{}, m.Path, 0o777); err != nil {
@@ -118,12 +122,13 @@ func (d *Dir) claim(runs []string) error {
 		return ErrOccupied
 	}
 
-	mark := path.Join(runsName, d.run)
+	mark := path.Join(runsName, d.Run)
 	if err := d.umask.MkdirAll(d.root, mark, 0o777); err != nil {
 		return staging.DestinationError(err)
 	}
 	if marks, _ := d.count(runsName, 2); !isOurs && marks > 1 { // another run has started at the same moment
 		d.root.Remove(mark)
+		d.root.Remove(runsName) // succeeds if the other run has given up too
 		return ErrOccupied
 	}
 	return nil
@@ -139,8 +144,32 @@ func (d *Dir) createPart() error {
 			return err
 		}
 	}
+	if err := d.removeOtherParts(); err != nil {
+		return err
+	}
+
 	disk.Sync(filepath.Dir(d.Path)) //nolint:errcheck // the parent need not be readable
 	return d.sync(d.part, partName, runsName, ".")
+}
+
+// removeOtherParts removes the temporary directories of earlier passes and runs. Their pilots may still be delivering,
+// and must not replace the results of this job.
+func (d *Dir) removeOtherParts() error {
+	parts, err := fs.ReadDir(d.root.FS(), partName)
+	if err != nil {
+		return err
+	}
+	for _, e := range parts {
+		part, tmp := path.Join(partName, e.Name()), d.tempName()
+		if part == d.part {
+			continue
+		}
+		if err := d.root.Rename(part, tmp); err != nil {
+			return err
+		}
+		disk.RemoveBelow(d.root, tmp) //nolint:errcheck // End removes a leftover
+	}
+	return nil
 }
 
 // count returns the number of entries in a directory, up to limit.
@@ -312,7 +341,7 @@ func (d *Dir) unpackLogs(dir string) error {
 // Place durably makes directories of a stored set the results of their tasks, or of their worker.
 func (d *Dir) Place(set *wire.OutSet) error { return d.placeAll(set, true) }
 
-// Preview is like Place, but skips the tasks for which the job has already placed results.
+// Preview is like Place, but skips the tasks for which the job has already placed results, even if those are gone.
 func (d *Dir) Preview(set *wire.OutSet) error { return d.placeAll(set, false) }
 
 func (d *Dir) placeAll(set *wire.OutSet, replace bool) error {
@@ -337,10 +366,21 @@ func (d *Dir) place(from, name string, replace bool) error {
 	defer d.placing.Unlock()
 
 	record := path.Join(d.part, "placed", name)
-	text, _ := d.root.ReadFile(record) // without a record, the job has placed nothing
+	text, readErr := d.root.ReadFile(record)
+	hasRecord := !errors.Is(readErr, fs.ErrNotExist)
+	if hasRecord && readErr != nil {
+		return staging.DestinationError(readErr)
+	}
+
 	origin, occupied := string(text), d.exists(name)
-	isPlaced := origin != "" && occupied && !d.exists(origin)
-	if isPlaced && (origin == from || !replace) {
+	wasPlaced := origin != "" && !d.exists(origin)
+	isPlaced := wasPlaced && occupied
+	mayBePlaced := hasRecord && origin == "" && occupied // a power cut can empty the record
+	if !replace && (wasPlaced || mayBePlaced) {
+		return nil
+	}
+	if isPlaced && origin == from {
+		delete(d.unplaced, name)
 		return nil
 	}
 	if info, err := d.root.Lstat(from); err != nil || !info.IsDir() {
@@ -363,12 +403,24 @@ func (d *Dir) place(from, name string, replace bool) error {
 	if err != nil && occupied && !isPlaced {
 		d.root.Rename(outdated, name) //nolint:errcheck // the task must run again in any case
 	}
-	return destinationError(err)
+
+	if err != nil {
+		d.unplaced[name] = true
+		return staging.DestinationError(err)
+	}
+	delete(d.unplaced, name)
+	return nil
 }
 
 // End adds the records of the run, which source provides, and removes the temporary part. If the run has left nothing,
 // the directory is empty afterwards. No other call may be in progress.
+//
+// If results could not be placed, End changes nothing, because the temporary part may have their only copy.
 func (d *Dir) End(ctx context.Context, source staging.Request) error {
+	if len(d.unplaced) > 0 {
+		return ErrUnplaced
+	}
+
 	// Remove the unused results first, because the records may need their space.
 	err := disk.RemoveBelow(d.root, partName)
 	if err != nil {
@@ -380,7 +432,7 @@ func (d *Dir) End(ctx context.Context, source staging.Request) error {
 		err = errors.Join(err, destinationError(disk.RemoveBelow(d.root, partName)))
 	}
 	if entries, _ := d.count(".", 2); entries == 1 {
-		d.root.Remove(path.Join(runsName, d.run)) // fails if it has files
+		d.root.Remove(path.Join(runsName, d.Run)) // fails if it has files
 		d.root.Remove(runsName)
 	}
 	return err

@@ -83,8 +83,52 @@ func TestOnlyOneAttemptIsInPlace(t *testing.T) {
 	if err := d.Place(first); !errors.Is(err, outdir.ErrMissing) {
 		t.Errorf("Place of results that the user has moved: %v, want %v", err, outdir.ErrMissing)
 	}
-	must(t, d.End(t.Context(), staging.Request{}))
+	must(t, d.Preview(second), d.End(t.Context(), staging.Request{}))
 	wantEntries(t, path, "moved", "runs")
+}
+
+func TestLateAttemptReplacesNothing(t *testing.T) {
+	path := t.TempDir()
+	task := filepath.Join(path, "task-7")
+	earlier := open(t, path)
+	ofEarlierJob, _ := store(t, earlier, true, "echo >earlier")
+
+	d, err := outdir.Open(wire.JobID{2}, &wire.OpenOut{Path: path, Runs: []string{"rerun", "run"}, Sweep: true})
+	must(t, err)
+	defer d.Close()
+	accepted, _ := store(t, d, true, "echo >accepted")
+	late, _ := store(t, d, true, "echo >late")
+	must(t, d.Place(accepted))
+
+	if err := earlier.Preview(ofEarlierJob); err == nil {
+		t.Error("an earlier job can still place results")
+	}
+	wantEntries(t, task, "accepted")
+
+	// A power cut has emptied the record.
+	records, _ := filepath.Glob(path + "/.zorilla-part/*/placed/task-7")
+	must(t, os.Truncate(records[0], 0), d.Preview(late))
+	wantEntries(t, task, "accepted")
+}
+
+// The holder of a stored set may have removed its copy.
+func TestEndRetainsUnplacedResults(t *testing.T) {
+	path := t.TempDir()
+	d := open(t, path)
+	set, _ := store(t, d, true, "echo >only-copy")
+	records, _ := filepath.Glob(path + "/.zorilla-part/*/placed")
+
+	must(t, os.Remove(records[0])) // like a full quota, this prevents a new record
+	if err := d.Place(set); !errors.Is(err, staging.ErrDestination) {
+		t.Fatalf("Place: %v, want %v", err, staging.ErrDestination)
+	}
+	if err := d.End(t.Context(), staging.Request{}); !errors.Is(err, outdir.ErrUnplaced) {
+		t.Fatalf("End: %v, want %v", err, outdir.ErrUnplaced)
+	}
+
+	must(t, os.Mkdir(records[0], 0o700), d.Place(set), d.End(t.Context(), staging.Request{}))
+	wantEntries(t, path, "runs", "task-7")
+	wantEntries(t, filepath.Join(path, "task-7"), "only-copy")
 }
 
 // A hub is killed after each step of replacing one attempt by another. Its successor can still place either.
@@ -158,5 +202,18 @@ func TestCodeFromOtherSitesIsWithheld(t *testing.T) {
 
 	if _, withheld := store(t, d, true, script); len(withheld) > 0 {
 		t.Errorf("withheld %q of the directory's own site", withheld)
+	}
+}
+
+// The launcher downloads a withheld file by its path in the set, which is not always its path among the results.
+func TestWithheldFileOfWorkerHasItsPathInTheSet(t *testing.T) {
+	skip.UnlessShell(t)
+	d, err := outdir.Open(wire.JobID{1}, &wire.OpenOut{Path: t.TempDir(), Runs: []string{"run"}})
+	must(t, err)
+	defer d.Close()
+
+	_, withheld := store(t, d, false, "cd ..; echo '#!/bin/sh' >stdout")
+	if diff := cmp.Diff([]string{"stdout"}, withheld); diff != "" {
+		t.Errorf("withheld (-want +got):\n%s", diff)
 	}
 }
