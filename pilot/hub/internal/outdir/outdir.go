@@ -136,6 +136,11 @@ func (d *Dir) claim(runs []string) error {
 
 // createPart creates the job's temporary directories, and removes the incomplete downloads of an earlier hub.
 func (d *Dir) createPart() error {
+	if _, err := d.root.Readlink(partName); err == nil { // a link would make the user's files temporary
+		if err := d.root.Remove(partName); err != nil {
+			return err
+		}
+	}
 	if err := disk.RemoveBelow(d.root, path.Join(d.part, "tmp")); err != nil {
 		return err
 	}

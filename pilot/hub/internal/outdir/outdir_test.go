@@ -217,3 +217,16 @@ func TestWithheldFileOfWorkerHasItsPathInTheSet(t *testing.T) {
 		t.Errorf("withheld (-want +got):\n%s", diff)
 	}
 }
+
+func TestPlantedLinksAreNotFollowed(t *testing.T) {
+	skip.UnlessShell(t)
+	path := t.TempDir()
+	must(t, exec.CommandContext(t.Context(), "sh", "-ec",
+		`cd "$0"; mkdir -p runs/run mine; echo >mine/file; ln -s mine .zorilla-part; ln -s mine task-7`, path).Run())
+
+	d := open(t, path)
+	set, _ := store(t, d, true, "echo >result")
+	must(t, d.Place(set), d.End(t.Context(), staging.Request{}))
+	wantEntries(t, filepath.Join(path, "mine"), "file")
+	wantEntries(t, filepath.Join(path, "task-7"), "result")
+}
