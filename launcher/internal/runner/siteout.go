@@ -71,12 +71,16 @@ func (r *Runner) newSiteOut(j *jobRun, holders results.Holders) *siteOut {
 
 // hubOf waits for the hub of a site. A site that has failed to provide pilots may still have one.
 func (r *Runner) hubOf(ctx context.Context, site string) (wire.NodeID, error) {
+	hub, err := r.session.Hubs().Await(ctx, site)
+	if err == nil {
+		return hub, nil
+	}
 	for _, p := range queryNode(ctx, r.agent, (*core.Node).Peers) {
 		if p.Role == wire.RoleHub && p.Site == site {
 			return p.ID, nil
 		}
 	}
-	return r.session.Hubs().Await(ctx, site)
+	return hub, err
 }
 
 // open creates the directory, and lists it in the ledger. It does nothing if s is nil.
