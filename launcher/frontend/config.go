@@ -58,6 +58,8 @@ type Config struct {
 	// program.
 	CommandLine []string
 
+	pathSites []string // the last elements of Sites, which paths have selected and the user has not named
+
 	planOnly       bool // the project must not be changed
 	sessionSandbox bool // the job would run in a background session that requires a sandbox
 }
@@ -133,7 +135,7 @@ func (cfg *Config) forRunner() (runner.Config, error) {
 func (cfg *Config) target(list []*sites.Site) workload.Target {
 	hasSetup := func(s *sites.Site) bool { return len(s.Setup) > 0 }
 	t := workload.Target{
-		Machines:     cfg.Machines,
+		Machines:     cfg.savedMachines(),
 		Schedulers:   func() []string { return schedulersOf(list) },
 		Remote:       slices.ContainsFunc(list, provision.IsRemote),
 		PackageSites: runner.PackageSites(list),

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -28,9 +29,22 @@ func (cfg Config) withSites(typed []string) Config {
 		}
 		if !slices.Contains(cfg.Sites, site) && len(cfg.namesOf([]string{site}, sites.Addresses(selected))) == 0 {
 			cfg.Sites = append(slices.Clip(cfg.Sites), site)
+			cfg.pathSites = append(slices.Clip(cfg.pathSites), site)
 		}
 	}
 	return cfg
+}
+
+// savedMachines returns the Machines to save with a run. A rerun must not take the sites of paths for named ones.
+func (cfg Config) savedMachines() workload.Machines {
+	m := cfg.Machines
+	m.Sites, m.PathSites = slices.Clip(m.Sites[:len(m.Sites)-len(cfg.pathSites)]), cfg.pathSites
+	return m
+}
+
+// unnamedSites returns the names of those sites with the given addresses that only paths have selected.
+func (cfg Config) unnamedSites(addresses map[string]string) []string {
+	return slices.Sorted(maps.Values(cfg.namesOf(cfg.pathSites, addresses)))
 }
 
 // namesOf maps the sites of paths, as the user wrote them, to the names of the sites with the given addresses. It omits
@@ -54,7 +68,8 @@ func (cfg *Config) earlyData(typed []string, list []*sites.Site, logins *provisi
 		}
 		return logins.AskFiles(context.Background(), list, q)
 	}
-	return workload.Data{Names: cfg.namesOf(typed, sites.Addresses(list)), Files: ask, Lists: lists}
+	addresses := sites.Addresses(list)
+	return workload.Data{Names: cfg.namesOf(typed, addresses), Unnamed: cfg.unnamedSites(addresses), Files: ask, Lists: lists}
 }
 
 // resolveWithData calls resolve with the sites at which spec names paths. Only reading a list or a table shows the sites

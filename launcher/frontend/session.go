@@ -154,7 +154,7 @@ func (s *Session) resolve(spec workload.FullSpec) (job *workload.Job, err error)
 	return job, err
 }
 
-// targetForData describes the part of the session that runs a job with paths at the typed sites. It consists of those
+// targetForData describes the part of the session that serves a job with paths at the typed sites. It consists of those
 // sites, and the sites that the user has named.
 func (s *Session) targetForData(typed []string) (_ workload.Target, err error) {
 	var info Info
@@ -174,8 +174,9 @@ func (s *Session) targetForData(typed []string) (_ workload.Target, err error) {
 	}
 
 	t := s.target(onlySites(info, used), used)
-	t.Machines = s.cfg.withSites(typed).Machines
-	t.Data.Names = names
+	cfg := s.cfg.withSites(typed)
+	t.Machines = cfg.savedMachines()
+	t.Data.Names, t.Data.Unnamed = names, cfg.unnamedSites(info.Addresses)
 	return t, nil
 }
 

@@ -172,15 +172,16 @@ type soleJob struct {
 // resolveAlone resolves a job that gets a session of its own.
 func resolveAlone(cfg Config, spec workload.FullSpec, logins *provision.EarlyLogins) (job soleJob, err error) {
 	if spec.Earlier != nil && spec.Earlier.Resume {
-		return resolveTakeOver(cfg, spec, logins)
+		return resolveTakeOver(cfg.withSites(cfg.PathSites), spec, logins)
 	}
 	cfg.Sandbox = spec.Sandbox
 	err = resolveWithData(&spec.Spec, func(typed []string, lists map[string][]byte) (err error) {
 		if err := cfg.ForData(&spec.Spec).checkListedSites(typed); err != nil {
 			return err
 		}
+		cfg := cfg.withSites(typed)
 		data := func(list []*sites.Site) workload.Data { return cfg.earlyData(typed, list, logins, lists) }
-		job, err = resolveAt(cfg.withSites(typed), spec, len(typed) > 0, data)
+		job, err = resolveAt(cfg, spec, len(typed) > 0, data)
 		return err
 	})
 	return job, err

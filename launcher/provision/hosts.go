@@ -147,6 +147,9 @@ func (d *hostsDriver) deploy(ctx context.Context) error {
 	if err := d.admitPilots(ctx, head); err != nil {
 		return err
 	}
+	if d.request.HubOnly {
+		return head.startHub(ctx, !d.traits.LoginRunsPilots)
+	}
 	if d.traits.LoginRunsPilots {
 		return d.deployBesideHub(ctx, head)
 	}

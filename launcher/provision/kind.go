@@ -156,6 +156,9 @@ func sizePilots(site *sites.Site, job sizing) sites.PilotRequest {
 		r.StopBefore = cmp.Or(r.StopBefore, 2*max(0, script.Warning.Before))
 	}
 	kindOf(site).size(&r, job)
+	if slices.Contains(job.HubOnly, site.Name) {
+		r.HubOnly, r.Note = true, ""
+	}
 	return r
 }
 

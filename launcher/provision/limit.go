@@ -21,6 +21,10 @@ func (s *Site) MaxWorkers() int { return int(s.maxWorkers.Load()) }
 // UpdateLimit recomputes [Site.MaxWorkers] for the current workload, and passes it to the launcher's
 // node. The limit follows from the sites file, or else from the cores of the hosts or nodes.
 func (s *Site) UpdateLimit() {
+	if s.request.HubOnly {
+		return
+	}
+
 	needs := &wire.Requirements{Cores: uint32(s.deps.Demand.Workload().MinCores)}
 	fit := func(slots, cores int) int {
 		take, _ := flood.PerWorker(&wire.Offer{Slots: uint32(slots), Cores: uint32(cores)}, needs)

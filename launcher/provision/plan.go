@@ -141,7 +141,7 @@ func Describe(cfg Config, list []*sites.Site, opts PlanOptions) ([]SitePlan, []S
 		if err := p.describe(requests); err != nil {
 			return nil, nil, gat.AtSite(site.Name, err)
 		}
-		if len(paths) > 0 && p.traits.Shell && !p.traits.OnlySubmits {
+		if len(paths) > 0 && p.traits.Shell && !p.traits.OnlySubmits && !p.request.HubOnly {
 			p.runs(pathsScriptName)
 		}
 		plans = append(plans, p.SitePlan)
@@ -161,15 +161,29 @@ type sitePlanner struct {
 	scripts map[scriptName][]string // the sites at which each script runs
 }
 
+// describeHubOnly describes a site that gets no pilots.
+func (p *sitePlanner) describeHubOnly() {
+	p.step("log in with %s", p.logins())
+	p.step("upload %s to %s; remove the run's files at the end%s", p.binaryText(), p.scratch(), p.keptText())
+	p.runs(loginScripts...)
+	p.step("start a hub at the lowest priority, which provides inputs or stores results; start no pilots")
+	p.port("up to %d TCP ports of the hub", maxListen)
+	p.hub(maxListen)
+}
+
 // describe fills in the site's plan with the steps for its kind of site and the steps that all sites
 // share.
 func (p *sitePlanner) describe(all []sites.PilotRequest) error {
 	site, r := p.site, p.request
-	p.SitePlan = SitePlan{Site: site.Name, Hosts: site.Hosts, Pilots: r.Count(), After: r.After.Seconds()}
+	p.SitePlan = SitePlan{Site: site.Name, Hosts: site.Hosts, Pilots: r.Wanted(), After: r.After.Seconds()}
 	for _, u := range site.URLs {
 		p.URLs = append(p.URLs, u.Redacted())
 	}
 
+	if r.HubOnly {
+		p.describeHubOnly()
+		return nil
+	}
 	if r.After > 0 {
 		p.step("wait until the job has had too few workers for %s", format.FormatDuration(r.After))
 	}

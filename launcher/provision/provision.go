@@ -132,7 +132,7 @@ func (p *Provisioner) register(list []*sites.Site) ([]*pendingSite, error) {
 
 	surveyed := len(host.SurveyedPaths(p.cfg.Paths, all)) > 0
 	for _, site := range added {
-		if surveyed {
+		if surveyed && !site.request.HubOnly {
 			site.survey = p.survey
 			p.survey.Expect(site.request.Site)
 		}
@@ -159,7 +159,7 @@ func (p *Provisioner) newPendingSite(request sites.PilotRequest, number int) (*p
 		return nil, err
 	}
 
-	status := newReporter(site.Name, p.deps.Events, request.Count())
+	status := newReporter(site.Name, p.deps.Events, request.Wanted())
 	if p.deps.Earlier != nil {
 		status.resume(p.deps.Run)
 	}
@@ -248,7 +248,7 @@ func (s *pendingSite) detect(ctx context.Context, needs sites.Needs) error {
 		return err
 	}
 
-	if scheduler := TraitsOf(site).Scheduler; scheduler != "" {
+	if scheduler := TraitsOf(site).Scheduler; scheduler != "" && !s.request.HubOnly {
 		text := fmt.Sprintf("the host has %s, so pilots are submitted to its queue", scheduler)
 		status.note(hint.Add(text, "to run on the host itself, use --site ssh://HOST"))
 	}
@@ -258,7 +258,7 @@ func (s *pendingSite) detect(ctx context.Context, needs sites.Needs) error {
 
 	s.request = Requests([]*sites.Site{site}, needs)[0]
 	status.note(s.request.Note)
-	status.setWanted(s.request.Count())
+	status.setWanted(s.request.Wanted())
 	return nil
 }
 

@@ -141,6 +141,9 @@ func (d *queueDriver) deploy(ctx context.Context) error {
 		return err
 	}
 	d.link = &insideLink{site: d.Site, head: d.head}
+	if d.request.HubOnly {
+		return nil // the loop never becomes active
+	}
 
 	if err := d.chooseQueues(ctx, info()); err != nil {
 		return err

@@ -206,6 +206,8 @@ func (s *Site) run(ctx context.Context, detection error) {
 	})
 
 	switch {
+	case err == nil && s.request.HubOnly:
+		s.status.set(record.SiteUp)
 	case failed && errors.Is(err, host.ErrSkipped):
 		s.status.fail(record.SiteSkipped, s.status.failures(err))
 	case failed:

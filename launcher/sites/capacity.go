@@ -50,6 +50,10 @@ func CapacityOf(job Needs, requests []PilotRequest) Capacity {
 
 func siteCapacity(job Needs, r PilotRequest) SiteCapacity {
 	s := r.Site
+	if r.HubOnly {
+		return SiteCapacity{Site: s.Name, Known: true, Reason: "the site only provides inputs or stores results"}
+	}
+
 	c := SiteCapacity{Site: s.Name, Pilots: r.Count(), Slots: r.Slots, Granted: r.Scheduled}
 	if c.Slots == 0 {
 		c.Slots = r.Cores

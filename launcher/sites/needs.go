@@ -39,6 +39,9 @@ type Needs struct {
 	// get no more pilots than these tasks can use, even if the site sets a larger number.
 	Remaining int
 
+	// HubOnly names the sites that get a hub and no pilots.
+	HubOnly []string
+
 	// Image is the reference of the job's image in a registry, if pilots in containers are to run in it.
 	Image string
 	// Platforms lists the platforms on which the program runs, such as "linux/amd64". Empty means any. It

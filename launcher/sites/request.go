@@ -31,6 +31,9 @@ type PilotRequest struct {
 	StopBefore time.Duration
 	After      time.Duration
 
+	// HubOnly is set if the site gets no pilots, whatever the other fields say.
+	HubOnly bool
+
 	// PublicPort is the port on which the site's hub accepts pilots of other sites, or 0.
 	PublicPort uint16
 
@@ -83,6 +86,14 @@ func (s *Site) publicPort() uint16 {
 	_, port, _ := net.SplitHostPort(s.Public) // checked when the sites file was read
 	n, _ := strconv.ParseUint(port, 10, 16)
 	return uint16(n)
+}
+
+// Wanted is like [PilotRequest.Count], but returns 0 for a site that gets only a hub.
+func (r *PilotRequest) Wanted() int {
+	if r.HubOnly {
+		return 0
+	}
+	return r.Count()
 }
 
 // Count returns the number of pilots. If Pilots is 0, that is one for each host of the site.

@@ -2,17 +2,21 @@ package workload
 
 import (
 	"fmt"
+	"path"
 	"slices"
 	"strings"
 
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
+	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/sitefiles"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/software"
+	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
 // DataSites returns the sites that the flags name in paths of the form SITE:/PATH, as the user wrote them. The job
-// runs at these sites, and at others only if the user selects those. The site of an image does not count.
+// uses these sites, and others only if the user selects those. The site of an image does not count.
 func (s *Spec) DataSites() (typed []string) {
 	for _, in := range s.Inputs {
 		if in.Site != "" {
@@ -32,6 +36,8 @@ func (s *Spec) DataSites() (typed []string) {
 type Data struct {
 	// Names maps the sites of paths, as the user wrote them, to their names in the session.
 	Names map[string]string
+	// Unnamed lists those of the names that only a path has selected.
+	Unnamed []string
 	// Files examines the files. If it is nil, every path at a site is an error.
 	Files sitefiles.Client
 	// Lists, if not nil, caches the lists and tables that have been read, by name. A second call of Resolve needs it
@@ -90,10 +96,112 @@ func (d Data) glob(pattern sites.Path) ([]string, error) {
 		return nil, err
 	}
 	found, err := d.Files.Glob(at)
+	if err == nil && strings.Contains(at.Path, "**") {
+		found, err = d.withoutRecords(at, found)
+	}
 	for i, name := range found {
 		found[i] = sites.Path{Site: pattern.Site, Path: name}.String()
 	}
 	return found, err
+}
+
+// withoutRecords removes the records of output directories from the matches of a pattern, unless the pattern names them.
+// It is the counterpart of [valueReader.isStray].
+func (d Data) withoutRecords(pattern sites.Path, found []string) ([]string, error) {
+	named := strings.Split(pattern.Path, "/")
+	owners := make(map[string]string) // by match, the directory whose record it may be
+	var probes []string
+	for _, match := range found {
+		for p := match; p != path.Dir(p); p = path.Dir(p) {
+			if name := path.Base(p); (name == record.RecordsDir || name == tasks.TableName) && !slices.Contains(named, name) {
+				owners[match] = path.Dir(p)
+				probes = append(probes, path.Join(path.Dir(p), record.RecordsDir))
+				break
+			}
+		}
+	}
+
+	slices.Sort(probes)
+	runs, err := d.Files.Entries(pattern.Site, slices.Compact(probes))
+	if err != nil {
+		return nil, err
+	}
+	probes = nil
+	for _, run := range runs {
+		if wire.SessionID(path.Base(run)).Validate() == nil {
+			probes = append(probes, path.Join(run, record.ProvenanceName))
+		}
+	}
+	records, err := d.Files.Stat(pattern.Site, probes)
+
+	isOutput := make(map[string]bool)
+	for name := range records {
+		isOutput[path.Dir(path.Dir(path.Dir(name)))] = true
+	}
+	return slices.DeleteFunc(found, func(match string) bool { return isOutput[owners[match]] }), err
+}
+
+// chooseSites keeps the workers away from the sites that only provide inputs or store results, unless the user has named
+// those.
+func (r *resolver) chooseSites() error {
+	j, home := r.job, r.homeSites()
+	j.HubOnly = slices.DeleteFunc(slices.Clone(r.target.Data.Unnamed), func(name string) bool { return slices.Contains(home, name) })
+	if len(j.SiteValues.Sites) > 1 {
+		text := fmt.Sprintf("the tasks' files are at the sites %s; a task may run at any of them, and then gets a copy of its files", strings.Join(home, ", "))
+		j.Remarks = append(j.Remarks, hint.Add(text, "to copy nothing, start one run for each site"))
+	}
+	if len(j.HubOnly) == 0 {
+		return nil
+	}
+
+	r.target.PackageSites = slices.DeleteFunc(slices.Clone(r.target.PackageSites), func(s software.Site) bool {
+		return slices.Contains(j.HubOnly, s.Name)
+	})
+	var used []string
+	for _, site := range r.target.PackageSites {
+		if site.Name != wire.AllGuests && j.AllowsSite(site.Name) {
+			used = append(used, site.Name)
+		}
+	}
+	j.Sites, r.target.Sites, r.target.MoreSites = used, used, false
+
+	for _, in := range j.Inputs {
+		if slices.Contains(j.HubOnly, in.Site) {
+			text := fmt.Sprintf("the job runs at %s, where hosts that lack %s:%s get a copy", strings.Join(used, ", "), in.Site, in.Src)
+			j.Remarks = append(j.Remarks, hint.Add(text, "to run at that site too, add --site "+in.Site))
+		}
+	}
+	return nil
+}
+
+// homeSites returns the sites that the job's paths choose for its workers.
+func (r *resolver) homeSites() []string {
+	j, data := r.job, r.target.Data
+	if len(j.SiteValues.Sites) > 0 {
+		return j.SiteValues.Sites
+	}
+
+	var inputs []string
+	for _, in := range j.Inputs {
+		if in.Site != "" {
+			inputs = append(inputs, in.Site)
+		}
+	}
+	if len(inputs) > 0 { // every worker reads every input, so a second site would need copies too
+		named := slices.IndexFunc(inputs, func(name string) bool { return !slices.Contains(data.Unnamed, name) })
+		return []string{inputs[max(0, named)]}
+	}
+
+	if list, ok := r.spec.listAtSite(); ok {
+		return []string{data.Names[list.Site]}
+	}
+	if table, ok := sites.ParsePath(r.spec.Table); ok {
+		return []string{data.Names[table.Site]}
+	}
+	if j.HasSiteOut() {
+		return []string{j.SiteOut.Site}
+	}
+	return data.Unnamed
 }
 
 // refuseSitePaths returns an error if a flag has a value of the form SITE:/PATH that it cannot use.

@@ -82,6 +82,8 @@ type Job struct {
 
 	// Sites restricts the job to these sites of its session. Empty means all sites.
 	Sites []string
+	// HubOnly lists the sites outside Sites whose hubs provide inputs or store results.
+	HubOnly []string
 	// Guests lets the job also run at guests, whatever Sites contains.
 	Guests bool
 	// TrustGuests is set if the user trusts guests as much as the user's own sites. It implies Guests.
@@ -166,6 +168,7 @@ func (j *Job) Needs() sites.Needs {
 		Whole:     j.Once != nil,
 		MPI:       j.Once != nil && j.Script == nil,
 		Script:    j.Script,
+		HubOnly:   j.HubOnly,
 	}
 }
 

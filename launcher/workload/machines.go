@@ -21,6 +21,8 @@ type Machines struct {
 	// Sites selects sites by their names in the file, by URLs such as "local:" or
 	// "slurm+ssh://me@host", or by the host names of ssh. Empty means all sites of the file.
 	Sites []string `json:"sites,omitempty"`
+	// PathSites records the other sites of a run, which its paths have selected. Only a take-over reads it.
+	PathSites []string `json:"path_sites,omitempty"`
 	// Set overrides keys of the sites file, as --set does. Each element has the form KEY=VALUE or
 	// SITE.KEY=VALUE, such as "queue=long" or "das.account=physics". An element without a site
 	// applies to every selected site that accepts the key. It is an error if it applies to none.

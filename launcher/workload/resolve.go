@@ -128,6 +128,7 @@ func Resolve(spec FullSpec, target Target) (*Job, error) {
 		r.checkSystem,
 		r.checkInputs,
 		r.findSiteValues,
+		r.chooseSites,
 		r.findProject,
 		func() error { return sendBinds(r.job, r.boundary) },
 		r.expandEnv,

@@ -20,7 +20,9 @@ import (
 // machine.
 func (r *Runner) RunJob(ctx context.Context, job workload.Job, opts Options, stop Stopper) Result {
 	cfg := r.cfg
-	cfg.Sites = slices.DeleteFunc(r.Sites(), func(s *sites.Site) bool { return !job.AllowsSite(s.Name) })
+	cfg.Sites = slices.DeleteFunc(r.Sites(), func(s *sites.Site) bool {
+		return !job.AllowsSite(s.Name) && !slices.Contains(job.HubOnly, s.Name)
+	})
 	cfg.MaxCost = 0 // the cap belongs to the session
 	j := newJobRun(&cfg, r.dir.Name, string(session.NewID()), job, opts)
 

@@ -64,7 +64,10 @@ func (s *Session) openAuthority() (authority *ca.Authority, err error) {
 // EarlierSites returns the names of the sites that may have continued a sweep since the previous
 // launcher died.
 func (s *Session) EarlierSites() []string {
-	return sites.NamesOf(s.Sites(), func(site *sites.Site) bool { return provision.TraitsOf(site).Managed && s.earlier[site.Name] != nil })
+	return sites.NamesOf(s.Sites(), func(site *sites.Site) bool {
+		hadPilots := s.earlier[site.Name] != nil && !slices.Contains(s.cfg.Pilots.Needs.HubOnly, site.Name)
+		return hadPilots && provision.TraitsOf(site).Managed
+	})
 }
 
 // AgentsLeft reports whether hubs or pilots may still be running after the session's clean-up.

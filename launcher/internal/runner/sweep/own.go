@@ -20,6 +20,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/internal/runner/inputs"
 	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/workload/project"
 	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	coresweep "github.com/zorilla-grid/zorilla/pilot/core/sweep"
@@ -285,7 +286,7 @@ func readOwn(ctx context.Context, group []*inputs.OwnCopy, o staging.BuildOption
 	var all []staging.Input
 	for i, c := range group {
 		for _, in := range c.Inputs {
-			all = append(all, staging.Input{Src: in.Src, Dst: path.Join(strconv.Itoa(i), in.Dst)})
+			all = append(all, staging.Input{Src: in.Src, Dst: path.Join(strconv.Itoa(i), in.Dst), Part: project.WithoutGitSecrets(in.Src)})
 		}
 	}
 

@@ -127,7 +127,11 @@ func (s siteFiles) checkSame(rows *results.SavedTable) error {
 	return nil
 }
 
-// siteStamp returns the text in the record that changes when the path, size or time of a value's file does.
+// siteStamp returns the text in the record that changes when the path, size or time of a value's file or of its indexes does.
 func siteStamp(v workload.SiteValue) string {
-	return stampText(blake3.Sum256(fmt.Appendln(nil, v.Path.Path, v.Size, v.ModTime.UnixNano())))
+	text := fmt.Appendln(nil, v.Path.Path, v.Size, v.ModTime.UnixNano())
+	for _, index := range v.Indexes {
+		text = fmt.Appendln(text, index.Path.Path, index.Size, index.ModTime.UnixNano())
+	}
+	return stampText(blake3.Sum256(text))
 }
