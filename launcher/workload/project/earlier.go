@@ -21,6 +21,7 @@ import (
 const (
 	maxEarlierBytes = 50_000_000
 	maxOutputFiles  = 2000   // output directories are left out above this total, or above maxEarlierBytes
+	maxOutputDepth  = 100    // a deeper output directory is left out, because it might fail a run that does not need it
 	maxPlacedFiles  = 10_000 // placed files cause a warning above this total, or above maxEarlierBytes
 )
 
@@ -161,8 +162,12 @@ func (w *walker) admitOutput(dir, at string, list []fs.DirEntry, r *rules) bool 
 		if err != nil {
 			return err
 		}
-		if r.excluded(at+filepath.ToSlash(file[len(dir):]), d.IsDir()) {
+		name := at + filepath.ToSlash(file[len(dir):])
+		if r.excluded(name, d.IsDir()) {
 			return skipEntry(d)
+		}
+		if strings.Count(name, "/") > maxOutputDepth {
+			return fs.ErrInvalid
 		}
 		if d.IsDir() {
 			return nil

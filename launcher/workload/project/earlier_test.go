@@ -136,6 +136,7 @@ func TestOutputDirectories(t *testing.T) {
 		{"ignore file of a job", append(output("o", "task-1/.zorillaignore=!.env\n!../../.env", "task-1/.env"), "p/.env"), "", "o/task-1/v", true},
 		{"running", []string{"p/o/.gitignore=*\n", "p/o/tasks.csv"}, "", "", true},
 		{"code", withCode, "", "", true},
+		{"too deep to send", output("o", "task-1/"+strings.Repeat("d/", 100)+"x"), "", "", true},
 		{"named", withCode, "o", all, false},
 		{"named and excluded", append(output("o", "task-1/x.py"), "p/.zorillaignore=o"), "o", all, false},
 		{"named in a program", withCode, "glob('o/task-*')", all, false},
