@@ -63,6 +63,7 @@ func TestSessionOfJobs(t *testing.T) {
 		if err := j.open(func() error { return s.createJobRecord(j) }); err != nil {
 			t.Fatal(err)
 		}
+		j.origin = newOrigin(t.Context(), j)
 		s.enter(t.Context(), j)
 		if err := j.submit(t.Context()); err != nil {
 			t.Fatal(err)

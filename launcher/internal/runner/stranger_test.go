@@ -164,6 +164,7 @@ func TestStrangerCannotReportPackages(t *testing.T) {
 	s.must(j.open(func() error { return r.createJobRecord(j) }))
 	defer j.release()
 	defer j.events.Close()
+	j.origin = newOrigin(t.Context(), j)
 	r.enter(t.Context(), j)
 	defer r.remove(j)
 
