@@ -26,14 +26,14 @@ func TestWrongKinds(t *testing.T) {
 		wire.StreamExport:   wire.KindExport,
 		wire.StreamSiteFile: wire.KindSiteFileWanted,
 	}
-	if served := hostile.Requests(t, w.ep, hub, obeyed); !slices.Contains(served, wire.StreamHandover) {
+	if served := hostile.Requests(t, w.ep, wire.RoleLauncher, hub, obeyed); !slices.Contains(served, wire.StreamHandover) {
 		t.Errorf("the hub serves only the streams %v", served)
 	}
 	b := w.boot(wire.RolePilot)
 	b.Idle = boot.Duration(core.Forever)
 	p := w.start(b)
 	pilot := wait(w, func(e core.PeerUp) bool { return e.Peer.Role == wire.RolePilot }).Peer.ID
-	if served := hostile.Requests(t, w.ep, pilot, nil); !slices.Contains(served, wire.StreamAccess) {
+	if served := hostile.Requests(t, w.ep, wire.RoleLauncher, pilot, nil); !slices.Contains(served, wire.StreamAccess) {
 		t.Errorf("the pilot serves only the streams %v", served)
 	}
 

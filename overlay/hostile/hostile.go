@@ -202,17 +202,21 @@ func connect(t testing.TB, authority *ca.Authority, role wire.Role, victim *tran
 
 // Requests sends each message on each kind of stream that a node serves, so a new kind of stream is tested
 // automatically. It skips the message kind that skipKinds lists for a kind of stream, because the node
-// would act on that request. The test fails if a handler does not end its stream.
+// would act on that request. It also skips the streams that role, the sender's role, may not open, because they
+// reach no handler. The test fails if a handler does not end its stream.
 //
 // Requests returns the kinds of stream that the node serves. The caller should check that the node still
 // works.
-func Requests(t testing.TB, from *transport.Endpoint, to wire.NodeID, skipKinds map[wire.StreamKind]wire.Kind) (served []wire.StreamKind) {
+func Requests(t testing.TB, from *transport.Endpoint, role wire.Role, to wire.NodeID, skipKinds map[wire.StreamKind]wire.Kind) (served []wire.StreamKind) {
 	t.Helper()
 	messages := Messages(t)
 	var wg sync.WaitGroup
 	defer wg.Wait()
 
 	for kind := wire.StreamKind(1); kind <= lastStreamKind; kind++ {
+		if !transport.MayOpen(role, kind) {
+			continue
+		}
 		probe, err := from.OpenStream(t.Context(), to, kind)
 		if err != nil {
 			continue

@@ -32,7 +32,7 @@ func TestWrongKinds(t *testing.T) {
 		t.Fatal(err)
 	}
 	hub := hostile.Connect(t, authority, r.session.Endpoint, nil)
-	served := hostile.Requests(t, hub, r.session.NodeID(), nil)
+	served := hostile.Requests(t, hub, wire.RoleHub, r.session.NodeID(), nil)
 	for _, kind := range []wire.StreamKind{wire.StreamOutput, wire.StreamVersions, wire.StreamManagerFiles} {
 		if !slices.Contains(served, kind) {
 			t.Errorf("the launcher serves the streams %v, and not %d", served, kind)
