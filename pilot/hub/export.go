@@ -6,7 +6,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"io/fs"
-	"path"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -253,7 +253,7 @@ func (x *exports) offer(ctx context.Context, e *export, key wire.JobID, m *wire.
 	if err := x.turns.Acquire(ctx, 1); err != nil {
 		return wire.SiteFile{Error: wire.Text(err.Error())}
 	}
-	set, err := staging.Build(ctx, []staging.Input{{Src: m.Src, Dst: path.Base(m.Src)}}, staging.BuildOptions{})
+	set, err := staging.Build(ctx, []staging.Input{{Src: m.Src, Dst: filepath.Base(m.Src)}}, staging.BuildOptions{})
 	x.turns.Release(1)
 
 	// Examine the file after reading it. The digests of the chunks detect any later change.
