@@ -111,10 +111,21 @@ func (w *Workspace) isMount(e *changes.Entry) bool {
 // GitMarker is a file in a directory .git that Zorilla has added to the inputs. Nothing in that directory is a result.
 const GitMarker = "zorilla"
 
-// isAddedGit reports whether a path is or is in a directory with [GitMarker].
+// isAddedGit reports whether a path is or is in a directory with [GitMarker], or the file .git of one of its submodules.
 func (w *Workspace) isAddedGit(name string) bool {
 	top, _, ok := strings.Cut(name+"/", "/.git/")
-	return ok && w.tracker.Baseline.Lookup(top+"/.git/"+GitMarker) != nil
+	if !ok {
+		return false
+	}
+
+	inputs := w.tracker.Baseline
+	isMarked := func(dir string) bool { return inputs.Lookup(dir+"/.git/"+GitMarker) != nil }
+	if f := inputs.Lookup(top + "/.git"); f != nil && f.Mode.IsRegular() {
+		for !isMarked(top) && strings.Contains(top, "/") {
+			top = path.Dir(top)
+		}
+	}
+	return isMarked(top)
 }
 
 // isOriginal reports whether an input file still has the content that was sent.

@@ -63,7 +63,15 @@ func CopyRepositories(ctx context.Context, job *workload.Job, open git.Opener, d
 		in := staging.Input{Src: filepath.Join(dir, strconv.Itoa(i)), Dst: path.Join(at, ".git")}
 		r.Inputs = append(r.Inputs, in)
 		g.Go(func() (err error) {
-			gaps[i], err = copyRepository(ctx, job.Project, open, at, in.Src, archives)
+			to := in.Src
+			if root := slices.Index(tops, ""); root >= 0 && at != "" && hasGitFile(job.Project, at) {
+				name := "modules/" + strconv.Itoa(i)
+				to = filepath.Join(dir, strconv.Itoa(root), filepath.FromSlash(name))
+				if err := writeGitFile(in.Src, strings.Repeat("../", strings.Count(at, "/")+1)+".git/"+name); err != nil {
+					return err
+				}
+			}
+			gaps[i], err = copyRepository(ctx, job.Project, open, at, to, archives)
 			return err
 		})
 	}
@@ -134,6 +142,21 @@ func programFiles(job *workload.Job) (files []string) {
 		}
 	}
 	return files
+}
+
+// hasGitFile reports whether the .git of a repository in a project is a file, as that of a submodule is. It must then be a
+// file at the workers too, because a program that reads all files of the submodule would otherwise find more.
+func hasGitFile(p *project.Project, at string) bool {
+	info, err := os.Lstat(filepath.Join(p.Root, filepath.FromSlash(at), ".git"))
+	return err == nil && info.Mode().IsRegular()
+}
+
+// writeGitFile creates a file that leads git to the repository at the given slash-separated path.
+func writeGitFile(file, repository string) error {
+	if err := os.MkdirAll(filepath.Dir(file), 0o777); err != nil {
+		return err
+	}
+	return os.WriteFile(file, []byte("gitdir: "+repository+"\n"), 0o666)
 }
 
 // copyRepository copies the repository with the path at in a project to dir.
