@@ -26,7 +26,7 @@ import (
 type situation struct {
 	name            string
 	before          string // prepares the situation; not measured
-	script, zorilla string // what the two users type, one command on each line
+	script, zorilla string // the commands of the script and of Zorilla, one on each line
 	answer          string // prints the result, given the output of those commands; $CONTENDER is "script" or "zorilla"
 	lines           int    // the number of lines in the answer
 }
@@ -203,7 +203,7 @@ func (u *clusterUser) shell(t *testing.T, commands, input string) string {
 	return string(out)
 }
 
-// An effort is what a situation has cost one user.
+// An effort holds the answer and the measurements of one contender in one situation.
 type effort struct {
 	answer  string
 	typed   int // commands

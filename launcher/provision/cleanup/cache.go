@@ -77,7 +77,7 @@ type cachingSite struct {
 	cleared map[nodeCache]bool // the caches that need no job for their removal
 }
 
-// A nodeCache is the cache that a compute node has if it is told to prefer a directory.
+// A nodeCache identifies a cache on one compute node, by the name of the node and the preferred cache directory.
 type nodeCache struct{ node, dir string }
 
 // addCaches adds the caches of a run to their sites in the list.

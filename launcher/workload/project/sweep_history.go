@@ -19,8 +19,8 @@ import (
 // historyName is the file in the output directory of a sweep that stores its [SweepHistory].
 const historyName = ".inplace-history"
 
-// A SweepHistory records what the runs of a sweep have done to the user's files. A later run needs it to tell results
-// from the user's own changes. Its local paths have no links in their parent directories.
+// A SweepHistory records the changes that the runs of a sweep have made to the user's files. A later run uses it to
+// distinguish results from the user's own edits. Its local paths have no links in their parent directories.
 //
 // A [PlacedList] has another purpose: it decides which files later runs send, and does not know which run wrote them.
 type SweepHistory struct {
