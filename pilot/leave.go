@@ -54,7 +54,7 @@ func (n *node) watchForEnd(stopJoin context.CancelCauseFunc) (stop func()) {
 		n.drainWithin(reason, left)
 	}
 
-	stopSignals := n.signals.dispatch(terminated, warned)
+	stopSignals := n.signals.dispatch(terminated, warned, n.preemption.Expect)
 	if limit == 0 {
 		return stopSignals
 	}

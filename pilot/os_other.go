@@ -9,3 +9,5 @@ import (
 
 func terminationSignals() []os.Signal { return []os.Signal{syscall.SIGTERM, os.Interrupt} }
 func warningSignals() []os.Signal     { return nil }
+
+func resumeSignals() []os.Signal { return nil }

@@ -17,3 +17,6 @@ func terminationSignals() []os.Signal {
 func warningSignals() []os.Signal {
 	return []os.Signal{syscall.SIGUSR1, syscall.SIGXCPU}
 }
+
+// resumeSignals returns the signals with which schedulers wake a job, either to resume it or to end it.
+func resumeSignals() []os.Signal { return []os.Signal{syscall.SIGCONT} }

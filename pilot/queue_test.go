@@ -332,18 +332,20 @@ func TestPreemptedWorkerIsLost(t *testing.T) {
 	const (
 		dies  = `echo $$; exec sleep 1000`
 		exits = `trap 'exit 143' TERM; echo $$; while :; do sleep 0.05; done`
+		saves = `trap 'exit 0' TERM; echo $$; sleep 1000 & wait`
 	)
 	for name, c := range map[string]struct {
 		script string
 		job    string
-		order  string // the order in which the worker (w) and the pilot (p) get SIGTERM
+		order  string // the order in which the worker (w) and the pilot (p) get SIGTERM, and the pilot SIGCONT (c)
 		want   job.Change
 	}{
 		"worker first":                  {dies, "1", "wp", job.Lost},
 		"worker exits first":            {exits, "1", "wp", job.Lost},
 		"pilot first":                   {dies, "1", "pw", job.Lost},
 		"pilot first, worker exits 143": {exits, "1", "pw", job.Lost},
-		"pilot first, worker exits 0":   {`trap 'exit 0' TERM; echo $$; while :; do sleep 0.05; done`, "1", "pw", job.Lost},
+		"pilot first, worker exits 0":   {saves, "1", "pw", job.Lost},
+		"woken, worker exits 0 first":   {saves, "1", "cwp", job.Lost},
 		"worker only":                   {dies, "1", "w", job.Exited},
 		"no scheduler":                  {dies, "", "w", job.Exited},
 	} {
@@ -362,8 +364,14 @@ func TestPreemptedWorkerIsLost(t *testing.T) {
 				if i > 0 {
 					<-time.After(executor.PreemptionTime / 5)
 				}
-				pid := map[rune]int{'w': running.PID, 'p': p.cmd.Process.Pid}[who]
-				err := syscall.Kill(pid, syscall.SIGTERM)
+				pid, signal := p.cmd.Process.Pid, syscall.SIGTERM
+				switch who {
+				case 'w':
+					pid = running.PID
+				case 'c':
+					signal = syscall.SIGCONT
+				}
+				err := syscall.Kill(pid, signal)
 				if errors.Is(err, syscall.ESRCH) && i > 0 {
 					err = nil // the pilot has already stopped the worker
 				}

@@ -3,6 +3,7 @@ package executor
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -13,6 +14,9 @@ import (
 // a margin for busy hosts.
 const PreemptionTime = 500 * time.Millisecond
 
+// expectTime is how long a preemption may follow the signal that announces it.
+const expectTime = 3 * time.Second
+
 // A Preemption records a scheduler's decision to take back the batch job in which this pilot runs. The
 // scheduler announces it with a signal to every process of the job, including the workers. A program that
 // does not handle the signal exits. That is not a failure of the program, and another worker should
@@ -21,6 +25,8 @@ type Preemption struct {
 	once     sync.Once
 	occurred chan struct{} // closed when reason is set
 	reason   wire.Reason
+
+	expectedBy atomic.Pointer[time.Time] // nil until Expect is called
 }
 
 // NewPreemption returns a Preemption that has not happened yet.
@@ -33,6 +39,10 @@ func (n *Preemption) Record(reason wire.Reason) {
 		close(n.occurred)
 	})
 }
+
+// Expect records that the pilot has received SIGCONT. Slurm sends that signal to all processes of a job before
+// it sends SIGTERM to the first of them, so the pilot gets it before any worker is stopped.
+func (n *Preemption) Expect() { n.expectedBy.Store(new(time.Now().Add(expectTime))) }
 
 // detectPreemption reports an exit that the scheduler has caused as [wire.ExitDrained], not as a failure
 // of the program.
@@ -49,7 +59,8 @@ func detectPreemption(_ context.Context, l *launch) (func(), error) {
 // An exit counts as caused by the preemption if it came after the preemption, or less than
 // [PreemptionTime] before it. The exit status does not matter, because a program that saves its state on a
 // signal exits with 0. classify blocks until that time has passed or ctx ends. After a successful exit it
-// waits at most ran/50.
+// waits at most ran/50, so that short tasks are not delayed. While a preemption is expected, it waits for that
+// after any exit.
 func (n *Preemption) classify(ctx context.Context, e wire.Exit, ended time.Time, ran time.Duration) wire.Exit {
 	if e.Reason != wire.ExitProgram {
 		return e
@@ -59,12 +70,9 @@ func (n *Preemption) classify(ctx context.Context, e wire.Exit, ended time.Time,
 	if e.OK() {
 		wait = min(wait, ran/50)
 	}
-	late := time.NewTimer(wait - time.Since(ended))
-	defer late.Stop()
-	select {
-	case <-n.occurred:
-	case <-late.C:
-	case <-ctx.Done():
+	n.await(ctx, ended.Add(wait))
+	if deadline := n.expectedBy.Load(); deadline != nil {
+		n.await(ctx, *deadline)
 	}
 
 	select {
@@ -73,4 +81,15 @@ func (n *Preemption) classify(ctx context.Context, e wire.Exit, ended time.Time,
 	default:
 	}
 	return e
+}
+
+// await waits for the preemption until the deadline, or until ctx ends.
+func (n *Preemption) await(ctx context.Context, deadline time.Time) {
+	late := time.NewTimer(time.Until(deadline))
+	defer late.Stop()
+	select {
+	case <-n.occurred:
+	case <-late.C:
+	case <-ctx.Done():
+	}
 }

@@ -81,3 +81,19 @@ func TestPreemptionClassifiesExit(t *testing.T) {
 		})
 	})
 }
+
+// A job that is only resumed also gets SIGCONT. Its exits are delayed for a limited time, and are not changed.
+func TestExpectedPreemptionExpires(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		n := NewPreemption()
+		n.Expect()
+		for _, want := range []time.Duration{expectTime, 0} {
+			ended := time.Now()
+			e := n.classify(t.Context(), wire.Exit{Reason: wire.ExitProgram}, ended, 0)
+			if took := time.Since(ended); !e.OK() || took != want {
+				t.Errorf("exit %+v after %v, want success after %v", e, took, want)
+			}
+		}
+	})
+}
