@@ -22,14 +22,46 @@ func besideFullCluster(t *testing.T) *user {
 	return u
 }
 
-func TestJarOnInstancesWithoutJava(t *testing.T) {
-	u := besideFullCluster(t)
-	u.write(u.dir+"/App.java", `class App { public static void main(String[] a) { System.out.println("java works"); } }`)
+// buildJar writes app.jar, which prints one line with the name of its host.
+func (u *user) buildJar() {
+	u.write(u.dir+"/App.java", `class App { public static void main(String[] a) { System.out.println("java works at " + System.getenv("ZORILLA_HOSTNAME")); } }`)
 	compile := exec.Command("sh", "-ec", "javac App.java; jar cfe app.jar App App.class; rm App.*")
 	compile.Dir = u.dir
 	if out, err := compile.CombinedOutput(); err != nil {
-		t.Fatalf("%v: %s", err, out)
+		u.Fatalf("%v: %s", err, out)
 	}
+}
+
+// TestREADME runs the README's jar with its sites file. The workstations and the cluster have 5 of the 7 slots.
+func TestREADME(t *testing.T) {
+	u := newUser(t, ec2test.Faults{},
+		testbed.Spec{Name: "ws", System: testbed.Slurm, Nodes: 3}, // used without its scheduler
+		testbed.Spec{Name: "das", System: testbed.Slurm, Nodes: 1, Shared: "/shared"})
+	readme, err := os.ReadFile("../../../README.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, sites, _ := strings.Cut(string(readme), "```toml\n")
+	sites, _, _ = strings.Cut(sites, "```")
+	u.write(u.dir+"/sites.toml", strings.NewReplacer(
+		"me@lab.example.org", "alice@"+u.grid.Clusters[0].Head.Addr,
+		"me@das.example.org", "alice@"+u.grid.Clusters[1].Head.Addr,
+	).Replace(sites))
+	u.buildJar()
+
+	const forTestbed = "--set lab.use=all --set lab.slots=1 --set cloud.allow=10.0.0.0/8 --set cloud.after=30s --max-cost 20"
+	u.start("run --sites sites.toml "+forTestbed+" -n 7 app.jar").end(0, "works at ws", "works at das1")
+	if len(u.running(0)) == 0 {
+		t.Error("no instance was rented")
+	}
+	for _, c := range u.grid.Clusters {
+		c.NoLeftovers(t)
+	}
+}
+
+func TestJarOnInstancesWithoutJava(t *testing.T) {
+	u := besideFullCluster(t)
+	u.buildJar()
 	u.start("plan --max-cost 2 -n 8 app.jar").end(0, "Java", `sky 2 4 8 `)
 	run := u.start("run --sites sites.toml --max-cost 2 -n 8 app.jar")
 	if run.end(0); strings.Count(run.output(), "java works") != 8 {

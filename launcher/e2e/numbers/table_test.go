@@ -18,6 +18,7 @@ import (
 
 const (
 	readmePath = "../../../README.md"
+	guidePath  = "../../../cmd/zorilla/docs/benchmarks.md"
 	chartPath  = "../../../.github/benchmarks.svg"
 )
 
@@ -79,7 +80,10 @@ func (t *table) set(r row) {
 const tableHeader = "| work | Zorilla | peers that take as long or longer | peers that are faster |\n|---|--:|---|---|\n"
 
 // String returns the table as Markdown.
-func (t table) String() string {
+func (t table) String() string { return t.figures() + t.versions() }
+
+// figures returns the part of the table that is in the README.
+func (t table) figures() string {
 	var text strings.Builder
 	text.WriteString(tableHeader)
 	for _, r := range t.rows {
@@ -93,17 +97,22 @@ func (t table) String() string {
 		}
 		fmt.Fprintf(&text, "| %s | %s | %s | %s |\n", r.work, r.took, strings.Join(slower, ", "), strings.Join(faster, ", "))
 	}
+	fmt.Fprintf(&text, "\nMachine: %s.\n", t.machine)
+	return text.String()
+}
+
+// versions returns the part of the table that is in the guide.
+func (t table) versions() string {
 	var peers []string
 	for _, name := range slices.Sorted(maps.Keys(t.peers)) {
 		peers = append(peers, name+": "+t.peers[name])
 	}
-	fmt.Fprintf(&text, "\nMachine: %s.\n\nVersions: %s.\n", t.machine, strings.Join(peers, "; "))
-	return text.String()
+	return fmt.Sprintf("\nVersions: %s.\n", strings.Join(peers, "; "))
 }
 
-var tablePattern = regexp.MustCompile(regexp.QuoteMeta(tableHeader) + `((?:\|.*\n)*)\nMachine: (.*)\.\n\nVersions: (.*)\.\n`)
+var tablePattern = regexp.MustCompile(regexp.QuoteMeta(tableHeader) + `((?:\|.*\n)*)\nMachine: (.*)\.\n(?s:.*?)\nVersions: (.*)\.\n`)
 
-// parseTable finds the text of [table.String] in a document.
+// parseTable finds the text of [table.String] in a document. Other text may precede the versions.
 func parseTable(document string) (table, error) {
 	m := tablePattern.FindStringSubmatch(document)
 	if m == nil {
@@ -131,7 +140,7 @@ func parseTable(document string) (table, error) {
 		}
 		t.rows = append(t.rows, r)
 	}
-	if t.String() != m[0] {
+	if !strings.HasPrefix(m[0], t.figures()) || !strings.HasSuffix(m[0], t.versions()) {
 		return table{}, fmt.Errorf("the table differs from its standard form:\n%s", t)
 	}
 	return t, nil
@@ -159,18 +168,22 @@ func (t table) update(measured table, order []string) (table, error) {
 	return updated, nil
 }
 
-func readTable() (readme string, t table, err error) {
-	data, err := os.ReadFile(readmePath)
+// readTable reads the table from the README and the guide.
+func readTable() (table, error) {
+	readme, err := os.ReadFile(readmePath)
 	if err != nil {
-		return "", table{}, err
+		return table{}, err
 	}
-	t, err = parseTable(string(data))
-	return string(data), t, err
+	guide, err := os.ReadFile(guidePath)
+	if err != nil {
+		return table{}, err
+	}
+	return parseTable(string(readme) + string(guide))
 }
 
-// rewriteTable updates the README's table and its chart.
+// rewriteTable updates the README's table, its chart, and the versions in the guide.
 func rewriteTable(measured table, order []string) error {
-	readme, old, err := readTable()
+	old, err := readTable()
 	if err != nil {
 		return err
 	}
@@ -178,12 +191,23 @@ func rewriteTable(measured table, order []string) error {
 	if err != nil {
 		return err
 	}
-	readme = strings.Replace(readme, old.String(), t.String(), 1)
-	return errors.Join(os.WriteFile(readmePath, []byte(readme), 0o644), os.WriteFile(chartPath, []byte(chart(t)), 0o644))
+	return errors.Join(
+		replaceInFile(readmePath, old.figures(), t.figures()),
+		replaceInFile(guidePath, old.versions(), t.versions()),
+		os.WriteFile(chartPath, []byte(chart(t)), 0o644),
+	)
+}
+
+func replaceInFile(path, from, to string) error {
+	data, err := os.ReadFile(path)
+	if err != nil {
+		return err
+	}
+	return os.WriteFile(path, []byte(strings.Replace(string(data), from, to, 1)), 0o644)
 }
 
 func TestChartMatchesREADME(t *testing.T) {
-	_, table, err := readTable()
+	table, err := readTable()
 	if err != nil {
 		t.Fatal(err)
 	}
