@@ -347,7 +347,7 @@ func TestExampleDialects(t *testing.T) {
 				t.Fatalf("the plan lacks a command or the script: %+v", q)
 			}
 			if testing.Verbose() {
-				printPlan(os.Stdout, p, false)
+				printAllSteps(os.Stdout, p, false)
 			}
 			for _, text := range append([]string{q.Script}, slices.Concat(q.Submit, q.Status, q.Cancel)...) {
 				if strings.Contains(text, "{native}") || strings.Contains(text, "{name}") || strings.Contains(text, "%s}") {

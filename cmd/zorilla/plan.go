@@ -22,13 +22,14 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/workload/jobscript"
 )
 
-const planHelp = `Takes the flags of "zorilla run", and shows how many workers fit at each site, which files
-are copied to which host and when they are removed, and which ports are opened. For a
-cluster it shows the scheduler commands and the maximum cost. plan changes nothing, and logs
-in only to list the files of --each or --table at a site.
+const planHelp = `Takes the flags of "zorilla run", and shows what is sent, what is started at each site, and
+what it can cost. plan changes nothing, and logs in only to list the files of --each or
+--table at a site.
 
-Zorilla's own scripts are listed with the SHA-256 digests that receipts use. In paths,
-SESSION stands for the name of the run, and UID for your user ID at the site.
+-v also shows how many workers fit at each site, which files are copied to which host and
+when they are removed, and which ports are opened. It lists Zorilla's own scripts with the
+SHA-256 digests that receipts use. In paths, SESSION stands for the name of the run, and UID
+for your user ID at the site.
 
 Examples:
    zorilla plan --site das --array 1-300 python3 sim.py {}
@@ -46,8 +47,9 @@ func planCommand(stdout *os.File) *cli.Command {
 		UsageText:   "[flags] COMMAND [ARG...]",
 		Description: planHelp,
 		Flags: flags.definitions(
+			&cli.BoolFlag{Name: "verbose", Aliases: []string{"v"}, DisableDefaultText: true, Usage: "show every step, port and script"},
 			&cli.BoolFlag{Name: "json", DisableDefaultText: true, Usage: "print the plan as one line of JSON"},
-			&cli.BoolFlag{Name: "scripts", DisableDefaultText: true, Usage: "also print the batch scripts and Zorilla's own scripts"},
+			&cli.BoolFlag{Name: "scripts", DisableDefaultText: true, Usage: "like -v, and also print the text of the scripts"},
 		),
 		Action: func(c *cli.Context) error {
 			r.Spec.Command = c.Args().Slice()
@@ -71,7 +73,9 @@ func showPlan(c *cli.Context, r workload.Request, stdout *os.File) error {
 		return addHints(c, r, err)
 	}
 
-	if c.Bool("json") {
+	out := terminal.PlainFile{File: stdout}
+	switch {
+	case c.Bool("json"):
 		err := printJSONLine(stdout, struct {
 			V int `json:"v"`
 			*provision.Plan
@@ -80,9 +84,13 @@ func showPlan(c *cli.Context, r workload.Request, stdout *os.File) error {
 		if err != nil {
 			return err
 		}
-	} else {
-		printPlan(terminal.PlainFile{File: stdout}, p, c.Bool("scripts"))
-		printScripts(terminal.PlainFile{File: stdout}, p.Scripts, c.Bool("scripts"))
+	case c.Bool("verbose") || c.Bool("scripts"):
+		printPlannedJob(out, p)
+		printAllSteps(out, p, c.Bool("scripts"))
+		printScripts(out, p.Scripts, c.Bool("scripts"))
+	default:
+		printPlannedJob(out, p)
+		printMainSteps(out, p)
 	}
 
 	if err := p.Capacity.Err(); err != nil {
@@ -94,14 +102,16 @@ func showPlan(c *cli.Context, r workload.Request, stdout *os.File) error {
 // minCopySize is the size in bytes above which the plan mentions each worker's copy of the inputs.
 const minCopySize = 1_000_000
 
-// printPlan writes a plan in human-readable form. If scripts is set, it appends the job scripts, which
-// have hundreds of lines.
-func printPlan(out io.Writer, p *provision.Plan, scripts bool) {
+// printPlannedJob writes the part of a plan that is about the job as a whole, including all notes and warnings.
+func printPlannedJob(out io.Writer, p *provision.Plan) {
 	fmt.Fprintf(out, "%s: %s, ", p.App, p.Kind)
 	if p.Tasks > 0 {
-		fmt.Fprintf(out, "%d %s, starting with: %s; at most %d at once", p.Tasks, format.Plural(p.Tasks, "task"), p.First, p.Workers)
+		fmt.Fprintf(out, "%d %s, starting with: %s", p.Tasks, format.Plural(p.Tasks, "task"), p.First)
 	} else {
 		fmt.Fprintf(out, "%d %s", p.Workers, format.Plural(p.Workers, "worker"))
+	}
+	if p.Workers < p.Tasks {
+		fmt.Fprintf(out, "; at most %d at once", p.Workers)
 	}
 	if p.Tasks == 0 && p.Min < p.Workers {
 		fmt.Fprintf(out, " (at least %d)", p.Min)
@@ -128,13 +138,45 @@ func printPlan(out io.Writer, p *provision.Plan, scripts bool) {
 		fmt.Fprintln(out)
 		printDirectives(out, p.Directives)
 	}
+}
 
+// printMainSteps writes the short form of the sites' plans.
+func printMainSteps(out io.Writer, p *provision.Plan) {
+	for i, s := range p.Sites {
+		c, room := p.Capacity.Sites[i], ""
+		if c.Known {
+			room = fmt.Sprintf(" has room for %d %s", c.Workers, format.Plural(c.Workers, "worker"))
+		}
+		fmt.Fprintf(out, "\nsite %s%s%s\n", s.Site, room, format.Because(c.Reason))
+
+		printSteps(out, s.MainSteps...)
+		if q := s.Queue; q != nil && q.Script != "" {
+			if submit := commandStep("submit", q.Submit); !strings.Contains(submit, "\n") {
+				printSteps(out, submit)
+			}
+		}
+	}
+	fmt.Fprintln(out, "hint: add -v to see every step, port and script")
+}
+
+func printSteps(out io.Writer, steps ...string) {
+	for _, step := range steps {
+		fmt.Fprintf(out, "  %s\n", strings.ReplaceAll(step, "\n", "\n    "))
+	}
+}
+
+// commandStep describes a command of a scheduler.
+func commandStep(purpose string, argv []string) string {
+	return purpose + ": " + strings.TrimSpace(shellquote.JoinReadable(argv))
+}
+
+// printAllSteps writes the long form of the sites' plans. If scripts is set, it appends the job scripts, which
+// have hundreds of lines.
+func printAllSteps(out io.Writer, p *provision.Plan, scripts bool) {
 	fmt.Fprintf(out, "\n%s\n", p.Capacity.Table())
 	for _, s := range p.Sites {
 		fmt.Fprintf(out, "\n%s\n", s.Site)
-		for _, step := range s.Steps {
-			fmt.Fprintf(out, "  %s\n", strings.ReplaceAll(step, "\n", "\n    "))
-		}
+		printSteps(out, s.Steps...)
 		switch local := strings.HasPrefix(s.URLs[0], "local:"); {
 		case s.Hub != nil:
 			fmt.Fprintf(out, "  hub: %v\n", s.Hub)
@@ -150,12 +192,7 @@ func printPlan(out io.Writer, p *provision.Plan, scripts bool) {
 		}
 
 		if q := s.Queue; q != nil && q.Script != "" {
-			for _, c := range []struct {
-				what string
-				argv []string
-			}{{"submit", q.Submit}, {"status", q.Status}, {"cancel", q.Cancel}} {
-				fmt.Fprintf(out, "  %s: %s\n", c.what, strings.ReplaceAll(strings.TrimSpace(shellquote.JoinReadable(c.argv)), "\n", "\n    "))
-			}
+			printSteps(out, commandStep("submit", q.Submit), commandStep("status", q.Status), commandStep("cancel", q.Cancel))
 			if !scripts {
 				fmt.Fprintf(out, "  script: %d lines\n  hint: add --scripts to print it\n", strings.Count(q.Script, "\n")+1)
 			}

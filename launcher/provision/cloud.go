@@ -55,6 +55,7 @@ func (cloudKind) configure(rec *boot.Record, _ *Config, site *sites.Site) { clou
 func (cloudKind) describe(p *sitePlanner) error {
 	p.Cloud = p.opts.Cloud.Plan(p.request, p.opts.Backends)
 	p.Steps = append(p.Steps, p.Cloud.Steps...)
+	p.MainSteps = append(p.MainSteps, p.Cloud.MainSteps...)
 	p.Pilots = cmp.Or(p.Cloud.Count, p.Pilots)
 	p.hub(1)
 	if port := p.request.PublicPort; port != 0 {

@@ -38,7 +38,7 @@ func (containerKind) describe(p *sitePlanner) error {
 	p.step("connect to the scheduler with %s; the site has no head node", p.logins())
 	p.step("%s", DescribeUpload(p.site, p.binaryText()))
 	p.step("connect to each pilot by running a command in its container")
-	p.step("%s", noHubWarning)
+	p.mainStep("%s", noHubWarning)
 	p.port("%s", directPort)
 	p.runs(insideScriptName)
 	return describeSubmission(p)

@@ -61,7 +61,7 @@ func (hostsKind) configure(rec *boot.Record, cfg *Config, site *sites.Site) {
 func (hostsKind) describe(p *sitePlanner) error {
 	p.step("log in with %s", p.logins())
 	if p.traits.MayQueue {
-		p.step("check for a scheduler; if there is one, submit pilots to it instead of the steps below")
+		p.mainStep("check for a scheduler; if there is one, submit pilots to it instead of the steps below")
 	}
 	if !p.traits.LoginRunsPilots {
 		p.step("log in from there to %s", hostsText(p.Hosts))
@@ -73,14 +73,14 @@ func (hostsKind) describe(p *sitePlanner) error {
 
 	switch {
 	case !p.traits.Hub:
-		p.step("start %s without a hub; this machine connects to pilots over the login", p.pilotsText())
+		p.mainStep("start %s without a hub; this machine connects to pilots over the login", p.pilotsText())
 		p.port("none permanently; connections use Unix sockets in the run's directory")
 	case !p.traits.LoginRunsPilots:
-		p.step("start a hub on the login host at the lowest priority, and %s on the hosts behind it", p.pilotsText())
+		p.mainStep("start a hub on the login host at the lowest priority, and %s on the hosts behind it", p.pilotsText())
 		p.port("one TCP port of the hub, on the address that faces the hosts, for their pilots and the download of the pilot binary")
 		p.hub(1)
 	default:
-		p.step("start a hub at the lowest priority, and %s", p.pilotsText())
+		p.mainStep("start a hub at the lowest priority, and %s", p.pilotsText())
 		p.port("none permanently; connections use Unix sockets in the run's directory, reached over the login")
 		p.port("one TCP port of the hub, for a few seconds, when a node of another site connects directly")
 		p.hub(0)

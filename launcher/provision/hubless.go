@@ -49,7 +49,7 @@ func (hublessKind) describe(p *sitePlanner) error {
 	}
 
 	p.step("%s", DescribeUpload(p.site, p.binaryText()))
-	p.step("%s", noHubWarning)
+	p.mainStep("%s", noHubWarning)
 	p.port("%s", directPort)
 	return describeSubmission(p)
 }

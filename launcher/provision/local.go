@@ -81,7 +81,7 @@ func (localKind) configure(rec *boot.Record, cfg *Config, _ *sites.Site) {
 }
 
 func (localKind) describe(p *sitePlanner) error {
-	p.step("start %s on this machine, with files in %s; remove the run's files at the end", p.pilotsText(), cmp.Or(p.site.Scratch, "the temporary directory"))
+	p.mainStep("start %s on this machine, with files in %s; remove the run's files at the end", p.pilotsText(), cmp.Or(p.site.Scratch, "the temporary directory"))
 	p.port("none")
 	var facts host.Facts
 	facts.Hostname, _ = os.Hostname()

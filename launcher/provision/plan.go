@@ -56,6 +56,9 @@ type SitePlan struct {
 	// Steps describes the logins, files and processes at the site, in order, as sentences.
 	Steps []string `json:"steps"`
 
+	// MainSteps are the steps that a short plan shows: what is started and installed, the cost, and any risks.
+	MainSteps []string `json:"-"`
+
 	// Ports describes the ports that the run opens, and who may use them.
 	Ports []string `json:"ports"`
 
@@ -166,7 +169,7 @@ func (p *sitePlanner) describeHubOnly() {
 	p.step("log in with %s", p.logins())
 	p.step("upload %s to %s; remove the run's files at the end%s", p.binaryText(), p.scratch(), p.keptText())
 	p.runs(loginScripts...)
-	p.step("start a hub at the lowest priority, which provides inputs or stores results; start no pilots")
+	p.mainStep("start a hub at the lowest priority, which provides inputs or stores results; start no pilots")
 	p.port("up to %d TCP ports of the hub", maxListen)
 	p.hub(maxListen)
 }
@@ -185,7 +188,7 @@ func (p *sitePlanner) describe(all []sites.PilotRequest) error {
 		return nil
 	}
 	if r.After > 0 {
-		p.step("wait until the job has had too few workers for %s", format.FormatDuration(r.After))
+		p.mainStep("wait until the job has had too few workers for %s", format.FormatDuration(r.After))
 	}
 
 	if err := kindOf(site).describe(p); err != nil {
@@ -206,7 +209,7 @@ func (p *sitePlanner) describe(all []sites.PilotRequest) error {
 		p.Packages = p.opts.Packages(site)
 	}
 	for _, layer := range p.Packages {
-		p.step("%s", &layer)
+		p.mainStep("%s", &layer)
 	}
 
 	pilot := p.cfg.bootRecord(r, wire.RolePilot)
@@ -243,6 +246,12 @@ const directPort = "one TCP port of a pilot, for a few seconds, when another nod
 
 func (p *sitePlanner) step(format string, args ...any) {
 	p.Steps = append(p.Steps, fmt.Sprintf(format, args...))
+}
+
+// mainStep adds a step that a short plan shows too.
+func (p *sitePlanner) mainStep(format string, args ...any) {
+	p.step(format, args...)
+	p.MainSteps = append(p.MainSteps, fmt.Sprintf(format, args...))
 }
 
 func (p *sitePlanner) port(format string, args ...any) {

@@ -43,12 +43,12 @@ func (queueKind) describe(p *sitePlanner) error {
 	switch {
 	case p.traits.NeedsPublicHub:
 		p.step("start no hub on the head node; use %s there, and remove the run's files at the end", p.scratch())
-		p.step("%s", noHubWarning)
+		p.mainStep("%s", noHubWarning)
 		p.port("none on the head node")
 	case site.NoHub:
 		p.step("upload the pilot to %s on the head node; remove the run's files at the end%s", p.scratch(), p.keptText())
 		p.step("start no hub on the head node; connect to the pilots through the scheduler's commands")
-		p.step("%s", hint.Add(noHubWarning, enableHubHint(site.Name)))
+		p.mainStep("%s", hint.Add(noHubWarning, enableHubHint(site.Name)))
 		p.port("none on the head node")
 	default:
 		p.step("start a hub on the head node at the lowest priority, with files in %s; remove them at the end", p.scratch())
@@ -71,7 +71,7 @@ func (queueKind) describe(p *sitePlanner) error {
 		p.step("if the head node's scratch directory is on a network file system, start the pilots from there instead")
 	}
 	if sharedDir(site) == "" && site.Kind.ReadableSpool {
-		p.step("%s", readableSpoolWarning(site.Name))
+		p.mainStep("%s", readableSpoolWarning(site.Name))
 	}
 
 	p.runs(loginScripts...)
@@ -112,7 +112,8 @@ func describeSubmission(p *sitePlanner) error {
 	}
 	p.Queue = q
 
-	p.step("submit %s; cancel queued pilots once the job has all its workers", submissionText(spec, p.traits.Shell))
+	p.mainStep("submit %s", submissionText(spec, p.traits.Shell))
+	p.step("cancel queued pilots once the job has all its workers")
 	r := spec.Resources
 	choosesQueue := r.Queue == "" && p.traits.Scheduler != wire.GridEngine && !site.Kind.Containers
 	if r.Walltime > 0 && choosesQueue {
@@ -188,17 +189,22 @@ func describeCost(p *sitePlanner) {
 		note = ", plus the unused cores of whole nodes"
 	}
 
-	q.CoreHours = float64(q.Cores) * p.opts.Walltime.Hours()
+	// The wall time of a sweep limits each task, and a pilot runs many of them.
+	flags := sites.SetFlag(p.Site, "max_core_hours", "N")
+	if !p.cfg.Needs.Elastic {
+		q.CoreHours = float64(q.Cores) * p.opts.Walltime.Hours()
+		flags = "--walltime DURATION or " + flags
+	}
 	if limit > 0 && (q.CoreHours == 0 || limit < q.CoreHours) {
 		q.CoreHours = limit
 	}
 
 	if q.CoreHours > 0 {
-		p.step("use at most %.4g core hours%s", q.CoreHours, note)
+		p.mainStep("use at most %.4g core hours%s", q.CoreHours, note)
 		return
 	}
 	text := fmt.Sprintf("use %d core %s per hour while all pilots run%s", q.Cores, format.Plural(q.Cores, "hour"), note)
-	p.step("%s", hint.Add(text, "to limit the total, add --walltime DURATION or --set "+p.Site+".max_core_hours=N"))
+	p.mainStep("%s", hint.Add(text, "to limit the total, add "+flags))
 }
 
 // addPlaceholderCommand completes a submission like [queueDriver.addPilotCommand]. It uses placeholders of

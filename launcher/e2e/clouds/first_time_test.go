@@ -62,7 +62,7 @@ func TestREADME(t *testing.T) {
 func TestJarOnInstancesWithoutJava(t *testing.T) {
 	u := besideFullCluster(t)
 	u.buildJar()
-	u.start("plan --max-cost 2 -n 8 app.jar").end(0, "Java", `sky 2 4 8 `)
+	u.start("plan -v --max-cost 2 -n 8 app.jar").end(0, "Java", `sky 2 4 8 `)
 	run := u.start("run --sites sites.toml --max-cost 2 -n 8 app.jar")
 	if run.end(0); strings.Count(run.output(), "java works") != 8 {
 		t.Error("want the output of 8 workers")

@@ -133,7 +133,7 @@ func testOARCommands(t *testing.T, c *testbed.Cluster, b *e2e.Bench) {
 	for _, step := range []struct{ args, want []string }{
 		{[]string{"sites", "add", "--sites", file, "oak", c.Head.User + "@" + c.Head.Addr}, []string{e2e.QueueURL(c)}},
 		{[]string{"sites", "check", "--sites", file}, []string{"OAR 2."}},
-		{[]string{"plan", "--sites", file, "--set", "oak.cores=2", "-n", "2", "hostname"}, []string{"oarsub", "nodes=1/core=2"}},
+		{[]string{"plan", "-v", "--sites", file, "--set", "oak.cores=2", "-n", "2", "hostname"}, []string{"oarsub", "nodes=1/core=2"}},
 		{[]string{"run", "--sites", file, "hostname"}, nil},
 		{[]string{"receipt", record.LastOut}, []string{e2e.QueueURL(c), "oarsub"}},
 	} {

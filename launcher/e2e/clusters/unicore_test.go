@@ -121,7 +121,7 @@ func TestUNICORECommands(t *testing.T) {
 		wantShellRemoved(t, e2e.Receipt(t, runner.Result{Out: filepath.Join(g.Dir, name)}).Sites[0])
 	}
 	want(zorilla(0, "sites", "check", "--site", "key"), "UNICORE 11.0.0", "batch")
-	want(zorilla(0, "plan", "--site", "key", "/bin/true"), "/rest/core/jobs")
+	want(zorilla(0, "plan", "-v", "--site", "key", "/bin/true"), "/rest/core/jobs")
 
 	want(zorilla(record.ExitSites, "run", "--site", "key", "--set", "key.queue=none", "/bin/true"), "Queue = none", "batch")
 	writeToken(g.server.ExpiredToken(t))

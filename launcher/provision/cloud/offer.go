@@ -227,7 +227,8 @@ type Plan struct {
 	Lifetime float64  `json:"lifetime_s,omitempty"`
 	Ceiling  float64  `json:"ceiling_usd,omitempty"` // maximum cost of all these instances
 
-	Steps []string `json:"-"`
+	Steps     []string `json:"-"`
+	MainSteps []string `json:"-"` // the steps about the cost, and about problems
 }
 
 // Plan describes what a site would rent, using the price list on this machine.
@@ -236,20 +237,24 @@ func (a *Account) Plan(r *sites.PilotRequest, backends []gat.Backend) *Plan {
 	limit := limitOf(site, all)
 	p := &Plan{Cap: limit.Dollars()}
 	step := func(format string, args ...any) { p.Steps = append(p.Steps, fmt.Sprintf(format, args...)) }
+	mainStep := func(format string, args ...any) {
+		step(format, args...)
+		p.MainSteps = append(p.MainSteps, fmt.Sprintf(format, args...))
+	}
 
 	switch {
 	case limit == 0:
-		step("%v", errNoCap)
+		mainStep("%v", errNoCap)
 	case all == 0:
-		step("ask for your approval to spend up to %v; without a terminal, start no instances unless you add --max-cost", limit)
+		mainStep("ask for your approval to spend up to %v; without a terminal, start no instances unless you add --max-cost", limit)
 	default:
-		step("spend at most %v in total, including replacement instances", limit)
+		mainStep("spend at most %v in total, including replacement instances", limit)
 	}
 
 	scheme := site.URLs[0].Scheme
 	backend := gat.Serving(backends, scheme)
 	if b, ok := backend.(buildable); ok && !b.Installed() {
-		step("%s", binary.DescribeBackend(scheme))
+		mainStep("%s", binary.DescribeBackend(scheme))
 	}
 
 	var cat iaas.Catalogue
@@ -261,12 +266,12 @@ func (a *Account) Plan(r *sites.PilotRequest, backends []gat.Backend) *Plan {
 		limit, o.config.Traffic = iaas.MaxMoney, cmp.Or(o.config.Traffic, 1e9)
 	}
 	if err != nil {
-		step(`cannot choose an instance type offline ("zorilla sites check" asks the provider): %v`, err)
+		mainStep(`cannot choose an instance type offline ("zorilla sites check" asks the provider): %v`, err)
 	} else if q, err := o.quote(limit, job); err != nil {
-		step("%v", err)
+		mainStep("%v", err)
 	} else {
 		p.Count, p.Types, p.Hourly, p.Lifetime, p.Ceiling = q.Count, q.Names(), q.Hourly().Dollars(), q.Lifetime.Seconds(), (q.Each * iaas.Money(q.Count)).Dollars()
-		step("rent %s", o.text(q))
+		mainStep("rent %s", o.text(q))
 		step("prices are from %s, and include %s", o.Source, o.extras())
 	}
 
@@ -277,14 +282,14 @@ func (a *Account) Plan(r *sites.PilotRequest, backends []gat.Backend) *Plan {
 		step("log in to the private addresses of the instances through %s", jump.Host)
 	}
 	if r.PublicPort != 0 {
-		step("start one instance immediately for the public hub, and run it until the job ends; relayed data counts towards its traffic quota")
+		mainStep("start one instance immediately for the public hub, and run it until the job ends; relayed data counts towards its traffic quota")
 	}
 
 	step("terminate each instance after %s without work, or at the end of its lifetime; results that are not downloaded by then are lost", format.FormatDuration(o.config.Idle))
 	if cat.Fleets {
 		step("let the instances' fleet expire at the same time, so that the provider also terminates instances that hang")
 	} else {
-		step("if this provider does not support fleets, %s", withoutFleets)
+		mainStep("if this provider does not support fleets, %s", withoutFleets)
 	}
 	return p
 }
