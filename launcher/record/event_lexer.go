@@ -103,6 +103,8 @@ func lexTaskEnded(l *jlexer.Lexer) (t TaskEnded, ok bool) {
 			t.Hints = lexStrings(l)
 		case "code":
 			t.Code = wire.ReasonCode(l.String())
+		case "signature":
+			t.Signature = l.String()
 		case "from_stderr":
 			t.FromStderr = l.Bool()
 		default:

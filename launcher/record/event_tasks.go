@@ -43,6 +43,8 @@ type TaskEnded struct {
 
 	FromStderr bool `json:"from_stderr,omitempty"` // true if Reason is the last line of the task's stderr
 
+	Signature string `json:"signature,omitempty"` // equal for the tasks of a run that have failed in the same way
+
 	Code wire.ReasonCode `json:"code,omitempty"` // why the pilot ended the task, such as "over-time" or "over-memory"
 }
 

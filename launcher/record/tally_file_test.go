@@ -120,6 +120,7 @@ func writeSweep(t testing.TB, tasks, perEvent int, result string) string {
 				Result:     result,
 				Reason:     "ValueError: no root",
 				FromStderr: true,
+				Signature:  "0f",
 			})
 		}
 		write(ended)
@@ -224,7 +225,7 @@ func FuzzLexer(f *testing.F) {
 	const head = `{"v":1,"time":"2026-01-02T02:04:05.5Z","run":"r","type":"tasks",`
 	for _, rest := range []string{
 		`"site":"x","host":"h","tasks":[{"task":1,"exit":-1,"seconds":1e-7,"started":1798361670.1234567,"cpu_s":0.1,"memory":9}],"undelivered":2}`,
-		`"tasks":[{"result":"{\"a\": \"\\\u00e9\ud83d\ude00\ud83d\n\"}","reason":"ü","from_stderr":true,"code":"over-time"},{}]}`,
+		`"tasks":[{"result":"{\"a\": \"\\\u00e9\ud83d\ude00\ud83d\n\"}","reason":"ü","from_stderr":true,"signature":"0f","code":"over-time"},{}]}`,
 		`"tasks":[{"task":1}],"tasks":[{"exit":1}]}`,
 		`"tasks":[{"Task":1,"result":null,"later":[]}]}`,
 		`"tasks":[{"task":1.5}]}`,

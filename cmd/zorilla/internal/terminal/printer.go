@@ -102,6 +102,9 @@ func (p *Printer) Event(e record.Event) {
 		switch {
 		case p.o.JSON:
 		case o.Task:
+			if o.Stream == record.Stderr && !p.o.Prefix {
+				o.Data = p.sweep.failures.shownStderr(o.Rank, o.Data)
+			}
 			p.tasks.Write(o)
 		default:
 			p.output.Write(o)
@@ -116,6 +119,9 @@ func (p *Printer) Event(e record.Event) {
 
 	if end, ok := e.Data.(record.RunEnded); ok {
 		p.end = &end
+		for _, text := range p.sweep.failures.counts() {
+			p.screen.Printf("%s", text)
+		}
 	}
 	if w, ok := e.Data.(record.WorkerChanged); ok {
 		switch w.State {

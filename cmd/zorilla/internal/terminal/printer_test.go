@@ -169,3 +169,27 @@ func TestTaskOutputsAreJoined(t *testing.T) {
 		t.Errorf("got the writes %q, want %q", got, want)
 	}
 }
+
+// A task that succeeds on another host is not counted as failed, and its new output is shown.
+func TestRequeuedFailureIsForgotten(t *testing.T) {
+	var out strings.Builder
+	p := NewPrinter(&Screen{stdout: &out, stderr: &out}, PrinterOptions{Quiet: true})
+	failed := func(number int) record.TaskEnded { return record.TaskEnded{Task: number, Exit: 1, Signature: "a"} }
+	for _, e := range []record.EventData{
+		record.RunStarted{Workers: 1, Sweep: &record.SweepStarted{Tasks: 4}},
+		record.TasksEnded{Site: "a", Tasks: []record.TaskEnded{failed(100), failed(200), failed(300), failed(400)}},
+		record.OutputWritten{Task: true, Rank: 200, Stream: record.Stderr, Data: []byte("OLD\n")},
+		record.TasksRequeued{Site: "a", Tasks: 2, Failed: 2, Numbers: []int{200, 300}},
+		record.TasksEnded{Site: "b", Tasks: []record.TaskEnded{{Task: 200}}},
+		record.OutputWritten{Task: true, Rank: 200, Stream: record.Stderr, Data: []byte("NEW\n")},
+		record.RunEnded{},
+	} {
+		p.Event(record.Event{Data: e})
+	}
+
+	for part, want := range map[string]bool{"100": true, "200": false, "300": false, "400": true, "OLD": false, "NEW": true} {
+		if strings.Contains(out.String(), part) != want {
+			t.Errorf("printed %q; want %s shown: %v", out.String(), part, want)
+		}
+	}
+}

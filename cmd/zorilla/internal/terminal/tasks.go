@@ -54,7 +54,7 @@ func (o *taskOutput) Write(e record.OutputWritten) {
 	if !e.More {
 		defer o.flush()
 	}
-	if !o.shows(e.Stream) {
+	if !o.shows(e.Stream) || len(e.Data) == 0 {
 		return
 	}
 
@@ -113,13 +113,11 @@ func (o *taskOutput) Close() {
 	o.flush()
 }
 
-// maxFailures is the number of failed tasks that are reported individually.
-const maxFailures = 20
-
 // sweepPrinter formats the messages about a sweep.
 type sweepPrinter struct {
 	started  *record.SweepStarted // nil if the run is not a sweep
-	failures int                  // number of failed tasks so far
+	failures taskFailures         // empty in verbose mode
+	notices  format.Once
 }
 
 // lines returns the permanent lines for an event. If stderrShown is set, they do not repeat the last line
@@ -131,6 +129,7 @@ func (s *sweepPrinter) lines(e record.Event, printed *repeats, verbose, stderrSh
 	case record.FilesChanged:
 		return []string{changed(d)}
 	case record.TasksRequeued:
+		s.failures.forget(d.Numbers...)
 		if d.Verify {
 			return nil
 		}
@@ -165,23 +164,31 @@ func (s *sweepPrinter) begin(d *record.SweepStarted) string {
 // maxResultText is the length limit for a task's result in a line.
 const maxResultText = 200
 
-// ended returns a line for each failed task. If verbose is set, it includes successful tasks.
+// ended returns a line for each task that has failed in a new way. If verbose is set, it returns one for every task.
 func (s *sweepPrinter) ended(d record.TasksEnded, printed *repeats, verbose, stderrShown bool) (lines []string) {
 	for _, t := range d.Tasks {
 		if t.Exit == 0 {
+			s.failures.forget(t.Task)
 			if verbose {
 				lines = append(lines, fmt.Sprintf("task %d done at %s in %s%s", t.Task, d.Site, Seconds(t.Seconds), format.Because(format.Shortened(t.Result, maxResultText))))
 			}
 			continue
 		}
-		s.failures++
+
+		kind := newFailure
+		if !verbose {
+			kind = s.failures.add(d.Site, t)
+		}
 		if t.FromStderr && stderrShown {
 			t.Reason = ""
 		}
-		if s.failures <= maxFailures || verbose {
+
+		switch {
+		case kind == newFailure:
 			lines = append(lines, fmt.Sprintf("task %d failed at %s, exit %d%s", t.Task, d.Site, t.Exit, printed.because(t.Reason, t.Hints)))
-		}
-		if s.failures == maxFailures+1 && !verbose {
+		case kind == repeatedFailure && s.notices.First("repeated"):
+			lines = append(lines, "more tasks fail in the same way; they are counted at the end")
+		case kind == excessFailure && s.notices.First("excess"):
 			lines = append(lines, "further failures are listed only in tasks.csv")
 		}
 	}

@@ -1,10 +1,11 @@
 package sweep
 
 import (
+	"bufio"
+	"bytes"
 	"cmp"
 	"context"
 	"fmt"
-	"io"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -21,6 +22,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/results"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
+	"github.com/zorilla-grid/zorilla/launcher/workload/project"
 	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
@@ -226,7 +228,7 @@ func (r *recorder) ended(e core.TasksDone, b *bundle, rows map[int]tasks.Row) re
 
 		switch {
 		case one.Exit != 0:
-			r.explain(&one, t.Exit, output, site)
+			r.explain(&one, t, output, site)
 		case t.Missing > 0:
 			one.Exit, one.Reason = record.ExitSites, results.NotSent(t.Missing).Error()
 		}
@@ -256,8 +258,8 @@ func (r *recorder) ended(e core.TasksDone, b *bundle, rows map[int]tasks.Row) re
 }
 
 // explain sets the reason why a task has failed, and warns if its output shows what its host lacks.
-func (r *recorder) explain(one *record.TaskEnded, exit wire.Exit, output taskOutput, site string) {
-	script := r.job.Script
+func (r *recorder) explain(one *record.TaskEnded, t *wire.TaskEnd, output taskOutput, site string) {
+	exit, script := t.Exit, r.job.Script
 	joinsStreams := script != nil && script.Join
 	if joinsStreams && output.lastError == "" {
 		output.lastError, output.errorEnd = output.result, []byte(output.result)
@@ -268,11 +270,12 @@ func (r *recorder) explain(one *record.TaskEnded, exit wire.Exit, output taskOut
 	}
 
 	why := format.ReasonFailure(exit.Why)
-	one.Reason, one.Hints = format.ShortenedMessage(cmp.Or(why.Text, output.lastError), why.Hints, attempt.MaxText)
+	one.Reason, one.Hints = format.ShortenedMessage(cmp.Or(why.Text, project.RelativePaths(output.lastError)), why.Hints, attempt.MaxText)
 	one.FromStderr = exit.Why.IsZero() && output.lastError != "" && script == nil
 	if one.Reason == "" && exit.Signal != 0 {
 		one.Reason = "killed by " + attempt.SignalName(int(exit.Signal))
 	}
+	one.Signature = signature(one.Exit, string(output.errorEnd)+"\n"+why.Text, r.table.tasks.Values(int(t.Index)))
 }
 
 func cutObjectWarning() string {
@@ -392,17 +395,26 @@ func (p printer) printFile(number int, stream record.Stream) {
 		return
 	}
 	defer f.Close()
-	io.Copy(taskWriter{p.output, number, stream}, f) //nolint:errcheck // the user has the file
+
+	pieces := bufio.NewScanner(f)
+	pieces.Split(splitAfterLines)
+	for pieces.Scan() { // an error is not reported, because the user has the file
+		p.output(record.OutputWritten{Rank: number, Stream: stream, Data: pieces.Bytes(), Task: true})
+	}
 }
 
-// A taskWriter emits the data written to it as output events of a task.
-type taskWriter struct {
-	output func(...record.OutputWritten)
-	task   int
-	stream record.Stream
-}
+// outputPiece is the maximum size in bytes of one event with the contents of an output file.
+const outputPiece = 32 << 10
 
-func (w taskWriter) Write(p []byte) (int, error) {
-	w.output(record.OutputWritten{Rank: w.task, Stream: w.stream, Data: p, Task: true})
-	return len(p), nil
+// splitAfterLines is a [bufio.SplitFunc] for pieces of output. A piece ends with a whole line if it has one, so that
+// the terminal can recognize the paths in it.
+func splitAfterLines(data []byte, atEOF bool) (advance int, piece []byte, err error) {
+	switch {
+	case len(data) >= outputPiece:
+		n := cmp.Or(bytes.LastIndexByte(data[:outputPiece], '\n')+1, outputPiece)
+		return n, data[:n], nil
+	case atEOF && len(data) > 0:
+		return len(data), data, nil
+	}
+	return 0, nil, nil
 }
