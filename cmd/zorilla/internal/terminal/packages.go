@@ -7,6 +7,32 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/record"
 )
 
+// packageSteps formats the steps that prepare a job's packages.
+type packageSteps struct {
+	printed format.Once // the steps repeat for each platform
+	source  string      // source of the packages in the previous step on this machine
+}
+
+// line returns the line for a step, or "" if it has none. Consecutive steps name their source once.
+func (s *packageSteps) line(d record.PackagesFound, verbose bool) string {
+	// The line about the finished installation replaces those about its start and its size.
+	isRoutine := d.Note == "" && (d.Step == "" || d.Site != "")
+	if isRoutine && !verbose {
+		return ""
+	}
+
+	switch {
+	case !s.printed.First(d.String()):
+		return ""
+	case verbose || d.Note != "":
+		return d.String()
+	case d.From == s.source:
+		return "packages: " + d.Step
+	}
+	s.source = d.From
+	return d.String()
+}
+
 // installedLine reports that a site has installed packages, and summarizes their expected differences. It
 // returns "" if the site had the packages already and there is nothing to summarize.
 func installedLine(d record.PackagesInstalled) string {

@@ -45,12 +45,12 @@ type Printer struct {
 	steps      steps
 	stderrTail stderrTail
 
-	lastLine     map[string]string // the last line shown, by site
-	lastReason   map[string]string // the last failure shown, by site
-	repeats      repeats
-	packageLines format.Once
-	running      map[int]bool     // ranks whose current attempt has started its program
-	end          *record.RunEnded // nil until the end of the run was shown
+	lastLine   map[string]string // the last line shown, by site
+	lastReason map[string]string // the last failure shown, by site
+	repeats    repeats
+	packages   packageSteps
+	running    map[int]bool     // ranks whose current attempt has started its program
+	end        *record.RunEnded // nil until the end of the run was shown
 
 	session  bool  // the events are those of a session, not of a job
 	writeErr error // first error from writing to standard output
@@ -254,11 +254,8 @@ func (p *Printer) line(e record.Event) string {
 			return text
 		}
 	case record.PackagesFound:
-		// The line about the finished installation replaces those about its start and its size.
-		isRoutine := d.Note == "" && (d.Step == "" || d.Site != "")
-		wanted := !p.o.Quiet && (!isRoutine || p.o.Verbose)
-		if wanted && p.packageLines.First(d.String()) { // the steps repeat for each platform
-			return d.String()
+		if !p.o.Quiet {
+			return p.packages.line(d, p.o.Verbose)
 		}
 	case record.Sandboxed:
 		if d.Gaps != 0 {

@@ -193,3 +193,24 @@ func TestRequeuedFailureIsForgotten(t *testing.T) {
 		}
 	}
 }
+
+func TestPackageStepsNameTheirSourceOnce(t *testing.T) {
+	var out strings.Builder
+	p := NewPrinter(&Screen{stdout: &out, stderr: &out}, PrinterOptions{})
+	for _, e := range []record.PackagesFound{
+		{From: "VENV", Step: "FIRST"},
+		{From: "VENV", Step: "SECOND"},
+		{From: "VENV", Step: "FIRST"},
+		{From: "VENV", Bytes: 1},
+		{From: "VENV", Step: "INSTALL", Site: "a"},
+		{From: "OTHER", Step: "THIRD"},
+	} {
+		p.Event(record.Event{Data: e})
+	}
+
+	for _, part := range []string{"VENV", "OTHER", "FIRST", "SECOND", "THIRD"} {
+		if n := strings.Count(out.String(), part); n != 1 {
+			t.Errorf("%s is printed %d times:\n%s", part, n, out.String())
+		}
+	}
+}
