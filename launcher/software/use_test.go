@@ -117,3 +117,15 @@ func TestUnsentBaseIsNamed(t *testing.T) {
 		}
 	}
 }
+
+// The activate script of uv exports SCRIPT_PATH, which is no change by the user.
+func TestChangedActivateScript(t *testing.T) {
+	skip.UnlessUnix(t, "the environment has the layout of Unix")
+	t.Parallel()
+	files := map[string]string{"other/pyvenv.cfg": "version = 3.12", "other/bin/activate": "export SCRIPT_PATH=a\nexport MY_DATA=b\n"}
+
+	_, warnings, err := findInForm(t, "", files, "LINE", ". other/bin/activate; ./sim")
+	if text := fmt.Sprint(warnings); !strings.Contains(text, "MY_DATA") || strings.Contains(text, "SCRIPT_PATH") {
+		t.Errorf("got the warnings %q and the error %v, want a warning about MY_DATA only", warnings, err)
+	}
+}
