@@ -10,6 +10,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/cache"
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/images"
+	"github.com/zorilla-grid/zorilla/launcher/software/internal/libraries"
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/platform"
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/renv"
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/source"
@@ -103,6 +104,22 @@ func (list List) Named(name wire.Digest) *Layer {
 		return nil
 	}
 	return list[i]
+}
+
+// OwnLibraries returns the local paths of the user's own shared libraries that the layers supply.
+func (list List) OwnLibraries() (paths []string) {
+	for _, l := range list {
+		s, ok := l.source.(*libraries.Source)
+		if !ok {
+			continue
+		}
+		for _, library := range s.Libraries {
+			if library.Own {
+				paths = append(paths, library.Path)
+			}
+		}
+	}
+	return paths
 }
 
 // UsedAt returns the layers that workers at the named site use.

@@ -84,9 +84,9 @@ func (w *walker) recordOmitted(dir, at string, d fs.DirEntry, list []fs.DirEntry
 // Omitted returns a message that names the files which are not sent although the program may read them. Its
 // hint has the flags that send them. The message is empty if there are no such files. Likely reports
 // whether the program probably does read one: the file holds settings, or the command or a source file
-// mentions its name.
-func (c *Contents) Omitted() (line string, likely bool) {
-	list := c.listOmitted()
+// mentions its name. Supplied lists local files that workers get in another way.
+func (c *Contents) Omitted(supplied ...string) (line string, likely bool) {
+	list := c.listOmitted(supplied)
 	var parts, hints []string
 	if len(list) > 0 {
 		likely = list[0].likely
@@ -105,6 +105,9 @@ func (c *Contents) Omitted() (line string, likely bool) {
 			pronoun = "them"
 		}
 		parts = append(parts, OmittedPrefix+shortlist.Join(names, len(list)))
+		if likely {
+			parts = append(parts, "the program probably reads "+likelyPart(list))
+		}
 		hints = append(hints, fmt.Sprintf("to send %s, add %s", pronoun, strings.Join(flags, " ")))
 	}
 
@@ -126,6 +129,20 @@ func (c *Contents) Omitted() (line string, likely bool) {
 		line = hint.Add(line, text)
 	}
 	return line, likely || len(warnings) > 0
+}
+
+// likelyPart says which entries of a result of listOmitted the program probably reads. There must be at least one.
+func likelyPart(list []omittedEntry) string {
+	switch n := slices.IndexFunc(list, func(e omittedEntry) bool { return !e.likely }); {
+	case len(list) == 1:
+		return "it"
+	case n < 0:
+		return "them"
+	case n == 1:
+		return "the first"
+	default:
+		return fmt.Sprintf("the first %d", n)
+	}
 }
 
 // describeWithheld returns a warning and a hint about the files that an untrusted project does not get. Both are
@@ -155,13 +172,18 @@ func shellArgument(name string) string {
 }
 
 // listOmitted returns the entries that [Contents.Omitted] lists, the most important first.
-func (c *Contents) listOmitted() []omittedEntry {
+func (c *Contents) listOmitted(supplied []string) []omittedEntry {
 	mentioned := c.Sources.mentionedNames(c.omitted)
 	companions := make(map[string]bool)
 	for at, names := range c.companionFiles {
 		for _, name := range names {
 			companions[join(parent(at), name)] = true
 		}
+	}
+
+	isSupplied := make(map[string]bool)
+	for _, file := range supplied {
+		isSupplied[Real(file)] = true
 	}
 
 	// Keep the entries that the program may read.
@@ -171,6 +193,10 @@ func (c *Contents) listOmitted() []omittedEntry {
 		if companions[e.at] {
 			continue
 		}
+		if len(supplied) > 0 && isSupplied[Real(c.loc.localPath(e.at))] {
+			continue
+		}
+
 		isMentioned := mentioned(path.Base(e.at), !e.unlikely)
 		if e.inProgram {
 			isMentioned = c.Sources.programMentions(path.Base(e.at))

@@ -129,7 +129,7 @@ func ScanProject(job *workload.Job, remote bool) (leftOut string, err error) {
 	}
 
 	job.Warnings = slices.Clip(job.Warnings)
-	line, likely := job.Project.Contents.Omitted()
+	line, likely := job.Project.Contents.Omitted(job.Packages.OwnLibraries()...)
 	if likely {
 		job.Warnings = append(job.Warnings, line)
 	} else {
