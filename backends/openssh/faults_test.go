@@ -143,6 +143,17 @@ exit 255`)
 	u.expect(t, 1, "me@h's password:")
 }
 
+// A site must not be able to use the user's keys, even if the user's configuration forwards the agent.
+func TestAgentIsNotForwarded(t *testing.T) {
+	at := real(t, "ForwardAgent yes")
+	program := script(t, `case " $* " in
+*" -V "* | *" -G "*) exec ssh "$@" ;;
+esac
+echo "Permission denied (publickey). [$(ssh -G "$@" | grep ^forwardagent)]" >&2
+exit 255`)
+	gattest.Refused(t, openssh.Backend{Program: program}, at, gat.Denied, "[forwardagent no]")
+}
+
 // real returns a target whose home directory has the given configuration for the system's ssh.
 func real(t *testing.T, config ...string) gat.Target {
 	t.Helper()

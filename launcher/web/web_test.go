@@ -219,3 +219,9 @@ func TestReportOfHostileRunIsSmallAndInert(t *testing.T) {
 		t.Errorf("the report has %d rows and the counts %v, want some of the rows and complete counts", rows, snapshot.Tasks.States)
 	}
 }
+
+func TestListensOnLoopback(t *testing.T) {
+	if address := newFixture(t).server.URL(""); !strings.HasPrefix(address, "http://127.0.0.1:") {
+		t.Errorf("the server is at %s, want 127.0.0.1", address)
+	}
+}

@@ -286,3 +286,21 @@ func TestOverdueTaskGetsWorker(t *testing.T) {
 		t.Errorf("the user's pilot got %+v, want the second attempt of a task", tasks)
 	}
 }
+
+// All sites see the advert of a job that is limited to one of them, so a hostile pilot can answer it.
+func TestExcludedSiteGetsNoFiles(t *testing.T) {
+	for site, want := range map[string]bool{pilotA.Site: true, "elsewhere": false} {
+		for _, m := range []wire.Message{
+			&wire.Claim{Job: jobID("J"), Epoch: 1, Seq: 1, Workers: 1},
+			&wire.Rejoin{Job: jobID("J"), Life: 1, Workers: 1},
+		} {
+			needs := wire.Requirements{Sites: []string{site}}
+			l := newInviter(t, job.Spec{Want: 1, Needs: needs, Beat: time.Second, Sweep: &sweep.Spec{Tasks: 2}})
+
+			l.receive(pilotA, m)
+			if got := l.MayRead(jobID("J"), pilotA.ID); got != want {
+				t.Errorf("job at site %s: after a %T from site %s, MayRead = %t, want %t", site, m, pilotA.Site, got, want)
+			}
+		}
+	}
+}

@@ -6,8 +6,10 @@ import (
 	"context"
 	"os"
 	"path/filepath"
+	"sync/atomic"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/zorilla-grid/zorilla/backends/local"
 	"github.com/zorilla-grid/zorilla/gat"
@@ -174,5 +176,31 @@ func TestStrangerCannotReportPackages(t *testing.T) {
 	report := inventory.Report{Job: j.jobID, Layer: layer.Name, Platform: software.LocalPlatform(), Emulated: "forged warning"}
 	if inventory.Send(t.Context(), stream, report, nil) == nil {
 		t.Error("the launcher accepted the report")
+	}
+}
+
+// A pilot opens a port for a direct connection with a peer. The user's machine must not.
+func TestLauncherOpensNoPortForPeer(t *testing.T) {
+	t.Parallel()
+	s := newStranger(t)
+	authority, err := ca.ParseAuthority(s.runner.keys.Authority)
+	s.must(err)
+
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	var offer atomic.Pointer[wire.Reach]
+	peer := hostile.Connect(t, authority, s.endpoint, map[wire.StreamKind]transport.Handler{
+		wire.StreamReach: func(_ context.Context, stream *transport.Stream) {
+			m, _ := wire.ReadAs[*wire.Reach](stream, 0)
+			offer.Store(m)
+			cancel()
+		},
+	})
+
+	launcher := s.runner.session.Endpoint
+	launcher.SetDefaultRoute(s.endpoint.ID())
+	launcher.Approach(ctx, peer.ID(), time.Minute)
+	if got := offer.Load(); got == nil || got.Listens {
+		t.Errorf("got %+v, want the addresses of a node that does not listen", got)
 	}
 }
