@@ -155,9 +155,10 @@
 //	pilot/sim TestLauncherInTheMinority
 //
 // In a sweep, a site can report results for the tasks that it was assigned or had in its partition.
-// A launcher that takes over from a dead one does not know these tasks, and accepts any site's
-// result for an open task.
+// A launcher that takes over from a dead one does not know these tasks. It accepts the result of an
+// open task from any site at which the job may run.
 //
+//	pilot/core TestExcludedSiteAfterTakeOver
 //	pilot/core TestOnlyLaunchersAppoint
 //	pilot/core TestPilotFollowsOnlyValidManager
 //	pilot/core TestPowersOfAManager

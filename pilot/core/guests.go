@@ -6,9 +6,9 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// admitGuest reports whether a guest's message may reach the job that it names. To a guest, a job that
-// does not allow guests looks like a job that does not exist.
-func (js *jobs) admitGuest(now time.Duration, from wire.NodeID, site string, m wire.Message) bool {
+// admit reports whether a message may reach the job that it names. A guest or other site at which the job
+// may not run gets the same answer as for a job that does not exist.
+func (js *jobs) admit(now time.Duration, from wire.NodeID, site string, m wire.Message) bool {
 	var id wire.JobID
 	var epoch uint32
 	switch m := m.(type) {
@@ -33,7 +33,9 @@ func (js *jobs) admitGuest(now time.Duration, from wire.NodeID, site string, m w
 		return false
 	}
 
-	p.Pilots.Introduce(now, from, site)
+	if wire.IsGuest(site) {
+		p.Pilots.Introduce(now, from, site)
+	}
 	return true
 }
 

@@ -304,3 +304,33 @@ func TestExcludedSiteGetsNoFiles(t *testing.T) {
 		}
 	}
 }
+
+// A launcher that takes a job over does not know who has run it, but knows who must not have.
+func TestExcludedSiteAfterTakeOver(t *testing.T) {
+	id := jobID("J")
+	for site, want := range map[string]bool{pilotA.Site: true, "elsewhere": false} {
+		spec := job.Spec{Want: 1, Epoch: 2, Needs: wire.Requirements{Sites: []string{site}}, Beat: time.Second}
+
+		tasks := spec
+		tasks.Sweep = &sweep.Spec{Tasks: 2}
+		l := newInviter(t, tasks)
+		done := wire.Bundle{Seq: 1, Ended: []wire.TaskEnd{{Attempt: 1, Exit: wire.Exit{Reason: wire.ExitProgram}}}}
+		report := &wire.TaskReport{Job: id, Life: 1, Bundles: []wire.Bundle{done}}
+		for _, m := range sentTo[*wire.Rejoined](l.receive(pilotA, &wire.Rejoin{Job: id, Life: 1, Last: 1}).Sends, pilotA) {
+			report.Term = m.Term
+		}
+		if got := len(l.receive(pilotA, report).Events) > 0; got != want {
+			t.Errorf("sweep at site %s: accepted a result from site %s: %t, want %t", site, pilotA.Site, got, want)
+		}
+
+		gang := spec
+		gang.Earlier = &job.Earlier{Sites: []string{pilotA.Site, "elsewhere"}}
+		l = newInviter(t, gang)
+		worker := wire.Status{Attempt: wire.Attempt{Attempt: 2}, State: wire.WorkerRunning}
+		worker.Origin.Generation = wire.Generation{Start: 9, Round: 9}
+		l.receive(pilotA, &wire.Report{Job: id, Epoch: 2, Seq: 1, Workers: []wire.Status{worker}})
+		if got := l.MayRead(id, pilotA.ID); got != want {
+			t.Errorf("gang at site %s: site %s may read the inputs: %t, want %t", site, pilotA.Site, got, want)
+		}
+	}
+}

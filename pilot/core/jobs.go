@@ -82,7 +82,7 @@ func (js *jobs) receiveJob(now time.Duration, from wire.NodeID, site string, m w
 		return
 	}
 
-	if wire.IsGuest(site) && !js.admitGuest(now, from, site, m) {
+	if !js.admit(now, from, site, m) {
 		return
 	}
 
