@@ -1,9 +1,11 @@
 package sitefiles
 
 import (
+	"bytes"
 	"cmp"
 	"errors"
 	"fmt"
+	"hash/fnv"
 	"io/fs"
 	"path"
 	"slices"
@@ -176,6 +178,47 @@ func (c Client) Entries(site string, dirs []string) ([]string, error) {
 	paths := records(output)
 	slices.Sort(paths)
 	return paths, err
+}
+
+// Contents returns a checksum of the names, modes, sizes and times below each of some directories, which must have clean
+// paths. It returns nil if the directories have more than limit entries in all, and does not list the rest.
+func (c Client) Contents(site string, dirs []string, limit int) (map[string]uint64, error) {
+	if len(dirs) == 0 {
+		return nil, nil
+	}
+	output, _, err := c.output(Query{
+		Site:  site,
+		Op:    opContents,
+		Args:  []string{strconv.Itoa(limit + 1)},
+		Input: []byte(strings.Join(dirs, "\x00") + "\x00"),
+	})
+	if err != nil || bytes.Count(output, []byte("\n")) > limit {
+		return nil, err
+	}
+
+	sums := make(map[string]uint64, len(dirs))
+	for _, dir := range dirs {
+		sums[dir] = 0
+	}
+
+	// An entry is listed twice if one of the directories contains another.
+	entries := records(output)
+	slices.Sort(entries)
+	for _, record := range slices.Compact(entries) {
+		fields := strings.SplitN(record, "|", 4)
+		if len(fields) < 4 || !path.IsAbs(fields[3]) || len(fields[3]) > maxPath {
+			return nil, invalidAnswer(site, record)
+		}
+
+		h := fnv.New64a()
+		h.Write([]byte(record))
+		for dir := fields[3]; dir != "/"; dir = path.Dir(dir) {
+			if _, asked := sums[dir]; asked {
+				sums[dir] += h.Sum64()
+			}
+		}
+	}
+	return sums, nil
 }
 
 // Links returns the symbolic links on the way from a directory to some clean paths below it, including those paths.

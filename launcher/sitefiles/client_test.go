@@ -86,6 +86,30 @@ func TestStat(t *testing.T) {
 	}
 }
 
+func TestContents(t *testing.T) {
+	c, dir := setUp(t)
+	other := t.TempDir()
+	dirs := []string{dir, dir + "/sub", other}
+	before, err := c.Contents("lab", dirs, 100)
+	must(t, err)
+	if alone, err := c.Contents("lab", dirs[:1], 100); err != nil || alone[dir] != before[dir] {
+		t.Errorf("the checksum depends on the other directories: got %v, %v; want %d", alone, err, before[dir])
+	}
+
+	must(t, os.WriteFile(dir+"/sub/deep/e.fq", []byte("edited"), 0o644))
+	after, err := c.Contents("lab", dirs, 100)
+	must(t, err)
+	for _, d := range dirs {
+		if changed := after[d] != before[d]; after[d] == 0 || changed != (d != other) {
+			t.Errorf("%s: the checksum was %d, and is %d", d, before[d], after[d])
+		}
+	}
+
+	if sums, err := c.Contents("lab", dirs, 5); sums != nil || err != nil {
+		t.Errorf("above the limit: got %v, %v; want nil", sums, err)
+	}
+}
+
 func TestRead(t *testing.T) {
 	c, dir := setUp(t)
 	if data, err := c.Read(at(dir + "/c.txt")); err != nil || string(data) != "c.txt" {

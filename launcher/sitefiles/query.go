@@ -20,6 +20,7 @@ import (
 const (
 	Timeout   = 10 * time.Minute // excludes the login; long, because a parallel file system may list slowly
 	maxOutput = 256 << 20        // bytes
+	maxPath   = 4 << 10          // bytes
 	maxStderr = 1 << 10          // bytes
 )
 
@@ -46,6 +47,7 @@ type Op string
 
 const (
 	opStat     Op = "stat"
+	opContents Op = "contents"
 	opMatch    Op = "match"
 	opEntries  Op = "entries"
 	opLinked   Op = "linked"
@@ -56,16 +58,24 @@ const (
 // recordEnd ends each record in the output of a script. No clean path contains it.
 const recordEnd = "//\n"
 
-// statScript reads paths that end with a zero byte. It prints "MODE|SIZE|TIME|PATH" for each that exists, and
-// "-|||PATH" for each that also cannot be read. The second form of stat is that of the BSDs.
-const statScript = `# describe files
-export TZ=UTC0 LC_ALL=C
+// chooseFormat sets the arguments with which stat prints "MODE|SIZE|TIME|PATH". The second form is that of the BSDs.
+const chooseFormat = `export TZ=UTC0 LC_ALL=C
 if stat -L -c %f / >/dev/null 2>&1; then set -- -c '%f|%s|%y|%n//'; else set -- -f '%Xp|%z|%Fm|%N//'; fi
 stat -L "$@" / >/dev/null || exit
-exec xargs -0 sh -c '
+`
+
+// statScript reads paths that end with a zero byte. It prints "MODE|SIZE|TIME|PATH" for each that exists, and
+// "-|||PATH" for each that also cannot be read.
+const statScript = "# describe files\n" + chooseFormat + `exec xargs -0 sh -c '
 	flag=$1 format=$2; shift 2
 	stat -L "$flag" "$format" "$@" 2>/dev/null
 	for p; do [ -r "$p" ] || [ ! -e "$p" ] || printf "%s//\n" "-|||$p"; done' sh "$@"
+`
+
+// contentsScript reads directories that end with a zero byte, and prints "MODE|SIZE|TIME|PATH" for each of them and for
+// everything below. It stops after $1 lines.
+const contentsScript = "# describe directories\nlimit=$1\n" + chooseFormat + `exec 2>/dev/null
+xargs -0 sh -c 'exec find -L "$@" -print0' sh | xargs -0 stat -L "$@" | head -n "$limit"
 `
 
 // matchScript prints the paths that match the shell pattern $1. If there is a second argument, it also prints all paths
@@ -111,6 +121,7 @@ if [ "$p" != "$1" ]; then echo missing; elif [ -z "$(ls -A "$p" | head -n 1)" ];
 
 var scripts = map[Op]string{
 	opStat:     statScript,
+	opContents: contentsScript,
 	opMatch:    matchScript,
 	opEntries:  entriesScript,
 	opLinked:   linkedScript,

@@ -44,7 +44,12 @@ type SiteValue struct {
 	Arg string
 	// Indexes are the files next to it that programs open with it, such as x.bam.bai for x.bam.
 	Indexes []sitefiles.File
+	// Contents is the checksum of a directory's listing. It is 0 for a file, or if there are too many files to list.
+	Contents uint64 `json:",omitempty"`
 }
+
+// MaxListed limits the entries of the tasks' directories that are listed at one site, because that delays the start.
+const MaxListed = 50_000
 
 // siteInValue matches the site of a value. It is stricter than [sites.ParsePath], because a value may be any text.
 var siteInValue = lazyregexp.New(`^[A-Za-z0-9][A-Za-z0-9_.@-]*$`)
@@ -232,6 +237,12 @@ func (s *SiteValues) examine(client sitefiles.Client, site string, candidates []
 		return err
 	}
 
+	dirs := slices.DeleteFunc(slices.Sorted(maps.Keys(files)), func(name string) bool { return !files[name].IsDir })
+	contents, err := client.Contents(site, dirs, MaxListed)
+	if err != nil {
+		return err
+	}
+
 	for _, c := range candidates {
 		f, exists := files[c.typed.Path]
 		if !exists && c.required {
@@ -243,7 +254,7 @@ func (s *SiteValues) examine(client sitefiles.Client, site string, candidates []
 		if c.arg == "" {
 			c.arg = site + c.typed.Path
 		}
-		s.Files[c.value] = SiteValue{File: f, Arg: c.arg, Indexes: indexes[c.typed.Path]}
+		s.Files[c.value] = SiteValue{File: f, Arg: c.arg, Indexes: indexes[c.typed.Path], Contents: contents[c.typed.Path]}
 	}
 	return nil
 }

@@ -25,6 +25,8 @@ type changeFinder struct {
 	history *project.SweepHistory
 	build   func() staging.BuildOptions // for reading the current files
 	touched *touchedCache
+
+	unlisted string // a directory at a site whose contents could not be compared, or ""
 }
 
 // An ownUse is a value as the tasks of one run had it.
@@ -86,9 +88,15 @@ func (c *changeFinder) namesInput(value string) bool {
 // run again.
 func (c *changeFinder) compare(ctx context.Context, use ownUse, was *ownVersion) (string, error) {
 	value := use.value
-	if f, ok := c.each.job.SiteValues.Files[value]; ok && siteStamp(f) != was.stamp {
-		return f.String(), nil
+	if f, ok := c.each.job.SiteValues.Files[value]; ok {
+		if hasChangedAtSite(f, was.stamp) {
+			return f.String(), nil
+		}
+		if isUnlisted(f, was.stamp) {
+			c.unlisted = f.String()
+		}
 	}
+
 	f, ok := c.each.file(value)
 	if !ok {
 		return "", nil

@@ -126,7 +126,7 @@ func (p *Plan) Review(ctx context.Context, stateDir string) error {
 
 	if r.remaining() == 0 && len(r.rows) == 0 && p.rows.WasClosed() { // leave the output directory untouched
 		defer p.rows.Close()
-		return nothingToRun(job.Sweep, p.rows)
+		return errors.Join(nothingToRun(job.Sweep, p.rows), r.doubt)
 	}
 	p.remaining = max(1, r.remaining())
 	job.Workers = min(job.Workers, p.remaining)

@@ -30,6 +30,7 @@ type review struct {
 	rows     map[int]tasks.Row // the new rows, by index
 	outdated []int             // the indices of the tasks whose checkpoints are for other inputs
 	remarks  []string          // the reasons, for the user
+	doubt    error             // why finished tasks may be outdated, or nil
 }
 
 // isNamed reports whether the flags of the rerun name a task.
@@ -140,6 +141,13 @@ func (r *review) repeatOutdated(ctx context.Context, each *eachFiles, runsDir st
 	changed, unrecorded, err = finder.find(ctx, r.checkpointed)
 	r.restart(changed, whyChanged)
 	r.restart(unrecorded, whyUnrecorded)
+
+	if finder.unlisted != "" {
+		doubt := fmt.Errorf("cannot tell whether files in directories such as %s have changed, because there are more than %d",
+			format.Shown(finder.unlisted), workload.MaxListed)
+		r.doubt = hint.Errorf(doubt, "to repeat a task, run touch on its directory")
+		r.remarks = append(r.remarks, r.doubt.Error())
+	}
 	return err
 }
 

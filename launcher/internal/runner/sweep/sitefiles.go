@@ -119,7 +119,7 @@ func (s siteFiles) checkSame(rows *results.SavedTable) error {
 		}
 		for _, value := range job.Sweep.FileValues(index) {
 			f, ok := job.SiteValues.Files[value]
-			if was := versions[value]; ok && was != nil && was.stamp != siteStamp(f) {
+			if was := versions[value]; ok && was != nil && hasChangedAtSite(f, was.stamp) {
 				return hint.Errorf(fmt.Errorf("--same: %s has changed since run %s", f, job.EarlierRun), advice)
 			}
 		}
@@ -128,10 +128,31 @@ func (s siteFiles) checkSame(rows *results.SavedTable) error {
 }
 
 // siteStamp returns the text in the record that changes when the path, size or time of a value's file or of its indexes does.
+// If the contents of a directory are known, a slash and their checksum follow.
 func siteStamp(v workload.SiteValue) string {
 	text := fmt.Appendln(nil, v.Path.Path, v.Size, v.ModTime.UnixNano())
 	for _, index := range v.Indexes {
 		text = fmt.Appendln(text, index.Path.Path, index.Size, index.ModTime.UnixNano())
 	}
-	return stampText(blake3.Sum256(text))
+
+	stamp := stampText(blake3.Sum256(text))
+	if v.Contents != 0 {
+		stamp += fmt.Sprintf("/%x", v.Contents)
+	}
+	return stamp
+}
+
+// hasChangedAtSite compares a value's file with an earlier stamp. The contents of a directory count only if both have them.
+func hasChangedAtSite(v workload.SiteValue, was string) bool {
+	now := siteStamp(v)
+	if isUnlisted(v, was) {
+		now, _, _ = strings.Cut(now, "/")
+		was, _, _ = strings.Cut(was, "/")
+	}
+	return now != was
+}
+
+// isUnlisted reports whether a value is a directory whose contents are unknown, either now or in an earlier stamp.
+func isUnlisted(v workload.SiteValue, was string) bool {
+	return v.IsDir && (v.Contents == 0 || !strings.Contains(was, "/"))
 }
