@@ -172,6 +172,10 @@ func (n *Node) receiveNotice(now time.Duration, l *Link, m *wire.Notice) {
 		return
 	}
 
+	challenge := func(id wire.NodeID, within time.Duration) {
+		n.watch.detector.Challenge(now, id, liveness.Challenge{Within: within, Reason: m.Reason, Probe: true, Hearsay: true})
+	}
+
 	var dead []wire.NodeID
 	isNews := false
 	for _, id := range m.Dead {
@@ -183,14 +187,17 @@ func (n *Node) receiveNotice(now time.Duration, l *Link, m *wire.Notice) {
 
 		switch {
 		case n.peers.servedByOtherHub(id, m.Origin):
+			// The pilot may have returned to its own hub since the other hub's report. No second notice would follow.
+			if m.Author.Role == wire.RoleHub && m.Author.Site == p.Site {
+				challenge(id, liveness.DeadTimeout(liveness.Period))
+			}
 		case n.peers.isResponsible(m.Origin, m.Author, p) && !n.watch.detector.Judges(id):
 			dead = append(dead, id)
 		case n.Config.Role == wire.RoleLauncher:
 		case link == nil:
 			dead = append(dead, id)
 		default:
-			within := liveness.SuspectTimeout(liveness.Period)
-			n.watch.detector.Challenge(now, id, liveness.Challenge{Within: within, Reason: m.Reason, Probe: true, Hearsay: true})
+			challenge(id, liveness.SuspectTimeout(liveness.Period))
 		}
 	}
 	n.peers.died(now, dead, m.Reason, judgeAt(m.Author.Role, m.Author.Site))

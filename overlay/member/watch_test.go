@@ -210,6 +210,20 @@ func TestPilotMovesToSecondHub(t *testing.T) {
 	w.wantDeaths("L hub-b b0", "a0")
 }
 
+// A pilot returns from its second hub to its own, and the launcher gets the two hubs' reports in the wrong order.
+func TestDeathAfterLateReportOfSecondHub(t *testing.T) {
+	t.Parallel()
+	w := twoSites(t, 1)
+	w.link("a0", "hub-b", 20*time.Millisecond)
+	w.run(10 * time.Second)
+	w.send("hub-b", "L", &wire.PeersChanged{Up: []wire.Peer{w.node("L").Describe(w.peers["a0"].ID)}})
+	w.run(time.Second)
+
+	w.vanish("a0")
+	w.run(15 * time.Second)
+	w.wantDeaths("L hub-a hub-b", "a0")
+}
+
 func TestSilentNodesReturn(t *testing.T) {
 	t.Parallel()
 	w := twoSites(t, 1)
