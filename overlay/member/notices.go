@@ -167,6 +167,8 @@ func (n *Node) replayNotices(now time.Duration, l *Link) {
 // A node believes a launcher, and the relay that is responsible for a pilot. Any other origin is only a
 // witness, and may be hostile. A launcher ignores witnesses. Other nodes believe them unless they have a link
 // to the subject, over which it answers.
+//
+// The node that judges a pilot ignores all notices about it, because the launcher needs that node's own notice.
 func (n *Node) receiveNotice(now time.Duration, l *Link, m *wire.Notice) {
 	if l.Routed || !n.notices.accept(now, l, m) {
 		return
@@ -186,12 +188,13 @@ func (n *Node) receiveNotice(now time.Duration, l *Link, m *wire.Notice) {
 		isNews = isNews || !n.watch.detector.IsChallenged(id)
 
 		switch {
+		case n.watch.detector.Judges(id):
 		case n.peers.servedByOtherHub(id, m.Origin):
 			// The pilot may have returned to its own hub since the other hub's report. No second notice would follow.
 			if m.Author.Role == wire.RoleHub && m.Author.Site == p.Site {
 				challenge(id, liveness.DeadTimeout(liveness.Period))
 			}
-		case n.peers.isResponsible(m.Origin, m.Author, p) && !n.watch.detector.Judges(id):
+		case n.peers.isResponsible(m.Origin, m.Author, p):
 			dead = append(dead, id)
 		case n.Config.Role == wire.RoleLauncher:
 		case link == nil:

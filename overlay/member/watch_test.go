@@ -224,6 +224,26 @@ func TestDeathAfterLateReportOfSecondHub(t *testing.T) {
 	w.wantDeaths("L hub-a hub-b", "a0")
 }
 
+// A second hub notices a death before the pilot's own hub does. The launcher believes only the latter.
+func TestWitnessBeforeJudge(t *testing.T) {
+	t.Parallel()
+	for _, closes := range []bool{true, false} {
+		w := twoSites(t, 1)
+		w.link("a0", "hub-b", 20*time.Millisecond)
+		w.run(10 * time.Second)
+
+		w.isolate("a0")
+		w.do("hub-b", func(n *node) { n.Vanished(w.now, w.peers["a0"].ID) })
+		w.unlink("a0", "hub-b")
+		w.run(time.Second)
+		if closes {
+			w.kill("a0")
+		}
+		w.run(10 * time.Second)
+		w.wantDeaths("L hub-a hub-b", "a0")
+	}
+}
+
 func TestSilentNodesReturn(t *testing.T) {
 	t.Parallel()
 	w := twoSites(t, 1)
