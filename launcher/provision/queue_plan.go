@@ -225,7 +225,7 @@ func addPlaceholderCommand(p *sitePlanner, spec *gat.JobSpec) error {
 
 	p.runs(startScriptName)
 	rec := p.cfg.bootRecord(p.request, wire.RolePilot)
-	rec.Version = 1
+	rec.Version = wire.Protocol
 	rec.Pin, rec.Token, rec.Secret = strings.Repeat("0", 64), strings.Repeat("0", 12), strings.Repeat("0", 64)
 	rec.Hubs, rec.Scratch = []string{"tcp:" + address}, site.Scratch
 	data, err := json.Marshal(rec)

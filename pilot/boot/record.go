@@ -37,7 +37,7 @@ func isProgramName(s string) bool {
 // a secret, so it is passed through a pipe or in a file of mode 0600. The agent removes the file after
 // reading it, unless Keep is set.
 type Record struct {
-	Version int            `json:"v"` // always 1
+	Version int            `json:"v"` // the launcher's [wire.Protocol]
 	Session wire.SessionID `json:"session"`
 	Site    string         `json:"site"`
 	Role    wire.Role      `json:"role"` // a pilot or a hub
@@ -185,6 +185,12 @@ func Read(r io.Reader) (*Record, error) {
 		return nil, fmt.Errorf("boot record is larger than %d bytes", MaxSize)
 	}
 
+	// Check the version first, because a record of another version may have other fields.
+	var launcher struct{ V int }
+	if json.Unmarshal(data, &launcher) == nil && launcher.V != wire.Protocol {
+		return nil, fmt.Errorf("this pilot is from another version of zorilla: it has protocol %d, and the launcher has %d", wire.Protocol, launcher.V)
+	}
+
 	dec := json.NewDecoder(bytes.NewReader(data))
 	dec.DisallowUnknownFields()
 	b := new(Record)
@@ -203,7 +209,7 @@ func Read(r io.Reader) (*Record, error) {
 
 // Encode sets b.Version, validates b, and returns the JSON encoding that [Read] accepts.
 func (b *Record) Encode() ([]byte, error) {
-	b.Version = 1
+	b.Version = wire.Protocol
 	if err := b.validate(); err != nil {
 		return nil, fmt.Errorf("invalid boot record: %w", err)
 	}
@@ -222,8 +228,6 @@ func (b *Record) validate() error {
 
 	namesHubs := len(b.Hubs) > 0 || b.HubsFile != ""
 	switch {
-	case b.Version != 1:
-		return fmt.Errorf("unsupported version %d", b.Version)
 	case b.Role == wire.RoleLauncher:
 		return errors.New("a launcher needs no boot record")
 	case b.Role != wire.RolePilot && b.Role != wire.RoleHub:
