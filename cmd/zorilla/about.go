@@ -9,6 +9,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/internal/help"
+	"github.com/zorilla-grid/zorilla/launcher/record"
 )
 
 func versionCommand(stdout *os.File) *cli.Command {
@@ -58,6 +59,15 @@ func version() string {
 		return "devel"
 	}
 	return "devel-" + revision + modified
+}
+
+// checkVersion returns an error if another version of Zorilla has started a run. A run of the Go API may have no
+// version, and then passes.
+func checkVersion(run record.RunInfo) error {
+	if run.Version == "" || run.Version == version() {
+		return nil
+	}
+	return usage("", "run %s was started by zorilla %s, but this is zorilla %s", run.Header.Run, run.Version, version())
 }
 
 // manCommand prints the manual page, which contains the --help text of all commands.

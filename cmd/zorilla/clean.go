@@ -262,6 +262,8 @@ func stillNeeded(o record.Output, runs []record.RunInfo, now time.Time) string {
 	for _, r := range runs {
 		name := r.Header.Run
 		switch {
+		case r.HasOtherFormat():
+			return r.Err.Error()
 		case r.Running:
 			return hint.Add("run "+name+" is still running", "stop it with zorilla cancel "+name)
 		case record.Resumable(r):

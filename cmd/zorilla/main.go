@@ -256,7 +256,7 @@ func findRun(c *cli.Context, s *record.State, arg string) (record.RunInfo, error
 		return newestRun(s, anyRun)
 	}
 	if info, err := s.Run(arg); err == nil {
-		return info, nil
+		return readable(info)
 	}
 
 	all, err := s.Runs()
@@ -277,7 +277,7 @@ func findRun(c *cli.Context, s *record.State, arg string) (record.RunInfo, error
 
 	switch len(found) {
 	case 1:
-		return found[0], nil
+		return readable(found[0])
 	case 0:
 		return record.RunInfo{}, withRunsHint(usage("", "no run %s", quoted.Path(arg)))
 	}

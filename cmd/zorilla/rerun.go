@@ -87,6 +87,10 @@ func rerun(c *cli.Context, run runFunc, stdout, stderr *os.File) error {
 	if record.Resumable(info) {
 		return &usageError{fmt.Errorf("run %s: %s", info.Header.Run, strings.Join(waitingJobTexts(info), "\n")), ""}
 	}
+	if err := checkVersion(chosen); err != nil {
+		printLine(stderr, "warning: %v", err)
+	}
+
 	if !c.IsSet("distrust") {
 		put, err := finishInPlace(c, info, stderr)
 		if err != nil || put && !slices.ContainsFunc(taskFlags, c.IsSet) {
@@ -162,11 +166,11 @@ func latestRunOf(state *record.State, sweep record.RunInfo) (record.RunInfo, err
 	latest := sweep
 	at := slices.IndexFunc(all, func(r record.RunInfo) bool { return r.Header.Run == sweep.Header.Run })
 	for _, r := range all[at+1:] {
-		if r.Header.Out == sweep.Header.Out && isSweep(r) {
+		if r.Header.Out == sweep.Header.Out && (isSweep(r) || r.HasOtherFormat()) {
 			latest = r
 		}
 	}
-	return latest, nil
+	return readable(latest)
 }
 
 // readContinuedSweep returns the request of the chosen run, with the tasks of the latest run of the same sweep. If same
@@ -301,21 +305,32 @@ func newestRun(s *record.State, match func(record.RunInfo) bool) (record.RunInfo
 		return record.RunInfo{}, err
 	}
 
+	// A run that cannot be read may be the one that the user means, so do not choose an older one instead.
+	mayMatch := func(r record.RunInfo) bool { return r.HasOtherFormat() || match(r) }
+
 	dir, _ := os.Getwd()
 	if last, err := os.Stat(record.LastTarget(dir)); err == nil {
 		for _, r := range slices.Backward(all) {
 			out, err := os.Stat(r.Header.Out)
 			isLast := err == nil && os.SameFile(out, last)
-			if match(r) && (r.Dir == dir || isLast) {
-				return r, nil
+			if mayMatch(r) && (r.Dir == dir || isLast) {
+				return readable(r)
 			}
 		}
 	}
 
 	for _, r := range slices.Backward(all) {
-		if match(r) {
-			return r, nil
+		if mayMatch(r) {
+			return readable(r)
 		}
 	}
 	return record.RunInfo{}, withRunsHint(usage("", "there is no run that this command applies to"))
+}
+
+// readable returns its argument, with an error if the run's record has the format of another version of Zorilla.
+func readable(r record.RunInfo) (record.RunInfo, error) {
+	if r.HasOtherFormat() {
+		return r, usage("", "run %s: %w", r.Header.Run, r.Err)
+	}
+	return r, nil
 }

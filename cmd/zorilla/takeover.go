@@ -56,6 +56,11 @@ func readKilled(info record.RunInfo) (r workload.Request, err error) {
 // takeOverInTurn makes this process the launcher of a job whose launcher was killed. It first waits
 // while another job of the same session has a launcher.
 func takeOverInTurn(c *cli.Context, state *record.State, info record.RunInfo, stdout, stderr *os.File) error {
+	// The saved job and the pilots that still run belong to the first launcher's version.
+	if err := checkVersion(info); err != nil {
+		return hint.Errorf(err, "the job continues at its sites; install zorilla %s, and run zorilla attach %s again", info.Version, info.Header.Run)
+	}
+
 	held := func() bool {
 		session, err := state.Run(info.Session)
 		return err == nil && session.Running

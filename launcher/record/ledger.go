@@ -210,8 +210,8 @@ func salvageLedger(path string) (*Ledger, readStats, error) {
 func (l *Ledger) take(line []byte) error {
 	var e entry
 	err := json.Unmarshal(line, &e)
-	if err == nil && e.V != 1 {
-		err = fmt.Errorf("unsupported format version %d", e.V)
+	if e.V != recordFormat {
+		err = otherFormat(line)
 	}
 	if err != nil {
 		l.unread++
@@ -260,7 +260,7 @@ func (l *Ledger) apply(e entry) {
 
 // append writes one entry with a single write. If sync is set, the entry is on disk when append returns.
 func (l *Ledger) append(e entry, sync bool) error {
-	e.V = 1
+	e.V = recordFormat
 	line, err := json.Marshal(e)
 	if err != nil {
 		return fmt.Errorf("write ledger: %w", err)

@@ -405,6 +405,9 @@ func readRun(name, path string) RunInfo {
 	info := RunInfo{Path: path, Running: held}
 
 	l, ledgerErr := ReadLedger(filepath.Join(path, ledgerName))
+	if e, ok := errors.AsType[*formatError](ledgerErr); ok {
+		info.Header = Header{Time: e.Header.Time, Dir: e.Header.Dir, Out: e.Header.Out, Version: e.Header.Version}
+	}
 	if ledgerErr == nil {
 		info.Header = l.Header()
 		for _, m := range l.All() {

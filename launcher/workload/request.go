@@ -62,7 +62,8 @@ func (j *Job) SaveRequest(stateDir, run, out string) error {
 	return r.Save(stateDir)
 }
 
-// ReadRequest returns the request in a state directory.
+// ReadRequest returns the request in a state directory. An unknown field is an error, because the job would
+// otherwise run without an option that another version of Zorilla has saved.
 func ReadRequest(stateDir string) (Request, error) {
 	path := filepath.Join(stateDir, requestFile)
 	info, err := os.Stat(path)
@@ -76,7 +77,7 @@ func ReadRequest(stateDir string) (Request, error) {
 	if err != nil {
 		return Request{}, err
 	}
-	return format.UnmarshalJSON[Request](data, false)
+	return format.UnmarshalJSON[Request](data, true)
 }
 
 // ReadSweep returns the request that runs the unfinished tasks of the sweep in a state directory.

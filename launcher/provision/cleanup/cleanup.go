@@ -106,6 +106,8 @@ func Run(ctx context.Context, o Options) (Report, error) {
 		report.Kept = keptCaches(reports)
 		for _, r := range reports {
 			switch {
+			case r.HasOtherFormat() && !r.Running:
+				names = append(names, r.Header.Run) // its leftovers are unknown, so it must be reported as failed
 			case len(r.Leftovers) == 0:
 			case record.Continues(r):
 				report.Alone = append(report.Alone, r)
