@@ -7,20 +7,22 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
+	"time"
 )
 
-// writeArchive packs the programs with the licence and README into dir: as a zip file for Windows, and
-// otherwise as a tar.gz. The name has no version, so that a link to the newest release never changes.
-func writeArchive(dir string, p programs) (name string, err error) {
-	name = "zorilla-" + strings.ReplaceAll(p.platform, "/", "-")
-	files := append([]string{"LICENSE", "README.md"}, p.paths...)
-	if strings.HasPrefix(p.platform, "windows/") {
-		name += ".zip"
-		return name, create(filepath.Join(dir, name), func(w io.Writer) error { return writeZip(w, files) })
+// writeArchive packs c into dir: as a zip file for Windows, and otherwise as a tar.gz. Unpacking it in a directory
+// such as ~/.local installs it. The name has no version, so that a link to the newest release never changes.
+func writeArchive(dir string, c contents) (name string, err error) {
+	extension, write := ".tar.gz", writeTar
+	if strings.HasPrefix(c.platform, "windows/") {
+		extension, write = ".zip", writeZip
 	}
-	name += ".tar.gz"
-	return name, create(filepath.Join(dir, name), func(w io.Writer) error { return writeTar(w, files) })
+
+	name = "zorilla-" + strings.ReplaceAll(c.platform, "/", "-") + extension
+	files := slices.Concat(below("bin", c.programs), below("share", c.shared), below("share/doc/zorilla", c.licenses))
+	return name, create(filepath.Join(dir, name), func(w io.Writer) error { return write(w, files, c.committed) })
 }
 
 func create(path string, write func(io.Writer) error) error {
@@ -35,56 +37,36 @@ func create(path string, write func(io.Writer) error) error {
 	return f.Close()
 }
 
-func writeTar(w io.Writer, files []string) error {
+func writeTar(w io.Writer, files []file, modified time.Time) error {
 	z := gzip.NewWriter(w)
 	t := tar.NewWriter(z)
-	for _, path := range files {
-		data, err := os.ReadFile(path)
-		if err != nil {
+	for _, f := range files {
+		if err := t.WriteHeader(&tar.Header{Name: f.name, Mode: int64(f.mode), Size: int64(len(f.data)), ModTime: modified}); err != nil {
 			return err
 		}
-		if err := t.WriteHeader(&tar.Header{Name: filepath.Base(path), Mode: modeOf(path), Size: int64(len(data))}); err != nil {
-			return err
-		}
-		if _, err := t.Write(data); err != nil {
+		if _, err := t.Write(f.data); err != nil {
 			return err
 		}
 	}
+
 	if err := t.Close(); err != nil {
 		return err
 	}
 	return z.Close()
 }
 
-func writeZip(w io.Writer, files []string) error {
+func writeZip(w io.Writer, files []file, modified time.Time) error {
 	z := zip.NewWriter(w)
-	for _, path := range files {
-		data, err := os.ReadFile(path)
+	for _, f := range files {
+		header := &zip.FileHeader{Name: f.name, Method: zip.Deflate, Modified: modified}
+		header.SetMode(f.mode)
+		entry, err := z.CreateHeader(header)
 		if err != nil {
 			return err
 		}
-		if err := addToZip(z, filepath.Base(path), modeOf(path), data); err != nil {
+		if _, err := entry.Write(f.data); err != nil {
 			return err
 		}
 	}
 	return z.Close()
-}
-
-func addToZip(z *zip.Writer, name string, mode int64, data []byte) error {
-	header := &zip.FileHeader{Name: name, Method: zip.Deflate}
-	header.SetMode(os.FileMode(mode))
-	w, err := z.CreateHeader(header)
-	if err != nil {
-		return err
-	}
-	_, err = w.Write(data)
-	return err
-}
-
-// modeOf returns the permissions of a file in an archive. Programs are executable, and text files are not.
-func modeOf(path string) int64 {
-	if strings.HasPrefix(filepath.Base(path), "zorilla") {
-		return 0o755
-	}
-	return 0o644
 }

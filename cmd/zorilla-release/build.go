@@ -3,7 +3,6 @@ package main
 import (
 	"compress/gzip"
 	"context"
-	"debug/buildinfo"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -21,19 +20,13 @@ import (
 // pilotPlatforms are the platforms that pilots run on.
 var pilotPlatforms = []string{"linux/amd64", "linux/arm64"}
 
-// programs is a complete Zorilla for one platform.
-type programs struct {
-	platform string
-	version  string   // version of the Go module
-	paths    []string // the zorilla program and its backends
-}
-
 // A builder builds programs from the module in the working directory.
 type builder struct {
 	ec2     bool // build the EC2 backend too
 	tmp     string
 	finder  *binary.Finder
-	overlay string // result of embedPilots; empty until the first build
+	overlay string   // result of embedPilots; empty until the first build
+	pilots  []string // paths of the embedded pilots
 }
 
 // newBuilder returns a builder, which the caller must close.
@@ -60,37 +53,18 @@ func (b *builder) close() {
 	}
 }
 
-// build builds the programs for a platform.
-func (b *builder) build(ctx context.Context, platform string) (programs, error) {
-	if b.overlay == "" {
-		overlay, err := b.embedPilots(ctx)
-		if err != nil {
-			return programs{}, err
-		}
-		b.overlay = overlay
-	}
-
-	dir := filepath.Join(b.tmp, strings.ReplaceAll(platform, "/", "-"))
-	program := filepath.Join(dir, "zorilla")
-	if strings.HasPrefix(platform, "windows/") {
-		program += ".exe"
-	}
-	if err := b.buildZorilla(ctx, platform, program); err != nil {
-		return programs{}, err
-	}
-
-	info, err := buildinfo.ReadFile(program)
+// build builds a complete Zorilla for a platform. It returns the paths of the zorilla program and of its backends.
+func (b *builder) build(ctx context.Context, platform string) ([]string, error) {
+	program, err := b.buildZorilla(ctx, platform)
 	if err != nil {
-		return programs{}, err
+		return nil, err
 	}
-	p := programs{platform: platform, version: info.Main.Version, paths: []string{program}}
 	if !b.ec2 {
-		return p, nil
+		return []string{program}, nil
 	}
 
-	backend := filepath.Join(dir, binary.BackendName("ec2", platform))
-	p.paths = append(p.paths, backend)
-	return p, b.finder.BuildBackend(ctx, "ec2", platform, backend)
+	backend := filepath.Join(filepath.Dir(program), binary.BackendName("ec2", platform))
+	return []string{program, backend}, b.finder.BuildBackend(ctx, "ec2", platform, backend)
 }
 
 // embedPilots builds the pilots and returns a file for the -overlay flag of the go command. The overlay
@@ -112,6 +86,7 @@ func (b *builder) embedPilots(ctx context.Context) (overlay string, err error) {
 			return "", err
 		}
 		replace[filepath.Join(embedded, name+".gz")] = pilot + ".gz"
+		b.pilots = append(b.pilots, pilot)
 	}
 
 	text, err := json.Marshal(map[string]any{"Replace": replace})
@@ -144,18 +119,35 @@ func compress(to, from string) error {
 	return w.Close()
 }
 
-// buildZorilla builds the zorilla program, with the pilots embedded.
-func (b *builder) buildZorilla(ctx context.Context, platform, out string) error {
+// buildZorilla returns the path of the zorilla program, with the pilots embedded. It builds the program once for
+// each platform.
+func (b *builder) buildZorilla(ctx context.Context, platform string) (out string, err error) {
+	out = filepath.Join(b.tmp, strings.ReplaceAll(platform, "/", "-"), "zorilla")
+	if strings.HasPrefix(platform, "windows/") {
+		out += ".exe"
+	}
+	if _, err := os.Stat(out); err == nil {
+		return out, nil
+	}
+
+	if b.overlay == "" {
+		if b.overlay, err = b.embedPilots(ctx); err != nil {
+			return "", err
+		}
+	}
+
 	logf("building zorilla for %s", platform)
 	// The build would fail if it asked for the version while git is missing or distrusts the clone.
 	haveGit := exec.CommandContext(ctx, "git", "status", "--porcelain").Run() == nil
 	// The tag omits a Markdown parser that we do not use, and that slows each start.
 	cmd := exec.CommandContext(ctx, "go", "build", fmt.Sprint("-buildvcs=", haveGit), "-trimpath",
 		"-tags=urfave_cli_no_docs", "-ldflags=-s -w", "-overlay", b.overlay, "-o", out, "./cmd/zorilla")
-	goos, goarch, _ := strings.Cut(platform, "/")
-	cmd.Env = append(os.Environ(), "CGO_ENABLED=0", "GOOS="+goos, "GOARCH="+goarch)
+	cmd.Env = goEnv(platform)
 	if output, err := cmd.CombinedOutput(); err != nil {
-		return fmt.Errorf("build zorilla for %s: %w\n%s", platform, err, output)
+		return "", fmt.Errorf("build zorilla for %s: %w\n%s", platform, err, output)
 	}
-	return nil
+	return out, nil
 }
+
+// goEnv returns the environment of a go command that builds for a platform.
+func goEnv(platform string) []string { return append(os.Environ(), binary.Env(platform)...) }

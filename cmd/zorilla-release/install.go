@@ -38,12 +38,12 @@ func install(ctx context.Context, b *builder, dir string) error {
 		return err
 	}
 
-	p, err := b.build(ctx, thisPlatform)
+	programs, err := b.build(ctx, thisPlatform)
 	if err != nil {
 		return err
 	}
 
-	for _, path := range p.paths {
+	for _, path := range programs {
 		installed := filepath.Join(dir, filepath.Base(path))
 		if err := replaceProgram(installed, path); err != nil {
 			return err
@@ -51,7 +51,7 @@ func install(ctx context.Context, b *builder, dir string) error {
 		logf("installed %s", installed)
 	}
 
-	if !isOnPath(filepath.Join(dir, filepath.Base(p.paths[0]))) {
+	if !isOnPath(filepath.Join(dir, filepath.Base(programs[0]))) {
 		advice := pathAdvice(usershell.Current(), runtime.GOOS, dir)
 		logf("%s", hint.Add("warning: your shell will not find this zorilla in its PATH", advice))
 	}

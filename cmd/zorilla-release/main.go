@@ -6,7 +6,7 @@
 //	go run ./cmd/zorilla-release dist      # build archives and wheels for all platforms
 //
 // The programs do not need the clone or Go afterwards. Their version is taken from the repository, so build
-// a release from a clean checkout of its tag.
+// a release from a clean checkout of its tag. Two builds of one commit with one version of Go are identical.
 package main
 
 import (
@@ -97,11 +97,11 @@ func wheel(ctx context.Context, b *builder, out string) error {
 	if err := os.MkdirAll(out, 0o755); err != nil {
 		return err
 	}
-	p, err := b.build(ctx, thisPlatform)
+	c, err := buildContents(ctx, b, thisPlatform)
 	if err != nil {
 		return err
 	}
-	name, err := writeWheel(out, p)
+	name, err := writeWheel(out, c)
 	if err != nil {
 		return err
 	}
@@ -116,12 +116,12 @@ func dist(ctx context.Context, b *builder, out string, platforms []string) error
 	}
 	var names []string
 	for _, platform := range platforms {
-		p, err := b.build(ctx, platform)
+		c, err := buildContents(ctx, b, platform)
 		if err != nil {
 			return err
 		}
-		for _, write := range []func(string, programs) (string, error){writeArchive, writeWheel} {
-			name, err := write(out, p)
+		for _, write := range []func(string, contents) (string, error){writeArchive, writeWheel} {
+			name, err := write(out, c)
 			if err != nil {
 				return err
 			}

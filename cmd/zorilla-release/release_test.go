@@ -10,6 +10,7 @@ import (
 	"runtime"
 	"strings"
 	"testing"
+	"testing/fstest"
 
 	"github.com/zorilla-grid/zorilla/backends/testbed/long"
 	"github.com/zorilla-grid/zorilla/gat/x/skip"
@@ -31,6 +32,21 @@ func TestPythonVersion(t *testing.T) {
 	}
 }
 
+func TestNotices(t *testing.T) {
+	source := fstest.MapFS{"license.go": {Data: []byte("source code")}}
+	if text, err := noticesOf("m@v1", source); err == nil {
+		t.Errorf("a module without a licence has the notices %q", text)
+	}
+
+	for _, name := range []string{"LICENSE", "NOTICE.txt", "internal/copied/License-MIT"} {
+		data := []byte("text of " + name)
+		source[name] = &fstest.MapFile{Data: data}
+		if text, err := noticesOf("m@v1", source); err != nil || !bytes.Contains(text, data) {
+			t.Errorf("the notices lack %s: %q, %v", name, text, err)
+		}
+	}
+}
+
 // TestPipInstallFromClone installs the Python package as the README says, and starts the program by both of
 // its names. A script replaces the go command, so nothing is compiled.
 func TestPipInstallFromClone(t *testing.T) {
@@ -39,11 +55,12 @@ func TestPipInstallFromClone(t *testing.T) {
 	}
 	t.Chdir("../..")
 	dir := t.TempDir()
-	program := filepath.Join(dir, "zorilla")
-	if err := os.WriteFile(program, []byte("#!/bin/sh\necho \"$0\" \"$@\"\n"), 0o755); err != nil {
-		t.Fatal(err)
-	}
-	name, err := writeWheel(dir, programs{platform: thisPlatform, version: "v1.2.3", paths: []string{program}})
+	name, err := writeWheel(dir, contents{
+		platform: thisPlatform,
+		version:  "v1.2.3",
+		programs: []file{{"zorilla", 0o755, []byte("#!/bin/sh\necho \"$0\" \"$@\"\n")}},
+		shared:   []file{{"man/man1/zorilla.1", 0o644, nil}},
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -69,6 +86,9 @@ func TestPipInstallFromClone(t *testing.T) {
 	pip := exec.Command("python3", "-m", "pip", "--python", env, "install", "--no-index", "--no-deps", "--no-cache-dir", "--disable-pip-version-check", "./launcher/python")
 	if out, err := pip.CombinedOutput(); err != nil {
 		t.Fatalf("pip install: %v\n%s", err, out)
+	}
+	if _, err := os.Stat(filepath.Join(env, "share", "man", "man1", "zorilla.1")); err != nil {
+		t.Error(err)
 	}
 	for _, name := range []string{"zorilla", "zorilla-grid"} {
 		out, err := exec.Command(filepath.Join(bin, name), "run", "a b").Output()

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"archive/zip"
 	"crypto/sha256"
 	"encoding/base64"
 	"fmt"
@@ -9,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 )
 
@@ -25,20 +25,20 @@ var wheelTags = map[string]string{
 	"windows/amd64": "win_amd64",
 }
 
-// writeWheel packs the programs into dir as a Python package, in the binary distribution format of the Python
+// writeWheel packs c into dir as a Python package, in the binary distribution format of the Python
 // packaging specifications. The package installs the zorilla command, the zorilla-grid command (the name
 // that uvx searches for), and the Python module that provides the pool.
-func writeWheel(dir string, p programs) (name string, err error) {
-	tag, ok := wheelTags[p.platform]
+func writeWheel(dir string, c contents) (name string, err error) {
+	tag, ok := wheelTags[c.platform]
 	if !ok {
-		return "", fmt.Errorf("wheels for %s are not supported", p.platform)
+		return "", fmt.Errorf("wheels for %s are not supported", c.platform)
 	}
 	readme, err := os.ReadFile("README.md")
 	if err != nil {
 		return "", err
 	}
 
-	version := pythonVersion(p.version)
+	version := pythonVersion(c.version)
 	var tags strings.Builder
 	for t := range strings.SplitSeq(tag, ".") {
 		fmt.Fprintf(&tags, "Tag: py3-none-%s\n", t)
@@ -46,17 +46,14 @@ func writeWheel(dir string, p programs) (name string, err error) {
 	base := distribution + "-" + version
 	info := base + ".dist-info/"
 
-	type file struct {
-		name string
-		mode int64
-		data []byte
-	}
-	files := []file{
+	metadata := []file{
 		{info + "METADATA", 0o644, fmt.Appendf(nil, `Metadata-Version: 2.4
 Name: zorilla-grid
 Version: %s
 Summary: The command that works in your directory runs on every machine you can log in to
 License-Expression: Apache-2.0
+License-File: LICENSE
+License-File: THIRD-PARTY-LICENSES
 Requires-Python: >=3.8
 Requires-Dist: cloudpickle>=2
 Description-Content-Type: text/markdown
@@ -66,40 +63,31 @@ Description-Content-Type: text/markdown
 		{info + "entry_points.txt", 0o644, []byte("[console_scripts]\nzorilla-grid = " + distribution + ".__main__:main\n")},
 	}
 
-	modules, _ := filepath.Glob("launcher/python/" + distribution + "/*.py")
-	for _, path := range modules {
-		data, err := os.ReadFile(path)
-		if err != nil {
-			return "", err
-		}
-		files = append(files, file{distribution + "/" + filepath.Base(path), 0o644, data})
+	paths, _ := filepath.Glob("launcher/python/" + distribution + "/*.py")
+	modules, err := readFiles(0o644, paths...)
+	if err != nil {
+		return "", err
 	}
-	for _, path := range p.paths {
-		data, err := os.ReadFile(path)
-		if err != nil {
-			return "", err
-		}
-		files = append(files, file{base + ".data/scripts/" + filepath.Base(path), 0o755, data})
-	}
+	files := slices.Concat(
+		below(distribution, modules),
+		below(base+".data/scripts", c.programs),
+		below(base+".data/data/share", c.shared),
+		below(info+"licenses", c.licenses),
+		metadata)
+	files = append(files, recordOf(info+"RECORD", files))
 
 	name = base + "-py3-none-" + tag + ".whl"
-	return name, create(filepath.Join(dir, name), func(w io.Writer) error {
-		z := zip.NewWriter(w)
-		var record strings.Builder
-		for _, f := range files {
-			if err := addToZip(z, f.name, f.mode, f.data); err != nil {
-				return err
-			}
-			sum := sha256.Sum256(f.data)
-			fmt.Fprintf(&record, "%s,sha256=%s,%d\n", f.name, base64.RawURLEncoding.EncodeToString(sum[:]), len(f.data))
-		}
+	return name, create(filepath.Join(dir, name), func(w io.Writer) error { return writeZip(w, files, c.committed) })
+}
 
-		fmt.Fprintf(&record, "%sRECORD,,\n", info)
-		if err := addToZip(z, info+"RECORD", 0o644, []byte(record.String())); err != nil {
-			return err
-		}
-		return z.Close()
-	})
+// recordOf returns the file with the given name that lists the files of a wheel, including itself.
+func recordOf(name string, files []file) file {
+	var text []byte
+	for _, f := range files {
+		sum := sha256.Sum256(f.data)
+		text = fmt.Appendf(text, "%s,sha256=%s,%d\n", f.name, base64.RawURLEncoding.EncodeToString(sum[:]), len(f.data))
+	}
+	return file{name, 0o644, fmt.Appendf(text, "%s,,\n", name)}
 }
 
 // goVersion matches a Go module version: a tag, or the pseudo-version of a commit after a tag.

@@ -18,4 +18,9 @@ _zorilla() {
 	[[ -n $files ]] && _files
 }
 
-compdef _zorilla zorilla
+# As the file _zorilla in a directory of fpath, this script runs during the first completion.
+if [[ ${funcstack[1]} == _zorilla ]]; then
+	_zorilla "$@"
+else
+	compdef _zorilla zorilla
+fi

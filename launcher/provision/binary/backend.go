@@ -82,10 +82,10 @@ func (f *Finder) BuildBackend(ctx context.Context, scheme, platform, out string)
 	if f.opts.Log != nil {
 		f.opts.Log("building " + BackendName(scheme, platform) + ", which takes a few minutes the first time")
 	}
-	goos, goarch, _ := strings.Cut(platform, "/")
+
 	// The gcflags turn off inlining and debugging information for the AWS client library, which then
 	// compiles faster.
-	_, err = run(ctx, dir, []string{"CGO_ENABLED=0", "GOOS=" + goos, "GOARCH=" + goarch, "GOFLAGS=-buildvcs=false", "GOWORK=off"},
+	_, err = run(ctx, dir, Env(platform),
 		gocmd, "build", "-tags", scheme, "-trimpath", "-ldflags=-s -w", "-gcflags=github.com/aws/...=-l -dwarf=false", "-o", out, "./cmd/"+BackendName(scheme, ""))
 	return err
 }

@@ -105,12 +105,7 @@ func (f *Finder) build(ctx context.Context, gocmd, dir, platform string, flags [
 	step := progress.Start(ctx, "compiling the pilot for "+platform, 0)
 	defer step.End()
 
-	goos, goarch, _ := strings.Cut(platform, "/")
-	// Ignore the user's flags: -race or a C linker would make the binary unusable. Set GOAMD64=v1 and
-	// GOARM64=v8.0 because pilots may run on machines older than this one.
-	env := []string{"CGO_ENABLED=0", "GOOS=" + goos, "GOARCH=" + goarch, "GOAMD64=v1", "GOARM64=v8.0",
-		"GOFLAGS=-buildvcs=false", "GOWORK=off"}
-
+	env := Env(platform)
 	var sizes map[string]int64
 	if f.opts.Progress != nil {
 		sizes = uncompiled(ctx, gocmd, dir, env, flags)
@@ -209,6 +204,14 @@ const linkerFlags = "-ldflags=-s -w -funcalign=16"
 // Flags returns the go build flags for the pilot of a release. The pilot is uploaded to every site, so the
 // flags make it small: no symbols, and less padding between functions.
 func Flags() []string { return []string{"-trimpath", linkerFlags} }
+
+// Env returns the variables with which the go command builds a program for a platform. They override the user's
+// settings: -race or a C linker would make the program unusable, and it may run on an older machine than this one.
+func Env(platform string) []string {
+	goos, goarch, _ := strings.Cut(platform, "/")
+	return []string{"CGO_ENABLED=0", "GOOS=" + goos, "GOARCH=" + goarch, "GOAMD64=v1", "GOARM64=v8.0",
+		"GOFLAGS=-buildvcs=false", "GOWORK=off"}
+}
 
 // run runs a go command and returns its stdout. On failure, the error includes the end of its stderr.
 func run(ctx context.Context, dir string, env []string, name string, args ...string) ([]byte, error) {
