@@ -16,9 +16,13 @@ jobs:
         with: {persist-credentials: false, fetch-depth: 0}
       - uses: actions/setup-go@v5
         with: {go-version: "1.26.x", check-latest: true}
+      - name: Take the release notes from the changelog
+        run: |
+          awk -v version="${GITHUB_REF_NAME%%-*}" '/^## / { found = $2 == version; next } found' cmd/zorilla/docs/changelog.md >"$RUNNER_TEMP/notes.md"
+          test -s "$RUNNER_TEMP/notes.md"
       - run: go test -timeout 30m ./...
       - run: go run ./cmd/zorilla-release dist --out "$RUNNER_TEMP/dist"
-      - run: gh release create "$GITHUB_REF_NAME" --verify-tag --generate-notes "$RUNNER_TEMP"/dist/*
+      - run: gh release create "$GITHUB_REF_NAME" --verify-tag --prerelease=${{ contains(github.ref_name, '-') }} --notes-file "$RUNNER_TEMP/notes.md" "$RUNNER_TEMP"/dist/*
         env: {GH_TOKEN: "${{ github.token }}"}
       - uses: actions/upload-artifact@v4
         with: {name: wheels, path: "${{ runner.temp }}/dist/*.whl"}
