@@ -233,12 +233,12 @@ func TestWitnessBeforeJudge(t *testing.T) {
 		w.run(10 * time.Second)
 
 		w.isolate("a0")
-		w.do("hub-b", func(n *node) { n.Vanished(w.now, w.peers["a0"].ID) })
-		w.unlink("a0", "hub-b")
-		w.run(time.Second)
 		if closes {
 			w.kill("a0")
 		}
+		m := &wire.Notice{Origin: w.peers["hub-b"].ID, Seq: 1, Dead: []wire.NodeID{w.peers["a0"].ID}}
+		w.node("hub-b").Sign(m, &m.Author)
+		w.send("hub-b", "hub-a", m)
 		w.run(10 * time.Second)
 		w.wantDeaths("L hub-a hub-b", "a0")
 	}
