@@ -44,7 +44,8 @@ var jobs = map[string]string{
 	"failing":     `zorilla run --out $out --array 1-3 "$work; exit 7" || status=$?; test "$status" = 7`,
 	"cancelled": `zorilla run --out $out --name $name 'echo started; sleep 1000' &
 		until grep -qs started $out/*/stdout; do kill -0 $!; sleep 0.5; done
-		zorilla cancel $name; wait $! || status=$?; test "$status" = 130`,
+		zorilla cancel $name || zorilla cancel $name || true # the first may time out while the session is suspended
+		wait $! || status=$?; test "$status" = 130`,
 }
 
 // TestEndurance runs rounds of three concurrent jobs and one fault on two SSH hosts and a Slurm cluster. Every job
@@ -67,11 +68,15 @@ func TestEndurance(t *testing.T) {
 		// A session caches its inputs up to a size limit, so the project returns to earlier versions.
 		s.must(fmt.Sprintf("seq %d 50000 >input", rounds%4))
 
+		records := s.must("ls ~/state/zorilla/runs | wc -l")
 		var running sync.WaitGroup
 		kinds := []string{pick(random, jobs), pick(random, jobs), pick(random, jobs)}
 		for i, kind := range kinds {
 			running.Go(func() { s.runJob(fmt.Sprintf("job-%d-%d", rounds, i), kind) })
 		}
+
+		// A suspended session cannot accept a job, so the fault waits for the records of this round's jobs.
+		s.must(fmt.Sprintf("until test $(ls ~/state/zorilla/runs | wc -l) -ge $((%s + %d)); do sleep 0.2; done", records, len(kinds)))
 
 		fault := pick(random, faults)
 		t.Logf("%s round %d: %q with %s", time.Now().Format(time.TimeOnly), rounds, kinds, fault)
@@ -157,7 +162,7 @@ func startSession(t *testing.T) *session {
 // saveLogs saves the launcher's records and the logs of all agents as artifacts; see go test -artifacts.
 func (s *session) saveLogs() {
 	dir := s.T.ArtifactDir()
-	s.T.Log(s.shell("zorilla ps; zorilla ps --overlay; cp -r ~/state/zorilla " + dir))
+	s.T.Log(s.shell("zorilla ps | tail; cp -r ~/state/zorilla " + dir))
 	for _, h := range s.Net.Hosts() {
 		logs, _ := h.Exec(context.Background(), "find", "/tmp", "-name", "log-*", "-exec", "cat", "{}", "+")
 		if err := os.WriteFile(filepath.Join(dir, h.Name+".log"), logs, 0o644); err != nil {
