@@ -47,8 +47,10 @@ func TestScreenshots(t *testing.T) {
 		`, grid.Plain.User, grid.Plain.Addr, e2e.QueueURL(das), e2e.QueueURL(lisa)))
 	u.zorilla(0, "run", "--site", "lab", "-n", "4", "hostname")
 	u.zorilla(0, "run", "--site", "lab", "--array", "1-2000", "echo", "{}")
+	diverged := u.start("--site", "lab", "--grid", "lr=1e-3,3e-2", "--grid", "seed=1,2,3", "python3", "train.py", "{lr}", "64", "rmsprop", "{seed}")
+	u.wait(diverged, 1)
 	free := lisa.Fill(t, time.Hour)
-	r := u.start("--memory", "400MB", "--grid", "lr=1e-4,3e-4,1e-3,3e-3,1e-2,3e-2", "--grid", "width=64,128,256,512",
+	r := u.start("--memory", "400MB", "--grid", "lr=5e-4,1e-3,2e-3,5e-3,1e-2,2e-2", "--grid", "width=64,128,256,512",
 		"--grid", "optimizer=adam,rmsprop,sgd", "--grid", "seed=1,2,3,4,5,6,7,8", "python3", "train.py", "{lr}", "{width}", "{optimizer}", "{seed}")
 	awaitProgress := func(tasks int) {
 		e2e.Eventually(t, fmt.Sprint(tasks, " tasks have ended"), waitTimeout, func() bool {
@@ -80,10 +82,10 @@ func TestScreenshots(t *testing.T) {
 	shoot("overview-running", r.name, ".pilots .died", 1280)
 	shoot("network-running", r.name+"/network", ".node.dead", 1280)
 	shoot("runs", "", "tr.link", 1280)
-	u.wait(r, 1)
+	u.wait(r, 0)
 
 	views := [][3]string{
-		{"overview", "/overview", ".actions .primary"},
+		{"overview", "/overview", ".site"},
 		{"network", "/network", ".node"},
 		{"timeline", "/timeline", ".area"},
 		{"timeline-zoomed", "/timeline?from=30&to=50", ".bar-label"},
@@ -101,6 +103,7 @@ func TestScreenshots(t *testing.T) {
 			shoot(v[0]+style.suffix, r.name+v[1], v[2], style.width)
 		}
 	}
+	shoot("overview-failed", diverged.name, ".actions .primary", 1280)
 	u.resize(1100, 900)
 	u.visit(r.name+"/timeline", ".area")
 	height, _ := strconv.Atoi(u.eval("Math.round($('.card').getBoundingClientRect().bottom + scrollY + 14)"))
