@@ -56,7 +56,7 @@ with zorilla_grid.Executor() as pool:
 install_on_windows() {
 	# The tutorial assumes an ordinary Python. Zorilla would send a conda environment to the sites.
 	cp -R "$2/." ../../Python
-	rm -r ../../Python/conda-meta
+	mv ../../Python/conda-meta ../../Python/unused
 
 	python3 -m pip install --no-index --no-deps --find-links "$1" --platform win_amd64 --target wheel zorilla-grid==0.99.0
 	python3 -m zipfile -e "$1/zorilla-windows-amd64.zip" .local
