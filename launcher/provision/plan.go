@@ -56,7 +56,7 @@ type SitePlan struct {
 	// Steps describes the logins, files and processes at the site, in order, as sentences.
 	Steps []string `json:"steps"`
 
-	// MainSteps are the steps that a short plan shows: what is started and installed, the cost, and any risks.
+	// MainSteps are the steps that a short plan shows: the pilots, the packages, the cost and any risks.
 	MainSteps []string `json:"-"`
 
 	// Ports describes the ports that the run opens, and who may use them.

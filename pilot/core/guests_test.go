@@ -305,7 +305,7 @@ func TestExcludedSiteGetsNoFiles(t *testing.T) {
 	}
 }
 
-// A launcher that takes a job over does not know who has run it, but knows who must not have.
+// After a take-over, a launcher must still ignore the sites at which the job may not run.
 func TestExcludedSiteAfterTakeOver(t *testing.T) {
 	id := jobID("J")
 	for site, want := range map[string]bool{pilotA.Site: true, "elsewhere": false} {
