@@ -109,8 +109,9 @@ func runSlurm(c *cli.Context, r workload.Request, cfg slurm.Config, stdout, stde
 		sizeForManyJobs(&r.Machines)
 	}
 
+	// In a container or a virtual machine, the project can have any path.
 	var placement host.Placement
-	if cfg.Spec.Image == "" { // a container or a virtual machine can have any path
+	if cfg.Spec.Image == "" && !commands.NamesImage(c.Args().Slice()) {
 		placement = host.Placement{Path: cfg.Root, Link: cfg.Link}
 	}
 	session, closeSession, err := openSession(c.Context, r, placement, stderr)

@@ -23,13 +23,38 @@ import (
 // maxScript is the maximum size of a script in bytes, the same as in Slurm.
 const maxScript = 4 << 20
 
-func (c *invocation) sbatch(args []string) error {
-	table := jobscript.SbatchOptions()
+// NamesImage reports whether args is a command line of sbatch or srun whose job names its own container image.
+// It reads the script only from a regular file, because the command itself must still be able to read it.
+// It ignores mistakes, which the command reports.
+func NamesImage(args []string) bool {
 	var list []getopt.Option
+	var text string
+	switch args[0] {
+	case "srun":
+		list, _, _, _ = srunOptions(args[1:])
+	case "sbatch":
+		list, args, _ = sbatchOptions(args[1:])
+		if len(args) > 0 && isRegular(args[0]) {
+			_, text, _ = readScript(list, args, strings.NewReader(""))
+		}
+	}
+
+	script, _ := jobscript.Sbatch(text, list)
+	return script.Image != ""
+}
+
+func isRegular(path string) bool {
+	info, err := os.Stat(path)
+	return err == nil && info.Mode().IsRegular()
+}
+
+// sbatchOptions splits the arguments of sbatch into its options, and the script with its arguments.
+func sbatchOptions(args []string) (list []getopt.Option, script []string, err error) {
+	table := jobscript.SbatchOptions()
 	for len(args) > 0 && getopt.IsOption(args[0]) {
 		o, rest, err := table.Next(args)
 		if err != nil {
-			return err
+			return nil, nil, err
 		}
 		// Treat the argument after an unknown option as the option's value, unless it names a file.
 		unknown := o.Name == "" && !strings.Contains(o.Text, "=")
@@ -40,9 +65,15 @@ func (c *invocation) sbatch(args []string) error {
 		}
 		list, args = append(list, o), rest
 	}
+	return list, operands(args), nil
+}
 
-	args = operands(args)
-	name, text, err := c.script(list, args)
+func (c *invocation) sbatch(args []string) error {
+	list, args, err := sbatchOptions(args)
+	if err != nil {
+		return err
+	}
+	name, text, err := readScript(list, args, c.stdin)
 	if err != nil {
 		return err
 	}
@@ -82,9 +113,9 @@ func operands(args []string) []string {
 	return args
 }
 
-// script returns the name and text of the job's script. It reads the file at once, because the submitting
+// readScript returns the name and text of the job's script. It reads the file at once, because the submitting
 // program may remove it soon.
-func (c *invocation) script(list []getopt.Option, args []string) (name, text string, err error) {
+func readScript(list []getopt.Option, args []string, stdin io.Reader) (name, text string, err error) {
 	for _, o := range slices.Backward(list) {
 		if o.Name == "wrap" && len(args) > 0 {
 			return "", "", hint.Errorf(fmt.Errorf("unexpected argument %q after --wrap", args[0]), `put the whole command in quotes: --wrap "COMMAND"`)
@@ -93,7 +124,7 @@ func (c *invocation) script(list []getopt.Option, args []string) (name, text str
 		}
 	}
 
-	name, from := "sbatch", c.stdin
+	name, from := "sbatch", stdin
 	if len(args) > 0 && args[0] != "/dev/stdin" {
 		f, err := os.Open(args[0])
 		if err != nil {
@@ -142,13 +173,10 @@ func (c *invocation) submission(name, text string, list []getopt.Option) (*slurm
 // them.
 const stepOptions = "label|l unbuffered|u mpi= cpu-bind|cpu_bind= kill-on-bad-exit|K overlap exact preserve-env|E pty"
 
-// srun submits a job that runs one program, prints its output, and waits until its result files are on
-// this machine.
-func (c *invocation) srun(args []string) error {
+// srunOptions splits the arguments of srun into the options of the job, those of the step, and the program with
+// its arguments.
+func srunOptions(args []string) (list []getopt.Option, step, program []string, err error) {
 	stepTable, jobTable := getopt.New(stepOptions), jobscript.SbatchOptions()
-	var list []getopt.Option
-	var step []string
-
 	for len(args) > 0 && getopt.IsOption(args[0]) {
 		o, rest, err := stepTable.Next(args)
 		if o.Name != "" {
@@ -159,13 +187,21 @@ func (c *invocation) srun(args []string) error {
 		}
 		args = rest
 		if err != nil {
-			return err
+			return nil, nil, nil, err
 		} else if o.Name == "pty" || o.Name == "array" {
-			return fmt.Errorf("zorilla does not support srun --%s", o.Name)
+			return nil, nil, nil, fmt.Errorf("zorilla does not support srun --%s", o.Name)
 		}
 	}
+	return list, step, operands(args), nil
+}
 
-	args = operands(args)
+// srun submits a job that runs one program, prints its output, and waits until its result files are on
+// this machine.
+func (c *invocation) srun(args []string) error {
+	list, step, args, err := srunOptions(args)
+	if err != nil {
+		return err
+	}
 	if len(args) == 0 {
 		return errors.New("missing the program to run")
 	}
