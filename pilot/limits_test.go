@@ -111,8 +111,8 @@ func flood(ctx context.Context, from *transport.Endpoint, to wire.NodeID) error 
 }
 
 // A hub process relays data as fast as its limits allow, over spliced TCP connections and over its Unix
-// socket. The test measures the throughput and the hub's CPU time. It sends 1 GB with ZORILLA_LONG, and
-// otherwise a few dozen MB.
+// socket. The test measures the throughput and the hub's CPU time. With ZORILLA_LONG, it sends 1 GB or
+// stops after 40 seconds. Otherwise it sends a few dozen MB.
 func TestHubObeysLimits(t *testing.T) {
 	t.Parallel()
 	const tolerance = 0.1 // tolerance, as a fraction of the limit
@@ -158,14 +158,14 @@ func TestHubObeysLimits(t *testing.T) {
 			for began := time.Now(); got[to].Load() < 1<<20 || time.Since(began) < 1500*time.Millisecond; {
 				<-time.After(10 * time.Millisecond)
 			}
-			bytes, tries := int64(1e9), 1
+			bytes, period, tries := int64(1e9), 40*time.Second, 1
 			if !long.Enabled() {
-				bytes, tries = 30e6, 8 // this machine may be busy
+				bytes, period, tries = 30e6, 1500*time.Millisecond, 8 // this machine may be busy
 			}
 			var seen string
 			for try := range tries {
 				before, cpu, began := got[to].Load(), cpuOf(t, p.cmd.Process.Pid), time.Now()
-				for got[to].Load()-before < bytes && (tries == 1 || time.Since(began) < 1500*time.Millisecond) {
+				for got[to].Load()-before < bytes && time.Since(began) < period {
 					<-time.After(5 * time.Millisecond)
 				}
 				took := time.Since(began).Seconds()
