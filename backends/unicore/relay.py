@@ -1,11 +1,10 @@
 # Runs commands on a login node for one client; see session.go for the protocol. The job's script defines
 # CLIENT and SERVER, the secrets with which the two sides identify themselves. Works with Python 3.6.
-import hmac, os, queue, signal, socket, struct, subprocess, threading, time
+import hmac, os, queue, socket, struct, subprocess, threading, time
 
 SILENCE = 60  # seconds without the client after which the relay exits
 HEARTBEAT = 10  # seconds between heartbeats
 MAX_STRANGERS = 128  # connections that have not yet sent the secret
-KILL_DELAY = 2  # seconds from SIGTERM to SIGKILL
 MAX_FRAME, WINDOW, CREDIT = 32 << 10, 2 << 20, 256 << 10  # bytes, as in session.go
 
 
@@ -38,6 +37,24 @@ class Stream:
         return True
 
 
+class Guard:
+    """Kills a command's process group. It is a separate process, so that it also does so if the relay ends first."""
+
+    # SIGTERM lets a file transfer remove its partial file.
+    SCRIPT = 'trap "" HUP TERM; read -r line || { kill -TERM "-$0" && sleep 2 && kill -KILL "-$0"; }'
+
+    def __init__(self, group):
+        null = subprocess.DEVNULL
+        self.process = subprocess.Popen(["/bin/sh", "-c", self.SCRIPT, str(group)], stdin=subprocess.PIPE, stdout=null, stderr=null, start_new_session=True)
+        self.lock = threading.Lock()
+
+    def end(self, kill):
+        """Ends the guard. Only the first call has an effect."""
+        with self.lock:
+            if self.process.returncode is None:
+                self.process.communicate(b"" if kill else b"\n")
+
+
 def copy_output(pipe, stream, kind, credits):
     allowance = WINDOW
     with pipe:
@@ -68,20 +85,14 @@ def copy_input(frames, stream, pipe):
                 stream.send(b"c", b"i")
 
 
-def distribute(stream, frames, credits, process, exited):
+def distribute(stream, frames, credits, guard):
     """Reads the stream to its end, and then kills the command if it still runs."""
     for kind, data in iter(stream.receive, (None, b"")):
         if kind == b"c":
             credits[data].put(True)
         else:
             frames.put(data)
-    if not exited.is_set():
-        try:
-            os.killpg(process.pid, signal.SIGTERM)  # a file transfer removes its partial file
-            time.sleep(KILL_DELAY)
-            os.killpg(process.pid, signal.SIGKILL)
-        except OSError:
-            pass
+    guard.end(kill=True)
     frames.put(b"")
     for waiting in credits.values():
         waiting.put(False)
@@ -91,8 +102,8 @@ def execute(stream, command):
     pipe = subprocess.PIPE
     process = subprocess.Popen([b"/bin/sh", b"-c", command], bufsize=0, stdin=pipe, stdout=pipe, stderr=pipe, start_new_session=True)
     frames, credits = queue.Queue(), {b"o": queue.Queue(), b"e": queue.Queue()}
-    exited = threading.Event()
-    reader = spawn(distribute, stream, frames, credits, process, exited)
+    guard = Guard(process.pid)
+    reader = spawn(distribute, stream, frames, credits, guard)
     spawn(copy_input, frames, stream, process.stdin)
     stdout = spawn(copy_output, process.stdout, stream, b"o", credits[b"o"])
     stderr = spawn(copy_output, process.stderr, stream, b"e", credits[b"e"])
@@ -101,7 +112,7 @@ def execute(stream, command):
         while thread.is_alive():
             stream.send(b"h")
             thread.join(HEARTBEAT)
-    exited.set()
+    guard.end(kill=False)
     status = process.returncode
     stream.send(b"s", bytes([status if status >= 0 else 128 - status]))
     reader.join(SILENCE)  # the client closes first, so that no output is lost on the way

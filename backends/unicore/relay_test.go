@@ -4,17 +4,23 @@ package unicore_test
 
 import (
 	"bufio"
+	"encoding/binary"
+	"errors"
 	"io"
 	"net"
 	"os"
 	"os/exec"
+	"path/filepath"
+	"syscall"
 	"testing"
 	"time"
+
+	"github.com/zorilla-grid/zorilla/gat/x/shellquote"
 )
 
-// Other users of the login node open more silent connections than the relay has file descriptors.
-func TestRelaySurvivesStrangers(t *testing.T) {
-	t.Parallel()
+// startRelay starts a relay that may open 200 files, and returns its process and its address.
+func startRelay(t *testing.T) (*os.Process, string) {
+	t.Helper()
 	if _, err := exec.LookPath("python3"); err != nil {
 		t.Skip("python3 is not installed")
 	}
@@ -41,14 +47,59 @@ os.rename = lambda name, _: print(open(name).read(), flush=True)
 	if !port.Scan() {
 		t.Fatal("the relay did not start")
 	}
+	return cmd.Process, "127.0.0.1:" + port.Text()
+}
+
+func dialRelay(t *testing.T, address string) net.Conn {
+	t.Helper()
+	conn, err := net.Dial("tcp", address)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { conn.Close() })
+	_ = conn.SetDeadline(time.Now().Add(50 * time.Second)) // less than the relay's own timeout for strangers
+	return conn
+}
+
+// The server may abort the relay's job before the relay has seen the end of a command's connection.
+func TestCommandEndsWithRelay(t *testing.T) {
+	t.Parallel()
+	relay, address := startRelay(t)
+	fifo := filepath.Join(t.TempDir(), "fifo")
+	if err := syscall.Mkfifo(fifo, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	reader, err := os.OpenFile(fifo, os.O_RDONLY|syscall.O_NONBLOCK, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer reader.Close()
+
+	conn := dialRelay(t, address)
+	command := "trap '' TERM; exec 3>" + shellquote.Readable(fifo) + "; echo '!'; sleep 50; echo survived >&3"
+	frames := binary.BigEndian.AppendUint16([]byte("a\x00\x06clientx"), uint16(len(command)))
+	_, _ = conn.Write(append(frames, command...))
+	if _, err := bufio.NewReader(conn).ReadString('!'); err != nil {
+		t.Fatal(err)
+	}
+
+	if err := errors.Join(relay.Kill(), syscall.SetNonblock(int(reader.Fd()), false)); err != nil {
+		t.Fatal(err)
+	}
+	if rest, err := io.ReadAll(reader); len(rest) > 0 || err != nil {
+		t.Errorf("after the relay was killed, the command wrote %q, %v", rest, err)
+	}
+}
+
+// Other users of the login node open more silent connections than the relay has file descriptors.
+func TestRelaySurvivesStrangers(t *testing.T) {
+	t.Parallel()
+	_, address := startRelay(t)
 	var conn net.Conn
 	for range 210 {
-		if conn, err = net.Dial("tcp", "127.0.0.1:"+port.Text()); err != nil {
-			t.Fatal(err)
-		}
-		defer conn.Close()
+		conn = dialRelay(t, address)
 	}
-	_ = conn.SetDeadline(time.Now().Add(50 * time.Second)) // less than the relay's own timeout for strangers
+
 	_, _ = io.WriteString(conn, "a\x00\x06client")
 	answer := make([]byte, 9)
 	if _, err := io.ReadFull(conn, answer); err != nil || string(answer[3:]) != "server" {
