@@ -5,6 +5,7 @@ import (
 	"io"
 	"net"
 	"net/netip"
+	"runtime"
 	"slices"
 	"sync"
 	"testing"
@@ -251,6 +252,14 @@ func (c *countConn) Write(p []byte) (int, error) {
 // The window and the credit grow enough to fill a TCP carrier of 100 ms and 20 MB/s. The result depends on
 // goroutine scheduling, so the test uses the median of seven tries. It stops when four tries agree.
 func TestLongPath(t *testing.T) {
+	t.Run("all processors", testLongPath)
+	t.Run("one processor", func(t *testing.T) {
+		defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
+		testLongPath(t)
+	})
+}
+
+func testLongPath(t *testing.T) {
 	const majority = 4
 	var good, bad int
 	for good < majority && bad < majority {

@@ -2,6 +2,7 @@ package mux
 
 import (
 	"errors"
+	"runtime"
 	"sync"
 	"time"
 )
@@ -97,6 +98,18 @@ var ErrCarrierClosed = errors.New("the connection is closed")
 // take waits until n bytes may be sent. It cannot block for ever, because either the pings are answered or
 // the connection ends.
 func (p *pacer) take(n int) error {
+	pingDue, err := p.reserve(n)
+	if pingDue {
+		// On one processor, the sender would otherwise keep running until its credit is used up. A single ping
+		// would then follow all that data, and the path would be idle until the answer came.
+		p.wake()
+		runtime.Gosched()
+	}
+	return err
+}
+
+// reserve waits for n bytes of credit, and reports whether enough data has been sent for the next ping.
+func (p *pacer) reserve(n int) (pingDue bool, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for !p.closed && p.sent > p.arrived && p.sent-p.arrived+int64(n) > p.credit {
@@ -105,13 +118,10 @@ func (p *pacer) take(n int) error {
 		p.room.Wait()
 	}
 	if p.closed {
-		return ErrCarrierClosed
+		return false, ErrCarrierClosed
 	}
 	p.sent += int64(n)
-	if p.sent-p.marked >= max(p.credit/maxPings, min(p.credit/2, pingStep)) {
-		p.wake()
-	}
-	return nil
+	return p.sent-p.marked >= max(p.credit/maxPings, min(p.credit/2, pingStep)), nil
 }
 
 // fast reports whether the path is fast enough for long frames.
