@@ -42,6 +42,7 @@ type workerTracker struct {
 	pilots      map[wire.NodeID]wire.Peer // the pilots that have had workers
 	lastAttempt int                       // the highest number of an attempt in any event
 	started     atomic.Bool               // the program of some worker has started
+	starts      pendingStarts
 }
 
 // changed handles a state change of one of the job's workers, and emits the corresponding event.
@@ -80,6 +81,12 @@ func (t *workerTracker) changed(e core.WorkerChanged) {
 	t.lastAttempt = max(t.lastAttempt, w.Attempt)
 	if w.State == record.WorkerRunning || w.Exit != nil {
 		t.started.Store(true)
+	}
+
+	if !e.Adopted {
+		if start, missed := t.starts.observe(w); missed {
+			t.emit(start)
+		}
 	}
 	t.emit(w)
 }
