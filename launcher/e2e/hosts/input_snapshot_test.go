@@ -66,7 +66,8 @@ func TestKeep(t *testing.T) {
 		"is a link elsewhere": `cp "$1" /tmp/x && rm "$1" && ln -s /bin/true "$1" && rm /tmp/x`,
 		"is a link to itself": `rm "$1" && ln -s "$1" "$1"`,
 	} {
-		e2e.OnHostAs(t, farm.Plain, "alice", damage, binary)
+		// Damage a copy, because Linux refuses to write to a program until its last thread has exited.
+		e2e.OnHostAs(t, farm.Plain, "alice", `cp -p "$1" /tmp/x && mv /tmp/x "$1" && `+damage, binary)
 		if sent, left := run(site + "cache = '20GB'\n"); left != kept {
 			t.Errorf("where the kept binary %s, a run sent %d bytes and left\n%s\nwant\n%s", what, sent, left, kept)
 		}
