@@ -183,6 +183,7 @@ func (x *Executor) watchDisk(ctx context.Context, evicted func(wire.JobID, error
 	var next time.Time
 	var minFree int64
 	var loss quota.DiskLoss
+	var scanner quota.Scanner
 
 	for backoff.Sleep(ctx, watchInterval) {
 		began := time.Now()
@@ -193,7 +194,7 @@ func (x *Executor) watchDisk(ctx context.Context, evicted func(wire.JobID, error
 
 		w.forgetRemoved()
 		dirs, pids := w.owners()
-		usage := quota.Files(x.Dir.Path, dirs, pids)
+		usage := scanner.Files(began, x.Dir.Path, dirs, pids)
 		usage.Add(wire.JobID{}, quota.Disk, -x.programSize())
 		w.diskUsed.Store(usage.Total(quota.Disk))
 

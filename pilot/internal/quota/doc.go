@@ -9,6 +9,7 @@
 //
 //   - kernel memory, such as socket buffers, and shared anonymous pages that no process has mapped;
 //   - deleted files that are only mapped, or whose descriptor is not in a process's main table;
+//   - deleted files of a process that is not dumpable, during its first seconds;
 //   - files that it moves between directories during each scan.
 //
 // [DiskLoss] limits the hidden disk space. [Reserves] reports when the host itself is nearly out of memory or disk space.

@@ -2,12 +2,14 @@ package quota
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"io/fs"
 	"os"
 	"path/filepath"
 	"strconv"
 	"strings"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -116,18 +118,36 @@ func privateFiles(root string, seen map[uint64]bool) (used int64) {
 	return used
 }
 
+// unreadableGrace is the time for which the descriptors of a job's process may be unreadable. Those of an ordinary
+// program are unreadable from its fork by the sandbox's helper until its exec.
+const unreadableGrace = 3 * time.Second
+
+// A Scanner measures disk space repeatedly. The zero value is ready for use. It is not safe for concurrent use.
+type Scanner struct {
+	unreadableSince map[int]time.Time // by process ID
+}
+
 // Files measures the disk space below root, and that of the deleted files that processes have open. A directory
 // in dirs and all files below it belong to its job.
-func Files(root string, dirs map[string]wire.JobID, processes map[int]wire.JobID) Usage {
+func (c *Scanner) Files(now time.Time, root string, dirs map[string]wire.JobID, processes map[int]wire.JobID) Usage {
 	s := scan{usage: make(Usage), dirs: dirs, seen: make(map[uint64]bool)}
 	var top unix.Stat_t
 	if unix.Stat(root, &top) != nil {
 		return s.usage
 	}
 	s.directory(unix.AT_FDCWD, root, root, wire.JobID{}, 0)
+
+	unreadableSince := make(map[int]time.Time)
 	for pid, job := range processes {
-		s.deletedFiles(pid, job, top.Dev)
+		if hidden := s.deletedFiles(pid, job, top.Dev); !hidden {
+			continue
+		}
+		unreadableSince[pid] = cmp.Or(c.unreadableSince[pid], now)
+		if now.Sub(unreadableSince[pid]) >= unreadableGrace {
+			s.usage.Add(job, Unreadable, 1)
+		}
 	}
+	c.unreadableSince = unreadableSince
 	return s.usage
 }
 
@@ -187,18 +207,18 @@ func (s *scan) failed(job wire.JobID, err error) {
 	}
 }
 
-// deletedFiles adds the open files of a process that are on device and have no name.
-func (s *scan) deletedFiles(pid int, job wire.JobID, device uint64) {
+// deletedFiles adds the open files of a process that are on device and have no name. It reports whether the
+// process belongs to a job and hides its descriptors.
+func (s *scan) deletedFiles(pid int, job wire.JobID, device uint64) (hidden bool) {
 	p, err := procstat.Read(pid)
 	if err != nil {
-		return
+		return false
 	}
 	dir := liveThread(p)
 	descriptors, err := os.ReadDir(dir + "/fd")
-	// The descriptors of an exiting process are unreadable too, but that process has no memory.
-	unreadableForJob := err != nil && job != (wire.JobID{})
-	if unreadableForJob && len(readSizes(dir+"/status")) > 0 && !isHelper(dir) {
-		s.failed(job, err)
+	if errors.Is(err, fs.ErrPermission) {
+		// The descriptors of an exiting process are unreadable too, but that process has no memory.
+		return job != (wire.JobID{}) && len(readSizes(dir+"/status")) > 0 && !isHelper(dir)
 	}
 
 	for _, d := range descriptors {
@@ -207,6 +227,7 @@ func (s *scan) deletedFiles(pid int, job wire.JobID, device uint64) {
 			s.add(job, &file)
 		}
 	}
+	return false
 }
 
 // isHelper reports whether a directory of /proc belongs to process 1 of a PID namespace. That is the helper of a

@@ -4,10 +4,12 @@ import (
 	"crypto/rand"
 	"errors"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -63,11 +65,45 @@ func TestFiles(t *testing.T) {
 			if test.name == "deleted file" { // the test's own output may be such a file
 				processes = map[int]wire.JobID{os.Getpid(): small}
 			}
-			got := quota.Files(root, map[string]wire.JobID{dir: small}, processes).Of(small, test.resource)
+			got := new(quota.Scanner).Files(time.Now(), root, map[string]wire.JobID{dir: small}, processes).Of(small, test.resource)
 			if got < test.min || got > test.max {
 				t.Errorf("the job uses %d, want %d to %d", got, test.min, test.max)
 			}
 		})
+	}
+}
+
+// A process counts as unreadable only if it stays so, because every program in a sandbox is unreadable while it starts.
+func TestUnreadableProcess(t *testing.T) {
+	if os.Geteuid() == 0 {
+		t.Skip("root can read any process")
+	}
+	cat, err := os.ReadFile("/bin/cat")
+	if err != nil {
+		t.Skip(err)
+	}
+	root := t.TempDir()
+	cmd := exec.Command(filepath.Join(root, "cat")) // a program without read permission is not dumpable
+	stdin, inErr := cmd.StdinPipe()
+	stdout, outErr := cmd.StdoutPipe()
+	if err := errors.Join(inErr, outErr, os.WriteFile(cmd.Path, cat, 0o100), cmd.Start()); err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _, _ = stdin.Close(), cmd.Wait() }()
+
+	_, inErr = stdin.Write([]byte{0})
+	_, outErr = stdout.Read([]byte{0}) // the exec is complete
+	if err := errors.Join(inErr, outErr); err != nil {
+		t.Fatal(err)
+	}
+
+	var scanner quota.Scanner
+	began := time.Now()
+	for seconds, want := range []int64{0, 0, 0, 1, 1} {
+		usage := scanner.Files(began.Add(time.Duration(seconds)*time.Second), root, nil, map[int]wire.JobID{cmd.Process.Pid: small})
+		if got := usage.Of(small, quota.Unreadable); got != want {
+			t.Errorf("after %d s, %d processes count as unreadable, want %d", seconds, got, want)
+		}
 	}
 }
 
