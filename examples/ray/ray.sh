@@ -9,6 +9,7 @@ listens() { python3 -c "import socket; socket.create_connection(('$head', $port)
 start() { # the lock prevents two nodes on one host from choosing the same socket names
 	flock -o "$temp/start.lock" ray start --node-ip-address "$(address "$ZORILLA_RANK")" --num-cpus "${THREADS:-1}" \
 		--min-worker-port 0 --max-worker-port 0 --disable-usage-stats "$@" >&2 && return
+	[ "$ZORILLA_RANK" = 0 ] || [ "$tries" = 0 ] || listens || exit 0 # COMMAND has ended while this node started
 	tail "$temp"/session_latest/logs/*.err >&2
 	exit 1
 }
