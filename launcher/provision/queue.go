@@ -267,6 +267,7 @@ func (d *queueDriver) adoptJobs(ctx context.Context) bool {
 		// Number submissions above the previous launcher's, so that their startup files get new names.
 		l.submissions = int(d.deps.Keys.Epoch) << 16
 		l.submitted(ids, each, nil)
+		l.queue.Inherit(ids)
 		if d.config.MaxCoreHours > 0 {
 			l.queue.GiveUp(errors.New("no more pilots are submitted, because it is unknown how much of max_core_hours the previous launcher used"))
 		}

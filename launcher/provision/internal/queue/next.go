@@ -92,11 +92,11 @@ func (q *Queue) Next(now time.Time) (d Actions) {
 	q.checkCoreTime(now, &d, by)
 	switch {
 	case q.closed != nil:
-		q.cancel(&d, func(j *job) bool { return j.pending() > 0 })
+		q.cancel(&d, func(j *job) bool { return j.pending() > 0 && !j.mayReconnect() })
 	case q.full && due(q.fullAt.Add(max(settle, q.lim.Settle))):
 		// Cancel all jobs without a connected pilot. That includes jobs that lost their pilot, because the
 		// scheduler may rerun them.
-		q.cancel(&d, func(j *job) bool { return len(j.up) == 0 })
+		q.cancel(&d, func(j *job) bool { return len(j.up) == 0 && !j.mayReconnect() })
 	case !q.full:
 		waiting := q.lim.Pilots + q.ending - q.staying()
 		if q.maxWaiting < min(waiting, q.pendingPilots()) && due(q.maxWaitingAt.Add(surplusGrace)) {
@@ -151,7 +151,7 @@ func (q *Queue) cancelSurplus(d *Actions, wanted int) {
 	for i := len(q.order) - 1; i >= 0 && surplus > 0; i-- {
 		j := q.order[i]
 		n := j.pending()
-		notRunning := len(j.up) == 0 && j.state < gat.Running
+		notRunning := len(j.up) == 0 && j.state < gat.Running && !j.mayReconnect()
 		if n > 0 && n <= surplus && notRunning {
 			j.cancelled = true
 			surplus -= n

@@ -100,6 +100,7 @@ type job struct {
 	cancelled bool // the launcher or the hub has cancelled the job
 	failed    bool // the job produced no pilot
 	outdated  bool // the job's pilots can no longer reach a hub; see [Queue.Outdate]
+	inherited bool // the job may have been running under a previous launcher; see [Queue.Inherit]
 
 	unobserved bool // the job may have done its work and ended while the launcher slept
 	mayHaveRun bool // the job had not ended when the uncounted period began
@@ -125,6 +126,20 @@ func (j *job) pending() int {
 		return 0 // the job has ended, so the pilots on its other nodes will never connect
 	}
 	return max(0, j.pilots-j.joined)
+}
+
+// mayReconnect reports whether the job may have a working pilot that has not yet found this launcher.
+func (j *job) mayReconnect() bool { return j.inherited && j.joined == 0 }
+
+// Inherit records that a previous launcher has submitted the given jobs. Their pilots may be working, so such a job
+// is not cancelled as surplus until its pilot has connected, or the scheduler says that it is still waiting. The
+// timeout for connecting applies as usual.
+func (q *Queue) Inherit(ids []gat.JobID) {
+	for _, id := range ids {
+		if j := q.jobs[id]; j != nil {
+			j.inherited = true
+		}
+	}
 }
 
 // Submitted records that a submission succeeded, at least in part. The jobs with the given IDs are queued,
@@ -244,6 +259,7 @@ func (q *Queue) UpdateStatus(now time.Time, st gat.JobStatus) {
 
 	j.state, j.reason, j.exit, j.start = st.State, st.Reason, st.Exit, st.Start
 	j.limit = st.Exceeded
+	j.inherited = j.inherited && st.State == gat.Running
 	j.gone = st.State == gat.Failed && st.Exit < 0
 }
 
