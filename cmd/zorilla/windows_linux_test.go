@@ -27,7 +27,7 @@ import (
 // The scripts run on Linux, with the commands of [atCluster]. These two programs run on Windows:
 //
 //	zorilla ARG...        zorilla.exe; kill -INT is Ctrl-C
-//	wine PROGRAM ARG...   another program, such as cmd or testdata/windows/helper
+//	wine PROGRAM ARG...   another program, such as cmd or testdata/windows/wintool
 //
 // The command python installs Python for Windows with Zorilla's package, puts it on the PATH, and sets PYTHON to it.
 //
@@ -97,10 +97,10 @@ func TestWindows(t *testing.T) {
 	testscript.Run(t, p)
 }
 
-// installOnWindows builds zorilla.exe and helper.exe in dir, and puts the pilot for Linux beside them.
+// installOnWindows builds zorilla.exe and wintool.exe in dir, and puts the pilot for Linux beside them.
 func installOnWindows(t *testing.T, dir string) {
 	t.Helper()
-	build := exec.CommandContext(t.Context(), "go", "build", "-buildvcs=false", "-ldflags=-s -w", "-o", dir, ".", "./testdata/windows/helper")
+	build := exec.CommandContext(t.Context(), "go", "build", "-buildvcs=false", "-ldflags=-s -w", "-o", dir, ".", "./testdata/windows/wintool")
 	build.Env = append(os.Environ(), "CGO_ENABLED=0", "GOOS=windows", "GOARCH=amd64")
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("build zorilla.exe: %v\n%s", err, out)

@@ -1,11 +1,11 @@
 //go:build windows
 
-// Helper stands in for the parts of Windows that the scripts need and Wine lacks.
+// Wintool stands in for the parts of Windows that the scripts need and Wine lacks.
 //
-//	helper agent PIPE KEY    serves an SSH agent with one key on a named pipe
-//	helper relay HOST PORT   connects its standard input and output to a server, as a ProxyCommand does
-//	helper event NUMBER      sends a console event to each zorilla.exe: 1 is Ctrl-Break, and 2 closes the console
-//	helper nest DEPTH        starts a chain of detached processes, whose last prints "started" and sleeps
+//	wintool agent PIPE KEY    serves an SSH agent with one key on a named pipe
+//	wintool relay HOST PORT   connects its standard input and output to a server, as a ProxyCommand does
+//	wintool event NUMBER      sends a console event to each zorilla.exe: 1 is Ctrl-Break, and 2 closes the console
+//	wintool nest DEPTH        starts a chain of detached processes, whose last prints "started" and sleeps
 package main
 
 import (
