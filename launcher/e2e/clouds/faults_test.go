@@ -8,7 +8,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/backends/testbed"
 	"github.com/zorilla-grid/zorilla/backends/testbed/ec2test"
+	"github.com/zorilla-grid/zorilla/launcher/e2e"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 )
 
@@ -76,6 +78,30 @@ func TestIdleWithoutLauncher(t *testing.T) {
 	}
 	u.start("gc").end(0)
 	u.clean(2)
+}
+
+// A launcher that takes a run over rents nothing. The cluster repeats the instance's tasks, and the user is
+// told how to end the instance.
+func TestAttachLeavesInstancesToGC(t *testing.T) {
+	u := newUser(t, ec2test.Faults{}, testbed.Spec{Name: "tulip", System: testbed.Slurm, Nodes: 1, Shared: "/shared"})
+	cluster := u.grid.Clusters[0]
+	free := cluster.Fill(t, time.Hour)
+	u.sites(fmt.Sprintf("after = \"1s\"\n[site.tulip]\nurl = %q", e2e.QueueURL(cluster)))
+
+	run := u.start("run --max-cost 5 --array 1-2", gated+"; echo {}")
+	run.await(1, "site tulip: the site can now continue")
+	instance := u.running(1)[0].Host
+	u.await("a task on the instance", func() bool {
+		_, err := instance.Exec(t.Context(), "pgrep", "-f", "run/gate")
+		return err == nil
+	})
+	run.kill()
+
+	u.open(cluster.Nodes...)
+	free()
+	u.start("attach").end(0, "no more instances are rented", "2 of 2 tasks done", "hint: run zorilla gc")
+	u.start("gc").end(0)
+	u.clean(1)
 }
 
 func TestSurvivesThrottlingAndLostReplies(t *testing.T) {
