@@ -90,6 +90,7 @@ func TestAttachLeavesInstancesToGC(t *testing.T) {
 
 	run := u.start("run --max-cost 5 --array 1-2", gated+"; echo {}")
 	run.await(1, "site tulip: the site can now continue")
+	run.await(1, "site sky: 1 of 1 pilot up")
 	instance := u.running(1)[0].Host
 	u.await("a task on the instance", func() bool {
 		_, err := instance.Exec(t.Context(), "pgrep", "-f", "run/gate")
