@@ -257,6 +257,7 @@ func TestUnlistedJobIsLookedUp(t *testing.T) {
 		t.Errorf("status of nonexistent jobs = %v, %v; want unknown", all, err)
 	}
 	held := q.submit(gat.JobSpec{Argv: []string{"/bin/sleep", "1000"}})[0]
+	q.until(held, gat.Running) // a job that is still starting would write to its directory during the removal
 	if err := q.Cancel(t.Context(), held); err != nil {
 		t.Fatal(err)
 	}
