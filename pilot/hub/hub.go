@@ -54,8 +54,9 @@ type Config struct {
 
 // A Hub is the set of services that only a hub provides.
 type Hub struct {
-	agent *agent.Agent
-	stop  context.CancelFunc // ends the background work of all services
+	agent   *agent.Agent
+	stop    context.CancelFunc // ends the background work of all services
+	started chan struct{}      // closed when Start has restored the state of an earlier hub
 
 	listeners *listeners
 	program   *ProgramServer
@@ -86,6 +87,7 @@ func New(ctx context.Context, cfg Config) *Hub {
 	return &Hub{
 		agent:     cfg.Agent,
 		stop:      stop,
+		started:   make(chan struct{}),
 		listeners: newListeners(ctx, cfg),
 		program:   NewProgramServer(cfg.Boot.Program, openFile(cfg.Program), cfg.SendFile),
 		tokens:    &tokens{site: cfg.Boot.Site, log: cfg.Log},
@@ -102,8 +104,8 @@ func New(ctx context.Context, cfg Config) *Hub {
 func (h *Hub) Handlers() map[wire.StreamKind]transport.Handler {
 	return map[wire.StreamKind]transport.Handler{
 		wire.StreamDial:     transport.HandleStream(serveDial),
-		wire.StreamListen:   transport.Handle(h.listeners.serveListen),
-		wire.StreamGrow:     transport.Handle(h.grower.serveOrder),
+		wire.StreamListen:   transport.Handle(h.serveListen),
+		wire.StreamGrow:     transport.Handle(h.serveOrder),
 		wire.StreamHandover: transport.HandleStream(h.holder.serveHandover),
 		wire.StreamRetain:   h.agent.RetainHandler(h.holder.park),
 		wire.StreamPackages: transport.Handle(h.caches.servePackages),
@@ -113,6 +115,28 @@ func (h *Hub) Handlers() map[wire.StreamKind]transport.Handler {
 		wire.StreamSiteCopy: h.agent.ServeSwarm,
 		wire.StreamSiteFile: transport.Handle(h.exports.serveSiteFile),
 		wire.StreamTraffic:  transport.Handle(h.serveTraffic),
+	}
+}
+
+// serveListen waits for Start, because a new listener would overwrite the addresses that an earlier hub has
+// published.
+func (h *Hub) serveListen(ctx context.Context, from transport.Peer, request *wire.Listen) *wire.Listening {
+	select {
+	case <-h.started:
+		return h.listeners.serveListen(ctx, from, request)
+	case <-ctx.Done():
+		return nil
+	}
+}
+
+// serveOrder waits for Start to avoid a deadlock. The grower holds its lock while it waits for the agent,
+// and Start needs that lock before the agent runs.
+func (h *Hub) serveOrder(ctx context.Context, from transport.Peer, order *wire.GrowOrder) *wire.Grown {
+	select {
+	case <-h.started:
+		return h.grower.serveOrder(ctx, from, order)
+	case <-ctx.Done():
+		return nil
 	}
 }
 
@@ -134,12 +158,14 @@ func (h *Hub) serveTraffic(ctx context.Context, _ transport.Peer, _ *struct{}) *
 func (h *Hub) ServeProgram(conn net.Conn) error { return h.program.Serve(conn) }
 
 // Start is called when the node has been admitted, before the agent runs. If an earlier hub of the session
-// has crashed, Start takes over its addresses and its instructions for submitting pilots.
+// has crashed, Start takes over its addresses and its instructions for submitting pilots. The launcher is
+// already connected, so its requests may arrive first.
 func (h *Hub) Start(identity *ca.Identity, signer *ca.Signer) {
 	h.tokens.signer = signer
 	h.tokens.now = identity.Now
 	h.listeners.resume()
 	h.grower.resume()
+	close(h.started)
 }
 
 // Apply handles the effects that concern a hub. It is called on the agent's loop.
