@@ -7,6 +7,8 @@ import (
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
+	"github.com/zorilla-grid/zorilla/pilot/core/job"
+	"github.com/zorilla-grid/zorilla/pilot/core/sweep"
 )
 
 var sweepProgram = wire.Program{Argv: []string{"app"}, Table: "tasks"}
@@ -202,4 +204,32 @@ func TestSiteEnforcesItsLimit(t *testing.T) {
 	if kills := a.Ready().Kills; len(kills) != 1 {
 		t.Errorf("with 3 workers at a site that allows 2, the pilot kills %v, want one worker", kills)
 	}
+}
+
+// A task that starts at one site leaves the partition of another site with the next appointment. Until then, it
+// would run twice if the launcher left.
+func TestPartitionsFollowAssignments(t *testing.T) {
+	const maxDelay = 5 * time.Second // stated in laptop.md
+	terms := func(string) job.Terms { return job.Terms{Lease: time.Hour, Shared: true} }
+	l := newInviter(t, job.Spec{Want: 2, Needs: forGuests, Managers: terms, Sweep: &sweep.Spec{Tasks: 100}})
+
+	awaitPartition := func(want ...wire.Range) {
+		t.Helper()
+		for end := l.now + maxDelay; l.now < end; {
+			for _, a := range sentTo[*wire.Appointment](l.wait(100*time.Millisecond), pilotA) {
+				if slices.Equal(a.Partition.Ranges(), want) {
+					return
+				}
+			}
+		}
+		t.Fatalf("the site did not get the partition %v within %v", want, maxDelay)
+	}
+
+	running := wire.Status{Attempt: l.claim(pilotA, 1)[0], State: wire.WorkerRunning}
+	l.receive(pilotA, &wire.Report{Job: jobID("J"), Epoch: 1, Seq: 1, Workers: []wire.Status{running}})
+	awaitPartition(wire.Range{Count: 100})
+
+	// The second task starts just after an appointment, so its delay is the longest possible.
+	l.claim(rogueGuest, 1)
+	awaitPartition(wire.Range{Count: 1}, wire.Range{First: 2, Count: 98})
 }
