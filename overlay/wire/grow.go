@@ -34,7 +34,7 @@ type GrowOrder struct {
 
 	Pilots     uint32        `cbor:"5,keyasint,omitempty"` // target number of pilots, queued and running together
 	MaxSubmits uint32        `cbor:"6,keyasint,omitempty"` // maximum number of pilots to submit under this order
-	Interval   time.Duration `cbor:"7,keyasint,omitempty"` // minimum interval between two commands of one kind
+	Interval   time.Duration `cbor:"7,keyasint,omitempty"` // minimum time from the end of a command to the next one of its kind
 	Away       time.Duration `cbor:"8,keyasint,omitempty"` // how long the launcher must be silent before the hub acts
 	TTL        time.Duration `cbor:"9,keyasint,omitempty"` // how long after receiving the order the hub may submit
 

@@ -172,7 +172,7 @@ func (g *grower) step(ctx context.Context) time.Duration {
 		return order.Interval
 	}
 
-	g.growth.Record(step, out, err)
+	g.growth.Record(clock.Now(), step, out, err)
 	g.save()
 	if step.Submit > 0 || len(step.Cancel) > 0 || err != nil {
 		g.log.Info("ran a scheduler command", "submit", step.Submit, "cancel", step.Cancel, "status", len(step.Status), "error", err)

@@ -25,10 +25,9 @@ type Growth struct {
 	receivedAt time.Duration // when the launcher's instructions were received
 	jobs       []growJob     // the batch jobs, in order of submission
 	Done       wire.Grown
-	pollAt     time.Duration
-	submitAt   time.Duration
-	cancelAt   time.Duration
 	failed     int // number of consecutive failed submissions
+
+	pollAt, submitAt, cancelAt time.Duration // the earliest time of the next command of each kind
 }
 
 type growJob struct {
@@ -85,7 +84,8 @@ func (g *Growth) Observe(v View) {
 	}
 }
 
-// Next returns the command to run now. The step is empty if there is nothing to do.
+// Next returns the command to run now. The step is empty if there is nothing to do. The caller must pass any
+// other step to [Growth.Record] before it calls Next again.
 func (g *Growth) Next(v View) growStep {
 	g.Observe(v)
 	if v.Quiet < g.Order.Away {
@@ -120,12 +120,10 @@ func (g *Growth) Next(v View) growStep {
 	maySubmit := v.Now >= g.submitAt && v.Now < g.receivedAt+g.Order.TTL && g.failed < maxFailedSubmits
 	switch {
 	case hasSurplus && (wanted == 0 || g.polled()):
-		g.cancelAt = v.Now + g.Order.Interval
 		// Cancel the newest jobs, which are furthest from starting.
 		n := min(have-wanted, len(queued), MaxBatch)
 		return growStep{Cancel: slices.Clone(queued[len(queued)-n:])}
 	case len(open) > 0 && v.Now >= g.pollAt:
-		g.pollAt = v.Now + g.Order.Interval
 		return growStep{Status: open}
 	case have < wanted && maySubmit && g.polled():
 		limit := int(g.Order.MaxSubmits)
@@ -134,7 +132,6 @@ func (g *Growth) Next(v View) growStep {
 		}
 		n := min(wanted-have, limit-int(g.Done.Submitted), MaxBatch, wire.MaxGrowJobs-len(g.jobs))
 		if n > 0 {
-			g.submitAt = v.Now + g.Order.Interval
 			return growStep{Submit: n}
 		}
 	}
@@ -149,8 +146,9 @@ func (g *Growth) polled() bool {
 	})
 }
 
-// Record records the output or the error of a command that Next returned.
-func (g *Growth) Record(s growStep, out string, err error) {
+// Record records the output or the error of a command that Next returned, and that has ended at time now.
+func (g *Growth) Record(now time.Duration, s growStep, out string, err error) {
+	g.postpone(now, s)
 	g.Done.Commands++
 	if err != nil {
 		g.Done.Error = wire.Text(err.Error())
@@ -181,6 +179,20 @@ func (g *Growth) Record(s growStep, out string, err error) {
 		}
 	case len(s.Status) > 0:
 		g.applyStatus(s.Status, out)
+	}
+}
+
+// postpone delays the next command of the same kind as s, which has ended at time now. The interval counts from
+// the end, because a slow command would otherwise be due again at once, and the other kinds would never run.
+func (g *Growth) postpone(now time.Duration, s growStep) {
+	next := now + g.Order.Interval
+	switch {
+	case s.Submit > 0:
+		g.submitAt = next
+	case len(s.Cancel) > 0:
+		g.cancelAt = next
+	case len(s.Status) > 0:
+		g.pollAt = next
 	}
 }
 

@@ -28,14 +28,27 @@ func view(minutes int, joined ...string) View {
 	return v
 }
 
+// describe returns the command of s with its jobs, or "" if s is empty.
+func describe(s growStep) string {
+	switch {
+	case s.Submit > 0:
+		return "submit"
+	case len(s.Cancel) > 0:
+		return "cancel " + strings.Join(s.Cancel, " ")
+	case len(s.Status) > 0:
+		return "status " + strings.Join(s.Status, " ")
+	}
+	return ""
+}
+
 // TestSaveAndRestore checks that a saved order is restored, even after a reboot, and that a truncated file is
 // rejected.
 func TestSaveAndRestore(t *testing.T) {
 	t.Parallel()
 	g := New(time.Minute, order(3, 9, "1", "2"))
-	g.Record(growStep{Submit: 2}, "8\n9\n", nil)
-	g.Record(growStep{Status: []string{"1", "2", "8", "9"}}, "1 running\n2 queued\n8 done\n9 queued\n", nil)
-	g.Record(growStep{Cancel: []string{"9"}}, "", errors.New("not now"))
+	g.Record(time.Minute, growStep{Submit: 2}, "8\n9\n", nil)
+	g.Record(time.Minute, growStep{Status: []string{"1", "2", "8", "9"}}, "1 running\n2 queued\n8 done\n9 queued\n", nil)
+	g.Record(time.Minute, growStep{Cancel: []string{"9"}}, "", errors.New("not now"))
 	wall := time.Unix(1_700_000_000, 0)
 	var saved bytes.Buffer
 	if err := g.Write(&saved, 2*time.Minute, wall); err != nil {
@@ -107,30 +120,55 @@ func TestGrowth(t *testing.T) {
 			for minute, turn := range c.turns {
 				v := view(minute+1, strings.Fields(turn.joined)...)
 				s := g.Next(v)
-				got := ""
-				switch {
-				case s.Submit > 0:
-					got = "submit"
-				case len(s.Cancel) > 0:
-					got = "cancel " + strings.Join(s.Cancel, " ")
-				case len(s.Status) > 0:
-					got = "status " + strings.Join(s.Status, " ")
-				}
-				if got != turn.want {
+				if got := describe(s); got != turn.want {
 					t.Fatalf("minute %d: command = %q, want %q", minute+1, got, turn.want)
 				}
 				if turn.out == "!" {
-					g.Record(s, "", errors.New("exit status 1"))
+					g.Record(v.Now, s, "", errors.New("exit status 1"))
 				} else {
-					g.Record(s, turn.out, nil)
+					g.Record(v.Now, s, turn.out, nil)
 				}
 				// Missing pilots are submitted in the same minute.
 				for more := g.Next(v); more.Submit > 0; more = g.Next(v) {
-					g.Record(more, "9\n", nil)
+					g.Record(v.Now, more, "9\n", nil)
 				}
 			}
 			if got := strings.Join(g.ActiveJobs(), " "); got != c.left {
 				t.Errorf("jobs to cancel at the end = %q, want %q", got, c.left)
+			}
+		})
+	}
+}
+
+// TestSlowCommands checks that a command which takes longer than the order's interval does not keep the
+// other commands from running.
+func TestSlowCommands(t *testing.T) {
+	t.Parallel()
+	const status = "1 running\n2 queued\n"
+	for name, c := range map[string]struct {
+		order wire.GrowOrder
+		want  []string
+	}{
+		"a pilot is missing": {order(3, 9, "1", "2"), []string{"status 1 2", "submit", "status 1 2", "submit"}},
+		"a job is surplus":   {order(1, 9, "1", "2"), []string{"status 1 2", "cancel 2", "status 1 2", "cancel 2"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			g, v := New(0, c.order), view(1, "1")
+			var got []string
+			for range c.want {
+				s := g.Next(v)
+				got = append(got, describe(s))
+
+				v.Now += 2 * c.order.Interval
+				if len(s.Status) > 0 {
+					g.Record(v.Now, s, status, nil)
+				} else {
+					g.Record(v.Now, s, "", errors.New("timed out"))
+				}
+			}
+			if !slices.Equal(got, c.want) {
+				t.Errorf("commands = %q, want %q", got, c.want)
 			}
 		})
 	}
@@ -150,7 +188,7 @@ func TestGrowthBounds(t *testing.T) {
 	if s.Submit != 4 {
 		t.Fatalf("step = %+v, want 4 submissions", s)
 	}
-	g.Record(s, "1\n2\n-rf\n$(x)\n3 4\n3\n4\n5\n6\n", nil) // more IDs than requested, and invalid ones
+	g.Record(time.Minute, s, "1\n2\n-rf\n$(x)\n3 4\n3\n4\n5\n6\n", nil) // more IDs than requested, and invalid ones
 	want := &wire.Grown{Seq: 1, Submitted: 4, Commands: 1, Jobs: []wire.GrowJob{{ID: "1", Ours: true}, {ID: "2", Ours: true}, {ID: "3", Ours: true}, {ID: "4", Ours: true}}}
 	if d := cmp.Diff(want, g.Report()); d != "" {
 		t.Errorf("(-want +got):\n%s", d)
@@ -164,14 +202,14 @@ func TestGrowthBounds(t *testing.T) {
 				for _, id := range s.Status {
 					out += id + " done\n"
 				}
-				g.Record(s, out, nil)
+				g.Record(view(minute).Now, s, out, nil)
 			} else if s.Submit > 0 {
 				submits++
 				var out []string
 				for i := range s.Submit {
 					out = append(out, "9"+string(rune('a'+i))+string(rune('a'+minute%26)))
 				}
-				g.Record(s, strings.Join(out, "\n"), nil)
+				g.Record(view(minute).Now, s, strings.Join(out, "\n"), nil)
 			}
 		}
 	}
@@ -185,7 +223,7 @@ func TestGrowthBounds(t *testing.T) {
 			if s.Status != nil || s.Cancel != nil {
 				t.Errorf("step = %+v, want only one command", s)
 			}
-			g.Record(s, "sbatch: error: no such account\n", errors.New("exit status 1"))
+			g.Record(view(minute).Now, s, "sbatch: error: no such account\n", errors.New("exit status 1"))
 		}
 	}
 	if r := g.Report(); r.Commands != maxFailedSubmits || r.Error != "exit status 1" {
