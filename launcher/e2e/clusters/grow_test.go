@@ -3,6 +3,7 @@
 package clusters_test
 
 import (
+	"context"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -38,16 +39,22 @@ func testHubReplacesPilot(t *testing.T, killed bool) {
 	})
 	t.Cleanup(func() { x.Cmd.Process.Signal(syscall.SIGCONT) })
 	events := filepath.Join(b.Dir, "state", "runs", x.Session, "events.jsonl")
+	hubLog := func(ctx context.Context) string {
+		text, _ := c.Head.Exec(ctx, "sh", "-c", "cat /tmp/zorilla-*/s-"+x.Session+"/log-*")
+		return string(text)
+	}
 	t.Cleanup(func() {
 		if t.Failed() {
+			ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+			defer cancel()
+			queue, err := c.Jobs(ctx)
+			t.Logf("queue: %q, %v", queue, err)
+			t.Logf("hub's log:\n%s", hubLog(ctx))
 			text, _ := os.ReadFile(events)
 			t.Logf("events:\n%s", text)
 		}
 	})
-	hub := func(what string) bool {
-		text, err := c.Head.Exec(t.Context(), "sh", "-c", "cat /tmp/zorilla-*/s-"+x.Session+"/log-*")
-		return err == nil && strings.Contains(string(text), what)
-	}
+	hub := func(what string) bool { return strings.Contains(hubLog(t.Context()), what) }
 	e2e.Eventually(t, "the hub has a grow order with both jobs", time.Minute, func() bool { return hub("pilots=2 max_submits=6 jobs=2") })
 	if hub("jobs=0") {
 		t.Error("the hub got a grow order without the jobs of a submission in progress")
