@@ -84,8 +84,8 @@ func (g *Growth) Observe(v View) {
 	}
 }
 
-// Next returns the command to run now. The step is empty if there is nothing to do. The caller must pass any
-// other step to [Growth.Record] before it calls Next again.
+// Next returns the command to run now. The step is empty if there is nothing to do. The caller must pass every
+// non-empty step to [Growth.Record] before it calls Next again.
 func (g *Growth) Next(v View) growStep {
 	g.Observe(v)
 	if v.Quiet < g.Order.Away {
@@ -146,7 +146,7 @@ func (g *Growth) polled() bool {
 	})
 }
 
-// Record records the output or the error of a command that Next returned, and that has ended at time now.
+// Record records the output or the error of a command that Next returned. The command ended at time now.
 func (g *Growth) Record(now time.Duration, s growStep, out string, err error) {
 	g.postpone(now, s)
 	g.Done.Commands++
@@ -182,8 +182,8 @@ func (g *Growth) Record(now time.Duration, s growStep, out string, err error) {
 	}
 }
 
-// postpone delays the next command of the same kind as s, which has ended at time now. The interval counts from
-// the end, because a slow command would otherwise be due again at once, and the other kinds would never run.
+// postpone delays the next command of the same kind as s, which ended at time now. The interval counts from the
+// end. A slow command would otherwise be due again at once, and commands of lower priority would never run.
 func (g *Growth) postpone(now time.Duration, s growStep) {
 	next := now + g.Order.Interval
 	switch {

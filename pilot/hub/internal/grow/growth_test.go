@@ -140,7 +140,7 @@ func TestGrowth(t *testing.T) {
 	}
 }
 
-// TestSlowCommands checks that a command which takes longer than the order's interval does not keep the
+// TestSlowCommands checks that a command that takes longer than the order's interval does not keep the
 // other commands from running.
 func TestSlowCommands(t *testing.T) {
 	t.Parallel()
@@ -227,7 +227,7 @@ func TestGrowthBounds(t *testing.T) {
 		}
 	}
 	if r := g.Report(); r.Commands != maxFailedSubmits || r.Error != "exit status 1" {
-		t.Errorf("report after failed submissions = %+v, want growTries commands and the error", r)
+		t.Errorf("report after failed submissions = %+v, want %d commands and the error", r, maxFailedSubmits)
 	}
 	g = New(0, order(4, 100))
 	if s := g.Next(view(61)); s.Submit > 0 {
