@@ -30,11 +30,22 @@ func queued(b *e2e.Bench, c *testbed.Cluster) (ids []string) {
 	return slices.Compact(ids)
 }
 
+// useDefaultKillWait makes a Slurm cluster wait 30 s between SIGTERM and SIGKILL until the test ends. That is
+// Slurm's default, and pilots assume it. The testbed waits only 3 s, which on a loaded machine is too short for
+// a working pilot to deliver its results and remove its files. Other schedulers are not changed.
+func useDefaultKillWait(t *testing.T, c *testbed.Cluster) {
+	t.Helper()
+	if c.Spec.System == testbed.Slurm {
+		c.Configure(t, "KillWait=30")
+	}
+}
+
 // TestJobCancelledByOthers cancels the job of a working pilot, as an administrator would. Slurm sends
 // SIGTERM to every process of the job, so the program, which does not handle the signal, exits before its
 // pilot. That does not count as a failure of the program, and the worker is restarted.
 func TestJobCancelledByOthers(t *testing.T) {
 	c, b := e2e.Cluster(t, e2e.Tulip())
+	useDefaultKillWait(t, c)
 	x := b.Start(workload.Job{App: b.Script(e2e.Waiting), Workers: 2}, e2e.SiteOf(c, `shape = "single"`), e2e.PollOften)
 	x.Running(2)
 	b.Exec(c.Head, "scancel", queued(b, c)[0])
@@ -63,6 +74,7 @@ func TestRequeuedJobReplacesPilot(t *testing.T) {
 	} {
 		t.Run(string(s.spec.System), func(t *testing.T) {
 			c, b := e2e.Cluster(t, s.spec)
+			useDefaultKillWait(t, c)
 			log, err := os.Create(filepath.Join(b.Dir, "log"))
 			if err != nil {
 				t.Fatal(err)

@@ -58,6 +58,7 @@ func TestWorkerResumesAfterCancelOrRequeue(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			c, b := e2e.Cluster(t, s.spec)
+			useDefaultKillWait(t, c)
 			more := ""
 			if s.spec.System == testbed.SGE {
 				more = "native = [\"-r\", \"y\"]\n" // allows the job to be requeued
@@ -80,6 +81,7 @@ func TestWorkerResumesAfterCancelOrRequeue(t *testing.T) {
 // from the beginning. The state that the worker saves later comes only from its second attempt.
 func TestWorkerRestartsAfterJobIsKilled(t *testing.T) {
 	c, b := e2e.Cluster(t, e2e.Tulip())
+	useDefaultKillWait(t, c)
 	x := b.Start(workload.Job{App: b.Script(savesState), Workers: 1}, "[site.tulip]\nurl = \""+e2e.QueueURL(c)+"\"\nslots = 1\npilots = 1\nshape = \"single\"\n", e2e.PollOften)
 	x.Running(1)
 	first, _ := x.Worker(0, 1, record.WorkerRunning, time.Minute)

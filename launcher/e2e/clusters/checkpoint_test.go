@@ -67,6 +67,7 @@ func TestJobOutlivesItsCluster(t *testing.T) {
 	} {
 		t.Run(s.keepData, func(t *testing.T) {
 			c, b := e2e.Cluster(t, e2e.Tulip())
+			useDefaultKillWait(t, c)
 			lab := c.Grid().Plain
 			x := b.Start(training(b, lab), fmt.Sprintf("[defaults]\nslots = 1\n[site.tulip]\nurl = %q\npilots = 1\nkeep_data = %q\n[site.lab]\nurl = %q\n",
 				e2e.QueueURL(c), s.keepData, b.URL(lab)), e2e.PollOften)
