@@ -2,8 +2,6 @@ package transport_test
 
 import (
 	"net"
-	"os"
-	"os/exec"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -47,21 +45,9 @@ func (p *pipeListener) dial() net.Conn {
 
 // A launcher that remains connected renews its hub's signer for three days, and the hub renews its pilot's
 // certificate. Each token admits only one node.
-//
-// The test runs in a separate process, because yamux shares timers between all its users, and those cannot
-// be mixed with the timers of a synctest bubble.
 func TestHubSignerIsRenewedForDays(t *testing.T) {
-	const child = "ZORILLA_TEST_BUBBLE"
-	if os.Getenv(child) == "" {
-		t.Parallel()
-		cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^"+t.Name()+"$", "-test.timeout=5m")
-		cmd.Env = append(os.Environ(), child+"=1")
-		if out, err := cmd.CombinedOutput(); err != nil {
-			t.Fatalf("%v\n%s", err, out)
-		}
-		return
-	}
-	synctest.Test(t, func(t *testing.T) {
+	t.Parallel()
+	bubble(t, func(t *testing.T) {
 		a := authority(t)
 		id := identity(t, a, wire.RoleLauncher, "home")
 		signer := a.Signer(id)

@@ -260,6 +260,10 @@ func TestLongPath(t *testing.T) {
 }
 
 func testLongPath(t *testing.T) {
+	if !ownProcess(t) {
+		return
+	}
+
 	const majority = 4
 	var good, bad int
 	for good < majority && bad < majority {

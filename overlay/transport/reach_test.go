@@ -7,11 +7,9 @@ import (
 	"io"
 	"net"
 	"net/netip"
-	"runtime"
 	"slices"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/overlay/ca"
@@ -19,17 +17,6 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/transport/memnet"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
-
-// bubble runs f in a synctest bubble. Yamux stores timers in a pool that all tests share, and a bubble's
-// timer must not be used outside the bubble. Two garbage collections empty that pool. Tests that use
-// bubble must not be parallel.
-func bubble(t *testing.T, f func(t *testing.T)) {
-	t.Helper()
-	empty := func() { runtime.GC(); runtime.GC() }
-	empty()
-	defer empty()
-	synctest.Test(t, f)
-}
 
 // sleep lets d pass on the fake clock of a synctest bubble.
 func sleep(d time.Duration) { <-time.After(d) }
@@ -337,6 +324,9 @@ func TestAllNodesApproachEachOther(t *testing.T) {
 
 // On busy hosts every step is slow. Approach must not take that for a firewall.
 func TestApproachOnBusyHosts(t *testing.T) {
+	if !ownProcess(t) {
+		return
+	}
 	for _, delay := range []time.Duration{1500 * time.Millisecond, 5500 * time.Millisecond} {
 		bubble(t, func(t *testing.T) {
 			w := newTestInternet(t)
