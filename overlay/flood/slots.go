@@ -40,8 +40,9 @@ type Claim struct {
 	Seq      uint64
 	State    State // Offered or Held
 	Expires  time.Duration
-	Wounded  bool // the job has been asked to release these slots for an older job
-	Borrowed bool // the reservation includes slots that were set aside for the machine's owner; see [Slots.Borrow]
+	SentAt   time.Duration // when the caller last sent the claim to Primary
+	Wounded  bool          // the job has been asked to release these slots for an older job
+	Borrowed bool          // the reservation includes slots that were set aside for the machine's owner; see [Slots.Borrow]
 	slots    []int
 	per      int
 }

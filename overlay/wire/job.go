@@ -161,8 +161,8 @@ func (m *Advert) Validate() error {
 	return firstError(m.Needs.Validate(), checkTime("lease", m.Lease), checkTime("heartbeat interval", m.Beat), checkHubs(m.Primary, m.Hubs), m.Author.validate(), m.Mandate.validate())
 }
 
-// Claim offers a pilot's slots to a job. It is repeated until it is answered
-// or has expired.
+// Claim offers a pilot's slots to a job. It is repeated until it is granted, refused or has expired.
+// A [Hold] only makes the repetitions rarer.
 type Claim struct {
 	Job     JobID         `cbor:"1,keyasint"`
 	Epoch   uint32        `cbor:"2,keyasint"`

@@ -209,8 +209,8 @@ func (ss *slots) claimAsked(now time.Duration, ad *wire.Advert, workers int) {
 	if per, ok := ss.fits(now, &ad.Needs); ok {
 		if c := ss.own.Offer(now, ad, per, workers); c != nil {
 			s.tried, s.retryAt = ad.Seq, 0
-			s.claim, s.workers = c.Seq, uint32(c.Workers())
-			ss.sendClaim(now, c, s)
+			s.claim = c.Seq
+			ss.sendClaim(now, c)
 			return
 		}
 	}

@@ -39,8 +39,6 @@ type interest struct {
 	backoff      time.Duration
 	borrowAt     time.Duration // when the job may use slots that other users of the host occupy; 0 unless it waits for them
 	claim        uint64        // Seq of the unanswered claim; 0 if there is none
-	workers      uint32
-	sendAt       time.Duration // when to retransmit the unanswered claim
 	linked       bool          // a link to the job's primary existed when the claim was sent; otherwise the claim is queued until the link is up
 }
 
@@ -89,8 +87,8 @@ func (ss *slots) claimForJobs(now time.Duration, ads []*wire.Advert) {
 		}
 
 		s.tried, s.retryAt = ad.Seq, 0
-		s.claim, s.workers = c.Seq, uint32(c.Workers())
-		ss.sendClaim(now, c, s)
+		s.claim = c.Seq
+		ss.sendClaim(now, c)
 	}
 }
 
@@ -144,9 +142,34 @@ func (ss *slots) fits(now time.Duration, needs *wire.Requirements) (per int, ok 
 	return ss.own.PerWorker(needs)
 }
 
-func (ss *slots) sendClaim(now time.Duration, c *flood.Claim, s *interest) {
-	s.sendAt, s.linked = now+claimEvery, ss.overlay.Link(c.Primary) != nil
-	ss.overlay.Send(c.Primary, &wire.Claim{Job: c.Job, Epoch: c.Epoch, Seq: c.Seq, Workers: s.workers, TTL: max(0, c.Expires-now), Hubs: ss.overlay.Hubs(), NoNetwork: ss.noNetwork, LowPriority: c.Borrowed, Lifetime: ss.span.At(now)})
+func (ss *slots) sendClaim(now time.Duration, c *flood.Claim) {
+	c.SentAt = now
+	if c.State == flood.Offered {
+		ss.interest(c.Job).linked = ss.overlay.Link(c.Primary) != nil
+	}
+
+	ss.overlay.Send(c.Primary, &wire.Claim{
+		Job:         c.Job,
+		Epoch:       c.Epoch,
+		Seq:         c.Seq,
+		Workers:     uint32(c.Workers()),
+		TTL:         max(0, c.Expires-now),
+		Hubs:        ss.overlay.Hubs(),
+		NoNetwork:   ss.noNetwork,
+		LowPriority: c.Borrowed,
+		Lifetime:    ss.span.At(now),
+	})
+}
+
+// repeatAt returns when a claim is sent again.
+//
+// A held claim is repeated too, because the primary may have dropped it: its Refuse message may be lost, or it may
+// have taken this pilot for dead. The slots would otherwise be unavailable to every job until the claim expires.
+func repeatAt(c *flood.Claim) time.Duration {
+	if c.State == flood.Held {
+		return c.SentAt + heldClaimEvery
+	}
+	return c.SentAt + claimEvery
 }
 
 // claimAgain repeats the unanswered claims to a node that is reachable again.
@@ -156,7 +179,7 @@ func (ss *slots) claimAgain(now time.Duration, id wire.NodeID) {
 			continue // no claim, or one that was queued for the link and is being sent
 		}
 		if c := ss.own.Find(s.job, s.claim); c != nil && c.Primary == id {
-			ss.sendClaim(now, c, s)
+			ss.sendClaim(now, c)
 		}
 	}
 }

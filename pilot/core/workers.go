@@ -15,7 +15,8 @@ import (
 )
 
 const (
-	claimEvery = time.Second // interval at which an unanswered claim is repeated
+	claimEvery     = time.Second      // interval at which an unanswered claim is repeated
+	heldClaimEvery = 15 * time.Second // interval at which a held claim is repeated
 )
 
 // claimBackoff paces new claims after one has expired unanswered.
@@ -313,11 +314,9 @@ func (h *hosting) tick(now time.Duration) {
 			h.slots.release(c, wire.Reason{Code: wire.ReasonClaimExpired})
 			h.slots.retry(c.Job)
 		}
-		for _, s := range h.slots.interests {
-			if s.claim != 0 && now >= s.sendAt {
-				if c := h.slots.own.Find(s.job, s.claim); c != nil {
-					h.slots.sendClaim(now, c, s)
-				}
+		for _, c := range h.slots.own.Claims() {
+			if now >= repeatAt(c) {
+				h.slots.sendClaim(now, c)
 			}
 		}
 	}
@@ -347,12 +346,13 @@ func (h *hosting) next(now time.Duration) time.Duration {
 		if t, ok := h.slots.own.Next(); ok {
 			next = min(next, t)
 		}
+		for _, c := range h.slots.own.Claims() {
+			next = min(next, repeatAt(c))
+		}
 	}
 
 	for _, s := range h.slots.interests {
 		switch {
-		case s.claim != 0:
-			next = min(next, s.sendAt)
 		case s.refusedUntil > now:
 			next = min(next, s.refusedUntil)
 		case s.retryAt > now:
