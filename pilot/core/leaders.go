@@ -12,7 +12,7 @@ import (
 // applyAdvert applies a verified advert to this node's jobs. In a job that can have managers, the advert is also the
 // primary's heartbeat. applyAdvert reports whether this node regards the sender as the job's primary.
 func (js *jobs) applyAdvert(now time.Duration, ad *wire.Advert) bool {
-	if c := js.hosting.job(ad.Job); c != nil {
+	for _, c := range slices.Clone(js.hosting.jobs) {
 		c.Remind(now, ad, js.out.jobEffects())
 		js.hosting.absorb(now)
 	}

@@ -144,7 +144,7 @@ func (s *stage) command(line string) {
 		}
 	case "wait": // DURATION
 		s.wait(span(arg(0)))
-	case "submit": // NAME JOB want= [min=] [retries=] [policy=] [lease=] [alone=] [cores=] [walltime=] [limit=] [files=yes]
+	case "submit": // NAME JOB want= [min=] [retries=] [policy=] [lease=] [alone=] [cores=] [walltime=] [limit=] [files=yes] [once=yes]
 		policy, err := job.ParseFailurePolicy(cmp.Or(opt["policy"], "replace"))
 		if err != nil {
 			s.t.Fatal(err)
@@ -160,6 +160,9 @@ func (s *stage) command(line string) {
 		}
 		if opt["queues"] != "" {
 			spec.Managers = func(string) job.Terms { return job.Terms{Lease: time.Hour, Queue: true, Pilots: 2} }
+		}
+		if opt["once"] != "" {
+			spec.Program.Once = new(wire.Once)
 		}
 		if opt["files"] != "" {
 			spec.Program.Root = wire.Digest{1}

@@ -140,6 +140,12 @@ func (h *hosting) hold(now time.Duration, from wire.NodeID, m *wire.Hold) {
 	h.slots.own.Hold(now, c, int(m.Workers), m.TTL)
 	h.slots.interest(m.Job).backoff = claimEvery
 	h.slots.retry(m.Job)
+
+	// The job is starting again, and may need the slots of its previous workers.
+	if w := h.job(m.Job); w != nil && w.Obeys(from) {
+		w.Reports.RepeatRunning(now, h.out.jobEffects())
+		h.absorb(now)
+	}
 }
 
 func (h *hosting) grant(now time.Duration, from wire.NodeID, m *wire.Grant) {

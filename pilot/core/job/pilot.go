@@ -154,13 +154,7 @@ func (c *Pilot) Granted(now time.Duration, g *wire.Grant, fx *Effects) bool {
 // g.
 func (c *Pilot) Grant(now time.Duration, g *wire.Grant, slots [][]int, fx *Effects) {
 	c.size, c.first, c.last = int(g.Size), min(c.first, g.Seq), max(c.last, g.Seq)
-
-	// The primary may have given up this pilot's workers during an outage. It stops them when they are reported.
-	for _, w := range c.Workers.all {
-		if w.running() && c.Tasks.queue == nil {
-			c.Workers.touch(w)
-		}
-	}
+	c.Reports.touchRunning()
 
 	// After a change of the primary, keep using the files that were already fetched.
 	program := g.Program

@@ -87,6 +87,22 @@ func conceal(s *wire.Status) {
 	}
 }
 
+// touchRunning adds the running workers of a gang to the next report. The primary may have given them up during an
+// outage, and then stops them.
+func (r *Reporter) touchRunning() {
+	for _, w := range r.workers.all {
+		if w.running() && r.tasks.queue == nil {
+			r.workers.touch(w)
+		}
+	}
+}
+
+// RepeatRunning reports the running workers of a gang again, so that the primary stops those that it has given up.
+func (r *Reporter) RepeatRunning(now time.Duration, fx *Effects) {
+	r.touchRunning()
+	r.report(now, fx)
+}
+
 // Pending reports whether the primary has yet to acknowledge a change of the workers.
 func (r *Reporter) Pending() bool { return r.acked < r.workers.seq }
 
@@ -116,9 +132,9 @@ func (c *Pilot) Up(now time.Duration, fx *Effects) {
 // longer than two renewal intervals of any job.
 const remindAfter = 70 * time.Second
 
-// Remind handles an advert of the job. If the primary advertises the job but no longer renews this pilot's lease,
-// it considers the pilot dead. The workers would then occupy their slots for the whole lease. So Remind reports
-// the workers again, the primary stops them, and the slots become free.
+// Remind handles an advert of any job. If this job's primary sends adverts but no longer renews this pilot's lease,
+// it considers the pilot dead or has ended the job. The workers would then occupy their slots for the whole lease.
+// So Remind reports the workers again, the primary stops them, and the slots become free.
 func (c *Pilot) Remind(now time.Duration, ad *wire.Advert, fx *Effects) {
 	if !c.Obeys(ad.Primary) || now < c.Leadership.renewed+remindAfter {
 		return
