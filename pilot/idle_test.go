@@ -63,11 +63,11 @@ func TestIdlePilot(t *testing.T) {
 	}
 }
 
-// TestIdleHub measures the CPU use of a hub with 50 idle pilots, after their initial gossip. It takes two
-// minutes.
+// TestIdleHub measures the CPU use of a hub with 50 idle pilots, after their initial gossip. It takes three
+// minutes, because it must include the pilots' rarest messages, their probes.
 func TestIdleHub(t *testing.T) {
 	long.Require(t)
-	const pilots, span = 50, time.Minute
+	const pilots, span = 50, 2 * time.Minute
 	w := newWorld(t)
 	p, hub := w.hub()
 	address := w.listen(hub, "127.0.0.1").Address

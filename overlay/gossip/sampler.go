@@ -247,6 +247,18 @@ func (s *Sampler) Tick(now time.Duration) []Send {
 	return sends
 }
 
+// ExchangeEarly starts the next exchange of a lazy node now, if it is due within the given time. It returns the
+// messages to send. It never delays an exchange, and repeated calls start no further ones.
+func (s *Sampler) ExchangeEarly(now, within time.Duration) []Send {
+	skipsNextRound := time.Duration(s.skipped+1)*Period < s.LazyPeriod()
+	if !s.IsLazy() || skipsNextRound || s.round > now+within {
+		return nil
+	}
+
+	s.round = now
+	return s.Tick(now)
+}
+
 // IsLazy reports whether [Config].Lazy is set and the view is at least half full. A new link is still used
 // for an exchange within one [Period]. A node that was slowed down is lazy with any view, because its cards
 // expire faster than it learns new ones.

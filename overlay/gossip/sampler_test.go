@@ -314,6 +314,37 @@ func TestNewLinkIsUsedAtOnce(t *testing.T) {
 	}
 }
 
+// However often ExchangeEarly is called, a lazy node starts about one exchange in each period.
+func TestExchangeEarly(t *testing.T) {
+	const periods, within = 10, 2 * time.Second
+	self, hub := newSigner(t, 1), newSigner(t, 2)
+
+	for _, step := range []time.Duration{within, within / 2, within / 20} {
+		s := gossip.New(gossip.Config{Card: self.about(), Sign: self.sign, Verify: &checker{}, Lazy: true,
+			Reach: func(*wire.Card) gossip.Path { return gossip.Linked }}, 0)
+		s.SlowDown(2) // makes it lazy although it knows only the hub
+		s.LinkUp(0, hub.id)
+
+		answer := func(now time.Duration, sends []gossip.Send) int {
+			for _, send := range sends {
+				s.Receive(now, hub.id, &wire.ExchangeReply{Seq: send.Msg.(*wire.Exchange).Seq})
+			}
+			return len(sends)
+		}
+
+		early, timed := 0, 0
+		for now := step; now < periods*s.LazyPeriod(); now += step {
+			for at := s.Next(); at <= now; at = s.Next() {
+				timed += answer(at, s.Tick(at))
+			}
+			early += answer(now, s.ExchangeEarly(now, within))
+		}
+		if early != periods || timed != 1 {
+			t.Errorf("called every %v: got %d early exchanges and %d others, want %d and one for the new link", step, early, timed, periods)
+		}
+	}
+}
+
 // Entries from other nodes do not bring a removed peer back.
 func TestRemove(t *testing.T) {
 	d := newFixture(t, 8)

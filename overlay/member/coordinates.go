@@ -21,6 +21,7 @@ type coordinates struct {
 	own        *vivaldi.Node // computes this node's network coordinate; nil until the first coordinate is set
 	rand       *rand.Rand
 	measureAt  time.Duration
+	turns      int           // number of times that measureAt has passed
 	pending    []measurement // round-trip measurements that wait for the peer's answer
 	probeLimit Bucket
 
@@ -152,10 +153,24 @@ func (co *coordinates) tick(now time.Duration) {
 		return true
 	})
 
+	co.turns++
+	if co.probesRarely() && co.turns%turnsPerRareProbe != 0 {
+		return
+	}
 	if id, ok := co.nextTarget(now); ok {
 		co.measure(now, id)
 	}
 	co.sendCoordinate(updatesPerProbe)
+}
+
+// turnsPerRareProbe is the factor by which probes are rarer while probesRarely is true.
+const turnsPerRareProbe = 4
+
+// probesRarely reports whether this node is a lazy pilot whose coordinate does not affect the placement of
+// jobs. Each of its probes wakes its hub. Unlike gossip, probes cannot be sent during a round of heartbeats,
+// because that would add to their round-trip times.
+func (co *coordinates) probesRarely() bool {
+	return co.cards.sampler.IsLazy() && !co.routing.relaying() && len(co.routing.locality.Hubs) > 0
 }
 
 // nextTarget returns the node to probe next, or false if there is none.

@@ -85,6 +85,14 @@ func (g *cards) receive(now time.Duration, l *Link, from wire.Address, m wire.Me
 // them.
 func (g *cards) setPeriod(period time.Duration) { g.sampler.SlowDown(int(period / liveness.Period)) }
 
+// pinged sends a pilot's gossip together with its answer to its hub's heartbeat. The hub is awake then, and
+// waking up costs an idle hub more than relaying a message.
+func (g *cards) pinged(now time.Duration, from wire.NodeID) {
+	if from == g.routing.defaultRoute {
+		g.send(wire.Address{}, g.sampler.ExchangeEarly(now, liveness.Period))
+	}
+}
+
 func (g *cards) tick(now time.Duration, free int, own *vivaldi.Node) {
 	if now >= g.sampler.Next() {
 		g.update(now, free, own)

@@ -61,6 +61,7 @@ func (n *Node) receiveGreeting(now time.Duration, l *Link, m wire.Message) bool 
 		}
 	case *wire.Ping:
 		n.Heartbeats.receivePing(now, l, m)
+		n.cards.pinged(now, id)
 	case *wire.Pong:
 		n.Heartbeats.receivePong(now, l, m)
 	case *wire.Notice:

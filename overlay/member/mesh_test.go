@@ -357,6 +357,39 @@ func TestIdleTrafficOfManyPilots(t *testing.T) {
 	}
 }
 
+// Waking up is most of an idle hub's cost, so few messages may arrive between its rounds of heartbeats.
+func TestIdlePilotsRarelyWakeTheirHub(t *testing.T) {
+	t.Parallel()
+	const pilots, minutes = 25, 4
+	w := newMesh(t)
+	w.add("L", wire.RoleLauncher, "home", nil)
+	w.add("hub", wire.RoleHub, "a", nil)
+	w.link("L", "hub", 100*time.Microsecond)
+	for i := range pilots {
+		name := fmt.Sprint("a", i)
+		w.add(name, wire.RolePilot, "a", nil)
+		w.link(name, "hub", 100*time.Microsecond)
+	}
+	w.run(2 * time.Minute)
+
+	var awakeUntil time.Duration
+	wakeups := 0
+	w.lose = func(from, to string, _ wire.Message) bool {
+		if to == "hub" && from != "L" && w.now > awakeUntil {
+			wakeups++
+		}
+		if to == "hub" || from == "hub" {
+			awakeUntil = w.now + time.Millisecond
+		}
+		return false
+	}
+	w.run(minutes * time.Minute)
+
+	if wakeups == 0 || wakeups > pilots*minutes {
+		t.Errorf("the pilots woke their hub %d times, want 1 to %d", wakeups, pilots*minutes)
+	}
+}
+
 // Each pilot connects to two deputies. That must not be repeated when more pilots join.
 func TestGrowingSiteKeepsItsDeputies(t *testing.T) {
 	t.Parallel()
