@@ -27,6 +27,13 @@ const (
 	lastRepeat  = 4 * liveness.Period
 )
 
+// Repetitions are sent in batches. Notices that a new neighbour has replayed are all due together, and a hub
+// sends each of them to all its pilots.
+const (
+	repeatBatch = 4 // notices
+	repeatPause = 50 * time.Millisecond
+)
+
 // notices floods the announcements of dead nodes to all nodes except guests, because any of them may manage
 // a job.
 type notices struct {
@@ -122,16 +129,23 @@ func (ns *notices) flood(m *wire.Notice, except wire.NodeID) {
 	}
 }
 
-// tick repeats the notices that are due.
+// tick repeats one batch of the notices that are due.
 func (ns *notices) tick(now time.Duration) {
 	if ns.repeatAt == 0 || now < ns.repeatAt {
 		return
 	}
 
 	ns.repeatAt = 0
+	repeated := 0
 	for i := range ns.log {
 		x := &ns.log[i]
 		if x.repeatAt != 0 && now >= x.repeatAt {
+			if repeated == repeatBatch {
+				ns.repeatAt = now + repeatPause
+				return
+			}
+			repeated++
+
 			ns.flood(x.Notice, x.Origin)
 			x.repeatAt = x.at + lastRepeat
 			if now >= x.repeatAt {

@@ -351,3 +351,36 @@ func TestHubsDoNotProlongLease(t *testing.T) {
 		t.Errorf("the end of the hub's lease has moved by %v", moved)
 	}
 }
+
+// A new hub receives all earlier notices together. It repeats each of them, but not all at the same moment.
+func TestRepeatedNoticesArePaced(t *testing.T) {
+	t.Parallel()
+	const deaths = 20
+	w := twoSites(t, deaths)
+	w.add("hub-c", wire.RoleHub, "c", nil)
+	w.add("c0", wire.RolePilot, "c", nil)
+	w.link("c0", "hub-c", 100*time.Microsecond)
+	w.run(5 * time.Second)
+	for i := range deaths {
+		w.vanish(fmt.Sprint("a", i))
+		w.run(time.Second)
+	}
+	w.run(10 * time.Second)
+	w.link("hub-a", "hub-c", 20*time.Millisecond)
+	w.run(time.Second)
+
+	sentAt := make(map[time.Duration]int)
+	total, burst := 0, 0
+	w.lose = func(_, to string, m wire.Message) bool {
+		if to == "c0" && m.Kind() == wire.KindNotice {
+			sentAt[w.now]++
+			total, burst = total+1, max(burst, sentAt[w.now])
+		}
+		return false
+	}
+	w.run(10 * time.Second)
+
+	if total != 2*deaths || burst > 4 {
+		t.Errorf("got %d repetitions and %d at once, want %d and at most 4", total, burst, 2*deaths)
+	}
+}
