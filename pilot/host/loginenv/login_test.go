@@ -7,6 +7,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -245,8 +246,8 @@ func TestCancelDoesNotInterruptStartupFiles(t *testing.T) {
 	}
 }
 
-// No shell outlives a process that is killed during Environment. Only a shell that hangs receives a
-// signal.
+// No shell outlives a process that is killed during Environment, once the watchdog runs. Only a shell
+// that hangs receives a signal.
 func TestNoShellOutlivesKilledCaller(t *testing.T) {
 	const variable = "ZORILLA_TEST_HOME"
 	if dir := os.Getenv(variable); dir != "" {
@@ -261,27 +262,46 @@ func TestNoShellOutlivesKilledCaller(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			dir, _ := makeHome(t, files)
+			t.Cleanup(func() {
+				for _, pid := range processesWith(dir) {
+					if p, err := os.FindProcess(pid); err == nil {
+						p.Kill()
+					}
+				}
+			})
+
 			cmd := exec.Command(os.Args[0], "-test.run=^TestNoShellOutlivesKilledCaller$")
 			cmd.Env = append(os.Environ(), variable+"="+dir)
 			if err := cmd.Start(); err != nil {
 				t.Fatal(err)
 			}
 			waitFor(t, "the shell to read its startup file", func() bool { return exists(dir, "asked") })
+
+			// The watchdog starts after the shell. Unlike the shell, it inherits the caller's environment.
+			waitFor(t, "the watchdog to start", func() bool { return len(processesWith(variable+"="+dir)) > 1 })
 			cmd.Process.Kill()
 			cmd.Wait()
+
 			unblock(t, dir)
-			waitFor(t, "all processes to exit", func() bool {
-				all, _ := filepath.Glob("/proc/[0-9]*/environ")
-				return !slices.ContainsFunc(all, func(path string) bool {
-					env, _ := os.ReadFile(path)
-					return strings.Contains(string(env), dir)
-				})
-			})
+			waitFor(t, "all processes to exit", func() bool { return len(processesWith(dir)) == 0 })
 			if exists(dir, "lock") {
 				t.Error("the lock file was not removed")
 			}
 		})
 	}
+}
+
+// processesWith returns the IDs of the processes whose environment contains text.
+func processesWith(text string) []int {
+	var pids []int
+	paths, _ := filepath.Glob("/proc/[0-9]*/environ")
+	for _, path := range paths {
+		if env, _ := os.ReadFile(path); strings.Contains(string(env), text) {
+			pid, _ := strconv.Atoi(filepath.Base(filepath.Dir(path)))
+			pids = append(pids, pid)
+		}
+	}
+	return pids
 }
 
 func exists(dir, name string) bool {
