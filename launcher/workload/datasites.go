@@ -1,12 +1,15 @@
 package workload
 
 import (
+	"errors"
 	"fmt"
 	"path"
+	"path/filepath"
 	"slices"
 	"strings"
 
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
+	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/sitefiles"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
@@ -67,6 +70,9 @@ func (d Data) Locate(p sites.Path) (sites.Path, error) {
 
 // checkInput checks that an input at a site exists, and gives it the name that the site has in the session.
 func (d Data) checkInput(in *Input) (sitefiles.File, error) {
+	if err := checkSiteForm(in.String()); err != nil {
+		return sitefiles.File{}, err
+	}
 	p, err := d.Locate(sites.Path{Site: in.Site, Path: in.Src})
 	if err != nil {
 		return sitefiles.File{}, err
@@ -204,6 +210,45 @@ func (r *resolver) homeSites() []string {
 	return data.Unnamed
 }
 
+// checkSiteForm returns an error if scp would take text for a path at a site, but it does not have the form SITE:/PATH.
+// Examples are das:~/data, das:data and das:. The site need not exist, because its name may be mistyped.
+func checkSiteForm(text string) error {
+	site, rest, hasColon := strings.Cut(text, ":")
+	_, _, isValid := format.CutSite(text)
+	if !hasColon || isValid || !siteInValue.MatchString(site) || filepath.VolumeName(text) != "" {
+		return nil
+	}
+	if strings.HasPrefix(rest, "//") { // a URL
+		site = "SITE"
+	}
+	return hint.Errorf(errors.New("a path at a site must be absolute"), "write %s:/PATH, without ~; for a local path, start with ./", site)
+}
+
+// checkSiteForms applies [checkSiteForm] to the flags that take SITE:/PATH, unless their values name local files.
+// [ParseInput] does that for --input.
+func (r *resolver) checkSiteForms() error {
+	given, out := r.spec.sweepFlags(), r.spec.Out
+	if r.spec.Earlier != nil { // the local files of the saved flags may no longer exist
+		given, out = r.spec.Earlier.Given, ""
+	}
+
+	if err := checkSiteForm(out); err != nil && !exists(r.job.Path(out)) {
+		return fmt.Errorf("--out %s: %w", out, err)
+	}
+	if err := checkSiteForm(given.Table); err != nil && !exists(r.job.Path(given.Table)) {
+		return fmt.Errorf("--table %s: %w", given.Table, err)
+	}
+	for _, text := range given.Each {
+		name := strings.TrimPrefix(text, "@")
+		if err := checkSiteForm(name); err != nil && !exists(r.job.Path(name)) {
+			if found, _ := r.values.globLocal(name); len(found) == 0 { // an invalid pattern matches nothing
+				return fmt.Errorf("--each %s: %w", text, err)
+			}
+		}
+	}
+	return nil
+}
+
 // refuseSitePaths returns an error if a flag has a value of the form SITE:/PATH that it cannot use.
 func (r *resolver) refuseSitePaths() error {
 	spec := &r.spec
@@ -214,7 +259,7 @@ func (r *resolver) refuseSitePaths() error {
 		}
 	}
 	for _, text := range spec.Binds { // SOURCE:/TARGET has the same form
-		if slices.ContainsFunc(r.target.PackageSites, func(s software.Site) bool { return strings.HasPrefix(text, s.Name+":/") }) {
+		if slices.ContainsFunc(r.target.PackageSites, func(s software.Site) bool { return strings.HasPrefix(text, s.Name+":") }) {
 			binds = append(binds, text)
 		}
 	}

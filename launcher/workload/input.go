@@ -88,6 +88,11 @@ func ParseInput(dir, text string) (Input, error) {
 		}
 	}
 
+	if err := checkSiteForm(text); err != nil && !isFile(in.Src) {
+		return in, fmt.Errorf("there is no local file %s, and %w", quoted.Path(in.Src), err)
+	} else if err != nil && strings.HasPrefix(in.Dst+"/", "~/") { // a local file only happens to have the site's name
+		return in, err
+	}
 	if err := in.check(dir); err != nil {
 		return in, err
 	}

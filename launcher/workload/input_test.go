@@ -34,3 +34,11 @@ func TestParseRemoteInput(t *testing.T) {
 		}
 	}
 }
+
+// A program can give a relative path at a site without ParseInput.
+func TestRelativeInputAtSite(t *testing.T) {
+	spec := workload.Spec{Dir: t.TempDir(), Command: []string{"true"}, Inputs: []workload.Input{{Site: "das", Src: "~/data", Dst: "data"}}}
+	if _, err := workload.Resolve(workload.FullSpec{Spec: spec}, workload.Target{}); err == nil || !strings.Contains(err.Error(), "das:/PATH") {
+		t.Errorf("Resolve(%v) = %v, want an error that gives the form das:/PATH", spec.Inputs, err)
+	}
+}

@@ -111,6 +111,7 @@ func Resolve(spec FullSpec, target Target) (*Job, error) {
 	// Each step may use the results of those before it. checkSystem is repeated, so that a job is refused before the
 	// slow steps if possible.
 	for _, step := range []func() error{
+		r.checkSiteForms,
 		r.refuseSitePaths,
 		r.checkSiteOut,
 		r.readScript,

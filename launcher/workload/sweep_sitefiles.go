@@ -1,6 +1,7 @@
 package workload
 
 import (
+	"cmp"
 	"crypto/rand"
 	"errors"
 	"fmt"
@@ -54,9 +55,13 @@ const MaxListed = 50_000
 // siteInValue matches the site of a value. It is stricter than [sites.ParsePath], because a value may be any text.
 var siteInValue = lazyregexp.New(`^[A-Za-z0-9][A-Za-z0-9_.@-]*$`)
 
-// parseSiteValue reports whether a value has the form SITE:/PATH, and splits it.
+// parseSiteValue reports whether a value has the form SITE:/PATH, and splits it. It also accepts SITE:~/PATH, so that
+// this mistake is reported. Any other value with a colon may be text, such as chr1:100-200.
 func parseSiteValue(value string) (sites.Path, bool) {
 	p, ok := sites.ParsePath(value)
+	if site, rest, _ := strings.Cut(value, ":"); strings.HasPrefix(rest, "~/") {
+		p, ok = sites.Path{Site: site, Path: rest}, true
+	}
 	return p, ok && siteInValue.MatchString(p.Site)
 }
 
@@ -212,7 +217,7 @@ func (r *resolver) checkCandidate(c siteCandidate, origin sites.Path, isCell boo
 	isBeside := origin.Site != "" && strings.HasPrefix(c.typed.Path, strings.TrimSuffix(path.Dir(origin.Path), "/")+"/")
 	switch {
 	case !wire.ValidSitePath(c.typed.Path):
-		return errors.New("the path cannot be an input")
+		return cmp.Or(checkSiteForm(c.value), errors.New("the path cannot be an input"))
 	case origin.Site != "" && c.typed.Site != origin.Site:
 		return hint.Errorf(fmt.Errorf("%s can name only the files of its own site", origin), "copy it to this machine")
 	case r.job.Untrusted && isCell && !isBeside:

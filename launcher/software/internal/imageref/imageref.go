@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
+	"github.com/zorilla-grid/zorilla/gat/x/lazyregexp"
 	"github.com/zorilla-grid/zorilla/gat/x/usershell"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/registry"
@@ -91,7 +92,7 @@ func parse(dir, text string) (img Image, err error) {
 		img.Site = site
 		img.Path = path.Clean(sitePath)
 		return img, nil
-	case looksLikeFile:
+	case looksLikeFile, relativeAtSite.MatchString(text):
 		return img, hint.Errorf(fileErr, "for a file at a site, use --image SITE:/PATH; for a registry, use --image docker://NAME")
 	case rest == "":
 		return img, hint.Errorf(fileErr, "for an image in a registry, use --image docker://%s", text)
@@ -110,6 +111,10 @@ func parse(dir, text string) (img Image, err error) {
 	img.Name, _, _ = strings.Cut(text, "@")
 	return img, nil
 }
+
+// relativeAtSite matches those relative paths of scp that are not valid references, such as das:, das:~/tools and
+// das:images/tools. It does not match python:3.12, host:5000/tools or a name with a login.
+var relativeAtSite = lazyregexp.New(`^[\w.@-]+:([.~][^@]*|[A-Za-z_][^@]*/[^@]*)?$`)
 
 // String returns a value for --image that names the same image from any directory.
 func (img Image) String() string {
