@@ -199,7 +199,7 @@ func (r *resolver) locateProgram(words []string) []string {
 // checkProgram refuses a program that is not on the PATH, if the workers have the same PATH.
 func (r *resolver) checkProgram() error {
 	j := r.job
-	if !r.target.SamePath || j.Runtime != "command" || j.PackagesMayProvide(j.App) {
+	if !r.target.SamePath || j.Runtime != "command" || j.MayProvide(j.App) {
 		return nil
 	}
 	program := j.App

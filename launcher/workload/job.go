@@ -178,9 +178,9 @@ func (j *Job) AllowsSite(name string) bool {
 	return needs.AllowsSite(name)
 }
 
-// PackagesMayProvide reports whether the job's packages may contain the named program.
-func (j *Job) PackagesMayProvide(program string) bool {
-	if j.Packages.HasFallbackFor(program) {
+// MayProvide reports whether the job's packages or its own PATH may contain the named program.
+func (j *Job) MayProvide(program string) bool {
+	if j.Packages.HasFallbackFor(program) || valueOf(j.Env, "PATH") != "" {
 		return true
 	}
 	programs := j.Packages.Programs()

@@ -46,9 +46,9 @@ func platformsOf(a runtimes.App) []string {
 }
 
 // requiredPrograms returns the commands that must be on the PATH at the workers' sites. It omits a command that
-// the job's packages may provide.
+// the job itself may provide.
 func requiredPrograms(job *workload.Job, app runtimes.App) []string {
-	if app.Kind != runtimes.Command || job.PackagesMayProvide(app.Path) {
+	if app.Kind != runtimes.Command || job.MayProvide(app.Path) {
 		return nil
 	}
 	return []string{app.Path}
