@@ -102,6 +102,12 @@ func (r *resolver) findProject() error {
 
 	workerWord = r.confineLines(workerWord)
 
+	if c.Site && c.Script != "" && c.Script == j.Name {
+		if to, ok := p.SystemScript(c.Script); ok {
+			added[c.Script] = to
+		}
+	}
+
 	// Register all paths first, because a word may contain a path that only a later word names.
 	c.Paths(func(word string) string {
 		workerWord(word)

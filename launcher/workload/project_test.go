@@ -6,7 +6,9 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/zorilla-grid/zorilla/gat/x/skip"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
+	"github.com/zorilla-grid/zorilla/staging"
 )
 
 func TestMissingInputs(t *testing.T) {
@@ -35,5 +37,25 @@ func TestMissingInputs(t *testing.T) {
 		if got := job.MissingInputs([]byte(tt.text)); !slices.Equal(got, tt.want) {
 			t.Errorf("MissingInputs(%q) = %q, want %q", tt.text, got, tt.want)
 		}
+	}
+}
+
+// A script that is the program is sent even from a system directory, although it runs as an argument of its interpreter.
+func TestScriptInSystemDirectory(t *testing.T) {
+	skip.UnlessUnix(t, "Windows has no system directories in common with the sites")
+	system, err := os.MkdirTemp("/dev/shm", "") //nolint:usetesting // the only system directory that a user can write to
+	if err != nil {
+		t.Skip(err)
+	}
+	t.Cleanup(func() { os.RemoveAll(system) })
+	script := filepath.Join(system, "tool")
+	if err := os.WriteFile(script, []byte("#!/usr/bin/env perl\n"), 0o755); err != nil {
+		t.Fatal(err)
+	}
+
+	job := resolve(t, workload.Spec{Dir: newProject(t), Command: []string{script}, Packages: "none"}, workload.Target{Remote: true})
+	isSent := slices.ContainsFunc(job.Project.Inputs(), func(in staging.Input) bool { return in.Src == script })
+	if !isSent || job.Args[0] == script {
+		t.Errorf("%s runs as %s %q, and is sent: %v; want it to run from a copy", script, job.App, job.Args, isSent)
 	}
 }

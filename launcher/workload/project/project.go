@@ -165,6 +165,17 @@ func (p *Project) Program(file string) error {
 	return nil
 }
 
+// SystemScript sends a script that the user has typed as the program, if it is in a system directory such as /opt. As
+// the argument of its interpreter, it would otherwise refer to the host's own file. SystemScript returns that argument.
+// Ok is false for any other script.
+func (p *Project) SystemScript(file string) (arg string, ok bool) {
+	abs, err := located(format.PathIn(p.workDir, file))
+	if err != nil || in(p.Root, abs) || !isShared(abs) {
+		return "", false
+	}
+	return p.Args.mark(p.Files.send(abs)), true
+}
+
 // Scan determines which files are sent, and sets Contents. Call it after all arguments have been registered.
 func (p *Project) Scan() (err error) {
 	p.Contents, err = p.scanner.scan()
