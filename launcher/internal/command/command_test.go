@@ -53,7 +53,7 @@ func TestRead(t *testing.T) {
 		{[]string{"./fit.R"}, "Rscript ./fit.R", "r"},
 		{[]string{"job.sh", "a"}, shell + " job.sh a", "r"},
 		{[]string{"bash", "job.sh"}, "bash job.sh", "r"},
-		{[]string{"exec.py"}, "./exec.py", "r"},
+		{[]string{"exec.py"}, "python3 -u exec.py", "r"},
 		{[]string{"marked.py", "1"}, "python3 marked.py 1", "r"},
 		{[]string{"wide.sh"}, "sh wide.sh", "r"},
 		{[]string{"old", "1"}, "sh old 1", "rn"},
@@ -97,6 +97,43 @@ func TestRead(t *testing.T) {
 		}
 		if got != tt.want || flags != tt.flags {
 			t.Errorf("%q: got %s (%s), want %s (%s)", tt.words, got, flags, tt.want, tt.flags)
+		}
+	}
+}
+
+// TestReadFirstLine checks which executable scripts run as if the user had typed their interpreter.
+func TestReadFirstLine(t *testing.T) {
+	skip.UnlessUnix(t, "Windows has no executable permission bit")
+	dir := t.TempDir()
+	for line, want := range map[string]string{
+		"/usr/bin/env Rscript":                "Rscript ./sim",
+		"/usr/bin/env statlang":               "statlang ./sim",
+		"/usr/bin/env -S Rscript --vanilla":   "Rscript --vanilla ./sim",
+		"/usr/bin/Rscript":                    "Rscript ./sim",
+		"/opt/R/bin/Rscript":                  "Rscript ./sim",
+		"/usr/bin/awk -f":                     "awk -f ./sim",
+		"/bin/zsh":                            "zsh ./sim",
+		"/usr/local/bin/bash":                 "bash ./sim",
+		"/bin/sh":                             "./sim",
+		"/usr/bin/env bash":                   "./sim",
+		"/opt/statlang":                       "./sim",
+		"/usr/bin/env ./statlang":             "./sim",
+		"/usr/bin/env -S A=1 Rscript":         "./sim",
+		"/usr/bin/env -S -i Rscript":          "./sim",
+		"/usr/bin/env -S awk -v 'a=b c' -f":   "./sim",
+		"/usr/bin/env -S perl -I${HOME}/perl": "./sim",
+		"/usr/bin/env -S":                     "./sim",
+		"":                                    "./sim",
+	} {
+		if err := os.WriteFile(filepath.Join(dir, "sim"), []byte("#!"+line+"\n"), 0o755); err != nil {
+			t.Fatal(err)
+		}
+		c, err := command.Read(dir, []string{"./sim"})
+		if err != nil {
+			t.Fatalf("#!%s: %v", line, err)
+		}
+		if got := strings.Join(append([]string{c.App}, c.Args...), " "); got != want {
+			t.Errorf("#!%s: got %s, want %s", line, got, want)
 		}
 	}
 }

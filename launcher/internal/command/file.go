@@ -11,6 +11,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat/x/bom"
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
+	"github.com/zorilla-grid/zorilla/gat/x/lazyregexp"
 	"github.com/zorilla-grid/zorilla/gat/x/usershell"
 	"github.com/zorilla-grid/zorilla/staging"
 )
@@ -27,7 +28,7 @@ func (c *Command) inspectFile(info fs.FileInfo) error {
 		line, _, _ := bytes.Cut(first, []byte("\n"))
 		data := readScript(c.path(c.App))
 		runsAsItIs := staging.ModeOf(c.path(c.App), info)&0o111 != 0 && bytes.Equal(data, FixEncoding(data))
-		if runsAsItIs && !hasLocalInterpreter(string(line)) {
+		if runsAsItIs && !usesSiteInterpreter(string(line)) {
 			return nil
 		}
 		if words := interpreterOf(string(line)); len(words) > 0 {
@@ -62,11 +63,28 @@ func (c *Command) inspectFile(info fs.FileInfo) error {
 	return nil
 }
 
-// hasLocalInterpreter reports whether a script's "#!" line names an interpreter by a path that may differ
-// on other machines. The system's shells have the same path everywhere.
-func hasLocalInterpreter(line string) bool {
-	words := strings.Fields(line)
-	return len(words) > 0 && isInterpreter(words[0]) && !(isSystem(words[0]) && strings.HasSuffix(words[0], "sh"))
+// plainEnvLine matches a "#!" line in which env only looks up a program on the PATH. It has no other options than -S,
+// and no assignments, quotes, variables or comments.
+var plainEnvLine = lazyregexp.New(`^\s*\S*/env\s+(-S\s+)?\w[\w.+-]*(\s[^'"\\$#]*)?$`)
+
+// usesSiteInterpreter reports whether the text after the "#!" of a script names a program that each site finds on its
+// PATH. The script then runs as if the user had typed that program, so a site that lacks it is skipped. The system's sh
+// and bash are left to the kernel, because they have the same path everywhere.
+func usesSiteInterpreter(line string) bool {
+	words := interpreterOf(line)
+	if len(words) == 0 {
+		return false
+	}
+	path := strings.Fields(line)[0]
+	isEnv := filepath.Base(path) == "env"
+
+	switch {
+	case words[0] == "sh" || words[0] == "bash":
+		return !isEnv && !isSystem(path)
+	case isEnv:
+		return plainEnvLine.MatchString(line)
+	}
+	return isInterpreter(path) || isSystem(path)
 }
 
 // isData reports whether the file App only has the name of a program on the PATH, and is not a
