@@ -28,6 +28,8 @@ type Input struct {
 	// Part returns how much of an entry below Src is sent, given its slash-separated path relative to Src.
 	// If Part is nil, everything is sent. It is not called for the contents of an excluded directory.
 	Part func(path string) Part
+	// LinkTo, if not empty, makes Dst a symbolic link to this path of the file set, where another input puts Src.
+	LinkTo string
 }
 
 // Part specifies how much of a file or directory is sent.
@@ -116,7 +118,7 @@ func (b *builder) source(input uint32, f *wire.File) (string, fs.FileMode) {
 
 	file := filepath.Join(t.src, filepath.FromSlash(f.Path[min(len(t.dst), len(f.Path)):]))
 	switch {
-	case f.Mode&wire.ModeDir != 0:
+	case f.Mode&wire.ModeDir != 0, t.linkTo != "":
 		return file, fs.ModeDir
 	case f.Mode&wire.ModeLink != 0:
 		return file, fs.ModeSymlink
@@ -192,6 +194,8 @@ type resolvedInput struct {
 	dst  string // path in the file set; empty for the set's root
 	info fs.FileInfo
 	part func(string) Part
+
+	linkTo string // see [Input]
 }
 
 // addInput determines the type and destination of an input, and adds it to b.inputs.
@@ -209,7 +213,7 @@ func (b *builder) addInput(in *Input) error {
 		return err
 	}
 
-	t := resolvedInput{src: in.Src, name: in.Src, dst: dst, info: fi, part: in.Part}
+	t := resolvedInput{src: in.Src, name: in.Src, dst: dst, info: fi, part: in.Part, linkTo: in.LinkTo}
 	switch {
 	case fi.IsDir(): // resolve symbolic links, so that the walk enters the directory that the input points to
 		if t.src, err = RealPath(in.Src); err != nil {
@@ -297,6 +301,11 @@ func (b *builder) entries(n int) iter.Seq2[*sourceEntry, error] {
 			}
 		}
 
+		if t.linkTo != "" {
+			link := wire.File{Path: t.dst, Mode: wire.ModeLink | 0o777, Link: relative(t.dst, t.linkTo)}
+			yield(&sourceEntry{entry: entry{file: link, input: uint32(n)}}, nil)
+			return
+		}
 		if !t.info.IsDir() {
 			yield(b.regular(t.dst, t.info, uint32(n)))
 			return

@@ -3,6 +3,7 @@ package staging
 import (
 	"cmp"
 	"io/fs"
+	"os"
 	"path"
 	"path/filepath"
 	"strings"
@@ -62,7 +63,14 @@ func (b *builder) hasDestination(n uint32, at string) bool {
 		t := &b.inputs[i]
 		covers := t.dst == at || t.dst != "" && isBelow(at, t.dst)
 		isOwnTop := t.dst == "" && i == int(n)
-		if (covers || isOwnTop) && b.sends(t, strings.TrimPrefix(at[len(t.dst):], "/")) {
+		if !covers && !isOwnTop {
+			continue
+		}
+
+		// An input may be a partial copy of the directory that the link leads to, such as that of .git.
+		rel := strings.TrimPrefix(at[len(t.dst):], "/")
+		_, err := os.Lstat(filepath.Join(t.src, filepath.FromSlash(rel)))
+		if (isOwnTop || err == nil) && b.sends(t, rel) {
 			return true
 		}
 	}
@@ -76,7 +84,7 @@ func (b *builder) destinationOf(file string) (at string, ok bool) {
 		b.bySource = make(map[string][]*resolvedInput)
 		for i := range b.inputs {
 			t := &b.inputs[i]
-			if src, err := RealPath(t.name); err == nil {
+			if src, err := RealPath(t.name); err == nil && t.linkTo == "" {
 				b.bySource[src] = append(b.bySource[src], t)
 			}
 		}

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io/fs"
 	"maps"
@@ -34,7 +35,7 @@ const (
 
 // TestDifferential runs generated programs directly and under "zorilla run --out .", and compares
 // output, exit status, files, modes and links. A difference is a failure unless it belongs to one
-// of the classes in [permitted] and Zorilla has reported it.
+// of the classes in [permitted] and Zorilla has reported it. It also generates arguments that contain paths.
 func TestDifferential(t *testing.T) {
 	t.Parallel()
 	first, last := seedRange(t)
@@ -45,7 +46,7 @@ func TestDifferential(t *testing.T) {
 		hosts := testbed.OddHosts(t, testbed.Oddity{Name: "lab"})
 		host := hosts.Host("lab")
 		site := fmt.Sprintf("url = 'ssh://%s@%s'\ncache = '20GB'\nuse = 'all'", host.User, host.Addr)
-		newLab(t, labSetup{home: t.TempDir(), site: site, net: hosts.Net}).test(t, first, last)
+		newLab(t, labSetup{home: t.TempDir(), site: site, net: hosts.Net, host: host}).test(t, first, last)
 	})
 }
 
@@ -106,10 +107,11 @@ func overlayOf(seed uint64) string { return overlaySettings[seed/4%2] }
 
 // A labSetup describes the machines of a [lab].
 type labSetup struct {
-	home   string       // an empty directory for all of the user's files
-	site   string       // the site's keys in the sites file
-	net    *testbed.Net // nil for the local site
-	prefix []string     // a command that starts each of the user's commands
+	home   string        // an empty directory for all of the user's files
+	site   string        // the site's keys in the sites file
+	net    *testbed.Net  // nil for the local site
+	host   *testbed.Host // the site's host; may be nil
+	prefix []string      // a command that starts each of the user's commands
 }
 
 // A lab is a user with one site, and a session on that site for each of the [overlaySettings].
@@ -256,6 +258,10 @@ func (l *lab) testSeed(t *testing.T, p *program) {
 			c = &comparison{faults: []string{err.Error()}}
 		}
 		l.record(t, p, m, c)
+	}
+
+	if err := errors.Join(l.testArguments(t, p.seed, filepath.Join(s.dir, "arguments")), l.testCanary(t, p.seed, filepath.Join(s.dir, "canary"))); err != nil {
+		t.Errorf("seed %d: %v", p.seed, err)
 	}
 
 	m := modes(p.seed)[0].inSession()

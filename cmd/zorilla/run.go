@@ -199,6 +199,7 @@ func (d *terminalDisplay) show(job *workload.Job, session *frontend.Session, exe
 	}
 	if result.Outcome == record.OutcomeApp {
 		suggestInputs(screen, job.MissingInputs(printer.StderrTail()))
+		suggestToolDirs(screen, job.ToolDirs)
 	}
 	if result.Resumable {
 		screen.Printf("run %s: %s", result.Run, waitingJobText(result.Run, result.Session))
@@ -313,6 +314,17 @@ func suggestInputs(screen *terminal.Screen, missing []workload.Input) {
 	}
 	if len(flags) > 0 {
 		screen.Printf("%s", hint.Add("the program's error output names files that were not sent", "add "+strings.Join(flags, " ")))
+	}
+}
+
+// suggestToolDirs prints the flags that send the directories of the programs from outside the project.
+func suggestToolDirs(screen *terminal.Screen, dirs []string) {
+	var flags []string
+	for _, dir := range dirs {
+		flags = append(flags, "--input "+usershell.Quote(dir))
+	}
+	if len(flags) > 0 {
+		screen.Printf("%s", hint.Add("the program is outside the project, and was sent without the rest of its directory", "if it needs those files, add "+strings.Join(flags, " ")))
 	}
 }
 

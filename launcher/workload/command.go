@@ -73,15 +73,17 @@ func (r *resolver) readCommand() (err error) {
 
 	c := r.command
 	if list != nil {
-		c.UseLines("{"+list.Name+"}", list.Values)
+		c.UseLines("{"+list.Name+"}", list.Values, j.SiteValues.FromSite(list))
 		j.Lines = c.Lines // findProject rewrites their paths
 	}
 
-	needsJava := j.Runtime == "jvm" || r.spec.detectsRuntime() && filepath.Ext(c.App) == ".jar"
-	if r.hasImage() && !c.Site && needsJava {
+	// A pilot starts a jar with the same options for all tasks.
+	needsJava := j.Runtime == "jvm" || len(c.JVMOpts) > 0 || r.spec.detectsRuntime() && filepath.Ext(c.App) == ".jar"
+	optionsVary := j.Sweep != nil && slices.ContainsFunc(slices.Concat(c.JVMOpts, j.JVM), j.Sweep.HasPlaceholder)
+	if (r.hasImage() || optionsVary) && !c.Site && needsJava {
 		c.UseSiteJava()
 	}
-	if r.hasImage() && filepath.Base(c.App) == "java" {
+	if filepath.Base(c.App) == "java" {
 		c.Args = slices.Concat(j.JVM, c.Args)
 		j.JVM = nil
 	}
@@ -108,7 +110,7 @@ func (r *resolver) readCommand() (err error) {
 // eachHasScripts reports whether the first task runs one of its own files, or a file in such a directory.
 func (r *resolver) eachHasScripts() bool {
 	j := r.job
-	if j.Sweep == nil || len(j.Sweep.FileValues(0)) == 0 {
+	if j.Sweep == nil || len(j.Sweep.FileValues(0)) == 0 || j.SiteValues.ListAtSite || j.SiteValues.TableAtSite {
 		return false
 	}
 	first, err := command.Read(j.Dir, j.Sweep.Command(r.spec.Command).Args(0))

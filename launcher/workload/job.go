@@ -103,6 +103,12 @@ type Job struct {
 	// Untrusted is set if the job or one of its sites has a sandbox. The content of the project has then not
 	// chosen any variable or any file outside the project.
 	Untrusted bool
+	// Boundary limits the files that the command may send. It is zero unless the job is Untrusted.
+	Boundary project.Boundary
+	// ArgFiles has the workers' version of each of Java's argument files whose paths were rewritten, by its real path.
+	ArgFiles map[string][]byte
+	// ToolDirs lists the directories of the command's programs from outside the project, if those are not sent.
+	ToolDirs []string
 	// Packages are installed for the workers.
 	Packages software.List
 	// PackagesFrom is the query that found Packages. A launcher that takes over the run repeats the query.

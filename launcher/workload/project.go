@@ -2,6 +2,7 @@ package workload
 
 import (
 	"bytes"
+	"maps"
 	"os"
 	"path"
 	"path/filepath"
@@ -11,6 +12,8 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/internal/command"
 	"github.com/zorilla-grid/zorilla/launcher/software"
 	"github.com/zorilla-grid/zorilla/launcher/workload/project"
+	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
@@ -45,6 +48,8 @@ func (r *resolver) findProject() error {
 		Untrusted:   r.boundary,
 		Remote:      r.target.Remote,
 		Written:     r.redirected,
+		Sites:       r.siteNames(),
+		Inputs:      j.localInputs(),
 		PlacedList:  j.PlacedList,
 		InPlace:     j.InPlace,
 		Out:         out,
@@ -53,79 +58,28 @@ func (r *resolver) findProject() error {
 		return err
 	}
 
+	calls := r.calls
+	if len(j.JVM) > 0 {
+		calls = append(slices.Clip(calls), command.Call{Words: append([]string{"java"}, j.JVM...), Dirs: []string{r.startDir()}})
+	}
+
 	if r.script != nil {
-		reads := slices.DeleteFunc(slices.Clone(r.script.used.Reads), func(file string) bool { return command.InVirtualEnvironment(j.Path(file)) })
+		reads := slices.DeleteFunc(slices.Concat(r.script.used.Reads, r.scriptSearchPaths()), func(file string) bool { return command.InVirtualEnvironment(j.Path(file)) })
 		p.Script(reads, r.script.used.Writes)
 	}
 	if j.Sweep != nil && j.Sweep.Each() < 0 && j.Sweep.Columns() == nil {
 		r.nameFilesOfFirstTask(p)
 	}
 
-	untrustedArgs, err := r.interpreterArgs()
-	if err != nil {
-		return err
-	}
-
-	added := make(map[string]string)
-	addArg := func(word string) string {
-		to, ok := added[word]
-		if !ok {
-			to = p.Args.Add(word)
-			added[word] = to
-		} else if to == word {
-			to = p.Args.Rewrite(word)
-		}
-		return to
-	}
-
-	workerWord := func(word string) string {
-		if _, ok := added[word]; ok { // the lines of a list of commands repeat most words
-			return addArg(word)
-		}
-		if slices.Contains(untrustedArgs, word) {
-			return word
-		}
-		if j.Sweep != nil && j.Sweep.HasPlaceholder(word) {
-			return word // the argument differs from task to task
-		}
-		if r.hasImage() && r.spec.Packages == software.None {
-			return addArg(word) // no environment of this machine is sent
-		}
-		if to, ok := c.CondaWord(word); ok {
-			return to
-		}
-		if to, ok := r.environmentWord(word); ok {
-			return to
-		}
-		return addArg(word)
-	}
-
-	workerWord = r.confineLines(workerWord)
-
-	if c.Site && c.Script != "" && c.Script == j.Name {
-		if to, ok := p.SystemScript(c.Script); ok {
-			added[c.Script] = to
-		}
-	}
-
-	// Register all paths first, because a word may contain a path that only a later word names.
-	c.Paths(func(word string) string {
-		workerWord(word)
-		return word
-	})
-	c.PathsAndPrefixes(workerWord, func(dir string) string {
-		p.Args.AddResults(dir)
-		return p.Args.Rewrite(dir)
-	})
-	j.Args = c.Args
+	r.rewriteCommand(p, calls)
 
 	if r.mayHaveEntrypoint() {
 		if c.Site && filepath.IsLocal(c.App) { // to an entry point, the name may be that of a file or directory
-			p.Args.Add(c.App)
+			p.Args.AddTyped(c.App)
 		}
 		if len(j.Entrypoint) > 0 && strings.Contains(j.Entrypoint[0], "/") && exists(j.Path(j.Entrypoint[0])) {
 			file, _ := filepath.Abs(j.Path(j.Entrypoint[0])) // the file exists, so the current directory does
-			j.Entrypoint = slices.Concat([]string{p.Args.Add(file)}, j.Entrypoint[1:])
+			j.Entrypoint = slices.Concat([]string{p.Args.AddTyped(file)}, j.Entrypoint[1:])
 		}
 	}
 	r.warnOfUnsentPaths(p)
@@ -142,7 +96,176 @@ func (r *resolver) findProject() error {
 		j.Inputs[i].Dst = p.Files.Input(in.Src, in.Dst)
 	}
 	j.Project = p
+	r.findToolDirs(calls)
 	return nil
+}
+
+// siteNames returns the names that mean a site before a colon.
+func (r *resolver) siteNames() []string {
+	names := slices.Sorted(maps.Keys(r.target.Data.Names))
+	for _, site := range r.target.PackageSites {
+		names = append(names, site.Name)
+	}
+	return names
+}
+
+// scriptSearchPaths returns the relative entries of the class, module and library paths in the job script.
+func (r *resolver) scriptSearchPaths() (entries []string) {
+	for _, call := range r.calls {
+		for _, value := range call.SearchPaths(r.boundary.MayRead) {
+			entries = append(entries, strings.Split(value, ":")...)
+		}
+	}
+	return slices.DeleteFunc(entries, func(entry string) bool { return !filepath.IsLocal(entry) || strings.ContainsAny(entry, "~\x00") })
+}
+
+// rewriteCommand sends the files that the arguments and Java's options name, and replaces their paths.
+func (r *resolver) rewriteCommand(p *project.Project, calls command.Calls) {
+	j, c := r.job, r.command
+	var argFiles []string
+	for _, call := range calls {
+		if call.Script != "" {
+			continue // the text of a script is not rewritten
+		}
+		for _, value := range call.SearchPaths(r.boundary.MayRead) {
+			p.Args.AddSearchPath(value)
+		}
+		if _, files := call.JavaArgs(r.boundary.MayRead); call.Dirs[0] == r.startDir() {
+			argFiles = append(argFiles, files...)
+		}
+	}
+
+	// Register all paths first, because a word may contain a path that only a later word names. The lines of a list of
+	// commands repeat most words.
+	untyped := r.interpreterArgs()
+	first, final := make(map[string]string), make(map[string]string)
+	register := func(word string) string {
+		if _, ok := first[word]; !ok {
+			first[word] = r.workerWord(p, word, untyped)
+		}
+		return word
+	}
+	rewrite := func(word string) string {
+		to, ok := final[word]
+		switch {
+		case ok:
+		case first[word] == word && (j.Sweep == nil || !j.Sweep.HasPlaceholder(word)):
+			to = p.Args.Rewrite(word)
+		default:
+			to = r.workerWord(p, word, untyped)
+		}
+		final[word] = to
+		return to
+	}
+
+	c.Paths(register)
+	for _, option := range j.JVM {
+		register(option)
+	}
+	for _, file := range argFiles {
+		r.rewriteArgFile(p, file)
+	}
+
+	c.PathsAndPrefixes(rewrite, func(dir string) string {
+		p.Args.AddResults(dir)
+		return p.Args.Rewrite(dir)
+	})
+	j.Args = c.Args
+	for i, option := range j.JVM {
+		j.JVM[i] = rewrite(option)
+	}
+}
+
+// workerWord sends the files that a word of the command names, and returns its form on the workers. Untyped is the
+// result of [resolver.interpreterArgs].
+func (r *resolver) workerWord(p *project.Project, word string, untyped []string) string {
+	j, c := r.job, r.command
+	isTyped := !slices.Contains(untyped, word) && (c.Lines == nil || slices.Contains(r.spec.Command, word))
+
+	if j.Sweep != nil && j.Sweep.HasPlaceholder(word) {
+		if !isTyped || strings.Contains(word, project.Placeholder) {
+			return word
+		}
+		return j.Sweep.MapText(word, project.Placeholder, func(text string, used []*tasks.Param) string {
+			return p.Args.AddTemplate(text, slices.ContainsFunc(used, r.hasSiteValues))
+		})
+	}
+
+	if c.Site && word == c.Script && word == j.Name {
+		if to, ok := p.SystemScript(word); ok {
+			return to
+		}
+	}
+
+	sendsEnvironment := !r.hasImage() || r.spec.Packages != software.None
+	if sendsEnvironment && !slices.Contains(untyped, word) {
+		if to, ok := c.CondaWord(word); ok {
+			return to
+		}
+		if to, ok := r.environmentWord(word); ok {
+			return to
+		}
+	}
+
+	if isTyped {
+		return p.Args.AddTyped(word)
+	}
+	return p.Args.Add(word)
+}
+
+// hasSiteValues reports whether all values of a parameter come from a site.
+func (r *resolver) hasSiteValues(p *tasks.Param) bool {
+	return p.NamesFiles() && !slices.ContainsFunc(p.Values, func(value string) bool { return !r.job.SiteValues.IsOfSite(p, value) })
+}
+
+// rewriteArgFile sends the files that one of Java's argument files names. If a path must change, workers get a copy of
+// the file. Pilots replace no placeholders in files, so its paths are relative to the start directory.
+func (r *resolver) rewriteArgFile(p *project.Project, file string) {
+	top := path.Join(".", strings.Repeat("../", strings.Count(path.Join("x", p.Dir), "/")))
+	text := command.MapArgFile(file, func(arg string) string {
+		arg = wire.ExpandHostPaths(p.Args.AddIndirect(arg), func(h wire.HostPath) string { return top + "/" + h.Base })
+		return strings.ReplaceAll(arg, wire.DirMark, top)
+	})
+
+	if text != nil {
+		if r.job.ArgFiles == nil {
+			r.job.ArgFiles = make(map[string][]byte)
+		}
+		r.job.ArgFiles[project.Real(file)] = text
+	}
+}
+
+// findToolDirs sets Job.ToolDirs.
+func (r *resolver) findToolDirs(calls command.Calls) {
+	j := r.job
+	for _, call := range calls {
+		programs := call.Programs()
+		if args, _ := call.JavaArgs(r.boundary.MayRead); slices.Contains(args, "-jar") {
+			programs = slices.DeleteFunc(args, func(arg string) bool { return !command.IsJarName(arg) })
+		}
+		for _, program := range programs {
+			dir := j.Project.ToolDir(program)
+			if dir != "" && !slices.Contains(j.ToolDirs, dir) && len(j.ToolDirs) < maxMissingInputs {
+				j.ToolDirs = append(j.ToolDirs, dir)
+			}
+		}
+	}
+}
+
+// UnifyInputs gives one place to each file that both the command and --input name; see [project.Selection.Unify]. Call it
+// after the arguments of all tasks have been added to the project.
+func (j *Job) UnifyInputs() {
+	var places []string
+	for _, in := range j.Inputs {
+		places = append(places, in.Dst)
+	}
+
+	j.Inputs = slices.Clone(j.Inputs)
+	for i, in := range j.Inputs {
+		if src, err := filepath.Abs(j.Path(in.Src)); err == nil && !in.IsRemote() {
+			j.Inputs[i].Dst = j.Project.Files.Unify(src, in.Dst, slices.Concat(places[:i], places[i+1:]))
+		}
+	}
 }
 
 // physical returns the absolute path without links of a path that the user has typed.

@@ -129,6 +129,7 @@ func Resolve(spec FullSpec, target Target) (*Job, error) {
 		r.checkSystem,
 		r.checkInputs,
 		r.findSiteValues,
+		r.trustValues,
 		r.chooseSites,
 		r.findProject,
 		func() error { return sendBinds(r.job, r.boundary) },
@@ -227,6 +228,7 @@ func (r *resolver) begin() error {
 		Locale:        loginenv.UserLocale(os.Getenv),
 		Out:           spec.Out,
 		Sites:         r.target.Sites,
+		SiteValues:    spec.siteOrigins(),
 	}
 	r.job.GPUs = count(spec.GPUs)
 	r.job.ReversePorts = slices.Compact(slices.Sorted(slices.Values(spec.ReversePorts)))
@@ -248,6 +250,7 @@ func (r *resolver) begin() error {
 	if r.job.Untrusted {
 		r.boundary = sandboxBoundary(spec, r.job.Dir)
 		r.boundary.Self = r.target.Self
+		r.job.Boundary = r.boundary
 	}
 	r.values = valueReader{dir: r.job.Dir, stdin: r.target.Stdin, boundary: r.boundary, data: r.target.Data}
 	return r.job.adopt(typed, r.target.Machines)

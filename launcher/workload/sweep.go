@@ -75,7 +75,7 @@ func (r *resolver) parseSweep(wanted tasks.Flags, glob func(string) ([]string, e
 		return lists[name], err
 	}
 
-	sweep, err := tasks.Parse(wanted, tasks.Files{Read: read, CheckList: r.values.checkList, Glob: glob})
+	sweep, err := tasks.Parse(wanted, tasks.Files{Read: read, Glob: glob})
 	if script := r.script; err != nil && script != nil && script.Tasks != "" {
 		return nil, fmt.Errorf("%s:%d: %w", script.file, script.Setting(jobscript.FlagArray).Line, err)
 	}

@@ -5,7 +5,6 @@ import (
 	"strings"
 
 	"github.com/zorilla-grid/zorilla/launcher/internal/command"
-	"github.com/zorilla-grid/zorilla/launcher/workload/project"
 	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
 )
 
@@ -43,36 +42,4 @@ func (r *resolver) commandList(sweep *tasks.Sweep) *tasks.Param {
 		return nil
 	}
 	return &sweep.Params[i]
-}
-
-// confineLines returns a function that calls change for a word of the command, unless the word comes from a list of
-// commands and leads out of an untrusted project. Such a list has no more rights than a script. The words of a list at a
-// site name no files of this machine.
-func (r *resolver) confineLines(change func(word string) string) func(string) string {
-	j := r.job
-	fromSite := r.command.Lines != nil && (j.SiteValues.ListAtSite || j.SiteValues.TableAtSite)
-	if !fromSite && (!j.Untrusted || r.command.Lines == nil) {
-		return change
-	}
-
-	warned := false
-	return func(word string) string {
-		if slices.Contains(r.spec.Command, word) {
-			return change(word)
-		}
-		if fromSite {
-			return word
-		}
-		err := r.confine(word, r.boundary)
-		if err == nil {
-			return change(word)
-		}
-
-		file := j.ValuePath(word)
-		if !warned && exists(file) && !project.BelongsToHost(r.boundary.Dir, file) {
-			j.Warnings = append(j.Warnings, "in the list of commands: "+err.Error())
-			warned = true
-		}
-		return word
-	}
 }

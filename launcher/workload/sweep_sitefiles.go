@@ -38,6 +38,22 @@ func (s *SiteValues) FromSite(p *tasks.Param) bool {
 	return p.Column && s.TableAtSite || p.Name == "" && s.ListAtSite
 }
 
+// IsOfSite reports whether a value of a parameter was read at a site, or is the path of a file there.
+func (s *SiteValues) IsOfSite(p *tasks.Param, value string) bool {
+	if s.FromSite(p) {
+		return true
+	}
+	_, ok := parseSiteValue(value)
+	return ok
+}
+
+// siteOrigins returns the SiteValues that say which values are read at a site.
+func (s *Spec) siteOrigins() (v SiteValues) {
+	_, v.ListAtSite = s.listAtSite()
+	_, v.TableAtSite = sites.ParsePath(s.Table)
+	return v
+}
+
 // A SiteValue is the file at a site that a value names, as it was when the job was resolved.
 type SiteValue struct {
 	sitefiles.File
@@ -156,9 +172,8 @@ func (r *resolver) refuseLinkedCells() error {
 // siteCandidates returns the distinct values that may name files at sites.
 func (r *resolver) siteCandidates() (list []siteCandidate, err error) {
 	j := r.job
-	listPath, listAtSite := r.spec.listAtSite()
-	tablePath, tableAtSite := sites.ParsePath(r.spec.Table)
-	j.SiteValues.ListAtSite, j.SiteValues.TableAtSite = listAtSite, tableAtSite
+	listPath, _ := r.spec.listAtSite()
+	tablePath, _ := sites.ParsePath(r.spec.Table)
 
 	seen := make(map[string]bool)
 	for _, p := range j.Sweep.Params {
@@ -176,7 +191,7 @@ func (r *resolver) siteCandidates() (list []siteCandidate, err error) {
 				continue
 			}
 			seen[value] = true
-			if err := r.checkCandidate(c, origin, p.Column); err != nil {
+			if err := r.checkCandidate(c, origin, p.Column || r.hasListInProject(&p)); err != nil {
 				return nil, fmt.Errorf("%s: %q: %w", flag, value, err)
 			}
 			isNew := r.spec.Earlier == nil || i >= len(p.Values)-j.Added
@@ -212,16 +227,16 @@ func candidateOf(value string, origin sites.Path) (c siteCandidate, ok bool) {
 	return c, wire.ValidSitePath(c.typed.Path) && !holdsOrigin
 }
 
-// checkCandidate refuses a file that a list or table must not choose.
-func (r *resolver) checkCandidate(c siteCandidate, origin sites.Path, isCell bool) error {
+// checkCandidate refuses a file that a list or table must not choose. In a sandbox, an untrusted one has fewer choices.
+func (r *resolver) checkCandidate(c siteCandidate, origin sites.Path, isUntrusted bool) error {
 	isBeside := origin.Site != "" && strings.HasPrefix(c.typed.Path, strings.TrimSuffix(path.Dir(origin.Path), "/")+"/")
 	switch {
 	case !wire.ValidSitePath(c.typed.Path):
 		return cmp.Or(checkSiteForm(c.value), errors.New("the path cannot be an input"))
 	case origin.Site != "" && c.typed.Site != origin.Site:
 		return hint.Errorf(fmt.Errorf("%s can name only the files of its own site", origin), "copy it to this machine")
-	case r.job.Untrusted && isCell && !isBeside:
-		return hint.Errorf(errors.New("in a sandbox, a cell can name a file at a site only in the directory of a table at that site"),
+	case r.job.Untrusted && isUntrusted && !isBeside:
+		return hint.Errorf(errors.New("in a sandbox, a table or a list of the project can name a file at a site only in its own directory at that site"),
 			"use --input %s:/DIR, and write the paths in that directory", c.typed.Site)
 	}
 	return nil

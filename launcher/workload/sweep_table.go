@@ -8,11 +8,9 @@ import (
 	"strings"
 
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
-	"github.com/zorilla-grid/zorilla/gat/x/lazyregexp"
 	"github.com/zorilla-grid/zorilla/gat/x/usershell"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
-	"github.com/zorilla-grid/zorilla/launcher/workload/project"
 	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
 )
 
@@ -55,11 +53,6 @@ func (r *resolver) checkTable() error {
 	if _, atSite := sites.ParsePath(r.spec.Table); atSite { // its cells name no local files
 		return nil
 	}
-	if j.Untrusted {
-		if err := r.confineCells(); err != nil {
-			return err
-		}
-	}
 	if warning := r.missedFile(); warning != "" {
 		j.Warnings = append(j.Warnings, warning)
 	}
@@ -93,87 +86,6 @@ func (r *resolver) missedFile() string {
 		}
 	}
 	return ""
-}
-
-// confineCells refuses a table whose cells lead out of an untrusted project. It does not matter where the table is
-// stored. Cells that are harmless alone may form such a path together, so the arguments of each task are checked too.
-func (r *resolver) confineCells() error {
-	j := r.job
-	for _, p := range j.Sweep.Params {
-		if !p.Column {
-			continue
-		}
-		for _, cell := range p.Values {
-			if err := r.confine(cell, r.boundary); err != nil {
-				return fmt.Errorf("--table: the cell %q of column %s: %w", cell, p.Name, err)
-			}
-		}
-	}
-
-	for _, word := range append([]string{j.App}, j.Args...) {
-		argument := j.Sweep.Command([]string{word})
-		if !usesColumn(j.Sweep, argument) {
-			continue
-		}
-
-		// The user has chosen the directory before the first placeholder, as in /data/{id}.fq.
-		boundary := r.boundary
-		boundary.Granted = slices.Clip(boundary.Granted)
-		typed, _, _ := strings.Cut(word, "{")
-		for _, dir := range pathsIn(typed[:strings.LastIndex(typed, "/")+1]) {
-			if dir != "" && !boundary.Leaves(j.ValuePath(dir)) {
-				boundary.Grant(j.ValuePath(dir))
-			}
-		}
-
-		for i := range j.Sweep.Count() {
-			if err := r.confine(argument.Args(i)[0], boundary); err != nil {
-				return fmt.Errorf("--table: %s in task %d: %w", word, j.Sweep.Number(i), err)
-			}
-		}
-	}
-	return nil
-}
-
-// confine returns an error if an argument may be taken for a path that the boundary does not allow.
-func (r *resolver) confine(word string, boundary project.Boundary) error {
-	for _, name := range pathsIn(word) {
-		file := r.job.ValuePath(name)
-		isBound := func(target string) bool { return strings.HasPrefix(name+"/", target+"/") && !exists(file) }
-		hasParent, isPattern := strings.Contains(name, ".."), strings.ContainsAny(name, "*?[{}")
-		hasDir := strings.Contains(filepath.ToSlash(name), "/")
-
-		switch {
-		case name == os.DevNull:
-		case !hasDir && !isPattern && !exists(file): // the name is only text
-		case !hasParent && slices.ContainsFunc(bindTargets(r.spec.Binds), isBound):
-		case hasParent && hasDir && isPattern:
-			return hint.Errorf(fmt.Errorf("the pattern %q may match files outside the project, so a sandbox does not get them", name), "write it without ..")
-		default:
-			// The system resolves ".." after links, and package project before them.
-			for _, file := range []string{file, filepath.Clean(file)} {
-				if err := boundary.Check(file); err != nil {
-					return err
-				}
-			}
-		}
-	}
-	return nil
-}
-
-// optionPrefix matches the text that may come directly before a path.
-var optionPrefix = lazyregexp.New(`^(@|-[A-Za-z])`)
-
-// pathsIn returns the parts of an argument that [project.Args.Add] may take for paths.
-func pathsIn(word string) []string {
-	paths := []string{word}
-	if _, value, ok := strings.Cut(word, "="); ok {
-		paths, word = append(paths, value), value
-	}
-	paths = append(paths, strings.Split(word, ",")...)
-	paths = append(paths, strings.Split(optionPrefix.ReplaceAllString(word, ""), ",")...)
-	slices.Sort(paths)
-	return slices.Compact(paths)
 }
 
 // usesColumn reports whether a command has a placeholder for a column of --table.

@@ -1,7 +1,6 @@
 package workload
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -12,9 +11,7 @@ import (
 
 	"github.com/bmatcuk/doublestar/v4"
 
-	"github.com/zorilla-grid/zorilla/gat/x/bom"
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
-	"github.com/zorilla-grid/zorilla/gat/x/lazyregexp"
 	"github.com/zorilla-grid/zorilla/gat/x/usershell"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
@@ -82,24 +79,8 @@ func (v valueReader) readLocalList(name string) ([]byte, error) {
 	return data, err
 }
 
-// siteLine matches a line that may have the form SITE:/PATH.
-var siteLine = lazyregexp.New(`(?:^|\s)[\w.@-]+:/(?:[^/]\S*|$)`)
-
-// checkList refuses a list of values in an untrusted project, if the values may name files outside the project.
-func (v valueReader) checkList(name string, data []byte) error {
-	if _, atSite := sites.ParsePath(name); atSite || name == "-" || !v.boundary.Contains(v.path(name)) {
-		return nil
-	}
-	text := string(bom.UTF8(data))
-	if found := cmp.Or(outsidePath.FindString(text), siteLine.FindString(text)); found != "" {
-		return hint.Errorf(fmt.Errorf("@%s names %q, which may be outside the project, so a sandbox does not get it", name, strings.TrimSpace(found)),
-			"if you trust the list, copy it to a directory outside the project")
-	}
-	return nil
-}
-
 // glob finds files as a shell does: sorted, and without hidden files. Only a pattern at a site gives results of the form
-// SITE:/PATH, even if a local directory has a name such as "das:".
+// SITE:/PATH, even if a local directory has a name such as "das:". Likewise, a directory "~" is not the home directory.
 func (v valueReader) glob(pattern string) ([]string, error) {
 	if p, ok := sites.ParsePath(pattern); ok {
 		return v.data.glob(p)
@@ -113,7 +94,7 @@ func (v valueReader) glob(pattern string) ([]string, error) {
 		found = slices.DeleteFunc(found, func(name string) bool { return v.isStray(pattern, name) })
 	}
 	for i, name := range found {
-		if _, ok := parseSiteValue(name); ok {
+		if _, ok := parseSiteValue(name); ok || strings.HasPrefix(name, "~/") {
 			found[i] = "./" + name
 		}
 	}

@@ -13,8 +13,11 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/x/lazyregexp"
 	"github.com/zorilla-grid/zorilla/gat/x/usershell"
 	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/software"
 	"github.com/zorilla-grid/zorilla/launcher/workload/project"
+	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
+	"github.com/zorilla-grid/zorilla/staging/disk"
 	"github.com/zorilla-grid/zorilla/staging/envdir"
 )
 
@@ -70,6 +73,46 @@ func nameTypedFiles(b *project.Boundary, dir string, words []string) {
 	}
 }
 
+// hasListInProject reports whether the values of a parameter are read from a list in the untrusted project.
+func (r *resolver) hasListInProject(p *tasks.Param) bool {
+	flags, prefix := r.spec.Grid, p.Name+"=@"
+	if p.Name == "" {
+		flags, prefix = r.spec.Each, "@"
+	}
+	return slices.ContainsFunc(flags, func(text string) bool {
+		name, isList := strings.CutPrefix(text, prefix)
+		_, isAtSite := sites.ParsePath(name)
+		return isList && !isAtSite && name != "-" && r.boundary.Contains(r.job.Path(name))
+	})
+}
+
+// trustValues extends the boundary by the values of a sweep that the user has chosen, and by the names that differ from
+// those only in their ends, such as x.bam for x.fq. A value counts as one path, because a download may have chosen the
+// name of a file that a pattern matches. Tables are never trusted.
+func (r *resolver) trustValues() error {
+	j := r.job
+	if !j.Untrusted || j.Sweep == nil {
+		return nil
+	}
+
+	for _, p := range j.Sweep.Params {
+		if p.Column || j.SiteValues.FromSite(&p) || r.hasListInProject(&p) {
+			continue
+		}
+		for _, value := range p.Values {
+			file, err := filepath.Abs(j.ValuePath(value))
+			if err != nil {
+				return err
+			}
+			r.boundary.Type(file)
+			if stem := strings.TrimSuffix(filepath.Base(file), filepath.Ext(file)); stem != "" && !disk.IsInside(file, r.boundary.Dir) {
+				r.boundary.TypePrefix(filepath.Dir(file), stem)
+			}
+		}
+	}
+	return nil
+}
+
 // checkTypedLinks refuses the paths of the Spec that an untrusted project redirects with a link. Package project
 // handles the arguments of the command.
 func (r *resolver) checkTypedLinks() error {
@@ -102,27 +145,15 @@ func (r *resolver) checkTypedLinks() error {
 	return nil
 }
 
-// outsidePath matches a path that is absolute or contains "..", in the places where an argument may have a path.
-var outsidePath = lazyregexp.New(`(?:^|[\s=,@])(?:-[A-Za-z])?(~?/|(?:\S*/)?\.\.(?:/|\s|$))\S*`)
-
-// interpreterArgs returns the arguments that the first line of an untrusted script has added to the command. The
-// files that those arguments name must not be sent.
-func (r *resolver) interpreterArgs() (args []string, err error) {
-	j, c := r.job, r.command
-	if !j.Untrusted || c.Script == "" {
-		return nil, nil
+// interpreterArgs returns the arguments that the first line of an untrusted script has added to the command. They do not
+// count as typed by the user.
+func (r *resolver) interpreterArgs() (args []string) {
+	c := r.command
+	if !r.job.Untrusted || c.Script == "" {
+		return nil
 	}
-	for _, word := range c.Args[:max(0, slices.Index(c.Args, c.Script))] {
-		switch {
-		case slices.Contains(r.spec.Command, word):
-			continue
-		case outsidePath.MatchString(word), j.Sweep != nil && j.Sweep.HasPlaceholder(word):
-			return nil, hint.Errorf(fmt.Errorf("the first line of %s names %q, which may be outside the project, so a sandbox does not get it", c.Script, word),
-				"if you trust the line, write it in the command: %s", usershell.Join(append([]string{c.App}, c.Args...)...))
-		}
-		args = append(args, word)
-	}
-	return args, nil
+	added := slices.Clone(c.Args[:max(0, slices.Index(c.Args, c.Script))])
+	return slices.DeleteFunc(added, func(word string) bool { return slices.Contains(r.spec.Command, word) })
 }
 
 // allowedStdin returns the path of the file that a job script names as its standard input. It returns an error if

@@ -78,7 +78,7 @@ func (o *WorkerOptions) validate() error {
 		checkList("binds", o.Binds, MaxBinds, 2*MaxPath),
 		checkList("entry point", ExpandDirMarks("", o.Entrypoint), MaxArgs, MaxText),
 		checkList("environment", o.Env, MaxArgs, MaxText),
-		checkList("JVM options", o.JVM, MaxArgs, MaxText),
+		checkList("JVM options", ExpandDirMarks("", o.JVM), MaxArgs, MaxText),
 		checkList("outputs", o.Outputs, MaxOutputs, MaxPath),
 		checkList("live files", o.Live, MaxOutputs, MaxPath),
 		checkList("checkpoints", o.Checkpoint, MaxOutputs, MaxPath))

@@ -242,7 +242,7 @@ func (l *launch) resolve(ctx context.Context, argv []string) (runtimes.Kind, run
 		Args:    argv[1:],
 		Share:   slotShare(l),
 		Env:     slices.Concat(l.spec.Common, l.spec.Env),
-		JVMOpts: p.JVM,
+		JVMOpts: l.hostPaths.expand(p.JVM),
 
 		JavaPath: l.trustedJavaPath(packagesVariable(l.layers, "PATH")),
 		InImage:  l.plan.Root.IsImage(),

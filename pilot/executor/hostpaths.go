@@ -25,10 +25,9 @@ const (
 type hostPaths struct {
 	workDir  string
 	written  string // the directory in which the pilot sees the files that are created in workDir
-	home     string
-	isolated bool // the process sees only those files of the host that are in binds
+	isolated bool   // the process sees only those files of the host that are in binds
 	binds    []mountns.Bind
-	userHome string
+	homes    func() (home, userHome string) // of the process, and of the pilot's user
 
 	inputs  map[string]time.Time  // the lastChange of each file of the host that is used
 	outputs map[wire.HostPath]int // the number of entries in the directory of each output
@@ -36,18 +35,25 @@ type hostPaths struct {
 
 // expandArgs replaces the placeholders for paths in the arguments of l's process.
 func expandArgs(l *launch, argv []string) []string {
-	l.hostPaths = hostPaths{workDir: l.dir.Path(), written: writtenDir(l), isolated: l.plan.Root.IsIsolated(), binds: l.binds}
-	base := func(p wire.HostPath) string {
-		l.hostPaths.home = cmp.Or(valueOf(l.spec.Env, "HOME"), valueOf(l.spec.Common, "HOME"))
-		l.hostPaths.userHome = l.x.Environment.getenv("HOME")
-		return l.hostPaths.base(p)
+	l.hostPaths = hostPaths{
+		workDir:  l.dir.Path(),
+		written:  writtenDir(l),
+		isolated: l.plan.Root.IsIsolated(),
+		binds:    l.binds,
+		homes: func() (home, userHome string) {
+			return cmp.Or(valueOf(l.spec.Env, "HOME"), valueOf(l.spec.Common, "HOME")), l.x.Environment.getenv("HOME")
+		},
 	}
+	return l.hostPaths.expand(argv)
+}
 
-	expanded := make([]string, len(argv))
-	for i, arg := range argv {
-		expanded[i] = wire.ExpandHostPaths(arg, base)
+// expand replaces the placeholders for paths in arguments.
+func (h *hostPaths) expand(args []string) []string {
+	expanded := make([]string, len(args))
+	for i, arg := range args {
+		expanded[i] = wire.ExpandHostPaths(arg, h.base)
 	}
-	return wire.ExpandDirMarks(l.dir.Path(), expanded)
+	return wire.ExpandDirMarks(h.workDir, expanded)
 }
 
 // base returns the directory to which the rest of p is appended.
@@ -60,7 +66,7 @@ func (h *hostPaths) base(p wire.HostPath) string {
 
 	dir := ""
 	if strings.HasPrefix(p.Path, "~") {
-		dir = h.home
+		dir, _ = h.homes()
 	}
 	if h.isolated && h.isBound(p) {
 		return dir
@@ -82,7 +88,8 @@ func (h *hostPaths) base(p wire.HostPath) string {
 func (h *hostPaths) isBound(p wire.HostPath) bool {
 	file := p.Path
 	if strings.HasPrefix(file, "~") {
-		file = h.userHome + p.Rest()
+		_, userHome := h.homes()
+		file = userHome + p.Rest()
 	}
 	return slices.ContainsFunc(h.binds, func(b mountns.Bind) bool { return isBelow(filepath.Clean(file), b.Path) })
 }

@@ -57,6 +57,7 @@ type analysis struct {
 	parsed    map[string]bool         // for each script that has been read, whether its syntax was understood
 	functions map[string]*syntax.Stmt // the bodies of shell functions; nil after the first unconditional call
 	assigned  []string                // for the next [Call.Assigned]
+	settings  []string                // for the next [Call.PathSettings]
 	depth     int
 
 	scripts    []string // the local files that calls run or source
@@ -104,8 +105,10 @@ func (a *analysis) add(s *scope, words []string) {
 		Conditional: s.conditional,
 		Assigned:    a.assigned,
 		LibraryPath: s.libraryPath,
+
+		PathSettings: a.settings,
 	}
-	a.assigned = nil
+	a.assigned, a.settings = nil, nil
 	for _, word := range words {
 		if value, ok := strings.CutPrefix(word, "LD_LIBRARY_PATH="); ok && !strings.Contains(value, " ") { // an argument of env or mpirun
 			call.LibraryPath = value
@@ -407,6 +410,9 @@ func (a *analysis) assign(s *scope, list []*syntax.Assign) {
 			continue
 		}
 		name, value := assignment.Name.Value, s.expand(assignment.Value.Parts)
+		if searchPathSetting.MatchString(name + "=") {
+			a.settings = append(a.settings, name+"="+value)
+		}
 
 		switch {
 		case name == "LD_LIBRARY_PATH":

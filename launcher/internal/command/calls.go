@@ -30,6 +30,8 @@ type Call struct {
 	// Assigned lists the assignments to PATH and to uv's variables since the previous call, as NAME=VALUE. The
 	// elements of a value have the form of Words.
 	Assigned []string
+	// PathSettings lists the assignments of class, module and library paths since the previous call, as NAME=VALUE.
+	PathSettings []string
 	// LibraryPath is the value that the command has assigned to LD_LIBRARY_PATH before the call, or "" if it has
 	// assigned none. [InheritedPath] stands for the value with which the command starts.
 	LibraryPath string
@@ -86,6 +88,9 @@ func (c *Call) File(word string) string {
 	}
 	return ""
 }
+
+// Path returns the local path that a word of the call means in the directory in which the call probably runs.
+func (c *Call) Path(word string) string { return pathIn(c.Dirs[0], word) }
 
 // Calls lists simple commands, in the order in which they are written.
 type Calls []Call

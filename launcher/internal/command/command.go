@@ -92,7 +92,7 @@ func (c *Command) IsData() bool {
 
 // UseSiteJava makes the command run the jar c.App with the java on the workers' PATH.
 func (c *Command) UseSiteJava() {
-	c.Args = append([]string{"-jar", c.App}, c.Args...)
+	c.Args, c.JVMOpts = slices.Concat(c.JVMOpts, []string{"-jar", c.App}, c.Args), nil
 	c.App, c.Site, c.Reads = "java", true, true
 }
 

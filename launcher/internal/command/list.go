@@ -1,6 +1,9 @@
 package command
 
 import (
+	"cmp"
+	"path/filepath"
+	"slices"
 	"strings"
 
 	"mvdan.cc/sh/v3/syntax"
@@ -34,7 +37,10 @@ func LinePlaceholder(words []string) (name string, hasShell, ok bool) {
 
 // UseLines replaces the shell command line with a placeholder that stands for one of the given lines. The methods of c
 // then examine all of those. UseLines does nothing if the command has no shell command line.
-func (c *Command) UseLines(placeholder string, lines []string) {
+//
+// Lines from a site must not choose files of this machine. If fromSite is set, the methods see none of their paths and
+// arguments, and only the names of common programs such as python3.
+func (c *Command) UseLines(placeholder string, lines []string, fromSite bool) {
 	if c.line == 0 {
 		return
 	}
@@ -52,8 +58,14 @@ func (c *Command) UseLines(placeholder string, lines []string) {
 		if one.setLine(line) != nil {
 			continue // the task's shell will report the syntax error
 		}
-		c.parsable = append(c.parsable, line)
-		if programs := programsOf(one.shell, line); !seen[programs] || len(c.samples) < maxSamples {
+		programs := programsOf(one.shell, line)
+		if fromSite {
+			names := slices.DeleteFunc(strings.Split(programs, "\n"), func(name string) bool { return name != filepath.Base(name) || !IsCommon(name) })
+			line = strings.Join(append(names, `"$program"`), "\n")
+		} else {
+			c.parsable = append(c.parsable, line)
+		}
+		if !seen[programs] || len(c.samples) < maxSamples {
 			seen[programs] = true
 			c.samples = append(c.samples, line)
 		}
@@ -94,7 +106,7 @@ func (c *Command) shellText() string {
 
 	var text strings.Builder
 	for _, line := range c.samples {
-		text.WriteString("( :\n" + c.Lines[line] + "\n\n)\n") // the line may be a comment, or end with a backslash
+		text.WriteString("( :\n" + cmp.Or(c.Lines[line], line) + "\n\n)\n") // the line may be a comment, or end with a backslash
 	}
 	return text.String()
 }

@@ -38,7 +38,7 @@ func TestUseLines(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	c.UseLines("{}", append(lines, last))
+	c.UseLines("{}", append(lines, last), false)
 	if programs := c.Calls().Programs(); !slices.Contains(programs, "fit.R") || !c.Reads || c.App != "bash" {
 		t.Errorf("got the programs %q, Reads = %v and the shell %s, want fit.R, true and bash", programs, c.Reads, c.App)
 	}

@@ -55,6 +55,9 @@ func changePaths(shell, line string, change, changeDir func(string) string) stri
 		}
 		if to := change(text); to != text {
 			to = shellquote.Word(to)
+			if typed := line[w.Pos().Offset():w.End().Offset()]; typed[0] == '~' || homeVariable.Replace(typed) != typed {
+				to = remainingHome.ReplaceAllString(to, `$1'"$$HOME"'/`)
+			}
 			if isPattern(w) {
 				to = wildcards.ReplaceAllString(to, "'$0'")
 			}
@@ -63,6 +66,9 @@ func changePaths(shell, line string, change, changeDir func(string) string) stri
 	}
 	return line
 }
+
+// remainingHome matches a part of a quoted word that starts in the home directory, and captures the separator before it.
+var remainingHome = lazyregexp.New(`(^'|[=,:@])~/`)
 
 // changeLeadingDir replaces the directory at the start of shell text, if there is one.
 func changeLeadingDir(text string, change func(dir string) string) string {
@@ -138,17 +144,30 @@ func isPattern(w *syntax.Word) bool {
 	})
 }
 
-// pathOf is like textOf, but also accepts a leading $HOME, which it returns as "~".
+// pathOf is like textOf, but also accepts $HOME at the start of a path, which it returns as "~".
 func pathOf(w *syntax.Word) (text string, ok bool) {
-	parts := w.Parts
-	if q, ok := parts[0].(*syntax.DblQuoted); ok && len(q.Parts) > 0 {
-		parts = slices.Concat(q.Parts, parts[1:])
+	var parts []syntax.WordPart
+	for _, part := range w.Parts {
+		if q, ok := part.(*syntax.DblQuoted); ok {
+			parts = append(parts, q.Parts...)
+		} else {
+			parts = append(parts, part)
+		}
 	}
-	if p, ok := parts[0].(*syntax.ParamExp); ok && isPlainHome(p) {
-		text, ok = textOf(parts[1:])
-		return "~" + text, ok && strings.HasPrefix(text, "/")
+
+	for i, part := range parts {
+		next, ok := textOf(parts[i : i+1])
+		if p, isVariable := part.(*syntax.ParamExp); isVariable && isPlainHome(p) {
+			rest, _ := textOf(parts[i+1 : min(i+2, len(parts))])
+			startsPath := text == "" || strings.ContainsAny(text[len(text)-1:], "=,:@")
+			next, ok = "~", startsPath && strings.HasPrefix(rest, "/")
+		}
+		if !ok {
+			return "", false
+		}
+		text += next
 	}
-	return textOf(w.Parts)
+	return text, true
 }
 
 // isPlainHome reports whether p is $HOME or ${HOME}, without an operator.

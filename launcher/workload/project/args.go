@@ -1,8 +1,8 @@
 package project
 
 import (
-	"cmp"
 	"os"
+	"path"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -23,6 +23,11 @@ type Args struct {
 	targets []string // see [Options.BindTargets]
 	remote  bool     // see [Options]
 	written []string // see [Options]
+	sites   []string // see [Options]
+
+	searchEntries map[string]bool // see [Args.AddSearchPath]
+	indirect      bool            // set during [Args.AddIndirect]
+	blind         bool            // set during [Args.AddTemplate]
 
 	sitePaths   []string // paths that may exist only at a site
 	leftToImage []string // see [Args.LeftToImage]
@@ -37,56 +42,145 @@ func newArgs(loc *Location, files *Selection, local *inspector, o Options) *Args
 		targets: o.BindTargets,
 		remote:  o.Remote,
 		written: o.Written,
+		sites:   o.Sites,
+
+		searchEntries: make(map[string]bool),
 	}
 }
 
-// Add sends the files that an argument of the command names, and returns the argument to pass to the
-// worker. The path may be the whole argument, or follow "KEY=", "@" or a short option as in
-// "-I../include". It may also be one of several existing paths separated by commas.
-// In any other argument, Add replaces paths as [Args.Rewrite] does.
+// Add sends the files that an argument of the command names, and returns the argument to pass to the worker. A path may
+// be the whole argument, a part between "=", "," and ":", or follow "@" or a short option as in "-I../include". In the
+// rest of the argument, Add replaces paths as [Args.Rewrite] does. It sends nothing that leaves the [Boundary].
+//
+// Never pass text that came from a site.
 func (a *Args) Add(word string) string {
-	if to := a.word(word, a.path); to != word {
-		return to
-	}
 	if strings.ContainsAny(word, `'"`) { // the argument may be a program, as for python3 -c
 		a.AddResults(word)
 	}
-	return a.Rewrite(word)
+	return a.translate(word, lookupAll)
 }
 
-// embeddedPath matches an absolute path in a text, and captures it. A path after a colon is on another machine.
-var embeddedPath = lazyregexp.New(`(?:^|[^\pL\pN_./~:*?})-])(~?/[\pL\pN_./+@%-]+)`)
+// AddTyped is like [Args.Add] for an argument that the user has typed. Its paths extend the [Boundary].
+func (a *Args) AddTyped(word string) string {
+	a.files.typed = true
+	defer func() { a.files.typed = false }()
+	return a.Add(word)
+}
 
-// Rewrite replaces the absolute paths in text that are at or below a path which an earlier argument named. One
-// file then has the same path in the whole command. Rewrite sends no further file.
+// AddIndirect is like [Args.Add] for an argument that was read from a file. It sends no secrets.
+func (a *Args) AddIndirect(word string) string {
+	a.indirect = true
+	defer func() { a.indirect = false }()
+	return a.Add(word)
+}
+
+// wholeKind returns how a file is selected whose path is a whole argument, or the value of KEY=VALUE.
+func (a *Args) wholeKind() placeKind {
+	if a.indirect {
+		return listed
+	}
+	return named
+}
+
+// Placeholder stands for a task's value in the argument of [Args.AddTemplate]. It is not a Unicode character.
+const Placeholder = "\U0010FFFF"
+
+// AddTemplate is like [Args.AddTyped] for an argument that contains [Placeholder]. A path with a placeholder is normally
+// left unchanged, because the caller adds it for each task. Set fromSite if a value comes from a site, so that the caller
+// must not do that. The directory before the placeholder is then replaced, but none of its files is sent.
+func (a *Args) AddTemplate(word string, fromSite bool) string {
+	a.blind = fromSite
+	defer func() { a.blind = false }()
+	return a.AddTyped(word)
+}
+
+// template is [Args.path] for text that contains [Placeholder].
+func (a *Args) template(text string) (to string, ok bool) {
+	prefix, _, _ := strings.Cut(text, Placeholder)
+	dir := prefix[:strings.LastIndexByte(filepath.ToSlash(prefix), '/')+1]
+	typed, portable := a.absolute(dir)
+	if dir == "" || typed == "" || !exists(typed) || a.inImage(dir) || !a.files.typed {
+		return "", false
+	}
+	a.local.untrusted.TypePrefix(typed, prefix[len(dir):])
+
+	child, direct := a.files.route(filepath.Join(typed, Placeholder))
+	file := filepath.Dir(child)
+	inside := in(a.loc.Root, file)
+	if !a.blind || !inside && (isSystem(Real(file)) || file == filepath.Dir(file)) {
+		return text, true
+	}
+
+	at := a.files.at(file)
+	if inside {
+		a.files.requireDir(at)
+	} else {
+		a.files.place(file, receiving)
+	}
+	if direct && portable {
+		return text, true
+	}
+
+	rest := text[len(dir):]
+	if inside {
+		return a.mark(join(at, rest)), true
+	}
+	pattern := path.Join(".", strings.ReplaceAll(rest, Placeholder, "*"))
+	return strings.TrimSuffix(a.newOrHostPath(dir+pattern, join(at, pattern)), pattern) + rest, true
+}
+
+// AddSearchPath records the entries of a class, module or library path. Wherever an argument has such an entry, it may
+// send a directory, and DIR/* sends the jars in DIR.
+func (a *Args) AddSearchPath(value string) {
+	for value != "" {
+		n := lengthBefore(value, "="+colons) // --patch-module has a name before its path
+		a.searchEntries[value[:n]] = true
+		value = value[min(n+1, len(value)):]
+	}
+}
+
+// Rewrite replaces the paths in text that are at or below a path which an earlier argument named. One file then has the
+// same path in the whole command. Rewrite sends no further file.
 func (a *Args) Rewrite(text string) string {
 	if !strings.Contains(text, "/") {
+		return text
+	}
+	return a.translate(text, lookupNone)
+}
+
+// embeddedPath matches a path in a text that is absolute or starts with "..", and captures it. A path after a colon is
+// on another machine.
+var embeddedPath = lazyregexp.New(`(?:^|[^\pL\pN_./~:*?})-])((?:~|\.\.)?/[\pL\pN_./+@%-]+)`)
+
+// replaceKnown is [Args.Rewrite] for one part of an argument.
+func (a *Args) replaceKnown(text string) string {
+	if !strings.Contains(text, "/") || strings.Contains(text, wire.DirMark) {
 		return text
 	}
 
 	for _, m := range slices.Backward(embeddedPath.FindAllStringSubmatchIndex(text, -1)) {
 		start := m[2]
 		known := a.knownPrefix(text[start:m[3]])
-		if known == "" {
+		file, portable := a.absolute(known)
+		if known == "" || portable {
 			continue
 		}
 
-		file, _ := a.absolute(known)
 		to := a.mark(a.files.at(file))
-		if !in(a.loc.Root, file) {
-			to, _ = a.path(known) // the argument is a path, because it was placed before
+		if !in(a.loc.Root, file) && !exists(file) {
+			to = a.newOrHostPath(known, a.files.at(file))
 		}
-		text = text[:start] + cmp.Or(to, known) + text[start+len(known):]
+		text = text[:start] + to + text[start+len(known):]
 	}
 	return text
 }
 
-// knownPrefix returns the shortest prefix of an absolute path that the command names, or "" if there is none.
+// knownPrefix returns the shortest prefix of a path that the command names, or "" if there is none.
 func (a *Args) knownPrefix(word string) (known string) {
 	for end := len(word); end > 1; end = strings.LastIndexByte(word[:end], '/') {
 		file, _ := a.absolute(word[:end])
 		isNamed := in(a.loc.Root, file) && a.files.named[a.files.at(file)]
-		if isNamed || a.files.placeOf[file]&(1<<named|1<<created) != 0 {
+		if isNamed || a.files.placeOf[file]&(1<<named|1<<listed|1<<created) != 0 {
 			known = word[:end]
 		}
 	}
@@ -97,52 +191,10 @@ func (a *Args) knownPrefix(word string) (known string) {
 // without a directory it makes no system call, so it can be called for each of many tasks.
 func (a *Args) Existing(word string) string {
 	// Most arguments of a sweep's tasks are plain values, and there may be millions of them.
-	isSeparator := func(r rune) bool { return r == '=' || r == ',' || r == '/' || r == '.' }
-	if !strings.ContainsFunc(word, isSeparator) && !a.existsLocally(word) {
+	if !strings.ContainsAny(word, separators+"/.") && !a.existsLocally(word) {
 		return word
 	}
-	return a.word(word, a.existing)
-}
-
-// pathPrefix matches a prefix, such as @ or -I, that may come directly before a path.
-var pathPrefix = lazyregexp.New(`^(@|-[A-Za-z])[^/.]*[/.]`)
-
-func (a *Args) word(word string, path func(string) (string, bool)) string {
-	if to, ok := path(word); ok {
-		return to
-	}
-
-	key, value, ok := strings.Cut(word, "=")
-	if ok {
-		key += "="
-		if to, ok := path(value); ok {
-			return key + to
-		}
-	} else {
-		key, value = "", word
-	}
-	if m := pathPrefix.FindStringSubmatch(value); m != nil {
-		key, value = key+m[1], value[len(m[1]):]
-	}
-
-	list := strings.Split(value, ",")
-	if slices.ContainsFunc(list, func(name string) bool { return !a.existsLocally(name) }) {
-		return word
-	}
-	for i, name := range list {
-		if to, ok := a.path(name); ok {
-			list[i] = to
-		}
-	}
-	return key + strings.Join(list, ",")
-}
-
-// existing is like [Args.path], but accepts only existing files.
-func (a *Args) existing(word string) (to string, ok bool) {
-	if !a.existsLocally(word) {
-		return "", false
-	}
-	return a.path(word)
+	return a.translate(word, lookupExisting)
 }
 
 // existsLocally reports whether an argument is the path of an existing file.
@@ -170,8 +222,8 @@ func (a *Args) absolute(word string) (file string, portable bool) {
 	return filepath.Join(a.loc.start, word), filepath.IsLocal(filepath.Join(a.loc.Dir, word))
 }
 
-// path implements [Args.Add] for a string that may be a path. Ok reports whether it is one.
-func (a *Args) path(word string) (to string, ok bool) {
+// path implements [Args.Add] for a string that may be a path. Ok reports whether it is one. Kind is named or listed.
+func (a *Args) path(word string, kind placeKind) (to string, ok bool) {
 	if !mayBePath(word) || strings.Contains(word, "://") {
 		return "", false
 	}
@@ -192,7 +244,7 @@ func (a *Args) path(word string) (to string, ok bool) {
 		if to, ok := a.pattern(word, typed, portable); ok {
 			return to, true
 		}
-		if a.elsewhere(word) {
+		if kind == named && a.elsewhere(word) {
 			return word, true
 		}
 
@@ -218,17 +270,26 @@ func (a *Args) path(word string) (to string, ok bool) {
 	}
 
 	at := a.files.at(file)
+	selected := true
 	switch {
+	case isHere && kind == listed:
+		selected = a.sendListed(file, direct && portable)
 	case isHere:
-		a.files.send(file)
+		selected = a.files.send(file, named)
 	case !inside:
-		a.files.place(file, created)
-	case parent(at) != a.loc.Dir:
+		selected = a.files.place(file, created)
+	case kind == listed:
+		a.files.requireDir(parent(at))
+	case parent(at) != a.loc.Dir && a.files.admit(file):
 		a.files.name(parent(at))
 	}
+	if !selected {
+		return word, true
+	}
+
 	companions := a.local.companions(file)
 	for _, other := range companions {
-		a.files.send(other)
+		a.files.send(other, named)
 	}
 
 	if direct && portable {
@@ -241,6 +302,17 @@ func (a *Args) path(word string) (to string, ok bool) {
 	return a.mark(at) + slash, true
 }
 
+// sendListed sends a file that a part of an argument names, unless it may hold a secret. It reports whether the file is
+// sent. Portable reports whether the argument needs no change for that.
+func (a *Args) sendListed(file string, portable bool) bool {
+	mayBeSecret := a.local.isRestricted(file) || a.local.linksToRestricted(file)
+	if mayBeSecret && !a.local.isJar(file) && !a.files.isInput(file) && !a.files.common[a.files.at(file)] {
+		a.files.leaveOut(file, portable)
+		return false
+	}
+	return a.files.send(file, listed)
+}
+
 // belowNewDir is [Args.path] for an absolute path of Windows whose directory does not exist yet. Linux would take the
 // drive for a directory, so the path is replaced all the same.
 func (a *Args) belowNewDir(file string) (to string, ok bool) {
@@ -248,7 +320,7 @@ func (a *Args) belowNewDir(file string) (to string, ok bool) {
 	if dir == file {
 		return "", false
 	}
-	to, ok = a.path(dir)
+	to, ok = a.path(dir, named)
 	return to + "/" + filepath.Base(file), ok
 }
 
@@ -275,6 +347,7 @@ func (a *Args) AddPerTask(value string) (word, at string) {
 
 	at = a.files.at(file)
 	a.files.perTask[at] = file
+	a.files.sendJavaFiles(file)
 	if direct && portable {
 		return value, at
 	}

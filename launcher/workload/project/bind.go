@@ -32,7 +32,7 @@ func (s *Selection) Bind(file string) (at string, err error) {
 		return s.at(file), nil
 	}
 
-	at = s.send(file)
+	at = s.sendTyped(file)
 	s.bound = append(s.bound, at)
 	return at, nil
 }

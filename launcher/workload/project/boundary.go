@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/launcher/format"
@@ -20,15 +21,18 @@ type Boundary struct {
 	Granted []string // files and directories outside Dir that the user has named, without symbolic links
 	Named   []string // see [Boundary.Name]
 	Self    bool     // see [tool.Project]
+
+	// Typed has the starts of the paths that the user has typed in the command. Copies of a Boundary share it.
+	Typed map[string]bool
 }
 
 // BoundaryOf returns the boundary of the project of a command. See [Options] for workDir and dir.
 func BoundaryOf(workDir, dir string) Boundary {
 	start := physical(cmp.Or(format.PathIn(workDir, dir), workDir))
 	if root := rootOf(start); !isShared(root) {
-		return Boundary{Dir: root}
+		start = root
 	}
-	return Boundary{Dir: start}
+	return Boundary{Dir: start, Typed: map[string]bool{"": false}} // gob would drop an empty map
 }
 
 // physical returns the absolute path without links of the file that the system opens for a path.
@@ -86,6 +90,44 @@ func (b Boundary) Allows(file string) bool {
 	}
 	file = physical(file)
 	return in(b.Dir, file) && !isShared(b.Dir) || slices.ContainsFunc(b.Granted, func(dir string) bool { return in(dir, file) })
+}
+
+// Type lets the command send a file, or the files in a directory, because the user has typed its absolute path.
+func (b Boundary) Type(file string) { b.TypePrefix(file, "") }
+
+// TypePrefix is like [Boundary.Type] for the files in dir whose names start with prefix.
+func (b Boundary) TypePrefix(dir, prefix string) {
+	if b.Typed != nil && dir != filepath.Dir(dir) {
+		b.Typed[dir+string(filepath.Separator)+prefix] = true
+	}
+}
+
+// Admits reports whether the command may send a file: the project may name it, or the user has typed its path. Below a
+// typed directory, hidden and private names do not count as typed.
+func (b Boundary) Admits(file string) bool {
+	if b.Allows(file) {
+		return true
+	}
+	if b.Leaves(file) {
+		return false
+	}
+
+	file = filepath.Clean(uncleaned(file))
+	for ; file != filepath.Dir(file); file = filepath.Dir(file) {
+		name := filepath.Base(file)
+		if b.Typed[file+string(filepath.Separator)] {
+			return true
+		}
+		if strings.HasPrefix(name, ".") || hasPrivateName(name) {
+			return false
+		}
+		for n := range len(name) {
+			if b.Typed[file[:len(file)-n]] {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // Check returns an error if the project may not name a file.

@@ -71,7 +71,7 @@ func (c *Contents) sent(file string) bool {
 	if !in(c.loc.Root, file) {
 		return c.files.placed(file) != ""
 	}
-	return c.Sends(slashed(c.loc.Root, file))
+	return c.files.placeOf[file]&withContent != 0 || c.Sends(slashed(c.loc.Root, file))
 }
 
 // Sends reports whether the slash-separated path at below Root is sent to every worker, or would be if it existed.

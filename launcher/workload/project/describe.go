@@ -28,20 +28,64 @@ func (p *Project) String() string {
 	default:
 		what = append(what, describeDir(p.workDir, p.Root))
 	}
+	var outside []string
 	for _, o := range p.Files.distinctPlaces() {
-		if (o.kind == named || o.kind == linked) && o.at != p.App {
-			what = append(what, Shown(p.workDir, o.src))
+		if 1<<o.kind&withContent != 0 && o.at != p.App && !in(p.Root, o.src) {
+			outside = append(outside, o.src)
 		}
 	}
-	if len(what) == 0 {
+	if len(what)+len(outside) == 0 {
 		return ""
 	}
 
-	text := fmt.Sprintf("sending %s: %s", shortlist.Of(what, 3), p.Contents.tally.amount)
+	// Files from outside the project are never summed up as "and N more".
+	if len(what) > maxNamed {
+		what = append(what[:maxNamed], fmt.Sprintf("%d more in the current directory", len(what)-maxNamed))
+	}
+	what = append(what, describeFiles(p.workDir, outside)...)
+
+	text := fmt.Sprintf("sending %s: %s", shortlist.Of(what, len(what)), p.Contents.tally.amount)
 	if p.note != "" {
 		text += " (" + p.note + ")"
 	}
 	return text
+}
+
+// maxNamed is the number of files in the project, and of those outside it, that [Project.String] names one by one.
+const maxNamed = 3
+
+// describeFiles names files for a user whose current directory is cwd. If there are many, it groups them by the
+// directories that contain them, starting with the deepest ones.
+func describeFiles(cwd string, files []string) (names []string) {
+	depth := func(file string) int { return strings.Count(file, string(filepath.Separator)) }
+	groups, deepest := make(map[string][]string), 0
+	for _, file := range files {
+		groups[file], deepest = []string{file}, max(deepest, depth(file))
+	}
+
+	for ; len(groups) > maxNamed && deepest > 1; deepest-- {
+		for _, key := range slices.Sorted(maps.Keys(groups)) {
+			dir := filepath.Dir(key)
+			if depth(key) == deepest && (!isShared(dir) || len(groups[key]) == 1 && len(files) > maxListed) {
+				groups[dir] = append(groups[dir], groups[key]...)
+				delete(groups, key)
+			}
+		}
+	}
+
+	for _, key := range slices.Sorted(maps.Keys(groups)) {
+		list := groups[key]
+		dir := list[0]
+		for slices.ContainsFunc(list, func(file string) bool { return !in(dir, file) }) {
+			dir = filepath.Dir(dir)
+		}
+		if len(list) == 1 {
+			names = append(names, Shown(cwd, dir))
+		} else {
+			names = append(names, fmt.Sprintf("%d files in %s", len(list), Shown(cwd, dir)))
+		}
+	}
+	return names
 }
 
 // describeDir names dir in a message for a user whose current directory is cwd.

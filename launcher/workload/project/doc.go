@@ -15,8 +15,10 @@
 // The results of earlier runs are inputs too. A [PlacedList] lists the files that "--out ." has placed, which are sent
 // unless .zorillaignore excludes them. An output directory is sent if it is named, or if it is small and has no code.
 //
-// A project that runs in a sandbox is not trusted. Its links and its job script then send no file from outside its
-// [Boundary].
+// A jar is sent with the jars and class directories that its manifest names, and a start script with its jars.
+//
+// A project that runs in a sandbox is not trusted. A file from outside its [Boundary] is then selected only if the user
+// has typed its path. Text from a site is never looked up.
 //
 // Call [New] to find the directory, [Args.Add] for each argument of the command, and then
 // [Project.Scan] to list the files. Package staging reads their content.

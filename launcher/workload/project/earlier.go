@@ -217,7 +217,7 @@ func (a *Args) AddResults(text string) {
 		}
 		for dir := file; dir != a.loc.Root; dir = filepath.Dir(dir) {
 			if IsResults(dir) && (dir == file || !IsRuns(dir)) {
-				a.files.send(file)
+				a.files.send(file, named)
 				break
 			}
 		}

@@ -13,7 +13,7 @@ func header(o *Options, l *Location) []any {
 
 // state returns pointers to the other fields that are set before [Project.Scan].
 func (p *Project) state() []any {
-	return append(p.Files.state(), &p.note, &p.Args.sitePaths, &p.Args.leftToImage)
+	return append(p.Files.state(), &p.note, &p.Args.sitePaths, &p.Args.leftToImage, &p.Args.searchEntries)
 }
 
 // state returns pointers to all fields except the dependencies.
@@ -22,6 +22,7 @@ func (s *Selection) state() []any {
 		&s.script, &s.namedOnly, &s.all, &s.withPlaced, &s.thin,
 		&s.named, &s.forced, &s.requiredDirs, &s.inputs,
 		&s.places, &s.placeOf, &s.withheld,
+		&s.sources, &s.aliases, &s.leftOut, &s.warnings, &s.examined, &s.typed,
 		&s.perTask, &s.common, &s.via, &s.bound,
 	}
 }

@@ -32,7 +32,7 @@ func (s *Selection) Layout() Layout {
 		l.Outside = s.outside()
 		// Record only paths that the command names. A site must not write outside the project merely
 		// because a link leads there.
-		if o.kind == named || o.kind == created {
+		if o.kind.isInCommand() {
 			l.Places[o.at] = Real(o.src)
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strings"
 )
 
 // A link is a symbolic link that is sent.
@@ -65,11 +66,15 @@ func (s *scanner) follow(l link, target string, tried map[string]bool) bool {
 		return false
 	}
 
+	// The walk never enters .git, so the content of git-annex is sent like a file from outside the project.
+	if inside && info.Mode().IsRegular() && strings.Contains(filepath.ToSlash(target), annexDir) {
+		return s.followAnnexed(l, target, tried)
+	}
+
 	// Naming a link counts as naming its target file, so the size limit does not apply.
 	isNamedFile := l.at != "" && s.files.named[l.at] && info.Mode().IsRegular()
 	if isNamedFile && !s.files.common[s.files.at(target)] {
-		s.files.send(target)
-		return true
+		return s.files.send(target, named)
 	}
 
 	if tried[target] {
@@ -89,6 +94,27 @@ func (s *scanner) follow(l link, target string, tried map[string]bool) bool {
 		s.files.place(target, linked)
 	}
 	return true
+}
+
+// annexDir is the part of a path that identifies the content of a file of git-annex or DataLad.
+const annexDir = "/.git/annex/objects/"
+
+// followAnnexed is [scanner.follow] for a target below [annexDir].
+func (s *scanner) followAnnexed(l link, target string, tried map[string]bool) bool {
+	if tried[target] {
+		return false
+	}
+	tried[target] = true
+
+	total := s.followed
+	if l.at != "" && s.files.named[l.at] {
+		return s.files.place(target, named)
+	}
+	if !measure(target, &total) {
+		return false
+	}
+	s.followed = total
+	return s.files.place(target, linked)
 }
 
 // requireDanglingDir sends the directory of a link's missing target, which a program creates by writing

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"io/fs"
+	"maps"
 	"path"
 	"path/filepath"
 	"slices"
@@ -161,6 +162,26 @@ func (c *Contents) describeWithheld() (text, advice string) {
 	}
 	return "a sandbox does not get the files outside the project that only the project names: " + strings.Join(names, ", "),
 		"if you trust the project with them, add " + strings.Join(flags, " ")
+}
+
+// Warnings returns the warnings about paths in the command, or in the manifest of a jar, whose files are not sent.
+func (c *Contents) Warnings() []string {
+	var names, flags []string
+	for _, file := range slices.Sorted(maps.Keys(c.files.leftOut)) {
+		isFound := c.files.leftOut[file] && (c.sent(file) || c.files.isInput(file))
+		if !isFound && len(names) < maxListed {
+			name := Shown(c.loc.workDir, file)
+			names = append(names, name)
+			flags = append(flags, "--input "+shellArgument(name))
+		}
+	}
+
+	list := slices.Clip(c.files.warnings)
+	if len(names) > 0 {
+		text := "these paths are only a part of an argument or of a Java class path, and are not sent: " + strings.Join(names, ", ")
+		list = append(list, hint.Add(text, "if the program needs them, add "+strings.Join(flags, " ")))
+	}
+	return list
 }
 
 // shellArgument quotes a result of [Shown] for a shell.

@@ -35,9 +35,9 @@ func (a *Args) pattern(word, file string, portable bool) (to string, ok bool) {
 		if a.local.linksToRestricted(match) {
 			continue
 		}
-		a.files.send(match)
+		a.files.send(match, named)
 		for _, other := range a.local.companions(match) {
-			a.files.send(other)
+			a.files.send(other, named)
 		}
 	}
 

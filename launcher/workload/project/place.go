@@ -1,6 +1,7 @@
 package project
 
 import (
+	"maps"
 	"path"
 	"path/filepath"
 	"slices"
@@ -27,7 +28,19 @@ const (
 	linked                   // the target of a symbolic link; it is sent without its private files
 	created                  // a path in the command that does not exist yet, although its directory does
 	passed                   // a directory that a path passes through; it is sent without content
+
+	listed    // a directory that a part of an argument names; it is sent without its private files
+	receiving // a directory in which the command names files that are not looked up; it is sent without content
 )
+
+// withContent is the bit set of the kinds of places that are sent with their content.
+const withContent = 1<<named | 1<<linked | 1<<listed
+
+// isInCommand reports whether the command names a place of this kind.
+func (k placeKind) isInCommand() bool { return k != linked && k != passed }
+
+// isFiltered reports whether a place of this kind is sent without its private files.
+func (k placeKind) isFiltered() bool { return k == linked || k == listed }
 
 // at returns the path that a local file has in a worker's directory.
 func (s *Selection) at(file string) string {
@@ -48,24 +61,24 @@ func (s *Selection) outside() string {
 	return top
 }
 
-// place adds a file or directory outside Root, unless it has been added before.
-func (s *Selection) place(file string, kind placeKind) {
-	if s.local.untrusted.Leaves(file) { // possible only if Root is a part of the untrusted project
-		s.withheld = append(s.withheld, Real(file))
-		return
+// place adds a file or directory outside Root, unless it has been added before. It reports whether that is allowed.
+func (s *Selection) place(file string, kind placeKind) bool {
+	if !s.admit(file) {
+		return false
 	}
 	kinds := s.placeOf[file]
 	if kinds&(1<<kind) == 0 {
 		s.placeOf[file] = kinds | 1<<kind
 		s.places = append(s.places, place{src: file, at: s.at(file), kind: kind})
 	}
+	return true
 }
 
 // placed returns file, or its nearest parent, if that is a path outside Root that is sent with its
 // content. Otherwise it returns "".
 func (s *Selection) placed(file string) string {
 	for ; file != filepath.Dir(file); file = filepath.Dir(file) {
-		if s.placeOf[file]&(1<<named|1<<linked) != 0 {
+		if s.placeOf[file]&withContent != 0 {
 			return file
 		}
 	}
@@ -103,7 +116,7 @@ func (s *Selection) placeInputs() (list []staging.Input) {
 	for _, o := range s.distinctPlaces() {
 		input := staging.Input{Src: o.src, Dst: o.at}
 		switch o.kind {
-		case linked:
+		case linked, listed:
 			input.Part = func(at string) staging.Part {
 				if isSendable(filepath.Join(o.src, filepath.FromSlash(at))) {
 					return staging.Whole
@@ -113,7 +126,7 @@ func (s *Selection) placeInputs() (list []staging.Input) {
 		case created:
 			input.Src, input.Dst = filepath.Dir(o.src), path.Dir(o.at)
 			fallthrough
-		case passed:
+		case passed, receiving:
 			if empty[input.Dst] {
 				continue
 			}
@@ -123,10 +136,86 @@ func (s *Selection) placeInputs() (list []staging.Input) {
 
 		list = append(list, input)
 	}
+
+	for _, at := range slices.Sorted(maps.Keys(s.aliases)) {
+		list = append(list, staging.Input{Src: s.aliases[at], Dst: at, LinkTo: s.at(s.aliases[at])})
+	}
 	return list
+}
+
+// Unify gives one place to an input from outside Root whose files the command names too. The input moves from its path
+// dst in a worker's directory to the path that the command uses, which Unify returns. Dst becomes a link to it. An
+// input stays at dst if the command does not name it, or if dst has other files too. Others lists the paths of the other
+// inputs. Call Unify after all arguments have been registered.
+func (s *Selection) Unify(src, dst string, others []string) string {
+	if strings.HasSuffix(dst, "/") {
+		dst += filepath.Base(src)
+	}
+	overlaps := func(other string) bool {
+		other = path.Clean(other)
+		return strings.HasPrefix(other+"/", dst+"/") || strings.HasPrefix(dst, other+"/")
+	}
+
+	real := Real(src)
+	isTaken := !filepath.IsLocal(dst) || exists(s.loc.localPath(dst)) || slices.ContainsFunc(others, overlaps)
+	if in(s.loc.Root, real) || in(real, s.loc.Root) || isTaken {
+		return dst
+	}
+
+	file := s.spellingOf(src)
+	if file == "" || s.at(file) == dst {
+		return dst
+	}
+	at := s.at(file)
+	s.aliases[dst], s.common[at] = file, true
+	return at
+}
+
+// spellingOf returns the path by which the command names src, a file in it, or a directory above it. It returns "" if
+// the command names none of those.
+func (s *Selection) spellingOf(src string) string {
+	files := slices.Sorted(maps.Values(s.perTask))
+	for _, o := range s.places {
+		if o.kind == named && in(o.src, src) {
+			return src
+		}
+		if o.kind.isInCommand() {
+			files = append(files, o.src)
+		}
+	}
+
+	real, seen := Real(src), make(map[string]bool)
+	for _, file := range files {
+		for ; !seen[file] && !in(s.loc.Root, file); file = filepath.Dir(file) {
+			seen[file] = true
+			if Real(file) == real {
+				return file
+			}
+		}
+	}
+	return ""
 }
 
 // containsCreated reports whether the command names a new file in a directory outside Root.
 func (s *Selection) containsCreated(dir string) bool {
 	return slices.ContainsFunc(s.places, func(o place) bool { return o.kind == created && filepath.Dir(o.src) == dir })
+}
+
+// ToolDir returns the directory that holds a program from outside the project, and so probably the files that the
+// program needs. It returns "" if that directory is sent already, or is not a directory of one tool.
+func (p *Project) ToolDir(program string) string {
+	file, _ := p.Args.absolute(program)
+	if file == "" || in(p.Root, file) || p.Files.placeOf[file]&(1<<named) == 0 {
+		return ""
+	}
+
+	isOfTool := func(dir string) bool { return !in(dir, p.Root) && (!isShared(dir) || in("/opt", filepath.Dir(dir))) }
+	dir := filepath.Dir(file)
+	if up := filepath.Dir(dir); filepath.Base(dir) == "bin" && isOfTool(up) && !p.local.isRestricted(up) {
+		dir = up
+	}
+	if !isOfTool(dir) || p.Files.isInput(dir) || p.Files.placed(dir) != "" {
+		return ""
+	}
+	return dir
 }

@@ -39,6 +39,10 @@ type Options struct {
 	Remote bool
 	// Written lists the paths that the command certainly writes, as patterns in the form of its arguments.
 	Written []string
+	// Sites lists the names of the sites. An argument that starts with such a name and a colon is a path at that site.
+	Sites []string
+	// Inputs lists the absolute paths of the files and directories that the user sends with --input.
+	Inputs []string
 
 	// PlacedList lists the results that earlier runs have put in the project.
 	PlacedList PlacedList
@@ -131,6 +135,7 @@ func New(o Options) (*Project, error) {
 func newProject(o Options, loc *Location) *Project {
 	local := newInspector(loc, o.Own, o.Untrusted)
 	files := newSelection(loc, local, o.Script)
+	files.sources = o.Inputs
 	return &Project{
 		Location: loc,
 		Args:     newArgs(loc, files, local, o),
@@ -161,7 +166,7 @@ func (p *Project) Program(file string) error {
 	if err != nil {
 		return err
 	}
-	p.App = p.Files.send(abs)
+	p.App = p.Files.sendTyped(abs)
 	return nil
 }
 
@@ -173,7 +178,7 @@ func (p *Project) SystemScript(file string) (arg string, ok bool) {
 	if err != nil || in(p.Root, abs) || !isShared(abs) {
 		return "", false
 	}
-	return p.Args.mark(p.Files.send(abs)), true
+	return p.Args.mark(p.Files.sendTyped(abs)), true
 }
 
 // Scan determines which files are sent, and sets Contents. Call it after all arguments have been registered.

@@ -93,7 +93,7 @@ func (s *scanner) share(found *Contents) {
 		switch {
 		case holdsCommon[at], dir != "" && !in(s.loc.Root, s.files.perTask[at]):
 			found.shared[at] = true
-			s.files.send(s.files.perTask[at])
+			s.files.send(s.files.perTask[at], named)
 		case dir != "":
 			byDir[dir] = append(byDir[dir], at)
 		}

@@ -6,7 +6,7 @@ import "testing"
 func TestScannerSharesPerTaskFiles(t *testing.T) {
 	loc := newTree(t, "named/a", "own/b", "own/b.fai", ".gitignore=own")
 	files := emptySelection(loc)
-	files.send(loc.localPath("named"))
+	files.sendTyped(loc.localPath("named"))
 	for _, at := range []string{"named/a", "own/b"} {
 		files.perTask[at] = loc.localPath(at)
 	}

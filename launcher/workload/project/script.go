@@ -64,7 +64,7 @@ func (p *Project) Script(reads, writes []string) {
 			switch {
 			case !in(p.Root, to) && (isSystem(to) || isShared(to)):
 			case exact[file] || !in(p.Root, to):
-				p.Files.send(to)
+				p.Files.send(to, named)
 			default:
 				p.Files.name(p.Files.at(to))
 			}

@@ -5,6 +5,7 @@ import (
 	"os"
 	"path"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/zorilla-grid/zorilla/launcher/format"
@@ -32,6 +33,13 @@ type Selection struct {
 	placeOf  map[string]int // for each local path outside Root, a bit set of its placeKind values
 	withheld []string       // local files that are not sent, because only an untrusted project names them
 
+	sources  []string          // local paths of the inputs; see [Options.Inputs]
+	aliases  map[string]string // local paths of the inputs that [Selection.Unify] has moved, by their former places
+	leftOut  map[string]bool   // see [Selection.leaveOut]
+	warnings []string          // about other paths that do not lead to the same file on a worker
+	examined map[string]bool   // the files that [Selection.sendJavaFiles] has read
+	typed    bool              // the user has typed the paths that are being selected
+
 	// These hold paths in a worker's directory, so they also cover files from outside Root.
 	perTask map[string]string // local paths of the files that only some tasks of a sweep get
 	common  map[string]bool   // files and directories that every task needs
@@ -52,6 +60,9 @@ func newSelection(loc *Location, local *inspector, script bool) *Selection {
 		perTask:      make(map[string]string),
 		common:       make(map[string]bool),
 		via:          make(map[string]bool),
+		aliases:      make(map[string]string),
+		leftOut:      make(map[string]bool),
+		examined:     make(map[string]bool),
 	}
 }
 
@@ -104,18 +115,78 @@ func (s *Selection) Input(src, dst string) string {
 	return path.Join(s.loc.Dir, filepath.Base(abs))
 }
 
-// send sends a file or directory that the command names to every worker and task, and returns its
-// path in a worker's directory.
-func (s *Selection) send(file string) string {
+// isInput reports whether a local file is at or below the source of an input.
+func (s *Selection) isInput(file string) bool {
+	return slices.ContainsFunc(s.sources, func(src string) bool { return in(src, file) || in(Real(src), Real(file)) })
+}
+
+// admit reports whether a file may be selected, and records it otherwise. It is the one place where the [Boundary]
+// limits the paths in a command, whichever text they came from.
+func (s *Selection) admit(file string) bool {
+	b := s.local.untrusted
+	if s.typed {
+		b.Type(file)
+	}
+
+	// The scan decides whether to follow a link in the project.
+	isInProject := in(s.loc.Root, file) && in(b.Dir, file) && b.Allows(b.Dir)
+	if !b.IsSet() || isInProject || b.Admits(file) {
+		return true
+	}
+	if real := Real(file); !slices.Contains(s.withheld, real) {
+		s.withheld = append(s.withheld, real)
+	}
+	return false
+}
+
+// send sends a file or directory that the command names to every worker and task, and reports whether that is allowed.
+// Kind is named or listed.
+func (s *Selection) send(file string, kind placeKind) bool {
+	if !s.admit(file) {
+		return false
+	}
+
 	at := s.at(file)
 	s.common[at] = true
-	if in(s.loc.Root, file) {
+	switch {
+	case in(s.loc.Root, file):
 		s.name(at)
-	} else {
+	case kind == listed && isRegular(file):
 		s.place(file, named)
+	default:
+		s.place(file, kind)
 	}
-	return at
+	s.sendJavaFiles(file)
+	return true
 }
+
+// sendTyped sends a file or directory that the user has typed, and returns its path in a worker's directory.
+func (s *Selection) sendTyped(file string) string {
+	s.local.untrusted.Type(file)
+	s.send(file, named)
+	return s.at(file)
+}
+
+// leaveOut records a file that the command may need, but that is not selected, for [Contents.Omitted]. Portable reports
+// whether the command finds the file if it is sent for another reason.
+func (s *Selection) leaveOut(file string, portable bool) {
+	if wasPortable, ok := s.leftOut[file]; !ok || wasPortable {
+		s.leftOut[file] = portable
+	}
+}
+
+// maxWarnings limits the warnings of a Selection. Each task of a sweep may cause another one.
+const maxWarnings = 3
+
+// warn adds a warning to the result of [Contents.Warnings].
+func (s *Selection) warn(text string) {
+	if len(s.warnings) < maxWarnings && !slices.Contains(s.warnings, text) {
+		s.warnings = append(s.warnings, text)
+	}
+}
+
+// Withheld returns the files that the [Boundary] has excluded so far.
+func (s *Selection) Withheld() []string { return s.withheld }
 
 // name records a path below Root that the command names.
 func (s *Selection) name(at string) {

@@ -16,7 +16,7 @@ func TestSelectionRequiresParents(t *testing.T) {
 		t.Error("Root is sent before any file is named")
 	}
 
-	files.send(loc.localPath("a/b/c"))
+	files.sendTyped(loc.localPath("a/b/c"))
 	if !files.sendsRoot() {
 		t.Error("Root is not sent with a named file")
 	}
@@ -31,8 +31,8 @@ func TestSelectionRequiresParents(t *testing.T) {
 func TestSelectionPlacesOutsideFiles(t *testing.T) {
 	loc := newTree(t, "outside", "../far/x")
 	files := emptySelection(loc)
-	files.send(loc.localPath("../far/x"))
-	at := files.send(loc.localPath("../far"))
+	files.sendTyped(loc.localPath("../far/x"))
+	at := files.sendTyped(loc.localPath("../far"))
 
 	if !strings.HasPrefix(at, "outside-2/") {
 		t.Errorf("the directory is sent to %s, want a path in outside-2", at)

@@ -290,7 +290,7 @@ func (w *walker) isEnvironment(at string, list []fs.DirEntry) bool {
 
 // scanPlace counts the files that are sent from a path outside Root, and collects its symbolic links.
 func (w *walker) scanPlace(o place) error {
-	if o.kind != named && o.kind != linked {
+	if o.kind != named && !o.kind.isFiltered() {
 		return nil
 	}
 	src, err := filepath.EvalSymlinks(o.src)
@@ -300,7 +300,7 @@ func (w *walker) scanPlace(o place) error {
 
 	name := Shown(w.loc.start, o.src)
 	return filepath.WalkDir(src, func(file string, d fs.DirEntry, err error) error {
-		if o.kind == linked && file != src && !isSendable(file) {
+		if o.kind.isFiltered() && file != src && !isSendable(file) {
 			return skipEntry(d)
 		}
 		if err != nil || d.IsDir() {

@@ -16,7 +16,7 @@ type Command struct {
 	// that every task receives. Both results are empty for any other value. Own may be nil.
 	Own func(value string) (word, at string)
 	// AtSite reports whether such a value was read at a site or names a file there, and returns its form on the worker.
-	// A path in that value is not one of this machine, so it is passed to none of the other functions. AtSite may be nil.
+	// An argument with any text of that value is passed to none of the other functions. AtSite may be nil.
 	AtSite func(p *Param, value string) (word string, ok bool)
 	// Path translates an argument that may be a path to its form on the worker. If Path is nil, arguments
 	// are not changed.
@@ -42,6 +42,34 @@ func (s *Sweep) Command(argv []string) *Command {
 		c.words = append(c.words, []part{{placeholder: placeholder(i)}})
 	}
 	return c
+}
+
+// MapText applies change to an argument in which mark stands for each placeholder, and restores the placeholders in the
+// result. Change also gets the parameters that the argument uses. It must keep all marks.
+func (s *Sweep) MapText(word, mark string, change func(text string, used []*Param) string) string {
+	var text strings.Builder
+	var names []string
+	var used []*Param
+	for _, p := range s.parts(word) {
+		if p.placeholder == noPlaceholder {
+			text.WriteString(p.text)
+			word = word[len(p.text):]
+			continue
+		}
+
+		end := strings.IndexByte(word, '}') + 1
+		names, word = append(names, word[:end]), word[end:]
+		text.WriteString(mark)
+		if p.placeholder >= 0 {
+			used = append(used, &s.Params[p.placeholder])
+		}
+	}
+
+	result := change(text.String(), used)
+	for _, name := range names {
+		result = strings.Replace(result, mark, name, 1)
+	}
+	return result
 }
 
 // Uses reports whether the command has a placeholder for the parameter with the given index.
@@ -140,20 +168,13 @@ type taskValues struct {
 	atSite []placeholder // the values for which [Command.AtSite] reports true; typed has their form on the worker
 }
 
-// hasSitePath reports whether an argument is a value from a site, or has a part of one that could lead to any directory.
-func (v *taskValues) hasSitePath(w []part) bool {
-	return slices.ContainsFunc(w, func(p part) bool {
-		if !slices.Contains(v.atSite, p.placeholder) {
-			return false
-		}
-		text := p.modifier.apply(v.typed[p.placeholder])
-		isWhole := len(w) == 1 && p.modifier == whole
-		return isWhole || strings.ContainsAny(text, `/\~`) || strings.Trim(text, ".") == ""
-	})
+// hasSiteValue reports whether an argument contains text that came from a site.
+func (v *taskValues) hasSiteValue(w []part) bool {
+	return slices.ContainsFunc(w, func(p part) bool { return slices.Contains(v.atSite, p.placeholder) })
 }
 
 // pathPrefix matches the text before a path in an argument: an option, or a list separator.
-var pathPrefix = lazyregexp.New(`([=,@]|^-[A-Za-z]|(^|=)\./)$`)
+var pathPrefix = lazyregexp.New(`([=,:@]|^-[A-Za-z]|(^|=)\./)$`)
 
 // argument returns an argument of a task in its form on the worker.
 func (c *Command) argument(w []part, v *taskValues) string {
@@ -162,7 +183,7 @@ func (c *Command) argument(w []part, v *taskValues) string {
 			return line
 		}
 	}
-	if c.Path == nil || v.hasSitePath(w) {
+	if c.Path == nil || v.hasSiteValue(w) {
 		return c.expand(w, v.index, v.sent)
 	}
 
@@ -177,7 +198,7 @@ func (c *Command) argument(w []part, v *taskValues) string {
 		}
 
 		begins := i == 0 || pathPrefix.MatchString(before)
-		ends := i == len(w)-1 || strings.IndexAny(w[i+1].text, "/,") == 0
+		ends := i == len(w)-1 || strings.IndexAny(w[i+1].text, "/,:") == 0
 		if begins && ends && p.modifier == whole { // the task's file, or a path in its directory
 			return c.expand(w, v.index, v.sent)
 		}

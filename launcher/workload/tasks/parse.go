@@ -52,8 +52,6 @@ type Files struct {
 	Read func(name string) ([]byte, error)      // reads a file; "-" means standard input
 	Glob func(pattern string) ([]string, error) // returns the matching paths, in order
 
-	// CheckList may refuse the content of a file with one value on each line. It may be nil.
-	CheckList func(name string, data []byte) error
 }
 
 // Parse builds a sweep from the flags. Any error is a usage error.
@@ -241,9 +239,6 @@ func read(name string, files Files) (list, error) {
 		return nil, errors.New("@: the file name is missing")
 	}
 	data, err := files.Read(name)
-	if err == nil && files.CheckList != nil {
-		err = files.CheckList(name, data)
-	}
 	if err != nil {
 		return nil, err
 	}

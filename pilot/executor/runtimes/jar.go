@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"strings"
 
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
@@ -48,7 +49,7 @@ func inspectJar(r io.ReaderAt, size int64) (App, error) {
 	manifest := false
 	for _, f := range z.File {
 		switch {
-		case strings.EqualFold(f.Name, "META-INF/MANIFEST.MF"):
+		case strings.EqualFold(f.Name, manifestName):
 			if manifest {
 				continue // java uses only the first manifest
 			}
@@ -105,8 +106,46 @@ func classVersion(f *zip.File) (int, error) {
 	return max(8, major-44), nil // Java versions before 8 are no longer in use
 }
 
-// mainClass returns the Main-Class attribute from the main section of a manifest.
+// mainClass returns the Main-Class attribute of a manifest.
 func mainClass(f *zip.File) (string, error) {
+	name, err := attribute(f, "Main-Class")
+	if strings.ContainsAny(name, " \t\x00/;[") || strings.HasPrefix(name, "-") {
+		return "", fmt.Errorf("%w: Main-Class %.80q is not a valid class name", ErrNoMain, name)
+	}
+	return name, err
+}
+
+// ClassPath returns the URLs in the Class-Path attribute of a jar's manifest. It returns nil if the file is not a valid jar.
+func ClassPath(path string) []string {
+	f, err := os.Open(path)
+	if err != nil {
+		return nil
+	}
+	defer f.Close()
+
+	info, err := f.Stat()
+	if err != nil || checkDirectory(f, info.Size()) != nil {
+		return nil
+	}
+	z, err := zip.NewReader(f, info.Size())
+	if err != nil {
+		return nil
+	}
+
+	for _, entry := range z.File {
+		if strings.EqualFold(entry.Name, manifestName) {
+			value, _ := attribute(entry, "Class-Path") // java reports a damaged manifest
+			return strings.Fields(value)
+		}
+	}
+	return nil
+}
+
+// manifestName is the path of the manifest in a jar.
+const manifestName = "META-INF/MANIFEST.MF"
+
+// attribute returns the value of an attribute in the main section of a manifest, or "" if it has none.
+func attribute(f *zip.File, name string) (string, error) {
 	rc, err := f.Open()
 	if err != nil {
 		return "", fmt.Errorf("%w: manifest: %w", ErrBadJar, err)
@@ -128,12 +167,8 @@ func mainClass(f *zip.File) (string, error) {
 
 	for line := range strings.Lines(string(b)) {
 		key, value, ok := strings.Cut(line, ":")
-		if ok && strings.EqualFold(key, "Main-Class") {
-			name := strings.TrimSpace(value)
-			if strings.ContainsAny(name, " \t\x00/;[") || strings.HasPrefix(name, "-") {
-				return "", fmt.Errorf("%w: Main-Class %.80q is not a valid class name", ErrNoMain, name)
-			}
-			return name, nil
+		if ok && strings.EqualFold(key, name) {
+			return strings.TrimSpace(value), nil
 		}
 	}
 	return "", nil

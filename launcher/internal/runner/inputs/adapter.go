@@ -21,7 +21,8 @@ import (
 )
 
 // An Adapter makes the files of a job fit for Unix. It corrects the scripts that were written on Windows, and restores
-// the executable bits that only git knows. The user's files do not change. It is safe for concurrent use.
+// the executable bits that only git knows. It also replaces Java's argument files by [workload.Job.ArgFiles].
+// The user's files do not change. It is safe for concurrent use.
 type Adapter struct {
 	job   *workload.Job
 	dir   string // holds the corrected copies; empty if none are written
@@ -51,6 +52,11 @@ func ScriptCopies(dir string) string { return filepath.Join(dir, "scripts") }
 // Common is [staging.BuildOptions].Adapt for the files that every worker gets.
 func (a *Adapter) Common(f staging.LocalFile) (staging.LocalFile, error) {
 	f = a.withMode(f)
+	if text, ok := a.job.ArgFiles[f.Path]; ok && a.dir != "" {
+		var err error
+		f.Path, err = a.store(f.Path, text)
+		return f, err
+	}
 	return a.correct(f, f.Mode)
 }
 

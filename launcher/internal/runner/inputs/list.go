@@ -119,6 +119,7 @@ func LargeArguments(job *workload.Job) (wire.Arguments, error) {
 //
 // Remote says whether some worker may run on another machine.
 func ScanProject(job *workload.Job, remote bool) (leftOut string, err error) {
+	job.UnifyInputs()
 	if err := job.Project.Scan(); err != nil {
 		return "", err
 	}
@@ -128,7 +129,7 @@ func ScanProject(job *workload.Job, remote bool) (leftOut string, err error) {
 		job.Outputs[i] = job.Project.Contents.ThroughLinks(pattern)
 	}
 
-	job.Warnings = slices.Clip(job.Warnings)
+	job.Warnings = slices.Concat(job.Warnings, job.Project.Contents.Warnings())
 	line, likely := job.Project.Contents.Omitted(job.Packages.OwnLibraries()...)
 	if likely {
 		job.Warnings = append(job.Warnings, line)

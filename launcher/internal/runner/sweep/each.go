@@ -44,10 +44,13 @@ func namesFiles(s *tasks.Sweep) bool {
 func (e *eachFiles) find() error {
 	e.own = make(map[string]ownFile)
 	for _, p := range e.job.Sweep.Params {
-		if !p.NamesFiles() || e.job.SiteValues.FromSite(&p) {
+		if !p.NamesFiles() {
 			continue
 		}
 		for _, value := range p.Values {
+			if e.job.SiteValues.IsOfSite(&p, value) {
+				continue
+			}
 			if err := e.examine(value, p.Column); err != nil {
 				return err
 			}
@@ -58,8 +61,7 @@ func (e *eachFiles) find() error {
 
 // examine adds the file that a value names, if any.
 func (e *eachFiles) examine(value string, isCell bool) error {
-	_, isAtSite := e.job.SiteValues.Files[value]
-	if _, ok := e.own[value]; ok || isAtSite {
+	if _, ok := e.own[value]; ok {
 		return nil
 	}
 
@@ -73,6 +75,13 @@ func (e *eachFiles) examine(value string, isCell bool) error {
 		return nil
 	case isCell && !e.isInput(file, info):
 		return nil
+	}
+
+	// The system resolves ".." after links, and package project before them.
+	for _, name := range []string{file, filepath.Clean(file)} {
+		if boundary := e.job.Boundary; !boundary.Admits(name) {
+			return fmt.Errorf("a task's input %q: %w", value, boundary.Check(name))
+		}
 	}
 
 	if f := e.add(value); f.at != "" {

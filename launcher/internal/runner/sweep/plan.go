@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"os"
 	"path/filepath"
@@ -145,12 +146,30 @@ func (p *Plan) findInputs() error {
 	// Expand every task's command before the project is scanned, so that the files named in the tasks'
 	// arguments are sent too.
 	p.command.Path, p.command.Existing = p.job.Project.Args.Add, p.job.Project.Args.Existing
-	if p.command.Varies() {
-		for i := range p.job.Sweep.Count() {
-			p.command.Task(i)
+	if !p.command.Varies() {
+		return nil
+	}
+
+	files := p.job.Project.Files
+	before := len(files.Withheld())
+	for i := range p.job.Sweep.Count() {
+		p.task(i)
+		if withheld := files.Withheld(); len(withheld) > before {
+			return fmt.Errorf("the command of task %d: %w", p.job.Sweep.Number(i), p.job.Boundary.Check(withheld[before]))
 		}
 	}
 	return nil
+}
+
+// task returns the task with the given index. The values of a task that the flags no longer name may have come from a
+// site, so they are not looked up. Such a task does not run.
+func (p *Plan) task(index int) *coresweep.Task {
+	if _, isUnnamed := slices.BinarySearch(p.job.Unnamed, index); isUnnamed {
+		plain := *p.command
+		plain.Path, plain.Existing = nil, nil
+		return plain.Task(index)
+	}
+	return p.command.Task(index)
 }
 
 // Traits implements [kind.Plan].
@@ -185,7 +204,7 @@ func (p *Plan) Generate(dir string) (_ []staging.Input, err error) {
 	b := bufio.NewWriterSize(f, 256<<10)
 	w := coresweep.NewTable(b)
 	for i := range p.job.Sweep.Count() {
-		task := p.command.Task(i)
+		task := p.task(i)
 		task.SiteFiles = siteFiles{p.job}.of(i)
 		if err := w.Add(task); err != nil {
 			return nil, &inputs.UsageError{Err: err}

@@ -26,7 +26,7 @@ func (s siteFiles) place(p *tasks.Param, value string) (word string, ok bool) {
 	if f, ok := s.job.SiteValues.Files[value]; ok {
 		return f.Arg, true
 	}
-	return value, s.job.SiteValues.FromSite(p)
+	return value, s.job.SiteValues.IsOfSite(p, value)
 }
 
 // of returns the files of the task with the given index.

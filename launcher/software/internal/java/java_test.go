@@ -12,6 +12,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/zorilla-grid/zorilla/launcher/internal/command"
 	"github.com/zorilla-grid/zorilla/launcher/internal/tool"
 )
 
@@ -36,7 +37,10 @@ func TestNeededRelease(t *testing.T) {
 	write(t, dir+"/Main.class", class(11))
 	write(t, dir+"/jdk/release", `JAVA_VERSION="17.0.2"`)
 	file := func(word string) string { return filepath.Join(dir, word) }
+	jars := func(word string) []string { return command.JarsIn(file(word)) }
 	for args, want := range map[string]int{
+		"-cp ./* org.App":           21,
+		"-p . -m app/org.App":       21,
 		"-version":                  1,
 		"-Xmx1g Main in.java":       11,
 		"-cp none:app.jar org.App":  21,
@@ -44,7 +48,7 @@ func TestNeededRelease(t *testing.T) {
 		"-jar none.jar":             1,
 		"--enable-preview Foo.java": 17,
 	} {
-		if got := NeededRelease(strings.Fields(args), file, dir+"/jdk/bin/java"); got != want {
+		if got := NeededRelease(strings.Fields(args), file, jars, dir+"/jdk/bin/java"); got != want {
 			t.Errorf("java %s needs release %d, want %d", args, got, want)
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"io"
 	"os"
+	"path"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -28,9 +29,9 @@ func IsJar(path string) bool {
 }
 
 // NeededRelease returns the oldest Java release that can run a java command with the given arguments, or 1 if
-// that is unknown. The function file returns the path of the local file that an argument names, or "". Source
-// code is assumed to need the release of the user's java, whose path is java.
-func NeededRelease(args []string, file func(string) string, java string) int {
+// that is unknown. The function file returns the path of the local file that an argument names, or "". Likewise, jars
+// returns the jars in a directory. Source code is assumed to need the release of the user's java, whose path is java.
+func NeededRelease(args []string, file func(string) string, jars func(dir string) []string, java string) int {
 	classPath := "."
 	for i, arg := range args {
 		previous := ""
@@ -41,12 +42,13 @@ func NeededRelease(args []string, file func(string) string, java string) int {
 		case previous == "-jar":
 			app, _ := runtimes.InspectAs(file(arg), runtimes.JVM) // the release is 0 after an error
 			return max(app.Java, 1)
-		case previous == "-cp" || previous == "-classpath" || previous == "--class-path":
-			classPath = arg
+		case slices.Contains([]string{"-cp", "-classpath", "--class-path", "-p", "--module-path"}, previous):
+			classPath = arg + ":" + classPath
 		case strings.HasSuffix(arg, ".java"):
 			return max(runtimes.ReleaseVersion(runtimes.Java{Path: java}.Home()), 1)
 		case !strings.HasPrefix(arg, "-"):
-			if release := classRelease(classPath, strings.ReplaceAll(arg, ".", "/")+".class", file); release > 0 {
+			name := strings.ReplaceAll(path.Base(arg), ".", "/") + ".class" // the class may follow MODULE/
+			if release := classRelease(classPath, name, file, jars); release > 0 {
 				return release
 			}
 		}
@@ -54,26 +56,43 @@ func NeededRelease(args []string, file func(string) string, java string) int {
 	return 1
 }
 
-// classRelease returns the release that the named class file in a class path needs, or 0 if it is not found.
-func classRelease(classPath, name string, file func(string) string) int {
+// classRelease returns the release that the named class file in a class or module path needs, or 0 if it is not found.
+func classRelease(classPath, name string, file func(string) string, jars func(string) []string) int {
 	for _, entry := range format.SplitPaths(classPath) {
 		if f, err := os.Open(file(filepath.Join(entry, name))); err == nil {
 			return readRelease(f)
 		}
-		jar, err := zip.OpenReader(file(entry))
-		if err != nil {
-			continue
-		}
-		release := 0
-		if f, err := jar.Open(name); err == nil {
-			release = readRelease(f)
-		}
-		jar.Close()
-		if release > 0 {
-			return release
+		for _, jar := range append(jars(strings.TrimSuffix(entry, "*")), file(entry)) {
+			if release := jarRelease(jar, func(other string) bool { return other == name }); release > 0 {
+				return release
+			}
 		}
 	}
 	return 0
+}
+
+// jarRelease returns the release that the first matching class file in a jar needs, or 0 if there is none.
+func jarRelease(jar string, match func(name string) bool) int {
+	z, err := zip.OpenReader(jar)
+	if err != nil {
+		return 0
+	}
+	defer z.Close()
+
+	i := slices.IndexFunc(z.File, func(f *zip.File) bool { return match(f.Name) })
+	if i < 0 {
+		return 0
+	}
+	class, err := z.File[i].Open()
+	if err != nil {
+		return 0
+	}
+	return readRelease(class)
+}
+
+// isOrdinaryClass reports whether an entry of a jar is a class that every release loads.
+func isOrdinaryClass(name string) bool {
+	return strings.HasSuffix(name, ".class") && !strings.HasPrefix(name, "META-INF/") && path.Base(name) != "module-info.class"
 }
 
 // readRelease returns the release in the header of a class file, or 0 if the header is invalid. It closes the

@@ -13,6 +13,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/launcher/internal/command"
 	"github.com/zorilla-grid/zorilla/launcher/internal/tool"
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/conda"
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/localfs"
@@ -41,14 +42,21 @@ func Find(o *source.FallbackOptions) (source.Source, *wire.Needs) {
 	needs := &wire.Needs{Lenient: true}
 	for _, call := range o.Calls {
 		i := slices.IndexFunc(call.Words, func(word string) bool { return word == "java" || word == "javac" || word == "bin/java" })
-		if i < 0 || !call.Starts(i) {
+		ownJars := slices.DeleteFunc(command.StartScriptJars(o.File(call, call.Words[0])), func(jar string) bool { return o.File(call, jar) == "" })
+		if (i < 0 || !call.Starts(i)) && len(ownJars) == 0 {
 			continue
 		}
 		if s == nil {
 			s = userJava()
 		}
-		file := func(word string) string { return o.File(call, word) }
-		needs.Java = max(needs.Java, uint32(NeededRelease(call.Words[i+1:], file, s.Java)))
+
+		release := 1
+		if len(ownJars) > 0 { // the script lists the application's jar first
+			release = max(release, jarRelease(ownJars[0], isOrdinaryClass))
+		} else {
+			release = releaseOf(o, call, call.Words[i+1:], s.Java)
+		}
+		needs.Java = max(needs.Java, uint32(release))
 		needs.Lenient = needs.Lenient && call.Conditional
 	}
 
@@ -57,6 +65,18 @@ func Find(o *source.FallbackOptions) (source.Source, *wire.Needs) {
 	}
 	needs.Lenient = needs.Lenient || o.MayRun(source.EnvironmentChanger.MatchString)
 	return s, needs
+}
+
+// releaseOf is [NeededRelease] for a call that gives args to java.
+func releaseOf(o *source.FallbackOptions, call command.Call, args []string, java string) int {
+	if expanded, files := call.JavaArgs(o.Untrusted.MayRead); files != nil {
+		args = expanded
+	}
+	file := func(word string) string { return o.File(call, word) }
+	jars := func(dir string) []string {
+		return slices.DeleteFunc(command.JarsIn(call.Path(dir)), func(jar string) bool { return file(jar) == "" })
+	}
+	return NeededRelease(args, file, jars, java)
 }
 
 // userJava returns the source for the java on the PATH, or else for the one in JAVA_HOME.

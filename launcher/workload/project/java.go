@@ -1,0 +1,146 @@
+package project
+
+import (
+	"bytes"
+	"fmt"
+	"io/fs"
+	"net/url"
+	"os"
+	"path"
+	"path/filepath"
+	"strings"
+
+	"github.com/zorilla-grid/zorilla/gat/x/hint"
+	"github.com/zorilla-grid/zorilla/launcher/internal/command"
+	"github.com/zorilla-grid/zorilla/pilot/executor/runtimes"
+)
+
+// jars is [Args.path] for an entry DIR/* of a class path, which means the jars in that directory.
+func (a *Args) jars(entry string) (to string, ok bool) {
+	pattern, portable := a.absolute(entry)
+	child, direct := a.files.route(pattern)
+	dir := filepath.Dir(child)
+	if !in(a.loc.Root, dir) && isSystem(Real(dir)) {
+		return "", false
+	}
+
+	for _, jar := range command.JarsIn(dir) {
+		ok = a.sendListed(jar, direct && portable) || ok
+	}
+	if !ok || direct && portable {
+		return entry, ok
+	}
+	return a.mark(a.files.at(child)), true
+}
+
+// sendJavaFiles sends the jars that a selected file needs, if that is a jar or the start script of a Java application.
+func (s *Selection) sendJavaFiles(file string) {
+	mayNeedJars := command.IsJarName(file) || filepath.Base(filepath.Dir(file)) == "bin"
+	if !mayNeedJars || s.examined[file] {
+		return
+	}
+	s.examined[file] = true
+	if !isRegular(file) || s.local.untrusted.Leaves(file) {
+		return
+	}
+
+	// The content of the file names the jars, even if the user has typed the file's name.
+	defer func(typed bool) { s.typed = typed }(s.typed)
+	s.typed = false
+
+	if !command.IsJarName(file) {
+		for _, jar := range command.StartScriptJars(file) {
+			s.sendJar(jar)
+		}
+		return
+	}
+	for _, entry := range runtimes.ClassPath(file) {
+		s.sendManifestEntry(file, entry)
+	}
+}
+
+// sendJar sends a jar that a file names, unless it is a link to another kind of file.
+func (s *Selection) sendJar(jar string) {
+	if !s.local.isJar(jar) {
+		s.leaveOut(jar, true)
+		return
+	}
+	jar, _ = s.route(jar)
+	s.send(jar, named)
+}
+
+// sendManifestEntry sends an entry of a jar's Class-Path, if it is a jar or a directory of classes. The manifest is not
+// rewritten, so the entry must lead to the same file on a worker.
+func (s *Selection) sendManifestEntry(jar, entry string) {
+	name, err := url.PathUnescape(strings.TrimPrefix(entry, "file:"))
+	if err != nil {
+		return
+	}
+
+	// Java starts at the target of a link. Outside the project, workers get that target in place of the link.
+	local, sent := jar, jar
+	if _, err := os.Readlink(jar); err == nil {
+		local = Real(jar)
+	}
+	if in(s.loc.Root, jar) {
+		sent = local
+	}
+
+	file := filepath.Clean(relativeTo(filepath.Dir(local), filepath.FromSlash(name)))
+	isReachable := !path.IsAbs(name) && path.Join(".", s.at(file)) == path.Join(parent(s.at(sent)), name)
+	switch {
+	case !exists(file), path.IsAbs(name) && isSystem(file):
+	case !isReachable && (command.IsJarName(file) || s.local.isClassDir(file)):
+		text := fmt.Sprintf("the manifest of %s names %q, which is not at that path on a worker", Shown(s.loc.workDir, jar), entry)
+		s.warn(hint.Add(text, "write the class path in the command: java -cp JAR:JAR CLASS"))
+	case command.IsJarName(file):
+		s.sendJar(file)
+	case isReachable && s.local.isClassDir(file):
+		file, _ = s.route(file)
+		s.send(file, listed)
+	case isReachable && !isShared(file) && file != filepath.Dir(local):
+		s.leaveOut(file, true)
+	}
+}
+
+// isJar reports whether a file has the name of a jar, also at the end of its links, and is not private. It may be in a
+// hidden directory such as ~/.m2.
+func (x *inspector) isJar(file string) bool {
+	real := Real(file)
+	if !command.IsJarName(real) || !isRegular(real) {
+		return false
+	}
+	for ; real != filepath.Dir(real); real = filepath.Dir(real) {
+		if hasPrivateName(filepath.Base(real)) {
+			return false
+		}
+	}
+	return true
+}
+
+// maxClassSize is the size in bytes of the largest class file that [inspector.isClassDir] reads.
+const maxClassSize = 1 << 20
+
+// isClassDir reports whether dir is the top of a tree of compiled classes. Each class file contains its own path below
+// that top, so a directory further up does not qualify.
+func (x *inspector) isClassDir(dir string) (found bool) {
+	dir = Real(dir)
+	if in(dir, x.loc.Root) || isShared(dir) || x.isRestricted(dir) {
+		return false
+	}
+
+	examined := 0
+	filepath.WalkDir(dir, func(file string, d fs.DirEntry, err error) error { //nolint:errcheck // unreadable files are not classes
+		examined++
+		if err != nil || found || examined > maxExamined {
+			return fs.SkipAll
+		}
+		name, isClass := strings.CutSuffix(slashed(dir, file), ".class")
+		if info, err := d.Info(); err == nil && isClass && info.Mode().IsRegular() && info.Size() <= maxClassSize {
+			data, _ := os.ReadFile(file)
+			found = bytes.Contains(data, []byte(name))
+		}
+		return nil
+	})
+	return found
+}
