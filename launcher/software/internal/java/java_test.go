@@ -12,6 +12,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/zorilla-grid/zorilla/gat/x/skip"
 	"github.com/zorilla-grid/zorilla/launcher/internal/command"
 	"github.com/zorilla-grid/zorilla/launcher/internal/tool"
 )
@@ -65,7 +66,7 @@ func TestReleaseToSend(t *testing.T) {
 // The runtime gets the JDK's configuration from behind symbolic links, but no password file.
 func TestLink(t *testing.T) {
 	home, etc, out := t.TempDir(), t.TempDir(), filepath.Join(t.TempDir(), "runtime")
-	write(t, home+"/bin/java", "#!/bin/sh\necho java.base@25 java.jlink@25 java.sql@25\n")
+	write(t, home+"/bin/java", "#!/bin/sh\necho java.base@25 java.sql@25 jdk.jlink@25 jdk.jpackage@25\n")
 	write(t, home+"/bin/jlink", `#!/bin/sh
 mkdir -p "$6/conf" "$6/lib/security" && echo "$2" >"$6/modules" && echo default >"$6/conf/java.security"`)
 	write(t, home+"/conf/java.security", "changed")
@@ -92,4 +93,40 @@ mkdir -p "$6/conf" "$6/lib/security" && echo "$2" >"$6/modules" && echo default 
 	if _, err := Open(etc); !errors.Is(err, ErrUnsuitable) {
 		t.Errorf("Open of a directory without jlink: %v", err)
 	}
+}
+
+// A JDK without jmods links from its own image, and its jlink then refuses some modules.
+func TestLinkWithoutJmods(t *testing.T) {
+	if testing.Short() {
+		t.Skip("jlink takes several seconds")
+	}
+	kit, err := Open(jdkWithoutJmods(t))
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	dir := filepath.Join(t.TempDir(), "runtime")
+	if err := kit.Link(t.Context(), tool.Runner{}, dir); err != nil {
+		t.Fatal(err)
+	}
+	if list, err := run(t.Context(), tool.Runner{}, dir, "java", "--list-modules"); err != nil || !strings.Contains(list, "java.sql@") {
+		t.Errorf("the runtime lists the modules %q, %v; want java.sql among them", list, err)
+	}
+}
+
+// jdkWithoutJmods returns the directory of an installed JDK that can link without jmods, or skips the test.
+func jdkWithoutJmods(t *testing.T) string {
+	t.Helper()
+	skip.UnlessLinux(t, "runtimes are made from a JDK for Linux")
+	homes, _ := filepath.Glob("/usr/lib/jvm/*") // the pattern is valid
+	for _, home := range append(homes, os.Getenv("JAVA_HOME")) {
+		if _, err := os.Stat(filepath.Join(home, "jmods")); err == nil || !CanLink(home) {
+			continue
+		}
+		if help, _ := run(t.Context(), tool.Runner{}, home, "jlink", "--help"); strings.Contains(help, "run-time image enabled") {
+			return home
+		}
+	}
+	t.Skip("needs a JDK that can link without jmods, such as Temurin 25, in JAVA_HOME or /usr/lib/jvm")
+	return ""
 }
