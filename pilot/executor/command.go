@@ -45,6 +45,7 @@ func buildEnvironment(ctx context.Context, l *launch) (func(), error) {
 
 	env := mergeEnv(
 		l.torchVariables(slices.Concat(login, p.Env)),
+		l.shieldVariables(),
 		login,
 		tempVariables(l.tempDir, host.desktop && !l.plan.Root.IsIsolated()),
 		l.system.env,
@@ -57,6 +58,16 @@ func buildEnvironment(ctx context.Context, l *launch) (func(), error) {
 	l.spec.Env = l.network.Environ(env)
 	l.spec.Limits = host.limits
 	return nil, nil
+}
+
+// shieldVariables returns the variables that make Java ignore the scheduler's warnings, as other programs do. A JVM
+// suspends its threads with SIGUSR2, even if that signal was ignored, and Java 17 crashes when another process sends
+// it. The variable selects a real-time signal instead.
+func (l *launch) shieldVariables() []string {
+	if !l.x.Shielded {
+		return nil
+	}
+	return []string{"_JAVA_SR_SIGNUM=40"}
 }
 
 // baseEnvironment returns the user's login environment, as far as the processes may have it. In an image they get the
