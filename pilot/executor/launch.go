@@ -46,6 +46,7 @@ type launch struct {
 	peers      *peers
 	began      time.Time
 	tempDir    string // path of the directory for temporary files as the worker's commands see it
+	fixedHeap  bool   // more memory would not make Java's heap larger
 	entrypoint *entrypoint
 	script     *batchjob.Allocation
 	once       *once

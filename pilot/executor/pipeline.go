@@ -51,6 +51,7 @@ func newPipeline() pipeline {
 		{worker, joinMembership},
 		{worker | sweep, activatePackages},
 		{worker | sweep, runPackageHooks},
+		{worker | sweep, explainHeap}, // must not see the options that fitToShare adds
 		{worker | sweep, fitToShare},
 		{worker | sweep, chooseEntrypoint},
 		{worker | sweep, buildCommand},

@@ -45,6 +45,11 @@ func sentLanguages(l *launch) (list []sentLanguage) {
 	return list
 }
 
+// needsJava reports whether the launcher has found that the program starts Java.
+func needsJava(p *wire.Program) bool {
+	return slices.ContainsFunc(p.Packages, func(layer wire.Layer) bool { return layer.Needs != nil && layer.Needs.Java > 0 })
+}
+
 // hasOwnClasses reports whether the site has a class path, and the job brings its own code for Java. That code needs
 // no layer, and any program may start it.
 func hasOwnClasses(l *launch) (found bool) {
@@ -52,8 +57,7 @@ func hasOwnClasses(l *launch) (found bool) {
 	if valueOf(l.x.Environment.env, name) == "" {
 		return false
 	}
-	runsJava := slices.ContainsFunc(l.program.Packages, func(p wire.Layer) bool { return p.Needs != nil && p.Needs.Java > 0 })
-	if runsJava || len(userDirs(l, name)) > 0 {
+	if needsJava(l.program) || len(userDirs(l, name)) > 0 {
 		return true
 	}
 

@@ -3,8 +3,12 @@ package executor
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"strconv"
+	"strings"
 
+	"github.com/zorilla-grid/zorilla/gat/x/hint"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/executor/runtimes"
 )
 
@@ -28,6 +32,38 @@ func fitToShare(_ context.Context, l *launch) (func(), error) {
 	if l.program.Runtime != runtimes.JVM.String() { // a jar gets options instead
 		l.spec.Env = mergeEnv(l.spec.Env, share.JavaVariables(l.spec.Env, l.program.Argv))
 	}
+	return nil, nil
+}
+
+// explainHeap warns about an option that decides the size of Java's heap although the job has requested its memory. An
+// option of the host is named whenever Java is known to run, and one of the job only when a task has filled the heap.
+func explainHeap(_ context.Context, l *launch) (func(), error) {
+	p := l.program
+	args, isJar := p.Argv, p.Runtime == runtimes.JVM.String()
+	if isJar {
+		args = p.JVM
+	}
+	option, ok := runtimes.FindHeapOption(l.spec.Env, args)
+	if !ok || p.Memory == 0 || strings.ContainsAny(option.Text, "$`") { // a shell may compute it from ZORILLA_MEMORY
+		return nil, nil
+	}
+	l.fixedHeap = true
+
+	advice := "change or remove that option"
+	isFromHost := option.Variable != "" && valueOf(p.Env, option.Variable) == ""
+	if isFromHost { // an empty value would also turn off the options of fitToShare
+		advice = fmt.Sprintf(`remove the option from that variable at site %s, or clear it with --env "%s= "`, l.x.Site, option.Variable)
+	}
+	text := fmt.Sprintf("%s in %s decides the size of Java's heap, not --memory", option.Text, cmp.Or(option.Variable, "the command"))
+
+	l.reviews = append(l.reviews, func(wire.Exit) []string {
+		isFull := l.slot != nil && filledJavaHeap(&l.slot.outputs.stderr) // a worker's error output has already been sent
+		runsJava := isJar || needsJava(p)
+		if isFull || isFromHost && runsJava {
+			return []string{hint.Add(text, advice)}
+		}
+		return nil
+	})
 	return nil, nil
 }
 

@@ -203,7 +203,8 @@ func (t *attempt) runTaskProcess(ctx context.Context, l *launch) (wire.Exit, err
 		return wire.Exit{}, err
 	}
 	failedByItself := exit.Code != 0 && exit.Why.IsZero()
-	if l.program.MaxMemory > 0 && failedByItself && filledJavaHeap(&l.slot.outputs.stderr) {
+	heapCanGrow := l.program.MaxMemory > 0 && !l.fixedHeap
+	if heapCanGrow && failedByItself && filledJavaHeap(&l.slot.outputs.stderr) {
 		exit.Why = wire.Reason{Code: wire.ReasonOverMemory, Total: l.program.Memory}
 	}
 	if timedOut.Load() && end.Killed {

@@ -129,8 +129,7 @@ func jvmFlags(o Options) []string {
 	if o.Temp != "" { // Java ignores TMPDIR
 		flags = append(flags, "-Djava.io.tmpdir="+o.Temp)
 	}
-	settings := append(javaSettings(o.Env), o.JVMOpts...)
-	return slices.Concat(flags, o.Share.processorFlags(settings), o.Share.heapFlags(settings))
+	return slices.Concat(flags, o.Share.processorFlags(o.Env, o.JVMOpts), o.Share.heapFlags(o.Env, o.JVMOpts))
 }
 
 // Heap returns the maximum heap size in bytes for a JVM that may use memory bytes in total. It reserves an
