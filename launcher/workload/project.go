@@ -1,7 +1,6 @@
 package workload
 
 import (
-	"bytes"
 	"maps"
 	"os"
 	"path"
@@ -9,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/zorilla-grid/zorilla/gat/x/lazyregexp"
 	"github.com/zorilla-grid/zorilla/launcher/internal/command"
 	"github.com/zorilla-grid/zorilla/launcher/software"
 	"github.com/zorilla-grid/zorilla/launcher/workload/project"
@@ -347,13 +347,16 @@ func (r *resolver) sendScriptAlone() {
 // maxMissingInputs limits the result of [Job.MissingInputs].
 const maxMissingInputs = 5
 
+// javaFrame matches the source file in a line of Java's stack trace. The program does not read that file.
+var javaFrame = lazyregexp.New(`\(\w+\.java:\d+\)`)
+
 // MissingInputs searches the error output of a failed program for the names of local files that were
 // not sent. It returns the inputs that would send them.
 func (j *Job) MissingInputs(output []byte) (missing []Input) {
-	words := bytes.FieldsFunc(output, func(r rune) bool { return strings.ContainsRune(" \t\r\n\"'`:;,()[]<>=‘’", r) })
+	words := strings.FieldsFunc(javaFrame.ReplaceAllString(string(output), ""), func(r rune) bool { return strings.ContainsRune(" \t\r\n\"'`:;,()[]<>=‘’", r) })
 	for _, word := range words {
 		// Python names a module without its extension.
-		for _, name := range []string{string(word), string(word) + ".py"} {
+		for _, name := range []string{word, word + ".py"} {
 			in, ok := j.missingInput(filepath.Clean(name))
 			if ok && !slices.Contains(missing, in) && len(missing) < maxMissingInputs {
 				missing = append(missing, in)

@@ -16,7 +16,7 @@ func TestMissingInputs(t *testing.T) {
 	if err := os.Mkdir(filepath.Join(dir, "in"), 0o700); err != nil {
 		t.Fatal(err)
 	}
-	for _, name := range []string{"app", "data.csv", "helper.py", "in/a b", "in/x"} {
+	for _, name := range []string{"app", "data.csv", "helper.py", "in/a b", "in/x", "App.java"} {
 		if err := os.WriteFile(filepath.Join(dir, name), nil, 0o600); err != nil {
 			t.Fatal(err)
 		}
@@ -31,6 +31,7 @@ func TestMissingInputs(t *testing.T) {
 		{"open ./in/x: no such file", nil, []workload.Input{{Src: filepath.FromSlash("in/x"), Dst: "in/x"}}},
 		{"open in/x, data.csv", []workload.Input{{Src: "in"}, {Src: "data.csv"}}, nil},
 		{"open in/x", []workload.Input{{Src: "."}}, nil},
+		{"at App.main(App.java:3)", nil, nil},
 		{". .. / /etc/passwd ../x nothing here", nil, nil},
 	} {
 		job := workload.Job{Dir: dir, App: "./app", Inputs: tt.inputs}
