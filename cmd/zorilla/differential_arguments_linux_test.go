@@ -41,7 +41,7 @@ var embeddings = []embedding{
 	{format: "@%s", sends: "fd"},
 	{format: "%s,%s", sends: "fd"},
 	{format: "--opt=a=%s,n=3,b=%s", sends: "fd"},
-	{format: "--in=@%s,plain", sends: "fd"},
+	{format: "--in=@%s,plain", sends: "f"},
 	{format: "-Djava.library.path=%s:%s", sends: "fd"},
 	{format: "%s:%s", sends: "f"},
 	{format: "CLIP:%s:2:30", sends: "f"},
@@ -68,8 +68,9 @@ func writeFiles(dir string, pairs ...string) (err error) {
 	return err
 }
 
-// generateArguments creates files below dir, and returns arguments that name them for a command in dir/project.
-func generateArguments(random *rand.Rand, dir string, withURLs bool) (list []argument, err error) {
+// generateArguments creates files below dir, and returns arguments that name them for a command in dir/project. Set
+// inList if further parts will be appended, so that a directory is no longer the whole argument.
+func generateArguments(random *rand.Rand, dir string, withURLs, inList bool) (list []argument, err error) {
 	for _, i := range random.Perm(len(embeddings))[:6] { // a warning names only a few files
 		e := embeddings[i]
 		if e.isURL && !withURLs {
@@ -92,7 +93,7 @@ func generateArguments(random *rand.Rand, dir string, withURLs bool) (list []arg
 				path, _ = filepath.Rel(filepath.Join(dir, "project"), path) // both paths are absolute
 			}
 			paths, arg.names = append(paths, path), append(arg.names, name)
-			arg.mayLack = arg.mayLack || !strings.Contains(e.sends, kind)
+			arg.mayLack = arg.mayLack || !strings.Contains(e.sends, kind) || inList && kind == "d"
 		}
 		arg.text = fmt.Sprintf(e.format, paths...)
 		list = append(list, arg)
@@ -103,7 +104,7 @@ func generateArguments(random *rand.Rand, dir string, withURLs bool) (list []arg
 // testArguments embeds paths in the arguments of a command. Each argument must give the result of a direct run, or the
 // run must name its file.
 func (l *lab) testArguments(t *testing.T, seed uint64, dir string) error {
-	list, err := generateArguments(rand.New(rand.NewPCG(seed, 1)), dir, l.net != nil)
+	list, err := generateArguments(rand.New(rand.NewPCG(seed, 1)), dir, l.net != nil, seed%3 == 2)
 	project := filepath.Join(dir, "project")
 	err = errors.Join(err, writeFiles(project, ".gitignore", "ignored\n", "show.sh", strings.ReplaceAll(showScript, "ORIGINALS", dir)))
 	if err != nil {
@@ -175,7 +176,7 @@ func (l *lab) testCanary(t *testing.T, seed uint64, dir string) error {
 			return err
 		}
 		atSite := strings.TrimSpace(string(out))
-		defer l.host.ExecAs(t.Context(), l.host.User, "rm", "-r", atSite) //nolint:errcheck // the host is temporary
+		defer l.host.ExecAs(t.Context(), l.host.User, "rm", "-r", atSite)
 		origins = append(origins, []string{"--table", "lab:" + atSite + "/table.csv"})
 	}
 	for _, flags := range origins {

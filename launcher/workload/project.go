@@ -1,6 +1,7 @@
 package workload
 
 import (
+	"fmt"
 	"maps"
 	"os"
 	"path"
@@ -9,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/zorilla-grid/zorilla/gat/x/lazyregexp"
+	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/internal/command"
 	"github.com/zorilla-grid/zorilla/launcher/software"
 	"github.com/zorilla-grid/zorilla/launcher/workload/project"
@@ -186,9 +188,8 @@ func (r *resolver) workerWord(p *project.Project, word string, untyped []string)
 		if !isTyped || strings.Contains(word, project.Placeholder) {
 			return word
 		}
-		return j.Sweep.MapText(word, project.Placeholder, func(text string, used []*tasks.Param) string {
-			return p.Args.AddTemplate(text, slices.ContainsFunc(used, r.hasSiteValues))
-		})
+		r.trustGrid(p, word)
+		return r.addTemplate(p, word)
 	}
 
 	if c.Site && word == c.Script && word == j.Name {
@@ -211,6 +212,28 @@ func (r *resolver) workerWord(p *project.Project, word string, untyped []string)
 		return p.Args.AddTyped(word)
 	}
 	return p.Args.Add(word)
+}
+
+// addTemplate is [resolver.workerWord] for a typed word that may have placeholders.
+func (r *resolver) addTemplate(p *project.Project, word string) string {
+	return r.job.Sweep.MapText(word, project.Placeholder, func(text string, used []*tasks.Param) string {
+		return p.Args.AddTemplate(text, slices.ContainsFunc(used, r.hasSiteValues))
+	})
+}
+
+// trustGrid extends the boundary by the paths that a typed word forms with the typed values of --grid.
+func (r *resolver) trustGrid(p *project.Project, word string) {
+	for _, param := range r.job.Sweep.Params {
+		name := "{" + param.Name + "}"
+		if !r.job.Untrusted || param.NamesFiles() || !strings.Contains(word, name) || r.hasListInProject(&param) {
+			continue
+		}
+		for _, value := range param.Values {
+			if strings.Contains(filepath.ToSlash(value), "/") || value == ".." {
+				r.addTemplate(p, strings.ReplaceAll(word, name, value))
+			}
+		}
+	}
 }
 
 // hasSiteValues reports whether all values of a parameter come from a site.
@@ -264,6 +287,12 @@ func (j *Job) UnifyInputs() {
 	for i, in := range j.Inputs {
 		if src, err := filepath.Abs(j.Path(in.Src)); err == nil && !in.IsRemote() {
 			j.Inputs[i].Dst = j.Project.Files.Unify(src, in.Dst, slices.Concat(places[:i], places[i+1:]))
+		}
+
+		// Programs such as find and tar do not enter a link to a directory.
+		if info, err := os.Stat(j.Path(in.Src)); err == nil && info.IsDir() && j.Inputs[i].Dst != in.Dst {
+			text := fmt.Sprintf("the command names files in the input %s, so its other name on a worker, %s, is a symbolic link", format.Shown(in.Src), path.Base(in.Dst))
+			j.Remarks = append(slices.Clip(j.Remarks), text)
 		}
 	}
 }

@@ -86,9 +86,9 @@ func (r *resolver) hasListInProject(p *tasks.Param) bool {
 	})
 }
 
-// trustValues extends the boundary by the values of a sweep that the user has chosen, and by the names that differ from
+// trustValues extends the boundary by the values of --each that the user has chosen, and by the names that differ from
 // those only in their ends, such as x.bam for x.fq. A value counts as one path, because a download may have chosen the
-// name of a file that a pattern matches. Tables are never trusted.
+// name of a file that a pattern matches.
 func (r *resolver) trustValues() error {
 	j := r.job
 	if !j.Untrusted || j.Sweep == nil {
@@ -96,7 +96,7 @@ func (r *resolver) trustValues() error {
 	}
 
 	for _, p := range j.Sweep.Params {
-		if p.Column || j.SiteValues.FromSite(&p) || r.hasListInProject(&p) {
+		if p.Name != "" || j.SiteValues.FromSite(&p) || r.hasListInProject(&p) {
 			continue
 		}
 		for _, value := range p.Values {
@@ -106,7 +106,7 @@ func (r *resolver) trustValues() error {
 			}
 			r.boundary.Type(file)
 			if stem := strings.TrimSuffix(filepath.Base(file), filepath.Ext(file)); stem != "" && !disk.IsInside(file, r.boundary.Dir) {
-				r.boundary.TypePrefix(filepath.Dir(file), stem)
+				r.boundary.TypePattern(filepath.Dir(file), stem, "")
 			}
 		}
 	}

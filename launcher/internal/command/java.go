@@ -23,26 +23,34 @@ func JarsIn(dir string) (jars []string) {
 	return jars
 }
 
-// StartScriptJars returns the jars of an application whose start script is APP/bin/NAME, as Gradle's installDist writes
-// it. They are the jars in APP/lib that the script names, in its order. The result is nil for any other file.
-func StartScriptJars(script string) []string {
-	if filepath.Base(filepath.Dir(script)) != "bin" || !isRegular(script) {
-		return nil
-	}
-	jars := JarsIn(filepath.Join(script, "..", "..", "lib"))
-	if len(jars) == 0 {
+// StartScriptClassPath returns the class path of an application whose start script is APP/bin/NAME, as Gradle's
+// installDist writes it. That is the jars and directories in APP/lib that the script names, in its order. The result is
+// nil for any other file.
+func StartScriptClassPath(script string) (paths []string) {
+	lib := filepath.Join(script, "..", "..", "lib")
+	if filepath.Base(filepath.Dir(script)) != "bin" || !isRegular(script) || JarsIn(lib) == nil {
 		return nil
 	}
 
 	text := ScriptText(script)
 	if strings.Contains(text, "lib/*") {
-		return jars
+		return JarsIn(lib)
 	}
-	position := func(jar string) int { return strings.Index(text, "/"+filepath.Base(jar)) }
-	jars = slices.DeleteFunc(jars, func(jar string) bool { return position(jar) < 0 })
-	slices.SortFunc(jars, func(a, b string) int { return position(a) - position(b) })
-	return jars
+	for _, m := range libraryEntry.FindAllStringSubmatch(text, -1) {
+		path := filepath.Join(lib, m[1])
+		if info, err := os.Stat(path); err == nil && (info.IsDir() || IsJarName(path)) {
+			paths = append(paths, path)
+		}
+	}
+
+	if !slices.ContainsFunc(paths, IsJarName) {
+		return nil
+	}
+	return paths
 }
+
+// libraryEntry matches a path in the directory lib, and captures its name there.
+var libraryEntry = lazyregexp.New(`\blib/(\w[^\s:"'/]*)`)
 
 // The options of java and javac whose value is the next argument.
 var (

@@ -102,7 +102,8 @@ func (a *Args) template(text string) (to string, ok bool) {
 	if dir == "" || typed == "" || !exists(typed) || a.inImage(dir) || !a.files.typed {
 		return "", false
 	}
-	a.local.untrusted.TypePrefix(typed, prefix[len(dir):])
+	suffix := strings.TrimRight(text[strings.LastIndex(text, Placeholder)+len(Placeholder):], "/")
+	a.local.untrusted.TypePattern(typed, prefix[len(dir):], filepath.FromSlash(suffix))
 
 	child, direct := a.files.route(filepath.Join(typed, Placeholder))
 	file := filepath.Dir(child)
@@ -113,7 +114,7 @@ func (a *Args) template(text string) (to string, ok bool) {
 
 	at := a.files.at(file)
 	if inside {
-		a.files.requireDir(at)
+		a.files.nameEmptyDir(at)
 	} else {
 		a.files.place(file, receiving)
 	}
@@ -279,7 +280,7 @@ func (a *Args) path(word string, kind placeKind) (to string, ok bool) {
 	case !inside:
 		selected = a.files.place(file, created)
 	case kind == listed:
-		a.files.requireDir(parent(at))
+		a.files.nameEmptyDir(parent(at))
 	case parent(at) != a.loc.Dir && a.files.admit(file):
 		a.files.name(parent(at))
 	}
@@ -288,7 +289,13 @@ func (a *Args) path(word string, kind placeKind) (to string, ok bool) {
 	}
 
 	companions := a.local.companions(file)
+	if kind == listed {
+		companions = slices.DeleteFunc(companions, a.local.isRestricted)
+	}
 	for _, other := range companions {
+		if isHere { // whoever may name a file may have its indexes
+			a.local.untrusted.Type(other)
+		}
 		a.files.send(other, named)
 	}
 

@@ -22,8 +22,9 @@ type Boundary struct {
 	Named   []string // see [Boundary.Name]
 	Self    bool     // see [tool.Project]
 
-	// Typed has the starts of the paths that the user has typed in the command. Copies of a Boundary share it.
-	Typed map[string]bool
+	// Typed has the paths that the user has typed in the command. It maps the start of a path to its possible ends, between
+	// which the command has a placeholder. Copies of a Boundary share it.
+	Typed map[string][]string
 }
 
 // BoundaryOf returns the boundary of the project of a command. See [Options] for workDir and dir.
@@ -32,7 +33,7 @@ func BoundaryOf(workDir, dir string) Boundary {
 	if root := rootOf(start); !isShared(root) {
 		start = root
 	}
-	return Boundary{Dir: start, Typed: map[string]bool{"": false}} // gob would drop an empty map
+	return Boundary{Dir: start, Typed: map[string][]string{"": nil}} // gob would drop an empty map
 }
 
 // physical returns the absolute path without links of the file that the system opens for a path.
@@ -93,12 +94,13 @@ func (b Boundary) Allows(file string) bool {
 }
 
 // Type lets the command send a file, or the files in a directory, because the user has typed its absolute path.
-func (b Boundary) Type(file string) { b.TypePrefix(file, "") }
+func (b Boundary) Type(file string) { b.TypePattern(file, "", "") }
 
-// TypePrefix is like [Boundary.Type] for the files in dir whose names start with prefix.
-func (b Boundary) TypePrefix(dir, prefix string) {
-	if b.Typed != nil && dir != filepath.Dir(dir) {
-		b.Typed[dir+string(filepath.Separator)+prefix] = true
+// TypePattern is like [Boundary.Type] for the files below dir whose relative paths start with prefix and end with suffix.
+func (b Boundary) TypePattern(dir, prefix, suffix string) {
+	start := dir + string(filepath.Separator) + prefix
+	if b.Typed != nil && dir != filepath.Dir(dir) && !slices.Contains(b.Typed[start], suffix) {
+		b.Typed[start] = append(b.Typed[start], suffix)
 	}
 }
 
@@ -112,17 +114,20 @@ func (b Boundary) Admits(file string) bool {
 		return false
 	}
 
-	file = filepath.Clean(uncleaned(file))
-	for ; file != filepath.Dir(file); file = filepath.Dir(file) {
+	whole := filepath.Clean(uncleaned(file))
+	isTyped := func(start string) bool {
+		return slices.ContainsFunc(b.Typed[start], func(end string) bool { return strings.HasSuffix(whole, end) })
+	}
+	for file = whole; file != filepath.Dir(file); file = filepath.Dir(file) {
 		name := filepath.Base(file)
-		if b.Typed[file+string(filepath.Separator)] {
+		if isTyped(file + string(filepath.Separator)) {
 			return true
 		}
 		if strings.HasPrefix(name, ".") || hasPrivateName(name) {
 			return false
 		}
 		for n := range len(name) {
-			if b.Typed[file[:len(file)-n]] {
+			if isTyped(file[:len(file)-n]) {
 				return true
 			}
 		}

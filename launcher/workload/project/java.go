@@ -33,7 +33,7 @@ func (a *Args) jars(entry string) (to string, ok bool) {
 	return a.mark(a.files.at(child)), true
 }
 
-// sendJavaFiles sends the jars that a selected file needs, if that is a jar or the start script of a Java application.
+// sendJavaFiles sends the class path that a selected file needs, if that is a jar or the start script of a Java application.
 func (s *Selection) sendJavaFiles(file string) {
 	mayNeedJars := command.IsJarName(file) || filepath.Base(filepath.Dir(file)) == "bin"
 	if !mayNeedJars || s.examined[file] {
@@ -49,8 +49,14 @@ func (s *Selection) sendJavaFiles(file string) {
 	s.typed = false
 
 	if !command.IsJarName(file) {
-		for _, jar := range command.StartScriptJars(file) {
-			s.sendJar(jar)
+		for _, entry := range command.StartScriptClassPath(file) {
+			if command.IsJarName(entry) {
+				s.sendJar(entry)
+			} else if s.local.isRestricted(Real(entry)) || isShared(Real(entry)) {
+				s.leaveOut(entry, true)
+			} else {
+				s.send(entry, listed)
+			}
 		}
 		return
 	}

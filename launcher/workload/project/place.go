@@ -63,7 +63,9 @@ func (s *Selection) outside() string {
 
 // place adds a file or directory outside Root, unless it has been added before. It reports whether that is allowed.
 func (s *Selection) place(file string, kind placeKind) bool {
-	if !s.admit(file) {
+	// Admitting a typed directory would admit its files, which a place without content does not need.
+	isTypedDir := s.typed && (kind == receiving || kind == passed) && !s.local.untrusted.Leaves(file)
+	if !isTypedDir && !s.admit(file) {
 		return false
 	}
 	kinds := s.placeOf[file]

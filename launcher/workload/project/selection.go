@@ -194,6 +194,14 @@ func (s *Selection) name(at string) {
 	s.force(at)
 }
 
+// nameEmptyDir records a directory below Root in which the command creates files. Its ignored files are not sent.
+func (s *Selection) nameEmptyDir(at string) {
+	if at != s.loc.Dir {
+		s.named[at] = true
+		s.requireDir(at)
+	}
+}
+
 // force records a path below Root that is sent regardless of the ignore rules.
 func (s *Selection) force(at string) {
 	s.forced[at] = true

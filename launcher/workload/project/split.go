@@ -42,6 +42,9 @@ func isColon(c byte) bool { return strings.IndexByte(colons, c) >= 0 }
 // translate finds the paths in an argument, selects their files, and returns the argument for the workers. All text of
 // a command passes through it. It tries the whole argument and the value of KEY=VALUE as one path, and then the parts.
 func (a *Args) translate(word string, l lookup) string {
+	if strings.HasPrefix(word, "s") && substitution.MatchString(word) && !a.existsLocally(word) {
+		l = lookupNone
+	}
 	parts := a.split(word, l)
 
 	for _, start := range wholeStarts(word) {
@@ -91,6 +94,9 @@ func (a *Args) translate(word string, l lookup) string {
 	}
 	return word
 }
+
+// substitution matches a command of sed or Perl whose delimiter is a separator, such as s,../,,g. Its paths are text.
+var substitution = lazyregexp.New(`^s(,.*,.*,|:.*:.*:)\w*(;|$)`)
 
 // optionPrefix matches "@" or a short option such as -I, directly before a path.
 var optionPrefix = lazyregexp.New(`^(?:(@)|(-[A-Za-z])[^/.=]*[/.])`)
@@ -211,7 +217,9 @@ func (a *Args) isList(word string, parts []part, start int) bool {
 		return false
 	}
 
-	return slices.ContainsFunc(parts[first:], func(p part) bool {
+	head := word[parts[first].start:parts[first].end]
+	isNewFile := !parts[first].exists && !isColon(parts[first].after) && hasSlash(head) && !hasSlash(word[parts[first].end:])
+	return !isNewFile && slices.ContainsFunc(parts[first:], func(p part) bool {
 		text := word[p.start:p.end]
 		if p.exists {
 			file, _ := a.absolute(text)
@@ -222,8 +230,8 @@ func (a *Args) isList(word string, parts []part, start int) bool {
 }
 
 // part is like [Args.path] for a part of an argument. A part may be a path only by chance, so it selects less. Next to a
-// colon it selects no directory, unless it is an entry of a search path. A word without a slash selects a directory
-// only if allExist, which means that the argument is a list of existing files.
+// colon it selects no directory, unless it is an entry of a search path. Elsewhere it selects a directory only as
+// the value of KEY=PATH, or if allExist, which means that the argument is a list of existing files.
 func (a *Args) part(text string, p part, l lookup, allExist bool) (to string, ok bool) {
 	switch {
 	case p.remote:
@@ -247,7 +255,8 @@ func (a *Args) part(text string, p part, l lookup, allExist bool) (to string, ok
 	}
 
 	file, portable := a.absolute(text)
-	isListedDir := !p.touchesColon() && (hasSlash(text) || allExist && p.after != '=')
+	isValue := hasSlash(text) && p.before == '='
+	isListedDir := !p.touchesColon() && !in(file, a.loc.Root) && (isValue || allExist && p.after != '=')
 	isOfHost := isShared(Real(file)) || filepath.Dir(file) == "/"
 	switch {
 	case a.searchEntries[text] && !in(a.loc.Root, file) && a.local.isRestricted(file) && command.JarsIn(file) != nil:

@@ -42,7 +42,7 @@ func Find(o *source.FallbackOptions) (source.Source, *wire.Needs) {
 	needs := &wire.Needs{Lenient: true}
 	for _, call := range o.Calls {
 		i := slices.IndexFunc(call.Words, func(word string) bool { return word == "java" || word == "javac" || word == "bin/java" })
-		ownJars := slices.DeleteFunc(command.StartScriptJars(o.File(call, call.Words[0])), func(jar string) bool { return o.File(call, jar) == "" })
+		ownJars := slices.DeleteFunc(command.StartScriptClassPath(o.File(call, call.Words[0])), func(jar string) bool { return o.File(call, jar) == "" })
 		if (i < 0 || !call.Starts(i)) && len(ownJars) == 0 {
 			continue
 		}
