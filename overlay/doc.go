@@ -195,7 +195,7 @@
 //
 //	pilot/core TestSiteAllotmentLimitsWorkers
 //	pilot/core TestLyingPilot
-//	launcher/internal/runner TestQueueClaims
+//	launcher/runner TestQueueClaims
 //
 // A pilot can report results only for the tasks that it was assigned. It accepts tasks only from
 // the primary of a job for which it has workers.
@@ -261,13 +261,13 @@
 //
 //	pilot TestRogueMember
 //	pilot TestOnlyWorkerZeroCommands
-//	launcher/internal/runner TestServePilot
+//	launcher/runner TestServePilot
 //	pilot/access TestFromOwnUser
 //
 // A valid message of the wrong kind ends its stream, and has no other effect.
 //
 //	pilot TestWrongKinds
-//	launcher/internal/runner TestWrongKinds
+//	launcher/runner TestWrongKinds
 //	overlay/hostile TestEveryReaderIsTested
 //
 // # Guests
@@ -450,16 +450,16 @@
 // pilots, which then refuse the guest's other nodes although their certificates are valid. A hub closes
 // their connections within a second. A launcher that takes the session over keeps the list.
 //
-//	launcher/internal/session TestRevokedGuestStaysOut
-//	launcher/internal/session TestGuestHasOneNode
-//	launcher/internal/session TestNextLauncherKeepsTheGuests
+//	launcher/session TestRevokedGuestStaysOut
+//	launcher/session TestGuestHasOneNode
+//	launcher/session TestNextLauncherKeepsTheGuests
 //	overlay/member TestExpulsionReachesAllNodes
 //	overlay/member TestOnlyLauncherExpels
 //	overlay/transport TestExpelledGuestIsRefused
 //
 // A guest can delay the end of the session by at most two seconds.
 //
-//	launcher/internal/session TestGuestCannotDelayTheEnd
+//	launcher/session TestGuestCannotDelayTheEnd
 //
 // # Limits
 //

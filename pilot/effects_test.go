@@ -22,7 +22,7 @@ var effectHandlers = map[string][]string{
 	"all":      {"agent", "internal/roster"},
 	"pilot":    {".", "executor"},
 	"hub":      {"hub"},
-	"launcher": {"../launcher/internal/runner", "../launcher/internal/session"},
+	"launcher": {"../launcher/runner", "../launcher/session"},
 }
 
 // Every field of core.Effects must name the roles that handle it, and each of those roles must have

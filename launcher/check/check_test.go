@@ -22,7 +22,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/check"
 
 	"github.com/zorilla-grid/zorilla/gat/x/skip"
-	"github.com/zorilla-grid/zorilla/launcher/internal/runner"
+	"github.com/zorilla-grid/zorilla/launcher/runner"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 )

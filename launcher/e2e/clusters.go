@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/backends/testbed"
-	"github.com/zorilla-grid/zorilla/launcher/internal/runner"
+	"github.com/zorilla-grid/zorilla/launcher/runner"
 )
 
 // Tulip returns the specification of a Slurm cluster that suits most tests.

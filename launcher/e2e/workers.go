@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/backends/testbed"
-	"github.com/zorilla-grid/zorilla/launcher/internal/runner"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/record/receipt"
+	"github.com/zorilla-grid/zorilla/launcher/runner"
 )
 
 // Waiting is a worker script that prints its rank, attempt, PID and host, and then waits for [Gate].

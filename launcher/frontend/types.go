@@ -1,6 +1,6 @@
 package frontend
 
-import "github.com/zorilla-grid/zorilla/launcher/internal/runner"
+import "github.com/zorilla-grid/zorilla/launcher/runner"
 
 // A Result describes how a job ended, and names its output directory.
 type Result = runner.Result

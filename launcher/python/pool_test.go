@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/zorilla-grid/zorilla/launcher/internal/runner"
+	"github.com/zorilla-grid/zorilla/launcher/runner"
 )
 
 func TestYielder(t *testing.T) {

@@ -4,8 +4,8 @@ import (
 	"strings"
 
 	"github.com/zorilla-grid/zorilla/launcher/e2e"
-	"github.com/zorilla-grid/zorilla/launcher/internal/runner"
 	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/runner"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 )
 

@@ -1,0 +1,183 @@
+package runner
+
+import (
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/runner/inputs"
+	"github.com/zorilla-grid/zorilla/launcher/runner/kind"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/core"
+)
+
+// A countError reports only the number of workers or tasks that failed.
+type countError struct{ error }
+
+func (e countError) Unwrap() error { return e.error }
+
+// conclude emits the job's last event, writes its report and returns its result.
+func (j *jobRun) conclude(end core.JobEnded, err error, summary sessionSummary) Result {
+	j.origin.wait()
+	found := j.results.Conclude()
+	r := j.resultOf(end, err, found)
+
+	hasOut := r.Out != ""
+	if hasOut && found.Verified != "" {
+		j.events.Emit(record.Noted{Text: found.Verified})
+	}
+	if hasOut && found.Doubt != nil { // with "--out .", the doubtful results stay in the output directory
+		r.fail(found.Doubt)
+	} else if hasOut {
+		placeErr := j.putInPlace()
+		if placeErr != nil && r.Exit == 0 {
+			r.fail(placeErr)
+		} else if placeErr != nil {
+			j.events.Emit(record.ErrorWarning("", placeErr))
+		}
+	}
+
+	if j.siteOut != nil && j.siteOut.err != nil {
+		r.fail(j.siteOut.err)
+	}
+
+	last := record.RunEnded{
+		Outcome: r.Outcome,
+		Exit:    r.Exit,
+		Out:     r.Out,
+		Wall:    time.Since(j.began).Seconds(),
+		Idle:    end.Idle.Seconds(),
+
+		NotStarted: j.neverStarted(r),
+	}
+	if j.job.HasSiteOut() && !last.NotStarted {
+		last.SiteOut = j.job.SiteOut.String()
+	}
+	last.SetError(r.Err)
+	if err == nil {
+		last.Stopped = format.SweepStopped(end.Reason)
+		_, onlyCount := r.Err.(countError) //nolint:errorlint // a joined error has more to report
+		last.Reported = onlyCount && (r.Outcome == record.OutcomeApp || last.Stopped.Text != "")
+	}
+
+	for _, w := range found.Warnings {
+		j.events.Emit(w)
+	}
+	j.warnings.Summarize()
+	j.events.Emit(last)
+	j.events.Close()
+
+	r.State = j.record.Path
+	r.Status = j.record.Journal.Status()
+	r.Report = j.report(found.Undelivered, summary.leftovers)
+
+	summaries := summaryWriter{report: r.Report, session: summary, stateDir: j.dir}
+	switch {
+	case !hasOut:
+		j.out.Discard()
+		summaries.writeToState()
+	case !j.job.Unlisted:
+		if err := summaries.write(j.out); err != nil {
+			r.fail(err)
+		}
+	}
+	return r
+}
+
+// resultOf returns the outcome of a job that has ended, or has failed with err. A job succeeds only if all
+// its results are in the output directory.
+func (j *jobRun) resultOf(end core.JobEnded, err error, found kind.Conclusion) Result {
+	r := Result{
+		Run:       j.name,
+		Session:   j.sessionID,
+		Resumable: j.resumable,
+		Out:       j.out.Path,
+		Outcome:   end.Outcome,
+		Exit:      end.Exit,
+		Err:       err,
+	}
+
+	if _, ok := errors.AsType[*inputs.UsageError](err); ok {
+		r.Outcome, r.Exit = record.OutcomeUsage, record.ExitUsage
+	} else if end.Outcome == "" {
+		r.Outcome, r.Exit = record.OutcomeSites, record.ExitSites
+	}
+
+	hasReason := r.Outcome != record.OutcomeOK && !end.Reason.IsZero()
+	if r.Err == nil && hasReason {
+		r.Err = format.ReasonError(end.Reason)
+		if end.Reason.Code == wire.ReasonWorkersFailed || end.Reason.Code == wire.ReasonTasksFailed {
+			r.Err = countError{r.Err}
+		}
+	}
+
+	refused := r.Outcome == record.OutcomeUsage && j.out.Unused()
+	unneeded := refused || j.neverStarted(r) && j.out.Disposable()
+	if unneeded {
+		r.Out = "" // discard the output directory, so that the user has nothing to remove before the next try
+		return r
+	}
+
+	removed := j.out.Removed()
+	if r.Exit == 0 && removed {
+		r.fail(fmt.Errorf("the output directory %s was removed, and the results in it are lost", j.out.Path))
+	}
+	if r.Exit == 0 && found.Missing != nil {
+		r.fail(found.Missing)
+	}
+	if found.Unwritten != nil && !removed {
+		r.fail(found.Unwritten)
+	}
+	return r
+}
+
+// hasStarted reports whether the job's program has started anywhere.
+func (j *jobRun) hasStarted() bool {
+	return j.laterPass || j.workers != nil && j.workers.started.Load()
+}
+
+// neverStarted reports whether a job with result r failed before its program started anywhere.
+func (j *jobRun) neverStarted(r Result) bool {
+	mayHaveRun := j.hasStarted() || j.job.Resume || j.resumable
+	return r.Exit != 0 && !mayHaveRun
+}
+
+// fail records that a file is missing from the output directory, and turns a successful result into a
+// failure.
+func (r *Result) fail(err error) {
+	r.Err = errors.Join(r.Err, err)
+	if r.Exit == 0 {
+		r.Outcome, r.Exit = record.OutcomeSites, record.ExitSites
+	}
+}
+
+// report returns the final report of the job. The job's last event must already be in its event journal.
+func (j *jobRun) report(undelivered []record.Undelivered, leftovers []record.Leftover) record.Report {
+	journal := j.record.Journal
+	report := journal.Report()
+	report.Name = j.job.RunName
+	report.Command = j.job.CommandLine
+	report.Commit = j.origin.recorder.Commit()
+	report.Version = j.cfg.Version
+
+	if leftovers != nil {
+		report.Leftovers = leftovers
+	}
+	if report.Sweep != nil {
+		report.Sweep.Undelivered = undelivered
+	}
+	if j.opts.Notes != nil {
+		report.Notes = j.opts.Notes()
+	}
+	if j.outputs != nil { // nil if the session did not start
+		j.outputs.ReportFiles(&report)
+	}
+	return report
+}
+
+// refuse returns the result of a job that failed before it started.
+func (j *jobRun) refuse(outcome record.Outcome, exit int, err error) Result {
+	return Result{Run: j.name, Session: j.sessionID, Outcome: outcome, Exit: exit, Err: err}
+}

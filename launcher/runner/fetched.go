@@ -1,0 +1,246 @@
+package runner
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/zorilla-grid/zorilla/gat/x/hint"
+	"github.com/zorilla-grid/zorilla/launcher/provision/cleanup"
+	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/results"
+	"github.com/zorilla-grid/zorilla/launcher/results/inplace"
+	"github.com/zorilla-grid/zorilla/launcher/runner/attempt"
+	"github.com/zorilla-grid/zorilla/launcher/runner/sweep"
+	"github.com/zorilla-grid/zorilla/launcher/sites"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
+	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/host/sessiondir"
+	"github.com/zorilla-grid/zorilla/staging/disk"
+)
+
+// PlaceFetched moves the results that "zorilla gc" has fetched for a run or session to where their jobs would have
+// put them, and updates their field Fetched. Results that cannot be placed remain in the directory of their
+// download, with a warning.
+func PlaceFetched(ctx context.Context, state *record.State, gc cleanup.RunReport, report func(inplace.Line)) {
+	complete := len(gc.Left) == 0
+	byOut := make(map[string][]*cleanup.Results)
+	for i, r := range gc.Results {
+		complete = complete && r.Action != cleanup.Keep
+		if r.Action == cleanup.Fetch {
+			out := filepath.Dir(r.Fetched)
+			byOut[out] = append(byOut[out], &gc.Results[i])
+		}
+	}
+	if len(byOut) == 0 {
+		return
+	}
+
+	runs, _ := state.Runs()
+	for _, run := range slices.Backward(runs) { // a rerun continues the output directory of an earlier run
+		list := byOut[run.Header.Out]
+		delete(byOut, run.Header.Out)
+		if list == nil {
+			continue
+		}
+		p := placement{state: state, run: run, producer: producer(runs, gc.Run, run.Header.Out), fetched: list, report: report}
+		if err := p.placeAll(ctx, complete); err != nil {
+			report(inplace.Line{Warning: true, Text: fmt.Sprintf("cannot add all fetched results to run %s: %v", run.Header.Run, err)})
+		}
+	}
+}
+
+// producer returns the ID of the newest run that the session of the given run has executed for an output directory.
+func producer(runs []record.RunInfo, session, out string) string {
+	for _, run := range slices.Backward(runs) {
+		if run.Owner() == session && run.Header.Out == out {
+			return run.Header.Run
+		}
+	}
+	return ""
+}
+
+// A placement adds fetched results to the output directory of one run.
+type placement struct {
+	state    *record.State
+	run      record.RunInfo // the newest run of the directory
+	producer string         // ID of the run that made the results
+	fetched  []*cleanup.Results
+	report   func(inplace.Line)
+}
+
+// placeAll places the results. If the run has "--out ." and no more results are expected, it then moves them into
+// the project.
+func (p placement) placeAll(ctx context.Context, complete bool) error {
+	request, err := workload.ReadRequest(p.run.Path)
+	if err != nil {
+		return err
+	}
+	spec := request.Spec
+	if at, ok := sites.ParsePath(spec.Out); ok { // the task table must describe the directory at the site
+		text := fmt.Sprintf("the fetched results of run %s are on this machine, and not in %v", p.run.Header.Run, at)
+		advice := "copy them there with scp"
+		if spec.Earlier != nil {
+			advice = "to complete that directory and its table, run zorilla rerun " + p.run.Header.Run
+		}
+		p.report(inplace.Line{Warning: true, Text: hint.Add(text, advice)})
+		return nil
+	}
+	if spec.Earlier != nil {
+		spec.Umask = spec.Earlier.Umask
+	}
+	if spec.Umask == 0 {
+		spec.Umask = disk.ProcessUmask()
+	}
+	out, err := record.LockOut(p.run.Header.Out, spec.Umask)
+	if err != nil {
+		return err
+	}
+	defer out.Close()
+
+	placer := results.Placer{Out: out}
+	inPlace, err := inplace.Open(p.run.Path)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	if inPlace != nil && len(inPlace.Outputs) > 0 { // a site must not add other files to the project
+		placer.Wanted = slices.Concat(inPlace.Outputs, spec.Live)
+	}
+
+	var failed map[string]bool
+	if spec.Earlier == nil {
+		err = p.placeWorkers(ctx, placer)
+	} else {
+		var ended bool
+		failed, ended, err = p.placeTasks(ctx, placer, spec.Earlier.Sweep)
+		complete = ended && spec.Verify == 0 // the results of a guest may be in doubt
+	}
+	for _, r := range p.fetched {
+		if sessiondir.RemoveEmptyFetched(r.Fetched) {
+			r.Fetched = out.Path
+		}
+	}
+	if err != nil || inPlace == nil || !complete {
+		return err
+	}
+	return inPlace.Put(failed, p.report)
+}
+
+// placeWorkers places the results of each worker's newest attempt.
+func (p placement) placeWorkers(ctx context.Context, placer results.Placer) error {
+	newest := make(map[uint32]uint32)
+	_, err := p.state.History(p.run.Header.Run, func(e record.Event) {
+		if w, ok := e.Data.(record.WorkerChanged); ok {
+			newest[uint32(w.Rank)] = max(newest[uint32(w.Rank)], uint32(w.Attempt))
+		}
+	})
+	if err != nil {
+		return err
+	}
+	dirs := make(map[wire.Attempt]string)
+	for _, r := range p.fetched {
+		for worker, dir := range sessiondir.FetchedWorkers(r.Fetched) {
+			dirs[worker] = dir
+			newest[worker.Rank] = max(newest[worker.Rank], worker.Attempt) // the events may have been lost
+		}
+	}
+
+	var first error
+	for worker, dir := range dirs {
+		if worker.Attempt < newest[worker.Rank] {
+			continue
+		}
+		name := record.WorkerName(int(worker.Rank))
+		err := placer.Worker(ctx, worker, dir)
+		if err == nil {
+			err = disk.SyncTrees(filepath.Join(placer.Out.Path, name))
+		}
+		if err == nil {
+			err = disk.Remove(dir)
+		}
+		if err != nil && first == nil {
+			first = fmt.Errorf("%s: %w", name, err)
+		}
+	}
+	return first
+}
+
+// placeTasks places the results of the tasks that still lack theirs, and updates the task table. It returns the
+// values of [sweep.FailedTasks].
+func (p placement) placeTasks(ctx context.Context, placer results.Placer, list *tasks.Sweep) (failed map[string]bool, ended bool, err error) {
+	dir, err := results.Open(placer.Out.Path, list, placer.Out.Umask)
+	if err != nil {
+		return nil, false, err
+	}
+	defer func() { err = errors.Join(err, dir.Close()) }()
+
+	var first error
+	var placed, originals []string
+	rows := make(map[int]tasks.Row)
+	indexOf := list.Indexer()
+	for _, r := range p.fetched {
+		for from, t := range sessiondir.FetchedTasks(r.Fetched) {
+			index, name := indexOf(int(t.Number)), tasks.Name(int(t.Number))
+			if _, twice := rows[index]; twice || index < 0 || !lacksResults(dir.Row(index)) {
+				continue
+			}
+			if err := placer.Task(ctx, dir, index, from); err != nil {
+				if first == nil {
+					first = fmt.Errorf("%s: %w", name, err)
+				}
+				continue
+			}
+			to := filepath.Join(placer.Out.Path, name)
+			rows[index] = fetchedRow(t, p.producer, r.Host, to)
+			placed, originals = append(placed, to), append(originals, from)
+		}
+	}
+
+	// As in a running sweep, the files are synced before their rows are written, and the originals are removed last.
+	if err := disk.SyncTrees(placed...); err != nil {
+		return nil, false, err
+	}
+	if err := dir.ListFiles(rows, nil); err != nil {
+		return nil, false, err
+	}
+	if err := dir.Set(rows); err != nil {
+		return nil, false, err
+	}
+	for _, from := range originals {
+		if err := disk.Remove(from); err != nil {
+			return nil, false, err
+		}
+	}
+	failed, ended = sweep.FailedTasks(dir, list)
+	return failed, ended, first
+}
+
+// lacksResults reports whether a task has no results, or failed because they were incomplete or lost. Otherwise it
+// has run again, and the newer attempt counts.
+func lacksResults(row tasks.Row) bool {
+	return !row.State.Ended() || row.State == tasks.Failed && row.Exit == record.ExitSites
+}
+
+// fetchedRow returns the row of a task whose results were fetched from a host, and are now in dir.
+func fetchedRow(t wire.TaskNumber, run, host, dir string) tasks.Row {
+	row := tasks.Row{
+		State:   tasks.Done,
+		Exit:    int(t.Status),
+		Seconds: attempt.Seconds(t.Took),
+		Result:  tasks.LastLine(attempt.OutputEnd(filepath.Join(dir, "stdout"))),
+		CPU:     attempt.Seconds(t.CPU),
+		Memory:  t.Memory,
+		Run:     run,
+	}
+
+	row.Site, row.Host, _ = strings.Cut(host, "/")
+	if t.Status != 0 {
+		row.State = tasks.Failed
+	}
+	return row
+}

@@ -1,0 +1,103 @@
+package gang
+
+import (
+	"context"
+	"errors"
+	"io"
+	"log/slog"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/gat/x/golden"
+	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/runner/inputs"
+	"github.com/zorilla-grid/zorilla/launcher/sites"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/core"
+	"github.com/zorilla-grid/zorilla/pilot/core/job"
+)
+
+// The next launcher counts a worker as done only if its results were collected.
+func TestOnlyCollectedWorkersAreDone(t *testing.T) {
+	dir, log := t.TempDir(), slog.New(slog.DiscardHandler)
+	first := newCollections(dir, log)
+	for rank, err := range []error{nil, io.ErrUnexpectedEOF} {
+		var c core.Collect
+		c.Bundle.Worker = &wire.WorkerEnd{Attempt: wire.Attempt{Rank: uint32(rank), Attempt: 1}}
+		c.Bundle.Worker.Result.Exit.Reason = wire.ExitProgram
+		if got := first.collected(c, nil, err); !errors.Is(got, err) {
+			t.Errorf("rank %d: got %v, want %v", rank, got, err)
+		}
+	}
+	if err := first.append([]byte("{half a line")); err != nil {
+		t.Fatal(err)
+	}
+
+	earlier := make(earlierWorkers)
+	for rank, state := range []record.WorkerState{record.WorkerRunning, record.WorkerDone, record.WorkerLost} {
+		earlier.replay(record.Event{Data: record.WorkerChanged{Rank: rank, Attempt: 1, State: state}})
+	}
+	second := newCollections(dir, log)
+	list, err := second.load()
+	if err != nil {
+		t.Fatal(err)
+	}
+	earlier.markCollected(list)
+
+	var got []job.Change
+	for _, w := range earlier.byRank() {
+		got = append(got, w.Change)
+	}
+	if want := []job.Change{job.Done, job.Running, job.Lost}; !slices.Equal(got, want) || second.final() != 1 {
+		t.Errorf("got the workers %v and %d collections, want %v and 1", got, second.final(), want)
+	}
+	if !earlier.wasGranted(wire.Key{Rank: 2, Attempt: 1}) || earlier.wasGranted(wire.Key{Rank: 2, Attempt: 2}) {
+		t.Error("exactly the first attempt of rank 2 should count as granted")
+	}
+}
+
+// A short job is never saved, unless a hub waits for that.
+func TestSaverDelay(t *testing.T) {
+	for name, c := range map[string]struct {
+		runs  time.Duration
+		hurry bool
+		want  bool
+	}{
+		"short":   {inputs.SaveAfter / 2, false, false},
+		"long":    {inputs.SaveAfter * 2, false, true},
+		"hurried": {inputs.SaveAfter / 2, true, true},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			ctx, cancel := context.WithTimeout(t.Context(), c.runs)
+			defer cancel()
+			s, saved := newSaver(), false
+			s.start(ctx, func() { saved = true })
+			if c.hurry {
+				s.hurry(ctx)
+			}
+
+			s.wait()
+			if saved != c.want {
+				t.Errorf("%s: saved = %v, want %v", name, saved, c.want)
+			}
+		})
+	}
+}
+
+func TestWhyARestartGetsNoFiles(t *testing.T) {
+	r := &restarts{
+		sites: func() []*sites.Site { return []*sites.Site{{Name: "vault", DataStaysAtSite: true}} },
+		lost:  map[uint32]wire.ExitReason{1: wire.ExitLost, 2: wire.ExitDrained},
+	}
+	if why := r.whyNoFiles(0, "lab", "lab"); why != "" {
+		t.Errorf("a retry at the same site has the reason %q, want none", why)
+	}
+
+	golden.Check(t, "lost", r.whyNoFiles(1, "", "lab"))
+	golden.Check(t, "drained", r.whyNoFiles(2, "", "lab"))
+	for _, savedAt := range []string{"das", "vault", "guest-1"} {
+		golden.Check(t, savedAt, r.whyNoFiles(2, savedAt, "lab"))
+	}
+}

@@ -1,0 +1,53 @@
+package runner
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/launcher/results"
+	"github.com/zorilla-grid/zorilla/launcher/session"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/agent"
+	"github.com/zorilla-grid/zorilla/pilot/core"
+	"github.com/zorilla-grid/zorilla/staging"
+)
+
+// holders gives access to the pilots and hubs that store a job's results until they are downloaded. It
+// implements [results.Holders].
+type holders struct {
+	*agent.Agent
+	session *session.Session
+	leases  session.Leases
+}
+
+func (h holders) OpenFetch(ctx context.Context, node wire.NodeID) (staging.Stream, error) {
+	return h.OpenStream(ctx, node, wire.StreamFetch)
+}
+
+func (h holders) Locate(ctx context.Context, node wire.NodeID) (results.Location, error) {
+	var peer wire.Peer
+	if err := h.Call(ctx, func(_ time.Duration, n *core.Node) { peer = n.Describe(node) }); err != nil {
+		return results.Location{}, err
+	}
+
+	if wire.IsGuest(peer.Site) {
+		return results.Location{}, errors.New("a guest stores no results after the run")
+	}
+	site := h.session.Site(peer.Site)
+	if site == nil {
+		return results.Location{}, results.ErrNodeGone
+	}
+
+	config := site.Request().Site
+	return results.Location{
+		Role:   peer.Role,
+		Site:   config,
+		Local:  !site.Traits().Remote,
+		Dir:    site.LocalDir(),
+		Behind: site.Behind(peer),
+		Lease:  h.leases.At(config),
+	}, nil
+}
+
+var _ results.Holders = holders{}

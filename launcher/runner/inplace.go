@@ -1,0 +1,129 @@
+package runner
+
+import (
+	"errors"
+	"io/fs"
+	"path/filepath"
+
+	"github.com/zorilla-grid/zorilla/gat/x/hint"
+	"github.com/zorilla-grid/zorilla/launcher/provision"
+	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/results"
+	"github.com/zorilla-grid/zorilla/launcher/results/inplace"
+	"github.com/zorilla-grid/zorilla/launcher/runner/follow"
+	"github.com/zorilla-grid/zorilla/launcher/sites"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
+	"github.com/zorilla-grid/zorilla/launcher/workload/project"
+	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
+)
+
+// prepareEnd saves in the state directory the actions to take on this machine when the run ends: the
+// --on-end command, and moving the results into place for "--out .".
+func (j *jobRun) prepareEnd() (err error) {
+	if j.laterPass {
+		return nil
+	}
+
+	earlier := ""
+	if j.job.EarlierRun != "" {
+		earlier = filepath.Join(filepath.Dir(j.dir), j.job.EarlierRun)
+		err = record.InheritOnEnd(j.dir, earlier)
+	}
+	if err == nil && j.job.OnEnd != "" {
+		err = record.SaveOnEnd(j.dir, j.job.OnEnd)
+	}
+	if err != nil || !j.job.InPlace {
+		return err
+	}
+
+	if j.opts.Saved != nil {
+		j.inPlace, err = inplace.Resume(j.dir)
+		return err
+	}
+
+	dir, _ := record.SplitOut(j.out.Path)
+	r := inplace.Run{
+		Out:        j.out.Path,
+		Dir:        project.Real(dir),
+		Umask:      j.job.Umask,
+		Watched:    j.job.Submitted(),
+		Layout:     project.Layout{Root: project.Real(dir)},
+		PlacedList: j.job.PlacedList,
+		Sandboxed:  j.job.Untrusted,
+	}
+	if j.job.Project != nil {
+		r.Layout = j.job.Project.Files.Layout()
+	}
+	j.results.AddPlaces(&r)
+	r.Outputs = j.job.Outputs[min(len(j.job.Outputs), len(j.job.Live)):] // omit the --live globs that follow.CheckGlobs inserted
+	r.AllLocal = !j.mayRunElsewhere()
+	j.inPlace, err = inplace.Begin(r, j.dir, earlier)
+	return err
+}
+
+// putInPlace moves the results to the paths where a local run of the program would have written them. It
+// does nothing unless the job runs with "--out .".
+func (j *jobRun) putInPlace() error {
+	if j.inPlace == nil || j.out.Removed() {
+		return nil
+	}
+
+	local := sites.NamesOf(j.session.Sites(), func(s *sites.Site) bool { return !provision.IsRemote(s) })
+	placement, ready := j.run.Placement(local)
+	if !ready {
+		j.events.Emit(record.Warned{Text: hint.Add("result files are moved into place only after all tasks have ended", "run zorilla rerun "+j.name)})
+		return nil
+	}
+
+	j.inPlace.Local = placement.Local
+	err := j.inPlace.Put(placement.Failed, func(l inplace.Line) {
+		switch {
+		case l.Substitute != nil && j.outputs != nil:
+			j.outputs.Substitutes.Warn(*l.Substitute)
+		case l.Warning:
+			j.events.Emit(record.Warned{Text: l.Text})
+		default:
+			j.events.Emit(record.Noted{Text: l.Text})
+		}
+	})
+	if err != nil && !j.job.Unlisted && !errors.Is(err, inplace.ErrStale) {
+		return hint.Errorf(err, "%s, then run zorilla rerun %s", record.DiskAdvice(err), j.name)
+	}
+	return err
+}
+
+// FinishInPlace moves into place the results that a run could not move, because it was killed or the disk was
+// full. It reports false, and does nothing, if no such results remain or some tasks still have to run.
+func FinishInPlace(run record.RunInfo, report func(inplace.Line)) (bool, error) {
+	if run.Status.Discarded() {
+		return false, nil
+	}
+	r, err := inplace.Open(run.Path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return false, nil
+	} else if err != nil {
+		return false, err
+	}
+
+	if request, err := workload.ReadSweep(run.Path); err == nil {
+		out, err := record.OpenOut(r.Out, r.Umask) // locks the output directory against other runs
+		if err != nil {
+			return false, err
+		}
+		defer out.Close()
+
+		dir, err := results.Open(r.Out, request.Spec.Earlier.Sweep, r.Umask)
+		if err != nil {
+			return false, err
+		}
+		if err := dir.Close(); err != nil || len(dir.Missing()) > 0 {
+			return false, err
+		}
+		if dir.Count(tasks.Skipped) == 0 { // a skipped task may still continue from its checkpoint
+			follow.TidyFinished(out)
+		}
+	} else if !errors.Is(err, workload.ErrNoSweep) {
+		return false, err
+	}
+	return true, r.Put(nil, report)
+}

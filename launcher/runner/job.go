@@ -1,0 +1,326 @@
+package runner
+
+import (
+	"cmp"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/gat/x/hint"
+	"github.com/zorilla-grid/zorilla/launcher/control"
+	"github.com/zorilla-grid/zorilla/launcher/internal/failure"
+	"github.com/zorilla-grid/zorilla/launcher/provision"
+	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/results/inplace"
+	"github.com/zorilla-grid/zorilla/launcher/runner/attempt"
+	"github.com/zorilla-grid/zorilla/launcher/runner/follow"
+	"github.com/zorilla-grid/zorilla/launcher/runner/gang"
+	"github.com/zorilla-grid/zorilla/launcher/runner/inputs"
+	"github.com/zorilla-grid/zorilla/launcher/runner/kind"
+	"github.com/zorilla-grid/zorilla/launcher/runner/packages"
+	"github.com/zorilla-grid/zorilla/launcher/runner/sweep"
+	"github.com/zorilla-grid/zorilla/launcher/session"
+	"github.com/zorilla-grid/zorilla/launcher/sites"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
+	"github.com/zorilla-grid/zorilla/launcher/workload/project"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/executor/runtimes"
+	"github.com/zorilla-grid/zorilla/staging/disk"
+)
+
+// A jobRun takes one job through the steps listed in the package comment. Each step adds the parts that do its work.
+type jobRun struct {
+	cfg       *Config // the session's configuration, with its sites as of the job's submission
+	sessionID string
+	name      string // name of the job's run
+	jobID     wire.JobID
+	secret    wire.Secret // for the job's checkpoints
+	job       workload.Job
+	opts      Options
+	began     time.Time
+	command   []string // the whole command line, without secrets
+
+	// The fields in this group are set by [jobRun.check].
+	plan      kind.Plan
+	app       runtimes.App
+	largeArgs wire.Arguments // see [inputs.LargeArguments]
+	leftOut   string         // describes the project files that are not sent to workers; empty if a warning describes them
+
+	jobFiles               // set by [jobRun.open]
+	results  kind.Results  // likewise
+	sized    []wire.Digest // set by [jobRun.announce]: the layers whose size it has reported
+	jobParts               // set by [Runner.enter]
+	late     *inputs.Late  // set by [jobRun.submit] for a job from Zorilla's sbatch; otherwise nil
+
+	meter     *session.Meter
+	explainer *failure.Explainer
+	requests  stopRequests
+	resumable bool // another launcher can take the job over
+
+	// The fields in this group are for a sweep that runs in passes.
+	laterPass       bool // the job repeats the tasks of an earlier pass
+	earlierAttempts int  // the highest number of a worker's attempt in the earlier passes
+	continued       bool // another pass follows
+}
+
+// jobFiles are a job's directories and record on this machine. All passes of a sweep share them.
+type jobFiles struct {
+	dir      string // the job's state directory
+	out      *record.Out
+	outGone  bool         // the output directory was removed, and the user was warned
+	inPlace  *inplace.Run // moves the results into the user's directory for "--out ."; nil otherwise
+	record   *record.Dir
+	events   *record.Emitter
+	warnings *attempt.Warnings
+	origin   *origin
+	control  *control.Server // nil if the job has no control socket
+}
+
+// newJobRun returns a job that has not been validated yet.
+func newJobRun(cfg *Config, sessionID, name string, want workload.Job, opts Options) *jobRun {
+	want.Locate()
+	want.Umask = cmp.Or(want.Umask, disk.ProcessUmask())
+	command := record.MaskSecrets(want.CommandLine)
+	want.CommandLine = record.ShortCommand(command)
+
+	j := &jobRun{
+		cfg:       cfg,
+		sessionID: sessionID,
+		name:      name,
+		job:       want,
+		opts:      opts,
+		began:     time.Now(),
+		command:   command,
+		meter:     new(session.Meter),
+		explainer: newExplainer(&want),
+		requests:  newStopRequests(),
+	}
+	rand.Read(j.jobID[:])
+	rand.Read(j.secret[:])
+	return j
+}
+
+// newExplainer returns the explainer for the failures of a job's program.
+func newExplainer(job *workload.Job) *failure.Explainer {
+	about := failure.Job{Env: job.Env, Mentions: func(string) bool { return false }}
+	if p := job.Project; p != nil && !job.Submitted() { // the project of an sbatch job is scanned while the job runs
+		about.Root = p.Root
+		about.Mentions = func(text string) bool { return p.Contents.Sources.Mentions(text) } // the scan replaces Contents
+	}
+	return failure.NewExplainer(about)
+}
+
+// newPlan chooses the kind of a job. Saved is [Options.Saved].
+func newPlan(job *workload.Job, saved *SavedJob) (kind.Plan, error) {
+	var original *inputs.Index
+	if saved != nil {
+		original = saved.inputs
+	}
+
+	if job.Sweep == nil {
+		return gang.NewPlan(job, original), nil
+	}
+	return sweep.NewPlan(job, original)
+}
+
+// check validates the job before anything is created.
+func (j *jobRun) check() (err error) {
+	want := &j.job
+	if j.plan, err = newPlan(want, j.opts.Saved); err != nil {
+		return err
+	}
+
+	if want.Workers < 1 {
+		return fmt.Errorf("the number of workers is %d, but must be at least 1", want.Workers)
+	}
+	if want.Min == 0 {
+		want.Min = want.Workers
+	}
+	if want.Min < 1 || want.Min > want.Workers {
+		return fmt.Errorf("--min is %d, but must be from 1 to the number of workers, %d", want.Min, want.Workers)
+	}
+
+	list := j.cfg.Sites
+	if len(list) == 0 {
+		return errors.New("the job has no sites")
+	}
+	if err := cmp.Or(checkVerify(want, list), inputs.CheckRemote(want, list)); err != nil {
+		return err
+	}
+	if err := cmp.Or(checkNetwork(want), checkIsolation(want, list)); err != nil {
+		return err
+	}
+
+	if j.opts.Saved != nil { // the job was checked at its start, and its files may be gone
+		j.app = j.opts.Saved.App
+		return nil
+	}
+
+	if j.app, err = inspectApp(want); err != nil {
+		return err
+	}
+	if j.largeArgs, err = inputs.LargeArguments(want); err != nil {
+		return err
+	}
+	if want.Project != nil && !want.Submitted() {
+		if j.leftOut, err = inputs.ScanProject(want, j.mayRunElsewhere()); err != nil {
+			return err
+		}
+	}
+	return follow.CheckGlobs(want)
+}
+
+// inspectApp determines the runtime of a job's program.
+func inspectApp(job *workload.Job) (runtimes.App, error) {
+	runtime, err := runtimes.ParseKind(job.Runtime)
+	if err != nil {
+		return runtimes.App{}, err
+	}
+	if runtime == runtimes.Command && job.Packages.Image() != nil {
+		return runtimes.App{Path: job.App, Kind: runtime}, nil // the program may be a path in the image
+	}
+	return runtimes.InspectAs(job.App, runtime)
+}
+
+// mayRunElsewhere reports whether some worker may run on another machine.
+func (j *jobRun) mayRunElsewhere() bool { return j.job.Guests || hasRemoteSite(j.cfg.Sites) }
+
+// hasRemoteSite reports whether some site is another machine.
+func hasRemoteSite(list []*sites.Site) bool {
+	return slices.ContainsFunc(list, provision.IsRemote)
+}
+
+// open creates the job's output directory, or opens that of the run which the job continues. Then it calls writeRecord,
+// which must set j.record and j.events.
+func (j *jobRun) open(writeRecord func() error) (err error) {
+	if j.job.EarlierRun == "" {
+		j.out, err = record.CreateOut(j.job.Dir, j.job.Path(j.job.Out), j.name, j.job.Umask)
+	} else {
+		j.out, err = j.plan.ReopenOut(j.cfg.State)
+	}
+	if err != nil {
+		return err
+	}
+
+	j.results, err = j.plan.Open(j.name, j.out)
+	if err == nil {
+		if err = writeRecord(); err != nil {
+			j.results.Close(func(record.EventData) {})
+		}
+	}
+	if err != nil {
+		j.out.Discard()
+		j.out.Close()
+		return err
+	}
+	j.dir = j.record.Path
+	j.warnings = attempt.NewWarnings(j.events.Emit)
+
+	if j.job.Unlisted {
+		return nil
+	}
+	if dir, run := record.SplitOut(j.out.Path); run == "" {
+		if err := j.job.PlacedList.AddOutput(j.out.Path); err != nil {
+			j.events.Emit(record.ErrorWarning("", fmt.Errorf("cannot record the output directory for later runs: %w", err)))
+		}
+	} else if !j.job.Untrusted {
+		project.IgnoreLast(dir)
+	}
+	if err := j.job.SaveRequest(j.dir, j.name, j.out.Path); err != nil && j.plan.Traits().Rerunnable {
+		j.events.Emit(record.ErrorWarning("", fmt.Errorf("cannot save the sweep for zorilla rerun: %w", err)))
+	}
+	return nil
+}
+
+// release closes the resources that [jobRun.open] opened. The results remain on disk, and so does the
+// job's state directory unless the job is hidden from the list of runs.
+func (j *jobRun) release() {
+	if j.control != nil {
+		j.control.Close()
+	}
+
+	if !j.resumable {
+		os.Remove(inputs.StdinCopy(j.dir))
+		j.results.RemoveSaved(j.dir)
+	}
+	disk.Remove(inputs.ScriptCopies(j.dir)) //nolint:errcheck // a leftover is removed with the run
+	disk.Remove(inputs.GitCopies(j.dir))    //nolint:errcheck // likewise
+
+	j.out.Close()
+	j.record.Close()
+	if j.job.Unlisted {
+		disk.Remove(j.dir) //nolint:errcheck // a leftover is removed with the session's directory
+	}
+}
+
+// announce emits the first events of the job.
+func (j *jobRun) announce(notes []record.Noted) {
+	began := record.RunStarted{
+		App:     cmp.Or(j.job.Name, j.job.App),
+		Workers: j.job.Workers,
+		Min:     j.job.Min,
+		Cores:   j.job.Cores,
+		Memory:  j.job.Memory,
+		Once:    j.job.Once != nil,
+		InPlace: j.job.InPlace,
+		Out:     j.out.Path,
+		Sites:   sites.Names(j.cfg.Sites),
+		Resumed: j.job.Resume,
+		MaxCost: j.cfg.MaxCost.Dollars(),
+	}
+	phrase, sized := j.describeInputs()
+	began.Inputs, began.Hints = hint.Split(phrase)
+	j.sized = sized
+	if j.job.MaxMemory > 0 {
+		began.Memory = 0
+	}
+	j.results.Announce(&began)
+	j.events.Emit(began)
+
+	for _, text := range j.job.Remarks {
+		j.events.Emit(record.Noted{Text: text})
+	}
+	for _, n := range notes {
+		j.events.Emit(n)
+	}
+	if path := j.out.LastAsText(); path != "" {
+		j.events.Emit(record.Noted{Text: fmt.Sprintf("%s is a text file, because links cannot be created here; the results will be in %s", record.LastOut, path)})
+	}
+	for _, text := range j.job.Warnings {
+		j.events.Emit(record.Warned{Text: text})
+	}
+}
+
+// describeInputs returns a phrase that describes the files and packages sent with the program, or "" if there are
+// none. It also returns the layers whose size is known; see [packages.Describe].
+func (j *jobRun) describeInputs() (phrase string, sized []wire.Digest) {
+	scanned := j.job.Project != nil && !j.job.Submitted() && j.opts.Saved == nil
+	if !scanned {
+		return "", nil
+	}
+
+	phrase = j.job.Project.String()
+	layers, sized := packages.Describe(j.job.Packages, j.cfg.Sites)
+	for _, more := range []string{layers, j.leftOut} {
+		if phrase != "" && more != "" {
+			phrase += "; " + more
+		}
+	}
+	return phrase, sized
+}
+
+// tick does the periodic work of a job that is in a session.
+func (j *jobRun) tick() {
+	if !j.outGone && j.out.Removed() {
+		j.outGone = true
+		j.events.Emit(record.Warned{Text: fmt.Sprintf("the output directory %s was removed, so the run is stopping; results that were not downloaded remain at the sites", j.out.Path)})
+		j.cancel(false)
+	}
+
+	j.run.ReportDemand()
+	j.remote.ReportTransfer(j.agent.Swarms().Progress(j.jobID), false)
+	j.guests.reportWait(j.demand.AwaitsGuests())
+}

@@ -1,0 +1,208 @@
+package runner
+
+import (
+	"context"
+	"log/slog"
+	"path/filepath"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/launcher/progress"
+	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/results"
+	"github.com/zorilla-grid/zorilla/launcher/runner/follow"
+	"github.com/zorilla-grid/zorilla/launcher/runner/inputs"
+	"github.com/zorilla-grid/zorilla/launcher/runner/kind"
+	"github.com/zorilla-grid/zorilla/launcher/runner/packages"
+	"github.com/zorilla-grid/zorilla/launcher/session"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/agent"
+	"github.com/zorilla-grid/zorilla/pilot/core"
+	"github.com/zorilla-grid/zorilla/staging"
+)
+
+// jobParts are the parts of a job that is in a session. None of them refers to the [jobRun].
+type jobParts struct {
+	session *session.Session
+	agent   *agent.Agent
+	log     *slog.Logger
+	runsDir string // holds the state directories of all runs
+
+	work context.Context // context of the job's background work
+	halt context.CancelFunc
+
+	run      kind.Run        // all that differs between a gang and a sweep
+	demand   *session.Demand // gets pilots for the job
+	primary  *primary        // ends the job
+	handover *handover       // lets another launcher take the job over
+
+	remote   *inputs.Remote
+	packages *packages.Server
+	lists    *packages.Lists
+
+	outputs  *results.Outputs
+	siteOut  *siteOut // nil without "--out SITE:/PATH"
+	follower *follow.Follower
+	gateway  *gateway
+
+	workers   *workerTracker
+	pilots    *pilotNotices
+	guests    *guestNotices
+	readiness *readinessTracker
+}
+
+// newParts creates and connects the parts of a job that enters the session. Their background work ends with ctx.
+func (r *Runner) newParts(ctx context.Context, j *jobRun) jobParts {
+	job, id, emit := &j.job, j.jobID, j.events.Emit
+	needs, traits := requirements(job, j.app), j.plan.Traits()
+	recorder := j.origin.recorder
+	recordAndEmit := func(e record.EventData) {
+		recorder.Observe(e)
+		emit(e)
+	}
+
+	p := jobParts{
+		session:  r.session,
+		agent:    r.agent,
+		log:      r.log,
+		runsDir:  filepath.Dir(r.dir.Path),
+		demand:   r.supply.Demand(id, job.Needs(), needs),
+		handover: &handover{keys: r.keys, run: j.name, log: r.log},
+		remote:   inputs.NewRemote(r.session.Hubs, emit),
+		lists:    packages.NewLists(job, j.out.Path, recordAndEmit),
+		gateway:  newGateway(job.Workers, job.ReversePorts, r.agent.ReportLimit),
+		guests:   &guestNotices{sessionID: j.sessionID, emit: emit},
+	}
+	p.work, p.halt = context.WithCancel(progress.WithReporter(ctx, j.events.Progress))
+	p.primary = newPrimary(id, r.agent, r.session.Closing, p.demand.End)
+	p.handover.possible = r.keys != nil && j.managed() && !job.Unlisted
+
+	p.packages = packages.NewServer(packages.Config{
+		Job:     job,
+		Sites:   j.cfg.Sites,
+		Sized:   j.sized,
+		Digests: func() *staging.DigestCache { return inputs.Digests(p.runsDir) },
+		Offer:   func(set *staging.Set) { r.agent.Offer(id, set) },
+		Emit:    recordAndEmit,
+	})
+
+	outputs := results.Config{
+		Session: r.session.ID(),
+		Job:     id,
+		Self:    r.session.NodeID(),
+		Dir:     j.dir,
+		Out:     j.out,
+		Wanted:  job.OnlyOutputs(),
+		InPlace: job.InPlace,
+		Copy:    job.InPlace && !r.session.Dedicated(), // the session's next job would see a new change time as an edit
+		Holders: holders{r.agent, r.session, r.cfg.leases()},
+		Library: r.agent.Library(),
+		Ledger:  r.dir.Ledger,
+		Events:  j.events,
+		Log:     r.log,
+	}
+	if job.HasSiteOut() {
+		p.siteOut = r.newSiteOut(j, outputs.Holders)
+		outputs.Site = p.siteOut.dir
+	}
+	if job.Project != nil {
+		outputs.Start = job.Project.Dir
+	}
+	continuesStreams := job.Resume && p.handover.possible && traits.Stateful
+	if continuesStreams {
+		outputs.Missing = func(a wire.Attempt, text string) { p.run.OutputMissing(a, text) }
+	}
+	p.outputs = results.NewOutputs(outputs)
+
+	p.follower = follow.New(follow.Config{
+		Job:      job,
+		Units:    j.results.Units(),
+		Secret:   j.secret,
+		Out:      j.out,
+		Outputs:  p.outputs,
+		Replicas: r.replicas,
+		Leases:   j.cfg.leases(),
+		Sites:    r.session.Sites,
+		Peers:    func(ctx context.Context) []wire.Peer { return queryNode(ctx, r.agent, (*core.Node).Peers) },
+		IsCheck:  func(ctx context.Context, index uint32) bool { return job.Verify > 0 && p.primary.isCheck(ctx, index) },
+		Emit:     emit,
+		Log:      r.log,
+	})
+
+	p.run = j.results.Enter(p.work, kind.Env{
+		ID:        id,
+		Record:    j.record,
+		Out:       j.out,
+		Resumable: p.handover.possible,
+		Ended:     p.primary.hasEnded.Load,
+		Session:   r.session,
+		Agent:     r.agent,
+		Demand:    p.demand,
+		Outputs:   p.outputs,
+		Follower:  p.follower,
+		Events:    j.events,
+		Warnings:  j.warnings,
+		Explainer: j.explainer,
+		Log:       r.log,
+	})
+
+	p.workers = &workerTracker{
+		cores:           job.Cores,
+		earlierAttempts: j.earlierAttempts,
+		kind:            p.run,
+		demand:          p.demand,
+		meter:           j.meter,
+		gateway:         p.gateway,
+		network:         &networkNotices{job: job, manySites: len(j.cfg.Sites) > 1, emit: emit},
+		follower:        p.follower,
+		out:             j.out,
+		outputs:         p.outputs,
+		explainer:       j.explainer,
+		warnings:        j.warnings,
+		begin:           p.handover.begin,
+		emit:            recordAndEmit,
+		log:             r.log,
+		pilots:          make(map[wire.NodeID]wire.Peer),
+	}
+
+	p.pilots = &pilotNotices{
+		needs:     needs,
+		dedicated: r.session.Dedicated(),
+		lease:     j.cfg.leases().Agent,
+		exclude:   p.demand.Exclude,
+		emit:      emit,
+	}
+
+	p.readiness = &readinessTracker{
+		independent: !traits.Stateful,
+		exceptions:  offlineExceptions(job, traits),
+		lease:       func(site string) time.Duration { return r.session.Terms(site, p.demand).Lease },
+		over:        p.primary.over,
+		begin:       p.handover.begin,
+		emit:        emit,
+		sites:       make(map[string]*readiness),
+	}
+	return p
+}
+
+// close stops serving the job's inputs and writes its last results. The job has left the session.
+func (j *jobRun) close() {
+	j.remote.Exports.End(context.Background())
+	j.remote.ReportTransfer(j.agent.Swarms().Progress(j.jobID), true)
+	j.agent.Swarms().Withdraw(j.jobID)
+	j.agent.Library().Drop(j.jobID)
+
+	j.origin.wait() // it reads the snapshot of the inputs
+	if j.siteOut != nil {
+		j.siteOut.dir.Close()
+	}
+	j.run.Close()
+	j.lists.Wait()
+	if err := j.late.Close(); err != nil {
+		j.log.Warn("cannot remove the input snapshot", "error", err)
+	}
+
+	j.outputs.Saves.Close()
+	j.gateway.Close()
+	j.follower.Close(j.session.Closing)
+	j.outputs.Close()
+}

@@ -1,0 +1,65 @@
+package runner
+
+import (
+	"context"
+	"slices"
+	"sync"
+
+	"github.com/zorilla-grid/zorilla/launcher/internal/git"
+	"github.com/zorilla-grid/zorilla/launcher/provision"
+	"github.com/zorilla-grid/zorilla/launcher/runner/inputs"
+	"github.com/zorilla-grid/zorilla/launcher/runner/provenance"
+	"github.com/zorilla-grid/zorilla/launcher/sites"
+	"github.com/zorilla-grid/zorilla/launcher/workload/project"
+)
+
+// An origin says what made the results of a run: to the user in the output directory, and to git in the workers.
+type origin struct {
+	recorder *provenance.Recorder // nil if the job is unlisted
+	// repositories returns the copies of the project's repositories. It is nil if the job has the files of an earlier
+	// launcher.
+	repositories func() inputs.Repositories
+	copying      sync.WaitGroup
+}
+
+// newOrigin begins the record of a job that has been opened. Git then runs in the background while the session starts.
+func newOrigin(ctx context.Context, j *jobRun) *origin {
+	job, o := &j.job, new(origin)
+	boundary := job.PackagesFrom.Untrusted
+	if job.Untrusted && !boundary.IsSet() { // the packages are not confined, for example because of --build
+		boundary = project.BoundaryOf(job.Dir, "")
+		boundary.Self = j.cfg.SelfPilot
+	}
+	open := git.NewOpener(context.WithoutCancel(ctx), boundary.Tools(nil))
+
+	if !job.Unlisted {
+		o.recorder = provenance.Begin(provenance.Config{
+			Job:     job,
+			Run:     j.name,
+			Began:   j.began,
+			Command: j.command,
+			Version: j.cfg.Version,
+			Local:   slices.ContainsFunc(j.cfg.Sites, func(s *sites.Site) bool { return !provision.IsRemote(s) }),
+			State:   j.cfg.State,
+			Out:     j.out,
+			Open:    open,
+			Emit:    j.events.Emit,
+		})
+	}
+	if j.opts.Saved != nil || job.Same {
+		return o
+	}
+
+	want, dir := *job, inputs.GitCopies(j.dir) // the job's fields change when it is submitted
+	o.repositories = sync.OnceValue(func() inputs.Repositories { return inputs.CopyRepositories(ctx, &want, open, dir) })
+	if !job.Submitted() { // the project of an sbatch job is scanned when the job starts
+		o.copying.Go(func() { o.repositories() })
+	}
+	return o
+}
+
+// wait waits for the work in the background.
+func (o *origin) wait() {
+	o.copying.Wait()
+	o.recorder.Wait()
+}

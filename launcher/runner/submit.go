@@ -1,0 +1,203 @@
+package runner
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"path/filepath"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/launcher/provision"
+	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/runner/inputs"
+	"github.com/zorilla-grid/zorilla/launcher/runner/packages"
+	"github.com/zorilla-grid/zorilla/launcher/session"
+	"github.com/zorilla-grid/zorilla/launcher/sites"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/core"
+	"github.com/zorilla-grid/zorilla/pilot/core/job"
+	"github.com/zorilla-grid/zorilla/pilot/executor/runtimes"
+	"github.com/zorilla-grid/zorilla/staging"
+)
+
+// submit reads the inputs and submits the job to the launcher's node.
+func (j *jobRun) submit(ctx context.Context) error {
+	if err := j.job.ReadStdin(ctx, inputs.StdinCopy(j.dir)); err != nil {
+		return &inputs.UsageError{Err: err}
+	}
+	downloaded, err := j.remote.Download(ctx, j.job.Inputs)
+	if err != nil {
+		return err
+	}
+	j.job.Inputs = downloaded
+
+	// Take the snapshot of the inputs before the other slow steps, because the user may continue to edit
+	// the files.
+	set, err := j.offerInputs(ctx)
+	if err != nil {
+		return err
+	}
+
+	if err := j.siteOut.open(ctx); err != nil {
+		return err
+	}
+	packages.LearnPlatforms(ctx, &j.job, j.cfg.Sites, j.session.Supply, j.agent)
+	if err := j.packages.Prepare(ctx); err != nil {
+		return &inputs.UsageError{Err: err}
+	}
+	if err := j.remote.Export(ctx, &j.job); err != nil {
+		return err
+	}
+
+	spec := j.spec(set)
+	j.run.Specify(&spec)
+	if err := j.prepareTakeOver(&spec); err != nil {
+		return err
+	}
+
+	answer := make(chan error, 1)
+	err = j.agent.Call(ctx, func(now time.Duration, n *core.Node) {
+		collected, startErr := j.run.Start(j.inPlace)
+		for _, e := range collected {
+			j.workers.changed(e)
+		}
+		answer <- errors.Join(startErr, n.Submit(now, spec))
+	})
+	if err != nil {
+		return err
+	}
+	if err := <-answer; err != nil {
+		return &inputs.UsageError{Err: err}
+	}
+
+	j.lists.ReportInPlace(j.cfg.Sites)
+	j.run.ReportDemand()
+	j.demand.Open()
+	if j.laterPass {
+		return nil
+	}
+
+	standby := sites.NamesOf(j.cfg.Sites, func(s *sites.Site) bool { return provision.TraitsOf(s).Deferred })
+	j.events.Emit(record.JobSubmitted{Standby: standby})
+	if j.job.Guests {
+		j.guests.announce(j.mayGetGuests(j.session.Requests()), len(j.session.Guests.List().Invitations) > 0)
+	}
+	return nil
+}
+
+// offerInputs reads the inputs, takes a snapshot of them and offers the file set to pilots. A job from Zorilla's sbatch
+// gets an empty set, because its inputs are read later; see [inputs.Late].
+func (j *jobRun) offerInputs(ctx context.Context) (*staging.Set, error) {
+	reader := &inputs.Reader{
+		Job:          &j.job,
+		App:          j.app,
+		Arguments:    j.largeArgs,
+		Remote:       j.mayRunElsewhere(),
+		Group:        !j.plan.Traits().Rerunnable, // a rerun reports the changed files, so it needs a digest of each
+		Dir:          j.dir,
+		RunsDir:      j.runsDir,
+		OutDir:       j.out.Path,
+		Generate:     j.plan.Generate,
+		Adapter:      inputs.NewAdapter(&j.job, inputs.ScriptCopies(j.dir)),
+		Repositories: j.origin.repositories,
+		Record:       j.origin.recorder.Inputs,
+		InPlace:      j.inPlace,
+		Emit:         j.events.Emit,
+	}
+
+	if j.job.Submitted() {
+		node, id, primary := j.agent, j.jobID, j.primary
+		offers := inputs.Offers{
+			Add:    func(set *staging.Set) { node.Offer(id, set) },
+			Remove: func(set *staging.Set) { node.Library().Remove(id, set) },
+		}
+		j.late = inputs.NewLate(reader, offers, func() { primary.stop(job.Interrupted, false) })
+		return new(staging.Set), nil
+	}
+
+	set, err := j.run.Freeze(ctx, reader)
+	if err != nil {
+		return nil, err
+	}
+	if reader.Repositories != nil {
+		j.job.UsesGit = reader.Repositories().Used
+	}
+	j.agent.Offer(j.jobID, set)
+	return set, nil
+}
+
+// spec returns the specification of the job for its primary, without the parts that depend on its kind.
+func (j *jobRun) spec(set *staging.Set) job.Spec {
+	want, requests := &j.job, j.session.Requests()
+	p := wire.Program{
+		Argv:          append([]string{filepath.Base(want.App)}, want.Args...),
+		WorkerOptions: want.WorkerOptions,
+		Runtime:       j.app.Kind.String(),
+		Java:          uint32(j.app.Java),
+		Packages:      want.Packages.Wire(),
+		SearchPaths:   want.SearchPaths,
+		Software:      want.Software,
+		Untrusted:     want.UntrustedDir,
+		Root:          set.Root(),
+		Times:         set.Name().Times,
+		Size:          set.Size(),
+		ReadOnly:      inputs.ReadOnly(want),
+		SiteInputs:    j.remote.Exports.Inputs(),
+		Holders:       []wire.NodeID{j.session.NodeID()},
+		Swarm:         session.SwarmFrom(requests, want.Workers, j.mayGetGuests(requests)),
+		Umask:         uint16(want.Umask),
+		ShellLine:     want.ShellLine,
+		Implied:       uint32(want.Implied),
+		ImageDir:      want.ImageDir,
+		UsesGit:       want.UsesGit,
+		Locale:        want.Locale,
+		Cores:         uint32(want.Cores),
+		PerGPU:        want.PerGPU,
+		Memory:        want.Memory,
+		Walltime:      want.Walltime,
+		Once:          want.Once,
+		Network:       network(want, j.cfg.Sites),
+		ReversePorts:  j.gateway.reversePorts(j.session.NodeID()),
+		Channel:       want.Channel != "",
+	}
+
+	if j.app.Kind == runtimes.Command {
+		p.Argv[0] = want.App
+	}
+	if j.largeArgs.Size() > 0 {
+		p.Argv, p.Env, p.ArgumentsFile = p.Argv[:1], nil, inputs.ArgumentsName
+	}
+	if want.Project != nil {
+		p.Dir = want.Project.Dir
+		p.Argv[0] = cmp.Or(want.Project.App, p.Argv[0])
+	}
+	if j.siteOut != nil {
+		p.Outputs, p.SiteOut = nil, &wire.SiteOut{Site: want.SiteOut.Site, Wanted: wantedHere(want)}
+	}
+	if want.Script != nil {
+		p.Script = &want.Script.Script
+	}
+	if want.Stdin != "" {
+		p.Stdin = inputs.StdinName
+	}
+
+	leases := j.cfg.leases()
+	shortest, _ := leases.Range(j.cfg.Sites)
+	spec := job.Spec{
+		ID:        j.jobID,
+		Want:      want.Workers,
+		Min:       want.Min,
+		Needs:     requirements(want, j.app),
+		Program:   p,
+		OnFailure: want.OnFailure,
+		Retries:   want.Retries,
+		Lease:     leases.Agent,
+		Alone:     leases.Worker,
+		Shortest:  shortest,
+		GangWait:  want.GangWait,
+	}
+	if j.managed() {
+		spec.Managers = func(site string) job.Terms { return j.session.Terms(site, j.demand) }
+	}
+	return spec
+}

@@ -1,0 +1,146 @@
+package sweep
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"slices"
+
+	"github.com/zorilla-grid/zorilla/gat/x/hint"
+	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/results"
+	"github.com/zorilla-grid/zorilla/launcher/results/inplace"
+	"github.com/zorilla-grid/zorilla/launcher/runner/follow"
+	"github.com/zorilla-grid/zorilla/launcher/runner/kind"
+	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+)
+
+// An outcome implements [kind.Results]. It holds what remains of a sweep when that has left its session.
+type outcome struct {
+	plan   *Plan
+	name   string // name of the run
+	table  *table
+	pass   *pass
+	series *series
+	checks *verification
+
+	closeErr error // error from the final write of the task table
+}
+
+func newOutcome(p *Plan, name string, t *table, pass *pass, s *series) *outcome {
+	checks := &verification{percent: p.job.Verify, resumed: p.job.Resume, table: t}
+	return &outcome{plan: p, name: name, table: t, pass: pass, series: s, checks: checks}
+}
+
+func (o *outcome) Announce(e *record.RunStarted) {
+	job, t := o.plan.job, o.table
+	e.Sweep = &record.SweepStarted{
+		Tasks:      t.tasks.Count() - t.dir.Count(tasks.Skipped),
+		Done:       t.before,
+		EarlierRun: job.EarlierRun,
+		Resumed:    job.Resume,
+	}
+	if len(t.run) > 0 {
+		e.Sweep.First = typedCommand(job, int(t.run[0].First))
+	}
+}
+
+func (o *outcome) Resume(earlier record.Report) {
+	if earlier.Sweep != nil {
+		o.checks.tally = earlier.Sweep.Verification
+	}
+}
+
+func (o *outcome) Units() follow.Units {
+	return follow.Units{Count: o.table.tasks.Count(), Tasks: true, Run: o.name, Name: o.table.dirName, IsFinal: o.table.isDoneDir}
+}
+
+func (o *outcome) AddPlaces(r *inplace.Run) {
+	if o.plan.job.Project != nil {
+		r.Own = o.plan.each.outsideOf(r.Layout.Root)
+	}
+	r.Each = o.plan.each.sources()
+
+	r.IsSweep = !o.plan.job.Unlisted
+	r.NamesFiles = namesFiles(o.table.tasks)
+	r.Unnamed = make(map[string]bool)
+	for _, index := range o.plan.job.Unnamed {
+		r.Unnamed[o.table.dirName(uint32(index))] = true
+	}
+}
+
+func (o *outcome) Enter(ctx context.Context, env kind.Env) kind.Run { return newRun(ctx, o, env) }
+
+func (o *outcome) Close(emit func(record.EventData)) {
+	if o.table.dir.OmitsKeys() {
+		text := fmt.Sprintf("%s has columns for only %d keys of the tasks' JSON results, with names of up to %d bytes", tasks.TableName, tasks.MaxKeys, tasks.MaxKeyLength)
+		emit(record.Warned{Text: hint.Add(text, `read the other keys from the column "result"`)})
+	}
+	o.closeErr = o.table.dir.Close()
+}
+
+func (o *outcome) Conclude() (c kind.Conclusion) {
+	t := o.table
+	if missing := t.unfinished(); missing > 0 {
+		c.Missing = fmt.Errorf("the results of %d %s were not downloaded", missing, format.Plural(missing, "task"))
+	}
+	if o.closeErr != nil {
+		err := fmt.Errorf("cannot write %s: %s", filepath.Join(t.out, tasks.TableName), results.DiskReason(o.closeErr))
+		if _, ok := errors.AsType[*results.StaleTableError](o.closeErr); ok {
+			err = fmt.Errorf("%w; the complete table is in %s", err, filepath.Join(t.out, results.NewTableName))
+		}
+		c.Unwritten = hint.Errorf(err, "%s, then run zorilla rerun %s", record.DiskAdvice(o.closeErr), o.name)
+	}
+
+	c.Verified, c.Doubt = o.checks.conclude(o.name)
+	c.Undelivered, c.Warnings = o.series.parked.report()
+	return c
+}
+
+// RemoveSaved does nothing, because a rerun needs the same files as a take-over.
+func (*outcome) RemoveSaved(string) {}
+
+// parkedTasks lists the tasks whose results were not downloaded, and remain at their sites.
+type parkedTasks []*parkedGroup
+
+// A parkedGroup has the tasks whose results remain in the same place for the same reason.
+type parkedGroup struct {
+	location record.Undelivered
+	site     string
+	numbers  []int
+}
+
+func (all *parkedTasks) add(site string, location record.Undelivered, list []wire.TaskNumber) {
+	i := slices.IndexFunc(*all, func(g *parkedGroup) bool { return g.site == site && sameLocation(g.location, location) })
+	if i < 0 {
+		i = len(*all)
+		*all = append(*all, &parkedGroup{location: location, site: site})
+	}
+
+	g := (*all)[i]
+	for _, t := range list {
+		g.numbers = append(g.numbers, int(t.Number))
+	}
+}
+
+// sameLocation reports whether two sets of results remain in the same place for the same reason.
+func sameLocation(a, b record.Undelivered) bool {
+	samePlace := a.Host == b.Host && a.Path == b.Path && a.Fetch == b.Fetch
+	return samePlace && a.Until.Equal(b.Until) && a.Reason == b.Reason
+}
+
+// report returns the locations for the report, and a warning for each.
+func (all *parkedTasks) report() (locations []record.Undelivered, warnings []record.Warned) {
+	for _, g := range *all {
+		location, n := g.location, len(g.numbers)
+		location.Tasks = tasks.Ranges(g.numbers)
+		text := fmt.Sprintf("the results of %d %s were not completely downloaded: %v", n, format.Plural(n, "task"), &location)
+
+		locations = append(locations, location)
+		warnings = append(warnings, record.Warned{Site: g.site, Text: text})
+	}
+	return locations, warnings
+}

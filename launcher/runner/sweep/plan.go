@@ -1,0 +1,289 @@
+package sweep
+
+import (
+	"bufio"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/zorilla-grid/zorilla/gat/x/hint"
+	"github.com/zorilla-grid/zorilla/launcher/internal/command"
+	"github.com/zorilla-grid/zorilla/launcher/provision"
+	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/results"
+	"github.com/zorilla-grid/zorilla/launcher/runner/follow"
+	"github.com/zorilla-grid/zorilla/launcher/runner/inputs"
+	"github.com/zorilla-grid/zorilla/launcher/runner/kind"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
+	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	coresweep "github.com/zorilla-grid/zorilla/pilot/core/sweep"
+	"github.com/zorilla-grid/zorilla/staging"
+)
+
+// maxWorkers is the limit on the number of tasks that run at once, unless the job sets its own number of workers.
+const maxWorkers = 65_536
+
+// A Plan implements [kind.Plan].
+type Plan struct {
+	job     *workload.Job
+	saved   *inputs.Index // the original inputs, in a take-over or a later pass
+	command *tasks.Command
+	each    *eachFiles
+
+	// These fields are set only if the job continues an earlier run.
+	rows      *results.SavedTable // the rows of that run, until the table is opened
+	review    *review             // the changes to those rows
+	explained bool                // the review has found a reason for the rerun other than failed tasks
+	remaining int                 // see [kind.Traits]
+}
+
+// NewPlan validates a sweep, sets the job's numbers of workers, and adds the files that the tasks name to the job's
+// project. Saved lists the original inputs in a take-over or a later pass, which read none of the user's files. Otherwise
+// it is nil.
+func NewPlan(job *workload.Job, saved *inputs.Index) (*Plan, error) {
+	list := job.Sweep
+	if err := list.Check(); err != nil {
+		return nil, err
+	}
+
+	if job.Workers == 0 {
+		job.Workers = min(list.Count(), maxWorkers)
+		if list.MaxConcurrent > 0 {
+			job.Workers = min(job.Workers, list.MaxConcurrent)
+		}
+	}
+	job.Min = 1
+
+	p := &Plan{
+		job:     job,
+		saved:   saved,
+		command: list.Command(append([]string{job.App}, job.Args...)),
+		each:    &eachFiles{job: job},
+	}
+	p.command.Own, p.command.Lines = p.each.place, job.Lines
+	p.command.AtSite = siteFiles{job}.place
+
+	// Each of these two steps takes about half a second for a million tasks.
+	var reading sync.WaitGroup
+	var readErr error
+	if job.EarlierRun != "" {
+		reading.Go(func() { p.rows, readErr = results.ReadTable(job.Out, list) })
+	}
+	err := p.findInputs()
+	reading.Wait()
+	if err := cmp.Or(readErr, err); err != nil {
+		return nil, err
+	}
+	if job.EarlierRun == "" {
+		return p, nil
+	}
+
+	p.review = &review{job: job, saved: p.rows, rows: make(map[int]tasks.Row)}
+	discarded, err := distrusted(job, p.rows)
+	if err != nil {
+		return nil, err
+	}
+	maps.Copy(p.review.rows, discarded)
+	p.remaining = max(1, p.review.remaining())
+	return p, nil
+}
+
+// Review implements [kind.Plan]. In a rerun, it decides which tasks to skip and to repeat, and adds the reasons to the
+// job's remarks.
+func (p *Plan) Review(ctx context.Context, stateDir string) error {
+	p.each.dropShared()
+	job, r := p.job, p.review
+	if job.EarlierRun == "" || job.Resume { // in a take-over, running workers may have any of the original ranks
+		return nil
+	}
+
+	if job.Same {
+		if err := (siteFiles{job}).checkSame(p.rows); err != nil {
+			return err
+		}
+	} else {
+		state, err := record.OpenState(stateDir)
+		if err != nil {
+			return err
+		}
+		if err := checkAdded(job, p.rows); err != nil {
+			return err
+		}
+		r.reportAdded()
+		r.skipUnnamed()
+		if err := r.repeatOutdated(ctx, p.each, state.RunsDir()); err != nil {
+			return err
+		}
+		job.Remarks, p.explained = slices.Concat(job.Remarks, r.remarks), len(r.remarks) > 0
+	}
+
+	if r.remaining() == 0 && len(r.rows) == 0 && p.rows.WasClosed() { // leave the output directory untouched
+		defer p.rows.Close()
+		return errors.Join(nothingToRun(job.Sweep, p.rows), r.doubt)
+	}
+	p.remaining = max(1, r.remaining())
+	job.Workers = min(job.Workers, p.remaining)
+	return nil
+}
+
+// findInputs finds the files that the tasks' arguments name.
+func (p *Plan) findInputs() error {
+	if p.saved != nil {
+		return nil
+	}
+	if err := p.each.find(); err != nil || p.job.Project == nil {
+		return err
+	}
+
+	// Expand every task's command before the project is scanned, so that the files named in the tasks'
+	// arguments are sent too.
+	p.command.Path, p.command.Existing = p.job.Project.Args.Add, p.job.Project.Args.Existing
+	if !p.command.Varies() {
+		return nil
+	}
+
+	files := p.job.Project.Files
+	before := len(files.Withheld())
+	for i := range p.job.Sweep.Count() {
+		p.task(i)
+		if withheld := files.Withheld(); len(withheld) > before {
+			return fmt.Errorf("the command of task %d: %w", p.job.Sweep.Number(i), p.job.Boundary.Check(withheld[before]))
+		}
+	}
+	return nil
+}
+
+// task returns the task with the given index. The values of a task that the flags no longer name may have come from a
+// site, so they are not looked up. Such a task does not run.
+func (p *Plan) task(index int) *coresweep.Task {
+	if _, isUnnamed := slices.BinarySearch(p.job.Unnamed, index); isUnnamed {
+		plain := *p.command
+		plain.Path, plain.Existing = nil, nil
+		return plain.Task(index)
+	}
+	return p.command.Task(index)
+}
+
+// Traits implements [kind.Plan].
+func (p *Plan) Traits() kind.Traits { return kind.Traits{Remaining: p.remaining, Rerunnable: true} }
+
+// Describe implements [kind.Plan].
+func (p *Plan) Describe(plan *provision.Plan) {
+	plan.Tasks, plan.First = p.job.Sweep.Count(), typedCommand(p.job, 0)
+}
+
+// typedCommand returns the command of a task as the user would have typed it.
+func typedCommand(job *workload.Job, index int) string {
+	typed := job.TypedCommand()
+	args := job.Sweep.Command(typed).Args(index)
+	if len(typed) <= 1 { // a single argument may be a shell command line
+		return strings.Join(args, " ")
+	}
+	return command.Text(args)
+}
+
+// argumentsFile is the file in the job's state directory that has the arguments of all tasks, while the job runs.
+const argumentsFile = "tasks"
+
+// Generate implements [kind.Plan]. It writes the arguments of all tasks for the pilots.
+func (p *Plan) Generate(dir string) (_ []staging.Input, err error) {
+	f, err := os.OpenFile(filepath.Join(dir, argumentsFile), os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { err = errors.Join(err, f.Close()) }()
+
+	b := bufio.NewWriterSize(f, 256<<10)
+	w := coresweep.NewTable(b)
+	for i := range p.job.Sweep.Count() {
+		task := p.task(i)
+		task.SiteFiles = siteFiles{p.job}.of(i)
+		if err := w.Add(task); err != nil {
+			return nil, &inputs.UsageError{Err: err}
+		}
+	}
+	return []staging.Input{{Src: f.Name(), Dst: inputs.TableName}}, errors.Join(w.Close(), b.Flush())
+}
+
+// ReopenOut implements [kind.Plan]. It creates the directory again if the sweep never started.
+func (p *Plan) ReopenOut(stateDir string) (*record.Out, error) {
+	out, err := record.OpenOut(p.job.Out, p.job.Umask)
+	dir, run := record.SplitOut(p.job.Out)
+	if !errors.Is(err, os.ErrNotExist) || run == "" {
+		return out, err
+	}
+
+	state, stateErr := record.OpenState(stateDir)
+	if stateErr != nil {
+		return nil, stateErr
+	}
+	earlier, stateErr := state.Run(p.job.EarlierRun)
+	if stateErr != nil || !earlier.Status.Discarded() {
+		return nil, hint.Errorf(err, "start the sweep again with zorilla run")
+	}
+	return record.CreateOut(dir, "", run, p.job.Umask)
+}
+
+// Open implements [kind.Plan]. It determines which tasks to run, and returns an error if a rerun has none.
+func (p *Plan) Open(name string, out *record.Out) (_ kind.Results, err error) {
+	hadWaiting := p.rows != nil && p.rows.Count(tasks.Waiting) > 0
+	t, err := p.openTable(out)
+	if err != nil {
+		return nil, err
+	}
+	defer func() {
+		if err != nil {
+			t.dir.Close()
+		}
+	}()
+
+	// Another rerun may have extended the sweep before this one locked the directory.
+	if err := checkAdded(p.job, t.dir); err != nil {
+		return nil, err
+	}
+	if p.review != nil {
+		if err := p.review.apply(t); err != nil {
+			return nil, err
+		}
+	}
+	p.review = nil
+
+	t.before, t.run = t.dir.Count(tasks.Done), t.dir.Missing()
+	if len(t.run) == 0 {
+		if p.job.EarlierRun != "" && t.dir.Count(tasks.Skipped) == 0 {
+			follow.TidyFinished(out)
+		}
+		if !p.job.Resume {
+			err := nothingToRun(t.tasks, t.dir)
+			if p.job.InPlace && hadWaiting {
+				err = hint.Errorf(err, "to put the results of the other tasks in place, run zorilla rerun %s", p.job.EarlierRun)
+			}
+			return nil, err
+		}
+		// The earlier launcher was killed after the last result. This one cleans the sites and ends the run.
+		t.run = []wire.Range{}
+	}
+	return newOutcome(p, name, t, newPass(), &series{}), nil
+}
+
+// openTable opens the task table. The caller selects the tasks of the run.
+func (p *Plan) openTable(out *record.Out) (t *table, err error) {
+	t = &table{tasks: p.job.Sweep, out: out.Path}
+	if p.rows != nil {
+		t.dir, err = p.rows.Open(out.Path, p.job.Umask)
+		p.rows = nil
+	} else {
+		t.dir, err = results.Open(out.Path, p.job.Sweep, p.job.Umask)
+	}
+	return t, err
+}
+
+var _ kind.Plan = (*Plan)(nil)

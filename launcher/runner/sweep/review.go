@@ -1,0 +1,249 @@
+package sweep
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"github.com/zorilla-grid/zorilla/gat/x/hint"
+	"github.com/zorilla-grid/zorilla/gat/x/shortlist"
+	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/launcher/internal/checkpoints"
+	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/results"
+	"github.com/zorilla-grid/zorilla/launcher/runner/inputs"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
+	"github.com/zorilla-grid/zorilla/launcher/workload/project"
+	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
+	"github.com/zorilla-grid/zorilla/staging"
+	"github.com/zorilla-grid/zorilla/staging/disk"
+)
+
+// A review decides which tasks of an earlier run change their state in a rerun.
+type review struct {
+	job   *workload.Job
+	saved *results.SavedTable
+
+	rows     map[int]tasks.Row // the new rows, by index
+	outdated []int             // the indices of the tasks whose checkpoints are for other inputs
+	remarks  []string          // the reasons, for the user
+	doubt    error             // why finished tasks may be outdated, or nil
+}
+
+// isNamed reports whether the flags of the rerun name a task.
+func (r *review) isNamed(index int) bool {
+	_, found := slices.BinarySearch(r.job.Unnamed, index)
+	return !found
+}
+
+// checkAdded returns an error if the table has results under the numbers of a job's new tasks, because those may be for
+// other values.
+func checkAdded(job *workload.Job, rows taskRows) error {
+	for index := job.Sweep.Count() - job.Added; index < job.Sweep.Count(); index++ {
+		if rows.Row(index).State.Ended() {
+			err := fmt.Errorf("%s has a result for task %d, which run %s does not know", tasks.TableName, job.Sweep.Number(index), job.EarlierRun)
+			return hint.Errorf(err, "try again; if that fails too, remove the rows from that task on")
+		}
+	}
+	return nil
+}
+
+// reportAdded names the new tasks.
+func (r *review) reportAdded() {
+	var added []int
+	for index := r.job.Sweep.Count() - r.job.Added; index < r.job.Sweep.Count(); index++ {
+		added = append(added, index)
+	}
+	if len(added) > 0 {
+		r.remarks = append(r.remarks, "adding "+describeTasks(r.job.Sweep, added))
+	}
+}
+
+// skipUnnamed skips the unfinished tasks that the flags no longer name, and restores those that they name again.
+func (r *review) skipUnnamed() {
+	for index := 0; r.saved.Count(tasks.Skipped) > 0 && index < r.job.Sweep.Count(); index++ {
+		if r.saved.State(index) == tasks.Skipped && r.isNamed(index) {
+			r.rows[index] = tasks.Row{State: tasks.Waiting}
+		}
+	}
+
+	var skipped []int
+	for _, index := range r.job.Unnamed {
+		_, isDistrusted := r.rows[index]
+		if state := r.saved.State(index); state == tasks.Waiting || state == tasks.Failed || isDistrusted {
+			r.rows[index] = tasks.Row{State: tasks.Skipped}
+			skipped = append(skipped, index)
+		}
+	}
+	if len(skipped) > 0 {
+		r.remarks = append(r.remarks, fmt.Sprintf("skipping the unfinished %s, which the sweep no longer names", describeTasks(r.job.Sweep, skipped)))
+	}
+
+	kept := slices.DeleteFunc(slices.Clone(r.job.Unnamed), func(index int) bool { return r.stateOf(index) != tasks.Done })
+	if len(kept) > 0 {
+		r.remarks = append(r.remarks, fmt.Sprintf("keeping the results of %s, which the sweep no longer names", describeTasks(r.job.Sweep, kept)))
+	}
+}
+
+// stateOf returns the state that a task has after the review.
+func (r *review) stateOf(index int) tasks.State {
+	if row, ok := r.rows[index]; ok {
+		return row.State
+	}
+	return r.saved.State(index)
+}
+
+// repeatOutdated repeats the finished tasks whose own files have changed, or whose results were deleted. It also finds
+// the checkpoints that were made from other versions of a task's files.
+func (r *review) repeatOutdated(ctx context.Context, each *eachFiles, runsDir string) error {
+	history, err := project.ReadSweepHistory(r.job.Out)
+	if err != nil {
+		return err
+	}
+
+	copies := "" // for corrected scripts, whose digests are those of the files that the tasks got
+	if r.job.EachHasScripts {
+		if copies, err = os.MkdirTemp("", "zorilla-scripts-"); err != nil {
+			return err
+		}
+		defer disk.Remove(copies) //nolint:errcheck // it holds only copies
+	}
+	adapt := inputs.NewAdapter(r.job, copies).Own()
+
+	excluded := (&inputs.Reader{Job: r.job, RunsDir: runsDir, OutDir: r.job.Out}).Excluded()
+	finder := changeFinder{
+		each:    each,
+		history: history,
+		touched: openTouchedCache(inputs.DigestsDir(runsDir), r.job.Out),
+		build: func() staging.BuildOptions {
+			return staging.BuildOptions{Exclude: excluded, Adapt: adapt, Digests: inputs.Digests(runsDir)}
+		},
+	}
+	defer finder.touched.save()
+
+	changed, unrecorded, err := finder.find(ctx, r.finished)
+	if err != nil {
+		return err
+	}
+	r.repeat(changed, whyChanged)
+	r.repeat(unrecorded, whyUnrecorded)
+
+	deleted, err := r.saved.Deleted(r.job.Out, history.Moved, results.SiteFiles{Dir: r.job.SiteOut, Names: r.job.SiteOutFiles})
+	r.job.SiteOutFiles = nil // the job is saved for a take-over, which does not need them
+	if err != nil {
+		return err
+	}
+	r.repeat(deleted, "results were deleted")
+
+	changed, unrecorded, err = finder.find(ctx, r.checkpointed)
+	r.restart(changed, whyChanged)
+	r.restart(unrecorded, whyUnrecorded)
+
+	if finder.unlisted != "" {
+		doubt := fmt.Errorf("cannot tell whether files in directories such as %s have changed, because there are more than %d",
+			format.Shown(finder.unlisted), workload.MaxListed)
+		r.doubt = hint.Errorf(doubt, "to repeat a task, run touch on its directory")
+		r.remarks = append(r.remarks, r.doubt.Error())
+	}
+	return err
+}
+
+// Reasons why the earlier work of a task does not count. They follow "whose".
+const (
+	whyChanged    = "input has changed"
+	whyUnrecorded = "input may have changed, because its record in " + record.RecordsDir + "/ is missing or damaged"
+)
+
+// finished yields the index of each named task that is done, and the run in which it ended.
+func (r *review) finished(yield func(index int, run string) bool) {
+	for index := range r.job.Sweep.Count() {
+		if r.saved.State(index) == tasks.Done && r.isNamed(index) && !yield(index, r.saved.Row(index).Run) {
+			return
+		}
+	}
+}
+
+// checkpointed yields the index of each task that is to run and has a checkpoint, and the run that wrote it.
+func (r *review) checkpointed(yield func(index int, run string) bool) {
+	indexOf := r.job.Sweep.Indexer()
+	for number, run := range checkpoints.Runs(r.job.Out) {
+		index := indexOf(number)
+		isToRun := index >= 0 && r.isNamed(index) && r.stateOf(index) != tasks.Done
+		if isToRun && !yield(index, run) {
+			return
+		}
+	}
+}
+
+// restart marks the checkpoints of the tasks among the keys of files as outdated. The values are as for repeat.
+func (r *review) restart(files map[int]string, why string) {
+	r.outdated = slices.AppendSeq(r.outdated, maps.Keys(files))
+	r.explain("discarding the "+format.Plural(len(files), "checkpoint")+" of", files, why)
+}
+
+// apply writes the decisions to the output directory, which must be locked.
+func (r *review) apply(t *table) error {
+	for _, index := range r.outdated {
+		if err := checkpoints.Discard(t.out, t.dirName(uint32(index))); err != nil {
+			return fmt.Errorf("cannot remove an outdated checkpoint: %w", err)
+		}
+	}
+	if len(r.rows)+r.job.Added == 0 {
+		return nil
+	}
+	return t.dir.Set(r.rows) // tasks.csv also gets the rows of the added tasks
+}
+
+// repeat marks the named tasks among the keys of files as waiting. The values are the paths that are the reason.
+func (r *review) repeat(files map[int]string, why string) {
+	maps.DeleteFunc(files, func(index int, _ string) bool { return !r.isNamed(index) || r.stateOf(index) != tasks.Done })
+	for index := range files {
+		r.rows[index] = tasks.Row{State: tasks.Waiting}
+	}
+	r.explain("repeating", files, why)
+}
+
+// explain adds a remark about an action on the tasks among the keys of files, if there are any.
+func (r *review) explain(action string, files map[int]string, why string) {
+	if len(files) == 0 {
+		return
+	}
+
+	const maxShown = 3
+	var shown []string
+	seen := make(map[string]bool)
+	indices := slices.Sorted(maps.Keys(files))
+	for _, index := range indices {
+		file := files[index]
+		if !seen[file] && len(shown) < maxShown {
+			shown = append(shown, r.shown(file))
+		}
+		seen[file] = true
+	}
+	r.remarks = append(r.remarks, fmt.Sprintf("%s %s, whose %s: %s", action, describeTasks(r.job.Sweep, indices), why, shortlist.Join(shown, len(seen))))
+}
+
+// shown formats a local path for a message.
+func (r *review) shown(file string) string {
+	if !filepath.IsAbs(file) {
+		return format.Shown(file)
+	}
+	return project.Shown(project.Resolved(r.job.Path(".")), project.Real(file))
+}
+
+// remaining returns the number of tasks that are to run.
+func (r *review) remaining() int {
+	n := r.saved.Count(tasks.Waiting) + r.saved.Count(tasks.Failed)
+	for index, row := range r.rows {
+		if was := r.saved.State(index); was == tasks.Waiting || was == tasks.Failed {
+			n--
+		}
+		if row.State == tasks.Waiting {
+			n++
+		}
+	}
+	return n
+}

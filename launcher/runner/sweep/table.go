@@ -1,0 +1,148 @@
+package sweep
+
+import (
+	"errors"
+	"fmt"
+	"strconv"
+	"strings"
+
+	"github.com/zorilla-grid/zorilla/gat/x/hint"
+	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/results"
+	"github.com/zorilla-grid/zorilla/launcher/runner/attempt"
+	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	coresweep "github.com/zorilla-grid/zorilla/pilot/core/sweep"
+)
+
+// A table is the task table in the output directory, with the tasks that this run is to complete. It is safe for
+// concurrent use.
+type table struct {
+	tasks  *tasks.Sweep
+	dir    *results.Dir
+	out    string       // path of the output directory
+	run    []wire.Range // the tasks to run, by index
+	before int          // number of tasks that an earlier run completed
+}
+
+// number returns the number of the task with the given index, as the user knows it.
+func (t *table) number(index uint32) int { return t.tasks.Number(int(index)) }
+
+// dirName returns the name of a task's directory.
+func (t *table) dirName(index uint32) string { return tasks.Name(t.number(index)) }
+
+// numbers returns the indices, numbers and ends of tasks.
+func (t *table) numbers(ended []wire.TaskEnd) []wire.TaskNumber {
+	list := make([]wire.TaskNumber, len(ended))
+	for i, e := range ended {
+		list[i] = wire.TaskNumber{
+			Index:  e.Index,
+			Number: uint32(t.number(e.Index)),
+			Status: int32(exitOf(e.Exit)),
+			Took:   e.Took,
+			CPU:    e.CPU,
+			Memory: e.Memory,
+		}
+	}
+	return list
+}
+
+// describe names the tasks with the given indices, as in "tasks 3,7-9".
+func (t *table) describe(indices []uint32) string {
+	return describeTasks(t.tasks, indices)
+}
+
+func describeTasks[T int | uint32](list *tasks.Sweep, indices []T) string {
+	numbers := make([]int, len(indices))
+	for i, index := range indices {
+		numbers[i] = list.Number(int(index))
+	}
+	return format.Plural(len(numbers), "task") + " " + format.Shortened(tasks.Ranges(numbers), attempt.MaxText)
+}
+
+// packs reports whether the tasks' short stdout and stderr are stored together in one file in the output directory.
+func (t *table) packs() bool { return t.tasks.Count() > coresweep.PackOver }
+
+// isDone reports whether the task with the given index is done and its result is on this machine.
+func (t *table) isDone(index uint32) bool { return t.dir.Row(int(index)).State == tasks.Done }
+
+// isDoneDir is isDone for the name of a task's directory.
+func (t *table) isDoneDir(name string) bool {
+	_, digits, _ := strings.Cut(name, "-")
+	number, err := strconv.Atoi(digits)
+	if err != nil || tasks.Name(number) != name {
+		return false
+	}
+
+	index := t.tasks.Index(number)
+	return index >= 0 && t.isDone(uint32(index))
+}
+
+// unfinished returns the number of tasks that are neither done nor skipped.
+func (t *table) unfinished() int { return t.dir.Count(tasks.Waiting) + t.dir.Count(tasks.Failed) }
+
+func (t *table) allDone() bool { return t.unfinished() == 0 }
+
+// taskRows is a task table, which need not be open.
+type taskRows interface {
+	Count(tasks.State) int
+	Row(index int) tasks.Row
+}
+
+// nothingToRun returns the error for the rerun of a sweep whose tasks are all done or skipped.
+func nothingToRun(list *tasks.Sweep, rows taskRows) error {
+	err := fmt.Errorf("all %d tasks are done, so there is nothing to run again", list.Count())
+	if list.Count() == 1 {
+		err = errors.New("the task is done, so there is nothing to run again")
+	}
+	if skipped := rows.Count(tasks.Skipped); skipped > 0 {
+		err = fmt.Errorf("there is nothing to run again: the sweep no longer names its %d unfinished %s", skipped, format.Plural(skipped, "task"))
+	}
+
+	for i := range list.Count() {
+		if site := rows.Row(i).Site; wire.IsGuest(site) {
+			return hint.Errorf(err, "to repeat the tasks that a guest ran, use zorilla rerun --distrust %s", site)
+		}
+	}
+	return err
+}
+
+// FailedTasks returns the names of the failed tasks' directories, if all tasks of a sweep have ended.
+func FailedTasks(dir *results.Dir, list *tasks.Sweep) (failed map[string]bool, ended bool) {
+	if dir.Count(tasks.Waiting) > 0 {
+		return nil, false
+	}
+
+	failed = make(map[string]bool)
+	for i := range list.Count() {
+		if dir.Row(i).State == tasks.Failed {
+			failed[tasks.Name(list.Number(i))] = true
+		}
+	}
+	return failed, true
+}
+
+// Exit statuses that follow the conventions of a shell.
+const (
+	exitTimeout  = 124     // as in timeout(1)
+	exitNotFound = 127     // the program cannot be found
+	exitKilled   = 128 + 9 // the program got SIGKILL
+)
+
+// exitOf returns the exit status of a task.
+func exitOf(e wire.Exit) int {
+	switch {
+	case e.Signal != 0:
+		return 128 + int(e.Signal)
+	case e.OK() && e.Why.Code == wire.ReasonOverMemory: // see [wire.Exit.Deferred]
+		return exitKilled
+	case e.Reason == wire.ExitProgram:
+		return int(e.Code)
+	case e.Reason == wire.ExitLimit:
+		return exitTimeout
+	case e.Reason == wire.ExitStartFailed:
+		return exitNotFound
+	}
+	return record.ExitSites
+}

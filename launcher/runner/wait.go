@@ -1,0 +1,132 @@
+package runner
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/launcher/provision/host"
+	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/runner/inputs"
+	"github.com/zorilla-grid/zorilla/pilot/core"
+	"github.com/zorilla-grid/zorilla/pilot/core/job"
+)
+
+// Timeouts for the end of a job.
+const (
+	haltTimeout = 4 * time.Second  // wait for the end of a job that was canceled immediately
+	stopTimeout = 30 * time.Second // wait for the end of a job that was canceled gracefully
+	parkTimeout = 5 * time.Second  // further wait after stopTimeout, for results that were not downloaded to be stored at their sites
+)
+
+// interrupted is the end event of a job that the user has canceled without waiting for its results.
+var interrupted = core.JobEnded{Outcome: job.Interrupted, Exit: record.ExitInterrupted}
+
+// wait waits until the job ends, or is canceled at once.
+func (j *jobRun) wait(ctx context.Context, stop Stopper) (core.JobEnded, error) {
+	var timeout <-chan time.Time
+	late := false
+	graceful, requested := stop.Graceful, j.requests.Graceful
+	end := func() {
+		if timeout == nil {
+			timeout = time.After(stopTimeout)
+			j.primary.stop(job.Interrupted, true)
+			j.outputs.StopWaiting()
+		}
+	}
+
+	for {
+		select {
+		case over := <-j.primary.ended:
+			err := j.demand.Cause(over)
+			wrongModel := j.job.Request.Spec.GPUModel != "" && j.demand.AllFailedWith(host.ErrNoGPUModel)
+			if err != nil && !j.hasStarted() && (wrongModel || j.demand.AllFailedWith(host.ErrCacheDir)) {
+				err = &inputs.UsageError{Err: err}
+			}
+			return over, err
+		case <-graceful:
+			graceful = nil
+			end()
+		case <-requested:
+			requested = nil
+			end()
+		case <-timeout:
+			if !late || j.outputs.Parking() {
+				late = true
+				j.outputs.StopReceiving()
+				timeout = time.After(parkTimeout)
+				continue
+			}
+			j.primary.stop(job.Interrupted, false)
+		case <-stop.Now:
+			return interrupted, nil
+		case <-j.requests.Now:
+			return interrupted, nil
+		case <-ctx.Done():
+			return interrupted, nil
+		}
+	}
+}
+
+// During runs f with a context that is canceled when stop.Graceful or stop.Now is closed. If f fails after
+// that, the error matches [context.Canceled].
+func (stop Stopper) During(ctx context.Context, f func(context.Context) error) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	go func() {
+		select {
+		case <-stop.Graceful:
+		case <-stop.Now:
+		case <-ctx.Done():
+		}
+		cancel()
+	}()
+
+	err := f(ctx)
+	if err != nil && ctx.Err() != nil {
+		return errInterrupted
+	}
+	return err
+}
+
+// interruptible runs f with a context that is canceled by any stop request, graceful or not. It is for the
+// steps before the job has workers that could be stopped gracefully.
+func (j *jobRun) interruptible(ctx context.Context, stop Stopper, f func(context.Context) error) error {
+	return stop.During(ctx, func(ctx context.Context) error { return j.requests.During(ctx, f) })
+}
+
+var errInterrupted = fmt.Errorf("interrupted: %w", context.Canceled)
+
+// stopRequests are the requests to stop a job that come from its session or its control socket.
+type stopRequests struct {
+	Stopper
+	stopGracefully, stopNow func() // close Stopper.Graceful and Stopper.Now; they may be called repeatedly
+}
+
+func newStopRequests() stopRequests {
+	graceful, now := make(chan struct{}), make(chan struct{})
+	return stopRequests{
+		Stopper:        Stopper{Graceful: graceful, Now: now},
+		stopGracefully: sync.OnceFunc(func() { close(graceful) }),
+		stopNow:        sync.OnceFunc(func() { close(now) }),
+	}
+}
+
+func closed(c <-chan struct{}) bool {
+	select {
+	case <-c:
+		return true
+	default:
+		return false
+	}
+}
+
+// cancel requests the end of the job, gracefully or at once. It does not wait.
+func (j *jobRun) cancel(now bool) {
+	if now {
+		j.requests.stopNow()
+	} else {
+		j.requests.stopGracefully()
+	}
+}
