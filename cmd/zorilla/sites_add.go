@@ -33,7 +33,8 @@ From then on, "zorilla run" without --site uses all sites of that file, not this
 
 HOST is what you would give to ssh, such as lab or me@head.example.org. If the host has a
 scheduler, jobs are submitted to it. A URL is more exact: ssh://HOST is the host itself,
-slurm+ssh://HOST is its Slurm, and local: is this machine. NAME defaults to the host's name.
+slurm+ssh://HOST is its Slurm, and local: is this machine. Several URLs with commas between
+them are tried in order. NAME defaults to the host's name.
 
 On a terminal, it asks for the queue and the account if there is a choice, and whether to
 keep packages at the site between runs. Otherwise it uses the flags and the defaults.
@@ -144,7 +145,7 @@ func entryOf(c *cli.Context, args []string) (*sites.Entry, error) {
 		return nil, &usageError{err: hint.Errorf(err, "write %s or slurm+%[1]s", entry.URL)}
 	}
 
-	entry.Settings = c.StringSlice("set")
+	entry.Settings = append(entry.Settings, c.StringSlice("set")...)
 	for _, key := range []string{"queue", "account", "cache"} {
 		if c.IsSet(key) {
 			entry.Settings = append(entry.Settings, key+"="+c.String(key))

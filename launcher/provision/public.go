@@ -27,7 +27,7 @@ func checkPublicHub(listen string, all []sites.PilotRequest, site *sites.Site) e
 
 var errNoPublicHub = hint.Errorf(
 	errors.New("the site has no hub of its own, so its pilots need a public hub"),
-	"if the pilots can reach this machine, add --listen HOST:PORT; otherwise add a site that they can reach, with --set SITE.public=HOST:PORT, or --set SITE.public_hub=true for a cloud",
+	"if the pilots can reach this machine, add --listen HOST:PORT; otherwise add a site that they can reach, with --set SITE.public=HOST:PORT, or --set SITE.public=true for a cloud",
 )
 
 // hasPublicHub reports whether the launcher or a site other than the given one is a public hub.
@@ -46,7 +46,7 @@ func HasPublicHub(listen string, all []sites.PilotRequest) bool {
 func (p *Provisioner) AwaitPublicHubs(ctx context.Context) ([]string, error) {
 	if !HasPublicHub(p.cfg.Listen, p.Requests()) {
 		return nil, hint.Errorf(errors.New("no other machine can connect to the session, because it has no public hub"),
-			"if they can reach this machine, start again with --listen HOST:PORT; otherwise add a site that they can reach, with --set SITE.public=HOST:PORT, or --set SITE.public_hub=true for a cloud beside other sites")
+			"if they can reach this machine, start again with --listen HOST:PORT; otherwise add a site that they can reach, with --set SITE.public=HOST:PORT, or --set SITE.public=true for a cloud beside other sites")
 	}
 	for {
 		open, starting, pending := p.publicPorts()

@@ -54,7 +54,7 @@ func (h *headNode) addFiles(ctx context.Context, spec *gat.JobSpec, rec boot.Rec
 				Op:    gat.OpSubmit,
 				Site:  s.Name(),
 				Err:   fmt.Errorf("no public hub has the pilot binary for %s", h.platform),
-				Hint:  "add --listen HOST:PORT, or --set SITE.public=HOST:PORT for a site of that platform; a cloud with public_hub needs --max-cost and an instance type of that platform",
+				Hint:  "add --listen HOST:PORT, or --set SITE.public=HOST:PORT for a site of that platform; a cloud with public=true needs --max-cost and an instance type of that platform",
 			}
 		}
 	}

@@ -119,7 +119,7 @@ func (r *sitesReader) cloud(path []string, s *Site) {
 	case c.Lifetime > maxLifetime:
 		r.errorf(append(path, "lifetime"), s.Name, "lifetime: must be at most 30 days")
 	case c.PublicHub && (rules.Private || len(rules.Firewalls) > 0):
-		r.errorf(append(path, "public_hub"), s.Name, `"public_hub" needs a public address and an open port, so it excludes "private", "jump" and "security_group"`)
+		r.errorf(append(path, "public"), s.Name, `"public" needs a public address and an open port, so it excludes "private", "jump" and "security_group"`)
 	case len(c.Allow) > 0 && len(rules.Firewalls) > 0:
 		r.errorf(append(path, "allow"), s.Name, `"allow" has no effect with "security_group", because an existing group is never changed`)
 		r.hintf(`remove one of the keys`)

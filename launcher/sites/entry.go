@@ -36,15 +36,20 @@ var suggestedKeys = []string{"queue", "account", "walltime", "use", "cores", "se
 type Entry struct {
 	Path     string   // the sites file, which need not exist yet
 	Name     string   // the name of the site
-	URL      string   // the value of the key url
+	URL      string   // the value of the key url, unless Settings has a list for it
 	Detect   bool     // the host may have a scheduler that URL does not name yet; see [Site.MayHaveScheduler]
-	Settings []string // the site's keys other than url, each as KEY=VALUE
+	Settings []string // the site's other keys, each as KEY=VALUE
 	Comments []string // facts about the site, which may contain untrusted text
 }
 
-// NewEntry returns the entry for an address, which is a URL or a host in ssh's form. If name is empty,
-// the site is named after its host.
+// NewEntry returns the entry for an address, which is a host in ssh's form, a URL, or several URLs with
+// commas between them. If name is empty, the site is named after its first host.
 func NewEntry(path, name, address string) (*Entry, error) {
+	var settings []string
+	if urls := URLs.items(address); len(urls) > 1 {
+		settings, address = []string{"url=" + address}, urls[0]
+	}
+
 	// [Entry.Site] validates the URL later, because its scheduler may be defined in the sites file.
 	typed, err := parseTyped(address)
 	if err != nil {
@@ -60,7 +65,7 @@ func NewEntry(path, name, address string) (*Entry, error) {
 	if wire.IsGuest(name) {
 		return nil, hint.Errorf(fmt.Errorf("the site name %q is reserved for guests", name), "use the name %s", siteName(name))
 	}
-	return &Entry{Path: path, Name: name, URL: typed.url.String(), Detect: typed.detect}, nil
+	return &Entry{Path: path, Name: name, URL: typed.url.String(), Detect: typed.detect, Settings: settings}, nil
 }
 
 // Site returns the site that the entry will be once it is in its file, with that file's [defaults]. The
@@ -99,7 +104,8 @@ func (e *Entry) siteAfter(old string, rules Rules) (*Site, error) {
 		return nil, err
 	}
 	for _, s := range settings {
-		if s.key.Name == "url" || s.isURL() && e.Detect {
+		_, isList := s.value.([]any)
+		if s.isURL() && (!isList || e.Detect) {
 			return nil, hint.Errorf(fmt.Errorf("%s cannot replace the address of a new site", s), "run zorilla sites add NAME URL")
 		}
 	}
@@ -260,7 +266,7 @@ func (s *Site) Settings() []string {
 	var list []string
 	for _, key := range keys {
 		value, isSet := s.definition.table[key.Name]
-		if isSet && key.Name != "url" && key.Name != "urls" {
+		if isSet && key.Name != "url" {
 			list = append(list, key.Name+"="+tomlValue(value))
 		}
 	}

@@ -68,6 +68,7 @@ func TestPublic(t *testing.T) {
 		ssh + "public = \":7420\"\n":                               true,
 		ssh + "public = \"0.0.0.0:7420\"\n":                        true,
 		ssh + "public = \"a b:7420\"\n":                            true,
+		ssh + "public = true\n":                                    true,
 		ssh + "public = 7420\n":                                    true,
 		ssh + "hub = \"none\"\npublic = \"h:7420\"\n":              true,
 		"[site.a]\nurl = \"local:\"\npublic = \"h:7420\"\n":        true,

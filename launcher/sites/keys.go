@@ -180,6 +180,24 @@ func (f *siteField) choice() string {
 	return s
 }
 
+// public reads the key that makes a site's hub a public hub. Its value is the hub's address, or true for a
+// cloud, whose address is known only when an instance has started.
+func (f *siteField) public(s *Site) {
+	enabled, isBoolean := f.value.(bool)
+	switch {
+	case s.Kind.MakesHosts && isBoolean:
+		s.Cloud.PublicHub = enabled
+	case s.Kind.MakesHosts:
+		f.errorf("expected true or false, because the address of a cloud's hub is not known in advance")
+		f.hintf("write %s = true", f.key)
+	case !isBoolean:
+		s.Public = f.address()
+	case enabled:
+		f.errorf("expected the HOST:PORT at which other sites can reach the hub; true is only for clouds")
+		f.hintf("write, for example, %s", f.assignment("head.example.org:7420"))
+	}
+}
+
 // address reads a publicly reachable address in the form HOST:PORT.
 func (f *siteField) address() string {
 	s, ok := f.text("head.example.org:7420")
@@ -402,8 +420,10 @@ func (f *siteField) hosts() []string {
 	return out
 }
 
-func (f *siteField) urls(many bool) []*url.URL {
+// urls reads one URL or a list of them.
+func (f *siteField) urls() []*url.URL {
 	var texts []string
+	_, many := f.value.([]any)
 	if many {
 		texts = f.texts("ssh://me@head.example.org", false)
 	} else if s, ok := f.text("ssh://me@head.example.org"); ok {

@@ -54,7 +54,7 @@ func (e *FileError) Error() string {
 //	lease = "2d"                        # how long workers run without the launcher
 //
 //	[site.das]
-//	url = "ssh://me@head.example.org"   # or urls = [...], tried in order
+//	url = "ssh://me@head.example.org"   # or a list, tried in order
 //	hosts = ["node[01-16]"]             # reached through head, one pilot on each
 //
 //	[site.cluster]
@@ -257,10 +257,20 @@ func (r *sitesReader) assignment(path []string, key, value string) string {
 // suggest returns a hint for an unknown name: the most similar known name, or else all of them. The
 // plural argument describes the names, such as "keys".
 func suggest(name, plural string, known []string) string {
-	if near := format.Nearest(name, known); near != "" {
+	if near := nearestName(name, known); near != "" {
 		return fmt.Sprintf("did you mean %q?", near)
 	}
 	return fmt.Sprintf("use one of the %s %s", plural, strings.Join(known, ", "))
+}
+
+// nearestName returns the known name that is most similar to name, or else that is its first word, as public is of
+// public_hub. It returns "" if there is none.
+func nearestName(name string, known []string) string {
+	near := format.Nearest(name, known)
+	if first, _, _ := strings.Cut(name, "_"); near == "" && slices.Contains(known, first) {
+		return first
+	}
+	return near
 }
 
 // misplacedf is like errorf, for a key that does not apply to its site.

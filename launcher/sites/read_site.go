@@ -15,8 +15,8 @@ func (r *sitesReader) site(s Site, t map[string]any) *Site {
 
 	// The URLs come first, because the kind of site determines the meaning of the other keys.
 	urls, others := maps.Clone(t), maps.Clone(t)
-	maps.DeleteFunc(urls, func(name string, _ any) bool { return !isURLKey(name) })
-	maps.DeleteFunc(others, func(name string, _ any) bool { return isURLKey(name) })
+	maps.DeleteFunc(urls, func(name string, _ any) bool { return name != "url" })
+	delete(others, "url")
 	r.table(path, s.Name, urls, &s, false)
 	r.checkURLs(path, t, &s)
 	r.table(path, s.Name, others, &s, false)
@@ -35,17 +35,9 @@ func (r *sitesReader) site(s Site, t map[string]any) *Site {
 	return &s
 }
 
-func isURLKey(name string) bool { return name == "url" || name == "urls" }
-
 // checkURLs sets the kind of a site, and checks that all its URLs are of that kind.
 func (r *sitesReader) checkURLs(path []string, t map[string]any, s *Site) {
-	_, one := t["url"]
-	_, many := t["urls"]
-	switch {
-	case one && many:
-		r.errorf(append(path, "urls"), s.Name, `both "url" and "urls" are set`)
-		r.hintf("remove one of the two keys")
-	case !one && !many:
+	if _, ok := t["url"]; !ok {
 		r.errorf(path, s.Name, `the key "url" is missing`)
 		r.hintf(`add, for example, url = "ssh://me@head.example.org"`)
 	}
@@ -56,16 +48,20 @@ func (r *sitesReader) checkURLs(path []string, t map[string]any, s *Site) {
 	s.Kind = r.rules.Kind(s.URLs[0])
 	for _, u := range s.URLs[1:] {
 		switch other := (Site{Kind: r.rules.Kind(u)}); {
+		case s.Kind.MakesHosts:
+			r.errorf(append(path, "url"), s.Name, "a cloud has only one URL")
+			r.hintf("define one site for each region")
+			return
 		case other.isLocal() != s.isLocal():
-			r.errorf(append(path, "urls"), s.Name, "%q is this machine, but the other URLs are remote", "local:")
+			r.errorf(append(path, "url"), s.Name, "%q is this machine, but the other URLs are remote", "local:")
 			r.hintf("define two sites")
 			return
-		case other.Kind.MakesHosts && !s.Kind.MakesHosts:
-			r.errorf(append(path, "urls"), s.Name, "%q is a cloud, but the first URL is not", u.Redacted())
+		case other.Kind.MakesHosts:
+			r.errorf(append(path, "url"), s.Name, "%q is a cloud, but the first URL is not", u.Redacted())
 			r.hintf("define a separate site for the cloud")
 			return
 		case other.Kind.Queue != s.Kind.Queue:
-			r.errorf(append(path, "urls"), s.Name, "%q and %q have different schedulers", s.URLs[0].Redacted(), u.Redacted())
+			r.errorf(append(path, "url"), s.Name, "%q and %q have different schedulers", s.URLs[0].Redacted(), u.Redacted())
 			r.hintf("define two sites")
 			return
 		}

@@ -48,6 +48,9 @@ const (
 	Boolean  Type = "boolean"
 	List     Type = "list"          // --set separates the items with commas
 	Lines    Type = "list of lines" // the items may contain commas, so --set takes one at a time
+
+	URLs             Type = "URL or list of URLs" // --set separates the items with commas
+	AddressOrBoolean Type = "address or boolean"
 )
 
 // Kinds is a set of kinds of site.
@@ -118,24 +121,13 @@ func keyNames() []string {
 var keys = []Key{
 	{
 		Name:    "url",
-		Type:    Text,
+		Type:    URLs,
 		Example: "ssh://me@head.example.org",
-		Default: "none: url or urls is required",
+		Default: "none: the key is required",
 		For:     forAll,
 		PerSite: true,
-		Doc:     "How to reach the site. The scheme selects the backend, such as local:, ssh://, slurm+ssh:// or ec2://.",
-		read:    func(f *siteField, s *Site) { s.URLs = f.urls(false) },
-	},
-	{
-		Name:    "urls",
-		Type:    List,
-		Example: "ssh://me@a.example.org,ssh://me@b.example.org",
-		Default: "none: url or urls is required",
-		For:     forAll &^ ForCloud,
-		PerSite: true,
-		Doc:     "Several ways to reach the same site, such as its login nodes. They are tried in order.",
-		instead: map[Kinds]string{ForCloud: "define one site for each region"},
-		read:    func(f *siteField, s *Site) { s.URLs = f.urls(true) },
+		Doc:     "How to reach the site. The scheme selects the backend, such as local:, ssh://, slurm+ssh:// or ec2://. A list gives several ways to reach the same site, such as its login nodes, which are tried in order.",
+		read:    func(f *siteField, s *Site) { s.URLs = f.urls() },
 	},
 	{
 		Name:    "hosts",
@@ -380,15 +372,14 @@ var keys = []Key{
 	},
 	{
 		Name:     "public",
-		Type:     Text,
+		Type:     AddressOrBoolean,
 		Example:  "head.example.org:7420",
-		Default:  "none",
-		For:      ForHost | ForCluster,
+		Default:  "false",
+		For:      ForHost | ForCluster | ForCloud,
 		PerSite:  true,
-		Doc:      "A HOST:PORT at which pilots of other sites can reach this site's hub. The hub listens on that port on all addresses of its host.",
+		Doc:      "Let pilots of other sites connect to this site's hub at HOST:PORT. The hub listens on that port on all addresses of its host. For a cloud, write true: its hub listens at port 7420 of the first instance.",
 		needsHub: true,
-		instead:  map[Kinds]string{ForCloud: "write public_hub = true"},
-		read:     func(f *siteField, s *Site) { s.Public = f.address() },
+		read:     (*siteField).public,
 	},
 	{
 		Name:    "queue",
@@ -634,15 +625,6 @@ var keys = []Key{
 		For:     ForCloud,
 		Doc:     "The name or ARN of an instance profile. Workers can use its role, for example to read from S3 without keys.",
 		read:    func(f *siteField, s *Site) { s.Cloud.Rules.Role = f.name("lab-s3-reader") },
-	},
-	{
-		Name:    "public_hub",
-		Type:    Boolean,
-		Example: "true",
-		Default: "false",
-		For:     ForCloud,
-		Doc:     "Let pilots of other sites connect to the hub on the first instance, at port 7420.",
-		read:    func(f *siteField, s *Site) { s.Cloud.PublicHub = f.boolean() },
 	},
 	{
 		Name:    "profile",

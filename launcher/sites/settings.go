@@ -64,7 +64,7 @@ func parseSetting(text string) (*setting, error) {
 	s := &setting{text: text, site: site, key: key}
 	if !known {
 		err := fmt.Errorf("%s: unknown key %q", s, name)
-		if near := format.Nearest(name, keyNames()); near != "" {
+		if near := nearestName(name, keyNames()); near != "" {
 			return nil, hint.Errorf(err, "did you mean %q?", near)
 		}
 		return nil, hint.Errorf(err, "write --set KEY=VALUE with one of the keys %s", strings.Join(keyNames(), ", "))
@@ -103,13 +103,21 @@ func (t Type) parse(text string) (value any, ok bool) {
 		return n, err == nil
 	case Boolean:
 		return text == "true", text == "true" || text == "false"
-	case List, Lines:
+	case AddressOrBoolean:
+		if b, ok := value.(bool); ok {
+			return b, true
+		}
+		return text, true
+	case List, Lines, URLs:
 		if list, ok := value.([]any); ok {
 			return list, true
 		}
 		var list []any
 		for _, item := range t.items(text) {
 			list = append(list, item)
+		}
+		if t == URLs && len(list) == 1 {
+			return list[0], true
 		}
 		return list, true
 	default:
@@ -125,11 +133,28 @@ func (t Type) items(text string) []string {
 	isBracketed := opens && closes && !isShellTest
 	switch {
 	case isBracketed && len(splitAtCommas(text)) == 1:
-		return splitAtCommas(inner)
-	case t == List:
-		return splitAtCommas(text)
+		text = inner
+	case t == Lines:
+		return []string{text}
 	}
-	return []string{text}
+	if t == URLs {
+		return splitURLs(text)
+	}
+	return splitAtCommas(text)
+}
+
+// splitURLs splits text at the commas that precede a URL. Other commas belong to the options of a URL.
+func splitURLs(text string) []string {
+	var urls []string
+	for i, part := range splitAtCommas(text) {
+		hasScheme := strings.Contains(part, "://") || strings.HasSuffix(part, ":")
+		if i == 0 || hasScheme {
+			urls = append(urls, part)
+		} else {
+			urls[len(urls)-1] += "," + part
+		}
+	}
+	return urls
 }
 
 // splitAtCommas splits text at the commas that are not in square brackets, and trims the parts.
@@ -209,7 +234,7 @@ func (d *definition) read(settings []*setting) (site *Site, skipped []*setting, 
 // merge writes settings into the table of a site, and returns the last effective setting of each key.
 //
 // A setting that names the site takes precedence over one that does not. Among equals, the items of a list
-// add up, and for other types the last value wins.
+// add up, and for url and other types the last value wins.
 func merge(table map[string]any, settings []*setting) map[string]*setting {
 	effective := make(map[string]*setting)
 	for _, s := range settings {
@@ -218,20 +243,16 @@ func merge(table map[string]any, settings []*setting) map[string]*setting {
 		if previous != nil && previous.site != "" && s.site == "" {
 			continue
 		}
-		if items, ok := value.([]any); ok && previous != nil && (previous.site == "") == (s.site == "") {
+		if items, ok := value.([]any); ok && !s.isURL() && previous != nil && (previous.site == "") == (s.site == "") {
 			before, _ := table[name].([]any)
 			value = slices.Concat(before, items)
-		}
-		if s.isURL() {
-			delete(table, "url")
-			delete(table, "urls")
 		}
 		table[name], effective[name] = value, s
 	}
 	return effective
 }
 
-func (s *setting) isURL() bool { return isURLKey(s.key.Name) }
+func (s *setting) isURL() bool { return s.key.Name == "url" }
 
 // sitesOf returns the chosen sites that a setting addresses. A site can be addressed by its name or its host.
 func (s *setting) sitesOf(chosen []*Site) ([]*Site, error) {

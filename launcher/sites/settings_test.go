@@ -37,7 +37,7 @@ url = "local:"
 [site.lab]
 url = "ssh://me@lab.example.org"
 [site.das]
-urls = ["slurm+ssh://das"]
+url = ["slurm+ssh://das"]
 queue = "short"
 queue_timeout = "1h"
 setup = ["from the file"]
@@ -75,10 +75,13 @@ func TestKeysMatchParser(t *testing.T) {
 			t.Errorf("%s is not documented", key.Name)
 		}
 		for kind, u := range urls {
-			if key.Name == "url" || key.Name == "urls" {
-				continue // their values decide the kind
+			if key.Name == "url" {
+				continue // its value decides the kind
 			}
 			settings := []string{key.Name + "=" + key.Example}
+			if key.Name == "public" && kind == ForCloud {
+				settings = []string{"public=true"}
+			}
 			if kind&(ForCluster|ForCloud) != 0 {
 				settings = append(settings, required[key.Name]...)
 			}
@@ -107,6 +110,11 @@ func TestSettingValues(t *testing.T) {
 		"hosts=n[1,3], me@x:22":        []any{"n[1,3]", "me@x:22"},
 		"hosts=[::1],[::2]":            []any{"[::1]", "[::2]"},
 		`setup=["a # b"]`:              []any{"a # b"},
+		"public=true":                  true,
+		"public=h:7420":                "h:7420",
+		"url=ssh://a?x=1,2":            "ssh://a?x=1,2",
+		"url=ssh://a?x=1,2,ssh://b":    []any{"ssh://a?x=1,2", "ssh://b"},
+		"url=[ssh://[::1],local:]":     []any{"ssh://[::1]", "local:"},
 		"type=[a,b]":                   []any{"a", "b"},
 		`setup=["a, b", "c"]`:          []any{"a, b", "c"},
 		"setup=[ -f a,b ]":             []any{"[ -f a,b ]"},

@@ -64,7 +64,7 @@ lease = "5m"
 setup = "module load java"
 
 [site.das]
-urls = ["ssh://me@fs0", "ssh://me@fs1:2222"]
+url = ["ssh://me@fs0", "ssh://me@fs1:2222"]
 hosts = ["node[09-11]", "r[1-2]n[1,3]", "me@x:22"]
 slots = 4
 cores = 8
@@ -150,13 +150,14 @@ func TestParseSitesErrors(t *testing.T) {
 		{"long name", "[site." + strings.Repeat("a", 33) + "]\nurl = \"local:\"\n"},
 		{"site without name", "[site]\nurl = \"local:\"\n"},
 		{"no url", "[site.a]\nslots = 1\n"},
-		{"both urls", ok + "urls = [\"local:\"]\n"},
+		{"plural of url", ok + "urls = [\"local:\"]\n"},
+		{"longer name of public", ok + "public_hub = true\n"},
 		{"unknown scheme", "[site.a]\nurl = \"shh://me@h\"\n"},
-		{"error from the backend", "[site.a]\nurls = [\n\"ssh://me@h\",\n\"ssh://me@h:0\"]\n"},
+		{"error from the backend", "[site.a]\nurl = [\n\"ssh://me@h\",\n\"ssh://me@h:0\"]\n"},
 		{"no scheme", "[site.a]\nurl = \"me@h\"\n"},
 		{"not a URL", "[site.a]\nurl = \"ssh://me:secret@h:x\"\n"},
 		{"url not text", "[site.a]\nurl = 3\n"},
-		{"list item", "[site.a]\nurls = [\"local:\",\n 7]\n"},
+		{"list item", "[site.a]\nurl = [\"local:\",\n 7]\n"},
 		{"no unit", ok + "memory = \"4\"\n"},
 		{"size without quotes", ok + "memory = 4\n"},
 		{"unknown unit", ok + "disk = \"4gigs\"\n"},
@@ -184,13 +185,13 @@ func TestParseSitesErrors(t *testing.T) {
 		{"bad host", "[site.a]\nurl = \"ssh://h\"\nhosts = [\"-oProxyCommand=x\"]\n"},
 		{"host port", "[site.a]\nurl = \"ssh://h\"\nhosts = [\"n:99999\"]\n"},
 		{"fewer pilots than hosts", "[site.a]\nurl = \"ssh://h\"\npilots = 1\nhosts = [\"n[1-2]\"]\n"},
-		{"local among others", "[site.a]\nurls = [\"ssh://h\", \"local:\"]\n"},
+		{"local among others", "[site.a]\nurl = [\"ssh://h\", \"local:\"]\n"},
 		{"url in defaults", "[defaults]\nurl = \"local:\"\n" + ok},
 		{"defaults not a table", "defaults = 1\n" + ok},
 		{"hosts of a queue", queue + "hosts = [\"n[1-3]\"]\n"},
 		{"unsupported shape", "[site.a]\nurl = \"sge+ssh://h\"\nshape = \"multi\"\n"},
-		{"two queueing systems", "[site.a]\nurls = [\"slurm+ssh://h\", \"sge+ssh://h\"]\n"},
-		{"queue or not", "[site.a]\nurls = [\"slurm+ssh://h\", \"ssh://h\"]\n"},
+		{"two queueing systems", "[site.a]\nurl = [\"slurm+ssh://h\", \"sge+ssh://h\"]\n"},
+		{"queue or not", "[site.a]\nurl = [\"slurm+ssh://h\", \"ssh://h\"]\n"},
 		{"shape", queue + "shape = \"round\"\n"},
 		{"shape not text", queue + "shape = 3\n"},
 		{"empty queue", queue + "queue = \"\"\n"},
@@ -265,7 +266,7 @@ directives = ["#BSUB -q {queue}"]
 GAT_JOB = "$LSB_JOBID"
 
 [site.big]
-urls = ["slurm+ssh://me@a", "slurm+ssh://me@b"]
+url = ["slurm+ssh://me@a", "slurm+ssh://me@b"]
 pilots = 40
 queue = "short,long"
 constraint = "intel && gpu"
@@ -321,7 +322,7 @@ url = "ssh://me@d"
 }
 
 func FuzzParseSites(f *testing.F) {
-	f.Add([]byte("[site.a]\nurls = [\"ssh://me@h\"]\nhosts = [\"n[01-16]\"]\n[defaults]\nlease = \"1d\"\n"))
+	f.Add([]byte("[site.a]\nurl = [\"ssh://me@h\"]\nhosts = [\"n[01-16]\"]\n[defaults]\nlease = \"1d\"\n"))
 	f.Add([]byte("site.a = {url = \"local:\", setup = [\"x\", 1]}"))
 	f.Add([]byte("[site.q]\nurl = \"slurm+ssh://h\"\nqueue = \"a\"\nshape = \"multi\"\nnative = [\"-l\", \"x\"]\nshared = \"none\"\nmax_core_hours = 1.5\nqueue_timeout = \"1h\"\n"))
 	f.Add([]byte("[dialect.x]\nsubmit = \"s\"\nstatus = \"q\"\ncancel = \"c\"\nid = \"i\"\njob = \"j\"\nstates = {R = \"running\"}\n[site.q]\nurl = \"x+ssh://h\"\n"))

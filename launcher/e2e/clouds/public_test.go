@@ -28,7 +28,7 @@ nft 'add chain ip nat out { type nat hook postrouting priority 100; }' && nft ad
 		t.Fatal(err, natErr)
 	}
 	u.resolve(head)
-	u.sites("public_hub = true\nafter = \"1h\"\nslots = 1\n[site.grid]\nurl = \"gram://aster/jobmanager-slurm\"\nslots = 1\npilots = 1")
+	u.sites("public = true\nafter = \"1h\"\nslots = 1\n[site.grid]\nurl = \"gram://aster/jobmanager-slurm\"\nslots = 1\npilots = 1")
 	u.start("run true").end(3, "--max-cost", "site grid")
 
 	run := u.start("run --max-cost 1 -n 2", gated)

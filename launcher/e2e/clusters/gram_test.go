@@ -69,7 +69,7 @@ func TestGRAMWithOtherSites(t *testing.T) {
 	t.Parallel()
 	g := newGramGrid(t, testbed.Slurm, testbed.Spec{Name: "poppy", System: testbed.SGE, Nodes: 1})
 	if c := check.Sites(t.Context(), g.Sites(g.sites("slurm"))[1:], check.Options{Access: g.Access()})[0]; len(c.Problems) != 1 ||
-		!strings.Contains(c.Problems.String(), "public_hub") || !strings.Contains(c.AuthMethod, gatekeeper.User) {
+		!strings.Contains(c.Problems.String(), "SITE.public=") || !strings.Contains(c.AuthMethod, gatekeeper.User) {
 		t.Errorf("the check of the site alone returned %+v, want a missing public hub as the only problem", c)
 	}
 	here, _ := os.Hostname()

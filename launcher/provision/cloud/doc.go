@@ -8,7 +8,7 @@
 // if the site has no public ones. Results therefore count towards the traffic quota of the instance that
 // produced them, and any instance can replace the head.
 //
-// With public_hub the head also accepts pilots of other sites. These cannot follow to the next head,
+// With public = true the head also accepts pilots of other sites. These cannot follow to the next head,
 // which has a different address, so their sites replace them.
 //
 // Each order is written to the ledger, with its token and its cost, before it is sent.
