@@ -202,10 +202,6 @@ func outputsToClean(c *cli.Context, state *record.State) ([]record.Output, error
 // namedOutput returns the output directory that arg names. The argument is either a run, or the name or
 // path of a directory in the list here. The run of such a directory need not be recorded any more.
 func namedOutput(c *cli.Context, state *record.State, here []record.Output, arg string) (record.Output, error) {
-	if strings.HasPrefix(arg, "-") {
-		return record.Output{}, usage(c.Command.HelpName, "flag %s must come before the runs", arg)
-	}
-
 	i := slices.IndexFunc(here, func(o record.Output) bool { return o.Run == arg || sameDir(o.Path, arg) })
 	if i >= 0 {
 		return here[i], nil

@@ -108,12 +108,6 @@ func complete(commands []*cli.Command, words []string) candidates {
 	return found.withPrefix(typed)
 }
 
-// takesFlag reports whether command c accepts a flag after the given number of positional arguments. c may
-// be nil.
-func takesFlag(c *cli.Command, arguments int) bool {
-	return c != nil && (arguments == 0 || c.Name == "add")
-}
-
 // programs returns the programs in PATH whose names start with typed.
 func programs(typed string) (found []string) {
 	for _, dir := range filepath.SplitList(os.Getenv("PATH")) {
@@ -255,7 +249,7 @@ func argumentsOf(c *cli.Command, number int) (found candidates) {
 	switch c.Name {
 	case "run", "plan":
 		found.files = true
-	case "ps", "logs", "rerun", "cancel", "attach", "forward", "shell", "gc", "clean", "receipt":
+	case "ps", "logs", "rerun", "cancel", "attach", "forward", "shell", "gc", "clean", "receipt", "report", "ui", "invite":
 		if number > 0 && c.Name != "gc" {
 			return found
 		}

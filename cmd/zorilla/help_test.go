@@ -13,7 +13,11 @@ import (
 
 // The help of run has the most flags. It must remain short enough to read at once.
 func TestRunHelpIsShort(t *testing.T) {
-	text := help.Of("zorilla run", newApp(os.Stdout, os.Stderr).Command("run"), 80)
+	run := newApp(os.Stdout, os.Stderr).Command("run")
+	if short := help.Short("zorilla run", run, 80); strings.Count(short, "\n") > 40 {
+		t.Errorf("run -h has more than 40 lines:\n%s", short)
+	}
+	text := help.Of("zorilla run", run, 80)
 	if lines := strings.Count(text, "\n"); lines > 90 {
 		t.Errorf("run --help has %d lines; move details to the guide:\n%s", lines, text)
 	}

@@ -85,7 +85,7 @@ func invite(c *cli.Context, o inviteOptions, stdout, stderr *os.File) error {
 	forNewToken := c.IsSet("count") || c.IsSet("for")
 	switch {
 	case c.NArg() > 1 || namesBoth:
-		return usage(c.Command.HelpName, "expected at most one RUN or session, after the flags")
+		return usage(c.Command.HelpName, "expected at most one RUN or session")
 	case o.list && o.revoke != "":
 		return usage(c.Command.HelpName, "--list and --revoke cannot be combined")
 	case manages && forNewToken:

@@ -22,10 +22,12 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/x/quoted"
 	"github.com/zorilla-grid/zorilla/gat/x/shortlist"
 	"github.com/zorilla-grid/zorilla/launcher"
+	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/frontend"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/slurm"
 	"github.com/zorilla-grid/zorilla/launcher/slurm/commands"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/launcher/workload/project"
 	"github.com/zorilla-grid/zorilla/pilot/process"
 	"github.com/zorilla-grid/zorilla/staging/disk"
@@ -45,7 +47,7 @@ func runMain(args []string, stdout, stderr *os.File) int {
 		return reportError(&usageError{err: err}, stderr)
 	}
 	slurm.RemoveFromPath()
-	return reportError(newApp(stdout, stderr).Run(args), stderr)
+	return reportError(runApp(newApp(stdout, stderr), args, stdout), stderr)
 }
 
 // reportError prints an error for the user and returns the exit status.
@@ -249,8 +251,8 @@ func openState() (*record.State, error) {
 	return s, nil
 }
 
-// findRun returns the run that arg names, by its full name or a unique prefix. The name zorilla-last means
-// the newest run.
+// findRun returns the run that arg names, by its ID, its name, its output directory or a unique prefix of its ID.
+// The name zorilla-last means the newest run.
 func findRun(c *cli.Context, s *record.State, arg string) (record.RunInfo, error) {
 	if filepath.Clean(arg) == record.LastOut {
 		return newestRun(s, anyRun)
@@ -264,6 +266,9 @@ func findRun(c *cli.Context, s *record.State, arg string) (record.RunInfo, error
 		return record.RunInfo{}, err
 	}
 	named := slices.DeleteFunc(slices.Clone(all), func(r record.RunInfo) bool { return arg == "" || r.RunName != arg })
+	if r, ok := lastRunIn(arg, all); ok && !slices.ContainsFunc(named, currentProject().has) {
+		return readable(r)
+	}
 	if len(named) > 0 {
 		return chooseNamed(named)
 	}
@@ -282,6 +287,26 @@ func findRun(c *cli.Context, s *record.State, arg string) (record.RunInfo, error
 		return record.RunInfo{}, withRunsHint(usage("", "no run %s", quoted.Path(arg)))
 	}
 	return record.RunInfo{}, hint.Errorf(usage("", "%d runs have an ID that starts with %q", len(found), arg), "give more of the ID; zorilla ps --all lists the runs")
+}
+
+// lastRunIn returns the newest of the runs whose results are in dir. The results of a run with --out . are also in
+// the directory in which it was started.
+func lastRunIn(dir string, runs []record.RunInfo) (record.RunInfo, bool) {
+	if filepath.Base(dir) == record.LastOut { // it may be a text file
+		dir = record.LastTarget(filepath.Dir(filepath.Clean(dir)))
+	}
+	for _, r := range slices.Backward(runs) {
+		if sameDir(dir, r.Header.Out) || sameDir(dir, r.Dir) && isInPlace(r) {
+			return r, true
+		}
+	}
+	return record.RunInfo{}, false
+}
+
+// isInPlace reports whether a run was started with --out . or an equivalent path.
+func isInPlace(r record.RunInfo) bool {
+	saved, err := workload.ReadRequest(r.Path)
+	return err == nil && saved.Spec.Out != "" && sameDir(r.Dir, format.PathIn(r.Dir, saved.Spec.Out))
 }
 
 // chooseNamed returns the run that a name means, given all runs of that name, oldest first. It prefers the runs of the

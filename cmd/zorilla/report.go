@@ -48,7 +48,7 @@ func reportCommand(stdout *os.File) *cli.Command {
 
 func writeReport(c *cli.Context, stdout *os.File) error {
 	if c.NArg() > 1 {
-		return usage(c.Command.HelpName, "expected at most one RUN, after the flags")
+		return usage(c.Command.HelpName, "expected at most one RUN")
 	}
 	if c.Bool("trace") && c.Bool("json") {
 		return usage(c.Command.HelpName, "--trace and --json cannot be combined")

@@ -37,7 +37,7 @@ left in the output directory.
 Examples:
    zorilla rerun
    zorilla rerun --array 1-150
-   zorilla rerun --memory 8GB ab12cd34
+   zorilla rerun ab12cd34 --memory 8GB
 
 Exit status: as for "zorilla run"; 2 if there is no such sweep, or nothing to do.`,
 		Flags: slices.Concat(
@@ -143,10 +143,7 @@ func rerun(c *cli.Context, run runFunc, stdout, stderr *os.File) error {
 // extraRerunArgument returns the error for a second argument of rerun.
 func extraRerunArgument(c *cli.Context) error {
 	extra := c.Args().Get(1)
-	switch {
-	case strings.HasPrefix(extra, "-"):
-		return hint.Errorf(usage("", "unexpected argument %s", quoted.Path(extra)), "put the flags before the name of the run")
-	case c.IsSet("each"):
+	if c.IsSet("each") {
 		return hint.Errorf(usage("", "unexpected argument %s", quoted.Path(extra)), "quote the pattern of --each, and omit the command")
 	}
 	return usage(c.Command.HelpName, "unexpected argument %s: rerun always uses the sweep's original command", quoted.Path(extra))

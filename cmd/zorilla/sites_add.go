@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"flag"
 	"fmt"
 	"io"
 	"os"
@@ -15,7 +14,6 @@ import (
 	"github.com/urfave/cli/v2"
 	"golang.org/x/term"
 
-	"github.com/zorilla-grid/zorilla/cmd/zorilla/internal/help"
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/internal/terminal"
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
@@ -68,15 +66,7 @@ func addSiteCommand(stdout, stderr *os.File) *cli.Command {
 			&cli.BoolFlag{Name: "no-check", DisableDefaultText: true, Usage: "add a URL without logging in"},
 		},
 		Action: func(c *cli.Context) error {
-			args, err := argumentsBetweenFlags(c)
-			if errors.Is(err, flag.ErrHelp) {
-				return cli.ShowCommandHelp(c.Lineage()[1], c.Command.Name)
-			}
-			if err != nil {
-				return usage(c.Command.HelpName, "%s", help.FlagMistake(c, err))
-			}
-
-			entry, err := entryOf(c, args)
+			entry, err := entryOf(c)
 			if err != nil {
 				return err
 			}
@@ -85,37 +75,10 @@ func addSiteCommand(stdout, stderr *os.File) *cli.Command {
 	}
 }
 
-// argumentsBetweenFlags returns the arguments of a command, and stores the flags that follow them in c. The
-// cli library stops parsing flags at the first argument.
-func argumentsBetweenFlags(c *cli.Context) ([]string, error) {
-	flags := flag.NewFlagSet(c.Command.Name, flag.ContinueOnError)
-	flags.SetOutput(io.Discard)
-	for _, f := range c.Command.Flags {
-		define := flags.BoolFunc
-		if takesValue(f) {
-			define = flags.Func
-		}
-		for _, name := range f.Names() {
-			if f != cli.HelpFlag {
-				define(name, "", func(value string) error { return c.Set(f.Names()[0], value) })
-			}
-		}
-	}
-
-	var args []string
-	for rest := c.Args().Slice(); len(rest) > 0; rest = flags.Args() {
-		args = append(args, rest[0])
-		if err := flags.Parse(rest[1:]); err != nil {
-			return nil, err
-		}
-	}
-	return args, nil
-}
-
 // entryOf returns the new sites file entry that the command line describes.
-func entryOf(c *cli.Context, args []string) (*sites.Entry, error) {
+func entryOf(c *cli.Context) (*sites.Entry, error) {
 	var name, address string
-	switch len(args) {
+	switch args := c.Args().Slice(); len(args) {
 	case 1:
 		address = args[0]
 	case 2:

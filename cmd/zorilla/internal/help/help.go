@@ -49,17 +49,45 @@ func Of(name string, c *cli.Command, width int) string {
 	format.Wrap(&b, name+" - "+c.Usage, "", "   ", width)
 	b.WriteString("\nUsage:\n")
 	format.Wrap(&b, strings.TrimSpace(name+" "+c.UsageText), "   ", "      ", width)
-	paragraphs := strings.Split(c.Description, "\n\n")
-	if i := slices.IndexFunc(paragraphs, func(p string) bool { return strings.HasPrefix(p, "Examples:\n") }); i >= 0 {
-		b.WriteString("\n" + paragraphs[i] + "\n")
-		paragraphs = slices.Delete(paragraphs, i, i+1)
+	examples, text := splitExamples(c.Description)
+	if examples != "" {
+		b.WriteString("\n" + examples + "\n")
 	}
 	writeFlags(&b, c, width)
-	if text := strings.Join(paragraphs, "\n\n"); text != "" {
+	if text != "" {
 		b.WriteString("\n")
 		writeText(&b, text, width)
 	}
 	return b.String()
+}
+
+// commonFlags are the flags that -h shows, for the commands that have too many for one screen.
+var commonFlags = map[string][]string{
+	"run": {"site", "set", "array", "each", "grid", "workers", "cores", "memory", "gpus", "walltime", "input", "output", "out", "detach", "dry-run"},
+}
+
+// Short returns the -h text of a command. For a command with many flags, it has only the usage, the examples and
+// the common flags. Otherwise it is the same as [Of].
+func Short(name string, c *cli.Command, width int) string {
+	common, ok := commonFlags[c.Name]
+	if !ok {
+		return Of(name, c, width)
+	}
+	short := *c
+	short.Flags = slices.DeleteFunc(slices.Clone(c.Flags), func(f cli.Flag) bool { return !slices.Contains(common, f.Names()[0]) })
+	examples, _ := splitExamples(c.Description)
+	short.Description = examples + "\n\nThese are the common flags. \"" + name + " --help\" shows all."
+	return Of(name, &short, width)
+}
+
+// splitExamples returns the paragraph of a description that starts with "Examples:", and the other paragraphs.
+func splitExamples(description string) (examples, rest string) {
+	paragraphs := strings.Split(description, "\n\n")
+	if i := slices.IndexFunc(paragraphs, func(p string) bool { return strings.HasPrefix(p, "Examples:\n") }); i >= 0 {
+		examples = paragraphs[i]
+		paragraphs = slices.Delete(paragraphs, i, i+1)
+	}
+	return examples, strings.Join(paragraphs, "\n\n")
 }
 
 // writeFlags writes the flags of a command, grouped by their categories in the order of first appearance.
@@ -91,7 +119,11 @@ func writeFlags(b *strings.Builder, c *cli.Command, width int) {
 			writeFlag(b, flagHead(d.Names(), d), flagText(d), width)
 		}
 	}
-	writeFlag(b, "--help, -h", "show this help", width)
+	if commonFlags[c.Name] != nil {
+		writeFlag(b, "--help, -h", "show all flags; -h shows the common ones", width)
+	} else {
+		writeFlag(b, "--help, -h", "show this help", width)
+	}
 }
 
 // flagHead returns the names of a flag followed by the placeholder for its value.
