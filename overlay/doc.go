@@ -205,7 +205,7 @@
 //
 // The inputs of a job go only to pilots that were granted workers of it. The workers' results go
 // only to the job's primary. The launcher accepts a worker's output only from the node that runs
-// that rank. It accepts files only if --output matches them and the disk has room. It writes
+// that rank. It accepts files only if --return matches them and the disk has room. It writes
 // nothing outside the worker's directory or through a link.
 //
 //	pilot TestRogueMember
@@ -523,7 +523,7 @@
 // Ray do, gives each of its sites the powers of the others.
 //
 // With "--out ." (launcher/results/inplace) results are put into the user's project. Code from another machine
-// is held back unless --output names it, but no list of file types is complete: any file is code to a
+// is held back unless --return names it, but no list of file types is complete: any file is code to a
 // program that evaluates it. "--out ." therefore trusts the sites with the files that it puts in place.
 // "zorilla slurm" puts code in place too, and so trusts the sites with the user's machine.
 //

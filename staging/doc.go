@@ -49,7 +49,7 @@
 //	replica    moves snapshots between nodes
 //	spool      stdout and stderr of workers
 //	compress   compression for slow links
-//	glob       the patterns of --output
+//	glob       the patterns of --return
 //	codefile   recognizes files that could run as code
 //	envdir     recognizes installed environments, which are not results
 //

@@ -77,7 +77,7 @@ func (l *localFiles) close() {
 }
 
 // errNotRequested means that a file set contains a file that matches none of the job's output globs.
-var errNotRequested = fmt.Errorf("%w: the file matches no --output pattern", wire.ErrInvalid)
+var errNotRequested = fmt.Errorf("%w: the file matches no --return pattern", wire.ErrInvalid)
 
 // A pendingLeaf is the manifest whose files are being fetched.
 type pendingLeaf struct {

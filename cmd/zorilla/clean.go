@@ -322,7 +322,7 @@ func onlyCopies(o record.Output, runs []record.RunInfo) (list []string) {
 		list = append(list, "the checkpoints of unfinished work, in checkpoints/")
 	}
 	if results.HasSetAside(o.Path) {
-		list = append(list, "files from outside the project or that no --output pattern selects, in */zorilla-*/")
+		list = append(list, "files from outside the project or that no --return pattern selects, in */zorilla-*/")
 	}
 	if len(runs) > 0 {
 		_, err := inplace.Open(runs[len(runs)-1].Path)

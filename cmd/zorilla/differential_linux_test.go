@@ -369,7 +369,7 @@ func (s *subject) runDirectly(omit []string) (r *result, err error) {
 func (s *subject) compare(m mode) (*comparison, error) {
 	state, site := s.dir, []string{"--sites", s.sites, "--set", "overlay=" + overlayOf(s.seed)}
 	if m.session {
-		state, site = s.home, []string{"--in", overlayOf(s.seed)}
+		state, site = s.home, []string{"--session", overlayOf(s.seed)}
 	}
 	got, err := s.run(state, nil, slices.Concat([]string{"zorilla", "run", "--out", "."}, site, m.args)...)
 	if err != nil {
@@ -418,7 +418,7 @@ func (s *subject) compareSecond(m mode) (*comparison, error) {
 		if err != nil {
 			return nil, err
 		}
-		got, err := s.runIn(dirs[1], s.home, slices.Concat([]string{"zorilla", "run", "--out", ".", "--in", overlayOf(s.seed)}, m.args)...)
+		got, err := s.runIn(dirs[1], s.home, slices.Concat([]string{"zorilla", "run", "--out", ".", "--session", overlayOf(s.seed)}, m.args)...)
 		if err != nil {
 			return nil, err
 		}

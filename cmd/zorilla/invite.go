@@ -39,7 +39,7 @@ func inviteCommand(stdout, stderr *os.File) *cli.Command {
 	flags := boundFlags{
 		bindInt(&o.count, checkGuestCount, &cli.IntFlag{Name: "count", Usage: "let `N` machines join with the token", DefaultText: "1"}),
 		notEmpty(bindParsed(&o.valid, atLeast(time.Second), &cli.StringFlag{Name: "for", Usage: "let machines join within `TIME`", DefaultText: "1h"})),
-		bindName(&o.session, &cli.StringFlag{Name: "in", Aliases: []string{"session"}, Usage: "use the session `NAME`", DefaultText: "the one that is up"}),
+		bindName(&o.session, &cli.StringFlag{Name: "session", Usage: "use the session `NAME`", DefaultText: "the one that is up"}),
 		bindBool(&o.list, &cli.BoolFlag{Name: "list", Usage: "list the tokens and the guests"}),
 		bindName(&o.revoke, &cli.StringFlag{Name: "revoke", Usage: "remove the guest `NAME`, or a token and its guests"}),
 		bindBool(&o.json, &cli.BoolFlag{Name: "json", Usage: "print one line of JSON"}),

@@ -102,7 +102,7 @@ func rerun(c *cli.Context, run runFunc, stdout, stderr *os.File) error {
 	if err != nil {
 		return err
 	}
-	if !slices.ContainsFunc([]string{"in", "new", "site", "sites"}, c.IsSet) {
+	if !slices.ContainsFunc([]string{"session", "new", "site", "sites"}, c.IsSet) {
 		if err := useSitesOfKilledSession(&r.Machines, state, info); err != nil {
 			err = usage("", "cannot read the sites of the session of run %s: %w", info.Header.Run, err)
 			return hint.Errorf(err, "add --new to use other machines")
@@ -133,7 +133,7 @@ func rerun(c *cli.Context, run runFunc, stdout, stderr *os.File) error {
 	if c.IsSet("site") || c.IsSet("sites") {
 		dropUnusedSettings(&r.Machines, c.StringSlice("set"), stderr)
 	}
-	if r.Machines.New { // --new overrides the session that the earlier run selected with --in
+	if r.Machines.New { // --new overrides the session that the earlier run selected with --session
 		r.Machines.Session = ""
 	}
 

@@ -23,7 +23,7 @@ import (
 // sessionFlags returns the flags of commands that run many jobs, either in a session that "zorilla up"
 // started or in a session of their own.
 func sessionFlags(r *workload.Request) boundFlags {
-	return slices.Concat(jobFlags(r).only("in", "new"), machineFlags(r))
+	return slices.Concat(jobFlags(r).only("session", "new"), machineFlags(r))
 }
 
 // redial logs in again to the disconnected sites of a background session that need a password or code from

@@ -30,7 +30,7 @@ down", or after a day without a job. For details, run "zorilla help sessions".
 Examples:
    zorilla up --site das --gpus 1
    zorilla up --name big --sites sites.toml -n 200
-   zorilla run --in big --array 1-1000 ./sim {}
+   zorilla run --session big --array 1-1000 ./sim {}
 
 Exit status: 0 when the session is up; 2 for a mistake in the command, or if a session with
 that name is already up; 3 if no site provided machines; 130 if interrupted, which ends the

@@ -29,7 +29,7 @@ func Connect(ctx context.Context, cfg Config) (*Session, error) {
 	case !named && (cfg.New || cfg.SitesFile != ""):
 		return nil, ErrNoSession
 	case cfg.New:
-		return nil, &UsageError{errors.New("--in and --new cannot be used together")}
+		return nil, &UsageError{errors.New("--session and --new cannot be used together")}
 	}
 
 	client, err := daemon.Find(cfg.StateDir, cfg.Session)
@@ -37,7 +37,7 @@ func Connect(ctx context.Context, cfg Config) (*Session, error) {
 		return nil, ErrNoSession
 	}
 	if err != nil {
-		return nil, &UsageError{hint.Errorf(err, "choose a session with --in NAME, or add --new to start new machines")}
+		return nil, &UsageError{hint.Errorf(err, "choose a session with --session NAME, or add --new to start new machines")}
 	}
 
 	if len(cfg.Set) > 0 {
@@ -55,7 +55,7 @@ func Connect(ctx context.Context, cfg Config) (*Session, error) {
 	}
 	names, missing := matchSites(cfg.typedSites(), info)
 	if problem := sitesProblem(names, missing, info); problem != "" {
-		return nil, &UsageError{hint.Errorf(fmt.Errorf("session %s %s", client.Name, problem), "replace --in with --new to start new machines")}
+		return nil, &UsageError{hint.Errorf(fmt.Errorf("session %s %s", client.Name, problem), "replace --session with --new to start new machines")}
 	}
 
 	return backgroundSession(cfg, client, info, names), nil

@@ -171,7 +171,7 @@ func (o *Outputs) countBytes(size int64) {
 	o.bytes += size
 	if before <= largeOutput && o.bytes > largeOutput {
 		text := fmt.Sprintf("downloading %s of output files", bytesize.Format(o.bytes))
-		o.cfg.Events.Emit(record.Warned{Text: hint.Add(text, "add --output GLOB to download only the matching files")})
+		o.cfg.Events.Emit(record.Warned{Text: hint.Add(text, "add --return GLOB to download only the matching files")})
 	}
 }
 

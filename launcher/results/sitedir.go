@@ -261,7 +261,7 @@ func (d *SiteDir) warnCode(name string) {
 	}
 	text := fmt.Sprintf("scripts, programs and settings from other sites, such as %s, are stored on this machine instead of in %v",
 		format.Shown(format.Shortened(name, 200)), d.cfg.Path)
-	d.cfg.Events.Emit(record.Warned{Text: hint.Add(text, "add --output PATTERN to accept such files")})
+	d.cfg.Events.Emit(record.Warned{Text: hint.Add(text, "add --return PATTERN to accept such files")})
 }
 
 // place makes directories of a stored set the final results.

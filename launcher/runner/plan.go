@@ -62,7 +62,7 @@ func PlanRun(ctx context.Context, cfg Config, job workload.Job, opts Options) (*
 			bytesize.FormatPrecise(job.Memory), bytesize.FormatPrecise(job.MaxMemory)))
 	}
 	if job.HasSiteOut() {
-		p.Notes = append(p.Notes, fmt.Sprintf("the results go to %v; this machine gets the logs, and the files that match --output", job.SiteOut))
+		p.Notes = append(p.Notes, fmt.Sprintf("the results go to %v; this machine gets the logs, and the files that match --return", job.SiteOut))
 	}
 	if job.GPUModel != "" {
 		p.Notes = append(p.Notes, "pilots use only GPUs of model "+job.GPUModel)

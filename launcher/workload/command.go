@@ -171,7 +171,7 @@ func checkForeignSyntax(words, outputs []string) error {
 
 	for _, output := range outputs {
 		if schedulerPattern.MatchString(output) {
-			return hint.Errorf(fmt.Errorf("--output %s looks like a log file name for sbatch, but --output selects the result files to download", output),
+			return hint.Errorf(fmt.Errorf("%s looks like a log file name for sbatch, but --return, and its alias --output, select the result files to download", output),
 				"use --out DIR; the printed output is saved there as worker-0/stdout or task-1/stdout")
 		}
 	}

@@ -275,7 +275,7 @@ func (r *resolver) refuseSitePaths() error {
 		{"--stdin", []string{spec.Stdin}, "use --input SITE:/PATH:in, and a shell command such as 'PROGRAM < in'"},
 		{"--packages", []string{spec.Packages}, copyHere},
 		{"--grid", gridLists, "use --each @SITE:/PATH or --table SITE:/PATH"},
-		{"--output", spec.Outputs, useOut},
+		{"--return", spec.Outputs, useOut},
 		{"--live", spec.Live, useOut},
 		{"--checkpoint", spec.Checkpoint, useOut},
 		{"--bind", binds, "write the path without its site, or use --input SITE:/PATH"},

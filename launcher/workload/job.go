@@ -196,7 +196,7 @@ func (j *Job) MayProvide(program string) bool {
 // HasSiteOut reports whether the results go to a directory at a site.
 func (j *Job) HasSiteOut() bool { return j.SiteOut.Site != "" }
 
-// OnlyOutputs returns the globs of the only files that are results, or nil if all are. With a directory at a site, --output
+// OnlyOutputs returns the globs of the only files that are results, or nil if all are. With a directory at a site, --return
 // discards nothing.
 func (j *Job) OnlyOutputs() []string {
 	if j.HasSiteOut() {

@@ -247,7 +247,7 @@ func (s *scriptFile) locateFiles(j *Job) {
 	s.Stderr = place(s.Stderr, jobscript.StderrName)
 }
 
-// outputPattern returns a pattern for --output that matches a script's output file. It is as narrow as
+// outputPattern returns a pattern for --return that matches a script's output file. It is as narrow as
 // possible, because every match is returned, and may replace one of the user's files.
 func outputPattern(file, jobName string) string {
 	return batchjob.Expand(glob.Literal(file), func(field byte, _ int) string {

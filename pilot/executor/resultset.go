@@ -87,11 +87,11 @@ func unsentWarning(s staging.Skipped) string {
 // maxShownEnvironments is the maximum number of environments that a warning names.
 const maxShownEnvironments = 4
 
-// outputWarnings returns the warnings about the patterns of --output that match no output file, and about
+// outputWarnings returns the warnings about the patterns of --return that match no output file, and about
 // the environments that were left out of the results.
 func outputWarnings(moved staging.Moved) (warnings []string) {
 	for _, pattern := range moved.Unmatched {
-		text := fmt.Sprintf("--output %s matches no file", pattern)
+		text := fmt.Sprintf("--return %s matches no file", pattern)
 		if moved.Kept {
 			text = hint.Add(text+", so the files that no pattern selects are in the folder "+staging.UnmatchedName+" of the results", "correct or remove the pattern")
 		}
@@ -103,7 +103,7 @@ func outputWarnings(moved staging.Moved) (warnings []string) {
 		return warnings
 	}
 	names := shortlist.Of(environments, maxShownEnvironments)
-	advice := "to get them too, add --output '**' --output " + shellquote.Readable(glob.Literal(environments[0]))
+	advice := "to get them too, add --return '**' --return " + shellquote.Readable(glob.Literal(environments[0]))
 	return append(warnings, hint.Add("installed packages left out of the results: "+names, advice))
 }
 

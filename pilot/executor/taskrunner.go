@@ -28,7 +28,7 @@ var taskVariables = []string{"ZORILLA_TASK", "SLURM_ARRAY_TASK_ID", "SGE_TASK_ID
 
 // A taskSlot holds the state that a sweep's worker reuses for each task, such as the working directory.
 type taskSlot struct {
-	globs   glob.List // of --output
+	globs   glob.List // of --return
 	temp    taskTemp
 	outputs *taskOutputs
 	number  uint32 // of the current task

@@ -1,4 +1,4 @@
-// Package glob selects paths with the patterns of --output, --live and --checkpoint. The syntax is that of
+// Package glob selects paths with the patterns of --return, --live and --checkpoint. The syntax is that of
 // gitignore, with the braces of a shell:
 //
 //   - Each slash-separated element is matched as by [path.Match] ("*", "?", "[a-z]", "[!a-z]"). The element

@@ -122,7 +122,7 @@ func TestInputTree(t *testing.T) {
 		t.Errorf("printed %q, want %q", got, want)
 	}
 	text := e2e.SiteError(events, "bad")
-	if want := "--output nothing-*"; !strings.Contains(text, want) {
+	if want := "--return nothing-*"; !strings.Contains(text, want) {
 		t.Errorf("got the warnings %q, want one that mentions %q", text, want)
 	}
 	if f := r.Report.Workers[0].Files; f == nil || len(f.NotCreated) != 1 || f.NotCreated[0].Name != "out.link" {

@@ -45,7 +45,7 @@ def _flags(options):
     for name, value in options.items():
         if name not in OPTIONS:
             raise TypeError(f"Executor() got an unexpected keyword argument {name!r}")
-        flag = "--in" if name == "session" else "--" + name.rstrip("_").replace("_", "-")
+        flag = "--" + name.rstrip("_").replace("_", "-")
         if name == "set" and isinstance(value, dict):
             value = [_setting(key, one) for key, one in value.items()]
         if value is True:
@@ -101,7 +101,7 @@ class Executor(concurrent.futures.Executor):
     max_tasks_per_child calls. mp_context is ignored.
 
     Other keywords are flags of "zorilla run", such as site=["lab", "das"], gpus=1, memory="4GB",
-    env=["TOKEN"] or max_cost=5. session="NAME" stands for --in NAME, and with_=["r-base"] for --with r-base.
+    env=["TOKEN"] or max_cost=5. with_=["r-base"] stands for --with r-base.
     set={"queue": "long"} or set=["das.cores=16"] overrides keys of the sites file.
     trust_guests=True also runs calls at the session's guests, each of which can then run code on this machine.
     A sandbox requires trust_workers=True, because the result of a call can run code in this program.

@@ -73,7 +73,7 @@ func TestPutChanges(t *testing.T) {
 		results: files{changes1: removed("../secret"), changes2: "-> ../../../secret"},
 		want:    files{},
 	}, {
-		name:     "--output limits removals",
+		name:     "--return limits removals",
 		run:      inplace.Run{Outputs: []string{"*.db", "gone"}},
 		here:     files{"a.db": database, "a.db-wal": "log", "gone": "g", "data": "d"},
 		results:  files{changes1: removed("a.db-wal gone data"), "task-1/a.db": database + "new"},
@@ -109,7 +109,7 @@ func TestPutChanges(t *testing.T) {
 		results: files{"task-1/log": "old\nx\n", "task-2/log": "old\nx\n", "task-1/new": "x\n", "task-2/new": "x\n"},
 		want:    files{"log": "old\n", "new": "x\n"},
 	}, {
-		name:    "code of this machine, and code that --output names",
+		name:    "code of this machine, and code that --return names",
 		run:     inplace.Run{Local: map[string]bool{"task-1": true}, Outputs: []string{"gen", "!old.py"}},
 		results: files{"task-1/a.py": "a", "task-2/gen/b.py": "b", "task-2/gen/old.py": "o", "task-2/c.py": "c", "task-2/src/gen/d.py": "d"},
 		want:    files{"a.py": "a", "gen/b.py": "b"},

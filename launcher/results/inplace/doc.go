@@ -27,7 +27,7 @@
 //
 // Nothing is written or removed outside the project and the paths that the command names, or in places
 // from which version control and similar programs read commands (guard.go). New or changed code from
-// another machine remains in the output directory unless --output names it (code.go, and package codefile).
+// another machine remains in the output directory unless --return names it (code.go, and package codefile).
 //
 // No list of file types is complete: any data file is code to a program that evaluates it, as with a
 // pickle. "--out ." therefore trusts the sites with the files that it puts in place. "zorilla slurm"

@@ -288,7 +288,7 @@ func (p *putter) checkRemoval(dir string, f *result) bool {
 	case why != "":
 		p.summary.notRemoved(f.path, why)
 	case !p.isWanted(f):
-		p.summary.notRemoved(f.path, "--output does not match them")
+		p.summary.notRemoved(f.path, "--return does not match them")
 	default:
 		return true
 	}
@@ -368,7 +368,7 @@ func (p *putter) isBelowFile(dir, name string) bool {
 	return false
 }
 
-// isWanted reports whether --output is absent or covers a result. It covers the journal of a
+// isWanted reports whether --return is absent or covers a result. It covers the journal of a
 // database together with the database.
 func (p *putter) isWanted(f *result) bool {
 	return len(p.outputs) == 0 || p.outputs.MatchEntry(f.name, isDir(f.path)) || slices.ContainsFunc(journalSuffixes, func(ending string) bool {

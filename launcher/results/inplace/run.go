@@ -34,7 +34,7 @@ type Run struct {
 	NamesFiles bool            // the values of the sweep can name files
 	Unnamed    map[string]bool // directories of the tasks that are no longer part of the sweep; other tasks may replace their files
 
-	Outputs  []string        // the globs of --output
+	Outputs  []string        // the globs of --return
 	AllLocal bool            // no program of the run, or of earlier runs of its sweep, runs on another machine
 	Local    map[string]bool // if AllLocal is false: directories of the tasks and workers that ran on this machine
 

@@ -28,7 +28,7 @@ const (
 	ReasonFileInTheWay    = "a local file has the name of the directory"
 	ReasonNotEmpty        = "the directory still contains other files"
 	ReasonRemoteCode      = "they are scripts, programs or settings from another machine"
-	ReasonRemovesSettings = "a program on another machine may remove settings only if --output matches them"
+	ReasonRemovesSettings = "a program on another machine may remove settings only if --return matches them"
 	ReasonAppended        = "appended the same text, and each copy has that text only once"
 	ReasonPartialCopy     = "they stand for links to directories of the project, and have only the changed files"
 	reasonTooLong         = "their paths are too long for this system"
@@ -197,7 +197,7 @@ func (s *summary) end() error {
 
 	s.warnWithHint("each of these files "+ReasonNotReplaced+" either, because it was edited on this machine or not sent to the worker; the run's version is NAME."+labelOf(s.out),
 		s.moreBesides, "add --input FILE to send a file to the worker")
-	s.warnAll("not put in place, because "+ReasonRemoteCode, s.withheld, "check them and move them yourself, or add --output '**' to accept every file of a run")
+	s.warnAll("not put in place, because "+ReasonRemoteCode, s.withheld, "check them and move them yourself, or add --return '**' to accept every file of a run")
 	for _, why := range slices.Sorted(maps.Keys(s.refused)) {
 		s.warnOf("not put in place, because "+why, *s.refused[why])
 	}

@@ -82,11 +82,11 @@ type Follower struct {
 // New returns a Follower that accepts no files until it is started.
 func New(cfg Config) *Follower { return &Follower{cfg: cfg} }
 
-// CheckGlobs validates the globs of --output, --live and --checkpoint, and makes them also match relative to
+// CheckGlobs validates the globs of --return, --live and --checkpoint, and makes them also match relative to
 // the program's start directory. If the job has output globs, it inserts the --live globs before them, where
 // their exclusions cannot affect an output.
 func CheckGlobs(job *workload.Job) error {
-	for flag, list := range map[string]*[]string{"--output": &job.Outputs, "--live": &job.Live, "--checkpoint": &job.Checkpoint} {
+	for flag, list := range map[string]*[]string{"--return": &job.Outputs, "--live": &job.Live, "--checkpoint": &job.Checkpoint} {
 		if err, ok := errors.AsType[*glob.SyntaxError](glob.Check(*list...)); ok {
 			err.Role = flag
 			return err

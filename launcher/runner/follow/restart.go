@@ -73,7 +73,7 @@ func (f *Follower) reportEarlierStart(rank uint32, dir string, err error) {
 	}
 }
 
-// dropState removes the checkpoint files, and the files that --output does not match, from the directory
+// dropState removes the checkpoint files, and the files that --return does not match, from the directory
 // of an earlier attempt. It reports whether any files remain.
 func (f *Follower) dropState(dir string) (left bool) {
 	root := f.cfg.Out.Root

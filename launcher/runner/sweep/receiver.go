@@ -27,7 +27,7 @@ import (
 // concurrent use.
 type receiver struct {
 	table    *table
-	wanted   []string // the globs of --output
+	wanted   []string // the globs of --return
 	umask    disk.Umask
 	outputs  *results.Outputs
 	follower *follow.Follower

@@ -63,7 +63,7 @@ func Of(name string, c *cli.Command, width int) string {
 
 // commonFlags are the flags that -h shows, for the commands that have too many for one screen.
 var commonFlags = map[string][]string{
-	"run": {"site", "set", "array", "each", "grid", "workers", "cores", "memory", "gpus", "walltime", "input", "output", "out", "detach", "dry-run"},
+	"run": {"site", "set", "array", "each", "grid", "workers", "cores", "memory", "gpus", "walltime", "input", "return", "out", "detach", "dry-run"},
 }
 
 // Short returns the -h text of a command. For a command with many flags, it has only the usage, the examples and
@@ -116,7 +116,7 @@ func writeFlags(b *strings.Builder, c *cli.Command, width int) {
 		}
 		b.WriteString("\n" + heading + ":\n")
 		for _, d := range flags[group] {
-			writeFlag(b, flagHead(d.Names(), d), flagText(d), width)
+			writeFlag(b, flagHead(shownNames(d), d), flagText(d), width)
 		}
 	}
 	if commonFlags[c.Name] != nil {
@@ -124,6 +124,18 @@ func writeFlags(b *strings.Builder, c *cli.Command, width int) {
 	} else {
 		writeFlag(b, "--help, -h", "show this help", width)
 	}
+}
+
+// HiddenAlias is the alias of --return. It is not shown, because users confuse it with --out and with sbatch's flag.
+const HiddenAlias = "output"
+
+// shownNames returns the name of a flag and its aliases, except for [HiddenAlias].
+func shownNames(f cli.Flag) []string {
+	names := f.Names()
+	if slices.Contains(names[1:], HiddenAlias) {
+		return slices.DeleteFunc(slices.Clone(names), func(name string) bool { return name == HiddenAlias })
+	}
+	return names
 }
 
 // flagHead returns the names of a flag followed by the placeholder for its value.

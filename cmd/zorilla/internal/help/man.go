@@ -58,7 +58,7 @@ func manOf(b *strings.Builder, name string, c *cli.Command) {
 		}
 		var heads []string
 		value, _ := flagUsage(d)
-		for _, n := range f.Names() {
+		for _, n := range shownNames(f) {
 			heads = append(heads, `\fB`+roff(dashed(n))+`\fR`)
 		}
 		head := strings.Join(heads, ", ")

@@ -28,10 +28,13 @@ func FlagMistake(c *cli.Context, err error) string {
 		text = "unknown flag " + dashed(name)
 		var known []string
 		for _, f := range c.Command.Flags {
-			known = append(known, f.Names()...)
+			known = append(known, shownNames(f)...)
 		}
 		if m := joined.FindStringSubmatch(name); m != nil && slices.Contains(known, m[1]) {
 			return hint.Add("unknown flag -"+name, fmt.Sprintf("write -%s %s", m[1], m[2]))
+		}
+		if name == "in" && slices.Contains(known, "session") {
+			return hint.Add(text, "use --session NAME to choose a session")
 		}
 		if advice := otherToolHint(name); advice != "" && (c.Command.Name == "run" || c.Command.Name == "plan") {
 			text = hint.Add(text, advice)

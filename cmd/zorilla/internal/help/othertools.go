@@ -36,7 +36,7 @@ var otherTools = []struct{ names, advice string }{
 
 	{"volume mount tf transferfile transfer basefile bf", "use --input FILE"},
 	{"container container-image", "use --image docker://NAME or --image FILE"},
-	{"return trc", "use --output GLOB"},
+	{"trc", "use --return GLOB"},
 	{"w workdir wd cwd chdir D", "use --dir DIR to send another directory than the current one"},
 	{"wrap", "put the command after the flags, and quote it if it needs a shell: 'COMMAND | COMMAND'"},
 	{"test-only plan", "use --dry-run"},
