@@ -54,7 +54,7 @@ linters:
           staging/(changelist|collect|environments|harvest|inputs|materialize|restore|workspace)\\.go|\
           staging/(changes|snapshot|tree)/|\
           pilot/compat/(batchjob/directory|mpi/(plan|socket))\\.go|\
-          pilot/executor/(home|image|inputs|packages|result|resume|searchpaths|siteinputs|submitted|taskrunner|tasks|worker)\\.go|\
+          pilot/executor/(home|image|inputs|packages|result|resume|searchpaths|siteinputs|submitted|taskexit|taskrunner|tasks|worker)\\.go|\
           pilot/executor/install/(activate|install|platform|recipe)\\.go|\
           pilot/executor/inventory/|\
           pilot/image/|\

@@ -18,10 +18,11 @@ import (
 // A gate controls when requests such as shells and forwarded ports can reach a worker: from the start of
 // its process until its exit.
 type gate struct {
-	alive  context.Context // ends when the worker has exited, or has failed to start
-	close  context.CancelFunc
-	opened chan struct{} // closed when the field launch is set
-	launch *launch       // how the running worker was started; read-only
+	alive    context.Context // ends when the worker has exited, or has failed to start
+	close    context.CancelFunc
+	opened   chan struct{} // closed when the fields settings and launch are set
+	settings workerSettings
+	launch   *launch // how the running worker was started; read-only
 
 	meetings chan meeting // connections on which worker 0 assigns this worker its directory and devices before it starts; see meetWorkers
 }
@@ -31,8 +32,8 @@ func newGate(ctx context.Context) gate {
 	return gate{alive: alive, close: cancel, opened: make(chan struct{}), meetings: make(chan meeting)}
 }
 
-func (g *gate) open(l *launch) {
-	g.launch = l
+func (g *gate) open(w workerSettings, l *launch) {
+	g.settings, g.launch = w, l
 	close(g.opened)
 }
 
@@ -116,15 +117,15 @@ func (x *Executor) liveAttempt(ctx context.Context, key wire.Key, started bool) 
 
 // dial connects to a port of the running worker.
 func (t *attempt) dial(ctx context.Context, port uint16) (net.Conn, error) {
-	l, rank := t.gate.launch, t.start.Key.Rank
+	w, l, rank := t.gate.settings, t.gate.launch, t.start.Key.Rank
 	conn, err := l.driver.dial(ctx, &l.enclosure, port)
 	switch {
 	case err == nil:
 		return conn, nil
 	case !errors.Is(err, errNotListening):
 		return nil, fmt.Errorf("cannot reach worker %d: %w", rank, err)
-	case l.network == nil && l.peers != nil: // the worker may listen only on the address that the other workers use
-		address := net.JoinHostPort(l.peers.table.Address(int(rank)), strconv.Itoa(int(port)))
+	case l.network == nil && w.peers != nil: // the worker may listen only on the address that the other workers use
+		address := net.JoinHostPort(w.peers.table.Address(int(rank)), strconv.Itoa(int(port)))
 		if conn, err := new(net.Dialer).DialContext(ctx, "tcp", address); err == nil {
 			return conn, nil
 		}

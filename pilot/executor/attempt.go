@@ -58,13 +58,12 @@ func newAttempt(ctx context.Context, x *Executor, s core.Start) (*attempt, conte
 	return t, starting
 }
 
-// newLaunch returns the initial description of the worker's process, which the pipeline's stages then
-// complete.
-func (t *attempt) newLaunch() *launch {
+// newLaunch returns the worker's initial settings and the initial description of its process, which the pipeline's
+// stages then complete.
+func (t *attempt) newLaunch() (*workerSettings, *launch) {
 	key := t.start.Key
 	l := &launch{
 		enclosure: enclosure{x: t.x, attempt: t, kind: kindWorker}, // has no driver until planIsolation has run
-		program:   t.start.Program,
 		spec: process.Spec{
 			Slot: t.start.Slots[0],
 			ID:   fmt.Sprintf("%s-%d-%d", key.Job.Short(), key.Rank, key.Attempt),
@@ -73,7 +72,7 @@ func (t *attempt) newLaunch() *launch {
 	if t.tasks != nil {
 		l.kind = kindSweep
 	}
-	return l
+	return &workerSettings{program: t.start.Program}, l
 }
 
 // run runs the worker and reports its exit to the core.
@@ -101,12 +100,12 @@ func (t *attempt) run(ctx context.Context) {
 // execute prepares the worker's process, runs it, and undoes the preparation. An error means that the
 // worker could not start, or that a sweep's worker cannot run further tasks.
 func (t *attempt) execute(ctx context.Context) (wire.Result, error) {
-	l := t.newLaunch()
-	undo, err := t.x.pipeline.prepare(ctx, l)
+	w, l := t.newLaunch()
+	undo, err := t.x.pipeline.prepare(ctx, w, l)
 	if errors.Is(err, errNeedsCopies) {
 		t.removeWorkDir()
-		l = t.newLaunch()
-		undo, err = t.x.pipeline.prepare(ctx, l)
+		w, l = t.newLaunch()
+		undo, err = t.x.pipeline.prepare(ctx, w, l)
 	}
 	if err != nil {
 		return wire.Result{}, err
@@ -114,9 +113,9 @@ func (t *attempt) execute(ctx context.Context) (wire.Result, error) {
 
 	defer undo.run()
 	if l.kind == kindSweep {
-		return t.runTasks(ctx, l)
+		return t.runTasks(ctx, *w, l)
 	}
-	return t.runWorker(ctx, l)
+	return t.runWorker(ctx, *w, l)
 }
 
 // startFailure returns the result for an error of execute.
@@ -139,8 +138,8 @@ func (t *attempt) startFailure(err error) wire.Result {
 
 // started allows shells and forwarded ports to reach the worker, and reports the worker's start to the
 // core.
-func (t *attempt) started(l *launch, pid int) {
-	t.gate.open(l)
+func (t *attempt) started(w workerSettings, l *launch, pid int) {
+	t.gate.open(w, l)
 	sandbox := l.plan.Sandbox
 	t.x.Agent.Do(func(now time.Duration, n *core.Node) { n.Started(now, t.start.Key, pid, sandbox) })
 }

@@ -23,8 +23,8 @@ import (
 
 // checkRuntime refuses a program whose runtime this pilot does not know. Starting it as a native
 // program could run it without the confinement that the runtime provides.
-func checkRuntime(_ context.Context, l *launch) (func(), error) {
-	if _, err := runtimes.Lookup(l.program.Runtime); err != nil {
+func checkRuntime(_ context.Context, w workerSettings, _ *launch) (func(), error) {
+	if _, err := runtimes.Lookup(w.program.Runtime); err != nil {
 		return nil, unfit(err)
 	}
 	return nil, nil
@@ -32,27 +32,27 @@ func checkRuntime(_ context.Context, l *launch) (func(), error) {
 
 // buildEnvironment composes the worker's environment. Later sources override earlier ones:
 // defaults, the user's login environment, the image's variables, the job's variables, and zorilla's own.
-func buildEnvironment(ctx context.Context, l *launch) (func(), error) {
-	p, host := l.program, l.x.Environment
+func buildEnvironment(ctx context.Context, w workerSettings, l *launch) (func(), error) {
+	p, host := w.program, l.x.Environment
 	login, err := l.baseEnvironment(ctx)
 	if err != nil {
 		return nil, err
 	}
-	login = withoutSitePaths(l, login)
+	login = withoutSitePaths(w, l, login)
 	if p.Script != nil {
 		login = batchjob.Base(login, p.Script, host.fromTerminal)
 	}
 
 	env := mergeEnv(
-		l.torchVariables(slices.Concat(login, p.Env)),
+		l.torchVariables(w, slices.Concat(login, p.Env)),
 		l.shieldVariables(),
 		login,
-		tempVariables(l.tempDir, host.desktop && !l.plan.Root.IsIsolated()),
+		tempVariables(w.tempDir, host.desktop && !l.plan.Root.IsIsolated()),
 		l.system.env,
-		l.home.variables(),
+		w.home.variables(),
 		p.Env,
-		l.workerVariables(),
-		l.peers.variables(),
+		l.workerVariables(w),
+		w.peers.variables(),
 	)
 
 	l.spec.Env = l.network.Environ(env)
@@ -101,20 +101,20 @@ func mergeEnv(lists ...[]string) []string {
 }
 
 // workerVariables returns the environment variables with a worker's job, rank and directory.
-func (l *launch) workerVariables() []string {
-	start, dir := l.attempt.start, l.dir.Path()
+func (l *launch) workerVariables(w workerSettings) []string {
+	start, dir := l.attempt.start, w.dir.Path()
 	env := []string{
 		"ZORILLA_JOB=" + start.Key.Job.String(),
 		"ZORILLA_RANK=" + strconv.FormatUint(uint64(start.Key.Rank), 10),
 		"ZORILLA_SIZE=" + strconv.Itoa(start.Size),
 		"ZORILLA_ATTEMPT=" + strconv.FormatUint(uint64(start.Key.Attempt), 10),
 		"ZORILLA_SCRATCH=" + dir,
-		"PWD=" + filepath.Join(dir, filepath.FromSlash(l.program.Dir)),
+		"PWD=" + filepath.Join(dir, filepath.FromSlash(w.program.Dir)),
 	}
-	if l.program.Memory > 0 {
-		env = append(env, "ZORILLA_MEMORY="+strconv.FormatInt(l.program.Memory, 10))
+	if w.program.Memory > 0 {
+		env = append(env, "ZORILLA_MEMORY="+strconv.FormatInt(w.program.Memory, 10))
 	}
-	if len(l.program.Checkpoint) > 0 { // the program creates this file when its checkpoint is complete
+	if len(w.program.Checkpoint) > 0 { // the program creates this file when its checkpoint is complete
 		env = append(env, "ZORILLA_CHECKPOINT="+filepath.Join(dir, snapshot.MarkerName))
 	}
 	return env
@@ -125,32 +125,32 @@ const lineArg = 2
 
 // buildCommand sets the command line, the start directory and the limits of the process. A shell command line runs in
 // bash if the worker has it. The choice is made here so that a task starts only one shell.
-func buildCommand(ctx context.Context, l *launch) (func(), error) {
-	given := l.program
+func buildCommand(ctx context.Context, w *workerSettings, l *launch) (func(), error) {
+	given := w.program
 	if !given.ShellLine || len(given.Argv) <= lineArg {
-		return nil, setCommand(ctx, l)
+		return nil, setCommand(ctx, *w, l)
 	}
 	if runtime.GOOS == "windows" { // there, bash may start WSL, and the sh of Git is bash
 		inSh := *given
 		inSh.Argv = append([]string{"sh"}, given.Argv[1:]...)
-		l.program = &inSh
-		return nil, setCommand(ctx, l)
+		w.program = &inSh
+		return nil, setCommand(ctx, *w, l)
 	}
 
 	inBash := *given
 	inBash.Argv = slices.Clone(given.Argv)
 	inBash.Argv[0] = "bash"
 	inBash.Argv[lineArg] = loginenv.WithFunctions(given.Argv[lineArg])
-	l.program = &inBash
+	w.program = &inBash
 
-	err := setCommand(ctx, l)
+	err := setCommand(ctx, *w, l)
 	lacksBash := errors.Is(err, fs.ErrNotExist) || errors.Is(err, exec.ErrNotFound)
 	switch {
 	case lacksBash && given.Argv[0] == "bash":
 		return nil, unfit(missingProgram{err, "bash"})
 	case lacksBash:
-		l.program = given
-		return nil, setCommand(ctx, l)
+		w.program = given
+		return nil, setCommand(ctx, *w, l)
 	case err == nil:
 		// Below sshd, bash would read ~/.bashrc, which may put other programs before the job's packages.
 		l.spec.Argv = slices.Insert(l.spec.Argv, 1, "--norc")
@@ -159,14 +159,14 @@ func buildCommand(ctx context.Context, l *launch) (func(), error) {
 }
 
 // setCommand is [buildCommand] for the command as l.program has it.
-func setCommand(ctx context.Context, l *launch) error {
-	p := l.program
-	kind, command, err := l.resolve(ctx, expandArgs(l, p.Argv))
+func setCommand(ctx context.Context, w workerSettings, l *launch) error {
+	p := w.program
+	kind, command, err := l.resolve(ctx, w, expandArgs(w, l, p.Argv))
 	if err != nil {
 		return err
 	}
 
-	if kind == runtimes.Command && !l.plan.Root.IsImage() && findsCommand(l) {
+	if kind == runtimes.Command && !l.plan.Root.IsImage() && findsCommand(w) {
 		name := command.Argv[0]
 		command.Argv[0], err = runtimes.FindProgramIf(name, valueOf(l.spec.Env, "PATH"), l.canRun)
 		if err != nil {
@@ -185,23 +185,23 @@ func setCommand(ctx context.Context, l *launch) error {
 	l.spec.Memory = p.Memory
 	l.spec.LowPriority = l.attempt.start.LowPriority
 	l.entry.LowPriority = l.attempt.start.LowPriority
-	return findProgram(ctx, l)
+	return findProgram(ctx, w, l)
 }
 
 // findProgram enters the worker's enclosure once, and looks for the program there. A mount that fails or a missing
 // program would otherwise look like a failure of each task.
-func findProgram(ctx context.Context, l *launch) error {
+func findProgram(ctx context.Context, w workerSettings, l *launch) error {
 	spec := l.spec
-	if !findsCommand(l) {
-		spec.Argv = l.entrypoint.command(spec.Argv)
+	if !findsCommand(w) {
+		spec.Argv = w.entrypoint.command(spec.Argv)
 	}
 	name := spec.Argv[0]
-	found, err := l.driver.lookPath(ctx, &l.enclosure, spec, l.startDir())
+	found, err := l.driver.lookPath(ctx, &l.enclosure, spec, l.startDir(w))
 
 	switch {
 	case ctx.Err() != nil:
 		return context.Cause(ctx)
-	case err == nil && findsCommand(l):
+	case err == nil && findsCommand(w):
 		l.spec.Argv[0] = found
 		return nil
 	case err == nil:
@@ -217,7 +217,7 @@ func findProgram(ctx context.Context, l *launch) error {
 
 // findsCommand reports whether the pilot looks for the program of the job's command. Otherwise it looks for the entry
 // point, which may change the PATH. A shell is always on the image's own PATH.
-func findsCommand(l *launch) bool { return l.entrypoint == nil || l.program.ShellLine }
+func findsCommand(w workerSettings) bool { return w.entrypoint == nil || w.program.ShellLine }
 
 // missingProgram is the error for a program that is not on a worker's PATH.
 type missingProgram struct {
@@ -235,8 +235,8 @@ func (e missingProgram) Reason() wire.Reason {
 // resolve returns the program's runtime, and the command that runs argv with it in the worker's
 // directory. The placeholders in argv must be expanded. A native program with an absolute path belongs
 // to the host and runs unchanged.
-func (l *launch) resolve(ctx context.Context, argv []string) (runtimes.Kind, runtimes.Launch, error) {
-	p := l.program
+func (l *launch) resolve(ctx context.Context, w workerSettings, argv []string) (runtimes.Kind, runtimes.Launch, error) {
+	p := w.program
 	kind, err := runtimes.Lookup(p.Runtime)
 	if err != nil {
 		return kind, runtimes.Launch{}, err
@@ -246,16 +246,16 @@ func (l *launch) resolve(ctx context.Context, argv []string) (runtimes.Kind, run
 	}
 	app := runtimes.App{Kind: kind, Path: argv[0], Java: int(p.Java)}
 	command, err := l.runtimeFinder().Prepare(ctx, app, runtimes.Options{
-		Dir:     l.dir.Path(),
-		Temp:    l.tempDir,
+		Dir:     w.dir.Path(),
+		Temp:    w.tempDir,
 		App:     argv[0],
 		From:    p.Dir,
 		Args:    argv[1:],
-		Share:   slotShare(l),
+		Share:   slotShare(w, l),
 		Env:     slices.Concat(l.spec.Common, l.spec.Env),
 		JVMOpts: l.hostPaths.expand(p.JVM),
 
-		JavaPath: l.trustedJavaPath(packagesVariable(l.layers, "PATH")),
+		JavaPath: l.trustedJavaPath(packagesVariable(w.layers, "PATH")),
 		InImage:  l.plan.Root.IsImage(),
 	})
 	return kind, command, err

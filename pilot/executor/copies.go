@@ -110,13 +110,13 @@ func (s *inputSize) readOnlyHint(start string) string {
 }
 
 // copyInputs gives a worker its own copy of the job's inputs.
-func copyInputs(ctx context.Context, l *launch) (undo func(), err error) {
-	in, t := l.inputs, l.attempt
-	if t.peersOnPilot > 1 && in.size.isExpensive(t.peersOnPilot) && !sharesFirstWorkersDir(l) {
-		l.reviews = append(l.reviews, func(wire.Exit) []string { return adviseReadOnly(in, l.program.Dir) })
+func copyInputs(ctx context.Context, w *workerSettings, l *launch) (undo func(), err error) {
+	in, t := w.inputs, l.attempt
+	if t.peersOnPilot > 1 && in.size.isExpensive(t.peersOnPilot) && !sharesFirstWorkersDir(*w, l) {
+		w.reviews = append(w.reviews, func(wire.Exit, *taskStream) []string { return adviseReadOnly(in, w.program.Dir) })
 	}
 
-	write := func() error { return in.files.Copy(ctx, l.dir.Root()) }
+	write := func() error { return in.files.Copy(ctx, w.dir.Root()) }
 	if t.tasks == nil {
 		return nil, write()
 	}

@@ -21,13 +21,13 @@ const driverDir = "/.zorilla/driver"
 
 // exposeDevices gives an isolated worker with GPUs their device files. A container also gets NVIDIA's driver libraries,
 // whose version must match the host's kernel. AMD's libraries belong to the image.
-func exposeDevices(ctx context.Context, l *launch) (func(), error) {
-	if len(l.gpus) == 0 || l.plan.Root.HasKernel() {
+func exposeDevices(ctx context.Context, w workerSettings, l *launch) (func(), error) {
+	if len(w.gpus) == 0 || l.plan.Root.HasKernel() {
 		return nil, nil
 	}
 
 	if l.plan.IsSandboxed() {
-		devices, err := deviceFiles(l.x.GPUs, l.gpus, l.plan.Mounts.Anonymous)
+		devices, err := deviceFiles(l.x.GPUs, w.gpus, l.plan.Mounts.Anonymous)
 		if err != nil {
 			return nil, unfit(err)
 		}
@@ -35,7 +35,7 @@ func exposeDevices(ctx context.Context, l *launch) (func(), error) {
 			l.expose(device, readWrite)
 		}
 	}
-	if !l.plan.Root.IsImage() || l.x.GPUs[l.gpus[0]].CUDA == "" {
+	if !l.plan.Root.IsImage() || l.x.GPUs[w.gpus[0]].CUDA == "" {
 		return nil, nil
 	}
 

@@ -5,9 +5,17 @@
 // an attempt, which has its own goroutine and reports every step to the core. The attempt keeps
 // the worker's results until the core discards them.
 //
-// Workers, the tasks of a sweep and the command servers behind "zorilla shell" all start through
-// one pipeline, which pipeline.go lists. Each stage prepares one aspect of a launch and returns a
-// function that undoes it. To add a feature to workers, add a stage.
+// Workers and the command servers behind "zorilla shell" start through one pipeline, which
+// pipeline.go lists. Each stage prepares one aspect of the start and returns a function that
+// undoes it. To add a feature to workers, add a stage. A sweep's worker then runs a few further
+// stages for each task, and [classifyTask] decides whether the task's exit is its own.
+//
+// The stages fill in the [workerSettings], which are fixed once the worker has started, and the
+// [launch], which is the state of one process. A stage may change what it gets by pointer:
+//
+//	func(ctx, *workerSettings, *launch)     decides a setting, such as the worker's directory
+//	func(ctx, workerSettings, *launch)      changes only the process, such as its environment
+//	func(ctx, workerSettings, *taskLaunch)  changes only one task
 //
 // An early stage gets the worker's [isolation.Plan], and creates the enclosure in which all its
 // processes start. A driver starts them on the host, in a container engine or in a virtual machine.

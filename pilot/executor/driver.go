@@ -46,12 +46,12 @@ type driver interface {
 }
 
 // openDriver gives the worker's enclosure the driver of its plan, and the system of its image.
-func openDriver(ctx context.Context, l *launch) (func(), error) {
+func openDriver(ctx context.Context, w workerSettings, l *launch) (func(), error) {
 	switch l.plan.Driver {
 	case isolation.Machine:
-		return openMachine(ctx, l)
+		return openMachine(ctx, w, l)
 	case isolation.Engine:
-		return nil, openEngine(ctx, l)
+		return nil, openEngine(ctx, w, l)
 	}
 	return nil, openNative(ctx, l)
 }

@@ -23,7 +23,7 @@ type engineDriver struct {
 }
 
 // openEngine runs the worker's image with a container engine of the host.
-func openEngine(ctx context.Context, l *launch) error {
+func openEngine(ctx context.Context, w workerSettings, l *launch) error {
 	e, err := l.x.engines.get(ctx, l.system.image.dir, func() (*engine.Engine, error) { return findEngine(ctx, &l.enclosure) })
 	switch {
 	case ctx.Err() != nil:
@@ -31,7 +31,7 @@ func openEngine(ctx context.Context, l *launch) error {
 	case err != nil:
 		return unfit(fmt.Errorf("cannot run the image with user namespaces (%w), or with a container engine: %w", l.x.namespaces(), err))
 	}
-	l.driver = engineDriver{engine: e, resources: engine.Resources{Memory: l.program.Memory, GPUs: len(l.gpus) > 0}}
+	l.driver = engineDriver{engine: e, resources: engine.Resources{Memory: w.program.Memory, GPUs: len(w.gpus) > 0}}
 	l.system.writable = e.Layer != engine.LayerNone
 
 	text := fmt.Sprintf("this host forbids containers in user namespaces, so the image runs with its %s, which starts each task more slowly", e.Name)

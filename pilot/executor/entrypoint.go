@@ -22,8 +22,8 @@ type entrypoint struct {
 }
 
 // chooseEntrypoint sets l.entrypoint, unless the job's command runs unchanged.
-func chooseEntrypoint(_ context.Context, l *launch) (func(), error) {
-	p := l.program
+func chooseEntrypoint(_ context.Context, w *workerSettings, l *launch) (func(), error) {
+	p := w.program
 	isProgram := p.Argv[0] != wire.EntryPoint
 	root, config := "/", image.Config{WorkingDir: p.ImageDir} // for a pilot that itself runs in the image
 	switch img := l.system.image; {
@@ -43,7 +43,7 @@ func chooseEntrypoint(_ context.Context, l *launch) (func(), error) {
 	}
 	defer files.Close()
 
-	e := &entrypoint{Entry: config.Entry(files, wire.ExpandDirMarks(l.dir.Path(), p.Entrypoint))}
+	e := &entrypoint{Entry: config.Entry(files, wire.ExpandDirMarks(w.dir.Path(), p.Entrypoint))}
 	switch {
 	case isProgram && len(e.Words) == 0:
 		return nil, nil
@@ -55,22 +55,22 @@ func chooseEntrypoint(_ context.Context, l *launch) (func(), error) {
 	case int(p.Implied) < len(p.Argv):
 		asTyped := *p
 		asTyped.ShellLine = false
-		l.program = &asTyped
+		w.program = &asTyped
 		e.skip = int(p.Implied)
 	}
 
-	e.chooseDir(l, !isProgram && len(p.Argv) == 1)
-	l.entrypoint = e
-	l.reviews = append(l.reviews, e.review)
+	e.chooseDir(*w, l, !isProgram && len(p.Argv) == 1)
+	w.entrypoint = e
+	w.reviews = append(w.reviews, e.review)
 	return nil, nil
 }
 
 // chooseDir starts the entry point in the image's WORKDIR if it has no arguments, or if --bind has put files there for
 // it. Otherwise the arguments refer to the project, so it starts there.
-func (e *entrypoint) chooseDir(l *launch, isDefault bool) {
+func (e *entrypoint) chooseDir(w workerSettings, l *launch, isDefault bool) {
 	inDir := func(word string) bool { return strings.Contains("="+word, "="+e.Dir+"/") }
-	isBound := slices.ContainsFunc(l.binds, func(b mountns.Bind) bool { return isBelow(e.Dir, b.Path) })
-	getsArguments := !e.RunsCommands && l.program.Runtime == runtimes.Command.String()
+	isBound := slices.ContainsFunc(w.binds, func(b mountns.Bind) bool { return isBelow(e.Dir, b.Path) })
+	getsArguments := !e.RunsCommands && w.program.Runtime == runtimes.Command.String()
 
 	switch {
 	case e.Dir == "":
@@ -108,7 +108,7 @@ func (e *entrypoint) forServer(p *wire.Program) *entrypoint {
 }
 
 // review returns a warning if a program has failed under the entry point.
-func (e *entrypoint) review(exit wire.Exit) []string {
+func (e *entrypoint) review(exit wire.Exit, _ *taskStream) []string {
 	if len(e.Words) == 0 || exit.Reason != wire.ExitProgram || exit.OK() {
 		return nil
 	}

@@ -245,13 +245,13 @@ func fileDigest(path string) []byte {
 }
 
 // explainFailure changes the result of a worker that may have failed because of its host.
-func explainFailure(_ context.Context, l *launch) (func(), error) {
+func explainFailure(_ context.Context, w workerSettings, l *launch) (func(), error) {
 	l.onExit(func(o *outcome) {
-		if err := l.checkInstructions(o.Exit); err != nil {
+		if err := l.checkInstructions(w, o.Exit); err != nil {
 			o.Exit = wire.Exit{Reason: wire.ExitStartFailed, Why: wire.ReasonOf(err)}
 			o.Unfit = wire.UnfitPilot
 		}
-		for _, layer := range l.layers {
+		for _, layer := range w.layers {
 			if layer.problem != nil && o.Exit.Reason == wire.ExitProgram && !o.Exit.OK() {
 				o.Warnings = append(o.Warnings, wire.Text(layer.problem.Error()))
 			}
@@ -263,18 +263,18 @@ func explainFailure(_ context.Context, l *launch) (func(), error) {
 // checkInstructions returns an error if a compiled program died of an illegal instruction, and this host's
 // processor lacks features that the launcher's has. A program that was compiled with -march=native does not
 // record which features it uses, so this cannot be checked before the start.
-func (l *launch) checkInstructions(exit wire.Exit) error {
+func (l *launch) checkInstructions(w workerSettings, exit wire.Exit) error {
 	const sigill = 4
 	illegal := exit.Signal == sigill || exit.Code == 128+sigill // a shell or mpirun reports the signal in its status
 	if exit.Reason != wire.ExitProgram || !illegal {
 		return nil
 	}
 
-	i := slices.IndexFunc(l.program.Packages, func(l wire.Layer) bool { return l.Needs != nil && len(l.Needs.Features) > 0 })
+	i := slices.IndexFunc(w.program.Packages, func(l wire.Layer) bool { return l.Needs != nil && len(l.Needs.Features) > 0 })
 	if i < 0 {
 		return nil
 	}
-	missing := native.MissingFeatures(l.program.Packages[i].Needs.Features, l.x.features())
+	missing := native.MissingFeatures(w.program.Packages[i].Needs.Features, l.x.features())
 	if len(missing) == 0 {
 		return nil
 	}

@@ -65,11 +65,9 @@ func TestIllegalInstruction(t *testing.T) {
 		"unknown processor": {wire.Exit{Signal: 4}, nil, false},
 		"another signal":    {wire.Exit{Signal: 11}, []string{"avx2"}, false},
 	} {
-		l := &launch{
-			enclosure: enclosure{x: &Executor{features: func() []string { return c.has }}},
-			program:   &wire.Program{Packages: []wire.Layer{{Needs: &wire.Needs{Features: []string{"avx2", "avx512f"}}}}},
-		}
-		if _, err := explainFailure(t.Context(), l); err != nil {
+		l := &launch{enclosure: enclosure{x: &Executor{features: func() []string { return c.has }}}}
+		w := workerSettings{program: &wire.Program{Packages: []wire.Layer{{Needs: &wire.Needs{Features: []string{"avx2", "avx512f"}}}}}}
+		if _, err := explainFailure(t.Context(), w, l); err != nil {
 			t.Fatal(err)
 		}
 		var o outcome

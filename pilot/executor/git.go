@@ -10,8 +10,8 @@ import (
 )
 
 // findGit warns if the program uses git and the worker has none. Many programs would silently record no commit.
-func findGit(ctx context.Context, l *launch) (func(), error) {
-	if !l.program.UsesGit {
+func findGit(ctx context.Context, w workerSettings, l *launch) (func(), error) {
+	if !w.program.UsesGit {
 		return nil, nil
 	}
 
@@ -19,7 +19,7 @@ func findGit(ctx context.Context, l *launch) (func(), error) {
 	if l.plan.Root.IsImage() {
 		spec := l.spec
 		spec.Argv = []string{"git"}
-		_, err := l.driver.lookPath(ctx, &l.enclosure, spec, l.startDir())
+		_, err := l.driver.lookPath(ctx, &l.enclosure, spec, l.startDir(w))
 		place, isMissing = "image", errors.Is(err, exec.ErrNotFound)
 	} else {
 		_, err := runtimes.FindProgramIf("git", valueOf(l.spec.Env, "PATH"), l.canRun)

@@ -12,8 +12,8 @@ import (
 )
 
 // reserveGPUs reserves the worker's GPUs. A job script that asks for a whole host gets all that are free.
-func reserveGPUs(_ context.Context, l *launch) (func(), error) {
-	allocator, p := l.x.gpus, l.program
+func reserveGPUs(_ context.Context, w *workerSettings, l *launch) (func(), error) {
+	allocator, p := l.x.gpus, w.program
 	want := int(p.GPUs)
 	if p.Script != nil && p.Script.Exclusive {
 		want = max(want, allocator.free())
@@ -23,18 +23,18 @@ func reserveGPUs(_ context.Context, l *launch) (func(), error) {
 	if err != nil {
 		return nil, err
 	}
-	l.gpus = gpus
+	w.gpus = gpus
 	return func() { allocator.release(gpus, part) }, nil
 }
 
 // exposeGPUs sets the variables that restrict the worker to its own GPUs.
-func exposeGPUs(_ context.Context, l *launch) (func(), error) {
-	l.spec.Env = l.x.gpus.environ(l.spec.Env, l.gpus)
-	if l.program.PerGPU > 1 { // otherwise TensorFlow and JAX take most of a device's memory at their start
+func exposeGPUs(_ context.Context, w workerSettings, l *launch) (func(), error) {
+	l.spec.Env = l.x.gpus.environ(l.spec.Env, w.gpus)
+	if w.program.PerGPU > 1 { // otherwise TensorFlow and JAX take most of a device's memory at their start
 		l.spec.Env = mergeEnv([]string{"TF_FORCE_GPU_ALLOW_GROWTH=true", "XLA_PYTHON_CLIENT_PREALLOCATE=false"}, l.spec.Env)
 	}
-	if l.plan.Mounts.Anonymous && len(l.gpus) > 0 { // CUDA numbers only the devices that it can open
-		numbers := make([]string, len(l.gpus))
+	if l.plan.Mounts.Anonymous && len(w.gpus) > 0 { // CUDA numbers only the devices that it can open
+		numbers := make([]string, len(w.gpus))
 		for i := range numbers {
 			numbers[i] = strconv.Itoa(i)
 		}

@@ -44,7 +44,7 @@ func systemMounts(plan isolation.Plan, hasGPUs bool) []mountns.Bind {
 }
 
 // hideSockets hides the host's sockets in the read-only mounts of a sandbox.
-func hideSockets(_ context.Context, l *launch) (func(), error) {
+func hideSockets(_ context.Context, _ workerSettings, l *launch) (func(), error) {
 	l.entry.HideSockets()
 	return nil, nil
 }

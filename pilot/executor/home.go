@@ -32,16 +32,16 @@ type home struct {
 
 // makeHome chooses the home directory of an isolated worker: that of --env, that of the image, or an empty temporary
 // one. The files that --bind takes from the user's home directory appear in it.
-func makeHome(_ context.Context, l *launch) (func(), error) {
+func makeHome(_ context.Context, w *workerSettings, l *launch) (func(), error) {
 	if !l.plan.Root.IsIsolated() || l.plan.Root.HasKernel() {
 		return nil, nil
 	}
 
 	scratch := l.x.temps.homeOf(l.spec.Slot)
-	h := &home{path: cmp.Or(valueOf(l.program.Env, "HOME"), imageHome(l.system)), scratch: taskTemp{path: scratch}}
-	l.home = h
+	h := &home{path: cmp.Or(valueOf(w.program.Env, "HOME"), imageHome(l.system)), scratch: taskTemp{path: scratch}}
+	w.home = h
 	userHome := filepath.Clean(l.x.Environment.getenv("HOME"))
-	binds := bindsInHome(l.binds, userHome)
+	binds := bindsInHome(w.binds, userHome)
 	hasWholeHome := slices.ContainsFunc(binds, func(b mountns.Bind) bool { return b.Path == "." })
 
 	switch {
@@ -62,7 +62,7 @@ func makeHome(_ context.Context, l *launch) (func(), error) {
 	}
 
 	isMounted := func(path string) bool {
-		return slices.ContainsFunc(l.binds, func(b mountns.Bind) bool { return isBelow(path, b.Path) || isBelow(b.Path, path) })
+		return slices.ContainsFunc(w.binds, func(b mountns.Bind) bool { return isBelow(path, b.Path) || isBelow(b.Path, path) })
 	}
 	remove := func() { _ = disk.Remove(scratch) } //nolint:forbidigo // its parent is the pilot's; after an error, it is removed with the session's
 	if err := h.reset(); err != nil {
@@ -169,7 +169,7 @@ func (h *home) files() []string {
 
 // reportDiscardedFiles warns about the files that the program leaves in a temporary home directory or in its image.
 // The tasks of a sweep get one warning for each directory.
-func reportDiscardedFiles(_ context.Context, l *launch) (undo func(), err error) {
+func reportDiscardedFiles(_ context.Context, w *workerSettings, l *launch) (undo func(), err error) {
 	if !l.plan.Root.IsIsolated() {
 		return nil, nil
 	}
@@ -187,9 +187,9 @@ func reportDiscardedFiles(_ context.Context, l *launch) (undo func(), err error)
 		}
 	}
 
-	home, canBind := l.home, l.plan.Root.IsOwn()
+	home, canBind := w.home, l.plan.Root.IsOwn()
 	var named []string // the directories of earlier warnings
-	l.reviews = append(l.reviews, func(wire.Exit) []string {
+	w.reviews = append(w.reviews, func(wire.Exit, *taskStream) []string {
 		files := home.files()
 		if report != nil {
 			files = append(files, discarded.Take(report)...)

@@ -34,12 +34,12 @@ type hostPaths struct {
 }
 
 // expandArgs replaces the placeholders for paths in the arguments of l's process.
-func expandArgs(l *launch, argv []string) []string {
+func expandArgs(w workerSettings, l *launch, argv []string) []string {
 	l.hostPaths = hostPaths{
-		workDir:  l.dir.Path(),
-		written:  writtenDir(l),
+		workDir:  w.dir.Path(),
+		written:  writtenDir(w),
 		isolated: l.plan.Root.IsIsolated(),
-		binds:    l.binds,
+		binds:    w.binds,
 		homes: func() (home, userHome string) {
 			return cmp.Or(valueOf(l.spec.Env, "HOME"), valueOf(l.spec.Common, "HOME")), l.x.Environment.getenv("HOME")
 		},

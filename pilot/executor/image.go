@@ -22,7 +22,7 @@ type jobImage struct {
 
 // installImage adds the job's image, if it has one, to the worker's enclosure. The job's first worker installs the
 // image, while the others wait. The image remains until the job is dropped.
-func installImage(ctx context.Context, l *launch) (func(), error) {
+func installImage(ctx context.Context, w workerSettings, l *launch) (func(), error) {
 	if !l.plan.Root.IsImage() {
 		return nil, nil
 	}
@@ -31,7 +31,7 @@ func installImage(ctx context.Context, l *launch) (func(), error) {
 		return nil, err
 	}
 
-	t, layers := newInstaller(host), l.program.Packages
+	t, layers := newInstaller(host), w.program.Packages
 	i := t.x.installs.of(t.start.Key.Job)
 	unlock, err := i.acquire(ctx)
 	if err != nil {

@@ -17,39 +17,39 @@ import (
 )
 
 // openInputs finds the job's files on this host, and reads those that are meant for the pilot.
-func openInputs(ctx context.Context, l *launch) (_ func(), err error) {
-	t, p := l.attempt, l.program
+func openInputs(ctx context.Context, w *workerSettings, l *launch) (_ func(), err error) {
+	t, p := l.attempt, w.program
 	set := staging.Name{Root: p.Root, Times: p.Times}
-	if l.submitted() != nil {
+	if w.submitted() != nil {
 		if set, err = t.fetchSubmittedInputs(ctx); err != nil {
 			return nil, err
 		}
 	}
-	if l.inputs, err = l.x.files.inputsOf(t.start.Key.Job, set); err != nil {
+	if w.inputs, err = l.x.files.inputsOf(t.start.Key.Job, set); err != nil {
 		return nil, err
 	}
-	if err := l.inputs.open(ctx, p); err != nil {
+	if err := w.inputs.open(ctx, p); err != nil {
 		return nil, err
 	}
-	if l.inputs.internal == nil && p.Table+p.ArgumentsFile != "" {
+	if w.inputs.internal == nil && p.Table+p.ArgumentsFile != "" {
 		return nil, errors.New("the file with the job's arguments is missing")
 	}
-	l.expose(l.inputs.files.ReadOnlyDir, readOnly)
+	l.expose(w.inputs.files.ReadOnlyDir, readOnly)
 
 	if t.tasks != nil {
-		return nil, t.tasks.open(l.inputs.internal, p.Table)
+		return nil, t.tasks.open(w.inputs.internal, p.Table)
 	}
 	return nil, nil
 }
 
 // readLongArguments adds the arguments and variables that were too long for a message, and so came as a file.
-func readLongArguments(_ context.Context, l *launch) (func(), error) {
-	if l.program.ArgumentsFile == "" {
+func readLongArguments(_ context.Context, w *workerSettings, _ *launch) (func(), error) {
+	if w.program.ArgumentsFile == "" {
 		return nil, nil
 	}
 
-	p := *l.program
-	data, err := disk.ReadSmall(disk.FS{Dir: l.inputs.internal}, p.ArgumentsFile)
+	p := *w.program
+	data, err := disk.ReadSmall(disk.FS{Dir: w.inputs.internal}, p.ArgumentsFile)
 	if err != nil {
 		return nil, fmt.Errorf("read the file with the long argument list: %w", err)
 	}
@@ -60,55 +60,55 @@ func readLongArguments(_ context.Context, l *launch) (func(), error) {
 
 	p.Argv = slices.Concat(p.Argv, extra.Args)
 	p.Env = slices.Concat(p.Env, extra.Env)
-	l.program = &p
+	w.program = &p
 	return nil, nil
 }
 
 // makeWorkDir creates the worker's directory with the job's files: an overlay on the pilot's one copy of them, or a copy
 // of its own. The directory is removed when the attempt is discarded.
-func makeWorkDir(ctx context.Context, l *launch) (undo func(), err error) {
+func makeWorkDir(ctx context.Context, w *workerSettings, l *launch) (undo func(), err error) {
 	supervisor, slot, id := l.x.supervisor, l.spec.Slot, l.spec.ID
 	newDir := supervisor.NewOverlayDir
 	switch {
-	case usesOtherWorkersDir(l):
+	case usesOtherWorkersDir(*w, l):
 		newDir = supervisor.NewViewDir
-	case !wantsOverlay(ctx, l):
-		if l.dir, err = supervisor.NewWorkDir(slot, id); err != nil {
+	case !wantsOverlay(ctx, *w, l):
+		if w.dir, err = supervisor.NewWorkDir(slot, id); err != nil {
 			return nil, err
 		}
-		l.attempt.workDir = l.dir
-		if err := errors.Join(l.dir.Root().MkdirAll(staging.ProjectDir, 0o700), enterWorkDir(l)); err != nil {
+		l.attempt.workDir = w.dir
+		if err := errors.Join(w.dir.Root().MkdirAll(staging.ProjectDir, 0o700), enterWorkDir(w, l)); err != nil {
 			return nil, err
 		}
-		return copyInputs(ctx, l)
+		return copyInputs(ctx, w, l)
 	}
 
 	// The directory comes first, so that the workers' guards start while one worker writes the lower layer.
-	if l.dir, err = newDir(slot, id, l.inputs.lowerDir()); err != nil {
+	if w.dir, err = newDir(slot, id, w.inputs.lowerDir()); err != nil {
 		return nil, err
 	}
-	l.attempt.workDir = l.dir
-	if err := l.inputs.writeLower(ctx); err != nil {
+	l.attempt.workDir = w.dir
+	if err := w.inputs.writeLower(ctx); err != nil {
 		return nil, err
 	}
-	return nil, enterWorkDir(l)
+	return nil, enterWorkDir(w, l)
 }
 
 // enterWorkDir makes the project in the worker's new directory the one in which its processes start.
-func enterWorkDir(l *launch) error {
-	if err := l.dir.Chdir(staging.ProjectDir); err != nil {
+func enterWorkDir(w *workerSettings, l *launch) error {
+	if err := w.dir.Chdir(staging.ProjectDir); err != nil {
 		return err
 	}
 
-	l.root = l.dir.Path()
+	w.root = w.dir.Path()
 	if l.plan.Root.HasKernel() || !l.plan.Root.IsOwn() {
-		l.expose(l.root, readWrite)
+		l.expose(w.root, readWrite)
 		return nil
 	}
 
 	// The pilot uses the project's path, so a sandboxed job must not replace a directory on it. A mount point cannot be
 	// renamed or removed.
-	top := l.dir.Top()
+	top := w.dir.Top()
 	l.expose(top, readWrite)
 	for dir := staging.ProjectDir; dir != "." && l.plan.IsSandboxed(); dir = path.Dir(dir) {
 		real := filepath.Join(realPath(top), dir)
@@ -120,50 +120,50 @@ func enterWorkDir(l *launch) error {
 }
 
 // openWorkspace records the state of the worker's directory. Files that differ from it afterwards are results.
-func openWorkspace(ctx context.Context, l *launch) (_ func(), err error) {
+func openWorkspace(ctx context.Context, w *workerSettings, l *launch) (_ func(), err error) {
 	cfg := staging.WorkspaceConfig{
-		Dir:      l.dir.Own(),
-		Inputs:   l.inputs.files,
-		Aliases:  []string{l.dir.Path(), realPath(l.dir.Path())},
-		Umask:    disk.Umask(l.program.Umask),
+		Dir:      w.dir.Own(),
+		Inputs:   w.inputs.files,
+		Aliases:  []string{w.dir.Path(), realPath(w.dir.Path())},
+		Umask:    disk.Umask(w.program.Umask),
 		Notifier: &l.x.notifier,
 		Reused:   l.kind == kindSweep,
 	}
-	if s := l.submitted(); s != nil {
+	if s := w.submitted(); s != nil {
 		cfg.Aliases = append(cfg.Aliases, s.Root)
 	}
-	if l.dir.Top() != l.dir.Own() {
-		if cfg.Lower, err = l.inputs.openLower(ctx, cfg.Notifier); err != nil {
+	if w.dir.Top() != w.dir.Own() {
+		if cfg.Lower, err = w.inputs.openLower(ctx, cfg.Notifier); err != nil {
 			return nil, err
 		}
 	}
 
-	if l.dir.HasOverlay() {
-		l.lower = cfg.Lower
+	if w.dir.HasOverlay() {
+		w.lower = cfg.Lower
 	}
-	if l.space, err = staging.NewWorkspace(ctx, cfg); err != nil {
+	if w.space, err = staging.NewWorkspace(ctx, cfg); err != nil {
 		return nil, err
 	}
-	if cfg.Lower != nil && !l.space.IsPristine() { // the files would be lost with the results of the first task
-		l.inputs.needsCopies.Store(&errNeedsCopies)
-		return l.space.Close, errNeedsCopies
+	if cfg.Lower != nil && !w.space.IsPristine() { // the files would be lost with the results of the first task
+		w.inputs.needsCopies.Store(&errNeedsCopies)
+		return w.space.Close, errNeedsCopies
 	}
-	return l.space.Close, nil
+	return w.space.Close, nil
 }
 
 // connectStdin connects the standard input to one of the job's files, or to a channel to the launcher.
-func connectStdin(_ context.Context, l *launch) (func(), error) {
-	switch name := l.program.Stdin; {
+func connectStdin(_ context.Context, w workerSettings, l *launch) (func(), error) {
+	switch name := w.program.Stdin; {
 	case name != "":
 		l.openStdin = func(_ context.Context, spec *process.Spec) (err error) {
 			// A directory must never be passed to a worker, because paths relative to its descriptor lead out of a sandbox.
-			spec.Stdin, err = disk.FS{Dir: l.dir.Root()}.OpenRegular(name)
+			spec.Stdin, err = disk.FS{Dir: w.dir.Root()}.OpenRegular(name)
 			if err != nil {
 				return fmt.Errorf("open standard input: %w", err)
 			}
 			return nil
 		}
-	case l.program.Channel:
+	case w.program.Channel:
 		l.openStdin = func(ctx context.Context, spec *process.Spec) (err error) {
 			spec.Stdin, err = l.openChannel(ctx)
 			if err != nil {
@@ -172,7 +172,7 @@ func connectStdin(_ context.Context, l *launch) (func(), error) {
 
 			dir := l.x.channelDir()
 			if l.plan.Root.IsIsolated() { // the workers of all jobs share the usual directory
-				dir = filepath.Join(l.tempDir, filepath.Base(dir))
+				dir = filepath.Join(w.tempDir, filepath.Base(dir))
 			}
 			spec.Env = append(slices.Clip(spec.Env), access.ChannelDirVariable+"="+dir)
 			return nil

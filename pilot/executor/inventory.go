@@ -33,14 +33,14 @@ func (t *attempt) reportLayers(i *installation) {
 // launcher if the interpreters load packages only from the files that were sent. Only one worker of a job does that.
 // An isolated worker does not, because the launcher must not run the interpreters of an untrusted project, and does
 // not have those of an image.
-func reportComplete(ctx context.Context, l *launch) (func(), error) {
+func reportComplete(ctx context.Context, w workerSettings, l *launch) (func(), error) {
 	t := l.attempt
 	if t.reported == nil || l.plan.Root.IsIsolated() || t.x.installs.of(t.start.Key.Job).asked.Swap(true) {
 		return nil, nil
 	}
 
-	files := searchpath.Files{Project: l.dir.Path()}
-	for _, layer := range l.layers {
+	files := searchpath.Files{Project: w.dir.Path()}
+	for _, layer := range w.layers {
 		files.Installed = append(files.Installed, layer.dir)
 	}
 	ctx, cancel := context.WithTimeout(ctx, searchpath.QueryTimeout)
@@ -48,7 +48,7 @@ func reportComplete(ctx context.Context, l *launch) (func(), error) {
 	run := func(argv []string) (string, error) { return l.runHook(ctx, argv, l.spec.Env) }
 
 	var complete []layer
-	for _, layer := range l.layers {
+	for _, layer := range w.layers {
 		isNew := layer.report.Took > 0 && len(layer.packages) > 0
 		if isNew && files.AreAllThatIsLoaded(layer.packages, run) {
 			layer.report.Complete = true

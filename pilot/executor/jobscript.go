@@ -22,8 +22,8 @@ func (x *Executor) scriptsDir() string { return x.Dir.Own("scripts") }
 
 // installJobScript gives a job script the commands and variables of its scheduler. The slot's next
 // job script, or the executor's Close, removes the files.
-func installJobScript(_ context.Context, l *launch) (func(), error) {
-	if l.program.Script == nil {
+func installJobScript(_ context.Context, w *workerSettings, l *launch) (func(), error) {
+	if w.program.Script == nil {
 		return nil, nil
 	}
 
@@ -32,12 +32,12 @@ func installJobScript(_ context.Context, l *launch) (func(), error) {
 	if err := disk.Remove(dir); err != nil {
 		return nil, err
 	}
-	program, err := l.pilotProgram()
+	program, err := l.pilotProgram(*w)
 	if err != nil {
 		return nil, err
 	}
 
-	job := l.describeJobScript()
+	job := l.describeJobScript(*w)
 	starter, variable, err := job.Install(dir, program)
 	if err != nil {
 		return nil, err
@@ -46,7 +46,7 @@ func installJobScript(_ context.Context, l *launch) (func(), error) {
 	l.expose(dir, readWrite)
 	l.spec.Argv = slices.Insert(l.spec.Argv, 0, starter)
 	l.spec.Env = append(l.spec.Env, variable)
-	l.script = job
+	w.script = job
 
 	if l.kind == kindWorker { // a sweep checks for refused commands and requeue requests after each task instead
 		l.onExit(func(o *outcome) {
@@ -62,9 +62,9 @@ func installJobScript(_ context.Context, l *launch) (func(), error) {
 	return nil, nil
 }
 
-func (l *launch) describeJobScript() *batchjob.Allocation {
-	p, x, start := l.program, l.x, l.attempt.start
-	root := l.dir.Path()
+func (l *launch) describeJobScript(w workerSettings) *batchjob.Allocation {
+	p, x, start := w.program, l.x, l.attempt.start
+	root := w.dir.Path()
 	job := &batchjob.Allocation{
 		Script:    *p.Script,
 		ID:        start.Key.Job,
@@ -72,10 +72,10 @@ func (l *launch) describeJobScript() *batchjob.Allocation {
 		Queue:     x.Queue,
 		Account:   x.Account,
 		Root:      root,
-		SubmitDir: l.startDir(),
+		SubmitDir: l.startDir(w),
 		Temp:      l.temp,
 		Memory:    p.Memory,
-		GPUs:      len(l.gpus),
+		GPUs:      len(w.gpus),
 		Walltime:  max(0, p.Walltime-start.From.Used),
 		Resumed:   !start.From.Root.IsZero(),
 		Shielded:  x.Shielded,
@@ -93,9 +93,9 @@ func (l *launch) describeJobScript() *batchjob.Allocation {
 }
 
 // pilotProgram returns a path by which the worker's processes can execute the pilot's binary.
-func (l *launch) pilotProgram() (string, error) {
+func (l *launch) pilotProgram(w workerSettings) (string, error) {
 	switch {
-	case l.program.Once != nil || l.submitted() != nil || l.plan.Root.IsIsolated() || l.dir.HasOverlay():
+	case w.program.Once != nil || w.submitted() != nil || l.plan.Root.IsIsolated() || w.dir.HasOverlay():
 		return l.pilotFile() // the worker may get a mount namespace
 	case strings.HasPrefix(l.x.Program, "/proc/self/"): // in a worker, /proc/self refers to the worker's own process
 		return l.entry.Program(), nil

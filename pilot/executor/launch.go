@@ -16,19 +16,12 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/replica"
 )
 
-// A launch describes a process that is about to start. The stages of the pipeline fill it in.
-// It holds only what one stage passes to another; all other state stays inside its stage.
-type launch struct {
-	enclosure
-
+// workerSettings are what the stages of the pipeline decide for a worker as a whole. They are fixed once the worker has
+// started. Only a function that gets a pointer to them may change them, and all others get them by value. The copy is
+// shallow, so every task uses the same directory and workspace.
+type workerSettings struct {
 	program *wire.Program // shared with other workers, so a stage may replace the pointer but must not modify the Program
-	task    task          // the sweep task to run; set only for kindTask
-
-	// The following fields describe the process to start.
-	spec      process.Spec
-	openStdin func(context.Context, *process.Spec) error // sets Stdin before each start; nil means no input
-	exitHooks []func(*outcome)                           // functions to run when the worker has exited; see onExit
-	reviews   []func(wire.Exit) []string                 // functions that return warnings when the worker or one of its tasks has exited
+	reviews []review
 
 	// The following fields are the results of pipeline stages. Each is zero if the job does not use the
 	// feature.
@@ -37,24 +30,36 @@ type launch struct {
 	root       string         // path of the job's directory as the worker's commands see it
 	binds      []mountns.Bind // the mounts of --bind
 	home       *home
-	warnings   []string // added to the result of the worker, or of each task
-	layers     []layer  // the packages, in the order of activation
+	layers     []layer // the packages, in the order of activation
 	inputs     *jobInputs
 	lower      *staging.Lower // nil without an overlay
 	space      *staging.Workspace
-	follower   *replica.Follower
 	peers      *peers
-	began      time.Time
 	tempDir    string // path of the directory for temporary files as the worker's commands see it
 	fixedHeap  bool   // more memory would not make Java's heap larger
 	entrypoint *entrypoint
 	script     *batchjob.Allocation
 	once       *once
-	slot       *taskSlot
+}
 
-	hostPaths hostPaths // the paths in the arguments that may belong to the host; see expandArgs
+// A review returns warnings when a worker or one of its tasks has exited. For a worker, stderr is nil, because its
+// output has already been sent.
+type review func(exit wire.Exit, stderr *taskStream) []string
 
-	// The following fields are the measurements of the processes that have exited; see addUsage.
+// A launch is the state of one process: that of a worker, a task or a shell. The stages of the pipeline fill it in.
+// It holds only what one stage passes to another; all other state stays inside its stage.
+type launch struct {
+	enclosure
+
+	spec      process.Spec
+	openStdin func(context.Context, *process.Spec) error // sets Stdin before each start; nil means no input
+	exitHooks []func(*outcome)                           // functions to run when the worker has exited; see onExit
+	hostPaths hostPaths                                  // the paths in the arguments that may belong to the host; see expandArgs
+	follower  *replica.Follower                          // nil without checkpoints and live files
+	warnings  []string                                   // added to the result of the worker, or of each task
+
+	// The following fields are measurements; see startClock and addUsage.
+	began      time.Time
 	cpu        time.Duration
 	peakMemory int64 // bytes
 }
@@ -81,15 +86,15 @@ func (l *launch) runExitHooks(o *outcome) {
 
 // start starts the process of a prepared launch, inside its namespaces, mounts and filters.
 // It may be called again when the process has exited.
-func (l *launch) start(ctx context.Context) (*process.Process, error) {
+func (l *launch) start(ctx context.Context, w workerSettings) (*process.Process, error) {
 	spec := l.spec
-	if l.entrypoint != nil {
-		spec.Argv, spec.Program = l.entrypoint.command(spec.Argv), ""
+	if w.entrypoint != nil {
+		spec.Argv, spec.Program = w.entrypoint.command(spec.Argv), ""
 	}
 	if !l.entry.Empty() && !l.plan.Root.IsImage() {
 		// If the helper of package enter failed to start the program, that would look like a failure of
 		// the program itself.
-		if err := checkStartable(l, spec.Argv[0], slices.Concat(spec.Common, spec.Env)); err != nil {
+		if err := checkStartable(w, l, spec.Argv[0], slices.Concat(spec.Common, spec.Env)); err != nil {
 			return nil, err
 		}
 	}
@@ -107,8 +112,8 @@ func (l *launch) start(ctx context.Context) (*process.Process, error) {
 }
 
 // checkStartable is [process.Startable] for a launch. A program outside the sandbox does not exist.
-func checkStartable(l *launch, name string, env []string) error {
-	dir := l.startDir()
+func checkStartable(w workerSettings, l *launch, name string, env []string) error {
+	dir := l.startDir(w)
 	program, err := process.Find(name, dir, env)
 	if !filepath.IsAbs(program) {
 		program = filepath.Join(dir, program)
@@ -120,9 +125,9 @@ func checkStartable(l *launch, name string, env []string) error {
 }
 
 // review returns the warnings about a process of the job's program that has exited.
-func (l *launch) review(exit wire.Exit) (warnings []string) {
-	for _, review := range l.reviews {
-		for _, text := range review(exit) {
+func (w workerSettings) review(exit wire.Exit, stderr *taskStream) (warnings []string) {
+	for _, review := range w.reviews {
+		for _, text := range review(exit, stderr) {
 			warnings = append(warnings, wire.Text(text))
 		}
 	}
@@ -139,13 +144,13 @@ func (l *launch) addUsage(e process.Exit) {
 func (l *launch) warn(text string) { l.warnings = append(l.warnings, wire.Text(text)) }
 
 // startDir returns the absolute path of the directory in which the process starts.
-func (l *launch) startDir() string {
-	return filepath.Join(l.dir.Path(), filepath.FromSlash(l.spec.Dir))
+func (l *launch) startDir(w workerSettings) string {
+	return filepath.Join(w.dir.Path(), filepath.FromSlash(l.spec.Dir))
 }
 
 // submitted returns the details of a job that was submitted with zorilla's sbatch, and nil for other jobs.
-func (l *launch) submitted() *wire.Submitted {
-	if s := l.program.Script; s != nil {
+func (w workerSettings) submitted() *wire.Submitted {
+	if s := w.program.Script; s != nil {
 		return s.Submitted
 	}
 	return nil

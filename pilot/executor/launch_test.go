@@ -34,8 +34,8 @@ func outputOf(t *testing.T, x *Executor, p wire.Program) (string, error) {
 	t.Helper()
 	p.Runtime = "command"
 	a, ctx := newAttempt(t.Context(), x, core.Start{Slots: []int{0}, Size: 1, Program: &p})
-	l := a.newLaunch()
-	undo, err := x.pipeline.prepare(ctx, l)
+	w, l := a.newLaunch()
+	undo, err := x.pipeline.prepare(ctx, w, l)
 	if err != nil {
 		return "", err
 	}
@@ -121,8 +121,8 @@ func TestFailedStartReleasesGPUs(t *testing.T) {
 func TestShellsAndTasksInheritMounts(t *testing.T) {
 	x := newExecutor(t, 1)
 	a, ctx := newAttempt(t.Context(), x, core.Start{Slots: []int{0}, Program: &wire.Program{Argv: []string{"/bin/true"}}})
-	worker := a.newLaunch()
-	undo, err := x.pipeline.prepare(ctx, worker)
+	w, worker := a.newLaunch()
+	undo, err := x.pipeline.prepare(ctx, w, worker)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -130,8 +130,8 @@ func TestShellsAndTasksInheritMounts(t *testing.T) {
 	worker.entry.Binds = []mountns.Bind{{Path: "/a", Real: "/b"}}
 	worker.entry.NetworkFilter = "@filter"
 
-	shell := newShellLaunch(worker)
-	undoShell, err := x.pipeline.prepare(ctx, shell)
+	shellSettings, shell := newShellLaunch(*w, worker)
+	undoShell, err := x.pipeline.prepare(ctx, shellSettings, shell)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -142,9 +142,8 @@ func TestShellsAndTasksInheritMounts(t *testing.T) {
 	if free := len(x.shellSlots); free != maxShells {
 		t.Errorf("%d shell slots are free after the undo", free)
 	}
-	var taskLaunch launch
-	taskLaunch.initTask(worker, task{})
-	for name, l := range map[string]*launch{"shell": shell, "task": &taskLaunch} {
+	ofTask := newTaskLaunch(worker, nil, task{})
+	for name, l := range map[string]*launch{"shell": shell, "task": &ofTask.launch} {
 		if l.kind = worker.kind; !reflect.DeepEqual(worker.enclosure, l.enclosure) {
 			t.Errorf("the %s has the enclosure %+v, want %+v", name, l.enclosure, worker.enclosure)
 		}
@@ -157,12 +156,12 @@ func TestJobScriptWalltime(t *testing.T) {
 	p := &wire.Program{Script: &wire.Script{Scheduler: wire.Slurm}}
 	p.Walltime = time.Hour
 	a, ctx := newAttempt(t.Context(), x, core.Start{Slots: []int{0}, Program: p, From: wire.From{Used: time.Minute}})
-	l := a.newLaunch()
-	l.inputs = &jobInputs{files: new(staging.Inputs)}
-	if _, err := makeWorkDir(ctx, l); err != nil {
+	w, l := a.newLaunch()
+	w.inputs = &jobInputs{files: new(staging.Inputs)}
+	if _, err := makeWorkDir(ctx, w, l); err != nil {
 		t.Fatal(err)
 	}
-	if got, want := l.describeJobScript().Walltime, 59*time.Minute; got != want {
+	if got, want := l.describeJobScript(*w).Walltime, 59*time.Minute; got != want {
 		t.Errorf("the script's wall time is %v, want %v", got, want)
 	}
 }

@@ -12,13 +12,13 @@ import (
 // restoreAndFollowFiles restores the saved files and the checkpoint of a worker's previous attempt. It
 // then starts to send the worker's checkpoints and live files, which are output files that are copied
 // while the worker runs.
-func restoreAndFollowFiles(ctx context.Context, l *launch) (func(), error) {
+func restoreAndFollowFiles(ctx context.Context, w workerSettings, l *launch) (func(), error) {
 	start := l.attempt.start
-	if err := l.newFollower(ctx, start.Key.Rank, start.Key.Attempt); err != nil {
+	if err := l.newFollower(ctx, w, start.Key.Rank, start.Key.Attempt); err != nil {
 		return nil, err
 	}
 	if !start.From.Root.IsZero() {
-		if err := l.restoreSavedFiles(ctx); err != nil {
+		if err := l.restoreSavedFiles(ctx, w); err != nil {
 			return l.follower.Close, err
 		}
 	}
@@ -27,8 +27,8 @@ func restoreAndFollowFiles(ctx context.Context, l *launch) (func(), error) {
 
 // followTaskFiles restores a task's checkpoint. It then starts to send the task's checkpoints and live
 // files, which are output files that are copied while the task runs.
-func followTaskFiles(ctx context.Context, l *launch) (func(), error) {
-	if err := l.newFollower(ctx, l.task.index, l.task.attempt); err != nil {
+func followTaskFiles(ctx context.Context, w workerSettings, l *taskLaunch) (func(), error) {
+	if err := l.newFollower(ctx, w, l.task.index, l.task.attempt); err != nil {
 		return nil, stagingFailure(err)
 	}
 	if l.follower == nil {
@@ -46,8 +46,8 @@ const maxFollowedTasks = 1000
 
 // newFollower sets l.follower, which sends files while a worker or task runs, if the job has checkpoints
 // or other such files.
-func (l *launch) newFollower(ctx context.Context, rank, attempt uint32) (err error) {
-	t, p := l.attempt, l.program
+func (l *launch) newFollower(ctx context.Context, w workerSettings, rank, attempt uint32) (err error) {
+	t, p := l.attempt, w.program
 	if len(p.Live)+len(p.Checkpoint) == 0 {
 		return nil
 	}
@@ -61,9 +61,9 @@ func (l *launch) newFollower(ctx context.Context, rank, attempt uint32) (err err
 	takenOver := t.primary().Launcher != t.firstLauncher()
 
 	var overlay *snapshot.Overlay
-	if l.dir.HasOverlay() {
-		overlay = &snapshot.Overlay{Lower: l.dir.Path(), CopyUp: l.space.CopyUp}
-		if err := l.space.CopyUp(""); err != nil {
+	if w.dir.HasOverlay() {
+		overlay = &snapshot.Overlay{Lower: w.dir.Path(), CopyUp: w.space.CopyUp}
+		if err := w.space.CopyUp(""); err != nil {
 			return err
 		}
 	}
@@ -74,7 +74,7 @@ func (l *launch) newFollower(ctx context.Context, rank, attempt uint32) (err err
 		Workers:    workers,
 		Task:       l.kind == kindTask,
 		Resume:     rank < p.ResumeBelow || takenOver,
-		Dir:        writtenDir(l),
+		Dir:        writtenDir(w),
 		Overlay:    overlay,
 		Umask:      disk.Umask(p.Umask),
 		Live:       p.Live,

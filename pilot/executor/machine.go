@@ -36,12 +36,12 @@ const (
 )
 
 // openMachine boots the worker's virtual machine. QEMU runs in the worker's sandbox and network.
-func openMachine(ctx context.Context, l *launch) (_ func(), err error) {
+func openMachine(ctx context.Context, w workerSettings, l *launch) (_ func(), err error) {
 	host, err := l.forHostPrograms(ctx)
 	if err != nil {
 		return nil, err
 	}
-	c, err := describeMachine(l)
+	c, err := describeMachine(w, l)
 	if err != nil {
 		return nil, err
 	}
@@ -62,11 +62,11 @@ func openMachine(ctx context.Context, l *launch) (_ func(), err error) {
 
 	noKVM := l.x.kvm.try(ctx, c, l.plan.Sandbox.Level)
 	c.KVM = noKVM == nil
-	timeout := max(l.program.Packages[0].BootTimeout, 0)
+	timeout := max(w.program.Packages[0].BootTimeout, 0)
 	c.Timeout = cmp.Or(timeout, bootTimeout)
 	if !c.KVM {
 		c.Timeout = cmp.Or(timeout, emulatedBootTimeout)
-		reportEmulation(ctx, l, noKVM)
+		reportEmulation(ctx, w, l, noKVM)
 	}
 
 	m, err := vm.Boot(ctx, c)
@@ -81,7 +81,7 @@ func openMachine(ctx context.Context, l *launch) (_ func(), err error) {
 }
 
 // describeMachine returns the pilot, the hardware and the addresses of the worker's virtual machine.
-func describeMachine(l *launch) (_ *vm.Config, err error) {
+func describeMachine(w workerSettings, l *launch) (_ *vm.Config, err error) {
 	start := l.attempt.start
 	c := &vm.Config{ImageDir: l.system.image.dir, Cores: len(start.Slots), Rank: int(start.Key.Rank), Shielded: l.x.Shielded}
 	if l.network != nil {
@@ -97,8 +97,8 @@ func describeMachine(l *launch) (_ *vm.Config, err error) {
 	}
 
 	switch available := l.x.Offer.Memory; {
-	case l.program.Memory > 0:
-		c.Memory = l.program.Memory + vmSystemMemory
+	case w.program.Memory > 0:
+		c.Memory = w.program.Memory + vmSystemMemory
 	case c.Hardware.Memory == 0:
 		c.Memory = max(min(l.x.slotMemory, maxMemoryPerCore)*int64(c.Cores), vmSystemMemory)
 	case available > 0 && c.Hardware.Memory > available:
@@ -220,13 +220,13 @@ func (k *kvmTrials) try(ctx context.Context, c *vm.Config, sandbox wire.SandboxL
 
 // reportEmulation warns the user before a slow boot. If the launcher cannot be reached, the warning is part of the
 // worker's result.
-func reportEmulation(ctx context.Context, l *launch, noKVM error) {
+func reportEmulation(ctx context.Context, w workerSettings, l *launch, noKVM error) {
 	ctx, cancel := context.WithTimeout(ctx, inventoryTimeout)
 	defer cancel()
 	t := l.attempt
 	text := hint.Add("the virtual machine runs under software emulation, which is many times slower, because KVM does not work: "+noKVM.Error(),
 		"use a host on which you may open /dev/kvm, or use a container image")
-	r := inventory.Report{Job: t.start.Key.Job, Layer: l.program.Packages[0].Name, Platform: install.Platform(), Emulated: wire.Text(text)}
+	r := inventory.Report{Job: t.start.Key.Job, Layer: w.program.Packages[0].Name, Platform: install.Platform(), Emulated: wire.Text(text)}
 	if t.primary().Managed() || t.x.installs.report(t, ctx, r, nil) != nil {
 		l.warn(text)
 	}

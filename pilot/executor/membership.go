@@ -26,13 +26,13 @@ func newMembershipServer(a *agent.Agent) *server.Server {
 
 // joinMembership gives the worker access to its job's membership service. Only jobs whose workers
 // communicate with each other have that service.
-func joinMembership(_ context.Context, l *launch) (func(), error) {
-	if l.peers == nil {
+func joinMembership(_ context.Context, w workerSettings, l *launch) (func(), error) {
+	if w.peers == nil {
 		return nil, nil
 	}
 	start := l.attempt.start
 	tokenFile := l.x.Dir.Own("pool-" + l.spec.ID)
-	member, err := l.x.membership.Add(start.Key, l.peers.table.Address(int(start.Key.Rank)), tokenFile)
+	member, err := l.x.membership.Add(start.Key, w.peers.table.Address(int(start.Key.Rank)), tokenFile)
 	if err != nil {
 		return nil, err
 	}

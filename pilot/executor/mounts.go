@@ -17,19 +17,19 @@ import (
 )
 
 // exposeBinds makes the paths of --bind, and the mounts of a job script, visible to an isolated worker.
-func exposeBinds(_ context.Context, l *launch) (func(), error) {
+func exposeBinds(_ context.Context, w *workerSettings, l *launch) (func(), error) {
 	var sources []string
 	for _, b := range l.plan.Mounts.Binds {
 		source, target := l.x.expandHome(b.Source), l.x.expandHome(b.Target)
 		if b.InProject() {
-			if err := prepareSource(l.dir.Root(), b.Source); err != nil {
+			if err := prepareSource(w.dir.Root(), b.Source); err != nil {
 				return nil, unfit(err)
 			}
 
 			// A link that the job creates later cannot redirect the mount, because mountns refuses it.
-			bind := mountns.Bind{Path: target, Real: filepath.Join(realPath(l.dir.Path()), b.Source), ReadOnly: b.ReadOnly}
+			bind := mountns.Bind{Path: target, Real: filepath.Join(realPath(w.dir.Path()), b.Source), ReadOnly: b.ReadOnly}
 			l.mount(bind)
-			l.binds = append(l.binds, bind)
+			w.binds = append(w.binds, bind)
 			continue
 		}
 
@@ -44,23 +44,23 @@ func exposeBinds(_ context.Context, l *launch) (func(), error) {
 		}
 		bind := mountns.Bind{Path: target, Real: real, ReadOnly: b.ReadOnly}
 		l.mount(bind)
-		l.binds = append(l.binds, bind)
+		w.binds = append(w.binds, bind)
 		sources = append(sources, source)
 	}
 
 	for _, source := range sources {
 		hasLink := func(b mountns.Bind) bool { return !b.ReadOnly && disk.HasLinkIn(source, b.Real) }
-		if l.plan.IsSandboxed() && slices.ContainsFunc(l.binds, hasLink) {
+		if l.plan.IsSandboxed() && slices.ContainsFunc(w.binds, hasLink) {
 			err := fmt.Errorf("--bind %s: the path has a symbolic link in a writable --bind, so a job may have created it", source)
 			return nil, unfit(hint.Errorf(err, "if you trust the link, name its target with --bind"))
 		}
 	}
 	if l.plan.Root.IsOwn() {
-		pinParents(l)
+		pinParents(*w, l)
 		return nil, nil
 	}
 
-	for _, b := range l.binds { // Landlock cannot withdraw a right that a parent directory grants
+	for _, b := range w.binds { // Landlock cannot withdraw a right that a parent directory grants
 		grantsWrite := func(other mountns.Bind) bool { return !other.ReadOnly && isBelow(b.Real, other.Real) }
 		if b.ReadOnly && slices.ContainsFunc(l.entry.Mounts, grantsWrite) {
 			err := fmt.Errorf("this host forbids user namespaces, so %s cannot be read-only inside a writable --bind", b.Path)
@@ -72,12 +72,12 @@ func exposeBinds(_ context.Context, l *launch) (func(), error) {
 
 // pinParents mounts the directories between a writable bind and the read-only or hidden paths in it. Each task mounts
 // those by their paths, so an earlier task must not rename a parent. A mount point cannot be renamed.
-func pinParents(l *launch) {
+func pinParents(w workerSettings, l *launch) {
 	if !l.plan.IsSandboxed() {
 		return
 	}
 	protected := slices.Clone(l.entry.Hidden)
-	for _, b := range l.binds {
+	for _, b := range w.binds {
 		if b.ReadOnly {
 			protected = append(protected, b.Real)
 		}
@@ -123,12 +123,12 @@ func prepareSource(dir *os.Root, source string) error {
 }
 
 // restoreBinds creates the directories of --bind again, after the reset that followed the previous task.
-func restoreBinds(_ context.Context, l *launch) (func(), error) {
+func restoreBinds(_ context.Context, w workerSettings, l *taskLaunch) (func(), error) {
 	for _, b := range l.plan.Mounts.Binds {
 		if !b.InProject() {
 			continue
 		}
-		if err := prepareSource(l.dir.Root(), b.Source); err != nil {
+		if err := prepareSource(w.dir.Root(), b.Source); err != nil {
 			return nil, stagingFailure(err)
 		}
 	}
@@ -136,11 +136,11 @@ func restoreBinds(_ context.Context, l *launch) (func(), error) {
 }
 
 // moveBinds makes the binds from the worker's directory show the same paths of another worker's directory.
-func moveBinds(l *launch, dir string) {
-	own := realPath(l.dir.Path())
+func moveBinds(w workerSettings, l *launch, dir string) {
+	own := realPath(w.dir.Path())
 	l.entry.Mounts = slices.Clone(l.entry.Mounts)
 	for i, b := range l.entry.Mounts {
-		if isBelow(b.Real, own) && slices.Contains(l.binds, b) {
+		if isBelow(b.Real, own) && slices.Contains(w.binds, b) {
 			l.entry.Mounts[i].Real = dir + strings.TrimPrefix(b.Real, own)
 		}
 	}
@@ -148,7 +148,7 @@ func moveBinds(l *launch, dir string) {
 
 // describeAccount gives a worker with its own root directory the files that name the user and the host, where the
 // system's or the image's files lack those names. Programs such as ssh and Java fail without them.
-func describeAccount(_ context.Context, l *launch) (func(), error) {
+func describeAccount(_ context.Context, _ workerSettings, l *launch) (func(), error) {
 	if !l.plan.Root.IsOwn() || l.plan.Root.HasKernel() {
 		return nil, nil
 	}

@@ -29,8 +29,8 @@ type peers struct {
 
 // awaitRoster waits until the job's table of worker locations (its roster) lists this attempt. The job's lease
 // bounds the wait.
-func awaitRoster(ctx context.Context, l *launch) (func(), error) {
-	if l.program.Network == "" {
+func awaitRoster(ctx context.Context, w *workerSettings, l *launch) (func(), error) {
+	if w.program.Network == "" {
 		return nil, nil
 	}
 
@@ -45,25 +45,25 @@ func awaitRoster(ctx context.Context, l *launch) (func(), error) {
 	if err != nil {
 		return nil, err
 	}
-	l.peers = &peers{roster: job, table: table}
+	w.peers = &peers{roster: job, table: table}
 	return nil, nil
 }
 
 // writeHostsFile waits briefly for the other workers' addresses, and keeps the file with them up to date.
-func writeHostsFile(ctx context.Context, l *launch) (func(), error) {
-	if l.peers == nil {
+func writeHostsFile(ctx context.Context, w *workerSettings, l *launch) (func(), error) {
+	if w.peers == nil {
 		return nil, nil
 	}
-	job := l.peers.roster
+	job := w.peers.roster
 	table, _ := job.Soon(ctx, (*roster.Table).Complete) // an unresponsive pilot must not delay the others for long
 	dir := l.x.Dir.Own("hosts-" + l.spec.ID)            // a mount of the file alone would not show its updates
 	if err := os.Mkdir(dir, 0o700); err != nil {
 		return nil, fmt.Errorf("write the hosts file: %w", err)
 	}
 	l.expose(dir, readOnly)
-	l.peers.table = table
-	l.peers.hostsFile = filepath.Join(dir, "hosts")
-	return l.attempt.maintainHostsFile(job, l.peers.hostsFile, table.Hosts())
+	w.peers.table = table
+	w.peers.hostsFile = filepath.Join(dir, "hosts")
+	return l.attempt.maintainHostsFile(job, w.peers.hostsFile, table.Hosts())
 }
 
 // maintainHostsFile writes text to a file, and rewrites the file whenever the workers' addresses change.
@@ -105,20 +105,20 @@ func (p *peers) variables() []string {
 }
 
 // joinNetwork adds the worker to the network of its job, or gives it a private one, if its plan has such a network.
-func joinNetwork(_ context.Context, l *launch) (func(), error) {
+func joinNetwork(_ context.Context, w workerSettings, l *launch) (func(), error) {
 	plan, key := l.plan.Network, l.attempt.start.Key
-	var w *network.Worker
+	var joined *network.Worker
 	var err error
 
 	switch plan.Kind {
 	case isolation.JobNetwork:
 		options := network.Options{Namespaces: plan.Namespaces, Closed: plan.Closed}
-		w, err = l.x.Networks.Join(l.peers.roster, wire.Attempt{Rank: key.Rank, Attempt: key.Attempt}, options)
+		joined, err = l.x.Networks.Join(w.peers.roster, wire.Attempt{Rank: key.Rank, Attempt: key.Attempt}, options)
 		if errors.Is(err, network.ErrNoNamespaces) {
 			err = unfit(err)
 		}
 	case isolation.PrivateNetwork:
-		w, err = l.x.Networks.Isolate(l.attempt.ctx)
+		joined, err = l.x.Networks.Isolate(l.attempt.ctx)
 		if err != nil && !plan.Required {
 			l.attempt.log.Info("ports of the sandbox cannot be forwarded", "error", err)
 			return nil, nil
@@ -127,20 +127,20 @@ func joinNetwork(_ context.Context, l *launch) (func(), error) {
 			err = unfit(hint.Errorf(fmt.Errorf("cannot share ports with a sandbox on this host: %w", err), "add --allow-network"))
 		}
 	}
-	if w == nil || err != nil {
+	if joined == nil || err != nil {
 		return nil, err
 	}
 
-	l.useNetwork(w)
-	return w.Close, nil
+	l.useNetwork(joined)
+	return joined.Close, nil
 }
 
 // openReversePorts makes the ports of --share reachable at the worker's localhost.
-func openReversePorts(ctx context.Context, l *launch) (func(), error) {
-	if l.program.ReversePorts == nil {
+func openReversePorts(ctx context.Context, w workerSettings, l *launch) (func(), error) {
+	if w.program.ReversePorts == nil {
 		return nil, nil
 	}
-	ports := *l.program.ReversePorts
+	ports := *w.program.ReversePorts
 	if t := l.attempt; t.tasks != nil { // another launcher may have taken the sweep over
 		ports.Launcher = t.primary().Launcher
 	}
@@ -156,11 +156,11 @@ const torchPort = "29500"
 
 // torchVariables returns defaults for the variables with which torch.distributed, torchrun and similar
 // programs find the other workers. The parameter env holds the user's settings.
-func (l *launch) torchVariables(env []string) []string {
-	if l.peers == nil || l.program.Once != nil {
+func (l *launch) torchVariables(w workerSettings, env []string) []string {
+	if w.peers == nil || w.program.Once != nil {
 		return nil
 	}
-	table, start := l.peers.table, l.attempt.start
+	table, start := w.peers.table, l.attempt.start
 	rank, size := strconv.Itoa(int(start.Key.Rank)), strconv.Itoa(start.Size)
 
 	list := []string{

@@ -33,6 +33,7 @@ import (
 // once is a worker's state in a job whose command runs only in worker 0; see package mpi. The process of
 // every other worker is a command server, which starts processes on request of worker 0.
 type once struct {
+	w        *workerSettings
 	l        *launch
 	dir      string      // holds the socket and mpirun's files
 	released atomic.Bool // worker 0 has reported that the command succeeded
@@ -58,16 +59,16 @@ const (
 
 // meetWorkers exchanges hosts, directories and devices with the other workers, in a job whose
 // command runs only in worker 0.
-func meetWorkers(ctx context.Context, l *launch) (func(), error) {
-	if l.program.Once == nil {
+func meetWorkers(ctx context.Context, w *workerSettings, l *launch) (func(), error) {
+	if w.program.Once == nil {
 		return nil, nil
 	}
-	if l.peers == nil {
+	if w.peers == nil {
 		return nil, errors.New("cannot run the command in worker 0 only: the job has no network between its workers")
 	}
 
-	o := &once{l: l, dir: filepath.Join(l.x.scriptsDir(), l.spec.ID)}
-	l.once = o
+	o := &once{w: w, l: l, dir: filepath.Join(l.x.scriptsDir(), l.spec.ID)}
+	w.once = o
 	l.onExit(o.exited)
 	err := o.meet(ctx)
 	if errors.Is(err, mpi.ErrOther) {
@@ -77,8 +78,8 @@ func meetWorkers(ctx context.Context, l *launch) (func(), error) {
 }
 
 func (o *once) meet(ctx context.Context) error {
-	l := o.l
-	key, peers := l.attempt.start.Key, l.peers
+	w, l := o.w, o.l
+	key, peers := l.attempt.start.Key, w.peers
 
 	// All workers restart together, so their attempts have the same number.
 	table, err := peers.roster.Wait(ctx, func(r *roster.Table) bool {
@@ -98,11 +99,11 @@ func (o *once) meet(ctx context.Context) error {
 	}
 
 	offer := mpi.Offer{CPUs: mpi.AllowedCPUs()}
-	offer.Dir, err = filepath.EvalSymlinks(l.dir.Path())
+	offer.Dir, err = filepath.EvalSymlinks(w.dir.Path())
 	if err != nil {
 		return err
 	}
-	for _, i := range l.gpus {
+	for _, i := range w.gpus {
 		gpu := l.x.GPUs[i]
 		offer.GPUs = append(offer.GPUs, cmp.Or(gpu.CUDA, gpu.ROCR))
 	}
@@ -119,8 +120,8 @@ func (o *once) meet(ctx context.Context) error {
 
 // findMPI returns the MPI installation that the worker would use.
 func (o *once) findMPI(ctx context.Context) mpi.Installation {
-	l := o.l
-	mpirun := cmp.Or(l.program.Once.MPI, "mpirun")
+	w, l := o.w, o.l
+	mpirun := cmp.Or(w.program.Once.MPI, "mpirun")
 	if !l.plan.Root.IsImage() {
 		return mpi.Find(ctx, mpirun, l.spec.Env, l.runHook)
 	}
@@ -135,26 +136,26 @@ func (o *once) findMPI(ctx context.Context) mpi.Installation {
 // lead runs worker 0's side of the startup exchange with the other workers. It then creates the command's
 // host files, and the helper with which the command starts processes in other workers.
 func (o *once) lead(ctx context.Context, offer mpi.Offer) error {
-	l := o.l
+	w, l := o.w, o.l
 	program, err := l.pilotFile()
 	if err != nil {
 		return err
 	}
 
-	plan, place, err := mpi.Meet(ctx, l.peers.table, offer, o.dialMeeting)
+	plan, place, err := mpi.Meet(ctx, w.peers.table, offer, o.dialMeeting)
 	if err != nil {
 		return err
 	}
 	o.applyPlace(place)
 	o.warnings = plan.Warnings()
 
-	fixed, defaults, err := plan.Install(o.dir, program, l.script.Slots(l.attempt.start.Size))
+	fixed, defaults, err := plan.Install(o.dir, program, w.script.Slots(l.attempt.start.Size))
 	if err != nil {
 		return err
 	}
 	for i, kv := range fixed { // the user's --env settings override the variables in fixed
 		name, value, _ := strings.Cut(kv, "=")
-		fixed[i] = name + "=" + cmp.Or(valueOf(l.program.Env, name), value)
+		fixed[i] = name + "=" + cmp.Or(valueOf(w.program.Env, name), value)
 	}
 
 	spec := &l.spec
@@ -197,7 +198,7 @@ func (o *once) dialMeeting(ctx context.Context, rank int) (net.Conn, error) {
 // request sends a request to the pilot of another worker.
 func (o *once) request(ctx context.Context, rank int, op access.Op) (c net.Conn, err error) {
 	l := o.l
-	x, peers := l.x, l.peers
+	x, peers := l.x, o.w.peers
 
 	switch node := peers.table.Member(rank).Node; {
 	case node == peers.roster.Self():
@@ -221,7 +222,7 @@ func (o *once) request(ctx context.Context, rank int, op access.Op) (c net.Conn,
 // relayAgent connects the helper that mpirun uses in place of ssh to the command server of a worker, until
 // that worker is lost.
 func (o *once) relayAgent(c net.Conn) {
-	t, job := o.l.attempt, o.l.peers.roster
+	t, job := o.l.attempt, o.w.peers.roster
 	r, err := access.Read(c)
 	rank := int(r.Worker.Rank)
 	if err != nil || rank >= t.start.Size {
@@ -256,7 +257,7 @@ func (t *attempt) serveFirstWorker(c net.Conn, op access.Op) {
 		return
 	}
 
-	switch o := g.launch.once; {
+	switch o := g.settings.once; {
 	case o != nil && op == access.Command:
 		to, err := agent.DialUnix(g.alive, o.serverSocket())
 		access.Relay(t.ctx, c, to, err)
@@ -272,7 +273,7 @@ func (t *attempt) serveFirstWorker(c net.Conn, op access.Op) {
 // attend waits for the startup exchange with worker 0, and makes this worker's process a server that runs
 // commands for worker 0.
 func (o *once) attend(ctx context.Context, offer mpi.Offer) error {
-	l := o.l
+	w, l := o.w, o.l
 	if l.network != nil {
 		x := l.x
 		l.network.ServePilots(func(c net.Conn, from transport.Peer) { x.serveAccess(x.Agent.Context(), c, from) })
@@ -288,7 +289,7 @@ func (o *once) attend(ctx context.Context, offer mpi.Offer) error {
 	defer context.AfterFunc(ctx, func() { m.conn.Close() })()
 
 	return mpi.Attend(m.conn, offer, func(place mpi.Place) error {
-		otherMPI := l.program.Once.MPI != "" && place.MPI != "" && place.MPI != offer.MPI.Version
+		otherMPI := w.program.Once.MPI != "" && place.MPI != "" && place.MPI != offer.MPI.Version
 		if place.Dir == offer.Dir && otherMPI {
 			return o.mpiMismatch(cmp.Or(offer.MPI.Version, "no MPI"), place.MPI)
 		}
@@ -296,13 +297,13 @@ func (o *once) attend(ctx context.Context, offer mpi.Offer) error {
 			return fmt.Errorf("worker 0 has asked for %q, which is not a directory of the job", place.Dir)
 		}
 		o.applyPlace(place)
-		if err := o.exposeDirectory(ctx, mountns.Bind{Path: l.root, Real: place.Dir}); err != nil {
+		if err := o.exposeDirectory(ctx, mountns.Bind{Path: w.root, Real: place.Dir}); err != nil {
 			err = fmt.Errorf("cannot give the working directory the same path as in worker 0: %w", err)
 			return unfit(hint.Errorf(err, "give all sites the same scratch directory with --set scratch=DIR"))
 		}
 		o.undo = append(o.undo, func() { _ = os.Remove(o.serverSocket()) })
-		l.entrypoint = l.entrypoint.forServer(l.program)
-		return l.serveCommandsAt(o.serverSocket())
+		w.entrypoint = w.entrypoint.forServer(w.program)
+		return l.serveCommandsAt(*w, o.serverSocket())
 	})
 }
 
@@ -319,9 +320,8 @@ func isWorkerDir(dir, own string, job wire.JobID) bool {
 
 // firstSite returns the site of worker 0, and whether this pilot is at the same site.
 func (o *once) firstSite() (name string, here bool) {
-	l := o.l
-	name = l.peers.table.Member(0).Site
-	return name, name == l.x.Site
+	name = o.w.peers.table.Member(0).Site
+	return name, name == o.l.x.Site
 }
 
 // mpiMismatch returns the error for a host whose MPI is not that of worker 0.
@@ -337,20 +337,20 @@ func (o *once) mpiMismatch(own, first string) error {
 
 // applyPlace sets the process's directory, memory and GPUs to those that worker 0 has assigned.
 func (o *once) applyPlace(place mpi.Place) {
-	l := o.l
-	p := l.program
-	l.root = place.Path
+	w, l := o.w, o.l
+	p := w.program
+	w.root = place.Path
 	l.expose(place.Dir, readWrite) // the workers of a host share the first one's directory
-	moveBinds(l, place.Dir)
+	moveBinds(*w, l, place.Dir)
 
-	if s := l.submitted(); s != nil {
-		l.root = s.Root
+	if s := w.submitted(); s != nil {
+		w.root = s.Root
 	}
 	l.spec.Memory *= int64(place.Workers)
 
-	env := []string{"PWD=" + filepath.Join(l.root, filepath.FromSlash(p.Dir))}
+	env := []string{"PWD=" + filepath.Join(w.root, filepath.FromSlash(p.Dir))}
 	for _, name := range []string{"CUDA_VISIBLE_DEVICES", "ROCR_VISIBLE_DEVICES"} {
-		if len(l.gpus) > 0 && valueOf(l.spec.Env, name) != "" {
+		if len(w.gpus) > 0 && valueOf(l.spec.Env, name) != "" {
 			env = append(env, name+"="+strings.Join(place.GPUs, ","))
 		}
 	}

@@ -29,18 +29,18 @@ import (
 
 // wantsOverlay reports whether a worker gets an overlay instead of its own copy of the inputs. An overlay differs from a
 // copy in ways that a program can notice, so by default it is used only where copying is expensive.
-func wantsOverlay(ctx context.Context, l *launch) bool {
+func wantsOverlay(ctx context.Context, w workerSettings, l *launch) bool {
 	x := l.x
 	if x.Overlay == boot.OverlayNever {
 		return false
 	}
-	if x.Overlay != boot.OverlayAlways && !l.inputs.size.isExpensive(l.attempt.peersOnPilot) {
+	if x.Overlay != boot.OverlayAlways && !w.inputs.size.isExpensive(l.attempt.peersOnPilot) {
 		return false
 	}
 
-	err := checkOverlay(l)
+	err := checkOverlay(w, l)
 	if err == nil {
-		err = x.overlays.check(ctx, l)
+		err = x.overlays.check(ctx, w, l)
 	}
 	if err == nil {
 		return true
@@ -57,20 +57,20 @@ func wantsOverlay(ctx context.Context, l *launch) bool {
 }
 
 // checkOverlay returns the reason why a job cannot run on an overlay, or nil.
-func checkOverlay(l *launch) error {
-	p, plan := l.program, &l.plan
+func checkOverlay(w workerSettings, l *launch) error {
+	p, plan := w.program, &l.plan
 	hasOwnNetwork := plan.Network.Kind == isolation.JobNetwork || plan.Network.Kind == isolation.PrivateNetwork
 	hasOwnHelper := plan.Sandbox.Level != "" && plan.Sandbox.Level != wire.SandboxFull
 	isIsolated := plan.Driver != isolation.Native || hasOwnNetwork || hasOwnHelper
 
 	switch {
-	case l.inputs.size.hardLinks:
+	case w.inputs.size.hardLinks:
 		return errors.New("an overlay would separate the hard links among the inputs")
 	case p.Once != nil:
 		return errors.New("the ranks of an MPI program could not share memory")
-	case needsCUDADriver(l):
+	case needsCUDADriver(w):
 		return errors.New("CUDA would need a setuid program to load its driver")
-	case isIsolated || l.submitted() != nil:
+	case isIsolated || w.submitted() != nil:
 		return errors.New("the job needs namespaces of its own")
 	case l.x.watchdog != nil || l.x.Observer != nil:
 		return errors.New("the host is a guest")
@@ -82,15 +82,15 @@ func checkOverlay(l *launch) error {
 		return errors.New("each task has its own program")
 	}
 
-	if reason := l.inputs.needsCopies.Load(); reason != nil {
+	if reason := w.inputs.needsCopies.Load(); reason != nil {
 		return *reason
 	}
 	return nil
 }
 
 // needsCUDADriver reports whether CUDA must still load its driver, with a setuid program that no user namespace can run.
-func needsCUDADriver(l *launch) bool {
-	return len(l.gpus) > 0 && exists("/dev/nvidiactl") && !exists("/dev/nvidia-uvm")
+func needsCUDADriver(w workerSettings) bool {
+	return len(w.gpus) > 0 && exists("/dev/nvidiactl") && !exists("/dev/nvidia-uvm")
 }
 
 // errNeedsCopies makes a worker start again with a copy of the inputs.
@@ -98,13 +98,13 @@ var errNeedsCopies = errors.New("activating the packages changes the working dir
 
 // checkLower returns an error if the shared inputs under a worker's overlay have changed. Its program may then have lost
 // results or seen those of another, and must run again. The job's later workers on this pilot get copies.
-func checkLower(ctx context.Context, l *launch) error {
-	if l.lower == nil {
+func checkLower(ctx context.Context, w workerSettings) error {
+	if w.lower == nil {
 		return nil
 	}
-	err := l.lower.Check(context.WithoutCancel(ctx))
+	err := w.lower.Check(context.WithoutCancel(ctx))
 	if err != nil {
-		l.inputs.needsCopies.Store(new(err))
+		w.inputs.needsCopies.Store(new(err))
 	}
 	return err
 }
@@ -117,19 +117,19 @@ func hasProgramPerTask(table *sweep.Table) bool {
 }
 
 // sharesFirstWorkersDir reports whether only the job's first worker on this pilot needs a copy of the inputs.
-func sharesFirstWorkersDir(l *launch) bool {
-	return l.program.Once != nil && l.peers != nil && !l.plan.Root.IsIsolated() && l.submitted() == nil
+func sharesFirstWorkersDir(w workerSettings, l *launch) bool {
+	return w.program.Once != nil && w.peers != nil && !l.plan.Root.IsIsolated() && w.submitted() == nil
 }
 
 // usesOtherWorkersDir reports whether the worker only starts processes in the directory of another worker of its pilot,
 // as most workers of an MPI job do. It then needs no copy of the inputs.
-func usesOtherWorkersDir(l *launch) bool {
-	if !sharesFirstWorkersDir(l) {
+func usesOtherWorkersDir(w workerSettings, l *launch) bool {
+	if !sharesFirstWorkersDir(w, l) {
 		return false
 	}
-	key, members := l.attempt.start.Key, l.peers.table.Members
-	isHere := func(m roster.Member) bool { return m.Node == l.peers.roster.Self() && m.Attempt == key.Attempt }
-	return l.inputs.size.isExpensive(l.attempt.peersOnPilot-1) && slices.ContainsFunc(members[:key.Rank], isHere)
+	key, members := l.attempt.start.Key, w.peers.table.Members
+	isHere := func(m roster.Member) bool { return m.Node == w.peers.roster.Self() && m.Attempt == key.Attempt }
+	return w.inputs.size.isExpensive(l.attempt.peersOnPilot-1) && slices.ContainsFunc(members[:key.Rank], isHere)
 }
 
 // An overlayTrial finds out once whether overlays work in the pilot's directory. The version of Linux would be a poor
@@ -141,7 +141,7 @@ type overlayTrial struct {
 	reportsWrites bool // see [snapshot.ReportsWrites]
 }
 
-func (o *overlayTrial) check(ctx context.Context, l *launch) error {
+func (o *overlayTrial) check(ctx context.Context, w workerSettings, l *launch) error {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if !o.done {
@@ -150,7 +150,7 @@ func (o *overlayTrial) check(ctx context.Context, l *launch) error {
 		}
 		o.done = ctx.Err() == nil
 	}
-	if o.err == nil && !o.reportsWrites && len(l.program.Checkpoint) > 0 {
+	if o.err == nil && !o.reportsWrites && len(w.program.Checkpoint) > 0 {
 		return errors.New("checkpoints need inotify events, and this host reports none for an overlay")
 	}
 	return o.err
@@ -227,17 +227,17 @@ func overlayHint(x *Executor) string {
 }
 
 // explainOverlay warns about a program that may have failed because of its overlay.
-func explainOverlay(_ context.Context, l *launch) (func(), error) {
-	if !l.dir.HasOverlay() {
+func explainOverlay(_ context.Context, w *workerSettings, l *launch) (func(), error) {
+	if !w.dir.HasOverlay() {
 		return nil, nil
 	}
 
-	l.reviews = append(l.reviews, func(exit wire.Exit) []string {
-		var stderr []byte // a worker's has already been sent
-		if l.slot != nil {
-			stderr, _ = l.slot.outputs.stderr.tail()
+	w.reviews = append(w.reviews, func(exit wire.Exit, stderr *taskStream) []string {
+		var tail []byte
+		if stderr != nil {
+			tail, _ = stderr.tail()
 		}
-		if !mayBeCausedByOverlay(exit, stderr) {
+		if !mayBeCausedByOverlay(exit, tail) {
 			return nil
 		}
 		const text = "the program ran on an overlay mount, where it cannot use setuid programs, rename an input directory, or rename files from elsewhere"
@@ -263,4 +263,4 @@ func mayBeCausedByOverlay(exit wire.Exit, stderr []byte) bool {
 }
 
 // writtenDir returns the directory in which the pilot sees the files that a worker creates in its project.
-func writtenDir(l *launch) string { return filepath.Join(l.dir.Own(), staging.ProjectDir) }
+func writtenDir(w workerSettings) string { return filepath.Join(w.dir.Own(), staging.ProjectDir) }

@@ -19,8 +19,8 @@ const hookTimeout = 10 * time.Minute
 var shellVariables = []string{"_", "SHLVL", "PWD", "OLDPWD", "INIT_CWD"}
 
 // runPackageHooks runs the hooks of the job's layers, and adds their variables to the environment.
-func runPackageHooks(ctx context.Context, l *launch) (func(), error) {
-	for _, layer := range l.program.Packages {
+func runPackageHooks(ctx context.Context, w workerSettings, l *launch) (func(), error) {
+	for _, layer := range w.program.Packages {
 		if len(layer.Hook) == 0 || !layer.UsedAt(l.x.Site) {
 			continue
 		}

@@ -138,11 +138,11 @@ func newInstaller(worker *enclosure) installer {
 
 // installPackages installs the job's packages, and makes the links by which programs find them in
 // the worker's directory. The packages remain until the job is dropped.
-func installPackages(ctx context.Context, l *launch) (_ func(), err error) {
-	if l.layers, err = newInstaller(&l.enclosure).packages(ctx); err != nil {
+func installPackages(ctx context.Context, w *workerSettings, l *launch) (_ func(), err error) {
+	if w.layers, err = newInstaller(&l.enclosure).packages(ctx); err != nil {
 		return nil, err
 	}
-	if store := l.x.installs.store; l.layers != nil && store.Strict {
+	if store := l.x.installs.store; w.layers != nil && store.Strict {
 		if size := l.x.installs.of(l.attempt.start.Key.Job).bytes; size > store.MaxBytes {
 			text := fmt.Sprintf("the packages take %s, but the cache of site %s holds %s, so the next run installs them again",
 				bytesize.Format(size), l.x.Site, bytesize.Format(store.MaxBytes))
@@ -150,10 +150,10 @@ func installPackages(ctx context.Context, l *launch) (_ func(), err error) {
 		}
 	}
 
-	for _, layer := range l.layers {
+	for _, layer := range w.layers {
 		l.expose(layer.dir, readOnly)
 		for _, link := range layer.links {
-			if err := l.inputs.addLink(l.dir.Root(), link); err != nil && !errors.Is(err, fs.ErrExist) {
+			if err := w.inputs.addLink(w.dir.Root(), link); err != nil && !errors.Is(err, fs.ErrExist) {
 				return nil, fmt.Errorf("link packages into the working directory: %w", err)
 			}
 		}
@@ -182,19 +182,19 @@ func replaceWithLink(root *os.Root, link wire.Link) error {
 }
 
 // activatePackages adds the job's packages to the environment.
-func activatePackages(_ context.Context, l *launch) (func(), error) {
-	for _, layer := range l.layers {
+func activatePackages(_ context.Context, w workerSettings, l *launch) (func(), error) {
+	for _, layer := range w.layers {
 		env := layer.env
 		if l.plan.Root.IsIsolated() && layer.dir != "" { // the layer is read-only, because other jobs use it too
-			env = install.MoveCache(env, layer.dir, filepath.Join(l.tempDir, "packages-cache"))
+			env = install.MoveCache(env, layer.dir, filepath.Join(w.tempDir, "packages-cache"))
 		}
 		l.spec.Env = install.Environ(l.spec.Env, env)
 	}
-	hasPackages := slices.ContainsFunc(l.layers, func(l layer) bool { return !l.fallback })
-	if s := l.submitted(); s != nil && s.Environment != "" && !hasPackages { // the host has the Python environment itself
+	hasPackages := slices.ContainsFunc(w.layers, func(l layer) bool { return !l.fallback })
+	if s := w.submitted(); s != nil && s.Environment != "" && !hasPackages { // the host has the Python environment itself
 		l.spec.Env = install.Environ(l.spec.Env, []string{"PATH=" + s.Environment + "/bin:{PATH}"})
 	}
-	return nil, setSearchPaths(l)
+	return nil, setSearchPaths(w, l)
 }
 
 // packages returns the layers that the attempt's job uses on this host. The job's first worker installs

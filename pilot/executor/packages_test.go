@@ -72,8 +72,8 @@ func newPackagesTest(t *testing.T, steps ...install.Step) *packagesTest {
 // plainInstaller returns the installer of a worker that is not isolated.
 func plainInstaller(t *testing.T, a *attempt) installer {
 	t.Helper()
-	l := a.newLaunch()
-	if _, err := planIsolation(t.Context(), l); err != nil {
+	w, l := a.newLaunch()
+	if _, err := planIsolation(t.Context(), *w, l); err != nil {
 		t.Fatal(err)
 	}
 	return newInstaller(&l.enclosure)
@@ -187,8 +187,8 @@ func TestPackageHook(t *testing.T) {
 		x := newExecutor(t, 1)
 		program := &wire.Program{Argv: []string{"/bin/true"}, Packages: []wire.Layer{{Except: true, Hook: []string{"sh", "-c", line}}}}
 		a, ctx := newAttempt(t.Context(), x, core.Start{Slots: []int{0}, Program: program})
-		l := a.newLaunch()
-		undo, err := x.pipeline.prepare(ctx, l)
+		w, l := a.newLaunch()
+		undo, err := x.pipeline.prepare(ctx, w, l)
 		if want != "" {
 			if err == nil || !strings.Contains(err.Error(), want) {
 				t.Errorf("%s: got %v, want an error with the hook's output", line, err)
@@ -198,7 +198,7 @@ func TestPackageHook(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if dir := l.dir.Path(); valueOf(l.spec.Env, "A") != dir || valueOf(l.spec.Env, "PWD") != dir {
+		if dir := w.dir.Path(); valueOf(l.spec.Env, "A") != dir || valueOf(l.spec.Env, "PWD") != dir {
 			t.Errorf("%s: the worker in %s has the environment %q", line, dir, l.spec.Env)
 		}
 		undo.run()
@@ -212,8 +212,8 @@ func TestSubmittedEnvironmentBeforeFallback(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer dir.Remove()
-	l := &launch{dir: dir, layers: []layer{{env: []string{"VIRTUAL_ENV=/installed"}}, {fallback: true}}}
-	binds, err := l.submitBinds(&wire.Submitted{Root: "/project", Environment: "/venv"})
+	w := workerSettings{dir: dir, layers: []layer{{env: []string{"VIRTUAL_ENV=/installed"}}, {fallback: true}}}
+	binds, err := w.submitBinds(&wire.Submitted{Root: "/project", Environment: "/venv"})
 	if err != nil || binds[0].Path != "/venv" || binds[0].Real != "/installed" {
 		t.Errorf("got %+v, %v; want /installed at /venv", binds, err)
 	}

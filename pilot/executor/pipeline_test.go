@@ -13,7 +13,7 @@ var errStage = errors.New("stage failed")
 type recorder struct{ log []string }
 
 func (r *recorder) stage(name string, kinds launchKind, err error) stage {
-	return stage{kinds, func(_ context.Context, l *launch) (func(), error) {
+	return stage{kinds, func(_ context.Context, _ *workerSettings, l *launch) (func(), error) {
 		r.log = append(r.log, name)
 		l.onExit(func(*outcome) { r.log = append(r.log, "exit-"+name) })
 		return func() { r.log = append(r.log, "undo-"+name) }, err
@@ -31,12 +31,12 @@ func TestPipelineOrder(t *testing.T) {
 	var r recorder
 	p := pipeline{
 		r.stage("a", kindWorker|kindShell, nil),
-		r.stage("task", kindTask, nil),
-		{kindWorker, func(context.Context, *launch) (func(), error) { return nil, nil }},
+		r.stage("sweep", kindSweep, nil),
+		{kindWorker, func(context.Context, *workerSettings, *launch) (func(), error) { return nil, nil }},
 		r.stage("b", kindWorker, nil),
 	}
 	l := &launch{enclosure: enclosure{kind: kindWorker}}
-	undo, err := p.prepare(t.Context(), l)
+	undo, err := p.prepare(t.Context(), new(workerSettings), l)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -54,7 +54,7 @@ func TestPipelineFailsHalfway(t *testing.T) {
 		r.stage("fails", kindWorker, errStage),
 		r.stage("never", kindWorker, nil),
 	}
-	undo, err := p.prepare(t.Context(), &launch{enclosure: enclosure{kind: kindWorker}})
+	undo, err := p.prepare(t.Context(), new(workerSettings), &launch{enclosure: enclosure{kind: kindWorker}})
 	if !errors.Is(err, errStage) {
 		t.Errorf("got %v, want the stage's error", err)
 	}

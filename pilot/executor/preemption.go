@@ -46,7 +46,7 @@ func (n *Preemption) Expect() { n.expectedBy.Store(new(time.Now().Add(expectTime
 
 // detectPreemption reports an exit that the scheduler has caused as [wire.ExitDrained], not as a failure
 // of the program.
-func detectPreemption(_ context.Context, l *launch) (func(), error) {
+func detectPreemption(_ context.Context, _ workerSettings, l *launch) (func(), error) {
 	if preemption := l.x.Preemption; preemption != nil {
 		l.onExit(func(o *outcome) { o.Exit = preemption.classify(l.attempt.ctx, o.Exit, o.ended, o.ran) })
 	}

@@ -22,12 +22,12 @@ import (
 
 // collect finds the worker's result files and makes them available for download. If all is
 // set, it takes every changed file, for the next attempt, or none if any of them cannot be read.
-func (t *attempt) collect(l *launch, all bool, result *wire.Result) {
+func (t *attempt) collect(w workerSettings, l *launch, all bool, result *wire.Result) {
 	if t.ctx.Err() != nil {
 		return
 	}
-	t.results.dir = sessiondir.Folder(writtenDir(l)) // after an error, the launcher can have it parked
-	found, err := t.findResults(l, all, result)
+	t.results.dir = sessiondir.Folder(writtenDir(w)) // after an error, the launcher can have it parked
+	found, err := t.findResults(w, l, all, result)
 	if err != nil {
 		t.log.Warn("output files not collected", "error", err)
 		result.Warnings = append(result.Warnings, "output files not collected: "+err.Error())
@@ -48,17 +48,17 @@ func (t *attempt) collect(l *launch, all bool, result *wire.Result) {
 		result.Root, result.Times = set.Root, set.Times
 	}
 	if rank := t.start.Key.Rank; !all && result.Exit.OK() {
-		delivery{t.results, t.resultRoot, l.program.SiteOut, []wire.OutUnit{{Index: rank, Number: rank}}}.start()
+		delivery{t.results, t.resultRoot, w.program.SiteOut, []wire.OutUnit{{Index: rank, Number: rank}}}.start()
 	}
 }
 
 // findResults reduces the project to the files for [attempt.collect], and adds the warnings about them to result.
 // It returns nil if there are none.
-func (t *attempt) findResults(l *launch, all bool, result *wire.Result) (*staging.Collected, error) {
-	patterns := l.program.Outputs
+func (t *attempt) findResults(w workerSettings, l *launch, all bool, result *wire.Result) (*staging.Collected, error) {
+	patterns := w.program.Outputs
 	if all {
 		// The other globs add only the environments that they name.
-		patterns = slices.Concat(patterns, l.program.Checkpoint, []string{"**"})
+		patterns = slices.Concat(patterns, w.program.Checkpoint, []string{"**"})
 		// Complete removes the files of an incomplete checkpoint, which may include a partly overwritten
 		// input. The input is not listed as removed, so the next attempt gets the original.
 		removed, err := l.follower.Complete(t.ctx)
@@ -75,8 +75,8 @@ func (t *attempt) findResults(l *launch, all bool, result *wire.Result) (*stagin
 	}
 
 	// The next attempt may still write the unmatched files, and a channel has carried them.
-	expectsMatches := !all && !l.program.Channel
-	moved, err := l.space.Finish(t.ctx, staging.Selection{Globs: globs, KeepUnmatched: expectsMatches && result.Exit.OK()})
+	expectsMatches := !all && !w.program.Channel
+	moved, err := w.space.Finish(t.ctx, staging.Selection{Globs: globs, KeepUnmatched: expectsMatches && result.Exit.OK()})
 	if err != nil {
 		return nil, err
 	}
@@ -85,7 +85,7 @@ func (t *attempt) findResults(l *launch, all bool, result *wire.Result) (*stagin
 	}
 	result.Warnings = append(result.Warnings, outputWarnings(moved)...)
 	if !moved.Any { // the worker's stdout and stderr can be parked too, and need a directory without the inputs
-		t.results.dir = sessiondir.Folder(filepath.Join(l.dir.Own(), "results"))
+		t.results.dir = sessiondir.Folder(filepath.Join(w.dir.Own(), "results"))
 		if os.Mkdir(t.results.dir.Path(), 0o700) != nil { //nolint:forbidigo // Mkdir follows no link, and the parent is the pilot's
 			t.results.dir = nil
 		}

@@ -15,10 +15,10 @@ import (
 
 // restoreSavedFiles downloads the files that an earlier attempt at this site has saved, and writes them
 // over the job's input files. It omits links that point outside the worker's directory.
-func (l *launch) restoreSavedFiles(ctx context.Context) error {
+func (l *launch) restoreSavedFiles(ctx context.Context, w workerSettings) error {
 	t, files := l.attempt, &l.x.files
 	set := staging.Name{Root: t.start.From.Root, Times: t.start.From.Times}
-	fetch := files.expect(t.ctx, core.Fetch{Job: t.start.Key.Job, Root: set.Root, Times: set.Times, From: l.program.Holders})
+	fetch := files.expect(t.ctx, core.Fetch{Job: t.start.Key.Job, Root: set.Root, Times: set.Times, From: w.program.Holders})
 
 	fetched := make(chan error, 1)
 	go func() { fetched <- fetch() }() // the cleanup of a dropped job waits for this download
@@ -31,7 +31,7 @@ func (l *launch) restoreSavedFiles(ctx context.Context) error {
 		return context.Cause(ctx)
 	}
 
-	root := l.dir.Root()
+	root := w.dir.Root()
 	if err := staging.MaterializeChanges(ctx, set, files.store, root); err != nil {
 		return err
 	}
@@ -50,7 +50,7 @@ func (l *launch) restoreSavedFiles(ctx context.Context) error {
 		dropped = append(dropped, f.Path)
 	}
 
-	if err := l.space.RestoreOutside(); err != nil {
+	if err := w.space.RestoreOutside(); err != nil {
 		return err
 	}
 

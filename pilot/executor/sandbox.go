@@ -77,10 +77,10 @@ func (x *Executor) decide(job isolation.Job) (isolation.Plan, error) {
 
 // planIsolation decides how the worker is isolated, and creates its enclosure. The job continues at its other sites
 // if this host refuses it.
-func planIsolation(ctx context.Context, l *launch) (_ func(), err error) {
-	job := isolation.JobOf(l.program, l.x.Site)
-	if l.peers != nil { // the launcher has chosen between the kinds of networks
-		job.Network = l.peers.table.Network
+func planIsolation(ctx context.Context, w workerSettings, l *launch) (_ func(), err error) {
+	job := isolation.JobOf(w.program, l.x.Site)
+	if w.peers != nil { // the launcher has chosen between the kinds of networks
+		job.Network = w.peers.table.Network
 	}
 	plan, err := l.x.decide(job)
 	if err != nil {

@@ -101,9 +101,9 @@ func TestSandboxContents(t *testing.T) {
 	for rank, policy := range []isolation.Policy{{}, isolation.GuestPolicy(false, isolation.Limits{})} {
 		x.Policy = policy
 		worker, ctx := newAttempt(t.Context(), x, core.Start{Key: wire.Key{Rank: uint32(rank)}, Slots: []int{0}, Program: &program})
-		l := worker.newLaunch()
-		stages := pipeline{{kindWorker, planIsolation}, {kindWorker, openInputs}, {kindWorker, makeWorkDir}, {kindWorker, buildEnvironment}, {kindWorker, activatePackages}}
-		if _, err := stages.prepare(ctx, l); err != nil {
+		w, l := worker.newLaunch()
+		stages := pipeline{{kindWorker, reads(planIsolation)}, {kindWorker, openInputs}, {kindWorker, makeWorkDir}, {kindWorker, reads(buildEnvironment)}, {kindWorker, reads(activatePackages)}}
+		if _, err := stages.prepare(ctx, w, l); err != nil {
 			t.Fatal(err)
 		}
 

@@ -24,18 +24,18 @@ type sentLanguage struct {
 
 // sentLanguages returns the languages for which the site's search paths must not be used. It returns none if the
 // worker's variables come from the user's terminal or from an image, and thus not from the site.
-func sentLanguages(l *launch) (list []sentLanguage) {
+func sentLanguages(w workerSettings, l *launch) (list []sentLanguage) {
 	if l.x.Environment.fromTerminal || l.plan.Root.IsImage() {
 		return nil
 	}
 	for _, language := range searchpath.Languages() {
 		var last *layer
-		for i := range l.layers {
-			if language.IsIn(l.layers[i].packages) {
-				last = &l.layers[i]
+		for i := range w.layers {
+			if language.IsIn(w.layers[i].packages) {
+				last = &w.layers[i]
 			}
 		}
-		if last == nil && language.Ecosystem == inventory.Java && hasOwnClasses(l) {
+		if last == nil && language.Ecosystem == inventory.Java && hasOwnClasses(w, l) {
 			last = new(layer)
 		}
 		if last != nil {
@@ -52,16 +52,16 @@ func needsJava(p *wire.Program) bool {
 
 // hasOwnClasses reports whether the site has a class path, and the job brings its own code for Java. That code needs
 // no layer, and any program may start it.
-func hasOwnClasses(l *launch) (found bool) {
+func hasOwnClasses(w workerSettings, l *launch) (found bool) {
 	const name = "CLASSPATH"
 	if valueOf(l.x.Environment.env, name) == "" {
 		return false
 	}
-	if needsJava(l.program) || len(userDirs(l, name)) > 0 {
+	if needsJava(w.program) || len(userDirs(w, l, name)) > 0 {
 		return true
 	}
 
-	fs.WalkDir(disk.FS{Dir: l.dir.Root()}, ".", func(path string, _ fs.DirEntry, _ error) error { //nolint:errcheck // the function returns no error
+	fs.WalkDir(disk.FS{Dir: w.dir.Root()}, ".", func(path string, _ fs.DirEntry, _ error) error { //nolint:errcheck // the function returns no error
 		found = found || strings.HasSuffix(path, ".class")
 		return nil
 	})
@@ -70,8 +70,8 @@ func hasOwnClasses(l *launch) (found bool) {
 
 // withoutSitePaths returns the login environment without the settings by which the site could shadow the job's
 // packages. The settings of the setup lines remain, except for search paths, which [setSearchPaths] adds again.
-func withoutSitePaths(l *launch, login []string) []string {
-	for _, language := range sentLanguages(l) {
+func withoutSitePaths(w workerSettings, l *launch, login []string) []string {
+	for _, language := range sentLanguages(w, l) {
 		var changes []string
 		for _, name := range slices.Concat(language.Options, language.Overrides) {
 			changes = append(changes, name+"=")
@@ -89,7 +89,7 @@ func withoutSitePaths(l *launch, login []string) []string {
 		}
 		login = install.Environ(login, changes)
 	}
-	return withoutShadowingLibraries(l.x.Environment, login, l.dir.Path(), l.layers)
+	return withoutShadowingLibraries(l.x.Environment, login, w.dir.Path(), w.layers)
 }
 
 // withoutShadowingLibraries returns the login environment without those directories of the profile's LD_LIBRARY_PATH
@@ -120,7 +120,7 @@ func withoutShadowingLibraries(host *Environment, login []string, workDir string
 
 // setSearchPaths puts the user's directories at the start of each search path, and those of the setup lines at the
 // end. It must be called after the packages are activated.
-func setSearchPaths(l *launch) error {
+func setSearchPaths(w workerSettings, l *launch) error {
 	host := l.x.Environment
 	extend := func(name string, first, last []string) {
 		if len(first)+len(last) > 0 {
@@ -129,10 +129,10 @@ func setSearchPaths(l *launch) error {
 		}
 	}
 	for _, name := range searchpath.Variables() {
-		extend(name, userDirs(l, name), nil)
+		extend(name, userDirs(w, l, name), nil)
 	}
 
-	for _, language := range sentLanguages(l) {
+	for _, language := range sentLanguages(w, l) {
 		for _, name := range language.Paths {
 			ours := searchPathOf(l.spec.Env, name)
 			if added := addedDirs(searchPathOf(host.beforeSetup, name), searchPathOf(host.fromSetup, name)); len(added) > 0 {
@@ -181,13 +181,13 @@ func exists(path string) bool {
 }
 
 // userDirs returns the directories that the user has in the named search path, as the worker sees them.
-func userDirs(l *launch, name string) (dirs []string) {
-	root := l.dir.Path()
-	if s := l.submitted(); s != nil {
+func userDirs(w workerSettings, l *launch, name string) (dirs []string) {
+	root := w.dir.Path()
+	if s := w.submitted(); s != nil {
 		root = s.Root
 	}
 	hasUserFiles := l.x.Environment.fromTerminal && !l.plan.Root.IsImage()
-	for _, entry := range l.program.SearchPaths {
+	for _, entry := range w.program.SearchPaths {
 		if entry.Variable != name || entry.Local && !hasUserFiles {
 			continue
 		}

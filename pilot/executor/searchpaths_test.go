@@ -27,9 +27,10 @@ func searchEnv(t *testing.T, host *Environment, dir string, list inventory.List,
 	host.ready, host.stop = x.Environment.ready, x.Environment.stop
 	x.Environment = host
 
-	l := &launch{enclosure: enclosure{x: x}, dir: work, program: &wire.Program{SearchPaths: own}, layers: []layer{{dir: dir, packages: list}}}
-	l.spec.Env = withoutSitePaths(l, slices.Clone(host.env))
-	if err := setSearchPaths(l); err != nil {
+	l := &launch{enclosure: enclosure{x: x}}
+	w := workerSettings{dir: work, program: &wire.Program{SearchPaths: own}, layers: []layer{{dir: dir, packages: list}}}
+	l.spec.Env = withoutSitePaths(w, l, slices.Clone(host.env))
+	if err := setSearchPaths(w, l); err != nil {
 		t.Fatal(err)
 	}
 	return strings.Fields(strings.ReplaceAll(strings.Join(l.spec.Env, " "), work.Path(), "WORKER"))

@@ -18,8 +18,8 @@ var threadVariables = []string{"OMP_NUM_THREADS", "RAYON_NUM_THREADS", "POLARS_M
 
 // fitToShare sets the variables that fit thread pools and Java heaps to the worker's share of the host. Variables reach
 // a program behind any wrapper. It keeps all values that are already set.
-func fitToShare(_ context.Context, l *launch) (func(), error) {
-	share := shareOf(l)
+func fitToShare(_ context.Context, w workerSettings, l *launch) (func(), error) {
+	share := shareOf(w, l)
 
 	if share.Cores > 0 && valueOf(l.spec.Env, threadVariables[0]) == "" {
 		var defaults []string
@@ -29,16 +29,16 @@ func fitToShare(_ context.Context, l *launch) (func(), error) {
 		l.spec.Env = mergeEnv(defaults, l.spec.Env)
 	}
 
-	if l.program.Runtime != runtimes.JVM.String() { // a jar gets options instead
-		l.spec.Env = mergeEnv(l.spec.Env, share.JavaVariables(l.spec.Env, l.program.Argv))
+	if w.program.Runtime != runtimes.JVM.String() { // a jar gets options instead
+		l.spec.Env = mergeEnv(l.spec.Env, share.JavaVariables(l.spec.Env, w.program.Argv))
 	}
 	return nil, nil
 }
 
 // explainHeap warns about an option that decides the size of Java's heap although the job has requested its memory. An
 // option of the host is named whenever Java is known to run, and one of the job only when a task has filled the heap.
-func explainHeap(_ context.Context, l *launch) (func(), error) {
-	p := l.program
+func explainHeap(_ context.Context, w *workerSettings, l *launch) (func(), error) {
+	p := w.program
 	args, isJar := p.Argv, p.Runtime == runtimes.JVM.String()
 	if isJar {
 		args = p.JVM
@@ -47,7 +47,7 @@ func explainHeap(_ context.Context, l *launch) (func(), error) {
 	if !ok || p.Memory == 0 || strings.ContainsAny(option.Text, "$`") { // a shell may compute it from ZORILLA_MEMORY
 		return nil, nil
 	}
-	l.fixedHeap = true
+	w.fixedHeap = true
 
 	advice := "change or remove that option"
 	isFromHost := option.Variable != "" && valueOf(p.Env, option.Variable) == ""
@@ -56,8 +56,8 @@ func explainHeap(_ context.Context, l *launch) (func(), error) {
 	}
 	text := fmt.Sprintf("%s in %s decides the size of Java's heap, not --memory", option.Text, cmp.Or(option.Variable, "the command"))
 
-	l.reviews = append(l.reviews, func(wire.Exit) []string {
-		isFull := l.slot != nil && filledJavaHeap(&l.slot.outputs.stderr) // a worker's error output has already been sent
+	w.reviews = append(w.reviews, func(_ wire.Exit, stderr *taskStream) []string {
+		isFull := stderr != nil && filledJavaHeap(stderr)
 		runsJava := isJar || needsJava(p)
 		if isFull || isFromHost && runsJava {
 			return []string{hint.Add(text, advice)}
@@ -68,9 +68,9 @@ func explainHeap(_ context.Context, l *launch) (func(), error) {
 }
 
 // shareOf returns the cores and the memory for a process of a worker.
-func shareOf(l *launch) runtimes.Share {
-	p, script := l.program, l.program.Script
-	share := slotShare(l)
+func shareOf(w workerSettings, l *launch) runtimes.Share {
+	p, script := w.program, w.program.Script
+	share := slotShare(w, l)
 
 	alone := l.kind == kindWorker && l.attempt.start.Size == 1 && p.Cores == 0
 	scriptDivides := script != nil && (script.Processes > 1 || script.Hosts > 1 || script.Exclusive)
@@ -88,11 +88,11 @@ func shareOf(l *launch) runtimes.Share {
 }
 
 // slotShare returns the cores and the memory that the job has requested, or else those of the worker's slots.
-func slotShare(l *launch) runtimes.Share {
+func slotShare(w workerSettings, l *launch) runtimes.Share {
 	slots, offer := len(l.attempt.start.Slots), l.x.Offer
 	cores := max(1, slots*int(offer.Cores)/int(max(offer.Slots, 1)))
 	return runtimes.Share{
-		Cores:  cmp.Or(int(l.program.Cores), cores),
-		Memory: cmp.Or(l.program.Memory, l.x.slotMemory*int64(slots)),
+		Cores:  cmp.Or(int(w.program.Cores), cores),
+		Memory: cmp.Or(w.program.Memory, l.x.slotMemory*int64(slots)),
 	}
 }

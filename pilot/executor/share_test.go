@@ -35,10 +35,10 @@ func TestFitToShare(t *testing.T) {
 		"turned off":     {kindSweep, 1, wire.Program{}, "JAVA_TOOL_OPTIONS= JDK_JAVA_OPTIONS=", [3]string{"4", "", ""}},
 	} {
 		a, ctx := newAttempt(t.Context(), x, core.Start{Slots: []int{0}, Size: tt.size, Program: &tt.program})
-		l := a.newLaunch()
+		w, l := a.newLaunch()
 		l.kind = tt.kind
 		l.spec.Env = append(strings.Fields(tt.env), "A=b")
-		_, err := fitToShare(ctx, l)
+		_, err := fitToShare(ctx, *w, l)
 
 		env := l.spec.Env
 		got := [3]string{valueOf(env, "OMP_NUM_THREADS"), valueOf(env, "JAVA_TOOL_OPTIONS"), valueOf(env, "JDK_JAVA_OPTIONS")}

@@ -35,20 +35,20 @@ func (t *attempt) serveShell(c net.Conn) error {
 	}
 
 	ctx := t.gate.alive
-	l := newShellLaunch(t.gate.launch)
-	if dir := t.gate.launch.dir; dir.HasOverlay() {
+	w, l := newShellLaunch(t.gate.settings, t.gate.launch)
+	if dir := t.gate.settings.dir; dir.HasOverlay() {
 		if err := joinOverlay(l, dir); err != nil {
 			return err
 		}
 	}
 
-	undo, err := t.x.pipeline.prepare(ctx, l)
+	undo, err := t.x.pipeline.prepare(ctx, w, l)
 	if err != nil {
 		return err
 	}
 	defer undo.run()
 
-	server, err := l.start(ctx)
+	server, err := l.start(ctx, *w)
 	if err != nil {
 		return err
 	}
@@ -59,17 +59,15 @@ func (t *attempt) serveShell(c net.Conn) error {
 		server.Stderr.Close()
 	}()
 
-	to, err := agent.DialUnix(ctx, l.shellSocket())
+	to, err := agent.DialUnix(ctx, w.shellSocket())
 	access.Relay(ctx, c, struct{ net.Conn }{to}, err) // hides CloseWrite, so that the server stops when the user disconnects
 	return nil
 }
 
-// newShellLaunch returns a launch with the enclosure and the environment of a worker.
-func newShellLaunch(worker *launch) *launch {
+// newShellLaunch returns the settings of a shell, and a launch with the enclosure and the environment of its worker.
+func newShellLaunch(w workerSettings, worker *launch) (*workerSettings, *launch) {
 	l := &launch{
 		enclosure: worker.enclosure,
-		program:   worker.program,
-		root:      worker.root,
 		spec: process.Spec{
 			ID:     "shell-" + rand.Text()[:8],
 			Env:    slices.Concat(worker.spec.Common, worker.spec.Env),
@@ -80,13 +78,13 @@ func newShellLaunch(worker *launch) *launch {
 	l.kind = kindShell
 	l.entry.Dir = ""
 	l.entry.Discarded = "" // the user's own files are not results of the worker
-	return l
+	return &workerSettings{program: w.program, root: w.root}, l
 }
 
-func (l *launch) shellSocket() string { return filepath.Join(l.dir.Path(), "socket") }
+func (w workerSettings) shellSocket() string { return filepath.Join(w.dir.Path(), "socket") }
 
 // reserveShellSlot gives a shell a slot, and a directory for the socket of its server.
-func reserveShellSlot(_ context.Context, l *launch) (func(), error) {
+func reserveShellSlot(_ context.Context, w *workerSettings, l *launch) (func(), error) {
 	select {
 	case l.spec.Slot = <-l.x.shellSlots:
 	default:
@@ -99,7 +97,7 @@ func reserveShellSlot(_ context.Context, l *launch) (func(), error) {
 		return release, err
 	}
 
-	l.dir = dir
+	w.dir = dir
 	l.expose(dir.Path(), readOnly) // the pilot connects to the socket there, so the worker must not replace it
 	return func() {
 		_ = dir.Remove() // ignore the error: the process supervisor tries again when it closes
@@ -108,19 +106,19 @@ func reserveShellSlot(_ context.Context, l *launch) (func(), error) {
 }
 
 // runCommandServer makes the process of a "zorilla shell" session a server that runs the user's commands.
-func runCommandServer(_ context.Context, l *launch) (func(), error) {
-	return nil, l.serveCommandsAt(l.shellSocket())
+func runCommandServer(_ context.Context, w workerSettings, l *launch) (func(), error) {
+	return nil, l.serveCommandsAt(w, w.shellSocket())
 }
 
 // serveCommandsAt replaces the launch's command by the command server of package access, which
 // gets a listening socket as its standard input.
-func (l *launch) serveCommandsAt(socket string) error {
+func (l *launch) serveCommandsAt(w workerSettings, socket string) error {
 	program, err := l.pilotFile()
 	if err != nil {
 		return err
 	}
 
-	l.spec.Argv = []string{program, access.ServerSubcommand, l.root}
+	l.spec.Argv = []string{program, access.ServerSubcommand, w.root}
 	l.openStdin = func(_ context.Context, spec *process.Spec) error {
 		listener, err := agent.ListenUnix(socket)
 		if err != nil {

@@ -52,14 +52,14 @@ func (x *Executor) dropSiteInputs(job wire.JobID) {
 }
 
 // linkSiteInputs waits for the inputs that all workers get from sites, and links to them from the worker's directory.
-func linkSiteInputs(ctx context.Context, l *launch) (func(), error) {
+func linkSiteInputs(ctx context.Context, w workerSettings, l *launch) (func(), error) {
 	for _, in := range l.attempt.siteInputs {
 		if in.Src == "" || in.isImage() {
 			continue
 		}
-		err := in.link(ctx, l.dir.Root(), l.inputs.addLink)
+		err := in.link(ctx, w.dir.Root(), w.inputs.addLink)
 		if err == nil {
-			err = showSiteInput(ctx, l, in, in)
+			err = showSiteInput(ctx, w, l, in, in)
 		}
 		if err != nil {
 			return nil, fmt.Errorf("input %s: %w", in, err)
@@ -69,7 +69,7 @@ func linkSiteInputs(ctx context.Context, l *launch) (func(), error) {
 }
 
 // linkTaskSiteFiles links to a task's own files at sites from its directory. resetSlot removes the links.
-func linkTaskSiteFiles(ctx context.Context, l *launch) (func(), error) {
+func linkTaskSiteFiles(ctx context.Context, w workerSettings, l *taskLaunch) (func(), error) {
 	t := l.attempt
 	if !slices.ContainsFunc(t.siteInputs, func(in *siteInput) bool { return in.Src == "" }) {
 		return nil, nil
@@ -102,7 +102,7 @@ func linkTaskSiteFiles(ctx context.Context, l *launch) (func(), error) {
 
 		err := in.link(ctx, links, replaceWithLink)
 		if err == nil {
-			err = showSiteInput(ctx, l, in, source)
+			err = showSiteInput(ctx, w, &l.launch, in, source)
 		}
 		if reason, ok := errors.AsType[refusal](err); ok {
 			return undo.run, reason.failure()
@@ -112,7 +112,7 @@ func linkTaskSiteFiles(ctx context.Context, l *launch) (func(), error) {
 		}
 	}
 
-	if err := l.space.AddTaskInputs(ctx, dir); err != nil {
+	if err := w.space.AddTaskInputs(ctx, dir); err != nil {
 		return undo.run, stagingFailure(err)
 	}
 	return undo.run, nil
@@ -130,7 +130,7 @@ func newTaskSiteFile(source *siteInput, f sweep.SiteFile) *siteInput {
 
 // showSiteInput lets the processes of l read a finished input, and keeps them from changing it where that is possible.
 // Source is the input of the job that it belongs to. The warnings name only that, so that the user sees each once.
-func showSiteInput(ctx context.Context, l *launch, in, source *siteInput) error {
+func showSiteInput(ctx context.Context, w workerSettings, l *launch, in, source *siteInput) error {
 	name := source.String()
 	if source.Src == "" {
 		name = "the files at site " + source.Site
@@ -163,7 +163,7 @@ func showSiteInput(ctx context.Context, l *launch, in, source *siteInput) error 
 		if own := realPath(l.x.Dir.Path); isBelow(own, in.file) {
 			binds = append(binds, mountns.Bind{Path: own, Real: own})
 		}
-		if err := source.protection.check(ctx, l, binds); err != nil {
+		if err := source.protection.check(ctx, w, l, binds); err != nil {
 			l.warn(hint.Add(fmt.Sprintf("the program can change %s, because %v", name, err), "to protect the data, remove its write permissions"))
 			return nil
 		}
@@ -180,14 +180,14 @@ type bindTrial struct {
 }
 
 // check returns the reason why the processes of l cannot start with the binds, or nil.
-func (b *bindTrial) check(ctx context.Context, l *launch, binds []mountns.Bind) error {
+func (b *bindTrial) check(ctx context.Context, w workerSettings, l *launch, binds []mountns.Bind) error {
 	callsApptainer := func(layer wire.Layer) bool { return layer.Needs != nil && len(layer.Needs.Apptainer) > 0 }
 	switch {
-	case l.program.Once != nil:
+	case w.program.Once != nil:
 		return errors.New("the ranks of an MPI program could not share memory in a mount namespace")
-	case needsCUDADriver(l):
+	case needsCUDADriver(w):
 		return errors.New("CUDA could not load its driver in a mount namespace")
-	case slices.ContainsFunc(l.program.Packages, callsApptainer):
+	case slices.ContainsFunc(w.program.Packages, callsApptainer):
 		return errors.New("a setuid Apptainer would not work in a mount namespace")
 	}
 

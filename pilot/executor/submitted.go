@@ -56,13 +56,13 @@ func (t *attempt) fetchSubmittedInputs(ctx context.Context) (staging.Name, error
 
 // exposeSubmitPaths makes the files of a job from zorilla's sbatch appear at their paths on the submitting
 // machine. It uses mounts, or symbolic links if the host forbids mounts and the user allows links.
-func exposeSubmitPaths(ctx context.Context, l *launch) (func(), error) {
-	s := l.submitted()
+func exposeSubmitPaths(ctx context.Context, w workerSettings, l *launch) (func(), error) {
+	s := w.submitted()
 	if s == nil {
 		return nil, nil
 	}
 
-	binds, err := l.submitBinds(s)
+	binds, err := w.submitBinds(s)
 	if err != nil {
 		return nil, err
 	}
@@ -85,7 +85,7 @@ func exposeSubmitPaths(ctx context.Context, l *launch) (func(), error) {
 		if !l.plan.Root.IsOwn() {
 			paths.checked.Store(s.Root, true)
 		}
-		if err := bindMissingParent(l, s.Root); err != nil {
+		if err := bindMissingParent(w, l, s.Root); err != nil {
 			return nil, err
 		}
 		for _, b := range binds {
@@ -94,7 +94,7 @@ func exposeSubmitPaths(ctx context.Context, l *launch) (func(), error) {
 		return nil, nil
 	case ctx.Err() != nil:
 		return nil, err
-	case l.program.Once != nil:
+	case w.program.Once != nil:
 		return nil, unfit(fmt.Errorf("cannot mount the project at %s: %w", s.Root, err))
 	case !s.Link:
 		err = fmt.Errorf("cannot mount the project at %s: %w", s.Root, err)
@@ -107,19 +107,19 @@ func exposeSubmitPaths(ctx context.Context, l *launch) (func(), error) {
 
 // bindMissingParent mounts the directory above the worker's project at the parent of root, if the host lacks that parent.
 // Files that the job writes to ../results are then results. Otherwise they would be written to a tmpfs.
-func bindMissingParent(l *launch, root string) error {
+func bindMissingParent(w workerSettings, l *launch, root string) error {
 	parent := filepath.Dir(root)
 	hidesBind := slices.ContainsFunc(l.entry.Binds, func(b mountns.Bind) bool { return isBelow(b.Path, parent) })
 	if l.plan.Root.IsIsolated() || exists(parent) || hidesBind {
 		return nil
 	}
 
-	above, err := disk.OpenRoot(filepath.Dir(l.dir.Path()))
+	above, err := disk.OpenRoot(filepath.Dir(w.dir.Path()))
 	if err != nil {
 		return err
 	}
 	defer above.Close()
-	l.bind(mountns.Bind{Path: parent, Real: filepath.Dir(l.dir.Path())})
+	l.bind(mountns.Bind{Path: parent, Real: filepath.Dir(w.dir.Path())})
 	return above.MkdirAll(filepath.Base(root), 0o700) // the mount point of the project
 }
 
@@ -147,18 +147,18 @@ func environmentPrefix(layers []layer) string {
 
 // submitBinds lists the directories that a job from zorilla's sbatch must see. The project comes last,
 // because it may be inside the Python environment.
-func (l *launch) submitBinds(s *wire.Submitted) (binds []mountns.Bind, err error) {
-	dir := l.dir.Path()
+func (w workerSettings) submitBinds(s *wire.Submitted) (binds []mountns.Bind, err error) {
+	dir := w.dir.Path()
 	for i, path := range s.Inputs {
 		binds = append(binds, mountns.Bind{Path: path, Real: filepath.Join(dir, wire.InputName(i))})
 	}
 	if s.Environment != "" {
-		prefix := environmentPrefix(l.layers)
+		prefix := environmentPrefix(w.layers)
 		relative, inProject := strings.CutPrefix(s.Environment, s.Root+"/")
 		switch {
 		case prefix == "":
 		case inProject:
-			err = createLink(l.dir.Root(), wire.Link{Path: relative, Target: prefix})
+			err = createLink(w.dir.Root(), wire.Link{Path: relative, Target: prefix})
 		default:
 			binds = append(binds, mountns.Bind{Path: s.Environment, Real: prefix})
 		}

@@ -1,7 +1,6 @@
 package executor
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -31,13 +30,29 @@ type taskSlot struct {
 	globs   glob.List // of --return
 	temp    taskTemp
 	outputs *taskOutputs
-	number  uint32 // of the current task
+}
+
+// A taskLaunch is the state of one task. The stages of [prepareTask] fill it in.
+type taskLaunch struct {
+	launch
+	task   task
+	number uint32    // the task's number, as the user sees it
+	slot   *taskSlot // passes from one task to the next
+}
+
+// newTaskLaunch returns the launch of a task. It starts with the enclosure, command, input and warnings of its worker.
+func newTaskLaunch(worker *launch, slot *taskSlot, k task) taskLaunch {
+	l := taskLaunch{task: k, slot: slot}
+	l.enclosure, l.kind = worker.enclosure, kindTask
+	l.spec, l.openStdin = worker.spec, worker.openStdin
+	l.warnings = slices.Clip(worker.warnings)
+	return l
 }
 
 // openTaskSlot does the work that all tasks of a worker have in common, so that a task only adds
 // its own arguments, variables and files.
-func openTaskSlot(_ context.Context, l *launch) (func(), error) {
-	t, p := l.attempt, l.program
+func openTaskSlot(w workerSettings, l *launch) (*taskSlot, error) {
+	t, p := l.attempt, w.program
 	globs, err := glob.ParseList(p.Outputs)
 	if err != nil {
 		return nil, err
@@ -49,7 +64,7 @@ func openTaskSlot(_ context.Context, l *launch) (func(), error) {
 	}
 
 	umask := disk.Umask(p.Umask)
-	l.slot = &taskSlot{
+	slot := &taskSlot{
 		globs:   globs,
 		temp:    taskTemp{path: l.temp},
 		outputs: newTaskOutputs(filepath.Join(bundles.dir, "of-"+l.spec.ID), umask),
@@ -62,18 +77,23 @@ func openTaskSlot(_ context.Context, l *launch) (func(), error) {
 	l.spec.Env = nil
 
 	// Ignore the error: each task reports a missing program.
-	l.spec.Program, _ = process.Find(l.spec.Argv[0], l.startDir(), l.spec.Common)
-	return func() { t.discardTaskOutput(l.slot) }, nil
+	l.spec.Program, _ = process.Find(l.spec.Argv[0], l.startDir(w), l.spec.Common)
+	return slot, nil
 }
 
 // runTasks runs one task after another, until the worker is killed or its job has more workers than its
 // limit on this pilot. An error means that the worker cannot run further tasks.
-func (t *attempt) runTasks(ctx context.Context, worker *launch) (wire.Result, error) {
-	t.started(worker, os.Getpid())
+func (t *attempt) runTasks(ctx context.Context, w workerSettings, worker *launch) (wire.Result, error) {
+	slot, err := openTaskSlot(w, worker)
+	if err != nil {
+		return wire.Result{}, err
+	}
+	defer t.discardTaskOutput(slot)
+
+	t.started(w, worker, os.Getpid())
 	defer t.tasks.leave(t.start.Key)
 
-	l := new(launch) // reused, to save an allocation for each task
-	backlog := t.tasks.results.backlog
+	l := new(taskLaunch) // reused, to save an allocation for each task
 	for {
 		next, err := t.tasks.next(ctx, t.start.Key)
 		if err != nil {
@@ -85,42 +105,30 @@ func (t *attempt) runTasks(ctx context.Context, worker *launch) (wire.Result, er
 			return o.Result, nil
 		}
 
-		l.initTask(worker, next)
+		*l = newTaskLaunch(worker, slot, next)
 		end := wire.TaskEnd{Start: clock.Now()}
-		began, mark := time.Now(), backlog.mark()
-		end.Exit, err = t.runTask(ctx, l)
+		began, mark := time.Now(), t.tasks.results.backlog.mark()
+		exit, runErr := t.runTask(ctx, w, l)
 		end.Took = time.Since(began)
 		t.tasks.ran(end.Took)
-		if backlog.starved(mark, err != nil || !end.Exit.OK(), &l.slot.outputs.stderr) {
-			end.Exit = wire.Exit{Reason: wire.ExitDrained} // the task is queued again
-		}
 
+		var lost error
+		end.Exit, lost = classifyTask(ctx, w, l, exit, runErr, mark)
 		end.CPU, end.Memory, end.Saved = l.cpu, l.peakMemory, l.follower.Saved()
 		t.awaitInventory()
 
-		if err := checkLower(ctx, l); err != nil {
-			t.discardTaskOutput(l.slot)
-			end.Exit = wire.Exit{Reason: wire.ExitDrained} // the task is queued again
+		if lost != nil {
+			t.discardTaskOutput(slot)
 			t.tasks.ended(l.task, end, taskResult{})
-			return wire.Result{Exit: wire.Exit{Reason: wire.ExitLost, Why: wire.ReasonOf(err)}}, nil
+			return wire.Result{Exit: wire.Exit{Reason: wire.ExitLost, Why: wire.ReasonOf(lost)}}, nil
 		}
-
-		if err := t.finishTask(ctx, l, end, err); err != nil {
+		if err := t.finishTask(ctx, w, l, end, runErr); err != nil {
 			return wire.Result{}, err
 		}
-		if err := worker.driver.failure(); err != nil { // the worker's replacement boots a new virtual machine
+		if err := worker.driver.failure(); err != nil { // the worker's replacement gets a new driver
 			return wire.Result{}, err
 		}
 	}
-}
-
-// initTask makes l the launch of a task, which inherits everything that its worker has prepared.
-func (l *launch) initTask(worker *launch, k task) {
-	*l = *worker
-	l.kind = kindTask
-	l.task = k
-	l.exitHooks = nil
-	l.cpu, l.peakMemory = 0, 0
 }
 
 // A taskFailure is an error in preparing a task that ends only that task. After any other error the worker
@@ -134,8 +142,8 @@ func stagingFailure(err error) error {
 }
 
 // runTask prepares and runs one task. An error means that the worker cannot run further tasks.
-func (t *attempt) runTask(ctx context.Context, l *launch) (wire.Exit, error) {
-	undo, err := t.x.pipeline.prepare(ctx, l)
+func (t *attempt) runTask(ctx context.Context, w workerSettings, l *taskLaunch) (wire.Exit, error) {
+	undo, err := prepareTask(ctx, w, l)
 	if failure, ok := errors.AsType[taskFailure](err); ok {
 		return failure.exit, nil
 	}
@@ -145,11 +153,11 @@ func (t *attempt) runTask(ctx context.Context, l *launch) (wire.Exit, error) {
 	defer undo.run()
 
 	if l.follower == nil {
-		return t.runTaskProgram(ctx, l)
+		return t.runTaskProgram(ctx, w, l)
 	}
 
 	began := time.Now()
-	exit, err := t.runTaskProgram(ctx, l)
+	exit, err := t.runTaskProgram(ctx, w, l)
 	if preemption := t.x.Preemption; preemption != nil {
 		exit = preemption.classify(t.ctx, exit, time.Now(), time.Since(began))
 	}
@@ -161,14 +169,14 @@ func (t *attempt) runTask(ctx context.Context, l *launch) (wire.Exit, error) {
 }
 
 // runTaskProgram runs a task's program, and runs it again while it is a job script that requeues itself.
-func (t *attempt) runTaskProgram(ctx context.Context, l *launch) (wire.Exit, error) {
+func (t *attempt) runTaskProgram(ctx context.Context, w workerSettings, l *taskLaunch) (wire.Exit, error) {
 	t.tasks.running.add(l.slot.outputs, l.task)
 	defer t.tasks.running.remove(l.slot.outputs)
 	env := slices.Clip(l.spec.Env)
 	for restarts := 1; ; restarts++ {
-		exit, err := t.runTaskProcess(ctx, l)
-		if !l.script.Requeued() || err != nil || exit.Reason != wire.ExitProgram {
-			l.warnings = slices.Concat(l.warnings, l.hostPaths.warnings(exit.OK()), l.review(exit))
+		exit, err := t.runTaskProcess(ctx, w, l)
+		if !w.script.Requeued() || err != nil || exit.Reason != wire.ExitProgram {
+			l.warnings = slices.Concat(l.warnings, l.hostPaths.warnings(exit.OK()), w.review(exit, &l.slot.outputs.stderr))
 			return exit, err
 		}
 		l.spec.Env = append(env, batchjob.RestartsVariable+"="+strconv.Itoa(restarts))
@@ -176,15 +184,15 @@ func (t *attempt) runTaskProgram(ctx context.Context, l *launch) (wire.Exit, err
 }
 
 // runTaskProcess starts a task's process and waits until it exits or exceeds its wall time.
-func (t *attempt) runTaskProcess(ctx context.Context, l *launch) (wire.Exit, error) {
-	proc, err := l.start(ctx)
+func (t *attempt) runTaskProcess(ctx context.Context, w workerSettings, l *taskLaunch) (wire.Exit, error) {
+	proc, err := l.start(ctx, w)
 	if err != nil {
 		return wire.Exit{Reason: wire.ExitStartFailed, Why: wire.ReasonOf(err)}, l.driver.failure()
 	}
 	t.killer.track(proc)
 
 	var timedOut atomic.Bool
-	if limit := l.program.Walltime; limit > 0 {
+	if limit := w.program.Walltime; limit > 0 {
 		timer := time.AfterFunc(limit, func() {
 			timedOut.Store(true)
 			proc.Kill(-1)
@@ -198,14 +206,9 @@ func (t *attempt) runTaskProcess(ctx context.Context, l *launch) (wire.Exit, err
 		return wire.Exit{}, errors.New("cannot kill the processes that a task left running")
 	}
 
-	exit := exitWithin(l.program, end)
-	if err := l.checkInstructions(exit); err != nil {
+	exit := exitWithin(w.program, end)
+	if err := l.checkInstructions(w, exit); err != nil {
 		return wire.Exit{}, err
-	}
-	failedByItself := exit.Code != 0 && exit.Why.IsZero()
-	heapCanGrow := l.program.MaxMemory > 0 && !l.fixedHeap
-	if heapCanGrow && failedByItself && filledJavaHeap(&l.slot.outputs.stderr) {
-		exit.Why = wire.Reason{Code: wire.ReasonOverMemory, Total: l.program.Memory}
 	}
 	if timedOut.Load() && end.Killed {
 		exit.Reason = wire.ExitLimit
@@ -214,31 +217,23 @@ func (t *attempt) runTaskProcess(ctx context.Context, l *launch) (wire.Exit, err
 	return exit, nil
 }
 
-// filledJavaHeap reports whether Java has run out of heap space. The heap is smaller than the memory limit, so
-// Java stops before it can be killed.
-func filledJavaHeap(stderr *taskStream) bool {
-	tail, _ := stderr.tail()
-	return bytes.Contains(tail, []byte("java.lang.OutOfMemoryError: Java heap space")) ||
-		bytes.Contains(tail, []byte("java.lang.OutOfMemoryError: GC overhead limit exceeded"))
-}
-
 // finishTask resets the worker's directory after a task, and adds the task's exit and results to the
 // current result bundle. runErr is the error of runTask. An error means that the worker cannot run further
 // tasks.
-func (t *attempt) finishTask(ctx context.Context, l *launch, end wire.TaskEnd, runErr error) error {
-	files, err := l.resetSlot(ctx, end.Exit)
+func (t *attempt) finishTask(ctx context.Context, w workerSettings, l *taskLaunch, end wire.TaskEnd, runErr error) error {
+	files, err := l.resetSlot(ctx, w, end.Exit)
 	err = errors.Join(runErr, err)
 	drained := t.killer.wasKilled() || end.Exit.Reason == wire.ExitDrained
 
 	if err == nil && !drained {
-		if end.Exit.Deferred(l.program.Memory, l.program.MaxMemory) {
+		if end.Exit.Deferred(w.program.Memory, w.program.MaxMemory) {
 			end.Exit.Code, end.Exit.Signal = 0, 0
 		}
 		var result taskResult
 		result, err = l.slot.outputs.take(l.task, files)
 		if err == nil {
-			result.siteOut, result.number = l.program.SiteOut, l.slot.number
-			result.warnings = slices.Concat(result.warnings, l.script.Refusals(), l.warnings, t.x.Environment.warnings)
+			result.siteOut, result.number = w.program.SiteOut, l.number
+			result.warnings = slices.Concat(result.warnings, w.script.Refusals(), l.warnings, t.x.Environment.warnings)
 			t.tasks.ended(l.task, end, result)
 			return nil
 		}
@@ -261,22 +256,22 @@ func (t *attempt) discardTaskOutput(slot *taskSlot) {
 
 // resetSlot moves the files that a task has written to its results, and restores the directory for
 // the next task. It does so even if ctx has ended.
-func (l *launch) resetSlot(ctx context.Context, exit wire.Exit) (staging.Moved, error) {
+func (l *taskLaunch) resetSlot(ctx context.Context, w workerSettings, exit wire.Exit) (staging.Moved, error) {
 	slot := l.slot
-	if err := errors.Join(slot.temp.clear(), l.home.reset()); err != nil {
+	if err := errors.Join(slot.temp.clear(), w.home.reset()); err != nil {
 		return staging.Moved{}, fmt.Errorf("empty the directory for temporary files: %w", err)
 	}
 
-	moved, err := l.space.Reset(context.WithoutCancel(ctx), slot.outputs.dir, staging.Selection{Globs: slot.globs, KeepUnmatched: exit.OK()})
-	opensFiles := l.program.Stdin != "" || len(l.binds) > 0 // in the stages of the next task
+	moved, err := w.space.Reset(context.WithoutCancel(ctx), slot.outputs.dir, staging.Selection{Globs: slot.globs, KeepUnmatched: exit.OK()})
+	opensFiles := w.program.Stdin != "" || len(w.binds) > 0 // in the stages of the next task
 	if err == nil && opensFiles {
-		err = l.dir.Chdir(staging.ProjectDir)
+		err = w.dir.Chdir(staging.ProjectDir)
 	}
 	return moved, err
 }
 
 // captureTaskOutput directs a task's stdout and stderr to the slot's buffers.
-func captureTaskOutput(_ context.Context, l *launch) (func(), error) {
+func captureTaskOutput(_ context.Context, _ workerSettings, l *taskLaunch) (func(), error) {
 	outputs := l.slot.outputs
 	l.spec.Stdout = &outputs.stdout
 	l.spec.Stderr = &outputs.stderr
@@ -284,12 +279,12 @@ func captureTaskOutput(_ context.Context, l *launch) (func(), error) {
 }
 
 // addTaskInputs puts a task's own input files into the directory. resetSlot removes them.
-func addTaskInputs(ctx context.Context, l *launch) (func(), error) {
+func addTaskInputs(ctx context.Context, w workerSettings, l *taskLaunch) (func(), error) {
 	inputs := l.task.inputs
 	if inputs == nil {
 		return nil, nil
 	}
-	err := inputs.addTo(ctx, l.task.index, l.space)
+	err := inputs.addTo(ctx, l.task.index, w.space)
 	if reason, ok := errors.AsType[refusal](err); ok {
 		return nil, reason.failure()
 	}
@@ -300,14 +295,14 @@ func addTaskInputs(ctx context.Context, l *launch) (func(), error) {
 }
 
 // buildTaskCommand adds a task's arguments and variables to the command of its worker.
-func buildTaskCommand(ctx context.Context, l *launch) (func(), error) {
-	p, spec, table := l.program, &l.spec, l.attempt.tasks.table
+func buildTaskCommand(ctx context.Context, w workerSettings, l *taskLaunch) (func(), error) {
+	p, spec, table := w.program, &l.spec, l.attempt.tasks.table
 	row, err := table.Task(int(l.task.index))
 	if err != nil {
 		return nil, err
 	}
 
-	argv := expandArgs(l, row.Argv(p.Argv))
+	argv := expandArgs(w, &l.launch, row.Argv(p.Argv))
 	hasOwnLine := p.ShellLine && len(p.Argv) > lineArg && argv[lineArg] != p.Argv[lineArg]
 	if hasOwnLine && p.Argv[0] == "bash" {
 		argv[lineArg] = loginenv.WithFunctions(argv[lineArg])
@@ -316,7 +311,7 @@ func buildTaskCommand(ctx context.Context, l *launch) (func(), error) {
 		prefix := len(spec.Argv) - len(p.Argv) + 1 // the program, and what its runtime puts before it
 		spec.Argv = append(slices.Clip(spec.Argv[:prefix]), argv[1:]...)
 	} else {
-		_, command, err := l.resolve(ctx, argv)
+		_, command, err := l.resolve(ctx, w, argv)
 		if err != nil {
 			return nil, err
 		}
@@ -324,7 +319,7 @@ func buildTaskCommand(ctx context.Context, l *launch) (func(), error) {
 		spec.Program = ""
 	}
 
-	l.slot.number = uint32(row.Number)
+	l.number = uint32(row.Number)
 	number := strconv.FormatUint(row.Number, 10)
 	index := strconv.FormatUint(uint64(l.task.index), 10)
 	attempt := strconv.FormatUint(uint64(l.task.attempt), 10)

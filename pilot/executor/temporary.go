@@ -29,19 +29,19 @@ const MaxTemporary = 66
 func isTooLong(path string) bool { return len(path) > MaxTemporary && runtime.GOOS != "windows" }
 
 // makeTempDir gives the worker an empty directory for temporary files.
-func makeTempDir(_ context.Context, l *launch) (func(), error) {
+func makeTempDir(_ context.Context, w *workerSettings, l *launch) (func(), error) {
 	temps, slot, log := l.x.temps, l.spec.Slot, l.attempt.log
 	path, err := temps.take(slot, l.plan.Root.IsIsolated())
 	if err != nil {
 		return nil, fmt.Errorf("create the directory for temporary files: %w", err)
 	}
-	l.temp, l.tempDir = path, path
+	l.temp, w.tempDir = path, path
 	l.expose(path, readWrite)
 	if isTooLong(path) {
-		shortenTempDir(l)
+		shortenTempDir(w, l)
 	}
-	if l.dir.HasOverlay() && !l.plan.Root.IsIsolated() {
-		moveTempDirToOverlay(l)
+	if w.dir.HasOverlay() && !l.plan.Root.IsIsolated() {
+		moveTempDirToOverlay(w, l)
 	}
 
 	empty := sync.OnceFunc(func() {
@@ -55,12 +55,12 @@ func makeTempDir(_ context.Context, l *launch) (func(), error) {
 }
 
 // moveTempDirToOverlay lets a worker rename its temporary files into the project. A link keeps their path short.
-func moveTempDirToOverlay(l *launch) {
+func moveTempDirToOverlay(w *workerSettings, l *launch) {
 	link := l.temp + "o"
 	if path := filepath.Join(link, staging.TempDir); l.temp != "" && len(path) <= MaxTemporary {
 		os.Remove(link)
-		if os.Symlink(l.dir.Top(), link) == nil {
-			l.tempDir = path
+		if os.Symlink(w.dir.Top(), link) == nil {
+			w.tempDir = path
 		}
 	}
 }
@@ -70,16 +70,16 @@ const shortTempDir = "/.zorilla/tmp"
 
 // shortenTempDir gives an isolated worker's directory for temporary files a path that leaves room for sockets. If the
 // worker has no root directory of its own, it adds a hint to failures instead.
-func shortenTempDir(l *launch) {
+func shortenTempDir(w *workerSettings, l *launch) {
 	if l.plan.Root.IsOwn() {
-		l.tempDir = shortTempDir
+		w.tempDir = shortTempDir
 		l.mount(mountns.Bind{Path: shortTempDir, Real: realPath(l.temp)})
 		return
 	}
 
 	text := hint.Add("the path of $TMPDIR is too long for Unix sockets, which Python's multiprocessing and MPI create there",
 		fmt.Sprintf("choose a shorter directory with --set %s.scratch=DIR", l.x.Site))
-	l.reviews = append(l.reviews, func(exit wire.Exit) []string {
+	w.reviews = append(w.reviews, func(exit wire.Exit, _ *taskStream) []string {
 		if exit.OK() {
 			return nil
 		}

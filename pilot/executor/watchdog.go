@@ -63,21 +63,21 @@ func newWatchdog(cfg *Config) *watchdog {
 }
 
 // trackUsage registers the worker's slot and directories with the watchdog.
-func trackUsage(_ context.Context, l *launch) (func(), error) {
-	w := l.x.watchdog
-	if w == nil {
+func trackUsage(_ context.Context, w workerSettings, l *launch) (func(), error) {
+	dog := l.x.watchdog
+	if dog == nil {
 		return nil, nil
 	}
 
 	job := l.attempt.start.Key.Job
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.slots[l.spec.Slot] = job
-	w.dirs[l.dir.Own()] = job
-	w.dirs[l.x.temps.of(l.spec.Slot)] = job
-	w.dirs[l.x.temps.homeOf(l.spec.Slot)] = job
+	dog.mu.Lock()
+	defer dog.mu.Unlock()
+	dog.slots[l.spec.Slot] = job
+	dog.dirs[w.dir.Own()] = job
+	dog.dirs[l.x.temps.of(l.spec.Slot)] = job
+	dog.dirs[l.x.temps.homeOf(l.spec.Slot)] = job
 	if tasks := l.attempt.tasks; tasks != nil {
-		w.dirs[tasks.results.dir] = job
+		dog.dirs[tasks.results.dir] = job
 	}
 	return nil, nil
 }

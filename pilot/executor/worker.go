@@ -11,14 +11,14 @@ import (
 
 // runWorker starts the process of a prepared launch, waits for its exit, and collects its results.
 // An error means that the process could not be started.
-func (t *attempt) runWorker(ctx context.Context, l *launch) (wire.Result, error) {
-	proc, err := l.start(ctx)
+func (t *attempt) runWorker(ctx context.Context, w workerSettings, l *launch) (wire.Result, error) {
+	proc, err := l.start(ctx, w)
 	if err != nil {
 		return wire.Result{}, err
 	}
 	started := time.Now()
 	t.killer.track(proc)
-	t.started(l, proc.PID())
+	t.started(w, l, proc.PID())
 	stdout := t.streamOutput(1, proc.Stdout)
 	stderr := t.streamOutput(2, proc.Stderr)
 	t.results.outputs = []*output{stdout, stderr}
@@ -28,12 +28,12 @@ func (t *attempt) runWorker(ctx context.Context, l *launch) (wire.Result, error)
 	l.addUsage(exit)
 	t.gate.close()
 	o := outcome{
-		Result: wire.Result{Exit: exitWithin(l.program, exit), Memory: l.peakMemory, CPU: l.cpu, Took: min(took, wire.MaxTime)},
+		Result: wire.Result{Exit: exitWithin(w.program, exit), Memory: l.peakMemory, CPU: l.cpu, Took: min(took, wire.MaxTime)},
 		ended:  time.Now(),
 		ran:    time.Since(l.began),
 	}
-	o.Warnings = l.review(o.Exit)
-	if err := checkLower(ctx, l); err != nil && o.Exit.Reason == wire.ExitProgram {
+	o.Warnings = w.review(o.Exit, nil)
+	if err := checkLower(ctx, w); err != nil && o.Exit.Reason == wire.ExitProgram {
 		o.Exit = wire.Exit{Reason: wire.ExitLost, Why: wire.ReasonOf(err)}
 	}
 	l.runExitHooks(&o)
@@ -56,22 +56,22 @@ func (t *attempt) runWorker(ctx context.Context, l *launch) (wire.Result, error)
 	if o.Exit.OK() {
 		l.network.Flush(t.ctx)
 	}
-	t.collect(l, save, &o.Result)
+	t.collect(w, l, save, &o.Result)
 	return o.Result, nil
 }
 
 // startClock starts to measure the worker's run time. That time includes the waits for the login
 // environment and for the other workers. These waits would recur on another pilot, and so count against
 // the pilot's wall time.
-func startClock(_ context.Context, l *launch) (func(), error) {
+func startClock(_ context.Context, _ workerSettings, l *launch) (func(), error) {
 	l.began = time.Now()
 	return nil, nil
 }
 
 // watchMemory warns about a memory limit that this system cannot enforce, and about shared memory
 // that the worker leaves behind.
-func watchMemory(_ context.Context, l *launch) (func(), error) {
-	if l.program.Memory > 0 && !process.HasMemoryWatch {
+func watchMemory(_ context.Context, w workerSettings, l *launch) (func(), error) {
+	if w.program.Memory > 0 && !process.HasMemoryWatch {
 		l.warn(memoryNotWatched)
 	}
 
