@@ -436,16 +436,6 @@
 // A guest that runs a worker of a parallel job can still fail that job or keep it running. It can also
 // connect to the job's other workers. Like any site, a guest can fill the user's disk with results.
 //
-// With --verify, a share of each guest's tasks runs again at the user's own sites. The launcher chooses them
-// with a secret, after their results have arrived. No guest can run such a check or supply its result. The
-// run fails if a result differs or a check does not run. A guest that fakes few results may go unnoticed.
-//
-//	pilot/core/sweep TestVerifyChecksShareOfEachGuest
-//	pilot/core/sweep TestVerifyChoiceIsUnpredictable
-//	pilot/core/sweep TestGuestCannotAnswerCheck
-//	pilot/core/sweep TestVerifyAfterTakeOver
-//	launcher/results TestFirstDifference
-//
 // A guest has one node at a time, and a revoked guest has none. The launcher sends that list to all hubs and
 // pilots, which then refuse the guest's other nodes although their certificates are valid. A hub closes
 // their connections within a second. A launcher that takes the session over keeps the list.

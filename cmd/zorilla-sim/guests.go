@@ -26,7 +26,6 @@ func guestsCommand(stdout, stderr io.Writer) *cli.Command {
 			&cli.IntFlag{Name: "tasks", Value: 100_000, Usage: "number of tasks"},
 			&cli.DurationFlag{Name: "took", Value: 30 * time.Second, Usage: "mean duration of a task"},
 			&cli.DurationFlag{Name: "stay", Value: 10 * time.Minute, Usage: "median stay of a guest"},
-			&cli.Float64Flag{Name: "verify", Usage: "percentage of the guests' tasks that the user's pilot runs again"},
 			&cli.Uint64Flag{Name: "seed", Value: 1, Usage: "random seed"},
 			&cli.BoolFlag{Name: "json", Usage: "print the result as one line of JSON"},
 			&cli.BoolFlag{Name: "log", Usage: "log events to standard error"},
@@ -46,7 +45,6 @@ func runGuests(c *cli.Context, stdout, stderr io.Writer) error {
 		Tasks:  c.Int("tasks"),
 		Took:   c.Duration("took"),
 		Stay:   c.Duration("stay"),
-		Verify: c.Float64("verify"),
 		Seed:   c.Uint64("seed"),
 		Log:    logTo(c, stderr),
 	})
@@ -58,8 +56,8 @@ func runGuests(c *cli.Context, stdout, stderr io.Writer) error {
 		err = json.NewEncoder(stdout).Encode(g)
 	} else {
 		_, err = fmt.Fprintf(stdout, "seed %d: %d guests joined; %d left, %d vanished, %d slept\n"+
-			"%d of %d tasks done, %d started, %d verified, outcome %s after %.0f s; efficiency %.1f %%\n",
-			g.Seed, g.Joined, g.Left, g.Vanished, g.Slept, g.Done, g.Tasks, g.Runs, g.Verified, g.Outcome, g.Seconds, 100*g.Efficiency)
+			"%d of %d tasks done, %d started, outcome %s after %.0f s; efficiency %.1f %%\n",
+			g.Seed, g.Joined, g.Left, g.Vanished, g.Slept, g.Done, g.Tasks, g.Runs, g.Outcome, g.Seconds, 100*g.Efficiency)
 	}
 
 	if err == nil && len(g.Violations) > 0 {

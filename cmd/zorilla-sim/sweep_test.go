@@ -8,18 +8,17 @@ import (
 
 func TestGuestsJSON(t *testing.T) {
 	var out, errs bytes.Buffer
-	// The guests hold nearly all of the job's four workers when the checks begin.
-	if err := app(&out, &errs).Run([]string{"zorilla-sim", "guests", "--guests", "5", "--tasks", "4", "--verify", "1", "--json"}); err != nil {
+	if err := app(&out, &errs).Run([]string{"zorilla-sim", "guests", "--guests", "5", "--tasks", "4", "--json"}); err != nil {
 		t.Fatalf("%v\n%s", err, &errs)
 	}
 	var line struct {
-		Done, Verified int
-		Efficiency     float64
+		Done       int
+		Efficiency float64
 	}
-	if err := json.Unmarshal(out.Bytes(), &line); err != nil || line.Done != 4 || line.Verified == 0 || line.Efficiency <= 0 {
+	if err := json.Unmarshal(out.Bytes(), &line); err != nil || line.Done != 4 || line.Efficiency <= 0 {
 		t.Errorf("%v: %s", err, &out)
 	}
-	for _, args := range [][]string{{"--guests", "0"}, {"--tasks", "0"}, {"--stay", "1s"}, {"--verify", "101"}, {"x"}} {
+	for _, args := range [][]string{{"--guests", "0"}, {"--tasks", "0"}, {"--stay", "1s"}, {"x"}} {
 		if err := app(&out, &errs).Run(append([]string{"zorilla-sim", "guests"}, args...)); err == nil {
 			t.Errorf("guests %v succeeded, want an error", args)
 		}

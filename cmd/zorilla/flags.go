@@ -89,7 +89,6 @@ func jobFlags(r *workload.Request) boundFlags {
 		bindList(&s.Binds, &cli.StringSliceFlag{Name: "bind", Category: groupIsolation, Usage: "mount `SRC[:DST]` in the sandbox or image; may end in :ro"}),
 		bindBool(&s.Guests, &cli.BoolFlag{Name: "guests", Category: groupIsolation, Usage: "also run at guests, which can read and fake the data"}),
 		bindBool(&s.TrustGuests, &cli.BoolFlag{Name: "trust-guests", Category: groupIsolation, Usage: "like --guests, and trust them with this machine"}),
-		bindParsed(&s.Verify, workload.ParseVerify, &cli.StringFlag{Name: "verify", Category: groupIsolation, Usage: "check `N%` of the guests' tasks on your own sites"}),
 		bindName(&s.Image, &cli.StringFlag{Name: "image", Category: groupIsolation, Usage: "run in `IMAGE`: docker://NAME, or a SIF, tar or OVA file"}),
 		bindParsed(&s.Entrypoint, parseEntrypoint, &cli.StringFlag{Name: "entrypoint", Category: groupIsolation, Usage: "use `PROG` as the image's entry point; '' for none"}),
 

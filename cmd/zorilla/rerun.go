@@ -43,7 +43,6 @@ Exit status: as for "zorilla run"; 2 if there is no such sweep, or nothing to do
 		Flags: slices.Concat(
 			[]cli.Flag{
 				&cli.BoolFlag{Name: "same", DisableDefaultText: true, Usage: "use the files and tasks of the original run"},
-				&cli.StringFlag{Name: "distrust", Usage: "also rerun the tasks of `GUESTS`, and use no guests"},
 			},
 			rerunFlags(new(workload.Request), new(workload.Request)).definitions(detachFlag())),
 		Action: func(c *cli.Context) error {
@@ -91,11 +90,9 @@ func rerun(c *cli.Context, run runFunc, stdout, stderr *os.File) error {
 		printLine(stderr, "warning: %v", err)
 	}
 
-	if !c.IsSet("distrust") {
-		put, err := finishInPlace(c, info, stderr)
-		if err != nil || put && !slices.ContainsFunc(taskFlags, c.IsSet) {
-			return err
-		}
+	put, err := finishInPlace(c, info, stderr)
+	if err != nil || put && !slices.ContainsFunc(taskFlags, c.IsSet) {
+		return err
 	}
 
 	r, err := readContinuedSweep(chosen, info, c.Bool("same"))
@@ -110,13 +107,6 @@ func rerun(c *cli.Context, run runFunc, stdout, stderr *os.File) error {
 	}
 
 	r.Spec.Earlier.Same = c.Bool("same")
-	if c.IsSet("distrust") {
-		r.Spec.Earlier.Distrust = strings.Split(c.String("distrust"), ",")
-		r.Spec.Guests = false
-		r.Spec.TrustGuests = false
-		r.Spec.Verify = 0
-	}
-
 	r.Machines.MaxCost = 0 // the spending limit applied only to the first run
 	r.Spec.View.UI = false // a rerun from the page must not start another server
 

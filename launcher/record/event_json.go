@@ -140,8 +140,6 @@ func DecodeEvent(line []byte) (Event, error) {
 		e.Data, err = decodeAs[FilesChanged](line)
 	case "tasks_requeued":
 		e.Data, err = decodeAs[TasksRequeued](line)
-	case "verified":
-		e.Data, err = decodeAs[TaskVerified](line)
 	case "files":
 		e.Data, err = decodeAs[FilesSent](line)
 	case "transfer":

@@ -45,7 +45,6 @@ func TestEventJSON(t *testing.T) {
 			`"run","app":"a","workers":2,"min":1,"out":"/o","sites":["x"],"sweep":{"tasks":3,"first":"a 1"}}`},
 		{record.TasksEnded{Site: "x", Host: "h", Tasks: []record.TaskEnded{{Task: 1, Seconds: 0.5, Result: "0.7"}, {Task: 2, Exit: 1, Reason: "no"}}},
 			`"tasks","site":"x","host":"h","tasks":[{"task":1,"exit":0,"seconds":0.5,"result":"0.7"},{"task":2,"exit":1,"seconds":0,"reason":"no"}]}`},
-		{record.TaskVerified{Task: 7, Guest: "g", Site: "x", Differs: true, GuestExit: 1, File: "f", GuestDir: "k"}, `"verified","task":7,"guest":"g","site":"x","differs":true,"guest_exit":1,"exit":0,"file":"f","guest_dir":"k"}`},
 		{record.TasksRequeued{Site: "x", Host: "h", Tasks: 5, Failed: 5, Reason: "r"}, `"tasks_requeued","site":"x","host":"h","tasks":5,"failed":5,"reason":"r"}`},
 		{record.Transferred{Site: "x", Up: 1, Down: 2}, `"transfer","site":"x","up":1,"down":2}`},
 		{record.Warned{Text: "careful"}, `"warning","text":"careful"}`},

@@ -61,8 +61,6 @@ type TasksRequeued struct {
 
 	Hints []string `json:"hints,omitempty"` // advice for the user about Reason
 
-	Verify bool `json:"verify,omitempty"` // true if the task has run again for --verify; the next "tasks" event with it has the new result
-
 	NextMemory int64 `json:"next_memory,omitempty"` // if the tasks ran out of memory, the bytes that each gets next
 
 	Attempts []TaskEnded `json:"attempts,omitempty"` // the failed attempts that no "tasks" event has reported, because they are retried

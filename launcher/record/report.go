@@ -72,8 +72,6 @@ type SweepReport struct {
 	Busy        float64       `json:"busy_s"`                // total run time of this run's tasks in seconds
 	EarlierRun  string        `json:"earlier_run,omitempty"` // name of the earlier run whose remaining tasks this run executed
 	Undelivered []Undelivered `json:"undelivered,omitempty"` // results that remain on hosts
-
-	Verification Verification `json:"verify,omitzero"` // the tasks of guests that --verify has compared
 }
 
 // WorkerReport describes the newest attempt of one rank.

@@ -85,7 +85,6 @@ type Tally struct {
 	Sites       map[string]*SiteStatus
 	Workers     map[int]*WorkerReport // by rank
 	Tasks       *tasksTally           // nil unless the run is a sweep
-	Verified    Verification
 	Checkpoints checkpoints
 	Packages    []PackagesReport
 	Image       *ImageFound
@@ -145,8 +144,6 @@ func (t *Tally) Add(e Event) {
 				t.site(d.Site).Usage.add(usage)
 			}
 		}
-	case TaskVerified:
-		t.Verified.Add(d)
 	case Checkpoint:
 		t.Checkpoints[d.Owner] = d
 	case ImageFound:
@@ -285,7 +282,6 @@ func (t *Tally) Report() Report {
 	}
 	if s.Sweep != nil {
 		r.Sweep = &SweepReport{Tasks: s.Sweep.Tasks, Done: s.Sweep.Done, Failed: s.Sweep.Failed, Busy: t.Tasks.Busy, EarlierRun: t.Tasks.Sweep.EarlierRun}
-		r.Sweep.Verification = t.Verified.clone()
 	}
 	r.Checkpoints = t.Checkpoints.list(true)
 	r.Image = t.Image

@@ -24,13 +24,7 @@ func (j *jobRun) conclude(end core.JobEnded, err error, summary sessionSummary) 
 	found := j.results.Conclude()
 	r := j.resultOf(end, err, found)
 
-	hasOut := r.Out != ""
-	if hasOut && found.Verified != "" {
-		j.events.Emit(record.Noted{Text: found.Verified})
-	}
-	if hasOut && found.Doubt != nil { // with "--out .", the doubtful results stay in the output directory
-		r.fail(found.Doubt)
-	} else if hasOut {
+	if r.Out != "" {
 		placeErr := j.putInPlace()
 		if placeErr != nil && r.Exit == 0 {
 			r.fail(placeErr)
@@ -75,7 +69,7 @@ func (j *jobRun) conclude(end core.JobEnded, err error, summary sessionSummary) 
 
 	summaries := summaryWriter{report: r.Report, session: summary, stateDir: j.dir}
 	switch {
-	case !hasOut:
+	case r.Out == "":
 		j.out.Discard()
 		summaries.writeToState()
 	case !j.job.Unlisted:

@@ -116,9 +116,7 @@ func (p placement) placeAll(ctx context.Context, complete bool) error {
 	if spec.Earlier == nil {
 		err = p.placeWorkers(ctx, placer)
 	} else {
-		var ended bool
-		failed, ended, err = p.placeTasks(ctx, placer, spec.Earlier.Sweep)
-		complete = ended && spec.Verify == 0 // the results of a guest may be in doubt
+		failed, complete, err = p.placeTasks(ctx, placer, spec.Earlier.Sweep)
 	}
 	for _, r := range p.fetched {
 		if sessiondir.RemoveEmptyFetched(r.Fetched) {

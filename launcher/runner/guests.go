@@ -1,14 +1,12 @@
 package runner
 
 import (
-	"errors"
 	"slices"
 
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/launcher/provision"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
-	"github.com/zorilla-grid/zorilla/launcher/workload"
 )
 
 // mayGetGuests reports whether guests can join a session with the given sites, and run the job.
@@ -23,15 +21,6 @@ func (j *jobRun) checkCapacity(requests []sites.PilotRequest) error {
 	}
 	allowed := slices.DeleteFunc(slices.Clone(requests), func(r sites.PilotRequest) bool { return !j.job.AllowsSite(r.Site.Name) })
 	return sites.CapacityOf(j.job.Needs(), allowed).Err()
-}
-
-// checkVerify returns an error if a job has --verify, but no site at which it could verify tasks.
-func checkVerify(job *workload.Job, list []*sites.Site) error {
-	usable := func(s *sites.Site) bool { return job.AllowsSite(s.Name) }
-	if job.Verify > 0 && !slices.ContainsFunc(list, usable) {
-		return hint.Errorf(errors.New("--verify needs a site of your own, but the job may run only at guests"), "add a site with --site, or omit --verify")
-	}
-	return nil
 }
 
 // guestNotices tells the user when a job needs guests, and how to get them.

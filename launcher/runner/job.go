@@ -147,7 +147,7 @@ func (j *jobRun) check() (err error) {
 	if len(list) == 0 {
 		return errors.New("the job has no sites")
 	}
-	if err := cmp.Or(checkVerify(want, list), inputs.CheckRemote(want, list)); err != nil {
+	if err := inputs.CheckRemote(want, list); err != nil {
 		return err
 	}
 	if err := cmp.Or(checkNetwork(want), checkIsolation(want, list)); err != nil {

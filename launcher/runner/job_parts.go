@@ -123,7 +123,6 @@ func (r *Runner) newParts(ctx context.Context, j *jobRun) jobParts {
 		Leases:   j.cfg.leases(),
 		Sites:    r.session.Sites,
 		Peers:    func(ctx context.Context) []wire.Peer { return queryNode(ctx, r.agent, (*core.Node).Peers) },
-		IsCheck:  func(ctx context.Context, index uint32) bool { return job.Verify > 0 && p.primary.isCheck(ctx, index) },
 		Emit:     emit,
 		Log:      r.log,
 	})

@@ -50,7 +50,7 @@ func (r *Runner) enterNextPass(ctx context.Context, old *jobRun, pass kind.Passe
 	want, opts := old.job, old.opts
 	want.Memory = next.Memory
 	want.Workers = min(want.Workers, len(next.Tasks))
-	want.Out, want.Resume, want.Same, want.Distrust = old.out.Path, false, false, nil
+	want.Out, want.Resume, want.Same = old.out.Path, false, false
 	want.EarlierRun = cmp.Or(want.EarlierRun, old.name)
 	opts.Saved = &SavedJob{App: old.app, inputs: next.Inputs}
 	j := newJobRun(old.cfg, old.sessionID, old.name, want, opts)

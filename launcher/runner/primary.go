@@ -67,14 +67,6 @@ func (p *primary) hasJob() bool {
 	})
 }
 
-// isCheck reports whether a task runs again to verify the result of a guest.
-func (p *primary) isCheck(ctx context.Context, index uint32) bool {
-	return queryNode(ctx, p.agent, func(n *core.Node) bool {
-		d := n.Dispatcher(p.id)
-		return d != nil && d.Checks.IsCheck(index)
-	})
-}
-
 // queryNode runs question on the loop of the launcher's node and returns the result. It returns the zero
 // value if the node has stopped or ctx is done.
 func queryNode[T any](ctx context.Context, a *agent.Agent, question func(*core.Node) T) (none T) {

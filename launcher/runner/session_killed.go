@@ -63,12 +63,6 @@ func (t *takeOver) reopen(j *jobRun, events func(record.Event)) error {
 	return nil
 }
 
-// resumeRecord makes the job continue the record that the earlier launcher has written.
-func resumeRecord(j *jobRun, dir *record.Dir, events *record.Emitter) {
-	j.record, j.events = dir, events
-	j.results.Resume(dir.Journal.Report())
-}
-
 func (t *takeOver) start(ctx context.Context, j *jobRun) (*Runner, error) {
 	return newRunner(ctx, *j.cfg, t.pilots, t.record, newJobTable())
 }
@@ -151,7 +145,7 @@ func (s *killedDedicatedSession) openRecord(j *jobRun) error {
 	if err := s.reopen(j, j.opts.Events); err != nil {
 		return err
 	}
-	resumeRecord(j, s.record.dir, s.record.events)
+	j.record, j.events = s.record.dir, s.record.events
 	return nil
 }
 
@@ -196,7 +190,7 @@ func (s *killedSharedSession) openRecord(j *jobRun) error {
 		s.record.closeRecord(nil)
 		return err
 	}
-	resumeRecord(j, dir, record.NewEmitter(j.name, dir.Journal, j.opts.Events))
+	j.record, j.events = dir, record.NewEmitter(j.name, dir.Journal, j.opts.Events)
 	return nil
 }
 

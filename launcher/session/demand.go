@@ -70,18 +70,6 @@ func (d *Demand) Open() {
 // Granted records that the job has been granted workers.
 func (d *Demand) Granted() { d.u.update(func() { d.began = true }) }
 
-// AllowGuests sets whether guests may run the job's remaining work. The job must have been submitted with
-// guests allowed. Without them, it ends if the user's own sites have no room for it.
-func (d *Demand) AllowGuests(allow bool) {
-	d.u.mu.Lock()
-	changed := d.needs.Guests != allow
-	d.needs.Guests = allow
-	d.u.mu.Unlock()
-	if changed {
-		d.u.Changed()
-	}
-}
-
 // End records that the job has ended.
 func (d *Demand) End() {
 	d.u.mu.Lock()

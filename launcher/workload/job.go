@@ -88,10 +88,6 @@ type Job struct {
 	Guests bool
 	// TrustGuests is set if the user trusts guests as much as the user's own sites. It implies Guests.
 	TrustGuests bool
-	// Verify is the percentage of each guest's tasks that run again at the user's own sites.
-	Verify float64
-	// Distrust names the guests whose results from EarlierRun are discarded.
-	Distrust []string
 
 	Retries int // how often a program that fails is restarted; lost hosts do not count
 

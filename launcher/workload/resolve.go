@@ -260,7 +260,6 @@ func (r *resolver) begin() error {
 func (j *Job) adopt(spec FullSpec, machines Machines) (err error) {
 	j.Guests = spec.WantsGuests()
 	j.TrustGuests = spec.TrustGuests
-	j.Verify = spec.Verify
 	j.RunName = cmp.Or(spec.Name, j.RunName)
 	j.OnEnd = spec.OnEnd
 	j.HasOnEnd = spec.OnEnd != "" || spec.Earlier != nil && spec.Earlier.HasOnEnd

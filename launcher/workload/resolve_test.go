@@ -81,7 +81,6 @@ func TestResolveUsesEveryField(t *testing.T) {
 		Grid:        []string{"x=1"},
 		Jobs:        1,
 		MaxFails:    1,
-		Verify:      5,
 		Retries:     1,
 		JobOptions:  workload.JobOptions{OnFailure: "cancel", GangWait: time.Second, Network: wire.NetworkJob, ReversePorts: []uint16{80}, Unlisted: true},
 		Project:     workload.NoProject,
@@ -122,8 +121,6 @@ func TestResolveUsesEveryField(t *testing.T) {
 			base.Image, base.Memory = samples.Image, samples.MaxMemory
 		case "Array", "Each", "Table", "Grid":
 			base.Workers = 0
-		case "Verify":
-			base.Workers, base.Array, base.Guests = 0, []string{"1-2"}, true
 		case "Jobs", "MaxFails":
 			base.Workers, base.Array = 0, []string{"1-2"}
 		}

@@ -56,8 +56,6 @@ func checkMemoryRange(j *Job) error {
 		return fmt.Errorf("the range of memory from %d to %d bytes is invalid", j.Memory, j.MaxMemory)
 	case j.Sweep == nil:
 		return hint.Errorf(errors.New("a range for --memory applies only to a sweep"), "give one size, or add --array 1 to run the command as one task")
-	case j.Verify != 0:
-		return hint.Errorf(errors.New("--verify cannot check tasks whose memory grows"), "give one size for --memory, or omit --verify")
 	}
 	return nil
 }

@@ -84,9 +84,6 @@ type Spec struct {
 	// TrustGuests implies Guests. It is required if the job would let a guest run code on this machine or
 	// at the user's own sites.
 	TrustGuests bool `json:"trust_guests,omitempty"`
-	// Verify is the percentage of each guest's tasks that run again at the user's own sites, to compare the
-	// results. It requires a sweep and Guests. Zero means none.
-	Verify float64 `json:"verify,omitempty"`
 
 	// Out is the output directory, which must be new or empty. Empty means zorilla-runs/RUN in Dir. If
 	// Out is Dir itself, result files go where a local run would have put them. If it is SITE:/PATH, they go to
@@ -176,8 +173,6 @@ type Earlier struct {
 	Given tasks.Flags `json:"given,omitzero"`
 	// Same gives the tasks the files that the earlier run had, not the current ones. It adds no tasks.
 	Same bool `json:"same,omitempty"`
-	// Distrust names guests whose finished tasks run again too.
-	Distrust []string `json:"distrust,omitempty"`
 	// Resume takes over the earlier run, whose launcher was killed, and starts no new run.
 	Resume bool `json:"resume,omitempty"`
 }

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
@@ -17,10 +16,6 @@ import (
 // readSweep lists the tasks, if the Spec or its job script asks for a sweep.
 func (r *resolver) readSweep() error {
 	spec, script := &r.spec, r.script
-	if err := spec.checkVerify(); err != nil {
-		return err
-	}
-
 	wanted := spec.sweepFlags()
 	if script != nil && script.Tasks != "" {
 		if spec.Jobs != 0 {
@@ -43,8 +38,6 @@ func (r *resolver) readSweep() error {
 		return hint.Errorf(errors.New("--jobs applies only to a sweep"), advice)
 	case !wanted.Any() && spec.MaxFails != 0:
 		return hint.Errorf(errors.New("--max-fails applies only to a sweep"), advice)
-	case !wanted.Any() && spec.Verify != 0:
-		return hint.Errorf(errors.New("--verify applies only to a sweep"), advice)
 	case !wanted.Any():
 		return nil
 	case spec.Workers != 0, spec.Min != 0:
@@ -88,33 +81,6 @@ func (r *resolver) parseSweep(wanted tasks.Flags, glob func(string) ([]string, e
 	return sweep, nil
 }
 
-// ParseVerify parses the value of --verify, such as "5%". The value "0" turns verification off.
-func ParseVerify(text string) (float64, error) {
-	number, isPercent := strings.CutSuffix(text, "%")
-	percent, err := strconv.ParseFloat(number, 64)
-	lacksPercentSign := !isPercent && percent != 0
-	if err != nil || lacksPercentSign || !isPercentage(percent) {
-		return 0, fmt.Errorf("%q: want a percentage up to 100%%, such as 5%%", text)
-	}
-	return percent, nil
-}
-
-func isPercentage(p float64) bool { return p >= 0 && p <= 100 }
-
-// checkVerify returns an error if Verify conflicts with the other fields.
-func (s *Spec) checkVerify() error {
-	switch {
-	case s.Verify == 0:
-	case !isPercentage(s.Verify):
-		return fmt.Errorf("--verify %v%%: the value must be from 0%% to 100%%", s.Verify)
-	case !s.Guests && !s.TrustGuests:
-		return hint.Errorf(errors.New("--verify checks the tasks of guests, but the job does not run at guests"), "add --guests")
-	case len(s.Checkpoint) > 0:
-		return hint.Errorf(errors.New("--verify cannot check tasks that may continue from the checkpoint of a guest"), "omit --checkpoint or --verify")
-	}
-	return nil
-}
-
 // continueSweep sets up the job to run the unfinished tasks of the sweep in spec.Earlier.
 func (j *Job) continueSweep(spec *FullSpec) {
 	earlier := spec.Earlier
@@ -126,7 +92,6 @@ func (j *Job) continueSweep(spec *FullSpec) {
 	j.Sweep = &sweep
 	j.Lists = earlier.Lists
 	j.Same = earlier.Same
-	j.Distrust = earlier.Distrust
 	j.continueRun(earlier)
 }
 

@@ -80,7 +80,6 @@ type TasksDone struct {
 	Job    wire.JobID
 	Peer   wire.Peer   // the pilot that ran the tasks, as far as it is known
 	Bundle wire.Bundle // the tasks' results, without superseded attempts; a zero Root means that there were no files
-	Checks []uint32    // the tasks of Bundle whose results replace those of a guest, and must be compared with them
 }
 
 // TasksRequeued reports tasks that have ended but will run again.

@@ -360,7 +360,7 @@ func (js *jobs) absorbJob(now time.Duration, p *primary) {
 	for _, d := range jx.Done {
 		peer := js.overlay.Describe(d.Node)
 		peer.Site = cmp.Or(peer.Site, d.Site) // the overlay forgets a guest that has left
-		js.out.emit(TasksDone{p.id, peer, d.Bundle, d.Checks})
+		js.out.emit(TasksDone{p.id, peer, d.Bundle})
 	}
 
 	for _, n := range jx.Notices {

@@ -24,7 +24,6 @@ type GuestsConfig struct {
 	Tasks  int           // number of tasks
 	Took   time.Duration // mean duration of a task
 	Stay   time.Duration // median time until a guest leaves or sleeps
-	Verify float64       // percentage of the guests' tasks that run again at the user's own site
 	Seed   uint64        // seed of all randomness
 
 	Log func(now time.Duration, text string)
@@ -39,8 +38,7 @@ type Guests struct {
 	Slept    int     `json:"slept"`
 	Tasks    int     `json:"tasks"`
 	Done     int     `json:"done"`
-	Runs     int     `json:"runs"`     // task runs; more than Tasks if some ran again
-	Verified int     `json:"verified"` // tasks of guests that the user's own site has finished again
+	Runs     int     `json:"runs"` // task runs; more than Tasks if some ran again
 	Outcome  string  `json:"outcome"`
 	Seconds  float64 `json:"seconds"` // virtual time from submission to end
 
@@ -73,12 +71,7 @@ func (c *GuestsConfig) validate() error {
 }
 
 func (c *GuestsConfig) sweep() *sweep.Spec {
-	return &sweep.Spec{Tasks: c.Tasks, OwnSites: true, AwaitRecord: true, Verify: sweep.Verify{Percent: c.Verify}}
-}
-
-// ownSlots returns the slots of the user's own pilot, which are enough for the checks.
-func (c *GuestsConfig) ownSlots() int {
-	return min(wire.MaxSlots, 1+int(2*c.Verify/100*float64(c.Guests*c.Cores)))
+	return &sweep.Spec{Tasks: c.Tasks, OwnSites: true, AwaitRecord: true}
 }
 
 // A crowd is the guests of a world.
@@ -99,7 +92,7 @@ func RunGuests(cfg GuestsConfig) (Guests, error) {
 		return Guests{}, err
 	}
 	own := site{Name: "own", Hubs: publicHubs, Reach: open, Behind: -1, LAN: 200 * time.Microsecond}
-	own.Groups = []group{{Count: 1, Offer: offer(uint32(cfg.ownSlots()))}}
+	own.Groups = []group{{Count: 1, Offer: offer(1)}}
 	w := newWorld(worldConfig{Seed: cfg.Seed, Layout: layout{Sites: []site{own}}, Lease: job.DefaultLease, Log: cfg.Log})
 	c := &crowd{w: w, cfg: cfg, result: Guests{Seed: cfg.Seed, Tasks: cfg.Tasks}}
 	w.onEvent = c.event
@@ -149,15 +142,8 @@ func (c *crowd) count(change int) {
 
 func (c *crowd) event(_ *node, e core.Event) {
 	done, ok := e.(core.TasksDone)
-	if !ok {
+	if !ok || !wire.IsGuest(done.Peer.Site) {
 		return
-	}
-	c.result.Verified += len(done.Checks)
-	if !wire.IsGuest(done.Peer.Site) {
-		return
-	}
-	if len(done.Checks) > 0 {
-		c.w.violate("%s has run the check of task %d", done.Peer.Site, done.Checks[0])
 	}
 	for _, t := range done.Bundle.Ended {
 		c.useful += t.Took

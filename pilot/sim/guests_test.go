@@ -33,12 +33,3 @@ func TestGuestsAreEfficient(t *testing.T) {
 		t.Errorf("efficiency is %.1f %%, want at least 90 %%", 100*g.Efficiency)
 	}
 }
-
-// The tasks of guests are verified, also if the guests have left by then.
-func TestGuestsAreVerified(t *testing.T) {
-	t.Parallel()
-	g := runGuests(t, sim.GuestsConfig{Guests: 10, Cores: 2, Tasks: 400, Took: 30 * time.Second, Stay: 2 * time.Minute, Verify: 10, Seed: 1})
-	if g.Verified < 30 || g.Verified > 40+g.Joined {
-		t.Errorf("%d tasks of %d guests were verified, want a tenth of each guest's", g.Verified, g.Joined)
-	}
-}

@@ -33,8 +33,6 @@ type sweepState struct {
 type taskState struct {
 	ran  []taskRun
 	done uint32 // number of the attempt whose result was accepted; 0 if there is none
-
-	byGuest bool // the accepted result is from a guest, so a check may replace it
 }
 
 type taskRun struct {
@@ -262,11 +260,6 @@ func (w *world) tasksDone(e core.TasksDone) {
 	s := w.jobOf[e.Job].sweep
 	for _, x := range e.Bundle.Ended {
 		t := &s.tasks[x.Index]
-		if t.byGuest && slices.Contains(e.Checks, x.Index) {
-			t.done = 0
-			s.done--
-		}
-		t.byGuest = wire.IsGuest(e.Peer.Site)
 		if t.done != 0 {
 			w.violate("task %d is done by attempt %d and by %d", x.Index, t.done, x.Attempt)
 		}

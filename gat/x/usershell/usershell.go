@@ -159,14 +159,6 @@ func (s Shell) CopyDir(from, to string) string {
 	return "cp -a " + s.Join(from, to)
 }
 
-// CompareDirs returns the command that shows the differences between two directories.
-func (s Shell) CompareDirs(a, b string) string {
-	if s == POSIX {
-		return "diff -r " + s.Join(a, b)
-	}
-	return "git diff --no-index " + s.Join(a, b) // Windows has no program of its own that includes subdirectories
-}
-
 // PrintTime returns the command that prints the date and the time in UTC.
 func (s Shell) PrintTime() string {
 	switch s {

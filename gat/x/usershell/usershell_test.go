@@ -67,7 +67,6 @@ func TestCommands(t *testing.T) {
 				s.PrependPath(`C:\Users\A B\bin`),
 				s.And("first", "second"),
 				s.CopyDir("a b", "c"),
-				s.CompareDirs("a b", "c"),
 				s.PrintTime(),
 				filepath.ToSlash(s.Activate("my env")),
 				s.Requote(`for the site's MPI, add --set 'setup=module load NAME' --entrypoint '' to the workers' flags, or "a 'b' c"`),

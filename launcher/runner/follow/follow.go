@@ -56,8 +56,6 @@ type Config struct {
 
 	Sites func() []*sites.Site
 	Peers func(context.Context) []wire.Peer
-	// IsCheck reports whether a task runs again to verify the result of a guest.
-	IsCheck func(ctx context.Context, rank uint32) bool
 
 	Emit func(record.EventData)
 	Log  *slog.Logger
@@ -258,9 +256,6 @@ func (f *Follower) receive(ctx context.Context, pilot wire.Peer, m *wire.NewVers
 	case m.Checkpoint > 0 && f.Checkpoints != nil:
 		wait = f.Checkpoints.Announced(pilot, m)
 	case m.Checkpoint == 0 && f.Live != nil:
-		if f.cfg.IsCheck(ctx, m.Of.Rank) {
-			break // the guest's result stays until it is compared
-		}
 		wait, err = f.Live.Receive(ctx, pilot.ID, m, running)
 		if results.IsMirrorFault(err) {
 			f.warn(m.Of.Rank, "cannot write the --live files on this machine: "+results.DiskReason(err))

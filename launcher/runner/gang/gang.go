@@ -56,7 +56,6 @@ func (p plan) Open(string, *record.Out) (kind.Results, error) { return workerDir
 type workerDirs plan
 
 func (workerDirs) Announce(*record.RunStarted)  {}
-func (workerDirs) Resume(record.Report)         {}
 func (workerDirs) AddPlaces(*inplace.Run)       {}
 func (workerDirs) Close(func(record.EventData)) {}
 func (workerDirs) Conclude() kind.Conclusion    { return kind.Conclusion{} }

@@ -71,9 +71,6 @@ type Results interface {
 	// Announce adds to the first event of the run.
 	Announce(*record.RunStarted)
 
-	// Resume continues from the report of the launchers from which the job is taken over.
-	Resume(record.Report)
-
 	// Units describes the directories of the job's workers or tasks.
 	Units() follow.Units
 
@@ -97,9 +94,6 @@ type Results interface {
 type Conclusion struct {
 	Missing   error // results are missing, which turns a success into a failure
 	Unwritten error // the last write to the output directory has failed
-
-	Verified string // the note with the outcome of --verify
-	Doubt    error  // why --verify does not confirm the results
 
 	Undelivered []record.Undelivered // the places at sites that hold results, for the report
 	Warnings    []record.Warned      // a warning for each of those places

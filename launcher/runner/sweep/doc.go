@@ -6,7 +6,6 @@
 //
 //	receiver   downloads the bundle to a temporary directory, and the primary accepts some of its tasks
 //	queue      holds that decision, because the primary's loop must not wait for the disk
-//	comparer   compares the results with those of a guest, for --verify
 //	receiver   moves the accepted results to their final paths
 //	recorder   syncs them, writes their rows to the table, and only then lets the pilot delete the bundle
 //

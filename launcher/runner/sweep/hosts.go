@@ -36,7 +36,6 @@ type demand interface {
 
 	HasOwnSites() bool
 	NeedOwnSite(need bool)
-	AllowGuests(allow bool)
 }
 
 // initialWait keeps a sweep from giving up before [hosts.update] was first called.
@@ -107,20 +106,6 @@ func (h *hosts) watchOwnSites() {
 		n.SetOwnSites(now, h.id, available)
 		if d := n.Dispatcher(h.id); d != nil {
 			h.demand.NeedOwnSite(d.Guests.WaitsForOwnSite())
-		}
-	})
-}
-
-// requireOwnSites makes the session fail the job if only checks are left, and none of the user's sites can
-// run them. The job would otherwise wait forever, because it still has guests.
-func (h *hosts) requireOwnSites() {
-	if h.job.Verify == 0 {
-		return
-	}
-
-	h.do(func(_ time.Duration, n *core.Node) {
-		if d := n.Dispatcher(h.id); d != nil {
-			h.demand.AllowGuests(!d.Checks.OnlyChecksLeft())
 		}
 	})
 }

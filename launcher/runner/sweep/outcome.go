@@ -25,14 +25,12 @@ type outcome struct {
 	table  *table
 	pass   *pass
 	series *series
-	checks *verification
 
 	closeErr error // error from the final write of the task table
 }
 
 func newOutcome(p *Plan, name string, t *table, pass *pass, s *series) *outcome {
-	checks := &verification{percent: p.job.Verify, resumed: p.job.Resume, table: t}
-	return &outcome{plan: p, name: name, table: t, pass: pass, series: s, checks: checks}
+	return &outcome{plan: p, name: name, table: t, pass: pass, series: s}
 }
 
 func (o *outcome) Announce(e *record.RunStarted) {
@@ -45,12 +43,6 @@ func (o *outcome) Announce(e *record.RunStarted) {
 	}
 	if len(t.run) > 0 {
 		e.Sweep.First = typedCommand(job, int(t.run[0].First))
-	}
-}
-
-func (o *outcome) Resume(earlier record.Report) {
-	if earlier.Sweep != nil {
-		o.checks.tally = earlier.Sweep.Verification
 	}
 }
 
@@ -95,7 +87,6 @@ func (o *outcome) Conclude() (c kind.Conclusion) {
 		c.Unwritten = hint.Errorf(err, "%s, then run zorilla rerun %s", record.DiskAdvice(o.closeErr), o.name)
 	}
 
-	c.Verified, c.Doubt = o.checks.conclude(o.name)
 	c.Undelivered, c.Warnings = o.series.parked.report()
 	return c
 }

@@ -6,7 +6,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -87,11 +86,6 @@ func NewPlan(job *workload.Job, saved *inputs.Index) (*Plan, error) {
 	}
 
 	p.review = &review{job: job, saved: p.rows, rows: make(map[int]tasks.Row)}
-	discarded, err := distrusted(job, p.rows)
-	if err != nil {
-		return nil, err
-	}
-	maps.Copy(p.review.rows, discarded)
 	p.remaining = max(1, p.review.remaining())
 	return p, nil
 }

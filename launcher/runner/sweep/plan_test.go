@@ -37,7 +37,7 @@ func open(t *testing.T, job *workload.Job) *outcome {
 
 func ignore(record.EventData) {}
 
-// A rerun has workers only for the unfinished tasks, and for those of the guests that it distrusts.
+// A rerun has workers only for the unfinished tasks.
 func TestRerunSelectsTasks(t *testing.T) {
 	job := newSweep(t)
 	first := open(t, job)
@@ -50,20 +50,11 @@ func TestRerunSelectsTasks(t *testing.T) {
 		t.Error("the conclusion does not report the missing task")
 	}
 
-	for _, c := range []struct {
-		distrust []string
-		want     wire.Range
-	}{
-		{nil, wire.Range{First: 2, Count: 1}},
-		{[]string{"guest-1"}, wire.Range{First: 1, Count: 2}},
-	} {
-		again := *job
-		again.EarlierRun, again.Distrust = "first", c.distrust
-		o := open(t, &again)
-		o.Close(ignore)
-		if !slices.Equal(o.table.run, []wire.Range{c.want}) || again.Workers != int(c.want.Count) {
-			t.Errorf("distrusting %v: %d workers run %v, want one for each of %v", c.distrust, again.Workers, o.table.run, c.want)
-		}
+	job.EarlierRun = "first"
+	o := open(t, job)
+	o.Close(ignore)
+	if !slices.Equal(o.table.run, []wire.Range{{First: 2, Count: 1}}) || job.Workers != 1 {
+		t.Errorf("%d workers run %v, want one for the last task", job.Workers, o.table.run)
 	}
 }
 
@@ -83,25 +74,4 @@ func TestAddedTaskWithResult(t *testing.T) {
 	if _, err := p.Open("run", &record.Out{Path: job.Out}); err == nil {
 		t.Error("Open accepts that row, which another rerun may write after the review")
 	}
-}
-
-// --verify confirms a guest's results only after enough checks, none of which has differed.
-func TestVerdict(t *testing.T) {
-	job := newSweep(t)
-	job.Verify = 10
-	o := open(t, job)
-	defer o.Close(ignore)
-	must(t, o.table.dir.Set(map[int]tasks.Row{0: {State: tasks.Done, Site: "guest-1"}}))
-
-	check := func(step string, want bool) {
-		t.Helper()
-		if _, err := o.checks.conclude("run"); (err == nil) != want {
-			t.Errorf("%s: got %v, want a confirmation: %v", step, err, want)
-		}
-	}
-	check("no check", false)
-	o.checks.tally.Add(record.TaskVerified{Task: 20, Guest: "guest-1"})
-	check("an equal result", true)
-	o.checks.tally.Add(record.TaskVerified{Task: 30, Guest: "guest-1", Differs: true})
-	check("a different result", false)
 }

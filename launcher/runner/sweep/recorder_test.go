@@ -54,7 +54,6 @@ func TestCommitOrder(t *testing.T) {
 		table:     o.table,
 		pass:      o.pass,
 		receiver:  &receiver{table: o.table},
-		comparer:  &comparer{table: o.table},
 		follower:  follow.New(follow.Config{}),
 		explainer: failure.NewExplainer(failure.Job{}),
 		sync:      func(...string) error { steps = append(steps, "sync"); return nil },

@@ -72,8 +72,7 @@ func (r *review) skipUnnamed() {
 
 	var skipped []int
 	for _, index := range r.job.Unnamed {
-		_, isDistrusted := r.rows[index]
-		if state := r.saved.State(index); state == tasks.Waiting || state == tasks.Failed || isDistrusted {
+		if state := r.saved.State(index); state == tasks.Waiting || state == tasks.Failed {
 			r.rows[index] = tasks.Row{State: tasks.Skipped}
 			skipped = append(skipped, index)
 		}

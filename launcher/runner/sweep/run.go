@@ -56,7 +56,6 @@ func newRun(ctx context.Context, o *outcome, env kind.Env) *Run {
 	job := o.plan.job
 	r := &Run{job: job, env: env, work: ctx, outcome: o, table: o.table, pass: o.pass, closed: make(chan struct{})}
 
-	setRows := rowWriter(ctx, o.table.dir, env.Outputs, env.Log)
 	r.receiver = &receiver{
 		table:    o.table,
 		wanted:   job.OnlyOutputs(),
@@ -73,13 +72,12 @@ func newRun(ctx context.Context, o *outcome, env kind.Env) *Run {
 		pass:      o.pass,
 		parked:    &o.series.parked,
 		receiver:  r.receiver,
-		comparer:  &comparer{table: o.table, tally: &o.checks.tally, setRows: setRows, emit: env.Events.Emit},
 		printer:   printer{table: o.table, output: env.Events.Output},
 		follower:  env.Follower,
 		warnings:  env.Warnings,
 		explainer: env.Explainer,
 		sync:      env.Outputs.Sync,
-		setRows:   setRows,
+		setRows:   rowWriter(ctx, o.table.dir, env.Outputs, env.Log),
 		log:       env.Log,
 		do:        env.Agent.Do,
 		emit:      env.Events.Emit,
@@ -115,9 +113,6 @@ func (r *Run) apply(events []core.Event) {
 	for _, e := range events {
 		switch e := e.(type) {
 		case core.TasksDone:
-			if len(e.Checks) > 0 { // the results that the checks are compared with must be in place
-				commit()
-			}
 			r.hosts.ended(e.Peer, e.Bundle.Ended)
 			done = append(done, e)
 
@@ -139,7 +134,6 @@ func (r *Run) apply(events []core.Event) {
 // tick does the periodic work of the queue's goroutine.
 func (r *Run) tick() {
 	r.saver.save()
-	r.hosts.requireOwnSites()
 	r.hosts.watchOwnSites()
 	r.hosts.update()
 }
@@ -213,10 +207,8 @@ func (r *Run) Freeze(ctx context.Context, reader *inputs.Reader) (_ *staging.Set
 // Specify implements [kind.Submission]. It also completes the snapshot with the inputs that are stored at sites, and
 // starts to save it in the background.
 func (r *Run) Specify(spec *job.Spec) {
-	stale := ""
 	if r.snapshot != nil {
-		stale = r.snapshot.freezeSiteInputs(spec.Program.SiteInputs)
-		r.own.stale = stale
+		r.own.stale = r.snapshot.freezeSiteInputs(spec.Program.SiteInputs)
 		if !r.job.Unlisted {
 			r.saving.Go(r.saveSnapshot)
 		}
@@ -228,7 +220,6 @@ func (r *Run) Specify(spec *job.Spec) {
 		Run:         r.table.run,
 		MaxFails:    r.table.tasks.MaxFails,
 		Retries:     r.job.Retries,
-		Verify:      r.outcome.checks.spec(stale != ""),
 		OwnSites:    r.hosts.hasOwnSites(),
 		AwaitRecord: true,
 		Expected:    initialWait,

@@ -6,7 +6,6 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/results"
@@ -98,12 +97,6 @@ func nothingToRun(list *tasks.Sweep, rows taskRows) error {
 	}
 	if skipped := rows.Count(tasks.Skipped); skipped > 0 {
 		err = fmt.Errorf("there is nothing to run again: the sweep no longer names its %d unfinished %s", skipped, format.Plural(skipped, "task"))
-	}
-
-	for i := range list.Count() {
-		if site := rows.Row(i).Site; wire.IsGuest(site) {
-			return hint.Errorf(err, "to repeat the tasks that a guest ran, use zorilla rerun --distrust %s", site)
-		}
 	}
 	return err
 }

@@ -108,14 +108,11 @@ func (d *Dispatcher) prefetch(now time.Duration, p *pilot) (most, least int) {
 	return most, min(least, most)
 }
 
-// queuesFor returns the sets from which p gets tasks, in order of priority. Those that p may not use are nil.
-func (d *Dispatcher) queuesFor(p *pilot) [4]*pending {
-	sets := [...]*pending{&d.checks, &d.reserved, &d.again, &d.wait}
-	if p.guest {
-		sets[0] = nil
-	}
+// queuesFor returns the sets from which p gets tasks, in order of priority. The first is nil if p may not use it.
+func (d *Dispatcher) queuesFor(p *pilot) [3]*pending {
+	sets := [...]*pending{&d.reserved, &d.again, &d.wait}
 	if d.Guests.distrusts(p) {
-		sets[1] = nil
+		sets[0] = nil
 	}
 	return sets
 }
@@ -272,8 +269,6 @@ func (d *Dispatcher) mayTake(now time.Duration, p *pilot, i uint32) bool {
 func (d *Dispatcher) avoids(p *pilot, i uint32) bool {
 	h := p.host.Host
 	switch {
-	case d.tasks[i].check && !d.Guests.ownSites: // the other hosts may be guests, which cannot run it
-		return false
 	case !d.judge.Avoids(h, i):
 		return false
 	case !h.Proven() || h.Suspicious() || h.Untrusted():
@@ -409,12 +404,12 @@ func (d *Dispatcher) recallNewest(now time.Duration, p *pilot, n int) int {
 // newest returns up to n of the tasks most recently assigned to p that can be recalled. It selects either tasks that
 // run again, or the others.
 func (d *Dispatcher) newest(p *pilot, n int, again bool) (list []uint32) {
-	// A surplus check or reserved task is not recalled, because the pilots that lack tasks may all be guests.
+	// A surplus reserved task is not recalled, because the pilots that lack tasks may all be guests.
 	keepOwn := d.stopped.IsZero() && d.canRun(p)
 	for at := len(p.order) - 1; at >= 0 && len(list) < n; at-- {
 		i := p.order[at]
 		t := &d.tasks[i]
-		kept := keepOwn && (t.check || t.reserved)
+		kept := keepOwn && t.reserved
 		recallable := !t.recalled && !kept
 		if t.again == again && d.has(p, i) && recallable {
 			list = append(list, i)

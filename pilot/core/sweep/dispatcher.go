@@ -20,7 +20,6 @@ type Dispatcher struct {
 	Hosts    *Hosts
 	Deaths   *Deaths
 	Guests   *Guests
-	Checks   *Checks
 	Takeover *Takeover
 	Shares   *Shares
 	Loans    *Loans
@@ -57,7 +56,6 @@ func New(job wire.JobID, spec Spec, lease time.Duration) (*Dispatcher, error) {
 		Hosts:  &Hosts{state: s, expected: spec.Expected, opening: opening{over: spec.Proven}},
 		Deaths: &Deaths{state: s, suspects: make(map[uint32]*suspect)},
 		Guests: &Guests{state: s, ownSites: spec.OwnSites},
-		Checks: newChecks(s),
 		Shares: newShares(s),
 		state:  s,
 		timing: timing{limit: spec.Walltime, checkpoints: spec.Checkpoints, overruns: make(map[uint32]overrun)},
@@ -350,8 +348,6 @@ func (d *Dispatcher) Unused(now time.Duration, scarce bool) (list []wire.NodeID)
 			list = append(list, p.id)
 		case needed && d.stopped.IsZero():
 			p.idleAt = 0
-		case p.guest && d.Checks.OnlyChecksLeft(): // the job may have no other workers to give to the checks
-			list = append(list, p.id)
 		case p.idleAt == 0:
 			p.idleAt = now + unusedPause
 		case now >= p.idleAt:

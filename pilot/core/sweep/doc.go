@@ -31,12 +31,11 @@
 //   - [Hosts] pauses hosts on which tasks fail (see package blame), and stops a sweep in which all tasks fail.
 //   - [Deaths] finds tasks that kill their pilots.
 //   - timing.go keeps tasks away from pilots that would end first, and ends tasks that outlast every pilot.
-//   - [Guests] and [Checks] protect the sweep from guests.
+//   - [Guests] protects the sweep from guests.
 //   - [Takeover] and [Shares] let other nodes manage the sweep.
 //   - [Loans] moves tasks between the managers of different sites.
 //
 // A guest can neither fail a task nor keep it forever while the user's own sites can run it; see guests.go.
-// A share of the tasks that guests have finished may run again at the user's own sites; see [Verify].
 //
 // The executor's contract is as follows. A [TaskBatch] is a batch of tasks that the job's workers on the
 // pilot run in order, after those that wait unless First is set. With Recall set, it withdraws those of the listed tasks that have not started. The

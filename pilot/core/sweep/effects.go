@@ -51,7 +51,6 @@ type Done struct {
 	Node   wire.NodeID
 	Site   string      // the site of Node
 	Bundle wire.Bundle // the tasks' results, without superseded attempts
-	Checks []uint32    // the tasks of Bundle whose results replace those of a guest; see [Verify]
 }
 
 // Requeue reports that tasks that have ended will run again.

@@ -62,7 +62,7 @@ func (g *Guests) distrusts(p *pilot) bool { return p.guest && g.ownSites }
 
 // WaitsForOwnSite reports whether some task needs a worker at the user's own sites.
 func (g *Guests) WaitsForOwnSite() bool {
-	return g.checks.n > 0 || g.ownSites && g.reserved.n+len(g.overdue) > 0
+	return g.ownSites && g.reserved.n+len(g.overdue) > 0
 }
 
 // OnlyOwnTasksWait reports whether tasks need a worker, and guests may run none of them.
@@ -132,7 +132,7 @@ func (g *Guests) queueBackups(now time.Duration, p *pilot, n int) {
 	if p.guest || p.host.Streak() > 0 {
 		return
 	}
-	for n > g.reserved.n+g.checks.n && len(g.overdue) > 0 {
+	for n > g.reserved.n && len(g.overdue) > 0 {
 		i := g.overdue[0]
 		g.overdue = g.overdue[1:]
 		if !g.isOverdue(now, i) {
@@ -179,7 +179,7 @@ func (g *Guests) ignores(p *pilot, t *task, e *wire.TaskEnd) bool {
 	}
 	current := t.pilot == p.index && t.attempt == e.Attempt
 	cannotDisplace := g.ownSites && !current && !e.Exit.OK()
-	return t.check || t.race == raceCollecting || cannotDisplace
+	return t.race == raceCollecting || cannotDisplace
 }
 
 // cancelBackup makes the attempt e of the guest p count again, if its result has arrived before that of the

@@ -129,3 +129,27 @@ func TestGuestCannotClaimTasksByRejoining(t *testing.T) {
 		t.Errorf("got %+v and a roll call: %v; want all tasks to wait", s, w.d.Takeover.InRollCall())
 	}
 }
+
+// Any number of guests may leave before a task's result is fetched. One guest cannot lose it forever.
+func TestLossesAtGuests(t *testing.T) {
+	for _, leaves := range []bool{true, false} {
+		const guests = 20
+		w := newWorld(t, sweep.Spec{Tasks: 1})
+		w.addAt("guest-1", 1)
+		w.fetch = func(m *machine) string {
+			if len(w.nodes) == guests {
+				return ""
+			}
+			if leaves {
+				w.d.Slots(w.now, m.id, 0, new(sweep.Effects))
+				w.end(m, 0)
+				w.addAt(wire.GuestSite(len(w.nodes)+1), 1)
+			}
+			return "fake network error"
+		}
+		w.run(time.Hour)
+		if s := w.d.Summary(); (s.Failed == 0) != leaves {
+			t.Errorf("guests leave: %v, %d runs: %+v", leaves, w.runs, s)
+		}
+	}
+}

@@ -128,7 +128,7 @@ func (hs *Hosts) repeat(h *host, list []uint32, why wire.ReasonCode, fx *Effects
 
 		again = append(again, wire.TaskEnd{Index: i, Attempt: t.attempt, Exit: wire.Exit{Reason: t.reason, Code: t.status}})
 		if t.state != taskCollecting {
-			hs.countLeft(i, +1)
+			hs.left++
 		}
 		hs.uncountFailure(i)
 		hs.markAgain(i)

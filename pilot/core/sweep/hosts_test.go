@@ -229,19 +229,6 @@ func TestRetriesDoNotQueueAtSmallHost(t *testing.T) {
 	w.want(0, 750)
 }
 
-// A check that fails on a broken host is not reported, because that would accuse the guest.
-func TestCheckOnBrokenHost(t *testing.T) {
-	w := newWorld(t, sweep.Spec{Tasks: 200, OwnSites: true, Verify: sweep.Verify{Percent: 50}})
-	w.failWhen(func(m *machine, _ uint32) bool { return m.host == "bad" && w.now > time.Minute })
-	w.addAt("bad", 2)
-	w.addAt("good", 2)
-	w.addAt(wire.GuestSite(1), 8)
-	w.run(time.Hour)
-	if once := slices.Compact(slices.Sorted(slices.Values(w.checks))); len(once) != len(w.checks) || w.d.Summary().Failed > 0 {
-		t.Errorf("%d reports for %d checks: %+v", len(w.checks), len(once), w.d.Summary())
-	}
-}
-
 // Tasks that have not started do not wait behind tasks that hang.
 func TestTasksLeaveHangingHost(t *testing.T) {
 	w := newWorld(t, sweep.Spec{Tasks: 600})

@@ -28,7 +28,6 @@ type Spec struct {
 	Inputs   bool         // tasks have their own input files; see [InputRequest]
 	Retries  int          // how often a task is restarted after its program failed
 	MaxFails int          // number of failed tasks that stops the sweep; 0 means no limit
-	Verify   Verify
 
 	Walltime    time.Duration // time limit of each task; 0 means none
 	Checkpoints bool          // a task that is stopped can continue from its checkpoint
@@ -67,9 +66,6 @@ func (s *Spec) Validate() error {
 	}
 	if s.Retries < 0 || s.Retries > maxRetries || s.MaxFails < 0 {
 		return fmt.Errorf("the sweep's retries (%d) or failure limit (%d) is out of range", s.Retries, s.MaxFails)
-	}
-	if !(s.Verify.Percent >= 0 && s.Verify.Percent <= 100) {
-		return fmt.Errorf("invalid share of tasks to verify %v%%: want 0 to 100", s.Verify.Percent)
 	}
 
 	if len(s.Run) == 0 {

@@ -20,9 +20,6 @@ type state struct {
 	wait     pending
 	again    pending // tasks that have failed or were interrupted, and that not every pilot may take
 	reserved pending // for the user's own sites; see [Guests]
-	checks   pending // see [Verify]
-
-	openChecks int // number of checks among the tasks that are not done
 
 	pilots []*pilot // indexed by pilot.index
 	active []*pilot // the pilots that are not dormant, in the same order; see [state.activate]
@@ -43,7 +40,6 @@ func newState(spec Spec) *state {
 		wait:     newPending(spec.Tasks),
 		again:    newPending(spec.Tasks),
 		reserved: newPending(spec.Tasks),
-		checks:   newPending(spec.Tasks),
 		index:    make(map[wire.NodeID]*pilot),
 		sites:    make(map[wire.NodeID]string),
 		hosts:    make(map[string]*host),
@@ -84,7 +80,6 @@ type task struct {
 	again     bool // see [state.markAgain]
 	sample    sampleKind
 	recalled  bool
-	check     bool            // a guest has finished the task, and it runs again at a site of the user
 	lost      bool            // the task's pilot was lost before it answered
 	heldByHub bool            // a hub has the result, and the pilot may also have it
 	reason    wire.ExitReason // why the task ended
@@ -189,9 +184,6 @@ func (s *state) exclude(i uint32) {
 
 // queueOf returns the set that holds task i while it waits.
 func (s *state) queueOf(i uint32) *pending {
-	if s.tasks[i].check {
-		return &s.checks
-	}
 	if s.tasks[i].reserved {
 		return &s.reserved
 	}
@@ -215,7 +207,7 @@ func (s *state) giveUp(i uint32, exit wire.Exit) wire.TaskEnd {
 	s.release(i, nil)
 	t := &s.tasks[i]
 	t.state, t.reason, t.status = taskGivenUp, exit.Reason, statusOf(exit)
-	s.countLeft(i, -1)
+	s.left--
 	s.judge.Drop(i)
 
 	// On a node that stands in for the launcher this is no failure, because the launcher runs the task later.
@@ -226,15 +218,7 @@ func (s *state) giveUp(i uint32, exit wire.Exit) wire.TaskEnd {
 }
 
 // waiting returns the number of tasks that wait for a pilot.
-func (s *state) waiting() int { return s.wait.n + s.again.n + s.checks.n + s.reserved.n }
-
-// countLeft adds n to the counts of unfinished tasks that include task i.
-func (s *state) countLeft(i uint32, n int) {
-	s.left += n
-	if s.tasks[i].check {
-		s.openChecks += n
-	}
-}
+func (s *state) waiting() int { return s.wait.n + s.again.n + s.reserved.n }
 
 func (s *state) add(id wire.NodeID, h *host) *pilot {
 	p := &pilot{id: id, index: int32(len(s.pilots)), term: 1, host: h, guest: wire.IsGuest(s.sites[id])}

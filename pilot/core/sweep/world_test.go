@@ -43,7 +43,6 @@ type world struct {
 	runs  int
 
 	finished map[string][]uint32 // by site, the tasks whose results have reached the launcher
-	checks   []uint32            // the tasks whose checks have ended
 
 	notices  []wire.ReasonCode
 	spent    map[uint32]time.Duration // by task, the core time of all its attempts
@@ -112,6 +111,11 @@ func newWorld(t *testing.T, spec sweep.Spec) *world {
 	return &world{t: t, d: d, rand: rand.New(rand.NewPCG(1, 2)), rtt: 2 * time.Millisecond, done: make(map[uint32]wire.TaskEnd), finished: make(map[string][]uint32),
 		spent: make(map[uint32]time.Duration), starts: make(map[uint32]int),
 		took: func(*machine, uint32) time.Duration { return time.Second }}
+}
+
+// addAt starts a pilot that is the only one of its site.
+func (w *world) addAt(site string, slots int) *machine {
+	return w.start(&machine{site: site, host: site, slots: slots})
 }
 
 func (w *world) after(d time.Duration, do func()) {
@@ -312,10 +316,6 @@ func (w *world) apply(fx *sweep.Effects) {
 		}
 	}
 	for _, x := range fx.Done {
-		w.checks = append(w.checks, x.Checks...)
-		for _, i := range x.Checks {
-			delete(w.done, i)
-		}
 		for _, e := range x.Bundle.Ended {
 			w.finished[x.Site] = append(w.finished[x.Site], e.Index)
 			if _, twice := w.done[e.Index]; twice {

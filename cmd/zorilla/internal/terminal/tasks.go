@@ -130,9 +130,6 @@ func (s *sweepPrinter) lines(e record.Event, printed *repeats, verbose, stderrSh
 		return []string{changed(d)}
 	case record.TasksRequeued:
 		s.failures.forget(d.Numbers...)
-		if d.Verify {
-			return nil
-		}
 		if d.Done+d.Failed == 0 && !verbose {
 			return nil // none of these tasks was reported as ended
 		}
