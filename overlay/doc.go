@@ -221,11 +221,11 @@
 //	pilot/network TestSockets
 //
 // Live files and checkpoints are accepted only from the node that runs their attempt, and only if
-// the job's globs match them. Only a launcher can order a node to hold a checkpoint, or to accept
-// deposits from the pilots of a job. Such a node gets the files encrypted. The key goes only to
-// pilots with a grant.
+// the job's globs match them. Only a launcher can order a hub to accept checkpoints. The ticket for
+// that goes only to pilots of the hub's own site that have a grant. A checkpoint that a hub reports
+// counts as written at the hub's site.
 //
-//	staging/snapshot TestEncrypted
+//	launcher/internal/checkpoints TestNoDepotAtAnotherSite
 //	launcher/internal/checkpoints TestAcceptsOnlyAuthorizedDeposits
 //	staging/replica TestStrangers
 //	staging/snapshot TestHostileVersions
@@ -409,7 +409,7 @@
 // restored elsewhere only with --trust-guests.
 //
 //	pilot/core TestGuestIsNoManager
-//	launcher/internal/checkpoints TestGuestHoldsNoCheckpoints
+//	launcher/internal/checkpoints TestNoDepotAtAnotherSite
 //	staging/swarm/internal/picker TestGuestsHaveTheirOwnSwarm
 //	overlay/transport TestStreamsClosedToGuests
 //	launcher/internal/checkpoints TestGuestCheckpointStaysAtGuest

@@ -35,14 +35,10 @@ func (n *node) restrictGuest(cfg *transport.Config) {
 
 var errGuestHoldsNothing = errors.New("a guest holds no checkpoints of other nodes")
 
-// answerAsGuest answers the orders that drop or encrypt the checkpoints of a guest's own workers, and refuses all others.
+// answerAsGuest answers the orders that drop the checkpoints of a guest's own workers, and refuses all others.
 func (n *node) answerAsGuest(ctx context.Context, from transport.Peer, m wire.Message) (wire.VersionReply, error) {
 	order, ok := m.(*wire.Replicate)
 	if !ok || order.Depot != nil {
-		return wire.VersionReply{}, errGuestHoldsNothing
-	}
-	dropsOrEncrypts := order.Version.Root.IsZero() || order.EncryptAs != (wire.Ticket{})
-	if !dropsOrEncrypts {
 		return wire.VersionReply{}, errGuestHoldsNothing
 	}
 	return n.replicas.HandleRequest(ctx, from, m)

@@ -380,7 +380,7 @@ func TestGuestServesOnlyItsWorkers(t *testing.T) {
 		}
 	}
 	for _, order := range []wire.Message{
-		&wire.Replicate{Version: wire.FileVersion{Ticket: wire.Ticket{1}, Root: wire.Digest{1}}},
+		&wire.Deposit{Depot: wire.Ticket{1}},
 		&wire.Replicate{Depot: &wire.DepotOrder{Ticket: wire.Ticket{1}}},
 	} {
 		reply, err := transport.Call[wire.VersionReply](t.Context(), v.ep, guest, wire.StreamVersions, order)

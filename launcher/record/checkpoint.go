@@ -14,7 +14,7 @@ type Checkpoint struct {
 	Step       *int64    `json:"step,omitempty"` // step number that the program reported, if any
 	Time       time.Time `json:"saved,omitzero"` // when the checkpoint was saved; omitted if no checkpoint is safely stored
 	AtLauncher bool      `json:"at_launcher"`    // true if this machine has a copy on disk
-	Site       string    `json:"site,omitempty"` // another site that has a copy, if any
+	Site       string    `json:"site,omitempty"` // the site whose hub has a copy, if any
 	Path       string    `json:"path,omitempty"` // path of the checkpoint in the output directory, if the run ended without a result
 	Done       bool      `json:"done,omitempty"` // true if the worker or task has a result, so that its checkpoint was deleted
 }

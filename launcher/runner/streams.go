@@ -236,7 +236,7 @@ func (r *Runner) answerVersions(ctx context.Context, from transport.Peer, m wire
 	switch m := m.(type) {
 	case *wire.CheckpointWanted:
 		id, of = m.Job, m.Of
-	case *wire.DepotsWanted:
+	case *wire.DepotWanted:
 		id, of = m.Job, m.Of
 	case *wire.NewVersion:
 		id, of = m.Job, m.Of

@@ -324,7 +324,7 @@ var keys = []Key{
 		Choices: []string{"anywhere", "here"},
 		Default: "anywhere",
 		For:     forAll,
-		Doc:     `With "here", the results and checkpoints of this site are sent only to your machine, never to another site.`,
+		Doc:     `With "here", the checkpoints of this site are sent only to your machine, and are never restored at another site.`,
 		read:    func(f *siteField, s *Site) { s.DataStaysAtSite = f.choice() == "here" },
 	},
 	{

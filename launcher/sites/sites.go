@@ -74,7 +74,7 @@ type Site struct {
 	Scratch string // directory for all of Zorilla's files; empty means the site's $TMPDIR or /tmp
 	Cache   Cache
 
-	DataStaysAtSite bool // the workers' files go only to the launcher, never to another site
+	DataStaysAtSite bool // the workers' checkpoints are never restored at another site
 
 	// UsesPublicHub is set if the site has a login, but its scheduler's pilots join only at a public hub. It
 	// implies NoHub.

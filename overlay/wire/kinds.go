@@ -65,7 +65,7 @@ var messageTypes = typesByKind(
 	new(Retain),
 	new(Retained),
 	new(NewVersion),
-	new(DepotsWanted),
+	new(DepotWanted),
 	new(Deposit),
 	new(CheckpointWanted),
 	new(Replicate),

@@ -9,7 +9,7 @@ const (
 	KindCheckpointWanted Kind = 0x79
 	KindReplicate        Kind = 0x7a
 	KindVersionReply     Kind = 0x7b
-	KindDepotsWanted     Kind = 0x7c
+	KindDepotWanted      Kind = 0x7c
 	KindDeposit          Kind = 0x7d
 )
 
@@ -17,10 +17,9 @@ const (
 const (
 	MaxDropped   = 1024 // snapshots that one [Replicate] can order a node to delete
 	MaxDeposited = 64   // stored checkpoints that a hub lists in one reply
-	MaxNote      = 512  // bytes in the note that a pilot attaches to a checkpoint that it stores at a hub
 )
 
-// A Secret is a key for encryption.
+// A Secret is a random key from which proofs and tickets are derived.
 type Secret [32]byte
 
 // NoStep is the step number of a checkpoint for which the program gave none.
@@ -59,10 +58,7 @@ func (*NewVersion) Kind() Kind { return KindNewVersion }
 
 // Validate implements [Message].
 func (m *NewVersion) Validate() error {
-	if m.Step < NoStep {
-		return invalidf("checkpoint step %d is out of range", m.Step)
-	}
-	return checkText("warning", m.Warning, MaxReason)
+	return firstError(checkStep(m.Step), checkText("warning", m.Warning, MaxReason))
 }
 
 // CheckpointWanted asks a job's primary which checkpoint an attempt starts with.
@@ -78,17 +74,9 @@ func (*CheckpointWanted) Kind() Kind { return KindCheckpointWanted }
 // Validate implements [Message].
 func (*CheckpointWanted) Validate() error { return nil }
 
-// Replicate is a launcher's order to a node that stores snapshots of programs' files. The node deletes the
-// snapshots in the Drop field, and then does one of three things: it fetches and stores a snapshot,
-// encrypts a snapshot that it has, or accepts checkpoints from pilots (see [DepotOrder]).
+// Replicate is a launcher's order to a node that stores snapshots of programs' files.
 type Replicate struct {
-	Drop    []Ticket    `cbor:"1,keyasint,omitempty"`
-	Version FileVersion `cbor:"2,keyasint,omitzero"`
-	From    []Address   `cbor:"3,keyasint,omitempty"`
-
-	EncryptAs Ticket `cbor:"4,keyasint,omitzero"` // secret name under which the node stores an encrypted copy of the snapshot, which the reply describes
-	Key       Secret `cbor:"5,keyasint,omitzero"`
-
+	Drop  []Ticket    `cbor:"1,keyasint,omitempty"` // the snapshots to delete
 	Depot *DepotOrder `cbor:"6,keyasint,omitempty"`
 }
 
@@ -111,39 +99,43 @@ func (m *Replicate) Validate() error {
 	if m.Depot != nil && (m.Depot.Lease < 0 || m.Depot.Lease > MaxTime) {
 		return invalidf("retention time %v of a hub's checkpoint store is out of range", m.Depot.Lease)
 	}
-	return checkVersionHolders(m.From)
+	return nil
 }
 
-// DepotsWanted asks a launcher which hubs store a pilot's checkpoints while the launcher is away; see
-// [Depots].
-type DepotsWanted struct {
+// DepotWanted asks a launcher which hub stores a pilot's checkpoints while the launcher is away; see
+// [Depot].
+type DepotWanted struct {
 	Job JobID   `cbor:"1,keyasint"`
 	Of  Attempt `cbor:"2,keyasint"`
 }
 
 // Kind implements [Message].
-func (*DepotsWanted) Kind() Kind { return KindDepotsWanted }
+func (*DepotWanted) Kind() Kind { return KindDepotWanted }
 
 // Validate implements [Message].
-func (*DepotsWanted) Validate() error { return nil }
+func (*DepotWanted) Validate() error { return nil }
 
-// Depots lists the hubs that accept a pilot's checkpoints while the launcher is away.
-type Depots struct {
-	Hubs    []Address `cbor:"1,keyasint,omitempty"` // the hubs that store checkpoints, best first
-	Ticket  Ticket    `cbor:"2,keyasint"`
-	Key     Secret    `cbor:"3,keyasint"`           // encrypts the job's checkpoints
-	NoteKey Secret    `cbor:"4,keyasint"`           // key for the notes that this pilot attaches to its checkpoints
-	Own     []NodeID  `cbor:"5,keyasint,omitempty"` // the hubs that relay to this pilot
+// A Depot is the hub of a pilot's site, which accepts the pilot's checkpoints while the launcher is away.
+type Depot struct {
+	Hub    Address  `cbor:"1,keyasint"`
+	Ticket Ticket   `cbor:"2,keyasint"`           // see [DepotOrder]
+	Relays []NodeID `cbor:"3,keyasint,omitempty"` // the hubs that relay to the pilot
 }
 
-// Deposit asks a hub to fetch and hold an encrypted checkpoint.
+// A Checkpoint describes a checkpoint that a pilot stores at a hub. The fields are those of [NewVersion].
+type Checkpoint struct {
+	Of      Attempt     `cbor:"1,keyasint"`
+	Version FileVersion `cbor:"2,keyasint,omitzero"`
+	Number  uint32      `cbor:"3,keyasint,omitempty"`
+	Step    int64       `cbor:"4,keyasint,omitempty"`
+}
+
+// Deposit asks a hub to fetch and hold a checkpoint.
 type Deposit struct {
-	Depot   Ticket      `cbor:"1,keyasint"`
-	Rank    uint32      `cbor:"2,keyasint,omitempty"`
-	Version FileVersion `cbor:"3,keyasint,omitzero"`  // the checkpoint to fetch; zero to ask only whether the hub would accept one
-	Note    []byte      `cbor:"4,keyasint,omitempty"` // data about the checkpoint that the hub passes on to the launcher
-	Hubs    []NodeID    `cbor:"5,keyasint,omitempty"` // hubs that relay to the pilot
-	Done    bool        `cbor:"6,keyasint,omitempty"` // the worker or task that the Rank field names no longer needs its stored checkpoints
+	Depot      Ticket     `cbor:"1,keyasint"`
+	Checkpoint Checkpoint `cbor:"2,keyasint"`           // without a version, it asks only whether the hub would accept one
+	Relays     []NodeID   `cbor:"3,keyasint,omitempty"` // the hubs that relay to the pilot
+	Done       bool       `cbor:"4,keyasint,omitempty"` // the worker or task no longer needs its stored checkpoints
 }
 
 // Kind implements [Message].
@@ -151,25 +143,14 @@ func (*Deposit) Kind() Kind { return KindDeposit }
 
 // Validate implements [Message].
 func (m *Deposit) Validate() error {
-	if len(m.Note) > MaxNote || len(m.Hubs) > MaxHubs {
-		return invalidf("request to store a checkpoint has too large a note (%d bytes) or too many hubs (%d)", len(m.Note), len(m.Hubs))
-	}
-	return nil
+	return firstError(checkStep(m.Checkpoint.Step), checkRelays(m.Relays))
 }
 
 // Deposited is a hub's record of a checkpoint that it stores for a pilot; see [Deposit].
 type Deposited struct {
-	Seq    uint64 `cbor:"1,keyasint"`
-	From   NodeID `cbor:"2,keyasint"`
-	Ticket Ticket `cbor:"3,keyasint"` // secret name under which the hub serves the checkpoint
-	Note   []byte `cbor:"4,keyasint,omitempty"`
-}
-
-// An EncryptedCopy is a snapshot of a program's files, stored on a node that cannot decrypt it.
-type EncryptedCopy struct {
-	Version FileVersion `cbor:"1,keyasint"`
-	At      Address     `cbor:"2,keyasint"`
-	Key     Secret      `cbor:"3,keyasint"`
+	Seq        uint64     `cbor:"1,keyasint"`
+	From       NodeID     `cbor:"2,keyasint"`
+	Checkpoint Checkpoint `cbor:"3,keyasint"`
 }
 
 // VersionReply answers the other messages on a [StreamVersions].
@@ -183,14 +164,13 @@ type VersionReply struct {
 
 	// The following fields answer a [CheckpointWanted]. If Version is zero, the attempt starts without a
 	// checkpoint.
-	Version FileVersion    `cbor:"3,keyasint,omitzero"`
-	From    []Address      `cbor:"4,keyasint,omitempty"`
-	Copy    *EncryptedCopy `cbor:"5,keyasint,omitempty"`
+	Version FileVersion `cbor:"3,keyasint,omitzero"`
+	From    []Address   `cbor:"4,keyasint,omitempty"`
 	// SameSite means that the checkpoint was written at the site of the attempt. Only then
 	// may it replace the job's inputs.
 	SameSite bool `cbor:"8,keyasint,omitempty"`
 
-	Depots   *Depots     `cbor:"6,keyasint,omitempty"`
+	Depot    *Depot      `cbor:"6,keyasint,omitempty"`
 	Deposits []Deposited `cbor:"7,keyasint,omitempty"`
 }
 
@@ -200,16 +180,30 @@ func (*VersionReply) Kind() Kind { return KindVersionReply }
 // Validate implements [Message].
 func (m *VersionReply) Validate() error {
 	err := firstError(checkText("error", m.Error, MaxReason), checkVersionHolders(m.From))
-	if m.Copy != nil {
-		err = firstError(err, m.Copy.At.Validate())
+	if m.Depot != nil {
+		err = firstError(err, m.Depot.Hub.Validate(), checkRelays(m.Depot.Relays))
 	}
-	if m.Depots != nil {
-		err = firstError(err, checkVersionHolders(m.Depots.Hubs), (&Deposit{Hubs: m.Depots.Own}).Validate())
+	for _, x := range m.Deposits {
+		err = firstError(err, checkStep(x.Checkpoint.Step))
 	}
 	if len(m.Deposits) > MaxDeposited {
 		return invalidf("reply lists too many stored checkpoints: %d", len(m.Deposits))
 	}
 	return err
+}
+
+func checkStep(step int64) error {
+	if step < NoStep {
+		return invalidf("checkpoint step %d is out of range", step)
+	}
+	return nil
+}
+
+func checkRelays(list []NodeID) error {
+	if len(list) > MaxHubs {
+		return invalidf("too many hubs listed as relays of a pilot: %d", len(list))
+	}
+	return nil
 }
 
 func checkVersionHolders(list []Address) error {

@@ -21,14 +21,9 @@ const (
 type depot struct {
 	lease    time.Duration
 	renewed  time.Time
-	deposits []deposit // stored checkpoints that the launcher has not acknowledged yet, oldest first
+	deposits []wire.Deposited // stored checkpoints that the launcher has not acknowledged yet, oldest first
 	count    uint64
 	listed   uint64 // sequence number of the last checkpoint reported to the launcher, which may rely on the reported ones
-}
-
-type deposit struct {
-	wire.Deposited
-	rank uint32
 }
 
 var errNoDepot = errors.New("this node does not store checkpoints for the job")
@@ -45,9 +40,9 @@ func (n *Node) manageDepot(o *wire.DepotOrder) (list []wire.Deposited) {
 		n.depots[o.Ticket] = d
 	}
 	d.lease, d.renewed = o.Lease, time.Now()
-	d.deposits = slices.DeleteFunc(d.deposits, func(x deposit) bool { return x.Seq <= o.After })
+	d.deposits = slices.DeleteFunc(d.deposits, func(x wire.Deposited) bool { return x.Seq <= o.After })
 	for _, x := range d.deposits[:min(len(d.deposits), wire.MaxDeposited)] {
-		list, d.listed = append(list, x.Deposited), x.Seq
+		list, d.listed = append(list, x), x.Seq
 	}
 	return list
 }
@@ -56,7 +51,7 @@ func (n *Node) manageDepot(o *wire.DepotOrder) (list []wire.Deposited) {
 // the node running for the longest remaining lease.
 func (n *Node) updateLeases() {
 	var longest time.Duration
-	var unwanted []deposit
+	var unwanted []wire.Deposited
 	n.mu.Lock()
 	for ticket, d := range n.depots {
 		left := d.lease - time.Since(d.renewed)
@@ -71,9 +66,9 @@ func (n *Node) updateLeases() {
 	n.Needed(longest)
 }
 
-func (n *Node) dropDeposits(list []deposit) {
+func (n *Node) dropDeposits(list []wire.Deposited) {
 	for _, x := range list {
-		n.Drop(x.Ticket)
+		n.Drop(x.Checkpoint.Version.Ticket)
 	}
 }
 
@@ -84,13 +79,14 @@ func (n *Node) takeDeposit(ctx context.Context, from transport.Peer, m *wire.Dep
 	d := n.depots[m.Depot]
 	n.mu.Unlock()
 
+	c := m.Checkpoint
 	switch {
 	case d == nil:
 		return reply, errNoDepot
 	case m.Done:
-		n.evict(d, from.ID, m.Rank, 0)
+		n.evict(d, from.ID, c.Of.Rank, 0)
 		return reply, nil
-	case m.Version.Root.IsZero():
+	case c.Version.Root.IsZero():
 		return reply, nil
 	}
 
@@ -101,10 +97,10 @@ func (n *Node) takeDeposit(ctx context.Context, from transport.Peer, m *wire.Dep
 		return reply, ctx.Err()
 	}
 
-	source := []wire.Address{{ID: from.ID, Hubs: m.Hubs}}
-	v, err := n.Fetch(ctx, m.Version, source, snapshot.Filter{})
-	if errors.Is(err, snapshot.ErrStore) && n.evict(d, from.ID, m.Rank, 1) > 0 {
-		v, err = n.Fetch(ctx, m.Version, source, snapshot.Filter{})
+	source := []wire.Address{{ID: from.ID, Hubs: m.Relays}}
+	v, err := n.Fetch(ctx, c.Version, source, snapshot.Filter{})
+	if errors.Is(err, snapshot.ErrStore) && n.evict(d, from.ID, c.Of.Rank, 1) > 0 {
+		v, err = n.Fetch(ctx, c.Version, source, snapshot.Filter{})
 	}
 	if err != nil {
 		return reply, err
@@ -112,19 +108,28 @@ func (n *Node) takeDeposit(ctx context.Context, from transport.Peer, m *wire.Dep
 	return reply, n.addDeposit(from.ID, m, v)
 }
 
+// addDeposit takes ownership of v, the content of the checkpoint that m names, and serves it under the
+// checkpoint's own ticket.
 func (n *Node) addDeposit(from wire.NodeID, m *wire.Deposit, v *snapshot.Version) error {
-	ticket := n.Hold(v).Ticket
+	c := m.Checkpoint
 	n.mu.Lock()
 	d := n.depots[m.Depot]
-	if d == nil || len(d.deposits) == maxDeposits {
+	switch {
+	case d == nil || len(d.deposits) == maxDeposits:
 		n.mu.Unlock()
-		n.Drop(ticket)
+		v.Release()
 		return errNoDepot
+	case n.held[c.Version.Ticket] != nil: // the pilot has repeated its request
+		n.mu.Unlock()
+		v.Release()
+		return nil
 	}
+
+	n.held[c.Version.Ticket] = v
 	d.count, d.renewed = d.count+1, time.Now()
-	d.deposits = append(d.deposits, deposit{wire.Deposited{Seq: d.count, From: from, Ticket: ticket, Note: m.Note}, m.Rank})
+	d.deposits = append(d.deposits, wire.Deposited{Seq: d.count, From: from, Checkpoint: c})
 	n.mu.Unlock()
-	n.evict(d, from, m.Rank, maxDepositsPerRank)
+	n.evict(d, from, c.Of.Rank, maxDepositsPerRank)
 	n.updateLeases()
 	return nil
 }
@@ -133,10 +138,10 @@ func (n *Node) addDeposit(from wire.NodeID, m *wire.Deposit, v *snapshot.Version
 // many. It never deletes those already reported to the launcher. The argument keep is how many of the
 // newest unreported ones remain.
 func (n *Node) evict(d *depot, from wire.NodeID, rank uint32, keep int) int {
-	var unwanted []deposit
+	var unwanted []wire.Deposited
 	n.mu.Lock()
 	for i, x := range slices.Backward(d.deposits) {
-		if x.From != from || x.rank != rank || x.Seq <= d.listed {
+		if x.From != from || x.Checkpoint.Of.Rank != rank || x.Seq <= d.listed {
 			continue
 		}
 		keep--

@@ -80,14 +80,13 @@ type Follower struct {
 
 	latest    atomic.Pointer[wire.NewVersion] // the newest checkpoint, copied for use by other goroutines
 	changed   chan struct{}                   // signals that a checkpoint may need to be sent to a hub, which stores it while the launcher is unreachable; capacity 1
-	deposited map[wire.NodeID]depotUse
+	deposited depotUse
 }
 
 // Follow returns a Follower for a program. Call it when the program's directory contains the job's inputs
 // and nothing else.
 func (n *Node) Follow(ctx context.Context, p Program) (f *Follower, err error) {
-	f = &Follower{Program: p, node: n, stop: func() {}, waiting: make(chan *wire.NewVersion, maxWaiting),
-		changed: make(chan struct{}, 1), deposited: make(map[wire.NodeID]depotUse)}
+	f = &Follower{Program: p, node: n, stop: func() {}, waiting: make(chan *wire.NewVersion, maxWaiting), changed: make(chan struct{}, 1)}
 	cfg := snapshot.Config{Umask: p.Umask, Dir: p.Dir, Overlay: p.Overlay, Store: n.Store, Processes: p.Processes}
 
 	if cfg.Globs, err = glob.ParseList(p.Live); len(cfg.Globs) > 0 {
@@ -172,7 +171,7 @@ func (f *Follower) Complete(ctx context.Context) (removed bool, err error) {
 
 // Finish removes the file [snapshot.MarkerName] from the program's directory, so that it is not among the
 // results. If again is true, the program may be restarted. In that case Finish first waits until the last
-// checkpoint is stored safely, as long as the launcher or a storage hub answers. It then sends the files
+// checkpoint is stored safely, as long as the launcher or the site's hub answers. It then sends the files
 // outside the checkpoint, which a restarted program will not write again.
 func (f *Follower) Finish(ctx context.Context, again bool) {
 	if f == nil || f.checkpoints == nil {
@@ -323,6 +322,7 @@ func (f *Follower) restore(ctx context.Context) (err error) {
 	saved, _ := f.checkpoints.TakeAll(ctx)
 	defer saved.Release()
 
+	filter := snapshot.Filter{Allows: snapshot.InCheckpoint(f.checkpoints.Globs)}
 	wanted := &wire.CheckpointWanted{Job: f.Job, Of: f.Of}
 	for range maxRestores {
 		reply, refused := f.callWithRetry(ctx, wanted, callTimeout)
@@ -335,7 +335,7 @@ func (f *Follower) restore(ctx context.Context) (err error) {
 
 		v := snapshot.New(f.node.Store)
 		if err = nil; !reply.Version.Root.IsZero() {
-			v, err = f.fetch(ctx, reply)
+			v, err = f.node.Fetch(ctx, reply.Version, reply.From, filter)
 		}
 		if err == nil {
 			r, err := f.checkpoints.Restore(ctx, v, reply.SameSite)
@@ -358,17 +358,6 @@ func (f *Follower) warnOfSkipped(ctx context.Context, names []string, why string
 	if len(names) > 0 {
 		f.announce(ctx, f.warning("--checkpoint", fmt.Errorf("%s %s", why, strings.Join(names, ", "))), finalCallTimeout)
 	}
-}
-
-// fetch downloads a checkpoint. It tries a peer before the launcher, whose link is the slowest.
-func (f *Follower) fetch(ctx context.Context, at *wire.VersionReply) (*snapshot.Version, error) {
-	filter := snapshot.Filter{Allows: snapshot.InCheckpoint(f.checkpoints.Globs)}
-	if at.Copy != nil {
-		if v, err := f.node.Decrypt(ctx, at.Version, at.Copy, filter); err == nil || len(at.From) == 0 {
-			return v, err
-		}
-	}
-	return f.node.Fetch(ctx, at.Version, at.From, filter)
 }
 
 // sendLive sends updates of the files that match --live to the launcher, one at a time. A slow link

@@ -38,16 +38,16 @@ type Node struct {
 
 	depositing chan struct{} // semaphore that limits concurrent downloads of pilots' checkpoints
 
-	mu         sync.Mutex
-	depots     map[wire.Ticket]*depot
-	depotLists map[wire.JobID]depotList
-	held       map[wire.Ticket]*snapshot.Version
+	mu        sync.Mutex
+	depots    map[wire.Ticket]*depot
+	ownDepots map[wire.JobID]ownDepot
+	held      map[wire.Ticket]*snapshot.Version
 }
 
 // New returns a node that stores its chunks in dir. The directory is created when first needed.
 func New(dir string) *Node {
 	return &Node{Store: store.OpenLazy(dir, disk.Free), held: make(map[wire.Ticket]*snapshot.Version),
-		Needed: func(time.Duration) {}, depositing: make(chan struct{}, maxDepositing), depots: make(map[wire.Ticket]*depot), depotLists: make(map[wire.JobID]depotList)}
+		Needed: func(time.Duration) {}, depositing: make(chan struct{}, maxDepositing), depots: make(map[wire.Ticket]*depot), ownDepots: make(map[wire.JobID]ownDepot)}
 }
 
 // Hold takes ownership of the file snapshot v, and gives it a new random ID, the Ticket field of the
@@ -111,56 +111,6 @@ func (n *Node) Fetch(ctx context.Context, name wire.FileVersion, from []wire.Add
 	return snapshot.Fetch(ctx, n.Store, n.request(name, from), filter)
 }
 
-// Decrypt is like [Node.Fetch], but downloads an encrypted copy of the file snapshot and decrypts it.
-func (n *Node) Decrypt(ctx context.Context, name wire.FileVersion, c *wire.EncryptedCopy, filter snapshot.Filter) (*snapshot.Version, error) {
-	plain := staging.Name{Root: name.Root, Times: name.Times}
-	if v := n.Held(c.Version.Ticket); v != nil {
-		return v.Decrypt(ctx, c.Key, plain, v.Chunks, filter)
-	}
-	r := n.request(c.Version, []wire.Address{c.At})
-	list, err := snapshot.Fetch(ctx, n.Store, r, snapshot.Filter{Has: func(wire.Digest) bool { return true }})
-	if err != nil {
-		return nil, err
-	}
-	defer list.Release()
-	blobs, err := staging.OpenBlobs(r)
-	if err != nil {
-		return nil, err
-	}
-	defer blobs.Close()
-	return list.Decrypt(ctx, c.Key, plain, blobs.Chunks, filter)
-}
-
-func (n *Node) encrypt(ctx context.Context, t wire.Ticket, key wire.Secret) (*snapshot.Version, error) {
-	if v := n.Held(t); v != nil {
-		return v.Encrypt(ctx, key)
-	}
-	return nil, staging.ErrNotHeld
-}
-
-// Execute carries out a launcher's order to delete, encrypt or download checkpoints, or to manage this
-// hub's checkpoint storage for a job.
-func (n *Node) Execute(ctx context.Context, m *wire.Replicate) (reply wire.VersionReply, err error) {
-	for _, t := range m.Drop {
-		n.Drop(t)
-	}
-	var v *snapshot.Version
-	switch {
-	case m.Depot != nil:
-		reply.Deposits = n.manageDepot(m.Depot)
-	case m.EncryptAs != wire.Ticket{}:
-		if v, err = n.encrypt(ctx, m.Version.Ticket, m.Key); err == nil {
-			reply.Version = wire.FileVersion{Ticket: m.EncryptAs, Root: v.Name.Root, Times: v.Name.Times}
-			n.HoldAs(m.EncryptAs, v)
-		}
-	case !m.Version.Root.IsZero():
-		if v, err = n.Fetch(ctx, m.Version, m.From, snapshot.Filter{}); err == nil {
-			n.HoldAs(m.Version.Ticket, v)
-		}
-	}
-	return reply, err
-}
-
 // ErrUnknownAttempt is returned by a launcher's [AnswerFunc] if, as far as the launcher knows, the peer
 // does not run the attempt that its message names.
 var ErrUnknownAttempt = errors.New("the node is not known to run this attempt")
@@ -178,7 +128,14 @@ func (n *Node) HandleRequest(ctx context.Context, from transport.Peer, m wire.Me
 	if !ok || from.Role != wire.RoleLauncher {
 		return wire.VersionReply{}, errors.New("only a launcher may send replication requests")
 	}
-	return n.Execute(ctx, order)
+
+	for _, t := range order.Drop {
+		n.Drop(t)
+	}
+	if order.Depot == nil {
+		return wire.VersionReply{}, nil
+	}
+	return wire.VersionReply{Deposits: n.manageDepot(order.Depot)}, nil
 }
 
 // Handle adds two stream handlers to the map handlers. One serves the checkpoints and --live files that

@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"crypto/rand"
 	"errors"
 	"path/filepath"
 	"slices"
@@ -37,7 +38,11 @@ func TestDepotEvictsAndListsDeposits(t *testing.T) {
 	pilot.ID, other.ID = wire.NodeID{1}, wire.NodeID{2}
 	addDeposits := func(from transport.Peer, count int) {
 		for range count {
-			if err := n.addDeposit(from.ID, &wire.Deposit{Depot: ticket}, snapshot.New(n.Store)); err != nil {
+			m := &wire.Deposit{Depot: ticket}
+			rand.Read(m.Checkpoint.Version.Ticket[:])
+			first := n.addDeposit(from.ID, m, snapshot.New(n.Store))
+			repeated := n.addDeposit(from.ID, m, snapshot.New(n.Store)) // has no effect
+			if err := errors.Join(first, repeated); err != nil {
 				t.Fatal(err)
 			}
 		}

@@ -50,9 +50,6 @@ func (v *Version) Blob(ctx context.Context, d wire.Digest, buf []byte) ([]byte, 
 	if data := v.inMemory[d]; data != nil {
 		return data, nil
 	}
-	if v.encryption != nil {
-		return v.encrypted(ctx, v.encryption.plain[d], buf)
-	}
 	return v.chunks.Blob(ctx, d, buf)
 }
 

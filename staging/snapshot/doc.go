@@ -5,8 +5,7 @@
 // version that refers to it. A version never changes once it is sealed or fetched.
 //
 // [Live] captures versions for the user to view. [Checkpoints] captures versions from which the program
-// can restart, and restores them. [Version.Encrypt] makes a copy for a node that must store a version
-// without being able to read it. Package replica moves versions between nodes.
+// can restart, and restores them. Package replica moves versions between nodes.
 //
 // The program is never stopped, and its files are never locked. A file therefore counts as complete only
 // if no process of the program had it open for writing, and it did not change while it was read. Inotify

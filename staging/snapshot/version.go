@@ -33,10 +33,8 @@ type Version struct {
 	Files []File // in the order of [wire.ComparePaths]; parent directories need not be listed
 
 	manifest, times []byte
-	store           *store.Store
 	chunks          *store.Refs
 	inMemory        map[wire.Digest][]byte // chunks that arrived inside a message and are not in the store; see [FromBlobs]
-	encryption      *encryption            // state for encrypting chunks on request; nil unless this is an encrypted copy of a snapshot
 }
 
 // A File is a regular file, directory or link in a snapshot.
@@ -77,7 +75,7 @@ func Stored(files ...File) (n int64) {
 }
 
 // New returns an empty snapshot of files, whose chunks will be stored in s.
-func New(s *store.Store) *Version { return &Version{store: s, chunks: s.NewRefs()} }
+func New(s *store.Store) *Version { return &Version{chunks: s.NewRefs()} }
 
 // Seal completes the snapshot v: it sorts and validates the files, encodes the manifest, and sets v.Name
 // to its digests.

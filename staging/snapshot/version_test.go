@@ -1,7 +1,6 @@
 package snapshot_test
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -127,48 +126,5 @@ func TestHostileVersions(t *testing.T) {
 		if _, err := h.fetch(t, s, c.files...); !errors.Is(err, c.want) || len(chunks()) > 0 {
 			t.Errorf("%s: error %v, want %v; %d chunks remain in the store", name, err, c.want, len(chunks()))
 		}
-	}
-}
-
-func TestEncrypted(t *testing.T) {
-	ctx, key := t.Context(), wire.Secret{1}
-	empty := func() *store.Store {
-		return store.OpenLazy(filepath.Join(t.TempDir(), "chunks"), func(string) (int64, error) { return 1 << 30, nil })
-	}
-	var origin, peer holder
-	files := []wire.File{origin.file("secret")}
-	for i := range 100 { // some of these one-byte files have the same encrypted form
-		files = append(files, wire.File{Path: fmt.Sprintf("t%02d", i), Size: 1, Chunks: []wire.Chunk{origin.add([]byte{byte(i + 1)})}})
-	}
-	plain, err := origin.fetch(t, empty(), files...)
-	if err != nil {
-		t.Fatal(err)
-	}
-	encrypted, err := plain.Encrypt(ctx, key)
-	if err != nil {
-		t.Fatal(err)
-	}
-	plain.Release()
-	for _, d := range []wire.Digest{plain.Name.Root, files[0].Chunks[0].Digest} {
-		if _, err := encrypted.Blob(ctx, d, nil); err == nil {
-			t.Errorf("the encrypted version serves the plain blob %s", d)
-		}
-	}
-	peer.blobs = make(map[wire.Digest][]byte)
-	for _, c := range encrypted.Files[0].Chunks {
-		if peer.blobs[c.Digest], err = snapshot.Read(ctx, encrypted, c); err != nil || bytes.Contains(peer.blobs[c.Digest], []byte("secret")) {
-			t.Fatalf("the peer gets %q, error %v", peer.blobs[c.Digest], err)
-		}
-	}
-	held, err := peer.fetch(t, empty(), encrypted.Files[0].File)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if _, err := held.Decrypt(ctx, wire.Secret{2}, plain.Name, held.Chunks, snapshot.Filter{}); !errors.Is(err, staging.ErrWrongBytes) {
-		t.Errorf("Decrypt with a wrong key: got %v, want ErrWrongBytes", err)
-	}
-	again, err := held.Decrypt(ctx, key, plain.Name, held.Chunks, snapshot.Filter{})
-	if err != nil || len(again.Files) != len(files) || !again.Intact(ctx, snapshot.Filter{}) {
-		t.Errorf("the decrypted version is incomplete, error %v", err)
 	}
 }

@@ -16,25 +16,23 @@ import (
 )
 
 // TestCheckpointWhileLauncherIsSuspended lets a worker save its first checkpoint while the launcher is suspended, and then
-// kills the worker's host. When the launcher continues, the worker resumes from that checkpoint.
+// kills the worker's host. When the launcher continues, the worker resumes from the copy at its site's hub.
 func TestCheckpointWhileLauncherIsSuspended(t *testing.T) {
 	long.Require(t)
-	for _, name := range []string{"other site", "sites apart", "keep_data"} {
+	for _, name := range []string{"sites connected", "sites apart", "keep_data"} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			w := testbed.WideArea(t, testbed.Place{Name: "east", Inner: 1}, testbed.Place{Name: "west", Inner: 1})
 			east, west := w.Sites[0], w.Sites[1]
 			b := e2e.NewBenchIn(t, w.Net)
-			depot, empty, more := east.Head, west.Head, ""
+			more := ""
 			switch name {
-			case "other site":
-				depot, empty = empty, depot
 			case "sites apart":
 				w.SetPath(east, west, testbed.Line{Loss: 1})
 			case "keep_data":
 				more = "keep_data = \"here\"\n"
 			}
-			// The first pause gives the pilot time to learn about all hubs. The second outlasts the nodes' lease.
+			// The first pause gives the pilot time to learn about its hub. The second outlasts the nodes' lease.
 			app := b.Script(`[ $ZORILLA_ATTEMPT = 1 ] || exec echo "resumed from $(cat model)."
 [ $ZORILLA_HOSTNAME != west1 ] || exec echo spare
 sleep 8; echo begun
@@ -43,13 +41,11 @@ sleep 8; echo begun
 				Lease: 10 * time.Minute, AgentLease: 20 * time.Second})
 			x.Cmd.Process.Signal(syscall.SIGSTOP)
 			b.OpenGates(east.Inner[0])
-			e2e.Eventually(t, "a hub has the checkpoint", 2*time.Minute, func() bool { return markers(b, depot) == 1 })
-			if markers(b, empty) > 0 || b.Exec(depot, "sh", "-c", "grep -r night /tmp/zorilla-*/s-*/versions-*; :") != "" {
-				t.Errorf("%s has the checkpoint, or %s stores it unencrypted", empty.Name, depot.Name)
+			e2e.Eventually(t, "the hub has the checkpoint", 2*time.Minute, func() bool { return markers(b, east.Head) == 1 })
+			if markers(b, west.Head) > 0 {
+				t.Error("the hub of the other site has the checkpoint")
 			}
-			if east.Inner[0].Kill(); depot != east.Head {
-				east.Head.Kill()
-			}
+			east.Inner[0].Kill()
 			x.Cmd.Process.Signal(syscall.SIGCONT)
 			err := x.Wait(5 * time.Minute)
 			stdout, _ := os.ReadFile(filepath.Join(x.Out, "worker-0", "stdout"))

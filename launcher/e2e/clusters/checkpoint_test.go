@@ -2,7 +2,6 @@ package clusters_test
 
 import (
 	"fmt"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -41,12 +40,12 @@ exec sleep 600
 }
 
 // train lets the worker of [training] continue until it is in the middle of step 3, and returns its rank.
-// It waits until each step is stored on the launcher, and at the site if one is named.
-func train(x *e2e.Live, site string) (rank int) {
+// It waits until each step is stored on the launcher.
+func train(x *e2e.Live) (rank int) {
 	for step, next := range []func(){func() { x.B.OpenGates() }, x.B.CloseGates} {
 		x.Await(fmt.Sprintf("the checkpoint of step %d", step+1), 2*time.Minute, func(e record.Event) bool {
 			c, ok := e.Data.(record.Checkpoint)
-			return ok && c.Step != nil && *c.Step == int64(step+1) && c.AtLauncher && c.Site == site
+			return ok && c.Step != nil && *c.Step == int64(step+1) && c.AtLauncher
 		})
 		next()
 	}
@@ -61,9 +60,9 @@ func train(x *e2e.Live, site string) (rank int) {
 // cluster.
 func TestJobOutlivesItsCluster(t *testing.T) {
 	t.Parallel()
-	for _, s := range []struct{ keepData, safeAt, want string }{
-		{"anywhere", "lab", "step 2 on plain\n"},
-		{"here", "", "no checkpoint on plain\n"},
+	for _, s := range []struct{ keepData, want string }{
+		{"anywhere", "step 2 on plain\n"},
+		{"here", "no checkpoint on plain\n"},
 	} {
 		t.Run(s.keepData, func(t *testing.T) {
 			c, b := e2e.Cluster(t, e2e.Tulip())
@@ -71,7 +70,7 @@ func TestJobOutlivesItsCluster(t *testing.T) {
 			lab := c.Grid().Plain
 			x := b.Start(training(b, lab), fmt.Sprintf("[defaults]\nslots = 1\n[site.tulip]\nurl = %q\npilots = 1\nkeep_data = %q\n[site.lab]\nurl = %q\n",
 				e2e.QueueURL(c), s.keepData, b.URL(lab)), e2e.PollOften)
-			rank := train(x, s.safeAt)
+			rank := train(x)
 			x.Worker(1-rank, 1, record.WorkerDone, time.Minute)
 			undo := c.Wrap(t, c.Head, "sbatch", `echo "closed for maintenance" >&2; exit 1`)
 			cancelled := time.Now()
@@ -90,7 +89,7 @@ func TestJobOutlivesItsCluster(t *testing.T) {
 }
 
 // TestNodeDiesInCheckpoint kills a pilot behind one head node while its worker writes a checkpoint. The
-// launcher's copy of the previous checkpoint is damaged, so it comes from a host behind another head node.
+// worker resumes from the launcher's copy of the previous checkpoint.
 func TestNodeDiesInCheckpoint(t *testing.T) {
 	testbed.Require(t)
 	t.Parallel()
@@ -98,24 +97,15 @@ func TestNodeDiesInCheckpoint(t *testing.T) {
 	east, west := w.Sites[0], w.Sites[1]
 	b := e2e.NewBenchIn(t, w.Net)
 	x := b.Start(training(b, west.Inner[0]), b.Cluster(east, "")+b.Cluster(west, ""), nil)
-	rank := train(x, "west")
+	rank := train(x)
 	find := func(pattern string) []string {
 		names, _ := filepath.Glob(filepath.Join(b.Dir, pattern))
 		return names
 	}
 	e2e.Eventually(t, "the live file is downloaded", 10*time.Second, func() bool { return len(find("out-*/worker-*/progress")) == 1 })
-	e2e.Eventually(t, "step 1 is deleted", time.Minute, func() bool {
-		return markers(b, west.Head)+markers(b, west.Inner[0]) == 1
-	})
-	if plain := b.Exec(west.Inner[0], "sh", "-c", "grep -rlx 299999 /tmp/zorilla-*/s-*/versions-*; :"); plain != "" {
-		t.Errorf("a node without a worker can read the checkpoint: %s", plain)
-	}
-	chunks := find("state/runs/*/saved-versions/*")
-	if len(chunks) == 0 {
-		t.Fatal("the launcher has no chunks of the checkpoint")
-	}
-	for _, name := range chunks {
-		os.Truncate(name, 0)
+	e2e.Eventually(t, "step 1 is deleted", time.Minute, func() bool { return markers(b, east.Inner[0]) == 1 })
+	if n := markers(b, west.Head) + markers(b, west.Inner[0]); n > 0 {
+		t.Errorf("the other site stores %d checkpoints", n)
 	}
 	b.Exec(east.Inner[0], append([]string{"kill", "-9"}, b.Agents(east.Inner[0], x.Name, "pilot")...)...)
 	r := x.End(2 * time.Minute)

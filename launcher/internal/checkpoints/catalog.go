@@ -22,28 +22,19 @@ const (
 	maxTries = 3
 )
 
-// A place is a location where a copy of a checkpoint is stored: the launcher or a peer.
-type place int
-
-const (
-	launcher place = iota
-	peer           // a node of another site, or a hub that stored the checkpoint while the launcher was disconnected
-	places
-)
-
 // A point is one checkpoint of one rank or task.
 type point struct {
 	name      wire.FileVersion
-	encrypted wire.FileVersion // name of the encrypted copy that another node stores
-	order     uint64           // sort key: attempt, then checkpoint number
+	order     uint64 // sort key: attempt, then checkpoint number
 	step      int64
 	site      string // site at which the checkpoint was written
 	announced time.Time
-	atStop    bool              // the program saved the checkpoint when it was asked to stop
-	origin    wire.Peer         // pilot on which the checkpoint was written; zero if that pilot is gone
-	copies    [places]wire.Peer // the nodes that store a copy: the launcher and one other node; zero if there is no such copy
-	copying   [places]func()    // cancels the transfer to the launcher or to the other node; nil if none is in progress
-	failures  [places]int
+	atStop    bool      // the program saved the checkpoint when it was asked to stop
+	origin    wire.Peer // pilot on which the checkpoint was written; zero if that pilot is gone
+	hub       wire.Peer // hub that stored the checkpoint while the launcher was disconnected; zero if there is none
+	copied    bool      // the launcher has a copy
+	copying   func()    // cancels the transfer to the launcher; nil if none is in progress
+	failures  int       // failed transfers to the launcher
 
 	// volatile is set while the launcher's copy is only in the store of this process. The copy is not yet
 	// in the output directory and would not survive a crash.
@@ -51,11 +42,11 @@ type point struct {
 	unwritten bool // writing the checkpoint to the output directory has failed
 }
 
-func (p *point) at(where place) bool { return !p.copies[where].ID.IsZero() }
-func (p *point) atLauncher() bool    { return p.at(launcher) }
-func (p *point) safe() bool          { return p.at(launcher) || p.at(peer) }
-func (p *point) durable() bool       { return p.at(peer) || p.at(launcher) && !p.volatile }
-func (p *point) exists() bool        { return p.safe() || !p.origin.ID.IsZero() }
+func (p *point) atHub() bool      { return !p.hub.ID.IsZero() }
+func (p *point) atLauncher() bool { return p.copied }
+func (p *point) safe() bool       { return p.atHub() || p.atLauncher() }
+func (p *point) durable() bool    { return p.atHub() || p.atLauncher() && !p.volatile }
+func (p *point) exists() bool     { return p.safe() || !p.origin.ID.IsZero() }
 
 // A unit holds the checkpoints of one rank or one task.
 type unit struct {
@@ -70,7 +61,7 @@ type unit struct {
 	boundStep int64
 
 	start    start
-	slots    [places]slot
+	slot     slot
 	reported record.Checkpoint
 }
 
@@ -86,8 +77,8 @@ type start struct {
 type catalog struct {
 	ranks   int // number of ranks of the program; 0 for a sweep
 	units   map[uint32]*unit
-	targets [places]int64 // the step whose checkpoints are being copied for all ranks, to the launcher and to other nodes
-	done    int           // number of finished ranks
+	target  int64 // the step whose checkpoints are being copied for all ranks
+	done    int   // number of finished ranks
 	dropped func(*point)
 	added   int // number of checkpoints ever added
 }
@@ -205,12 +196,11 @@ func (b *catalog) decide(u *unit) *point {
 	return p
 }
 
-// next returns a function that picks the next checkpoint of a rank or task to copy to the launcher or to
-// another node, or nil. The argument can reports whether there is any such destination for a checkpoint.
-func (b *catalog) next(to place, can func(*point) bool) func(*unit) *point {
-	lacks := func(p *point) bool { return p != nil && !p.at(to) && can(p) }
+// next returns a function that picks the next checkpoint of a rank or task to copy to the launcher, or nil.
+func (b *catalog) next() func(*unit) *point {
+	lacks := func(p *point) bool { return p != nil && !p.atLauncher() }
 	target := func(u *unit) *point {
-		if p := u.ofStep(b.targets[to], (*point).exists); u.inGang && lacks(p) && p.failures[to] < maxTries {
+		if p := u.ofStep(b.target, (*point).exists); u.inGang && lacks(p) && p.failures < maxTries {
 			return p
 		}
 		return nil
@@ -221,7 +211,7 @@ func (b *catalog) next(to place, can func(*point) bool) func(*unit) *point {
 		reached = reached && target(u) == nil
 	}
 	if reached {
-		b.targets[to] = b.common((*point).exists)
+		b.target = b.common((*point).exists)
 	}
 
 	return func(u *unit) *point {
@@ -254,14 +244,12 @@ func (b *catalog) prune(now time.Time) {
 			})
 			n := min(len(ahead), maxAhead)
 			keep = slices.Concat(keep, ahead[:n], ahead[len(ahead)-n:])
-			keep = append(keep, u.ofStep(b.targets[launcher], (*point).exists), u.ofStep(b.targets[peer], (*point).exists))
+			keep = append(keep, u.ofStep(b.target, (*point).exists))
 		}
 
 		if u.bound > 0 {
 			keep = append(keep, u.ofStep(u.boundStep, (*point).safe))
 		}
-		b.drop(u, func(p *point) bool {
-			return p.copying[launcher] == nil && p.copying[peer] == nil && !slices.Contains(keep, p)
-		})
+		b.drop(u, func(p *point) bool { return p.copying == nil && !slices.Contains(keep, p) })
 	}
 }

@@ -16,10 +16,7 @@ func newCatalog(ranks int) *catalog {
 
 func (b *catalog) save(rank uint32, safe bool, steps ...int64) {
 	for _, step := range steps {
-		p := &point{order: uint64(b.added), step: step, origin: somewhere}
-		if safe {
-			p.copies[launcher] = somewhere
-		}
+		p := &point{order: uint64(b.added), step: step, origin: somewhere, copied: safe}
 		b.add(rank, p)
 		b.prune(time.Time{})
 	}
@@ -61,13 +58,13 @@ func TestSlowLinksAgreeOnSteps(t *testing.T) {
 	for step := int64(1); step < 300; step++ {
 		for rank, p := range copying {
 			if b.save(uint32(rank), false, step); p != nil && done[rank] == step {
-				p.copies[launcher], p.copying[launcher], copying[rank] = somewhere, nil, nil
+				p.copied, p.copying, copying[rank] = true, nil, nil
 			}
 		}
-		next := b.next(launcher, func(*point) bool { return true })
+		next := b.next()
 		for rank, u := range b.units {
 			if p := next(u); p != nil && copying[rank] == nil {
-				copying[rank], done[rank], p.copying[launcher] = p, step+takes[rank], func() {}
+				copying[rank], done[rank], p.copying = p, step+takes[rank], func() {}
 			}
 			if safe := b.common((*point).safe); safe < step-44 || len(u.points) > 5 {
 				t.Fatalf("at step %d, the newest safe step is %d, and rank %d retains %d checkpoints", step, safe, rank, len(u.points))

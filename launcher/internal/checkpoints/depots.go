@@ -5,22 +5,20 @@ import (
 	"context"
 	"crypto/hmac"
 	"crypto/sha256"
+	"slices"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/x/backoff"
-	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
-	"github.com/zorilla-grid/zorilla/staging/replica"
 )
 
 const (
-	maxRemoteDepots = 2 // number of hubs at other sites to which a pilot may send checkpoints; more than one, because it may not reach all
-	listInterval    = 10 * time.Second
-	listTimeout     = 5 * time.Second
-	depotTimeout    = 20 * time.Second // how long a starting worker waits for an unresponsive hub
+	listInterval = 10 * time.Second
+	listTimeout  = 5 * time.Second
+	depotTimeout = 20 * time.Second // how long a starting worker waits for an unresponsive hub
 )
 
-// A depot is a hub that stores the checkpoints of pilots while the launcher is disconnected.
+// A depot is a hub that stores the checkpoints of its site's pilots while the launcher is disconnected.
 type depot struct {
 	hub     wire.Peer
 	wake    chan struct{} // makes watchDepot query the hub at once; has a buffer of one
@@ -33,34 +31,19 @@ type depot struct {
 type runner struct {
 	attempt uint32
 	node    wire.NodeID
+	site    string
 }
 
 // wallTime returns the wall clock time, which advances even while this machine sleeps.
 func wallTime() time.Time { return time.Now().Round(0) }
 
-// derive computes a separate key for each purpose from a secret, with HMAC-SHA256.
-func derive(secret wire.Secret, purpose string) wire.Secret {
-	mac := hmac.New(sha256.New, secret[:])
-	mac.Write([]byte(purpose))
-	return wire.Secret(mac.Sum(nil))
-}
-
-// noteKey returns the key with which one pilot protects the notes that describe the checkpoints that it
-// stores at hubs. No other pilot knows the key. It depends on the pilot's site, so a note proves where its
-// checkpoint was written, even to a Tracker that has never seen the pilot.
-func (k *Tracker) noteKey(pilot wire.NodeID, site string) wire.Secret {
-	return derive(k.notesKey, string(pilot[:])+site)
-}
-
-// openNote verifies and decodes the description that a pilot attached to a checkpoint stored at a hub. It
-// also returns that pilot's site.
-func (k *Tracker) openNote(x wire.Deposited) (note replica.Note, site string, ok bool) {
-	for _, site := range sites.Names(k.Sites()) {
-		if note, err := replica.OpenNote(k.noteKey(x.From, site), x.Note); err == nil {
-			return note, site, true
-		}
-	}
-	return note, "", false
+// depotTicket returns the ticket with which pilots store checkpoints at the hub of a site. Each site has its own, so
+// a checkpoint at a hub was written at that hub's site.
+func (k *Tracker) depotTicket(site string) (ticket wire.Ticket) {
+	mac := hmac.New(sha256.New, k.Secret[:])
+	mac.Write([]byte(site))
+	copy(ticket[:], mac.Sum(nil))
+	return ticket
 }
 
 // findDepots adds the hubs at which pilots may have stored checkpoints under the previous launcher.
@@ -68,46 +51,36 @@ func (k *Tracker) findDepots() {
 	if !k.takenOver() {
 		return
 	}
-	for _, p := range k.peers {
-		if p.Role == wire.RoleHub && k.Lease(p.Site) > 0 && k.depots[p.ID] == nil {
-			k.depots[p.ID] = &depot{hub: p}
-		}
+	for _, p := range k.hubs {
+		k.addDepot(p)
 	}
 }
 
-// Depots returns the hubs to which the pilot of an attempt sends its checkpoints while the launcher is
-// disconnected. Hubs of other sites come first. The pilot's own hub, which outlives the jobs of a queue,
-// is the fallback. A guest gets none, because it could fill their disks.
-func (k *Tracker) Depots(from wire.Peer, of wire.Attempt) *wire.Depots {
-	if k.isLocal(from.Site) || wire.IsGuest(from.Site) {
-		return nil
+func (k *Tracker) addDepot(hub wire.Peer) {
+	if k.depots[hub.ID] == nil {
+		k.depots[hub.ID] = &depot{hub: hub}
 	}
+}
+
+// Depot returns the hub to which the pilot of an attempt sends its checkpoints while the launcher is
+// disconnected. That is the hub of the pilot's own site, which outlives the jobs of a queue. Depot returns nil if the
+// site has none, as is always true of a guest.
+func (k *Tracker) Depot(from wire.Peer, of wire.Attempt) *wire.Depot {
 	defer k.change()()
 	k.recordRunner(from, of)
 
-	var far, own []wire.Peer
-	for _, p := range k.peers {
-		switch {
-		case p.Role != wire.RoleHub || k.Lease(p.Site) == 0:
-		case p.Site == from.Site:
-			own = []wire.Peer{p}
-		case len(far) < maxRemoteDepots && !k.forbidsCopies(from.Site):
-			far = append(far, p)
-		}
+	i := slices.IndexFunc(k.hubs, func(p wire.Peer) bool { return p.Site == from.Site })
+	if i < 0 {
+		return nil
 	}
-
-	hubs := append(far, own...)
-	for _, p := range hubs {
-		if k.depots[p.ID] == nil {
-			k.depots[p.ID] = &depot{hub: p}
-		}
-	}
-	return &wire.Depots{Ticket: k.depotTicket, Key: k.key, NoteKey: k.noteKey(from.ID, from.Site), Hubs: k.addresses(hubs...), Own: k.Node.Endpoint.HubsOf(from.ID)}
+	hub := k.hubs[i]
+	k.addDepot(hub)
+	return &wire.Depot{Hub: k.addresses(hub)[0], Ticket: k.depotTicket(hub.Site), Relays: k.Node.Endpoint.HubsOf(from.ID)}
 }
 
 func (k *Tracker) recordRunner(pilot wire.Peer, of wire.Attempt) {
 	if of.Attempt > k.runners[of.Rank].attempt {
-		k.runners[of.Rank] = runner{of.Attempt, pilot.ID}
+		k.runners[of.Rank] = runner{of.Attempt, pilot.ID, pilot.Site}
 	}
 }
 
@@ -126,8 +99,8 @@ func (k *Tracker) openDepots(ctx context.Context) {
 func (k *Tracker) watchDepot(ctx context.Context, d *depot) {
 	for backoff.Sleep(ctx, roundPause) {
 		asked := wallTime()
-		order := &wire.DepotOrder{Ticket: k.depotTicket, Lease: k.Lease(d.hub.Site), After: d.after}
-		reply, err := k.request(ctx, d.hub.ID, &wire.Replicate{Depot: order}, listTimeout)
+		order := &wire.DepotOrder{Ticket: k.depotTicket(d.hub.Site), Lease: k.Lease(d.hub.Site), After: d.after}
+		reply, err := k.Node.Request(ctx, d.hub.ID, &wire.Replicate{Depot: order}, listTimeout)
 		more := err == nil && len(reply.Deposits) == wire.MaxDeposited
 
 		done := k.change()
@@ -135,7 +108,7 @@ func (k *Tracker) watchDepot(ctx context.Context, d *depot) {
 			for _, x := range reply.Deposits {
 				d.after = x.Seq
 				if !k.acceptDeposit(d.hub, x) {
-					k.dropAt(d.hub.ID, x.Ticket)
+					k.dropAt(d.hub.ID, x.Checkpoint.Version.Ticket)
 				}
 			}
 			if !more {
@@ -157,15 +130,13 @@ func (k *Tracker) watchDepot(ctx context.Context, d *depot) {
 
 // acceptDeposit adds a checkpoint that a pilot stored at a hub to the catalog, and reports whether it is
 // useful. Tasks can start while the launcher is disconnected, so a task's checkpoint is accepted from any
-// pilot of the job, unless it conflicts with a known attempt.
+// hub, unless it conflicts with a known attempt.
 func (k *Tracker) acceptDeposit(hub wire.Peer, x wire.Deposited) bool {
-	note, site, ok := k.openNote(x)
-	m := &note.Checkpoint
+	m := x.Checkpoint
 	last := k.runners[m.Of.Rank]
-	isCurrent := last == runner{m.Of.Attempt, x.From}
+	isCurrent := last == runner{m.Of.Attempt, x.From, hub.Site}
 	isNewer := int(m.Of.Rank) < k.Tasks && m.Of.Attempt > last.attempt
-	counts := isCurrent || isNewer
-	if !ok || !counts {
+	if !isCurrent && !isNewer {
 		return false
 	}
 	if k.Earlier != nil && k.Earlier.Done(m.Of.Rank) {
@@ -177,18 +148,13 @@ func (k *Tracker) acceptDeposit(hub wire.Peer, x wire.Deposited) bool {
 	case u.start.decided && u.start.attempt > m.Of.Attempt, p == nil && len(u.points) >= maxPoints:
 		return false
 	case p == nil:
-		p = &point{name: m.Version, order: orderOf(m.Of.Attempt, m.Checkpoint), step: m.Step, site: site, announced: time.Now()}
+		p = &point{name: m.Version, order: orderOf(m.Of.Attempt, m.Number), step: m.Step, site: hub.Site, announced: time.Now()}
 		k.tickets[p.name.Ticket] = p
 		k.add(m.Of.Rank, p)
-	case p.at(peer) && p.copies[peer].Role == wire.RoleHub && hub.Site == p.site:
+	case p.atHub():
 		return false
-	default: // use the hub's copy from now on, because the node with the previous copy may have left
-		p.cancel()
-		k.dropAt(p.copies[peer].ID, p.encrypted.Ticket)
 	}
-
-	p.copies[peer], p.encrypted = hub, note.Encrypted
-	p.encrypted.Ticket = x.Ticket
+	p.hub = hub
 	return true
 }
 

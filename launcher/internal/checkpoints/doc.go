@@ -1,12 +1,11 @@
-// Package checkpoints is the launcher's part of --checkpoint. It replicates the checkpoints of a job, and
+// Package checkpoints is the launcher's part of --checkpoint. It copies the checkpoints of a job, and
 // chooses the one that a worker starts from.
 //
-// A pilot announces each complete checkpoint. The [Tracker] has it copied to a peer, which is a node of
-// another site, and copies it to the launcher. When either copy finishes, it continues with the newest
-// checkpoint, so a slow link skips steps and delays nothing. Checkpoints that no attempt can use any more
-// are dropped on all nodes. A peer need not be running the job, so its copy is encrypted. While the
-// launcher is disconnected, pilots send their checkpoints to hubs, called depots. The Tracker queries the
-// depots before it chooses a checkpoint.
+// A pilot announces each complete checkpoint, and the [Tracker] copies it to the launcher. When the copy
+// finishes, it continues with the newest checkpoint, so a slow link skips steps and delays nothing.
+// Checkpoints that no attempt can use any more are dropped on all nodes. While the launcher is disconnected,
+// pilots send their checkpoints to the hub of their own site, which is then called a depot. The Tracker
+// queries the depots before it chooses a checkpoint.
 //
 // If the ranks of one program number their checkpoints with steps, all ranks resume from the same step.
 // Copies therefore aim at a step that all ranks have, and a step is retained until a later one is safe for

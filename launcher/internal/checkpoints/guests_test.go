@@ -30,24 +30,11 @@ func TestGuestCheckpointStaysAtGuest(t *testing.T) {
 		{guest, "lab", true, true},
 	} {
 		k := guestTracker(c.trust)
-		p := &point{order: orderOf(1, 1), step: wire.NoStep, site: c.from}
-		p.copies[launcher] = somewhere
+		p := &point{order: orderOf(1, 1), step: wire.NoStep, site: c.from, copied: true}
 		k.add(0, p)
 		err := k.choose(0, k.unit(0), c.to)
 		if restored := k.unit(0).start.point != nil; err != nil || restored != c.want {
 			t.Errorf("%+v: restored: %v, error %v", c, restored, err)
 		}
-	}
-}
-
-func TestGuestHoldsNoCheckpoints(t *testing.T) {
-	k := guestTracker(true)
-	guest := wire.Peer{ID: wire.NodeID{1}, Role: wire.RolePilot, Site: wire.GuestSite(1)}
-	k.peers = []wire.Peer{guest, {ID: wire.NodeID{2}, Role: wire.RolePilot, Site: "das"}}
-	if got := k.hosts("lab")[0]; len(got) != 1 || got[0].Site != "das" {
-		t.Errorf("checkpoints may be copied to %+v, want only the pilot of das", got)
-	}
-	if got := k.Depots(guest, wire.Attempt{}); got != nil {
-		t.Errorf("the guest may store checkpoints at hubs: %+v", got)
 	}
 }

@@ -329,7 +329,7 @@ func (k *Tracker) wantEarlier(rank uint32) (wait bool, err error) {
 // readEarlier starts to read the requested checkpoints of earlier runs, and adds them to the catalog.
 func (k *Tracker) readEarlier(ctx context.Context) {
 	for rank, e := range k.earlier {
-		if !e.wanted || e.begun || k.reading == maxToLauncher {
+		if !e.wanted || e.begun || k.reading == maxCopying {
 			continue
 		}
 		e.begun = true
@@ -345,7 +345,7 @@ func (k *Tracker) readEarlier(ctx context.Context) {
 				e.err = hint.Errorf(err, "remove %s to start the task from the beginning", dir)
 			} else if v != nil {
 				p := &point{name: k.Node.Hold(v), order: orderOf(0, 1), step: snapshot.StepOf(ctx, v), site: earlierSite(site), announced: time.Now()}
-				p.copies[launcher], k.tickets[p.name.Ticket], k.exported[rank] = k.self(), p, p
+				p.copied, k.tickets[p.name.Ticket], k.exported[rank] = true, p, p
 				k.add(rank, p)
 			} else {
 				k.Warn(rank, "starting from the beginning, because no file of the earlier checkpoint matches --checkpoint")

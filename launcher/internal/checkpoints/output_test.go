@@ -52,13 +52,13 @@ func TestCheckpointsOfKilledLauncher(t *testing.T) {
 
 func noPeers(context.Context) []wire.Peer { return nil }
 
-// An older checkpoint at a peer is retained until the newer one is on the launcher's disk.
+// An older checkpoint at a hub is retained until the newer one is on the launcher's disk.
 func TestOlderCheckpointIsRetainedUntilDurable(t *testing.T) {
 	b := newCatalog(0)
 	older := &point{order: 1, step: wire.NoStep}
-	older.copies[peer] = somewhere
+	older.hub = somewhere
 	newer := &point{order: 2, step: wire.NoStep, volatile: true}
-	newer.copies[launcher] = somewhere
+	newer.copied = true
 	b.add(0, older)
 	b.add(0, newer)
 	for _, want := range []int{2, 1} {

@@ -29,7 +29,7 @@ const (
 	saveTimeout = 15 * time.Second
 	copyTimeout = 10 * time.Minute
 	// lastCopyTimeout is how long a pilot waits for its program's last checkpoint to reach the launcher,
-	// if another node already has a copy.
+	// if a hub already has a copy.
 	lastCopyTimeout = 5 * time.Second
 	// maxPoints limits the number of checkpoints tracked for one rank or task, however fast its pilot
 	// announces them.
@@ -46,8 +46,8 @@ type Config struct {
 	Earlier *Earlier
 	// TrustGuests lets the checkpoints of guests be restored at other sites.
 	TrustGuests bool
-	// Secret is the source of all encryption keys. A Tracker that takes over a job needs the previous
-	// Tracker's Secret to read the checkpoints that pilots stored at hubs in between.
+	// Secret is the source of the depots' tickets. A Tracker that takes over a job needs the previous
+	// Tracker's Secret to find the checkpoints that pilots stored at hubs in between.
 	Secret wire.Secret
 	Sites  func() []*sites.Site   // returns the current sites of the session
 	Remote func(*sites.Site) bool // reports whether a site is on another machine
@@ -78,16 +78,12 @@ type Tracker struct {
 	wake    chan struct{} // wakes the goroutine that starts copies; has a buffer of one
 	urgent  chan struct{} // signals that a pilot waits for its checkpoint to reach the disk
 
-	key         wire.Secret // encrypts the checkpoint copies that other nodes store
-	notesKey    wire.Secret // source of the keys with which pilots protect the descriptions of checkpoints that they store at hubs
-	depotTicket wire.Ticket
-
 	mu sync.Mutex
 	catalog
 	tickets  map[wire.Ticket]*point
-	saving   int // number of stopped workers whose directories are being fetched
-	peers    []wire.Peer
-	copying  [places]int
+	saving   int                           // number of stopped workers whose directories are being fetched
+	hubs     []wire.Peer                   // the hubs that can be depots
+	copying  int                           // number of transfers to the launcher
 	unwanted map[wire.NodeID][]wire.Ticket // checkpoint copies that each node still has to delete
 	dropping map[wire.NodeID]bool
 	depots   map[wire.NodeID]*depot
@@ -102,9 +98,6 @@ func New(ctx context.Context, cfg Config) *Tracker {
 	k := &Tracker{Config: cfg, wake: make(chan struct{}, 1), urgent: make(chan struct{}, 1), tickets: make(map[wire.Ticket]*point),
 		unwanted: make(map[wire.NodeID][]wire.Ticket), dropping: make(map[wire.NodeID]bool), depots: make(map[wire.NodeID]*depot),
 		runners: make(map[uint32]runner), earlier: make(map[uint32]*earlierCheckpoint), exported: make(map[uint32]*point)}
-	k.key, k.notesKey = derive(cfg.Secret, "copies"), derive(cfg.Secret, "notes")
-	ticket := derive(cfg.Secret, "depots")
-	copy(k.depotTicket[:], ticket[:])
 	k.catalog = catalog{ranks: cfg.Ranks, units: make(map[uint32]*unit), dropped: k.forget}
 	k.findEarlier()
 	ctx, k.stop = context.WithCancel(ctx)
@@ -126,8 +119,6 @@ func (k *Tracker) change() (done func()) {
 		}
 	}
 }
-
-func (k *Tracker) self() wire.Peer { return wire.Peer{ID: k.Node.Endpoint.ID()} }
 
 func orderOf(attempt, count uint32) uint64 { return uint64(attempt)<<32 | uint64(count) }
 
@@ -166,7 +157,7 @@ func (k *Tracker) Announced(from wire.Peer, m *wire.NewVersion) (wait bool) {
 		return true
 	}
 
-	copying := !p.atLauncher() && p.failures[launcher] < maxTries
+	copying := !p.atLauncher() && p.failures < maxTries
 	if !m.Last || !copying {
 		return false
 	}
@@ -216,7 +207,7 @@ func (k *Tracker) Saved(ctx context.Context, key wire.Key, site string, store *s
 	p := &point{order: orderOf(key.Attempt, math.MaxUint32), step: snapshot.StepOf(ctx, v), site: site, announced: time.Now(), atStop: true, volatile: true}
 	defer k.change()()
 	if u := k.unit(key.Rank); p.order > u.order && u.start.attempt <= key.Attempt {
-		p.name, p.copies[launcher] = k.Node.Hold(v.Clone()), k.self()
+		p.name, p.copied = k.Node.Hold(v.Clone()), true
 		k.tickets[p.name.Ticket] = p
 		k.add(key.Rank, p)
 	}
@@ -267,7 +258,10 @@ func (k *Tracker) Wanted(ctx context.Context, from wire.Peer, m *wire.Checkpoint
 	}
 
 	if p := u.start.point; p != nil {
-		reply.Version, reply.From, reply.Copy = p.name, k.addresses(p.copies[launcher]), k.encryptedCopy(p)
+		reply.Version, reply.From = p.name, k.addresses(p.hub) // the launcher comes last, because its link is the slowest
+		if p.atLauncher() {
+			reply.From = append(reply.From, k.addresses(wire.Peer{ID: k.Node.Endpoint.ID()})...)
+		}
 		reply.SameSite = p.site == from.Site
 	}
 	return reply, nil
@@ -281,9 +275,9 @@ func (k *Tracker) shouldAwaitNewer(u *unit) bool {
 		return false
 	}
 
-	coming := func(p *point) bool { return p.safe() || p.exists() && p.failures[launcher] == 0 }
+	coming := func(p *point) bool { return p.safe() || p.exists() && p.failures == 0 }
 	best, own := k.best((*point).safe)(u), u.newest((*point).exists)
-	if best != k.best(coming)(u) && (waited < saveTimeout || k.copying[launcher]+k.copying[peer] > 0) {
+	if best != k.best(coming)(u) && (waited < saveTimeout || k.copying > 0) {
 		return true
 	}
 	if !u.inGang || own == nil || own == best {
@@ -299,7 +293,7 @@ func (k *Tracker) choose(rank uint32, u *unit, site string) error {
 	if u.inGang {
 		why = "no step has a usable checkpoint for all ranks"
 	}
-	if p := u.newest(func(p *point) bool { return p.site != site && k.forbidsCopies(p.site) }); p != nil {
+	if p := u.newest(func(p *point) bool { return p.site != site && k.staysAtSite(p.site) }); p != nil {
 		why = fmt.Sprintf(`the checkpoint may not be copied from site %s to site %s (keep_data = "here")`, p.site, site)
 		fix := fmt.Sprintf("run the job with --site %s and no other site", p.site)
 		if wire.IsGuest(p.site) {
@@ -377,18 +371,15 @@ func (k *Tracker) Down(peers []wire.Peer) {
 			d.awaited = time.Now().Add(-depotTimeout)
 		}
 	}
-	k.peers = slices.DeleteFunc(k.peers, func(p wire.Peer) bool { return gone[p.ID] })
+	k.hubs = slices.DeleteFunc(k.hubs, func(p wire.Peer) bool { return gone[p.ID] })
 
 	for _, u := range k.units {
 		for _, p := range u.points {
-			for _, holder := range []*wire.Peer{&p.origin, &p.copies[peer]} {
+			for _, holder := range []*wire.Peer{&p.origin, &p.hub} {
 				if gone[holder.ID] {
 					*holder = wire.Peer{}
 					p.cancel() // cancel transfers of the checkpoint; they restart from the nodes that still have it
 				}
-			}
-			if cancel := p.copying[peer]; cancel != nil && gone[u.slots[peer].node.ID] {
-				cancel()
 			}
 		}
 	}
@@ -430,8 +421,8 @@ func (k *Tracker) isLocal(name string) bool {
 	return slices.ContainsFunc(k.Sites(), func(s *sites.Site) bool { return s.Name == name && !k.Remote(s) })
 }
 
-// forbidsCopies reports whether the checkpoints of a site must not go to other sites.
-func (k *Tracker) forbidsCopies(name string) bool {
+// staysAtSite reports whether the checkpoints of a site must not be restored at other sites.
+func (k *Tracker) staysAtSite(name string) bool {
 	if wire.IsGuest(name) {
 		return !k.TrustGuests
 	}

@@ -184,10 +184,10 @@ func (f *Follower) trackCheckpoints(ctx context.Context, earlier *checkpoints.Ea
 
 // depotLease returns how long the named site may store checkpoints without contact to the launcher; see
 // [checkpoints.Config.Lease]. It returns 0 for paid sites, so that no cloud instance keeps running only to
-// hold checkpoints.
+// hold checkpoints. It also returns 0 for sites at which the job may not run, whose hubs could forge checkpoints.
 func (f *Follower) depotLease(name string) time.Duration {
 	for _, site := range f.cfg.Sites() {
-		if site.Name == name && !provision.TraitsOf(site).Paid {
+		if site.Name == name && f.cfg.Job.AllowsSite(name) && !provision.TraitsOf(site).Paid {
 			return min(f.cfg.Leases.At(site), wire.MaxTime)
 		}
 	}
@@ -218,8 +218,8 @@ func (f *Follower) WorkerChanged(e core.WorkerChanged) {
 	}
 }
 
-// Answer handles a pilot's message about an attempt that it runs: a request for a checkpoint, a request for the nodes
-// that store checkpoints, or the announcement of new files. Running reports whether the pilot still runs the attempt.
+// Answer handles a pilot's message about an attempt that it runs: a request for a checkpoint, a request for the hub
+// that stores checkpoints, or the announcement of new files. Running reports whether the pilot still runs the attempt.
 func (f *Follower) Answer(ctx context.Context, pilot wire.Peer, m wire.Message, running func() bool) (reply wire.VersionReply, err error) {
 	switch m := m.(type) {
 	case *wire.CheckpointWanted:
@@ -232,11 +232,11 @@ func (f *Follower) Answer(ctx context.Context, pilot wire.Peer, m wire.Message, 
 		}
 		return reply, err
 
-	case *wire.DepotsWanted:
+	case *wire.DepotWanted:
 		if f.Checkpoints == nil {
 			break
 		}
-		return wire.VersionReply{Depots: f.Checkpoints.Depots(pilot, m.Of)}, nil
+		return wire.VersionReply{Depot: f.Checkpoints.Depot(pilot, m.Of)}, nil
 
 	case *wire.NewVersion:
 		reply.Wait, err = f.receive(ctx, pilot, m, running)

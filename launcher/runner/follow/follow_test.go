@@ -64,7 +64,7 @@ func TestAnswersWithoutFiles(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	for _, m := range []wire.Message{new(wire.CheckpointWanted), new(wire.DepotsWanted)} {
+	for _, m := range []wire.Message{new(wire.CheckpointWanted), new(wire.DepotWanted)} {
 		if _, err := f.Answer(t.Context(), wire.Peer{}, m, nil); !errors.Is(err, replica.ErrUnknownAttempt) {
 			t.Errorf("%T: got %v, want ErrUnknownAttempt", m, err)
 		}
