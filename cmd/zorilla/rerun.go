@@ -54,10 +54,10 @@ Exit status: as for "zorilla run"; 2 if there is no such sweep, or nothing to do
 // taskFlags are the names of the flags that define the tasks of a sweep.
 var taskFlags = []string{"array", "each", "table", "grid"}
 
-// rerunFlags are the flags of run, except those for a parallel job's size and the output directory. Those that define
-// the tasks are bound to given, and the others to r.
+// rerunFlags are the flags of run, except those for a parallel job's size, and for the output directory and its layout.
+// Those that define the tasks are bound to given, and the others to r.
 func rerunFlags(r, given *workload.Request) boundFlags {
-	return slices.Concat(jobFlags(given).only(taskFlags...), jobFlags(r).without(taskFlags...).without("workers", "min", "out"), viewFlags(r))
+	return slices.Concat(jobFlags(given).only(taskFlags...), jobFlags(r).without(taskFlags...).without("workers", "min", "out", "pack-logs"), viewFlags(r))
 }
 
 func rerun(c *cli.Context, run runFunc, stdout, stderr *os.File) error {

@@ -13,7 +13,6 @@ import (
 
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
-	"github.com/zorilla-grid/zorilla/pilot/core/sweep"
 	"github.com/zorilla-grid/zorilla/staging"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
@@ -109,10 +108,7 @@ func (s SiteFiles) missing(name string) string {
 // index of each to the path of a missing file or directory. Moved has the current paths of the files that
 // "--out ." has moved, by their slash-separated names in dir.
 func (t *SavedTable) Deleted(dir string, moved map[string]string, site SiteFiles) (map[int]string, error) {
-	deleted, err := t.withoutOutput(dir)
-	if err != nil {
-		return nil, err
-	}
+	deleted := t.withoutOutput(dir)
 	files, err := t.readFiles(dir)
 	if err != nil {
 		return nil, err
@@ -158,44 +154,33 @@ func isMissing(file string) bool {
 	return errors.Is(err, fs.ErrNotExist)
 }
 
-// withoutOutput is like Deleted, but checks only the place of each task's stdout. That is its directory or, in a large
-// sweep, the shared file. A sweep that was extended can have tasks of both kinds.
-func (t *SavedTable) withoutOutput(dir string) (map[int]string, error) {
+// withoutOutput is like Deleted, but checks only the place of each task's stdout. That is its directory or, with
+// --pack-logs, the shared file.
+func (t *SavedTable) withoutOutput(dir string) map[int]string {
+	deleted := make(map[int]string)
 	packed := filepath.Join(dir, outputsName)
-	count, hasPacked := t.sweep.Count(), !isMissing(packed)
-	if hasPacked {
-		count = min(count, sweep.PackOver) // the other tasks have never been part of a small sweep
+	if t.sweep.PackLogs && !isMissing(packed) {
+		return deleted
 	}
 
-	deleted := make(map[int]string)
 	hasDirs := mayHaveTaskDirs(dir)
-	for index := range count {
+	for index := range t.sweep.Count() {
 		if t.State(index) != tasks.Done {
 			continue
 		}
+
 		task := filepath.Join(dir, tasks.Name(t.sweep.Number(index)))
-		if !hasDirs || isMissing(task) {
+		stdout := filepath.Join(task, "stdout")
+		switch {
+		case t.sweep.PackLogs:
+			deleted[index] = packed
+		case !hasDirs || isMissing(task):
 			deleted[index] = task
-		} else if stdout := filepath.Join(task, "stdout"); t.Row(index).Result != "" && isMissing(stdout) {
+		case t.Row(index).Result != "" && isMissing(stdout):
 			deleted[index] = stdout
 		}
 	}
-	if !hasPacked || len(deleted) == 0 {
-		return deleted, nil
-	}
-
-	f, err := os.Open(packed)
-	if err != nil {
-		return nil, err
-	}
-	defer f.Close()
-	for o, err := range sweep.Outputs(f) {
-		if err != nil || len(deleted) == 0 { // the last record may be incomplete
-			break
-		}
-		delete(deleted, int(o.Index))
-	}
-	return deleted, nil
+	return deleted
 }
 
 // readFiles returns the quoted names of the files of each task that is done, by index.

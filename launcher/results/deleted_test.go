@@ -1,7 +1,6 @@
 package results_test
 
 import (
-	"fmt"
 	"maps"
 	"os"
 	"path/filepath"
@@ -13,42 +12,49 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/core/sweep"
 )
 
-// A sweep was extended beyond the size at which outputs are packed. Tasks 1 and 2 have directories from before. Task 3
-// and the last two have packed outputs, and the last also has a file.
+// Each of three tasks has printed a line, and the last also has a file.
 func TestDeleted(t *testing.T) {
-	const last = sweep.PackOver + 1 // an index
-	for removed, want := range map[string][]int{
-		"nothing":                        nil,
-		"task-1":                         {0},
-		"task-2/stdout":                  {1},
-		"outputs":                        {2, last - 1, last},
-		tasks.Name(last + 1):             {last},
-		tasks.Name(last+1) + "/a b.data": {last},
+	for _, c := range []struct {
+		packLogs bool
+		removed  string
+		want     []int // indices
+	}{
+		{false, "nothing", nil},
+		{false, "task-1", []int{0}},
+		{false, "task-2/stdout", []int{1}},
+		{false, "task-3/a b.data", []int{2}},
+		{true, "nothing", nil},
+		{true, "outputs", []int{0, 1, 2}},
+		{true, "task-3", []int{2}},
+		{true, "task-3/a b.data", []int{2}},
 	} {
-		path, s := t.TempDir(), sweepOf(t, fmt.Sprint("1-", last+1))
+		path, s := t.TempDir(), sweepOf(t, "1-3")
+		s.PackLogs = c.packLogs
 		d, err := results.Open(path, s, 0)
 		must(t, err)
 
-		done := tasks.Row{State: tasks.Done, Result: "x", Run: "run"}
-		must(t, d.Place(0, write(t, d, "x")))
-		must(t, d.Place(1, write(t, d, "x")))
-		for _, index := range []uint32{2, last - 1, last} {
-			must(t, d.AddOutputs((&sweep.Output{Index: index, Attempt: 1, Stdout: []byte("x")}).Append(nil)))
+		for index := range 3 {
+			if c.packLogs {
+				must(t, d.AddOutputs((&sweep.Output{Index: uint32(index), Attempt: 1, Stdout: []byte("x")}).Append(nil)))
+			} else {
+				must(t, d.Place(index, write(t, d, "x")))
+			}
 		}
-		part := write(t, d, "")
-		must(t, os.Rename(filepath.Join(part, "stdout"), filepath.Join(part, "a b.data")))
-		must(t, d.Place(last, part))
-		must(t, d.ListFiles(map[int]tasks.Row{last: done}, nil))
-		must(t, d.Set(map[int]tasks.Row{0: done, 1: done, 2: done, last - 1: done, last: done}))
+		must(t, os.MkdirAll(filepath.Join(path, "task-3"), 0o777))
+		must(t, os.WriteFile(filepath.Join(path, "task-3", "a b.data"), nil, 0o666))
+
+		done := tasks.Row{State: tasks.Done, Result: "x", Run: "run"}
+		must(t, d.ListFiles(map[int]tasks.Row{2: done}, nil))
+		must(t, d.Set(map[int]tasks.Row{0: done, 1: done, 2: done}))
 		must(t, d.Close())
 
-		must(t, os.RemoveAll(filepath.Join(path, removed)))
+		must(t, os.RemoveAll(filepath.Join(path, c.removed)))
 		table, err := results.ReadTable(path, s)
 		must(t, err)
 		deleted, err := table.Deleted(path, nil, results.SiteFiles{})
 		table.Close()
-		if got := slices.Sorted(maps.Keys(deleted)); err != nil || !slices.Equal(got, want) {
-			t.Errorf("without %s: got %v, %v; want the indices %v", removed, deleted, err, want)
+		if got := slices.Sorted(maps.Keys(deleted)); err != nil || !slices.Equal(got, c.want) {
+			t.Errorf("%+v: got %v, %v", c, deleted, err)
 		}
 	}
 }

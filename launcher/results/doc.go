@@ -41,7 +41,7 @@
 //	DIR/task-17/stderr
 //	DIR/task-17/...        the files that it created or changed
 //	DIR/tasks.csv          the state of each task
-//	DIR/outputs            in large sweeps, the output of the tasks that have no directory
+//	DIR/outputs            with --pack-logs, the short stdout and stderr of all tasks
 //	DIR/.tasks.files       the names of each task's files, by which a rerun notices that some were deleted
 //
 // The results of a task are replaced in one step, and only when the new ones are complete. If the launcher

@@ -141,8 +141,8 @@ func (r *readAhead) ReadAt(p []byte, at int64) (int, error) {
 	return copy(p, r.buf[at-r.start:r.size]), nil
 }
 
-// Packed reads the file in which a large sweep stores the short outputs of all its tasks. A launcher may be
-// appending to the file. A Packed is not safe for concurrent use.
+// Packed reads the file in which a sweep with --pack-logs stores the short outputs of all its tasks. A launcher may
+// be appending to the file. A Packed is not safe for concurrent use.
 type Packed struct {
 	path string
 	at   []int64 // 1 + offset of each task's newest record, by index; 0 if it has none

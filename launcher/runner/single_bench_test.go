@@ -42,6 +42,7 @@ var singleRate = flag.Int("single.rate", 400, "the tasks that end in a second in
 const (
 	singlePilots   = 200
 	singleWarmUp   = 1500 // tasks before the measurement, during which the pilots join and the burst of commits is used up
+	singleTasks    = 10_000
 	singleMeasured = 2500
 	inlineLimit    = 12 << 10 // as in package executor
 )
@@ -51,24 +52,24 @@ const (
 // hub and its pilots, which use the real agent and transport but run no programs.
 func BenchmarkSingleTasks(b *testing.B) {
 	for _, c := range []struct {
-		name  string
-		tasks int
-		file  int // size of each task's output file; 0 for none
+		name     string
+		packLogs bool
+		file     int // size of each task's output file; 0 for none
 	}{
-		{"packed", 2 * sweep.PackOver, 0},             // all tasks' stdout goes into one file
-		{"stdout", sweep.PackOver, 0},                 // each task gets a directory for its stdout
-		{"file", sweep.PackOver, 1 << 10},             // each task also has an output file, which fits into the report
-		{"download", sweep.PackOver, 2 * inlineLimit}, // the launcher must download that file
+		{"packed", true, 0},                  // all tasks' stdout goes into one file
+		{"stdout", false, 0},                 // each task gets a directory for its stdout
+		{"file", false, 1 << 10},             // each task also has an output file, which fits into the report
+		{"download", false, 2 * inlineLimit}, // the launcher must download that file
 	} {
 		b.Run(c.name, func(b *testing.B) {
 			for b.Loop() {
-				measureSingleTasks(b, c.tasks, c.file)
+				measureSingleTasks(b, c.packLogs, c.file)
 			}
 		})
 	}
 }
 
-func measureSingleTasks(b *testing.B, count, file int) {
+func measureSingleTasks(b *testing.B, packLogs bool, file int) {
 	dir := b.TempDir()
 	r, err := Up(context.WithoutCancel(b.Context()), Config{
 		Name:      "test", // a named session saves its certificate authority
@@ -117,7 +118,7 @@ func measureSingleTasks(b *testing.B, count, file int) {
 		}
 	}
 
-	numbers := make([]int, count)
+	numbers := make([]int, singleTasks)
 	for i := range numbers {
 		numbers[i] = i + 1
 	}
@@ -125,7 +126,7 @@ func measureSingleTasks(b *testing.B, count, file int) {
 		App:     "sleep", // keeps the one real pilot from taking a share of the tasks
 		Args:    []string{"600"},
 		Runtime: "command",
-		Sweep:   &tasks.Sweep{Numbers: numbers},
+		Sweep:   &tasks.Sweep{Numbers: numbers, PackLogs: packLogs},
 		Out:     filepath.Join(dir, "out"),
 	}
 	running, cancel := context.WithTimeout(ctx, 2*time.Minute)

@@ -81,6 +81,7 @@ func TestResolveUsesEveryField(t *testing.T) {
 		Grid:        []string{"x=1"},
 		Jobs:        1,
 		MaxFails:    1,
+		PackLogs:    true,
 		Retries:     1,
 		JobOptions:  workload.JobOptions{OnFailure: "cancel", GangWait: time.Second, Network: wire.NetworkJob, ReversePorts: []uint16{80}, Unlisted: true},
 		Project:     workload.NoProject,
@@ -121,7 +122,7 @@ func TestResolveUsesEveryField(t *testing.T) {
 			base.Image, base.Memory = samples.Image, samples.MaxMemory
 		case "Array", "Each", "Table", "Grid":
 			base.Workers = 0
-		case "Jobs", "MaxFails":
+		case "Jobs", "MaxFails", "PackLogs":
 			base.Workers, base.Array = 0, []string{"1-2"}
 		}
 		changed := base

@@ -54,6 +54,9 @@ type Spec struct {
 	Jobs int `json:"jobs,omitempty"`
 	// MaxFails ends a sweep when this many tasks have failed. Zero means no limit.
 	MaxFails int `json:"max_fails,omitempty"`
+	// PackLogs stores the short stdout and stderr of all tasks in one file, which "zorilla logs" reads. Only tasks
+	// with other files then get a directory. A rerun always has the value of the sweep's first run.
+	PackLogs bool `json:"pack_logs,omitempty"`
 
 	// Retries is how often a program that failed is started again. Zero means what the job script
 	// asks for. [None] means never.

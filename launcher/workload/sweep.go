@@ -13,6 +13,9 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
+// manyTasks is the number of tasks above which a note suggests --pack-logs.
+const manyTasks = 10_000
+
 // readSweep lists the tasks, if the Spec or its job script asks for a sweep.
 func (r *resolver) readSweep() error {
 	spec, script := &r.spec, r.script
@@ -36,6 +39,8 @@ func (r *resolver) readSweep() error {
 	switch {
 	case !wanted.Any() && spec.Jobs != 0:
 		return hint.Errorf(errors.New("--jobs applies only to a sweep"), advice)
+	case !wanted.Any() && spec.PackLogs:
+		return hint.Errorf(errors.New("--pack-logs applies only to a sweep"), advice)
 	case !wanted.Any() && spec.MaxFails != 0:
 		return hint.Errorf(errors.New("--max-fails applies only to a sweep"), advice)
 	case !wanted.Any():
@@ -53,7 +58,13 @@ func (r *resolver) readSweep() error {
 		return err
 	}
 	sweep.MaxFails = max(spec.MaxFails, 0)
+	sweep.PackLogs = spec.PackLogs
 	r.job.Sweep = sweep
+
+	if sweep.Count() > manyTasks && !sweep.PackLogs {
+		text := fmt.Sprintf("each of the %d tasks gets a directory with its stdout and stderr, which takes time and disk space", sweep.Count())
+		r.job.Remarks = append(r.job.Remarks, hint.Add(text, "add --pack-logs to store that output in one file, and read it with zorilla logs"))
+	}
 	return nil
 }
 

@@ -103,7 +103,7 @@ func (s *longSweep) run() {
 		b.Fatal(err)
 	}
 	defer stdout.Close()
-	cmd := s.command("run", "--quiet", "--sites", sites, "--out", s.out, "--array", fmt.Sprintf("1-%d", s.tasks), "/bin/echo", s.prefix+"{}"+s.suffix)
+	cmd := s.command("run", "--quiet", "--sites", sites, "--out", s.out, "--pack-logs", "--array", fmt.Sprintf("1-%d", s.tasks), "/bin/echo", s.prefix+"{}"+s.suffix)
 	cmd.Stdout, cmd.Stderr = stdout, os.Stderr
 	start := time.Now()
 	if err := cmd.Start(); err != nil {

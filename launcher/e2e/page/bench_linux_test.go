@@ -144,7 +144,7 @@ func openPage(b *testing.B) {
 	address, server := u.serve()
 	defer server.Process.Signal(syscall.SIGCONT)
 	for b.Loop() {
-		name := u.zorilla(0, "run", "--detach", "--array", "1-1000000", "/bin/echo", "{}")
+		name := u.zorilla(0, "run", "--detach", "--pack-logs", "--array", "1-1000000", "/bin/echo", "{}")
 		u.open(address + "#/" + name)
 		views := [][2]string{{"overview", ".site"}, {"tasks?state=done&order=desc", "tr.link"}}
 		begins := make([][]time.Time, len(views)) // of the periods; the page works in the even ones

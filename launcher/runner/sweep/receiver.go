@@ -180,7 +180,7 @@ func (r *receiver) place(ctx context.Context, b *bundle, accepted []wire.TaskEnd
 				b.placed = append(b.placed, tasks.Name(int(t.Number)))
 			}
 		}
-		if !r.table.packs() {
+		if !r.table.tasks.PackLogs {
 			return 0, nil
 		}
 
@@ -203,12 +203,12 @@ func (r *receiver) place(ctx context.Context, b *bundle, accepted []wire.TaskEnd
 func (r *receiver) placeTask(b *bundle, t wire.TaskNumber, mayExist bool) (bool, error) {
 	one := b.outputs[t.Index]
 	nothingToMove := !one.hasDir && !mayExist
-	if r.table.packs() && nothingToMove {
+	if r.table.tasks.PackLogs && nothingToMove {
 		return false, nil
 	}
 
 	dir := b.taskDir(t.Index)
-	if r.table.packs() || one.Attempt == 0 { // a task that did not start has no packed outputs
+	if r.table.tasks.PackLogs || one.Attempt == 0 { // a task that did not start has no packed outputs
 		return one.hasDir, r.outputs.PlaceTask(r.table.dir, int(t.Index), dir)
 	}
 

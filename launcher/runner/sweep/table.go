@@ -12,7 +12,6 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/runner/attempt"
 	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
-	coresweep "github.com/zorilla-grid/zorilla/pilot/core/sweep"
 )
 
 // A table is the task table in the output directory, with the tasks that this run is to complete. It is safe for
@@ -59,9 +58,6 @@ func describeTasks[T int | uint32](list *tasks.Sweep, indices []T) string {
 	}
 	return format.Plural(len(numbers), "task") + " " + format.Shortened(tasks.Ranges(numbers), attempt.MaxText)
 }
-
-// packs reports whether the tasks' short stdout and stderr are stored together in one file in the output directory.
-func (t *table) packs() bool { return t.tasks.Count() > coresweep.PackOver }
 
 // isDone reports whether the task with the given index is done and its result is on this machine.
 func (t *table) isDone(index uint32) bool { return t.dir.Row(int(index)).State == tasks.Done }

@@ -22,7 +22,7 @@ func (s *Sweep) Extend(wanted *Sweep) (all *Sweep, unnamed []int, err error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	all = &Sweep{MaxConcurrent: s.MaxConcurrent, MaxFails: s.MaxFails}
+	all = &Sweep{MaxConcurrent: s.MaxConcurrent, MaxFails: s.MaxFails, PackLogs: s.PackLogs}
 	if slices.EqualFunc(s.Params, wanted.Params, Param.equal) && slices.Equal(s.Numbers, wanted.Numbers) && slices.Equal(s.Widths, wanted.Widths) {
 		all.Numbers, all.Widths, all.Params = s.Numbers, s.Widths, s.Params
 		return all, nil, nil

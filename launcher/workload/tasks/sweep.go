@@ -29,6 +29,10 @@ type Sweep struct {
 
 	MaxConcurrent int `json:"max_concurrent,omitempty"` // maximum tasks running at once; 0 means one for each slot
 	MaxFails      int `json:"max_fails,omitempty"`      // the sweep ends when this many tasks have failed; 0 means no limit
+
+	// PackLogs stores the tasks' short stdout and stderr together in one file of the output directory. It is the same
+	// in all runs of a sweep.
+	PackLogs bool `json:"pack_logs,omitempty"`
 }
 
 // Numbers is a list of task numbers. Its JSON form is an array. A long list of consecutive numbers is an object

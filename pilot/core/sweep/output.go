@@ -14,14 +14,13 @@ import (
 
 // Outputs (stdout or stderr) of at most MaxPacked bytes travel in one file, PackName at the top of their
 // bundle's file set. Longer outputs are files in the task's directory. The launcher writes each packed
-// output to a file of its own, unless the sweep has more than PackOver tasks: then it appends them to a
+// output to a file of its own, unless the sweep has --pack-logs: then it appends them to a
 // file of the same name and format in the output directory.
 //
 // The file is a sequence of records. Each record has the task's index, its attempt and the lengths of both
 // outputs (all uint32, little-endian), followed by the outputs. The concatenation of two such files is
 // therefore a valid file. If a task appears twice, the later record counts.
 const (
-	PackOver  = 10_000
 	PackName  = "outputs"
 	MaxPacked = 64 << 10
 )

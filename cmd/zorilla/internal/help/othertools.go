@@ -29,6 +29,7 @@ var otherTools = []struct{ names, advice string }{
 	{"arg-file each-line from-json", "use --each @FILE"},
 	{"colsep csv header", "use --table FILE, and {NAME} for the column with that header"},
 	{"P max-procs", "use -j N"},
+	{"stream", "use --pack-logs"},
 	{"halt halt-now", "use --max-fails N"},
 	{"retry-failed resume resume-failed", "use zorilla rerun RUN"},
 	{"crash-limit requeue", "use --retries N; a worker whose machine fails is restarted even without it"},
