@@ -26,7 +26,7 @@ still be running. For details, run "zorilla help page".
 
 Examples:
    zorilla report
-   zorilla report --trace -o sweep.json ab12cd34   # for ui.perfetto.dev
+   zorilla report -o sweep.html ab12cd34
    zorilla report --json | jq .tasks.failures
 
 Exit status: 0; 2 if there is no such run, or the file cannot be written.`
@@ -39,7 +39,6 @@ func reportCommand(stdout *os.File) *cli.Command {
 		Description: reportHelp,
 		Flags: []cli.Flag{
 			&cli.StringFlag{Name: "output", Aliases: []string{"o"}, Usage: "write to `FILE`; - is standard output"},
-			&cli.BoolFlag{Name: "trace", DisableDefaultText: true, Usage: "write trace.json, with every task, in the format that Perfetto opens"},
 			&cli.BoolFlag{Name: "json", DisableDefaultText: true, Usage: "print the data of the report as one line of JSON"},
 		},
 		Action: func(c *cli.Context) error { return writeReport(c, stdout) },
@@ -49,9 +48,6 @@ func reportCommand(stdout *os.File) *cli.Command {
 func writeReport(c *cli.Context, stdout *os.File) error {
 	if c.NArg() > 1 {
 		return usage(c.Command.HelpName, "expected at most one RUN")
-	}
-	if c.Bool("trace") && c.Bool("json") {
-		return usage(c.Command.HelpName, "--trace and --json cannot be combined")
 	}
 
 	state, err := openState()
@@ -73,13 +69,10 @@ func writeReport(c *cli.Context, stdout *os.File) error {
 
 	var name string
 	var write func(io.Writer) error
-	switch {
-	case c.Bool("trace"):
-		name, write = "trace.json", run.WriteTrace
-	case c.Bool("json"):
+	if c.Bool("json") {
 		name = "-"
 		write = func(w io.Writer) error { return json.NewEncoder(w).Encode(run.Snapshot(c.Context, web.ReportRows)) }
-	default:
+	} else {
 		html, err := web.Report(c.Context, run)
 		if err != nil {
 			return err
@@ -141,7 +134,7 @@ func replaceReport(path string, write func(io.Writer) error) error {
 	return os.Rename(temp, path)
 }
 
-// reportStart returns the first bytes of a file, which are the same in all reports of one format.
+// reportStart returns the first bytes of a file, which are the same in all reports.
 func reportStart(path string) (start [110]byte) {
 	f, err := os.OpenFile(path, disk.ReadFlags, 0)
 	if err == nil {

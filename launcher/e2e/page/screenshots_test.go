@@ -109,5 +109,4 @@ func TestScreenshots(t *testing.T) {
 	height, _ := strconv.Atoi(u.eval("Math.round($('.card').getBoundingClientRect().bottom + scrollY + 14)"))
 	u.screenshot(filepath.Join(*screenshots, "readme.png"), 1100, height, 1.5)
 	u.zorilla(0, "report", "--output", filepath.Join(*screenshots, "report.html"), r.name)
-	u.zorilla(0, "report", "--trace", "--output", filepath.Join(*screenshots, "trace.json"), r.name)
 }

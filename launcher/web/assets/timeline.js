@@ -170,7 +170,7 @@ function tasksCard(line, o, x, width) {
   }
   let text = `No ${unit} ran in this period.`;
   if (line.tasks > 0) text = `${plural(line.tasks, unit)} ran in this period. Zoom in to see each of them.`;
-  if (line.tasks > 0 && snapshot) text = `The ${plural(line.tasks, unit)} do not fit in a report. To see each, use zorilla ui or zorilla report --trace.`;
+  if (line.tasks > 0 && snapshot) text = `The ${plural(line.tasks, unit)} do not fit in a report. To see each, use zorilla ui.`;
   return card(title, "", h("p.muted", text));
 }
 

@@ -1,4 +1,4 @@
-// Package view summarizes runs for the web page, the HTML report and the trace file.
+// Package view summarizes runs for the web page and the HTML report.
 //
 // A [Run] reads the events of one run into memory, at about 100 bytes for each task. While the run has a
 // launcher, it also uses the control API for the things that are not recorded: running tasks, their

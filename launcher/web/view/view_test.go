@@ -1,9 +1,7 @@
 package view_test
 
 import (
-	"bytes"
 	"cmp"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -401,36 +399,6 @@ func TestDetail(t *testing.T) {
 	if _, err := run.Detail(t.Context(), 3, 3); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("a task that does not exist: got %v, want ErrNotExist", err)
 	}
-}
-
-func TestTrace(t *testing.T) {
-	var text bytes.Buffer
-	if err := gridRun(t).WriteTrace(&text); err != nil {
-		t.Fatal(err)
-	}
-	var trace struct {
-		TraceEvents []struct {
-			Ph           string
-			Tid, Ts, Dur int
-		}
-	}
-	if err := json.Unmarshal(text.Bytes(), &trace); err != nil {
-		t.Fatalf("%v\n%s", err, &text)
-	}
-	// Perfetto drops the slices of a thread that overlap without nesting.
-	ends := make(map[int]int)
-	count := 0
-	for _, e := range trace.TraceEvents {
-		if e.Ph != "X" {
-			continue
-		}
-		if e.Ts < ends[e.Tid] {
-			t.Errorf("%+v overlaps the previous slice of its thread", e)
-		}
-		ends[e.Tid] = e.Ts + e.Dur
-		count++
-	}
-	check(t, "slices", count, 6)
 }
 
 func TestList(t *testing.T) {
