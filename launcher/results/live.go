@@ -38,8 +38,6 @@ type MirrorConfig struct {
 	Node   *replica.Node
 	Seen   *staging.Seen
 	Room   func() int64 // returns the free bytes in Out; 0 means unknown
-	// Changed is called with the files in a directory that were written or removed.
-	Changed func(dir string, names []string)
 	// Renamed is called after an update with the first file whose name this machine cannot represent.
 	Renamed func(rank uint32, name, local string)
 }
@@ -91,13 +89,11 @@ func (h *Mirrors) Receive(ctx context.Context, from wire.NodeID, m *wire.NewVers
 		return false, context.Canceled
 	}
 
-	before := c.names()
 	if c.attempt != m.Of.Attempt {
 		if err := h.begin(c); err != nil {
 			return false, staging.DestinationError(err)
 		}
 		c.attempt = m.Of.Attempt
-		h.Changed(c.dir, before)
 	}
 
 	here := c.index()
@@ -107,8 +103,7 @@ func (h *Mirrors) Receive(ctx context.Context, from wire.NodeID, m *wire.NewVers
 	}
 	defer v.Release()
 
-	changed, err := c.update(ctx, v, here, h.Room())
-	h.Changed(c.dir, changed)
+	err = c.update(ctx, v, here, h.Room())
 	if len(c.renamed) > 0 {
 		name := slices.Min(slices.Collect(maps.Keys(c.renamed)))
 		h.Renamed(m.Of.Rank, name, c.renamed[name])
@@ -220,9 +215,7 @@ func (h *Mirrors) MoveAside(rank uint32, to string, skip func(name string) bool)
 		h.Out.Remove(c.dir) // remove the task's directory if it is empty; the result replaces it in any case
 	}
 
-	names := c.names()
 	c.mirror = newMirror(h.Out, h.Umask, c.dir)
-	h.Changed(c.dir, names)
 	return true, nil
 }
 
@@ -248,7 +241,6 @@ func (h *Mirrors) Placed(rank uint32) {
 		return
 	}
 	defer c.Unlock()
-	h.Changed(c.dir, c.cleared)
 	if h.Tasks {
 		disk.Remove(filepath.Join(h.Out.Name(), c.dir+earlierSuffix)) //nolint:errcheck // a leftover is harmless, and its name shows that it is old
 	}

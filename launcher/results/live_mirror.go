@@ -35,7 +35,6 @@ type mirror struct {
 	files   map[string]mirrored // the files that the mirror has written, by their names among the results
 	renamed map[string]string   // the path in dir of each file whose name this machine cannot represent
 	tops    map[string]bool     // top-level directories in dir that the mirror created
-	cleared []string            // the files that clear has removed
 }
 
 type mirrored struct {
@@ -52,14 +51,6 @@ func (m *mirror) local(name string) string { return cmp.Or(m.renamed[name], name
 
 // pathOf is like local, but returns the path in the output directory.
 func (m *mirror) pathOf(name string) string { return path.Join(m.dir, m.local(name)) }
-
-// names returns the paths of the files in m.dir.
-func (m *mirror) names() (names []string) {
-	for name := range m.files {
-		names = append(names, m.local(name))
-	}
-	return names
-}
 
 // index maps each chunk to its location in a mirror's files.
 type index map[wire.Digest]chunkAt
@@ -127,10 +118,10 @@ func (m *mirror) read(name string, off, size int64) []byte {
 	return data[:n]
 }
 
-// update makes the local files match the snapshot v, and returns the names of the changed files. It fails
-// if that needs more than room bytes; 0 means no limit. It writes all new files before it replaces any,
-// because a rotated log is built from the chunks of the old file.
-func (m *mirror) update(ctx context.Context, v *snapshot.Version, here index, room int64) (changed []string, err error) {
+// update makes the local files match the snapshot v. It fails if that needs more than room bytes; 0 means
+// no limit. It writes all new files before it replaces any, because a rotated log is built from the chunks
+// of the old file.
+func (m *mirror) update(ctx context.Context, v *snapshot.Version, here index, room int64) (err error) {
 	from, part := source{m, v, here}, partPrefix+m.dir
 	defer disk.Remove(filepath.Join(m.out.Name(), part)) //nolint:errcheck // the next update fails if files remain
 	w := snapshot.NewWriter(m.out, m.umask)
@@ -158,29 +149,27 @@ func (m *mirror) update(ctx context.Context, v *snapshot.Version, here index, ro
 		case room > 0 && left < 0:
 			err = disk.ErrFull
 		case grows:
-			changed, err = append(changed, m.local(name)), from.append(ctx, w, f, old.Size)
+			err = from.append(ctx, w, f, old.Size)
 		default:
 			err = from.stage(ctx, w, f, path.Join(part, strconv.Itoa(len(written))))
 			written = append(written, f)
 		}
 		if err != nil {
-			return changed, fmt.Errorf("%q: %w", f.Path, staging.DestinationError(err))
+			return fmt.Errorf("%q: %w", f.Path, staging.DestinationError(err))
 		}
 	}
 
 	for name := range gone {
-		changed = append(changed, m.local(name))
 		err = cmp.Or(err, m.remove(name))
 	}
 	for i, f := range written { // an error does not prevent installing the other files
 		err = cmp.Or(err, m.install(w, f, path.Join(part, strconv.Itoa(i))))
-		changed = append(changed, m.local(staging.ResultName(f.Path)))
 	}
 
 	if err != nil {
 		err = staging.DestinationError(err)
 	}
-	return changed, err
+	return err
 }
 
 // extends reports whether f consists of the local file's content plus appended data.
@@ -289,9 +278,6 @@ func (m *mirror) remove(name string) error {
 // clear removes all mirrored files. If a local program, such as a log viewer, has added files to a
 // directory, clear renames that directory, because the result needs its name. The error may be a [*heldError].
 func (m *mirror) clear() error {
-	if len(m.files) > 0 {
-		m.cleared = m.names()
-	}
 	if err := removeEach(slices.Sorted(maps.Keys(m.files)), m.remove); err != nil {
 		return err
 	}

@@ -55,7 +55,7 @@ func (b *mirrorTest) send(all files) (sent int, err error) {
 	if err := errors.Join(err, v.Seal()); err != nil {
 		b.Fatal(err)
 	}
-	_, err = b.update(b.Context(), v, here, b.room)
+	err = b.update(b.Context(), v, here, b.room)
 	return sent, err
 }
 

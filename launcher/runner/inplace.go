@@ -37,7 +37,7 @@ func (j *jobRun) prepareEnd() (err error) {
 	}
 
 	if j.opts.Saved != nil {
-		j.inPlace, err = inplace.Resume(j.dir)
+		j.inPlace, err = inplace.Open(j.dir)
 		return err
 	}
 

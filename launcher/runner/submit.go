@@ -57,7 +57,7 @@ func (j *jobRun) submit(ctx context.Context) error {
 
 	answer := make(chan error, 1)
 	err = j.agent.Call(ctx, func(now time.Duration, n *core.Node) {
-		collected, startErr := j.run.Start(j.inPlace)
+		collected, startErr := j.run.Start()
 		for _, e := range collected {
 			j.workers.changed(e)
 		}

@@ -3,7 +3,7 @@
 //
 // Results arrive in zorilla-runs/RUN/task-N or worker-N as in any run. [Begin] records when the run started,
 // and [Run.NoteInputs] which files were sent. [Run.Put] moves the results to their places when the run has
-// ended. Until then a [Preview] shows the files of --live.
+// ended.
 //
 // # No data is lost
 //

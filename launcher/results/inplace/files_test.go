@@ -25,10 +25,6 @@ func TestFileOperationsLoseNoData(t *testing.T) {
 		"create over a file":           {func() error { return create("a", "b", "part") }, fs.ErrExist, unchanged},
 		"copy over a file":             {func() error { return duplicate("a", "b") }, fs.ErrExist, unchanged},
 		"move to a missing directory":  {func() error { return move("a", filepath.Join("missing", "a")) }, fs.ErrNotExist, unchanged},
-		"swap with an edited file": {func() error {
-			was, _ := os.Lstat("a")
-			return swap("a", "b", "part", was)
-		}, errEdited, unchanged},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Chdir(t.TempDir())

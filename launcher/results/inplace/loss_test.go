@@ -3,10 +3,8 @@
 package inplace_test
 
 import (
-	"maps"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -31,7 +29,7 @@ func TestNothingIsRemovedAfterFailedWrite(t *testing.T) {
 	wantFiles(t, r.root, files{"a.sh": "", "old": "data", "d": "in the way"})
 
 	must(t, os.Remove(filepath.Join(r.root, "d")))
-	again, err := inplace.Resume(r.state)
+	again, err := inplace.Open(r.state)
 	must(t, err)
 	must(t, again.Put(nil, r.report))
 	wantFiles(t, r.root, files{"a.sh": "", "d/new": "data"})
@@ -161,37 +159,6 @@ func TestRerunPreservesFilesAndDistrust(t *testing.T) {
 	files{changes2: removed("best")}.write(t, r.Out)
 	must(t, again.Put(nil, r.report))
 	wantFiles(t, r.root, files{"best": "1"})
-}
-
-func TestPreviewOfHostileResults(t *testing.T) {
-	here := files{"away": "-> ../other", "../other/x": "x", "store/HEAD": "ref: refs/heads/main", "env/pyvenv.cfg": "", "ignored": "own"}
-	results := files{
-		"away/new": "evil", "store/config": "evil", "env/data": "evil", "bare/HEAD": "ref: x", "_netrc": "evil",
-		"ignored": "evil", "link": "-> ignored", "tool": "#!/bin/sh", ".marker": "",
-	}
-	r := beginAs(t, inplace.Run{}, here, files{"task-2/late": "x"})
-	results.write(t, filepath.Join(r.Out, "task-1"))
-	before := read(t, filepath.Dir(r.root))
-
-	v := r.Preview()
-	v.Show("task-1", slices.Collect(maps.Keys(results)))
-	wantFiles(t, filepath.Dir(r.root), before)
-
-	must(t, v.Close())
-	v.Show("task-2", []string{"late"})
-	wantFiles(t, filepath.Dir(r.root), before)
-}
-
-func TestPreviewPreservesFilesInItsDirectories(t *testing.T) {
-	r := begin(t, nil, files{"task-1/d/log": "1", "task-1/e/log": "1"})
-	v := r.Preview()
-	v.Show("task-1", []string{"d/log", "e/log"})
-
-	own := files{"d/notes": "own", "e": "own"}
-	must(t, os.RemoveAll(filepath.Join(r.root, "e")))
-	own.write(t, r.root)
-	must(t, v.Close())
-	wantFiles(t, r.root, own)
 }
 
 // Put was killed after it had exchanged the files, so the temporary file is the only copy of the old one.

@@ -59,7 +59,6 @@ type putter struct {
 // the files that are not in place remain in the tasks' directories, and Put can be called again. The exception is
 // [ErrStale], after which nothing remains to be done.
 func (r *Run) Put(failed map[string]bool, report func(Line)) error {
-	r.undoPreview(r.state)
 	out, err := os.Stat(r.Out)
 	if err != nil {
 		return err

@@ -63,7 +63,7 @@ type Run struct {
 	Placed map[string]project.SweepFile // files that earlier runs of the sweep put in place, by local path
 
 	state string
-	mu    *sync.Mutex // held by NoteInputs and by a Preview
+	mu    *sync.Mutex // held by NoteInputs and NoteCorrected
 }
 
 // startDir returns the directory in which the run was started.
@@ -97,7 +97,6 @@ func Begin(r Run, state, earlier string) (*Run, error) {
 			r.Sent, r.Loaded, r.AllLocal = old.Sent, old.Loaded, r.AllLocal && old.AllLocal
 			r.Corrected = old.Corrected
 			r.Each, r.Own = merged(old.Each, r.Each), merged(old.Own, r.Own)
-			r.undoPreview(earlier)
 		case !errors.Is(err, fs.ErrNotExist):
 			return nil, err
 		}
@@ -106,16 +105,6 @@ func Begin(r Run, state, earlier string) (*Run, error) {
 		}
 	}
 	return &r, r.save()
-}
-
-// Resume is [Open] for a launcher that takes the run over.
-func Resume(state string) (*Run, error) {
-	r, err := Open(state)
-	if err != nil {
-		return nil, err
-	}
-	r.undoPreview(state)
-	return r, r.save()
 }
 
 // merged returns the entries of two maps; those of b take precedence.

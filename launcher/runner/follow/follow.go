@@ -19,7 +19,6 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/provision"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/results"
-	"github.com/zorilla-grid/zorilla/launcher/results/inplace"
 	"github.com/zorilla-grid/zorilla/launcher/runner/attempt"
 	"github.com/zorilla-grid/zorilla/launcher/session"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
@@ -27,7 +26,6 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 	"github.com/zorilla-grid/zorilla/pilot/core/job"
-	"github.com/zorilla-grid/zorilla/staging"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 	"github.com/zorilla-grid/zorilla/staging/glob"
 	"github.com/zorilla-grid/zorilla/staging/replica"
@@ -66,7 +64,6 @@ type Follower struct {
 	// Start sets these fields. Their methods may be called on nil.
 	Live        *results.Mirrors     // local copies of the files of running programs; nil without --live and --checkpoint
 	Checkpoints *checkpoints.Tracker // nil without --checkpoint
-	preview     *inplace.Preview     // shows live files at their final paths; nil unless both --live and "--out ." are given
 
 	cfg    Config
 	layout checkpoints.Layout
@@ -105,9 +102,9 @@ func CheckGlobs(job *workload.Job) error {
 	return nil
 }
 
-// Start prepares to receive files until ctx ends. InPlace is nil without "--out .", and earlier is nil unless the job
-// continues another run. Start runs on the event loop of the launcher's node.
-func (f *Follower) Start(ctx context.Context, inPlace *inplace.Run, earlier *checkpoints.Earlier) error {
+// Start prepares to receive files until ctx ends. Earlier is nil unless the job continues another run.
+// Start runs on the event loop of the launcher's node.
+func (f *Follower) Start(ctx context.Context, earlier *checkpoints.Earlier) error {
 	job := f.cfg.Job
 	if len(job.Live)+len(job.Checkpoint) == 0 {
 		return nil
@@ -116,10 +113,6 @@ func (f *Follower) Start(ctx context.Context, inPlace *inplace.Run, earlier *che
 	allows, err := snapshot.PreviewFilter(job.Live, job.Outputs, job.Checkpoint)
 	if err != nil {
 		return err
-	}
-	liveGlobs, _ := glob.ParseList(job.Live) // ignore the error: PreviewFilter has validated the globs
-	if len(liveGlobs) > 0 {
-		f.preview = inPlace.Preview()
 	}
 
 	f.Live = results.NewMirrors(results.MirrorConfig{
@@ -131,11 +124,6 @@ func (f *Follower) Start(ctx context.Context, inPlace *inplace.Run, earlier *che
 		Node:   f.cfg.Replicas,
 		Seen:   &f.cfg.Outputs.Seen,
 		Room:   f.cfg.Outputs.Room,
-		Changed: func(dir string, names []string) {
-			f.preview.Show(dir, slices.DeleteFunc(slices.Clone(names), func(name string) bool {
-				return !liveGlobs.Match(staging.OriginalName(name))
-			}))
-		},
 		Renamed: func(rank uint32, name, local string) {
 			const text = "this file system cannot represent the names of some --live files; %s is stored as %s"
 			if f.warned.First(text) {
@@ -283,9 +271,6 @@ func (f *Follower) Close(sessionClosing func() bool) {
 		if err := results.TidyMirrors(f.cfg.Out.Root, f.cfg.Units.IsFinal); err != nil {
 			f.cfg.Log.Warn("cannot remove the live files of an earlier launcher", "error", err)
 		}
-	}
-	if err := f.preview.Close(); err != nil {
-		f.cfg.Log.Warn("cannot close the preview of the live files", "error", err)
 	}
 }
 

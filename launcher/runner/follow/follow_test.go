@@ -60,7 +60,7 @@ func TestEarlierStartKeepsLogsAndOutputs(t *testing.T) {
 // A job without --live and --checkpoint has no checkpoints to give, and shows a pilot's warning once.
 func TestAnswersWithoutFiles(t *testing.T) {
 	f, events := newFollower(t, new(workload.Job))
-	if err := f.Start(t.Context(), nil, nil); err != nil {
+	if err := f.Start(t.Context(), nil); err != nil {
 		t.Fatal(err)
 	}
 

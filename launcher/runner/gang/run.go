@@ -9,7 +9,6 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/control"
 	"github.com/zorilla-grid/zorilla/launcher/internal/checkpoints"
 	"github.com/zorilla-grid/zorilla/launcher/record"
-	"github.com/zorilla-grid/zorilla/launcher/results/inplace"
 	"github.com/zorilla-grid/zorilla/launcher/runner/inputs"
 	"github.com/zorilla-grid/zorilla/launcher/runner/kind"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
@@ -110,7 +109,7 @@ func (r *run) AwaitSaved(ctx context.Context) {
 	}
 }
 
-func (r *run) Start(inPlace *inplace.Run) ([]core.WorkerChanged, error) {
+func (r *run) Start() ([]core.WorkerChanged, error) {
 	var earlier *checkpoints.Earlier
 	if r.job.EarlierRun != "" {
 		index := func(rank int) int {
@@ -121,7 +120,7 @@ func (r *run) Start(inPlace *inplace.Run) ([]core.WorkerChanged, error) {
 		}
 		earlier = &checkpoints.Earlier{TakenOver: true, Index: index, Done: r.earlier.hadSucceeded}
 	}
-	err := r.env.Follower.Start(r.work, inPlace, earlier)
+	err := r.env.Follower.Start(r.work, earlier)
 
 	var collected []core.WorkerChanged
 	for _, w := range r.earlier.byRank() {

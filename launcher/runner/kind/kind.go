@@ -189,7 +189,7 @@ type Submission interface {
 
 	// Start starts the follower. It returns the last changes of the workers that earlier launchers have collected. It
 	// runs on the event loop of the launcher's node, just before that gets the job.
-	Start(*inplace.Run) ([]core.WorkerChanged, error)
+	Start() ([]core.WorkerChanged, error)
 }
 
 // A Handler handles the events and requests of the network for a job.

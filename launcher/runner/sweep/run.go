@@ -14,7 +14,6 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/control"
 	"github.com/zorilla-grid/zorilla/launcher/internal/checkpoints"
 	"github.com/zorilla-grid/zorilla/launcher/results"
-	"github.com/zorilla-grid/zorilla/launcher/results/inplace"
 	"github.com/zorilla-grid/zorilla/launcher/runner/inputs"
 	"github.com/zorilla-grid/zorilla/launcher/runner/kind"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
@@ -271,12 +270,12 @@ func (*Run) Save(_ *job.Spec, register func() error) error { return register() }
 func (*Run) AwaitSaved(context.Context) {}
 
 // Start implements [kind.Submission].
-func (r *Run) Start(inPlace *inplace.Run) ([]core.WorkerChanged, error) {
+func (r *Run) Start() ([]core.WorkerChanged, error) {
 	var earlier *checkpoints.Earlier
 	if r.job.EarlierRun != "" {
 		earlier = &checkpoints.Earlier{TakenOver: r.job.Resume, Index: r.table.tasks.Index, Done: r.table.isDone}
 	}
-	return nil, r.env.Follower.Start(r.work, inPlace, earlier)
+	return nil, r.env.Follower.Start(r.work, earlier)
 }
 
 // Event implements [kind.Handler]. It does not block.
