@@ -57,14 +57,6 @@ func readCache(f *siteField, s *Site) {
 	}
 }
 
-// readKeep reads the former name of the key "cache".
-func readKeep(f *siteField, s *Site) {
-	_, hasCache := s.Keys["cache"]
-	if f.boolean() && !hasCache && !s.Cache.On() && !s.isLocal() {
-		s.Cache, _ = parseCache(DefaultCache)
-	}
-}
-
 // AcceptsCache reports whether the key "cache" applies to the site.
 func (s *Site) AcceptsCache() bool {
 	key, _ := LookupKey("cache")

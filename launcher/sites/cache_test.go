@@ -25,11 +25,6 @@ func TestCache(t *testing.T) {
 		{"", "cache = '/scratch/me/'", sites.Cache{Dir: "/scratch/me", Bytes: 20e9}},
 		{"", "cache = '/scratch/me:5GB'", sites.Cache{Dir: "/scratch/me", Bytes: 5e9}},
 		{"cache = '5GB'", "cache = 'none'", sites.Cache{}},
-		{"", "keep = true", sites.Cache{Bytes: 20e9}},
-		{"", "keep = true\ncache = '5GB'", sites.Cache{Bytes: 5e9}},
-		{"cache = '5GB'", "keep = true", sites.Cache{Bytes: 5e9}},
-		{"keep = true", "keep = false", sites.Cache{}},
-		{"keep = true", "cache = 'none'", sites.Cache{}},
 	} {
 		f, err := parse(c.defaults, c.own)
 		if err != nil {

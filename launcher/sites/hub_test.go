@@ -92,7 +92,7 @@ func TestNoShell(t *testing.T) {
 	t.Parallel()
 	rules := sites.Rules{Kind: func(*url.URL) gat.Kind { return gat.Kind{Queue: "grid", NoShell: true} }}
 	const site = "[site.a]\nurl = \"grid://h\"\nqueue = \"long\"\n"
-	for _, line := range []string{`hub = "none"`, `keep = true`, `shared = "/data"`, `public = "h:7420"`} {
+	for _, line := range []string{`hub = "none"`, `cache = "5GB"`, `shared = "/data"`, `public = "h:7420"`} {
 		_, err := sites.Parse("sites.toml", []byte(site+line), rules)
 		golden.Check(t, line, err)
 	}

@@ -23,7 +23,6 @@ type Key struct {
 	PerSite bool     // the key belongs to a single site, so it is invalid in [defaults]
 	Doc     string   // description of the key for users, in one or two sentences
 
-	former   bool             // the key is still accepted, but is not listed or suggested
 	needsHub bool             // the key configures the site's hub, so it is invalid if there is none
 	instead  map[Kinds]string // hints for kinds of site that do not accept the key; the sets must not overlap
 	read     func(f *siteField, s *Site)
@@ -86,7 +85,7 @@ func (k Kinds) String() string {
 
 // Keys returns all keys of a site, with related keys next to each other.
 func Keys() []Key {
-	return slices.DeleteFunc(slices.Clone(keys), func(k Key) bool { return k.former })
+	return slices.Clone(keys)
 }
 
 // LookupKey returns the key with the given name.
@@ -307,15 +306,6 @@ var keys = []Key{
 			ForLocal: "remove the key, because this machine always caches packages",
 		},
 		read: readCache,
-	},
-	{
-		Name:    "keep",
-		Type:    Boolean,
-		Example: "true",
-		For:     ForLocal | ForHost | ForCluster,
-		Doc:     `The former way to write cache = "` + DefaultCache + `".`,
-		former:  true,
-		read:    readKeep,
 	},
 	{
 		Name:    "keep_data",

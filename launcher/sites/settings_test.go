@@ -105,7 +105,7 @@ func TestSettingValues(t *testing.T) {
 		"constraint=a=b":               "a=b",
 		"cores=4":                      int64(4),
 		"max_core_hours=1.5":           1.5,
-		"keep=false":                   false,
+		"spot=false":                   false,
 		"queue_timeout=1h":             "1h",
 		"hosts=n[1,3], me@x:22":        []any{"n[1,3]", "me@x:22"},
 		"hosts=[::1],[::2]":            []any{"[::1]", "[::2]"},
@@ -166,7 +166,7 @@ func TestSettingsOfBuiltInSite(t *testing.T) {
 func TestSettingErrors(t *testing.T) {
 	t.Parallel()
 	for _, setting := range []string{
-		"qeueu=long", "nonsense=1", "queue", "queue=", "cores=many", "cores=0", "keep=yes", "use=some",
+		"qeueu=long", "nonsense=1", "queue", "queue=", "cores=many", "cores=0", "sandbox=yes", "use=some",
 		"dsa.queue=long", "elsewhere.queue=long", "lab.queue=long", "spot=true", "url=ssh://x", "here.hub_cpu=10%",
 	} {
 		_, err := chooseWith(t, nil, setting)

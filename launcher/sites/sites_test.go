@@ -73,7 +73,7 @@ disk = "1.5TiB"
 walltime = "1h30m"
 after = "2m"
 scratch = "/scratch/me/"
-keep = true
+cache = "20GB"
 hub = "none"
 lease = "1d"
 setup = ["a", """b
@@ -170,7 +170,7 @@ func TestParseSitesErrors(t *testing.T) {
 		{"many slots", ok + "slots = 4097\n"},
 		{"fraction", ok + "pilots = 1.5\n"},
 		{"more slots than cores", ok + "slots = 4\ncores = 2\n"},
-		{"keep in quotes", ok + "keep = \"yes\"\n"},
+		{"sandbox in quotes", ok + "sandbox = \"yes\"\n"},
 		{"hub", ok + "hub = \"maybe\"\n"},
 		{"use", ok + "use = \"some\"\n"},
 		{"use of a queue", queue + "use = \"all\"\n"},
@@ -240,7 +240,7 @@ func TestParseSitesErrors(t *testing.T) {
 
 // Parse reports all errors at once, in line order.
 func TestParseSitesReportsAll(t *testing.T) {
-	_, err := sites.Parse("f", []byte("[site.b]\nslts = 1\nmemory = \"x\"\n[site.a]\nurl = \"local:\"\nkeep = 1\n"), rules)
+	_, err := sites.Parse("f", []byte("[site.b]\nslts = 1\nmemory = \"x\"\n[site.a]\nurl = \"local:\"\nsandbox = 1\n"), rules)
 	golden.Check(t, "", err)
 }
 
