@@ -8,6 +8,7 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
+	"runtime"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/backends/shell"
@@ -35,13 +36,8 @@ type Backend struct {
 	shell.Limits
 
 	// Handshakes limits the concurrent logins to each server. Nil means no limit. It does not apply to the
-	// connections of the Single mode, or to those that ssh makes to a jump host.
+	// connections that ssh makes to a jump host.
 	Handshakes *shell.Handshakes
-
-	// Single makes each command connect and authenticate separately. That is always the case if the
-	// system's ssh cannot share connections (Windows). In this mode there are no prompts, no inner hosts
-	// and no forwarding.
-	Single bool
 }
 
 // Schemes returns "openssh".
@@ -61,8 +57,7 @@ func (Backend) Check(u *url.URL) error {
 
 // Open logs in as ssh does. If the user has an open ControlMaster for the host, Open uses its connection
 // and leaves it open. Otherwise Open makes one connection, which ends with the login or with this process.
-// The login implements [gat.Runner] and [gat.Files], and unless Single is set also [gat.Forwarder] and
-// [gat.Inward].
+// The login implements [gat.Runner], [gat.Files], [gat.Forwarder] and [gat.Inward]. Open always fails on Windows.
 func (b Backend) Open(ctx context.Context, t gat.Target) (gat.Login, error) {
 	if err := b.Check(t.URL); err != nil {
 		return nil, err
@@ -77,12 +72,13 @@ func (b Backend) Open(ctx context.Context, t gat.Target) (gat.Login, error) {
 }
 
 func (b Backend) open(ctx context.Context, t gat.Target, to address) (gat.Login, error) {
+	if runtime.GOOS == "windows" {
+		return nil, problem(gat.Permanent, "use ssh:// in place of openssh://, or run zorilla in WSL", errWindows)
+	}
+
 	p, err := find(ctx, b.Program, b.Timeout)
 	if err != nil {
 		return nil, err
-	}
-	if b.Single || !canMultiplex {
-		return b.openSingle(ctx, p, t, to)
 	}
 	c := &connector{b: b, p: p, t: t, to: to}
 	n, err := c.connect(ctx)
@@ -160,7 +156,7 @@ func (c *connector) startMaster(ctx context.Context, m *master, s settings, env 
 	}
 
 	args := append(c.options, "-N", "-S", escaped(m.socket()), "-o", "ControlMaster=yes", "-o", "ControlPersist=no")
-	args = append(args, c.b.options(s, m.prompter != nil, "VERBOSE")...)
+	args = append(args, c.b.options(s, m.prompter != nil)...)
 
 	var r *relayer
 	if dial := c.dialer(s); dial != nil {
@@ -268,6 +264,8 @@ func (c *connector) dialer(s settings) gat.DialFunc {
 	}
 	return c.t.Dial
 }
+
+var errWindows = errors.New("openssh:// does not work on Windows, whose ssh cannot share a connection")
 
 var errNoSelf = fmt.Errorf("%w: no helper program is configured to relay ssh's connection", gat.ErrCannot)
 

@@ -17,8 +17,7 @@
 // a class and a hint. Its prompts (SSH_ASKPASS) are passed to [gat.Target.Ask] with the site's name, one
 // at a time. If the user cannot be prompted, ssh runs with BatchMode.
 //
-// The package itself reads no configuration and no keys. On systems whose ssh cannot share a connection
-// (Windows), every command logs in separately. There, only keys that need no prompt work, and inner hosts
-// cannot be reached. A master that the user opened detects a dead network only as fast as its
-// ServerAliveInterval allows.
+// The package itself reads no configuration and no keys. A master that the user opened detects a dead
+// network only as fast as its ServerAliveInterval allows. The backend refuses to log in on Windows, whose
+// ssh cannot share a connection.
 package openssh

@@ -7,9 +7,6 @@ import (
 	"syscall"
 )
 
-// canMultiplex is true if this system's ssh lets several processes use one connection.
-const canMultiplex = true
-
 // pass sends file descriptors to the master, one per message as it expects.
 func (m *mux) pass(files ...*os.File) error {
 	for _, f := range files {

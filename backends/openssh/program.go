@@ -8,7 +8,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"runtime"
 	"slices"
 	"strconv"
 	"strings"
@@ -16,7 +15,6 @@ import (
 
 	"github.com/zorilla-grid/zorilla/backends/shell"
 	"github.com/zorilla-grid/zorilla/gat"
-	"github.com/zorilla-grid/zorilla/gat/x/jobobject"
 	"github.com/zorilla-grid/zorilla/gat/x/lazyregexp"
 )
 
@@ -35,7 +33,7 @@ func (v version) before(w version) bool {
 
 func (v version) String() string { return fmt.Sprintf("%d.%d", v.major, v.minor) }
 
-var versionForm = lazyregexp.New(`OpenSSH_(?:for_Windows_)?([0-9]{1,4})\.([0-9]{1,4})`)
+var versionForm = lazyregexp.New(`OpenSSH_([0-9]{1,4})\.([0-9]{1,4})`)
 
 // A program is the system's ssh.
 type program struct {
@@ -85,7 +83,7 @@ func (p program) run(ctx context.Context, env []string, args ...string) (out, er
 	cmd.Stdout, cmd.Stderr, cmd.Env, cmd.WaitDelay = &stdout, &stderr, env, time.Second
 	detach(cmd)
 	cmd.Cancel = func() error { killAll(cmd); return nil }
-	err = jobobject.Run(cmd)
+	err = cmd.Run()
 	switch cause := context.Cause(ctx); {
 	case err != nil && errors.Is(cause, errHung):
 		err = problem(gat.Transient, "check that no Match exec command in ~/.ssh/config hangs", fmt.Errorf("%w within %v", cause, p.limit))
@@ -138,9 +136,7 @@ func configFile(dir, home string) (string, error) {
 			fmt.Fprintf(&b, "IdentityFile %s\n", quoted(escaped(file)))
 		}
 	}
-	if runtime.GOOS != "windows" {
-		b.WriteString("Include /etc/ssh/ssh_config\n")
-	}
+	b.WriteString("Include /etc/ssh/ssh_config\n")
 	path := filepath.Join(dir, "config")
 	if err := os.WriteFile(path, []byte(b.String()), 0o600); err != nil {
 		return "", fmt.Errorf("write the configuration for ssh: %w", err)
@@ -149,7 +145,7 @@ func configFile(dir, home string) (string, error) {
 }
 
 // quoted quotes a path for ssh's configuration, which has no escape sequences.
-func quoted(path string) string { return `"` + filepath.ToSlash(path) + `"` }
+func quoted(path string) string { return `"` + path + `"` }
 
 // escaped protects the percent signs in path from expansion by ssh.
 func escaped(path string) string { return strings.ReplaceAll(path, "%", "%%") }
@@ -166,12 +162,12 @@ func exists(path string) bool {
 //	ClearAllForwardings     the user's forwardings are for the user's own sessions
 //	PermitLocalCommand      no, for the same reason
 //	EscapeChar              none, so that all bytes pass unchanged
-//	LogLevel                VERBOSE for a master, to learn how it authenticated; otherwise INFO
+//	LogLevel                VERBOSE, to learn how the master authenticated
 //	ServerAliveInterval     unless the user has set it
 //	ConnectTimeout          unless the user has set it
-func (b Backend) options(s settings, canPrompt bool, level string) []string {
+func (b Backend) options(s settings, canPrompt bool) []string {
 	o := []string{"-T", "-a", "-x", "-e", "none",
-		"-o", "ClearAllForwardings=yes", "-o", "PermitLocalCommand=no", "-o", "LogLevel=" + level}
+		"-o", "ClearAllForwardings=yes", "-o", "PermitLocalCommand=no", "-o", "LogLevel=VERBOSE"}
 	if !canPrompt {
 		o = append(o, "-o", "BatchMode=yes")
 	}

@@ -4,7 +4,6 @@ package openssh_test
 
 import (
 	"bufio"
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -105,39 +104,6 @@ func TestConformance(t *testing.T) {
 			}
 		},
 	})
-}
-
-// Without connection sharing, each command logs in separately but has the same result.
-func TestWithoutConnectionSharing(t *testing.T) {
-	t.Parallel()
-	f := testbed.Shared(t)
-	b := client(t, f)
-	b.Single = true
-	to := target(f.Bastion.Name, home(t, f))
-	l := open(t, b, to)
-	if out, _, code := gattest.Output(t, l, "/bin/sh", "-c", `printf '%s' "$1"; exit 255`, "x", "a 'b'\n"); out != "a 'b'\n" || code != 255 {
-		t.Errorf("output %q, status %d", out, code)
-	}
-	if _, _, code := gattest.Output(t, l, "/bin/sh", "-c", "kill -9 $$"); code != 128+9 {
-		t.Errorf("a killed command exited with status %d, want 137", code)
-	}
-	name := f.Bastion.TempDir(t) + "/file"
-	data := bytes.Repeat([]byte("data"), 100_000)
-	for _, mode := range []os.FileMode{0o644, 0o600} { // the first mode uses sftp, the second uses shell commands
-		if err := l.(gat.Files).Put(t.Context(), name, mode, bytes.NewReader(data)); err != nil {
-			t.Fatal(err)
-		}
-		var got bytes.Buffer
-		if err := l.(gat.Files).Get(t.Context(), name, &got, -1); err != nil || !bytes.Equal(got.Bytes(), data) {
-			t.Errorf("mode %v: Get returned %d bytes that differ from the file (%v)", mode, got.Len(), err)
-		}
-	}
-	if _, ok := l.(gat.Inward); ok {
-		t.Error("the login implements gat.Inward, which needs a shared connection")
-	}
-	wrongUser := to
-	wrongUser.URL = &url.URL{Scheme: "openssh", User: url.User("mallory"), Host: f.Bastion.Name}
-	gattest.Refused(t, b, wrongUser, gat.Denied, "Permission denied", "ssh -l mallory bastion")
 }
 
 // hostOf returns the ssh configuration for h under the name alias, followed by lines.

@@ -64,5 +64,5 @@ func algorithmHint(host string, neg *gossh.AlgorithmNegotiationError) string {
 			return fmt.Sprintf("to allow the server's outdated algorithm, add `Host %s` and `%s +%s` to ~/.ssh/config", host, keyword, a)
 		}
 	}
-	return "use openssh:// for this host, or ask its administrator to enable current SSH algorithms"
+	return "use " + systemClient + " for this host, or ask its administrator to enable current SSH algorithms"
 }

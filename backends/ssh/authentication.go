@@ -147,15 +147,15 @@ func (t *authentication) failure(ctx context.Context, timedOut bool, err error) 
 	case broken(err) || !strings.Contains(text, "unable to authenticate") && len(t.allowed) == 0:
 		return problem(gat.Transient, "check the user name, or try again later", fmt.Errorf("%s: the connection was closed: %s: %w", at, tried, err))
 	case t.partial:
-		return problem(gat.Denied, "use openssh:// for this host: the system's ssh supports more authentication methods",
+		return problem(gat.Denied, "use "+systemClient+" for this host: the system's ssh supports more authentication methods",
 			fmt.Errorf("%s: the server accepted a key, but also requires an unsupported method: %s", at, strings.Join(t.allowed, ", ")))
 	case len(t.tried) == 0 && refusesKeys:
-		return problem(gat.Denied, "use openssh:// for this host: the system's ssh supports more authentication methods",
+		return problem(gat.Denied, "use "+systemClient+" for this host: the system's ssh supports more authentication methods",
 			fmt.Errorf("%s: the server accepts no keys, only these methods: %s", at, strings.Join(t.allowed, ", ")))
 	case t.stillLocked != nil:
 		key = unlockHint(runtime.GOOS, usershell.Current().QuotePath(t.stillLocked.name))
 	case t.ring.securityKey != nil:
-		key = "run `ssh-add " + usershell.Current().QuotePath(t.ring.securityKey.name) + "` to load the key into ssh-agent, or use openssh:// for this host"
+		key = "run `ssh-add " + usershell.Current().QuotePath(t.ring.securityKey.name) + "` to load the key into ssh-agent, or use " + systemClient + " for this host"
 	case len(t.tried) == 0:
 		key = "create a key with ssh-keygen, and add its .pub file to ~/.ssh/authorized_keys on the host"
 	}
@@ -166,7 +166,7 @@ func (t *authentication) failure(ctx context.Context, timedOut bool, err error) 
 // from the keychain.
 func unlockHint(goos, key string) string {
 	if goos == "darwin" {
-		return "run `/usr/bin/ssh-add --apple-use-keychain " + key + "` to load the key into ssh-agent, or use openssh:// for this host"
+		return "run `/usr/bin/ssh-add --apple-use-keychain " + key + "` to load the key into ssh-agent, or use " + systemClient + " for this host"
 	}
 	return "run `ssh-add " + key + "` to load the key into ssh-agent"
 }

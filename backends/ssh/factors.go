@@ -28,7 +28,7 @@ const (
 var errHungUp = errors.New("the server closed the connection while it waited for an answer")
 
 const (
-	hintCannotPrompt = "run the command in a terminal, add a key that the server accepts without a prompt, or use openssh:// with an open ControlMaster connection"
+	hintCannotPrompt = "run the command in a terminal, add a key that the server accepts without a prompt, or use " + systemClient + " with an open ControlMaster connection"
 	hintWrongAnswer  = "test the login with ssh and a new code before you retry, because some servers lock an account after several wrong answers"
 )
 

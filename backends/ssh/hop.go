@@ -66,7 +66,7 @@ func (c *connector) resolve(ctx context.Context, e endpoint) (*hop, error) {
 		return nil, configError("the ssh configuration of "+e.host, err)
 	}
 	if config.Value("proxyusefdpass") == "yes" {
-		return nil, problem(gat.Permanent, "use openssh:// for this host", fmt.Errorf("the ssh configuration of %s uses ProxyUseFdpass, which ssh:// does not support", e.host))
+		return nil, problem(gat.Permanent, "use "+systemClient+" for this host", fmt.Errorf("the ssh configuration of %s uses ProxyUseFdpass, which ssh:// does not support", e.host))
 	}
 
 	if config.ConnectTimeout > 0 {
