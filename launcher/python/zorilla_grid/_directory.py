@@ -7,7 +7,6 @@ import shutil
 import stat
 import sys
 import tempfile
-import threading
 import time
 
 from _stamps import Stamps, checksum  # a worker imports this module from the directory of its script
@@ -19,18 +18,6 @@ CHANGING_EVENTS = frozenset(
     "open os.rename os.remove os.rmdir os.mkdir os.link os.symlink os.chmod os.truncate "
     "os.system os.posix_spawn os.fork subprocess.Popen sqlite3.connect".split()
 )
-OUTWARD_EVENTS = CHANGING_EVENTS - {"os.mkdir"} | {"os.chdir", "os.exec", "os.kill", "socket.connect", "builtins.input", "zorilla.thread"}
-
-
-class Refused(BaseException):
-    """An action that Directory.read_only does not allow."""
-
-
-def _is_importing():
-    frame = sys._getframe()
-    while frame and not frame.f_code.co_filename.startswith("<frozen importlib"):
-        frame = frame.f_back
-    return frame is not None
 
 
 def _inside(directory, path):
@@ -60,7 +47,6 @@ class Directory:
         self._elsewhere = set()  # files outside the directory that were written since the last scan
         self._dirty = False  # a call may have changed something
         self._updating = False
-        self._reader = None  # the thread that is in read_only
         self._due = 0
         private = tempfile.gettempdir(), os.environ["ZORILLA_CHANNEL_DIR"], sys.prefix, "/dev", "/proc", "/sys"
         self._private = [os.path.realpath(directory) for directory in private]
@@ -74,17 +60,6 @@ class Directory:
         self._appended = {path: self._tail(path) for path in self._appended}
         self._replaced, self._elsewhere = set(), set()
 
-    @contextlib.contextmanager
-    def read_only(self):
-        """Makes Python raise Refused when the body acts outside this process, asks for input or starts a thread, except during an import."""
-        start = threading.Thread.start  # not every version of Python has an audit event for it
-        threading.Thread.start = lambda thread: self._audit("zorilla.thread", ()) or start(thread)
-        self._reader = threading.get_ident()
-        try:
-            yield
-        finally:
-            self._reader, threading.Thread.start = None, start
-
     def _walk(self, directory):
         try:
             entries = list(os.scandir(directory))
@@ -97,10 +72,6 @@ class Directory:
                     yield from self._walk(entry.path)
 
     def _audit(self, event, args):
-        if self._reader and event in OUTWARD_EVENTS and self._reader == threading.get_ident():
-            is_harmless = event == "open" and (not args[2] & (os.O_WRONLY | os.O_RDWR) or isinstance(args[0], int) or args[0] == os.devnull)
-            if not is_harmless and not _is_importing():
-                raise Refused(event)
         if event not in CHANGING_EVENTS or self._updating:
             return
         if event == "open":

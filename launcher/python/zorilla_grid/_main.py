@@ -3,11 +3,9 @@
 import __future__
 import ast
 import builtins
-import contextlib
 import functools
 import importlib
 import io
-import logging
 import operator
 import os
 import pathlib
@@ -17,7 +15,6 @@ import sys
 import types
 
 import _buffers  # a worker imports this module from the directory of its script
-from _directory import Refused
 
 _OWN = object()  # stands for a value that the worker has made itself, or lacks
 
@@ -46,35 +43,6 @@ def _contents(value):
     return list(value) if type(value) in (list, set) else list(getattr(value, "__dict__", {}).values())
 
 
-def _only_binds(statement):
-    """Returns whether a statement is an import, or an assignment to names."""
-    if isinstance(statement, ast.Assign):
-        return all(isinstance(target, ast.Name) for target in statement.targets)
-    return isinstance(statement, (ast.Import, ast.ImportFrom))
-
-
-def _statements(text):
-    """Parses a script. Its bare except clauses do not catch Refused, because a loop might then try again for ever."""
-    tree = ast.parse(text)
-    for node in ast.walk(tree):
-        if isinstance(node, ast.ExceptHandler) and not node.type:
-            node.type = ast.copy_location(ast.Name("Exception", ast.Load()), node)
-    return tree.body
-
-
-@contextlib.contextmanager
-def _without_log_files():
-    """Discards the records for the log files that the body opens. Afterwards those are opened for appending."""
-    handlers, original = [], logging.FileHandler._open
-    logging.FileHandler._open = lambda handler: handlers.append(handler) or io.StringIO()
-    try:
-        yield
-    finally:
-        logging.FileHandler._open = original
-        for handler in handlers:
-            handler.stream, handler.mode = None, "a"
-
-
 class Main:
     def __init__(self, program, root):
         """program is the result of _settings.program, and root is the worker's copy of the project."""
@@ -95,42 +63,28 @@ class Main:
         self._pickler = None
         self.line = 0  # of the statement that run_preamble has reached
 
-    def run_preamble(self, text, directory):
-        """Runs the start of the script, as a process of multiprocessing does. Returns a message for each failed statement.
-
-        The program has already run these statements. A statement therefore prints nothing, and ends when it
-        would act outside this process.
-        """
+    def run_preamble(self, text):
+        """Runs the start of the script, as a process of multiprocessing does. It raises the exception of a failed statement."""
         if not text:
-            return []
-        failures, flags, path = [], 0, self._module.__file__
-        search_path, environment = list(sys.path), dict(os.environ)
+            return
+        flags, path = 0, self._module.__file__
+        search_path, environment, directory = list(sys.path), dict(os.environ), os.getcwd()
         self._globals["__name__"] = "__mp_main__"
-        for statement in _statements(text):
+        for statement in ast.parse(text).body:
             self.line = statement.lineno
             code = compile(ast.Module([statement], []), path, "exec", flags, dont_inherit=True)
             flags |= code.co_flags & __future__.annotations.compiler_flag
-            try:
-                with directory.read_only(), _without_log_files():
-                    exec(code, self._globals)
-            except (Refused, FileExistsError):
-                pass
-            except BaseException as e:
-                if not _only_binds(statement):  # the pool sends the globals that calls need
-                    failures.append(
-                        f"workers skip line {statement.lineno} of {os.path.basename(path)}: {type(e).__name__}: {e}\n"
-                        f'  hint: if calls do not depend on it, move it under if __name__ == "__main__":'
-                    )
+            exec(code, self._globals)
             sys.path[:] = search_path  # the pool has translated the program's
-            os.environ.update(environment)
         self._globals["__name__"] = "__main__"
         self._script = dict(self._globals)
-        directory.ignore_changes()
+
+        os.environ.update(environment)  # the program may have changed these two again after the same statements
+        os.chdir(directory)
 
         random.seed()  # else a seed in the script would give all workers the same numbers
         if "numpy.random" in sys.modules:
             sys.modules["numpy.random"].seed()
-        return failures
 
     def apply_settings(self, settings):
         """Applies the result of _settings._libraries. Returns a message for each failure."""

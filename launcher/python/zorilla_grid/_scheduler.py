@@ -314,7 +314,8 @@ class Scheduler:
         """Records that a host's workers fail to start. on_status fails the pool if no other host is left."""
         if w.where not in self._unusable:
             detail = f": {str(cause).splitlines()[-1]}" if cause else ""
-            show("stderr", f"zorilla: warning: {why}{detail}\n")
+            first, newline, hint = why.partition("\n")
+            show("stderr", f"zorilla: warning: {first}{detail}{newline}{hint}\n")
         self._unusable[w.where] = w.site, why, cause
 
     # From the executor.
@@ -501,16 +502,27 @@ class Scheduler:
     def worker_warning(self, w, text):
         self._globals.warn(text)
 
+    def worker_preamble_failed(self, w, line, traceback):
+        script = os.path.basename(self._setup["file"])
+        hint = 'workers run that line again; move it under if __name__ == "__main__":'
+        hint += ", or send a missing file or module with Executor(input=[...])"
+        self._fail_setup(w, f"line {line} of {script} failed on {w.where}\nhint: {hint}", traceback)
+
     def worker_ready(self, w, traceback):
-        if not traceback:
+        if traceback:
+            self._fail_setup(w, f"the pool's initializer failed on {w.where}", traceback)
+        else:
             w.capacity = 1
             self._early_deaths.pop(w.where, None)
             self._unusable.pop(w.where, None)
-        elif self.status["hosts"] > 1:
+
+    def _fail_setup(self, w, text, traceback):
+        """Rejects a worker that could not be set up. Without another host, the pool fails."""
+        if self.status["hosts"] > 1:
             self.on_fewer(w.job)  # the worker holds its slot, as in worker_hello
-            self._reject(w, f"the pool's initializer failed on {w.where}", RemoteTraceback(traceback))
+            self._reject(w, text, RemoteTraceback(traceback))
         else:
-            self.on_failure(f"the pool's initializer failed on {w.where}", RemoteTraceback(traceback))
+            self.on_failure(text, RemoteTraceback(traceback))
 
     def worker_need(self, w, number, index):
         blob = (w.calls[number] if number else self._initializer).blobs[index]

@@ -354,19 +354,31 @@ class Worker:
         self._channel.send_buffer(view)
         return False
 
-    def _set_up(self, program):
-        """Makes this process like the user's. Returns the traceback of the initializer if that fails."""
+    def _run_preamble(self, text):
+        """Runs the start of the script, and returns whether that succeeded. The program has already shown its output."""
         for printer in self._printers:
             printer.muted = True
         timer = threading.Timer(SLOW_PREAMBLE, self._warn_of_slow_preamble)
         timer.start()
-        failures = self._main.run_preamble(program["preamble"], self._directory)
-        timer.cancel()
+        try:
+            self._main.run_preamble(text)
+        except BaseException:
+            self._channel.send("preamble_failed", self._main.line, traceback.format_exc())
+            return False
+        finally:
+            timer.cancel()
+
+        if text:
+            self._directory.ignore_changes()  # the program has made them in the user's project
         for printer in self._printers:
             printer.end_call()
             printer.install()
             printer.muted = False
-        for failure in failures + self._main.apply_settings(program["settings"]):
+        return True
+
+    def _set_up(self, program):
+        """Makes this process like the user's. Returns the traceback of the initializer if that fails."""
+        for failure in self._main.apply_settings(program["settings"]):
             self._channel.send("warning", failure)
         self._channel.send("started", self._shares_memory)
         try:
@@ -383,7 +395,8 @@ class Worker:
 
     def serve(self, program):
         pid = os.getpid()
-        self._channel.send("ready", self._set_up(program))
+        if self._run_preamble(program["preamble"]):
+            self._channel.send("ready", self._set_up(program))
         while True:
             call = self._calls.get()
             while self._updates:
