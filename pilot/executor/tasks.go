@@ -56,7 +56,6 @@ func (x *Executor) tasksOf(ctx context.Context, job wire.JobID) *tasks {
 		s.results = newBundles(s.ctx, x, job)
 		s.kept.dir = s.results.dir
 		x.tasks[job] = s
-		x.supervisor.SetBatch(true)
 	}
 	return s
 }
@@ -280,7 +279,6 @@ func (x *Executor) dropTasks(job wire.JobID) {
 		return
 	}
 	delete(x.tasks, job)
-	x.supervisor.SetBatch(len(x.tasks) > 0)
 	x.running.Go(func() {
 		if err := s.close(); err != nil {
 			x.Log.Warn("cannot remove task results", "job", job.Short(), "error", err)

@@ -50,8 +50,6 @@ func (k *spawner) ready(_ int, overlay bool) error {
 
 func (k *spawner) overlayGuard(int) int { return 0 }
 
-func (k *spawner) setBatch(bool) {}
-
 func (k *spawner) launch(_ context.Context, p *Process, program, dir string) error {
 	var outputs [2]*os.File
 	for i, ours := range []**os.File{&p.Stdout, &p.Stderr} {

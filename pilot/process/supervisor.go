@@ -241,13 +241,6 @@ func (sup *Supervisor) forget(s *WorkDir) {
 	}
 }
 
-// SetBatch turns Linux's SCHED_BATCH policy (see sched(7)) on or off for this process, its guards, and
-// workers that start from now on. These processes keep their share of the processors, but do not preempt
-// each other when they wake. That saves short workers a third of their context switches.
-//
-// SetBatch does not override a policy that the user has chosen. On other systems it does nothing.
-func (sup *Supervisor) SetBatch(on bool) { sup.spawner.setBatch(on) }
-
 // Start starts a worker in the working directory that was created for its ID, or in a new one if there is
 // none. ctx bounds only the start: a worker that has started runs until it exits or is killed.
 //

@@ -47,7 +47,7 @@ func readSample(proc string, uid int) (s Sample, ok bool) {
 		switch {
 		case p.ours:
 			s.Ours += used
-		// SCHED_BATCH is not a low priority: it gets a full share of the CPU, and sweeps run with it.
+		// SCHED_BATCH is not a low priority: it gets a full share of the CPU.
 		case p.Nice > 0, p.Policy == unix.SCHED_IDLE, used > 0 && groups.isNiced(p.Process):
 			s.Low += used
 		}
