@@ -8,7 +8,6 @@ import (
 	"io"
 	"net"
 	"sync"
-	"syscall"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/overlay/transport/mux"
@@ -135,17 +134,8 @@ func redial(conn net.Conn) func(context.Context) (io.ReadWriteCloser, error) {
 
 	to := tcp.RemoteAddr().String()
 	return func(ctx context.Context) (io.ReadWriteCloser, error) {
-		var algorithm string
-		d := net.Dialer{Control: func(_, _ string, raw syscall.RawConn) error {
-			algorithm = disablePacing(raw)
-			return nil
-		}}
-		conn, err := d.DialContext(ctx, "tcp", to)
-		if err != nil {
-			return nil, err
-		}
-		restorePacing(conn, algorithm)
-		return conn, nil
+		var d net.Dialer
+		return d.DialContext(ctx, "tcp", to)
 	}
 }
 

@@ -65,8 +65,7 @@
 // opened with a ticket that the neighbours agreed on over their carrier, and that is valid once.
 // The ticket keeps strangers from using a hub; the data is protected by the end-to-end TLS. A lane
 // carries nothing but that TLS, so a hub can splice it in the kernel. A hop that cannot open a lane
-// stays on its carrier. Kernel pacing is turned off for lanes within a machine or a cluster,
-// because it costs a hub more processor time than the data does.
+// stays on its carrier.
 //
 // The data of a bulk stream is cut into frames with offsets, called a flow. The offsets let a flow
 // move from one connection to another. On a long path that loses packets, they also let it use up

@@ -69,7 +69,6 @@ func (a *acceptor) serve(ctx context.Context, l net.Listener, kind CarrierKind) 
 	defer context.AfterFunc(ctx, func() { l.Close() })()
 	defer context.AfterFunc(a.tasks.ctx, func() { l.Close() })()
 
-	algorithm := disableListenerPacing(l)
 	from := a.limits.site
 	if kind == Public {
 		from = a.limits.public
@@ -100,7 +99,6 @@ func (a *acceptor) serve(ctx context.Context, l net.Listener, kind CarrierKind) 
 		}
 		if !a.tasks.spawn(func() {
 			defer func() { v.leave() }()
-			restorePacing(unwrapConn(conn), algorithm)
 			if err := a.serveIncoming(v, kind, from); err != nil {
 				conn.Close()
 				a.once.warn("incoming connection refused", conn, v.explain(err))

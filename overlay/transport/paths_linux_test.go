@@ -223,8 +223,8 @@ func cpu(b *testing.B, pids ...int) time.Duration {
 //   - the processor time of a direct stream and of one over two hubs, each in its own process;
 //   - the time that each hub adds to a round trip of 64 bytes.
 //
-// Plain TLS over two plain relays is the baseline for two additional hops, with the system's congestion
-// control. The paths are measured in turn, after the bulk streams have opened their lanes.
+// Plain TLS over two plain relays is the baseline for two additional hops. The paths are measured in turn,
+// after the bulk streams have opened their lanes.
 //
 //	go test ./overlay/transport -run '^$' -bench Paths -benchtime 1x
 func BenchmarkPaths(b *testing.B) {
