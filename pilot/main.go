@@ -128,9 +128,6 @@ func mainWithPolicy(path string, args []string) int {
 // agentMain runs an agent. The session's name, which is not secret, is an argument so that the process
 // list shows which session an agent belongs to.
 func agentMain(policy, self, session, bootFile string) error {
-	// Save memory: an agent is mostly idle and runs on a machine that others use.
-	debug.SetGCPercent(50)
-
 	boot, err := readBootFrom(bootFile)
 	if err != nil {
 		return err
