@@ -12,6 +12,9 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
+// The extra connections in this file save 62 % of the CPU time that a worker's output takes from an SSH host to
+// the launcher: 2.6 s instead of 6.8 s for 256 MiB, in all processes together (benchmark Numbers/ssh-output).
+
 // Limits on the extra connections for bulk data to one host. They are low because an SSH server allows ten
 // sessions per login by default.
 const (
