@@ -61,8 +61,8 @@ func (n *node) newWorkers(ctx context.Context) (*workers, error) {
 		Queue:       n.allocation.queue,
 		Account:     n.allocation.account,
 
-		Sandbox: n.boot.Sandbox,
-		Overlay: n.boot.Overlay,
+		Sandbox:   n.boot.Sandbox,
+		Overlayfs: n.boot.Overlayfs,
 	}
 
 	if g := n.boot.Guest; g != nil {

@@ -38,12 +38,12 @@ func (in *Inputs) Contains(f *wire.File) bool {
 // Copy writes the inputs into root, as [Materialize] does.
 func (in *Inputs) Copy(ctx context.Context, root *os.Root) error { return in.write(ctx, root, nil) }
 
-// Lend is like [Inputs.Copy] for a directory that nothing will write to. It moves large files out of the store where
+// Relocate is like [Inputs.Copy] for a directory that nothing will write to. It moves large files out of the store where
 // that is possible, and the store reads them in root. The caller must call giveBack before it removes the files, also
 // after an error.
-func (in *Inputs) Lend(ctx context.Context, root *os.Root) (giveBack func(), err error) {
-	loan := in.Store.NewLoan(in.Job)
-	return loan.End, in.write(ctx, root, loan.Move)
+func (in *Inputs) Relocate(ctx context.Context, root *os.Root) (giveBack func(), err error) {
+	relocation := in.Store.NewRelocation(in.Job)
+	return relocation.End, in.write(ctx, root, relocation.Move)
 }
 
 func (in *Inputs) write(ctx context.Context, root *os.Root, adopt adoptFunc) error {

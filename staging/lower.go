@@ -12,11 +12,11 @@ import (
 )
 
 // TempDir is the path of a directory for temporary files in a [Lower]. A program can rename files from there into the
-// project, because both are on the overlay. Its files are never results.
+// project, because both are on the overlayfs mount. Its files are never results.
 const TempDir = ".tmp"
 
 // A Lower is a directory with the inputs of a job below [ProjectDir]. Many workspaces can share it as the lower layer of
-// their overlays. It is safe for concurrent use.
+// their overlayfs mounts. It is safe for concurrent use.
 type Lower struct {
 	mu      sync.Mutex
 	tracker changes.Tracker
@@ -52,7 +52,7 @@ func (l *Lower) Close() {
 }
 
 // ErrLowerChanged matches the error of [Lower.Check] for a directory that has changed.
-var ErrLowerChanged = errors.New("a process outside the overlay changed the shared inputs")
+var ErrLowerChanged = errors.New("a process outside the overlayfs mount changed the shared inputs")
 
 // scanPause is the pause after a check without inotify, as a multiple of its duration.
 const scanPause = 50

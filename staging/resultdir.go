@@ -46,7 +46,7 @@ func (d *resultDir) open() (err error) {
 }
 
 // openProject opens [ProjectDir]. It creates that directory if the program has removed it, or if the upper layer of an
-// overlay lacks it.
+// overlayfs mount lacks it.
 func openProject(workspace *os.Root) (*os.Root, error) {
 	dir := ""
 	for elem := range strings.SplitSeq(ProjectDir, "/") {
@@ -54,7 +54,7 @@ func openProject(workspace *os.Root) (*os.Root, error) {
 		if info, err := workspace.Lstat(dir); err == nil && info.IsDir() {
 			continue
 		}
-		workspace.Remove(dir) // on an overlay, a device marks a removed directory
+		workspace.Remove(dir) // on overlayfs, a device marks a removed directory
 		if err := workspace.Mkdir(dir, 0o700); err != nil {
 			return nil, err
 		}

@@ -22,7 +22,7 @@ const ProjectDir = "_/_/zorilla"
 type WorkspaceConfig struct {
 	// Dir is the directory that receives the programs' writes. It has the inputs below [ProjectDir], unless Lower is set.
 	Dir string
-	// Lower, if not nil, has the inputs. The programs then run on an overlay, and Dir is its upper layer.
+	// Lower, if not nil, has the inputs. The programs then run on overlayfs, and Dir is its upper layer.
 	Lower *Lower
 	// Inputs restores the files that a program has changed. Directories and links are restored even if it lacks them.
 	Inputs *Inputs
@@ -85,7 +85,7 @@ func (w *Workspace) Close() {
 	w.root.Close()
 }
 
-// IsPristine reports whether nothing but temporary files has been written to the upper layer of an overlay.
+// IsPristine reports whether nothing but temporary files has been written to the upper layer of overlayfs.
 func (w *Workspace) IsPristine() bool {
 	names, err := changes.List(w.root)
 	onlyTemp := len(names) == 1 && names[0] == TempDir
@@ -180,7 +180,7 @@ func (w *Workspace) AddTaskInputs(ctx context.Context, from string) error {
 	return nil
 }
 
-// CopyUp creates those directories on a path of the project in the upper layer of an overlay that are inputs, so that
+// CopyUp creates those directories on a path of the project in the upper layer of overlayfs that are inputs, so that
 // files can be put into them. It undoes the removal of an input on that path.
 func (w *Workspace) CopyUp(dir string) error {
 	if w.cfg.Lower == nil {

@@ -24,9 +24,9 @@ import (
 
 // The ways in which a workspace finds changes.
 const (
-	byScan    = "scan"
-	byWatch   = "watch"
-	byOverlay = "overlay"
+	byScan      = "scan"
+	byWatch     = "watch"
+	byOverlayfs = "overlay"
 )
 
 // A testSpace is a workspace in which a test runs shell scripts.
@@ -35,12 +35,12 @@ type testSpace struct {
 	t       testing.TB
 	project string // the directory in which the scripts start
 	results string // the directory in which Finish leaves the results
-	mount   string // the command that mounts the overlay, or ""
+	mount   string // the command that mounts overlayfs, or ""
 }
 
 // forEachMethod runs a test for each way in which a workspace finds changes.
 func forEachMethod(t *testing.T, test func(t *testing.T, method string)) {
-	for _, method := range []string{byScan, byWatch, byOverlay} {
+	for _, method := range []string{byScan, byWatch, byOverlayfs} {
 		t.Run(method, func(t *testing.T) { test(t, method) })
 	}
 }
@@ -64,10 +64,10 @@ func newSpace(t testing.TB, method, src, setup string) *testSpace {
 	case byWatch:
 		cfg.Notifier, cfg.Reused = new(changes.Notifier), true
 		t.Cleanup(cfg.Notifier.Close)
-	case byOverlay:
-		skip.UnlessLinux(t, "other systems have no overlays")
-		if err := overlaysWork(); err != nil {
-			t.Skip("this host allows no overlays:", err)
+	case byOverlayfs:
+		skip.UnlessLinux(t, "other systems have no overlayfs")
+		if err := overlayfsWorks(); err != nil {
+			t.Skip("this host does not allow overlayfs:", err)
 		}
 		cfg.Dir = scratch(t)
 		cfg.Lower, err = staging.OpenLower(t.Context(), top, nil)
@@ -91,7 +91,7 @@ func scratch(t testing.TB) string {
 	return dir
 }
 
-// mountCommand returns a shell command that mounts an overlay on lower. When the shell exits, it removes the marker of
+// mountCommand returns a shell command that mounts overlayfs on lower. When the shell exits, it removes the marker of
 // the option volatile, which would prevent the next mount.
 func mountCommand(lower, upper, work string) string {
 	marker := filepath.Join(work, "work", "incompat")
@@ -100,7 +100,7 @@ func mountCommand(lower, upper, work string) string {
 	return mount + `; trap "` + unmark + `" EXIT`
 }
 
-var overlaysWork = sync.OnceValue(func() error {
+var overlayfsWorks = sync.OnceValue(func() error {
 	dir, err := os.MkdirTemp("", "overlay")
 	if err != nil {
 		return err
@@ -197,7 +197,7 @@ func TestWorkspaceReset(t *testing.T) {
 		script    string
 		globs     []string
 		keep      bool
-		lend      map[string]string
+		own       map[string]string
 		want      map[string]string
 		unmatched []string
 	}{
@@ -223,7 +223,7 @@ func TestWorkspaceReset(t *testing.T) {
 		"environment by name":         {script: `mkdir -p .pixi/a/conda-meta node_modules`, globs: []string{"**", ".pixi"}, unmatched: []string{"**", ".pixi"}, want: map[string]string{".pixi": "/", ".pixi/a": "/", ".pixi/a/conda-meta": "/"}},
 		"environment in an input":     {script: `: > sub/pyvenv.cfg; mkdir sub/lib; echo 1 > sub/old`, want: map[string]string{"sub": "/", "sub/old": "1\n"}},
 		"environment replaces a link": {script: `rm packages; mkdir -p packages/conda-meta`},
-		"own inputs": {script: `cat data/x data/y input.txt > out; cat out > data/out; echo new > data/y`, lend: map[string]string{"data/x": "x ", "data/y": "y ", "input.txt": "other"},
+		"own inputs": {script: `cat data/x data/y input.txt > out; cat out > data/out; echo new > data/y`, own: map[string]string{"data/x": "x ", "data/y": "y ", "input.txt": "other"},
 			want: map[string]string{"out": "x y other", "data": "/", "data/out": "x y other", "data/y": "new\n"}},
 		"opened for writing":          {script: `: >>input.txt`},
 		"same size and time":          {script: `cp -p input.txt t; printf INPUT >input.txt; touch -r t input.txt; rm t`, want: map[string]string{"input.txt": "INPUT"}},
@@ -245,7 +245,7 @@ func TestWorkspaceReset(t *testing.T) {
 		for name, c := range cases {
 			sel := selecting(t, c.globs...)
 			sel.KeepUnmatched = c.keep
-			if c.lend == nil && name != "reserved names" && name != "new" { // only a task's files are renamed on its host
+			if c.own == nil && name != "reserved names" && name != "new" { // only a task's files are renamed on its host
 				worker := newSpace(t, method, src, "ln -s /usr/lib packages")
 				worker.run(c.script)
 				results := listing(t, worker.finish(sel))
@@ -255,9 +255,9 @@ func TestWorkspaceReset(t *testing.T) {
 				}
 			}
 
-			if c.lend != nil {
+			if c.own != nil {
 				from := t.TempDir()
-				for name, text := range c.lend {
+				for name, text := range c.own {
 					write(t, from+"/"+name, []byte(text), 0o600)
 				}
 				must(t, s.AddTaskInputs(t.Context(), from))
@@ -387,8 +387,8 @@ func TestResetMovesNothingThroughLinks(t *testing.T) {
 	}
 }
 
-// A lent file is on the disk once, has one name, and can be copied from the store during and after the loan.
-func TestLend(t *testing.T) {
+// A relocated file is on the disk once, has one name, and can be copied from the store during and after the relocation.
+func TestRelocate(t *testing.T) {
 	src, data := t.TempDir(), random(1<<20)
 	write(t, src+"/large", data, 0o640)
 	set := build(t, staging.Input{Src: src, Dst: "."})
@@ -409,7 +409,7 @@ func TestLend(t *testing.T) {
 	}
 
 	must(t, os.Mkdir(common+"/lower", 0o700))
-	giveBack, err := inputs.Lend(t.Context(), openRoot(t, common+"/lower"))
+	giveBack, err := inputs.Relocate(t.Context(), openRoot(t, common+"/lower"))
 	must(t, err)
 	shell(t, common, `test "$(find . -type f -size +1000)" = ./lower/large; test "$(find lower -type f -links 1 -perm 640)"`)
 	checkCopy()

@@ -8,7 +8,7 @@
 //   - a [WAN] has sites with delays, firewalls and NATs between them;
 //   - a [Grid] has clusters that each run Slurm, Grid Engine or OpenPBS.
 //
-// Every [Host] has its own network, mount, UTS, IPC and PID namespaces. Its root file system is an overlay
+// Every [Host] has its own network, mount, UTS, IPC and PID namespaces. Its root file system is an overlayfs mount
 // on the machine's, so it has the machine's programs but not the machine's home directories, temporary
 // files or processes. Changes on a host are discarded with the host, except on the disks that a cluster's
 // hosts retain across a reboot. Hosts are connected to bridges in isolated namespaces, so two networks

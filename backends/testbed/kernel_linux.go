@@ -101,7 +101,7 @@ func startInit(net *os.File, lower, dir, name string, disks []disk, init *exec.C
 	return startInRoot(net, cmp.Or(lower, "/"), dir, name, disks, init, populate)
 }
 
-// startInRoot is like startInit, but runs init as it is given, in an overlay on the directory lower.
+// startInRoot is like startInit, but runs init as it is given, in an overlayfs mount on the directory lower.
 func startInRoot(net *os.File, lower, dir, name string, disks []disk, init *exec.Cmd, populate func() error) error {
 	return inNetwork(net, func() error {
 		if err := unix.Unshare(unix.CLONE_FS | unix.CLONE_NEWNS | unix.CLONE_NEWUTS | unix.CLONE_NEWIPC); err != nil {
@@ -129,7 +129,7 @@ func openPidfd(pid int) (*os.File, error) {
 	return os.NewFile(uintptr(fd), "pidfd"), nil
 }
 
-// makeRoot changes the calling thread's root to an overlay on the directory lower. The thread must have its
+// makeRoot changes the calling thread's root to an overlayfs mount on the directory lower. The thread must have its
 // own mount namespace.
 func makeRoot(lower, dir string, disks []disk) error {
 	if err := unix.Mount("", "/", "", unix.MS_REC|unix.MS_PRIVATE, ""); err != nil {

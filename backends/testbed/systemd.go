@@ -30,7 +30,7 @@ type SystemdHost struct {
 // starts.
 const DHCPPackage = "dnsmasq-base"
 
-// BootSystemd starts a host on an overlay on the directory root, and returns without waiting for the boot.
+// BootSystemd starts a host on overlayfs on the directory root, and returns without waiting for the boot.
 // The shell script setup runs on the host before systemd does. The host has one interface, eth0, in the
 // client's network. It must get its address by DHCP from the grid's Plain host, which is also its default
 // gateway and name server.

@@ -129,7 +129,7 @@ func (l *lab) testArguments(t *testing.T, seed uint64, dir string) error {
 		}
 		command = append([]string{"--array", "1-1"}, command...)
 	}
-	got, err := l.execute(project, l.home, 0o022, append([]string{"zorilla", "run", "--session", overlayOf(seed)}, command...))
+	got, err := l.execute(project, l.home, 0o022, append([]string{"zorilla", "run", "--session", overlayfsOf(seed)}, command...))
 	if err != nil {
 		return err
 	}

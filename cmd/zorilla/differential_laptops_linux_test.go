@@ -71,7 +71,7 @@ func (l *lab) compareOnLaptop(p *program, laptop string) error {
 
 	m := modes(1)[p.seed%2] // a worker, or one task
 	want, errWant := l.execute(direct, l.home, p.umask, []string{"sh", plainScript})
-	got, errGot := l.execute(project, l.home, p.umask, slices.Concat([]string{"zorilla", "run", "--out", ".", "--session", overlayOf(p.seed)}, m.args))
+	got, errGot := l.execute(project, l.home, p.umask, slices.Concat([]string{"zorilla", "run", "--out", ".", "--session", overlayfsOf(p.seed)}, m.args))
 	wantFiles, errDirect := readTree(direct)
 	files, errProject := readTree(project)
 	if err := errors.Join(errWant, errGot, errDirect, errProject); err != nil {

@@ -99,11 +99,11 @@ func (m mode) inSession() mode {
 	return m
 }
 
-// overlaySettings are the values of the site key overlay that select each kind of working directory.
-var overlaySettings = []string{"always", "never"}
+// overlayfsSettings are the values of the site key overlayfs that select each kind of working directory.
+var overlayfsSettings = []string{"always", "never"}
 
-// overlayOf returns the setting for a seed. It changes slowly enough to be combined with all [modes].
-func overlayOf(seed uint64) string { return overlaySettings[seed/4%2] }
+// overlayfsOf returns the setting for a seed. It changes slowly enough to be combined with all [modes].
+func overlayfsOf(seed uint64) string { return overlayfsSettings[seed/4%2] }
 
 // A labSetup describes the machines of a [lab].
 type labSetup struct {
@@ -114,7 +114,7 @@ type labSetup struct {
 	prefix []string      // a command that starts each of the user's commands
 }
 
-// A lab is a user with one site, and a session on that site for each of the [overlaySettings].
+// A lab is a user with one site, and a session on that site for each of the [overlayfsSettings].
 type lab struct {
 	labSetup
 	sites string // the path of the sites file
@@ -165,15 +165,15 @@ func newLab(t *testing.T, setup labSetup) *lab {
 			t.Errorf("files remain in the scratch directory: %q", left)
 		}
 	})
-	for _, overlay := range overlaySettings {
-		t.Cleanup(func() { zorilla("down", "-y", "--now", overlay) })
-		zorilla("up", "--name", overlay, "--sites", l.sites, "--set", "overlay="+overlay)
+	for _, overlayfs := range overlayfsSettings {
+		t.Cleanup(func() { zorilla("down", "-y", "--now", overlayfs) })
+		zorilla("up", "--name", overlayfs, "--sites", l.sites, "--set", "overlayfs="+overlayfs)
 	}
 	return l
 }
 
 // withoutPrivileges returns a command prefix that makes root obey permissions, like the user at the site. A local site
-// needs another user ID for that, because root cannot use an overlay without its capabilities.
+// needs another user ID for that, because root cannot use overlayfs without its capabilities.
 func withoutPrivileges(isLocal bool) []string {
 	const caps = "-dac_override,-dac_read_search"
 	asNobody := []string{"unshare", "--map-user=65534", "--map-group=65534"}
@@ -292,7 +292,7 @@ func (l *lab) record(t *testing.T, p *program, m mode, c *comparison) {
 	if os.Getenv(testbed.Env) != "" {
 		replay = "ZORILLA_LONG=1 " + testbed.Env + "=install " + replay
 	}
-	text := fmt.Sprintf("seed %d, %s, overlay %s:\n%s\nreplay: %s", p.seed, m.name, overlayOf(p.seed), strings.Join(c.faults, "\n"), replay)
+	text := fmt.Sprintf("seed %d, %s, overlayfs %s:\n%s\nreplay: %s", p.seed, m.name, overlayfsOf(p.seed), strings.Join(c.faults, "\n"), replay)
 	l.failures++
 	if l.failures <= detailedReports {
 		text += fmt.Sprintf("\n%s# zorilla run --out . %s\n%s", p, strings.Join(m.args, " "), c.report)
@@ -367,9 +367,9 @@ func (s *subject) runDirectly(omit []string) (r *result, err error) {
 
 // compare runs the program in one mode and compares the result with that of a direct run.
 func (s *subject) compare(m mode) (*comparison, error) {
-	state, site := s.dir, []string{"--sites", s.sites, "--set", "overlay=" + overlayOf(s.seed)}
+	state, site := s.dir, []string{"--sites", s.sites, "--set", "overlayfs=" + overlayfsOf(s.seed)}
 	if m.session {
-		state, site = s.home, []string{"--session", overlayOf(s.seed)}
+		state, site = s.home, []string{"--session", overlayfsOf(s.seed)}
 	}
 	got, err := s.run(state, nil, slices.Concat([]string{"zorilla", "run", "--out", "."}, site, m.args)...)
 	if err != nil {
@@ -418,7 +418,7 @@ func (s *subject) compareSecond(m mode) (*comparison, error) {
 		if err != nil {
 			return nil, err
 		}
-		got, err := s.runIn(dirs[1], s.home, slices.Concat([]string{"zorilla", "run", "--out", ".", "--session", overlayOf(s.seed)}, m.args)...)
+		got, err := s.runIn(dirs[1], s.home, slices.Concat([]string{"zorilla", "run", "--out", ".", "--session", overlayfsOf(s.seed)}, m.args)...)
 		if err != nil {
 			return nil, err
 		}

@@ -249,7 +249,7 @@ func (g *generator) printInputs(p *program) {
 var mapScript = fmt.Sprintf(`open F, "+<", shift or exit 1; -s F or exit 1; $at = syscall(%d, 0, 1, 3, 1, fileno F, 0); close F; `+
 	`pipe R, W; syswrite W, "M"; exit(syscall(%d, fileno R, $at, 1) != 1)`, syscall.SYS_MMAP, syscall.SYS_READ)
 
-// hiddenStep adds a step that is hard to follow for inotify, an overlay mount or a comparison of file times.
+// hiddenStep adds a step that is hard to follow for inotify, an overlayfs mount or a comparison of file times.
 func (g *generator) hiddenStep() {
 	text := fmt.Sprintf("text%d", len(g.lines)+1)
 	file, dir := local(g.oldName(g.files)), local(g.oldName(g.dirs))

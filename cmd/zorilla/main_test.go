@@ -96,7 +96,7 @@ func params(t *testing.T, dir string) testscript.Params {
 				return canBeGuest(), nil
 			case "mount": // a file system can be mounted in a new user namespace
 				return exec.CommandContext(t.Context(), "unshare", "-rm", "mount", "-t", "tmpfs", "none", os.TempDir()).Run() == nil, nil
-			case "overlay": // an overlay can be mounted in a new user namespace
+			case "overlayfs": // overlayfs can be mounted in a new user namespace
 				probe := `cd "$1" && mkdir -p l/d u w && mount -t overlay -o userxattr,lowerdir=l,upperdir=u,workdir=w none l && rmdir l/d && mkdir l/d; ok=$?; chmod 700 w/work; exit $ok`
 				return exec.CommandContext(t.Context(), "unshare", "-rm", "sh", "-c", probe, "sh", t.TempDir()).Run() == nil, nil
 			case "loop": // a file can be mounted as an ext4 file system

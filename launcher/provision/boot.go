@@ -54,7 +54,7 @@ func (c *Config) bootRecord(r *sites.PilotRequest, role wire.Role) boot.Record {
 		rec.Setup, rec.SetupAt = site.Setup, site.SetupAt
 		rec.GPUModel = r.GPUModel
 		rec.Sandbox = site.Sandbox
-		rec.Overlay = site.Overlay
+		rec.Overlayfs = site.Overlayfs
 	} else {
 		rec.Programs, rec.JobNetwork = nil, false // a hub runs no workers
 		rec.Nice = hubNice

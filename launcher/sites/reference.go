@@ -284,14 +284,14 @@ var keys = []Key{
 		read:    func(f *siteField, s *Site) { s.Scratch = f.absolute() },
 	},
 	{
-		Name:    "overlay",
+		Name:    "overlayfs",
 		Type:    Text,
 		Example: "never",
 		Choices: []string{"auto", "always", "never"},
 		Default: "auto",
 		For:     forAll,
-		Doc:     `Whether the workers of a host share one copy of the inputs through an overlay mount. With "auto" they do if copying is expensive.`,
-		read:    func(f *siteField, s *Site) { s.Overlay = boot.Overlay(strings.TrimPrefix(f.choice(), "auto")) },
+		Doc:     `Whether the workers of a host share one copy of the inputs through an overlayfs mount. With "auto" they do if copying is expensive.`,
+		read:    func(f *siteField, s *Site) { s.Overlayfs = boot.Overlayfs(strings.TrimPrefix(f.choice(), "auto")) },
 	},
 	{
 		Name:    "cache",

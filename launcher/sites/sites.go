@@ -58,8 +58,8 @@ type Site struct {
 	UseAll bool
 	// Sandbox runs the workers of all jobs in a sandbox.
 	Sandbox bool
-	// Overlay says when the workers of a host share their inputs through an overlay mount.
-	Overlay boot.Overlay
+	// Overlayfs says when the workers of a host share their inputs through an overlayfs mount.
+	Overlayfs boot.Overlayfs
 
 	// Walltime is the maximum age of a pilot, and the wall time requested from a queueing system. Zero
 	// means no limit, or the queue's default.

@@ -20,12 +20,12 @@ const (
 )
 
 // A router tracks the hubs that relay to this node, and the routes over hubs. A hub or launcher has the
-// graph of all hubs. A pilot has a [routing.Substitute], with which a site's pilots choose one of them to
+// graph of all hubs. A pilot has a [routing.Failover], with which a site's pilots choose one of them to
 // relay when their hub is gone. The chosen pilot also has a graph.
 type router struct {
 	*linkTable
-	graph *routing.Graph
-	sub   *routing.Substitute
+	graph    *routing.Graph
+	failover *routing.Failover
 
 	locality     *wire.Locality // this node's site and hubs; replaced, never modified
 	defaultRoute wire.NodeID    // next hop for streams without a known route
@@ -56,7 +56,7 @@ func (r *router) init(now time.Duration) {
 		r.relayFrom(now)
 		return
 	}
-	r.sub = routing.NewSubstitute(r.Config.ID, r.Config.Site)
+	r.failover = routing.NewFailover(r.Config.ID, r.Config.Site)
 }
 
 // relayFrom makes this node start relaying traffic for other nodes.
@@ -112,8 +112,8 @@ func (r *router) linkUp(now time.Duration, l *Link) {
 		r.graph.LinkUp(now, routing.Peer{ID: l.Peer.ID, Role: l.Peer.Role, Site: l.Peer.Site})
 	}
 	r.hubsChanged(now)
-	if r.sub != nil && l.Peer.Role == wire.RolePilot {
-		r.sub.LinkUp(now, l.Peer.ID)
+	if r.failover != nil && l.Peer.Role == wire.RolePilot {
+		r.failover.LinkUp(now, l.Peer.ID)
 	}
 }
 
@@ -126,13 +126,13 @@ func (r *router) linkDown(now time.Duration, l *Link) {
 		r.graph.LinkDown(now, l.Peer.ID)
 	}
 	r.hubsChanged(now)
-	if r.sub == nil {
+	if r.failover == nil {
 		return
 	}
 	if l.Peer.Role == wire.RolePilot {
-		r.sub.LinkDown(now, l.Peer.ID)
+		r.failover.LinkDown(now, l.Peer.ID)
 	} else if l.Peer.Role == wire.RoleHub && l.Peer.Site == r.Config.Site && !r.hasHub() {
-		r.sub.HubDown(now, l.Peer.ID)
+		r.failover.HubDown(now, l.Peer.ID)
 	}
 }
 
@@ -150,16 +150,16 @@ func (r *router) hasHub() bool {
 	})
 }
 
-// hubsChanged informs a pilot's [routing.Substitute], which replaces a failed hub, whether the site has a
+// hubsChanged informs a pilot's [routing.Failover], which replaces a failed hub, whether the site has a
 // hub, and whether the pilot has a link that leaves the site.
 func (r *router) hubsChanged(now time.Duration) {
-	if r.sub == nil {
+	if r.failover == nil {
 		return
 	}
 	if r.hasHub() {
-		r.sub.HubUp(now)
+		r.failover.HubUp(now)
 	}
-	r.sub.SetUplink(now, slices.ContainsFunc(r.list, func(l *Link) bool { return !l.Routed && l.Peer.Role != wire.RolePilot }))
+	r.failover.SetUplink(now, slices.ContainsFunc(r.list, func(l *Link) bool { return !l.Routed && l.Peer.Role != wire.RolePilot }))
 }
 
 // receive handles the messages about links between hubs and about replacing a failed hub. It returns false
@@ -171,12 +171,12 @@ func (r *router) receive(now time.Duration, l *Link, m wire.Message) bool {
 			r.graph.Receive(now, l.Peer.ID, m)
 		}
 	case *wire.Serve:
-		if r.sub != nil && l.Peer.Role == wire.RolePilot && l.Peer.Site == r.Config.Site {
-			r.sub.Receive(now, l.Peer.ID, m)
+		if r.failover != nil && l.Peer.Role == wire.RolePilot && l.Peer.Site == r.Config.Site {
+			r.failover.Receive(now, l.Peer.ID, m)
 		}
 	case *wire.Advice:
-		if r.sub != nil && len(r.locality.Hubs) > 0 && r.locality.Hubs[0] == l.Peer.ID {
-			r.sub.Advised(m.Deputies)
+		if r.failover != nil && len(r.locality.Hubs) > 0 && r.locality.Hubs[0] == l.Peer.ID {
+			r.failover.Advised(m.Deputies)
 			r.otherHubs, r.linkCheckAt = m.Hubs, min(r.linkCheckAt, now+time.Second)
 		}
 	default:
@@ -190,8 +190,8 @@ func (r *router) tick(now time.Duration, cards *gossip.Sampler) {
 	if r.graph != nil && now >= r.graph.Next() {
 		r.graph.Tick(now)
 	}
-	if r.sub != nil && now >= r.sub.Next() {
-		r.sub.Tick(now)
+	if r.failover != nil && now >= r.failover.Next() {
+		r.failover.Tick(now)
 	}
 	if now >= r.linkCheckAt {
 		r.linkCheckAt = now + linkCheckInterval
@@ -211,17 +211,17 @@ func (r *router) next(now time.Duration) time.Duration {
 	if r.graph != nil {
 		next = min(next, r.graph.Next(), r.adviseAt)
 	}
-	if r.sub != nil {
-		next = min(next, r.sub.Next())
+	if r.failover != nil {
+		next = min(next, r.failover.Next())
 	}
 	return next
 }
 
 // applyRoutingEffects sends the messages, requests the connections and stores the routes that the
-// [routing.Graph] and the [routing.Substitute] have produced since the last call.
+// [routing.Graph] and the [routing.Failover] have produced since the last call.
 func (n *Node) applyRoutingEffects(now time.Duration) {
-	if n.routing.sub != nil {
-		fx := n.routing.sub.Ready()
+	if n.routing.failover != nil {
+		fx := n.routing.failover.Ready()
 		for _, s := range fx.Sends {
 			if n.Link(s.To) != nil {
 				n.Send(s.To, s.Msg)
@@ -376,12 +376,12 @@ func (r *router) requestLinks(now time.Duration, cards *gossip.Sampler) {
 		if cards != nil {
 			for _, e := range cards.Peers(now) {
 				if e.Card.Site == r.Config.Site && e.Card.Role == wire.RolePilot {
-					r.sub.Known(e.Card.ID)
+					r.failover.Known(e.Card.ID)
 				}
 			}
 		}
 		if len(r.locality.Hubs) < wire.MaxHubs { // a pilot with two hubs needs no links to pilots that could replace its hub
-			for _, id := range r.sub.Wants() {
+			for _, id := range r.failover.Wants() {
 				r.dial(now, wire.Address{ID: id, Hubs: r.locality.Hubs})
 			}
 		}

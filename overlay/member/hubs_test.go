@@ -107,7 +107,7 @@ func TestSecondHub(t *testing.T) {
 
 // If the hub of a site dies, a pilot with a link to another site relays for the pilots that have no other
 // hub.
-func TestSubstitute(t *testing.T) {
+func TestFailover(t *testing.T) {
 	t.Parallel()
 	w := clusters(t, 4, map[string]string{"a": "L", "b": "L"})
 	w.direct = func(a, b string) (time.Duration, bool) {

@@ -30,7 +30,7 @@
 // their links to it. A node that has been unreachable for [UnreachableTTL] is removed. A restarted hub is a
 // new node.
 //
-// [Choose] picks the hubs to which a node should have links. With [Substitute], pilots agree on one
+// [Choose] picks the hubs to which a node should have links. With [Failover], pilots agree on one
 // of them to relay when their hub is gone. An [End] describes one of two nodes that try to connect
 // directly.
 //

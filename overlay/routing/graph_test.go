@@ -227,7 +227,7 @@ func TestHostileNeighbour(t *testing.T) {
 	})
 }
 
-// TestNoRouteCrossesPilot checks that a pilot which substitutes for its hub is reachable until it closes
+// TestNoRouteCrossesPilot checks that a pilot which relays for its hub is reachable until it closes
 // its graph, and that no route crosses it.
 func TestNoRouteCrossesPilot(t *testing.T) {
 	t.Parallel()

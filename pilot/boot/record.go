@@ -131,8 +131,8 @@ type Record struct {
 	// Container means that the pilot runs in a container. Workers get its environment, not that of a login shell.
 	Container bool `json:"container,omitempty"`
 	// Sandbox means that the workers of all jobs run in a sandbox.
-	Sandbox bool    `json:"sandbox,omitempty"`
-	Overlay Overlay `json:"overlay,omitempty"`
+	Sandbox   bool      `json:"sandbox,omitempty"`
+	Overlayfs Overlayfs `json:"overlayfs,omitempty"`
 
 	// Guest is set if the host's owner has started the pilot with an invitation.
 	Guest *Guest `json:"guest,omitempty"`
@@ -310,12 +310,12 @@ func SplitAddress(s string) (network, address string, err error) {
 	return network, address, nil
 }
 
-// Overlay says when the workers of a pilot share their inputs through an overlay mount. The zero value means that they
+// Overlayfs says when the workers of a pilot share their inputs through an overlayfs mount. The zero value means that they
 // do if copying is expensive.
-type Overlay string
+type Overlayfs string
 
-// The values of the site key "overlay", besides "auto".
+// The values of the site key "overlayfs", besides "auto".
 const (
-	OverlayAlways Overlay = "always" // whenever the host and the job allow it
-	OverlayNever  Overlay = "never"
+	OverlayfsAlways Overlayfs = "always" // whenever the host and the job allow it
+	OverlayfsNever  Overlayfs = "never"
 )

@@ -13,7 +13,7 @@ const reportTimeout = 10 * time.Second
 
 // openReport opens the file s.Discarded. It returns nil if there is nothing to report.
 func (s Spec) openReport() (*os.File, error) {
-	if s.Discarded == "" || !s.Overlay {
+	if s.Discarded == "" || !s.Overlayfs {
 		return nil, nil
 	}
 	report, err := os.OpenFile(s.Discarded, os.O_WRONLY|os.O_APPEND, 0)

@@ -64,9 +64,9 @@ type Spec struct {
 	// LowPriority gives the program the highest nice value.
 	LowPriority bool
 
-	// Image is the directory that becomes the program's root, or empty. Overlay adds a writable layer to it.
-	Image   string
-	Overlay bool
+	// Image is the directory that becomes the program's root, or empty. Overlayfs adds a writable layer to it.
+	Image     string
+	Overlayfs bool
 	// Sandbox is the kind of sandbox, or empty. The program never runs with less than this kind provides.
 	Sandbox wire.SandboxLevel
 
@@ -74,7 +74,7 @@ type Spec struct {
 
 	// Dir is the directory of the new root in which the program starts. Empty means the path of the working directory.
 	Dir string
-	// Discarded is the path of an existing report file, or empty. With Overlay, the files that the program has left in
+	// Discarded is the path of an existing report file, or empty. With Overlayfs, the files that the program has left in
 	// the writable layer are appended to it after the program has exited; see package discarded.
 	Discarded string
 	// System and Mounts list the host's files that the program can use, besides Binds: the host's software,

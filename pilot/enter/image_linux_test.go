@@ -45,11 +45,11 @@ func TestImageIsNotModified(t *testing.T) {
 	spec := enter.Spec{Image: image, System: enter.SystemMounts()}
 	wantOutput(t, spec, script, "old\nold\ntemporary\n")
 
-	const mountOverlay = `cd "$0"; mount -t tmpfs none app; cd app; mkdir l u w; mount -t overlay -o lowerdir=l,upperdir=u,workdir=w,userxattr none l`
-	if exec.CommandContext(t.Context(), "unshare", "-rm", "sh", "-ec", mountOverlay, image).Run() != nil {
+	const mountOverlayfs = `cd "$0"; mount -t tmpfs none app; cd app; mkdir l u w; mount -t overlay -o lowerdir=l,upperdir=u,workdir=w,userxattr none l`
+	if exec.CommandContext(t.Context(), "unshare", "-rm", "sh", "-ec", mountOverlayfs, image).Run() != nil {
 		t.Skip("needs overlayfs in a user namespace")
 	}
-	spec.Overlay = true
+	spec.Overlayfs = true
 	for range 2 {
 		wantOutput(t, spec, script, "old\nnew\ntemporary\n")
 	}
@@ -59,7 +59,7 @@ func TestImageIsNotModified(t *testing.T) {
 func need(t *testing.T, s enter.Spec) {
 	t.Helper()
 	needNamespaces(t)
-	basic := enter.Spec{Image: s.Image, Overlay: s.Overlay, Sandbox: s.Sandbox, System: enter.SystemMounts()}
+	basic := enter.Spec{Image: s.Image, Overlayfs: s.Overlayfs, Sandbox: s.Sandbox, System: enter.SystemMounts()}
 	if _, err := basic.Locate(t.Context(), "/", nil, "/bin/sh"); err != nil {
 		t.Skip(err)
 	}
@@ -75,7 +75,7 @@ func forEachLayer(t *testing.T, image string, test func(*testing.T, enter.Spec, 
 			}
 			defer report.Close()
 
-			spec := enter.Spec{Image: image, Overlay: true, Sandbox: level, System: enter.SystemMounts(), Discarded: report.Name()}
+			spec := enter.Spec{Image: image, Overlayfs: true, Sandbox: level, System: enter.SystemMounts(), Discarded: report.Name()}
 			need(t, spec)
 			test(t, spec, report)
 		})
@@ -112,7 +112,7 @@ func TestImageKeepsItsTemporaryFiles(t *testing.T) {
 func TestImageCannotMoveMountPoints(t *testing.T) {
 	needNamespaces(t)
 	host := directoryFrom(t, ":")
-	plain := enter.Spec{Image: directoryFrom(t, ":"), Overlay: true, Sandbox: wire.SandboxNamespaces, System: enter.SystemMounts()}
+	plain := enter.Spec{Image: directoryFrom(t, ":"), Overlayfs: true, Sandbox: wire.SandboxNamespaces, System: enter.SystemMounts()}
 	need(t, plain)
 
 	relative, moved := plain, plain
@@ -131,13 +131,13 @@ func TestImageCannotRedirectMounts(t *testing.T) {
 	image := directoryFrom(t, "mkdir -p mnt other/a/b; ln -s /mnt/sub/../.. data; ln -s /other/a/b mnt/sub; ln -s /mnt other/host")
 	host := directoryFrom(t, "mkdir sub keys; echo public >file; echo secret >keys/file")
 	spec := enter.Spec{
-		Image:   image,
-		Overlay: true,
-		System:  enter.SystemMounts(),
-		Mounts:  []mountns.Bind{{Path: "/data/host", Real: host, ReadOnly: true}},
-		Hidden:  []string{host + "/keys"},
+		Image:     image,
+		Overlayfs: true,
+		System:    enter.SystemMounts(),
+		Mounts:    []mountns.Bind{{Path: "/data/host", Real: host, ReadOnly: true}},
+		Hidden:    []string{host + "/keys"},
 	}
-	if _, err := (enter.Spec{Image: image, Overlay: true, System: spec.System}).Locate(t.Context(), "/", nil, "/bin/sh"); err != nil {
+	if _, err := (enter.Spec{Image: image, Overlayfs: true, System: spec.System}).Locate(t.Context(), "/", nil, "/bin/sh"); err != nil {
 		t.Skip(err)
 	}
 	wantOutput(t, spec, "echo changed >/mnt/file; cat /mnt/file /mnt/keys/file", "public\n")
@@ -159,7 +159,7 @@ func TestSandboxInheritsNoDescriptors(t *testing.T) {
 
 // The helper follows the job's links to the working directory, and they can lead to its own descriptors.
 func TestSandboxStartsInNoDirectoryOfHost(t *testing.T) {
-	spec := enter.Spec{Image: directoryFrom(t, ":"), Overlay: true, Sandbox: wire.SandboxNamespaces, System: enter.SystemMounts()}
+	spec := enter.Spec{Image: directoryFrom(t, ":"), Overlayfs: true, Sandbox: wire.SandboxNamespaces, System: enter.SystemMounts()}
 	need(t, spec)
 	host := directoryFrom(t, ":")
 	dirs := []string{"/proc/1/cwd", "/proc/1/root"}

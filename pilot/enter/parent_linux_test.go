@@ -89,7 +89,7 @@ func forEachKind(t *testing.T, test func(*testing.T, starter)) {
 	}
 	for name, spec := range map[string]enter.Spec{
 		"binds":      {Binds: []mountns.Bind{{Path: t.TempDir(), Real: t.TempDir()}}},
-		"container":  {Image: directoryFrom(t, ":"), Overlay: true, Discarded: report},
+		"container":  {Image: directoryFrom(t, ":"), Overlayfs: true, Discarded: report},
 		"namespaces": {Sandbox: wire.SandboxNamespaces},
 		"full":       {Sandbox: wire.SandboxFull},
 	} {

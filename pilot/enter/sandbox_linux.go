@@ -43,7 +43,7 @@ func (s Spec) enterRoot() (layer *os.Root, err error) {
 		}
 	}
 
-	root := mountns.Root{Image: s.Image, Overlay: s.Overlay, Binds: s.allMounts(), Hidden: s.Hidden}
+	root := mountns.Root{Image: s.Image, Overlayfs: s.Overlayfs, Binds: s.allMounts(), Hidden: s.Hidden}
 	if s.hasPrivateRoot() {
 		root.Private = true
 		root.MaxBytes = s.Limits.Memory
@@ -123,7 +123,7 @@ func (s Spec) restrict() error {
 // landlockFiles returns the files that the program may use.
 func (s Spec) landlockFiles() restrict.Files {
 	files := restrict.Files{Read: []string{"/"}, Write: []string{"/tmp", "/dev"}}
-	if s.Overlay {
+	if s.Overlayfs {
 		files.Write = []string{"/"}
 	}
 	if !s.Sandbox.HasNamespaces() {

@@ -68,9 +68,9 @@ func openNative(ctx context.Context, l *launch) error {
 
 	// The version of Linux would be a poor guide to overlayfs, because distributions backport features.
 	l.entry.Image = realPath(image.dir)
-	l.entry.Overlay = tryImage(ctx, enter.Spec{Image: l.entry.Image, Overlay: true}) == nil
-	l.system.writable = l.entry.Overlay
-	if !l.entry.Overlay {
+	l.entry.Overlayfs = tryImage(ctx, enter.Spec{Image: l.entry.Image, Overlayfs: true}) == nil
+	l.system.writable = l.entry.Overlayfs
+	if !l.entry.Overlayfs {
 		l.warn(hint.Add("the image has no writable layer on this host, because that needs overlayfs in a user namespace (Linux 5.11)",
 			"write only to the working directory and to /tmp"))
 	}

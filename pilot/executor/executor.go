@@ -56,8 +56,8 @@ type Config struct {
 
 	// Sandbox confines the workers of all jobs, as the site's key in the sites file asks.
 	Sandbox bool
-	// Overlay says when workers share their inputs through an overlay mount.
-	Overlay boot.Overlay
+	// Overlayfs says when workers share their inputs through an overlayfs mount.
+	Overlayfs boot.Overlayfs
 	// Policy holds the rules of the host's owner. If it has limits, the executor also enforces those of Offer; see
 	// [Executor.EnforceLimits].
 	Policy isolation.Policy
@@ -94,7 +94,7 @@ type Executor struct {
 	submitPaths   submitPaths
 	channels      channels
 	kvm           kvmTrials
-	overlays      overlayTrial
+	overlayfs     overlayfsTrial
 	notifier      changes.Notifier
 	shellSlots    chan int                     // the numbers of the free slots for "zorilla shell" sessions
 	programFile   func() (string, error)       // returns the path of a copy of the pilot's binary; calls copyProgram once

@@ -64,15 +64,15 @@ func readLongArguments(_ context.Context, w *workerSettings, _ *launch) (func(),
 	return nil, nil
 }
 
-// makeWorkDir creates the worker's directory with the job's files: an overlay on the pilot's one copy of them, or a copy
+// makeWorkDir creates the worker's directory with the job's files: an overlayfs mount on the pilot's one copy of them, or a copy
 // of its own. The directory is removed when the attempt is discarded.
 func makeWorkDir(ctx context.Context, w *workerSettings, l *launch) (undo func(), err error) {
 	supervisor, slot, id := l.x.supervisor, l.spec.Slot, l.spec.ID
-	newDir := supervisor.NewOverlayDir
+	newDir := supervisor.NewOverlayfsDir
 	switch {
 	case usesOtherWorkersDir(*w, l):
 		newDir = supervisor.NewViewDir
-	case !wantsOverlay(ctx, *w, l):
+	case !wantsOverlayfs(ctx, *w, l):
 		if w.dir, err = supervisor.NewWorkDir(slot, id); err != nil {
 			return nil, err
 		}
@@ -138,7 +138,7 @@ func openWorkspace(ctx context.Context, w *workerSettings, l *launch) (_ func(),
 		}
 	}
 
-	if w.dir.HasOverlay() {
+	if w.dir.HasOverlayfs() {
 		w.lower = cfg.Lower
 	}
 	if w.space, err = staging.NewWorkspace(ctx, cfg); err != nil {

@@ -20,20 +20,20 @@ import (
 // jobInputs is the state of a job's input files that its workers on this pilot share. Its directory contains:
 //
 //	internal/   the files that are meant for the pilot: the table of tasks, and long arguments
-//	lower/      the one copy of the inputs for workers that use an overlay
+//	lower/      the one copy of the inputs for workers that use overlayfs
 type jobInputs struct {
 	files *staging.Inputs
 	dir   string
 	size  inputSize
 	pacer copyPacer
-	// needsCopies holds the reason why the job has turned out to be unsuitable for an overlay, or nil.
+	// needsCopies holds the reason why the job has turned out to be unsuitable for overlayfs, or nil.
 	needsCopies atomic.Pointer[error]
 	advised     atomic.Bool // see [adviseReadOnly]
 
 	mu       sync.Mutex // also held while the pilot adds files to lower
 	opened   bool
 	internal *os.Root       // nil if there are no such files
-	lower    *staging.Lower // nil until the first worker with an overlay is ready
+	lower    *staging.Lower // nil until the first worker with overlayfs is ready
 	giveBack func()         // nil until the directory lower is written
 }
 
@@ -100,7 +100,7 @@ func (in *jobInputs) writeLower(ctx context.Context) error {
 		return err
 	}
 	defer project.Close()
-	in.giveBack, err = in.files.Lend(ctx, project)
+	in.giveBack, err = in.files.Relocate(ctx, project)
 	if err == nil {
 		err = os.Mkdir(filepath.Join(in.lowerDir(), staging.TempDir), 0o700)
 	}

@@ -95,7 +95,7 @@ func (l *launch) describeJobScript(w workerSettings) *batchjob.Allocation {
 // pilotProgram returns a path by which the worker's processes can execute the pilot's binary.
 func (l *launch) pilotProgram(w workerSettings) (string, error) {
 	switch {
-	case w.program.Once != nil || w.submitted() != nil || l.plan.Root.IsIsolated() || w.dir.HasOverlay():
+	case w.program.Once != nil || w.submitted() != nil || l.plan.Root.IsIsolated() || w.dir.HasOverlayfs():
 		return l.pilotFile() // the worker may get a mount namespace
 	case strings.HasPrefix(l.x.Program, "/proc/self/"): // in a worker, /proc/self refers to the worker's own process
 		return l.entry.Program(), nil

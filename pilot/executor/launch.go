@@ -32,7 +32,7 @@ type workerSettings struct {
 	home       *home
 	layers     []layer // the packages, in the order of activation
 	inputs     *jobInputs
-	lower      *staging.Lower // nil without an overlay
+	lower      *staging.Lower // nil without overlayfs
 	space      *staging.Workspace
 	peers      *peers
 	tempDir    string // path of the directory for temporary files as the worker's commands see it

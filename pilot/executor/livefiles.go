@@ -60,9 +60,9 @@ func (l *launch) newFollower(ctx context.Context, w workerSettings, rank, attemp
 	// first launcher does not list the newer ones.
 	takenOver := t.primary().Launcher != t.firstLauncher()
 
-	var overlay *snapshot.Overlay
-	if w.dir.HasOverlay() {
-		overlay = &snapshot.Overlay{Lower: w.dir.Path(), CopyUp: w.space.CopyUp}
+	var overlayfs *snapshot.Overlayfs
+	if w.dir.HasOverlayfs() {
+		overlayfs = &snapshot.Overlayfs{Lower: w.dir.Path(), CopyUp: w.space.CopyUp}
 		if err := w.space.CopyUp(""); err != nil {
 			return err
 		}
@@ -75,7 +75,7 @@ func (l *launch) newFollower(ctx context.Context, w workerSettings, rank, attemp
 		Task:       l.kind == kindTask,
 		Resume:     rank < p.ResumeBelow || takenOver,
 		Dir:        writtenDir(w),
-		Overlay:    overlay,
+		Overlayfs:  overlayfs,
 		Umask:      disk.Umask(p.Umask),
 		Live:       p.Live,
 		Checkpoint: p.Checkpoint,

@@ -36,8 +36,8 @@ func (t *attempt) serveShell(c net.Conn) error {
 
 	ctx := t.gate.alive
 	w, l := newShellLaunch(t.gate.settings, t.gate.launch)
-	if dir := t.gate.settings.dir; dir.HasOverlay() {
-		if err := joinOverlay(l, dir); err != nil {
+	if dir := t.gate.settings.dir; dir.HasOverlayfs() {
+		if err := joinOverlayfs(l, dir); err != nil {
 			return err
 		}
 	}

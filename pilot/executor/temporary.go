@@ -40,8 +40,8 @@ func makeTempDir(_ context.Context, w *workerSettings, l *launch) (func(), error
 	if isTooLong(path) {
 		shortenTempDir(w, l)
 	}
-	if w.dir.HasOverlay() && !l.plan.Root.IsIsolated() {
-		moveTempDirToOverlay(w, l)
+	if w.dir.HasOverlayfs() && !l.plan.Root.IsIsolated() {
+		moveTempDirToOverlayfs(w, l)
 	}
 
 	empty := sync.OnceFunc(func() {
@@ -54,8 +54,8 @@ func makeTempDir(_ context.Context, w *workerSettings, l *launch) (func(), error
 	return empty, nil
 }
 
-// moveTempDirToOverlay lets a worker rename its temporary files into the project. A link keeps their path short.
-func moveTempDirToOverlay(w *workerSettings, l *launch) {
+// moveTempDirToOverlayfs lets a worker rename its temporary files into the project. A link keeps their path short.
+func moveTempDirToOverlayfs(w *workerSettings, l *launch) {
 	link := l.temp + "o"
 	if path := filepath.Join(link, staging.TempDir); l.temp != "" && len(path) <= MaxTemporary {
 		os.Remove(link)

@@ -46,8 +46,8 @@ var errFrame = errors.New("malformed frame")
 type launch struct {
 	seq          uint64
 	stdin        bool
-	unshare      uintptr         // see Spec.Unshare
-	overlay      mountns.Overlay // mounted before the start, if it has an upper layer
+	unshare      uintptr           // see Spec.Unshare
+	overlayfs    mountns.Overlayfs // mounted before the start, if it has an upper layer
 	umask        disk.Umask
 	limits       []Limit
 	program, dir string
@@ -118,9 +118,9 @@ func (l launch) append(b []byte) []byte {
 	b = appendString(b, l.program)
 	b = appendString(b, l.dir)
 	b = appendString(b, l.group)
-	b = appendString(b, l.overlay.Lower)
-	b = appendString(b, l.overlay.Upper)
-	b = appendString(b, l.overlay.Work)
+	b = appendString(b, l.overlayfs.Lower)
+	b = appendString(b, l.overlayfs.Upper)
+	b = appendString(b, l.overlayfs.Work)
 
 	b = appendStrings(b, l.argv)
 	if !l.keep {
@@ -201,7 +201,7 @@ func (f *fields) launch() launch {
 		l.limits = append(l.limits, Limit{Resource: int(f.number()), Soft: f.number()})
 	}
 	l.program, l.dir, l.group = f.string(), f.string(), f.string()
-	l.overlay = mountns.Overlay{Lower: f.string(), Upper: f.string(), Work: f.string()}
+	l.overlayfs = mountns.Overlayfs{Lower: f.string(), Upper: f.string(), Work: f.string()}
 	l.argv = f.strings()
 	if !l.keep {
 		l.common = f.strings()

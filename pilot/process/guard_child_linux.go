@@ -69,8 +69,8 @@ func (g *guardState) launch(l launch) error {
 
 	var pid int
 	var err error
-	if l.overlay.Upper != "" {
-		err = g.mount.prepare(l.overlay)
+	if l.overlayfs.Upper != "" {
+		err = g.mount.prepare(l.overlayfs)
 	}
 	if err == nil {
 		pid, err = l.fork(attr)

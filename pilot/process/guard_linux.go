@@ -32,8 +32,8 @@ const (
 )
 
 // guardArgs returns the arguments that follow a guard's command.
-func guardArgs(root string, slot int, shielded, overlay bool) []string {
-	return []string{root, strconv.Itoa(slot), strconv.FormatBool(shielded), strconv.FormatBool(overlay)}
+func guardArgs(root string, slot int, shielded, overlayfs bool) []string {
+	return []string{root, strconv.Itoa(slot), strconv.FormatBool(shielded), strconv.FormatBool(overlayfs)}
 }
 
 // GuardMain is the main function of a guard, the process that starts a slot's workers and cleans up after
@@ -70,7 +70,7 @@ func guardMain(args []string, pidfd bool) error {
 	}
 
 	if args[3] == "true" {
-		if err := mountns.PrepareForOverlay(); err != nil {
+		if err := mountns.PrepareForOverlayfs(); err != nil {
 			return err
 		}
 	}

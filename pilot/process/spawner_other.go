@@ -41,14 +41,14 @@ func newSpawner(sup *Supervisor) (*spawner, error) {
 	return &spawner{forest: forest}, err
 }
 
-func (k *spawner) ready(_ int, overlay bool) error {
-	if overlay {
-		return errors.New("overlays need Linux")
+func (k *spawner) ready(_ int, overlayfs bool) error {
+	if overlayfs {
+		return errors.New("overlayfs needs Linux")
 	}
 	return nil
 }
 
-func (k *spawner) overlayGuard(int) int { return 0 }
+func (k *spawner) overlayfsGuard(int) int { return 0 }
 
 func (k *spawner) launch(_ context.Context, p *Process, program, dir string) error {
 	var outputs [2]*os.File

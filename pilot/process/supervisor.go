@@ -157,38 +157,38 @@ func (sup *Supervisor) NewWorkDir(slot int, id string) (*WorkDir, error) {
 	return sup.newWorkDir(slot, id, false)
 }
 
-// NewOverlayDir is like [Supervisor.NewWorkDir], but the worker's processes see an overlay at the path lower, and the new
+// NewOverlayfsDir is like [Supervisor.NewWorkDir], but the worker's processes see an overlayfs mount at the path lower, and the new
 // directory is its upper layer. This process sees only the lower layer there. The error may also come from Start, if the
-// host allows no overlays. Call [WorkDir.Chdir] afterwards.
-func (sup *Supervisor) NewOverlayDir(slot int, id, lower string) (*WorkDir, error) {
+// host allows no overlayfs mounts. Call [WorkDir.Chdir] afterwards.
+func (sup *Supervisor) NewOverlayfsDir(slot int, id, lower string) (*WorkDir, error) {
 	s, err := sup.newWorkDir(slot, id, true)
 	if err != nil {
 		return nil, err
 	}
-	s.overlay = mountns.Overlay{Lower: lower, Upper: s.own, Work: s.own + workSuffix}
+	s.overlayfs = mountns.Overlayfs{Lower: lower, Upper: s.own, Work: s.own + workSuffix}
 	if err := s.parent.Mkdir(id+workSuffix, 0o700); err != nil {
 		return nil, errors.Join(err, s.Remove())
 	}
 	return s, nil
 }
 
-// NewViewDir is like [Supervisor.NewOverlayDir] without the mount, for a worker that only reads the directory lower.
+// NewViewDir is like [Supervisor.NewOverlayfsDir] without the mount, for a worker that only reads the directory lower.
 func (sup *Supervisor) NewViewDir(slot int, id, lower string) (*WorkDir, error) {
 	s, err := sup.newWorkDir(slot, id, false)
 	if err == nil {
-		s.overlay.Lower = lower
+		s.overlayfs.Lower = lower
 	}
 	return s, err
 }
 
-func (sup *Supervisor) newWorkDir(slot int, id string, overlay bool) (*WorkDir, error) {
+func (sup *Supervisor) newWorkDir(slot int, id string, overlayfs bool) (*WorkDir, error) {
 	if slot < 0 || slot >= len(sup.slots) {
 		return nil, fmt.Errorf("create working directory %s: slot %d does not exist (there are %d)", id, slot, len(sup.slots))
 	}
 	if err := validID(id); err != nil {
 		return nil, fmt.Errorf("create working directory: %w", err)
 	}
-	if err := sup.spawner.ready(slot, overlay); err != nil {
+	if err := sup.spawner.ready(slot, overlayfs); err != nil {
 		return nil, fmt.Errorf("create working directory %s: %w", id, explainLimit(err))
 	}
 

@@ -22,9 +22,9 @@ type WorkDir struct {
 	supervisor *Supervisor
 	id         string // name of the directory in parent
 	slot       int
-	overlay    mountns.Overlay // has only Lower for a view, and is zero for a plain directory
+	overlayfs  mountns.Overlayfs // has only Lower for a view, and is zero for a plain directory
 
-	name string   // the working directory's path in own, or in the overlay
+	name string   // the working directory's path in own, or in the overlayfs mount
 	dir  *os.Root // the working directory
 
 	once sync.Once
@@ -34,13 +34,13 @@ type WorkDir struct {
 // Own returns the absolute path of the directory that belongs to the worker.
 func (s *WorkDir) Own() string { return s.own }
 
-// Top returns the absolute path at which the worker sees its directory. It differs from Own for an overlay or a view.
-func (s *WorkDir) Top() string { return cmp.Or(s.overlay.Lower, s.own) }
+// Top returns the absolute path at which the worker sees its directory. It differs from Own for overlayfs or a view.
+func (s *WorkDir) Top() string { return cmp.Or(s.overlayfs.Lower, s.own) }
 
 // Path returns the absolute path of the working directory. That is Top, unless [WorkDir.Chdir] was called.
 func (s *WorkDir) Path() string { return filepath.Join(s.Top(), s.name) }
 
-// Root returns a handle that gives access only to the files inside Path. Chdir and Remove close it. With an overlay, both
+// Root returns a handle that gives access only to the files inside Path. Chdir and Remove close it. With overlayfs, both
 // refer to the lower layer, which other workers share.
 func (s *WorkDir) Root() *os.Root { return s.dir }
 
@@ -62,14 +62,14 @@ func (s *WorkDir) Chdir(name string) error {
 	return nil
 }
 
-// workSuffix ends the name of the work directory of an overlay.
+// workSuffix ends the name of the work directory of an overlayfs mount.
 const workSuffix = "+overlay"
 
-// HasOverlay reports whether the directory is the upper layer of an overlay; see [Supervisor.NewOverlayDir].
-func (s *WorkDir) HasOverlay() bool { return s.overlay.Upper != "" }
+// HasOverlayfs reports whether the directory is the upper layer of overlayfs; see [Supervisor.NewOverlayfsDir].
+func (s *WorkDir) HasOverlayfs() bool { return s.overlayfs.Upper != "" }
 
-// OverlayPID returns the ID of a process whose namespaces have the overlay, or 0.
-func (s *WorkDir) OverlayPID() int { return s.supervisor.spawner.overlayGuard(s.slot) }
+// OverlayfsPID returns the ID of a process whose namespaces have the overlayfs mount, or 0.
+func (s *WorkDir) OverlayfsPID() int { return s.supervisor.spawner.overlayfsGuard(s.slot) }
 
 // Remove deletes the directory and its contents, as [disk.Remove] does. No worker may be running
 // in it. Further calls return the result of the first.
@@ -77,7 +77,7 @@ func (s *WorkDir) Remove() error {
 	s.once.Do(func() {
 		s.dir.Close()
 		err := disk.RemoveBelow(s.parent, s.id)
-		if s.HasOverlay() {
+		if s.HasOverlayfs() {
 			err = errors.Join(err, disk.RemoveBelow(s.parent, s.id+workSuffix))
 		}
 		if err != nil {

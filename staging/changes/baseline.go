@@ -20,7 +20,7 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
-// A Baseline records the files of a directory. The zero value records none. Trackers of overlays may share
+// A Baseline records the files of a directory. The zero value records none. Trackers of overlayfs mounts may share
 // a baseline. Otherwise it is not safe for concurrent use.
 type Baseline struct {
 	files  map[string]*File // by path; the top directory has the path ""
@@ -53,7 +53,7 @@ func Take(ctx context.Context, root *os.Root, enter func(*Entry) bool) (*Baselin
 	return b, b.hashRecent(ctx, root, maps.Keys(b.files))
 }
 
-// TakeConstant is like [Take] for a directory that will never change, such as the lower layer of an overlay.
+// TakeConstant is like [Take] for a directory that will never change, such as the lower layer of overlayfs.
 func TakeConstant(ctx context.Context, root *os.Root, enter func(*Entry) bool) (*Baseline, error) {
 	top := &File{Stamp: Stamp{Mode: fs.ModeDir}}
 	b := &Baseline{files: map[string]*File{"": top}}

@@ -6,7 +6,7 @@
 //	source of the entries      cost depends on      used for
 //	all entries                the whole tree       any directory
 //	a [Watch] (inotify)        the changes          a directory in which many programs run
-//	an overlay's upper layer   the changes          inputs that several workers share
+//	overlayfs's upper layer    the changes          inputs that several workers share
 //
 // Files are compared by their [Stamp]. A stamp cannot show a write in the clock tick in which it was taken, and
 // the tick of some file systems, such as Lustre, is a whole second. For such recent files a baseline also

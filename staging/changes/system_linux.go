@@ -14,13 +14,13 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
-// isWhiteout reports whether a file in the upper layer of an overlay marks a removed entry.
+// isWhiteout reports whether a file in the upper layer of overlayfs marks a removed entry.
 func isWhiteout(info fs.FileInfo) bool {
 	st, ok := info.Sys().(*syscall.Stat_t)
 	return ok && info.Mode()&fs.ModeCharDevice != 0 && st.Rdev == 0
 }
 
-// isOpaque reports whether a directory in the upper layer of an overlay hides the lower directory of the same name.
+// isOpaque reports whether a directory in the upper layer of overlayfs hides the lower directory of the same name.
 func isOpaque(dir *os.Root) bool {
 	d, err := dir.OpenFile(".", disk.ReadFlags, 0)
 	if err != nil {

@@ -9,7 +9,7 @@ import (
 
 func readDir(d *os.File) ([]fs.DirEntry, error) { return d.ReadDir(-1) }
 
-// Only Linux has overlays and inotify.
+// Only Linux has overlayfs and inotify.
 
 func isWhiteout(fs.FileInfo) bool { return false }
 func isOpaque(*os.Root) bool      { return false }

@@ -23,8 +23,8 @@ type Tracker struct {
 	// IsOriginal, if not nil, reports whether a regular file still has its recorded content. It is called for a file
 	// that may have been written without a new stamp; see [MissesMappedWrites]. That needs a Watch.
 	IsOriginal func(*Entry) bool
-	// Lower, if not nil, is the lower layer of an overlay, which Baseline records. Root is then its upper layer.
-	// The overlay must have the option userxattr.
+	// Lower, if not nil, is the lower layer of overlayfs, which Baseline records. Root is then its upper layer.
+	// The overlayfs mount must have the option userxattr.
 	Lower *os.Root
 }
 
@@ -141,7 +141,7 @@ func (s *scan) isUnchanged(e *Entry, old *File) bool {
 		return s.Baseline.Matches(e) && (!mayBeWritten || s.IsOriginal(e))
 	}
 
-	// An overlay copies a file to its upper layer when the file is opened for writing, even if nothing is written.
+	// An overlayfs mount copies a file to its upper layer when the file is opened for writing, even if nothing is written.
 	now := StampOf(e.Info)
 	sameStamp := now.Mode == old.Mode && now.Size == old.Size && now.Modified == old.Modified
 	if !now.Mode.IsRegular() || !sameStamp || now.Links > 1 {

@@ -45,7 +45,7 @@ type Program struct {
 	Task       bool // the program is a task of a sweep
 	Resume     bool // try to restore a checkpoint even in the first attempt
 	Dir        string
-	Overlay    *snapshot.Overlay // nil unless Dir is in the upper layer of an overlay
+	Overlayfs  *snapshot.Overlayfs // nil unless Dir is in the upper layer of overlayfs
 	Umask      disk.Umask
 	Live       []string // globs of the files that are copied to the launcher while the program runs (--live)
 	Checkpoint []string
@@ -87,7 +87,7 @@ type Follower struct {
 // and nothing else.
 func (n *Node) Follow(ctx context.Context, p Program) (f *Follower, err error) {
 	f = &Follower{Program: p, node: n, stop: func() {}, waiting: make(chan *wire.NewVersion, maxWaiting), changed: make(chan struct{}, 1)}
-	cfg := snapshot.Config{Umask: p.Umask, Dir: p.Dir, Overlay: p.Overlay, Store: n.Store, Processes: p.Processes}
+	cfg := snapshot.Config{Umask: p.Umask, Dir: p.Dir, Overlayfs: p.Overlayfs, Store: n.Store, Processes: p.Processes}
 
 	if cfg.Globs, err = glob.ParseList(p.Live); len(cfg.Globs) > 0 {
 		f.live, err = snapshot.NewLive(ctx, cfg)

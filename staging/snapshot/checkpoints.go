@@ -384,7 +384,7 @@ func (c *Checkpoints) Restore(ctx context.Context, v *Version, replaceInputs boo
 	for _, f := range v.Files {
 		switch {
 		case present[f.Path]:
-		case tree.IsBelowLink(root, f.Path), c.Overlay != nil && usesInputLink(root, lower, v, &f):
+		case tree.IsBelowLink(root, f.Path), c.Overlayfs != nil && usesInputLink(root, lower, v, &f):
 			r.Links = append(r.Links, f.Path)
 		case !replaceInputs && (c.replacesInput(root, &f) || c.replacesInput(lower, &f)):
 			r.Inputs = append(r.Inputs, f.Path)
@@ -394,12 +394,12 @@ func (c *Checkpoints) Restore(ctx context.Context, v *Version, replaceInputs boo
 		}
 	}
 
-	for i := 0; c.Overlay != nil && i < len(missing); i++ {
+	for i := 0; c.Overlayfs != nil && i < len(missing); i++ {
 		dir := missing[i].Path
 		if missing[i].Mode&wire.ModeDir == 0 {
 			dir = path.Dir(dir)
 		}
-		if err := c.Overlay.CopyUp(dir); err != nil {
+		if err := c.Overlayfs.CopyUp(dir); err != nil {
 			return r, err
 		}
 	}

@@ -18,9 +18,9 @@ type history struct {
 	count    uint64
 	last     map[string]event
 	pending  bool // a relevant event has occurred since the last wait
-	// onOverlay is set for the upper layer of an overlay. The kernel renames files into it when it copies them up, so
+	// onOverlayfs is set for the upper layer of overlayfs. The kernel renames files into it when it copies them up, so
 	// only a rename from a watched directory counts as the program's.
-	onOverlay bool
+	onOverlayfs bool
 }
 
 type event struct {
@@ -35,7 +35,7 @@ func (h *history) writtenAfter(name, other string) bool {
 }
 
 // ReportsWrites calls write, which must write to an existing file in dir, and reports whether inotify has noticed. Old
-// versions of Linux report no writes for the upper layer of an overlay, and checkpoints depend on their order.
+// versions of Linux report no writes for the upper layer of overlayfs, and checkpoints depend on their order.
 func ReportsWrites(dir string, write func()) bool {
 	var n notifier
 	n.relevant = func(string, bool) bool { return true }

@@ -109,7 +109,7 @@ func (n *notifier) take(b []byte) {
 			delete(n.last, name)
 		case mask&writes != 0:
 			n.count++
-			n.last[name] = event{n.count, mask&unix.IN_MOVED_TO != 0 && (!n.onOverlay || cookie == n.cookie)}
+			n.last[name] = event{n.count, mask&unix.IN_MOVED_TO != 0 && (!n.onOverlayfs || cookie == n.cookie)}
 		}
 		n.pending = true
 	}
@@ -141,7 +141,7 @@ func BeingWritten(dir, seenAs string, pids []int) func(fs.FileInfo) bool {
 			if unix.Stat(fds+e.Name(), &file) == nil {
 				inodes[file.Ino] = true
 			}
-			if seenAs != dir && unix.Lstat(dir+rest, &file) == nil { // an overlay shows the inode number of the lower file
+			if seenAs != dir && unix.Lstat(dir+rest, &file) == nil { // an overlayfs mount shows the inode number of the lower file
 				inodes[file.Ino] = true
 			}
 		}

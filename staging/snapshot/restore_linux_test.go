@@ -110,7 +110,7 @@ func TestCheckpointLinks(t *testing.T) {
 	})
 }
 
-// The upper layer of an overlay lacks the inputs, but a restore must treat them as it does in a copy.
+// The upper layer of overlayfs lacks the inputs, but a restore must treat them as it does in a copy.
 func TestRestoreIntoUpperLayer(t *testing.T) {
 	withInotifyAndPolling(t, func(p *program) {
 		p.write("d/input", "changed")
@@ -127,7 +127,7 @@ func TestRestoreIntoUpperLayer(t *testing.T) {
 		p.write(lower+"/d/input", "unchanged")
 		p.must(os.Symlink(p.TempDir(), lower+"/d/shared"))
 		p.Dir = p.TempDir()
-		p.Overlay = &snapshot.Overlay{Lower: lower, CopyUp: func(string) error { return nil }}
+		p.Overlayfs = &snapshot.Overlayfs{Lower: lower, CopyUp: func(string) error { return nil }}
 		c, err := snapshot.NewCheckpoints(p.Context(), p.Config)
 		p.must(err)
 		defer c.Close()

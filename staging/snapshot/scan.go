@@ -37,8 +37,8 @@ type Config struct {
 	Poll bool
 	// Umask is the program's umask. Restored files and their directories are created under it.
 	Umask disk.Umask
-	// Overlay is nil unless the program runs on an overlay mount.
-	Overlay *Overlay
+	// Overlayfs is nil unless the program runs on an overlayfs mount.
+	Overlayfs *Overlayfs
 }
 
 // A scanner finds and reads the files that a program has created or changed.
@@ -88,11 +88,11 @@ func newScanner(cfg Config, matches func(string) bool) (t *scanner, err error) {
 		return nil, err
 	}
 	t = &scanner{Config: cfg, seenAs: cfg.Dir, matches: matches, clock: changes.NewClock(cfg.Dir)}
-	if cfg.Overlay != nil {
-		if t.seenAs, err = filepath.EvalSymlinks(cfg.Overlay.Lower); err != nil { //nolint:forbidigo // likewise
+	if cfg.Overlayfs != nil {
+		if t.seenAs, err = filepath.EvalSymlinks(cfg.Overlayfs.Lower); err != nil { //nolint:forbidigo // likewise
 			return nil, err
 		}
-		t.events.onOverlay = true
+		t.events.onOverlayfs = true
 	}
 	t.events.relevant = func(name string, isDir bool) bool { return matches(name) || isDir && cfg.Globs.Enters(name) }
 	return t, nil

@@ -50,7 +50,7 @@ const maxBlob = max(wire.MaxChunk, wire.MaxManifest)
 type stamp struct{ size, modified int64 }
 
 func stampOf(path string) stamp {
-	info, err := os.Stat(path) // the path may be a link; see [Loan]
+	info, err := os.Stat(path) // the path may be a link; see [Relocation]
 	if err != nil {
 		return stamp{}
 	}

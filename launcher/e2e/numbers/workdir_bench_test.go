@@ -88,7 +88,7 @@ func (t *tableRun) project(shape projectShape) func(*testing.B) []timing {
 	}
 }
 
-// BenchmarkProjectOverSSH runs the table's sweeps in a project on an SSH host that allows overlays, and on one without user
+// BenchmarkProjectOverSSH runs the table's sweeps in a project on an SSH host that allows overlayfs, and on one without user
 // namespaces. It reports their times divided by that of xargs on this machine. The hosts' scratch directories are in memory.
 func BenchmarkProjectOverSSH(b *testing.B) {
 	hosts := []testbed.Oddity{{Name: "overlay"}, testbed.NoUserNamespaces("copies")}

@@ -29,11 +29,11 @@ func (b Bind) CoveredBy(binds []Bind) bool {
 	})
 }
 
-// An Overlay gives a process a writable view of the directory Lower, at the same path, without changing that directory.
+// An Overlayfs gives a process a writable view of the directory Lower, at the same path, without changing that directory.
 // The process's changes go to Upper. Work is an empty directory for the kernel, on the same file system as Upper.
-type Overlay struct{ Lower, Upper, Work string }
+type Overlayfs struct{ Lower, Upper, Work string }
 
-// NeedsUserNamespace reports whether this user can mount an [Overlay] only in a user namespace.
+// NeedsUserNamespace reports whether this user can mount an [Overlayfs] only in a user namespace.
 func NeedsUserNamespace() bool { return os.Geteuid() != 0 }
 
 // Devices returns the paths of the devices that every program may use.

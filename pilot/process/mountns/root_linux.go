@@ -28,14 +28,14 @@ func Unshare(attr *syscall.SysProcAttr, more uintptr) {
 	}
 }
 
-// A Root describes a new root directory. It always has its own /tmp, in memory. With Overlay, that
+// A Root describes a new root directory. It always has its own /tmp, in memory. With Overlayfs, that
 // directory starts with the files that the image has there.
 type Root struct {
 	// Image is the directory whose contents the root has. Empty means that the root has only the Binds.
 	Image string
-	// Overlay makes the image writable. The changes are stored in memory, and end with the mount namespace.
+	// Overlayfs makes the image writable. The changes are stored in memory, and end with the mount namespace.
 	// Overlayfs needs Linux 5.11 in a user namespace.
-	Overlay bool
+	Overlayfs bool
 	// MaxBytes limits each file system in memory: /tmp, /dev and the changes to the image. 0 means half of the
 	// host's memory.
 	MaxBytes int64
@@ -59,7 +59,7 @@ const staging = "/tmp"
 // The image and the files in writable binds are untrusted. Therefore all mount points are resolved inside the new
 // root, and a bind is refused if its source has been replaced by a symbolic link.
 //
-// With Overlay, layer is the directory that holds the changes to the image. Otherwise it is nil.
+// With Overlayfs, layer is the directory that holds the changes to the image. Otherwise it is nil.
 func (r *Root) Enter() (layer *os.Root, err error) {
 	b, err := r.newBuilder()
 	if err != nil {
@@ -68,7 +68,7 @@ func (r *Root) Enter() (layer *os.Root, err error) {
 	defer b.close()
 
 	dir, err := b.mountBase(r)
-	if err == nil && r.Overlay {
+	if err == nil && r.Overlayfs {
 		layer, err = os.OpenRoot(staging + "/upper")
 	}
 	if err != nil {
@@ -165,7 +165,7 @@ func (r *Root) newBuilder() (b *builder, err error) {
 		b.addMasks(bind, r.Hidden)
 	}
 
-	if r.Image != "" && !r.Overlay {
+	if r.Image != "" && !r.Overlayfs {
 		needed := []string{"/proc"}
 		for _, e := range b.entries {
 			needed = append(needed, e.path)
@@ -269,7 +269,7 @@ func (b *builder) addImage(image, at string, needed []string) error {
 // mountBase mounts the file system of the new root, and returns its path.
 func (b *builder) mountBase(r *Root) (dir string, err error) {
 	var image int
-	if r.Overlay {
+	if r.Overlayfs {
 		if image, err = b.open(r.Image); err != nil {
 			return "", err
 		}
@@ -279,12 +279,12 @@ func (b *builder) mountBase(r *Root) (dir string, err error) {
 		return "", fmt.Errorf("mount a tmpfs: %w", err)
 	}
 	dir = staging
-	if r.Overlay {
+	if r.Overlayfs {
 		dir += "/root"
 		options := fmt.Sprintf("lowerdir=/proc/self/fd/%d,upperdir=%s/upper,workdir=%[2]s/work,userxattr", image, staging)
 		err = cmp.Or(unix.Mkdir(dir, 0o755), unix.Mkdir(staging+"/upper", 0o755), unix.Mkdir(staging+"/work", 0o755))
 		if err = cmp.Or(err, unix.Mount("overlay", dir, "overlay", unix.MS_NOSUID|unix.MS_NODEV, options)); err != nil {
-			return "", fmt.Errorf("mount an overlay: %w", err)
+			return "", fmt.Errorf("mount overlayfs: %w", err)
 		}
 	}
 
@@ -304,7 +304,7 @@ func (b *builder) tmpfs(path, mode string) error {
 // mountAll makes the mounts inside the new root. The working directory must be /proc/self/fd.
 func (b *builder) mountAll(r *Root) error {
 	defer unix.Umask(unix.Umask(0o022))
-	if !r.Overlay {
+	if !r.Overlayfs {
 		b.protected = append(b.protected, "/")
 	}
 
@@ -363,7 +363,7 @@ func (b *builder) mount(e entry) error {
 	case path == "/":
 		return errors.New("the path is a link to the root directory")
 	case e.source == 0 && e.path == "/tmp":
-		if files, _ := os.ReadDir(path); len(files) > 0 { // only an overlay has the image's files here
+		if files, _ := os.ReadDir(path); len(files) > 0 { // only an overlayfs mount has the image's files here
 			return unix.Chmod(path, 0o1777)
 		}
 		return b.tmpfs(path, "1777")

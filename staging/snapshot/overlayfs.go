@@ -10,9 +10,9 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/tree"
 )
 
-// An Overlay describes the mount on which a program runs. [Config.Dir] is then in its upper layer, and has only the files
+// An Overlayfs describes the mount on which a program runs. [Config.Dir] is then in its upper layer, and has only the files
 // that the program has created or opened for writing.
-type Overlay struct {
+type Overlayfs struct {
 	// Lower is the path under which the program sees the directory. This process finds only the inputs there.
 	Lower string
 	// CopyUp creates those directories on a slash-separated path in the upper layer that exist in the lower one.

@@ -27,37 +27,37 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/snapshot"
 )
 
-// wantsOverlay reports whether a worker gets an overlay instead of its own copy of the inputs. An overlay differs from a
+// wantsOverlayfs reports whether a worker gets an overlayfs mount instead of its own copy of the inputs. An overlayfs mount differs from a
 // copy in ways that a program can notice, so by default it is used only where copying is expensive.
-func wantsOverlay(ctx context.Context, w workerSettings, l *launch) bool {
+func wantsOverlayfs(ctx context.Context, w workerSettings, l *launch) bool {
 	x := l.x
-	if x.Overlay == boot.OverlayNever {
+	if x.Overlayfs == boot.OverlayfsNever {
 		return false
 	}
-	if x.Overlay != boot.OverlayAlways && !w.inputs.size.isExpensive(l.attempt.peersOnPilot) {
+	if x.Overlayfs != boot.OverlayfsAlways && !w.inputs.size.isExpensive(l.attempt.peersOnPilot) {
 		return false
 	}
 
-	err := checkOverlay(w, l)
+	err := checkOverlayfs(w, l)
 	if err == nil {
-		err = x.overlays.check(ctx, w, l)
+		err = x.overlayfs.check(ctx, w, l)
 	}
 	if err == nil {
 		return true
 	}
 
-	l.attempt.log.Info("the worker gets a copy of the inputs instead of an overlay", "reason", err)
+	l.attempt.log.Info("the worker gets a copy of the inputs instead of overlayfs", "reason", err)
 	switch {
 	case errors.Is(err, staging.ErrLowerChanged):
-		l.warn(hint.Add(err.Error()+", so the work was repeated with a copy of the inputs", overlayHint(x)))
-	case x.Overlay == boot.OverlayAlways:
-		l.warn("the inputs were copied, although the site has overlay = always: " + err.Error())
+		l.warn(hint.Add(err.Error()+", so the work was repeated with a copy of the inputs", overlayfsHint(x)))
+	case x.Overlayfs == boot.OverlayfsAlways:
+		l.warn("the inputs were copied, although the site has overlayfs = always: " + err.Error())
 	}
 	return false
 }
 
-// checkOverlay returns the reason why a job cannot run on an overlay, or nil.
-func checkOverlay(w workerSettings, l *launch) error {
+// checkOverlayfs returns the reason why a job cannot run on overlayfs, or nil.
+func checkOverlayfs(w workerSettings, l *launch) error {
 	p, plan := w.program, &l.plan
 	hasOwnNetwork := plan.Network.Kind == isolation.JobNetwork || plan.Network.Kind == isolation.PrivateNetwork
 	hasOwnHelper := plan.Sandbox.Level != "" && plan.Sandbox.Level != wire.SandboxFull
@@ -65,7 +65,7 @@ func checkOverlay(w workerSettings, l *launch) error {
 
 	switch {
 	case w.inputs.size.hardLinks:
-		return errors.New("an overlay would separate the hard links among the inputs")
+		return errors.New("overlayfs would separate the hard links among the inputs")
 	case p.Once != nil:
 		return errors.New("the ranks of an MPI program could not share memory")
 	case needsCUDADriver(w):
@@ -96,7 +96,7 @@ func needsCUDADriver(w workerSettings) bool {
 // errNeedsCopies makes a worker start again with a copy of the inputs.
 var errNeedsCopies = errors.New("activating the packages changes the working directory")
 
-// checkLower returns an error if the shared inputs under a worker's overlay have changed. Its program may then have lost
+// checkLower returns an error if the shared inputs under a worker's overlayfs mount have changed. Its program may then have lost
 // results or seen those of another, and must run again. The job's later workers on this pilot get copies.
 func checkLower(ctx context.Context, w workerSettings) error {
 	if w.lower == nil {
@@ -132,16 +132,16 @@ func usesOtherWorkersDir(w workerSettings, l *launch) bool {
 	return w.inputs.size.isExpensive(l.attempt.peersOnPilot-1) && slices.ContainsFunc(members[:key.Rank], isHere)
 }
 
-// An overlayTrial finds out once whether overlays work in the pilot's directory. The version of Linux would be a poor
+// An overlayfsTrial finds out once whether overlayfs mounts work in the pilot's directory. The version of Linux would be a poor
 // guide, because the answer also depends on security modules and on the file system.
-type overlayTrial struct {
+type overlayfsTrial struct {
 	mu            sync.Mutex
 	done          bool
 	err           error
 	reportsWrites bool // see [snapshot.ReportsWrites]
 }
 
-func (o *overlayTrial) check(ctx context.Context, w workerSettings, l *launch) error {
+func (o *overlayfsTrial) check(ctx context.Context, w workerSettings, l *launch) error {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if !o.done {
@@ -151,20 +151,20 @@ func (o *overlayTrial) check(ctx context.Context, w workerSettings, l *launch) e
 		o.done = ctx.Err() == nil
 	}
 	if o.err == nil && !o.reportsWrites && len(w.program.Checkpoint) > 0 {
-		return errors.New("checkpoints need inotify events, and this host reports none for an overlay")
+		return errors.New("checkpoints need inotify events, and this host reports none for overlayfs")
 	}
 	return o.err
 }
 
-// try changes files on an overlay, and checks that the upper layer shows all the changes.
-func (o *overlayTrial) try(ctx context.Context, x *Executor, slot int) error {
+// try changes files on overlayfs, and checks that the upper layer shows all the changes.
+func (o *overlayfsTrial) try(ctx context.Context, x *Executor, slot int) error {
 	lower := x.Dir.Own("overlay-trial")
 	defer disk.Remove(lower) //nolint:errcheck // a leftover is removed with the session's directory
 	err := errors.Join(os.MkdirAll(filepath.Join(lower, "d", "e"), 0o700), os.WriteFile(filepath.Join(lower, "f"), nil, 0o600))
 	if err != nil {
 		return err
 	}
-	dir, err := x.supervisor.NewOverlayDir(slot, "overlay-trial", lower)
+	dir, err := x.supervisor.NewOverlayfsDir(slot, "overlay-trial", lower)
 	if err != nil {
 		return err
 	}
@@ -200,18 +200,18 @@ func (o *overlayTrial) try(ctx context.Context, x *Executor, slot int) error {
 	return err
 }
 
-// joinOverlay makes a shell start in the namespaces in which its worker's overlay is mounted.
-func joinOverlay(l *launch, worker *process.WorkDir) error {
+// joinOverlayfs makes a shell start in the namespaces in which its worker's overlayfs is mounted.
+func joinOverlayfs(l *launch, worker *process.WorkDir) error {
 	nsenter, err := exec.LookPath("nsenter")
 	if err != nil {
-		return hint.Errorf(fmt.Errorf("the worker runs on an overlay mount, and entering it needs nsenter: %w", err), "%s", overlayHint(l.x))
+		return hint.Errorf(fmt.Errorf("the worker runs on an overlayfs mount, and entering it needs nsenter: %w", err), "%s", overlayfsHint(l.x))
 	}
 	program, err := l.staticPilot()
 	if err != nil {
 		return err
 	}
 
-	proc := "/proc/" + strconv.Itoa(worker.OverlayPID())
+	proc := "/proc/" + strconv.Itoa(worker.OverlayfsPID())
 	if (mountns.Bind{Path: proc + "/root" + worker.Top(), Real: worker.Top()}).InEffect() {
 		return errors.New("the worker has not started a task yet")
 	}
@@ -222,13 +222,13 @@ func joinOverlay(l *launch, worker *process.WorkDir) error {
 	return nil
 }
 
-func overlayHint(x *Executor) string {
-	return fmt.Sprintf("to give each worker its own copy of the inputs, add --set %s.overlay=never", x.Site)
+func overlayfsHint(x *Executor) string {
+	return fmt.Sprintf("to give each worker its own copy of the inputs, add --set %s.overlayfs=never", x.Site)
 }
 
-// explainOverlay warns about a program that may have failed because of its overlay.
-func explainOverlay(_ context.Context, w *workerSettings, l *launch) (func(), error) {
-	if !w.dir.HasOverlay() {
+// explainOverlayfs warns about a program that may have failed because of its overlayfs mount.
+func explainOverlayfs(_ context.Context, w *workerSettings, l *launch) (func(), error) {
+	if !w.dir.HasOverlayfs() {
 		return nil, nil
 	}
 
@@ -237,17 +237,17 @@ func explainOverlay(_ context.Context, w *workerSettings, l *launch) (func(), er
 		if stderr != nil {
 			tail, _ = stderr.tail()
 		}
-		if !mayBeCausedByOverlay(exit, tail) {
+		if !mayBeCausedByOverlayfs(exit, tail) {
 			return nil
 		}
-		const text = "the program ran on an overlay mount, where it cannot use setuid programs, rename an input directory, or rename files from elsewhere"
-		return []string{hint.Add(text, overlayHint(l.x))}
+		const text = "the program ran on an overlayfs mount, where it cannot use setuid programs, rename an input directory, or rename files from elsewhere"
+		return []string{hint.Add(text, overlayfsHint(l.x))}
 	})
 	return nil, nil
 }
 
-// mayBeCausedByOverlay reports whether the exit and the error output of a program fit one of the limits of an overlay.
-func mayBeCausedByOverlay(exit wire.Exit, stderr []byte) bool {
+// mayBeCausedByOverlayfs reports whether the exit and the error output of a program fit one of the limits of an overlayfs mount.
+func mayBeCausedByOverlayfs(exit wire.Exit, stderr []byte) bool {
 	stderr = bytes.ToLower(stderr)
 	mentions := func(words ...string) bool {
 		return slices.ContainsFunc(words, func(word string) bool { return bytes.Contains(stderr, []byte(word)) })

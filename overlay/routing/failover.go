@@ -11,7 +11,7 @@ import (
 
 // Timeouts of the protocol in which pilots agree on one of them to relay when their hub is gone.
 const (
-	SubstituteDelay = 2 * time.Second        // how long a pilot is without a hub before it asks another pilot to relay for it
+	FailoverDelay   = 2 * time.Second        // how long a pilot is without a hub before it asks another pilot to relay for it
 	requestInterval = 600 * time.Millisecond // interval at which a pilot repeats its request to another pilot to relay for it
 	deputyTimeout   = 3 * time.Second        // timeout for a pilot that is asked to relay to connect and answer, before the next is asked
 	roundPause      = 5 * time.Second        // pause after all pilots that could replace the hub have been asked, before asking the first again
@@ -68,20 +68,20 @@ func Deputies(site string, hub wire.NodeID, pilots, previous []wire.NodeID, upli
 	return ids
 }
 
-// SubstituteEffects are the messages to send, the links to open and the changes that result when pilots
-// choose one of them to relay in place of their hub; see [Substitute].
-type SubstituteEffects struct {
+// FailoverEffects are the messages to send, the links to open and the changes that result when pilots
+// choose one of them to relay in place of their hub; see [Failover].
+type FailoverEffects struct {
 	Sends []Send
 	Dials []wire.NodeID      // pilots of the site to which a direct link is wanted; they may be unreachable
 	Limit *wire.LimitReached // set if a pilot was refused because too many others follow this one
-	// Changed reports that the Hub or Serves field has changed since the last call of [Substitute.Ready].
+	// Changed reports that the Hub or Serves field has changed since the last call of [Failover.Ready].
 	Changed bool
 	Hub     wire.NodeID // the pilot that relays for this one; zero if there is none
 	Serves  bool        // this pilot relays for others
 }
 
-// A Substitute is a pilot's side of the agreement on which pilot relays when the hub is gone. A pilot with
-// its own uplink, to a second hub, needs no substitute. Any other pilot asks the deputies that its hub
+// A Failover is a pilot's side of the agreement on which pilot relays when the hub is gone. A pilot with
+// its own uplink, to a second hub, needs no deputy. Any other pilot asks the deputies that its hub
 // named earlier, in order, until one of them relays for it.
 //
 // A deputy that has an uplink relays for any pilot that asks, whether or not the deputy considers the hub
@@ -91,10 +91,10 @@ type SubstituteEffects struct {
 // deputies may relay at the same time, which is harmless.
 //
 // Its methods must be called by one goroutine at a time, with a now that never decreases.
-type Substitute struct {
+type Failover struct {
 	self wire.NodeID
 	site string
-	fx   SubstituteEffects
+	fx   FailoverEffects
 	next time.Duration
 
 	hub       wire.NodeID // the most recently lost hub
@@ -112,14 +112,14 @@ type Substitute struct {
 	followers map[wire.NodeID]time.Duration
 }
 
-// NewSubstitute returns a pilot's state for choosing another pilot to relay if its hub fails. The hub is
+// NewFailover returns a pilot's state for choosing another pilot to relay if its hub fails. The hub is
 // initially assumed to work.
-func NewSubstitute(self wire.NodeID, site string) *Substitute {
-	return &Substitute{self: self, site: site}
+func NewFailover(self wire.NodeID, site string) *Failover {
+	return &Failover{self: self, site: site}
 }
 
 // Advised sets the pilots (deputies) that the hub has named to replace it. It retains the slice.
-func (s *Substitute) Advised(deputies []wire.NodeID) {
+func (s *Failover) Advised(deputies []wire.NodeID) {
 	s.named = deputies[:min(len(deputies), wire.MaxDeputies)]
 	if s.othersNamed() {
 		s.known = nil
@@ -127,13 +127,13 @@ func (s *Substitute) Advised(deputies []wire.NodeID) {
 }
 
 // othersNamed reports whether the hub has named any pilot other than this one to replace it.
-func (s *Substitute) othersNamed() bool {
+func (s *Failover) othersNamed() bool {
 	return slices.ContainsFunc(s.named, func(id wire.NodeID) bool { return id != s.self })
 }
 
 // Known adds pilots of the site that are known from sources other than the hub. They are asked to relay if
 // the hub has named no replacement. Pilots beyond maxKnown are ignored.
-func (s *Substitute) Known(pilots ...wire.NodeID) {
+func (s *Failover) Known(pilots ...wire.NodeID) {
 	if s.othersNamed() {
 		return
 	}
@@ -146,13 +146,13 @@ func (s *Substitute) Known(pilots ...wire.NodeID) {
 
 // Wants returns the pilots that could replace the hub and that this pilot should connect to in advance,
 // while the hub can still help to set up the connections.
-func (s *Substitute) Wants() []wire.NodeID {
+func (s *Failover) Wants() []wire.NodeID {
 	list := slices.DeleteFunc(slices.Clone(s.named), func(id wire.NodeID) bool { return id == s.self })
 	return list[:min(len(list), standbyLinks)]
 }
 
 // HubDown records that the pilot no longer has a working link to its hub.
-func (s *Substitute) HubDown(now time.Duration, hub wire.NodeID) {
+func (s *Failover) HubDown(now time.Duration, hub wire.NodeID) {
 	if !s.lost || s.hub != hub {
 		s.hub, s.lost, s.lostAt = hub, true, now
 		s.term, s.chosen = 0, wire.NodeID{}
@@ -161,14 +161,14 @@ func (s *Substitute) HubDown(now time.Duration, hub wire.NodeID) {
 }
 
 // HubUp records that the pilot again has a working link to a hub of its site.
-func (s *Substitute) HubUp(now time.Duration) {
+func (s *Failover) HubUp(now time.Duration) {
 	s.lost = false
 	s.choose(wire.NodeID{})
 	s.settle(now)
 }
 
 // SetUplink records whether the pilot has a link to any hub or launcher.
-func (s *Substitute) SetUplink(now time.Duration, out bool) {
+func (s *Failover) SetUplink(now time.Duration, out bool) {
 	s.hasUplink = out
 	if out {
 		s.choose(wire.NodeID{})
@@ -179,7 +179,7 @@ func (s *Substitute) SetUplink(now time.Duration, out bool) {
 }
 
 // LinkUp records a new link to another pilot.
-func (s *Substitute) LinkUp(now time.Duration, id wire.NodeID) {
+func (s *Failover) LinkUp(now time.Duration, id wire.NodeID) {
 	if !s.linked(id) {
 		s.links = append(s.links, id)
 	}
@@ -190,7 +190,7 @@ func (s *Substitute) LinkUp(now time.Duration, id wire.NodeID) {
 }
 
 // LinkDown records that the link to another pilot has closed.
-func (s *Substitute) LinkDown(now time.Duration, id wire.NodeID) {
+func (s *Failover) LinkDown(now time.Duration, id wire.NodeID) {
 	s.links = slices.DeleteFunc(s.links, func(x wire.NodeID) bool { return x == id })
 	if s.followers[id] != 0 {
 		s.unfollow(id)
@@ -201,11 +201,11 @@ func (s *Substitute) LinkDown(now time.Duration, id wire.NodeID) {
 	s.settle(now)
 }
 
-func (s *Substitute) linked(id wire.NodeID) bool { return slices.Contains(s.links, id) }
+func (s *Failover) linked(id wire.NodeID) bool { return slices.Contains(s.links, id) }
 
 // currentDeputy returns the pilot that is currently asked to relay in place of the hub, or zero if none
 // is.
-func (s *Substitute) currentDeputy() wire.NodeID {
+func (s *Failover) currentDeputy() wire.NodeID {
 	if s.term == 0 || len(s.deputies) == 0 {
 		return wire.NodeID{}
 	}
@@ -214,7 +214,7 @@ func (s *Substitute) currentDeputy() wire.NodeID {
 
 // Receive handles another pilot's request to relay for it, or its answer to such a request. It returns
 // false for any other kind of message.
-func (s *Substitute) Receive(now time.Duration, from wire.NodeID, m wire.Message) bool {
+func (s *Failover) Receive(now time.Duration, from wire.NodeID, m wire.Message) bool {
 	x, ok := m.(*wire.Serve)
 	if !ok {
 		return false
@@ -234,7 +234,7 @@ func (s *Substitute) Receive(now time.Duration, from wire.NodeID, m wire.Message
 }
 
 // serve answers another pilot's request to relay for it.
-func (s *Substitute) serve(now time.Duration, from wire.NodeID, x *wire.Serve) {
+func (s *Failover) serve(now time.Duration, from wire.NodeID, x *wire.Serve) {
 	_, old := s.followers[from]
 	accept := s.hasUplink && (old || len(s.followers) < maxFollowers)
 	s.fx.Sends = append(s.fx.Sends, Send{from, &wire.Serve{Hub: x.Hub, Term: x.Term, Answer: true, Serves: accept}})
@@ -252,14 +252,14 @@ func (s *Substitute) serve(now time.Duration, from wire.NodeID, x *wire.Serve) {
 	s.followers[from] = max(now, 1)
 }
 
-func (s *Substitute) unfollow(id wire.NodeID) {
+func (s *Failover) unfollow(id wire.NodeID) {
 	if _, found := s.followers[id]; found {
 		delete(s.followers, id)
 		s.fx.Changed = s.fx.Changed || len(s.followers) == 0
 	}
 }
 
-func (s *Substitute) choose(id wire.NodeID) {
+func (s *Failover) choose(id wire.NodeID) {
 	if s.chosen != id {
 		s.chosen = id
 		s.fx.Changed = true
@@ -268,7 +268,7 @@ func (s *Substitute) choose(id wire.NodeID) {
 
 // nextTerm gives up on the pilot that was asked to relay in place of the hub, and asks the next one. After
 // the last pilot, it pauses before starting again.
-func (s *Substitute) nextTerm(now time.Duration) {
+func (s *Failover) nextTerm(now time.Duration) {
 	s.choose(wire.NodeID{})
 	s.beginTerm(now, s.term+1)
 	if int(s.term-1)%len(s.deputies) == 0 {
@@ -276,7 +276,7 @@ func (s *Substitute) nextTerm(now time.Duration) {
 	}
 }
 
-func (s *Substitute) beginTerm(now time.Duration, term uint32) {
+func (s *Failover) beginTerm(now time.Duration, term uint32) {
 	if term == 1 {
 		s.deputies = slices.DeleteFunc(slices.Clone(s.named), func(id wire.NodeID) bool { return id == s.self })
 		if len(s.deputies) == 0 {
@@ -289,22 +289,22 @@ func (s *Substitute) beginTerm(now time.Duration, term uint32) {
 	}
 }
 
-// Tick performs the work that is due. Call it at [Substitute.Next]. Extra calls are harmless.
-func (s *Substitute) Tick(now time.Duration) { s.settle(now) }
+// Tick performs the work that is due. Call it at [Failover.Next]. Extra calls are harmless.
+func (s *Failover) Tick(now time.Duration) { s.settle(now) }
 
 // Next returns the time at which Tick should be called.
-func (s *Substitute) Next() time.Duration { return s.next }
+func (s *Failover) Next() time.Duration { return s.next }
 
 // Ready returns the messages to send, the links to open and the changes that have accumulated since the
 // last call of Ready.
-func (s *Substitute) Ready() SubstituteEffects {
+func (s *Failover) Ready() FailoverEffects {
 	fx := s.fx
 	fx.Hub, fx.Serves = s.chosen, len(s.followers) > 0
-	s.fx = SubstituteEffects{}
+	s.fx = FailoverEffects{}
 	return fx
 }
 
-func (s *Substitute) settle(now time.Duration) {
+func (s *Failover) settle(now time.Duration) {
 	s.next = now + wire.MaxTime
 	if len(s.followers) > 0 {
 		var gone []wire.NodeID
@@ -326,8 +326,8 @@ func (s *Substitute) settle(now time.Duration) {
 	}
 
 	if s.term == 0 {
-		if now < s.lostAt+SubstituteDelay {
-			s.next = min(s.next, s.lostAt+SubstituteDelay)
+		if now < s.lostAt+FailoverDelay {
+			s.next = min(s.next, s.lostAt+FailoverDelay)
 			return
 		}
 		s.beginTerm(now, 1)
@@ -336,7 +336,7 @@ func (s *Substitute) settle(now time.Duration) {
 	if len(s.deputies) == 0 {
 		s.term = 0
 		s.lostAt = now // try again later, when some pilots that could replace the hub may be known
-		s.next = min(s.next, now+SubstituteDelay)
+		s.next = min(s.next, now+FailoverDelay)
 		return
 	}
 

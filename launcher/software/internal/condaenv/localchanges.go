@@ -83,8 +83,8 @@ const variablesScript = ActivateDir + "/000-variables.sh"
 // directory in it.
 const maxRewrittenFile = 256 << 20
 
-// An overlay collects the files that hosts write over the installed packages of an environment.
-type overlay struct {
+// A localChanges collects the files that hosts write over the installed packages of an environment.
+type localChanges struct {
 	*Source
 	w      *conda.Preparer
 	patch  *patch.Patch
@@ -100,7 +100,7 @@ type overlay struct {
 // addChanges adds the files that were changed in the environment, and its configured variables. The hosts
 // install the packages in list.
 func (s *Source) addChanges(w *conda.Preparer, l layout, list []conda.Package, changes []Change) error {
-	v := &overlay{Source: s, w: w, patch: patch.New(w.Plan, "conda-changes"), layout: l}
+	v := &localChanges{Source: s, w: w, patch: patch.New(w.Plan, "conda-changes"), layout: l}
 	v.prefixInText = regexp.MustCompile(regexp.QuoteMeta(s.prefix) + `([^\w.-]|$)`)
 
 	for _, c := range changes {
@@ -135,7 +135,7 @@ func (s *Source) addChanges(w *conda.Preparer, l layout, list []conda.Package, c
 }
 
 // add copies one file or symbolic link of the environment.
-func (v *overlay) add(name string) error {
+func (v *localChanges) add(name string) error {
 	file, at := filepath.Join(v.prefix, name), v.layout.onHost(name)
 	info, err := os.Lstat(file)
 	switch {
@@ -201,7 +201,7 @@ func hasLogin(file string) bool {
 }
 
 // addLink copies a symbolic link, unless it leaves the environment.
-func (v *overlay) addLink(name string) error {
+func (v *localChanges) addLink(name string) error {
 	file := filepath.Join(v.prefix, name)
 	target, err := os.Readlink(file)
 	if err != nil {
@@ -221,7 +221,7 @@ func (v *overlay) addLink(name string) error {
 var absoluteLine = lazyregexp.New(`(?m)^(/|[A-Za-z]:\\).*`)
 
 // writeText adds a text file. Hosts replace the environment's directory in it with their own.
-func (v *overlay) writeText(name string, text []byte, mode fs.FileMode) {
+func (v *localChanges) writeText(name string, text []byte, mode fs.FileMode) {
 	marked := v.layout.withSlashes(v.prefixInText.ReplaceAll(text, []byte(patch.PrefixMarker+"$1")))
 	isOutside := func(line string) bool { return !strings.HasPrefix(line, patch.PrefixMarker) }
 	if path.Ext(name) == ".pth" && slices.ContainsFunc(absoluteLine.FindAllString(string(marked), -1), isOutside) {
@@ -284,7 +284,7 @@ func (s *Source) overriddenVariables() (names []string) {
 }
 
 // filterExport returns a line that [ExportLine] matches, or a command without effect if the variable is not sent.
-func (v *overlay) filterExport(line string) string {
+func (v *localChanges) filterExport(line string) string {
 	m := ExportLine.FindStringSubmatch(line)
 	if v.sends(m[1], m[2]) {
 		return line
@@ -293,7 +293,7 @@ func (v *overlay) filterExport(line string) string {
 }
 
 // sends reports whether hosts get a variable that the environment sets. It warns about a secret.
-func (v *overlay) sends(name, value string) bool {
+func (v *localChanges) sends(name, value string) bool {
 	if !jobscript.IsSecret(name, value) {
 		return true
 	}
@@ -304,7 +304,7 @@ func (v *overlay) sends(name, value string) bool {
 }
 
 // addVariables adds variablesScript, if the environment has configured variables.
-func (v *overlay) addVariables() error {
+func (v *localChanges) addVariables() error {
 	variables, err := Variables(v.prefix)
 	if err != nil {
 		return err
@@ -322,7 +322,7 @@ func (v *overlay) addVariables() error {
 }
 
 // warn reports the files that hosts do not get as they are here.
-func (v *overlay) warn() {
+func (v *localChanges) warn() {
 	if len(v.unfit) > 0 {
 		text := fmt.Sprintf("%s: files that were not installed by conda or pip are left out, because they do not fit %v: %s", v.name, v.w.Host, format.SomeOf(v.unfit))
 		v.w.Warn(hint.Add(text, "install the software as a package, with conda install NAME"))

@@ -8,24 +8,24 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
-// A Loan moves large files of a store into a directory tree, so that the host has only one copy of them. The store
+// A Relocation moves large files of a store into a directory tree, so that the host has only one copy of them. The store
 // keeps reading them through symbolic links.
 //
 // A hard link would be simpler, but programs can see it. For example, gzip refuses a file that has another name.
-type Loan struct {
+type Relocation struct {
 	store *Store
 	job   wire.JobID
 	paths map[*segment]string // guarded by store.mu
 }
 
-// NewLoan returns a loan of a job's files, which has no files yet. It is safe for concurrent use.
-func (s *Store) NewLoan(job wire.JobID) *Loan {
-	return &Loan{store: s, job: job, paths: make(map[*segment]string)}
+// NewRelocation returns a relocation of a job's files, which has no files yet. It is safe for concurrent use.
+func (s *Store) NewRelocation(job wire.JobID) *Relocation {
+	return &Relocation{store: s, job: job, paths: make(map[*segment]string)}
 }
 
 // Move moves the store's copy of a large file to path, and reports whether it did. The caller may set the file's mode
 // and time, but must not change its content. Move refuses a file that a cache or another pilot also has.
-func (l *Loan) Move(path string, f *wire.File) (moved bool) {
+func (l *Relocation) Move(path string, f *wire.File) (moved bool) {
 	s := l.store
 	if s.Cache != nil || f.Mode&0o400 == 0 {
 		return false
@@ -55,7 +55,7 @@ func (l *Loan) Move(path string, f *wire.File) (moved bool) {
 func removeOtherName(path, other string) bool {
 	names := func() uint64 {
 		info, err := os.Lstat(path)
-		if err != nil || info.Mode() != 0o600 { // the file is already lent, or linked into a read-only tree
+		if err != nil || info.Mode() != 0o600 { // the file is already relocated, or linked into a read-only tree
 			return 0
 		}
 		_, n := disk.HardLinks(info)
@@ -82,7 +82,7 @@ func moveAndLink(from, to string) bool {
 }
 
 // End moves the files back into the store. One that cannot be moved will count as damaged.
-func (l *Loan) End() {
+func (l *Relocation) End() {
 	s := l.store
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -11,18 +11,18 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
-// UnshareForOverlay changes attr so that the new process can call [Overlay.Mount]. Root gets only a mount namespace,
+// UnshareForOverlayfs changes attr so that the new process can call [Overlayfs.Mount]. Root gets only a mount namespace,
 // because a user namespace would take its privileges away.
-func UnshareForOverlay(attr *syscall.SysProcAttr) {
+func UnshareForOverlayfs(attr *syscall.SysProcAttr) {
 	if NeedsUserNamespace() {
 		Unshare(attr, 0)
 	}
 	attr.Cloneflags |= unix.CLONE_NEWNS
 }
 
-// PrepareForOverlay must be called by a process that was started with [UnshareForOverlay], on the thread that starts its
+// PrepareForOverlayfs must be called by a process that was started with [UnshareForOverlayfs], on the thread that starts its
 // programs. The programs then get none of its capabilities, and its mounts do not reach the host.
-func PrepareForOverlay() error {
+func PrepareForOverlayfs() error {
 	if err := unix.Mount("", "/", "", unix.MS_REC|unix.MS_SLAVE, ""); err != nil {
 		return fmt.Errorf("separate the mounts from those of the host: %w", err)
 	}
@@ -32,8 +32,8 @@ func PrepareForOverlay() error {
 	return nil
 }
 
-// Mount mounts the overlay on o.Lower. It needs Linux 5.11. The mount ends when o.Lower is removed, at the latest.
-func (o Overlay) Mount() error {
+// Mount mounts overlayfs on o.Lower. It needs Linux 5.11. The mount ends when o.Lower is removed, at the latest.
+func (o Overlayfs) Mount() error {
 	// With the option volatile, an unmount does not wait until the whole file system of the upper layer is on the disk.
 	// The kernel then leaves a marker, and refuses to use the layer again.
 	if err := disk.Remove(filepath.Join(o.Work, "work", "incompat")); err != nil {
@@ -53,4 +53,6 @@ func (o Overlay) Mount() error {
 }
 
 // Unmount ends the mount. A process that still uses it keeps it until it exits.
-func (o Overlay) Unmount() error { return unix.Unmount(o.Lower, unix.MNT_DETACH|unix.UMOUNT_NOFOLLOW) }
+func (o Overlayfs) Unmount() error {
+	return unix.Unmount(o.Lower, unix.MNT_DETACH|unix.UMOUNT_NOFOLLOW)
+}

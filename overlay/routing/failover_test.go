@@ -23,20 +23,20 @@ type site struct {
 type pilot struct {
 	s           *site
 	id          wire.NodeID
-	m           *routing.Substitute
+	m           *routing.Failover
 	out         bool
 	dead        bool
 	unreachable bool // other pilots cannot connect to this one
 	links       map[wire.NodeID]bool
 	timer       time.Duration
-	effects     routing.SubstituteEffects // the latest effects
-	changes     int                       // number of effects with Changed set
+	effects     routing.FailoverEffects // the latest effects
+	changes     int                     // number of effects with Changed set
 }
 
 func newSite(seed uint64, n int) *site {
 	s := &site{k: sim.New(seed), hub: nodeID(1000), byID: make(map[wire.NodeID]*pilot)}
 	for i := range n {
-		p := &pilot{s: s, id: nodeID(i), m: routing.NewSubstitute(nodeID(i), "das5"), links: make(map[wire.NodeID]bool)}
+		p := &pilot{s: s, id: nodeID(i), m: routing.NewFailover(nodeID(i), "das5"), links: make(map[wire.NodeID]bool)}
 		s.pilots = append(s.pilots, p)
 		s.byID[p.id] = p
 	}
@@ -120,24 +120,24 @@ func (s *site) loseHub() {
 	}
 }
 
-// served returns the substitutes of the pilots that have no uplink, and the number of those pilots without
-// a substitute.
-func (s *site) served() (substitutes []wire.NodeID, lost int) {
+// served returns the deputies of the pilots that have no uplink, and the number of those pilots without
+// a deputy.
+func (s *site) served() (relays []wire.NodeID, lost int) {
 	for _, p := range s.pilots {
 		switch h := p.effects.Hub; {
 		case p.dead || p.out:
 		case h.IsZero():
 			lost++
-		case !slices.Contains(substitutes, h):
-			substitutes = append(substitutes, h)
+		case !slices.Contains(relays, h):
+			relays = append(relays, h)
 		}
 	}
-	return substitutes, lost
+	return relays, lost
 }
 
-// TestSubstitute checks that all pilots of a site without a hub choose the same substitute. They must move
+// TestFailover checks that all pilots of a site without a hub choose the same deputy. They must move
 // to the next one together if it dies, and release it when the site has a hub again.
-func TestSubstitute(t *testing.T) {
+func TestFailover(t *testing.T) {
 	t.Parallel()
 	for seed := range long.Amount[uint64](5, 20) {
 		s := newSite(seed, 40)
@@ -156,30 +156,30 @@ func TestSubstitute(t *testing.T) {
 			t.Fatalf("deputies: %v", deputies)
 		}
 		s.loseHub()
-		s.k.Run(s.k.Now() + routing.SubstituteDelay + 3*time.Second)
-		substitutes, lost := s.served()
-		if lost > 0 || len(substitutes) != 1 || substitutes[0] != deputies[0] {
-			t.Errorf("seed %d: %d pilots have no substitute, and the others use %v", seed, lost, substitutes)
+		s.k.Run(s.k.Now() + routing.FailoverDelay + 3*time.Second)
+		relays, lost := s.served()
+		if lost > 0 || len(relays) != 1 || relays[0] != deputies[0] {
+			t.Errorf("seed %d: %d pilots have no deputy, and the others use %v", seed, lost, relays)
 			continue
 		}
-		if first := s.byID[substitutes[0]]; !first.effects.Serves {
-			t.Errorf("seed %d: the substitute does not report that it relays", seed)
+		if first := s.byID[relays[0]]; !first.effects.Serves {
+			t.Errorf("seed %d: the deputy does not report that it relays", seed)
 		} else {
 			s.kill(first)
 		}
 		s.k.Run(s.k.Now() + 5*time.Second)
-		substitutes, lost = s.served()
-		if lost > 0 || len(substitutes) != 1 || substitutes[0] != deputies[1] {
-			t.Errorf("seed %d: after the first substitute died, %d pilots have none, and the others use %v", seed, lost, substitutes)
+		relays, lost = s.served()
+		if lost > 0 || len(relays) != 1 || relays[0] != deputies[1] {
+			t.Errorf("seed %d: after the first deputy died, %d pilots have none, and the others use %v", seed, lost, relays)
 			continue
 		}
-		// The second substitute loses its uplink.
-		second := s.byID[substitutes[0]]
+		// The second deputy loses its uplink.
+		second := s.byID[relays[0]]
 		s.setOut(second, false)
 		s.k.Run(s.k.Now() + 8*time.Second)
-		substitutes, lost = s.served()
-		if lost > 0 || len(substitutes) != 1 || !s.byID[substitutes[0]].out {
-			t.Errorf("seed %d: after the second substitute lost its uplink, %d pilots have none, and the others use %v", seed, lost, substitutes)
+		relays, lost = s.served()
+		if lost > 0 || len(relays) != 1 || !s.byID[relays[0]].out {
+			t.Errorf("seed %d: after the second deputy lost its uplink, %d pilots have none, and the others use %v", seed, lost, relays)
 		}
 		turns := 0
 		for _, p := range s.pilots {
@@ -198,15 +198,15 @@ func TestSubstitute(t *testing.T) {
 		s.k.Run(s.k.Now() + 20*time.Second)
 		for _, p := range s.pilots {
 			if !p.dead && (!p.effects.Hub.IsZero() || p.effects.Serves) {
-				t.Errorf("seed %d: a pilot with a hub still uses a substitute or is one", seed)
+				t.Errorf("seed %d: a pilot with a hub still uses a deputy or is one", seed)
 			}
 		}
 	}
 }
 
-// TestSubstituteUnreachable checks that deputies are skipped if they are unreachable or have no uplink. If
+// TestFailoverUnreachable checks that deputies are skipped if they are unreachable or have no uplink. If
 // the hub has named no deputies, the pilots from Known are used.
-func TestSubstituteUnreachable(t *testing.T) {
+func TestFailoverUnreachable(t *testing.T) {
 	t.Parallel()
 	for _, named := range []bool{true, false} {
 		s := newSite(7, 12)
@@ -226,15 +226,15 @@ func TestSubstituteUnreachable(t *testing.T) {
 		s.setOut(s.byID[deputies[2]], true)
 		s.loseHub()
 		s.k.Run(s.k.Now() + 20*time.Second)
-		if substitutes, lost := s.served(); lost > 0 || len(substitutes) != 1 || substitutes[0] != deputies[2] {
-			t.Errorf("named %t: %d pilots have no substitute, and the others use %v", named, lost, substitutes)
+		if relays, lost := s.served(); lost > 0 || len(relays) != 1 || relays[0] != deputies[2] {
+			t.Errorf("named %t: %d pilots have no deputy, and the others use %v", named, lost, relays)
 		}
 	}
 }
 
-// TestSubstituteWithoutUplink checks that pilots retry at a bounded rate while none has an uplink, and find a
-// substitute once one has.
-func TestSubstituteWithoutUplink(t *testing.T) {
+// TestFailoverWithoutUplink checks that pilots retry at a bounded rate while none has an uplink, and find a
+// deputy once one has.
+func TestFailoverWithoutUplink(t *testing.T) {
 	t.Parallel()
 	s := newSite(3, 8)
 	for _, p := range s.pilots {
@@ -242,16 +242,16 @@ func TestSubstituteWithoutUplink(t *testing.T) {
 	}
 	s.loseHub()
 	s.k.Run(s.k.Now() + time.Minute)
-	if substitutes, lost := s.served(); lost != 8 {
-		t.Errorf("pilots use the substitutes %v, which have no uplink", substitutes)
+	if relays, lost := s.served(); lost != 8 {
+		t.Errorf("pilots use the deputies %v, which have no uplink", relays)
 	}
 	if events := s.k.Events(); events > 60*8*60 {
 		t.Errorf("%d events in a minute", events)
 	}
 	s.setOut(s.pilots[5], true)
 	s.k.Run(s.k.Now() + 20*time.Second)
-	if substitutes, lost := s.served(); lost > 0 || len(substitutes) != 1 || substitutes[0] != s.pilots[5].id {
-		t.Errorf("%d pilots have no substitute, and the others use %v", lost, substitutes)
+	if relays, lost := s.served(); lost > 0 || len(relays) != 1 || relays[0] != s.pilots[5].id {
+		t.Errorf("%d pilots have no deputy, and the others use %v", lost, relays)
 	}
 }
 
@@ -316,7 +316,7 @@ func TestAdvice(t *testing.T) {
 	}
 }
 
-// FuzzReceive checks that no message from a neighbour makes a Graph or Substitute panic, or send a message
+// FuzzReceive checks that no message from a neighbour makes a Graph or Failover panic, or send a message
 // that cannot be encoded.
 func FuzzReceive(f *testing.F) {
 	for _, m := range []wire.Message{
@@ -341,7 +341,7 @@ func FuzzReceive(f *testing.F) {
 		for _, s := range g.Ready().Sends {
 			wire.Encode(s.Msg)
 		}
-		s := routing.NewSubstitute(nodeID(0), "site0")
+		s := routing.NewFailover(nodeID(0), "site0")
 		s.HubDown(now, nodeID(1))
 		s.Receive(now, nodeID(2), m)
 		for _, s := range s.Ready().Sends {

@@ -1,0 +1,52 @@
+package process
+
+import (
+	"errors"
+	"io"
+	"os"
+
+	"github.com/zorilla-grid/zorilla/pilot/process/mountns"
+)
+
+// A guardMount is the overlayfs mount of a guard, in its own mount namespace.
+//
+// The pilot edits the upper layer between two programs, and overlayfs does not notice that. So it is mounted
+// anew for each program, unless the layer has stayed empty.
+type guardMount struct {
+	overlayfs mountns.Overlayfs // zero if none is mounted
+	written   bool              // the upper layer was not empty when the last program exited
+}
+
+// prepare ensures that the next program sees the present contents of o's layers.
+func (m *guardMount) prepare(o mountns.Overlayfs) error {
+	if o == m.overlayfs && !m.written && isEmpty(o.Upper) {
+		return nil
+	}
+	if m.overlayfs.Lower != "" {
+		m.overlayfs.Unmount() //nolint:errcheck // the mount has already ended if the pilot has removed its lower layer
+	}
+
+	*m = guardMount{}
+	if err := o.Mount(); err != nil {
+		return err
+	}
+	m.overlayfs, m.written = o, true
+	return nil
+}
+
+// exited must be called after a program has exited, before the pilot learns that.
+func (m *guardMount) exited() {
+	if m.overlayfs.Upper != "" {
+		m.written = !isEmpty(m.overlayfs.Upper)
+	}
+}
+
+func isEmpty(dir string) bool {
+	d, err := os.Open(dir)
+	if err != nil {
+		return false
+	}
+	defer d.Close()
+	_, err = d.Readdirnames(1)
+	return errors.Is(err, io.EOF)
+}
