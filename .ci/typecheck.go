@@ -47,21 +47,21 @@ func main() {
 	}
 }
 
-// Import returns a package that p imports. That package is already checked, because go list
+// Import returns a package that l imports. That package is already checked, because go list
 // prints dependencies first.
-func (p listed) Import(path string) (*types.Package, error) {
-	return checked[cmp.Or(p.ImportMap[path], path)], nil
+func (l listed) Import(path string) (*types.Package, error) {
+	return checked[cmp.Or(l.ImportMap[path], path)], nil
 }
 
-func (p listed) check() (*types.Package, error) {
+func (l listed) check() (*types.Package, error) {
 	var files []*ast.File
-	for _, name := range p.GoFiles {
-		f, err := parser.ParseFile(positions, filepath.Join(p.Dir, name), nil, parser.SkipObjectResolution)
+	for _, name := range l.GoFiles {
+		f, err := parser.ParseFile(positions, filepath.Join(l.Dir, name), nil, parser.SkipObjectResolution)
 		if err != nil {
 			return nil, err
 		}
 		files = append(files, f)
 	}
-	config := types.Config{Importer: p, IgnoreFuncBodies: !p.Module.Main}
-	return config.Check(p.ImportPath, positions, files, nil)
+	config := types.Config{Importer: l, IgnoreFuncBodies: !l.Module.Main}
+	return config.Check(l.ImportPath, positions, files, nil)
 }

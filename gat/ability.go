@@ -220,16 +220,16 @@ type inward struct {
 	dial  DialFunc
 }
 
-func (b inward) Schemes() []string    { return nil }
-func (b inward) Check(*url.URL) error { return nil }
+func (i inward) Schemes() []string    { return nil }
+func (i inward) Check(*url.URL) error { return nil }
 
-func (b inward) Open(ctx context.Context, _ Target) (Login, error) {
+func (i inward) Open(ctx context.Context, _ Target) (Login, error) {
 	slot := loginSlotOf(ctx, nil)
 
 	var tried []*Error
-	for _, r := range b.outer.routes {
+	for _, r := range i.outer.routes {
 		var login Login
-		err := b.outer.once(ctx, opLogInVia, r, func(ctx context.Context, _ *route, l Login) error {
+		err := i.outer.once(ctx, opLogInVia, r, func(ctx context.Context, _ *route, l Login) error {
 			a, err := ability[Inward](l, "log in to other hosts")
 			if err != nil {
 				return err
@@ -239,13 +239,13 @@ func (b inward) Open(ctx context.Context, _ Target) (Login, error) {
 			if err := slot.acquire(ctx); err != nil {
 				return err
 			}
-			login, err = a.Inner(ctx, b.host, b.dial)
+			login, err = a.Inner(ctx, i.host, i.dial)
 			return err
 		})
 		if err == nil {
 			return login, nil
 		}
-		tried = append(tried, b.outer.fill(err, opLogInVia, r))
+		tried = append(tried, i.outer.fill(err, opLogInVia, r))
 	}
-	return nil, b.outer.join(opLogInVia, tried)
+	return nil, i.outer.join(opLogInVia, tried)
 }

@@ -113,12 +113,12 @@ type head struct {
 	via   *route
 }
 
-func (b head) Schemes() []string    { return nil }
-func (b head) Check(*url.URL) error { return nil }
+func (h head) Schemes() []string    { return nil }
+func (h head) Check(*url.URL) error { return nil }
 
-func (b head) Open(ctx context.Context, _ Target) (Login, error) {
+func (h head) Open(ctx context.Context, _ Target) (Login, error) {
 	var login Login
-	err := b.outer.once(ctx, OpLogIn, b.via, func(_ context.Context, _ *route, l Login) error {
+	err := h.outer.once(ctx, OpLogIn, h.via, func(_ context.Context, _ *route, l Login) error {
 		a, err := ability[Headed](l, "bypass the scheduler, because the site has none")
 		if err == nil {
 			login = a.Head()

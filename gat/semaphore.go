@@ -23,10 +23,10 @@ func NewSemaphore(n int) Semaphore { return semaphore(make(chan struct{}, n)) }
 
 type semaphore chan struct{}
 
-func (g semaphore) Acquire(ctx context.Context) (func(), error) {
+func (s semaphore) Acquire(ctx context.Context) (func(), error) {
 	select {
-	case g <- struct{}{}:
-		return func() { <-g }, nil
+	case s <- struct{}{}:
+		return func() { <-s }, nil
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
@@ -47,97 +47,97 @@ type loginSlot struct {
 }
 
 // acquired returns the time when the slot was acquired, or zero if it never was.
-func (p *loginSlot) acquired() time.Time {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.since
+func (s *loginSlot) acquired() time.Time {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.since
 }
 
 // acquire waits for a slot in the semaphore. The login timer is stopped during the wait.
-func (p *loginSlot) acquire(ctx context.Context) error {
-	p.mu.Lock()
-	inside := p.release != nil
-	p.mu.Unlock()
-	if p.semaphore == nil || inside {
+func (s *loginSlot) acquire(ctx context.Context) error {
+	s.mu.Lock()
+	inside := s.release != nil
+	s.mu.Unlock()
+	if s.semaphore == nil || inside {
 		return nil
 	}
 
-	p.timer.Stop()
-	defer p.timer.Reset(p.limit)
-	release, err := p.semaphore.Acquire(ctx)
+	s.timer.Stop()
+	defer s.timer.Reset(s.limit)
+	release, err := s.semaphore.Acquire(ctx)
 	if err != nil {
 		return err
 	}
 
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.freed {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.freed {
 		release()
 		return nil
 	}
-	p.release, p.since = release, time.Now()
+	s.release, s.since = release, time.Now()
 	return nil
 }
 
 // free releases the slot permanently.
-func (p *loginSlot) free() {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.freed = true
-	if p.release != nil {
-		p.release()
-		p.release = nil
+func (s *loginSlot) free() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.freed = true
+	if s.release != nil {
+		s.release()
+		s.release = nil
 	}
 }
 
 // pause runs do, which prompts the user, with the login timer stopped and the slot released. It does not
 // acquire the slot again, because the answer may be valid for only a few seconds. The semaphore limits how
 // many connections are opened at once, and this connection is already open.
-func (p *loginSlot) pause(do func() (string, error)) (string, error) {
-	p.free()
-	p.timer.Stop()
-	defer func() { p.timer.Reset(p.timeout()) }()
+func (s *loginSlot) pause(do func() (string, error)) (string, error) {
+	s.free()
+	s.timer.Stop()
+	defer func() { s.timer.Reset(s.timeout()) }()
 	return do()
 }
 
 // yield runs wait, which blocks on other logins, with the login timer stopped and the slot released. It
 // acquires the slot again before it returns.
-func (p *loginSlot) yield(ctx context.Context, wait func()) {
-	p.timer.Stop()
-	defer func() { p.timer.Reset(p.timeout()) }()
-	p.mu.Lock()
-	release := p.release
-	p.release = nil
-	p.mu.Unlock()
+func (s *loginSlot) yield(ctx context.Context, wait func()) {
+	s.timer.Stop()
+	defer func() { s.timer.Reset(s.timeout()) }()
+	s.mu.Lock()
+	release := s.release
+	s.release = nil
+	s.mu.Unlock()
 	if release == nil {
 		wait()
 		return
 	}
 	release()
 	wait()
-	_ = p.acquire(ctx) // it fails only if ctx has ended, which the caller checks
+	_ = s.acquire(ctx) // it fails only if ctx has ended, which the caller checks
 }
 
 // prompted records that the login needs the user, and extends the timeout so that the user can confirm the
 // login on another device.
-func (p *loginSlot) prompted() {
-	p.mu.Lock()
-	p.needsUser = true
-	p.mu.Unlock()
-	p.note(false)
-	if p.timer.Stop() {
-		p.timer.Reset(p.timeout())
+func (s *loginSlot) prompted() {
+	s.mu.Lock()
+	s.needsUser = true
+	s.mu.Unlock()
+	s.note(false)
+	if s.timer.Stop() {
+		s.timer.Reset(s.timeout())
 	}
 }
 
 // timeout returns the timeout for the rest of the login.
-func (p *loginSlot) timeout() time.Duration {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.needsUser {
-		return max(p.limit, confirmTimeout)
+func (s *loginSlot) timeout() time.Duration {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.needsUser {
+		return max(s.limit, confirmTimeout)
 	}
-	return p.limit
+	return s.limit
 }
 
 type loginSlotKey struct{}

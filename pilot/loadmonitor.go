@@ -43,33 +43,33 @@ func startLoadMonitor(boot *boot.Record, alloc allocation) *loadMonitor {
 const minFirstSample = 200 * time.Millisecond
 
 // busyAtStart returns how many of the pilot's slots other users occupy when it starts.
-func (c *loadMonitor) busyAtStart(ctx context.Context) uint32 {
-	if wait := c.first.At + minFirstSample - clock.Now(); wait > 0 {
+func (m *loadMonitor) busyAtStart(ctx context.Context) uint32 {
+	if wait := m.first.At + minFirstSample - clock.Now(); wait > 0 {
 		backoff.Sleep(ctx, wait)
 	}
 	sample, ok := load.ReadSample()
 	if !ok {
 		return 0
 	}
-	return c.busySlots(c.meter.Start(c.first, sample, load.Average()))
+	return m.busySlots(m.meter.Start(m.first, sample, load.Average()))
 }
 
 // busySlots returns how many of the pilot's slots are unusable while other users occupy the given number
 // of cores.
-func (c *loadMonitor) busySlots(cores int) uint32 {
-	lacking := min(int(c.offer.Cores), max(0, int(c.offer.Cores)+cores-c.cores))
-	return uint32(lacking) * c.offer.Slots / max(1, c.offer.Cores)
+func (m *loadMonitor) busySlots(cores int) uint32 {
+	lacking := min(int(m.offer.Cores), max(0, int(m.offer.Cores)+cores-m.cores))
+	return uint32(lacking) * m.offer.Slots / max(1, m.offer.Cores)
 }
 
 // follow measures the cores and GPUs that other users occupy, and reports them to the node's state machine
 // (package core) until ctx ends.
-func (c *loadMonitor) follow(ctx context.Context, a *agent.Agent, w *workers) {
+func (m *loadMonitor) follow(ctx context.Context, a *agent.Agent, w *workers) {
 	for backoff.Sleep(ctx, load.SampleInterval) {
 		sample, ok := load.ReadSample()
 		if !ok {
 			continue
 		}
-		slots := c.busySlots(c.meter.Add(sample))
+		slots := m.busySlots(m.meter.Add(sample))
 		gpus := w.executor.SetBusyGPUs(load.GPUs(ctx, w.gpus))
 		a.Do(func(now time.Duration, n *core.Node) { n.Occupy(now, int(slots), gpus) })
 	}

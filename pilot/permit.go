@@ -71,13 +71,13 @@ func acquirePermit(boot *boot.Record, path string) (*permit, error) {
 }
 
 // allowsPilots reports whether the policy lets any pilot run on the host.
-func (m *permit) allowsPilots() bool { return policy.NoPilots(m.host, m.Policy) == nil }
+func (p *permit) allowsPilots() bool { return policy.NoPilots(p.host, p.Policy) == nil }
 
 // bindGuest pins a guest's pilot, and so all its workers, to a number of cores. It prefers those that the user's
 // other guests do not have.
-func (m *permit) bindGuest(cores int) {
-	got := m.acquire("guest-core", runtime.NumCPU(), cores)
-	numbers := numbersOf(m.held[len(m.held)-got:])
+func (p *permit) bindGuest(cores int) {
+	got := p.acquire("guest-core", runtime.NumCPU(), cores)
+	numbers := numbersOf(p.held[len(p.held)-got:])
 	for n := 0; len(numbers) < cores; n++ {
 		if !slices.Contains(numbers, n) {
 			numbers = append(numbers, n)
@@ -95,13 +95,13 @@ func numbersOf(locks []*hostLock) (numbers []int) {
 
 // acquire acquires up to want locks of the given kind, and returns how many it acquired. allowed is the number
 // of such locks that the host has per user.
-func (m *permit) acquire(kind string, allowed, want int) (got int) {
+func (p *permit) acquire(kind string, allowed, want int) (got int) {
 	for i := range allowed {
 		if got == want {
 			break
 		}
-		if t := lockOnHost(m.lockPrefix+kind, i); t != nil {
-			m.held = append(m.held, t)
+		if t := lockOnHost(p.lockPrefix+kind, i); t != nil {
+			p.held = append(p.held, t)
 			got++
 		}
 	}
@@ -110,24 +110,24 @@ func (m *permit) acquire(kind string, allowed, want int) (got int) {
 
 // limitReached releases the permit and returns an error stating that other pilots have reached the policy limit
 // named by setting.
-func (m *permit) limitReached(setting string) error {
-	m.release()
-	return fmt.Errorf("your other pilots on %s have already reached the administrator's per-user limit, %s", m.host, setting)
+func (p *permit) limitReached(setting string) error {
+	p.release()
+	return fmt.Errorf("your other pilots on %s have already reached the administrator's per-user limit, %s", p.host, setting)
 }
 
 // release frees the agent's reservations for other pilots of this user.
-func (m *permit) release() {
-	for _, t := range m.held {
+func (p *permit) release() {
+	for _, t := range p.held {
 		t.release()
 	}
-	m.held = nil
+	p.held = nil
 }
 
 // limitOffer reduces the cores and slots in o to the cores that the pilot has reserved under the host's
 // policy.
-func (m *permit) limitOffer(o wire.Offer) wire.Offer {
-	if m.cores > 0 {
-		o.Cores = min(o.Cores, uint32(m.cores))
+func (p *permit) limitOffer(o wire.Offer) wire.Offer {
+	if p.cores > 0 {
+		o.Cores = min(o.Cores, uint32(p.cores))
 		o.Slots = min(o.Slots, o.Cores)
 	}
 	return o
@@ -135,10 +135,10 @@ func (m *permit) limitOffer(o wire.Offer) wire.Offer {
 
 // limits returns the agent's bandwidth limit and, for a hub, its CPU limit for bulk transfers. Each is the
 // lower of the values in the host's policy and the startup configuration b.
-func (m *permit) limits(b *boot.Record) throttle.Limits {
-	l := throttle.Limits{Bandwidth: lowerLimit(m.Bandwidth, int64(b.HubBandwidth))}
+func (p *permit) limits(b *boot.Record) throttle.Limits {
+	l := throttle.Limits{Bandwidth: lowerLimit(p.Bandwidth, int64(b.HubBandwidth))}
 	if b.Role == wire.RoleHub {
-		l.CPU, l.CPUTime = lowerLimit(m.CPU, int(b.HubCPU)), cpuTime
+		l.CPU, l.CPUTime = lowerLimit(p.CPU, int(b.HubCPU)), cpuTime
 	}
 	return l
 }

@@ -284,7 +284,7 @@ type sourceEntry struct {
 	info    fs.FileInfo
 }
 
-func (g *sourceEntry) isDir() bool { return g.file.Mode&wire.ModeDir != 0 }
+func (e *sourceEntry) isDir() bool { return e.file.Mode&wire.ModeDir != 0 }
 
 // entries iterates over the files, directories and links of the input with index n.
 func (b *builder) entries(n int) iter.Seq2[*sourceEntry, error] {

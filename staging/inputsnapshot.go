@@ -84,10 +84,10 @@ func OpenInputSnapshot(path string) (*InputSnapshot, error) {
 }
 
 // Flush writes the buffered content to the file. Any error matches [ErrFull].
-func (k *InputSnapshot) Flush() error {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	if !k.flush() {
+func (s *InputSnapshot) Flush() error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if !s.flush() {
 		return fmt.Errorf("write the snapshot of the input files: %w", ErrFull)
 	}
 	return nil
@@ -95,75 +95,75 @@ func (k *InputSnapshot) Flush() error {
 
 // Add stores a short, non-empty text, even beyond [MaxSnapshotBytes]. It returns the entry of a file with
 // that name and content.
-func (k *InputSnapshot) Add(name string, text []byte) Entry {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	if len(k.buf) > snapshotBuffer {
-		k.flush()
+func (s *InputSnapshot) Add(name string, text []byte) Entry {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if len(s.buf) > snapshotBuffer {
+		s.flush()
 	}
 	file := wire.File{Path: name, Mode: 0o600, Size: int64(len(text)), Chunks: []wire.Chunk{ChunkOf(text)}}
-	e := Entry{File: file, SnapshotOffsets: []int64{k.end}}
-	k.buf = append(k.buf, text...)
-	k.end += file.Size
+	e := Entry{File: file, SnapshotOffsets: []int64{s.end}}
+	s.buf = append(s.buf, text...)
+	s.end += file.Size
 	return e
 }
 
 // Close closes the snapshot, and removes its file if it was created by [NewInputSnapshot]. No set may use
 // the snapshot afterwards.
-func (k *InputSnapshot) Close() error {
-	err := k.file.Close()
-	if k.remove {
-		err = errors.Join(err, k.dir.Remove(snapshotName))
+func (s *InputSnapshot) Close() error {
+	err := s.file.Close()
+	if s.remove {
+		err = errors.Join(err, s.dir.Remove(snapshotName))
 	}
-	return errors.Join(err, k.dir.Close())
+	return errors.Join(err, s.dir.Close())
 }
 
-// Room returns how many bytes may still be copied. It returns 0 if k is nil.
-func (k *InputSnapshot) Room() int64 {
-	if k == nil {
+// Room returns how many bytes may still be copied. It returns 0 if s is nil.
+func (s *InputSnapshot) Room() int64 {
+	if s == nil {
 		return 0
 	}
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	return k.remaining
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.remaining
 }
 
 // add stores a chunk of a small file and returns its offset, or -1 if it cannot be stored.
-func (k *InputSnapshot) add(b []byte) int64 {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	if k.failed || int64(len(b)) > k.remaining {
+func (s *InputSnapshot) add(b []byte) int64 {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.failed || int64(len(b)) > s.remaining {
 		return -1
 	}
-	if len(k.buf)+len(b) > snapshotBuffer && !k.flush() {
+	if len(s.buf)+len(b) > snapshotBuffer && !s.flush() {
 		return -1
 	}
-	at := k.end
-	k.buf = append(k.buf, b...)
-	k.end += int64(len(b))
-	k.remaining -= int64(len(b))
+	at := s.end
+	s.buf = append(s.buf, b...)
+	s.end += int64(len(b))
+	s.remaining -= int64(len(b))
 	return at
 }
 
-// flush writes the buffer to the file and reports whether that succeeded. The caller must hold k.mu.
-func (k *InputSnapshot) flush() bool {
-	if _, err := k.file.WriteAt(k.buf, k.end-int64(len(k.buf))); err != nil {
-		k.failed = true // the buffer stays in memory and remains readable
+// flush writes the buffer to the file and reports whether that succeeded. The caller must hold s.mu.
+func (s *InputSnapshot) flush() bool {
+	if _, err := s.file.WriteAt(s.buf, s.end-int64(len(s.buf))); err != nil {
+		s.failed = true // the buffer stays in memory and remains readable
 		return false
 	}
-	k.buf = k.buf[:0]
+	s.buf = s.buf[:0]
 	return true
 }
 
-func (k *InputSnapshot) read(b []byte, off int64) error {
-	k.mu.Lock()
-	if first := k.end - int64(len(k.buf)); off >= first && off+int64(len(b)) <= k.end {
-		copy(b, k.buf[off-first:])
-		k.mu.Unlock()
+func (s *InputSnapshot) read(b []byte, off int64) error {
+	s.mu.Lock()
+	if first := s.end - int64(len(s.buf)); off >= first && off+int64(len(b)) <= s.end {
+		copy(b, s.buf[off-first:])
+		s.mu.Unlock()
 		return nil
 	}
-	k.mu.Unlock()
-	if err := readFull(k.file, b, off); err != nil {
+	s.mu.Unlock()
+	if err := readFull(s.file, b, off); err != nil {
 		return fmt.Errorf("read the snapshot of the input files: %w", err)
 	}
 	return nil
@@ -171,22 +171,22 @@ func (k *InputSnapshot) read(b []byte, off int64) error {
 
 // copy stores the content of an open file, except for its holes, and returns its offset. Calls must not be
 // concurrent.
-func (k *InputSnapshot) copy(in *os.File, file *wire.File, pause func() error) (at int64, ok bool) {
+func (s *InputSnapshot) copy(in *os.File, file *wire.File, pause func() error) (at int64, ok bool) {
 	const block = 64 << 10 // align the copy to 64 KiB, because a file system can share only aligned blocks between files
-	k.mu.Lock()
-	if k.failed || !k.flush() {
-		k.mu.Unlock()
+	s.mu.Lock()
+	if s.failed || !s.flush() {
+		s.mu.Unlock()
 		return 0, false
 	}
-	at = (k.end + block - 1) / block * block
-	k.end = at + file.Size
-	k.mu.Unlock() // allow reads of existing content during the copy
+	at = (s.end + block - 1) / block * block
+	s.end = at + file.Size
+	s.mu.Unlock() // allow reads of existing content during the copy
 
-	if disk.ShareBlocks(k.file, in, at) {
+	if disk.ShareBlocks(s.file, in, at) {
 		return at, true
 	}
 	stored := storedBytes(file)
-	if stored > k.remaining {
+	if stored > s.remaining {
 		return 0, false
 	}
 
@@ -196,16 +196,16 @@ func (k *InputSnapshot) copy(in *os.File, file *wire.File, pause func() error) (
 			if pause() != nil {
 				return 0, false
 			}
-			if err := disk.CopyRange(k.file, at+off, in, off, int64(c.Size)); err != nil {
-				k.failed = !errors.Is(err, io.EOF) // the disk is full: attempt no more copies
-				k.file.Truncate(at)                //nolint:errcheck // best effort: frees space on the full disk
+			if err := disk.CopyRange(s.file, at+off, in, off, int64(c.Size)); err != nil {
+				s.failed = !errors.Is(err, io.EOF) // the disk is full: attempt no more copies
+				s.file.Truncate(at)                //nolint:errcheck // best effort: frees space on the full disk
 				return 0, false
 			}
 		}
 		off += int64(c.Size)
 	}
 
-	k.remaining -= stored
+	s.remaining -= stored
 	return at, true
 }
 
@@ -326,12 +326,12 @@ func (s *Set) snapshotFile(ctx context.Context, n, i int) (name string, ok bool)
 
 // has reports whether the copy at offset at matches the file's digests. A file that changed after hashing
 // still matches if it was only appended to.
-func (k *InputSnapshot) has(at int64, file *wire.File) bool {
+func (s *InputSnapshot) has(at int64, file *wire.File) bool {
 	var buf []byte
 	for _, c := range file.Chunks {
 		if !c.IsHole() {
 			buf = slices.Grow(buf[:0], int(c.Size))[:c.Size]
-			if k.read(buf, at) != nil || wire.Digest(blake3.Sum256(buf)) != c.Digest {
+			if s.read(buf, at) != nil || wire.Digest(blake3.Sum256(buf)) != c.Digest {
 				return false
 			}
 		}

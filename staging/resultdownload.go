@@ -95,73 +95,73 @@ type chunkTarget struct {
 }
 
 // fetch downloads the missing part of the file set and writes it below root.
-func (a *resultDownload) fetch(ctx context.Context, r *ResultRequest, root *os.Root) error {
+func (d *resultDownload) fetch(ctx context.Context, r *ResultRequest, root *os.Root) error {
 	f := newFetcher(&r.Request)
 	defer f.close()
-	defer a.writer.Close()
+	defer d.writer.Close()
 
 	if r.Local != nil {
-		a.local.root = r.Local()
-		defer a.local.close()
+		d.local.root = r.Local()
+		defer d.local.close()
 	}
-	if err := a.resume(ctx, r, root, f); err != nil {
+	if err := d.resume(ctx, r, root, f); err != nil {
 		return err
 	}
 
 	for {
-		if a.leaf == nil {
-			next, err := a.list.next(ctx)
+		if d.leaf == nil {
+			next, err := d.list.next(ctx)
 			if err != nil {
 				return err
 			}
 			if next == nil {
 				break
 			}
-			a.begin(next)
+			d.begin(next)
 		}
-		if err := a.fetchLeaf(ctx, f); err != nil {
+		if err := d.fetchLeaf(ctx, f); err != nil {
 			return err
 		}
-		a.leaf = nil
+		d.leaf = nil
 	}
 
-	if err := a.writer.Finish(); err != nil {
+	if err := d.writer.Finish(); err != nil {
 		return DestinationError(err)
 	}
-	a.out.Substitutes = a.writer.Substitutes()
+	d.out.Substitutes = d.writer.Substitutes()
 	return nil
 }
 
 // resume starts or continues the download with the request r. It reads the root manifest if necessary, and
 // reserves disk space for the chunks that an earlier call did not get.
-func (a *resultDownload) resume(ctx context.Context, r *ResultRequest, root *os.Root, f *fetcher) (err error) {
-	a.request = r
-	a.writer.Root = root
-	a.writer.Policy = tree.ResultPolicy(r.Umask)
-	a.writer.Policy.TopName = a.topName
-	a.writer.Policy.CopyTarget = a.hasOwnName
-	a.writer.Created = a.reportIfChanged
-	a.writer.Skipped = func(f *wire.File) { a.out.skip(f, wire.AbsentLink) }
+func (d *resultDownload) resume(ctx context.Context, r *ResultRequest, root *os.Root, f *fetcher) (err error) {
+	d.request = r
+	d.writer.Root = root
+	d.writer.Policy = tree.ResultPolicy(r.Umask)
+	d.writer.Policy.TopName = d.topName
+	d.writer.Policy.CopyTarget = d.hasOwnName
+	d.writer.Created = d.reportIfChanged
+	d.writer.Skipped = func(f *wire.File) { d.out.skip(f, wire.AbsentLink) }
 
-	if a.wanted, err = glob.ParseList(r.Wanted); err != nil {
+	if d.wanted, err = glob.ParseList(r.Wanted); err != nil {
 		return err
 	}
 
-	if a.list == nil {
-		list, err := openListing(ctx, a.set, f.lists)
+	if d.list == nil {
+		list, err := openListing(ctx, d.set, f.lists)
 		if err != nil {
 			return err
 		}
-		a.list, a.total = list, list.bytes()
+		d.list, d.total = list, list.bytes()
 	}
-	a.list.get = f.lists
+	d.list.get = f.lists
 
-	if err := a.budget.open(a.list, root.Name(), r.Room); err != nil || a.leaf == nil {
+	if err := d.budget.open(d.list, root.Name(), r.Room); err != nil || d.leaf == nil {
 		return err
 	}
-	for _, targets := range a.leaf.targets {
+	for _, targets := range d.leaf.targets {
 		for _, at := range targets {
-			if err := a.budget.reserve(int64(at.size)); err != nil {
+			if err := d.budget.reserve(int64(at.size)); err != nil {
 				return err
 			}
 		}
@@ -170,8 +170,8 @@ func (a *resultDownload) resume(ctx context.Context, r *ResultRequest, root *os.
 }
 
 // begin prepares the download of the files that the manifest next lists.
-func (a *resultDownload) begin(next *leaf) {
-	a.leaf = &pendingLeaf{
+func (d *resultDownload) begin(next *leaf) {
+	d.leaf = &pendingLeaf{
 		leaf:      next,
 		entries:   make([]*tree.Entry, len(next.files)),
 		remaining: make([]int32, len(next.files)),
@@ -180,35 +180,35 @@ func (a *resultDownload) begin(next *leaf) {
 	for i := range next.files {
 		// Subtract the bytes that are not sent from the expected total: omitted files, and the holes of sparse files.
 		f := &next.files[i]
-		a.total -= f.Size
-		if a.request.selects(f) {
-			a.total += storedBytes(f)
+		d.total -= f.Size
+		if d.request.selects(f) {
+			d.total += storedBytes(f)
 		}
 	}
 }
 
 // fetchLeaf writes the missing entries of the current manifest.
-func (a *resultDownload) fetchLeaf(ctx context.Context, f *fetcher) error {
-	l := a.leaf
-	a.reportProgress()
+func (d *resultDownload) fetchLeaf(ctx context.Context, f *fetcher) error {
+	l := d.leaf
+	d.reportProgress()
 	for ; l.added < len(l.files); l.added++ {
-		if err := a.add(l.added); err != nil {
+		if err := d.add(l.added); err != nil {
 			return err
 		}
 	}
-	a.reportProgress() // linked files are complete
+	d.reportProgress() // linked files are complete
 
 	twins := caseTwins(l.entries)
 	for i, e := range l.entries {
-		if err := a.prepare(e, l.remaining[i], twins[e]); err != nil {
+		if err := d.prepare(e, l.remaining[i], twins[e]); err != nil {
 			return writeError(e.File, err)
 		}
 	}
 
-	if err := a.request.Seen.get(ctx, f, l.missing(), a.storeChunk); err != nil {
+	if err := d.request.Seen.get(ctx, f, l.missing(), d.storeChunk); err != nil {
 		return err
 	}
-	if err := a.writer.Flush(a.writeCopy); err != nil {
+	if err := d.writer.Flush(d.writeCopy); err != nil {
 		return DestinationError(err)
 	}
 	return nil
@@ -219,81 +219,81 @@ func writeError(f *wire.File, err error) error {
 }
 
 // add checks entry i of the current manifest and passes it to the writer.
-func (a *resultDownload) add(i int) error {
-	f := &a.leaf.files[i]
-	if isRegular := f.Mode&(wire.ModeDir|wire.ModeLink) == 0 && f.Absent == 0; isRegular && a.request.Listed != nil {
-		a.request.Listed(f.Path)
+func (d *resultDownload) add(i int) error {
+	f := &d.leaf.files[i]
+	if isRegular := f.Mode&(wire.ModeDir|wire.ModeLink) == 0 && f.Absent == 0; isRegular && d.request.Listed != nil {
+		d.request.Listed(f.Path)
 	}
-	if selected, err := a.choose(f, a.leaf.time(i)); !selected || err != nil {
+	if selected, err := d.choose(f, d.leaf.time(i)); !selected || err != nil {
 		return err
 	}
 
-	isHardLink := a.writer.IsHardLink(f)
-	before := a.budget
-	if err := a.charge(f, isHardLink); err != nil {
+	isHardLink := d.writer.IsHardLink(f)
+	before := d.budget
+	if err := d.charge(f, isHardLink); err != nil {
 		return fmt.Errorf("%.200q: %w", f.Path, err)
 	}
 
 	switch {
 	case f.Absent != 0:
-		a.out.skip(f, f.Absent)
+		d.out.skip(f, f.Absent)
 		return nil
-	case !a.isWanted(f):
+	case !d.isWanted(f):
 		return fmt.Errorf("%q: %w", f.Path, errNotRequested)
-	case f.Mode&wire.ModeLink != 0 && a.nested && !a.isLinkInsideTask(f):
-		a.out.skip(f, wire.AbsentLink)
+	case f.Mode&wire.ModeLink != 0 && d.nested && !d.isLinkInsideTask(f):
+		d.out.skip(f, wire.AbsentLink)
 		return nil
 	}
 
-	e, err := a.writer.Add(f, a.leaf.time(i))
+	e, err := d.writer.Add(f, d.leaf.time(i))
 	switch {
 	case err != nil:
-		a.budget = before // undo the counting of this entry, because a retry counts it again
+		d.budget = before // undo the counting of this entry, because a retry counts it again
 		return writeError(f, err)
 	case isHardLink:
-		a.total -= storedBytes(f)
-		a.out.Files++
+		d.total -= storedBytes(f)
+		d.out.Files++
 	case e != nil:
-		a.out.Files++
-		a.out.Bytes += f.Size
-		a.reportIfLimited(f)
-		if a.local.link(&a.writer, e) {
-			a.done += storedBytes(f)
+		d.out.Files++
+		d.out.Bytes += f.Size
+		d.reportIfLimited(f)
+		if d.local.link(&d.writer, e) {
+			d.done += storedBytes(f)
 		} else {
-			a.leaf.expect(i, e)
+			d.leaf.expect(i, e)
 		}
 	}
 
-	if a.out.Outside == "" && f.Mode&wire.ModeDir == 0 && a.isOutside(f) {
-		a.out.Outside = f.Path
+	if d.out.Outside == "" && f.Mode&wire.ModeDir == 0 && d.isOutside(f) {
+		d.out.Outside = f.Path
 	}
 	return nil
 }
 
 // choose reports whether an entry is to be downloaded. If so, it creates the omitted directories above it.
-func (a *resultDownload) choose(f *wire.File, modified int64) (bool, error) {
-	for n := len(a.parents); n > 0 && !isBelow(f.Path, a.parents[n-1].file.Path); n-- {
-		a.parents = a.parents[:n-1]
+func (d *resultDownload) choose(f *wire.File, modified int64) (bool, error) {
+	for n := len(d.parents); n > 0 && !isBelow(f.Path, d.parents[n-1].file.Path); n-- {
+		d.parents = d.parents[:n-1]
 	}
 
-	if !a.request.selects(f) {
+	if !d.request.selects(f) {
 		switch isLink := f.Mode&wire.ModeLink != 0; {
 		case f.Mode&wire.ModeDir != 0:
-			a.parents = append(a.parents, omittedDir{*f, modified})
+			d.parents = append(d.parents, omittedDir{*f, modified})
 		case f.Absent != 0:
-			a.out.skip(f, f.Absent)
-		case isLink && (!tree.IsInnerLink(f.Path, f.Link) || a.nested && !a.isLinkInsideTask(f)):
-			a.out.skip(f, wire.AbsentLink)
+			d.out.skip(f, f.Absent)
+		case isLink && (!tree.IsInnerLink(f.Path, f.Link) || d.nested && !d.isLinkInsideTask(f)):
+			d.out.skip(f, wire.AbsentLink)
 		}
 		return false, nil
 	}
 
-	for ; len(a.parents) > 0; a.parents = a.parents[1:] {
-		dir := a.parents[0]
-		if err := a.charge(&dir.file, false); err != nil {
+	for ; len(d.parents) > 0; d.parents = d.parents[1:] {
+		dir := d.parents[0]
+		if err := d.charge(&dir.file, false); err != nil {
 			return false, fmt.Errorf("%.200q: %w", dir.file.Path, err)
 		}
-		if _, err := a.writer.Add(&dir.file, dir.modified); err != nil {
+		if _, err := d.writer.Add(&dir.file, dir.modified); err != nil {
 			return false, writeError(&dir.file, err)
 		}
 	}
@@ -313,9 +313,9 @@ func LogsAnd(globs glob.List, nested bool) func(path string) bool {
 }
 
 // isOutside reports whether a program wrote an entry above its working directory.
-func (a *resultDownload) isOutside(f *wire.File) bool {
+func (d *resultDownload) isOutside(f *wire.File) bool {
 	name := f.Path
-	if a.nested {
+	if d.nested {
 		_, name, _ = strings.Cut(name, "/")
 	}
 	_, ok := OutsidePath(name)
@@ -324,35 +324,35 @@ func (a *resultDownload) isOutside(f *wire.File) bool {
 
 // charge counts an entry against the limits on results and the free disk space. A hard link to an earlier
 // file needs no space for content.
-func (a *resultDownload) charge(f *wire.File, isHardLink bool) error {
-	if isHardLink && !a.isOutput(f) {
+func (d *resultDownload) charge(f *wire.File, isHardLink bool) error {
+	if isHardLink && !d.isOutput(f) {
 		f = &wire.File{Path: f.Path}
 	}
-	return a.budget.take(f, a.isOutput(f))
+	return d.budget.take(f, d.isOutput(f))
 }
 
-func (a *resultDownload) isWanted(f *wire.File) bool {
-	if f.Mode&wire.ModeDir != 0 || len(a.wanted) == 0 || isChanges(f.Path) || path.Base(f.Path) == tree.ListName {
+func (d *resultDownload) isWanted(f *wire.File) bool {
+	if f.Mode&wire.ModeDir != 0 || len(d.wanted) == 0 || isChanges(f.Path) || path.Base(f.Path) == tree.ListName {
 		return true
 	}
-	if !a.nested {
-		return a.wanted.Match(f.Path) || IsSetAside(f.Path)
+	if !d.nested {
+		return d.wanted.Match(f.Path) || IsSetAside(f.Path)
 	}
 	_, name, isOfProgram := strings.Cut(f.Path, "/")
-	return !isOfProgram || a.isOutput(f) || a.wanted.Match(name) || IsSetAside(name)
+	return !isOfProgram || d.isOutput(f) || d.wanted.Match(name) || IsSetAside(name)
 }
 
 // isOutput reports whether an entry is the stdout or stderr of a task. The launcher prints these
 // files, so their holes count as content, and they must not be links to other files.
-func (a *resultDownload) isOutput(f *wire.File) bool {
+func (d *resultDownload) isOutput(f *wire.File) bool {
 	_, name, _ := strings.Cut(f.Path, "/")
-	return a.nested && (name == "stdout" || name == "stderr")
+	return d.nested && (name == "stdout" || name == "stderr")
 }
 
 // hasOwnName reports whether a path of the file set is stored under the name that its program used. A link to
 // a program's file stdout must not become a copy of the stream.
-func (a *resultDownload) hasOwnName(name string) bool {
-	if a.nested {
+func (d *resultDownload) hasOwnName(name string) bool {
+	if d.nested {
 		_, name, _ = strings.Cut(name, "/")
 	}
 	return ResultName(name) == name
@@ -360,9 +360,9 @@ func (a *resultDownload) hasOwnName(name string) bool {
 
 // isLinkInsideTask reports whether a symbolic link, in a file set with the results of several tasks, points
 // inside the directory of its own task.
-func (a *resultDownload) isLinkInsideTask(f *wire.File) bool {
+func (d *resultDownload) isLinkInsideTask(f *wire.File) bool {
 	_, name, _ := strings.Cut(f.Path, "/")
-	return name != "" && !a.isOutput(f) && tree.IsInnerLink(name, f.Link)
+	return name != "" && !d.isOutput(f) && tree.IsInnerLink(name, f.Link)
 }
 
 // expect records the offsets to which the chunks of the manifest's file with index i must be written.
@@ -412,106 +412,106 @@ func caseTwins(entries []*tree.Entry) map[*tree.Entry]bool {
 // prepare creates a file that waits for the given number of chunks. A file of one chunk is not
 // created until that chunk arrives, so that it is opened only once. If it has a twin, it is created at once, so
 // that the order of the manifest decides which of them keeps its name.
-func (a *resultDownload) prepare(e *tree.Entry, chunks int32, hasTwin bool) error {
+func (d *resultDownload) prepare(e *tree.Entry, chunks int32, hasTwin bool) error {
 	switch {
 	case e == nil || e.Name != "" || isOneChunk(e.File) && !hasTwin:
 		return nil
 	case e.File.Size == 0:
-		return a.writer.WriteBytes(e, nil)
+		return d.writer.WriteBytes(e, nil)
 	case chunks == 0:
-		return a.writer.Write(e, nil)
+		return d.writer.Write(e, nil)
 	}
-	return a.writer.Allocate(e)
+	return d.writer.Allocate(e)
 }
 
 // storeChunk verifies a chunk and writes it to every file and offset where it occurs. It is called from
 // several goroutines, but only once for each chunk.
-func (a *resultDownload) storeChunk(c wire.Chunk, data []byte) error {
+func (d *resultDownload) storeChunk(c wire.Chunk, data []byte) error {
 	if wire.Digest(blake3.Sum256(data)) != c.Digest {
 		return fmt.Errorf("chunk %s: %w", c.Digest, ErrWrongBytes)
 	}
 
-	l := a.leaf
-	a.mu.Lock()
+	l := d.leaf
+	d.mu.Lock()
 	targets := l.targets[c.Digest]
-	a.mu.Unlock()
+	d.mu.Unlock()
 
 	for i, at := range targets {
 		e := l.entries[at.entry]
 		if int(at.size) != len(data) {
 			return fmt.Errorf("%w: chunk %s is listed with two different sizes", wire.ErrInvalid, c.Digest)
 		}
-		if err := a.write(e, at, data); err != nil {
+		if err := d.write(e, at, data); err != nil {
 			return writeError(e.File, err)
 		}
-		if r := a.request; r.Seen != nil && at.size >= minSeenSize {
-			current := filepath.Join(a.writer.Root.Name(), e.Name)
+		if r := d.request; r.Seen != nil && at.size >= minSeenSize {
+			current := filepath.Join(d.writer.Root.Name(), e.Name)
 			r.Seen.Add(wire.Chunk{Digest: c.Digest, Size: at.size}, at.off, current, r.Place(e.Name))
 		}
 
-		a.mu.Lock()
+		d.mu.Lock()
 		if i+1 < len(targets) {
 			l.targets[c.Digest] = targets[i+1:]
 		} else {
 			delete(l.targets, c.Digest)
 		}
-		a.done += int64(at.size)
-		a.mu.Unlock()
+		d.done += int64(at.size)
+		d.mu.Unlock()
 	}
 
-	a.reportProgress()
+	d.reportProgress()
 	return nil
 }
 
 // write writes a chunk to one offset in a result file, and sets the file's mode and time if that was its
 // last chunk.
-func (a *resultDownload) write(e *tree.Entry, at chunkTarget, data []byte) error {
+func (d *resultDownload) write(e *tree.Entry, at chunkTarget, data []byte) error {
 	if isOneChunk(e.File) && e.Name == "" {
-		return a.writer.WriteBytes(e, data)
+		return d.writer.WriteBytes(e, data)
 	}
 
-	if err := a.writer.WriteAt(e, data, at.off); err != nil {
+	if err := d.writer.WriteAt(e, data, at.off); err != nil {
 		return err
 	}
-	if a.addRemaining(at.entry, -1) > 0 {
+	if d.addRemaining(at.entry, -1) > 0 {
 		return nil
 	}
-	if err := a.writer.Complete(e); err != nil {
-		a.addRemaining(at.entry, 1) // count the chunk as missing again, so that a retry rewrites it and completes the file
+	if err := d.writer.Complete(e); err != nil {
+		d.addRemaining(at.entry, 1) // count the chunk as missing again, so that a retry rewrites it and completes the file
 		return err
 	}
 	return nil
 }
 
 // addRemaining changes the number of chunks that a file waits for, and returns the new number.
-func (a *resultDownload) addRemaining(entry, delta int32) int32 {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	a.leaf.remaining[entry] += delta
-	return a.leaf.remaining[entry]
+func (d *resultDownload) addRemaining(entry, delta int32) int32 {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.leaf.remaining[entry] += delta
+	return d.leaf.remaining[entry]
 }
 
 // writeCopy writes a copy of a file where a hard link cannot be created. Unlike the link, the copy needs
 // disk space.
-func (a *resultDownload) writeCopy(e *tree.Entry, original string) error {
-	if err := a.budget.reserve(e.File.Size); err != nil {
+func (d *resultDownload) writeCopy(e *tree.Entry, original string) error {
+	if err := d.budget.reserve(e.File.Size); err != nil {
 		return err
 	}
-	return a.writer.Copy(e, original)
+	return d.writer.Copy(e, original)
 }
 
-func (a *resultDownload) reportProgress() {
-	if a.request.Progress == nil {
+func (d *resultDownload) reportProgress() {
+	if d.request.Progress == nil {
 		return
 	}
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	a.request.Progress(a.done, a.total)
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.request.Progress(d.done, d.total)
 }
 
 // reportIfLimited calls [ResultRequest.Limited] if the umask removes a permission of a regular file.
-func (a *resultDownload) reportIfLimited(f *wire.File) {
-	r, mode := a.request, fs.FileMode(f.Mode).Perm()
+func (d *resultDownload) reportIfLimited(f *wire.File) {
+	r, mode := d.request, fs.FileMode(f.Mode).Perm()
 	if r.Limited != nil && r.Umask.Limit(mode) != mode {
 		r.Limited(f.Path, mode)
 	}
@@ -519,19 +519,19 @@ func (a *resultDownload) reportIfLimited(f *wire.File) {
 
 // reportIfChanged adds an entry to [Arrived.Changed] if its local name or mode differs from the
 // manifest's.
-func (a *resultDownload) reportIfChanged(e *tree.Entry) {
+func (d *resultDownload) reportIfChanged(e *tree.Entry) {
 	f := e.File
 	same := path.Base(e.Name) == path.Base(f.Path)
 	switch {
 	case f.Mode&wire.ModeDir != 0:
 		same = same && f.Mode&0o700 == 0o700
 	case f.Mode&wire.ModeLink == 0:
-		same = same && a.writer.Policy.FileMode(f) == fs.FileMode(f.Mode).Perm()
+		same = same && d.writer.Policy.FileMode(f) == fs.FileMode(f.Mode).Perm()
 	}
 
 	if !same {
-		a.mu.Lock()
-		defer a.mu.Unlock()
-		a.out.changed(f, e.Name)
+		d.mu.Lock()
+		defer d.mu.Unlock()
+		d.out.changed(f, e.Name)
 	}
 }

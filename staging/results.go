@@ -123,20 +123,20 @@ func (a *Arrived) skip(f *wire.File, why wire.Absence) {
 //
 // Symbolic links that lead out of the file set are reported and not created. A file gets another name if
 // it would hide stdout or stderr: see [ResultName]. See [tree.Substitute] for entries that the file system rejects.
-func (h *Results) Fetch(ctx context.Context, r ResultRequest, rank, attempt uint32) (*Arrived, error) {
-	out, err := h.fetch(ctx, r, rank, attempt)
+func (res *Results) Fetch(ctx context.Context, r ResultRequest, rank, attempt uint32) (*Arrived, error) {
+	out, err := res.fetch(ctx, r, rank, attempt)
 	if err != nil {
 		return nil, fmt.Errorf("download the output files of worker %d: %w", rank, err)
 	}
 	return out, nil
 }
 
-func (h *Results) fetch(ctx context.Context, r ResultRequest, rank, attempt uint32) (*Arrived, error) {
+func (res *Results) fetch(ctx context.Context, r ResultRequest, rank, attempt uint32) (*Arrived, error) {
 	if err := r.validate(); err != nil && !r.Set.Root.IsZero() {
 		return nil, err
 	}
 
-	k, err := h.enter(ctx, rank, attempt)
+	k, err := res.enter(ctx, rank, attempt)
 	if err != nil {
 		return nil, err
 	}
@@ -147,12 +147,12 @@ func (h *Results) fetch(ctx context.Context, r ResultRequest, rank, attempt uint
 		k.download = nil
 	}
 	if k.download == nil {
-		if err := disk.RemoveBelow(h.dir, part); err != nil {
+		if err := disk.RemoveBelow(res.dir, part); err != nil {
 			return nil, DestinationError(err)
 		}
 	}
 
-	worker, err := WorkerDir(h.dir, rank, r.Umask)
+	worker, err := WorkerDir(res.dir, rank, r.Umask)
 	if err != nil {
 		return nil, DestinationError(err)
 	}
@@ -162,12 +162,12 @@ func (h *Results) fetch(ctx context.Context, r ResultRequest, rank, attempt uint
 	}
 
 	if k.download == nil {
-		if err := h.dir.Mkdir(part, 0o700); err != nil {
+		if err := res.dir.Mkdir(part, 0o700); err != nil {
 			return nil, DestinationError(err)
 		}
 		k.download = &resultDownload{attempt: attempt, set: r.Set, topName: ResultName}
 	}
-	root, err := h.dir.OpenRoot(part)
+	root, err := res.dir.OpenRoot(part)
 	if err != nil {
 		return nil, DestinationError(err)
 	}
@@ -179,7 +179,7 @@ func (h *Results) fetch(ctx context.Context, r ResultRequest, rank, attempt uint
 	if err := k.clear(worker, attempt, r.Downloaded); err != nil {
 		return nil, err
 	}
-	if err := k.install(h.dir, root, worker, part, workerName(rank)); err != nil {
+	if err := k.install(res.dir, root, worker, part, workerName(rank)); err != nil {
 		return nil, DestinationError(err)
 	}
 
@@ -191,15 +191,15 @@ func (h *Results) fetch(ctx context.Context, r ResultRequest, rank, attempt uint
 
 // enter locks the result directory of the worker with the given rank. It waits for any other download into
 // that directory to end.
-func (h *Results) enter(ctx context.Context, rank, attempt uint32) (*rankDir, error) {
-	h.mu.Lock()
-	k := h.ranks[rank]
+func (res *Results) enter(ctx context.Context, rank, attempt uint32) (*rankDir, error) {
+	res.mu.Lock()
+	k := res.ranks[rank]
 	if k == nil {
 		k = &rankDir{busy: make(chan struct{}, 1)}
-		h.ranks[rank] = k
+		res.ranks[rank] = k
 	}
 	k.attempt = max(k.attempt, attempt)
-	h.mu.Unlock()
+	res.mu.Unlock()
 
 	select {
 	case k.busy <- struct{}{}:
@@ -207,8 +207,8 @@ func (h *Results) enter(ctx context.Context, rank, attempt uint32) (*rankDir, er
 		return nil, context.Cause(ctx)
 	}
 
-	h.mu.Lock()
-	defer h.mu.Unlock()
+	res.mu.Lock()
+	defer res.mu.Unlock()
 	if attempt < k.attempt {
 		<-k.busy
 		return nil, fmt.Errorf("attempt %d: %w (attempt %d)", attempt, ErrSuperseded, k.attempt)
@@ -218,35 +218,35 @@ func (h *Results) enter(ctx context.Context, rank, attempt uint32) (*rankDir, er
 
 // clear removes the files of an older attempt. It first calls downloaded, if not nil, so that the caller
 // can remove its own files.
-func (k *rankDir) clear(worker *os.Root, attempt uint32, downloaded func() error) error {
+func (d *rankDir) clear(worker *os.Root, attempt uint32, downloaded func() error) error {
 	if downloaded != nil {
 		if err := downloaded(); err != nil {
 			return DestinationError(err)
 		}
 	}
 
-	if k.installed == attempt {
+	if d.installed == attempt {
 		return nil
 	}
-	for len(k.names) > 0 {
-		n := len(k.names) - 1
-		if err := disk.RemoveBelow(worker, k.names[n]); err != nil {
+	for len(d.names) > 0 {
+		n := len(d.names) - 1
+		if err := disk.RemoveBelow(worker, d.names[n]); err != nil {
 			return DestinationError(err)
 		}
-		k.names = k.names[:n]
+		d.names = d.names[:n]
 	}
-	k.installed = attempt
+	d.installed = attempt
 	return nil
 }
 
 // install moves the completely fetched files into the worker's directory.
-func (k *rankDir) install(dir, root, worker *os.Root, part, to string) error {
+func (d *rankDir) install(dir, root, worker *os.Root, part, to string) error {
 	names, err := changes.List(root)
 	if err != nil {
 		return err
 	}
 
-	out := &k.download.out
+	out := &d.download.out
 	for _, name := range names {
 		as := FreeName(worker, name)
 		if err := dir.Rename(part+"/"+name, to+"/"+as); err != nil {
@@ -256,7 +256,7 @@ func (k *rankDir) install(dir, root, worker *os.Root, part, to string) error {
 			out.changed(&wire.File{Path: name}, as)
 			out.Substitutes = append(out.Substitutes, tree.Substitute{Reason: tree.NameTaken, Path: name, Name: as})
 		}
-		k.names = append(k.names, as)
+		d.names = append(d.names, as)
 	}
 	root.Close() // Windows does not remove an open directory
 	return dir.Remove(part)
@@ -275,16 +275,16 @@ func FreeName(dir *os.Root, name string) string {
 }
 
 // Close removes the files of incomplete fetches. No Fetch may be in progress.
-func (h *Results) Close() error {
-	h.mu.Lock()
-	defer h.mu.Unlock()
+func (res *Results) Close() error {
+	res.mu.Lock()
+	defer res.mu.Unlock()
 	var errs []error
-	for rank, k := range h.ranks {
+	for rank, k := range res.ranks {
 		if k.download != nil {
-			errs = append(errs, disk.RemoveBelow(h.dir, ".part-worker-"+strconv.FormatUint(uint64(rank), 10)))
+			errs = append(errs, disk.RemoveBelow(res.dir, ".part-worker-"+strconv.FormatUint(uint64(rank), 10)))
 		}
 	}
-	clear(h.ranks)
+	clear(res.ranks)
 	return errors.Join(errs...)
 }
 

@@ -207,7 +207,7 @@ const (
 // notRun is the error for a command that did not start.
 type notRun struct{ error }
 
-func (e notRun) Unwrap() error { return e.error }
+func (r notRun) Unwrap() error { return r.error }
 
 // commandResult is the standard output, standard error and exit status of a command.
 type commandResult struct {

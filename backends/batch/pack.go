@@ -47,20 +47,20 @@ type compressedFile struct {
 	packed []byte
 }
 
-func (s *compressor) compress(data []byte) []byte {
+func (c *compressor) compress(data []byte) []byte {
 	if len(data) < minCachedSize {
 		return compress(data)
 	}
 	digest := sha256.Sum256(data)
-	s.mu.Lock()
-	defer s.mu.Unlock() // hold the lock while compressing, because a concurrent caller most likely needs the same file
-	for _, f := range s.last {
+	c.mu.Lock()
+	defer c.mu.Unlock() // hold the lock while compressing, because a concurrent caller most likely needs the same file
+	for _, f := range c.last {
 		if f.digest == digest && f.packed != nil {
 			return f.packed
 		}
 	}
 	f := compressedFile{digest, compress(data)}
-	s.last = [2]compressedFile{f, s.last[0]}
+	c.last = [2]compressedFile{f, c.last[0]}
 	return f.packed
 }
 

@@ -53,18 +53,18 @@ func newPrompter(ctx context.Context, dir string, t gat.Target) (*prompter, erro
 	return a, nil
 }
 
-func (a *prompter) serve() {
+func (p *prompter) serve() {
 	for {
-		conn, err := a.listener.Accept()
+		conn, err := p.listener.Accept()
 		if err != nil {
 			return
 		}
 		select {
-		case a.semaphore <- struct{}{}:
+		case p.semaphore <- struct{}{}:
 			go func() { // exits when the connection or the login is closed
-				defer func() { <-a.semaphore }()
+				defer func() { <-p.semaphore }()
 				defer conn.Close()
-				a.answer(conn)
+				p.answer(conn)
 			}()
 		default:
 			conn.Close()
@@ -73,8 +73,8 @@ func (a *prompter) serve() {
 }
 
 // answer reads one prompt and writes the user's answer.
-func (a *prompter) answer(conn net.Conn) {
-	defer context.AfterFunc(a.ctx, func() { conn.Close() })()
+func (p *prompter) answer(conn net.Conn) {
+	defer context.AfterFunc(p.ctx, func() { conn.Close() })()
 	var head [5]byte
 	if _, err := io.ReadFull(conn, head[:]); err != nil {
 		return
@@ -84,43 +84,43 @@ func (a *prompter) answer(conn net.Conn) {
 		return
 	}
 
-	ctx, cancel := context.WithCancel(a.ctx)
+	ctx, cancel := context.WithCancel(p.ctx)
 	defer cancel()
 	go func() { // ssh cancels a prompt by ending the helper, which closes conn
 		_, _ = io.Copy(io.Discard, conn)
 		cancel()
 	}()
 
-	answer, err := a.showPrompt(ctx, head[0], strings.Join(shell.Lines(string(prompt)), "\n"))
+	answer, err := p.showPrompt(ctx, head[0], strings.Join(shell.Lines(string(prompt)), "\n"))
 	if err == nil {
 		_, _ = conn.Write(append([]byte{'y'}, answer...)) // ssh may have withdrawn the prompt
 	}
 }
 
 // showPrompt prompts the user, after all earlier prompts of this login have ended.
-func (a *prompter) showPrompt(ctx context.Context, kind byte, prompt string) (string, error) {
-	a.count(1)
-	defer a.count(-1)
+func (p *prompter) showPrompt(ctx context.Context, kind byte, prompt string) (string, error) {
+	p.count(1)
+	defer p.count(-1)
 
-	a.asking.Lock()
-	defer a.asking.Unlock()
-	if err := a.failed(); err != nil {
+	p.asking.Lock()
+	defer p.asking.Unlock()
+	if err := p.failed(); err != nil {
 		return "", err
 	}
 
 	host := isHostKey(prompt)
 	if !host && shell.Expired(prompt) {
 		err := errors.New("the password has expired, and the server asks for a new one")
-		a.fail(problem(gat.Denied, shell.HintExpired, err))
+		p.fail(problem(gat.Denied, shell.HintExpired, err))
 		return "", err
 	}
 
-	answer, err := a.ask(ctx, a.site, prompt, kind == kindQuestion && !host)
+	answer, err := p.ask(ctx, p.site, prompt, kind == kindQuestion && !host)
 	switch {
 	case ctx.Err() != nil || kind == kindNotice:
 		// A notice needs no answer. ssh continues when the user has done what it asks.
 		if kind == kindNotice {
-			a.prompted()
+			p.prompted()
 		}
 		return "", context.Canceled
 	case err != nil:
@@ -128,10 +128,10 @@ func (a *prompter) showPrompt(ctx context.Context, kind byte, prompt string) (st
 		if e, ok := errors.AsType[*gat.Error](err); ok {
 			class, hint, cause = e.Class, e.Hint, e.Err
 		}
-		a.fail(problem(class, hint, fmt.Errorf("cannot get an answer to ssh's prompt %q: %w", lastLine(prompt), cause)))
+		p.fail(problem(class, hint, fmt.Errorf("cannot get an answer to ssh's prompt %q: %w", lastLine(prompt), cause)))
 		return "", err
 	case kind == kindConfirm:
-		a.prompted()
+		p.prompted()
 		if !strings.EqualFold(strings.TrimSpace(answer), "yes") {
 			return "", errors.New("the user did not confirm")
 		}
@@ -139,7 +139,7 @@ func (a *prompter) showPrompt(ctx context.Context, kind byte, prompt string) (st
 	}
 
 	if !host {
-		a.prompted()
+		p.prompted()
 	}
 	return answer, nil
 }
@@ -150,50 +150,50 @@ func isHostKey(prompt string) bool {
 	return strings.Contains(prompt, "(yes/no") || strings.HasPrefix(prompt, "Please type 'yes'")
 }
 
-func (a *prompter) count(n int) {
-	a.mu.Lock()
-	a.open += n
-	a.mu.Unlock()
+func (p *prompter) count(n int) {
+	p.mu.Lock()
+	p.open += n
+	p.mu.Unlock()
 }
 
 // waiting reports whether the user is being asked.
-func (a *prompter) waiting() bool {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	return a.open > 0
+func (p *prompter) waiting() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.open > 0
 }
 
 // fail records why the login is abandoned. No further prompts are shown.
-func (a *prompter) fail(err error) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	if a.err == nil {
-		a.err = err
+func (p *prompter) fail(err error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.err == nil {
+		p.err = err
 	}
 }
 
 // prompted records that the login needed a password, code or confirmation, so it cannot be repeated
 // without the user.
-func (a *prompter) prompted() {
-	a.mu.Lock()
-	a.interactive = true
-	a.mu.Unlock()
-	a.notify()
+func (p *prompter) prompted() {
+	p.mu.Lock()
+	p.interactive = true
+	p.mu.Unlock()
+	p.notify()
 }
 
-func (a *prompter) wasInteractive() bool {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	return a.interactive
+func (p *prompter) wasInteractive() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.interactive
 }
 
-func (a *prompter) failed() error {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	return a.err
+func (p *prompter) failed() error {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.err
 }
 
-func (a *prompter) close() {
-	a.cancel()
-	a.listener.Close()
+func (p *prompter) close() {
+	p.cancel()
+	p.listener.Close()
 }

@@ -238,14 +238,14 @@ func (c *connector) borrow(ctx context.Context, path string) *line {
 
 // serverResponds reports whether the server responds to a trivial command within limit. A refusal to open another
 // session also counts as a response.
-func (n *line) serverResponds(ctx context.Context, limit time.Duration) bool {
+func (l *line) serverResponds(ctx context.Context, limit time.Duration) bool {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	m, err := dialMux(ctx, n.path)
+	m, err := dialMux(ctx, l.path)
 	if err != nil {
 		return false
 	}
-	s := &session{ctx: ctx, line: n, mux: m, done: make(chan struct{})}
+	s := &session{ctx: ctx, line: l, mux: m, done: make(chan struct{})}
 	defer s.Close()
 	defer context.AfterFunc(ctx, func() { s.Close() })()
 	if err := s.Exec("exit", false); err != nil {

@@ -44,27 +44,27 @@ func newLine(path string, watch *mux, own *master, maxSpares int, connect func(c
 	return n
 }
 
-// newSpare makes an additional connection to the same host, which is closed when n is closed.
-func (n *line) newSpare(ctx context.Context, connect func(context.Context) (*line, error)) (*line, error) {
-	n.mu.Lock()
-	if n.closed {
-		n.mu.Unlock()
+// newSpare makes an additional connection to the same host, which is closed when l is closed.
+func (l *line) newSpare(ctx context.Context, connect func(context.Context) (*line, error)) (*line, error) {
+	l.mu.Lock()
+	if l.closed {
+		l.mu.Unlock()
 		return nil, shell.ErrBroken
 	}
-	n.wg.Add(1)
-	n.mu.Unlock()
+	l.wg.Add(1)
+	l.mu.Unlock()
 
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	defer context.AfterFunc(n.ctx, cancel)()
+	defer context.AfterFunc(l.ctx, cancel)()
 	more, err := connect(ctx)
 	if err != nil {
-		n.wg.Done()
+		l.wg.Done()
 		return nil, err
 	}
 
 	go func() { // exits when the spare connection is closed; line.Wait waits for it
-		defer n.wg.Done()
+		defer l.wg.Done()
 		_ = more.Wait()
 	}()
 	return more, nil
@@ -72,52 +72,52 @@ func (n *line) newSpare(ctx context.Context, connect func(context.Context) (*lin
 
 // Wait implements [shell.Line]. It waits on an idle control connection, which the master holds open for as
 // long as it lives. That connection also prevents the user's own master from exiting because it is unused.
-func (n *line) Wait() error {
-	_, _ = io.Copy(io.Discard, n.watch.conn)
-	n.Cut()
-	n.mu.Lock()
-	n.closed = true
-	n.mu.Unlock()
-	n.wg.Wait()
-	if n.own == nil {
+func (l *line) Wait() error {
+	_, _ = io.Copy(io.Discard, l.watch.conn)
+	l.Cut()
+	l.mu.Lock()
+	l.closed = true
+	l.mu.Unlock()
+	l.wg.Wait()
+	if l.own == nil {
 		return errors.New("your ControlMaster connection was closed")
 	}
-	n.own.end()
-	return n.own.exitError()
+	l.own.end()
+	return l.own.exitError()
 }
 
 // Cut implements [shell.Line].
-func (n *line) Cut() {
-	n.once.Do(func() {
-		n.cut()
-		n.spares.Close()
-		n.watch.conn.Close()
-		if n.own != nil {
-			n.own.stop()
+func (l *line) Cut() {
+	l.once.Do(func() {
+		l.cut()
+		l.spares.Close()
+		l.watch.conn.Close()
+		if l.own != nil {
+			l.own.stop()
 		}
 	})
 }
 
 // Open implements [shell.Line].
-func (n *line) Open(ctx context.Context) (shell.Session, error) {
-	m, err := n.dial(ctx)
+func (l *line) Open(ctx context.Context) (shell.Session, error) {
+	m, err := l.dial(ctx)
 	if err != nil {
 		return nil, err
 	}
-	return &session{ctx: ctx, line: n, mux: m, done: make(chan struct{})}, nil
+	return &session{ctx: ctx, line: l, mux: m, done: make(chan struct{})}, nil
 }
 
 // dial opens another control connection to the ssh ControlMaster. If the master refuses, the SSH
 // connection is unusable and dial closes it.
-func (n *line) dial(ctx context.Context) (*mux, error) {
-	m, err := dialMux(ctx, n.path)
+func (l *line) dial(ctx context.Context) (*mux, error) {
+	m, err := dialMux(ctx, l.path)
 	if err == nil {
 		return m, nil
 	}
 	if ctx.Err() != nil {
 		return nil, context.Cause(ctx)
 	}
-	n.Cut()
+	l.Cut()
 	return nil, fmt.Errorf("%w: %w", shell.ErrBroken, err)
 }
 

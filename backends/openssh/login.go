@@ -90,15 +90,15 @@ func (l *login) forward(ctx context.Context, network, address string) (net.Conn,
 }
 
 // forward asks the master for a connection from the remote host to host and port.
-func (n *line) forward(ctx context.Context, host string, port uint32) (*pipes, error) {
-	m, err := n.dial(ctx)
+func (l *line) forward(ctx context.Context, host string, port uint32) (*pipes, error) {
+	m, err := l.dial(ctx)
 	if err != nil {
 		return nil, err
 	}
 
 	mark := 0
-	if n.own != nil {
-		mark = n.own.stderr.mark()
+	if l.own != nil {
+		mark = l.own.stderr.mark()
 	}
 
 	theirIn, ourOut, err := os.Pipe()
@@ -137,23 +137,23 @@ func (n *line) forward(ctx context.Context, host string, port uint32) (*pipes, e
 	case ctx.Err() != nil:
 		return nil, err
 	case !ok:
-		n.Cut()
+		l.Cut()
 		return nil, fmt.Errorf("%w: %w", shell.ErrBroken, err)
 	default:
-		return nil, n.refused(ctx, mark, r)
+		return nil, l.refused(ctx, mark, r)
 	}
 }
 
 // refused returns the error for a connection that the remote host refused to forward. The server sends the
 // reason to the master, which logs it. That log is available only if this package started the master.
-func (n *line) refused(ctx context.Context, mark int, r *refusal) error {
+func (l *line) refused(ctx context.Context, mark int, r *refusal) error {
 	logged := ""
-	if n.own != nil {
+	if l.own != nil {
 		const failed = "open failed: "
 		tick := time.NewTicker(pollInterval)
 		defer tick.Stop()
 		for end := time.Now().Add(time.Second); logged == "" && ctx.Err() == nil && time.Now().Before(end); <-tick.C {
-			if _, after, ok := strings.Cut(n.own.stderr.since(mark), failed); ok {
+			if _, after, ok := strings.Cut(l.own.stderr.since(mark), failed); ok {
 				logged, _, _ = strings.Cut(after, "\n")
 			}
 		}
@@ -162,7 +162,7 @@ func (n *line) refused(ctx context.Context, mark int, r *refusal) error {
 	lower := strings.ToLower(logged)
 	err := fmt.Errorf("%w: %s", r, printable(strings.TrimSpace(logged)))
 	switch {
-	case logged == "" && n.forwards(ctx):
+	case logged == "" && l.forwards(ctx):
 		return problem(gat.Transient, "check the host name and the port, and that a server is listening there", r)
 	case logged == "":
 		return problem(gat.Denied, "ask the host's administrator whether forwarding is allowed (AllowTcpForwarding and PermitOpen in sshd_config)", fmt.Errorf("%w: %w", gat.ErrForwarding, r))
@@ -178,8 +178,8 @@ func (n *line) refused(ctx context.Context, mark int, r *refusal) error {
 
 // forwards reports whether the server allows forwarding at all. It tests this with a connection to the
 // server's own port.
-func (n *line) forwards(ctx context.Context) bool {
-	m, err := n.dial(ctx)
+func (l *line) forwards(ctx context.Context) bool {
+	m, err := l.dial(ctx)
 	if err != nil {
 		return false
 	}
@@ -190,7 +190,7 @@ func (n *line) forwards(ctx context.Context) bool {
 		return false
 	}
 	defer devNull.Close()
-	port, _ := strconv.ParseUint(n.port, 10, 16)
+	port, _ := strconv.ParseUint(l.port, 10, 16)
 	if err = m.send(muxNewStdio, uint32(0), "", "localhost", uint32(port)); err == nil {
 		err = m.pass(devNull, devNull)
 	}

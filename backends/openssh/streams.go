@@ -41,7 +41,7 @@ func (s *streams) Stderr() io.Reader { return stderr{s} }
 
 type stderr struct{ s *streams }
 
-func (r stderr) Read(p []byte) (int, error) { return closedAsEOF(r.s.errs.Read(p)) }
+func (s stderr) Read(p []byte) (int, error) { return closedAsEOF(s.s.errs.Read(p)) }
 
 func (s *streams) Write(p []byte) (int, error) {
 	n, err := s.in.Write(p)

@@ -363,21 +363,21 @@ type stderrTail struct {
 	text []byte
 }
 
-func (w *stderrTail) Write(b []byte) (int, error) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.text = append(w.text, b...)
-	w.text = w.text[max(0, len(w.text)-maxStderr):]
+func (t *stderrTail) Write(b []byte) (int, error) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.text = append(t.text, b...)
+	t.text = t.text[max(0, len(t.text)-maxStderr):]
 	return len(b), nil
 }
 
 // last returns the last three non-blank lines, joined into one.
-func (w *stderrTail) last() string {
-	w.mu.Lock()
-	defer w.mu.Unlock()
+func (t *stderrTail) last() string {
+	t.mu.Lock()
+	defer t.mu.Unlock()
 	const most = 3
 	var lines []string
-	for line := range strings.Lines(string(w.text)) {
+	for line := range strings.Lines(string(t.text)) {
 		line = strings.TrimSpace(line)
 		if line != "" {
 			lines = append(lines, shell.Printable(line))

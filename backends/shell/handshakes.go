@@ -72,21 +72,21 @@ type semaphore struct {
 
 // acquire waits until another handshake may start. If pause is not nil, acquire waits inside a call of
 // pause, which suspends the caller's timeout.
-func (d *semaphore) acquire(ctx context.Context, pause func(context.Context, func())) error {
+func (s *semaphore) acquire(ctx context.Context, pause func(context.Context, func())) error {
 	for since := time.Now(); ; {
-		d.mu.Lock()
-		if d.loggedIn.After(since) {
-			since = d.loggedIn
+		s.mu.Lock()
+		if s.loggedIn.After(since) {
+			since = s.loggedIn
 			gat.NoteProgress(ctx) // the server has served another login
 		}
-		delay := time.Until(d.loggedIn.Add(d.delay))
-		if d.used < d.limit && delay <= 0 {
-			d.used++
-			d.mu.Unlock()
+		delay := time.Until(s.loggedIn.Add(s.delay))
+		if s.used < s.limit && delay <= 0 {
+			s.used++
+			s.mu.Unlock()
 			return nil
 		}
-		left := d.released
-		d.mu.Unlock()
+		left := s.released
+		s.mu.Unlock()
 
 		var elapsed <-chan time.Time
 		if delay > 0 {
@@ -113,17 +113,17 @@ func (d *semaphore) acquire(ctx context.Context, pause func(context.Context, fun
 
 // release ends a handshake whose result was err. If the server disconnected before its greeting, the limit
 // drops to one handshake at a time, and the delay after each login grows.
-func (d *semaphore) release(err error) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
+func (s *semaphore) release(err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	switch {
 	case err == nil:
-		d.loggedIn = time.Now()
+		s.loggedIn = time.Now()
 	case errors.Is(err, ErrDropped):
-		d.limit = 1
-		d.delay = loginDelay.Next(d.delay)
+		s.limit = 1
+		s.delay = loginDelay.Next(s.delay)
 	}
-	d.used--
-	close(d.released)
-	d.released = make(chan struct{})
+	s.used--
+	close(s.released)
+	s.released = make(chan struct{})
 }

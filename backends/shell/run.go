@@ -226,16 +226,16 @@ func (p *process) Stderr() io.Reader { return p.stderr }
 // stdin is the write side of a session.
 type stdin struct{ s Session }
 
-func (w stdin) Write(b []byte) (int, error) {
-	n, err := w.s.Write(b)
+func (s stdin) Write(b []byte) (int, error) {
+	n, err := s.s.Write(b)
 	if err == io.EOF {
 		err = io.ErrClosedPipe
 	}
 	return n, err
 }
 
-func (w stdin) Close() error {
-	if err := w.s.CloseWrite(); err != nil && err != io.EOF {
+func (s stdin) Close() error {
+	if err := s.s.CloseWrite(); err != nil && err != io.EOF {
 		return err
 	}
 	return nil

@@ -37,43 +37,43 @@ type authentication struct {
 	factors
 }
 
-func (r *keyring) authentication(ctx context.Context, e endpoint, clock *stepTimer) *authentication {
-	return &authentication{ctx: ctx, call: ctx, ring: r, server: e, clock: clock}
+func (ke *keyring) authentication(ctx context.Context, e endpoint, clock *stepTimer) *authentication {
+	return &authentication{ctx: ctx, call: ctx, ring: ke, server: e, clock: clock}
 }
 
 // next returns the next authentication method to try. The SSH library calls it.
-func (t *authentication) next(c *gossh.ClientAuthContext) (gossh.AuthMethod, error) {
-	t.allowed = c.AllowedMethods
-	t.partial = len(c.PartialSuccessMethods) > 0
-	if t.stopped != nil {
-		return nil, t.stopped
+func (a *authentication) next(c *gossh.ClientAuthContext) (gossh.AuthMethod, error) {
+	a.allowed = c.AllowedMethods
+	a.partial = len(c.PartialSuccessMethods) > 0
+	if a.stopped != nil {
+		return nil, a.stopped
 	}
 	if slices.Contains(c.AllowedMethods, "publickey") {
-		if method := t.nextKey(); method != nil {
+		if method := a.nextKey(); method != nil {
 			return method, nil
 		}
 	}
-	return t.factor(c)
+	return a.factor(c)
 }
 
 // nextKey returns a method that offers the next key, or nil if all keys have been offered.
-func (t *authentication) nextKey() gossh.AuthMethod {
-	keys, _ := t.ring.list()
-	for t.keyIndex < len(keys) {
-		k := keys[t.keyIndex]
-		t.keyIndex++
+func (a *authentication) nextKey() gossh.AuthMethod {
+	keys, _ := a.ring.list()
+	for a.keyIndex < len(keys) {
+		k := keys[a.keyIndex]
+		a.keyIndex++
 		pub := k.public()
 		if pub == nil {
-			signer, err := k.unlock(t.call, t.ring, t.clock)
+			signer, err := k.unlock(a.call, a.ring, a.clock)
 			if err != nil {
-				t.tried = append(t.tried, err.Error())
-				t.stillLocked = k
+				a.tried = append(a.tried, err.Error())
+				a.stillLocked = k
 				continue
 			}
 			pub = signer.PublicKey()
 		}
-		t.tried = append(t.tried, fmt.Sprintf("%s (%s %s)", k.name, pub.Type(), gossh.FingerprintSHA256(pub)))
-		return gossh.PublicKeys(&offer{t, k, pub, len(t.tried) - 1})
+		a.tried = append(a.tried, fmt.Sprintf("%s (%s %s)", k.name, pub.Type(), gossh.FingerprintSHA256(pub)))
+		return gossh.PublicKeys(&offer{a, k, pub, len(a.tried) - 1})
 	}
 	return nil
 }
@@ -108,55 +108,55 @@ func (o *offer) SignWithAlgorithm(rand io.Reader, data []byte, algorithm string)
 }
 
 // failure returns the error that explains why authentication failed.
-func (t *authentication) failure(ctx context.Context, timedOut bool, err error) error {
-	at := "authenticate as " + t.server.user + " at " + t.server.addr()
+func (a *authentication) failure(ctx context.Context, timedOut bool, err error) error {
+	at := "authenticate as " + a.server.user + " at " + a.server.addr()
 	if ctx.Err() != nil {
 		return fmt.Errorf("%s: %w", at, context.Cause(ctx))
 	}
-	if t.stopped != nil {
-		return fmt.Errorf("%s: %w", at, t.stopped)
+	if a.stopped != nil {
+		return fmt.Errorf("%s: %w", at, a.stopped)
 	}
 
 	text := err.Error()
 	switch { // the error is never Transient after the user has typed an answer, because a retry would prompt again
-	case t.typed > 0 && strings.Contains(text, "unexpected message type 60"): // SSH_MSG_USERAUTH_PASSWD_CHANGEREQ
+	case a.typed > 0 && strings.Contains(text, "unexpected message type 60"): // SSH_MSG_USERAUTH_PASSWD_CHANGEREQ
 		return fmt.Errorf("%s: %w", at, expiredPasswordError())
-	case t.answered && timedOut:
+	case a.answered && timedOut:
 		return problem(gat.Denied, "try again, and confirm the login on your phone if the server sends a request to it", fmt.Errorf("%s: the server neither accepted nor rejected your answer: %w", at, errTimeout))
-	case t.typed > 0:
-		refusal := fmt.Errorf("%s: permission denied: %s not accepted", at, counted(t.typed, "answer was", "answers were"))
+	case a.typed > 0:
+		refusal := fmt.Errorf("%s: permission denied: %s not accepted", at, counted(a.typed, "answer was", "answers were"))
 		if !strings.Contains(text, "unable to authenticate") {
 			refusal = fmt.Errorf("%w: the server ended the login: %s", refusal, disconnectReason(text))
 		}
 		return problem(gat.Denied, hintWrongAnswer, refusal)
-	case t.answered && broken(err):
+	case a.answered && broken(err):
 		return problem(gat.Denied, "", fmt.Errorf("%s: the server closed the connection after your answer: %w", at, err))
 	case timedOut:
 		return problem(gat.Transient, "try again later, because the server or its user directory may be overloaded", fmt.Errorf("%s: %w", at, errTimeout))
 	}
 
-	tried := t.offered()
+	tried := a.offered()
 	const tooMany = "offer fewer keys: add ?identity=/PATH to the URL, or set IdentityFile and `IdentitiesOnly yes` in ~/.ssh/config"
-	key := "check that " + t.server.user + " is your user name on the host, and that one of these keys is in ~/.ssh/authorized_keys there"
-	refusesKeys := !slices.Contains(t.allowed, "publickey") && len(t.allowed) > 0
+	key := "check that " + a.server.user + " is your user name on the host, and that one of these keys is in ~/.ssh/authorized_keys there"
+	refusesKeys := !slices.Contains(a.allowed, "publickey") && len(a.allowed) > 0
 	switch {
 	case strings.Contains(text, "ssh: disconnect"):
 		return problem(gat.Denied, tooMany, fmt.Errorf("%s: %s: %w", at, tried, err))
-	case broken(err) && len(t.tried) >= manyKeys && t.signed == nil:
-		return problem(gat.Denied, tooMany, fmt.Errorf("%s: the connection was closed after %d keys: %s: %w", at, len(t.tried), tried, err))
-	case broken(err) || !strings.Contains(text, "unable to authenticate") && len(t.allowed) == 0:
+	case broken(err) && len(a.tried) >= manyKeys && a.signed == nil:
+		return problem(gat.Denied, tooMany, fmt.Errorf("%s: the connection was closed after %d keys: %s: %w", at, len(a.tried), tried, err))
+	case broken(err) || !strings.Contains(text, "unable to authenticate") && len(a.allowed) == 0:
 		return problem(gat.Transient, "check the user name, or try again later", fmt.Errorf("%s: the connection was closed: %s: %w", at, tried, err))
-	case t.partial:
+	case a.partial:
 		return problem(gat.Denied, "use "+systemClient+" for this host: the system's ssh supports more authentication methods",
-			fmt.Errorf("%s: the server accepted a key, but also requires an unsupported method: %s", at, strings.Join(t.allowed, ", ")))
-	case len(t.tried) == 0 && refusesKeys:
+			fmt.Errorf("%s: the server accepted a key, but also requires an unsupported method: %s", at, strings.Join(a.allowed, ", ")))
+	case len(a.tried) == 0 && refusesKeys:
 		return problem(gat.Denied, "use "+systemClient+" for this host: the system's ssh supports more authentication methods",
-			fmt.Errorf("%s: the server accepts no keys, only these methods: %s", at, strings.Join(t.allowed, ", ")))
-	case t.stillLocked != nil:
-		key = unlockHint(runtime.GOOS, usershell.Current().QuotePath(t.stillLocked.name))
-	case t.ring.securityKey != nil:
-		key = "run `ssh-add " + usershell.Current().QuotePath(t.ring.securityKey.name) + "` to load the key into ssh-agent, or use " + systemClient + " for this host"
-	case len(t.tried) == 0:
+			fmt.Errorf("%s: the server accepts no keys, only these methods: %s", at, strings.Join(a.allowed, ", ")))
+	case a.stillLocked != nil:
+		key = unlockHint(runtime.GOOS, usershell.Current().QuotePath(a.stillLocked.name))
+	case a.ring.securityKey != nil:
+		key = "run `ssh-add " + usershell.Current().QuotePath(a.ring.securityKey.name) + "` to load the key into ssh-agent, or use " + systemClient + " for this host"
+	case len(a.tried) == 0:
 		key = "create a key with ssh-keygen, and add its .pub file to ~/.ssh/authorized_keys on the host"
 	}
 	return problem(gat.Denied, key, fmt.Errorf("%s: permission denied: %s", at, tried))
@@ -184,17 +184,17 @@ func disconnectReason(text string) string {
 }
 
 // offered describes which keys were tried and which could not be used.
-func (t *authentication) offered() string {
-	_, notes := t.ring.list()
+func (a *authentication) offered() string {
+	_, notes := a.ring.list()
 	tried := "no key found in ssh-agent or in ~/.ssh (id_rsa, id_ecdsa, id_ed25519)"
-	if !t.ring.config.DefaultIdentities {
+	if !a.ring.config.DefaultIdentities {
 		tried = "no usable key in the ssh configuration"
 	}
-	if t.ring.identity != "" {
-		tried = "the key " + t.ring.identity + " could not be used"
+	if a.ring.identity != "" {
+		tried = "the key " + a.ring.identity + " could not be used"
 	}
-	if len(t.tried) > 0 {
-		tried = "tried " + strings.Join(t.tried, ", ")
+	if len(a.tried) > 0 {
+		tried = "tried " + strings.Join(a.tried, ", ")
 	}
 	if len(notes) > 0 {
 		tried += "; " + strings.Join(notes, "; ")
@@ -203,17 +203,17 @@ func (t *authentication) offered() string {
 }
 
 // describe briefly describes how the login was authenticated.
-func (t *authentication) describe(h *hop, k *verifier) string {
+func (a *authentication) describe(h *hop, k *verifier) string {
 	var parts []string
 	switch {
-	case t.signed == nil:
-	case t.signed.path == "": // a certificate or an agent's key; its name shows which
-		parts = append(parts, t.signed.name)
+	case a.signed == nil:
+	case a.signed.path == "": // a certificate or an agent's key; its name shows which
+		parts = append(parts, a.signed.name)
 	default:
-		parts = append(parts, "key "+t.signed.name)
+		parts = append(parts, "key "+a.signed.name)
 	}
 
-	if t.answered {
+	if a.answered {
 		parts = append(parts, "password or code")
 	}
 	if len(parts) == 0 {

@@ -39,13 +39,13 @@ type link struct {
 }
 
 // dial opens a connection from the server to address.
-func (k *link) dial(ctx context.Context, network, address string) (net.Conn, error) {
-	return k.client.DialContext(ctx, network, address)
+func (l *link) dial(ctx context.Context, network, address string) (net.Conn, error) {
+	return l.client.DialContext(ctx, network, address)
 }
 
 // close closes the connection without notifying the server. It never blocks.
-func (k *link) close() {
-	k.conn.Close()
+func (l *link) close() {
+	l.conn.Close()
 }
 
 // closeLinks closes links in the reverse of the order they were made in.
@@ -71,12 +71,12 @@ func newBufferedConn(c net.Conn, ended func()) *bufferedConn {
 	return w
 }
 
-func (w *bufferedConn) Read(p []byte) (int, error) { return w.r.Read(p) }
+func (c *bufferedConn) Read(p []byte) (int, error) { return c.r.Read(p) }
 
 // Close closes the connection once.
-func (w *bufferedConn) Close() error {
-	w.once.Do(func() { w.err = w.Conn.Close() })
-	return w.err
+func (c *bufferedConn) Close() error {
+	c.once.Do(func() { c.err = c.Conn.Close() })
+	return c.err
 }
 
 type counter struct{ w *bufferedConn }
@@ -111,37 +111,37 @@ func newStepTimer(d time.Duration, ring func()) *stepTimer {
 }
 
 // set restarts the timer with the timeout d for the next step of the login.
-func (a *stepTimer) set(d time.Duration) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	if a.timer.Stop() {
-		a.deadline = time.Now().Add(d)
-		a.timer.Reset(d)
+func (t *stepTimer) set(d time.Duration) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.timer.Stop() {
+		t.deadline = time.Now().Add(d)
+		t.timer.Reset(d)
 	}
 }
 
 // pause stops the clock until resume is called.
-func (a *stepTimer) pause() (resume func()) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	if !a.timer.Stop() {
+func (t *stepTimer) pause() (resume func()) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if !t.timer.Stop() {
 		return func() {}
 	}
-	left := max(time.Until(a.deadline), time.Second)
+	left := max(time.Until(t.deadline), time.Second)
 	return func() {
-		a.mu.Lock()
-		defer a.mu.Unlock()
-		a.deadline = time.Now().Add(left)
-		a.timer.Reset(left)
+		t.mu.Lock()
+		defer t.mu.Unlock()
+		t.deadline = time.Now().Add(left)
+		t.timer.Reset(left)
 	}
 }
 
 // stop cancels the timer and reports whether it had fired.
-func (a *stepTimer) stop() bool {
-	a.timer.Stop()
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	return a.fired
+func (t *stepTimer) stop() bool {
+	t.timer.Stop()
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.fired
 }
 
 // connect connects to a server, exchanges keys and authenticates. It dials and authenticates only once,
@@ -244,5 +244,5 @@ func (c *connector) handshake(ctx context.Context, h *hop, dial gat.DialFunc) (*
 // untrustedError wraps an error that contains text from a server, and makes that text safe to display.
 type untrustedError struct{ error }
 
-func (f *untrustedError) Error() string { return strings.Join(lines(f.error.Error()), " ") }
-func (f *untrustedError) Unwrap() error { return f.error }
+func (e *untrustedError) Error() string { return strings.Join(lines(e.error.Error()), " ") }
+func (e *untrustedError) Unwrap() error { return e.error }

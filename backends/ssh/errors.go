@@ -74,8 +74,8 @@ type rewordedError struct {
 	cause error
 }
 
-func (w rewordedError) Error() string { return w.text }
-func (w rewordedError) Unwrap() error { return w.cause }
+func (e rewordedError) Error() string { return e.text }
+func (e rewordedError) Unwrap() error { return e.cause }
 
 // forwardError classifies a server's refusal to forward a connection to e.
 func forwardError(e endpoint, err *gossh.OpenChannelError) error {

@@ -49,8 +49,8 @@ type factors struct {
 
 // factor returns the next authentication method that prompts the user (keyboard-interactive or password),
 // or nil if none is left to try.
-func (t *authentication) factor(c *gossh.ClientAuthContext) (gossh.AuthMethod, error) {
-	f := &t.factors
+func (a *authentication) factor(c *gossh.ClientAuthContext) (gossh.AuthMethod, error) {
+	f := &a.factors
 	if n := len(c.PartialSuccessMethods); n > f.stage {
 		*f = factors{stage: n, answered: f.answered, rounds: f.rounds, serverText: f.serverText}
 	}
@@ -65,11 +65,11 @@ func (t *authentication) factor(c *gossh.ClientAuthContext) (gossh.AuthMethod, e
 		}
 		f.tries++
 		f.asked = false
-		return gossh.KeyboardInteractive(t.challenge), nil
+		return gossh.KeyboardInteractive(a.challenge), nil
 	case slices.Contains(c.AllowedMethods, "password") && f.passwords == 0:
 		// Retries happen inside the method, so that an error other than a rejection, such as a demand for
 		// a new password, ends the login.
-		return gossh.RetryableAuthMethod(gossh.PasswordCallback(t.password), maxAnswers), nil
+		return gossh.RetryableAuthMethod(gossh.PasswordCallback(a.password), maxAnswers), nil
 	}
 	return nil, nil
 }
@@ -77,15 +77,15 @@ func (t *authentication) factor(c *gossh.ClientAuthContext) (gossh.AuthMethod, e
 // challenge answers one keyboard-interactive request (RFC 4256). The SSH library calls it. The server's
 // text is shown to the user and is not interpreted, except that a demand for a new password ends the
 // login.
-func (t *authentication) challenge(name, instruction string, questions []string, echos []bool) ([]string, error) {
-	f := &t.factors
-	t.prompted()
+func (a *authentication) challenge(name, instruction string, questions []string, echos []bool) ([]string, error) {
+	f := &a.factors
+	a.prompted()
 	f.rounds++
 	if f.rounds > maxRounds || len(questions) > maxQuestions {
-		return nil, t.stop(problem(gat.Denied, "", errors.New("the server sent too many prompts")))
+		return nil, a.stop(problem(gat.Denied, "", errors.New("the server sent too many prompts")))
 	}
 	if expired(append([]string{name, instruction}, questions...)...) {
-		return nil, t.stop(expiredPasswordError())
+		return nil, a.stop(expiredPasswordError())
 	}
 
 	f.serverText = append(f.serverText, lines(name)...)
@@ -95,9 +95,9 @@ func (t *authentication) challenge(name, instruction string, questions []string,
 	for i, q := range questions {
 		again := f.tries > 1 && !f.asked
 		f.asked = true
-		answer, err := t.prompt(q, !echos[i], again)
+		answer, err := a.prompt(q, !echos[i], again)
 		if err != nil {
-			return nil, t.stop(err)
+			return nil, a.stop(err)
 		}
 		answers[i] = answer
 	}
@@ -105,46 +105,46 @@ func (t *authentication) challenge(name, instruction string, questions []string,
 	if len(questions) > 0 {
 		f.typed, f.answered = f.typed+1, true
 	}
-	t.clock.set(confirmTimeout)
+	a.clock.set(confirmTimeout)
 	return answers, nil
 }
 
 // password prompts for the user's password. The SSH library calls it.
-func (t *authentication) password() (string, error) {
-	f := &t.factors
-	t.prompted()
+func (a *authentication) password() (string, error) {
+	f := &a.factors
+	a.prompted()
 	f.passwords++
-	answer, err := t.prompt("password:", true, f.passwords > 1)
+	answer, err := a.prompt("password:", true, f.passwords > 1)
 	if err != nil {
-		return "", t.stop(err)
+		return "", a.stop(err)
 	}
 	f.typed, f.answered = f.typed+1, true
-	t.clock.set(confirmTimeout)
+	a.clock.set(confirmTimeout)
 	return answer, nil
 }
 
 // prompted reports to the caller that this login cannot be repeated without the user.
-func (t *authentication) prompted() {
-	if t.ring.prompted != nil {
-		t.ring.prompted(t.ctx)
+func (a *authentication) prompted() {
+	if a.ring.prompted != nil {
+		a.ring.prompted(a.ctx)
 	}
 }
 
 // prompt asks the user one of the server's questions. The server's lines are marked and the question carries
 // the server's name, so that a server cannot imitate one of this program's own prompts.
-func (t *authentication) prompt(question string, secret, again bool) (string, error) {
+func (a *authentication) prompt(question string, secret, again bool) (string, error) {
 	questionLines := lines(question)
 	if len(questionLines) == 0 {
 		questionLines = []string{"(empty prompt):"}
 	}
 
-	shown := append(t.serverText, questionLines[:len(questionLines)-1]...)
-	t.serverText = nil
+	shown := append(a.serverText, questionLines[:len(questionLines)-1]...)
+	a.serverText = nil
 	if n := len(shown) - maxServerLines; n > 0 {
 		shown = append(shown[:maxServerLines:maxServerLines], fmt.Sprintf("(%d more lines)", n))
 	}
 
-	at := t.server.String()
+	at := a.server.String()
 	text := "(" + at + ") " + questionLines[len(questionLines)-1]
 	if len(shown) > 0 {
 		text = at + " says:\n  | " + strings.Join(shown, "\n  | ") + "\n" + text
@@ -153,50 +153,50 @@ func (t *authentication) prompt(question string, secret, again bool) (string, er
 		text = "not accepted, try again: " + text
 	}
 
-	if t.ring.ask == nil {
-		return "", t.cannotPromptError(errors.New("cannot prompt for an answer"))
+	if a.ring.ask == nil {
+		return "", a.cannotPromptError(errors.New("cannot prompt for an answer"))
 	}
 
-	resume := t.clock.pause()
+	resume := a.clock.pause()
 	defer resume()
-	answer, err := t.ring.ask(t.ctx, t.ring.site, text, secret)
+	answer, err := a.ring.ask(a.ctx, a.ring.site, text, secret)
 	if err == nil {
 		return answer, nil
 	}
 
 	refused, classified := errors.AsType[*gat.Error](err)
 	switch {
-	case errors.Is(context.Cause(t.ctx), errHungUp):
+	case errors.Is(context.Cause(a.ctx), errHungUp):
 		// The login may be retried if the question was never shown to the user.
 		if classified && refused.Class == gat.Transient {
 			return "", problem(gat.Transient, "", fmt.Errorf("%w: %w", errHungUp, refused.Err))
 		}
 		return "", problem(gat.Denied, "", errHungUp)
-	case t.ctx.Err() != nil:
-		return "", context.Cause(t.ctx)
+	case a.ctx.Err() != nil:
+		return "", context.Cause(a.ctx)
 	case classified && errors.Is(err, gat.ErrUnanswered):
 		return "", problem(refused.Class, refused.Hint, refused.Err)
 	case classified:
 		err = refused.Err
 	}
-	return "", t.cannotPromptError(err)
+	return "", a.cannotPromptError(err)
 }
 
 // cannotPromptError returns the error for a question that the user could not be asked.
-func (t *authentication) cannotPromptError(err error) error {
+func (a *authentication) cannotPromptError(err error) error {
 	wants := "the server asks for a password or a code"
-	if tried := t.offered(); tried != "" && t.stage == 0 {
+	if tried := a.offered(); tried != "" && a.stage == 0 {
 		wants = tried + "; then " + wants
 	}
 	return problem(gat.Denied, hintCannotPrompt, fmt.Errorf("%s: %w", wants, err))
 }
 
 // stop abandons the login with err, unless it was already abandoned. It returns the first such error.
-func (t *authentication) stop(err error) error {
-	if t.stopped == nil {
-		t.stopped = err
+func (a *authentication) stop(err error) error {
+	if a.stopped == nil {
+		a.stopped = err
 	}
-	return t.stopped
+	return a.stopped
 }
 
 func expiredPasswordError() error {

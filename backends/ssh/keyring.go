@@ -52,14 +52,14 @@ func (c *connector) keyring(h *hop) *keyring {
 }
 
 // list returns the keys in the order in which they are offered, and notes on those that could not be used.
-func (r *keyring) list() ([]*key, []string) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if !r.loaded {
-		r.loaded = true
-		r.load()
+func (ke *keyring) list() ([]*key, []string) {
+	ke.mu.Lock()
+	defer ke.mu.Unlock()
+	if !ke.loaded {
+		ke.loaded = true
+		ke.load()
 	}
-	return r.keys, r.notes
+	return ke.keys, ke.notes
 }
 
 // load fills the keyring in the same order as ssh(1):
@@ -70,29 +70,29 @@ func (r *keyring) list() ([]*key, []string) {
 //
 // The order matters because servers disconnect after some keys (MaxAuthTries of sshd_config(5), 6 by
 // default).
-func (r *keyring) load() {
-	if v := r.config.Value("pubkeyauthentication"); (v == "no" || v == "false") && r.identity == "" {
-		r.notes = append(r.notes, "keys are disabled by `PubkeyAuthentication no` in the ssh configuration")
+func (ke *keyring) load() {
+	if v := ke.config.Value("pubkeyauthentication"); (v == "no" || v == "false") && ke.identity == "" {
+		ke.notes = append(ke.notes, "keys are disabled by `PubkeyAuthentication no` in the ssh configuration")
 		return
 	}
 
-	held, errs := agentKeys(r.agent)
+	held, errs := agentKeys(ke.agent)
 	for _, err := range errs {
-		r.notes = append(r.notes, err.Error())
+		ke.notes = append(ke.notes, err.Error())
 	}
 
-	files, only := r.files()
+	files, only := ke.files()
 	have := slices.Concat(held, files)
-	for _, path := range r.config.CertificateFiles {
-		k, err := r.certificate(path, have)
+	for _, path := range ke.config.CertificateFiles {
+		k, err := ke.certificate(path, have)
 		if err != nil {
-			r.notes = append(r.notes, err.Error())
+			ke.notes = append(ke.notes, err.Error())
 			continue
 		}
-		r.add(k)
+		ke.add(k)
 	}
-	if len(r.config.CertificateFiles) == 0 {
-		files = r.withCertificates(files, have)
+	if len(ke.config.CertificateFiles) == 0 {
+		files = ke.withCertificates(files, have)
 	}
 
 	configured := func(k *key) bool {
@@ -100,45 +100,45 @@ func (r *keyring) load() {
 	}
 	for _, k := range held {
 		if configured(k) {
-			r.add(k)
+			ke.add(k)
 		}
 	}
 	for _, k := range held {
 		if !only {
-			r.add(k)
+			ke.add(k)
 		}
 	}
 
 	for _, k := range files {
 		if k.canSign() {
-			r.add(k)
+			ke.add(k)
 		} else if !slices.ContainsFunc(held, func(h *key) bool { return h.is(k.public()) }) {
-			r.notes = append(r.notes, k.missingError().Error())
+			ke.notes = append(ke.notes, k.missingError().Error())
 			if k.inHardware() && !strings.HasSuffix(k.name, ".pub") {
-				r.securityKey = k
+				ke.securityKey = k
 			}
 		}
 	}
 }
 
 // add adds k, unless the keyring already has the same key or is full.
-func (r *keyring) add(k *key) {
+func (ke *keyring) add(k *key) {
 	pub := k.public()
-	if len(r.keys) < maxKeys && !slices.ContainsFunc(r.keys, func(o *key) bool { return o == k || o.is(pub) }) {
-		r.keys = append(r.keys, k)
+	if len(ke.keys) < maxKeys && !slices.ContainsFunc(ke.keys, func(o *key) bool { return o == k || o.is(pub) }) {
+		ke.keys = append(ke.keys, k)
 	}
 }
 
 // files reads the configured key files that exist. The result only is true if ssh-agent keys that match
 // none of these files must not be offered.
-func (r *keyring) files() (keys []*key, only bool) {
-	paths, usual, only := r.config.IdentityFiles, r.config.DefaultIdentities, r.config.IdentitiesOnly
-	if r.identity != "" {
-		path := r.identity
+func (ke *keyring) files() (keys []*key, only bool) {
+	paths, usual, only := ke.config.IdentityFiles, ke.config.DefaultIdentities, ke.config.IdentitiesOnly
+	if ke.identity != "" {
+		path := ke.identity
 		if rest, ok := strings.CutPrefix(path, "~/"); ok {
-			path = filepath.Join(r.home, rest)
+			path = filepath.Join(ke.home, rest)
 		}
-		if r.jump {
+		if ke.jump {
 			paths = append([]string{path}, paths...)
 		} else {
 			paths, usual, only = []string{path}, false, true
@@ -146,14 +146,14 @@ func (r *keyring) files() (keys []*key, only bool) {
 	}
 
 	for _, path := range paths {
-		k, err := r.shared.readKey(path, r.short(path))
+		k, err := ke.shared.readKey(path, ke.short(path))
 		switch {
 		case err == nil:
 			keys = append(keys, k)
 		case errors.Is(err, fs.ErrNotExist) && readPublic(path+".pub") != nil:
-			keys = append(keys, &key{name: r.short(path) + ".pub", path: path, pub: readPublic(path + ".pub")})
+			keys = append(keys, &key{name: ke.short(path) + ".pub", path: path, pub: readPublic(path + ".pub")})
 		case !errors.Is(err, fs.ErrNotExist) || !usual && !slices.Contains(defaultKeyNames, filepath.Base(path)):
-			r.notes = append(r.notes, err.Error())
+			ke.notes = append(ke.notes, err.Error())
 		}
 	}
 	return keys, only
@@ -163,32 +163,32 @@ func (r *keyring) files() (keys []*key, only bool) {
 var defaultKeyNames = []string{"id_rsa", "id_ecdsa", "id_ecdsa_sk", "id_ed25519", "id_ed25519_sk", "id_xmss", "id_dsa"}
 
 // short abbreviates the home directory in path to ~, for messages.
-func (r *keyring) short(path string) string {
-	if rest, ok := strings.CutPrefix(path, filepath.Clean(r.home)+string(filepath.Separator)); ok {
+func (ke *keyring) short(path string) string {
+	if rest, ok := strings.CutPrefix(path, filepath.Clean(ke.home)+string(filepath.Separator)); ok {
 		return "~/" + filepath.ToSlash(rest)
 	}
 	return path
 }
 
 // withCertificates returns files with each key followed by its certificate KEY-cert.pub, if that exists.
-func (r *keyring) withCertificates(files, have []*key) []*key {
+func (ke *keyring) withCertificates(files, have []*key) []*key {
 	var all []*key
 	for _, k := range files {
 		all = append(all, k)
-		cert, err := r.certificate(strings.TrimSuffix(k.path, ".pub")+"-cert.pub", have)
+		cert, err := ke.certificate(strings.TrimSuffix(k.path, ".pub")+"-cert.pub", have)
 		switch {
 		case err == nil:
 			all = append(all, cert)
 		case !errors.Is(err, fs.ErrNotExist):
-			r.notes = append(r.notes, err.Error())
+			ke.notes = append(ke.notes, err.Error())
 		}
 	}
 	return all
 }
 
 // certificate reads a user certificate. Its private key must be among have.
-func (r *keyring) certificate(path string, have []*key) (*key, error) {
-	name := r.short(path)
+func (ke *keyring) certificate(path string, have []*key) (*key, error) {
+	name := ke.short(path)
 	text, err := readFile(path, maxKey)
 	if err != nil {
 		return nil, fmt.Errorf("read certificate: %w", err)

@@ -81,26 +81,26 @@ type line struct {
 	spares *shell.Spares[*link]
 }
 
-func (n *line) client() *gossh.Client { return n.hops[len(n.hops)-1].client }
+func (l *line) client() *gossh.Client { return l.hops[len(l.hops)-1].client }
 
 // Wait implements [shell.Line].
-func (n *line) Wait() error { return n.client().Wait() }
+func (l *line) Wait() error { return l.client().Wait() }
 
 // Cut implements [shell.Line].
-func (n *line) Cut() {
-	n.spares.Close()
-	closeLinks(n.hops)
+func (l *line) Cut() {
+	l.spares.Close()
+	closeLinks(l.hops)
 }
 
 // Open implements [shell.Line].
-func (n *line) Open(ctx context.Context) (shell.Session, error) {
-	s, err := openSession(ctx, n.client())
+func (l *line) Open(ctx context.Context) (shell.Session, error) {
+	s, err := openSession(ctx, l.client())
 	switch {
 	case err == nil:
-		n.spares.Served()
+		l.spares.Served()
 		return s, nil
 	case errors.Is(err, shell.ErrRefused):
-		err = n.spares.Use(ctx, err, func(k *link) error {
+		err = l.spares.Use(ctx, err, func(k *link) error {
 			var err error
 			s, err = openSession(ctx, k.client)
 			return err

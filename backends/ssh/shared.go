@@ -74,9 +74,9 @@ func newMutex() mutex { return make(mutex, 1) }
 
 // lock waits for the mutex until ctx ends. The wait counts as waiting for the user, so timeouts are
 // paused.
-func (t mutex) lock(ctx context.Context, clock *stepTimer, pause func(context.Context, func())) error {
+func (m mutex) lock(ctx context.Context, clock *stepTimer, pause func(context.Context, func())) error {
 	select {
-	case t <- struct{}{}:
+	case m <- struct{}{}:
 		return nil
 	default:
 	}
@@ -85,7 +85,7 @@ func (t mutex) lock(ctx context.Context, clock *stepTimer, pause func(context.Co
 	var err error
 	wait := func() {
 		select {
-		case t <- struct{}{}:
+		case m <- struct{}{}:
 		case <-ctx.Done():
 			err = context.Cause(ctx)
 		}
@@ -98,4 +98,4 @@ func (t mutex) lock(ctx context.Context, clock *stepTimer, pause func(context.Co
 	return err
 }
 
-func (t mutex) unlock() { <-t }
+func (m mutex) unlock() { <-m }

@@ -43,47 +43,47 @@ func (c *connector) verifier(ctx context.Context, h *hop, clock *stepTimer) (*ve
 }
 
 // check returns nil if the login may continue with a server that presents key.
-func (k *verifier) check(key gossh.PublicKey) error {
-	k.err = k.known.check(k.h, key)
-	if unknown, ok := errors.AsType[*unknownHost](k.err); ok {
+func (v *verifier) check(key gossh.PublicKey) error {
+	v.err = v.known.check(v.h, key)
+	if unknown, ok := errors.AsType[*unknownHost](v.err); ok {
 		if cert, ok := key.(*gossh.Certificate); ok {
 			key = cert.Key
 		}
-		k.err = k.checkUnknown(key, unknown, k.err)
+		v.err = v.checkUnknown(key, unknown, v.err)
 	}
-	k.trusted = k.err == nil
-	return k.err
+	v.trusted = v.err == nil
+	return v.err
 }
 
 // checkUnknown decides about the key of an unknown host. The error refusal is returned if the key is rejected.
-func (k *verifier) checkUnknown(key gossh.PublicKey, unknown *unknownHost, refusal error) error {
-	ask := k.c.target.Ask
-	strict := k.h.config.StrictHostKeyChecking
+func (v *verifier) checkUnknown(key gossh.PublicKey, unknown *unknownHost, refusal error) error {
+	ask := v.c.target.Ask
+	strict := v.h.config.StrictHostKeyChecking
 
-	d := k.c.shared.host(k.h.name(), string(key.Marshal()))
-	if err := d.lock(k.ctx, k.clock, k.c.target.Pause); err != nil {
-		return fmt.Errorf("wait for the decision on the host key of %s: %w", k.h.addr(), err)
+	d := v.c.shared.host(v.h.name(), string(key.Marshal()))
+	if err := d.lock(v.ctx, v.clock, v.c.target.Pause); err != nil {
+		return fmt.Errorf("wait for the decision on the host key of %s: %w", v.h.addr(), err)
 	}
 	defer d.unlock()
 
 	// Another login or program may have added the key in the meantime.
-	known, err := readKnownHosts(k.c.home, k.h.config)
+	known, err := readKnownHosts(v.c.home, v.h.config)
 	if err != nil {
 		return err
 	}
-	k.known = known
+	v.known = known
 
 	switch {
-	case d.trusted || known.check(k.h, key) == nil:
+	case d.trusted || known.check(v.h, key) == nil:
 		return nil
 	case strict == sshconfig.Yes, strict == sshconfig.Ask && ask == nil, strict != sshconfig.Ask && unknown.bad:
 		return refusal
 	case strict == sshconfig.Ask && d.refused != nil && time.Since(d.at) < refusalCacheTime:
 		return fmt.Errorf("%w: %w", refusal, d.refused)
 	case strict == sshconfig.Ask:
-		if err := k.ask(key, unknown); err != nil {
-			if k.ctx.Err() != nil {
-				return fmt.Errorf("prompt for the host key of %s: %w", k.h.addr(), context.Cause(k.ctx))
+		if err := v.ask(key, unknown); err != nil {
+			if v.ctx.Err() != nil {
+				return fmt.Errorf("prompt for the host key of %s: %w", v.h.addr(), context.Cause(v.ctx))
 			}
 			if again, ok := errors.AsType[*gat.Error](err); ok && again.Class == gat.Transient {
 				return problem(gat.Transient, again.Hint, again.Err) // the prompt was never shown
@@ -92,28 +92,28 @@ func (k *verifier) checkUnknown(key gossh.PublicKey, unknown *unknownHost, refus
 			return fmt.Errorf("%w: %w", refusal, err)
 		}
 	default:
-		k.note = "accepted a new host key without a prompt"
+		v.note = "accepted a new host key without a prompt"
 		if strict == sshconfig.No {
-			k.note += " (StrictHostKeyChecking no is treated as accept-new)"
+			v.note += " (StrictHostKeyChecking no is treated as accept-new)"
 		}
 	}
 
 	d.trusted = true
-	if err := k.save(key); err != nil {
-		k.note = strings.TrimPrefix(k.note+"; could not save the host key: "+err.Error(), "; ")
+	if err := v.save(key); err != nil {
+		v.note = strings.TrimPrefix(v.note+"; could not save the host key: "+err.Error(), "; ")
 	}
 	return nil
 }
 
 // ask prompts the user to trust the key. Like ssh, it accepts yes, no or the fingerprint.
-func (k *verifier) ask(key gossh.PublicKey, unknown *unknownHost) error {
+func (v *verifier) ask(key gossh.PublicKey, unknown *unknownHost) error {
 	fingerprint := gossh.FingerprintSHA256(key)
-	at := k.h.addr()
-	if k.h.port == "22" {
-		at = k.h.host
+	at := v.h.addr()
+	if v.h.port == "22" {
+		at = v.h.host
 	}
-	if k.h.written.host != k.h.host {
-		at = k.h.written.host + " (" + at + ")"
+	if v.h.written.host != v.h.host {
+		at = v.h.written.host + " (" + at + ")"
 	}
 
 	question := fmt.Sprintf("the host key of %s is unknown: the host presented %s %s. Compare it with the fingerprint from the host's administrator. Trust this key? (yes/no)", at, strings.TrimPrefix(key.Type(), "ssh-"), fingerprint)
@@ -121,9 +121,9 @@ func (k *verifier) ask(key gossh.PublicKey, unknown *unknownHost) error {
 		question = unknown.text + "\n" + question
 	}
 
-	defer k.clock.pause()()
+	defer v.clock.pause()()
 	for range maxTries {
-		answer, err := k.c.target.Ask(k.ctx, k.c.target.Site, question, false)
+		answer, err := v.c.target.Ask(v.ctx, v.c.target.Site, question, false)
 		if err != nil {
 			return promptCause(err)
 		}
@@ -140,14 +140,14 @@ func (k *verifier) ask(key gossh.PublicKey, unknown *unknownHost) error {
 }
 
 // save appends the host's key to the user's known_hosts.
-func (k *verifier) save(key gossh.PublicKey) error {
-	file := k.known.file
+func (v *verifier) save(key gossh.PublicKey) error {
+	file := v.known.file
 	if file == "" {
 		return nil
 	}
 
-	name := knownhosts.Normalize(k.h.name())
-	if k.h.config.HashKnownHosts {
+	name := knownhosts.Normalize(v.h.name())
+	if v.h.config.HashKnownHosts {
 		name = knownhosts.HashHostname(name)
 	}
 

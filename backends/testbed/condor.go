@@ -76,24 +76,24 @@ func (g *Grid) requireCondor(t testing.TB) {
 	}
 }
 
-func (s *condor) packages() []string { return nil }
+func (c *condor) packages() []string { return nil }
 
-func (s *condor) disks() []string { return []string{condorSpool} }
+func (c *condor) disks() []string { return []string{condorSpool} }
 
-func (s *condor) shares() []string { return nil }
+func (c *condor) shares() []string { return nil }
 
-func (s *condor) prepare() error { return nil }
+func (c *condor) prepare() error { return nil }
 
-func (s *condor) files(h *Host) []hostFile {
+func (c *condor) files(h *Host) []hostFile {
 	daemons := "STARTD"
-	if h == s.Head {
+	if h == c.Head {
 		daemons = "COLLECTOR NEGOTIATOR SCHEDD"
 	}
-	own := fmt.Sprintf("DAEMON_LIST = MASTER %s\nCONDOR_HOST = %s\nNETWORK_INTERFACE = %s\n", daemons, s.Head.Name, h.innerAddr())
+	own := fmt.Sprintf("DAEMON_LIST = MASTER %s\nCONDOR_HOST = %s\nNETWORK_INTERFACE = %s\n", daemons, c.Head.Name, h.innerAddr())
 	return []hostFile{{path: "/etc/condor/condor_config.local", content: []byte(own + condorConfig), mode: 0o644}}
 }
 
-func (s *condor) start(ctx context.Context, h *Host) error {
+func (c *condor) start(ctx context.Context, h *Host) error {
 	_, err := h.Exec(ctx, "sh", "-ec", `rm -f /etc/condor/config.d/*
 ln -sf "$1/bin/java" /usr/local/bin/java
 install -d -o condor -g condor /run/condor /run/lock/condor "$2"
@@ -101,47 +101,47 @@ condor_master </dev/null >/dev/null 2>&1`, "sh", javaHome, condorSpool)
 	return err
 }
 
-func (s *condor) ready(ctx context.Context) (bool, error) {
-	out, err := s.Head.Exec(ctx, "sh", "-c", "condor_q >/dev/null && condor_status -constraint PartitionableSlot -af Machine")
-	return len(nonEmptyLines(out)) == len(s.Nodes), err
+func (c *condor) ready(ctx context.Context) (bool, error) {
+	out, err := c.Head.Exec(ctx, "sh", "-c", "condor_q >/dev/null && condor_status -constraint PartitionableSlot -af Machine")
+	return len(nonEmptyLines(out)) == len(c.Nodes), err
 }
 
-func (s *condor) controller(ctx context.Context, run bool) error {
+func (c *condor) controller(ctx context.Context, run bool) error {
 	if run {
-		_, err := s.Head.Exec(ctx, "condor_on", "-daemon", "schedd")
+		_, err := c.Head.Exec(ctx, "condor_on", "-daemon", "schedd")
 		return err
 	}
-	if _, err := s.Head.Exec(ctx, "condor_off", "-fast", "-daemon", "schedd"); err != nil {
+	if _, err := c.Head.Exec(ctx, "condor_off", "-fast", "-daemon", "schedd"); err != nil {
 		return err
 	}
 	return poll(ctx, readyPoll, func() (bool, error) {
-		all, err := s.Head.Processes(ctx, "condor_schedd")
+		all, err := c.Head.Processes(ctx, "condor_schedd")
 		return len(all) == 0, err
 	})
 }
 
-func (s *condor) jobs(ctx context.Context) ([]string, error) {
-	out, err := s.Head.Exec(ctx, "condor_q", "-allusers", "-af:j", "Owner", "JobStatus", "HoldReason")
+func (c *condor) jobs(ctx context.Context) ([]string, error) {
+	out, err := c.Head.Exec(ctx, "condor_q", "-allusers", "-af:j", "Owner", "JobStatus", "HoldReason")
 	return nonEmptyLines(out), err
 }
 
-func (s *condor) fill(ctx context.Context, command string) (int, error) {
+func (c *condor) fill(ctx context.Context, command string) (int, error) {
 	// A claim can outlive a job that was removed just as it was matched. It would keep a core for many minutes.
-	_, _ = s.Head.Exec(ctx, "condor_vacate", "-all", "-fast") // fails if it finds no slot to vacate
+	_, _ = c.Head.Exec(ctx, "condor_vacate", "-all", "-fast") // fails if it finds no slot to vacate
 	// In a submit description, $(DOLLAR) is a dollar sign.
 	arguments := `arguments="-c '` + strings.ReplaceAll(command, "$", "$(DOLLAR)") + `'"`
-	_, err := s.Head.ExecAs(ctx, "bob", "condor_submit", "-file", "/dev/null", "executable=/bin/sh", "transfer_executable=false",
-		"should_transfer_files=YES", "request_cpus=8", arguments, "-queue", fmt.Sprint(len(s.Nodes)))
+	_, err := c.Head.ExecAs(ctx, "bob", "condor_submit", "-file", "/dev/null", "executable=/bin/sh", "transfer_executable=false",
+		"should_transfer_files=YES", "request_cpus=8", arguments, "-queue", fmt.Sprint(len(c.Nodes)))
 	return 1, err
 }
 
-func (s *condor) remove(ctx context.Context, user string) error {
-	_, err := s.Head.Exec(ctx, "sh", "-c", `[ -z "$(condor_q "$1" -af ClusterId)" ] || condor_rm "$1"`, "sh", user)
+func (c *condor) remove(ctx context.Context, user string) error {
+	_, err := c.Head.Exec(ctx, "sh", "-c", `[ -z "$(condor_q "$1" -af ClusterId)" ] || condor_rm "$1"`, "sh", user)
 	return err
 }
 
-func (s *condor) logs(h *Host) []string {
-	if h == s.Head {
+func (c *condor) logs(h *Host) []string {
+	if h == c.Head {
 		return []string{"/var/log/condor/MasterLog", "/var/log/condor/SchedLog", "/var/log/condor/ShadowLog"}
 	}
 	return []string{"/var/log/condor/StartLog"}

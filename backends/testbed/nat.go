@@ -27,8 +27,8 @@ const (
 	Routed
 )
 
-func (w Outbound) String() string {
-	switch w {
+func (o Outbound) String() string {
+	switch o {
 	case NoOutbound:
 		return "no outbound route"
 	case Masquerade:
@@ -38,7 +38,7 @@ func (w Outbound) String() string {
 	case Routed:
 		return "routed"
 	}
-	return fmt.Sprintf("outbound %d", int(w))
+	return fmt.Sprintf("outbound %d", int(o))
 }
 
 // Inbound specifies which incoming connections a site's firewall allows to hosts with public addresses.

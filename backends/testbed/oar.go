@@ -59,70 +59,70 @@ func (g *Grid) requireOAR(t testing.TB) {
 	}
 }
 
-func (s *oar) packages() []string { return nil }
+func (o *oar) packages() []string { return nil }
 
-func (s *oar) disks() []string { return nil }
+func (o *oar) disks() []string { return nil }
 
-func (s *oar) shares() []string { return nil }
+func (o *oar) shares() []string { return nil }
 
-func (s *oar) prepare() error { return nil }
+func (o *oar) prepare() error { return nil }
 
-func (s *oar) files(*Host) []hostFile { return nil }
+func (o *oar) files(*Host) []hostFile { return nil }
 
-func (s *oar) start(ctx context.Context, h *Host) error {
-	if _, err := h.Exec(ctx, "sh", "-ec", oarConfigure, "sh", s.Head.Name, javaHome); err != nil {
+func (o *oar) start(ctx context.Context, h *Host) error {
+	if _, err := h.Exec(ctx, "sh", "-ec", oarConfigure, "sh", o.Head.Name, javaHome); err != nil {
 		return err
 	}
-	if h != s.Head {
+	if h != o.Head {
 		_, err := h.Exec(ctx, "/usr/sbin/sshd", "-f", "/etc/oar/sshd_config", "-E", "/var/log/oar.log")
 		return err
 	}
 	argv := []string{"sh", "-ec", oarDatabase, "sh", fmt.Sprint(oarCores)}
-	for _, node := range s.Nodes {
+	for _, node := range o.Nodes {
 		argv = append(argv, node.Name)
 	}
 	if _, err := h.Exec(ctx, argv...); err != nil {
 		return err
 	}
-	return s.controller(ctx, true)
+	return o.controller(ctx, true)
 }
 
 // oarListening is shell code that succeeds if the server accepts connections.
 const oarListening = `[ -n "$(ss -Hltn sport = 6666)" ]`
 
-func (s *oar) ready(ctx context.Context) (bool, error) {
-	_, err := s.Head.Exec(ctx, "sh", "-c", oarListening)
+func (o *oar) ready(ctx context.Context) (bool, error) {
+	_, err := o.Head.Exec(ctx, "sh", "-c", oarListening)
 	return err == nil, err
 }
 
 // controller starts or stops the server. The database keeps running.
-func (s *oar) controller(ctx context.Context, run bool) error {
+func (o *oar) controller(ctx context.Context, run bool) error {
 	script := `setsid -f sh -c 'echo $$ >/run/oar.pid; exec /usr/sbin/oar-server' </dev/null >/dev/null 2>&1`
 	if !run {
 		script = `kill -KILL -"$(cat /run/oar.pid)"; while ` + oarListening + `; do sleep 0.1; done`
 	}
-	_, err := s.Head.Exec(ctx, "sh", "-c", script)
+	_, err := o.Head.Exec(ctx, "sh", "-c", script)
 	return err
 }
 
-func (s *oar) jobs(ctx context.Context) ([]string, error) {
-	out, err := s.Head.Exec(ctx, "sh", "-ec", `all=$(oarstat -J); printf %s "$all" | jq -r 'to_entries[] | "\(.key) \(.value.owner) \(.value.state)"'`)
+func (o *oar) jobs(ctx context.Context) ([]string, error) {
+	out, err := o.Head.Exec(ctx, "sh", "-ec", `all=$(oarstat -J); printf %s "$all" | jq -r 'to_entries[] | "\(.key) \(.value.owner) \(.value.state)"'`)
 	return nonEmptyLines(out), err
 }
 
-func (s *oar) fill(ctx context.Context, command string) (int, error) {
-	_, err := s.Head.ExecAs(ctx, "bob", "oarsub", "-d", "/", "-O", "/dev/null", "-E", "/dev/null", "-l", "nodes=1", "--array", fmt.Sprint(len(s.Nodes)), command)
+func (o *oar) fill(ctx context.Context, command string) (int, error) {
+	_, err := o.Head.ExecAs(ctx, "bob", "oarsub", "-d", "/", "-O", "/dev/null", "-E", "/dev/null", "-l", "nodes=1", "--array", fmt.Sprint(len(o.Nodes)), command)
 	return 1, err
 }
 
-func (s *oar) remove(ctx context.Context, user string) error {
-	jobs, err := s.jobs(ctx)
+func (o *oar) remove(ctx context.Context, user string) error {
+	jobs, err := o.jobs(ctx)
 	for _, line := range jobs {
 		if f := strings.Fields(line); f[1] == user {
-			_, _ = s.Head.Exec(ctx, "oardel", f[0]) // fails if the job is already ending
+			_, _ = o.Head.Exec(ctx, "oardel", f[0]) // fails if the job is already ending
 		}
 	}
 	return err
 }
 
-func (s *oar) logs(*Host) []string { return []string{"/var/log/oar.log"} }
+func (o *oar) logs(*Host) []string { return []string{"/var/log/oar.log"} }

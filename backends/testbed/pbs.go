@@ -40,17 +40,17 @@ func requirePBS(t testing.TB, specs ...Spec) {
 	}
 }
 
-func (s *pbs) packages() []string { return []string{"postgresql"} } // for the server's database
+func (p *pbs) packages() []string { return []string{"postgresql"} } // for the server's database
 
-func (s *pbs) disks() []string { return []string{pbsHome} }
+func (p *pbs) disks() []string { return []string{pbsHome} }
 
-func (s *pbs) shares() []string { return nil }
+func (p *pbs) shares() []string { return nil }
 
-func (s *pbs) prepare() error { return nil }
+func (p *pbs) prepare() error { return nil }
 
-func (s *pbs) files(h *Host) []hostFile {
+func (p *pbs) files(h *Host) []hostFile {
 	head, node := 0, 1
-	if h == s.Head {
+	if h == p.Head {
 		head, node = 1, 0
 	}
 	conf := fmt.Sprintf(`PBS_EXEC=%s
@@ -61,43 +61,43 @@ PBS_START_SCHED=%[4]d
 PBS_START_COMM=%[4]d
 PBS_START_MOM=%d
 PBS_SCP=/usr/bin/scp
-`, pbsRoot, pbsHome, s.Head.Name, head, node)
+`, pbsRoot, pbsHome, p.Head.Name, head, node)
 	return []hostFile{
 		{path: "/etc/pbs.conf", content: []byte(conf), mode: 0o644},
 		{path: pbsMaker, content: []byte(pbsScript), mode: 0o700},
 	}
 }
 
-func (s *pbs) start(ctx context.Context, h *Host) error {
-	argv := []string{"sh", pbsMaker, s.Head.Name}
-	for _, node := range s.Nodes {
+func (p *pbs) start(ctx context.Context, h *Host) error {
+	argv := []string{"sh", pbsMaker, p.Head.Name}
+	for _, node := range p.Nodes {
 		argv = append(argv, node.Name)
 	}
 	_, err := h.Exec(ctx, argv...)
 	return err
 }
 
-func (s *pbs) ready(ctx context.Context) (bool, error) {
-	out, err := s.Head.Exec(ctx, pbsRoot+"/bin/pbsnodes", "-a")
-	return strings.Count(string(out), "\n     state = free\n") == len(s.Nodes), err
+func (p *pbs) ready(ctx context.Context) (bool, error) {
+	out, err := p.Head.Exec(ctx, pbsRoot+"/bin/pbsnodes", "-a")
+	return strings.Count(string(out), "\n     state = free\n") == len(p.Nodes), err
 }
 
-func (s *pbs) controller(ctx context.Context, run bool) error {
+func (p *pbs) controller(ctx context.Context, run bool) error {
 	if run {
-		_, err := s.Head.Exec(ctx, pbsRoot+"/sbin/pbs_server")
+		_, err := p.Head.Exec(ctx, pbsRoot+"/sbin/pbs_server")
 		return err
 	}
-	if _, err := s.Head.Exec(ctx, pbsRoot+"/bin/qterm", "-t", "quick"); err != nil {
+	if _, err := p.Head.Exec(ctx, pbsRoot+"/bin/qterm", "-t", "quick"); err != nil {
 		return err
 	}
 	return poll(ctx, readyPoll, func() (bool, error) {
-		all, err := s.Head.Processes(ctx, "pbs_server")
+		all, err := p.Head.Processes(ctx, "pbs_server")
 		return len(all) == 0, err
 	})
 }
 
-func (s *pbs) jobs(ctx context.Context) ([]string, error) {
-	out, err := s.Head.Exec(ctx, pbsRoot+"/bin/qstat", "-t")
+func (p *pbs) jobs(ctx context.Context) ([]string, error) {
+	out, err := p.Head.Exec(ctx, pbsRoot+"/bin/qstat", "-t")
 	if err != nil {
 		return nil, err
 	}
@@ -105,24 +105,24 @@ func (s *pbs) jobs(ctx context.Context) ([]string, error) {
 	return lines[min(2, len(lines)):], nil // without the header
 }
 
-func (s *pbs) fill(ctx context.Context, command string) (int, error) {
-	array := []string{"-J", fmt.Sprintf("1-%d", len(s.Nodes))}
-	if len(s.Nodes) == 1 {
+func (p *pbs) fill(ctx context.Context, command string) (int, error) {
+	array := []string{"-J", fmt.Sprintf("1-%d", len(p.Nodes))}
+	if len(p.Nodes) == 1 {
 		array = nil // an array needs at least two tasks
 	}
-	_, err := s.Head.ExecAs(ctx, "bob", append([]string{"sh", "-c", `command=$1; shift
+	_, err := p.Head.ExecAs(ctx, "bob", append([]string{"sh", "-c", `command=$1; shift
 echo "exec sh -c '$command'" | ` + pbsRoot + `/bin/qsub -f -N fill -j oe -o localhost:/dev/null -l select=1:ncpus=2 "$@"`, "sh", command}, array...)...)
 	return 1, err
 }
 
-func (s *pbs) remove(ctx context.Context, user string) error {
-	_, err := s.Head.Exec(ctx, "sh", "-c", `cd `+pbsRoot+`/bin && jobs=$(./qselect -u "$1") && { [ -z "$jobs" ] || ./qdel $jobs; }`, "sh", user)
+func (p *pbs) remove(ctx context.Context, user string) error {
+	_, err := p.Head.Exec(ctx, "sh", "-c", `cd `+pbsRoot+`/bin && jobs=$(./qselect -u "$1") && { [ -z "$jobs" ] || ./qdel $jobs; }`, "sh", user)
 	return err
 }
 
-func (s *pbs) logs(h *Host) []string {
+func (p *pbs) logs(h *Host) []string {
 	of := "mom"
-	if h == s.Head {
+	if h == p.Head {
 		of = "server"
 	}
 	return []string{fmt.Sprintf("%s/%s_logs/%s", pbsHome, of, time.Now().Format("20060102"))}

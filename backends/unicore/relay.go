@@ -74,29 +74,29 @@ func newLine(l *login, t gat.Target) *line {
 }
 
 // Wait implements [shell.Line]. It exchanges heartbeats with the relay, once there is one.
-func (n *line) Wait() error {
-	for backoff.Sleep(n.life, heartbeatEvery) {
-		if r := n.relay.Load(); r != nil {
+func (ln *line) Wait() error {
+	for backoff.Sleep(ln.life, heartbeatEvery) {
+		if r := ln.relay.Load(); r != nil {
 			if err := r.control.send(frameHeartbeat, nil); err != nil {
-				n.cut(err)
+				ln.cut(err)
 			}
 		}
 	}
-	return context.Cause(n.life)
+	return context.Cause(ln.life)
 }
 
 // Cut implements [shell.Line].
-func (n *line) Cut() { n.cut(net.ErrClosed) }
+func (ln *line) Cut() { ln.cut(net.ErrClosed) }
 
 // Open implements [shell.Line]. If the site allows no relay, the error matches [gat.ErrForwarding].
-func (n *line) Open(ctx context.Context) (shell.Session, error) {
+func (ln *line) Open(ctx context.Context) (shell.Session, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	defer context.AfterFunc(n.life, cancel)()
-	r, err := n.running(ctx)
+	defer context.AfterFunc(ln.life, cancel)()
+	r, err := ln.running(ctx)
 	var s *stream
 	if err == nil {
-		s, err = n.connect(ctx, r)
+		s, err = ln.connect(ctx, r)
 	}
 	if e, ok := errors.AsType[*gat.Error](err); ok {
 		return nil, shell.Problem(e.Class, e.Hint, e.Err)
@@ -107,28 +107,28 @@ func (n *line) Open(ctx context.Context) (shell.Session, error) {
 }
 
 // running returns the line's relay, and starts it if necessary.
-func (n *line) running(ctx context.Context) (*relay, error) {
+func (ln *line) running(ctx context.Context) (*relay, error) {
 	select {
-	case n.starting <- struct{}{}:
-		defer func() { <-n.starting }()
+	case ln.starting <- struct{}{}:
+		defer func() { <-ln.starting }()
 	case <-ctx.Done():
 		return nil, context.Cause(ctx)
 	}
 
-	if r := n.relay.Load(); r != nil || n.refusal != nil {
-		return r, n.refusal
+	if r := ln.relay.Load(); r != nil || ln.refusal != nil {
+		return r, ln.refusal
 	}
-	r, err := n.start(ctx)
+	r, err := ln.start(ctx)
 	if errors.Is(err, gat.ErrForwarding) {
-		n.refusal = err
+		ln.refusal = err
 	}
 	if err != nil {
 		return nil, err
 	}
 
-	n.relay.Store(r)
+	ln.relay.Store(r)
 	go func() { // exits when the line is cut, which closes the stream
-		n.cut(r.control.discardHeartbeats())
+		ln.cut(r.control.discardHeartbeats())
 	}()
 	return r, nil
 }
@@ -145,12 +145,12 @@ func (r refusal) Error() string        { return string(r) }
 func (r refusal) Is(target error) bool { return target == gat.ErrForwarding }
 
 // start starts a relay and opens its connection for heartbeats.
-func (n *line) start(ctx context.Context) (_ *relay, err error) {
-	l := n.login
+func (ln *line) start(ctx context.Context) (_ *relay, err error) {
+	l := ln.login
 	r := &relay{name: relayName + "-" + rand.Text()[:10], clientSecret: rand.Text(), serverSecret: rand.Text()}
 
-	if n.ledger != nil {
-		if err := n.ledger.Declare(r.name); err != nil {
+	if ln.ledger != nil {
+		if err := ln.ledger.Declare(r.name); err != nil {
 			return nil, err
 		}
 	}
@@ -166,37 +166,37 @@ func (n *line) start(ctx context.Context) (_ *relay, err error) {
 	} else if err != nil {
 		return nil, err
 	}
-	if n.ledger != nil {
-		n.ledger.Confirm(r.name, r.job)
+	if ln.ledger != nil {
+		ln.ledger.Confirm(r.name, r.job)
 	}
 
 	defer func() {
 		if err != nil {
-			_ = n.discard(ctx, r) // if this fails, the relay exits by itself
+			_ = ln.discard(ctx, r) // if this fails, the relay exits by itself
 		}
 	}()
 
-	if r.port, err = n.awaitPort(ctx, r.job, files); err != nil {
+	if r.port, err = ln.awaitPort(ctx, r.job, files); err != nil {
 		return nil, err
 	}
-	if r.control, err = n.connect(ctx, r); err != nil {
+	if r.control, err = ln.connect(ctx, r); err != nil {
 		return nil, err
 	}
 	return r, r.control.send(frameHeartbeat, nil)
 }
 
 // discard deletes the job of a relay, even if ctx has ended.
-func (n *line) discard(ctx context.Context, r *relay) error {
-	err := n.login.discard(ctx, r.job)
-	if err == nil && n.ledger != nil {
-		n.ledger.Remove(r.name)
+func (ln *line) discard(ctx context.Context, r *relay) error {
+	err := ln.login.discard(ctx, r.job)
+	if err == nil && ln.ledger != nil {
+		ln.ledger.Remove(r.name)
 	}
 	return err
 }
 
 // awaitPort waits until a relay has written the number of its port to a file.
-func (n *line) awaitPort(ctx context.Context, id gat.JobID, files string) (uint64, error) {
-	l, end := n.login, time.Now().Add(relayStartTimeout)
+func (ln *line) awaitPort(ctx context.Context, id gat.JobID, files string) (uint64, error) {
+	l, end := ln.login, time.Now().Add(relayStartTimeout)
 	read := rest.Request{Method: http.MethodGet, URL: files + "port", Header: http.Header{"Accept": {"application/octet-stream"}}, Retry: true}
 	for wait := startBackoff.First; backoff.Sleep(ctx, wait); wait = startBackoff.Next(wait) {
 		var p properties
@@ -229,18 +229,18 @@ func (n *line) awaitPort(ctx context.Context, id gat.JobID, files string) (uint6
 const exitNotFound = 127
 
 // connect opens an authenticated connection to a relay. The connection is closed when the line is cut.
-func (n *line) connect(ctx context.Context, r *relay) (_ *stream, err error) {
+func (ln *line) connect(ctx context.Context, r *relay) (_ *stream, err error) {
 	ctx, cancel := context.WithTimeout(ctx, silenceTimeout)
 	defer cancel()
 
-	conn, err := n.dial(ctx, "tcp", n.login.endpoint.address)
+	conn, err := ln.dial(ctx, "tcp", ln.login.endpoint.address)
 	if err != nil {
 		return nil, err
 	}
 
-	config := n.login.credential.tls.Clone()
-	config.ServerName, _, _ = net.SplitHostPort(n.login.endpoint.address)
-	s := newStream(n.life, tls.Client(conn, config))
+	config := ln.login.credential.tls.Clone()
+	config.ServerName, _, _ = net.SplitHostPort(ln.login.endpoint.address)
+	s := newStream(ln.life, tls.Client(conn, config))
 	defer context.AfterFunc(ctx, s.close)()
 	defer func() {
 		if err != nil {
@@ -248,7 +248,7 @@ func (n *line) connect(ctx context.Context, r *relay) (_ *stream, err error) {
 		}
 	}()
 
-	if err := n.forward(ctx, s, r); err != nil {
+	if err := ln.forward(ctx, s, r); err != nil {
 		return nil, err
 	}
 	if err := s.send(frameSecret, []byte(r.clientSecret)); err != nil {
@@ -264,8 +264,8 @@ func (n *line) connect(ctx context.Context, r *relay) (_ *stream, err error) {
 
 // forward asks the server to connect a new stream to a relay's port. It does not use [http.Client], which
 // cannot write to the connection afterwards because the response lacks the header "Connection: Upgrade".
-func (n *line) forward(ctx context.Context, s *stream, r *relay) error {
-	l := n.login
+func (ln *line) forward(ctx context.Context, s *stream, r *relay) error {
+	l := ln.login
 	url := fmt.Sprintf("%s%s/forward-port?host=127.0.0.1&port=%d", l.endpoint.base, jobPath(r.job), r.port)
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
 	if err != nil {
@@ -306,19 +306,19 @@ func (n *line) forward(ctx context.Context, s *stream, r *relay) error {
 
 // remove deletes the job of the line's relay, and those of the user's other relays that have exited. The
 // latter remain after a program was killed. The line must have been cut.
-func (n *line) remove() error {
+func (ln *line) remove() error {
 	ctx, cancel := context.WithTimeout(context.Background(), discardTimeout)
 	defer cancel()
-	n.starting <- struct{}{} // wait for a start that the cut has interrupted
-	defer func() { <-n.starting }()
-	r := n.relay.Swap(nil)
+	ln.starting <- struct{}{} // wait for a start that the cut has interrupted
+	defer func() { <-ln.starting }()
+	r := ln.relay.Swap(nil)
 	if r == nil {
 		return nil
 	}
-	if err := n.discard(ctx, r); err != nil {
+	if err := ln.discard(ctx, r); err != nil {
 		return err
 	}
-	_, err := n.login.Find(ctx, relayName, time.Time{})
+	_, err := ln.login.Find(ctx, relayName, time.Time{})
 	return err
 }
 

@@ -170,18 +170,18 @@ func newSession(s *stream) *session {
 }
 
 // receive buffers the command's output, and returns its exit status.
-func (x *session) receive() (int, error) {
+func (s *session) receive() (int, error) {
 	for {
-		kind, data, err := x.stream.receive()
+		kind, data, err := s.stream.receive()
 		switch {
 		case err != nil:
 			err = shell.Problem(gat.Transient, "", fmt.Errorf("the connection to the login node broke: %w", err))
 		case kind == frameStdout:
-			err = x.stdout.add(data)
+			err = s.stdout.add(data)
 		case kind == frameStderr:
-			err = x.stderr.add(data)
-		case kind == frameCredit && len(x.credits) < cap(x.credits):
-			x.credits <- struct{}{}
+			err = s.stderr.add(data)
+		case kind == frameCredit && len(s.credits) < cap(s.credits):
+			s.credits <- struct{}{}
 		case kind == frameStatus && len(data) == 1:
 			return int(data[0]), nil
 		case kind != frameHeartbeat:
@@ -193,70 +193,70 @@ func (x *session) receive() (int, error) {
 	}
 }
 
-func (x *session) Read(p []byte) (int, error) { return x.stdout.Read(p) }
-func (x *session) Stderr() io.Reader          { return x.stderr }
-func (x *session) Wait()                      { <-x.done }
+func (s *session) Read(p []byte) (int, error) { return s.stdout.Read(p) }
+func (s *session) Stderr() io.Reader          { return s.stderr }
+func (s *session) Wait()                      { <-s.done }
 
 // Write returns [io.EOF] if the session is over, as an SSH session does.
-func (x *session) Write(p []byte) (n int, err error) {
-	x.writing.Lock()
-	defer x.writing.Unlock()
+func (s *session) Write(p []byte) (n int, err error) {
+	s.writing.Lock()
+	defer s.writing.Unlock()
 	for part := range slices.Chunk(p, maxFrame) {
-		if x.allowance < len(part) {
+		if s.allowance < len(part) {
 			select {
-			case <-x.credits:
-				x.allowance += creditSize
-			case <-x.done:
+			case <-s.credits:
+				s.allowance += creditSize
+			case <-s.done:
 				return n, io.EOF
 			}
 		}
-		if x.stream.send(frameStdin, part) != nil {
+		if s.stream.send(frameStdin, part) != nil {
 			return n, io.EOF
 		}
-		x.allowance -= len(part)
+		s.allowance -= len(part)
 		n += len(part)
 	}
 	return n, nil
 }
 
-func (x *session) CloseWrite() error {
-	if x.stream.send(frameStdin, nil) != nil {
+func (s *session) CloseWrite() error {
+	if s.stream.send(frameStdin, nil) != nil {
 		return io.EOF
 	}
 	return nil
 }
 
-func (x *session) Close() error {
-	x.stream.close()
+func (s *session) Close() error {
+	s.stream.close()
 	return nil
 }
 
-func (x *session) Exec(command string, _ bool) error {
-	return x.stream.send(frameExecute, []byte(command))
+func (s *session) Exec(command string, _ bool) error {
+	return s.stream.send(frameExecute, []byte(command))
 }
 
 // Subsystem fails, so files are transferred by shell commands.
-func (x *session) Subsystem(string) error { return errors.ErrUnsupported }
+func (s *session) Subsystem(string) error { return errors.ErrUnsupported }
 
 // Kill closes the connection, which makes the relay kill the command's process group.
-func (x *session) Kill() bool {
-	x.stream.close()
+func (s *session) Kill() bool {
+	s.stream.close()
 	return true
 }
 
-func (x *session) Status() (status int, ok bool) {
+func (s *session) Status() (status int, ok bool) {
 	select {
-	case <-x.done:
-		return x.status, x.err == nil
+	case <-s.done:
+		return s.status, s.err == nil
 	default:
 		return 0, false
 	}
 }
 
-func (x *session) Why() error {
+func (s *session) Why() error {
 	select {
-	case <-x.done:
-		return x.err
+	case <-s.done:
+		return s.err
 	default:
 		return nil
 	}

@@ -286,14 +286,14 @@ type outputEvents struct {
 	pending []byte
 }
 
-func (w *outputEvents) Write(p []byte) (int, error) {
-	w.pending = append(w.pending, p...)
-	for len(w.pending) > maxOutputEvent {
+func (e *outputEvents) Write(p []byte) (int, error) {
+	e.pending = append(e.pending, p...)
+	for len(e.pending) > maxOutputEvent {
 		n := maxOutputEvent
-		for n > maxOutputEvent-(utf8.UTFMax-1) && !utf8.RuneStart(w.pending[n]) {
+		for n > maxOutputEvent-(utf8.UTFMax-1) && !utf8.RuneStart(e.pending[n]) {
 			n--
 		}
-		if err := w.emit(n); err != nil {
+		if err := e.emit(n); err != nil {
 			return 0, err
 		}
 	}
@@ -301,20 +301,20 @@ func (w *outputEvents) Write(p []byte) (int, error) {
 }
 
 // Close writes the last event.
-func (w *outputEvents) Close() error {
-	if len(w.pending) == 0 {
+func (e *outputEvents) Close() error {
+	if len(e.pending) == 0 {
 		return nil
 	}
-	return w.emit(len(w.pending))
+	return e.emit(len(e.pending))
 }
 
 // emit writes an event with the first n pending bytes.
-func (w *outputEvents) emit(n int) error {
-	output := w.head
-	output.Data, w.pending = w.pending[:n], w.pending[n:]
-	line, err := record.EncodeEvent(record.Event{Time: time.Now(), Run: w.run, Data: output})
+func (e *outputEvents) emit(n int) error {
+	output := e.head
+	output.Data, e.pending = e.pending[:n], e.pending[n:]
+	line, err := record.EncodeEvent(record.Event{Time: time.Now(), Run: e.run, Data: output})
 	if err == nil {
-		_, err = w.out.Write(line)
+		_, err = e.out.Write(line)
 	}
 	return err
 }

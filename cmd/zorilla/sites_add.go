@@ -180,41 +180,41 @@ type interview struct {
 
 // complete implements [check.Options.Complete]. It records the scheduler in the entry, and chooses the
 // queue and the account unless they are set.
-func (v *interview) complete(ctx context.Context, site *sites.Site, q *check.QueueCheck) (*sites.Site, error) {
-	if v.entry.Detect {
-		v.entry.URL, v.entry.Detect = site.URLs[0].String(), false
+func (i *interview) complete(ctx context.Context, site *sites.Site, q *check.QueueCheck) (*sites.Site, error) {
+	if i.entry.Detect {
+		i.entry.URL, i.entry.Detect = site.URLs[0].String(), false
 	}
 
 	if len(q.Queues) > 0 {
-		printWrapped(v.out, "", schedulerOf(q)+" has these queues:")
-		printQueues(v.out, q.Queues)
+		printWrapped(i.out, "", schedulerOf(q)+" has these queues:")
+		printQueues(i.out, q.Queues)
 	}
 
 	for _, question := range check.Questions(site, q) {
-		answer, err := v.answer(ctx, question)
+		answer, err := i.answer(ctx, question)
 		if err != nil {
 			return nil, err
 		}
 		if answer != "" {
-			v.entry.Settings = append(v.entry.Settings, question.Key+"="+answer)
+			i.entry.Settings = append(i.entry.Settings, question.Key+"="+answer)
 		}
 	}
-	return v.entry.Site(provision.RulesOf(newCatalog()))
+	return i.entry.Site(provision.RulesOf(newCatalog()))
 }
 
 // answer returns the value for the key of a question, or "" for the scheduler's default.
-func (v *interview) answer(ctx context.Context, q check.Question) (string, error) {
+func (i *interview) answer(ctx context.Context, q check.Question) (string, error) {
 	choices := format.Shortened(strings.Join(q.Choices, ", "), reportWidth*2)
 	switch {
 	case q.Required && len(q.Choices) == 1:
 		return q.Choices[0], nil
-	case q.Required && v.ask == nil:
+	case q.Required && i.ask == nil:
 		err := fmt.Errorf("the scheduler has no default %s for you", q.Key)
 		if choices == "" {
 			return "", hint.Errorf(err, "add --%s NAME", q.Key)
 		}
 		return "", hint.Errorf(err, "add --%s with one of: %s", q.Key, choices)
-	case v.ask == nil:
+	case i.ask == nil:
 		return "", nil
 	}
 
@@ -228,7 +228,7 @@ func (v *interview) answer(ctx context.Context, q check.Question) (string, error
 	}
 
 	for range maxAnswers {
-		answer, err := v.ask(ctx, "", terminal.Plain(prompt), false)
+		answer, err := i.ask(ctx, "", terminal.Plain(prompt), false)
 		if err != nil {
 			return "", fmt.Errorf("ask for the %s: %w", q.Key, err)
 		}
@@ -238,23 +238,23 @@ func (v *interview) answer(ctx context.Context, q check.Question) (string, error
 		if acceptsDefault || isChoice {
 			return answer, nil
 		}
-		fmt.Fprintf(v.out, "%q is not a valid %s\n", answer, q.Key)
+		fmt.Fprintf(i.out, "%q is not a valid %s\n", answer, q.Key)
 	}
 	return "", fmt.Errorf("no valid %s was chosen", q.Key)
 }
 
 // offerCache asks whether the site should keep packages between runs, unless that is decided. Without a
 // terminal it returns a hint instead.
-func (v *interview) offerCache(ctx context.Context) (advice string, err error) {
+func (i *interview) offerCache(ctx context.Context) (advice string, err error) {
 	rules := provision.RulesOf(newCatalog())
-	site, err := v.entry.Site(rules)
+	site, err := i.entry.Site(rules)
 	if err != nil {
 		return "", err
 	}
 	if _, decided := site.Keys["cache"]; decided || site.Cache.On() || !site.AcceptsCache() {
 		return "", nil
 	}
-	if v.ask == nil {
+	if i.ask == nil {
 		return fmt.Sprintf("to keep packages at the site between runs, add cache = %q to the entry", sites.DefaultCache), nil
 	}
 
@@ -264,7 +264,7 @@ func (v *interview) offerCache(ctx context.Context) (advice string, err error) {
 	}
 	prompt := fmt.Sprintf("Keep up to %s of packages at the site between runs (y, n, a size, or %s)? [n]", sites.DefaultCache, dir)
 	for range maxAnswers {
-		answer, err := v.ask(ctx, "", prompt, false)
+		answer, err := i.ask(ctx, "", prompt, false)
 		if err != nil {
 			return "", fmt.Errorf("ask for the cache: %w", err)
 		}
@@ -276,13 +276,13 @@ func (v *interview) offerCache(ctx context.Context) (advice string, err error) {
 			answer = sites.DefaultCache
 		}
 
-		with := *v.entry
+		with := *i.entry
 		with.Settings = append(slices.Clip(with.Settings), "cache="+answer)
 		if _, err := with.Site(rules); err == nil {
-			*v.entry = with
+			*i.entry = with
 			return "", nil
 		}
-		fmt.Fprintf(v.out, "%q is neither a size nor an absolute path\n", answer)
+		fmt.Fprintf(i.out, "%q is neither a size nor an absolute path\n", answer)
 	}
 	return "", errors.New("no valid cache was chosen")
 }

@@ -57,12 +57,12 @@ type Sample struct {
 
 // Measure computes the figures of a run that searched the trace scale times. It checks the leader's
 // results against the trace. The map lives must not be empty.
-func (x *Experiment) Measure(scale int, lives map[steal.ID]*Life, results []steal.Result) *Figures {
-	f := &Figures{Experiment: x.Number, Scale: scale, Stretch: x.Stretch, Paper: x.Paper, Tasks: scale * len(x.Tasks)}
+func (e *Experiment) Measure(scale int, lives map[steal.ID]*Life, results []steal.Result) *Figures {
+	f := &Figures{Experiment: e.Number, Scale: scale, Stretch: e.Stretch, Paper: e.Paper, Tasks: scale * len(e.Tasks)}
 	f.Lost = f.Tasks
 	seen, counted := make([]bool, f.Tasks), make(map[steal.ID]time.Duration)
 	for _, r := range results {
-		if task := x.Tasks[r.Task%len(x.Tasks)]; seen[r.Task] {
+		if task := e.Tasks[r.Task%len(e.Tasks)]; seen[r.Task] {
 			f.Duplicated++
 		} else if r.Value == task.Value {
 			f.Lost--
@@ -71,7 +71,7 @@ func (x *Experiment) Measure(scale int, lives map[steal.ID]*Life, results []stea
 		seen[r.Task] = true
 	}
 	var allUsed, allAvailable time.Duration
-	for _, s := range x.Sites {
+	for _, s := range e.Sites {
 		var used, available time.Duration
 		nodes := 0
 		for id, l := range lives {

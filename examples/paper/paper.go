@@ -87,18 +87,18 @@ const (
 // SuspendLauncher changes the second experiment so that the launcher is suspended during the failure. It
 // removes the desktop's node, which would sleep too. It returns an error if the experiment has no failure, or
 // is too short.
-func (x *Experiment) SuspendLauncher() error {
-	if x.KillAt < sleepBefore+sleepBefore/2 {
+func (e *Experiment) SuspendLauncher() error {
+	if e.KillAt < sleepBefore+sleepBefore/2 {
 		return errors.New("the launcher can be suspended only in experiment 2, at about the default stretch or more")
 	}
-	x.SleepAt, x.WakeAt = x.KillAt-sleepBefore, x.KillAt+sleepAfter
-	x.Sites = x.Sites[:len(x.Sites)-1]
+	e.SleepAt, e.WakeAt = e.KillAt-sleepBefore, e.KillAt+sleepAfter
+	e.Sites = e.Sites[:len(e.Sites)-1]
 	return nil
 }
 
 // Work returns the total duration of all tasks.
-func (x *Experiment) Work() (sum time.Duration) {
-	for _, t := range x.Tasks {
+func (e *Experiment) Work() (sum time.Duration) {
+	for _, t := range e.Tasks {
 		sum += t.Took
 	}
 	return sum

@@ -43,30 +43,30 @@ type worker struct {
 // Simulate runs the experiment with the numbers of nodes and tasks multiplied by scale, which must be
 // between 1 and 100. The function log may be nil. Simulate returns an error if the job does not finish or
 // violates an invariant of the simulation.
-func (x *Experiment) Simulate(scale int, seed uint64, log func(time.Duration, string)) (*Figures, error) {
-	s, err := x.newSimulation(scale, seed, log)
+func (e *Experiment) Simulate(scale int, seed uint64, log func(time.Duration, string)) (*Figures, error) {
+	s, err := e.newSimulation(scale, seed, log)
 	if err != nil {
 		return nil, err
 	}
 	return s.execute()
 }
 
-func (x *Experiment) newSimulation(scale int, seed uint64, log func(time.Duration, string)) (s *simulation, err error) {
+func (e *Experiment) newSimulation(scale int, seed uint64, log func(time.Duration, string)) (s *simulation, err error) {
 	if scale < 1 || scale > maxScale {
 		return nil, fmt.Errorf("invalid scale %d: must be between 1 and %d", scale, maxScale)
 	}
-	s = &simulation{Experiment: x, scale: scale, seed: seed, rows: make(map[string]Site),
+	s = &simulation{Experiment: e, scale: scale, seed: seed, rows: make(map[string]Site),
 		ids: make(map[wire.Attempt]steal.ID), workers: make(map[steal.ID]*worker), lives: make(map[steal.ID]*Life)}
 	copies := min(scale, maxCopies)
 	for i := range copies {
-		for _, row := range x.Sites {
+		for _, row := range e.Sites {
 			name := row.Name
 			if copies > 1 {
 				name = fmt.Sprint(name, "-", i)
 			}
 			s.rows[name] = row
 			s.sites = append(s.sites, sim.Site{Name: name, Pilots: row.Nodes * ((scale + i) / copies), Slots: 1, RTT: row.RTT,
-				Managed: x.WakeAt > 0})
+				Managed: e.WakeAt > 0})
 		}
 	}
 	s.session, err = sim.NewSession(seed, s.sites, log)

@@ -223,13 +223,13 @@ func (b *Bench) StartChild(c Child) *Launcher {
 }
 
 // Wait waits for the launcher to exit, and fails the test after the timeout within.
-func (x *Launcher) Wait(within time.Duration) error {
-	x.b.T.Helper()
+func (l *Launcher) Wait(within time.Duration) error {
+	l.b.T.Helper()
 	select {
-	case <-x.stdoutClosed:
-		return x.Cmd.Wait()
+	case <-l.stdoutClosed:
+		return l.Cmd.Wait()
 	case <-load.After(within):
-		x.b.T.Fatalf("the launcher is still running after %v", within)
+		l.b.T.Fatalf("the launcher is still running after %v", within)
 		return nil
 	}
 }

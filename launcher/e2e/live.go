@@ -82,45 +82,45 @@ func (b *Bench) NewOut() string {
 	return filepath.Join(b.Dir, fmt.Sprintf("out-%d", time.Now().UnixNano()))
 }
 
-func (x *Live) addEvent(e record.Event) {
-	x.mu.Lock()
-	defer x.mu.Unlock()
+func (l *Live) addEvent(e record.Event) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
 	if o, ok := e.Data.(record.OutputWritten); ok {
-		if x.mute {
+		if l.mute {
 			return
 		}
 		o.Data = append([]byte(nil), o.Data...)
 		e.Data = o
 	}
-	x.events = append(x.events, e)
-	close(x.changed)
-	x.changed = make(chan struct{})
+	l.events = append(l.events, e)
+	close(l.changed)
+	l.changed = make(chan struct{})
 }
 
 // logEvents logs all events.
-func (x *Live) logEvents() {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	for _, e := range x.events {
+func (l *Live) logEvents() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, e := range l.events {
 		if _, ok := e.Data.(record.OutputWritten); ok {
 			continue
 		}
 		line, _ := record.EncodeEvent(e)
-		x.B.T.Logf("%s", strings.TrimSpace(string(line)))
+		l.B.T.Logf("%s", strings.TrimSpace(string(line)))
 	}
 }
 
 // Await returns the first past or future event for which ok returns true. It fails the test after the
 // timeout within.
-func (x *Live) Await(what string, within time.Duration, ok func(record.Event) bool) record.Event {
-	x.B.T.Helper()
+func (l *Live) Await(what string, within time.Duration, ok func(record.Event) bool) record.Event {
+	l.B.T.Helper()
 	timeout := load.After(within)
 	seen := 0
 	for {
-		x.mu.Lock()
-		list, more := x.events[seen:], x.changed
-		seen = len(x.events)
-		x.mu.Unlock()
+		l.mu.Lock()
+		list, more := l.events[seen:], l.changed
+		seen = len(l.events)
+		l.mu.Unlock()
 		for _, e := range list {
 			if ok(e) {
 				return e
@@ -129,30 +129,30 @@ func (x *Live) Await(what string, within time.Duration, ok func(record.Event) bo
 		select {
 		case <-more:
 		case <-timeout:
-			x.B.T.Fatalf("timed out waiting for %s (%v)", what, within)
+			l.B.T.Fatalf("timed out waiting for %s (%v)", what, within)
 		}
 	}
 }
 
 // Worker waits until an attempt of a rank is in a state.
-func (x *Live) Worker(rank, attempt int, state record.WorkerState, within time.Duration) (record.WorkerChanged, time.Time) {
-	x.B.T.Helper()
-	e := x.Await(fmt.Sprintf("worker %d, attempt %d: %s", rank, attempt, state), within, func(e record.Event) bool {
+func (l *Live) Worker(rank, attempt int, state record.WorkerState, within time.Duration) (record.WorkerChanged, time.Time) {
+	l.B.T.Helper()
+	e := l.Await(fmt.Sprintf("worker %d, attempt %d: %s", rank, attempt, state), within, func(e record.Event) bool {
 		w, ok := e.Data.(record.WorkerChanged)
 		return ok && w.Rank == rank && w.Attempt == attempt && w.State == state
 	})
 	w := e.Data.(record.WorkerChanged)
 	if state == record.WorkerLost && w.Site == "" {
-		x.B.T.Errorf("the event that reports the loss of worker %d names no site", rank)
+		l.B.T.Errorf("the event that reports the loss of worker %d names no site", rank)
 	}
 	return w, e.Time
 }
 
 // Running waits until the first attempts of all of n workers have printed something.
-func (x *Live) Running(n int) {
-	x.B.T.Helper()
+func (l *Live) Running(n int) {
+	l.B.T.Helper()
 	printed := make(map[int]bool)
-	x.Await(fmt.Sprintf("output of %d workers", n), time.Minute, func(e record.Event) bool {
+	l.Await(fmt.Sprintf("output of %d workers", n), time.Minute, func(e record.Event) bool {
 		if o, ok := e.Data.(record.OutputWritten); ok {
 			printed[o.Rank] = true
 		}
@@ -161,9 +161,9 @@ func (x *Live) Running(n int) {
 }
 
 // Site waits until a site is in a state.
-func (x *Live) Site(name string, state record.SiteState, within time.Duration) record.SiteChanged {
-	x.B.T.Helper()
-	return x.Await("site "+name+": "+string(state), within, func(e record.Event) bool {
+func (l *Live) Site(name string, state record.SiteState, within time.Duration) record.SiteChanged {
+	l.B.T.Helper()
+	return l.Await("site "+name+": "+string(state), within, func(e record.Event) bool {
 		s, ok := e.Data.(record.SiteChanged)
 		return ok && s.Site == name && s.State == state
 	}).Data.(record.SiteChanged)
@@ -192,10 +192,10 @@ func ReadEvents(path string) []record.Event {
 }
 
 // Count returns the number of events so far for which ok returns true.
-func (x *Live) Count(ok func(record.Event) bool) (n int) {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	for _, e := range x.events {
+func (l *Live) Count(ok func(record.Event) bool) (n int) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, e := range l.events {
 		if ok(e) {
 			n++
 		}
@@ -204,21 +204,21 @@ func (x *Live) Count(ok func(record.Event) bool) (n int) {
 }
 
 // Restarts returns the number of worker restarts so far.
-func (x *Live) Restarts() int {
-	return x.Count(func(e record.Event) bool {
+func (l *Live) Restarts() int {
+	return l.Count(func(e record.Event) bool {
 		w, ok := e.Data.(record.WorkerChanged)
 		return ok && w.State == record.WorkerGranted && w.Attempt > 1
 	})
 }
 
 // End waits for the end of the run.
-func (x *Live) End(within time.Duration) runner.Result {
-	x.B.T.Helper()
+func (l *Live) End(within time.Duration) runner.Result {
+	l.B.T.Helper()
 	select {
-	case r := <-x.result:
+	case r := <-l.result:
 		return r
 	case <-load.After(within):
-		x.B.T.Fatalf("run %s has not ended after %v", x.Name, within)
+		l.B.T.Fatalf("run %s has not ended after %v", l.Name, within)
 		panic("not reached")
 	}
 }

@@ -10,11 +10,11 @@ import (
 type NoShell struct{ gat.Backend }
 
 // Kind implements [gat.Kinded].
-func (b NoShell) Kind() gat.Kind { return gat.Kind{Queue: gat.KindOf(b.Backend).Queue, NoShell: true} }
+func (s NoShell) Kind() gat.Kind { return gat.Kind{Queue: gat.KindOf(s.Backend).Queue, NoShell: true} }
 
 // Open returns a login without any optional ability.
-func (b NoShell) Open(ctx context.Context, t gat.Target) (gat.Login, error) {
-	l, err := b.Backend.Open(ctx, t)
+func (s NoShell) Open(ctx context.Context, t gat.Target) (gat.Login, error) {
+	l, err := s.Backend.Open(ctx, t)
 	if err != nil {
 		return nil, err
 	}

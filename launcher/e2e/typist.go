@@ -18,21 +18,21 @@ type Typist struct {
 }
 
 // Ask implements [gat.Asker].
-func (u *Typist) Ask(_ context.Context, site, question string, secret bool) (string, error) {
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	u.asked = append(u.asked, site+": "+question)
+func (t *Typist) Ask(_ context.Context, site, question string, secret bool) (string, error) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.asked = append(t.asked, site+": "+question)
 	if !secret {
 		return "", errors.New("the prompt for a code would echo the answer")
 	}
-	return u.Code, u.Err
+	return t.Code, t.Err
 }
 
 // Questions returns the questions so far, each prefixed with its site's name.
-func (u *Typist) Questions() []string {
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	return u.asked
+func (t *Typist) Questions() []string {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.asked
 }
 
 // WantLogins checks the number of logins to a host, and the number of codes that were entered there.

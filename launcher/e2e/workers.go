@@ -54,10 +54,10 @@ func Receipt(t testing.TB, r runner.Result) receipt.Receipt {
 const Counting = "i=0\nwhile [ ! -e " + Gate + " ]; do i=$((i+1)); echo line $i; sleep 0.1; done\necho end $i\n"
 
 // OutputAfter waits until the launcher has received output from n workers after the time at.
-func (x *Live) OutputAfter(n int, at time.Time, within time.Duration) {
-	x.B.T.Helper()
+func (l *Live) OutputAfter(n int, at time.Time, within time.Duration) {
+	l.B.T.Helper()
 	printed := make(map[int]bool)
-	x.Await(fmt.Sprintf("output of %d workers after %v", n, at), within, func(e record.Event) bool {
+	l.Await(fmt.Sprintf("output of %d workers after %v", n, at), within, func(e record.Event) bool {
 		if o, ok := e.Data.(record.OutputWritten); ok && e.Time.After(at) {
 			printed[o.Rank] = true
 		}

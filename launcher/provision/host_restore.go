@@ -68,11 +68,11 @@ func (remoteMaintainer) remove(ctx context.Context, h *siteHost) (left []string,
 // they disappear again after a pilot has joined, because scratch space that is emptied repeatedly is
 // useless. Before a pilot has joined it allows a few retries, since hubs and pilots that fail to start
 // remove the files themselves.
-func (u remoteMaintainer) restore(ctx context.Context, h *siteHost) error {
+func (m remoteMaintainer) restore(ctx context.Context, h *siteHost) error {
 	s := h.site
 	h.restoring.Lock()
 	defer h.restoring.Unlock()
-	equipped, err := u.equipped(ctx, h)
+	equipped, err := m.equipped(ctx, h)
 	if err != nil || equipped {
 		return err
 	}

@@ -49,8 +49,8 @@ type checkpoints map[string]Checkpoint
 
 // list returns the checkpoints ordered by worker or task number. It includes those marked Done only if
 // done is set.
-func (m checkpoints) list(done bool) (list []Checkpoint) {
-	for _, c := range m {
+func (cps checkpoints) list(done bool) (list []Checkpoint) {
+	for _, c := range cps {
 		if done || !c.Done {
 			list = append(list, c)
 		}

@@ -25,15 +25,15 @@ var ErrTooManyFollowers = errors.New("too many commands are attached to this run
 // A slow follower never delays the run. It misses output instead, and skipped is called with the number
 // of missed events. When the journal is closed or ctx ends, Follow writes the remaining events and
 // returns nil. It returns [ErrNotRunning] if the journal is closed already.
-func (r *Dir) Follow(ctx context.Context, write func(lines []byte) error, skipped func(events int64) error) error {
-	f, historySize, err := r.Journal.follow()
+func (d *Dir) Follow(ctx context.Context, write func(lines []byte) error, skipped func(events int64) error) error {
+	f, historySize, err := d.Journal.follow()
 	if err != nil {
 		return err
 	}
-	defer r.Journal.unfollow(f)
+	defer d.Journal.unfollow(f)
 	defer context.AfterFunc(ctx, f.end)()
 
-	if err := r.writeHistory(historySize, write); err != nil {
+	if err := d.writeHistory(historySize, write); err != nil {
 		return err
 	}
 
@@ -53,8 +53,8 @@ func (r *Dir) Follow(ctx context.Context, write func(lines []byte) error, skippe
 }
 
 // writeHistory calls write with the first size bytes of the events file.
-func (r *Dir) writeHistory(size int64, write func([]byte) error) error {
-	file, err := os.Open(filepath.Join(r.Path, eventsName))
+func (d *Dir) writeHistory(size int64, write func([]byte) error) error {
+	file, err := os.Open(filepath.Join(d.Path, eventsName))
 	if err != nil {
 		return err
 	}

@@ -113,11 +113,11 @@ type Header struct {
 }
 
 // Owner returns the run whose ledger lists this run's resources: its session, or the run itself.
-func (b Header) Owner() string {
-	if b.Session != "" {
-		return b.Session
+func (h Header) Owner() string {
+	if h.Session != "" {
+		return h.Session
 	}
-	return b.Run
+	return h.Run
 }
 
 // ledgerOp is the event that a ledger entry records.
@@ -374,36 +374,36 @@ func (l *Ledger) OpenOn(site, host string) (list []Resource) {
 
 // Leftover reports whether the resource still has to be removed when its run ends. That is the case unless
 // it is gone, is retained on purpose, or is only a login.
-func (m Resource) Leftover() bool {
-	return !m.Removed && !m.Details.Keep && m.Kind != KindLogin
+func (r Resource) Leftover() bool {
+	return !r.Removed && !r.Details.Keep && r.Kind != KindLogin
 }
 
 // Name describes the resource in one line for the user.
-func (m Resource) Name() string {
+func (r Resource) Name() string {
 	var s string
 	switch {
-	case m.Kind == KindOrder:
-		s = "cloud request " + m.Details.Name
-	case m.Kind == KindNodeCaches:
-		s = "caches of the compute nodes " + strings.Join(m.Details.Hosts, ", ")
-	case m.Kind == KindRented:
-		s = m.Details.Name + " " + m.Details.ID
-	case m.Details.PID != 0:
-		s = fmt.Sprintf("%s process %d", m.Kind, m.Details.PID)
-	case m.Details.Job != "":
-		s = fmt.Sprintf("job %s", m.Details.Job)
-	case len(m.Details.Jobs) > 3:
-		s = fmt.Sprintf("jobs %s to %s", m.Details.Jobs[0], m.Details.Jobs[len(m.Details.Jobs)-1])
-	case len(m.Details.Jobs) > 0:
-		s = format.Plural(len(m.Details.Jobs), "job") + " " + strings.Join(m.Details.Jobs, ", ")
-	case m.Kind.IsJob():
-		s = "jobs named " + m.Details.Name
+	case r.Kind == KindOrder:
+		s = "cloud request " + r.Details.Name
+	case r.Kind == KindNodeCaches:
+		s = "caches of the compute nodes " + strings.Join(r.Details.Hosts, ", ")
+	case r.Kind == KindRented:
+		s = r.Details.Name + " " + r.Details.ID
+	case r.Details.PID != 0:
+		s = fmt.Sprintf("%s process %d", r.Kind, r.Details.PID)
+	case r.Details.Job != "":
+		s = fmt.Sprintf("job %s", r.Details.Job)
+	case len(r.Details.Jobs) > 3:
+		s = fmt.Sprintf("jobs %s to %s", r.Details.Jobs[0], r.Details.Jobs[len(r.Details.Jobs)-1])
+	case len(r.Details.Jobs) > 0:
+		s = format.Plural(len(r.Details.Jobs), "job") + " " + strings.Join(r.Details.Jobs, ", ")
+	case r.Kind.IsJob():
+		s = "jobs named " + r.Details.Name
 	default:
-		s = fmt.Sprintf("%s %s", m.Kind, m.Details.Path)
+		s = fmt.Sprintf("%s %s", r.Kind, r.Details.Path)
 	}
 
-	if m.Host != "" {
-		s += " on " + m.Host
+	if r.Host != "" {
+		s += " on " + r.Host
 	}
 	return s
 }
@@ -416,7 +416,7 @@ func (l *Ledger) Close() error {
 }
 
 // SamePlace reports whether two resources are at the same path of the same hosts.
-func (m Resource) SamePlace(other Resource) bool {
-	sameHosts := m.Site == other.Site && m.Host == other.Host && slices.Equal(m.Details.Hosts, other.Details.Hosts)
-	return sameHosts && m.Kind == other.Kind && m.Details.Path == other.Details.Path
+func (r Resource) SamePlace(other Resource) bool {
+	sameHosts := r.Site == other.Site && r.Host == other.Host && slices.Equal(r.Details.Hosts, other.Details.Hosts)
+	return sameHosts && r.Kind == other.Kind && r.Details.Path == other.Details.Path
 }

@@ -203,10 +203,10 @@ type Undelivered struct {
 }
 
 // String describes in one line why the files were not delivered and where they are.
-func (a *Undelivered) String() string {
-	reason := format.WithHints(a.Reason, a.Hints)
-	if a.Path == "" {
+func (u *Undelivered) String() string {
+	reason := format.WithHints(u.Reason, u.Hints)
+	if u.Path == "" {
 		return reason + "; the remaining files are lost"
 	}
-	return fmt.Sprintf("%s; the files remain on %s until %s; to fetch them, run: %s", reason, a.Host, a.Until.Local().Format("Jan 2 15:04"), a.Fetch)
+	return fmt.Sprintf("%s; the files remain on %s until %s; to fetch them, run: %s", reason, u.Host, u.Until.Local().Format("Jan 2 15:04"), u.Fetch)
 }

@@ -74,8 +74,8 @@ func (JobCounted) EventType() string { return "job" }
 
 // Inner creates a subdirectory of a session's state directory, for a job that is not a run of its own. The
 // returned Dir has only a [Journal] of events. The caller must remove it.
-func (r *Dir) Inner(name string) (inner *Dir, err error) {
-	inner = &Dir{Name: name, Path: InnerPath(r.Path, name)}
+func (d *Dir) Inner(name string) (inner *Dir, err error) {
+	inner = &Dir{Name: name, Path: InnerPath(d.Path, name)}
 	if err = os.Mkdir(inner.Path, 0o700); err == nil {
 		inner.Journal, err = OpenJournal(filepath.Join(inner.Path, eventsName))
 	}

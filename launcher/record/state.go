@@ -120,12 +120,12 @@ type Dir struct {
 // is alive.
 const heartbeatInterval = 15 * time.Second
 
-// startHeartbeat starts a heartbeat that lasts until r is closed. It is needed because the run's lock may be
+// startHeartbeat starts a heartbeat that lasts until d is closed. It is needed because the run's lock may be
 // visible only on this machine.
-func (r *Dir) startHeartbeat() {
+func (d *Dir) startHeartbeat() {
 	stop, over := make(chan struct{}), make(chan struct{})
 	beat := func() {
-		os.WriteFile(filepath.Join(r.Path, heartbeatName), []byte("alive\n"), 0o600) //nolint:errcheck // the next heartbeat tries again
+		os.WriteFile(filepath.Join(d.Path, heartbeatName), []byte("alive\n"), 0o600) //nolint:errcheck // the next heartbeat tries again
 	}
 	beat()
 	go func() {
@@ -139,10 +139,10 @@ func (r *Dir) startHeartbeat() {
 				return
 			}
 			beat()
-			disk.Sync(filepath.Join(r.Path, operationsName)) //nolint:errcheck // attach reads the hubs' addresses from this file, but works without them
+			disk.Sync(filepath.Join(d.Path, operationsName)) //nolint:errcheck // attach reads the hubs' addresses from this file, but works without them
 		}
 	}()
-	r.stopHeartbeat = func() { close(stop); <-over }
+	d.stopHeartbeat = func() { close(stop); <-over }
 }
 
 // Create creates the state directory of a new run, locks it, and writes the header of its ledger. It also
@@ -256,22 +256,22 @@ func (r RunInfo) lastAlive() time.Time {
 }
 
 // Close closes the run's files and releases its lock.
-func (r *Dir) Close() error {
+func (d *Dir) Close() error {
 	var errs []error
-	if r.stopHeartbeat != nil {
-		r.stopHeartbeat()
-		r.stopHeartbeat = nil
+	if d.stopHeartbeat != nil {
+		d.stopHeartbeat()
+		d.stopHeartbeat = nil
 	}
-	if r.Journal != nil {
-		errs = append(errs, r.Journal.Close())
+	if d.Journal != nil {
+		errs = append(errs, d.Journal.Close())
 	}
-	if r.Ledger != nil {
-		errs = append(errs, r.Ledger.Close())
+	if d.Ledger != nil {
+		errs = append(errs, d.Ledger.Close())
 	}
-	errs = append(errs, r.Operations.close())
-	if r.lock != nil {
-		filelock.Release(r.lock)
-		r.lock = nil
+	errs = append(errs, d.Operations.close())
+	if d.lock != nil {
+		filelock.Release(d.lock)
+		d.lock = nil
 	}
 	return errors.Join(errs...)
 }

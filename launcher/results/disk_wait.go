@@ -57,7 +57,7 @@ func DiskReason(err error) string {
 // a failure it warns the user, and waits until the disk has room for the number of bytes that write
 // returned. It gives up, and returns the last error, if the run is interrupted or ctx ends. It also gives up
 // after [writeTimeout], unless the disk is full or the whole directory is unavailable.
-func (h *diskWaiter) Retry(ctx context.Context, write func() (need int64, err error)) error {
+func (w *diskWaiter) Retry(ctx context.Context, write func() (need int64, err error)) error {
 	var deadline time.Time
 	for pause := writeBackoff.First; ; pause = writeBackoff.Next(pause) {
 		var need int64
@@ -66,20 +66,20 @@ func (h *diskWaiter) Retry(ctx context.Context, write func() (need int64, err er
 			return err
 		})
 		if err == nil {
-			h.reportRecovery()
+			w.reportRecovery()
 		}
-		if !errors.Is(err, staging.ErrDestination) || ctx.Err() != nil || h.out.Removed() { // a removal has its own warning
+		if !errors.Is(err, staging.ErrDestination) || ctx.Err() != nil || w.out.Removed() { // a removal has its own warning
 			return err
 		}
 
-		mustWait := errors.Is(err, disk.ErrFull) || h.out.Probe() != nil
+		mustWait := errors.Is(err, disk.ErrFull) || w.out.Probe() != nil
 		if mustWait || deadline.IsZero() {
 			deadline = time.Now().Add(writeTimeout)
 		}
-		if !mustWait && h.isPermanent(err, deadline) {
+		if !mustWait && w.isPermanent(err, deadline) {
 			return err
 		}
-		if !h.wait(ctx, err, need, min(pause, time.Until(deadline))) {
+		if !w.wait(ctx, err, need, min(pause, time.Until(deadline))) {
 			return err
 		}
 	}
@@ -87,34 +87,34 @@ func (h *diskWaiter) Retry(ctx context.Context, write func() (need int64, err er
 
 // isPermanent reports whether the same error has lasted until a deadline, in this write or in one that gave up
 // less than [writeTimeout] ago. The tasks of a sweep thus do not wait one after the other.
-func (h *diskWaiter) isPermanent(err error, deadline time.Time) bool {
+func (w *diskWaiter) isPermanent(err error, deadline time.Time) bool {
 	errno, _ := errors.AsType[syscall.Errno](err) // all errors without a number count as one
 	now := time.Now()
 
-	h.mu.Lock()
-	defer h.mu.Unlock()
+	w.mu.Lock()
+	defer w.mu.Unlock()
 	if !now.Before(deadline) {
-		h.permanent[errno] = now.Add(writeTimeout)
-		h.warned = false // the next write that succeeds is not a recovery
+		w.permanent[errno] = now.Add(writeTimeout)
+		w.warned = false // the next write that succeeds is not a recovery
 	}
-	return now.Before(h.permanent[errno])
+	return now.Before(w.permanent[errno])
 }
 
 // wait warns of an error, pauses, and then waits until a full disk has room for need bytes.
 // It reports whether the caller should try again.
-func (h *diskWaiter) wait(ctx context.Context, err error, need int64, pause time.Duration) bool {
-	h.mu.Lock()
-	h.waiting++
-	if !h.warned {
-		h.warned = true
-		text := fmt.Sprintf("cannot write results to %s: %s; the results wait at their sites, and the program is not run again", h.out.Path, DiskReason(err))
-		h.events.Emit(record.Warned{Text: hint.Add(text, record.DiskAdvice(err)+", or press Ctrl-C to leave the results at the sites")})
+func (w *diskWaiter) wait(ctx context.Context, err error, need int64, pause time.Duration) bool {
+	w.mu.Lock()
+	w.waiting++
+	if !w.warned {
+		w.warned = true
+		text := fmt.Sprintf("cannot write results to %s: %s; the results wait at their sites, and the program is not run again", w.out.Path, DiskReason(err))
+		w.events.Emit(record.Warned{Text: hint.Add(text, record.DiskAdvice(err)+", or press Ctrl-C to leave the results at the sites")})
 	}
-	h.mu.Unlock()
+	w.mu.Unlock()
 	defer func() {
-		h.mu.Lock()
-		h.waiting--
-		h.mu.Unlock()
+		w.mu.Lock()
+		w.waiting--
+		w.mu.Unlock()
 	}()
 
 	if !errors.Is(err, disk.ErrFull) {
@@ -125,12 +125,12 @@ func (h *diskWaiter) wait(ctx context.Context, err error, need int64, pause time
 	for {
 		select {
 		case <-timer.C:
-			free, err := disk.Free(h.out.Path)
+			free, err := disk.Free(w.out.Path)
 			if err != nil || free >= need {
 				return true
 			}
 			timer.Reset(writeBackoff.First)
-		case <-h.abort:
+		case <-w.abort:
 			return false
 		case <-ctx.Done():
 			return false
@@ -139,23 +139,23 @@ func (h *diskWaiter) wait(ctx context.Context, err error, need int64, pause time
 }
 
 // reportRecovery reports that results can be written again, once no call is waiting.
-func (h *diskWaiter) reportRecovery() {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	if h.warned && h.waiting == 0 {
-		h.warned = false
-		h.events.Emit(record.Warned{Text: "results can be written again"})
+func (w *diskWaiter) reportRecovery() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.warned && w.waiting == 0 {
+		w.warned = false
+		w.events.Emit(record.Warned{Text: "results can be written again"})
 	}
 }
 
 // StopWaiting ends all waiting for disk space. From now on, results that cannot be written are left on
 // their hosts; see [Outputs.Park].
-func (h *diskWaiter) StopWaiting() {
-	h.mu.Lock()
-	defer h.mu.Unlock()
+func (w *diskWaiter) StopWaiting() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
 	select {
-	case <-h.abort:
+	case <-w.abort:
 	default:
-		close(h.abort)
+		close(w.abort)
 	}
 }

@@ -48,22 +48,22 @@ func (d *download) end() {
 	}
 }
 
-func (a *downloads) join() *progress.Step {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	if a.active == 0 {
-		a.step = progress.Start(progress.WithReporter(context.Background(), a.report), "downloading results", 0)
+func (d *downloads) join() *progress.Step {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.active == 0 {
+		d.step = progress.Start(progress.WithReporter(context.Background(), d.report), "downloading results", 0)
 	}
-	a.active++
-	return a.step
+	d.active++
+	return d.step
 }
 
-func (a *downloads) leave() {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	a.active--
-	if a.active == 0 {
-		a.step.End()
-		a.step = nil
+func (d *downloads) leave() {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.active--
+	if d.active == 0 {
+		d.step.End()
+		d.step = nil
 	}
 }

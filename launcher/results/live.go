@@ -69,10 +69,10 @@ func NewMirrors(cfg MirrorConfig) *Mirrors {
 // Receive fetches a snapshot of the files that an attempt is still writing, from the node that runs the
 // attempt. The function runs reports whether the node still runs that attempt. If wait is true, too many
 // transfers are in progress and the node must retry.
-func (h *Mirrors) Receive(ctx context.Context, from wire.NodeID, m *wire.NewVersion, runs func() bool) (wait bool, err error) {
-	semaphore := h.fetching
+func (ms *Mirrors) Receive(ctx context.Context, from wire.NodeID, m *wire.NewVersion, runs func() bool) (wait bool, err error) {
+	semaphore := ms.fetching
 	if len(m.Blobs) > 0 {
-		semaphore = h.inline
+		semaphore = ms.inline
 	}
 	select {
 	case semaphore <- struct{}{}:
@@ -83,40 +83,40 @@ func (h *Mirrors) Receive(ctx context.Context, from wire.NodeID, m *wire.NewVers
 
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	c := h.takeOver(m.Of.Rank, cancel)
+	c := ms.takeOver(m.Of.Rank, cancel)
 	defer c.Unlock()
 	if !runs() { // the attempt has ended, and its final result must not be overwritten
 		return false, context.Canceled
 	}
 
 	if c.attempt != m.Of.Attempt {
-		if err := h.begin(c); err != nil {
+		if err := ms.begin(c); err != nil {
 			return false, staging.DestinationError(err)
 		}
 		c.attempt = m.Of.Attempt
 	}
 
 	here := c.index()
-	v, err := h.version(ctx, from, m, snapshot.Filter{Allows: h.Allows, Has: here.has})
+	v, err := ms.version(ctx, from, m, snapshot.Filter{Allows: ms.Allows, Has: here.has})
 	if err != nil {
 		return false, cmp.Or(ctx.Err(), err)
 	}
 	defer v.Release()
 
-	err = c.update(ctx, v, here, h.Room())
+	err = c.update(ctx, v, here, ms.Room())
 	if len(c.renamed) > 0 {
 		name := slices.Min(slices.Collect(maps.Keys(c.renamed)))
-		h.Renamed(m.Of.Rank, name, c.renamed[name])
+		ms.Renamed(m.Of.Rank, name, c.renamed[name])
 	}
 	return false, err
 }
 
 // version returns the snapshot of files that a message contains or refers to. The caller must release it.
-func (h *Mirrors) version(ctx context.Context, from wire.NodeID, m *wire.NewVersion, filter snapshot.Filter) (*snapshot.Version, error) {
+func (ms *Mirrors) version(ctx context.Context, from wire.NodeID, m *wire.NewVersion, filter snapshot.Filter) (*snapshot.Version, error) {
 	if len(m.Blobs) > 0 {
-		return snapshot.FromBlobs(h.Node.Store, m.Blobs, filter)
+		return snapshot.FromBlobs(ms.Node.Store, m.Blobs, filter)
 	}
-	return h.Node.Fetch(ctx, m.Version, []wire.Address{{ID: from}}, filter)
+	return ms.Node.Fetch(ctx, m.Version, []wire.Address{{ID: from}}, filter)
 }
 
 // earlierSuffix is appended to the name of a task's directory from an earlier run, until the new result is
@@ -125,15 +125,15 @@ const earlierSuffix = ".before"
 
 // begin removes the files of earlier attempts. It renames the result of an earlier run instead of removing
 // it.
-func (h *Mirrors) begin(c *workerCopy) error {
-	if c.attempt > 0 || !h.Tasks {
+func (ms *Mirrors) begin(c *workerCopy) error {
+	if c.attempt > 0 || !ms.Tasks {
 		return c.clear()
 	}
 	// The earlier result is already renamed, so the directory has only the live files of a killed run.
-	if _, err := h.Out.Lstat(c.dir + earlierSuffix); err == nil {
-		return disk.Remove(filepath.Join(h.Out.Name(), c.dir))
+	if _, err := ms.Out.Lstat(c.dir + earlierSuffix); err == nil {
+		return disk.Remove(filepath.Join(ms.Out.Name(), c.dir))
 	}
-	if err := h.Out.Rename(c.dir, c.dir+earlierSuffix); !errors.Is(err, fs.ErrNotExist) {
+	if err := ms.Out.Rename(c.dir, c.dir+earlierSuffix); !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	return nil
@@ -142,23 +142,23 @@ func (h *Mirrors) begin(c *workerCopy) error {
 // takeOver cancels the transfer in progress for a rank and returns the rank's [workerCopy], locked. It
 // stores cancel as the way to cancel the next transfer. If cancel is nil, it creates no workerCopy and may
 // return nil.
-func (h *Mirrors) takeOver(rank uint32, cancel context.CancelFunc) *workerCopy {
-	if h == nil {
+func (ms *Mirrors) takeOver(rank uint32, cancel context.CancelFunc) *workerCopy {
+	if ms == nil {
 		return nil
 	}
 
-	h.mu.Lock()
-	c := h.copies[rank]
+	ms.mu.Lock()
+	c := ms.copies[rank]
 	if c != nil {
 		c.cancel()
 	} else if cancel != nil {
-		c = &workerCopy{mirror: newMirror(h.Out, h.Umask, h.Name(rank))}
-		h.copies[rank] = c
+		c = &workerCopy{mirror: newMirror(ms.Out, ms.Umask, ms.Name(rank))}
+		ms.copies[rank] = c
 	}
 	if cancel != nil {
 		c.cancel = cancel
 	}
-	h.mu.Unlock()
+	ms.mu.Unlock()
 
 	if c != nil {
 		c.Lock()
@@ -168,18 +168,18 @@ func (h *Mirrors) takeOver(rank uint32, cancel context.CancelFunc) *workerCopy {
 
 // Ended must be called before a rank's result is fetched. It registers the chunks of the live files, so
 // that they need not be transferred again.
-func (h *Mirrors) Ended(rank uint32) {
-	if c := h.takeOver(rank, nil); c != nil {
+func (ms *Mirrors) Ended(rank uint32) {
+	if c := ms.takeOver(rank, nil); c != nil {
 		defer c.Unlock()
 		for _, at := range c.index() {
-			h.Seen.Add(at.Chunk, at.off, filepath.Join(h.Out.Name(), at.path))
+			ms.Seen.Add(at.Chunk, at.off, filepath.Join(ms.Out.Name(), at.path))
 		}
 	}
 }
 
 // Clear removes the live files of a rank whose result is complete.
-func (h *Mirrors) Clear(rank uint32) error {
-	c := h.takeOver(rank, nil)
+func (ms *Mirrors) Clear(rank uint32) error {
+	c := ms.takeOver(rank, nil)
 	if c == nil {
 		return nil
 	}
@@ -190,11 +190,11 @@ func (h *Mirrors) Clear(rank uint32) error {
 // MoveAside moves the files in the directory of a rank to a new directory in the output. It creates that
 // directory only if there are files to move. It skips the entries for which skip returns true. It must not
 // be called on a nil Mirrors.
-func (h *Mirrors) MoveAside(rank uint32, to string, skip func(name string) bool) (moved bool, err error) {
-	c := h.takeOver(rank, func() {})
+func (ms *Mirrors) MoveAside(rank uint32, to string, skip func(name string) bool) (moved bool, err error) {
+	c := ms.takeOver(rank, func() {})
 	defer c.Unlock()
 
-	entries, err := fs.ReadDir(h.Out.FS(), c.dir)
+	entries, err := fs.ReadDir(ms.Out.FS(), c.dir)
 	if errors.Is(err, fs.ErrNotExist) {
 		return false, nil
 	}
@@ -203,19 +203,19 @@ func (h *Mirrors) MoveAside(rank uint32, to string, skip func(name string) bool)
 		return false, err
 	}
 
-	if err := h.Umask.MkdirAll(h.Out, to, 0o777); err != nil {
+	if err := ms.Umask.MkdirAll(ms.Out, to, 0o777); err != nil {
 		return false, err
 	}
 	for _, e := range entries {
-		if err := h.Out.Rename(path.Join(c.dir, e.Name()), path.Join(to, e.Name())); err != nil {
+		if err := ms.Out.Rename(path.Join(c.dir, e.Name()), path.Join(to, e.Name())); err != nil {
 			return true, err
 		}
 	}
-	if h.Tasks {
-		h.Out.Remove(c.dir) // remove the task's directory if it is empty; the result replaces it in any case
+	if ms.Tasks {
+		ms.Out.Remove(c.dir) // remove the task's directory if it is empty; the result replaces it in any case
 	}
 
-	c.mirror = newMirror(h.Out, h.Umask, c.dir)
+	c.mirror = newMirror(ms.Out, ms.Umask, c.dir)
 	return true, nil
 }
 
@@ -235,33 +235,33 @@ func TidyMirrors(out *os.Root, done func(dir string) bool) error {
 }
 
 // Placed must be called when the result of a rank is in place. It discards the rank's state.
-func (h *Mirrors) Placed(rank uint32) {
-	c := h.takeOver(rank, nil)
+func (ms *Mirrors) Placed(rank uint32) {
+	c := ms.takeOver(rank, nil)
 	if c == nil {
 		return
 	}
 	defer c.Unlock()
-	if h.Tasks {
-		disk.Remove(filepath.Join(h.Out.Name(), c.dir+earlierSuffix)) //nolint:errcheck // a leftover is harmless, and its name shows that it is old
+	if ms.Tasks {
+		disk.Remove(filepath.Join(ms.Out.Name(), c.dir+earlierSuffix)) //nolint:errcheck // a leftover is harmless, and its name shows that it is old
 	}
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	delete(h.copies, rank)
+	ms.mu.Lock()
+	defer ms.mu.Unlock()
+	delete(ms.copies, rank)
 }
 
 // Close cancels the transfers in progress and waits for them. It returns the directories that have live
 // files but no result.
-func (h *Mirrors) Close() (dirs []string) {
-	if h == nil {
+func (ms *Mirrors) Close() (dirs []string) {
+	if ms == nil {
 		return nil
 	}
 
-	h.mu.Lock()
-	ranks := slices.Sorted(maps.Keys(h.copies))
-	h.mu.Unlock()
+	ms.mu.Lock()
+	ranks := slices.Sorted(maps.Keys(ms.copies))
+	ms.mu.Unlock()
 
 	for _, rank := range ranks {
-		if c := h.takeOver(rank, nil); c != nil {
+		if c := ms.takeOver(rank, nil); c != nil {
 			if len(c.files) > 0 {
 				dirs = append(dirs, c.dir)
 			}

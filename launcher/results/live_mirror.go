@@ -62,7 +62,7 @@ type chunkAt struct {
 	off  int64
 }
 
-func (x index) has(d wire.Digest) bool { return x[d].path != "" }
+func (i index) has(d wire.Digest) bool { return i[d].path != "" }
 
 // index lists the chunks of the files that have not been modified locally. It marks the other files for
 // rewriting.

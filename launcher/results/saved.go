@@ -38,14 +38,14 @@ type savedSet struct {
 }
 
 // fetch downloads the files that a stopped worker had changed.
-func (v *Saves) fetch(ctx context.Context, key wire.Key, request staging.ResultRequest) error {
-	defer v.outputs.checkpoints.Saving()()
-	site, ok := v.outputs.siteOfAttempt(key)
+func (s *Saves) fetch(ctx context.Context, key wire.Key, request staging.ResultRequest) error {
+	defer s.outputs.checkpoints.Saving()()
+	site, ok := s.outputs.siteOfAttempt(key)
 	if !ok {
 		return staging.ErrSuperseded
 	}
 
-	dir := filepath.Join(v.cfg.Dir, fmt.Sprintf("%s%d-%d", record.SavedPrefix, key.Rank, key.Attempt))
+	dir := filepath.Join(s.cfg.Dir, fmt.Sprintf("%s%d-%d", record.SavedPrefix, key.Rank, key.Attempt))
 	store, err := staging.OpenStore(dir, 0)
 	if err != nil {
 		return err
@@ -67,35 +67,35 @@ func (v *Saves) fetch(ctx context.Context, key wire.Key, request staging.ResultR
 	}
 
 	if err == nil {
-		err = v.outputs.checkpoints.Saved(ctx, key, site, store, saved.set)
+		err = s.outputs.checkpoints.Saved(ctx, key, site, store, saved.set)
 	}
 	if err != nil {
 		store.Close()
 		return err
 	}
 
-	v.cfg.Library.Add(v.cfg.Job, store)
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	v.sets[key.Rank] = append(v.sets[key.Rank], saved)
+	s.cfg.Library.Add(s.cfg.Job, store)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.sets[key.Rank] = append(s.sets[key.Rank], saved)
 	return nil
 }
 
 // Site returns the site at which a rank last saved files, or "" if it has not.
-func (v *Saves) Site(rank uint32) string {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	if sets := v.sets[rank]; len(sets) > 0 {
+func (s *Saves) Site(rank uint32) string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if sets := s.sets[rank]; len(sets) > 0 {
 		return sets[len(sets)-1].site
 	}
 	return ""
 }
 
 // Attempt returns the last attempt of a rank that saved files, or 0 if there is none.
-func (v *Saves) Attempt(rank uint32) uint32 {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	if sets := v.sets[rank]; len(sets) > 0 {
+func (s *Saves) Attempt(rank uint32) uint32 {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if sets := s.sets[rank]; len(sets) > 0 {
 		return sets[len(sets)-1].attempt
 	}
 	return 0
@@ -103,32 +103,32 @@ func (v *Saves) Attempt(rank uint32) uint32 {
 
 // Export writes the newest saved files of a rank, which must have some, into a new directory of the
 // output, and forgets them. It returns at once, and calls done from another goroutine before Close returns.
-func (v *Saves) Export(rank uint32, dir string, done func(error)) {
-	v.mu.Lock()
-	defer v.mu.Unlock()
+func (s *Saves) Export(rank uint32, dir string, done func(error)) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
 
-	n := len(v.sets[rank]) - 1
-	saved := v.sets[rank][n]
-	v.sets[rank] = v.sets[rank][:n]
+	n := len(s.sets[rank]) - 1
+	saved := s.sets[rank][n]
+	s.sets[rank] = s.sets[rank][:n]
 	if n == 0 {
-		delete(v.sets, rank)
+		delete(s.sets, rank)
 	}
 
-	v.cfg.Library.Remove(v.cfg.Job, saved.store)
-	v.wg.Go(func() {
+	s.cfg.Library.Remove(s.cfg.Job, saved.store)
+	s.wg.Go(func() {
 		defer saved.store.Close()
-		done(v.export(saved, dir))
+		done(s.export(saved, dir))
 	})
 }
 
-func (v *Saves) export(saved savedSet, dir string) error {
+func (s *Saves) export(saved savedSet, dir string) error {
 	ctx, cancel := context.WithTimeout(context.Background(), SaveTimeout)
 	defer cancel()
 
-	if err := v.cfg.Out.Umask.MkdirAll(v.cfg.Out.Root, dir, 0o777); err != nil {
+	if err := s.cfg.Out.Umask.MkdirAll(s.cfg.Out.Root, dir, 0o777); err != nil {
 		return err
 	}
-	root, err := v.cfg.Out.Root.OpenRoot(dir)
+	root, err := s.cfg.Out.Root.OpenRoot(dir)
 	if err != nil {
 		return err
 	}
@@ -136,12 +136,12 @@ func (v *Saves) export(saved savedSet, dir string) error {
 
 	request := staging.ResultRequest{
 		Request: localRequest(ctx, saved.store, saved.set),
-		Room:    v.outputs.Room(),
-		Umask:   v.cfg.Out.Umask,
+		Room:    s.outputs.Room(),
+		Umask:   s.cfg.Out.Umask,
 	}
 	files, err := new(staging.Gathered).Fetch(ctx, request, root)
 	if err == nil {
-		v.outputs.Substitutes.WarnIn(filepath.ToSlash(dir), files.Substitutes)
+		s.outputs.Substitutes.WarnIn(filepath.ToSlash(dir), files.Substitutes)
 	}
 	return err
 }
@@ -151,61 +151,61 @@ const maxNamed = 3
 
 // Keep discards all saved sets of a rank except the one with the given root. It returns the number of
 // files in that set and their first names.
-func (v *Saves) Keep(rank uint32, root wire.Digest) (files int, names []string) {
-	v.mu.Lock()
-	defer v.mu.Unlock()
+func (s *Saves) Keep(rank uint32, root wire.Digest) (files int, names []string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
 
 	var kept []savedSet
-	for _, one := range v.sets[rank] {
+	for _, one := range s.sets[rank] {
 		if one.set.Root == root && len(kept) == 0 {
 			kept = append(kept, one)
 			continue
 		}
-		v.cfg.Library.Remove(v.cfg.Job, one.store)
-		v.wg.Go(func() { one.store.Close() }) // ignore errors: remaining files are removed with the run's state directory
+		s.cfg.Library.Remove(s.cfg.Job, one.store)
+		s.wg.Go(func() { one.store.Close() }) // ignore errors: remaining files are removed with the run's state directory
 	}
 
 	if len(kept) == 0 {
-		delete(v.sets, rank)
+		delete(s.sets, rank)
 		return 0, nil
 	}
-	v.sets[rank] = kept
+	s.sets[rank] = kept
 	return kept[0].files, kept[0].names
 }
 
 // Close writes the saved files of unfinished workers to their directories in the output, and releases all
 // sets.
-func (v *Saves) Close() {
-	v.wg.Wait()
+func (s *Saves) Close() {
+	s.wg.Wait()
 
 	ctx, cancel := context.WithTimeout(context.Background(), SaveTimeout)
 	defer cancel()
-	v.mu.Lock()
-	defer v.mu.Unlock()
+	s.mu.Lock()
+	defer s.mu.Unlock()
 
-	for rank, sets := range v.sets {
+	for rank, sets := range s.sets {
 		last := sets[len(sets)-1]
 		request := staging.ResultRequest{
 			Request:    localRequest(ctx, last.store, last.set),
-			Umask:      v.cfg.Out.Umask,
-			Downloaded: func() error { return v.outputs.makeRoom(rank) },
+			Umask:      s.cfg.Out.Umask,
+			Downloaded: func() error { return s.outputs.makeRoom(rank) },
 		}
 
-		files, err := v.outputs.sets.Fetch(ctx, request, rank, last.attempt)
+		files, err := s.outputs.sets.Fetch(ctx, request, rank, last.attempt)
 		switch {
 		case errors.Is(err, staging.ErrSuperseded): // a later attempt's results are already there
 		case err != nil:
-			v.cfg.Events.Emit(record.ErrorWarning("", fmt.Errorf("the files that worker %d saved when it was stopped are lost: %w", rank, err)))
+			s.cfg.Events.Emit(record.ErrorWarning("", fmt.Errorf("the files that worker %d saved when it was stopped are lost: %w", rank, err)))
 		default:
-			v.cfg.Events.Emit(record.Warned{Text: fmt.Sprintf("worker %d did not finish; the files that it saved when it was stopped are in %s", rank, filepath.Join(v.cfg.Out.Path, record.WorkerName(int(rank))))})
-			v.outputs.Substitutes.WarnIn(record.WorkerName(int(rank)), files.Substitutes)
+			s.cfg.Events.Emit(record.Warned{Text: fmt.Sprintf("worker %d did not finish; the files that it saved when it was stopped are in %s", rank, filepath.Join(s.cfg.Out.Path, record.WorkerName(int(rank))))})
+			s.outputs.Substitutes.WarnIn(record.WorkerName(int(rank)), files.Substitutes)
 			// Remove the checkpoint's marker file; most results have none.
-			v.cfg.Out.Root.Remove(filepath.Join(record.WorkerName(int(rank)), snapshot.MarkerName))
+			s.cfg.Out.Root.Remove(filepath.Join(record.WorkerName(int(rank)), snapshot.MarkerName))
 		}
 
 		for _, set := range sets {
 			set.store.Close()
 		}
 	}
-	clear(v.sets)
+	clear(s.sets)
 }

@@ -46,11 +46,11 @@ type Demand struct {
 }
 
 // Demand registers a job that is about to be submitted. The caller must finally call [Demand.Forget].
-func (u *Supply) Demand(id wire.JobID, j sites.Needs, needs wire.Requirements) *Demand {
-	d := &Demand{u: u, id: id, job: j, needs: needs, excluded: make(map[wire.NodeID]error), ranks: make(map[uint32]job.Change)}
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	u.demands = append(u.demands, d)
+func (sup *Supply) Demand(id wire.JobID, j sites.Needs, needs wire.Requirements) *Demand {
+	d := &Demand{u: sup, id: id, job: j, needs: needs, excluded: make(map[wire.NodeID]error), ranks: make(map[uint32]job.Change)}
+	sup.mu.Lock()
+	defer sup.mu.Unlock()
+	sup.demands = append(sup.demands, d)
 	return d
 }
 

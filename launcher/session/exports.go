@@ -20,8 +20,8 @@ import (
 // A Refusal is the error that a hub reports when it cannot read an input.
 type Refusal struct{ Site, Reason string }
 
-func (e *Refusal) Error() string {
-	return gat.SiteErrorf(e.Site, "%s", e.Reason).Error()
+func (r *Refusal) Error() string {
+	return gat.SiteErrorf(r.Site, "%s", r.Reason).Error()
 }
 
 // Exports are the inputs of a job that are stored at sites. The zero value is ready to use, and is safe
@@ -56,7 +56,7 @@ type export struct {
 
 // Add asks the hub of a site to serve files, and waits until it is ready. The hub reads no content until a pilot asks for
 // it. The error is a [*Refusal] if the request is invalid or the hub cannot open the input.
-func (x *Exports) Add(ctx context.Context, h Hubs, want Export) (err error) {
+func (exp *Exports) Add(ctx context.Context, h Hubs, want Export) (err error) {
 	site := want.Site
 	request := wire.Export{Src: want.Src, Secret: want.Secret, Whole: want.Whole, Sites: bandwidths(h.sites)}
 	e := &export{agent: h.agent, site: site, dst: want.Dst, request: request}
@@ -91,7 +91,7 @@ func (x *Exports) Add(ctx context.Context, h Hubs, want Export) (err error) {
 			lastReply = time.Now()
 		default:
 			e.stamp = e.last.Stamp
-			x.add(ctx, e)
+			exp.add(ctx, e)
 			return nil
 		}
 
@@ -101,13 +101,13 @@ func (x *Exports) Add(ctx context.Context, h Hubs, want Export) (err error) {
 	}
 }
 
-func (x *Exports) add(ctx context.Context, e *export) {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	x.list = append(x.list, e)
-	if x.stop == nil {
-		ctx, x.stop = context.WithCancel(context.WithoutCancel(ctx))
-		x.following.Go(func() { x.follow(ctx) })
+func (exp *Exports) add(ctx context.Context, e *export) {
+	exp.mu.Lock()
+	defer exp.mu.Unlock()
+	exp.list = append(exp.list, e)
+	if exp.stop == nil {
+		ctx, exp.stop = context.WithCancel(context.WithoutCancel(ctx))
+		exp.following.Go(func() { exp.follow(ctx) })
 	}
 }
 
@@ -127,61 +127,61 @@ func (e *export) end(ctx context.Context) {
 
 // End fetches the final transfer statistics from the hubs, and asks them to stop exporting the inputs. A
 // second call does nothing.
-func (x *Exports) End(ctx context.Context) {
-	x.mu.Lock()
-	list, stop := x.list, x.stop
-	x.stop = nil
-	x.mu.Unlock()
+func (exp *Exports) End(ctx context.Context) {
+	exp.mu.Lock()
+	list, stop := exp.list, exp.stop
+	exp.stop = nil
+	exp.mu.Unlock()
 	if stop == nil {
 		return
 	}
 	stop()
-	x.following.Wait()
-	x.update(ctx)
+	exp.following.Wait()
+	exp.update(ctx)
 	for _, e := range list {
 		e.end(ctx)
 	}
 }
 
 // Inputs returns the exported inputs in the form that a job's specification uses.
-func (x *Exports) Inputs() (list []wire.SiteInput) {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	for _, e := range x.list {
+func (exp *Exports) Inputs() (list []wire.SiteInput) {
+	exp.mu.Lock()
+	defer exp.mu.Unlock()
+	for _, e := range exp.list {
 		list = append(list, wire.SiteInput{Hub: e.hub, Key: e.request.Key, Path: e.dst, Site: e.site, Src: e.request.Src, Stamp: e.stamp})
 	}
 	return list
 }
 
 // follow polls the hubs for their transfer progress until ctx is done.
-func (x *Exports) follow(ctx context.Context) {
+func (exp *Exports) follow(ctx context.Context) {
 	for backoff.Sleep(ctx, reportInterval) {
-		x.update(ctx)
+		exp.update(ctx)
 	}
 }
 
 // update polls each hub once. If a hub does not answer in time, its previous answer is kept.
-func (x *Exports) update(ctx context.Context) {
+func (exp *Exports) update(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, reportInterval)
 	defer cancel()
-	x.mu.Lock()
-	list := x.list
-	x.mu.Unlock()
+	exp.mu.Lock()
+	list := exp.list
+	exp.mu.Unlock()
 	for _, e := range list {
 		if answer, err := e.ask(ctx); err == nil {
-			x.mu.Lock()
+			exp.mu.Lock()
 			e.last = answer
-			x.mu.Unlock()
+			exp.mu.Unlock()
 		}
 	}
 }
 
 // With returns p, the progress of the inputs sent by the launcher, with the progress reported by the hubs
 // added.
-func (x *Exports) With(p swarm.Progress) swarm.Progress {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	for _, e := range x.list {
+func (exp *Exports) With(p swarm.Progress) swarm.Progress {
+	exp.mu.Lock()
+	defer exp.mu.Unlock()
+	for _, e := range exp.list {
 		served := swarm.Progress{Size: e.last.Size, Waiting: e.last.Waiting, Missing: e.last.Missing}
 		for _, l := range e.last.Links {
 			from := cmp.Or(l.From.Site, e.site)

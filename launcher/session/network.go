@@ -82,25 +82,25 @@ func (s *Session) listen() error {
 // events on to the jobs.
 type receiver struct{ *Session }
 
-func (h receiver) Collect(ctx context.Context, c core.Collect) error { return h.jobs.Collect(ctx, c) }
+func (r receiver) Collect(ctx context.Context, c core.Collect) error { return r.jobs.Collect(ctx, c) }
 
-func (h receiver) Event(e core.Event) {
-	h.jobs.Event(e)
+func (r receiver) Event(e core.Event) {
+	r.jobs.Event(e)
 	switch e := e.(type) {
 	case core.PeerUp:
-		h.peerUp(e.Peer)
+		r.peerUp(e.Peer)
 	case core.PeersDown:
 		for _, p := range e.Peers {
-			h.peerDown(p, e.Reason)
+			r.peerDown(p, e.Reason)
 		}
 	case core.Remains:
-		if site := h.Site(e.Peer.Site); site != nil {
+		if site := r.Site(e.Peer.Site); site != nil {
 			site.NoteRemains(e)
 		}
 	case agent.LimitReached:
-		h.limitReached(e)
+		r.limitReached(e)
 	case core.JobEnded:
-		h.requestSave() // the job's pilots may exit now
+		r.requestSave() // the job's pilots may exit now
 	}
 }
 

@@ -71,29 +71,29 @@ func newSupply(pilots Pilots, giveUp func(wire.JobID)) *Supply {
 
 // Drain declares that no job will follow the current ones. As soon as these have ended, the sites
 // stop starting and replacing pilots.
-func (u *Supply) Drain() {
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	u.draining = true
-	u.checkDrained()
+func (sup *Supply) Drain() {
+	sup.mu.Lock()
+	defer sup.mu.Unlock()
+	sup.draining = true
+	sup.checkDrained()
 }
 
 // checkDrained ends all demand for pilots if Drain was called and the last job has ended. The caller must
-// hold u.mu.
-func (u *Supply) checkDrained() {
-	if u.draining && !slices.ContainsFunc(u.demands, func(d *Demand) bool { return !d.over }) {
-		u.close()
+// hold sup.mu.
+func (sup *Supply) checkDrained() {
+	if sup.draining && !slices.ContainsFunc(sup.demands, func(d *Demand) bool { return !d.over }) {
+		sup.close()
 	}
 }
 
 // close ends all demand for pilots.
-func (u *Supply) close() { u.over.Store(true) }
+func (sup *Supply) close() { sup.over.Store(true) }
 
 // jobs returns the IDs of the jobs that are registered with [Supply.Demand].
-func (u *Supply) jobs() (ids []wire.JobID) {
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	for _, d := range u.demands {
+func (sup *Supply) jobs() (ids []wire.JobID) {
+	sup.mu.Lock()
+	defer sup.mu.Unlock()
+	for _, d := range sup.demands {
 		ids = append(ids, d.id)
 	}
 	return ids
@@ -101,112 +101,112 @@ func (u *Supply) jobs() (ids []wire.JobID) {
 
 // Expect records that a site is about to be added. No job is ended for lack of pilots until the returned
 // function is called. It implements [provision.Observer].
-func (u *Supply) Expect() (added func()) {
-	u.update(func() { u.undetected++ })
-	return func() { u.update(func() { u.undetected-- }) }
+func (sup *Supply) Expect() (added func()) {
+	sup.update(func() { sup.undetected++ })
+	return func() { sup.update(func() { sup.undetected-- }) }
 }
 
 // add adds a site.
-func (u *Supply) add(r source) {
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	u.sites = append(u.sites, r)
+func (sup *Supply) add(r source) {
+	sup.mu.Lock()
+	defer sup.mu.Unlock()
+	sup.sites = append(sup.sites, r)
 }
 
 // SiteAdded implements [provision.Observer].
-func (u *Supply) SiteAdded(site *provision.Site) { u.add(site) }
+func (sup *Supply) SiteAdded(site *provision.Site) { sup.add(site) }
 
 // Workload implements [provision.Demand].
-func (u *Supply) Workload() provision.Workload {
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	required := u.required
-	for _, d := range u.demands {
+func (sup *Supply) Workload() provision.Workload {
+	sup.mu.Lock()
+	defer sup.mu.Unlock()
+	required := sup.required
+	for _, d := range sup.demands {
 		if !d.over {
 			required = max(required, d.job.Walltime)
 		}
 	}
 
 	load := provision.Workload{
-		Jobs:         len(u.demands),
-		MinCores:     u.minCores(),
-		Walltime:     u.longestWalltime(),
-		SoftWalltime: u.walltime > 0,
+		Jobs:         len(sup.demands),
+		MinCores:     sup.minCores(),
+		Walltime:     sup.longestWalltime(),
+		SoftWalltime: sup.walltime > 0,
 		Required:     required,
 	}
-	if !u.renews() && len(u.demands) == 1 && u.demands[0].tasks > 0 {
-		load.OnlySweep, load.Unplaced = !u.demands[0].lacksOwnPilot(), u.demands[0].unplaced()
+	if !sup.renews() && len(sup.demands) == 1 && sup.demands[0].tasks > 0 {
+		load.OnlySweep, load.Unplaced = !sup.demands[0].lacksOwnPilot(), sup.demands[0].unplaced()
 	}
 	return load
 }
 
 // allSites returns the sites.
-func (u *Supply) allSites() []source {
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	return u.sites[:len(u.sites):len(u.sites)]
+func (sup *Supply) allSites() []source {
+	sup.mu.Lock()
+	defer sup.mu.Unlock()
+	return sup.sites[:len(sup.sites):len(sup.sites)]
 }
 
 // Over reports whether no job is left and none will follow. It takes no lock.
-func (u *Supply) Over() bool { return u.over.Load() }
+func (sup *Supply) Over() bool { return sup.over.Load() }
 
 // full reports whether the jobs have all the workers that they want.
-func (u *Supply) full() bool {
-	if u.Over() {
+func (sup *Supply) full() bool {
+	if sup.Over() {
 		return true
 	}
 
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	for _, d := range u.demands {
+	sup.mu.Lock()
+	defer sup.mu.Unlock()
+	for _, d := range sup.demands {
 		lacksWorkers := !d.over && d.count(job.Running, job.Exited, job.Done) < d.job.Workers
 		if lacksWorkers || d.lacksOwnPilot() {
 			return false
 		}
 	}
-	return len(u.demands) > 0
+	return len(sup.demands) > 0
 }
 
 // NextChange returns a channel that is closed when the pilots, the sites or the jobs next change.
-func (u *Supply) NextChange() <-chan struct{} {
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	return u.changed
+func (sup *Supply) NextChange() <-chan struct{} {
+	sup.mu.Lock()
+	defer sup.mu.Unlock()
+	return sup.changed
 }
 
 // Short reports whether the running pilots have room for fewer workers than the jobs want. It omits jobs
 // that may not run at the given site. It also returns a channel that is closed when the answer may have
 // changed.
-func (u *Supply) Short(site string) (bool, <-chan struct{}) {
-	u.mu.Lock()
-	defer u.mu.Unlock()
+func (sup *Supply) Short(site string) (bool, <-chan struct{}) {
+	sup.mu.Lock()
+	defer sup.mu.Unlock()
 	part := 0.0 // the fraction of all pilots' capacity that the jobs need
-	for _, d := range u.demands {
+	for _, d := range sup.demands {
 		if d.lacksOwnPilot() && d.needs.AllowsSite(site) {
-			return true, u.changed
+			return true, sup.changed
 		}
 		if !d.over && d.needs.AllowsSite(site) {
 			part += float64(d.job.Workers) / float64(d.room())
 		}
 	}
-	return part > 1, u.changed
+	return part > 1, sup.changed
 }
 
 // Unpaid returns, for the jobs that may run at a cloud site, the room that the sites which cost nothing
 // have, whether those sites may provide more, and how many workers the jobs need to start. It also
 // returns the jobs that have failed to start at the site. They do not count as jobs that may run there.
-func (u *Supply) Unpaid(site string) (b budget.Demand, unfit []wire.JobID) {
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	b.More, b.Opened = u.undetected > 0, u.largestNew[site]
-	delete(u.largestNew, site)
+func (sup *Supply) Unpaid(site string) (b budget.Demand, unfit []wire.JobID) {
+	sup.mu.Lock()
+	defer sup.mu.Unlock()
+	b.More, b.Opened = sup.undetected > 0, sup.largestNew[site]
+	delete(sup.largestNew, site)
 	var (
 		unpaidWork int  // workers of the jobs that have room at sites which cost nothing
 		stranded   bool // a job is restricted to sites without such room
 		shared     bool // a job may also run at another cloud site
 	)
 
-	for _, d := range u.demands {
+	for _, d := range sup.demands {
 		if d.over {
 			continue
 		}
@@ -264,10 +264,10 @@ func (d *Demand) unpaidRoom() (room int) {
 }
 
 // minCores returns the number of cores that the smallest worker needs, where 0 means one slot. The
-// caller must hold u.mu.
-func (u *Supply) minCores() int {
+// caller must hold sup.mu.
+func (sup *Supply) minCores() int {
 	least := -1
-	for _, d := range u.demands {
+	for _, d := range sup.demands {
 		if !d.over && (least < 0 || d.job.Cores < least) {
 			least = d.job.Cores
 		}
@@ -276,12 +276,12 @@ func (u *Supply) minCores() int {
 }
 
 // longestWalltime returns the longest time for which a worker needs a pilot, or 0 if that is unknown. The
-// caller must hold u.mu.
-func (u *Supply) longestWalltime() (longest time.Duration) {
-	if u.walltime > 0 {
-		return u.pilotTime()
+// caller must hold sup.mu.
+func (sup *Supply) longestWalltime() (longest time.Duration) {
+	if sup.walltime > 0 {
+		return sup.pilotTime()
 	}
-	for _, d := range u.demands {
+	for _, d := range sup.demands {
 		if d.over {
 			continue
 		}
@@ -294,58 +294,58 @@ func (u *Supply) longestWalltime() (longest time.Duration) {
 }
 
 // gaveUp reports whether a job was ended for lack of pilots.
-func (u *Supply) gaveUp() bool {
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	return slices.ContainsFunc(u.demands, func(d *Demand) bool { return d.failed != nil })
+func (sup *Supply) gaveUp() bool {
+	sup.mu.Lock()
+	defer sup.mu.Unlock()
+	return slices.ContainsFunc(sup.demands, func(d *Demand) bool { return d.failed != nil })
 }
 
 // nudge makes the sites check whether more pilots are wanted.
-func (u *Supply) nudge() {
-	for _, r := range u.allSites() {
+func (sup *Supply) nudge() {
+	for _, r := range sup.allSites() {
 		r.Nudge()
 	}
 }
 
 // peerUp records a node that has joined. It ignores nodes that are not pilots.
-func (u *Supply) peerUp(p wire.Peer) {
+func (sup *Supply) peerUp(p wire.Peer) {
 	if p.Role != wire.RolePilot {
 		return
 	}
 
 	// Count the pilot before its site stops expecting it. Otherwise a job could be ended for lack of
 	// pilots between the two steps.
-	u.mu.Lock()
-	u.peers[p.ID] = p
-	u.remember(p, false)
-	u.mu.Unlock()
+	sup.mu.Lock()
+	sup.peers[p.ID] = p
+	sup.remember(p, false)
+	sup.mu.Unlock()
 
-	if r := u.site(p.Site); r != nil {
+	if r := sup.site(p.Site); r != nil {
 		r.PilotUp(p)
 	}
-	u.Changed()
+	sup.Changed()
 }
 
 // peerDown records that a node is gone. It ignores nodes that are not pilots.
-func (u *Supply) peerDown(p wire.Peer, reason wire.Reason) {
+func (sup *Supply) peerDown(p wire.Peer, reason wire.Reason) {
 	if p.Role != wire.RolePilot {
 		return
 	}
 
-	u.mu.Lock()
-	delete(u.lifetimes, p.ID) // forget the pilot's end time first, or the site would request an extra replacement
-	u.mu.Unlock()
-	if r := u.site(p.Site); r != nil {
+	sup.mu.Lock()
+	delete(sup.lifetimes, p.ID) // forget the pilot's end time first, or the site would request an extra replacement
+	sup.mu.Unlock()
+	if r := sup.site(p.Site); r != nil {
 		r.PilotDown(p, reason)
 	}
 
-	u.update(func() {
-		delete(u.peers, p.ID)
-		u.remember(p, reason.Code == wire.ReasonNoWork)
+	sup.update(func() {
+		delete(sup.peers, p.ID)
+		sup.remember(p, reason.Code == wire.ReasonNoWork)
 	})
 }
 
-func (u *Supply) site(name string) source { return named(u.allSites(), name) }
+func (sup *Supply) site(name string) source { return named(sup.allSites(), name) }
 
 func named(sites []source, name string) source {
 	for _, r := range sites {
@@ -357,23 +357,23 @@ func named(sites []source, name string) source {
 }
 
 // Changed implements [provision.Observer].
-func (u *Supply) Changed() { u.update(func() {}) }
+func (sup *Supply) Changed() { sup.update(func() {}) }
 
 // update runs f under the lock, and then ends the jobs that can no longer get their pilots.
-func (u *Supply) update(f func()) {
-	u.mu.Lock()
-	defer u.mu.Unlock()
+func (sup *Supply) update(f func()) {
+	sup.mu.Lock()
+	defer sup.mu.Unlock()
 	f()
-	close(u.changed)
-	u.changed = make(chan struct{})
+	close(sup.changed)
+	sup.changed = make(chan struct{})
 
 	waiting := func(d *Demand) bool { return d.opened && !d.over && d.failed == nil }
-	if u.undetected > 0 || !slices.ContainsFunc(u.demands, waiting) {
+	if sup.undetected > 0 || !slices.ContainsFunc(sup.demands, waiting) {
 		return
 	}
 
-	growing := slices.DeleteFunc(slices.Clone(u.sites), func(r source) bool { return !r.MayGrow() })
-	for _, d := range u.demands {
+	growing := slices.DeleteFunc(slices.Clone(sup.sites), func(r source) bool { return !r.MayGrow() })
+	for _, d := range sup.demands {
 		d.awaitsGuests = false
 		if waiting(d) && !slices.ContainsFunc(growing, func(r source) bool { return d.mayFit(r.Name()) }) {
 			d.failIfNoRoom()
@@ -382,33 +382,33 @@ func (u *Supply) update(f func()) {
 }
 
 // Peer returns the description of a pilot that is up, or the zero value if there is no such pilot.
-func (u *Supply) Peer(id wire.NodeID) wire.Peer {
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	return u.peers[id]
+func (sup *Supply) Peer(id wire.NodeID) wire.Peer {
+	sup.mu.Lock()
+	defer sup.mu.Unlock()
+	return sup.peers[id]
 }
 
 // Pilots returns the pilots that are up.
-func (u *Supply) Pilots() []wire.Peer {
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	return slices.SortedFunc(maps.Values(u.peers), func(a, b wire.Peer) int { return a.ID.Compare(b.ID) })
+func (sup *Supply) Pilots() []wire.Peer {
+	sup.mu.Lock()
+	defer sup.mu.Unlock()
+	return slices.SortedFunc(maps.Values(sup.peers), func(a, b wire.Peer) int { return a.ID.Compare(b.ID) })
 }
 
 // AwaitPilot waits until a pilot of the named site is up, and returns it. It reports false if the site cannot
 // provide one, or if ctx ends.
-func (u *Supply) AwaitPilot(ctx context.Context, site string) (pilot wire.Peer, ok bool) {
+func (sup *Supply) AwaitPilot(ctx context.Context, site string) (pilot wire.Peer, ok bool) {
 	for {
-		changed := u.NextChange()
-		for _, p := range u.Pilots() {
+		changed := sup.NextChange()
+		for _, p := range sup.Pilots() {
 			if p.Site == site {
 				return p, true
 			}
 		}
 
-		s := u.site(site)
+		s := sup.site(site)
 		siteExhausted := s != nil && !s.MayGrow()
-		if siteExhausted || u.Exhausted() != nil {
+		if siteExhausted || sup.Exhausted() != nil {
 			return pilot, false
 		}
 
@@ -422,14 +422,14 @@ func (u *Supply) AwaitPilot(ctx context.Context, site string) (pilot wire.Peer, 
 
 // Exhausted returns an error with the sites' failures if no pilot is up and no site can provide one.
 // Otherwise it returns nil.
-func (u *Supply) Exhausted() error {
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	if u.undetected > 0 || len(u.peers) > 0 || slices.ContainsFunc(u.sites, source.MayGrow) {
+func (sup *Supply) Exhausted() error {
+	sup.mu.Lock()
+	defer sup.mu.Unlock()
+	if sup.undetected > 0 || len(sup.peers) > 0 || slices.ContainsFunc(sup.sites, source.MayGrow) {
 		return nil
 	}
 	errs := []error{errors.New("no pilot could be started at any site")}
-	for _, r := range u.sites {
+	for _, r := range sup.sites {
 		errs = append(errs, r.Failure())
 	}
 	return errors.Join(errs...)

@@ -29,29 +29,29 @@ type lifetime struct{ end, renew time.Time }
 
 // renews reports whether pilots outlive jobs. Such pilots exit after their idle time or at the end of
 // their wall time. A site starts new ones only for work that they could do and the running pilots cannot.
-func (u *Supply) renews() bool { return u.idle > 0 }
+func (sup *Supply) renews() bool { return sup.idle > 0 }
 
 // tick makes the sites re-check the demand, because it changes with time: wall times run out, and jobs
 // wait longer than longWait. It also ends the jobs that have waited for guests in vain.
-func (u *Supply) tick() {
-	if u.renews() {
-		u.nudge()
+func (sup *Supply) tick() {
+	if sup.renews() {
+		sup.nudge()
 	}
-	u.mu.Lock()
-	waiting := slices.ContainsFunc(u.demands, func(d *Demand) bool { return d.awaitsGuests })
-	u.mu.Unlock()
+	sup.mu.Lock()
+	waiting := slices.ContainsFunc(sup.demands, func(d *Demand) bool { return d.awaitsGuests })
+	sup.mu.Unlock()
 	if waiting {
-		u.Changed()
+		sup.Changed()
 	}
 }
 
-// remember adds a pilot that joins or leaves to the history of its site. The caller must hold u.mu.
-func (u *Supply) remember(p wire.Peer, idledOut bool) {
-	if !u.renews() || p.Offer.Slots == 0 {
+// remember adds a pilot that joins or leaves to the history of its site. The caller must hold sup.mu.
+func (sup *Supply) remember(p wire.Peer, idledOut bool) {
+	if !sup.renews() || p.Offer.Slots == 0 {
 		return
 	}
 
-	h := u.seen[p.Site]
+	h := sup.seen[p.Site]
 	p.Offer.Busy = 0
 	alike := func(o wire.Peer) bool {
 		return o.Platform == p.Platform && flood.RoundOffer(o.Offer) == flood.RoundOffer(p.Offer)
@@ -60,40 +60,40 @@ func (u *Supply) remember(p wire.Peer, idledOut bool) {
 		h.kinds = append(h.kinds, p)
 	}
 	h.idledOut = h.idledOut || idledOut
-	u.seen[p.Site] = h
+	sup.seen[p.Site] = h
 }
 
 // Lasts records the wall time of a pilot that has just joined, and the longest wall time that its site
 // allows. Zero means unknown for both.
-func (u *Supply) Lasts(now time.Time, p wire.Peer, walltime, longest time.Duration) {
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	if !u.renews() {
+func (sup *Supply) Lasts(now time.Time, p wire.Peer, walltime, longest time.Duration) {
+	sup.mu.Lock()
+	defer sup.mu.Unlock()
+	if !sup.renews() {
 		return
 	}
-	h := u.seen[p.Site]
+	h := sup.seen[p.Site]
 	h.longest = longest
-	u.seen[p.Site] = h
+	sup.seen[p.Site] = h
 	if end := now.Round(0).Add(walltime); walltime > 0 {
-		u.lifetimes[p.ID] = lifetime{end, end.Add(-min(renewAhead, walltime*2/3))}
+		sup.lifetimes[p.ID] = lifetime{end, end.Add(-min(renewAhead, walltime*2/3))}
 	}
 }
 
 // Wants reports whether there is work for more pilots at a site. It also returns the number of the site's
 // running pilots whose wall time ends too soon for that work.
-func (u *Supply) Wants(now time.Time, site string) (wanted bool, ending int) {
-	if !u.renews() {
-		return !u.full(), 0
+func (sup *Supply) Wants(now time.Time, site string) (wanted bool, ending int) {
+	if !sup.renews() {
+		return !sup.full(), 0
 	}
 
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	if len(u.seen) == 0 {
+	sup.mu.Lock()
+	defer sup.mu.Unlock()
+	if len(sup.seen) == 0 {
 		return true, 0 // no pilot has joined yet, and the user waits for the first slot
 	}
 
 	part, lacking := 0.0, false
-	for _, d := range u.demands {
+	for _, d := range sup.demands {
 		work, placed := d.work(), d.count(job.Granted, job.Staging, job.Running)
 		want := min(work, d.job.Workers)
 		if !d.opened || d.over || want <= 0 {
@@ -105,8 +105,8 @@ func (u *Supply) Wants(now time.Time, site string) (wanted bool, ending int) {
 
 		room, late := 0, 0
 		safe := d.job.Walltime > 0 && placed >= work // all remaining work runs on pilots with enough time left
-		for id, p := range u.peers {
-			l, ends := u.lifetimes[id]
+		for id, p := range sup.peers {
+			l, ends := sup.lifetimes[id]
 			hasTime := now.Before(l.renew) && now.Add(d.needs.Walltime).Before(l.end)
 			if safe || !ends || hasTime {
 				room += d.fit(p)
@@ -131,9 +131,9 @@ func (u *Supply) Wants(now time.Time, site string) (wanted bool, ending int) {
 // pilotTime returns the wall time to request when the session has a minimum wall time (see [Pilots]). The
 // result is kept short, because schedulers start short jobs sooner. It is 0, meaning the queue's own
 // limit, while a program of unknown duration is running.
-func (u *Supply) pilotTime() time.Duration {
-	longest := u.walltime
-	for _, d := range u.demands {
+func (sup *Supply) pilotTime() time.Duration {
+	longest := sup.walltime
+	for _, d := range sup.demands {
 		switch {
 		case d.over:
 		case d.job.Walltime == 0 && d.began && d.work() == cmp.Or(d.tasks, d.job.Workers):

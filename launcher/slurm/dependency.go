@@ -23,16 +23,16 @@ const (
 // stateCounts counts jobs by state. Pending jobs also count as unfinished. Cancelled jobs count as failed.
 type stateCounts struct{ pending, unfinished, failed int }
 
-func (t *stateCounts) add(s State, n int) {
+func (c *stateCounts) add(s State, n int) {
 	switch s {
 	case "", Completed:
 	case Pending:
-		t.pending += n
-		t.unfinished += n
+		c.pending += n
+		c.unfinished += n
 	case Running:
-		t.unfinished += n
+		c.unfinished += n
 	default:
-		t.failed += n
+		c.failed += n
 	}
 }
 

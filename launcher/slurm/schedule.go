@@ -114,8 +114,8 @@ func (q *Queue) schedule(now time.Time, free capacity) {
 // resources is an amount of slots, GPUs and memory: the total of a session's pilots, or the needs of a job.
 type resources struct{ slots, gpus, memory int64 }
 
-func (a resources) within(b resources) bool {
-	return a.slots <= b.slots && a.gpus <= max(b.gpus, 0) && a.memory <= max(b.memory, 0)
+func (r resources) within(b resources) bool {
+	return r.slots <= b.slots && r.gpus <= max(b.gpus, 0) && r.memory <= max(b.memory, 0)
 }
 
 // capacity estimates which jobs the session could start now. The session decides where they run.
@@ -144,10 +144,10 @@ func capacityOf(info frontend.Info) capacity {
 	return r
 }
 
-func (r *capacity) need(s *jobscript.Script) resources {
+func (c *capacity) need(s *jobscript.Script) resources {
 	hosts := int64(max(s.Hosts, 1))
-	a := resources{slots: hosts * ((int64(s.Cores) + r.slotCores - 1) / r.slotCores), gpus: hosts * int64(s.GPUs)}
-	if r.all.memory > 0 { // count memory only if the pilots report theirs
+	a := resources{slots: hosts * ((int64(s.Cores) + c.slotCores - 1) / c.slotCores), gpus: hosts * int64(s.GPUs)}
+	if c.all.memory > 0 { // count memory only if the pilots report theirs
 		a.memory = hosts * s.Memory
 	}
 	return a
@@ -155,25 +155,25 @@ func (r *capacity) need(s *jobscript.Script) resources {
 
 // use subtracts the needs of a job in the session from the free resources. It ignores a job that is larger
 // than all pilots together, because that job takes nothing from others.
-func (r *capacity) use(s *jobscript.Script) {
-	if a := r.need(s); a.within(r.all) {
-		r.free = resources{r.free.slots - a.slots, r.free.gpus - a.gpus, r.free.memory - a.memory}
+func (c *capacity) use(s *jobscript.Script) {
+	if a := c.need(s); a.within(c.all) {
+		c.free = resources{c.free.slots - a.slots, c.free.gpus - a.gpus, c.free.memory - a.memory}
 	}
 }
 
 // admit reports whether a job should be submitted to the session now. If so, it counts the job's resources
 // as used.
-func (r *capacity) admit(s *jobscript.Script) bool {
-	a := r.need(s)
-	switch fits := a.within(r.all); {
-	case a.within(r.free) && !r.reserved:
-	case r.requests > 0, !fits && r.requests == 0:
+func (c *capacity) admit(s *jobscript.Script) bool {
+	a := c.need(s)
+	switch fits := a.within(c.all); {
+	case a.within(c.free) && !c.reserved:
+	case c.requests > 0, !fits && c.requests == 0:
 		// Submit the job anyway: the session starts more pilots, or reports why it cannot.
-		r.requests--
+		c.requests--
 	default:
-		r.reserved = r.reserved || fits && a.slots > r.free.slots
+		c.reserved = c.reserved || fits && a.slots > c.free.slots
 		return false
 	}
-	r.use(s)
+	c.use(s)
 	return true
 }

@@ -88,31 +88,31 @@ type finder struct {
 }
 
 // findSources finds the project's own environment, and then the sources that are sent in addition.
-func (o *finder) findSources() (err error) {
-	if o.python, err = python.NewFinder(o.Query); err != nil {
+func (f *finder) findSources() (err error) {
+	if f.python, err = python.NewFinder(f.Query); err != nil {
 		return err
 	}
-	o.conda = condaenv.NewFinder(o.python)
-	o.pixi = pixi.NewFinder(o.python, o.conda)
-	if o.tools, err = pytool.NewFinder(o.python, o.conda); err != nil {
+	f.conda = condaenv.NewFinder(f.python)
+	f.pixi = pixi.NewFinder(f.python, f.conda)
+	if f.tools, err = pytool.NewFinder(f.python, f.conda); err != nil {
 		return err
 	}
 
-	own, err := o.findProject()
+	own, err := f.findProject()
 	if err != nil {
 		return err
 	}
-	o.Project = o.tools.WithStandIn(own)
-	o.others = o.conda.Others()
-	o.python.WarnAboutOwnExtensions()
+	f.Project = f.tools.WithStandIn(own)
+	f.others = f.conda.Others()
+	f.python.WarnAboutOwnExtensions()
 
 	for _, find := range []func(*source.Query) (source.Interpreter, error){renv.Find, julia.Find} {
-		s, err := find(o.Query)
+		s, err := find(f.Query)
 		if err != nil {
 			return err
 		}
 		if s != nil {
-			o.interpreters = append(o.interpreters, s)
+			f.interpreters = append(f.interpreters, s)
 		}
 	}
 	return nil
@@ -121,70 +121,70 @@ func (o *finder) findSources() (err error) {
 // findProject returns the source of the project's own environment, or nil if there is none. A job has at most
 // one such source. The flag --packages decides if it is given. Otherwise the first rule that returns a source
 // wins.
-func (o *finder) findProject() (source.Source, error) {
-	if o.Choice == source.Conda {
-		return o.conda.Requested()
+func (f *finder) findProject() (source.Source, error) {
+	if f.Choice == source.Conda {
+		return f.conda.Requested()
 	}
-	if o.Choice != "" {
-		return o.named(localfs.Absolute(o.Dir, o.Choice))
+	if f.Choice != "" {
+		return f.named(localfs.Absolute(f.Dir, f.Choice))
 	}
 
 	for _, rule := range []func() (source.Source, error){
 		// Tools that the command names, and that find their environment through the project.
-		o.pixi.Called,  // pixi run, which may in turn run any other tool
-		o.tools.Called, // poetry run and the like
+		f.pixi.Called,  // pixi run, which may in turn run any other tool
+		f.tools.Called, // poetry run and the like
 
 		// The environment in which a batch job was submitted.
-		o.submittedEnvironment,
+		f.submittedEnvironment,
 
 		// Other tools that the command names.
-		o.conda.Called,     // conda run, conda activate
-		o.python.UVCommand, // uv run, uvx
+		f.conda.Called,     // conda run, conda activate
+		f.python.UVCommand, // uv run, uvx
 
 		// The environment that the command would use on this machine.
-		o.pixi.Active,
-		o.conda.Active,
-		o.python.ActiveVirtualEnvironment,
+		f.pixi.Active,
+		f.conda.Active,
+		f.python.ActiveVirtualEnvironment,
 
 		// The files of the project.
-		o.condaFiles,      // pixi.toml, conda-lock.yml, environment.yml
-		o.pythonFiles,     // uv.lock and other lock files, requirements.txt
-		o.python.Unlisted, // inline metadata, .venv
+		f.condaFiles,      // pixi.toml, conda-lock.yml, environment.yml
+		f.pythonFiles,     // uv.lock and other lock files, requirements.txt
+		f.python.Unlisted, // inline metadata, .venv
 	} {
 		if s, err := rule(); s != nil || err != nil {
 			return s, err
 		}
 	}
 
-	o.python.WarnAboutSystemPackages()
+	f.python.WarnAboutSystemPackages()
 	return nil, nil
 }
 
 // submittedEnvironment is the rule for Options.Prefix.
-func (o *finder) submittedEnvironment() (source.Source, error) {
+func (f *finder) submittedEnvironment() (source.Source, error) {
 	switch {
-	case envdir.IsConda(o.Prefix):
-		return o.conda.Submitted(), nil
-	case o.Prefix == "" || o.python.RunsUVProject():
+	case envdir.IsConda(f.Prefix):
+		return f.conda.Submitted(), nil
+	case f.Prefix == "" || f.python.RunsUVProject():
 		return nil, nil
 	}
-	return o.python.VirtualEnvironment(o.Prefix), nil
+	return f.python.VirtualEnvironment(f.Prefix), nil
 }
 
 // condaFiles is the rule for a project's pixi workspace, conda lock file or environment.yml, in that order. It
 // returns nil if the command would not use their packages. For Python, a lock file of a Python tool takes
 // precedence. So does requirements.txt if this machine has no conda tool.
-func (o *finder) condaFiles() (source.Source, error) {
-	lock := o.Nearest(python.LockFiles...)
-	mayBePython := o.python.IsUsed() || slices.Contains(o.Calls.Programs(), "")
+func (f *finder) condaFiles() (source.Source, error) {
+	lock := f.Nearest(python.LockFiles...)
+	mayBePython := f.python.IsUsed() || slices.Contains(f.Calls.Programs(), "")
 	if mayBePython && lock != "" {
 		return nil, nil
 	}
-	if !mayBePython && !o.MayNeedInstallation() {
+	if !mayBePython && !f.MayNeedInstallation() {
 		return nil, nil
 	}
 
-	for _, find := range []func() (source.Source, error){o.pixi.Workspace, o.conda.LockFile, o.conda.EnvironmentFile} {
+	for _, find := range []func() (source.Source, error){f.pixi.Workspace, f.conda.LockFile, f.conda.EnvironmentFile} {
 		s, err := find()
 		if err != nil {
 			return nil, err
@@ -192,14 +192,14 @@ func (o *finder) condaFiles() (source.Source, error) {
 		if s == nil {
 			continue
 		}
-		if o.Nearest("requirements.txt") != "" && !conda.HasTool() {
+		if f.Nearest("requirements.txt") != "" && !conda.HasTool() {
 			text := fmt.Sprintf("workers get the packages of requirements.txt, because %s needs conda, mamba, micromamba or pixi on this machine", s.Label())
-			o.Warn(hint.Add(text, "add --packages requirements.txt to hide this warning"))
+			f.Warn(hint.Add(text, "add --packages requirements.txt to hide this warning"))
 			return nil, nil
 		}
 		if lock != "" {
 			name := filepath.Base(lock)
-			o.Remark(hint.Add(fmt.Sprintf("workers get the packages of %s, and not those of %s", s.Label(), name), "to choose those, add --packages "+name))
+			f.Remark(hint.Add(fmt.Sprintf("workers get the packages of %s, and not those of %s", s.Label(), name), "to choose those, add --packages "+name))
 		}
 		return s, nil
 	}
@@ -207,32 +207,32 @@ func (o *finder) condaFiles() (source.Source, error) {
 }
 
 // pythonFiles is the rule for a project's list of Python packages.
-func (o *finder) pythonFiles() (source.Source, error) {
-	path := o.python.NearestFile()
-	if path == "" || !o.Calls.NeedPackages() {
+func (f *finder) pythonFiles() (source.Source, error) {
+	path := f.python.NearestFile()
+	if path == "" || !f.Calls.NeedPackages() {
 		return nil, nil
 	}
-	if !o.python.IsUsed() && !o.MayNeedInstallation() {
+	if !f.python.IsUsed() && !f.MayNeedInstallation() {
 		return nil, nil
 	}
-	return o.named(path)
+	return f.named(path)
 }
 
 // named returns the source for the file at path, which is recognized by its name.
-func (o *finder) named(path string) (source.Source, error) {
+func (f *finder) named(path string) (source.Source, error) {
 	if !localfs.IsFile(path) {
-		return nil, fmt.Errorf("--packages %s: the file does not exist", o.Choice)
+		return nil, fmt.Errorf("--packages %s: the file does not exist", f.Choice)
 	}
-	for _, rule := range []func(string) (source.Source, error){o.pixi.File, o.conda.File, o.tools.LockFile} {
+	for _, rule := range []func(string) (source.Source, error){f.pixi.File, f.conda.File, f.tools.LockFile} {
 		if s, err := rule(path); s != nil || err != nil {
 			return s, err
 		}
 	}
 
 	base := filepath.Base(path)
-	if s := o.python.File(path); s != nil || renv.IsLock(base) || julia.ProjectFile.MatchString(base) {
+	if s := f.python.File(path); s != nil || renv.IsLock(base) || julia.ProjectFile.MatchString(base) {
 		return s, nil // R and Julia are found later
 	}
-	return nil, hint.Errorf(fmt.Errorf("--packages %s: unsupported file type", o.Choice),
+	return nil, hint.Errorf(fmt.Errorf("--packages %s: unsupported file type", f.Choice),
 		"use uv.lock, poetry.lock, pylock.toml, requirements.txt, pixi.toml, environment.yml, conda-lock.yml, renv.lock, Project.toml or a .tar.gz from conda-pack (see zorilla help packages)")
 }

@@ -238,26 +238,26 @@ func newPlacement(places, existing []Place, centre, want int) *placement {
 	return s
 }
 
-func (s *placement) add(i, workers int) {
-	s.assigned[i] += workers
+func (p *placement) add(i, workers int) {
+	p.assigned[i] += workers
 	if workers != 0 {
-		for j, d := range s.distance[i] {
-			s.sums[j] += d * float64(workers)
+		for j, d := range p.distance[i] {
+			p.sums[j] += d * float64(workers)
 		}
 	}
 }
 
 // improve moves workers between hubs until no move reduces the total distance, at most maxSwaps times.
-func (s *placement) improve() {
+func (p *placement) improve() {
 	for range maxSwaps {
 		from, to, gain := -1, -1, 1e-6
-		for i, k := range s.assigned {
+		for i, k := range p.assigned {
 			if k == 0 {
 				continue
 			}
-			for j := range s.indexes {
-				if s.assigned[j] < s.capacity[j] && j != i {
-					if g := s.sums[i] - s.sums[j] + s.distance[i][j] - s.distance[i][i]; g > gain {
+			for j := range p.indexes {
+				if p.assigned[j] < p.capacity[j] && j != i {
+					if g := p.sums[i] - p.sums[j] + p.distance[i][j] - p.distance[i][i]; g > gain {
 						from, to, gain = i, j, g
 					}
 				}
@@ -267,25 +267,25 @@ func (s *placement) improve() {
 		if from < 0 {
 			return
 		}
-		s.add(from, -1)
-		s.add(to, 1)
+		p.add(from, -1)
+		p.add(to, 1)
 	}
 }
 
 // cost returns the sum of the round-trip times between all pairs of the job's workers, in milliseconds,
 // with each pair counted twice.
-func (s *placement) cost() float64 {
+func (p *placement) cost() float64 {
 	sum := 0.0
-	for i, k := range s.assigned {
-		sum += float64(k) * (s.sums[i] + s.fixed[i])
+	for i, k := range p.assigned {
+		sum += float64(k) * (p.sums[i] + p.fixed[i])
 	}
 	return sum
 }
 
-func (s *placement) counts(n int) []int {
+func (p *placement) counts(n int) []int {
 	out := make([]int, n)
-	for i, k := range s.assigned {
-		out[s.indexes[i]] = k
+	for i, k := range p.assigned {
+		out[p.indexes[i]] = k
 	}
 	return out
 }

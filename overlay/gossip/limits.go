@@ -54,20 +54,20 @@ type stamp struct {
 }
 
 // put stamps a peer with the current time. If the list already has limit entries, the oldest is evicted.
-func (l *stamps) put(now time.Duration, id wire.NodeID, limit int) {
-	if i := slices.IndexFunc(*l, func(x stamp) bool { return x.id == id }); i >= 0 {
-		*l = slices.Delete(*l, i, i+1)
-	} else if len(*l) >= limit {
-		*l = slices.Delete(*l, 0, 1)
+func (st *stamps) put(now time.Duration, id wire.NodeID, limit int) {
+	if i := slices.IndexFunc(*st, func(x stamp) bool { return x.id == id }); i >= 0 {
+		*st = slices.Delete(*st, i, i+1)
+	} else if len(*st) >= limit {
+		*st = slices.Delete(*st, 0, 1)
 	}
-	*l = append(*l, stamp{id, momentOf(now)})
+	*st = append(*st, stamp{id, momentOf(now)})
 }
 
 // has reports whether the list has the peer id with a timestamp that is less than the duration length ago.
-func (l stamps) has(now time.Duration, id wire.NodeID, length time.Duration) bool {
-	for i := range l {
-		if l[i].id == id {
-			return l[i].at.age(now) < length
+func (st stamps) has(now time.Duration, id wire.NodeID, length time.Duration) bool {
+	for i := range st {
+		if st[i].id == id {
+			return st[i].at.age(now) < length
 		}
 	}
 	return false
@@ -75,49 +75,49 @@ func (l stamps) has(now time.Duration, id wire.NodeID, length time.Duration) boo
 
 // expire removes the peers whose timestamp is at least the duration length ago. It frees an empty list,
 // which is the usual case on most nodes.
-func (l *stamps) expire(now, length time.Duration) {
-	*l = slices.DeleteFunc(*l, func(s stamp) bool { return s.at.age(now) >= length })
-	if len(*l) == 0 {
-		*l = nil
+func (st *stamps) expire(now, length time.Duration) {
+	*st = slices.DeleteFunc(*st, func(s stamp) bool { return s.at.age(now) >= length })
+	if len(*st) == 0 {
+		*st = nil
 	}
 }
 
 // round resets the rate limits at the start of a gossip round, and removes expired bans and other per-peer
 // records.
-func (g *limits) round(now time.Duration) {
-	g.meanServed += (float32(g.served) - g.meanServed) / 8
-	g.accepts, g.verifications, g.served = maxAccepted, Budget, 0
-	if g.meanServed > floodThreshold {
-		g.accepts = 1
+func (l *limits) round(now time.Duration) {
+	l.meanServed += (float32(l.served) - l.meanServed) / 8
+	l.accepts, l.verifications, l.served = maxAccepted, Budget, 0
+	if l.meanServed > floodThreshold {
+		l.accepts = 1
 	}
-	g.callers.expire(now, Gap)
-	g.banned.expire(now, BanTime)
-	g.tombstones.expire(now, Expire)
+	l.callers.expire(now, Gap)
+	l.banned.expire(now, BanTime)
+	l.tombstones.expire(now, Expire)
 }
 
 // admit reports whether the rate limits allow answering a gossip request from the peer id, and counts the
 // request if so.
-func (g *limits) admit(now time.Duration, id wire.NodeID) bool {
-	if g.callers.has(now, id, Gap) || len(g.callers) >= maxAnswers {
+func (l *limits) admit(now time.Duration, id wire.NodeID) bool {
+	if l.callers.has(now, id, Gap) || len(l.callers) >= maxAnswers {
 		return false
 	}
-	g.served++
-	g.callers.put(now, id, maxAnswers)
+	l.served++
+	l.callers.put(now, id, maxAnswers)
 	return true
 }
 
-func (g *limits) isBanned(now time.Duration, id wire.NodeID) bool {
-	return g.banned.has(now, id, BanTime)
+func (l *limits) isBanned(now time.Duration, id wire.NodeID) bool {
+	return l.banned.has(now, id, BanTime)
 }
 
-func (g *limits) ban(now time.Duration, id wire.NodeID) { g.banned.put(now, id, maxBanned) }
+func (l *limits) ban(now time.Duration, id wire.NodeID) { l.banned.put(now, id, maxBanned) }
 
-func (g *limits) addTombstone(now time.Duration, id wire.NodeID) {
-	g.tombstones.put(now, id, maxTombstones)
+func (l *limits) addTombstone(now time.Duration, id wire.NodeID) {
+	l.tombstones.put(now, id, maxTombstones)
 }
 
-func (g *limits) hasTombstone(now time.Duration, id wire.NodeID) bool {
-	return g.tombstones.has(now, id, Expire)
+func (l *limits) hasTombstone(now time.Duration, id wire.NodeID) bool {
+	return l.tombstones.has(now, id, Expire)
 }
 
 // verify checks the signature of the node description in e, and returns when it was signed and whether it
@@ -172,15 +172,15 @@ type cachedCard struct {
 // one can only guess. The chance is 1 in 2^62 for each guess, and a wrong guess gets the attacker banned.
 type cardDigest [8]byte
 
-func (k *cardCache) set(digest cardDigest) *[4]cachedCard {
-	if k.sets == nil {
-		k.sets = new([cacheSets][4]cachedCard)
+func (cc *cardCache) set(digest cardDigest) *[4]cachedCard {
+	if cc.sets == nil {
+		cc.sets = new([cacheSets][4]cachedCard)
 	}
-	return &k.sets[binary.BigEndian.Uint16(digest[:])%cacheSets]
+	return &cc.sets[binary.BigEndian.Uint16(digest[:])%cacheSets]
 }
 
-func (k *cardCache) get(digest cardDigest) (moment, bool) {
-	set := k.set(digest)
+func (cc *cardCache) get(digest cardDigest) (moment, bool) {
+	set := cc.set(digest)
 	for i, c := range set {
 		if c.digest == digest {
 			copy(set[1:], set[:i])
@@ -191,8 +191,8 @@ func (k *cardCache) get(digest cardDigest) (moment, bool) {
 	return 0, false
 }
 
-func (k *cardCache) put(digest cardDigest, issued moment) {
-	set := k.set(digest)
+func (cc *cardCache) put(digest cardDigest, issued moment) {
+	set := cc.set(digest)
 	copy(set[1:], set[:])
 	set[0] = cachedCard{digest, issued}
 }

@@ -56,92 +56,92 @@ func newExplorer(now time.Duration, co *coordinates) *explorer {
 }
 
 // linkChanged updates the list of neighbours after a link to a node was opened, replaced or closed.
-func (x *explorer) linkChanged(id wire.NodeID) {
-	x.neighbours = slices.DeleteFunc(x.neighbours, func(other wire.NodeID) bool { return other == id })
-	l := x.co.Link(id)
-	if l != nil && l.isDirectToHub() && l.Peer.Site != x.co.Config.Site {
-		x.neighbours = append(x.neighbours, id)
+func (e *explorer) linkChanged(id wire.NodeID) {
+	e.neighbours = slices.DeleteFunc(e.neighbours, func(other wire.NodeID) bool { return other == id })
+	l := e.co.Link(id)
+	if l != nil && l.isDirectToHub() && l.Peer.Site != e.co.Config.Site {
+		e.neighbours = append(e.neighbours, id)
 	}
 }
 
 // hasEnoughLinks reports whether the hub computes its coordinate only from its neighbours.
-func (x *explorer) hasEnoughLinks() bool { return len(x.neighbours) >= minDirectLinks }
+func (e *explorer) hasEnoughLinks() bool { return len(e.neighbours) >= minDirectLinks }
 
 // ignores reports whether the round-trip time to a node is left out of the hub's coordinate.
-func (x *explorer) ignores(id wire.NodeID) bool {
-	return x.hasEnoughLinks() && !slices.Contains(x.neighbours, id)
+func (e *explorer) ignores(id wire.NodeID) bool {
+	return e.hasEnoughLinks() && !slices.Contains(e.neighbours, id)
 }
 
 // nextNeighbour returns the neighbours in turn. There must be one.
-func (x *explorer) nextNeighbour() wire.NodeID {
-	x.turn++
-	return x.neighbours[x.turn%len(x.neighbours)]
+func (e *explorer) nextNeighbour() wire.NodeID {
+	e.turn++
+	return e.neighbours[e.turn%len(e.neighbours)]
 }
 
 // heard schedules a round if the node that has sent its coordinate is a neighbour.
-func (x *explorer) heard(now time.Duration, from wire.NodeID) {
-	if x.roundAt == 0 && slices.Contains(x.neighbours, from) && x.rounds.Take(now, roundRate, roundBurst) {
-		x.roundAt = now + roundDelay
+func (e *explorer) heard(now time.Duration, from wire.NodeID) {
+	if e.roundAt == 0 && slices.Contains(e.neighbours, from) && e.rounds.Take(now, roundRate, roundBurst) {
+		e.roundAt = now + roundDelay
 	}
 }
 
 // tick runs a round if one is due. It fits the hub's coordinate to the latest coordinates of its
 // neighbours, and sends it to them if it has moved.
-func (x *explorer) tick(now time.Duration) {
-	if x.roundAt == 0 || now < x.roundAt {
+func (e *explorer) tick(now time.Duration) {
+	if e.roundAt == 0 || now < e.roundAt {
 		return
 	}
-	x.roundAt = 0
+	e.roundAt = 0
 
-	own := x.co.own
-	x.roundsRun++
-	own.SetCoarse(x.roundsRun < coarseRounds)
+	own := e.co.own
+	e.roundsRun++
+	own.SetCoarse(e.roundsRun < coarseRounds)
 	for _, measured := range own.Best(vivaldi.MaxSamples) {
-		if x.ignores(measured.ID) {
+		if e.ignores(measured.ID) {
 			own.Forget(measured.ID)
 		}
 	}
 	own.Refit(wallTime(now))
-	x.co.sendCoordinate(vivaldi.MaxSamples)
+	e.co.sendCoordinate(vivaldi.MaxSamples)
 }
 
 // requestLinks requests direct links to some of the known hubs: first to random ones, and then to those
 // that the coordinates show to be near.
-func (x *explorer) requestLinks(now time.Duration, known *flood.Tables) {
-	pending := x.co.routing.pendingDials(now)
-	links := len(x.neighbours) + pending
+func (e *explorer) requestLinks(now time.Duration, known *flood.Tables) {
+	pending := e.co.routing.pendingDials(now)
+	links := len(e.neighbours) + pending
 	if known.Len() > exploreHubs || links >= nearLinks {
 		return
 	}
 
 	// While many hubs are joining, the first tables are those of a few, and all hubs would choose those few.
 	// The launcher's link state lists the others sooner.
-	joined := len(x.co.routing.hubLinks(x.co.routing.defaultRoute))
+	joined := len(e.co.routing.hubLinks(e.co.routing.defaultRoute))
 	if 2*known.Len() < joined {
 		return
 	}
 
 	places := slices.DeleteFunc(known.Places(now, &wire.Requirements{}), func(p flood.Place) bool {
-		return p.Site == x.co.Config.Site || !x.co.routing.mayDial(now, p.Hub)
+		return p.Site == e.co.Config.Site || !e.co.routing.mayDial(now, p.Hub)
 	})
 	for range min(len(places), maxPendingDials-pending, nearLinks-links) {
-		i := x.co.rand.IntN(len(places))
+		i := e.co.rand.IntN(len(places))
 		if links >= randomLinks {
-			i = x.nearest(places)
+			i = e.nearest(places)
 		}
-		if i < 0 || !x.dials.Take(now, dialRate, dialBurst) {
+		if i < 0 || !e.dials.Take(now, dialRate, dialBurst) {
 			return
 		}
-		x.co.routing.dial(now, wire.Address{ID: places[i].Hub})
+		e.co.routing.dial(now, wire.Address{ID: places[i].Hub})
 		places = slices.Delete(places, i, i+1)
 		links++
 	}
 }
 
 // nearest returns the index of the hub in places with the nearest coordinate, or -1 if none seems near.
-func (x *explorer) nearest(places []flood.Place) int {
-	self := x.co.own.Coordinate()
-	measured := x.co.own.Best(exploreNear)
+func (e *explorer) nearest(places []flood.Place) int {
+	self := e.co.own.Coordinate()
+	measured := e.co.own.Best(exploreNear)
 	if self.Error > settledError || len(measured) < exploreNear {
 		return -1
 	}

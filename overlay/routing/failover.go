@@ -119,239 +119,239 @@ func NewFailover(self wire.NodeID, site string) *Failover {
 }
 
 // Advised sets the pilots (deputies) that the hub has named to replace it. It retains the slice.
-func (s *Failover) Advised(deputies []wire.NodeID) {
-	s.named = deputies[:min(len(deputies), wire.MaxDeputies)]
-	if s.othersNamed() {
-		s.known = nil
+func (f *Failover) Advised(deputies []wire.NodeID) {
+	f.named = deputies[:min(len(deputies), wire.MaxDeputies)]
+	if f.othersNamed() {
+		f.known = nil
 	}
 }
 
 // othersNamed reports whether the hub has named any pilot other than this one to replace it.
-func (s *Failover) othersNamed() bool {
-	return slices.ContainsFunc(s.named, func(id wire.NodeID) bool { return id != s.self })
+func (f *Failover) othersNamed() bool {
+	return slices.ContainsFunc(f.named, func(id wire.NodeID) bool { return id != f.self })
 }
 
 // Known adds pilots of the site that are known from sources other than the hub. They are asked to relay if
 // the hub has named no replacement. Pilots beyond maxKnown are ignored.
-func (s *Failover) Known(pilots ...wire.NodeID) {
-	if s.othersNamed() {
+func (f *Failover) Known(pilots ...wire.NodeID) {
+	if f.othersNamed() {
 		return
 	}
 	for _, id := range pilots {
-		if id != s.self && len(s.known) < maxKnown && !slices.Contains(s.known, id) {
-			s.known = append(s.known, id)
+		if id != f.self && len(f.known) < maxKnown && !slices.Contains(f.known, id) {
+			f.known = append(f.known, id)
 		}
 	}
 }
 
 // Wants returns the pilots that could replace the hub and that this pilot should connect to in advance,
 // while the hub can still help to set up the connections.
-func (s *Failover) Wants() []wire.NodeID {
-	list := slices.DeleteFunc(slices.Clone(s.named), func(id wire.NodeID) bool { return id == s.self })
+func (f *Failover) Wants() []wire.NodeID {
+	list := slices.DeleteFunc(slices.Clone(f.named), func(id wire.NodeID) bool { return id == f.self })
 	return list[:min(len(list), standbyLinks)]
 }
 
 // HubDown records that the pilot no longer has a working link to its hub.
-func (s *Failover) HubDown(now time.Duration, hub wire.NodeID) {
-	if !s.lost || s.hub != hub {
-		s.hub, s.lost, s.lostAt = hub, true, now
-		s.term, s.chosen = 0, wire.NodeID{}
+func (f *Failover) HubDown(now time.Duration, hub wire.NodeID) {
+	if !f.lost || f.hub != hub {
+		f.hub, f.lost, f.lostAt = hub, true, now
+		f.term, f.chosen = 0, wire.NodeID{}
 	}
-	s.settle(now)
+	f.settle(now)
 }
 
 // HubUp records that the pilot again has a working link to a hub of its site.
-func (s *Failover) HubUp(now time.Duration) {
-	s.lost = false
-	s.choose(wire.NodeID{})
-	s.settle(now)
+func (f *Failover) HubUp(now time.Duration) {
+	f.lost = false
+	f.choose(wire.NodeID{})
+	f.settle(now)
 }
 
 // SetUplink records whether the pilot has a link to any hub or launcher.
-func (s *Failover) SetUplink(now time.Duration, out bool) {
-	s.hasUplink = out
+func (f *Failover) SetUplink(now time.Duration, out bool) {
+	f.hasUplink = out
 	if out {
-		s.choose(wire.NodeID{})
+		f.choose(wire.NodeID{})
 	} else {
-		s.term, s.lostAt = 0, now
+		f.term, f.lostAt = 0, now
 	}
-	s.settle(now)
+	f.settle(now)
 }
 
 // LinkUp records a new link to another pilot.
-func (s *Failover) LinkUp(now time.Duration, id wire.NodeID) {
-	if !s.linked(id) {
-		s.links = append(s.links, id)
+func (f *Failover) LinkUp(now time.Duration, id wire.NodeID) {
+	if !f.linked(id) {
+		f.links = append(f.links, id)
 	}
-	if s.currentDeputy() == id {
-		s.requestAt = now
+	if f.currentDeputy() == id {
+		f.requestAt = now
 	}
-	s.settle(now)
+	f.settle(now)
 }
 
 // LinkDown records that the link to another pilot has closed.
-func (s *Failover) LinkDown(now time.Duration, id wire.NodeID) {
-	s.links = slices.DeleteFunc(s.links, func(x wire.NodeID) bool { return x == id })
-	if s.followers[id] != 0 {
-		s.unfollow(id)
+func (f *Failover) LinkDown(now time.Duration, id wire.NodeID) {
+	f.links = slices.DeleteFunc(f.links, func(x wire.NodeID) bool { return x == id })
+	if f.followers[id] != 0 {
+		f.unfollow(id)
 	}
-	if s.currentDeputy() == id && s.chosen == id {
-		s.nextTerm(now)
+	if f.currentDeputy() == id && f.chosen == id {
+		f.nextTerm(now)
 	}
-	s.settle(now)
+	f.settle(now)
 }
 
-func (s *Failover) linked(id wire.NodeID) bool { return slices.Contains(s.links, id) }
+func (f *Failover) linked(id wire.NodeID) bool { return slices.Contains(f.links, id) }
 
 // currentDeputy returns the pilot that is currently asked to relay in place of the hub, or zero if none
 // is.
-func (s *Failover) currentDeputy() wire.NodeID {
-	if s.term == 0 || len(s.deputies) == 0 {
+func (f *Failover) currentDeputy() wire.NodeID {
+	if f.term == 0 || len(f.deputies) == 0 {
 		return wire.NodeID{}
 	}
-	return s.deputies[int(s.term-1)%len(s.deputies)]
+	return f.deputies[int(f.term-1)%len(f.deputies)]
 }
 
 // Receive handles another pilot's request to relay for it, or its answer to such a request. It returns
 // false for any other kind of message.
-func (s *Failover) Receive(now time.Duration, from wire.NodeID, m wire.Message) bool {
+func (f *Failover) Receive(now time.Duration, from wire.NodeID, m wire.Message) bool {
 	x, ok := m.(*wire.Serve)
 	if !ok {
 		return false
 	}
 	switch {
 	case !x.Answer:
-		s.serve(now, from, x)
-	case from != s.currentDeputy() || x.Hub != s.hub:
+		f.serve(now, from, x)
+	case from != f.currentDeputy() || x.Hub != f.hub:
 	case x.Serves:
-		s.since = now
-		s.choose(from)
+		f.since = now
+		f.choose(from)
 	default:
-		s.nextTerm(now)
+		f.nextTerm(now)
 	}
-	s.settle(now)
+	f.settle(now)
 	return true
 }
 
 // serve answers another pilot's request to relay for it.
-func (s *Failover) serve(now time.Duration, from wire.NodeID, x *wire.Serve) {
-	_, old := s.followers[from]
-	accept := s.hasUplink && (old || len(s.followers) < maxFollowers)
-	s.fx.Sends = append(s.fx.Sends, Send{from, &wire.Serve{Hub: x.Hub, Term: x.Term, Answer: true, Serves: accept}})
+func (f *Failover) serve(now time.Duration, from wire.NodeID, x *wire.Serve) {
+	_, old := f.followers[from]
+	accept := f.hasUplink && (old || len(f.followers) < maxFollowers)
+	f.fx.Sends = append(f.fx.Sends, Send{from, &wire.Serve{Hub: x.Hub, Term: x.Term, Answer: true, Serves: accept}})
 	if !accept {
-		if s.hasUplink {
-			s.fx.Limit = &wire.LimitReached{Limit: wire.LimitFollowers, Max: maxFollowers}
+		if f.hasUplink {
+			f.fx.Limit = &wire.LimitReached{Limit: wire.LimitFollowers, Max: maxFollowers}
 		}
-		s.unfollow(from)
+		f.unfollow(from)
 		return
 	}
-	if len(s.followers) == 0 {
-		s.followers = make(map[wire.NodeID]time.Duration)
-		s.fx.Changed = true
+	if len(f.followers) == 0 {
+		f.followers = make(map[wire.NodeID]time.Duration)
+		f.fx.Changed = true
 	}
-	s.followers[from] = max(now, 1)
+	f.followers[from] = max(now, 1)
 }
 
-func (s *Failover) unfollow(id wire.NodeID) {
-	if _, found := s.followers[id]; found {
-		delete(s.followers, id)
-		s.fx.Changed = s.fx.Changed || len(s.followers) == 0
+func (f *Failover) unfollow(id wire.NodeID) {
+	if _, found := f.followers[id]; found {
+		delete(f.followers, id)
+		f.fx.Changed = f.fx.Changed || len(f.followers) == 0
 	}
 }
 
-func (s *Failover) choose(id wire.NodeID) {
-	if s.chosen != id {
-		s.chosen = id
-		s.fx.Changed = true
+func (f *Failover) choose(id wire.NodeID) {
+	if f.chosen != id {
+		f.chosen = id
+		f.fx.Changed = true
 	}
 }
 
 // nextTerm gives up on the pilot that was asked to relay in place of the hub, and asks the next one. After
 // the last pilot, it pauses before starting again.
-func (s *Failover) nextTerm(now time.Duration) {
-	s.choose(wire.NodeID{})
-	s.beginTerm(now, s.term+1)
-	if int(s.term-1)%len(s.deputies) == 0 {
-		s.since, s.requestAt = now+roundPause, now+roundPause
+func (f *Failover) nextTerm(now time.Duration) {
+	f.choose(wire.NodeID{})
+	f.beginTerm(now, f.term+1)
+	if int(f.term-1)%len(f.deputies) == 0 {
+		f.since, f.requestAt = now+roundPause, now+roundPause
 	}
 }
 
-func (s *Failover) beginTerm(now time.Duration, term uint32) {
+func (f *Failover) beginTerm(now time.Duration, term uint32) {
 	if term == 1 {
-		s.deputies = slices.DeleteFunc(slices.Clone(s.named), func(id wire.NodeID) bool { return id == s.self })
-		if len(s.deputies) == 0 {
-			s.deputies = Deputies(s.site, s.hub, s.known, nil, nil)
+		f.deputies = slices.DeleteFunc(slices.Clone(f.named), func(id wire.NodeID) bool { return id == f.self })
+		if len(f.deputies) == 0 {
+			f.deputies = Deputies(f.site, f.hub, f.known, nil, nil)
 		}
 	}
-	s.term, s.since, s.requestAt = term, now, now
-	if id := s.currentDeputy(); !id.IsZero() && !s.linked(id) {
-		s.fx.Dials = append(s.fx.Dials, id)
+	f.term, f.since, f.requestAt = term, now, now
+	if id := f.currentDeputy(); !id.IsZero() && !f.linked(id) {
+		f.fx.Dials = append(f.fx.Dials, id)
 	}
 }
 
 // Tick performs the work that is due. Call it at [Failover.Next]. Extra calls are harmless.
-func (s *Failover) Tick(now time.Duration) { s.settle(now) }
+func (f *Failover) Tick(now time.Duration) { f.settle(now) }
 
 // Next returns the time at which Tick should be called.
-func (s *Failover) Next() time.Duration { return s.next }
+func (f *Failover) Next() time.Duration { return f.next }
 
 // Ready returns the messages to send, the links to open and the changes that have accumulated since the
 // last call of Ready.
-func (s *Failover) Ready() FailoverEffects {
-	fx := s.fx
-	fx.Hub, fx.Serves = s.chosen, len(s.followers) > 0
-	s.fx = FailoverEffects{}
+func (f *Failover) Ready() FailoverEffects {
+	fx := f.fx
+	fx.Hub, fx.Serves = f.chosen, len(f.followers) > 0
+	f.fx = FailoverEffects{}
 	return fx
 }
 
-func (s *Failover) settle(now time.Duration) {
-	s.next = now + wire.MaxTime
-	if len(s.followers) > 0 {
+func (f *Failover) settle(now time.Duration) {
+	f.next = now + wire.MaxTime
+	if len(f.followers) > 0 {
 		var gone []wire.NodeID
-		for id, lastRequest := range s.followers {
+		for id, lastRequest := range f.followers {
 			if now-lastRequest >= followerTimeout {
 				gone = append(gone, id)
 			} else {
-				s.next = min(s.next, lastRequest+followerTimeout)
+				f.next = min(f.next, lastRequest+followerTimeout)
 			}
 		}
 		for _, id := range gone {
-			s.unfollow(id)
+			f.unfollow(id)
 		}
 	}
 
-	if !s.lost || s.hasUplink {
-		s.term = 0
+	if !f.lost || f.hasUplink {
+		f.term = 0
 		return
 	}
 
-	if s.term == 0 {
-		if now < s.lostAt+FailoverDelay {
-			s.next = min(s.next, s.lostAt+FailoverDelay)
+	if f.term == 0 {
+		if now < f.lostAt+FailoverDelay {
+			f.next = min(f.next, f.lostAt+FailoverDelay)
 			return
 		}
-		s.beginTerm(now, 1)
+		f.beginTerm(now, 1)
 	}
 
-	if len(s.deputies) == 0 {
-		s.term = 0
-		s.lostAt = now // try again later, when some pilots that could replace the hub may be known
-		s.next = min(s.next, now+FailoverDelay)
+	if len(f.deputies) == 0 {
+		f.term = 0
+		f.lostAt = now // try again later, when some pilots that could replace the hub may be known
+		f.next = min(f.next, now+FailoverDelay)
 		return
 	}
 
-	if now-s.since >= deputyTimeout {
-		s.nextTerm(now)
+	if now-f.since >= deputyTimeout {
+		f.nextTerm(now)
 	}
-	id := s.currentDeputy()
-	if s.linked(id) && now >= s.requestAt {
-		s.fx.Sends = append(s.fx.Sends, Send{id, &wire.Serve{Hub: s.hub, Term: s.term}})
-		s.requestAt = now + requestInterval
+	id := f.currentDeputy()
+	if f.linked(id) && now >= f.requestAt {
+		f.fx.Sends = append(f.fx.Sends, Send{id, &wire.Serve{Hub: f.hub, Term: f.term}})
+		f.requestAt = now + requestInterval
 	}
 
-	s.next = min(s.next, s.since+deputyTimeout)
-	if s.linked(id) {
-		s.next = min(s.next, s.requestAt)
+	f.next = min(f.next, f.since+deputyTimeout)
+	if f.linked(id) {
+		f.next = min(f.next, f.requestAt)
 	}
-	s.next = max(s.next, now+1)
+	f.next = max(f.next, now+1)
 }

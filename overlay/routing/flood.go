@@ -57,7 +57,7 @@ type sent struct {
 }
 
 // due returns when an unacknowledged link-state announcement should be sent again.
-func (p sent) due() time.Duration { return p.at + resendBackoff.Delay(p.tries-1) }
+func (s sent) due() time.Duration { return s.at + resendBackoff.Delay(s.tries-1) }
 
 // sample records a round-trip time in microseconds, and reports whether it has changed enough to announce
 // the link again.

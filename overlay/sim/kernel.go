@@ -15,7 +15,7 @@ type Event interface {
 // call adapts a function to an Event.
 type call func()
 
-func (f call) Happen() { f() }
+func (c call) Happen() { c() }
 
 // A Kernel is a virtual clock with a queue of scheduled events.
 type Kernel struct {

@@ -45,20 +45,20 @@ var errNoLane = errors.New("no separate connection is available for the stream")
 
 // expect registers the one-time secret t for a separate data connection, until forget is called. The
 // channel delivers the connection that presents the secret.
-func (b *ticketTable) expect(t ticket, kind CarrierKind) (conn <-chan net.Conn, forget func()) {
+func (tt *ticketTable) expect(t ticket, kind CarrierKind) (conn <-chan net.Conn, forget func()) {
 	w := &pendingLane{kind: kind, conn: make(chan net.Conn, 1)}
-	b.mu.Lock()
-	defer b.mu.Unlock()
+	tt.mu.Lock()
+	defer tt.mu.Unlock()
 
-	if b.pending == nil {
-		b.pending = make(map[ticket]*pendingLane)
+	if tt.pending == nil {
+		tt.pending = make(map[ticket]*pendingLane)
 	}
 
-	b.pending[t] = w
+	tt.pending[t] = w
 	return w.conn, func() {
-		b.mu.Lock()
-		delete(b.pending, t)
-		b.mu.Unlock()
+		tt.mu.Lock()
+		delete(tt.pending, t)
+		tt.mu.Unlock()
 		select {
 		case conn := <-w.conn:
 			conn.Close()
@@ -69,14 +69,14 @@ func (b *ticketTable) expect(t ticket, kind CarrierKind) (conn <-chan net.Conn, 
 
 // redeem passes a new data connection to the goroutine that waits for its secret t. A secret is valid
 // once, and only on a listener of the same kind as the connection on which it was agreed.
-func (b *ticketTable) redeem(t ticket, kind CarrierKind, conn net.Conn) error {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	w := b.pending[t]
+func (tt *ticketTable) redeem(t ticket, kind CarrierKind, conn net.Conn) error {
+	tt.mu.Lock()
+	defer tt.mu.Unlock()
+	w := tt.pending[t]
 	if w == nil || w.kind != kind {
 		return errors.New("the one-time secret of the data connection is unknown or has expired")
 	}
-	delete(b.pending, t)
+	delete(tt.pending, t)
 	w.conn <- conn
 	return nil
 }
@@ -84,7 +84,7 @@ func (b *ticketTable) redeem(t ticket, kind CarrierKind, conn net.Conn) error {
 // classifyConn classifies an accepted connection by its first byte. If it is a separate data connection
 // for one stream, classifyConn passes it to the goroutine that waits for it and returns nil. It returns
 // any other connection with the first byte still readable.
-func (b *ticketTable) classifyConn(conn net.Conn, kind CarrierKind) (net.Conn, error) {
+func (tt *ticketTable) classifyConn(conn net.Conn, kind CarrierKind) (net.Conn, error) {
 	_ = conn.SetReadDeadline(time.Now().Add(openTimeout))
 	var first [1]byte
 	if _, err := io.ReadFull(conn, first[:]); err != nil {
@@ -105,7 +105,7 @@ func (b *ticketTable) classifyConn(conn net.Conn, kind CarrierKind) (net.Conn, e
 	}
 
 	_ = conn.SetReadDeadline(time.Time{})
-	return nil, b.redeem(ticket(rest[len(laneMagic)-1:]), kind, conn)
+	return nil, tt.redeem(ticket(rest[len(laneMagic)-1:]), kind, conn)
 }
 
 // firstConn replays the first byte of a connection, which has already been read.

@@ -30,11 +30,11 @@ const alpnObserve = "zorilla-observe/1"
 // describe returns this node's addresses for NAT hole punching. If ask is set, it asks other nodes at
 // which addresses they see this node. The returned function closes the connections to those nodes, which
 // keep the NAT's port mappings alive until then.
-func (r *puncher) describe(ctx context.Context, port uint16, listens, ask bool) (routing.End, func()) {
+func (pn *puncher) describe(ctx context.Context, port uint16, listens, ask bool) (routing.End, func()) {
 	end := routing.End{Port: port, Listens: listens}
-	local, err := r.network.Addresses()
+	local, err := pn.network.Addresses()
 	if err != nil {
-		r.log.Warn("cannot list the network addresses of this host", "err", err)
+		pn.log.Warn("cannot list the network addresses of this host", "err", err)
 	}
 
 	for _, p := range local {
@@ -53,11 +53,11 @@ func (r *puncher) describe(ctx context.Context, port uint16, listens, ask bool) 
 	defer cancel()
 
 	var asked sync.WaitGroup
-	for _, observer := range r.observers(end.Local) {
+	for _, observer := range pn.observers(end.Local) {
 		asked.Go(func() {
-			seen, conn, err := r.observe(ctx, port, observer)
+			seen, conn, err := pn.observe(ctx, port, observer)
 			if err != nil {
-				r.log.Debug("cannot learn this node's external address", "by", observer.String(), "err", err)
+				pn.log.Debug("cannot learn this node's external address", "by", observer.String(), "err", err)
 				return
 			}
 			mu.Lock()
@@ -81,9 +81,9 @@ func (r *puncher) describe(ctx context.Context, port uint16, listens, ask bool) 
 // node has dialled, each at a different IP address, because a NAT may use a different port for each
 // address. Listeners in the given local networks are left out, because no NAT lies before them. A
 // cluster's hub would otherwise do two TLS handshakes for each pair of its pilots.
-func (r *puncher) observers(local []netip.Prefix) []netip.AddrPort {
+func (pn *puncher) observers(local []netip.Prefix) []netip.AddrPort {
 	var all []netip.AddrPort
-	for _, c := range r.carriers.list() {
+	for _, c := range pn.carriers.list() {
 		listener := c.dialling().listener
 		isLocal := slices.ContainsFunc(local, func(p netip.Prefix) bool { return p.Contains(listener.Addr()) })
 		if listener.IsValid() && !isLocal {
@@ -107,9 +107,9 @@ func endpointOf(conn net.Conn) netip.AddrPort {
 
 // observe dials the listener at the address by from a local port, and asks it which external address it
 // sees. It also returns the open connection.
-func (r *puncher) observe(ctx context.Context, port uint16, by netip.AddrPort) (netip.AddrPort, net.Conn, error) {
-	id, _ := r.self.get()
-	conn, err := r.network.Dial(ctx, port, by)
+func (pn *puncher) observe(ctx context.Context, port uint16, by netip.AddrPort) (netip.AddrPort, net.Conn, error) {
+	id, _ := pn.self.get()
+	conn, err := pn.network.Dial(ctx, port, by)
 	if err != nil {
 		return netip.AddrPort{}, nil, err
 	}

@@ -53,8 +53,8 @@ type connector struct {
 }
 
 // connect implements [Endpoint.Connect].
-func (k *connector) connect(ctx context.Context, conn io.ReadWriteCloser, kind CarrierKind, o Options) (Peer, error) {
-	id, signer := k.self.get()
+func (cn *connector) connect(ctx context.Context, conn io.ReadWriteCloser, kind CarrierKind, o Options) (Peer, error) {
+	id, signer := cn.self.get()
 	if id == nil {
 		conn.Close()
 		return Peer{}, ErrNotAdmitted
@@ -68,7 +68,7 @@ func (k *connector) connect(ctx context.Context, conn io.ReadWriteCloser, kind C
 		from = &pathConn{Conn: from, path: o.Path, want: o.want}
 	}
 
-	c, err := k.secureDialled(ctx, from, kind, id)
+	c, err := cn.secureDialled(ctx, from, kind, id)
 	if err != nil {
 		conn.Close()
 		return Peer{}, err
@@ -85,7 +85,7 @@ func (k *connector) connect(ctx context.Context, conn io.ReadWriteCloser, kind C
 	c.setDialling(made)
 
 	stop := context.AfterFunc(ctx, func() { c.close(ctx.Err()) })
-	p, err := k.introduce(ctx, c, id, signer, o)
+	p, err := cn.introduce(ctx, c, id, signer, o)
 	if !stop() && err == nil {
 		err = ctx.Err()
 	}
@@ -95,11 +95,11 @@ func (k *connector) connect(ctx context.Context, conn io.ReadWriteCloser, kind C
 	}
 
 	if punched && o.Bulk {
-		k.tasks.spawn(func() { k.carriers.closeWhenIdle(c) })
+		cn.tasks.spawn(func() { cn.carriers.closeWhenIdle(c) })
 	}
 
 	if o.OnClose != nil {
-		k.tasks.spawn(func() {
+		cn.tasks.spawn(func() {
 			<-c.gone
 			o.OnClose(c.cause())
 		})
@@ -109,7 +109,7 @@ func (k *connector) connect(ctx context.Context, conn io.ReadWriteCloser, kind C
 
 // introduce performs the first steps on a new multiplexed connection: it offers to admit the peer to the
 // session, if requested, and opens the stream that authenticates the peer.
-func (k *connector) introduce(ctx context.Context, c *carrier, id *ca.Identity, signer *ca.Signer, o Options) (Peer, error) {
+func (cn *connector) introduce(ctx context.Context, c *carrier, id *ca.Identity, signer *ca.Signer, o Options) (Peer, error) {
 	var refused error
 	if o.Admit {
 		if signer == nil {
@@ -117,7 +117,7 @@ func (k *connector) introduce(ctx context.Context, c *carrier, id *ca.Identity, 
 		}
 		// A failed offer of certificates is not fatal: this node can still exchange messages with a hub
 		// that could not renew its certificates.
-		refused = k.admission.offer(ctx, c, id, signer)
+		refused = cn.admission.offer(ctx, c, id, signer)
 	}
 
 	kind := wire.StreamLink
@@ -125,7 +125,7 @@ func (k *connector) introduce(ctx context.Context, c *carrier, id *ca.Identity, 
 		kind = wire.StreamBulk
 	}
 
-	s, err := k.streams.open(ctx, c, id, (&nextHop{carrier: c}).open(wire.NodeID{}, id.ID, kind))
+	s, err := cn.streams.open(ctx, c, id, (&nextHop{carrier: c}).open(wire.NodeID{}, id.ID, kind))
 	if err != nil {
 		return Peer{}, errors.Join(refused, err)
 	}
@@ -135,7 +135,7 @@ func (k *connector) introduce(ctx context.Context, c *carrier, id *ca.Identity, 
 		return Peer{}, err
 	}
 
-	if err := k.carriers.setPeer(c, s.peer, o.Bulk); err != nil {
+	if err := cn.carriers.setPeer(c, s.peer, o.Bulk); err != nil {
 		s.raw.Reset()
 		return Peer{}, err
 	}
@@ -145,18 +145,18 @@ func (k *connector) introduce(ctx context.Context, c *carrier, id *ca.Identity, 
 		_ = s.Close()
 		return s.peer, nil
 	}
-	return s.peer, k.links.attach(s, true)
+	return s.peer, cn.links.attach(s, true)
 }
 
 // secureDialled secures and starts multiplexing a connection that this end has dialled.
-func (k *connector) secureDialled(ctx context.Context, conn net.Conn, kind CarrierKind, id *ca.Identity) (*carrier, error) {
+func (cn *connector) secureDialled(ctx context.Context, conn net.Conn, kind CarrierKind, id *ca.Identity) (*carrier, error) {
 	if kind == Local {
-		return k.start(conn, Local, true, mux.LocalWindow, nil)
+		return cn.start(conn, Local, true, mux.LocalWindow, nil)
 	}
 
 	tuneTCP(unwrapConn(conn))
 	start := time.Now()
-	tcp := k.newVanishConn(&replayConn{Conn: conn, r: bufio.NewReaderSize(conn, readAhead)})
+	tcp := cn.newVanishConn(&replayConn{Conn: conn, r: bufio.NewReaderSize(conn, readAhead)})
 	c := tls.Client(tcp, carrierConfig(id))
 	if err := c.HandshakeContext(ctx); err != nil {
 		return nil, err
@@ -172,17 +172,17 @@ func (k *connector) secureDialled(ctx context.Context, conn net.Conn, kind Carri
 	}
 
 	tcp.peer.Store(new(p.ID))
-	return k.start(c, TCP, true, mux.WindowFor(time.Since(start)), &p)
+	return cn.start(c, TCP, true, mux.WindowFor(time.Since(start)), &p)
 }
 
 // secureAccepted secures and starts multiplexing a TCP connection that a listener of the given kind has
 // accepted. It reads from conn, and takes the path from origin, which is the same connection as it was accepted.
 // It calls authenticated once the peer has authenticated.
-func (k *connector) secureAccepted(conn, origin net.Conn, kind CarrierKind, id *ca.Identity, authenticated func()) error {
+func (cn *connector) secureAccepted(conn, origin net.Conn, kind CarrierKind, id *ca.Identity, authenticated func()) error {
 	start := time.Now()
-	tcp := k.newVanishConn(conn)
+	tcp := cn.newVanishConn(conn)
 	c := tls.Server(tcp, carrierConfig(id))
-	if err := c.HandshakeContext(k.tasks.ctx); err != nil {
+	if err := c.HandshakeContext(cn.tasks.ctx); err != nil {
 		return err
 	}
 
@@ -201,32 +201,32 @@ func (k *connector) secureAccepted(conn, origin net.Conn, kind CarrierKind, id *
 	authenticated()
 	_ = conn.SetDeadline(time.Time{})
 	tcp.peer.Store(new(p.ID))
-	_, err = k.start(c, TCP, false, mux.WindowFor(time.Since(start)), &p)
+	_, err = cn.start(c, TCP, false, mux.WindowFor(time.Since(start)), &p)
 	return err
 }
 
-func (k *connector) newVanishConn(conn net.Conn) *vanishConn {
-	return &vanishConn{Conn: conn, deadAfter: k.keepalive.deadAfter, vanished: k.links.noteVanished, readAt: time.Now()}
+func (cn *connector) newVanishConn(conn net.Conn) *vanishConn {
+	return &vanishConn{Conn: conn, deadAfter: cn.keepalive.deadAfter, vanished: cn.links.noteVanished, readAt: time.Now()}
 }
 
 // start starts multiplexing a connection and accepting streams. The peer is nil if it has not been
 // authenticated yet.
-func (k *connector) start(conn net.Conn, kind CarrierKind, client bool, window uint32, peer *Peer) (*carrier, error) {
-	c, err := k.carriers.add(conn, kind, client, window)
+func (cn *connector) start(conn net.Conn, kind CarrierKind, client bool, window uint32, peer *Peer) (*carrier, error) {
+	c, err := cn.carriers.add(conn, kind, client, window)
 	if err != nil {
 		return nil, err
 	}
-	k.tasks.spawn(func() { k.keepalive.watch(c) }) // if the group has stopped, the last step closes c
+	cn.tasks.spawn(func() { cn.keepalive.watch(c) }) // if the group has stopped, the last step closes c
 
 	if peer != nil {
-		if err := k.carriers.setPeer(c, *peer, false); err != nil {
+		if err := cn.carriers.setPeer(c, *peer, false); err != nil {
 			c.close(err)
 			return nil, err
 		}
 	}
 
 	// Start accepting only after setPeer, or the first streams would count as unauthenticated.
-	if !k.tasks.spawn(func() { k.server.acceptLoop(c) }) {
+	if !cn.tasks.spawn(func() { cn.server.acceptLoop(c) }) {
 		c.close(ErrClosed)
 		return nil, ErrClosed
 	}

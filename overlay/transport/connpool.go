@@ -54,7 +54,7 @@ func sourceOf(conn net.Conn) netip.Prefix {
 // closes the connection and cancels the returned context, which otherwise ends with parent. The caller
 // must call the returned function leave, and may do so more than once. That function also cancels the
 // context, but does not close the connection.
-func (r *connPool) enter(ctx, parent context.Context, conn net.Conn) (inPool context.Context, leave func(), err error) {
+func (p *connPool) enter(ctx, parent context.Context, conn net.Conn) (inPool context.Context, leave func(), err error) {
 	inPool, cancel := context.WithCancelCause(parent)
 	c := &poolEntry{source: sourceOf(conn), admitted: make(chan struct{})}
 	c.evict = func(cause error) {
@@ -63,14 +63,14 @@ func (r *connPool) enter(ctx, parent context.Context, conn net.Conn) (inPool con
 	}
 
 	leave = sync.OnceFunc(func() {
-		r.remove(c)
+		p.remove(c)
 		cancel(nil)
 	})
 
-	r.mu.Lock()
-	r.waiting = append(r.waiting, c)
-	r.dispatch()
-	r.mu.Unlock()
+	p.mu.Lock()
+	p.waiting = append(p.waiting, c)
+	p.dispatch()
+	p.mu.Unlock()
 
 	select {
 	case <-c.admitted:
@@ -81,55 +81,55 @@ func (r *connPool) enter(ctx, parent context.Context, conn net.Conn) (inPool con
 	}
 }
 
-func (r *connPool) remove(c *poolEntry) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if i := slices.Index(r.waiting, c); i >= 0 {
-		r.waiting = slices.Delete(r.waiting, i, i+1)
+func (p *connPool) remove(c *poolEntry) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if i := slices.Index(p.waiting, c); i >= 0 {
+		p.waiting = slices.Delete(p.waiting, i, i+1)
 		return
 	}
-	i := slices.Index(r.active, c)
-	r.active = slices.Delete(r.active, i, i+1)
-	r.count[c.source]--
-	if r.count[c.source] == 0 {
-		delete(r.count, c.source)
+	i := slices.Index(p.active, c)
+	p.active = slices.Delete(p.active, i, i+1)
+	p.count[c.source]--
+	if p.count[c.source] == 0 {
+		delete(p.count, c.source)
 	}
 	if c.evicted {
-		r.evicting = false
+		p.evicting = false
 	}
-	r.dispatch()
+	p.dispatch()
 }
 
 // dispatch moves waiting connections into the pool while it has room, and evicts one connection if others
 // still wait. The caller holds the lock.
-func (r *connPool) dispatch() {
+func (p *connPool) dispatch() {
 	// MinFunc and MaxFunc return the first of equal elements, which is the oldest.
-	byCount := func(a, b *poolEntry) int { return cmp.Compare(r.count[a.source], r.count[b.source]) }
-	for len(r.waiting) > 0 && len(r.active) < r.size {
-		c := slices.MinFunc(r.waiting, byCount)
-		r.waiting = slices.DeleteFunc(r.waiting, func(other *poolEntry) bool { return other == c })
-		r.active = append(r.active, c)
-		r.count[c.source]++
+	byCount := func(a, b *poolEntry) int { return cmp.Compare(p.count[a.source], p.count[b.source]) }
+	for len(p.waiting) > 0 && len(p.active) < p.size {
+		c := slices.MinFunc(p.waiting, byCount)
+		p.waiting = slices.DeleteFunc(p.waiting, func(other *poolEntry) bool { return other == c })
+		p.active = append(p.active, c)
+		p.count[c.source]++
 		c.since = time.Now()
 		close(c.admitted)
 	}
 
-	if r.timer != nil {
-		r.timer.Stop()
+	if p.timer != nil {
+		p.timer.Stop()
 	}
-	if len(r.waiting) == 0 || r.evicting {
+	if len(p.waiting) == 0 || p.evicting {
 		return
 	}
 
-	victim := slices.MaxFunc(r.active, byCount)
-	if left := r.grace - time.Since(victim.since); left > 0 {
-		r.timer = time.AfterFunc(left, func() {
-			r.mu.Lock()
-			defer r.mu.Unlock()
-			r.dispatch()
+	victim := slices.MaxFunc(p.active, byCount)
+	if left := p.grace - time.Since(victim.since); left > 0 {
+		p.timer = time.AfterFunc(left, func() {
+			p.mu.Lock()
+			defer p.mu.Unlock()
+			p.dispatch()
 		})
 		return
 	}
-	victim.evicted, r.evicting = true, true
-	victim.evict(fmt.Errorf("closed as the oldest of %d unauthenticated connections", r.size))
+	victim.evicted, p.evicting = true, true
+	victim.evict(fmt.Errorf("closed as the oldest of %d unauthenticated connections", p.size))
 }

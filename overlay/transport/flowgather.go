@@ -276,33 +276,33 @@ type deadline struct {
 	expired chan struct{} // closed when the deadline passes
 }
 
-func (a *deadline) wait() <-chan struct{} {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	if a.expired == nil {
-		a.expired = make(chan struct{})
+func (dl *deadline) wait() <-chan struct{} {
+	dl.mu.Lock()
+	defer dl.mu.Unlock()
+	if dl.expired == nil {
+		dl.expired = make(chan struct{})
 	}
-	return a.expired
+	return dl.expired
 }
 
 // set changes the deadline. The zero time means never.
-func (a *deadline) set(at time.Time) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	if a.timer != nil && !a.timer.Stop() {
-		<-a.expired // the timer has fired; wait until it has closed the channel
+func (dl *deadline) set(at time.Time) {
+	dl.mu.Lock()
+	defer dl.mu.Unlock()
+	if dl.timer != nil && !dl.timer.Stop() {
+		<-dl.expired // the timer has fired; wait until it has closed the channel
 	}
-	a.timer = nil
-	if a.expired == nil || isClosed(a.expired) {
-		a.expired = make(chan struct{})
+	dl.timer = nil
+	if dl.expired == nil || isClosed(dl.expired) {
+		dl.expired = make(chan struct{})
 	}
 	if at.IsZero() {
 		return
 	}
 	if d := time.Until(at); d > 0 {
-		expired := a.expired
-		a.timer = time.AfterFunc(d, func() { close(expired) })
+		expired := dl.expired
+		dl.timer = time.AfterFunc(d, func() { close(expired) })
 		return
 	}
-	close(a.expired)
+	close(dl.expired)
 }

@@ -295,21 +295,21 @@ func newIncoming(parent context.Context, conn net.Conn) *incoming {
 
 // move waits for room in the pool of the connection's next setup phase, until ctx ends, and then leaves
 // the current pool.
-func (v *incoming) move(ctx context.Context, to *connPool) error {
+func (i *incoming) move(ctx context.Context, to *connPool) error {
 	ctx, cancel := context.WithTimeout(ctx, openTimeout)
 	defer cancel()
-	inPool, leave, err := to.enter(ctx, v.parent, v.conn)
+	inPool, leave, err := to.enter(ctx, i.parent, i.conn)
 	if err != nil {
 		return err
 	}
-	v.leave()
-	v.ctx, v.leave = inPool, leave
+	i.leave()
+	i.ctx, i.leave = inPool, leave
 	return nil
 }
 
 // explain returns the reason for the eviction if the connection was evicted, and otherwise err.
-func (v *incoming) explain(err error) error {
-	cause := context.Cause(v.ctx)
+func (i *incoming) explain(err error) error {
+	cause := context.Cause(i.ctx)
 	if cause == nil || errors.Is(cause, context.Canceled) {
 		return err
 	}

@@ -20,14 +20,14 @@ type LoopbackNetwork interface {
 // loopbackTag returns the proof that a node shares this node's loopback interface, or nil if the network has no
 // key. The secret makes each tag different, so tags identify no host. The ID keeps a peer from sending a
 // node's own tag back. The addresses tell apart virtual machines that were cloned while running.
-func (a *punch) loopbackTag(node wire.NodeID, secret []byte) []byte {
-	network, ok := a.network.(LoopbackNetwork)
+func (p *punch) loopbackTag(node wire.NodeID, secret []byte) []byte {
+	network, ok := p.network.(LoopbackNetwork)
 	if !ok || network.LoopbackKey() == nil {
 		return nil
 	}
 
 	mac := hmac.New(sha256.New, network.LoopbackKey())
-	_, _ = fmt.Fprintf(mac, "zorilla loopback 1 %x %x %v", node[:], secret, a.own.Local) // a hash returns no error
+	_, _ = fmt.Fprintf(mac, "zorilla loopback 1 %x %x %v", node[:], secret, p.own.Local) // a hash returns no error
 	return mac.Sum(nil)[:wire.ReachSecret]
 }
 
@@ -35,13 +35,13 @@ func (a *punch) loopbackTag(node wire.NodeID, secret []byte) []byte {
 //
 // The tags then replace the secrets. A peer on this host could choose a secret that equals the first bytes from
 // some local server, and this node would go on talking to that server. It cannot choose its tag.
-func (a *punch) useLoopback(ownTag, peerTag []byte) {
-	if ownTag == nil || !hmac.Equal(peerTag, a.loopbackTag(a.peer, a.peerSecret)) {
+func (p *punch) useLoopback(ownTag, peerTag []byte) {
+	if ownTag == nil || !hmac.Equal(peerTag, p.loopbackTag(p.peer, p.peerSecret)) {
 		return
 	}
 
 	loopback := []netip.Prefix{netip.PrefixFrom(netip.AddrFrom4([4]byte{127, 0, 0, 1}), 8)}
-	a.own.Local, a.own.Observed = loopback, nil
-	a.other.Local, a.other.Observed = loopback, nil
-	a.ownSecret, a.peerSecret = ownTag, peerTag
+	p.own.Local, p.own.Observed = loopback, nil
+	p.other.Local, p.other.Observed = loopback, nil
+	p.ownSecret, p.peerSecret = ownTag, peerTag
 }

@@ -46,16 +46,16 @@ type punch struct {
 
 // prepare sets up this node's side of NAT hole punching, and exchanges addresses and secrets with the
 // peer.
-func (r *puncher) prepare(ctx context.Context, s *Stream) (*punch, error) {
+func (pn *puncher) prepare(ctx context.Context, s *Stream) (*punch, error) {
 	if wire.IsGuest(s.Peer().Site) { // a guest must neither learn this host's addresses nor choose any that it dials
 		return nil, errPunchWithGuest
 	}
 
-	id, _ := r.self.get()
+	id, _ := pn.self.get()
 	a := &punch{
-		network:        r.network,
-		tasks:          r.tasks,
-		schedule:       r.schedule,
+		network:        pn.network,
+		tasks:          pn.tasks,
+		schedule:       pn.schedule,
 		self:           id.ID,
 		peer:           s.Peer().ID,
 		closeObservers: func() {},
@@ -64,13 +64,13 @@ func (r *puncher) prepare(ctx context.Context, s *Stream) (*punch, error) {
 	}
 
 	crand.Read(a.ownSecret)
-	if r.noListen {
+	if pn.noListen {
 		a.port = minSourcePort + uint16(rand.IntN(maxSourcePort-minSourcePort))
 	} else if err := a.listen(); err != nil {
 		return nil, err
 	}
 
-	a.own, a.closeObservers = r.describe(ctx, a.port, a.listener != nil, !s.peer.Direct)
+	a.own, a.closeObservers = pn.describe(ctx, a.port, a.listener != nil, !s.peer.Direct)
 	if err := a.exchange(s); err != nil {
 		a.close()
 		return nil, err
@@ -79,8 +79,8 @@ func (r *puncher) prepare(ctx context.Context, s *Stream) (*punch, error) {
 }
 
 // listen opens the socket on which the peer may connect during hole punching.
-func (a *punch) listen() error {
-	l, err := a.network.Listen(0)
+func (p *punch) listen() error {
+	l, err := p.network.Listen(0)
 	if err != nil {
 		return err
 	}
@@ -89,19 +89,19 @@ func (a *punch) listen() error {
 		l.Close()
 		return fmt.Errorf("the listener's address %v is not a TCP address", l.Addr())
 	}
-	a.listener, a.port = l, uint16(at.Port)
+	p.listener, p.port = l, uint16(at.Port)
 	return nil
 }
 
 // exchange sends this node's addresses and secret, and reads the peer's.
-func (a *punch) exchange(s io.ReadWriter) error {
+func (p *punch) exchange(s io.ReadWriter) error {
 	own := &wire.Reach{
-		Secret:   a.ownSecret,
-		Port:     a.port,
-		Listens:  a.own.Listens,
-		Local:    a.own.Local,
-		Observed: a.own.Observed,
-		Loopback: a.loopbackTag(a.self, a.ownSecret),
+		Secret:   p.ownSecret,
+		Port:     p.port,
+		Listens:  p.own.Listens,
+		Local:    p.own.Local,
+		Observed: p.own.Observed,
+		Loopback: p.loopbackTag(p.self, p.ownSecret),
 	}
 
 	if err := wire.WriteFrame(s, own); err != nil {
@@ -116,15 +116,15 @@ func (a *punch) exchange(s io.ReadWriter) error {
 		return fmt.Errorf("%w: %s", ErrRefused, r.Error)
 	}
 
-	a.other, a.peerSecret = endOf(r), r.Secret
-	a.useLoopback(own.Loopback, r.Loopback)
+	p.other, p.peerSecret = endOf(r), r.Secret
+	p.useLoopback(own.Loopback, r.Loopback)
 	return nil
 }
 
-func (a *punch) close() {
-	a.closeObservers()
-	if a.listener != nil {
-		a.listener.Close()
+func (p *punch) close() {
+	p.closeObservers()
+	if p.listener != nil {
+		p.listener.Close()
 	}
 }
 
@@ -135,8 +135,8 @@ type punchedConn struct {
 	method routing.Method
 }
 
-func (f punchedConn) path() wire.Path {
-	switch f.method {
+func (c punchedConn) path() wire.Path {
+	switch c.method {
 	case routing.Reverse:
 		return wire.PathReverse
 	case routing.Simultaneous:
@@ -148,14 +148,14 @@ func (f punchedConn) path() wire.Path {
 // run dials the peer as listed in calls, and accepts the peer's connections for NAT hole punching. An
 // incoming connection must name the method in the parameter accepted, or a simultaneous open. It yields
 // the established connections until ctx ends, and closes those that it does not yield.
-func (a *punch) run(ctx context.Context, calls []routing.Call, accepted routing.Method) iter.Seq[punchedConn] {
+func (p *punch) run(ctx context.Context, calls []routing.Call, accepted routing.Method) iter.Seq[punchedConn] {
 	return func(yield func(punchedConn) bool) {
 		ctx, cancel := context.WithCancel(ctx)
 		var busy sync.WaitGroup
 		all := make(chan punchedConn)
 		defer func() {
 			cancel()
-			a.close()
+			p.close()
 			busy.Wait()
 		}()
 
@@ -167,18 +167,18 @@ func (a *punch) run(ctx context.Context, calls []routing.Call, accepted routing.
 			}
 		}
 
-		a.schedule.setDialling(a.peer, true)
+		p.schedule.setDialling(p.peer, true)
 		for _, c := range calls {
 			busy.Go(func() {
-				if conn := a.call(ctx, c); conn != nil {
+				if conn := p.call(ctx, c); conn != nil {
 					deliver(conn, c.By)
 				}
 			})
 		}
-		if a.listener != nil {
-			stop := context.AfterFunc(ctx, func() { a.listener.Close() })
+		if p.listener != nil {
+			stop := context.AfterFunc(ctx, func() { p.listener.Close() })
 			defer stop()
-			busy.Go(func() { a.acceptLoop(ctx, accepted, deliver) })
+			busy.Go(func() { p.acceptLoop(ctx, accepted, deliver) })
 		}
 
 		for {
@@ -196,21 +196,21 @@ func (a *punch) run(ctx context.Context, calls []routing.Call, accepted routing.
 
 // call makes one dial attempt of a hole punch: it waits for the attempt's start time, dials, and exchanges
 // the secrets. It returns nil on failure.
-func (a *punch) call(ctx context.Context, c routing.Call) net.Conn {
+func (p *punch) call(ctx context.Context, c routing.Call) net.Conn {
 	if !backoff.Sleep(ctx, c.After) {
 		return nil
 	}
 
 	var port uint16
 	if c.Bound {
-		port = a.port
+		port = p.port
 	}
 
 	for {
-		conn, err := a.network.Dial(ctx, port, c.To)
+		conn, err := p.network.Dial(ctx, port, c.To)
 		if err == nil {
-			a.schedule.setDialling(a.peer, false)
-			if err = a.exchangeSecrets(ctx, conn, c.By); err == nil {
+			p.schedule.setDialling(p.peer, false)
+			if err = p.exchangeSecrets(ctx, conn, c.By); err == nil {
 				return conn
 			}
 			conn.Close()
@@ -224,12 +224,12 @@ func (a *punch) call(ctx context.Context, c routing.Call) net.Conn {
 }
 
 // acceptLoop accepts the peer's connections, and passes those that present the secret to deliver.
-func (a *punch) acceptLoop(ctx context.Context, by routing.Method, deliver func(net.Conn, routing.Method)) {
+func (p *punch) acceptLoop(ctx context.Context, by routing.Method, deliver func(net.Conn, routing.Method)) {
 	var busy sync.WaitGroup
 	defer busy.Wait()
 	callers := newConnPool(maxCallers, maxCallers*time.Second/evictionRate)
 	for {
-		conn, err := a.listener.Accept()
+		conn, err := p.listener.Accept()
 		if err != nil {
 			if ctx.Err() == nil && isTemporary(err) && backoff.Sleep(ctx, 50*time.Millisecond) {
 				continue
@@ -237,8 +237,8 @@ func (a *punch) acceptLoop(ctx context.Context, by routing.Method, deliver func(
 			return
 		}
 
-		a.schedule.setDialling(a.peer, false)
-		_, leave, err := callers.enter(ctx, a.tasks.ctx, conn)
+		p.schedule.setDialling(p.peer, false)
+		_, leave, err := callers.enter(ctx, p.tasks.ctx, conn)
 		if err != nil {
 			conn.Close()
 			continue
@@ -248,14 +248,14 @@ func (a *punch) acceptLoop(ctx context.Context, by routing.Method, deliver func(
 			defer leave()
 			stop := context.AfterFunc(ctx, func() { _ = conn.SetDeadline(time.Now()) })
 			_ = conn.SetDeadline(time.Now().Add(secretTimeout))
-			method, err := a.readSecret(conn)
+			method, err := p.readSecret(conn)
 			leave()
 
 			if err == nil && method != by && method != routing.Simultaneous {
 				err = fmt.Errorf("%w: the peer connected with unexpected method %d", ErrRefused, method)
 			}
 			if err == nil {
-				_, err = conn.Write(append(a.ownSecret[:len(a.ownSecret):len(a.ownSecret)], byte(method)))
+				_, err = conn.Write(append(p.ownSecret[:len(p.ownSecret):len(p.ownSecret)], byte(method)))
 			}
 			if !stop() || err != nil {
 				conn.Close()
@@ -269,11 +269,11 @@ func (a *punch) acceptLoop(ctx context.Context, by routing.Method, deliver func(
 }
 
 // exchangeSecrets exchanges the secrets on a connection that this end has dialled.
-func (a *punch) exchangeSecrets(ctx context.Context, conn net.Conn, by routing.Method) error {
+func (p *punch) exchangeSecrets(ctx context.Context, conn net.Conn, by routing.Method) error {
 	stop := context.AfterFunc(ctx, func() { _ = conn.SetDeadline(time.Now()) })
-	_, err := conn.Write(append(a.ownSecret[:len(a.ownSecret):len(a.ownSecret)], byte(by)))
+	_, err := conn.Write(append(p.ownSecret[:len(p.ownSecret):len(p.ownSecret)], byte(by)))
 	if err == nil {
-		_, err = a.readSecret(conn)
+		_, err = p.readSecret(conn)
 	}
 	if !stop() && err == nil {
 		err = ctx.Err()
@@ -284,12 +284,12 @@ func (a *punch) exchangeSecrets(ctx context.Context, conn net.Conn, by routing.M
 
 // readSecret checks the secret that the peer sends on a new hole-punched connection, and returns the
 // dialling method that the peer names.
-func (a *punch) readSecret(conn net.Conn) (routing.Method, error) {
+func (p *punch) readSecret(conn net.Conn) (routing.Method, error) {
 	var b [wire.ReachSecret + 1]byte
 	if _, err := io.ReadFull(conn, b[:]); err != nil {
 		return 0, err
 	}
-	if subtle.ConstantTimeCompare(b[:wire.ReachSecret], a.peerSecret) != 1 {
+	if subtle.ConstantTimeCompare(b[:wire.ReachSecret], p.peerSecret) != 1 {
 		return 0, fmt.Errorf("%w: the connection did not present the hole punch's secret", ErrRefused)
 	}
 	return routing.Method(b[wire.ReachSecret]), nil

@@ -70,7 +70,7 @@ type puncher struct {
 }
 
 // approach implements [Endpoint.Approach].
-func (r *puncher) approach(ctx context.Context, id wire.NodeID, wait time.Duration) {
+func (pn *puncher) approach(ctx context.Context, id wire.NodeID, wait time.Duration) {
 	ctx, cancel := context.WithTimeout(ctx, punchTimeout)
 	defer cancel()
 
@@ -79,10 +79,10 @@ func (r *puncher) approach(ctx context.Context, id wire.NodeID, wait time.Durati
 	const minPollInterval = 10 * time.Millisecond
 	began := time.Now()
 	lastProgress := began
-	for r.network != nil && r.tasks.ctx.Err() == nil && !r.carriers.isNeighbour(id) {
-		r.improve(id, Options{Bulk: true})
+	for pn.network != nil && pn.tasks.ctx.Err() == nil && !pn.carriers.isNeighbour(id) {
+		pn.improve(id, Options{Bulk: true})
 		now := time.Now()
-		queued, negotiating := r.schedule.progress(id, now)
+		queued, negotiating := pn.schedule.progress(id, now)
 		if queued || negotiating {
 			lastProgress = now
 		}
@@ -96,42 +96,42 @@ func (r *puncher) approach(ctx context.Context, id wire.NodeID, wait time.Durati
 }
 
 // improve starts a hole punch to a node, or moves the link to the direct connection that already exists.
-func (r *puncher) improve(id wire.NodeID, o Options) {
-	if r.network == nil || id.IsZero() || id == r.self.id() {
+func (pn *puncher) improve(id wire.NodeID, o Options) {
+	if pn.network == nil || id.IsZero() || id == pn.self.id() {
 		return
 	}
 
-	try, near := r.punch, r.carriers.isNeighbour(id)
+	try, near := pn.punch, pn.carriers.isNeighbour(id)
 	if near {
-		if o.Bulk || !r.links.isRelayed(id) {
+		if o.Bulk || !pn.links.isRelayed(id) {
 			return
 		}
-		try = func(ctx context.Context, id wire.NodeID, _ Options) error { return r.links.open(ctx, id) }
+		try = func(ctx context.Context, id wire.NodeID, _ Options) error { return pn.links.open(ctx, id) }
 	}
 
-	tooMany := o.Bulk && r.punchedCarriers() >= maxDirect
-	if tooMany || !r.schedule.tryStart(id, time.Now(), near, o.Bulk) {
+	tooMany := o.Bulk && pn.punchedCarriers() >= maxDirect
+	if tooMany || !pn.schedule.tryStart(id, time.Now(), near, o.Bulk) {
 		return
 	}
 
-	if !r.tasks.spawn(func() {
-		ctx, cancel := context.WithTimeout(r.tasks.ctx, punchTimeout)
+	if !pn.tasks.spawn(func() {
+		ctx, cancel := context.WithTimeout(pn.tasks.ctx, punchTimeout)
 		defer cancel()
 		err := try(ctx, id, o)
-		connected := r.carriers.isNeighbour(id)
-		r.schedule.done(id, time.Now(), connected)
+		connected := pn.carriers.isNeighbour(id)
+		pn.schedule.done(id, time.Now(), connected)
 		if err != nil && !connected {
-			r.log.Debug("no direct connection", "peer", id, "err", err)
+			pn.log.Debug("no direct connection", "peer", id, "err", err)
 		}
 	}) {
-		r.schedule.done(id, time.Now(), false)
+		pn.schedule.done(id, time.Now(), false)
 	}
 }
 
 // punchedCarriers returns how many open connections were made by hole punches that this node started.
-func (r *puncher) punchedCarriers() int {
+func (pn *puncher) punchedCarriers() int {
 	var n int
-	for _, c := range r.carriers.list() {
+	for _, c := range pn.carriers.list() {
 		if c.dialling().punched {
 			n++
 		}
@@ -140,15 +140,15 @@ func (r *puncher) punchedCarriers() int {
 }
 
 // punch negotiates a direct connection with a node by NAT hole punching, and starts multiplexing it.
-func (r *puncher) punch(ctx context.Context, id wire.NodeID, o Options) error {
+func (pn *puncher) punch(ctx context.Context, id wire.NodeID, o Options) error {
 	began := time.Now()
-	s, err := r.streams.openTo(ctx, id, wire.StreamReach)
+	s, err := pn.streams.openTo(ctx, id, wire.StreamReach)
 	if err != nil {
 		return err
 	}
 	defer s.Close()
 	defer context.AfterFunc(ctx, s.Reset)()
-	a, err := r.prepare(ctx, s)
+	a, err := pn.prepare(ctx, s)
 	if err != nil {
 		return err
 	}
@@ -180,10 +180,10 @@ func (r *puncher) punch(ctx context.Context, id wire.NodeID, o Options) error {
 	lastErr := errors.New("no connection attempt succeeded")
 	for f := range a.run(calling, asks, routing.Reverse) {
 		o.Path, o.want = f.path(), id
-		o.More = func(ctx context.Context) (io.ReadWriteCloser, error) { return r.dialAgain(ctx, id) }
-		p, err := r.securePunched(ctx, f, o, punchTLSTimeout+extra)
+		o.More = func(ctx context.Context) (io.ReadWriteCloser, error) { return pn.dialAgain(ctx, id) }
+		p, err := pn.securePunched(ctx, f, o, punchTLSTimeout+extra)
 		if err == nil {
-			r.log.Info("direct connection", "peer", id, "path", p.Path.String(), "address", f.conn.RemoteAddr().String())
+			pn.log.Info("direct connection", "peer", id, "path", p.Path.String(), "address", f.conn.RemoteAddr().String())
 			return nil
 		}
 		lastErr = err
@@ -193,10 +193,10 @@ func (r *puncher) punch(ctx context.Context, id wire.NodeID, o Options) error {
 
 // securePunched authenticates a connection made by hole punching, and starts multiplexing it. The timeout
 // should be short, because other connections may be waiting.
-func (r *puncher) securePunched(ctx context.Context, f punchedConn, o Options, timeout time.Duration) (Peer, error) {
+func (pn *puncher) securePunched(ctx context.Context, f punchedConn, o Options, timeout time.Duration) (Peer, error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	return r.connector.connect(ctx, f.conn, TCP, o)
+	return pn.connector.connect(ctx, f.conn, TCP, o)
 }
 
 // measure returns the round-trip time to the peer of a hole punch, over the stream s.
@@ -217,14 +217,14 @@ func readPunch(r io.Reader) (*wire.Punch, error) { return wire.ReadAs[*wire.Punc
 const maxRTTProbes = 4
 
 // serveReach handles a peer's request for a direct connection by NAT hole punching.
-func (r *puncher) serveReach(ctx context.Context, s *Stream) {
+func (pn *puncher) serveReach(ctx context.Context, s *Stream) {
 	free, err := func() {}, errors.New("direct connections are disabled on this node")
 	switch {
-	case r.network == nil:
+	case pn.network == nil:
 	case s.Peer().Direct:
-		free, err = r.schedule.answerNeighbour()
+		free, err = pn.schedule.answerNeighbour()
 	default:
-		free, err = r.schedule.mayAnswer(r.self.id(), s.Peer().ID, time.Now())
+		free, err = pn.schedule.mayAnswer(pn.self.id(), s.Peer().ID, time.Now())
 	}
 	if err != nil {
 		_ = wire.WriteFrame(s, &wire.Reach{Error: reason(err)})
@@ -235,13 +235,13 @@ func (r *puncher) serveReach(ctx context.Context, s *Stream) {
 	ctx, cancel := context.WithTimeout(ctx, punchTimeout)
 	defer cancel()
 	defer context.AfterFunc(ctx, s.Reset)()
-	if err := r.answer(ctx, s); err != nil {
-		r.log.Debug("no direct connection", "peer", s.Peer().ID, "err", err)
+	if err := pn.answer(ctx, s); err != nil {
+		pn.log.Debug("no direct connection", "peer", s.Peer().ID, "err", err)
 	}
 }
 
-func (r *puncher) answer(ctx context.Context, s *Stream) error {
-	a, err := r.prepare(ctx, s)
+func (pn *puncher) answer(ctx context.Context, s *Stream) error {
+	a, err := pn.prepare(ctx, s)
 	if err != nil {
 		return err
 	}
@@ -279,10 +279,10 @@ func (r *puncher) answer(ctx context.Context, s *Stream) error {
 
 	for f := range a.run(ctx, answers, routing.Direct) {
 		conn := &pathConn{Conn: f.conn, want: s.Peer().ID, path: f.path()}
-		if !r.tasks.spawn(func() {
-			if err := r.acceptor.serveConn(conn, TCP); err != nil {
+		if !pn.tasks.spawn(func() {
+			if err := pn.acceptor.serveConn(conn, TCP); err != nil {
 				conn.Close()
-				r.log.Debug("direct connection not used", "peer", s.Peer().ID, "err", err)
+				pn.log.Debug("direct connection not used", "peer", s.Peer().ID, "err", err)
 			}
 		}) {
 			conn.Close()

@@ -17,8 +17,8 @@ const redialTimeout = 2 * time.Second
 // dialAgain opens a further connection, for one stream, to a node that is already connected directly. The
 // two ends negotiate over the existing connection. They exchange only their local addresses, without
 // asking other nodes for observed ones.
-func (r *puncher) dialAgain(ctx context.Context, id wire.NodeID) (net.Conn, error) {
-	s, err := r.streams.openTo(ctx, id, wire.StreamReach)
+func (pn *puncher) dialAgain(ctx context.Context, id wire.NodeID) (net.Conn, error) {
+	s, err := pn.streams.openTo(ctx, id, wire.StreamReach)
 	if err != nil {
 		return nil, err
 	}
@@ -28,7 +28,7 @@ func (r *puncher) dialAgain(ctx context.Context, id wire.NodeID) (net.Conn, erro
 		return nil, fmt.Errorf("%w: the direct connection has closed", ErrNoRoute)
 	}
 
-	a, err := r.prepare(ctx, s)
+	a, err := pn.prepare(ctx, s)
 	if err != nil {
 		return nil, err
 	}

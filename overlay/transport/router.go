@@ -124,9 +124,9 @@ type nextHop struct {
 	route   []wire.NodeID // hubs to cross after the next hop
 }
 
-// open returns the first frame of a stream that this node opens over the route w.
-func (w *nextHop) open(dst, src wire.NodeID, kind wire.StreamKind) *wire.Open {
-	return &wire.Open{Dst: dst, Src: src, Stream: kind, Hops: wire.MaxHops, Hubs: w.hubs, Route: w.route}
+// open returns the first frame of a stream that this node opens over the route h.
+func (h *nextHop) open(dst, src wire.NodeID, kind wire.StreamKind) *wire.Open {
+	return &wire.Open{Dst: dst, Src: src, Stream: kind, Hops: wire.MaxHops, Hubs: h.hubs, Route: h.route}
 }
 
 // A search holds the parameters for finding the next hop.

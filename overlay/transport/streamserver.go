@@ -39,7 +39,7 @@ type streamServer struct {
 }
 
 // acceptLoop serves the streams that the peer of c opens.
-func (v *streamServer) acceptLoop(c *carrier) {
+func (ss *streamServer) acceptLoop(c *carrier) {
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	for {
@@ -54,15 +54,15 @@ func (v *streamServer) acceptLoop(c *carrier) {
 			return
 		}
 		wg.Go(func() {
-			if err := v.serve(c, st); err != nil {
-				v.once.warn("stream refused", c.conn, err)
+			if err := ss.serve(c, st); err != nil {
+				ss.once.warn("stream refused", c.conn, err)
 			}
 		})
 	}
 }
 
 // serve handles one stream that the other end has opened.
-func (v *streamServer) serve(c *carrier, st *mux.Stream) (err error) {
+func (ss *streamServer) serve(c *carrier, st *mux.Stream) (err error) {
 	var once sync.Once
 	release := func() { once.Do(func() { <-c.setups }) }
 	defer release()
@@ -77,26 +77,26 @@ func (v *streamServer) serve(c *carrier, st *mux.Stream) (err error) {
 	}
 
 	st.Bulk = isBulk(o.Stream)
-	id, signer := v.self.get()
+	id, signer := ss.self.get()
 	if id == nil && o.Stream != wire.StreamAdmit {
-		id, signer = v.admission.await()
+		id, signer = ss.admission.await()
 	}
 
 	local := o.Dst.IsZero() || (id != nil && o.Dst == id.ID)
 
 	switch {
-	case v.noRelay && (!local || o.Stream == wire.StreamJoin):
+	case ss.noRelay && (!local || o.Stream == wire.StreamJoin):
 		refuse(st, errNoRelay)
 		return nil
 	case local && o.Stream == wire.StreamJoin:
-		return v.admission.serveJoin(c, st, o, signer)
+		return ss.admission.serveJoin(c, st, o, signer)
 	case local && o.Stream == wire.StreamAdmit:
-		return v.admission.serveOffer(st)
+		return ss.admission.serveOffer(st)
 	case id == nil:
 		refuse(st, ErrNotAdmitted)
 		return nil
 	case local && (o.Stream == wire.StreamLink || o.Stream == wire.StreamBulk):
-		return v.serveLink(c, st, o, id)
+		return ss.serveLink(c, st, o, id)
 	}
 
 	// All other kinds of stream need an authenticated connection. Wait for that, because the control
@@ -113,9 +113,9 @@ func (v *streamServer) serve(c *carrier, st *mux.Stream) (err error) {
 		return nil
 	}
 
-	releaseQuota, full := v.quotas.take(c.currentPeer(), o)
+	releaseQuota, full := ss.quotas.take(c.currentPeer(), o)
 	if full != nil {
-		v.events.reportLimit(*full)
+		ss.events.reportLimit(*full)
 		tooMany := fmt.Errorf("too many open streams (limit %d)", full.Max)
 		refuse(st, tooMany)
 		return fmt.Errorf("%w: %w", ErrRefused, tooMany)
@@ -124,7 +124,7 @@ func (v *streamServer) serve(c *carrier, st *mux.Stream) (err error) {
 
 	var p pipe = st
 	if len(o.Ticket) > 0 {
-		l, err := c.acceptLane(v.tasks.ctx, st, o)
+		l, err := c.acceptLane(ss.tasks.ctx, st, o)
 		if err != nil {
 			refuse(st, err)
 			return nil
@@ -136,26 +136,26 @@ func (v *streamServer) serve(c *carrier, st *mux.Stream) (err error) {
 	switch {
 	case !local:
 		release()
-		if err := v.relay.forward(v.tasks.ctx, c, p, o); err != nil {
+		if err := ss.relay.forward(ss.tasks.ctx, c, p, o); err != nil {
 			refuse(p, err)
 		}
 		return nil // an unreachable destination is routine and is not logged
 	case o.Stream == wire.StreamStripe:
-		if err := v.serveStripe(c, p, o, id, release); err != nil {
+		if err := ss.serveStripe(c, p, o, id, release); err != nil {
 			p.Reset()
 			return fmt.Errorf("accept an additional data connection for a stream: %w", err)
 		}
 		return nil
 	}
 
-	return v.serveStream(c, p, o, id, release)
+	return ss.serveStream(c, p, o, id, release)
 }
 
 // serveStream runs the handler of a stream to this node.
-func (v *streamServer) serveStream(c *carrier, p pipe, o *wire.Open, id *ca.Identity, release func()) error {
-	handler := v.handlers[o.Stream]
+func (ss *streamServer) serveStream(c *carrier, p pipe, o *wire.Open, id *ca.Identity, release func()) error {
+	handler := ss.handlers[o.Stream]
 	if handler == nil && o.Stream == wire.StreamReach {
-		handler = v.serveReach
+		handler = ss.serveReach
 	}
 
 	if handler == nil {
@@ -163,7 +163,7 @@ func (v *streamServer) serveStream(c *carrier, p pipe, o *wire.Open, id *ca.Iden
 		return nil
 	}
 
-	s, err := v.streams.acceptOn(c, p, o, id)
+	s, err := ss.streams.acceptOn(c, p, o, id)
 	if err != nil {
 		p.Reset()
 		return err
@@ -171,9 +171,9 @@ func (v *streamServer) serveStream(c *carrier, p pipe, o *wire.Open, id *ca.Iden
 
 	release()
 	if s.peer.mayOpen(o.Stream) {
-		handler(v.tasks.ctx, s)
+		handler(ss.tasks.ctx, s)
 	} else {
-		v.once.warn("stream refused", s, fmt.Errorf("a %v may not open streams of kind %d", s.peer.Role, o.Stream))
+		ss.once.warn("stream refused", s, fmt.Errorf("a %v may not open streams of kind %d", s.peer.Role, o.Stream))
 		s.Reset()
 	}
 
@@ -184,15 +184,15 @@ func (v *streamServer) serveStream(c *carrier, p pipe, o *wire.Open, id *ca.Iden
 
 // serveLink accepts a stream for control messages (a link), or the stream that reserves the connection c
 // for bulk data. A link without a destination comes from the peer of c, and authenticates that peer.
-func (v *streamServer) serveLink(c *carrier, st *mux.Stream, o *wire.Open, id *ca.Identity) error {
-	s, err := v.streams.acceptOn(c, st, o, id)
+func (ss *streamServer) serveLink(c *carrier, st *mux.Stream, o *wire.Open, id *ca.Identity) error {
+	s, err := ss.streams.acceptOn(c, st, o, id)
 	if err != nil {
 		st.Reset()
 		return err
 	}
 
 	if o.Dst.IsZero() || o.Stream == wire.StreamBulk {
-		if err := v.carriers.setPeer(c, s.peer, o.Stream == wire.StreamBulk); err != nil {
+		if err := ss.carriers.setPeer(c, s.peer, o.Stream == wire.StreamBulk); err != nil {
 			refuse(s, err)
 			return err
 		}
@@ -204,7 +204,7 @@ func (v *streamServer) serveLink(c *carrier, st *mux.Stream, o *wire.Open, id *c
 		return accept(s.conn)
 	}
 
-	done := v.links.expect(s.peer.ID)
+	done := ss.links.expect(s.peer.ID)
 	if err = accept(s.conn); err == nil {
 		err = s.confirmed()
 	}
@@ -212,7 +212,7 @@ func (v *streamServer) serveLink(c *carrier, st *mux.Stream, o *wire.Open, id *c
 		st.Reset()
 		err = fmt.Errorf("accept a link: %w", err)
 	} else {
-		err = v.links.attach(s, false)
+		err = ss.links.attach(s, false)
 	}
 
 	done(err)
@@ -221,8 +221,8 @@ func (v *streamServer) serveLink(c *carrier, st *mux.Stream, o *wire.Open, id *c
 
 // serveStripe adds an incoming data connection to the bulk stream that it names, and waits for that stream
 // to end.
-func (v *streamServer) serveStripe(c *carrier, p pipe, o *wire.Open, id *ca.Identity, release func()) error {
-	ch, err := v.streams.acceptPipe(c, p, o, id)
+func (ss *streamServer) serveStripe(c *carrier, p pipe, o *wire.Open, id *ca.Identity, release func()) error {
+	ch, err := ss.streams.acceptPipe(c, p, o, id)
 	if err != nil {
 		return err
 	}
@@ -233,7 +233,7 @@ func (v *streamServer) serveStripe(c *carrier, p pipe, o *wire.Open, id *ca.Iden
 		return fmt.Errorf("read the first frame of an additional data connection: %w", err)
 	}
 
-	f := v.flows.find(flowKey{ch.peer.ID, flowName(hello.Flow)})
+	f := ss.flows.find(flowKey{ch.peer.ID, flowName(hello.Flow)})
 	if f == nil {
 		_ = wire.WriteFrame(s, &wire.Accepted{Error: "the stream that the data connection belongs to does not exist"})
 		_ = p.Close()

@@ -57,56 +57,56 @@ type stripePolicy struct {
 
 // update processes a snapshot of the sending statistics, and returns the total number of parallel
 // connections to request. Zero means no change.
-func (w *stripePolicy) update(c flowSample) int {
-	if c.lost > w.lost {
-		w.lost, w.lossAt = c.lost, c.at
+func (p *stripePolicy) update(c flowSample) int {
+	if c.lost > p.lost {
+		p.lost, p.lossAt = c.lost, c.at
 	}
-	if c.stripes != w.last.stripes {
-		w.warmUntil = c.at.Add(max(trialPeriod, trialTrips*c.rtt))
+	if c.stripes != p.last.stripes {
+		p.warmUntil = c.at.Add(max(trialPeriod, trialTrips*c.rtt))
 	}
-	if w.last.at.IsZero() || c.at.Before(w.warmUntil) {
-		w.last = c
+	if p.last.at.IsZero() || c.at.Before(p.warmUntil) {
+		p.last = c
 		return 0
 	}
 
-	passed, period := c.at.Sub(w.last.at), max(sampleInterval, sampleTrips*c.rtt)
-	if w.rate > 0 {
+	passed, period := c.at.Sub(p.last.at), max(sampleInterval, sampleTrips*c.rtt)
+	if p.rate > 0 {
 		period = max(trialPeriod, trialTrips*c.rtt)
 	}
 	if passed < period {
 		return 0
 	}
 
-	rate := float64(c.sent-w.last.sent) / passed.Seconds()
-	busy := float64(c.waited-w.last.waited) / float64(passed)
-	w.last = c
-	lossy := !w.lossAt.IsZero() && c.at.Sub(w.lossAt) < lossWindow
+	rate := float64(c.sent-p.last.sent) / passed.Seconds()
+	busy := float64(c.waited-p.last.waited) / float64(passed)
+	p.last = c
+	lossy := !p.lossAt.IsZero() && c.at.Sub(p.lossAt) < lossWindow
 	blind := c.firstHopRTT < c.rtt/2
 	full := rate*c.rtt.Seconds() > fullWindow*float64(c.stripes)
 	needless := c.rtt < minStripedRTT || busy < minBusyFraction
 
 	switch {
-	case needless || c.stripes >= wire.MaxStripes || c.at.Before(w.resume):
+	case needless || c.stripes >= wire.MaxStripes || c.at.Before(p.resume):
 		return 0
-	case w.requested > c.stripes:
+	case p.requested > c.stripes:
 		// Give up for a while, because the requested connections apparently cannot be opened.
-		if c.at.Sub(w.requestedAt) >= stripeTimeout {
-			w.requested, w.rate, w.resume = 0, 0, c.at.Add(stripeRetry)
+		if c.at.Sub(p.requestedAt) >= stripeTimeout {
+			p.requested, p.rate, p.resume = 0, 0, c.at.Add(stripeRetry)
 		}
 		return 0
-	case w.rate > 0 && rate < minGain*w.rate: // the connections added last did not raise the throughput
-		w.rate, w.resume = 0, c.at.Add(stripeRetry)
+	case p.rate > 0 && rate < minGain*p.rate: // the connections added last did not raise the throughput
+		p.rate, p.resume = 0, c.at.Add(stripeRetry)
 		return 0
 	case !lossy && !blind || full:
 		return 0
 	}
 
-	w.rate, w.requestedAt = rate, c.at
-	w.requested = min(2*c.stripes, wire.MaxStripes)
+	p.rate, p.requestedAt = rate, c.at
+	p.requested = min(2*c.stripes, wire.MaxStripes)
 	if lossy && !blind && !c.queued {
-		w.requested = wire.MaxStripes
+		p.requested = wire.MaxStripes
 	}
-	return w.requested
+	return p.requested
 }
 
 // sample accounts for a frame whose sending started at begin, and returns the total number of parallel

@@ -135,14 +135,14 @@ type meteredTLS struct {
 	meter *meter // nil unless hubs relay the stream
 }
 
-func (c *meteredTLS) Read(p []byte) (int, error) {
-	n, err := c.Conn.Read(p)
-	c.meter.addReceived(n)
+func (t *meteredTLS) Read(p []byte) (int, error) {
+	n, err := t.Conn.Read(p)
+	t.meter.addReceived(n)
 	return n, err
 }
 
-func (c *meteredTLS) Write(p []byte) (int, error) {
-	n, err := c.Conn.Write(p)
-	c.meter.addSent(n)
+func (t *meteredTLS) Write(p []byte) (int, error) {
+	n, err := t.Conn.Write(p)
+	t.meter.addSent(n)
 	return n, err
 }

@@ -36,13 +36,13 @@ func packCoordinate(c *wire.Coordinate) (s packedCoordinate) {
 	return s
 }
 
-// coordinate converts s to a coordinate, which is valid if the original was.
-func (s *packedCoordinate) coordinate() (c wire.Coordinate) {
-	for k, x := range s.position {
+// coordinate converts p to a coordinate, which is valid if the original was.
+func (p *packedCoordinate) coordinate() (c wire.Coordinate) {
+	for k, x := range p.position {
 		c.Position[k] = float32(x) / positionParts
 	}
-	c.Height = float32(s.height) / heightParts
-	c.Error = float32(s.error) / errorParts
+	c.Height = float32(p.height) / heightParts
+	c.Error = float32(p.error) / errorParts
 	return c
 }
 
@@ -63,11 +63,11 @@ func packRTT(ms float64) packedRTT {
 	return packedRTT(min(max(bits-rttBase, 1), maxPackedRTT))
 }
 
-func (s packedRTT) milliseconds() float64 {
-	if s == 0 {
+func (r packedRTT) milliseconds() float64 {
+	if r == 0 {
 		return 0
 	}
-	return float64(math.Float32frombits((rttBase + uint32(s)) << rttShift))
+	return float64(math.Float32frombits((rttBase + uint32(r)) << rttShift))
 }
 
 // localities stores each distinct combination of a site and its hubs once, because most peers of a site

@@ -16,14 +16,14 @@ type ReversePorts struct {
 	Localhost string   `cbor:"3,keyasint"` // identifies the launcher's machine, so that a pilot can detect that it runs there
 }
 
-func (s *ReversePorts) validate() error {
-	if s == nil {
+func (p *ReversePorts) validate() error {
+	if p == nil {
 		return nil
 	}
-	if len(s.Ports) > MaxReversePorts || slices.Contains(s.Ports, 0) {
-		return invalidf("list of %d shared ports is too long or contains port 0", len(s.Ports))
+	if len(p.Ports) > MaxReversePorts || slices.Contains(p.Ports, 0) {
+		return invalidf("list of %d shared ports is too long or contains port 0", len(p.Ports))
 	}
-	return checkText("localhost", s.Localhost, MaxName)
+	return checkText("localhost", p.Localhost, MaxName)
 }
 
 // Once specifies that only worker 0 runs the program, which then starts processes in the other workers.

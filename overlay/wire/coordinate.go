@@ -133,7 +133,7 @@ type Probe struct {
 func (*Probe) Kind() Kind { return KindProbe }
 
 // Validate implements [Message].
-func (m *Probe) Validate() error { return checkPlace(m.At, &m.Coordinate, m.Hints) }
+func (p *Probe) Validate() error { return checkPlace(p.At, &p.Coordinate, p.Hints) }
 
 // ProbeReply answers a Probe.
 type ProbeReply struct {
@@ -148,7 +148,7 @@ type ProbeReply struct {
 func (*ProbeReply) Kind() Kind { return KindProbeReply }
 
 // Validate implements [Message].
-func (m *ProbeReply) Validate() error { return checkPlace(m.At, &m.Coordinate, m.Hints) }
+func (r *ProbeReply) Validate() error { return checkPlace(r.At, &r.Coordinate, r.Hints) }
 
 // Placed carries the sender's current network coordinate. It is sent to complete a round-trip measurement,
 // or after the coordinate has changed.
@@ -162,7 +162,7 @@ type Placed struct {
 func (*Placed) Kind() Kind { return KindPlaced }
 
 // Validate implements [Message].
-func (m *Placed) Validate() error { return checkPlace(m.At, &m.Coordinate, nil) }
+func (p *Placed) Validate() error { return checkPlace(p.At, &p.Coordinate, nil) }
 
 func checkPlace(at *Locality, c *Coordinate, hints []Hint) error {
 	if len(hints) > maxHints {

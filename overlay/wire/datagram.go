@@ -26,14 +26,14 @@ type Datagram struct {
 func (*Datagram) Kind() Kind { return KindDatagram }
 
 // Validate implements [Message]. It does not decode the body.
-func (m *Datagram) Validate() error {
+func (d *Datagram) Validate() error {
 	switch {
-	case m.Src.IsZero() || m.Dst.IsZero() || m.Src == m.Dst:
-		return invalidf("datagram has invalid source %s or destination %s", m.Src.Short(), m.Dst.Short())
-	case m.Hops > MaxHops:
-		return invalidf("datagram's hop limit %d is too high", m.Hops)
+	case d.Src.IsZero() || d.Dst.IsZero() || d.Src == d.Dst:
+		return invalidf("datagram has invalid source %s or destination %s", d.Src.Short(), d.Dst.Short())
+	case d.Hops > MaxHops:
+		return invalidf("datagram's hop limit %d is too high", d.Hops)
 	}
-	return firstError(checkHubs(m.Src, m.SrcHubs), checkHubs(m.Dst, m.Hubs), checkHubRoute(m.Route), m.Body.validate())
+	return firstError(checkHubs(d.Src, d.SrcHubs), checkHubs(d.Dst, d.Hubs), checkHubRoute(d.Route), d.Body.validate())
 }
 
 // checkHubRoute checks that a route has at most [MaxHops] hubs and no duplicates.

@@ -17,8 +17,8 @@ type Expulsion struct {
 func Revocation(site string) Expulsion { return Expulsion{Site: site, Serial: math.MaxUint32} }
 
 // Reason returns why the nodes are expelled.
-func (x Expulsion) Reason() Reason {
-	if x.Except.IsZero() {
+func (e Expulsion) Reason() Reason {
+	if e.Except.IsZero() {
 		return Reason{Code: ReasonRevoked}
 	}
 	return Reason{Code: ReasonReplaced}
@@ -34,11 +34,11 @@ type Expel struct {
 func (*Expel) Kind() Kind { return KindExpel }
 
 // Validate implements [Message].
-func (m *Expel) Validate() error {
-	if len(m.List) > MaxExpulsions {
-		return invalidf("too many expelled guests: %d", len(m.List))
+func (e *Expel) Validate() error {
+	if len(e.List) > MaxExpulsions {
+		return invalidf("too many expelled guests: %d", len(e.List))
 	}
-	for _, x := range m.List {
+	for _, x := range e.List {
 		if len(x.Site) > MaxName || !IsGuest(x.Site) {
 			return invalidf("expelled site %.32q is not a guest", x.Site)
 		}

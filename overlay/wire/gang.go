@@ -113,17 +113,17 @@ type RankNode struct {
 func (*Ranks) Kind() Kind { return KindRanks }
 
 // Validate implements [Message].
-func (m *Ranks) Validate() error {
-	if len(m.Ranks) > MaxManagedRanks || len(m.Nodes) > len(m.Ranks) {
-		return invalidf("state of a gang is too large: %d ranks on %d nodes", len(m.Ranks), len(m.Nodes))
+func (ranks *Ranks) Validate() error {
+	if len(ranks.Ranks) > MaxManagedRanks || len(ranks.Nodes) > len(ranks.Ranks) {
+		return invalidf("state of a gang is too large: %d ranks on %d nodes", len(ranks.Ranks), len(ranks.Nodes))
 	}
-	for i, r := range m.Ranks {
+	for i, r := range ranks.Ranks {
 		live := r.State == RankLive || r.State == RankResumed
-		if r.State > RankEnded || live && int(r.Node) >= len(m.Nodes) {
+		if r.State > RankEnded || live && int(r.Node) >= len(ranks.Nodes) {
 			return invalidf("rank %d has an invalid state or node", i)
 		}
 	}
-	return m.Generation.validate()
+	return ranks.Generation.validate()
 }
 
 // SiteWorkers enforces a site's [SiteLimit] while a manager of another site grants the workers. A pilot sends its
@@ -137,9 +137,9 @@ type SiteWorkers struct {
 func (*SiteWorkers) Kind() Kind { return KindSiteWorkers }
 
 // Validate implements [Message].
-func (m *SiteWorkers) Validate() error {
-	if m.Workers > MaxSlots {
-		return invalidf("number of a pilot's workers is out of range: %d", m.Workers)
+func (w *SiteWorkers) Validate() error {
+	if w.Workers > MaxSlots {
+		return invalidf("number of a pilot's workers is out of range: %d", w.Workers)
 	}
 	return nil
 }

@@ -70,7 +70,7 @@ type Exchange struct {
 func (*Exchange) Kind() Kind { return KindExchange }
 
 // Validate implements [Message].
-func (m *Exchange) Validate() error { return checkEntries(m.Entries) }
+func (e *Exchange) Validate() error { return checkEntries(e.Entries) }
 
 // ExchangeReply answers an [Exchange] with the descriptions of some nodes. The sender's own description is
 // first.
@@ -83,7 +83,7 @@ type ExchangeReply struct {
 func (*ExchangeReply) Kind() Kind { return KindExchangeReply }
 
 // Validate implements [Message].
-func (m *ExchangeReply) Validate() error { return checkEntries(m.Entries) }
+func (r *ExchangeReply) Validate() error { return checkEntries(r.Entries) }
 
 // checkEntries checks the number of entries, that each is valid, and that no node appears twice.
 func checkEntries(list []Entry) error {

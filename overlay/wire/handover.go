@@ -24,11 +24,11 @@ type Handover struct {
 func (*Handover) Kind() Kind { return KindHandover }
 
 // Validate implements [Message].
-func (m *Handover) Validate() error {
-	if m.Primary.IsZero() || m.Lease <= 0 || m.Size < 0 {
-		return invalidf("transfer of %d bytes of results to a hub has no primary, no lease or a negative size", m.Size)
+func (h *Handover) Validate() error {
+	if h.Primary.IsZero() || h.Lease <= 0 || h.Size < 0 {
+		return invalidf("transfer of %d bytes of results to a hub has no primary, no lease or a negative size", h.Size)
 	}
-	return firstError(checkTime("lease", m.Lease), checkClock(m.Now), m.Origin.validate(), m.Bundle.Validate())
+	return firstError(checkTime("lease", h.Lease), checkClock(h.Now), h.Origin.validate(), h.Bundle.Validate())
 }
 
 // Kinds of the messages on a [StreamRetain].
@@ -66,13 +66,13 @@ type TaskNumber struct {
 func (*Retain) Kind() Kind { return KindRetain }
 
 // Validate implements [Message].
-func (m *Retain) Validate() error {
-	invalidTasks := (len(m.Tasks) == 0) != m.Bundle.IsWorker() || len(m.Tasks) > MaxEnded
-	invalidAmounts := m.Lease <= 0 || m.Size < 0
-	if m.Primary.IsZero() || invalidAmounts || invalidTasks {
-		return invalidf("invalid request to retain %d tasks (%d bytes) for %v", len(m.Tasks), m.Size, m.Lease)
+func (r *Retain) Validate() error {
+	invalidTasks := (len(r.Tasks) == 0) != r.Bundle.IsWorker() || len(r.Tasks) > MaxEnded
+	invalidAmounts := r.Lease <= 0 || r.Size < 0
+	if r.Primary.IsZero() || invalidAmounts || invalidTasks {
+		return invalidf("invalid request to retain %d tasks (%d bytes) for %v", len(r.Tasks), r.Size, r.Lease)
 	}
-	return checkTime("lease", m.Lease)
+	return checkTime("lease", r.Lease)
 }
 
 // Retained answers a [Retain].
@@ -87,6 +87,6 @@ type Retained struct {
 func (*Retained) Kind() Kind { return KindRetained }
 
 // Validate implements [Message].
-func (m *Retained) Validate() error {
-	return firstError(checkText("directory", m.Dir, MaxReason), checkText("host", m.Host, MaxReason), checkText("error", m.Error, MaxReason))
+func (r *Retained) Validate() error {
+	return firstError(checkText("directory", r.Dir, MaxReason), checkText("host", r.Host, MaxReason), checkText("error", r.Error, MaxReason))
 }

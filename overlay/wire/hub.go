@@ -26,17 +26,17 @@ type Listen struct {
 func (*Listen) Kind() Kind { return KindListen }
 
 // Validate implements [Message].
-func (m *Listen) Validate() error {
+func (l *Listen) Validate() error {
 	fieldsSet := 0
-	for _, given := range []bool{m.Host != "", m.Toward != "", m.Public != 0} {
+	for _, given := range []bool{l.Host != "", l.Toward != "", l.Public != 0} {
 		if given {
 			fieldsSet++
 		}
 	}
 	if fieldsSet != 1 {
-		return invalidf("listen request must set exactly one of host (%.64q), target host (%.64q) and public port (%d)", m.Host, m.Toward, m.Public)
+		return invalidf("listen request must set exactly one of host (%.64q), target host (%.64q) and public port (%d)", l.Host, l.Toward, l.Public)
 	}
-	return firstError(checkText("host", m.Host, MaxName), checkText("host", m.Toward, MaxName))
+	return firstError(checkText("host", l.Host, MaxName), checkText("host", l.Toward, MaxName))
 }
 
 // Listening answers a Listen.
@@ -49,11 +49,11 @@ type Listening struct {
 func (*Listening) Kind() Kind { return KindListening }
 
 // Validate implements [Message].
-func (m *Listening) Validate() error {
-	if err := checkText("address", m.Address, MaxName+8); err != nil {
+func (l *Listening) Validate() error {
+	if err := checkText("address", l.Address, MaxName+8); err != nil {
 		return err
 	}
-	return checkText("error", m.Error, MaxReason)
+	return checkText("error", l.Error, MaxReason)
 }
 
 // Dial is the first frame for the acceptor of a dial stream. It gives the address to which the following
@@ -69,4 +69,4 @@ const KindDial Kind = 0x24
 func (*Dial) Kind() Kind { return KindDial }
 
 // Validate implements [Message].
-func (m *Dial) Validate() error { return checkText("address", m.Address, MaxName+8) }
+func (d *Dial) Validate() error { return checkText("address", d.Address, MaxName+8) }

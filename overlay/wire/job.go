@@ -143,22 +143,22 @@ type Ask struct {
 func (*Advert) Kind() Kind { return KindAdvert }
 
 // Validate implements [Message].
-func (m *Advert) Validate() error {
-	if m.Primary.IsZero() || m.Open > MaxRanks {
-		return invalidf("advert for %d workers has no primary or too many workers", m.Open)
+func (ad *Advert) Validate() error {
+	if ad.Primary.IsZero() || ad.Open > MaxRanks {
+		return invalidf("advert for %d workers has no primary or too many workers", ad.Open)
 	}
-	if (m.Mandate != nil) != (m.Place > 0) {
+	if (ad.Mandate != nil) != (ad.Place > 0) {
 		return invalidf("advert must have both a mandate and a place in the order of succession, or neither")
 	}
-	if len(m.To) > MaxAsks || m.Hops > MaxHops {
-		return invalidf("advert has too many recipients (%d) or hops (%d)", len(m.To), m.Hops)
+	if len(ad.To) > MaxAsks || ad.Hops > MaxHops {
+		return invalidf("advert has too many recipients (%d) or hops (%d)", len(ad.To), ad.Hops)
 	}
-	for i := range m.To {
-		if a := &m.To[i]; a.Node.IsZero() || a.Workers == 0 || a.Workers > MaxRanks {
+	for i := range ad.To {
+		if a := &ad.To[i]; a.Node.IsZero() || a.Workers == 0 || a.Workers > MaxRanks {
 			return invalidf("advert has an invalid entry for %d workers from node %s", a.Workers, a.Node.Short())
 		}
 	}
-	return firstError(m.Needs.Validate(), checkTime("lease", m.Lease), checkTime("heartbeat interval", m.Beat), checkHubs(m.Primary, m.Hubs), m.Author.validate(), m.Mandate.validate())
+	return firstError(ad.Needs.Validate(), checkTime("lease", ad.Lease), checkTime("heartbeat interval", ad.Beat), checkHubs(ad.Primary, ad.Hubs), ad.Author.validate(), ad.Mandate.validate())
 }
 
 // Claim offers a pilot's slots to a job. It is repeated until it is granted, refused or has expired.
@@ -185,11 +185,11 @@ type Claim struct {
 func (*Claim) Kind() Kind { return KindClaim }
 
 // Validate implements [Message].
-func (m *Claim) Validate() error {
-	if m.Workers == 0 || m.Workers > MaxSlots {
-		return invalidf("number of workers in a pilot's claim is out of range: %d", m.Workers)
+func (c *Claim) Validate() error {
+	if c.Workers == 0 || c.Workers > MaxSlots {
+		return invalidf("number of workers in a pilot's claim is out of range: %d", c.Workers)
 	}
-	return firstError(checkTime("lifetime of a claim", m.TTL), checkHubs(NodeID{}, m.Hubs), checkText("reason", m.NoNetwork, MaxReason), m.Lifetime.validate())
+	return firstError(checkTime("lifetime of a claim", c.TTL), checkHubs(NodeID{}, c.Hubs), checkText("reason", c.NoNetwork, MaxReason), c.Lifetime.validate())
 }
 
 // A Lifetime is the time for which a pilot can run workers. The zero value means that no limit is known.
@@ -217,11 +217,11 @@ type Hold struct {
 func (*Hold) Kind() Kind { return KindHold }
 
 // Validate implements [Message].
-func (m *Hold) Validate() error {
-	if m.Workers == 0 || m.Workers > MaxSlots {
-		return invalidf("number of workers in a slot reservation is out of range: %d", m.Workers)
+func (h *Hold) Validate() error {
+	if h.Workers == 0 || h.Workers > MaxSlots {
+		return invalidf("number of workers in a slot reservation is out of range: %d", h.Workers)
 	}
-	return checkTime("lifetime of a slot reservation", m.TTL)
+	return checkTime("lifetime of a slot reservation", h.TTL)
 }
 
 // Attempt is one start of the worker with a rank.
@@ -276,22 +276,22 @@ type From struct {
 func (*Grant) Kind() Kind { return KindGrant }
 
 // Validate implements [Message].
-func (m *Grant) Validate() error {
-	if m.Size > MaxRanks {
-		return invalidf("job has too many workers: %d", m.Size)
+func (g *Grant) Validate() error {
+	if g.Size > MaxRanks {
+		return invalidf("job has too many workers: %d", g.Size)
 	}
-	if len(m.Workers) == 0 {
+	if len(g.Workers) == 0 {
 		return invalidf("assignment of workers to a pilot lists no workers")
 	}
-	if len(m.From) != 0 && len(m.From) != len(m.Workers) {
-		return invalidf("assignment to a pilot lists %d workers but %d resume states", len(m.Workers), len(m.From))
+	if len(g.From) != 0 && len(g.From) != len(g.Workers) {
+		return invalidf("assignment to a pilot lists %d workers but %d resume states", len(g.Workers), len(g.From))
 	}
-	for _, f := range m.From {
+	for _, f := range g.From {
 		if err := checkTime("used wall time", f.Used); err != nil {
 			return err
 		}
 	}
-	return firstError(checkAttempts(m.Workers), checkTime("lease", m.Lease), m.Generation.validate(), m.Program.Validate())
+	return firstError(checkAttempts(g.Workers), checkTime("lease", g.Lease), g.Generation.validate(), g.Program.Validate())
 }
 
 // Refuse rejects a pilot's [Claim], new or already held, that the job does not need. The pilot frees the slots.
@@ -310,8 +310,8 @@ type Refuse struct {
 func (*Refuse) Kind() Kind { return KindRefuse }
 
 // Validate implements [Message].
-func (m *Refuse) Validate() error {
-	return firstError(checkTime("backoff", m.Backoff), m.Final.Validate())
+func (r *Refuse) Validate() error {
+	return firstError(checkTime("backoff", r.Backoff), r.Final.Validate())
 }
 
 // Release withdraws a pilot's [Claim] because an older job needs the slots (see the Ask field), the claim has
@@ -333,7 +333,7 @@ type Release struct {
 func (*Release) Kind() Kind { return KindRelease }
 
 // Validate implements [Message].
-func (m *Release) Validate() error { return m.Reason.Validate() }
+func (r *Release) Validate() error { return r.Reason.Validate() }
 
 // Ack acknowledges a pilot's [Report], or a [Renew] or [Closed] from a job's primary.
 type Ack struct {
@@ -352,9 +352,9 @@ type Ack struct {
 func (*Ack) Kind() Kind { return KindAck }
 
 // Validate implements [Message].
-func (m *Ack) Validate() error {
-	if m.Of != KindReport && m.Of != KindRenew && m.Of != KindClosed {
-		return invalidf("messages of kind %d are not acknowledged", m.Of)
+func (a *Ack) Validate() error {
+	if a.Of != KindReport && a.Of != KindRenew && a.Of != KindClosed {
+		return invalidf("messages of kind %d are not acknowledged", a.Of)
 	}
 	return nil
 }
@@ -376,11 +376,11 @@ type Stop struct {
 func (*Stop) Kind() Kind { return KindStop }
 
 // Validate implements [Message].
-func (m *Stop) Validate() error {
-	if len(m.Workers) == 0 {
+func (s *Stop) Validate() error {
+	if len(s.Workers) == 0 {
 		return invalidf("stop request lists no workers")
 	}
-	return firstError(checkAttempts(m.Workers), m.Reason.Validate())
+	return firstError(checkAttempts(s.Workers), s.Reason.Validate())
 }
 
 // Closed announces that a job has ended. Only its launcher may issue it. It is flooded
@@ -398,11 +398,11 @@ type Closed struct {
 func (*Closed) Kind() Kind { return KindClosed }
 
 // Validate implements [Message].
-func (m *Closed) Validate() error {
-	if m.Primary.IsZero() {
+func (closed *Closed) Validate() error {
+	if closed.Primary.IsZero() {
 		return invalidf("announcement of a job's end names no primary")
 	}
-	return m.Author.validate()
+	return closed.Author.validate()
 }
 
 // Renew is a heartbeat from a job's primary to the pilots that hold slots or run workers for it.
@@ -417,7 +417,7 @@ type Renew struct {
 func (*Renew) Kind() Kind { return KindRenew }
 
 // Validate implements [Message].
-func (m *Renew) Validate() error { return checkTime("lease", m.Lease) }
+func (r *Renew) Validate() error { return checkTime("lease", r.Lease) }
 
 func checkAttempts(list []Attempt) error {
 	if len(list) > MaxSlots {

@@ -28,17 +28,17 @@ type Join struct {
 func (*Join) Kind() Kind { return KindJoin }
 
 // Validate implements [Message].
-func (m *Join) Validate() error {
-	if err := checkText("token", m.Token, 64); err != nil {
+func (j *Join) Validate() error {
+	if err := checkText("token", j.Token, 64); err != nil {
 		return err
 	}
-	if len(m.Proof) != 32 {
-		return invalidf("proof of the join token's secret has the wrong size: %d bytes", len(m.Proof))
+	if len(j.Proof) != 32 {
+		return invalidf("proof of the join token's secret has the wrong size: %d bytes", len(j.Proof))
 	}
-	if len(m.CSR) == 0 || len(m.CSR) > 2048 || len(m.HubCSR) > 2048 {
-		return invalidf("certificate requests of %d and %d bytes are missing or too large", len(m.CSR), len(m.HubCSR))
+	if len(j.CSR) == 0 || len(j.CSR) > 2048 || len(j.HubCSR) > 2048 {
+		return invalidf("certificate requests of %d and %d bytes are missing or too large", len(j.CSR), len(j.HubCSR))
 	}
-	return m.Guest.validate()
+	return j.Guest.validate()
 }
 
 // Admitted answers a [Join] message with the new node's certificate, or with the reason for a refusal.
@@ -64,20 +64,20 @@ type Admitted struct {
 func (*Admitted) Kind() Kind { return KindAdmitted }
 
 // Validate implements [Message].
-func (m *Admitted) Validate() error {
-	if err := checkText("error", m.Error, 1024); err != nil {
+func (a *Admitted) Validate() error {
+	if err := checkText("error", a.Error, 1024); err != nil {
 		return err
 	}
-	if len(m.Proof) > MaxProof || len(m.Warrant) > MaxProof {
-		return invalidf("membership proof (%d bytes) or the hub's permission to admit pilots (%d bytes) is too large", len(m.Proof), len(m.Warrant))
+	if len(a.Proof) > MaxProof || len(a.Warrant) > MaxProof {
+		return invalidf("membership proof (%d bytes) or the hub's permission to admit pilots (%d bytes) is too large", len(a.Proof), len(a.Warrant))
 	}
-	if len(m.Chain) > 4 || len(m.Hub) > 4096 {
-		return invalidf("chain of %d certificates is too long, or the hub's certificate is too large", len(m.Chain))
+	if len(a.Chain) > 4 || len(a.Hub) > 4096 {
+		return invalidf("chain of %d certificates is too long, or the hub's certificate is too large", len(a.Chain))
 	}
-	for _, c := range m.Chain {
+	for _, c := range a.Chain {
 		if len(c) > 4096 {
 			return invalidf("certificate of %d bytes is too large", len(c))
 		}
 	}
-	return m.Guest.validate()
+	return a.Guest.validate()
 }

@@ -45,20 +45,20 @@ type HubLink struct {
 
 // Validate reports the first field that is out of its limits. It verifies no
 // signature.
-func (m *LinkState) Validate() error {
+func (s *LinkState) Validate() error {
 	switch {
-	case m.Origin.IsZero():
+	case s.Origin.IsZero():
 		return invalidf("link state does not name the node that announced it")
-	case m.Role < RolePilot || m.Role > RoleLauncher:
-		return invalidf("link state has unknown role %d", m.Role)
-	case m.Seq == 0 || m.Seq > maxSeq:
-		return invalidf("link state's sequence number %d is out of range", m.Seq)
-	case len(m.Proof) > MaxProof:
-		return invalidf("link state's proof of %d bytes is too large", len(m.Proof))
-	case len(m.Signature) != 0 && len(m.Signature) != SignatureSize:
-		return invalidf("link state's signature has the wrong size: %d bytes", len(m.Signature))
+	case s.Role < RolePilot || s.Role > RoleLauncher:
+		return invalidf("link state has unknown role %d", s.Role)
+	case s.Seq == 0 || s.Seq > maxSeq:
+		return invalidf("link state's sequence number %d is out of range", s.Seq)
+	case len(s.Proof) > MaxProof:
+		return invalidf("link state's proof of %d bytes is too large", len(s.Proof))
+	case len(s.Signature) != 0 && len(s.Signature) != SignatureSize:
+		return invalidf("link state's signature has the wrong size: %d bytes", len(s.Signature))
 	}
-	return firstError(checkLinks(m.Origin, m.Links, MaxLinks), checkText("site", m.Site, MaxName))
+	return firstError(checkLinks(s.Origin, s.Links, MaxLinks), checkText("site", s.Site, MaxName))
 }
 
 // checkLinks checks a list of at most limit links of the node origin.
@@ -89,11 +89,11 @@ type LinkStates struct {
 func (*LinkStates) Kind() Kind { return KindLinkStates }
 
 // Validate implements [Message].
-func (m *LinkStates) Validate() error {
-	if len(m.States) == 0 || len(m.States) > MaxStates {
-		return invalidf("number of link states is out of range: %d", len(m.States))
+func (l *LinkStates) Validate() error {
+	if len(l.States) == 0 || len(l.States) > MaxStates {
+		return invalidf("number of link states is out of range: %d", len(l.States))
 	}
-	for _, s := range m.States {
+	for _, s := range l.States {
 		if s == nil {
 			return invalidf("link state is empty")
 		}
@@ -122,13 +122,13 @@ type LinksHeld struct {
 func (*LinksHeld) Kind() Kind { return KindLinksHeld }
 
 // Validate implements [Message].
-func (m *LinksHeld) Validate() error {
-	if len(m.Held) > MaxHeld {
-		return invalidf("too many sequence numbers listed: %d", len(m.Held))
+func (h *LinksHeld) Validate() error {
+	if len(h.Held) > MaxHeld {
+		return invalidf("too many sequence numbers listed: %d", len(h.Held))
 	}
-	for i := range m.Held {
-		if m.Held[i].Origin.IsZero() || m.Held[i].Seq == 0 || m.Held[i].Seq > maxSeq {
-			return invalidf("invalid sequence number %d or ID of the announcing node %s", m.Held[i].Seq, m.Held[i].Origin.Short())
+	for i := range h.Held {
+		if h.Held[i].Origin.IsZero() || h.Held[i].Seq == 0 || h.Held[i].Seq > maxSeq {
+			return invalidf("invalid sequence number %d or ID of the announcing node %s", h.Held[i].Seq, h.Held[i].Origin.Short())
 		}
 	}
 	return nil
@@ -153,12 +153,12 @@ type Advice struct {
 func (*Advice) Kind() Kind { return KindAdvice }
 
 // Validate implements [Message].
-func (m *Advice) Validate() error {
-	if len(m.Hubs) > MaxAdvised || len(m.Deputies) > MaxDeputies {
-		return invalidf("hub lists too many alternative hubs (%d) or replacement pilots (%d)", len(m.Hubs), len(m.Deputies))
+func (a *Advice) Validate() error {
+	if len(a.Hubs) > MaxAdvised || len(a.Deputies) > MaxDeputies {
+		return invalidf("hub lists too many alternative hubs (%d) or replacement pilots (%d)", len(a.Hubs), len(a.Deputies))
 	}
-	for i := range m.Hubs {
-		h := &m.Hubs[i]
+	for i := range a.Hubs {
+		h := &a.Hubs[i]
 		if h.ID.IsZero() || len(h.Cuts) > MaxHops {
 			return invalidf("alternative hub %s has no ID or depends on too many hubs (%d)", h.ID.Short(), len(h.Cuts))
 		}
@@ -183,10 +183,10 @@ type Serve struct {
 func (*Serve) Kind() Kind { return KindServe }
 
 // Validate implements [Message].
-func (m *Serve) Validate() error {
-	servesUnasked := m.Serves && !m.Answer
-	if m.Hub.IsZero() || m.Term == 0 || servesUnasked {
-		return invalidf("invalid relay request or answer in attempt %d to replace lost hub %s", m.Term, m.Hub.Short())
+func (s *Serve) Validate() error {
+	servesUnasked := s.Serves && !s.Answer
+	if s.Hub.IsZero() || s.Term == 0 || servesUnasked {
+		return invalidf("invalid relay request or answer in attempt %d to replace lost hub %s", s.Term, s.Hub.Short())
 	}
 	return nil
 }

@@ -21,14 +21,14 @@ type Notice struct {
 func (*Notice) Kind() Kind { return KindNotice }
 
 // Validate implements [Message].
-func (m *Notice) Validate() error {
-	if m.Origin.IsZero() || m.Seq == 0 || m.Seq > maxSeq {
-		return invalidf("notice of dead nodes has invalid sequence number %d or origin %s", m.Seq, m.Origin.Short())
+func (n *Notice) Validate() error {
+	if n.Origin.IsZero() || n.Seq == 0 || n.Seq > maxSeq {
+		return invalidf("notice of dead nodes has invalid sequence number %d or origin %s", n.Seq, n.Origin.Short())
 	}
-	if len(m.Dead) == 0 {
+	if len(n.Dead) == 0 {
 		return invalidf("notice of dead nodes lists no node")
 	}
-	return firstError(checkNodes(m.Dead, MaxDead), m.Reason.validate(MaxListedReason), m.Author.validate())
+	return firstError(checkNodes(n.Dead, MaxDead), n.Reason.validate(MaxListedReason), n.Author.validate())
 }
 
 func checkNodes(list []NodeID, max int) error {

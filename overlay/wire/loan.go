@@ -54,11 +54,11 @@ type Borrow struct {
 func (*Borrow) Kind() Kind { return KindBorrow }
 
 // Validate implements [Message].
-func (m *Borrow) Validate() error {
-	if m.Seq == 0 || m.Load.Workers > MaxRanks || max(m.Load.Tasks, m.Want) > MaxTasks {
-		return invalidf("request %d for %d tasks from a site with %d workers and %d tasks is out of range", m.Seq, m.Want, m.Load.Workers, m.Load.Tasks)
+func (b *Borrow) Validate() error {
+	if b.Seq == 0 || b.Load.Workers > MaxRanks || max(b.Load.Tasks, b.Want) > MaxTasks {
+		return invalidf("request %d for %d tasks from a site with %d workers and %d tasks is out of range", b.Seq, b.Want, b.Load.Workers, b.Load.Tasks)
 	}
-	return firstError(m.Borrowed.validate(), m.Open.validate(), checkTime("duration of a task", m.Load.Took))
+	return firstError(b.Borrowed.validate(), b.Open.validate(), checkTime("duration of a task", b.Load.Took))
 }
 
 // Lend answers a [Borrow]. It is void once the borrower has sent another Borrow.
@@ -73,4 +73,4 @@ type Lend struct {
 func (*Lend) Kind() Kind { return KindLend }
 
 // Validate implements [Message].
-func (m *Lend) Validate() error { return m.Tasks.validate() }
+func (l *Lend) Validate() error { return l.Tasks.validate() }

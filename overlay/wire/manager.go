@@ -51,19 +51,19 @@ type Appointment struct {
 func (*Appointment) Kind() Kind { return KindAppointment }
 
 // Validate implements [Message].
-func (m *Appointment) Validate() error {
-	validKind := (m.Tasks == 0) == (m.Gang != nil)
-	inRange := m.Place != 0 && m.Beat >= MinBeat && m.Tasks <= MaxTasks
+func (a *Appointment) Validate() error {
+	validKind := (a.Tasks == 0) == (a.Gang != nil)
+	inRange := a.Place != 0 && a.Beat >= MinBeat && a.Tasks <= MaxTasks
 	if !inRange || !validKind {
-		return invalidf("appointment for %d tasks with heartbeat interval %v at place %d is out of range", m.Tasks, m.Beat, m.Place)
+		return invalidf("appointment for %d tasks with heartbeat interval %v at place %d is out of range", a.Tasks, a.Beat, a.Place)
 	}
-	if m.Gang != nil {
-		if err := m.Gang.validate(); err != nil {
+	if a.Gang != nil {
+		if err := a.Gang.validate(); err != nil {
 			return err
 		}
 	}
-	return firstError(m.Mandate.validate(), m.Program.Validate(), m.Needs.Validate(), m.Partition.validate(), checkPartners(m.Partners),
-		checkTime("lease", m.Lease), checkTime("lease", m.WorkerLease), checkTime("heartbeat interval", m.Beat))
+	return firstError(a.Mandate.validate(), a.Program.Validate(), a.Needs.Validate(), a.Partition.validate(), checkPartners(a.Partners),
+		checkTime("lease", a.Lease), checkTime("lease", a.WorkerLease), checkTime("heartbeat interval", a.Beat))
 }
 
 // Rejoin reports a node's state in a sweep to the node that has taken over the sweep's management. The
@@ -91,14 +91,14 @@ type HeldTasks struct {
 func (*Rejoin) Kind() Kind { return KindRejoin }
 
 // Validate implements [Message].
-func (m *Rejoin) Validate() error {
-	tooLarge := m.Workers > MaxSlots || len(m.Held) > MaxTaskRanges
-	if m.Life == 0 || m.Delivered > m.Last || tooLarge {
-		return invalidf("pilot's report to a sweep's new primary is out of range: restart counter %d, %d workers, %d of %d result groups delivered, %d task ranges", m.Life, m.Workers, m.Delivered, m.Last, len(m.Held))
+func (r *Rejoin) Validate() error {
+	tooLarge := r.Workers > MaxSlots || len(r.Held) > MaxTaskRanges
+	if r.Life == 0 || r.Delivered > r.Last || tooLarge {
+		return invalidf("pilot's report to a sweep's new primary is out of range: restart counter %d, %d workers, %d of %d result groups delivered, %d task ranges", r.Life, r.Workers, r.Delivered, r.Last, len(r.Held))
 	}
 
 	tasks := 0
-	for _, h := range m.Held {
+	for _, h := range r.Held {
 		if err := CheckRanges([]Range{h.Tasks}); err != nil {
 			return err
 		}
@@ -107,7 +107,7 @@ func (m *Rejoin) Validate() error {
 			return invalidf("pilot's report to a sweep's new primary has invalid attempt %d or too many tasks (%d)", h.Attempt, tasks)
 		}
 	}
-	return firstError(m.Done.validate(), m.Lifetime.validate())
+	return firstError(r.Done.validate(), r.Lifetime.validate())
 }
 
 // Rejoined answers a [Rejoin] with new ranks for the pilot's workers. Workers that get no rank are
@@ -123,11 +123,11 @@ type Rejoined struct {
 func (*Rejoined) Kind() Kind { return KindRejoined }
 
 // Validate implements [Message].
-func (m *Rejoined) Validate() error {
-	if m.Life == 0 || m.Term == 0 {
-		return invalidf("answer from a sweep's new primary has invalid restart counter %d or assignment generation %d", m.Life, m.Term)
+func (r *Rejoined) Validate() error {
+	if r.Life == 0 || r.Term == 0 {
+		return invalidf("answer from a sweep's new primary has invalid restart counter %d or assignment generation %d", r.Life, r.Term)
 	}
-	return checkAttempts(m.Workers)
+	return checkAttempts(r.Workers)
 }
 
 // A TaskSet is a compact encoding of ascending task ranges. Each range is two varints: the gap before it

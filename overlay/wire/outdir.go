@@ -109,18 +109,18 @@ type AllowReader struct {
 }
 
 // Validate reports the first field that is out of its limits.
-func (m *OutRequest) Validate() error {
+func (r *OutRequest) Validate() error {
 	var errs []error
-	if m.Open != nil {
-		errs = append(errs, m.Open.Validate())
+	if r.Open != nil {
+		errs = append(errs, r.Open.Validate())
 	}
-	if m.Store != nil {
-		errs = append(errs, firstError(m.Store.Set.Validate(), checkHubs(m.Store.Holder, m.Store.Hubs)))
+	if r.Store != nil {
+		errs = append(errs, firstError(r.Store.Set.Validate(), checkHubs(r.Store.Holder, r.Store.Hubs)))
 	}
-	if m.Place != nil {
-		errs = append(errs, m.Place.Validate())
+	if r.Place != nil {
+		errs = append(errs, r.Place.Validate())
 	}
-	if m.End != nil {
+	if r.End != nil {
 		errs = append(errs, nil)
 	}
 
@@ -131,38 +131,38 @@ func (m *OutRequest) Validate() error {
 }
 
 // Validate reports the first field that is out of its limits.
-func (m *OpenOut) Validate() error {
-	if !path.IsAbs(m.Path) || len(m.Runs) == 0 {
-		return invalidf("output directory %.64q is not absolute, or has no run", m.Path)
+func (o *OpenOut) Validate() error {
+	if !path.IsAbs(o.Path) || len(o.Runs) == 0 {
+		return invalidf("output directory %.64q is not absolute, or has no run", o.Path)
 	}
-	for _, run := range m.Runs {
+	for _, run := range o.Runs {
 		if !ValidPath(run) || strings.Contains(run, "/") {
 			return invalidf("invalid name %.64q of a run", run)
 		}
 	}
 	return firstError(
-		checkText("output directory", m.Path, MaxPath),
-		checkList("runs", m.Runs, MaxOutRuns, MaxName),
-		checkList("outputs", m.Wanted, 2*MaxOutputs, MaxPath),
-		checkList("outputs", m.Accepted, MaxOutputs, MaxPath))
+		checkText("output directory", o.Path, MaxPath),
+		checkList("runs", o.Runs, MaxOutRuns, MaxName),
+		checkList("outputs", o.Wanted, 2*MaxOutputs, MaxPath),
+		checkList("outputs", o.Accepted, MaxOutputs, MaxPath))
 }
 
 // Validate reports the first field that is out of its limits.
-func (m *OutSet) Validate() error {
-	if len(m.Units) == 0 || len(m.Units) > MaxEnded {
-		return invalidf("set of results has an invalid number of tasks: %d", len(m.Units))
+func (s *OutSet) Validate() error {
+	if len(s.Units) == 0 || len(s.Units) > MaxEnded {
+		return invalidf("set of results has an invalid number of tasks: %d", len(s.Units))
 	}
 	return nil
 }
 
 // Validate reports the first field that is out of its limits.
-func (m *OutReply) Validate() error {
+func (r *OutReply) Validate() error {
 	size := 0
-	for _, name := range m.Withheld {
+	for _, name := range r.Withheld {
 		size += len(name) + 1
 	}
 	if size > MaxWithheld {
 		return invalidf("list of withheld files is too long: %d bytes", size)
 	}
-	return checkText("error", m.Error, MaxReason)
+	return checkText("error", r.Error, MaxReason)
 }

@@ -123,16 +123,16 @@ type Hello struct {
 func (*Hello) Kind() Kind { return KindHello }
 
 // Validate implements [Message].
-func (m *Hello) Validate() error {
-	if m.Part > MaxPart {
-		return invalidf("host index %d in a scheduler job is out of range", m.Part)
+func (h *Hello) Validate() error {
+	if h.Part > MaxPart {
+		return invalidf("host index %d in a scheduler job is out of range", h.Part)
 	}
 	return firstError(
-		checkText("platform", m.Platform, MaxName),
-		checkText("name", m.Name, MaxName),
-		checkText("job", m.Job, MaxName),
-		checkHubs(NodeID{}, m.Hubs),
-		m.Offer.Validate())
+		checkText("platform", h.Platform, MaxName),
+		checkText("name", h.Name, MaxName),
+		checkText("job", h.Job, MaxName),
+		checkHubs(NodeID{}, h.Hubs),
+		h.Offer.Validate())
 }
 
 // Welcome answers a Hello with the state that a new node has missed. Peers that do not fit follow in
@@ -149,11 +149,11 @@ type Welcome struct {
 func (*Welcome) Kind() Kind { return KindWelcome }
 
 // Validate implements [Message].
-func (m *Welcome) Validate() error {
-	if len(m.Adverts) > MaxAdverts {
-		return invalidf("message for a new node has too many adverts: %d", len(m.Adverts))
+func (w *Welcome) Validate() error {
+	if len(w.Adverts) > MaxAdverts {
+		return invalidf("message for a new node has too many adverts: %d", len(w.Adverts))
 	}
-	for _, a := range m.Adverts {
+	for _, a := range w.Adverts {
 		if a == nil || len(a.To) > 0 {
 			return invalidf("message for a new node contains an advert that is empty or has recipients")
 		}
@@ -161,12 +161,12 @@ func (m *Welcome) Validate() error {
 			return err
 		}
 	}
-	if m.Coordinate != nil {
-		if err := m.Coordinate.Validate(); err != nil {
+	if w.Coordinate != nil {
+		if err := w.Coordinate.Validate(); err != nil {
 			return err
 		}
 	}
-	return firstError(checkPeers(m.Peers, m.Down), checkTime("launcher's silence", m.Quiet))
+	return firstError(checkPeers(w.Peers, w.Down), checkTime("launcher's silence", w.Quiet))
 }
 
 // PeersChanged reports nodes that are now reachable through the sender, and nodes whose process is known
@@ -181,16 +181,16 @@ type PeersChanged struct {
 func (*PeersChanged) Kind() Kind { return KindPeersChanged }
 
 // Validate implements [Message].
-func (m *PeersChanged) Validate() error {
-	if len(m.Why) > 0 && len(m.Why) != len(m.Down) {
-		return invalidf("%d peers are reported down, with %d reasons", len(m.Down), len(m.Why))
+func (c *PeersChanged) Validate() error {
+	if len(c.Why) > 0 && len(c.Why) != len(c.Down) {
+		return invalidf("%d peers are reported down, with %d reasons", len(c.Down), len(c.Why))
 	}
-	for _, why := range m.Why {
+	for _, why := range c.Why {
 		if err := why.validate(MaxListedReason); err != nil {
 			return err
 		}
 	}
-	return checkPeers(m.Up, m.Down)
+	return checkPeers(c.Up, c.Down)
 }
 
 // Ping is a heartbeat that the receiver answers with [Pong]. It also renews the lease.
@@ -208,11 +208,11 @@ type Ping struct {
 func (*Ping) Kind() Kind { return KindPing }
 
 // Validate implements [Message].
-func (m *Ping) Validate() error {
+func (p *Ping) Validate() error {
 	return firstError(
-		checkTime("primary's silence", m.Quiet),
-		checkTime("launcher's silence", m.LauncherQuiet),
-		checkTime("period of heartbeats", m.Period))
+		checkTime("primary's silence", p.Quiet),
+		checkTime("launcher's silence", p.LauncherQuiet),
+		checkTime("period of heartbeats", p.Period))
 }
 
 // Pong answers a Ping.
@@ -235,7 +235,7 @@ type Leave struct {
 func (*Leave) Kind() Kind { return KindLeave }
 
 // Validate implements [Message].
-func (m *Leave) Validate() error { return m.Reason.Validate() }
+func (l *Leave) Validate() error { return l.Reason.Validate() }
 
 // Remains reports to the launchers the files that a leaving node created on its host and could not remove.
 // The node sends it before [Leave], and its hubs forward it.
@@ -249,11 +249,11 @@ type Remains struct {
 func (*Remains) Kind() Kind { return KindRemains }
 
 // Validate implements [Message].
-func (m *Remains) Validate() error {
-	if m.Node.IsZero() || m.Dir == "" || m.Detail == "" {
+func (r *Remains) Validate() error {
+	if r.Node.IsZero() || r.Dir == "" || r.Detail == "" {
 		return invalidf("report of leftover files lacks the node, directory or description")
 	}
-	return firstError(checkText("directory", m.Dir, MaxReason), checkText("description", m.Detail, MaxReason))
+	return firstError(checkText("directory", r.Dir, MaxReason), checkText("description", r.Detail, MaxReason))
 }
 
 // Token admits nodes to a session; see [Join]. The secret is too long to guess.
@@ -275,12 +275,12 @@ type Tokens struct {
 func (*Tokens) Kind() Kind { return KindTokens }
 
 // Validate implements [Message].
-func (m *Tokens) Validate() error {
-	if len(m.Tokens) > MaxTokens {
-		return invalidf("too many tokens: %d", len(m.Tokens))
+func (tokens *Tokens) Validate() error {
+	if len(tokens.Tokens) > MaxTokens {
+		return invalidf("too many tokens: %d", len(tokens.Tokens))
 	}
-	for i := range m.Tokens {
-		t := &m.Tokens[i]
+	for i := range tokens.Tokens {
+		t := &tokens.Tokens[i]
 		if t.Name == "" || len(t.Secret) < 16 || len(t.Secret) > 64 {
 			return invalidf("token %q has no name, or a secret of invalid size (%d bytes)", t.Name, len(t.Secret))
 		}
@@ -305,8 +305,8 @@ type Retire struct {
 func (*Retire) Kind() Kind { return KindRetire }
 
 // Validate implements [Message].
-func (m *Retire) Validate() error {
-	return firstError(m.Reason.Validate(), checkTime("time to save", m.Save))
+func (r *Retire) Validate() error {
+	return firstError(r.Reason.Validate(), checkTime("time to save", r.Save))
 }
 
 func checkPeers(up []Peer, down []NodeID) error {

@@ -211,10 +211,10 @@ type Arguments struct {
 	Env  []string `cbor:"2,keyasint,omitempty"`
 }
 
-// Size returns the bytes that w counts against [MaxExecTotal], including a terminator and a pointer for each
+// Size returns the bytes that a counts against [MaxExecTotal], including a terminator and a pointer for each
 // string.
-func (w Arguments) Size() (n int) {
-	for _, list := range [][]string{w.Args, w.Env} {
+func (a Arguments) Size() (n int) {
+	for _, list := range [][]string{a.Args, a.Env} {
 		for _, s := range list {
 			n += len(s) + 9
 		}
@@ -222,8 +222,8 @@ func (w Arguments) Size() (n int) {
 	return n
 }
 
-// Encode returns the encoding of w. The strings may contain any bytes.
-func (w Arguments) Encode() []byte { return encodeList(w) }
+// Encode returns the encoding of a. The strings may contain any bytes.
+func (a Arguments) Encode() []byte { return encodeList(a) }
 
 // DecodeArguments is the inverse of [Arguments.Encode]. Its errors match [ErrInvalid].
 func DecodeArguments(b []byte) (w Arguments, err error) { return w, decodeList(b, &w) }
@@ -247,16 +247,16 @@ type PackagesWanted struct {
 }
 
 // Same reports whether both messages ask for the same file set.
-func (m *PackagesWanted) Same(other *PackagesWanted) bool {
-	return m.Layer == other.Layer && m.Platform == other.Platform && slices.Equal(m.Lacks, other.Lacks)
+func (w *PackagesWanted) Same(other *PackagesWanted) bool {
+	return w.Layer == other.Layer && w.Platform == other.Platform && slices.Equal(w.Lacks, other.Lacks)
 }
 
 // Kind implements [Message].
 func (*PackagesWanted) Kind() Kind { return KindPackagesWanted }
 
 // Validate implements [Message].
-func (m *PackagesWanted) Validate() error {
-	return firstError(checkText("platform", m.Platform, 64), checkList("missing items", m.Lacks, MaxLacks, maxLibraryBytes))
+func (w *PackagesWanted) Validate() error {
+	return firstError(checkText("platform", w.Platform, 64), checkList("missing items", w.Lacks, MaxLacks, maxLibraryBytes))
 }
 
 // Packages answers a [PackagesWanted] with a file set that holds the packages and the recipe to install
@@ -272,4 +272,4 @@ type Packages struct {
 func (*Packages) Kind() Kind { return KindPackages }
 
 // Validate implements [Message].
-func (m *Packages) Validate() error { return checkText("error", m.Error, MaxReason) }
+func (p *Packages) Validate() error { return checkText("error", p.Error, MaxReason) }

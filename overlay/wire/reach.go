@@ -34,33 +34,33 @@ type Reach struct {
 func (*Reach) Kind() Kind { return KindReach }
 
 // Validate implements [Message].
-func (m *Reach) Validate() error {
-	if err := checkText("error", m.Error, MaxReason); err != nil {
+func (r *Reach) Validate() error {
+	if err := checkText("error", r.Error, MaxReason); err != nil {
 		return err
 	}
-	if m.Error != "" {
+	if r.Error != "" {
 		return nil
 	}
 
-	if len(m.Secret) != ReachSecret {
-		return invalidf("secret for a direct connection has the wrong size: %d bytes", len(m.Secret))
+	if len(r.Secret) != ReachSecret {
+		return invalidf("secret for a direct connection has the wrong size: %d bytes", len(r.Secret))
 	}
-	if len(m.Loopback) > ReachSecret {
-		return invalidf("loopback tag is too long: %d bytes", len(m.Loopback))
+	if len(r.Loopback) > ReachSecret {
+		return invalidf("loopback tag is too long: %d bytes", len(r.Loopback))
 	}
-	if m.Port == 0 {
+	if r.Port == 0 {
 		return invalidf("offer of a direct connection has no port")
 	}
-	if n := len(m.Local) + len(m.Observed); n > MaxCandidates {
+	if n := len(r.Local) + len(r.Observed); n > MaxCandidates {
 		return invalidf("too many candidate addresses: %d", n)
 	}
 
-	for _, p := range m.Local {
+	for _, p := range r.Local {
 		if !p.IsValid() || !isPlain(p.Addr()) {
 			return invalidf("invalid local address %v", p)
 		}
 	}
-	for _, o := range m.Observed {
+	for _, o := range r.Observed {
 		if err := checkEndpoint(o); err != nil {
 			return err
 		}
@@ -93,9 +93,9 @@ func (*Punch) Kind() Kind { return KindPunch }
 const MaxPunch = 10 * time.Second
 
 // Validate implements [Message].
-func (m *Punch) Validate() error {
-	if m.Timeout < 0 || m.Timeout > MaxPunch {
-		return invalidf("hole punch timeout %v is out of range", m.Timeout)
+func (p *Punch) Validate() error {
+	if p.Timeout < 0 || p.Timeout > MaxPunch {
+		return invalidf("hole punch timeout %v is out of range", p.Timeout)
 	}
 	return nil
 }
@@ -109,4 +109,4 @@ type Observed struct {
 func (*Observed) Kind() Kind { return KindObserved }
 
 // Validate implements [Message].
-func (m *Observed) Validate() error { return checkEndpoint(m.Endpoint) }
+func (o *Observed) Validate() error { return checkEndpoint(o.Endpoint) }

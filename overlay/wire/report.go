@@ -181,12 +181,12 @@ type Report struct {
 func (*Report) Kind() Kind { return KindReport }
 
 // Validate implements [Message].
-func (m *Report) Validate() error {
-	if len(m.Workers) > MaxWorkers {
-		return invalidf("report lists too many workers: %d", len(m.Workers))
+func (r *Report) Validate() error {
+	if len(r.Workers) > MaxWorkers {
+		return invalidf("report lists too many workers: %d", len(r.Workers))
 	}
-	for i := range m.Workers {
-		s := &m.Workers[i]
+	for i := range r.Workers {
+		s := &r.Workers[i]
 		if s.Attempt.Attempt == 0 || s.Attempt.Rank >= MaxRanks {
 			return invalidf("attempt %d of rank %d is out of range", s.Attempt.Attempt, s.Attempt.Rank)
 		}
@@ -208,5 +208,5 @@ func (m *Report) Validate() error {
 			}
 		}
 	}
-	return checkHubs(NodeID{}, m.Hubs)
+	return checkHubs(NodeID{}, r.Hubs)
 }

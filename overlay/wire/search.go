@@ -31,11 +31,11 @@ type Free struct {
 func (*Free) Kind() Kind { return KindFree }
 
 // Validate implements [Message].
-func (m *Free) Validate() error {
-	if m.Slots > MaxSlots {
-		return invalidf("too many free slots: %d", m.Slots)
+func (f *Free) Validate() error {
+	if f.Slots > MaxSlots {
+		return invalidf("too many free slots: %d", f.Slots)
 	}
-	return checkTime("time left", m.Left)
+	return checkTime("time left", f.Left)
 }
 
 // Table is a hub's summary of the free slots of its pilots. A table is immutable once sent, so it can be
@@ -106,7 +106,7 @@ type Tables struct {
 func (*Tables) Kind() Kind { return KindTables }
 
 // Validate implements [Message].
-func (m *Tables) Validate() error { return checkRows(m.Rows) }
+func (t *Tables) Validate() error { return checkRows(t.Rows) }
 
 // Find asks a hub where workers could run. A pilot sends it when it is the primary of a job, and the hub
 // answers with [Found].
@@ -119,7 +119,7 @@ type Find struct {
 func (*Find) Kind() Kind { return KindFind }
 
 // Validate implements [Message].
-func (m *Find) Validate() error { return m.Needs.Validate() }
+func (f *Find) Validate() error { return f.Needs.Validate() }
 
 // Found answers a [Find] with the tables of the hubs that the queried hub can reach, including its own.
 // Hubs with suitable free slots come first.
@@ -133,7 +133,7 @@ type Found struct {
 func (*Found) Kind() Kind { return KindFound }
 
 // Validate implements [Message].
-func (m *Found) Validate() error { return checkRows(m.Rows) }
+func (f *Found) Validate() error { return checkRows(f.Rows) }
 
 func checkRows(rows []Row) error {
 	if len(rows) > MaxRows {

@@ -26,17 +26,17 @@ func (a *Author) unsigned() *Author {
 }
 
 // AppendSigned appends the bytes that the primary signs. They omit To and Hops, which control forwarding.
-func (m *Advert) AppendSigned(b []byte) []byte {
-	c := *m
-	c.Author = m.Author.unsigned()
+func (ad *Advert) AppendSigned(b []byte) []byte {
+	c := *ad
+	c.Author = ad.Author.unsigned()
 	c.To, c.Hops = nil, 0
 	return appendSigned(b, "zorilla advert\x00", &c)
 }
 
 // AppendSigned appends the bytes that the primary signs. They omit Ack, which differs between receivers.
-func (m *Closed) AppendSigned(b []byte) []byte {
-	c := *m
-	c.Author = m.Author.unsigned()
+func (closed *Closed) AppendSigned(b []byte) []byte {
+	c := *closed
+	c.Author = closed.Author.unsigned()
 	c.Ack = false
 	return appendSigned(b, "zorilla closed\x00", &c)
 }
@@ -56,15 +56,15 @@ func (t *Table) AppendSigned(b []byte) []byte {
 }
 
 // AppendSigned appends the bytes that the origin signs.
-func (m *Notice) AppendSigned(b []byte) []byte {
-	c := *m
-	c.Author = m.Author.unsigned()
+func (n *Notice) AppendSigned(b []byte) []byte {
+	c := *n
+	c.Author = n.Author.unsigned()
 	return appendSigned(b, "zorilla notice\x00", &c)
 }
 
 // AppendSigned appends the bytes that the origin signs.
-func (m *LinkState) AppendSigned(b []byte) []byte {
-	c := *m
+func (s *LinkState) AppendSigned(b []byte) []byte {
+	c := *s
 	c.Signature = nil
 	return appendSigned(b, "zorilla links\x00", &c)
 }

@@ -99,10 +99,10 @@ type SiteRate struct {
 func (*Export) Kind() Kind { return KindExport }
 
 // Validate implements [Message].
-func (m *Export) Validate() error {
-	valid := ValidSitePath(m.Src) || m.Src == "" && m.Secret != Secret{}
-	if !valid || len(m.Sites) > MaxSiteLinks {
-		return invalidf("export of %.64q to %d sites has an invalid path or too many sites", m.Src, len(m.Sites))
+func (e *Export) Validate() error {
+	valid := ValidSitePath(e.Src) || e.Src == "" && e.Secret != Secret{}
+	if !valid || len(e.Sites) > MaxSiteLinks {
+		return invalidf("export of %.64q to %d sites has an invalid path or too many sites", e.Src, len(e.Sites))
 	}
 	return nil
 }
@@ -129,12 +129,12 @@ type SiteLink struct {
 func (*Exported) Kind() Kind { return KindExported }
 
 // Validate implements [Message].
-func (m *Exported) Validate() error {
-	negative := min(m.Size, m.Missing) < 0 || m.Waiting < 0
-	if negative || m.Size > MaxBytes || len(m.Links) > MaxSiteLinks {
-		return invalidf("export status is out of range: %d bytes, %d links", m.Size, len(m.Links))
+func (e *Exported) Validate() error {
+	negative := min(e.Size, e.Missing) < 0 || e.Waiting < 0
+	if negative || e.Size > MaxBytes || len(e.Links) > MaxSiteLinks {
+		return invalidf("export status is out of range: %d bytes, %d links", e.Size, len(e.Links))
 	}
-	return checkText("error", m.Error, MaxReason)
+	return checkText("error", e.Error, MaxReason)
 }
 
 // SiteFileWanted asks a hub about a file of an [Export]. The sender repeats it until the answer is ready.
@@ -154,9 +154,9 @@ type SiteFileWanted struct {
 func (*SiteFileWanted) Kind() Kind { return KindSiteFileWanted }
 
 // Validate implements [Message].
-func (m *SiteFileWanted) Validate() error {
-	if m.Src != "" && !ValidSitePath(m.Src) {
-		return invalidf("invalid path %.64q", m.Src)
+func (w *SiteFileWanted) Validate() error {
+	if w.Src != "" && !ValidSitePath(w.Src) {
+		return invalidf("invalid path %.64q", w.Src)
 	}
 	return nil
 }
@@ -178,6 +178,6 @@ type SiteFile struct {
 func (*SiteFile) Kind() Kind { return KindSiteFile }
 
 // Validate implements [Message].
-func (m *SiteFile) Validate() error {
-	return firstError(checkText("links", m.Outside, MaxReason), checkText("error", m.Error, MaxReason))
+func (f *SiteFile) Validate() error {
+	return firstError(checkText("links", f.Outside, MaxReason), checkText("error", f.Error, MaxReason))
 }

@@ -32,9 +32,9 @@ type Want struct {
 func (*Want) Kind() Kind { return KindWant }
 
 // Validate implements [Message].
-func (m *Want) Validate() error {
-	if len(m.Digests) == 0 || len(m.Digests) > MaxWanted {
-		return invalidf("number of requested digests is out of range: %d", len(m.Digests))
+func (w *Want) Validate() error {
+	if len(w.Digests) == 0 || len(w.Digests) > MaxWanted {
+		return invalidf("number of requested digests is out of range: %d", len(w.Digests))
 	}
 	return nil
 }
@@ -96,12 +96,12 @@ type Output struct {
 func (*Output) Kind() Kind { return KindOutput }
 
 // Validate implements [Message].
-func (m *Output) Validate() error {
-	if m.FD != 1 && m.FD != 2 {
-		return invalidf("file descriptor %d is neither stdout nor stderr", m.FD)
+func (o *Output) Validate() error {
+	if o.FD != 1 && o.FD != 2 {
+		return invalidf("file descriptor %d is neither stdout nor stderr", o.FD)
 	}
-	if m.Acked < 0 {
-		return invalidf("negative offset %d", m.Acked)
+	if o.Acked < 0 {
+		return invalidf("negative offset %d", o.Acked)
 	}
 	return nil
 }
@@ -117,9 +117,9 @@ type Resume struct {
 func (*Resume) Kind() Kind { return KindResume }
 
 // Validate implements [Message].
-func (m *Resume) Validate() error {
-	if m.Offset < 0 {
-		return invalidf("negative offset %d", m.Offset)
+func (r *Resume) Validate() error {
+	if r.Offset < 0 {
+		return invalidf("negative offset %d", r.Offset)
 	}
 	return nil
 }
@@ -134,9 +134,9 @@ type Received struct {
 func (*Received) Kind() Kind { return KindReceived }
 
 // Validate implements [Message].
-func (m *Received) Validate() error {
-	if m.Offset < 0 {
-		return invalidf("negative offset %d", m.Offset)
+func (r *Received) Validate() error {
+	if r.Offset < 0 {
+		return invalidf("negative offset %d", r.Offset)
 	}
 	return nil
 }

@@ -95,35 +95,35 @@ type Open struct {
 func (*Open) Kind() Kind { return KindOpen }
 
 // Validate implements [Message].
-func (m *Open) Validate() error {
-	if m.Stream < StreamLink || m.Stream > maxStreamKind {
-		return invalidf("unknown stream kind %d", m.Stream)
+func (o *Open) Validate() error {
+	if o.Stream < StreamLink || o.Stream > maxStreamKind {
+		return invalidf("unknown stream kind %d", o.Stream)
 	}
-	if m.Hops > MaxHops {
-		return invalidf("stream's hop limit %d is too high", m.Hops)
+	if o.Hops > MaxHops {
+		return invalidf("stream's hop limit %d is too high", o.Hops)
 	}
-	if err := checkHubs(m.Dst, m.Hubs); err != nil {
+	if err := checkHubs(o.Dst, o.Hubs); err != nil {
 		return err
 	}
-	if err := m.checkLane(); err != nil {
+	if err := o.checkLane(); err != nil {
 		return err
 	}
-	return m.checkRoute()
+	return o.checkRoute()
 }
 
 // checkRoute rejects a route that visits a node twice, includes an end of the stream, or is longer than
 // Hops.
-func (m *Open) checkRoute() error {
-	if len(m.Route) > int(m.Hops) {
-		return invalidf("route has %d hubs, the hop limit is %d", len(m.Route), m.Hops)
+func (o *Open) checkRoute() error {
+	if len(o.Route) > int(o.Hops) {
+		return invalidf("route has %d hubs, the hop limit is %d", len(o.Route), o.Hops)
 	}
-	for i, hub := range m.Route {
+	for i, hub := range o.Route {
 		switch {
 		case hub.IsZero():
 			return invalidf("route contains a zero node ID")
-		case hub == m.Dst || hub == m.Src:
+		case hub == o.Dst || hub == o.Src:
 			return invalidf("route contains the stream's source or destination")
-		case slices.Contains(m.Route[:i], hub):
+		case slices.Contains(o.Route[:i], hub):
 			return invalidf("route contains hub %s twice", hub.Short())
 		}
 	}
@@ -139,7 +139,7 @@ type Accepted struct {
 func (*Accepted) Kind() Kind { return KindAccepted }
 
 // Validate implements [Message].
-func (m *Accepted) Validate() error { return checkText("error", m.Error, 1024) }
+func (a *Accepted) Validate() error { return checkText("error", a.Error, 1024) }
 
 // Kinds of the messages that set up dedicated connections for a stream.
 const (
@@ -179,25 +179,25 @@ type Stripe struct {
 func (*Stripe) Kind() Kind { return KindStripe }
 
 // Validate implements [Message].
-func (m *Stripe) Validate() error {
-	if len(m.Flow) != FlowSize {
-		return invalidf("ID of a bulk stream has the wrong size: %d bytes", len(m.Flow))
+func (s *Stripe) Validate() error {
+	if len(s.Flow) != FlowSize {
+		return invalidf("ID of a bulk stream has the wrong size: %d bytes", len(s.Flow))
 	}
-	if m.Number == 0 || m.Number > MaxStripes {
-		return invalidf("number %d of a stream's data connection is out of range", m.Number)
+	if s.Number == 0 || s.Number > MaxStripes {
+		return invalidf("number %d of a stream's data connection is out of range", s.Number)
 	}
 	return nil
 }
 
 // checkLane validates the fields of an Open that concern dedicated connections.
-func (m *Open) checkLane() error {
-	if n := len(m.Flow); n != 0 && n != FlowSize {
+func (o *Open) checkLane() error {
+	if n := len(o.Flow); n != 0 && n != FlowSize {
 		return invalidf("ID of a bulk stream has the wrong size: %d bytes", n)
 	}
-	if n := len(m.Ticket); n != 0 && n != TicketSize {
+	if n := len(o.Ticket); n != 0 && n != TicketSize {
 		return invalidf("one-time secret of a data connection has the wrong size: %d bytes", n)
 	}
-	if m.Call && len(m.Ticket) == 0 {
+	if o.Call && len(o.Ticket) == 0 {
 		return invalidf("request to dial a data connection has no one-time secret")
 	}
 	return nil

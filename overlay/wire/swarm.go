@@ -69,11 +69,11 @@ type Roster struct {
 func (*Roster) Kind() Kind { return KindRoster }
 
 // Validate implements [Message].
-func (m *Roster) Validate() error {
-	if len(m.Neighbours) > MaxNeighbours || m.Rate < 0 {
-		return invalidf("list of peers for file distribution is out of range: %d peers, %d bytes per second", len(m.Neighbours), m.Rate)
+func (r *Roster) Validate() error {
+	if len(r.Neighbours) > MaxNeighbours || r.Rate < 0 {
+		return invalidf("list of peers for file distribution is out of range: %d peers, %d bytes per second", len(r.Neighbours), r.Rate)
 	}
-	for _, n := range m.Neighbours {
+	for _, n := range r.Neighbours {
 		if err := checkText("site", n.Site, MaxName); err != nil {
 			return err
 		}
@@ -99,11 +99,11 @@ type SwarmStatus struct {
 func (*SwarmStatus) Kind() Kind { return KindSwarmStatus }
 
 // Validate implements [Message].
-func (m *SwarmStatus) Validate() error {
-	if m.Missing < 0 || len(m.From) > MaxNeighbours {
-		return invalidf("status of a peer-to-peer download is out of range: %d bytes missing, traffic from %d sites", m.Missing, len(m.From))
+func (s *SwarmStatus) Validate() error {
+	if s.Missing < 0 || len(s.From) > MaxNeighbours {
+		return invalidf("status of a peer-to-peer download is out of range: %d bytes missing, traffic from %d sites", s.Missing, len(s.From))
 	}
-	for _, t := range m.From {
+	for _, t := range s.From {
 		if min(t.Content, t.Bytes) < 0 || max(t.Content, t.Bytes) > MaxFileSize {
 			return invalidf("traffic is out of range: %d bytes of content, %d bytes on the wire", t.Content, t.Bytes)
 		}
@@ -124,9 +124,9 @@ type Have struct {
 func (*Have) Kind() Kind { return KindHave }
 
 // Validate implements [Message].
-func (m *Have) Validate() error {
-	if len(m.Pieces) > MaxPieces/64 {
-		return invalidf("too many pieces: %d", 64*len(m.Pieces))
+func (h *Have) Validate() error {
+	if len(h.Pieces) > MaxPieces/64 {
+		return invalidf("too many pieces: %d", 64*len(h.Pieces))
 	}
 	return nil
 }
@@ -141,7 +141,7 @@ type PieceWanted struct {
 func (*PieceWanted) Kind() Kind { return KindPieceWanted }
 
 // Validate implements [Message].
-func (m *PieceWanted) Validate() error { return checkPiece(m.Piece) }
+func (w *PieceWanted) Validate() error { return checkPiece(w.Piece) }
 
 // Piece answers a [PieceWanted]. The chunks of the piece follow as raw bytes, unless there is an error.
 type Piece struct {
@@ -153,8 +153,8 @@ type Piece struct {
 func (*Piece) Kind() Kind { return KindPiece }
 
 // Validate implements [Message].
-func (m *Piece) Validate() error {
-	return firstError(checkPiece(m.Piece), checkText("error", m.Error, MaxReason))
+func (p *Piece) Validate() error {
+	return firstError(checkPiece(p.Piece), checkText("error", p.Error, MaxReason))
 }
 
 func checkPiece(n int) error {

@@ -56,14 +56,14 @@ type Tasks struct {
 func (*Tasks) Kind() Kind { return KindTasks }
 
 // Validate implements [Message].
-func (m *Tasks) Validate() error {
-	if m.Term == 0 || m.Delivered > m.Known || len(m.Batches) > MaxBatches {
-		return invalidf("task assignment is out of range: generation %d, %d of %d result groups delivered, %d batches", m.Term, m.Delivered, m.Known, len(m.Batches))
+func (t *Tasks) Validate() error {
+	if t.Term == 0 || t.Delivered > t.Known || len(t.Batches) > MaxBatches {
+		return invalidf("task assignment is out of range: generation %d, %d of %d result groups delivered, %d batches", t.Term, t.Delivered, t.Known, len(t.Batches))
 	}
 
-	last, ranges := m.After, 0
-	for i := range m.Batches {
-		b := &m.Batches[i]
+	last, ranges := t.After, 0
+	for i := range t.Batches {
+		b := &t.Batches[i]
 		invalidRecall := b.Recall != (b.Attempt == 0) || b.Recall && !b.Root.IsZero()
 		if b.Seq <= last || invalidRecall {
 			return invalidf("batch %d (after %d, attempt %d) is out of order or inconsistent", b.Seq, last, b.Attempt)
@@ -152,22 +152,22 @@ type TaskReport struct {
 func (*TaskReport) Kind() Kind { return KindTaskReport }
 
 // Validate implements [Message].
-func (m *TaskReport) Validate() error {
-	if m.Term == 0 || m.Life == 0 || len(m.Bundles) > MaxBundles {
-		return invalidf("task report is out of range: assignment generation %d, restart counter %d, %d result groups", m.Term, m.Life, len(m.Bundles))
+func (r *TaskReport) Validate() error {
+	if r.Term == 0 || r.Life == 0 || len(r.Bundles) > MaxBundles {
+		return invalidf("task report is out of range: assignment generation %d, restart counter %d, %d result groups", r.Term, r.Life, len(r.Bundles))
 	}
 
 	ended, texts := 0, 0
-	for i := range m.Bundles {
-		b := &m.Bundles[i]
+	for i := range r.Bundles {
+		b := &r.Bundles[i]
 		if err := b.Validate(); err != nil {
 			return err
 		}
 		if b.Worker != nil {
 			return invalidf("task report has the results of a worker")
 		}
-		if i > 0 && b.Seq != m.Bundles[i-1].Seq+1 {
-			return invalidf("group %d of task results cannot follow group %d", b.Seq, m.Bundles[i-1].Seq)
+		if i > 0 && b.Seq != r.Bundles[i-1].Seq+1 {
+			return invalidf("group %d of task results cannot follow group %d", b.Seq, r.Bundles[i-1].Seq)
 		}
 		ended, texts = ended+len(b.Ended), texts+b.texts()
 	}
@@ -175,7 +175,7 @@ func (m *TaskReport) Validate() error {
 	if ended > MaxEndedAll || texts > maxEndedTexts {
 		return invalidf("task report is too large: %d tasks, %d bytes of text", ended, texts)
 	}
-	return firstError(checkTime("delay", m.Delay), checkClock(m.Now))
+	return firstError(checkTime("delay", r.Delay), checkClock(r.Now))
 }
 
 // Fits returns how many groups of task results from the start of list fit in one report.

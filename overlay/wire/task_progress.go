@@ -40,11 +40,11 @@ type RunningTask struct {
 func (*RunningTasks) Kind() Kind { return KindRunningTasks }
 
 // Validate implements [Message].
-func (m *RunningTasks) Validate() error {
-	if len(m.Tasks) > MaxSlots {
-		return invalidf("too many running tasks: %d", len(m.Tasks))
+func (r *RunningTasks) Validate() error {
+	if len(r.Tasks) > MaxSlots {
+		return invalidf("too many running tasks: %d", len(r.Tasks))
 	}
-	for _, t := range m.Tasks {
+	for _, t := range r.Tasks {
 		if t.Index >= MaxTasks || t.Attempt == 0 {
 			return invalidf("attempt %d of task %d is out of range", t.Attempt, t.Index)
 		}
@@ -71,9 +71,9 @@ type Tail struct {
 }
 
 // Validate reports the first field that is out of its limits.
-func (m *Tail) Validate() error {
-	if int64(len(m.Data)) > min(m.Size, MaxTail) || !m.Running && m.Size != 0 {
-		return invalidf("end of a task's output is inconsistent: %d of %d bytes", len(m.Data), m.Size)
+func (t *Tail) Validate() error {
+	if int64(len(t.Data)) > min(t.Size, MaxTail) || !t.Running && t.Size != 0 {
+		return invalidf("end of a task's output is inconsistent: %d of %d bytes", len(t.Data), t.Size)
 	}
 	return nil
 }

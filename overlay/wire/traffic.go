@@ -16,12 +16,12 @@ type LinkTraffic struct {
 }
 
 // Validate reports the first field that is out of its limits.
-func (m *HubTraffic) Validate() error {
+func (t *HubTraffic) Validate() error {
 	const maxBytes = 1 << 50 // sums over all links cannot overflow
-	if len(m.Links) > MaxTrafficLinks {
-		return invalidf("traffic of too many links: %d", len(m.Links))
+	if len(t.Links) > MaxTrafficLinks {
+		return invalidf("traffic of too many links: %d", len(t.Links))
 	}
-	for _, l := range m.Links {
+	for _, l := range t.Links {
 		if min(l.Sent, l.Received) < 0 || max(l.Sent, l.Received) > maxBytes {
 			return invalidf("traffic is out of range: %d bytes sent, %d received", l.Sent, l.Received)
 		}

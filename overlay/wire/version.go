@@ -57,8 +57,8 @@ type NewVersion struct {
 func (*NewVersion) Kind() Kind { return KindNewVersion }
 
 // Validate implements [Message].
-func (m *NewVersion) Validate() error {
-	return firstError(checkStep(m.Step), checkText("warning", m.Warning, MaxReason))
+func (v *NewVersion) Validate() error {
+	return firstError(checkStep(v.Step), checkText("warning", v.Warning, MaxReason))
 }
 
 // CheckpointWanted asks a job's primary which checkpoint an attempt starts with.
@@ -92,12 +92,12 @@ type DepotOrder struct {
 func (*Replicate) Kind() Kind { return KindReplicate }
 
 // Validate implements [Message].
-func (m *Replicate) Validate() error {
-	if len(m.Drop) > MaxDropped {
-		return invalidf("too many snapshots to delete: %d", len(m.Drop))
+func (r *Replicate) Validate() error {
+	if len(r.Drop) > MaxDropped {
+		return invalidf("too many snapshots to delete: %d", len(r.Drop))
 	}
-	if m.Depot != nil && (m.Depot.Lease < 0 || m.Depot.Lease > MaxTime) {
-		return invalidf("retention time %v of a hub's checkpoint store is out of range", m.Depot.Lease)
+	if r.Depot != nil && (r.Depot.Lease < 0 || r.Depot.Lease > MaxTime) {
+		return invalidf("retention time %v of a hub's checkpoint store is out of range", r.Depot.Lease)
 	}
 	return nil
 }
@@ -142,8 +142,8 @@ type Deposit struct {
 func (*Deposit) Kind() Kind { return KindDeposit }
 
 // Validate implements [Message].
-func (m *Deposit) Validate() error {
-	return firstError(checkStep(m.Checkpoint.Step), checkRelays(m.Relays))
+func (d *Deposit) Validate() error {
+	return firstError(checkStep(d.Checkpoint.Step), checkRelays(d.Relays))
 }
 
 // Deposited is a hub's record of a checkpoint that it stores for a pilot; see [Deposit].
@@ -178,16 +178,16 @@ type VersionReply struct {
 func (*VersionReply) Kind() Kind { return KindVersionReply }
 
 // Validate implements [Message].
-func (m *VersionReply) Validate() error {
-	err := firstError(checkText("error", m.Error, MaxReason), checkVersionHolders(m.From))
-	if m.Depot != nil {
-		err = firstError(err, m.Depot.Hub.Validate(), checkRelays(m.Depot.Relays))
+func (r *VersionReply) Validate() error {
+	err := firstError(checkText("error", r.Error, MaxReason), checkVersionHolders(r.From))
+	if r.Depot != nil {
+		err = firstError(err, r.Depot.Hub.Validate(), checkRelays(r.Depot.Relays))
 	}
-	for _, x := range m.Deposits {
+	for _, x := range r.Deposits {
 		err = firstError(err, checkStep(x.Checkpoint.Step))
 	}
-	if len(m.Deposits) > MaxDeposited {
-		return invalidf("reply lists too many stored checkpoints: %d", len(m.Deposits))
+	if len(r.Deposits) > MaxDeposited {
+		return invalidf("reply lists too many stored checkpoints: %d", len(r.Deposits))
 	}
 	return err
 }

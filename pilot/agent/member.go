@@ -62,12 +62,12 @@ func (a *Agent) Renew(ep *transport.Endpoint, id *ca.Identity) error {
 // messageCounts counts messages by kind.
 type messageCounts [256]uint64
 
-func (t *messageCounts) count(m wire.Message) { t[m.Kind()]++ }
+func (c *messageCounts) count(m wire.Message) { c[m.Kind()]++ }
 
 // String returns the counts as a JSON object whose keys are the names of the kinds.
-func (t *messageCounts) String() string {
+func (c *messageCounts) String() string {
 	counts := make(map[string]uint64)
-	for kind, n := range t {
+	for kind, n := range c {
 		if n > 0 {
 			counts[wire.Kind(kind).String()] = n
 		}

@@ -207,88 +207,88 @@ func Read(r io.Reader) (*Record, error) {
 	return b, nil
 }
 
-// Encode sets b.Version, validates b, and returns the JSON encoding that [Read] accepts.
-func (b *Record) Encode() ([]byte, error) {
-	b.Version = wire.Protocol
-	if err := b.validate(); err != nil {
+// Encode sets r.Version, validates r, and returns the JSON encoding that [Read] accepts.
+func (r *Record) Encode() ([]byte, error) {
+	r.Version = wire.Protocol
+	if err := r.validate(); err != nil {
 		return nil, fmt.Errorf("invalid boot record: %w", err)
 	}
-	return json.Marshal(b)
+	return json.Marshal(r)
 }
 
-func (b *Record) validate() error {
-	pin, err := hex.DecodeString(b.Pin)
+func (r *Record) validate() error {
+	pin, err := hex.DecodeString(r.Pin)
 	if err != nil || len(pin) != 32 {
 		return errors.New("pin is not 64 hexadecimal digits")
 	}
-	secret, err := hex.DecodeString(b.Secret)
+	secret, err := hex.DecodeString(r.Secret)
 	if err != nil || len(secret) < 16 || len(secret) > 64 {
 		return errors.New("secret is not 32 to 128 hexadecimal digits")
 	}
 
-	namesHubs := len(b.Hubs) > 0 || b.HubsFile != ""
+	namesHubs := len(r.Hubs) > 0 || r.HubsFile != ""
 	switch {
-	case b.Role == wire.RoleLauncher:
+	case r.Role == wire.RoleLauncher:
 		return errors.New("a launcher needs no boot record")
-	case b.Role != wire.RolePilot && b.Role != wire.RoleHub:
+	case r.Role != wire.RolePilot && r.Role != wire.RoleHub:
 		return errors.New("invalid role")
-	case b.Role == wire.RolePilot && !namesHubs && b.Socket == "":
+	case r.Role == wire.RolePilot && !namesHubs && r.Socket == "":
 		return errors.New("a pilot needs hub addresses, a hubs file or a socket")
-	case b.Role == wire.RolePilot && len(b.Publish) > 0:
+	case r.Role == wire.RolePilot && len(r.Publish) > 0:
 		return errors.New("a pilot cannot publish hub addresses")
-	case b.Role == wire.RoleHub && (b.Socket == "" || namesHubs):
+	case r.Role == wire.RoleHub && (r.Socket == "" || namesHubs):
 		return errors.New("a hub needs a socket, and must not have hub addresses or a hubs file")
-	case len(b.Hubs) > 64:
-		return fmt.Errorf("too many hub addresses (%d)", len(b.Hubs))
-	case len(b.Publish) > maxPublish:
-		return fmt.Errorf("too many files to publish (%d)", len(b.Publish))
-	case b.Program != "" && (b.Role != wire.RoleHub || !isProgramName(b.Program)):
-		return fmt.Errorf("a %v cannot serve the pilot binary under the name %.64q", b.Role, b.Program)
-	case b.Role == wire.RolePilot && (b.HubCPU != 0 || b.HubBandwidth != 0):
+	case len(r.Hubs) > 64:
+		return fmt.Errorf("too many hub addresses (%d)", len(r.Hubs))
+	case len(r.Publish) > maxPublish:
+		return fmt.Errorf("too many files to publish (%d)", len(r.Publish))
+	case r.Program != "" && (r.Role != wire.RoleHub || !isProgramName(r.Program)):
+		return fmt.Errorf("a %v cannot serve the pilot binary under the name %.64q", r.Role, r.Program)
+	case r.Role == wire.RolePilot && (r.HubCPU != 0 || r.HubBandwidth != 0):
 		return errors.New("hub_cpu and hub_bandwidth do not apply to a pilot")
-	case b.HubCPU != 0 && (b.HubCPU < policy.MinCPU || b.HubCPU > policy.MaxCPU):
-		return fmt.Errorf("hub_cpu is out of range: %d thousandths of a core", b.HubCPU)
-	case b.HubBandwidth != 0 && (b.HubBandwidth < policy.MinRate || b.HubBandwidth > policy.MaxRate):
-		return fmt.Errorf("hub_bandwidth is out of range: %d bytes per second", b.HubBandwidth)
-	case b.Base == "" && b.Role == wire.RoleHub:
+	case r.HubCPU != 0 && (r.HubCPU < policy.MinCPU || r.HubCPU > policy.MaxCPU):
+		return fmt.Errorf("hub_cpu is out of range: %d thousandths of a core", r.HubCPU)
+	case r.HubBandwidth != 0 && (r.HubBandwidth < policy.MinRate || r.HubBandwidth > policy.MaxRate):
+		return fmt.Errorf("hub_bandwidth is out of range: %d bytes per second", r.HubBandwidth)
+	case r.Base == "" && r.Role == wire.RoleHub:
 		return errors.New("a hub needs a base directory")
-	case b.Base != "" && b.Scratch != "":
+	case r.Base != "" && r.Scratch != "":
 		return errors.New("base and scratch must not both be set")
-	case strings.ContainsAny(b.Socket, "/\x00") || b.Socket == "." || b.Socket == "..":
-		return fmt.Errorf("socket %q is not a file name", b.Socket)
-	case b.Alone < 0:
+	case strings.ContainsAny(r.Socket, "/\x00") || r.Socket == "." || r.Socket == "..":
+		return fmt.Errorf("socket %q is not a file name", r.Socket)
+	case r.Alone < 0:
 		return errors.New("the duration alone is negative")
-	case b.Lease <= 0:
+	case r.Lease <= 0:
 		return errors.New("lease must be positive")
-	case b.StopBefore < 0:
+	case r.StopBefore < 0:
 		return errors.New("stop_before is negative")
-	case b.Walltime < 0:
+	case r.Walltime < 0:
 		return errors.New("walltime is negative")
-	case b.Slots < 0, b.Slots > process.MaxSlots,
-		b.Cores < 0, b.Cores > maxCores,
-		b.Memory < 0, b.Disk < 0,
-		b.GPUs < 0, b.GPUs > MaxGPUs:
+	case r.Slots < 0, r.Slots > process.MaxSlots,
+		r.Cores < 0, r.Cores > maxCores,
+		r.Memory < 0, r.Disk < 0,
+		r.GPUs < 0, r.GPUs > MaxGPUs:
 		return errors.New("slots, cores, memory, disk or gpus is out of range")
-	case len(b.Name) > wire.MaxName:
-		return fmt.Errorf("host name is too long (%d bytes)", len(b.Name))
+	case len(r.Name) > wire.MaxName:
+		return fmt.Errorf("host name is too long (%d bytes)", len(r.Name))
 	}
 
-	for _, path := range append([]string{b.Base, b.Scratch, b.HubsFile, b.StopFile, b.FinishFile, b.Packages, b.CacheDir}, b.Publish...) {
+	for _, path := range append([]string{r.Base, r.Scratch, r.HubsFile, r.StopFile, r.FinishFile, r.Packages, r.CacheDir}, r.Publish...) {
 		isRelative := path != "" && !isAbs(path)
 		if isRelative || strings.ContainsRune(path, 0) {
 			return fmt.Errorf("%q is not an absolute path", path)
 		}
 	}
 
-	if slices.Contains(b.Publish, "") {
+	if slices.Contains(r.Publish, "") {
 		return errors.New("publish contains an empty path")
 	}
-	for _, h := range b.Hubs {
+	for _, h := range r.Hubs {
 		if _, _, err := SplitAddress(h); err != nil {
 			return err
 		}
 	}
-	return b.Session.Validate()
+	return r.Session.Validate()
 }
 
 // isAbs reports whether name is absolute at a site or on this machine. A launcher writes

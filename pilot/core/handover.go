@@ -15,26 +15,26 @@ var ErrNotSitePilot = errors.New("the hub accepts results only from pilots of th
 
 // handOver transfers the results that the launcher has not collected to the site's hub, while this pilot
 // is leaving.
-func (x *leaving) handOver(now time.Duration) {
-	x.handOverAt = 0
-	hub := x.jobs.mandates.resultsHub()
-	if hub.IsZero() || now >= x.until {
+func (lv *leaving) handOver(now time.Duration) {
+	lv.handOverAt = 0
+	hub := lv.jobs.mandates.resultsHub()
+	if hub.IsZero() || now >= lv.until {
 		return
 	}
 
-	for _, c := range slices.Clone(x.jobs.hosting.jobs) {
-		pause := x.pause
-		if x.orphaned(c) {
+	for _, c := range slices.Clone(lv.jobs.hosting.jobs) {
+		pause := lv.pause
+		if lv.orphaned(c) {
 			pause = 1 // the launcher will not collect the results itself
 		}
 
 		if pause != 0 && !c.Workers.Closing() {
-			at := c.Handovers.Start(now, pause, hub, x.jobs.out.jobEffects())
-			isEarliest := x.handOverAt == 0 || at < x.handOverAt
+			at := c.Handovers.Start(now, pause, hub, lv.jobs.out.jobEffects())
+			isEarliest := lv.handOverAt == 0 || at < lv.handOverAt
 			if at != 0 && isEarliest {
-				x.handOverAt = at
+				lv.handOverAt = at
 			}
-			x.jobs.hosting.absorb(now)
+			lv.jobs.hosting.absorb(now)
 		}
 	}
 }

@@ -80,20 +80,20 @@ func (n *Node) Terminate(now time.Duration) {
 }
 
 // begin allocates the departure state if necessary.
-func (x *leaving) begin() {
-	if x.departure == nil {
-		x.departure = new(departure)
+func (lv *leaving) begin() {
+	if lv.departure == nil {
+		lv.departure = new(departure)
 	}
 }
 
-func (x *leaving) drainBy(now time.Duration, reason wire.Reason, grace, until time.Duration) {
-	x.begin()
+func (lv *leaving) drainBy(now time.Duration, reason wire.Reason, grace, until time.Duration) {
+	lv.begin()
 	// The node is not leaving yet, or its earlier plan would wait for the workers beyond the new deadline.
-	if x.reason.IsZero() || x.killAt > now+until {
-		x.grace = grace
-		x.pause = max((until-grace)/4, 1)
+	if lv.reason.IsZero() || lv.killAt > now+until {
+		lv.grace = grace
+		lv.pause = max((until-grace)/4, 1)
 	}
-	x.drain(now, reason, 0, until)
+	lv.drain(now, reason, 0, until)
 }
 
 // Abandon stops this node's workers and makes it leave without waiting for their results to be collected.
@@ -103,33 +103,33 @@ func (n *Node) Abandon(now time.Duration, reason wire.Reason) {
 	n.settle(now)
 }
 
-func (x *leaving) drain(now time.Duration, reason wire.Reason, grace, collectTime time.Duration) {
-	if x.done {
+func (lv *leaving) drain(now time.Duration, reason wire.Reason, grace, collectTime time.Duration) {
+	if lv.done {
 		return
 	}
-	if x.reason.IsZero() {
-		x.begin()
-		x.reason = cmp.Or(reason.Clip(wire.MaxReason), wire.Reason{Code: wire.ReasonDrained})
-		x.jobs.slots.leaving = true
-		x.killAt, x.until = now+grace+1, now+grace+collectTime
+	if lv.reason.IsZero() {
+		lv.begin()
+		lv.reason = cmp.Or(reason.Clip(wire.MaxReason), wire.Reason{Code: wire.ReasonDrained})
+		lv.jobs.slots.leaving = true
+		lv.killAt, lv.until = now+grace+1, now+grace+collectTime
 
-		if x.jobs.slots.own != nil {
-			for _, c := range slices.Clone(x.jobs.slots.own.Claims()) {
-				x.jobs.slots.release(c, x.reason)
+		if lv.jobs.slots.own != nil {
+			for _, c := range slices.Clone(lv.jobs.slots.own.Claims()) {
+				lv.jobs.slots.release(c, lv.reason)
 			}
 		}
-		for _, o := range slices.Clone(x.jobs.managerRoles) {
-			x.jobs.endManagerRole(o.Mandate.Job)
+		for _, o := range slices.Clone(lv.jobs.managerRoles) {
+			lv.jobs.endManagerRole(o.Mandate.Job)
 		}
-		for _, p := range slices.Clone(x.jobs.primaries) {
-			p.Cancel(now, job.Interrupted, false, x.jobs.out.jobEffects())
-			x.jobs.absorbJob(now, p)
+		for _, p := range slices.Clone(lv.jobs.primaries) {
+			p.Cancel(now, job.Interrupted, false, lv.jobs.out.jobEffects())
+			lv.jobs.absorbJob(now, p)
 		}
 	} else {
-		if x.killAt != 0 {
-			x.killAt = min(x.killAt, now+grace+1)
+		if lv.killAt != 0 {
+			lv.killAt = min(lv.killAt, now+grace+1)
 		}
-		x.until = min(x.until, now+grace+collectTime)
+		lv.until = min(lv.until, now+grace+collectTime)
 	}
 }
 
@@ -139,15 +139,15 @@ func (x *leaving) drain(now time.Duration, reason wire.Reason, grace, collectTim
 //   - it is a hub that has lent tasks of a sweep to other sites;
 //   - a manager wants workers;
 //   - a manager may want replacement workers. A pilot in a batch job waits for that only briefly.
-func (x *leaving) needed(now time.Duration) bool {
-	open := x.jobs.countOpenJobs()
-	spare := x.overlay.Config.Job == "" || now < x.jobs.hosting.workedAt+spareTime
+func (lv *leaving) needed(now time.Duration) bool {
+	open := lv.jobs.countOpenJobs()
+	spare := lv.overlay.Config.Job == "" || now < lv.jobs.hosting.workedAt+spareTime
 	managed := open.wanting > 0 || open.running > 0 && spare
-	if managed || slices.ContainsFunc(x.jobs.hosting.jobs, func(c *hostedJob) bool { return c.Needed() }) {
+	if managed || slices.ContainsFunc(lv.jobs.hosting.jobs, func(c *hostedJob) bool { return c.Needed() }) {
 		return true
 	}
-	return x.overlay.Config.Role == wire.RoleHub &&
-		(slices.ContainsFunc(x.overlay.Links(), x.overlay.Serves) || slices.ContainsFunc(x.jobs.primaries, (*primary).isLending))
+	return lv.overlay.Config.Role == wire.RoleHub &&
+		(slices.ContainsFunc(lv.overlay.Links(), lv.overlay.Serves) || slices.ContainsFunc(lv.jobs.primaries, (*primary).isLending))
 }
 
 // NeededUntil prevents the node from leaving because of an expired lease before time t. It is used while
@@ -155,122 +155,122 @@ func (x *leaving) needed(now time.Duration) bool {
 func (n *Node) NeededUntil(t time.Duration) { n.exit.neededUntil = t }
 
 // checkLease makes the node leave if its lease has expired, or if it is a pilot without work.
-func (x *leaving) checkLease(now time.Duration) {
-	if x.jobs.leads() {
-		x.overlay.ExtendLease(now)
+func (lv *leaving) checkLease(now time.Duration) {
+	if lv.jobs.leads() {
+		lv.overlay.ExtendLease(now)
 	}
-	expired := x.overlay.Config.Role != wire.RoleLauncher && x.overlay.Quiet(now) >= x.overlay.Config.Lease
-	mayLeave := x.reason.IsZero() && now >= x.neededUntil
-	if expired && mayLeave && !x.needed(now) {
-		x.drain(now, wire.Reason{Code: wire.ReasonLeaseOver}, 0, 0)
+	expired := lv.overlay.Config.Role != wire.RoleLauncher && lv.overlay.Quiet(now) >= lv.overlay.Config.Lease
+	mayLeave := lv.reason.IsZero() && now >= lv.neededUntil
+	if expired && mayLeave && !lv.needed(now) {
+		lv.drain(now, wire.Reason{Code: wire.ReasonLeaseOver}, 0, 0)
 	}
 
-	mayIdle := x.overlay.Config.Role == wire.RolePilot && x.idle >= 0
-	hasJobs := len(x.jobs.hosting.jobs) > 0 || len(x.jobs.primaries) > 0
-	idle := mayIdle && x.jobs.hosting.hadJob && !hasJobs
+	mayIdle := lv.overlay.Config.Role == wire.RolePilot && lv.idle >= 0
+	hasJobs := len(lv.jobs.hosting.jobs) > 0 || len(lv.jobs.primaries) > 0
+	idle := mayIdle && lv.jobs.hosting.hadJob && !hasJobs
 	if idle {
-		idle = x.jobs.countOpenJobs().all == 0
+		idle = lv.jobs.countOpenJobs().all == 0
 	}
-	if x.jobs.hosting.takesTurns {
-		idle = x.idle >= 0 && x.jobs.unused()
+	if lv.jobs.hosting.takesTurns {
+		idle = lv.idle >= 0 && lv.jobs.unused()
 	}
 
 	switch {
 	case !idle:
-		x.idleAt = 0
-	case x.idleAt == 0:
-		x.idleAt = max(now+x.idle, 1)
+		lv.idleAt = 0
+	case lv.idleAt == 0:
+		lv.idleAt = max(now+lv.idle, 1)
 	}
-	if x.idleAt != 0 && now >= x.idleAt && x.reason.IsZero() {
-		x.drain(now, wire.Reason{Code: wire.ReasonNoWork}, 0, 0)
+	if lv.idleAt != 0 && now >= lv.idleAt && lv.reason.IsZero() {
+		lv.drain(now, wire.Reason{Code: wire.ReasonNoWork}, 0, 0)
 	}
 
-	if why := x.jobs.slots.released(); !why.IsZero() && x.reason.IsZero() && x.jobs.unused() {
-		x.drain(now, why, 0, 0)
+	if why := lv.jobs.slots.released(); !why.IsZero() && lv.reason.IsZero() && lv.jobs.unused() {
+		lv.drain(now, why, 0, 0)
 	}
-	if !x.reason.IsZero() {
-		x.tick(now)
+	if !lv.reason.IsZero() {
+		lv.tick(now)
 	}
 }
 
 // tick advances the departure, and emits Leave once all its steps are complete.
-func (x *leaving) tick(now time.Duration) {
-	if x.reason.IsZero() || x.done {
+func (lv *leaving) tick(now time.Duration) {
+	if lv.reason.IsZero() || lv.done {
 		return
 	}
-	over := now >= x.until
+	over := now >= lv.until
 
 	switch {
-	case !slices.ContainsFunc(x.jobs.hosting.jobs, x.stranded):
-		x.giveUpAt = 0
-	case x.giveUpAt == 0:
-		x.giveUpAt = now + reconnectTime
+	case !slices.ContainsFunc(lv.jobs.hosting.jobs, lv.stranded):
+		lv.giveUpAt = 0
+	case lv.giveUpAt == 0:
+		lv.giveUpAt = now + reconnectTime
 	}
 
-	for _, c := range slices.Clone(x.jobs.hosting.jobs) {
-		idle := !c.Workers.Closing() && c.Tasks.Recall(x.reason, x.jobs.out.jobEffects())
+	for _, c := range slices.Clone(lv.jobs.hosting.jobs) {
+		idle := !c.Workers.Closing() && c.Tasks.Recall(lv.reason, lv.jobs.out.jobEffects())
 		switch {
 		case c.Workers.Closing():
-		case over, x.stranded(c) && now >= x.giveUpAt:
-			c.Close(now, wire.ExitDrained, x.jobs.out.jobEffects())
+		case over, lv.stranded(c) && now >= lv.giveUpAt:
+			c.Close(now, wire.ExitDrained, lv.jobs.out.jobEffects())
 		case c.Empty():
-			c.Close(now, wire.ExitDrained, x.jobs.out.jobEffects())
-		case idle || x.killAt != 0 && now >= x.killAt-1:
-			c.Drain(now, x.reason, x.grace, x.jobs.out.jobEffects())
+			c.Close(now, wire.ExitDrained, lv.jobs.out.jobEffects())
+		case idle || lv.killAt != 0 && now >= lv.killAt-1:
+			c.Drain(now, lv.reason, lv.grace, lv.jobs.out.jobEffects())
 		}
-		x.jobs.hosting.absorb(now)
+		lv.jobs.hosting.absorb(now)
 	}
-	if x.killAt != 0 && now >= x.killAt-1 {
-		x.killAt = 0
+	if lv.killAt != 0 && now >= lv.killAt-1 {
+		lv.killAt = 0
 	}
 
-	x.handOver(now)
-	if len(x.jobs.hosting.jobs) > 0 && now < x.until+killTimeout {
+	lv.handOver(now)
+	if len(lv.jobs.hosting.jobs) > 0 && now < lv.until+killTimeout {
 		return
 	}
-	if now < x.waitUntil && slices.ContainsFunc(x.overlay.Links(), x.waitsFor) {
+	if now < lv.waitUntil && slices.ContainsFunc(lv.overlay.Links(), lv.waitsFor) {
 		return
 	}
-	if x.jobs.slots.own != nil && !x.clean(now) {
+	if lv.jobs.slots.own != nil && !lv.clean(now) {
 		return
 	}
 
-	x.overlay.FlushChanges()
-	for _, l := range x.overlay.Links() {
-		if x.remains != nil && l.Peer.Role != wire.RolePilot {
-			x.overlay.Send(l.Peer.ID, x.remains)
+	lv.overlay.FlushChanges()
+	for _, l := range lv.overlay.Links() {
+		if lv.remains != nil && l.Peer.Role != wire.RolePilot {
+			lv.overlay.Send(l.Peer.ID, lv.remains)
 		}
-		x.overlay.Send(l.Peer.ID, &wire.Leave{Reason: x.reason})
+		lv.overlay.Send(l.Peer.ID, &wire.Leave{Reason: lv.reason})
 	}
-	x.done = true
-	x.jobs.out.effects().Leave = &Leave{x.reason}
+	lv.done = true
+	lv.jobs.out.effects().Leave = &Leave{lv.reason}
 }
 
 // orphaned reports whether this pilot was terminated and has no link to the launcher of a job.
-func (x *leaving) orphaned(c *hostedJob) bool {
-	return x.terminated && c.Leadership.Launcher() != x.overlay.Config.ID && x.overlay.Link(c.Leadership.Launcher()) == nil
+func (lv *leaving) orphaned(c *hostedJob) bool {
+	return lv.terminated && c.Leadership.Launcher() != lv.overlay.Config.ID && lv.overlay.Link(c.Leadership.Launcher()) == nil
 }
 
 // stranded reports whether an orphaned job has nothing left that a reachable node would accept. Only the
 // site's hub accepts results, but any hub may accept the checkpoints of running workers.
-func (x *leaving) stranded(c *hostedJob) bool {
+func (lv *leaving) stranded(c *hostedJob) bool {
 	switch {
-	case !x.orphaned(c):
+	case !lv.orphaned(c):
 		return false
-	case !x.jobs.mandates.resultsHub().IsZero():
+	case !lv.jobs.mandates.resultsHub().IsZero():
 		return c.Workers.Stopped() && c.Handovers.AllStored()
 	}
-	return c.Workers.Stopped() || len(x.overlay.Hubs()) == 0
+	return c.Workers.Stopped() || len(lv.overlay.Hubs()) == 0
 }
 
 // clean asks the agent, once, to remove the jobs' files. It reports whether that has finished or timed
 // out.
-func (x *leaving) clean(now time.Duration) bool {
-	if x.cleanBy == 0 {
-		x.cleanBy = now + cleanTimeout
-		x.jobs.out.effects().Clean = true
+func (lv *leaving) clean(now time.Duration) bool {
+	if lv.cleanBy == 0 {
+		lv.cleanBy = now + cleanTimeout
+		lv.jobs.out.effects().Clean = true
 	}
-	return x.cleaned || now >= x.cleanBy
+	return lv.cleaned || now >= lv.cleanBy
 }
 
 // Cleaned answers [Effects.Clean]. If some files could not be removed, dir is their directory and remains
@@ -285,19 +285,19 @@ func (n *Node) Cleaned(now time.Duration, dir, remains string) {
 }
 
 // next returns when tick must be called next.
-func (x *leaving) next(now time.Duration) time.Duration {
-	if x.reason.IsZero() {
-		if x.overlay.Config.Role == wire.RoleLauncher {
+func (lv *leaving) next(now time.Duration) time.Duration {
+	if lv.reason.IsZero() {
+		if lv.overlay.Config.Role == wire.RoleLauncher {
 			return now + time.Hour
 		}
-		if ends := x.overlay.LeaseEnds(); ends > now {
+		if ends := lv.overlay.LeaseEnds(); ends > now {
 			return ends
 		}
-		return now + x.overlay.Config.Lease // the node is still needed; only an input can change that
+		return now + lv.overlay.Config.Lease // the node is still needed; only an input can change that
 	}
 
 	next := now + time.Hour
-	for _, t := range []time.Duration{x.killAt, x.until, x.waitUntil, x.until + killTimeout, x.handOverAt, x.giveUpAt, x.cleanBy} {
+	for _, t := range []time.Duration{lv.killAt, lv.until, lv.waitUntil, lv.until + killTimeout, lv.handOverAt, lv.giveUpAt, lv.cleanBy} {
 		if t > now {
 			next = min(next, t)
 		}
@@ -306,51 +306,51 @@ func (x *leaving) next(now time.Duration) time.Duration {
 }
 
 // retire handles a Retire message. A hub forwards it and waits for the nodes of its site to leave first.
-func (x *leaving) retire(now time.Duration, from wire.NodeID, reason wire.Reason, save time.Duration) {
-	l := x.overlay.Link(from)
-	if x.overlay.Config.Role == wire.RoleLauncher || l == nil {
+func (lv *leaving) retire(now time.Duration, from wire.NodeID, reason wire.Reason, save time.Duration) {
+	l := lv.overlay.Link(from)
+	if lv.overlay.Config.Role == wire.RoleLauncher || l == nil {
 		return
 	}
-	fromOwnHub := l.Peer.Role == wire.RoleHub && l.Peer.Site == x.overlay.Config.Site
+	fromOwnHub := l.Peer.Role == wire.RoleHub && l.Peer.Site == lv.overlay.Config.Site
 	if l.Peer.Role != wire.RoleLauncher && !fromOwnHub {
 		return
 	}
 
-	if x.overlay.Config.Role == wire.RoleHub {
-		for _, l := range x.overlay.Links() {
-			if l.Peer.ID != from && x.isSameSite(l) {
-				x.overlay.Send(l.Peer.ID, &wire.Retire{Reason: reason})
+	if lv.overlay.Config.Role == wire.RoleHub {
+		for _, l := range lv.overlay.Links() {
+			if l.Peer.ID != from && lv.isSameSite(l) {
+				lv.overlay.Send(l.Peer.ID, &wire.Retire{Reason: reason})
 			}
 		}
-		x.begin()
-		if x.waitUntil == 0 {
-			x.waitUntil, x.by = now+retireTimeout, from
+		lv.begin()
+		if lv.waitUntil == 0 {
+			lv.waitUntil, lv.by = now+retireTimeout, from
 		}
 	}
 
 	reason = cmp.Or(reason, wire.Reason{Code: wire.ReasonRetired})
 	if save > 0 {
-		x.drainBy(now, reason, save/2, save-save/6)
+		lv.drainBy(now, reason, save/2, save-save/6)
 		return
 	}
-	x.drain(now, reason, 0, 0)
+	lv.drain(now, reason, 0, 0)
 }
 
 // isSameSite reports whether a link leads to a pilot or hub of this hub's site. Such a node leaves
 // together with this hub.
-func (x *leaving) isSameSite(l *member.Link) bool {
-	return l.Peer.Site == x.overlay.Config.Site && l.Peer.Role != wire.RoleLauncher
+func (lv *leaving) isSameSite(l *member.Link) bool {
+	return l.Peer.Site == lv.overlay.Config.Site && l.Peer.Role != wire.RoleLauncher
 }
 
 // waitsFor reports whether a retiring hub waits for the peer of l to leave first. It waits for the nodes
 // of its site, and for the pilots and hubs that may have no other route to the launcher. It does not wait
 // for guests, which could otherwise delay the session's end.
-func (x *leaving) waitsFor(l *member.Link) bool {
+func (lv *leaving) waitsFor(l *member.Link) bool {
 	switch {
-	case l.Peer.ID == x.by || wire.IsGuest(l.Peer.Site):
+	case l.Peer.ID == lv.by || wire.IsGuest(l.Peer.Site):
 		return false
-	case l.Peer.Role == wire.RoleHub && !x.isSameSite(l):
-		return !slices.ContainsFunc(x.overlay.HubLinks(l.Peer.ID), func(to wire.HubLink) bool { return to.ID == x.by })
+	case l.Peer.Role == wire.RoleHub && !lv.isSameSite(l):
+		return !slices.ContainsFunc(lv.overlay.HubLinks(l.Peer.ID), func(to wire.HubLink) bool { return to.ID == lv.by })
 	}
-	return x.isSameSite(l) || x.overlay.Serves(l)
+	return lv.isSameSite(l) || lv.overlay.Serves(l)
 }

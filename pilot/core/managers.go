@@ -51,17 +51,17 @@ type death struct {
 
 // takeOverAt returns when this node takes over the job. Each standby manager waits two heartbeat
 // intervals longer than its living predecessor.
-func (o *managerRole) takeOverAt() time.Duration {
-	return o.leaderSeenAt + time.Duration(1+2*(int(o.Place)-o.deadPredecessors()))*o.Beat
+func (r *managerRole) takeOverAt() time.Duration {
+	return r.leaderSeenAt + time.Duration(1+2*(int(r.Place)-r.deadPredecessors()))*r.Beat
 }
 
 // deadPredecessors counts the sites' first managers that precede this node and are known to be dead.
-func (o *managerRole) deadPredecessors() (n int) {
-	if o.Gang == nil {
+func (r *managerRole) deadPredecessors() (n int) {
+	if r.Gang == nil {
 		return 0
 	}
-	for _, id := range o.Gang.Leaders[:min(len(o.Gang.Leaders), int(o.Place)-1)] {
-		if _, dead := o.dead[id]; dead {
+	for _, id := range r.Gang.Leaders[:min(len(r.Gang.Leaders), int(r.Place)-1)] {
+		if _, dead := r.dead[id]; dead {
 			n++
 		}
 	}
@@ -70,65 +70,65 @@ func (o *managerRole) deadPredecessors() (n int) {
 
 // mayStart reports whether this node may start a gang that has no workers. A predecessor that is only
 // silent could start it too.
-func (o *managerRole) mayStart() bool {
-	return o.Gang.MayStart && o.deadPredecessors() == int(o.Place)-1
+func (r *managerRole) mayStart() bool {
+	return r.Gang.MayStart && r.deadPredecessors() == int(r.Place)-1
 }
 
 // isIsolated reports whether this node has no links, and is not the first manager of its site. The site's hub
 // may then have declared this node dead and replaced its workers.
-func (o *managerRole) isIsolated(overlay *member.Node) bool {
-	return len(overlay.Links()) == 0 && !slices.Contains(o.Gang.Leaders, overlay.Config.ID)
+func (r *managerRole) isIsolated(overlay *member.Node) bool {
+	return len(overlay.Links()) == 0 && !slices.Contains(r.Gang.Leaders, overlay.Config.ID)
 }
 
 // down records the deaths that matter if this node takes over a gang.
-func (o *managerRole) down(now time.Duration, overlay *member.Node, e PeersDown) {
-	if o.Gang == nil {
+func (r *managerRole) down(now time.Duration, overlay *member.Node, e PeersDown) {
+	if r.Gang == nil {
 		return
 	}
 	for _, id := range e.IDs {
-		delete(o.workers, id)
-		if slices.Contains(o.Gang.Leaders, id) {
-			o.dead[id] = death{e.Reason, now}
+		delete(r.workers, id)
+		if slices.Contains(r.Gang.Leaders, id) {
+			r.dead[id] = death{e.Reason, now}
 		}
 	}
-	if o.ranks == nil {
+	if r.ranks == nil {
 		return
 	}
 
-	for _, n := range o.ranks.Nodes {
-		if slices.Contains(e.IDs, n.ID) && o.believes(overlay, job.SiteOf(n, &o.Mandate), e.Judge) {
-			o.dead[n.ID] = death{e.Reason, now}
+	for _, n := range r.ranks.Nodes {
+		if slices.Contains(e.IDs, n.ID) && r.believes(overlay, job.SiteOf(n, &r.Mandate), e.Judge) {
+			r.dead[n.ID] = death{e.Reason, now}
 		}
 	}
 }
 
 // believes reports whether this manager accepts the death of a pilot at a site; see [job.Gang.CertainlyDead] and
 // [member.PeersDown].Judge. It does not if the pilot may be following the hub of its own site.
-func (o *managerRole) believes(overlay *member.Node, site, judge string) bool {
-	if judge == "" || site == judge || site == o.Mandate.Site {
+func (r *managerRole) believes(overlay *member.Node, site, judge string) bool {
+	if judge == "" || site == judge || site == r.Mandate.Site {
 		return true
 	}
 
-	i := slices.IndexFunc(o.Mandate.Sites, func(s wire.SiteLimit) bool { return s.Site == site })
-	if i < 0 || i >= len(o.Gang.Leaders) {
+	i := slices.IndexFunc(r.Mandate.Sites, func(s wire.SiteLimit) bool { return s.Site == site })
+	if i < 0 || i >= len(r.Gang.Leaders) {
 		return true
 	}
-	leader := o.Gang.Leaders[i]
-	_, dead := o.dead[leader]
+	leader := r.Gang.Leaders[i]
+	_, dead := r.dead[leader]
 	return dead || overlay.Describe(leader).Role == wire.RolePilot
 }
 
 // lists reports whether a node is one of a gang's first managers, or has one of its workers.
-func (o *managerRole) lists(id wire.NodeID) bool {
-	if slices.Contains(o.Gang.Leaders, id) {
+func (r *managerRole) lists(id wire.NodeID) bool {
+	if slices.Contains(r.Gang.Leaders, id) {
 		return true
 	}
-	return o.ranks != nil && slices.ContainsFunc(o.ranks.Nodes, func(n wire.RankNode) bool { return n.ID == id })
+	return r.ranks != nil && slices.ContainsFunc(r.ranks.Nodes, func(n wire.RankNode) bool { return n.ID == id })
 }
 
-func (o *managerRole) setRanks(ranks *wire.Ranks) {
-	o.ranks = ranks
-	maps.DeleteFunc(o.dead, func(id wire.NodeID, _ death) bool { return !o.lists(id) })
+func (r *managerRole) setRanks(ranks *wire.Ranks) {
+	r.ranks = ranks
+	maps.DeleteFunc(r.dead, func(id wire.NodeID, _ death) bool { return !r.lists(id) })
 }
 
 // managerConnected handles a new link to p on a standby manager of gangs.
@@ -319,22 +319,22 @@ func (js *jobs) informSuccessors(now time.Duration, o *managerRole, p *primary) 
 }
 
 // appointPilots makes some of a hub's pilots its successors. They may have started after the launcher left.
-func (o *managerRole) appointPilots(overlay *member.Node, works func(wire.NodeID) bool) {
+func (r *managerRole) appointPilots(overlay *member.Node, works func(wire.NodeID) bool) {
 	var pilots []wire.NodeID
 	for _, l := range overlay.Links() {
-		if overlay.Serves(l) && l.Peer.Site == o.Mandate.Site {
+		if overlay.Serves(l) && l.Peer.Site == r.Mandate.Site {
 			pilots = append(pilots, l.Peer.ID)
 		}
 	}
-	o.successors = choosePilots(o.successors, pilots, works)
-	o.successors = o.successors[:min(len(o.successors), wire.MaxManagers-1)]
+	r.successors = choosePilots(r.successors, pilots, works)
+	r.successors = r.successors[:min(len(r.successors), wire.MaxManagers-1)]
 
-	before := int(o.Place)
-	if o.Gang != nil {
-		before = len(o.Gang.Leaders)
+	before := int(r.Place)
+	if r.Gang != nil {
+		before = len(r.Gang.Leaders)
 	}
-	for i, id := range o.successors {
-		a := *o.Appointment
+	for i, id := range r.successors {
+		a := *r.Appointment
 		a.Place = uint8(before + i + 1)
 		overlay.Send(id, &a)
 	}

@@ -95,8 +95,8 @@ func (p *primary) updateMembership(now time.Duration, updates []job.Update) {
 }
 
 // hasMembership reports whether workers on this pilot may be using the job's membership service.
-func (c *hostedJob) hasMembership() bool {
-	return c.membership != nil && !c.Workers.Closing() && !c.Empty()
+func (j *hostedJob) hasMembership() bool {
+	return j.membership != nil && !j.Workers.Closing() && !j.Empty()
 }
 
 func (js *jobs) tickMembership(now time.Duration) {

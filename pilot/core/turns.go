@@ -108,10 +108,10 @@ func (h *hosting) takeTurns(now time.Duration) []*wire.Advert {
 
 // setQuota records the limit on the job's workers on this pilot, where -1 means no limit. It reports whether the
 // limit has changed.
-func (c *hostedJob) setQuota(workers int) bool {
-	old := c.quota
-	c.quota = workers + 1
-	return c.quota != old
+func (j *hostedJob) setQuota(workers int) bool {
+	old := j.quota
+	j.quota = workers + 1
+	return j.quota != old
 }
 
 // makeRoom returns how many workers each sweep may keep, so that a waiting job gets the missing slots for

@@ -40,19 +40,19 @@ func (g *gate) open(w workerSettings, l *launch) {
 var errNoAccess = errors.New("this node is not authorized to access the worker")
 
 // serveAccess serves a connection that carries the protocol of package access, and closes it.
-func (x *Executor) serveAccess(ctx context.Context, c net.Conn, from transport.Peer) {
+func (e *Executor) serveAccess(ctx context.Context, c net.Conn, from transport.Peer) {
 	defer c.Close()
 
 	r, err := access.Read(c)
 	if err != nil {
 		return
 	}
-	if !x.isAuthorized(ctx, from, r) {
+	if !e.isAuthorized(ctx, from, r) {
 		access.Answer(c, errNoAccess)
 		return
 	}
 
-	t, err := x.liveAttempt(ctx, r.Worker, r.Op != access.Meet)
+	t, err := e.liveAttempt(ctx, r.Worker, r.Op != access.Meet)
 	if err != nil {
 		access.Answer(c, err)
 		return
@@ -75,11 +75,11 @@ func (x *Executor) serveAccess(ctx context.Context, c net.Conn, from transport.P
 
 // isAuthorized reports whether a node may make a request. A launcher may open ports and shells. All other
 // requests must come from the pilot that runs the same attempt of worker 0.
-func (x *Executor) isAuthorized(ctx context.Context, from transport.Peer, r access.Request) bool {
+func (e *Executor) isAuthorized(ctx context.Context, from transport.Peer, r access.Request) bool {
 	if r.Op == access.Dial || r.Op == access.Shell {
 		return from.Role == wire.RoleLauncher
 	}
-	job := x.Agent.Rosters().Job(r.Worker.Job)
+	job := e.Agent.Rosters().Job(r.Worker.Job)
 	if job == nil {
 		return false
 	}
@@ -90,9 +90,9 @@ func (x *Executor) isAuthorized(ctx context.Context, from transport.Peer, r acce
 
 // liveAttempt returns the attempt of a worker that has not exited. If started is set, it waits
 // for a limited time until the worker has started.
-func (x *Executor) liveAttempt(ctx context.Context, key wire.Key, started bool) (*attempt, error) {
+func (e *Executor) liveAttempt(ctx context.Context, key wire.Key, started bool) (*attempt, error) {
 	var t *attempt
-	if err := x.Agent.Call(ctx, func(_ time.Duration, n *core.Node) { t = x.attempts[n.LocalKey(key)] }); err != nil {
+	if err := e.Agent.Call(ctx, func(_ time.Duration, n *core.Node) { t = e.attempts[n.LocalKey(key)] }); err != nil {
 		return nil, err
 	}
 	if t == nil {
@@ -116,8 +116,8 @@ func (x *Executor) liveAttempt(ctx context.Context, key wire.Key, started bool) 
 }
 
 // dial connects to a port of the running worker.
-func (t *attempt) dial(ctx context.Context, port uint16) (net.Conn, error) {
-	w, l, rank := t.gate.settings, t.gate.launch, t.start.Key.Rank
+func (a *attempt) dial(ctx context.Context, port uint16) (net.Conn, error) {
+	w, l, rank := a.gate.settings, a.gate.launch, a.start.Key.Rank
 	conn, err := l.driver.dial(ctx, &l.enclosure, port)
 	switch {
 	case err == nil:

@@ -67,19 +67,19 @@ func (f *fallback) requestApptainer(ctx context.Context) (layer, error) {
 }
 
 // removeApptainerConfig removes the empty directory that the supplied Apptainer may have created.
-func (x *Executor) removeApptainerConfig() {
-	if config := x.apptainerConfig.Load(); config != nil {
+func (e *Executor) removeApptainerConfig() {
+	if config := e.apptainerConfig.Load(); config != nil {
 		_ = os.Remove(*config) // the directory may be absent, or the user may have stored files there
 	}
 }
 
 // apptainerHint returns the hint for a host that has no Apptainer on the PATH of env. If the host has no module with
 // Apptainer, the hint ends with the alternative.
-func (x *Executor) apptainerHint(ctx context.Context, env []string, alternative string) string {
+func (e *Executor) apptainerHint(ctx context.Context, env []string, alternative string) string {
 	for _, name := range []string{"apptainer", "singularity"} {
-		if module := x.Environment.shells.ModuleWith(ctx, env, name); module != "" {
-			return fmt.Sprintf("add --set '%s.setup=module load %s'", x.Site, module)
+		if module := e.Environment.shells.ModuleWith(ctx, env, name); module != "" {
+			return fmt.Sprintf("add --set '%s.setup=module load %s'", e.Site, module)
 		}
 	}
-	return fmt.Sprintf("if the site has Apptainer, add --set '%s.setup=PATH=DIR:$PATH'; otherwise, %s", x.Site, alternative)
+	return fmt.Sprintf("if the site has Apptainer, add --set '%s.setup=PATH=DIR:$PATH'; otherwise, %s", e.Site, alternative)
 }

@@ -60,52 +60,52 @@ func newAttempt(ctx context.Context, x *Executor, s core.Start) (*attempt, conte
 
 // newLaunch returns the worker's initial settings and the initial description of its process, which the pipeline's
 // stages then complete.
-func (t *attempt) newLaunch() (*workerSettings, *launch) {
-	key := t.start.Key
+func (a *attempt) newLaunch() (*workerSettings, *launch) {
+	key := a.start.Key
 	l := &launch{
-		enclosure: enclosure{x: t.x, attempt: t, kind: kindWorker}, // has no driver until planIsolation has run
+		enclosure: enclosure{x: a.x, attempt: a, kind: kindWorker}, // has no driver until planIsolation has run
 		spec: process.Spec{
-			Slot: t.start.Slots[0],
+			Slot: a.start.Slots[0],
 			ID:   fmt.Sprintf("%s-%d-%d", key.Job.Short(), key.Rank, key.Attempt),
 		},
 	}
-	if t.tasks != nil {
+	if a.tasks != nil {
 		l.kind = kindSweep
 	}
-	return &workerSettings{program: t.start.Program}, l
+	return &workerSettings{program: a.start.Program}, l
 }
 
 // run runs the worker and reports its exit to the core.
-func (t *attempt) run(ctx context.Context) {
-	defer close(t.done)
-	defer t.killer.cancelStart()
-	defer t.gate.close()
+func (a *attempt) run(ctx context.Context) {
+	defer close(a.done)
+	defer a.killer.cancelStart()
+	defer a.gate.close()
 
-	result, err := t.execute(ctx)
+	result, err := a.execute(ctx)
 	if err != nil {
-		result = t.startFailure(err)
-		t.removeWorkDir() // an incomplete copy of the inputs may fill the disk
+		result = a.startFailure(err)
+		a.removeWorkDir() // an incomplete copy of the inputs may fill the disk
 	}
 
-	t.awaitInventory()
-	t.collected.Store(true)
+	a.awaitInventory()
+	a.collected.Store(true)
 
 	if result.Exit.Reason == wire.ExitProgram && !result.Root.IsZero() {
-		os.Symlink(t.results.dir.Path(), t.x.Dir.Finished(t.start.Key)) //nolint:errcheck // not every file system has links
+		os.Symlink(a.results.dir.Path(), a.x.Dir.Finished(a.start.Key)) //nolint:errcheck // not every file system has links
 	}
 
-	t.x.Agent.Do(func(now time.Duration, n *core.Node) { n.Exited(now, t.start.Key, result) })
+	a.x.Agent.Do(func(now time.Duration, n *core.Node) { n.Exited(now, a.start.Key, result) })
 }
 
 // execute prepares the worker's process, runs it, and undoes the preparation. An error means that the
 // worker could not start, or that a sweep's worker cannot run further tasks.
-func (t *attempt) execute(ctx context.Context) (wire.Result, error) {
-	w, l := t.newLaunch()
-	undo, err := t.x.pipeline.prepare(ctx, w, l)
+func (a *attempt) execute(ctx context.Context) (wire.Result, error) {
+	w, l := a.newLaunch()
+	undo, err := a.x.pipeline.prepare(ctx, w, l)
 	if errors.Is(err, errNeedsCopies) {
-		t.removeWorkDir()
-		w, l = t.newLaunch()
-		undo, err = t.x.pipeline.prepare(ctx, w, l)
+		a.removeWorkDir()
+		w, l = a.newLaunch()
+		undo, err = a.x.pipeline.prepare(ctx, w, l)
 	}
 	if err != nil {
 		return wire.Result{}, err
@@ -113,22 +113,22 @@ func (t *attempt) execute(ctx context.Context) (wire.Result, error) {
 
 	defer undo.run()
 	if l.kind == kindSweep {
-		return t.runTasks(ctx, *w, l)
+		return a.runTasks(ctx, *w, l)
 	}
-	return t.runWorker(ctx, *w, l)
+	return a.runWorker(ctx, *w, l)
 }
 
 // startFailure returns the result for an error of execute.
-func (t *attempt) startFailure(err error) wire.Result {
+func (a *attempt) startFailure(err error) wire.Result {
 	reason := wire.ExitStartFailed
-	if t.killer.wasKilled() {
+	if a.killer.wasKilled() {
 		reason = wire.ExitKilled
 		err = errors.New("the worker was stopped before it started")
-	} else if t.x.Observer != nil {
-		t.x.Observer.Refused(t.start.Key.Job, err)
+	} else if a.x.Observer != nil {
+		a.x.Observer.Refused(a.start.Key.Job, err)
 	}
 
-	t.log.Warn("cannot start worker", "error", err)
+	a.log.Warn("cannot start worker", "error", err)
 	result := wire.Result{Exit: wire.Exit{Reason: reason, Why: wire.ReasonOf(err)}}
 	if u, ok := errors.AsType[unfitError](err); ok {
 		result.Unfit = u.where
@@ -138,40 +138,40 @@ func (t *attempt) startFailure(err error) wire.Result {
 
 // started allows shells and forwarded ports to reach the worker, and reports the worker's start to the
 // core.
-func (t *attempt) started(w workerSettings, l *launch, pid int) {
-	t.gate.open(w, l)
+func (a *attempt) started(w workerSettings, l *launch, pid int) {
+	a.gate.open(w, l)
 	sandbox := l.plan.Sandbox
-	t.x.Agent.Do(func(now time.Duration, n *core.Node) { n.Started(now, t.start.Key, pid, sandbox) })
+	a.x.Agent.Do(func(now time.Duration, n *core.Node) { n.Started(now, a.start.Key, pid, sandbox) })
 }
 
 // kill stops the worker, or cancels its start, and does not wait. If save is set, all files that
 // the worker has changed are collected for its next attempt.
-func (t *attempt) kill(grace time.Duration, save bool) {
-	hadProcess := t.killer.kill(grace, save)
-	if !hadProcess || t.tasks != nil { // also cancel the context of a sweep's worker, so that it starts no further task
-		t.killer.cancelStart()
+func (a *attempt) kill(grace time.Duration, save bool) {
+	hadProcess := a.killer.kill(grace, save)
+	if !hadProcess || a.tasks != nil { // also cancel the context of a sweep's worker, so that it starts no further task
+		a.killer.cancelStart()
 	}
 }
 
 // discard removes all files of the attempt.
-func (t *attempt) discard() {
-	t.kill(0, false)
-	t.cancel()
-	<-t.done
-	t.results.withdraw()
-	os.Remove(t.x.Dir.Finished(t.start.Key))
-	if t.resultRoot != nil {
-		t.resultRoot.Close()
+func (a *attempt) discard() {
+	a.kill(0, false)
+	a.cancel()
+	<-a.done
+	a.results.withdraw()
+	os.Remove(a.x.Dir.Finished(a.start.Key))
+	if a.resultRoot != nil {
+		a.resultRoot.Close()
 	}
-	t.removeWorkDir()
+	a.removeWorkDir()
 }
 
-func (t *attempt) removeWorkDir() {
-	if t.workDir == nil {
+func (a *attempt) removeWorkDir() {
+	if a.workDir == nil {
 		return
 	}
-	if err := t.workDir.Remove(); err != nil {
-		t.log.Warn("cannot remove working directory", "error", err)
+	if err := a.workDir.Remove(); err != nil {
+		a.log.Warn("cannot remove working directory", "error", err)
 	}
 }
 
@@ -241,16 +241,16 @@ func (k *killer) pids() []int {
 }
 
 // primaryOf returns the latest change of a job's primary, and false if there was none. It is safe for concurrent use.
-func (x *Executor) primaryOf(job wire.JobID) (core.PrimaryChange, bool) {
-	v, changed := x.primaries.Load(job)
+func (e *Executor) primaryOf(job wire.JobID) (core.PrimaryChange, bool) {
+	v, changed := e.primaries.Load(job)
 	current, _ := v.(core.PrimaryChange)
 	return current, changed
 }
 
 // primary returns the nodes to which the attempt sends its requests and its output now.
-func (t *attempt) primary() core.PrimaryChange {
-	if current, changed := t.x.primaryOf(t.start.Key.Job); changed {
+func (a *attempt) primary() core.PrimaryChange {
+	if current, changed := a.x.primaryOf(a.start.Key.Job); changed {
 		return current
 	}
-	return core.PrimaryChange{Job: t.start.Key.Job, Launcher: t.start.Primary, Source: t.start.Primary}
+	return core.PrimaryChange{Job: a.start.Key.Job, Launcher: a.start.Primary, Source: a.start.Primary}
 }

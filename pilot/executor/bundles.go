@@ -77,13 +77,13 @@ func newBundles(ctx context.Context, x *Executor, job wire.JobID) *bundles {
 
 // ready creates the directory for the bundles on the first call. Every call returns the error from
 // creating it.
-func (s *bundles) ready() error {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if !s.created {
-		s.created, s.err = true, os.Mkdir(s.dir, 0o700)
+func (bs *bundles) ready() error {
+	bs.mu.Lock()
+	defer bs.mu.Unlock()
+	if !bs.created {
+		bs.created, bs.err = true, os.Mkdir(bs.dir, 0o700)
 	}
-	return s.err
+	return bs.err
 }
 
 // taskResult is the output of one task.
@@ -97,32 +97,32 @@ type taskResult struct {
 }
 
 // add adds an ended task and its output to the open bundle, and opens one if necessary.
-func (s *bundles) add(end wire.TaskEnd, result taskResult) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
+func (bs *bundles) add(end wire.TaskEnd, result taskResult) {
+	bs.mu.Lock()
+	defer bs.mu.Unlock()
 	now := time.Now()
-	if s.first.IsZero() {
-		s.first = now
+	if bs.first.IsZero() {
+		bs.first = now
 	}
 
-	b := s.current
+	b := bs.current
 	if b == nil {
-		s.last++
-		b = &bundle{Bundle: wire.Bundle{Seq: s.last}, dir: filepath.Join(s.dir, strconv.FormatUint(s.last, 10))}
-		b.set = s.x.newResultSet(s.ctx, wire.BundleID{Job: s.job, Seq: b.Seq}, s.log.With("bundle", b.Seq), func() { s.remove(b) })
-		b.closeTimer = time.AfterFunc(sweep.BundleWait(now.Sub(s.first)), func() { s.finish(b) })
-		s.current = b
+		bs.last++
+		b = &bundle{Bundle: wire.Bundle{Seq: bs.last}, dir: filepath.Join(bs.dir, strconv.FormatUint(bs.last, 10))}
+		b.set = bs.x.newResultSet(bs.ctx, wire.BundleID{Job: bs.job, Seq: b.Seq}, bs.log.With("bundle", b.Seq), func() { bs.remove(b) })
+		b.closeTimer = time.AfterFunc(sweep.BundleWait(now.Sub(bs.first)), func() { bs.finish(b) })
+		bs.current = b
 	}
 
 	b.packed = append(b.packed, result.packed...)
 	end.Warnings = result.warnings
-	s.backlog.add(result.dir != "")
+	bs.backlog.add(result.dir != "")
 
 	if result.dir != "" {
 		b.taskDirs++
 		b.Bulky = true
 		if err := b.take(result.dir, end.Index); err != nil {
-			s.log.Warn("cannot store task results", "task", end.Index, "error", err)
+			bs.log.Warn("cannot store task results", "task", end.Index, "error", err)
 			end.Exit = wire.Exit{Reason: wire.ExitLost, Why: wire.Reason{Code: wire.ReasonResultsNotStored, Detail: wire.Text(err.Error())}}
 			disk.Remove(result.dir) //nolint:errcheck // the worker reports the error when it recreates the directory
 		}
@@ -131,7 +131,7 @@ func (s *bundles) add(end wire.TaskEnd, result taskResult) {
 	b.siteOut, b.numbers = cmp.Or(b.siteOut, result.siteOut), append(b.numbers, result.number)
 	b.Ended, b.times = append(b.Ended, end), append(b.times, now)
 	if len(b.Ended) == wire.MaxEnded || len(b.packed) >= sweep.BundleBytes {
-		s.finishLocked(b)
+		bs.finishLocked(b)
 	}
 }
 
@@ -154,30 +154,30 @@ func (b *bundle) take(dir string, index uint32) error {
 
 // idle completes the current bundle of task results. It is called when a worker has no task, so no more
 // results will follow soon.
-func (s *bundles) idle() {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.current != nil {
-		s.finishLocked(s.current)
+func (bs *bundles) idle() {
+	bs.mu.Lock()
+	defer bs.mu.Unlock()
+	if bs.current != nil {
+		bs.finishLocked(bs.current)
 	}
 }
 
-func (s *bundles) finish(b *bundle) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.current == b {
-		s.finishLocked(b)
+func (bs *bundles) finish(b *bundle) {
+	bs.mu.Lock()
+	defer bs.mu.Unlock()
+	if bs.current == b {
+		bs.finishLocked(b)
 	}
 }
 
-// finishLocked closes b and queues it for reporting to the core. s.mu must be held.
-func (s *bundles) finishLocked(b *bundle) {
+// finishLocked closes b and queues it for reporting to the core. bs.mu must be held.
+func (bs *bundles) finishLocked(b *bundle) {
 	b.closeTimer.Stop()
-	s.current = nil
-	s.closed = append(s.closed, b)
-	if !s.reporting {
-		s.reporting = true
-		s.x.running.Go(s.reportClosed)
+	bs.current = nil
+	bs.closed = append(bs.closed, b)
+	if !bs.reporting {
+		bs.reporting = true
+		bs.x.running.Go(bs.reportClosed)
 	}
 }
 
@@ -189,43 +189,43 @@ const maxInlineBundles = 32
 const maxInlineFiles = 12 << 10
 
 // reportClosed reports all closed bundles to the core, in order.
-func (s *bundles) reportClosed() {
+func (bs *bundles) reportClosed() {
 	for {
-		s.mu.Lock()
-		if len(s.closed) == 0 {
-			s.reporting = false
-			s.mu.Unlock()
+		bs.mu.Lock()
+		if len(bs.closed) == 0 {
+			bs.reporting = false
+			bs.mu.Unlock()
 			return
 		}
 
-		b := s.closed[0]
-		s.closed = s.closed[1:]
-		s.mu.Unlock()
+		b := bs.closed[0]
+		bs.closed = bs.closed[1:]
+		bs.mu.Unlock()
 
-		if p := s.x.Preemption; p != nil {
+		if p := bs.x.Preemption; p != nil {
 			for i := range b.Ended {
-				b.Ended[i].Exit = p.classify(s.ctx, b.Ended[i].Exit, b.times[i], b.Ended[i].Took)
+				b.Ended[i].Exit = p.classify(bs.ctx, b.Ended[i].Exit, b.times[i], b.Ended[i].Took)
 			}
 		}
-		s.offer(b)
+		bs.offer(b)
 		b.Clip()
 
-		s.mu.Lock()
-		if len(s.reported) >= maxInlineBundles {
+		bs.mu.Lock()
+		if len(bs.reported) >= maxInlineBundles {
 			b.DropCopies()
 		}
-		s.reported[b.Seq] = b
-		s.mu.Unlock()
-		if s.ctx.Err() != nil {
-			s.remove(b) // the job was dropped meanwhile
+		bs.reported[b.Seq] = b
+		bs.mu.Unlock()
+		if bs.ctx.Err() != nil {
+			bs.remove(b) // the job was dropped meanwhile
 		}
-		s.x.tasksEnded(s.job, b.Bundle)
+		bs.x.tasksEnded(bs.job, b.Bundle)
 	}
 }
 
 // offer publishes the contents of the bundle's directory as a file set. If that fails, the results are
 // marked as lost.
-func (s *bundles) offer(b *bundle) {
+func (bs *bundles) offer(b *bundle) {
 	var err error
 	if !b.created { // no task has files or long outputs
 		b.Outputs = b.packed
@@ -244,7 +244,7 @@ func (s *bundles) offer(b *bundle) {
 		return
 	}
 
-	s.log.Warn("cannot collect task results", "bundle", b.Seq, "error", err)
+	bs.log.Warn("cannot collect task results", "bundle", b.Seq, "error", err)
 	b.DropCopies()
 	for i := range b.Ended {
 		if e := &b.Ended[i].Exit; e.Reason == wire.ExitProgram {
@@ -317,23 +317,23 @@ func (b *bundle) noteMissing(found *staging.Collected) {
 }
 
 // find returns the result set of a bundle that the launcher has not stored yet, or nil.
-func (s *bundles) find(seq uint64) *resultSet {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if b := s.reported[seq]; b != nil {
+func (bs *bundles) find(seq uint64) *resultSet {
+	bs.mu.Lock()
+	defer bs.mu.Unlock()
+	if b := bs.reported[seq]; b != nil {
 		return b.set
 	}
 	return nil
 }
 
 // remove withdraws a reported bundle and deletes its files. Further calls do nothing.
-func (s *bundles) remove(b *bundle) {
-	s.removing.Lock()
-	defer s.removing.Unlock()
-	s.mu.Lock()
-	removed := s.reported[b.Seq] == nil
-	delete(s.reported, b.Seq)
-	s.mu.Unlock()
+func (bs *bundles) remove(b *bundle) {
+	bs.removing.Lock()
+	defer bs.removing.Unlock()
+	bs.mu.Lock()
+	removed := bs.reported[b.Seq] == nil
+	delete(bs.reported, b.Seq)
+	bs.mu.Unlock()
 	if removed {
 		return
 	}
@@ -346,27 +346,27 @@ func (s *bundles) remove(b *bundle) {
 	if b.created {
 		err = errors.Join(err, disk.Remove(b.dir))
 	}
-	s.backlog.remove(len(b.Ended), b.taskDirs)
+	bs.backlog.remove(len(b.Ended), b.taskDirs)
 	if err != nil {
-		s.log.Warn("cannot remove delivered results", "error", err)
+		bs.log.Warn("cannot remove delivered results", "error", err)
 	}
 }
 
 // close removes all bundles and their directory.
-func (s *bundles) close() error {
-	s.mu.Lock()
-	if s.current != nil {
-		s.current.closeTimer.Stop()
+func (bs *bundles) close() error {
+	bs.mu.Lock()
+	if bs.current != nil {
+		bs.current.closeTimer.Stop()
 	}
-	made := s.created && s.err == nil
-	reported := slices.Collect(maps.Values(s.reported))
-	s.mu.Unlock()
+	made := bs.created && bs.err == nil
+	reported := slices.Collect(maps.Values(bs.reported))
+	bs.mu.Unlock()
 
 	for _, b := range reported {
-		s.remove(b)
+		bs.remove(b)
 	}
 	if !made {
 		return nil
 	}
-	return disk.Remove(s.dir)
+	return disk.Remove(bs.dir)
 }

@@ -29,7 +29,7 @@ func (c *channels) add(n int, dir string) {
 	}
 }
 
-func (x *Executor) channelDir() string { return filepath.Join(x.Dir.Path, "channels") }
+func (e *Executor) channelDir() string { return filepath.Join(e.Dir.Path, "channels") }
 
 // openChannel returns the worker's end of its channel to the launcher. The channel outlives the
 // attempt, so that the last bytes arrive.

@@ -225,11 +225,11 @@ type missingProgram struct {
 	name string
 }
 
-func (e missingProgram) Unwrap() error { return e.error }
+func (p missingProgram) Unwrap() error { return p.error }
 
 // Reason implements [wire.ReasonedError].
-func (e missingProgram) Reason() wire.Reason {
-	return wire.Reason{Code: wire.ReasonMissingProgram, Name: e.name}
+func (p missingProgram) Reason() wire.Reason {
+	return wire.Reason{Code: wire.ReasonMissingProgram, Name: p.name}
 }
 
 // resolve returns the program's runtime, and the command that runs argv with it in the worker's

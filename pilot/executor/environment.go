@@ -118,76 +118,76 @@ func FindEnvironment(ctx context.Context, rec *boot.Record, inJob bool) (*Enviro
 
 // addLimits applies a shell's resource limits (ulimit) to workers, and warns about a limit that is too low to apply.
 // The argument source names the origin of the limits in that warning.
-func (s *Environment) addLimits(shell loginenv.Limits, source string) {
+func (e *Environment) addLimits(shell loginenv.Limits, source string) {
 	tooLow := false
 	for resource, l := range shell {
 		if limit := (process.Limit{Resource: resource, Soft: l.Soft}); limit.Allowed() {
-			s.limits = append(s.limits, limit)
+			e.limits = append(e.limits, limit)
 		} else {
 			tooLow = true
 		}
 	}
 
 	if tooLow {
-		s.warnings = append(s.warnings, hint.Add("workers do not get the ulimit -v, -d or -u of "+source+", because zorilla's own processes need more",
+		e.warnings = append(e.warnings, hint.Add("workers do not get the ulimit -v, -d or -u of "+source+", because zorilla's own processes need more",
 			"move that ulimit into the command, or limit memory with --memory SIZE"))
 	}
 }
 
 // End cancels the search for the environment and waits for the user's shells, which may still be busy.
-func (s *Environment) End() {
-	s.stop()
-	<-s.ready
-	s.shells.Wait()
+func (e *Environment) End() {
+	e.stop()
+	<-e.ready
+	e.shells.Wait()
 }
 
 // get returns the workers' base environment, and waits until it has been determined.
-func (s *Environment) get(ctx context.Context) ([]string, error) {
+func (e *Environment) get(ctx context.Context) ([]string, error) {
 	select {
-	case <-s.ready:
-		return slices.Clone(s.env), nil
+	case <-e.ready:
+		return slices.Clone(e.env), nil
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
 }
 
 // Check waits for the environment, and returns an error if one of the programs is not on its PATH.
-func (s *Environment) Check(ctx context.Context, programs []string) error {
+func (e *Environment) Check(ctx context.Context, programs []string) error {
 	if len(programs) == 0 {
 		return nil
 	}
-	if _, err := s.get(ctx); err != nil {
+	if _, err := e.get(ctx); err != nil {
 		return err
 	}
 	for _, name := range programs {
-		if _, err := runtimes.FindProgram(name, s.getenv("PATH")); err != nil {
-			return boot.MissingProgram(name, s.shells.ModuleWith(ctx, s.env, name))
+		if _, err := runtimes.FindProgram(name, e.getenv("PATH")); err != nil {
+			return boot.MissingProgram(name, e.shells.ModuleWith(ctx, e.env, name))
 		}
 	}
 	return nil
 }
 
 // getenv waits for the environment and returns the value of a variable.
-func (s *Environment) getenv(name string) string {
-	<-s.ready
-	return valueOf(s.env, name)
+func (e *Environment) getenv(name string) string {
+	<-e.ready
+	return valueOf(e.env, name)
 }
 
 // localeFor returns the value of LANG for workers, or "" to keep the host's value. The argument user is the UTF-8
 // locale on the user's machine. The login environment must have been loaded.
-func (s *Environment) localeFor(ctx context.Context, user string, inImage bool) string {
-	host := valueOf(s.env, "LANG")
+func (e *Environment) localeFor(ctx context.Context, user string, inImage bool) string {
+	host := valueOf(e.env, "LANG")
 	switch {
 	case user != "" && inImage: // few images have another locale
 		return loginenv.PlainUTF8
-	case user == "" || valueOf(s.fromSetup, "LANG") != "":
+	case user == "" || valueOf(e.fromSetup, "LANG") != "":
 		return ""
-	case s.desktop && (host == user || runtime.GOOS == "windows"):
+	case e.desktop && (host == user || runtime.GOOS == "windows"):
 		return ""
 	}
 
-	s.findLocales.Do(func() { s.locales = loginenv.InstalledLocales(context.WithoutCancel(ctx), s.env) })
-	return s.locales.Choose(host, user)
+	e.findLocales.Do(func() { e.locales = loginenv.InstalledLocales(context.WithoutCancel(ctx), e.env) })
+	return e.locales.Choose(host, user)
 }
 
 // valueOf returns the last value of the variable name in env.

@@ -217,99 +217,99 @@ func New(cfg Config) (*Executor, error) {
 }
 
 // Handlers returns the handlers of the streams that a pilot serves for its workers.
-func (x *Executor) Handlers() map[wire.StreamKind]transport.Handler {
+func (e *Executor) Handlers() map[wire.StreamKind]transport.Handler {
 	return map[wire.StreamKind]transport.Handler{
-		wire.StreamAccess:   func(ctx context.Context, s *transport.Stream) { x.serveAccess(ctx, s, s.Peer()) },
-		wire.StreamRetain:   x.Agent.RetainHandler(x.park),
+		wire.StreamAccess:   func(ctx context.Context, s *transport.Stream) { e.serveAccess(ctx, s, s.Peer()) },
+		wire.StreamRetain:   e.Agent.RetainHandler(e.park),
 		wire.StreamPlatform: transport.Handle(servePlatform),
 
-		wire.StreamTail: transport.Handle(x.serveTail),
+		wire.StreamTail: transport.Handle(e.serveTail),
 	}
 }
 
 // Apply handles the effects that concern a pilot's workers. It is called on the agent's loop.
-func (x *Executor) Apply(ctx context.Context, fx core.Effects) {
-	if x.cleaned == nil {
-		x.applyToJobs(ctx, fx)
+func (e *Executor) Apply(ctx context.Context, fx core.Effects) {
+	if e.cleaned == nil {
+		e.applyToJobs(ctx, fx)
 	}
 	if fx.Clean {
-		x.startCleanup()
-		x.Agent.Go(func() {
+		e.startCleanup()
+		e.Agent.Go(func() {
 			remains := ""
-			if err := x.Close(); err != nil {
+			if err := e.Close(); err != nil {
 				remains = strings.ReplaceAll(err.Error(), "\n", "; ")
 			}
-			x.Agent.Do(func(now time.Duration, n *core.Node) { n.Cleaned(now, x.Dir.Path, remains) })
+			e.Agent.Do(func(now time.Duration, n *core.Node) { n.Cleaned(now, e.Dir.Path, remains) })
 		})
 	}
 }
 
-func (x *Executor) applyToJobs(ctx context.Context, fx core.Effects) {
-	x.watchdog.apply(fx)
+func (e *Executor) applyToJobs(ctx context.Context, fx core.Effects) {
+	e.watchdog.apply(fx)
 	for _, f := range fx.Fetches {
-		fetch := x.files.expect(ctx, f)
-		x.Agent.Go(func() { x.fetch(f, fetch) })
+		fetch := e.files.expect(ctx, f)
+		e.Agent.Go(func() { e.fetch(f, fetch) })
 	}
 
 	for _, l := range fx.PrimaryChanges {
-		x.primaries.Store(l.Job, l)
-		x.reversePorts.Move(l.Job, l.Launcher)
+		e.primaries.Store(l.Job, l)
+		e.reversePorts.Move(l.Job, l.Launcher)
 	}
 
 	for _, h := range fx.TaskBatches {
-		holders := x.files.holders(h.Job)
-		if current, changed := x.primaryOf(h.Job); changed {
+		holders := e.files.holders(h.Job)
+		if current, changed := e.primaryOf(h.Job); changed {
 			holders = []wire.NodeID{current.Source}
 		}
-		x.tasksOf(ctx, h.Job).applyBatch(h, holders)
+		e.tasksOf(ctx, h.Job).applyBatch(h, holders)
 	}
 	for _, s := range fx.Quotas {
-		x.tasksOf(ctx, s.Job).setQuota(s.Workers)
+		e.tasksOf(ctx, s.Job).setQuota(s.Workers)
 	}
 
-	workers := countWorkers(x.attempts, fx.Starts)
+	workers := countWorkers(e.attempts, fx.Starts)
 	for _, s := range fx.Starts {
-		t, starting := newAttempt(ctx, x, s)
-		t.siteInputs = x.openSiteInputs(ctx, s)
+		t, starting := newAttempt(ctx, e, s)
+		t.siteInputs = e.openSiteInputs(ctx, s)
 		if s.Program.Table != "" {
-			t.tasks = x.tasksOf(ctx, s.Key.Job)
+			t.tasks = e.tasksOf(ctx, s.Key.Job)
 		}
 		t.peersOnPilot = workers[s.Key.Job]
-		x.attempts[s.Key] = t
-		x.running.Go(func() { t.run(starting) })
+		e.attempts[s.Key] = t
+		e.running.Go(func() { t.run(starting) })
 	}
 
 	for _, k := range fx.Kills {
-		if t := x.attempts[k.Key]; t != nil {
+		if t := e.attempts[k.Key]; t != nil {
 			t.kill(k.Grace, k.Save)
 		}
 	}
 
 	for _, id := range fx.Discards {
-		if r := x.findResultSet(id); r != nil {
-			delete(x.attempts, id.Key())
-			x.running.Go(r.discard)
+		if r := e.findResultSet(id); r != nil {
+			delete(e.attempts, id.Key())
+			e.running.Go(r.discard)
 		}
 	}
 	for _, h := range fx.Handovers {
-		if r := x.findResultSet(h.Msg.Bundle.ID(h.Msg.Job)); r != nil {
-			x.running.Go(func() { r.handOver(h) })
+		if r := e.findResultSet(h.Msg.Bundle.ID(h.Msg.Job)); r != nil {
+			e.running.Go(func() { r.handOver(h) })
 		}
 	}
 
 	for _, news := range fx.Membership {
-		x.membership.Deliver(news)
+		e.membership.Deliver(news)
 	}
 
 	for _, id := range fx.DroppedJobs {
-		x.membership.Drop(id)
-		x.primaries.Delete(id)
-		x.dropTasks(id)
-		x.reversePorts.Drop(id)
-		x.dropSiteInputs(id)
-		x.installs.drop(id)
-		if remove := x.files.drop(id); remove != nil {
-			x.Agent.Go(remove)
+		e.membership.Drop(id)
+		e.primaries.Delete(id)
+		e.dropTasks(id)
+		e.reversePorts.Drop(id)
+		e.dropSiteInputs(id)
+		e.installs.drop(id)
+		if remove := e.files.drop(id); remove != nil {
+			e.Agent.Go(remove)
 		}
 	}
 }
@@ -330,66 +330,66 @@ func countWorkers(attempts map[wire.Key]*attempt, starts []core.Start) map[wire.
 	return workers
 }
 
-func (x *Executor) fetch(f core.Fetch, fetch func() error) {
+func (e *Executor) fetch(f core.Fetch, fetch func() error) {
 	text := ""
 	if err := fetch(); err != nil {
 		text = wire.Text(err.Error())
-		x.Log.Warn("cannot download input files", "job", f.Job.Short(), "error", err)
+		e.Log.Warn("cannot download input files", "job", f.Job.Short(), "error", err)
 	}
-	x.Agent.Do(func(now time.Duration, n *core.Node) { n.Fetched(now, f.Job, f.Root, text) })
+	e.Agent.Do(func(now time.Duration, n *core.Node) { n.Fetched(now, f.Job, f.Root, text) })
 }
 
 // startCleanup kills all workers, and starts to remove everything that the executor has created.
 // It is called on the agent's loop, or after that has stopped. Further calls do nothing.
-func (x *Executor) startCleanup() {
-	if x.cleaned != nil {
+func (e *Executor) startCleanup() {
+	if e.cleaned != nil {
 		return
 	}
-	x.cleaned = make(chan struct{})
+	e.cleaned = make(chan struct{})
 
-	for job := range x.siteInputs {
-		x.dropSiteInputs(job)
+	for job := range e.siteInputs {
+		e.dropSiteInputs(job)
 	}
-	for _, t := range x.attempts {
+	for _, t := range e.attempts {
 		t.cancel()
 		t.kill(0, false)
 	}
 
 	go func() {
-		defer close(x.cleaned)
-		x.cleanErr = x.clean()
+		defer close(e.cleaned)
+		e.cleanErr = e.clean()
 	}()
 }
 
 // Close kills all workers and removes their files. The error lists what could not be removed.
 // The agent's loop must not be running, unless the core has asked for the cleanup.
-func (x *Executor) Close() error {
-	x.startCleanup()
-	<-x.cleaned
-	return x.cleanErr
+func (e *Executor) Close() error {
+	e.startCleanup()
+	<-e.cleaned
+	return e.cleanErr
 }
 
-func (x *Executor) clean() error {
+func (e *Executor) clean() error {
 	stopped := make(chan struct{})
 	go func() {
-		x.running.Wait()
+		e.running.Wait()
 		close(stopped)
 	}()
 	select {
 	case <-stopped:
 	case <-time.After(closeTimeout):
-		x.Log.Warn("timed out waiting for workers to exit")
+		e.Log.Warn("timed out waiting for workers to exit")
 	}
 
-	x.installs.close()
-	x.notifier.Close()
-	x.removeApptainerConfig()
-	x.Environment.End() // end the login shells before the supervisor kills them as leftover processes
+	e.installs.close()
+	e.notifier.Close()
+	e.removeApptainerConfig()
+	e.Environment.End() // end the login shells before the supervisor kills them as leftover processes
 
 	// The engines close before the supervisor, which would kill the process that removes an image from Docker.
-	err := errors.Join(x.engines.close(), x.supervisor.Close(), x.temps.close(), disk.Remove(x.scriptsDir()), x.files.close())
+	err := errors.Join(e.engines.close(), e.supervisor.Close(), e.temps.close(), disk.Remove(e.scriptsDir()), e.files.close())
 	if err != nil {
-		x.Log.Warn("cannot remove all files and processes of workers", "error", err)
+		e.Log.Warn("cannot remove all files and processes of workers", "error", err)
 	}
 	return err
 }

@@ -33,16 +33,16 @@ type fallback struct {
 
 // installFallback installs the items of a fallback layer that this host lacks. If the host lacks nothing, it
 // makes no request. An error excludes the pilot from the job.
-func (t installer) installFallback(ctx context.Context, i *installation, wanted *wire.Layer, earlier []layer) (layer, error) {
-	login, err := t.x.Environment.get(ctx)
+func (inst installer) installFallback(ctx context.Context, i *installation, wanted *wire.Layer, earlier []layer) (layer, error) {
+	login, err := inst.x.Environment.get(ctx)
 	if err != nil {
 		return layer{}, err
 	}
 
-	login = withoutShadowingLibraries(t.x.Environment, login, t.workDir.Path(), earlier)
-	view := *t.in // the installers must not get the mounts that are added for the checks
-	f := &fallback{installer: t, view: &view, installed: i, wanted: wanted, earlier: earlier, env: mergeEnv(login, t.start.Program.Env)}
-	view.expose(t.workDir.Path(), readOnly)
+	login = withoutShadowingLibraries(inst.x.Environment, login, inst.workDir.Path(), earlier)
+	view := *inst.in // the installers must not get the mounts that are added for the checks
+	f := &fallback{installer: inst, view: &view, installed: i, wanted: wanted, earlier: earlier, env: mergeEnv(login, inst.start.Program.Env)}
+	view.expose(inst.workDir.Path(), readOnly)
 	for _, l := range earlier {
 		f.env = install.Environ(f.env, l.env)
 		view.expose(l.dir, readOnly) // the pilot inspects only the files that the worker can see

@@ -63,26 +63,26 @@ func newGPUAllocator(all []process.GPU) *gpuAllocator {
 // reserve reserves the given parts of each of n devices for a worker, and returns the devices' indexes. It prefers
 // the fullest devices, so that others stay free. The pilot has enough devices for all workers to which it has
 // promised slots.
-func (p *gpuAllocator) reserve(n, parts int) ([]int, error) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	got := p.withRoom(parts)
+func (g *gpuAllocator) reserve(n, parts int) ([]int, error) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	got := g.withRoom(parts)
 	if len(got) < n {
-		return nil, fmt.Errorf("%d of %d GPUs are free, the worker needs %d", len(got), len(p.all), n)
+		return nil, fmt.Errorf("%d of %d GPUs are free, the worker needs %d", len(got), len(g.all), n)
 	}
 
-	slices.SortStableFunc(got, func(a, b int) int { return p.used[b] - p.used[a] })
+	slices.SortStableFunc(got, func(a, b int) int { return g.used[b] - g.used[a] })
 	for _, i := range got[:n] {
-		p.used[i] += parts
+		g.used[i] += parts
 	}
 	return got[:n], nil
 }
 
 // withRoom returns the devices that have the given parts free. A device that the pilot's own workers keep busy
-// can take more of them. The caller holds p.mu.
-func (p *gpuAllocator) withRoom(parts int) (devices []int) {
-	for i, used := range p.used {
-		usedByOthers := used == 0 && p.busy != nil && p.busy[i]
+// can take more of them. The caller holds g.mu.
+func (g *gpuAllocator) withRoom(parts int) (devices []int) {
+	for i, used := range g.used {
+		usedByOthers := used == 0 && g.busy != nil && g.busy[i]
 		if used+parts <= wholeGPU && !usedByOthers {
 			devices = append(devices, i)
 		}
@@ -92,8 +92,8 @@ func (p *gpuAllocator) withRoom(parts int) (devices []int) {
 
 // SetBusyGPUs records which of the pilot's devices are in use, so that they are not given to workers. It
 // returns the number of busy devices, not counting those that the pilot's own workers have reserved.
-func (x *Executor) SetBusyGPUs(inUse []bool) (n int) {
-	p := x.gpus
+func (e *Executor) SetBusyGPUs(inUse []bool) (n int) {
+	p := e.gpus
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.busy = inUse
@@ -106,31 +106,31 @@ func (x *Executor) SetBusyGPUs(inUse []bool) (n int) {
 }
 
 // free returns the number of devices available to workers.
-func (p *gpuAllocator) free() int {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return len(p.withRoom(wholeGPU))
+func (g *gpuAllocator) free() int {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return len(g.withRoom(wholeGPU))
 }
 
 // release releases a worker's devices.
-func (p *gpuAllocator) release(devices []int, parts int) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
+func (g *gpuAllocator) release(devices []int, parts int) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
 	for _, i := range devices {
-		p.used[i] -= parts
+		g.used[i] -= parts
 	}
 }
 
 // environ returns env with the variables that restrict a worker's program to the given devices. On a pilot
 // without GPUs it returns env unchanged.
-func (p *gpuAllocator) environ(env []string, devices []int) []string {
-	if len(p.all) == 0 {
+func (g *gpuAllocator) environ(env []string, devices []int) []string {
+	if len(g.all) == 0 {
 		return env
 	}
 	env = slices.DeleteFunc(env, selectsGPUs)
 	var cuda, rocr []string
 	for _, i := range devices {
-		cuda, rocr = append(cuda, p.all[i].CUDA), append(rocr, p.all[i].ROCR)
+		cuda, rocr = append(cuda, g.all[i].CUDA), append(rocr, g.all[i].ROCR)
 	}
 	join := func(ids []string) string {
 		return strings.Join(slices.DeleteFunc(ids, func(id string) bool { return id == "" }), ",")

@@ -14,12 +14,12 @@ import (
 )
 
 // secrets returns the paths that a sandbox hides even if they are inside a system directory or a --bind.
-func (x *Executor) secrets(login []string) []string {
+func (e *Executor) secrets(login []string) []string {
 	state := valueOf(login, "XDG_STATE_HOME")
 	if !filepath.IsAbs(state) {
-		state = filepath.Join(x.home(), ".local", "state")
+		state = filepath.Join(e.home(), ".local", "state")
 	}
-	paths := []string{filepath.Dir(x.Dir.Path), filepath.Join(state, "zorilla")}
+	paths := []string{filepath.Dir(e.Dir.Path), filepath.Join(state, "zorilla")}
 	for i := range paths {
 		paths[i] = realPath(paths[i])
 	}

@@ -46,9 +46,9 @@ func installImage(ctx context.Context, w workerSettings, l *launch) (func(), err
 }
 
 // unpackImage installs the layer that holds the job's image, and records it in i.
-func (t installer) unpackImage(ctx context.Context, i *installation, wanted *wire.Layer) error {
-	report := inventory.Report{Job: t.start.Key.Job, Layer: wanted.Name, Platform: install.Platform()}
-	place, err := t.install(ctx, &report, nil)
+func (inst installer) unpackImage(ctx context.Context, i *installation, wanted *wire.Layer) error {
+	report := inventory.Report{Job: inst.start.Key.Job, Layer: wanted.Name, Platform: install.Platform()}
+	place, err := inst.install(ctx, &report, nil)
 	if err != nil {
 		return err
 	}
@@ -67,12 +67,12 @@ func (t installer) unpackImage(ctx context.Context, i *installation, wanted *wir
 
 // imageInput returns the input that has the content of a layer, or nil unless the layer is an image that is stored
 // at a site.
-func (t *attempt) imageInput(layer wire.Digest) *siteInput {
-	i := slices.IndexFunc(t.siteInputs, (*siteInput).isImage)
-	if i < 0 || t.start.Program.Packages[0].Name != layer {
+func (a *attempt) imageInput(layer wire.Digest) *siteInput {
+	i := slices.IndexFunc(a.siteInputs, (*siteInput).isImage)
+	if i < 0 || a.start.Program.Packages[0].Name != layer {
 		return nil
 	}
-	return t.siteInputs[i]
+	return a.siteInputs[i]
 }
 
 // lacks reports whether a container image has no file at an absolute path. It returns false for a nil image.

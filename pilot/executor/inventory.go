@@ -15,18 +15,18 @@ const inventoryTimeout = 15 * time.Second
 
 // reportLayers starts to send the lists of the installed layers to the launcher, unless another worker of the
 // job has done so. It sends nothing while a hub manages the job. The caller must hold i.lock.
-func (t *attempt) reportLayers(i *installation) {
-	current := t.primary()
+func (a *attempt) reportLayers(i *installation) {
+	current := a.primary()
 	if i.reported == nil && len(i.places) > 0 && !current.Managed() {
 		done := make(chan struct{})
 		i.reported = done
 		layers := append([]layer{{report: i.imageReport}}, i.layers...)
-		t.x.running.Go(func() {
+		a.x.running.Go(func() {
 			defer close(done)
-			t.sendLayers(layers)
+			a.sendLayers(layers)
 		})
 	}
-	t.reported = i.reported
+	a.reported = i.reported
 }
 
 // reportComplete queries the search path of each interpreter in a newly installed layer. It reports the layer to the
@@ -66,32 +66,32 @@ func reportComplete(ctx context.Context, w workerSettings, l *launch) (func(), e
 	return nil, nil
 }
 
-func (t *attempt) sendLayers(layers []layer) {
-	ctx, cancel := context.WithTimeout(t.ctx, inventoryTimeout)
+func (a *attempt) sendLayers(layers []layer) {
+	ctx, cancel := context.WithTimeout(a.ctx, inventoryTimeout)
 	defer cancel()
 	for _, l := range layers {
 		if l.report.Layer.IsZero() {
 			continue
 		}
-		if err := t.x.installs.report(t, ctx, l.report, l.packages); err != nil {
-			t.log.Warn("cannot send the list of installed packages", "error", err)
+		if err := a.x.installs.report(a, ctx, l.report, l.packages); err != nil {
+			a.log.Warn("cannot send the list of installed packages", "error", err)
 		}
 	}
 }
 
 // reportWaiting informs the launcher that another process is installing the layer of the report on this host.
-func (t *attempt) reportWaiting(ctx context.Context, r inventory.Report) {
+func (a *attempt) reportWaiting(ctx context.Context, r inventory.Report) {
 	ctx, cancel := context.WithTimeout(ctx, inventoryTimeout)
 	defer cancel()
 	r.Waiting = true
-	if err := t.x.installs.report(t, ctx, r, nil); err != nil {
-		t.log.Warn("cannot report the wait for an installation", "error", err)
+	if err := a.x.installs.report(a, ctx, r, nil); err != nil {
+		a.log.Warn("cannot report the wait for an installation", "error", err)
 	}
 }
 
 // sendInventory sends the list of one layer to the launcher.
-func (t *attempt) sendInventory(ctx context.Context, r inventory.Report, list inventory.List) error {
-	s, err := t.x.Agent.OpenStream(ctx, t.primary().Launcher, wire.StreamInventory)
+func (a *attempt) sendInventory(ctx context.Context, r inventory.Report, list inventory.List) error {
+	s, err := a.x.Agent.OpenStream(ctx, a.primary().Launcher, wire.StreamInventory)
 	if err != nil {
 		return err
 	}
@@ -101,9 +101,9 @@ func (t *attempt) sendInventory(ctx context.Context, r inventory.Report, list in
 
 // awaitInventory waits until the lists of the job's packages have been sent. It is called before a result is
 // reported, because the job may end with that result.
-func (t *attempt) awaitInventory() {
-	if t.reported != nil {
-		<-t.reported
-		t.reported = nil
+func (a *attempt) awaitInventory() {
+	if a.reported != nil {
+		<-a.reported
+		a.reported = nil
 	}
 }

@@ -18,7 +18,7 @@ import (
 
 // scriptsDir returns the directory for the commands that zorilla provides inside workers. It has a
 // subdirectory for each slot that runs a job script.
-func (x *Executor) scriptsDir() string { return x.Dir.Own("scripts") }
+func (e *Executor) scriptsDir() string { return e.Dir.Own("scripts") }
 
 // installJobScript gives a job script the commands and variables of its scheduler. The slot's next
 // job script, or the executor's Close, removes the files.
@@ -131,18 +131,18 @@ func (e *enclosure) staticPilot() (string, error) {
 // copyProgram returns the path of a file with the pilot's binary, which exists until the executor
 // closes. The original file may have been removed, and a process in a new user namespace cannot
 // follow the pilot's link in /proc.
-func (x *Executor) copyProgram() (string, error) {
-	if err := os.MkdirAll(x.scriptsDir(), 0o700); err != nil {
+func (e *Executor) copyProgram() (string, error) {
+	if err := os.MkdirAll(e.scriptsDir(), 0o700); err != nil {
 		return "", err
 	}
 
-	path := filepath.Join(x.scriptsDir(), "zorilla-pilot")
-	original, err := filepath.EvalSymlinks(x.Program)
+	path := filepath.Join(e.scriptsDir(), "zorilla-pilot")
+	original, err := filepath.EvalSymlinks(e.Program)
 	if err == nil && os.Link(original, path) == nil {
 		return path, nil
 	}
 
-	from, err := os.Open(x.Program)
+	from, err := os.Open(e.Program)
 	if err != nil {
 		return "", err
 	}

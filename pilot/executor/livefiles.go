@@ -91,9 +91,9 @@ func (l *launch) newFollower(ctx context.Context, w workerSettings, rank, attemp
 
 // firstLauncher returns the launcher that created the attempt's program description. If the worker was
 // assigned by a node that stands in for the launcher, it returns that node.
-func (t *attempt) firstLauncher() wire.NodeID {
-	if holders := t.start.Program.Holders; t.tasks != nil && len(holders) > 0 {
+func (a *attempt) firstLauncher() wire.NodeID {
+	if holders := a.start.Program.Holders; a.tasks != nil && len(holders) > 0 {
 		return holders[len(holders)-1]
 	}
-	return t.start.Primary
+	return a.start.Primary
 }

@@ -68,12 +68,12 @@ func writeHostsFile(ctx context.Context, w *workerSettings, l *launch) (func(), 
 
 // maintainHostsFile writes text to a file, and rewrites the file whenever the workers' addresses change.
 // Calling stop removes the file and its directory.
-func (t *attempt) maintainHostsFile(job *roster.Roster, path string, text []byte) (stop func(), err error) {
+func (a *attempt) maintainHostsFile(job *roster.Roster, path string, text []byte) (stop func(), err error) {
 	if err := os.WriteFile(path, text, 0o600); err != nil {
 		return nil, fmt.Errorf("write the hosts file: %w", err)
 	}
-	ctx, stop := context.WithCancel(t.ctx)
-	t.x.running.Go(func() {
+	ctx, stop := context.WithCancel(a.ctx)
+	a.x.running.Go(func() {
 		defer os.Remove(filepath.Dir(path))
 		defer os.Remove(path)
 		for {
@@ -83,7 +83,7 @@ func (t *attempt) maintainHostsFile(job *roster.Roster, path string, text []byte
 			}
 			text = table.Hosts()
 			if err := disk.Replace(path, text); err != nil {
-				t.log.Warn("cannot update the hosts file", "error", err)
+				a.log.Warn("cannot update the hosts file", "error", err)
 			}
 		}
 	})

@@ -32,9 +32,9 @@ func observeStart(e *enclosure, argv []string) {
 }
 
 // ProbeSandbox returns the sandbox that workers get on this host.
-func (x *Executor) ProbeSandbox() (wire.Sandbox, error) {
-	best, err := x.sandbox()
-	if plan, refused := x.decide(isolation.Job{Sandbox: true}); refused == nil {
+func (e *Executor) ProbeSandbox() (wire.Sandbox, error) {
+	best, err := e.sandbox()
+	if plan, refused := e.decide(isolation.Job{Sandbox: true}); refused == nil {
 		return plan.Sandbox, nil
 	}
 	return best, err
@@ -42,4 +42,4 @@ func (x *Executor) ProbeSandbox() (wire.Sandbox, error) {
 
 // SetSite replaces Config.Site, for a pilot that learns its site when it joins. It must be called before the
 // agent runs.
-func (x *Executor) SetSite(site string) { x.Site, x.files.site = site, site }
+func (e *Executor) SetSite(site string) { e.Site, e.files.site = site, site }

@@ -241,8 +241,8 @@ func (o *once) relayAgent(c net.Conn) {
 }
 
 // serveFirstWorker serves a request of worker 0 to this worker.
-func (t *attempt) serveFirstWorker(c net.Conn, op access.Op) {
-	g := &t.gate
+func (a *attempt) serveFirstWorker(c net.Conn, op access.Op) {
+	g := &a.gate
 	if op == access.Meet {
 		if !access.Answer(c, nil) {
 			return
@@ -260,10 +260,10 @@ func (t *attempt) serveFirstWorker(c net.Conn, op access.Op) {
 	switch o := g.settings.once; {
 	case o != nil && op == access.Command:
 		to, err := agent.DialUnix(g.alive, o.serverSocket())
-		access.Relay(t.ctx, c, to, err)
+		access.Relay(a.ctx, c, to, err)
 	case o != nil && op == access.Release:
 		o.released.Store(true)
-		t.killer.release(releaseGrace)
+		a.killer.release(releaseGrace)
 		access.Answer(c, nil)
 	default:
 		access.Answer(c, errNoAccess)

@@ -29,26 +29,26 @@ type output struct {
 }
 
 // streamOutput starts to send the worker's stdout or stderr to the launcher.
-func (t *attempt) streamOutput(fd uint8, pipe *os.File) *output {
-	key := t.start.Key
+func (a *attempt) streamOutput(fd uint8, pipe *os.File) *output {
+	key := a.start.Key
 	o := &output{fd: fd, pipe: pipe, done: make(chan struct{})}
 	o.spool = spool.New(wire.Output{Job: key.Job, Rank: key.Rank, Attempt: key.Attempt, FD: fd}, pipe,
-		spool.Options{Dir: t.x.Dir.Path, Log: t.x.Log, Pause: spool.PauseFor(t.start.Size)})
-	t.x.running.Go(func() {
-		informed := t.primary().Launcher
+		spool.Options{Dir: a.x.Dir.Path, Log: a.x.Log, Pause: spool.PauseFor(a.start.Size)})
+	a.x.running.Go(func() {
+		informed := a.primary().Launcher
 		open := func(ctx context.Context) (staging.Stream, error) {
-			return t.x.Agent.OpenStream(ctx, t.primary().Launcher, wire.StreamOutput)
+			return a.x.Agent.OpenStream(ctx, a.primary().Launcher, wire.StreamOutput)
 		}
-		err := o.spool.Run(t.ctx, open)
+		err := o.spool.Run(a.ctx, open)
 		close(o.done)
-		if err != nil && t.ctx.Err() == nil && !errors.Is(err, staging.ErrSuperseded) {
-			t.log.Warn("cannot send worker output to the launcher", "fd", fd, "error", err)
+		if err != nil && a.ctx.Err() == nil && !errors.Is(err, staging.ErrSuperseded) {
+			a.log.Warn("cannot send worker output to the launcher", "fd", fd, "error", err)
 		}
 
 		// The launcher may be killed before it has collected the worker. Its successor waits for the output too.
 		size, _ := o.spool.Size()
-		for err == nil && size > 0 && backoff.Sleep(t.ctx, spool.ConfirmEvery) {
-			if launcher := t.primary().Launcher; launcher != informed && o.spool.Confirm(t.ctx, open) == nil {
+		for err == nil && size > 0 && backoff.Sleep(a.ctx, spool.ConfirmEvery) {
+			if launcher := a.primary().Launcher; launcher != informed && o.spool.Confirm(a.ctx, open) == nil {
 				informed = launcher
 			}
 		}

@@ -92,38 +92,38 @@ func (i *installation) acquire(ctx context.Context) (unlock func(), err error) {
 	}
 }
 
-func (s *installs) of(job wire.JobID) *installation {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.jobs == nil {
-		s.jobs = make(map[wire.JobID]*installation)
+func (inst *installs) of(job wire.JobID) *installation {
+	inst.mu.Lock()
+	defer inst.mu.Unlock()
+	if inst.jobs == nil {
+		inst.jobs = make(map[wire.JobID]*installation)
 	}
-	i := s.jobs[job]
+	i := inst.jobs[job]
 	if i == nil {
 		i = &installation{lock: make(chan struct{}, 1)}
-		s.jobs[job] = i
+		inst.jobs[job] = i
 	}
 	return i
 }
 
 // drop releases the packages of a job whose workers have ended.
-func (s *installs) drop(job wire.JobID) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if i := s.jobs[job]; i != nil {
+func (inst *installs) drop(job wire.JobID) {
+	inst.mu.Lock()
+	defer inst.mu.Unlock()
+	if i := inst.jobs[job]; i != nil {
 		i.release()
 	}
-	delete(s.jobs, job)
+	delete(inst.jobs, job)
 }
 
 // close releases the packages of all jobs.
-func (s *installs) close() {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for _, i := range s.jobs {
+func (inst *installs) close() {
+	inst.mu.Lock()
+	defer inst.mu.Unlock()
+	for _, i := range inst.jobs {
 		i.release()
 	}
-	clear(s.jobs)
+	clear(inst.jobs)
 }
 
 // An installer installs layers for an attempt. The commands of an installation run in the worker's sandbox and image.
@@ -199,22 +199,22 @@ func activatePackages(_ context.Context, w workerSettings, l *launch) (func(), e
 
 // packages returns the layers that the attempt's job uses on this host. The job's first worker installs
 // them, while the others wait.
-func (t installer) packages(ctx context.Context) ([]layer, error) {
-	if len(t.start.Program.Packages) == 0 {
+func (inst installer) packages(ctx context.Context) ([]layer, error) {
+	if len(inst.start.Program.Packages) == 0 {
 		return nil, nil
 	}
 
-	i := t.x.installs.of(t.start.Key.Job)
+	i := inst.x.installs.of(inst.start.Key.Job)
 	unlock, err := i.acquire(ctx)
 	if err != nil {
 		return nil, err
 	}
 	defer unlock()
-	defer t.reportLayers(i)
+	defer inst.reportLayers(i)
 
 	if i.layers == nil {
-		err = t.installOnce(ctx, i, "install packages", func() (err error) {
-			i.layers, err = t.installLayers(ctx, i)
+		err = inst.installOnce(ctx, i, "install packages", func() (err error) {
+			i.layers, err = inst.installLayers(ctx, i)
 			return err
 		})
 	}
@@ -223,12 +223,12 @@ func (t installer) packages(ctx context.Context) ([]layer, error) {
 
 // installOnce calls install, unless an installation for the job has failed under its current primary. The text
 // doing describes the step in errors. The caller must hold i.lock.
-func (t *attempt) installOnce(ctx context.Context, i *installation, doing string, install func() error) error {
-	if i.err != nil && i.primary == t.primary().Source {
+func (a *attempt) installOnce(ctx context.Context, i *installation, doing string, install func() error) error {
+	if i.err != nil && i.primary == a.primary().Source {
 		return i.err
 	}
 
-	i.primary, i.err = t.primary().Source, nil
+	i.primary, i.err = a.primary().Source, nil
 	err := install()
 	if err == nil {
 		return nil
@@ -249,13 +249,13 @@ func (t *attempt) installOnce(ctx context.Context, i *installation, doing string
 
 // installLayers installs the layers that this host needs, and adds their directories to i. The result is not
 // nil if it succeeds.
-func (t installer) installLayers(ctx context.Context, i *installation) ([]layer, error) {
+func (inst installer) installLayers(ctx context.Context, i *installation) ([]layer, error) {
 	layers := []layer{}
-	for _, wanted := range t.start.Program.Packages {
+	for _, wanted := range inst.start.Program.Packages {
 		switch {
-		case !wanted.UsedAt(t.x.Site), wanted.Image != "", suppliesQEMU(wanted):
+		case !wanted.UsedAt(inst.x.Site), wanted.Image != "", suppliesQEMU(wanted):
 		case wanted.Needs != nil:
-			supplied, err := t.installFallback(ctx, i, &wanted, layers)
+			supplied, err := inst.installFallback(ctx, i, &wanted, layers)
 			if err != nil {
 				return nil, err
 			}
@@ -263,8 +263,8 @@ func (t installer) installLayers(ctx context.Context, i *installation) ([]layer,
 		case wanted.Name.IsZero():
 			layers = append(layers, layer{env: wanted.Env, links: wanted.Links})
 		default:
-			report := inventory.Report{Job: t.start.Key.Job, Layer: wanted.Name, Platform: t.in.platform()}
-			place, err := t.install(ctx, &report, nil)
+			report := inventory.Report{Job: inst.start.Key.Job, Layer: wanted.Name, Platform: inst.in.platform()}
+			place, err := inst.install(ctx, &report, nil)
 			if err != nil {
 				return nil, err
 			}
@@ -286,19 +286,19 @@ func (t installer) installLayers(ctx context.Context, i *installation) ([]layer,
 
 // install installs the layer that the report names, unless this host has it already. It sets report.Took.
 // For a fallback, lacks lists the items to install.
-func (t installer) install(ctx context.Context, report *inventory.Report, lacks []string) (_ *install.Place, err error) {
-	ctx, cancel := context.WithTimeoutCause(ctx, t.x.installs.timeout, fmt.Errorf("timed out after %v", t.x.installs.timeout))
+func (inst installer) install(ctx context.Context, report *inventory.Report, lacks []string) (_ *install.Place, err error) {
+	ctx, cancel := context.WithTimeoutCause(ctx, inst.x.installs.timeout, fmt.Errorf("timed out after %v", inst.x.installs.timeout))
 	defer cancel()
 
-	name := install.NameOf(variantOf(report.Layer, append(t.imageVariant(), lacks...)), report.Platform)
-	if in := t.imageInput(report.Layer); in != nil {
+	name := install.NameOf(variantOf(report.Layer, append(inst.imageVariant(), lacks...)), report.Platform)
+	if in := inst.imageInput(report.Layer); in != nil {
 		name = install.NameOf(in.Stamp.Digest, report.Platform)
 	}
-	if t.x.installs.store.Installing(name) {
-		t.reportWaiting(ctx, *report)
+	if inst.x.installs.store.Installing(name) {
+		inst.reportWaiting(ctx, *report)
 	}
 
-	place, err := t.x.installs.store.Open(ctx, name)
+	place, err := inst.x.installs.store.Open(ctx, name)
 	if err != nil || place.Ready() {
 		return place, err
 	}
@@ -313,7 +313,7 @@ func (t installer) install(ctx context.Context, report *inventory.Report, lacks 
 
 	want := &wire.PackagesWanted{Job: report.Job, Layer: report.Layer, Platform: report.Platform, Lacks: slices.Clone(lacks)}
 	for {
-		err := t.installSet(ctx, place, want)
+		err := inst.installSet(ctx, place, want)
 		lacking, ok := errors.AsType[*install.LackingError](err)
 		if !ok || len(want.Lacks) == wire.MaxLacks || slices.Contains(want.Lacks, lacking.What) {
 			return place, err
@@ -332,44 +332,44 @@ func variantOf(layer wire.Digest, lacks []string) wire.Digest {
 }
 
 // installSet downloads the package files that the launcher provides for this host, and installs them.
-func (t installer) installSet(ctx context.Context, place *install.Place, want *wire.PackagesWanted) error {
-	set, err := t.x.installs.request(t.attempt, ctx, want)
+func (inst installer) installSet(ctx context.Context, place *install.Place, want *wire.PackagesWanted) error {
+	set, err := inst.x.installs.request(inst.attempt, ctx, want)
 	if err != nil {
 		return err
 	}
 
-	current, swarm := t.primary(), t.start.Program.Swarm
+	current, swarm := inst.primary(), inst.start.Program.Swarm
 	if current.Managed() { // only a launcher can coordinate a peer-to-peer download
 		swarm = 0
 	}
-	fetch := t.x.files.expect(t.x.Agent.Context(), core.Fetch{Job: want.Job, Root: set.Root, Times: set.Times, From: []wire.NodeID{current.Source}, Swarm: swarm})
+	fetch := inst.x.files.expect(inst.x.Agent.Context(), core.Fetch{Job: want.Job, Root: set.Root, Times: set.Times, From: []wire.NodeID{current.Source}, Swarm: swarm})
 	if err := fetch(); err != nil {
 		return err
 	}
-	t.x.files.addToCache(want.Job) // after a change of the packages, only the new ones are downloaded
+	inst.x.files.addToCache(want.Job) // after a change of the packages, only the new ones are downloaded
 
-	slot := t.start.Slots[0]
+	slot := inst.start.Slots[0]
 	id := fmt.Sprintf("packages-%s-%.8s-%d", want.Job.Short(), want.Layer, len(want.Lacks))
-	workDir, err := t.x.supervisor.NewWorkDir(slot, id)
+	workDir, err := inst.x.supervisor.NewWorkDir(slot, id)
 	if err != nil {
 		return err
 	}
 	defer workDir.Remove() //nolint:errcheck // the supervisor retries and reports the error
 
 	materialize := staging.Materialize
-	if first := t.start.Program.Packages[0]; first.Image != "" && first.Name == want.Layer {
+	if first := inst.start.Program.Packages[0]; first.Image != "" && first.Name == want.Layer {
 		materialize = staging.MaterializeReadOnly // saves the disk space for a copy
 	}
-	if err := materialize(ctx, set, t.x.files.store, workDir.Root()); err != nil {
+	if err := materialize(ctx, set, inst.x.files.store, workDir.Root()); err != nil {
 		return err
 	}
 
-	in := *t.in
-	for _, earlier := range t.x.installs.of(t.start.Key.Job).places {
+	in := *inst.in
+	for _, earlier := range inst.x.installs.of(inst.start.Key.Job).places {
 		in.expose(earlier.Dir(), readOnly)
 	}
 	in.expose(workDir.Path(), readWrite)
-	if image := t.imageInput(want.Layer); image != nil {
+	if image := inst.imageInput(want.Layer); image != nil {
 		if err := image.link(ctx, workDir.Root(), replaceWithLink); err != nil {
 			return err
 		}
@@ -403,8 +403,8 @@ func (t installer) installSet(ctx context.Context, place *install.Place, want *w
 
 		spec := process.Spec{Slot: slot, ID: id, Argv: argv, Env: install.Environ(env, more)}
 		if argv[0] == install.Pilot {
-			spec.Program = t.x.Program
-			spec.Argv = append([]string{t.x.Name}, argv[1:]...)
+			spec.Program = inst.x.Program
+			spec.Argv = append([]string{inst.x.Name}, argv[1:]...)
 		}
 		if argv[0] == install.Pilot && in.plan.Root.IsIsolated() {
 			var err error
@@ -412,14 +412,14 @@ func (t installer) installSet(ctx context.Context, place *install.Place, want *w
 				return err
 			}
 		}
-		return t.runStep(ctx, &in, spec, place.Tree())
+		return inst.runStep(ctx, &in, spec, place.Tree())
 	})
 }
 
 // imageVariant returns the items that distinguish packages in an image from the same packages on the host, on
 // whose interpreter those may depend.
-func (t installer) imageVariant() []string {
-	if image := t.in.system.image; image != nil {
+func (inst installer) imageVariant() []string {
+	if image := inst.in.system.image; image != nil {
 		return []string{image.dir}
 	}
 	return nil
@@ -431,19 +431,19 @@ func servePlatform(context.Context, transport.Peer, *struct{}) *string {
 }
 
 // askForPackages asks the job's primary for the packages of this host's platform.
-func (t *attempt) askForPackages(ctx context.Context, want *wire.PackagesWanted) (staging.Name, error) {
-	return t.askForSet(ctx, wire.StreamPackages, want)
+func (a *attempt) askForPackages(ctx context.Context, want *wire.PackagesWanted) (staging.Name, error) {
+	return a.askForSet(ctx, wire.StreamPackages, want)
 }
 
 // askForSet requests a file set from the job's primary. While that node builds the set, it sends replies with Wait
 // set.
-func (t *attempt) askForSet(ctx context.Context, kind wire.StreamKind, request any) (staging.Name, error) {
+func (a *attempt) askForSet(ctx context.Context, kind wire.StreamKind, request any) (staging.Name, error) {
 	var none staging.Name
-	if t.primary().Source.IsZero() {
+	if a.primary().Source.IsZero() {
 		return none, errors.New("the launcher is away, and no other node of this site has the files")
 	}
 
-	s, err := transport.Send(ctx, t.x.Agent, t.primary().Source, kind, request)
+	s, err := transport.Send(ctx, a.x.Agent, a.primary().Source, kind, request)
 	if err != nil {
 		return none, err
 	}
@@ -472,17 +472,17 @@ const installDiskCheckInterval = time.Second
 var errDiskFull = errors.New("the disk is almost full")
 
 // checkDisk returns an error that matches errDiskFull if the disk of the directory tree has too little space.
-func (s *installs) checkDisk(tree string) error {
+func (inst *installs) checkDisk(tree string) error {
 	free, err := disk.Free(tree)
-	if err != nil || free >= s.minFree {
+	if err != nil || free >= inst.minFree {
 		return nil
 	}
-	return fmt.Errorf("%w: %s has %s free", errDiskFull, s.store.Dir, bytesize.Format(free))
+	return fmt.Errorf("%w: %s has %s free", errDiskFull, inst.store.Dir, bytesize.Format(free))
 }
 
 // runStep runs one command of a package installation in the worker's slot. If the command fails, the error
 // includes the end of its output.
-func (t installer) runStep(ctx context.Context, in *enclosure, spec process.Spec, tree string) error {
+func (inst installer) runStep(ctx context.Context, in *enclosure, spec process.Spec, tree string) error {
 	p, err := in.startProcess(ctx, spec)
 	if err != nil {
 		return err
@@ -510,7 +510,7 @@ func (t installer) runStep(ctx context.Context, in *enclosure, spec process.Spec
 			<-p.Done()
 			ended = true
 		case <-diskCheck.C:
-			if err := t.x.installs.checkDisk(tree); err != nil && cause == nil {
+			if err := inst.x.installs.checkDisk(tree); err != nil && cause == nil {
 				cause = err
 				p.Kill(0)
 			}
@@ -520,15 +520,15 @@ func (t installer) runStep(ctx context.Context, in *enclosure, spec process.Spec
 	reading.Wait()
 	exit := in.wait(p)
 	if cause == nil && !exit.Success() { // an installer may fail on a full disk before the next check
-		cause = t.x.installs.checkDisk(tree)
+		cause = inst.x.installs.checkDisk(tree)
 	}
 
 	if errors.Is(cause, errDiskFull) {
 		key := "scratch"
-		if t.x.installs.store.Strict {
+		if inst.x.installs.store.Strict {
 			key = "cache"
 		}
-		return hint.Errorf(cause, "free some space, or choose another disk with --set %s.%s=DIR (on your own machine, with XDG_CACHE_HOME=DIR)", t.x.Site, key)
+		return hint.Errorf(cause, "free some space, or choose another disk with --set %s.%s=DIR (on your own machine, with XDG_CACHE_HOME=DIR)", inst.x.Site, key)
 	}
 	if cause != nil {
 		return fmt.Errorf("run %s: %w", spec.Argv[0], cause)
@@ -536,7 +536,7 @@ func (t installer) runStep(ctx context.Context, in *enclosure, spec process.Spec
 	if exit.Success() {
 		return nil
 	}
-	if spec.Program == t.x.Program && len(out[1].text) > 0 && exit.Code == 1 { // the pilot has printed a message for the user
+	if spec.Program == inst.x.Program && len(out[1].text) > 0 && exit.Code == 1 { // the pilot has printed a message for the user
 		return errors.New(strings.TrimSpace(string(out[1].text)))
 	}
 
@@ -550,12 +550,12 @@ func (t installer) runStep(ctx context.Context, in *enclosure, spec process.Spec
 // outputTail is a writer that retains only the end of a command's output.
 type outputTail struct{ text []byte }
 
-func (l *outputTail) Write(p []byte) (int, error) {
-	l.text = append(l.text, p...)
-	if over := len(l.text) - wire.MaxReason/2; over > 0 {
-		l.text = append(l.text[:0], l.text[over:]...)
+func (t *outputTail) Write(p []byte) (int, error) {
+	t.text = append(t.text, p...)
+	if over := len(t.text) - wire.MaxReason/2; over > 0 {
+		t.text = append(t.text[:0], t.text[over:]...)
 	}
 	return len(p), nil
 }
 
-func (l *outputTail) String() string { return strings.Join(strings.Fields(string(l.text)), " ") }
+func (t *outputTail) String() string { return strings.Join(strings.Fields(string(t.text)), " ") }

@@ -33,16 +33,16 @@ type Preemption struct {
 func NewPreemption() *Preemption { return &Preemption{occurred: make(chan struct{})} }
 
 // Record records the preemption and its reason. Only the first call has an effect.
-func (n *Preemption) Record(reason wire.Reason) {
-	n.once.Do(func() {
-		n.reason = reason
-		close(n.occurred)
+func (p *Preemption) Record(reason wire.Reason) {
+	p.once.Do(func() {
+		p.reason = reason
+		close(p.occurred)
 	})
 }
 
 // Expect records that the pilot has received SIGCONT. Slurm sends that signal to all processes of a job before
 // it sends SIGTERM to the first of them, so the pilot gets it before any worker is stopped.
-func (n *Preemption) Expect() { n.expectedBy.Store(new(time.Now().Add(expectTime))) }
+func (p *Preemption) Expect() { p.expectedBy.Store(new(time.Now().Add(expectTime))) }
 
 // detectPreemption reports an exit that the scheduler has caused as [wire.ExitDrained], not as a failure
 // of the program.
@@ -61,7 +61,7 @@ func detectPreemption(_ context.Context, _ workerSettings, l *launch) (func(), e
 // signal exits with 0. classify blocks until that time has passed or ctx ends. After a successful exit it
 // waits at most ran/50, so that short tasks are not delayed. While a preemption is expected, it waits for that
 // after any exit.
-func (n *Preemption) classify(ctx context.Context, e wire.Exit, ended time.Time, ran time.Duration) wire.Exit {
+func (p *Preemption) classify(ctx context.Context, e wire.Exit, ended time.Time, ran time.Duration) wire.Exit {
 	if e.Reason != wire.ExitProgram {
 		return e
 	}
@@ -70,25 +70,25 @@ func (n *Preemption) classify(ctx context.Context, e wire.Exit, ended time.Time,
 	if e.OK() {
 		wait = min(wait, ran/50)
 	}
-	n.await(ctx, ended.Add(wait))
-	if deadline := n.expectedBy.Load(); deadline != nil {
-		n.await(ctx, *deadline)
+	p.await(ctx, ended.Add(wait))
+	if deadline := p.expectedBy.Load(); deadline != nil {
+		p.await(ctx, *deadline)
 	}
 
 	select {
-	case <-n.occurred:
-		e.Reason, e.Why = wire.ExitDrained, n.reason
+	case <-p.occurred:
+		e.Reason, e.Why = wire.ExitDrained, p.reason
 	default:
 	}
 	return e
 }
 
 // await waits for the preemption until the deadline, or until ctx ends.
-func (n *Preemption) await(ctx context.Context, deadline time.Time) {
+func (p *Preemption) await(ctx context.Context, deadline time.Time) {
 	late := time.NewTimer(time.Until(deadline))
 	defer late.Stop()
 	select {
-	case <-n.occurred:
+	case <-p.occurred:
 	case <-late.C:
 	case <-ctx.Done():
 	}

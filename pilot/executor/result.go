@@ -22,14 +22,14 @@ import (
 
 // collect finds the worker's result files and makes them available for download. If all is
 // set, it takes every changed file, for the next attempt, or none if any of them cannot be read.
-func (t *attempt) collect(w workerSettings, l *launch, all bool, result *wire.Result) {
-	if t.ctx.Err() != nil {
+func (a *attempt) collect(w workerSettings, l *launch, all bool, result *wire.Result) {
+	if a.ctx.Err() != nil {
 		return
 	}
-	t.results.dir = sessiondir.Folder(writtenDir(w)) // after an error, the launcher can have it parked
-	found, err := t.findResults(w, l, all, result)
+	a.results.dir = sessiondir.Folder(writtenDir(w)) // after an error, the launcher can have it parked
+	found, err := a.findResults(w, l, all, result)
 	if err != nil {
-		t.log.Warn("output files not collected", "error", err)
+		a.log.Warn("output files not collected", "error", err)
 		result.Warnings = append(result.Warnings, "output files not collected: "+err.Error())
 		result.Missing = 1
 	}
@@ -44,24 +44,24 @@ func (t *attempt) collect(w workerSettings, l *launch, all bool, result *wire.Re
 		}
 	}
 	if found.Set.Len() > 0 && !(all && result.Missing > 0) {
-		set := t.results.offer(found)
+		set := a.results.offer(found)
 		result.Root, result.Times = set.Root, set.Times
 	}
-	if rank := t.start.Key.Rank; !all && result.Exit.OK() {
-		delivery{t.results, t.resultRoot, w.program.SiteOut, []wire.OutUnit{{Index: rank, Number: rank}}}.start()
+	if rank := a.start.Key.Rank; !all && result.Exit.OK() {
+		delivery{a.results, a.resultRoot, w.program.SiteOut, []wire.OutUnit{{Index: rank, Number: rank}}}.start()
 	}
 }
 
 // findResults reduces the project to the files for [attempt.collect], and adds the warnings about them to result.
 // It returns nil if there are none.
-func (t *attempt) findResults(w workerSettings, l *launch, all bool, result *wire.Result) (*staging.Collected, error) {
+func (a *attempt) findResults(w workerSettings, l *launch, all bool, result *wire.Result) (*staging.Collected, error) {
 	patterns := w.program.Outputs
 	if all {
 		// The other globs add only the environments that they name.
 		patterns = slices.Concat(patterns, w.program.Checkpoint, []string{"**"})
 		// Complete removes the files of an incomplete checkpoint, which may include a partly overwritten
 		// input. The input is not listed as removed, so the next attempt gets the original.
-		removed, err := l.follower.Complete(t.ctx)
+		removed, err := l.follower.Complete(a.ctx)
 		if err != nil {
 			return nil, err
 		}
@@ -76,7 +76,7 @@ func (t *attempt) findResults(w workerSettings, l *launch, all bool, result *wir
 
 	// The next attempt may still write the unmatched files, and a channel has carried them.
 	expectsMatches := !all && !w.program.Channel
-	moved, err := w.space.Finish(t.ctx, staging.Selection{Globs: globs, KeepUnmatched: expectsMatches && result.Exit.OK()})
+	moved, err := w.space.Finish(a.ctx, staging.Selection{Globs: globs, KeepUnmatched: expectsMatches && result.Exit.OK()})
 	if err != nil {
 		return nil, err
 	}
@@ -85,17 +85,17 @@ func (t *attempt) findResults(w workerSettings, l *launch, all bool, result *wir
 	}
 	result.Warnings = append(result.Warnings, outputWarnings(moved)...)
 	if !moved.Any { // the worker's stdout and stderr can be parked too, and need a directory without the inputs
-		t.results.dir = sessiondir.Folder(filepath.Join(w.dir.Own(), "results"))
-		if os.Mkdir(t.results.dir.Path(), 0o700) != nil { //nolint:forbidigo // Mkdir follows no link, and the parent is the pilot's
-			t.results.dir = nil
+		a.results.dir = sessiondir.Folder(filepath.Join(w.dir.Own(), "results"))
+		if os.Mkdir(a.results.dir.Path(), 0o700) != nil { //nolint:forbidigo // Mkdir follows no link, and the parent is the pilot's
+			a.results.dir = nil
 		}
 		return nil, nil
 	}
 
-	if t.resultRoot, err = disk.OpenRoot(t.results.dir.Path()); err != nil {
+	if a.resultRoot, err = disk.OpenRoot(a.results.dir.Path()); err != nil {
 		return nil, err
 	}
-	return staging.Collect(t.ctx, t.resultRoot)
+	return staging.Collect(a.ctx, a.resultRoot)
 }
 
 // sharedMemoryWarning returns the warning about shared memory objects that appeared while a worker ran and

@@ -41,8 +41,8 @@ type resultSet struct {
 	tried   chan struct{}      // closed after the first try of a [delivery]; nil if there is none
 }
 
-func (x *Executor) newResultSet(ctx context.Context, id wire.BundleID, log *slog.Logger, discard func()) *resultSet {
-	r := &resultSet{x: x, id: id, log: log, discard: discard}
+func (e *Executor) newResultSet(ctx context.Context, id wire.BundleID, log *slog.Logger, discard func()) *resultSet {
+	r := &resultSet{x: e, id: id, log: log, discard: discard}
 	r.ctx, r.cancel = context.WithCancel(ctx)
 	return r
 }
@@ -172,15 +172,15 @@ func (r *resultSet) tryHandOver(hub wire.NodeID, m *wire.Handover) error {
 // park stores at the site a set of result files that the launcher cannot store. A pilot in a batch job
 // sends the set to its hub, because the user cannot log in to a compute node after the job has ended. The
 // set is stored on this host if the hub refuses it, or if it has files that cannot be sent.
-func (x *Executor) park(ctx context.Context, from wire.NodeID, m *wire.Retain) (wire.Retained, error) {
+func (e *Executor) park(ctx context.Context, from wire.NodeID, m *wire.Retain) (wire.Retained, error) {
 	var (
 		set     *resultSet
 		hub     wire.NodeID
 		refused error
 	)
-	err := x.Agent.Call(ctx, func(_ time.Duration, n *core.Node) {
+	err := e.Agent.Call(ctx, func(_ time.Duration, n *core.Node) {
 		hub, refused = n.MayRetain(from, m)
-		set = x.findResultSet(m.Bundle)
+		set = e.findResultSet(m.Bundle)
 	})
 
 	switch {
@@ -194,24 +194,24 @@ func (x *Executor) park(ctx context.Context, from wire.NodeID, m *wire.Retain) (
 
 	if !hub.IsZero() && set.files != nil && set.files.Lost == 0 {
 		m.Size = set.hubBytes()
-		answer, err := x.Agent.RequestRetention(ctx, hub, m)
+		answer, err := e.Agent.RequestRetention(ctx, hub, m)
 		if err == nil {
 			return answer, nil
 		}
 		set.log.Warn("the hub cannot retain the results", "error", err)
 	}
 
-	place, err := x.parked.Park(set.dir, m)
+	place, err := e.parked.Park(set.dir, m)
 	return wire.Retained{Dir: place}, err
 }
 
 // findResultSet returns the files of a bundle that has been reported to the core, or nil. It is called on the
 // agent's loop.
-func (x *Executor) findResultSet(id wire.BundleID) *resultSet {
-	if s := x.tasks[id.Job]; s != nil && !id.IsWorker() {
+func (e *Executor) findResultSet(id wire.BundleID) *resultSet {
+	if s := e.tasks[id.Job]; s != nil && !id.IsWorker() {
 		return s.results.find(id.Seq)
 	}
-	t := x.attempts[id.Key()]
+	t := e.attempts[id.Key()]
 	if t == nil || !t.collected.Load() {
 		return nil
 	}

@@ -24,14 +24,14 @@ const probeTimeout = time.Minute
 const sharedMemory = "/dev/shm"
 
 // probeSandbox returns the strongest sandbox that works on this host.
-func (x *Executor) probeSandbox() (wire.Sandbox, error) {
+func (e *Executor) probeSandbox() (wire.Sandbox, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), probeTimeout)
 	defer cancel()
-	program, err := x.programFile()
+	program, err := e.programFile()
 	if err != nil {
 		return wire.Sandbox{}, err
 	}
-	dir, err := os.MkdirTemp(x.scriptsDir(), "probe-")
+	dir, err := os.MkdirTemp(e.scriptsDir(), "probe-")
 	if err != nil {
 		return wire.Sandbox{}, err
 	}
@@ -40,10 +40,10 @@ func (x *Executor) probeSandbox() (wire.Sandbox, error) {
 }
 
 // probeNamespaces returns an error if this host cannot give a process an image as its root directory.
-func (x *Executor) probeNamespaces() error {
+func (e *Executor) probeNamespaces() error {
 	ctx, cancel := context.WithTimeout(context.Background(), probeTimeout)
 	defer cancel()
-	empty, err := os.MkdirTemp(x.Dir.Path, "probe-")
+	empty, err := os.MkdirTemp(e.Dir.Path, "probe-")
 	if err != nil {
 		return err
 	}
@@ -52,23 +52,23 @@ func (x *Executor) probeNamespaces() error {
 }
 
 // decide returns the plan for a job on this host. It tests only those abilities of the host that the job may need.
-func (x *Executor) decide(job isolation.Job) (isolation.Plan, error) {
-	job.Sandbox = job.Sandbox || x.Sandbox
+func (e *Executor) decide(job isolation.Job) (isolation.Plan, error) {
+	job.Sandbox = job.Sandbox || e.Sandbox
 
 	var host isolation.Host
 	var noSandbox error
 	switch {
-	case job.Sandbox || x.Policy.Sandbox != isolation.SandboxOptional:
-		host.Sandbox, noSandbox = x.sandbox()
+	case job.Sandbox || e.Policy.Sandbox != isolation.SandboxOptional:
+		host.Sandbox, noSandbox = e.sandbox()
 		host.Namespaces = host.Sandbox.Level.HasNamespaces()
 		host.PortRules = restrict.ABI() >= restrict.PortsABI
 		host.SocketScopes = restrict.ABI() >= restrict.ScopeABI
-		host.ScratchInMemory = isBelow(realPath(x.Dir.Path), sharedMemory)
+		host.ScratchInMemory = isBelow(realPath(e.Dir.Path), sharedMemory)
 	case job.Image == wire.ImageContainer:
-		host.Namespaces = x.namespaces() == nil
+		host.Namespaces = e.namespaces() == nil
 	}
 
-	plan, err := isolation.Decide(job, host, x.Policy)
+	plan, err := isolation.Decide(job, host, e.Policy)
 	if r, ok := errors.AsType[*isolation.Refusal](err); ok && r.Cause == isolation.NoSandbox && noSandbox != nil {
 		r.Value = noSandbox.Error()
 	}
@@ -94,7 +94,7 @@ func planIsolation(ctx context.Context, w workerSettings, l *launch) (_ func(), 
 }
 
 // home returns the user's home directory without symbolic links.
-func (x *Executor) home() string { return realPath(x.Environment.getenv("HOME")) }
+func (e *Executor) home() string { return realPath(e.Environment.getenv("HOME")) }
 
 // networkVariables are needed to use the network at some sites. Their names may also be in lower case.
 var networkVariables = strings.Fields("HTTP_PROXY HTTPS_PROXY ALL_PROXY NO_PROXY SSL_CERT_FILE SSL_CERT_DIR REQUESTS_CA_BUNDLE CURL_CA_BUNDLE")
@@ -140,9 +140,9 @@ func (e *enclosure) trustedJavaPath(path string) string {
 }
 
 // expandHome replaces a leading "~" in a path of [wire.Bind] by the user's home directory.
-func (x *Executor) expandHome(path string) string {
+func (e *Executor) expandHome(path string) string {
 	if rest, ok := strings.CutPrefix(path, "~"); ok {
-		return x.Environment.getenv("HOME") + rest
+		return e.Environment.getenv("HOME") + rest
 	}
 	return path
 }

@@ -29,20 +29,20 @@ func newShellSlots(first int) chan int {
 
 // serveShell starts a command server beside the running worker, and connects c to it until either
 // side ends. It returns an error only if it has not answered the request.
-func (t *attempt) serveShell(c net.Conn) error {
-	if refusal := t.gate.launch.plan.NoShell; refusal != nil {
+func (a *attempt) serveShell(c net.Conn) error {
+	if refusal := a.gate.launch.plan.NoShell; refusal != nil {
 		return refusal
 	}
 
-	ctx := t.gate.alive
-	w, l := newShellLaunch(t.gate.settings, t.gate.launch)
-	if dir := t.gate.settings.dir; dir.HasOverlayfs() {
+	ctx := a.gate.alive
+	w, l := newShellLaunch(a.gate.settings, a.gate.launch)
+	if dir := a.gate.settings.dir; dir.HasOverlayfs() {
 		if err := joinOverlayfs(l, dir); err != nil {
 			return err
 		}
 	}
 
-	undo, err := t.x.pipeline.prepare(ctx, w, l)
+	undo, err := a.x.pipeline.prepare(ctx, w, l)
 	if err != nil {
 		return err
 	}

@@ -20,9 +20,9 @@ import (
 
 // openSiteInputs returns the inputs of a worker's job that are stored at sites, and starts those that are new or have
 // failed. The workers of a job share them. It is called on the agent's loop.
-func (x *Executor) openSiteInputs(ctx context.Context, s core.Start) (list []*siteInput) {
+func (e *Executor) openSiteInputs(ctx context.Context, s core.Start) (list []*siteInput) {
 	for _, want := range s.Program.SiteInputs {
-		all := x.siteInputs[s.Key.Job]
+		all := e.siteInputs[s.Key.Job]
 		i := slices.IndexFunc(all, func(in *siteInput) bool { return in.SiteInput == want })
 		if i >= 0 && !all[i].failed() {
 			list = append(list, all[i])
@@ -33,22 +33,22 @@ func (x *Executor) openSiteInputs(ctx context.Context, s core.Start) (list []*si
 			all = slices.Delete(all, i, i+1)
 		}
 
-		in := newSiteInput(ctx, x, want)
+		in := newSiteInput(ctx, e, want)
 		in.swarm = s.Program.Swarm
 		if in.Src != "" && !in.isImage() { // an image is needed only if this host has not unpacked it
 			in.start()
 		}
 		list = append(list, in)
-		x.siteInputs[s.Key.Job] = append(all, in)
+		e.siteInputs[s.Key.Job] = append(all, in)
 	}
 	return list
 }
 
-func (x *Executor) dropSiteInputs(job wire.JobID) {
-	for _, in := range x.siteInputs[job] {
-		x.running.Go(in.drop)
+func (e *Executor) dropSiteInputs(job wire.JobID) {
+	for _, in := range e.siteInputs[job] {
+		e.running.Go(in.drop)
 	}
-	delete(x.siteInputs, job)
+	delete(e.siteInputs, job)
 }
 
 // linkSiteInputs waits for the inputs that all workers get from sites, and links to them from the worker's directory.

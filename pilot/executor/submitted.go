@@ -29,15 +29,15 @@ type submitPaths struct {
 
 // fetchSubmittedInputs downloads the files of a job from zorilla's sbatch. The launcher reads the files
 // only now, when the job starts, as a scheduler would.
-func (t *attempt) fetchSubmittedInputs(ctx context.Context) (staging.Name, error) {
-	set, err := t.askForSet(ctx, wire.StreamInputs, &t.start.Key)
+func (a *attempt) fetchSubmittedInputs(ctx context.Context) (staging.Name, error) {
+	set, err := a.askForSet(ctx, wire.StreamInputs, &a.start.Key)
 	if err != nil {
 		return set, fmt.Errorf("request the job's input files: %w", err)
 	}
 
-	x, p := t.x, t.start.Program
+	x, p := a.x, a.start.Program
 	fetch := x.files.expect(x.Agent.Context(), core.Fetch{
-		Job:   t.start.Key.Job,
+		Job:   a.start.Key.Job,
 		Root:  set.Root,
 		Times: set.Times,
 		From:  p.Holders,

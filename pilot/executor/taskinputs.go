@@ -28,16 +28,16 @@ type taskInputs struct {
 }
 
 // fetchInputs starts to fetch the per-task inputs of b.
-func (s *tasks) fetchInputs(b *wire.Batch, holders []wire.NodeID) *taskInputs {
+func (ts *tasks) fetchInputs(b *wire.Batch, holders []wire.NodeID) *taskInputs {
 	in := &taskInputs{fetched: make(chan struct{})}
 	for _, r := range b.Ranges {
 		in.tasks += int(r.Count)
 	}
-	x := s.results.x
+	x := ts.results.x
 	x.running.Go(func() {
 		defer close(in.fetched)
-		if in.err = in.fetch(s.ctx, s.results, &s.kept, b, holders); in.err != nil {
-			s.results.log.Warn("cannot download per-task input files", "batch", b.Seq, "error", in.err)
+		if in.err = in.fetch(ts.ctx, ts.results, &ts.kept, b, holders); in.err != nil {
+			ts.results.log.Warn("cannot download per-task input files", "batch", b.Seq, "error", in.err)
 		}
 	})
 	return in

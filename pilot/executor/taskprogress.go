@@ -82,11 +82,11 @@ func (r *runningTasks) tail(want *wire.TailWanted) *wire.Tail {
 }
 
 // tasksFor returns the tasks of a sweep if node is the sweep's launcher, and nil otherwise.
-func (x *Executor) tasksFor(ctx context.Context, job wire.JobID, node wire.NodeID) *tasks {
+func (e *Executor) tasksFor(ctx context.Context, job wire.JobID, node wire.NodeID) *tasks {
 	var s *tasks
-	err := x.Agent.Call(ctx, func(_ time.Duration, n *core.Node) {
+	err := e.Agent.Call(ctx, func(_ time.Duration, n *core.Node) {
 		if n.IsLauncherOf(job, node) {
-			s = x.tasks[job]
+			s = e.tasks[job]
 		}
 	})
 	if err != nil {
@@ -96,16 +96,16 @@ func (x *Executor) tasksFor(ctx context.Context, job wire.JobID, node wire.NodeI
 }
 
 // listTasks returns the running tasks of a sweep. It runs on the agent's loop.
-func (x *Executor) listTasks(job wire.JobID) []wire.RunningTask {
-	if s := x.tasks[job]; s != nil {
+func (e *Executor) listTasks(job wire.JobID) []wire.RunningTask {
+	if s := e.tasks[job]; s != nil {
 		return s.running.list()
 	}
 	return nil
 }
 
 // serveTail answers a request for the end of a task's output.
-func (x *Executor) serveTail(ctx context.Context, from transport.Peer, want *wire.TailWanted) *wire.Tail {
-	s := x.tasksFor(ctx, want.Job, from.ID)
+func (e *Executor) serveTail(ctx context.Context, from transport.Peer, want *wire.TailWanted) *wire.Tail {
+	s := e.tasksFor(ctx, want.Job, from.ID)
 	if s == nil {
 		return new(wire.Tail)
 	}

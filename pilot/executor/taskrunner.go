@@ -83,19 +83,19 @@ func openTaskSlot(w workerSettings, l *launch) (*taskSlot, error) {
 
 // runTasks runs one task after another, until the worker is killed or its job has more workers than its
 // limit on this pilot. An error means that the worker cannot run further tasks.
-func (t *attempt) runTasks(ctx context.Context, w workerSettings, worker *launch) (wire.Result, error) {
+func (a *attempt) runTasks(ctx context.Context, w workerSettings, worker *launch) (wire.Result, error) {
 	slot, err := openTaskSlot(w, worker)
 	if err != nil {
 		return wire.Result{}, err
 	}
-	defer t.discardTaskOutput(slot)
+	defer a.discardTaskOutput(slot)
 
-	t.started(w, worker, os.Getpid())
-	defer t.tasks.leave(t.start.Key)
+	a.started(w, worker, os.Getpid())
+	defer a.tasks.leave(a.start.Key)
 
 	l := new(taskLaunch) // reused, to save an allocation for each task
 	for {
-		next, err := t.tasks.next(ctx, t.start.Key)
+		next, err := a.tasks.next(ctx, a.start.Key)
 		if err != nil {
 			o := outcome{Result: wire.Result{Exit: wire.Exit{Reason: wire.ExitKilled}}}
 			if errors.Is(err, errOverQuota) {
@@ -107,22 +107,22 @@ func (t *attempt) runTasks(ctx context.Context, w workerSettings, worker *launch
 
 		*l = newTaskLaunch(worker, slot, next)
 		end := wire.TaskEnd{Start: clock.Now()}
-		began, mark := time.Now(), t.tasks.results.backlog.mark()
-		exit, runErr := t.runTask(ctx, w, l)
+		began, mark := time.Now(), a.tasks.results.backlog.mark()
+		exit, runErr := a.runTask(ctx, w, l)
 		end.Took = time.Since(began)
-		t.tasks.ran(end.Took)
+		a.tasks.ran(end.Took)
 
 		var lost error
 		end.Exit, lost = classifyTask(ctx, w, l, exit, runErr, mark)
 		end.CPU, end.Memory, end.Saved = l.cpu, l.peakMemory, l.follower.Saved()
-		t.awaitInventory()
+		a.awaitInventory()
 
 		if lost != nil {
-			t.discardTaskOutput(slot)
-			t.tasks.ended(l.task, end, taskResult{})
+			a.discardTaskOutput(slot)
+			a.tasks.ended(l.task, end, taskResult{})
 			return wire.Result{Exit: wire.Exit{Reason: wire.ExitLost, Why: wire.ReasonOf(lost)}}, nil
 		}
-		if err := t.finishTask(ctx, w, l, end, runErr); err != nil {
+		if err := a.finishTask(ctx, w, l, end, runErr); err != nil {
 			return wire.Result{}, err
 		}
 		if err := worker.driver.failure(); err != nil { // the worker's replacement gets a new driver
@@ -142,7 +142,7 @@ func stagingFailure(err error) error {
 }
 
 // runTask prepares and runs one task. An error means that the worker cannot run further tasks.
-func (t *attempt) runTask(ctx context.Context, w workerSettings, l *taskLaunch) (wire.Exit, error) {
+func (a *attempt) runTask(ctx context.Context, w workerSettings, l *taskLaunch) (wire.Exit, error) {
 	undo, err := prepareTask(ctx, w, l)
 	if failure, ok := errors.AsType[taskFailure](err); ok {
 		return failure.exit, nil
@@ -153,28 +153,28 @@ func (t *attempt) runTask(ctx context.Context, w workerSettings, l *taskLaunch) 
 	defer undo.run()
 
 	if l.follower == nil {
-		return t.runTaskProgram(ctx, w, l)
+		return a.runTaskProgram(ctx, w, l)
 	}
 
 	began := time.Now()
-	exit, err := t.runTaskProgram(ctx, w, l)
-	if preemption := t.x.Preemption; preemption != nil {
-		exit = preemption.classify(t.ctx, exit, time.Now(), time.Since(began))
+	exit, err := a.runTaskProgram(ctx, w, l)
+	if preemption := a.x.Preemption; preemption != nil {
+		exit = preemption.classify(a.ctx, exit, time.Now(), time.Since(began))
 	}
 
-	stopped := t.killer.wasKilled() || exit.Reason == wire.ExitDrained || exit.Reason == wire.ExitLimit
+	stopped := a.killer.wasKilled() || exit.Reason == wire.ExitDrained || exit.Reason == wire.ExitLimit
 	l.follower.End(stopped && err == nil, exit)
-	l.follower.Finish(t.ctx, stopped || !exit.OK())
+	l.follower.Finish(a.ctx, stopped || !exit.OK())
 	return exit, err
 }
 
 // runTaskProgram runs a task's program, and runs it again while it is a job script that requeues itself.
-func (t *attempt) runTaskProgram(ctx context.Context, w workerSettings, l *taskLaunch) (wire.Exit, error) {
-	t.tasks.running.add(l.slot.outputs, l.task)
-	defer t.tasks.running.remove(l.slot.outputs)
+func (a *attempt) runTaskProgram(ctx context.Context, w workerSettings, l *taskLaunch) (wire.Exit, error) {
+	a.tasks.running.add(l.slot.outputs, l.task)
+	defer a.tasks.running.remove(l.slot.outputs)
 	env := slices.Clip(l.spec.Env)
 	for restarts := 1; ; restarts++ {
-		exit, err := t.runTaskProcess(ctx, w, l)
+		exit, err := a.runTaskProcess(ctx, w, l)
 		if !w.script.Requeued() || err != nil || exit.Reason != wire.ExitProgram {
 			l.warnings = slices.Concat(l.warnings, l.hostPaths.warnings(exit.OK()), w.review(exit, &l.slot.outputs.stderr))
 			return exit, err
@@ -184,12 +184,12 @@ func (t *attempt) runTaskProgram(ctx context.Context, w workerSettings, l *taskL
 }
 
 // runTaskProcess starts a task's process and waits until it exits or exceeds its wall time.
-func (t *attempt) runTaskProcess(ctx context.Context, w workerSettings, l *taskLaunch) (wire.Exit, error) {
+func (a *attempt) runTaskProcess(ctx context.Context, w workerSettings, l *taskLaunch) (wire.Exit, error) {
 	proc, err := l.start(ctx, w)
 	if err != nil {
 		return wire.Exit{Reason: wire.ExitStartFailed, Why: wire.ReasonOf(err)}, l.driver.failure()
 	}
-	t.killer.track(proc)
+	a.killer.track(proc)
 
 	var timedOut atomic.Bool
 	if limit := w.program.Walltime; limit > 0 {
@@ -220,10 +220,10 @@ func (t *attempt) runTaskProcess(ctx context.Context, w workerSettings, l *taskL
 // finishTask resets the worker's directory after a task, and adds the task's exit and results to the
 // current result bundle. runErr is the error of runTask. An error means that the worker cannot run further
 // tasks.
-func (t *attempt) finishTask(ctx context.Context, w workerSettings, l *taskLaunch, end wire.TaskEnd, runErr error) error {
+func (a *attempt) finishTask(ctx context.Context, w workerSettings, l *taskLaunch, end wire.TaskEnd, runErr error) error {
 	files, err := l.resetSlot(ctx, w, end.Exit)
 	err = errors.Join(runErr, err)
-	drained := t.killer.wasKilled() || end.Exit.Reason == wire.ExitDrained
+	drained := a.killer.wasKilled() || end.Exit.Reason == wire.ExitDrained
 
 	if err == nil && !drained {
 		if end.Exit.Deferred(w.program.Memory, w.program.MaxMemory) {
@@ -233,8 +233,8 @@ func (t *attempt) finishTask(ctx context.Context, w workerSettings, l *taskLaunc
 		result, err = l.slot.outputs.take(l.task, files)
 		if err == nil {
 			result.siteOut, result.number = w.program.SiteOut, l.number
-			result.warnings = slices.Concat(result.warnings, w.script.Refusals(), l.warnings, t.x.Environment.warnings)
-			t.tasks.ended(l.task, end, result)
+			result.warnings = slices.Concat(result.warnings, w.script.Refusals(), l.warnings, a.x.Environment.warnings)
+			a.tasks.ended(l.task, end, result)
 			return nil
 		}
 	}
@@ -243,14 +243,14 @@ func (t *attempt) finishTask(ctx context.Context, w workerSettings, l *taskLaunc
 	if !drained {
 		end.Exit = wire.Exit{Reason: wire.ExitLost, Why: wire.ReasonOf(err)}
 	}
-	t.discardTaskOutput(l.slot)
-	t.tasks.ended(l.task, end, taskResult{})
+	a.discardTaskOutput(l.slot)
+	a.tasks.ended(l.task, end, taskResult{})
 	return err
 }
 
-func (t *attempt) discardTaskOutput(slot *taskSlot) {
+func (a *attempt) discardTaskOutput(slot *taskSlot) {
 	if err := slot.outputs.discard(); err != nil {
-		t.log.Warn("cannot remove task output", "error", err)
+		a.log.Warn("cannot remove task output", "error", err)
 	}
 }
 

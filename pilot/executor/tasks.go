@@ -48,68 +48,68 @@ type task struct {
 }
 
 // tasksOf returns the tasks of a job. It is called on the agent's loop.
-func (x *Executor) tasksOf(ctx context.Context, job wire.JobID) *tasks {
-	s := x.tasks[job]
+func (e *Executor) tasksOf(ctx context.Context, job wire.JobID) *tasks {
+	s := e.tasks[job]
 	if s == nil {
 		s = &tasks{workers: make(map[wire.Key]bool), quota: -1}
 		s.ctx, s.cancel = context.WithCancel(ctx)
-		s.results = newBundles(s.ctx, x, job)
+		s.results = newBundles(s.ctx, e, job)
 		s.kept.dir = s.results.dir
-		x.tasks[job] = s
+		e.tasks[job] = s
 	}
 	return s
 }
 
 // applyBatch queues a batch or, for a recall, removes its tasks that have not started. holders are the nodes
 // that have the job's files.
-func (s *tasks) applyBatch(h core.TaskBatch, holders []wire.NodeID) {
+func (ts *tasks) applyBatch(h core.TaskBatch, holders []wire.NodeID) {
 	var inputs *taskInputs
 	if !h.Batch.Root.IsZero() {
-		inputs = s.fetchInputs(&h.Batch, holders)
+		inputs = ts.fetchInputs(&h.Batch, holders)
 	}
 
-	s.mu.Lock()
-	defer s.mu.Unlock()
+	ts.mu.Lock()
+	defer ts.mu.Unlock()
 	if h.Batch.Recall {
-		for _, t := range s.recall(h.Batch.Ranges) {
-			s.ended(t, wire.TaskEnd{Exit: wire.Exit{Reason: wire.ExitDrained}}, taskResult{})
+		for _, t := range ts.recall(h.Batch.Ranges) {
+			ts.ended(t, wire.TaskEnd{Exit: wire.Exit{Reason: wire.ExitDrained}}, taskResult{})
 		}
-		if len(s.waiting) == 0 {
-			s.results.idle()
+		if len(ts.waiting) == 0 {
+			ts.results.idle()
 		}
 		return
 	}
 
-	at := len(s.waiting)
+	at := len(ts.waiting)
 	if h.Batch.First {
 		at = 0
 	}
 	for i, r := range h.Batch.Ranges {
-		s.waiting = slices.Insert(s.waiting, at+i, waitingTasks{r, h.Batch.Attempt, inputs})
+		ts.waiting = slices.Insert(ts.waiting, at+i, waitingTasks{r, h.Batch.Attempt, inputs})
 	}
-	s.wake()
+	ts.wake()
 }
 
 // setQuota sets the number of workers that may continue to take tasks.
-func (s *tasks) setQuota(workers int) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.quota = workers
-	s.wake()
+func (ts *tasks) setQuota(workers int) {
+	ts.mu.Lock()
+	defer ts.mu.Unlock()
+	ts.quota = workers
+	ts.wake()
 }
 
 // leave notes that a worker takes no more tasks.
-func (s *tasks) leave(worker wire.Key) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	delete(s.workers, worker)
+func (ts *tasks) leave(worker wire.Key) {
+	ts.mu.Lock()
+	defer ts.mu.Unlock()
+	delete(ts.workers, worker)
 }
 
-// wake wakes the workers that wait for a task. s.mu must be held.
-func (s *tasks) wake() {
-	if s.more != nil {
-		close(s.more)
-		s.more = nil
+// wake wakes the workers that wait for a task. ts.mu must be held.
+func (ts *tasks) wake() {
+	if ts.more != nil {
+		close(ts.more)
+		ts.more = nil
 	}
 }
 
@@ -119,9 +119,9 @@ func (w waitingTasks) endsBefore(i uint32, next waitingTasks) bool {
 }
 
 // recall removes the tasks in ranges from the queue and returns them.
-func (s *tasks) recall(ranges []wire.Range) (taken []task) {
+func (ts *tasks) recall(ranges []wire.Range) (taken []task) {
 	var remaining []waitingTasks
-	for _, w := range s.waiting {
+	for _, w := range ts.waiting {
 		for i := w.First; i < w.First+w.Count; i++ {
 			if slices.ContainsFunc(ranges, func(r wire.Range) bool { return i >= r.First && i-r.First < r.Count }) {
 				taken = append(taken, task{i, w.attempt, w.inputs})
@@ -133,7 +133,7 @@ func (s *tasks) recall(ranges []wire.Range) (taken []task) {
 		}
 	}
 
-	s.waiting = remaining
+	ts.waiting = remaining
 	return taken
 }
 
@@ -143,39 +143,39 @@ var errOverQuota = errors.New("the slot was given to another job")
 // next waits for a task to run. It returns an error when ctx ends, and errOverQuota when the job has more
 // workers than its quota. A new worker may take one waiting task despite the quota. Otherwise jobs whose
 // workers start slowly would replace each other's workers without running any task.
-func (s *tasks) next(ctx context.Context, worker wire.Key) (task, error) {
+func (ts *tasks) next(ctx context.Context, worker wire.Key) (task, error) {
 	for ctx.Err() == nil {
-		s.results.backlog.await(ctx, s.results.idle)
+		ts.results.backlog.await(ctx, ts.results.idle)
 
-		s.mu.Lock()
-		worked := s.workers[worker]
-		s.workers[worker] = worked || len(s.waiting) > 0
-		overQuota := s.quota >= 0 && len(s.workers) > s.quota
-		if overQuota && (worked || len(s.waiting) == 0) {
-			delete(s.workers, worker)
-			s.mu.Unlock()
-			s.results.idle()
+		ts.mu.Lock()
+		worked := ts.workers[worker]
+		ts.workers[worker] = worked || len(ts.waiting) > 0
+		overQuota := ts.quota >= 0 && len(ts.workers) > ts.quota
+		if overQuota && (worked || len(ts.waiting) == 0) {
+			delete(ts.workers, worker)
+			ts.mu.Unlock()
+			ts.results.idle()
 			return task{}, errOverQuota
 		}
 
-		if len(s.waiting) > 0 {
-			w := &s.waiting[0]
+		if len(ts.waiting) > 0 {
+			w := &ts.waiting[0]
 			t := task{w.First, w.attempt, w.inputs}
 			w.First, w.Count = w.First+1, w.Count-1
 			if w.Count == 0 {
-				s.waiting = s.waiting[1:]
+				ts.waiting = ts.waiting[1:]
 			}
-			s.mu.Unlock()
+			ts.mu.Unlock()
 			return t, nil
 		}
 
-		if s.more == nil {
-			s.more = make(chan struct{})
+		if ts.more == nil {
+			ts.more = make(chan struct{})
 		}
-		more := s.more
-		s.mu.Unlock()
+		more := ts.more
+		ts.mu.Unlock()
 
-		s.results.idle()
+		ts.results.idle()
 		select {
 		case <-more:
 		case <-ctx.Done():
@@ -185,28 +185,28 @@ func (s *tasks) next(ctx context.Context, worker wire.Key) (task, error) {
 }
 
 // ran records that a task's program has run for the given time.
-func (s *tasks) ran(took time.Duration) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.pace.add(time.Now(), took)
+func (ts *tasks) ran(took time.Duration) {
+	ts.mu.Lock()
+	defer ts.mu.Unlock()
+	ts.pace.add(time.Now(), took)
 }
 
 // ended adds the exit and the results of a task to the open bundle.
-func (s *tasks) ended(t task, end wire.TaskEnd, result taskResult) {
+func (ts *tasks) ended(t task, end wire.TaskEnd, result taskResult) {
 	if t.inputs != nil {
 		if err := t.inputs.ended(); err != nil {
-			s.results.log.Warn("cannot remove per-task input files", "error", err)
+			ts.results.log.Warn("cannot remove per-task input files", "error", err)
 		}
 	}
 	end.Index, end.Attempt = t.index, t.attempt
-	s.results.add(end, result)
+	ts.results.add(end, result)
 }
 
 // open opens the file with the tasks' arguments, unless it is already open.
-func (s *tasks) open(root *os.Root, path string) error {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.table != nil {
+func (ts *tasks) open(root *os.Root, path string) error {
+	ts.mu.Lock()
+	defer ts.mu.Unlock()
+	if ts.table != nil {
 		return nil
 	}
 
@@ -217,28 +217,28 @@ func (s *tasks) open(root *os.Root, path string) error {
 
 	info, err := f.Stat()
 	if err == nil {
-		s.table, err = sweep.OpenTable(f, info.Size())
+		ts.table, err = sweep.OpenTable(f, info.Size())
 	}
 	if err != nil {
 		f.Close()
 		return fmt.Errorf("open the task table: %w", err)
 	}
-	s.file = f
+	ts.file = f
 	return nil
 }
 
 // backlog returns the number of queued tasks, and the usual time between the ends of two tasks. While no task ends, that
 // time grows.
-func (s *tasks) backlog() (waiting int, interval time.Duration) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for _, w := range s.waiting {
+func (ts *tasks) backlog() (waiting int, interval time.Duration) {
+	ts.mu.Lock()
+	defer ts.mu.Unlock()
+	for _, w := range ts.waiting {
 		waiting += int(w.Count)
 	}
-	if s.pace.last.IsZero() {
+	if ts.pace.last.IsZero() {
 		return waiting, time.Hour
 	}
-	return waiting, max(s.pace.interval, time.Since(s.pace.last))
+	return waiting, max(ts.pace.interval, time.Since(ts.pace.last))
 }
 
 // A taskPace is a moving average of the time between the ends of tasks.
@@ -260,12 +260,12 @@ func (p *taskPace) add(now time.Time, took time.Duration) {
 
 // close removes the tasks' results and closes the file with their arguments. The job's workers must have
 // ended.
-func (s *tasks) close() error {
-	s.cancel()
-	s.mu.Lock()
-	file := s.file
-	s.mu.Unlock()
-	err := s.results.close()
+func (ts *tasks) close() error {
+	ts.cancel()
+	ts.mu.Lock()
+	file := ts.file
+	ts.mu.Unlock()
+	err := ts.results.close()
 	if file != nil {
 		err = errors.Join(err, file.Close())
 	}
@@ -273,15 +273,15 @@ func (s *tasks) close() error {
 }
 
 // dropTasks removes the task queue of a job. It is called on the agent's loop.
-func (x *Executor) dropTasks(job wire.JobID) {
-	s := x.tasks[job]
+func (e *Executor) dropTasks(job wire.JobID) {
+	s := e.tasks[job]
 	if s == nil {
 		return
 	}
-	delete(x.tasks, job)
-	x.running.Go(func() {
+	delete(e.tasks, job)
+	e.running.Go(func() {
 		if err := s.close(); err != nil {
-			x.Log.Warn("cannot remove task results", "job", job.Short(), "error", err)
+			e.Log.Warn("cannot remove task results", "job", job.Short(), "error", err)
 		}
 	})
 }

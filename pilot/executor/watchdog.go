@@ -160,15 +160,15 @@ func (w *watchdog) forgetRemoved() {
 // EnforceLimits polls the usage of a guest until ctx ends. While a limit is exceeded, it evicts the jobs that use
 // most and offers no slots. It calls evicted for each of those jobs, possibly several times and concurrently.
 // It calls leave while the pilot alone exceeds the limit of memory, because no eviction may free that memory.
-func (x *Executor) EnforceLimits(ctx context.Context, evicted func(wire.JobID, error), leave func(wire.Reason)) {
+func (e *Executor) EnforceLimits(ctx context.Context, evicted func(wire.JobID, error), leave func(wire.Reason)) {
 	var disks sync.WaitGroup
 	defer disks.Wait()
-	disks.Go(func() { x.watchDisk(ctx, evicted) }) // a scan of many files is slow
+	disks.Go(func() { e.watchDisk(ctx, evicted) }) // a scan of many files is slow
 	for pause := watchInterval; backoff.Sleep(ctx, pause); {
 		began := time.Now()
-		_, pids := x.watchdog.owners()
-		limit := x.watchdog.limits[quota.Memory]
-		x.enforce(processPoll, quota.Processes(pids, limit), quota.Reserves(x.Dir.Path), evicted)
+		_, pids := e.watchdog.owners()
+		limit := e.watchdog.limits[quota.Memory]
+		e.enforce(processPoll, quota.Processes(pids, limit), quota.Reserves(e.Dir.Path), evicted)
 		if own := quota.Processes(map[int]wire.JobID{os.Getpid(): {}}, limit).Total(quota.Memory); own > limit {
 			leave(wire.ReasonOf(&quota.Excess{Resource: quota.Memory, Used: own, Limit: limit}))
 		}
@@ -178,8 +178,8 @@ func (x *Executor) EnforceLimits(ctx context.Context, evicted func(wire.JobID, e
 
 // watchDisk scans the session's directory until ctx ends. It scans early if the file system has lost more free
 // space than the limit had left.
-func (x *Executor) watchDisk(ctx context.Context, evicted func(wire.JobID, error)) {
-	w := x.watchdog
+func (e *Executor) watchDisk(ctx context.Context, evicted func(wire.JobID, error)) {
+	w := e.watchdog
 	var next time.Time
 	var minFree int64
 	var loss quota.DiskLoss
@@ -187,22 +187,22 @@ func (x *Executor) watchDisk(ctx context.Context, evicted func(wire.JobID, error
 
 	for backoff.Sleep(ctx, watchInterval) {
 		began := time.Now()
-		free, freeErr := disk.Free(x.Dir.Path) // without this figure only the routine scans remain
+		free, freeErr := disk.Free(e.Dir.Path) // without this figure only the routine scans remain
 		if began.Before(next) && free >= minFree {
 			continue
 		}
 
 		w.forgetRemoved()
 		dirs, pids := w.owners()
-		usage := scanner.Files(began, x.Dir.Path, dirs, pids)
-		usage.Add(wire.JobID{}, quota.Disk, -x.programSize())
+		usage := scanner.Files(began, e.Dir.Path, dirs, pids)
+		usage.Add(wire.JobID{}, quota.Disk, -e.programSize())
 		w.diskUsed.Store(usage.Total(quota.Disk))
 
 		var shortage *quota.Excess
 		if freeErr == nil {
 			shortage = loss.Check(free, usage.Total(quota.Disk), w.limits[quota.Disk], w.hasJobs())
 		}
-		x.enforce(diskScan, usage, shortage, evicted)
+		e.enforce(diskScan, usage, shortage, evicted)
 
 		minFree = free - max(0, w.limits[quota.Disk]-w.diskUsed.Load())
 		next = time.Now().Add(max(maxWatchInterval, watchFactor*time.Since(began)))
@@ -221,8 +221,8 @@ func (w *watchdog) diskFree(dir string) (bytes, inodes int64) {
 
 // programSize returns the size of the pilot's copy of its binary. The session does not cause that file, so it does
 // not count.
-func (x *Executor) programSize() int64 {
-	path, err := x.programFile()
+func (e *Executor) programSize() int64 {
+	path, err := e.programFile()
 	if err != nil {
 		return 0
 	}
@@ -235,8 +235,8 @@ func (x *Executor) programSize() int64 {
 
 // enforce acts on one measurement. If the host has a shortage that no job's usage explains, all jobs are
 // evicted.
-func (x *Executor) enforce(source measurement, usage quota.Usage, shortage *quota.Excess, evicted func(wire.JobID, error)) {
-	w := x.watchdog
+func (e *Executor) enforce(source measurement, usage quota.Usage, shortage *quota.Excess, evicted func(wire.JobID, error)) {
+	w := e.watchdog
 	w.mu.Lock()
 	jobs := maps.Clone(w.jobs)
 	for job := range usage {
@@ -256,12 +256,12 @@ func (x *Executor) enforce(source measurement, usage quota.Usage, shortage *quot
 		return
 	}
 	if !wasExceeded {
-		x.Log.Warn("a limit is exceeded, offering no slots", "error", excess, "used", excess.Used)
+		e.Log.Warn("a limit is exceeded, offering no slots", "error", excess, "used", excess.Used)
 	}
 
 	stop = slices.DeleteFunc(stop, func(job wire.JobID) bool { return !jobs[job] })
-	x.Agent.Do(func(now time.Duration, n *core.Node) {
-		n.Occupy(now, w.withheld(x.Offer), 0)
+	e.Agent.Do(func(now time.Duration, n *core.Node) {
+		n.Occupy(now, w.withheld(e.Offer), 0)
 		for _, job := range stop {
 			n.Evict(now, job, wire.ReasonOf(excess))
 		}

@@ -11,22 +11,22 @@ import (
 
 // runWorker starts the process of a prepared launch, waits for its exit, and collects its results.
 // An error means that the process could not be started.
-func (t *attempt) runWorker(ctx context.Context, w workerSettings, l *launch) (wire.Result, error) {
+func (a *attempt) runWorker(ctx context.Context, w workerSettings, l *launch) (wire.Result, error) {
 	proc, err := l.start(ctx, w)
 	if err != nil {
 		return wire.Result{}, err
 	}
 	started := time.Now()
-	t.killer.track(proc)
-	t.started(w, l, proc.PID())
-	stdout := t.streamOutput(1, proc.Stdout)
-	stderr := t.streamOutput(2, proc.Stderr)
-	t.results.outputs = []*output{stdout, stderr}
+	a.killer.track(proc)
+	a.started(w, l, proc.PID())
+	stdout := a.streamOutput(1, proc.Stdout)
+	stderr := a.streamOutput(2, proc.Stderr)
+	a.results.outputs = []*output{stdout, stderr}
 
 	exit := l.wait(proc)
 	took := time.Since(started)
 	l.addUsage(exit)
-	t.gate.close()
+	a.gate.close()
 	o := outcome{
 		Result: wire.Result{Exit: exitWithin(w.program, exit), Memory: l.peakMemory, CPU: l.cpu, Took: min(took, wire.MaxTime)},
 		ended:  time.Now(),
@@ -37,26 +37,26 @@ func (t *attempt) runWorker(ctx context.Context, w workerSettings, l *launch) (w
 		o.Exit = wire.Exit{Reason: wire.ExitLost, Why: wire.ReasonOf(err)}
 	}
 	l.runExitHooks(&o)
-	o.Warnings = append(o.Warnings, l.hostPaths.warnings(o.Exit.OK() && t.start.Key.Rank == 0)...)
+	o.Warnings = append(o.Warnings, l.hostPaths.warnings(o.Exit.OK() && a.start.Key.Rank == 0)...)
 
-	save := o.Exit.Reason == wire.ExitDrained || o.Exit.Reason == wire.ExitKilled && t.killer.mustSave()
-	o.FullWalltime = save && t.x.MaxRunTime > 0 && o.ran >= t.x.MaxRunTime/5*4
+	save := o.Exit.Reason == wire.ExitDrained || o.Exit.Reason == wire.ExitKilled && a.killer.mustSave()
+	o.FullWalltime = save && a.x.MaxRunTime > 0 && o.ran >= a.x.MaxRunTime/5*4
 	l.follower.End(save, o.Exit)
 	if !save {
-		l.follower.Finish(t.ctx, !o.Exit.OK() && !t.killer.wasKilled())
+		l.follower.Finish(a.ctx, !o.Exit.OK() && !a.killer.wasKilled())
 	}
-	for _, out := range t.results.outputs {
-		if !out.drain(t.ctx, holdProbe) {
-			t.log.Warn("another process holds the output pipe of an exited worker open", "fd", out.fd)
+	for _, out := range a.results.outputs {
+		if !out.drain(a.ctx, holdProbe) {
+			a.log.Warn("another process holds the output pipe of an exited worker open", "fd", out.fd)
 		}
 	}
 	o.Stdout, _ = stdout.spool.Size()
 	o.Stderr, _ = stderr.spool.Size()
-	o.Warnings = slices.Concat(o.Warnings, l.warnings, t.x.Environment.warnings)
+	o.Warnings = slices.Concat(o.Warnings, l.warnings, a.x.Environment.warnings)
 	if o.Exit.OK() {
-		l.network.Flush(t.ctx)
+		l.network.Flush(a.ctx)
 	}
-	t.collect(w, l, save, &o.Result)
+	a.collect(w, l, save, &o.Result)
 	return o.Result, nil
 }
 

@@ -33,17 +33,17 @@ func newCaches(a *agent.Agent, st *storage, log *slog.Logger) *caches {
 	return &caches{agent: a, storage: st, log: log, jobs: make(map[wire.JobID]*sweepCache)}
 }
 
-func (m *caches) of(job wire.JobID) *sweepCache {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	return m.jobs[job]
+func (c *caches) of(job wire.JobID) *sweepCache {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.jobs[job]
 }
 
 // anyComplete reports whether a new pilot would find all files of at least one sweep here.
-func (m *caches) anyComplete() bool {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	for _, s := range m.jobs {
+func (c *caches) anyComplete() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, s := range c.jobs {
 		if l := s.complete.Load(); l != nil && !l.ended() {
 			return true
 		}
@@ -52,55 +52,55 @@ func (m *caches) anyComplete() bool {
 }
 
 // apply handles the effects for a hub that may manage a sweep in place of the launcher.
-func (m *caches) apply(ctx context.Context, fx core.Effects) {
+func (c *caches) apply(ctx context.Context, fx core.Effects) {
 	for _, o := range fx.Appointments {
-		m.appoint(ctx, o)
+		c.appoint(ctx, o)
 	}
 	for _, p := range fx.InputRequests {
-		m.agent.Go(func() {
+		c.agent.Go(func() {
 			set, err, text := staging.Name{}, errMissing, ""
-			if s := m.of(p.Job); s != nil {
+			if s := c.of(p.Job); s != nil {
 				set, err = s.prepare(ctx, p.Batch.Ranges)
 			}
 			if err != nil {
 				text = err.Error()
 			}
-			m.agent.Do(func(now time.Duration, n *core.Node) { n.Prepared(now, p.Job, p.Batch.Seq, set.Root, set.Times, text) })
+			c.agent.Do(func(now time.Duration, n *core.Node) { n.Prepared(now, p.Job, p.Batch.Seq, set.Root, set.Times, text) })
 		})
 	}
 }
 
 var errMissing = errors.New("the launcher disconnected before the hub had cached the files")
 
-func (m *caches) appoint(ctx context.Context, o core.Appointment) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	s := m.jobs[o.Job]
+func (c *caches) appoint(ctx context.Context, o core.Appointment) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	s := c.jobs[o.Job]
 	if o.Appointment == nil {
 		if s != nil {
 			s.cancel()
-			delete(m.jobs, o.Job)
+			delete(c.jobs, o.Job)
 		}
 		return
 	}
 	if s == nil {
-		s = &sweepCache{hub: m, job: o.Job, wake: make(chan struct{}, 1), tasks: make(map[uint32]*taskBlock)}
+		s = &sweepCache{hub: c, job: o.Job, wake: make(chan struct{}, 1), tasks: make(map[uint32]*taskBlock)}
 		ctx, s.cancel = context.WithCancel(ctx)
-		m.jobs[o.Job] = s
-		m.agent.Go(func() { s.run(ctx) })
+		c.jobs[o.Job] = s
+		c.agent.Go(func() { s.run(ctx) })
 	}
 	s.appointment.Store(o.Appointment)
 	s.wakeUp()
 }
 
 // servePackages answers a pilot's request for the file set with a job's packages, as the launcher would.
-func (m *caches) servePackages(ctx context.Context, from transport.Peer, want *wire.PackagesWanted) *wire.Packages {
+func (c *caches) servePackages(ctx context.Context, from transport.Peer, want *wire.PackagesWanted) *wire.Packages {
 	granted := false
-	if m.agent.Call(ctx, func(_ time.Duration, n *core.Node) { granted = n.MayRead(want.Job, from.ID) }) != nil {
+	if c.agent.Call(ctx, func(_ time.Duration, n *core.Node) { granted = n.MayRead(want.Job, from.ID) }) != nil {
 		return nil
 	}
 	answer := &wire.Packages{Error: errMissing.Error()}
-	if s := m.of(want.Job); s != nil && granted {
+	if s := c.of(want.Job); s != nil && granted {
 		if set, ok := s.packagesFor(want); ok {
 			answer = &wire.Packages{Root: set.Root, Times: set.Times}
 		}

@@ -76,21 +76,21 @@ func newExports(ctx context.Context, node *swarm.Node, site string) *exports {
 }
 
 // close cancels the reading of files and waits for it. Later exports fail.
-func (x *exports) close() {
-	x.mu.Lock()
-	x.cancel()
-	x.mu.Unlock()
-	x.reading.Wait()
+func (exp *exports) close() {
+	exp.mu.Lock()
+	exp.cancel()
+	exp.mu.Unlock()
+	exp.reading.Wait()
 }
 
 // serveExport begins an export, unless it has begun already, and reports the progress of its copies.
-func (x *exports) serveExport(ctx context.Context, _ transport.Peer, m *wire.Export) *wire.Exported {
+func (exp *exports) serveExport(ctx context.Context, _ transport.Peer, m *wire.Export) *wire.Exported {
 	if m.End {
-		x.forget(m.Key)
+		exp.forget(m.Key)
 		return new(wire.Exported)
 	}
 
-	e := x.begin(m)
+	e := exp.begin(m)
 	switch {
 	case e == nil:
 		return nil // the hub is closing
@@ -100,12 +100,12 @@ func (x *exports) serveExport(ctx context.Context, _ transport.Peer, m *wire.Exp
 		return &wire.Exported{Error: wire.Text(e.err.Error())}
 	}
 
-	x.mu.Lock()
-	defer x.mu.Unlock()
+	exp.mu.Lock()
+	defer exp.mu.Unlock()
 	var p swarm.Progress
 	p.Add(e.earlier)
 	for _, c := range e.copies {
-		p.Add(x.node.Progress(c.key))
+		p.Add(exp.node.Progress(c.key))
 	}
 
 	a := &wire.Exported{Ready: true, Stamp: e.stamp, Size: min(p.Size, wire.MaxBytes), Waiting: p.Waiting, Missing: p.Missing}
@@ -126,48 +126,48 @@ func awaitBriefly(ctx context.Context, done <-chan struct{}) bool {
 	return false
 }
 
-func (x *exports) begin(m *wire.Export) *export {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	if e := x.all[m.Key]; e != nil || x.ctx.Err() != nil {
+func (exp *exports) begin(m *wire.Export) *export {
+	exp.mu.Lock()
+	defer exp.mu.Unlock()
+	if e := exp.all[m.Key]; e != nil || exp.ctx.Err() != nil {
 		return e
 	}
 
-	x.sites.Do(func() { x.node.SetSites(x.ctx, m.Sites, m.Rate, x.site) })
+	exp.sites.Do(func() { exp.node.SetSites(exp.ctx, m.Sites, m.Rate, exp.site) })
 	e := &export{Export: *m, examined: make(chan struct{})}
-	x.all[m.Key] = e
+	exp.all[m.Key] = e
 
-	x.reading.Go(func() {
+	exp.reading.Go(func() {
 		defer close(e.examined)
 		if e.Src != "" {
-			e.stamp, e.err = stamp.Of(x.ctx, e.Src, e.Whole)
+			e.stamp, e.err = stamp.Of(exp.ctx, e.Src, e.Whole)
 		}
 	})
 	return e
 }
 
-func (x *exports) forget(key wire.JobID) {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	if e := x.all[key]; e != nil {
+func (exp *exports) forget(key wire.JobID) {
+	exp.mu.Lock()
+	defer exp.mu.Unlock()
+	if e := exp.all[key]; e != nil {
 		for _, c := range e.copies {
-			x.withdraw(c)
+			exp.withdraw(c)
 		}
-		delete(x.all, key)
+		delete(exp.all, key)
 	}
 }
 
-// withdraw stops reading and serving a copy. x.mu must be held.
-func (x *exports) withdraw(c *exportCopy) {
+// withdraw stops reading and serving a copy. exp.mu must be held.
+func (exp *exports) withdraw(c *exportCopy) {
 	c.stop()
-	x.node.Withdraw(c.key)
+	exp.node.Withdraw(c.key)
 }
 
 // serveSiteFile answers a pilot that is not sure to see an exported file.
-func (x *exports) serveSiteFile(ctx context.Context, _ transport.Peer, m *wire.SiteFileWanted) *wire.SiteFile {
-	x.mu.Lock()
-	e := x.all[m.Key]
-	x.mu.Unlock()
+func (exp *exports) serveSiteFile(ctx context.Context, _ transport.Peer, m *wire.SiteFileWanted) *wire.SiteFile {
+	exp.mu.Lock()
+	e := exp.all[m.Key]
+	exp.mu.Unlock()
 	if e == nil || !e.allows(m) {
 		return &wire.SiteFile{Error: "the site's hub does not serve this file"}
 	}
@@ -180,17 +180,17 @@ func (x *exports) serveSiteFile(ctx context.Context, _ transport.Peer, m *wire.S
 		return new(e.examine(ctx, &wanted))
 	}
 
-	c := x.copyOf(e, &wanted)
+	c := exp.copyOf(e, &wanted)
 	switch {
 	case c == nil:
 		return nil // the job has ended
 	case !awaitBriefly(ctx, c.read):
 		return new(wire.SiteFile)
 	case c.reply.Root.IsZero(): // a later request tries again
-		x.mu.Lock()
+		exp.mu.Lock()
 		e.copies = slices.DeleteFunc(e.copies, func(other *exportCopy) bool { return other == c })
-		x.withdraw(c)
-		x.mu.Unlock()
+		exp.withdraw(c)
+		exp.mu.Unlock()
 	}
 	return &c.reply
 }
@@ -220,10 +220,10 @@ func (e *export) examine(ctx context.Context, m *wire.SiteFileWanted) wire.SiteF
 }
 
 // copyOf returns the copy that m asks for, and starts to read it if it is new. It returns nil if the export has ended.
-func (x *exports) copyOf(e *export, m *wire.SiteFileWanted) *exportCopy {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	if x.all[e.Key] != e || x.ctx.Err() != nil {
+func (exp *exports) copyOf(e *export, m *wire.SiteFileWanted) *exportCopy {
+	exp.mu.Lock()
+	defer exp.mu.Unlock()
+	if exp.all[e.Key] != e || exp.ctx.Err() != nil {
 		return nil
 	}
 	if i := slices.IndexFunc(e.copies, func(c *exportCopy) bool { return c.nonce == m.Nonce && c.src == m.Src }); i >= 0 {
@@ -231,41 +231,41 @@ func (x *exports) copyOf(e *export, m *wire.SiteFileWanted) *exportCopy {
 	}
 
 	if len(e.copies) == maxCopies {
-		oldest := x.node.Progress(e.copies[0].key)
+		oldest := exp.node.Progress(e.copies[0].key)
 		e.earlier.Add(swarm.Progress{Size: oldest.Size, Links: oldest.Links})
-		x.withdraw(e.copies[0])
+		exp.withdraw(e.copies[0])
 		e.copies = slices.Delete(e.copies, 0, 1)
 	}
 
-	ctx, stop := context.WithCancel(x.ctx)
+	ctx, stop := context.WithCancel(exp.ctx)
 	c := &exportCopy{src: m.Src, nonce: m.Nonce, stop: stop, read: make(chan struct{})}
 	rand.Read(c.key[:])
 	e.copies = append(e.copies, c)
-	x.reading.Go(func() {
+	exp.reading.Go(func() {
 		defer close(c.read)
-		c.reply = x.offer(ctx, e, c.key, m)
+		c.reply = exp.offer(ctx, e, c.key, m)
 	})
 	return c
 }
 
 // offer hashes the wanted file, and serves it under key.
-func (x *exports) offer(ctx context.Context, e *export, key wire.JobID, m *wire.SiteFileWanted) wire.SiteFile {
-	if err := x.turns.Acquire(ctx, 1); err != nil {
+func (exp *exports) offer(ctx context.Context, e *export, key wire.JobID, m *wire.SiteFileWanted) wire.SiteFile {
+	if err := exp.turns.Acquire(ctx, 1); err != nil {
 		return wire.SiteFile{Error: wire.Text(err.Error())}
 	}
 	set, err := staging.Build(ctx, []staging.Input{{Src: m.Src, Dst: filepath.Base(m.Src)}}, staging.BuildOptions{})
-	x.turns.Release(1)
+	exp.turns.Release(1)
 
 	// Examine the file after reading it. The digests of the chunks detect any later change.
 	if state := e.examine(ctx, m); state.Changed || state.Error != "" {
 		return state
 	}
 
-	x.mu.Lock()
-	defer x.mu.Unlock()
+	exp.mu.Lock()
+	defer exp.mu.Unlock()
 	if err := errors.Join(err, ctx.Err()); err != nil {
 		return wire.SiteFile{Error: wire.Text(err.Error())}
 	}
-	x.node.Export(key, set.Set)
+	exp.node.Export(key, set.Set)
 	return wire.SiteFile{Key: key, Root: set.Root(), Times: set.Name().Times, Outside: wire.Text(strings.Join(set.Outside, ", "))}
 }

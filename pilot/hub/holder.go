@@ -77,32 +77,32 @@ func newHolder(ctx context.Context, cfg Config, st *storage, outDirs *outDirs) *
 }
 
 // serveHandover stores a bundle that a leaving pilot transfers to this hub.
-func (k *holder) serveHandover(ctx context.Context, s *transport.Stream, h *wire.Handover) {
+func (ho *holder) serveHandover(ctx context.Context, s *transport.Stream, h *wire.Handover) {
 	answer := new(wire.Accepted)
-	if err := k.receive(ctx, s, h); err != nil {
-		k.log.Warn("cannot store a pilot's results", "job", h.Job.Short(), "pilot", s.Peer().ID.Short(), "error", err)
+	if err := ho.receive(ctx, s, h); err != nil {
+		ho.log.Warn("cannot store a pilot's results", "job", h.Job.Short(), "pilot", s.Peer().ID.Short(), "error", err)
 		answer.Error = wire.Text(err.Error())
 	}
 	transport.Reply(s, answer)
 }
 
 // receive reads a bundle's stdout and stderr from the stream, fetches its files, and passes it to the core.
-func (k *holder) receive(ctx context.Context, s *transport.Stream, h *wire.Handover) error {
+func (ho *holder) receive(ctx context.Context, s *transport.Stream, h *wire.Handover) error {
 	now := clock.Now()
 	h.Bundle = *h.Bundle.Shifted(now-h.Now, now) // convert the times before any wait
 	pilot := s.Peer().ID
 	refusal := errors.New("the hub is shutting down")
-	if err := k.agent.Call(ctx, func(_ time.Duration, n *core.Node) { refusal = n.MayHold(pilot, h) }); err != nil || refusal != nil {
+	if err := ho.agent.Call(ctx, func(_ time.Duration, n *core.Node) { refusal = n.MayHold(pilot, h) }); err != nil || refusal != nil {
 		return errors.Join(err, refusal)
 	}
 
 	if h.Bundle.Worker != nil {
-		if err := k.checkWorkers(); err != nil {
+		if err := ho.checkWorkers(); err != nil {
 			return err
 		}
 	}
 
-	ctx, done, err := k.admit(ctx)
+	ctx, done, err := ho.admit(ctx)
 	if err != nil {
 		return err
 	}
@@ -110,12 +110,12 @@ func (k *holder) receive(ctx context.Context, s *transport.Stream, h *wire.Hando
 	defer context.AfterFunc(ctx, func() { s.Close() })()
 
 	// Of a bundle that is in the job's output directory, the hub holds only the files that the launcher wants.
-	request := k.request(h.Job, filesOf(&h.Bundle), pilot)
-	request.Only = k.outDirs.wantedOf(h.Job, &h.Bundle)
+	request := ho.request(h.Job, filesOf(&h.Bundle), pilot)
+	request.Only = ho.outDirs.wantedOf(h.Job, &h.Bundle)
 	if request.Only != nil {
 		h.Size = 0
 	}
-	j, release, err := k.reserve(h.Job, h.Size)
+	j, release, err := ho.reserve(h.Job, h.Size)
 	if err != nil {
 		return err
 	}
@@ -123,7 +123,7 @@ func (k *holder) receive(ctx context.Context, s *transport.Stream, h *wire.Hando
 
 	output := &heldOutput{lease: j.lease}
 	if h.Bundle.Worker != nil {
-		err = output.read(s, j.id, h.Bundle.Worker, k.log)
+		err = output.read(s, j.id, h.Bundle.Worker, ho.log)
 	}
 	if err == nil && !request.Set.Root.IsZero() {
 		err = j.store.Fetch(ctx, request)
@@ -132,32 +132,32 @@ func (k *holder) receive(ctx context.Context, s *transport.Stream, h *wire.Hando
 		output.drop()
 		return err
 	}
-	return k.hold(j, output, pilot, h)
+	return ho.hold(j, output, pilot, h)
 }
 
 func filesOf(b *wire.Bundle) staging.Name { return staging.Name{Root: b.Root, Times: b.Times} }
 
 // checkWorkers returns an error, and warns the user, if the hub cannot hold the results of another worker.
-func (k *holder) checkWorkers() error {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	if k.workers < maxHeldWorkers {
+func (ho *holder) checkWorkers() error {
+	ho.mu.Lock()
+	defer ho.mu.Unlock()
+	if ho.workers < maxHeldWorkers {
 		return nil
 	}
-	k.storage.warn(wire.LimitReached{Limit: wire.LimitHeldWorkers, Max: maxHeldWorkers})
+	ho.storage.warn(wire.LimitReached{Limit: wire.LimitHeldWorkers, Max: maxHeldWorkers})
 	return fmt.Errorf("the hub already stores the results of %d workers, which is its limit", maxHeldWorkers)
 }
 
 // hold passes a complete bundle to the core, and adds it to j. It drops the output if the core refuses the bundle
 // or already has it. It does not use the context of the pilot's request: the pilot may be killed now, and results
 // that the core has accepted must not be removed.
-func (k *holder) hold(j *heldJob, output *heldOutput, pilot wire.NodeID, h *wire.Handover) error {
+func (ho *holder) hold(j *heldJob, output *heldOutput, pilot wire.NodeID, h *wire.Handover) error {
 	var refusal error
 	var added bool
-	err := k.agent.Call(k.agent.Context(), func(now time.Duration, n *core.Node) {
+	err := ho.agent.Call(ho.agent.Context(), func(now time.Duration, n *core.Node) {
 		var id wire.BundleID
 		id, refusal = n.Hold(now, pilot, h)
-		added = refusal == nil && k.add(j, id, output, h)
+		added = refusal == nil && ho.add(j, id, output, h)
 	})
 	if !added {
 		output.drop()
@@ -167,71 +167,71 @@ func (k *holder) hold(j *heldJob, output *heldOutput, pilot wire.NodeID, h *wire
 
 // add adds a bundle to j and reports whether it is new. For the bundle of a worker, it starts to send the stdout and
 // stderr to the launcher, and to expose the files.
-func (k *holder) add(j *heldJob, id wire.BundleID, output *heldOutput, h *wire.Handover) bool {
-	k.mu.Lock()
-	defer k.mu.Unlock()
+func (ho *holder) add(j *heldJob, id wire.BundleID, output *heldOutput, h *wire.Handover) bool {
+	ho.mu.Lock()
+	defer ho.mu.Unlock()
 	if j.bundles[id] != nil {
 		return false
 	}
-	ctx, cancel := context.WithCancel(k.ctx)
+	ctx, cancel := context.WithCancel(ho.ctx)
 	j.bundles[id] = cancel
 	if !id.IsWorker() {
 		return true
 	}
-	k.workers++
+	ho.workers++
 
 	launcher := func() wire.NodeID { // another launcher may have taken over
 		answer := make(chan wire.NodeID, 1)
-		if k.agent.Call(ctx, func(_ time.Duration, n *core.Node) { answer <- n.LauncherOf(h.Job) }) != nil {
+		if ho.agent.Call(ctx, func(_ time.Duration, n *core.Node) { answer <- n.LauncherOf(h.Job) }) != nil {
 			return wire.NodeID{}
 		}
 		return <-answer
 	}
 	open := func(ctx context.Context) (staging.Stream, error) {
-		return k.agent.OpenStream(ctx, launcher(), wire.StreamOutput)
+		return ho.agent.OpenStream(ctx, launcher(), wire.StreamOutput)
 	}
-	k.start(j, func() {
+	ho.start(j, func() {
 		informed := launcher()
-		output.deliver(ctx, j.delivering, open, k.log)
+		output.deliver(ctx, j.delivering, open, ho.log)
 		output.drop()
 
 		// The launcher may be killed before it has collected the worker. Its successor waits for the output too.
 		for backoff.Sleep(ctx, spool.ConfirmEvery) {
 			if current := launcher(); current != informed {
 				informed = current
-				output.deliver(ctx, j.delivering, open, k.log)
+				output.deliver(ctx, j.delivering, open, ho.log)
 			}
 		}
 	})
 
 	finished := h.Bundle.Worker.Result.Exit.Reason == wire.ExitProgram
 	if finished && h.Size > 0 && !h.Bundle.Root.IsZero() { // without a size, the files are in the output directory
-		k.start(j, func() {
-			err := k.expose(ctx, j, id.Key(), filesOf(&h.Bundle))
+		ho.start(j, func() {
+			err := ho.expose(ctx, j, id.Key(), filesOf(&h.Bundle))
 			if err != nil && ctx.Err() == nil {
-				k.log.Warn("cannot link a worker's results, so zorilla gc will not find them", "rank", id.Worker.Rank, "error", err)
+				ho.log.Warn("cannot link a worker's results, so zorilla gc will not find them", "rank", id.Worker.Rank, "error", err)
 			}
 		})
 	}
 	return true
 }
 
-// start calls f in a new goroutine, during which j is not removed. The caller holds k.mu.
-func (k *holder) start(j *heldJob, f func()) {
+// start calls f in a new goroutine, during which j is not removed. The caller holds ho.mu.
+func (ho *holder) start(j *heldJob, f func()) {
 	j.users++
-	k.busy.Go(func() {
+	ho.busy.Go(func() {
 		f()
-		k.leave(j)
+		ho.leave(j)
 	})
 }
 
 // expose copies a worker's output files to a directory, and links to that directory until ctx ends, as a pilot
 // does. If the launcher is dead, "zorilla gc" finds and fetches the files by the link.
-func (k *holder) expose(ctx context.Context, j *heldJob, key wire.Key, set staging.Name) error {
-	if err := k.copying.Acquire(ctx, 1); err != nil {
+func (ho *holder) expose(ctx context.Context, j *heldJob, key wire.Key, set staging.Name) error {
+	if err := ho.copying.Acquire(ctx, 1); err != nil {
 		return err
 	}
-	defer k.copying.Release(1)
+	defer ho.copying.Release(1)
 
 	size := int64(staging.BlockSize)
 	for f, err := range j.store.Files(ctx, set) {
@@ -246,7 +246,7 @@ func (k *holder) expose(ctx context.Context, j *heldJob, key wire.Key, set stagi
 		}
 	}
 
-	l := k.storage.newLease(contentCopies)
+	l := ho.storage.newLease(contentCopies)
 	err := l.use(ctx, func(ctx context.Context) error {
 		if err := l.Reserve(size); err != nil {
 			return err
@@ -256,7 +256,7 @@ func (k *holder) expose(ctx context.Context, j *heldJob, key wire.Key, set stagi
 			return err
 		}
 
-		link := k.link(key)
+		link := ho.link(key)
 		if err := os.Symlink(l.dir, link); err != nil {
 			return err
 		}
@@ -285,12 +285,12 @@ func withNewDir(dir string, fill func(*os.Root) error) error {
 
 // admit waits until fewer than maxIncoming result sets are arriving. The returned context also ends when the
 // hub closes.
-func (k *holder) admit(ctx context.Context) (_ context.Context, done func(), err error) {
+func (ho *holder) admit(ctx context.Context) (_ context.Context, done func(), err error) {
 	ctx, cancel := context.WithCancel(ctx)
-	stop := context.AfterFunc(k.ctx, cancel)
+	stop := context.AfterFunc(ho.ctx, cancel)
 	select {
-	case k.incoming <- struct{}{}:
-		return ctx, func() { stop(); cancel(); <-k.incoming }, nil
+	case ho.incoming <- struct{}{}:
+		return ctx, func() { stop(); cancel(); <-ho.incoming }, nil
 	case <-ctx.Done():
 		stop()
 		return nil, nil, ctx.Err()
@@ -298,38 +298,38 @@ func (k *holder) admit(ctx context.Context) (_ context.Context, done func(), err
 }
 
 // request returns a request to fetch a file set from a pilot.
-func (k *holder) request(job wire.JobID, set staging.Name, pilot wire.NodeID) staging.Request {
-	return staging.Request{Job: job, Set: set, Holders: []wire.NodeID{pilot}, Log: k.log,
+func (ho *holder) request(job wire.JobID, set staging.Name, pilot wire.NodeID) staging.Request {
+	return staging.Request{Job: job, Set: set, Holders: []wire.NodeID{pilot}, Log: ho.log,
 		Open: func(ctx context.Context, holder wire.NodeID) (staging.Stream, error) {
-			return k.agent.OpenStream(ctx, holder, wire.StreamFetch)
+			return ho.agent.OpenStream(ctx, holder, wire.StreamFetch)
 		}}
 }
 
 // reserve reserves room for a result set of a job. The job's store exists until release is called.
-func (k *holder) reserve(id wire.JobID, bytes int64) (j *heldJob, release func(), err error) {
-	if j, err = k.enter(id); err != nil {
+func (ho *holder) reserve(id wire.JobID, bytes int64) (j *heldJob, release func(), err error) {
+	if j, err = ho.enter(id); err != nil {
 		return nil, nil, err
 	}
 	settle, err := j.lease.promise(bytes)
 	if err != nil {
-		k.leave(j)
+		ho.leave(j)
 		return nil, nil, err
 	}
 	return j, func() {
 		settle()
-		k.leave(j)
+		ho.leave(j)
 	}, nil
 }
 
 // enter returns a job's state, which it creates if necessary. The caller must call [holder.leave].
-func (k *holder) enter(id wire.JobID) (*heldJob, error) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
+func (ho *holder) enter(id wire.JobID) (*heldJob, error) {
+	ho.mu.Lock()
+	defer ho.mu.Unlock()
 
-	j := k.jobs[id]
+	j := ho.jobs[id]
 	if j == nil {
-		l := k.storage.newLease(contentResults)
-		files, err := l.openStore(k.ctx, id)
+		l := ho.storage.newLease(contentResults)
+		files, err := l.openStore(ho.ctx, id)
 		if err != nil {
 			l.end()
 			return nil, err
@@ -341,38 +341,38 @@ func (k *holder) enter(id wire.JobID) (*heldJob, error) {
 			delivering: semaphore.NewWeighted(maxDelivering),
 			bundles:    make(map[wire.BundleID]context.CancelFunc),
 		}
-		k.jobs[id] = j
+		ho.jobs[id] = j
 	}
 	j.users++
 	return j, nil
 }
 
-func (k *holder) leave(j *heldJob) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
+func (ho *holder) leave(j *heldJob) {
+	ho.mu.Lock()
+	defer ho.mu.Unlock()
 	j.users--
-	k.removeIfUnused(j)
+	ho.removeIfUnused(j)
 }
 
 // apply removes the results that the core no longer needs.
-func (k *holder) apply(fx core.Effects) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
+func (ho *holder) apply(fx core.Effects) {
+	ho.mu.Lock()
+	defer ho.mu.Unlock()
 	for _, id := range fx.Discards {
-		k.remove(id)
+		ho.remove(id)
 	}
 	for _, job := range fx.DroppedJobs {
-		if j := k.jobs[job]; j != nil {
+		if j := ho.jobs[job]; j != nil {
 			for id := range j.bundles {
-				k.remove(id)
+				ho.remove(id)
 			}
 		}
 	}
 }
 
-// remove stops the work on a bundle. Its files are removed with the job's store. The caller holds k.mu.
-func (k *holder) remove(id wire.BundleID) {
-	j := k.jobs[id.Job]
+// remove stops the work on a bundle. Its files are removed with the job's store. The caller holds ho.mu.
+func (ho *holder) remove(id wire.BundleID) {
+	j := ho.jobs[id.Job]
 	if j == nil || j.bundles[id] == nil {
 		return
 	}
@@ -380,23 +380,23 @@ func (k *holder) remove(id wire.BundleID) {
 	j.bundles[id]()
 	delete(j.bundles, id)
 	if id.IsWorker() {
-		k.workers--
+		ho.workers--
 	}
-	k.removeIfUnused(j)
+	ho.removeIfUnused(j)
 }
 
-// removeIfUnused ends a job's lease if all its results have been delivered. The caller holds k.mu.
-func (k *holder) removeIfUnused(j *heldJob) {
+// removeIfUnused ends a job's lease if all its results have been delivered. The caller holds ho.mu.
+func (ho *holder) removeIfUnused(j *heldJob) {
 	if j.users == 0 && len(j.bundles) == 0 {
-		delete(k.jobs, j.id)
+		delete(ho.jobs, j.id)
 		j.lease.end()
 	}
 }
 
-// close waits until nothing uses the results any more. The agent's loop has stopped, and k.ctx has ended.
-func (k *holder) close() {
+// close waits until nothing uses the results any more. The agent's loop has stopped, and ho.ctx has ended.
+func (ho *holder) close() {
 	for range maxIncoming {
-		k.incoming <- struct{}{} // filling the semaphore waits for the arriving results, and blocks new ones
+		ho.incoming <- struct{}{} // filling the semaphore waits for the arriving results, and blocks new ones
 	}
-	k.busy.Wait()
+	ho.busy.Wait()
 }

@@ -16,10 +16,10 @@ import (
 // park moves a set of result files to a directory that outlives this hub. The launcher requests this for
 // results that a pilot has already transferred to the hub. A pilot of the site requests it for its own
 // results.
-func (k *holder) park(ctx context.Context, from wire.NodeID, m *wire.Retain) (wire.Retained, error) {
+func (ho *holder) park(ctx context.Context, from wire.NodeID, m *wire.Retain) (wire.Retained, error) {
 	var none wire.Retained
 	var refused error
-	if err := k.agent.Call(ctx, func(_ time.Duration, n *core.Node) { _, refused = n.MayRetain(from, m) }); err != nil {
+	if err := ho.agent.Call(ctx, func(_ time.Duration, n *core.Node) { _, refused = n.MayRetain(from, m) }); err != nil {
 		return none, err
 	}
 	if refused != nil {
@@ -29,13 +29,13 @@ func (k *holder) park(ctx context.Context, from wire.NodeID, m *wire.Retain) (wi
 		return none, errors.New("the result set has no files")
 	}
 
-	ctx, done, err := k.admit(ctx)
+	ctx, done, err := ho.admit(ctx)
 	if err != nil {
 		return none, err
 	}
 	defer done()
 
-	j, release, err := k.reserve(m.Bundle.Job, m.Size)
+	j, release, err := ho.reserve(m.Bundle.Job, m.Size)
 	if err != nil {
 		return none, err
 	}
@@ -55,13 +55,13 @@ func (k *holder) park(ctx context.Context, from wire.NodeID, m *wire.Retain) (wi
 	if from == m.Primary {
 		err = staging.Materialize(ctx, set, j.store, root)
 	} else {
-		request := staging.ResultRequest{Request: k.request(m.Bundle.Job, set, from), Room: max(m.Size, 1)}
+		request := staging.ResultRequest{Request: ho.request(m.Bundle.Job, set, from), Room: max(m.Size, 1)}
 		_, err = new(staging.Gathered).Fetch(ctx, request, root)
 	}
 	if err := errors.Join(err, root.Close()); err != nil {
 		return none, err
 	}
 
-	place, err := k.parked.Park(sessiondir.Folder(dir), m)
+	place, err := ho.parked.Park(sessiondir.Folder(dir), m)
 	return wire.Retained{Dir: place, AtHub: true}, err
 }

@@ -86,10 +86,10 @@ func (n *Node) choose(drivers []driver) (driver, error) {
 	return driver{}, errors.New(cmp.Or(strings.Join(reasons, "; "), "private networks need Linux on amd64 or arm64, but this host runs "+runtime.GOOS+"/"+runtime.GOARCH))
 }
 
-func (w driver) try() error {
+func (d driver) try() error {
 	ctx, cancel := context.WithTimeout(context.Background(), tryTimeout)
 	defer cancel()
-	attach, err := w.open(ctx, 2)
+	attach, err := d.open(ctx, 2)
 	if err != nil {
 		return err
 	}

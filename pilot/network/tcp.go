@@ -41,8 +41,8 @@ type connectionID struct {
 }
 
 // Connect implements [sock.Router].
-func (w router) Connect(port uint16, to netip.AddrPort, p sock.Pending) {
-	n := w.job.node
+func (r router) Connect(port uint16, to netip.AddrPort, p sock.Pending) {
+	n := r.job.node
 	if !n.reserve() {
 		p.Refuse()
 		p.Done()
@@ -51,7 +51,7 @@ func (w router) Connect(port uint16, to netip.AddrPort, p sock.Pending) {
 	go func() {
 		defer n.release()
 		defer p.Done()
-		if w.connect(port, to, p.Accept) != nil {
+		if r.connect(port, to, p.Accept) != nil {
 			p.Refuse()
 		}
 	}()

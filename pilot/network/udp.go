@@ -27,19 +27,19 @@ const (
 )
 
 // Send implements [sock.Router].
-func (w router) Send(port uint16, to netip.AddrPort, data []byte) {
-	<-w.attached
+func (r router) Send(port uint16, to netip.AddrPort, data []byte) {
+	<-r.attached
 	switch rank, isWorker := roster.RankAt(to.Addr()); {
-	case isWorker && rank < w.job.size:
-		if neighbour := w.job.worker(rank); neighbour != nil {
-			neighbour.driver.Deliver(attemptAddr(w.self, port), to.Port(), data)
-		} else if w.job.roster != nil {
-			w.sendRemote(port, rank, to.Port(), data)
+	case isWorker && rank < r.job.size:
+		if neighbour := r.job.worker(rank); neighbour != nil {
+			neighbour.driver.Deliver(attemptAddr(r.self, port), to.Port(), data)
+		} else if r.job.roster != nil {
+			r.sendRemote(port, rank, to.Port(), data)
 		}
 	case to.Port() == sock.DNSPort:
-		w.resolve(port, to, data)
+		r.resolve(port, to, data)
 	case !roster.Private(to.Addr()):
-		w.sendOutside(port, to, data)
+		r.sendOutside(port, to, data)
 	}
 }
 

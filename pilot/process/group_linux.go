@@ -52,24 +52,24 @@ func newGroups() *groups {
 }
 
 // own returns the directory of this process's memory control group, assuming the usual mount points.
-func (s *groups) own() (dir string, v2 bool) {
-	for line := range strings.Lines(s.self) {
+func (gr *groups) own() (dir string, v2 bool) {
+	for line := range strings.Lines(gr.self) {
 		f := strings.SplitN(strings.TrimSpace(line), ":", 3)
 		switch {
 		case len(f) != 3 || strings.Contains(f[2], ".."): // the group is outside the visible hierarchy
 		case has(f[1], "memory"):
-			return filepath.Join(s.mount, f[1], f[2]), false
+			return filepath.Join(gr.mount, f[1], f[2]), false
 		case f[1] == "":
-			dir, v2 = filepath.Join(s.mount, f[2]), true
+			dir, v2 = filepath.Join(gr.mount, f[2]), true
 		}
 	}
 	return dir, v2
 }
 
 // find returns the directory in which groups can be created, or "" if there is none.
-func (s *groups) find() string {
-	own, v2 := s.own()
-	s.v2 = v2
+func (gr *groups) find() string {
+	own, v2 := gr.own()
+	gr.v2 = v2
 	top := filepath.Dir(own)
 
 	switch {
@@ -88,7 +88,7 @@ func (s *groups) find() string {
 		return own
 	// A sibling of the pilot's group, such as one below systemd's user@.service, works too if the pilot's
 	// group has no limits.
-	case own != s.mount && hasMemory(top, "cgroup.subtree_control") && writable(top, "cgroup.procs") && !hasLimits(own):
+	case own != gr.mount && hasMemory(top, "cgroup.subtree_control") && writable(top, "cgroup.procs") && !hasLimits(own):
 		return top
 	// The pilot's control group was delegated to a service or job (Delegate=yes, HTCondor), so the pilot
 	// may create subgroups in it.
@@ -137,18 +137,18 @@ func hasLimits(dir string) bool {
 }
 
 // make returns a new group with a memory limit in bytes, or nil if it cannot create one.
-func (s *groups) make(limit int64) *group {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if !s.searched {
-		s.searched, s.parent = true, s.find()
+func (gr *groups) make(limit int64) *group {
+	gr.mu.Lock()
+	defer gr.mu.Unlock()
+	if !gr.searched {
+		gr.searched, gr.parent = true, gr.find()
 	}
-	if s.parent == "" {
+	if gr.parent == "" {
 		return nil
 	}
 
-	s.made++
-	g := &group{dir: filepath.Join(s.parent, fmt.Sprintf("%s%d-%d", groupPrefix, os.Getpid(), s.made)), v2: s.v2, limit: limit}
+	gr.made++
+	g := &group{dir: filepath.Join(gr.parent, fmt.Sprintf("%s%d-%d", groupPrefix, os.Getpid(), gr.made)), v2: gr.v2, limit: limit}
 	if os.Mkdir(g.dir, 0o755) != nil {
 		return nil
 	}
@@ -175,14 +175,14 @@ func (s *groups) make(limit int64) *group {
 }
 
 // removeStale removes the groups that dead pilots have left in the directories that this pilot would use.
-func (s *groups) removeStale() {
-	own, v2 := s.own()
+func (gr *groups) removeStale() {
+	own, v2 := gr.own()
 	if own == "" {
 		return
 	}
 
 	dirs := []string{own}
-	if v2 && own != s.mount {
+	if v2 && own != gr.mount {
 		dirs = append(dirs, filepath.Dir(own))
 	}
 

@@ -34,22 +34,22 @@ type processCache struct {
 	next time.Time // when the list expires
 }
 
-func (l *processCache) get() []procstat.Process {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if now := time.Now(); now.After(l.next) {
+func (c *processCache) get() []procstat.Process {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if now := time.Now(); now.After(c.next) {
 		if all, err := processes(); err == nil {
-			l.all = all
+			c.all = all
 		}
-		l.next = time.Now().Add(max(listAge, pollFactor*time.Since(now)))
+		c.next = time.Now().Add(max(listAge, pollFactor*time.Since(now)))
 	}
-	return l.all
+	return c.all
 }
 
 // worker returns a worker's main process, and the other descendants of its guard that are in the list.
-func (l *processCache) worker(main, guard int) []int {
+func (c *processCache) worker(main, guard int) []int {
 	pids := []int{main}
-	for _, q := range descendantsOf(l.get(), func(q procstat.Process) bool { return q.PID == guard }, false) {
+	for _, q := range descendantsOf(c.get(), func(q procstat.Process) bool { return q.PID == guard }, false) {
 		if q.PID != main {
 			pids = append(pids, q.PID)
 		}
@@ -58,7 +58,7 @@ func (l *processCache) worker(main, guard int) []int {
 }
 
 // watch kills a worker whose processes exceed its memory limit.
-func (k *spawner) watch(p *Process, guard int, in *group) {
+func (sp *spawner) watch(p *Process, guard int, in *group) {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	for {
@@ -69,7 +69,7 @@ func (k *spawner) watch(p *Process, guard int, in *group) {
 		}
 
 		began := time.Now()
-		used, files := memoryOf(k.seen.worker(p.pid, guard), p.spec.Memory)
+		used, files := memoryOf(sp.seen.worker(p.pid, guard), p.spec.Memory)
 
 		p.memory.mu.Lock()
 		p.memory.files = max(p.memory.files, files)

@@ -41,16 +41,16 @@ func newSpawner(sup *Supervisor) (*spawner, error) {
 	return &spawner{forest: forest}, err
 }
 
-func (k *spawner) ready(_ int, overlayfs bool) error {
+func (sp *spawner) ready(_ int, overlayfs bool) error {
 	if overlayfs {
 		return errors.New("overlayfs needs Linux")
 	}
 	return nil
 }
 
-func (k *spawner) overlayfsGuard(int) int { return 0 }
+func (sp *spawner) overlayfsGuard(int) int { return 0 }
 
-func (k *spawner) launch(_ context.Context, p *Process, program, dir string) error {
+func (sp *spawner) launch(_ context.Context, p *Process, program, dir string) error {
 	var outputs [2]*os.File
 	for i, ours := range []**os.File{&p.Stdout, &p.Stderr} {
 		r, w, err := os.Pipe()
@@ -70,7 +70,7 @@ func (k *spawner) launch(_ context.Context, p *Process, program, dir string) err
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	var err error
-	p.spec.Umask.During(func() { l.tree, err = k.forest.start(cmd) })
+	p.spec.Umask.During(func() { l.tree, err = sp.forest.start(cmd) })
 	if err != nil {
 		return err
 	}
@@ -83,11 +83,11 @@ func (k *spawner) launch(_ context.Context, p *Process, program, dir string) err
 			p.copying.Go(func() { c.run(w) })
 		}
 	}
-	k.wg.Go(func() { k.wait(p) })
+	sp.wg.Go(func() { sp.wait(p) })
 	return nil
 }
 
-func (k *spawner) wait(p *Process) {
+func (sp *spawner) wait(p *Process) {
 	err := p.link.cmd.Wait()
 	state := p.link.cmd.ProcessState
 
@@ -124,7 +124,7 @@ func (k *spawner) wait(p *Process) {
 	p.finish(e)
 }
 
-func (k *spawner) kill(p *Process, grace time.Duration) {
+func (sp *spawner) kill(p *Process, grace time.Duration) {
 	l := &p.link
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -149,9 +149,9 @@ func (k *spawner) kill(p *Process, grace time.Duration) {
 	})
 }
 
-func (k *spawner) close() error {
-	k.wg.Wait()
-	k.forest.close()
+func (sp *spawner) close() error {
+	sp.wg.Wait()
+	sp.forest.close()
 	return nil
 }
 

@@ -20,7 +20,7 @@ const (
 
 // measure records the peak memory use and the CPU time of a worker's processes until the worker has ended. It
 // is called when the worker has run for pipeAge.
-func (k *spawner) measure(p *Process, guard int) {
+func (sp *spawner) measure(p *Process, guard int) {
 	started := time.Now().Add(-pipeAge)
 	timer := time.NewTimer(firstSample - pipeAge)
 	defer timer.Stop()
@@ -34,7 +34,7 @@ func (k *spawner) measure(p *Process, guard int) {
 		pids := childrenBelow(guard)
 		p.polledCPU.Store(max(p.polledCPU.Load(), int64(cpuOf(pids))))
 		if len(pids) == 0 { // the kernel may not list children
-			pids = k.seen.worker(p.pid, guard)
+			pids = sp.seen.worker(p.pid, guard)
 		}
 		p.sampleMemory(pids)
 		pause := min(time.Since(started)/samplesPerAge, maxPollInterval)

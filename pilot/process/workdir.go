@@ -32,22 +32,22 @@ type WorkDir struct {
 }
 
 // Own returns the absolute path of the directory that belongs to the worker.
-func (s *WorkDir) Own() string { return s.own }
+func (d *WorkDir) Own() string { return d.own }
 
 // Top returns the absolute path at which the worker sees its directory. It differs from Own for overlayfs or a view.
-func (s *WorkDir) Top() string { return cmp.Or(s.overlayfs.Lower, s.own) }
+func (d *WorkDir) Top() string { return cmp.Or(d.overlayfs.Lower, d.own) }
 
 // Path returns the absolute path of the working directory. That is Top, unless [WorkDir.Chdir] was called.
-func (s *WorkDir) Path() string { return filepath.Join(s.Top(), s.name) }
+func (d *WorkDir) Path() string { return filepath.Join(d.Top(), d.name) }
 
 // Root returns a handle that gives access only to the files inside Path. Chdir and Remove close it. With overlayfs, both
 // refer to the lower layer, which other workers share.
-func (s *WorkDir) Root() *os.Root { return s.dir }
+func (d *WorkDir) Root() *os.Root { return d.dir }
 
 // Chdir makes the directory name below Top the working directory. Call it again after a program that may have replaced
 // that directory.
-func (s *WorkDir) Chdir(name string) error {
-	top, err := disk.OpenRoot(s.Top())
+func (d *WorkDir) Chdir(name string) error {
+	top, err := disk.OpenRoot(d.Top())
 	if err != nil {
 		return err
 	}
@@ -57,8 +57,8 @@ func (s *WorkDir) Chdir(name string) error {
 		return fmt.Errorf("open the working directory: %w", err)
 	}
 
-	s.dir.Close()
-	s.dir, s.name = dir, name
+	d.dir.Close()
+	d.dir, d.name = dir, name
 	return nil
 }
 
@@ -66,26 +66,26 @@ func (s *WorkDir) Chdir(name string) error {
 const workSuffix = "+overlay"
 
 // HasOverlayfs reports whether the directory is the upper layer of overlayfs; see [Supervisor.NewOverlayfsDir].
-func (s *WorkDir) HasOverlayfs() bool { return s.overlayfs.Upper != "" }
+func (d *WorkDir) HasOverlayfs() bool { return d.overlayfs.Upper != "" }
 
 // OverlayfsPID returns the ID of a process whose namespaces have the overlayfs mount, or 0.
-func (s *WorkDir) OverlayfsPID() int { return s.supervisor.spawner.overlayfsGuard(s.slot) }
+func (d *WorkDir) OverlayfsPID() int { return d.supervisor.spawner.overlayfsGuard(d.slot) }
 
 // Remove deletes the directory and its contents, as [disk.Remove] does. No worker may be running
 // in it. Further calls return the result of the first.
-func (s *WorkDir) Remove() error {
-	s.once.Do(func() {
-		s.dir.Close()
-		err := disk.RemoveBelow(s.parent, s.id)
-		if s.HasOverlayfs() {
-			err = errors.Join(err, disk.RemoveBelow(s.parent, s.id+workSuffix))
+func (d *WorkDir) Remove() error {
+	d.once.Do(func() {
+		d.dir.Close()
+		err := disk.RemoveBelow(d.parent, d.id)
+		if d.HasOverlayfs() {
+			err = errors.Join(err, disk.RemoveBelow(d.parent, d.id+workSuffix))
 		}
 		if err != nil {
-			s.err = fmt.Errorf("remove working directory %s: %w", s.own, err)
+			d.err = fmt.Errorf("remove working directory %s: %w", d.own, err)
 		}
-		s.supervisor.forget(s)
+		d.supervisor.forget(d)
 	})
-	return s.err
+	return d.err
 }
 
 func slotDir(slot int) string { return slotPrefix + strconv.Itoa(slot) }

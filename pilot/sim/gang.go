@@ -215,21 +215,21 @@ func gangWorld(cfg worldConfig, nodes, sites int, rtt [][]time.Duration) *gangs 
 type gangs struct{ *world }
 
 // bootHubs boots the launcher at once, and the hubs within hubsStart.
-func (w *gangs) bootHubs() {
-	w.boot(w.spots[0])
-	for _, s := range w.spots[1 : 1+w.hubs] {
-		w.k.After(w.k.Between(0, hubsStart), func() { w.boot(s) })
+func (g *gangs) bootHubs() {
+	g.boot(g.spots[0])
+	for _, s := range g.spots[1 : 1+g.hubs] {
+		g.k.After(g.k.Between(0, hubsStart), func() { g.boot(s) })
 	}
 }
 
 // withoutCoordinates returns m as it would be if hubs had no coordinates in their tables of free slots.
-func (w *gangs) withoutCoordinates(m wire.Message) wire.Message {
+func (g *gangs) withoutCoordinates(m wire.Message) wire.Message {
 	erase := func(rows []wire.Row) []wire.Row {
 		rows = slices.Clone(rows)
 		for i := range rows {
 			t, author := *rows[i].Table, *rows[i].Table.Author
 			t.Coordinate, t.Author = nil, &author
-			author.Signature = w.byID[t.Hub].sign(t.AppendSigned(nil))
+			author.Signature = g.byID[t.Hub].sign(t.AppendSigned(nil))
 			rows[i].Table = &t
 		}
 		return rows
@@ -245,12 +245,12 @@ func (w *gangs) withoutCoordinates(m wire.Message) wire.Message {
 }
 
 // bootPilots boots all pilots. If busy reports true for a machine, its owner occupies all its slots.
-func (w *gangs) bootPilots(busy func(*spot) bool) {
-	for _, s := range w.spots[1+w.hubs:] {
-		w.k.After(w.k.Between(0, pilotsStart), func() {
-			w.boot(s)
+func (g *gangs) bootPilots(busy func(*spot) bool) {
+	for _, s := range g.spots[1+g.hubs:] {
+		g.k.After(g.k.Between(0, pilotsStart), func() {
+			g.boot(s)
 			if busy(s) {
-				w.input(s.node, func(n *node) { n.core.Occupy(w.local(n), len(n.slots), 0) })
+				g.input(s.node, func(n *node) { n.core.Occupy(g.local(n), len(n.slots), 0) })
 			}
 		})
 	}
@@ -275,22 +275,22 @@ func (g *Gang) judge(w *gangs, j *jobState, idle map[*spot]bool) {
 }
 
 // rttMillis returns the true round-trip time between two sites, or inside one, in milliseconds.
-func (w *gangs) rttMillis(i, j int) float64 {
-	d := w.sites[i].lan
+func (g *gangs) rttMillis(i, j int) float64 {
+	d := g.sites[i].lan
 	if i != j {
-		d = w.sites[i].rtt[j]
+		d = g.sites[i].rtt[j]
 	}
 	return float64(d) / float64(time.Millisecond)
 }
 
 // mean returns the mean round-trip time over all pairs in a set that has at[i] nodes at site i.
-func (w *gangs) mean(at []int) float64 {
+func (g *gangs) mean(at []int) float64 {
 	sum, n := 0.0, 0
 	for i, a := range at {
 		n += a
-		sum += w.rttMillis(i, i) * float64(a*(a-1)/2)
+		sum += g.rttMillis(i, i) * float64(a*(a-1)/2)
 		for j, b := range at[:i] {
-			sum += w.rttMillis(i, j) * float64(a*b)
+			sum += g.rttMillis(i, j) * float64(a*b)
 		}
 	}
 	if n < 2 {
@@ -302,7 +302,7 @@ func (w *gangs) mean(at []int) float64 {
 // best searches for the set of free nodes, of the same size as got, with the lowest mean round-trip time,
 // and returns that mean. It runs simulated annealing from got and from the best greedy sets around single
 // sites. Each result is improved until no exchange of two nodes lowers the mean.
-func (w *gangs) best(room, got []int) float64 {
+func (g *gangs) best(room, got []int) float64 {
 	want := 0
 	for _, n := range got {
 		want += n
@@ -319,7 +319,7 @@ func (w *gangs) best(room, got []int) float64 {
 	for _, c := range used {
 		order := slices.Clone(used)
 		slices.SortStableFunc(order, func(a, b int) int {
-			return int(math.Copysign(1, w.near(c, a)-w.near(c, b)))
+			return int(math.Copysign(1, g.near(c, a)-g.near(c, b)))
 		})
 		at, left := make([]int, len(room)), want
 		for _, i := range order {
@@ -328,23 +328,23 @@ func (w *gangs) best(room, got []int) float64 {
 		}
 		starts = append(starts, at)
 	}
-	slices.SortStableFunc(starts[1:], func(a, b []int) int { return int(math.Copysign(1, w.mean(a)-w.mean(b))) })
+	slices.SortStableFunc(starts[1:], func(a, b []int) int { return int(math.Copysign(1, g.mean(a)-g.mean(b))) })
 
 	least := math.Inf(1)
 	for _, at := range starts[:min(len(starts), 9)] {
-		a := newAnneal(w, used, room, at)
+		a := newAnneal(g, used, room, at)
 		a.run()
-		least = min(least, w.mean(a.at))
+		least = min(least, g.mean(a.at))
 	}
 	return least
 }
 
 // near returns the key for sorting sites by distance from site i, with i itself first.
-func (w *gangs) near(i, j int) float64 {
+func (g *gangs) near(i, j int) float64 {
 	if i == j {
 		return 0
 	}
-	return w.rttMillis(i, j)
+	return g.rttMillis(i, j)
 }
 
 // anneal is the state of a simulated annealing search for a set of nodes with a lower mean round-trip

@@ -28,19 +28,19 @@ func startQueuedNight(t *testing.T, seed uint64, sites, tasks int) *night {
 }
 
 // linkHubs connects all hubs directly. They cannot do so themselves once the launcher is away.
-func (x *night) linkHubs() {
-	hubs := live(x.spots[1 : 1+x.hubs])
+func (nt *night) linkHubs() {
+	hubs := live(nt.spots[1 : 1+nt.hubs])
 	for i, a := range hubs {
 		for _, b := range hubs[:i] {
 			if l := a.links[b.id]; l == nil || l.hops != nil {
-				x.connect(a, b, nil)
+				nt.connect(a, b, nil)
 			}
 		}
 	}
 }
 
-func (x *night) pilotsAt(s *siteState) (list []*node) {
-	for _, n := range x.pilots() {
+func (nt *night) pilotsAt(s *siteState) (list []*node) {
+	for _, n := range nt.pilots() {
 		if n.spot.site == s {
 			list = append(list, n)
 		}
@@ -49,9 +49,9 @@ func (x *night) pilotsAt(s *siteState) (list []*node) {
 }
 
 // needsPilots reports whether the hub of a site would keep pilots in its queue.
-func (x *night) needsPilots(site int) bool {
-	hub := x.spots[1+site].node
-	return hub.core.Stats(x.local(hub)).Jobs > 0
+func (nt *night) needsPilots(site int) bool {
+	hub := nt.spots[1+site].node
+	return hub.core.Stats(nt.local(hub)).Jobs > 0
 }
 
 // A manager's partners are the other sites that it reaches, and that may run the sweep.
@@ -158,9 +158,9 @@ func TestTasksLeaveSlowSite(t *testing.T) {
 }
 
 // wallTimeOnce ends a pilot whose replacement stays in the queue.
-func (x *night) wallTimeOnce(n *node) {
-	x.input(n, func(n *node) {
-		n.core.DrainBy(x.local(n), wire.Reason{Code: wire.ReasonWalltime}, time.Second, 5*time.Second)
+func (nt *night) wallTimeOnce(n *node) {
+	nt.input(n, func(n *node) {
+		n.core.DrainBy(nt.local(n), wire.Reason{Code: wire.ReasonWalltime}, time.Second, 5*time.Second)
 	})
 }
 
@@ -193,14 +193,14 @@ func TestUnansweredBorrowerLeaves(t *testing.T) {
 // lastTaskIsStranded reports whether one task is left, the queued site is disconnected from the other hubs, and the
 // other sites need no pilots any more. A lender keeps its last task from a site without workers, because it would
 // lose its place in its own queue.
-func (x *night) lastTaskIsStranded() bool {
-	queued := x.spots[1].node
-	for site := 1; site < x.hubs; site++ {
-		if queued.links[x.spots[1+site].node.id] != nil || x.needsPilots(site) {
+func (nt *night) lastTaskIsStranded() bool {
+	queued := nt.spots[1].node
+	for site := 1; site < nt.hubs; site++ {
+		if queued.links[nt.spots[1+site].node.id] != nil || nt.needsPilots(site) {
 			return false
 		}
 	}
-	return x.notRun() == 1
+	return nt.notRun() == 1
 }
 
 // Messages are lost, sites are cut off, and pilots and a borrower's manager die. Every task must run before the

@@ -81,109 +81,109 @@ func newNight(seed uint64, sites, pilotsEach, tasks int, lease time.Duration, lo
 }
 
 // until runs the simulation until end, or until the job ends, and records which nodes are managers.
-func (x *night) until(end time.Duration) {
-	for x.k.Now() < end && !x.job.ended && len(x.violations) == 0 {
-		x.k.Run(min(end, x.k.Now()+time.Second))
+func (nt *night) until(end time.Duration) {
+	for nt.k.Now() < end && !nt.job.ended && len(nt.violations) == 0 {
+		nt.k.Run(min(end, nt.k.Now()+time.Second))
 		var managed []*siteState
-		for _, n := range x.managing() {
-			if !x.managers[n] {
-				x.logf("%s becomes a manager", n.spot.name())
+		for _, n := range nt.managing() {
+			if !nt.managers[n] {
+				nt.logf("%s becomes a manager", n.spot.name())
 			}
-			x.managers[n] = true
-			x.result.Rivals = x.result.Rivals || slices.Contains(managed, n.spot.site)
+			nt.managers[n] = true
+			nt.result.Rivals = nt.result.Rivals || slices.Contains(managed, n.spot.site)
 			managed = append(managed, n.spot.site)
 		}
 	}
 }
 
-func (x *night) managing() []*node {
-	return slices.DeleteFunc(live(x.spots), func(n *node) bool { return n.core.Stats(x.local(n)).Manages == 0 })
+func (nt *night) managing() []*node {
+	return slices.DeleteFunc(live(nt.spots), func(n *node) bool { return n.core.Stats(nt.local(n)).Manages == 0 })
 }
 
-func (x *night) fault() {
-	k := x.k
-	x.result.Faults++
-	pilot := x.anyPilot()
-	switch managers := x.managing(); k.Rand().IntN(8) {
+func (nt *night) fault() {
+	k := nt.k
+	nt.result.Faults++
+	pilot := nt.anyPilot()
+	switch managers := nt.managing(); k.Rand().IntN(8) {
 	case 0:
-		x.interruptLauncher()
+		nt.interruptLauncher()
 	case 1, 2:
 		if len(managers) > 0 {
-			x.replace(managers[k.Rand().IntN(len(managers))])
+			nt.replace(managers[k.Rand().IntN(len(managers))])
 		}
 	case 3: // a site splits
-		x.cutSpot(x.spots[1+k.Rand().IntN(len(x.spots)-1)], k.Between(time.Second, 30*time.Second))
+		nt.cutSpot(nt.spots[1+k.Rand().IntN(len(nt.spots)-1)], k.Between(time.Second, 30*time.Second))
 	case 4:
-		x.cutSite(x.sites[k.Rand().IntN(len(x.sites)-1)], k.Between(time.Second, 30*time.Second))
+		nt.cutSite(nt.sites[k.Rand().IntN(len(nt.sites)-1)], k.Between(time.Second, 30*time.Second))
 	case 5:
 		if pilot != nil {
-			x.replace(pilot.node)
+			nt.replace(pilot.node)
 		}
 	case 6:
 		// Wall times are so short here that a task would fail for outlasting two. Later pilots are preempted.
-		if pilot != nil && x.hadWallTime {
-			x.endPilot(pilot, wire.ReasonSignal)
+		if pilot != nil && nt.hadWallTime {
+			nt.endPilot(pilot, wire.ReasonSignal)
 		} else if pilot != nil {
-			x.wallTime(pilot)
+			nt.wallTime(pilot)
 		}
 	case 7:
 		if pilot != nil && len(pilot.node.order) > 0 {
-			x.breakLink(pilot.node.order[0])
+			nt.breakLink(pilot.node.order[0])
 		}
 	}
 }
 
 // replace kills a node or its host, and starts a replacement later.
-func (x *night) replace(n *node) {
-	x.crash(n, x.k.Chance(0.5))
-	x.k.After(x.k.Between(2*time.Second, 30*time.Second), func() { x.boot(n.spot) })
+func (nt *night) replace(n *node) {
+	nt.crash(n, nt.k.Chance(0.5))
+	nt.k.After(nt.k.Between(2*time.Second, 30*time.Second), func() { nt.boot(n.spot) })
 }
 
 // wallTime ends a pilot as the batch scheduler does at the wall time limit, and then starts the next
 // pilot.
-func (x *night) wallTime(s *spot) {
-	x.hadWallTime = true
-	x.endPilot(s, wire.ReasonWalltime)
+func (nt *night) wallTime(s *spot) {
+	nt.hadWallTime = true
+	nt.endPilot(s, wire.ReasonWalltime)
 }
 
-func (x *night) endPilot(s *spot, why wire.ReasonCode) {
-	x.logf("the scheduler ends %s: %s", s.name(), why)
-	x.input(s.node, func(n *node) {
-		n.core.DrainBy(x.local(n), wire.Reason{Code: why}, time.Second, 5*time.Second)
+func (nt *night) endPilot(s *spot, why wire.ReasonCode) {
+	nt.logf("the scheduler ends %s: %s", s.name(), why)
+	nt.input(s.node, func(n *node) {
+		n.core.DrainBy(nt.local(n), wire.Reason{Code: why}, time.Second, 5*time.Second)
 	})
-	x.k.After(8*time.Second, func() { x.boot(s) })
+	nt.k.After(8*time.Second, func() { nt.boot(s) })
 }
 
 // interruptLauncher suspends or kills the launcher for a random time.
-func (x *night) interruptLauncher() {
-	switch d := x.k.Between(3*time.Second, 45*time.Second); {
-	case !x.launcher().alive || x.spots[0].cut:
-	case x.k.Chance(0.5):
-		x.sleep(d)
+func (nt *night) interruptLauncher() {
+	switch d := nt.k.Between(3*time.Second, 45*time.Second); {
+	case !nt.launcher().alive || nt.spots[0].cut:
+	case nt.k.Chance(0.5):
+		nt.sleep(d)
 	default:
-		x.crash(x.launcher(), x.k.Chance(0.5))
-		x.k.After(d, x.resume)
+		nt.crash(nt.launcher(), nt.k.Chance(0.5))
+		nt.k.After(d, nt.resume)
 	}
 }
 
 // resume starts a launcher to replace a dead one. The new launcher knows only the dead one's record.
-func (x *night) resume() {
-	j := x.job
-	if x.launcher().alive || j.ended {
+func (nt *night) resume() {
+	j := nt.job
+	if nt.launcher().alive || j.ended {
 		return
 	}
-	x.result.Launchers++
-	x.boot(x.spots[0])
-	x.restore()
+	nt.result.Launchers++
+	nt.boot(nt.spots[0])
+	nt.restore()
 	j.orphaned = 0
 	j.spec.Epoch++
-	x.lead(j)
+	nt.lead(j)
 }
 
 // restoreSweep leaves only the tasks whose results have not been collected.
-func (x *night) restoreSweep() {
-	j := x.job
-	rest := sweep.Spec{Tasks: len(j.sweep.tasks), AwaitRecord: true, Earlier: x.siteNames()}
+func (nt *night) restoreSweep() {
+	j := nt.job
+	rest := sweep.Spec{Tasks: len(j.sweep.tasks), AwaitRecord: true, Earlier: nt.siteNames()}
 	for i, t := range j.sweep.tasks {
 		if t.done == 0 {
 			rest.Run = append(rest.Run, wire.Range{First: uint32(i), Count: 1})
@@ -192,23 +192,23 @@ func (x *night) restoreSweep() {
 	j.spec.Sweep = &rest
 }
 
-func (x *night) siteNames() (names []string) {
-	for _, s := range x.sites[:len(x.sites)-1] {
+func (nt *night) siteNames() (names []string) {
+	for _, s := range nt.sites[:len(nt.sites)-1] {
 		names = append(names, s.name)
 	}
 	return names
 }
 
 // finish waits for the end of the job, and checks it.
-func (x *night) finish() Night {
-	x.until(x.k.Now() + endBound)
-	x.checkEnded()
-	if x.job.ended && x.job.end.Outcome != job.OK {
-		x.violate("the job ends with %s: %s", x.job.end.Outcome, x.job.end.Reason)
+func (nt *night) finish() Night {
+	nt.until(nt.k.Now() + endBound)
+	nt.checkEnded()
+	if nt.job.ended && nt.job.end.Outcome != job.OK {
+		nt.violate("the job ends with %s: %s", nt.job.end.Outcome, nt.job.end.Reason)
 	}
-	r := x.result
-	r.Tasks, r.Runs, r.Managers, r.Violations = len(x.job.sweep.tasks), x.job.sweep.runs, len(x.managers), x.violations
-	for n := range x.managers {
+	r := nt.result
+	r.Tasks, r.Runs, r.Managers, r.Violations = len(nt.job.sweep.tasks), nt.job.sweep.runs, len(nt.managers), nt.violations
+	for n := range nt.managers {
 		if n.spot.role == wire.RolePilot {
 			r.Successors++
 		}

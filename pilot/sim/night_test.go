@@ -36,11 +36,11 @@ func startNight(t *testing.T, lease time.Duration) *night {
 	return x
 }
 
-func (x *night) pass(d time.Duration) { x.until(x.k.Now() + d) }
+func (nt *night) pass(d time.Duration) { nt.until(nt.k.Now() + d) }
 
 // notRun counts the tasks that have not started anywhere.
-func (x *night) notRun() (n int) {
-	for _, t := range x.job.sweep.tasks {
+func (nt *night) notRun() (n int) {
+	for _, t := range nt.job.sweep.tasks {
 		if len(t.ran) == 0 {
 			n++
 		}
@@ -50,18 +50,18 @@ func (x *night) notRun() (n int) {
 
 // finishNight restarts the launcher if necessary and runs the sweep to its end. It checks that all results
 // reach the launcher, and that at most the given number of tasks ran twice.
-func (x *night) finishNight(t *testing.T, twice int) Night {
+func (nt *night) finishNight(t *testing.T, twice int) Night {
 	t.Helper()
-	x.resume()
-	r := x.finish()
+	nt.resume()
+	r := nt.finish()
 	for _, v := range r.Violations {
 		t.Error(v)
 	}
 	if r.Runs > r.Tasks+twice {
 		t.Errorf("%d runs of %d tasks, want at most %d extra runs", r.Runs, r.Tasks, twice)
 	}
-	x.k.Run(x.k.Now() + 10*nightBeat)
-	if n := len(x.managing()); n > 0 {
+	nt.k.Run(nt.k.Now() + 10*nightBeat)
+	if n := len(nt.managing()); n > 0 {
 		t.Errorf("%d nodes are still managers after the job's end", n)
 	}
 	return r

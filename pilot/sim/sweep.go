@@ -135,11 +135,11 @@ func RunSweep(cfg SweepConfig, clock func() time.Duration) (Sweep, error) {
 }
 
 // count counts the messages that the job causes.
-func (r *Sweep) count(m wire.Message) {
+func (s *Sweep) count(m wire.Message) {
 	switch m.(type) {
 	case *wire.Tasks, *wire.TaskReport, *wire.Advert, *wire.Claim, *wire.Hold, *wire.Grant, *wire.Refuse, *wire.Release, *wire.Report, *wire.Ack, *wire.Stop, *wire.Renew, *wire.Closed:
-		r.Messages++
-		r.Kinds[messageName(m)]++
+		s.Messages++
+		s.Kinds[messageName(m)]++
 	}
 }
 

@@ -20,11 +20,11 @@ func (mountDetector) mounted(dir int, name string) (bool, error) {
 
 // enter opens a directory. It returns errCrossing if the directory is a mount point. If the owner lacks
 // permission, enter changes the directory's mode first.
-func (v mountDetector) enter(dir int, name string) (int, error) {
+func (d mountDetector) enter(dir int, name string) (int, error) {
 	const flags = unix.O_RDONLY | unix.O_DIRECTORY | unix.O_NOFOLLOW | unix.O_CLOEXEC
 	fd, err := unix.Openat(dir, name, flags, 0)
 	if errors.Is(err, unix.EACCES) {
-		if mounted, e := v.mounted(dir, name); e == nil && mounted {
+		if mounted, e := d.mounted(dir, name); e == nil && mounted {
 			return -1, errCrossing
 		}
 		if unix.Fchmodat(dir, name, 0o700, unix.AT_SYMLINK_NOFOLLOW) == nil {

@@ -52,8 +52,8 @@ func openWithin(dir int, name string, flags uint64) (int, error) {
 
 // openPath opens name with O_PATH, which sends no request to its file system, so an unresponsive file system
 // does no harm. It returns errCrossing if name is a mount point.
-func (v mountDetector) openPath(dir int, name string) (int, error) {
-	if v == byOpenat2 {
+func (d mountDetector) openPath(dir int, name string) (int, error) {
+	if d == byOpenat2 {
 		return openWithin(dir, name, unix.O_PATH)
 	}
 
@@ -65,7 +65,7 @@ func (v mountDetector) openPath(dir int, name string) (int, error) {
 	var crossing bool
 	a, err := mountOf(dir)
 	b, err2 := mountOf(fd)
-	if v == byMountID && err == nil && err2 == nil {
+	if d == byMountID && err == nil && err2 == nil {
 		crossing = a != b
 	} else {
 		crossing, err = isInMountinfo(dir, fd, name)
@@ -81,8 +81,8 @@ func (v mountDetector) openPath(dir int, name string) (int, error) {
 }
 
 // mounted reports whether name in dir is a mount point.
-func (v mountDetector) mounted(dir int, name string) (bool, error) {
-	fd, err := v.openPath(dir, name)
+func (d mountDetector) mounted(dir int, name string) (bool, error) {
+	fd, err := d.openPath(dir, name)
 	if err == nil {
 		unix.Close(fd)
 		return false, nil
@@ -95,14 +95,14 @@ func (v mountDetector) mounted(dir int, name string) (bool, error) {
 
 // enter opens a directory. It returns errCrossing if the directory is a mount point. If the owner lacks
 // permission, enter changes the directory's mode first.
-func (v mountDetector) enter(dir int, name string) (int, error) {
-	if v == byOpenat2 {
+func (d mountDetector) enter(dir int, name string) (int, error) {
+	if d == byOpenat2 {
 		if fd, err := openWithin(dir, name, unix.O_RDONLY|unix.O_DIRECTORY); !errors.Is(err, unix.EACCES) {
 			return fd, err
 		}
 	}
 
-	at, err := v.openPath(dir, name)
+	at, err := d.openPath(dir, name)
 	if err != nil {
 		return -1, err
 	}

@@ -81,9 +81,9 @@ func ignoreUnsupported(err error) error {
 func Sync(path string) error { return systemFlusher().apply((*os.File).Sync, Paths{}, path) }
 
 // apply opens a file or directory in the way that the system requires, and calls flush with it.
-func (s flusher) apply(flush func(*os.File) error, dir Dir, name string) error {
+func (fl flusher) apply(flush func(*os.File) error, dir Dir, name string) error {
 	flags := ReadFlags
-	if s.needsWriting {
+	if fl.needsWriting {
 		info, err := dir.Stat(name)
 		if err != nil || info.IsDir() {
 			return err
@@ -114,39 +114,39 @@ const syncLimit = 32
 // many paths for one call, because each call waits for the disk.
 func SyncTrees(paths ...string) error { return systemFlusher().syncTrees(paths) }
 
-func (s flusher) syncTrees(paths []string) error {
+func (fl flusher) syncTrees(paths []string) error {
 	parents := make(map[string]bool)
 	for _, path := range paths {
 		parents[filepath.Dir(path)] = true
 	}
 
-	if s.fileSystem != nil && !areFew(paths) {
-		return s.onEachDevice(s.fileSystem, parents)
+	if fl.fileSystem != nil && !areFew(paths) {
+		return fl.onEachDevice(fl.fileSystem, parents)
 	}
 	for _, path := range paths {
-		err := s.syncTree(path)
-		if s.needsFileSystem(err) {
-			return s.onEachDevice(s.fileSystem, parents)
+		err := fl.syncTree(path)
+		if fl.needsFileSystem(err) {
+			return fl.onEachDevice(fl.fileSystem, parents)
 		}
 		if err := ignoreUnreadable(err); err != nil {
 			return err
 		}
 	}
 	for parent := range parents {
-		if err := ignoreUnreadable(s.apply(s.file, Paths{}, parent)); err != nil {
+		if err := ignoreUnreadable(fl.apply(fl.file, Paths{}, parent)); err != nil {
 			return err
 		}
 	}
 
-	if s.drive == nil {
+	if fl.drive == nil {
 		return nil
 	}
-	return s.onEachDevice(s.drive, parents)
+	return fl.onEachDevice(fl.drive, parents)
 }
 
-// needsFileSystem reports whether err is about a file that may not be opened, but that s.fileSystem can flush.
-func (s flusher) needsFileSystem(err error) bool {
-	return s.fileSystem != nil && errors.Is(err, fs.ErrPermission)
+// needsFileSystem reports whether err is about a file that may not be opened, but that fl.fileSystem can flush.
+func (fl flusher) needsFileSystem(err error) bool {
+	return fl.fileSystem != nil && errors.Is(err, fs.ErrPermission)
 }
 
 // areFew reports whether the trees can be listed, and have at most [syncLimit] files and directories.
@@ -168,21 +168,21 @@ func areFew(paths []string) bool {
 }
 
 // syncTree flushes the files and directories at and below path.
-func (s flusher) syncTree(path string) error {
+func (fl flusher) syncTree(path string) error {
 	info, err := os.Lstat(path)
 	switch {
 	case err != nil:
 	case info.IsDir():
-		err = s.syncDir(OpenRoot(path))
+		err = fl.syncDir(OpenRoot(path))
 	case info.Mode().IsRegular():
-		err = s.apply(s.file, Paths{}, path)
+		err = fl.apply(fl.file, Paths{}, path)
 	}
 	return err
 }
 
 // syncDir flushes a directory that was just opened, with everything below it, and closes it. It uses no paths,
 // because a result can have a longer one than this system accepts.
-func (s flusher) syncDir(dir *os.Root, err error) error {
+func (fl flusher) syncDir(dir *os.Root, err error) error {
 	if err != nil {
 		return err
 	}
@@ -195,24 +195,24 @@ func (s flusher) syncDir(dir *os.Root, err error) error {
 	for _, e := range entries {
 		var err error
 		if e.IsDir() {
-			err = s.syncDir(OpenDir(dir, e.Name()))
+			err = fl.syncDir(OpenDir(dir, e.Name()))
 		} else if e.Type().IsRegular() {
-			err = s.apply(s.file, dir, e.Name())
+			err = fl.apply(fl.file, dir, e.Name())
 		}
-		if s.needsFileSystem(err) || ignoreUnreadable(err) != nil {
+		if fl.needsFileSystem(err) || ignoreUnreadable(err) != nil {
 			return err
 		}
 	}
-	return s.apply(s.file, dir, ".")
+	return fl.apply(fl.file, dir, ".")
 }
 
 // onEachDevice calls flush with one of the directories on each file system.
-func (s flusher) onEachDevice(flush func(*os.File) error, dirs map[string]bool) error {
+func (fl flusher) onEachDevice(flush func(*os.File) error, dirs map[string]bool) error {
 	done := make(map[uint64]bool)
 	for dir := range dirs {
 		info, err := os.Stat(dir)
 		if err == nil && !done[DeviceOf(info)] {
-			err = s.apply(flush, Paths{}, dir)
+			err = fl.apply(flush, Paths{}, dir)
 			done[DeviceOf(info)] = err == nil
 		}
 		if err := ignoreUnreadable(err); err != nil {

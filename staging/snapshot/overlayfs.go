@@ -20,15 +20,15 @@ type Overlayfs struct {
 }
 
 // linkTarget returns the target that a link of the program has in a snapshot; see [portableTarget].
-func (t *scanner) linkTarget(name, target string) string {
+func (sc *scanner) linkTarget(name, target string) string {
 	inDir := target
-	if rest, ok := strings.CutPrefix(target, t.seenAs+"/"); ok {
-		inDir = t.Dir + "/" + rest
+	if rest, ok := strings.CutPrefix(target, sc.seenAs+"/"); ok {
+		inDir = sc.Dir + "/" + rest
 	}
-	if portable := portableTarget(t.Dir, name, inDir); portable != inDir {
+	if portable := portableTarget(sc.Dir, name, inDir); portable != inDir {
 		return portable
 	}
-	return portableTarget(t.seenAs, name, target)
+	return portableTarget(sc.seenAs, name, target)
 }
 
 // usesInputLink reports whether an entry of the checkpoint v is below a link in the lower layer, or is a link that may

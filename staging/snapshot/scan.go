@@ -99,27 +99,27 @@ func newScanner(cfg Config, matches func(string) bool) (t *scanner, err error) {
 }
 
 // recordInputs records the matching files that exist now. Later scans omit them unless they change.
-func (t *scanner) recordInputs(ctx context.Context) error {
-	found, err := t.scan(ctx, nil)
+func (sc *scanner) recordInputs(ctx context.Context) error {
+	found, err := sc.scan(ctx, nil)
 	if len(found) == 0 || err != nil {
 		return err
 	}
-	root, err := disk.OpenRoot(t.Dir)
+	root, err := disk.OpenRoot(sc.Dir)
 	if err != nil {
 		return err
 	}
 	defer root.Close()
 
 	for name, s := range found {
-		t.inputs.Record(ctx, root, name, s, t.clock)
+		sc.inputs.Record(ctx, root, name, s, sc.clock)
 	}
 	return nil
 }
 
 // listen makes the next scan start watching the directories.
-func (t *scanner) listen() {
-	if !t.Poll {
-		t.events.open()
+func (sc *scanner) listen() {
+	if !sc.Poll {
+		sc.events.open()
 	}
 }
 
@@ -127,9 +127,9 @@ func (t *scanner) listen() {
 // links or enter mounted file systems. It leaves out the environments that the globs do not name.
 //
 // If a captured file has changed although its stamp has not, scan clears the change time of its stamp in captured.
-func (t *scanner) scan(ctx context.Context, captured map[string]capturedFile) (map[string]changes.Stamp, error) {
+func (sc *scanner) scan(ctx context.Context, captured map[string]capturedFile) (map[string]changes.Stamp, error) {
 	found := make(map[string]changes.Stamp)
-	root, err := disk.OpenRoot(t.Dir)
+	root, err := disk.OpenRoot(sc.Dir)
 	if errors.Is(err, fs.ErrNotExist) {
 		return found, nil
 	}
@@ -143,9 +143,9 @@ func (t *scanner) scan(ctx context.Context, captured map[string]capturedFile) (m
 		return nil, err
 	}
 
-	envs := envdir.Filter{Globs: t.Globs}
+	envs := envdir.Filter{Globs: sc.Globs}
 	var entered bool
-	w := changes.Walker{Select: t.events.relevant}
+	w := changes.Walker{Select: sc.events.relevant}
 
 	w.Enter = func(e *changes.Entry) bool {
 		has := func(name string) bool {
@@ -154,14 +154,14 @@ func (t *scanner) scan(ctx context.Context, captured map[string]capturedFile) (m
 		}
 		entered = disk.DeviceOf(e.Info) == disk.DeviceOf(top) && !envs.LeavesOut(e.Path, has)
 		if entered {
-			t.events.add(t.Dir, e.Path) // watch the directory before it is listed
+			sc.events.add(sc.Dir, e.Path) // watch the directory before it is listed
 		}
 		return entered
 	}
 
 	w.Visit = func(e *changes.Entry) error {
 		wanted := e.Info.Mode().IsRegular() || e.Info.Mode()&fs.ModeSymlink != 0 || e.Info.IsDir() && entered
-		if !wanted || !t.matches(e.Path) || t.inputs.Verify(e, t.clock) {
+		if !wanted || !sc.matches(e.Path) || sc.inputs.Verify(e, sc.clock) {
 			return e.Err
 		}
 		if len(found) == maxFiles {
@@ -169,12 +169,12 @@ func (t *scanner) scan(ctx context.Context, captured map[string]capturedFile) (m
 		}
 		found[e.Path] = changes.StampOf(e.Info)
 		if f := captured[e.Path]; f.stamp == found[e.Path] {
-			captured[e.Path] = t.verify(f, e)
+			captured[e.Path] = sc.verify(f, e)
 		}
 		return e.Err
 	}
 
-	t.events.add(t.Dir, "")
+	sc.events.add(sc.Dir, "")
 	if err := w.Walk(ctx, root); err != nil && !errors.Is(err, fs.ErrNotExist) { // the program may remove its directory
 		return nil, err
 	}
@@ -182,9 +182,9 @@ func (t *scanner) scan(ctx context.Context, captured map[string]capturedFile) (m
 }
 
 // verify compares a captured file with the entry that has its path and stamp, and returns the updated record.
-func (t *scanner) verify(f capturedFile, e *changes.Entry) capturedFile {
+func (sc *scanner) verify(f capturedFile, e *changes.Entry) capturedFile {
 	if f.Link != "" {
-		if target, _ := e.Dir.Readlink(e.Base); t.linkTarget(e.Path, target) != f.Link {
+		if target, _ := e.Dir.Readlink(e.Base); sc.linkTarget(e.Path, target) != f.Link {
 			f.stamp.Changed = 0
 		}
 	}
@@ -192,7 +192,7 @@ func (t *scanner) verify(f capturedFile, e *changes.Entry) capturedFile {
 		return f
 	}
 
-	settled := !t.clock.IsRecent(f.stamp)
+	settled := !sc.clock.IsRecent(f.stamp)
 	file, err := disk.FS{Dir: e.Dir}.OpenRegular(e.Base)
 	if err != nil {
 		f.stamp.Changed = 0
@@ -221,8 +221,8 @@ const maxOpen = 128
 
 // each opens the named files in batches, and calls visit for each batch. It skips files that no longer
 // exist. The program may replace or remove a file while it is open here.
-func (t *scanner) each(names []string, visit func([]*entry) error) error {
-	root, err := disk.OpenRoot(t.Dir)
+func (sc *scanner) each(names []string, visit func([]*entry) error) error {
+	root, err := disk.OpenRoot(sc.Dir)
 	if err != nil {
 		return err
 	}
@@ -231,7 +231,7 @@ func (t *scanner) each(names []string, visit func([]*entry) error) error {
 	for some := range slices.Chunk(names, maxOpen) {
 		var list []*entry
 		for _, name := range some {
-			if e, failed := t.openEntry(root, name); failed == nil {
+			if e, failed := sc.openEntry(root, name); failed == nil {
 				list = append(list, e)
 			} else if !errors.Is(failed, fs.ErrNotExist) {
 				err = failed
@@ -253,7 +253,7 @@ func (t *scanner) each(names []string, visit func([]*entry) error) error {
 	return nil
 }
 
-func (t *scanner) openEntry(root *os.Root, name string) (e *entry, err error) {
+func (sc *scanner) openEntry(root *os.Root, name string) (e *entry, err error) {
 	e = new(entry)
 	if e.info, err = root.Lstat(name); err != nil {
 		return nil, err
@@ -266,7 +266,7 @@ func (t *scanner) openEntry(root *os.Root, name string) (e *entry, err error) {
 	case !e.info.Mode().IsRegular():
 		e.Mode |= wire.ModeLink
 		e.Link, err = root.Readlink(name)
-		e.Link = t.linkTarget(name, e.Link)
+		e.Link = sc.linkTarget(name, e.Link)
 	default:
 		if e.file, err = root.OpenFile(name, disk.ReadFlags, 0); err != nil {
 			return nil, err
@@ -314,10 +314,10 @@ const clockTick = 10 * time.Millisecond
 
 // findWriters marks the files that the program has open for writing as incomplete. If the program is no
 // longer running it marks all files, because a program that dies also closes its files.
-func (t *scanner) findWriters(ctx context.Context, list []*entry) {
+func (sc *scanner) findWriters(ctx context.Context, list []*entry) {
 	backoff.Sleep(ctx, clockTick) // few stamps are recent after this, so few chunks must be read again
-	pids := t.Processes()
-	written := BeingWritten(t.Dir, t.seenAs, pids)
+	pids := sc.Processes()
+	written := BeingWritten(sc.Dir, sc.seenAs, pids)
 	for _, e := range list {
 		e.complete = e.file == nil || len(pids) > 0 && !written(e.info)
 	}

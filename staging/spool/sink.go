@@ -101,15 +101,15 @@ func NewSink(job wire.JobID, dir *os.Root, o SinkOptions) *Sink {
 // Accept receives an output over one stream, resuming where the previous stream ended. It closes the
 // stream, and returns nil if the whole output has arrived. A stream of an older attempt is refused with an
 // error that matches [staging.ErrSuperseded]. A new stream for the same output ends the older stream.
-func (k *Sink) Accept(ctx context.Context, s staging.Stream, out wire.Output) error {
+func (sink *Sink) Accept(ctx context.Context, s staging.Stream, out wire.Output) error {
 	defer s.Close()
 	defer context.AfterFunc(ctx, func() { s.Close() })()
-	defer k.open.Add(-1)
-	if k.open.Add(1) > maxStreams {
+	defer sink.open.Add(-1)
+	if sink.open.Add(1) > maxStreams {
 		return fmt.Errorf("output of worker %d: the limit of %d open streams is reached", out.Rank, maxStreams)
 	}
 
-	o, replaced, err := k.enter(s, out)
+	o, replaced, err := sink.enter(s, out)
 	if errors.Is(err, staging.ErrSuperseded) {
 		// Ignore a write error, because Accept returns the refusal as an error anyway.
 		_ = wire.WriteFrame(s, &wire.Resume{Refused: true})
@@ -117,7 +117,7 @@ func (k *Sink) Accept(ctx context.Context, s staging.Stream, out wire.Output) er
 	if err != nil {
 		return fmt.Errorf("output of worker %d: %w", out.Rank, err)
 	}
-	defer k.active.Done()
+	defer sink.active.Done()
 
 	select {
 	case o.token <- struct{}{}:
@@ -128,7 +128,7 @@ func (k *Sink) Accept(ctx context.Context, s staging.Stream, out wire.Output) er
 	}
 	defer func() { <-o.token }()
 
-	if err := k.receive(ctx, s, out, o); err != nil {
+	if err := sink.receive(ctx, s, out, o); err != nil {
 		return fmt.Errorf("output of worker %d: %w", out.Rank, err)
 	}
 	return nil
@@ -136,27 +136,27 @@ func (k *Sink) Accept(ctx context.Context, s staging.Stream, out wire.Output) er
 
 // enter registers s as the stream of an output, creating the output if it is new, and closes its older
 // stream. The returned channel is closed when a newer stream arrives.
-func (k *Sink) enter(s staging.Stream, out wire.Output) (*sinkOutput, <-chan struct{}, error) {
+func (sink *Sink) enter(s staging.Stream, out wire.Output) (*sinkOutput, <-chan struct{}, error) {
 	if err := out.Validate(); err != nil {
 		return nil, nil, err
 	}
 
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	if k.closed {
+	sink.mu.Lock()
+	defer sink.mu.Unlock()
+	if sink.closed {
 		return nil, nil, errSinkClosed
 	}
-	if out.Job != k.job {
+	if out.Job != sink.job {
 		return nil, nil, fmt.Errorf("%w: the output belongs to another job", wire.ErrInvalid)
 	}
-	if err := k.advance(out.Rank, out.Attempt); err != nil {
+	if err := sink.advance(out.Rank, out.Attempt); err != nil {
 		return nil, nil, err
 	}
 
-	o := k.ranks[out.Rank].outputs[out.FD]
+	o := sink.ranks[out.Rank].outputs[out.FD]
 	o.closeStream()
 	o.stream, o.replaced = s, make(chan struct{})
-	k.active.Add(1)
+	sink.active.Add(1)
 	return o, o.replaced, nil
 }
 
@@ -172,14 +172,14 @@ func (o *sinkOutput) closeStream() {
 // Advance records that a worker has begun the given attempt. The output streams of its older attempts are
 // closed, and new ones are refused. If a newer attempt is known, the error matches
 // [staging.ErrSuperseded].
-func (k *Sink) Advance(rank, attempt uint32) error {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	return k.advance(rank, attempt)
+func (sink *Sink) Advance(rank, attempt uint32) error {
+	sink.mu.Lock()
+	defer sink.mu.Unlock()
+	return sink.advance(rank, attempt)
 }
 
-func (k *Sink) advance(rank, attempt uint32) error {
-	r := k.ranks[rank]
+func (sink *Sink) advance(rank, attempt uint32) error {
+	r := sink.ranks[rank]
 	if r != nil && attempt < r.attempt {
 		return fmt.Errorf("attempt %d: %w (attempt %d)", attempt, staging.ErrSuperseded, r.attempt)
 	}
@@ -202,7 +202,7 @@ func (k *Sink) advance(rank, attempt uint32) error {
 		next.outputs[fd].token = old.token
 	}
 
-	k.ranks[rank] = next
+	sink.ranks[rank] = next
 	return nil
 }
 
@@ -215,24 +215,24 @@ func (o *sinkOutput) wakeWaiters() {
 }
 
 // receive reads blocks of output from s into the output's file. The caller must hold the lock o.token.
-func (k *Sink) receive(ctx context.Context, s staging.Stream, out wire.Output, o *sinkOutput) (err error) {
-	file, err := k.begin(out, o)
+func (sink *Sink) receive(ctx context.Context, s staging.Stream, out wire.Output, o *sinkOutput) (err error) {
+	file, err := sink.begin(out, o)
 	if err != nil {
-		k.failed(out, err)
+		sink.failed(out, err)
 		return err
 	}
 
 	defer func() {
 		if cerr := file.Close(); cerr != nil { // a network file system may report write errors only on close
-			k.failed(out, cerr)
+			sink.failed(out, cerr)
 			err = errors.Join(err, cerr)
 		}
 	}()
 
 	out.Acked = 0 // from here on, out only names the output
-	k.mu.Lock()
+	sink.mu.Lock()
 	off := o.offset
-	k.mu.Unlock()
+	sink.mu.Unlock()
 	if err := wire.WriteFrame(s, &wire.Resume{Offset: off}); err != nil {
 		return err
 	}
@@ -241,7 +241,7 @@ func (k *Sink) receive(ctx context.Context, s staging.Stream, out wire.Output, o
 	defer context.AfterFunc(ctx, func() { s.Close() })()
 	progress := make(chan struct{}, 1)
 
-	g.Go(func() error { return k.acknowledge(ctx, s, o, off, progress) })
+	g.Go(func() error { return sink.acknowledge(ctx, s, o, off, progress) })
 
 	g.Go(func() error {
 		defer close(progress)
@@ -256,13 +256,13 @@ func (k *Sink) receive(ctx context.Context, s staging.Stream, out wire.Output, o
 				return fmt.Errorf("%w: a block of %d bytes is too large", wire.ErrInvalid, n)
 			}
 			if n == 0 {
-				k.mu.Lock()
+				sink.mu.Lock()
 				o.ended = true
 				o.wakeWaiters()
-				k.mu.Unlock()
+				sink.mu.Unlock()
 				return nil
 			}
-			if err := k.block(r, int(n), out, o, file, progress); err != nil {
+			if err := sink.block(r, int(n), out, o, file, progress); err != nil {
 				return err
 			}
 		}
@@ -273,18 +273,18 @@ func (k *Sink) receive(ctx context.Context, s staging.Stream, out wire.Output, o
 
 // block reads n bytes of a worker's output from r, writes them to the file, and passes them to
 // [SinkOptions.Tee].
-func (k *Sink) block(r io.Reader, n int, out wire.Output, o *sinkOutput, file *os.File, progress chan<- struct{}) error {
-	buf := k.blocks.Get().(*[sinkBlock]byte)
-	defer k.blocks.Put(buf)
+func (sink *Sink) block(r io.Reader, n int, out wire.Output, o *sinkOutput, file *os.File, progress chan<- struct{}) error {
+	buf := sink.blocks.Get().(*[sinkBlock]byte)
+	defer sink.blocks.Put(buf)
 	for n > 0 {
 		p := buf[:min(n, len(buf))]
 		if _, err := io.ReadFull(r, p); err != nil {
 			return err
 		}
 
-		k.mu.Lock()
+		sink.mu.Lock()
 		off, ended, stale := o.offset, o.ended, o.stale
-		k.mu.Unlock()
+		sink.mu.Unlock()
 		if stale {
 			return staging.ErrSuperseded
 		}
@@ -294,17 +294,17 @@ func (k *Sink) block(r io.Reader, n int, out wire.Output, o *sinkOutput, file *o
 
 		if _, err := file.WriteAt(p, off); err != nil {
 			err = disk.Error(err)
-			k.failed(out, err)
+			sink.failed(out, err)
 			return err
 		}
-		if k.o.Tee != nil {
-			k.o.Tee(out, p)
+		if sink.o.Tee != nil {
+			sink.o.Tee(out, p)
 		}
 
-		k.mu.Lock()
+		sink.mu.Lock()
 		o.offset += int64(len(p))
 		o.wakeWaiters()
-		k.mu.Unlock()
+		sink.mu.Unlock()
 		signal(progress)
 		n -= len(p)
 	}
@@ -313,7 +313,7 @@ func (k *Sink) block(r io.Reader, n int, out wire.Output, o *sinkOutput, file *o
 
 // acknowledge reports to the sending pilot how many bytes are in the file. It does so immediately after
 // each 256 KiB and at the end, and otherwise within 200 ms.
-func (k *Sink) acknowledge(ctx context.Context, s staging.Stream, o *sinkOutput, acked int64, progress <-chan struct{}) error {
+func (sink *Sink) acknowledge(ctx context.Context, s staging.Stream, o *sinkOutput, acked int64, progress <-chan struct{}) error {
 	t := time.NewTimer(ackDelay)
 	t.Stop()
 	waiting := false
@@ -329,9 +329,9 @@ func (k *Sink) acknowledge(ctx context.Context, s staging.Stream, o *sinkOutput,
 			return nil // the reading goroutine reports the cause
 		}
 
-		k.mu.Lock()
+		sink.mu.Lock()
 		off, ended := o.offset, o.ended
-		k.mu.Unlock()
+		sink.mu.Unlock()
 		if last && !ended {
 			return nil
 		}
@@ -354,15 +354,15 @@ func (k *Sink) acknowledge(ctx context.Context, s staging.Stream, o *sinkOutput,
 }
 
 // begin opens the file for a worker's stdout or stderr. The caller must hold the lock o.token.
-func (k *Sink) begin(out wire.Output, o *sinkOutput) (*os.File, error) {
-	k.mu.Lock()
+func (sink *Sink) begin(out wire.Output, o *sinkOutput) (*os.File, error) {
+	sink.mu.Lock()
 	stale := o.stale
-	k.mu.Unlock()
+	sink.mu.Unlock()
 	if stale {
 		return nil, staging.ErrSuperseded
 	}
 
-	dir, err := staging.WorkerDir(k.dir, out.Rank, k.o.Umask)
+	dir, err := staging.WorkerDir(sink.dir, out.Rank, sink.o.Umask)
 	if err != nil {
 		return nil, err
 	}
@@ -378,7 +378,7 @@ func (k *Sink) begin(out wire.Output, o *sinkOutput) (*os.File, error) {
 		return nil, err
 	}
 
-	f, err := k.o.Umask.OpenFile(dir, name, os.O_WRONLY, 0o666)
+	f, err := sink.o.Umask.OpenFile(dir, name, os.O_WRONLY, 0o666)
 	if err != nil {
 		return nil, disk.Error(err)
 	}
@@ -386,19 +386,19 @@ func (k *Sink) begin(out wire.Output, o *sinkOutput) (*os.File, error) {
 		return f, nil
 	}
 
-	offset, err := k.prepare(f, out)
+	offset, err := sink.prepare(f, out)
 	if err != nil {
 		f.Close()
 		return nil, disk.Error(err)
 	}
 
-	if k.o.Begun != nil {
-		k.o.Begun(out.Rank, out.FD, out.Attempt)
+	if sink.o.Begun != nil {
+		sink.o.Begun(out.Rank, out.FD, out.Attempt)
 	}
 	o.begun = true
 
-	k.mu.Lock()
-	defer k.mu.Unlock()
+	sink.mu.Lock()
+	defer sink.mu.Unlock()
 	o.created, o.offset = true, offset
 	o.wakeWaiters()
 	return f, nil
@@ -406,16 +406,16 @@ func (k *Sink) begin(out wire.Output, o *sinkOutput) (*os.File, error) {
 
 // prepare makes a file ready for the first bytes of an attempt that this Sink receives, and returns their offset.
 // The file belongs to the attempt only if an earlier Sink has acknowledged some of its output.
-func (k *Sink) prepare(f *os.File, out wire.Output) (offset int64, err error) {
+func (sink *Sink) prepare(f *os.File, out wire.Output) (offset int64, err error) {
 	info, err := f.Stat()
 	if err != nil {
 		return 0, err
 	}
-	size, continues := info.Size(), k.o.Missing != nil && out.Acked > 0
+	size, continues := info.Size(), sink.o.Missing != nil && out.Acked > 0
 
 	switch {
 	case continues && size < out.Acked:
-		k.o.Missing(out, size)
+		sink.o.Missing(out, size)
 		return out.Acked, f.Truncate(out.Acked)
 	case continues, size == 0:
 		return size, nil
@@ -427,13 +427,13 @@ func (k *Sink) prepare(f *os.File, out wire.Output) (offset int64, err error) {
 	return 0, disk.SyncFile(f)
 }
 
-func (k *Sink) failed(out wire.Output, err error) {
+func (sink *Sink) failed(out wire.Output, err error) {
 	if errors.Is(err, staging.ErrSuperseded) {
 		return
 	}
-	k.o.Log.Warn("cannot write output", "rank", out.Rank, "fd", out.FD, "error", err)
-	if k.o.Failed != nil {
-		k.o.Failed(out.Rank, out.FD, err)
+	sink.o.Log.Warn("cannot write output", "rank", out.Rank, "fd", out.FD, "error", err)
+	if sink.o.Failed != nil {
+		sink.o.Failed(out.Rank, out.FD, err)
 	}
 }
 
@@ -441,17 +441,17 @@ func (k *Sink) failed(out wire.Output, err error) {
 // Afterwards the file exists even if the worker printed nothing, and has no output of an older attempt.
 // The error matches [staging.ErrSuperseded] if a newer attempt begins, and [staging.ErrDestination] if the
 // file cannot be created.
-func (k *Sink) Wait(ctx context.Context, out wire.Output, size int64) error {
+func (sink *Sink) Wait(ctx context.Context, out wire.Output, size int64) error {
 	if err := out.Validate(); err != nil {
 		return err
 	}
-	if err := k.Advance(out.Rank, out.Attempt); err != nil {
+	if err := sink.Advance(out.Rank, out.Attempt); err != nil {
 		return fmt.Errorf("output of worker %d: %w", out.Rank, err)
 	}
 
 	for {
-		k.mu.Lock()
-		r, closed := k.ranks[out.Rank], k.closed
+		sink.mu.Lock()
+		r, closed := sink.ranks[out.Rank], sink.closed
 		var err error
 		var have int64
 		var token chan struct{} // the file's write lock if the file must still be created; otherwise nil, which blocks forever
@@ -471,7 +471,7 @@ func (k *Sink) Wait(ctx context.Context, out wire.Output, size int64) error {
 				token = o.token
 			}
 		}
-		k.mu.Unlock()
+		sink.mu.Unlock()
 
 		if err != nil {
 			return fmt.Errorf("output of worker %d: %w", out.Rank, err)
@@ -482,7 +482,7 @@ func (k *Sink) Wait(ctx context.Context, out wire.Output, size int64) error {
 
 		select {
 		case token <- struct{}{}:
-			file, err := k.begin(out, o)
+			file, err := sink.begin(out, o)
 			if err == nil {
 				err = file.Close()
 			}
@@ -498,15 +498,15 @@ func (k *Sink) Wait(ctx context.Context, out wire.Output, size int64) error {
 }
 
 // Close ends all streams and waits for them. No function of the [SinkOptions] is called afterwards.
-func (k *Sink) Close() {
-	k.mu.Lock()
-	k.closed = true
-	for _, r := range k.ranks {
+func (sink *Sink) Close() {
+	sink.mu.Lock()
+	sink.closed = true
+	for _, r := range sink.ranks {
 		for _, o := range r.outputs[1:] {
 			o.closeStream()
 			o.wakeWaiters()
 		}
 	}
-	k.mu.Unlock()
-	k.active.Wait()
+	sink.mu.Unlock()
+	sink.active.Wait()
 }

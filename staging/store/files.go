@@ -97,10 +97,10 @@ func (s *Store) findFile(name string) *segment {
 }
 
 // addFile adds a completely stored file and its chunks to the job.
-func (h *jobState) addFile(name string, seg *segment) {
-	h.files[name] = seg
+func (s *jobState) addFile(name string, seg *segment) {
+	s.files[name] = seg
 	for d, at := range seg.extents() {
-		h.add(d, at)
+		s.add(d, at)
 	}
 }
 

@@ -25,8 +25,8 @@ func (s *Store) NewRelocation(job wire.JobID) *Relocation {
 
 // Move moves the store's copy of a large file to path, and reports whether it did. The caller may set the file's mode
 // and time, but must not change its content. Move refuses a file that a cache or another pilot also has.
-func (l *Relocation) Move(path string, f *wire.File) (moved bool) {
-	s := l.store
+func (r *Relocation) Move(path string, f *wire.File) (moved bool) {
+	s := r.store
 	if s.Cache != nil || f.Mode&0o400 == 0 {
 		return false
 	}
@@ -38,7 +38,7 @@ func (l *Relocation) Move(path string, f *wire.File) (moved bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	var common string
-	if d := s.jobStateOf(l.job).common; d != nil {
+	if d := s.jobStateOf(r.job).common; d != nil {
 		common = filepath.Join(d.path, cacheName(filePrefix, f.Chunks))
 	}
 	// Another process may have written data where the holes should be.
@@ -46,7 +46,7 @@ func (l *Relocation) Move(path string, f *wire.File) (moved bool) {
 		s.release(seg) //nolint:errcheck // Close tries again and reports the error
 		return false
 	}
-	l.paths[seg] = path
+	r.paths[seg] = path
 	return true
 }
 
@@ -82,14 +82,14 @@ func moveAndLink(from, to string) bool {
 }
 
 // End moves the files back into the store. One that cannot be moved will count as damaged.
-func (l *Relocation) End() {
-	s := l.store
+func (r *Relocation) End() {
+	s := r.store
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for seg, path := range l.paths {
+	for seg, path := range r.paths {
 		_ = os.Chmod(path, 0o600)
 		_ = os.Rename(path, seg.path)
 		s.release(seg) //nolint:errcheck // Close tries again and reports the error
 	}
-	clear(l.paths)
+	clear(r.paths)
 }

@@ -302,14 +302,14 @@ func (s *Store) Flush(job wire.JobID) error {
 	return s.wrapError(s.jobStateOf(job).flush())
 }
 
-func (h *jobState) flush() error {
-	h.cached = nil
-	if h.pack == nil {
+func (s *jobState) flush() error {
+	s.cached = nil
+	if s.pack == nil {
 		return nil
 	}
-	err := h.pack.flush()
+	err := s.pack.flush()
 	if err == nil {
-		h.pack.unwritten = nil
+		s.pack.unwritten = nil
 	}
 	return err
 }

@@ -59,9 +59,9 @@ func newLinker(w *Writer) *linker {
 }
 
 // createAll creates the links that do not exist yet.
-func (k *linker) createAll() error {
-	for _, l := range k.links {
-		if _, err := k.create(l, 0); err != nil {
+func (lk *linker) createAll() error {
+	for _, l := range lk.links {
+		if _, err := lk.create(l, 0); err != nil {
 			return fmt.Errorf("%q: %w", l.File.Path, err)
 		}
 	}
@@ -70,34 +70,34 @@ func (k *linker) createAll() error {
 
 // create creates a link or its substitute, after the links that it depends on. It returns false if the link is one
 // of those that are waiting for it, or if too many are waiting.
-func (k *linker) create(l *link, depth int) (created bool, err error) {
+func (lk *linker) create(l *link, depth int) (created bool, err error) {
 	if l.Name != "" || l.busy || depth > maxLinkDepth {
 		return l.Name != "", nil
 	}
 	l.busy = true
 	defer func() { l.busy = false }()
 
-	text, err := k.follow(l, depth)
+	text, err := lk.follow(l, depth)
 	if err != nil {
 		return false, err
 	}
 
 	// On Windows a target such as C:x would lead out of the tree.
 	if err = checkPath(text); err == nil {
-		err = k.symlink(l.Entry, text)
+		err = lk.symlink(l.Entry, text)
 	}
 	switch {
 	case errors.Is(disk.Error(err), disk.ErrFull):
 	case err != nil: // systems report their lack of links with many different errors
-		err = k.substitute(l, depth)
+		err = lk.substitute(l, depth)
 	case text != l.File.Link:
-		k.w.log.add(LinkChanged, l.Entry)
+		lk.w.log.add(LinkChanged, l.Entry)
 	}
 	return err == nil, err
 }
 
 // follow sets the target of a link, and returns its text with the names that the entries have in the tree.
-func (k *linker) follow(l *link, depth int) (text string, err error) {
+func (lk *linker) follow(l *link, depth int) (text string, err error) {
 	dir, _ := split(l.File.Path)
 	at := place{true, dir, l.dir}
 	elems := strings.Split(l.File.Link, "/")
@@ -114,15 +114,15 @@ func (k *linker) follow(l *link, depth int) (text string, err error) {
 
 		next := join(at.path, elem)
 		var through *link
-		if j, ok := k.search(next); ok {
-			through = k.links[j]
-			if created, err := k.create(through, depth+1); !created {
+		if j, ok := lk.search(next); ok {
+			through = lk.links[j]
+			if created, err := lk.create(through, depth+1); !created {
 				l.target = place{}
 				return strings.Join(elems, "/"), err
 			}
 		}
 
-		elems[i] = cmp.Or(k.w.log.renamed[next], elem)
+		elems[i] = cmp.Or(lk.w.log.renamed[next], elem)
 		at = place{true, next, join(at.name, elems[i])}
 		if through != nil {
 			at = through.target
@@ -133,27 +133,27 @@ func (k *linker) follow(l *link, depth int) (text string, err error) {
 }
 
 // search returns the index of the first link whose path is not before the given one, and reports whether it is equal.
-func (k *linker) search(path string) (int, bool) {
-	return slices.BinarySearchFunc(k.links, path, func(l *link, path string) int { return wire.ComparePaths(l.File.Path, path) })
+func (lk *linker) search(path string) (int, bool) {
+	return slices.BinarySearchFunc(lk.links, path, func(l *link, path string) int { return wire.ComparePaths(l.File.Path, path) })
 }
 
 // substitute stores a copy of a link's target, or else its text.
-func (k *linker) substitute(l *link, depth int) error {
-	parts, err := k.plan(l.target, depth)
+func (lk *linker) substitute(l *link, depth int) error {
+	parts, err := lk.plan(l.target, depth)
 	if err != nil {
 		return err
 	}
 	if len(parts) > 0 {
-		return k.copy(l, parts)
+		return lk.copy(l, parts)
 	}
 
 	file := wire.File{Path: l.File.Path, Mode: 0o666, Link: l.File.Link}
 	text := &Entry{File: &file, dir: l.dir, base: l.base + TextSuffix}
-	if err := k.w.WriteBytes(text, []byte(l.File.Link+"\n")); err != nil {
+	if err := lk.w.WriteBytes(text, []byte(l.File.Link+"\n")); err != nil {
 		return err
 	}
 	l.Name = text.Name
-	k.w.log.add(LinkAsText, l.Entry)
+	lk.w.log.add(LinkAsText, l.Entry)
 	return nil
 }
 
@@ -165,22 +165,22 @@ type part struct {
 
 // plan lists the parts of a copy of target, each directory before its contents. It returns none if the target does
 // not exist, contains a link to itself, or is too large.
-func (k *linker) plan(target place, depth int) ([]part, error) {
-	mayCopy := k.w.Policy.CopyTarget
+func (lk *linker) plan(target place, depth int) ([]part, error) {
+	mayCopy := lk.w.Policy.CopyTarget
 	if target.name == "" || mayCopy == nil || !mayCopy(target.path) || checkPath(target.name) != nil {
 		return nil, nil
 	}
 
-	first, _ := k.search(target.path)
-	for _, inner := range k.links[first:] {
+	first, _ := lk.search(target.path)
+	for _, inner := range lk.links[first:] {
 		if !strings.HasPrefix(inner.File.Path, target.path+"/") {
 			break
 		}
-		k.left -= entryCost
-		if k.left < 0 {
+		lk.left -= entryCost
+		if lk.left < 0 {
 			return nil, nil
 		}
-		if created, err := k.create(inner, depth+1); !created {
+		if created, err := lk.create(inner, depth+1); !created {
 			return nil, err
 		}
 	}
@@ -190,9 +190,9 @@ func (k *linker) plan(target place, depth int) ([]part, error) {
 	var size int64
 	for pending := []string{""}; len(pending) > 0; pending = pending[1:] {
 		name := target.name + pending[0]
-		info, err := k.w.Root.Lstat(name)
-		k.left -= entryCost
-		if err != nil || k.left < 0 {
+		info, err := lk.w.Root.Lstat(name)
+		lk.left -= entryCost
+		if err != nil || lk.left < 0 {
 			return nil, nil
 		}
 
@@ -200,7 +200,7 @@ func (k *linker) plan(target place, depth int) ([]part, error) {
 		case info.Mode().IsRegular():
 			size += info.Size()
 		case info.IsDir():
-			entries, err := fs.ReadDir(disk.FS{Dir: k.w.Root}, name)
+			entries, err := fs.ReadDir(disk.FS{Dir: lk.w.Root}, name)
 			if err != nil {
 				return nil, nil
 			}
@@ -213,17 +213,17 @@ func (k *linker) plan(target place, depth int) ([]part, error) {
 		parts = append(parts, part{pending[0], info})
 	}
 
-	free, err := disk.Free(k.w.Root.Name())
-	if size > k.left || err == nil && size > free/2 {
+	free, err := disk.Free(lk.w.Root.Name())
+	if size > lk.left || err == nil && size > free/2 {
 		return nil, nil
 	}
-	k.left -= size
+	lk.left -= size
 	return parts, nil
 }
 
 // copy stores the parts of a link's target under the name of the link. After an error, nothing of the copy remains.
-func (k *linker) copy(l *link, parts []part) error {
-	w, top := k.w, ""
+func (lk *linker) copy(l *link, parts []part) error {
+	w, top := lk.w, ""
 	for _, p := range parts {
 		file := wire.File{Path: l.File.Path + p.below, Mode: uint32(p.info.Mode().Perm())}
 		e := &Entry{File: &file, dir: l.dir, base: l.base, modified: p.info.ModTime().UnixNano()}

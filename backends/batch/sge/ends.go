@@ -46,16 +46,16 @@ func finalStatus(ends []accountRecord) (gat.JobStatus, bool) {
 	}).JobStatus, true
 }
 
-// encloses reports whether e was submitted before all other records and its run time encloses theirs,
+// encloses reports whether r was submitted before all other records and its run time encloses theirs,
 // which identifies the record of the job itself.
-func (e accountRecord) encloses(ends []accountRecord) bool {
+func (r accountRecord) encloses(ends []accountRecord) bool {
 	others := 0
 	for _, o := range ends {
 		switch {
-		case e.started.IsZero() || o.started.IsZero():
+		case r.started.IsZero() || o.started.IsZero():
 			return false
-		case o == e:
-		case !e.submitted.Before(o.submitted) || e.started.After(o.started) || e.finished.Before(o.finished):
+		case o == r:
+		case !r.submitted.Before(o.submitted) || r.started.After(o.started) || r.finished.Before(o.finished):
 			return false
 		default:
 			others++

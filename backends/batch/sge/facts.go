@@ -44,17 +44,17 @@ func siteFactsOf(f *batch.Facts) siteFacts {
 
 // environment returns a parallel environment that places a job's slots as requested, and the number of
 // slots. A single-core job on one host needs no environment, unless commands are to be run inside it.
-func (o siteFacts) environment(r gat.Resources) (name string, slots int, err error) {
+func (f siteFacts) environment(r gat.Resources) (name string, slots int, err error) {
 	multi := r.Shape == gat.Multi && r.Nodes > 1
 	cores, nodes := max(r.Cores, 1), max(r.Nodes, 1)
 	if cores == 1 && !multi && !r.Inside {
 		return "", 1, nil
 	}
-	if !o.known { // the job is only displayed, not submitted, so use a placeholder name
+	if !f.known { // the job is only displayed, not submitted, so use a placeholder name
 		return "PE", cores * nodes, nil
 	}
 
-	for _, e := range o.environments {
+	for _, e := range f.environments {
 		if r.Queue != "" && !slices.Contains(e.queues, r.Queue) {
 			continue
 		}
@@ -86,11 +86,11 @@ func (o siteFacts) environment(r gat.Resources) (name string, slots int, err err
 }
 
 // memory returns the resource through which the site manages memory.
-func (o siteFacts) memory() resource {
+func (f siteFacts) memory() resource {
 	best := resource{name: "mem_free", consumable: "NO"}
 	rank := -1
 
-	for _, r := range o.resources {
+	for _, r := range f.resources {
 		i := slices.Index([]string{"h_vmem", "h_rss", "virtual_free", "mem_free"}, r.name)
 		if i < 0 || r.requestable == "NO" {
 			continue
@@ -112,24 +112,24 @@ func (o siteFacts) memory() resource {
 	return best
 }
 
-func (o siteFacts) gpus() (resource, error) {
-	if !o.known {
+func (f siteFacts) gpus() (resource, error) {
+	if !f.known {
 		return resource{name: "gpu"}, nil
 	}
 	for _, name := range []string{"gpu", "gpus", "ngpus", "num_gpus", "nvidia_gpu", "cuda"} {
-		if i := slices.IndexFunc(o.resources, func(r resource) bool { return r.name == name && r.requestable != "NO" }); i >= 0 {
-			return o.resources[i], nil
+		if i := slices.IndexFunc(f.resources, func(r resource) bool { return r.name == name && r.requestable != "NO" }); i >= 0 {
+			return f.resources[i], nil
 		}
 	}
 	return resource{}, &gat.Error{Class: gat.Invalid, Op: gat.OpSubmit, Err: fmt.Errorf("cannot identify the site's resource for GPUs"),
 		Hint: "find the resource with qconf -sc, and request it with --set native='-l NAME=1'"}
 }
 
-func (o siteFacts) exclusive() (string, error) {
-	if !o.known {
+func (f siteFacts) exclusive() (string, error) {
+	if !f.known {
 		return "exclusive", nil
 	}
-	for _, r := range o.resources {
+	for _, r := range f.resources {
 		if r.relation == "EXCL" && r.requestable != "NO" {
 			return r.name, nil
 		}

@@ -194,16 +194,16 @@ func (r *Router) due(now time.Duration) (*packet, time.Duration) {
 // inFlight is a heap of packets, ordered by arrival time.
 type inFlight []*packet
 
-func (h inFlight) Len() int { return len(h) }
-func (h inFlight) Less(i, j int) bool {
-	return h[i].at < h[j].at || h[i].at == h[j].at && h[i].seq < h[j].seq
+func (f inFlight) Len() int { return len(f) }
+func (f inFlight) Less(i, j int) bool {
+	return f[i].at < f[j].at || f[i].at == f[j].at && f[i].seq < f[j].seq
 }
-func (h inFlight) Swap(i, j int) { h[i], h[j] = h[j], h[i] }
-func (h *inFlight) Push(p any)   { *h = append(*h, p.(*packet)) }
-func (h *inFlight) Pop() any {
-	old := *h
+func (f inFlight) Swap(i, j int) { f[i], f[j] = f[j], f[i] }
+func (f *inFlight) Push(p any)   { *f = append(*f, p.(*packet)) }
+func (f *inFlight) Pop() any {
+	old := *f
 	p := old[len(old)-1]
 	old[len(old)-1] = nil
-	*h = old[:len(old)-1]
+	*f = old[:len(old)-1]
 	return p
 }

@@ -63,35 +63,35 @@ func OpenDevices(borders []*os.File, inNetwork func(*os.File, func() error) erro
 }
 
 // Start runs r until Close.
-func (t *Devices) Start(r *Router) error {
+func (d *Devices) Start(r *Router) error {
 	end, stop, err := os.Pipe()
 	if err != nil {
 		return err
 	}
-	t.stop = stop
+	d.stop = stop
 	thread := make(chan int)
 	go func() {
-		defer close(t.done)
+		defer close(d.done)
 		defer end.Close()
 		runtime.LockOSThread() // and never unlocked: the thread ends with the loop
 		thread <- unix.Gettid()
-		r.run(t.fds, int(end.Fd()))
+		r.run(d.fds, int(end.Fd()))
 	}()
-	t.thread = <-thread
+	d.thread = <-thread
 	return nil
 }
 
 // RealTime gives the loop's thread real-time priority (SCHED_FIFO). Call it after Start.
-func (t *Devices) RealTime() error {
-	return unix.SchedSetAttr(t.thread, &unix.SchedAttr{Policy: unix.SCHED_FIFO, Priority: 1, Flags: unix.SCHED_FLAG_RESET_ON_FORK}, 0)
+func (d *Devices) RealTime() error {
+	return unix.SchedSetAttr(d.thread, &unix.SchedAttr{Policy: unix.SCHED_FIFO, Priority: 1, Flags: unix.SCHED_FLAG_RESET_ON_FORK}, 0)
 }
 
-func (t *Devices) end() {
-	if t.stop != nil {
-		t.stop.Close()
-		<-t.done
+func (d *Devices) end() {
+	if d.stop != nil {
+		d.stop.Close()
+		<-d.done
 	}
-	for _, fd := range t.fds {
+	for _, fd := range d.fds {
 		unix.Close(fd)
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"go/ast"
 	"go/token"
+	"go/types"
 	"io/fs"
 	"slices"
 	"strings"
@@ -77,4 +78,24 @@ func isErrOrOK(e ast.Expr) bool {
 	}
 	id, ok := e.(*ast.Ident)
 	return ok && (id.Name == "ok" || strings.HasSuffix(strings.ToLower(id.Name), "err"))
+}
+
+// TestReceiverNames checks that a receiver of one letter is the initial of a word in the name of its type.
+func TestReceiverNames(t *testing.T) {
+	t.Parallel()
+	eachFile(t, repository, func(pkg string, _ []byte, f *ast.File) {
+		for _, decl := range f.Decls {
+			fn, ok := decl.(*ast.FuncDecl)
+			if !ok || fn.Recv == nil || len(fn.Recv.List[0].Names) == 0 {
+				continue
+			}
+
+			name := fn.Recv.List[0].Names[0].Name
+			typeName := strings.TrimPrefix(types.ExprString(fn.Recv.List[0].Type), "*")
+			isInitial := strings.HasPrefix(typeName, name) || strings.Contains(typeName, strings.ToUpper(name))
+			if len(name) == 1 && name != "_" && !isInitial {
+				t.Errorf("%s: the receiver of %s.%s is %s", pkg, typeName, fn.Name, name)
+			}
+		}
+	})
 }

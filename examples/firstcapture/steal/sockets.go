@@ -73,8 +73,8 @@ type caller struct {
 }
 
 // call sends m to p and returns the reply, or nil if the call fails or times out.
-func (k *caller) call(ctx context.Context, p peer, m Message) *Message {
-	c := k.swap(p.id, nil)
+func (cl *caller) call(ctx context.Context, p peer, m Message) *Message {
+	c := cl.swap(p.id, nil)
 	if c == nil {
 		raw, err := (&net.Dialer{Timeout: Timeout}).DialContext(ctx, "tcp", p.address)
 		if err != nil {
@@ -85,12 +85,12 @@ func (k *caller) call(ctx context.Context, p peer, m Message) *Message {
 	}
 	defer time.AfterFunc(Timeout, c.close).Stop()
 	fmt.Fprintln(c, m) // the read below reports a failure
-	reply, err := c.read(k.tasks)
+	reply, err := c.read(cl.tasks)
 	if err != nil {
 		c.close()
 		return nil
 	}
-	if other := k.swap(p.id, c); other != nil {
+	if other := cl.swap(p.id, c); other != nil {
 		other.close()
 	}
 	return &reply
@@ -98,17 +98,17 @@ func (k *caller) call(ctx context.Context, p peer, m Message) *Message {
 
 // swap replaces the cached connection to a member with c, which may be nil. It returns the connection that
 // the caller now owns: the previous one, or c if the cache is full.
-func (k *caller) swap(id ID, c *conn) *conn {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	old := k.idle[id]
-	delete(k.idle, id)
+func (cl *caller) swap(id ID, c *conn) *conn {
+	cl.mu.Lock()
+	defer cl.mu.Unlock()
+	old := cl.idle[id]
+	delete(cl.idle, id)
 	if c == nil {
 		return old
 	}
-	if len(k.idle) == maxIdle {
+	if len(cl.idle) == maxIdle {
 		return c
 	}
-	k.idle[id] = c
+	cl.idle[id] = c
 	return old
 }

@@ -83,31 +83,31 @@ type catalog struct {
 	added   int // number of checkpoints ever added
 }
 
-func (b *catalog) unit(rank uint32) *unit {
-	if b.units[rank] == nil {
-		b.units[rank] = new(unit)
+func (c *catalog) unit(rank uint32) *unit {
+	if c.units[rank] == nil {
+		c.units[rank] = new(unit)
 	}
-	return b.units[rank]
+	return c.units[rank]
 }
 
-func (b *catalog) add(rank uint32, p *point) {
-	u := b.unit(rank)
+func (c *catalog) add(rank uint32, p *point) {
+	u := c.unit(rank)
 	u.points, u.order = append(u.points, p), max(u.order, p.order)
 	// Sort, because a hub may report an older checkpoint late.
 	slices.SortStableFunc(u.points, func(a, b *point) int { return cmp.Compare(a.order, b.order) })
-	b.added++
-	u.inGang = u.inGang || b.ranks > 1 && p.step != wire.NoStep
+	c.added++
+	u.inGang = u.inGang || c.ranks > 1 && p.step != wire.NoStep
 	if !p.atStop {
 		u.bound = max(u.bound-1, 0)
 	}
 }
 
-func (b *catalog) drop(u *unit, unwanted func(*point) bool) {
+func (c *catalog) drop(u *unit, unwanted func(*point) bool) {
 	u.points = slices.DeleteFunc(u.points, func(p *point) bool {
 		if !unwanted(p) {
 			return false
 		}
-		b.dropped(p)
+		c.dropped(p)
 		return true
 	})
 }
@@ -127,9 +127,9 @@ func (u *unit) ofStep(step int64, ok func(*point) bool) *point {
 
 // common returns the newest step for which every rank that reports steps has a checkpoint that satisfies
 // ok.
-func (b *catalog) common(ok func(*point) bool) int64 {
+func (c *catalog) common(ok func(*point) bool) int64 {
 	gang, have := 0, make(map[int64]int)
-	for _, u := range b.units {
+	for _, u := range c.units {
 		if !u.inGang {
 			continue
 		}
@@ -152,8 +152,8 @@ func (b *catalog) common(ok func(*point) bool) int64 {
 
 // best returns a function that picks the checkpoint that a rank or task would start from, among those that
 // satisfy ok. That function returns nil if there is none.
-func (b *catalog) best(ok func(*point) bool) func(*unit) *point {
-	step := b.common(ok)
+func (c *catalog) best(ok func(*point) bool) func(*unit) *point {
+	step := c.common(ok)
 	return func(u *unit) *point {
 		if u.inGang {
 			return u.ofStep(step, ok)
@@ -164,18 +164,18 @@ func (b *catalog) best(ok func(*point) bool) func(*unit) *point {
 
 // decide chooses the checkpoint that a rank or task starts from. It drops the later checkpoints of that
 // rank or task, because the new attempt will write them again.
-func (b *catalog) decide(u *unit) *point {
+func (c *catalog) decide(u *unit) *point {
 	var p *point
 	if u.bound > 0 {
 		p = u.ofStep(u.boundStep, (*point).safe)
 	}
 	if p == nil && (u.bound == 0 || u.boundStep != wire.NoStep) {
-		p = b.best((*point).safe)(u)
+		p = c.best((*point).safe)(u)
 		step := int64(wire.NoStep)
 		if p != nil {
 			step = p.step
 		}
-		for _, other := range b.units {
+		for _, other := range c.units {
 			if u.inGang && other.inGang {
 				other.bound, other.boundStep = 2, step
 			}
@@ -183,7 +183,7 @@ func (b *catalog) decide(u *unit) *point {
 	}
 
 	u.bound, u.start.decided, u.start.point = 0, true, p
-	b.drop(u, func(q *point) bool { return p == nil || q.order > p.order })
+	c.drop(u, func(q *point) bool { return p == nil || q.order > p.order })
 
 	// Keep old checkpoints sorted before the new attempt's, because a launcher that takes over restarts
 	// the attempt numbers.
@@ -197,21 +197,21 @@ func (b *catalog) decide(u *unit) *point {
 }
 
 // next returns a function that picks the next checkpoint of a rank or task to copy to the launcher, or nil.
-func (b *catalog) next() func(*unit) *point {
+func (c *catalog) next() func(*unit) *point {
 	lacks := func(p *point) bool { return p != nil && !p.atLauncher() }
 	target := func(u *unit) *point {
-		if p := u.ofStep(b.target, (*point).exists); u.inGang && lacks(p) && p.failures < maxTries {
+		if p := u.ofStep(c.target, (*point).exists); u.inGang && lacks(p) && p.failures < maxTries {
 			return p
 		}
 		return nil
 	}
 
 	reached := true
-	for _, u := range b.units {
+	for _, u := range c.units {
 		reached = reached && target(u) == nil
 	}
 	if reached {
-		b.target = b.common((*point).exists)
+		c.target = c.common((*point).exists)
 	}
 
 	return func(u *unit) *point {
@@ -223,33 +223,33 @@ func (b *catalog) next() func(*unit) *point {
 }
 
 // prune drops the checkpoints that no attempt will start from.
-func (b *catalog) prune(now time.Time) {
+func (c *catalog) prune(now time.Time) {
 	gang, slowest := 0, int64(math.MaxInt64)
-	for _, u := range b.units {
-		b.drop(u, func(p *point) bool { return !p.exists() })
+	for _, u := range c.units {
+		c.drop(u, func(p *point) bool { return !p.exists() })
 		if u.inGang {
 			gang++
 			slowest = min(slowest, cmp.Or(u.newest((*point).exists), &point{step: wire.NoStep}).step)
 		}
 	}
 
-	known, safe, atLauncher := b.best((*point).exists), b.best((*point).safe), b.best((*point).atLauncher)
-	durable := b.best((*point).durable)
-	for _, u := range b.units {
+	known, safe, atLauncher := c.best((*point).exists), c.best((*point).safe), c.best((*point).atLauncher)
+	durable := c.best((*point).durable)
+	for _, u := range c.units {
 		keep := []*point{known(u), safe(u), atLauncher(u), durable(u), u.newest((*point).exists)}
 		if u.inGang {
 			ahead := slices.DeleteFunc(slices.Clone(u.points), func(p *point) bool {
 				behindSlowest := p.step <= slowest
-				return behindSlowest && (gang+b.done >= b.ranks || now.Sub(p.announced) > firstSaveTimeout)
+				return behindSlowest && (gang+c.done >= c.ranks || now.Sub(p.announced) > firstSaveTimeout)
 			})
 			n := min(len(ahead), maxAhead)
 			keep = slices.Concat(keep, ahead[:n], ahead[len(ahead)-n:])
-			keep = append(keep, u.ofStep(b.target, (*point).exists))
+			keep = append(keep, u.ofStep(c.target, (*point).exists))
 		}
 
 		if u.bound > 0 {
 			keep = append(keep, u.ofStep(u.boundStep, (*point).safe))
 		}
-		b.drop(u, func(p *point) bool { return p.copying == nil && !slices.Contains(keep, p) })
+		c.drop(u, func(p *point) bool { return p.copying == nil && !slices.Contains(keep, p) })
 	}
 }

@@ -14,11 +14,11 @@ func newCatalog(ranks int) *catalog {
 	return &catalog{ranks: ranks, units: make(map[uint32]*unit), dropped: func(*point) {}}
 }
 
-func (b *catalog) save(rank uint32, safe bool, steps ...int64) {
+func (c *catalog) save(rank uint32, safe bool, steps ...int64) {
 	for _, step := range steps {
-		p := &point{order: uint64(b.added), step: step, origin: somewhere, copied: safe}
-		b.add(rank, p)
-		b.prune(time.Time{})
+		p := &point{order: uint64(c.added), step: step, origin: somewhere, copied: safe}
+		c.add(rank, p)
+		c.prune(time.Time{})
 	}
 }
 

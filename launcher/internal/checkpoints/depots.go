@@ -39,76 +39,76 @@ func wallTime() time.Time { return time.Now().Round(0) }
 
 // depotTicket returns the ticket with which pilots store checkpoints at the hub of a site. Each site has its own, so
 // a checkpoint at a hub was written at that hub's site.
-func (k *Tracker) depotTicket(site string) (ticket wire.Ticket) {
-	mac := hmac.New(sha256.New, k.Secret[:])
+func (tr *Tracker) depotTicket(site string) (ticket wire.Ticket) {
+	mac := hmac.New(sha256.New, tr.Secret[:])
 	mac.Write([]byte(site))
 	copy(ticket[:], mac.Sum(nil))
 	return ticket
 }
 
 // findDepots adds the hubs at which pilots may have stored checkpoints under the previous launcher.
-func (k *Tracker) findDepots() {
-	if !k.takenOver() {
+func (tr *Tracker) findDepots() {
+	if !tr.takenOver() {
 		return
 	}
-	for _, p := range k.hubs {
-		k.addDepot(p)
+	for _, p := range tr.hubs {
+		tr.addDepot(p)
 	}
 }
 
-func (k *Tracker) addDepot(hub wire.Peer) {
-	if k.depots[hub.ID] == nil {
-		k.depots[hub.ID] = &depot{hub: hub}
+func (tr *Tracker) addDepot(hub wire.Peer) {
+	if tr.depots[hub.ID] == nil {
+		tr.depots[hub.ID] = &depot{hub: hub}
 	}
 }
 
 // Depot returns the hub to which the pilot of an attempt sends its checkpoints while the launcher is
 // disconnected. That is the hub of the pilot's own site, which outlives the jobs of a queue. Depot returns nil if the
 // site has none, as is always true of a guest.
-func (k *Tracker) Depot(from wire.Peer, of wire.Attempt) *wire.Depot {
-	defer k.change()()
-	k.recordRunner(from, of)
+func (tr *Tracker) Depot(from wire.Peer, of wire.Attempt) *wire.Depot {
+	defer tr.change()()
+	tr.recordRunner(from, of)
 
-	i := slices.IndexFunc(k.hubs, func(p wire.Peer) bool { return p.Site == from.Site })
+	i := slices.IndexFunc(tr.hubs, func(p wire.Peer) bool { return p.Site == from.Site })
 	if i < 0 {
 		return nil
 	}
-	hub := k.hubs[i]
-	k.addDepot(hub)
-	return &wire.Depot{Hub: k.addresses(hub)[0], Ticket: k.depotTicket(hub.Site), Relays: k.Node.Endpoint.HubsOf(from.ID)}
+	hub := tr.hubs[i]
+	tr.addDepot(hub)
+	return &wire.Depot{Hub: tr.addresses(hub)[0], Ticket: tr.depotTicket(hub.Site), Relays: tr.Node.Endpoint.HubsOf(from.ID)}
 }
 
-func (k *Tracker) recordRunner(pilot wire.Peer, of wire.Attempt) {
-	if of.Attempt > k.runners[of.Rank].attempt {
-		k.runners[of.Rank] = runner{of.Attempt, pilot.ID, pilot.Site}
+func (tr *Tracker) recordRunner(pilot wire.Peer, of wire.Attempt) {
+	if of.Attempt > tr.runners[of.Rank].attempt {
+		tr.runners[of.Rank] = runner{of.Attempt, pilot.ID, pilot.Site}
 	}
 }
 
 // openDepots starts a watchDepot goroutine for each hub that was newly chosen to store checkpoints.
-func (k *Tracker) openDepots(ctx context.Context) {
-	for _, d := range k.depots {
+func (tr *Tracker) openDepots(ctx context.Context) {
+	for _, d := range tr.depots {
 		if d.wake == nil {
 			d.wake = make(chan struct{}, 1)
-			k.running.Go(func() { k.watchDepot(ctx, d) })
+			tr.running.Go(func() { tr.watchDepot(ctx, d) })
 		}
 	}
 }
 
 // watchDepot periodically renews the lease under which a hub stores checkpoints, and adds the checkpoints
 // that the hub has received to the catalog.
-func (k *Tracker) watchDepot(ctx context.Context, d *depot) {
+func (tr *Tracker) watchDepot(ctx context.Context, d *depot) {
 	for backoff.Sleep(ctx, roundPause) {
 		asked := wallTime()
-		order := &wire.DepotOrder{Ticket: k.depotTicket(d.hub.Site), Lease: k.Lease(d.hub.Site), After: d.after}
-		reply, err := k.Node.Request(ctx, d.hub.ID, &wire.Replicate{Depot: order}, listTimeout)
+		order := &wire.DepotOrder{Ticket: tr.depotTicket(d.hub.Site), Lease: tr.Lease(d.hub.Site), After: d.after}
+		reply, err := tr.Node.Request(ctx, d.hub.ID, &wire.Replicate{Depot: order}, listTimeout)
 		more := err == nil && len(reply.Deposits) == wire.MaxDeposited
 
-		done := k.change()
+		done := tr.change()
 		if err == nil {
 			for _, x := range reply.Deposits {
 				d.after = x.Seq
-				if !k.acceptDeposit(d.hub, x) {
-					k.dropAt(d.hub.ID, x.Checkpoint.Version.Ticket)
+				if !tr.acceptDeposit(d.hub, x) {
+					tr.dropAt(d.hub.ID, x.Checkpoint.Version.Ticket)
 				}
 			}
 			if !more {
@@ -131,26 +131,26 @@ func (k *Tracker) watchDepot(ctx context.Context, d *depot) {
 // acceptDeposit adds a checkpoint that a pilot stored at a hub to the catalog, and reports whether it is
 // useful. Tasks can start while the launcher is disconnected, so a task's checkpoint is accepted from any
 // hub, unless it conflicts with a known attempt.
-func (k *Tracker) acceptDeposit(hub wire.Peer, x wire.Deposited) bool {
+func (tr *Tracker) acceptDeposit(hub wire.Peer, x wire.Deposited) bool {
 	m := x.Checkpoint
-	last := k.runners[m.Of.Rank]
+	last := tr.runners[m.Of.Rank]
 	isCurrent := last == runner{m.Of.Attempt, x.From, hub.Site}
-	isNewer := int(m.Of.Rank) < k.Tasks && m.Of.Attempt > last.attempt
+	isNewer := int(m.Of.Rank) < tr.Tasks && m.Of.Attempt > last.attempt
 	if !isCurrent && !isNewer {
 		return false
 	}
-	if k.Earlier != nil && k.Earlier.Done(m.Of.Rank) {
+	if tr.Earlier != nil && tr.Earlier.Done(m.Of.Rank) {
 		return false
 	}
 
-	u, p := k.unit(m.Of.Rank), k.tickets[m.Version.Ticket]
+	u, p := tr.unit(m.Of.Rank), tr.tickets[m.Version.Ticket]
 	switch {
 	case u.start.decided && u.start.attempt > m.Of.Attempt, p == nil && len(u.points) >= maxPoints:
 		return false
 	case p == nil:
 		p = &point{name: m.Version, order: orderOf(m.Of.Attempt, m.Number), step: m.Step, site: hub.Site, announced: time.Now()}
-		k.tickets[p.name.Ticket] = p
-		k.add(m.Of.Rank, p)
+		tr.tickets[p.name.Ticket] = p
+		tr.add(m.Of.Rank, p)
 	case p.atHub():
 		return false
 	}
@@ -160,15 +160,15 @@ func (k *Tracker) acceptDeposit(hub wire.Peer, x wire.Deposited) bool {
 
 // awaitDepots waits, for at most depotTimeout, until the hubs have reported all checkpoints that they
 // received up to a second before the call.
-func (k *Tracker) awaitDepots(ctx context.Context) {
+func (tr *Tracker) awaitDepots(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, depotTimeout)
 	defer cancel()
 
 	since := wallTime().Add(-time.Second)
 	for waits := true; waits; waits = waits && backoff.Sleep(ctx, 5*roundPause) {
 		waits = false
-		k.mu.Lock()
-		for _, d := range k.depots {
+		tr.mu.Lock()
+		for _, d := range tr.depots {
 			if !d.known.Before(since) {
 				continue
 			}
@@ -181,6 +181,6 @@ func (k *Tracker) awaitDepots(ctx context.Context) {
 				}
 			}
 		}
-		k.mu.Unlock()
+		tr.mu.Unlock()
 	}
 }

@@ -35,41 +35,41 @@ const (
 	oldSuffix  = ".old"  // marks a directory that is being removed
 )
 
-func (k *Tracker) dirOf(rank uint32) string { return path.Join(DirName, k.Name(rank)) }
+func (tr *Tracker) dirOf(rank uint32) string { return path.Join(DirName, tr.Name(rank)) }
 
-func (k *Tracker) remove(name string) error { return disk.Remove(filepath.Join(k.Out.Name(), name)) }
+func (tr *Tracker) remove(name string) error { return disk.Remove(filepath.Join(tr.Out.Name(), name)) }
 
-func (k *Tracker) rename(from, to string) error {
-	return disk.RetryHeld(func() error { return k.Out.Rename(from, to) })
+func (tr *Tracker) rename(from, to string) error {
+	return disk.RetryHeld(func() error { return tr.Out.Rename(from, to) })
 }
 
 // writePart writes a checkpoint into a temporary directory next to its final one. It skips links that lead
 // outside the directory.
-func (k *Tracker) writePart(ctx context.Context, v *snapshot.Version, site string, rank uint32) error {
-	part := k.dirOf(rank) + partSuffix
-	if err := cmp.Or(k.remove(part), k.Umask.MkdirAll(k.Out, part, 0o777)); err != nil {
+func (tr *Tracker) writePart(ctx context.Context, v *snapshot.Version, site string, rank uint32) error {
+	part := tr.dirOf(rank) + partSuffix
+	if err := cmp.Or(tr.remove(part), tr.Umask.MkdirAll(tr.Out, part, 0o777)); err != nil {
 		return err
 	}
 
-	root, err := k.Out.OpenRoot(part)
+	root, err := tr.Out.OpenRoot(part)
 	if err != nil {
 		return err
 	}
 
-	err = k.Umask.WriteFile(root, originName, []byte(site+"\n"+k.Run))
+	err = tr.Umask.WriteFile(root, originName, []byte(site+"\n"+tr.Run))
 	var written snapshot.Exported
 	if err == nil {
-		written, err = snapshot.Export(ctx, v, root, k.Umask)
+		written, err = snapshot.Export(ctx, v, root, tr.Umask)
 	}
 	if len(written.Substitutes) > 0 {
-		k.Warn(rank, fmt.Sprintf("this file system cannot represent some files in %s; the files %s list their substitutes, and a rerun gets the originals", DirName, tree.ListName))
+		tr.Warn(rank, fmt.Sprintf("this file system cannot represent some files in %s; the files %s list their substitutes, and a rerun gets the originals", DirName, tree.ListName))
 	}
 	if skipped := written.Skipped; len(skipped) > 0 {
-		k.Warn(rank, fmt.Sprintf("symbolic links that point outside the working directory are not stored in %s, so a rerun will not find them: %s", DirName, format.Shortened(strconv.Quote(skipped[0]), 200)))
+		tr.Warn(rank, fmt.Sprintf("symbolic links that point outside the working directory are not stored in %s, so a rerun will not find them: %s", DirName, format.Shortened(strconv.Quote(skipped[0]), 200)))
 	}
 	root.Close()
 	if err != nil {
-		return errors.Join(err, k.remove(part))
+		return errors.Join(err, tr.remove(part))
 	}
 	return nil
 }
@@ -77,36 +77,36 @@ func (k *Tracker) writePart(ctx context.Context, v *snapshot.Version, site strin
 // install replaces the older checkpoints of the given ranks with those that writePart has written. Each
 // new checkpoint is on disk before the older one is removed. It syncs in two rounds, regardless of the
 // number of ranks.
-func (k *Tracker) install(ranks []uint32) (err error) {
+func (tr *Tracker) install(ranks []uint32) (err error) {
 	if len(ranks) == 0 {
 		return nil
 	}
-	top := filepath.Join(k.Out.Name(), DirName)
+	top := filepath.Join(tr.Out.Name(), DirName)
 	var parts []string
 	for _, rank := range ranks {
-		parts = append(parts, filepath.Join(top, k.Name(rank)+partSuffix))
+		parts = append(parts, filepath.Join(top, tr.Name(rank)+partSuffix))
 	}
 
 	err = disk.SyncTrees(parts...)
 	for _, rank := range ranks {
-		dir := k.dirOf(rank)
+		dir := tr.dirOf(rank)
 		if err == nil {
-			err = k.retire(dir)
+			err = tr.retire(dir)
 		}
 		if err == nil {
-			err = k.rename(dir+partSuffix, dir)
+			err = tr.rename(dir+partSuffix, dir)
 		}
 	}
 
 	if err == nil {
-		err = errors.Join(disk.Sync(top), disk.Sync(k.Out.Name()))
+		err = errors.Join(disk.Sync(top), disk.Sync(tr.Out.Name()))
 	}
 
 	for _, rank := range ranks {
 		if err == nil {
-			k.remove(k.dirOf(rank) + oldSuffix) //nolint:errcheck // the next checkpoint tries again
+			tr.remove(tr.dirOf(rank) + oldSuffix) //nolint:errcheck // the next checkpoint tries again
 		} else {
-			k.remove(k.dirOf(rank) + partSuffix) //nolint:errcheck // the first error is more useful
+			tr.remove(tr.dirOf(rank) + partSuffix) //nolint:errcheck // the first error is more useful
 		}
 	}
 	return err
@@ -114,8 +114,8 @@ func (k *Tracker) install(ranks []uint32) (err error) {
 
 // retire renames a checkpoint's directory before it is removed, so that a killed launcher cannot leave a
 // partial checkpoint under the real name.
-func (k *Tracker) retire(dir string) error {
-	err := cmp.Or(k.remove(dir+oldSuffix), k.rename(dir, dir+oldSuffix))
+func (tr *Tracker) retire(dir string) error {
+	err := cmp.Or(tr.remove(dir+oldSuffix), tr.rename(dir, dir+oldSuffix))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
@@ -125,16 +125,16 @@ func (k *Tracker) retire(dir string) error {
 // exportLoop periodically writes the launcher's checkpoints to the output directory, so that they outlive
 // this process. It is busy for at most a tenth of the time, unless a pilot is waiting for its checkpoint
 // to be written.
-func (k *Tracker) exportLoop(ctx context.Context) {
+func (tr *Tracker) exportLoop(ctx context.Context) {
 	for pause := pollInterval; ; {
 		select {
 		case <-time.After(pause):
-		case <-k.urgent:
+		case <-tr.urgent:
 		case <-ctx.Done():
 			return
 		}
 		began := time.Now()
-		k.exportAll(ctx, true)
+		tr.exportAll(ctx, true)
 		pause = max(pollInterval, 9*time.Since(began))
 	}
 }
@@ -145,42 +145,42 @@ const installBytes = 256 << 20
 
 // exportAll writes the new checkpoints to the output directory, and removes those of finished ranks and
 // tasks. While the job is running, it leaves half of the free space for results. Calls must not overlap.
-func (k *Tracker) exportAll(ctx context.Context, running bool) {
+func (tr *Tracker) exportAll(ctx context.Context, running bool) {
 	type change struct {
 		point   *point // the checkpoint to write; nil if the rank or task has finished
 		version *snapshot.Version
 	}
 
 	changes := make(map[uint32]change)
-	k.mu.Lock()
-	best := k.best((*point).atLauncher)
-	for rank, u := range k.units {
-		if p := best(u); p != nil && p != k.exported[rank] {
-			changes[rank] = change{p, k.Node.Held(p.name.Ticket).Clone()}
+	tr.mu.Lock()
+	best := tr.best((*point).atLauncher)
+	for rank, u := range tr.units {
+		if p := best(u); p != nil && p != tr.exported[rank] {
+			changes[rank] = change{p, tr.Node.Held(p.name.Ticket).Clone()}
 		}
 	}
-	for rank := range k.exported {
-		if k.runners[rank].attempt == math.MaxUint32 {
+	for rank := range tr.exported {
+		if tr.runners[rank].attempt == math.MaxUint32 {
 			changes[rank].version.Release()
 			changes[rank] = change{}
 		}
 	}
-	k.mu.Unlock()
+	tr.mu.Unlock()
 
 	finish := func(err error, ranks ...uint32) {
-		defer k.change()()
+		defer tr.change()()
 		for _, rank := range ranks {
 			p := changes[rank].point
 			switch {
 			case p == nil:
-				delete(k.exported, rank)
+				delete(tr.exported, rank)
 			case err == nil:
-				k.exported[rank], p.volatile = p, false
-				delete(k.earlier, rank)
+				tr.exported[rank], p.volatile = p, false
+				delete(tr.earlier, rank)
 			case running:
 				p.unwritten = true
 			default:
-				k.Warn(rank, fmt.Sprintf("cannot write %s to %s: %v", describe(p), k.dirOf(rank), err))
+				tr.Warn(rank, fmt.Sprintf("cannot write %s to %s: %v", describe(p), tr.dirOf(rank), err))
 			}
 		}
 	}
@@ -189,13 +189,13 @@ func (k *Tracker) exportAll(ctx context.Context, running bool) {
 	var bytes int64
 	for rank, c := range changes {
 		if c.point == nil {
-			dir := k.dirOf(rank)
-			finish(cmp.Or(k.retire(dir), k.remove(dir+oldSuffix), k.remove(dir+partSuffix)), rank)
+			dir := tr.dirOf(rank)
+			finish(cmp.Or(tr.retire(dir), tr.remove(dir+oldSuffix), tr.remove(dir+partSuffix)), rank)
 			continue
 		}
 		size, err := snapshot.Stored(c.version.Files...), staging.ErrFull
-		if k.hasRoom(size, running) {
-			err = k.writePart(ctx, c.version, c.point.site, rank)
+		if tr.hasRoom(size, running) {
+			err = tr.writePart(ctx, c.version, c.point.site, rank)
 		}
 		c.version.Release()
 		if err != nil {
@@ -204,19 +204,19 @@ func (k *Tracker) exportAll(ctx context.Context, running bool) {
 		}
 		written, bytes = append(written, rank), bytes+size
 		if bytes >= installBytes {
-			finish(k.install(written), written...)
+			finish(tr.install(written), written...)
 			written, bytes = nil, 0
 		}
 	}
 
-	finish(k.install(written), written...)
+	finish(tr.install(written), written...)
 	if len(changes) > 0 || !running {
-		k.Out.Remove(DirName) // succeeds only if the directory is empty
+		tr.Out.Remove(DirName) // succeeds only if the directory is empty
 	}
 }
 
-func (k *Tracker) hasRoom(size int64, running bool) bool {
-	free, err := disk.Free(k.Out.Name())
+func (tr *Tracker) hasRoom(size int64, running bool) bool {
+	free, err := disk.Free(tr.Out.Name())
 	if running {
 		free /= 2
 	}
@@ -288,37 +288,37 @@ type earlierCheckpoint struct {
 
 // findEarlier lists the checkpoints of earlier launchers, and repairs a replacement that a killed launcher
 // left unfinished. The next export removes the checkpoints of finished tasks.
-func (k *Tracker) findEarlier() {
-	if k.Earlier == nil {
+func (tr *Tracker) findEarlier() {
+	if tr.Earlier == nil {
 		return
 	}
 
-	entries, _ := fs.ReadDir(k.Out.FS(), DirName) // the directory usually does not exist
+	entries, _ := fs.ReadDir(tr.Out.FS(), DirName) // the directory usually does not exist
 	for _, e := range entries {
-		index := k.Earlier.Index(numberOf(e.Name()))
+		index := tr.Earlier.Index(numberOf(e.Name()))
 		if index < 0 {
 			continue
 		}
 
 		rank := uint32(index)
-		dir := k.dirOf(rank)
-		k.exported[rank] = nil
-		if k.Earlier.Done(rank) {
-			k.runners[rank] = runner{attempt: math.MaxUint32}
+		dir := tr.dirOf(rank)
+		tr.exported[rank] = nil
+		if tr.Earlier.Done(rank) {
+			tr.runners[rank] = runner{attempt: math.MaxUint32}
 			continue
 		}
 
-		k.Out.Rename(dir+oldSuffix, dir) //nolint:errcheck // succeeds only if the newer checkpoint was not installed
-		if info, err := k.Out.Lstat(dir); err == nil && info.IsDir() {
-			k.earlier[rank] = new(earlierCheckpoint)
+		tr.Out.Rename(dir+oldSuffix, dir) //nolint:errcheck // succeeds only if the newer checkpoint was not installed
+		if info, err := tr.Out.Lstat(dir); err == nil && info.IsDir() {
+			tr.earlier[rank] = new(earlierCheckpoint)
 		}
 	}
 }
 
 // wantEarlier requests that a task's checkpoint from an earlier run be read, if there is one. It reports
 // whether the caller must wait for the read.
-func (k *Tracker) wantEarlier(rank uint32) (wait bool, err error) {
-	e := k.earlier[rank]
+func (tr *Tracker) wantEarlier(rank uint32) (wait bool, err error) {
+	e := tr.earlier[rank]
 	if e == nil {
 		return false, nil
 	}
@@ -327,28 +327,28 @@ func (k *Tracker) wantEarlier(rank uint32) (wait bool, err error) {
 }
 
 // readEarlier starts to read the requested checkpoints of earlier runs, and adds them to the catalog.
-func (k *Tracker) readEarlier(ctx context.Context) {
-	for rank, e := range k.earlier {
-		if !e.wanted || e.begun || k.reading == maxCopying {
+func (tr *Tracker) readEarlier(ctx context.Context) {
+	for rank, e := range tr.earlier {
+		if !e.wanted || e.begun || tr.reading == maxCopying {
 			continue
 		}
 		e.begun = true
-		k.reading++
+		tr.reading++
 
-		k.running.Go(func() {
-			dir := filepath.Join(k.Out.Name(), k.dirOf(rank))
+		tr.running.Go(func() {
+			dir := filepath.Join(tr.Out.Name(), tr.dirOf(rank))
 			site, _ := originOf(dir)
-			v, err := snapshot.ReadCheckpoint(ctx, snapshot.Config{Dir: dir, Globs: k.Globs, Store: k.Node.Store})
-			defer k.change()()
-			e.read, k.reading = true, k.reading-1
+			v, err := snapshot.ReadCheckpoint(ctx, snapshot.Config{Dir: dir, Globs: tr.Globs, Store: tr.Node.Store})
+			defer tr.change()()
+			e.read, tr.reading = true, tr.reading-1
 			if err != nil {
 				e.err = hint.Errorf(err, "remove %s to start the task from the beginning", dir)
 			} else if v != nil {
-				p := &point{name: k.Node.Hold(v), order: orderOf(0, 1), step: snapshot.StepOf(ctx, v), site: earlierSite(site), announced: time.Now()}
-				p.copied, k.tickets[p.name.Ticket], k.exported[rank] = true, p, p
-				k.add(rank, p)
+				p := &point{name: tr.Node.Hold(v), order: orderOf(0, 1), step: snapshot.StepOf(ctx, v), site: earlierSite(site), announced: time.Now()}
+				p.copied, tr.tickets[p.name.Ticket], tr.exported[rank] = true, p, p
+				tr.add(rank, p)
 			} else {
-				k.Warn(rank, "starting from the beginning, because no file of the earlier checkpoint matches --checkpoint")
+				tr.Warn(rank, "starting from the beginning, because no file of the earlier checkpoint matches --checkpoint")
 			}
 		})
 	}

@@ -106,15 +106,15 @@ func New(ctx context.Context, cfg Config) *Tracker {
 	return k
 }
 
-func (k *Tracker) takenOver() bool { return k.Earlier != nil && k.Earlier.TakenOver }
+func (tr *Tracker) takenOver() bool { return tr.Earlier != nil && tr.Earlier.TakenOver }
 
 // change locks the Tracker. The returned function unlocks it and wakes the loop that starts copies.
-func (k *Tracker) change() (done func()) {
-	k.mu.Lock()
+func (tr *Tracker) change() (done func()) {
+	tr.mu.Lock()
 	return func() {
-		k.mu.Unlock()
+		tr.mu.Unlock()
 		select {
-		case k.wake <- struct{}{}:
+		case tr.wake <- struct{}{}:
 		default:
 		}
 	}
@@ -124,11 +124,11 @@ func orderOf(attempt, count uint32) uint64 { return uint64(attempt)<<32 | uint64
 
 // Announced records a checkpoint announced by the pilot that runs its attempt. If wait is true, the pilot
 // must announce it again later.
-func (k *Tracker) Announced(from wire.Peer, m *wire.NewVersion) (wait bool) {
-	defer k.change()()
-	u, order := k.unit(m.Of.Rank), orderOf(m.Of.Attempt, m.Checkpoint)
-	p := k.tickets[m.Version.Ticket]
-	k.recordRunner(from, m.Of)
+func (tr *Tracker) Announced(from wire.Peer, m *wire.NewVersion) (wait bool) {
+	defer tr.change()()
+	u, order := tr.unit(m.Of.Rank), orderOf(m.Of.Attempt, m.Checkpoint)
+	p := tr.tickets[m.Version.Ticket]
+	tr.recordRunner(from, m.Of)
 
 	switch {
 	case p != nil:
@@ -136,14 +136,14 @@ func (k *Tracker) Announced(from wire.Peer, m *wire.NewVersion) (wait bool) {
 			p.origin = from
 		}
 	case order <= u.order:
-		k.dropAt(from.ID, m.Version.Ticket)
+		tr.dropAt(from.ID, m.Version.Ticket)
 		return false
 	case len(u.points) >= maxPoints:
 		return true
 	default:
 		p = &point{name: m.Version, order: order, step: m.Step, site: from.Site, origin: from, announced: time.Now()}
-		k.tickets[p.name.Ticket] = p
-		k.add(m.Of.Rank, p)
+		tr.tickets[p.name.Ticket] = p
+		tr.add(m.Of.Rank, p)
 	}
 
 	// Do not wait for ranks that resume together, because only a step that all of them have is written to
@@ -151,7 +151,7 @@ func (k *Tracker) Announced(from wire.Peer, m *wire.NewVersion) (wait bool) {
 	awaitsDisk := p.atLauncher() && !p.durable() && !p.unwritten
 	if m.Last && awaitsDisk && !u.inGang {
 		select {
-		case k.urgent <- struct{}{}:
+		case tr.urgent <- struct{}{}:
 		default:
 		}
 		return true
@@ -166,11 +166,11 @@ func (k *Tracker) Announced(from wire.Peer, m *wire.NewVersion) (wait bool) {
 
 // Saving records that the directory of a stopped worker is being fetched. The caller must call done when
 // the fetch has ended.
-func (k *Tracker) Saving() (done func()) {
+func (tr *Tracker) Saving() (done func()) {
 	count := func(n int) {
-		if k != nil {
-			defer k.change()()
-			k.saving += n
+		if tr != nil {
+			defer tr.change()()
+			tr.saving += n
 		}
 	}
 	count(1)
@@ -178,11 +178,11 @@ func (k *Tracker) Saving() (done func()) {
 }
 
 // Saved extracts the checkpoint from the fetched directory of a stopped worker.
-func (k *Tracker) Saved(ctx context.Context, key wire.Key, site string, store *staging.Store, set staging.Name) error {
-	if k == nil {
+func (tr *Tracker) Saved(ctx context.Context, key wire.Key, site string, store *staging.Store, set staging.Name) error {
+	if tr == nil {
 		return nil
 	}
-	v, wanted := snapshot.New(k.Node.Store), snapshot.InCheckpoint(k.Globs)
+	v, wanted := snapshot.New(tr.Node.Store), snapshot.InCheckpoint(tr.Globs)
 	defer v.Release()
 
 	err := store.Walk(ctx, set, func(f *wire.File, mtime int64) {
@@ -205,35 +205,35 @@ func (k *Tracker) Saved(ctx context.Context, key wire.Key, site string, store *s
 	}
 
 	p := &point{order: orderOf(key.Attempt, math.MaxUint32), step: snapshot.StepOf(ctx, v), site: site, announced: time.Now(), atStop: true, volatile: true}
-	defer k.change()()
-	if u := k.unit(key.Rank); p.order > u.order && u.start.attempt <= key.Attempt {
-		p.name, p.copied = k.Node.Hold(v.Clone()), true
-		k.tickets[p.name.Ticket] = p
-		k.add(key.Rank, p)
+	defer tr.change()()
+	if u := tr.unit(key.Rank); p.order > u.order && u.start.attempt <= key.Attempt {
+		p.name, p.copied = tr.Node.Hold(v.Clone()), true
+		tr.tickets[p.name.Ticket] = p
+		tr.add(key.Rank, p)
 	}
 	return nil
 }
 
 // Wanted answers a pilot's request for the checkpoint that an attempt starts from.
-func (k *Tracker) Wanted(ctx context.Context, from wire.Peer, m *wire.CheckpointWanted) (reply wire.VersionReply, err error) {
-	if v := k.Node.Held(m.Failed); v != nil && v.Intact(ctx, snapshot.Filter{}) {
+func (tr *Tracker) Wanted(ctx context.Context, from wire.Peer, m *wire.CheckpointWanted) (reply wire.VersionReply, err error) {
+	if v := tr.Node.Held(m.Failed); v != nil && v.Intact(ctx, snapshot.Filter{}) {
 		return reply, errors.New("the checkpoint is intact on the launcher, but the pilot cannot download it")
 	}
-	if m.Of.Attempt > 1 || k.takenOver() {
-		k.awaitDepots(ctx)
+	if m.Of.Attempt > 1 || tr.takenOver() {
+		tr.awaitDepots(ctx)
 	}
 
-	defer k.change()()
-	rank, u := m.Of.Rank, k.units[m.Of.Rank]
+	defer tr.change()()
+	rank, u := m.Of.Rank, tr.units[m.Of.Rank]
 	if u == nil || u.newest((*point).safe) == nil {
-		if reply.Wait, err = k.wantEarlier(rank); reply.Wait || err != nil {
+		if reply.Wait, err = tr.wantEarlier(rank); reply.Wait || err != nil {
 			return reply, err
 		}
 	}
 
 	if u == nil {
-		if k.Ranks > 0 && len(k.depots) > 0 {
-			k.Warn(rank, fmt.Sprintf("attempt %d: starting from the beginning, because there is no checkpoint", m.Of.Attempt))
+		if tr.Ranks > 0 && len(tr.depots) > 0 {
+			tr.Warn(rank, fmt.Sprintf("attempt %d: starting from the beginning, because there is no checkpoint", m.Of.Attempt))
 		}
 		return reply, nil
 	}
@@ -242,25 +242,25 @@ func (k *Tracker) Wanted(ctx context.Context, from wire.Peer, m *wire.Checkpoint
 		u.start = start{attempt: m.Of.Attempt, asked: time.Now()}
 	}
 	if p := u.start.point; p != nil && p.name.Ticket == m.Failed {
-		k.Warn(rank, describe(p)+" is damaged or lost, so the previous checkpoint is used")
-		k.drop(u, func(q *point) bool { return q == p })
+		tr.Warn(rank, describe(p)+" is damaged or lost, so the previous checkpoint is used")
+		tr.drop(u, func(q *point) bool { return q == p })
 		u.start.decided = false
 	}
 
 	if !u.start.decided {
-		reply.Wait = k.shouldAwaitNewer(u)
+		reply.Wait = tr.shouldAwaitNewer(u)
 		if reply.Wait {
 			return reply, nil
 		}
-		if err := k.choose(rank, u, from.Site); err != nil {
+		if err := tr.choose(rank, u, from.Site); err != nil {
 			return reply, err
 		}
 	}
 
 	if p := u.start.point; p != nil {
-		reply.Version, reply.From = p.name, k.addresses(p.hub) // the launcher comes last, because its link is the slowest
+		reply.Version, reply.From = p.name, tr.addresses(p.hub) // the launcher comes last, because its link is the slowest
 		if p.atLauncher() {
-			reply.From = append(reply.From, k.addresses(wire.Peer{ID: k.Node.Endpoint.ID()})...)
+			reply.From = append(reply.From, tr.addresses(wire.Peer{ID: tr.Node.Endpoint.ID()})...)
 		}
 		reply.SameSite = p.site == from.Site
 	}
@@ -269,55 +269,55 @@ func (k *Tracker) Wanted(ctx context.Context, from wire.Peer, m *wire.Checkpoint
 
 // shouldAwaitNewer reports whether a starting rank or task should wait for a newer checkpoint that has not
 // been copied yet.
-func (k *Tracker) shouldAwaitNewer(u *unit) bool {
+func (tr *Tracker) shouldAwaitNewer(u *unit) bool {
 	waited := time.Since(u.start.asked)
 	if u.bound > 0 || waited > copyTimeout {
 		return false
 	}
 
 	coming := func(p *point) bool { return p.safe() || p.exists() && p.failures == 0 }
-	best, own := k.best((*point).safe)(u), u.newest((*point).exists)
-	if best != k.best(coming)(u) && (waited < saveTimeout || k.copying > 0) {
+	best, own := tr.best((*point).safe)(u), u.newest((*point).exists)
+	if best != tr.best(coming)(u) && (waited < saveTimeout || tr.copying > 0) {
 		return true
 	}
 	if !u.inGang || own == nil || own == best {
 		return false
 	}
-	return k.saving > 0 || own.atStop && time.Since(own.announced) < saveTimeout
+	return tr.saving > 0 || own.atStop && time.Since(own.announced) < saveTimeout
 }
 
 // choose picks the checkpoint that a rank or task starts from at a site, and reports the choice to the
 // user.
-func (k *Tracker) choose(rank uint32, u *unit, site string) error {
+func (tr *Tracker) choose(rank uint32, u *unit, site string) error {
 	why := "no checkpoint was copied from the previous host in time"
 	if u.inGang {
 		why = "no step has a usable checkpoint for all ranks"
 	}
-	if p := u.newest(func(p *point) bool { return p.site != site && k.staysAtSite(p.site) }); p != nil {
+	if p := u.newest(func(p *point) bool { return p.site != site && tr.staysAtSite(p.site) }); p != nil {
 		why = fmt.Sprintf(`the checkpoint may not be copied from site %s to site %s (keep_data = "here")`, p.site, site)
 		fix := fmt.Sprintf("run the job with --site %s and no other site", p.site)
 		if wire.IsGuest(p.site) {
 			why = "a guest's checkpoint is restored elsewhere only with --trust-guests"
 			fix = "add --trust-guests, or remove --guests"
 		}
-		for _, other := range k.units {
+		for _, other := range tr.units {
 			// This rank cannot restart from the beginning, because the other rank would resume from its
 			// checkpoint.
 			if u.inGang && other.inGang && other != u {
 				return hint.Errorf(errors.New(why), "%s", fix)
 			}
 		}
-		k.drop(u, func(*point) bool { return true })
+		tr.drop(u, func(*point) bool { return true })
 	}
 
 	text := "starting from the beginning, because " + why
-	if p := k.decide(u); p != nil {
+	if p := tr.decide(u); p != nil {
 		text = "resuming from " + describe(p)
-		if p.order < orderOf(1, 0) && !k.takenOver() {
-			text = hint.Add(text+" of an earlier run", "to start from the beginning, first remove "+filepath.Join(k.Out.Name(), DirName))
+		if p.order < orderOf(1, 0) && !tr.takenOver() {
+			text = hint.Add(text+" of an earlier run", "to start from the beginning, first remove "+filepath.Join(tr.Out.Name(), DirName))
 		}
 	}
-	k.Warn(rank, fmt.Sprintf("attempt %d: %s", u.start.attempt, text))
+	tr.Warn(rank, fmt.Sprintf("attempt %d: %s", u.start.attempt, text))
 	return nil
 }
 
@@ -329,51 +329,51 @@ func describe(p *point) string {
 }
 
 // Has reports whether a rank has ever had a checkpoint, or a hub may have stored one for it.
-func (k *Tracker) Has(rank uint32) bool {
-	if k == nil {
+func (tr *Tracker) Has(rank uint32) bool {
+	if tr == nil {
 		return false
 	}
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	return k.units[rank] != nil || len(k.depots) > 0
+	tr.mu.Lock()
+	defer tr.mu.Unlock()
+	return tr.units[rank] != nil || len(tr.depots) > 0
 }
 
 // Done records that a worker or task has succeeded and its result has been delivered. Its checkpoints are
 // dropped.
-func (k *Tracker) Done(rank uint32) {
-	if k == nil {
+func (tr *Tracker) Done(rank uint32) {
+	if tr == nil {
 		return
 	}
-	defer k.change()()
-	k.done++
-	k.runners[rank] = runner{attempt: math.MaxUint32}
-	if u := k.units[rank]; u != nil {
-		last := k.status(rank, u.newest((*point).safe))
+	defer tr.change()()
+	tr.done++
+	tr.runners[rank] = runner{attempt: math.MaxUint32}
+	if u := tr.units[rank]; u != nil {
+		last := tr.status(rank, u.newest((*point).safe))
 		last.Done = true
-		k.Emit(last)
-		k.drop(u, func(*point) bool { return true })
-		delete(k.units, rank)
+		tr.Emit(last)
+		tr.drop(u, func(*point) bool { return true })
+		delete(tr.units, rank)
 	}
 }
 
 // Down records that nodes are gone, together with the checkpoint copies that they stored.
-func (k *Tracker) Down(peers []wire.Peer) {
-	if k == nil {
+func (tr *Tracker) Down(peers []wire.Peer) {
+	if tr == nil {
 		return
 	}
-	defer k.change()()
+	defer tr.change()()
 
 	gone := make(map[wire.NodeID]bool)
 	for _, p := range peers {
 		gone[p.ID] = true
-		delete(k.unwanted, p.ID)
-		if d := k.depots[p.ID]; d != nil {
+		delete(tr.unwanted, p.ID)
+		if d := tr.depots[p.ID]; d != nil {
 			d.awaited = time.Now().Add(-depotTimeout)
 		}
 	}
-	k.hubs = slices.DeleteFunc(k.hubs, func(p wire.Peer) bool { return gone[p.ID] })
+	tr.hubs = slices.DeleteFunc(tr.hubs, func(p wire.Peer) bool { return gone[p.ID] })
 
-	for _, u := range k.units {
+	for _, u := range tr.units {
 		for _, p := range u.points {
 			for _, holder := range []*wire.Peer{&p.origin, &p.hub} {
 				if gone[holder.ID] {
@@ -386,45 +386,45 @@ func (k *Tracker) Down(peers []wire.Peer) {
 }
 
 // Close writes the launcher's checkpoints into the output directory, and then drops all checkpoints.
-func (k *Tracker) Close(ctx context.Context) {
-	if k == nil {
+func (tr *Tracker) Close(ctx context.Context) {
+	if tr == nil {
 		return
 	}
 
-	k.stop()
-	k.running.Wait()
-	k.exportAll(ctx, false)
+	tr.stop()
+	tr.running.Wait()
+	tr.exportAll(ctx, false)
 
-	k.mu.Lock()
-	defer k.mu.Unlock()
+	tr.mu.Lock()
+	defer tr.mu.Unlock()
 	written := false
-	for rank, u := range k.units {
-		last := k.status(rank, nil)
-		if p := k.exported[rank]; p != nil {
-			last, written = k.status(rank, p), true
-			last.Site, last.Path = "", k.dirOf(rank)
+	for rank, u := range tr.units {
+		last := tr.status(rank, nil)
+		if p := tr.exported[rank]; p != nil {
+			last, written = tr.status(rank, p), true
+			last.Site, last.Path = "", tr.dirOf(rank)
 		}
-		k.Emit(last)
-		k.drop(u, func(*point) bool { return true })
+		tr.Emit(last)
+		tr.drop(u, func(*point) bool { return true })
 	}
 
-	if k.added == 0 && !k.takenOver() {
-		k.Emit(record.Noted{Text: "--checkpoint: no checkpoint was taken, because no matching file was complete while the program was running"})
+	if tr.added == 0 && !tr.takenOver() {
+		tr.Emit(record.Noted{Text: "--checkpoint: no checkpoint was taken, because no matching file was complete while the program was running"})
 	}
 	if written {
-		k.Emit(record.Noted{Text: "the last checkpoints of unfinished workers and tasks are in " + filepath.Join(k.Out.Name(), DirName)})
+		tr.Emit(record.Noted{Text: "the last checkpoints of unfinished workers and tasks are in " + filepath.Join(tr.Out.Name(), DirName)})
 	}
 }
 
 // isLocal reports whether a site is on this machine.
-func (k *Tracker) isLocal(name string) bool {
-	return slices.ContainsFunc(k.Sites(), func(s *sites.Site) bool { return s.Name == name && !k.Remote(s) })
+func (tr *Tracker) isLocal(name string) bool {
+	return slices.ContainsFunc(tr.Sites(), func(s *sites.Site) bool { return s.Name == name && !tr.Remote(s) })
 }
 
 // staysAtSite reports whether the checkpoints of a site must not be restored at other sites.
-func (k *Tracker) staysAtSite(name string) bool {
+func (tr *Tracker) staysAtSite(name string) bool {
 	if wire.IsGuest(name) {
-		return !k.TrustGuests
+		return !tr.TrustGuests
 	}
-	return slices.ContainsFunc(k.Sites(), func(s *sites.Site) bool { return s.Name == name && s.DataStaysAtSite })
+	return slices.ContainsFunc(tr.Sites(), func(s *sites.Site) bool { return s.Name == name && s.DataStaysAtSite })
 }

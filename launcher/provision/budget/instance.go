@@ -38,44 +38,44 @@ type Instance struct {
 }
 
 // Listed updates the planner with a listing of the site's instances.
-func (s *Planner) Listed(l iaas.Listing) {
+func (planner *Planner) Listed(l iaas.Listing) {
 	for _, t := range l.Resources {
-		if t.Kind == iaas.KindInstance && t.Order >= 1 && t.Order <= len(s.orders) {
-			s.observe(l.Now, t)
+		if t.Kind == iaas.KindInstance && t.Order >= 1 && t.Order <= len(planner.orders) {
+			planner.observe(l.Now, t)
 		}
 	}
-	for _, in := range s.live {
+	for _, in := range planner.live {
 		if in.state == ending && in.terminateAccepted && l.Now.Sub(in.lastListed) >= iaas.Lag {
-			s.markGone(l.Now, in)
+			planner.markGone(l.Now, in)
 		}
 	}
-	s.live = slices.DeleteFunc(s.live, func(in *Instance) bool { return in.state == gone })
-	for _, o := range s.orders {
-		o.listingGap = o.listingGap || l.Now.Sub(s.listed) > listingRetention
-		o.settle(l.Now, s.cfg.Fleets)
+	planner.live = slices.DeleteFunc(planner.live, func(in *Instance) bool { return in.state == gone })
+	for _, o := range planner.orders {
+		o.listingGap = o.listingGap || l.Now.Sub(planner.listed) > listingRetention
+		o.settle(l.Now, planner.cfg.Fleets)
 	}
-	s.listed, s.listingWanted = l.Now, false
+	planner.listed, planner.listingWanted = l.Now, false
 }
 
 // Woke restarts the instances' timeouts after the launcher has slept. It could neither log in to an instance
 // nor see it work during that time.
-func (s *Planner) Woke(now time.Time) {
-	for _, in := range s.live {
+func (planner *Planner) Woke(now time.Time) {
+	for _, in := range planner.live {
 		in.since = now
 		in.worked = in.worked || in.state == serving
 	}
 }
 
-func (s *Planner) observe(now time.Time, t iaas.Resource) {
-	in := s.byID[t.ID]
+func (planner *Planner) observe(now time.Time, t iaas.Resource) {
+	in := planner.byID[t.ID]
 	if in == nil {
-		o := s.orders[t.Order-1]
+		o := planner.orders[t.Order-1]
 		in = &Instance{Order: o, Cost: o.Each, since: now}
-		overLimit := !o.waiting && s.Count() >= s.cfg.Instances
+		overLimit := !o.waiting && planner.Count() >= planner.cfg.Instances
 		if o.unseen() == 0 || o.closing || overLimit {
 			in.state = ending
 		}
-		s.byID[t.ID], s.live, o.instances = in, append(s.live, in), append(o.instances, in)
+		planner.byID[t.ID], planner.live, o.instances = in, append(planner.live, in), append(o.instances, in)
 	}
 	if in.state == gone {
 		return
@@ -85,48 +85,48 @@ func (s *Planner) observe(now time.Time, t iaas.Resource) {
 
 	if t.State != iaas.Alive && in.state < ending {
 		switch {
-		case now.Sub(s.listed) >= LoginTimeout: // the instance's timers terminated it while the launcher was disconnected
+		case now.Sub(planner.listed) >= LoginTimeout: // the instance's timers terminated it while the launcher was disconnected
 		case in.state < serving:
-			s.diagnose(in)
+			planner.diagnose(in)
 		case in.state == serving:
 			why := fmt.Sprintf("it crashed, was terminated by someone else, or used up its traffic quota of %d MB", in.Order.Traffic/1e6)
 			if t.Ended.Text != "" {
 				why += "; the provider says: " + t.Ended.Message()
 			}
-			s.fail(in.Order, fmt.Sprintf("instance %s stopped unexpectedly: %s", in.ID, why))
+			planner.fail(in.Order, fmt.Sprintf("instance %s stopped unexpectedly: %s", in.ID, why))
 		}
-		s.end(in)
+		planner.end(in)
 	}
 
-	hasAddresses := (t.Public.IsValid() || s.cfg.Private) && t.Private.IsValid()
+	hasAddresses := (t.Public.IsValid() || planner.cfg.Private) && t.Private.IsValid()
 	switch {
 	case t.State == iaas.Gone:
-		s.markGone(now, in)
+		planner.markGone(now, in)
 		return
 	case in.state == booting && !in.connectEmitted && hasAddresses:
 		in.connectEmitted = true
-		s.fx.Connect = append(s.fx.Connect, in)
+		planner.fx.Connect = append(planner.fx.Connect, in)
 	}
 	in.lastListed = now
 }
 
 // diagnose asks the caller why an instance has failed before its pilot joined. One instance of each order is
 // enough, because the others have the same settings.
-func (s *Planner) diagnose(in *Instance) {
+func (planner *Planner) diagnose(in *Instance) {
 	if !in.Order.diagnosed {
 		in.Order.diagnosed = true
-		s.undiagnosed++
-		s.fx.Diagnose = append(s.fx.Diagnose, in)
+		planner.undiagnosed++
+		planner.fx.Diagnose = append(planner.fx.Diagnose, in)
 	}
 }
 
 // Diagnosed records the explanation for an instance in [Effects.Diagnose].
-func (s *Planner) Diagnosed(in *Instance, reason string) {
-	s.undiagnosed--
+func (planner *Planner) Diagnosed(in *Instance, reason string) {
+	planner.undiagnosed--
 	if cause := in.Ended.Cause; cause == iaas.Busy || cause == iaas.Capacity { // not caused by the site's settings
-		s.fail(in.Order, reason)
+		planner.fail(in.Order, reason)
 	} else {
-		s.failEarly(in.Order, reason)
+		planner.failEarly(in.Order, reason)
 	}
 }
 
@@ -141,101 +141,101 @@ func (in *Instance) hourly() iaas.Money {
 
 // markGone marks an instance as terminated, and releases the unused part of the money that was reserved
 // for it.
-func (s *Planner) markGone(now time.Time, in *Instance) {
+func (planner *Planner) markGone(now time.Time, in *Instance) {
 	o, hourly := in.Order, in.hourly()
 	in.state, in.Cost = gone, o.rent(hourly, now)+in.traffic
 	if in.lastListed.After(o.Expires.Add(Slack)) {
 		in.Cost = hourly.For(now.Sub(o.at)) + in.traffic
-		s.Stop(fmt.Errorf("instance %s ran past its lifetime, so the spending cap cannot be enforced at this provider", in.ID))
+		planner.Stop(fmt.Errorf("instance %s ran past its lifetime, so the spending cap cannot be enforced at this provider", in.ID))
 	}
-	s.fx.Gone = append(s.fx.Gone, in)
+	planner.fx.Gone = append(planner.fx.Gone, in)
 }
 
-func (s *Planner) end(in *Instance) {
-	in.state, s.blocked = max(in.state, ending), nil
-	if s.head == in {
-		s.head = nil
+func (planner *Planner) end(in *Instance) {
+	in.state, planner.blocked = max(in.state, ending), nil
+	if planner.head == in {
+		planner.head = nil
 	}
 }
 
 // Ready records that the launcher has logged in to an instance, and reports whether the instance is still
 // wanted. The caller may run programs there only if it is, because programs send traffic that costs money.
-func (s *Planner) Ready(now time.Time, id string) bool {
-	in := s.byID[id]
+func (planner *Planner) Ready(now time.Time, id string) bool {
+	in := planner.byID[id]
 	if in == nil || in.state != booting {
 		return false
 	}
-	in.state, in.since, in.traffic = ready, now, s.cfg.trafficCost(in.Order.Traffic)
-	s.chooseHead()
+	in.state, in.since, in.traffic = ready, now, planner.cfg.trafficCost(in.Order.Traffic)
+	planner.chooseHead()
 	return true
 }
 
 // Joined records that the pilot of an instance is up.
-func (s *Planner) Joined(now time.Time, id string) {
-	if in := s.byID[id]; in != nil && in.state == ready {
+func (planner *Planner) Joined(now time.Time, id string) {
+	if in := planner.byID[id]; in != nil && in.state == ready {
 		in.state, in.since, in.joined = serving, now, now
-		if s.firstFailure != nil {
-			s.warn("%v", s.firstFailure)
+		if planner.firstFailure != nil {
+			planner.warn("%v", planner.firstFailure)
 		}
-		s.proven, s.firstFailure = true, nil
+		planner.proven, planner.firstFailure = true, nil
 	}
 }
 
 // Left records that the pilot of an instance has exited cleanly. If reclaimed is set, the provider is
 // reclaiming the spot instance. The planner then lets the provider terminate it, because the provider may
 // not charge for it in that case.
-func (s *Planner) Left(now time.Time, id string, reclaimed bool) {
-	in := s.byID[id]
+func (planner *Planner) Left(now time.Time, id string, reclaimed bool) {
+	in := planner.byID[id]
 	if in == nil || in.state >= relaying {
 		return
 	}
 	if in.worked {
-		s.failures = 0
+		planner.failures = 0
 	}
-	in.state, s.blocked = relaying, nil
+	in.state, planner.blocked = relaying, nil
 	if reclaimed {
-		s.noCapacityUntil[market{in.Type, true}], in.due = now.Add(NoCapacityPause), now.Add(spotNotice)
-		s.end(in)
+		planner.noCapacityUntil[market{in.Type, true}], in.due = now.Add(NoCapacityPause), now.Add(spotNotice)
+		planner.end(in)
 	}
 }
 
 // Failed records that an instance is unusable, and schedules its termination.
-func (s *Planner) Failed(id, reason string) { s.giveUp(id, reason, s.failEarly) }
+func (planner *Planner) Failed(id, reason string) { planner.giveUp(id, reason, planner.failEarly) }
 
 // Interrupted is like [Planner.Failed] for a temporary cause, such as a lost connection. The instance is
 // replaced even if no pilot of the site has joined yet.
-func (s *Planner) Interrupted(id, reason string) { s.giveUp(id, reason, s.fail) }
+func (planner *Planner) Interrupted(id, reason string) { planner.giveUp(id, reason, planner.fail) }
 
-func (s *Planner) giveUp(id, reason string, fail func(*Order, string)) {
-	if in := s.byID[id]; in != nil && in.state < ending {
+func (planner *Planner) giveUp(id, reason string, fail func(*Order, string)) {
+	if in := planner.byID[id]; in != nil && in.state < ending {
 		fail(in.Order, fmt.Sprintf("gave up on instance %s: %s", id, reason))
-		s.end(in)
+		planner.end(in)
 	}
 }
 
 // Sealed records the final number of bytes that an instance has sent to the internet (out) and to other
 // subnets (inner). The instance must be unable to send more.
-func (s *Planner) Sealed(id string, out, inner int64) {
-	if in := s.byID[id]; in != nil && out >= 0 && inner >= 0 {
+func (planner *Planner) Sealed(id string, out, inner int64) {
+	if in := planner.byID[id]; in != nil && out >= 0 && inner >= 0 {
 		quota := in.Order.Traffic
-		in.traffic = min(in.traffic, s.cfg.Fees.Out.Of(min(out, quota))+s.cfg.Fees.Inner.Of(min(inner, InnerTraffic*quota)))
+		in.traffic = min(in.traffic, planner.cfg.Fees.Out.Of(min(out, quota))+planner.cfg.Fees.Inner.Of(min(inner, InnerTraffic*quota)))
 	}
 }
 
 // Terminated records that the provider has accepted a call to terminate the instances, or does not know
 // them.
-func (s *Planner) Terminated(list []*Instance) {
+func (planner *Planner) Terminated(list []*Instance) {
 	for _, in := range list {
 		in.terminateAccepted = true
 	}
 }
 
 // Head returns the ID of the instance that is to run the site's hub, or "" if there is none yet.
-func (s *Planner) Head() string {
-	if s.head == nil {
+func (planner *Planner) Head() string {
+	if planner.head == nil {
 		return ""
 	}
-	return s.head.ID
+	return planner.head.ID
 }
 
 // betterHead reports whether an instance of order a suits the hub better than one of order b.
@@ -248,13 +248,13 @@ func betterHead(a, b *Order) bool {
 
 // chooseHead picks the instance for the hub. It prefers an on-demand instance, and then the longest
 // lifetime. It waits for an on-demand instance only while no pilot needs a hub.
-func (s *Planner) chooseHead() {
-	if s.head != nil {
+func (planner *Planner) chooseHead() {
+	if planner.head != nil {
 		return
 	}
 
 	var best *Instance
-	for _, in := range s.live {
+	for _, in := range planner.live {
 		if in.state < ready || in.state > finishing {
 			continue
 		}
@@ -263,87 +263,87 @@ func (s *Planner) chooseHead() {
 		}
 	}
 
-	better := slices.ContainsFunc(s.orders, func(o *Order) bool { return !o.Spot && (o.awaited() || o.inUse()) })
+	better := slices.ContainsFunc(planner.orders, func(o *Order) bool { return !o.Spot && (o.awaited() || o.inUse()) })
 	hasPilot := func(in *Instance) bool { return in.state == serving || in.state == finishing }
 	if best == nil {
 		return
 	}
-	if !best.Order.Spot || !better || s.has(hasPilot) {
-		s.head = best
+	if !best.Order.Spot || !better || planner.has(hasPilot) {
+		planner.head = best
 	}
 }
 
 // needed reports whether other sites, or other instances in states up to upTo, depend on the hub of in.
-func (s *Planner) needed(in *Instance, upTo state) bool {
-	mayBeHead := in == s.head || s.head == nil && in.state < serving
-	if s.public && mayBeHead {
+func (planner *Planner) needed(in *Instance, upTo state) bool {
+	mayBeHead := in == planner.head || planner.head == nil && in.state < serving
+	if planner.public && mayBeHead {
 		return true
 	}
-	return in == s.head && s.has(func(other *Instance) bool { return other != in && other.state <= upTo })
+	return in == planner.head && planner.has(func(other *Instance) bool { return other != in && other.state <= upTo })
 }
 
-func (s *Planner) tickInstance(now time.Time, in *Instance, d Demand) {
+func (planner *Planner) tickInstance(now time.Time, in *Instance, d Demand) {
 	noAddress := !in.connectEmitted && !in.Public.IsValid() && in.lastListed.Sub(in.since) >= addressTimeout
 	switch waited := now.Sub(in.since); {
 	case in.state == ending:
 	case !now.Before(in.Order.Expires):
-		s.end(in)
+		planner.end(in)
 	case in.state == booting && (waited >= LoginTimeout || noAddress):
-		s.diagnose(in)
-		s.end(in)
+		planner.diagnose(in)
+		planner.end(in)
 	case in.state == ready && waited >= JoinTimeout:
-		s.Failed(in.ID, fmt.Sprintf("its pilot did not connect within %.0f minutes", JoinTimeout.Minutes()))
+		planner.Failed(in.ID, fmt.Sprintf("its pilot did not connect within %.0f minutes", JoinTimeout.Minutes()))
 	case in.state >= serving && d.Busy[in.ID]:
-		in.since, in.worked = now, now.Sub(in.joined) >= time.Minute || s.cfg.Linger
-	case in.state == serving && d.Opened > 0 && s.cfg.Linger:
+		in.since, in.worked = now, now.Sub(in.joined) >= time.Minute || planner.cfg.Linger
+	case in.state == serving && d.Opened > 0 && planner.cfg.Linger:
 		// A short job may have come and gone between two ticks. If it did not need the instance, shrink releases it.
 		in.since = now
-	case in.state == serving && d.Min > 1 && s.expectsPilots():
+	case in.state == serving && d.Min > 1 && planner.expectsPilots():
 		// Not idle: the job cannot start until other instances have booted.
 		in.since = now
-	case in.state == serving && waited >= s.cfg.Idle && !s.needed(in, serving):
+	case in.state == serving && waited >= planner.cfg.Idle && !planner.needed(in, serving):
 		if !in.worked {
-			s.fail(in.Order, fmt.Sprintf("instance %s was rented, but the job did not use it", in.ID))
+			planner.fail(in.Order, fmt.Sprintf("instance %s was rented, but the job did not use it", in.ID))
 		}
-		s.finish(now, in)
-	case in.state == finishing && waited >= max(s.cfg.Idle, time.Minute):
+		planner.finish(now, in)
+	case in.state == finishing && waited >= max(planner.cfg.Idle, time.Minute):
 		// The pilot was asked to exit, but has not done so in time.
 		in.state = relaying
-	case in.state == relaying && !s.needed(in, finishing):
-		s.end(in)
+	case in.state == relaying && !planner.needed(in, finishing):
+		planner.end(in)
 	}
 
 	terminating := in.terminateAccepted && in.State == iaas.Ending
 	if in.state == ending && !now.Before(in.due) && !terminating {
 		in.due = now.Add(retryPause + fastListInterval)
-		s.fx.Terminate = append(s.fx.Terminate, in)
+		planner.fx.Terminate = append(planner.fx.Terminate, in)
 	}
 }
 
-func (s *Planner) finish(now time.Time, in *Instance) {
+func (planner *Planner) finish(now time.Time, in *Instance) {
 	in.state, in.since = finishing, now
-	s.fx.Finish = append(s.fx.Finish, in)
+	planner.fx.Finish = append(planner.fx.Finish, in)
 }
 
 // peakDemand returns the number of workers for which the site retains instances. If more jobs may come, that
 // is the most that were wanted during the last Idle.
-func (s *Planner) peakDemand(now time.Time, d Demand) int {
-	if !s.cfg.Linger {
+func (planner *Planner) peakDemand(now time.Time, d Demand) int {
+	if !planner.cfg.Linger {
 		return d.Want
 	}
 	want := max(d.Want, d.Opened)
-	s.wanted = slices.DeleteFunc(s.wanted, func(w wantedAt) bool { return w.workers <= want || now.Sub(w.time) >= s.cfg.Idle })
-	s.wanted = append(s.wanted, wantedAt{now, want})
-	return s.wanted[0].workers
+	planner.wanted = slices.DeleteFunc(planner.wanted, func(w wantedAt) bool { return w.workers <= want || now.Sub(w.time) >= planner.cfg.Idle })
+	planner.wanted = append(planner.wanted, wantedAt{now, want})
+	return planner.wanted[0].workers
 }
 
 // shrink releases instances whose workers fit elsewhere: first those without a pilot, then those without
 // work, and last the one that runs the hub. It never interrupts a running worker.
-func (s *Planner) shrink(now time.Time, d Demand) {
+func (planner *Planner) shrink(now time.Time, d Demand) {
 	// Surplus capacity in workers, with and without the pilots that have not joined yet.
-	want := s.peakDemand(now, d)
-	spare, spareNow := s.room(d)-want, d.Others-want
-	for _, site := range s.budget.sites {
+	want := planner.peakDemand(now, d)
+	spare, spareNow := planner.room(d)-want, d.Others-want
+	for _, site := range planner.budget.sites {
 		for _, in := range site.live {
 			if in.state == serving {
 				spareNow += in.Order.Types[0].Workers
@@ -352,16 +352,16 @@ func (s *Planner) shrink(now time.Time, d Demand) {
 	}
 
 	for pass := range 3 {
-		for _, in := range slices.Backward(s.live) {
+		for _, in := range slices.Backward(planner.live) {
 			workers := in.Order.Types[0].Workers
 			mayFinish := pass == 2 || pass == 1 && !d.Busy[in.ID]
 			switch {
-			case workers > spare || s.needed(in, serving):
+			case workers > spare || planner.needed(in, serving):
 			case in.state < serving:
-				s.end(in)
+				planner.end(in)
 				spare -= workers
 			case in.state == serving && workers <= spareNow && mayFinish:
-				s.finish(now, in)
+				planner.finish(now, in)
 				spare, spareNow = spare-workers, spareNow-workers
 			}
 		}
@@ -369,22 +369,22 @@ func (s *Planner) shrink(now time.Time, d Demand) {
 }
 
 // Shutdown records that the run has ended and that the caller is removing all resources.
-func (s *Planner) Shutdown() {
-	for _, o := range s.orders {
+func (planner *Planner) Shutdown() {
+	for _, o := range planner.orders {
 		o.waiting, o.closing = false, true
 	}
-	for _, in := range s.live {
-		s.end(in)
+	for _, in := range planner.live {
+		planner.end(in)
 	}
 }
 
 // Removed records that all resources of the site were gone at time now. After that, all costs are final.
-func (s *Planner) Removed(now time.Time) {
-	for _, in := range s.live {
-		s.markGone(now, in)
+func (planner *Planner) Removed(now time.Time) {
+	for _, in := range planner.live {
+		planner.markGone(now, in)
 	}
-	s.live = nil
-	for _, o := range s.orders {
+	planner.live = nil
+	for _, o := range planner.orders {
 		o.unseenCost = min(o.unseenCost, o.rent(o.Hourly(), now))
 	}
 }

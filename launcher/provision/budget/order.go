@@ -50,73 +50,73 @@ func (q Quote) Names() (names []string) {
 
 // grow orders instances while the job needs more workers, or while other sites need a public hub and none
 // exists.
-func (s *Planner) grow(now time.Time, d Demand) {
-	s.blocked = nil
-	forHub := s.hubNeededAt.Equal(now) && s.head == nil && s.Count() == 0
+func (planner *Planner) grow(now time.Time, d Demand) {
+	planner.blocked = nil
+	forHub := planner.hubNeededAt.Equal(now) && planner.head == nil && planner.Count() == 0
 	if d.Want <= d.Others && !forHub {
-		s.shortSince = time.Time{}
+		planner.shortSince = time.Time{}
 		return
 	}
 
-	if s.shortSince.IsZero() {
-		s.shortSince = now
+	if planner.shortSince.IsZero() {
+		planner.shortSince = now
 	}
-	if len(s.orders) >= MaxOrders {
-		s.Stop(fmt.Errorf("the run reached the limit of %d requests for instances", MaxOrders))
+	if len(planner.orders) >= MaxOrders {
+		planner.Stop(fmt.Errorf("the run reached the limit of %d requests for instances", MaxOrders))
 	}
 
-	room := s.room(d)
-	want, least, after := d.Want-room, d.Min-room, s.cfg.After
+	room := planner.room(d)
+	want, least, after := d.Want-room, d.Min-room, planner.cfg.After
 	if forHub {
 		want, least, after = 1, 1, 0
 	}
-	if want <= 0 || s.err != nil {
+	if want <= 0 || planner.err != nil {
 		return
 	}
 
-	if s.undiagnosed > 0 || s.firstFailure != nil { // new instances would probably fail in the same way
-		s.orderable = 0
+	if planner.undiagnosed > 0 || planner.firstFailure != nil { // new instances would probably fail in the same way
+		planner.orderable = 0
 		return
 	}
 
 	cheaper := false
-	for _, other := range s.budget.sites {
-		if other != s && !forHub && !d.Sole {
+	for _, other := range planner.budget.sites {
+		if other != planner && !forHub && !d.Sole {
 			least -= other.orderable
-			cheaper = cheaper || other.orderable > 0 && other.cfg.workerPrice() < s.cfg.workerPrice()
+			cheaper = cheaper || other.orderable > 0 && other.cfg.workerPrice() < planner.cfg.workerPrice()
 		}
 	}
 
 	// If several cloud sites become ready to order instances at about the same time, the cheapest site
 	// orders first.
-	wait := max(after-now.Sub(s.shortSince), s.pausedUntil.Sub(now))
-	s.orderable = 0
+	wait := max(after-now.Sub(planner.shortSince), planner.pausedUntil.Sub(now))
+	planner.orderable = 0
 	if wait > fastListInterval {
 		return
 	}
 
-	types := slices.DeleteFunc(slices.Clone(s.cfg.Types), func(t Type) bool { return now.Before(s.noCapacityUntil[market{t.Name, false}]) })
-	s.orderable = s.quote(types, want, 1).workers()
-	switch q := s.quote(types, want, least); {
+	types := slices.DeleteFunc(slices.Clone(planner.cfg.Types), func(t Type) bool { return now.Before(planner.noCapacityUntil[market{t.Name, false}]) })
+	planner.orderable = planner.quote(types, want, 1).workers()
+	switch q := planner.quote(types, want, least); {
 	case q.Count == 0:
-		s.blocked = s.explainNoOrder(d, want, least)
-	case now.Sub(s.listed) > 2*slowListInterval: // an order needs the provider's current time, which comes from a listing
-		if s.listingWanted && now.Sub(s.shortSince) > after+slowListInterval {
-			s.orderable = 0 // the provider does not answer, so more expensive sites need not wait
+		planner.blocked = planner.explainNoOrder(d, want, least)
+	case now.Sub(planner.listed) > 2*slowListInterval: // an order needs the provider's current time, which comes from a listing
+		if planner.listingWanted && now.Sub(planner.shortSince) > after+slowListInterval {
+			planner.orderable = 0 // the provider does not answer, so more expensive sites need not wait
 		}
-		s.listingWanted = true
+		planner.listingWanted = true
 	case !cheaper && wait <= 0:
-		s.place(now, q)
+		planner.place(now, q)
 	}
 }
 
 // explainNoOrder explains why nothing can be ordered; it returns nil if waiting may help.
-func (s *Planner) explainNoOrder(d Demand, want, least int) error {
-	if s.quota.known() && s.quotaRoom() < max(1, least) {
-		return s.explainQuota(d, least)
+func (planner *Planner) explainNoOrder(d Demand, want, least int) error {
+	if planner.quota.known() && planner.quotaRoom() < max(1, least) {
+		return planner.explainQuota(d, least)
 	}
 
-	for _, site := range s.budget.sites {
+	for _, site := range planner.budget.sites {
 		unresolved := func(o *Order) bool { return !o.settled && !o.waiting && o.unseen() > 0 }
 		if site.has(func(in *Instance) bool { return in.state == ending }) ||
 			slices.ContainsFunc(site.orders, func(o *Order) bool { return unresolved(o) && !o.inUse() }) {
@@ -124,19 +124,19 @@ func (s *Planner) explainNoOrder(d Demand, want, least int) error {
 		}
 	}
 
-	instances, workers := s.capacity()
-	switch some := s.Quote(want, 1); {
-	case s.Quote(want, least).Count > 0, some.Count > 0 && d.More:
+	instances, workers := planner.capacity()
+	switch some := planner.Quote(want, 1); {
+	case planner.Quote(want, least).Count > 0, some.Count > 0 && d.More:
 		return nil
 	case some.Count > 0:
-		err := fmt.Errorf("the job needs %d more workers to start, which exceeds the limit of %d instances or the remaining budget of %v", least, s.cfg.Instances, s.free())
+		err := fmt.Errorf("the job needs %d more workers to start, which exceeds the limit of %d instances or the remaining budget of %v", least, planner.cfg.Instances, planner.free())
 		return hint.Errorf(err, "raise the limits with --set pilots=N and --max-cost DOLLARS")
-	case instances >= s.cfg.Instances, s.cfg.Workers > 0 && workers >= s.cfg.Workers:
+	case instances >= planner.cfg.Instances, planner.cfg.Workers > 0 && workers >= planner.cfg.Workers:
 		return ErrFull
 	}
 
-	err := fmt.Errorf("%w: the remaining %v is not enough for another instance", ErrCap, max(0, s.free()))
-	if s.cfg.Cap > 0 {
+	err := fmt.Errorf("%w: the remaining %v is not enough for another instance", ErrCap, max(0, planner.free()))
+	if planner.cfg.Cap > 0 {
 		return hint.Errorf(err, "raise the caps with --max-cost DOLLARS and --set max_cost=DOLLARS")
 	}
 	return hint.Errorf(err, "raise the cap with --max-cost DOLLARS")
@@ -150,34 +150,34 @@ var (
 
 // place reserves the money for a quote and orders its instances. It ensures that one instance, which can
 // run the hub, is an on-demand (not spot) instance and outlives the others.
-func (s *Planner) place(now time.Time, q Quote) {
+func (planner *Planner) place(now time.Time, q Quote) {
 	var headLeft time.Duration
-	for _, o := range s.orders {
+	for _, o := range planner.orders {
 		if !o.Spot && (o.awaited() || o.inUse()) {
 			headLeft = max(headLeft, o.Expires.Sub(now))
 		}
 	}
 	onDemand := 1
-	if headLeft >= max(s.cfg.MinLifetime, q.Lifetime/2) {
+	if headLeft >= max(planner.cfg.MinLifetime, q.Lifetime/2) {
 		onDemand, q.Lifetime = 0, min(q.Lifetime, headLeft)
 	}
 
 	spot := q
-	spot.Types = slices.DeleteFunc(slices.Clone(q.Types), func(t Type) bool { return now.Before(s.noCapacityUntil[market{t.Name, true}]) })
-	if !s.cfg.Spot || len(spot.Types) == 0 {
+	spot.Types = slices.DeleteFunc(slices.Clone(q.Types), func(t Type) bool { return now.Before(planner.noCapacityUntil[market{t.Name, true}]) })
+	if !planner.cfg.Spot || len(spot.Types) == 0 {
 		onDemand = q.Count
 	}
 	spot.Count, q.Count = q.Count-onDemand, onDemand
 
 	for i, q := range []Quote{q, spot} {
 		if q.Count > 0 {
-			q.Each = s.cfg.ceiling(q.Hourly(), q)
-			o := &Order{Quote: q, Number: len(s.orders) + 1, Spot: i == 1, Expires: now.Add(q.Lifetime), at: now, lastCall: now, unseenCost: q.Each, waiting: true}
-			s.orders = append(s.orders, o)
-			s.fx.Launch = append(s.fx.Launch, o)
+			q.Each = planner.cfg.ceiling(q.Hourly(), q)
+			o := &Order{Quote: q, Number: len(planner.orders) + 1, Spot: i == 1, Expires: now.Add(q.Lifetime), at: now, lastCall: now, unseenCost: q.Each, waiting: true}
+			planner.orders = append(planner.orders, o)
+			planner.fx.Launch = append(planner.fx.Launch, o)
 		}
 	}
-	s.listRequested = time.Time{}
+	planner.listRequested = time.Time{}
 }
 
 func (o *Order) inUse() bool {
@@ -185,22 +185,22 @@ func (o *Order) inUse() bool {
 }
 
 // Launched records the provider's answer to an order.
-func (s *Planner) Launched(now time.Time, o *Order, r iaas.Refusal) {
+func (planner *Planner) Launched(now time.Time, o *Order, r iaas.Refusal) {
 	switch {
 	case r.Cause == "":
 		o.unanswered = false
 	case !o.unanswered: // ignore a refusal after a call without a reply, because that call may have succeeded
 		o.waiting, o.settled, o.unseenCost = false, true, 0
-		s.refused(now, o, r)
+		planner.refused(now, o, r)
 	}
 }
 
 // Unanswered records that the provider may or may not have accepted an order.
-func (s *Planner) Unanswered(o *Order) { o.unanswered = true }
+func (planner *Planner) Unanswered(o *Order) { o.unanswered = true }
 
 // Explained handles the state of an order's fleet. Until the order has timed out, it acts only if the fleet
 // has failed, the provider has given a reason, and all instances that did start are listed.
-func (s *Planner) Explained(now time.Time, o *Order, p iaas.Progress) {
+func (planner *Planner) Explained(now time.Time, o *Order, p iaas.Progress) {
 	refused := p.Failed && p.Refusal.Cause != "" && len(o.instances) >= p.Started
 	keepsWaiting := o.waiting && !refused
 	if o.unseen() == 0 || o.explained || keepsWaiting {
@@ -208,71 +208,71 @@ func (s *Planner) Explained(now time.Time, o *Order, p iaas.Progress) {
 	}
 	// The remaining instances may still start, so their money remains reserved.
 	o.waiting, o.explained = false, true
-	s.refused(now, o, p.Refusal)
+	planner.refused(now, o, p.Refusal)
 }
 
 // refused handles the provider's reason why the instances of an order do not start.
-func (s *Planner) refused(now time.Time, o *Order, r iaas.Refusal) {
+func (planner *Planner) refused(now time.Time, o *Order, r iaas.Refusal) {
 	switch {
 	case r.Cause == "" && !o.Spot:
-		s.fail(o, "the provider did not start all instances, and gave no reason")
+		planner.fail(o, "the provider did not start all instances, and gave no reason")
 	case r.Cause == iaas.Busy:
-		s.pausedUntil = now.Add(retryPause)
+		planner.pausedUntil = now.Add(retryPause)
 	case r.Cause == iaas.Capacity, r.Cause == "":
 		for _, t := range o.Types {
-			s.noCapacityUntil[market{t.Name, o.Spot}] = now.Add(NoCapacityPause)
+			planner.noCapacityUntil[market{t.Name, o.Spot}] = now.Add(NoCapacityPause)
 		}
 		market := "on-demand"
 		if o.Spot {
 			market = "spot"
 		}
-		s.warn("the provider has too few %s instances of %s, so they are not requested again for %.0f minutes: %s", market, strings.Join(o.Names(), ", "), NoCapacityPause.Minutes(), cmp.Or(r.Text, "it gave no reason"))
+		planner.warn("the provider has too few %s instances of %s, so they are not requested again for %.0f minutes: %s", market, strings.Join(o.Names(), ", "), NoCapacityPause.Minutes(), cmp.Or(r.Text, "it gave no reason"))
 	case o.Spot:
-		s.cfg.Spot = false
-		s.warn("spot instances are unavailable, so on-demand instances are used instead: %s", r.Message())
+		planner.cfg.Spot = false
+		planner.warn("spot instances are unavailable, so on-demand instances are used instead: %s", r.Message())
 	case r.Cause == iaas.Quota:
-		s.lowerQuota(now, o, r)
+		planner.lowerQuota(now, o, r)
 	default:
-		s.Stop(errors.New(r.Message()))
+		planner.Stop(errors.New(r.Message()))
 	}
 }
 
 // Closed records that an order's fleet (the provider's group of its instances) has been removed.
-func (s *Planner) Closed(o *Order) {
+func (planner *Planner) Closed(o *Order) {
 	o.closed = true
-	s.listingWanted = s.listingWanted || o.unseen() > 0 && !o.settled // the next listing releases most of the money
+	planner.listingWanted = planner.listingWanted || o.unseen() > 0 && !o.settled // the next listing releases most of the money
 }
 
-func (s *Planner) tickOrder(now time.Time, o *Order) {
+func (planner *Planner) tickOrder(now time.Time, o *Order) {
 	due := now.Sub(o.lastCall) >= retryPause
 	switch {
 	case o.closed:
-	case o.awaited() && s.listed.Sub(o.at) >= fillTimeout, o.awaited() && now.Sub(o.at) > iaas.Lag:
+	case o.awaited() && planner.listed.Sub(o.at) >= fillTimeout, o.awaited() && now.Sub(o.at) > iaas.Lag:
 		// The remaining instances may still start, so their money remains reserved.
-		o.waiting, s.pausedUntil = false, now.Add(time.Second)
+		o.waiting, planner.pausedUntil = false, now.Add(time.Second)
 		if o.unanswered {
-			s.fail(o, "the provider did not answer a request for instances")
+			planner.fail(o, "the provider did not answer a request for instances")
 		} else {
-			s.fx.Explain = append(s.fx.Explain, o)
+			planner.fx.Explain = append(planner.fx.Explain, o)
 		}
 	case o.awaited():
-		mayRepeat := o.unanswered && s.cfg.Fleets && due
+		mayRepeat := o.unanswered && planner.cfg.Fleets && due
 		if mayRepeat && len(o.instances) == 0 && now.Sub(o.at) < fillTimeout {
 			o.lastCall = now
-			s.fx.Launch = append(s.fx.Launch, o)
+			planner.fx.Launch = append(planner.fx.Launch, o)
 		}
-		explainDue := s.listed.Sub(o.at) >= fastListInterval && now.Sub(o.lastExplain) >= explainInterval
-		if !o.unanswered && s.cfg.Fleets && explainDue {
+		explainDue := planner.listed.Sub(o.at) >= fastListInterval && now.Sub(o.lastExplain) >= explainInterval
+		if !o.unanswered && planner.cfg.Fleets && explainDue {
 			o.lastExplain = now
-			s.fx.Explain = append(s.fx.Explain, o)
+			planner.fx.Explain = append(planner.fx.Explain, o)
 		}
-	case o.unanswered && s.listed.Sub(o.at) < fillTimeout+iaas.Lag+time.Minute:
+	case o.unanswered && planner.listed.Sub(o.at) < fillTimeout+iaas.Lag+time.Minute:
 		// Do not close the order yet: the provider may have accepted it without listing it so far.
 	case due && !slices.ContainsFunc(o.instances, func(in *Instance) bool { return in.state != gone }):
 		// Close the order only when all its instances are gone. Removing its fleet (the provider's group
 		// of instances) earlier would either terminate the instances or cancel their expiry time.
 		o.lastCall, o.closing = now, true
-		s.fx.Close = append(s.fx.Close, o)
+		planner.fx.Close = append(planner.fx.Close, o)
 	}
 }
 
@@ -297,23 +297,23 @@ func (o *Order) settle(listed time.Time, fleets bool) {
 // failEarly records that an instance has failed before its pilot joined. If no pilot of the site has ever
 // joined, the cause is probably a setting. The site then orders nothing more, and stops unless one of its
 // other instances works.
-func (s *Planner) failEarly(o *Order, reason string) {
-	if s.proven {
-		s.fail(o, reason)
-	} else if s.firstFailure == nil {
-		s.firstFailure = errors.New(reason)
+func (planner *Planner) failEarly(o *Order, reason string) {
+	if planner.proven {
+		planner.fail(o, reason)
+	} else if planner.firstFailure == nil {
+		planner.firstFailure = errors.New(reason)
 	}
 }
 
 // fail counts an order as failed. Failures cost money, so maxFailures in a row stop the site.
-func (s *Planner) fail(o *Order, reason string) {
-	s.warn("%s", reason)
+func (planner *Planner) fail(o *Order, reason string) {
+	planner.warn("%s", reason)
 	if o.failed {
 		return
 	}
 	o.failed = true
-	s.failures++
-	if s.failures >= maxFailures {
-		s.Stop(fmt.Errorf("%d requests for instances failed in a row; the last failure: %s", maxFailures, reason))
+	planner.failures++
+	if planner.failures >= maxFailures {
+		planner.Stop(fmt.Errorf("%d requests for instances failed in a row; the last failure: %s", maxFailures, reason))
 	}
 }

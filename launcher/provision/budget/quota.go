@@ -27,13 +27,13 @@ func (q *quota) expire(now time.Time) {
 
 // usedCores returns the cores of the on-demand instances that run or are expected. Spot instances have a
 // quota of their own.
-func (s *Planner) usedCores() (cores int) {
-	for _, o := range s.orders {
+func (planner *Planner) usedCores() (cores int) {
+	for _, o := range planner.orders {
 		if o.awaited() && !o.Spot {
 			cores += o.unseen() * o.Types[0].Cores
 		}
 	}
-	for _, in := range s.live {
+	for _, in := range planner.live {
 		if in.State == iaas.Alive && !in.Order.Spot {
 			cores += in.Order.Types[0].Cores
 		}
@@ -42,19 +42,19 @@ func (s *Planner) usedCores() (cores int) {
 }
 
 // freeCores returns the number of cores that the next order may have.
-func (s *Planner) freeCores() int {
-	if !s.quota.known() {
+func (planner *Planner) freeCores() int {
+	if !planner.quota.known() {
 		return math.MaxInt
 	}
-	return max(0, s.quota.cores-s.usedCores())
+	return max(0, planner.quota.cores-planner.usedCores())
 }
 
 // lowerQuota updates the estimate after the provider has refused the remaining instances of an order.
 //
 // The limit that the provider states is for the whole account. If it does not explain the refusal, others
 // use a part of it, and the planner finds the free part by halving its request.
-func (s *Planner) lowerQuota(now time.Time, o *Order, r iaas.Refusal) {
-	used, refused := s.usedCores(), o.unseen()*o.Types[0].Cores
+func (planner *Planner) lowerQuota(now time.Time, o *Order, r iaas.Refusal) {
+	used, refused := planner.usedCores(), o.unseen()*o.Types[0].Cores
 	if len(o.instances) > 0 { // the provider has started as many as it could
 		refused = o.Types[0].Cores
 	}
@@ -62,33 +62,33 @@ func (s *Planner) lowerQuota(now time.Time, o *Order, r iaas.Refusal) {
 	if r.Limit != nil && *r.Limit < used+refused {
 		cores = *r.Limit
 	}
-	s.quota.cores, s.quota.until, s.quota.refusal = cores, now.Add(NoCapacityPause), r
-	if !s.quota.warned && (used > 0 || s.quotaRoom() > 0) { // otherwise the site's error says it all
-		s.quota.warned = true
-		s.warn("the account's quota is too small for all instances, so fewer or smaller ones are requested: %s", r.Message())
+	planner.quota.cores, planner.quota.until, planner.quota.refusal = cores, now.Add(NoCapacityPause), r
+	if !planner.quota.warned && (used > 0 || planner.quotaRoom() > 0) { // otherwise the site's error says it all
+		planner.quota.warned = true
+		planner.warn("the account's quota is too small for all instances, so fewer or smaller ones are requested: %s", r.Message())
 	}
 	if !o.settled && len(o.instances) == 0 { // wait until the empty fleet is removed, which frees its money for the next order
-		s.pausedUntil = o.lastCall.Add(retryPause + 2*fastListInterval)
+		planner.pausedUntil = o.lastCall.Add(retryPause + 2*fastListInterval)
 	}
 }
 
 // quotaRoom returns the largest number of workers for which the quota allows another order.
-func (s *Planner) quotaRoom() (workers int) {
-	for _, t := range s.cfg.Types {
-		workers = max(workers, min(s.cfg.Instances, s.freeCores()/t.Cores)*t.Workers)
+func (planner *Planner) quotaRoom() (workers int) {
+	for _, t := range planner.cfg.Types {
+		workers = max(workers, min(planner.cfg.Instances, planner.freeCores()/t.Cores)*t.Workers)
 	}
 	return workers
 }
 
 // explainQuota returns the reason why the quota allows no order for least workers. It returns nil if waiting
 // may help.
-func (s *Planner) explainQuota(d Demand, least int) error {
-	room := s.quotaRoom()
+func (planner *Planner) explainQuota(d Demand, least int) error {
+	room := planner.quotaRoom()
 	switch {
-	case room > 0 && d.More, s.has(func(in *Instance) bool { return in.state == ending }):
+	case room > 0 && d.More, planner.has(func(in *Instance) bool { return in.state == ending }):
 		return nil
-	case least <= 0 && s.Count() > 0:
+	case least <= 0 && planner.Count() > 0:
 		return ErrFull // the user has seen the warning about the quota
 	}
-	return fmt.Errorf("the account's quota leaves room for %d more workers, but the job needs %d: %s", room, max(1, least), s.quota.refusal.Message())
+	return fmt.Errorf("the account's quota leaves room for %d more workers, but the job needs %d: %s", room, max(1, least), planner.quota.refusal.Message())
 }

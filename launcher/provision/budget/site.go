@@ -141,52 +141,52 @@ func (b *Budget) Add(cfg Config) *Planner {
 
 // Tick returns the actions to perform now. Call it about once a second, and after reporting the result of
 // an action.
-func (s *Planner) Tick(now time.Time, d Demand) Effects {
+func (planner *Planner) Tick(now time.Time, d Demand) Effects {
 	hasOthers := d.More || d.Others > 0 || d.Elsewhere
-	if s.cfg.PublicHub && d.Min > 0 && hasOthers {
-		s.hubNeededAt = now
+	if planner.cfg.PublicHub && d.Min > 0 && hasOthers {
+		planner.hubNeededAt = now
 	}
-	s.public = now.Sub(s.hubNeededAt) < s.cfg.Idle
+	planner.public = now.Sub(planner.hubNeededAt) < planner.cfg.Idle
 
-	s.chooseHead()
-	s.shrink(now, d)
+	planner.chooseHead()
+	planner.shrink(now, d)
 
-	for _, in := range s.live {
-		s.tickInstance(now, in, d)
+	for _, in := range planner.live {
+		planner.tickInstance(now, in, d)
 	}
-	for _, o := range s.orders {
-		s.tickOrder(now, o)
-	}
-
-	if s.firstFailure != nil && !s.expectsPilots() {
-		s.Stop(s.firstFailure)
+	for _, o := range planner.orders {
+		planner.tickOrder(now, o)
 	}
 
-	s.quota.expire(now)
-	s.grow(now, d)
-
-	if every := s.listEvery(); every > 0 && now.Sub(s.listRequested) >= every {
-		s.listRequested, s.fx.List = now, true
+	if planner.firstFailure != nil && !planner.expectsPilots() {
+		planner.Stop(planner.firstFailure)
 	}
-	return s.Flush()
+
+	planner.quota.expire(now)
+	planner.grow(now, d)
+
+	if every := planner.listEvery(); every > 0 && now.Sub(planner.listRequested) >= every {
+		planner.listRequested, planner.fx.List = now, true
+	}
+	return planner.Flush()
 }
 
 // Flush returns the actions that are pending since the last call to Tick. Unlike Tick, it makes no new
 // decisions.
-func (s *Planner) Flush() Effects {
-	fx := s.fx
-	s.fx = Effects{}
+func (planner *Planner) Flush() Effects {
+	fx := planner.fx
+	planner.fx = Effects{}
 	return fx
 }
 
 // listEvery returns how often the provider's list of instances must be fetched; 0 means never.
-func (s *Planner) listEvery() time.Duration {
+func (planner *Planner) listEvery() time.Duration {
 	switch {
-	case s.listingWanted, slices.ContainsFunc(s.orders, (*Order).awaited), s.has(func(in *Instance) bool { return in.state == booting && !in.connectEmitted }):
+	case planner.listingWanted, slices.ContainsFunc(planner.orders, (*Order).awaited), planner.has(func(in *Instance) bool { return in.state == booting && !in.connectEmitted }):
 		return fastListInterval
-	case s.has(func(in *Instance) bool { return in.state == ending }):
+	case planner.has(func(in *Instance) bool { return in.state == ending }):
 		return retryPause
-	case slices.ContainsFunc(s.orders, func(o *Order) bool { return !o.settled }), len(s.live) > 0:
+	case slices.ContainsFunc(planner.orders, func(o *Order) bool { return !o.settled }), len(planner.live) > 0:
 		return slowListInterval
 	}
 	return 0
@@ -194,53 +194,55 @@ func (s *Planner) listEvery() time.Duration {
 
 // RequestListing makes Tick ask for the provider's list of instances soon. Call it when an instance does
 // not respond.
-func (s *Planner) RequestListing() { s.listingWanted = true }
+func (planner *Planner) RequestListing() { planner.listingWanted = true }
 
 // Stop prevents further orders, with err as the reason. Existing instances continue to run.
-func (s *Planner) Stop(err error) {
-	if s.err == nil {
-		s.err, s.orderable = err, 0
+func (planner *Planner) Stop(err error) {
+	if planner.err == nil {
+		planner.err, planner.orderable = err, 0
 	}
 }
 
 // Abandon is like Stop, but also terminates the instances that have no pilot yet.
-func (s *Planner) Abandon(err error) {
-	s.Stop(err)
-	for _, in := range s.live {
+func (planner *Planner) Abandon(err error) {
+	planner.Stop(err)
+	for _, in := range planner.live {
 		if in.state < serving {
-			s.end(in)
+			planner.end(in)
 		}
 	}
 }
 
 // Err returns the reason why the site provides no more instances, or nil.
-func (s *Planner) Err() error { return cmp.Or(s.err, s.blocked) }
+func (planner *Planner) Err() error { return cmp.Or(planner.err, planner.blocked) }
 
 // MayGrow reports whether more pilots may still come up.
-func (s *Planner) MayGrow() bool { return s.expectsPilots() || s.Err() == nil }
+func (planner *Planner) MayGrow() bool { return planner.expectsPilots() || planner.Err() == nil }
 
 // Count returns how many instances are ordered or in use.
-func (s *Planner) Count() int {
-	n, _ := s.capacity()
+func (planner *Planner) Count() int {
+	n, _ := planner.capacity()
 	return n
 }
 
-func (s *Planner) has(is func(*Instance) bool) bool { return slices.ContainsFunc(s.live, is) }
+func (planner *Planner) has(is func(*Instance) bool) bool {
+	return slices.ContainsFunc(planner.live, is)
+}
 
-func (s *Planner) expectsPilots() bool {
-	return slices.ContainsFunc(s.orders, (*Order).awaited) || s.has(func(in *Instance) bool { return in.state < serving })
+func (planner *Planner) expectsPilots() bool {
+	return slices.ContainsFunc(planner.orders, (*Order).awaited) || planner.has(func(in *Instance) bool { return in.state < serving })
 }
 
 // capacity counts the instances that are ordered or have a pilot, and the workers that fit on
 // those that take new work.
-func (s *Planner) capacity() (instances, workers int) {
-	for _, o := range s.orders {
+func (planner *Planner) capacity() (instances, workers int) {
+	for _, o := range planner.orders {
 		if o.awaited() {
 			instances += o.unseen()
 			workers += o.unseen() * o.Types[0].Workers
 		}
 	}
-	for _, in := range s.live {
+	for _, in := range planner.live {
 		if in.state <= finishing {
 			instances++
 		}
@@ -252,9 +254,9 @@ func (s *Planner) capacity() (instances, workers int) {
 }
 
 // room returns the number of workers that fit on all pilots and instances that the run has or has ordered.
-func (s *Planner) room(d Demand) int {
-	for _, site := range s.budget.sites {
-		if site == s || !d.Sole {
+func (planner *Planner) room(d Demand) int {
+	for _, site := range planner.budget.sites {
+		if site == planner || !d.Sole {
 			_, workers := site.capacity()
 			d.Others += workers
 		}
@@ -262,6 +264,6 @@ func (s *Planner) room(d Demand) int {
 	return d.Others
 }
 
-func (s *Planner) warn(format string, args ...any) {
-	s.fx.Warnings = append(s.fx.Warnings, fmt.Sprintf(format, args...))
+func (planner *Planner) warn(format string, args ...any) {
+	planner.fx.Warnings = append(planner.fx.Warnings, fmt.Sprintf(format, args...))
 }

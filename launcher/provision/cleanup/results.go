@@ -69,24 +69,24 @@ type rescue struct {
 
 // save handles the results in those subdirectories of r.Path whose names begin with prefix. It returns
 // [errKept] if the results must not be removed. Fetched results are written to the directory out.
-func (s *rescue) save(ctx context.Context, h *host.Host, r Results, prefix, out string) error {
-	files := filesOf(h, s.local)
+func (res *rescue) save(ctx context.Context, h *host.Host, r Results, prefix, out string) error {
+	files := filesOf(h, res.local)
 	names, err := files.subdirs(ctx, r.Path, prefix)
 	if err != nil || len(names) == 0 {
 		return err
 	}
 
-	r.Run, r.Host = s.run.Name, h.Name
-	if s.Decide != nil {
-		r.Action = s.Decide(ctx, r)
+	r.Run, r.Host = res.run.Name, h.Name
+	if res.Decide != nil {
+		r.Action = res.Decide(ctx, r)
 	}
 	if r.Action == Fetch {
-		if err := fetch(ctx, files, &r, names, cmp.Or(out, s.run.Ledger.Header().Out, ".")); err != nil {
+		if err := fetch(ctx, files, &r, names, cmp.Or(out, res.run.Ledger.Header().Out, ".")); err != nil {
 			return fmt.Errorf("cannot fetch the results in %s, so they remain on the host: %w", r.Path, err)
 		}
 	}
 
-	s.done = append(s.done, r)
+	res.done = append(res.done, r)
 	if r.Action == Keep {
 		return errKept
 	}
@@ -94,13 +94,13 @@ func (s *rescue) save(ctx context.Context, h *host.Host, r Results, prefix, out 
 }
 
 // saveFinished handles the output files of workers that have ended in a session's directory.
-func (s *rescue) saveFinished(ctx context.Context, h *host.Host, dirs []dirLocation) error {
+func (res *rescue) saveFinished(ctx context.Context, h *host.Host, dirs []dirLocation) error {
 	for _, d := range dirs {
 		if d.base == "" {
 			continue // no pilot was started there
 		}
-		dir := path.Join(filepath.ToSlash(d.base), sessiondir.Name(wire.SessionID(s.run.Name)))
-		if err := s.save(ctx, h, Results{Path: dir}, sessiondir.FinishedPrefix, ""); err != nil {
+		dir := path.Join(filepath.ToSlash(d.base), sessiondir.Name(wire.SessionID(res.run.Name)))
+		if err := res.save(ctx, h, Results{Path: dir}, sessiondir.FinishedPrefix, ""); err != nil {
 			return err
 		}
 	}
@@ -109,21 +109,21 @@ func (s *rescue) saveFinished(ctx context.Context, h *host.Host, dirs []dirLocat
 
 // removeParked removes the undelivered results that pilots stored on a host. Depending on Options.Decide,
 // it first fetches them, or leaves them there.
-func (s *rescue) removeParked(ctx context.Context, h *host.Host, made []record.Resource) error {
+func (res *rescue) removeParked(ctx context.Context, h *host.Host, made []record.Resource) error {
 	for _, m := range made {
 		if m.Kind != record.KindResults || m.Details.Path == "" {
 			continue
 		}
-		err := s.save(ctx, h, Results{Path: m.Details.Path, Until: m.Details.Until}, "", m.Details.Out)
+		err := res.save(ctx, h, Results{Path: m.Details.Path, Until: m.Details.Until}, "", m.Details.Out)
 		if errors.Is(err, errKept) {
-			s.kept[m.Seq] = true
+			res.kept[m.Seq] = true
 			continue
 		}
 		if err != nil {
 			return err
 		}
 
-		if err := filesOf(h, s.local).remove(ctx, m.Details.Path, 2); err != nil {
+		if err := filesOf(h, res.local).remove(ctx, m.Details.Path, 2); err != nil {
 			return gat.SiteErrorf(h.Name, "remove %s: %w", m.Details.Path, err)
 		}
 	}

@@ -68,23 +68,23 @@ func (c *Client) removeAll(ctx context.Context, w *removal) error {
 }
 
 // remaining returns the resources that still have to be removed.
-func (w *removal) remaining(l iaas.Listing) (left []iaas.Resource) {
-	if w.choose != nil && !l.Now.IsZero() {
-		l.Resources = w.choose(l)
+func (r *removal) remaining(l iaas.Listing) (left []iaas.Resource) {
+	if r.choose != nil && !l.Now.IsZero() {
+		l.Resources = r.choose(l)
 	}
 
 	listed := make(map[string]bool)
 	for _, t := range l.Resources {
 		listed[t.ID] = true
 		if t.State == iaas.Gone || t.Kind != iaas.KindInstance {
-			delete(w.recent, t.ID) // an instance counts as gone only once it is listed as terminated
+			delete(r.recent, t.ID) // an instance counts as gone only once it is listed as terminated
 		}
 		if t.State != iaas.Gone {
 			left = append(left, t)
 		}
 	}
 
-	for id, t := range w.recent {
+	for id, t := range r.recent {
 		if !listed[id] && (l.Now.IsZero() || time.Now().Before(t.until)) {
 			left = append(left, t.Resource)
 		}

@@ -24,17 +24,17 @@ const (
 )
 
 // diagnose explains why an instance has died or is unreachable before its pilot joined.
-func (s *Renter) diagnose(ctx context.Context, in *budget.Instance) string {
+func (renter *Renter) diagnose(ctx context.Context, in *budget.Instance) string {
 	// An instance powers off if nobody logs in, possibly just before the launcher gives up.
-	x := s.instances[in.ID]
+	x := renter.instances[in.ID]
 	neverLoggedIn := x != nil && !x.loggedIn.Load()
 	if in.State == iaas.Alive || neverLoggedIn && time.Since(x.listedAt) > budget.LoginTimeout-time.Minute {
 		failure := fmt.Sprintf("no SSH login to instance %s succeeded within %s", in.ID, format.FormatDuration(budget.LoginTimeout))
 		if x == nil {
 			return hint.Add(fmt.Sprintf("instance %s got no public address", in.ID),
-				fmt.Sprintf("use its private address with --set %[1]s.private=true, or through a jump host with --set %[1]s.jump=HOST", s.config.Name))
+				fmt.Sprintf("use its private address with --set %[1]s.private=true, or through a jump host with --set %[1]s.jump=HOST", renter.config.Name))
 		}
-		return s.explainUnreachable(ctx, in.ID, failure)
+		return renter.explainUnreachable(ctx, in.ID, failure)
 	}
 
 	findings := []string{fmt.Sprintf("instance %s stopped before its pilot connected", in.ID)}
@@ -45,15 +45,15 @@ func (s *Renter) diagnose(ctx context.Context, in *budget.Instance) string {
 		return hint.Add(strings.Join(findings, "; "), in.Ended.Hint)
 	}
 
-	d, _ := call(ctx, s.client, iaas.Cloud.Diagnose, in.ID)
+	d, _ := call(ctx, renter.client, iaas.Cloud.Diagnose, in.ID)
 	for n := 0; len(d.Console) == 0 && n < consoleRetries && backoff.Sleep(ctx, consolePause); n++ {
-		d, _ = call(ctx, s.client, iaas.Cloud.Diagnose, in.ID) // the provider stores the console some time after the end
+		d, _ = call(ctx, renter.client, iaas.Cloud.Diagnose, in.ID) // the provider stores the console some time after the end
 	}
 
 	console, scriptRan := describeConsole(d)
 	text := strings.Join(append(findings, console), "; ")
 	if scriptRan && (x == nil || !x.loggedIn.Load()) {
-		text = hint.Add(text, fmt.Sprintf("the image must include nftables, or reach its package repository; choose another with --set %s.image=ami-ID", s.config.Name))
+		text = hint.Add(text, fmt.Sprintf("the image must include nftables, or reach its package repository; choose another with --set %s.image=ami-ID", renter.config.Name))
 	}
 	if d.Command != "" {
 		text = hint.Add(text, "to see the whole console, run within an hour: "+d.Command)
@@ -63,21 +63,21 @@ func (s *Renter) diagnose(ctx context.Context, in *budget.Instance) string {
 
 // explainUnreachable completes the message failure with the reasons why no login to a running instance may
 // have succeeded.
-func (s *Renter) explainUnreachable(ctx context.Context, id, failure string) string {
+func (renter *Renter) explainUnreachable(ctx context.Context, id, failure string) string {
 	findings := []string{failure}
-	if x := s.instances[id]; x != nil && x.loginErr.Load() != nil {
+	if x := renter.instances[id]; x != nil && x.loginErr.Load() != nil {
 		err := gat.WithoutSite(x.login.Gat.Name(), *x.loginErr.Load())
 		findings[0] += ": " + format.Flat(hint.Of(err).Text()) // its hints are for the user's own SSH hosts
 	}
 
-	d, _ := call(ctx, s.client, iaas.Cloud.Diagnose, id)
-	if len(d.Network) == 0 && s.firewall.ID != "" {
-		d.Network = []string{fmt.Sprintf("its security group admits SSH from %v", s.firewall.Allow)}
+	d, _ := call(ctx, renter.client, iaas.Cloud.Diagnose, id)
+	if len(d.Network) == 0 && renter.firewall.ID != "" {
+		d.Network = []string{fmt.Sprintf("its security group admits SSH from %v", renter.firewall.Allow)}
 	}
 	console, scriptRan := describeConsole(d)
 	text := strings.Join(slices.Concat(findings, d.Network, []string{console}), "; ")
 
-	site, rules := s.config.Name, s.config.Cloud.Rules
+	site, rules := renter.config.Name, renter.config.Cloud.Rules
 	switch {
 	case !scriptRan && len(d.Console) > 0:
 		text = hint.Add(text, fmt.Sprintf("the boot script has not finished; the image must have cloud-init: --set %s.image=ami-ID", site))
@@ -102,11 +102,11 @@ func describeConsole(d iaas.Diagnosis) (text string, scriptRan bool) {
 }
 
 // warnIfUnreachable warns once if the first login to an instance takes unusually long.
-func (s *Renter) warnIfUnreachable(ctx context.Context) {
-	for id, x := range s.instances {
-		if !s.warnedOfLogin && !x.loggedIn.Load() && time.Since(x.listedAt) > slowLogin {
-			s.warnedOfLogin = true
-			s.warn(s.explainUnreachable(ctx, id, "still cannot log in to instance "+id))
+func (renter *Renter) warnIfUnreachable(ctx context.Context) {
+	for id, x := range renter.instances {
+		if !renter.warnedOfLogin && !x.loggedIn.Load() && time.Since(x.listedAt) > slowLogin {
+			renter.warnedOfLogin = true
+			renter.warn(renter.explainUnreachable(ctx, id, "still cannot log in to instance "+id))
 		}
 	}
 }

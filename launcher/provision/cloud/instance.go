@@ -40,38 +40,38 @@ type instance struct {
 }
 
 // connect starts the goroutine that logs in to an instance and starts its hub and pilot.
-func (s *Renter) connect(ctx context.Context, in *budget.Instance) {
+func (renter *Renter) connect(ctx context.Context, in *budget.Instance) {
 	id := in.ID
 	fail := func(err error) {
-		report := s.plan.Failed
+		report := renter.plan.Failed
 		if gat.ClassOf(err) == gat.Transient {
-			report = s.plan.Interrupted
+			report = renter.plan.Interrupted
 		}
-		s.update(func(time.Time) { report(id, format.OneLine(err)) })
+		renter.update(func(time.Time) { report(id, format.OneLine(err)) })
 	}
 
-	state := s.orders[in.Order]
+	state := renter.orders[in.Order]
 	if state == nil {
 		fail(errors.New("its tags refer to a request that this run never sent"))
 		return
 	}
 
-	cfg := s.Gat
-	cfg.Name, cfg.Home = s.config.Name+"/"+id, filepath.Join(keysDir(s.Run, s.config.Name), id)
+	cfg := renter.Gat
+	cfg.Name, cfg.Home = renter.config.Name+"/"+id, filepath.Join(keysDir(renter.Run, renter.config.Name), id)
 	// Each instance has its own SSH server, and one that is still booting must not delay other logins.
 	cfg.Logins, cfg.PollEvery, cfg.Grace = nil, 30*time.Second, 1
-	cfg.Dial = s.dial
-	login, err := bootstrap.NewLogin(cfg, s.addressOf(in.Resource), state.boot)
+	cfg.Dial = renter.dial
+	login, err := bootstrap.NewLogin(cfg, renter.addressOf(in.Resource), state.boot)
 	if err != nil {
 		fail(err)
 		return
 	}
 
-	x := &instance{Resource: in.Resource, s: s, order: in.Order, login: login, listedAt: time.Now(), wake: make(chan struct{}, 1)}
+	x := &instance{Resource: in.Resource, s: renter, order: in.Order, login: login, listedAt: time.Now(), wake: make(chan struct{}, 1)}
 	ctx, x.cancel = context.WithCancel(context.WithoutCancel(ctx))
-	s.instances[id] = x
+	renter.instances[id] = x
 
-	s.wg.Go(func() {
+	renter.wg.Go(func() {
 		defer login.Gat.Close()
 		if err := x.serve(ctx); err != nil && ctx.Err() == nil {
 			fail(err)
@@ -85,33 +85,33 @@ func (s *Renter) connect(ctx context.Context, in *budget.Instance) {
 
 // release powers off the instances, which needs no cloud credentials, and records how many bytes each has
 // sent.
-func (s *Renter) release(ids []string) {
+func (renter *Renter) release(ids []string) {
 	ctx, cancel := context.WithTimeout(context.Background(), sealTimeout)
 	defer cancel()
 
 	var wg sync.WaitGroup
 	for _, id := range ids {
-		x := s.instances[id]
+		x := renter.instances[id]
 		if x == nil {
 			continue
 		}
-		delete(s.instances, id)
+		delete(renter.instances, id)
 		wg.Go(func() {
 			defer x.cancel()
 			if !x.loggedIn.Load() || x.broken() {
 				return
 			}
 			if out, inner, err := x.login.Seal(ctx); err == nil {
-				s.locked(func(time.Time) { s.plan.Sealed(id, out, inner) })
+				renter.locked(func(time.Time) { renter.plan.Sealed(id, out, inner) })
 			}
 		})
 	}
 	wg.Wait()
 }
 
-func (x *instance) broken() bool {
+func (i *instance) broken() bool {
 	select {
-	case <-x.login.Gat.Broken():
+	case <-i.login.Gat.Broken():
 		return true
 	default:
 		return false
@@ -120,49 +120,49 @@ func (x *instance) broken() bool {
 
 // logIn logs in as soon as the instance has booted, and reports whether the instance is still wanted. It
 // has no timeout of its own: the planner releases the instance after [budget.LoginTimeout].
-func (x *instance) logIn(ctx context.Context) (wanted bool) {
-	s := x.s
+func (i *instance) logIn(ctx context.Context) (wanted bool) {
+	s := i.s
 	for {
-		err := x.login.Enter(ctx)
+		err := i.login.Enter(ctx)
 		if err == nil {
 			break
 		}
 		s.locked(func(time.Time) { s.loginFailed = true })
-		x.loginErr.Store(&err)
+		i.loginErr.Store(&err)
 		// Do not retry too often: recent versions of sshd block addresses whose logins fail repeatedly.
-		if !backoff.Sleep(ctx, min(time.Second/2+time.Since(x.listedAt)/5, 6*time.Second)) {
+		if !backoff.Sleep(ctx, min(time.Second/2+time.Since(i.listedAt)/5, 6*time.Second)) {
 			return false
 		}
 	}
-	x.loggedIn.Store(true)
-	s.update(func(now time.Time) { wanted = s.plan.Ready(now, x.ID) })
+	i.loggedIn.Store(true)
+	s.update(func(now time.Time) { wanted = s.plan.Ready(now, i.ID) })
 	return wanted
 }
 
 // serve starts the instance's pilot, and the site's hub if the instance is chosen for it. Until ctx ends,
 // it then notifies the pilot of a new hub or of a request to exit.
-func (x *instance) serve(ctx context.Context) error {
-	s := x.s
-	if !x.logIn(ctx) {
+func (i *instance) serve(ctx context.Context) error {
+	s := i.s
+	if !i.logIn(ctx) {
 		return nil
 	}
 
-	host, err := s.Hosts.Equip(ctx, x.ID, x.login.Gat)
+	host, err := s.Hosts.Equip(ctx, i.ID, i.login.Gat)
 	if err != nil {
 		return err
 	}
-	x.host = host
+	i.host = host
 
 	if trial := s.account.Trial; trial != nil {
-		trial.probeFirewall(ctx, s.dial, s.addressOf(x.Resource), s.config.Cloud.Rules)
+		trial.probeFirewall(ctx, s.dial, s.addressOf(i.Resource), s.config.Cloud.Rules)
 	}
 
 	pilotHub := "" // hub address last sent to the pilot
 	var lost time.Time
-	for ok := true; ok; ok = awaitSignal(ctx, time.Second, x.wake) {
+	for ok := true; ok; ok = awaitSignal(ctx, time.Second, i.wake) {
 		var head, hub string
 		var reached time.Time
-		down := x.broken()
+		down := i.broken()
 		s.locked(func(time.Time) {
 			head, reached = s.plan.Head(), s.reached
 			if head == s.hub.instance {
@@ -172,7 +172,7 @@ func (x *instance) serve(ctx context.Context) error {
 			if down && lost.IsZero() {
 				s.plan.RequestListing()
 			}
-			if !down && head != x.ID {
+			if !down && head != i.ID {
 				s.reached = time.Now()
 			}
 		})
@@ -184,46 +184,46 @@ func (x *instance) serve(ctx context.Context) error {
 		}
 
 		switch {
-		case down && head == x.ID && time.Since(lost) > headTimeout:
+		case down && head == i.ID && time.Since(lost) > headTimeout:
 			return errors.New("the instance runs the hub and is unreachable, although other instances respond")
 		case down:
-			if x.login.Gat.Login(ctx) != nil {
+			if i.login.Gat.Login(ctx) != nil {
 				backoff.Sleep(ctx, 3*time.Second)
 			}
-		case head == x.ID && hub == "":
+		case head == i.ID && hub == "":
 			if pilotHub != "" {
-				s.note("instance %s takes over the hub", x.ID)
+				s.note("instance %s takes over the hub", i.ID)
 			}
-			if hub, err = host.StartHub(x.Private.String()); err != nil {
+			if hub, err = host.StartHub(i.Private.String()); err != nil {
 				return err
 			}
-			x.announce(hub)
+			i.announce(hub)
 		case hub != "" && pilotHub == "":
-			if err := host.StartPilot(hub, max(s.remainingLifetime(x.order), time.Second)); err != nil {
+			if err := host.StartPilot(hub, max(s.remainingLifetime(i.order), time.Second)); err != nil {
 				return err
 			}
 			pilotHub = hub
 		case hub != "" && pilotHub != hub:
-			if x.login.WriteLine(ctx, bootstrap.HubsFile, hub) == nil {
+			if i.login.WriteLine(ctx, bootstrap.HubsFile, hub) == nil {
 				pilotHub = hub
 			}
-		case x.finish.Load():
+		case i.finish.Load():
 			host.Spare()
-			x.finish.Store(x.login.WriteLine(ctx, bootstrap.FinishFile, string(wire.ReasonNotNeeded)) != nil)
+			i.finish.Store(i.login.WriteLine(ctx, bootstrap.FinishFile, string(wire.ReasonNotNeeded)) != nil)
 		}
 	}
 	return nil
 }
 
 // announce makes the instance's hub the site's hub.
-func (x *instance) announce(address string) {
-	s, h := x.s, hub{instance: x.ID, platform: "linux/" + x.order.Types[0].Arch, address: address}
+func (i *instance) announce(address string) {
+	s, h := i.s, hub{instance: i.ID, platform: "linux/" + i.order.Types[0].Arch, address: address}
 	if port := s.Request.PublicPort; port != 0 {
-		h.public = netip.AddrPortFrom(x.Public, port).String()
-		s.note("instance %s runs the public hub at %s, until %s at the latest", x.ID, h.public, time.Now().Add(s.remainingLifetime(x.order)).Format("Mon 15:04"))
+		h.public = netip.AddrPortFrom(i.Public, port).String()
+		s.note("instance %s runs the public hub at %s, until %s at the latest", i.ID, h.public, time.Now().Add(s.remainingLifetime(i.order)).Format("Mon 15:04"))
 	}
 	s.update(func(time.Time) {
-		if s.plan.Head() == x.ID {
+		if s.plan.Head() == i.ID {
 			s.hub, s.account.hubMissed = h, time.Time{}
 		}
 	})

@@ -33,8 +33,8 @@ func Admitted(site *sites.Site) string {
 }
 
 // addressOf returns the address at which the launcher logs in to an instance.
-func (s *Renter) addressOf(t iaas.Resource) netip.Addr {
-	if s.config.Cloud.Rules.Private {
+func (renter *Renter) addressOf(t iaas.Resource) netip.Addr {
+	if renter.config.Cloud.Rules.Private {
 		return t.Private
 	}
 	return t.Public
@@ -58,16 +58,16 @@ func logInToJump(ctx context.Context, cfg gat.SiteConfig, site *sites.Site) (*ga
 }
 
 // dial connects to an instance, through the jump host if there is one. It is safe for concurrent use.
-func (s *Renter) dial(ctx context.Context, network, address string) (net.Conn, error) {
+func (renter *Renter) dial(ctx context.Context, network, address string) (net.Conn, error) {
 	switch {
-	case s.jump != nil:
-		conn, err := s.jump.Forward(ctx, "tcp", address)
+	case renter.jump != nil:
+		conn, err := renter.jump.Forward(ctx, "tcp", address)
 		if errors.Is(err, gat.ErrForwarding) {
-			return host.RelayThrough(s.jump)(ctx, network, address)
+			return host.RelayThrough(renter.jump)(ctx, network, address)
 		}
 		return conn, err
-	case s.Gat.Dial != nil:
-		return s.Gat.Dial(ctx, network, address)
+	case renter.Gat.Dial != nil:
+		return renter.Gat.Dial(ctx, network, address)
 	}
 	return new(net.Dialer).DialContext(ctx, network, address)
 }

@@ -24,23 +24,23 @@ type hub struct {
 
 // publicHub returns the current address for pilots of other sites, or "". The caller must hold the
 // account's lock.
-func (s *Renter) publicHub() string {
-	if s.plan == nil || s.plan.Head() != s.hub.instance {
+func (renter *Renter) publicHub() string {
+	if renter.plan == nil || renter.plan.Head() != renter.hub.instance {
 		return ""
 	}
-	return s.hub.public
+	return renter.hub.public
 }
 
 // publicHubPending reports whether the site may still start a public hub. The caller must hold the account's
 // lock.
-func (s *Renter) publicHubPending() bool {
-	if s.Request.PublicPort == 0 {
+func (renter *Renter) publicHubPending() bool {
+	if renter.Request.PublicPort == 0 {
 		return false
 	}
-	if !s.started {
+	if !renter.started {
 		return true
 	}
-	return s.plan != nil && (s.plan.Head() != "" || s.plan.MayGrow())
+	return renter.plan != nil && (renter.plan.Head() != "" || renter.plan.MayGrow())
 }
 
 // PublicHubs returns the addresses, HOST:PORT, of the clouds' public hubs that are up. If platform

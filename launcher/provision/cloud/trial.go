@@ -101,13 +101,13 @@ func notEnforced(why string) error {
 // concludeTrial ends the run's trial, if it has one. Call it before terminating the instance, after which the
 // instance's end proves nothing. The pilot may notice that the provider shuts the instance down before the
 // listings show it, so concludeTrial polls for a short time if the fleet has expired.
-func (s *Renter) concludeTrial(ctx context.Context) {
-	t := s.account.Trial
+func (renter *Renter) concludeTrial(ctx context.Context) {
+	t := renter.account.Trial
 	if t == nil {
 		return
 	}
 	for range expiryPolls {
-		s.list(ctx)
+		renter.list(ctx)
 		if !t.awaitsEnd() || !backoff.Sleep(ctx, expiryPollInterval) {
 			break
 		}

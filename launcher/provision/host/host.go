@@ -125,7 +125,7 @@ type watchedProcess struct {
 	stderr io.Reader
 }
 
-func (h watchedProcess) Stderr() io.Reader { return h.stderr }
+func (p watchedProcess) Stderr() io.Reader { return p.stderr }
 
 func firstLine(b []byte) string {
 	line, _, _ := strings.Cut(strings.TrimSpace(string(b)), "\n")

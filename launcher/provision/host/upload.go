@@ -27,24 +27,24 @@ type installation struct {
 }
 
 // download makes the host fetch the binary from its hub, and verify its digest.
-func (x installation) download(ctx context.Context) error {
+func (i installation) download(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, downloadTimeout)
 	defer cancel()
-	hub := x.host.Hub
-	return x.install(ctx, "hub", strings.NewReader(fmt.Sprintf("%s\n%s\n%s\n", strings.Join(hub.Hubs, " "), hub.Name, x.binary.Digest)))
+	hub := i.host.Hub
+	return i.install(ctx, "hub", strings.NewReader(fmt.Sprintf("%s\n%s\n%s\n", strings.Join(hub.Hubs, " "), hub.Name, i.binary.Digest)))
 }
 
 // upload sends the binary over the login. It reports the bytes sent by calling sent.
-func (x installation) upload(ctx context.Context, compress bool, sent func(int)) error {
-	file, err := x.binary.Open()
+func (i installation) upload(ctx context.Context, compress bool, sent func(int)) error {
+	file, err := i.binary.Open()
 	if err != nil {
 		return err
 	}
 	defer file.Close()
 
-	data, size, mode := io.Reader(file), x.binary.Size, "raw"
+	data, size, mode := io.Reader(file), i.binary.Size, "raw"
 	if compress {
-		packed, err := x.binary.Gzip()
+		packed, err := i.binary.Gzip()
 		if err != nil {
 			return err
 		}
@@ -53,21 +53,21 @@ func (x installation) upload(ctx context.Context, compress bool, sent func(int))
 
 	ctx, cancel := context.WithTimeout(ctx, uploadTimeout)
 	defer cancel()
-	step := progress.Start(ctx, "uploading the pilot to "+x.host.Name, size)
+	step := progress.Start(ctx, "uploading the pilot to "+i.host.Name, size)
 	defer step.End()
-	return x.install(ctx, mode, &countingReader{io.TeeReader(data, step), sent})
+	return i.install(ctx, mode, &countingReader{io.TeeReader(data, step), sent})
 }
 
 // install runs the upload script in the given mode, and sets the host's Binary.
-func (x installation) install(ctx context.Context, mode string, stdin io.Reader) error {
-	h := x.host
-	dir, name := h.SessionDir(x.session), "zorilla-pilot"
-	if x.keep {
-		dir, name = h.Base, "pilot-"+x.binary.Digest
+func (i installation) install(ctx context.Context, mode string, stdin io.Reader) error {
+	h := i.host
+	dir, name := h.SessionDir(i.session), "zorilla-pilot"
+	if i.keep {
+		dir, name = h.Base, "pilot-"+i.binary.Digest
 	}
 
 	out, err := h.Script(ctx, UploadScript, stdin,
-		dir, name, mode, strconv.FormatInt(x.binary.Size, 10), h.SessionDir(x.session), seconds(x.lease), h.Beside)
+		dir, name, mode, strconv.FormatInt(i.binary.Size, 10), h.SessionDir(i.session), seconds(i.lease), h.Beside)
 	if err != nil {
 		return uploadError(h.Name, err)
 	}

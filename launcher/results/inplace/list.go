@@ -58,23 +58,23 @@ type listedChange struct {
 }
 
 // removes reports whether the existing file or directory is to be removed.
-func (f *result) removes() bool {
-	if len(f.removers) == 0 || f.old == nil {
+func (r *result) removes() bool {
+	if len(r.removers) == 0 || r.old == nil {
 		return false
 	}
-	return f.info == nil || f.info.IsDir() != f.old.IsDir()
+	return r.info == nil || r.info.IsDir() != r.old.IsDir()
 }
 
 // isFile reports whether the result is a regular file or a symbolic link.
-func (f *result) isFile() bool { return f.info != nil && !f.info.IsDir() }
+func (r *result) isFile() bool { return r.info != nil && !r.info.IsDir() }
 
 // conflicts reports whether the result must not replace the existing file.
-func (f *result) conflicts() bool { return !f.equal && (f.edited || f.unsent) }
+func (r *result) conflicts() bool { return !r.equal && (r.edited || r.unsent) }
 
 // dirs returns the directories of the tasks that wrote or removed the path.
-func (f *result) dirs() []string {
-	dirs := slices.Clone(f.removers)
-	for _, c := range f.copies {
+func (r *result) dirs() []string {
+	dirs := slices.Clone(r.removers)
+	for _, c := range r.copies {
 		dirs = append(dirs, c.dir)
 	}
 	return dirs

@@ -74,18 +74,18 @@ func NewLists(job *workload.Job, outDir string, emit func(record.EventData)) *Li
 }
 
 // at returns the state of a layer, and its state at a site.
-func (p *Lists) at(layer *software.Layer, site string) (*layerLists, *siteLists) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
+func (lists *Lists) at(layer *software.Layer, site string) (*layerLists, *siteLists) {
+	lists.mu.Lock()
+	defer lists.mu.Unlock()
 
-	l := p.layers[layer]
+	l := lists.layers[layer]
 	if l == nil {
 		l = &layerLists{
 			here:     sync.OnceValue(func() inventory.List { return inventory.Read(layer.Dirs...) }),
 			recorded: make(map[wire.Digest]inventory.List),
 			sites:    make(map[string]*siteLists),
 		}
-		p.layers[layer] = l
+		lists.layers[layer] = l
 	}
 
 	if l.sites[site] == nil {
@@ -95,53 +95,53 @@ func (p *Lists) at(layer *software.Layer, site string) (*layerLists, *siteLists)
 }
 
 // ReportInPlace emits, in the background, the lists of the layers that workers on this machine use in place.
-func (p *Lists) ReportInPlace(list []*sites.Site) {
-	p.reading.Go(func() {
-		for _, layer := range p.job.Packages {
+func (lists *Lists) ReportInPlace(list []*sites.Site) {
+	lists.reading.Go(func() {
+		for _, layer := range lists.job.Packages {
 			for _, site := range list {
-				used := layer.UsedAt(site.Name) && p.job.AllowsSite(site.Name)
+				used := layer.UsedAt(site.Name) && lists.job.AllowsSite(site.Name)
 				if !used || !layer.InPlace() {
 					continue
 				}
 
-				l, _ := p.at(layer, site.Name)
+				l, _ := lists.at(layer, site.Name)
 				report := inventory.Report{Platform: software.LocalPlatform(), List: l.here().Digest()}
-				p.record(layer, site.Name, &report, l.here())
+				lists.record(layer, site.Name, &report, l.here())
 			}
 		}
 	})
 }
 
 // Wait waits until [Lists.ReportInPlace] has emitted its events.
-func (p *Lists) Wait() { p.reading.Wait() }
+func (lists *Lists) Wait() { lists.reading.Wait() }
 
 // Installing reports, once for each site, that a pilot there has been offered the files of a layer.
-func (p *Lists) Installing(site string, layer *software.Layer) {
-	_, s := p.at(layer, site)
-	s.installing.Do(func() { p.emit(stepEvent(layer, site, "installing")) })
+func (lists *Lists) Installing(site string, layer *software.Layer) {
+	_, s := lists.at(layer, site)
+	s.installing.Do(func() { lists.emit(stepEvent(layer, site, "installing")) })
 }
 
 // Receive records the list that a pilot of the site reports, and reports whether the list is new for the site. It asks
 // the pilot for the list only if this machine does not have it.
-func (p *Lists) Receive(ctx context.Context, stream io.ReadWriteCloser, layer *software.Layer, site string, report *inventory.Report) (isNew bool, err error) {
-	l, s := p.at(layer, site)
+func (lists *Lists) Receive(ctx context.Context, stream io.ReadWriteCloser, layer *software.Layer, site string, report *inventory.Report) (isNew bool, err error) {
+	l, s := lists.at(layer, site)
 	s.turn.Lock()
 	defer s.turn.Unlock()
 
 	switch {
 	case report.Waiting:
 		s.waiting.Do(func() {
-			p.emit(record.Noted{Site: site, Text: "waiting for another run or pilot to install the " + layer.String()})
+			lists.emit(record.Noted{Site: site, Text: "waiting for another run or pilot to install the " + layer.String()})
 		})
 		return false, nil
 
 	case report.Emulated != "":
-		s.emulated.Do(func() { p.emit(record.Warned{Site: site, Code: record.WarnEmulated, Text: report.Emulated}) })
+		s.emulated.Do(func() { lists.emit(record.Warned{Site: site, Code: record.WarnEmulated, Text: report.Emulated}) })
 		return false, nil
 
 	case report.Complete:
-		if report.List == l.here().Digest() && l.isComplete(ctx, p.job.Interpreters) {
-			s.same.Do(func() { p.emit(record.Noted{Site: site, Text: layer.String() + ": same versions as this machine"}) })
+		if report.List == l.here().Digest() && l.isComplete(ctx, lists.job.Interpreters) {
+			s.same.Do(func() { lists.emit(record.Noted{Site: site, Text: layer.String() + ": same versions as this machine"}) })
 		}
 		return false, nil
 
@@ -151,7 +151,7 @@ func (p *Lists) Receive(ctx context.Context, stream io.ReadWriteCloser, layer *s
 	case layer.Image != "":
 		s.lists = append(s.lists, report.List)
 		if report.Took > 0 {
-			p.emit(record.Noted{Site: site, Text: fmt.Sprintf("installed the %s in %.1f s", layer, report.Took.Seconds())})
+			lists.emit(record.Noted{Site: site, Text: fmt.Sprintf("installed the %s in %.1f s", layer, report.Took.Seconds())})
 		}
 		return true, nil
 	}
@@ -166,9 +166,9 @@ func (p *Lists) Receive(ctx context.Context, stream io.ReadWriteCloser, layer *s
 
 	s.lists = append(s.lists, report.List)
 	if tooLong {
-		p.emit(record.Warned{Site: site, Text: fmt.Sprintf("cannot compare or record the %s, because there are more than %d", layer, inventory.MaxPackages)})
+		lists.emit(record.Warned{Site: site, Text: fmt.Sprintf("cannot compare or record the %s, because there are more than %d", layer, inventory.MaxPackages)})
 	} else {
-		p.record(layer, site, report, list)
+		lists.record(layer, site, report, list)
 	}
 	return true, nil
 }
@@ -192,8 +192,8 @@ func (l *layerLists) find(digest wire.Digest) (list inventory.List, ok bool) {
 
 // record emits the event for a site's list. The first time that it sees a list, it also compares the list and warns of
 // unexpected differences. The reference is this machine's list, or else the first one of any site.
-func (p *Lists) record(layer *software.Layer, site string, report *inventory.Report, list inventory.List) {
-	l, _ := p.at(layer, site)
+func (lists *Lists) record(layer *software.Layer, site string, report *inventory.Report, list inventory.List) {
+	l, _ := lists.at(layer, site)
 	here := l.here()
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -201,7 +201,7 @@ func (p *Lists) record(layer *software.Layer, site string, report *inventory.Rep
 	e := record.PackagesInstalled{Site: site, Count: len(list), Seconds: report.Took.Seconds()}
 	e.PackageList = record.PackageList{From: layer.From, ID: report.List.String()[:16], Platform: report.Platform, InPlace: layer.InPlace()}
 	if _, seen := l.recorded[report.List]; seen {
-		p.emit(e)
+		lists.emit(e)
 		return
 	}
 	l.recorded[report.List] = list
@@ -219,16 +219,16 @@ func (p *Lists) record(layer *software.Layer, site string, report *inventory.Rep
 			Extended:      layer.Extended && len(here) > 0,
 		})
 	}
-	p.emit(e)
+	lists.emit(e)
 
 	unexpected := format.UnexpectedDifferences(e.Differences)
 	if unexpected == "" {
 		return
 	}
 	text := fmt.Sprintf("the %s differ from those of %s: %s", layer, e.ComparedWith, unexpected)
-	if !p.job.Unlisted { // an unlisted job has no report
-		path := usershell.Quote(filepath.Join(p.outDir, "report.json"))
+	if !lists.job.Unlisted { // an unlisted job has no report
+		path := usershell.Quote(filepath.Join(lists.outDir, "report.json"))
 		text = hint.Add(text, "after the run, list all differences with jq '.packages[].differences' "+path)
 	}
-	p.emit(record.Warned{Site: site, Text: text, Code: record.WarnPackagesDiffer})
+	lists.emit(record.Warned{Site: site, Text: text, Code: record.WarnPackagesDiffer})
 }

@@ -43,8 +43,8 @@ type setBuild struct {
 
 // get returns the set that a node of a site requests. It calls build unless an earlier request has a result.
 // Only requests for the same set wait for each other.
-func (p *setCache) get(ctx context.Context, site string, want *wire.PackagesWanted, build func() (staging.Name, error)) (staging.Name, error) {
-	b, err := p.buildFor(site, want)
+func (c *setCache) get(ctx context.Context, site string, want *wire.PackagesWanted, build func() (staging.Name, error)) (staging.Name, error) {
+	b, err := c.buildFor(site, want)
 	if err != nil {
 		return staging.Name{}, err
 	}
@@ -66,21 +66,21 @@ func (p *setCache) get(ctx context.Context, site string, want *wire.PackagesWant
 }
 
 // buildFor returns the entry for a request, and adds it if necessary.
-func (p *setCache) buildFor(site string, want *wire.PackagesWanted) (*setBuild, error) {
+func (c *setCache) buildFor(site string, want *wire.PackagesWanted) (*setBuild, error) {
 	key := fmt.Sprintf("%v %q %q", want.Layer, want.Platform, slices.Sorted(slices.Values(want.Lacks)))
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.builds == nil {
-		p.builds = make(map[string]*setBuild)
-		p.counts = make(map[siteLayer]int)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.builds == nil {
+		c.builds = make(map[string]*setBuild)
+		c.counts = make(map[siteLayer]int)
 	}
 
-	if p.builds[key] == nil {
-		if p.counts[siteLayer{site, want.Layer}] == maxSiteSets {
+	if c.builds[key] == nil {
+		if c.counts[siteLayer{site, want.Layer}] == maxSiteSets {
 			return nil, errTooManySets
 		}
-		p.counts[siteLayer{site, want.Layer}]++
-		p.builds[key] = new(setBuild)
+		c.counts[siteLayer{site, want.Layer}]++
+		c.builds[key] = new(setBuild)
 	}
-	return p.builds[key], nil
+	return c.builds[key], nil
 }

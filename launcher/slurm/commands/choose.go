@@ -22,7 +22,7 @@ var errNoJob = errors.New("Invalid job id specified") //nolint:staticcheck // Sl
 // selectJobs returns the jobs with the given IDs. If ids is empty, it returns the jobs that had not ended
 // before since. The result is filtered by the options name, partition, nodelist and states. There is no
 // filter by user, because all jobs belong to the current user.
-func (c *invocation) selectJobs(ids []string, since time.Time, o options) ([]*slurm.LoggedJob, error) {
+func (i *invocation) selectJobs(ids []string, since time.Time, o options) ([]*slurm.LoggedJob, error) {
 	wanted, err := parseIDs(strings.Join(ids, ","))
 	if err != nil {
 		return nil, err
@@ -31,7 +31,7 @@ func (c *invocation) selectJobs(ids []string, since time.Time, o options) ([]*sl
 	if len(ids) > 0 {
 		since = time.Time{}
 	}
-	jobs, err := c.read(since)
+	jobs, err := i.read(since)
 	if err != nil {
 		return nil, err
 	}
@@ -60,19 +60,19 @@ func (c *invocation) selectJobs(ids []string, since time.Time, o options) ([]*sl
 	return jobs, nil
 }
 
-func (c *invocation) read(since time.Time) ([]*slurm.LoggedJob, error) {
-	if c.queue == "" {
+func (i *invocation) read(since time.Time) ([]*slurm.LoggedJob, error) {
+	if i.queue == "" {
 		all, err := slurm.LogsDir()
 		if err != nil {
 			return nil, err
 		}
 		return slurm.ReadLogs(all, since, nil)
 	}
-	unwritten, err := slurm.NewClient(c.queue).Flush(context.Background())
+	unwritten, err := slurm.NewClient(i.queue).Flush(context.Background())
 	if err != nil && !errors.Is(err, slurm.ErrEnded) {
 		return nil, err
 	}
-	return slurm.ReadLogs(filepath.Dir(c.queue), since, map[string]string{c.queue: unwritten})
+	return slurm.ReadLogs(filepath.Dir(i.queue), since, map[string]string{i.queue: unwritten})
 }
 
 // An idSet is a set of job IDs. It holds the numbers of jobs and whole arrays, and ranges of tasks keyed

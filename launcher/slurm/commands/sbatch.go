@@ -68,40 +68,40 @@ func sbatchOptions(args []string) (list []getopt.Option, script []string, err er
 	return list, operands(args), nil
 }
 
-func (c *invocation) sbatch(args []string) error {
+func (i *invocation) sbatch(args []string) error {
 	list, args, err := sbatchOptions(args)
 	if err != nil {
 		return err
 	}
-	name, text, err := readScript(list, args, c.stdin)
+	name, text, err := readScript(list, args, i.stdin)
 	if err != nil {
 		return err
 	}
-	s, queue, err := c.submission(name, text, list)
+	s, queue, err := i.submission(name, text, list)
 	if err != nil {
 		return err
 	}
 
 	if queue.has("test-only") {
-		fmt.Fprintf(c.stderr, "sbatch: the job would request %v\n", &s.Script)
+		fmt.Fprintf(i.stderr, "sbatch: the job would request %v\n", &s.Script)
 		return nil
 	}
 
 	s.Args = args[min(1, len(args)):]
-	client := slurm.NewClient(c.queue)
+	client := slurm.NewClient(i.queue)
 	number, err := client.Submit(context.Background(), *s)
 	if err != nil {
 		return err
 	}
 
 	if queue.has("parsable") {
-		fmt.Fprintln(c.stdout, number)
+		fmt.Fprintln(i.stdout, number)
 	} else if !queue.has("quiet") {
-		fmt.Fprintln(c.stdout, "Submitted batch job", number)
+		fmt.Fprintln(i.stdout, "Submitted batch job", number)
 	}
 	if queue.has("wait") {
-		_ = c.stdout.Flush() // Main reports the error
-		c.status, err = client.Wait(context.Background(), number)
+		_ = i.stdout.Flush() // Main reports the error
+		i.status, err = client.Wait(context.Background(), number)
 	}
 	return err
 }
@@ -148,7 +148,7 @@ func readScript(list []getopt.Option, args []string, stdin io.Reader) (name, tex
 
 // submission builds the request to the queue from the script's directives and the command-line options. It
 // also returns the options that the queue handles itself, such as --hold and --wait.
-func (c *invocation) submission(name, text string, list []getopt.Option) (*slurm.Submission, options, error) {
+func (i *invocation) submission(name, text string, list []getopt.Option) (*slurm.Submission, options, error) {
 	script, values := jobscript.Sbatch(text, list)
 	queue := make(options)
 	for name, value := range values {
@@ -159,7 +159,7 @@ func (c *invocation) submission(name, text string, list []getopt.Option) (*slurm
 		Dependency: values["dependency"], Partition: values["partition"], Comment: values["comment"]}
 	errs := make([]error, 2)
 	s.Dir, errs[0] = os.Getwd()
-	s.Begin, errs[1] = parseTime(values["begin"], c.now, true)
+	s.Begin, errs[1] = parseTime(values["begin"], i.now, true)
 	for _, d := range script.Directives {
 		if d.Effect == jobscript.Refused {
 			problem := cmp.Or(d.Problem, d.Meaning) // omit hints about the flags of zorilla run, which sbatch lacks
@@ -197,7 +197,7 @@ func srunOptions(args []string) (list []getopt.Option, step, program []string, e
 
 // srun submits a job that runs one program, prints its output, and waits until its result files are on
 // this machine.
-func (c *invocation) srun(args []string) error {
+func (i *invocation) srun(args []string) error {
 	list, step, args, err := srunOptions(args)
 	if err != nil {
 		return err
@@ -206,21 +206,21 @@ func (c *invocation) srun(args []string) error {
 		return errors.New("missing the program to run")
 	}
 
-	s, _, err := c.submission(filepath.Base(args[0]), "#!/bin/sh\nexec srun \"$@\"\n", list)
+	s, _, err := i.submission(filepath.Base(args[0]), "#!/bin/sh\nexec srun \"$@\"\n", list)
 	if err != nil {
 		return err
 	}
 	s.Args = slices.Concat(step, []string{"--"}, args)
-	c.status, err = slurm.NewClient(c.queue).Run(context.Background(), *s, c.writeOutput)
+	i.status, err = slurm.NewClient(i.queue).Run(context.Background(), *s, i.writeOutput)
 	return err
 }
 
 // writeOutput shows a piece of the output of srun's job. Main reports a failed write to standard output.
-func (c *invocation) writeOutput(piece record.OutputWritten) {
+func (i *invocation) writeOutput(piece record.OutputWritten) {
 	if piece.Stream == record.Stderr {
-		_, _ = c.stderr.Write(piece.Data)
+		_, _ = i.stderr.Write(piece.Data)
 		return
 	}
-	_, _ = c.stdout.Write(piece.Data)
-	_ = c.stdout.Flush()
+	_, _ = i.stdout.Write(piece.Data)
+	_ = i.stdout.Flush()
 }

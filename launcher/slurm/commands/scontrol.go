@@ -13,7 +13,7 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/compat/batchjob"
 )
 
-func (c *invocation) scancel(args []string) error {
+func (i *invocation) scancel(args []string) error {
 	o, ids, err := readOptions("signal|s= batch|b full|f name|jobname|n= states|state|t= partition|p= nodelist|w= user|u= me quiet|Q verbose|v clusters|M= ctld hurry|H", args)
 	switch {
 	case err != nil:
@@ -26,7 +26,7 @@ func (c *invocation) scancel(args []string) error {
 		return fmt.Errorf("cannot cancel the jobs of another user: all jobs belong to %s", slurm.User())
 	}
 
-	jobs, err := c.selectJobs(ids, c.now, o)
+	jobs, err := i.selectJobs(ids, i.now, o)
 	if err != nil && (!o.has("quiet") || !errors.Is(err, errNoJob)) {
 		return err
 	}
@@ -64,7 +64,7 @@ func eachQueue(jobs []job, f func(queue *slurm.Client, numbers []int) error) err
 	return errors.Join(errs...)
 }
 
-func (c *invocation) scontrol(args []string) error {
+func (i *invocation) scontrol(args []string) error {
 	o, positional, err := readOptions("oneliner|o details|d all|a quiet|Q clusters|M=", args)
 	if err != nil {
 		return err
@@ -74,16 +74,16 @@ func (c *invocation) scontrol(args []string) error {
 	switch {
 	case len(positional) < 2:
 	case positional[0] == "show" && strings.HasPrefix(positional[1], "conf"):
-		fmt.Fprint(c.stdout, batchjob.Config)
+		fmt.Fprint(i.stdout, batchjob.Config)
 		return nil
 	case positional[0] == "show" && strings.HasPrefix(positional[1], "job"):
-		jobs, err := c.selectJobs(positional[2:], c.now.Add(-minJobAge), nil)
+		jobs, err := i.selectJobs(positional[2:], i.now.Add(-minJobAge), nil)
 		if err == nil {
-			c.showJobs(jobs, o.has("oneliner"))
+			i.showJobs(jobs, o.has("oneliner"))
 		}
 		return err
 	case positional[0] == "hold" || positional[0] == "release":
-		jobs, err := c.selectJobs(positional[1:], c.now, nil)
+		jobs, err := i.selectJobs(positional[1:], i.now, nil)
 		return errors.Join(err, eachQueue(jobs, func(queue *slurm.Client, numbers []int) error {
 			return queue.Hold(context.Background(), numbers, positional[0] == "hold")
 		}))
@@ -94,42 +94,42 @@ func (c *invocation) scontrol(args []string) error {
 // shownLines are the fields that "show job" prints below its first line.
 var shownLines = []string{"UserId", "JobState Reason", "ExitCode", "RunTime TimeLimit", "SubmitTime", "StartTime EndTime", "Partition", "BatchHost", "NumNodes NumCPUs", "WorkDir", "StdErr", "StdOut"}
 
-func (c *invocation) showJobs(jobs []job, oneLine bool) {
+func (i *invocation) showJobs(jobs []job, oneLine bool) {
 	between, end := "\n  ", "\n\n"
 	if oneLine {
 		between, end = "", "\n"
 	}
 	if len(jobs) == 0 {
-		fmt.Fprintln(c.stdout, "No jobs in the system")
+		fmt.Fprintln(i.stdout, "No jobs in the system")
 	}
 
-	all := c.jobFields(true)
+	all := i.jobFields(true)
 	for _, j := range jobs {
-		fmt.Fprintf(c.stdout, "JobId=%d", j.Number)
+		fmt.Fprintf(i.stdout, "JobId=%d", j.Number)
 		if j.Task >= 0 {
-			fmt.Fprintf(c.stdout, " ArrayJobId=%d ArrayTaskId=%d", j.Array, j.Task)
+			fmt.Fprintf(i.stdout, " ArrayJobId=%d ArrayTaskId=%d", j.Array, j.Task)
 		}
-		fmt.Fprintf(c.stdout, " JobName=%s", printable(j.Name))
+		fmt.Fprintf(i.stdout, " JobName=%s", printable(j.Name))
 		for _, names := range shownLines {
-			fmt.Fprint(c.stdout, between)
+			fmt.Fprint(i.stdout, between)
 			for name := range strings.FieldsSeq(names) {
 				f, _ := all.named(name, "")
-				fmt.Fprintf(c.stdout, " %s=%s", name, printable(f.value(j)))
+				fmt.Fprintf(i.stdout, " %s=%s", name, printable(f.value(j)))
 			}
 		}
-		fmt.Fprintf(c.stdout, "%s NodeList=%s%s", between, cmp.Or(j.Host, "(null)"), end)
+		fmt.Fprintf(i.stdout, "%s NodeList=%s%s", between, cmp.Or(j.Host, "(null)"), end)
 	}
 }
 
 // sinfo prints one line for the partition, with the largest core, memory and GPU counts among its hosts.
 // With --Node, it prints one line for each host.
-func (c *invocation) sinfo(args []string) error {
+func (i *invocation) sinfo(args []string) error {
 	o, _, err := readOptions("noheader|h format|o= Format|O= Node|N all|a summarize|s exact|e long|l partition|p= states|t= clusters|M=", args)
 	if err != nil {
 		return err
 	}
 
-	all, err := slurm.NewClient(c.queue).Hosts(context.Background())
+	all, err := slurm.NewClient(i.queue).Hosts(context.Background())
 	if err != nil {
 		return err
 	}
@@ -172,8 +172,8 @@ func (c *invocation) sinfo(args []string) error {
 		rows = slices.Collect(slices.Chunk(all, 1))
 	}
 	if !o.has("noheader") {
-		printTitles(c.stdout, columns)
+		printTitles(i.stdout, columns)
 	}
-	printRows(c.stdout, columns, rows)
+	printRows(i.stdout, columns, rows)
 	return nil
 }

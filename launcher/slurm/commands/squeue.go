@@ -21,7 +21,7 @@ type job = *slurm.LoggedJob
 
 // jobFields returns the fields of squeue. If long is set, it returns those of sacct and scontrol, which
 // format times differently.
-func (c *invocation) jobFields(long bool) fields[job] {
+func (i *invocation) jobFields(long bool) fields[job] {
 	unknown, noHost := "N/A", ""
 	if long {
 		unknown, noHost = "Unknown", "None assigned"
@@ -66,10 +66,10 @@ func (c *invocation) jobFields(long bool) fields[job] {
 		{"D", "NNodes NumNodes AllocNodes", "NODES", func(j job) string { return strconv.Itoa(j.Nodes) }},
 		{"C", "NCPUS NumCPUs AllocCPUS ReqCPUS", "CPUS", func(j job) string { return strconv.Itoa(j.Cores) }},
 		{"m", "ReqMem MinMemory", "MIN_MEMORY", func(j job) string { return strconv.Itoa(j.Megabytes) + "M" }},
-		{"M", "Elapsed TimeUsed RunTime", "TIME", func(j job) string { return clock(j.Elapsed(c.now), long) }},
-		{"", "ElapsedRaw", "TIME", func(j job) string { return strconv.Itoa(j.Elapsed(c.now)) }},
+		{"M", "Elapsed TimeUsed RunTime", "TIME", func(j job) string { return clock(j.Elapsed(i.now), long) }},
+		{"", "ElapsedRaw", "TIME", func(j job) string { return strconv.Itoa(j.Elapsed(i.now)) }},
 		{"l", "Timelimit", "TIME_LIMIT", func(j job) string { return left(j, 0) }},
-		{"L", "TimeLeft", "TIME_LEFT", func(j job) string { return left(j, j.Elapsed(c.now)) }},
+		{"L", "TimeLeft", "TIME_LEFT", func(j job) string { return left(j, j.Elapsed(i.now)) }},
 		{"V", "Submit SubmitTime", "SUBMIT_TIME", func(j job) string { return date(j.Submit) }},
 		{"S", "Start StartTime", "START_TIME", func(j job) string { return date(j.Start) }},
 		{"e", "End EndTime", "END_TIME", func(j job) string { return date(j.End) }},
@@ -93,7 +93,7 @@ func clock(s int, long bool) string {
 	return fmt.Sprintf("%d:%02d", s/60, s%60)
 }
 
-func (c *invocation) squeue(args []string) error {
+func (i *invocation) squeue(args []string) error {
 	o, _, err := readOptions(`noheader|h format|o= Format|O= jobs|j= states|t= name|n= partition|p= nodelist|w= long|l
 		user|users|u= me array|r all|a account|A= clusters|M= qos|q= sort|S=`, args)
 	if err != nil {
@@ -103,7 +103,7 @@ func (c *invocation) squeue(args []string) error {
 	if !o.has("states") {
 		o["states"] = []string{"PD,R"}
 	}
-	jobs, err := c.selectJobs(o["jobs"], c.now.Add(-minJobAge), o)
+	jobs, err := i.selectJobs(o["jobs"], i.now.Add(-minJobAge), o)
 	if err != nil {
 		return err
 	}
@@ -113,11 +113,11 @@ func (c *invocation) squeue(args []string) error {
 		defaultFormat = "%.18i %.9P %.8j %.8u %.9T %.10M %.10l %.6D %R"
 	}
 
-	columns := c.jobFields(false).columns(o, defaultFormat)
+	columns := i.jobFields(false).columns(o, defaultFormat)
 	if !o.has("noheader") {
-		printTitles(c.stdout, columns)
+		printTitles(i.stdout, columns)
 	}
-	printRows(c.stdout, columns, jobs)
+	printRows(i.stdout, columns, jobs)
 	return nil
 }
 
@@ -126,7 +126,7 @@ func (c *invocation) squeue(args []string) error {
 // would show the same answer ten times.
 var laterStep = lazyregexp.New(`^[\d_]+\.[1-9]\d*$`)
 
-func (c *invocation) sacct(args []string) error {
+func (i *invocation) sacct(args []string) error {
 	o, _, err := readOptions(`noheader|n parsable|p parsable2|P delimiter= format|fields|o= brief|b helpformat|e jobs|j= name= states|state|s=
 		starttime|S= endtime|E= partition|r= nodelist|N= allocations|X user|uid|u= allusers|a allclusters|L duplicates|D clusters|M= accounts|A= units=`, args)
 	if err != nil {
@@ -134,17 +134,17 @@ func (c *invocation) sacct(args []string) error {
 	}
 
 	if o.has("helpformat") {
-		for _, f := range c.jobFields(true) {
+		for _, f := range i.jobFields(true) {
 			if name, _, _ := strings.Cut(f.names, " "); name != "" {
-				fmt.Fprintln(c.stdout, name)
+				fmt.Fprintln(i.stdout, name)
 			}
 		}
 		return nil
 	}
 
-	since, err1 := parseTime(cmp.Or(o.last("starttime"), "today"), c.now, false)
-	until, err2 := parseTime(o.last("endtime"), c.now, false)
-	jobs, err := c.selectJobs(o["jobs"], since, o)
+	since, err1 := parseTime(cmp.Or(o.last("starttime"), "today"), i.now, false)
+	until, err2 := parseTime(o.last("endtime"), i.now, false)
+	jobs, err := i.selectJobs(o["jobs"], since, o)
 	if err = errors.Join(err1, err2, err); err != nil {
 		return err
 	}
@@ -154,14 +154,14 @@ func (c *invocation) sacct(args []string) error {
 		jobs = nil
 	}
 
-	columns := c.sacctColumns(o)
+	columns := i.sacctColumns(o)
 	if !o.has("noheader") {
-		printTitles(c.stdout, columns)
+		printTitles(i.stdout, columns)
 		if columns[0].width > 0 {
-			fmt.Fprint(c.stdout, line(columns, func(c *column[job]) string { return strings.Repeat("-", c.width) }))
+			fmt.Fprint(i.stdout, line(columns, func(c *column[job]) string { return strings.Repeat("-", c.width) }))
 		}
 	}
-	printRows(c.stdout, columns, jobs)
+	printRows(i.stdout, columns, jobs)
 	return nil
 }
 
@@ -169,7 +169,7 @@ func (c *invocation) sacct(args []string) error {
 // is left-aligned.
 var sacctWidths = map[string]int{"JobID": -16, "JobIDRaw": -16, "ExitCode": 8, "NodeList": 15, "Submit": 19, "Start": 19, "End": 19, "Reason": 24, "WorkDir": 20}
 
-func (c *invocation) sacctColumns(o options) (columns []column[job]) {
+func (i *invocation) sacctColumns(o options) (columns []column[job]) {
 	names := o.list("format")
 	if len(names) == 0 {
 		names = strings.Fields("JobID JobName Partition Account AllocCPUS State ExitCode")
@@ -178,7 +178,7 @@ func (c *invocation) sacctColumns(o options) (columns []column[job]) {
 		}
 	}
 
-	all := c.jobFields(true)
+	all := i.jobFields(true)
 	for _, one := range names {
 		name, size, _ := strings.Cut(strings.TrimSpace(one), "%")
 		col := column[job]{suffix: cmp.Or(o.last("delimiter"), "|")}

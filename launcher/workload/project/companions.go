@@ -31,7 +31,7 @@ const maxCompanion = 64 << 20
 // companions returns the files whose names a program is likely to derive from a path in its command. For
 // an existing file these are its index files. Any other path may be a common prefix, such as ref/g for
 // ref/g.fa and ref/g.1.bt2. The result never includes private files, such as keys.
-func (x *inspector) companions(file string) (list []string) {
+func (i *inspector) companions(file string) (list []string) {
 	info, err := os.Stat(file)
 	isPrefix := err != nil
 	if !isPrefix && info.IsDir() {
@@ -44,7 +44,7 @@ func (x *inspector) companions(file string) (list []string) {
 		stem = base[:dot+1]
 	}
 
-	names := x.listing(dir)
+	names := i.listing(dir)
 	first, _ := slices.BinarySearch(names, stem)
 	for _, name := range names[first:] {
 		if !strings.HasPrefix(name, stem) {
@@ -77,7 +77,7 @@ func (x *inspector) companions(file string) (list []string) {
 			continue
 		}
 
-		isForbidden := isPrivate(dir, fs.FileInfoToDirEntry(info)) || x.linksToRestricted(other) || x.untrusted.Leaves(other)
+		isForbidden := isPrivate(dir, fs.FileInfoToDirEntry(info)) || i.linksToRestricted(other) || i.untrusted.Leaves(other)
 		if !isForbidden && canRead(other) {
 			list = append(list, other)
 		}

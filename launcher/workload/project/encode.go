@@ -61,11 +61,11 @@ func decodeAll(dec *gob.Decoder, fields []any) error {
 	return nil
 }
 
-func (o place) GobEncode() ([]byte, error) {
-	return fmt.Appendf(nil, "%q %q %d", o.src, o.at, o.kind), nil
+func (p place) GobEncode() ([]byte, error) {
+	return fmt.Appendf(nil, "%q %q %d", p.src, p.at, p.kind), nil
 }
 
-func (o *place) GobDecode(data []byte) error {
-	_, err := fmt.Sscanf(string(data), "%q %q %d", &o.src, &o.at, &o.kind)
+func (p *place) GobDecode(data []byte) error {
+	_, err := fmt.Sscanf(string(data), "%q %q %d", &p.src, &p.at, &p.kind)
 	return err
 }

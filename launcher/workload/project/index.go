@@ -21,27 +21,27 @@ func NewIndex(untrusted Boundary) *Index {
 
 // Mode returns 0o111 if the file at an absolute path is tracked as an executable, and [fs.ModeSymlink] if it is
 // tracked as a link. It returns 0 for other files, and if git is not installed.
-func (x *Index) Mode(file string) fs.FileMode {
+func (i *Index) Mode(file string) fs.FileMode {
 	dir := filepath.Dir(file)
-	top, ok := x.tops[dir]
+	top, ok := i.tops[dir]
 	if !ok {
 		top = above(dir, ".git")
-		x.tops[dir] = top
+		i.tops[dir] = top
 	}
 	if top == "" {
 		return 0
 	}
 
-	if x.modes[top] == nil {
-		x.modes[top] = x.read(top)
+	if i.modes[top] == nil {
+		i.modes[top] = i.read(top)
 	}
-	return x.modes[top][slashed(top, file)]
+	return i.modes[top][slashed(top, file)]
 }
 
 // read returns the modes of the executables and links of a work tree.
-func (x *Index) read(top string) map[string]fs.FileMode {
+func (i *Index) read(top string) map[string]fs.FileMode {
 	files := make(map[string]fs.FileMode)
-	list := x.git.run(x.git.untrusted.Tools(nil), top, "ls-files", "-z", "--stage")
+	list := i.git.run(i.git.untrusted.Tools(nil), top, "ls-files", "-z", "--stage")
 	for entry := range strings.SplitSeq(list, "\x00") {
 		_, name, _ := strings.Cut(entry, "\t")
 		switch mode, _, _ := strings.Cut(entry, " "); mode {

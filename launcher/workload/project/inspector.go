@@ -25,39 +25,39 @@ func newInspector(loc *Location, ownDirs []string, untrusted Boundary) *inspecto
 }
 
 // listing returns the sorted names in a directory, as they were at the first call.
-func (x *inspector) listing(dir string) []string {
-	names, ok := x.listings[dir]
+func (i *inspector) listing(dir string) []string {
+	names, ok := i.listings[dir]
 	if !ok {
 		entries, _ := os.ReadDir(dir) // a directory that cannot be listed counts as empty
 		for _, d := range entries {
 			names = append(names, d.Name())
 		}
-		x.listings[dir] = names
+		i.listings[dir] = names
 	}
 	return names
 }
 
-func (x *inspector) hasEntry(dir, name string) bool {
-	_, found := slices.BinarySearch(x.listing(dir), name)
+func (i *inspector) hasEntry(dir, name string) bool {
+	_, found := slices.BinarySearch(i.listing(dir), name)
 	return found
 }
 
 // mayFollow reports whether a link may cause its target to be sent. In an untrusted project, a link leads to a
 // granted file only because that file is an input.
-func (x *inspector) mayFollow(target string) bool {
-	return Boundary{Dir: x.untrusted.Dir}.Allows(target)
+func (i *inspector) mayFollow(target string) bool {
+	return Boundary{Dir: i.untrusted.Dir}.Allows(target)
 }
 
 // isRestricted reports whether a file is sent only when the command names it. That applies to private files,
 // virtual environments, zorilla's own state, hidden entries of the home directory, and everything inside
 // them.
-func (x *inspector) isRestricted(file string) bool {
-	if slices.ContainsFunc(x.ownDirs, func(dir string) bool { return in(Real(dir), file) || in(file, Real(dir)) }) {
+func (i *inspector) isRestricted(file string) bool {
+	if slices.ContainsFunc(i.ownDirs, func(dir string) bool { return in(Real(dir), file) || in(file, Real(dir)) }) {
 		return true
 	}
 
 	homeDir := Real(home())
-	for ; !in(file, x.loc.Root) && file != filepath.Dir(file); file = filepath.Dir(file) {
+	for ; !in(file, i.loc.Root) && file != filepath.Dir(file); file = filepath.Dir(file) {
 		isHiddenInHome := filepath.Dir(file) == homeDir && strings.HasPrefix(filepath.Base(file), ".")
 		if isHiddenInHome || !isSendable(file) {
 			return true
@@ -68,9 +68,9 @@ func (x *inspector) isRestricted(file string) bool {
 
 // linksToRestricted reports whether a file is a link to a file for which [inspector.isRestricted] is true. Matching a
 // wildcard is not enough to send such a link.
-func (x *inspector) linksToRestricted(file string) bool {
+func (i *inspector) linksToRestricted(file string) bool {
 	_, err := os.Readlink(file)
-	return err == nil && x.isRestricted(Real(file))
+	return err == nil && i.isRestricted(Real(file))
 }
 
 // isSendable reports whether an entry of a linked directory is sent: it is readable, it is not
@@ -99,7 +99,7 @@ func canRead(file string) bool {
 
 // linksOutOf returns the symbolic links below dir whose targets are outside dir, as paths relative to dir.
 // The result files has the links to regular files that may be sent, and others has the rest.
-func (x *inspector) linksOutOf(dir string) (files, others []string) {
+func (i *inspector) linksOutOf(dir string) (files, others []string) {
 	info, err := os.Stat(dir)
 	if err != nil || !info.IsDir() {
 		return nil, nil
@@ -115,7 +115,7 @@ func (x *inspector) linksOutOf(dir string) (files, others []string) {
 		info, err := os.Stat(target)
 		switch {
 		case err != nil || in(dir, target):
-		case info.Mode().IsRegular() && x.maySend(target):
+		case info.Mode().IsRegular() && i.maySend(target):
 			files = append(files, slashed(dir, file))
 		default:
 			others = append(others, slashed(dir, file))
@@ -126,14 +126,14 @@ func (x *inspector) linksOutOf(dir string) (files, others []string) {
 }
 
 // maySend reports whether the target of a link that leads out of a directory may be sent.
-func (x *inspector) maySend(target string) bool {
-	return !isSystem(target) && !x.isRestricted(target) && x.untrusted.Allows(target)
+func (i *inspector) maySend(target string) bool {
+	return !isSystem(target) && !i.isRestricted(target) && i.untrusted.Allows(target)
 }
 
 // matches returns the files that match a relative pattern, except system files. A private file matches
 // only if the pattern is its exact name.
-func (x *inspector) matches(pattern string) (files []string) {
-	dir := x.loc.start
+func (i *inspector) matches(pattern string) (files []string) {
+	dir := i.loc.start
 	for pattern = path.Clean(pattern); pattern == ".." || strings.HasPrefix(pattern, "../"); pattern = path.Clean("." + pattern[2:]) {
 		dir = filepath.Dir(dir)
 	}
@@ -143,7 +143,7 @@ func (x *inspector) matches(pattern string) (files []string) {
 		if name != pattern && hasPrivate(dir, name) {
 			continue
 		}
-		if file := filepath.Join(dir, name); in(x.loc.Root, file) || !isSystem(file) {
+		if file := filepath.Join(dir, name); in(i.loc.Root, file) || !isSystem(file) {
 			files = append(files, file)
 		}
 	}

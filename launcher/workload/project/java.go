@@ -111,7 +111,7 @@ func (s *Selection) sendManifestEntry(jar, entry string) {
 
 // isJar reports whether a file has the name of a jar, also at the end of its links, and is not private. It may be in a
 // hidden directory such as ~/.m2.
-func (x *inspector) isJar(file string) bool {
+func (i *inspector) isJar(file string) bool {
 	real := Real(file)
 	if !command.IsJarName(real) || !isRegular(real) {
 		return false
@@ -129,9 +129,9 @@ const maxClassSize = 1 << 20
 
 // isClassDir reports whether dir is the top of a tree of compiled classes. Each class file contains its own path below
 // that top, so a directory further up does not qualify.
-func (x *inspector) isClassDir(dir string) (found bool) {
+func (i *inspector) isClassDir(dir string) (found bool) {
 	dir = Real(dir)
-	if in(dir, x.loc.Root) || isShared(dir) || x.isRestricted(dir) {
+	if in(dir, i.loc.Root) || isShared(dir) || i.isRestricted(dir) {
 		return false
 	}
 

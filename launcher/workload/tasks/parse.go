@@ -26,16 +26,16 @@ type Flags struct {
 }
 
 // Lists returns the names that [Parse] passes to Files.Read.
-func (w Flags) Lists() (names []string) {
-	if w.Table != "" {
-		names = append(names, w.Table)
+func (f Flags) Lists() (names []string) {
+	if f.Table != "" {
+		names = append(names, f.Table)
 	}
-	for _, text := range w.Each {
+	for _, text := range f.Each {
 		if name, isFile := strings.CutPrefix(text, "@"); isFile || text == "-" {
 			names = append(names, name)
 		}
 	}
-	for _, text := range w.Grid {
+	for _, text := range f.Grid {
 		_, values, _ := strings.Cut(text, "=")
 		if name, isFile := strings.CutPrefix(values, "@"); isFile {
 			names = append(names, name)
@@ -45,7 +45,7 @@ func (w Flags) Lists() (names []string) {
 }
 
 // Any reports whether the flags request a sweep.
-func (w Flags) Any() bool { return len(w.Array)+len(w.Each)+len(w.Table)+len(w.Grid) > 0 }
+func (f Flags) Any() bool { return len(f.Array)+len(f.Each)+len(f.Table)+len(f.Grid) > 0 }
 
 // Files provides the file access that [Parse] needs for lists and globs.
 type Files struct {

@@ -31,17 +31,17 @@ var states = [...]State{Waiting, Done, Failed, Skipped}
 
 func newRows(n int) rows { return rows{refs: make([]rowRef, n), ids: make(map[labels]int)} }
 
-func (s *rows) state(index int) State { return states[s.refs[index].state] }
+func (rs *rows) state(index int) State { return states[rs.refs[index].state] }
 
-func (s *rows) set(index int, r Row) {
+func (rs *rows) set(index int, r Row) {
 	if r == (Row{}) || r == (Row{State: Waiting}) {
-		s.refs[index] = rowRef{}
+		rs.refs[index] = rowRef{}
 		return
 	}
 
 	length, spilledAt := int64(len(r.Result)), int64(-1)
-	if length > maxUnspilled && len(s.blocks) > spillAfter/blockSize {
-		spilledAt = s.spill.add(r.Result)
+	if length > maxUnspilled && len(rs.blocks) > spillAfter/blockSize {
+		spilledAt = rs.spill.add(r.Result)
 	}
 	if spilledAt >= 0 {
 		r.Result = ""
@@ -49,42 +49,42 @@ func (s *rows) set(index int, r Row) {
 
 	const maxNumbers = (len(numbers{}) + 3) * binary.MaxVarintLen64
 	size := maxNumbers + len(r.Result)
-	if len(s.blocks) == 0 || len(s.blocks[len(s.blocks)-1])+size > blockSize {
-		s.blocks = append(s.blocks, nil)
-		if len(s.blocks) > 1 { // the first block grows as needed, because most sweeps are small
-			s.blocks[len(s.blocks)-1] = make([]byte, 0, max(size, blockSize))
+	if len(rs.blocks) == 0 || len(rs.blocks[len(rs.blocks)-1])+size > blockSize {
+		rs.blocks = append(rs.blocks, nil)
+		if len(rs.blocks) > 1 { // the first block grows as needed, because most sweeps are small
+			rs.blocks[len(rs.blocks)-1] = make([]byte, 0, max(size, blockSize))
 		}
 	}
 
-	b := s.blocks[len(s.blocks)-1]
-	s.refs[index] = rowRef{uint32(len(s.blocks)), uint16(len(b)), uint8(max(0, slices.Index(states[:], r.State)))}
+	b := rs.blocks[len(rs.blocks)-1]
+	rs.refs[index] = rowRef{uint32(len(rs.blocks)), uint16(len(b)), uint8(max(0, slices.Index(states[:], r.State)))}
 	packed, text := r.pack()
 	for _, n := range packed {
 		b = binary.AppendVarint(b, n)
 	}
-	for _, n := range [...]int64{int64(s.labelsID(text)), length, spilledAt} {
+	for _, n := range [...]int64{int64(rs.labelsID(text)), length, spilledAt} {
 		b = binary.AppendVarint(b, n)
 	}
-	s.blocks[len(s.blocks)-1] = append(b, r.Result...)
+	rs.blocks[len(rs.blocks)-1] = append(b, r.Result...)
 }
 
-func (s *rows) labelsID(text labels) int {
-	id, ok := s.ids[text]
+func (rs *rows) labelsID(text labels) int {
+	id, ok := rs.ids[text]
 	if !ok {
-		id = len(s.labels)
-		s.ids[text] = id
-		s.labels = append(s.labels, text)
+		id = len(rs.labels)
+		rs.ids[text] = id
+		rs.labels = append(rs.labels, text)
 	}
 	return id
 }
 
-func (s *rows) get(index int) Row {
-	ref := s.refs[index]
+func (rs *rows) get(index int) Row {
+	ref := rs.refs[index]
 	if ref.block == 0 {
 		return Row{State: Waiting}
 	}
 
-	b := s.blocks[ref.block-1][ref.offset:]
+	b := rs.blocks[ref.block-1][ref.offset:]
 	next := func() int64 {
 		n, size := binary.Varint(b)
 		b = b[size:]
@@ -95,11 +95,11 @@ func (s *rows) get(index int) Row {
 	for i := range n {
 		n[i] = next()
 	}
-	text, length, spilledAt := s.labels[next()], next(), next()
+	text, length, spilledAt := rs.labels[next()], next(), next()
 
 	var result string
 	if spilledAt >= 0 {
-		result = s.spill.get(spilledAt, length)
+		result = rs.spill.get(spilledAt, length)
 	} else {
 		result = string(b[:length])
 	}

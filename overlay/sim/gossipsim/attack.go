@@ -62,18 +62,18 @@ func (w *World) attack(n *node) {
 }
 
 // renew signs a new version of the attacker's description of itself.
-func (r *attacker) renew() {
-	c := r.node.card
-	r.seq++
+func (a *attacker) renew() {
+	c := a.node.card
+	a.seq++
 	// Higher than the sequence number of any description that the node's honest gossip.Sampler signs.
-	c.Seq = uint64(time.Hour) + r.seq
-	c.Signature = r.node.sign(c.AppendSigned(nil))
-	r.card = &c
+	c.Seq = uint64(time.Hour) + a.seq
+	c.Signature = a.node.sign(c.AppendSigned(nil))
+	a.card = &c
 }
 
 // replaceEntries replaces the node descriptions in a gossip message with those of attackers or, for
 // [Forge], of nodes that do not exist.
-func (r *attacker) replaceEntries(w *World, m wire.Message) {
+func (a *attacker) replaceEntries(w *World, m wire.Message) {
 	var entries *[]wire.Entry
 	switch m := m.(type) {
 	case *wire.Exchange:
@@ -82,23 +82,23 @@ func (r *attacker) replaceEntries(w *World, m wire.Message) {
 		entries = &m.Entries
 	}
 
-	if r.card == nil {
-		r.renew()
+	if a.card == nil {
+		a.renew()
 	}
 
 	rand := w.k.Rand()
-	list := []wire.Entry{{Card: r.card}}
+	list := []wire.Entry{{Card: a.card}}
 	limit := cmp.Or(w.cfg.Exchange, gossip.DefaultExchange)
 	for i, from := 0, rand.IntN(len(w.attackers)); i < len(w.attackers) && len(list) < limit; i++ {
 		other := w.attackers[(from+i)%len(w.attackers)].attacker
 		switch {
-		case r.kind == Forge:
-			c := *r.card
+		case a.kind == Forge:
+			c := *a.card
 			for i := range c.ID {
 				c.ID[i] = byte(rand.Uint32())
 			}
 			list = append(list, wire.Entry{Card: &c})
-		case other != r && other.card != nil:
+		case other != a && other.card != nil:
 			list = append(list, wire.Entry{Card: other.card})
 		}
 	}

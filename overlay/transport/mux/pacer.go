@@ -60,15 +60,15 @@ type windowedMin struct {
 	since    time.Time
 }
 
-func (l *windowedMin) add(at time.Time, d time.Duration) time.Duration {
-	if l.since.IsZero() || at.Sub(l.since) > baseAge {
-		l.old, l.now, l.since = l.now, d, at
-		if l.old == 0 {
-			l.old = d
+func (m *windowedMin) add(at time.Time, d time.Duration) time.Duration {
+	if m.since.IsZero() || at.Sub(m.since) > baseAge {
+		m.old, m.now, m.since = m.now, d, at
+		if m.old == 0 {
+			m.old = d
 		}
 	}
-	l.now = min(l.now, d)
-	return min(l.now, l.old)
+	m.now = min(m.now, d)
+	return min(m.now, m.old)
 }
 
 // A windowedMax is the maximum over the last one to two periods of ratePeriod.
@@ -77,12 +77,12 @@ type windowedMax struct {
 	since    time.Time
 }
 
-func (b *windowedMax) add(at time.Time, v float64) float64 {
-	if b.since.IsZero() || at.Sub(b.since) > ratePeriod {
-		b.old, b.now, b.since = b.now, 0, at
+func (m *windowedMax) add(at time.Time, v float64) float64 {
+	if m.since.IsZero() || at.Sub(m.since) > ratePeriod {
+		m.old, m.now, m.since = m.now, 0, at
 	}
-	b.now = max(b.now, v)
-	return max(b.now, b.old)
+	m.now = max(m.now, v)
+	return max(m.now, m.old)
 }
 
 func newPacer(ping func() (time.Duration, error), done <-chan struct{}) *pacer {

@@ -160,20 +160,20 @@ type bucket struct {
 	at    time.Time
 }
 
-func (p *bucket) refill(now time.Time) {
-	p.level = min(p.level+p.rate*now.Sub(p.at).Seconds(), p.rate*throttleBurst.Seconds())
-	p.at = now
+func (b *bucket) refill(now time.Time) {
+	b.level = min(b.level+b.rate*now.Sub(b.at).Seconds(), b.rate*throttleBurst.Seconds())
+	b.at = now
 }
 
 // wait returns the time until the bucket is out of debt.
-func (p *bucket) wait() time.Duration {
-	if p.rate == 0 || p.level >= 0 {
+func (b *bucket) wait() time.Duration {
+	if b.rate == 0 || b.level >= 0 {
 		return 0
 	}
-	return max(time.Duration(-p.level/p.rate*float64(time.Second)), time.Microsecond)
+	return max(time.Duration(-b.level/b.rate*float64(time.Second)), time.Microsecond)
 }
 
-func (p *bucket) capDebt() { p.level = max(p.level, -p.rate*throttleDebt.Seconds()) }
+func (b *bucket) capDebt() { b.level = max(b.level, -b.rate*throttleDebt.Seconds()) }
 
 // A governor finds the transfer rate at which this process uses its allowed share of a core. It estimates
 // the cost per byte from the bytes and the processor time of one period. That time includes all other work

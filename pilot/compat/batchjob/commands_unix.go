@@ -40,7 +40,7 @@ func refuseSubmit(j *Allocation, _ []string) (int, error) {
 	return 1, refusal{hint.Errorf(errors.New("a job script that zorilla runs cannot submit jobs"), "%s", advice)}
 }
 
-func (j *Allocation) scontrol(args []string) (int, error) {
+func (alloc *Allocation) scontrol(args []string) (int, error) {
 	var positional []string
 	for _, a := range args {
 		if a == "--version" || a == "-V" {
@@ -61,23 +61,23 @@ func (j *Allocation) scontrol(args []string) (int, error) {
 		}
 		return 0, err
 	case verb == "show" && strings.HasPrefix(object, "job"):
-		return 0, j.showJob(cmp.Or(positional[2], strconv.Itoa(j.number())))
+		return 0, alloc.showJob(cmp.Or(positional[2], strconv.Itoa(alloc.number())))
 	case verb == "show" && strings.HasPrefix(object, "conf"):
 		_, err := fmt.Print(Config)
 		return 0, err
 	case verb == "requeue":
-		return 0, j.requeue(cmp.Or(positional[2], positional[1]))
+		return 0, alloc.requeue(cmp.Or(positional[2], positional[1]))
 	}
 	return 1, refusal{errors.New(`zorilla supports only "show hostnames", "show job", "show config" and "requeue"`)}
 }
 
-func (j *Allocation) showJob(id string) error {
-	if err := j.checkOwn(id); err != nil {
+func (alloc *Allocation) showJob(id string) error {
+	if err := alloc.checkOwn(id); err != nil {
 		return err
 	}
 
-	nodes, limit := j.nodes(), "UNLIMITED"
-	if s := int(j.Walltime.Seconds()); s > 0 {
+	nodes, limit := alloc.nodes(), "UNLIMITED"
+	if s := int(alloc.Walltime.Seconds()); s > 0 {
 		limit = fmt.Sprintf("%02d:%02d:%02d", s/3600, s/60%60, s%60)
 	}
 
@@ -90,28 +90,28 @@ func (j *Allocation) showJob(id string) error {
    NumNodes=%d NumCPUs=%d NumTasks=%d CPUs/Task=%d
    Command=%s
    WorkDir=%s
-`, j.number(), j.Name, user(), os.Getuid(), restarts(), limit, j.queue(), strings.Join(nodes, ","),
-		len(nodes), j.Cores*len(nodes), max(j.allProcesses(), len(nodes)), max(j.ProcessCores, 1), j.scriptPath(), j.SubmitDir)
+`, alloc.number(), alloc.Name, user(), os.Getuid(), restarts(), limit, alloc.queue(), strings.Join(nodes, ","),
+		len(nodes), alloc.Cores*len(nodes), max(alloc.allProcesses(), len(nodes)), max(alloc.ProcessCores, 1), alloc.scriptPath(), alloc.SubmitDir)
 	return err
 }
 
 // maxRestarts is how many times a script may requeue itself.
 const maxRestarts = 100
 
-func (j *Allocation) requeue(id string) error {
-	if err := j.checkOwn(id); err != nil {
+func (alloc *Allocation) requeue(id string) error {
+	if err := alloc.checkOwn(id); err != nil {
 		return err
 	}
 	if restarts() >= maxRestarts {
 		return refusal{fmt.Errorf("the job has reached the limit of %d restarts", maxRestarts)}
 	}
-	if err := os.WriteFile(j.dir.file(requeueName), nil, 0o600); err != nil {
+	if err := os.WriteFile(alloc.dir.file(requeueName), nil, 0o600); err != nil {
 		return err
 	}
-	return j.dir.end(orderRequeue)
+	return alloc.dir.end(orderRequeue)
 }
 
-func (j *Allocation) scancel(args []string) (int, error) {
+func (alloc *Allocation) scancel(args []string) (int, error) {
 	table := getopt.New("signal|s= batch|b full|f name|jobname|n= user|u= me account|A= partition|p= qos|q= state|t= quiet|Q verbose|v")
 	options, ids, err := readOptions(table, args)
 	if err != nil {
@@ -121,18 +121,18 @@ func (j *Allocation) scancel(args []string) (int, error) {
 	_, mine := options["me"]
 	name, named := options["name"]
 	onlyPending := strings.HasPrefix(strings.ToUpper(options["state"]), "P")
-	if (named && name != j.Name) || onlyPending {
+	if (named && name != alloc.Name) || onlyPending {
 		return 0, nil // the filter selects other jobs
 	}
 	filterSelectsJob := named || mine || options["user"] == user()
 	if len(ids) > 0 || !filterSelectsJob {
-		if err := j.checkOwn(ids...); err != nil {
+		if err := alloc.checkOwn(ids...); err != nil {
 			return 1, err
 		}
 	}
 
 	if options["signal"] == "" {
-		return 0, j.dir.end(orderCancel)
+		return 0, alloc.dir.end(orderCancel)
 	}
 	signal := signalOf(options["signal"])
 	if signal == 0 {
@@ -145,15 +145,15 @@ func (j *Allocation) scancel(args []string) (int, error) {
 	} else if _, ok := options["full"]; ok || signal == syscall.SIGKILL {
 		order = orderAll
 	}
-	return 0, j.dir.order(order, signal)
+	return 0, alloc.dir.order(order, signal)
 }
 
-func (j *Allocation) qdel(args []string) (int, error) {
+func (alloc *Allocation) qdel(args []string) (int, error) {
 	_, ids, err := readOptions(getopt.New("W= m= s= t="), args)
-	if err = cmp.Or(err, j.checkOwn(ids...)); err != nil {
+	if err = cmp.Or(err, alloc.checkOwn(ids...)); err != nil {
 		return 1, err
 	}
-	return 0, j.dir.end(orderCancel)
+	return 0, alloc.dir.end(orderCancel)
 }
 
 // readOptions splits args into options and other arguments, which may come in any order.
@@ -173,10 +173,10 @@ func readOptions(table *getopt.Table, args []string) (options map[string]string,
 
 // checkOwn returns an error unless one of ids names this job. It accepts the job's number, or the number
 // of its array with or without the task index. Each may have the site as a suffix.
-func (j *Allocation) checkOwn(ids ...string) error {
-	own, array, index := strconv.Itoa(j.number()), strconv.Itoa(j.arrayNumber()), strconv.Itoa(task())
+func (alloc *Allocation) checkOwn(ids ...string) error {
+	own, array, index := strconv.Itoa(alloc.number()), strconv.Itoa(alloc.arrayNumber()), strconv.Itoa(task())
 	for _, id := range ids {
-		id = strings.TrimSuffix(id, "."+j.Site)
+		id = strings.TrimSuffix(id, "."+alloc.Site)
 		for _, n := range []string{own, array} {
 			switch id {
 			case n, n + "[]", n + "_" + index, n + "." + index, n + "[" + index + "]":

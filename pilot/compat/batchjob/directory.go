@@ -27,29 +27,29 @@ var startText string
 // Install creates the job's directory dir, which the caller removes after the worker has ended. program is
 // a path with which other processes can execute this binary. Install returns the program to start, with
 // the script's command as its arguments, and an environment variable (K=V) that this program needs.
-func (j *Allocation) Install(dir, program string) (starter, variable string, err error) {
+func (alloc *Allocation) Install(dir, program string) (starter, variable string, err error) {
 	if len(commands) == 0 {
 		return "", "", hint.Errorf(errors.New("job scripts are not supported on this operating system"), "run on a Linux host with --site ssh://HOST")
 	}
-	j.dir = jobDir(dir)
-	j.Temp = cmp.Or(j.Temp, j.dir.file(tempName))
-	if err := j.fillDir(program); err != nil {
+	alloc.dir = jobDir(dir)
+	alloc.Temp = cmp.Or(alloc.Temp, alloc.dir.file(tempName))
+	if err := alloc.fillDir(program); err != nil {
 		return "", "", fmt.Errorf("install the scheduler commands for the job script: %w", err)
 	}
-	return j.dir.command(jobCommand), dirVariable + "=" + dir, nil
+	return alloc.dir.command(jobCommand), dirVariable + "=" + dir, nil
 }
 
-func (j *Allocation) fillDir(program string) error {
-	if err := os.MkdirAll(string(j.dir), 0o700); err != nil { //nolint:forbidigo // the parents are the pilot's
+func (alloc *Allocation) fillDir(program string) error {
+	if err := os.MkdirAll(string(alloc.dir), 0o700); err != nil { //nolint:forbidigo // the parents are the pilot's
 		return err
 	}
-	root, err := disk.OpenRoot(string(j.dir))
+	root, err := disk.OpenRoot(string(alloc.dir))
 	if err != nil {
 		return err
 	}
 	defer root.Close()
 
-	text, err := json.Marshal(j)
+	text, err := json.Marshal(alloc)
 	start := strings.Replace(startText, "@FUNCTIONS@", loginenv.Functions, 1)
 	err = cmp.Or(err,
 		root.Mkdir(binName, 0o700),
@@ -74,22 +74,22 @@ func (d jobDir) remove(name string) bool {
 }
 
 // Requeued reports whether the script that has just ended asked to be restarted, as with "scontrol
-// requeue". It returns true only once per request. It returns false if j is nil.
-func (j *Allocation) Requeued() bool { return j != nil && j.dir.remove(requeueName) }
+// requeue". It returns true only once per request. It returns false if alloc is nil.
+func (alloc *Allocation) Requeued() bool { return alloc != nil && alloc.dir.remove(requeueName) }
 
 // Refusals returns a warning for each scheduler command, such as sbatch, that zorilla refused to run for
 // the script that has just ended. It returns at most maxRefusals warnings, and clears the list. It returns
-// nil if j is nil.
-func (j *Allocation) Refusals() (warnings []string) {
-	if j == nil {
+// nil if alloc is nil.
+func (alloc *Allocation) Refusals() (warnings []string) {
+	if alloc == nil {
 		return nil
 	}
 
-	text, err := disk.ReadSmallFile(string(j.dir), refusedName)
+	text, err := disk.ReadSmallFile(string(alloc.dir), refusedName)
 	if err != nil {
 		return nil
 	}
-	j.dir.remove(refusedName)
+	alloc.dir.remove(refusedName)
 
 	for line := range strings.Lines(string(text)) {
 		message, err := strconv.Unquote(strings.TrimSpace(line))

@@ -14,26 +14,28 @@ import (
 // script itself runs in worker 0.
 
 // nodes returns the names of the job's nodes.
-func (j *Allocation) nodes() (names []string) {
-	if j.plan == nil {
+func (alloc *Allocation) nodes() (names []string) {
+	if alloc.plan == nil {
 		return []string{host()}
 	}
-	for _, w := range j.plan.Workers {
+	for _, w := range alloc.plan.Workers {
 		names = append(names, w.Name)
 	}
 	return names
 }
 
 // allProcesses returns the total number of processes that the script requested, or 0 if it requested none.
-func (j *Allocation) allProcesses() int { return cmp.Or(j.AllProcesses, j.Processes*max(j.Hosts, 1)) }
+func (alloc *Allocation) allProcesses() int {
+	return cmp.Or(alloc.AllProcesses, alloc.Processes*max(alloc.Hosts, 1))
+}
 
-// Slots returns how many ranks mpirun starts in each worker, for the given number of workers. If j is nil,
+// Slots returns how many ranks mpirun starts in each worker, for the given number of workers. If alloc is nil,
 // each gets one.
-func (j *Allocation) Slots(workers int) []int {
-	if j == nil {
+func (alloc *Allocation) Slots(workers int) []int {
+	if alloc == nil {
 		return blocks(workers, workers)
 	}
-	return blocks(cmp.Or(j.AllProcesses, j.hostSlots()*workers), workers)
+	return blocks(cmp.Or(alloc.AllProcesses, alloc.hostSlots()*workers), workers)
 }
 
 // blocks divides processes among nodes as evenly as possible. The first nodes get the remainder.
@@ -64,9 +66,9 @@ func countsText(counts []int) string {
 
 // hostLists lists the job's nodes in two formats. The result each has one node name per process, and
 // counted has "NAME COUNT" for every node.
-func (j *Allocation) hostLists() (each, counted []string) {
-	nodes := j.nodes()
-	for i, n := range j.Slots(len(nodes)) {
+func (alloc *Allocation) hostLists() (each, counted []string) {
+	nodes := alloc.nodes()
+	for i, n := range alloc.Slots(len(nodes)) {
 		each = append(each, slices.Repeat(nodes[i:i+1], n)...)
 		counted = append(counted, nodes[i]+" "+strconv.Itoa(n))
 	}
@@ -74,11 +76,11 @@ func (j *Allocation) hostLists() (each, counted []string) {
 }
 
 // writeHosts writes the files in which schedulers list a job's nodes.
-func (j *Allocation) writeHosts() error {
-	each, _ := j.hostLists()
+func (alloc *Allocation) writeHosts() error {
+	each, _ := alloc.hostLists()
 	var slots []byte
-	for _, name := range j.nodes() {
-		slots = fmt.Appendf(slots, "%s %d %s@%[1]s UNDEFINED\n", name, j.Cores, j.queue())
+	for _, name := range alloc.nodes() {
+		slots = fmt.Appendf(slots, "%s %d %s@%[1]s UNDEFINED\n", name, alloc.Cores, alloc.queue())
 	}
-	return errors.Join(os.WriteFile(j.dir.file(hostsName), []byte(strings.Join(each, "\n")+"\n"), 0o600), os.WriteFile(j.dir.file(slotsName), slots, 0o600))
+	return errors.Join(os.WriteFile(alloc.dir.file(hostsName), []byte(strings.Join(each, "\n")+"\n"), 0o600), os.WriteFile(alloc.dir.file(slotsName), slots, 0o600))
 }

@@ -126,31 +126,31 @@ const (
 )
 
 // arrayNumber is the job number that all tasks of an array share.
-func (j *Allocation) arrayNumber() int {
-	if j.Submitted != nil {
-		return j.Submitted.ArrayNumber
+func (alloc *Allocation) arrayNumber() int {
+	if alloc.Submitted != nil {
+		return alloc.Submitted.ArrayNumber
 	}
-	return minJobNumber + int(binary.BigEndian.Uint32(j.ID[:])%jobNumberRange)
+	return minJobNumber + int(binary.BigEndian.Uint32(alloc.ID[:])%jobNumberRange)
 }
 
 // number returns the job number of this worker or task. It is the same for every attempt.
-func (j *Allocation) number() int {
-	if j.Submitted != nil {
-		return j.Submitted.Number
+func (alloc *Allocation) number() int {
+	if alloc.Submitted != nil {
+		return alloc.Submitted.Number
 	}
-	if j.Hosts > 1 {
-		return j.arrayNumber()
+	if alloc.Hosts > 1 {
+		return alloc.arrayNumber()
 	}
-	return j.arrayNumber() + envInt("ZORILLA_RANK")
+	return alloc.arrayNumber() + envInt("ZORILLA_RANK")
 }
 
 // schedulerNumber returns the job number that the script's scheduler would report. Only Slurm gives each
 // task of a job array its own.
-func (j *Allocation) schedulerNumber() int {
-	if j.Array.Count > 0 && j.Scheduler != wire.Slurm {
-		return j.arrayNumber()
+func (alloc *Allocation) schedulerNumber() int {
+	if alloc.Array.Count > 0 && alloc.Scheduler != wire.Slurm {
+		return alloc.arrayNumber()
 	}
-	return j.number()
+	return alloc.number()
 }
 
 // restarts returns the number of starts before this one.
@@ -162,11 +162,11 @@ func envInt(variable string) int {
 }
 
 // hostSlots returns how many processes mpirun starts on a node by default.
-func (j *Allocation) hostSlots() int {
-	if j.Scheduler == wire.GridEngine {
-		return j.Cores
+func (alloc *Allocation) hostSlots() int {
+	if alloc.Scheduler == wire.GridEngine {
+		return alloc.Cores
 	}
-	return max(j.Processes, 1)
+	return max(alloc.Processes, 1)
 }
 
 // host returns this host's name without its domain, as schedulers report it.

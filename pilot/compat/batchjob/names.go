@@ -32,12 +32,12 @@ func Expand(pattern string, value func(letter byte, width int) string) string {
 
 // fileName returns the name of an output file for one process of a step. The step of the script itself is
 // "batch".
-func (j *Allocation) fileName(pattern, step string, process int) string {
+func (alloc *Allocation) fileName(pattern, step string, process int) string {
 	return Expand(pattern, func(letter byte, width int) string {
 		n := 0
 		switch letter {
 		case 'x':
-			return strings.ReplaceAll(j.Name, "/", "_")
+			return strings.ReplaceAll(alloc.Name, "/", "_")
 		case 'N':
 			return host()
 		case 'u':
@@ -45,12 +45,12 @@ func (j *Allocation) fileName(pattern, step string, process int) string {
 		case 's':
 			return step
 		case 'j', 'J':
-			n = j.number() // tasks on different hosts cannot share a file
+			n = alloc.number() // tasks on different hosts cannot share a file
 			if strings.Contains(pattern, "%a") {
-				n = j.schedulerNumber()
+				n = alloc.schedulerNumber()
 			}
 		case 'A':
-			n = j.arrayNumber()
+			n = alloc.arrayNumber()
 		case 'a':
 			n = task()
 		case 't':
@@ -62,11 +62,11 @@ func (j *Allocation) fileName(pattern, step string, process int) string {
 }
 
 // scriptPath is the absolute path of the script.
-func (j *Allocation) scriptPath() string {
-	if filepath.IsAbs(j.Path) {
-		return j.Path
+func (alloc *Allocation) scriptPath() string {
+	if filepath.IsAbs(alloc.Path) {
+		return alloc.Path
 	}
-	return filepath.Join(j.SubmitDir, j.Path)
+	return filepath.Join(alloc.SubmitDir, alloc.Path)
 }
 
 // maxHosts limits the number of names that a host list may stand for.

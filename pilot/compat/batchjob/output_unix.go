@@ -15,22 +15,22 @@ import (
 
 // redirect sends the script's output both to the worker's own output and to the files that the script
 // names. The caller must call flush after the script has ended.
-func (j *Allocation) redirect(cmd *exec.Cmd) (flush func() error, err error) {
+func (alloc *Allocation) redirect(cmd *exec.Cmd) (flush func() error, err error) {
 	var tees []*tee
 	through := func(pattern string, out *os.File) *os.File {
 		if pattern == "" || err != nil {
 			return out
 		}
 		var t *tee
-		if t, err = j.newTee(j.fileName(pattern, "batch", 0), out); err != nil {
+		if t, err = alloc.newTee(alloc.fileName(pattern, "batch", 0), out); err != nil {
 			return out
 		}
 		tees = append(tees, t)
 		return t.in
 	}
 
-	cmd.Stdout, cmd.Stderr = through(j.Stdout, os.Stdout), through(j.Stderr, os.Stderr)
-	if j.Join {
+	cmd.Stdout, cmd.Stderr = through(alloc.Stdout, os.Stdout), through(alloc.Stderr, os.Stderr)
+	if alloc.Join {
 		cmd.Stderr = cmd.Stdout
 	}
 
@@ -53,15 +53,15 @@ type tee struct {
 
 // newTee creates the file name below the worker's directory, including its parent directories, and starts
 // copying.
-func (j *Allocation) newTee(name string, out *os.File) (*tee, error) {
-	root, err := os.OpenRoot(j.Root)
+func (alloc *Allocation) newTee(name string, out *os.File) (*tee, error) {
+	root, err := os.OpenRoot(alloc.Root)
 	if err != nil {
 		return nil, err
 	}
 	defer root.Close()
 
 	flags := os.O_WRONLY | os.O_CREATE | os.O_APPEND
-	if !j.Append && !j.Resumed && envInt(RestartsVariable) == 0 {
+	if !alloc.Append && !alloc.Resumed && envInt(RestartsVariable) == 0 {
 		flags |= os.O_TRUNC
 	}
 	t := &tee{out: out, stopped: make(chan struct{})}

@@ -31,77 +31,77 @@ const killWait = 30 * time.Second
 const ownGroup = runtime.GOOS == "linux"
 
 // run runs the script, whose command is argv, and returns its exit status.
-func (j *Allocation) run(argv []string) (int, error) {
-	if err := j.setVariables(); err != nil {
+func (alloc *Allocation) run(argv []string) (int, error) {
+	if err := alloc.setVariables(); err != nil {
 		return 1, err
 	}
-	if err := j.changeDir(argv); err != nil {
+	if err := alloc.changeDir(argv); err != nil {
 		return 1, err
 	}
-	orders, err := j.dir.listen()
+	orders, err := alloc.dir.listen()
 	if err != nil {
 		return 1, err
 	}
 
-	argv = j.forBash(argv)
+	argv = alloc.forBash(argv)
 	cmd := exec.Command(argv[0], argv[1:]...)
 	cmd.Stdin = os.Stdin
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: ownGroup}
-	if j.WorkDir != "" {
-		cmd.Dir = j.WorkDir
-		setenv("PWD", j.WorkDir)
+	if alloc.WorkDir != "" {
+		cmd.Dir = alloc.WorkDir
+		setenv("PWD", alloc.WorkDir)
 	}
 
-	flush, err := j.redirect(cmd)
+	flush, err := alloc.redirect(cmd)
 	if err != nil {
 		return 1, err
 	}
 
 	stop := make(chan os.Signal, 1)
 	signal.Notify(stop, syscall.SIGTERM)
-	if j.Shielded && j.Warning.Signal == "" {
+	if alloc.Shielded && alloc.Warning.Signal == "" {
 		signal.Ignore(syscall.SIGUSR1, syscall.SIGUSR2) // the script inherits the ignored signals
 	}
 
 	if err := cmd.Start(); err != nil {
 		return 126, err
 	}
-	status, err := (&running{Allocation: j, cmd: cmd}).wait(stop, orders)
+	status, err := (&running{Allocation: alloc, cmd: cmd}).wait(stop, orders)
 	return status, cmp.Or(flush(), err)
 }
 
 // changeDir changes to the directory that the script's directives name. It makes the script's path
 // in argv absolute, so that the script is still found.
-func (j *Allocation) changeDir(argv []string) error {
-	if j.Dir == "" {
+func (alloc *Allocation) changeDir(argv []string) error {
+	if alloc.Dir == "" {
 		return nil
 	}
 
-	dir := j.Dir
+	dir := alloc.Dir
 	if !filepath.IsAbs(dir) {
-		dir = filepath.Join(j.SubmitDir, dir)
+		dir = filepath.Join(alloc.SubmitDir, dir)
 		if err := os.MkdirAll(dir, 0o777); err != nil {
 			return err
 		}
 	}
-	if err := os.Chdir(dir); filepath.IsAbs(j.Dir) && errors.Is(err, fs.ErrNotExist) {
+	if err := os.Chdir(dir); filepath.IsAbs(alloc.Dir) && errors.Is(err, fs.ErrNotExist) {
 		return nil // stay in the current directory: the path exists only on another cluster, and the user was warned
 	} else if err != nil {
 		return err
 	}
 
 	setenv("PWD", dir)
-	if i := slices.Index(argv, j.Path); i >= 0 {
-		argv[i] = j.scriptPath()
+	if i := slices.Index(argv, alloc.Path); i >= 0 {
+		argv[i] = alloc.scriptPath()
 	}
 	return nil
 }
 
 // forBash makes every bash in the job read start.bash, and returns the command to run. A script for sh
 // runs in bash if that is available, because sh is bash on most clusters.
-func (j *Allocation) forBash(argv []string) []string {
+func (alloc *Allocation) forBash(argv []string) []string {
 	setenv("ZORILLA_BASH_ENV", os.Getenv("BASH_ENV"))
-	setenv("BASH_ENV", j.dir.file(startName))
+	setenv("BASH_ENV", alloc.dir.file(startName))
 	if filepath.Base(argv[0]) == "sh" {
 		if bash, err := exec.LookPath("bash"); err == nil {
 			argv[0] = bash

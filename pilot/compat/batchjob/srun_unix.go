@@ -57,7 +57,7 @@ type step struct {
 const stepVariable = "ZORILLA_STEP"
 
 // srun starts a program once, or once for each process that the script has asked for.
-func (j *Allocation) srun(args []string) (int, error) {
+func (alloc *Allocation) srun(args []string) (int, error) {
 	table, options := getopt.New(srunOptions), make(map[string]string)
 	for len(args) > 0 && getopt.IsOption(args[0]) {
 		o, rest, err := table.Next(args)
@@ -90,7 +90,7 @@ func (j *Allocation) srun(args []string) (int, error) {
 		return 1, errors.New("missing the program to run")
 	}
 
-	s, err := j.newStep(options)
+	s, err := alloc.newStep(options)
 	if err == nil {
 		err = s.prepare(options)
 	}
@@ -106,7 +106,7 @@ func (j *Allocation) srun(args []string) (int, error) {
 	mpirun, err := exec.LookPath("mpirun")
 	wantsMPI := s.Processes > 1 && options["mpi"] != "none"
 	s.MPI = err == nil && wantsMPI && os.Getenv(stepVariable) == ""
-	if s.MPI && s.Nodes != nil && !j.plan.SameMPI() {
+	if s.MPI && s.Nodes != nil && !alloc.plan.SameMPI() {
 		fmt.Fprintln(os.Stderr, "srun: the nodes have different MPI versions, so this step runs as with --mpi=none")
 		s.MPI = false
 	}
@@ -116,7 +116,7 @@ func (j *Allocation) srun(args []string) (int, error) {
 	}
 
 	if s.Nodes != nil { // register srun itself for signals, which it forwards to all nodes
-		if err := cmp.Or(j.dir.registerTask(), s.setHosts()); err != nil {
+		if err := cmp.Or(alloc.dir.registerTask(), s.setHosts()); err != nil {
 			return 1, err
 		}
 	}
@@ -137,7 +137,7 @@ func (j *Allocation) srun(args []string) (int, error) {
 }
 
 // newStep derives the number of processes and their resources from srun's options.
-func (j *Allocation) newStep(options map[string]string) (s *step, err error) {
+func (alloc *Allocation) newStep(options map[string]string) (s *step, err error) {
 	number := func(name string) int {
 		if options[name] == "" {
 			return 0
@@ -157,26 +157,26 @@ func (j *Allocation) newStep(options map[string]string) (s *step, err error) {
 		Stdin:     options["input"],
 		Stdout:    options["output"],
 		Stderr:    options["error"],
-		Processes: cmp.Or(number("ntasks"), number("ntasks-per-node"), max(0, envInt("SLURM_NTASKS")), j.Processes, 1),
+		Processes: cmp.Or(number("ntasks"), number("ntasks-per-node"), max(0, envInt("SLURM_NTASKS")), alloc.Processes, 1),
 		Cores:     cmp.Or(number("cpus-per-task"), max(0, envInt("SRUN_CPUS_PER_TASK"))),
-		GPUs:      cmp.Or(number("gpus-per-task"), j.ProcessGPUs),
-		Devices:   j.devices(),
-		dir:       j.dir,
-		plan:      j.plan,
-		fileName:  j.fileName,
+		GPUs:      cmp.Or(number("gpus-per-task"), alloc.ProcessGPUs),
+		Devices:   alloc.devices(),
+		dir:       alloc.dir,
+		plan:      alloc.plan,
+		fileName:  alloc.fileName,
 	}
 
 	nodeProcesses, stepGPUs := s.Processes, number("gpus") // processes and GPUs on one node
-	if j.plan != nil {
-		maxPerNode, bad := s.distribute(options, number("nodes"), number("ntasks"), number("ntasks-per-node"), j.hostSlots())
+	if alloc.plan != nil {
+		maxPerNode, bad := s.distribute(options, number("nodes"), number("ntasks"), number("ntasks-per-node"), alloc.hostSlots())
 		if bad != nil {
 			return nil, bad
 		}
 		nodeProcesses, stepGPUs, s.Devices = maxPerNode, (stepGPUs+len(s.Nodes)-1)/len(s.Nodes), s.Nodes[0].Devices
 	}
 
-	if s.Cores == 0 && nodeProcesses*j.ProcessCores <= j.Cores {
-		s.Cores = j.ProcessCores
+	if s.Cores == 0 && nodeProcesses*alloc.ProcessCores <= alloc.Cores {
+		s.Cores = alloc.ProcessCores
 	}
 
 	cores, gpus := nodeProcesses*max(s.Cores, 1), max(nodeProcesses*s.GPUs, stepGPUs, number("gpus-per-node"))
@@ -187,10 +187,10 @@ func (j *Allocation) newStep(options map[string]string) (s *step, err error) {
 	switch hosts := number("nodes"); {
 	case err != nil:
 		return nil, err
-	case hosts > 1 && j.plan == nil:
+	case hosts > 1 && alloc.plan == nil:
 		return nil, fmt.Errorf("the step requests %d nodes, but the job has only one", hosts)
-	case cores > j.Cores && options["overcommit"] == "":
-		return nil, hint.Errorf(fmt.Errorf("the step requests %d cores, but the job has only %d", cores, j.Cores),
+	case cores > alloc.Cores && options["overcommit"] == "":
+		return nil, hint.Errorf(fmt.Errorf("the step requests %d cores, but the job has only %d", cores, alloc.Cores),
 			"request more cores in the script's directives, or add --overcommit")
 	case gpus > len(s.Devices):
 		return nil, fmt.Errorf("the step requests %d GPUs, but the job has only %d", gpus, len(s.Devices))
@@ -199,7 +199,7 @@ func (j *Allocation) newStep(options map[string]string) (s *step, err error) {
 	wantsOwnCores := options["exclusive"] != "" || options["exact"] != ""
 	mayShare := options["overlap"] != "" || options["overcommit"] != "" || os.Getenv(stepVariable) != ""
 	if wantsOwnCores && !mayShare {
-		err = s.reserve(cores, gpus, j.Cores)
+		err = s.reserve(cores, gpus, alloc.Cores)
 	} else if gpus > 0 {
 		s.Devices = s.Devices[:gpus]
 	}

@@ -37,8 +37,8 @@ func (s *step) taskArgs(argv []string) []string {
 }
 
 // runTask is the main function of zorilla-task. It runs one process of a step.
-func (j *Allocation) runTask(argv []string) (int, error) {
-	s := step{dir: j.dir, plan: j.plan, fileName: j.fileName}
+func (alloc *Allocation) runTask(argv []string) (int, error) {
+	s := step{dir: alloc.dir, plan: alloc.plan, fileName: alloc.fileName}
 	if err := json.Unmarshal([]byte(os.Getenv(stepVariable)), &s); err != nil || len(argv) == 0 {
 		return 1, errors.New("this internal command can be started only by srun")
 	}

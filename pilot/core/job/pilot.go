@@ -82,20 +82,20 @@ func (s Span) At(now time.Duration) wire.Lifetime {
 }
 
 // SetSpan records the time in which the pilot can run workers.
-func (c *Pilot) SetSpan(s Span) { c.span = s }
+func (p *Pilot) SetSpan(s Span) { p.span = s }
 
 // First returns the lowest number of this pilot's claims that the job has accepted.
 //
 // Once a gang has changed its primary, only claims that still have workers count. The present primary thus learns
 // of the workers that another has stopped.
-func (c *Pilot) First() uint64 {
-	isHolder := c.first == 0
-	if c.Leadership.changes == 0 || c.Tasks.queue != nil || isHolder {
-		return c.first
+func (p *Pilot) First() uint64 {
+	isHolder := p.first == 0
+	if p.Leadership.changes == 0 || p.Tasks.queue != nil || isHolder {
+		return p.first
 	}
 
-	first := c.last + 1
-	for _, w := range c.Workers.all {
+	first := p.last + 1
+	for _, w := range p.Workers.all {
 		first = min(first, w.origin.Claim)
 	}
 	return first
@@ -103,234 +103,234 @@ func (c *Pilot) First() uint64 {
 
 // leaseExpired stops the workers after the job's lease has expired. The results of finished workers and tasks are
 // stored for longer; see [Retention].
-func (c *Pilot) leaseExpired(now time.Duration, fx *Effects) {
-	hasTasks := c.Tasks.queue != nil && c.Tasks.queue.HasUndelivered()
-	waits := hasTasks || slices.ContainsFunc(c.Workers.all, c.Workers.hasResults)
-	if c.Leadership.ended || !waits || Retention(c.Leadership.lease) <= c.Leadership.lease {
-		c.Close(now, wire.ExitLease, fx)
+func (p *Pilot) leaseExpired(now time.Duration, fx *Effects) {
+	hasTasks := p.Tasks.queue != nil && p.Tasks.queue.HasUndelivered()
+	waits := hasTasks || slices.ContainsFunc(p.Workers.all, p.Workers.hasResults)
+	if p.Leadership.ended || !waits || Retention(p.Leadership.lease) <= p.Leadership.lease {
+		p.Close(now, wire.ExitLease, fx)
 		return
 	}
 
-	c.Leadership.ended = true
-	c.Tasks.Return(fx)
-	for _, w := range slices.Clone(c.Workers.all) {
+	p.Leadership.ended = true
+	p.Tasks.Return(fx)
+	for _, w := range slices.Clone(p.Workers.all) {
 		if w.state < wire.WorkerExited {
-			c.Workers.end(now, w, true, wire.ExitLease, 0, wire.ExitLease.Why(), fx)
+			p.Workers.end(now, w, true, wire.ExitLease, 0, wire.ExitLease.Why(), fx)
 		}
 	}
 }
 
 // Renew handles a lease renewal from the job's primary. It sets the length of the lease, unless that node only
 // stands in for the launcher.
-func (c *Pilot) Renew(now time.Duration, lease time.Duration, fx *Effects) {
-	if !c.Leadership.Managed() {
-		c.Leadership.lease = lease
+func (p *Pilot) Renew(now time.Duration, lease time.Duration, fx *Effects) {
+	if !p.Leadership.Managed() {
+		p.Leadership.lease = lease
 	}
-	c.Leadership.NoteContact(now)
-	c.Leadership.renewed = now
-	c.Tasks.withQueue(fx, func(sx *sweep.Effects) { c.Tasks.queue.Renewed(now, sx) })
+	p.Leadership.NoteContact(now)
+	p.Leadership.renewed = now
+	p.Tasks.withQueue(fx, func(sx *sweep.Effects) { p.Tasks.queue.Renewed(now, sx) })
 }
 
 // Granted reports whether g repeats an earlier assignment of workers. If so, it reports those workers to
 // the job's primary again.
-func (c *Pilot) Granted(now time.Duration, g *wire.Grant, fx *Effects) bool {
+func (p *Pilot) Granted(now time.Duration, g *wire.Grant, fx *Effects) bool {
 	again := false
-	for _, w := range c.Workers.all {
+	for _, w := range p.Workers.all {
 		if w.origin.Claim == g.Seq {
 			again = true
-			if w.changed <= c.Reports.acked {
-				c.Workers.touch(w)
+			if w.changed <= p.Reports.acked {
+				p.Workers.touch(w)
 			}
 		}
 	}
 
 	if again {
-		c.Reports.report(now, fx)
+		p.Reports.report(now, fx)
 	}
 	return again
 }
 
 // Grant handles a new assignment of workers to this pilot. slots has the slot indices for each worker in
 // g.
-func (c *Pilot) Grant(now time.Duration, g *wire.Grant, slots [][]int, fx *Effects) {
-	c.size, c.first, c.last = int(g.Size), min(c.first, g.Seq), max(c.last, g.Seq)
-	c.Reports.touchRunning()
+func (p *Pilot) Grant(now time.Duration, g *wire.Grant, slots [][]int, fx *Effects) {
+	p.size, p.first, p.last = int(g.Size), min(p.first, g.Seq), max(p.last, g.Seq)
+	p.Reports.touchRunning()
 
 	// After a change of the primary, keep using the files that were already fetched.
 	program := g.Program
-	if c.Leadership.changes > 0 && c.files != filesNone {
-		program = *c.program
+	if p.Leadership.changes > 0 && p.files != filesNone {
+		program = *p.program
 	}
 
-	if c.Tasks.queue == nil {
-		program.Holders = c.Leadership.holders(g.Program.Holders)
+	if p.Tasks.queue == nil {
+		program.Holders = p.Leadership.holders(g.Program.Holders)
 	}
 
-	c.program = &program
-	if c.program.Network != "" {
-		fx.RosterWatches = append(fx.RosterWatches, RosterWatch{c.job, c.Leadership.primary})
+	p.program = &program
+	if p.program.Network != "" {
+		fx.RosterWatches = append(fx.RosterWatches, RosterWatch{p.job, p.Leadership.primary})
 	}
 
 	for i, a := range g.Workers {
 		if i >= len(slots) {
 			break
 		}
-		c.Workers.supersede(now, a, fx)
+		p.Workers.supersede(now, a, fx)
 		w := &worker{Attempt: a, local: a, slots: slots[i], state: wire.WorkerStaging}
-		if c.Tasks.queue != nil {
-			w.local.Attempt += c.Leadership.changes << 16 // each primary of a sweep numbers attempts from 1, so keep local keys unique
+		if p.Tasks.queue != nil {
+			w.local.Attempt += p.Leadership.changes << 16 // each primary of a sweep numbers attempts from 1, so keep local keys unique
 		}
 		w.origin = wire.Origin{Generation: g.Generation, Claim: g.Seq}
 		if i < len(g.From) {
 			w.origin.From = g.From[i]
 		}
-		if !c.Workers.add(w) { // only a faulty node assigns the same attempt twice
+		if !p.Workers.add(w) { // only a faulty node assigns the same attempt twice
 			fx.Freed = append(fx.Freed, slots[i]...)
 		}
 	}
 
 	switch {
-	case c.files == filesPresent || c.program.Root.IsZero():
-		c.startAll(fx)
-	case c.files == filesNone:
-		c.files = filesFetching
-		fx.Fetches = append(fx.Fetches, Fetch{c.job, c.program.Root, slices.Clone(c.program.Holders), c.program.Times, c.program.Swarm, c.program.Size})
-		if c.Leadership.Managed() { // only a launcher can be the tracker of a swarm
+	case p.files == filesPresent || p.program.Root.IsZero():
+		p.startAll(fx)
+	case p.files == filesNone:
+		p.files = filesFetching
+		fx.Fetches = append(fx.Fetches, Fetch{p.job, p.program.Root, slices.Clone(p.program.Holders), p.program.Times, p.program.Swarm, p.program.Size})
+		if p.Leadership.Managed() { // only a launcher can be the tracker of a swarm
 			fx.Fetches[len(fx.Fetches)-1].Swarm = 0
 		}
 	}
-	c.Reports.report(now, fx)
+	p.Reports.report(now, fx)
 }
 
-func (c *Pilot) startAll(fx *Effects) {
-	for _, w := range c.Workers.all {
+func (p *Pilot) startAll(fx *Effects) {
+	for _, w := range p.Workers.all {
 		if w.state < wire.WorkerRunning && !w.started {
 			w.started = true
-			fx.Starts = append(fx.Starts, Start{Key: c.Workers.key(w), Primary: c.Leadership.launcher, Slots: slices.Clone(w.slots), Size: c.size, Program: c.program, From: w.origin.From})
+			fx.Starts = append(fx.Starts, Start{Key: p.Workers.key(w), Primary: p.Leadership.launcher, Slots: slices.Clone(w.slots), Size: p.size, Program: p.program, From: w.origin.From})
 		}
 	}
 }
 
 // Fetched records that the job's files have arrived or, if err is not empty, that the download failed.
-func (c *Pilot) Fetched(now time.Duration, root wire.Digest, err string, fx *Effects) {
-	if c.files != filesFetching || root != c.program.Root {
+func (p *Pilot) Fetched(now time.Duration, root wire.Digest, err string, fx *Effects) {
+	if p.files != filesFetching || root != p.program.Root {
 		return
 	}
 	if err == "" {
-		c.files = filesPresent
-		if !c.Workers.closing {
-			c.startAll(fx)
+		p.files = filesPresent
+		if !p.Workers.closing {
+			p.startAll(fx)
 		}
 		return
 	}
 
-	c.files = filesNone
-	for _, w := range slices.Clone(c.Workers.all) {
+	p.files = filesNone
+	for _, w := range slices.Clone(p.Workers.all) {
 		if !w.started && w.state < wire.WorkerExited {
-			c.Workers.exited(w, wire.Result{Exit: wire.Exit{Reason: wire.ExitStagingFailed, Why: wire.ErrorReason(err)}}, fx)
+			p.Workers.exited(w, wire.Result{Exit: wire.Exit{Reason: wire.ExitStagingFailed, Why: wire.ErrorReason(err)}}, fx)
 		}
 	}
-	c.Reports.report(now, fx)
+	p.Reports.report(now, fx)
 }
 
 // Started records that a worker's process is running.
-func (c *Pilot) Started(now time.Duration, key wire.Key, pid int, sandbox wire.Sandbox, fx *Effects) {
-	if w := c.Workers.worker(key); w != nil && w.started && w.state < wire.WorkerRunning {
+func (p *Pilot) Started(now time.Duration, key wire.Key, pid int, sandbox wire.Sandbox, fx *Effects) {
+	if w := p.Workers.worker(key); w != nil && w.started && w.state < wire.WorkerRunning {
 		w.state, w.pid, w.sandbox = wire.WorkerRunning, pid, sandbox
-		if limit := c.program.Walltime; limit > 0 && c.program.Table == "" {
+		if limit := p.program.Walltime; limit > 0 && p.program.Table == "" {
 			w.ends = now + max(limit-w.origin.From.Used, 1)
 		}
-		c.Workers.touch(w)
-		c.Reports.report(now, fx)
+		p.Workers.touch(w)
+		p.Reports.report(now, fx)
 	}
 }
 
 // Exited records that a worker's process has ended or could not be started.
-func (c *Pilot) Exited(now time.Duration, key wire.Key, r wire.Result, fx *Effects) {
-	w := c.Workers.worker(key)
+func (p *Pilot) Exited(now time.Duration, key wire.Key, r wire.Result, fx *Effects) {
+	w := p.Workers.worker(key)
 	if w == nil || !w.started || w.state >= wire.WorkerExited {
 		return
 	}
 	if w.killed != 0 && r.Exit.Reason == wire.ExitKilled {
 		r.Exit.Reason = w.killed
 		r.Exit.Why = cmp.Or(r.Exit.Why, w.why)
-		if c.Workers.evictedAt != 0 { // the executor only knows that it was told to stop the worker
+		if p.Workers.evictedAt != 0 { // the executor only knows that it was told to stop the worker
 			r.Exit.Why = w.why
 		}
 	}
 
 	w.ended = now
-	c.Workers.exited(w, r, fx)
-	c.Reports.report(now, fx)
+	p.Workers.exited(w, r, fx)
+	p.Reports.report(now, fx)
 }
 
 // Needed reports whether the job has work or undelivered results on this pilot.
-func (c *Pilot) Needed() bool {
-	if c.Workers.closing || c.Tasks.queue == nil {
-		return !c.Workers.closing && len(c.Workers.all) > 0
+func (p *Pilot) Needed() bool {
+	if p.Workers.closing || p.Tasks.queue == nil {
+		return !p.Workers.closing && len(p.Workers.all) > 0
 	}
 	// A sweep's workers can be idle, so they count only while another node stands in for the launcher.
-	return !c.Tasks.queue.Empty() || c.Leadership.Managed() && len(c.Workers.all) > 0
+	return !p.Tasks.queue.Empty() || p.Leadership.Managed() && len(p.Workers.all) > 0
 }
 
 // Empty reports whether the job has no workers here, including ended ones, and no tasks or task results.
-func (c *Pilot) Empty() bool {
-	return len(c.Workers.all) == 0 && (c.Tasks.queue == nil || c.Tasks.queue.Empty())
+func (p *Pilot) Empty() bool {
+	return len(p.Workers.all) == 0 && (p.Tasks.queue == nil || p.Tasks.queue.Empty())
 }
 
 // Tick handles timeouts and repeats unanswered messages. Call it at [Pilot.Next].
-func (c *Pilot) Tick(now time.Duration, fx *Effects) {
-	if c.Workers.closing {
+func (p *Pilot) Tick(now time.Duration, fx *Effects) {
+	if p.Workers.closing {
 		return
 	}
-	if now >= c.Leadership.expires() {
-		c.leaseExpired(now, fx)
-		if c.Workers.closing {
+	if now >= p.Leadership.expires() {
+		p.leaseExpired(now, fx)
+		if p.Workers.closing {
 			return
 		}
 	}
 
-	for _, w := range c.Workers.all {
+	for _, w := range p.Workers.all {
 		if w.ends != 0 && now >= w.ends {
 			w.ends = 0
-			c.Workers.end(now, w, false, wire.ExitLimit, c.grace(), wire.Reason{Code: wire.ReasonOverTime}, fx)
+			p.Workers.end(now, w, false, wire.ExitLimit, p.grace(), wire.Reason{Code: wire.ReasonOverTime}, fx)
 		}
 	}
 
-	c.Tasks.withQueue(fx, func(sx *sweep.Effects) { c.Tasks.queue.Tick(now, sx) })
-	if c.Tasks.joining() && now >= c.Reports.due {
-		c.Reports.backoff = repeatBackoff.Next(c.Reports.backoff)
-		c.rejoin(now, fx)
+	p.Tasks.withQueue(fx, func(sx *sweep.Effects) { p.Tasks.queue.Tick(now, sx) })
+	if p.Tasks.joining() && now >= p.Reports.due {
+		p.Reports.backoff = repeatBackoff.Next(p.Reports.backoff)
+		p.rejoin(now, fx)
 	}
 
-	if c.Reports.inFlight != 0 && now >= c.Reports.due {
-		c.Reports.backoff = repeatWithin(c.Leadership.lease).Next(c.Reports.backoff)
-		c.Reports.send(now, fx)
+	if p.Reports.inFlight != 0 && now >= p.Reports.due {
+		p.Reports.backoff = repeatWithin(p.Leadership.lease).Next(p.Reports.backoff)
+		p.Reports.send(now, fx)
 	}
 }
 
 // Next returns when Tick is due, or false if no timer is pending.
-func (c *Pilot) Next() (time.Duration, bool) {
-	if c.Workers.closing {
+func (p *Pilot) Next() (time.Duration, bool) {
+	if p.Workers.closing {
 		return 0, false
 	}
 
-	next := c.Leadership.expires()
-	if c.Reports.inFlight != 0 || c.Tasks.joining() {
-		next = min(next, c.Reports.due)
+	next := p.Leadership.expires()
+	if p.Reports.inFlight != 0 || p.Tasks.joining() {
+		next = min(next, p.Reports.due)
 	}
-	if c.releaseAt != 0 && c.Leadership.Managed() {
-		next = min(next, c.releaseAt)
+	if p.releaseAt != 0 && p.Leadership.Managed() {
+		next = min(next, p.releaseAt)
 	}
 
-	for _, w := range c.Workers.all {
+	for _, w := range p.Workers.all {
 		if w.ends != 0 {
 			next = min(next, w.ends)
 		}
 	}
 
-	if c.Tasks.queue != nil {
-		if t, ok := c.Tasks.queue.Next(); ok {
+	if p.Tasks.queue != nil {
+		if t, ok := p.Tasks.queue.Next(); ok {
 			next = min(next, t)
 		}
 	}
@@ -345,15 +345,15 @@ type Use struct {
 }
 
 // Use returns the job's current usage on this pilot.
-func (c *Pilot) Use() (u Use) {
-	for _, w := range c.Workers.all {
+func (p *Pilot) Use() (u Use) {
+	for _, w := range p.Workers.all {
 		if len(w.slots) > 0 {
 			u.Workers++
 			u.Slots += len(w.slots)
 		}
 	}
-	if c.Tasks.queue != nil && !c.Workers.closing {
-		u.Sweep, u.Tasks = true, c.Tasks.queue.Len()
+	if p.Tasks.queue != nil && !p.Workers.closing {
+		u.Sweep, u.Tasks = true, p.Tasks.queue.Len()
 	}
 	return u
 }

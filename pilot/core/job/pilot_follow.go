@@ -12,108 +12,108 @@ import (
 const noRank = wire.MaxRanks
 
 // Obeys reports whether the pilot currently accepts orders from the given node.
-func (c *Pilot) Obeys(to wire.NodeID) bool {
-	return to == c.Leadership.primary && !c.Workers.closing && !c.Tasks.joining()
+func (p *Pilot) Obeys(to wire.NodeID) bool {
+	return to == p.Leadership.primary && !p.Workers.closing && !p.Tasks.joining()
 }
 
 // SetManager records that a new Pilot got its first workers from the manager l.
-func (c *Pilot) SetManager(l Leader, fx *Effects) {
-	c.Leadership.leader, c.Leadership.launcher, c.Leadership.lastContact = l, l.By, l.Until-c.Leadership.lease
-	if c.Tasks.queue != nil {
-		c.Tasks.queue.UnderManager()
+func (p *Pilot) SetManager(l Leader, fx *Effects) {
+	p.Leadership.leader, p.Leadership.launcher, p.Leadership.lastContact = l, l.By, l.Until-p.Leadership.lease
+	if p.Tasks.queue != nil {
+		p.Tasks.queue.UnderManager()
 	}
-	fx.PrimaryChanges = append(fx.PrimaryChanges, PrimaryChange{c.job, c.Leadership.launcher, l.Source})
+	fx.PrimaryChanges = append(fx.PrimaryChanges, PrimaryChange{p.job, p.Leadership.launcher, l.Source})
 }
 
 // Follow handles the advert of a leader l, and switches to l if that takes precedence.
-func (c *Pilot) Follow(now time.Duration, l Leader, ad *wire.Advert, fx *Effects) {
-	if c.Workers.closing || !c.Leadership.follow(now, l, ad, fx) {
+func (p *Pilot) Follow(now time.Duration, l Leader, ad *wire.Advert, fx *Effects) {
+	if p.Workers.closing || !p.Leadership.follow(now, l, ad, fx) {
 		return
 	}
 
-	c.Reports.inFlight, c.Leadership.renewed, c.Reports.backoff = 0, now, repeatBackoff.First
-	if c.Tasks.queue != nil {
-		c.offerWorkers(now, fx)
+	p.Reports.inFlight, p.Leadership.renewed, p.Reports.backoff = 0, now, repeatBackoff.First
+	if p.Tasks.queue != nil {
+		p.offerWorkers(now, fx)
 	} else {
-		c.reportAgain(now, fx)
+		p.reportAgain(now, fx)
 	}
 }
 
 // reportAgain reports all workers of a gang to its new primary. They keep their ranks.
-func (c *Pilot) reportAgain(now time.Duration, fx *Effects) {
-	if c.program.Network != "" {
-		fx.RosterWatches = append(fx.RosterWatches, RosterWatch{c.job, c.Leadership.primary})
+func (p *Pilot) reportAgain(now time.Duration, fx *Effects) {
+	if p.program.Network != "" {
+		fx.RosterWatches = append(fx.RosterWatches, RosterWatch{p.job, p.Leadership.primary})
 	}
-	for _, w := range c.Workers.all {
+	for _, w := range p.Workers.all {
 		w.kept = false
 		if !w.discard {
-			c.Workers.touch(w)
+			p.Workers.touch(w)
 		}
 	}
-	c.Reports.report(now, fx)
+	p.Reports.report(now, fx)
 }
 
 // offerWorkers offers the running workers of a sweep to its new primary, which gives them new ranks.
-func (c *Pilot) offerWorkers(now time.Duration, fx *Effects) {
-	c.offered = nil
-	c.Tasks.queue.Follow(now, c.Leadership.Managed())
-	for _, w := range slices.Clone(c.Workers.all) {
+func (p *Pilot) offerWorkers(now time.Duration, fx *Effects) {
+	p.offered = nil
+	p.Tasks.queue.Follow(now, p.Leadership.Managed())
+	for _, w := range slices.Clone(p.Workers.all) {
 		w.Rank = noRank
 		if w.running() {
-			c.offered = append(c.offered, w)
+			p.offered = append(p.offered, w)
 		} else {
-			c.Workers.end(now, w, true, wire.ExitKilled, w.grace, wire.Reason{}, fx)
+			p.Workers.end(now, w, true, wire.ExitKilled, w.grace, wire.Reason{}, fx)
 		}
 	}
-	c.rejoin(now, fx)
+	p.rejoin(now, fx)
 }
 
-func (c *Pilot) rejoin(now time.Duration, fx *Effects) {
-	m := c.Tasks.queue.Rejoin()
-	m.Claim, m.Workers = c.first, uint32(len(c.offered))
-	m.Lifetime = c.span.At(now)
-	c.Reports.due = now + c.Reports.backoff
-	fx.send(c.Leadership.primary, m)
+func (p *Pilot) rejoin(now time.Duration, fx *Effects) {
+	m := p.Tasks.queue.Rejoin()
+	m.Claim, m.Workers = p.first, uint32(len(p.offered))
+	m.Lifetime = p.span.At(now)
+	p.Reports.due = now + p.Reports.backoff
+	fx.send(p.Leadership.primary, m)
 }
 
 // Rejoined handles the answer of the sweep's new primary to a Rejoin message. The workers continue with the ranks
 // that the answer assigns.
-func (c *Pilot) Rejoined(now time.Duration, m *wire.Rejoined, fx *Effects) {
+func (p *Pilot) Rejoined(now time.Duration, m *wire.Rejoined, fx *Effects) {
 	awaited := false
-	c.Tasks.withQueue(fx, func(sx *sweep.Effects) { awaited = c.Tasks.queue.Rejoined(now, m, sx) })
+	p.Tasks.withQueue(fx, func(sx *sweep.Effects) { awaited = p.Tasks.queue.Rejoined(now, m, sx) })
 	if !awaited {
 		return
 	}
 
-	for i, w := range c.offered {
-		switch here := slices.Contains(c.Workers.all, w); {
+	for i, w := range p.offered {
+		switch here := slices.Contains(p.Workers.all, w); {
 		case i < len(m.Workers) && here:
 			w.Attempt = m.Workers[i]
-			c.Workers.touch(w)
+			p.Workers.touch(w)
 		case i < len(m.Workers):
-			fx.send(c.Leadership.primary, c.Workers.gone(m.Workers[i]))
+			fx.send(p.Leadership.primary, p.Workers.gone(m.Workers[i]))
 		case here:
-			c.Workers.end(now, w, true, wire.ExitKilled, c.grace(), wire.Reason{Code: wire.ReasonEnoughWorkers}, fx)
+			p.Workers.end(now, w, true, wire.ExitKilled, p.grace(), wire.Reason{Code: wire.ReasonEnoughWorkers}, fx)
 		}
 	}
 
-	c.offered = nil
-	slices.SortStableFunc(c.Workers.all, func(a, b *worker) int { return a.Compare(b.Attempt) })
-	c.Reports.report(now, fx)
+	p.offered = nil
+	slices.SortStableFunc(p.Workers.all, func(a, b *worker) int { return a.Compare(b.Attempt) })
+	p.Reports.report(now, fx)
 }
 
 // ReleaseIfIdle releases a pilot in a batch job when a manager has no more work for it. The pilot transfers its
 // results to the hub and then drops the job. Otherwise it would occupy its host until the launcher returns.
-func (c *Pilot) ReleaseIfIdle(now time.Duration, hub wire.NodeID, fx *Effects) {
+func (p *Pilot) ReleaseIfIdle(now time.Duration, hub wire.NodeID, fx *Effects) {
 	switch {
-	case c.Workers.closing || !c.Leadership.Managed():
-	case c.Tasks.queue == nil:
-		c.releaseWorkers(now, hub, fx)
-	case len(c.Workers.all) > 0 || !c.Tasks.queue.Idle():
-	case c.Tasks.queue.Safe():
-		c.Close(now, wire.ExitDrained, fx)
-	case !c.Handovers.handed && !hub.IsZero():
-		c.Handovers.startTasks(hub, fx)
+	case p.Workers.closing || !p.Leadership.Managed():
+	case p.Tasks.queue == nil:
+		p.releaseWorkers(now, hub, fx)
+	case len(p.Workers.all) > 0 || !p.Tasks.queue.Idle():
+	case p.Tasks.queue.Safe():
+		p.Close(now, wire.ExitDrained, fx)
+	case !p.Handovers.handed && !hub.IsZero():
+		p.Handovers.startTasks(hub, fx)
 	}
 }
 
@@ -125,27 +125,27 @@ const (
 
 // releaseWorkers transfers the results of a gang's workers to the hub, once the manager has seen that they ended
 // and has not restarted them.
-func (c *Pilot) releaseWorkers(now time.Duration, hub wire.NodeID, fx *Effects) {
-	for _, w := range c.Workers.all {
-		seen := w.changed <= c.Reports.acked
-		unhanded := c.Workers.hasResults(w) && !w.handed
+func (p *Pilot) releaseWorkers(now time.Duration, hub wire.NodeID, fx *Effects) {
+	for _, w := range p.Workers.all {
+		seen := w.changed <= p.Reports.acked
+		unhanded := p.Workers.hasResults(w) && !w.handed
 		if seen && unhanded && !hub.IsZero() {
-			c.Handovers.startWorker(w, hub, fx)
+			p.Handovers.startWorker(w, hub, fx)
 		}
 	}
 
-	if !c.Workers.Stopped() || !c.Handovers.AllStored() || c.Reports.Pending() {
-		c.releaseAt = 0
+	if !p.Workers.Stopped() || !p.Handovers.AllStored() || p.Reports.Pending() {
+		p.releaseAt = 0
 		return
 	}
-	if c.releaseAt == 0 {
-		c.releaseAt = now + releaseTimeout
-		if !slices.ContainsFunc(c.Workers.all, func(w *worker) bool { return !w.kept }) {
-			c.releaseAt = now + restartTime
+	if p.releaseAt == 0 {
+		p.releaseAt = now + releaseTimeout
+		if !slices.ContainsFunc(p.Workers.all, func(w *worker) bool { return !w.kept }) {
+			p.releaseAt = now + restartTime
 		}
 	}
 
-	if now >= c.releaseAt {
-		c.Close(now, wire.ExitDrained, fx)
+	if now >= p.releaseAt {
+		p.Close(now, wire.ExitDrained, fx)
 	}
 }

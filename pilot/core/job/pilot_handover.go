@@ -125,30 +125,30 @@ func NewHolder(now time.Duration, m *wire.Handover) *Pilot {
 
 // Hold records on a hub that a leaving pilot has transferred a bundle to it. It returns the bundle's identity on
 // the hub, which numbers the bundles of tasks anew.
-func (c *Pilot) Hold(now time.Duration, pilot wire.NodeID, m *wire.Handover, fx *Effects) (wire.BundleID, error) {
-	id := m.Bundle.ID(c.job)
+func (p *Pilot) Hold(now time.Duration, pilot wire.NodeID, m *wire.Handover, fx *Effects) (wire.BundleID, error) {
+	id := m.Bundle.ID(p.job)
 	switch {
-	case c.Workers.closing:
+	case p.Workers.closing:
 		return id, ErrNotPrimary
 	case id.IsWorker():
-		return id, c.holdWorker(now, pilot, m.Bundle.Worker, m.Origin, fx)
-	case c.Tasks.queue == nil:
-		c.Tasks.queue = sweep.NewQueue(c.job, uint64(max(now, 1)))
+		return id, p.holdWorker(now, pilot, m.Bundle.Worker, m.Origin, fx)
+	case p.Tasks.queue == nil:
+		p.Tasks.queue = sweep.NewQueue(p.job, uint64(max(now, 1)))
 	}
-	c.Tasks.withQueue(fx, func(sx *sweep.Effects) { id.Seq = c.Tasks.queue.Hold(now, pilot, m.Bundle, sx) })
+	p.Tasks.withQueue(fx, func(sx *sweep.Effects) { id.Seq = p.Tasks.queue.Hold(now, pilot, m.Bundle, sx) })
 	return id, nil
 }
 
-func (c *Pilot) holdWorker(now time.Duration, pilot wire.NodeID, end *wire.WorkerEnd, origin wire.Origin, fx *Effects) error {
-	i, found := c.Workers.find(end.Attempt)
+func (p *Pilot) holdWorker(now time.Duration, pilot wire.NodeID, end *wire.WorkerEnd, origin wire.Origin, fx *Effects) error {
+	i, found := p.Workers.find(end.Attempt)
 	switch {
-	case found && c.Workers.all[i].of != pilot:
+	case found && p.Workers.all[i].of != pilot:
 		return errors.New("another pilot has already handed over the results of this worker")
 	case found:
 		return nil
 	}
 	w := &worker{Attempt: end.Attempt, local: end.Attempt, origin: origin, state: wire.WorkerExited, started: true, result: &end.Result, of: pilot}
-	c.Workers.add(w)
-	c.Reports.report(now, fx)
+	p.Workers.add(w)
+	p.Reports.report(now, fx)
 	return nil
 }

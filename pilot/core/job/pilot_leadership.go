@@ -83,73 +83,73 @@ type Leadership struct {
 }
 
 // Primary returns the job's primary.
-func (f *Leadership) Primary() wire.NodeID { return f.primary }
+func (lead *Leadership) Primary() wire.NodeID { return lead.primary }
 
 // NoteContact records that a message has arrived from the job's primary. The message extends the lease, unless
 // that node only stands in for the launcher.
-func (f *Leadership) NoteContact(now time.Duration) {
-	f.primarySeenAt = now
-	if !f.Managed() {
-		f.lastContact, f.ended = now, false
+func (lead *Leadership) NoteContact(now time.Duration) {
+	lead.primarySeenAt = now
+	if !lead.Managed() {
+		lead.lastContact, lead.ended = now, false
 	}
 }
 
 // expires returns when the job expires on this pilot if its primary remains silent. That is the end of the lease
 // while workers run. Once they were stopped, it is the end of the longer period for which undelivered results are
 // stored.
-func (f *Leadership) expires() time.Duration {
-	if f.ended {
-		return f.lastContact + Retention(f.lease)
+func (lead *Leadership) expires() time.Duration {
+	if lead.ended {
+		return lead.lastContact + Retention(lead.lease)
 	}
-	return f.lastContact + f.lease
+	return lead.lastContact + lead.lease
 }
 
 // SetLease sets how long workers continue without a heartbeat from the job's primary.
-func (f *Leadership) SetLease(lease time.Duration) { f.lease = lease }
+func (lead *Leadership) SetLease(lease time.Duration) { lead.lease = lease }
 
 // Launcher returns the node that receives the job's results.
-func (f *Leadership) Launcher() wire.NodeID { return f.launcher }
+func (lead *Leadership) Launcher() wire.NodeID { return lead.launcher }
 
 // Managed reports whether the primary is a manager.
-func (f *Leadership) Managed() bool { return f.leader.Place > 0 }
+func (lead *Leadership) Managed() bool { return lead.leader.Place > 0 }
 
 // HasForeignManager reports whether the primary is a manager of another site.
-func (f *Leadership) HasForeignManager() bool { return f.leader.Foreign }
+func (lead *Leadership) HasForeignManager() bool { return lead.leader.Foreign }
 
 // HasChangedPrimary reports whether the pilot has followed more than one primary.
-func (f *Leadership) HasChangedPrimary() bool { return f.changes > 0 }
+func (lead *Leadership) HasChangedPrimary() bool { return lead.changes > 0 }
 
 // holders returns the nodes from which the workers of a gang get their files, given the ones that the primary has
 // named. The digests in the mandate protect the files, so a manager of any site may serve them.
-func (f *Leadership) holders(named []wire.NodeID) []wire.NodeID {
-	if !f.Managed() {
+func (lead *Leadership) holders(named []wire.NodeID) []wire.NodeID {
+	if !lead.Managed() {
 		return named
 	}
-	return slices.Compact([]wire.NodeID{cmp.Or(f.leader.Source, f.primary), f.primary})
+	return slices.Compact([]wire.NodeID{cmp.Or(lead.leader.Source, lead.primary), lead.primary})
 }
 
 // follow handles the advert of a leader l, and reports whether the job has a new primary.
-func (f *Leadership) follow(now time.Duration, l Leader, ad *wire.Advert, fx *Effects) bool {
-	replayed := l.Place == 0 && !f.latest.Advance(ad)
-	if replayed || !l.Precedes(f.leader, now-f.primarySeenAt, ad.Beat) {
+func (lead *Leadership) follow(now time.Duration, l Leader, ad *wire.Advert, fx *Effects) bool {
+	replayed := l.Place == 0 && !lead.latest.Advance(ad)
+	if replayed || !l.Precedes(lead.leader, now-lead.primarySeenAt, ad.Beat) {
 		return false
 	}
 
-	change := l.Node != f.primary || l.Place > 0 && l.Order > f.leader.Order
-	newSource := l.Place > 0 && l.Source != f.leader.Source
-	f.leader, f.primary = l, l.Node
-	f.NoteContact(now)
+	change := l.Node != lead.primary || l.Place > 0 && l.Order > lead.leader.Order
+	newSource := l.Place > 0 && l.Source != lead.leader.Source
+	lead.leader, lead.primary = l, l.Node
+	lead.NoteContact(now)
 	if l.Place == 0 {
-		f.launcher = l.Node
+		lead.launcher = l.Node
 	} else {
-		f.lastContact = max(f.lastContact, l.Until-f.lease)
+		lead.lastContact = max(lead.lastContact, l.Until-lead.lease)
 	}
 
 	if change || newSource {
-		fx.PrimaryChanges = append(fx.PrimaryChanges, PrimaryChange{f.job, f.launcher, l.Source})
+		fx.PrimaryChanges = append(fx.PrimaryChanges, PrimaryChange{lead.job, lead.launcher, l.Source})
 	}
 	if change {
-		f.changes++
+		lead.changes++
 	}
 	return change
 }

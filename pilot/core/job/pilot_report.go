@@ -119,13 +119,13 @@ func (r *Reporter) Ack(now time.Duration, seq uint64, fx *Effects) {
 }
 
 // Up records that the job's primary is reachable, and repeats the unacknowledged messages.
-func (c *Pilot) Up(now time.Duration, fx *Effects) {
-	if c.Tasks.joining() {
-		c.rejoin(now, fx)
+func (p *Pilot) Up(now time.Duration, fx *Effects) {
+	if p.Tasks.joining() {
+		p.rejoin(now, fx)
 	}
-	c.Reports.inFlight = 0
-	c.Reports.report(now, fx)
-	c.Tasks.withQueue(fx, func(sx *sweep.Effects) { c.Tasks.queue.Up(now, sx) })
+	p.Reports.inFlight = 0
+	p.Reports.report(now, fx)
+	p.Tasks.withQueue(fx, func(sx *sweep.Effects) { p.Tasks.queue.Up(now, sx) })
 }
 
 // remindAfter is how long a pilot waits for a lease renewal before it reports its workers again. It is
@@ -135,15 +135,15 @@ const remindAfter = 70 * time.Second
 // Remind handles an advert of any job. If this job's primary sends adverts but no longer renews this pilot's lease,
 // it considers the pilot dead or has ended the job. The workers would then occupy their slots for the whole lease.
 // So Remind reports the workers again, the primary stops them, and the slots become free.
-func (c *Pilot) Remind(now time.Duration, ad *wire.Advert, fx *Effects) {
-	if !c.Obeys(ad.Primary) || now < c.Leadership.renewed+remindAfter {
+func (p *Pilot) Remind(now time.Duration, ad *wire.Advert, fx *Effects) {
+	if !p.Obeys(ad.Primary) || now < p.Leadership.renewed+remindAfter {
 		return
 	}
-	c.Leadership.renewed = now
-	for _, w := range c.Workers.all {
-		if w.state < wire.WorkerExited || c.Tasks.queue != nil {
-			c.Workers.touch(w)
+	p.Leadership.renewed = now
+	for _, w := range p.Workers.all {
+		if w.state < wire.WorkerExited || p.Tasks.queue != nil {
+			p.Workers.touch(w)
 		}
 	}
-	c.Reports.report(now, fx)
+	p.Reports.report(now, fx)
 }

@@ -51,9 +51,9 @@ func (q *TaskQueue) IsSweep() bool { return q.queue != nil }
 func (q *TaskQueue) joining() bool { return q.queue != nil && q.queue.Joining() }
 
 // TasksEnded records the executor's next bundle of task results.
-func (c *Pilot) TasksEnded(now time.Duration, b wire.Bundle, fx *Effects) {
-	c.Tasks.withQueue(fx, func(sx *sweep.Effects) { c.Tasks.queue.Ended(now, b, sx) })
-	if c.Tasks.queue != nil && c.Handovers.handed {
-		c.Handovers.startTasks(c.Handovers.hub, fx)
+func (p *Pilot) TasksEnded(now time.Duration, b wire.Bundle, fx *Effects) {
+	p.Tasks.withQueue(fx, func(sx *sweep.Effects) { p.Tasks.queue.Ended(now, b, sx) })
+	if p.Tasks.queue != nil && p.Handovers.handed {
+		p.Handovers.startTasks(p.Handovers.hub, fx)
 	}
 }

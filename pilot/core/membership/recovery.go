@@ -60,19 +60,19 @@ func newRecovery(own *registry) *recovery {
 }
 
 // receive handles a pilot's message. It reports whether to ask that pilot for the next part of its log.
-func (c *recovery) receive(from wire.NodeID, site string, m *wire.MembershipRequests) (more bool) {
-	r := c.byNode[from]
+func (rec *recovery) receive(from wire.NodeID, site string, m *wire.MembershipRequests) (more bool) {
+	r := rec.byNode[from]
 	if r == nil {
 		r = &report{node: from, site: site, msg: m, checked: wire.IsGuest(site)}
-		c.byNode[from], c.reports = r, append(c.reports, r)
-		c.advanced = c.download == nil
+		rec.byNode[from], rec.reports = r, append(rec.reports, r)
+		rec.advanced = rec.download == nil
 	}
-	r.heard = c.rounds
+	r.heard = rec.rounds
 	if m.First == 0 && m.Life >= r.msg.Life {
 		r.msg = m
 	}
 
-	d := c.download
+	d := rec.download
 	if d == nil || d.from != r || m.First != d.reg.last()+1 {
 		return false
 	}
@@ -81,9 +81,9 @@ func (c *recovery) receive(from wire.NodeID, site string, m *wire.MembershipRequ
 		return true
 	}
 
-	c.download, c.advanced, r.checked = nil, true, true
+	rec.download, rec.advanced, r.checked = nil, true, true
 	if valid && d.reg.extends(d.want) {
-		c.consider(d.reg)
+		rec.consider(d.reg)
 	}
 	return false
 }
@@ -101,9 +101,9 @@ func (d *download) replay(part []wire.MembershipEvent) bool {
 }
 
 // consider makes reg the best log if it contains the logs of more pilots.
-func (c *recovery) consider(reg *registry) {
+func (rec *recovery) consider(reg *registry) {
 	lead := 0
-	for _, r := range c.reports {
+	for _, r := range rec.reports {
 		if wire.IsGuest(r.site) {
 			continue
 		}
@@ -111,19 +111,19 @@ func (c *recovery) consider(reg *registry) {
 			r.checked = true
 			lead++
 		}
-		if c.best.extends(r.tip()) {
+		if rec.best.extends(r.tip()) {
 			r.checked = true
 			lead--
 		}
 	}
 	if lead > 0 {
-		c.best = reg
+		rec.best = reg
 	}
 }
 
-func (c *recovery) countRound() {
-	c.rounds++
-	d := c.download
+func (rec *recovery) countRound() {
+	rec.rounds++
+	d := rec.download
 	if d == nil {
 		return
 	}
@@ -134,25 +134,25 @@ func (c *recovery) countRound() {
 		r := d.from
 		r.stalls++
 		r.checked = r.stalls == maxStalls || d.rounds >= downloadRounds
-		c.download = nil
+		rec.download = nil
 	}
 }
 
 // choose returns the recovered log, or nil if it is not known yet. It starts the next download if one is
 // needed.
-func (c *recovery) choose(job Job) *registry {
-	c.advanced = false
-	reported, pilots := len(c.reports), job.Pilots()
-	hasMajority := 2*reported > pilots && c.rounds >= majorityRounds
-	waited := reported >= pilots || hasMajority || c.rounds >= minorityRounds
-	if !waited || c.download != nil {
+func (rec *recovery) choose(job Job) *registry {
+	rec.advanced = false
+	reported, pilots := len(rec.reports), job.Pilots()
+	hasMajority := 2*reported > pilots && rec.rounds >= majorityRounds
+	waited := reported >= pilots || hasMajority || rec.rounds >= minorityRounds
+	if !waited || rec.download != nil {
 		return nil
 	}
 
 	var longest *report
-	for _, r := range c.reports {
-		unknown := !r.checked && !c.best.extends(r.tip())
-		responsive := c.rounds-r.heard < suspectRounds
+	for _, r := range rec.reports {
+		unknown := !r.checked && !rec.best.extends(r.tip())
+		responsive := rec.rounds-r.heard < suspectRounds
 		if !unknown || !responsive {
 			continue
 		}
@@ -161,10 +161,10 @@ func (c *recovery) choose(job Job) *registry {
 		}
 	}
 	if longest != nil {
-		c.download = &download{from: longest, want: longest.tip(), reg: newRegistry(c.best.size)}
+		rec.download = &download{from: longest, want: longest.tip(), reg: newRegistry(rec.best.size)}
 		return nil
 	}
 
-	c.reports = slices.DeleteFunc(c.reports, func(r *report) bool { return !job.Granted(r.node) })
-	return c.best
+	rec.reports = slices.DeleteFunc(rec.reports, func(r *report) bool { return !job.Granted(r.node) })
+	return rec.best
 }

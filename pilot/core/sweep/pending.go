@@ -15,37 +15,37 @@ type pending struct {
 
 func newPending(tasks int) pending { return pending{words: make([]uint64, (tasks+63)/64)} }
 
-func (s *pending) add(i uint32) {
-	if w, b := int(i/64), uint64(1)<<(i%64); s.words[w]&b == 0 {
-		s.words[w] |= b
-		s.n++
-		s.low = min(s.low, w)
+func (p *pending) add(i uint32) {
+	if w, b := int(i/64), uint64(1)<<(i%64); p.words[w]&b == 0 {
+		p.words[w] |= b
+		p.n++
+		p.low = min(p.low, w)
 	}
 }
 
-func (s *pending) remove(i uint32) {
-	if w, b := int(i/64), uint64(1)<<(i%64); s.words[w]&b != 0 {
-		s.words[w] &^= b
-		s.n--
+func (p *pending) remove(i uint32) {
+	if w, b := int(i/64), uint64(1)<<(i%64); p.words[w]&b != 0 {
+		p.words[w] &^= b
+		p.n--
 	}
 }
 
-func (s *pending) has(i uint32) bool { return s.words[i/64]&(1<<(i%64)) != 0 }
+func (p *pending) has(i uint32) bool { return p.words[i/64]&(1<<(i%64)) != 0 }
 
 // next returns the lowest task in the set that is at least i, or false if there is none.
-func (s *pending) next(i uint32) (uint32, bool) {
+func (p *pending) next(i uint32) (uint32, bool) {
 	at := int(i / 64)
-	if at <= s.low {
-		for s.low < len(s.words) && s.words[s.low] == 0 {
-			s.low++
+	if at <= p.low {
+		for p.low < len(p.words) && p.words[p.low] == 0 {
+			p.low++
 		}
-		if at < s.low {
-			at, i = s.low, 0
+		if at < p.low {
+			at, i = p.low, 0
 		}
 	}
 
-	for mask := ^uint64(0) << (i % 64); at < len(s.words); at, mask = at+1, ^uint64(0) {
-		if w := s.words[at] & mask; w != 0 {
+	for mask := ^uint64(0) << (i % 64); at < len(p.words); at, mask = at+1, ^uint64(0) {
+		if w := p.words[at] & mask; w != 0 {
 			return uint32(64*at + bits.TrailingZeros64(w)), true
 		}
 	}
@@ -63,14 +63,14 @@ func appendIndex(list []wire.Range, i uint32) []wire.Range {
 
 // skip returns the task that follows n others, counted from the lowest one that is at least i. It returns false if
 // there is none.
-func (s *pending) skip(i uint32, n int) (uint32, bool) {
-	i, ok := s.next(i)
+func (p *pending) skip(i uint32, n int) (uint32, bool) {
+	i, ok := p.next(i)
 	if !ok || n == 0 {
 		return i, ok
 	}
 
-	for at, mask := int(i/64), ^uint64(0)<<(i%64); at < len(s.words); at, mask = at+1, ^uint64(0) {
-		w := s.words[at] & mask
+	for at, mask := int(i/64), ^uint64(0)<<(i%64); at < len(p.words); at, mask = at+1, ^uint64(0) {
+		w := p.words[at] & mask
 		if count := bits.OnesCount64(w); n >= count {
 			n -= count
 			continue
@@ -84,8 +84,8 @@ func (s *pending) skip(i uint32, n int) (uint32, bool) {
 }
 
 // all iterates over the tasks in ascending order.
-func (s *pending) all(yield func(uint32) bool) {
-	for i, ok := s.next(0); ok && yield(i); {
-		i, ok = s.next(i + 1)
+func (p *pending) all(yield func(uint32) bool) {
+	for i, ok := p.next(0); ok && yield(i); {
+		i, ok = p.next(i + 1)
 	}
 }

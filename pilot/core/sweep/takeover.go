@@ -42,42 +42,42 @@ func (r *rollCall) end() time.Duration {
 
 // Begin records that another node has managed the sweep until now, and starts a roll call, in which
 // nodes report their tasks and results. It is called on a new dispatcher.
-func (o *Takeover) Begin(now time.Duration) {
-	o.successor = true
-	o.extendRollCall(now)
-	o.roll.absent = slices.Clone(o.spec.Earlier)
+func (tk *Takeover) Begin(now time.Duration) {
+	tk.successor = true
+	tk.extendRollCall(now)
+	tk.roll.absent = slices.Clone(tk.spec.Earlier)
 }
 
 // AwaitNoSites stops waiting for the sites that have not reported their tasks and results after a
 // takeover.
-func (o *Takeover) AwaitNoSites() { o.roll.absent = nil }
+func (tk *Takeover) AwaitNoSites() { tk.roll.absent = nil }
 
 // InRollCall reports whether the dispatcher has taken over the sweep and still waits for nodes to report
 // their tasks and results.
-func (o *Takeover) InRollCall() bool { return o.roll.until != 0 }
+func (tk *Takeover) InRollCall() bool { return tk.roll.until != 0 }
 
 // extendRollCall extends or begins the period in which nodes report their tasks and results and no tasks
 // are assigned.
-func (o *Takeover) extendRollCall(now time.Duration) {
+func (tk *Takeover) extendRollCall(now time.Duration) {
 	quiet := rollQuiet
-	if !o.spec.Manager {
+	if !tk.spec.Manager {
 		quiet *= 2 // the sites reconnect to a launcher several seconds apart
 	}
 
-	if now < o.roll.limit {
-		o.roll.until = min(now+quiet, o.roll.limit)
-	} else if o.roll.limit == 0 || now >= o.roll.limit+rollPause {
-		o.roll = rollCall{until: now + quiet, limit: now + rollMax}
+	if now < tk.roll.limit {
+		tk.roll.until = min(now+quiet, tk.roll.limit)
+	} else if tk.roll.limit == 0 || now >= tk.roll.limit+rollPause {
+		tk.roll = rollCall{until: now + quiet, limit: now + rollMax}
 	}
 }
 
 // Rejoin takes over the tasks of a node that has worked for the sweep's previous primary. It returns the node's
 // term, a counter that grows each time the node's tasks are requeued, and whether the message was new. A term of 0
 // means that the node gets no answer now. [Dispatcher.Meet] must be called first.
-func (o *Takeover) Rejoin(now time.Duration, id wire.NodeID, m *wire.Rejoin) (term uint32, isNew bool) {
-	p := o.index[id]
-	o.activate(p)
-	o.shares.noteSilence(now)
+func (tk *Takeover) Rejoin(now time.Duration, id wire.NodeID, m *wire.Rejoin) (term uint32, isNew bool) {
+	p := tk.index[id]
+	tk.activate(p)
+	tk.shares.noteSilence(now)
 	if m.Life == p.incarnation {
 		return p.term, false
 	}
@@ -86,54 +86,54 @@ func (o *Takeover) Rejoin(now time.Duration, id wire.NodeID, m *wire.Rejoin) (te
 	}
 
 	if !p.guest {
-		o.extendRollCall(now)
+		tk.extendRollCall(now)
 	}
-	o.roll.absent = slices.DeleteFunc(o.roll.absent, func(site string) bool { return site == o.sites[id] })
+	tk.roll.absent = slices.DeleteFunc(tk.roll.absent, func(site string) bool { return site == tk.sites[id] })
 
 	if len(p.gathers) > 0 { // wait until the pending downloads from this node have finished or failed
 		return 0, false
 	}
-	o.lose(p)
-	o.loseResults(p)
+	tk.lose(p)
+	tk.loseResults(p)
 	p.incarnation, p.known, p.delivered, p.announced, p.replay = m.Life, m.Delivered, m.Delivered, m.Delivered, m.Last
 	p.rejoined, p.obsolete = !p.guest, nil
 
-	if o.spec.Manager {
+	if tk.spec.Manager {
 		for _, r := range m.Done.Ranges() {
-			o.each(r, o.markDelivered)
+			tk.each(r, tk.markDelivered)
 		}
 	}
 	for _, h := range m.Held {
-		o.each(h.Tasks, func(i uint32) { o.hold(p, i, h.Attempt) })
+		tk.each(h.Tasks, func(i uint32) { tk.hold(p, i, h.Attempt) })
 	}
 	return p.term, true
 }
 
 // markDelivered records, on a node that stands in for the launcher, that the launcher has the result of
 // task i.
-func (o *Takeover) markDelivered(i uint32) {
-	if t := &o.tasks[i]; t.state == taskWaiting || t.state == taskAssigned {
-		o.release(i, nil)
+func (tk *Takeover) markDelivered(i uint32) {
+	if t := &tk.tasks[i]; t.state == taskWaiting || t.state == taskAssigned {
+		tk.release(i, nil)
 		t.state, t.reason, t.status, t.holder = taskDone, wire.ExitProgram, 0, 0
-		o.left--
+		tk.left--
 	}
 }
 
 // hold assigns task i to p, which reports that it already has the task. If the task is done or cannot
 // belong to p, it is recalled instead.
-func (o *Takeover) hold(p *pilot, i, attempt uint32) {
-	t := &o.tasks[i]
-	if t.state == taskExcluded && o.spec.Manager { // the task is borrowed, or was assigned after the partition was computed
-		o.include(i)
+func (tk *Takeover) hold(p *pilot, i, attempt uint32) {
+	t := &tk.tasks[i]
+	if t.state == taskExcluded && tk.spec.Manager { // the task is borrowed, or was assigned after the partition was computed
+		tk.include(i)
 	}
 
 	unfinished := t.state == taskWaiting || t.state == taskAssigned
-	if !unfinished || !o.mayHave(p, t) {
+	if !unfinished || !tk.mayHave(p, t) {
 		p.obsolete = append(p.obsolete, i)
 		return
 	}
 
-	o.release(i, p)
+	tk.release(i, p)
 	t.state, t.pilot, t.attempt, t.newest = taskAssigned, p.index, attempt, max(t.newest, min(attempt, maxAttempt))
 	p.order = append(p.order, i)
 	p.assigned++
@@ -141,8 +141,8 @@ func (o *Takeover) hold(p *pilot, i, attempt uint32) {
 
 // adopt handles the end of an attempt that the sweep's previous primary started. It reports whether the attempt is
 // the result of the unfinished task, in which case it becomes the attempt that counts.
-func (o *Takeover) adopt(p *pilot, e wire.TaskEnd) bool {
-	t := &o.tasks[e.Index]
+func (tk *Takeover) adopt(p *pilot, e wire.TaskEnd) bool {
+	t := &tk.tasks[e.Index]
 	t.newest = max(t.newest, min(e.Attempt, maxAttempt))
 	switch {
 	case e.Exit.OK(), e.Exit.Reason == wire.ExitLimit:
@@ -150,13 +150,13 @@ func (o *Takeover) adopt(p *pilot, e wire.TaskEnd) bool {
 		return false
 	case t.retried&attemptBit(e.Attempt) != 0: // a duplicate report, from the pilot or the hub
 		return false
-	case int(t.retries) < o.spec.Retries:
+	case int(t.retries) < tk.spec.Retries:
 		t.retries++
 		t.retried |= attemptBit(e.Attempt)
 		return false
 	}
 
-	o.release(e.Index, nil)
+	tk.release(e.Index, nil)
 	t.pilot, t.attempt = p.index, e.Attempt
 	return true
 }
@@ -164,15 +164,15 @@ func (o *Takeover) adopt(p *pilot, e wire.TaskEnd) bool {
 func attemptBit(attempt uint32) uint16 { return 1 << (attempt % 16) }
 
 // tick ends the roll call when its time is over.
-func (o *Takeover) tick(now time.Duration) {
-	if o.InRollCall() && now >= o.roll.end() {
-		o.roll.until, o.roll.absent = 0, nil
+func (tk *Takeover) tick(now time.Duration) {
+	if tk.InRollCall() && now >= tk.roll.end() {
+		tk.roll.until, tk.roll.absent = 0, nil
 	}
 }
 
 // mayHave reports whether the site of p was ever given task t, to run or in its partition, or may have borrowed it. A
 // dispatcher that has taken over from another node cannot know, and reports true. A guest is never believed, because
 // it could then take any task.
-func (o *Takeover) mayHave(p *pilot, t *task) bool {
-	return !p.guest && (o.successor || t.sites&o.shares.sourcesOf(p) != 0)
+func (tk *Takeover) mayHave(p *pilot, t *task) bool {
+	return !p.guest && (tk.successor || t.sites&tk.shares.sourcesOf(p) != 0)
 }

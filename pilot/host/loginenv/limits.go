@@ -40,8 +40,8 @@ func parseLimits(text string) Limits {
 }
 
 // limits returns the limits that follow the captured variables.
-func (a *capture) limits() Limits {
-	parts := a.sections()
+func (c *capture) limits() Limits {
+	parts := c.sections()
 	if len(parts) < 3 {
 		return nil
 	}

@@ -36,11 +36,11 @@ func taskName(t wire.TaskNumber) string { return fmt.Sprintf("task-%d", t.Number
 // worker, or of a bundle of finished tasks, to the job's directory for such results, and returns the path
 // of that directory. In it, a worker has the subdirectory [WorkerName], and a task has "task-NUMBER". All
 // results of a job share the directory, and expire with the first ones.
-func (s *Results) Park(from Movable, m *wire.Retain) (place string, err error) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
+func (r *Results) Park(from Movable, m *wire.Retain) (place string, err error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
 
-	if place, err = s.place(m); err != nil {
+	if place, err = r.place(m); err != nil {
 		return "", err
 	}
 	if m.Bundle.IsWorker() {
@@ -71,20 +71,20 @@ func indexName(index uint32) string { return strconv.FormatUint(uint64(index), 1
 // place returns the job's directory for undelivered results, and creates it on the first call. It is a
 // subdirectory of the directory whose modification time records the expiry, because that time must not
 // change when results are added.
-func (s *Results) place(m *wire.Retain) (string, error) {
-	if place, ok := s.places[m.Bundle.Job]; ok {
+func (r *Results) place(m *wire.Retain) (string, error) {
+	if place, ok := r.places[m.Bundle.Job]; ok {
 		return place, disk.CheckDir(place)
 	}
-	outer, inner := s.own("job-"+m.Bundle.Job.Short()), placePrefix+s.session
+	outer, inner := r.own("job-"+m.Bundle.Job.Short()), placePrefix+r.session
 	if err := os.MkdirAll(filepath.Join(outer, inner), 0o700); err != nil {
 		return "", err
 	}
-	outer, err := s.store(Folder(outer), filepath.Base(outer), m.Lease)
+	outer, err := r.store(Folder(outer), filepath.Base(outer), m.Lease)
 	if err != nil {
 		return "", err
 	}
-	s.places[m.Bundle.Job] = filepath.Join(outer, inner)
-	return s.places[m.Bundle.Job], nil
+	r.places[m.Bundle.Job] = filepath.Join(outer, inner)
+	return r.places[m.Bundle.Job], nil
 }
 
 // unpackOutputs extracts the stdout and stderr of a bundle of finished tasks from its pack file into the

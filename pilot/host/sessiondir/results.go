@@ -78,17 +78,17 @@ func (f Folder) MoveTo(path string) error { return os.Rename(string(f), path) }
 
 // store moves the directory from into the results directory under the given name, and schedules its
 // removal for the end of the lease.
-func (s *Results) store(from Movable, name string, lease time.Duration) (string, error) {
-	path := filepath.Join(s.dir, name)
-	release, err := s.reserve(name)
+func (r *Results) store(from Movable, name string, lease time.Duration) (string, error) {
+	path := filepath.Join(r.dir, name)
+	release, err := r.reserve(name)
 	if err != nil {
 		return "", err
 	}
 	defer release()
 
 	// Start the process that removes the results before moving them into place.
-	cmd := exec.Command(s.program, "results", path, min(lease, maxRetention).String())
-	cmd.Args[0], cmd.Dir, cmd.Env = s.name, "/", []string{"GOMAXPROCS=1"}
+	cmd := exec.Command(r.program, "results", path, min(lease, maxRetention).String())
+	cmd.Args[0], cmd.Dir, cmd.Env = r.name, "/", []string{"GOMAXPROCS=1"}
 	setNewProcessGroup(cmd)
 	if err := cmd.Start(); err != nil {
 		return "", err
@@ -113,9 +113,9 @@ func (s *Results) store(from Movable, name string, lease time.Duration) (string,
 
 // reserve creates the results directory and puts a marker file with a short lease into it, until release
 // is called. Other sessions on this host remove the directory whenever they find it empty.
-func (s *Results) reserve(name string) (release func(), err error) {
-	own, end := s.own("for-"+name), time.Now().Add(reserveLease)
-	mark := filepath.Join(s.dir, filepath.Base(own))
+func (r *Results) reserve(name string) (release func(), err error) {
+	own, end := r.own("for-"+name), time.Now().Add(reserveLease)
+	mark := filepath.Join(r.dir, filepath.Base(own))
 	if err := errors.Join(os.WriteFile(own, nil, 0o600), os.Chtimes(own, end, end)); err != nil {
 		return nil, err
 	}
@@ -123,11 +123,11 @@ func (s *Results) reserve(name string) (release func(), err error) {
 	release = func() {
 		os.Remove(own)
 		os.Remove(mark)
-		os.Remove(s.dir) // succeeds only if the directory is empty
+		os.Remove(r.dir) // succeeds only if the directory is empty
 	}
 
 	for deadline := time.Now().Add(enterTimeout); ; {
-		if err = disk.SafeDir(s.dir); err == nil {
+		if err = disk.SafeDir(r.dir); err == nil {
 			err = os.Rename(own, mark)
 		}
 		if err == nil {

@@ -129,7 +129,7 @@ type Scanner struct {
 
 // Files measures the disk space below root, and that of the deleted files that processes have open. A directory
 // in dirs and all files below it belong to its job.
-func (c *Scanner) Files(now time.Time, root string, dirs map[string]wire.JobID, processes map[int]wire.JobID) Usage {
+func (sc *Scanner) Files(now time.Time, root string, dirs map[string]wire.JobID, processes map[int]wire.JobID) Usage {
 	s := scan{usage: make(Usage), dirs: dirs, seen: make(map[uint64]bool)}
 	var top unix.Stat_t
 	if unix.Stat(root, &top) != nil {
@@ -142,12 +142,12 @@ func (c *Scanner) Files(now time.Time, root string, dirs map[string]wire.JobID, 
 		if hidden := s.deletedFiles(pid, job, top.Dev); !hidden {
 			continue
 		}
-		unreadableSince[pid] = cmp.Or(c.unreadableSince[pid], now)
+		unreadableSince[pid] = cmp.Or(sc.unreadableSince[pid], now)
 		if now.Sub(unreadableSince[pid]) >= unreadableGrace {
 			s.usage.Add(job, Unreadable, 1)
 		}
 	}
-	c.unreadableSince = unreadableSince
+	sc.unreadableSince = unreadableSince
 	return s.usage
 }
 

@@ -51,46 +51,46 @@ func newRoster(ctx context.Context, ep *transport.Endpoint, id wire.JobID) *Rost
 }
 
 // ID returns the job's identity.
-func (j *Roster) ID() wire.JobID { return j.id }
+func (r *Roster) ID() wire.JobID { return r.id }
 
 // Self returns this node's identity.
-func (j *Roster) Self() wire.NodeID { return j.ep.ID() }
+func (r *Roster) Self() wire.NodeID { return r.ep.ID() }
 
 // Context returns a context that ends when the job ends on this node.
-func (j *Roster) Context() context.Context { return j.ctx }
+func (r *Roster) Context() context.Context { return r.ctx }
 
 // Primary returns the job's primary.
-func (j *Roster) Primary() wire.NodeID { return j.currentSource().primary }
+func (r *Roster) Primary() wire.NodeID { return r.currentSource().primary }
 
-func (j *Roster) currentSource() *source {
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	return j.source
+func (r *Roster) currentSource() *source {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.source
 }
 
 // replaceSource ends all streams that carry the old primary's table, and starts an empty source for the new one.
-func (j *Roster) replaceSource(primary wire.NodeID) {
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	j.update()
-	j.source.close()
-	j.source = newSource(j.ctx, j.ep, j.id, primary)
+func (r *Roster) replaceSource(primary wire.NodeID) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.update()
+	r.source.close()
+	r.source = newSource(r.ctx, r.ep, r.id, primary)
 }
 
 // Table returns the current table of worker locations, and a channel that is closed when there may be a newer
 // table.
-func (j *Roster) Table() (*Table, <-chan struct{}) {
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	changed := j.update()
-	return j.table, changed
+func (r *Roster) Table() (*Table, <-chan struct{}) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	changed := r.update()
+	return r.table, changed
 }
 
-// update merges the source's table into j.table. j.mu must be held.
-func (j *Roster) update() (changed <-chan struct{}) {
-	t, changed := j.source.Table()
-	if t != j.merged && t.Network != "" {
-		j.merged, j.table = t, t.completedFrom(j.table)
+// update merges the source's table into r.table. r.mu must be held.
+func (r *Roster) update() (changed <-chan struct{}) {
+	t, changed := r.source.Table()
+	if t != r.merged && t.Network != "" {
+		r.merged, r.table = t, t.completedFrom(r.table)
 	}
 	return changed
 }
@@ -102,8 +102,8 @@ func grow(members []Member, size int) []Member {
 
 // Wait returns the first table for which ok is true. If ctx or the job ends first, it returns the newest
 // table and an error.
-func (j *Roster) Wait(ctx context.Context, ok func(*Table) bool) (*Table, error) {
-	return wait(ctx, j.ctx, j.Table, ok)
+func (r *Roster) Wait(ctx context.Context, ok func(*Table) bool) (*Table, error) {
+	return wait(ctx, r.ctx, r.Table, ok)
 }
 
 // wait returns the first table from current for which ok is true, unless one of the contexts ends first.
@@ -125,34 +125,34 @@ func wait(ctx, owner context.Context, current func() (*Table, <-chan struct{}), 
 
 // Soon is like [Roster.Wait] with a timeout of a few seconds. Use it to wait for a change of the table
 // that another pilot may already have received.
-func (j *Roster) Soon(ctx context.Context, ok func(*Table) bool) (*Table, bool) {
+func (r *Roster) Soon(ctx context.Context, ok func(*Table) bool) (*Table, bool) {
 	ctx, cancel := context.WithTimeout(ctx, lateTimeout)
 	defer cancel()
-	t, err := j.Wait(ctx, ok)
+	t, err := r.Wait(ctx, ok)
 	return t, err == nil
 }
 
 // Open opens a stream to another pilot of the job, or to the job's primary.
-func (j *Roster) Open(ctx context.Context, node wire.NodeID, kind wire.StreamKind) (*transport.Stream, error) {
-	self := j.Self()
+func (r *Roster) Open(ctx context.Context, node wire.NodeID, kind wire.StreamKind) (*transport.Stream, error) {
+	self := r.Self()
 
-	j.mu.Lock()
-	j.update()
-	table := j.table
-	if j.firstOpenedAt[node].IsZero() {
-		j.firstOpenedAt[node] = time.Now()
+	r.mu.Lock()
+	r.update()
+	table := r.table
+	if r.firstOpenedAt[node].IsZero() {
+		r.firstOpenedAt[node] = time.Now()
 	}
-	wait := directWait - time.Since(j.firstOpenedAt[node])
-	j.mu.Unlock()
+	wait := directWait - time.Since(r.firstOpenedAt[node])
+	r.mu.Unlock()
 
 	from, to := table.pilot(self), table.pilot(node)
 	if from != nil && to != nil {
 		if !to.Hub.IsZero() {
-			j.ep.SetHubs(node, []wire.NodeID{to.Hub})
+			r.ep.SetHubs(node, []wire.NodeID{to.Hub})
 		}
 		if from.Site == to.Site { // try a direct connection, to reduce the load on the head node
-			j.ep.Approach(ctx, node, wait)
+			r.ep.Approach(ctx, node, wait)
 		}
 	}
-	return j.ep.OpenStream(ctx, node, kind)
+	return r.ep.OpenStream(ctx, node, kind)
 }

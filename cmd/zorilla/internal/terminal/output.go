@@ -201,15 +201,15 @@ func newAppendedFile(f *os.File) appendedFile {
 
 // truncate truncates the file to its initial size and reports whether it succeeded. It does nothing if the
 // size shows that another writer has changed the file.
-func (g *appendedFile) truncate() bool {
-	if g.f == nil {
+func (f *appendedFile) truncate() bool {
+	if f.f == nil {
 		return false
 	}
-	info, err := g.f.Stat()
-	if err != nil || info.Size() != g.start+g.wrote || g.f.Truncate(g.start) != nil {
+	info, err := f.f.Stat()
+	if err != nil || info.Size() != f.start+f.wrote || f.f.Truncate(f.start) != nil {
 		return false
 	}
-	g.wrote = 0
-	_, err = g.f.Seek(g.start, io.SeekStart)
+	f.wrote = 0
+	_, err = f.f.Seek(f.start, io.SeekStart)
 	return err == nil
 }

@@ -433,10 +433,10 @@ const stderrTailSize = 4 << 10
 // stderrTail holds the last bytes that the workers wrote to standard error.
 type stderrTail []byte
 
-func (c *stderrTail) add(p []byte) {
-	*c = append(*c, p[max(0, len(p)-stderrTailSize):]...)
-	if n := len(*c) - stderrTailSize; n > 0 {
-		*c = append((*c)[:0], (*c)[n:]...)
+func (t *stderrTail) add(p []byte) {
+	*t = append(*t, p[max(0, len(p)-stderrTailSize):]...)
+	if n := len(*t) - stderrTailSize; n > 0 {
+		*t = append((*t)[:0], (*t)[n:]...)
 	}
 }
 

@@ -110,17 +110,17 @@ func (c *Cache) fetchOne(ctx context.Context, d *downloader, a File) error {
 // digest returns a new hash that is strong enough to verify data from an untrusted source, and the sum
 // that the lock file has for it. The hash is nil if the lock file has neither a SHA-256 nor a SHA-512,
 // unless the file allows a weak hash. The sum of such a file is empty if it has no hash.
-func (a File) digest() (h hash.Hash, sum string) {
-	if sum := a.Hashes["sha256"]; len(sum) == 2*sha256.Size && localfs.IsHex(sum) {
+func (f File) digest() (h hash.Hash, sum string) {
+	if sum := f.Hashes["sha256"]; len(sum) == 2*sha256.Size && localfs.IsHex(sum) {
 		return sha256.New(), strings.ToLower(sum)
 	}
-	if sum := a.Hashes["sha512"]; len(sum) == 2*sha512.Size && localfs.IsHex(sum) {
+	if sum := f.Hashes["sha512"]; len(sum) == 2*sha512.Size && localfs.IsHex(sum) {
 		return sha512.New(), strings.ToLower(sum)
 	}
-	if !a.AllowWeak {
+	if !f.AllowWeak {
 		return nil, "-"
 	}
-	if sum := a.Hashes["md5"]; len(sum) == 2*md5.Size && localfs.IsHex(sum) {
+	if sum := f.Hashes["md5"]; len(sum) == 2*md5.Size && localfs.IsHex(sum) {
 		return md5.New(), strings.ToLower(sum)
 	}
 	return md5.New(), ""
@@ -284,7 +284,7 @@ var ErrUnreachable = errors.New("server is unreachable")
 // unreachable wraps an error so that it matches [ErrUnreachable].
 type unreachable struct{ error }
 
-func (e unreachable) Unwrap() []error { return []error{e.error, ErrUnreachable} }
+func (u unreachable) Unwrap() []error { return []error{u.error, ErrUnreachable} }
 
 // Dial opens a connection.
 type Dial = func(ctx context.Context, network, address string) (net.Conn, error)
@@ -349,20 +349,20 @@ type File struct {
 }
 
 // LocalPath returns the path from which the file is read, or "" if it must be downloaded.
-func (a File) LocalPath() string {
-	if path := pydist.PathOfURL(a.URL); a.Path == "" && path != a.URL {
+func (f File) LocalPath() string {
+	if path := pydist.PathOfURL(f.URL); f.Path == "" && path != f.URL {
 		return path
 	}
-	return a.Path
+	return f.Path
 }
 
 // FileName returns the file's original file name.
-func (a File) FileName() string {
-	if a.Name != "" {
-		return path.Base(a.Name)
+func (f File) FileName() string {
+	if f.Name != "" {
+		return path.Base(f.Name)
 	}
-	name := path.Base(cmp.Or(filepath.ToSlash(a.Path), a.URL))
-	if u, err := url.Parse(a.URL); a.Path == "" && err == nil {
+	name := path.Base(cmp.Or(filepath.ToSlash(f.Path), f.URL))
+	if u, err := url.Parse(f.URL); f.Path == "" && err == nil {
 		name = path.Base(u.Path)
 	}
 	return name

@@ -18,14 +18,14 @@ type List struct {
 	BehindPython bool
 }
 
-func (s *List) Label() string { return "--with " + strings.Join(s.Specs, ", ") }
+func (l *List) Label() string { return "--with " + strings.Join(l.Specs, ", ") }
 
-func (s *List) Programs() source.Programs { return source.AnyProgram }
+func (l *List) Programs() source.Programs { return source.AnyProgram }
 
 // Identify implements [source.Source].
-func (s *List) Identify(w io.Writer) error {
-	fmt.Fprintf(w, "%q %v", s.Specs, s.BehindPython)
-	IdentifySettings(s.Query, w)
+func (l *List) Identify(w io.Writer) error {
+	fmt.Fprintf(w, "%q %v", l.Specs, l.BehindPython)
+	IdentifySettings(l.Query, w)
 	return nil
 }
 
@@ -42,13 +42,13 @@ func pythonPackages(specs []string, list []Package) (names []string) {
 }
 
 // Plan implements [source.Source].
-func (s *List) Plan(p *source.Plan) error {
+func (l *List) Plan(p *source.Plan) error {
 	w := NewPreparer(p)
-	list, err := w.Solve(Request{Specs: s.Specs})
+	list, err := w.Solve(Request{Specs: l.Specs})
 	if err != nil {
 		return err
 	}
-	if hidden := pythonPackages(s.Specs, list); len(hidden) > 0 && s.BehindPython {
+	if hidden := pythonPackages(l.Specs, list); len(hidden) > 0 && l.BehindPython {
 		text := fmt.Sprintf("the Python of the project comes first on the PATH, and does not see --with %s", strings.Join(hidden, ", "))
 		w.Warn(hint.Add(text, "add Python packages to the project, or use only those of --with: add --packages none"))
 	}
@@ -60,4 +60,4 @@ func (s *List) Plan(p *source.Plan) error {
 }
 
 // IsUsers implements [source.UserChosen].
-func (s *List) IsUsers() bool { return true }
+func (l *List) IsUsers() bool { return true }

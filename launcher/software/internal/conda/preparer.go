@@ -33,19 +33,19 @@ if (!file.exists("/usr/bin/which")) Sys.which <- function(names) vapply(names, f
 
 // adaptInterpreters extends the recipe so that Python, R and Julia in the conda environment at prefix work on
 // any host, and prefer their own packages to the site's. It does nothing if the list has none of them.
-func (w *Preparer) adaptInterpreters(list []Package, prefix string) {
+func (prep *Preparer) adaptInterpreters(list []Package, prefix string) {
 	appendTo := func(path, text string) {
-		w.AddSteps(install.Step{Argv: []string{"sh", "-c", `printf '%s\n' "$2" >>"$1"`, "sh", path, text}})
+		prep.AddSteps(install.Step{Argv: []string{"sh", "-c", `printf '%s\n' "$2" >>"$1"`, "sh", path, text}})
 	}
 	for _, p := range list {
 		switch p.Name {
 		case "python":
-			w.AddSteps(PythonHookStep(prefix))
+			prep.AddSteps(PythonHookStep(prefix))
 		case "r-base":
 			library := prefix + "/lib/R/library"
 			appendTo(library+"/base/R/Rprofile", whichInR)
 			// R prefers these libraries to its own. At a site, they hold packages for another build of R.
-			w.Recipe.Env = append(w.Recipe.Env, "R_LIBS_USER="+library, "R_LIBS_SITE="+library, "R_HOME=")
+			prep.Recipe.Env = append(prep.Recipe.Env, "R_LIBS_USER="+library, "R_LIBS_SITE="+library, "R_HOME=")
 		case "julia":
 			// Conda's activation script makes the environment Julia's first depot, but that depot must be writable.
 			appendTo(prefix+"/etc/conda/activate.d/zz-zorilla.sh", `export JULIA_DEPOT_PATH="`+WritableDepot+`:$CONDA_PREFIX/share/julia"`)
@@ -99,12 +99,12 @@ func NewPreparer(p *source.Plan) *Preparer {
 }
 
 // resolver returns the resolver whose tool the given runner starts.
-func (w *Preparer) resolver(tools tool.Runner) *Resolver {
-	solutions := w.Cache.Join(cache.Solutions)
+func (prep *Preparer) resolver(tools tool.Runner) *Resolver {
+	solutions := prep.Cache.Join(cache.Solutions)
 	if tools.Confines() { // the project may have forged the result, so no other project may get it
 		solutions = filepath.Join(solutions, localfs.Sum([]byte(tools.Project.Dir)))
 	}
-	return &Resolver{Settings: w.settings, Tools: tools, Cache: solutions, Temp: w.Scratch, Report: w.Report, Warn: w.Warn}
+	return &Resolver{Settings: prep.settings, Tools: tools, Cache: solutions, Temp: prep.Scratch, Report: prep.Report, Warn: prep.Warn}
 }
 
 // Prefix is the directory in which a host installs the conda environment of a layer.
@@ -131,15 +131,15 @@ func IdentifySettings(o *source.Query, w io.Writer) {
 }
 
 // Target returns conda's description of the platform, or an error if conda packages do not run there.
-func (w *Preparer) Target() (Target, error) {
-	target := Target{Subdir: Subdir(w.Host), CUDA: cuda(w.Query)}
-	switch w.Host.Family {
+func (prep *Preparer) Target() (Target, error) {
+	target := Target{Subdir: Subdir(prep.Host), CUDA: cuda(prep.Query)}
+	switch prep.Host.Family {
 	case "manylinux":
-		target.Glibc = w.Host.Minor
+		target.Glibc = prep.Host.Minor
 	case "macosx":
 		target.CUDA = ""
 	default:
-		return target, hint.Errorf(fmt.Errorf("conda packages need Linux with glibc or macOS, but the host runs %v", w.Host),
+		return target, hint.Errorf(fmt.Errorf("conda packages need Linux with glibc or macOS, but the host runs %v", prep.Host),
 			"choose other sites with --site NAME")
 	}
 	return target, nil
@@ -147,30 +147,30 @@ func (w *Preparer) Target() (Target, error) {
 
 // Solve resolves a request for the platform with the user's conda tool; see [Resolver.Resolve]. It
 // downloads no packages.
-func (w *Preparer) Solve(r Request) ([]Package, error) {
-	target, err := w.Target()
+func (prep *Preparer) Solve(r Request) ([]Package, error) {
+	target, err := prep.Target()
 	if err != nil {
 		return nil, err
 	}
-	return w.resolver(w.Tools).Resolve(w.Ctx, r, target)
+	return prep.resolver(prep.Tools).Resolve(prep.Ctx, r, target)
 }
 
 // SolveTool is like [Preparer.Solve] for a request that the project has no influence on. It needs no sandbox.
-func (w *Preparer) SolveTool(r Request) ([]Package, error) {
-	target, err := w.Target()
+func (prep *Preparer) SolveTool(r Request) ([]Package, error) {
+	target, err := prep.Target()
 	if err != nil {
 		return nil, err
 	}
-	return w.resolver(w.Tools.ForUser()).Resolve(w.Ctx, r, target)
+	return prep.resolver(prep.Tools.ForUser()).Resolve(prep.Ctx, r, target)
 }
 
 // Search returns all builds of the named packages for the platform; see [Resolver.Search].
-func (w *Preparer) Search(names, channels []string) ([]Package, error) {
-	target, err := w.Target()
+func (prep *Preparer) Search(names, channels []string) ([]Package, error) {
+	target, err := prep.Target()
 	if err != nil {
 		return nil, err
 	}
-	return w.resolver(w.Tools).Search(w.Ctx, names, channels, target)
+	return prep.resolver(prep.Tools).Search(prep.Ctx, names, channels, target)
 }
 
 // Install adds the packages to the set, and extends the recipe to install them in the
@@ -178,45 +178,45 @@ func (w *Preparer) Search(names, channels []string) ([]Package, error) {
 // call may add other packages to the same prefix.
 //
 // If a package needs a newer glibc than the platform has, Install marks the set as unfit.
-func (w *Preparer) Install(list []Package, prefix string) error {
-	target, err := w.Target()
+func (prep *Preparer) Install(list []Package, prefix string) error {
+	target, err := prep.Target()
 	if err != nil {
 		return err
 	}
-	list, err = w.complete(list)
+	list, err = prep.complete(list)
 	if err != nil {
 		return err
 	}
 	if minor, name := GlibcNeeded(list); target.Glibc > 0 && minor > target.Glibc {
-		w.Set.Unfit = fmt.Sprintf("the conda package %s needs glibc 2.%d, but the host has 2.%d", name, minor, target.Glibc)
+		prep.Set.Unfit = fmt.Sprintf("the conda package %s needs glibc 2.%d, but the host has 2.%d", name, minor, target.Glibc)
 	}
-	files, err := w.archives(list)
+	files, err := prep.archives(list)
 	if err != nil {
 		return err
 	}
-	if err := w.addInstaller(); err != nil {
+	if err := prep.addInstaller(); err != nil {
 		return err
 	}
 
 	argv := []string{"sh", installScriptName, prefix, install.Temp}
 	for _, file := range files {
 		dst := "conda/" + file.Name
-		if err := w.Download(w.access, file, dst); err != nil {
+		if err := prep.Download(prep.access, file, dst); err != nil {
 			return err
 		}
 		argv = append(argv, "./"+dst)
 	}
-	w.AddSteps(install.Step{Argv: argv})
-	w.adaptInterpreters(list, prefix)
+	prep.AddSteps(install.Step{Argv: argv})
+	prep.adaptInterpreters(list, prefix)
 	return nil
 }
 
 // complete returns complete records of the packages in the order of installation. It moves the
 // credentials in their URLs to the settings.
-func (w *Preparer) complete(list []Package) ([]Package, error) {
+func (prep *Preparer) complete(list []Package) ([]Package, error) {
 	var complete []Package
 	for _, p := range list {
-		w.settings.AddLogins(p.URL)
+		prep.settings.AddLogins(p.URL)
 		p, ok := p.Complete()
 		if !ok {
 			return nil, fmt.Errorf("%s is not the archive of a conda package", cmp.Or(p.URL, p.Path, p.Name))
@@ -233,18 +233,18 @@ func (w *Preparer) complete(list []Package) ([]Package, error) {
 }
 
 // archives returns the archive of each package.
-func (w *Preparer) archives(list []Package) (files []cache.File, err error) {
+func (prep *Preparer) archives(list []Package) (files []cache.File, err error) {
 	for _, p := range list {
 		a := cache.File{
 			Name:      p.FileName(),
-			URL:       w.settings.Mirror(p.URL),
+			URL:       prep.settings.Mirror(p.URL),
 			Path:      p.Path,
 			Size:      p.Size,
 			Hashes:    map[string]string{"sha256": p.SHA256, "md5": p.MD5},
 			AllowWeak: true,
 		}
 		if p.Path != "" && p.SHA256+p.MD5 == "" { // a local archive may be rebuilt under the same name
-			local, err := w.LocalFile(p.Path)
+			local, err := prep.LocalFile(p.Path)
 			if err != nil {
 				return nil, err
 			}
@@ -259,36 +259,36 @@ func (w *Preparer) archives(list []Package) (files []cache.File, err error) {
 const installScriptName = "conda-install.sh"
 
 // addInstaller adds micromamba and the script that runs it to the set, unless the set has them.
-func (w *Preparer) addInstaller() error {
-	if w.Has(installScriptName) {
+func (prep *Preparer) addInstaller() error {
+	if prep.Has(installScriptName) {
 		return nil
 	}
 
-	w.Later(source.Size{}, func() error {
-		path, err := w.micromambaFor()
+	prep.Later(source.Size{}, func() error {
+		path, err := prep.micromambaFor()
 		if err != nil {
 			return fmt.Errorf("get micromamba for the hosts: %w", err)
 		}
-		w.Add(path, "micromamba")
+		prep.Add(path, "micromamba")
 		return nil
 	})
-	return w.Write(installScriptName, InstallScript)
+	return prep.Write(installScriptName, InstallScript)
 }
 
 // micromambaFor returns the path of a micromamba that runs on the platform. That is the user's own if possible.
-func (w *Preparer) micromambaFor() (string, error) {
-	path := w.Cache.Tool("micromamba-" + Subdir(w.Host))
+func (prep *Preparer) micromambaFor() (string, error) {
+	path := prep.Cache.Tool("micromamba-" + Subdir(prep.Host))
 	if localfs.IsFile(path) {
 		return path, nil
 	}
-	if own := OwnInstaller(Subdir(w.Host)); own != "" {
+	if own := OwnInstaller(Subdir(prep.Host)); own != "" {
 		return filepath.EvalSymlinks(own)
 	}
 
 	specs := []string{"micromamba"}
-	list, err := w.SolveTool(Request{Specs: specs, Channels: []string{"conda-forge"}})
+	list, err := prep.SolveTool(Request{Specs: specs, Channels: []string{"conda-forge"}})
 	if err != nil { // the user may reach only a mirror with another name
-		list, err = w.SolveTool(Request{Specs: specs})
+		list, err = prep.SolveTool(Request{Specs: specs})
 	}
 	if err != nil {
 		return "", err
@@ -298,24 +298,24 @@ func (w *Preparer) micromambaFor() (string, error) {
 	if len(list) != 1 {
 		return "", errors.New("the resolved packages do not include micromamba")
 	}
-	if list, err = w.complete(list); err != nil {
+	if list, err = prep.complete(list); err != nil {
 		return "", err
 	}
 
-	archives, err := w.archives(list)
+	archives, err := prep.archives(list)
 	if err != nil {
 		return "", err
 	}
-	if err := w.Cache.Fetch(w.Ctx, w.access, archives); err != nil {
+	if err := prep.Cache.Fetch(prep.Ctx, prep.access, archives); err != nil {
 		return "", err
 	}
 
-	temp := filepath.Join(w.Scratch, "micromamba")
+	temp := filepath.Join(prep.Scratch, "micromamba")
 	f, err := os.OpenFile(temp, os.O_CREATE|os.O_WRONLY|os.O_TRUNC, 0o755)
 	if err != nil {
 		return "", err
 	}
-	err = ExtractInstaller(f, list[0], w.Cache.PathOf(archives[0]))
+	err = ExtractInstaller(f, list[0], prep.Cache.PathOf(archives[0]))
 	if err = errors.Join(err, f.Close()); err != nil {
 		return "", err
 	}
@@ -323,9 +323,9 @@ func (w *Preparer) micromambaFor() (string, error) {
 }
 
 // Activate extends the recipe to activate the conda environment in the directory prefix for workers.
-func (w *Preparer) Activate(prefix string) {
-	w.Recipe.Env = append(w.Recipe.Env, "PATH="+prefix+"/bin:{PATH}", "CONDA_PREFIX="+prefix, "CONDA_DEFAULT_ENV="+prefix, "VIRTUAL_ENV=", "PYTHONHOME=")
-	w.Recipe.Activate = prefix + "/etc/conda/activate.d"
+func (prep *Preparer) Activate(prefix string) {
+	prep.Recipe.Env = append(prep.Recipe.Env, "PATH="+prefix+"/bin:{PATH}", "CONDA_PREFIX="+prefix, "CONDA_DEFAULT_ENV="+prefix, "VIRTUAL_ENV=", "PYTHONHOME=")
+	prep.Recipe.Activate = prefix + "/etc/conda/activate.d"
 }
 
 // VersionIn returns the version of the named package in a list, or "" if the list lacks it.

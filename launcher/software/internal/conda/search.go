@@ -69,8 +69,8 @@ func (r *Resolver) Search(ctx context.Context, names, channels []string, on Targ
 
 // queries returns the arguments of the searches that together find the named packages. Each search takes
 // seconds, so all names are combined into one regular expression, except for conda, which accepts none.
-func (t solver) queries(names []string) []string {
-	if t.name == "conda" {
+func (s solver) queries(names []string) []string {
+	if s.name == "conda" {
 		return names
 	}
 	var quoted []string

@@ -68,15 +68,15 @@ type configuration struct {
 }
 
 // configuration asks the tool for its settings.
-func (t solver) configuration(ctx context.Context, dir string) (c configuration, err error) {
+func (s solver) configuration(ctx context.Context, dir string) (c configuration, err error) {
 	args := []string{"config", "list", "--json"}
-	switch t.name {
+	switch s.name {
 	case "conda":
 		args = []string{"config", "--json", "--show", "channels", "pkgs_dirs"}
 	case "mamba", "micromamba":
 		args = append(args, "channels")
 	}
-	err = t.run(ctx, dir, nil, &c, args...)
+	err = s.run(ctx, dir, nil, &c, args...)
 	c.Channels = append(c.Channels, c.PixiChannels...)
 	return c, err
 }
@@ -101,20 +101,20 @@ func channelsFor(r Request, own []string) (first, last []string) {
 }
 
 // solve runs the tool once, in the empty directory dir. The URLs of the packages may contain credentials.
-func (t solver) solve(ctx context.Context, dir string, c configuration, r Request, on Target) ([]Package, error) {
+func (s solver) solve(ctx context.Context, dir string, c configuration, r Request, on Target) ([]Package, error) {
 	exclusive := slices.Contains(r.Channels, noDefaults)
 	if exclusive {
 		c.Channels = nil
 	}
 
 	first, last := channelsFor(r, c.Channels)
-	if t.name == "pixi" {
-		return t.solveWithPixi(ctx, dir, slices.Concat(first, c.Channels, last), r.Specs, on)
+	if s.name == "pixi" {
+		return s.solveWithPixi(ctx, dir, slices.Concat(first, c.Channels, last), r.Specs, on)
 	}
 
 	// These tools add the channels of specs by themselves.
 	args := []string{"create", "--dry-run", "--json", "--yes", "--prefix", filepath.Join(dir, "env")}
-	if t.name != "conda" {
+	if s.name != "conda" {
 		args = append(args, "--platform", on.Subdir)
 	}
 	env := on.overrides()
@@ -125,13 +125,13 @@ func (t solver) solve(ctx context.Context, dir string, c configuration, r Reques
 			args = append(args, "--channel", channel)
 		}
 	case list != "": // other users can read the arguments, but not the variables
-		env = append(env, "CONDA_CHANNELS="+strings.TrimSuffix(list+","+t.runner.Share(os.Getenv("CONDA_CHANNELS")), ","))
+		env = append(env, "CONDA_CHANNELS="+strings.TrimSuffix(list+","+s.runner.Share(os.Getenv("CONDA_CHANNELS")), ","))
 	}
 
 	var plan struct {
 		Actions struct{ Fetch, Link []json.RawMessage }
 	}
-	if err := t.run(ctx, dir, env, &plan, append(args, r.Specs...)...); err != nil {
+	if err := s.run(ctx, dir, env, &plan, append(args, r.Specs...)...); err != nil {
 		return nil, err
 	}
 	return records(plan.Actions.Link, plan.Actions.Fetch, c.PackageCaches)
@@ -180,7 +180,7 @@ func records(link, fetch []json.RawMessage, caches []string) ([]Package, error) 
 
 // solveWithPixi locks a temporary workspace in dir, because pixi has no dry run. If several specs name the same
 // package, pixi uses the last one.
-func (t solver) solveWithPixi(ctx context.Context, dir string, channels, specs []string, on Target) ([]Package, error) {
+func (s solver) solveWithPixi(ctx context.Context, dir string, channels, specs []string, on Target) ([]Package, error) {
 	system := map[string]string{"macos": macOSVersion()}
 	if on.Glibc > 0 {
 		system = map[string]string{"libc": fmt.Sprintf("2.%d", on.Glibc), "linux": on.kernel()}
@@ -203,7 +203,7 @@ func (t solver) solveWithPixi(ctx context.Context, dir string, channels, specs [
 	}
 
 	env := []string{"PIXI_FROZEN=false", "PIXI_LOCKED=false"}
-	if err := t.run(ctx, dir, env, nil, append([]string{"add", "--no-install", "--manifest-path", path}, specs...)...); err != nil {
+	if err := s.run(ctx, dir, env, nil, append([]string{"add", "--no-install", "--manifest-path", path}, specs...)...); err != nil {
 		return nil, err
 	}
 
@@ -211,7 +211,7 @@ func (t solver) solveWithPixi(ctx context.Context, dir string, channels, specs [
 		Package
 		Bytes int64 `json:"size_bytes"`
 	}
-	if err := t.run(ctx, dir, env, &locked, "list", "--json", "--frozen", "--no-install", "--manifest-path", path, "--platform", on.Subdir); err != nil {
+	if err := s.run(ctx, dir, env, &locked, "list", "--json", "--frozen", "--no-install", "--manifest-path", path, "--platform", on.Subdir); err != nil {
 		return nil, err
 	}
 

@@ -112,9 +112,9 @@ func IsUnsolvable(err error) bool {
 
 // run runs the tool in dir with additional variables, and decodes its output into result unless that is nil.
 // If the tool fails, the error is a [*toolError].
-func (t solver) run(ctx context.Context, dir string, env []string, result any, args ...string) error {
-	out, err := t.runner.Run(ctx, tool.Command{
-		Program:   t.path,
+func (s solver) run(ctx context.Context, dir string, env []string, result any, args ...string) error {
+	out, err := s.runner.Run(ctx, tool.Command{
+		Program:   s.path,
 		Args:      args,
 		Dir:       dir,
 		Env:       append([]string{"NO_COLOR=1", "TMPDIR=" + dir}, env...),
@@ -140,7 +140,7 @@ func (t solver) run(ctx context.Context, dir string, env []string, result any, a
 	}
 
 	if err := json.Unmarshal(out.Stdout, result); err != nil {
-		return fmt.Errorf("read the output of %s %s: %w", t.name, args[0], err)
+		return fmt.Errorf("read the output of %s %s: %w", s.name, args[0], err)
 	}
 	return nil
 }

@@ -17,16 +17,16 @@ import (
 // platform.
 type archive string
 
-func (s archive) Label() string { return filepath.Base(string(s)) }
+func (a archive) Label() string { return filepath.Base(string(a)) }
 
-func (s archive) Programs() source.Programs { return source.AnyProgram }
+func (a archive) Programs() source.Programs { return source.AnyProgram }
 
 // Carries implements [source.Carrier].
-func (s archive) Carries() []string { return []string{string(s)} }
+func (a archive) Carries() []string { return []string{string(a)} }
 
 // Identify implements [source.Source].
-func (s archive) Identify(w io.Writer) error {
-	_, err := fmt.Fprintln(w, s, localfs.Stamp(string(s)))
+func (a archive) Identify(w io.Writer) error {
+	_, err := fmt.Fprintln(w, a, localfs.Stamp(string(a)))
 	return err
 }
 
@@ -41,14 +41,14 @@ case $(head -n 1 "$script") in
 esac`
 
 // Plan implements [source.Source].
-func (s archive) Plan(p *source.Plan) error {
+func (a archive) Plan(p *source.Plan) error {
 	if !p.Host.IsLikeThisMachine() {
 		return hint.Errorf(fmt.Errorf("the environment was built for %v, but the site runs %v", platform.Local(), p.Host),
 			"use a lock file, which works on both: --packages uv.lock (see zorilla help packages)")
 	}
 
 	const tree = install.Tree
-	p.Add(string(s), "environment.tar.gz")
+	p.Add(string(a), "environment.tar.gz")
 	p.AddSteps(
 		install.Step{Argv: []string{"tar", "-xzf", "environment.tar.gz", "-C", tree}},
 		install.Step{Argv: []string{"sh", "-c", condaUnpack, "sh", tree}, Env: []string{"PYTHONHOME=", "PYTHONPATH="}},

@@ -74,8 +74,8 @@ func (s *Source) localCalls() (env []string, links []wire.Link) {
 // sourcesConda reports whether the command may source a script of a conda installation, which a host may lack.
 // Hosts then replace the shell's source command by a function until the environment is activated. That would
 // change the arguments and variables of other sourced scripts, so the result is false if one comes first.
-func (o *Finder) sourcesConda() (found bool) {
-	for _, call := range o.Calls {
+func (f *Finder) sourcesConda() (found bool) {
+	for _, call := range f.Calls {
 		words := call.Words
 		if len(words) > 1 && command.IsSource(words[0]) {
 			switch name := filepath.Base(words[1]); {

@@ -33,12 +33,12 @@ type fileSource struct {
 }
 
 // EnvironmentFile returns the source for the project's environment.yml, or nil if there is none.
-func (o *Finder) EnvironmentFile() (source.Source, error) {
-	path := o.Nearest("environment.yml", "environment.yaml")
+func (f *Finder) EnvironmentFile() (source.Source, error) {
+	path := f.Nearest("environment.yml", "environment.yaml")
 	if path == "" {
 		return nil, nil
 	}
-	s, err := o.readEnvironmentFile(path)
+	s, err := f.readEnvironmentFile(path)
 	switch {
 	case errors.Is(err, condafile.ErrNoDependencies): // other tools use the name too
 		return nil, nil
@@ -49,8 +49,8 @@ func (o *Finder) EnvironmentFile() (source.Source, error) {
 }
 
 // readEnvironmentFile returns the source for the environment.yml at path.
-func (o *Finder) readEnvironmentFile(path string) (*fileSource, error) {
-	text, err := o.ReadText(path)
+func (f *Finder) readEnvironmentFile(path string) (*fileSource, error) {
+	text, err := f.ReadText(path)
 	if err != nil {
 		return nil, err
 	}
@@ -58,7 +58,7 @@ func (o *Finder) readEnvironmentFile(path string) (*fileSource, error) {
 	if err != nil {
 		return nil, Unreadable(path, err)
 	}
-	return &fileSource{o: o, path: path, text: text, all: all}, nil
+	return &fileSource{o: f, path: path, text: text, all: all}, nil
 }
 
 // Unreadable returns the error for a file of packages that cannot be parsed.
@@ -175,14 +175,14 @@ func pythonPackagesIn(list []conda.Package) map[string]string {
 func (s *fileSource) Variables() []string { return slices.Collect(maps.Keys(s.all.Variables)) }
 
 // File is the rule for an archive, a lock file or an environment.yml that the user chose.
-func (o *Finder) File(path string) (source.Source, error) {
+func (f *Finder) File(path string) (source.Source, error) {
 	switch {
 	case strings.HasSuffix(path, ".tar.gz") || strings.HasSuffix(path, ".tgz"):
 		return archive(path), nil
-	case o.isLock(path):
-		return o.readLock(path)
+	case f.isLock(path):
+		return f.readLock(path)
 	case isYAML(path):
-		return o.readEnvironmentFile(path)
+		return f.readEnvironmentFile(path)
 	}
 	return nil, nil
 }

@@ -56,93 +56,93 @@ func NewFinder(py *python.Finder) *Finder {
 }
 
 // Called is the rule for a command that selects an environment, as "conda run" does.
-func (o *Finder) Called() (source.Source, error) {
-	return cmp.Or(o.named...), nil
+func (f *Finder) Called() (source.Source, error) {
+	return cmp.Or(f.named...), nil
 }
 
 // Active is the rule for an active conda environment. It returns nil if the command's
 // language gets its packages from elsewhere. The environment is then a layer of [Finder.Others].
-func (o *Finder) Active() (source.Source, error) {
-	if o.choosesEnvironment() {
+func (f *Finder) Active() (source.Source, error) {
+	if f.choosesEnvironment() {
 		return nil, nil
 	}
-	if s := o.venvOnConda(); s != nil {
+	if s := f.venvOnConda(); s != nil {
 		return s, nil
 	}
-	if len(o.active) == 0 {
+	if len(f.active) == 0 {
 		return nil, nil
 	}
 
-	top := o.active[len(o.active)-1]
-	pythonPrefix := condaPrefixOf(o.pythonProgram())
+	top := f.active[len(f.active)-1]
+	pythonPrefix := condaPrefixOf(f.pythonProgram())
 	switch {
-	case o.python.ActiveEnvironment() != "":
+	case f.python.ActiveEnvironment() != "":
 		return nil, nil
-	case o.Uses(pythonPrefix):
-	case o.Getenv("VIRTUAL_ENV") != "":
+	case f.Uses(pythonPrefix):
+	case f.Getenv("VIRTUAL_ENV") != "":
 		return nil, nil
-	case !o.python.IsUsed():
-	case o.python.ProjectEnvironment() != "" || o.python.Script() != "" || o.python.NearestFile() != "":
+	case !f.python.IsUsed():
+	case f.python.ProjectEnvironment() != "" || f.python.Script() != "" || f.python.NearestFile() != "":
 		return nil, nil
 	}
 	return top, nil
 }
 
 // Submitted returns the source for [source.Query.Prefix], which must be a conda environment.
-func (o *Finder) Submitted() source.Source {
-	for _, s := range o.named {
-		if env, ok := s.(*Source); ok && env.prefix == o.Prefix {
+func (f *Finder) Submitted() source.Source {
+	for _, s := range f.named {
+		if env, ok := s.(*Source); ok && env.prefix == f.Prefix {
 			return env
 		}
 	}
-	return o.Environment(o.Prefix)
+	return f.Environment(f.Prefix)
 }
 
 // Requested returns the source for --packages conda.
-func (o *Finder) Requested() (source.Source, error) {
+func (f *Finder) Requested() (source.Source, error) {
 	switch {
-	case len(o.named) > 0:
-		return o.named[0], nil
-	case len(o.active) > 0:
-		return o.active[len(o.active)-1], nil
+	case len(f.named) > 0:
+		return f.named[0], nil
+	case len(f.active) > 0:
+		return f.active[len(f.active)-1], nil
 	}
 	return nil, hint.Errorf(errors.New("--packages conda: no conda environment is active"), "run conda activate NAME first")
 }
 
 // venvOnConda returns the source for a virtual environment that includes the Python packages of a conda
 // environment, or nil if the command's Python is not in one. Hosts get both as one environment.
-func (o *Finder) venvOnConda() source.Source {
-	program := o.pythonProgram()
-	if program == "" || !o.Calls.NeedPackages() {
+func (f *Finder) venvOnConda() source.Source {
+	program := f.pythonProgram()
+	if program == "" || !f.Calls.NeedPackages() {
 		return nil
 	}
 	venv := filepath.Dir(filepath.Dir(program))
-	base := o.python.SharedBase(venv)
+	base := f.python.SharedBase(venv)
 	if !envdir.IsConda(base) {
 		return nil
 	}
 
-	s := o.Environment(base)
+	s := f.Environment(base)
 	s.venv = venv
 	s.name += " and the virtual environment " + filepath.Base(venv)
 	return s
 }
 
 // condaOnPath returns the conda environments whose programs the command can find, in the order of the search.
-func (o *Finder) condaOnPath() (prefixes []string) {
-	if o.Prefix != "" { // the variables of this process are not those of the job
+func (f *Finder) condaOnPath() (prefixes []string) {
+	if f.Prefix != "" { // the variables of this process are not those of the job
 		return nil
 	}
 	var dirs []string
-	for _, program := range o.TypedPrograms() {
+	for _, program := range f.TypedPrograms() {
 		if filepath.Base(program) != program && !command.IsCondaTool(program) {
-			dirs = append(dirs, condaPrefixOf(o.ProgramPath(program)))
+			dirs = append(dirs, condaPrefixOf(f.ProgramPath(program)))
 		}
 	}
-	for _, dir := range filepath.SplitList(o.Getenv("PATH")) {
+	for _, dir := range filepath.SplitList(f.Getenv("PATH")) {
 		dirs = append(dirs, condaPrefixOf(filepath.Join(dir, "program")))
 	}
-	for _, dir := range append(dirs, o.Getenv("CONDA_PREFIX")) {
+	for _, dir := range append(dirs, f.Getenv("CONDA_PREFIX")) {
 		if envdir.IsConda(dir) && !slices.Contains(prefixes, filepath.Clean(dir)) {
 			prefixes = append(prefixes, filepath.Clean(dir))
 		}
@@ -159,13 +159,13 @@ func condaPrefixOf(program string) string {
 }
 
 // isActive reports whether the user has activated a conda environment, possibly below another one.
-func (o *Finder) isActive(prefix string) bool {
-	if filepath.Clean(o.Getenv("CONDA_PREFIX")) == prefix {
+func (f *Finder) isActive(prefix string) bool {
+	if filepath.Clean(f.Getenv("CONDA_PREFIX")) == prefix {
 		return true
 	}
-	level, _ := strconv.Atoi(o.Getenv("CONDA_SHLVL")) // unset means that none is active
-	for ; level > 1 && o.Getenv("CONDA_STACKED_"+strconv.Itoa(level)) != ""; level-- {
-		if filepath.Clean(o.Getenv("CONDA_PREFIX_"+strconv.Itoa(level-1))) == prefix {
+	level, _ := strconv.Atoi(f.Getenv("CONDA_SHLVL")) // unset means that none is active
+	for ; level > 1 && f.Getenv("CONDA_STACKED_"+strconv.Itoa(level)) != ""; level-- {
+		if filepath.Clean(f.Getenv("CONDA_PREFIX_"+strconv.Itoa(level-1))) == prefix {
 			return true
 		}
 	}
@@ -173,8 +173,8 @@ func (o *Finder) isActive(prefix string) bool {
 }
 
 // choosesEnvironment reports whether the command runs a program through a tool such as uv.
-func (o *Finder) choosesEnvironment() bool {
-	return slices.ContainsFunc(o.Calls.Unconditional(), func(call command.Call) bool {
+func (f *Finder) choosesEnvironment() bool {
+	return slices.ContainsFunc(f.Calls.Unconditional(), func(call command.Call) bool {
 		if c, ok := command.ParseConda(call.Words); ok {
 			return !c.Activate
 		}
@@ -184,46 +184,46 @@ func (o *Finder) choosesEnvironment() bool {
 
 // usesConda reports whether the command may use a conda environment of [Finder.condaOnPath]. If named is
 // set, the command also selects an environment of this machine.
-func (o *Finder) usesConda(prefix string, named bool) bool {
-	base := envdir.IsCondaBase(prefix) || o.isActive(prefix) && o.Getenv("CONDA_DEFAULT_ENV") == "base"
-	activates, loadsModules := o.preparesShell()
+func (f *Finder) usesConda(prefix string, named bool) bool {
+	base := envdir.IsCondaBase(prefix) || f.isActive(prefix) && f.Getenv("CONDA_DEFAULT_ENV") == "base"
+	activates, loadsModules := f.preparesShell()
 	switch {
-	case activates && (named || base), loadsModules && base && o.Choice != source.Conda:
+	case activates && (named || base), loadsModules && base && f.Choice != source.Conda:
 		return false // the script replaces the environment
-	case o.Choice == source.Conda && o.isActive(prefix):
+	case f.Choice == source.Conda && f.isActive(prefix):
 		return true
 	}
 
 	// The program of a tool such as "conda run" or "uv run" comes from the environment that the tool selects.
 	isCondaRun := func(call command.Call) bool { return call.Command(command.IsCondaTool) != nil }
 	isToolRun := func(call command.Call) bool { return call.Command(command.IsEnvironmentTool) != nil }
-	provides := func(program string) bool { return condaPrefixOf(o.ProgramPath(program)) == prefix }
-	direct := slices.DeleteFunc(slices.Clone(o.Calls), isToolRun)
-	if slices.ContainsFunc(slices.Concat(source.StartedPrograms(direct), direct.Programs()), provides) && !o.bypasses(prefix) {
+	provides := func(program string) bool { return condaPrefixOf(f.ProgramPath(program)) == prefix }
+	direct := slices.DeleteFunc(slices.Clone(f.Calls), isToolRun)
+	if slices.ContainsFunc(slices.Concat(source.StartedPrograms(direct), direct.Programs()), provides) && !f.bypasses(prefix) {
 		return true
 	}
-	if !command.IsEnvironmentTool(o.Typed) && filepath.Base(o.Typed) != o.Typed && provides(o.Typed) {
+	if !command.IsEnvironmentTool(f.Typed) && filepath.Base(f.Typed) != f.Typed && provides(f.Typed) {
 		return true
 	}
-	if filepath.Ext(o.Command[0]) == ".jar" && provides("java") {
+	if filepath.Ext(f.Command[0]) == ".jar" && provides("java") {
 		return true
 	}
 
-	isOnPath := o.isActive(prefix) && slices.Contains(filepath.SplitList(o.Getenv("PATH")), filepath.Join(prefix, "bin"))
-	if !isOnPath || o.bypasses(prefix) || !slices.DeleteFunc(slices.Clone(o.Calls), isCondaRun).NeedPackages() {
+	isOnPath := f.isActive(prefix) && slices.Contains(filepath.SplitList(f.Getenv("PATH")), filepath.Join(prefix, "bin"))
+	if !isOnPath || f.bypasses(prefix) || !slices.DeleteFunc(slices.Clone(f.Calls), isCondaRun).NeedPackages() {
 		return false
 	}
 	// The base environment is active in every shell and can be very large, so it is not sent on a suspicion.
-	if base && o.HasOtherMachines() {
-		o.Remark("conda's base environment is not sent, because the command names none of its programs; --packages conda sends it")
+	if base && f.HasOtherMachines() {
+		f.Remark("conda's base environment is not sent, because the command names none of its programs; --packages conda sends it")
 	}
 	return !base
 }
 
 // pythonProgram returns the path of the Python, or the program written in Python, that the command would run.
-func (o *Finder) pythonProgram() string {
-	for _, program := range append(o.TypedPrograms(), "python", "python3") {
-		if path := o.ProgramPath(program); source.Python.HasProgram(program) && path != "" {
+func (f *Finder) pythonProgram() string {
+	for _, program := range append(f.TypedPrograms(), "python", "python3") {
+		if path := f.ProgramPath(program); source.Python.HasProgram(program) && path != "" {
 			return path
 		}
 	}
@@ -232,16 +232,16 @@ func (o *Finder) pythonProgram() string {
 
 // bypasses reports whether the user gave a system program by its path, although the environment has one of
 // that name. Workers look for the name, so the environment's program would replace it.
-func (o *Finder) bypasses(prefix string) bool {
-	return slices.ContainsFunc(o.TypedPrograms(), func(program string) bool {
+func (f *Finder) bypasses(prefix string) bool {
+	return slices.ContainsFunc(f.TypedPrograms(), func(program string) bool {
 		return slices.Contains([]string{"/bin", "/usr/bin"}, filepath.Dir(program)) &&
-			filepath.Base(program) == o.Command[0] && localfs.IsFile(filepath.Join(prefix, "bin", o.Command[0]))
+			filepath.Base(program) == f.Command[0] && localfs.IsFile(filepath.Join(prefix, "bin", f.Command[0]))
 	})
 }
 
 // preparesShell reports whether the command activates a conda environment, and whether it loads modules.
-func (o *Finder) preparesShell() (activates, loadsModules bool) {
-	for _, call := range o.Calls.Unconditional() {
+func (f *Finder) preparesShell() (activates, loadsModules bool) {
+	for _, call := range f.Calls.Unconditional() {
 		c, ok := command.ParseConda(call.Words)
 		activates = activates || ok && c.Activate
 		loadsModules = loadsModules || isModuleCall(call.Words)
@@ -254,32 +254,32 @@ func isModuleCall(words []string) bool {
 }
 
 // namedConda returns the environments of this machine that the command selects, in the order of their first use.
-func (o *Finder) namedConda() (list []*Source) {
+func (f *Finder) namedConda() (list []*Source) {
 	located := make(map[command.Conda]bool)
-	for _, call := range o.Calls {
+	for _, call := range f.Calls {
 		c, ok := command.ParseConda(call.Words)
 		if !ok || located[c] {
 			continue
 		}
 		located[c] = true
 
-		prefix := o.locate(c, call.Dirs[0])
+		prefix := f.locate(c, call.Dirs[0])
 		if c.Unknown && (prefix == "" || envdir.IsCondaBase(prefix)) {
 			if !c.Activate {
-				o.Warn(hint.Add("the environment of "+c.Tool+" run is not sent, because the shell computes its name", "write the name in the command"))
+				f.Warn(hint.Add("the environment of "+c.Tool+" run is not sent, because the shell computes its name", "write the name in the command"))
 			}
 			continue
 		}
 		if prefix == "" {
 			if !c.Activate {
-				o.Warn(fmt.Sprintf("the conda environment %s was not found on this machine, so each site needs its own", cmp.Or(c.Name, c.Prefix, "base")))
+				f.Warn(fmt.Sprintf("the conda environment %s was not found on this machine, so each site needs its own", cmp.Or(c.Name, c.Prefix, "base")))
 			}
 			continue
 		}
 
 		i := slices.IndexFunc(list, func(s *Source) bool { return s.prefix == prefix })
 		if i < 0 {
-			i, list = len(list), append(list, o.Environment(prefix))
+			i, list = len(list), append(list, f.Environment(prefix))
 		}
 		list[i].calls = append(list[i].calls, c)
 		list[i].inactive = c.Name+c.Prefix != "" || c.Unknown // otherwise the tool uses the active environment
@@ -289,15 +289,15 @@ func (o *Finder) namedConda() (list []*Source) {
 
 // warnAboutCondaPaths warns if a script starts a program of a conda environment by its path. Workers run the script
 // unchanged, so that path refers to their host.
-func (o *Finder) warnAboutCondaPaths() {
-	inScripts := slices.DeleteFunc(slices.Clone(o.Calls), func(call command.Call) bool { return call.Script == "" })
+func (f *Finder) warnAboutCondaPaths() {
+	inScripts := slices.DeleteFunc(slices.Clone(f.Calls), func(call command.Call) bool { return call.Script == "" })
 	for _, program := range inScripts.Programs() {
-		if filepath.Base(program) == program || command.IsCondaTool(program) || !o.HasOtherMachines() {
+		if filepath.Base(program) == program || command.IsCondaTool(program) || !f.HasOtherMachines() {
 			continue
 		}
-		if prefix := condaPrefixOf(o.ProgramPath(program)); prefix != "" {
+		if prefix := condaPrefixOf(f.ProgramPath(program)); prefix != "" {
 			text := fmt.Sprintf("a script starts %s by its path, so other machines use their own file, if they have one", program)
-			o.Warn(hint.Add(text, fmt.Sprintf("to send the environment, write conda run -p %s %s in the script", prefix, filepath.Base(program))))
+			f.Warn(hint.Add(text, fmt.Sprintf("to send the environment, write conda run -p %s %s in the script", prefix, filepath.Base(program))))
 			return
 		}
 	}
@@ -305,25 +305,25 @@ func (o *Finder) warnAboutCondaPaths() {
 
 // Others returns the environments that the command uses besides the project's own environment. Examples are a
 // stacked environment, and the one below a virtual environment.
-func (o *Finder) Others() (sources []source.Source) {
-	for _, s := range o.active {
+func (f *Finder) Others() (sources []source.Source) {
+	for _, s := range f.active {
 		sources = append(sources, s)
 	}
 
-	own, _ := o.Project.(*Source)
-	return slices.DeleteFunc(append(sources, o.named...), func(s source.Source) bool {
+	own, _ := f.Project.(*Source)
+	return slices.DeleteFunc(append(sources, f.named...), func(s source.Source) bool {
 		env, ok := s.(*Source)
 		samePrefix := ok && own != nil && env.prefix == own.prefix
-		return s == o.Project || samePrefix
+		return s == f.Project || samePrefix
 	})
 }
 
 // Uses reports whether the command would use the active environment in the directory prefix.
-func (o *Finder) Uses(prefix string) bool {
-	return slices.ContainsFunc(o.active, func(s *Source) bool { return s.prefix == filepath.Clean(prefix) })
+func (f *Finder) Uses(prefix string) bool {
+	return slices.ContainsFunc(f.active, func(s *Source) bool { return s.prefix == filepath.Clean(prefix) })
 }
 
 // Omit removes an active environment from the results, because another source replaces it.
-func (o *Finder) Omit(prefix string) {
-	o.active = slices.DeleteFunc(o.active, func(s *Source) bool { return s.prefix == filepath.Clean(prefix) })
+func (f *Finder) Omit(prefix string) {
+	f.active = slices.DeleteFunc(f.active, func(s *Source) bool { return s.prefix == filepath.Clean(prefix) })
 }

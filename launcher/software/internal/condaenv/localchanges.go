@@ -135,18 +135,18 @@ func (s *Source) addChanges(w *conda.Preparer, l layout, list []conda.Package, c
 }
 
 // add copies one file or symbolic link of the environment.
-func (v *localChanges) add(name string) error {
-	file, at := filepath.Join(v.prefix, name), v.layout.onHost(name)
+func (c *localChanges) add(name string) error {
+	file, at := filepath.Join(c.prefix, name), c.layout.onHost(name)
 	info, err := os.Lstat(file)
 	switch {
 	case err != nil:
 		return err
 	case info.Mode()&fs.ModeSymlink != 0:
-		return v.addLink(name)
+		return c.addLink(name)
 	case !info.Mode().IsRegular():
 		return nil
 	case project.IsWithheld(filepath.Dir(file), fs.FileInfoToDirEntry(info)), hasLogin(file):
-		v.private = append(v.private, name)
+		c.private = append(c.private, name)
 		return nil
 	}
 
@@ -157,11 +157,11 @@ func (v *localChanges) add(name string) error {
 	defer f.Close()
 
 	switch {
-	case !RunsOn(f, conda.Subdir(v.w.Host), v.w.Host.Minor):
-		v.unfit = append(v.unfit, name)
+	case !RunsOn(f, conda.Subdir(c.w.Host), c.w.Host.Minor):
+		c.unfit = append(c.unfit, name)
 		return nil
 	case info.Size() > maxRewrittenFile:
-		v.patch.Copy(at, file, info)
+		c.patch.Copy(at, file, info)
 		return nil
 	}
 
@@ -171,17 +171,17 @@ func (v *localChanges) add(name string) error {
 	}
 
 	switch isBinary := bytes.Contains(data, []byte{0}); {
-	case isBinary && !bytes.Contains(data, []byte(v.prefix)):
-		v.patch.Copy(at, file, info)
+	case isBinary && !bytes.Contains(data, []byte(c.prefix)):
+		c.patch.Copy(at, file, info)
 	case isBinary:
-		if Relocate(data, v.prefix, name) {
-			v.outside = append(v.outside, name)
+		if Relocate(data, c.prefix, name) {
+			c.outside = append(c.outside, name)
 		}
-		v.patch.Write(at, data, info.Mode())
+		c.patch.Write(at, data, info.Mode())
 	case path.Base(path.Dir(name)) == "activate.d":
-		v.writeText(at, []byte(ExportLine.ReplaceAllStringFunc(string(command.FixEncoding(data)), v.filterExport)), info.Mode())
+		c.writeText(at, []byte(ExportLine.ReplaceAllStringFunc(string(command.FixEncoding(data)), c.filterExport)), info.Mode())
 	default:
-		v.writeText(at, data, info.Mode())
+		c.writeText(at, data, info.Mode())
 	}
 	return nil
 }
@@ -201,19 +201,19 @@ func hasLogin(file string) bool {
 }
 
 // addLink copies a symbolic link, unless it leaves the environment.
-func (v *localChanges) addLink(name string) error {
-	file := filepath.Join(v.prefix, name)
+func (c *localChanges) addLink(name string) error {
+	file := filepath.Join(c.prefix, name)
 	target, err := os.Readlink(file)
 	if err != nil {
 		return err
 	}
 	target = localfs.Absolute(filepath.Dir(file), target)
-	if !strings.HasPrefix(target, v.prefix+string(filepath.Separator)) {
-		v.outside = append(v.outside, name)
+	if !strings.HasPrefix(target, c.prefix+string(filepath.Separator)) {
+		c.outside = append(c.outside, name)
 		return nil
 	}
 	target, err = filepath.Rel(filepath.Dir(file), target)
-	v.patch.Symlink(v.layout.onHost(name), target)
+	c.patch.Symlink(c.layout.onHost(name), target)
 	return err
 }
 
@@ -221,17 +221,17 @@ func (v *localChanges) addLink(name string) error {
 var absoluteLine = lazyregexp.New(`(?m)^(/|[A-Za-z]:\\).*`)
 
 // writeText adds a text file. Hosts replace the environment's directory in it with their own.
-func (v *localChanges) writeText(name string, text []byte, mode fs.FileMode) {
-	marked := v.layout.withSlashes(v.prefixInText.ReplaceAll(text, []byte(patch.PrefixMarker+"$1")))
+func (c *localChanges) writeText(name string, text []byte, mode fs.FileMode) {
+	marked := c.layout.withSlashes(c.prefixInText.ReplaceAll(text, []byte(patch.PrefixMarker+"$1")))
 	isOutside := func(line string) bool { return !strings.HasPrefix(line, patch.PrefixMarker) }
 	if path.Ext(name) == ".pth" && slices.ContainsFunc(absoluteLine.FindAllString(string(marked), -1), isOutside) {
-		v.outside = append(v.outside, name)
+		c.outside = append(c.outside, name)
 	}
 
 	if bytes.Equal(marked, text) {
-		v.patch.Write(name, text, mode)
+		c.patch.Write(name, text, mode)
 	} else {
-		v.patch.WriteMarked(name, marked, mode)
+		c.patch.WriteMarked(name, marked, mode)
 	}
 }
 
@@ -284,54 +284,54 @@ func (s *Source) overriddenVariables() (names []string) {
 }
 
 // filterExport returns a line that [ExportLine] matches, or a command without effect if the variable is not sent.
-func (v *localChanges) filterExport(line string) string {
+func (c *localChanges) filterExport(line string) string {
 	m := ExportLine.FindStringSubmatch(line)
-	if v.sends(m[1], m[2]) {
+	if c.sends(m[1], m[2]) {
 		return line
 	}
 	return ":"
 }
 
 // sends reports whether hosts get a variable that the environment sets. It warns about a secret.
-func (v *localChanges) sends(name, value string) bool {
+func (c *localChanges) sends(name, value string) bool {
 	if !jobscript.IsSecret(name, value) {
 		return true
 	}
-	if !slices.Contains(v.o.Variables, name) {
-		v.w.Warn(v.secretWarning(name))
+	if !slices.Contains(c.o.Variables, name) {
+		c.w.Warn(c.secretWarning(name))
 	}
 	return false
 }
 
 // addVariables adds variablesScript, if the environment has configured variables.
-func (v *localChanges) addVariables() error {
-	variables, err := Variables(v.prefix)
+func (c *localChanges) addVariables() error {
+	variables, err := Variables(c.prefix)
 	if err != nil {
 		return err
 	}
 	var script []byte
 	for _, name := range slices.Sorted(maps.Keys(variables)) {
-		if !slices.Contains(v.o.Variables, name) && v.sends(name, variables[name]) {
+		if !slices.Contains(c.o.Variables, name) && c.sends(name, variables[name]) {
 			script = fmt.Appendf(script, "export %s\n", shellquote.Word(name+"="+variables[name]))
 		}
 	}
 	if script != nil {
-		v.writeText(variablesScript, script, 0o600)
+		c.writeText(variablesScript, script, 0o600)
 	}
 	return nil
 }
 
 // warn reports the files that hosts do not get as they are here.
-func (v *localChanges) warn() {
-	if len(v.unfit) > 0 {
-		text := fmt.Sprintf("%s: files that were not installed by conda or pip are left out, because they do not fit %v: %s", v.name, v.w.Host, format.SomeOf(v.unfit))
-		v.w.Warn(hint.Add(text, "install the software as a package, with conda install NAME"))
+func (c *localChanges) warn() {
+	if len(c.unfit) > 0 {
+		text := fmt.Sprintf("%s: files that were not installed by conda or pip are left out, because they do not fit %v: %s", c.name, c.w.Host, format.SomeOf(c.unfit))
+		c.w.Warn(hint.Add(text, "install the software as a package, with conda install NAME"))
 	}
-	if len(v.private) > 0 {
-		text := fmt.Sprintf("%s: changed files are left out, because they may contain credentials: %s", v.name, format.SomeOf(v.private))
-		v.w.Warn(hint.Add(text, "if the command needs a secret, pass it with --env NAME"))
+	if len(c.private) > 0 {
+		text := fmt.Sprintf("%s: changed files are left out, because they may contain credentials: %s", c.name, format.SomeOf(c.private))
+		c.w.Warn(hint.Add(text, "if the command needs a secret, pass it with --env NAME"))
 	}
-	if len(v.outside) > 0 {
-		v.w.Warn(fmt.Sprintf("%s: these files refer to paths that exist only on this machine: %s", v.name, format.SomeOf(v.outside)))
+	if len(c.outside) > 0 {
+		c.w.Warn(fmt.Sprintf("%s: these files refer to paths that exist only on this machine: %s", c.name, format.SomeOf(c.outside)))
 	}
 }

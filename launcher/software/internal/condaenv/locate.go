@@ -16,11 +16,11 @@ import (
 
 // locate returns the directory of the environment that a call selects on this machine, or "" if there is none.
 // Relative paths start in dir.
-func (o *Finder) locate(c command.Conda, dir string) string {
-	getenv := o.Getenv
+func (f *Finder) locate(c command.Conda, dir string) string {
+	getenv := f.Getenv
 	absolute := func(path string) string {
 		if rest, ok := strings.CutPrefix(path, "~/"); ok {
-			return filepath.Join(o.Home(), rest)
+			return filepath.Join(f.Home(), rest)
 		}
 		if path == "" || filepath.IsAbs(path) {
 			return path
@@ -43,9 +43,9 @@ func (o *Finder) locate(c command.Conda, dir string) string {
 
 	// Starting conda takes about a second, so ask it only if the usual directories give no clear answer. A
 	// script often activates an environment that only its cluster has.
-	found = environments(o.candidates(c)...)
+	found = environments(f.candidates(c)...)
 	if len(found) > 1 || len(found) == 0 && !c.Activate {
-		found = append(environments(o.askTool(c)), found...)
+		found = append(environments(f.askTool(c)), found...)
 	}
 	return cmp.Or(found...)
 }
@@ -72,8 +72,8 @@ func inRoot(root, name string) string {
 }
 
 // candidates returns the directories in which the tools usually store the named environment.
-func (o *Finder) candidates(c command.Conda) (dirs []string) {
-	getenv := o.Getenv
+func (f *Finder) candidates(c command.Conda) (dirs []string) {
+	getenv := f.Getenv
 	if getenv("CONDA_DEFAULT_ENV") == c.Name {
 		dirs = append(dirs, getenv("CONDA_PREFIX"))
 	}
@@ -82,10 +82,10 @@ func (o *Finder) candidates(c command.Conda) (dirs []string) {
 	}
 
 	roots := []string{getenv("MAMBA_ROOT_PREFIX")}
-	if program := o.programOf(c); program != "" {
+	if program := f.programOf(c); program != "" {
 		roots = append(roots, filepath.Dir(filepath.Dir(program)))
 	}
-	if home := o.Home(); home != "" {
+	if home := f.Home(); home != "" {
 		for _, name := range []string{".conda", "miniforge3", "miniconda3", "mambaforge", "anaconda3", "micromamba", ".local/share/mamba"} {
 			roots = append(roots, filepath.Join(home, name))
 		}
@@ -107,24 +107,24 @@ func (o *Finder) candidates(c command.Conda) (dirs []string) {
 
 // programOf returns the path of the call's tool on this machine, or "" if it is not installed. The tool is often
 // a shell function, whose program is not on the PATH.
-func (o *Finder) programOf(c command.Conda) string {
-	for _, path := range []string{o.Getenv("CONDA_EXE"), o.Getenv("MAMBA_EXE")} {
+func (f *Finder) programOf(c command.Conda) string {
+	for _, path := range []string{f.Getenv("CONDA_EXE"), f.Getenv("MAMBA_EXE")} {
 		if strings.TrimSuffix(filepath.Base(path), ".exe") == c.Tool {
 			return path
 		}
 	}
-	return o.SearchPath(c.Tool)
+	return f.SearchPath(c.Tool)
 }
 
 // askTool returns the directory that the call's tool uses for the named environment, or "".
-func (o *Finder) askTool(c command.Conda) string {
+func (f *Finder) askTool(c command.Conda) string {
 	if filepath.Base(c.Name) != c.Name || strings.HasPrefix(c.Name, "-") {
 		return "" // the tool would treat the name as an option or a path, and run the activation scripts there
 	}
 
 	// A failure prints no directory. The tool is often not on the PATH, so it is not run as a query.
-	out, _ := o.Tools.ForUser().Run(context.Background(), tool.Command{
-		Program: o.programOf(c),
+	out, _ := f.Tools.ForUser().Run(context.Background(), tool.Command{
+		Program: f.programOf(c),
 		Args:    []string{"run", "-n", c.Name, "printenv", "CONDA_PREFIX"},
 		Timeout: time.Minute,
 	})

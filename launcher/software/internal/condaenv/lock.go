@@ -40,30 +40,30 @@ var explicitLists = []string{"conda-linux-64.lock", "conda-linux-aarch64.lock", 
 
 // LockFile returns the source for the project's conda-lock.yml or explicit lists. It returns nil if there
 // are none.
-func (o *Finder) LockFile() (source.Source, error) {
-	path := o.Nearest(append([]string{"conda-lock.yml", "conda-lock.yaml"}, explicitLists...)...)
+func (f *Finder) LockFile() (source.Source, error) {
+	path := f.Nearest(append([]string{"conda-lock.yml", "conda-lock.yaml"}, explicitLists...)...)
 	if path == "" {
 		return nil, nil
 	}
-	return o.readLock(path)
+	return f.readLock(path)
 }
 
 // isLock reports whether a file is a lock file of conda-lock or an explicit list.
-func (o *Finder) isLock(path string) bool {
+func (f *Finder) isLock(path string) bool {
 	if !isYAML(path) && !slices.Contains([]string{".txt", ".lock"}, filepath.Ext(path)) {
 		return false
 	}
-	data, _ := o.ReadText(path) // the parser for another type of file reports the error
+	data, _ := f.ReadText(path) // the parser for another type of file reports the error
 	return condafile.IsExplicit(data) || isYAML(path) && condafile.IsCondaLock(data)
 }
 
 // readLock returns the source for the conda-lock.yml or explicit list at path.
-func (o *Finder) readLock(path string) (*LockSource, error) {
-	s := &LockSource{o: o, name: filepath.Base(path), dir: filepath.Dir(path)}
+func (f *Finder) readLock(path string) (*LockSource, error) {
+	s := &LockSource{o: f, name: filepath.Base(path), dir: filepath.Dir(path)}
 	if !isYAML(path) {
 		return s, s.readExplicitLists()
 	}
-	data, err := o.ReadText(path)
+	data, err := f.ReadText(path)
 	if err != nil {
 		return nil, err
 	}
@@ -269,6 +269,6 @@ func (s *LockSource) pythonPackage(p condafile.Package) python.LockedPackage {
 
 // Locked returns the source for a lock that another tool has read from the directory dir. The hint addPlatform is for
 // a platform that the lock lacks, with PLATFORM in place of its name.
-func (o *Finder) Locked(label, dir string, lock condafile.Lock, addPlatform string) *LockSource {
-	return &LockSource{o: o, name: label, dir: dir, lock: lock, addPlatform: addPlatform}
+func (f *Finder) Locked(label, dir string, lock condafile.Lock, addPlatform string) *LockSource {
+	return &LockSource{o: f, name: label, dir: dir, lock: lock, addPlatform: addPlatform}
 }

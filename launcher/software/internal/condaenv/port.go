@@ -25,8 +25,8 @@ type Solver func(specs []string) (versions map[string]string, err error)
 // Unsolvable wraps the error of a [Solver] whose specs have no solution.
 type Unsolvable struct{ Err error }
 
-func (e Unsolvable) Error() string { return e.Err.Error() }
-func (e Unsolvable) Unwrap() error { return e.Err }
+func (u Unsolvable) Error() string { return u.Err.Error() }
+func (u Unsolvable) Unwrap() error { return u.Err }
 
 // A Difference is a package that the target platform lacks, or gets in another version. Here is the version on
 // this machine, and There is the version on the target platform.

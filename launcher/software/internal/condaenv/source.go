@@ -37,12 +37,12 @@ type Source struct {
 
 // Environment returns the source for the conda environment in the directory prefix, which may have been
 // created by conda, mamba, micromamba or pixi.
-func (o *Finder) Environment(prefix string) *Source {
+func (f *Finder) Environment(prefix string) *Source {
 	name := filepath.Base(prefix)
 	if envdir.IsCondaBase(prefix) {
 		name = "base"
 	}
-	return &Source{o: o, prefix: prefix, name: "the conda environment " + name}
+	return &Source{o: f, prefix: prefix, name: "the conda environment " + name}
 }
 
 func (s *Source) Label() string { return source.LabelWith(s.name, s.added) }

@@ -29,31 +29,31 @@ import (
 type fileImage struct{ imageBase }
 
 // Identify implements [source.Source].
-func (s fileImage) Identify(w io.Writer) error {
-	fmt.Fprintln(w, s.Tag)
+func (i fileImage) Identify(w io.Writer) error {
+	fmt.Fprintln(w, i.Tag)
 	for _, index := range []string{image.ManifestName, "index.json"} { // these files contain the digests of the rest
-		if err := stampFile(w, filepath.Join(s.Path, index)); err != nil {
+		if err := stampFile(w, filepath.Join(i.Path, index)); err != nil {
 			fmt.Fprintln(w, "no", index)
 		}
 	}
-	return stampFile(w, s.Path)
+	return stampFile(w, i.Path)
 }
 
 // Plan implements [source.Source].
-func (s fileImage) Plan(w *source.Plan) error {
+func (i fileImage) Plan(w *source.Plan) error {
 	if !w.Host.IsLinux() {
 		return notLinux(w.Host)
 	}
 
-	img, err := image.Open(s.Path, image.Options{Arch: goarch(w.Host), Tag: s.Tag, Temp: w.Scratch, MinFree: install.MinFreeBytes})
+	img, err := image.Open(i.Path, image.Options{Arch: goarch(w.Host), Tag: i.Tag, Temp: w.Scratch, MinFree: install.MinFreeBytes})
 	if err != nil {
 		return err
 	}
 	w.Defer(func() { img.Close() })
 
 	if img.RawConfig == nil {
-		w.Add(s.Path, sifName)
-		w.Later(source.Size{}, func() error { return s.hash(w) })
+		w.Add(i.Path, sifName)
+		w.Later(source.Size{}, func() error { return i.hash(w) })
 		unpackImage(w, sifName)
 		return nil
 	}
@@ -70,20 +70,20 @@ func (s fileImage) Plan(w *source.Plan) error {
 }
 
 // Carries implements [source.Carrier].
-func (s fileImage) Carries() []string { return []string{s.Path} }
+func (i fileImage) Carries() []string { return []string{i.Path} }
 
 // sifName is the path of a SIF file in a set.
 const sifName = "image.sif"
 
 // hash sets the digest of a SIF file.
-func (s fileImage) hash(w *source.Plan) error {
-	f, err := disk.OpenRegular(s.Path) //nolint:forbidigo // the user has named this file
+func (i fileImage) hash(w *source.Plan) error {
+	f, err := disk.OpenRegular(i.Path) //nolint:forbidigo // the user has named this file
 	if err != nil {
 		return err
 	}
 	defer f.Close()
 
-	size, _ := localfs.Size(s.Path) // the size is only for the progress bar
+	size, _ := localfs.Size(i.Path) // the size is only for the progress bar
 	step := progress.Start(w.Ctx, "reading the image", size)
 	defer step.End()
 

@@ -37,9 +37,9 @@ func Find(o *source.Query) (source.Source, error) {
 // imageBase implements the methods of [source.Source] that are the same for all images.
 type imageBase struct{ imageref.Image }
 
-func (s imageBase) Label() string { return s.Name }
+func (b imageBase) Label() string { return b.Name }
 
-func (s imageBase) Programs() source.Programs { return source.AnyProgram }
+func (b imageBase) Programs() source.Programs { return source.AnyProgram }
 
 // unpackImage makes the recipe unpack the image at the slash-separated path file in the set.
 func unpackImage(w *source.Plan, file string) {
@@ -99,4 +99,4 @@ type Source interface {
 	AtSite() bool
 }
 
-func (s imageBase) AtSite() bool { return s.Site != "" }
+func (b imageBase) AtSite() bool { return b.Site != "" }

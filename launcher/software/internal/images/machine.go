@@ -21,10 +21,10 @@ import (
 type machineImage struct{ imageBase }
 
 // Identify implements [source.Source].
-func (s machineImage) Identify(w io.Writer) error {
-	a, err := appliance.Open(s.Path)
+func (i machineImage) Identify(w io.Writer) error {
+	a, err := appliance.Open(i.Path)
 	if err != nil {
-		return fmt.Errorf("--image %s: %w", s.Name, err)
+		return fmt.Errorf("--image %s: %w", i.Name, err)
 	}
 	defer a.Close()
 	for _, file := range a.Files {
@@ -39,11 +39,11 @@ func (s machineImage) Identify(w io.Writer) error {
 const machineDir = "machine"
 
 // Plan implements [source.Source]. It checks the image, and adds its files unchanged.
-func (s machineImage) Plan(w *source.Plan) error {
+func (i machineImage) Plan(w *source.Plan) error {
 	if !w.Host.IsLinux() {
 		return notLinux(w.Host)
 	}
-	a, err := appliance.Open(s.Path)
+	a, err := appliance.Open(i.Path)
 	if err != nil {
 		return err
 	}
@@ -52,7 +52,7 @@ func (s machineImage) Plan(w *source.Plan) error {
 		return err
 	}
 	if a.Unverified {
-		w.Warn(hint.Add(s.Name+" has no manifest, so damage to its disks cannot be detected", "export it with VBoxManage export NAME -o NAME.ova --manifest"))
+		w.Warn(hint.Add(i.Name+" has no manifest, so damage to its disks cannot be detected", "export it with VBoxManage export NAME -o NAME.ova --manifest"))
 	}
 
 	w.Later(source.Size{}, func() error {
@@ -63,15 +63,15 @@ func (s machineImage) Plan(w *source.Plan) error {
 		return err
 	})
 
-	real, err := filepath.EvalSymlinks(s.Path) //nolint:forbidigo // the user has named this file; the others are not links
+	real, err := filepath.EvalSymlinks(i.Path) //nolint:forbidigo // the user has named this file; the others are not links
 	if err != nil {
 		return err
 	}
-	w.Add(real, path.Join(machineDir, filepath.Base(s.Path)))
+	w.Add(real, path.Join(machineDir, filepath.Base(i.Path)))
 	for _, file := range a.Files[1:] {
 		w.Add(file, path.Join(machineDir, filepath.Base(file)))
 	}
-	unpackImage(w, path.Join(machineDir, filepath.Base(s.Path)))
+	unpackImage(w, path.Join(machineDir, filepath.Base(i.Path)))
 	return nil
 }
 

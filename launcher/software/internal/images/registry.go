@@ -15,20 +15,20 @@ import (
 type registryImage struct{ imageBase }
 
 // Identify implements [source.Source].
-func (s registryImage) Identify(w io.Writer) error {
-	if s.Digest() == "" {
-		return fmt.Errorf("image %s is not pinned to a digest", s.Name)
+func (i registryImage) Identify(w io.Writer) error {
+	if i.Digest() == "" {
+		return fmt.Errorf("image %s is not pinned to a digest", i.Name)
 	}
-	fmt.Fprintln(w, s.Digest())
+	fmt.Fprintln(w, i.Digest())
 	return nil
 }
 
 // Plan implements [source.Source].
-func (s registryImage) Plan(w *source.Plan) error {
+func (i registryImage) Plan(w *source.Plan) error {
 	if !w.Host.IsLinux() {
 		return notLinux(w.Host)
 	}
-	repo, err := registry.Open(s.Reference)
+	repo, err := registry.Open(i.Reference)
 	if err != nil {
 		return err
 	}
@@ -36,7 +36,7 @@ func (s registryImage) Plan(w *source.Plan) error {
 
 	ctx, cancel := context.WithTimeout(w.Ctx, cache.StallTimeout)
 	defer cancel()
-	img, err := repo.Image(ctx, s.Digest(), goarch(w.Host), w.Cache.ReadBlob)
+	img, err := repo.Image(ctx, i.Digest(), goarch(w.Host), w.Cache.ReadBlob)
 	if err != nil {
 		return err
 	}
@@ -45,9 +45,9 @@ func (s registryImage) Plan(w *source.Plan) error {
 		open := func() (io.ReadCloser, error) { return repo.Blob(w.Ctx, layer.Digest) }
 		blobs = append(blobs, cache.Blob{Digest: layer.Digest, Size: layer.Size, Open: open})
 	}
-	w.Set.Digest = s.Digest()
+	w.Set.Digest = i.Digest()
 
-	return addBlobs(w, "pulling "+s.Name, blobs, func(files []string) error {
+	return addBlobs(w, "pulling "+i.Name, blobs, func(files []string) error {
 		if !img.SIF {
 			return addLayers(w, img.Config, files)
 		}

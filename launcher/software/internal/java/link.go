@@ -76,24 +76,24 @@ func Open(home string) (*JDK, error) {
 
 // Link creates a runtime in the directory dir, which must not exist. The runtime refers to no file outside dir,
 // except for glibc.
-func (k *JDK) Link(ctx context.Context, tools tool.Runner, dir string) error {
+func (j *JDK) Link(ctx context.Context, tools tool.Runner, dir string) error {
 	ctx, cancel := context.WithTimeout(ctx, linkTimeout)
 	defer cancel()
-	list, err := run(ctx, tools, k.home, "java", "--list-modules")
+	list, err := run(ctx, tools, j.home, "java", "--list-modules")
 	if err != nil {
 		return err
 	}
 
-	_, err = os.Stat(filepath.Join(k.home, "jmods"))
+	_, err = os.Stat(filepath.Join(j.home, "jmods"))
 	modules := linkableModules(list, err == nil)
-	if _, err := run(ctx, tools, k.home, "jlink", "--add-modules", strings.Join(modules, ","), "--no-header-files", "--no-man-pages", "--output", dir); err != nil {
+	if _, err := run(ctx, tools, j.home, "jlink", "--add-modules", strings.Join(modules, ","), "--no-header-files", "--no-man-pages", "--output", dir); err != nil {
 		return err
 	}
 
-	if err := k.copyConfiguration(dir); err != nil {
-		return fmt.Errorf("copy the configuration of %s: %w", k.home, err)
+	if err := j.copyConfiguration(dir); err != nil {
+		return fmt.Errorf("copy the configuration of %s: %w", j.home, err)
 	}
-	for _, f := range k.libraries { // the RPATH of bin/java includes lib
+	for _, f := range j.libraries { // the RPATH of bin/java includes lib
 		if err := replace(filepath.Join(dir, "lib", f.Name), f.Path); err != nil {
 			return err
 		}
@@ -118,7 +118,7 @@ func linkableModules(list string, hasJmods bool) (modules []string) {
 
 // copyConfiguration replaces the default configuration of the runtime in dir with the JDK's, which a
 // distribution stores in /etc. It adds no other files, such as a password file, except for the certificates.
-func (k *JDK) copyConfiguration(dir string) error {
+func (j *JDK) copyConfiguration(dir string) error {
 	names := []string{"lib/security/cacerts", "lib/tzdb.dat"}
 	for _, top := range []string{"conf", "lib/security"} {
 		err := fs.WalkDir(os.DirFS(dir), top, func(name string, d fs.DirEntry, err error) error {
@@ -132,7 +132,7 @@ func (k *JDK) copyConfiguration(dir string) error {
 		}
 	}
 	for _, name := range names {
-		err := replace(filepath.Join(dir, name), filepath.Join(k.home, name))
+		err := replace(filepath.Join(dir, name), filepath.Join(j.home, name))
 		if err != nil && !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, fs.ErrPermission) {
 			return err
 		}

@@ -37,8 +37,8 @@ func (ws *usedWorkspace) environment(name string) *Environment {
 }
 
 // Sources returns the sources for all environments of the workspace that workers get, followed by pixi itself if they need it.
-func (s *Environment) Sources() (list []source.Source) {
-	ws := s.ws
+func (e *Environment) Sources() (list []source.Source) {
+	ws := e.ws
 	for _, name := range ws.needed {
 		list = append(list, ws.environment(name))
 	}
@@ -49,9 +49,9 @@ func (s *Environment) Sources() (list []source.Source) {
 }
 
 // Extended implements [source.Extensible].
-func (s *Environment) Extended(specs []string) source.Source {
-	larger := *s
-	larger.LockSource = s.LockSource.Extended(specs).(*condaenv.LockSource)
+func (e *Environment) Extended(specs []string) source.Source {
+	larger := *e
+	larger.LockSource = e.LockSource.Extended(specs).(*condaenv.LockSource)
 	return &larger
 }
 
@@ -61,19 +61,19 @@ func (ws *usedWorkspace) prefixInWorker(name string) string {
 }
 
 // Installed implements [source.Installed].
-func (s *Environment) Installed() (*source.Installation, error) {
-	if !s.ws.usedInPlace(s.environment) {
+func (e *Environment) Installed() (*source.Installation, error) {
+	if !e.ws.usedInPlace(e.environment) {
 		return nil, nil
 	}
 
-	prefix := s.ws.path(".pixi", "envs", s.environment)
-	if s.environment == s.ws.active {
-		prefix = s.ws.o.Getenv("CONDA_PREFIX")
+	prefix := e.ws.path(".pixi", "envs", e.environment)
+	if e.environment == e.ws.active {
+		prefix = e.ws.o.Getenv("CONDA_PREFIX")
 	}
-	here := &source.Installation{Dirs: []string{prefix}, Links: []wire.Link{{Path: s.ws.prefixInWorker(s.environment), Target: prefix}}}
-	if !s.ws.needsProgram() {
+	here := &source.Installation{Dirs: []string{prefix}, Links: []wire.Link{{Path: e.ws.prefixInWorker(e.environment), Target: prefix}}}
+	if !e.ws.needsProgram() {
 		var err error
-		if here, err = s.ws.o.conda.Environment(prefix).Installed(); err != nil {
+		if here, err = e.ws.o.conda.Environment(prefix).Installed(); err != nil {
 			return nil, err
 		}
 	}
@@ -82,49 +82,49 @@ func (s *Environment) Installed() (*source.Installation, error) {
 	if err != nil {
 		return here, nil //nolint:nilerr // the environment has no Python, or a plan has not installed it
 	}
-	redirect, err := s.ws.o.python.RedirectEditables(env)
+	redirect, err := e.ws.o.python.RedirectEditables(env)
 	here.Env = append(here.Env, redirect...)
 	return here, err
 }
 
 // Variables returns the names of the variables that the activation of the environment sets.
-func (s *Environment) Variables() []string {
-	names, scripts := s.ws.Activation(s.environment)
+func (e *Environment) Variables() []string {
+	names, scripts := e.ws.Activation(e.environment)
 	for _, script := range scripts {
-		for _, m := range condaenv.ExportLine.FindAllStringSubmatch(s.ws.o.ReadScript(s.ws.path(script)), -1) {
+		for _, m := range condaenv.ExportLine.FindAllStringSubmatch(e.ws.o.ReadScript(e.ws.path(script)), -1) {
 			names = append(names, m[1])
 		}
 	}
 	names = append(names, "PIXI_PROJECT_ROOT", "PIXI_PROJECT_NAME", "PIXI_PROJECT_MANIFEST", "PIXI_PROJECT_VERSION", "PIXI_ENVIRONMENT_NAME")
-	return append(names, s.ws.o.conda.Environment(s.ws.path(".pixi", "envs", s.environment)).Variables()...)
+	return append(names, e.ws.o.conda.Environment(e.ws.path(".pixi", "envs", e.environment)).Variables()...)
 }
 
 // Identify implements [source.Source].
-func (s *Environment) Identify(w io.Writer) error {
-	fmt.Fprintf(w, "%v %q\n", s.ws.needsProgram(), s.ws.prefixInWorker(s.environment))
-	return s.LockSource.Identify(w)
+func (e *Environment) Identify(w io.Writer) error {
+	fmt.Fprintf(w, "%v %q\n", e.ws.needsProgram(), e.ws.prefixInWorker(e.environment))
+	return e.LockSource.Identify(w)
 }
 
 // Plan implements [source.Source].
-func (s *Environment) Plan(p *source.Plan) error {
+func (e *Environment) Plan(p *source.Plan) error {
 	w := conda.NewPreparer(p)
-	if s.ws.locks[s.environment] == nil { // a run has created the lock file by now, unless the command forbids that
+	if e.ws.locks[e.environment] == nil { // a run has created the lock file by now, unless the command forbids that
 		w.Later(source.Size{}, func() error { return hint.Errorf(errors.New("the environment is not locked"), "run pixi lock") })
 		return nil
 	}
-	if !s.Has(w.Host) && s.ws.guessed {
-		w.Warn(fmt.Sprintf("the pixi environment %s is left out, because it has no packages for %s", s.environment, conda.Subdir(w.Host)))
+	if !e.Has(w.Host) && e.ws.guessed {
+		w.Warn(fmt.Sprintf("the pixi environment %s is left out, because it has no packages for %s", e.environment, conda.Subdir(w.Host)))
 		w.AddSteps(install.Step{Argv: []string{"sh", "-c", `mkdir -p "$0" && cp fail.sh "$0"`, install.Tree + "/etc/conda/activate.d"}})
-		w.Link(s.ws.prefixInWorker(s.environment), install.Tree)
+		w.Link(e.ws.prefixInWorker(e.environment), install.Tree)
 		return w.Write("fail.sh", []byte(failActivation))
 	}
 
-	if variant := s.ws.variants[s.environment]; variant != "" {
-		w.Warn(fmt.Sprintf("the pixi environment %s has several variants of a platform, and other machines get the first one, %s", s.environment, variant))
+	if variant := e.ws.variants[e.environment]; variant != "" {
+		w.Warn(fmt.Sprintf("the pixi environment %s has several variants of a platform, and other machines get the first one, %s", e.environment, variant))
 	}
-	if !s.ws.needsProgram() {
-		return s.LockSource.Plan(w.Plan)
+	if !e.ws.needsProgram() {
+		return e.LockSource.Plan(w.Plan)
 	}
-	w.Link(s.ws.prefixInWorker(s.environment), conda.Prefix) // pixi activates the environment
-	return s.AddPackages(w)
+	w.Link(e.ws.prefixInWorker(e.environment), conda.Prefix) // pixi activates the environment
+	return e.AddPackages(w)
 }

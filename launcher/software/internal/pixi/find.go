@@ -58,9 +58,9 @@ type usedWorkspace struct {
 }
 
 // Called is the rule for a command that calls pixi.
-func (o *Finder) Called() (source.Source, error) {
+func (f *Finder) Called() (source.Source, error) {
 	var manifests []string
-	for _, c := range o.pixiCalls() {
+	for _, c := range f.pixiCalls() {
 		if c.Workspace != "" && !c.Possible {
 			return nil, hint.Errorf(errors.New("pixi's flag --workspace names a workspace that is registered only on this machine"), "replace the flag by --manifest-path DIR/pixi.toml")
 		}
@@ -71,25 +71,25 @@ func (o *Finder) Called() (source.Source, error) {
 	manifests = slices.Compact(manifests)
 	switch {
 	case len(manifests) == 0:
-		return nil, o.checkPixiExec()
+		return nil, f.checkPixiExec()
 	case len(manifests) > 1:
 		return nil, hint.Errorf(errors.New("the command uses several pixi workspaces"), "start a run for each workspace")
 	case manifests[0] == "":
 		return nil, hint.Errorf(errors.New("the command calls pixi, but no pixi.toml or pyproject.toml with a workspace was found"),
 			"add --packages DIR/pixi.toml, or add --packages none to use a workspace at the site")
 	}
-	return o.pixiSource(manifests[0])
+	return f.pixiSource(manifests[0])
 }
 
 // pixiCalls returns the calls of pixi that use a workspace, in the command and in its scripts. The Manifest of
 // each is the path of the manifest, or "" if that was not found.
-func (o *Finder) pixiCalls() (calls []Call) {
-	for _, call := range o.Calls {
+func (f *Finder) pixiCalls() (calls []Call) {
+	for _, call := range f.Calls {
 		if call.Plain {
 			continue
 		}
 		for _, c := range CallsIn(call.Words) {
-			c.Manifest = o.pixiManifestOf(c, call.Dirs[0])
+			c.Manifest = f.pixiManifestOf(c, call.Dirs[0])
 			c.Possible = call.Conditional
 			if !c.Exec && (c.Manifest != "" || !c.Possible) {
 				calls = append(calls, c)
@@ -101,9 +101,9 @@ func (o *Finder) pixiCalls() (calls []Call) {
 
 // checkPixiExec returns an error if the command is "pixi exec", which downloads packages, and some site is
 // another machine.
-func (o *Finder) checkPixiExec() error {
-	c, ok := ParseCall(o.Command)
-	if !ok || !c.Exec || !o.HasOtherMachines() {
+func (f *Finder) checkPixiExec() error {
+	c, ok := ParseCall(f.Command)
+	if !ok || !c.Exec || !f.HasOtherMachines() {
 		return nil
 	}
 	var words []string
@@ -115,28 +115,28 @@ func (o *Finder) checkPixiExec() error {
 
 // Active is the rule for a pixi environment that is active, as after "pixi shell". If its workspace is not
 // in the project, the rule for conda environments applies instead.
-func (o *Finder) Active() (source.Source, error) {
-	manifest, prefix := o.Getenv("PIXI_PROJECT_MANIFEST"), o.Getenv("CONDA_PREFIX")
-	if o.activePixiEnvironment(manifest) == "" || !o.isInProject(manifest) {
+func (f *Finder) Active() (source.Source, error) {
+	manifest, prefix := f.Getenv("PIXI_PROJECT_MANIFEST"), f.Getenv("CONDA_PREFIX")
+	if f.activePixiEnvironment(manifest) == "" || !f.isInProject(manifest) {
 		return nil, nil
 	}
-	if !o.conda.Uses(prefix) {
+	if !f.conda.Uses(prefix) {
 		return nil, nil // the command would not use the environment
 	}
-	return o.pixiSource(manifest)
+	return f.pixiSource(manifest)
 }
 
 // isInProject reports whether a file is below the project's root.
-func (o *Finder) isInProject(file string) bool {
-	_, ok := pydist.Below(o.Root, file)
+func (f *Finder) isInProject(file string) bool {
+	_, ok := pydist.Below(f.Root, file)
 	return ok
 }
 
 // activePixiEnvironment returns the name of the active environment if it belongs to manifest, and "" otherwise.
-func (o *Finder) activePixiEnvironment(manifest string) string {
-	name := o.Getenv("PIXI_ENVIRONMENT_NAME")
+func (f *Finder) activePixiEnvironment(manifest string) string {
+	name := f.Getenv("PIXI_ENVIRONMENT_NAME")
 	// The user may have activated a conda environment since.
-	if !localfs.IsSameFile(o.Getenv("PIXI_PROJECT_MANIFEST"), manifest) || filepath.Base(o.Getenv("CONDA_PREFIX")) != name {
+	if !localfs.IsSameFile(f.Getenv("PIXI_PROJECT_MANIFEST"), manifest) || filepath.Base(f.Getenv("CONDA_PREFIX")) != name {
 		return ""
 	}
 	return name
@@ -144,47 +144,47 @@ func (o *Finder) activePixiEnvironment(manifest string) string {
 
 // Workspace returns the source for the default environment of the project's workspace. It returns nil if
 // there is none.
-func (o *Finder) Workspace() (source.Source, error) {
-	manifest := o.nearestPixiManifest(o.Dir)
+func (f *Finder) Workspace() (source.Source, error) {
+	manifest := f.nearestPixiManifest(f.Dir)
 	if manifest == "" {
 		return nil, nil
 	}
-	return o.pixiSource(manifest)
+	return f.pixiSource(manifest)
 }
 
 // File is the rule for a manifest or lock file that the user chose.
-func (o *Finder) File(file string) (source.Source, error) {
+func (f *Finder) File(file string) (source.Source, error) {
 	base := filepath.Base(file)
 	hasPixiName := base == lockName || base == "pixi.toml"
-	if !hasPixiName && (base != "pyproject.toml" || !o.isManifest(file)) {
+	if !hasPixiName && (base != "pyproject.toml" || !f.isManifest(file)) {
 		return nil, nil
 	}
 
 	if filepath.Base(file) == lockName {
-		file = o.manifestIn(filepath.Dir(file))
+		file = f.manifestIn(filepath.Dir(file))
 	}
 	if file == "" {
-		return nil, hint.Errorf(fmt.Errorf("--packages %s: the lock file has no pixi.toml or pyproject.toml beside it", o.Choice), "copy the workspace's manifest there")
+		return nil, hint.Errorf(fmt.Errorf("--packages %s: the lock file has no pixi.toml or pyproject.toml beside it", f.Choice), "copy the workspace's manifest there")
 	}
-	return o.pixiSource(file)
+	return f.pixiSource(file)
 }
 
 // pixiManifestOf returns the path of the manifest that a call in dir uses, or "" if there is none.
-func (o *Finder) pixiManifestOf(c Call, dir string) string {
+func (f *Finder) pixiManifestOf(c Call, dir string) string {
 	if c.Manifest == "" || c.Manifest == Unknown {
-		return o.nearestPixiManifest(dir)
+		return f.nearestPixiManifest(dir)
 	}
 	file := localfs.Absolute(dir, c.Manifest)
 	if localfs.IsFile(file) {
 		return filepath.Clean(file)
 	}
-	return o.manifestIn(file)
+	return f.manifestIn(file)
 }
 
 // nearestPixiManifest is like [source.Query.NearestTo] for the manifest of a pixi workspace.
-func (o *Finder) nearestPixiManifest(start string) string {
-	for dir := range o.UpFrom(start) {
-		if manifest := o.manifestIn(dir); manifest != "" {
+func (f *Finder) nearestPixiManifest(start string) string {
+	for dir := range f.UpFrom(start) {
+		if manifest := f.manifestIn(dir); manifest != "" {
 			return manifest
 		}
 	}
@@ -192,9 +192,9 @@ func (o *Finder) nearestPixiManifest(start string) string {
 }
 
 // manifestIn returns the path of the workspace's manifest in dir, or "" if there is none.
-func (o *Finder) manifestIn(dir string) string {
+func (f *Finder) manifestIn(dir string) string {
 	for _, name := range []string{"pixi.toml", "pyproject.toml"} {
-		if file := filepath.Join(dir, name); o.isManifest(file) {
+		if file := filepath.Join(dir, name); f.isManifest(file) {
 			return file
 		}
 	}
@@ -202,8 +202,8 @@ func (o *Finder) manifestIn(dir string) string {
 }
 
 // isManifest reports whether a file is meant to define a pixi workspace. The file may have errors.
-func (o *Finder) isManifest(file string) bool {
-	data, err := o.ReadText(file)
+func (f *Finder) isManifest(file string) bool {
+	data, err := f.ReadText(file)
 	if err != nil || filepath.Base(file) == "pyproject.toml" && !strings.Contains(string(data), "tool.pixi") {
 		return false
 	}
@@ -212,8 +212,8 @@ func (o *Finder) isManifest(file string) bool {
 }
 
 // readPixiWorkspace reads a manifest.
-func (o *Finder) readPixiWorkspace(manifest string) (*usedWorkspace, error) {
-	data, err := o.ReadText(manifest)
+func (f *Finder) readPixiWorkspace(manifest string) (*usedWorkspace, error) {
+	data, err := f.ReadText(manifest)
 	if err != nil {
 		return nil, err
 	}
@@ -221,16 +221,16 @@ func (o *Finder) readPixiWorkspace(manifest string) (*usedWorkspace, error) {
 	if err != nil {
 		return nil, condaenv.Unreadable(manifest, err)
 	}
-	return &usedWorkspace{Workspace: parsed, o: o, manifest: manifest}, nil
+	return &usedWorkspace{Workspace: parsed, o: f, manifest: manifest}, nil
 }
 
 // pixiSource returns the source for the environments of a workspace that the command needs.
-func (o *Finder) pixiSource(manifest string) (source.Source, error) {
-	ws, err := o.readPixiWorkspace(manifest)
+func (f *Finder) pixiSource(manifest string) (source.Source, error) {
+	ws, err := f.readPixiWorkspace(manifest)
 	if err != nil {
 		return nil, err
 	}
-	ws.tool = FindTool(context.Background(), o.Tools, o.Getenv)
+	ws.tool = FindTool(context.Background(), f.Tools, f.Getenv)
 	for _, step := range []func() error{ws.chooseEnvironments, ws.checkSettings, ws.updateLock, ws.install, ws.checkProgram} {
 		if err := step(); err != nil {
 			return nil, err
@@ -238,7 +238,7 @@ func (o *Finder) pixiSource(manifest string) (source.Source, error) {
 	}
 	// The workspace replaces the layer for its active environment.
 	if ws.active != "" {
-		o.conda.Omit(o.Getenv("CONDA_PREFIX"))
+		f.conda.Omit(f.Getenv("CONDA_PREFIX"))
 	}
 	return ws.environment(ws.needed[0]), nil
 }

@@ -39,67 +39,67 @@ const failActivation = `echo "zorilla: the pixi environment $PIXI_ENVIRONMENT_NA
 exit 1
 `
 
-func (s program) Label() string { return "pixi" }
+func (prog program) Label() string { return "pixi" }
 
-func (s program) Programs() source.Programs { return source.AnyProgram }
+func (prog program) Programs() source.Programs { return source.AnyProgram }
 
 // Hook returns the value of [wire.Layer.Hook]. Activation needs the worker's copy of the workspace.
-func (s program) Hook() []string {
-	if s.activated == "" {
+func (prog program) Hook() []string {
+	if prog.activated == "" {
 		return nil
 	}
-	return []string{"pixi", "run", "--manifest-path", s.inWorker(filepath.Base(s.manifest)), "--environment", s.activated, "--executable", "env", "-0"}
+	return []string{"pixi", "run", "--manifest-path", prog.inWorker(filepath.Base(prog.manifest)), "--environment", prog.activated, "--executable", "env", "-0"}
 }
 
 // activation returns the variables and links for the real pixi at the path program, and for the files of
 // homeFiles in the directory home.
-func (s program) activation(program, home string) (env []string, links []wire.Link) {
+func (prog program) activation(program, home string) (env []string, links []wire.Link) {
 	env = []string{
 		"PATH=" + home + "/bin:{PATH}", "ZORILLA_PIXI=" + program, "PIXI_HOME=" + home,
 		"PIXI_FROZEN=true", "PIXI_NO_INSTALL=true", "PIXI_LOCKED=",
 		// Workers on this machine inherit these variables, which refer to the original workspace.
 		"PIXI_IN_SHELL=", "PIXI_PROJECT_MANIFEST=", "PIXI_PROJECT_ROOT=",
 	}
-	for _, name := range s.Environments() {
-		if !slices.Contains(s.needed, name) {
-			links = append(links, wire.Link{Path: s.prefixInWorker(name), Target: path.Join(home, unsentEnvironment)})
+	for _, name := range prog.Environments() {
+		if !slices.Contains(prog.needed, name) {
+			links = append(links, wire.Link{Path: prog.prefixInWorker(name), Target: path.Join(home, unsentEnvironment)})
 		}
 	}
 	return env, links
 }
 
 // Installed implements [source.Installed].
-func (s program) Installed() (*source.Installation, error) {
-	if !s.tool.Recent() || !s.o.HasLocalSite() {
+func (prog program) Installed() (*source.Installation, error) {
+	if !prog.tool.Recent() || !prog.o.HasLocalSite() {
 		return nil, nil
 	}
-	home, err := s.o.StoreScripts("pixi", homeFiles)
+	home, err := prog.o.StoreScripts("pixi", homeFiles)
 	if err != nil {
 		return nil, err
 	}
-	env, links := s.activation(s.tool.Path, home)
+	env, links := prog.activation(prog.tool.Path, home)
 	return &source.Installation{Env: env, Links: links}, nil
 }
 
 // version returns the version of the user's pixi, or "" if it is unknown.
-func (s program) version() string {
-	if s.tool == nil {
+func (prog program) version() string {
+	if prog.tool == nil {
 		return ""
 	}
-	return s.tool.Version
+	return prog.tool.Version
 }
 
 // Identify implements [source.Source].
-func (s program) Identify(w io.Writer) error {
-	env, links := s.activation("", "")
-	fmt.Fprintf(w, "%q %q %q %q", s.version(), homeFiles, env, links)
+func (prog program) Identify(w io.Writer) error {
+	env, links := prog.activation("", "")
+	fmt.Fprintf(w, "%q %q %q %q", prog.version(), homeFiles, env, links)
 	return nil
 }
 
 // Plan implements [source.Source].
-func (s program) Plan(p *source.Plan) error {
+func (prog program) Plan(p *source.Plan) error {
 	w := conda.NewPreparer(p)
-	list, err := s.solve(w)
+	list, err := prog.solve(w)
 	if err != nil {
 		return hint.Errorf(fmt.Errorf("workers need pixi to run tasks and to activate environments: %w", err), "to use a pixi that the site has, add --packages none")
 	}
@@ -116,7 +116,7 @@ func (s program) Plan(p *source.Plan) error {
 	}
 	w.AddSteps(install.Step{Argv: []string{"sh", "-c", `chmod +x home/bin/pixi && cp -R home "$0"`, home}})
 
-	env, links := s.activation(prefix+"/bin/pixi", home)
+	env, links := prog.activation(prefix+"/bin/pixi", home)
 	w.Recipe.Env = append(env, "PIXI_CACHE_DIR="+install.Cache)
 	for _, link := range links {
 		w.Link(link.Path, link.Target)
@@ -125,19 +125,19 @@ func (s program) Plan(p *source.Plan) error {
 }
 
 // solve returns the conda packages of the user's version of pixi, or else of the newest version.
-func (s program) solve(w *conda.Preparer) ([]conda.Package, error) {
+func (prog program) solve(w *conda.Preparer) ([]conda.Package, error) {
 	request := func(spec string) conda.Request {
 		return conda.Request{Specs: []string{spec}, Channels: []string{"conda-forge"}}
 	}
-	if s.tool.Recent() {
-		if list, err := w.SolveTool(request("pixi==" + s.version())); err == nil {
+	if prog.tool.Recent() {
+		if list, err := w.SolveTool(request("pixi==" + prog.version())); err == nil {
 			return list, nil
 		}
 	}
 	list, err := w.SolveTool(request("pixi>=" + MinVersion))
 	for _, p := range list {
-		if p.Name == "pixi" && s.version() != "" {
-			w.Warn(hint.Add(fmt.Sprintf("workers use pixi %s, but this machine has %s", p.Version, s.version()), "run pixi self-update --version "+p.Version))
+		if p.Name == "pixi" && prog.version() != "" {
+			w.Warn(hint.Add(fmt.Sprintf("workers use pixi %s, but this machine has %s", p.Version, prog.version()), "run pixi self-update --version "+p.Version))
 		}
 	}
 	return list, err

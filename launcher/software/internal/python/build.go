@@ -151,9 +151,9 @@ func (s *wheelSet) buildNow(name, path string) error {
 }
 
 // sourceOf downloads or clones the source of a package into dir, and returns its path.
-func (w *Preparer) sourceOf(p LockedPackage, dir string) (string, error) {
+func (prep *Preparer) sourceOf(p LockedPackage, dir string) (string, error) {
 	if a := cmp.Or(p.Sdist, p.Archive); a != nil {
-		cached, err := w.Fetch(w.access, *a)
+		cached, err := prep.Fetch(prep.access, *a)
 		if err != nil {
 			return "", err
 		}
@@ -173,7 +173,7 @@ func (w *Preparer) sourceOf(p LockedPackage, dir string) (string, error) {
 		{"-C", clone, "checkout", "--quiet", "--detach", p.VCS.Commit},
 		{"-C", clone, "submodule", "update", "--quiet", "--init", "--recursive"},
 	} {
-		if _, err := w.Tools.Run(w.Ctx, tool.Command{Program: "git", Args: args, Env: []string{"GIT_TERMINAL_PROMPT=0"}}); err != nil {
+		if _, err := prep.Tools.Run(prep.Ctx, tool.Command{Program: "git", Args: args, Env: []string{"GIT_TERMINAL_PROMPT=0"}}); err != nil {
 			return "", err
 		}
 	}
@@ -230,14 +230,14 @@ func (s *wheelSet) checkWheel(a cache.File) error {
 
 // WarnAboutOwnExtensions warns about the shared libraries of the compiled modules that the command's Python
 // scripts import from the project.
-func (o *Finder) WarnAboutOwnExtensions() {
-	if !o.HasOtherMachines() || !o.IsUsed() {
+func (finder *Finder) WarnAboutOwnExtensions() {
+	if !finder.HasOtherMachines() || !finder.IsUsed() {
 		return
 	}
-	_, files := o.importedModules()
+	_, files := finder.importedModules()
 	for _, f := range libraries.ReadExtensions(files) {
-		if text := libraries.Warning(o.Query, filepath.Base(f.Path), []*native.File{f}, o.Root); text != "" {
-			o.Warn(text)
+		if text := libraries.Warning(finder.Query, filepath.Base(f.Path), []*native.File{f}, finder.Root); text != "" {
+			finder.Warn(text)
 		}
 	}
 }

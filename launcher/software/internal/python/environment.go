@@ -18,8 +18,8 @@ import (
 )
 
 // VirtualEnvironment returns the source for the packages that are installed in the virtual environment dir.
-func (o *Finder) VirtualEnvironment(dir string) source.Source {
-	return &packageSource{o: o, kind: environment, path: dir, env: dir, synced: true}
+func (finder *Finder) VirtualEnvironment(dir string) source.Source {
+	return &packageSource{o: finder, kind: environment, path: dir, env: dir, synced: true}
 }
 
 // openEnv returns the source's virtual environment. It has no packages if the source has no environment.
@@ -36,15 +36,15 @@ func (s *packageSource) openEnv() (*pydist.Env, error) {
 // modulesInCopy returns the modules of an editable package if workers import them from their copy of the
 // project. Otherwise ok is false, and the package must be built into a wheel. That applies to a package outside
 // the project, and to one whose build backend does not put the compiled modules beside the others.
-func (o *Finder) modulesInCopy(d *pydist.Dist) (modules []string, ok bool, err error) {
-	_, inside := o.InCopy(d.Source)
+func (finder *Finder) modulesInCopy(d *pydist.Dist) (modules []string, ok bool, err error) {
+	_, inside := finder.InCopy(d.Source)
 	if d.Source == "" || !inside || isVirtualEnvironment(filepath.Dir(filepath.Dir(d.Source))) { // pip clones into ENV/src
 		return nil, false, nil
 	}
 	if modules, err = d.Modules(); err != nil {
 		return nil, false, err
 	}
-	modules = slices.DeleteFunc(modules, func(file string) bool { return !o.Untrusted.MayRead(file) })
+	modules = slices.DeleteFunc(modules, func(file string) bool { return !finder.Untrusted.MayRead(file) })
 
 	isBesideSource := func(file string) bool {
 		return pydist.IsCompiled(file) && slices.ContainsFunc(modules, func(other string) bool {
@@ -56,31 +56,31 @@ func (o *Finder) modulesInCopy(d *pydist.Dist) (modules []string, ok bool, err e
 
 // identifyEnv writes to w everything that determines the content of an environment's packages. The modules that
 // workers import from their copy of the project are omitted, so that editing them installs nothing again.
-func (o *Finder) identifyEnv(w io.Writer, env *pydist.Env) error {
+func (finder *Finder) identifyEnv(w io.Writer, env *pydist.Env) error {
 	for _, d := range env.Dists {
 		if d.Source == "" {
 			continue
 		}
-		modules, inCopy, err := o.modulesInCopy(d)
+		modules, inCopy, err := finder.modulesInCopy(d)
 		if err != nil {
 			return err
 		}
 		if !inCopy {
-			o.identifyTree(w, sourceFiles(d.Source))
+			finder.identifyTree(w, sourceFiles(d.Source))
 		}
 		for _, file := range modules {
-			o.Required = append(o.Required, file)
+			finder.Required = append(finder.Required, file)
 			if pydist.IsCompiled(file) { // compiled modules determine the platforms that the package runs on
-				o.identifyTree(w, []string{file})
+				finder.identifyTree(w, []string{file})
 			}
 		}
 	}
 
 	if env.Site != "" { // without an environment, projects with equal lists share their packages
-		fmt.Fprintf(w, "%q\n", o.Copied())
+		fmt.Fprintf(w, "%q\n", finder.Copied())
 	}
 
-	if hasOwnDirectory(env, o.Root) {
+	if hasOwnDirectory(env, finder.Root) {
 		err := env.WalkPrefix(func(name string, info fs.FileInfo) {
 			fmt.Fprintln(w, name, info.Size(), info.ModTime().UnixNano())
 		})
@@ -163,22 +163,22 @@ func (s *packageSource) Installed() (*source.Installation, error) {
 
 // RedirectEditables returns the variables with which workers on this machine import the editable packages of env
 // from their copy of the project. It returns none if env has no such package.
-func (o *Finder) RedirectEditables(env *pydist.Env) ([]string, error) {
+func (finder *Finder) RedirectEditables(env *pydist.Env) ([]string, error) {
 	editable := false
 	for _, d := range env.Dists {
-		modules, inCopy, err := o.modulesInCopy(d)
+		modules, inCopy, err := finder.modulesInCopy(d)
 		if err != nil {
 			return nil, err
 		}
 		editable = editable || inCopy
-		o.Required = append(o.Required, modules...)
+		finder.Required = append(finder.Required, modules...)
 	}
 	if !editable {
 		return nil, nil
 	}
-	dir, err := o.StoreScript("sitecustomize.py", siteCustomize)
+	dir, err := finder.StoreScript("sitecustomize.py", siteCustomize)
 	if err != nil {
 		return nil, err
 	}
-	return []string{"ZORILLA_PROJECT=" + o.Root, "PYTHONPATH+=" + dir + string(os.PathListSeparator) + "{PYTHONPATH}", "PYTHONPATH?=" + dir}, nil
+	return []string{"ZORILLA_PROJECT=" + finder.Root, "PYTHONPATH+=" + dir + string(os.PathListSeparator) + "{PYTHONPATH}", "PYTHONPATH?=" + dir}, nil
 }

@@ -34,8 +34,8 @@ type Export struct {
 }
 
 // Exported returns the source for the lock file at path, which a tool exports.
-func (o *Finder) Exported(path string, e *Export) source.Source {
-	return &packageSource{o: o, kind: exported, path: path, export: e}
+func (finder *Finder) Exported(path string, e *Export) source.Source {
+	return &packageSource{o: finder, kind: exported, path: path, export: e}
 }
 
 // lockedPython matches the supported versions of Python in the metadata of poetry.lock, pdm.lock and Pipfile.lock.
@@ -108,13 +108,13 @@ func (e *Export) run(w *Preparer, lock string) (_ []string, err error) {
 }
 
 // copyFiles copies files of the project to a new temporary directory, and returns that directory.
-func (w *Preparer) copyFiles(files ...string) (string, error) {
-	dir, err := os.MkdirTemp(w.Scratch, "project-")
+func (prep *Preparer) copyFiles(files ...string) (string, error) {
+	dir, err := os.MkdirTemp(prep.Scratch, "project-")
 	if err != nil {
 		return "", err
 	}
 	for _, file := range files {
-		text, err := w.Query.ReadText(file)
+		text, err := prep.Query.ReadText(file)
 		if err := cmp.Or(err, os.WriteFile(filepath.Join(dir, filepath.Base(file)), text, 0o600)); err != nil {
 			return "", err
 		}

@@ -36,94 +36,96 @@ func NewFinder(q *source.Query) (o *Finder, err error) {
 }
 
 // File is the rule for a lock file or list of requirements, which is recognized by its name.
-func (o *Finder) File(path string) source.Source {
+func (finder *Finder) File(path string) source.Source {
 	switch base := filepath.Base(path); {
 	case base == "uv.lock":
-		return &packageSource{o: o, kind: uvLock, path: path}
+		return &packageSource{o: finder, kind: uvLock, path: path}
 	case base == "pylock.toml" || strings.HasPrefix(base, "pylock.") && strings.HasSuffix(base, ".toml"):
-		return &packageSource{o: o, kind: standardLock, path: path}
+		return &packageSource{o: finder, kind: standardLock, path: path}
 	case strings.HasSuffix(base, ".txt") || strings.HasSuffix(base, ".in") || base == "pyproject.toml":
-		return &packageSource{o: o, kind: requirements, path: path}
+		return &packageSource{o: finder, kind: requirements, path: path}
 	}
 	return nil
 }
 
 // Unlisted is the rule for a project without a list of packages: a script's inline metadata, or else the project's
 // .venv, or else the flags of uv.
-func (o *Finder) Unlisted() (source.Source, error) {
-	script, env := o.Script(), o.ProjectEnvironment()
+func (finder *Finder) Unlisted() (source.Source, error) {
+	script, env := finder.Script(), finder.ProjectEnvironment()
 	switch {
-	case !o.Calls.NeedPackages():
+	case !finder.Calls.NeedPackages():
 		return nil, nil
 	case script != "":
-		return &packageSource{o: o, kind: scriptList, path: script}, nil
+		return &packageSource{o: finder, kind: scriptList, path: script}, nil
 	case env != "":
-		return o.VirtualEnvironment(env), nil
-	case o.uv.Is:
-		return &packageSource{o: o, kind: commandLine}, nil
+		return finder.VirtualEnvironment(env), nil
+	case finder.uv.Is:
+		return &packageSource{o: finder, kind: commandLine}, nil
 	}
 	return nil, nil
 }
 
 // RunsUVProject reports whether the command has "uv run" in a project, which ignores an active virtual environment.
-func (o *Finder) RunsUVProject() bool { return o.uv.Is && !o.uv.Tool && o.uvProjectDir() != "" }
+func (finder *Finder) RunsUVProject() bool {
+	return finder.uv.Is && !finder.uv.Tool && finder.uvProjectDir() != ""
+}
 
 // IsUsed reports whether the command is known to run Python, or a program of a virtual environment.
-func (o *Finder) IsUsed() bool {
-	if source.Python.IsUsedBy(o.Calls) || len(o.namedEnvironments()) > 0 {
+func (finder *Finder) IsUsed() bool {
+	if source.Python.IsUsedBy(finder.Calls) || len(finder.namedEnvironments()) > 0 {
 		return true
 	}
 
-	env := cmp.Or(o.ActiveEnvironment(), o.ProjectEnvironment())
+	env := cmp.Or(finder.ActiveEnvironment(), finder.ProjectEnvironment())
 	isInEnvironment := func(program string) bool {
 		file := filepath.Join(BinOf(env), program)
 		return localfs.IsFile(file) || localfs.IsFile(file+".exe")
 	}
-	return env != "" && slices.ContainsFunc(source.StartedPrograms(o.Calls), isInEnvironment)
+	return env != "" && slices.ContainsFunc(source.StartedPrograms(finder.Calls), isInEnvironment)
 }
 
 // UVCommand is the rule for a command that calls "uv run" or uvx.
-func (o *Finder) UVCommand() (source.Source, error) {
-	script := o.Script()
+func (finder *Finder) UVCommand() (source.Source, error) {
+	script := finder.Script()
 	switch {
-	case !o.uv.Is:
+	case !finder.uv.Is:
 		return nil, nil
-	case !o.uv.Tool && script != "":
-		return &packageSource{o: o, kind: scriptList, path: script}, nil
-	case o.uv.Tool && !source.Python.HasWord(o.Command[0]):
+	case !finder.uv.Tool && script != "":
+		return &packageSource{o: finder, kind: scriptList, path: script}, nil
+	case finder.uv.Tool && !source.Python.HasWord(finder.Command[0]):
 		return nil, nil // a shell may run other programs too
-	case o.uv.Tool:
-		return &packageSource{o: o, kind: commandLine}, nil
+	case finder.uv.Tool:
+		return &packageSource{o: finder, kind: commandLine}, nil
 	}
 
-	if project := o.uvProjectDir(); project != "" {
-		return o.uvProject(project)
+	if project := finder.uvProjectDir(); project != "" {
+		return finder.uvProject(project)
 	}
-	if dir := cmp.Or(o.ActiveEnvironment(), o.ProjectEnvironment()); dir != "" && !o.uv.has("--isolated") {
-		return o.VirtualEnvironment(dir), nil
+	if dir := cmp.Or(finder.ActiveEnvironment(), finder.ProjectEnvironment()); dir != "" && !finder.uv.has("--isolated") {
+		return finder.VirtualEnvironment(dir), nil
 	}
-	if o.uv.NoProject && source.Python.HasWord(o.Command[0]) {
-		return &packageSource{o: o, kind: commandLine}, nil
+	if finder.uv.NoProject && source.Python.HasWord(finder.Command[0]) {
+		return &packageSource{o: finder, kind: commandLine}, nil
 	}
 	return nil, nil
 }
 
 // ActiveVirtualEnvironment is the rule for a command that would use a virtual environment on this machine.
-func (o *Finder) ActiveVirtualEnvironment() (source.Source, error) {
-	dir := o.ActiveEnvironment()
-	if dir == "" || !o.Calls.NeedPackages() {
+func (finder *Finder) ActiveVirtualEnvironment() (source.Source, error) {
+	dir := finder.ActiveEnvironment()
+	if dir == "" || !finder.Calls.NeedPackages() {
 		return nil, nil
 	}
-	o.warnAboutNamedEnvironments()
-	return o.VirtualEnvironment(dir), nil
+	finder.warnAboutNamedEnvironments()
+	return finder.VirtualEnvironment(dir), nil
 }
 
 // LockFiles are the names of the lock files of Python tools, in the order of preference.
 var LockFiles = []string{"uv.lock", "pylock.toml", "poetry.lock", "pdm.lock", "Pipfile.lock"}
 
 // NearestFile returns the path of the project's Python lock file or requirements.txt, or "".
-func (o *Finder) NearestFile() string {
-	return o.Nearest(slices.Concat(LockFiles, []string{"requirements.txt"})...)
+func (finder *Finder) NearestFile() string {
+	return finder.Nearest(slices.Concat(LockFiles, []string{"requirements.txt"})...)
 }
 
 // isVirtualEnvironment reports whether dir is a virtual environment.
@@ -140,8 +142,8 @@ func BinOf(dir string) string {
 }
 
 // ProjectEnvironment returns the project's .venv, or "" if there is none.
-func (o *Finder) ProjectEnvironment() string {
-	if cfg := o.Nearest(filepath.Join(".venv", "pyvenv.cfg")); cfg != "" {
+func (finder *Finder) ProjectEnvironment() string {
+	if cfg := finder.Nearest(filepath.Join(".venv", "pyvenv.cfg")); cfg != "" {
 		return filepath.Dir(cfg)
 	}
 	return ""
@@ -149,13 +151,13 @@ func (o *Finder) ProjectEnvironment() string {
 
 // ActiveEnvironment returns the virtual environment that the command would use on this machine, or "" if it
 // would use none. An environment that the command names comes before the one on the PATH.
-func (o *Finder) ActiveEnvironment() string {
-	if named := o.namedEnvironments(); len(named) > 0 {
+func (finder *Finder) ActiveEnvironment() string {
+	if named := finder.namedEnvironments(); len(named) > 0 {
 		return named[0].dir
 	}
-	program, typed := o.pythonInterpreter()
+	program, typed := finder.pythonInterpreter()
 	dir := filepath.Dir(filepath.Dir(program))
-	switch active := o.Getenv("VIRTUAL_ENV"); {
+	switch active := finder.Getenv("VIRTUAL_ENV"); {
 	case program != "" && isVirtualEnvironment(dir):
 		return dir
 	case typed, program != "" && localfs.IsDir(filepath.Join(dir, "conda-meta")):
@@ -170,24 +172,24 @@ var interpreterName = lazyregexp.New(`^python[0-9.]*(\.exe)?$`)
 
 // pythonInterpreter returns the path of the Python interpreter that the command would start on this machine, or ""
 // if there is none. The result typed is set if the command line has that path, and nothing searches the PATH.
-func (o *Finder) pythonInterpreter() (path string, typed bool) {
+func (finder *Finder) pythonInterpreter() (path string, typed bool) {
 	var names []string
-	for _, program := range o.TypedPrograms() {
+	for _, program := range finder.TypedPrograms() {
 		switch base := filepath.Base(program); {
 		case !interpreterName.MatchString(base):
 		case base == program:
 			names = append(names, program)
-		case path == "" && localfs.IsFile(o.ProgramPath(program)):
-			path = o.ProgramPath(program)
+		case path == "" && localfs.IsFile(finder.ProgramPath(program)):
+			path = finder.ProgramPath(program)
 		}
 	}
 	if path != "" && len(names) == 0 {
 		return path, true
 	}
 
-	names = append(names, slices.DeleteFunc(o.Calls.Programs(), func(name string) bool { return !interpreterName.MatchString(name) })...)
+	names = append(names, slices.DeleteFunc(finder.Calls.Programs(), func(name string) bool { return !interpreterName.MatchString(name) })...)
 	for _, name := range append(names, "python3", "python") {
-		if path := o.ProgramPath(name); path != "" {
+		if path := finder.ProgramPath(name); path != "" {
 			return path, false
 		}
 	}
@@ -210,7 +212,7 @@ var (
 
 // namedEnvironments returns the virtual environments that the command or its scripts activate or run programs
 // from. It returns none for a script that creates its own environment.
-func (o *Finder) namedEnvironments() (list []namedEnvironment) {
+func (finder *Finder) namedEnvironments() (list []namedEnvironment) {
 	add := func(call command.Call, word string) {
 		typed := inBin.ReplaceAllString(word, "")
 		if typed == word {
@@ -230,8 +232,8 @@ func (o *Finder) namedEnvironments() (list []namedEnvironment) {
 		list[i].inScript = list[i].inScript || call.Script != ""
 	}
 
-	add(o.Calls[0], o.Typed)
-	for _, call := range o.Calls {
+	add(finder.Calls[0], finder.Typed)
+	for _, call := range finder.Calls {
 		for _, word := range slices.Concat(call.Assigned, call.Words) {
 			if path, ok := strings.CutPrefix(word, "PATH="); ok {
 				word, _, _ = strings.Cut(path, ":")
@@ -239,7 +241,7 @@ func (o *Finder) namedEnvironments() (list []namedEnvironment) {
 			add(call, word)
 		}
 	}
-	if len(list) > 0 && createsEnvironment.MatchString(o.Calls.Text()) {
+	if len(list) > 0 && createsEnvironment.MatchString(finder.Calls.Text()) {
 		return nil
 	}
 	return list
@@ -252,49 +254,49 @@ var exportLine = lazyregexp.New(`(?m)^\s*export +(\w+)`)
 var standardVariables = lazyregexp.New(`^(VIRTUAL_ENV\w*|PATH|PS1|SCRIPT_PATH|PYTHONHOME|TCL_LIBRARY|TK_LIBRARY|PKG_CONFIG_PATH)$`)
 
 // warnAboutNamedEnvironments warns about the uses of virtual environments that work only on this machine.
-func (o *Finder) warnAboutNamedEnvironments() {
-	named := o.namedEnvironments()
-	if len(named) == 0 || !o.HasOtherMachines() {
+func (finder *Finder) warnAboutNamedEnvironments() {
+	named := finder.namedEnvironments()
+	if len(named) == 0 || !finder.HasOtherMachines() {
 		return
 	}
 
 	first := named[0]
 	for _, other := range named[1:] {
 		text := fmt.Sprintf("the command uses the virtual environments %s and %s, but only the first is sent", first.typed, other.typed)
-		o.Warn(hint.Add(text, "use one zorilla run for each environment"))
+		finder.Warn(hint.Add(text, "use one zorilla run for each environment"))
 	}
 
-	_, inProject := o.InCopy(first.dir)
+	_, inProject := finder.InCopy(first.dir)
 	relative := !filepath.IsAbs(first.typed) && !strings.HasPrefix(first.typed, "~")
 	if !(inProject && relative) && first.inScript {
 		text := fmt.Sprintf("a script names %s, but other machines get that virtual environment at another path", first.typed)
-		o.Warn(hint.Add(text, fmt.Sprintf("remove the path from the script, and run %s before zorilla", usershell.Current().Activate(BinOf(first.dir)))))
+		finder.Warn(hint.Add(text, fmt.Sprintf("remove the path from the script, and run %s before zorilla", usershell.Current().Activate(BinOf(first.dir)))))
 	}
 
-	if !strings.Contains(o.Calls.Text(), "bin/activate") {
+	if !strings.Contains(finder.Calls.Text(), "bin/activate") {
 		return
 	}
-	script := o.ReadScript(filepath.Join(BinOf(first.dir), "activate")) // a missing script exports nothing
+	script := finder.ReadScript(filepath.Join(BinOf(first.dir), "activate")) // a missing script exports nothing
 	for _, m := range exportLine.FindAllStringSubmatch(script, -1) {
-		if !standardVariables.MatchString(m[1]) && o.Getenv(m[1]) == "" {
+		if !standardVariables.MatchString(m[1]) && finder.Getenv(m[1]) == "" {
 			text := fmt.Sprintf("%s/bin/activate was changed to set %s, but other machines get the standard script", first.typed, m[1])
-			o.Warn(hint.Add(text, fmt.Sprintf("add --env %s=VALUE", m[1])))
+			finder.Warn(hint.Add(text, fmt.Sprintf("add --env %s=VALUE", m[1])))
 		}
 	}
 }
 
 // Script returns the path of the command's Python script if it lists its own packages (PEP 723), and ""
 // otherwise.
-func (o *Finder) Script() string {
-	scripts := []string{o.uv.Program} // only a script that uv runs directly counts: "uv run python x.py" ignores the list
-	if !o.uv.Is {
+func (finder *Finder) Script() string {
+	scripts := []string{finder.uv.Program} // only a script that uv runs directly counts: "uv run python x.py" ignores the list
+	if !finder.uv.Is {
 		// The command has the workers' path, which differs for a script outside the project.
-		scripts = []string{firstScript(o.Command), firstScript(o.Calls[0].Words)}
+		scripts = []string{firstScript(finder.Command), firstScript(finder.Calls[0].Words)}
 	}
 
 	for _, script := range scripts {
-		file := localfs.Absolute(o.Dir, script)
-		if text, err := o.ReadText(file); err == nil && inlineMetadata(text) != "" {
+		file := localfs.Absolute(finder.Dir, script)
+		if text, err := finder.ReadText(file); err == nil && inlineMetadata(text) != "" {
 			return file
 		}
 	}

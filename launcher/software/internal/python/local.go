@@ -48,8 +48,8 @@ func (p *pyproject) isPackage() bool {
 }
 
 // readProject reads a pyproject.toml. A missing file gives an empty result.
-func (o *Finder) readProject(file string) (*pyproject, error) {
-	data, err := o.ReadText(file)
+func (finder *Finder) readProject(file string) (*pyproject, error) {
+	data, err := finder.ReadText(file)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
@@ -97,13 +97,13 @@ const maxReferences = 1000
 
 // withReferences returns the given requirements or lock files, followed by all such files that they refer to,
 // recursively. It also returns the local wheels, archives and directories that those files name.
-func (o *Finder) withReferences(files ...string) (lists []string, local []Reference) {
+func (finder *Finder) withReferences(files ...string) (lists []string, local []Reference) {
 	lists = slices.Clone(files)
 	for i := 0; i < len(lists) && i < maxReferences; i++ {
-		text, _ := o.ReadText(lists[i]) // uv reports the error later
+		text, _ := finder.ReadText(lists[i]) // uv reports the error later
 		for _, r := range referencesIn(lists[i], string(text)) {
 			r.Path = localfs.Absolute(filepath.Dir(lists[i]), r.Path)
-			if !o.Untrusted.Allows(r.Path) {
+			if !finder.Untrusted.Allows(r.Path) {
 				continue // uv cannot read it either
 			}
 			list := r.Path
@@ -120,20 +120,20 @@ func (o *Finder) withReferences(files ...string) (lists []string, local []Refere
 }
 
 // identifyReferences writes to w everything that determines the packages for a result of [withReferences].
-func (o *Finder) identifyReferences(w io.Writer, lists []string, local []Reference) {
+func (finder *Finder) identifyReferences(w io.Writer, lists []string, local []Reference) {
 	for _, file := range lists {
-		text, _ := o.ReadText(file) // uv reports the error later
-		fmt.Fprintf(w, "%q %s\n", localfs.SlashRel(o.Root, file), localfs.Sum(text))
+		text, _ := finder.ReadText(file) // uv reports the error later
+		fmt.Fprintf(w, "%q %s\n", localfs.SlashRel(finder.Root, file), localfs.Sum(text))
 	}
 	for _, r := range local {
-		o.IdentifyLocal(w, r)
+		finder.IdentifyLocal(w, r)
 	}
 }
 
 // IdentifyLocal writes to w everything that determines the wheel for a local file or directory.
-func (o *Finder) IdentifyLocal(w io.Writer, r Reference) {
+func (finder *Finder) IdentifyLocal(w io.Writer, r Reference) {
 	files := sourceFiles(r.Path)
-	if rel, inside := o.InCopy(r.Path); inside && r.Editable {
+	if rel, inside := finder.InCopy(r.Path); inside && r.Editable {
 		fmt.Fprintf(w, "editable %q\n", rel)
 		// Workers import the modules from their copy, so only the metadata counts, unless code is compiled.
 		compiles := slices.ContainsFunc(files, isCompilerInput)
@@ -142,7 +142,7 @@ func (o *Finder) IdentifyLocal(w io.Writer, r Reference) {
 			return pydist.IsCompiled(file) || !isMetadata && !compiles
 		})
 	}
-	o.identifyTree(w, files)
+	finder.identifyTree(w, files)
 }
 
 // isCompilerInput reports whether a file is source code in a compiled language.
@@ -180,14 +180,14 @@ func sourceFiles(path string) (files []string) {
 
 // identifyTree writes the content of files to w. For speed, data and large files are represented by their size
 // and modification time.
-func (o *Finder) identifyTree(w io.Writer, files []string) {
+func (finder *Finder) identifyTree(w io.Writer, files []string) {
 	for _, file := range files {
 		info, err := os.Stat(file)
 		if err != nil {
 			continue
 		}
 		isCode := isCompilerInput(file) || slices.Contains([]string{".py", ".toml", ".cfg", ".whl"}, filepath.Ext(file))
-		if isCode && info.Size() <= localfs.MaxScriptBytes && o.Untrusted.MayRead(file) {
+		if isCode && info.Size() <= localfs.MaxScriptBytes && finder.Untrusted.MayRead(file) {
 			data, _ := localfs.ReadBytes(file) // the build reports the error
 			fmt.Fprintf(w, "%q %s\n", file, localfs.Sum(data))
 		} else {

@@ -85,7 +85,7 @@ func (s *packageSource) selection() []string {
 // filterByMarkers returns the packages of a lock whose environment markers match the platform. It lets uv
 // evaluate the markers on a copy of the lock in which each package is a dummy wheel, so that nothing is
 // downloaded or built.
-func (w *Preparer) filterByMarkers(lock *pylock, version string) (list []LockedPackage, err error) {
+func (prep *Preparer) filterByMarkers(lock *pylock, version string) (list []LockedPackage, err error) {
 	probe := *lock
 	probe.Packages = nil
 	for i, p := range lock.Packages {
@@ -100,19 +100,19 @@ func (w *Preparer) filterByMarkers(lock *pylock, version string) (list []LockedP
 	if err != nil {
 		return nil, err
 	}
-	file := filepath.Join(w.Scratch, "pylock.markers.toml")
+	file := filepath.Join(prep.Scratch, "pylock.markers.toml")
 	if err := os.WriteFile(file, text, 0o600); err != nil {
 		return nil, err
 	}
 
-	target, err := os.MkdirTemp(w.Scratch, "nothing-")
+	target, err := os.MkdirTemp(prep.Scratch, "nothing-")
 	if err != nil {
 		return nil, err
 	}
-	c := w.uv.command(w.Scratch, "pip", "install", "--dry-run", "--offline", "--preview-features", "pylock", "--target", target,
-		"--python-version", version, "--python-platform", uvPlatform(w.Host), "-r", file)
+	c := prep.uv.command(prep.Scratch, "pip", "install", "--dry-run", "--offline", "--preview-features", "pylock", "--target", target,
+		"--python-version", version, "--python-platform", uvPlatform(prep.Host), "-r", file)
 	c.Writes = []string{target}
-	out, err := w.Tools.Run(w.Ctx, c)
+	out, err := prep.Tools.Run(prep.Ctx, c)
 
 	for i, p := range lock.Packages {
 		if strings.Contains(string(out.Stderr), fmt.Sprintf("+ p%d==0", i)) {
@@ -124,23 +124,23 @@ func (w *Preparer) filterByMarkers(lock *pylock, version string) (list []LockedP
 
 // addWith adds the packages that "uv run --with" names to base. As in uv, they take precedence over the packages
 // of base and env, whose versions are kept where possible.
-func (w *Preparer) addWith(base []LockedPackage, env *pydist.Env, version string) ([]LockedPackage, error) {
-	u := w.o.uv
+func (prep *Preparer) addWith(base []LockedPackage, env *pydist.Env, version string) ([]LockedPackage, error) {
+	u := prep.o.uv
 	if len(u.With)+len(u.WithFiles) == 0 {
 		return base, nil
 	}
 
-	w.Report("resolving versions of " + strings.Join(slices.Concat(u.With, u.WithFiles), ", "))
+	prep.Report("resolving versions of " + strings.Join(slices.Concat(u.With, u.WithFiles), ", "))
 	preferred := pydist.Versions([]string{env.Site})
 	for _, p := range base {
 		preferred[p.Name] = p.Version
 	}
 
-	file, err := w.tempList(u.With)
+	file, err := prep.tempList(u.With)
 	if err != nil {
 		return nil, err
 	}
-	with, err := w.compilePreferring(preferred, version, w.Query.Dir, append([]string{file}, u.WithFiles...)...)
+	with, err := prep.compilePreferring(preferred, version, prep.Query.Dir, append([]string{file}, u.WithFiles...)...)
 	if err != nil {
 		return nil, err
 	}
@@ -156,8 +156,8 @@ func (w *Preparer) addWith(base []LockedPackage, env *pydist.Env, version string
 }
 
 // tempList writes lines to a new requirements file, and returns its path.
-func (w *Preparer) tempList(lines []string) (string, error) {
-	f, err := os.CreateTemp(w.Scratch, "wanted-*.txt")
+func (prep *Preparer) tempList(lines []string) (string, error) {
+	f, err := os.CreateTemp(prep.Scratch, "wanted-*.txt")
 	if err != nil {
 		return "", err
 	}
@@ -166,16 +166,16 @@ func (w *Preparer) tempList(lines []string) (string, error) {
 }
 
 // compileList is like compile, for requirements that are not in a file.
-func (w *Preparer) compileList(version string, list []string, args ...string) ([]LockedPackage, error) {
-	file, err := w.tempList(list)
+func (prep *Preparer) compileList(version string, list []string, args ...string) ([]LockedPackage, error) {
+	file, err := prep.tempList(list)
 	if err != nil {
 		return nil, err
 	}
-	return w.compile(version, w.Query.Dir, append([]string{file}, args...)...)
+	return prep.compile(version, prep.Query.Dir, append([]string{file}, args...)...)
 }
 
 // compilePreferring is like compile, but chooses the preferred version of a package if the requirements allow it.
-func (w *Preparer) compilePreferring(preferred map[string]string, version, dir string, args ...string) ([]LockedPackage, error) {
+func (prep *Preparer) compilePreferring(preferred map[string]string, version, dir string, args ...string) ([]LockedPackage, error) {
 	earlier := pylock{Version: "1.0", Creator: "zorilla"}
 	for name, version := range preferred {
 		if plainVersion.MatchString(version) {
@@ -183,7 +183,7 @@ func (w *Preparer) compilePreferring(preferred map[string]string, version, dir s
 		}
 	}
 	if len(earlier.Packages) == 0 {
-		return w.compile(version, dir, args...)
+		return prep.compile(version, dir, args...)
 	}
 
 	text, err := toml.Marshal(earlier)
@@ -192,7 +192,7 @@ func (w *Preparer) compilePreferring(preferred map[string]string, version, dir s
 	}
 
 	// uv keeps the versions in an existing output file, and writes paths relative to that file.
-	temp, err := os.MkdirTemp(w.Scratch, "preferred-")
+	temp, err := os.MkdirTemp(prep.Scratch, "preferred-")
 	if err != nil {
 		return nil, err
 	}
@@ -201,7 +201,7 @@ func (w *Preparer) compilePreferring(preferred map[string]string, version, dir s
 		return nil, err
 	}
 
-	lock, err := w.runCompile(version, dir, append(args, "--output-file", file), temp)
+	lock, err := prep.runCompile(version, dir, append(args, "--output-file", file), temp)
 	return lock.locate(temp).Packages, err
 }
 
@@ -209,27 +209,27 @@ func (w *Preparer) compilePreferring(preferred map[string]string, version, dir s
 var plainVersion = lazyregexp.New(`^\d+(\.\d+)*((a|b|rc)\d+)?(\.post\d+)?(\.dev\d+)?(\+[a-z\d]+)?$`)
 
 // compile runs uv in dir to lock files of requirements for the platform.
-func (w *Preparer) compile(version, dir string, args ...string) ([]LockedPackage, error) {
-	lock, err := w.runCompile(version, dir, args)
+func (prep *Preparer) compile(version, dir string, args ...string) ([]LockedPackage, error) {
+	lock, err := prep.runCompile(version, dir, args)
 	return lock.locate(dir).Packages, err
 }
 
 // runCompile runs "uv pip compile", which may write to the given directories. The result is empty, but not nil,
 // after an error.
-func (w *Preparer) runCompile(version, dir string, args []string, writes ...string) (*pylock, error) {
-	flags := []string{"pip", "compile", "--generate-hashes", "--python-version", version, "--python-platform", uvPlatform(w.Host), "--format", "pylock.toml"}
+func (prep *Preparer) runCompile(version, dir string, args []string, writes ...string) (*pylock, error) {
+	flags := []string{"pip", "compile", "--generate-hashes", "--python-version", version, "--python-platform", uvPlatform(prep.Host), "--format", "pylock.toml"}
 	if !slices.Contains(args, "--no-build") {
-		flags = append(flags, w.noBuild()...)
+		flags = append(flags, prep.noBuild()...)
 	}
-	c := w.uv.command(dir, slices.Concat(flags, w.o.uv.Index, args)...)
+	c := prep.uv.command(dir, slices.Concat(flags, prep.o.uv.Index, args)...)
 	c.Writes = writes
-	if w.Tools.Confines() {
+	if prep.Tools.Confines() {
 		// uv ignores --no-build for editable packages. This value stops Python before it runs any code. uv can still
 		// inspect interpreters, because it runs them with -I.
 		c.Env = append(slices.Clip(c.Env), "PYTHONHASHSEED=builds-are-disabled")
 	}
 
-	out, err := w.Tools.Run(w.Ctx, c)
+	out, err := prep.Tools.Run(prep.Ctx, c)
 	if err != nil {
 		if text := err.Error(); strings.Contains(text, "no usable wheels") || strings.Contains(text, "is disabled") {
 			err = hint.Errorf(err, source.BuildHint)
@@ -241,8 +241,8 @@ func (w *Preparer) runCompile(version, dir string, args []string, writes ...stri
 }
 
 // noBuild returns the flags that prevent uv from running a package's code, unless builds are allowed.
-func (w *Preparer) noBuild() []string {
-	if w.Query.Build {
+func (prep *Preparer) noBuild() []string {
+	if prep.Query.Build {
 		return nil
 	}
 	return []string{"--no-build"}
@@ -250,8 +250,8 @@ func (w *Preparer) noBuild() []string {
 
 // needsBuildToLock reports whether uv must run the code of a local package to learn its version or dependencies.
 // The flag --no-build does not prevent that for an editable package.
-func (o *Finder) needsBuildToLock(r Reference) bool {
-	p, err := o.readProject(filepath.Join(r.Path, "pyproject.toml"))
+func (finder *Finder) needsBuildToLock(r Reference) bool {
+	p, err := finder.readProject(filepath.Join(r.Path, "pyproject.toml"))
 	return r.Editable && err == nil && !p.static()
 }
 
@@ -314,9 +314,9 @@ func readLock(name string, data []byte) (*pylock, error) {
 	return l, nil
 }
 
-// locate resolves the relative paths in the lock against dir, and returns l.
-func (l *pylock) locate(dir string) *pylock {
-	for _, p := range l.Packages {
+// locate resolves the relative paths in the lock against dir, and returns lock.
+func (lock *pylock) locate(dir string) *pylock {
+	for _, p := range lock.Packages {
 		files := []*cache.File{p.Sdist, p.Archive}
 		for i := range p.Wheels {
 			files = append(files, &p.Wheels[i])
@@ -330,5 +330,5 @@ func (l *pylock) locate(dir string) *pylock {
 			p.Directory.Path = localfs.Absolute(dir, p.Directory.Path)
 		}
 	}
-	return l
+	return lock
 }

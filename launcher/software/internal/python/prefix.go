@@ -26,8 +26,8 @@ type Preparer struct {
 }
 
 // Preparer returns a preparer for the plan of c.
-func (o *Finder) Preparer(c *conda.Preparer) *Preparer {
-	return &Preparer{Plan: c.Plan, o: o, conda: c, access: &cache.Access{Forbidden: uvOffline()}}
+func (finder *Finder) Preparer(c *conda.Preparer) *Preparer {
+	return &Preparer{Plan: c.Plan, o: finder, conda: c, access: &cache.Access{Forbidden: uvOffline()}}
 }
 
 // A distFilter selects installed Python packages. Its argument is the path of a package's .dist-info
@@ -40,7 +40,7 @@ func (keep distFilter) filter(env *pydist.Env) []*pydist.Dist {
 }
 
 // IdentifyInstalled is [source.Source.Identify] for the packages that [Preparer.AddInstalled] adds.
-func (o *Finder) IdentifyInstalled(w io.Writer, local string, keep distFilter) error {
+func (finder *Finder) IdentifyInstalled(w io.Writer, local string, keep distFilter) error {
 	env, err := pydist.Open(local)
 	if err != nil {
 		return err
@@ -49,13 +49,13 @@ func (o *Finder) IdentifyInstalled(w io.Writer, local string, keep distFilter) e
 	if len(env.Dists) == 0 && !isVirtualEnvironment(local) {
 		return nil
 	}
-	return o.identifyEnv(w, env)
+	return finder.identifyEnv(w, env)
 }
 
 // AddInstalled adds the Python packages that are installed in the environment local on this machine,
 // and that keep selects. Hosts install them in the existing environment prefix, which must have the given
 // minor version of Python, as local does. It adds nothing if no package is selected.
-func (w *Preparer) AddInstalled(local string, keep distFilter, version, prefix string) error {
+func (prep *Preparer) AddInstalled(local string, keep distFilter, version, prefix string) error {
 	env, err := pydist.Open(local)
 	if err != nil {
 		return err
@@ -64,7 +64,7 @@ func (w *Preparer) AddInstalled(local string, keep distFilter, version, prefix s
 	if len(dists) == 0 && !isVirtualEnvironment(local) {
 		return nil
 	}
-	return w.addToPrefix(version, prefix, func(s *wheelSet) error {
+	return prep.addToPrefix(version, prefix, func(s *wheelSet) error {
 		if !isVirtualEnvironment(local) { // in a conda environment, files without a package may belong to conda
 			return s.addInstalled(dists, env)
 		}
@@ -76,22 +76,22 @@ func (w *Preparer) AddInstalled(local string, keep distFilter, version, prefix s
 // adds the packages. Paths in the lines are relative to dir. Hosts install the packages in the existing
 // environment prefix. The map provided has the version of each Python package that prefix already contains.
 // Those packages are not added again, unless the requirements conflict with their versions.
-func (w *Preparer) AddRequirements(lines []string, dir string, provided map[string]string, version, prefix string) error {
+func (prep *Preparer) AddRequirements(lines []string, dir string, provided map[string]string, version, prefix string) error {
 	if len(lines) == 0 {
 		return nil
 	}
-	file, err := w.tempList(withAbsoluteIncludes(lines, dir))
+	file, err := prep.tempList(withAbsoluteIncludes(lines, dir))
 	if err != nil {
 		return err
 	}
-	lists, local := w.o.referencesOf(lines, dir)
-	if err := w.useUV(append(lists, file)); err != nil {
+	lists, local := prep.o.referencesOf(lines, dir)
+	if err := prep.useUV(append(lists, file)); err != nil {
 		return err
 	}
 
-	return w.addToPrefix(version, prefix, func(s *wheelSet) error {
+	return prep.addToPrefix(version, prefix, func(s *wheelSet) error {
 		return s.resolve(local, func() error {
-			list, err := w.compilePreferring(provided, version, dir, file)
+			list, err := prep.compilePreferring(provided, version, dir, file)
 			if err != nil {
 				return err
 			}
@@ -115,17 +115,17 @@ func withAbsoluteIncludes(lines []string, dir string) []string {
 }
 
 // IdentifyRequirements is [source.Source.Identify] for the files that the lines of [Preparer.AddRequirements] refer to.
-func (o *Finder) IdentifyRequirements(w io.Writer, lines []string, dir string) {
-	lists, local := o.referencesOf(lines, dir)
-	o.identifyReferences(w, lists, local)
+func (finder *Finder) IdentifyRequirements(w io.Writer, lines []string, dir string) {
+	lists, local := finder.referencesOf(lines, dir)
+	finder.identifyReferences(w, lists, local)
 }
 
 // referencesOf is like [Finder.withReferences] for the lines of a requirements file whose paths are relative to dir.
-func (o *Finder) referencesOf(lines []string, dir string) (lists []string, local []Reference) {
+func (finder *Finder) referencesOf(lines []string, dir string) (lists []string, local []Reference) {
 	for _, r := range referencesIn("", strings.Join(lines, "\n")) {
 		r.Path = localfs.Absolute(dir, r.Path)
 		switch {
-		case !o.Untrusted.Allows(r.Path):
+		case !finder.Untrusted.Allows(r.Path):
 		case localfs.IsFile(r.Path) && !slices.Contains(archiveExtensions, filepath.Ext(r.Path)):
 			lists = append(lists, r.Path)
 		default:
@@ -133,33 +133,33 @@ func (o *Finder) referencesOf(lines []string, dir string) (lists []string, local
 		}
 	}
 
-	lists, more := o.withReferences(lists...)
+	lists, more := finder.withReferences(lists...)
 	return lists, append(local, more...)
 }
 
 // AddLocked adds locked packages for a Python version such as "3.12". It ignores their markers. Hosts
 // install them in the existing environment prefix, and remove nothing else from it. It may be called once for
 // a set, directly or through the other methods in this file.
-func (w *Preparer) AddLocked(list []LockedPackage, version, prefix string) error {
+func (prep *Preparer) AddLocked(list []LockedPackage, version, prefix string) error {
 	if len(list) == 0 {
 		return nil
 	}
-	return w.addToPrefix(version, prefix, func(s *wheelSet) error { return s.addLocked(list) })
+	return prep.addToPrefix(version, prefix, func(s *wheelSet) error { return s.addLocked(list) })
 }
 
 // addToPrefix adds the wheels that fill collects, and the steps that install them in the existing environment
 // prefix.
-func (w *Preparer) addToPrefix(version, prefix string, fill func(*wheelSet) error) error {
-	if err := w.useUV(nil); err != nil {
+func (prep *Preparer) addToPrefix(version, prefix string, fill func(*wheelSet) error) error {
+	if err := prep.useUV(nil); err != nil {
 		return err
 	}
-	set := w.newWheelSet(version)
+	set := prep.newWheelSet(version)
 	if err := fill(set); err != nil {
 		return err
 	}
 
-	w.addUV()
-	w.AddSteps(install.Step{
+	prep.addUV()
+	prep.AddSteps(install.Step{
 		Argv: []string{"./uv", "pip", "install", "--preview-features", "pylock", "--python", prefix + "/bin/python", "--compile-bytecode", "--link-mode", "hardlink", "-r", "pylock.toml"},
 		Env:  offline,
 	})
@@ -169,17 +169,17 @@ func (w *Preparer) addToPrefix(version, prefix string, fill func(*wheelSet) erro
 
 // useUV finds uv and the user's registries, unless that was done before. The lists are the files that name
 // the packages.
-func (w *Preparer) useUV(lists []string) (err error) {
-	if w.uv != nil {
+func (prep *Preparer) useUV(lists []string) (err error) {
+	if prep.uv != nil {
 		return nil
 	}
-	if w.uv, err = findUV(w.Ctx, w.Cache, w.Tools, w.Report); err != nil {
+	if prep.uv, err = findUV(prep.Ctx, prep.Cache, prep.Tools, prep.Report); err != nil {
 		return err
 	}
-	w.useRegistries(lists)
+	prep.useRegistries(lists)
 
-	if w.Tools.Confines() { // the project's .venv may belong to another machine
-		w.uv = w.uv.with("UV_SYSTEM_PYTHON=1")
+	if prep.Tools.Confines() { // the project's .venv may belong to another machine
+		prep.uv = prep.uv.with("UV_SYSTEM_PYTHON=1")
 	}
 	return nil
 }

@@ -24,12 +24,12 @@ var (
 )
 
 // uvProjectDir returns the directory of the project that "uv run" would use, or "" if it would use none.
-func (o *Finder) uvProjectDir() string {
-	if o.uv.NoProject {
+func (finder *Finder) uvProjectDir() string {
+	if finder.uv.NoProject {
 		return ""
 	}
-	file := nearestAbove(localfs.Absolute(o.Dir, o.uv.Dir), "pyproject.toml")
-	if text := o.ReadScript(file); !declaresProject.MatchString(text) || unmanaged.MatchString(text) {
+	file := nearestAbove(localfs.Absolute(finder.Dir, finder.uv.Dir), "pyproject.toml")
+	if text := finder.ReadScript(file); !declaresProject.MatchString(text) || unmanaged.MatchString(text) {
 		return ""
 	}
 	return filepath.Dir(file)
@@ -46,10 +46,10 @@ func nearestAbove(dir, name string) string {
 }
 
 // lockFileOf returns the path of the uv.lock of a project or of its workspace, or "" if there is none.
-func (o *Finder) lockFileOf(project string) string {
+func (finder *Finder) lockFileOf(project string) string {
 	lock := nearestAbove(project, "uv.lock")
 	dir := filepath.Dir(lock)
-	if dir == project || declaresWorkspace.MatchString(o.ReadScript(filepath.Join(dir, "pyproject.toml"))) {
+	if dir == project || declaresWorkspace.MatchString(finder.ReadScript(filepath.Join(dir, "pyproject.toml"))) {
 		return lock
 	}
 	return ""
@@ -57,42 +57,42 @@ func (o *Finder) lockFileOf(project string) string {
 
 // uvEnvironment returns the directory of the virtual environment that "uv run" would use for a project. The
 // directory need not exist. The result is "" for a temporary environment.
-func (o *Finder) uvEnvironment(project string) string {
-	if active := o.Getenv("VIRTUAL_ENV"); active != "" && o.uv.has("--active") {
+func (finder *Finder) uvEnvironment(project string) string {
+	if active := finder.Getenv("VIRTUAL_ENV"); active != "" && finder.uv.has("--active") {
 		return active
 	}
-	if o.uv.has("--isolated") {
+	if finder.uv.has("--isolated") {
 		return ""
 	}
-	if lock := o.lockFileOf(project); lock != "" {
+	if lock := finder.lockFileOf(project); lock != "" {
 		project = filepath.Dir(lock)
 	}
-	return localfs.Absolute(project, cmp.Or(o.Getenv("UV_PROJECT_ENVIRONMENT"), ".venv"))
+	return localfs.Absolute(project, cmp.Or(finder.Getenv("UV_PROJECT_ENVIRONMENT"), ".venv"))
 }
 
 // uvProject returns the source for "uv run" in the project directory dir. If [source.Query.Updating] is set, it first
 // brings the project up to date as "uv run" would.
-func (o *Finder) uvProject(dir string) (source.Source, error) {
-	env := o.uvEnvironment(dir)
-	if o.uv.has("--no-sync") && isVirtualEnvironment(env) {
-		return o.VirtualEnvironment(env), nil
+func (finder *Finder) uvProject(dir string) (source.Source, error) {
+	env := finder.uvEnvironment(dir)
+	if finder.uv.has("--no-sync") && isVirtualEnvironment(env) {
+		return finder.VirtualEnvironment(env), nil
 	}
 
 	synced := false
 	switch {
-	case o.uv.has("--no-sync"):
-	case o.Untrusted.IsSet(): // uv would change the project, and run its build backend
-		if o.lockFileOf(dir) != "" && !o.uv.has("--frozen") {
-			o.Warn(hint.Add("in a sandbox, uv.lock is used as it is, even if it is out of date", "add --frozen after uv run to hide this warning"))
+	case finder.uv.has("--no-sync"):
+	case finder.Untrusted.IsSet(): // uv would change the project, and run its build backend
+		if finder.lockFileOf(dir) != "" && !finder.uv.has("--frozen") {
+			finder.Warn(hint.Add("in a sandbox, uv.lock is used as it is, even if it is out of date", "add --frozen after uv run to hide this warning"))
 		}
 	default:
 		var err error
-		if synced, err = o.updateUVProject(dir, env); err != nil {
+		if synced, err = finder.updateUVProject(dir, env); err != nil {
 			return nil, err
 		}
 	}
 
-	s := &packageSource{o: o, kind: uvLock, path: o.lockFileOf(dir), env: o.uvEnvironment(dir), synced: synced}
+	s := &packageSource{o: finder, kind: uvLock, path: finder.lockFileOf(dir), env: finder.uvEnvironment(dir), synced: synced}
 	if s.path == "" {
 		s.kind = requirements
 		s.path = filepath.Join(dir, "pyproject.toml")
@@ -106,73 +106,73 @@ const uvUpdateTimeout = time.Hour
 // updateUVProject updates a project's lock file, unless the command forbids that. If workers run on this machine,
 // it also updates the project's environment env, and otherwise leaves that unchanged. Without [source.Query.Updating]
 // it only warns about an outdated lock file. It reports whether env matches the lock file when workers start.
-func (o *Finder) updateUVProject(dir, env string) (synced bool, err error) {
+func (finder *Finder) updateUVProject(dir, env string) (synced bool, err error) {
 	ctx, cancel := context.WithTimeout(context.Background(), uvUpdateTimeout)
 	defer cancel()
 
-	c, err := cache.Open(o.Cache)
+	c, err := cache.Open(finder.Cache)
 	if err != nil {
 		return false, err
 	}
-	uv, err := installedUV(ctx, c, o.Tools)
-	if uv == nil && o.Updating != nil {
-		uv, err = findUV(ctx, c, o.Tools, o.Updating)
+	uv, err := installedUV(ctx, c, finder.Tools)
+	if uv == nil && finder.Updating != nil {
+		uv, err = findUV(ctx, c, finder.Tools, finder.Updating)
 	} else if uv == nil {
 		return false, nil // the run will download uv
 	}
 	if err != nil {
 		return false, err
 	}
-	o.uvPath = uv.path
+	finder.uvPath = uv.path
 
 	// Unlike uv.run, this keeps all of the user's variables, as the command itself would.
 	run := func(args ...[]string) error {
-		_, err := o.Tools.Run(ctx, tool.Command{
+		_, err := finder.Tools.Run(ctx, tool.Command{
 			Program: uv.path,
 			Args:    append(slices.Concat(args...), "--project", dir),
-			Dir:     o.Dir,
+			Dir:     finder.Dir,
 			Env:     []string{"NO_COLOR=1", "UV_NO_PROGRESS=1", "TMPDIR=" + c.Tool("")},
 			Timeout: uvUpdateTimeout,
 		})
 		return err
 	}
 
-	lock := slices.Concat([]string{"lock"}, o.uv.Index, o.uv.Resolve)
-	sync := slices.Concat([]string{"sync"}, o.uv.Index, o.uv.Resolve, o.uv.Select, o.uv.only("--frozen", "--locked", "--active", "--no-editable"))
-	if !o.uv.has("--exact") {
+	lock := slices.Concat([]string{"lock"}, finder.uv.Index, finder.uv.Resolve)
+	sync := slices.Concat([]string{"sync"}, finder.uv.Index, finder.uv.Resolve, finder.uv.Select, finder.uv.only("--frozen", "--locked", "--active", "--no-editable"))
+	if !finder.uv.has("--exact") {
 		sync = append(sync, "--inexact")
 	}
 
-	frozen := o.uv.has("--frozen")
+	frozen := finder.uv.has("--frozen")
 	check := []string{"--check"}
-	if !frozen && !o.uv.has("--locked") {
+	if !frozen && !finder.uv.has("--locked") {
 		check = append(check, "--locked")
 	}
 	if isVirtualEnvironment(env) && run(sync, check) == nil {
 		return true, nil
 	}
 
-	local := env != "" && slices.ContainsFunc(o.Sites, func(s source.Site) bool { return s.Local })
+	local := env != "" && slices.ContainsFunc(finder.Sites, func(s source.Site) bool { return s.Local })
 	var stale error
 	if !frozen {
 		stale = run(lock, []string{"--check"})
 	}
 
 	switch {
-	case frozen && o.lockFileOf(dir) == "":
+	case frozen && finder.lockFileOf(dir) == "":
 		return false, hint.Errorf(errors.New("uv run --frozen: the project has no uv.lock"), "run uv lock")
-	case stale != nil && o.uv.has("--locked"):
+	case stale != nil && finder.uv.has("--locked"):
 		return false, stale // uv's message has a hint
-	case o.Updating == nil:
-		if stale != nil && o.lockFileOf(dir) != "" {
-			o.Warn(hint.Add("uv.lock is out of date, so a run will update it and may get other packages", "run uv lock"))
+	case finder.Updating == nil:
+		if stale != nil && finder.lockFileOf(dir) != "" {
+			finder.Warn(hint.Add("uv.lock is out of date, so a run will update it and may get other packages", "run uv lock"))
 		}
 		return local, nil
 	case local:
-		o.Updating(fmt.Sprintf("updating %s with uv sync, as uv run would", filepath.Base(env)))
+		finder.Updating(fmt.Sprintf("updating %s with uv sync, as uv run would", filepath.Base(env)))
 		return true, run(sync)
 	case stale != nil:
-		o.Updating("updating uv.lock with uv lock, as uv run would")
+		finder.Updating("updating uv.lock with uv lock, as uv run would")
 		return false, run(lock)
 	}
 	return false, nil

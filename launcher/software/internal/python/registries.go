@@ -35,21 +35,21 @@ func userSettings() []string { return append(configFiles("uv/uv.toml"), os.Geten
 
 // useRegistries finds the user's Python registries and their logins. The lists are the files that name the
 // packages.
-func (w *Preparer) useRegistries(lists []string) {
+func (prep *Preparer) useRegistries(lists []string) {
 	type index struct{ Name, URL string }
 	var indexes []index
-	texts := slices.Clone(w.o.uv.Index)
+	texts := slices.Clone(prep.o.uv.Index)
 	userFiles := userSettings()
 
-	for _, file := range slices.Concat(lists, userFiles, []string{w.Query.Nearest("uv.toml"), w.Query.Nearest("pyproject.toml"), filepath.Join(w.Query.Root, "pyproject.toml")}) {
+	for _, file := range slices.Concat(lists, userFiles, []string{prep.Query.Nearest("uv.toml"), prep.Query.Nearest("pyproject.toml"), filepath.Join(prep.Query.Root, "pyproject.toml")}) {
 		var config struct {
 			Index []index
 			Tool  struct{ UV struct{ Index []index } }
 		}
-		isTrusted := !w.Query.Untrusted.IsSet() || slices.Contains(userFiles, file)
+		isTrusted := !prep.Query.Untrusted.IsSet() || slices.Contains(userFiles, file)
 		read, getenv := localfs.ReadText, os.Getenv
 		if !isTrusted {
-			read, getenv = w.Query.ReadText, w.Getenv
+			read, getenv = prep.Query.ReadText, prep.Getenv
 		}
 
 		data, _ := read(file) // most of the files are optional
@@ -76,31 +76,31 @@ func (w *Preparer) useRegistries(lists []string) {
 		}
 	}
 
-	if len(own) == 0 && !w.o.uv.Is && !slices.ContainsFunc(texts, namesIndex.MatchString) {
+	if len(own) == 0 && !prep.o.uv.Is && !slices.ContainsFunc(texts, namesIndex.MatchString) {
 		// Use pip's registries, so that a user of pip does not get a public package in place of a private
 		// one.
 		own = pipIndexes()
 		for _, kv := range own {
-			w.uv = w.uv.with(w.Tools.Share(kv))
+			prep.uv = prep.uv.with(prep.Tools.Share(kv))
 		}
 	}
 
-	w.access.Logins.Ask = w.uv.storedLogin
+	prep.access.Logins.Ask = prep.uv.storedLogin
 	for _, x := range indexes {
 		name := indexVariable(x.Name)
 		if user, password := os.Getenv(name+"_USERNAME"), os.Getenv(name+"_PASSWORD"); user+password != "" {
-			w.access.Logins.Add(x.URL, cache.Basic(user, password))
+			prep.access.Logins.Add(x.URL, cache.Basic(user, password))
 		}
 	}
-	w.addLogins(strings.Join(append(own, texts...), "\n"))
+	prep.addLogins(strings.Join(append(own, texts...), "\n"))
 }
 
 // addLogins adds the logins of the URLs in a text.
-func (w *Preparer) addLogins(text string) {
+func (prep *Preparer) addLogins(text string) {
 	for _, address := range urlWithUser.FindAllString(text, -1) {
 		if u, err := url.Parse(address); err == nil {
 			password, _ := u.User.Password()
-			w.access.Logins.Add(address, cache.Basic(u.User.Username(), password))
+			prep.access.Logins.Add(address, cache.Basic(u.User.Username(), password))
 		}
 	}
 }

@@ -161,28 +161,28 @@ func minorOf(version string) int {
 
 // pythonVersion returns the Python version that the command would use on this machine, such as "3.12", or
 // "" if none is found.
-func (o *Finder) pythonVersion() string {
-	if v := pydist.MinorVersion(filepath.Base(o.Command[0])); v != "" {
+func (finder *Finder) pythonVersion() string {
+	if v := pydist.MinorVersion(filepath.Base(finder.Command[0])); v != "" {
 		return v
 	}
-	for dir := o.Dir; ; dir = filepath.Dir(dir) {
-		pinned := pydist.MinorVersion(o.ReadScript(filepath.Join(dir, ".python-version")))
-		if v := cmp.Or(pinned, o.environmentVersion(filepath.Join(dir, ".venv"))); v != "" {
+	for dir := finder.Dir; ; dir = filepath.Dir(dir) {
+		pinned := pydist.MinorVersion(finder.ReadScript(filepath.Join(dir, ".python-version")))
+		if v := cmp.Or(pinned, finder.environmentVersion(filepath.Join(dir, ".venv"))); v != "" {
 			return v
 		}
-		if dir == o.Root || dir == filepath.Dir(dir) {
+		if dir == finder.Root || dir == filepath.Dir(dir) {
 			break
 		}
 	}
-	if version := o.systemPython().Version; version != "" {
+	if version := finder.systemPython().Version; version != "" {
 		return version
 	}
-	return o.describePython("python3", nil).Version // the command's PATH has no Python, but that of this process may
+	return finder.describePython("python3", nil).Version // the command's PATH has no Python, but that of this process may
 }
 
 // environmentVersion returns the Python version of the virtual environment in dir, or "" if there is none.
-func (o *Finder) environmentVersion(dir string) string {
-	for line := range strings.Lines(o.settingsOf(dir)) {
+func (finder *Finder) environmentVersion(dir string) string {
+	for line := range strings.Lines(finder.settingsOf(dir)) {
 		if name, value, ok := strings.Cut(line, "="); ok && strings.HasPrefix(strings.TrimSpace(name), "version") {
 			return pydist.MinorVersion(value)
 		}
@@ -309,15 +309,15 @@ var offline = []string{"UV_OFFLINE=1", "UV_PYTHON_DOWNLOADS=never", "UV_CACHE_DI
 
 // installSteps adds the recipe steps that create the environment venv from the set's wheels. The host uses its own
 // Python of the given version, such as "3.12". A host that has none is sent one. The flags are passed to "uv venv".
-func (w *Preparer) installSteps(venv, version string, flags ...string) {
-	w.addUV()
+func (prep *Preparer) installSteps(venv, version string, flags ...string) {
+	prep.addUV()
 
 	interpreter, lacks := version, "Python "+version
-	if slices.Contains(w.Lacks, lacks) {
+	if slices.Contains(prep.Lacks, lacks) {
 		const home = install.Tree + "/python"
 		interpreter, lacks = home+"/bin/python"+version, ""
-		w.Later(source.Size{Unsized: 1}, func() error {
-			if err := w.addInterpreter(version, home); err != nil {
+		prep.Later(source.Size{Unsized: 1}, func() error {
+			if err := prep.addInterpreter(version, home); err != nil {
 				return hint.Errorf(fmt.Errorf("a host has no Python %s, and downloading one for it failed: %w", version, err),
 					"to take Python and its packages from conda, add --packages none --with python=VERSION --with PACKAGE; or %s", source.SetupHint)
 			}
@@ -325,54 +325,54 @@ func (w *Preparer) installSteps(venv, version string, flags ...string) {
 		})
 	}
 
-	w.AddSteps(install.Step{Argv: []string{"./uv", "--version"}, Env: offline}) // a uv that does not start says nothing about Python
-	w.AddSteps(install.Step{Argv: append([]string{"./uv", "venv", "--no-project", "--python", interpreter, venv}, flags...), Env: offline, Lacks: lacks},
+	prep.AddSteps(install.Step{Argv: []string{"./uv", "--version"}, Env: offline}) // a uv that does not start says nothing about Python
+	prep.AddSteps(install.Step{Argv: append([]string{"./uv", "venv", "--no-project", "--python", interpreter, venv}, flags...), Env: offline, Lacks: lacks},
 		install.Step{Argv: []string{"./uv", "pip", "sync", "--preview-features", "pylock", "--python", venv, "--compile-bytecode", "--link-mode", "hardlink", "pylock.toml"}, Env: offline})
 }
 
 // addInterpreter adds a version of Python to the set, and extends the recipe to install it in the directory home.
 // It prefers uv's standalone build, which is smaller and needs no other tool. That build is on GitHub, which some
 // networks block, so it falls back to the conda package.
-func (w *Preparer) addInterpreter(version, home string) error {
-	dir, standaloneErr := w.standalone(version)
+func (prep *Preparer) addInterpreter(version, home string) error {
+	dir, standaloneErr := prep.standalone(version)
 	if standaloneErr == nil {
-		w.Add(dir, "python")
-		w.AddSteps(install.Step{Argv: []string{"cp", "-R", "python", home}})
+		prep.Add(dir, "python")
+		prep.AddSteps(install.Step{Argv: []string{"cp", "-R", "python", home}})
 		return nil
 	}
 	if err := noPythonDownloads().Check("Python"); err != nil {
 		return err
 	}
-	list, err := w.conda.SolveTool(conda.Request{Specs: []string{"python=" + version}})
+	list, err := prep.conda.SolveTool(conda.Request{Specs: []string{"python=" + version}})
 	if err != nil {
 		return errors.Join(standaloneErr, err)
 	}
-	return w.conda.Install(list, home)
+	return prep.conda.Install(list, home)
 }
 
 // standalone runs uv to download a Python that runs on any host of the platform, and returns its
 // directory. If the user forbids such downloads, it returns only a Python that is in the cache.
-func (w *Preparer) standalone(version string) (string, error) {
-	if !w.Host.IsLinux() {
-		return "", fmt.Errorf("no standalone Python %s exists for %v", version, w.Host)
+func (prep *Preparer) standalone(version string) (string, error) {
+	if !prep.Host.IsLinux() {
+		return "", fmt.Errorf("no standalone Python %s exists for %v", version, prep.Host)
 	}
 
 	libc := "gnu"
-	if w.Host.Family == "musllinux" {
+	if prep.Host.Family == "musllinux" {
 		libc = "musl"
 	}
-	dir := w.Cache.Tool("python")
-	name := fmt.Sprintf("cpython-%s-linux-%s-%s", version, w.Host.Machine, libc)
+	dir := prep.Cache.Tool("python")
+	name := fmt.Sprintf("cpython-%s-linux-%s-%s", version, prep.Host.Machine, libc)
 
 	if noPythonDownloads() == "" {
-		w.Report("downloading Python " + version)
-		fetcher := w.uv.forUser().with("UV_PYTHON_DOWNLOADS=manual", "UV_HTTP_RETRIES=0")
-		if _, err := fetcher.run(w.Ctx, w.Scratch, "python", "install", "--no-bin", "--install-dir", dir, name); err != nil {
+		prep.Report("downloading Python " + version)
+		fetcher := prep.uv.forUser().with("UV_PYTHON_DOWNLOADS=manual", "UV_HTTP_RETRIES=0")
+		if _, err := fetcher.run(prep.Ctx, prep.Scratch, "python", "install", "--no-bin", "--install-dir", dir, name); err != nil {
 			return "", err
 		}
 	}
 
-	found, _ := filepath.Glob(filepath.Join(dir, fmt.Sprintf("cpython-%s.*-linux-%s-%s", version, w.Host.Machine, libc)))
+	found, _ := filepath.Glob(filepath.Join(dir, fmt.Sprintf("cpython-%s.*-linux-%s-%s", version, prep.Host.Machine, libc)))
 	if len(found) == 0 {
 		return "", fmt.Errorf("uv has not installed %s", name)
 	}

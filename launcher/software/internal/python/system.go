@@ -29,12 +29,12 @@ type interpreter struct {
 var describeScript string
 
 // describePython runs the Python at the path program to describe it. The result is empty if that fails.
-func (o *Finder) describePython(program string, modules []string) (found interpreter) {
+func (finder *Finder) describePython(program string, modules []string) (found interpreter) {
 	args := append([]string{"-B", "-c", describeScript}, modules...)
-	if o.Untrusted.IsSet() {
+	if finder.Untrusted.IsSet() {
 		args = append([]string{"-E"}, args...) // PYTHONPATH may name the project
 	}
-	out, err := o.Tools.Query(context.Background(), o.Dir, program, args...)
+	out, err := finder.Tools.Query(context.Background(), finder.Dir, program, args...)
 	if err != nil || json.Unmarshal([]byte(out), &found) != nil {
 		return interpreter{}
 	}
@@ -42,29 +42,29 @@ func (o *Finder) describePython(program string, modules []string) (found interpr
 }
 
 // systemPython describes the Python that the command would use on this machine without any environment.
-func (o *Finder) systemPython() *interpreter {
-	if o.system == nil {
-		program, _ := o.pythonInterpreter()
-		found := o.describePython(program, nil)
-		o.system = &found
+func (finder *Finder) systemPython() *interpreter {
+	if finder.system == nil {
+		program, _ := finder.pythonInterpreter()
+		found := finder.describePython(program, nil)
+		finder.system = &found
 	}
-	return o.system
+	return finder.system
 }
 
 // WarnAboutSystemPackages warns if the command imports packages that are installed outside of any environment.
 // Such packages are not sent, because the same Python also holds the packages of the operating system.
-func (o *Finder) WarnAboutSystemPackages() {
-	if !o.HasOtherMachines() || len(o.With) > 0 || !o.IsUsed() {
+func (finder *Finder) WarnAboutSystemPackages() {
+	if !finder.HasOtherMachines() || len(finder.With) > 0 || !finder.IsUsed() {
 		return
 	}
-	modules, _ := o.importedModules()
+	modules, _ := finder.importedModules()
 	if len(modules) == 0 {
 		return
 	}
-	program, _ := o.pythonInterpreter()
-	if installed := o.describePython(program, modules).Installed; len(installed) > 0 {
+	program, _ := finder.pythonInterpreter()
+	if installed := finder.describePython(program, modules).Installed; len(installed) > 0 {
 		text := fmt.Sprintf("the packages of %s are not sent, so other machines use their own version of %s, if they have one", program, format.SomeOf(installed))
-		o.Warn(hint.Add(text, "list the packages in requirements.txt, or install them in an environment: python3 -m venv .venv"))
+		finder.Warn(hint.Add(text, "list the packages in requirements.txt, or install them in an environment: python3 -m venv .venv"))
 	}
 }
 
@@ -86,20 +86,20 @@ func importsOf(code string) (modules []string) {
 
 // importedModules returns the modules from outside the project that the command's Python scripts import, directly
 // or through the modules beside them. It also returns the paths of the project's compiled modules that they may import.
-func (o *Finder) importedModules() (modules, compiled []string) {
+func (finder *Finder) importedModules() (modules, compiled []string) {
 	type code struct{ text, dir string }
-	queue := []code{{o.Calls.Text(), o.Dir}}
+	queue := []code{{finder.Calls.Text(), finder.Dir}}
 	seen := make(map[string]bool)
 	read := func(files []string, dir string) {
 		for _, file := range files {
 			if !seen[file] {
 				seen[file] = true
-				queue = append(queue, code{o.ReadScript(file), dir})
+				queue = append(queue, code{finder.ReadScript(file), dir})
 			}
 		}
 	}
 
-	for _, call := range o.Calls {
+	for _, call := range finder.Calls {
 		if !slices.ContainsFunc(call.Words, source.Python.HasWord) || call.Plain {
 			continue
 		}
@@ -130,13 +130,13 @@ func (o *Finder) importedModules() (modules, compiled []string) {
 		}
 	}
 
-	compiled = slices.DeleteFunc(compiled, func(file string) bool { return !o.Untrusted.MayRead(file) })
+	compiled = slices.DeleteFunc(compiled, func(file string) bool { return !finder.Untrusted.MayRead(file) })
 	return slices.Sorted(maps.Keys(outside)), slices.Compact(slices.Sorted(slices.Values(compiled)))
 }
 
 // warnAboutOtherVersions warns if a list gives workers other versions than the command would use on this
 // machine, where it runs without an environment.
-func (w *Preparer) warnAboutOtherVersions(list []LockedPackage, installed map[string]string) {
+func (prep *Preparer) warnAboutOtherVersions(list []LockedPackage, installed map[string]string) {
 	var differences []string
 	for _, p := range list {
 		if here := installed[p.Name]; here != "" && p.Version != "" && here != p.Version {
@@ -144,8 +144,8 @@ func (w *Preparer) warnAboutOtherVersions(list []LockedPackage, installed map[st
 		}
 	}
 	if len(differences) > 0 {
-		text := fmt.Sprintf("%s gives workers other versions than your Python has: %s", w.From, format.SomeOf(differences))
-		w.Warn(hint.Add(text, "to choose the versions, install them in an environment and activate it: python3 -m venv .venv"))
+		text := fmt.Sprintf("%s gives workers other versions than your Python has: %s", prep.From, format.SomeOf(differences))
+		prep.Warn(hint.Add(text, "to choose the versions, install them in an environment and activate it: python3 -m venv .venv"))
 	}
 }
 
@@ -155,13 +155,13 @@ func usesSystemPackages(dir string) bool {
 }
 
 // warnAboutBasePackages warns about the packages that a virtual environment takes from its base Python.
-func (w *Preparer) warnAboutBasePackages(env *pydist.Env) {
-	base := pydist.Versions(w.o.describePython(filepath.Join(BinOf(env.Prefix), "python"), nil).Dirs)
+func (prep *Preparer) warnAboutBasePackages(env *pydist.Env) {
+	base := pydist.Versions(prep.o.describePython(filepath.Join(BinOf(env.Prefix), "python"), nil).Dirs)
 	maps.DeleteFunc(base, func(name, _ string) bool { return env.Named(name) != nil })
 	if len(base) > 0 {
 		text := fmt.Sprintf("the virtual environment %s also uses the packages of its base Python, which are not sent: %s; other machines use their own, if they have them",
 			filepath.Base(env.Prefix), format.SomeOf(slices.Sorted(maps.Keys(base))))
-		w.Warn(hint.Add(text, "to send a package, run pip install --ignore-installed NAME in the environment"))
+		prep.Warn(hint.Add(text, "to send a package, run pip install --ignore-installed NAME in the environment"))
 	}
 }
 
@@ -172,16 +172,16 @@ var (
 )
 
 // settingsOf returns the text of the pyvenv.cfg in dir, or "" if that is not a virtual environment that may be read.
-func (o *Finder) settingsOf(dir string) string {
-	if !isVirtualEnvironment(dir) || o.CheckEnvironment(dir) != nil {
+func (finder *Finder) settingsOf(dir string) string {
+	if !isVirtualEnvironment(dir) || finder.CheckEnvironment(dir) != nil {
 		return ""
 	}
 	return localfs.ReadScript(filepath.Join(dir, "pyvenv.cfg"))
 }
 
 // SharedBase returns the directory of the base Python whose packages a virtual environment also has, or "".
-func (o *Finder) SharedBase(dir string) string {
-	cfg := o.settingsOf(dir)
+func (finder *Finder) SharedBase(dir string) string {
+	cfg := finder.settingsOf(dir)
 	if home := pythonHome.FindStringSubmatch(cfg); home != nil && seesBasePackages.MatchString(cfg) {
 		return filepath.Dir(home[1])
 	}

@@ -211,27 +211,27 @@ func unpackUV(wheel, to string) error {
 }
 
 // uvFor returns the path of a uv that runs on the platform.
-func (w *Preparer) uvFor() (string, error) {
-	if platform.Local() == w.Host && isProgram(w.uv.path) {
-		return w.uv.path, nil
+func (prep *Preparer) uvFor() (string, error) {
+	if platform.Local() == prep.Host && isProgram(prep.uv.path) {
+		return prep.uv.path, nil
 	}
-	on := w.Host
+	on := prep.Host
 	if on.IsLinux() {
 		on = platform.Platform{Family: "musllinux", Major: 1, Minor: 2, Machine: on.Machine} // this build is statically linked, and runs on any Linux
 	}
 
-	path := w.Cache.Tool("uv-" + uvPlatform(on))
+	path := prep.Cache.Tool("uv-" + uvPlatform(on))
 	if localfs.IsFile(path) {
 		return path, nil
 	}
 
-	list, err := w.tempList([]string{"uv"})
+	list, err := prep.tempList([]string{"uv"})
 	if err != nil {
 		return "", err
 	}
 	defer os.Remove(list)
 
-	data, err := w.uv.forUser().run(w.Ctx, w.Scratch, "pip", "compile", "--python-platform", uvPlatform(on), "--only-binary", ":all:", "--format", "pylock.toml", list)
+	data, err := prep.uv.forUser().run(prep.Ctx, prep.Scratch, "pip", "compile", "--python-platform", uvPlatform(on), "--only-binary", ":all:", "--format", "pylock.toml", list)
 	if err != nil {
 		return "", err
 	}
@@ -245,13 +245,13 @@ func (w *Preparer) uvFor() (string, error) {
 		if !ok {
 			continue
 		}
-		file, err := w.Fetch(w.access, wheel)
+		file, err := prep.Fetch(prep.access, wheel)
 		if err != nil {
 			return "", err
 		}
 		return path, unpackUV(file, path)
 	}
-	return "", fmt.Errorf("no build of uv exists for %v", w.Host)
+	return "", fmt.Errorf("no build of uv exists for %v", prep.Host)
 }
 
 // isProgram reports whether a file is a native executable rather than a wrapper script.
@@ -267,10 +267,10 @@ func isProgram(path string) bool {
 }
 
 // addUV adds a uv for the host to the set.
-func (w *Preparer) addUV() {
-	w.Later(source.Size{}, func() error {
-		path, err := w.uvFor()
-		w.Add(path, "uv")
+func (prep *Preparer) addUV() {
+	prep.Later(source.Size{}, func() error {
+		path, err := prep.uvFor()
+		prep.Add(path, "uv")
 		return err
 	})
 }

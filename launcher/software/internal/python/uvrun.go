@@ -45,17 +45,17 @@ func uvVariable(flag string) string {
 
 // readUV returns the settings of the calls of uv in the command and its scripts, including those from environment
 // variables. It returns an error if the calls use several projects.
-func (o *Finder) readUV() (uvRun, error) {
-	text := sync.OnceValue(o.Calls.Text)
+func (finder *Finder) readUV() (uvRun, error) {
+	text := sync.OnceValue(finder.Calls.Text)
 	isSet := func(flag string) bool {
 		name := uvVariable(flag)
 		return slices.ContainsFunc([]string{"1", "true"}, func(value string) bool {
-			return strings.EqualFold(o.Getenv(name), value) || strings.Contains(text(), name+"="+value)
+			return strings.EqualFold(finder.Getenv(name), value) || strings.Contains(text(), name+"="+value)
 		})
 	}
 
 	var all uvRun
-	for _, call := range o.Calls {
+	for _, call := range finder.Calls {
 		u := readUVCall(call)
 		if !u.Is {
 			continue
@@ -64,14 +64,14 @@ func (o *Finder) readUV() (uvRun, error) {
 		if strings.Contains(u.Dir, "{") && !localfs.IsDir(localfs.Absolute(call.Dirs[0], u.Dir)) {
 			return all, hint.Errorf(fmt.Errorf("uv's project %s differs from task to task, but all tasks get the same packages", u.Dir), oneProjectHint)
 		}
-		u.Dir = localfs.Absolute(call.Dirs[0], cmp.Or(u.Dir, o.Getenv("UV_PROJECT")))
+		u.Dir = localfs.Absolute(call.Dirs[0], cmp.Or(u.Dir, finder.Getenv("UV_PROJECT")))
 
-		err := o.merge(&all, u)
+		err := finder.merge(&all, u)
 		if err != nil && !call.Conditional {
 			return all, err
 		}
 		if err != nil {
-			o.Warn(err.Error())
+			finder.Warn(err.Error())
 		}
 	}
 	if !all.Is {
@@ -87,7 +87,7 @@ func (o *Finder) readUV() (uvRun, error) {
 	}
 	add(&all.Modes, "--frozen", "--locked", "--no-sync", "--isolated", "--no-editable")
 	add(&all.Select, "--no-dev", "--no-default-groups")
-	all.Python = cmp.Or(all.Python, pydist.MinorVersion(o.Getenv("UV_PYTHON")))
+	all.Python = cmp.Or(all.Python, pydist.MinorVersion(finder.Getenv("UV_PYTHON")))
 	return all, nil
 }
 
@@ -176,7 +176,7 @@ func readUVCall(call command.Call) (u uvRun) {
 // merge adds the settings of a later call to u. A call that runs a tool, or ignores the project, counts only if
 // there is no other call. Merge returns an error if the calls use different projects, because workers get one
 // environment for all calls.
-func (o *Finder) merge(u *uvRun, next uvRun) error {
+func (finder *Finder) merge(u *uvRun, next uvRun) error {
 	switch {
 	case !u.Is || u.Tool || u.NoProject:
 		*u = next
@@ -185,7 +185,7 @@ func (o *Finder) merge(u *uvRun, next uvRun) error {
 		return nil
 	}
 
-	first, second := o.uvWorkspaceOf(u.Dir), o.uvWorkspaceOf(next.Dir)
+	first, second := finder.uvWorkspaceOf(u.Dir), finder.uvWorkspaceOf(next.Dir)
 	if first != second && second != "" && !next.NoProject {
 		err := fmt.Errorf("the command runs uv in %s and in %s, but workers get the packages of only the first", cmp.Or(first, u.Dir), second)
 		return hint.Errorf(err, oneProjectHint)
@@ -202,12 +202,12 @@ func (o *Finder) merge(u *uvRun, next uvRun) error {
 }
 
 // uvWorkspaceOf returns the directory of the workspace or project that uv finds from dir, or "" if there is none.
-func (o *Finder) uvWorkspaceOf(dir string) string {
+func (finder *Finder) uvWorkspaceOf(dir string) string {
 	file := nearestAbove(dir, "pyproject.toml")
 	if file == "" {
 		return ""
 	}
-	return filepath.Dir(cmp.Or(o.lockFileOf(filepath.Dir(file)), file))
+	return filepath.Dir(cmp.Or(finder.lockFileOf(filepath.Dir(file)), file))
 }
 
 // splitRequirements splits a comma-separated list of requirements. For example, "a[x,y]>=1,<2,b" has two.

@@ -35,8 +35,8 @@ type wheelSet struct {
 
 // newWheelSet returns an empty set of wheels for a version of Python. The caller adds wheels and the steps that
 // install them, and then calls [wheelSet.finish].
-func (w *Preparer) newWheelSet(version string) *wheelSet {
-	return &wheelSet{Preparer: w, version: version, changed: make(map[string]string)}
+func (prep *Preparer) newWheelSet(version string) *wheelSet {
+	return &wheelSet{Preparer: prep, version: version, changed: make(map[string]string)}
 }
 
 // resolve calls add, which resolves versions with uv. If that may run the build backend of a package, it leaves the

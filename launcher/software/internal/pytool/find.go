@@ -49,9 +49,9 @@ type toolRun struct {
 }
 
 // readToolRun returns the command's use of "poetry run" or the like, or nil if there is none.
-func (o *Finder) readToolRun() (run *toolRun, _ error) {
+func (f *Finder) readToolRun() (run *toolRun, _ error) {
 	var installCall *Call
-	for _, c := range o.Calls {
+	for _, c := range f.Calls {
 		call := ReadCall(c.Dirs[0], c.Command(IsTool))
 		if call != nil && call.Installs() && !c.Conditional {
 			installCall = call
@@ -60,12 +60,12 @@ func (o *Finder) readToolRun() (run *toolRun, _ error) {
 			continue
 		}
 
-		next, err := o.toolRunOf(call, run)
+		next, err := f.toolRunOf(call, run)
 		switch {
 		case err == nil:
 			run = next
 		case c.Conditional:
-			o.Warn(err.Error())
+			f.Warn(err.Error())
 		default:
 			return nil, err
 		}
@@ -78,13 +78,13 @@ func (o *Finder) readToolRun() (run *toolRun, _ error) {
 }
 
 // toolRunOf returns the project of a call of "run". The result for the previous call may be nil.
-func (o *Finder) toolRunOf(call *Call, previous *toolRun) (*toolRun, error) {
-	file := o.NearestTo(call.Dir, call.Tool.Manifest)
+func (f *Finder) toolRunOf(call *Call, previous *toolRun) (*toolRun, error) {
+	file := f.NearestTo(call.Dir, call.Tool.Manifest)
 	if file == "" {
 		return nil, hint.Errorf(fmt.Errorf("%s run: the project has no %s in %s", call.Tool.Name, call.Tool.Manifest, call.Dir),
 			"add --dir DIR, with the directory that contains %s", call.Tool.Manifest)
 	}
-	run, err := o.newToolRun(call.Tool, filepath.Dir(file))
+	run, err := f.newToolRun(call.Tool, filepath.Dir(file))
 	if err != nil {
 		return nil, err
 	}
@@ -100,8 +100,8 @@ func (o *Finder) toolRunOf(call *Call, previous *toolRun) (*toolRun, error) {
 	return run, nil
 }
 
-func (o *Finder) newToolRun(t *Tool, dir string) (*toolRun, error) {
-	manifest, err := o.ReadText(filepath.Join(dir, t.Manifest))
+func (f *Finder) newToolRun(t *Tool, dir string) (*toolRun, error) {
+	manifest, err := f.ReadText(filepath.Join(dir, t.Manifest))
 	if errors.Is(err, fs.ErrNotExist) {
 		err = nil
 	}
@@ -109,7 +109,7 @@ func (o *Finder) newToolRun(t *Tool, dir string) (*toolRun, error) {
 }
 
 // exported returns the source for a tool's lock file, with the groups that the command would install.
-func (o *Finder) exported(run *toolRun, file string) source.Source {
+func (f *Finder) exported(run *toolRun, file string) source.Source {
 	var args []string
 	if run.install != nil {
 		args = run.install.Args
@@ -118,62 +118,62 @@ func (o *Finder) exported(run *toolRun, file string) source.Source {
 	e := run.export(run.manifest, args)
 	e.Program = run.Name
 	e.Manifest = filepath.Join(run.dir, run.Manifest)
-	return o.python.Exported(file, e)
+	return f.python.Exported(file, e)
 }
 
 // Called returns the source for a command that uses a tool, or nil for another command. The tool's
 // environment decides. The lock file decides if that environment is missing or empty, or if the command itself
 // installs the packages.
-func (o *Finder) Called() (source.Source, error) {
-	run := o.run
+func (f *Finder) Called() (source.Source, error) {
+	run := f.run
 	if run == nil {
 		return nil, nil
 	}
 	if run.Name == "pipenv" && localfs.IsFile(filepath.Join(run.dir, ".env")) {
-		o.Warn(hint.Add("workers do not get the variables that pipenv run reads from .env", "run pipenv run zorilla run --env NAME PROGRAM"))
+		f.Warn(hint.Add("workers do not get the variables that pipenv run reads from .env", "run pipenv run zorilla run --env NAME PROGRAM"))
 	}
 
 	lockFile := filepath.Join(run.dir, run.LockFile)
 	if run.install != nil && localfs.IsFile(lockFile) {
-		return o.exported(run, lockFile), nil
+		return f.exported(run, lockFile), nil
 	}
 
-	lock, _ := o.ReadText(lockFile) // a missing file lists no packages
-	prefix, err := o.environmentOf(run)
+	lock, _ := f.ReadText(lockFile) // a missing file lists no packages
+	prefix, err := f.environmentOf(run)
 	switch {
 	case err != nil:
 		return nil, err
 	case prefix != "" && localfs.IsDir(filepath.Join(prefix, "conda-meta")):
-		return o.conda.Environment(prefix), nil
+		return f.conda.Environment(prefix), nil
 	case prefix != "" && (hasPackages(prefix) || !listsPackages.MatchString(string(lock))):
-		return o.python.VirtualEnvironment(prefix), nil
+		return f.python.VirtualEnvironment(prefix), nil
 	case localfs.IsFile(lockFile):
-		return o.exported(run, lockFile), nil
+		return f.exported(run, lockFile), nil
 	}
 	return nil, hint.Errorf(fmt.Errorf("%s run: the project in %s has neither an environment nor a lock file", run.Name, run.dir), "run %s", run.Install)
 }
 
 // environmentOf returns the directory of the environment that a tool would use, or "" if there is none.
-func (o *Finder) environmentOf(run *toolRun) (string, error) {
+func (f *Finder) environmentOf(run *toolRun) (string, error) {
 	prefix, err := "", exec.ErrNotFound
-	if !o.Untrusted.IsSet() { // in a sandbox, the tool would not find the user's environments
+	if !f.Untrusted.IsSet() { // in a sandbox, the tool would not find the user's environments
 		prefix, err = run.Environment(context.Background(), run.dir)
 	}
 	if _, failed := errors.AsType[*tool.Error](err); failed {
 		text := fmt.Sprintf("the project's environment was not found, so it is not sent: %v", err)
-		o.Warn(hint.Add(text, "if the project has one, try again, or run "+run.Name+" run zorilla run PROGRAM"))
+		f.Warn(hint.Add(text, "if the project has one, try again, or run "+run.Name+" run zorilla run PROGRAM"))
 		return "", nil
 	}
 
 	candidates := []string{prefix}
 	if errors.Is(err, exec.ErrNotFound) { // all tools use these by default
-		candidates = []string{o.Getenv("VIRTUAL_ENV"), filepath.Join(run.dir, ".venv")}
+		candidates = []string{f.Getenv("VIRTUAL_ENV"), filepath.Join(run.dir, ".venv")}
 	} else if err != nil {
 		return "", err
 	}
 	for _, dir := range candidates {
 		if dir != "" && envdir.IsPrefix(envdir.Entries(dir)) {
-			return dir, o.CheckEnvironment(dir)
+			return dir, f.CheckEnvironment(dir)
 		}
 	}
 	return "", nil
@@ -193,21 +193,21 @@ var listsPackages = lazyregexp.New(`\[\[package\]\]|"(version|git|path|file)":`)
 
 // LockFile returns the source for a tool's lock file that the user named or the project has. Any program
 // other than Python may call the tool in ways that [Finder.readToolRun] does not find, so it is assumed to do so.
-func (o *Finder) LockFile(file string) (source.Source, error) {
+func (f *Finder) LockFile(file string) (source.Source, error) {
 	t := ForLockFile(filepath.Base(file))
 	if t == nil {
 		return nil, nil
 	}
 
-	run, err := o.newToolRun(t, filepath.Dir(file))
+	run, err := f.newToolRun(t, filepath.Dir(file))
 	if err != nil {
 		return nil, err
 	}
-	if o.Choice == "" && !source.Python.HasWord(o.Command[0]) {
-		o.run = run
-		return o.Called()
+	if f.Choice == "" && !source.Python.HasWord(f.Command[0]) {
+		f.run = run
+		return f.Called()
 	}
-	return o.exported(run, file), nil
+	return f.exported(run, file), nil
 }
 
 // A standInSource adds the script of [Tool.StandIn] to the packages of another source.
@@ -219,11 +219,11 @@ type standInSource struct {
 }
 
 // WithStandIn returns s, extended by the script that replaces the command's tool, if the command has one.
-func (o *Finder) WithStandIn(s source.Source) source.Source {
-	if _, isPixi := s.(*pixi.Environment); o.run == nil || s == nil || isPixi { // a pixi environment has the real tool
+func (f *Finder) WithStandIn(s source.Source) source.Source {
+	if _, isPixi := s.(*pixi.Environment); f.run == nil || s == nil || isPixi { // a pixi environment has the real tool
 		return s
 	}
-	return &standInSource{Source: s, o: o, name: o.run.Name, script: o.run.StandIn(o.run.manifest)}
+	return &standInSource{Source: s, o: f, name: f.run.Name, script: f.run.StandIn(f.run.manifest)}
 }
 
 // Identify implements [source.Source].

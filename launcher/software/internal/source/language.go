@@ -22,16 +22,16 @@ type Invocation struct {
 }
 
 // InvocationsOf returns the simple commands that run the interpreter of a language.
-func (o *Query) InvocationsOf(l language) (list []Invocation) {
-	for _, call := range o.Calls {
+func (q *Query) InvocationsOf(l language) (list []Invocation) {
+	for _, call := range q.Calls {
 		i := slices.IndexFunc(call.Words, l.HasProgram)
 		if i < 0 || !call.Starts(i) || call.Plain {
 			continue
 		}
 
 		dir := call.Dirs[0]
-		if !disk.IsInside(o.Root, dir) { // workers do not get that directory
-			dir = o.Dir
+		if !disk.IsInside(q.Root, dir) { // workers do not get that directory
+			dir = q.Dir
 		}
 		list = append(list, Invocation{Dir: dir, Program: call.Words[i], Args: call.Words[i+1:]})
 	}
@@ -39,12 +39,12 @@ func (o *Query) InvocationsOf(l language) (list []Invocation) {
 }
 
 // Code returns the text of a call's arguments, and of the files with the given extension that they name.
-func (o *Query) Code(call Invocation, extension string) string {
+func (q *Query) Code(call Invocation, extension string) string {
 	var text strings.Builder
 	for _, word := range call.Args {
 		text.WriteString(word + "\n")
 		if strings.EqualFold(filepath.Ext(word), extension) {
-			text.WriteString(o.ReadScript(localfs.Absolute(call.Dir, word)) + "\n")
+			text.WriteString(q.ReadScript(localfs.Absolute(call.Dir, word)) + "\n")
 		}
 	}
 	return text.String()
@@ -53,24 +53,24 @@ func (o *Query) Code(call Invocation, extension string) string {
 // LookPath returns the path of a program on this machine, or "". The project's conda environment comes before
 // the PATH. If the program is in that environment, prefix is the environment's directory. The path is empty if
 // this process must not run the program.
-func (o *Query) LookPath(program string) (path, prefix string) {
-	path, prefix = o.locate(program)
-	if o.Tools.Project != nil && !o.Tools.Project.IsUsers(path) {
+func (q *Query) LookPath(program string) (path, prefix string) {
+	path, prefix = q.locate(program)
+	if q.Tools.Project != nil && !q.Tools.Project.IsUsers(path) {
 		return "", prefix
 	}
 	return path, prefix
 }
 
 // locate implements [Query.LookPath] for a trusted project.
-func (o *Query) locate(program string) (path, prefix string) {
+func (q *Query) locate(program string) (path, prefix string) {
 	path, _ = exec.LookPath(filepath.Base(program)) // the path is empty if the program is missing
-	named := filepath.Base(program) != program && localfs.IsFile(localfs.Absolute(o.Dir, program))
+	named := filepath.Base(program) != program && localfs.IsFile(localfs.Absolute(q.Dir, program))
 	if named {
-		path = localfs.Absolute(o.Dir, program)
+		path = localfs.Absolute(q.Dir, program)
 	}
 
-	s, ok := o.Project.(Installed)
-	if !ok || !o.HasCondaProject() {
+	s, ok := q.Project.(Installed)
+	if !ok || !q.HasCondaProject() {
 		return path, ""
 	}
 	in, err := s.Installed()
@@ -145,31 +145,31 @@ func StartedPrograms(calls command.Calls) (words []string) {
 // MayNeedInstallation reports whether the packages that a file of the project lists are installed even without
 // evidence of their use. If the command runs only on this machine and finds all its programs here, it runs as it
 // would without Zorilla.
-func (o *Query) MayNeedInstallation() bool {
-	if o.Choice != "" || !o.Calls.NeedPackages() {
+func (q *Query) MayNeedInstallation() bool {
+	if q.Choice != "" || !q.Calls.NeedPackages() {
 		return false
 	}
 
-	needy := slices.DeleteFunc(slices.Clone(o.Calls), func(call command.Call) bool { return call.Plain })
-	return o.HasOtherMachines() || slices.ContainsFunc(needy, func(call command.Call) bool { return o.IsMissing(call.Words[0]) })
+	needy := slices.DeleteFunc(slices.Clone(q.Calls), func(call command.Call) bool { return call.Plain })
+	return q.HasOtherMachines() || slices.ContainsFunc(needy, func(call command.Call) bool { return q.IsMissing(call.Words[0]) })
 }
 
 // IsMissing reports whether this machine lacks a program, or the shell computes its name.
-func (o *Query) IsMissing(program string) bool {
+func (q *Query) IsMissing(program string) bool {
 	isBuiltin := program == "source" || program == "." || program == "exec"
-	isName := !strings.Contains(program, "/") && !localfs.IsFile(localfs.Absolute(o.Dir, program))
+	isName := !strings.Contains(program, "/") && !localfs.IsFile(localfs.Absolute(q.Dir, program))
 	if isBuiltin || !isName {
 		return false
 	}
-	return program == "" || o.ProgramPath(program) == ""
+	return program == "" || q.ProgramPath(program) == ""
 }
 
 // WithDoubt adds a hint to an error about packages, if the command shows no sign of needing them.
-func (o *Query) WithDoubt(err error) error {
-	isUsed := func(l language) bool { return l.IsUsedBy(o.Calls) }
-	isEvident := slices.ContainsFunc([]language{Python, JavaScript, R, Julia}, isUsed) || slices.ContainsFunc(o.Calls.Programs(), command.IsEnvironmentTool)
-	chosen := o.Choice != "" || len(o.With) > 0
-	if isEvident || chosen || !o.Calls.NeedPackages() {
+func (q *Query) WithDoubt(err error) error {
+	isUsed := func(l language) bool { return l.IsUsedBy(q.Calls) }
+	isEvident := slices.ContainsFunc([]language{Python, JavaScript, R, Julia}, isUsed) || slices.ContainsFunc(q.Calls.Programs(), command.IsEnvironmentTool)
+	chosen := q.Choice != "" || len(q.With) > 0
+	if isEvident || chosen || !q.Calls.NeedPackages() {
 		return err
 	}
 	return hint.Errorf(err, "if the command needs none of these packages, add --packages none")

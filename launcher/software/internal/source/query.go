@@ -93,8 +93,8 @@ type Site struct {
 }
 
 // HasLocalSite reports whether the job may run on this machine.
-func (o *Query) HasLocalSite() bool {
-	return slices.ContainsFunc(o.Sites, func(s Site) bool { return s.Local })
+func (q *Query) HasLocalSite() bool {
+	return slices.ContainsFunc(q.Sites, func(s Site) bool { return s.Local })
 }
 
 // NewQuery returns the query for some options, with their defaults filled in.
@@ -119,25 +119,25 @@ func NewQuery(o Options) *Query {
 }
 
 // HasCondaProject reports whether the project's own environment may contain R or Julia.
-func (o *Query) HasCondaProject() bool {
-	return o.Project != nil && o.Project.Programs() == AnyProgram
+func (q *Query) HasCondaProject() bool {
+	return q.Project != nil && q.Project.Programs() == AnyProgram
 }
 
 // Chosen returns the file of --packages if isOwn reports true for its name, and "" otherwise.
-func (o *Query) Chosen(isOwn func(name string) bool) string {
-	if !isOwn(filepath.Base(o.Choice)) {
+func (q *Query) Chosen(isOwn func(name string) bool) string {
+	if !isOwn(filepath.Base(q.Choice)) {
 		return ""
 	}
-	return localfs.Absolute(o.Dir, o.Choice)
+	return localfs.Absolute(q.Dir, q.Choice)
 }
 
 // Nearest searches the command's directory, and its parents within the project, for a file with one of the
 // names. It returns the path of the first match, or "".
-func (o *Query) Nearest(names ...string) string { return o.NearestTo(o.Dir, names...) }
+func (q *Query) Nearest(names ...string) string { return q.NearestTo(q.Dir, names...) }
 
 // NearestTo is like [Query.Nearest], but starts in the directory start.
-func (o *Query) NearestTo(start string, names ...string) string {
-	for dir := range o.UpFrom(start) {
+func (q *Query) NearestTo(start string, names ...string) string {
+	for dir := range q.UpFrom(start) {
 		for _, name := range names {
 			if path := filepath.Join(dir, name); localfs.IsFile(path) {
 				return path
@@ -148,9 +148,9 @@ func (o *Query) NearestTo(start string, names ...string) string {
 }
 
 // UpFrom yields dir, followed by its parents within the project.
-func (o *Query) UpFrom(dir string) iter.Seq[string] {
+func (q *Query) UpFrom(dir string) iter.Seq[string] {
 	return func(yield func(string) bool) {
-		for yield(dir) && strings.HasPrefix(dir, o.Root+string(filepath.Separator)) {
+		for yield(dir) && strings.HasPrefix(dir, q.Root+string(filepath.Separator)) {
 			dir = filepath.Dir(dir)
 		}
 	}
@@ -158,38 +158,38 @@ func (o *Query) UpFrom(dir string) iter.Seq[string] {
 
 // InProject returns the slash-separated path of a file relative to the project's root, and reports whether
 // the file is inside the project.
-func (o *Query) InProject(path string) (string, bool) {
-	rel, ok := disk.RelInside(o.Root, path)
+func (q *Query) InProject(path string) (string, bool) {
+	rel, ok := disk.RelInside(q.Root, path)
 	return filepath.ToSlash(rel), ok
 }
 
 // Copied returns the directory that workers have a copy of, or "" if they have none.
-func (o *Query) Copied() string {
-	if o.RootNotSent {
+func (q *Query) Copied() string {
+	if q.RootNotSent {
 		return ""
 	}
-	return o.Root
+	return q.Root
 }
 
 // InCopy returns the slash-separated path of a local file in a worker's copy of the project, and reports whether
 // the file is in the project.
-func (o *Query) InCopy(file string) (rel string, ok bool) { return pydist.Below(o.Copied(), file) }
+func (q *Query) InCopy(file string) (rel string, ok bool) { return pydist.Below(q.Copied(), file) }
 
 // HasOtherMachines reports whether the job may run on another machine.
-func (o *Query) HasOtherMachines() bool {
-	return len(o.Sites) == 0 || slices.ContainsFunc(o.Sites, func(s Site) bool { return !s.Local })
+func (q *Query) HasOtherMachines() bool {
+	return len(q.Sites) == 0 || slices.ContainsFunc(q.Sites, func(s Site) bool { return !s.Local })
 }
 
 // StoreScript writes a script with the given file name to its own directory in the cache, and returns that
 // directory.
-func (o *Query) StoreScript(name string, script []byte) (string, error) {
-	return o.StoreScripts(name, map[string]string{name: string(script)})
+func (q *Query) StoreScript(name string, script []byte) (string, error) {
+	return q.StoreScripts(name, map[string]string{name: string(script)})
 }
 
 // StoreScripts is like [Query.StoreScript] for several files, whose keys are slash-separated paths. The name of the
 // directory starts with name.
-func (o *Query) StoreScripts(name string, files map[string]string) (string, error) {
-	c, err := cache.Open(o.Cache)
+func (q *Query) StoreScripts(name string, files map[string]string) (string, error) {
+	c, err := cache.Open(q.Cache)
 	if err != nil {
 		return "", err
 	}
@@ -222,11 +222,11 @@ func (o *Query) StoreScripts(name string, files map[string]string) (string, erro
 
 // TypedPrograms returns the programs and scripts that the command line names. If the user gave the command's
 // program by its path, the list omits the program's bare name.
-func (o *Query) TypedPrograms() []string {
-	onLine := slices.DeleteFunc(slices.Clone(o.Calls), func(call command.Call) bool { return call.Script != "" })
-	programs := slices.DeleteFunc(append([]string{o.Typed}, onLine.Programs()...), func(p string) bool { return p == "" })
+func (q *Query) TypedPrograms() []string {
+	onLine := slices.DeleteFunc(slices.Clone(q.Calls), func(call command.Call) bool { return call.Script != "" })
+	programs := slices.DeleteFunc(append([]string{q.Typed}, onLine.Programs()...), func(p string) bool { return p == "" })
 
-	name := o.Calls[0].Words[0]
+	name := q.Calls[0].Words[0]
 	if slices.ContainsFunc(programs, func(p string) bool { return p != name && filepath.Base(p) == name }) {
 		programs = slices.DeleteFunc(programs, func(p string) bool { return p == name })
 	}
@@ -234,19 +234,19 @@ func (o *Query) TypedPrograms() []string {
 }
 
 // ProgramPath returns the absolute path of a program of the command on this machine, or "" if it has none.
-func (o *Query) ProgramPath(program string) string {
+func (q *Query) ProgramPath(program string) string {
 	if rest, ok := strings.CutPrefix(program, "~/"); ok {
-		return filepath.Join(o.Home(), rest)
+		return filepath.Join(q.Home(), rest)
 	}
 	if filepath.Base(program) != program {
-		return localfs.Absolute(o.Dir, program)
+		return localfs.Absolute(q.Dir, program)
 	}
-	return o.SearchPath(program)
+	return q.SearchPath(program)
 }
 
 // SearchPath returns the path of the named program on the command's PATH, or "" if there is none.
-func (o *Query) SearchPath(name string) string {
-	return findProgram(filepath.SplitList(o.Getenv("PATH")), name)
+func (q *Query) SearchPath(name string) string {
+	return findProgram(filepath.SplitList(q.Getenv("PATH")), name)
 }
 
 // findProgram returns the absolute path of the named program in the first of dirs that has it, or "".
@@ -267,4 +267,4 @@ func findProgram(dirs []string, name string) string {
 }
 
 // Home returns the user's home directory, or "" if it is unknown.
-func (o *Query) Home() string { return cmp.Or(o.Getenv("HOME"), o.Getenv("USERPROFILE")) }
+func (q *Query) Home() string { return cmp.Or(q.Getenv("HOME"), q.Getenv("USERPROFILE")) }

@@ -26,8 +26,8 @@ const TrustHint = "if you trust the project, add --build; to run it without its 
 
 // CheckBuild returns an error if the project is untrusted. The action is one that would run the project's own code.
 // That code would have the network, which its workers do not have.
-func (o *Query) CheckBuild(action string) error {
-	if !o.Untrusted.IsSet() {
+func (q *Query) CheckBuild(action string) error {
+	if !q.Untrusted.IsSet() {
 		return nil
 	}
 	return hint.Errorf(fmt.Errorf("%s would run code of the project on this machine", action), TrustHint)
@@ -35,11 +35,11 @@ func (o *Query) CheckBuild(action string) error {
 
 // CheckRead returns an error if path exists, and an untrusted project must not make this process read it; see
 // [project.Boundary.MayRead].
-func (o *Query) CheckRead(path string) error {
-	if _, err := os.Stat(path); err != nil || o.Untrusted.MayRead(path) {
+func (q *Query) CheckRead(path string) error {
+	if _, err := os.Stat(path); err != nil || q.Untrusted.MayRead(path) {
 		return nil
 	}
-	if o.Untrusted.Leaves(path) {
+	if q.Untrusted.Leaves(path) {
 		return errLinkLeaves(path)
 	}
 	err := fmt.Errorf("%s is outside the project, so a sandbox does not get it", project.Real(path))
@@ -47,16 +47,16 @@ func (o *Query) CheckRead(path string) error {
 }
 
 // ReadText reads a text file that passes [Query.CheckRead].
-func (o *Query) ReadText(path string) ([]byte, error) {
-	if err := o.CheckRead(path); err != nil {
+func (q *Query) ReadText(path string) ([]byte, error) {
+	if err := q.CheckRead(path); err != nil {
 		return nil, err
 	}
 	return localfs.ReadText(path)
 }
 
 // ReadScript is like [Query.ReadText] for an optional small file. It returns "" if the file cannot be read.
-func (o *Query) ReadScript(path string) string {
-	if !o.Untrusted.MayRead(path) {
+func (q *Query) ReadScript(path string) string {
+	if !q.Untrusted.MayRead(path) {
 		return ""
 	}
 	return localfs.ReadScript(path)
@@ -116,8 +116,8 @@ func (p *Plan) Explain(err error) error {
 
 // IsUsersEnvironment reports whether the user has chosen the environment in the directory prefix, by activating it
 // or by putting it on the PATH. For a trusted project, that holds for every environment.
-func (o *Query) IsUsersEnvironment(prefix string) bool {
-	return o.Tools.Project == nil || o.Tools.Project.IsUsers(filepath.Join(prefix, "bin", "python"))
+func (q *Query) IsUsersEnvironment(prefix string) bool {
+	return q.Tools.Project == nil || q.Tools.Project.IsUsers(filepath.Join(prefix, "bin", "python"))
 }
 
 // CheckEnvironment returns an error if an untrusted project has chosen an environment that it must not get. After
@@ -126,27 +126,27 @@ func (o *Query) IsUsersEnvironment(prefix string) bool {
 // The environment must pass [Query.CheckRead], unless it is a conda environment or [Options.Prefix]. Its links must
 // stay in the project, or else in the environment. Hosts would get their targets, and a sandbox on this machine would
 // contain them.
-func (o *Query) CheckEnvironment(dir string) error {
-	if dir == "" || o.IsUsersEnvironment(dir) {
+func (q *Query) CheckEnvironment(dir string) error {
+	if dir == "" || q.IsUsersEnvironment(dir) {
 		return nil
 	}
-	if !localfs.IsDir(dir) || slices.Contains(o.checked, dir) {
+	if !localfs.IsDir(dir) || slices.Contains(q.checked, dir) {
 		return nil
 	}
 
-	mayBeOutside := (envdir.IsConda(dir) || dir == o.Prefix) && !o.Untrusted.Leaves(dir)
-	if err := o.CheckRead(dir); err != nil && !mayBeOutside {
+	mayBeOutside := (envdir.IsConda(dir) || dir == q.Prefix) && !q.Untrusted.Leaves(dir)
+	if err := q.CheckRead(dir); err != nil && !mayBeOutside {
 		return err
 	}
-	return o.checkLinks(dir)
+	return q.checkLinks(dir)
 }
 
 // checkLinks returns an error if a link at or below dir leads out of the project. It follows the links to other
 // directories of the project.
-func (o *Query) checkLinks(dir string) error {
-	top := o.Untrusted.Dir
+func (q *Query) checkLinks(dir string) error {
+	top := q.Untrusted.Dir
 	queue := []string{filepath.Join(project.Real(filepath.Dir(dir)), filepath.Base(dir))}
-	if !o.Untrusted.Allows(top) || !disk.IsInside(top, queue[0]) { // top holds many projects, or dir is elsewhere
+	if !q.Untrusted.Allows(top) || !disk.IsInside(top, queue[0]) { // top holds many projects, or dir is elsewhere
 		top = project.Real(dir)
 		queue[0] = top
 	}
@@ -164,7 +164,7 @@ func (o *Query) checkLinks(dir string) error {
 		info, err := root.Stat(localfs.SlashRel(top, file)) // unlike EvalSymlinks, this refuses a detour through /proc/self
 		target := project.Real(file)
 		switch {
-		case errors.Is(err, fs.ErrNotExist), err != nil && o.isBaseInterpreter(file):
+		case errors.Is(err, fs.ErrNotExist), err != nil && q.isBaseInterpreter(file):
 		case err != nil:
 			return errLinkLeaves(file)
 		case info.IsDir() && !slices.ContainsFunc(queue, func(dir string) bool { return disk.IsInside(dir, target) && isRealDir(dir) }):
@@ -178,7 +178,7 @@ func (o *Query) checkLinks(dir string) error {
 			return err
 		}
 	}
-	o.checked = append(o.checked, dir)
+	q.checked = append(q.checked, dir)
 	return nil
 }
 
@@ -194,7 +194,7 @@ func isRealDir(path string) bool {
 
 // isBaseInterpreter reports whether a link in a virtual environment leads to a Python installation outside the
 // project, either directly or through another link in its own directory.
-func (o *Query) isBaseInterpreter(link string) bool {
+func (q *Query) isBaseInterpreter(link string) bool {
 	target, _ := os.Readlink(link) // the target is empty if the link has been removed
 	isOutside := filepath.IsAbs(target) && filepath.Clean(target) == target && !disk.IsInside("/proc", target) && !disk.IsInside("/dev", target)
 	if filepath.Base(filepath.Dir(link)) != "bin" || !isOutside && filepath.Base(target) != target {
@@ -205,5 +205,5 @@ func (o *Query) isBaseInterpreter(link string) bool {
 		return false
 	}
 	library, _ := fs.Glob(os.DirFS(filepath.Join(program, "..", "..")), "lib*/py*/os.py") // the pattern is valid
-	return len(library) > 0 && !o.Untrusted.Contains(program) && strings.HasPrefix(filepath.Base(program), "py")
+	return len(library) > 0 && !q.Untrusted.Contains(program) && strings.HasPrefix(filepath.Base(program), "py")
 }

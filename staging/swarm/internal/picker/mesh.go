@@ -29,63 +29,63 @@ type vertex[T any] struct {
 	edges  []*vertex[T]
 }
 
-func (g *mesh[T]) add(of T) *vertex[T] {
-	g.joins++
-	v := &vertex[T]{of: of, joined: g.joins}
-	g.vertices = append(g.vertices, v)
-	g.connect(v)
+func (m *mesh[T]) add(of T) *vertex[T] {
+	m.joins++
+	v := &vertex[T]{of: of, joined: m.joins}
+	m.vertices = append(m.vertices, v)
+	m.connect(v)
 	return v
 }
 
-func (g *mesh[T]) remove(v *vertex[T]) {
-	i := g.index(v)
-	g.vertices = slices.Delete(g.vertices, i, i+1)
+func (m *mesh[T]) remove(v *vertex[T]) {
+	i := m.index(v)
+	m.vertices = slices.Delete(m.vertices, i, i+1)
 	for _, e := range v.edges {
 		e.forget(v)
 	}
 	for _, e := range v.edges {
-		g.connect(e)
+		m.connect(e)
 	}
 }
 
 // oldest returns the n oldest vertices, or all if there are fewer.
-func (g *mesh[T]) oldest(n int) []*vertex[T] { return g.vertices[:min(n, len(g.vertices))] }
+func (m *mesh[T]) oldest(n int) []*vertex[T] { return m.vertices[:min(n, len(m.vertices))] }
 
-func (g *mesh[T]) index(v *vertex[T]) int {
-	i, _ := slices.BinarySearchFunc(g.vertices, v, func(a, b *vertex[T]) int { return cmp.Compare(a.joined, b.joined) })
+func (m *mesh[T]) index(v *vertex[T]) int {
+	i, _ := slices.BinarySearchFunc(m.vertices, v, func(a, b *vertex[T]) int { return cmp.Compare(a.joined, b.joined) })
 	return i
 }
 
 // connect gives a vertex the neighbours that it lacks, chosen among the older vertices. If an older vertex
 // already has enough edges, connect splits one of them and links v to both of its ends.
-func (g *mesh[T]) connect(v *vertex[T]) {
-	g.changed(v.of)
-	older := g.vertices[:g.index(v)]
-	for try := 0; try < draws && len(older) > 0 && len(v.edges) < g.degree; try++ {
-		switch a := older[g.rand.IntN(len(older))]; {
+func (m *mesh[T]) connect(v *vertex[T]) {
+	m.changed(v.of)
+	older := m.vertices[:m.index(v)]
+	for try := 0; try < draws && len(older) > 0 && len(v.edges) < m.degree; try++ {
+		switch a := older[m.rand.IntN(len(older))]; {
 		case slices.Contains(v.edges, a):
-		case len(a.edges) < g.degree:
-			g.link(v, a)
-		case len(v.edges)+2 <= g.degree:
-			if b := a.edges[g.rand.IntN(len(a.edges))]; !slices.Contains(v.edges, b) && canUnlink(a, b) {
+		case len(a.edges) < m.degree:
+			m.link(v, a)
+		case len(v.edges)+2 <= m.degree:
+			if b := a.edges[m.rand.IntN(len(a.edges))]; !slices.Contains(v.edges, b) && canUnlink(a, b) {
 				a.forget(b)
 				b.forget(a)
-				g.link(v, a)
-				g.link(v, b)
+				m.link(v, a)
+				m.link(v, b)
 			}
 		}
 	}
 
 	for try := 0; try < draws && v.seniors() < min(minSeniors, len(older)); try++ {
-		if a := older[g.rand.IntN(len(older))]; !slices.Contains(v.edges, a) && max(len(a.edges), len(v.edges)) < g.degree+spareEdges {
-			g.link(v, a)
+		if a := older[m.rand.IntN(len(older))]; !slices.Contains(v.edges, a) && max(len(a.edges), len(v.edges)) < m.degree+spareEdges {
+			m.link(v, a)
 		}
 	}
 }
 
-func (g *mesh[T]) link(v, other *vertex[T]) {
+func (m *mesh[T]) link(v, other *vertex[T]) {
 	v.edges, other.edges = append(v.edges, other), append(other.edges, v)
-	g.changed(other.of)
+	m.changed(other.of)
 }
 
 func (v *vertex[T]) forget(other *vertex[T]) {
