@@ -135,9 +135,9 @@ func (s *site) served() (relays []wire.NodeID, lost int) {
 	return relays, lost
 }
 
-// TestFailover checks that all pilots of a site without a hub choose the same deputy. They must move
+// TestDeputyFailover checks that all pilots of a site without a hub choose the same deputy. They must move
 // to the next one together if it dies, and release it when the site has a hub again.
-func TestFailover(t *testing.T) {
+func TestDeputyFailover(t *testing.T) {
 	t.Parallel()
 	for seed := range long.Amount[uint64](5, 20) {
 		s := newSite(seed, 40)
