@@ -13,6 +13,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
+	"github.com/zorilla-grid/zorilla/pilot/core/sweep"
 	"github.com/zorilla-grid/zorilla/staging"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
@@ -159,20 +160,21 @@ func isMissing(file string) bool {
 func (t *SavedTable) withoutOutput(dir string) map[int]string {
 	deleted := make(map[int]string)
 	packed := filepath.Join(dir, outputsName)
-	if t.sweep.PackLogs && !isMissing(packed) {
-		return deleted
+	var isPacked []bool
+	if t.sweep.PackLogs {
+		isPacked = packedTasks(packed, t.sweep.Count())
 	}
 
 	hasDirs := mayHaveTaskDirs(dir)
 	for index := range t.sweep.Count() {
-		if t.State(index) != tasks.Done {
+		if t.State(index) != tasks.Done || isPacked != nil && isPacked[index] {
 			continue
 		}
 
 		task := filepath.Join(dir, tasks.Name(t.sweep.Number(index)))
 		stdout := filepath.Join(task, "stdout")
 		switch {
-		case t.sweep.PackLogs:
+		case t.sweep.PackLogs && isMissing(task): // a long output is in the task's directory
 			deleted[index] = packed
 		case !hasDirs || isMissing(task):
 			deleted[index] = task
@@ -181,6 +183,26 @@ func (t *SavedTable) withoutOutput(dir string) map[int]string {
 		}
 	}
 	return deleted
+}
+
+// packedTasks reports, for each of count tasks, whether the shared file at path has its output.
+func packedTasks(path string, count int) []bool {
+	found := make([]bool, count)
+	f, err := os.Open(path)
+	if err != nil {
+		return found
+	}
+	defer f.Close()
+
+	for o, err := range sweep.Outputs(f) {
+		if err != nil { // the last record may be incomplete
+			break
+		}
+		if uint64(o.Index) < uint64(count) {
+			found[o.Index] = true
+		}
+	}
+	return found
 }
 
 // readFiles returns the quoted names of the files of each task that is done, by index.
