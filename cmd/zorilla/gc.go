@@ -92,11 +92,11 @@ func gc(c *cli.Context, stdout, stderr *os.File) error {
 		if err != nil {
 			return err
 		}
-		for _, arg := range c.Args().Slice() {
-			info, err := findRun(c, state, arg)
-			if err != nil {
-				return err
-			}
+		named, err := runsToClean(c, state)
+		if err != nil {
+			return err
+		}
+		for _, info := range named {
 			if info.Session != "" && record.Resumable(info) {
 				err := usage("", "run %s shares its sites with the other jobs of its session", info.Header.Run)
 				return hint.Errorf(err, "discard the results of all these jobs with zorilla gc %s", info.Session)
@@ -344,4 +344,28 @@ func leftoverText(l record.Leftover, last string) string {
 		return text + ", for the same reason"
 	}
 	return text + format.Because(format.WithHints(l.Reason, l.Hints))
+}
+
+// runsToClean returns the runs that the arguments of gc name. An output directory means all runs that have used it,
+// because an earlier one may have left something too.
+func runsToClean(c *cli.Context, state *record.State) (runs []record.RunInfo, err error) {
+	all, err := state.Runs()
+	if err != nil {
+		return nil, err
+	}
+
+	for _, arg := range c.Args().Slice() {
+		info, err := findRun(c, state, arg)
+		if err != nil {
+			return nil, err
+		}
+
+		users := runsUsing(arg, all)
+		isDir := slices.ContainsFunc(users, func(r record.RunInfo) bool { return r.Header.Run == info.Header.Run })
+		if !isDir || !sameDir(arg, info.Header.Out) { // a project with --out . has unrelated runs
+			users = []record.RunInfo{info}
+		}
+		runs = append(runs, users...)
+	}
+	return runs, nil
 }

@@ -266,7 +266,11 @@ func findRun(c *cli.Context, s *record.State, arg string) (record.RunInfo, error
 		return record.RunInfo{}, err
 	}
 	named := slices.DeleteFunc(slices.Clone(all), func(r record.RunInfo) bool { return arg == "" || r.RunName != arg })
-	if r, ok := lastRunIn(arg, all); ok && !slices.ContainsFunc(named, currentProject().has) {
+	if users := runsUsing(arg, all); len(users) > 0 && !slices.ContainsFunc(named, currentProject().has) {
+		r, err := preferRunning(users, "use the directory "+quoted.Path(arg))
+		if err != nil {
+			return r, err
+		}
 		return readable(r)
 	}
 	if len(named) > 0 {
@@ -289,18 +293,25 @@ func findRun(c *cli.Context, s *record.State, arg string) (record.RunInfo, error
 	return record.RunInfo{}, hint.Errorf(usage("", "%d runs have an ID that starts with %q", len(found), arg), "give more of the ID; zorilla ps --all lists the runs")
 }
 
-// lastRunIn returns the newest of the runs whose results are in dir. The results of a run with --out . are also in
+// runsUsing returns the runs whose results are in dir, oldest first. The results of a run with --out . are also in
 // the directory in which it was started.
-func lastRunIn(dir string, runs []record.RunInfo) (record.RunInfo, bool) {
+func runsUsing(dir string, all []record.RunInfo) []record.RunInfo {
 	if filepath.Base(dir) == record.LastOut { // it may be a text file
 		dir = record.LastTarget(filepath.Dir(filepath.Clean(dir)))
 	}
-	for _, r := range slices.Backward(runs) {
-		if sameDir(dir, r.Header.Out) || sameDir(dir, r.Dir) && isInPlace(r) {
-			return r, true
-		}
+	runs := slices.DeleteFunc(slices.Clone(all), func(r record.RunInfo) bool {
+		return !sameDir(dir, r.Header.Out) && (!sameDir(dir, r.Dir) || !isInPlace(r))
+	})
+
+	// The user may have moved the results of other runs to this path.
+	mayBeThere := func(r record.RunInfo) bool {
+		records, _ := os.ReadDir(filepath.Join(r.Header.Out, record.RecordsDir)) // a run that failed early has none
+		return len(records) == 0 || slices.ContainsFunc(records, func(e os.DirEntry) bool { return e.Name() == r.Header.Run })
 	}
-	return record.RunInfo{}, false
+	if !slices.ContainsFunc(runs, mayBeThere) {
+		return nil
+	}
+	return runs
 }
 
 // isInPlace reports whether a run was started with --out . or an equivalent path.
@@ -312,29 +323,35 @@ func isInPlace(r record.RunInfo) bool {
 // chooseNamed returns the run that a name means, given all runs of that name, oldest first. It prefers the runs of the
 // current project, then one that is running, and then the newest.
 func chooseNamed(runs []record.RunInfo) (record.RunInfo, error) {
-	ambiguous := func(list []record.RunInfo, what string) error {
-		var ids []string
-		for _, r := range slices.Backward(list) {
-			ids = append(ids, r.Header.Run)
-		}
-		return hint.Errorf(usage("", "%s have the name %q", what, list[0].RunName), "give an ID: %s", shortlist.Of(ids, 5))
-	}
-
+	what := fmt.Sprintf("have the name %q", runs[0].RunName)
 	here := currentProject()
 	if own := slices.DeleteFunc(slices.Clone(runs), func(r record.RunInfo) bool { return !here.has(r) }); len(own) > 0 {
 		runs = own
 	} else if other := projectOf(runs[0].Dir); slices.ContainsFunc(runs, func(r record.RunInfo) bool { return !other.has(r) }) {
-		return record.RunInfo{}, ambiguous(runs, "runs of several other projects")
+		return record.RunInfo{}, ambiguous(runs, "runs of several other projects "+what)
 	}
+	return preferRunning(runs, what)
+}
 
+// preferRunning returns the one of the runs that is running, or else the last. What describes them in an error.
+func preferRunning(runs []record.RunInfo, what string) (record.RunInfo, error) {
 	switch running := slices.DeleteFunc(slices.Clone(runs), func(r record.RunInfo) bool { return !r.Running }); len(running) {
 	case 0:
 		return runs[len(runs)-1], nil
 	case 1:
 		return running[0], nil
 	default:
-		return record.RunInfo{}, ambiguous(running, "several running runs")
+		return record.RunInfo{}, ambiguous(running, "several running runs "+what)
 	}
+}
+
+// ambiguous returns the error for an argument that may mean any of the runs.
+func ambiguous(runs []record.RunInfo, problem string) error {
+	var ids []string
+	for _, r := range slices.Backward(runs) {
+		ids = append(ids, r.Header.Run)
+	}
+	return hint.Errorf(usage("", "%s", problem), "give an ID: %s", shortlist.Of(ids, 5))
 }
 
 // A projectDir is the top directory of a project, without symbolic links.
