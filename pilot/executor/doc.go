@@ -10,8 +10,8 @@
 // undoes it. To add a feature to workers, add a stage. A sweep's worker then runs a few further
 // stages for each task, and [classifyTask] decides whether the task's exit is its own.
 //
-// The stages fill in the [workerSettings], which are fixed once the worker has started, and the
-// [launch], which is the state of one process. A stage may change what it gets by pointer:
+// The stages fill in two values. The [workerSettings] are fixed once the worker has started. The [launch] is the
+// state of one process. A stage may modify only the arguments that it receives as pointers:
 //
 //	func(ctx, *workerSettings, *launch)     decides a setting, such as the worker's directory
 //	func(ctx, workerSettings, *launch)      changes only the process, such as its environment

@@ -16,9 +16,9 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/replica"
 )
 
-// workerSettings are what the stages of the pipeline decide for a worker as a whole. They are fixed once the worker has
-// started. Only a function that gets a pointer to them may change them, and all others get them by value. The copy is
-// shallow, so every task uses the same directory and workspace.
+// workerSettings holds the configuration that all processes of a worker share, such as its directory and packages. The
+// pipeline's stages fill it in, and it is fixed once the worker has started. Functions that only read it receive it by
+// value. That copy is shallow, so every task uses the same directory and workspace.
 type workerSettings struct {
 	program *wire.Program // shared with other workers, so a stage may replace the pointer but must not modify the Program
 	reviews []review
