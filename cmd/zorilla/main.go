@@ -277,9 +277,13 @@ func findRun(c *cli.Context, s *record.State, arg string) (record.RunInfo, error
 		return chooseNamed(named)
 	}
 
+	// IDs are random, so a directory with a short name would select an unrelated run by chance.
+	info, err := os.Stat(arg)
+	mayBePrefix := arg != "" && (err != nil || !info.IsDir())
+
 	var found []record.RunInfo
 	for _, r := range all {
-		if arg != "" && strings.HasPrefix(r.Header.Run, arg) {
+		if mayBePrefix && strings.HasPrefix(r.Header.Run, arg) {
 			found = append(found, r)
 		}
 	}
