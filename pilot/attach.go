@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/x/backoff"
-	"github.com/zorilla-grid/zorilla/pilot/agent"
+	"github.com/zorilla-grid/zorilla/pilot/host/system"
 )
 
 // Timeouts for connecting to an agent's socket.
@@ -59,7 +59,7 @@ func dialWithRetry(ctx context.Context, socket string) (*net.UnixConn, error) {
 	var refused time.Time // start of the current series of refusals
 
 	for {
-		conn, err := agent.DialUnix(ctx, socket)
+		conn, err := system.DialUnix(ctx, socket)
 		if err == nil {
 			return conn, nil
 		}

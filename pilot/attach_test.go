@@ -13,12 +13,12 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/zorilla-grid/zorilla/pilot/agent"
+	"github.com/zorilla-grid/zorilla/pilot/host/system"
 )
 
 func listenAt(t *testing.T, path string) *net.UnixListener {
 	t.Helper()
-	l, err := agent.ListenUnix(path)
+	l, err := system.ListenUnix(path)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -56,7 +56,7 @@ func TestSockets(t *testing.T) {
 			t.Fatalf("%d bytes: mode %v, %v; want a socket of 0600", len(path), info.Mode(), err)
 		}
 		done := serveOne(t, l, func(c *net.UnixConn) { io.Copy(c, c) })
-		conn, err := agent.DialUnix(t.Context(), path)
+		conn, err := system.DialUnix(t.Context(), path)
 		if err != nil {
 			t.Fatalf("%d bytes: %v", len(path), err)
 		}

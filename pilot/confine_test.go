@@ -29,6 +29,7 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/core/job"
 	"github.com/zorilla-grid/zorilla/pilot/enter"
 	"github.com/zorilla-grid/zorilla/pilot/executor/install"
+	"github.com/zorilla-grid/zorilla/pilot/host/system"
 	"github.com/zorilla-grid/zorilla/pilot/image/imagetest"
 	"github.com/zorilla-grid/zorilla/staging"
 	"github.com/zorilla-grid/zorilla/staging/replica"
@@ -391,7 +392,7 @@ func TestGuestServesOnlyItsWorkers(t *testing.T) {
 }
 
 func TestGuestDialsNoPeer(t *testing.T) {
-	n := &node{daemon: &daemon{agent: agent.New(nil, nil)}, replicas: replica.New(t.TempDir())}
+	n := &node{daemon: &daemon{agent: agent.New(system.Real{}, nil, nil)}, replicas: replica.New(t.TempDir())}
 	cfg := transport.Config{Network: transport.NewHostNetwork(), Handlers: n.agent.Handlers()}
 	n.restrictGuest(&cfg)
 	if cfg.Network != nil || !cfg.NoRelay {

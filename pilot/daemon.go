@@ -21,6 +21,7 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/executor"
 	"github.com/zorilla-grid/zorilla/pilot/host/policy"
 	"github.com/zorilla-grid/zorilla/pilot/host/sessiondir"
+	"github.com/zorilla-grid/zorilla/pilot/host/system"
 	"github.com/zorilla-grid/zorilla/pilot/process"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
@@ -31,9 +32,21 @@ const (
 	touchInterval  = 12 * time.Hour // interval for updating file times, because hosts delete scratch files after several days
 )
 
+// A Process describes the process in which a hub or pilot runs.
+type Process struct {
+	System     system.System
+	PolicyFile string // the path of the administrator's policy; the file need not exist
+	Name       string // argv[0]
+	Program    string // a path by which the process can execute its own binary
+}
+
+// Run runs the hub or pilot that rec describes, until it leaves its session. It is not for guests.
+func (p Process) Run(ctx context.Context, rec *boot.Record) error { return p.runDaemon(ctx, rec, nil) }
+
 // A daemon is the pilot or hub process on a host. It owns the session directory and the log, and
 // runs one [node].
 type daemon struct {
+	system  system.System
 	boot    *boot.Record
 	self    string // argv[0]
 	program string // a path by which this process can execute its own binary
@@ -60,16 +73,16 @@ type daemon struct {
 
 // runDaemon prepares the host, runs the node, and removes the session directory afterwards. The owner is
 // nil unless the host is a guest.
-func runDaemon(ctx context.Context, boot *boot.Record, policyFile, self, program string, owner *owner) (err error) {
+func (p Process) runDaemon(ctx context.Context, boot *boot.Record, owner *owner) (err error) {
 	began := time.Now()
-	signals := catchSignals()
-	defer signals.release()
-	alloc := allocationOf(os.Getenv)
+	signals, release := catchSignals(p.System)
+	defer release()
+	alloc := allocationOf(p.System.Getenv)
 	coexistence := startLoadMonitor(boot, alloc)
 
-	permit, err := acquirePermit(boot, policyFile)
+	permit, err := acquirePermit(boot, p.PolicyFile)
 	if denial, ok := errors.AsType[*policy.Denial](err); ok && alloc.inJob() {
-		reportDenial(ctx, boot, alloc, denial.Host, denial) //nolint:errcheck // the exit status also reports the failure
+		reportDenial(ctx, p.System, boot, alloc, denial.Host, denial) //nolint:errcheck // the exit status also reports the failure
 	}
 	if err != nil {
 		return err
@@ -91,7 +104,7 @@ func runDaemon(ctx context.Context, boot *boot.Record, policyFile, self, program
 		}
 		if err != nil {
 			if alloc.inJob() {
-				reportDenial(ctx, boot, alloc, "", err) //nolint:errcheck // the exit status also reports the failure
+				reportDenial(ctx, p.System, boot, alloc, "", err) //nolint:errcheck // the exit status also reports the failure
 			}
 			return err
 		}
@@ -109,7 +122,7 @@ func runDaemon(ctx context.Context, boot *boot.Record, policyFile, self, program
 	if found {
 		places := []string{boot.Scratch}
 		if boot.Scratch == "" {
-			places = sessiondir.ScratchPlaces(os.Getenv)
+			places = sessiondir.ScratchPlaces(p.System.Getenv)
 		}
 		here := *boot
 		if here.Base, err = sessiondir.FindBase(ctx, places); err != nil {
@@ -138,7 +151,7 @@ func runDaemon(ctx context.Context, boot *boot.Record, policyFile, self, program
 	}()
 
 	if found {
-		if stopReaper, err = sessiondir.StartReaper(program, self, dir); err != nil {
+		if stopReaper, err = sessiondir.StartReaper(p.Program, p.Name, dir); err != nil {
 			stopReaper = func() {}
 			return fmt.Errorf("start the cleanup process: %w", err)
 		}
@@ -162,9 +175,10 @@ func runDaemon(ctx context.Context, boot *boot.Record, policyFile, self, program
 	defer file.Close()
 
 	d := &daemon{
+		system:       p.System,
 		boot:         boot,
-		self:         self,
-		program:      program,
+		self:         p.Name,
+		program:      p.Program,
 		started:      began,
 		signals:      signals,
 		owner:        owner,
@@ -183,13 +197,13 @@ func runDaemon(ctx context.Context, boot *boot.Record, policyFile, self, program
 	} else if d.cache, err = openCache(ctx, boot, found); err != nil {
 		d.log.Warn("continuing without the site's cache", "error", err)
 	}
-	return d.run(ctx, policyFile)
+	return d.run(ctx, p.PolicyFile)
 }
 
 // run runs the node and, concurrently, the host's housekeeping.
 func (d *daemon) run(ctx context.Context, policyFile string) error {
 	d.log.Info("agent starts", "version", version(), "role", d.boot.Role, "site", d.boot.Site, "session", d.boot.Session, "pid", os.Getpid(), "base", d.boot.Base, "job", d.allocation.job)
-	d.agent = agent.New(nil, d.log)
+	d.agent = agent.New(d.system, nil, d.log)
 	housekeeping, stop := context.WithCancel(ctx)
 	var wg sync.WaitGroup
 	wg.Go(func() { d.touchFiles(housekeeping) })

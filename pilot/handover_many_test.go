@@ -19,6 +19,7 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/agent"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 	"github.com/zorilla-grid/zorilla/pilot/host/sessiondir"
+	"github.com/zorilla-grid/zorilla/pilot/host/system"
 	"github.com/zorilla-grid/zorilla/staging"
 )
 
@@ -100,8 +101,8 @@ func (w *offlineSite) newSender() *sender {
 	}
 	s.ep, err = transport.New(transport.Config{Identity: identity, Handlers: map[wire.StreamKind]transport.Handler{wire.StreamFetch: serve}})
 	must(err)
-	a := agent.New(nil, nil)
-	go a.Run(t.Context(), s.ep, agent.Member(identity))
+	a := agent.New(system.Real{}, nil, nil)
+	go a.Run(t.Context(), s.ep, agent.Member(system.Real{}, identity))
 	t.Cleanup(func() {
 		<-a.Done()
 		s.ep.Close()

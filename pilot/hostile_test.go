@@ -20,6 +20,7 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/boot"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 	"github.com/zorilla-grid/zorilla/pilot/core/job"
+	"github.com/zorilla-grid/zorilla/pilot/host/system"
 	"github.com/zorilla-grid/zorilla/staging"
 )
 
@@ -54,7 +55,7 @@ func (w *world) rogue(pilot wire.NodeID) *rogue {
 		}
 	}()
 	w.t.Cleanup(func() { r.ep.Close(); <-done })
-	conn, kind, err := dialAddress(w.t.Context(), "unix:"+w.socket)
+	conn, kind, err := dialAddress(w.t.Context(), system.Real{}, "unix:"+w.socket)
 	if err != nil {
 		w.t.Fatal(err)
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
+	"github.com/zorilla-grid/zorilla/pilot/host/system"
 )
 
 // TestIdlePilot measures the CPU and memory use of an idle pilot with 50 links. It takes half a minute and
@@ -39,7 +40,7 @@ func TestIdlePilot(t *testing.T) {
 		}
 		t.Cleanup(func() { ep.Close() })
 		wg.Go(func() { answerPings(ep) })
-		conn, kind, err := dialAddress(t.Context(), "unix:"+w.socket)
+		conn, kind, err := dialAddress(t.Context(), system.Real{}, "unix:"+w.socket)
 		if err != nil {
 			t.Fatal(err)
 		}

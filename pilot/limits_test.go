@@ -18,6 +18,7 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/boot"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 	"github.com/zorilla-grid/zorilla/pilot/host/sessiondir"
+	"github.com/zorilla-grid/zorilla/pilot/host/system"
 )
 
 // member creates a node in this process and joins it to a hub. It adds the bytes that the node receives on
@@ -43,7 +44,7 @@ func (w *world) member(address string, hub wire.NodeID, token wire.Token, got *a
 	var wg sync.WaitGroup
 	wg.Go(func() { answerPings(ep) })
 	w.t.Cleanup(func() { ep.Close(); wg.Wait() })
-	conn, kind, err := dialAddress(ctx, address)
+	conn, kind, err := dialAddress(ctx, system.Real{}, address)
 	if err != nil {
 		w.t.Fatal(err)
 	}
@@ -61,7 +62,7 @@ func (w *world) join(address string, token wire.Token) *ca.Identity {
 	ctx, cancel := context.WithTimeout(w.t.Context(), testTimeout)
 	defer cancel()
 	for {
-		conn, kind, err := dialAddress(ctx, address)
+		conn, kind, err := dialAddress(ctx, system.Real{}, address)
 		if err != nil {
 			w.t.Fatal(err)
 		}

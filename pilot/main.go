@@ -20,6 +20,7 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/executor/install"
 	"github.com/zorilla-grid/zorilla/pilot/host/policy"
 	"github.com/zorilla-grid/zorilla/pilot/host/sessiondir"
+	"github.com/zorilla-grid/zorilla/pilot/host/system"
 	"github.com/zorilla-grid/zorilla/pilot/internal/engine"
 	"github.com/zorilla-grid/zorilla/pilot/network"
 	"github.com/zorilla-grid/zorilla/pilot/process"
@@ -147,10 +148,11 @@ func agentMain(policy, self, session, bootFile string) error {
 	}
 
 	ctx := context.Background()
+	p := Process{System: system.Real{}, PolicyFile: policy, Name: self, Program: program}
 	if boot.Guest == nil {
-		return runDaemon(ctx, boot, policy, self, program, nil)
+		return p.Run(ctx, boot)
 	}
-	reportToOwner(ctx, os.Stdout, func(o *owner) error { return runDaemon(ctx, boot, policy, self, program, o) })
+	reportToOwner(ctx, os.Stdout, func(o *owner) error { return p.runDaemon(ctx, boot, o) })
 	return nil
 }
 

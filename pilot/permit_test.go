@@ -23,6 +23,7 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/core"
 	"github.com/zorilla-grid/zorilla/pilot/host/policy"
 	"github.com/zorilla-grid/zorilla/pilot/host/sessiondir"
+	"github.com/zorilla-grid/zorilla/pilot/host/system"
 )
 
 // usePolicy makes agents that start later read the given policy.
@@ -215,7 +216,7 @@ func TestAgentLeavesAfterPolicyChange(t *testing.T) {
 		}
 	}
 	synctest.Test(t, func(t *testing.T) {
-		r := &daemon{boot: new(boot.Record), permit: &permit{host: "there"}, agent: agent.New(nil, nil), log: slog.New(slog.DiscardHandler)}
+		r := &daemon{boot: new(boot.Record), permit: &permit{host: "there"}, agent: agent.New(system.Real{}, nil, nil), log: slog.New(slog.DiscardHandler)}
 		left := make(chan struct{})
 		go func() { defer close(left); r.watchPolicy(t.Context(), path) }()
 		for _, text := range []string{"", "max_pilots = 0", "deny = perhaps"} {

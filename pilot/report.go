@@ -14,6 +14,7 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/agent"
 	"github.com/zorilla-grid/zorilla/pilot/boot"
+	"github.com/zorilla-grid/zorilla/pilot/host/system"
 )
 
 // Timing of the report that a pilot cannot start.
@@ -27,8 +28,8 @@ const (
 // never be read, and the scheduler reports the job's end only minutes later. So reportDenial joins the
 // session as a node without slots, and leaves again with the reason. It creates no file and starts no
 // process.
-func reportDenial(ctx context.Context, boot *boot.Record, alloc allocation, host string, reason error) error {
-	d := &daemon{
+func reportDenial(ctx context.Context, sys system.System, boot *boot.Record, alloc allocation, host string, reason error) error {
+	d := &daemon{system: sys,
 		boot: boot,
 		log:  slog.New(slog.DiscardHandler),
 		hubs: hubList{initial: boot.Hubs, file: boot.HubsFile},
@@ -49,13 +50,13 @@ func reportDenial(ctx context.Context, boot *boot.Record, alloc allocation, host
 		return err
 	}
 
-	d.agent = agent.New(nil, nil)
+	d.agent = agent.New(sys, nil, nil)
 	if d.ep, err = transport.New(transport.Config{Identity: identity}); err != nil {
 		return err
 	}
 	defer d.ep.Close()
 
-	node := agent.Member(identity)
+	node := agent.Member(sys, identity)
 	node.Name, node.Platform = host, runtime.GOOS+"/"+runtime.GOARCH
 	if host == "" {
 		node.Name, _ = os.Hostname()

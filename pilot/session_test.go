@@ -28,6 +28,7 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/core"
 	"github.com/zorilla-grid/zorilla/pilot/core/job"
 	"github.com/zorilla-grid/zorilla/pilot/host/sessiondir"
+	"github.com/zorilla-grid/zorilla/pilot/host/system"
 	"github.com/zorilla-grid/zorilla/staging"
 	"github.com/zorilla-grid/zorilla/staging/spool"
 )
@@ -83,7 +84,7 @@ func newLoggedWorld(t *testing.T, log *slog.Logger) *world {
 		t.Fatal(err)
 	}
 	w.signer = w.authority.Signer(identity)
-	w.agent = agent.New(w, log)
+	w.agent = agent.New(system.Real{}, w, log)
 	cfg := transport.Config{Identity: identity, Signer: w.signer, Handlers: w.agent.Handlers()}
 	cfg.Handlers[wire.StreamOutput] = w.output
 	cfg.Handlers[wire.StreamPackages] = transport.Handle(servePackagesByName)
@@ -92,7 +93,7 @@ func newLoggedWorld(t *testing.T, log *slog.Logger) *world {
 	if w.ep, err = transport.New(cfg); err != nil {
 		t.Fatal(err)
 	}
-	l, err := agent.ListenUnix(w.socket)
+	l, err := system.ListenUnix(w.socket)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -100,7 +101,7 @@ func newLoggedWorld(t *testing.T, log *slog.Logger) *world {
 	var wg sync.WaitGroup
 	wg.Go(func() { w.ep.Serve(ctx, l, transport.Local) })
 	wg.Go(func() {
-		node := agent.Member(identity)
+		node := agent.Member(system.Real{}, identity)
 		node.Name = "here"
 		w.agent.Run(ctx, w.ep, node)
 	})

@@ -24,6 +24,7 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/agent"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 	"github.com/zorilla-grid/zorilla/pilot/core/job"
+	"github.com/zorilla-grid/zorilla/pilot/host/system"
 	"github.com/zorilla-grid/zorilla/staging"
 	"github.com/zorilla-grid/zorilla/staging/spool"
 )
@@ -77,7 +78,7 @@ func (w *wanWorld) member(s *site, h *testbed.Host) *world {
 		}
 	})
 	log := slog.New(slog.NewTextHandler(logs, &slog.HandlerOptions{Level: slog.LevelDebug}))
-	m.agent = agent.New(m, log)
+	m.agent = agent.New(system.Real{}, m, log)
 	network := onHost{h, transport.NewHostNetwork()}
 	cfg := transport.Config{Identity: identity, Handlers: m.agent.Handlers(), Network: network, Logger: log}
 	cfg.Handlers[wire.StreamOutput] = m.output
@@ -87,7 +88,7 @@ func (w *wanWorld) member(s *site, h *testbed.Host) *world {
 	ctx, cancel := context.WithCancel(w.t.Context())
 	var wg sync.WaitGroup
 	wg.Go(func() {
-		node := agent.Member(identity)
+		node := agent.Member(system.Real{}, identity)
 		node.Name, node.Idle = h.Name, core.Forever
 		m.agent.Run(ctx, m.ep, node)
 	})

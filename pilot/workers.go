@@ -10,7 +10,6 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/executor"
 	"github.com/zorilla-grid/zorilla/pilot/executor/install"
 	"github.com/zorilla-grid/zorilla/pilot/executor/runtimes"
-	"github.com/zorilla-grid/zorilla/pilot/host/clock"
 	"github.com/zorilla-grid/zorilla/pilot/host/load"
 	"github.com/zorilla-grid/zorilla/pilot/host/sessiondir"
 	"github.com/zorilla-grid/zorilla/pilot/internal/quota"
@@ -102,7 +101,7 @@ func (n *node) startPilot(ctx context.Context, cfg *core.Config) {
 	if limit, _ := n.limit(); limit > 0 {
 		left := limit - time.Since(n.started)
 		runTime, _ := stopTime(left, time.Duration(n.boot.StopBefore))
-		cfg.Until, cfg.StopAt = clock.Now()+left, clock.Now()+runTime
+		cfg.Until, cfg.StopAt = n.system.Now()+left, n.system.Now()+runTime
 	}
 
 	if c := n.loadMonitor; c != nil {

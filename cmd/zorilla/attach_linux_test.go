@@ -23,6 +23,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/launcher/control"
 	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/pilot/host/system"
 )
 
 // detachedRun serves a run in this process. Its only site is detached, and attach calls redial to log in
@@ -38,7 +39,7 @@ func detachedRun(t *testing.T, redial func(context.Context, gat.Asker) error) (s
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { run.Close() })
-	server, err := control.ServeRun(run, control.RunActions{Cancel: func(bool) {}, Redial: redial})
+	server, err := control.ServeRun(system.Real{}, run, control.RunActions{Cancel: func(bool) {}, Redial: redial})
 	if err != nil {
 		t.Fatal(err)
 	}

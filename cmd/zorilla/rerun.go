@@ -205,13 +205,18 @@ func dropUnusedSettings(m *workload.Machines, given []string, stderr *os.File) {
 // readSweep returns the saved request of a sweep.
 func readSweep(info record.RunInfo) (workload.Request, error) {
 	r, err := workload.ReadSweep(info.Path)
+	return r, checkSweep(r, err)
+}
+
+// checkSweep returns a usage error if reading a sweep's request has failed with err, or if its directory is gone.
+func checkSweep(r workload.Request, err error) error {
 	if err != nil {
-		return r, &usageError{err: err}
+		return &usageError{err: err}
 	}
 	if _, err := os.Stat(r.Spec.Dir); err != nil {
-		return r, usage("", "cannot use the directory in which the sweep was started: %w", err)
+		return usage("", "cannot use the directory in which the sweep was started: %w", err)
 	}
-	return r, nil
+	return nil
 }
 
 // useSitesOfKilledSession makes the rerun of a sweep use new machines at the sites of its session. It does

@@ -21,7 +21,10 @@ var errTaken = errors.New("another launcher has taken over the run")
 // takeOver makes this process the launcher of a job whose launcher was killed. The flags of attach
 // control how the job is displayed.
 func takeOver(c *cli.Context, state *record.State, info record.RunInfo, stdout, stderr *os.File) error {
-	r, err := readKilled(info)
+	r, err := frontend.ReadTakeOver(info)
+	if record.HasWaitingSweep(info) {
+		err = checkSweep(r, err)
+	}
 	if err != nil {
 		return err
 	}
@@ -36,21 +39,6 @@ func takeOver(c *cli.Context, state *record.State, info record.RunInfo, stdout, 
 		afterKilledSession(state, info, stderr)
 	}
 	return err
-}
-
-// readKilled returns the request that takes over a run.
-func readKilled(info record.RunInfo) (r workload.Request, err error) {
-	if record.HasWaitingSweep(info) {
-		r, err = readSweep(info)
-	} else {
-		r, err = workload.ReadRequest(info.Path)
-		r.Spec.Earlier = &workload.Earlier{Run: info.Header.Run, Out: info.Header.Out}
-	}
-	if err != nil {
-		return r, err
-	}
-	r.Spec.Earlier.Resume = true
-	return r, nil
 }
 
 // takeOverInTurn makes this process the launcher of a job whose launcher was killed. It first waits

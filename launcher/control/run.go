@@ -10,6 +10,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/pilot/host/system"
 )
 
 // The routes of a run.
@@ -63,8 +64,8 @@ type RunActions struct {
 // ServeRun serves the control API of a run on the socket in its directory. The caller closes the server
 // after the run's last event and before it closes dir. Clients that follow the events receive all events
 // up to that moment.
-func ServeRun(dir *record.Dir, actions RunActions) (*Server, error) {
-	l, err := Listen(filepath.Join(dir.Path, record.ControlSocket))
+func ServeRun(sys system.Network, dir *record.Dir, actions RunActions) (*Server, error) {
+	l, err := ListenOn(sys, filepath.Join(dir.Path, record.ControlSocket))
 	if err != nil {
 		return nil, fmt.Errorf("control socket of run %s: %w", dir.Name, err)
 	}

@@ -18,6 +18,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/launcher/internal/controltest"
 	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/pilot/host/system"
 )
 
 // A testRun is a run with a journal, served in memory.
@@ -312,7 +313,7 @@ func TestRunSocket(t *testing.T) {
 	if err := os.WriteFile(path, nil, 0o666); err != nil {
 		t.Fatal(err)
 	}
-	server, err := ServeRun(dir, RunActions{})
+	server, err := ServeRun(system.Real{}, dir, RunActions{})
 	if err != nil {
 		t.Fatal(err)
 	}

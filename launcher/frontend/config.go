@@ -14,6 +14,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/runner"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
+	"github.com/zorilla-grid/zorilla/pilot/host/system"
 )
 
 // Config describes a session. The zero value uses all sites of the user's sites file, or this
@@ -41,6 +42,8 @@ type Config struct {
 
 	// Backends are the kinds of middleware that sites may use. Nil means all built-in backends.
 	Backends []gat.Backend
+	// System is the operating system on which the launcher runs. Nil means [system.Real].
+	System system.System
 	// StateDir holds the records of runs. Empty means the state directory of the zorilla command.
 	StateDir string
 	// Log receives messages for developers. It may be nil.
@@ -83,7 +86,7 @@ func (cfg *Config) newCatalog() *all.Catalog {
 }
 
 func (cfg *Config) access(catalog *all.Catalog) sites.Access {
-	return sites.Access{Backends: catalog.Backends(), Ask: cfg.Ask, Log: cfg.Log}
+	return sites.Access{Backends: catalog.Backends(), Ask: cfg.Ask, Log: cfg.Log, System: cfg.System}
 }
 
 // chooseSites is [sites.Choose] for the session. It refuses the sites file of a project that is not trusted.

@@ -210,6 +210,21 @@ func resolveAt(cfg Config, spec workload.FullSpec, hasData bool, data func([]*si
 	return job, cmp.Or(err, sitesErr) // a mistake in the command is reported first
 }
 
+// ReadTakeOver returns the request with which [Prepare] takes over a run whose launcher was killed.
+func ReadTakeOver(run record.RunInfo) (r workload.Request, err error) {
+	if record.HasWaitingSweep(run) {
+		r, err = workload.ReadSweep(run.Path)
+	} else {
+		r, err = workload.ReadRequest(run.Path)
+		r.Spec.Earlier = &workload.Earlier{Run: run.Header.Run, Out: run.Header.Out}
+	}
+	if err != nil {
+		return r, err
+	}
+	r.Spec.Earlier.Resume = true
+	return r, nil
+}
+
 // resolveTakeOver restores a job whose launcher was killed, and the session that it ran in.
 func resolveTakeOver(cfg Config, spec workload.FullSpec, logins *provision.EarlyLogins) (job soleJob, err error) {
 	state, err := record.OpenState(cfg.StateDir)

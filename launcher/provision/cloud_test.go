@@ -11,7 +11,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat/iaas"
 	"github.com/zorilla-grid/zorilla/gat/x/skip"
-	"github.com/zorilla-grid/zorilla/launcher/provision/internal/cloudtest"
+	"github.com/zorilla-grid/zorilla/launcher/internal/cloudtest"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/record/receipt"
 	"github.com/zorilla-grid/zorilla/launcher/sites"

@@ -194,6 +194,7 @@ const (
 	WarnHubSubmitted    WarningCode = "hub-submitted"    // the hub submitted or cancelled pilots while the launcher was disconnected
 	WarnEmulated        WarningCode = "emulated"         // virtual machines run without KVM
 	WarnAwaitsGuests    WarningCode = "awaits-guests"    // a job has no room, and waits for guests
+	WarnCheckpointLost  WarningCode = "checkpoint-lost"  // a worker or task cannot continue from its newest checkpoint
 	WarnSubstitute      WarningCode = "substitute"       // a result has another name or form, because this machine cannot represent it
 )
 
@@ -228,7 +229,17 @@ type Noted struct {
 	Site  string   `json:"site,omitempty"`  // the site that the note is about, if any
 	Text  string   `json:"text"`            // the message for people
 	Hints []string `json:"hints,omitempty"` // advice for the user
+	Code  NoteCode `json:"code,omitempty"`  // the kind of note, if scripts can recognize it
 }
+
+// A NoteCode identifies a note that programs treat specially.
+type NoteCode string
+
+// The codes of notes.
+const (
+	NoteSiteContinues NoteCode = "site-continues" // the site can continue the job while the launcher is offline
+	NoteSiteIsolated  NoteCode = "site-isolated"  // while the launcher is offline, only the site's running workers continue
+)
 
 // EventType implements [EventData].
 func (Noted) EventType() string { return "note" }

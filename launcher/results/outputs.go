@@ -53,6 +53,9 @@ type Config struct {
 	// description of output that that launcher has acknowledged, but that is not in the file.
 	Missing func(a wire.Attempt, text string)
 
+	// SyncTrees writes results to the disk. Nil means [disk.SyncTrees].
+	SyncTrees func(paths ...string) error
+
 	Holders Holders
 	Library *staging.Library // serves saved files to the next attempt of a worker
 	Ledger  *record.Ledger   // records where undelivered results are stored on hosts
@@ -127,6 +130,9 @@ type grantee struct {
 
 // NewOutputs returns the receiver for a job's outputs. The caller must close it.
 func NewOutputs(cfg Config) *Outputs {
+	if cfg.SyncTrees == nil {
+		cfg.SyncTrees = disk.SyncTrees
+	}
 	o := &Outputs{
 		cfg:            cfg,
 		parking:        parking{asked: make(map[wire.NodeID]int), places: make(map[place]time.Time)},

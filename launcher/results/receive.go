@@ -210,7 +210,7 @@ func (o *Outputs) Sync(names ...string) error {
 	s.mu.Unlock()
 
 	if first {
-		batch.err = disk.SyncTrees(batch.paths...)
+		batch.err = o.cfg.SyncTrees(batch.paths...)
 		if batch.err == nil && !s.named {
 			s.named = true
 			disk.Sync(filepath.Dir(o.cfg.Out.Path)) //nolint:errcheck // the parent need not be readable

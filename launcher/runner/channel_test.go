@@ -18,7 +18,7 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/access"
-	"github.com/zorilla-grid/zorilla/pilot/agent"
+	"github.com/zorilla-grid/zorilla/pilot/host/system"
 )
 
 // Data from a channel is executed on the launcher's machine. A pilot that knows the key of another pilot's
@@ -36,7 +36,7 @@ func TestHostilePilotGetsNoChannel(t *testing.T) {
 	check(err)
 	defer s.Down(true)
 	want := workload.Job{App: "sh", Runtime: "command", Args: []string{"-c", "head -n 1 >&0"}, Workers: 1, Out: filepath.Join(dir, "out"), JobOptions: workload.JobOptions{Unlisted: true}, Channel: filepath.Join(dir, "channel")}
-	program, err := agent.ListenUnix(want.Channel)
+	program, err := system.ListenUnix(want.Channel)
 	check(err)
 	result := make(chan Result, 1)
 	go func() {

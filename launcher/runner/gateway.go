@@ -18,6 +18,7 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/access"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 	"github.com/zorilla-grid/zorilla/pilot/core/job"
+	"github.com/zorilla-grid/zorilla/pilot/host/system"
 )
 
 const (
@@ -87,8 +88,8 @@ func (g *gateway) changed(e core.WorkerChanged) {
 
 // listen serves the forward and shell commands on a socket in the run's state directory. The open function
 // must open a [wire.StreamAccess] stream to a node.
-func (g *gateway) listen(dir string, open func(context.Context, wire.NodeID) (net.Conn, error)) error {
-	l, err := control.Listen(filepath.Join(dir, record.AccessSocket))
+func (g *gateway) listen(sys system.Network, dir string, open func(context.Context, wire.NodeID) (net.Conn, error)) error {
+	l, err := control.ListenOn(sys, filepath.Join(dir, record.AccessSocket))
 	if err != nil {
 		return fmt.Errorf("zorilla forward and zorilla shell cannot connect to this run: %w", err)
 	}

@@ -99,6 +99,8 @@ func (r *Runner) newParts(ctx context.Context, j *jobRun) jobParts {
 		Ledger:  r.dir.Ledger,
 		Events:  j.events,
 		Log:     r.log,
+
+		SyncTrees: r.agent.System().SyncTrees,
 	}
 	if job.HasSiteOut() {
 		p.siteOut = r.newSiteOut(j, outputs.Holders)

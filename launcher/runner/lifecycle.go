@@ -95,7 +95,7 @@ func (r *Runner) enter(ctx context.Context, j *jobRun) {
 
 	// A job from sbatch also needs the socket, because scancel sends signals through it.
 	if !j.job.Unlisted || j.job.Submitted() {
-		if err := j.gateway.listen(j.dir, j.agent.OpenAccess); err != nil {
+		if err := j.gateway.listen(j.agent.System(), j.dir, j.agent.OpenAccess); err != nil {
 			j.events.Emit(record.ErrorWarning("", err))
 		}
 	}

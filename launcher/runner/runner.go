@@ -214,7 +214,7 @@ func (r *Runner) serveControl(dir *record.Dir, cancel func(now bool), addActions
 	if addActions != nil {
 		addActions(&actions)
 	}
-	return control.ServeRun(dir, actions)
+	return control.ServeRun(r.agent.System(), dir, actions)
 }
 
 // down cleans up at all sites, and removes the jobs that are still in the session.

@@ -33,6 +33,7 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/core"
 	"github.com/zorilla-grid/zorilla/pilot/core/sweep"
 	"github.com/zorilla-grid/zorilla/pilot/executor/runtimes"
+	"github.com/zorilla-grid/zorilla/pilot/host/system"
 	"github.com/zorilla-grid/zorilla/staging"
 )
 
@@ -82,7 +83,7 @@ func measureSingleTasks(b *testing.B, packLogs bool, file int) {
 	defer r.Down(true)
 
 	socket := filepath.Join(dir, "s")
-	l, err := agent.ListenUnix(socket)
+	l, err := system.ListenUnix(socket)
 	check(b, err)
 	go r.session.Endpoint.Serve(b.Context(), l, transport.Local)
 
@@ -190,7 +191,7 @@ func TestImitatedSite(t *testing.T) {
 		ep, err := transport.New(transport.Config{Identity: identity, Handlers: a.Handlers()})
 		check(t, err)
 
-		cfg := agent.Member(identity)
+		cfg := agent.Member(system.Real{}, identity)
 		cfg.Name, cfg.Runtimes, cfg.Platform = name, runtimes.Names(), runtime.GOOS+"/"+runtime.GOARCH
 		if role == wire.RolePilot {
 			cfg.Offer = wire.Offer{Slots: 1, Cores: 1}
@@ -204,13 +205,13 @@ func TestImitatedSite(t *testing.T) {
 		return ep
 	}
 
-	hub, socket := agent.New(nil, nil), filepath.Join(site.Dir, "s")
-	l, err := agent.ListenUnix(socket)
+	hub, socket := agent.New(system.Real{}, nil, nil), filepath.Join(site.Dir, "s")
+	l, err := system.ListenUnix(socket)
 	check(t, err)
 	go start(hub, wire.RoleHub, "head", site.Launcher).Serve(t.Context(), l, transport.Local)
 
 	for i := range singlePilots {
-		p := &imitatedPilot{t: t, site: &site, agent: agent.New(nil, nil)}
+		p := &imitatedPilot{t: t, site: &site, agent: agent.New(system.Real{}, nil, nil)}
 		p.agent.Handle(p.apply)
 		start(p.agent, wire.RolePilot, fmt.Sprint("node", i), socket)
 		go p.work(site.TaskTime * time.Duration(i) / singlePilots)

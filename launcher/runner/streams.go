@@ -14,9 +14,9 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/access"
-	"github.com/zorilla-grid/zorilla/pilot/agent"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 	"github.com/zorilla-grid/zorilla/pilot/executor/inventory"
+	"github.com/zorilla-grid/zorilla/pilot/host/system"
 	"github.com/zorilla-grid/zorilla/pilot/hub"
 	"github.com/zorilla-grid/zorilla/staging"
 	"github.com/zorilla-grid/zorilla/staging/replica"
@@ -50,7 +50,7 @@ func (r *Runner) serveChannel(ctx context.Context, st *transport.Stream, key *wi
 		return
 	}
 
-	program, err := agent.DialUnix(ctx, j.job.Channel)
+	program, err := system.DialUnix(ctx, j.job.Channel)
 	if err != nil {
 		return // the local program has exited
 	}

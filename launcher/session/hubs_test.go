@@ -10,16 +10,17 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/agent"
 	"github.com/zorilla-grid/zorilla/pilot/core"
+	"github.com/zorilla-grid/zorilla/pilot/host/system"
 )
 
 func TestHostileHub(t *testing.T) {
 	peer := hostile.NewPeer(t)
-	a := agent.New(nil, nil)
+	a := agent.New(system.Real{}, nil, nil)
 	ctx, cancel := context.WithCancel(t.Context())
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	defer cancel()
-	wg.Go(func() { a.Run(ctx, peer.Victim, agent.Member(peer.Identity)) })
+	wg.Go(func() { a.Run(ctx, peer.Victim, agent.Member(system.Real{}, peer.Identity)) })
 	if err := a.Call(ctx, func(time.Duration, *core.Node) {}); err != nil { // the agent runs
 		t.Fatal(err)
 	}

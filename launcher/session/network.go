@@ -14,6 +14,7 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/agent"
 	"github.com/zorilla-grid/zorilla/pilot/core"
+	"github.com/zorilla-grid/zorilla/pilot/host/system"
 )
 
 // launcherSite is the site name in the launcher's certificate.
@@ -21,7 +22,8 @@ const launcherSite = "launcher"
 
 // newNode creates the agent and the endpoint of the launcher's node.
 func (s *Session) newNode(identity *ca.Identity, signer *ca.Signer, streams Streams) (err error) {
-	s.Agent = agent.New(receiver{s}, s.log)
+	sys := system.OrReal(s.cfg.System)
+	s.Agent = agent.New(sys, receiver{s}, s.log)
 	s.Agent.Handle(func(ctx context.Context, fx core.Effects) { s.jobs.Effects(ctx, s.Agent, fx) })
 	handlers := s.Agent.Handlers()
 	maps.Copy(handlers, streams)
@@ -30,7 +32,7 @@ func (s *Session) newNode(identity *ca.Identity, signer *ca.Signer, streams Stre
 		Signer:   signer,
 		Logger:   s.log,
 		Handlers: handlers,
-		Network:  transport.NewHostNetwork(),
+		Network:  sys.Direct(),
 		NoListen: true,
 		Request:  s.programServer(),
 
@@ -41,7 +43,7 @@ func (s *Session) newNode(identity *ca.Identity, signer *ca.Signer, streams Stre
 
 // runNode runs the launcher's node until the session ends.
 func (s *Session) runNode(identity *ca.Identity) {
-	node := agent.Member(identity)
+	node := agent.Member(s.Agent.System(), identity)
 	node.Name, _ = os.Hostname()
 	node.Lease = s.cfg.Leases.Agent
 	node.Alone = s.cfg.Leases.Worker
@@ -63,7 +65,7 @@ func (s *Session) listen() error {
 	if s.listening {
 		return nil
 	}
-	l, err := agent.ListenUnix(s.socketPath())
+	l, err := s.Agent.System().Listen("unix", s.socketPath())
 	if err != nil {
 		return err
 	}

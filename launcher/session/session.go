@@ -149,6 +149,7 @@ func (s *Session) newProvisioner(authority *ca.Authority, signer *ca.Signer) *pr
 		Demand:   s.Supply,
 		Observer: s.Supply,
 		Node:     s.Agent,
+		Uptime:   s.Agent.System().Now,
 		Signer:   signer,
 		Links:    s.Endpoint,
 		Hubs:     provision.HubClient{Endpoint: s.Endpoint},

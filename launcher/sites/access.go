@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/pilot/host/system"
 )
 
 // maxLogins is the maximum number of logins that a command makes at once. By default, sshd starts to
@@ -21,6 +22,9 @@ type Access struct {
 	Ask        gat.Asker     // prompts the user; nil if no user is present
 	Notify     func(string)  // shows the user that a slow step is starting; may be nil
 	AskTimeout time.Duration // timeout for each answer to Ask; 0 means 5 minutes
+
+	// System is the operating system of this machine. Nil means [system.Real].
+	System system.System
 
 	// OpenPort opens the port at which pilots connect to this machine. Nil means [net.Listen].
 	OpenPort func(network, address string) (net.Listener, error)

@@ -19,6 +19,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/web"
 	"github.com/zorilla-grid/zorilla/launcher/web/view"
 	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
+	"github.com/zorilla-grid/zorilla/pilot/host/system"
 )
 
 // A fixture is a server with one sweep, whose first task has failed.
@@ -136,7 +137,7 @@ func TestInvalidRequests(t *testing.T) {
 func TestCancel(t *testing.T) {
 	f := newFixture(t)
 	cancelled := make(chan bool, 1)
-	launcher, err := control.ServeRun(f.run.Dir, control.RunActions{Cancel: func(now bool) { cancelled <- now }})
+	launcher, err := control.ServeRun(system.Real{}, f.run.Dir, control.RunActions{Cancel: func(now bool) { cancelled <- now }})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -10,7 +10,7 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
-	"github.com/zorilla-grid/zorilla/pilot/host/clock"
+	"github.com/zorilla-grid/zorilla/pilot/host/system"
 	"github.com/zorilla-grid/zorilla/pilot/internal/roster"
 	"github.com/zorilla-grid/zorilla/staging"
 	"github.com/zorilla-grid/zorilla/staging/swarm"
@@ -57,8 +57,8 @@ type Agent struct {
 	ListTasks func(wire.JobID) []wire.RunningTask
 
 	log      *slog.Logger
-	now      func() time.Duration // the core's clock
-	receiver Receiver             // nil if the node never manages a job
+	system   system.System
+	receiver Receiver // nil if the node never manages a job
 	handlers []func(context.Context, core.Effects)
 	library  staging.Library
 	swarms   *swarm.Node
@@ -82,14 +82,14 @@ type Agent struct {
 }
 
 // New returns an agent that does not run yet. The receiver may be nil if the node manages no job.
-func New(receiver Receiver, log *slog.Logger) *Agent {
+func New(sys system.System, receiver Receiver, log *slog.Logger) *Agent {
 	if log == nil {
 		log = slog.New(slog.DiscardHandler)
 	}
 	ctx, stopped := context.WithCancel(context.Background())
 	return &Agent{
 		log:      log,
-		now:      clock.Now,
+		system:   sys,
 		receiver: receiver,
 		swarms:   swarm.New(),
 		calls:    make(chan func(time.Duration, *core.Node), 64),
@@ -111,6 +111,9 @@ func (a *Agent) Handlers() map[wire.StreamKind]transport.Handler {
 		wire.StreamRoster: transport.HandleStream(a.rosters.Serve),
 	}
 }
+
+// System returns the operating system on which the node runs. Its clock is that of the core.
+func (a *Agent) System() system.System { return a.system }
 
 // Rosters returns the rosters of the agent's jobs. A roster lists the pilot and address of each worker of
 // a job.
@@ -151,7 +154,7 @@ func (a *Agent) Run(ctx context.Context, ep *transport.Endpoint, cfg core.Config
 	defer cancel()
 
 	a.ep, a.rosters.Host = ep, cfg.Name
-	a.node = core.New(cfg, a.now())
+	a.node = core.New(cfg, a.system.Now())
 	a.limits = newLimitReports(a, wire.Peer{ID: cfg.ID, Role: cfg.Role, Site: cfg.Site, Name: cfg.Name})
 
 	timer := time.NewTimer(0)
@@ -159,7 +162,7 @@ func (a *Agent) Run(ctx context.Context, ep *transport.Endpoint, cfg core.Config
 	defer func() { a.log.Debug("messages sent", "counts", a.sent.String()) }()
 
 	for _, e := range a.early {
-		a.event(a.now(), e)
+		a.event(a.system.Now(), e)
 	}
 	a.early = nil
 
@@ -170,22 +173,22 @@ func (a *Agent) Run(ctx context.Context, ep *transport.Endpoint, cfg core.Config
 			if !ok {
 				return transport.ErrClosed
 			}
-			a.event(a.now(), e)
+			a.event(a.system.Now(), e)
 		case call := <-a.calls:
-			call(a.now(), a.node)
+			call(a.system.Now(), a.node)
 		case reached := <-a.reachedLimits:
-			a.limits.reached(a.now(), reached)
+			a.limits.reached(a.system.Now(), reached)
 		case <-timer.C:
-			a.node.Tick(a.now())
+			a.node.Tick(a.system.Now())
 		case <-ctx.Done():
 			return ctx.Err()
 		}
 
-		a.followPaths(a.now())
+		a.followPaths(a.system.Now())
 		if a.apply(ctx, a.node.Ready()) {
 			return nil
 		}
-		timer.Reset(min(max(a.node.Next()-a.now(), 0), maxSleep))
+		timer.Reset(min(max(a.node.Next()-a.system.Now(), 0), maxSleep))
 	}
 }
 
@@ -361,7 +364,7 @@ func (a *Agent) apply(ctx context.Context, fx core.Effects) (leave bool) {
 		case core.Misbehaved:
 			a.logViolation(e)
 		case wire.LimitReached:
-			a.limits.reached(a.now(), e)
+			a.limits.reached(a.system.Now(), e)
 		}
 		if a.receiver != nil {
 			a.receiver.Event(e)

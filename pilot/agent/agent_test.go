@@ -10,6 +10,7 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
+	"github.com/zorilla-grid/zorilla/pilot/host/system"
 )
 
 // TestAgentStops stops an agent whose goroutines all call Do at that moment. There are many more of them
@@ -29,10 +30,10 @@ func TestAgentStops(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer ep.Close()
-	a := New(nil, nil)
+	a := New(system.Real{}, nil, nil)
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan error, 1)
-	go func() { ended <- a.Run(ctx, ep, Member(id)) }()
+	go func() { ended <- a.Run(ctx, ep, Member(system.Real{}, id)) }()
 	nothing := func(time.Duration, *core.Node) {}
 	if err := a.Call(t.Context(), nothing); err != nil {
 		t.Fatal(err)

@@ -5,10 +5,11 @@ import (
 
 	"github.com/zorilla-grid/zorilla/overlay/hostile"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/host/system"
 )
 
 func TestHostileReplyToRetentionRequest(t *testing.T) {
-	peer, a := hostile.NewPeer(t), New(nil, nil)
+	peer, a := hostile.NewPeer(t), New(system.Real{}, nil, nil)
 	a.ep = peer.Victim
 	request := hostile.Message[*wire.Retain](t)
 	peer.Refuses(t, func() error {

@@ -13,18 +13,18 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
-	"github.com/zorilla-grid/zorilla/pilot/host/clock"
+	"github.com/zorilla-grid/zorilla/pilot/host/system"
 )
 
 // Member returns the part of a core's configuration that derives from an identity: the node's ID, role and
 // site, and the functions that sign and verify messages.
-func Member(id *ca.Identity) core.Config {
+func Member(sys system.System, id *ca.Identity) core.Config {
 	var seed [8]byte
 	rand.Read(seed[:])
 	var cfg core.Config
 	cfg.ID, cfg.Role, cfg.Site = id.ID, id.Role, id.Site
 	cfg.Sign, cfg.Verify, cfg.Proof = id.Sign, id.Verifier(), id.Proof()
-	cfg.Epoch = id.Now().Add(-clock.Now()).Unix()
+	cfg.Epoch = id.Now().Add(-sys.Now()).Unix()
 	cfg.Seed = binary.LittleEndian.Uint64(seed[:])
 	return cfg
 }

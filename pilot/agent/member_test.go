@@ -11,6 +11,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
+	"github.com/zorilla-grid/zorilla/pilot/host/system"
 )
 
 func TestMessageCounts(t *testing.T) {
@@ -33,7 +34,7 @@ func TestMessageCounts(t *testing.T) {
 func TestViolationIsLoggedOnce(t *testing.T) {
 	t.Parallel()
 	var log bytes.Buffer
-	a := New(nil, slog.New(slog.NewTextHandler(&log, nil)))
+	a := New(system.Real{}, nil, slog.New(slog.NewTextHandler(&log, nil)))
 	peer := func(b byte) wire.Peer { return wire.Peer{ID: wire.NodeID{b}} }
 	for range 3 {
 		a.logViolation(core.Misbehaved{Peer: peer(1), Reason: "flooding"})

@@ -13,6 +13,7 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/transport/memnet"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/host/system"
 )
 
 // A request to retain results waits for a link that is down, but only for a limited time.
@@ -32,7 +33,7 @@ func TestRetentionRequestWaitsForLink(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			a := New(nil, nil)
+			a := New(system.Real{}, nil, nil)
 			handlers := a.Handlers()
 			handlers[wire.StreamRetain] = a.RetainHandler(func(context.Context, wire.NodeID, *wire.Retain) (wire.Retained, error) {
 				return wire.Retained{Dir: "/tmp/results"}, nil

@@ -21,6 +21,7 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/transport/memnet"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
+	"github.com/zorilla-grid/zorilla/pilot/host/system"
 )
 
 func must[T any](v T, err error) T {
@@ -88,16 +89,15 @@ func as(role wire.Role, f func()) {
 
 func (w *world) newNode(receiver Receiver) *testNode {
 	w.address = w.address.Next()
-	n := &testNode{Agent: New(receiver, nil), host: w.network.Host(w.address, memnet.Rules{})}
-	n.now = func() time.Duration { return time.Since(w.began) + time.Hour }
+	sys := bubbleSystem{began: w.began}
+	n := &testNode{Agent: New(sys, receiver, nil), host: w.network.Host(w.address, memnet.Rules{})}
 	n.rosters.Private = true
 	return n
 }
 
 // run runs a node until it leaves or the test ends.
 func (n *testNode) run(ctx context.Context, id *ca.Identity, offer wire.Offer) {
-	cfg := Member(id)
-	cfg.Epoch = id.Now().Add(-n.now()).Unix()
+	cfg := Member(n.System(), id)
 	cfg.Name, cfg.Platform, cfg.Offer, cfg.Idle = n.host.Addr().String(), "linux/amd64", offer, core.Forever
 	_ = n.Run(ctx, n.endpoint, cfg)
 	_ = n.endpoint.Close()
@@ -233,3 +233,11 @@ func (n *testNode) join(ctx context.Context, h *testHub) (id *ca.Identity, err e
 	}
 	return id, err
 }
+
+// A bubbleSystem has the clock of a synctest bubble.
+type bubbleSystem struct {
+	system.Real
+	began time.Time
+}
+
+func (s bubbleSystem) Now() time.Duration { return time.Since(s.began) + time.Hour }

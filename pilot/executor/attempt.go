@@ -237,7 +237,7 @@ func (k *killer) pids() []int {
 	if p == nil || killed {
 		return nil
 	}
-	return process.Family(p.PID())
+	return p.Family()
 }
 
 // primaryOf returns the latest change of a job's primary, and false if there was none. It is safe for concurrent use.

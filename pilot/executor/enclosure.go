@@ -36,14 +36,14 @@ type enclosure struct {
 	driver  driver
 	entry   enter.Spec      // the namespaces, filters and mounts; the drivers of images apply the mounts themselves
 	network *network.Worker // nil unless the processes have joined a network
-	system  system
+	system  workerSystem
 	temp    string // the host's directory for the processes' temporary files; may be empty
 
 	writable, active []string // see [enter.Software]
 }
 
-// A system describes the operating system in which a driver starts processes.
-type system struct {
+// A workerSystem describes the operating system in which a driver starts processes.
+type workerSystem struct {
 	image    *jobImage // nil if the system is the host's
 	env      []string  // the image's variables
 	writable bool      // programs can change the image

@@ -134,6 +134,7 @@ func New(cfg Config) (*Executor, error) {
 		Guard:      []string{cfg.Name, "guard"},
 		Program:    cfg.Program,
 		Shielded:   cfg.Shielded,
+		NewSpawner: cfg.Agent.System().NewSpawner,
 		Logger:     cfg.Log,
 	})
 	if err != nil {

@@ -101,7 +101,7 @@ func bindsInHome(binds []mountns.Bind, home string) (inHome []mountns.Bind) {
 
 // imageHome returns the home directory that Docker would give to the programs of an image, or "" if there is none that
 // they could use.
-func imageHome(s system) string {
+func imageHome(s workerSystem) string {
 	if dir := valueOf(s.env, "HOME"); dir != "" || s.image == nil || !s.writable {
 		return dir
 	}

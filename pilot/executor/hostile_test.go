@@ -10,17 +10,18 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/agent"
 	"github.com/zorilla-grid/zorilla/pilot/core"
+	"github.com/zorilla-grid/zorilla/pilot/host/system"
 )
 
 func TestHostileReplies(t *testing.T) {
 	peer := hostile.NewPeer(t)
 	x := new(Executor)
-	x.Agent = agent.New(nil, nil)
+	x.Agent = agent.New(system.Real{}, nil, nil)
 	ctx, cancel := context.WithCancel(t.Context())
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	defer cancel()
-	wg.Go(func() { x.Agent.Run(ctx, peer.Victim, agent.Member(peer.Identity)) })
+	wg.Go(func() { x.Agent.Run(ctx, peer.Victim, agent.Member(system.Real{}, peer.Identity)) })
 	if err := x.Agent.Call(ctx, func(time.Duration, *core.Node) {}); err != nil { // wait until the agent's loop runs
 		t.Fatal(err)
 	}

@@ -81,6 +81,7 @@ func (l *launch) newFollower(ctx context.Context, w workerSettings, rank, attemp
 		Checkpoint: p.Checkpoint,
 		Outputs:    p.Outputs,
 		Processes:  t.killer.pids,
+		Poll:       !l.x.Agent.System().CanWatchFiles(),
 		Launcher: func() (wire.NodeID, bool) {
 			current := t.primary()
 			return current.Launcher, current.Managed()

@@ -42,7 +42,7 @@ func joinMembership(_ context.Context, w workerSettings, l *launch) (func(), err
 
 	url, names := "http://zorilla/", []string{"localhost", "127.0.0.1"}
 	if l.network == nil {
-		url, err = member.Listen()
+		url, err = member.Listen(l.x.Agent.System().Listen)
 	} else {
 		err = l.network.Serve("zorilla", 80, member.Dial)
 		names = append(names, "zorilla", "198.18.0.0/15")

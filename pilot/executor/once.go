@@ -20,9 +20,9 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/access"
-	"github.com/zorilla-grid/zorilla/pilot/agent"
 	"github.com/zorilla-grid/zorilla/pilot/compat/mpi"
 	"github.com/zorilla-grid/zorilla/pilot/enter"
+	"github.com/zorilla-grid/zorilla/pilot/host/system"
 	"github.com/zorilla-grid/zorilla/pilot/internal/roster"
 	"github.com/zorilla-grid/zorilla/pilot/process"
 	"github.com/zorilla-grid/zorilla/pilot/process/mountns"
@@ -259,7 +259,7 @@ func (a *attempt) serveFirstWorker(c net.Conn, op access.Op) {
 
 	switch o := g.settings.once; {
 	case o != nil && op == access.Command:
-		to, err := agent.DialUnix(g.alive, o.serverSocket())
+		to, err := system.DialUnix(g.alive, o.serverSocket())
 		access.Relay(a.ctx, c, to, err)
 	case o != nil && op == access.Release:
 		o.released.Store(true)

@@ -3,7 +3,7 @@ package executor
 import (
 	"context"
 	"errors"
-	"os"
+	"io"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/x/backoff"
@@ -23,13 +23,13 @@ const (
 // An output streams one file descriptor of a worker to the launcher.
 type output struct {
 	fd    uint8
-	pipe  *os.File
+	pipe  io.ReadCloser
 	spool *spool.Spool
 	done  chan struct{} // closed when sending the output has ended
 }
 
 // streamOutput starts to send the worker's stdout or stderr to the launcher.
-func (a *attempt) streamOutput(fd uint8, pipe *os.File) *output {
+func (a *attempt) streamOutput(fd uint8, pipe io.ReadCloser) *output {
 	key := a.start.Key
 	o := &output{fd: fd, pipe: pipe, done: make(chan struct{})}
 	o.spool = spool.New(wire.Output{Job: key.Job, Rank: key.Rank, Attempt: key.Attempt, FD: fd}, pipe,

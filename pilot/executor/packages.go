@@ -490,7 +490,7 @@ func (inst installer) runStep(ctx context.Context, in *enclosure, spec process.S
 
 	var out [2]outputTail
 	var reading sync.WaitGroup
-	for i, f := range []*os.File{p.Stdout, p.Stderr} {
+	for i, f := range []io.ReadCloser{p.Stdout, p.Stderr} {
 		reading.Go(func() {
 			io.Copy(&out[i], f) //nolint:errcheck // partial output is enough
 			f.Close()

@@ -2,7 +2,7 @@
 
 package executor
 
-import "os"
+import "io"
 
 // isDrained is never needed on Windows, where no descendant of a worker can outlive it and hold its pipe.
-func isDrained(*os.File) bool { return false }
+func isDrained(io.Reader) bool { return false }

@@ -3,19 +3,24 @@
 package executor
 
 import (
+	"io"
 	"os"
 
 	"golang.org/x/sys/unix"
 )
 
 // isDrained reports whether a pipe is open and has no unread data.
-func isDrained(pipe *os.File) bool {
-	raw, err := pipe.SyscallConn()
+func isDrained(pipe io.Reader) bool {
+	file, ok := pipe.(*os.File)
+	if !ok {
+		return false
+	}
+	raw, err := file.SyscallConn()
 	if err != nil {
 		return false
 	}
 	drained := false
-	err = raw.Control(func(fd uintptr) { // avoid pipe.Fd, which makes reads uninterruptible
+	err = raw.Control(func(fd uintptr) { // avoid file.Fd, which makes reads uninterruptible
 		fds := []unix.PollFd{{Fd: int32(fd), Events: unix.POLLIN}}
 		_, err := unix.Poll(fds, 0)
 		drained = err == nil && fds[0].Revents&unix.POLLIN == 0

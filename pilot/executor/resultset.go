@@ -15,7 +15,6 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
-	"github.com/zorilla-grid/zorilla/pilot/host/clock"
 	"github.com/zorilla-grid/zorilla/pilot/host/sessiondir"
 	"github.com/zorilla-grid/zorilla/staging"
 	"github.com/zorilla-grid/zorilla/staging/glob"
@@ -145,7 +144,7 @@ func (r *resultSet) handOver(h core.Handover) {
 }
 
 func (r *resultSet) tryHandOver(hub wire.NodeID, m *wire.Handover) error {
-	m.Now = clock.Now()
+	m.Now = r.x.Agent.System().Now()
 	s, err := transport.Send(r.ctx, r.x.Agent, hub, wire.StreamHandover, m)
 	if err != nil {
 		return err

@@ -10,7 +10,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/pilot/access"
-	"github.com/zorilla-grid/zorilla/pilot/agent"
+	"github.com/zorilla-grid/zorilla/pilot/host/system"
 	"github.com/zorilla-grid/zorilla/pilot/process"
 )
 
@@ -59,7 +59,7 @@ func (a *attempt) serveShell(c net.Conn) error {
 		server.Stderr.Close()
 	}()
 
-	to, err := agent.DialUnix(ctx, w.shellSocket())
+	to, err := system.DialUnix(ctx, w.shellSocket())
 	access.Relay(ctx, c, struct{ net.Conn }{to}, err) // hides CloseWrite, so that the server stops when the user disconnects
 	return nil
 }
@@ -120,7 +120,7 @@ func (l *launch) serveCommandsAt(w workerSettings, socket string) error {
 
 	l.spec.Argv = []string{program, access.ServerSubcommand, w.root}
 	l.openStdin = func(_ context.Context, spec *process.Spec) error {
-		listener, err := agent.ListenUnix(socket)
+		listener, err := system.ListenUnix(socket)
 		if err != nil {
 			return err
 		}

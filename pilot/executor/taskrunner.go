@@ -14,7 +14,6 @@ import (
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/compat/batchjob"
-	"github.com/zorilla-grid/zorilla/pilot/host/clock"
 	"github.com/zorilla-grid/zorilla/pilot/host/loginenv"
 	"github.com/zorilla-grid/zorilla/pilot/process"
 	"github.com/zorilla-grid/zorilla/staging"
@@ -106,7 +105,7 @@ func (a *attempt) runTasks(ctx context.Context, w workerSettings, worker *launch
 		}
 
 		*l = newTaskLaunch(worker, slot, next)
-		end := wire.TaskEnd{Start: clock.Now()}
+		end := wire.TaskEnd{Start: a.x.Agent.System().Now()}
 		began, mark := time.Now(), a.tasks.results.backlog.mark()
 		exit, runErr := a.runTask(ctx, w, l)
 		end.Took = time.Since(began)

@@ -28,6 +28,7 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/core/sweep"
 	"github.com/zorilla-grid/zorilla/pilot/executor/install"
 	"github.com/zorilla-grid/zorilla/pilot/host/sessiondir"
+	"github.com/zorilla-grid/zorilla/pilot/host/system"
 	"github.com/zorilla-grid/zorilla/pilot/process"
 	"github.com/zorilla-grid/zorilla/staging"
 )
@@ -55,7 +56,7 @@ func newExecutor(t testing.TB, slots int) *Executor {
 	known := make(chan struct{})
 	close(known)
 	x, err := New(Config{
-		Agent:       agent.New(nil, nil),
+		Agent:       agent.New(system.Real{}, nil, nil),
 		Dir:         dir,
 		Program:     exe,
 		Name:        exe,

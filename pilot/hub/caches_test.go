@@ -7,12 +7,13 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/agent"
+	"github.com/zorilla-grid/zorilla/pilot/host/system"
 	"github.com/zorilla-grid/zorilla/staging"
 )
 
 func TestNoCachedPackagesWithoutGrant(t *testing.T) {
-	peer, a := hostile.NewLauncher(t), agent.New(nil, nil)
-	go a.Run(t.Context(), peer.Victim, agent.Member(peer.Identity))
+	peer, a := hostile.NewLauncher(t), agent.New(system.Real{}, nil, nil)
+	go a.Run(t.Context(), peer.Victim, agent.Member(system.Real{}, peer.Identity))
 	t.Cleanup(func() { <-a.Done() })
 
 	want := wire.PackagesWanted{Job: wire.JobID{1}}

@@ -16,7 +16,6 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/agent"
 	"github.com/zorilla-grid/zorilla/pilot/core"
-	"github.com/zorilla-grid/zorilla/pilot/host/clock"
 	"github.com/zorilla-grid/zorilla/pilot/host/sessiondir"
 	"github.com/zorilla-grid/zorilla/staging"
 	"github.com/zorilla-grid/zorilla/staging/spool"
@@ -88,7 +87,7 @@ func (ho *holder) serveHandover(ctx context.Context, s *transport.Stream, h *wir
 
 // receive reads a bundle's stdout and stderr from the stream, fetches its files, and passes it to the core.
 func (ho *holder) receive(ctx context.Context, s *transport.Stream, h *wire.Handover) error {
-	now := clock.Now()
+	now := ho.agent.System().Now()
 	h.Bundle = *h.Bundle.Shifted(now-h.Now, now) // convert the times before any wait
 	pilot := s.Peer().ID
 	refusal := errors.New("the hub is shutting down")

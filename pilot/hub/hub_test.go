@@ -11,6 +11,7 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/agent"
 	"github.com/zorilla-grid/zorilla/pilot/boot"
 	"github.com/zorilla-grid/zorilla/pilot/host/sessiondir"
+	"github.com/zorilla-grid/zorilla/pilot/host/system"
 	"github.com/zorilla-grid/zorilla/staging/store"
 )
 
@@ -18,7 +19,7 @@ import (
 func TestRequestsWaitForStart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := New(t.Context(), Config{
-			Agent:       agent.New(nil, nil),
+			Agent:       agent.New(system.Real{}, nil, nil),
 			Boot:        new(boot.Record),
 			Dir:         &sessiondir.Dir{Path: t.TempDir()},
 			Log:         slog.New(slog.DiscardHandler),

@@ -2,17 +2,16 @@ package hub
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"log/slog"
 	"net"
 	"net/netip"
-	"slices"
 	"sync"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/host/system"
 )
 
 // maxListeners is the largest number of addresses on which a hub listens for its site's pilots.
@@ -24,6 +23,7 @@ const resolveTimeout = 5 * time.Second
 // listeners are the TCP ports on which a hub accepts pilots.
 type listeners struct {
 	ctx     context.Context // the ports close when this context ends
+	network system.Network
 	serve   func(context.Context, net.Listener, transport.CarrierKind)
 	files   []string // paths of the files in which the hub publishes its addresses
 	session wire.SessionID
@@ -39,6 +39,7 @@ type listeners struct {
 func newListeners(ctx context.Context, cfg Config) *listeners {
 	return &listeners{
 		ctx:     ctx,
+		network: cfg.Agent.System(),
 		serve:   cfg.Serve,
 		files:   cfg.Boot.Publish,
 		session: cfg.Boot.Session,
@@ -61,7 +62,9 @@ func (ls *listeners) open(ctx context.Context, request *wire.Listen) (address st
 	}
 	host := request.Host
 	if request.Toward != "" {
-		ip, err := localAddressToward(ctx, request.Toward)
+		lookup, stop := context.WithTimeout(ctx, resolveTimeout)
+		defer stop()
+		ip, err := ls.network.AddressToward(lookup, request.Toward)
 		if err != nil {
 			return "", err
 		}
@@ -104,7 +107,7 @@ func (ls *listeners) listen(host string) (string, error) {
 	if len(ls.site) >= maxListeners {
 		return "", fmt.Errorf("the hub already listens on %d addresses, which is its limit", maxListeners)
 	}
-	l, err := net.Listen("tcp", want.String())
+	l, err := ls.network.Listen("tcp", want.String())
 	if err != nil {
 		return "", err
 	}
@@ -127,7 +130,7 @@ func (ls *listeners) listenPublicly(port uint16) (string, error) {
 		}
 		return address.String(), nil
 	}
-	l, err := net.Listen("tcp", fmt.Sprintf(":%d", port))
+	l, err := ls.network.Listen("tcp", fmt.Sprintf(":%d", port))
 	if err != nil {
 		return "", err
 	}
@@ -135,30 +138,4 @@ func (ls *listeners) listenPublicly(port uint16) (string, error) {
 	ls.serve(ls.ctx, l, transport.Public)
 	ls.log.Info("listening for pilots of all sites", "address", l.Addr())
 	return l.Addr().String(), nil
-}
-
-// localAddressToward returns the source address that this host would use to reach another host.
-// It sends no packet to that host.
-func localAddressToward(ctx context.Context, host string) (netip.Addr, error) {
-	ctx, stop := context.WithTimeout(ctx, resolveTimeout)
-	defer stop()
-
-	ips, err := net.DefaultResolver.LookupNetIP(ctx, "ip", host)
-	if err != nil {
-		return netip.Addr{}, err
-	}
-	slices.SortStableFunc(ips, func(a, b netip.Addr) int { return a.Unmap().BitLen() - b.Unmap().BitLen() }) // IPv4 first
-
-	var errs []error
-	for _, ip := range ips {
-		conn, err := net.DialUDP("udp", nil, net.UDPAddrFromAddrPort(netip.AddrPortFrom(ip.Unmap(), 9)))
-		if err != nil {
-			errs = append(errs, err)
-			continue
-		}
-		local := conn.LocalAddr().(*net.UDPAddr).AddrPort()
-		_ = conn.Close() // ignore the error: nothing was written
-		return local.Addr().Unmap(), nil
-	}
-	return netip.Addr{}, fmt.Errorf("no route from the hub to %s: %w", host, errors.Join(errs...))
 }

@@ -141,7 +141,7 @@ func (o *outDirs) open(job wire.JobID, m *wire.OpenOut) error {
 		return errors.New("zorilla removes the files in " + o.base)
 	}
 
-	dir, err := outdir.Open(job, m)
+	dir, err := outdir.Open(job, m, o.agent.System().SyncTrees)
 	if err != nil {
 		return err
 	}

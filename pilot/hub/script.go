@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/host/system"
 )
 
 // Limits of one scheduler command.
@@ -22,7 +23,7 @@ var errTooMuchOutput = errors.New("the scheduler command printed too much output
 
 // runScript runs a script with /bin/sh and returns its standard output. It kills the script and its
 // descendants after scriptTimeout, or when ctx ends.
-func runScript(ctx context.Context, text string, args []string) (string, error) {
+func runScript(ctx context.Context, sys system.Processes, text string, args []string) (string, error) {
 	ctx, stop := context.WithTimeout(ctx, scriptTimeout)
 	defer stop()
 
@@ -36,7 +37,7 @@ func runScript(ctx context.Context, text string, args []string) (string, error) 
 	cmd.WaitDelay = time.Second
 	cancelAsGroup(cmd)
 
-	err := cmd.Run()
+	err := sys.Run(cmd)
 	if err != nil && ctx.Err() != nil {
 		err = fmt.Errorf("the scheduler command timed out after %v", scriptTimeout)
 	}

@@ -13,13 +13,15 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/zorilla-grid/zorilla/pilot/host/system"
 )
 
 func TestRunScript(t *testing.T) {
 	t.Parallel()
 	run := func(t *testing.T, text string, args ...string) (string, error) {
 		t.Parallel()
-		return runScript(t.Context(), text, args)
+		return runScript(t.Context(), system.Real{}, text, args)
 	}
 	t.Run("arguments", func(t *testing.T) {
 		if out, err := run(t, `printf '<%s>' "$@"`, "-x", "a b"); out != "<-x><a b>" || err != nil {
@@ -61,7 +63,7 @@ func TestRunScriptCancelled(t *testing.T) {
 	defer cancel()
 	result := make(chan error, 1)
 	go func() {
-		_, err := runScript(ctx, `(trap '' TERM; exec sleep 100 >"$1") & wait`, []string{fifo})
+		_, err := runScript(ctx, system.Real{}, `(trap '' TERM; exec sleep 100 >"$1") & wait`, []string{fifo})
 		result <- err
 	}()
 	held, err := os.Open(fifo) // returns when the descendant has opened the other end

@@ -16,10 +16,10 @@ func GuardMainOld(args []string) int {
 
 // GuardPIDs returns the process ids of the live guards.
 func (sup *Supervisor) GuardPIDs() []int {
-	sup.spawner.mu.Lock()
-	defer sup.spawner.mu.Unlock()
+	sup.spawner.(*spawner).mu.Lock()
+	defer sup.spawner.(*spawner).mu.Unlock()
 	var pids []int
-	for pid := range sup.spawner.guards {
+	for pid := range sup.spawner.(*spawner).guards {
 		pids = append(pids, pid)
 	}
 	return pids
@@ -37,7 +37,7 @@ func CgroupLimits(files map[string]string, self string) (cores float64, memory, 
 }
 
 // OnlyWatch disables control groups, so that only polling enforces memory limits.
-func (sup *Supervisor) OnlyWatch() { sup.spawner.groups = &groups{} }
+func (sup *Supervisor) OnlyWatch() { sup.spawner.(*spawner).groups = &groups{} }
 
 // GroupPlace returns the directory in which control groups are created, or "" if there is none.
 func GroupPlace() string { return newGroups().find() }

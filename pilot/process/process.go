@@ -65,6 +65,8 @@ type Config struct {
 	QuietSlots int
 	// StartTimeout is the timeout for starting a worker, including its guard. Zero means 30 seconds.
 	StartTimeout time.Duration
+	// NewSpawner creates the supervisor's spawner. Nil means [NewSpawner].
+	NewSpawner func(*Supervisor) (Spawner, error)
 	// Logger receives warnings about guards that died and about failed cleanups. nil discards them.
 	Logger *slog.Logger
 }
@@ -81,6 +83,9 @@ func (c Config) validate() (Config, error) {
 	}
 
 	c.StartTimeout = cmp.Or(c.StartTimeout, defaultStartTimeout)
+	if c.NewSpawner == nil {
+		c.NewSpawner = NewSpawner
+	}
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)
 	}
@@ -189,12 +194,11 @@ func (e Exit) String() string {
 // Process is a worker that was started. It is safe for concurrent use.
 type Process struct {
 	// Stdout and Stderr are the read ends of the worker's output pipes. Each is nil if the [Spec] has a
-	// writer for it. They support deadlines. The caller must read them, or the worker will block, and must
-	// close them.
+	// writer for it. The caller must read them, or the worker will block, and must close them.
 	//
 	// After Done, both reach end of file once the buffered data has been read. The exceptions are a
 	// nonzero Exit.Left, and a worker that passed its output to a process that is not its descendant.
-	Stdout, Stderr *os.File
+	Stdout, Stderr io.ReadCloser
 	// WorkDir is the worker's working directory. It remains until the caller removes it.
 	WorkDir *WorkDir
 
@@ -218,8 +222,14 @@ type Process struct {
 	link link // the spawner's state for this process
 }
 
+// Spec returns the description of the worker. The caller must not change it.
+func (p *Process) Spec() *Spec { return &p.spec }
+
 // PID returns the process ID of the main process.
 func (p *Process) PID() int { return p.pid }
+
+// Family returns the IDs of all the worker's processes, or nil if the main process has ended.
+func (p *Process) Family() []int { return p.WorkDir.supervisor.spawner.Family(p) }
 
 // Done returns a channel that is closed when the worker has ended and its remaining processes have been
 // killed.
@@ -244,12 +254,12 @@ func (p *Process) Kill(grace time.Duration) {
 	select {
 	case <-p.done:
 	default:
-		p.WorkDir.supervisor.spawner.kill(p, grace)
+		p.WorkDir.supervisor.spawner.Kill(p, grace)
 	}
 }
 
-// finish records the exit. Only the first call has an effect.
-func (p *Process) finish(e Exit) {
+// Finish is how a [Spawner] reports the exit. Only the first call has an effect.
+func (p *Process) Finish(e Exit) {
 	p.once.Do(func() {
 		e.CPU = max(e.User+e.System, time.Duration(p.polledCPU.Load()))
 		p.exit = p.addMemoryUse(e)
@@ -294,7 +304,7 @@ func (p *Process) addMemoryUse(e Exit) Exit {
 
 // closePipes closes the output pipes of a worker that never started.
 func (p *Process) closePipes() {
-	for _, f := range []*os.File{p.Stdout, p.Stderr} {
+	for _, f := range []io.Closer{p.Stdout, p.Stderr} {
 		if f != nil {
 			f.Close()
 		}

@@ -377,7 +377,7 @@ func TestOutput(t *testing.T) {
 	exit(t, p)
 
 	p = start(t, sup, sh("v", "sleep 1000"))
-	if err := p.Stdout.SetReadDeadline(time.Now()); err != nil {
+	if err := p.Stdout.(*os.File).SetReadDeadline(time.Now()); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := p.Stdout.Read(make([]byte, 1)); !errors.Is(err, os.ErrDeadlineExceeded) {

@@ -223,7 +223,7 @@ func (g *guard) handle(p *Process, kind frameKind, f *fields) error {
 		if l.grow != nil {
 			l.grow.Stop()
 		}
-		p.finish(e.exit())
+		p.Finish(e.exit())
 		return nil
 	}
 	return fmt.Errorf("%w: kind %d", errFrame, kind)

@@ -36,29 +36,30 @@ type link struct {
 	copies []*outputCopy
 }
 
-func newSpawner(sup *Supervisor) (*spawner, error) {
+// NewSpawner returns the spawner that starts real processes.
+func NewSpawner(sup *Supervisor) (Spawner, error) {
 	forest, err := newForest(sup.cfg)
 	return &spawner{forest: forest}, err
 }
 
-func (sp *spawner) ready(_ int, overlayfs bool) error {
+func (sp *spawner) Ready(_ int, overlayfs bool) error {
 	if overlayfs {
 		return errors.New("overlayfs needs Linux")
 	}
 	return nil
 }
 
-func (sp *spawner) overlayfsGuard(int) int { return 0 }
+func (sp *spawner) OverlayfsGuard(int) int { return 0 }
 
-func (sp *spawner) launch(_ context.Context, p *Process, program, dir string) error {
-	var outputs [2]*os.File
-	for i, ours := range []**os.File{&p.Stdout, &p.Stderr} {
+func (sp *spawner) Launch(_ context.Context, p *Process, program, dir string) error {
+	var pipes, outputs [2]*os.File
+	for i, ours := range []*io.ReadCloser{&p.Stdout, &p.Stderr} {
 		r, w, err := os.Pipe()
 		if err != nil {
 			return err
 		}
 		defer w.Close()
-		*ours, outputs[i] = r, w
+		*ours, pipes[i], outputs[i] = r, r, w
 	}
 
 	cmd := &exec.Cmd{Path: program, Args: p.spec.Argv, Env: slices.Concat(p.spec.Common, p.spec.Env), Dir: dir, Stdout: outputs[0], Stderr: outputs[1]}
@@ -76,9 +77,9 @@ func (sp *spawner) launch(_ context.Context, p *Process, program, dir string) er
 	}
 	l.cmd, p.pid = cmd, cmd.Process.Pid
 
-	for i, pipe := range []**os.File{&p.Stdout, &p.Stderr} {
+	for i, pipe := range []*io.ReadCloser{&p.Stdout, &p.Stderr} {
 		if w := []io.Writer{p.spec.Stdout, p.spec.Stderr}[i]; w != nil {
-			c := &outputCopy{pipe: *pipe, done: make(chan struct{})}
+			c := &outputCopy{pipe: pipes[i], done: make(chan struct{})}
 			*pipe, l.copies = nil, append(l.copies, c)
 			p.copying.Go(func() { c.run(w) })
 		}
@@ -121,10 +122,10 @@ func (sp *spawner) wait(p *Process) {
 	if state != nil && runtime.GOOS != "windows" { // Windows would omit the time of child processes
 		e.User, e.System = state.UserTime(), state.SystemTime()
 	}
-	p.finish(e)
+	p.Finish(e)
 }
 
-func (sp *spawner) kill(p *Process, grace time.Duration) {
+func (sp *spawner) Kill(p *Process, grace time.Duration) {
 	l := &p.link
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -149,7 +150,7 @@ func (sp *spawner) kill(p *Process, grace time.Duration) {
 	})
 }
 
-func (sp *spawner) close() error {
+func (sp *spawner) Close() error {
 	sp.wg.Wait()
 	sp.forest.close()
 	return nil

@@ -27,13 +27,33 @@ type Supervisor struct {
 	root    *os.Root
 	pilot   *os.File // the open pilotLock file; use is the open useLock file
 	use     *os.File
-	spawner *spawner
+	spawner Spawner
 
 	mu       sync.Mutex
 	closed   bool
 	workDirs map[string]*WorkDir
 	slots    []slot
 }
+
+// A Spawner starts and kills the processes of a [Supervisor]. It is safe for concurrent use.
+type Spawner interface {
+	// Ready prepares a slot before a working directory is created in it.
+	Ready(slot int, overlayfs bool) error
+	// OverlayfsGuard returns the ID of the process that has the slot's overlayfs mounts, or 0.
+	OverlayfsGuard(slot int) int
+	// Launch starts program in dir, as p's [Process.Spec] describes, and sets p's pipes. Unless it returns an
+	// error, it calls [Process.Finish] when the program has ended.
+	Launch(ctx context.Context, p *Process, program, dir string) error
+	// Kill implements [Process.Kill] for a grace that is not negative.
+	Kill(p *Process, grace time.Duration)
+	// Family implements [Process.Family].
+	Family(p *Process) []int
+	// Close releases the spawner's resources, after its processes were killed.
+	Close() error
+}
+
+// Family implements [Spawner].
+func (*spawner) Family(p *Process) []int { return Family(p.pid) }
 
 // slot is the state of one slot. It is guarded by Supervisor.mu.
 type slot struct {
@@ -64,7 +84,7 @@ func Open(cfg Config) (*Supervisor, error) {
 	if err := sup.claimWithRetry(); err != nil {
 		return nil, err
 	}
-	if sup.spawner, err = newSpawner(sup); err != nil {
+	if sup.spawner, err = cfg.NewSpawner(sup); err != nil {
 		sup.release()
 		return nil, fmt.Errorf("open supervisor: %w", err)
 	}
@@ -188,7 +208,7 @@ func (sup *Supervisor) newWorkDir(slot int, id string, overlayfs bool) (*WorkDir
 	if err := validID(id); err != nil {
 		return nil, fmt.Errorf("create working directory: %w", err)
 	}
-	if err := sup.spawner.ready(slot, overlayfs); err != nil {
+	if err := sup.spawner.Ready(slot, overlayfs); err != nil {
 		return nil, fmt.Errorf("create working directory %s: %w", id, explainLimit(err))
 	}
 
@@ -325,9 +345,9 @@ func (sup *Supervisor) start(ctx context.Context, spec Spec) (_ *Process, err er
 	if err != nil {
 		return nil, err
 	}
-	if err := sup.spawner.launch(ctx, p, program, dir); err != nil {
+	if err := sup.spawner.Launch(ctx, p, program, dir); err != nil {
 		p.closePipes()
-		p.finish(Exit{Code: -1, Err: err})
+		p.Finish(Exit{Code: -1, Err: err})
 		return nil, explain(err, program, dir)
 	}
 	return p, nil
@@ -374,7 +394,7 @@ wait:
 			break wait
 		}
 	}
-	err := sup.spawner.close()
+	err := sup.spawner.Close()
 
 	sup.mu.Lock()
 	left := make([]*WorkDir, 0, len(sup.workDirs))

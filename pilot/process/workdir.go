@@ -69,7 +69,7 @@ const workSuffix = "+overlay"
 func (d *WorkDir) HasOverlayfs() bool { return d.overlayfs.Upper != "" }
 
 // OverlayfsPID returns the ID of a process whose namespaces have the overlayfs mount, or 0.
-func (d *WorkDir) OverlayfsPID() int { return d.supervisor.spawner.overlayfsGuard(d.slot) }
+func (d *WorkDir) OverlayfsPID() int { return d.supervisor.spawner.OverlayfsGuard(d.slot) }
 
 // Remove deletes the directory and its contents, as [disk.Remove] does. No worker may be running
 // in it. Further calls return the result of the first.

@@ -12,8 +12,8 @@ import (
 	"sync/atomic"
 	"syscall"
 
-	"github.com/zorilla-grid/zorilla/pilot/agent"
 	"github.com/zorilla-grid/zorilla/pilot/command"
+	"github.com/zorilla-grid/zorilla/pilot/host/system"
 	"github.com/zorilla-grid/zorilla/pilot/process"
 )
 
@@ -157,7 +157,7 @@ func listenUnix(path string) (*net.UnixListener, error) {
 	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		return nil, err
 	}
-	return agent.ListenUnix(path)
+	return system.ListenUnix(path)
 }
 
 // connectInput connects a stream to the standard input of a command.
@@ -167,7 +167,7 @@ func (a *agentServer) connectInput(ctx context.Context, s net.Conn, id int) erro
 		return answer(s, reply{}, errors.New("the command has ended"))
 	}
 	if c.stream == nil {
-		to, err := agent.DialUnix(ctx, c.socket)
+		to, err := system.DialUnix(ctx, c.socket)
 		return join(ctx, s, to, err)
 	}
 	c.connected.Store(true)

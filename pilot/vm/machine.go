@@ -18,8 +18,8 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/transport/mux"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/access"
-	"github.com/zorilla-grid/zorilla/pilot/agent"
 	"github.com/zorilla-grid/zorilla/pilot/command"
+	"github.com/zorilla-grid/zorilla/pilot/host/system"
 )
 
 const (
@@ -101,7 +101,7 @@ func (m *Machine) connect(conn net.Conn, socket, program string) error {
 	m.Platform = first.Platform
 	m.stub = []string{program, Subcommand, roleStub, socket}
 
-	stubs, err := agent.ListenUnix(socket)
+	stubs, err := system.ListenUnix(socket)
 	if err != nil {
 		return err
 	}

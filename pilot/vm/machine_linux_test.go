@@ -17,8 +17,8 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
-	"github.com/zorilla-grid/zorilla/pilot/agent"
 	"github.com/zorilla-grid/zorilla/pilot/command"
+	"github.com/zorilla-grid/zorilla/pilot/host/system"
 	"github.com/zorilla-grid/zorilla/pilot/internal/discarded"
 	"github.com/zorilla-grid/zorilla/pilot/process"
 	"github.com/zorilla-grid/zorilla/staging"
@@ -226,7 +226,7 @@ func TestServe(t *testing.T) {
 		}()
 		return theirs, nil
 	}))
-	conn := must(agent.DialUnix(t.Context(), filepath.Join(v.root, "service")))
+	conn := must(system.DialUnix(t.Context(), filepath.Join(v.root, "service")))
 	defer conn.Close()
 	if got := string(must(io.ReadAll(conn))); got != "greeting" {
 		t.Errorf("got %q", got)

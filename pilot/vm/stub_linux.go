@@ -13,8 +13,8 @@ import (
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/access"
-	"github.com/zorilla-grid/zorilla/pilot/agent"
 	"github.com/zorilla-grid/zorilla/pilot/command"
+	"github.com/zorilla-grid/zorilla/pilot/host/system"
 )
 
 // inputDrainTimeout is how long a stub waits for the last bytes that a command wrote to its standard input socket.
@@ -74,7 +74,7 @@ func (o *runOptions) describeStdin() error {
 
 // dialMachine opens a stream to the agent, through the [Machine] that listens on socket.
 func dialMachine(ctx context.Context, socket string, r request) (*net.UnixConn, error) {
-	conn, err := agent.DialUnix(ctx, socket)
+	conn, err := system.DialUnix(ctx, socket)
 	if err != nil {
 		return nil, err
 	}

@@ -56,6 +56,8 @@ type Program struct {
 	Launcher func() (id wire.NodeID, offline bool)
 	// Processes returns the program's process IDs; see [snapshot.Config.Processes].
 	Processes func() []int
+	// Poll disables inotify.
+	Poll bool
 }
 
 // A Follower sends a running program's checkpoints and its files that match --live to other nodes. Its
@@ -87,7 +89,7 @@ type Follower struct {
 // and nothing else.
 func (n *Node) Follow(ctx context.Context, p Program) (f *Follower, err error) {
 	f = &Follower{Program: p, node: n, stop: func() {}, waiting: make(chan *wire.NewVersion, maxWaiting), changed: make(chan struct{}, 1)}
-	cfg := snapshot.Config{Umask: p.Umask, Dir: p.Dir, Overlayfs: p.Overlayfs, Store: n.Store, Processes: p.Processes}
+	cfg := snapshot.Config{Umask: p.Umask, Dir: p.Dir, Overlayfs: p.Overlayfs, Store: n.Store, Processes: p.Processes, Poll: p.Poll}
 
 	if cfg.Globs, err = glob.ParseList(p.Live); len(cfg.Globs) > 0 {
 		f.live, err = snapshot.NewLive(ctx, cfg)

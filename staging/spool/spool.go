@@ -46,7 +46,7 @@ type Options struct {
 // the worker's writes block. No output is lost or reordered.
 type Spool struct {
 	key  wire.Output
-	pipe *os.File
+	pipe io.ReadCloser
 	o    Options
 
 	data  chan struct{} // signals that there may be more to send; capacity 1
@@ -69,7 +69,7 @@ type Spool struct {
 // New returns a spool for one file descriptor of a worker. The spool takes ownership of pipe, the reading
 // end. Closing it elsewhere ends the output at that point. The pipe must be as [os.Pipe] returned it,
 // because calling Fd makes a file's reads uninterruptible.
-func New(key wire.Output, pipe *os.File, o Options) *Spool {
+func New(key wire.Output, pipe io.ReadCloser, o Options) *Spool {
 	if o.Memory <= 0 {
 		o.Memory = 4 << 20
 	}
@@ -105,7 +105,9 @@ func signal(c chan<- struct{}) {
 //
 // Run must be called only once. It closes the pipe and removes the file of buffered output.
 func (s *Spool) Run(ctx context.Context, open func(context.Context) (staging.Stream, error)) error {
-	widenPipe(s.pipe)
+	if file, ok := s.pipe.(*os.File); ok {
+		widenPipe(file)
+	}
 	g, ctx := errgroup.WithContext(ctx)
 	stop := context.AfterFunc(ctx, func() { s.pipe.Close() })
 	g.Go(func() error { return s.fill(ctx) })

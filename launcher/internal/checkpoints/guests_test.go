@@ -12,6 +12,7 @@ func guestTracker(trust bool) *Tracker {
 		TrustGuests: trust,
 		Sites:       func() []*sites.Site { return nil },
 		Warn:        func(uint32, string) {},
+		WarnLost:    func(uint32, string) {},
 	}
 	return &Tracker{Config: cfg, catalog: *newCatalog(0)}
 }

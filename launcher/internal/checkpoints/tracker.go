@@ -60,6 +60,8 @@ type Config struct {
 	Lease  func(site string) time.Duration   // returns how long the site's hub stores checkpoints without the launcher; 0 means it stores none
 	Emit   func(record.EventData)
 	Warn   func(rank uint32, text string)
+	// WarnLost is like Warn, for a rank that cannot continue from its newest checkpoint.
+	WarnLost func(rank uint32, text string)
 }
 
 // Earlier describes the run whose checkpoints a sweep continues from.
@@ -233,7 +235,7 @@ func (tr *Tracker) Wanted(ctx context.Context, from wire.Peer, m *wire.Checkpoin
 
 	if u == nil {
 		if tr.Ranks > 0 && len(tr.depots) > 0 {
-			tr.Warn(rank, fmt.Sprintf("attempt %d: starting from the beginning, because there is no checkpoint", m.Of.Attempt))
+			tr.WarnLost(rank, fmt.Sprintf("attempt %d: starting from the beginning, because there is no checkpoint", m.Of.Attempt))
 		}
 		return reply, nil
 	}
@@ -242,7 +244,7 @@ func (tr *Tracker) Wanted(ctx context.Context, from wire.Peer, m *wire.Checkpoin
 		u.start = start{attempt: m.Of.Attempt, asked: time.Now()}
 	}
 	if p := u.start.point; p != nil && p.name.Ticket == m.Failed {
-		tr.Warn(rank, describe(p)+" is damaged or lost, so the previous checkpoint is used")
+		tr.WarnLost(rank, describe(p)+" is damaged or lost, so the previous checkpoint is used")
 		tr.drop(u, func(q *point) bool { return q == p })
 		u.start.decided = false
 	}
@@ -310,14 +312,14 @@ func (tr *Tracker) choose(rank uint32, u *unit, site string) error {
 		tr.drop(u, func(*point) bool { return true })
 	}
 
-	text := "starting from the beginning, because " + why
+	warn, text := tr.WarnLost, "starting from the beginning, because "+why
 	if p := tr.decide(u); p != nil {
-		text = "resuming from " + describe(p)
+		warn, text = tr.Warn, "resuming from "+describe(p)
 		if p.order < orderOf(1, 0) && !tr.takenOver() {
 			text = hint.Add(text+" of an earlier run", "to start from the beginning, first remove "+filepath.Join(tr.Out.Name(), DirName))
 		}
 	}
-	tr.Warn(rank, fmt.Sprintf("attempt %d: %s", u.start.attempt, text))
+	warn(rank, fmt.Sprintf("attempt %d: %s", u.start.attempt, text))
 	return nil
 }
 

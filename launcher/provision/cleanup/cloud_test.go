@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/iaas"
+	"github.com/zorilla-grid/zorilla/launcher/internal/cloudtest"
 	"github.com/zorilla-grid/zorilla/launcher/provision/cleanup"
-	"github.com/zorilla-grid/zorilla/launcher/provision/internal/cloudtest"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 )

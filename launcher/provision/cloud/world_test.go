@@ -19,8 +19,8 @@ import (
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/gatmem"
 	"github.com/zorilla-grid/zorilla/gat/iaas"
+	"github.com/zorilla-grid/zorilla/launcher/internal/cloudtest"
 	"github.com/zorilla-grid/zorilla/launcher/provision/budget"
-	"github.com/zorilla-grid/zorilla/launcher/provision/internal/cloudtest"
 	"github.com/zorilla-grid/zorilla/launcher/provision/internal/hosttest"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
@@ -129,7 +129,7 @@ func (w *world) start(workers int) error {
 		Hosts:   w,
 	})
 	boot := time.Now().Add(-time.Hour)
-	w.renter.uptime = func() time.Duration { return time.Since(boot) }
+	w.renter.Uptime = func() time.Duration { return time.Since(boot) }
 
 	var ctx context.Context
 	ctx, w.cancel = context.WithCancel(w.t.Context())

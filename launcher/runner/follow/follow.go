@@ -161,6 +161,7 @@ func (f *Follower) trackCheckpoints(ctx context.Context, earlier *checkpoints.Ea
 		Lease:       f.depotLease,
 		Emit:        f.cfg.Emit,
 		Warn:        f.warn,
+		WarnLost:    func(rank uint32, text string) { f.warnWithCode(record.WarnCheckpointLost, rank, text) },
 	}
 	if f.cfg.Units.Tasks {
 		cfg.Tasks, cfg.Run = f.cfg.Units.Count, f.cfg.Units.Run
@@ -184,9 +185,11 @@ func (f *Follower) depotLease(name string) time.Duration {
 
 // warn emits a warning about the files of a worker or task. Each distinct text is emitted once, however many workers
 // report it.
-func (f *Follower) warn(rank uint32, text string) {
+func (f *Follower) warn(rank uint32, text string) { f.warnWithCode("", rank, text) }
+
+func (f *Follower) warnWithCode(code record.WarningCode, rank uint32, text string) {
 	if f.warned.First(text) {
-		f.cfg.Emit(record.Warned{Text: strings.Replace(f.cfg.Units.Name(rank), "-", " ", 1) + ": " + text})
+		f.cfg.Emit(record.Warned{Code: code, Text: strings.Replace(f.cfg.Units.Name(rank), "-", " ", 1) + ": " + text})
 	}
 }
 

@@ -56,6 +56,7 @@ func TestCommitOrder(t *testing.T) {
 		receiver:  &receiver{table: o.table},
 		follower:  follow.New(follow.Config{}),
 		explainer: failure.NewExplainer(failure.Job{}),
+		origin:    time.Now,
 		sync:      func(...string) error { steps = append(steps, "sync"); return nil },
 		setRows:   func(rows map[int]tasks.Row) { steps = append(steps, "rows"); must(t, o.table.dir.Set(rows)) },
 		do:        func(func(time.Duration, *core.Node)) { steps = append(steps, "release") },

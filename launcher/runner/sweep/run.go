@@ -23,6 +23,7 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/core"
 	"github.com/zorilla-grid/zorilla/pilot/core/job"
 	coresweep "github.com/zorilla-grid/zorilla/pilot/core/sweep"
+	"github.com/zorilla-grid/zorilla/pilot/host/clock"
 	"github.com/zorilla-grid/zorilla/staging"
 )
 
@@ -75,6 +76,7 @@ func newRun(ctx context.Context, o *outcome, env kind.Env) *Run {
 		follower:  env.Follower,
 		warnings:  env.Warnings,
 		explainer: env.Explainer,
+		origin:    func() time.Time { return clock.Origin(env.Agent.System().Now) },
 		sync:      env.Outputs.Sync,
 		setRows:   rowWriter(ctx, o.table.dir, env.Outputs, env.Log),
 		log:       env.Log,

@@ -42,6 +42,7 @@ type Conn struct {
 	closed        bool
 	ended         bool // this end has closed its sending direction
 	roomFreed     bool // the peer has freed buffer space
+	held          int  // the number of ends that hold the connection; see [Conn.Hold]
 	readDeadline  time.Time
 	writeDeadline time.Time
 }
@@ -99,6 +100,7 @@ func (c *Conn) Read(b []byte) (int, error) {
 			return 0, c.error("read", os.ErrDeadlineExceeded)
 		case len(b) == 0:
 			return 0, nil
+		case c.held > 0:
 		case len(c.queue) > 0 && !c.queue[0].at.After(now):
 			first := &c.queue[0]
 			if first.bytes == nil {
@@ -174,6 +176,8 @@ func (c *Conn) put(b []byte, delay time.Duration, from *Conn) (int, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	switch {
+	case c.closed && c.held > 0: // the writer cannot know that yet
+		return len(b), nil
 	case c.closed || c.err != nil:
 		return 0, syscall.EPIPE
 	case c.unread >= maxUnread:
@@ -198,6 +202,21 @@ func (c *Conn) wakeWhenRoom(writer *Conn) {
 	writer.roomFreed = true
 	writer.change.Broadcast()
 	writer.mu.Unlock()
+}
+
+// Hold delays the data in both directions, and the news that an end was closed, until release is called. That is how
+// a connection behaves while its path drops packets, or while the process at one end is stopped.
+func (c *Conn) Hold() (release func()) {
+	add := func(n int) {
+		for _, end := range []*Conn{c, c.peer} {
+			end.mu.Lock()
+			end.held += n
+			end.change.Broadcast()
+			end.mu.Unlock()
+		}
+	}
+	add(1)
+	return sync.OnceFunc(func() { add(-1) })
 }
 
 // CloseWrite closes the sending direction, so that the peer reads io.EOF.

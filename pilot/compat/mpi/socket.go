@@ -13,7 +13,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/access"
-	"github.com/zorilla-grid/zorilla/pilot/agent"
+	"github.com/zorilla-grid/zorilla/pilot/host/system"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
@@ -29,7 +29,7 @@ type Listener struct {
 // is for sandboxes without namespaces, where the permission to use one Unix socket would apply to all of the host's.
 func Listen(dir string, tcp bool) (*Listener, error) {
 	if !tcp {
-		listener, err := agent.ListenUnix(filepath.Join(dir, SocketName))
+		listener, err := system.ListenUnix(filepath.Join(dir, SocketName))
 		return &Listener{Listener: listener}, err
 	}
 	listener, err := net.ListenTCP("tcp4", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)})
@@ -60,7 +60,7 @@ func (l *Listener) Serve(handle func(net.Conn)) {
 func dial(ctx context.Context, dir string) (net.Conn, error) {
 	text, err := disk.ReadSmallFile(dir, addressName)
 	if err != nil {
-		return agent.DialUnix(ctx, filepath.Join(dir, SocketName))
+		return system.DialUnix(ctx, filepath.Join(dir, SocketName))
 	}
 	address, token, _ := strings.Cut(string(text), " ")
 	dialer := net.Dialer{Timeout: access.RequestTimeout}

@@ -90,7 +90,7 @@ func (j *job) add(key wire.Key) worker {
 	w, err := j.server.Add(key, fmt.Sprint("host", key.Rank), tokenFile)
 	check(j.t, err)
 	j.t.Cleanup(func() { w.Close(wire.Exit{}) })
-	url, err := w.Listen()
+	url, err := w.Listen(net.Listen)
 	check(j.t, err)
 	return worker{w, url, tokenFile}
 }

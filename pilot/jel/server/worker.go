@@ -64,9 +64,9 @@ func (s *Server) Add(key wire.Key, host, tokenFile string) (*Worker, error) {
 	return w, nil
 }
 
-// Listen serves the worker at a free port of localhost, and returns its URL.
-func (w *Worker) Listen() (url string, err error) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
+// Listen serves the worker at a free port of localhost, and returns its URL. The argument is like [net.Listen].
+func (w *Worker) Listen(listen func(network, address string) (net.Listener, error)) (url string, err error) {
+	l, err := listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		return "", fmt.Errorf("listen for pool requests: %w", err)
 	}

@@ -68,14 +68,17 @@ type Dir struct {
 	umask    disk.Umask
 	accepted glob.List
 
+	syncTrees func(...string) error
+
 	storing singleflight.Group // by the directory of the set
 
 	placing  sync.Mutex
 	unplaced map[string]bool // the names to which the disk has refused to move results
 }
 
-// Open creates or opens the output directory of a job. No other Dir may be open for that job.
-func Open(job wire.JobID, m *wire.OpenOut) (_ *Dir, err error) {
+// Open creates or opens the output directory of a job. No other Dir may be open for that job. The function
+// syncTrees is like [disk.SyncTrees].
+func Open(job wire.JobID, m *wire.OpenOut, syncTrees func(...string) error) (_ *Dir, err error) {
 	wanted, err := glob.ParseList(m.Wanted)
 	if err != nil {
 		return nil, err
@@ -85,14 +88,15 @@ func Open(job wire.JobID, m *wire.OpenOut) (_ *Dir, err error) {
 		return nil, err
 	}
 	d := &Dir{
-		Path:     m.Path,
-		Run:      m.Runs[0],
-		IsWanted: staging.LogsAnd(wanted, m.Sweep),
-		part:     path.Join(partName, job.Short()),
-		sweep:    m.Sweep,
-		umask:    disk.Umask(m.Umask),
-		accepted: accepted.Anchored(),
-		unplaced: make(map[string]bool),
+		Path:      m.Path,
+		Run:       m.Runs[0],
+		IsWanted:  staging.LogsAnd(wanted, m.Sweep),
+		part:      path.Join(partName, job.Short()),
+		sweep:     m.Sweep,
+		syncTrees: syncTrees,
+		umask:     disk.Umask(m.Umask),
+		accepted:  accepted.Anchored(),
+		unplaced:  make(map[string]bool),
 	}
 
 	if err := d.umask.MkdirAll(disk.Paths{}, m.Path, 0o777); err != nil {
@@ -283,7 +287,7 @@ func (d *Dir) downloadSet(ctx context.Context, set *wire.OutSet, trusted bool, s
 			return err
 		}
 	}
-	return destinationError(disk.SyncTrees(filepath.Join(d.Path, dir)))
+	return destinationError(d.syncTrees(filepath.Join(d.Path, dir)))
 }
 
 // download writes the files of a request to an empty directory.
@@ -452,7 +456,7 @@ func (d *Dir) addRecords(ctx context.Context, source staging.Request) error {
 	if err := d.download(ctx, new(staging.Gathered), source, tmp); err != nil {
 		return err
 	}
-	if err := disk.SyncTrees(filepath.Join(d.Path, tmp)); err != nil {
+	if err := d.syncTrees(filepath.Join(d.Path, tmp)); err != nil {
 		return staging.DestinationError(err)
 	}
 

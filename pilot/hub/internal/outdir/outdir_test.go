@@ -16,6 +16,7 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/hub/internal/outdir"
 	"github.com/zorilla-grid/zorilla/staging"
+	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 func must(t *testing.T, errs ...error) {
@@ -29,7 +30,7 @@ func must(t *testing.T, errs ...error) {
 func open(t *testing.T, path string, accepted ...string) *outdir.Dir {
 	t.Helper()
 	skip.UnlessShell(t)
-	d, err := outdir.Open(wire.JobID{1}, &wire.OpenOut{Path: path, Runs: []string{"run"}, Sweep: true, Accepted: accepted})
+	d, err := outdir.Open(wire.JobID{1}, &wire.OpenOut{Path: path, Runs: []string{"run"}, Sweep: true, Accepted: accepted}, disk.SyncTrees)
 	must(t, err)
 	t.Cleanup(d.Close)
 	return d
@@ -93,7 +94,7 @@ func TestLateAttemptReplacesNothing(t *testing.T) {
 	earlier := open(t, path)
 	ofEarlierJob, _ := store(t, earlier, true, "echo >earlier")
 
-	d, err := outdir.Open(wire.JobID{2}, &wire.OpenOut{Path: path, Runs: []string{"rerun", "run"}, Sweep: true})
+	d, err := outdir.Open(wire.JobID{2}, &wire.OpenOut{Path: path, Runs: []string{"rerun", "run"}, Sweep: true}, disk.SyncTrees)
 	must(t, err)
 	defer d.Close()
 	accepted, _ := store(t, d, true, "echo >accepted")
@@ -168,7 +169,7 @@ func TestDirectoryBelongsToOneRun(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "new", "out")
 	first := open(t, path)
 	openAs := func(runs ...string) (*outdir.Dir, error) {
-		return outdir.Open(wire.JobID{2}, &wire.OpenOut{Path: path, Runs: runs})
+		return outdir.Open(wire.JobID{2}, &wire.OpenOut{Path: path, Runs: runs}, disk.SyncTrees)
 	}
 	if _, err := openAs("other", "earlier"); !errors.Is(err, outdir.ErrOccupied) {
 		t.Errorf("Open for another run: %v, want %v", err, outdir.ErrOccupied)
@@ -208,7 +209,7 @@ func TestCodeFromOtherSitesIsWithheld(t *testing.T) {
 // The launcher downloads a withheld file by its path in the set, which is not always its path among the results.
 func TestWithheldFileOfWorkerHasItsPathInTheSet(t *testing.T) {
 	skip.UnlessShell(t)
-	d, err := outdir.Open(wire.JobID{1}, &wire.OpenOut{Path: t.TempDir(), Runs: []string{"run"}})
+	d, err := outdir.Open(wire.JobID{1}, &wire.OpenOut{Path: t.TempDir(), Runs: []string{"run"}}, disk.SyncTrees)
 	must(t, err)
 	defer d.Close()
 

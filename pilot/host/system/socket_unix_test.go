@@ -1,6 +1,6 @@
 //go:build unix
 
-package agent_test
+package system_test
 
 import (
 	"io/fs"
@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/zorilla-grid/zorilla/pilot/agent"
+	"github.com/zorilla-grid/zorilla/pilot/host/system"
 )
 
 // A client that polls for a socket must never find it with the mode that the umask gives it, because that
@@ -25,7 +25,7 @@ func TestSocketAppearsWithItsFinalMode(t *testing.T) {
 				}
 			}
 		}()
-		l, err := agent.ListenUnix(path)
+		l, err := system.ListenUnix(path)
 		if err != nil {
 			t.Fatal(err)
 		}

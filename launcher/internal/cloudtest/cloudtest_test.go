@@ -7,7 +7,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/gattest"
 	"github.com/zorilla-grid/zorilla/gat/iaas"
-	"github.com/zorilla-grid/zorilla/launcher/provision/internal/cloudtest"
+	"github.com/zorilla-grid/zorilla/launcher/internal/cloudtest"
 )
 
 func TestConformance(t *testing.T) {

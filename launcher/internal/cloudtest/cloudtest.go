@@ -24,7 +24,7 @@ import (
 const (
 	Price   = 6 * iaas.Dollar // hourly price of the only instance type, which has one core
 	Account = "1111"          // the account that owns all resources
-	Address = "192.0.2.1"     // the address that all instances share
+	Address = "192.0.2.1"     // the address that all instances share, unless Behavior.Boot is set
 )
 
 // Behavior changes how a [Provider] responds. The zero value is a provider without faults.
@@ -43,6 +43,9 @@ type Behavior struct {
 
 	// BeforeLaunch is called when an order arrives. It may block.
 	BeforeLaunch func(context.Context, iaas.Order)
+
+	// Boot is called for each new instance, and returns its address. It must not call the provider.
+	Boot func(id string, o iaas.Order) netip.Addr
 }
 
 // A Provider is the backend for the scheme "ec2". The zero value is ready for use. It is safe for
@@ -69,9 +72,18 @@ func (p *Provider) Add(kind iaas.Kind, tags iaas.Tags) string {
 }
 
 func (p *Provider) add(r iaas.Resource) iaas.Resource {
-	r.ID = fmt.Sprint("id-", len(p.resources))
+	r.ID = p.nextID()
 	p.resources = append(p.resources, r)
 	return r
+}
+
+func (p *Provider) nextID() string { return fmt.Sprint("id-", len(p.resources)) }
+
+// Terminate ends an instance, as if it had powered off.
+func (p *Provider) Terminate(id string) error {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.remove(id)
 }
 
 // Existing returns the IDs of the resources that have not been removed, oldest first. If kinds are
@@ -184,6 +196,10 @@ func (p *Provider) execute(o iaas.Order) (created []iaas.Resource) {
 		instance.Public, instance.Private = netip.MustParseAddr(Address), netip.MustParseAddr(Address)
 	}
 	for range o.Count {
+		if p.behavior.Boot != nil {
+			instance.Public = p.behavior.Boot(p.nextID(), o)
+			instance.Private = instance.Public
+		}
 		created = append(created, p.add(instance))
 	}
 	if !o.Fleet {
