@@ -1,0 +1,474 @@
+package world
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/launcher/frontend"
+	"github.com/zorilla-grid/zorilla/launcher/provision/cleanup"
+	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/results/inplace"
+	"github.com/zorilla-grid/zorilla/launcher/sites"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
+	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+)
+
+// A Job is what the user asks "zorilla run" for.
+type Job struct {
+	Tasks   int // the tasks of a sweep; 0 means a parallel job
+	AtOnce  int // the N of --array 1-TASKS%N; 0 means no limit
+	Workers int // the workers of a parallel job; 0 means 1
+
+	Takes      time.Duration // how long the program runs
+	Checkpoint bool          // the program saves its state after each tenth of its time
+	OutAt      string        // the name of the site that gets the results; empty means the laptop
+
+	Lease time.Duration        // the value of --lease
+	Edit  func(*workload.Spec) // sets further flags; may be nil
+}
+
+// A Launch is a job that the user has started. Its results go to one output directory, also after [Launch.Attach]
+// and [Launch.Rerun].
+type Launch struct {
+	w     *World
+	index int
+	job   Job
+
+	launcher  *Process // the current or last one
+	session   *Session // nil unless the job runs in one
+	id        string   // the ID of the newest run
+	result    *frontend.Result
+	interrupt chan struct{}
+
+	ready     map[string]bool // the sites that are said to be able to continue without the launcher
+	warnings  []record.Warned
+	stoppedAt time.Time // when the user last stopped the run, or discarded its results
+}
+
+// Start runs "zorilla run" at all sites of the world, and returns at once.
+func (w *World) Start(job Job) *Launch {
+	l := w.newLaunch(job)
+	w.Logf("$ zorilla run %s", job)
+	l.start(workload.Request{Machines: w.machinesFor(job.Lease), Spec: l.spec()})
+	return l
+}
+
+func (j Job) String() string {
+	text := fmt.Sprintf("-n %d", max(j.Workers, 1))
+	if j.Tasks > 0 {
+		text = fmt.Sprintf("--array 1-%d", j.Tasks)
+	}
+	if j.AtOnce > 0 {
+		text += fmt.Sprintf("%%%d", j.AtOnce)
+	}
+	if j.Checkpoint {
+		text += " --checkpoint " + checkpointName
+	}
+	if j.OutAt != "" {
+		text += " --out " + j.OutAt + ":PATH"
+	}
+	return fmt.Sprintf("%s %s %v", text, programName, j.Takes)
+}
+
+func (w *World) newLaunch(job Job) *Launch {
+	l := &Launch{w: w, job: job, ready: make(map[string]bool)}
+	w.update(func() {
+		l.index = len(w.runs)
+		w.runs = append(w.runs, l)
+	})
+	return l
+}
+
+// machinesFor writes the sites file, and returns the flags that select it.
+func (w *World) machinesFor(lease time.Duration) workload.Machines {
+	m := workload.Machines{Dir: w.projectDir(), SitesFile: filepath.Join(w.dir, "sites.toml")}
+	check(os.WriteFile(m.SitesFile, w.sitesFile(), 0o600))
+
+	m.Pilot, m.Lease = w.pilotFile(), lease
+	if c := w.cloud(); c != nil {
+		m.MaxCost = c.maxCost
+	}
+	return m
+}
+
+func (l *Launch) spec() workload.FullSpec {
+	job := l.job
+	spec := workload.Spec{Dir: l.w.projectDir(), Command: []string{"./" + programName, fmt.Sprint(l.index)}, Workers: job.Workers, Out: l.outDir()}
+	if job.Tasks > 0 {
+		spec.Command = append(spec.Command, "{}")
+		spec.Array, spec.Jobs = []string{fmt.Sprint("1-", job.Tasks)}, job.AtOnce
+	} else {
+		spec.Network = wire.NetworkHost
+	}
+	if job.Checkpoint {
+		spec.Checkpoint = []string{checkpointName}
+	}
+	if job.OutAt != "" {
+		spec.Out = job.OutAt + ":" + spec.Out
+	}
+
+	if job.Edit != nil {
+		job.Edit(&spec)
+	}
+	return workload.FullSpec{Spec: spec}
+}
+
+// outDir returns the directory in which the user expects the results.
+func (l *Launch) outDir() string {
+	m := l.w.Laptop
+	if l.job.OutAt != "" {
+		m = l.w.machineAt(l.job.OutAt)
+	}
+	return filepath.Join(m.dir, fmt.Sprint("out", l.index))
+}
+
+// units returns the job's tasks or workers.
+func (l *Launch) units() (list []unit) {
+	for n := range l.job.Tasks {
+		list = append(list, unit{l, tasks.Name(n + 1)})
+	}
+	for rank := 0; l.job.Tasks == 0 && rank < max(l.job.Workers, 1); rank++ {
+		list = append(list, unit{l, record.WorkerName(rank)})
+	}
+	return list
+}
+
+func (w *World) newLauncher() *Process { return &Process{machine: w.Laptop, role: wire.RoleLauncher} }
+
+// config returns the configuration of a launcher.
+func (p *Process) config(m workload.Machines) frontend.Config {
+	return frontend.Config{Machines: m, Backends: p.backends(), System: p, StateDir: p.w.stateDir(), Log: p.logger()}
+}
+
+func (p *Process) logger() *slog.Logger {
+	if os.Getenv(logVariable) == "" {
+		return nil
+	}
+	return slog.New(slog.NewTextHandler(os.Stdout, &slog.HandlerOptions{Level: slog.LevelDebug}))
+}
+
+// start starts a launcher for a request.
+func (l *Launch) start(r workload.Request) {
+	p := l.w.newLauncher()
+	l.begin(p)
+	l.w.spawn(p, func() int {
+		s, err := frontend.Prepare(p.config(r.Machines), r.Spec)
+		return l.submit(p, s, err)
+	})
+}
+
+// begin records that a launcher has the job.
+func (l *Launch) begin(p *Process) {
+	l.w.update(func() { l.launcher, l.result, l.interrupt = p, nil, make(chan struct{}) })
+}
+
+// submit runs a job unless preparing it has failed with err, and returns the command's exit status.
+func (l *Launch) submit(p *Process, s *frontend.Submission, err error) int {
+	var r frontend.Result
+	before := l.w.findResults()
+	if err != nil {
+		r = frontend.Refused(err)
+	} else {
+		r = s.Run(p.ctx, frontend.Hooks{Events: func(e record.Event) { l.observe(p, e) }, Stop: frontend.Stopper{Graceful: l.interrupt}})
+	}
+	if p.ctx.Err() != nil {
+		return r.Exit
+	}
+
+	l.w.Logf("zorilla: job%d ends with status %d: %v", l.index, r.Exit, r.Err)
+	if r.Exit == 0 {
+		l.checkResults()
+	}
+	l.w.checkKept("the run", before)
+	if l.session == nil && r.State != "" {
+		l.w.checkClean(r.Run)
+	}
+
+	l.w.update(func() { l.result = &r })
+	return r.Exit
+}
+
+// observe records what the user is told.
+func (l *Launch) observe(p *Process, e record.Event) {
+	if p.ctx.Err() != nil {
+		return
+	}
+	l.w.logEvent(e)
+
+	switch d := e.Data.(type) {
+	case record.RunStarted:
+		l.w.update(func() { l.id = e.Run })
+	case record.Warned:
+		l.w.update(func() { l.warnings = append(l.warnings, d) })
+	case record.Noted:
+		if d.Code == record.NoteSiteContinues || d.Code == record.NoteSiteIsolated {
+			l.w.update(func() { l.ready[d.Site] = d.Code == record.NoteSiteContinues })
+		}
+	}
+}
+
+// logEvent adds the events that a user would read to the transcript.
+func (w *World) logEvent(e record.Event) {
+	switch d := e.Data.(type) {
+	case record.Warned:
+		w.Logf("zorilla: warning: %s", strings.TrimPrefix(d.Site+": "+d.Text, ": "))
+	case record.Noted:
+		w.Logf("zorilla: %s", strings.TrimPrefix(d.Site+": "+d.Text, ": "))
+	case record.SiteChanged:
+		var before record.SiteState
+		w.locked(func() { before, w.shown[d.Site] = w.shown[d.Site], d.State })
+		if d.State != before {
+			w.Logf("zorilla: site %s is %s %s", d.Site, d.State, d.Error)
+		}
+	case record.PilotChanged:
+		w.Logf("zorilla: %s on %s is %s %s", d.Role, d.Name, d.State, d.Reason)
+	case record.WorkerChanged:
+		if d.Reason != "" {
+			w.Logf("zorilla: worker %d, attempt %d, is %s on %s: %s", d.Rank, d.Attempt, d.State, d.Host, d.Reason)
+		}
+	}
+}
+
+// Launcher returns the job's current or last launcher.
+func (l *Launch) Launcher() (p *Process) {
+	l.w.locked(func() { p = l.launcher })
+	return p
+}
+
+// AwaitReady waits until the user has been told that each of the sites can continue without the launcher.
+func (l *Launch) AwaitReady(list ...*Site) {
+	for _, s := range list {
+		l.w.expect(s.Name+" to be ready", time.Hour, func() bool { return l.ready[s.Name] })
+	}
+}
+
+// Starts returns how often the job's program has started.
+func (l *Launch) Starts() (n int) {
+	l.w.locked(func() { n = len(l.attempts()) })
+	return n
+}
+
+// Finishes returns how often the job's program has run to its end.
+func (l *Launch) Finishes() (n int) {
+	l.w.locked(func() { n = l.finishes() })
+	return n
+}
+
+// AwaitStarts waits until the job's program has started n times.
+func (l *Launch) AwaitStarts(n int) {
+	l.w.expect(fmt.Sprint(n, " starts"), maxDuration, func() bool { return len(l.attempts()) >= n })
+}
+
+// AwaitFinishes waits until the job's program has run to its end n times.
+func (l *Launch) AwaitFinishes(n int) {
+	l.w.expect(fmt.Sprint(n, " finishes"), maxDuration, func() bool { return l.finishes() >= n })
+}
+
+// attempts returns the starts of the job's program. The caller holds w.mu.
+func (l *Launch) attempts() []*attempt {
+	return slices.DeleteFunc(slices.Clone(l.w.history.attempts), func(a *attempt) bool { return a.run != l })
+}
+
+func (l *Launch) finishes() int {
+	return len(slices.DeleteFunc(l.attempts(), func(a *attempt) bool { return !a.finished }))
+}
+
+// Warnings returns the warnings that the user has seen.
+func (l *Launch) Warnings() (list []record.Warned) {
+	l.w.locked(func() { list = slices.Clone(l.warnings) })
+	return list
+}
+
+// Ended reports whether the job's last command has ended by itself.
+func (l *Launch) Ended() (ended bool) {
+	l.w.locked(func() { ended = l.result != nil })
+	return ended
+}
+
+// Wait waits for the job's command to end, and returns its result. The launcher must not have been killed.
+func (l *Launch) Wait() frontend.Result {
+	// Even on one slot, and with each program started three times, the job should end in this time.
+	limit := time.Hour + 3*time.Duration(len(l.units()))*l.job.Takes
+
+	var r *frontend.Result
+	l.w.expect("the run to end", limit, func() bool {
+		r = l.result
+		return r != nil && (l.session != nil || l.launcher.exited)
+	})
+	return *r
+}
+
+// Succeeds waits for the job's command to end, and requires status 0.
+func (l *Launch) Succeeds() {
+	r := l.Wait()
+	l.w.Require(r.Exit == 0, "the run has ended with status %d: %v", r.Exit, r.Err)
+}
+
+// Require records a broken [Expectation] unless a condition holds.
+func (w *World) Require(condition bool, format string, args ...any) {
+	if !condition {
+		w.breach(Expectation, format, args...)
+	}
+}
+
+// Interrupt presses Ctrl-C once.
+func (l *Launch) Interrupt() {
+	l.w.Logf("$ ^C")
+	l.w.update(func() {
+		l.stoppedAt = time.Now()
+		close(l.interrupt)
+	})
+}
+
+// record returns Zorilla's record of the job's newest run.
+func (l *Launch) record() record.RunInfo {
+	var id string
+	l.w.locked(func() { id = l.id })
+	info, err := l.w.state().Run(id)
+	check(err)
+	return info
+}
+
+func (w *World) state() *record.State {
+	state, err := record.OpenState(w.stateDir())
+	check(err)
+	return state
+}
+
+// Attach runs "zorilla attach" after the launcher was killed, and returns at once. It reports false if Zorilla says
+// that the run cannot be taken over.
+func (l *Launch) Attach() bool {
+	l.w.Logf("$ zorilla attach")
+	info := l.record()
+	if !record.Resumable(info) {
+		l.w.Logf("zorilla: the run cannot be taken over")
+		return false
+	}
+
+	r, err := frontend.ReadTakeOver(info)
+	check(err)
+	l.w.locked(func() { l.session = nil })
+	l.start(r)
+	return true
+}
+
+// Rerun runs "zorilla rerun" for a sweep that has ended, and returns at once.
+func (l *Launch) Rerun() {
+	l.w.Logf("$ zorilla rerun")
+	r, err := workload.ReadSweep(l.record().Path)
+	check(err)
+
+	r.Machines = l.w.machinesFor(l.job.Lease)
+	l.w.locked(func() {
+		l.session, l.stoppedAt = nil, time.Now()
+		clear(l.ready)
+	})
+	l.start(r)
+}
+
+// GC runs "zorilla gc" without arguments, and returns when it has ended.
+func (w *World) GC() {
+	w.Logf("$ zorilla gc")
+	before := w.findResults()
+	w.gc(cleanup.Options{})
+	w.checkKept("gc", before)
+}
+
+// Discard runs "zorilla gc --yes RUN", which may destroy the job's results at the sites.
+func (l *Launch) Discard() {
+	l.w.Logf("$ zorilla gc --yes RUN")
+	l.w.update(func() { l.stoppedAt = time.Now() })
+	l.w.gc(cleanup.Options{
+		Runs:   []string{l.record().Owner()},
+		Decide: func(context.Context, cleanup.Results) cleanup.Action { return cleanup.Discard },
+	})
+}
+
+func (w *World) gc(o cleanup.Options) {
+	p := w.newLauncher()
+	var report cleanup.Report
+	w.spawn(p, func() int {
+		o.Access, o.State = sites.Access{Backends: p.backends(), System: p, Log: p.logger()}, w.stateDir()
+		var err error
+		report, err = cleanup.Run(p.ctx, o)
+		for _, run := range report.Runs {
+			frontend.PlaceFetched(p.ctx, w.state(), run, func(inplace.Line) {})
+			w.Logf("zorilla: run %s: removed %d resources, %d left, results at %d hosts", run.Run, len(run.Removed), len(run.Left), len(run.Results))
+		}
+
+		w.Logf("zorilla: gc has skipped %d runs: %v", len(report.Alone), err)
+		return 0
+	})
+	w.expect("gc to end", time.Hour, func() bool { return p.exited })
+
+	for _, run := range report.Runs {
+		w.checkClean(run.Run)
+	}
+}
+
+// A Session is a launcher that keeps its pilots for several jobs, as "zorilla up" does.
+type Session struct {
+	launcher *Process
+	session  *frontend.Session
+	down     chan struct{}
+}
+
+// Up starts a session for the given number of workers at all sites of the world.
+func (w *World) Up(workers int) *Session {
+	w.Logf("$ zorilla up -n %d", workers)
+	s := &Session{launcher: w.newLauncher(), down: make(chan struct{})}
+	p, m := s.launcher, w.machinesFor(0)
+	m.Size.Workers = workers
+
+	w.spawn(p, func() int {
+		cfg, id := p.config(m), ""
+		cfg.Events = func(e record.Event) { id = cmp.Or(id, e.Run) }
+		session, err := frontend.Open(p.ctx, cfg)
+		check(err)
+		w.update(func() { s.session = session })
+
+		select {
+		case <-s.down:
+		case <-p.ctx.Done():
+		}
+		err = session.Close()
+		if p.ctx.Err() == nil {
+			w.Logf("zorilla: the session has ended: %v", err)
+			w.checkClean(id)
+		}
+		return 0
+	})
+	w.expect("the session to open", time.Hour, func() bool { return s.session != nil })
+	return s
+}
+
+// Start runs "zorilla run" in the session, and returns at once.
+func (s *Session) Start(job Job) *Launch {
+	p := s.launcher
+	l := p.w.newLaunch(job)
+	p.w.Logf("$ zorilla run %s", job)
+	l.session = s
+	l.begin(p)
+
+	go func() {
+		submission, err := s.session.Prepare(l.spec())
+		l.submit(p, submission, err)
+	}()
+	return l
+}
+
+// Down runs "zorilla down", and returns when the session has ended.
+func (s *Session) Down() {
+	p := s.launcher
+	p.w.Logf("$ zorilla down")
+	close(s.down)
+	p.w.expect("the session to end", time.Hour, func() bool { return p.exited })
+}

@@ -1,0 +1,309 @@
+package world
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot"
+	"github.com/zorilla-grid/zorilla/pilot/boot"
+	"github.com/zorilla-grid/zorilla/pilot/host/sessiondir"
+	"github.com/zorilla-grid/zorilla/pilot/host/system"
+)
+
+// A Process is a launcher, a hub or a pilot. It is the [system.System] of that node.
+type Process struct {
+	w       *World
+	pid     int // its index in the world's list
+	name    string
+	machine *Machine
+	role    wire.Role
+	session wire.SessionID // empty for a launcher
+	job     *batchJob      // nil unless a scheduler has started the process
+	env     map[string]string
+	started time.Time
+	older   []string // the logs that the session's directory had at the start
+
+	ctx    context.Context // ends when the process is killed or has exited
+	cancel context.CancelFunc
+	done   chan struct{} // closed when its code has returned
+
+	signals        chan<- os.Signal
+	paused         int // the number of faults that stop the process
+	programsPaused int // the number of faults that stop its workers
+	killed         bool
+	exited         bool
+	status         int
+
+	doomed    time.Time     // when the world first made the process leave; zero if it has not
+	deadline  time.Time     // the end of its wall time; zero if it has none
+	unreached silenceRecord // the times at which the launcher could not reach it
+}
+
+var _ system.System = (*Process)(nil)
+
+// spawn starts a process, whose main function returns its exit status.
+func (w *World) spawn(p *Process, main func() int) {
+	p.w, p.started, p.done = w, time.Now(), make(chan struct{})
+	p.ctx, p.cancel = context.WithCancel(context.Background())
+	w.update(func() {
+		p.pid = len(w.processes)
+		p.name = fmt.Sprintf("%s %d on %s", p.role, p.pid, p.machine.Name)
+		w.processes = append(w.processes, p)
+	})
+
+	go func() {
+		status := main()
+		close(p.done)
+		if p.ctx.Err() == nil {
+			w.Logf("%s exits with status %d", p, status)
+			p.end(status)
+		}
+	}()
+}
+
+// end records the exit of a process, and closes its connections.
+func (p *Process) end(status int) {
+	p.cancel()
+	p.closeConns()
+	p.w.update(func() { p.exited, p.status = true, status })
+}
+
+func (p *Process) closeConns() {
+	var open []*conn
+	p.w.locked(func() {
+		for c := range p.w.conns {
+			if c.owner == p {
+				open = append(open, c)
+			}
+		}
+	})
+	for _, c := range open {
+		c.Close()
+	}
+}
+
+// startAgent starts a hub or pilot. The batch job may be nil.
+func (m *Machine) startAgent(rec *boot.Record, job *batchJob, env map[string]string) *Process {
+	// Turn off what would need a real process or would change this one.
+	rec.Nice, rec.Free, rec.JobNetwork, rec.Overlayfs = 0, false, false, boot.OverlayfsNever
+	rec.Container = true // there is no login shell
+	rec.Base, rec.Scratch = m.base(), ""
+	rec.Name, rec.Cores = cmp.Or(rec.Name, m.Name), cmp.Or(rec.Cores, 1)
+	for _, path := range []*string{&rec.HubsFile, &rec.StopFile, &rec.FinishFile} {
+		*path = m.localPaths(*path)
+	}
+
+	p := &Process{machine: m, role: rec.Role, session: rec.Session, job: job, env: env}
+	p.older, _ = filepath.Glob(filepath.Join(m.base(), sessiondir.Name(rec.Session), "log-*"))
+	if rec.Walltime > 0 {
+		p.deadline = time.Now().Add(time.Duration(rec.Walltime))
+	}
+	m.w.spawn(p, func() int {
+		m.w.Logf("%s starts", p)
+		rec.Verbose = rec.Verbose || os.Getenv(logVariable) != ""
+
+		// The only helper that a pilot still starts is the process that removes undelivered results after days.
+		program, err := exec.LookPath("true")
+		check(err)
+		err = pilot.Process{System: p, Name: "zorilla-pilot", Program: program}.Run(p.ctx, rec)
+		if err != nil && p.ctx.Err() == nil {
+			m.w.Logf("%s fails: %v", p, err)
+			return 1
+		}
+		return 0
+	})
+	return p
+}
+
+func (p *Process) String() string { return p.name }
+
+// alive reports whether the process runs. The caller holds w.mu.
+func (p *Process) alive() bool { return !p.killed && !p.exited }
+
+// isSilent reports whether the process neither sends nor receives. The caller holds w.mu.
+func (p *Process) isSilent() bool {
+	if p.exited {
+		return false
+	}
+	if p.killed {
+		return p.role != wire.RoleLauncher // a successor must not start before the files are put back
+	}
+	return p.paused > 0
+}
+
+// Pause stops the process, as SIGSTOP does. The workers of a pilot continue.
+func (p *Process) Pause(d time.Duration) {
+	p.w.during(d, p.name+" is paused", func(n int) { p.paused += n })
+}
+
+// Kill ends the process, as SIGKILL does. The helper processes of a pilot then kill its workers and remove their files.
+func (p *Process) Kill() {
+	p.w.Logf("FAULT %s is killed", p)
+	p.kill(byWorld, alone)
+}
+
+// A cause says who has ended a process or a program.
+type cause int
+
+const (
+	byZorilla cause = iota
+	byWorld
+)
+
+// A reach says which processes a kill hits.
+type reach int
+
+const (
+	alone       reach = iota
+	withHelpers       // also the guards and the reaper, which would have cleaned up
+)
+
+// kill ends a process and returns when it is gone. Goroutines cannot be killed, so their context ends instead. The
+// world ignores what they do from then on, and undoes their changes to files.
+func (p *Process) kill(by cause, hit reach) {
+	w := p.w
+	w.settle()
+	w.noteCheckpoints()
+
+	wasAlive := false
+	w.update(func() {
+		wasAlive = p.alive()
+		if wasAlive {
+			p.killed = true
+			p.doom(by)
+		}
+	})
+	if !wasAlive {
+		return
+	}
+
+	restore := p.saveFiles(hit)
+	p.cancel()
+	p.closeConns()
+	<-p.done
+	restore()
+	p.end(128 + int(syscall.SIGKILL))
+}
+
+// doom records that the process must leave. The caller holds w.mu.
+func (p *Process) doom(by cause) {
+	if by == byWorld && p.doomed.IsZero() {
+		p.doomed = time.Now()
+	}
+}
+
+// signal sends a signal that the process may handle.
+func (p *Process) signal(s syscall.Signal, by cause) {
+	p.w.update(func() {
+		p.doom(by)
+		select {
+		case p.signals <- s:
+		default:
+		}
+	})
+}
+
+// ownFiles returns the entries of the session's directory that have the given prefix, and belong to this hub or pilot.
+func (p *Process) ownFiles(prefix string) []string {
+	// A dead predecessor has left files of the same kind, which nobody reads.
+	all, _ := filepath.Glob(filepath.Join(p.machine.base(), sessiondir.Name(p.session), prefix+"-*"))
+	return slices.DeleteFunc(all, func(path string) bool { return p.inherited(path) })
+}
+
+// inherited reports whether a path has the suffix of an agent that had used the session's directory before p started.
+func (p *Process) inherited(path string) bool {
+	return slices.ContainsFunc(p.older, func(log string) bool { return strings.HasSuffix(path, strings.TrimPrefix(filepath.Base(log), "log")) })
+}
+
+// saveFiles returns a function that leaves the machine's files as a kill at this moment would.
+func (p *Process) saveFiles(hit reach) (restore func()) {
+	saved, err := os.MkdirTemp(p.w.dir, "saved-")
+	check(err)
+	dir := p.machine.dir
+
+	if p.role == wire.RoleLauncher {
+		check(exec.Command("cp", "-a", dir+"/.", saved).Run())
+		return func() { check(errors.Join(os.RemoveAll(dir), os.Rename(saved, dir))) }
+	}
+
+	// Other nodes may work in the same directory, so only put back what is missing.
+	linkMissing(dir, saved, func(string) bool { return true })
+	return func() {
+		parked, _ := filepath.Glob(filepath.Join(p.machine.base(), "results-*"))
+		for _, path := range parked {
+			check(os.RemoveAll(path))
+		}
+
+		helpersClean := hit == alone && p.role == wire.RolePilot
+		linkMissing(saved, dir, func(name string) bool {
+			hasReaper := p.job != nil && name == sessiondir.Name(p.session)
+			return !helpersClean || !hasReaper && !strings.HasPrefix(name, "workers-")
+		})
+		check(os.RemoveAll(saved))
+	}
+}
+
+// linkMissing adds to the tree "to" what it lacks of the tree "from". It enters only the directories whose name is wanted.
+func linkMissing(from, to string, wanted func(name string) bool) {
+	// Errors mean that a file exists already, or has just been removed.
+	_ = filepath.WalkDir(from, func(path string, e fs.DirEntry, err error) error {
+		target := to + strings.TrimPrefix(path, from)
+		switch {
+		case err != nil:
+		case !e.IsDir():
+			_ = os.Link(path, target)
+		case !wanted(e.Name()):
+			return filepath.SkipDir
+		default:
+			_ = os.Mkdir(target, 0o700)
+		}
+		return nil
+	})
+}
+
+// Now implements [system.System]. It blocks while the process is paused, which stops the loop of its node.
+func (p *Process) Now() time.Duration {
+	p.w.await(p.ctx, func() bool { return p.paused == 0 })
+
+	// Each machine has booted at another time.
+	return time.Since(p.w.began) + time.Duration(p.machine.host.Addr().As4()[3])*time.Hour
+}
+
+// Getenv implements [system.Processes].
+func (p *Process) Getenv(name string) string { return p.env[name] }
+
+// Notify implements [system.Processes].
+func (p *Process) Notify(c chan<- os.Signal, _ ...os.Signal) (stop func()) {
+	p.w.locked(func() { p.signals = c })
+	return func() { p.w.locked(func() { p.signals = nil }) }
+}
+
+// Run implements [system.Processes]. A hub runs only the commands of its site's scheduler.
+func (p *Process) Run(cmd *exec.Cmd) error {
+	if p.ctx.Err() != nil {
+		return p.ctx.Err()
+	}
+	return p.machine.site.queue.runHubCommand(cmd)
+}
+
+// SyncTrees implements [system.Disk].
+func (p *Process) SyncTrees(paths ...string) error {
+	if p.ctx.Err() == nil {
+		p.w.noteSynced(paths)
+	}
+	return nil
+}
+
+// CanWatchFiles implements [system.Disk]. A goroutine that waits for the kernel would stop the virtual clock.
+func (*Process) CanWatchFiles() bool { return false }

@@ -1,0 +1,319 @@
+package world
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"slices"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/pilot/boot"
+)
+
+// The defaults of Slurm.
+const (
+	scheduleDelay = 3 * time.Second  // from a submission to the earliest start
+	killWait      = 30 * time.Second // from SIGTERM to SIGKILL
+	nodeTimeout   = 5 * time.Minute  // until the jobs of a silent node fail
+	pollInterval  = time.Minute      // between two listings of the queue
+	maxWalltime   = 24 * time.Hour
+)
+
+// Cluster adds a site with a batch queue and n nodes of one core. The keys are lines of the sites file.
+func (w *World) Cluster(name string, n int, keys ...string) *Site {
+	s := w.newSite(name)
+	s.addNodes(n)
+	s.queue = &queue{site: s}
+	s.keys = append(keys, fmt.Sprintf("url = 'batch+ssh://%s'\ncores = 1", name))
+	return s
+}
+
+// A queue is the scheduler of a cluster. It runs one job on each node.
+type queue struct {
+	site *Site
+	jobs []*batchJob // by ID
+	busy int         // the number of faults that keep jobs waiting
+}
+
+// A batchJob is a job that runs one pilot.
+type batchJob struct {
+	spec   gat.JobSpec
+	status gat.JobStatus
+
+	node      *Machine // nil until the job starts
+	pilot     *Process
+	suspended int           // the number of faults that suspend the job
+	ending    gat.JobStatus // the state and reason with which the job is being ended; zero if it is not
+}
+
+// Occupy lets other users have the free nodes of a cluster, so that new jobs wait.
+func (s *Site) Occupy(d time.Duration) {
+	s.w.during(d, s.Name+" is busy", func(n int) { s.queue.busy += n })
+}
+
+// Suspend suspends the running jobs of a cluster, as "scontrol suspend" does. Their wall time stands still.
+func (s *Site) Suspend(d time.Duration) {
+	pilots := s.Pilots()
+	s.w.during(d, "the jobs of "+s.Name+" are suspended", func(n int) {
+		for _, p := range pilots {
+			p.job.suspended += n
+			p.paused += n
+			p.programsPaused += n
+		}
+	})
+	for _, p := range pilots {
+		p.signal(syscall.SIGCONT, byZorilla)
+	}
+}
+
+// Preempt ends the batch job of a pilot, to make room for another user's.
+func (p *Process) Preempt() {
+	p.w.Logf("FAULT %s is preempted", p)
+	p.machine.site.queue.end(p.job, byWorld, gat.JobStatus{State: gat.Failed, Reason: "PREEMPTED"})
+}
+
+func (q *queue) submit(spec gat.JobSpec) gat.JobID {
+	j := &batchJob{spec: spec}
+	q.site.w.update(func() {
+		j.status = gat.JobStatus{ID: gat.JobID(fmt.Sprint(len(q.jobs))), State: gat.Queued, Exit: -1}
+		q.jobs = append(q.jobs, j)
+	})
+	q.site.w.Logf("%s: job %s is submitted for %v", q.site.Name, j.status.ID, spec.Resources.Walltime)
+
+	go q.run(j)
+	return j.status.ID
+}
+
+// run takes a job from the queue to its end.
+func (q *queue) run(j *batchJob) {
+	w := q.site.w
+	w.Sleep(scheduleDelay)
+	w.await(context.Background(), func() bool { return j.status.State.Final() || q.allocate(j) })
+	if j.node == nil {
+		return
+	}
+
+	walltime := cmp.Or(j.spec.Resources.Walltime, maxWalltime)
+	env := map[string]string{"GAT_JOB": string(j.status.ID), "GAT_CORES": "1", "GAT_LEFT": fmt.Sprint(int(walltime.Seconds()))}
+	p := j.node.startAgent(bootRecordOf(j.spec), j, env)
+	w.update(func() {
+		j.pilot, j.status.State = p, gat.Running
+		p.deadline = p.started.Add(walltime)
+	})
+	go q.enforce(j, walltime)
+
+	w.await(context.Background(), func() bool { return p.exited })
+	var down bool
+	w.locked(func() { down = j.node.down })
+	if down {
+		w.Sleep(nodeTimeout)
+	}
+
+	w.update(func() {
+		end := j.ending
+		if down {
+			end = gat.JobStatus{State: gat.Failed, Reason: "NODE_FAIL"}
+		}
+		j.status = gat.JobStatus{ID: j.status.ID, State: cmp.Or(end.State, finalState(p.status)), Exit: p.status, Reason: end.Reason, Exceeded: end.Exceeded}
+	})
+}
+
+// allocate gives a job a node, if one is free. The caller holds w.mu.
+func (q *queue) allocate(j *batchJob) bool {
+	if q.busy > 0 {
+		return false
+	}
+	for _, m := range q.site.Nodes {
+		taken := slices.ContainsFunc(q.jobs, func(other *batchJob) bool { return other.node == m && !other.status.State.Final() })
+		if !taken && m.reaches(q.site.Head) {
+			j.node = m
+			return true
+		}
+	}
+	return false
+}
+
+// bootRecordOf returns the startup settings that a job brings along.
+func bootRecordOf(spec gat.JobSpec) *boot.Record {
+	i := slices.IndexFunc(spec.Files, func(f gat.JobFile) bool { return f.Name == spec.Argv[len(spec.Argv)-1] })
+	rec, err := boot.Read(bytes.NewReader(spec.Files[i].Data))
+	check(err)
+	return rec
+}
+
+// enforce warns and ends a job at its wall time.
+func (q *queue) enforce(j *batchJob, walltime time.Duration) {
+	w, p, warning := q.site.w, j.pilot, j.spec.Resources.Warning
+	running := func() bool { return j.suspended == 0 }
+
+	if !w.sleepWhile(p.ctx, walltime-warning, running) {
+		return
+	}
+	if warning > 0 {
+		p.signal(syscall.SIGUSR1, byWorld)
+	}
+	if w.sleepWhile(p.ctx, warning, running) {
+		q.end(j, byWorld, gat.JobStatus{State: gat.Failed, Reason: "TIMEOUT", Exceeded: gat.TimeLimit})
+	}
+}
+
+// end ends a job with the given state. A suspended job is killed without a warning.
+func (q *queue) end(j *batchJob, by cause, state gat.JobStatus) {
+	var p *Process
+	grace := killWait
+	q.site.w.update(func() {
+		switch {
+		case j.status.State.Final() || j.ending.State.Final():
+		case j.node == nil:
+			j.status.State = state.State
+		default:
+			j.ending = state
+			p = j.pilot
+		}
+		if j.suspended > 0 {
+			grace = 0
+		}
+	})
+
+	if p != nil {
+		go p.terminate(by, grace)
+	}
+}
+
+func (q *queue) job(id gat.JobID) (j *batchJob) {
+	q.site.w.locked(func() { j = q.jobs[number(string(id))] })
+	return j
+}
+
+func (q *queue) cancel(id gat.JobID) {
+	q.site.w.Logf("%s: job %s is cancelled", q.site.Name, id)
+	q.end(q.job(id), byZorilla, gat.JobStatus{State: gat.Cancelled})
+}
+
+// list returns the status of the jobs that match.
+func (q *queue) list(match func(*batchJob) bool) (list []gat.JobStatus) {
+	q.site.w.locked(func() {
+		for _, j := range q.jobs {
+			if match(j) {
+				list = append(list, j.status)
+			}
+		}
+	})
+	return list
+}
+
+// runHubCommand runs one of the scripts that [queueLogin.Grow] has returned.
+func (q *queue) runHubCommand(cmd *exec.Cmd) error {
+	script, err := io.ReadAll(cmd.Stdin)
+	check(err)
+	verb, file, _ := strings.Cut(string(script), " ")
+	args := cmd.Args[slices.Index(cmd.Args, "--")+1:]
+
+	switch verb {
+	case "submit":
+		data, err := os.ReadFile(file)
+		if err != nil {
+			return err
+		}
+		var spec gat.JobSpec
+		check(json.Unmarshal(data, &spec))
+		for range number(args[0]) {
+			fmt.Fprintln(cmd.Stdout, q.submit(spec))
+		}
+	case "status":
+		for _, status := range q.list(func(*batchJob) bool { return true }) {
+			words := map[gat.State]string{gat.Queued: "queued", gat.Running: "running"}
+			fmt.Fprintln(cmd.Stdout, status.ID, cmp.Or(words[status.State], "done"))
+		}
+	case "cancel":
+		for _, id := range args {
+			q.cancel(gat.JobID(id))
+		}
+	}
+	return nil
+}
+
+// A queueBackend logs in to the head node of a cluster.
+type queueBackend struct{ sshBackend }
+
+func (queueBackend) Schemes() []string { return []string{"batch+ssh"} }
+func (queueBackend) Kind() gat.Kind    { return gat.Kind{Queue: "batch"} }
+
+func (b queueBackend) Open(ctx context.Context, t gat.Target) (gat.Login, error) {
+	head, err := b.sshBackend.Open(ctx, t)
+	if err != nil {
+		return nil, err
+	}
+	l := head.(*login)
+	return queueLogin{l, l.machine.site.queue}, nil
+}
+
+// A queueLogin sends its jobs to the scheduler.
+type queueLogin struct {
+	*login
+	queue *queue
+}
+
+func (l queueLogin) Head() gat.Login        { return l.login }
+func (queueLogin) PollEvery() time.Duration { return pollInterval }
+
+func (l queueLogin) Describe(ctx context.Context) (gat.QueueInfo, error) {
+	nodes := l.queue.site.Nodes
+	state := gat.QueueState{Name: "all", Default: true, Usable: true, MaxWalltime: maxWalltime, Nodes: len(nodes), Slots: len(nodes), NodeCores: 1}
+	return gat.QueueInfo{Scheduler: "Batch", Queues: []gat.QueueState{state}, Nodes: []string{nodes[0].Name}}, l.begin(ctx, gat.OpDescribe)
+}
+
+func (l queueLogin) Submit(ctx context.Context, spec gat.JobSpec) (ids []gat.JobID, err error) {
+	if err := l.begin(ctx, gat.OpSubmit); err != nil {
+		return nil, err
+	}
+	if spec.Resources.Nodes > 1 || spec.Resources.Inside {
+		return nil, &gat.Error{Class: gat.Invalid, Op: gat.OpSubmit, Err: gat.ErrCannot}
+	}
+
+	for range max(spec.Count, 1) {
+		ids = append(ids, l.queue.submit(spec))
+	}
+	return ids, nil
+}
+
+func (l queueLogin) Status(ctx context.Context, ids ...gat.JobID) (list []gat.JobStatus, err error) {
+	if err := l.begin(ctx, gat.OpStatus); err != nil {
+		return nil, err
+	}
+	for _, id := range ids {
+		list = append(list, l.queue.list(func(j *batchJob) bool { return j.status.ID == id })...)
+	}
+	return list, nil
+}
+
+func (l queueLogin) Find(ctx context.Context, name string, _ time.Time) ([]gat.JobStatus, error) {
+	if err := l.begin(ctx, gat.OpFindJobs); err != nil {
+		return nil, err
+	}
+	return l.queue.list(func(j *batchJob) bool { return j.spec.Name == name && !j.status.State.Final() }), nil
+}
+
+func (l queueLogin) Cancel(ctx context.Context, ids ...gat.JobID) error {
+	if err := l.begin(ctx, gat.OpCancel); err != nil {
+		return err
+	}
+	for _, id := range ids {
+		l.queue.cancel(id)
+	}
+	return nil
+}
+
+// Grow implements [gat.Grower].
+func (queueLogin) Grow(_ context.Context, spec gat.JobSpec, file string) (gat.SubmitScripts, error) {
+	script, err := json.Marshal(spec)
+	return gat.SubmitScripts{Script: script, Submit: "submit " + file, Status: "status", Cancel: "cancel"}, err
+}
