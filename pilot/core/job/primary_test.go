@@ -99,6 +99,25 @@ func TestGracefulCancelTimesOut(t *testing.T) {
 	}
 }
 
+// A pilot repeats a claim until it gets an answer. The repetition must not get it another worker.
+func TestRepeatedClaim(t *testing.T) {
+	s := spec(2)
+	s.Min = 1
+	p, err := job.NewPrimary(0, s, job.View{Self: self, Order: 1})
+	if err != nil {
+		t.Fatal(err)
+	}
+	fx := new(job.Effects)
+	p.Tick(0, fx)
+
+	claim := &wire.Claim{Job: id, Epoch: 1, Seq: 1, Workers: 1}
+	for i, want := range []int{1, 0} {
+		if got := p.Claim(0, pilot, "site", claim, fx); got != want {
+			t.Errorf("copy %d of the claim offers %d new workers, want %d", i+1, got, want)
+		}
+	}
+}
+
 // A report about a superseded attempt is answered with a Stop and has no other effect.
 func TestOldAttempt(t *testing.T) {
 	p, fx := start(t, spec(1))
