@@ -73,7 +73,8 @@ func TestGuideCommands(t *testing.T) {
 	}
 	for _, d := range readDocuments(t) {
 		script := pageScript(t, d)
-		if script == "" {
+		isPartial := !mayDownload() && slices.ContainsFunc(d.blocks, func(b codeBlock) bool { return strings.HasPrefix(b.option, "needs=") })
+		if script == "" && !isPartial {
 			continue
 		}
 		t.Run(strings.TrimSuffix(filepath.Base(d.path), ".md"), func(t *testing.T) {
@@ -93,11 +94,17 @@ func TestGuideCommands(t *testing.T) {
 			cmd.WaitDelay = 10 * time.Second
 			cmd.Env = readerEnv(t, home)
 			if out, err := cmd.CombinedOutput(); err != nil {
-				t.Errorf("%s: %v\n%s", d.path, err, out)
+				t.Fatalf("%s: %v\n%s", d.path, err, out)
+			}
+			if isPartial {
+				t.Skip("the other blocks download packages: set ZORILLA_TESTBED=install")
 			}
 		})
 	}
 }
+
+// mayDownload reports whether tests may download packages.
+func mayDownload() bool { return os.Getenv("ZORILLA_TESTBED") == "install" }
 
 // readerEnv returns the environment of a new user with the given home directory.
 func readerEnv(t *testing.T, home string) []string {
@@ -118,7 +125,7 @@ func pageScript(t *testing.T, d document) string {
 			script.WriteString(strings.TrimSpace(b.text) + " && exit 1\n")
 		case !conditional:
 			t.Errorf("%s: unknown option %q of a code block", d.path, b.option)
-		case os.Getenv("ZORILLA_TESTBED") == "install":
+		case mayDownload():
 			script.WriteString("if command -v " + program + "; then (\n" + b.text + "); fi\n")
 		}
 	}

@@ -179,7 +179,10 @@ func TestOpenStateRefuses(t *testing.T) {
 		_, err := record.OpenState(path)
 		golden.Check(t, filepath.Base(path), err, dir, "$DIR")
 	}
-	if os.Getuid() == 0 {
+	t.Run("another user", func(t *testing.T) {
+		if os.Getuid() != 0 {
+			t.Skip("only root can change the owner of a directory")
+		}
 		other := filepath.Join(dir, "other")
 		if err := errors.Join(os.Mkdir(other, 0o700), os.Chown(other, 12345, 12345)); err != nil {
 			t.Fatal(err)
@@ -187,7 +190,7 @@ func TestOpenStateRefuses(t *testing.T) {
 		if _, err := record.OpenState(other); err == nil || !strings.Contains(err.Error(), " 12345") {
 			t.Errorf("OpenState of another user's directory = %v, want an error with the owner's ID", err)
 		}
-	}
+	})
 }
 
 func TestStateDir(t *testing.T) {

@@ -46,6 +46,9 @@ func TestOwnDirWhenNameIsTaken(t *testing.T) {
 			t.Errorf("%s: OwnDir returned %q and then %q, %v; want the same directory", name, first, again, err)
 		}
 	}
+	if os.Getuid() != 0 {
+		t.Skip("only root can test a directory with a foreign owner")
+	}
 }
 
 // A user who may write to a directory can replace its entries, unless it has the sticky bit.
@@ -64,7 +67,7 @@ func TestCheckParent(t *testing.T) {
 		{0o770, 0o755, 12345, "/inner:"},
 	} {
 		if c.group != 0 && os.Getuid() != 0 {
-			continue // only root can assign a group that it is not a member of
+			t.Skip("the last case needs root, who can assign any group")
 		}
 		above := filepath.Join(t.TempDir(), "above")
 		inner := filepath.Join(above, "inner")
