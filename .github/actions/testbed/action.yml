@@ -10,7 +10,7 @@ runs:
     - shell: bash
       run: |
         apt-get update
-        apt-get install -y bzip2 npm procps python3-pip python3-venv
+        apt-get install -y bzip2 iproute2 npm procps python3-pip python3-venv
         # The kernel is Ubuntu's, which forbids user namespaces to ordinary users.
         sysctl --ignore kernel.apparmor_restrict_unprivileged_userns=0
         # Neither git nor Zorilla trusts source code in a directory of another user.
