@@ -6,9 +6,25 @@ on:
 permissions:
   contents: read
 jobs:
-  suites:
+  plan:
     runs-on: ubuntu-latest
-    timeout-minutes: 350
+    outputs:
+      matrix: ${{ steps.list.outputs.matrix }}
+    steps:
+      - uses: actions/checkout@v4
+        with: {persist-credentials: false}
+      - id: list
+        run: |
+          matrix=$(.ci/suites --matrix)
+          echo "matrix=$matrix" >>"$GITHUB_OUTPUT"
+  suite:
+    name: ${{ matrix.suite }}
+    needs: plan
+    strategy:
+      fail-fast: false
+      matrix: ${{ fromJSON(needs.plan.outputs.matrix) }}
+    runs-on: ubuntu-latest
+    timeout-minutes: ${{ matrix.timeout }}
     container:
       image: golang:1.26-bookworm
       options: --privileged --init --volume /root --volume /tmp # see test.yml
@@ -16,15 +32,27 @@ jobs:
       - uses: actions/checkout@v4
         with: {persist-credentials: false}
       - uses: ./.github/actions/testbed
-        with: {run: .ci/suites --all}
+        with:
+          run: .ci/suites ${{ matrix.suite }}
       - if: failure()
         uses: actions/upload-artifact@v4
         with:
-          name: logs
+          name: logs-${{ matrix.suite }}
           include-hidden-files: true
           path: |
             /src/.git/suites/*.log
             /src/**/testdata/fuzz
+  race:
+    runs-on: ubuntu-latest
+    timeout-minutes: 90
+    container:
+      image: golang:1.26-bookworm
+      options: --privileged --init --volume /root --volume /tmp # see test.yml
+    steps:
+      - uses: actions/checkout@v4
+        with: {persist-credentials: false}
+      - uses: ./.github/actions/testbed
+        with: {run: .ci/race ./backends/... ./gat/... ./launcher/... ./overlay/... ./pilot/... ./staging/... ./cmd/zorilla/internal/...}
   vulnerabilities:
     runs-on: ubuntu-latest
     steps:

@@ -43,6 +43,9 @@ func TestCoveredPathsExist(t *testing.T) {
 			continue
 		}
 		for prefix := range strings.FieldsSeq(prefixes) {
+			if strings.HasPrefix(prefix, "**") { // part of a file's name in any folder
+				continue
+			}
 			if found, _ := filepath.Glob(filepath.Join(root, prefix+"*")); len(found) == 0 {
 				t.Errorf(".ci/suites covers %s, which does not exist", prefix)
 			}
