@@ -41,9 +41,6 @@ func parseLimits(text string) Limits {
 
 // limits returns the limits that follow the captured variables.
 func (c *capture) limits() Limits {
-	parts := c.sections()
-	if len(parts) < 3 {
-		return nil
-	}
-	return parseLimits(parts[1][strings.LastIndexByte(parts[1], 0)+1:])
+	text := c.marked()
+	return parseLimits(text[strings.LastIndexByte(text, 0)+1:])
 }

@@ -98,6 +98,24 @@ func TestStartupFilesDoNotStartTmux(t *testing.T) {
 	}
 }
 
+// If the variable _ is exported, an interactive dash sets it to the last word of the previous command. That word
+// must not end the captured output.
+func TestDashExportsLastWord(t *testing.T) {
+	t.Parallel()
+	dash, err := exec.LookPath("dash")
+	if err != nil {
+		t.Skip("needs dash")
+	}
+	_, base := makeHome(t, map[string]string{".profile": "export MINE=yes\n"})
+	state, err := loginenv.Query(shells(t), t.Context(), dash, true, append(base, "_=/usr/bin/env"))
+	if err != nil || !has(state.Env, "MINE=yes") || !has(state.Env, "LANG=C.UTF-8") {
+		t.Errorf("got %q, %v; want MINE and LANG", state.Env, err)
+	}
+	if len(state.Limits) == 0 {
+		t.Error("the limits, which follow the environment, are missing")
+	}
+}
+
 // Startup files of csh use the prompt to detect an interactive shell.
 func TestCshIsInteractive(t *testing.T) {
 	t.Parallel()

@@ -2,13 +2,12 @@ package loginenv
 
 import (
 	"context"
-	"crypto/rand"
 	"os/exec"
 	"strings"
 )
 
 // moduleScript tries one module after another until the program $1 is on the PATH, starting with the
-// modules whose names resemble it. It prints the answer between two markers, $2. It sets HOME to
+// modules whose names resemble it. It prints the answer between the markers $2 and $3. It sets HOME to
 // /dev/null, because some modules write to the home directory.
 const moduleScript = modules + `command -v module >/dev/null || exit
 export HOME=/dev/null
@@ -17,7 +16,7 @@ like=${1%%[0-9]*}
 case $1 in Rscript | R) like='^R/' ;; mpi*) like=mpi ;; nvcc) like=cuda ;; java*) like='java|jdk' ;; esac
 for one in $(grep -i -E -e "$like" <<<"$all") $all; do
 	if (module load "$one" && command -v "$1") >/dev/null 2>&1; then
-		printf '%sMODULE=%s%s' "$2" "$one" "$2"
+		printf '%sMODULE=%s%s' "$2" "$one" "$3"
 		exit
 	fi
 done`
@@ -27,9 +26,8 @@ done`
 func (s *Shells) ModuleWith(ctx context.Context, env []string, program string) string {
 	ctx, cancel := context.WithTimeout(ctx, 2*shellTimeout)
 	defer cancel()
-	mark := rand.Text()
-	a := newCapture(mark)
-	cmd := exec.Command("bash", "-c", moduleScript, "bash", program, mark)
+	a := newCapture()
+	cmd := exec.Command("bash", "-c", moduleScript, "bash", program, a.start, a.end)
 	cmd.Env, cmd.Stdout = env, a
 	s.run(ctx, cmd, a) //nolint:errcheck // on failure the captured output is empty
 	return strings.TrimSpace(lookup(a.environment(), "MODULE"))

@@ -1,10 +1,8 @@
 package loginenv
 
 import (
-	"bytes"
 	"cmp"
 	"context"
-	"crypto/rand"
 	"errors"
 	"fmt"
 	"maps"
@@ -98,10 +96,10 @@ func (s *Shells) Setup(ctx context.Context, env, lines []string) (State, error) 
 		}
 	}
 
-	mark := rand.Text()
+	a, stderr := newCapture(), newCapture()
 	const before = 1 // number of script lines before the user's lines
 	all := strings.Join(lines, "\n")
-	text := "/usr/bin/env cat " + limitsFile + " 2>/dev/null; exec 9>&1 >&2; gat_mark=" + mark + "; "
+	text := "/usr/bin/env cat " + limitsFile + " 2>/dev/null; exec 9>&1 >&2; gat_mark=" + a.start + "; "
 	if strings.Contains(all, "module") || strings.HasPrefix(all, "ml ") || strings.Contains(all, "\nml ") {
 		text += modules
 	}
@@ -109,16 +107,16 @@ func (s *Shells) Setup(ctx context.Context, env, lines []string) (State, error) 
 		text += conda
 	}
 	text += onError + "\n" + all + "\n" +
-		"set +e; trap - 0; echo " + mark + " >&9; " + printEnvCommand() + " >&9; echo " + mark + " >&9\n"
+		"set +e; trap - 0; echo " + a.start + " >&9; " + printEnvCommand() + " >&9; echo " + a.end + " >&9\n"
 
 	cmd := exec.Command(shell, "-c", text)
 	cmd.Env = env
-	a, stderr := newCapture(mark), newCapture(mark)
 	cmd.Stdout, cmd.Stderr = a, stderr
 	err := s.run(ctx, cmd, a)
 
 	if list := a.environment(); list != nil {
-		initial, changed := parseLimits(a.sections()[0]), a.limits()
+		head, _, _ := strings.Cut(a.output(), a.start)
+		initial, changed := parseLimits(head), a.limits()
 		maps.DeleteFunc(changed, func(resource int, l Limit) bool { return l == initial[resource] })
 		return State{withoutTransient(list, env), changed}, nil
 	}
@@ -133,9 +131,9 @@ func (s *Shells) Setup(ctx context.Context, env, lines []string) (State, error) 
 		return State{}, fmt.Errorf("run the setup lines: %w", err)
 	}
 
-	number, message := summarize(stderr.sections())
-	if _, line, ok := bytes.Cut(a.text, []byte(mark+"-")); ok {
-		number, _ = strconv.Atoi(strings.TrimSpace(string(line)))
+	number, message := summarize(strings.Split(stderr.output(), a.start))
+	if _, line, ok := strings.Cut(a.output(), a.start+"-"); ok {
+		number, _ = strconv.Atoi(strings.TrimSpace(line))
 	}
 	failed.Stderr = message
 	number -= before
