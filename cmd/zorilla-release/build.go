@@ -25,7 +25,7 @@ type builder struct {
 	ec2     bool // build the EC2 backend too
 	tmp     string
 	finder  *binary.Finder
-	overlay string   // result of embedPilots; empty until the first build
+	overlay string   // file for the -overlay flag of the go command; empty until the pilots are built
 	pilots  []string // paths of the embedded pilots
 }
 
@@ -40,7 +40,7 @@ func newBuilder(ec2 bool) (*builder, error) {
 	}
 	logf("the first build takes several minutes; later builds are faster")
 	if ec2 {
-		logf("%s", hint.Add("including the EC2 backend", "if you do not use EC2, add --no-ec2 to save about half of the time"))
+		logf("%s", hint.Add("including the EC2 backend", "if you do not use EC2, add --no-ec2 to save about a quarter of the time"))
 	}
 	finder := binary.New(binary.Options{Dir: ".", Log: func(text string) { logf("%s", text) }})
 	return &builder{ec2: ec2, tmp: tmp, finder: finder}, nil
@@ -67,12 +67,15 @@ func (b *builder) build(ctx context.Context, platform string) ([]string, error) 
 	return []string{program, backend}, b.finder.BuildBackend(ctx, "ec2", platform, backend)
 }
 
-// embedPilots builds the pilots and returns a file for the -overlay flag of the go command. The overlay
-// adds the pilots to the program's sources without modifying the checkout.
-func (b *builder) embedPilots(ctx context.Context) (overlay string, err error) {
+// embedPilots builds the pilots and writes the overlay, unless it has already done so. The overlay adds the
+// pilots to the program's sources without modifying the checkout.
+func (b *builder) embedPilots(ctx context.Context) error {
+	if b.overlay != "" {
+		return nil
+	}
 	embedded, err := filepath.Abs(filepath.Join("launcher", "provision", "binary", "embedded"))
 	if err != nil {
-		return "", err
+		return err
 	}
 
 	replace := make(map[string]string)
@@ -80,10 +83,10 @@ func (b *builder) embedPilots(ctx context.Context) (overlay string, err error) {
 		name := strings.ReplaceAll(platform, "/", "-")
 		pilot := filepath.Join(b.tmp, "pilot-"+name)
 		if err := b.finder.BuildPilot(ctx, platform, pilot); err != nil {
-			return "", err
+			return err
 		}
 		if err := compress(pilot+".gz", pilot); err != nil {
-			return "", err
+			return err
 		}
 		replace[filepath.Join(embedded, name+".gz")] = pilot + ".gz"
 		b.pilots = append(b.pilots, pilot)
@@ -91,10 +94,10 @@ func (b *builder) embedPilots(ctx context.Context) (overlay string, err error) {
 
 	text, err := json.Marshal(map[string]any{"Replace": replace})
 	if err != nil {
-		return "", err
+		return err
 	}
-	overlay = filepath.Join(b.tmp, "overlay.json")
-	return overlay, os.WriteFile(overlay, text, 0o600)
+	b.overlay = filepath.Join(b.tmp, "overlay.json")
+	return os.WriteFile(b.overlay, text, 0o600)
 }
 
 // compress writes a gzipped copy of a file.
@@ -130,10 +133,8 @@ func (b *builder) buildZorilla(ctx context.Context, platform string) (out string
 		return out, nil
 	}
 
-	if b.overlay == "" {
-		if b.overlay, err = b.embedPilots(ctx); err != nil {
-			return "", err
-		}
+	if err := b.embedPilots(ctx); err != nil {
+		return "", err
 	}
 
 	logf("building zorilla for %s", platform)

@@ -110,10 +110,23 @@ func wheel(ctx context.Context, b *builder, out string) error {
 }
 
 // dist builds an archive and a wheel for each platform into out, and prints their paths.
+//
+// It fails if a pilot is over its budget. The other commands do not check that, because a user's version of Go may
+// produce larger programs.
 func dist(ctx context.Context, b *builder, out string, platforms []string) error {
 	if err := os.MkdirAll(out, 0o755); err != nil {
 		return err
 	}
+
+	if err := b.embedPilots(ctx); err != nil {
+		return err
+	}
+	for _, pilot := range b.pilots {
+		if err := checkBudget(pilot); err != nil {
+			return fmt.Errorf("%s: %w", filepath.Base(pilot), err)
+		}
+	}
+
 	var names []string
 	for _, platform := range platforms {
 		c, err := buildContents(ctx, b, platform)
