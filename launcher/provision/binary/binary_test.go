@@ -4,12 +4,14 @@ import (
 	"bytes"
 	"compress/gzip"
 	"context"
+	"crypto/rand"
 	"crypto/sha256"
+	"debug/elf"
+	encoding "encoding/binary"
 	"encoding/hex"
 	"errors"
 	"io"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"runtime"
 	"slices"
@@ -17,6 +19,8 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/zorilla-grid/zorilla/backends/testbed/long"
+	"github.com/zorilla-grid/zorilla/gat/gattest"
 	"github.com/zorilla-grid/zorilla/gat/x/golden"
 	"github.com/zorilla-grid/zorilla/gat/x/skip"
 	"github.com/zorilla-grid/zorilla/launcher/provision/binary"
@@ -31,30 +35,26 @@ func hermetic(t *testing.T) string {
 	return filepath.Join(t.TempDir(), "cache")
 }
 
-// program compiles a small static program for a platform.
-func program(t *testing.T, platform string) string {
+// program writes a file that looks like a static Linux program for a processor, and returns its path.
+func program(t *testing.T, machine elf.Machine) string {
 	t.Helper()
-	if testing.Short() {
-		t.Skip("builds a program")
-	}
-	gocmd, err := exec.LookPath("go")
+	header, err := encoding.Append(nil, encoding.LittleEndian, elf.Header64{
+		Ident:   [elf.EI_NIDENT]byte{0x7f, 'E', 'L', 'F', byte(elf.ELFCLASS64), byte(elf.ELFDATA2LSB), byte(elf.EV_CURRENT)},
+		Type:    uint16(elf.ET_EXEC),
+		Machine: uint16(machine),
+		Version: uint32(elf.EV_CURRENT),
+	})
 	if err != nil {
-		t.Skipf("needs a Go toolchain: %v", err)
-	}
-	dir := t.TempDir()
-	src := filepath.Join(dir, "main.go")
-	if err := os.WriteFile(src, []byte("package main\n\nfunc main() {}\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	out := filepath.Join(dir, "program")
-	goos, goarch, _ := strings.Cut(platform, "/")
-	// Use the pilot's flags, so that both builds share the compiled runtime.
-	cmd := exec.Command(gocmd, slices.Concat([]string{"build"}, binary.Flags(), []string{"-o", out, src})...)
-	cmd.Env = append(os.Environ(), "CGO_ENABLED=0", "GOOS="+goos, "GOARCH="+goarch, "GOFLAGS=")
-	if output, err := cmd.CombinedOutput(); err != nil {
-		t.Fatalf("%v: %s", err, output)
+	code := make([]byte, 64<<10)
+	rand.Read(code)
+
+	path := filepath.Join(t.TempDir(), "program")
+	if err := os.WriteFile(path, append(header, code...), 0o700); err != nil {
+		t.Fatal(err)
 	}
-	return out
+	return path
 }
 
 func find(t *testing.T, o binary.Options, platform string) (*binary.Binary, error) {
@@ -66,7 +66,7 @@ func find(t *testing.T, o binary.Options, platform string) (*binary.Binary, erro
 
 func TestExplicit(t *testing.T) {
 	cache := hermetic(t)
-	path := program(t, "linux/arm64")
+	path := program(t, elf.EM_AARCH64)
 	content, err := os.ReadFile(path)
 	if err != nil {
 		t.Fatal(err)
@@ -148,7 +148,7 @@ func TestExplicitRefused(t *testing.T) {
 		}
 		return path
 	}
-	arm := program(t, "linux/arm64")
+	arm := program(t, elf.EM_AARCH64)
 	content, err := os.ReadFile(arm)
 	if err != nil {
 		t.Fatal(err)
@@ -224,19 +224,37 @@ func TestCompileLog(t *testing.T) {
 	}
 }
 
-// A pilot that is built from source is static, small and cached. Concurrent searches share one build.
-func TestBuild(t *testing.T) {
-	if testing.Short() {
-		t.Skip("builds the pilot")
-	}
-	gocmd, err := exec.LookPath("go")
+// The pilot that the go command builds from source is static and small.
+func TestBuildFromSource(t *testing.T) {
+	long.Require(t)
+	b, err := find(t, binary.Options{Cache: hermetic(t)}, "linux/amd64")
 	if err != nil {
-		t.Skipf("needs a Go toolchain: %v", err)
+		t.Fatal(err)
 	}
+	if !b.Static || b.Size > 18<<20 {
+		t.Errorf("built %+v; want a static one of at most 18 MiB", b)
+	}
+}
+
+// fakeGo is a go command whose builds copy the file $PROGRAM.
+const fakeGo = `#!/bin/sh
+while [ "$1" != -o ]; do shift; done
+cp "$PROGRAM" "$2"
+`
+
+// A pilot that was built is cached. Concurrent searches share one build.
+func TestBuildIsCached(t *testing.T) {
+	skip.UnlessShell(t)
+	gocmd := filepath.Join(t.TempDir(), "go")
+	if err := gattest.WriteProgram(gocmd, []byte(fakeGo), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	t.Setenv("PROGRAM", program(t, elf.EM_X86_64))
+
 	cache := hermetic(t)
 	var mu sync.Mutex
 	builds := 0
-	o := binary.Options{Cache: cache, Go: gocmd, Log: func(string) {
+	o := binary.Options{Cache: cache, Go: gocmd, Dir: "../../..", Log: func(string) {
 		mu.Lock()
 		defer mu.Unlock()
 		builds++
@@ -266,8 +284,8 @@ func TestBuild(t *testing.T) {
 	if found[0].Digest != found[1].Digest {
 		t.Errorf("two binaries: %+v and %+v", found[0], found[1])
 	}
-	if b := found[0]; !b.Static || b.Size > 18<<20 || filepath.Dir(b.Path) != cache {
-		t.Errorf("built %+v; want a static one of at most 18 MiB, in %s", b, cache)
+	if b := found[0]; filepath.Dir(b.Path) != cache {
+		t.Errorf("built %+v; want it in %s", b, cache)
 	}
 	// Later searches need no toolchain.
 	b, err := find(t, binary.Options{Cache: cache, Go: "none"}, platform)
@@ -276,7 +294,7 @@ func TestBuild(t *testing.T) {
 	}
 
 	// A damaged file in the cache is built again.
-	if err := os.Truncate(b.Path, 100); err != nil {
+	if err := os.Truncate(b.Path, 40); err != nil {
 		t.Fatal(err)
 	}
 	b, err = find(t, o, platform)
