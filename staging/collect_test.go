@@ -63,7 +63,7 @@ func TestCollect(t *testing.T) {
 		write(t, dir+"/sub/new", []byte("n"), 0o600)
 		write(t, dir+"/out/a/deep.txt", []byte("d"), 0o644)
 		write(t, dir+"/out/b.bin", []byte("b"), 0o755)
-		os.Mkdir(dir+"/out/empty", 0o755)
+		makeDirs(dir + "/out/empty")
 	}
 	tests := []struct {
 		globs     []string
@@ -120,7 +120,7 @@ func TestCollectSkips(t *testing.T) {
 	c := collect(t, nil, func(dir string) {
 		write(t, dir+"/a", nil, 0o644)
 		symlink(t, "a", dir+"/good")
-		os.Mkdir(dir+"/out", 0o755)
+		makeDirs(dir + "/out")
 		symlink(t, dir+"/a", dir+"/out/here")
 		symlink(t, dir+"/sub", dir+"/to-dir")
 		symlink(t, "/etc/passwd", dir+"/absolute")

@@ -14,6 +14,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/staging"
+	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 // tree returns the entries below a directory, with the mode and content of each file and the target of
@@ -83,7 +84,7 @@ func TestResults(t *testing.T) {
 	want := map[string]string{
 		"Stderr.file": "directory", "Stderr.file/x": "-rw-r--r-- x", "big": "-rwxr-xr-x " + string(big[:20]), "d": "-> ..", "d~2": "directory", "d~2/e": "-r--r--r-- e",
 		"link": "-> d/e", "none": "-rw-r--r-- the user's own", "none~2": "-rw-r--r-- ", "r\xe9sultat": "-rw-r--r-- 42", "secret": "-r-------- s",
-		staging.ChangesName: "-rw-r--r-- mode 0000 \"secret\"\n",
+		staging.ChangesName: disk.ProcessUmask().Limit(0o644).String() + " mode 0000 \"secret\"\n",
 		"stdout":            "-rw-r--r-- the stream", "stdout.file": "-rw-r--r-- not the stream",
 	}
 	if diff := cmp.Diff(want, tree(t, outDir+"/worker-3")); diff != "" {

@@ -3,6 +3,7 @@ package staging_test
 import (
 	"bytes"
 	"encoding/binary"
+	"errors"
 	"io"
 	"os"
 	"testing"
@@ -23,7 +24,7 @@ func writeSparse(t testing.TB, path string, size int64, pieces ...piece) {
 		t.Fatal(err)
 	}
 	defer f.Close()
-	if err := f.Truncate(size); err != nil {
+	if err := errors.Join(f.Chmod(0o644), f.Truncate(size)); err != nil {
 		t.Fatal(err)
 	}
 	for _, p := range pieces {

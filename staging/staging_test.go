@@ -12,6 +12,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/staging"
+	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 var testJob = wire.JobID{1, 2, 3}
@@ -74,9 +75,12 @@ func resultRequest(p *peer, set staging.Name) staging.ResultRequest {
 	return staging.ResultRequest{Request: request(p, set)}
 }
 
+// makeDirs creates a directory and its parents with mode 0755, whatever the umask is.
+func makeDirs(name string) error { return disk.NewUmask(0o022).MkdirAll(disk.Paths{}, name, 0o755) }
+
 func write(t testing.TB, name string, data []byte, mode os.FileMode) string {
 	t.Helper()
-	if err := os.MkdirAll(filepath.Dir(name), 0o755); err != nil {
+	if err := makeDirs(filepath.Dir(name)); err != nil {
 		t.Fatal(err)
 	}
 	if err := os.WriteFile(name, data, mode); err != nil {

@@ -19,7 +19,7 @@ func TestOwnDirWhenNameIsTaken(t *testing.T) {
 		"free":      func(string) error { return nil },
 		"a file":    func(path string) error { return os.WriteFile(path, nil, 0o600) },
 		"a link":    func(path string) error { return os.Symlink(t.TempDir(), path) },
-		"mode 0755": func(path string) error { return os.Mkdir(path, 0o755) },
+		"mode 0755": func(path string) error { return disk.NewUmask(0).Mkdir(disk.Paths{}, path, 0o755) },
 		"foreign owner": func(path string) error {
 			if os.Getuid() != 0 {
 				return os.Symlink("/", path) // only root can change the owner of a directory

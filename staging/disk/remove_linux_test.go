@@ -71,10 +71,8 @@ func removers(t *testing.T) map[string]func(path string) *exec.Cmd {
 // process that has one.
 func inMountNamespace(t *testing.T) bool {
 	if os.Getenv(insideVar) != "" {
+		syscall.Umask(0o022) // another user must be able to enter the test's directories
 		return true
-	}
-	if os.Geteuid() != 0 {
-		t.Skip("only root can mount")
 	}
 	self, err := os.Executable()
 	if err != nil {
@@ -84,6 +82,9 @@ func inMountNamespace(t *testing.T) bool {
 	cmd.Env = append(os.Environ(), insideVar+"=1")
 	cmd.SysProcAttr = &syscall.SysProcAttr{Unshareflags: syscall.CLONE_NEWNS}
 	out, err := cmd.CombinedOutput()
+	if errors.Is(err, os.ErrPermission) { // the child did not start
+		t.Skip("needs CAP_SYS_ADMIN to mount file systems")
+	}
 	if err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}

@@ -19,6 +19,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/x/golden"
 	"github.com/zorilla-grid/zorilla/launcher/results/inplace"
 	"github.com/zorilla-grid/zorilla/launcher/workload/project"
+	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 // files maps paths to contents. The content "-> x" stands for a symbolic link to x.
@@ -31,15 +32,18 @@ func must(t *testing.T, err error) {
 	}
 }
 
+// usualUmask gives the files of the tests the same modes, whatever the umask of this process is.
+var usualUmask = disk.NewUmask(0o022)
+
 func (f files) write(t *testing.T, dir string) {
 	t.Helper()
 	for name, text := range f {
 		path := filepath.Join(dir, name)
-		must(t, os.MkdirAll(filepath.Dir(path), 0o755))
+		must(t, usualUmask.MkdirAll(disk.Paths{}, filepath.Dir(path), 0o755))
 		if to, ok := strings.CutPrefix(text, "-> "); ok {
 			must(t, os.Symlink(to, path))
 		} else {
-			must(t, os.WriteFile(path, []byte(text), 0o644))
+			must(t, usualUmask.WriteFile(disk.Paths{}, path, []byte(text)))
 		}
 	}
 }
@@ -90,7 +94,7 @@ func beginAs(t *testing.T, as inplace.Run, here, results files) *run {
 	r := &run{root: filepath.Join(project.Real(t.TempDir()), "project"), state: filepath.Join(t.TempDir(), "run")}
 	out := filepath.Join(r.root, outName)
 	here.write(t, r.root)
-	must(t, os.MkdirAll(out, 0o755))
+	must(t, usualUmask.MkdirAll(disk.Paths{}, out, 0o755))
 	must(t, os.Mkdir(r.state, 0o700))
 	var err error
 	as.Out, as.Layout = out, project.Layout{Root: r.root}
