@@ -202,7 +202,8 @@ func TestFailureBeforeAuthentication(t *testing.T) {
 		class  gat.Class
 		want   []string
 	}{
-		"unknown name":    {"Host h\nHostName no-such-host.invalid", gat.NotFound, []string{"Could not resolve hostname"}},
+		// The resolver rejects a name with an empty label without asking a DNS server.
+		"unknown name":    {"Host h\nHostName no-such-host..invalid", gat.NotFound, []string{"Could not resolve hostname"}},
 		"nothing listens": {"Host h\nHostName 127.0.0.1\nPort 1", gat.Transient, []string{"Connection refused"}},
 		"garbage":         {listen(t, func(c net.Conn) { c.Write([]byte(strings.Repeat("HTTP/1.1 400 Bad Request\r\n\x00\xff\r\n", 200))) }), gat.Permanent, nil},
 		"closes":          {listen(t, func(c net.Conn) { c.Close() }), gat.Transient, []string{"MaxStartups"}},

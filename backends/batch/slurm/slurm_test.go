@@ -30,7 +30,7 @@ func TestDescribe(t *testing.T) {
 	l := fake(t).Open(t)
 	defer l.Close()
 	got, err := l.(gat.Describer).Describe(t.Context())
-	want := gat.QueueInfo{Scheduler: "Slurm", Version: "22.05.8", Accounts: []string{}, Nodes: []string{"n1", "n2"}, Queues: []gat.QueueState{
+	want := gat.QueueInfo{Scheduler: "Slurm", Version: "22.05.8", Accounts: []string{}, Nodes: []string{"127.0.0.1", "127.0.0.2"}, Queues: []gat.QueueState{
 		{Name: "debug", Default: true, MaxWalltime: time.Hour, Nodes: 4, FreeSlots: 6, Slots: 8, NodeCores: 4, NodeMemory: 2000 << 20, State: "up", Usable: true, General: true},
 		{Name: "short", MaxWalltime: time.Minute, Nodes: 2, FreeSlots: 4, Slots: 4, NodeCores: 2, NodeMemory: 1000 << 20, State: "up", Usable: true},
 	}}
