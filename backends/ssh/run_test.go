@@ -12,6 +12,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -53,12 +54,13 @@ func TestLoginShells(t *testing.T) {
 				t.Skipf("%s is not installed", name)
 			}
 			s, tg := setup(t, "h")
-			s.shell = func(line string) []string {
-				if name == "busybox" {
-					return []string{path, "sh", "-c", line}
-				}
-				return []string{path, "-c", line}
+			shell := []string{path}
+			if name == "busybox" {
+				shell = append(shell, "sh")
 			}
+			home := t.TempDir() // fish creates its configuration and data directories
+			env := []string{"env", "HOME=" + home, "XDG_CONFIG_HOME=" + home, "XDG_DATA_HOME=" + home, "XDG_CACHE_HOME=" + home}
+			s.shell = func(line string) []string { return slices.Concat(env, shell, []string{"-c", line}) }
 			l := login(t, ssh.Backend{}, tg)
 			out, errs, code := gattest.Output(t, l, append([]string{"/bin/sh", "-c", `for a; do printf '%s\0' "$a"; done; printf err >&2; exit 7`, "x"}, args...)...)
 			if want := strings.Join(args, "\x00") + "\x00"; out != want || errs != "err" || code != 7 {
