@@ -22,6 +22,7 @@ import (
 	"github.com/rogpeppe/go-internal/testscript"
 
 	"github.com/zorilla-grid/zorilla/backends/batch/batchtest"
+	"github.com/zorilla-grid/zorilla/backends/testbed/hermetic"
 	"github.com/zorilla-grid/zorilla/backends/testbed/load"
 	"github.com/zorilla-grid/zorilla/backends/testbed/long"
 	"github.com/zorilla-grid/zorilla/gat/x/skip"
@@ -34,6 +35,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/slurm/commands"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/pilot"
+	"github.com/zorilla-grid/zorilla/pilot/process/mountns"
 )
 
 // TestMain lets the test binary act as zorilla in the scripts, and as zorilla-pilot at their sites.
@@ -59,7 +61,7 @@ func (s suite) Run() int {
 	if signal.Ignored(syscall.SIGHUP) { // under nohup; child processes must not inherit the ignored signal
 		signal.Notify(make(chan os.Signal, 1), syscall.SIGHUP)
 	}
-	return s.m.Run()
+	return hermetic.WithOwnCache(s.m.Run)
 }
 
 // params returns the parameters for the scripts in dir. Each script gets its own home, state and temporary
@@ -96,9 +98,13 @@ func params(t *testing.T, dir string) testscript.Params {
 				return canBeGuest(), nil
 			case "mount": // a file system can be mounted in a new user namespace
 				return exec.CommandContext(t.Context(), "unshare", "-rm", "mount", "-t", "tmpfs", "none", os.TempDir()).Run() == nil, nil
-			case "overlayfs": // overlayfs can be mounted in a new user namespace
+			case "overlayfs": // overlayfs can be mounted as a pilot does it, which uses no user namespace for root
+				namespaces := "-m"
+				if mountns.NeedsUserNamespace() {
+					namespaces = "-rm"
+				}
 				probe := `cd "$1" && mkdir -p l/d u w && mount -t overlay -o userxattr,lowerdir=l,upperdir=u,workdir=w none l && rmdir l/d && mkdir l/d; ok=$?; chmod 700 w/work; exit $ok`
-				return exec.CommandContext(t.Context(), "unshare", "-rm", "sh", "-c", probe, "sh", t.TempDir()).Run() == nil, nil
+				return exec.CommandContext(t.Context(), "unshare", namespaces, "sh", "-c", probe, "sh", t.TempDir()).Run() == nil, nil
 			case "loop": // a file can be mounted as an ext4 file system
 				probe := `truncate -s 8M "$1/disk" && mkfs.ext4 -q "$1/disk" && mount -o loop "$1/disk" "$1" && command -v perl`
 				return os.Getenv("ZORILLA_TESTBED") != "" && exec.CommandContext(t.Context(), "unshare", "-m", "sh", "-c", probe, "sh", t.TempDir()).Run() == nil, nil
@@ -244,11 +250,11 @@ func cmdQueue(ts *testscript.TestScript, neg bool, args []string) {
 // pilotCache is the directory in which buildPilot stores the binary.
 var pilotCache string
 
-// buildPilot builds a real pilot binary, once for all scripts.
+// buildPilot links or builds a real pilot binary, once for all scripts.
 var buildPilot = sync.OnceValues(func() (*binary.Binary, error) {
-	f := binary.New(binary.Options{Cache: pilotCache})
+	f := binary.New(binary.Options{Pilot: hermetic.LinkPilot(pilotCache), Cache: pilotCache})
 	defer f.Close()
-	return f.Find(context.Background(), "linux/amd64")
+	return f.Find(context.Background(), "linux/"+runtime.GOARCH)
 })
 
 // cmdPilot implements "pilot", which sets ZORILLA_PILOT to a real pilot binary.

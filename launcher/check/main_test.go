@@ -1,12 +1,14 @@
 package check_test
 
 import (
+	"os"
 	"testing"
 
+	"github.com/zorilla-grid/zorilla/backends/testbed/hermetic"
 	"github.com/zorilla-grid/zorilla/backends/testbed/load"
 )
 
 func TestMain(m *testing.M) {
 	load.Oversubscribe()
-	m.Run()
+	os.Exit(hermetic.WithOwnCache(m.Run))
 }

@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -22,6 +23,7 @@ import (
 	"github.com/zorilla-grid/zorilla/backends/shell"
 	"github.com/zorilla-grid/zorilla/backends/ssh"
 	"github.com/zorilla-grid/zorilla/backends/testbed"
+	"github.com/zorilla-grid/zorilla/backends/testbed/hermetic"
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/launcher/provision"
 	"github.com/zorilla-grid/zorilla/launcher/provision/binary"
@@ -45,7 +47,7 @@ func Main(m *testing.M) {
 		os.Exit(childMain(text))
 	}
 	_ = os.Unsetenv("SSH_AUTH_SOCK") // use only the test's own keys
-	os.Exit(testbed.Main(m))
+	os.Exit(hermetic.WithOwnCache(func() int { return testbed.Main(m) }))
 }
 
 // BuildPrograms builds zorilla and zorilla-pilot, and returns the temporary directory that has them. It builds
@@ -163,17 +165,26 @@ func (b *Bench) Access() sites.Access {
 func (b *Bench) URL(h *testbed.Host) string { return "ssh://" + h.User + "@" + h.Addr }
 
 // buildPilot builds the pilot binary in advance if any site is remote. On a busy machine the build takes
-// minutes, which must not count towards a test's timeouts.
-func buildPilot(list []*sites.Site) {
-	if slices.ContainsFunc(list, provision.IsRemote) {
-		pilotBuilt()
+// minutes, which must not count towards a test's timeouts. It returns the value for [runner.Config]'s Pilot, which
+// is empty if a run can find the binary by itself.
+func buildPilot(list []*sites.Site) string {
+	if !slices.ContainsFunc(list, provision.IsRemote) {
+		return ""
 	}
+	return builtPilot()
 }
 
-var pilotBuilt = sync.OnceFunc(func() {
+var builtPilot = sync.OnceValue(func() string {
+	if cache, err := os.UserCacheDir(); err == nil { // a temporary directory; see Main
+		if path := hermetic.LinkPilot(cache); path != "" {
+			return path
+		}
+	}
+
 	f := binary.New(binary.Options{})
 	defer f.Close()
 	f.Find(context.Background(), runtime.GOOS+"/"+runtime.GOARCH) //nolint:errcheck // the run reports the same error with more context
+	return ""
 })
 
 // Run runs a job and returns the result and its events.
@@ -197,7 +208,7 @@ func (b *Bench) Run(job workload.Job, sites string, change func(*runner.Config))
 		change(&opts)
 	}
 	job.Out = b.NewOut()
-	buildPilot(opts.Sites)
+	opts.Pilot = cmp.Or(opts.Pilot, buildPilot(opts.Sites))
 	ctx, cancel := context.WithTimeout(b.T.Context(), 4*time.Minute)
 	defer cancel()
 	r := runner.Run(ctx, opts, job, runner.Options{}, runner.Stopper{})

@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -47,7 +48,7 @@ func (b *Bench) Start(job workload.Job, sites string, change func(*runner.Config
 		change(&opts)
 	}
 	job.Out = b.NewOut()
-	buildPilot(opts.Sites)
+	opts.Pilot = cmp.Or(opts.Pilot, buildPilot(opts.Sites))
 	ctx, cancel := context.WithCancel(context.Background())
 	over := make(chan struct{})
 	go func() {
