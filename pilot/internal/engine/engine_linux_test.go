@@ -149,7 +149,9 @@ func TestOpen(t *testing.T) {
 	failing := func(text string) string { return fmt.Sprintf("#!/bin/sh\necho %s >&2; exit 1", text) }
 	scripts := map[string]string{"singularity": failing("first-cause"), "podman": failing("second-cause")}
 	_, _, err := open(t, scripts)
-	if err == nil || strings.Count(err.Error(), "-cause") != 2 {
+	// Root starts Podman in a mount namespace, which fails without CAP_SYS_ADMIN.
+	hasCause := func(text string) bool { return err != nil && strings.Contains(err.Error(), text) }
+	if !hasCause("first-cause") || !hasCause("second-cause") && !hasCause("podman: "+syscall.EPERM.Error()) {
 		t.Errorf("the error lacks the cause of an engine: %v", err)
 	}
 
