@@ -76,6 +76,7 @@ func TestPipInstallFromClone(t *testing.T) {
 	t.Setenv("WHEEL", wheel)
 	t.Setenv("PATH", dir+":"+os.Getenv("PATH"))
 	t.Setenv("PYTHONDONTWRITEBYTECODE", "1")
+	t.Setenv("RUSTUP_HOME", dir) // pip asks rustc for its version, which makes rustup write its settings
 
 	// Using the pip outside the environment saves several seconds.
 	env := filepath.Join(dir, "env")
