@@ -77,6 +77,8 @@ type (
 	Progressed = record.Progressed
 	// Noted is a remark for the user.
 	Noted = record.Noted
+	// A NoteCode is a word that identifies a note, such as "site-continues". Later versions may add codes.
+	NoteCode = record.NoteCode
 	// Warned is a warning for the user.
 	Warned = record.Warned
 	// RunEnded is the last event of a job.

@@ -42,8 +42,6 @@ type Config struct {
 
 	// Backends are the kinds of middleware that sites may use. Nil means all built-in backends.
 	Backends []gat.Backend
-	// System is the operating system on which the launcher runs. Nil means [system.Real].
-	System system.System
 	// StateDir holds the records of runs. Empty means the state directory of the zorilla command.
 	StateDir string
 	// Log receives messages for developers. It may be nil.
@@ -65,6 +63,14 @@ type Config struct {
 
 	planOnly       bool // the project must not be changed
 	sessionSandbox bool // the job would run in a background session that requires a sandbox
+
+	system system.System // see [OnSystem]; nil means [system.Real]
+}
+
+// OnSystem returns cfg for a launcher that runs on sys. This is not a field, because Config is part of the stable API.
+func OnSystem(cfg Config, sys system.System) Config {
+	cfg.system = sys
+	return cfg
 }
 
 // updating calls cfg.Updating if that is set.
@@ -86,7 +92,7 @@ func (cfg *Config) newCatalog() *all.Catalog {
 }
 
 func (cfg *Config) access(catalog *all.Catalog) sites.Access {
-	return sites.Access{Backends: catalog.Backends(), Ask: cfg.Ask, Log: cfg.Log, System: cfg.System}
+	return sites.Access{Backends: catalog.Backends(), Ask: cfg.Ask, Log: cfg.Log, System: cfg.system}
 }
 
 // chooseSites is [sites.Choose] for the session. It refuses the sites file of a project that is not trusted.

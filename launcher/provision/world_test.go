@@ -156,6 +156,7 @@ func (w *world) start(list ...*sites.Site) {
 	ctx, w.cancel = context.WithCancel(context.Background())
 	login := sites.Access{Backends: w.backends()}.Config()
 	login.Ask = func(context.Context, string, string, bool) (string, error) { return "yes", nil }
+	started := time.Now()
 	w.p = provision.New(ctx, w.cfg, provision.Deps{
 		Demand:   demand{w},
 		Observer: observer{},
@@ -165,6 +166,7 @@ func (w *world) start(list ...*sites.Site) {
 		Hubs:     hubs{w},
 		Binaries: binaries{w.binary},
 		Rerouted: func(wire.NodeID) {},
+		Uptime:   func() time.Duration { return time.Since(started) },
 		Login:    login,
 		Cloud:    &cloud.Account{Job: sites.Needs{Workers: 1, Min: 1}},
 		Log:      slog.New(slog.DiscardHandler),

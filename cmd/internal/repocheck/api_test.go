@@ -20,7 +20,7 @@ import (
 var stable = []string{"backends/all", "gat", "gat/gattest", "gat/iaas", "launcher", "pilot/jel"}
 
 // openSets lists the string types whose values are documented words. They need no constants in a stable package.
-var openSets = []string{"launcher/record.Kind", "launcher/record.WarningCode", "overlay/wire.ReasonCode"}
+var openSets = []string{"launcher/record.Kind", "launcher/record.NoteCode", "launcher/record.WarningCode", "overlay/wire.ReasonCode"}
 
 // A program that imports only stable packages can name every type that they give it or take from it. A type
 // of another package becomes stable through an alias, together with its exported fields, methods and constants.

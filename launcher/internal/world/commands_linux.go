@@ -145,7 +145,7 @@ func (w *World) newLauncher() *Process { return &Process{machine: w.Laptop, role
 
 // config returns the configuration of a launcher.
 func (p *Process) config(m workload.Machines) frontend.Config {
-	return frontend.Config{Machines: m, Backends: p.backends(), System: p, StateDir: p.w.stateDir(), Log: p.logger()}
+	return frontend.OnSystem(frontend.Config{Machines: m, Backends: p.backends(), StateDir: p.w.stateDir(), Log: p.logger()}, p)
 }
 
 func (p *Process) logger() *slog.Logger {

@@ -19,6 +19,7 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/boot"
 	"github.com/zorilla-grid/zorilla/pilot/host/sessiondir"
 	"github.com/zorilla-grid/zorilla/pilot/host/system"
+	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 // A Process is a launcher, a hub or a pilot. It is the [system.System] of that node.
@@ -234,7 +235,7 @@ func (p *Process) saveFiles(hit reach) (restore func()) {
 
 	if p.role == wire.RoleLauncher {
 		check(exec.Command("cp", "-a", dir+"/.", saved).Run())
-		return func() { check(errors.Join(os.RemoveAll(dir), os.Rename(saved, dir))) }
+		return func() { check(errors.Join(disk.Remove(dir), os.Rename(saved, dir))) }
 	}
 
 	// Other nodes may work in the same directory, so only put back what is missing.
@@ -242,7 +243,7 @@ func (p *Process) saveFiles(hit reach) (restore func()) {
 	return func() {
 		parked, _ := filepath.Glob(filepath.Join(p.machine.base(), "results-*"))
 		for _, path := range parked {
-			check(os.RemoveAll(path))
+			check(disk.Remove(path))
 		}
 
 		helpersClean := hit == alone && p.role == wire.RolePilot
@@ -250,7 +251,7 @@ func (p *Process) saveFiles(hit reach) (restore func()) {
 			hasReaper := p.job != nil && name == sessiondir.Name(p.session)
 			return !helpersClean || !hasReaper && !strings.HasPrefix(name, "workers-")
 		})
-		check(os.RemoveAll(saved))
+		check(disk.Remove(saved))
 	}
 }
 

@@ -21,6 +21,7 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/boot"
 	"github.com/zorilla-grid/zorilla/pilot/host/sessiondir"
+	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 // A command is a program that runs over a login. It implements [gat.Process].
@@ -229,7 +230,7 @@ func (m *Machine) agentsIn(dir string) []*Process {
 }
 
 func (m *Machine) removeSessionDir(dir string) {
-	check(os.RemoveAll(dir))
+	check(disk.Remove(dir))
 	os.Remove(filepath.Dir(dir)) // succeeds only if the directory is empty
 }
 
