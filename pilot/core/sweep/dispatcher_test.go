@@ -334,3 +334,17 @@ func TestNothingLeftToRun(t *testing.T) {
 		t.Errorf("ended: %t, workers wanted: %d", d.Ended(), d.Wanted(10))
 	}
 }
+
+// A pilot that starts to leave while its worker is idle returns each task at once. It must not be offered more.
+func TestLeavingPilotGetsNoTasks(t *testing.T) {
+	w := newWorld(t, sweep.Spec{Tasks: 4})
+	leaving := w.add("a", 1)
+	w.pilot(leaving, func(fx *sweep.Effects) { leaving.q.Drain(wire.Reason{Code: wire.ReasonSignal}, fx) })
+	w.after(time.Minute, func() { w.add("b", 1) })
+
+	w.run(time.Hour)
+	w.complete(4)
+	if w.orders > 50 {
+		t.Errorf("the primary has sent %d messages for four tasks", w.orders)
+	}
+}

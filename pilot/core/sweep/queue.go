@@ -133,7 +133,7 @@ func (q *Queue) Ended(now time.Duration, b wire.Bundle, fx *Effects) {
 
 	b.Ended = slices.Clone(b.Ended) // the executor may still read the original
 	for i := range b.Ended {
-		if e := &b.Ended[i]; e.Exit.Reason == wire.ExitDrained && e.Took > 0 && !q.leaving.IsZero() {
+		if e := &b.Ended[i]; e.Exit.Reason == wire.ExitDrained && !q.leaving.IsZero() {
 			e.Exit.Why = wire.Reason{Code: q.leaving.Code}
 		}
 	}
@@ -160,7 +160,7 @@ func (q *Queue) Hold(now time.Duration, pilot wire.NodeID, b wire.Bundle, fx *Ef
 }
 
 // Drain recalls all tasks that have not started, now and in later batches, because the pilot is leaving. The tasks
-// that are stopped from now on are reported with the code of why.
+// that are stopped or recalled from now on are reported with the code of why.
 func (q *Queue) Drain(why wire.Reason, fx *Effects) {
 	if q.leaving.IsZero() {
 		q.leaving = cmp.Or(why, wire.Reason{Code: wire.ReasonDrained})
