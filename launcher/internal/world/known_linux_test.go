@@ -13,16 +13,20 @@ type knownFailure struct {
 	test   string        // the story
 	breaks world.Promise // the promise that the story must break
 
-	// provokedBy reports whether a generated scenario may run into the fault. Its broken promises are only logged.
+	// provokedBy reports whether a generated scenario may break that promise in the same way. Nil means that none does.
 	provokedBy func(world.Scenario) bool
 }
 
 // knownFailures is the only list of broken promises that the tests accept. Remove an entry when its fault is fixed.
 var knownFailures = []knownFailure{
-	{"TestSuspendedJob", world.Restarts, func(s world.Scenario) bool { return false }},
-	{"TestReapedHub", world.Expectation, func(s world.Scenario) bool { return false }},
-	{"TestCheckpointWhileAway", world.Checkpoints, func(s world.Scenario) bool { return false }},
-	{"TestGCKeepsCloudResults", world.OnlyCopy, func(s world.Scenario) bool { return false }},
+	{"TestSuspendedJob", world.Restarts, func(s world.Scenario) bool { return s.Has(world.Delays...) }},
+	{"TestReapedHub", world.Expectation, nil},
+	{"TestCheckpointWhileAway", world.Checkpoints, func(s world.Scenario) bool {
+		return s.Job.Checkpoint && s.Has(world.LaptopSleeps, world.LaptopOffline, world.LauncherPaused, world.LauncherKilled)
+	}},
+	{"TestGCKeepsCloudResults", world.OnlyCopy, func(s world.Scenario) bool {
+		return slices.Contains(s.Sites, world.Cloud) && s.Has(world.LauncherKilled)
+	}},
 }
 
 // run runs a story. It must keep all promises, unless it is a known failure.

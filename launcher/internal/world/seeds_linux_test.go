@@ -13,16 +13,25 @@ import (
 // play plays a generated scenario in a subtest that is named after its seed.
 func play(t *testing.T, s world.Scenario) {
 	t.Run(fmt.Sprint(s.Seed), func(t *testing.T) {
-		r := world.Try(t, s.Play)
-		i := slices.IndexFunc(knownFailures, func(k knownFailure) bool { return k.provokedBy(s) })
-		switch {
-		case len(r.Broken) == 0:
-		case i >= 0:
-			t.Logf("this may be the known failure of %s: %v", knownFailures[i].test, r.Broken)
-		default:
-			t.Errorf("%v\n%v", s, r.Broken)
+		for _, b := range world.Try(t, s.Play).Broken {
+			explains := func(k knownFailure) bool { return k.breaks == b.Promise && k.provokedBy != nil && k.provokedBy(s) }
+			if i := slices.IndexFunc(knownFailures, explains); i >= 0 {
+				t.Logf("this may be the known failure of %s: %v", knownFailures[i].test, b)
+			} else {
+				t.Errorf("%v\n%v", s, b)
+			}
 		}
 	})
+}
+
+// TestFewSeeds keeps the generator in working order.
+func TestFewSeeds(t *testing.T) {
+	if testing.Short() {
+		t.Skip("the stories suffice in short mode")
+	}
+	for _, seed := range []uint64{2, 3, 4} {
+		play(t, world.Generate(seed, world.AllFaults))
+	}
 }
 
 // TestSeeds plays the scenarios of many seeds. ZORILLA_WORLD_SEEDS=FIRST-LAST chooses others.
