@@ -47,8 +47,10 @@ type Launch struct {
 	id        string   // the ID of the newest run
 	result    *frontend.Result
 	interrupt chan struct{}
+	abort     chan struct{}
 
 	ready     map[string]bool // the sites that are said to be able to continue without the launcher
+	events    []record.Event
 	warnings  []record.Warned
 	stoppedAt time.Time // when the user last stopped the run, or discarded its results
 }
@@ -167,7 +169,7 @@ func (l *Launch) start(r workload.Request) {
 
 // begin records that a launcher has the job.
 func (l *Launch) begin(p *Process) {
-	l.w.update(func() { l.launcher, l.result, l.interrupt = p, nil, make(chan struct{}) })
+	l.w.update(func() { l.launcher, l.result, l.interrupt, l.abort = p, nil, make(chan struct{}), make(chan struct{}) })
 }
 
 // submit runs a job unless preparing it has failed with err, and returns the command's exit status.
@@ -177,7 +179,7 @@ func (l *Launch) submit(p *Process, s *frontend.Submission, err error) int {
 	if err != nil {
 		r = frontend.Refused(err)
 	} else {
-		r = s.Run(p.ctx, frontend.Hooks{Events: func(e record.Event) { l.observe(p, e) }, Stop: frontend.Stopper{Graceful: l.interrupt}})
+		r = s.Run(p.ctx, frontend.Hooks{Events: func(e record.Event) { l.observe(p, e) }, Stop: frontend.Stopper{Graceful: l.interrupt, Now: l.abort}})
 	}
 	if p.ctx.Err() != nil {
 		return r.Exit
@@ -202,6 +204,7 @@ func (l *Launch) observe(p *Process, e record.Event) {
 		return
 	}
 	l.w.logEvent(e)
+	l.w.locked(func() { l.events = append(l.events, e) })
 
 	switch d := e.Data.(type) {
 	case record.RunStarted:
@@ -328,6 +331,13 @@ func (l *Launch) Interrupt() {
 	})
 }
 
+// Abort presses Ctrl-C twice.
+func (l *Launch) Abort() {
+	l.Interrupt()
+	l.w.Logf("$ ^C")
+	close(l.abort)
+}
+
 // record returns Zorilla's record of the job's newest run.
 func (l *Launch) record() record.RunInfo {
 	var id string
@@ -374,12 +384,13 @@ func (l *Launch) Rerun() {
 	l.start(r)
 }
 
-// GC runs "zorilla gc" without arguments, and returns when it has ended.
-func (w *World) GC() {
+// GC runs "zorilla gc" without arguments, and returns the leftovers that it reports.
+func (w *World) GC() []record.Leftover {
 	w.Logf("$ zorilla gc")
 	before := w.findResults()
-	w.gc(cleanup.Options{})
+	left := w.gc(cleanup.Options{})
 	w.checkKept("gc", before)
+	return left
 }
 
 // Discard runs "zorilla gc --yes RUN", which may destroy the job's results at the sites.
@@ -392,7 +403,7 @@ func (l *Launch) Discard() {
 	})
 }
 
-func (w *World) gc(o cleanup.Options) {
+func (w *World) gc(o cleanup.Options) (left []record.Leftover) {
 	p := w.newLauncher()
 	var report cleanup.Report
 	w.spawn(p, func() int {
@@ -411,7 +422,9 @@ func (w *World) gc(o cleanup.Options) {
 
 	for _, run := range report.Runs {
 		w.checkClean(run.Run)
+		left = append(left, run.Left...)
 	}
+	return left
 }
 
 // A Session is a launcher that keeps its pilots for several jobs, as "zorilla up" does.

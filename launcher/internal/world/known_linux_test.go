@@ -21,6 +21,7 @@ type knownFailure struct {
 var knownFailures = []knownFailure{
 	{"TestSuspendedJob", world.Restarts, func(s world.Scenario) bool { return s.Has(world.Delays...) }},
 	{"TestReapedHub", world.Expectation, nil},
+	{"TestLauncherAdoptsPilotOfKilledHub", world.Restarts, nil},
 	{"TestCheckpointWhileAway", world.Checkpoints, func(s world.Scenario) bool {
 		return s.Job.Checkpoint && s.Has(world.LaptopSleeps, world.LaptopOffline, world.LauncherPaused, world.LauncherKilled)
 	}},

@@ -60,6 +60,7 @@ func logIn(ctx, parent context.Context, client *Process, from route, name string
 		return nil, &gat.Error{Class: gat.Transient, Op: gat.OpLogIn, Err: syscall.ETIMEDOUT}
 	}
 
+	w.locked(func() { m.logins++ })
 	l.ctx, l.end = context.WithCancelCause(parent)
 	go func() {
 		for w.await(l.ctx, func() bool { return !l.route.works() }) && w.awaitFor(l.ctx, keepAliveTimeout, l.route.works) {

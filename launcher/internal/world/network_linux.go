@@ -207,16 +207,25 @@ func (p *Process) Direct() transport.Network { return directNetwork{p} }
 type directNetwork struct{ p *Process }
 
 func (n directNetwork) Listen(port uint16) (net.Listener, error) { return n.p.listenAt(port) }
-func (n directNetwork) Addresses() ([]netip.Prefix, error)       { return n.p.machine.host.Addresses() }
+
+func (n directNetwork) Addresses() ([]netip.Prefix, error) {
+	if n.p.w.oneNetwork {
+		return []netip.Prefix{netip.PrefixFrom(n.p.machine.host.Addr(), 8)}, nil
+	}
+	return n.p.machine.host.Addresses()
+}
 
 func (n directNetwork) Dial(ctx context.Context, port uint16, to netip.AddrPort) (net.Conn, error) {
 	from, target := n.p.machine, n.p.w.machineAt(to.Addr().String())
-	if target == nil || target.site != from.site && to.Port() != PublicPort {
+	if target == nil || target.site != from.site && !from.w.oneNetwork && to.Port() != PublicPort {
 		<-ctx.Done()
 		return nil, ctx.Err()
 	}
 	return n.p.dial(ctx, route{from, target}, port, to.Port())
 }
+
+// JoinNetworks puts all machines on one network without firewalls, as on a campus. Call it before the first command.
+func (w *World) JoinNetworks() { w.oneNetwork = true }
 
 // PublicPort is the port that is open in the firewall of every site, for the site key "public".
 const PublicPort = 7777

@@ -112,6 +112,9 @@ func (m *Machine) startAgent(rec *boot.Record, job *batchJob, env map[string]str
 	}
 	m.w.spawn(p, func() int {
 		m.w.Logf("%s starts", p)
+		if m.springs(&m.traps.start) {
+			return 128 + int(syscall.SIGKILL)
+		}
 		rec.Verbose = rec.Verbose || os.Getenv(logVariable) != ""
 
 		// The only helper that a pilot still starts is the process that removes undelivered results after days.

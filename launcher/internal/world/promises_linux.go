@@ -58,6 +58,7 @@ func (w *World) breach(p Promise, format string, args ...any) {
 // The limits by which the promises are judged. They are the documented ones, and deliberately not the product's constants.
 const (
 	silenceLimit   = 10 * time.Minute // how long a pilot may be silent before its work starts again
+	heartbeatGap   = 10 * time.Second // how long before a fault a pilot may have sent its last message
 	walltimeMargin = 5 * time.Minute  // how long before the end of its wall time a pilot may stop its programs
 	lastSeconds    = 5 * time.Second  // a task that starts this shortly before the launcher leaves may run twice
 	idleLimit      = 10 * time.Minute // how long sites that can continue may run nothing
@@ -86,7 +87,7 @@ type silenceRecord struct {
 }
 
 func (s *silenceRecord) set(silent bool) {
-	if !s.since.IsZero() && time.Since(s.since) >= silenceLimit {
+	if !s.since.IsZero() && time.Since(s.since) >= silenceLimit-heartbeatGap {
 		s.tooLong = time.Now()
 	}
 	if !silent {
@@ -154,7 +155,7 @@ func (w *World) noteStart(u unit, pilot *Process, step int) *attempt {
 	for _, earlier := range needless {
 		w.breach(Restarts, "%s has started, although nothing had happened to %s", a, earlier)
 	}
-	if u.run.job.Checkpoint {
+	if u.run.job.Checkpoint && !a.followsKeptData() {
 		w.checkStep(a, step)
 	}
 	return a

@@ -101,6 +101,11 @@ func (l *login) execute(ctx context.Context, argv []string, s streams) int {
 	if err != nil {
 		return 1
 	}
+	if argv[2] == host.UploadScript && l.machine.springs(&l.machine.traps.upload) {
+		l.end(syscall.ECONNRESET)
+		return 1
+	}
+
 	var out, errOut bytes.Buffer
 	status := l.machine.runScript(argv[2], argv[min(4, len(argv)):], streams{bytes.NewReader(input), &out, &errOut})
 

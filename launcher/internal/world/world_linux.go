@@ -27,6 +27,8 @@ type World struct {
 	began   time.Time
 	network *memnet.Network
 
+	oneNetwork bool // see [World.JoinNetworks]
+
 	// mu guards all changing state of the world and its parts. Nobody waits while holding it.
 	mu        sync.Mutex
 	changed   chan struct{} // closed and replaced by update
@@ -176,6 +178,8 @@ type Machine struct {
 	down      bool              // the machine has lost power, or its instance has ended
 	sockets   map[string]uint16 // the port that stands for each Unix socket, by path
 	guarded   map[string]bool   // the session directories that have a guard
+	logins    int               // the number of logins so far
+	traps     traps
 }
 
 // newMachine adds a machine. Each site has a subnet of its own.
