@@ -3,7 +3,6 @@
 package pilot
 
 import (
-	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -13,7 +12,6 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/boot"
 	"github.com/zorilla-grid/zorilla/pilot/core"
-	"github.com/zorilla-grid/zorilla/pilot/core/job"
 )
 
 // A fakeQueue is a scheduler in a directory. Each job is a file that contains the job's state.
@@ -70,45 +68,6 @@ func (w *world) grow(hub wire.NodeID, o *wire.GrowOrder) *wire.Grown {
 	return m.(*wire.Grown)
 }
 
-// A launcher sends a grow order and disconnects. The hub submits the missing pilots, and cancels all jobs
-// when the launcher does not return.
-func TestHubScalesWithoutLauncher(t *testing.T) {
-	t.Parallel()
-	w := newWorld(t)
-	q := &fakeQueue{t, t.TempDir()}
-	shared := filepath.Join(t.TempDir(), "hubs")
-	p, hub := w.publisher(8*time.Second, shared)
-	if got := w.grow(hub, &wire.GrowOrder{}); got.Seq != 0 || len(got.Jobs) > 0 {
-		t.Errorf("status without an order = %+v, want none", got)
-	}
-	q.set("1", "running")
-	q.set("2", "queued")
-	q.set("3", "done")
-	if got := w.grow(hub, q.order(2, 5, "1", "2", "3")); got.Seq != 2 || len(got.Jobs) != 3 || got.Submitted > 0 {
-		t.Errorf("reply to an order = %+v", got)
-	}
-	if got := w.grow(hub, q.order(1, 99)); got.Seq != 2 {
-		t.Errorf("reply to an outdated order = %+v", got)
-	}
-	// Submit a job that needs more workers than the only pilot has slots, so that more pilots are wanted.
-	token := wire.Token{Name: "pilots", Secret: []byte("0123456789abcdef"), Role: wire.RolePilot, Joins: 1, TTL: time.Hour}
-	w.call(func(now time.Duration, n *core.Node) error { n.Admit(now, "site", []wire.Token{token}); return nil })
-	b := w.boot(wire.RolePilot)
-	b.Hubs, b.Slots = []string{"tcp:" + w.listen(hub, "127.0.0.1").Address}, 1
-	b.Token, b.Secret = token.Name, fmt.Sprintf("%x", token.Secret)
-	b.Lease, b.Alone = boot.Duration(8*time.Second), boot.Duration(8*time.Second)
-	w.start(b)
-	w.submitSpec(job.Spec{Want: 2, Min: 1, Program: wire.Program{Argv: []string{"/bin/sh", "-c", "sleep 1000"}}})
-	wait(w, func(e core.WorkerChanged) bool { return e.Change == job.Running })
-	w.disconnect()
-	if stderr := p.waitExit(testTimeout); p.err != nil {
-		t.Errorf("the hub ended with %v: %s", p.err, stderr)
-	}
-	if got, want := q.states(), "1 done, 2 done, 3 done, new3 done, new4 done"; got != want {
-		t.Errorf("jobs after the launcher disconnected: %q, want %q", got, want)
-	}
-}
-
 // A hub is killed after it has acted on a grow order. Its replacement restores that state, and continues
 // while the launcher is offline.
 func TestGrowOrderSurvivesHubRestart(t *testing.T) {
@@ -117,12 +76,18 @@ func TestGrowOrderSurvivesHubRestart(t *testing.T) {
 	q := &fakeQueue{t, t.TempDir()}
 	shared := filepath.Join(t.TempDir(), "hubs")
 	first, hub := w.publisher(8*time.Second, shared)
+	if got := w.grow(hub, &wire.GrowOrder{}); got.Seq != 0 || len(got.Jobs) > 0 {
+		t.Errorf("status without an order = %+v, want none", got)
+	}
 	q.set("1", "running")
 	q.set("2", "queued")
 	o := q.order(2, 5, "1", "2")
 	o.Away = 0 // the hub treats the launcher as offline at once
 	if got := w.grow(hub, o); got.Seq != 2 {
 		t.Fatalf("reply to an order = %+v", got)
+	}
+	if got := w.grow(hub, q.order(1, 99)); got.Seq != 2 {
+		t.Errorf("reply to an outdated order = %+v", got)
 	}
 	until(t, "the hub has cancelled the unneeded jobs", func() bool { return w.grow(hub, &wire.GrowOrder{}).Cancelled == 2 })
 	replace := func(old *pilotProcess) (*pilotProcess, *wire.Grown) {

@@ -142,12 +142,9 @@ func (w *world) Event(e core.Event) {
 	w.events <- e
 }
 
-// Collect downloads a bundle for the primary's agent.
+// Collect downloads a worker's bundle for the primary's agent.
 func (w *world) Collect(ctx context.Context, c core.Collect) error {
 	worker := c.Bundle.Worker
-	if worker == nil {
-		return w.gather(ctx, c)
-	}
 	key := wire.Output{Job: c.Job, Rank: worker.Attempt.Rank, Attempt: worker.Attempt.Attempt}
 	for fd, size := range map[uint8]int64{1: worker.Result.Stdout, 2: worker.Result.Stderr} {
 		key.FD = fd

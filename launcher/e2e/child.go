@@ -20,7 +20,6 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/runner"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
-	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
 // childEnv is the environment variable that makes the test binary act as a launcher. It holds a [Child] as
@@ -43,7 +42,6 @@ type Child struct {
 	Listen     string        // see [runner.Config].Listen
 	Quiet      bool          // omit the data from output events
 
-	Checkpoint   []string
 	Only         []string          // sites to which the job is restricted; empty means all
 	StartTimeout time.Duration     // timeout for the first output of all workers; zero means one minute
 	Names        map[string]string // addresses of the network's hosts; set by StartChild
@@ -102,7 +100,7 @@ func childMain(text string) int {
 	}
 
 	ctx := context.Background()
-	job := workload.Job{App: c.App, Args: c.Args, Workers: c.Workers, Min: c.Min, Sites: c.Only, WorkerOptions: wire.WorkerOptions{Checkpoint: c.Checkpoint}, Out: c.Out}
+	job := workload.Job{App: c.App, Args: c.Args, Workers: c.Workers, Min: c.Min, Sites: c.Only, Out: c.Out}
 	if c.Pilots == 0 {
 		return runner.Run(ctx, o, job, runner.Options{}, runner.Stopper{}).Exit
 	}

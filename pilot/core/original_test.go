@@ -51,7 +51,7 @@ var original = []struct {
 	{"a node that was declared dead and returns breaks its own workers or the job", []string{"pilot/core/job TestPilotDeclaredDeadReturns", "pilot/core/job TestOldAttempt"}},
 	{"a killed worker counts as the program's failure, and ends the job", []string{"pilot/core/job TestExitStatus", "pilot/core/job TestRepeatedLossesEndJob", "launcher/e2e/faults TestWorkerKilled"}},
 	{"a machine runs only one worker, and resource use is not added up", []string{"overlay/flood TestPerWorker", "overlay/flood TestSlotsAddUp"}},
-	{"detecting a dead node takes minutes, and replacing it takes minutes more", []string{"overlay/member TestDeathReachesOtherSites", "pilot/core/job TestManyDeaths", "launcher/e2e/faults TestPilotKilledSpareSlots"}},
+	{"detecting a dead node takes minutes, and replacing it takes minutes more", []string{"overlay/member TestDeathReachesOtherSites", "pilot/core/job TestManyDeaths", "launcher/internal/world TestPilotKilled"}},
 	{"all workers write to one file", []string{"launcher/record TestOut", "staging/spool TestOutput"}},
 	{"there is no standard input", []string{"pilot/process TestStdin"}},
 	{"the name of the network is not checked", []string{"overlay/transport TestHostileConnections"}},

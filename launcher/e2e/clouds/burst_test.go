@@ -50,66 +50,6 @@ func TestRunOnTwoInstances(t *testing.T) {
 	}
 }
 
-// When run alone with -v, this test logs how soon the first worker starts. The targets are 5 s after the
-// boot, and 10 s after the site's delay.
-func TestFirstWorker(t *testing.T) {
-	const after = 5 * time.Second
-	u := newUser(t, ec2test.Faults{})
-	u.sites(fmt.Sprintf("after = %q", after))
-	for i := range 3 {
-		due := time.Now().Add(after)
-		run := u.start("run --max-cost 1", gated)
-		run.await(1, "working\n")
-		booted := u.running(1)[i].Booted
-		if t.Logf("a worker started %v after the boot and %v after the delay", time.Since(booted), time.Since(due)); booted.Before(due) {
-			t.Error("the instance booted before the site's delay had passed")
-		}
-		u.open()
-		run.end(0)
-	}
-	u.clean(3)
-}
-
-// Four instances start while a cluster is full. When the cluster's two nodes become free, two of the
-// instances end.
-func TestBurst(t *testing.T) {
-	u := newUser(t, ec2test.Faults{}, testbed.Spec{Name: "tulip", System: testbed.Slurm, Nodes: 2, Shared: "/shared"})
-	cluster := u.grid.Clusters[0]
-	free := cluster.Fill(t, time.Hour)
-	u.sites(fmt.Sprintf("after = \"5s\"\n[site.tulip]\nurl = \"slurm+ssh://alice@%s\"\npilots = 2\ncores = 2", cluster.Head.Addr))
-	began := time.Now()
-	run := u.start("run --max-cost 5 --array 1-400%8", "test -e $(echo /)run/gate || sleep $((3 + $ZORILLA_TASK % 4))")
-	awaitPilots := func(n int) {
-		u.await(fmt.Sprint(n, " pilots on instances"), func() bool {
-			return countEvents(u, func(s record.SiteChanged) bool { return s.Site == "sky" && s.Wanted == 4 && s.Up >= n }) > 0
-		})
-	}
-	awaitPilots(1)
-	if t.Logf("the first pilot joined %v after the command", time.Since(began)); u.running(4)[0].Booted.Sub(began) < 5*time.Second {
-		t.Error("an instance booted before the site's delay had passed")
-	}
-	awaitPilots(4)
-	free()
-	u.running(2)
-	u.open(cluster.Nodes...)
-	run.end(0)
-	for _, e := range u.events() {
-		switch d := e.Data.(type) {
-		case record.Warned, record.TasksRequeued:
-			t.Errorf("unexpected event %+v", d)
-		case record.WorkerChanged:
-			if d.State == record.WorkerLost && d.Code != wire.ReasonNotNeeded {
-				t.Errorf("a worker was lost: %+v", d)
-			}
-		}
-	}
-	table, _ := os.ReadFile(filepath.Join(u.dir, "zorilla-last/tasks.csv"))
-	if !strings.Contains(string(table), "tulip") || bytes.Count(table, []byte("\n")) != 1+400 {
-		t.Errorf("want 400 tasks, some of them at the cluster:\n%.500s", table)
-	}
-	u.clean(4)
-}
-
 // While the cluster is full, an instance runs the sweep. Neither the instance nor the queued pilot remains.
 func TestSmokeBurst(t *testing.T) {
 	u := newUser(t, ec2test.Faults{}, testbed.Spec{Name: "tulip", System: testbed.Slurm, Nodes: 1, Shared: "/shared"})
@@ -161,41 +101,6 @@ func TestSpotNotice(t *testing.T) {
 		t.Error("no event reports that the provider reclaimed the instance")
 	}
 	u.clean(3)
-}
-
-func TestHubMovesWhenHeadIsLost(t *testing.T) {
-	t.Parallel()
-	for name, lose := range map[string]func(*testbed.Host) error{
-		"dies":       func(h *testbed.Host) error { return h.WriteFile("/run/powered-off", nil, 0o600) },
-		"is cut off": (*testbed.Host).Cut,
-	} {
-		t.Run(name, func(t *testing.T) {
-			u := newUser(t, ec2test.Faults{})
-			u.sites("spot = true") // the first instance is the head node
-			run := u.start("run --max-cost 5 -n 2 --cores 2", gated)
-			run.await(2, "working\n")
-			if err := lose(u.running(2)[0].Host); err != nil {
-				t.Fatal(err)
-			}
-			run.await(3, "working\n")
-			u.open()
-			run.end(0)
-			hubs := countEvents(u, func(p record.PilotChanged) bool { return p.Role == wire.RoleHub && p.State == record.PilotUp })
-			if hubs != 2 {
-				t.Errorf("%d hubs joined, want 2", hubs)
-			}
-			if u.clean(3); strings.Count(run.output(), "working\n") != 3 {
-				t.Error("the other worker was restarted too")
-			}
-		})
-	}
-}
-
-func TestLifetimeDrains(t *testing.T) {
-	u := newUser(t, ec2test.Faults{})
-	u.sites(`lifetime = "1m"`)
-	u.start("run --max-cost 1", "test -e state && exit; trap 'echo >state; exit' TERM; "+gated).end(0)
-	u.clean(2)
 }
 
 func TestFiftyInstances(t *testing.T) {

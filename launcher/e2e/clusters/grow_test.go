@@ -19,15 +19,9 @@ import (
 )
 
 // TestHubReplacesPilotWithoutLauncher suspends the launcher, like a sleeping laptop. Meanwhile a pilot is lost, and the hub
-// submits another one. The launcher adopts that pilot, even if the hub is killed before it can report the
+// submits another one. The launcher adopts that pilot, although the hub is killed before it can report the
 // submission.
 func TestHubReplacesPilotWithoutLauncher(t *testing.T) {
-	t.Parallel()
-	t.Run("lives", func(t *testing.T) { testHubReplacesPilot(t, false) })
-	t.Run("is killed", func(t *testing.T) { testHubReplacesPilot(t, true) })
-}
-
-func testHubReplacesPilot(t *testing.T, killed bool) {
 	c, b := e2e.Cluster(t, e2e.Tulip())
 	const gate = "/shared/gate"
 	x := b.StartChild(e2e.Child{
@@ -81,10 +75,8 @@ func testHubReplacesPilot(t *testing.T, killed bool) {
 		now := jobs()
 		return len(now) == 2 && now[0] != before[0] && now[1] != before[0]
 	})
-	if killed {
-		e2e.Eventually(t, "the hub has logged the submission", time.Minute, func() bool { return hub("submit=1") })
-		b.Exec(c.Head, "sh", "-c", "kill -9 $(pgrep -f '[a]gent "+x.Session+" -')")
-	}
+	e2e.Eventually(t, "the hub has logged the submission", time.Minute, func() bool { return hub("submit=1") })
+	b.Exec(c.Head, "sh", "-c", "kill -9 $(pgrep -f '[a]gent "+x.Session+" -')")
 	if err := x.Cmd.Process.Signal(syscall.SIGCONT); err != nil {
 		t.Fatal(err)
 	}

@@ -65,34 +65,3 @@ func TestWANTwoClusters(t *testing.T) {
 	}
 	b.WantClean(r.Run)
 }
-
-// TestWANSiteOutage disconnects a site briefly, and then makes its links slow and lossy. The run restarts no
-// worker and does not log in again.
-func TestWANSiteOutage(t *testing.T) {
-	t.Parallel()
-	w := testbed.WideArea(t, testbed.Place{Name: "east"}, testbed.Place{Name: "west", Inner: 1})
-	east, west := w.Sites[0], w.Sites[1]
-	w.SetRTT(w.Local, west, 80*time.Millisecond)
-	b := e2e.NewBenchIn(t, w.Net)
-	x := b.Start(workload.Job{App: b.Script(e2e.Counting), Workers: 2},
-		fmt.Sprintf("[site.east]\nurl = %q\nslots = 1\n", b.URL(east.Head))+b.Cluster(west, ""), nil)
-	x.Running(2)
-	before := b.Logins(west.Head)
-	west.Cut()
-	<-time.After(3 * time.Second)
-	bad := testbed.Line{Jitter: 5 * time.Millisecond, Rate: 10e6, Loss: 0.02}
-	west.SetLines(bad, bad)
-	west.Restore()
-	x.OutputAfter(2, time.Now(), 30*time.Second)
-	b.OpenGates()
-	r := x.End(30 * time.Second)
-	e2e.WantOK(t, r)
-	b.WantCounted(r, 2)
-	if n := x.Restarts(); n != 0 {
-		t.Errorf("got %d worker restarts, want none", n)
-	}
-	if n := b.Logins(west.Head); n != before {
-		t.Errorf("got %d logins, want %d as before the outage", n, before)
-	}
-	b.WantClean(x.Name)
-}

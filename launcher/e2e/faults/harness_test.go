@@ -13,7 +13,6 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/runner"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
-	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
 // ownFarm returns a farm that the test may damage, and a Bench on its client.
@@ -40,22 +39,6 @@ func kill(b *e2e.Bench, h *testbed.Host, pids ...string) {
 		b.T.Fatalf("%s: no process to kill", h.Name)
 	}
 	b.Exec(h, append([]string{"kill", "-9"}, pids...)...)
-}
-
-// awaitPilots waits until n pilots are up.
-func awaitPilots(x *e2e.Live, n int) {
-	x.B.T.Helper()
-	up := make(map[string]bool)
-	x.Await(fmt.Sprintf("%d pilots", n), time.Minute, func(e record.Event) bool {
-		if p, ok := e.Data.(record.PilotChanged); ok && p.Role == wire.RolePilot {
-			if p.State == record.PilotUp {
-				up[p.Node] = true
-			} else {
-				delete(up, p.Node)
-			}
-		}
-		return len(up) >= n
-	})
 }
 
 // cut disconnects hosts from the network. It also ends their SSH connections, so that these do not resume

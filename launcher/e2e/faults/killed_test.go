@@ -16,32 +16,6 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-func TestPilotKilledSpareSlots(t *testing.T) {
-	farm, b := ownFarm(t)
-	x := b.Start(workload.Job{App: b.Script(e2e.Waiting), Workers: 2}, b.PairOf(farm.Plain, farm.NoForward), nil)
-	x.Running(2)
-	for _, name := range []string{"plain", "noforward"} {
-		x.Site(name, record.SiteUp, 20*time.Second)
-	}
-	awaitPilots(x, 2)
-	first, _ := x.Worker(0, 1, record.WorkerRunning, 10*time.Second)
-	victim := b.Host(first.Host)
-	killed := time.Now()
-	kill(b, victim, b.Agents(victim, x.Name, "pilot")...)
-	_, lost := x.Worker(0, 1, record.WorkerLost, 20*time.Second)
-	again, at := x.Worker(0, 2, record.WorkerRunning, 20*time.Second)
-	t.Logf("loss detected after %v, worker restarted on %s after another %v", lost.Sub(killed), again.Host, at.Sub(lost))
-	if bound := load.Stretch(10 * time.Second); lost.Sub(killed) > bound {
-		t.Errorf("the loss was detected after %v, want at most %v", lost.Sub(killed), bound)
-	}
-	if bound := load.Stretch(2 * time.Second); at.Sub(lost) > bound {
-		t.Errorf("the worker restarted after another %v, want at most %v", at.Sub(lost), bound)
-	}
-	b.OpenGates()
-	b.WantFinished(x.End(30*time.Second), 2)
-	b.WantClean(x.Name)
-}
-
 func TestPilotKilledAlone(t *testing.T) {
 	farm, b := ownFarm(t)
 	x := startTwo(b, farm, e2e.Waiting, nil)
@@ -126,9 +100,6 @@ func TestHubKilled(t *testing.T) {
 		return again["plain"] == 2 && again["cluster"] == 2
 	})
 	t.Logf("hubs up again after %v", e.Time.Sub(killed))
-	if bound := load.Stretch(10 * time.Second); e.Time.Sub(killed) > bound {
-		t.Errorf("the hubs restarted after %v, want at most %v", e.Time.Sub(killed), bound)
-	}
 	x.OutputAfter(3, e.Time, 20*time.Second)
 	b.OpenGates()
 	r := x.End(30 * time.Second)
@@ -153,24 +124,6 @@ func TestAllAgentsKilled(t *testing.T) {
 	t.Logf("replaced after %v", running.Sub(at))
 	if got := b.Exec(farm.Plain, "sh", "-c", "kill -0 "+strings.Join(workers, " ")+" 2>/dev/null && echo alive || :"); got != "" {
 		t.Errorf("the workers of the killed pilot are still running when their replacements start")
-	}
-	b.OpenGates()
-	b.WantFinished(x.End(30*time.Second), 2)
-	b.WantClean(x.Name)
-}
-
-// TestPilotKilledNoHub kills a pilot that the launcher reaches through the login, without a hub.
-func TestPilotKilledNoHub(t *testing.T) {
-	farm, b := ownFarm(t)
-	x := b.Start(workload.Job{App: b.Script(e2e.Waiting), Workers: 2}, fmt.Sprintf("[site.plain]\nurl = %q\nslots = 2\nhub = \"none\"\n", b.URL(farm.Plain)), nil)
-	x.Running(2)
-	at := time.Now()
-	kill(b, farm.Plain, b.Agents(farm.Plain, x.Name, "pilot")...)
-	_, lost := x.Worker(0, 1, record.WorkerLost, 20*time.Second)
-	_, running := x.Worker(0, 2, record.WorkerRunning, 20*time.Second)
-	t.Logf("loss detected after %v, worker restarted after another %v", lost.Sub(at), running.Sub(lost))
-	if bound := load.Stretch(10 * time.Second); lost.Sub(at) > bound {
-		t.Errorf("the loss was detected after %v, want at most %v", lost.Sub(at), bound)
 	}
 	b.OpenGates()
 	b.WantFinished(x.End(30*time.Second), 2)

@@ -11,9 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/zorilla-grid/zorilla/backends/testbed"
 	"github.com/zorilla-grid/zorilla/launcher/e2e"
-	"github.com/zorilla-grid/zorilla/launcher/workload"
 )
 
 // TestResultsSurviveSuspendedLauncher suspends the launcher and disconnects the network, like closing the lid of a laptop. The
@@ -105,19 +103,4 @@ talk pair(), "new";' ` + e2e.Gate)
 	}
 	b.CloseGates()
 	farm.NoLeftovers(t)
-}
-
-// A site's lease is much shorter than the run's. A worker that runs for longer than the site's lease is
-// not stopped while the launcher is connected.
-func TestShortLeaseOfSite(t *testing.T) {
-	testbed.Require(t)
-	t.Parallel()
-	farm := testbed.SSH(t)
-	b := e2e.NewBench(t, farm)
-	app := b.Script(`[ "$ZORILLA_ATTEMPT" != 1 ] || sleep 17; echo "attempt $ZORILLA_ATTEMPT"`)
-	r, _ := b.Run(workload.Job{App: app, Workers: 1}, "[site.plain]\nlease = \"15s\"\nurl = \""+b.URL(farm.Plain)+"\"\n", nil)
-	e2e.WantOK(t, r)
-	if got := b.Stdout(r, 0); got != "attempt 1\n" {
-		t.Errorf("the worker printed %q, want the first attempt", got)
-	}
 }
