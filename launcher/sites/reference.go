@@ -237,6 +237,15 @@ var keys = []Key{
 		read:    func(f *siteField, s *Site) { s.Lease = f.time(MinLease) },
 	},
 	{
+		Name:    "node_timeout",
+		Type:    Duration,
+		Example: "30m",
+		Default: "10m",
+		For:     forAll,
+		Doc:     "How long Zorilla waits for a silent pilot before it starts that pilot's work again elsewhere, and for a slow login, hub or pilot to start. The time for which the scheduler suspends a job does not count. The minimum is 10s.",
+		read:    func(f *siteField, s *Site) { s.NodeTimeout = f.time(10 * time.Second) },
+	},
+	{
 		Name:    "after",
 		Type:    Duration,
 		Example: "2m",

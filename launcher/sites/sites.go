@@ -1,6 +1,7 @@
 package sites
 
 import (
+	"cmp"
 	"fmt"
 	"net/url"
 	"os"
@@ -11,6 +12,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/overlay/liveness"
 	"github.com/zorilla-grid/zorilla/pilot/boot"
 )
 
@@ -70,6 +72,8 @@ type Site struct {
 	StopBefore time.Duration
 
 	Lease time.Duration // how long workers run without contact to the launcher; 0 means the session's lease
+
+	NodeTimeout time.Duration // see [Site.Patience]; 0 means the default
 
 	Scratch string // directory for all of Zorilla's files; empty means the site's $TMPDIR or /tmp
 	Cache   Cache
@@ -131,6 +135,9 @@ type Site struct {
 	definition *definition
 	deferred   deferredSettings
 }
+
+// Patience returns how long the launcher waits for a node of the site that is silent or slow to start.
+func (s *Site) Patience() time.Duration { return cmp.Or(s.NodeTimeout, liveness.DefaultTimeout) }
 
 // DefaultQueueTimeout is the default for [Site.QueueTimeout].
 const DefaultQueueTimeout = 10 * time.Minute

@@ -8,6 +8,9 @@ const Period = 2 * time.Second
 // MaxPeriod is the longest interval of heartbeats. With it, a death is noticed within 30 seconds.
 const MaxPeriod = 6 * Period
 
+// DefaultTimeout is the silence after which a pilot is given up, unless its site has another limit.
+const DefaultTimeout = 10 * time.Minute
+
 // pilotsPerPeriod is the number of pilots that a hub pings in one [Period].
 const pilotsPerPeriod = 400
 
