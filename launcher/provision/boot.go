@@ -42,6 +42,7 @@ func (c *Config) bootRecord(r *sites.PilotRequest, role wire.Role) boot.Record {
 		rec.Idle = boot.Duration(core.Forever)
 	}
 	rec.Lease = boot.Duration(c.agentLeaseAt(site))
+	rec.NodeTimeout = boot.Duration(cmp.Or(site.NodeTimeout, c.agentLeaseAt(site)))
 	rec.Alone = boot.Duration(c.leaseAt(site))
 
 	if site.Cache.On() {

@@ -10,9 +10,9 @@ import (
 
 var pilot = wire.NodeID{1}
 
-// firstDeaths ticks d, each time as late as given, and returns the first deaths within a minute and their time.
+// firstDeaths ticks d, each time as late as given, and returns the first deaths within an hour and their time.
 func firstDeaths(d *liveness.Detector, late time.Duration) (time.Duration, []liveness.Death) {
-	for now := d.Next() + late; now < time.Minute; now = d.Next() + late {
+	for now := d.Next() + late; now < time.Hour; now = d.Next() + late {
 		d.Tick(now)
 		if deaths := d.Ready().Deaths; len(deaths) > 0 {
 			return now, deaths
@@ -21,14 +21,14 @@ func firstDeaths(d *liveness.Detector, late time.Duration) (time.Duration, []liv
 	return 0, nil
 }
 
-func TestSilentPilotIsDead(t *testing.T) {
+func TestSilentGuestIsDead(t *testing.T) {
 	for _, tt := range []struct {
 		pilots int
 		within time.Duration
 	}{{1, 10 * time.Second}, {400, 10 * time.Second}, {2000, 30 * time.Second}, {100000, 30 * time.Second}} {
 		period := liveness.PeriodFor(tt.pilots)
 		d := liveness.New(0)
-		d.Watch(0, pilot, period, true)
+		d.Judge(0, pilot, period, 0)
 
 		at, deaths := firstDeaths(d, 0)
 		if len(deaths) != 1 || deaths[0].Reason.Code != wire.ReasonSilent || at < period+7*time.Second || at > tt.within {
@@ -40,9 +40,48 @@ func TestSilentPilotIsDead(t *testing.T) {
 	}
 }
 
+// tickUntil ticks d until a time, and returns how often it reported a silence and a death.
+func tickUntil(d *liveness.Detector, end time.Duration) (silences, deaths int) {
+	for d.Next() < end {
+		d.Tick(d.Next())
+		fx := d.Ready()
+		silences, deaths = silences+len(fx.Silent), deaths+len(fx.Deaths)
+	}
+	return silences, deaths
+}
+
+func TestSilentPilotIsDeadAfterItsTimeout(t *testing.T) {
+	tests := map[string]struct {
+		then func(d *liveness.Detector, now time.Duration) // what happens after 30s of silence
+		want time.Duration
+	}{
+		"nothing":                {func(*liveness.Detector, time.Duration) {}, 10 * time.Minute},
+		"the silent link closes": {func(d *liveness.Detector, now time.Duration) { d.Closed(now, pilot, false) }, 10 * time.Minute},
+		"it is excused":          {func(d *liveness.Detector, now time.Duration) { d.Excuse(now, pilot) }, 10*time.Minute + 20*time.Second},
+		"it wakes, and closes the link that has timed out": {func(d *liveness.Detector, now time.Duration) {
+			d.Heard(now, pilot)
+			d.Closed(now, pilot, false)
+		}, 10*time.Minute + 30*time.Second},
+	}
+	for name, tt := range tests {
+		t.Run(name, func(t *testing.T) {
+			d := liveness.New(0)
+			d.Judge(0, pilot, liveness.Period, liveness.DefaultTimeout)
+			if silences, deaths := tickUntil(d, 30*time.Second); silences != 1 || deaths != 0 {
+				t.Fatalf("got %d silences and %d deaths within 30s, want one silence", silences, deaths)
+			}
+
+			tt.then(d, 30*time.Second)
+			if at, deaths := firstDeaths(d, 0); len(deaths) != 1 || (at-tt.want).Abs() > 2*time.Second {
+				t.Errorf("got %v after %v, want one death after %v", deaths, at, tt.want)
+			}
+		})
+	}
+}
+
 func TestSilentHubIsOnlySuspected(t *testing.T) {
 	d := liveness.New(0)
-	d.Watch(0, pilot, liveness.Period, false)
+	d.Watch(0, pilot, liveness.Period)
 
 	suspicions := 0
 	for d.Next() < time.Minute {
@@ -61,7 +100,7 @@ func TestSilentHubIsOnlySuspected(t *testing.T) {
 
 func TestStallIsNotSilence(t *testing.T) {
 	d := liveness.New(0)
-	d.Watch(0, pilot, liveness.Period, true)
+	d.Judge(0, pilot, liveness.Period, liveness.DefaultTimeout)
 	d.Tick(time.Hour)
 	if fx := d.Ready(); len(fx.Suspected)+len(fx.Deaths) > 0 {
 		t.Errorf("a node that slept for an hour decided %+v", fx)
@@ -70,7 +109,7 @@ func TestStallIsNotSilence(t *testing.T) {
 
 func TestStarvingHubDecides(t *testing.T) {
 	d := liveness.New(0)
-	d.Watch(0, pilot, liveness.Period, true)
+	d.Judge(0, pilot, liveness.Period, liveness.DefaultTimeout)
 	d.Closed(0, pilot, false)
 	if at, deaths := firstDeaths(d, time.Second); len(deaths) != 1 || at > 30*time.Second {
 		t.Errorf("with late timers, got %v after %v, want one death within 30s", deaths, at)
@@ -81,7 +120,7 @@ func TestClosedLinks(t *testing.T) {
 	d := liveness.New(0)
 	for i := range byte(10) {
 		id, now := wire.NodeID{i + 1}, time.Duration(i)*10*time.Millisecond
-		d.Watch(now, id, liveness.Period, true)
+		d.Judge(now, id, liveness.Period, liveness.DefaultTimeout)
 		d.Closed(now, id, false)
 	}
 	d.Heard(200*time.Millisecond, pilot)

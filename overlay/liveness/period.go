@@ -5,7 +5,7 @@ import "time"
 // Period is the interval of heartbeats between relays, and from a hub to the pilots of a small site.
 const Period = 2 * time.Second
 
-// MaxPeriod is the longest interval of heartbeats. With it, a death is noticed within 30 seconds.
+// MaxPeriod is the longest interval of heartbeats. With it, a silence is noticed within 30 seconds.
 const MaxPeriod = 6 * Period
 
 // DefaultTimeout is the silence after which a pilot is given up, unless its site has another limit.
@@ -25,13 +25,13 @@ func PeriodFor(pilots int) time.Duration {
 // Routes then avoid a hub, and its pilots connect to it again.
 func SuspectTimeout(period time.Duration) time.Duration { return 2 * period }
 
-// DeadTimeout returns the silence after which a pilot is dead. The time that it adds to [SuspectTimeout] is
-// for a new connection, and leaves room to report the death within five Periods at a small site.
-func DeadTimeout(period time.Duration) time.Duration { return SuspectTimeout(period) + 11*Period/4 }
+// SilentTimeout returns the silence after which a pilot gets no more work, and is reported to the user. The time that
+// it adds to [SuspectTimeout] is for a new connection. A guest is given up after this time.
+func SilentTimeout(period time.Duration) time.Duration { return SuspectTimeout(period) + 11*Period/4 }
 
 // KeepaliveTimeout returns the silence after which the transport pings a connection. It is longer than the
 // period, so a connection that carries heartbeats is never pinged.
-func KeepaliveTimeout(period time.Duration) time.Duration { return DeadTimeout(period) / 2 }
+func KeepaliveTimeout(period time.Duration) time.Duration { return SilentTimeout(period) / 2 }
 
 // ConnectionTimeout returns the silence after which the transport closes a connection.
-func ConnectionTimeout(period time.Duration) time.Duration { return 2 * DeadTimeout(period) }
+func ConnectionTimeout(period time.Duration) time.Duration { return 2 * SilentTimeout(period) }

@@ -7,10 +7,11 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// A change records that a peer joined or left, for reporting to other nodes.
+// A change records that a peer joined, left or became silent, for reporting to other nodes.
 type change struct {
 	peer   wire.Peer
 	down   bool
+	silent bool
 	reason wire.Reason
 	from   wire.NodeID
 }
@@ -46,15 +47,19 @@ func (n *Node) sendChanges() {
 			case x.from == l.Peer.ID || x.peer.ID == l.Peer.ID:
 			case x.down:
 				m.Down, m.Why = append(m.Down, x.peer.ID), append(m.Why, x.reason.Clip(wire.MaxListedReason))
+			case x.silent:
+				if up && !n.peers.isOwn(x.peer.ID) {
+					m.Silent = append(m.Silent, x.peer.ID)
+				}
 			case up && n.peers.isOwn(x.peer.ID):
 				m.Up = append(m.Up, n.peers.withRTT(x.peer))
 			}
-			if len(m.Up) == wire.MaxPeers || len(m.Down) == wire.MaxPeers {
+			if max(len(m.Up), len(m.Down), len(m.Silent)) == wire.MaxPeers {
 				n.Send(l.Peer.ID, m)
 				m = new(wire.PeersChanged)
 			}
 		}
-		if len(m.Up)+len(m.Down) > 0 {
+		if len(m.Up)+len(m.Down)+len(m.Silent) > 0 {
 			n.Send(l.Peer.ID, m)
 		}
 	}

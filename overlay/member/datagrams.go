@@ -210,7 +210,7 @@ func (n *Node) deliver(now time.Duration, l *Link, from wire.Address, m wire.Mes
 }
 
 func (r *router) hello() *wire.Hello {
-	return &wire.Hello{Version: wire.ProtocolVersion, Offer: r.Config.Offer, Platform: r.Config.Platform, Name: r.Config.Name, Hubs: r.locality.Hubs, Job: r.Config.Job, Part: r.Config.Part, Start: r.Config.Start}
+	return &wire.Hello{Version: wire.ProtocolVersion, Offer: r.Config.Offer, Platform: r.Config.Platform, Name: r.Config.Name, Hubs: r.locality.Hubs, Job: r.Config.Job, Part: r.Config.Part, Start: r.Config.Start, Timeout: r.Config.Timeout}
 }
 
 // NextHop returns the next neighbour on the route to a hub. If there is no route, it returns the hub

@@ -2,7 +2,7 @@ package member
 
 import "github.com/zorilla-grid/zorilla/overlay/wire"
 
-// An Event is a change among the nodes of the session: [PeerUp], [PeersDown], [Remains] or [Misbehaved].
+// An Event is a change among the nodes of the session: [PeerUp], [PeersDown], [PeersExcused], [Remains] or [Misbehaved].
 // It may also be a [wire.LimitReached] of this node.
 type Event any
 
@@ -21,6 +21,9 @@ type PeersDown struct {
 	// that was a launcher's, or if the event does not come from a failure detector or its notice.
 	Judge string
 }
+
+// PeersExcused reports that the timeouts of silent pilots start again.
+type PeersExcused struct{ IDs []wire.NodeID }
 
 // Remains is the event that a departing node could not remove some files from its host. The Dir field is
 // their directory.

@@ -20,7 +20,9 @@ func (n *Node) receiveGreeting(now time.Duration, l *Link, m wire.Message) bool 
 
 		p := *l.Peer
 		p.Offer, p.Platform, p.Name, p.Job, p.Part, p.Start = m.Offer, m.Platform, m.Name, m.Job, m.Part, m.Start
-		if l.isGuest() {
+		if !l.isGuest() {
+			p.Timeout = m.Timeout
+		} else {
 			p = plainGuest(p)
 		}
 		if p != *l.Peer {
@@ -58,6 +60,7 @@ func (n *Node) receiveGreeting(now time.Duration, l *Link, m wire.Message) bool 
 	case *wire.PeersChanged:
 		if fromRelay {
 			n.peers.receive(now, id, m.Up, m.Down, m.Why)
+			n.receiveSilences(now, l, m)
 		}
 	case *wire.Ping:
 		n.Heartbeats.receivePing(now, l, m)

@@ -168,8 +168,8 @@ func (h *Heartbeats) launcherSilence(now time.Duration) time.Duration {
 	return min(now-max(h.launcherHeard, h.lastLauncherContact), wire.MaxTime)
 }
 
-// IsLauncherSilent reports whether no launcher has been heard, directly or through hubs, for as long as makes
-// a pilot dead.
+// IsLauncherSilent reports whether no launcher has been heard, directly or through hubs, for
+// [liveness.SilentTimeout].
 func (h *Heartbeats) IsLauncherSilent(now time.Duration) bool {
-	return h.launcherSilence(now) >= liveness.DeadTimeout(h.watch.period)
+	return h.launcherSilence(now) >= liveness.SilentTimeout(h.watch.period)
 }

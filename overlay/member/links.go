@@ -112,6 +112,7 @@ func (ls *linkTable) Send(to wire.NodeID, m wire.Message) {
 // LinkUp adds a link to a peer, replacing any older link to it. The routed argument means that the link
 // goes through hubs. The peer's ID, Role and Site fields must be set and authenticated.
 func (n *Node) LinkUp(now time.Duration, p wire.Peer, routed bool) {
+	timeout := n.peers.describe(p.ID).Timeout
 	l := &Link{Peer: &p, lastSeen: now, Routed: routed, rateLimit: NewBucket(pilotBurst, now)}
 	if i, found := slices.BinarySearchFunc(n.list, p.ID, byID); !found {
 		n.list = slices.Insert(n.list, i, l)
@@ -128,7 +129,7 @@ func (n *Node) LinkUp(now time.Duration, p wire.Peer, routed bool) {
 
 	n.routing.updateHubs()
 	n.peers.departed.drop(p.ID)
-	n.watch.linkUp(now, l)
+	n.watch.linkUp(now, l, timeout)
 	n.routing.linkUp(now, l)
 	if !l.isGuest() {
 		n.cards.linkUp(now, p.ID)

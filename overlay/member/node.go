@@ -40,6 +40,9 @@ type Config struct {
 	Start    uint32
 	Role     wire.Role
 
+	// Timeout is how long other nodes wait for this pilot when it is silent; see [wire.Peer].
+	Timeout time.Duration
+
 	// Lease is how long a pilot or hub keeps running without a sign of life from the nodes that it works
 	// for. These are a launcher, directly or through hubs, and the primary of any job for which it has workers. 0
 	// means [DefaultLease].

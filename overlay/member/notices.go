@@ -206,7 +206,7 @@ func (n *Node) receiveNotice(now time.Duration, l *Link, m *wire.Notice) {
 		case n.peers.servedByOtherHub(id, m.Origin):
 			// The pilot may have returned to its own hub since the other hub's report. No second notice would follow.
 			if m.Author.Role == wire.RoleHub && m.Author.Site == p.Site {
-				challenge(id, liveness.DeadTimeout(liveness.Period))
+				challenge(id, liveness.SilentTimeout(liveness.Period))
 			}
 		case n.peers.isResponsible(m.Origin, m.Author, p):
 			dead = append(dead, id)

@@ -36,7 +36,7 @@ type peer struct {
 }
 
 // markLost marks the nodes that were reached over the closed link l as unreachable. They are removed after
-// Config.Lease, unless they return or are declared dead.
+// [peers.patience], unless they return or are declared dead.
 func (ps *peers) markLost(now time.Duration, l *Link) {
 	if p := ps.known[l.Peer.ID]; p != nil && p.via.IsZero() {
 		ps.lose(now, p)
@@ -62,7 +62,7 @@ func (ps *peers) loseBehind(now time.Duration, relay wire.NodeID) {
 
 func (ps *peers) lose(now time.Duration, p *peer) {
 	if p.lostAt == 0 {
-		p.lostAt = now + ps.Config.Lease
+		p.lostAt = now + ps.patience(p)
 		ps.lostAt = earlier(ps.lostAt, p.lostAt)
 	}
 	if p.leaveBy != 0 {
@@ -70,6 +70,9 @@ func (ps *peers) lose(now time.Duration, p *peer) {
 		ps.leaveAt = p.leaveBy
 	}
 }
+
+// patience returns how long an unreachable peer has to return. The hub of a pilot may apply a shorter timeout.
+func (ps *peers) patience(p *peer) time.Duration { return max(ps.Config.Lease, p.Timeout) }
 
 // linked adds the node at the other end of a link to the peers. A hub does not add a pilot that it reaches
 // only through other hubs.
@@ -106,7 +109,7 @@ func (n *Node) Expect(now time.Duration, site string, within time.Duration) {
 		if p.Site != site || p.Role != wire.RolePilot || p.lostAt == 0 {
 			continue
 		}
-		p.expected = min(max(within, 1), n.Config.Lease)
+		p.expected = min(max(within, 1), n.peers.patience(p))
 		p.lostAt = min(p.lostAt, now+p.expected)
 		n.peers.lostAt = earlier(n.peers.lostAt, p.lostAt)
 	}
@@ -233,7 +236,7 @@ const maxOfflineDelay = 30 * time.Second
 func (c *Config) offlineAfter() time.Duration { return min(maxOfflineDelay, c.Lease*2/3) }
 
 // IsCutOff reports whether this node is a launcher that has heard from no other machine for so long that
-// its own network is probably down. No peer is removed during that time.
+// its own network is probably down. No peer is removed during that time, except after [Node.Expect].
 func (ls *linkTable) IsCutOff(now time.Duration) bool {
 	silence := now - ls.lastRemoteContact
 	return ls.Config.Role == wire.RoleLauncher && ls.Config.Alone > ls.Config.Lease && silence >= ls.Config.offlineAfter() && silence < ls.Config.Alone
@@ -245,7 +248,7 @@ func (ps *peers) recordRemoteContact(now time.Duration) {
 	if ps.IsCutOff(now) {
 		for _, p := range ps.known {
 			if p.lostAt != 0 {
-				p.lostAt = max(p.lostAt, now+cmp.Or(p.expected, ps.Config.Lease))
+				p.lostAt = max(p.lostAt, now+cmp.Or(p.expected, ps.patience(p)))
 			}
 		}
 	}
@@ -256,16 +259,13 @@ func (ps *peers) recordRemoteContact(now time.Duration) {
 // and reports to other nodes the pilots that were linked directly to it. A hub only forgets them, because
 // its own network may have been down.
 func (ps *peers) expireLost(now time.Duration) {
-	if ps.IsCutOff(now) {
-		ps.lostAt = now + ps.Config.offlineAfter()
-		return
-	}
-
 	ps.lostAt = 0
 	var direct, orphans, others []wire.NodeID
 	for id, p := range ps.known {
 		switch {
 		case p.lostAt == 0:
+		case p.expected == 0 && ps.IsCutOff(now):
+			ps.lostAt = earlier(ps.lostAt, now+ps.Config.offlineAfter())
 		case now < p.lostAt:
 			ps.lostAt = earlier(ps.lostAt, p.lostAt)
 		case p.Role == wire.RolePilot && p.via.IsZero() && ps.Config.Role == wire.RoleLauncher:
@@ -279,7 +279,9 @@ func (ps *peers) expireLost(now time.Duration) {
 
 	if ps.Config.Role != wire.RoleLauncher {
 		for _, id := range others {
-			delete(ps.known, id)
+			if !ps.watch.detector.Judges(id) { // otherwise the detector is about to report the death
+				delete(ps.known, id)
+			}
 		}
 		return
 	}

@@ -50,23 +50,23 @@ func (w *watch) update(now time.Duration, l *Link) {
 	isHub := !l.Routed && l.Peer.Role != wire.RolePilot
 	switch {
 	case w.judges(l):
-		w.detector.Watch(now, l.Peer.ID, cmp.Or(l.period, w.period), true)
+		w.detector.Judge(now, l.Peer.ID, cmp.Or(l.period, w.period), l.Peer.Timeout)
 	case isHub && (w.Config.Role != wire.RolePilot || l.period != 0):
-		w.detector.Watch(now, l.Peer.ID, cmp.Or(l.period, liveness.Period), false)
+		w.detector.Watch(now, l.Peer.ID, cmp.Or(l.period, liveness.Period))
 	default:
 		w.detector.Unwatch(l.Peer.ID)
 	}
 }
 
-// linkUp handles a new link.
-func (w *watch) linkUp(now time.Duration, l *Link) {
+// linkUp handles a new link. The timeout is that which the peer has announced earlier, if any.
+func (w *watch) linkUp(now time.Duration, l *Link, timeout time.Duration) {
 	id := l.Peer.ID
 	returned := w.detector.Judges(id) && !l.Routed
 	w.detector.Forget(id)
 	delete(w.routing.suspected, id)
 
 	if returned {
-		w.detector.Watch(now, id, w.period, true) // until its Hello names its hubs
+		w.detector.Judge(now, id, w.period, timeout) // until its Hello names its hubs
 	} else {
 		w.update(now, l)
 	}
@@ -91,6 +91,8 @@ func (n *Node) Vanished(now time.Duration, id wire.NodeID) {
 
 	c := liveness.Challenge{Reason: wire.Reason{Code: wire.ReasonDisconnected}}
 	switch {
+	case n.watch.detector.Judges(id) && !n.watch.detector.IsWorking(now, id):
+		return
 	case n.watch.detector.Judges(id):
 		c.Within = liveness.Period
 	case n.Config.Role == wire.RoleLauncher || wire.IsGuest(n.Config.Site):
@@ -118,6 +120,15 @@ func (n *Node) applyDetectorEffects(now time.Duration) {
 
 	for _, id := range fx.Refuted {
 		n.routing.setSuspected(now, id, false)
+	}
+
+	for _, id := range fx.Silent {
+		n.peers.silenced(now, id)
+	}
+	for _, id := range fx.Returned {
+		if l := n.Link(id); l != nil {
+			n.peers.linked(now, l)
+		}
 	}
 
 	for deaths := fx.Deaths; len(deaths) > 0; {

@@ -84,6 +84,8 @@ type Peer struct {
 	// Job is the name of the scheduler job in which the node runs, if any. If the scheduler restarts the
 	// job, the new node has the same Job.
 	Job string `cbor:"9,keyasint,omitempty"`
+	// Timeout is how long a pilot may be silent before its work is given up. 0 means only a few heartbeats.
+	Timeout time.Duration `cbor:"12,keyasint,omitempty"`
 }
 
 // Validate reports the first field that is out of its limits.
@@ -98,6 +100,7 @@ func (p *Peer) Validate() error {
 		return invalidf("host index %d in a scheduler job is out of range", p.Part)
 	}
 	return firstError(
+		checkTime("timeout", p.Timeout),
 		checkText("site", p.Site, MaxName),
 		checkText("name", p.Name, MaxName),
 		checkText("platform", p.Platform, MaxName),
@@ -117,6 +120,8 @@ type Hello struct {
 	Job   string   `cbor:"6,keyasint,omitempty"` // the scheduler job in which the sender runs; this field, Part and Start are as in [Peer]
 	Part  uint32   `cbor:"7,keyasint,omitempty"`
 	Start uint32   `cbor:"8,keyasint,omitempty"`
+
+	Timeout time.Duration `cbor:"9,keyasint,omitempty"` // as in [Peer]
 }
 
 // Kind implements [Message].
@@ -128,6 +133,7 @@ func (h *Hello) Validate() error {
 		return invalidf("host index %d in a scheduler job is out of range", h.Part)
 	}
 	return firstError(
+		checkTime("timeout", h.Timeout),
 		checkText("platform", h.Platform, MaxName),
 		checkText("name", h.Name, MaxName),
 		checkText("job", h.Job, MaxName),
@@ -175,6 +181,9 @@ type PeersChanged struct {
 	Up   []Peer   `cbor:"1,keyasint,omitempty"`
 	Down []NodeID `cbor:"2,keyasint,omitempty"`
 	Why  []Reason `cbor:"3,keyasint,omitempty"` // why each node in Down left; may be empty; a zero Reason means unknown
+
+	Silent  []NodeID `cbor:"4,keyasint,omitempty"` // pilots that the sending hub no longer hears; Up reports their return
+	Excused []NodeID `cbor:"5,keyasint,omitempty"` // silent pilots whose timeouts a launcher restarts, because their jobs are suspended
 }
 
 // Kind implements [Message].
@@ -190,7 +199,7 @@ func (c *PeersChanged) Validate() error {
 			return err
 		}
 	}
-	return checkPeers(c.Up, c.Down)
+	return firstError(checkPeers(c.Up, c.Down), checkPeers(nil, c.Silent), checkPeers(nil, c.Excused))
 }
 
 // Ping is a heartbeat that the receiver answers with [Pong]. It also renews the lease.

@@ -109,10 +109,11 @@ type Record struct {
 	Disk   int64  `json:"disk,omitempty"`   // bytes of scratch offered; 0 means all free space
 	GPUs   int    `json:"gpus,omitempty"`   // maximum GPUs offered; 0 means all available ones
 
-	Lease    Duration `json:"lease"`              // how long the agent keeps running without a heartbeat from the launcher
-	Alone    Duration `json:"alone,omitempty"`    // how long workers keep running without a heartbeat from the launcher; 0 means the job's lease
-	Idle     Duration `json:"idle,omitempty"`     // how long an idle pilot waits for more work; if not 0, jobs take turns on the pilot and their files are cached
-	Walltime Duration `json:"walltime,omitempty"` // the agent leaves before this much time has passed; 0 means never
+	Lease       Duration `json:"lease"`                  // how long the agent keeps running without a heartbeat from the launcher
+	Alone       Duration `json:"alone,omitempty"`        // how long workers keep running without a heartbeat from the launcher; 0 means the job's lease
+	NodeTimeout Duration `json:"node_timeout,omitempty"` // how long others wait for this agent when it is silent, and it for them; 0 means the default
+	Idle        Duration `json:"idle,omitempty"`         // how long an idle pilot waits for more work; if not 0, jobs take turns on the pilot and their files are cached
+	Walltime    Duration `json:"walltime,omitempty"`     // the agent leaves before this much time has passed; 0 means never
 	// StopBefore is how long before the end of the agent's wall time its workers are asked to stop. 0
 	// means the default.
 	StopBefore Duration `json:"stop_before,omitempty"`
@@ -256,6 +257,8 @@ func (r *Record) validate() error {
 		return errors.New("base and scratch must not both be set")
 	case strings.ContainsAny(r.Socket, "/\x00") || r.Socket == "." || r.Socket == "..":
 		return fmt.Errorf("socket %q is not a file name", r.Socket)
+	case r.NodeTimeout < 0:
+		return errors.New("the timeout is negative")
 	case r.Alone < 0:
 		return errors.New("the duration alone is negative")
 	case r.Lease <= 0:

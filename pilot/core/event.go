@@ -17,6 +17,7 @@ type Event any
 // A node's view of the overlay, and the overlay's events.
 type (
 	Overview = member.Overview
+	Silence  = member.Silence
 
 	PeerUp     = member.PeerUp
 	PeersDown  = member.PeersDown

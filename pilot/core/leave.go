@@ -16,6 +16,7 @@ const (
 	retireTimeout  = 10 * time.Second // how long a leaving hub waits for the nodes of its site to leave first
 	cleanTimeout   = time.Minute      // timeout for removing the jobs' files
 	spareTime      = time.Minute      // how long a pilot in a batch job waits for more work from a manager
+	wakeTime       = 30 * time.Second // how long a node that was paused waits for news before it acts on the silence of others
 	reconnectTime  = time.Second      // how long a terminated pilot waits for a lost link to return
 )
 
@@ -160,7 +161,8 @@ func (lv *leaving) checkLease(now time.Duration) {
 		lv.overlay.ExtendLease(now)
 	}
 	expired := lv.overlay.Config.Role != wire.RoleLauncher && lv.overlay.Quiet(now) >= lv.overlay.Config.Lease
-	mayLeave := lv.reason.IsZero() && now >= lv.neededUntil
+	wasSuspended := lv.overlay.Config.Job != "" && lv.overlay.WokeWithin(now, wakeTime)
+	mayLeave := lv.reason.IsZero() && now >= lv.neededUntil && !wasSuspended
 	if expired && mayLeave && !lv.needed(now) {
 		lv.drain(now, wire.Reason{Code: wire.ReasonLeaseOver}, 0, 0)
 	}

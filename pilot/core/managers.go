@@ -246,6 +246,8 @@ func (js *jobs) tickManagerRoles(now time.Duration) time.Duration {
 		case js.primary(id) != nil:
 		case now < o.takeOverAt():
 			next = min(next, o.takeOverAt())
+		case js.overlay.WokeWithin(now, wakeTime): // the leader's heartbeats could not arrive during this node's own pause
+			next = min(next, now+time.Second)
 		case !js.takeOver(now, o):
 			js.endManagerRole(id)
 		}

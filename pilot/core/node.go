@@ -143,6 +143,17 @@ type Node struct {
 	next    time.Duration
 }
 
+// ExtendWalltime postpones Config.Until and Config.StopAt.
+func (n *Node) ExtendWalltime(d time.Duration) {
+	if n.slots.until != 0 {
+		n.slots.until += d
+		n.slots.span.End += d
+	}
+	for _, c := range n.jobs.hosting.jobs {
+		c.SetSpan(n.slots.span)
+	}
+}
+
 // New returns a node that has just started.
 func New(cfg Config, now time.Duration) *Node {
 	n := &Node{overlay: member.New(cfg.Config, now)}
@@ -317,6 +328,7 @@ func (js *jobs) lead(now time.Duration, spec job.Spec) (*primary, error) {
 		Cores:    func(pilot wire.NodeID) int { return js.coresOf(pilot, &spec.Needs) },
 		Place:    js.slots.placeOf,
 		Linked:   func(id wire.NodeID) bool { return js.overlay.Link(id) != nil },
+		Unheard:  js.overlay.IsSilent,
 		Silent:   a.isSilent,
 	})
 	if err != nil {

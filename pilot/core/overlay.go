@@ -74,6 +74,13 @@ func (n *Node) Vanished(now time.Duration, id wire.NodeID) {
 func (js *jobs) absorbEvents(now time.Duration) {
 	for list := js.overlay.Events(); len(list) > 0; list = js.overlay.Events() {
 		for _, e := range list {
+			if excused, ok := e.(member.PeersExcused); ok {
+				for _, j := range js.primaries {
+					j.Excuse(now, excused.IDs)
+				}
+				continue
+			}
+
 			down, ok := e.(PeersDown)
 			if !ok || len(down.Peers) > 0 {
 				js.out.emit(e)
@@ -120,9 +127,20 @@ func (n *Node) Gone(now time.Duration, id wire.NodeID, reason wire.Reason) {
 }
 
 // Expect gives the unreachable pilots of a site until now+within to reconnect. That deadline replaces
-// their lease. The caller uses it when another hub has replaced the pilots' hub, or when none ever will.
+// their lease. The caller uses it when their hub is gone, and none will replace it.
 func (n *Node) Expect(now time.Duration, site string, within time.Duration) {
 	n.overlay.Expect(now, site, within)
+	n.settle(now)
+}
+
+// Silences returns the pilots of a site that this hub or launcher has lost contact with, and has not given up.
+func (n *Node) Silences(now time.Duration, site string) []Silence {
+	return n.overlay.Silences(now, site)
+}
+
+// Excuse restarts the timeouts of silent pilots, for example because their batch jobs are suspended.
+func (n *Node) Excuse(now time.Duration, ids []wire.NodeID) {
+	n.overlay.Excuse(now, ids)
 	n.settle(now)
 }
 

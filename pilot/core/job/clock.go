@@ -16,7 +16,19 @@ func (p *Primary) lostAt(m *member) time.Duration {
 	if p.takeover != nil && p.IsManager() {
 		return p.lastInput + wire.MaxTime // the pilot may be working behind a partition; only its site can declare it dead
 	}
-	return max(m.lastContact, p.cutOffUntil) + p.spec.Lease
+	return max(m.lastContact, m.excusedAt, p.cutOffUntil) + p.patience(m)
+}
+
+// patience returns how long a pilot may be silent.
+func (p *Primary) patience(m *member) time.Duration { return max(p.spec.Lease, m.timeout) }
+
+// Excuse restarts the timeouts of silent pilots.
+func (p *Primary) Excuse(now time.Duration, ids []wire.NodeID) {
+	for _, id := range ids {
+		if m := p.Pilots.byID[id]; m != nil {
+			m.excusedAt = now
+		}
+	}
 }
 
 // noteTime detects that this machine has slept. It must precede the handling of anything that happened meanwhile.
@@ -78,7 +90,7 @@ func (p *Primary) tickPilot(now time.Duration, m *member, fx *Effects) {
 	case p.state.end != nil && now >= p.state.endedAt+p.spec.Lease:
 		m.involved = false
 	case p.courier.busy(m) && now >= p.lostAt(m):
-		p.PilotsDown(now, []wire.NodeID{m.id}, wire.Reason{Code: wire.ReasonPilotSilent, Time: p.spec.Lease}, fx)
+		p.PilotsDown(now, []wire.NodeID{m.id}, wire.Reason{Code: wire.ReasonPilotSilent, Time: p.patience(m)}, fx)
 	case p.state.active() && grantOverdue && p.ranks.unconfirmed(m):
 		// The pilot sends messages but does not confirm the workers assigned to it, so it has offered
 		// slots that it lacks.

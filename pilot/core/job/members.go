@@ -31,7 +31,9 @@ type member struct {
 	excluded     bool // the pilot gets no more workers
 	gone         bool // the pilot is dead or has dropped its workers, so it gets no Stop messages
 
+	timeout     time.Duration // see [wire.Peer]
 	lastContact time.Duration
+	excusedAt   time.Duration // see [Primary.Excuse]
 	answeredAt  time.Duration // time of the latest report or acknowledged renewal, which show that the pilot follows this primary
 	grantedAt   time.Duration // when the pilot's oldest unconfirmed worker was assigned, or when it last reported
 	repeatAt    time.Duration // when unanswered messages are repeated

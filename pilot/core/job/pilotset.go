@@ -37,6 +37,9 @@ func (s *PilotSet) add(now time.Duration, id wire.NodeID) *member {
 		return nil
 	}
 	m := &member{id: id, lastContact: now, backoff: repeatBackoff.First}
+	if s.view.Describe != nil {
+		m.timeout = s.view.Describe(id).Timeout
+	}
 	s.byID[id] = m
 	i, _ := slices.BinarySearchFunc(s.sorted, id, func(m *member, id wire.NodeID) int { return m.id.Compare(id) })
 	s.sorted = slices.Insert(s.sorted, i, m)

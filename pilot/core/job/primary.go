@@ -74,6 +74,8 @@ type View struct {
 	Place func(hub wire.NodeID, site string) flood.Place
 	// Linked reports whether this node has a link to another. It is required if the job can have managers.
 	Linked func(wire.NodeID) bool
+	// Unheard reports whether the overlay has lost contact with a pilot. By default it never has.
+	Unheard func(pilot wire.NodeID) bool
 	// Silent reports whether a site has managers, and this launcher cannot reach them. It is required if the job
 	// can have managers.
 	Silent func(site string) bool

@@ -235,7 +235,8 @@ func (s *Sweep) tick(now time.Duration, fx *Effects) {
 	for _, m := range p.Pilots.sorted {
 		// Silence is measured in unanswered renewals and not in time, because this machine may have slept.
 		silence := time.Duration(m.unanswered) * renewEvery(p.spec.Shortest)
-		s.tasks.Silent(m.id, silence > 3*renewEvery(p.spec.Lease))
+		unheard := p.view.Unheard != nil && p.view.Unheard(m.id)
+		s.tasks.Silent(m.id, unheard || silence > 3*renewEvery(p.spec.Lease))
 	}
 
 	s.dispatch(now, fx, func(sx *sweep.Effects) { s.tasks.Tick(now, sx) })

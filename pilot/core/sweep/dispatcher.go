@@ -246,7 +246,7 @@ func (d *Dispatcher) Tick(now time.Duration, fx *Effects) {
 	d.estimate(now)
 	if d.idle > 0 && d.wait.n == 0 {
 		for _, p := range d.active {
-			if p.silent && p.assigned > 0 {
+			if p.guest && p.silent && p.assigned > 0 {
 				d.lose(p)
 			}
 		}
@@ -291,8 +291,8 @@ func (d *Dispatcher) Next() (next time.Duration, some bool) {
 	return next, some
 }
 
-// Silent records that a pilot has stopped responding, or responds again. A silent pilot continues and its
-// results count, but its tasks are reassigned when other pilots are idle.
+// Silent records that a pilot has stopped responding, or responds again. A silent pilot keeps its tasks, and gets
+// no more. Only the tasks of a silent guest are reassigned when other pilots are idle.
 func (d *Dispatcher) Silent(id wire.NodeID, silent bool) {
 	if p := d.index[id]; p != nil {
 		p.silent = silent

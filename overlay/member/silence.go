@@ -1,0 +1,101 @@
+package member
+
+import (
+	"slices"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+)
+
+// A Silence describes a pilot that a hub or launcher has lost contact with, and has not given up.
+type Silence struct {
+	Peer  wire.Peer
+	Until time.Duration // about when the pilot is given up
+}
+
+// Silences returns the silent and the unreachable pilots of a site, sorted by ID. On a pilot it returns nil.
+func (n *Node) Silences(now time.Duration, site string) (list []Silence) {
+	if n.peers.lostAt == 0 {
+		return nil
+	}
+
+	for _, p := range n.peers.known {
+		if p.lostAt == 0 || p.Role != wire.RolePilot || p.Site != site {
+			continue
+		}
+
+		until := p.lostAt
+		switch {
+		case p.expected != 0:
+		case n.IsCutOff(now):
+			until = n.lastRemoteContact + n.Config.Alone
+		case p.via.IsZero() || n.Answers(p.via):
+			until -= n.peers.patience(p) - p.Timeout // the node that serves the pilot applies the pilot's own timeout
+		}
+		list = append(list, Silence{*p.Peer, until})
+	}
+
+	slices.SortFunc(list, func(a, b Silence) int { return a.Peer.ID.Compare(b.Peer.ID) })
+	return list
+}
+
+// IsSilent reports whether this hub or launcher has lost contact with a peer that it has not given up.
+func (n *Node) IsSilent(id wire.NodeID) bool {
+	p := n.peers.known[id]
+	return p != nil && p.lostAt != 0
+}
+
+// silenced records that a pilot has become silent. A hub reports that to launchers.
+func (ps *peers) silenced(now time.Duration, id wire.NodeID) {
+	p := ps.known[id]
+	if p == nil {
+		return
+	}
+	ps.lose(now, p)
+	ps.queueChange(change{peer: *p.Peer, silent: true})
+
+	// A primary has last heard the pilot earlier than its hub has, and must not give it up first.
+	ps.events = append(ps.events, PeersExcused{[]wire.NodeID{id}})
+}
+
+// Excuse restarts the timeouts of silent pilots, because the cause of their silence is known and harmless. A launcher
+// also tells their hubs.
+func (n *Node) Excuse(now time.Duration, ids []wire.NodeID) {
+	byHub := make(map[wire.NodeID][]wire.NodeID)
+	for _, id := range ids {
+		n.watch.detector.Excuse(now, id)
+		if p := n.peers.known[id]; p != nil && p.lostAt != 0 && p.expected == 0 {
+			p.lostAt = now + n.peers.patience(p)
+			byHub[p.via] = append(byHub[p.via], id)
+		}
+	}
+	n.events = append(n.events, PeersExcused{ids})
+
+	for _, l := range n.list {
+		for part := range slices.Chunk(byHub[l.Peer.ID], wire.MaxPeers) {
+			n.Send(l.Peer.ID, &wire.PeersChanged{Excused: part})
+		}
+	}
+}
+
+// receiveSilences handles a hub's list of silent pilots, and a launcher's list of excused ones.
+func (n *Node) receiveSilences(now time.Duration, l *Link, m *wire.PeersChanged) {
+	if l.Peer.Role == wire.RoleLauncher && len(m.Excused) > 0 {
+		n.Excuse(now, m.Excused)
+	}
+	if n.Config.Role != wire.RoleLauncher {
+		return
+	}
+
+	for _, id := range m.Silent {
+		if p := n.peers.known[id]; p != nil && p.via == l.Peer.ID {
+			n.peers.silenced(now, id)
+		}
+	}
+}
+
+// WokeWithin reports whether this node was stalled or asleep for several seconds, less than d ago.
+func (n *Node) WokeWithin(now, d time.Duration) bool {
+	since, stalled := n.watch.detector.SinceStall(now)
+	return stalled && since < d
+}
