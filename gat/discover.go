@@ -7,7 +7,6 @@ import (
 	"net/url"
 	"slices"
 	"strings"
-	"time"
 )
 
 // Detector is the ability of a scheduler's [Backend] to detect that system on a host, and to use an
@@ -20,9 +19,6 @@ type Detector interface {
 	// Over is like Backend.Open, but uses an existing login to the host.
 	Over(t Target, host Login) (Login, error)
 }
-
-// detectTimeout is the timeout for detecting the schedulers of a host.
-const detectTimeout = 30 * time.Second
 
 // detectUnsupported is a script that prints the submit commands of schedulers that need a [CustomDialect]. See
 // [Site.FindQueue].
@@ -44,7 +40,7 @@ func (s *Site) FindQueue(ctx context.Context) (string, error) {
 		}
 	}
 
-	ctx, cancel := context.WithTimeout(ctx, detectTimeout)
+	ctx, cancel := s.WithTimeout(ctx)
 	defer cancel()
 	p, err := s.Run(ctx, Command{Argv: []string{"/bin/sh", "-c", "# Detects the host's scheduler. Creates no files.\n" + script.String() + "wait\n" + detectUnsupported + "exit 0", "sh"}})
 	if err != nil {

@@ -23,6 +23,7 @@ const (
 	DefaultLoginTimeout = 30 * time.Second
 	DefaultGrace        = 3
 	DefaultAskTimeout   = 5 * time.Minute
+	DefaultTimeout      = 10 * time.Minute
 
 	maxBackoff = 10 * time.Second // longest wait between two tries
 	loginHold  = 30 * time.Second // how long a URL is skipped after a failed login
@@ -71,6 +72,10 @@ type SiteConfig struct {
 	// LoginTimeout is the timeout of one login, excluding the time that the user takes to answer prompts.
 	// Retries also stop once the failed attempts have taken this long in total. Default 30 s.
 	LoginTimeout time.Duration
+
+	// Timeout is how long a host that has accepted the login may take to answer a command; see [Site.WithTimeout].
+	// It can be long, because a backend ends a login whose connection is dead. Default 10 min.
+	Timeout time.Duration
 
 	// Grace is the number of consecutive polls that must report a job as unknown before it counts as lost.
 	// Schedulers sometimes omit a job briefly. Default 3.
@@ -184,7 +189,7 @@ func (c *SiteConfig) fill() error {
 		return invalid("a site needs at least one URL")
 	case slices.Contains(c.URLs, nil):
 		return invalid("the list of URLs has a nil entry")
-	case min(c.PollEvery, c.Backoff, c.LoginTimeout, c.AskTimeout) < 0, c.Grace < 0:
+	case min(c.PollEvery, c.Backoff, c.LoginTimeout, c.AskTimeout, c.Timeout) < 0, c.Grace < 0:
 		return invalid("times and limits cannot be negative")
 	}
 
@@ -202,6 +207,9 @@ func (c *SiteConfig) fill() error {
 	}
 	if c.AskTimeout == 0 {
 		c.AskTimeout = DefaultAskTimeout
+	}
+	if c.Timeout == 0 {
+		c.Timeout = DefaultTimeout
 	}
 	if c.Questions == nil {
 		c.Questions = make(chan struct{}, 1)
@@ -245,6 +253,30 @@ func (s *Site) Broken() <-chan struct{} {
 	defer s.mu.Unlock()
 	return s.broken
 }
+
+// Connected reports whether the site has a login that has not ended.
+func (s *Site) Connected() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.ContainsFunc(s.routes, func(r *route) bool { return r.login != nil && !ended(r.login) })
+}
+
+// Timeout returns SiteConfig.Timeout, or its default.
+func (s *Site) Timeout() time.Duration { return s.cfg.Timeout }
+
+// WithTimeout returns a context for a command, which ends after [Site.Timeout]. The site limits only its own polls and
+// [Site.FindQueue] in this way. All other operations last as long as the caller's context.
+func (s *Site) WithTimeout(ctx context.Context) (context.Context, context.CancelFunc) {
+	return context.WithTimeoutCause(ctx, s.cfg.Timeout, noResponseError(s.cfg.Timeout))
+}
+
+// A noResponseError is the cause of a context from [Site.WithTimeout] that has timed out.
+type noResponseError time.Duration
+
+func (e noResponseError) Error() string {
+	return fmt.Sprintf("no response within %v", time.Duration(e))
+}
+func (noResponseError) Unwrap() error { return context.DeadlineExceeded }
 
 // Detached reports whether the site's login broke and is not renewed automatically. See [ErrDetached].
 func (s *Site) Detached() bool {

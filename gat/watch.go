@@ -2,14 +2,13 @@ package gat
 
 import (
 	"context"
-	"fmt"
 	"iter"
 	"slices"
 	"time"
 )
 
-// pollTimeout is the timeout of one poll, including any login.
-const pollTimeout = 2 * time.Minute
+// slowPoll is the duration of a poll after which its watchers get an error. The poll continues until [Site.Timeout].
+const slowPoll = 2 * time.Minute
 
 // poller holds the state of the single poll that covers all watched jobs of a site. It is guarded by
 // Site.mu.
@@ -200,13 +199,25 @@ func (s *Site) pollOnce() {
 	if len(ids) == 0 {
 		return
 	}
-	ctx, cancel := context.WithTimeoutCause(s.life, pollTimeout, fmt.Errorf("no response within %v", pollTimeout))
+
+	ctx, cancel := s.WithTimeout(s.life)
 	defer cancel()
+	slow := time.AfterFunc(slowPoll, func() {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.setPollErrorLocked(s.fill(noResponseError(slowPoll), OpStatus, s.routes[0]))
+	})
 	answers, err := s.queryStatus(ctx, ids)
+	slow.Stop()
 
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.mergeLocked(answers)
+	s.setPollErrorLocked(err)
+}
+
+// setPollErrorLocked passes the error of a poll, which may be nil, to all watchers.
+func (s *Site) setPollErrorLocked(err error) {
 	for _, w := range s.poll.watchers {
 		w.err = err
 		if err != nil {

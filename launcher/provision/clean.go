@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
@@ -20,9 +21,9 @@ import (
 
 // Timeouts for the cleanup of a site.
 const (
-	cleanTimeout  = 10 * time.Minute // limit for the whole cleanup of a site, even if it makes progress
-	cleanSilence  = 10 * time.Second // how long a site may be unresponsive during the cleanup
-	scriptSilence = 20 * time.Second // how long a host may be unresponsive while it runs a cleanup script
+	cleanTimeout  = 10 * time.Minute // limit for the cleanup of all hosts even if it makes progress, unless the site's timeout is longer
+	cleanSilence  = 10 * time.Second // how long a site without a working login may be unresponsive during the cleanup
+	scriptSilence = 20 * time.Second // the same once a cleanup script has started
 	minSilence    = 3 * time.Second  // lower limit of the response timeout, for a site that was already unresponsive
 	leaveTimeout  = 3 * time.Second  // time for hubs and pilots to exit by themselves before they are killed
 )
@@ -119,11 +120,16 @@ func (c *cleaner) run(ctx context.Context, failed bool, drain func(context.Conte
 
 // cleanHosts cleans all hosts, and returns the leftovers that they report. It ignores the deadline of ctx,
 // because removing many files takes long on a busy host. It gives up early only if the hosts stop
-// responding.
+// responding, and either their logins have ended or the user stops waiting.
 func (c *cleaner) cleanHosts(ctx context.Context, silence time.Duration) (left []string, err error) {
 	s := c.site
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanTimeout)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), max(cleanTimeout, s.login.Timeout()))
 	defer cancel()
+
+	slow := time.AfterFunc(slowStep, func() {
+		s.status.note(s.stopWaitingHint("still removing the run's files; waiting up to " + format.FormatDuration(s.login.Timeout())))
+	})
+	defer slow.Stop()
 
 	// Clean the hosts behind the login host first, because its hub may be the only route to them.
 	for _, behind := range []bool{true, false} {
@@ -134,9 +140,21 @@ func (c *cleaner) cleanHosts(ctx context.Context, silence time.Duration) (left [
 
 		hosts := slices.DeleteFunc(s.allHosts(), func(h *siteHost) bool { return (h.Behind != "") != behind })
 		lefts, errs := make([][]string, len(hosts)), make([]error, len(hosts))
+		waitFor := make([]atomic.Bool, len(hosts)) // the host has answered its probe, and its cleanup is in progress
+		watchdog.Extend(s.login.Timeout(), func() bool {
+			for i, h := range hosts {
+				if waitFor[i].Load() && h.Gat.Connected() {
+					return !isClosed(s.owner.hurried)
+				}
+			}
+			return false
+		})
+
 		var wg sync.WaitGroup
 		for i, h := range hosts {
 			wg.Go(func() {
+				waitFor[i].Store(h.Base != "")
+				defer waitFor[i].Store(false)
 				lefts[i], errs[i] = h.clean(ctx)
 				if errs[i] == nil {
 					watchdog.Answered()
@@ -152,6 +170,11 @@ func (c *cleaner) cleanHosts(ctx context.Context, silence time.Duration) (left [
 		err = errors.Join(err, errors.Join(errs...))
 	}
 	return left, err
+}
+
+// stopWaitingHint adds the way to end a slow cleanup to a message.
+func (s *Site) stopWaitingHint(text string) string {
+	return hint.Add(text, fmt.Sprintf("to stop waiting, press Ctrl-C twice, and run zorilla gc %s later", s.cfg.Session))
 }
 
 // endShells removes the jobs that run commands on the head node. If there are any, it closes the site's login, so

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"path"
 	"strings"
-	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
@@ -18,11 +17,8 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/process"
 )
 
-// Limits on reading the standard error of a hub or pilot.
-const (
-	outputTimeout = 5 * time.Second
-	maxOutput     = 4096 // bytes
-)
+// maxOutput is how many bytes are read of the standard error of a hub or pilot.
+const maxOutput = 4096
 
 // An agentProcess is the process of a hub or pilot on a host.
 type agentProcess struct {
@@ -58,7 +54,9 @@ func (h *siteHost) startAgent(ctx context.Context, kind record.Kind, rec boot.Re
 		program = binary.LocalCommand(h.Binary)
 	}
 	err = s.login.retry(ctx, h.Host, fmt.Sprintf("starting a %s on %s", kind, h.Hostname), func() error {
-		ids, err := h.Gat.Submit(ctx, gat.JobSpec{
+		starting, cancel := h.Gat.WithTimeout(ctx)
+		defer cancel()
+		ids, err := h.Gat.Submit(starting, gat.JobSpec{
 			Name:   jobName(s.cfg.Session),
 			Argv:   append(program, "agent", string(s.cfg.Session), "-"),
 			Stdin:  data,
@@ -93,7 +91,7 @@ func (h *siteHost) awaitExit(ctx context.Context, p agentProcess) (gat.JobStatus
 
 // lastOutput returns the error output of a hub or pilot, or a note that the host's disk is full.
 func (h *siteHost) lastOutput(ctx context.Context, p agentProcess) host.AgentOutput {
-	ctx, cancel := context.WithTimeout(ctx, outputTimeout)
+	ctx, cancel := h.Gat.WithTimeout(ctx)
 	defer cancel()
 
 	var b strings.Builder

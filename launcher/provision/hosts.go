@@ -104,7 +104,7 @@ func (hostsKind) newDriver(s *Site) driver { return newHostsDriver(s) }
 // A hostsDriver starts pilots over logins, and replaces those that are lost.
 type hostsDriver struct {
 	*Site
-	noteSlowSetup func()
+	noteSlowJoin  func()
 	loginsNeedHub atomic.Bool // the login to a host behind the login host runs through the hub
 
 	// The site's mutex guards the following fields.
@@ -116,7 +116,7 @@ type hostsDriver struct {
 }
 
 func newHostsDriver(s *Site) *hostsDriver {
-	return &hostsDriver{Site: s, noteSlowSetup: slowSetupNote(s), starts: make(map[uint32]*pilotStart)}
+	return &hostsDriver{Site: s, noteSlowJoin: slowJoinNote(s), starts: make(map[uint32]*pilotStart)}
 }
 
 // deploy logs in, uploads the pilot binary, and starts the hub and the pilots.

@@ -18,22 +18,30 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/host/loginenv"
 )
 
-// joinTimeout is how long a pilot may take from its start until it joins, not counting the site's setup
-// commands.
-const joinTimeout = 60 * time.Second
+// slowJoin is the time from the start of a pilot after which the user is told that it has not joined.
+const slowJoin = 30 * time.Second
 
-// setupTimeout returns the extra time that a site's pilots get to join if the site has setup commands.
-func setupTimeout(site *sites.Site) time.Duration {
+// joinTimeout returns how long a pilot of a site may take from its start until it joins.
+func joinTimeout(site *sites.Site) time.Duration {
 	if len(site.Setup) == 0 {
-		return 0
+		return site.StartTimeout()
 	}
-	return loginenv.SetupTimeout
+	return site.StartTimeout() + loginenv.SetupTimeout
 }
 
-// slowSetupNote returns a function that explains, once, why the site's pilots have not joined yet.
-func slowSetupNote(s *Site) func() {
+// slowJoinNote returns a function that explains, once, why the site's pilots may not have joined yet.
+func slowJoinNote(s *Site) func() {
 	return sync.OnceFunc(func() {
-		s.status.note(fmt.Sprintf("a pilot has not connected after %v; the site's setup commands run first, and may take up to %v", joinTimeout, setupTimeout(s.config)))
+		causes := "a slow host"
+		if s.traits.Scheduler != "" {
+			causes = "a prolog"
+		}
+		if len(s.config.Setup) > 0 {
+			causes += ", the site's setup commands"
+		}
+
+		s.status.note(fmt.Sprintf("a pilot has not connected after %v, possibly because of %s or a firewall; waiting up to %s",
+			slowJoin, causes, format.FormatDuration(joinTimeout(s.config))))
 	})
 }
 
@@ -170,8 +178,8 @@ func (d *hostsDriver) awaited(start *pilotStart) bool {
 func (d *hostsDriver) deadline(start *pilotStart, began time.Time) (time.Time, bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	deadline := began.Add(joinTimeout + setupTimeout(d.config))
-	if quiet := d.lastJoin.Add(joinTimeout); quiet.After(deadline) {
+	deadline := began.Add(joinTimeout(d.config))
+	if quiet := d.lastJoin.Add(time.Minute); quiet.After(deadline) {
 		deadline = quiet
 	}
 	return deadline, d.awaited(start)
@@ -191,7 +199,7 @@ func (d *hostsDriver) watchStart(ctx context.Context, start *pilotStart, p agent
 		}
 	})
 
-	for began, wait := time.Now(), joinTimeout; ; {
+	for began, wait := time.Now(), slowJoin; ; {
 		select {
 		case <-ctx.Done():
 			return
@@ -213,13 +221,10 @@ func (d *hostsDriver) watchStart(ctx context.Context, start *pilotStart, p agent
 		if wait <= 0 {
 			output := h.lastOutput(ctx, p)
 			d.cancelLate(ctx, h, p)
-			d.neverJoined(start, fmt.Sprintf("started but did not connect within %v", joinTimeout+setupTimeout(d.config)), output, 0)
+			d.neverJoined(start, fmt.Sprintf("started but did not connect within %v", joinTimeout(d.config)), output, 0)
 			return
 		}
-
-		if setupTimeout(d.config) > 0 {
-			d.noteSlowSetup()
-		}
+		d.noteSlowJoin()
 	}
 }
 
@@ -229,7 +234,7 @@ func (d *hostsDriver) cancelLate(ctx context.Context, h *siteHost, p agentProces
 	if p.id == "" || broken(h.Host) {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, attachTimeout)
+	ctx, cancel := h.Gat.WithTimeout(ctx)
 	defer cancel()
 	if err := h.Gat.Cancel(ctx, p.id); err != nil {
 		d.log.Info("cannot kill a late pilot", "host", h.Hostname, "error", err)

@@ -15,6 +15,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/gatmem"
+	"github.com/zorilla-grid/zorilla/gat/x/backoff"
 	"github.com/zorilla-grid/zorilla/launcher/provision/host"
 	"github.com/zorilla-grid/zorilla/launcher/provision/internal/hosttest"
 	"github.com/zorilla-grid/zorilla/launcher/record"
@@ -212,6 +213,46 @@ func TestSilentHostIsReportedUnclean(t *testing.T) {
 	})
 }
 
+// The cleanup gives a host with a working login the site's timeout, unless the user stops waiting.
+func TestCleanupWaitsForSlowHost(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		name   string
+		delay  time.Duration // of the cleanup script
+		hurry  bool
+		want   record.SiteState
+		within time.Duration
+	}{
+		{"slow", 9 * time.Minute, false, record.SiteClean, 10 * time.Minute},
+		{"hung", time.Hour, false, record.SiteUnclean, 11 * time.Minute},
+		{"interrupted", time.Hour, true, record.SiteUnclean, time.Minute},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			inWorld(t, func(t *testing.T, w *world) {
+				site, h := w.hostSite("lab")
+				w.start(site)
+				pass(time.Second)
+				h.Fault(gat.OpRun, 1, func(ctx context.Context) error {
+					backoff.Sleep(ctx, c.delay)
+					return ctx.Err()
+				})
+				if c.hurry {
+					time.AfterFunc(30*time.Second, w.p.Hurry)
+				}
+
+				began := time.Now()
+				w.end()
+				if got, took := w.status("lab").State, time.Since(began); got != c.want || took > c.within {
+					t.Errorf("the site is %s after %v, want %s within %v", got, took, c.want, c.within)
+				}
+				if n := len(eventsOf[record.Noted](w)); n != 1 {
+					t.Errorf("%d notes about the wait, want 1", n)
+				}
+			})
+		})
+	}
+}
+
 func TestLostPilotIsReplacedThreeTimes(t *testing.T) {
 	withHubAndWithout(t, func(t *testing.T, w *world, site *sites.Site, _ *hosttest.Host) {
 		w.start(site)
@@ -286,8 +327,12 @@ func TestHangingPilotIsReplaced(t *testing.T) {
 			return ctx.Err() == nil
 		}
 		w.start(site)
-		pass(59 * time.Second)
+		pass(site.Patience() - time.Second)
 		w.want("lab", record.SiteUp, 1)
+		if n := len(eventsOf[record.Noted](w)); n != 1 {
+			t.Errorf("%d notes about the wait, want 1", n)
+		}
+
 		pass(5 * time.Second)
 		w.want("lab", record.SiteUp, 2)
 		pilots := w.started(wire.RolePilot)
@@ -303,11 +348,11 @@ func TestSetupExtendsTheJoinTimeout(t *testing.T) {
 		site, _ := w.hostSite("lab")
 		site.Setup = []string{"module load slow"}
 		w.startPilot = func(ctx context.Context, _ *agent, _ io.Writer) bool {
-			<-time.After(loginenv.SetupTimeout)
+			<-time.After(loginenv.SetupTimeout + 5*time.Minute)
 			return ctx.Err() == nil
 		}
 		w.start(site)
-		pass(loginenv.SetupTimeout + time.Second)
+		pass(loginenv.SetupTimeout + 5*time.Minute + time.Second)
 		w.want("lab", record.SiteUp, 1)
 		if pilots, notes := len(w.started(wire.RolePilot)), len(eventsOf[record.Noted](w)); pilots != 1 || notes != 1 {
 			t.Errorf("%d pilots and %d notes, want one of each", pilots, notes)

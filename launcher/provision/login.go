@@ -10,6 +10,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/x/backoff"
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
+	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/provision/host"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -21,6 +22,9 @@ var redialBackoff = backoff.Policy{First: 500 * time.Millisecond, Max: 10 * time
 // recentLoss is the time after a lost connection to the hub during which a pilot that disappeared is not
 // counted as failed.
 const recentLoss = 3 * time.Minute
+
+// slowStep is the duration of a step on a host after which the user is told about the wait.
+const slowStep = 20 * time.Second
 
 // A login is the connection to a site, together with the times of its first use and its last failure. It
 // is safe for concurrent use.
@@ -35,6 +39,7 @@ type login struct {
 	firstUse  time.Time     // when the first request was sent to a host of the site
 	answered  bool          // at least one host of the site has responded
 	hubLostAt time.Time     // when the connection to the hub was last found broken, by the wall clock
+	notedAt   time.Time     // when the user was last told about a slow step
 	redialed  chan struct{} // closed and replaced when the user has logged in again
 }
 
@@ -131,15 +136,36 @@ func (l *login) reportDetached(err error, since time.Time) {
 	})
 }
 
+// expect tells the user if a step, such as "probing lab", is slow. The caller calls the returned function when the
+// step has ended. A site with many slow hosts gets at most one note a minute.
+func (l *login) expect(step string) (done func()) {
+	timer := time.AfterFunc(slowStep, func() {
+		l.mu.Lock()
+		isDue := time.Since(l.notedAt) >= time.Minute
+		if isDue {
+			l.notedAt = time.Now()
+		}
+		l.mu.Unlock()
+
+		if isDue {
+			l.status.note(fmt.Sprintf("still %s; waiting up to %s for the host", step, format.FormatDuration(l.Timeout())))
+		}
+	})
+	return func() { timer.Stop() }
+}
+
 // retry repeats a step on a host after transient errors, and warns once. While the login is broken
-// it tries until the lease ends, otherwise a few times. It does not repeat a step that timed out
-// at a site that has never answered.
+// it tries until the lease ends, otherwise a few times. It does not repeat a step that has used up
+// the site's timeout.
 func (l *login) retry(ctx context.Context, h *host.Host, step string, do func() error) error {
 	var firstFailure time.Time
 	wait, tries := redialBackoff.First, 0
 	for {
-		redialed := l.nextRedial()
+		redialed, began := l.nextRedial(), time.Now()
+		done := l.expect(step)
 		err := do()
+		done()
+
 		detached := errors.Is(err, gat.ErrDetached)
 		retryable := detached || gat.ClassOf(err) == gat.Transient
 		if err == nil || ctx.Err() != nil || !retryable {
@@ -154,8 +180,7 @@ func (l *login) retry(ctx context.Context, h *host.Host, step string, do func() 
 			firstFailure = time.Now()
 		}
 
-		silent, _ := l.silence()
-		hung := silent && errors.Is(err, context.DeadlineExceeded)
+		hung := !broken(h) && time.Since(began) >= l.Timeout()
 		exhausted := tries > maxRestarts || time.Since(firstFailure) > l.lease
 		if hung || exhausted {
 			return err

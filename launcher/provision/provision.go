@@ -243,7 +243,9 @@ func (s *pendingSite) detect(ctx context.Context, needs sites.Needs) error {
 		return err
 	}
 
+	done := s.login.expect("checking for a scheduler")
 	site, err := s.request.Site.DetectScheduler(ctx, s.login.Site)
+	done()
 	if err != nil {
 		return err
 	}
@@ -364,7 +366,7 @@ func (p *Provisioner) Clean(ctx context.Context, failed bool) {
 	wg.Wait()
 }
 
-// Hurry makes [Provisioner.Clean] stop waiting for slow schedulers. Their jobs remain in the ledger.
+// Hurry makes [Provisioner.Clean] stop waiting for slow schedulers and hosts. Their resources remain in the ledger.
 func (p *Provisioner) Hurry() { p.hurry.Do(func() { close(p.hurried) }) }
 
 // Close closes all logins and waits for the sites' goroutines. The context passed to [New] must have

@@ -74,9 +74,9 @@ func holdTimeout(site *sites.Site) time.Duration {
 // with these parts, which know nothing of the loop: [scheduler], [headNode], [insideLink] and [queueChoice].
 type queueDriver struct {
 	*Site
-	scheduler     *scheduler
-	caches        *nodeCaches
-	noteSlowSetup func()
+	scheduler    *scheduler
+	caches       *nodeCaches
+	noteSlowJoin func()
 
 	calls chan loopCall
 	wake  chan struct{} // makes the loop check for work; has a buffer of one
@@ -87,7 +87,8 @@ type queueDriver struct {
 	choice     *queueChoice // replaced on the loop's goroutine, because pilots may join earlier
 	gpusChosen bool         // the scheduler grants GPUs of the requested model, so pilots need not check
 
-	notedQueues sync.Map // names of the queues whose automatic choice has been reported to the user
+	tryingInside atomic.Bool // a call of [queueDriver.tryInside] is in progress
+	notedQueues  sync.Map    // names of the queues whose automatic choice has been reported to the user
 
 	// The following fields copy state for callers that must not wait for the [queueLoop].
 	growing      atomic.Bool  // more pilots may still join
@@ -98,14 +99,14 @@ type queueDriver struct {
 // newQueueDriver returns a driver and starts its loop, which ends with the provisioner's context.
 func newQueueDriver(s *Site) *queueDriver {
 	d := &queueDriver{
-		Site:          s,
-		scheduler:     newScheduler(s),
-		caches:        &nodeCaches{site: s.config, ledger: s.ledger},
-		noteSlowSetup: slowSetupNote(s),
-		calls:         make(chan loopCall),
-		wake:          make(chan struct{}, 1),
-		head:          noHead(s),
-		choice:        new(queueChoice),
+		Site:         s,
+		scheduler:    newScheduler(s),
+		caches:       &nodeCaches{site: s.config, ledger: s.ledger},
+		noteSlowJoin: slowJoinNote(s),
+		calls:        make(chan loopCall),
+		wake:         make(chan struct{}, 1),
+		head:         noHead(s),
+		choice:       new(queueChoice),
 	}
 	d.status.setMaxCoreHours(d.config.MaxCoreHours)
 	d.wg.Go(newQueueLoop(d).run)

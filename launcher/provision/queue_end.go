@@ -3,19 +3,17 @@ package provision
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/x/backoff"
-	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/launcher/provision/cleanup"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 )
 
-// How long a scheduler may be unresponsive during the cleanup. These timeouts are separate from those for
-// removing files, so that the scheduler cannot use up that time.
+// How long a scheduler may fail during the cleanup, or be unresponsive without a working login. These timeouts are
+// separate from those for removing files, so that the scheduler cannot use up that time.
 const (
 	drainSilence        = 30 * time.Second
 	drainSilenceNoShell = time.Minute // longer, because the middleware itself polls the scheduler
@@ -48,8 +46,8 @@ func (d *queueDriver) drain(ctx context.Context) error {
 	go func() {
 		var err error
 		if len(waiting) > 0 {
-			ctx, cancel := context.WithTimeoutCause(ctx, silence, fmt.Errorf("no response for %v", silence))
-			defer cancel()
+			ctx, watchdog := cleanup.WatchScheduler(ctx, d.login.Site, silence, func() bool { return false })
+			defer watchdog.Stop()
 			err = d.login.Cancel(ctx, waiting...)
 		}
 		cancelled <- err
@@ -106,8 +104,7 @@ func (d *queueDriver) drainSilence() time.Duration {
 // returns when ctx ends.
 func (d *queueDriver) superviseDrain(ctx context.Context, cancel context.CancelCauseFunc) {
 	slow := time.AfterFunc(cleanup.SlowQueue, func() {
-		advice := fmt.Sprintf("to stop waiting, press Ctrl-C twice, and run zorilla gc %s later", d.cfg.Session)
-		d.status.note(hint.Add(cleanup.SlowQueueText(d.login.Site), advice))
+		d.status.note(d.stopWaitingHint(cleanup.SlowQueueText(d.login.Site)))
 	})
 	defer slow.Stop()
 

@@ -27,9 +27,6 @@ const insideSocket = "pilot.sock"
 // scheduler.
 const insideConnectDelay = time.Second
 
-// deliverTimeout limits the transfer of the pilot binary to a node through the scheduler.
-const deliverTimeout = 2 * time.Minute
-
 // reachedInside reports whether a site's configuration makes the launcher connect to pilots by running
 // commands inside their batch jobs.
 func reachedInside(site *sites.Site) bool { return site.NoHub && !site.UsesPublicHub }
@@ -47,8 +44,8 @@ type insideLink struct {
 }
 
 // maintain connects to the pilot on a node of a job, and connects again until the pilot or the session has ended. It
-// returns an error if the pilot cannot be reached at all.
-func (l *insideLink) maintain(ctx context.Context, id gat.JobID, node int) error {
+// returns an error if the pilot cannot be reached at all. The function ended reports whether the job has ended.
+func (l *insideLink) maintain(ctx context.Context, id gat.JobID, node int, ended func() bool) error {
 	wait := redialBackoff.First
 	began, linked := time.Now(), wire.NodeID{} // linked is the pilot's node ID; it is zero until the first connection
 	for ctx.Err() == nil {
@@ -72,11 +69,11 @@ func (l *insideLink) maintain(ctx context.Context, id gat.JobID, node int) error
 		}
 
 		everLinked, gone := !linked.IsZero(), l.isGone(err)
-		isLate := time.Since(began) > joinTimeout+setupTimeout(l.site.config)
+		isLate := time.Since(began) > joinTimeout(l.site.config)
 		switch {
 		case l.site.ending():
 			return nil
-		case errors.Is(err, gat.ErrCannot), !everLinked && (gone || isLate):
+		case errors.Is(err, gat.ErrCannot), !everLinked && (gone || isLate || ended()):
 			return err
 		case everLinked && (gone || errors.Is(err, errNoAgent)):
 			l.site.reportKilled(linked)
@@ -105,7 +102,7 @@ func (l *insideLink) deliver(ctx context.Context, id gat.JobID, node int) error 
 		return nil
 	}
 
-	ctx, cancel := context.WithTimeout(ctx, deliverTimeout)
+	ctx, cancel := l.site.login.WithTimeout(ctx)
 	defer cancel()
 	command := l.command(id, "bring")
 	if l.head.host != nil {
@@ -128,7 +125,7 @@ func (l *insideLink) deliver(ctx context.Context, id gat.JobID, node int) error 
 // attach connects to the pilot on a node of a batch job, through a relay command that the scheduler
 // runs there.
 func (l *insideLink) attach(ctx context.Context, id gat.JobID, node int, closed chan<- error) (transport.Peer, error) {
-	setup, cancel := context.WithTimeout(ctx, attachTimeout)
+	setup, cancel := l.site.login.WithTimeout(ctx)
 	defer cancel()
 
 	start := func(ctx context.Context) (gat.Process, error) {

@@ -13,6 +13,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/gat/x/backoff"
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
+	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/provision/host"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
@@ -47,13 +48,9 @@ func newScheduler(s *Site) *scheduler {
 	}
 }
 
-// describeTimeout limits the query for a scheduler's queues and nodes. A scheduler that does not
-// answer is used anyway.
-const describeTimeout = 20 * time.Second
-
-// describe asks the scheduler about its queues and nodes.
+// describe asks the scheduler about its queues and nodes. A scheduler that refuses to answer is used anyway.
 func (s *scheduler) describe(ctx context.Context) gat.QueueInfo {
-	ctx, cancel := context.WithTimeout(ctx, describeTimeout)
+	ctx, cancel := s.login.WithTimeout(ctx)
 	defer cancel()
 	defer s.expectAnswer()()
 
@@ -63,10 +60,6 @@ func (s *scheduler) describe(ctx context.Context) gat.QueueInfo {
 	}
 	return info
 }
-
-// namesTimeout limits the query for the names, such as queues and accounts, that a scheduler knows.
-// Without an answer nothing is submitted, because the wrong queue or account might be charged.
-const namesTimeout = 2 * time.Minute
 
 // resources returns the resources that each pilot requests. It includes those names from the user's job script, such
 // as its queue and account, that the scheduler knows, and reports them to the user. The result gpusChosen reports that
@@ -86,7 +79,8 @@ func (s *scheduler) resources(ctx context.Context, request *sites.PilotRequest, 
 		return r, false, nil
 	}
 
-	ctx, cancel := context.WithTimeout(ctx, namesTimeout)
+	// Without an answer nothing is submitted, because the wrong queue or account might be charged.
+	ctx, cancel := s.login.WithTimeout(ctx)
 	defer cancel()
 	defer s.expectAnswer()()
 	named, known, err := s.login.AddNames(ctx, r, names)
@@ -152,7 +146,6 @@ func jobTexts(ids []gat.JobID) (texts []string) {
 
 // The timing of queries to the scheduler, and of cancelling batch jobs.
 const (
-	cancelTimeout    = time.Minute
 	cancelRetryDelay = 10 * time.Second // the delay after a failed cancellation
 	slowAnswer       = 10 * time.Second // the user is warned if the scheduler has not answered for this long
 	firstQueryDelay  = 5 * time.Second  // delay before the first query for a job's state; an idle scheduler has started the job by then
@@ -186,7 +179,7 @@ func (s *scheduler) watch(ctx context.Context, ids []gat.JobID, update func(gat.
 // cancel cancels jobs that are no longer wanted. It retries until it succeeds or ctx ends.
 func (s *scheduler) cancel(ctx context.Context, ids []gat.JobID) {
 	for ctx.Err() == nil {
-		cctx, done := context.WithTimeout(ctx, cancelTimeout)
+		cctx, done := s.login.WithTimeout(ctx)
 		err := s.login.Cancel(cctx, ids...)
 		done()
 		if err == nil {
@@ -201,7 +194,7 @@ func (s *scheduler) cancel(ctx context.Context, ids []gat.JobID) {
 // the answer has arrived.
 func (s *scheduler) expectAnswer() (answered func()) {
 	timer := time.AfterFunc(slowAnswer, func() {
-		s.unanswered(fmt.Sprintf("the scheduler has not responded for %v; still waiting", slowAnswer))
+		s.unanswered(fmt.Sprintf("the scheduler has not responded for %v; still waiting, for up to %s", slowAnswer, format.FormatDuration(s.site.StartTimeout())))
 	})
 	return func() { timer.Stop() }
 }

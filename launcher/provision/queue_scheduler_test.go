@@ -4,12 +4,14 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/zorilla-grid/zorilla/launcher/sites"
 )
 
 func TestSchedulerNoticesSlowAnswers(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		s := &scheduler{ending: func() bool { return true }} // no warning is emitted
+		s := &scheduler{site: new(sites.Site), ending: func() bool { return true }} // no warning is emitted
 		answerAfter := func(delay time.Duration) (noticed bool) {
 			answered := s.expectAnswer()
 			<-time.After(delay)

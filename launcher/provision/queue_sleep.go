@@ -104,7 +104,7 @@ func (d *queueDriver) listAfterSleep(ctx context.Context, sleeps int) {
 		}
 
 		d.deps.Polls.Expire()
-		listCtx, cancel := context.WithTimeout(ctx, submitTimeout)
+		listCtx, cancel := d.login.WithTimeout(ctx)
 		listing, err := d.login.Listed(listCtx, ids...)
 		cancel()
 

@@ -116,7 +116,7 @@ func (h *headNode) lastOutput(ctx context.Context) host.AgentOutput {
 		return host.AgentOutput{}
 	}
 
-	ctx, cancel := context.WithTimeout(ctx, outputTimeout)
+	ctx, cancel := h.host.Gat.WithTimeout(ctx)
 	defer cancel()
 	var text bytes.Buffer
 	if err := h.host.Gat.Get(ctx, h.stderrFile(), &text, maxOutput); err != nil {

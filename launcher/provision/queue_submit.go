@@ -14,7 +14,6 @@ import (
 
 // Limits on submissions.
 const (
-	submitTimeout   = 2 * time.Minute
 	submitStopGrace = 3 * time.Second // how long a submission may continue after the session has stopped
 	maxBatchToken   = 64              // number of recent submissions whose join tokens remain valid at the site's hub
 	joinsPerPilot   = 3               // joins that a token allows for each pilot; more than one, because a scheduler may rerun a job
@@ -26,7 +25,7 @@ func (d *queueDriver) submit(ctx context.Context, n int, unconfirmed unconfirmed
 	d.awaitRentedHub(ctx)
 
 	// A submission in progress gets time to finish when the session stops, so that its jobs are known.
-	sctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), submitTimeout)
+	sctx, cancel := d.login.WithTimeout(context.WithoutCancel(ctx))
 	defer cancel()
 	stop := context.AfterFunc(ctx, func() { time.AfterFunc(submitStopGrace, cancel) })
 	defer stop()

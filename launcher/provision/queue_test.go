@@ -241,7 +241,7 @@ func TestSilentSchedulerLeavesTimeForFiles(t *testing.T) {
 		site, q := w.queueSite("das", 1)
 		q.before = func(ctx context.Context, _ gat.Op) error { return gatmem.Hang(ctx) }
 		w.start(site)
-		pass(time.Minute)
+		pass(site.Patience() + time.Minute)
 		if n := len(eventsOf[record.Warned](w)); n != 1 {
 			t.Errorf("%d warnings about the scheduler, want 1", n)
 		}
@@ -269,6 +269,7 @@ func TestCleanupWaitsForTheScheduler(t *testing.T) {
 	}{
 		{name: "fast", want: record.SiteClean, within: s},
 		{name: "slow to answer", answer: 12 * s, want: record.SiteClean, within: 40 * s, wantNotes: 1},
+		{name: "very slow to answer", answer: 180 * s, kill: s, want: record.SiteClean, within: 600 * s, wantNotes: 1},
 		{name: "slow to kill", kill: 80 * s, want: record.SiteClean, within: 90 * s, wantNotes: 1},
 		{name: "never kills", kill: time.Hour, want: record.SiteUnclean, within: 301 * s, wantNotes: 1},
 		{name: "refuses to kill", refuse: true, want: record.SiteUnclean, within: 35 * s, wantNotes: 1},

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/x/backoff"
 	"github.com/zorilla-grid/zorilla/launcher/provision/host"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/pilot/host/loginenv"
@@ -49,64 +50,76 @@ func (d *queueDriver) handleFailed(ctx context.Context, ids []gat.JobID, symptom
 	}
 }
 
-// handleSlow handles running jobs whose pilots have not joined yet, possibly because of their setup commands.
+// handleSlow handles running jobs whose pilots have not joined yet. If no pilot has ever reached the hub, it checks
+// for a firewall.
 func (d *queueDriver) handleSlow(ctx context.Context, ids []gat.JobID, reached bool) {
-	if reached || !d.tryInside(ctx, ids, "! "+loginenv.SetupRuns) {
-		d.noteSlowSetup()
+	d.noteSlowJoin()
+	if !reached && !d.traits.NeedsPublicHub && d.tryingInside.CompareAndSwap(false, true) {
+		defer d.tryingInside.Store(false)
+		d.tryInside(ctx, ids)
 	}
 }
 
 var errNotConnected = errors.New("did not connect to the hub")
 
 // handleLate handles running jobs whose pilots have not joined in time.
-func (d *queueDriver) handleLate(ctx context.Context, ids []gat.JobID, reached bool) {
-	if reached || !d.tryInside(ctx, ids, "exit 0") {
-		d.handleFailed(ctx, ids, func(id gat.JobID) error {
-			return fmt.Errorf("job %s is running, but its pilot %w (%s) within %v", id, errNotConnected, d.head.hubText(), joinTimeout+setupTimeout(d.config))
-		})
-	}
-}
-
-// tryInside handles the case that no pilot has ever reached the hub, which suggests a firewall. It runs
-// script inside the first of the batch jobs. If that succeeds, the launcher from then on connects to
-// pilots by running commands inside their jobs.
-func (d *queueDriver) tryInside(ctx context.Context, ids []gat.JobID, script string) (switched bool) {
-	if d.traits.NeedsPublicHub {
-		return false
-	}
-
-	ctx, cancel := context.WithTimeout(ctx, attachTimeout)
-	defer cancel()
-	if err := d.link.run(ctx, ids[0], 0, gat.Command{Argv: []string{"/bin/sh", "-c", script}}, nil); err != nil {
-		d.log.Info("cannot run commands inside a job", "error", err)
-		return false
-	}
-
-	d.call(func(l *queueLoop) {
-		switched = !l.reached
-		if switched {
-			l.switchToInside(ids)
-		}
+func (d *queueDriver) handleLate(ctx context.Context, ids []gat.JobID) {
+	d.handleFailed(ctx, ids, func(id gat.JobID) error {
+		return fmt.Errorf("job %s is running, but its pilot %w (%s) within %v", id, errNotConnected, d.head.hubText(), joinTimeout(d.config))
 	})
-	return switched
 }
 
-// switchToInside makes the launcher connect to pilots by running commands inside their batch jobs. Jobs
-// that are already running cannot be reached that way, so they are cancelled and do not count as failures.
-func (l *queueLoop) switchToInside(running []gat.JobID) {
-	if !l.inside {
-		l.d.status.warnWithCode(record.WarnHubUnreachable, "the compute nodes cannot reach the head node, so pilots are resubmitted and reached through the scheduler; "+noHubWarning)
+// insideGrace is how long a pilot has to reach the hub after its node is known to be ready.
+const insideGrace = 20 * time.Second
+
+// tryInside finds out whether a firewall keeps the pilot of the first job from the hub. If so, the launcher from then on
+// connects to pilots by running commands inside their jobs.
+//
+// The job's node is ready when the pilot or its start script runs there, so the prolog is over, and no setup commands
+// run. That may have become true only just now, so the pilot gets insideGrace from then on.
+func (d *queueDriver) tryInside(ctx context.Context, ids []gat.JobID) {
+	script := fmt.Sprintf(`cat /proc/[0-9]*/cmdline 2>/dev/null | tr '\0' ' ' | grep -q ' agen[t] %s ' && ! %s`, d.cfg.Session, loginenv.SetupRuns)
+	isReady := func() bool {
+		ctx, cancel := d.login.WithTimeout(ctx)
+		defer cancel()
+		err := d.link.run(ctx, ids[0], 0, gat.Command{Argv: []string{"/bin/sh", "-c", script}}, nil)
+		if err != nil {
+			d.log.Info("the node of a job is not ready, or cannot run commands inside the job", "error", err)
+		}
+		return err == nil
 	}
+	if !isReady() || !backoff.Sleep(ctx, insideGrace) {
+		return
+	}
+
+	reached := false
+	d.call(func(l *queueLoop) { reached = l.reached })
+	if !reached && isReady() { // the setup commands may have begun meanwhile
+		d.call((*queueLoop).switchToInside)
+	}
+}
+
+// switchToInside makes the launcher connect to pilots by running commands inside their batch jobs, unless a pilot has
+// reached the hub. The existing jobs cannot be reached that way, so they are cancelled and do not count as failures.
+func (l *queueLoop) switchToInside() {
+	if l.reached || l.inside {
+		return
+	}
+
+	l.d.status.warnWithCode(record.WarnHubUnreachable, "the compute nodes cannot reach the head node, so pilots are resubmitted and reached through the scheduler; "+noHubWarning)
 	l.inside = true
-	l.queue.Drop(running)
+	l.queue.Outdate()
 	l.queue.SetJoin(insideConnectDelay)
-	l.unwanted = append(l.unwanted, running...)
 }
 
 // connectInside maintains a connection through the scheduler to the pilot on a node of a job. If it never connects, it
 // reports the job as failed.
 func (d *queueDriver) connectInside(ctx context.Context, id gat.JobID, node int) {
-	err := d.link.maintain(ctx, id, node)
+	ended := func() (ended bool) {
+		d.call(func(l *queueLoop) { ended = l.queue.Status(id).State.Final() || l.queue.Dropped(id) })
+		return ended
+	}
+	err := d.link.maintain(ctx, id, node, ended)
 	if err == nil {
 		return
 	}

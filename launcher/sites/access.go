@@ -43,8 +43,9 @@ func (a Access) Config() gat.SiteConfig {
 // "zorilla gc" all log in with this configuration.
 //
 // The ledger has only the name and the URLs for gc. A key that changes the login must therefore become an option of the
-// URLs, as the key "profile" of a cloud does.
+// URLs, as the key "profile" of a cloud does. The timeout is an exception: gc uses the default.
 func (s *Site) LoginConfig(shared gat.SiteConfig) gat.SiteConfig {
 	shared.Name, shared.URLs = s.Name, s.URLs
+	shared.Timeout = s.StartTimeout()
 	return shared
 }

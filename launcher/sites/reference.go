@@ -242,7 +242,7 @@ var keys = []Key{
 		Example: "30m",
 		Default: "10m",
 		For:     forAll,
-		Doc:     "How long Zorilla waits for a silent pilot before it starts that pilot's work again elsewhere, and for a slow login, hub or pilot to start. The time for which the scheduler suspends a job does not count. The minimum is 10s.",
+		Doc:     "How long Zorilla waits for a silent pilot before it starts that pilot's work again elsewhere, and for a slow login, hub or pilot to start. The time for which the scheduler suspends a job does not count. The minimum is 10s, but a command or a start always gets one minute.",
 		read:    func(f *siteField, s *Site) { s.NodeTimeout = f.time(10 * time.Second) },
 	},
 	{

@@ -139,6 +139,10 @@ type Site struct {
 // Patience returns how long the launcher waits for a node of the site that is silent or slow to start.
 func (s *Site) Patience() time.Duration { return cmp.Or(s.NodeTimeout, liveness.DefaultTimeout) }
 
+// StartTimeout returns how long a command at the site, or the start of a pilot, may take. It is [Site.Patience], but at
+// least a minute, so that a site whose silent nodes are replaced quickly can still start under load.
+func (s *Site) StartTimeout() time.Duration { return max(s.Patience(), time.Minute) }
+
 // DefaultQueueTimeout is the default for [Site.QueueTimeout].
 const DefaultQueueTimeout = 10 * time.Minute
 

@@ -9,14 +9,15 @@ import (
 	"strings"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/overlay/liveness"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/host/system"
 )
 
 // Limits of one scheduler command.
 const (
-	scriptTimeout   = 30 * time.Second
-	maxScriptOutput = 256 << 10 // bytes
+	scriptTimeout   = liveness.DefaultTimeout // long, because a submission that is interrupted may leave unknown jobs
+	maxScriptOutput = 256 << 10               // bytes
 )
 
 var errTooMuchOutput = errors.New("the scheduler command printed too much output")

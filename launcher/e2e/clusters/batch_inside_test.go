@@ -14,6 +14,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
+	"github.com/zorilla-grid/zorilla/overlay/liveness"
 	"github.com/zorilla-grid/zorilla/pilot/host/loginenv"
 )
 
@@ -56,17 +57,17 @@ func TestPilotsConnectThroughScheduler(t *testing.T) {
 // A pilot that has not joined after a minute may be behind a firewall, or may still be running its setup
 // lines. The run must report the right cause.
 func TestSilentPilotBehindFirewall(t *testing.T) {
-	silentPilot(t, testbed.Spec{Name: "aster", System: testbed.Slurm, Nodes: 2, Firewalled: true}, "true", 1, 0)
+	silentPilot(t, testbed.Spec{Name: "aster", System: testbed.Slurm, Nodes: 2, Firewalled: true}, "true", 1)
 }
 
 func TestSilentPilotWithSlowSetup(t *testing.T) {
 	long.Require(t)
-	silentPilot(t, testbed.Spec{Name: "lotus", System: testbed.Slurm, Nodes: 2}, "sleep 75", 0, 1)
+	silentPilot(t, testbed.Spec{Name: "lotus", System: testbed.Slurm, Nodes: 2}, "sleep 75", 0)
 }
 
 // silentPilot runs a job whose pilots do not join for a minute. It checks how often the run blames the
-// network, and how often it blames the setup lines.
-func silentPilot(t *testing.T, spec testbed.Spec, setup string, wantNetwork, wantSetup int) {
+// network, and that it tells the user how long it waits.
+func silentPilot(t *testing.T, spec testbed.Spec, setup string, wantNetwork int) {
 	c, b := e2e.Cluster(t, spec)
 	x := b.Start(workload.Job{App: b.Script("hostname\n"), Workers: 2}, e2e.SiteOf(c, fmt.Sprintf("setup = [%q]", setup)), e2e.PollOften)
 	e2e.WantOK(t, x.End(3*time.Minute))
@@ -75,10 +76,29 @@ func silentPilot(t *testing.T, spec testbed.Spec, setup string, wantNetwork, wan
 	}
 	got := x.Count(func(e record.Event) bool {
 		n, ok := e.Data.(record.Noted)
-		return ok && strings.Contains(format.WithHints(n.Text, n.Hints), "setup") && slices.Contains(e2e.Numbers(format.WithHints(n.Text, n.Hints)), int(loginenv.SetupTimeout.Minutes()))
+		return ok && strings.Contains(format.WithHints(n.Text, n.Hints), "setup") && slices.Contains(e2e.Numbers(format.WithHints(n.Text, n.Hints)), int((liveness.DefaultTimeout+loginenv.SetupTimeout).Minutes()))
 	})
-	if got != wantSetup {
-		t.Errorf("got %d notes about the timeout of the setup lines, want %d", got, wantSetup)
+	if got != 1 {
+		t.Errorf("got %d notes about the timeout of the setup lines, want 1", got)
+	}
+	c.NoLeftovers(t)
+}
+
+// A job in its prolog is listed as running. It must be neither cancelled nor taken for one behind a firewall.
+func TestSilentPilotInProlog(t *testing.T) {
+	long.Require(t)
+	c, b := e2e.Cluster(t, testbed.Spec{Name: "tansy", System: testbed.Slurm, Nodes: 1})
+	const prolog = "/etc/slurm/slow.sh"
+	if err := c.Nodes[0].WriteFile(prolog, []byte("#!/bin/sh\nexec /bin/sleep 90\n"), 0o755); err != nil {
+		t.Fatal(err)
+	}
+	c.Configure(t, "Prolog="+prolog)
+
+	x := b.Start(workload.Job{App: b.Script("hostname\n"), Workers: 1}, e2e.SiteOf(c, ""), e2e.PollOften)
+	r := x.End(4 * time.Minute)
+	e2e.WantOK(t, r)
+	if got := e2e.Receipt(t, r).Sites[0].Jobs; got != 1 {
+		t.Errorf("got %d batch jobs, want 1", got)
 	}
 	c.NoLeftovers(t)
 }

@@ -141,7 +141,7 @@ func (s *cachingSite) remove(ctx context.Context, o Options) error {
 
 // removeFromHost removes a cache on a host that accepts a login.
 func (s *cachingSite) removeFromHost(ctx context.Context, site *gat.Site, m record.Resource) (err error) {
-	ctx, cancel := whileResponsive(ctx)
+	ctx, cancel := whileResponsive(ctx, site)
 	defer cancel()
 	if m.Host != "" {
 		if site, err = innerHost(ctx, site, m.Host); err != nil {

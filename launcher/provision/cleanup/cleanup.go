@@ -30,7 +30,7 @@ import (
 
 // Limits of the cleanup.
 const (
-	timeout           = time.Minute      // how long a host or a scheduler may be unresponsive
+	timeout           = time.Minute      // how long a host or a scheduler without a working login may be unresponsive
 	removalTimeout    = time.Hour        // limit for a removal of files, even if it makes progress
 	nodeJobWalltime   = 5 * time.Minute  // time limit of a job that removes the cache of a compute node
 	nodeJobTimeout    = 90 * time.Second // how long to wait for such jobs
@@ -383,6 +383,13 @@ func cleanFiles(ctx context.Context, r *rescue, site *gat.Site, h *host.Host, p 
 		h.Name, h.Gat = inner.Name(), inner
 	}
 
+	slow := time.AfterFunc(timeout, func() {
+		if r.Notify != nil {
+			r.Notify(fmt.Sprintf("site %s: still cleaning up; waiting up to %s for each answer", h.Name, format.FormatDuration(h.Gat.Timeout())))
+		}
+	})
+	defer slow.Stop()
+
 	dirs := dirsOf(made, p.local)
 	if err := r.removeParked(ctx, h, made); err != nil {
 		return err
@@ -391,7 +398,7 @@ func cleanFiles(ctx context.Context, r *rescue, site *gat.Site, h *host.Host, p 
 		return err
 	}
 
-	ctx, cancel := whileResponsive(ctx)
+	ctx, cancel := whileResponsive(ctx, h.Gat)
 	defer cancel()
 	var jobs []gat.JobID
 	for _, m := range made {
@@ -429,9 +436,10 @@ func cleanFiles(ctx context.Context, r *rescue, site *gat.Site, h *host.Host, p 
 
 // whileResponsive returns a context for the removal of files, which can take long on a network file system. It ends
 // when the host's scripts have stopped reporting progress, and at the latest after removalTimeout.
-func whileResponsive(ctx context.Context) (context.Context, context.CancelFunc) {
+func whileResponsive(ctx context.Context, login *gat.Site) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithTimeout(ctx, removalTimeout)
 	ctx, watchdog := host.WithWatchdog(ctx, timeout, timeout)
+	watchdog.Extend(login.Timeout(), login.Connected)
 	return ctx, func() {
 		watchdog.Stop()
 		cancel()

@@ -46,7 +46,7 @@ func filesOf(h *host.Host, local bool) hostFiles {
 type remoteFiles struct{ host *host.Host }
 
 func (f remoteFiles) subdirs(ctx context.Context, dir, prefix string) ([]string, error) {
-	ctx, cancel := context.WithTimeout(ctx, timeout)
+	ctx, cancel := f.host.Gat.WithTimeout(ctx)
 	defer cancel()
 	const script = `cd "$1" 2>/dev/null || exit 0; for f in "$2"*; do [ -d "$f" ] && echo "$f"; done; exit 0`
 	text, err := f.host.Script(ctx, script, nil, dir, prefix)
@@ -61,6 +61,7 @@ func (f remoteFiles) archive(ctx context.Context, dir string, names []string, re
 
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
+	timeout := f.host.Gat.Timeout()
 	stalled := time.AfterFunc(timeout, func() { cancel(fmt.Errorf("the host sent no data for %v", timeout)) })
 	defer stalled.Stop()
 
@@ -73,7 +74,7 @@ func (f remoteFiles) archive(ctx context.Context, dir string, names []string, re
 	p.Stdin().Close()
 	go io.Copy(io.Discard, p.Stderr()) //nolint:errcheck // it ends with the process
 
-	archive := watchedReader{p.Stdout(), stalled}
+	archive := watchedReader{p.Stdout(), stalled, timeout}
 	if err := read(archive); err != nil {
 		return cmp.Or(context.Cause(ctx), err)
 	}
@@ -87,7 +88,7 @@ func (f remoteFiles) archive(ctx context.Context, dir string, names []string, re
 }
 
 func (f remoteFiles) remove(ctx context.Context, dir string, parents int) error {
-	ctx, cancel := whileResponsive(ctx)
+	ctx, cancel := whileResponsive(ctx, f.host.Gat)
 	defer cancel()
 	script := `gat_tell=yes; gat_remove "$1" >&2; d=$1; ` + strings.Repeat(`d=${d%/*}; rmdir "$d" 2>/dev/null; `, parents) + `[ ! -e "$1" ]`
 	_, err := f.host.Script(ctx, gat.RemoveScript+script, nil, dir)
@@ -97,12 +98,13 @@ func (f remoteFiles) remove(ctx context.Context, dir string, parents int) error 
 // A watchedReader resets a timer after each read.
 type watchedReader struct {
 	io.Reader
-	timer *time.Timer
+	timer   *time.Timer
+	timeout time.Duration
 }
 
 func (r watchedReader) Read(p []byte) (int, error) {
 	n, err := r.Reader.Read(p)
-	r.timer.Reset(timeout)
+	r.timer.Reset(r.timeout)
 	return n, err
 }
 

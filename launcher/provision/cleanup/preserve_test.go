@@ -144,15 +144,17 @@ func TestResultsRemainAfterFailedFetch(t *testing.T) {
 	}
 }
 
-// A removal from a slow file system may take many minutes, as long as it reports progress.
+// A removal from a slow file system may take many minutes, as long as it reports progress within the site's timeout.
 func TestSlowRemoval(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
 		progress      string
+		minutes       int
 		removed, left int
 	}{
-		"with progress": {"\n", 1, 0},
-		"silent":        {"", 0, 1},
+		"with progress":  {"\n", 20, 1, 0},
+		"briefly silent": {"", 5, 1, 0},
+		"silent":         {"", 20, 0, 1},
 	} {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, func(t *testing.T, r *deadRun) {
@@ -160,7 +162,7 @@ func TestSlowRemoval(t *testing.T) {
 					if p.Args[2] != host.CleanScript {
 						return 0
 					}
-					for range 20 {
+					for range 2 * c.minutes {
 						select {
 						case <-time.After(30 * time.Second):
 							fmt.Fprint(p.Stderr, c.progress)

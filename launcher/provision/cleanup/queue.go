@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat"
@@ -34,7 +35,7 @@ func SlowQueueText(site *gat.Site) string {
 
 // CancelOptions configure [CancelQueued].
 type CancelOptions struct {
-	// Silence is how long the scheduler may fail or not respond.
+	// Silence is how long the scheduler may fail or not respond; see [WatchScheduler].
 	Silence time.Duration
 
 	// Exiting, if not nil, reports whether a job is about to exit by itself. Such jobs are not cancelled
@@ -47,9 +48,20 @@ type CancelOptions struct {
 	Reused func(gat.JobID)
 }
 
+// WatchScheduler returns a context for a scheduler's commands, which ends after silence without an answer. A slow
+// command gets the site's timeout instead, unless the login has ended or failing reports true. That excludes middleware
+// without a shell, whose logins do not detect a dead connection.
+func WatchScheduler(ctx context.Context, site *gat.Site, silence time.Duration, failing func() bool) (context.Context, *host.Watchdog) {
+	ctx, watchdog := host.WithWatchdog(ctx, silence, silence)
+	if !site.Kind().NoShell {
+		watchdog.Extend(site.Timeout(), func() bool { return site.Connected() && !failing() })
+	}
+	return ctx, watchdog
+}
+
 // CancelQueued cancels the batch jobs among the recorded resources in made, and repeats that until the
-// queue has none of them. It gives up when ctx ends, after [QueueTimeout], or when the scheduler has
-// been silent for too long.
+// queue has none of them. It gives up when ctx ends, [QueueTimeout] after the first cancellation, or when the
+// scheduler has been silent for too long.
 func CancelQueued(ctx context.Context, site *gat.Site, polls *record.PollStore, made []record.Resource, o CancelOptions) error {
 	var ids []gat.JobID
 	var names []string
@@ -68,12 +80,11 @@ func CancelQueued(ctx context.Context, site *gat.Site, polls *record.PollStore, 
 		return nil
 	}
 
-	ctx, cancel := context.WithTimeoutCause(ctx, QueueTimeout, fmt.Errorf("the jobs did not end within %s", format.FormatDuration(QueueTimeout)))
-	defer cancel()
-	ctx, watchdog := host.WithWatchdog(ctx, o.Silence, o.Silence)
+	var failing atomic.Bool // the previous round has failed
+	ctx, watchdog := WatchScheduler(ctx, site, o.Silence, failing.Load)
 	defer watchdog.Stop()
 
-	failing := false // the previous round has failed
+	var deadline time.Time // zero until the first round has ended
 	for wait := queuePollBackoff.First; ; wait = queuePollBackoff.Next(wait) {
 		polls.Refresh()
 		live, renamed, err := inQueue(ctx, site, ids, names)
@@ -89,7 +100,7 @@ func CancelQueued(ctx context.Context, site *gat.Site, polls *record.PollStore, 
 		if err == nil && len(live) == 0 {
 			return nil
 		}
-		if err == nil && !failing { // a scheduler that lists jobs but cannot cancel them makes no progress
+		if err == nil && !failing.Load() { // a scheduler that lists jobs but cannot cancel them makes no progress
 			watchdog.Answered()
 		}
 
@@ -104,12 +115,15 @@ func CancelQueued(ctx context.Context, site *gat.Site, polls *record.PollStore, 
 			err = site.Cancel(ctx, left...)
 		}
 
-		failing = err != nil
-		if !failing {
+		failing.Store(err != nil)
+		if err == nil {
 			watchdog.Answered()
 		}
 
-		if backoff.Sleep(ctx, wait) {
+		if deadline.IsZero() {
+			deadline = time.Now().Add(QueueTimeout)
+		}
+		if time.Until(deadline) > wait && backoff.Sleep(ctx, wait) {
 			continue
 		}
 		if err != nil {

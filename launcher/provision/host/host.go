@@ -45,12 +45,11 @@ guard() {
 }
 guard_text=` + shellquote.Word(gat.RemoveScript+guardText) + "\n"
 
-// Limits for scripts that run on a host.
+// Limits for scripts that run on a host, apart from [gat.Site.Timeout].
 const (
-	probeTimeout    = 30 * time.Second
-	uploadTimeout   = 10 * time.Minute
-	downloadTimeout = 2 * time.Minute
-	maxAnswer       = 64 << 10 // maximum number of bytes read from each output stream of a script
+	uploadTimeout   = 10 * time.Minute // used if it is longer than the site's timeout
+	downloadTimeout = 2 * time.Minute  // the pilot is uploaded after that
+	maxAnswer       = 64 << 10         // maximum number of bytes read from each output stream of a script
 )
 
 // A Host is a machine of a site that the launcher can log in to. A site has one login host, and may have
@@ -134,7 +133,7 @@ func firstLine(b []byte) string {
 
 // Has reports whether a file exists on the host. It returns false if the check fails.
 func (h *Host) Has(ctx context.Context, file string) bool {
-	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	ctx, cancel := h.Gat.WithTimeout(ctx)
 	defer cancel()
 	_, err := h.Script(ctx, `[ -e "$1" ]`, nil, file)
 	return err == nil

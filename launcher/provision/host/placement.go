@@ -33,7 +33,7 @@ func (in *Installer) CanPlace(ctx context.Context, h *Host) error {
 		return nil
 	}
 
-	ctx, cancel := context.WithTimeout(ctx, pathsTimeout)
+	ctx, cancel := h.Gat.WithTimeout(ctx)
 	defer cancel()
 	out, err := h.Script(ctx, placementScript, nil, p.Path)
 	if err != nil {

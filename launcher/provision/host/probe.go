@@ -63,7 +63,7 @@ func (h *Host) Inspect(ctx context.Context) (Facts, error) {
 
 // runProbe runs [ProbeScript] with the given arguments.
 func (h *Host) runProbe(ctx context.Context, args ...string) (Facts, error) {
-	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	ctx, cancel := h.Gat.WithTimeout(ctx)
 	defer cancel()
 	out, err := h.Script(ctx, ProbeScript, nil, args...)
 	if err != nil {

@@ -2,13 +2,9 @@ package host
 
 import (
 	"context"
-	"time"
 
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 )
-
-// pathsTimeout limits the check for paths, because a file server may hang.
-const pathsTimeout = 30 * time.Second
 
 // SurveyedPaths returns the paths to check on the hosts of the sites. It returns nil if there is only one
 // host, because there is no choice to make.
@@ -34,7 +30,7 @@ func (in *Installer) HasPaths(ctx context.Context, h *Host) error {
 		return nil
 	}
 
-	checkCtx, cancel := context.WithTimeout(ctx, pathsTimeout)
+	checkCtx, cancel := h.Gat.WithTimeout(ctx)
 	defer cancel()
 	digits, err := h.Script(checkCtx, SurveyScript, nil, paths...)
 	if err != nil {

@@ -51,7 +51,7 @@ func (i installation) upload(ctx context.Context, compress bool, sent func(int))
 		data, size, mode = bytes.NewReader(packed), int64(len(packed)), "gzip"
 	}
 
-	ctx, cancel := context.WithTimeout(ctx, uploadTimeout)
+	ctx, cancel := context.WithTimeout(ctx, max(uploadTimeout, i.host.Gat.Timeout()))
 	defer cancel()
 	step := progress.Start(ctx, "uploading the pilot to "+i.host.Name, size)
 	defer step.End()
@@ -95,7 +95,7 @@ const EquippedScript = `[ -d "$1" ] && [ -x "$2" ] && echo there; echo end`
 
 // Equipped reports whether the session's directory and the pilot binary still exist.
 func (h *Host) Equipped(ctx context.Context, session wire.SessionID) (bool, error) {
-	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	ctx, cancel := h.Gat.WithTimeout(ctx)
 	defer cancel()
 	out, err := h.Script(ctx, EquippedScript, nil, h.SessionDir(session), h.Binary)
 	if err != nil {

@@ -22,8 +22,8 @@ type Actions struct {
 	// job is reported once. The caller calls [Queue.Fail] if it cannot recover the job.
 	Late, Ended []gat.JobID
 
-	// Slow lists running jobs whose pilots have not connected within [Limits.Join], but still have the
-	// extra time of [Limits.Setup]. Each is reported again after every [Limits.Join].
+	// Slow lists running jobs whose pilots have not connected within [Limits.Slow], but are not late yet. Each is
+	// reported again at that interval.
 	Slow []gat.JobID
 
 	// Losses lists the jobs that have ended after losing pilots. Each job is reported once.
@@ -76,13 +76,13 @@ func (q *Queue) Next(now time.Time) (d Actions) {
 		case j.state == gat.Held && due(j.since.Add(q.lim.Hold)):
 			err := fmt.Errorf("the scheduler held job %s for %v: %s", j.id, q.lim.Hold, orUnknown(j.reason))
 			q.close(hint.Errorf(err, "correct the request, which zorilla plan shows, or wait longer with --set queue_timeout=DURATION"))
-		case running && due(j.since.Add(q.lim.Join+q.lim.Setup)):
+		case running && due(j.since.Add(q.lim.Join)):
 			j.late = true
 			d.Late = append(d.Late, j.id)
-		case running && due(j.since.Add(q.lim.Join)) && due(j.slow.Add(q.lim.Join)):
+		case running && q.lim.Slow > 0 && due(j.since.Add(q.lim.Slow)) && due(j.slow.Add(q.lim.Slow)):
 			j.slow = now
 			d.Slow = append(d.Slow, j.id)
-			due(now.Add(q.lim.Join))
+			due(now.Add(q.lim.Slow))
 		case j.state.Final() && due(j.since.Add(q.grace(j))):
 			j.late = true
 			d.Ended = append(d.Ended, j.id)
@@ -128,7 +128,7 @@ func orUnknown(reason string) string {
 // job that merely vanished gets longer, because the scheduler may have lost its state.
 func (q *Queue) grace(j *job) time.Duration {
 	if j.gone {
-		return max(endGrace, q.lim.Join)
+		return max(endGrace, min(goneGrace, q.lim.Join))
 	}
 	return endGrace
 }

@@ -23,6 +23,7 @@ const (
 // Delays and thresholds of the queue's decisions.
 const (
 	endGrace     = 3 * time.Second  // time for a pilot to connect after its job is reported as ended
+	goneGrace    = time.Minute      // the same for a job that has vanished, unless Limits.Join is shorter
 	settle       = 2 * time.Second  // minimum time for which the application must have all its workers before queued jobs are cancelled
 	surplusGrace = 10 * time.Second // see [Queue.LimitWaiting]
 	minPilotLife = time.Minute      // a pilot that reaches its wall time sooner than this counts as lost
@@ -37,7 +38,7 @@ type Limits struct {
 	Lost   int           // maximum number of lost pilots that are replaced
 	Hold   time.Duration // how long the scheduler may hold a job or reject submissions before the site is given up
 	Join   time.Duration // timeout from the start of a job until its pilot connects
-	Setup  time.Duration // time added to Join for the site's setup commands
+	Slow   time.Duration // see [Actions].Slow; 0 means that no job is reported as slow
 	Settle time.Duration // time without demand before queued jobs are cancelled; at least 2 s
 
 	Cores    int           // cores that each pilot is charged for; 0 means the cores it offers
@@ -422,8 +423,8 @@ func (q *Queue) Resize(pilots, cores int) {
 	q.lim.Pilots, q.lim.Cores = pilots, cores
 }
 
-// SetJoin sets the timeout from the start of a job until its pilot connects, including the setup commands.
-func (q *Queue) SetJoin(d time.Duration) { q.lim.Join, q.lim.Setup = d, 0 }
+// SetJoin sets the timeout from the start of a job until its pilot connects.
+func (q *Queue) SetJoin(d time.Duration) { q.lim.Join = d }
 
 // GiveUp stops all submissions and cancels the queued jobs. Only the first error is retained.
 func (q *Queue) GiveUp(err error) { q.close(err) }

@@ -177,9 +177,9 @@ func TestJoin(t *testing.T) {
 	x.pass(2 * time.Second).submit(1)
 }
 
-// With setup commands, a job is reported as slow every minute, and as late after the setup timeout.
-func TestJoinAfterSetup(t *testing.T) {
-	x := begin(t, queue.Limits{Pilots: 2, Lost: 9, Setup: 2 * time.Minute})
+// A job is reported as slow at regular intervals, until it is late.
+func TestSlowJoin(t *testing.T) {
+	x := begin(t, queue.Limits{Pilots: 2, Lost: 9, Slow: time.Minute, Join: 3 * time.Minute})
 	ids := x.submit(2)
 	x.setStatus(gat.Running, "", ids...)
 	x.pass(59 * time.Second).want(queue.Actions{})
