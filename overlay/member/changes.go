@@ -117,11 +117,12 @@ func (ps *peers) receive(now time.Duration, from wire.NodeID, up []wire.Peer, do
 		if !ps.mayReportDeparture(from, id) {
 			continue
 		}
-		if i >= len(why) && ps.servedByOtherHub(id, from) {
+		hasReason := i < len(why) && !why[i].IsZero()
+		if !hasReason && ps.servedByOtherHub(id, from) {
 			continue
 		}
 		reason := wire.Reason{Code: wire.ReasonReportedGone}
-		if i < len(why) && !why[i].IsZero() {
+		if hasReason {
 			reason = why[i]
 		}
 		if gone[reason] == nil {

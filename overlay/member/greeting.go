@@ -52,7 +52,7 @@ func (n *Node) receiveGreeting(now time.Duration, l *Link, m wire.Message) bool 
 		}
 		n.Heartbeats.hubAlive(now, l, m.Quiet)
 		if fromRelay {
-			n.peers.receive(now, id, m.Peers, m.Down, nil)
+			n.peers.receive(now, id, m.Peers, m.Down, m.Why)
 		}
 		// If the sender is a guest or a pilot that was replaced, report the message as fully handled, so that the caller
 		// ignores the adverts in it.
@@ -93,6 +93,7 @@ func (n *Node) welcome(now time.Duration, l *Link) {
 	list := n.peers.reachableFor(l)
 	if list != nil {
 		m.Down = n.peers.departed.latest(maxDown)
+		m.Why = n.peers.goodbyes.reasonsOf(m.Down)
 	}
 
 	k := min(len(list), wire.MaxPeers)

@@ -19,6 +19,7 @@ type peers struct {
 
 	known     map[wire.NodeID]*peer // the known members of the session, by ID; nil on pilots
 	departed  recentSet             // nodes that are gone
+	goodbyes  goodbyes              // empty except on hubs
 	changes   []change
 	changesAt time.Duration // when to report the queued arrivals and departures of peers; 0 if there are none
 	lostAt    time.Duration // when to check for unreachable peers whose time to reconnect has run out; 0 if there are none
@@ -198,6 +199,11 @@ func (ps *peers) remove(now time.Duration, ids []wire.NodeID, from wire.NodeID, 
 		if known != nil {
 			delete(ps.known, id)
 			event.Peers = append(event.Peers, *known.Peer)
+		}
+
+		// A goodbye confirms the cleanup, so it must not reach a launcher that has missed the report of leftovers.
+		if ps.Config.Role == wire.RoleHub && known != nil && !known.reportedRemains && reason.IsGoodbye() {
+			ps.goodbyes.add(id, reason)
 		}
 
 		if known != nil && known.Role != wire.RolePilot {

@@ -54,3 +54,32 @@ func (r *recentSet) latest(k int) []wire.NodeID {
 	slices.Reverse(ids)
 	return ids
 }
+
+// goodbyes holds the reasons of the last maxDown nodes that announced their departure, the newest last. A hub repeats
+// them to a launcher that was away.
+type goodbyes []goodbye
+
+type goodbye struct {
+	id     wire.NodeID
+	reason wire.Reason
+}
+
+func (g *goodbyes) add(id wire.NodeID, reason wire.Reason) {
+	*g = append(*g, goodbye{id, reason.Clip(wire.MaxListedReason)})
+	*g = (*g)[max(0, len(*g)-maxDown):]
+}
+
+// reasonsOf returns a reason for each node, which is zero unless the node has said goodbye. It returns nil if none has.
+func (g goodbyes) reasonsOf(ids []wire.NodeID) (reasons []wire.Reason) {
+	for _, x := range g {
+		i := slices.Index(ids, x.id)
+		if i < 0 {
+			continue
+		}
+		if reasons == nil {
+			reasons = make([]wire.Reason, len(ids))
+		}
+		reasons[i] = x.reason
+	}
+	return reasons
+}

@@ -149,6 +149,7 @@ type Welcome struct {
 	Adverts    []*Advert     `cbor:"3,keyasint,omitempty"` // adverts of the jobs that still need workers, oldest first; To is always empty
 	Quiet      time.Duration `cbor:"4,keyasint,omitempty"` // time since the sender last heard from a launcher, as in [Ping]
 	Coordinate *Coordinate   `cbor:"5,keyasint,omitempty"` // the sender's coordinate, as a starting point for a new node
+	Why        []Reason      `cbor:"6,keyasint,omitempty"` // as in [PeersChanged], but only for the nodes in Down that said goodbye
 }
 
 // Kind implements [Message].
@@ -172,7 +173,7 @@ func (w *Welcome) Validate() error {
 			return err
 		}
 	}
-	return firstError(checkPeers(w.Peers, w.Down), checkTime("launcher's silence", w.Quiet))
+	return firstError(checkPeers(w.Peers, w.Down), checkReasons(w.Down, w.Why), checkTime("launcher's silence", w.Quiet))
 }
 
 // PeersChanged reports nodes that are now reachable through the sender, and nodes whose process is known
@@ -191,15 +192,20 @@ func (*PeersChanged) Kind() Kind { return KindPeersChanged }
 
 // Validate implements [Message].
 func (c *PeersChanged) Validate() error {
-	if len(c.Why) > 0 && len(c.Why) != len(c.Down) {
-		return invalidf("%d peers are reported down, with %d reasons", len(c.Down), len(c.Why))
+	return firstError(checkReasons(c.Down, c.Why), checkPeers(c.Up, c.Down), checkPeers(nil, c.Silent), checkPeers(nil, c.Excused))
+}
+
+// checkReasons checks the reasons why the nodes in down have left.
+func checkReasons(down []NodeID, reasons []Reason) error {
+	if len(reasons) > 0 && len(reasons) != len(down) {
+		return invalidf("%d peers are reported down, with %d reasons", len(down), len(reasons))
 	}
-	for _, why := range c.Why {
+	for _, why := range reasons {
 		if err := why.validate(MaxListedReason); err != nil {
 			return err
 		}
 	}
-	return firstError(checkPeers(c.Up, c.Down), checkPeers(nil, c.Silent), checkPeers(nil, c.Excused))
+	return nil
 }
 
 // Ping is a heartbeat that the receiver answers with [Pong]. It also renews the lease.

@@ -169,6 +169,17 @@ const (
 	ReasonReportedGone  ReasonCode = "reported-gone"  // the node's hub reported it gone, and gave no reason
 )
 
+// IsGoodbye reports whether a node that is gone for this reason has announced its departure itself. A pilot does that
+// after it has removed its files. For all other reasons, another node has concluded that it is gone.
+func (r Reason) IsGoodbye() bool {
+	switch r.Code {
+	case ReasonKilled, ReasonInstanceEnded, ReasonDisconnected, ReasonSilent, ReasonOrphaned, ReasonUnreachable, ReasonReportedGone,
+		ReasonRequeued, ReasonRevoked, ReasonReplaced:
+		return false
+	}
+	return !r.IsZero()
+}
+
 // Reasons why an attempt of a worker or a task ends, or why a pilot gets no more attempts.
 const (
 	ReasonPilotSilent       ReasonCode = "pilot-silent"       // the pilot did not renew the job's lease; Reason.Time holds the lease's duration

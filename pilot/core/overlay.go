@@ -82,7 +82,9 @@ func (js *jobs) absorbEvents(now time.Duration) {
 			}
 
 			down, ok := e.(PeersDown)
-			if !ok || len(down.Peers) > 0 {
+			// A launcher also needs the goodbyes of pilots that only its predecessor has seen.
+			isGoodbye := js.overlay.Config.Role == wire.RoleLauncher && down.Reason.IsGoodbye()
+			if !ok || len(down.Peers) > 0 || isGoodbye {
 				js.out.emit(e)
 			}
 			if !ok {
