@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"slices"
 	"strings"
@@ -226,6 +227,9 @@ func (r gcResult) print(screen *terminal.Screen) {
 		for _, l := range run.Left {
 			screen.Printf("  %s", leftoverText(l, last))
 			last = l.Reason
+		}
+		for _, site := range slices.Sorted(maps.Keys(run.Unconfirmed)) {
+			screen.Printf("  site %s: files may remain on %s, where a pilot did not confirm its cleanup", site, strings.Join(run.Unconfirmed[site], ", "))
 		}
 		for _, site := range run.Unchecked {
 			screen.Printf("  site %s: the compute nodes were not checked; if a pilot was killed without a warning, a later run on that node removes its files", site)

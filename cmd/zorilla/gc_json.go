@@ -27,8 +27,11 @@ type gcRun struct {
 	Leftovers []record.Leftover `json:"leftovers"`           // resources that could not be removed
 	Results   []cleanup.Results `json:"results"`             // results that existed only at a site
 	Unchecked []string          `json:"unchecked,omitempty"` // sites whose compute nodes could not be inspected
-	Error     string            `json:"error,omitempty"`     // why the run could not be examined; the lists are then empty
-	Failures  hint.Failures     `json:"failures,omitempty"`  // the parts of Error
+
+	// Unconfirmed lists, by site, the compute nodes on which a pilot has not confirmed its cleanup.
+	Unconfirmed map[string][]string `json:"unconfirmed,omitempty"`
+	Error       string              `json:"error,omitempty"`    // why the run could not be examined; the lists are then empty
+	Failures    hint.Failures       `json:"failures,omitempty"` // the parts of Error
 }
 
 // gcResource describes a resource that was removed.
@@ -110,6 +113,7 @@ func (r gcResult) json() gcJSON {
 
 func gcRunOf(r cleanup.RunReport) gcRun {
 	run := gcRun{Run: r.Run, Removed: []gcResource{}, Leftovers: notNull(r.Left), Results: notNull(r.Results), Unchecked: r.Unchecked}
+	run.Unconfirmed = r.Unconfirmed
 	for _, m := range r.Removed {
 		run.Removed = append(run.Removed, gcResource{Site: m.Site, Host: m.Host, Kind: m.Kind, Name: m.Name()})
 	}

@@ -219,6 +219,11 @@ func (d *queueDriver) pilotUp(p wire.Peer) {
 	if err := d.caches.add(p.Name); err != nil {
 		d.log.Warn("cannot record the cache of a node", "node", p.Name, "error", err)
 	}
+	if !d.config.Kind.Containers { // the files of a container are removed with it
+		if err := d.nodeFiles.add(p); err != nil {
+			d.log.Warn("cannot record the files of a node", "node", p.Name, "error", err)
+		}
+	}
 	d.call(func(l *queueLoop) { l.pilotUp(p) })
 }
 

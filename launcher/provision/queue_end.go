@@ -24,7 +24,12 @@ const minDrain = 10 * time.Second
 
 var errHurried = errors.New("the wait for the scheduler was interrupted")
 
-func (d *queueDriver) finish(ctx context.Context, failed bool) { d.cleaner.run(ctx, failed, d.drain) }
+func (d *queueDriver) finish(ctx context.Context, failed bool) {
+	d.cleaner.run(ctx, failed, d.drain)
+	if text := d.nodeFiles.warning(); text != "" {
+		d.status.warnWithCode(record.WarnCleanupUnconfirmed, text)
+	}
+}
 
 // drain ends the site's running and waiting pilots, and waits until the queue holds no job of the session.
 // It ignores the deadline of ctx, because some schedulers need minutes.

@@ -158,6 +158,42 @@ func TestLostQueuePilotIsReplaced(t *testing.T) {
 	})
 }
 
+// A pilot confirms its cleanup with a goodbye, or with the exit status of its job.
+func TestUnconfirmedCleanup(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		name  string
+		why   wire.ReasonCode
+		state gat.State
+		exit  int
+		want  int // the number of warnings and of nodes
+	}{
+		{"goodbye", wire.ReasonSignal, gat.Failed, 143, 0},
+		{"killed", wire.ReasonDisconnected, gat.Failed, 137, 1},
+		{"lost goodbye", wire.ReasonReportedGone, gat.Done, 0, 0},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			inWorld(t, func(t *testing.T, w *world) {
+				site, q := w.queueSite("das", 1)
+				w.start(site)
+				pass(time.Second)
+				q.start(0)
+				w.last(wire.RolePilot).leave(c.why)
+				q.set(0, c.state, "", c.exit)
+				pass(time.Minute)
+
+				w.endClean()
+				w.want("das", record.SiteClean, 0)
+				warnings := slices.DeleteFunc(eventsOf[record.Warned](w), func(e record.Warned) bool { return e.Code != record.WarnCleanupUnconfirmed })
+				nodes := record.UnconfirmedNodes(w.run.Ledger.All(), "das")
+				if len(warnings) != c.want || len(nodes) != c.want {
+					t.Errorf("got the warnings %v and the nodes %q, want %d of each", warnings, nodes, c.want)
+				}
+			})
+		})
+	}
+}
+
 func TestPilotsJoinWhileASubmissionHangs(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		site, q := w.queueSite("das", 2)
@@ -269,7 +305,7 @@ func TestCleanupWaitsForTheScheduler(t *testing.T) {
 	}{
 		{name: "fast", want: record.SiteClean, within: s},
 		{name: "slow to answer", answer: 12 * s, want: record.SiteClean, within: 40 * s, wantNotes: 1},
-		{name: "very slow to answer", answer: 180 * s, kill: s, want: record.SiteClean, within: 600 * s, wantNotes: 1},
+		{name: "very slow to answer", answer: 180 * s, kill: s, want: record.SiteClean, within: 5*180*s + s, wantNotes: 1},
 		{name: "slow to kill", kill: 80 * s, want: record.SiteClean, within: 90 * s, wantNotes: 1},
 		{name: "never kills", kill: time.Hour, want: record.SiteUnclean, within: 301 * s, wantNotes: 1},
 		{name: "refuses to kill", refuse: true, want: record.SiteUnclean, within: 35 * s, wantNotes: 1},

@@ -23,6 +23,9 @@ func (l *queueLoop) follow(ids []gat.JobID, each int) {
 	d.status.change(func(c *record.SiteChanged) { c.Submitted += each * len(ids) })
 	d.wg.Go(func() {
 		d.scheduler.watch(d.owner.life, ids, func(st gat.JobStatus) {
+			if err := d.nodeFiles.update(st); err != nil {
+				d.log.Warn("cannot record the cleanup of a node", "error", err)
+			}
 			d.call(func(l *queueLoop) { l.queue.UpdateStatus(time.Now(), st) })
 		})
 	})

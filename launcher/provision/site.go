@@ -50,6 +50,7 @@ type Site struct {
 	tokens    *admission
 	installer *host.Installer
 	cleaner   *cleaner
+	nodeFiles *nodeFiles
 	logs      *logFetcher
 	driver    driver
 
@@ -109,6 +110,7 @@ func newSite(p *Provisioner, pending *pendingSite) *Site {
 	})
 
 	s.cleaner = &cleaner{site: s}
+	s.nodeFiles = newNodeFiles(s.ledger)
 	s.logs = &logFetcher{site: s}
 	s.driver = kindOf(config).newDriver(s)
 	return s

@@ -3,6 +3,7 @@ package provision_test
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -375,6 +376,7 @@ func (w *world) runAgent(ctx context.Context, h *hosttest.Host, bootData []byte,
 	site.PilotUp(peer)
 	<-a.ctx.Done()
 	why, _ := errors.AsType[leaving](context.Cause(a.ctx))
+	site.NoteDepartures(core.PeersDown{IDs: []wire.NodeID{a.id}, Reason: wire.Reason{Code: cmp.Or(wire.ReasonCode(why), wire.ReasonSignal)}})
 	site.PilotDown(peer, wire.Reason{Code: wire.ReasonCode(why)})
 	return 0
 }

@@ -186,16 +186,17 @@ type WarningCode string
 
 // The codes of warnings.
 const (
-	WarnPilotExcluded   WarningCode = "pilot-excluded"   // a job assigns no more workers to a pilot
-	WarnPilotRestarted  WarningCode = "pilot-restarted"  // a pilot on a host has ended, and the launcher starts another
-	WarnHostReinstalled WarningCode = "host-reinstalled" // the session's files have disappeared from a host, and are uploaded again
-	WarnHubUnreachable  WarningCode = "hub-unreachable"  // compute nodes cannot reach the hub, so pilots connect through the scheduler
-	WarnPackagesDiffer  WarningCode = "packages-differ"  // workers have other packages than this machine, or than another site
-	WarnHubSubmitted    WarningCode = "hub-submitted"    // the hub submitted or cancelled pilots while the launcher was disconnected
-	WarnEmulated        WarningCode = "emulated"         // virtual machines run without KVM
-	WarnAwaitsGuests    WarningCode = "awaits-guests"    // a job has no room, and waits for guests
-	WarnCheckpointLost  WarningCode = "checkpoint-lost"  // a worker or task cannot continue from its newest checkpoint
-	WarnSubstitute      WarningCode = "substitute"       // a result has another name or form, because this machine cannot represent it
+	WarnPilotExcluded      WarningCode = "pilot-excluded"      // a job assigns no more workers to a pilot
+	WarnPilotRestarted     WarningCode = "pilot-restarted"     // a pilot on a host has ended, and the launcher starts another
+	WarnHostReinstalled    WarningCode = "host-reinstalled"    // the session's files have disappeared from a host, and are uploaded again
+	WarnHubUnreachable     WarningCode = "hub-unreachable"     // compute nodes cannot reach the hub, so pilots connect through the scheduler
+	WarnCleanupUnconfirmed WarningCode = "cleanup-unconfirmed" // a pilot on a compute node did not confirm that it had removed its files
+	WarnPackagesDiffer     WarningCode = "packages-differ"     // workers have other packages than this machine, or than another site
+	WarnHubSubmitted       WarningCode = "hub-submitted"       // the hub submitted or cancelled pilots while the launcher was disconnected
+	WarnEmulated           WarningCode = "emulated"            // virtual machines run without KVM
+	WarnAwaitsGuests       WarningCode = "awaits-guests"       // a job has no room, and waits for guests
+	WarnCheckpointLost     WarningCode = "checkpoint-lost"     // a worker or task cannot continue from its newest checkpoint
+	WarnSubstitute         WarningCode = "substitute"          // a result has another name or form, because this machine cannot represent it
 )
 
 // ErrorWarning returns a warning with the text, the code and the hints of err, which must not be nil. The

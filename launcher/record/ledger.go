@@ -31,6 +31,7 @@ const (
 	KindLocalDir   Kind = "localdir"    // a directory on this machine (Path)
 	KindCache      Kind = "cache"       // a directory with the site's cache (Path), retained for later runs
 	KindNodeCaches Kind = "node-caches" // the caches of compute nodes (Hosts; Path of the preferred place; Queue, Account and Native of a job there)
+	KindNodeFiles  Kind = "node-files"  // the files of a pilot on a compute node, which only that pilot can remove (ID of the pilot)
 	KindOut        Kind = "out"         // the output directory of --out SITE:/PATH (Path); it is the user's, and is never removed
 	KindOrder      Kind = "order"       // a request to a cloud (Name, which is its token; Cost); its resources have the run's tags
 	KindRented     Kind = "rented"      // a cloud resource (Name of its kind, ID; Type and Cost of an instance)
@@ -293,7 +294,8 @@ func (l *Ledger) Begin(b Header) error {
 // resource.
 //
 // Entries for other machines are synced to disk before Declare returns. Entries for this machine are not
-// synced, because a crash of the machine also ends our local processes.
+// synced, because a crash of the machine also ends our local processes. Nor are those of [KindNodeFiles], which
+// no cleanup needs.
 func (l *Ledger) Declare(m Resource) (int, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -301,7 +303,7 @@ func (l *Ledger) Declare(m Resource) (int, error) {
 		m.Time = time.Now()
 	}
 	e := entry{Op: opPlanned, Seq: len(l.resources) + 1, Time: m.Time.UTC(), Site: m.Site, Host: m.Host, Kind: m.Kind, Local: m.Local, Details: &m.Details}
-	if err := l.append(e, !m.Local); err != nil {
+	if err := l.append(e, !m.Local && m.Kind != KindNodeFiles); err != nil {
 		return 0, err
 	}
 	return e.Seq, nil
@@ -373,9 +375,20 @@ func (l *Ledger) OpenOn(site, host string) (list []Resource) {
 }
 
 // Leftover reports whether the resource still has to be removed when its run ends. That is the case unless
-// it is gone, is retained on purpose, or is only a login.
+// it is gone, is retained on purpose, is only a login, or is on a compute node and so out of reach.
 func (r Resource) Leftover() bool {
-	return !r.Removed && !r.Details.Keep && r.Kind != KindLogin
+	return !r.Removed && !r.Details.Keep && r.Kind != KindLogin && r.Kind != KindNodeFiles
+}
+
+// UnconfirmedNodes returns the sorted names of a site's compute nodes on which a pilot has not confirmed its cleanup.
+func UnconfirmedNodes(resources []Resource, site string) (nodes []string) {
+	for _, m := range resources {
+		if m.Site == site && m.Kind == KindNodeFiles && !m.Removed {
+			nodes = append(nodes, m.Host)
+		}
+	}
+	slices.Sort(nodes)
+	return slices.Compact(nodes)
 }
 
 // Name describes the resource in one line for the user.

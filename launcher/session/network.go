@@ -92,6 +92,9 @@ func (r receiver) Event(e core.Event) {
 	case core.PeerUp:
 		r.peerUp(e.Peer)
 	case core.PeersDown:
+		for _, site := range r.provisioner.Sites() {
+			site.NoteDepartures(e)
+		}
 		for _, p := range e.Peers {
 			r.peerDown(p, e.Reason)
 		}

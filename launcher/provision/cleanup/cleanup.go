@@ -80,6 +80,9 @@ type RunReport struct {
 	// Unchecked names the sites at which the run had batch jobs on nodes that cannot be inspected. A pilot that
 	// was killed without a warning has left its directory there.
 	Unchecked []string
+
+	// Unconfirmed lists, by site, the compute nodes on which a pilot has not confirmed its cleanup.
+	Unconfirmed map[string][]string
 }
 
 // Run cleans up after runs whose launcher has ended. It logs in to each site for which a run's ledger (its
@@ -279,6 +282,17 @@ func cleanRun(ctx context.Context, o Options, state *record.State, name string) 
 	report.Left = record.LeftoversOf(left, func(m record.Resource) hint.Failures { return reasons[siteHost{m.Site, m.Host, m.Local}] })
 	slices.SortFunc(report.Removed, func(a, b record.Resource) int { return a.Seq - b.Seq })
 	slices.Sort(report.Unchecked)
+
+	for site := range logins {
+		nodes := record.UnconfirmedNodes(left, site)
+		if len(nodes) == 0 {
+			continue
+		}
+		if report.Unconfirmed == nil {
+			report.Unconfirmed = make(map[string][]string)
+		}
+		report.Unconfirmed[site] = nodes
+	}
 	return report, nil
 }
 

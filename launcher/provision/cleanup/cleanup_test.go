@@ -184,8 +184,10 @@ func TestQueuedJobs(t *testing.T) {
 		h.Start(known)
 		r.made(record.Resource{Site: "das", Kind: record.KindJob, Details: record.Details{Jobs: []string{string(known)}}})
 		r.planned(record.Resource{Site: "das", Kind: record.KindJob, Details: record.Details{Name: "ours"}}) // the reply to the submission was lost
-		if got := r.wantGC(3, 0).Unchecked; !slices.Equal(got, []string{"das"}) {
-			t.Errorf("got the unchecked sites %q, want das", got)
+		r.planned(record.Resource{Site: "das", Host: "node7", Kind: record.KindNodeFiles})
+		report := r.wantGC(3, 0)
+		if !slices.Equal(report.Unchecked, []string{"das"}) || !slices.Equal(report.Unconfirmed["das"], []string{"node7"}) {
+			t.Errorf("got the unchecked sites %q and the unconfirmed nodes %q, want das and its node7", report.Unchecked, report.Unconfirmed)
 		}
 		wantEmpty(t, h)
 		got := []gat.State{r.state(h, known), r.state(h, unknown), r.state(h, foreign)}

@@ -99,6 +99,10 @@ type Site struct {
 	// Unchecked describes what could not be checked for leftovers, because the site has no hub or no login, or
 	// because the launcher died before the site's batch jobs ended.
 	Unchecked []string `json:"unchecked,omitempty"`
+
+	// Unconfirmed names the compute nodes on which a pilot did not confirm that it had removed its files. The
+	// verdict in Check does not cover them.
+	Unconfirmed []string `json:"unconfirmed,omitempty"`
 }
 
 // Verdict states whether a run left anything behind at a site.
@@ -229,6 +233,7 @@ func (r *Receipt) sites(made []record.Resource, st record.Status, done []record.
 		switch {
 		case m.Kind == "":
 			unknown++
+		case m.Kind == record.KindNodeFiles: // see Site.Unconfirmed
 		case m.Kind == record.KindLogin:
 			at(m.Site).URLs = m.Details.URLs
 		default:
@@ -260,6 +265,9 @@ func (r *Receipt) sites(made []record.Resource, st record.Status, done []record.
 		s := byName[name]
 		u := used[name]
 		s.Allocated, s.Used, s.Idle = u.Allocated, u.Used, u.Idle
+		if r.State != record.RunRunning {
+			s.Unconfirmed = record.UnconfirmedNodes(made, name)
+		}
 		s.setVerdict(r.State == record.RunRunning, unknown > 0)
 		r.Sites = append(r.Sites, *s)
 	}

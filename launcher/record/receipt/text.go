@@ -174,7 +174,7 @@ func (w *receiptWriter) site(r Receipt, s Site) {
 		}
 	}
 
-	for i, text := range s.Unchecked {
+	for i, text := range uncheckedTexts(s) {
 		w.row(0, label(i, "Unchecked"), "%s", text)
 	}
 	for i, sandbox := range s.Sandboxes {
@@ -325,7 +325,11 @@ func (w *receiptWriter) checkText(r Receipt, s Site) string {
 	case NothingCreated:
 		return "nothing; the run created nothing at this site"
 	case Clean:
-		return fmt.Sprintf("nothing. Checked at %s by %s, which %s", w.clock(s.Checked), who, how)
+		what := "nothing"
+		if len(s.Unconfirmed) > 0 {
+			what = "possibly files on the nodes named below, and nothing else"
+		}
+		return fmt.Sprintf("%s. Checked at %s by %s, which %s", what, w.clock(s.Checked), who, how)
 	case Unknown:
 		return "unknown, because part of the ledger cannot be read"
 	}
@@ -494,7 +498,7 @@ func (w *receiptWriter) total(r Receipt) {
 		w.row(0, "Left", "%d %s may remain", left, format.Plural(left, "resource"))
 	case len(r.ReadErrors) > 0:
 		w.row(0, "Left", "nothing known, but see \"Missing\" above")
-	case slices.ContainsFunc(r.Sites, func(s Site) bool { return len(s.Unchecked) > 0 }):
+	case slices.ContainsFunc(r.Sites, func(s Site) bool { return len(uncheckedTexts(s)) > 0 }):
 		w.row(0, "Left", "nothing known, but see \"Unchecked\" above")
 	case slices.ContainsFunc(r.Sites, func(s Site) bool { return s.Guest != "" }):
 		w.row(0, "Left", "nothing at your own sites; guests were not checked")
@@ -511,4 +515,13 @@ func printable(s string) string {
 		}
 		return c
 	}, strings.ToValidUTF8(s, "?"))
+}
+
+// uncheckedTexts describes everything at a site that could not be checked for leftovers.
+func uncheckedTexts(s Site) []string {
+	if len(s.Unconfirmed) == 0 {
+		return s.Unchecked
+	}
+	text := "files of the run on " + printable(strings.Join(s.Unconfirmed, ", ")) + ", where a pilot did not confirm its cleanup"
+	return append([]string{text}, s.Unchecked...)
 }

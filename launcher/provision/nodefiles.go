@@ -1,0 +1,130 @@
+package provision
+
+import (
+	"fmt"
+	"sync"
+
+	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/x/hint"
+	"github.com/zorilla-grid/zorilla/gat/x/shortlist"
+	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/core"
+)
+
+// nodeFiles records in the ledger the compute nodes on which pilots have files. The launcher cannot inspect those nodes,
+// so an entry stays open until its pilot confirms its cleanup. It is safe for concurrent use.
+type nodeFiles struct {
+	ledger siteLedger
+
+	mu   sync.Mutex
+	open map[string]*nodeEntry // by the pilot's node ID
+}
+
+// A nodeEntry is an open ledger entry of kind [record.KindNodeFiles].
+type nodeEntry struct {
+	seq int
+	job gat.JobID // the job whose exit status is the pilot's; empty if there is none
+}
+
+// newNodeFiles continues with the entries that previous launchers of the session have left open.
+func newNodeFiles(ledger siteLedger) *nodeFiles {
+	f := &nodeFiles{ledger: ledger, open: make(map[string]*nodeEntry)}
+	for _, m := range ledger.Open() {
+		if m.Site == ledger.site && m.Kind == record.KindNodeFiles {
+			f.open[m.Details.ID] = &nodeEntry{seq: m.Seq}
+		}
+	}
+	return f
+}
+
+// add records a pilot that has joined.
+func (f *nodeFiles) add(p wire.Peer) error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	id := p.ID.String()
+	if f.open[id] != nil {
+		return nil
+	}
+
+	seq, err := f.ledger.Add(record.KindNodeFiles, p.Name, record.Details{ID: id})
+	if err != nil {
+		return err
+	}
+	f.open[id] = &nodeEntry{seq: seq, job: gat.JobID(p.Job)}
+	return nil
+}
+
+// left records that pilots have said goodbye, which they do after their cleanup. It ignores unknown nodes.
+func (f *nodeFiles) left(pilots []wire.NodeID) error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for _, id := range pilots {
+		if err := f.confirm(id.String(), "confirmed by the pilot"); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// rerun records that the scheduler has started a job again, with the pilot p. The job's exit status then says nothing
+// about its earlier pilots.
+func (f *nodeFiles) rerun(p wire.Peer) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for id, e := range f.open {
+		if e.job == gat.JobID(p.Job) && id != p.ID.String() {
+			e.job = ""
+		}
+	}
+}
+
+// update accepts an exit status of 0 in place of a goodbye, which is lost if no hub or launcher is there to receive it.
+func (f *nodeFiles) update(st gat.JobStatus) error {
+	if st.State != gat.Done || st.Exit != 0 {
+		return nil
+	}
+
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for id, e := range f.open {
+		if e.job != st.ID {
+			continue
+		}
+		if err := f.confirm(id, "the pilot's job has succeeded"); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// confirm closes the entry of a pilot, if there is one. The caller holds f.mu.
+func (f *nodeFiles) confirm(id, how string) error {
+	e := f.open[id]
+	if e == nil {
+		return nil
+	}
+	delete(f.open, id)
+	return f.ledger.Remove(e.seq, how)
+}
+
+// warning returns the warning about the nodes whose cleanup is not confirmed, or "" if there are none.
+func (f *nodeFiles) warning() string {
+	nodes := record.UnconfirmedNodes(f.ledger.Open(), f.ledger.site)
+	if len(nodes) == 0 {
+		return ""
+	}
+	text := fmt.Sprintf("files of the run may remain on %s, where a pilot did not confirm its cleanup", shortlist.Of(nodes, 5))
+	return hint.Add(text, "your next run on such a node removes them")
+}
+
+// NoteDepartures records which of the site's pilots have confirmed their cleanup. The event may include nodes of other
+// sites, and pilots that only a previous launcher has seen.
+func (s *Site) NoteDepartures(e core.PeersDown) {
+	if !e.Reason.IsGoodbye() {
+		return
+	}
+	if err := s.nodeFiles.left(e.IDs); err != nil {
+		s.log.Warn("cannot record the cleanup of a node", "error", err)
+	}
+}
