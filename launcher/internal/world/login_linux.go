@@ -113,7 +113,7 @@ func (l *login) Inner(ctx context.Context, host string, _ gat.DialFunc) (gat.Log
 
 // Submit starts a hub or pilot on the host. Its ID is its index among the world's processes.
 func (l *login) Submit(ctx context.Context, spec gat.JobSpec) ([]gat.JobID, error) {
-	if err := l.begin(ctx, gat.OpSubmit); err != nil {
+	if err := l.beginCommand(ctx, gat.OpSubmit); err != nil {
 		return nil, err
 	}
 
@@ -136,7 +136,7 @@ func (l *login) process(id gat.JobID) (p *Process) {
 }
 
 func (l *login) Status(ctx context.Context, ids ...gat.JobID) (list []gat.JobStatus, err error) {
-	if err := l.begin(ctx, gat.OpStatus); err != nil {
+	if err := l.beginCommand(ctx, gat.OpStatus); err != nil {
 		return nil, err
 	}
 
@@ -160,7 +160,7 @@ func finalState(status int) gat.State {
 }
 
 func (l *login) Cancel(ctx context.Context, ids ...gat.JobID) error {
-	if err := l.begin(ctx, gat.OpCancel); err != nil {
+	if err := l.beginCommand(ctx, gat.OpCancel); err != nil {
 		return err
 	}
 	for _, id := range ids {
@@ -184,7 +184,7 @@ func (l *login) Put(ctx context.Context, path string, _ fs.FileMode, r io.Reader
 	if err != nil {
 		return err
 	}
-	if err := l.begin(ctx, gat.OpPut); err != nil {
+	if err := l.beginCommand(ctx, gat.OpPut); err != nil {
 		return err
 	}
 	return fileError(gat.OpPut, disk.Replace(path, data))
@@ -192,7 +192,7 @@ func (l *login) Put(ctx context.Context, path string, _ fs.FileMode, r io.Reader
 
 // Get implements [gat.Files].
 func (l *login) Get(ctx context.Context, path string, w io.Writer, limit int64) error {
-	if err := l.begin(ctx, gat.OpGet); err != nil {
+	if err := l.beginCommand(ctx, gat.OpGet); err != nil {
 		return err
 	}
 	data, err := os.ReadFile(path)
@@ -209,7 +209,7 @@ func (l *login) Get(ctx context.Context, path string, w io.Writer, limit int64) 
 
 // Remove implements [gat.Files].
 func (l *login) Remove(ctx context.Context, paths ...string) error {
-	if err := l.begin(ctx, gat.OpRemove); err != nil {
+	if err := l.beginCommand(ctx, gat.OpRemove); err != nil {
 		return err
 	}
 	for _, path := range paths {

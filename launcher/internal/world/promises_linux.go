@@ -384,20 +384,23 @@ func (w *World) checkClean(run string) {
 
 		var site *Site
 		w.locked(func() { site = w.sites[slices.IndexFunc(w.sites, func(s *Site) bool { return s.Name == claim.Site })] })
-		if left := site.leftovers(wire.SessionID(run)); len(left) > 0 {
+		if left := site.leftovers(wire.SessionID(run), claim.Unconfirmed); len(left) > 0 {
 			w.breach(Clean, "the receipt says that nothing is left at %s, which has %s", site.Name, strings.Join(left, ", "))
 		}
 	}
 }
 
-// leftovers describes the files, processes, batch jobs and instances that a session has at the site.
-func (s *Site) leftovers(session wire.SessionID) (left []string) {
+// leftovers describes the files, processes, batch jobs and instances that a session has at the site. It ignores
+// the machines whose names are in except.
+func (s *Site) leftovers(session wire.SessionID, except []string) (left []string) {
 	if s.cloud != nil {
 		return s.cloud.existing(string(session))
 	}
 
 	for _, p := range s.w.find(func(p *Process) bool { return p.machine.site == s && p.session == session }) {
-		left = append(left, p.String())
+		if !slices.Contains(except, p.machine.Name) {
+			left = append(left, p.String())
+		}
 	}
 	if s.queue != nil {
 		active := func(j *batchJob) bool {
@@ -411,6 +414,9 @@ func (s *Site) leftovers(session wire.SessionID) (left []string) {
 	var machines []*Machine
 	s.w.locked(func() { machines = slices.Clone(s.machines) })
 	for _, m := range machines {
+		if slices.Contains(except, m.Name) {
+			continue
+		}
 		found, _ := filepath.Glob(filepath.Join(m.base(), "*-"+string(session)+"*"))
 		for _, path := range found {
 			left = append(left, filepath.Base(path)+" on "+m.Name)

@@ -101,6 +101,10 @@ func (q *queue) run(j *batchJob) {
 		return
 	}
 
+	if !q.runProlog(j) {
+		return
+	}
+
 	walltime := cmp.Or(j.spec.Resources.Walltime, maxWalltime)
 	env := map[string]string{"GAT_JOB": string(j.status.ID), "GAT_CORES": "1", "GAT_LEFT": fmt.Sprint(int(walltime.Seconds()))}
 	p := j.node.startAgent(bootRecordOf(j.spec), j, env)
@@ -268,11 +272,11 @@ func (queueLogin) PollEvery() time.Duration { return pollInterval }
 func (l queueLogin) Describe(ctx context.Context) (gat.QueueInfo, error) {
 	nodes := l.queue.site.Nodes
 	state := gat.QueueState{Name: "all", Default: true, Usable: true, MaxWalltime: maxWalltime, Nodes: len(nodes), Slots: len(nodes), NodeCores: 1}
-	return gat.QueueInfo{Scheduler: "Batch", Queues: []gat.QueueState{state}, Nodes: []string{nodes[0].Name}}, l.begin(ctx, gat.OpDescribe)
+	return gat.QueueInfo{Scheduler: "Batch", Queues: []gat.QueueState{state}, Nodes: []string{nodes[0].Name}}, l.beginQuery(ctx, gat.OpDescribe)
 }
 
 func (l queueLogin) Submit(ctx context.Context, spec gat.JobSpec) (ids []gat.JobID, err error) {
-	if err := l.begin(ctx, gat.OpSubmit); err != nil {
+	if err := l.beginQuery(ctx, gat.OpSubmit); err != nil {
 		return nil, err
 	}
 	if spec.Resources.Nodes > 1 || spec.Resources.Inside {
@@ -286,7 +290,7 @@ func (l queueLogin) Submit(ctx context.Context, spec gat.JobSpec) (ids []gat.Job
 }
 
 func (l queueLogin) Status(ctx context.Context, ids ...gat.JobID) (list []gat.JobStatus, err error) {
-	if err := l.begin(ctx, gat.OpStatus); err != nil {
+	if err := l.beginQuery(ctx, gat.OpStatus); err != nil {
 		return nil, err
 	}
 	for _, id := range ids {
@@ -296,14 +300,14 @@ func (l queueLogin) Status(ctx context.Context, ids ...gat.JobID) (list []gat.Jo
 }
 
 func (l queueLogin) Find(ctx context.Context, name string, _ time.Time) ([]gat.JobStatus, error) {
-	if err := l.begin(ctx, gat.OpFindJobs); err != nil {
+	if err := l.beginQuery(ctx, gat.OpFindJobs); err != nil {
 		return nil, err
 	}
 	return l.queue.list(func(j *batchJob) bool { return j.spec.Name == name && !j.status.State.Final() }), nil
 }
 
 func (l queueLogin) Cancel(ctx context.Context, ids ...gat.JobID) error {
-	if err := l.begin(ctx, gat.OpCancel); err != nil {
+	if err := l.beginQuery(ctx, gat.OpCancel); err != nil {
 		return err
 	}
 	for _, id := range ids {

@@ -57,7 +57,7 @@ type streams struct {
 
 // Run implements [gat.Runner].
 func (l *login) Run(ctx context.Context, spec gat.Command) (gat.Process, error) {
-	if err := l.begin(ctx, gat.OpRun); err != nil {
+	if err := l.beginCommand(ctx, gat.OpRun); err != nil {
 		return nil, err
 	}
 

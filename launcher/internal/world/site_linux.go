@@ -24,6 +24,7 @@ type Site struct {
 	cloud  *cloud   // nil unless the site is a cloud
 
 	machines []*Machine
+	slowness Slowness
 }
 
 func (w *World) newSite(name string) *Site {
