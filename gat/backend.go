@@ -123,6 +123,7 @@ type JobID string
 //   - GAT_MEMORY: the granted memory in bytes.
 //   - GAT_GPUS: the granted devices, separated by commas as in CUDA_VISIBLE_DEVICES.
 //   - GAT_LEFT: the seconds of wall time that remain at the start.
+//   - GAT_CLOCK: "real" if the wall time also advances while the job is suspended.
 //   - GAT_NODE: the index of this node, from 0 to n-1 in a job of n nodes.
 //   - GAT_NOTIFY: "all" if the scheduler sends SIGUSR1 and SIGUSR2 as warnings to every process of the
 //     job.
@@ -160,6 +161,9 @@ type JobStatus struct {
 	State  State
 	Exit   int    // exit status, for Done and Failed; -1 when not known
 	Reason string // the middleware's explanation; may be empty
+
+	// Suspended is set for a running job whose processes the middleware has stopped for a while.
+	Suspended bool
 
 	// Start is the middleware's estimate of when a queued job will start, or zero if there is none.
 	Start time.Time

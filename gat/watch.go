@@ -17,6 +17,7 @@ type poller struct {
 	watchers []*watcher
 	running  bool
 	last     time.Time     // start of the last poll
+	hurried  time.Time     // when PollSoon last took effect
 	added    chan struct{} // signals a new watcher; capacity 1
 }
 
@@ -44,7 +45,7 @@ func (w *watcher) wake() {
 // The sequence ends when all jobs have ended, when ctx ends, or when the site is closed. In the last case
 // the final error matches [ErrClosed]. A failed poll yields an error with an empty status, and polling
 // continues unless the consumer stops. The site is polled at most once per SiteConfig.PollEvery,
-// regardless of the number of watchers.
+// regardless of the number of watchers, unless [Site.PollSoon] is called.
 func (s *Site) Watch(ctx context.Context, ids ...JobID) iter.Seq2[JobStatus, error] {
 	return func(yield func(JobStatus, error) bool) {
 		if err := s.check("watch", ids); err != nil {
@@ -142,6 +143,21 @@ func (s *Site) take(w *watcher) (updates []JobStatus, left int, err error) {
 	clear(w.pending)
 	err, w.err = w.err, nil
 	return updates, len(w.open), err
+}
+
+// PollSoon makes the next poll for [Site.Watch] start now. It takes effect at most once per SiteConfig.PollEvery.
+func (s *Site) PollSoon() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if time.Since(s.poll.hurried) < s.pollEveryLocked() {
+		return
+	}
+
+	s.poll.hurried, s.poll.last = time.Now(), time.Time{}
+	select {
+	case s.poll.added <- struct{}{}:
+	default:
+	}
 }
 
 // pollLoop polls while there are watchers.

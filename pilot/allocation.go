@@ -19,12 +19,13 @@ import (
 // The job's script passes them in environment variables. A missing or invalid variable means that the
 // value is unknown.
 type allocation struct {
-	job    string        // GAT_JOB, the scheduler's name for the job; empty outside a job
-	part   uint32        // GAT_NODE, index of this host in the job
-	cores  int           // GAT_CORES, cores on this host; 0 means unknown
-	memory int64         // GAT_MEMORY, bytes on this host; 0 means unknown
-	left   time.Duration // GAT_LEFT (seconds), wall time left at startup; 0 means unknown
-	notify bool          // GAT_NOTIFY, the scheduler's warnings go to every process of the job
+	job       string        // GAT_JOB, the scheduler's name for the job; empty outside a job
+	part      uint32        // GAT_NODE, index of this host in the job
+	cores     int           // GAT_CORES, cores on this host; 0 means unknown
+	memory    int64         // GAT_MEMORY, bytes on this host; 0 means unknown
+	left      time.Duration // GAT_LEFT (seconds), wall time left at startup; 0 means unknown
+	realClock bool          // GAT_CLOCK, the wall time also advances while the job is suspended
+	notify    bool          // GAT_NOTIFY, the scheduler's warnings go to every process of the job
 
 	queue, account string // GAT_JOB_QUEUE, GAT_JOB_ACCOUNT
 }
@@ -39,12 +40,13 @@ func allocationOf(getenv func(string) string) allocation {
 		return n
 	}
 	g := allocation{
-		job:    strings.TrimSpace(getenv("GAT_JOB")),
-		part:   uint32(number("GAT_NODE", wire.MaxPart)),
-		cores:  int(number("GAT_CORES", wire.MaxCores)),
-		memory: number("GAT_MEMORY", wire.MaxBytes),
-		left:   time.Duration(number("GAT_LEFT", int64(wire.MaxTime/time.Second))) * time.Second,
-		notify: getenv("GAT_NOTIFY") == "all",
+		job:       strings.TrimSpace(getenv("GAT_JOB")),
+		part:      uint32(number("GAT_NODE", wire.MaxPart)),
+		cores:     int(number("GAT_CORES", wire.MaxCores)),
+		memory:    number("GAT_MEMORY", wire.MaxBytes),
+		left:      time.Duration(number("GAT_LEFT", int64(wire.MaxTime/time.Second))) * time.Second,
+		realClock: getenv("GAT_CLOCK") == "real",
+		notify:    getenv("GAT_NOTIFY") == "all",
 
 		queue:   getenv("GAT_JOB_QUEUE"),
 		account: getenv("GAT_JOB_ACCOUNT"),

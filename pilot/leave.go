@@ -4,8 +4,10 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"sync/atomic"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/backoff"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 )
@@ -22,6 +24,7 @@ var errWalltimeExpired = errors.New("the wall time expired")
 // If the node is still waiting to be admitted, stopJoin ends that wait.
 func (n *node) watchForEnd(stopJoin context.CancelCauseFunc) (stop func()) {
 	limit, why := n.limit()
+	clock := newWallClock(n, why)
 
 	terminated := func(signal string, earlier int) {
 		reason := wire.Reason{Code: wire.ReasonSignal, Name: signal}
@@ -49,25 +52,88 @@ func (n *node) watchForEnd(stopJoin context.CancelCauseFunc) (stop func()) {
 		stopJoin(errWalltimeExpired)
 		left := walltimeMargin
 		if limit > 0 {
-			left = max(limit-time.Since(n.started), 0)
+			left = max(limit-clock.used(), 0)
 		}
 		n.drainWithin(reason, left)
 	}
 
-	stopSignals := n.signals.dispatch(terminated, warned, n.preemption.Expect)
+	stopSignals := n.signals.dispatch(terminated, warned, func() {
+		n.preemption.Expect()
+		clock.resumed()
+	})
 	if limit == 0 {
 		return stopSignals
 	}
 
-	after, left := stopTime(limit-time.Since(n.started), time.Duration(n.boot.StopBefore))
-	timer := time.AfterFunc(after, func() {
-		stopJoin(errWalltimeExpired)
-		n.drainWithin(why, left)
-	})
+	after, left := stopTime(limit-clock.used(), time.Duration(n.boot.StopBefore))
+	ctx, cancel := context.WithCancel(context.Background())
+	go func() {
+		if clock.sleep(ctx, after) {
+			stopJoin(errWalltimeExpired)
+			n.drainWithin(why, left)
+		}
+	}()
 	return func() {
-		timer.Stop()
+		cancel()
 		stopSignals()
 	}
+}
+
+// suspensionCheck is how often a pilot in a batch job checks whether it has been suspended.
+const suspensionCheck = 2 * time.Second
+
+// A wallClock measures a node's wall time as its scheduler does. Most schedulers do not count a suspension. The node
+// recognizes one by a late timer together with SIGCONT.
+type wallClock struct {
+	node      *node
+	pauses    bool // the clock stands still during a suspension
+	continued chan struct{}
+	suspended atomic.Int64 // a time.Duration
+}
+
+// newWallClock returns the clock for the limit that ends a node with the given reason.
+func newWallClock(n *node, why wire.Reason) *wallClock {
+	pauses := why.Code == wire.ReasonWalltime && n.allocation.inJob() && !n.allocation.realClock
+	return &wallClock{node: n, pauses: pauses, continued: make(chan struct{}, 1)}
+}
+
+func (c *wallClock) used() time.Duration {
+	return time.Since(c.node.started) - time.Duration(c.suspended.Load())
+}
+
+// resumed records a SIGCONT.
+func (c *wallClock) resumed() {
+	select {
+	case c.continued <- struct{}{}:
+	default:
+	}
+}
+
+// sleep waits until the clock has advanced by d. It returns false if ctx ends first.
+func (c *wallClock) sleep(ctx context.Context, d time.Duration) bool {
+	if !c.pauses {
+		return backoff.Sleep(ctx, d)
+	}
+
+	n := c.node
+	for end := c.used() + d; c.used() < end; {
+		step, began := min(end-c.used(), suspensionCheck), n.system.Now()
+		if !backoff.Sleep(ctx, step) {
+			return false
+		}
+
+		late := n.system.Now() - began - step
+		if late < time.Second {
+			continue
+		}
+		select {
+		case <-c.continued:
+			c.suspended.Add(int64(late))
+			n.agent.Do(func(_ time.Duration, node *core.Node) { node.ExtendWalltime(late) })
+		case <-time.After(time.Second):
+		}
+	}
+	return true
 }
 
 // limit returns how long the daemon may run, or 0 for no limit, and the reason that it reports

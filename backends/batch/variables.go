@@ -26,7 +26,7 @@ var (
 	// grants lists the variables that describe a job's granted resources: its GPUs, and the values that
 	// this package's scripts export.
 	grants = []string{"CUDA_VISIBLE_DEVICES", "ROCR_VISIBLE_DEVICES", "HIP_VISIBLE_DEVICES", "GPU_DEVICE_ORDINAL", "ZE_AFFINITY_MASK",
-		"GAT_JOB", "GAT_JOB_*", "GAT_NODE", "GAT_CORES", "GAT_MEMORY", "GAT_GPUS", "GAT_LEFT", "GAT_NOTIFY"}
+		"GAT_JOB", "GAT_JOB_*", "GAT_NODE", "GAT_CORES", "GAT_MEMORY", "GAT_GPUS", "GAT_LEFT", "GAT_CLOCK", "GAT_NOTIFY"}
 )
 
 // The environment variables of each scheduler.

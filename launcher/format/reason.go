@@ -75,6 +75,8 @@ func Reason(r wire.Reason) string {
 	// Reasons why a node is considered dead.
 	case wire.ReasonKilled:
 		return "the node's process was killed"
+	case wire.ReasonEnded:
+		return "the node's job or process has ended" + Because(r.Detail)
 	case wire.ReasonInstanceEnded:
 		return "the node's cloud instance was terminated"
 	case wire.ReasonDisconnected:

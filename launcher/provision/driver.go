@@ -2,7 +2,9 @@ package provision
 
 import (
 	"context"
+	"iter"
 
+	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
@@ -38,6 +40,9 @@ type pilotTracker interface {
 
 	// pilotDown handles a pilot that has left. It replaces the pilot while there is work.
 	pilotDown(p wire.Peer, reason wire.Reason)
+
+	// watchPilot yields the status of a pilot's batch job or process, as [gat.Site.Watch] does.
+	watchPilot(ctx context.Context, p wire.Peer) iter.Seq2[gat.JobStatus, error]
 
 	// pilotDenied handles a pilot whose host forbids it or cannot run the job.
 	pilotDenied(p wire.Peer, err error)

@@ -40,14 +40,13 @@ type siteHost struct {
 	hasPilot     bool            // a pilot has started or is about to start on this host, so its cores count towards the site's capacity
 	direct       map[string]bool // the sockets of pilots to which the launcher has a direct connection for bulk data
 	losses       losses
-	filesExpired bool // the last pilot to exit had reached its time limit, so it may have removed the session's files
+	filesExpired bool // the last hub or pilot to exit had a good reason to remove the session's files
 
 	restoring       sync.Mutex // held while the host is prepared again
 	joinedAtRestore int        // how many pilots of the site had joined when this host was last prepared again
 
-	triedOldHub          atomic.Bool  // the launcher has tried to adopt a previous launcher's hub
-	hubStarted, hubEnded atomic.Int32 // the agentProcess.number of the hub that started last, and of the hub that exited last
-	bridges              atomic.Int32 // the number of bridge processes on the host that each carry one bulk data stream
+	triedOldHub atomic.Bool  // the launcher has tried to adopt a previous launcher's hub
+	bridges     atomic.Int32 // the number of bridge processes on the host that each carry one bulk data stream
 }
 
 // A maintainer checks, repairs and shuts down a host on which the pilot binary has been installed.

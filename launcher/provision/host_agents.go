@@ -22,9 +22,9 @@ const maxOutput = 4096
 
 // An agentProcess is the process of a hub or pilot on a host.
 type agentProcess struct {
-	id     gat.JobID // ID of the process; empty if the reply to the request that started it was lost
-	number int       // sequence number among the hubs and pilots started on the host, from 1
-	stderr string    // path of the file that receives the process's standard error
+	id     gat.JobID     // ID of the process; empty if the reply to the request that started it was lost
+	exited chan struct{} // closed by [siteHost.awaitExit]
+	stderr string        // path of the file that receives the process's standard error
 }
 
 // startAgent records a hub or pilot in the ledger, and then starts it.
@@ -38,15 +38,12 @@ func (h *siteHost) startAgent(ctx context.Context, kind record.Kind, rec boot.Re
 
 	s.mu.Lock()
 	h.agents++
-	p := agentProcess{number: h.agents, stderr: path.Join(h.dir(), s.fileName("stderr-%d", h.agents))}
+	p := agentProcess{exited: make(chan struct{}), stderr: path.Join(h.dir(), s.fileName("stderr-%d", h.agents))}
 	s.mu.Unlock()
 
 	seq, err := s.ledger.Add(kind, h.Behind, record.Details{Path: h.dir()})
 	if err != nil {
 		return agentProcess{}, err
-	}
-	if kind == record.KindHub {
-		h.hubStarted.Store(int32(p.number))
 	}
 
 	program := []string{h.Binary}
@@ -76,12 +73,20 @@ func (h *siteHost) startAgent(ctx context.Context, kind record.Kind, rec boot.Re
 	return p, s.ledger.Confirm(seq, func(w *record.Details) { w.Job = string(p.id) })
 }
 
+// closedChannel stands for agentProcess.exited if a previous launcher has started the process.
+var closedChannel = func() <-chan struct{} {
+	c := make(chan struct{})
+	close(c)
+	return c
+}()
+
 // awaitExit waits until the process of a hub or pilot exits. It returns false if it cannot observe the
 // exit.
 func (h *siteHost) awaitExit(ctx context.Context, p agentProcess) (gat.JobStatus, bool) {
 	if p.id != "" {
 		for status, err := range h.Gat.Watch(ctx, p.id) {
 			if err == nil && status.State.Final() {
+				close(p.exited)
 				return status, true
 			}
 		}

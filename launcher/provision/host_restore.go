@@ -15,8 +15,9 @@ import (
 // losses counts how often pilots, hubs and the session's files had to be replaced on a host.
 type losses struct {
 	pilots, hubs int
-	files        int       // how often the session's directory and the pilot binary had to be installed again
-	since        time.Time // when counting began, by the wall clock
+	hubDelay     time.Duration // the delay before the next hub is replaced
+	files        int           // how often the session's directory and the pilot binary had to be installed again
+	since        time.Time     // when counting began, by the wall clock
 }
 
 // recentLosses returns the host's counts of replaced pilots, hubs and files. If the session's pilots wait
@@ -72,7 +73,11 @@ func (m remoteMaintainer) restore(ctx context.Context, h *siteHost) error {
 	s := h.site
 	h.restoring.Lock()
 	defer h.restoring.Unlock()
-	equipped, err := m.equipped(ctx, h)
+	var equipped bool
+	err := s.login.retry(ctx, h.Host, "checking the run's files on "+h.Hostname, func() (err error) {
+		equipped, err = m.equipped(ctx, h)
+		return err
+	})
 	if err != nil || equipped {
 		return err
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"iter"
 	"math/rand/v2"
 	"sync"
 	"time"
@@ -46,13 +47,14 @@ func slowJoinNote(s *Site) func() {
 }
 
 // A pilotStart is one pilot that the launcher has started on a host. The pilot reports the field number
-// when it joins. The site's mutex guards the boolean fields.
+// when it joins. The site's mutex guards the fields after the blank line.
 type pilotStart struct {
 	host   *siteHost
 	number uint32
 	up     chan struct{} // closed when the pilot joins
 
-	submitted bool // the pilot is counted in the site's status
+	process   gat.JobID // empty if unknown
+	submitted bool      // the pilot is counted in the site's status
 	joined    bool
 	missed    bool // the pilot did not join, and is counted in hostsDriver.missed
 	replaced  bool // another pilot was started to replace this one
@@ -78,7 +80,7 @@ func (d *hostsDriver) adoptPilots(ctx context.Context, h *siteHost, count int) i
 	d.update(func() { h.pilots = started })
 	if len(h.pilotHubs) == 0 {
 		for i := range started {
-			d.wg.Go(func() { h.maintainConnection(d.owner.life, h.pilotSocket(i), nil) })
+			d.wg.Go(func() { h.maintainConnection(d.owner.life, h.pilotSocket(i), closedChannel, nil) })
 		}
 	}
 
@@ -138,7 +140,7 @@ func (d *hostsDriver) startPilot(ctx context.Context, h *siteHost) error {
 	}
 	d.status.change(func(c *record.SiteChanged) { c.Submitted++ })
 	d.mu.Lock()
-	start.submitted = true
+	start.submitted, start.process = true, p.id
 	d.mu.Unlock()
 
 	// Cloud instances need no watcher: package cloud replaces the whole instance if its pilot does not
@@ -147,7 +149,7 @@ func (d *hostsDriver) startPilot(ctx context.Context, h *siteHost) error {
 		d.wg.Go(func() { d.watchStart(h.life(), start, p) })
 	}
 	if dialed {
-		d.wg.Go(func() { h.maintainConnection(d.owner.life, rec.Socket, nil) })
+		d.wg.Go(func() { h.maintainConnection(d.owner.life, rec.Socket, p.exited, nil) })
 	}
 	return nil
 }
@@ -331,9 +333,47 @@ func (d *hostsDriver) pilotDown(p wire.Peer, reason wire.Reason) {
 		d.idleHosts = append(d.idleHosts, h)
 	case planned && !d.finishing && !d.deps.Demand.Over():
 		d.restartPilot(h) // a planned end is no loss
+	case timedOut(reason):
+		d.deploying++
+		d.owner.spawn(func(ctx context.Context) {
+			d.endSilent(ctx, h, start)
+			d.update(func() {
+				d.deploying--
+				d.replacePilot(h, goneText(p, reason))
+			})
+		})
 	default:
 		d.replacePilot(h, goneText(p, reason))
 	}
+}
+
+// endSilentTimeout limits the attempt to kill a pilot whose host has already been silent for long.
+const endSilentTimeout = time.Minute
+
+// endSilent kills a pilot that was given up for its silence, so that it cannot wake beside its replacement. The
+// start is nil for the pilot of a previous launcher.
+func (d *hostsDriver) endSilent(ctx context.Context, h *siteHost, start *pilotStart) {
+	var id gat.JobID
+	d.mu.Lock()
+	if start != nil {
+		id = start.process
+	}
+	d.mu.Unlock()
+
+	limited, cancel := context.WithTimeout(ctx, endSilentTimeout)
+	defer cancel()
+	if (id == "" || h.Gat.Cancel(limited, id) != nil) && ctx.Err() == nil {
+		d.status.warn(fmt.Sprintf("cannot end the silent pilot on %s, so its program may still be running there", h.Hostname))
+	}
+}
+
+func (d *hostsDriver) watchPilot(ctx context.Context, p wire.Peer) iter.Seq2[gat.JobStatus, error] {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if start := d.starts[p.Start]; start != nil && start.process != "" {
+		return start.host.Gat.Watch(ctx, start.process)
+	}
+	return noStatuses
 }
 
 func (d *hostsDriver) pilotDenied(p wire.Peer, err error) {

@@ -3,6 +3,7 @@ package provision
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net"
 
 	"github.com/zorilla-grid/zorilla/overlay/transport"
@@ -30,11 +31,14 @@ func (c HubClient) Dial(ctx context.Context, hub wire.NodeID, address string) (n
 	return s, nil
 }
 
+// errNoReply reports that a hub has neither granted nor refused a request.
+var errNoReply = errors.New("no reply from the hub")
+
 // Listen asks a hub to listen for pilots, and returns the address.
 func (c HubClient) Listen(ctx context.Context, hub wire.NodeID, want wire.Listen) (string, error) {
 	reply, err := transport.Call[wire.Listening](ctx, c.Endpoint, hub, wire.StreamListen, &want)
 	if err != nil {
-		return "", err
+		return "", fmt.Errorf("%w: %w", errNoReply, err)
 	}
 	if reply.Error != "" {
 		return "", errors.New(reply.Error)

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"iter"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -231,9 +232,23 @@ func (d *queueDriver) pilotDown(p wire.Peer, reason wire.Reason) {
 	cancelled := false
 	d.call(func(l *queueLoop) { cancelled = l.resized != nil && l.queue.Dropped(gat.JobID(p.Job)) })
 	if d.needed() && !d.leftIdle(reason) && !cancelled {
-		d.status.warn(goneText(p, reason))
+		text := goneText(p, reason)
+		if timedOut(reason) {
+			text += "; its program may still be running until the scheduler has ended its job"
+		}
+		d.status.warn(text)
 	}
 	d.call(func(l *queueLoop) { l.pilotDown(p, reason) })
+}
+
+func (d *queueDriver) watchPilot(ctx context.Context, p wire.Peer) iter.Seq2[gat.JobStatus, error] {
+	id, known := gat.JobID(p.Job), false
+	d.call(func(l *queueLoop) { known = l.queue.Knows(id) })
+	if !known {
+		return noStatuses
+	}
+	d.login.PollSoon()
+	return d.login.Watch(ctx, id)
 }
 
 func (d *queueDriver) pilotDenied(_ wire.Peer, err error) { d.handleDenied(err) }

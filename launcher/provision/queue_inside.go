@@ -76,7 +76,7 @@ func (l *insideLink) maintain(ctx context.Context, id gat.JobID, node int, ended
 		case errors.Is(err, gat.ErrCannot), !everLinked && (gone || isLate || ended()):
 			return err
 		case everLinked && (gone || errors.Is(err, errNoAgent)):
-			l.site.reportKilled(linked)
+			l.site.reportGone(linked, wire.Reason{Code: wire.ReasonKilled})
 			return nil
 		case everLinked && time.Since(began) > l.site.login.lease:
 			return nil

@@ -23,7 +23,8 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/core"
 )
 
-// maxRestarts is the maximum number of times that a dead pilot or hub is replaced on one host.
+// maxRestarts is the maximum number of times that a dead pilot is replaced on one host. It also applies to hubs that
+// die before the first has joined.
 const maxRestarts = 3
 
 // lossesForTasks is how many more pilots a site may lose after [Site.Forgive]. A sweep needs three deaths to name a
@@ -54,12 +55,13 @@ type Site struct {
 	logs      *logFetcher
 	driver    driver
 
-	wg         sync.WaitGroup // goroutines that monitor the site's hub and pilots
-	maxWorkers atomic.Int64
-	productive atomic.Bool                        // Forgive was called since a pilot was last lost
-	publicPort atomic.Int32                       // 0, portOpen or portFailed
-	queues     atomic.Pointer[queueLimits]        // nil until the site's scheduler has described its queues
-	fitted     atomic.Pointer[sites.PilotRequest] // see [Site.sized]; nil until the site's scheduler has described its nodes
+	wg            sync.WaitGroup // goroutines that monitor the site's hub and pilots
+	maxWorkers    atomic.Int64
+	replacingHubs atomic.Int32                       // the number of dead hubs whose replacements have not joined yet
+	productive    atomic.Bool                        // Forgive was called since a pilot was last lost
+	publicPort    atomic.Int32                       // 0, portOpen or portFailed
+	queues        atomic.Pointer[queueLimits]        // nil until the site's scheduler has described its queues
+	fitted        atomic.Pointer[sites.PilotRequest] // see [Site.sized]; nil until the site's scheduler has described its nodes
 
 	limitNotice limitNotice // used only by [Provisioner.Tick]
 
@@ -232,6 +234,7 @@ func (s *Site) deploy(ctx context.Context) error {
 	if err := s.ledger.addLogin(s.config); err != nil {
 		return err
 	}
+	s.wg.Go(func() { s.watchSilence(s.owner.life) })
 	return s.driver.deploy(ctx)
 }
 
@@ -275,22 +278,22 @@ func (s *Site) update(f func()) {
 	s.deps.Observer.Changed()
 }
 
-// giveUp marks the site as failed and stops its driver.
+// giveUp marks the site as failed, so that it gets no more pilots. Its running pilots continue.
 func (s *Site) giveUp(err error) {
 	s.update(func() { s.err = err })
 	s.status.fail(record.SiteFailed, s.status.line(err))
 	s.driver.stop(err)
-	s.expectPilots(0)
 }
 
-// expectPilots sets the timeout for the site's unreachable pilots to reconnect.
-func (s *Site) expectPilots(within time.Duration) {
-	s.deps.Node.Do(func(now time.Duration, n *core.Node) { n.Expect(now, s.Name(), within) })
+// expireLease gives up the site and its unreachable pilots, whose workers have ended with the lease.
+func (s *Site) expireLease(cause error) {
+	s.giveUp(gat.SiteErrorf(s.Name(), "the connection was lost for longer than the lease of %v: %w", s.login.lease, cause))
+	s.deps.Node.Do(func(now time.Duration, n *core.Node) { n.Expect(now, s.Name(), 0) })
 }
 
-// reportKilled notifies the launcher's node that a hub or pilot is certainly dead.
-func (s *Site) reportKilled(id wire.NodeID) {
-	s.deps.Node.Do(func(now time.Duration, n *core.Node) { n.Gone(now, id, wire.Reason{Code: wire.ReasonKilled}) })
+// reportGone notifies the launcher's node that a hub or pilot is certainly dead.
+func (s *Site) reportGone(id wire.NodeID, reason wire.Reason) {
+	s.deps.Node.Do(func(now time.Duration, n *core.Node) { n.Gone(now, id, reason) })
 }
 
 // ending reports whether the cleanup has begun.

@@ -188,6 +188,8 @@ type WarningCode string
 const (
 	WarnPilotExcluded      WarningCode = "pilot-excluded"      // a job assigns no more workers to a pilot
 	WarnPilotRestarted     WarningCode = "pilot-restarted"     // a pilot on a host has ended, and the launcher starts another
+	WarnSilent             WarningCode = "silent"              // pilots do not answer, and keep their work until the site's node_timeout
+	WarnSuspended          WarningCode = "suspended"           // the scheduler has suspended pilots, which keep their work
 	WarnHostReinstalled    WarningCode = "host-reinstalled"    // the session's files have disappeared from a host, and are uploaded again
 	WarnHubUnreachable     WarningCode = "hub-unreachable"     // compute nodes cannot reach the hub, so pilots connect through the scheduler
 	WarnCleanupUnconfirmed WarningCode = "cleanup-unconfirmed" // a pilot on a compute node did not confirm that it had removed its files

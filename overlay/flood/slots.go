@@ -8,7 +8,8 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
-// OfferTimeout is how long a pilot reserves the slots that it has offered to a job, if it gets no answer.
+// OfferTimeout is how long a pilot reserves the slots that it has offered to a job, if it gets no answer and
+// another job may want them.
 const OfferTimeout = 5 * time.Second
 
 // A State is the allocation state of a slot.
@@ -42,6 +43,7 @@ type Claim struct {
 	Expires  time.Duration
 	SentAt   time.Duration // when the caller last sent the claim to Primary
 	Wounded  bool          // the job has been asked to release these slots for an older job
+	Overdue  bool          // the job has not answered within [OfferTimeout]; see [Slots.Prolong]
 	Borrowed bool          // the reservation includes slots that were set aside for the machine's owner; see [Slots.Borrow]
 	slots    []int
 	per      int
@@ -168,6 +170,9 @@ func (s *Slots) Hold(now time.Duration, c *Claim, workers int, ttl time.Duration
 		c.Expires = now + ttl
 	}
 }
+
+// Prolong extends the unanswered reservation c by [OfferTimeout].
+func (s *Slots) Prolong(now time.Duration, c *Claim) { c.Overdue, c.Expires = true, now+OfferTimeout }
 
 // Wound records that the job that has the reservation c was asked to release those slots for an older job.
 // If the job does not answer, the reservation expires within [OfferTimeout].

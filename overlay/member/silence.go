@@ -11,6 +11,9 @@ import (
 type Silence struct {
 	Peer  wire.Peer
 	Until time.Duration // about when the pilot is given up
+
+	// Unrelayed is set if the pilot is reached through a hub, and none answers. Its silence then says nothing about it.
+	Unrelayed bool
 }
 
 // Silences returns the silent and the unreachable pilots of a site, sorted by ID. On a pilot it returns nil.
@@ -19,20 +22,23 @@ func (n *Node) Silences(now time.Duration, site string) (list []Silence) {
 		return nil
 	}
 
+	hasHub := slices.ContainsFunc(n.list, func(l *Link) bool {
+		return l.Peer.Role == wire.RoleHub && l.Peer.Site == site && n.Answers(l.Peer.ID)
+	})
 	for _, p := range n.peers.known {
 		if p.lostAt == 0 || p.Role != wire.RolePilot || p.Site != site {
 			continue
 		}
 
-		until := p.lostAt
+		until, served := p.lostAt, p.via.IsZero() || n.Answers(p.via)
 		switch {
 		case p.expected != 0:
 		case n.IsCutOff(now):
 			until = n.lastRemoteContact + n.Config.Alone
-		case p.via.IsZero() || n.Answers(p.via):
+		case served:
 			until -= n.peers.patience(p) - p.Timeout // the node that serves the pilot applies the pilot's own timeout
 		}
-		list = append(list, Silence{*p.Peer, until})
+		list = append(list, Silence{*p.Peer, until, !served && !hasHub})
 	}
 
 	slices.SortFunc(list, func(a, b Silence) int { return a.Peer.ID.Compare(b.Peer.ID) })

@@ -162,6 +162,7 @@ const (
 const (
 	ReasonKilled        ReasonCode = "killed"         // the launcher saw the node's process end
 	ReasonInstanceEnded ReasonCode = "instance-ended" // the node's cloud instance has ended
+	ReasonEnded         ReasonCode = "ended"          // the node was silent, and its scheduler or host reports its end; Reason.Detail holds the scheduler's reason, if any
 	ReasonDisconnected  ReasonCode = "disconnected"   // the node's connection closed, and it did not reconnect
 	ReasonSilent        ReasonCode = "silent"         // the node sent no heartbeat for the duration in Reason.Time
 	ReasonOrphaned      ReasonCode = "orphaned"       // the node's hub died, and the node found no other
@@ -173,7 +174,7 @@ const (
 // after it has removed its files. For all other reasons, another node has concluded that it is gone.
 func (r Reason) IsGoodbye() bool {
 	switch r.Code {
-	case ReasonKilled, ReasonInstanceEnded, ReasonDisconnected, ReasonSilent, ReasonOrphaned, ReasonUnreachable, ReasonReportedGone,
+	case ReasonKilled, ReasonEnded, ReasonInstanceEnded, ReasonDisconnected, ReasonSilent, ReasonOrphaned, ReasonUnreachable, ReasonReportedGone,
 		ReasonRequeued, ReasonRevoked, ReasonReplaced:
 		return false
 	}

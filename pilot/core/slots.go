@@ -166,7 +166,7 @@ func (ss *slots) sendClaim(now time.Duration, c *flood.Claim) {
 // A held claim is repeated too, because the primary may have dropped it: its Refuse message may be lost, or it may
 // have taken this pilot for dead. The slots would otherwise be unavailable to every job until the claim expires.
 func repeatAt(c *flood.Claim) time.Duration {
-	if c.State == flood.Held {
+	if c.State == flood.Held || c.Overdue {
 		return c.SentAt + heldClaimEvery
 	}
 	return c.SentAt + claimEvery
@@ -182,6 +182,13 @@ func (ss *slots) claimAgain(now time.Duration, id wire.NodeID) {
 			ss.sendClaim(now, c)
 		}
 	}
+}
+
+// mayAwaitAnswer reports whether an unanswered claim stays reserved after its timeout. It does so while its job is the
+// only one, because a slow primary may already have assigned workers to it.
+func (ss *slots) mayAwaitAnswer(c *flood.Claim) bool {
+	jobs := ss.overlay.Board.All()
+	return c.State == flood.Offered && !c.Wounded && len(jobs) == 1 && jobs[0].Job == c.Job
 }
 
 // release withdraws a claim and notifies the job's primary.

@@ -16,7 +16,7 @@ import (
 
 const (
 	claimEvery     = time.Second      // interval at which an unanswered claim is repeated
-	heldClaimEvery = 15 * time.Second // interval at which a held claim is repeated
+	heldClaimEvery = 15 * time.Second // interval at which a held or overdue claim is repeated
 )
 
 // claimBackoff paces new claims after one has expired unanswered.
@@ -312,6 +312,11 @@ func (h *hosting) tick(now time.Duration) {
 
 	if h.slots.own != nil {
 		for _, c := range h.slots.own.Expired(now) {
+			if h.slots.mayAwaitAnswer(c) {
+				h.slots.own.Prolong(now, c)
+				continue
+			}
+
 			s := h.slots.interest(c.Job)
 			if c.State == flood.Offered {
 				s.retryAt = now + s.backoff + time.Duration(h.overlay.Config.Seed%uint64(s.backoff/4))

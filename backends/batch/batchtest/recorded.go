@@ -118,6 +118,8 @@ func GrowStatus(t *testing.T, d *batch.Dialect, command, listing string) {
 		as := map[gat.State]string{gat.Queued: "queued", gat.Held: "held", gat.Running: "running"}[st.State]
 		if st.State.Final() {
 			as = "done"
+		} else if st.Suspended {
+			as = "suspended"
 		}
 		if !ok || word != as {
 			t.Errorf("the script reports job %s as %s, want %q (%v)", id, word, as, st)

@@ -104,7 +104,7 @@ func (ad jobAd) status() (gat.JobStatus, error) {
 	case running, transferringOutput:
 		st.State = gat.Running
 	case suspended:
-		st.State, st.Reason = gat.Running, "suspended"
+		st.State, st.Suspended, st.Reason = gat.Running, true, "suspended"
 	case completed:
 		st.State, st.Exit = ad.exit()
 	case idle, held:

@@ -76,7 +76,7 @@ func states(out string) (*batch.Listing, error) {
 }
 
 func (j job) status(id gat.JobID) (gat.JobStatus, error) {
-	st := gat.JobStatus{ID: id, State: jobStates[j.State], Exit: -1}
+	st := gat.JobStatus{ID: id, State: jobStates[j.State], Suspended: j.State == "Suspended", Exit: -1}
 	switch st.State {
 	case gat.Unknown:
 		return st, fmt.Errorf("unknown job state %.40q", j.State)

@@ -61,6 +61,8 @@ func TestGrowStatus(t *testing.T) {
 			word := map[gat.State]string{gat.Queued: "queued", gat.Held: "held", gat.Running: "running"}[st.State]
 			if st.State.Final() {
 				word = "done"
+			} else if st.Suspended {
+				word = "suspended"
 			}
 			if !ok || f[1] != word {
 				t.Errorf("%s: the script reports job %s as %s, want %q (%v)", name, id, f[1], word, st)

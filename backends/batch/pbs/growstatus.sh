@@ -8,7 +8,8 @@ function report() {
 	s = ""
 	if (state ~ /^[QWTM]$/) s = comment ~ /Can Never Run|Queue not started/ ? "held" : "queued"
 	else if (state == "H") s = "held"
-	else if (state ~ /^[REBSU]$/) s = "running"
+	else if (state ~ /^[REB]$/) s = "running"
+	else if (state ~ /^[SU]$/) s = "suspended"
 	else if (state ~ /^[FX]$/) s = "done"
 	if (s != "") print id, s
 }

@@ -132,7 +132,7 @@ func state(a map[string]string) (gat.JobStatus, error) {
 	case "R", "E", "B":
 		st.State = gat.Running
 	case "S", "U":
-		st.State, st.Reason = gat.Running, strings.TrimSuffix("suspended: "+comment, ": ")
+		st.State, st.Suspended, st.Reason = gat.Running, true, strings.TrimSuffix("suspended: "+comment, ": ")
 	case "F", "X":
 		return ended(a), nil
 	default:

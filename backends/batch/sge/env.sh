@@ -1,4 +1,4 @@
-GAT_NOTIFY=all; export GAT_NOTIFY
+GAT_NOTIFY=all GAT_CLOCK=real; export GAT_NOTIFY GAT_CLOCK
 export GAT_JOB_QUEUE="$QUEUE"
 if [ -z "$gat_given" ]; then
 	GAT_JOB=$JOB_ID

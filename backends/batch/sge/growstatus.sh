@@ -9,7 +9,8 @@ $1 == "/job_list" {
 	gsub(/[ \t\r]/, "", tasks)
 	s = "queued"
 	if (state ~ /E/) s = "held"
-	else if (state ~ /[rtsST]/ || state ~ /R/ && state !~ /qw/) s = "running"
+	else if (state ~ /[sST]/) s = "suspended"
+	else if (state ~ /[rt]/ || state ~ /R/ && state !~ /qw/) s = "running"
 	else if (state ~ /h/) s = "held"
 	if (seen[id tasks]++) next # a parallel job has several entries
 	if (tasks == "") { print id, s; next }

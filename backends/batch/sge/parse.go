@@ -125,7 +125,7 @@ func state(letters string) (gat.JobStatus, error) {
 	case has("E"):
 		st.State, st.Reason = gat.Held, letters
 	case has("sST"):
-		st.State, st.Reason = gat.Running, letters+": suspended"
+		st.State, st.Suspended, st.Reason = gat.Running, true, letters+": suspended"
 	case has("rt") || has("R") && !has("qw"):
 		st.State = gat.Running
 	case has("h"):

@@ -6,7 +6,8 @@ NF < 3 { next }
 	if ($2 ~ /^(PENDING|CONFIGURING|REQUEUED|REQUEUE_FED)$/)
 		s = $3 ~ /^(JobHeld|PartitionNodeLimit|PartitionTimeLimit|PartitionConfig|PartitionDown|PartitionInactive|BadConstraints|AccountNotAllowed|Invalid|QOSNotAllowed|(QOS|Assoc).*PerJob|DependencyNever|ReservationDeleted|JobHoldMaxRequeue)|account not (known|allowed|permitted)|requeued?[ _]held/ ? "held" : "queued"
 	else if ($2 ~ /^(REQUEUE_HOLD|RESV_DEL_HOLD|SPECIAL_EXIT)$/) s = "held"
-	else if ($2 ~ /^(RUNNING|COMPLETING|SUSPENDED|STOPPED|STAGE_OUT|SIGNALING|RESIZING)$/) s = "running"
+	else if ($2 ~ /^(RUNNING|COMPLETING|STAGE_OUT|SIGNALING|RESIZING)$/) s = "running"
+	else if ($2 ~ /^(SUSPENDED|STOPPED)$/) s = "suspended"
 	else if ($2 ~ /^(COMPLETED|CANCELLED|FAILED|BOOT_FAIL|NODE_FAIL|OUT_OF_ME|TIMEOUT|DEADLINE|PREEMPTED|REVOKED|LAUNCH_FAILED|RECONFIG_FAIL)/) s = "done"
 	if (s == "") next
 	if ($1 !~ /_\[/) { print $1, s; next }

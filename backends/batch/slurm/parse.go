@@ -159,7 +159,7 @@ func state(text, reason string) gat.JobStatus {
 	case "RUNNING", "COMPLETING", "STAGE_OUT", "SIGNALING", "RESIZING":
 		st.State = gat.Running
 	case "SUSPENDED", "STOPPED":
-		st.State, st.Reason = gat.Running, join(word, st.Reason)
+		st.State, st.Suspended, st.Reason = gat.Running, true, join(word, st.Reason)
 	case "COMPLETED":
 		st.State, st.Exit = gat.Done, 0
 	case "CANCELLED":

@@ -157,6 +157,12 @@ func (p *Process) Kill() {
 	p.kill(byWorld, alone)
 }
 
+// Terminate sends SIGTERM, as an administrator's script does, and SIGKILL if that is not obeyed.
+func (p *Process) Terminate() {
+	p.w.Logf("FAULT %s is terminated", p)
+	p.terminate(byWorld, killWait)
+}
+
 // A cause says who has ended a process or a program.
 type cause int
 
@@ -311,3 +317,6 @@ func (p *Process) SyncTrees(paths ...string) error {
 
 // CanWatchFiles implements [system.Disk]. A goroutine that waits for the kernel would stop the virtual clock.
 func (*Process) CanWatchFiles() bool { return false }
+
+// Machine returns the machine on which the process runs.
+func (p *Process) Machine() *Machine { return p.machine }

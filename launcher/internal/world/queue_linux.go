@@ -65,6 +65,7 @@ func (s *Site) Suspend(d time.Duration) {
 	s.w.during(d, "the jobs of "+s.Name+" are suspended", func(n int) {
 		for _, p := range pilots {
 			p.job.suspended += n
+			p.job.status.Suspended = p.job.suspended > 0
 			p.paused += n
 			p.programsPaused += n
 		}
@@ -235,6 +236,9 @@ func (q *queue) runHubCommand(cmd *exec.Cmd) error {
 	case "status":
 		for _, status := range q.list(func(*batchJob) bool { return true }) {
 			words := map[gat.State]string{gat.Queued: "queued", gat.Running: "running"}
+			if status.Suspended {
+				words[gat.Running] = "suspended"
+			}
 			fmt.Fprintln(cmd.Stdout, status.ID, cmp.Or(words[status.State], "done"))
 		}
 	case "cancel":

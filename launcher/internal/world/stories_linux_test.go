@@ -136,34 +136,6 @@ func TestSessionSurvivesPreemption(t *testing.T) {
 	})
 }
 
-// A suspended batch job continues, as a plain one does.
-func TestSuspendedJob(t *testing.T) {
-	run(t, func(w *world.World) {
-		das := w.Cluster("das", 2)
-		job := w.Start(world.Job{Takes: minute})
-		job.AwaitStarts(1)
-		w.Sleep(12 * second)
-
-		das.Suspend(25 * second)
-		job.Succeeds()
-	})
-}
-
-// The login node kills the hub again and again, and the batch job continues.
-func TestReapedHub(t *testing.T) {
-	run(t, func(w *world.World) {
-		das := w.Cluster("das", 1)
-		job := w.Start(world.Job{Takes: 3 * minute})
-		job.AwaitStarts(1)
-
-		for range 4 {
-			w.Sleep(25 * second)
-			das.AwaitHub().Kill()
-		}
-		job.Succeeds()
-	})
-}
-
 // The task of a rerun starts while the laptop sleeps, and continues from the earlier run's checkpoint.
 func TestCheckpointWhileAway(t *testing.T) {
 	run(t, func(w *world.World) {

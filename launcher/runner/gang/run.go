@@ -170,7 +170,9 @@ func (r *run) Event(event core.Event) {
 			r.restarts.restarted(e)
 		}
 	case job.Lost:
-		r.restarts.lost[e.Key.Rank] = e.Result.Exit.Reason
+		if code := e.Reason.Code; code != wire.ReasonClaimExpired && code != wire.ReasonClaimReleased { // otherwise it never ran
+			r.restarts.lost[e.Key.Rank] = e.Result.Exit.Reason
+		}
 	case job.Done:
 		if e.Result.Exit.OK() {
 			r.env.Follower.Checkpoints.Done(e.Key.Rank)

@@ -92,7 +92,7 @@ type Warning struct {
 
 // deaths are the reasons for which a pilot ends without a plan.
 var deaths = []wire.ReasonCode{
-	wire.ReasonKilled, wire.ReasonInstanceEnded, wire.ReasonDisconnected, wire.ReasonSilent,
+	wire.ReasonKilled, wire.ReasonEnded, wire.ReasonInstanceEnded, wire.ReasonDisconnected, wire.ReasonSilent,
 	wire.ReasonOrphaned, wire.ReasonUnreachable, wire.ReasonReportedGone, wire.ReasonSpotReclaimed,
 	wire.ReasonSignal, wire.ReasonSecondSignal, wire.ReasonLeaseOver, wire.ReasonError,
 }

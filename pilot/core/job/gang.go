@@ -240,7 +240,7 @@ func (g *Gang) lost(now time.Duration, i uint32, exit wire.Exit, fx *Effects) {
 	case onFailure == Replace && p.takeover.losesMajority(&p.ranks.all[i]):
 		p.ranks.reopen(i)
 		p.takeover.restartRunning(now, fx)
-	case p.ranks.all[i].result.Unfit != 0: // the host was unsuitable and the program never ran, so always try elsewhere
+	case p.ranks.all[i].result.Unfit != 0 || p.ranks.all[i].withdrawn: // the program never ran, so always try elsewhere
 		p.ranks.reopen(i)
 	case onFailure == Ignore:
 		p.ranks.finish(i, rankIgnored)

@@ -29,6 +29,7 @@ func (s rankState) between(first, last rankState) bool { return first <= s && s 
 type rank struct {
 	attempt   uint32
 	state     rankState
+	withdrawn bool          // the pilot has released the attempt's slots before it got the grant, so the program never ran
 	confirmed bool          // the pilot has reported the attempt
 	node      wire.NodeID   // zero while the pilot of a live attempt is unknown
 	site      string        // the site of node
@@ -102,7 +103,7 @@ func (t *rankTable) assign(n int, m *member, claim uint64) []uint32 {
 		r := &t.all[i]
 		r.attempt++
 		r.state = rankGranted
-		r.confirmed = false
+		r.confirmed, r.withdrawn = false, false
 		r.inherited = false
 		r.postponed = nil
 		r.node, r.site = m.id, m.site

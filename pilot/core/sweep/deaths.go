@@ -55,7 +55,7 @@ type loss struct {
 // gets a signal first is more often preempted or cancelled, so only the scheduler can make that a death.
 func isDeath(why wire.Reason) bool {
 	switch why.Code {
-	case wire.ReasonKilled, wire.ReasonDisconnected, wire.ReasonSilent, wire.ReasonReportedGone, wire.ReasonUnreachable:
+	case wire.ReasonKilled, wire.ReasonEnded, wire.ReasonDisconnected, wire.ReasonSilent, wire.ReasonReportedGone, wire.ReasonUnreachable:
 		return true
 	}
 	return false

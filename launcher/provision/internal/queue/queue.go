@@ -392,6 +392,14 @@ func (q *Queue) Outdate() {
 	}
 }
 
+// OutdateJobOf is like [Queue.Outdate] for the job of one connected pilot.
+func (q *Queue) OutdateJobOf(node wire.NodeID) {
+	for _, j := range q.order {
+		_, runs := j.up[node]
+		j.outdated = j.outdated || runs
+	}
+}
+
 // Drop marks jobs as cancelled without counting them as failures. The caller must cancel them at the
 // scheduler.
 func (q *Queue) Drop(ids []gat.JobID) {

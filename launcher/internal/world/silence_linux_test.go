@@ -1,0 +1,127 @@
+package world_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/launcher/internal/world"
+	"github.com/zorilla-grid/zorilla/launcher/record"
+)
+
+// A suspended batch job continues, as a plain one does. Neither the site's timeout nor the wall time advances meanwhile.
+func TestSuspendedJob(t *testing.T) {
+	run(t, func(w *world.World) {
+		das := w.Cluster("das", 2, "walltime = '10m'")
+		job := w.Start(world.Job{Takes: 3 * minute})
+		job.AwaitStarts(1)
+		w.Sleep(12 * second)
+
+		das.Suspend(15 * minute)
+		job.Succeeds()
+		w.Require(job.Starts() == 1, "the program has started %d times", job.Starts())
+		w.Require(job.Warned(record.WarnSuspended), "the run has not mentioned the suspension")
+	})
+}
+
+// The same while the laptop sleeps, so that the hub must ask the scheduler.
+func TestSuspendedWhileAway(t *testing.T) {
+	skipUnlessLong(t)
+	run(t, func(w *world.World) {
+		das := w.Cluster("das", 2)
+		sweep := w.Start(world.Job{Tasks: 4, Takes: 3 * minute})
+		sweep.AwaitReady(das)
+		w.Sleep(30 * second)
+
+		go w.CloseLaptop(time.Hour)
+		w.Sleep(minute)
+		das.Suspend(40 * minute)
+		sweep.Succeeds()
+		w.Require(sweep.Starts() == 4, "%d starts for four tasks", sweep.Starts())
+	})
+}
+
+// The login node kills the hub again and again, and the batch job continues.
+func TestReapedHub(t *testing.T) {
+	run(t, func(w *world.World) {
+		das := w.Cluster("das", 1)
+		job := w.Start(world.Job{Takes: 4 * minute})
+		job.AwaitStarts(1)
+
+		for range 3 {
+			w.Sleep(25 * second)
+			das.AwaitHub().Kill()
+			w.Sleep(25 * second)
+			das.AwaitHub().Terminate()
+		}
+		job.Succeeds()
+		w.Require(job.Starts() == 1, "the program has started %d times", job.Starts())
+	})
+}
+
+// The delay between hubs grows to ten minutes, which does not count against the pilots.
+func TestHubIsReapedForHours(t *testing.T) {
+	skipUnlessLong(t)
+	run(t, func(w *world.World) {
+		das := w.Cluster("das", 1)
+		job := w.Start(world.Job{Takes: 90 * minute})
+		job.AwaitStarts(1)
+
+		for range 14 {
+			w.Sleep(minute)
+			das.AwaitHub().Kill()
+		}
+		job.Succeeds()
+		w.Require(job.Starts() == 1, "the program has started %d times", job.Starts())
+	})
+}
+
+// The first hub, and later its replacement, are stalled before they have answered.
+func TestStalledHubs(t *testing.T) {
+	skipUnlessLong(t)
+	run(t, func(w *world.World) {
+		das := w.Cluster("das", 1)
+		job := w.Start(world.Job{Takes: 5 * minute})
+		das.AwaitHub().Pause(2 * minute)
+		job.AwaitStarts(1)
+
+		das.AwaitHub().Kill()
+		das.AwaitHub().Pause(2 * minute)
+		job.Succeeds()
+		w.Require(job.Starts() == 1, "the program has started %d times", job.Starts())
+	})
+}
+
+// A silent pilot is named within 30 seconds. After the site's timeout it is killed, and then replaced.
+func TestSilenceEnds(t *testing.T) {
+	run(t, func(w *world.World) {
+		lab := w.Host("lab", 1)
+		job := w.Start(world.Job{Takes: 12 * minute})
+		job.AwaitStarts(1)
+		w.Sleep(10 * second)
+
+		go lab.Pilots()[0].Pause(time.Hour)
+		w.Sleep(30 * second)
+		w.Require(job.Warned(record.WarnSilent), "the silence was not reported within 30 seconds")
+
+		w.Sleep(11 * minute)
+		w.Require(job.Starts() == 2 && len(lab.Pilots()) == 1, "got %d starts and the pilots %v", job.Starts(), lab.Pilots())
+		job.Interrupt()
+		job.Wait()
+	})
+}
+
+// The scheduler's report of a failed node is evidence, so the worker need not wait for the site's timeout.
+func TestFailedNodeIsReplaced(t *testing.T) {
+	skipUnlessLong(t)
+	run(t, func(w *world.World) {
+		das := w.Cluster("das", 2)
+		job := w.Start(world.Job{Takes: 2 * minute})
+		job.AwaitStarts(1)
+		w.Sleep(10 * second)
+
+		das.Pilots()[0].Machine().Crash()
+		w.Sleep(7 * minute)
+		w.Require(job.Starts() == 2, "the worker was not replaced after the scheduler had given up its node")
+		job.Succeeds()
+	})
+}
