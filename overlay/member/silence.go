@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/overlay/liveness"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
@@ -33,7 +34,7 @@ func (n *Node) Silences(now time.Duration, site string) (list []Silence) {
 		until, served := p.lostAt, p.via.IsZero() || n.Answers(p.via)
 		switch {
 		case p.expected != 0:
-		case n.IsCutOff(now):
+		case n.Config.Alone > n.Config.Lease && now-n.lastRemoteContact >= liveness.SilentTimeout(liveness.Period): // see IsCutOff
 			until = n.lastRemoteContact + n.Config.Alone
 		case served:
 			until -= n.peers.patience(p) - p.Timeout // the node that serves the pilot applies the pilot's own timeout
