@@ -300,6 +300,7 @@ func (l *Login) open(ctx context.Context) (Session, error) {
 		l.release()
 		return nil, l.Lost(err)
 	}
+	gat.NoteProgress(ctx) // the server opens the session before it runs the user's startup files
 	return s, nil
 }
 

@@ -22,8 +22,8 @@ import (
 // Timeouts for the cleanup of a site.
 const (
 	cleanTimeout  = 10 * time.Minute // limit for the cleanup of all hosts even if it makes progress, unless the site's timeout is longer
-	cleanSilence  = 10 * time.Second // how long a site without a working login may be unresponsive during the cleanup
-	scriptSilence = 20 * time.Second // the same once a cleanup script has started
+	cleanSilence  = 10 * time.Second // how long a host may take to accept a command of the cleanup
+	scriptSilence = 20 * time.Second // how long a cleanup script may be silent if the site's timeout does not apply
 	minSilence    = 3 * time.Second  // lower limit of the response timeout, for a site that was already unresponsive
 	leaveTimeout  = 3 * time.Second  // time for hubs and pilots to exit by themselves before they are killed
 )
@@ -119,8 +119,8 @@ func (c *cleaner) run(ctx context.Context, failed bool, drain func(context.Conte
 }
 
 // cleanHosts cleans all hosts, and returns the leftovers that they report. It ignores the deadline of ctx,
-// because removing many files takes long on a busy host. It gives up early only if the hosts stop
-// responding, and either their logins have ended or the user stops waiting.
+// because removing many files takes long on a busy host. A host that has accepted a command gets the
+// site's timeout, unless its login ends or the user stops waiting.
 func (c *cleaner) cleanHosts(ctx context.Context, silence time.Duration) (left []string, err error) {
 	s := c.site
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), max(cleanTimeout, s.login.Timeout()))
@@ -140,7 +140,7 @@ func (c *cleaner) cleanHosts(ctx context.Context, silence time.Duration) (left [
 
 		hosts := slices.DeleteFunc(s.allHosts(), func(h *siteHost) bool { return (h.Behind != "") != behind })
 		lefts, errs := make([][]string, len(hosts)), make([]error, len(hosts))
-		waitFor := make([]atomic.Bool, len(hosts)) // the host has answered its probe, and its cleanup is in progress
+		waitFor := make([]atomic.Bool, len(hosts)) // the host has accepted a command of its cleanup, which is still in progress
 		watchdog.Extend(s.login.Timeout(), func() bool {
 			for i, h := range hosts {
 				if waitFor[i].Load() && h.Gat.Connected() {
@@ -153,8 +153,10 @@ func (c *cleaner) cleanHosts(ctx context.Context, silence time.Duration) (left [
 		var wg sync.WaitGroup
 		for i, h := range hosts {
 			wg.Go(func() {
-				waitFor[i].Store(h.Base != "")
+				probed := h.Base != "" // a host that has never finished a command is not worth a long wait
+				ctx := gat.WithProgress(ctx, func() { waitFor[i].Store(probed) })
 				defer waitFor[i].Store(false)
+
 				lefts[i], errs[i] = h.clean(ctx)
 				if errs[i] == nil {
 					watchdog.Answered()

@@ -213,19 +213,21 @@ func TestSilentHostIsReportedUnclean(t *testing.T) {
 	})
 }
 
-// The cleanup gives a host with a working login the site's timeout, unless the user stops waiting.
+// The cleanup gives a host that accepts its command the site's timeout, unless the user stops waiting.
 func TestCleanupWaitsForSlowHost(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
 		name   string
 		delay  time.Duration // of the cleanup script
 		hurry  bool
+		cut    bool // the host does not even accept the command
 		want   record.SiteState
 		within time.Duration
 	}{
-		{"slow", 9 * time.Minute, false, record.SiteClean, 10 * time.Minute},
-		{"hung", time.Hour, false, record.SiteUnclean, 11 * time.Minute},
-		{"interrupted", time.Hour, true, record.SiteUnclean, time.Minute},
+		{"slow", 9 * time.Minute, false, false, record.SiteClean, 10 * time.Minute},
+		{"hung", time.Hour, false, false, record.SiteUnclean, 11 * time.Minute},
+		{"interrupted", time.Hour, true, false, record.SiteUnclean, time.Minute},
+		{"unreachable", time.Hour, false, true, record.SiteUnclean, 10 * time.Second},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			inWorld(t, func(t *testing.T, w *world) {
@@ -233,6 +235,9 @@ func TestCleanupWaitsForSlowHost(t *testing.T) {
 				w.start(site)
 				pass(time.Second)
 				h.Fault(gat.OpRun, 1, func(ctx context.Context) error {
+					if !c.cut {
+						gat.NoteProgress(ctx)
+					}
 					backoff.Sleep(ctx, c.delay)
 					return ctx.Err()
 				})
@@ -245,7 +250,7 @@ func TestCleanupWaitsForSlowHost(t *testing.T) {
 				if got, took := w.status("lab").State, time.Since(began); got != c.want || took > c.within {
 					t.Errorf("the site is %s after %v, want %s within %v", got, took, c.want, c.within)
 				}
-				if n := len(eventsOf[record.Noted](w)); n != 1 {
+				if n := len(eventsOf[record.Noted](w)); n != 1 && !c.cut {
 					t.Errorf("%d notes about the wait, want 1", n)
 				}
 			})

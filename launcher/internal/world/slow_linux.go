@@ -39,7 +39,8 @@ func (l queueLogin) beginQuery(ctx context.Context, op gat.Op) error {
 }
 
 func (l *login) beginAfter(ctx context.Context, op gat.Op, delay time.Duration) error {
-	if delay > 0 {
+	if delay > 0 && l.begin(ctx, op) == nil {
+		gat.NoteProgress(ctx) // an SSH server opens the session before it starts the shell
 		backoff.Sleep(ctx, delay)
 	}
 	return l.begin(ctx, op)
