@@ -37,7 +37,8 @@ type Config struct {
 	Stdin *os.File
 
 	// Updating is called before a project's lock file or environment is updated, as a command such as "uv run"
-	// requires. That may take minutes, and happens before the job has events. It may be nil.
+	// requires. That may take minutes, and happens before the job has events. It is also called if git or
+	// another tool is slow to answer. It may be nil.
 	Updating func(description string)
 
 	// Backends are the kinds of middleware that sites may use. Nil means all built-in backends.
@@ -151,6 +152,7 @@ func (cfg *Config) target(list []*sites.Site) workload.Target {
 		Sandbox:      cfg.sessionSandbox || slices.ContainsFunc(list, func(s *sites.Site) bool { return s.Sandbox }),
 		Self:         cfg.Self,
 		OwnDirs:      cfg.ownDirs(),
+		Waiting:      cfg.updating,
 		Packages:     new(workload.PackageCache),
 	}
 	if dir := cfg.stateDir(); dir != "" {

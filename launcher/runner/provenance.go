@@ -2,11 +2,15 @@ package runner
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/zorilla-grid/zorilla/launcher/internal/git"
+	"github.com/zorilla-grid/zorilla/launcher/internal/tool"
 	"github.com/zorilla-grid/zorilla/launcher/provision"
+	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/runner/inputs"
 	"github.com/zorilla-grid/zorilla/launcher/runner/provenance"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
@@ -20,6 +24,7 @@ type origin struct {
 	// launcher.
 	repositories func() inputs.Repositories
 	copying      sync.WaitGroup
+	stopGit      func()
 }
 
 // newOrigin begins the record of a job that has been opened. Git then runs in the background while the session starts.
@@ -30,10 +35,20 @@ func newOrigin(ctx context.Context, j *jobRun) *origin {
 		boundary = project.BoundaryOf(job.Dir, "")
 		boundary.Self = j.cfg.SelfPilot
 	}
-	open := git.NewOpener(context.WithoutCancel(ctx), boundary.Tools(nil))
+
+	tools := boundary.Tools(nil)
+	tools.Watch = &tool.Watch{Waiting: func(text string) { j.events.Emit(record.Warned{Text: text}) }}
+
+	asking, stopAsking := context.WithCancelCause(context.WithoutCancel(ctx)) // a cancelled job has a record too
+	copying, stopCopying := context.WithCancel(ctx)
+	o.stopGit = func() {
+		stopAsking(errors.New("git had not answered when the job ended"))
+		stopCopying()
+	}
+	open := git.NewOpener(asking, tools)
 
 	if !job.Unlisted {
-		o.recorder = provenance.Begin(provenance.Config{
+		o.recorder = provenance.Begin(asking, provenance.Config{
 			Job:     job,
 			Run:     j.name,
 			Began:   j.began,
@@ -51,15 +66,19 @@ func newOrigin(ctx context.Context, j *jobRun) *origin {
 	}
 
 	want, dir := *job, inputs.GitCopies(j.dir) // the job's fields change when it is submitted
-	o.repositories = sync.OnceValue(func() inputs.Repositories { return inputs.CopyRepositories(ctx, &want, open, dir) })
+	o.repositories = sync.OnceValue(func() inputs.Repositories { return inputs.CopyRepositories(copying, &want, open, dir) })
 	if !job.Submitted() { // the project of an sbatch job is scanned when the job starts
 		o.copying.Go(func() { o.repositories() })
 	}
 	return o
 }
 
+// gitGrace is how long git may delay the end of a job. The record then says that git has not answered.
+const gitGrace = 30 * time.Second
+
 // wait waits for the work in the background.
 func (o *origin) wait() {
+	defer time.AfterFunc(gitGrace, o.stopGit).Stop()
 	o.copying.Wait()
 	o.recorder.Wait()
 }

@@ -148,7 +148,7 @@ func TestJobIsPlainData(t *testing.T) {
 			return // the type encodes itself, or only the command reads the field
 		}
 		switch strings.TrimPrefix(path, "Job.PackagesFrom.") {
-		case "Getenv", "Warn", "Remark", "Updating":
+		case "Getenv", "Warn", "Remark", "Waiting", "Updating":
 			return // a job's query has none of these functions
 		}
 		switch of.Kind() {

@@ -1,12 +1,14 @@
 package software
 
 import (
+	"cmp"
 	"fmt"
 	"path/filepath"
 	"slices"
 
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/launcher/internal/command"
+	"github.com/zorilla-grid/zorilla/launcher/internal/tool"
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/cache"
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/conda"
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/condaenv"
@@ -47,7 +49,7 @@ func CallsProjectTool(call command.Call) bool {
 
 // Find returns the layers that a command needs. Unless Options.Updating is set, it downloads nothing, and changes
 // nothing in the project.
-func Find(options Options) (List, error) {
+func Find(options Options) (_ List, err error) {
 	if len(options.Command) == 0 {
 		return nil, nil
 	}
@@ -58,6 +60,10 @@ func Find(options Options) (List, error) {
 	}
 
 	o := &finder{Query: source.NewQuery(options)}
+	watch := &tool.Watch{Waiting: options.Waiting}
+	o.Tools.Watch = watch
+	defer func() { err = cmp.Or(watch.Err(), err) }() // without the answer, the search may have chosen other software
+
 	if err := o.CheckEnvironment(o.Prefix); err != nil { // a host may use it even without a layer
 		return nil, err
 	}

@@ -125,7 +125,7 @@ func (r *resolver) resolveBatch() (err error) {
 		return err
 	}
 
-	list, warnings, err := r.target.Packages.find(query, r.target.Updating)
+	list, warnings, err := r.target.Packages.find(query, r.target.Updating, r.target.Waiting)
 	if err != nil {
 		return err
 	}
@@ -198,13 +198,13 @@ type PackageCache struct {
 }
 
 // find calls [software.Find], or returns its recent result for the same query.
-func (c *PackageCache) find(query software.Options, updating func(string)) (list software.List, warnings []string, err error) {
+func (c *PackageCache) find(query software.Options, updating, waiting func(string)) (list software.List, warnings []string, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	key := fmt.Sprintf("%#v", query)
 	if c.key != key || time.Since(c.found) > packageCacheTime {
 		c.warnings = nil
-		query.Updating = updating
+		query.Updating, query.Waiting = updating, waiting
 		query.Warn = func(text string) { c.warnings = append(c.warnings, text) }
 		c.packages, c.err = software.Find(query)
 		c.key = key

@@ -55,6 +55,7 @@ func (r *resolver) findProject() error {
 		PlacedList:  j.PlacedList,
 		InPlace:     j.InPlace,
 		Out:         out,
+		Waiting:     r.target.Waiting,
 	})
 	if err != nil {
 		return err

@@ -67,6 +67,8 @@ type Target struct {
 	Stdin io.Reader
 	// Updating is [software.Options.Updating]. It is nil for a plan.
 	Updating func(string)
+	// Waiting receives a message if git or another tool is slow to answer. It may be nil.
+	Waiting func(string)
 	// Packages caches the packages of jobs with Spec.Batch. It is needed only for such jobs. It also pins
 	// the images of all jobs that share it.
 	Packages *PackageCache
@@ -376,7 +378,7 @@ func (r *resolver) findPackages() (err error) {
 	}
 
 	j.PackagesFrom = query
-	query.Updating = r.target.Updating
+	query.Updating, query.Waiting = r.target.Updating, r.target.Waiting
 	query.Warn = func(text string) { j.Warnings = append(j.Warnings, text) }
 	query.Remark = func(text string) { j.Remarks = append(j.Remarks, text) }
 	if j.Packages, err = software.Find(query); err != nil {

@@ -16,7 +16,6 @@ import (
 	"strconv"
 	"strings"
 	"sync"
-	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/x/lazyregexp"
 	"github.com/zorilla-grid/zorilla/launcher/internal/tool"
@@ -25,18 +24,16 @@ import (
 // ErrNotInstalled is the error of an [Opener] on a machine without git.
 var ErrNotInstalled = errors.New("git is not installed")
 
-const timeout = 10 * time.Second
-
 // Command returns the command that runs git in a directory. A partial clone would fetch missing objects with the
 // configured transport, so no transport is allowed.
 func Command(dir string, args ...string) tool.Command {
 	return tool.Command{
-		Program: "git",
-		Args:    append([]string{"-c", "core.fsmonitor=false", "-c", "core.hooksPath=" + os.DevNull}, args...),
-		Dir:     dir,
-		Env:     []string{"GIT_OPTIONAL_LOCKS=0", "GIT_ALLOW_PROTOCOL="},
-		Unset:   []string{"GIT_DIR", "GIT_COMMON_DIR", "GIT_WORK_TREE", "GIT_INDEX_FILE", "GIT_OBJECT_DIRECTORY"},
-		Timeout: timeout,
+		Program:    "git",
+		Args:       append([]string{"-c", "core.fsmonitor=false", "-c", "core.hooksPath=" + os.DevNull}, args...),
+		Dir:        dir,
+		Env:        []string{"GIT_OPTIONAL_LOCKS=0", "GIT_ALLOW_PROTOCOL="},
+		Unset:      []string{"GIT_DIR", "GIT_COMMON_DIR", "GIT_WORK_TREE", "GIT_INDEX_FILE", "GIT_OBJECT_DIRECTORY"},
+		IsQuestion: true,
 	}
 }
 

@@ -28,6 +28,8 @@ type Runner struct {
 	// Scratch is a private directory that confined tools can read, and in which they share a cache. The caller must
 	// not use its entry "tools". Empty means that they have no cache.
 	Scratch string
+	// Watch follows the runner's questions. It may be nil.
+	Watch *Watch
 
 	forUser bool // see [Runner.ForUser]
 }
@@ -42,6 +44,9 @@ type Command struct {
 	OnlyEnv bool          // the tool gets none of the user's variables
 	Stdin   string        // the tool's standard input
 	Timeout time.Duration // 0 means 30 minutes
+	// IsQuestion marks a command that normally answers at once, such as a request for a version. It has the timeout
+	// of a [Watch] instead of Timeout.
+	IsQuestion bool
 	// KillGroup makes a cancellation also kill the tool's children. The tool then cannot ask for a password.
 	KillGroup bool
 
@@ -52,10 +57,7 @@ type Command struct {
 	Settings map[string]string // the user's configuration files, by their slash-separated path in the tool's home
 }
 
-const (
-	defaultTimeout = 30 * time.Minute
-	queryTimeout   = time.Minute
-)
+const defaultTimeout = 30 * time.Minute
 
 // An Output holds the text that a tool has printed.
 type Output struct{ Stdout, Stderr []byte }
@@ -96,8 +98,17 @@ func (r Runner) Run(ctx context.Context, c Command) (Output, error) {
 	if len(c.Args) > 0 && !strings.HasPrefix(c.Args[0], "-") {
 		name += " " + c.Args[0]
 	}
-	timeout := cmp.Or(c.Timeout, defaultTimeout)
-	ctx, cancel := context.WithTimeoutCause(ctx, timeout, fmt.Errorf("%s timed out after %v", name, timeout))
+
+	run := func(timeout time.Duration) (Output, error) { return r.run(ctx, c, name, timeout) }
+	if c.IsQuestion {
+		return cmp.Or(r.Watch, new(Watch)).ask(name, run)
+	}
+	return run(cmp.Or(c.Timeout, defaultTimeout))
+}
+
+// run implements [Runner.Run]. Name describes the command in errors.
+func (r Runner) run(ctx context.Context, c Command, name string, timeout time.Duration) (Output, error) {
+	ctx, cancel := context.WithTimeoutCause(ctx, timeout, fmt.Errorf("%s %w after %v", name, ErrTimeout, timeout))
 	defer cancel()
 
 	path, err := exec.LookPath(c.Program)
@@ -155,7 +166,7 @@ func (r Runner) Query(ctx context.Context, dir, program string, args ...string) 
 	if r.Project != nil && !r.Project.IsUsers(program) {
 		return "", fmt.Errorf("%s is not on your PATH, so it must not run outside the sandbox", program)
 	}
-	out, err := r.ForUser().Run(ctx, Command{Program: program, Args: args, Dir: dir, Timeout: queryTimeout})
+	out, err := r.ForUser().Run(ctx, Command{Program: program, Args: args, Dir: dir, IsQuestion: true})
 	return string(bytes.TrimSpace(out.Stdout)), err
 }
 

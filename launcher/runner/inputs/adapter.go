@@ -51,9 +51,12 @@ func ScriptCopies(dir string) string { return filepath.Join(dir, "scripts") }
 
 // Common is [staging.BuildOptions].Adapt for the files that every worker gets.
 func (a *Adapter) Common(f staging.LocalFile) (staging.LocalFile, error) {
-	f = a.withMode(f)
+	f, err := a.withMode(f)
+	if err != nil {
+		return f, err
+	}
+
 	if text, ok := a.job.ArgFiles[f.Path]; ok && a.dir != "" {
-		var err error
 		f.Path, err = a.store(f.Path, text)
 		return f, err
 	}
@@ -70,16 +73,20 @@ func (a *Adapter) Own() func(staging.LocalFile) (staging.LocalFile, error) {
 }
 
 func (a *Adapter) own(f staging.LocalFile) (staging.LocalFile, error) {
-	f = a.withMode(f)
+	f, err := a.withMode(f)
+	if err != nil {
+		return f, err
+	}
+
 	if !a.job.EachHasScripts {
 		return f, nil
 	}
 	return a.correct(f, fs.ModePerm) // a shell also runs a script that is not executable
 }
 
-func (a *Adapter) withMode(f staging.LocalFile) staging.LocalFile {
+func (a *Adapter) withMode(f staging.LocalFile) (staging.LocalFile, error) {
 	if staging.HasModes || f.Mode&0o111 != 0 {
-		return f
+		return f, nil
 	}
 
 	a.mu.Lock()
@@ -89,7 +96,7 @@ func (a *Adapter) withMode(f staging.LocalFile) staging.LocalFile {
 	if mode == fs.ModeSymlink && !slices.Contains(a.links, f.Path) {
 		a.links = append(a.links, f.Path)
 	}
-	return f
+	return f, a.index.Err()
 }
 
 // correct returns the corrected copy of a script, or else f. It examines the file as if that had the given mode.

@@ -17,6 +17,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/gat/x/lazyregexp"
 	"github.com/zorilla-grid/zorilla/launcher/internal/git"
+	"github.com/zorilla-grid/zorilla/launcher/internal/tool"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/launcher/workload/project"
 	"github.com/zorilla-grid/zorilla/staging"
@@ -36,6 +37,7 @@ type Repositories struct {
 	Inputs   []staging.Input
 	Used     bool     // the program seems to need them
 	Warnings []string // about the answers of git that differ at a worker
+	Err      error    // git has not answered, and the program seems to need it
 }
 
 // CopyRepositories copies the repositories of a job's project to dir. The project must have been scanned, and must not
@@ -81,6 +83,9 @@ func CopyRepositories(ctx context.Context, job *workload.Job, open git.Opener, d
 	if err = errors.Join(err, g.Wait()); err != nil {
 		if !used {
 			return Repositories{}
+		}
+		if errors.Is(err, tool.ErrTimeout) {
+			return Repositories{Err: fmt.Errorf("copy the repository, which the program may ask about: %w", err)}
 		}
 		return Repositories{Warnings: []string{"the program may ask git about the project, but the workers have no repository: " + err.Error()}}
 	}

@@ -53,6 +53,9 @@ func (r *Reader) Read(ctx context.Context, snapshot *staging.InputSnapshot) (*st
 
 	if r.Repositories != nil { // wait for them before Generate, which changes the project
 		repositories := r.Repositories()
+		if repositories.Err != nil {
+			return nil, repositories.Err
+		}
 		list = append(list, repositories.Inputs...)
 		for _, text := range repositories.Warnings {
 			r.Emit(record.Warned{Text: text})

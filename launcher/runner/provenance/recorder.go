@@ -47,6 +47,7 @@ type Recorder struct {
 	same    bool   // the run has the files of an earlier launcher
 	working sync.WaitGroup
 	warned  sync.Once
+	asking  context.Context // for git
 
 	hurried chan struct{} // closed by hurry
 	hurry   func()        // ends the wait for the first worker
@@ -56,11 +57,11 @@ type Recorder struct {
 	sources *record.Sources // the part of all that this launcher fills in
 }
 
-// Begin writes the record of a run, or adds a take-over to it.
-func Begin(cfg Config) *Recorder {
+// Begin writes the record of a run, or adds a take-over to it. When ctx ends, the recorder stops waiting for git.
+func Begin(ctx context.Context, cfg Config) *Recorder {
 	job := cfg.Job
 	dir, _ := filepath.Abs(job.Dir) // the job was resolved in this directory
-	r := &Recorder{cfg: cfg, root: project.Real(dir), same: job.Same && !job.Resume}
+	r := &Recorder{cfg: cfg, asking: ctx, root: project.Real(dir), same: job.Same && !job.Resume}
 	r.hurried = make(chan struct{})
 	r.hurry = sync.OnceFunc(func() { close(r.hurried) })
 	if job.Project != nil {
@@ -203,7 +204,7 @@ func (r *Recorder) Inputs(built *staging.Built) {
 		inputs.Other = append(remote, inputs.Other...)
 		r.report(r.cfg.Out.WriteRecord(r.cfg.Run, inputs.Digests, list))
 
-		state, patch := r.changes(context.Background(), files, covers)
+		state, patch := r.changes(r.asking, files, covers)
 		if len(patch) > 0 {
 			state.Patch = r.prefix + record.PatchName
 			r.report(r.cfg.Out.WriteRecord(r.cfg.Run, state.Patch, patch))

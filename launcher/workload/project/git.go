@@ -18,11 +18,12 @@ import (
 // is scanned several times.
 type gitRunner struct {
 	untrusted Boundary
+	watch     *tool.Watch
 	output    map[[2]string]string // by directory and arguments
 }
 
-func newGitRunner(untrusted Boundary) *gitRunner {
-	return &gitRunner{untrusted: untrusted, output: make(map[[2]string]string)}
+func newGitRunner(untrusted Boundary, waiting func(string)) *gitRunner {
+	return &gitRunner{untrusted: untrusted, watch: &tool.Watch{Waiting: waiting}, output: make(map[[2]string]string)}
 }
 
 // rootRules reads the rules that apply in root: the user's, the repository's, and those of the directories
@@ -134,13 +135,15 @@ func (g *gitRunner) trackedIgnored(dir string) []string {
 	return strings.FieldsFunc(list, func(r rune) bool { return r == 0 })
 }
 
-// run returns the output of a git command in a directory, or "" if it fails or git is missing.
+// run returns the output of a git command in a directory, or "" if it fails or git is missing. The result is
+// incomplete if g.watch has an error.
 func (g *gitRunner) run(tools tool.Runner, dir string, args ...string) string {
 	key := [2]string{dir, strings.Join(args, " ")}
 	if out, ok := g.output[key]; ok {
 		return out
 	}
 
+	tools.Watch = g.watch
 	result, err := tools.Run(context.Background(), git.Command(dir, args...))
 	out := result.Stdout
 	if err != nil {

@@ -16,7 +16,7 @@ type Index struct {
 
 // NewIndex returns an Index that asks git when it first sees a file of a repository.
 func NewIndex(untrusted Boundary) *Index {
-	return &Index{git: newGitRunner(untrusted), tops: make(map[string]string), modes: make(map[string]map[string]fs.FileMode)}
+	return &Index{git: newGitRunner(untrusted, nil), tops: make(map[string]string), modes: make(map[string]map[string]fs.FileMode)}
 }
 
 // Mode returns 0o111 if the file at an absolute path is tracked as an executable, and [fs.ModeSymlink] if it is
@@ -37,6 +37,9 @@ func (i *Index) Mode(file string) fs.FileMode {
 	}
 	return i.modes[top][slashed(top, file)]
 }
+
+// Err returns an error if git has not answered. The results of [Index.Mode] are then incomplete.
+func (i *Index) Err() error { return i.git.watch.Err() }
 
 // read returns the modes of the executables and links of a work tree.
 func (i *Index) read(top string) map[string]fs.FileMode {

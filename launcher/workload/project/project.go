@@ -2,11 +2,13 @@ package project
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
 
 	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/launcher/internal/tool"
 	"github.com/zorilla-grid/zorilla/staging"
 )
 
@@ -50,6 +52,9 @@ type Options struct {
 	InPlace bool
 	// Out is the run's own output directory, if that is known. The path is absolute and has no links.
 	Out string
+
+	// Waiting receives a message if git is slow to answer. It may be nil.
+	Waiting func(string)
 }
 
 // A Location gives the directories of a command, on this machine and on a worker. The parts of a [Project] share one.
@@ -123,6 +128,9 @@ func New(o Options) (*Project, error) {
 	enclosing := newProject(o, locate(workDir, root, start))
 	enclosing.Files.script = true
 	enclosing.Contents, err = enclosing.scanner.scanOnce()
+	if errors.Is(err, tool.ErrTimeout) {
+		return nil, err
+	}
 	if err != nil {
 		p.note = fmt.Sprintf("its repository or project %s is too large to send: %s", Shown(start, root), enclosing.Contents.tally.amount)
 		return p, nil

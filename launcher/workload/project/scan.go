@@ -25,7 +25,7 @@ type scanner struct {
 }
 
 func newScanner(loc *Location, files *Selection, local *inspector, o Options) *scanner {
-	return &scanner{loc: loc, files: files, local: local, git: newGitRunner(o.Untrusted), options: o}
+	return &scanner{loc: loc, files: files, local: local, git: newGitRunner(o.Untrusted, o.Waiting), options: o}
 }
 
 // scan determines which files are sent. With an error it returns the files that it has found so far.
@@ -60,6 +60,9 @@ func (s *scanner) scanOnce() (*Contents, error) {
 		found:      found,
 	}
 	err := w.run()
+	if unanswered := s.git.watch.Err(); unanswered != nil {
+		return found, fmt.Errorf("find the project's files: %w", unanswered)
+	}
 	if !s.files.all && (err == nil || errors.Is(err, errTooManyFiles)) {
 		err = found.tally.check(describeDir(s.loc.start, s.loc.Root), s.followed)
 	}

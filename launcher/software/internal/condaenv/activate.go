@@ -9,7 +9,6 @@ import (
 	"runtime"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/zorilla-grid/zorilla/launcher/internal/command"
 	"github.com/zorilla-grid/zorilla/launcher/internal/tool"
@@ -41,7 +40,7 @@ func Activate(prefix string, base map[string]string) (map[string]string, error) 
 		return set, nil
 	}
 
-	c := tool.Command{Program: "bash", Args: []string{"--norc", "-c", activateScript, "bash", dir}, OnlyEnv: true, Timeout: time.Minute}
+	c := tool.Command{Program: "bash", Args: []string{"--norc", "-c", activateScript, "bash", dir}, OnlyEnv: true, IsQuestion: true}
 	for _, variables := range []map[string]string{base, set} {
 		for name, value := range variables {
 			c.Env = append(c.Env, name+"="+value)

@@ -7,7 +7,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/zorilla-grid/zorilla/launcher/internal/command"
 	"github.com/zorilla-grid/zorilla/launcher/internal/tool"
@@ -124,9 +123,9 @@ func (f *Finder) askTool(c command.Conda) string {
 
 	// A failure prints no directory. The tool is often not on the PATH, so it is not run as a query.
 	out, _ := f.Tools.ForUser().Run(context.Background(), tool.Command{
-		Program: f.programOf(c),
-		Args:    []string{"run", "-n", c.Name, "printenv", "CONDA_PREFIX"},
-		Timeout: time.Minute,
+		Program:    f.programOf(c),
+		Args:       []string{"run", "-n", c.Name, "printenv", "CONDA_PREFIX"},
+		IsQuestion: true,
 	})
 	text := strings.TrimSpace(string(out.Stdout))
 	return text[strings.LastIndex(text, "\n")+1:] // activation scripts may print lines before it

@@ -11,7 +11,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/zorilla-grid/zorilla/launcher/internal/command"
 	"github.com/zorilla-grid/zorilla/launcher/internal/tool"
@@ -145,11 +144,16 @@ func (s *Source) Plan(p *source.Plan) error {
 
 // addRuntime adds the user's Java if it suits the host and is at least the release needed, and otherwise a conda package.
 func (s *Source) addRuntime(w *conda.Preparer, needed int) error {
-	user := runtimes.Java{Path: s.Java, Version: s.release(w.Ctx, w.Tools)}
+	release, err := s.release(w.Ctx, w.Tools)
+	if err != nil {
+		return err
+	}
+
+	user := runtimes.Java{Path: s.Java, Version: release}
 	if user.Version < max(needed, 1) || slices.Contains(w.Lacks, runsUserJava) {
 		return addOpenJDK(w, needed, user.Version)
 	}
-	err := s.addLinked(w, user)
+	err = s.addLinked(w, user)
 	if err == nil || w.Ctx.Err() != nil {
 		return err
 	}
@@ -162,29 +166,29 @@ func (s *Source) addRuntime(w *conda.Preparer, needed int) error {
 	return nil
 }
 
-// versionTimeout limits java -version. It allows for a slow shared file system.
-const versionTimeout = 10 * time.Second
-
 // release returns the release of the user's Java, or 0 if the user has none that works. It starts that Java only if it
-// has no release file.
-func (s *Source) release(ctx context.Context, tools tool.Runner) int {
+// has no release file, and returns an error if it does not answer.
+func (s *Source) release(ctx context.Context, tools tool.Runner) (int, error) {
 	if !localfs.IsFile(s.Java) {
-		return 0
+		return 0, nil
 	}
 	if release := runtimes.ReleaseVersion(runtimes.Java{Path: s.Java}.Home()); release > 0 {
-		return release
+		return release, nil
 	}
 
 	out, err := tools.Run(ctx, tool.Command{
-		Program:   s.Java,
-		Args:      []string{"-XX:-UsePerfData", "-version"},
-		Timeout:   versionTimeout,
-		KillGroup: true,
+		Program:    s.Java,
+		Args:       []string{"-XX:-UsePerfData", "-version"},
+		IsQuestion: true,
+		KillGroup:  true,
 	})
-	if err != nil {
-		return 0
+	if errors.Is(err, tool.ErrTimeout) {
+		return 0, err
 	}
-	return runtimes.PrintedVersion(slices.Concat(out.Stderr, out.Stdout))
+	if err != nil {
+		return 0, context.Cause(ctx)
+	}
+	return runtimes.PrintedVersion(slices.Concat(out.Stderr, out.Stdout)), nil
 }
 
 // addLinked adds a runtime that jlink makes from the user's JDK. The cache holds one such runtime for each JDK.

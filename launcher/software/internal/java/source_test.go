@@ -3,10 +3,14 @@
 package java
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
+	"runtime"
 	"testing"
+	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/gattest"
 	"github.com/zorilla-grid/zorilla/launcher/internal/tool"
 )
 
@@ -34,8 +38,24 @@ func TestReleaseOfUsersJava(t *testing.T) {
 			}
 		}
 
-		if got := s.release(t.Context(), tool.Runner{}); got != c.want {
-			t.Errorf("%s: release = %d, want %d", c.name, got, c.want)
+		if got, err := s.release(t.Context(), tool.Runner{}); err != nil || got != c.want {
+			t.Errorf("%s: release = %d, %v; want %d", c.name, got, err, c.want)
 		}
+	}
+}
+
+// A Java that does not answer is not a Java that fails, for which another would be sent.
+func TestReleaseWithoutAnswer(t *testing.T) {
+	if runtime.GOOS == "windows" {
+		t.Skip("the stand-in for java is a shell script")
+	}
+	s := Source{Java: filepath.Join(t.TempDir(), "java")}
+	if err := gattest.WriteProgram(s.Java, []byte("#!/bin/sh\nexec sleep 1000\n"), 0o700); err != nil {
+		t.Fatal(err)
+	}
+
+	tools := tool.Runner{Watch: &tool.Watch{Timeout: 50 * time.Millisecond}}
+	if got, err := s.release(t.Context(), tools); !errors.Is(err, tool.ErrTimeout) {
+		t.Errorf("release = %d, %v; want ErrTimeout", got, err)
 	}
 }

@@ -5,7 +5,6 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
-	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/x/lazyregexp"
 	"github.com/zorilla-grid/zorilla/launcher/internal/tool"
@@ -35,7 +34,7 @@ func Inspect(tools tool.Runner, command []string, dir, depotPath, home string) *
 	if len(command) == 1 {
 		tools = tools.ForUser()
 	}
-	out, _ := tools.Run(context.Background(), tool.Command{Program: command[0], Args: append(command[1:], "--version"), Dir: dir, Timeout: time.Minute})
+	out, _ := tools.Run(context.Background(), tool.Command{Program: command[0], Args: append(command[1:], "--version"), Dir: dir, IsQuestion: true})
 	if m := versionLine.FindSubmatch(out.Stdout); m != nil {
 		in.Version = string(m[1])
 	}

@@ -14,7 +14,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/zorilla-grid/zorilla/launcher/internal/tool"
 	"github.com/zorilla-grid/zorilla/launcher/software/internal/localfs"
@@ -181,7 +180,7 @@ func (t *Tool) Environment(ctx context.Context, dir string) (string, error) {
 		return filepath.Dir(filepath.Dir(localfs.Absolute(dir, strings.TrimSpace(string(python))))), nil
 	}
 
-	out, err := tool.Runner{}.Run(ctx, tool.Command{Program: t.Name, Args: strings.Fields(t.query), Dir: dir, Timeout: time.Minute})
+	out, err := tool.Runner{}.Run(ctx, tool.Command{Program: t.Name, Args: strings.Fields(t.query), Dir: dir, IsQuestion: true})
 	failure, failed := errors.AsType[*tool.Error](err)
 	if !failed {
 		return lastLine(strings.TrimSpace(string(out.Stdout))), err

@@ -10,7 +10,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/gat/x/lazyregexp"
@@ -99,7 +98,7 @@ var versionInR = lazyregexp.New(`version (\d+\.\d+\.\d+)`)
 
 // versionOfR returns the version of the program R or Rscript at path, or "" if it reports none.
 func versionOfR(o *source.Query, path string) string {
-	out, _ := o.Tools.ForUser().Run(context.Background(), tool.Command{Program: path, Args: []string{"--version"}, Dir: o.Dir, Timeout: time.Minute})
+	out, _ := o.Tools.ForUser().Run(context.Background(), tool.Command{Program: path, Args: []string{"--version"}, Dir: o.Dir, IsQuestion: true})
 	if m := versionInR.FindSubmatch(append(out.Stdout, out.Stderr...)); m != nil { // old versions print to standard error
 		return string(m[1])
 	}

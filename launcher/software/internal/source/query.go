@@ -65,6 +65,8 @@ type Options struct {
 	Getenv func(string) string // nil means [os.Getenv]
 	Warn   func(string)        // receives warnings for the user; may be nil
 	Remark func(string)        // receives information that needs no action; may be nil
+	// Waiting receives a message if a tool is slow to answer. It may be nil.
+	Waiting func(string)
 	// Updating allows Find to update the project's lock file and environment, if the command itself would do that.
 	// It is called with a description of each such update. Nil means that nothing is changed.
 	Updating func(string)
