@@ -139,7 +139,13 @@ func (a allocation) gpus(ctx context.Context, b *boot.Record) ([]process.GPU, er
 	if b.GPUModel == "" {
 		return all, nil
 	}
-	found, rest := load.GPUsOfModel(ctx, all, b.GPUModel)
+
+	ctx, cancel := executor.WithPatience(ctx, executor.Patience(b), gpuTools)
+	defer cancel()
+	found, rest, err := load.GPUsOfModel(ctx, all, b.GPUModel)
+	if err != nil {
+		return nil, err
+	}
 	if len(found) == 0 {
 		return nil, boot.MissingGPU(b.GPUModel, rest)
 	}

@@ -4,6 +4,9 @@ import (
 	"context"
 	"errors"
 	"runtime"
+	"slices"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/x/backoff"
@@ -24,6 +27,8 @@ type loadMonitor struct {
 	meter load.Meter
 	cores int // number of cores of the host
 	offer wire.Offer
+
+	slots, gpus atomic.Uint32 // what other users occupy
 }
 
 // startLoadMonitor starts to measure other users' load. It returns nil unless the pilot's startup
@@ -51,7 +56,8 @@ func (m *loadMonitor) busyAtStart(ctx context.Context) uint32 {
 	if !ok {
 		return 0
 	}
-	return m.busySlots(m.meter.Start(m.first, sample, load.Average()))
+	m.slots.Store(m.busySlots(m.meter.Start(m.first, sample, load.Average())))
+	return m.slots.Load()
 }
 
 // busySlots returns how many of the pilot's slots are unusable while other users occupy the given number
@@ -61,18 +67,50 @@ func (m *loadMonitor) busySlots(cores int) uint32 {
 	return uint32(lacking) * m.offer.Slots / max(1, m.offer.Cores)
 }
 
-// follow measures the cores and GPUs that other users occupy, and reports them to the node's state machine
-// (package core) until ctx ends.
-func (m *loadMonitor) follow(ctx context.Context, a *agent.Agent, w *workers) {
+// follow measures the cores that other users occupy, and reports them to the node's state machine (package core)
+// until ctx ends.
+func (m *loadMonitor) follow(ctx context.Context, a *agent.Agent) {
 	for backoff.Sleep(ctx, load.SampleInterval) {
-		sample, ok := load.ReadSample()
-		if !ok {
-			continue
+		if sample, ok := load.ReadSample(); ok {
+			m.slots.Store(m.busySlots(m.meter.Add(sample)))
+			a.Do(m.occupy)
 		}
-		slots := m.busySlots(m.meter.Add(sample))
-		gpus := w.executor.SetBusyGPUs(load.GPUs(ctx, w.gpus))
-		a.Do(func(now time.Duration, n *core.Node) { n.Occupy(now, int(slots), gpus) })
 	}
+}
+
+func (m *loadMonitor) occupy(now time.Duration, n *core.Node) {
+	n.Occupy(now, int(m.slots.Load()), int(m.gpus.Load()))
+}
+
+// gpuTools names the programs that describe a host's GPUs.
+const gpuTools = "nvidia-smi or rocm-smi"
+
+// watchGPUs starts to ask which GPUs other users occupy, and reports them to the node's state machine until ctx ends.
+// It returns their present number. Until the first answer, all count as occupied.
+func (n *node) watchGPUs(ctx context.Context) int {
+	m, x, all := n.loadMonitor, n.workers.executor, n.workers.gpus
+	if len(all) == 0 {
+		return 0
+	}
+	m.gpus.Store(uint32(x.SetBusyGPUs(slices.Repeat([]bool{true}, len(all)), nil)))
+
+	first := make(chan struct{})
+	closeFirst := sync.OnceFunc(func() { close(first) })
+	n.background.Go(func() {
+		for again := true; again; again = backoff.Sleep(ctx, load.SampleInterval) {
+			asking, answered := x.Question(ctx, wire.LimitGPUWait, gpuTools)
+			m.gpus.Store(uint32(x.SetBusyGPUs(load.GPUs(asking, all))))
+			answered()
+			closeFirst()
+			n.agent.Do(m.occupy)
+		}
+	})
+
+	select {
+	case <-first:
+	case <-time.After(startDelay):
+	}
+	return int(m.gpus.Load())
 }
 
 // errOwnerBusy is the reason with which a guest's workers are stopped for its owner.

@@ -2,6 +2,7 @@ package pilot
 
 import (
 	"context"
+	"errors"
 	"path/filepath"
 	"time"
 
@@ -31,7 +32,10 @@ func (n *node) newWorkers(ctx context.Context) (*workers, error) {
 	if err != nil {
 		n.log.Warn("cannot measure the host's capacity", "error", err)
 	}
-	gpus, _ := n.allocation.gpus(ctx, n.boot) // ignore the error here, because allocation.check reports it
+	gpus, err := n.allocation.gpus(ctx, n.boot)
+	if errors.Is(err, executor.ErrNoAnswer) { // allocation.check reports the other errors
+		return nil, err
+	}
 	offer := n.permit.limitOffer(n.allocation.offer(n.boot, capacity, len(gpus)))
 
 	if n.loadMonitor != nil {
@@ -53,6 +57,7 @@ func (n *node) newWorkers(ctx context.Context) (*workers, error) {
 		GPUs:        gpus,
 		Environment: n.env,
 		Shielded:    n.allocation.notify,
+		Patience:    executor.Patience(n.boot),
 		Packages:    n.packageStore(),
 		Cache:       n.fileCache(),
 		Log:         n.log,
@@ -107,8 +112,8 @@ func (n *node) startPilot(ctx context.Context, cfg *core.Config) {
 	if c := n.loadMonitor; c != nil {
 		cfg.Borrow = true
 		cfg.Offer.Busy = c.busyAtStart(ctx)
-		cfg.GPUsInUse = w.executor.SetBusyGPUs(load.GPUs(ctx, w.gpus))
-		n.background.Go(func() { c.follow(ctx, n.agent, w) })
+		cfg.GPUsInUse = n.watchGPUs(ctx)
+		n.background.Go(func() { c.follow(ctx, n.agent) })
 	}
 
 	if g := n.boot.Guest; g != nil {
@@ -118,6 +123,7 @@ func (n *node) startPilot(ctx context.Context, cfg *core.Config) {
 		}
 	}
 
+	n.background.Go(func() { w.executor.ReportSlowLogin(ctx) })
 	n.background.Go(func() { n.watchNotices(ctx) })
 }
 

@@ -74,6 +74,9 @@ type Swarm interface {
 // divided by listPart. The files of a manifest are many times larger than the manifest itself.
 const listPart = 16
 
+// DefaultTimeout is the default of [Request.Timeout].
+const DefaultTimeout = 2 * time.Minute
+
 func (r *Request) validate() error {
 	if r.Open == nil || len(r.Holders) == 0 {
 		return errors.New("no node is known to have the files")
@@ -86,7 +89,7 @@ func (r *Request) validate() error {
 		r.Stall = 30 * time.Second
 	}
 	if r.Timeout <= 0 {
-		r.Timeout = 2 * time.Minute
+		r.Timeout = DefaultTimeout
 	}
 	if r.Log == nil {
 		r.Log = slog.New(slog.DiscardHandler)

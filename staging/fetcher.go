@@ -222,11 +222,14 @@ func (f *fetcher) useful(h *holder) bool {
 	return false
 }
 
+// ErrStalled is wrapped by the error of a download that has reached [Request.Timeout].
+var ErrStalled = errors.New("received no data")
+
 // failure returns an error that explains why the remaining chunks or manifests cannot be downloaded.
 func (f *fetcher) failure(timedOut bool, idleTime time.Duration) error {
 	var errs []error
 	if timedOut {
-		errs = append(errs, fmt.Errorf("received no data for %v", idleTime.Round(time.Second)))
+		errs = append(errs, fmt.Errorf("%w for %v", ErrStalled, idleTime.Round(time.Second)))
 	}
 
 	for _, h := range f.holders {

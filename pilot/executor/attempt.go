@@ -132,6 +132,8 @@ func (a *attempt) startFailure(err error) wire.Result {
 	result := wire.Result{Exit: wire.Exit{Reason: reason, Why: wire.ReasonOf(err)}}
 	if u, ok := errors.AsType[unfitError](err); ok {
 		result.Unfit = u.where
+	} else if errors.Is(err, ErrNoAnswer) { // the next attempt would wait as long
+		result.Unfit = wire.UnfitPilot
 	}
 	return result
 }

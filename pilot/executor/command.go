@@ -85,7 +85,11 @@ func (e *enclosure) baseEnvironment(ctx context.Context) ([]string, error) {
 		env = e.forSandbox(env)
 	}
 
-	if locale := e.x.Environment.localeFor(ctx, e.attempt.start.Program.Locale, e.plan.Root.IsImage()); locale != "" {
+	locale, err := e.x.localeFor(ctx, e.attempt.start.Program.Locale, e.plan.Root.IsImage())
+	if err != nil {
+		return nil, err
+	}
+	if locale != "" {
 		env = mergeEnv(env, []string{"LANG=" + locale})
 	}
 	return append(env, e.system.env...), nil

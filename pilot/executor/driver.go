@@ -68,7 +68,7 @@ func openNative(ctx context.Context, l *launch) error {
 
 	// The version of Linux would be a poor guide to overlayfs, because distributions backport features.
 	l.entry.Image = realPath(image.dir)
-	l.entry.Overlayfs = tryImage(ctx, enter.Spec{Image: l.entry.Image, Overlayfs: true}) == nil
+	l.entry.Overlayfs = l.x.tryImage(ctx, enter.Spec{Image: l.entry.Image, Overlayfs: true}) == nil
 	l.system.writable = l.entry.Overlayfs
 	if !l.entry.Overlayfs {
 		l.warn(hint.Add("the image has no writable layer on this host, because that needs overlayfs in a user namespace (Linux 5.11)",
@@ -81,9 +81,9 @@ func openNative(ctx context.Context, l *launch) error {
 }
 
 // tryImage returns an error if this host cannot enter the image of s.
-func tryImage(ctx context.Context, s enter.Spec) error {
-	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
-	defer cancel()
+func (e *Executor) tryImage(ctx context.Context, s enter.Spec) error {
+	ctx, answered := e.probe(ctx)
+	defer answered()
 	if _, err := s.Locate(ctx, "/", nil, "sh"); !errors.Is(err, exec.ErrNotFound) {
 		return err
 	}
@@ -104,8 +104,8 @@ func (nativeDriver) lookPath(ctx context.Context, e *enclosure, spec process.Spe
 		return name, nil // the start reports a missing program
 	}
 
-	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
-	defer cancel()
+	ctx, answered := e.x.probe(ctx)
+	defer answered()
 	_, err := e.entry.Locate(ctx, dir, spec.Env, name)
 	if err != nil && !errors.Is(err, exec.ErrNotFound) {
 		err = fmt.Errorf("cannot isolate the worker: %w", err)

@@ -30,6 +30,7 @@ type Environment struct {
 	stop         context.CancelFunc
 	ready        chan struct{} // closed when env and the other results are set
 	env          []string
+	err          error           // why env is unknown; no worker starts then
 	beforeSetup  []string        // the environment in which the site's setup lines have started
 	fromSetup    []string        // the variables that the site's setup lines have set, as K=V
 	limits       []process.Limit // the resource limits of the login shell and the setup lines
@@ -37,8 +38,9 @@ type Environment struct {
 	desktop      bool            // env comes from a terminal on this machine
 	warnings     []string        // why env may differ from the user's login environment
 
-	findLocales sync.Once
-	locales     loginenv.Locales
+	localesMu  sync.Mutex
+	hasLocales bool
+	locales    loginenv.Locales
 }
 
 // FindEnvironment starts to determine the environment, which workers wait for. inJob means that a
@@ -77,7 +79,13 @@ func FindEnvironment(ctx context.Context, rec *boot.Record, inJob bool) (*Enviro
 			return
 		}
 
-		login, err := s.shells.Environment(ctx, base)
+		asking, cancel := WithPatience(ctx, Patience(rec), "your login shell")
+		defer cancel()
+		login, err := s.shells.Environment(asking, base)
+		if err != nil && asking.Err() != nil {
+			s.err = err
+			return
+		}
 		if err != nil {
 			s.warnings = []string{wire.Text(fmt.Sprintf("cannot read the login environment, so variables and modules may be missing: %v", err))}
 		}
@@ -98,11 +106,16 @@ func FindEnvironment(ctx context.Context, rec *boot.Record, inJob bool) (*Enviro
 	}
 
 	if len(rec.Setup) == 0 {
-		go find() // finishes within seconds
+		go find() // End waits for it
 		return s, nil
 	}
 
 	find()
+	if s.err != nil {
+		s.End()
+		return nil, s.err
+	}
+
 	setup, err := s.shells.Setup(ctx, s.env, rec.Setup)
 	if err != nil {
 		s.End()
@@ -145,10 +158,22 @@ func (e *Environment) End() {
 func (e *Environment) get(ctx context.Context) ([]string, error) {
 	select {
 	case <-e.ready:
-		return slices.Clone(e.env), nil
+		return slices.Clone(e.env), e.err
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
+}
+
+// ReportSlowLogin tells the user if the login shell is slow. It returns when the environment is known, or ctx ends.
+func (e *Executor) ReportSlowLogin(ctx context.Context) {
+	defer e.reportIfSlow(wire.LimitLoginWait)()
+	e.Environment.get(ctx) //nolint:errcheck // the workers report it
+}
+
+// awaitEnvironment waits for the login environment, so that later stages can read it without a context.
+func awaitEnvironment(ctx context.Context, _ workerSettings, l *launch) (func(), error) {
+	_, err := l.x.Environment.get(ctx)
+	return nil, err
 }
 
 // Check waits for the environment, and returns an error if one of the programs is not on its PATH.
@@ -175,19 +200,31 @@ func (e *Environment) getenv(name string) string {
 
 // localeFor returns the value of LANG for workers, or "" to keep the host's value. The argument user is the UTF-8
 // locale on the user's machine. The login environment must have been loaded.
-func (e *Environment) localeFor(ctx context.Context, user string, inImage bool) string {
-	host := valueOf(e.env, "LANG")
+func (e *Executor) localeFor(ctx context.Context, user string, inImage bool) (string, error) {
+	login := e.Environment
+	host := valueOf(login.env, "LANG")
 	switch {
 	case user != "" && inImage: // few images have another locale
-		return loginenv.PlainUTF8
-	case user == "" || valueOf(e.fromSetup, "LANG") != "":
-		return ""
-	case e.desktop && (host == user || runtime.GOOS == "windows"):
-		return ""
+		return loginenv.PlainUTF8, nil
+	case user == "" || valueOf(login.fromSetup, "LANG") != "":
+		return "", nil
+	case login.desktop && (host == user || runtime.GOOS == "windows"):
+		return "", nil
 	}
 
-	e.findLocales.Do(func() { e.locales = loginenv.InstalledLocales(context.WithoutCancel(ctx), e.env) })
-	return e.locales.Choose(host, user)
+	ctx, answered := e.Question(ctx, wire.LimitLoginWait, "locale -a")
+	defer answered()
+	login.localesMu.Lock()
+	defer login.localesMu.Unlock()
+
+	if !login.hasLocales {
+		locales, err := loginenv.InstalledLocales(ctx, login.env)
+		if err != nil {
+			return "", err
+		}
+		login.locales, login.hasLocales = locales, true
+	}
+	return login.locales.Choose(host, user), nil
 }
 
 // valueOf returns the last value of the variable name in env.

@@ -147,7 +147,7 @@ func TestWorkerLocale(t *testing.T) {
 	} {
 		x := newExecutor(t, 1)
 		s := x.Environment
-		s.findLocales.Do(func() { s.locales = []string{"C", "C.utf8"} })
+		s.locales, s.hasLocales = []string{"C", "C.utf8"}, true
 		s.env, s.fromSetup = append(s.env, tt.setup...), tt.setup
 
 		p := wire.Program{Argv: []string{"sh", "-c", "echo $LANG"}, Locale: tt.user}

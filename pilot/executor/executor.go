@@ -1,6 +1,7 @@
 package executor
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -12,6 +13,7 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
+	"github.com/zorilla-grid/zorilla/overlay/liveness"
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/access"
@@ -50,6 +52,7 @@ type Config struct {
 	Preemption  *Preemption   // nil unless a scheduler has started the pilot
 	Shielded    bool          // workers start with SIGUSR1 and SIGUSR2 ignored; see [process.Config]
 	MaxRunTime  time.Duration // the longest time that a worker can run on this pilot; 0 means no limit
+	Patience    time.Duration // see [Patience]; 0 means the default
 	Packages    install.Store // where the packages of jobs are installed
 	Cache       *store.Cache  // caches the files of jobs for later pilots; nil disables it
 	Log         *slog.Logger
@@ -127,6 +130,7 @@ type Executor struct {
 
 // New returns an executor, and creates its directories in the session's directory.
 func New(cfg Config) (*Executor, error) {
+	cfg.Patience = cmp.Or(cfg.Patience, liveness.DefaultTimeout)
 	supervisor, err := process.Open(process.Config{
 		Root:       cfg.workersDir(),
 		Slots:      min(int(cfg.Offer.Slots)+maxShells, process.MaxSlots),
@@ -165,6 +169,7 @@ func New(cfg Config) (*Executor, error) {
 			store:   files,
 			dir:     cfg.Dir.Own("project"),
 			library: cfg.Agent.Library(),
+			timeout: max(cfg.Patience, staging.DefaultTimeout),
 			open: func(ctx context.Context, holder wire.NodeID) (staging.Stream, error) {
 				return cfg.Agent.OpenStream(ctx, holder, wire.StreamFetch)
 			},
@@ -200,6 +205,11 @@ func New(cfg Config) (*Executor, error) {
 			cfg.Agent.Do(func(now time.Duration, n *core.Node) { n.TasksEnded(now, job, b) })
 		},
 	}
+
+	x.finder.Question = func(ctx context.Context, java string) (context.Context, func()) {
+		return x.Question(ctx, wire.LimitJavaWait, java+" -version")
+	}
+	x.sandboxFinder.Question = x.finder.Question
 
 	cfg.Agent.ListTasks = x.listTasks
 	if x.watchdog != nil {

@@ -32,7 +32,7 @@ type fallback struct {
 }
 
 // installFallback installs the items of a fallback layer that this host lacks. If the host lacks nothing, it
-// makes no request. An error excludes the pilot from the job.
+// makes no request. An error other than a lost connection excludes the pilot from the job.
 func (inst installer) installFallback(ctx context.Context, i *installation, wanted *wire.Layer, earlier []layer) (layer, error) {
 	login, err := inst.x.Environment.get(ctx)
 	if err != nil {
@@ -117,14 +117,18 @@ func (f *fallback) requestJava(ctx context.Context, release int, notFound error)
 	if err == nil {
 		return layer{env: place.Env(), dir: place.Dir()}, nil
 	}
+	if isLostConnection(err) {
+		return layer{}, fmt.Errorf("request a Java runtime: %w", err)
+	}
+
 	problem := hint.Of(notFound).Text()
 	return f.without(ctx, hint.Errorf(fmt.Errorf("%s, and none could be sent: %w", problem, err), runtimes.JavaHint))
 }
 
 // without returns the result for an item that cannot be supplied because of err. A command that may not need the
-// item runs without it.
+// item runs without it, unless the launcher could not be asked.
 func (f *fallback) without(ctx context.Context, err error) (layer, error) {
-	if f.wanted.Needs.Lenient && ctx.Err() == nil {
+	if f.wanted.Needs.Lenient && ctx.Err() == nil && !isLostConnection(err) {
 		return layer{problem: err}, nil
 	}
 	return layer{}, err

@@ -8,6 +8,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
@@ -22,6 +23,7 @@ type fileSets struct {
 	dir     string // the prefix of the directory of each [jobInputs]
 	library *staging.Library
 	open    func(ctx context.Context, holder wire.NodeID) (staging.Stream, error)
+	timeout time.Duration // see [staging.Request]
 	site    string
 	join    func(context.Context, swarm.Config) *swarm.Member
 	log     *slog.Logger
@@ -86,7 +88,7 @@ func (s *fileSets) fetch(j *jobFiles, f core.Fetch, open opener) error {
 	}
 
 	set := staging.Name{Root: f.Root, Times: f.Times}
-	request := staging.Request{Job: f.Job, Set: set, Holders: f.From, Open: open, Log: s.log}
+	request := staging.Request{Job: f.Job, Set: set, Holders: f.From, Open: open, Timeout: s.timeout, Log: s.log}
 	opts := staging.FetchOptions{Large: f.Swarm, Size: f.Size}
 	if f.Swarm > 0 && len(f.From) > 0 {
 		// The pilot also serves the files to other pilots, until the job is dropped.

@@ -54,6 +54,7 @@ type gpuAllocator struct {
 	mu   sync.Mutex
 	used []int  // the parts of each GPU that workers have reserved; same indexes as the field all
 	busy []bool // whether each GPU is in use according to SetBusyGPUs; nil means none
+	err  error  // why it is unknown which GPUs are in use
 }
 
 func newGPUAllocator(all []process.GPU) *gpuAllocator {
@@ -66,6 +67,10 @@ func newGPUAllocator(all []process.GPU) *gpuAllocator {
 func (g *gpuAllocator) reserve(n, parts int) ([]int, error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
+	if n > 0 && g.err != nil {
+		return nil, g.err
+	}
+
 	got := g.withRoom(parts)
 	if len(got) < n {
 		return nil, fmt.Errorf("%d of %d GPUs are free, the worker needs %d", len(got), len(g.all), n)
@@ -92,11 +97,13 @@ func (g *gpuAllocator) withRoom(parts int) (devices []int) {
 
 // SetBusyGPUs records which of the pilot's devices are in use, so that they are not given to workers. It
 // returns the number of busy devices, not counting those that the pilot's own workers have reserved.
-func (e *Executor) SetBusyGPUs(inUse []bool) (n int) {
+//
+// A non-nil err says why that is unknown. Workers that need a GPU then fail with it.
+func (e *Executor) SetBusyGPUs(inUse []bool, err error) (n int) {
 	p := e.gpus
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.busy = inUse
+	p.busy, p.err = inUse, err
 	for i, is := range inUse {
 		if is && p.used[i] == 0 {
 			n++

@@ -165,5 +165,10 @@ type unfitError struct {
 
 func (e unfitError) Unwrap() error { return e.error }
 
-// unfit marks err as a failure that would recur on this pilot.
-func unfit(err error) error { return unfitError{err, wire.UnfitPilot} }
+// unfit marks err as a failure that would recur on this pilot. It returns the error of a lost connection unchanged.
+func unfit(err error) error {
+	if isLostConnection(err) {
+		return err
+	}
+	return unfitError{err, wire.UnfitPilot}
+}

@@ -140,6 +140,9 @@ func findQEMU(ctx context.Context, t installer) (string, error) {
 		if err == nil {
 			i.qemu, err = vm.FindQEMU(install.Environ(nil, place.Env()))
 		}
+		if isLostConnection(err) {
+			return err
+		}
 		if err != nil {
 			problem := hint.Of(err).Text()
 			return unfit(hint.Errorf(fmt.Errorf("%w, and none could be sent: %s", notFound, problem),

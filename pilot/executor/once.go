@@ -186,7 +186,7 @@ func (o *once) dialMeeting(ctx context.Context, rank int) (net.Conn, error) {
 		if errors.Is(err, access.ErrNotStarted) {
 			lastReply = time.Now()
 		}
-		if err == nil || time.Since(lastReply) > access.RequestTimeout {
+		if err == nil || time.Since(lastReply) > max(o.l.x.Patience, access.RequestTimeout) {
 			return c, err
 		}
 		if !backoff.Sleep(ctx, pause) {

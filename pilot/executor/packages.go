@@ -15,6 +15,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/backoff"
 	"github.com/zorilla-grid/zorilla/gat/x/bytesize"
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/overlay/transport"
@@ -237,7 +238,7 @@ func (a *attempt) installOnce(ctx context.Context, i *installation, doing string
 	if _, ok := errors.AsType[unfitError](err); !ok {
 		err = fmt.Errorf("%s: %w", doing, err)
 	}
-	if ctx.Err() == nil {
+	if ctx.Err() == nil && !isLostConnection(err) {
 		err = unfit(err) // the installation is not repeated for this job
 		i.err = err
 	}
@@ -435,32 +436,52 @@ func (a *attempt) askForPackages(ctx context.Context, want *wire.PackagesWanted)
 	return a.askForSet(ctx, wire.StreamPackages, want)
 }
 
-// askForSet requests a file set from the job's primary. While that node builds the set, it sends replies with Wait
-// set.
+// askForSet requests a file set from the job's primary, which may change meanwhile.
 func (a *attempt) askForSet(ctx context.Context, kind wire.StreamKind, request any) (staging.Name, error) {
-	var none staging.Name
-	if a.primary().Source.IsZero() {
-		return none, errors.New("the launcher is away, and no other node of this site has the files")
+	return awaitSet(ctx, a.x.Patience, kind, func() (io.ReadCloser, error) {
+		source := a.primary().Source
+		if source.IsZero() {
+			return nil, errors.New("it is away, and no other node of this site has the files")
+		}
+		return transport.Send(ctx, a.x.Agent, source, kind, request)
+	})
+}
+
+// awaitSet calls send to request a file set, and reads the replies. While the primary builds the set, its replies
+// have Wait set. After a lost connection awaitSet repeats the request, until the primary has been unreachable
+// for the time patience.
+func awaitSet(ctx context.Context, patience time.Duration, kind wire.StreamKind, send func() (io.ReadCloser, error)) (staging.Name, error) {
+	lastReply := time.Now()
+	ask := func() (*wire.Packages, error) {
+		s, err := send()
+		if err != nil {
+			return nil, err
+		}
+		defer s.Close()
+
+		for {
+			answer, err := transport.Receive[wire.Packages](ctx, s, kind)
+			if err != nil || answer.Error != "" || !answer.Wait {
+				return answer, err
+			}
+			lastReply = time.Now()
+		}
 	}
 
-	s, err := transport.Send(ctx, a.x.Agent, a.primary().Source, kind, request)
-	if err != nil {
-		return none, err
-	}
-	defer s.Close()
-	for {
-		answer, err := transport.Receive[wire.Packages](ctx, s, kind)
-		if ctx.Err() != nil {
-			return none, context.Cause(ctx)
-		}
-		if err != nil {
-			return none, fmt.Errorf("no reply from the launcher: %w", err)
-		}
+	retry := backoff.Policy{First: 100 * time.Millisecond, Max: 5 * time.Second}
+	for pause := retry.First; ; pause = retry.Next(pause) {
+		answer, err := ask()
 		switch {
-		case answer.Error != "":
-			return none, errors.New(answer.Error)
-		case !answer.Wait:
+		case ctx.Err() != nil:
+			return staging.Name{}, context.Cause(ctx)
+		case err == nil && answer.Error != "":
+			return staging.Name{}, errors.New(answer.Error)
+		case err == nil:
 			return staging.Name{Root: answer.Root, Times: answer.Times}, nil
+		}
+
+		if time.Since(lastReply) >= patience || !backoff.Sleep(ctx, pause) {
+			return staging.Name{}, fmt.Errorf("%w: %w", errNoReply, err)
 		}
 	}
 }

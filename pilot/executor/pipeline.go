@@ -32,6 +32,7 @@ func newPipeline() pipeline {
 		{worker | sweep, reads(openDriver)},
 
 		// Further files.
+		{worker | sweep, reads(awaitEnvironment)},
 		{worker | sweep, installPackages},
 		{worker | sweep, exposeBinds},
 		{worker | sweep, reads(hideSockets)},

@@ -8,7 +8,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/enter"
@@ -18,15 +17,17 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/isolation"
 )
 
-// probeTimeout is the timeout for testing the kinds of sandboxes or containers. A test normally takes milliseconds.
-const probeTimeout = time.Minute
+// probe is [Executor.Question] for testing the kinds of sandboxes or containers. A test normally takes milliseconds.
+func (e *Executor) probe(ctx context.Context) (_ context.Context, answered func()) {
+	return e.Question(ctx, wire.LimitProbeWait, "the test of the host's namespaces")
+}
 
 const sharedMemory = "/dev/shm"
 
 // probeSandbox returns the strongest sandbox that works on this host.
 func (e *Executor) probeSandbox() (wire.Sandbox, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), probeTimeout)
-	defer cancel()
+	ctx, answered := e.probe(context.Background())
+	defer answered()
 	program, err := e.programFile()
 	if err != nil {
 		return wire.Sandbox{}, err
@@ -41,14 +42,12 @@ func (e *Executor) probeSandbox() (wire.Sandbox, error) {
 
 // probeNamespaces returns an error if this host cannot give a process an image as its root directory.
 func (e *Executor) probeNamespaces() error {
-	ctx, cancel := context.WithTimeout(context.Background(), probeTimeout)
-	defer cancel()
 	empty, err := os.MkdirTemp(e.Dir.Path, "probe-")
 	if err != nil {
 		return err
 	}
 	defer os.Remove(empty)
-	return tryImage(ctx, enter.Spec{Image: realPath(empty)})
+	return e.tryImage(context.Background(), enter.Spec{Image: realPath(empty)})
 }
 
 // decide returns the plan for a job on this host. It tests only those abilities of the host that the job may need.

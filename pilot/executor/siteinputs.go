@@ -194,8 +194,8 @@ func (b *bindTrial) check(ctx context.Context, w workerSettings, l *launch, bind
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if !b.done {
-		trial, cancel := context.WithTimeout(ctx, probeTimeout)
-		defer cancel()
+		trial, answered := l.x.probe(ctx)
+		defer answered()
 		b.err = nil
 		if err := enter.CheckBinds(trial, binds...); err != nil {
 			l.attempt.log.Info("cannot mount an input read-only", "error", err)

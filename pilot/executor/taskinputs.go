@@ -65,7 +65,7 @@ func (in *taskInputs) fetch(ctx context.Context, s *bundles, kept *keptInputs, b
 	defer files.Close()
 
 	set := staging.Name{Root: b.Root, Times: b.Times}
-	request := staging.Request{Job: s.job, Set: set, Holders: holders, Open: s.x.files.open, Log: s.log}
+	request := staging.Request{Job: s.job, Set: set, Holders: holders, Open: s.x.files.open, Timeout: s.x.files.timeout, Log: s.log}
 	place := func(name string) string { return kept.place(in.dir, name) }
 	if _, err := files.Fetch(ctx, staging.ResultRequest{Request: request, Seen: &kept.seen, Place: place}, 0, 1); err != nil {
 		return err

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
+	"github.com/zorilla-grid/zorilla/overlay/liveness"
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/enter"
@@ -25,6 +26,10 @@ const (
 
 // A Node is a pilot's endpoint in the networks of its jobs.
 type Node struct {
+	// ResumeTimeout is how long a connection between workers survives an outage. It must not change once a worker has
+	// joined a network.
+	ResumeTimeout time.Duration
+
 	rosters    *roster.Node
 	log        *slog.Logger
 	drivers    []driver
@@ -44,7 +49,7 @@ type Node struct {
 
 // New returns a node that looks up the locations of each job's workers in rosters.
 func New(rosters *roster.Node, log *slog.Logger) *Node {
-	n := &Node{rosters: rosters, log: log, drivers: drivers(), jobs: make(map[*roster.Roster]*job)}
+	n := &Node{ResumeTimeout: liveness.DefaultTimeout, rosters: rosters, log: log, drivers: drivers(), jobs: make(map[*roster.Roster]*job)}
 	n.connections = make(chan struct{}, min(maxConnections, maxFiles()/4*3))
 	n.chosen = sync.OnceValues(func() (driver, error) { return n.choose(n.drivers) })
 	n.confining = sync.OnceValues(func() (driver, error) {

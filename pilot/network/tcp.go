@@ -150,7 +150,7 @@ func (w *Worker) connectRemote(ctx context.Context, r request, accept func() (ne
 	defer end()
 	r.Kind = kindResume
 	for err == nil && !c.Carry(s, r.Setup) {
-		s, err = j.openStream(j.roster.Context(), &r, tunnel.ResumeTimeout)
+		s, err = j.openStream(j.roster.Context(), &r, j.node.ResumeTimeout)
 	}
 	return nil
 }
@@ -274,7 +274,7 @@ func (j *job) resume(s *transport.Stream, r request) bool {
 // called or the job ends.
 func (w *Worker) track(id connectionID, workerConn net.Conn, peer wire.Attempt) (c *connection, end func()) {
 	j := w.job
-	c = &connection{tunnel.New(workerConn, &j.node.buffers), w, peer}
+	c = &connection{tunnel.New(workerConn, &j.node.buffers, j.node.ResumeTimeout), w, peer}
 	stop := context.AfterFunc(j.roster.Context(), c.Abort)
 	j.mu.Lock()
 	defer j.mu.Unlock()

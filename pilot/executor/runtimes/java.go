@@ -2,6 +2,7 @@ package runtimes
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -42,10 +43,9 @@ func ParseJavaLack(item string) (release int, ok bool) {
 
 // Limits on the search for Java runtimes.
 const (
-	javaTimeout = 10 * time.Second // timeout for java -version, allowing for a slow shared file system
-	outputLimit = 64 << 10         // maximum bytes read from the output of java -version
-	releaseSize = 64 << 10         // maximum bytes read from a release file
-	jvmDirs     = 256              // maximum entries examined in a directory such as /usr/lib/jvm
+	outputLimit = 64 << 10 // maximum bytes read from the output of java -version
+	releaseSize = 64 << 10 // maximum bytes read from a release file
+	jvmDirs     = 256      // maximum entries examined in a directory such as /usr/lib/jvm
 )
 
 // Java is one Java runtime.
@@ -72,6 +72,9 @@ type Finder struct {
 	NoRun bool
 	// NoRunPreferred is like NoRun, but applies only to the preferred directories of [Finder.Java].
 	NoRunPreferred bool
+	// Question, if not nil, returns the context for one run of java -version, and a function to call after that
+	// run. If the context ends first, the search fails with its cause.
+	Question func(ctx context.Context, java string) (context.Context, func())
 
 	mu       sync.Mutex
 	found    []Java
@@ -83,8 +86,11 @@ type Finder struct {
 // because an application was probably tested on the version that it was built for.
 func (f *Finder) Java(ctx context.Context, needed int, preferred string) (Java, error) {
 	if path, err := FindProgram("java", preferred); err == nil {
-		s := search{seen: make(map[string]bool), noRun: f.NoRun || f.NoRunPreferred}
+		s := search{seen: make(map[string]bool), noRun: f.NoRun || f.NoRunPreferred, question: f.Question}
 		s.add(ctx, path, "PATH")
+		if s.err != nil {
+			return Java{}, s.err
+		}
 		if j, ok := choose(s.found, needed); ok {
 			return j, nil
 		}
@@ -93,8 +99,8 @@ func (f *Finder) Java(ctx context.Context, needed int, preferred string) (Java, 
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if !f.searched {
-		found := f.findAll(ctx)
-		if err := ctx.Err(); err != nil {
+		found, err := f.findAll(ctx)
+		if err != nil {
 			return Java{}, err // do not cache an incomplete search
 		}
 		f.found, f.searched = found, true
@@ -161,8 +167,8 @@ func (f *Finder) dirs() []string {
 }
 
 // findAll searches JAVA_HOME, PATH and the JVM directories for Java runtimes.
-func (f *Finder) findAll(ctx context.Context) []Java {
-	s := search{seen: make(map[string]bool), noRun: f.NoRun}
+func (f *Finder) findAll(ctx context.Context) ([]Java, error) {
+	s := search{seen: make(map[string]bool), noRun: f.NoRun, question: f.Question}
 	name := "java"
 	if runtime.GOOS == "windows" {
 		name = "java.exe"
@@ -185,19 +191,22 @@ func (f *Finder) findAll(ctx context.Context) []Java {
 			}
 		}
 	}
-	return s.found
+	return s.found, s.err
 }
 
 type search struct {
-	seen  map[string]bool
-	found []Java
-	noRun bool
+	seen     map[string]bool
+	found    []Java
+	noRun    bool
+	question func(context.Context, string) (context.Context, func()) // see [Finder]
+	err      error                                                   // why the search is incomplete
 }
 
 // add examines one candidate. It skips a file that it has already seen under another name.
 func (s *search) add(ctx context.Context, path, from string) {
+	s.err = cmp.Or(s.err, context.Cause(ctx))
 	real, err := filepath.EvalSymlinks(path)
-	if err != nil || s.seen[real] || ctx.Err() != nil {
+	if err != nil || s.seen[real] || s.err != nil {
 		return
 	}
 	s.seen[real] = true
@@ -207,7 +216,7 @@ func (s *search) add(ctx context.Context, path, from string) {
 
 	v := ReleaseVersion(filepath.Dir(filepath.Dir(real)))
 	if v == 0 && !s.noRun {
-		v = queryVersion(ctx, real)
+		v, s.err = s.queryVersion(ctx, real)
 	}
 	if v > 0 {
 		s.found = append(s.found, Java{Path: real, Version: v, From: from})
@@ -252,16 +261,21 @@ func parseVersion(s string) int {
 	return n
 }
 
-// queryVersion runs java -version and returns the major version, or 0 on failure.
-func queryVersion(ctx context.Context, java string) int {
-	ctx, cancel := context.WithTimeout(ctx, javaTimeout)
-	defer cancel()
+// queryVersion runs java -version and returns the major version, or 0 if the program fails. It returns an
+// error if the program has not answered.
+func (s *search) queryVersion(ctx context.Context, java string) (int, error) {
+	if s.question != nil {
+		var answered func()
+		ctx, answered = s.question(ctx, java)
+		defer answered()
+	}
+
 	cmd := exec.CommandContext(ctx, java, "-XX:-UsePerfData", "-version")
 	out, err := output(cmd)
 	if err != nil {
-		return 0
+		return 0, context.Cause(ctx)
 	}
-	return PrintedVersion(out)
+	return PrintedVersion(out), nil
 }
 
 // PrintedVersion returns the major version in the output of java -version, or 0 if there is none.

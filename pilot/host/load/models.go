@@ -11,8 +11,9 @@ import (
 )
 
 // GPUsOfModel returns the devices of a model such as "a100", and the names of the other devices. The names come
-// from nvidia-smi or rocm-smi. Without these tools no device has a name.
-func GPUsOfModel(ctx context.Context, all []process.GPU, model string) (found []process.GPU, others []string) {
+// from nvidia-smi or rocm-smi. Without these tools no device has a name. If ctx ends before the tools have
+// answered, GPUsOfModel returns its cause.
+func GPUsOfModel(ctx context.Context, all []process.GPU, model string) (found []process.GPU, others []string, err error) {
 	nvidia := make(map[string]string) // device names by index and by UUID
 	for _, line := range toolOutput(ctx, "nvidia-smi", "--query-gpu=index,uuid,name", "--format=csv,noheader") {
 		if f := strings.SplitN(line, ", ", 3); len(f) == 3 {
@@ -22,6 +23,9 @@ func GPUsOfModel(ctx context.Context, all []process.GPU, model string) (found []
 
 	var amd map[string]map[string]string
 	json.Unmarshal([]byte(strings.Join(toolOutput(ctx, "rocm-smi", "--showproductname", "--json"), "\n")), &amd) //nolint:errcheck // invalid output means no AMD devices
+	if ctx.Err() != nil {
+		return nil, nil, context.Cause(ctx)
+	}
 
 	for _, g := range all {
 		name := nvidia[g.CUDA]
@@ -36,7 +40,7 @@ func GPUsOfModel(ctx context.Context, all []process.GPU, model string) (found []
 			others = append(others, name)
 		}
 	}
-	return found, others
+	return found, others, nil
 }
 
 // IsModel reports whether each word of model equals a word of the device's name, or several consecutive

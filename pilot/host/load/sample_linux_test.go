@@ -2,6 +2,7 @@ package load
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -86,7 +87,7 @@ func TestGPUs(t *testing.T) {
 	}
 	t.Setenv("PATH", dir+":"+os.Getenv("PATH"))
 	all := []process.GPU{{CUDA: "0"}, {CUDA: "1"}, {CUDA: "GPU-c"}, {ROCR: "0"}, {ROCR: "1"}}
-	if got := GPUs(context.Background(), all); slices.Contains(got, true) {
+	if got, err := GPUs(t.Context(), all); err != nil || slices.Contains(got, true) {
 		t.Errorf("GPUs without the tools = %v, want none in use", got)
 	}
 	tool("nvidia-smi", `case $1 in
@@ -95,12 +96,23 @@ func TestGPUs(t *testing.T) {
 esac
 `)
 	tool("rocm-smi", `echo '{"card0": {"GPU use (%)": "97"}, "card1": {"GPU use (%)": "0"}, "system": {}}'`)
-	if got, want := GPUs(context.Background(), all), []bool{false, true, true, true, false}; !slices.Equal(got, want) {
+	want := []bool{false, true, true, true, false}
+	if got, err := GPUs(t.Context(), all); err != nil || !slices.Equal(got, want) {
 		t.Errorf("GPUs = %v, want %v", got, want)
 	}
 	tool("nvidia-smi", "echo No devices were found; exit 6\n")
 	tool("rocm-smi", "echo nonsense\n")
-	if got := GPUs(context.Background(), all); slices.Contains(got, true) {
+	if got, err := GPUs(t.Context(), all); err != nil || slices.Contains(got, true) {
 		t.Errorf("GPUs with failing tools = %v, want none in use", got)
+	}
+
+	tool("nvidia-smi", "exec sleep 1000\n")
+	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
+	defer cancel()
+	if got, err := GPUs(ctx, all); !errors.Is(err, context.DeadlineExceeded) {
+		t.Errorf("GPUs without an answer = %v, %v; want the context's error", got, err)
+	}
+	if got, _, err := GPUsOfModel(ctx, all, "a100"); !errors.Is(err, context.DeadlineExceeded) {
+		t.Errorf("GPUsOfModel without an answer = %v, %v; want the context's error", got, err)
 	}
 }

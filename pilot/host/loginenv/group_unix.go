@@ -24,7 +24,7 @@ group=-$1
 await() { n=$1; while kill -s 0 -- "$group"; do [ $((n -= 1)) -ge 0 ] || return; sleep 1; done; }
 await "$2" || { kill -s HUP -- "$group"; await "$3"; } || kill -s KILL -- "$group"`
 	seconds := func(d time.Duration) string { return strconv.Itoa(int(d / time.Second)) }
-	cmd := exec.Command("/bin/sh", "-c", script, "sh", strconv.Itoa(shell.Process.Pid), seconds(shellTimeout), seconds(signalTimeout))
+	cmd := exec.Command("/bin/sh", "-c", script, "sh", strconv.Itoa(shell.Process.Pid), seconds(startupGrace), seconds(signalTimeout))
 	setNewSession(cmd)
 	pipe, err := cmd.StdinPipe()
 	if err != nil || cmd.Start() != nil {

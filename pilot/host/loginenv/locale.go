@@ -33,16 +33,14 @@ func UserLocale(getenv func(string) string) string {
 // Locales lists the names of a host's locales. It is empty if they are unknown.
 type Locales []string
 
-// InstalledLocales returns the locales that programs with the environment env can use.
-func InstalledLocales(ctx context.Context, env []string) Locales {
-	ctx, cancel := context.WithTimeout(ctx, shellTimeout)
-	defer cancel()
-
+// InstalledLocales returns the locales that programs with the environment env can use. It returns an error only
+// if ctx ends.
+func InstalledLocales(ctx context.Context, env []string) (Locales, error) {
 	cmd := exec.CommandContext(ctx, "/usr/bin/env", "locale", "-a")
 	cmd.Env = env
 	cmd.WaitDelay = drainTimeout
 	out, _ := cmd.Output() // a small system has no such program
-	return strings.Fields(string(out))
+	return strings.Fields(string(out)), context.Cause(ctx)
 }
 
 // Choose returns the value of LANG that gives UTF-8 to a worker, or "" if there is none. It prefers the host's own

@@ -75,15 +75,36 @@ func shells(t *testing.T) *loginenv.Shells {
 	return s
 }
 
-// If the interactive shell hangs, a non-interactive one is tried. The interactive settings are then
-// missing, and the error reports that.
-func TestHangingStartupFileFallsBackToNonInteractive(t *testing.T) {
+// If the interactive shell exits without an answer, a non-interactive one is tried. The interactive settings are
+// then missing, and the error reports that.
+func TestFailingStartupFileFallsBackToNonInteractive(t *testing.T) {
 	t.Parallel()
-	_, base := makeHome(t, map[string]string{".bash_profile": "export MINE=yes\ncase $- in *i*) trap '' TERM; while :; do sleep 1000; done ;; esac\n"})
+	_, base := makeHome(t, map[string]string{".bash_profile": "export MINE=yes\ncase $- in *i*) exit ;; esac\n"})
 	state, err := shells(t).Environment(t.Context(), base)
 	env := state.Env
 	if !errors.Is(err, loginenv.ErrNotInteractive) || !has(env, "MINE=yes") {
 		t.Errorf("Environment = %q, %v; want MINE=yes and ErrNotInteractive", env, err)
+	}
+}
+
+func TestSlowStartupFileIsAwaited(t *testing.T) {
+	t.Parallel()
+	_, base := makeHome(t, map[string]string{".bash_profile": "sleep 6; export MINE=yes\n"})
+	state, err := shells(t).Environment(t.Context(), base)
+	if err != nil || !has(state.Env, "MINE=yes") {
+		t.Errorf("Environment = %q, %v; want MINE=yes", state.Env, err)
+	}
+}
+
+// A shell that has not answered in time has no fallback, because workers could then run other programs.
+func TestHangingStartupFileHasNoFallback(t *testing.T) {
+	t.Parallel()
+	_, base := makeHome(t, map[string]string{".bash_profile": "case $- in *i*) trap '' TERM; while :; do sleep 1000; done ;; esac\n"})
+	ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+	defer cancel()
+	state, err := shells(t).Environment(ctx, base)
+	if !errors.Is(err, context.DeadlineExceeded) || state.Env != nil {
+		t.Errorf("Environment = %q, %v; want only the context's error", state.Env, err)
 	}
 }
 

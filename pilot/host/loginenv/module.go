@@ -4,6 +4,7 @@ import (
 	"context"
 	"os/exec"
 	"strings"
+	"time"
 )
 
 // moduleScript tries one module after another until the program $1 is on the PATH, starting with the
@@ -21,10 +22,13 @@ for one in $(grep -i -E -e "$like" <<<"$all") $all; do
 	fi
 done`
 
+// moduleSearchTime limits the search of [Shells.ModuleWith], which would otherwise load every module of the site.
+const moduleSearchTime = 10 * time.Second
+
 // ModuleWith returns the module of Lmod or Environment Modules that adds program to the PATH of env. It
 // returns "" if it finds none within 10 seconds.
 func (s *Shells) ModuleWith(ctx context.Context, env []string, program string) string {
-	ctx, cancel := context.WithTimeout(ctx, 2*shellTimeout)
+	ctx, cancel := context.WithTimeout(ctx, moduleSearchTime)
 	defer cancel()
 	a := newCapture()
 	cmd := exec.Command("bash", "-c", moduleScript, "bash", program, a.start, a.end)

@@ -65,7 +65,7 @@ func (t *Tunnel) release(s Stream) {
 	}
 	t.setStream(nil)
 	if !t.closed {
-		t.resumeTimer.Reset(ResumeTimeout)
+		t.resumeTimer.Reset(t.patience)
 	}
 }
 

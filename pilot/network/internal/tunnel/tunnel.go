@@ -7,13 +7,11 @@ import (
 	"time"
 )
 
-// ResumeTimeout is how long a tunnel waits for a new stream before it resets its connection.
-const ResumeTimeout = time.Minute
-
 // A Tunnel is one end of a connection. It is safe for concurrent use.
 type Tunnel struct {
 	local    net.Conn
 	buffers  *Buffers
+	patience time.Duration
 	done     chan struct{}
 	flushed  chan struct{}
 	flush    sync.Once
@@ -41,13 +39,13 @@ type Tunnel struct {
 }
 
 // New returns a tunnel for a worker's connection, and closes the connection when the tunnel ends. The
-// caller supplies a stream with [Tunnel.Carry].
-func New(local net.Conn, b *Buffers) *Tunnel {
-	t := &Tunnel{local: local, buffers: b, done: make(chan struct{}), flushed: make(chan struct{})}
+// caller supplies a stream with [Tunnel.Carry]. A tunnel that has no stream for the time patience resets the connection.
+func New(local net.Conn, b *Buffers, patience time.Duration) *Tunnel {
+	t := &Tunnel{local: local, buffers: b, patience: patience, done: make(chan struct{}), flushed: make(chan struct{})}
 	t.mayRead.L, t.maySend.L, t.mayWrite.L = &t.mu, &t.mu, &t.mu
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.resumeTimer = time.AfterFunc(ResumeTimeout, t.Abort)
+	t.resumeTimer = time.AfterFunc(patience, t.Abort)
 	go t.readLocal() // both goroutines end when the socket is closed
 	go t.writeLocal()
 	return t

@@ -29,6 +29,8 @@ func (l *limitedStream) Write(p []byte) (int, error) {
 	return n, err
 }
 
+const patience = 10 * time.Minute
+
 type pair struct {
 	workers [2]net.Conn
 	ends    [2]*Tunnel
@@ -39,7 +41,7 @@ func newPair(t *testing.T) *pair {
 	p := new(pair)
 	for i := range 2 {
 		worker, local := net.Pipe()
-		p.workers[i], p.ends[i] = worker, New(local, &p.buffers)
+		p.workers[i], p.ends[i] = worker, New(local, &p.buffers, patience)
 		t.Cleanup(p.ends[i].Abort)
 	}
 	return p
@@ -78,7 +80,7 @@ func TestDataSurvivesBrokenStreams(t *testing.T) {
 		if n := p.buffers.Held(); n != 0 {
 			t.Errorf("%d bytes are still buffered after the connection ended", n)
 		}
-		time.Sleep(ResumeTimeout) //nolint:forbidigo // it advances the fake clock
+		time.Sleep(patience) //nolint:forbidigo // it advances the fake clock
 	})
 }
 
@@ -87,8 +89,8 @@ func TestResetAfterResumeTimeout(t *testing.T) {
 		p, began := newPair(t), time.Now()
 		p.carry(3)
 		for _, w := range p.workers {
-			if _, err := w.Read(make([]byte, 1)); err == nil || time.Since(began) != ResumeTimeout {
-				t.Errorf("Read returned after %v with %v, want an error after %v", time.Since(began), err, ResumeTimeout)
+			if _, err := w.Read(make([]byte, 1)); err == nil || time.Since(began) != patience {
+				t.Errorf("Read returned after %v with %v, want an error after %v", time.Since(began), err, patience)
 			}
 		}
 	})
@@ -140,7 +142,7 @@ func FuzzFrames(f *testing.F) {
 		synctest.Test(t, func(t *testing.T) {
 			var buffers Buffers
 			worker, local := net.Pipe()
-			end := New(local, &buffers)
+			end := New(local, &buffers, patience)
 			go io.Copy(io.Discard, worker)
 			worker.Write([]byte("hello"))
 
