@@ -44,6 +44,7 @@ type Appointment struct {
 	Place       uint8         `cbor:"14,keyasint"`           // the node's position in the order of succession, from 1
 	Gang        *GangTerms    `cbor:"15,keyasint,omitempty"` // nil for a sweep
 
+	Assigned TaskSet   `cbor:"41,keyasint,omitempty"` // the tasks in Partition that pilots have; it may be incomplete
 	Partners []Partner `cbor:"40,keyasint,omitempty"` // the other sites with which the manager may exchange tasks
 }
 
@@ -62,7 +63,7 @@ func (a *Appointment) Validate() error {
 			return err
 		}
 	}
-	return firstError(a.Mandate.validate(), a.Program.Validate(), a.Needs.Validate(), a.Partition.validate(), checkPartners(a.Partners),
+	return firstError(a.Mandate.validate(), a.Program.Validate(), a.Needs.Validate(), a.Partition.validate(), a.Assigned.validate(), checkPartners(a.Partners),
 		checkTime("lease", a.Lease), checkTime("lease", a.WorkerLease), checkTime("heartbeat interval", a.Beat))
 }
 

@@ -188,6 +188,7 @@ func (js *jobs) appoint(now time.Duration, p *primary) {
 		return
 	}
 	a.watchSites()
+	a.withholdFromSilent(now)
 	if !a.due(now) {
 		return
 	}

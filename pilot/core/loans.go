@@ -44,6 +44,17 @@ func (a *appointer) watchSites() {
 	}
 }
 
+// withholdFromSilent tells a sweep which sites may be running their partitions by themselves. That ends when the
+// launcher gives up the site's hub.
+func (a *appointer) withholdFromSilent(now time.Duration) {
+	sweep := a.primary.Sweep()
+	for i, site := range a.sites {
+		if sweep != nil && a.isSilent(site.Name) && a.overlay.Describe(a.hubs[site.Name]).Site != "" {
+			sweep.SiteSilent(now, i)
+		}
+	}
+}
+
 // receiveLoan handles a Borrow or a Lend. A node that does not manage the sweep ignores it.
 func (js *jobs) receiveLoan(now time.Duration, from wire.NodeID, site string, id wire.JobID, m wire.Message) {
 	if p := js.primary(id); p != nil && p.Sweep() != nil {

@@ -51,8 +51,15 @@ type death struct {
 
 // takeOverAt returns when this node takes over the job. Each standby manager waits two heartbeat
 // intervals longer than its living predecessor.
-func (r *managerRole) takeOverAt() time.Duration {
-	return r.leaderSeenAt + time.Duration(1+2*(int(r.Place)-r.deadPredecessors()))*r.Beat
+//
+// A pilot that has lost its hub cannot tell which tasks of a sweep the other pilots have. It therefore waits for its
+// site's timeout as well, and meanwhile runs the tasks that it has.
+func (r *managerRole) takeOverAt(overlay *member.Node) time.Duration {
+	at := r.leaderSeenAt + time.Duration(1+2*(int(r.Place)-r.deadPredecessors()))*r.Beat
+	if r.Gang == nil && r.Place > 1 {
+		at += overlay.Config.Timeout
+	}
+	return at
 }
 
 // deadPredecessors counts the sites' first managers that precede this node and are known to be dead.
@@ -244,8 +251,8 @@ func (js *jobs) tickManagerRoles(now time.Duration) time.Duration {
 			js.endManagerRole(id)
 			continue
 		case js.primary(id) != nil:
-		case now < o.takeOverAt():
-			next = min(next, o.takeOverAt())
+		case now < o.takeOverAt(js.overlay):
+			next = min(next, o.takeOverAt(js.overlay))
 		case js.overlay.WokeWithin(now, wakeTime): // the leader's heartbeats could not arrive during this node's own pause
 			next = min(next, now+time.Second)
 		case !js.takeOver(now, o):
@@ -256,6 +263,9 @@ func (js *jobs) tickManagerRoles(now time.Duration) time.Duration {
 			if gang := p.Gang(); gang != nil {
 				gang.AllowStart(o.mayStart())
 				gang.SetIsolated(o.isIsolated(js.overlay))
+			}
+			if sweep := p.Sweep(); sweep != nil && len(js.overlay.Silences(now, o.Mandate.Site)) > 0 {
+				sweep.PilotsSilent(now)
 			}
 			js.informSuccessors(now, o, p)
 			next = min(next, o.informAt)

@@ -290,11 +290,6 @@ func (l *Launch) Warnings() (list []record.Warned) {
 	return list
 }
 
-// Warned reports whether the user has seen a warning with the given code.
-func (l *Launch) Warned(code record.WarningCode) bool {
-	return slices.ContainsFunc(l.Warnings(), func(w record.Warned) bool { return w.Code == code })
-}
-
 // Ended reports whether the job's last command has ended by itself.
 func (l *Launch) Ended() (ended bool) {
 	l.w.locked(func() { ended = l.result != nil })

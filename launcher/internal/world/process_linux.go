@@ -317,6 +317,3 @@ func (p *Process) SyncTrees(paths ...string) error {
 
 // CanWatchFiles implements [system.Disk]. A goroutine that waits for the kernel would stop the virtual clock.
 func (*Process) CanWatchFiles() bool { return false }
-
-// Machine returns the machine on which the process runs.
-func (p *Process) Machine() *Machine { return p.machine }

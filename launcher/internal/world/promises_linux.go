@@ -71,7 +71,7 @@ type history struct {
 	setbacks  []setback
 
 	away      time.Time   // since when no launcher has been in contact with the sites; zero if one is
-	departure []time.Time // all values that away has had
+	departure []time.Time // each time at which the launcher has left a site, or all sites
 }
 
 // A setback is a start from an older checkpoint than one that was once safe.
@@ -107,12 +107,18 @@ func (h *history) follow(w *World) {
 		h.away = time.Time{}
 	} else if h.away.IsZero() {
 		h.away = time.Now()
-		h.departure = append(h.departure, h.away)
+		if len(h.attempts) > 0 {
+			h.departure = append(h.departure, h.away)
+		}
 	}
 
 	for _, p := range w.processes {
 		if p.role != wire.RoleLauncher && !p.exited {
-			p.unreached.set(p.isCutOff(present))
+			cutOff := p.isCutOff(present)
+			if p.role == wire.RoleHub && cutOff && p.paused == 0 && p.unreached.since.IsZero() {
+				h.departure = append(h.departure, time.Now())
+			}
+			p.unreached.set(cutOff)
 		}
 	}
 }

@@ -13,7 +13,11 @@ import (
 // play plays a generated scenario in a subtest that is named after its seed.
 func play(t *testing.T, s world.Scenario) {
 	t.Run(fmt.Sprint(s.Seed), func(t *testing.T) {
-		for _, b := range world.Try(t, s.Play).Broken {
+		r := world.Try(t, s.Play)
+		if r.LastMinute > 0 {
+			t.Logf("%d tasks ran twice because they started just as the launcher left", r.LastMinute)
+		}
+		for _, b := range r.Broken {
 			explains := func(k knownFailure) bool { return k.breaks == b.Promise && k.provokedBy != nil && k.provokedBy(s) }
 			if i := slices.IndexFunc(knownFailures, explains); i >= 0 {
 				t.Logf("this may be the known failure of %s: %v", knownFailures[i].test, b)

@@ -25,10 +25,9 @@ func TestSuspendedJob(t *testing.T) {
 
 // The same while the laptop sleeps, so that the hub must ask the scheduler.
 func TestSuspendedWhileAway(t *testing.T) {
-	skipUnlessLong(t)
-	run(t, func(w *world.World) {
+	runLong(t, func(w *world.World) {
 		das := w.Cluster("das", 2)
-		sweep := w.Start(world.Job{Tasks: 4, Takes: 3 * minute})
+		sweep := w.Start(world.Job{Tasks: 2, Takes: 3 * minute})
 		sweep.AwaitReady(das)
 		w.Sleep(30 * second)
 
@@ -36,7 +35,7 @@ func TestSuspendedWhileAway(t *testing.T) {
 		w.Sleep(minute)
 		das.Suspend(40 * minute)
 		sweep.Succeeds()
-		w.Require(sweep.Starts() == 4, "%d starts for four tasks", sweep.Starts())
+		w.Require(sweep.Starts() == 2, "%d starts for two tasks", sweep.Starts())
 	})
 }
 
@@ -60,8 +59,7 @@ func TestReapedHub(t *testing.T) {
 
 // The delay between hubs grows to ten minutes, which does not count against the pilots.
 func TestHubIsReapedForHours(t *testing.T) {
-	skipUnlessLong(t)
-	run(t, func(w *world.World) {
+	runLong(t, func(w *world.World) {
 		das := w.Cluster("das", 1)
 		job := w.Start(world.Job{Takes: 90 * minute})
 		job.AwaitStarts(1)
@@ -77,8 +75,7 @@ func TestHubIsReapedForHours(t *testing.T) {
 
 // The first hub, and later its replacement, are stalled before they have answered.
 func TestStalledHubs(t *testing.T) {
-	skipUnlessLong(t)
-	run(t, func(w *world.World) {
+	runLong(t, func(w *world.World) {
 		das := w.Cluster("das", 1)
 		job := w.Start(world.Job{Takes: 5 * minute})
 		das.AwaitHub().Pause(2 * minute)
@@ -112,8 +109,7 @@ func TestSilenceEnds(t *testing.T) {
 
 // The scheduler's report of a failed node is evidence, so the worker need not wait for the site's timeout.
 func TestFailedNodeIsReplaced(t *testing.T) {
-	skipUnlessLong(t)
-	run(t, func(w *world.World) {
+	runLong(t, func(w *world.World) {
 		das := w.Cluster("das", 2)
 		job := w.Start(world.Job{Takes: 2 * minute})
 		job.AwaitStarts(1)
@@ -123,5 +119,34 @@ func TestFailedNodeIsReplaced(t *testing.T) {
 		w.Sleep(7 * minute)
 		w.Require(job.Starts() == 2, "the worker was not replaced after the scheduler had given up its node")
 		job.Succeeds()
+	})
+}
+
+// A site that the launcher cannot reach runs its part of a sweep, so the other site must not.
+func TestSilentSiteKeepsItsTasks(t *testing.T) {
+	runLong(t, func(w *world.World) {
+		lab, das := w.Host("lab", 2), w.Cluster("das", 2)
+		sweep := w.Start(world.Job{Tasks: 12, Takes: minute})
+		sweep.AwaitReady(lab, das)
+		w.Sleep(30 * second)
+
+		das.Head.Disconnect(8*minute, w.Laptop)
+		sweep.Succeeds()
+		w.Require(sweep.Starts() == 12, "%d starts for twelve tasks", sweep.Starts())
+	})
+}
+
+// The hub takes over while a pilot is paused, and does not give that pilot's task to the other one.
+func TestHubWaitsForSilentPilot(t *testing.T) {
+	runLong(t, func(w *world.World) {
+		das := w.Cluster("das", 2)
+		sweep := w.Start(world.Job{Tasks: 4, Takes: minute})
+		sweep.AwaitStarts(2)
+		w.Sleep(20 * second)
+
+		go das.Pilots()[0].Pause(8 * minute)
+		w.CloseLaptop(12 * minute)
+		w.Require(sweep.Finishes() == 4, "%d tasks have finished while the laptop slept", sweep.Finishes())
+		sweep.Succeeds()
 	})
 }

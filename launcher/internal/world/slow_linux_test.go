@@ -20,8 +20,7 @@ func TestSlowProlog(t *testing.T) {
 
 // A cluster that is slow at every step runs the program in its first batch job, and is left clean.
 func TestSlowCluster(t *testing.T) {
-	skipUnlessLong(t)
-	run(t, func(w *world.World) {
+	runLong(t, func(w *world.World) {
 		das := w.Cluster("das", 2)
 		das.SlowDown(world.Slowness{Login: minute, Scheduler: 3 * minute, Prolog: 5 * minute})
 		job := w.Start(world.Job{Takes: minute})
@@ -34,8 +33,7 @@ func TestSlowCluster(t *testing.T) {
 
 // The same for SSH hosts whose startup files take a minute.
 func TestSlowLogins(t *testing.T) {
-	skipUnlessLong(t)
-	run(t, func(w *world.World) {
+	runLong(t, func(w *world.World) {
 		w.Hosts("lab", 2).SlowDown(world.Slowness{Login: minute})
 		job := w.Start(world.Job{Workers: 2, Takes: minute})
 
@@ -60,8 +58,7 @@ func TestReceiptNamesCrashedNode(t *testing.T) {
 
 // Pilots that leave while the launcher is away confirm their cleanup through the hub, also to the next launcher.
 func TestPilotsLeaveUnobserved(t *testing.T) {
-	skipUnlessLong(t)
-	run(t, func(w *world.World) {
+	runLong(t, func(w *world.World) {
 		das := w.Cluster("das", 2, "walltime = '5m'")
 		sweep := w.Start(world.Job{Tasks: 12, Takes: minute})
 		sweep.AwaitReady(das)

@@ -30,8 +30,7 @@ func TestLaptopSleeps(t *testing.T) {
 
 // The same for a whole night, during which the cluster's pilots reach their wall time.
 func TestNight(t *testing.T) {
-	skipUnlessLong(t)
-	run(t, func(w *world.World) {
+	runLong(t, func(w *world.World) {
 		lab, das := w.Host("lab", 2), w.Cluster("das", 2, "walltime = '3h'")
 		sweep := w.Start(world.Job{Tasks: 80, Takes: 20 * minute})
 		sweep.AwaitReady(lab, das)

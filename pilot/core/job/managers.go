@@ -97,6 +97,7 @@ func ManagerSpec(a *wire.Appointment, self wire.NodeID) Spec {
 	spec.Sweep = &sweep.Spec{
 		Tasks:    int(a.Tasks),
 		Run:      a.Partition.Ranges(),
+		Assigned: a.Assigned.Ranges(),
 		Inputs:   a.Inputs,
 		Retries:  int(a.Retries),
 		MaxFails: int(a.MaxFails),

@@ -13,6 +13,15 @@ import (
 // tasks should be recomputed soon.
 func (s *Sweep) PartitionsStale() bool { return s.tasks.Shares.Stale() }
 
+// SiteSilent calls [sweep.Shares.SiteSilent].
+func (s *Sweep) SiteSilent(now time.Duration, index int) { s.tasks.Shares.SiteSilent(now, index) }
+
+// PilotsSilent calls [sweep.Shares.PilotsSilent].
+func (s *Sweep) PilotsSilent(now time.Duration) { s.tasks.Shares.PilotsSilent(now) }
+
+// maxAssignedRanges keeps an appointment within one frame.
+const maxAssignedRanges = 2000
+
 // Appointments divides the unfinished tasks and the workers among sites, which must have the same order in
 // every call. near lists the sites whose pilots stop when the launcher does. The caller signs
 // the mandates.
@@ -50,6 +59,8 @@ func (s *Sweep) Appointments(sites []ManagedSite, near []string) []wire.Appointm
 		a.Queue = sites[i].Queue || working[i] == 0 && weights[i] > 0
 		a.Tasks = uint32(spec.Sweep.Tasks)
 		a.Partition = wire.TaskSetOf(partition)
+		assigned := s.tasks.Shares.Assigned(partition)
+		a.Assigned = wire.TaskSetOf(assigned[:min(len(assigned), maxAssignedRanges)])
 		a.Inputs = spec.Sweep.Inputs
 		a.Retries = uint32(spec.Sweep.Retries)
 		a.MaxFails = uint32(s.tasks.Shares.FailsLeft())

@@ -228,6 +228,7 @@ func (d *Dispatcher) wakeAt(now, t time.Duration) {
 func (d *Dispatcher) Tick(now time.Duration, fx *Effects) {
 	d.Takeover.tick(now)
 	d.wake = 0
+	d.wakeAt(now, d.Shares.restore(now))
 	d.wakeAt(now, d.Deaths.convict(now, func(i uint32, exit wire.Exit) { d.fail(i, exit, fx) }))
 	for _, p := range d.active {
 		d.checkPilot(now, p, fx)

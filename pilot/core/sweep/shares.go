@@ -17,6 +17,8 @@ type Shares struct {
 	partners map[string]uint32        // for each site, the bit set of the sites that have ever been its partners
 	heard    map[string]time.Duration // when the launcher has last heard from each site that has managers
 	alone    uint32                   // bit set of those sites that have ever been out of contact
+
+	withheldUntil map[uint16]time.Duration // by task.partition
 }
 
 func newShares(s *state) *Shares {
@@ -25,6 +27,8 @@ func newShares(s *state) *Shares {
 		bits:     make(map[string]uint32),
 		partners: make(map[string]uint32),
 		heard:    make(map[string]time.Duration),
+
+		withheldUntil: make(map[uint16]time.Duration),
 	}
 }
 
@@ -123,6 +127,7 @@ func (sh *Shares) Partitions(names []string, weights []int, near []string) [][]w
 	room := Divide(free, weights)
 	for i := len(sh.tasks) - 1; i >= 0; i-- {
 		switch t := &sh.tasks[i]; {
+		case sh.withheld.has(uint32(i)):
 		case t.state == taskAssigned && sites[t.pilot] != stopsWithLauncher:
 			t.partition = uint16(sites[t.pilot] + 1)
 		case t.state != taskAssigned && t.state != taskWaiting:
@@ -157,6 +162,18 @@ func (sh *Shares) Partitions(names []string, weights []int, near []string) [][]w
 		}
 	}
 	return shares
+}
+
+// Assigned returns those tasks of a partition that pilots have.
+func (sh *Shares) Assigned(partition []wire.Range) (list []wire.Range) {
+	for _, r := range partition {
+		sh.each(r, func(i uint32) {
+			if sh.tasks[i].state == taskAssigned {
+				list = appendIndex(list, i)
+			}
+		})
+	}
+	return list
 }
 
 // Stale reports whether many tasks were assigned since the last call of [Shares.Partitions].

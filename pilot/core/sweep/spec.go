@@ -47,6 +47,9 @@ type Spec struct {
 	// reports before it assigns tasks.
 	Earlier []string
 
+	// Assigned lists the tasks that the launcher had given to pilots when it last appointed this manager.
+	Assigned []wire.Range
+
 	// Manager is set if the primary stands in for a launcher. Such a node runs only the tasks in Run and those that it
 	// borrows or its pilots already have, and does not collect results.
 	Manager bool

@@ -20,6 +20,7 @@ type state struct {
 	wait     pending
 	again    pending // tasks that have failed or were interrupted, and that not every pilot may take
 	reserved pending // for the user's own sites; see [Guests]
+	withheld pending // tasks that a silent node may be running; see withheld.go
 
 	pilots []*pilot // indexed by pilot.index
 	active []*pilot // the pilots that are not dormant, in the same order; see [state.activate]
@@ -40,6 +41,7 @@ func newState(spec Spec) *state {
 		wait:     newPending(spec.Tasks),
 		again:    newPending(spec.Tasks),
 		reserved: newPending(spec.Tasks),
+		withheld: newPending(spec.Tasks),
 		index:    make(map[wire.NodeID]*pilot),
 		sites:    make(map[wire.NodeID]string),
 		hosts:    make(map[string]*host),
@@ -184,6 +186,9 @@ func (s *state) exclude(i uint32) {
 
 // queueOf returns the set that holds task i while it waits.
 func (s *state) queueOf(i uint32) *pending {
+	if s.withheld.has(i) {
+		return &s.withheld
+	}
 	if s.tasks[i].reserved {
 		return &s.reserved
 	}
@@ -217,7 +222,7 @@ func (s *state) giveUp(i uint32, exit wire.Exit) wire.TaskEnd {
 	return wire.TaskEnd{Index: i, Attempt: t.attempt, Exit: exit}
 }
 
-// waiting returns the number of tasks that wait for a pilot.
+// waiting returns the number of tasks that wait for a pilot, and are not withheld.
 func (s *state) waiting() int { return s.wait.n + s.again.n + s.reserved.n }
 
 func (s *state) add(id wire.NodeID, h *host) *pilot {

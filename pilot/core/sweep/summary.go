@@ -5,7 +5,7 @@ import "github.com/zorilla-grid/zorilla/overlay/wire"
 // Unanswered returns the number of tasks that wait or are assigned. Unlike [Dispatcher.Summary], it does not
 // visit every task.
 func (s *state) Unanswered() int {
-	n := s.waiting()
+	n := s.waiting() + s.withheld.n
 	for _, p := range s.active {
 		n += p.assigned
 	}
@@ -25,7 +25,7 @@ type Summary struct {
 
 // Summary returns the progress of the sweep.
 func (s *state) Summary() Summary {
-	sum := Summary{Waiting: s.waiting(), Failed: s.fails}
+	sum := Summary{Waiting: s.waiting() + s.withheld.n, Failed: s.fails}
 	for i := range s.tasks {
 		switch s.tasks[i].state {
 		case taskExcluded:

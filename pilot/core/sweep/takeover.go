@@ -44,6 +44,7 @@ func (r *rollCall) end() time.Duration {
 // nodes report their tasks and results. It is called on a new dispatcher.
 func (tk *Takeover) Begin(now time.Duration) {
 	tk.successor = true
+	tk.shares.withholdAssigned(now)
 	tk.extendRollCall(now)
 	tk.roll.absent = slices.Clone(tk.spec.Earlier)
 }
