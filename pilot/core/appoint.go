@@ -20,6 +20,7 @@ type appointer struct {
 	sites    []job.ManagedSite
 	managers map[string][]wire.NodeID // the managers of each site, in the order in which they take over
 	hubs     map[string]wire.NodeID   // the first manager, normally the hub, of each site that has a mandate; zero if an earlier launcher gave it
+	hubDied  map[string]bool          // the sites whose first manager has died, and has not been replaced
 	coverage map[string]SiteCovered   // as last reported for each site
 
 	submitted  time.Duration
@@ -38,6 +39,7 @@ func newAppointer(now time.Duration, overlay *member.Node, spec *job.Spec) *appo
 		hubsOnly:  spec.Sweep != nil && spec.Sweep.Inputs,
 		managers:  make(map[string][]wire.NodeID),
 		hubs:      make(map[string]wire.NodeID),
+		hubDied:   make(map[string]bool),
 		coverage:  make(map[string]SiteCovered),
 		submitted: now,
 	}
@@ -65,6 +67,9 @@ func (a *appointer) postpone(now time.Duration) {
 func (a *appointer) reached(p wire.Peer) bool {
 	hub, mandated := a.hubs[p.Site]
 	switch {
+	case p.Role == wire.RoleHub && a.hubDied[p.Site]:
+		delete(a.hubDied, p.Site)
+		return true
 	case !mandated:
 		return false
 	case p.Role == wire.RoleHub || p.ID == hub:
@@ -82,6 +87,7 @@ func (a *appointer) down(e PeersDown) {
 	for _, p := range e.Peers {
 		if a.hubs[p.Site] == p.ID && !job.IsTimeout(e.Reason) {
 			delete(a.hubs, p.Site)
+			a.hubDied[p.Site] = true
 		}
 	}
 }

@@ -25,6 +25,10 @@ func (js *jobs) applyAdvert(now time.Duration, ad *wire.Advert) bool {
 		js.heardLeader(now, o, l, ad)
 	}
 
+	if js.primary(ad.Job) != nil && ad.Primary != js.overlay.Config.ID {
+		return false // this node has not resigned, so the advert is an old one, for example from a pilot that was paused
+	}
+
 	old := js.overlay.Board.Advert(ad.Job)
 	follows := old == nil || l.Precedes(js.mandates.leaderOf(old), js.overlay.Board.Age(now, ad.Job), ad.Beat)
 	if c := js.hosting.job(ad.Job); c != nil {
@@ -32,9 +36,7 @@ func (js *jobs) applyAdvert(now time.Duration, ad *wire.Advert) bool {
 		follows = c.Leadership.Primary() == ad.Primary
 		js.hosting.absorb(now)
 	}
-	if js.primary(ad.Job) != nil {
-		follows = ad.Primary == js.overlay.Config.ID
-	}
+	follows = follows || js.primary(ad.Job) != nil
 
 	newLeader := old == nil || old.Primary != ad.Primary || old.Order != ad.Order
 	if follows && newLeader {

@@ -19,7 +19,6 @@ type knownFailure struct {
 
 // knownFailures is the only list of broken promises that the tests accept. Remove an entry when its fault is fixed.
 var knownFailures = []knownFailure{
-	{"TestLauncherAdoptsPilotOfKilledHub", world.Restarts, nil},
 	{"TestCheckpointWhileAway", world.Checkpoints, func(s world.Scenario) bool {
 		return s.Job.Checkpoint && s.Has(world.LaptopSleeps, world.LaptopOffline, world.LauncherPaused, world.LauncherKilled)
 	}},

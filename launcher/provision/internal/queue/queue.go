@@ -416,6 +416,7 @@ func (q *Queue) Adopt(now time.Time, ids []gat.JobID) {
 	for _, id := range ids {
 		if !q.Knows(id) {
 			q.add(now, id, 1)
+			q.jobs[id].inherited = true // its pilot may be working, and about to reach a new hub
 			q.lost++
 		}
 	}
