@@ -19,8 +19,8 @@ import (
 )
 
 const (
-	sealTimeout = 5 * time.Second
-	headTimeout = time.Minute // how long the instance that runs the hub may be unreachable while other instances respond
+	sealTimeout   = 5 * time.Second
+	reachedLately = 15 * time.Second // if no instance has responded for longer, this machine may be offline
 )
 
 // An instance is a cloud instance that the launcher logs in to.
@@ -179,12 +179,12 @@ func (i *instance) serve(ctx context.Context) error {
 
 		if !down {
 			lost = time.Time{}
-		} else if time.Since(reached) > headTimeout/4 || lost.IsZero() { // no other instance responds either, so this machine may be offline: restart the timeout
+		} else if time.Since(reached) > reachedLately || lost.IsZero() { // no other instance responds either, so this machine may be offline: restart the timeout
 			lost = time.Now()
 		}
 
 		switch {
-		case down && head == i.ID && time.Since(lost) > headTimeout:
+		case down && head == i.ID && time.Since(lost) > s.config.Patience():
 			return errors.New("the instance runs the hub and is unreachable, although other instances respond")
 		case down:
 			if i.login.Gat.Login(ctx) != nil {

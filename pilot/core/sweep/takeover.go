@@ -94,7 +94,9 @@ func (tk *Takeover) Rejoin(now time.Duration, id wire.NodeID, m *wire.Rejoin) (t
 	if len(p.gathers) > 0 { // wait until the pending downloads from this node have finished or failed
 		return 0, false
 	}
+	had := slices.DeleteFunc(slices.Clone(p.order), func(i uint32) bool { return p.guest || !tk.has(p, i) })
 	tk.lose(p)
+	tk.shares.withholdBriefly(had, now+rollQuiet)
 	tk.loseResults(p)
 	p.incarnation, p.known, p.delivered, p.announced, p.replay = m.Life, m.Delivered, m.Delivered, m.Delivered, m.Last
 	p.rejoined, p.obsolete = !p.guest, nil

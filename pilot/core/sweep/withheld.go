@@ -7,6 +7,7 @@ import "time"
 //
 //   - A launcher withholds the partition of a site that it cannot reach, because the site's manager runs those tasks.
 //   - A manager withholds the tasks that the launcher had assigned, until the site has no silent pilot.
+//   - Both withhold the tasks of a pilot that returns from another primary, until it has reported their results.
 
 // ownSite is the partition number by which a manager refers to its own site.
 const ownSite = 0
@@ -19,14 +20,26 @@ const reportBeats = 2
 // repeats the call at least once per heartbeat interval.
 func (sh *Shares) SiteSilent(now time.Duration, index int) {
 	partition := uint16(index + 1)
-	if _, known := sh.withheldUntil[partition]; !known {
-		for i := range sh.tasks {
-			if sh.tasks[i].partition == partition {
-				sh.withhold(uint32(i))
-			}
+	until := now + reportBeats*sh.spec.Beat
+	if sh.withheldUntil[partition] >= until {
+		return
+	}
+
+	sh.withheldUntil[partition] = until + sh.spec.Beat // so that the tasks are examined only once per heartbeat
+	for i := range sh.tasks {
+		if sh.tasks[i].partition == partition {
+			sh.withhold(uint32(i))
 		}
 	}
-	sh.withheldUntil[partition] = now + reportBeats*sh.spec.Beat
+}
+
+// withholdBriefly withholds the listed tasks until a time, if they wait.
+func (sh *Shares) withholdBriefly(list []uint32, until time.Duration) {
+	for _, i := range list {
+		partition := sh.tasks[i].partition
+		sh.withhold(i)
+		sh.withheldUntil[partition] = max(sh.withheldUntil[partition], until)
+	}
 }
 
 // withholdAssigned is called when a manager takes over.
