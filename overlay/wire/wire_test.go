@@ -472,7 +472,7 @@ func TestRefused(t *testing.T) {
 		"too many pilots in a grow order":  &wire.GrowOrder{Pilots: wire.MaxCounted + 1},
 		"too many jobs grown":              &wire.Grown{Jobs: repeat(wire.GrowJob{ID: "1"}, wire.MaxGrowJobs+1)},
 		"grown job without name":           &wire.Grown{Jobs: make([]wire.GrowJob, 1)},
-		"grown job with unknown state":     &wire.Grown{Jobs: []wire.GrowJob{{ID: "1", State: 5}}},
+		"grown job with unknown state":     &wire.Grown{Jobs: []wire.GrowJob{{ID: "1", State: 6}}},
 		"output of descriptor 0":           &wire.Output{},
 		"request for no digests":           &wire.Want{},
 	} {
