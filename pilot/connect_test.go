@@ -13,6 +13,7 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/transport"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/boot"
+	"github.com/zorilla-grid/zorilla/pilot/host/system"
 )
 
 // A report of an unresponsive hub must not end a connection that was opened after it.
@@ -29,6 +30,7 @@ func TestStaleReportOfUnresponsiveHub(t *testing.T) {
 	defer ep.Close()
 	var log strings.Builder
 	d := &daemon{
+		system:       system.Real{},
 		boot:         new(boot.Record),
 		log:          slog.New(slog.NewTextHandler(&log, nil)),
 		ep:           ep,

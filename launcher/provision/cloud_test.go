@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/iaas"
-	"github.com/zorilla-grid/zorilla/gat/x/skip"
 	"github.com/zorilla-grid/zorilla/launcher/internal/cloudtest"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/record/receipt"
@@ -30,11 +29,10 @@ func (w *world) cloudSite() *sites.Site {
 // A cloud site reports the cap that the user has approved, and its cost while instances run. The final
 // cost is that of the receipt, and a launcher that takes over continues from it.
 func TestCloudCost(t *testing.T) {
-	skip.UnlessLinux(t, "the expected costs assume a boot-time clock, which ignores the fake time")
 	inWorld(t, func(t *testing.T, w *world) {
 		site := w.cloudSite()
 		w.start(site)
-		pass(145 * time.Second) // the site has last asked for the time after a minute
+		pass(2 * time.Minute) // the site starts after the first
 		if got := w.status("sky"); math.Abs(got.Cost-0.1) > 0.01 || got.MaxCost != 50 {
 			t.Errorf("after a minute at $6 an hour: %+v, want a cost of about $0.10 and a cap of $50", got)
 		}
@@ -44,8 +42,8 @@ func TestCloudCost(t *testing.T) {
 		r, err := receipt.Read(w.state, w.run.Name)
 		must(t, err)
 		report := w.run.Journal.Report().Sites[0]
-		if math.Abs(final.Cost-0.24) > 0.01 || r.Total.Cost != final.Cost || report.Cost != final.Cost {
-			t.Errorf("the final cost is %v, in the receipt %v and in the report %v; want the same, about 0.24", final.Cost, r.Total.Cost, report.Cost)
+		if math.Abs(final.Cost-0.1) > 0.01 || r.Total.Cost != final.Cost || report.Cost != final.Cost {
+			t.Errorf("the final cost is %v, in the receipt %v and in the report %v; want the same, about 0.1", final.Cost, r.Total.Cost, report.Cost)
 		}
 
 		w.cancel()

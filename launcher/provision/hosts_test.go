@@ -274,18 +274,18 @@ func TestLostPilotIsReplacedThreeTimes(t *testing.T) {
 	})
 }
 
-func TestLostHubIsReplacedThreeTimes(t *testing.T) {
+func TestLostHubIsAlwaysReplaced(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		site, _ := w.hostSite("lab")
 		w.start(site)
-		for range 4 {
+		for range 6 {
 			pass(time.Minute)
 			w.want("lab", record.SiteUp, 1)
 			w.last(wire.RoleHub).leave(wire.ReasonKilled)
 		}
 		pass(time.Minute)
-		if n := len(w.started(wire.RoleHub)); n != 4 || w.p.Site("lab").Failure() == nil {
-			t.Errorf("%d hubs were started, want 4 and a failure", n)
+		if n, err := len(w.started(wire.RoleHub)), w.p.Site("lab").Failure(); n != 7 || err != nil {
+			t.Errorf("%d hubs were started, and the site's failure is %v; want 7 and none", n, err)
 		}
 		w.endClean()
 	})

@@ -71,7 +71,7 @@ func (b *benchmark) count(e core.Event) {
 	case core.PeerUp:
 		b.joined++
 	case core.PeersDown:
-		b.left += len(e.IDs)
+		b.left += len(e.Peers)
 	case core.WorkerChanged:
 		switch e.Change {
 		case job.Running:

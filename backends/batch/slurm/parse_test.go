@@ -41,7 +41,7 @@ func TestStates(t *testing.T) {
 		"22":   {State: gat.Held, Exit: -1, Reason: "(Job's account not known, so it can't use this partition (short allows physics))"},
 		"23":   {State: gat.Failed, Exit: -1, Reason: "PREEMPTED"},
 		"24":   {State: gat.Failed, Exit: -1, Reason: "OUT_OF_MEMORY: OutOfMemory", Exceeded: gat.MemoryLimit},
-		"25":   {State: gat.Running, Exit: -1, Reason: "SUSPENDED"},
+		"25":   {State: gat.Running, Exit: -1, Reason: "SUSPENDED", Suspended: true},
 		"26":   {State: gat.Queued, Exit: -1},
 		"99":   {},
 	})

@@ -79,7 +79,7 @@ func TestFurtherSitesDoNotRaiseTheCap(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		const limit = 10 * iaas.Dollar
 		w.account.Cap = limit
-		other := w.account.NewRenter(Options{Request: new(w.site.Request())})
+		other := w.account.NewRenter(Options{Request: new(w.site.Request()), Uptime: func() time.Duration { return 0 }})
 		other.Start(t.Context()) // fails, because it has no backend
 
 		began := time.Now()
@@ -174,7 +174,7 @@ func TestUnpaidSitesAreTriedFirst(t *testing.T) {
 
 func TestNoOrderWhileACheaperSiteMayStart(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
-		other := w.account.NewRenter(Options{Request: new(w.site.Request())})
+		other := w.account.NewRenter(Options{Request: new(w.site.Request()), Uptime: func() time.Duration { return 0 }})
 		must(t, w.start(1))
 		w.wantExisting()
 

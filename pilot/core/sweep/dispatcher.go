@@ -327,7 +327,9 @@ func (d *Dispatcher) Wanted(most int) int {
 		n++
 	}
 	for i := 0; i < len(d.active) && n < most; i++ {
-		n += max(0, d.active[i].assigned-d.active[i].slots)
+		if p := d.active[i]; !p.silent || p.guest { // the tasks of a silent pilot cannot be recalled
+			n += max(0, p.assigned-p.slots)
+		}
 	}
 	return min(n, most)
 }

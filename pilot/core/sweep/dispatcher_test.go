@@ -118,19 +118,29 @@ func TestSmallLatePilot(t *testing.T) {
 	}
 }
 
-// The last tasks do not wait for a disconnected pilot. That pilot's results count as long as the tasks
-// have not started elsewhere.
-func TestSilentPilotDoesNotDelayLastTasks(t *testing.T) {
+// A silent pilot keeps its tasks, and no workers are requested for them.
+func TestSilentPilotKeepsItsTasks(t *testing.T) {
 	w := newWorld(t, sweep.Spec{Tasks: 40})
 	w.took = func(*machine, uint32) time.Duration { return 10 * time.Second }
 	w.add("a", 8)
 	b := w.add("b", 8)
-	w.after(12*time.Second, func() { b.cut = true })
-	w.after(13*time.Second, func() { w.d.Silent(b.id, true) })
+	silence := func(silent bool) {
+		b.cut = silent
+		w.d.Silent(b.id, silent)
+	}
+	w.after(12*time.Second, func() { silence(true) })
+	w.after(5*time.Minute, func() {
+		if n := w.d.Wanted(100); n != 0 {
+			t.Errorf("the sweep wants %d more workers", n)
+		}
+		silence(false)
+		w.pilot(b, func(fx *sweep.Effects) { b.q.Up(w.now, fx) })
+	})
+
 	w.run(time.Hour)
 	w.complete(40)
-	if w.now > 60*time.Second {
-		t.Errorf("the sweep took %v, want at most 1m", w.now)
+	if w.runs != 40 {
+		t.Errorf("40 tasks were started %d times", w.runs)
 	}
 }
 
