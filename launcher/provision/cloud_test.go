@@ -32,7 +32,7 @@ func TestCloudCost(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		site := w.cloudSite()
 		w.start(site)
-		pass(2 * time.Minute) // the site starts after the first
+		pass(145 * time.Second) // the site starts after two minutes, and at least a minute is billed
 		if got := w.status("sky"); math.Abs(got.Cost-0.1) > 0.01 || got.MaxCost != 50 {
 			t.Errorf("after a minute at $6 an hour: %+v, want a cost of about $0.10 and a cap of $50", got)
 		}
@@ -42,8 +42,8 @@ func TestCloudCost(t *testing.T) {
 		r, err := receipt.Read(w.state, w.run.Name)
 		must(t, err)
 		report := w.run.Journal.Report().Sites[0]
-		if math.Abs(final.Cost-0.1) > 0.01 || r.Total.Cost != final.Cost || report.Cost != final.Cost {
-			t.Errorf("the final cost is %v, in the receipt %v and in the report %v; want the same, about 0.1", final.Cost, r.Total.Cost, report.Cost)
+		if math.Abs(final.Cost-0.14) > 0.01 || r.Total.Cost != final.Cost || report.Cost != final.Cost {
+			t.Errorf("the final cost is %v, in the receipt %v and in the report %v; want the same, about 0.14", final.Cost, r.Total.Cost, report.Cost)
 		}
 
 		w.cancel()
