@@ -32,9 +32,9 @@ func TestCloudCost(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		site := w.cloudSite()
 		w.start(site)
-		pass(145 * time.Second) // the site starts after two minutes, and at least a minute is billed
-		if got := w.status("sky"); math.Abs(got.Cost-0.1) > 0.01 || got.MaxCost != 50 {
-			t.Errorf("after a minute at $6 an hour: %+v, want a cost of about $0.10 and a cap of $50", got)
+		pass(145 * time.Second) // the site starts after two minutes, and the bound includes a further minute
+		if got := w.status("sky"); got.Cost < 0.1 || got.Cost > 0.15 || got.MaxCost != 50 {
+			t.Errorf("after 25s at $6 an hour: %+v, want a cost of $0.10 to $0.15 and a cap of $50", got)
 		}
 		w.setWanted(false)
 		w.endClean()
