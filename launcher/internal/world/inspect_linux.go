@@ -43,7 +43,9 @@ func (l *Launch) StartsAt(s *Site) (n int) {
 }
 
 // LeftAt describes the files, processes, queued jobs and instances that the job's session has at a site.
-func (l *Launch) LeftAt(s *Site) []string { return s.leftovers(wire.SessionID(l.record().Owner()), nil) }
+func (l *Launch) LeftAt(s *Site) []string {
+	return s.leftovers(wire.SessionID(l.record().Owner()), nil)
+}
 
 // Elapsed returns the virtual time since the start of the scenario.
 func (w *World) Elapsed() time.Duration { return time.Since(w.began) }

@@ -60,7 +60,7 @@ const (
 	silenceLimit   = 10 * time.Minute // how long a pilot may be silent before its work starts again
 	heartbeatGap   = 10 * time.Second // how long before a fault a pilot may have sent its last message
 	walltimeMargin = 5 * time.Minute  // how long before the end of its wall time a pilot may stop its programs
-	lastSeconds    = 5 * time.Second  // a task that starts this shortly before the launcher leaves may run twice
+	lastMoment     = 5 * time.Second  // a task that starts this shortly before the launcher leaves may run twice
 	idleLimit      = 10 * time.Minute // how long sites that can continue may run nothing
 )
 
@@ -181,7 +181,7 @@ func (w *World) mayRepeat(a *attempt) bool {
 		}
 	}
 
-	justBefore := func(left time.Time) bool { return left.Sub(a.started).Abs() <= lastSeconds }
+	justBefore := func(left time.Time) bool { return left.Sub(a.started).Abs() <= lastMoment }
 	if a.run.job.Tasks > 0 && slices.ContainsFunc(w.history.departure, justBefore) {
 		w.report.LastMinute++
 		return true

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
-	"runtime"
 	"testing"
 	"time"
 
@@ -46,9 +45,6 @@ func TestReleaseOfUsersJava(t *testing.T) {
 
 // A Java that does not answer is not a Java that fails, for which another would be sent.
 func TestReleaseWithoutAnswer(t *testing.T) {
-	if runtime.GOOS == "windows" {
-		t.Skip("the stand-in for java is a shell script")
-	}
 	s := Source{Java: filepath.Join(t.TempDir(), "java")}
 	if err := gattest.WriteProgram(s.Java, []byte("#!/bin/sh\nexec sleep 1000\n"), 0o700); err != nil {
 		t.Fatal(err)
