@@ -150,3 +150,18 @@ func TestHubWaitsForSilentPilot(t *testing.T) {
 		sweep.Succeeds()
 	})
 }
+
+// A node_timeout of more than ten minutes applies to every pilot, also to one whose claim was its first sign of life.
+func TestLongNodeTimeout(t *testing.T) {
+	runLong(t, func(w *world.World) {
+		lab := w.Hosts("lab", 2, "node_timeout = '30m'")
+		job := w.Start(world.Job{Workers: 2, Takes: 12 * minute})
+		job.AwaitStarts(2)
+		w.Sleep(20 * second)
+
+		go lab.Nodes[0].Disconnect(11 * minute)
+		lab.Nodes[1].Disconnect(11 * minute)
+		job.Succeeds()
+		w.Require(job.Starts() == 2, "%d starts for two workers", job.Starts())
+	})
+}

@@ -85,6 +85,10 @@ func (p *Primary) awaitsStop() bool {
 }
 
 func (p *Primary) tickPilot(now time.Duration, m *member, fx *Effects) {
+	if now >= p.lostAt(m) && p.view.Describe != nil {
+		m.timeout = max(m.timeout, p.view.Describe(m.id).Timeout) // a claim can arrive before the hub has described its pilot
+	}
+
 	grantOverdue := now >= m.grantedAt+grantTimeout && m.lastContact >= m.grantedAt+grantTimeout/2
 	switch {
 	case p.state.end != nil && now >= p.state.endedAt+p.spec.Lease:
