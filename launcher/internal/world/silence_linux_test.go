@@ -165,3 +165,20 @@ func TestLongNodeTimeout(t *testing.T) {
 		w.Require(job.Starts() == 2, "%d starts for two workers", job.Starts())
 	})
 }
+
+// The delay between hubs stays well below a short lease.
+func TestReapedHubWithShortLease(t *testing.T) {
+	runLong(t, func(w *world.World) {
+		das := w.Cluster("das", 1)
+		job := w.Start(world.Job{Takes: 10 * minute, Lease: 2 * minute})
+		job.AwaitStarts(1)
+
+		for range 10 {
+			hub := das.AwaitHub()
+			w.Sleep(20 * second)
+			hub.Kill()
+		}
+		job.Succeeds()
+		w.Require(job.Starts() == 1, "the program has started %d times", job.Starts())
+	})
+}
