@@ -182,3 +182,19 @@ func TestReapedHubWithShortLease(t *testing.T) {
 		w.Require(job.Starts() == 1, "the program has started %d times", job.Starts())
 	})
 }
+
+// Without a hub, a host that never answers again does not make the site fail, because the other host still works.
+func TestOneSilentHostWithoutHub(t *testing.T) {
+	runLong(t, func(w *world.World) {
+		lab := w.Hosts("lab", 2, "hub = 'none'")
+		sweep := w.Start(world.Job{Tasks: 12, Takes: 2 * minute, Lease: 11 * minute})
+		sweep.AwaitStarts(2)
+		w.Sleep(10 * second)
+
+		go lab.Nodes[0].Freeze(time.Hour)
+		sweep.Succeeds()
+		for _, c := range world.Events[record.SiteChanged](sweep) {
+			w.Require(c.State != record.SiteFailed, "the site has failed")
+		}
+	})
+}
