@@ -244,9 +244,13 @@ func (d *queueDriver) pilotDown(p wire.Peer, reason wire.Reason) {
 func (d *queueDriver) watchPilot(ctx context.Context, p wire.Peer) iter.Seq2[gat.JobStatus, error] {
 	id, known := gat.JobID(p.Job), false
 	d.call(func(l *queueLoop) { known = l.queue.Knows(id) })
-	if !known {
+
+	// A launcher that has taken over adopts its predecessor's jobs only when it needs more pilots.
+	inherited := d.earlier != nil && id != ""
+	if !known && !inherited {
 		return noStatuses
 	}
+
 	d.login.PollSoon()
 	return d.login.Watch(ctx, id)
 }

@@ -198,3 +198,22 @@ func TestOneSilentHostWithoutHub(t *testing.T) {
 		}
 	})
 }
+
+// A launcher that has taken over asks the scheduler about a silent pilot, although it has submitted nothing itself.
+func TestSuspendedAfterAttach(t *testing.T) {
+	runLong(t, func(w *world.World) {
+		das := w.Cluster("das", 1)
+		job := w.Start(world.Job{Takes: 3 * minute})
+		job.AwaitReady(das)
+		job.AwaitStarts(1)
+		w.Sleep(20 * second)
+
+		job.Launcher().Kill()
+		w.Require(job.Attach(), "the run cannot be taken over")
+		w.Sleep(30 * second)
+
+		das.Suspend(12 * minute)
+		job.Succeeds()
+		w.Require(job.Starts() == 1, "the program has started %d times", job.Starts())
+	})
+}
