@@ -59,7 +59,7 @@ func (n *Node) receiveGreeting(now time.Duration, l *Link, m wire.Message) bool 
 		return l.isGuest() || n.peers.wasRequeued(id)
 	case *wire.PeersChanged:
 		if fromRelay {
-			n.peers.receive(now, id, m.Up, m.Down, m.Why)
+			n.peers.receive(now, id, n.peers.arrivals(m), m.Down, m.Why)
 			n.receiveSilences(now, l, m)
 		}
 	case *wire.Ping:
@@ -100,6 +100,7 @@ func (n *Node) welcome(now time.Duration, l *Link) {
 	m.Peers = list[:k:k]
 	n.Send(l.Peer.ID, m)
 	n.peers.sendPeers(l, list[k:])
+	n.peers.sendSilent(l)
 	if l.Peer.Role == wire.RoleHub {
 		n.Orders.sendTokens(l.Peer.ID, l.Peer.Site)
 	}

@@ -65,6 +65,33 @@ func (ps *peers) silenced(now time.Duration, id wire.NodeID) {
 	ps.events = append(ps.events, PeersExcused{[]wire.NodeID{id}})
 }
 
+// sendSilent describes a hub's silent pilots to a launcher that has connected. A launcher that has taken over the
+// session would otherwise replace them at once.
+func (ps *peers) sendSilent(l *Link) {
+	if l.Peer.Role != wire.RoleLauncher || ps.Config.Role != wire.RoleHub {
+		return
+	}
+
+	silent := slices.DeleteFunc(ps.peers(), func(p wire.Peer) bool {
+		return ps.known[p.ID].lostAt == 0 || !ps.watch.detector.Judges(p.ID)
+	})
+	for part := range slices.Chunk(silent, wire.MaxPeers) {
+		m := &wire.PeersChanged{Up: part}
+		for _, p := range part {
+			m.Silent = append(m.Silent, p.ID)
+		}
+		ps.Send(l.Peer.ID, m)
+	}
+}
+
+// arrivals returns the peers that m reports as up. It omits a silent one unless this node has never heard of it,
+// because the node may know that the pilot has ended, or has moved to another hub.
+func (ps *peers) arrivals(m *wire.PeersChanged) []wire.Peer {
+	return slices.DeleteFunc(slices.Clone(m.Up), func(p wire.Peer) bool {
+		return slices.Contains(m.Silent, p.ID) && (ps.known[p.ID] != nil || ps.departed.has(p.ID))
+	})
+}
+
 // Excuse restarts the timeouts of silent pilots, because the cause of their silence is known and harmless. A launcher
 // also tells their hubs.
 func (n *Node) Excuse(now time.Duration, ids []wire.NodeID) {

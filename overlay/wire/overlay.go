@@ -183,7 +183,7 @@ type PeersChanged struct {
 	Down []NodeID `cbor:"2,keyasint,omitempty"`
 	Why  []Reason `cbor:"3,keyasint,omitempty"` // why each node in Down left; may be empty; a zero Reason means unknown
 
-	Silent  []NodeID `cbor:"4,keyasint,omitempty"` // pilots that the sending hub no longer hears; Up reports their return
+	Silent  []NodeID `cbor:"4,keyasint,omitempty"` // pilots that the sending hub no longer hears; Up alone reports their return
 	Excused []NodeID `cbor:"5,keyasint,omitempty"` // silent pilots whose timeouts a launcher restarts, because their jobs are suspended
 }
 

@@ -217,3 +217,23 @@ func TestSuspendedAfterAttach(t *testing.T) {
 		w.Require(job.Starts() == 1, "the program has started %d times", job.Starts())
 	})
 }
+
+// A launcher that takes over learns from the hub about a pilot that is silent, and waits for it.
+func TestAttachWhileSuspended(t *testing.T) {
+	runLong(t, func(w *world.World) {
+		das := w.Cluster("das", 1)
+		job := w.Start(world.Job{Takes: 3 * minute})
+		job.AwaitReady(das)
+		job.AwaitStarts(1)
+		w.Sleep(20 * second)
+
+		go das.Suspend(15 * minute)
+		w.Sleep(minute)
+		job.Launcher().Kill()
+		w.Sleep(minute)
+
+		w.Require(job.Attach(), "the run cannot be taken over")
+		job.Succeeds()
+		w.Require(job.Starts() == 1, "the program has started %d times", job.Starts())
+	})
+}
