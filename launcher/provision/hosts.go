@@ -110,6 +110,7 @@ type hostsDriver struct {
 	// The site's mutex guards the following fields.
 	starts    map[uint32]*pilotStart // the pilots that were started, by pilotStart.number
 	missed    int                    // number of started pilots that never joined
+	stopped   bool                   // the site has failed, and gets no more pilots
 	lastJoin  time.Time              // when the newest pilot joined
 	idleHosts []*siteHost            // the host of each pilot that exited for lack of work and is started again when there is work
 	userLogin <-chan struct{}        // if not nil, idle pilots are not restarted until the user logs in again, which closes this channel

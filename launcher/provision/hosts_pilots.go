@@ -396,7 +396,7 @@ func (d *hostsDriver) replacePilot(h *siteHost, gone string) bool {
 		}
 	}
 	losses := h.recentLosses()
-	if losses.pilots >= maxRestarts || d.finishing || d.deps.Demand.Over() {
+	if losses.pilots >= maxRestarts || d.stopped || d.finishing || d.deps.Demand.Over() {
 		return false
 	}
 
@@ -470,7 +470,7 @@ func (d *hostsDriver) mayGrow() bool {
 func (d *hostsDriver) stop(error) {
 	d.update(func() {
 		d.missed = max(d.missed, d.status.get().Submitted-d.joined)
-		d.idleHosts = nil
+		d.stopped, d.idleHosts = true, nil
 		for _, start := range d.starts {
 			if start.submitted { // a pilot that is still being started is not counted above, so its watcher must count it
 				start.missed = !start.joined

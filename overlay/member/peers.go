@@ -73,7 +73,13 @@ func (ps *peers) lose(now time.Duration, p *peer) {
 }
 
 // patience returns how long an unreachable peer has to return. The hub of a pilot may apply a shorter timeout.
-func (ps *peers) patience(p *peer) time.Duration { return max(ps.Config.Lease, p.Timeout) }
+func (ps *peers) patience(p *peer) time.Duration {
+	hasNoHub := ps.Config.Role == wire.RoleLauncher && p.via.IsZero()
+	if hasNoHub && p.Timeout != 0 {
+		return p.Timeout
+	}
+	return max(ps.Config.Lease, p.Timeout)
+}
 
 // linked adds the node at the other end of a link to the peers. A hub does not add a pilot that it reaches
 // only through other hubs.

@@ -57,7 +57,7 @@ func (w *World) breach(p Promise, format string, args ...any) {
 
 // The limits by which the promises are judged. They are the documented ones, and deliberately not the product's constants.
 const (
-	silenceLimit   = 10 * time.Minute // how long a pilot may be silent before its work starts again
+	silenceLimit   = 10 * time.Minute // how long a pilot may be silent before its work starts again, by default
 	heartbeatGap   = 10 * time.Second // how long before a fault a pilot may have sent its last message
 	walltimeMargin = 5 * time.Minute  // how long before the end of its wall time a pilot may stop its programs
 	lastMoment     = 5 * time.Second  // a task that starts this shortly before the launcher leaves may run twice
@@ -83,11 +83,11 @@ type setback struct {
 // A silenceRecord measures how long a pilot has been out of contact.
 type silenceRecord struct {
 	since   time.Time // zero while it is in contact
-	tooLong time.Time // when a silence last exceeded silenceLimit; zero if none has
+	tooLong time.Time // when a silence last exceeded the limit; zero if none has
 }
 
-func (s *silenceRecord) set(silent bool) {
-	if !s.since.IsZero() && time.Since(s.since) >= silenceLimit-heartbeatGap {
+func (s *silenceRecord) set(silent bool, limit time.Duration) {
+	if !s.since.IsZero() && time.Since(s.since) >= limit-heartbeatGap {
 		s.tooLong = time.Now()
 	}
 	if !silent {
@@ -95,6 +95,19 @@ func (s *silenceRecord) set(silent bool) {
 	} else if s.since.IsZero() {
 		s.since = time.Now()
 	}
+}
+
+var timeoutKey = regexp.MustCompile(`node_timeout = '(\w+)'`)
+
+// silenceLimit returns how long the site's pilots may be silent.
+func (s *Site) silenceLimit() time.Duration {
+	m := timeoutKey.FindStringSubmatch(strings.Join(s.keys, "\n"))
+	if m == nil {
+		return silenceLimit
+	}
+	d, err := time.ParseDuration(m[1])
+	check(err)
+	return d
 }
 
 // follow updates the times of silence and of faults after a change of the world. The caller holds w.mu.
@@ -118,7 +131,7 @@ func (h *history) follow(w *World) {
 			if p.role == wire.RoleHub && cutOff && p.paused == 0 && p.unreached.since.IsZero() {
 				h.departure = append(h.departure, time.Now())
 			}
-			p.unreached.set(cutOff)
+			p.unreached.set(cutOff, p.machine.site.silenceLimit())
 		}
 	}
 }

@@ -237,3 +237,17 @@ func TestAttachWhileSuspended(t *testing.T) {
 		w.Require(job.Starts() == 1, "the program has started %d times", job.Starts())
 	})
 }
+
+// Without a hub, the launcher applies the site's timeout itself.
+func TestShortTimeoutWithoutHub(t *testing.T) {
+	runLong(t, func(w *world.World) {
+		w.Hosts("lab", 2, "hub = 'none'", "node_timeout = '1m'")
+		job := w.Start(world.Job{Workers: 2, Takes: 5 * minute})
+		job.AwaitStarts(2)
+
+		go job.Pilot(1).Pause(time.Hour)
+		w.Sleep(2 * minute)
+		w.Require(job.Starts() == 3, "the worker was not replaced within two minutes")
+		job.Succeeds()
+	})
+}
