@@ -46,6 +46,19 @@ func (n *Node) Silences(now time.Duration, site string) (list []Silence) {
 	return list
 }
 
+// SilentPilots returns the IDs of the pilots in [Node.Silences], for all sites and in no particular order.
+func (n *Node) SilentPilots() (ids []wire.NodeID) {
+	if n.peers.lostAt == 0 {
+		return nil
+	}
+	for id, p := range n.peers.known {
+		if p.lostAt != 0 && p.Role == wire.RolePilot {
+			ids = append(ids, id)
+		}
+	}
+	return ids
+}
+
 // IsSilent reports whether this hub or launcher has lost contact with a peer that it has not given up.
 func (n *Node) IsSilent(id wire.NodeID) bool {
 	p := n.peers.known[id]

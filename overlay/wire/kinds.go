@@ -50,6 +50,7 @@ var messageTypes = typesByKind(
 	new(Lend),
 	new(Ranks),
 	new(SiteWorkers),
+	new(SiteTasks),
 	new(Open),
 	new(Accepted),
 	new(Lane),

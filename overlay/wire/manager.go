@@ -131,6 +131,22 @@ func (r *Rejoined) Validate() error {
 	return checkAttempts(r.Workers)
 }
 
+// KindSiteTasks is the kind of [SiteTasks].
+const KindSiteTasks Kind = 0xb7
+
+// SiteTasks tells a launcher that has returned which tasks of a sweep the site's pilots have got from the sending hub.
+// Those pilots may be silent, and unable to say so themselves.
+type SiteTasks struct {
+	Job   JobID   `cbor:"1,keyasint"`
+	Tasks TaskSet `cbor:"2,keyasint,omitempty"`
+}
+
+// Kind implements [Message].
+func (*SiteTasks) Kind() Kind { return KindSiteTasks }
+
+// Validate implements [Message].
+func (t *SiteTasks) Validate() error { return t.Tasks.validate() }
+
 // A TaskSet is a compact encoding of ascending task ranges. Each range is two varints: the gap before it
 // and its length.
 type TaskSet []byte

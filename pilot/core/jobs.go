@@ -111,6 +111,8 @@ func (js *jobs) receiveJob(now time.Duration, from wire.NodeID, site string, m w
 		js.receiveAppointment(now, from, m)
 	case *wire.Ranks:
 		js.receiveRanks(now, from, m)
+	case *wire.SiteTasks:
+		js.receiveSiteTasks(now, from, site, m)
 	case *wire.SiteWorkers:
 		js.receiveSiteWorkers(now, from, site, m)
 	case *wire.Rejoin:

@@ -150,7 +150,7 @@ func (lv *leaving) needed(now time.Duration) bool {
 	if lv.overlay.Config.Role != wire.RoleHub {
 		return false
 	}
-	hasPilots := slices.ContainsFunc(lv.overlay.Links(), lv.overlay.Serves) || len(lv.overlay.Silences(now, lv.overlay.Config.Site)) > 0
+	hasPilots := slices.ContainsFunc(lv.overlay.Links(), lv.overlay.Serves) || len(lv.overlay.SilentPilots()) > 0
 	return hasPilots || slices.ContainsFunc(lv.jobs.primaries, (*primary).isLending)
 }
 

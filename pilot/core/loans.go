@@ -48,11 +48,16 @@ func (a *appointer) watchSites() {
 // launcher gives up the site's hub.
 func (a *appointer) withholdFromSilent(now time.Duration) {
 	sweep := a.primary.Sweep()
+	if sweep == nil {
+		return
+	}
+
 	for i, site := range a.sites {
-		if sweep != nil && a.isSilent(site.Name) && a.overlay.Describe(a.hubs[site.Name]).Site != "" {
+		if a.isSilent(site.Name) && a.overlay.Describe(a.hubs[site.Name]).Site != "" {
 			sweep.SiteSilent(now, i)
 		}
 	}
+	sweep.CheckPilots(now, a.overlay.SilentPilots)
 }
 
 // receiveLoan handles a Borrow or a Lend. A node that does not manage the sweep ignores it.

@@ -225,6 +225,8 @@ func (js *jobs) resign(id wire.JobID) {
 		js.managerRole(id).setRanks(gang.Ranks(p.mandate))
 		fx := js.out.effects()
 		fx.Resignations = append(fx.Resignations, id)
+	} else if len(js.overlay.SilentPilots()) > 0 {
+		js.overlay.Send(p.mandate.By, &wire.SiteTasks{Job: id, Tasks: wire.TaskSetOf(p.Sweep().Dispatcher().Shares.Given())})
 	}
 	js.primaries = slices.DeleteFunc(js.primaries, func(other *primary) bool { return other == p })
 	js.overlay.Board.Withdraw(id, js.overlay.Config.ID)
@@ -264,8 +266,8 @@ func (js *jobs) tickManagerRoles(now time.Duration) time.Duration {
 				gang.AllowStart(o.mayStart())
 				gang.SetIsolated(o.isIsolated(js.overlay))
 			}
-			if sweep := p.Sweep(); sweep != nil && len(js.overlay.Silences(now, o.Mandate.Site)) > 0 {
-				sweep.PilotsSilent(now)
+			if sweep := p.Sweep(); sweep != nil {
+				sweep.CheckPilots(now, js.overlay.SilentPilots)
 			}
 			js.informSuccessors(now, o, p)
 			next = min(next, o.informAt)
@@ -381,6 +383,14 @@ func (js *jobs) receiveRejoin(now time.Duration, from wire.NodeID, site string, 
 		room := func() int { return int(js.limitClaim(from, site, p, &wire.Claim{Workers: m.Workers}).Workers) }
 		p.Sweep().Rejoin(now, from, site, m, room, js.out.jobEffects())
 		js.absorbJob(now, p)
+	}
+}
+
+// receiveSiteTasks withholds the tasks that the silent pilots of a hub may have.
+func (js *jobs) receiveSiteTasks(now time.Duration, from wire.NodeID, site string, m *wire.SiteTasks) {
+	p := js.primary(m.Job)
+	if p != nil && p.Sweep() != nil && p.appointer.appointed(js.overlay.Describe(from)) {
+		p.Sweep().WithholdGiven(now, site, m.Tasks.Ranges())
 	}
 }
 

@@ -251,3 +251,18 @@ func TestShortTimeoutWithoutHub(t *testing.T) {
 		job.Succeeds()
 	})
 }
+
+// The launcher returns while the pilots are suspended, with tasks that the hub has given them.
+func TestLauncherReturnsToSuspendedPilots(t *testing.T) {
+	runLong(t, func(w *world.World) {
+		das := w.Cluster("das", 3)
+		sweep := w.Start(world.Job{Tasks: 5, Takes: minute})
+		sweep.AwaitStarts(3)
+		w.Sleep(20 * second)
+
+		time.AfterFunc(minute, func() { das.Suspend(20 * minute) })
+		w.CloseLaptop(90 * second)
+		sweep.Succeeds()
+		w.Require(sweep.Starts() == 5, "%d starts for five tasks", sweep.Starts())
+	})
+}

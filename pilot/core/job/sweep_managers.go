@@ -16,8 +16,15 @@ func (s *Sweep) PartitionsStale() bool { return s.tasks.Shares.Stale() }
 // SiteSilent calls [sweep.Shares.SiteSilent].
 func (s *Sweep) SiteSilent(now time.Duration, index int) { s.tasks.Shares.SiteSilent(now, index) }
 
-// PilotsSilent calls [sweep.Shares.PilotsSilent].
-func (s *Sweep) PilotsSilent(now time.Duration) { s.tasks.Shares.PilotsSilent(now) }
+// CheckPilots calls [sweep.Shares.CheckPilots].
+func (s *Sweep) CheckPilots(now time.Duration, silent func() []wire.NodeID) {
+	s.tasks.Shares.CheckPilots(now, silent)
+}
+
+// WithholdGiven calls [sweep.Shares.WithholdGiven].
+func (s *Sweep) WithholdGiven(now time.Duration, site string, tasks []wire.Range) {
+	s.tasks.Shares.WithholdGiven(now, site, tasks)
+}
 
 // maxAssignedRanges keeps an appointment within one frame.
 const maxAssignedRanges = 2000

@@ -19,6 +19,7 @@ type Shares struct {
 	alone    uint32                   // bit set of those sites that have ever been out of contact
 
 	withheldUntil map[uint16]time.Duration // by task.partition
+	awaited       map[wire.NodeID]bool     // the silent pilots for which tasks are withheld; nil until they are known
 }
 
 func newShares(s *state) *Shares {

@@ -1,16 +1,21 @@
 package sweep
 
-import "time"
+import (
+	"time"
+
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+)
 
 // A waiting task is withheld while it may be running on a node that is silent. No pilot gets it, but the node may
 // claim it when it returns.
 //
 //   - A launcher withholds the partition of a site that it cannot reach, because the site's manager runs those tasks.
-//   - A manager withholds the tasks that the launcher had assigned, until the site has no silent pilot.
+//   - A manager withholds the tasks that the launcher had assigned, until the silent pilots have returned or ended.
+//   - A launcher that returns does the same with the tasks that a manager has assigned.
 //   - Both withhold the tasks of a pilot that returns from another primary, until it has reported their results.
 
-// ownSite is the partition number by which a manager refers to its own site.
-const ownSite = 0
+// noPartition is the partition of the tasks that are withheld for silent pilots, and not for a whole site.
+const noPartition = 0
 
 // reportBeats is how long, in heartbeat intervals, tasks are still withheld after the end of a silence. Nodes report
 // their tasks when they hear the next heartbeat.
@@ -45,18 +50,58 @@ func (sh *Shares) withholdBriefly(list []uint32, until time.Duration) {
 // withholdAssigned is called when a manager takes over.
 func (sh *Shares) withholdAssigned(now time.Duration) {
 	for _, r := range sh.spec.Assigned {
-		sh.each(r, sh.withhold)
-	}
-	if sh.withheld.n > 0 {
-		sh.withheldUntil[ownSite] = now + reportBeats*sh.spec.Beat
+		sh.each(r, func(i uint32) { sh.withholdForPilots(now, i) })
 	}
 }
 
-// PilotsSilent records that some pilots of a manager's site are silent. The caller repeats the call at least once per
-// heartbeat interval.
-func (sh *Shares) PilotsSilent(now time.Duration) {
-	if _, known := sh.withheldUntil[ownSite]; known {
-		sh.withheldUntil[ownSite] = now + reportBeats*sh.spec.Beat
+// Given returns the tasks that a manager's pilots have, or may have.
+func (sh *Shares) Given() (list []wire.Range) {
+	for i := range uint32(len(sh.tasks)) {
+		if sh.tasks[i].state > taskWaiting || sh.withheld.has(i) {
+			list = appendIndex(list, i)
+		}
+	}
+	return list
+}
+
+// WithholdGiven withholds the tasks that the manager of a site has listed with [Shares.Given], as far as that site
+// was allowed to run them.
+func (sh *Shares) WithholdGiven(now time.Duration, site string, tasks []wire.Range) {
+	sources := sh.siteBit(site) | sh.partners[site]
+	for _, r := range tasks {
+		sh.each(r, func(i uint32) {
+			if sh.tasks[i].sites&sources != 0 {
+				sh.withholdForPilots(now, i)
+			}
+		})
+	}
+}
+
+func (sh *Shares) withholdForPilots(now time.Duration, i uint32) {
+	if sh.tasks[i].state == taskWaiting {
+		sh.withhold(i)
+		sh.tasks[i].partition, sh.awaited = noPartition, nil
+		sh.withheldUntil[noPartition] = now + (reportBeats+1)*sh.spec.Beat
+	}
+}
+
+// CheckPilots keeps tasks withheld for as long as any pilot remains silent that was so at the start. The function
+// returns the silent pilots. The caller repeats the call at least once per heartbeat interval.
+func (sh *Shares) CheckPilots(now time.Duration, silent func() []wire.NodeID) {
+	until, withholds := sh.withheldUntil[noPartition]
+	if !withholds || until >= now+reportBeats*sh.spec.Beat || sh.awaited != nil && len(sh.awaited) == 0 {
+		return
+	}
+
+	still := make(map[wire.NodeID]bool)
+	for _, id := range silent() {
+		if sh.awaited == nil || sh.awaited[id] {
+			still[id] = true
+		}
+	}
+	sh.awaited = still
+	if len(still) > 0 {
+		sh.withheldUntil[noPartition] = now + (reportBeats+1)*sh.spec.Beat
 	}
 }
 
