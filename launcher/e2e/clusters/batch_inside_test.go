@@ -92,9 +92,10 @@ func TestSilentPilotInProlog(t *testing.T) {
 	if err := c.Nodes[0].WriteFile(prolog, []byte("#!/bin/sh\nexec /bin/sleep 90\n"), 0o755); err != nil {
 		t.Fatal(err)
 	}
-	c.Configure(t, "Prolog="+prolog)
+	c.Configure(t, "Prolog="+prolog+"\nBatchStartTimeout=180") // otherwise Slurm itself requeues the job
 
-	x := b.Start(workload.Job{App: b.Script("hostname\n"), Workers: 1}, e2e.SiteOf(c, ""), e2e.PollOften)
+	site := fmt.Sprintf("[site.tansy]\nurl = %q\npilots = 1\n", e2e.QueueURL(c))
+	x := b.Start(workload.Job{App: b.Script("hostname\n"), Workers: 1}, site, e2e.PollOften)
 	r := x.End(4 * time.Minute)
 	e2e.WantOK(t, r)
 	if got := e2e.Receipt(t, r).Sites[0].Jobs; got != 1 {
