@@ -145,6 +145,9 @@ func newPaperWorld(b *testing.B, x *paper.Experiment) *paperWorld {
 	if last := x.Sites[len(x.Sites)-1]; last.Middleware == "local" {
 		remote, sites = x.Sites[:len(x.Sites)-1], fmt.Sprintf("[site.%s]\nurl = \"local:\"\nslots = 1\n", last.Name)
 	}
+	if x.KillAt > 0 { // nodes that lose power are only silent, and Grid Engine does not report their end
+		sites = "[defaults]\nnode_timeout = '10s'\n" + sites
+	}
 	var places []testbed.Place
 	for _, s := range remote {
 		places = append(places, placeOf(s))

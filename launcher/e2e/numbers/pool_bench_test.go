@@ -107,7 +107,7 @@ func poolFaults(b *testing.B) {
 	client, err := filepath.Abs("../../../examples/pool/pool.py")
 	fatalIf(b, err)
 	x := h.Start(workload.Job{App: h.Script(poolListener), Inputs: []workload.Input{{Src: client}}, Workers: 4, JobOptions: workload.JobOptions{OnFailure: job.Ignore}},
-		h.Cluster(w.Sites[0], "")+h.Cluster(far, ""), nil)
+		h.Cluster(w.Sites[0], "")+h.Cluster(far, "node_timeout = '10s'\n"), nil)
 	await := func(line string) time.Time {
 		return x.Await(line, 2*time.Minute, func(e record.Event) bool {
 			out, ok := e.Data.(record.OutputWritten)
