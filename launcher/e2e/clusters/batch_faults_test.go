@@ -43,11 +43,11 @@ func TestFirewalledCluster(t *testing.T) {
 	c.NoLeftovers(t)
 }
 
-// TestNodeOfClusterDies kills a compute node while a worker runs on it. Another pilot restarts the worker,
-// and the lost pilot's job is cancelled so that the scheduler does not run it again.
+// TestNodeOfClusterDies kills a compute node while a worker runs on it. After the node timeout, another pilot
+// restarts the worker. The lost pilot's job is cancelled, so that the scheduler does not run it again.
 func TestNodeOfClusterDies(t *testing.T) {
 	c, b := e2e.Cluster(t, e2e.Tulip())
-	x := b.Start(workload.Job{App: b.Script(e2e.Waiting), Workers: 2}, e2e.SiteOf(c, ""), nil)
+	x := b.Start(workload.Job{App: b.Script(e2e.Waiting), Workers: 2}, e2e.SiteOf(c, `node_timeout = "10s"`), nil)
 	x.Running(2)
 	first, _ := x.Worker(0, 1, record.WorkerRunning, 10*time.Second)
 	victim := b.Host(first.Host)

@@ -230,10 +230,10 @@ func (s *session) faults() map[string]func(time.Duration) {
 		}
 	}
 
-	// A site is given up if its hub dies more than three times in ten minutes.
+	// The delay before a hub is replaced grows with each death, unless the hub has lived for ten minutes.
 	var hubKilled time.Time
 	killHub := func(d time.Duration) {
-		if time.Since(hubKilled) > 4*time.Minute {
+		if time.Since(hubKilled) > 11*time.Minute {
 			hubKilled = time.Now()
 			kill(s.flaky, "hub")(d)
 		} else {

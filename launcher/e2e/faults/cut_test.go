@@ -23,7 +23,7 @@ func TestCutWithinLease(t *testing.T) {
 	}
 	t.Logf("detached after %v", time.Since(at))
 
-	// The bastion's hub is cut off from its pilot too, and waits 9.5 s for it. TCP retransmits after 6.2 and 12.6 s.
+	// The bastion's hub is cut off from its pilot too. A longer outage would delay TCP's next retransmission.
 	<-time.After(time.Until(at.Add(5 * time.Second)))
 	restore(b, farm.Plain, farm.Bastion)
 	at = time.Now()

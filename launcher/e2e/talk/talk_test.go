@@ -118,10 +118,12 @@ func TestDaskOutlivesASite(t *testing.T) {
 	}
 }
 
-// A connection survives outages of its link of 20 s and 35 s, and is reset if the link remains down.
+// A connection survives outages of its link of 20 s and 35 s, and is reset if the link remains down for
+// the sites' node_timeout.
 func TestLinkBreaks(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, 1)
+	w.sites = strings.Replace(w.sites, "[defaults]\n", "[defaults]\nnode_timeout = '1m'\n", 1)
 	x, west := w.start(w.python(2, "", "testdata/count.py"), 0), w.wan.Sites[1]
 	x.Running(2)
 	for _, outage := range []time.Duration{20 * time.Second, 35 * time.Second} { // the second outage is certain to end the login
