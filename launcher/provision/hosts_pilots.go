@@ -371,6 +371,7 @@ func (d *hostsDriver) watchPilot(ctx context.Context, p wire.Peer) iter.Seq2[gat
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if start := d.starts[p.Start]; start != nil && start.process != "" {
+		start.host.Gat.PollSoon()
 		return start.host.Gat.Watch(ctx, start.process)
 	}
 	return noStatuses

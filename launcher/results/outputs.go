@@ -79,6 +79,7 @@ type Holders interface {
 type Location struct {
 	Role   wire.Role
 	Site   *sites.Site
+	Silent bool          // the launcher has lost contact with the node, and still waits for it
 	Local  bool          // the site is the launcher's machine
 	Dir    string        // the session's directory at the site "local:"; empty at any other site
 	Behind string        // the node's host; empty for the host that the launcher logs in to

@@ -7,7 +7,9 @@ import (
 	"os"
 	"path/filepath"
 	"sync"
+	"time"
 
+	"github.com/zorilla-grid/zorilla/gat/x/backoff"
 	"github.com/zorilla-grid/zorilla/gat/x/bytesize"
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/launcher/record"
@@ -101,14 +103,21 @@ func (o *Outputs) Receive(ctx context.Context, set *ResultSet, store func(contex
 	}
 
 	err := o.Retry(receiving, func() (int64, error) {
-		for receiving.Err() == nil {
+		for tries := 0; receiving.Err() == nil; tries++ {
 			holder := o.holder(set)
 			err := o.storeAtSite(receiving, set, &request)
+			failedAtHub := err != nil
 			if err == nil {
 				request.Room = o.Room()
 				err = store(receiving, request)
 			}
-			if err == nil || holder == o.holder(set) { // try again only if a hub has taken the results over from the pilot
+			if err == nil {
+				return missing, nil
+			}
+
+			mayBeSilence := failedAtHub || errors.Is(err, staging.ErrStalled)
+			recovered := mayBeSilence && o.awaitHolder(receiving, holder, tries == 0)
+			if !recovered && holder == o.holder(set) { // otherwise a hub has taken the results over from the pilot
 				return missing, err
 			}
 		}
@@ -130,6 +139,20 @@ func (o *Outputs) Receive(ctx context.Context, set *ResultSet, store func(contex
 		return &ParkedError{o.Park(ctx, set, err)}
 	}
 	return err
+}
+
+// awaitHolder waits while a node is silent, and reports whether a failed download from it should be repeated. That is
+// so if the node has returned. The first failure is repeated anyway, because the node may have returned just before.
+func (o *Outputs) awaitHolder(ctx context.Context, node wire.NodeID, first bool) bool {
+	for again := first; ; again = true {
+		where, err := o.cfg.Holders.Locate(ctx, node)
+		if err != nil || !where.Silent {
+			return err == nil && again
+		}
+		if !backoff.Sleep(ctx, time.Second) {
+			return false
+		}
+	}
 }
 
 // openLocal opens the directory of a result set whose pilot is at the local site, or returns nil.

@@ -27,7 +27,8 @@ func (h holders) OpenFetch(ctx context.Context, node wire.NodeID) (staging.Strea
 
 func (h holders) Locate(ctx context.Context, node wire.NodeID) (results.Location, error) {
 	var peer wire.Peer
-	if err := h.Call(ctx, func(_ time.Duration, n *core.Node) { peer = n.Describe(node) }); err != nil {
+	var silent bool
+	if err := h.Call(ctx, func(_ time.Duration, n *core.Node) { peer, silent = n.Describe(node), n.IsSilent(node) }); err != nil {
 		return results.Location{}, err
 	}
 
@@ -43,6 +44,7 @@ func (h holders) Locate(ctx context.Context, node wire.NodeID) (results.Location
 	return results.Location{
 		Role:   peer.Role,
 		Site:   config,
+		Silent: silent,
 		Local:  !site.Traits().Remote,
 		Dir:    site.LocalDir(),
 		Behind: site.Behind(peer),

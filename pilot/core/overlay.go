@@ -140,6 +140,9 @@ func (n *Node) Silences(now time.Duration, site string) []Silence {
 	return n.overlay.Silences(now, site)
 }
 
+// IsSilent reports whether this hub or launcher has lost contact with a node that it has not given up.
+func (n *Node) IsSilent(id wire.NodeID) bool { return n.overlay.IsSilent(id) }
+
 // Excuse restarts the timeouts of silent pilots, for example because their batch jobs are suspended.
 func (n *Node) Excuse(now time.Duration, ids []wire.NodeID) {
 	n.overlay.Excuse(now, ids)

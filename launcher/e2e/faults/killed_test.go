@@ -120,8 +120,7 @@ func TestAllAgentsKilled(t *testing.T) {
 	at := time.Now()
 	// Kill the guards first, because they exit by themselves when their pilot is gone.
 	kill(b, farm.Plain, strings.Fields(b.Exec(farm.Plain, "sh", "-c", `pgrep -u alice -f "zorilla-pilot guard"; pgrep -u alice -f "zorilla-pilot agent"`))...)
-	// The new hub first gets 30 s to report the results that the dead pilot may have left.
-	_, running := x.Worker(1, 2, record.WorkerRunning, time.Minute)
+	_, running := x.Worker(1, 2, record.WorkerRunning, 40*time.Second)
 	t.Logf("replaced after %v", running.Sub(at))
 	if got := b.Exec(farm.Plain, "sh", "-c", "kill -0 "+strings.Join(workers, " ")+" 2>/dev/null && echo alive || :"); got != "" {
 		t.Errorf("the workers of the killed pilot are still running when their replacements start")

@@ -266,3 +266,23 @@ func TestLauncherReturnsToSuspendedPilots(t *testing.T) {
 		w.Require(sweep.Starts() == 5, "%d starts for five tasks", sweep.Starts())
 	})
 }
+
+// A download of results that a silence interrupts is repeated, and the program is not.
+func TestSilenceDuringDownload(t *testing.T) {
+	for name, outAt := range map[string]string{"laptop": "", "site": "das"} {
+		t.Run(name, func(t *testing.T) {
+			runLong(t, func(w *world.World) {
+				das := w.Cluster("das", 1)
+				job := w.Start(world.Job{Takes: minute, OutAt: outAt})
+				job.AwaitStarts(1)
+				w.Sleep(minute - second)
+
+				go job.Launcher().Pause(3 * second)
+				w.Sleep(2 * second)
+				das.Suspend(20 * minute)
+				job.Succeeds()
+				w.Require(job.Starts() == 1, "the program has started %d times", job.Starts())
+			})
+		})
+	}
+}
