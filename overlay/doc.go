@@ -221,11 +221,11 @@
 //	pilot/network TestSockets
 //
 // Live files and checkpoints are accepted only from the node that runs their attempt, and only if
-// the job's globs match them. Only a launcher can order a hub to accept checkpoints. The ticket for
-// that goes only to pilots of the hub's own site that have a grant. A checkpoint that a hub reports
-// counts as written at the hub's site.
+// the job's globs match them. Only a launcher can order a hub to accept checkpoints. The hub accepts
+// and returns them only for pilots of its own site. A checkpoint that a hub reports counts as written at
+// the hub's site. It may belong to an attempt that the launcher does not know, which a manager has started.
 //
-//	launcher/internal/checkpoints TestNoDepotAtAnotherSite
+//	staging/replica TestNoDepotAtAnotherSite
 //	launcher/internal/checkpoints TestAcceptsOnlyAuthorizedDeposits
 //	staging/replica TestStrangers
 //	staging/snapshot TestHostileVersions
@@ -409,7 +409,7 @@
 // restored elsewhere only with --trust-guests.
 //
 //	pilot/core TestGuestIsNoManager
-//	launcher/internal/checkpoints TestNoDepotAtAnotherSite
+//	staging/replica TestNoDepotAtAnotherSite
 //	staging/swarm/internal/picker TestGuestsHaveTheirOwnSwarm
 //	overlay/transport TestStreamsClosedToGuests
 //	launcher/internal/checkpoints TestGuestCheckpointStaysAtGuest

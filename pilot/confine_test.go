@@ -381,8 +381,8 @@ func TestGuestServesOnlyItsWorkers(t *testing.T) {
 		}
 	}
 	for _, order := range []wire.Message{
-		&wire.Deposit{Depot: wire.Ticket{1}},
-		&wire.Replicate{Depot: &wire.DepotOrder{Ticket: wire.Ticket{1}}},
+		&wire.Deposit{Job: wire.JobID{1}},
+		&wire.Replicate{Depot: &wire.DepotOrder{Job: wire.JobID{1}}},
 	} {
 		reply, err := transport.Call[wire.VersionReply](t.Context(), v.ep, guest, wire.StreamVersions, order)
 		if err != nil || reply.Error != errGuestHoldsNothing.Error() {

@@ -60,8 +60,7 @@ type SavedJob struct {
 	Env      []string
 	Stdin    string // path of the file that holds the job's standard input
 	Packages wire.Digest
-	Command  []byte      // the resolved job, in the encoding of the first launcher
-	Secret   wire.Secret // gives access to the job's checkpoints at hubs
+	Command  []byte // the resolved job, in the encoding of the first launcher
 
 	// Begun is set once a worker was granted, or a site was able to start one without the launcher. Until then
 	// the sites have no results, and will get none.

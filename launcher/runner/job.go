@@ -37,7 +37,6 @@ type jobRun struct {
 	sessionID string
 	name      string // name of the job's run
 	jobID     wire.JobID
-	secret    wire.Secret // for the job's checkpoints
 	job       workload.Job
 	opts      Options
 	began     time.Time
@@ -99,7 +98,6 @@ func newJobRun(cfg *Config, sessionID, name string, want workload.Job, opts Opti
 		requests:  newStopRequests(),
 	}
 	rand.Read(j.jobID[:])
-	rand.Read(j.secret[:])
 	return j
 }
 

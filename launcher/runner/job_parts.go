@@ -118,7 +118,7 @@ func (r *Runner) newParts(ctx context.Context, j *jobRun) jobParts {
 	p.follower = follow.New(follow.Config{
 		Job:      job,
 		Units:    j.results.Units(),
-		Secret:   j.secret,
+		ID:       id,
 		Out:      j.out,
 		Outputs:  p.outputs,
 		Replicas: r.replicas,

@@ -50,7 +50,6 @@ func (t *takeOver) reopen(j *jobRun, events func(record.Event)) error {
 
 	saved := rec.keys.Jobs[j.name]
 	j.jobID = saved.Job
-	j.secret = saved.Secret
 	j.job.Env = saved.Env
 	j.job.Stdin, j.job.StdinFrom = j.job.Path(saved.Stdin), nil
 	j.largeArgs, err = inputs.LargeArguments(&j.job)

@@ -110,7 +110,6 @@ func (s *stranger) wantNoCheckpoints(id wire.JobID) {
 	attempt := wire.Attempt{Attempt: 1}
 	for _, request := range []wire.Message{
 		&wire.CheckpointWanted{Job: id, Of: attempt},
-		&wire.DepotWanted{Job: id, Of: attempt},
 		&wire.NewVersion{Job: id, Of: attempt, Checkpoint: 1},
 	} {
 		if reply := replyTo[wire.VersionReply](s, wire.StreamVersions, request); !reply.Unknown {

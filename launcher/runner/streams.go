@@ -214,6 +214,7 @@ func (j *jobRun) answerHub(ctx context.Context, site string, q *hub.Query) (a hu
 	switch {
 	case q.IsReport():
 		j.run.AwaitSaved(ctx) // the user may switch the machine off as soon as the site is reported as ready
+		j.follower.Checkpoints.AwaitDepot(ctx, site)
 		j.readiness.answered(site, q.Cached, wire.Text(q.Trouble))
 
 	case len(q.Tasks) > 0:
@@ -235,8 +236,6 @@ func (r *Runner) answerVersions(ctx context.Context, from transport.Peer, m wire
 	var of wire.Attempt
 	switch m := m.(type) {
 	case *wire.CheckpointWanted:
-		id, of = m.Job, m.Of
-	case *wire.DepotWanted:
 		id, of = m.Job, m.Of
 	case *wire.NewVersion:
 		id, of = m.Job, m.Of

@@ -163,7 +163,7 @@ var streamRules = map[wire.StreamKind]streamRule{
 		bulk:    true,
 	},
 	// Only a launcher may order a node to store checkpoints. For other requests the caller must run the
-	// worker that it names, or know the secret of a hub's checkpoint store.
+	// worker that it names, or be a pilot of the hub's own site.
 	wire.StreamVersions: {
 		callers:        members,
 		maxRequest:     wire.MaxVersionCall,

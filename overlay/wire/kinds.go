@@ -66,7 +66,6 @@ var messageTypes = typesByKind(
 	new(Retain),
 	new(Retained),
 	new(NewVersion),
-	new(DepotWanted),
 	new(Deposit),
 	new(CheckpointWanted),
 	new(Replicate),

@@ -36,6 +36,7 @@ type Batch struct {
 	Root    Digest  `cbor:"5,keyasint,omitzero"`  // manifest of the per-task inputs, in one directory INDEX per task; zero means none
 	Times   Digest  `cbor:"6,keyasint,omitzero"`  // digest of the modification times of the per-task inputs in the manifest Root
 	First   bool    `cbor:"7,keyasint,omitempty"` // the tasks start before those that already wait
+	Resume  bool    `cbor:"8,keyasint,omitempty"` // another primary may have run tasks, so even a first attempt may have a checkpoint
 }
 
 // Tasks sends a pilot its work in a sweep. It contains every batch of tasks that the pilot has not
@@ -120,6 +121,8 @@ type TaskEnd struct {
 
 	// Saved reports that the attempt has written a checkpoint.
 	Saved bool `cbor:"10,keyasint,omitempty"`
+	// NeedsLauncher reports that the attempt was not started, because only the launcher can find its checkpoint.
+	NeedsLauncher bool `cbor:"11,keyasint,omitempty"`
 }
 
 // maxClock limits the readings of a node's monotonic clock, so that sums of a few cannot overflow. It is

@@ -9,7 +9,6 @@ const (
 	KindCheckpointWanted Kind = 0x79
 	KindReplicate        Kind = 0x7a
 	KindVersionReply     Kind = 0x7b
-	KindDepotWanted      Kind = 0x7c
 	KindDeposit          Kind = 0x7d
 )
 
@@ -19,7 +18,7 @@ const (
 	MaxDeposited = 64   // stored checkpoints that a hub lists in one reply
 )
 
-// A Secret is a random key from which proofs and tickets are derived.
+// A Secret is a random key from which proofs are derived.
 type Secret [32]byte
 
 // NoStep is the step number of a checkpoint for which the program gave none.
@@ -80,12 +79,14 @@ type Replicate struct {
 	Depot *DepotOrder `cbor:"6,keyasint,omitempty"`
 }
 
-// A DepotOrder makes a hub store checkpoints for any node that knows the secret in the Ticket field, for
-// use while the launcher is away. The reply lists the stored checkpoints. See [Deposit].
+// A DepotOrder makes a hub store a job's checkpoints for the pilots of its site, for use while the launcher is
+// away. The reply lists the stored checkpoints. See [Deposit].
 type DepotOrder struct {
-	Ticket Ticket        `cbor:"1,keyasint"`
-	Lease  time.Duration `cbor:"2,keyasint,omitempty"` // how long the hub keeps the checkpoints after the last order or new checkpoint; 0 closes the store
-	After  uint64        `cbor:"3,keyasint,omitempty"` // the launcher knows the stored checkpoints up to this sequence number, and orders their removal itself
+	Job   JobID         `cbor:"1,keyasint"`
+	Lease time.Duration `cbor:"2,keyasint,omitempty"` // how long the hub keeps the checkpoints after the last order or new checkpoint; 0 closes the store
+	After uint64        `cbor:"3,keyasint,omitempty"` // the launcher knows the stored checkpoints up to this sequence number, and orders their removal itself
+	Site  string        `cbor:"4,keyasint,omitempty"` // the hub's site
+	Saved TaskSet       `cbor:"5,keyasint,omitempty"` // includes all tasks of which the launcher knows a checkpoint
 }
 
 // Kind implements [Message].
@@ -96,30 +97,10 @@ func (r *Replicate) Validate() error {
 	if len(r.Drop) > MaxDropped {
 		return invalidf("too many snapshots to delete: %d", len(r.Drop))
 	}
-	if r.Depot != nil && (r.Depot.Lease < 0 || r.Depot.Lease > MaxTime) {
-		return invalidf("retention time %v of a hub's checkpoint store is out of range", r.Depot.Lease)
+	if r.Depot == nil {
+		return nil
 	}
-	return nil
-}
-
-// DepotWanted asks a launcher which hub stores a pilot's checkpoints while the launcher is away; see
-// [Depot].
-type DepotWanted struct {
-	Job JobID   `cbor:"1,keyasint"`
-	Of  Attempt `cbor:"2,keyasint"`
-}
-
-// Kind implements [Message].
-func (*DepotWanted) Kind() Kind { return KindDepotWanted }
-
-// Validate implements [Message].
-func (*DepotWanted) Validate() error { return nil }
-
-// A Depot is the hub of a pilot's site, which accepts the pilot's checkpoints while the launcher is away.
-type Depot struct {
-	Hub    Address  `cbor:"1,keyasint"`
-	Ticket Ticket   `cbor:"2,keyasint"`           // see [DepotOrder]
-	Relays []NodeID `cbor:"3,keyasint,omitempty"` // the hubs that relay to the pilot
+	return firstError(checkTime("lease", r.Depot.Lease), r.Depot.Saved.validate())
 }
 
 // A Checkpoint describes a checkpoint that a pilot stores at a hub. The fields are those of [NewVersion].
@@ -132,9 +113,8 @@ type Checkpoint struct {
 
 // Deposit asks a hub to fetch and hold a checkpoint.
 type Deposit struct {
-	Depot      Ticket     `cbor:"1,keyasint"`
-	Checkpoint Checkpoint `cbor:"2,keyasint"`           // without a version, it asks only whether the hub would accept one
-	Relays     []NodeID   `cbor:"3,keyasint,omitempty"` // the hubs that relay to the pilot
+	Job        JobID      `cbor:"1,keyasint"`
+	Checkpoint Checkpoint `cbor:"2,keyasint"`           // without a version, it only announces the checkpoint
 	Done       bool       `cbor:"4,keyasint,omitempty"` // the worker or task no longer needs its stored checkpoints
 }
 
@@ -143,7 +123,10 @@ func (*Deposit) Kind() Kind { return KindDeposit }
 
 // Validate implements [Message].
 func (d *Deposit) Validate() error {
-	return firstError(checkStep(d.Checkpoint.Step), checkRelays(d.Relays))
+	if d.Checkpoint.Of.Rank >= MaxTasks {
+		return invalidf("rank %d of a checkpoint is out of range", d.Checkpoint.Of.Rank)
+	}
+	return checkStep(d.Checkpoint.Step)
 }
 
 // Deposited is a hub's record of a checkpoint that it stores for a pilot; see [Deposit].
@@ -170,8 +153,10 @@ type VersionReply struct {
 	// may it replace the job's inputs.
 	SameSite bool `cbor:"8,keyasint,omitempty"`
 
-	Depot    *Depot      `cbor:"6,keyasint,omitempty"`
+	// The following fields answer a [DepotOrder].
 	Deposits []Deposited `cbor:"7,keyasint,omitempty"`
+	Opened   bool        `cbor:"10,keyasint,omitempty"` // the order is the first one for the job at this hub
+	Setbacks []uint32    `cbor:"11,keyasint,omitempty"` // the first tasks that have started without their newest checkpoint
 }
 
 // Kind implements [Message].
@@ -180,14 +165,11 @@ func (*VersionReply) Kind() Kind { return KindVersionReply }
 // Validate implements [Message].
 func (r *VersionReply) Validate() error {
 	err := firstError(checkText("error", r.Error, MaxReason), checkVersionHolders(r.From))
-	if r.Depot != nil {
-		err = firstError(err, r.Depot.Hub.Validate(), checkRelays(r.Depot.Relays))
-	}
 	for _, x := range r.Deposits {
 		err = firstError(err, checkStep(x.Checkpoint.Step))
 	}
-	if len(r.Deposits) > MaxDeposited {
-		return invalidf("reply lists too many stored checkpoints: %d", len(r.Deposits))
+	if n := max(len(r.Deposits), len(r.Setbacks)); n > MaxDeposited {
+		return invalidf("reply lists too many checkpoints: %d", n)
 	}
 	return err
 }
@@ -195,13 +177,6 @@ func (r *VersionReply) Validate() error {
 func checkStep(step int64) error {
 	if step < NoStep {
 		return invalidf("checkpoint step %d is out of range", step)
-	}
-	return nil
-}
-
-func checkRelays(list []NodeID) error {
-	if len(list) > MaxHubs {
-		return invalidf("too many hubs listed as relays of a pilot: %d", len(list))
 	}
 	return nil
 }

@@ -109,3 +109,6 @@ func (ms mandates) resultsHub() wire.NodeID {
 	}
 	return l.Peer.ID
 }
+
+// SiteHub returns the hub of this pilot's site, or zero if the pilot has no direct link to one.
+func (n *Node) SiteHub() wire.NodeID { return n.jobs.mandates.resultsHub() }

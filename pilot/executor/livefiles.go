@@ -2,6 +2,7 @@ package executor
 
 import (
 	"context"
+	"errors"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/staging/disk"
@@ -14,7 +15,8 @@ import (
 // while the worker runs.
 func restoreAndFollowFiles(ctx context.Context, w workerSettings, l *launch) (func(), error) {
 	start := l.attempt.start
-	if err := l.newFollower(ctx, w, start.Key.Rank, start.Key.Attempt); err != nil {
+	const resume = true // a launcher does not count the attempts that began and ended while it was away
+	if err := l.newFollower(ctx, w, start.Key.Rank, start.Key.Attempt, resume); err != nil {
 		return nil, err
 	}
 	if !start.From.Root.IsZero() {
@@ -28,13 +30,20 @@ func restoreAndFollowFiles(ctx context.Context, w workerSettings, l *launch) (fu
 // followTaskFiles restores a task's checkpoint. It then starts to send the task's checkpoints and live
 // files, which are output files that are copied while the task runs.
 func followTaskFiles(ctx context.Context, w workerSettings, l *taskLaunch) (func(), error) {
-	if err := l.newFollower(ctx, w, l.task.index, l.task.attempt); err != nil {
+	resume := l.task.resume || l.task.index < w.program.ResumeBelow
+	if err := l.newFollower(ctx, w, l.task.index, l.task.attempt, resume); err != nil {
 		return nil, stagingFailure(err)
 	}
 	if l.follower == nil {
 		return nil, nil
 	}
-	if err := l.follower.Start(ctx); err != nil {
+
+	err := l.follower.Start(ctx)
+	if errors.Is(err, replica.ErrNeedsLauncher) {
+		l.needsLauncher = true
+		return l.follower.Close, taskFailure{wire.Exit{Reason: wire.ExitDrained}}
+	}
+	if err != nil {
 		return l.follower.Close, stagingFailure(err)
 	}
 	return l.follower.Close, nil
@@ -45,8 +54,8 @@ func followTaskFiles(ctx context.Context, w workerSettings, l *taskLaunch) (func
 const maxFollowedTasks = 1000
 
 // newFollower sets l.follower, which sends files while a worker or task runs, if the job has checkpoints
-// or other such files.
-func (l *launch) newFollower(ctx context.Context, w workerSettings, rank, attempt uint32) (err error) {
+// or other such files. For resume, see [replica.Program].
+func (l *launch) newFollower(ctx context.Context, w workerSettings, rank, attempt uint32, resume bool) (err error) {
 	t, p := l.attempt, w.program
 	if len(p.Live)+len(p.Checkpoint) == 0 {
 		return nil
@@ -56,9 +65,6 @@ func (l *launch) newFollower(ctx context.Context, w workerSettings, rank, attemp
 	if l.kind == kindTask {
 		workers = min(workers, maxFollowedTasks)
 	}
-	// If another launcher has taken over, always look for a checkpoint: the program description from the
-	// first launcher does not list the newer ones.
-	takenOver := t.primary().Launcher != t.firstLauncher()
 
 	var overlayfs *snapshot.Overlayfs
 	if w.dir.HasOverlayfs() {
@@ -73,7 +79,8 @@ func (l *launch) newFollower(ctx context.Context, w workerSettings, rank, attemp
 		Of:         wire.Attempt{Rank: rank, Attempt: attempt},
 		Workers:    workers,
 		Task:       l.kind == kindTask,
-		Resume:     rank < p.ResumeBelow || takenOver,
+		Resume:     resume,
+		Carried:    !t.start.From.Root.IsZero(),
 		Dir:        writtenDir(w),
 		Overlayfs:  overlayfs,
 		Umask:      disk.Umask(p.Umask),
@@ -86,15 +93,7 @@ func (l *launch) newFollower(ctx context.Context, w workerSettings, rank, attemp
 			current := t.primary()
 			return current.Launcher, current.Managed()
 		},
+		Manager: func() wire.NodeID { return t.primary().Source },
 	})
 	return err
-}
-
-// firstLauncher returns the launcher that created the attempt's program description. If the worker was
-// assigned by a node that stands in for the launcher, it returns that node.
-func (a *attempt) firstLauncher() wire.NodeID {
-	if holders := a.start.Program.Holders; a.tasks != nil && len(holders) > 0 {
-		return holders[len(holders)-1]
-	}
-	return a.start.Primary
 }

@@ -37,6 +37,8 @@ type taskLaunch struct {
 	task   task
 	number uint32    // the task's number, as the user sees it
 	slot   *taskSlot // passes from one task to the next
+
+	needsLauncher bool // see [wire.TaskEnd.NeedsLauncher]
 }
 
 // newTaskLaunch returns the launch of a task. It starts with the enclosure, command, input and warnings of its worker.
@@ -114,6 +116,7 @@ func (a *attempt) runTasks(ctx context.Context, w workerSettings, worker *launch
 		var lost error
 		end.Exit, lost = classifyTask(ctx, w, l, exit, runErr, mark)
 		end.CPU, end.Memory, end.Saved = l.cpu, l.peakMemory, l.follower.Saved()
+		end.NeedsLauncher = l.needsLauncher
 		a.awaitInventory()
 
 		if lost != nil {

@@ -38,12 +38,14 @@ type tasks struct {
 type waitingTasks struct {
 	wire.Range
 	attempt uint32
+	resume  bool        // see [wire.Batch.Resume]
 	inputs  *taskInputs // nil if the tasks have no inputs of their own
 }
 
 // task is one attempt of one task.
 type task struct {
 	index, attempt uint32
+	resume         bool
 	inputs         *taskInputs
 }
 
@@ -85,7 +87,7 @@ func (ts *tasks) applyBatch(h core.TaskBatch, holders []wire.NodeID) {
 		at = 0
 	}
 	for i, r := range h.Batch.Ranges {
-		ts.waiting = slices.Insert(ts.waiting, at+i, waitingTasks{r, h.Batch.Attempt, inputs})
+		ts.waiting = slices.Insert(ts.waiting, at+i, waitingTasks{r, h.Batch.Attempt, h.Batch.Resume, inputs})
 	}
 	ts.wake()
 }
@@ -115,7 +117,8 @@ func (ts *tasks) wake() {
 
 // endsBefore reports whether task i of next directly follows w, with the same attempt and inputs.
 func (w waitingTasks) endsBefore(i uint32, next waitingTasks) bool {
-	return w.attempt == next.attempt && w.inputs == next.inputs && w.First+w.Count == i
+	sameAttempt := w.attempt == next.attempt && w.resume == next.resume
+	return sameAttempt && w.inputs == next.inputs && w.First+w.Count == i
 }
 
 // recall removes the tasks in ranges from the queue and returns them.
@@ -124,11 +127,11 @@ func (ts *tasks) recall(ranges []wire.Range) (taken []task) {
 	for _, w := range ts.waiting {
 		for i := w.First; i < w.First+w.Count; i++ {
 			if slices.ContainsFunc(ranges, func(r wire.Range) bool { return i >= r.First && i-r.First < r.Count }) {
-				taken = append(taken, task{i, w.attempt, w.inputs})
+				taken = append(taken, task{i, w.attempt, w.resume, w.inputs})
 			} else if n := len(remaining); n > 0 && remaining[n-1].endsBefore(i, w) {
 				remaining[n-1].Count++
 			} else {
-				remaining = append(remaining, waitingTasks{wire.Range{First: i, Count: 1}, w.attempt, w.inputs})
+				remaining = append(remaining, waitingTasks{wire.Range{First: i, Count: 1}, w.attempt, w.resume, w.inputs})
 			}
 		}
 	}
@@ -160,7 +163,7 @@ func (ts *tasks) next(ctx context.Context, worker wire.Key) (task, error) {
 
 		if len(ts.waiting) > 0 {
 			w := &ts.waiting[0]
-			t := task{w.First, w.attempt, w.inputs}
+			t := task{w.First, w.attempt, w.resume, w.inputs}
 			w.First, w.Count = w.First+1, w.Count-1
 			if w.Count == 0 {
 				ts.waiting = ts.waiting[1:]

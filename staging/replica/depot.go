@@ -19,32 +19,93 @@ const (
 
 // A depot holds the checkpoints that pilots have sent to a hub for one job. The node's mutex guards it.
 type depot struct {
+	site     string
 	lease    time.Duration
 	renewed  time.Time
 	deposits []wire.Deposited // stored checkpoints that the launcher has not acknowledged yet, oldest first
 	count    uint64
 	listed   uint64 // sequence number of the last checkpoint reported to the launcher, which may rely on the reported ones
+
+	saved    []wire.Range    // see [wire.DepotOrder.Saved]
+	missed   map[uint32]bool // the tasks whose newest checkpoint was announced to this hub, but is not stored here
+	setbacks []uint32        // see [wire.VersionReply.Setbacks]
+}
+
+// depotFor returns the depot of a job, or nil if there is none that the peer may use. The caller holds n.mu.
+func (n *Node) depotFor(job wire.JobID, from transport.Peer) *depot {
+	if d := n.depots[job]; d != nil && d.site == from.Site {
+		return d
+	}
+	return nil
 }
 
 var errNoDepot = errors.New("this node does not store checkpoints for the job")
 
 // manageDepot opens, renews or closes a job's checkpoint storage on this hub, as the launcher orders. It
 // returns the stored checkpoints that the launcher has not acknowledged.
-func (n *Node) manageDepot(o *wire.DepotOrder) (list []wire.Deposited) {
+func (n *Node) manageDepot(o *wire.DepotOrder) (reply wire.VersionReply) {
 	defer n.updateLeases()
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	d := n.depots[o.Ticket]
+
+	d := n.depots[o.Job]
 	if d == nil {
-		d = &depot{count: o.After}
-		n.depots[o.Ticket] = d
+		d = &depot{site: o.Site, count: o.After, missed: make(map[uint32]bool)}
+		n.depots[o.Job], reply.Opened = d, true
 	}
-	d.lease, d.renewed = o.Lease, time.Now()
+	d.lease, d.renewed, d.saved = o.Lease, time.Now(), o.Saved.Ranges()
+
 	d.deposits = slices.DeleteFunc(d.deposits, func(x wire.Deposited) bool { return x.Seq <= o.After })
 	for _, x := range d.deposits[:min(len(d.deposits), wire.MaxDeposited)] {
-		list, d.listed = append(list, x), x.Seq
+		reply.Deposits, d.listed = append(reply.Deposits, x), x.Seq
 	}
-	return list
+	reply.Setbacks = slices.Clone(d.setbacks)
+	return reply
+}
+
+// findDeposit answers a pilot's request for the checkpoint that a task starts from while the launcher is away. The
+// reply has Wait set if a newer checkpoint may exist elsewhere.
+func (n *Node) findDeposit(from transport.Peer, m *wire.CheckpointWanted) (reply wire.VersionReply, err error) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	d := n.depotFor(m.Job, from)
+	if d == nil {
+		return reply, errNoDepot
+	}
+
+	reply.Version, reply.Wait = d.resume(from.ID, m)
+	reply.SameSite = true
+	return reply, nil
+}
+
+// resume returns the checkpoint that an attempt starts from, or zero if the task has none. The attempt's pilot becomes
+// the owner of the task's checkpoints, so that its own checkpoints evict them.
+func (d *depot) resume(pilot wire.NodeID, m *wire.CheckpointWanted) (_ wire.FileVersion, wait bool) {
+	task := m.Of.Rank
+	var newest wire.Deposited
+	for i, x := range d.deposits {
+		if x.Checkpoint.Of.Rank == task {
+			newest, d.deposits[i].From = x, pilot
+		}
+	}
+
+	c := newest.Checkpoint
+	includesTask := func(r wire.Range) bool { return task >= r.First && task-r.First < r.Count }
+	switch {
+	case newest.Seq == 0:
+		if slices.ContainsFunc(d.saved, includesTask) {
+			return wire.FileVersion{}, true
+		}
+	case newest.Seq <= d.listed, // the launcher has been back, and may have got a newer checkpoint
+		c.Of.Attempt >= m.Of.Attempt, // the checkpoints of the new attempt would seem older
+		c.Version.Ticket == m.Failed:
+		return wire.FileVersion{}, true
+	}
+
+	if d.missed[task] && len(d.setbacks) < wire.MaxDeposited {
+		d.setbacks = append(d.setbacks, task)
+	}
+	return c.Version, false
 }
 
 // updateLeases deletes the stored checkpoints of each job whose lease at this hub has expired, and keeps
@@ -53,12 +114,12 @@ func (n *Node) updateLeases() {
 	var longest time.Duration
 	var unwanted []wire.Deposited
 	n.mu.Lock()
-	for ticket, d := range n.depots {
+	for job, d := range n.depots {
 		left := d.lease - time.Since(d.renewed)
 		longest = max(longest, left)
 		if left <= 0 {
 			unwanted = append(unwanted, d.deposits...)
-			delete(n.depots, ticket)
+			delete(n.depots, job)
 		}
 	}
 	n.mu.Unlock()
@@ -72,14 +133,16 @@ func (n *Node) dropDeposits(list []wire.Deposited) {
 	}
 }
 
-// takeDeposit handles a pilot's request to store or delete a checkpoint on this hub. The pilot must know
-// the secret ID of the job's checkpoint storage.
+// takeDeposit handles a pilot's request to store or delete a checkpoint on this hub.
 func (n *Node) takeDeposit(ctx context.Context, from transport.Peer, m *wire.Deposit) (reply wire.VersionReply, err error) {
+	c := m.Checkpoint
 	n.mu.Lock()
-	d := n.depots[m.Depot]
+	d := n.depotFor(m.Job, from)
+	if d != nil {
+		d.missed[c.Of.Rank] = true // until the checkpoint has arrived
+	}
 	n.mu.Unlock()
 
-	c := m.Checkpoint
 	switch {
 	case d == nil:
 		return reply, errNoDepot
@@ -97,7 +160,7 @@ func (n *Node) takeDeposit(ctx context.Context, from transport.Peer, m *wire.Dep
 		return reply, ctx.Err()
 	}
 
-	source := []wire.Address{{ID: from.ID, Hubs: m.Relays}}
+	source := []wire.Address{{ID: from.ID}}
 	v, err := n.Fetch(ctx, c.Version, source, snapshot.Filter{})
 	if errors.Is(err, snapshot.ErrStore) && n.evict(d, from.ID, c.Of.Rank, 1) > 0 {
 		v, err = n.Fetch(ctx, c.Version, source, snapshot.Filter{})
@@ -113,13 +176,15 @@ func (n *Node) takeDeposit(ctx context.Context, from transport.Peer, m *wire.Dep
 func (n *Node) addDeposit(from wire.NodeID, m *wire.Deposit, v *snapshot.Version) error {
 	c := m.Checkpoint
 	n.mu.Lock()
-	d := n.depots[m.Depot]
-	switch {
-	case d == nil || len(d.deposits) == maxDeposits:
+	d := n.depots[m.Job]
+	if d == nil || len(d.deposits) == maxDeposits {
 		n.mu.Unlock()
 		v.Release()
 		return errNoDepot
-	case n.held[c.Version.Ticket] != nil: // the pilot has repeated its request
+	}
+
+	delete(d.missed, c.Of.Rank)
+	if n.held[c.Version.Ticket] != nil { // the pilot has repeated its request
 		n.mu.Unlock()
 		v.Release()
 		return nil

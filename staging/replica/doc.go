@@ -5,8 +5,9 @@
 //	  ▲                        │
 //	  └────────── fetch ───────┘
 //
-// While the launcher is unreachable, a pilot sends its checkpoints to a depot: the hub of its site, which the
-// launcher has named in advance. A depot keeps the newest checkpoints, and reports them when the launcher returns.
+// While the launcher is unreachable, a pilot sends its checkpoints to a depot: the hub of its site. A depot keeps the
+// newest checkpoints, and reports them when the launcher returns. Until then it also answers the tasks that start at
+// its site, but only if it is sure that no newer checkpoint exists. Other tasks wait for the launcher.
 //
 //	pilot ── Deposit ──► hub ◄── DepotOrder ── launcher
 //

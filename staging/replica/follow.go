@@ -17,6 +17,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/x/backoff"
 	"github.com/zorilla-grid/zorilla/overlay/liveness"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/staging"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 	"github.com/zorilla-grid/zorilla/staging/glob"
 	"github.com/zorilla-grid/zorilla/staging/snapshot"
@@ -44,6 +45,7 @@ type Program struct {
 	Workers    int  // number of workers in the job
 	Task       bool // the program is a task of a sweep
 	Resume     bool // try to restore a checkpoint even in the first attempt
+	Carried    bool // Dir has the files with which the previous attempt has stopped
 	Dir        string
 	Overlayfs  *snapshot.Overlayfs // nil unless Dir is in the upper layer of overlayfs
 	Umask      disk.Umask
@@ -54,6 +56,8 @@ type Program struct {
 	// second result is true while another node manages the job because the launcher is disconnected.
 	// Launcher is called from several goroutines.
 	Launcher func() (id wire.NodeID, offline bool)
+	// Manager returns the node that manages a sweep while the launcher is disconnected.
+	Manager func() wire.NodeID
 	// Processes returns the program's process IDs; see [snapshot.Config.Processes].
 	Processes func() []int
 	// Poll disables inotify.
@@ -124,8 +128,8 @@ func watchOtherFiles(ctx context.Context, cfg snapshot.Config, p Program) (*snap
 	return snapshot.NewFinal(ctx, cfg, matches)
 }
 
-// Start restores the checkpoint that the launcher selects, if this attempt can have one, and starts
-// sending files. The program may be started after Start returns.
+// Start restores the checkpoint that the job's primary selects, if this attempt can have one, and starts
+// sending files. The program may be started after Start returns. For a task, the error may wrap [ErrNeedsLauncher].
 func (f *Follower) Start(ctx context.Context) error {
 	if f == nil {
 		return nil
@@ -196,6 +200,7 @@ func (f *Follower) Finish(ctx context.Context, again bool) {
 	v, err := take(ctx)
 	f.queue(ctx, v, err)
 
+	f.deposited.failed = time.Time{} // there will be no later chance
 	if f.isLauncherAway() {
 		f.deposit(ctx)
 	}
@@ -266,9 +271,12 @@ func (f *Follower) Close() {
 // place.
 var errLauncherOffline = errors.New("the launcher is disconnected")
 
+// ErrNeedsLauncher means that a task may have a checkpoint that only the launcher can find, and the launcher is away.
+var ErrNeedsLauncher = errors.New("only the launcher can find the newest checkpoint")
+
 // callWithRetry repeats a message until the launcher answers or ctx ends, which happens at the latest when the job's
-// lease expires. It does not wait for an absent launcher after the program has ended, or when a task
-// requests its checkpoint, so that the site can continue without the launcher.
+// lease expires. It does not wait for an absent launcher after the program has ended, or when a program
+// requests its checkpoint.
 func (f *Follower) callWithRetry(ctx context.Context, m wire.Message, timeout time.Duration) (*wire.VersionReply, error) {
 	_, wanted := m.(*wire.CheckpointWanted)
 	last := timeout == finalCallTimeout || timeout == finalCheckpointTimeout
@@ -285,7 +293,7 @@ func (f *Follower) callWithRetry(ctx context.Context, m wire.Message, timeout ti
 		}
 
 		switch {
-		case unknown && f.Task && !last && time.Since(refused) < rejoinTime:
+		case unknown && (f.Task || wanted) && !last && time.Since(refused) < rejoinTime:
 		case err == nil && reply.Error != "":
 			return reply, errors.New(reply.Error)
 		case err == nil && !reply.Wait, err != nil && last:
@@ -319,6 +327,62 @@ func (f *Follower) call(ctx context.Context, m wire.Message, timeout time.Durati
 // hundred per second.
 func (f *Follower) pollDelay() time.Duration { return time.Duration(f.Workers) * 3 * time.Millisecond }
 
+// findCheckpoint asks the launcher which checkpoint the attempt starts from. While the launcher is away, a task asks
+// its manager. A worker then waits, or gets [errLauncherOffline] if it needs nothing from the launcher.
+func (f *Follower) findCheckpoint(ctx context.Context, wanted *wire.CheckpointWanted) (*wire.VersionReply, error) {
+	for {
+		reply, err := f.callWithRetry(ctx, wanted, callTimeout)
+		if !errors.Is(err, errLauncherOffline) {
+			return reply, err
+		}
+
+		if f.Task {
+			reply, err = f.askManager(ctx, wanted)
+			if err == nil || errors.Is(err, ErrNeedsLauncher) {
+				return reply, err
+			}
+		} else if f.Carried || f.isFirstStart(ctx, wanted) {
+			return nil, errLauncherOffline
+		}
+
+		if !backoff.Sleep(ctx, callBackoff.Max) {
+			return nil, context.Cause(ctx)
+		}
+	}
+}
+
+// isFirstStart reports whether neither the manager nor this site's hub knows of an earlier attempt of a worker.
+func (f *Follower) isFirstStart(ctx context.Context, wanted *wire.CheckpointWanted) bool {
+	hub := f.node.Hub()
+	if f.Of.Attempt > 1 || hub.IsZero() {
+		return f.Of.Attempt == 1
+	}
+	reply, err := f.node.call(ctx, hub, wanted, callTimeout)
+	return err == nil && !reply.Wait
+}
+
+// askManager asks the manager of a sweep for a task's checkpoint. Only a hub can know it.
+func (f *Follower) askManager(ctx context.Context, wanted *wire.CheckpointWanted) (*wire.VersionReply, error) {
+	manager := f.Manager()
+	if launcher, _ := f.Launcher(); manager == launcher {
+		return nil, errors.New("the launcher has returned")
+	}
+	if manager.IsZero() || manager == f.node.Endpoint.ID() {
+		return nil, ErrNeedsLauncher
+	}
+
+	reply, err := f.node.call(ctx, manager, wanted, callTimeout)
+	switch {
+	case err != nil:
+		return nil, err
+	case reply.Wait || reply.Error != "":
+		return nil, ErrNeedsLauncher
+	case !reply.Version.Root.IsZero():
+		reply.From, f.deposited.hub = []wire.Address{{ID: manager}}, manager
+	}
+	return reply, nil
+}
+
 func (f *Follower) restore(ctx context.Context) (err error) {
 	// Put the files that an earlier attempt left here into the store, so that they are not downloaded.
 	saved, _ := f.checkpoints.TakeAll(ctx)
@@ -326,9 +390,9 @@ func (f *Follower) restore(ctx context.Context) (err error) {
 
 	filter := snapshot.Filter{Allows: snapshot.InCheckpoint(f.checkpoints.Globs)}
 	wanted := &wire.CheckpointWanted{Job: f.Job, Of: f.Of}
-	for range maxRestores {
-		reply, refused := f.callWithRetry(ctx, wanted, callTimeout)
-		if errors.Is(refused, errLauncherOffline) { // only the launcher knows where the checkpoint is
+	for failures := 0; failures < maxRestores; {
+		reply, refused := f.findCheckpoint(ctx, wanted)
+		if errors.Is(refused, errLauncherOffline) { // the directory already has the newest checkpoint, if there is one
 			return nil
 		}
 		if refused != nil {
@@ -350,7 +414,10 @@ func (f *Follower) restore(ctx context.Context) (err error) {
 		if errors.Is(err, snapshot.ErrStore) {
 			break
 		}
-		wanted.Failed = reply.Version.Ticket
+		if !errors.Is(err, staging.ErrStalled) { // a silent holder may still have the checkpoint
+			wanted.Failed = reply.Version.Ticket
+			failures++
+		}
 	}
 	return err
 }

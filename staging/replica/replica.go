@@ -35,19 +35,20 @@ type Node struct {
 	// IsLauncherSilent reports whether the node's heartbeats show that no launcher is reachable. It must be set
 	// before a [Follower] starts.
 	IsLauncherSilent func() bool
+	// Hub returns the hub of this pilot's site, or zero if there is none. It must be set before a [Follower] starts.
+	Hub func() wire.NodeID
 
 	depositing chan struct{} // semaphore that limits concurrent downloads of pilots' checkpoints
 
-	mu        sync.Mutex
-	depots    map[wire.Ticket]*depot
-	ownDepots map[wire.JobID]ownDepot
-	held      map[wire.Ticket]*snapshot.Version
+	mu     sync.Mutex
+	depots map[wire.JobID]*depot
+	held   map[wire.Ticket]*snapshot.Version
 }
 
 // New returns a node that stores its chunks in dir. The directory is created when first needed.
 func New(dir string) *Node {
 	return &Node{Store: store.OpenLazy(dir, disk.Free), held: make(map[wire.Ticket]*snapshot.Version),
-		Needed: func(time.Duration) {}, depositing: make(chan struct{}, maxDepositing), depots: make(map[wire.Ticket]*depot), ownDepots: make(map[wire.JobID]ownDepot)}
+		Needed: func(time.Duration) {}, depositing: make(chan struct{}, maxDepositing), depots: make(map[wire.JobID]*depot)}
 }
 
 // Hold takes ownership of the file snapshot v, and gives it a new random ID, the Ticket field of the
@@ -118,12 +119,16 @@ var ErrUnknownAttempt = errors.New("the node is not known to run this attempt")
 // An AnswerFunc answers one message of a peer.
 type AnswerFunc func(ctx context.Context, from transport.Peer, m wire.Message) (wire.VersionReply, error)
 
-// HandleRequest answers, on a pilot or hub, a pilot's request to store a checkpoint or a launcher's order
+// HandleRequest answers, on a pilot or hub, a pilot's request to store or find a checkpoint, or a launcher's order
 // about checkpoints. It is an [AnswerFunc].
 func (n *Node) HandleRequest(ctx context.Context, from transport.Peer, m wire.Message) (wire.VersionReply, error) {
-	if d, ok := m.(*wire.Deposit); ok {
-		return n.takeDeposit(ctx, from, d)
+	switch m := m.(type) {
+	case *wire.Deposit:
+		return n.takeDeposit(ctx, from, m)
+	case *wire.CheckpointWanted:
+		return n.findDeposit(from, m)
 	}
+
 	order, ok := m.(*wire.Replicate)
 	if !ok || from.Role != wire.RoleLauncher {
 		return wire.VersionReply{}, errors.New("only a launcher may send replication requests")
@@ -135,7 +140,7 @@ func (n *Node) HandleRequest(ctx context.Context, from transport.Peer, m wire.Me
 	if order.Depot == nil {
 		return wire.VersionReply{}, nil
 	}
-	return wire.VersionReply{Deposits: n.manageDepot(order.Depot)}, nil
+	return n.manageDepot(order.Depot), nil
 }
 
 // Handle adds two stream handlers to the map handlers. One serves the checkpoints and --live files that

@@ -68,6 +68,7 @@ type unit struct {
 // start records the checkpoint that was chosen for the newest attempt of a rank or task.
 type start struct {
 	attempt uint32
+	pilot   wire.NodeID // a manager may use the number of an attempt again
 	asked   time.Time
 	decided bool
 	point   *point // the chosen checkpoint; nil means start from the beginning

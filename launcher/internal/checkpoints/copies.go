@@ -51,7 +51,6 @@ func (tr *Tracker) run(ctx context.Context) {
 			tr.mu.Lock()
 			tr.hubs = slices.DeleteFunc(peers, func(p wire.Peer) bool { return p.Role != wire.RoleHub || tr.Lease(p.Site) == 0 || tr.isLocal(p.Site) })
 			slices.SortFunc(tr.hubs, func(a, b wire.Peer) int { return a.ID.Compare(b.ID) })
-			tr.findDepots()
 			tr.emitChanges()
 			tr.sendDrops(ctx)
 			tr.mu.Unlock()
@@ -186,7 +185,7 @@ func (tr *Tracker) Release(ctx context.Context) {
 	tr.sendDrops(ctx)
 	for _, d := range tr.depots {
 		tr.running.Go(func() {
-			tr.Node.Request(ctx, d.hub.ID, &wire.Replicate{Depot: &wire.DepotOrder{Ticket: tr.depotTicket(d.hub.Site)}}, listTimeout) //nolint:errcheck // the depot expires with its lease anyway
+			tr.Node.Request(ctx, d.hub.ID, &wire.Replicate{Depot: &wire.DepotOrder{Job: tr.Job}}, listTimeout) //nolint:errcheck // the depot expires with its lease anyway
 		})
 	}
 }

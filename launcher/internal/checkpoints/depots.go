@@ -3,8 +3,8 @@ package checkpoints
 import (
 	"cmp"
 	"context"
-	"crypto/hmac"
-	"crypto/sha256"
+	"maps"
+	"math"
 	"slices"
 	"time"
 
@@ -15,83 +15,97 @@ import (
 const (
 	listInterval = 10 * time.Second
 	listTimeout  = 5 * time.Second
-	depotTimeout = 20 * time.Second // how long a starting worker waits for an unresponsive hub
+	depotTimeout = 20 * time.Second // how long a starting worker waits for an unresponsive hub of another site
+
+	maxSavedRanges = wire.MaxTaskSet / 6 // a range takes at most six bytes
 )
 
 // A depot is a hub that stores the checkpoints of its site's pilots while the launcher is disconnected.
 type depot struct {
 	hub     wire.Peer
-	wake    chan struct{} // makes watchDepot query the hub at once; has a buffer of one
+	wake    chan struct{} // see query; has a buffer of one
 	after   uint64        // sequence number of the last checkpoint that the hub has reported
 	known   time.Time     // the hub has reported all checkpoints that it received before this time
 	awaited time.Time     // when starting workers began to wait for the hub's answer; zero if none is waiting
+
+	down        bool // the hub has ended, or its timeout has passed
+	mayHaveLost bool // this hub or its predecessor has ended with checkpoints that it may not have reported
 }
 
-// A runner is the node that is known to have run the newest attempt of a rank or task.
+// query makes watchDepot ask the hub at once.
+func (d *depot) query() {
+	select {
+	case d.wake <- struct{}{}:
+	default:
+	}
+}
+
+// isOutdated reports whether the hub has missed a query. Its pilots may then have sent it checkpoints.
+func (d *depot) isOutdated() bool { return wallTime().Sub(d.known) > 2*listInterval+listTimeout }
+
+// A runner is the site that is known to have run the latest attempt of a rank or task.
 type runner struct {
 	attempt uint32
-	node    wire.NodeID
 	site    string
 }
 
 // wallTime returns the wall clock time, which advances even while this machine sleeps.
 func wallTime() time.Time { return time.Now().Round(0) }
 
-// depotTicket returns the ticket with which pilots store checkpoints at the hub of a site. Each site has its own, so
-// a checkpoint at a hub was written at that hub's site.
-func (tr *Tracker) depotTicket(site string) (ticket wire.Ticket) {
-	mac := hmac.New(sha256.New, tr.Secret[:])
-	mac.Write([]byte(site))
-	copy(ticket[:], mac.Sum(nil))
-	return ticket
-}
-
-// findDepots adds the hubs at which pilots may have stored checkpoints under the previous launcher.
-func (tr *Tracker) findDepots() {
-	if !tr.takenOver() {
-		return
-	}
-	for _, p := range tr.hubs {
-		tr.addDepot(p)
-	}
-}
-
-func (tr *Tracker) addDepot(hub wire.Peer) {
-	if tr.depots[hub.ID] == nil {
-		tr.depots[hub.ID] = &depot{hub: hub}
-	}
-}
-
-// Depot returns the hub to which the pilot of an attempt sends its checkpoints while the launcher is
-// disconnected. That is the hub of the pilot's own site, which outlives the jobs of a queue. Depot returns nil if the
-// site has none, as is always true of a guest.
-func (tr *Tracker) Depot(from wire.Peer, of wire.Attempt) *wire.Depot {
-	defer tr.change()()
-	tr.recordRunner(from, of)
-
-	i := slices.IndexFunc(tr.hubs, func(p wire.Peer) bool { return p.Site == from.Site })
-	if i < 0 {
-		return nil
-	}
-	hub := tr.hubs[i]
-	tr.addDepot(hub)
-	return &wire.Depot{Hub: tr.addresses(hub)[0], Ticket: tr.depotTicket(hub.Site), Relays: tr.Node.Endpoint.HubsOf(from.ID)}
-}
-
 func (tr *Tracker) recordRunner(pilot wire.Peer, of wire.Attempt) {
-	if of.Attempt > tr.runners[of.Rank].attempt {
-		tr.runners[of.Rank] = runner{of.Attempt, pilot.ID, pilot.Site}
+	if done := tr.runners[of.Rank].attempt == math.MaxUint32; !done {
+		tr.runners[of.Rank] = runner{of.Attempt, pilot.Site}
 	}
 }
 
-// openDepots starts a watchDepot goroutine for each hub that was newly chosen to store checkpoints.
+// openDepots starts a watchDepot goroutine for each new hub.
 func (tr *Tracker) openDepots(ctx context.Context) {
-	for _, d := range tr.depots {
-		if d.wake == nil {
-			d.wake = make(chan struct{}, 1)
+	for _, hub := range tr.hubs {
+		if tr.depots[hub.ID] == nil {
+			d := &depot{hub: hub, wake: make(chan struct{}, 1)}
+			tr.depots[hub.ID] = d
 			tr.running.Go(func() { tr.watchDepot(ctx, d) })
 		}
 	}
+}
+
+// AwaitDepot waits until a hub of the site accepts checkpoints, or ctx ends. It returns at once for a site that
+// stores none.
+func (tr *Tracker) AwaitDepot(ctx context.Context, site string) {
+	if tr == nil || tr.Lease(site) == 0 || tr.isLocal(site) {
+		return
+	}
+
+	isOpen := func(d *depot) bool { return d.hub.Site == site && !d.down && !d.known.IsZero() }
+	for {
+		tr.mu.Lock()
+		open := slices.ContainsFunc(slices.Collect(maps.Values(tr.depots)), isOpen)
+		tr.mu.Unlock()
+		if open || !backoff.Sleep(ctx, 5*roundPause) {
+			return
+		}
+	}
+}
+
+// savedTasks returns the value of [wire.DepotOrder.Saved].
+func (tr *Tracker) savedTasks() wire.TaskSet {
+	tr.mu.Lock()
+	tasks := slices.AppendSeq(slices.Collect(maps.Keys(tr.units)), maps.Keys(tr.earlier))
+	tr.mu.Unlock()
+	slices.Sort(tasks)
+
+	var list []wire.Range
+	end := uint32(0)
+	for _, i := range tasks {
+		// If the list is full, its last range also covers tasks without a checkpoint. They only wait needlessly.
+		if len(list) == 0 || i > end && len(list) < maxSavedRanges {
+			list = append(list, wire.Range{First: i})
+		}
+		end = i + 1
+		last := &list[len(list)-1]
+		last.Count = end - last.First
+	}
+	return wire.TaskSetOf(list)
 }
 
 // watchDepot periodically renews the lease under which a hub stores checkpoints, and adds the checkpoints
@@ -99,18 +113,13 @@ func (tr *Tracker) openDepots(ctx context.Context) {
 func (tr *Tracker) watchDepot(ctx context.Context, d *depot) {
 	for backoff.Sleep(ctx, roundPause) {
 		asked := wallTime()
-		order := &wire.DepotOrder{Ticket: tr.depotTicket(d.hub.Site), Lease: tr.Lease(d.hub.Site), After: d.after}
+		order := &wire.DepotOrder{Job: tr.Job, Site: d.hub.Site, Lease: tr.Lease(d.hub.Site), After: d.after, Saved: tr.savedTasks()}
 		reply, err := tr.Node.Request(ctx, d.hub.ID, &wire.Replicate{Depot: order}, listTimeout)
 		more := err == nil && len(reply.Deposits) == wire.MaxDeposited
 
 		done := tr.change()
 		if err == nil {
-			for _, x := range reply.Deposits {
-				d.after = x.Seq
-				if !tr.acceptDeposit(d.hub, x) {
-					tr.dropAt(d.hub.ID, x.Checkpoint.Version.Ticket)
-				}
-			}
+			tr.takeListing(d, reply)
 			if !more {
 				d.known, d.awaited = asked, time.Time{}
 			}
@@ -128,14 +137,36 @@ func (tr *Tracker) watchDepot(ctx context.Context, d *depot) {
 	}
 }
 
+// takeListing handles a hub's answer to a [wire.DepotOrder].
+func (tr *Tracker) takeListing(d *depot, reply *wire.VersionReply) {
+	if d.down {
+		d.down, d.mayHaveLost = false, false
+	}
+	if reply.Opened && tr.takenOver() {
+		d.mayHaveLost = true // the previous launcher's depot is gone
+	}
+
+	for _, x := range reply.Deposits {
+		d.after = x.Seq
+		if !tr.acceptDeposit(d.hub, x) {
+			tr.dropAt(d.hub.ID, x.Checkpoint.Version.Ticket)
+		}
+	}
+	for _, task := range reply.Setbacks {
+		if int(task) < tr.Tasks {
+			tr.WarnLost(task, "started again without its newest checkpoint, which the hub of site "+d.hub.Site+" did not have")
+		}
+	}
+}
+
 // acceptDeposit adds a checkpoint that a pilot stored at a hub to the catalog, and reports whether it is
-// useful. Tasks can start while the launcher is disconnected, so a task's checkpoint is accepted from any
+// useful. Programs can start while the launcher is disconnected, so a checkpoint is accepted from any
 // hub, unless it conflicts with a known attempt.
 func (tr *Tracker) acceptDeposit(hub wire.Peer, x wire.Deposited) bool {
 	m := x.Checkpoint
 	last := tr.runners[m.Of.Rank]
-	isCurrent := last == runner{m.Of.Attempt, x.From, hub.Site}
-	isNewer := int(m.Of.Rank) < tr.Tasks && m.Of.Attempt > last.attempt
+	isCurrent := last == runner{m.Of.Attempt, hub.Site}
+	isNewer := int(m.Of.Rank) < max(tr.Tasks, tr.Ranks) && m.Of.Attempt > last.attempt
 	if !isCurrent && !isNewer {
 		return false
 	}
@@ -145,7 +176,7 @@ func (tr *Tracker) acceptDeposit(hub wire.Peer, x wire.Deposited) bool {
 
 	u, p := tr.unit(m.Of.Rank), tr.tickets[m.Version.Ticket]
 	switch {
-	case u.start.decided && u.start.attempt > m.Of.Attempt, p == nil && len(u.points) >= maxPoints:
+	case p == nil && len(u.points) >= maxPoints:
 		return false
 	case p == nil:
 		p = &point{name: m.Version, order: orderOf(m.Of.Attempt, m.Number), step: m.Step, site: hub.Site, announced: time.Now()}
@@ -169,18 +200,38 @@ func (tr *Tracker) awaitDepots(ctx context.Context) {
 		waits = false
 		tr.mu.Lock()
 		for _, d := range tr.depots {
-			if !d.known.Before(since) {
+			if d.down || !d.known.Before(since) {
 				continue
 			}
 			d.awaited = cmp.Or(d.awaited, time.Now())
 			if time.Since(d.awaited) < depotTimeout {
 				waits = true
-				select {
-				case d.wake <- struct{}{}:
-				default:
-				}
+				d.query()
 			}
 		}
 		tr.mu.Unlock()
+	}
+}
+
+// awaitsSilentDepot reports whether a hub that probably has a checkpoint of a rank or task has not answered
+// [Tracker.awaitDepots]. The wait ends when the hub answers or is declared dead.
+func (tr *Tracker) awaitsSilentDepot(rank uint32) bool {
+	site := tr.runners[rank].site
+	for _, d := range tr.depots {
+		silent := !d.down && !d.awaited.IsZero() && time.Since(d.awaited) > listTimeout
+		if silent && (d.hub.Site == site || site == "" && tr.Ranks > 0) {
+			return true
+		}
+	}
+	return false
+}
+
+// warnOfLostDepots warns if the newest checkpoint of a starting rank or task may have been lost with a hub.
+func (tr *Tracker) warnOfLostDepots(rank uint32) {
+	site := tr.runners[rank].site
+	for _, d := range tr.depots {
+		if d.mayHaveLost && (d.hub.Site == site || site == "") {
+			tr.WarnLost(rank, "a checkpoint may have been lost with the hub of site "+d.hub.Site+" while this machine was away")
+		}
 	}
 }

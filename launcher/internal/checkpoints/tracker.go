@@ -38,6 +38,7 @@ const (
 
 // Config describes the job whose checkpoints a [Tracker] manages.
 type Config struct {
+	Job   wire.JobID
 	Ranks int // number of ranks; 0 for a sweep
 	Tasks int // number of tasks of a sweep
 	// Run is the ID of the run of a sweep; see [Runs].
@@ -46,9 +47,7 @@ type Config struct {
 	Earlier *Earlier
 	// TrustGuests lets the checkpoints of guests be restored at other sites.
 	TrustGuests bool
-	// Secret is the source of the depots' tickets. A Tracker that takes over a job needs the previous
-	// Tracker's Secret to find the checkpoints that pilots stored at hubs in between.
-	Secret wire.Secret
+
 	Sites  func() []*sites.Site   // returns the current sites of the session
 	Remote func(*sites.Site) bool // reports whether a site is on another machine
 	Out    *os.Root
@@ -72,7 +71,7 @@ type Earlier struct {
 }
 
 // A Tracker manages the checkpoints of one job. It is safe for concurrent use. On a nil Tracker, Saving,
-// Saved, Done, Down, Release and Close do nothing, and Has returns false.
+// Saved, Done, Down, AwaitDepot, Release and Close do nothing, and Has returns false.
 type Tracker struct {
 	Config
 	stop    context.CancelFunc
@@ -128,6 +127,12 @@ func orderOf(attempt, count uint32) uint64 { return uint64(attempt)<<32 | uint64
 // must announce it again later.
 func (tr *Tracker) Announced(from wire.Peer, m *wire.NewVersion) (wait bool) {
 	defer tr.change()()
+	if tr.units[m.Of.Rank] == nil && tr.Tasks > 0 {
+		for _, d := range tr.depots {
+			d.query() // the hubs must no longer start the task from the beginning
+		}
+	}
+
 	u, order := tr.unit(m.Of.Rank), orderOf(m.Of.Attempt, m.Checkpoint)
 	p := tr.tickets[m.Version.Ticket]
 	tr.recordRunner(from, m.Of)
@@ -221,12 +226,15 @@ func (tr *Tracker) Wanted(ctx context.Context, from wire.Peer, m *wire.Checkpoin
 	if v := tr.Node.Held(m.Failed); v != nil && v.Intact(ctx, snapshot.Filter{}) {
 		return reply, errors.New("the checkpoint is intact on the launcher, but the pilot cannot download it")
 	}
-	if m.Of.Attempt > 1 || tr.takenOver() {
-		tr.awaitDepots(ctx)
-	}
+	tr.awaitDepots(ctx)
 
 	defer tr.change()()
 	rank, u := m.Of.Rank, tr.units[m.Of.Rank]
+	if tr.awaitsSilentDepot(rank) {
+		return wire.VersionReply{Wait: true}, nil
+	}
+	tr.warnOfLostDepots(rank)
+
 	if u == nil || u.newest((*point).safe) == nil {
 		if reply.Wait, err = tr.wantEarlier(rank); reply.Wait || err != nil {
 			return reply, err
@@ -234,19 +242,19 @@ func (tr *Tracker) Wanted(ctx context.Context, from wire.Peer, m *wire.Checkpoin
 	}
 
 	if u == nil {
-		if tr.Ranks > 0 && len(tr.depots) > 0 {
+		if tr.Ranks > 0 && m.Of.Attempt > 1 && len(tr.depots) > 0 {
 			tr.WarnLost(rank, fmt.Sprintf("attempt %d: starting from the beginning, because there is no checkpoint", m.Of.Attempt))
 		}
 		return reply, nil
 	}
 
-	if u.start.attempt != m.Of.Attempt {
-		u.start = start{attempt: m.Of.Attempt, asked: time.Now()}
+	if u.start.attempt != m.Of.Attempt || u.start.pilot != from.ID {
+		u.start = start{attempt: m.Of.Attempt, pilot: from.ID, asked: time.Now()}
 	}
-	if p := u.start.point; p != nil && p.name.Ticket == m.Failed {
+	if p := u.start.point; p != nil && (p.name.Ticket == m.Failed || !p.safe()) {
 		tr.WarnLost(rank, describe(p)+" is damaged or lost, so the previous checkpoint is used")
 		tr.drop(u, func(q *point) bool { return q == p })
-		u.start.decided = false
+		u.start.decided, u.start.point = false, nil
 	}
 
 	if !u.start.decided {
@@ -257,6 +265,7 @@ func (tr *Tracker) Wanted(ctx context.Context, from wire.Peer, m *wire.Checkpoin
 		if err := tr.choose(rank, u, from.Site); err != nil {
 			return reply, err
 		}
+		tr.recordRunner(from, m.Of)
 	}
 
 	if p := u.start.point; p != nil {
@@ -313,10 +322,13 @@ func (tr *Tracker) choose(rank uint32, u *unit, site string) error {
 	}
 
 	warn, text := tr.WarnLost, "starting from the beginning, because "+why
+	lostNewest := u.newest(func(p *point) bool { return p.safe() && p.order == u.order }) == nil
 	if p := tr.decide(u); p != nil {
 		warn, text = tr.Warn, "resuming from "+describe(p)
 		if p.order < orderOf(1, 0) && !tr.takenOver() {
 			text = hint.Add(text+" of an earlier run", "to start from the beginning, first remove "+filepath.Join(tr.Out.Name(), DirName))
+		} else if lostNewest {
+			warn, text = tr.WarnLost, text+"; a newer one was lost with its host"
 		}
 	}
 	warn(rank, fmt.Sprintf("attempt %d: %s", u.start.attempt, text))
@@ -370,7 +382,8 @@ func (tr *Tracker) Down(peers []wire.Peer) {
 		gone[p.ID] = true
 		delete(tr.unwanted, p.ID)
 		if d := tr.depots[p.ID]; d != nil {
-			d.awaited = time.Now().Add(-depotTimeout)
+			d.down = true
+			d.mayHaveLost = d.mayHaveLost || d.isOutdated()
 		}
 	}
 	tr.hubs = slices.DeleteFunc(tr.hubs, func(p wire.Peer) bool { return gone[p.ID] })

@@ -85,3 +85,79 @@ func TestCheckpointWhileLaptopSleeps(t *testing.T) {
 		})
 	}
 }
+
+// A program outlasts several pilots while the laptop sleeps. Each time it continues from the copy at its hub.
+func TestCheckpointsOutlastWalltimeAtNight(t *testing.T) {
+	for name, tasks := range map[string]int{"task": 1, "worker": 0} {
+		t.Run(name, func(t *testing.T) {
+			runLong(t, func(w *world.World) {
+				das := w.Cluster("das", 1, "walltime = '8m'")
+				job := w.Start(world.Job{Tasks: tasks, Takes: 15 * minute, Checkpoint: true})
+				job.AwaitReady(das)
+				w.Sleep(2 * minute)
+
+				w.CloseLaptop(25 * minute)
+				w.Require(job.Finishes() == 1 && job.Starts() > 2, "%d starts and %d results at night", job.Starts(), job.Finishes())
+				job.Succeeds()
+			})
+		})
+	}
+}
+
+// A program starts and loses its pilot while the laptop sleeps. The launcher has never heard of that attempt, but finds
+// its checkpoint.
+func TestCheckpointOfUnknownAttempt(t *testing.T) {
+	for name, tasks := range map[string]int{"task": 1, "worker": 0} {
+		t.Run(name, func(t *testing.T) {
+			runLong(t, func(w *world.World) {
+				das := w.Cluster("das", 1)
+				go das.Occupy(minute)
+				job := w.Start(world.Job{Tasks: tasks, Takes: 200 * second, Checkpoint: true})
+				job.AwaitReady(das)
+				go w.CloseLaptop(5 * minute)
+				job.AwaitStarts(1)
+				w.Sleep(70 * second)
+
+				w.Require(das.Head.StoresCheckpoint(), "the hub has no checkpoint")
+				go das.Occupy(4 * minute)
+				job.Pilot(1).Kill()
+				job.Succeeds()
+			})
+		})
+	}
+}
+
+// A task whose checkpoint is on the sleeping laptop holds up neither the other tasks nor the cluster's node.
+func TestWaitingTaskFreesItsSlot(t *testing.T) {
+	runLong(t, func(w *world.World) {
+		das := w.Cluster("das", 1)
+		sweep := w.Start(world.Job{Tasks: 3, AtOnce: 1, Takes: 100 * second, Checkpoint: true})
+		sweep.AwaitReady(das)
+		w.Sleep(45 * second)
+		go das.Occupy(2 * minute)
+		sweep.Pilot(1).Kill()
+		w.Sleep(30 * second)
+
+		w.CloseLaptop(12 * minute)
+		w.Require(sweep.Finishes() == 2 && len(das.Pilots()) == 0, "%d results and %d pilots in the morning", sweep.Finishes(), len(das.Pilots()))
+		sweep.Succeeds()
+	})
+}
+
+// The hub with the newest checkpoint is paused when the laptop wakes. The worker waits for it, although another site is free.
+func TestCheckpointAtPausedHub(t *testing.T) {
+	runLong(t, func(w *world.World) {
+		east, west := w.Cluster("east", 1), w.Cluster("west", 1)
+		go west.Occupy(10 * second)
+		job := w.Start(world.Job{Takes: 200 * second, Checkpoint: true})
+		job.AwaitReady(east)
+		w.Sleep(30 * second)
+
+		go east.Occupy(time.Hour)
+		go w.CloseLaptop(70 * second)
+		w.Sleep(69 * second)
+		job.Pilot(1).Kill()
+		east.AwaitHub().Pause(4 * minute)
+		job.Succeeds()
+	})
+}

@@ -19,9 +19,6 @@ type knownFailure struct {
 
 // knownFailures is the only list of broken promises that the tests accept. Remove an entry when its fault is fixed.
 var knownFailures = []knownFailure{
-	{"TestCheckpointWhileAway", world.Checkpoints, func(s world.Scenario) bool {
-		return s.Job.Checkpoint && s.Has(world.LaptopSleeps, world.LaptopOffline, world.LauncherPaused, world.LauncherKilled)
-	}},
 	{"TestGCKeepsCloudResults", world.OnlyCopy, func(s world.Scenario) bool {
 		return slices.Contains(s.Sites, world.Cloud) && s.Has(world.LauncherKilled)
 	}},

@@ -46,7 +46,7 @@ type Units struct {
 type Config struct {
 	Job      *workload.Job
 	Units    Units
-	Secret   wire.Secret // see [checkpoints.Config]
+	ID       wire.JobID
 	Out      *record.Out
 	Outputs  *results.Outputs
 	Replicas *replica.Node
@@ -147,7 +147,7 @@ func (f *Follower) trackCheckpoints(ctx context.Context, earlier *checkpoints.Ea
 	}
 
 	cfg := checkpoints.Config{
-		Secret:      f.cfg.Secret,
+		Job:         f.cfg.ID,
 		Sites:       f.cfg.Sites,
 		Remote:      provision.IsRemote,
 		TrustGuests: f.cfg.Job.TrustGuests,
@@ -209,8 +209,8 @@ func (f *Follower) WorkerChanged(e core.WorkerChanged) {
 	}
 }
 
-// Answer handles a pilot's message about an attempt that it runs: a request for a checkpoint, a request for the hub
-// that stores checkpoints, or the announcement of new files. Running reports whether the pilot still runs the attempt.
+// Answer handles a pilot's message about an attempt that it runs: a request for a checkpoint, or the
+// announcement of new files. Running reports whether the pilot still runs the attempt.
 func (f *Follower) Answer(ctx context.Context, pilot wire.Peer, m wire.Message, running func() bool) (reply wire.VersionReply, err error) {
 	switch m := m.(type) {
 	case *wire.CheckpointWanted:
@@ -222,12 +222,6 @@ func (f *Follower) Answer(ctx context.Context, pilot wire.Peer, m wire.Message, 
 			f.keepEarlierStart(m.Of)
 		}
 		return reply, err
-
-	case *wire.DepotWanted:
-		if f.Checkpoints == nil {
-			break
-		}
-		return wire.VersionReply{Depot: f.Checkpoints.Depot(pilot, m.Of)}, nil
 
 	case *wire.NewVersion:
 		reply.Wait, err = f.receive(ctx, pilot, m, running)

@@ -64,10 +64,8 @@ func TestAnswersWithoutFiles(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	for _, m := range []wire.Message{new(wire.CheckpointWanted), new(wire.DepotWanted)} {
-		if _, err := f.Answer(t.Context(), wire.Peer{}, m, nil); !errors.Is(err, replica.ErrUnknownAttempt) {
-			t.Errorf("%T: got %v, want ErrUnknownAttempt", m, err)
-		}
+	if _, err := f.Answer(t.Context(), wire.Peer{}, new(wire.CheckpointWanted), nil); !errors.Is(err, replica.ErrUnknownAttempt) {
+		t.Errorf("got %v, want ErrUnknownAttempt", err)
 	}
 
 	for rank := range uint32(2) {

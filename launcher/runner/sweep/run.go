@@ -236,10 +236,7 @@ func (r *Run) Specify(spec *job.Spec) {
 	spec.Sweep, spec.Program.Table, spec.Retries = s, inputs.TableName, 0
 	spec.Want += spareWorkers(r.job)
 
-	// Look for a checkpoint of every task, because hubs may hold checkpoints that this machine lacks.
-	if r.job.Resume && len(r.job.Checkpoint) > 0 {
-		spec.Program.ResumeBelow = uint32(s.Tasks)
-	} else if r.job.EarlierRun != "" {
+	if r.job.EarlierRun != "" {
 		spec.Program.ResumeBelow = checkpoints.ResumeBelow(r.env.Out.Root, r.table.tasks.Index)
 	}
 }

@@ -193,6 +193,7 @@ func (d *Dispatcher) assignFrom(now time.Duration, p *pilot, from *pending, n in
 
 		d.seq++
 		b.Seq, b.First = d.seq, from == &d.again
+		b.Resume = d.spec.Checkpoints && d.Takeover.hadOtherPrimary(now)
 		assigned += count(b.Ranges)
 		p.batches = append(p.batches, batch{Batch: b, preparing: d.spec.Inputs})
 		if d.spec.Inputs {

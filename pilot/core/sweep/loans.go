@@ -384,7 +384,7 @@ func (l *Loans) shareOf(other wire.Load) int {
 // checkpoint, or pilots that it may have killed.
 func (l *Loans) mayMove(i uint32) bool {
 	t := &l.tasks[i]
-	resumes := l.spec.Checkpoints && (t.again || t.lost)
+	resumes := l.spec.Checkpoints && (t.again || t.lost || t.saved)
 	return t.state == taskWaiting && t.retries == 0 && !resumes && l.dispatcher.Deaths.groupSize(i) == 0
 }
 

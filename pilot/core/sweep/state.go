@@ -80,6 +80,7 @@ type task struct {
 	race      race
 	reserved  bool // guests get the task only if the user's own sites cannot run it
 	again     bool // see [state.markAgain]
+	saved     bool // an attempt has reported a checkpoint
 	sample    sampleKind
 	recalled  bool
 	lost      bool            // the task's pilot was lost before it answered

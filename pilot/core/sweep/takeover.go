@@ -49,6 +49,12 @@ func (tk *Takeover) Begin(now time.Duration) {
 	tk.roll.absent = slices.Clone(tk.spec.Earlier)
 }
 
+// hadOtherPrimary reports whether another node may have started attempts that this dispatcher does not know.
+func (tk *Takeover) hadOtherPrimary(now time.Duration) bool {
+	tk.shares.noteSilence(now)
+	return tk.successor || tk.shares.alone != 0
+}
+
 // AwaitNoSites stops waiting for the sites that have not reported their tasks and results after a
 // takeover.
 func (tk *Takeover) AwaitNoSites() { tk.roll.absent = nil }
