@@ -277,6 +277,9 @@ func (p psRun) notes() (notes []string) {
 	if p.Resumable {
 		add(waitingJobText(p.Run, cmp.Or(p.InSession, p.Run)))
 	}
+	if text := p.Status.Readiness; text != "" && (p.Resumable || p.State == record.RunRunning) {
+		add(text)
+	}
 	if p.State != record.RunRunning {
 		return notes
 	}

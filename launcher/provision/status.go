@@ -77,6 +77,14 @@ func (r *reporter) get() record.SiteChanged {
 	return r.status
 }
 
+// State returns the site's state as the user sees it, or [record.SiteFailed] if the site gets no new pilots.
+func (s *Site) State() record.SiteState {
+	if s.Failure() != nil {
+		return record.SiteFailed
+	}
+	return s.status.get().State
+}
+
 // is reports whether the site is in the given state.
 func (r *reporter) is(state record.SiteState) bool { return r.get().State == state }
 

@@ -233,16 +233,20 @@ type Noted struct {
 	Text  string   `json:"text"`            // the message for people
 	Hints []string `json:"hints,omitempty"` // advice for the user
 	Code  NoteCode `json:"code,omitempty"`  // the kind of note, if scripts can recognize it
+	Sites []string `json:"sites,omitempty"` // with the code "site-continues", all sites that can continue without this machine
 }
 
 // A NoteCode identifies a note that programs treat specially.
 type NoteCode string
 
-// The codes of notes.
+// The codes of notes. A note with one of them replaces the previous one.
 const (
-	NoteSiteContinues NoteCode = "site-continues" // the site can continue the job while the launcher is offline
-	NoteSiteIsolated  NoteCode = "site-isolated"  // while the launcher is offline, only the site's running workers continue
+	NoteSiteContinues NoteCode = "site-continues" // some sites can continue the job while the launcher is offline
+	NoteNeedsLauncher NoteCode = "needs-launcher" // no site can
 )
+
+// IsReadiness reports whether a note with this code says what happens while the launcher is offline.
+func (c NoteCode) IsReadiness() bool { return c == NoteSiteContinues || c == NoteNeedsLauncher }
 
 // EventType implements [EventData].
 func (Noted) EventType() string { return "note" }

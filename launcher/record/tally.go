@@ -33,6 +33,9 @@ type Status struct {
 
 	Sites []SiteStatus `json:"sites,omitempty"`
 
+	// Readiness is the latest statement of what happens while the launcher is offline. It is empty once the run has ended.
+	Readiness string `json:"readiness,omitempty"`
+
 	Usage Usage `json:"usage,omitzero"` // resource usage at all sites together
 
 	// Steps are the slow steps that are in progress. Only a running launcher reports them.
@@ -88,6 +91,7 @@ type Tally struct {
 	Checkpoints checkpoints
 	Packages    []PackagesReport
 	Image       *ImageFound
+	Readiness   string
 }
 
 // Add updates the tally with the next event.
@@ -103,6 +107,7 @@ func (t *Tally) Add(e Event) {
 
 	switch d := e.Data.(type) {
 	case RunStarted:
+		t.Readiness = "" // a launcher that takes over makes its own statement
 		// A second RunStarted occurs when another launcher takes the run over.
 		t.Run, t.Started, t.End, t.Ended = d, cmp.Or(t.Started, e.Time), nil, time.Time{}
 		if d.Sweep != nil {
@@ -146,12 +151,16 @@ func (t *Tally) Add(e Event) {
 		}
 	case Checkpoint:
 		t.Checkpoints[d.Owner] = d
+	case Noted:
+		if d.Code.IsReadiness() {
+			t.Readiness = d.Text
+		}
 	case ImageFound:
 		t.Image = &d
 	case PackagesInstalled:
 		t.Packages = AddPackages(t.Packages, d)
 	case RunEnded:
-		t.End, t.Ended = &d, e.Time
+		t.End, t.Ended, t.Readiness = &d, e.Time, ""
 	}
 }
 
@@ -221,6 +230,7 @@ func (t *Tally) Status() Status {
 	if t.Tasks != nil {
 		s.Sweep = t.Tasks.status()
 	}
+	s.Readiness = t.Readiness
 	s.Checkpoints = t.Checkpoints.list(false)
 	if len(s.Checkpoints) > maxInStatus {
 		s.Checkpoints, s.MoreCheckpoints = s.Checkpoints[:maxInStatus], len(s.Checkpoints)-maxInStatus

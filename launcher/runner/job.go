@@ -321,4 +321,5 @@ func (j *jobRun) tick() {
 	j.run.ReportDemand()
 	j.remote.ReportTransfer(j.agent.Swarms().Progress(j.jobID), false)
 	j.guests.reportWait(j.demand.AwaitsGuests())
+	j.readiness.report(time.Now())
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"log/slog"
 	"path/filepath"
-	"time"
 
 	"github.com/zorilla-grid/zorilla/launcher/progress"
 	"github.com/zorilla-grid/zorilla/launcher/record"
@@ -146,6 +145,16 @@ func (r *Runner) newParts(ctx context.Context, j *jobRun) jobParts {
 		Log:       r.log,
 	})
 
+	p.readiness = &readinessTracker{
+		independent: !traits.Stateful,
+		exceptions:  offlineExceptions(job, traits),
+		conditions:  func() []siteCondition { return r.siteConditions(job, p.demand) },
+		over:        p.primary.over,
+		begin:       p.handover.begin,
+		emit:        emit,
+		sites:       make(map[string]*readiness),
+	}
+
 	p.workers = &workerTracker{
 		cores:           job.Cores,
 		earlierAttempts: j.earlierAttempts,
@@ -157,6 +166,7 @@ func (r *Runner) newParts(ctx context.Context, j *jobRun) jobParts {
 		follower:        p.follower,
 		out:             j.out,
 		outputs:         p.outputs,
+		readiness:       p.readiness,
 		explainer:       j.explainer,
 		warnings:        j.warnings,
 		begin:           p.handover.begin,
@@ -171,16 +181,6 @@ func (r *Runner) newParts(ctx context.Context, j *jobRun) jobParts {
 		lease:     j.cfg.leases().Agent,
 		exclude:   p.demand.Exclude,
 		emit:      emit,
-	}
-
-	p.readiness = &readinessTracker{
-		independent: !traits.Stateful,
-		exceptions:  offlineExceptions(job, traits),
-		lease:       func(site string) time.Duration { return r.session.Terms(site, p.demand).Lease },
-		over:        p.primary.over,
-		begin:       p.handover.begin,
-		emit:        emit,
-		sites:       make(map[string]*readiness),
 	}
 	return p
 }

@@ -221,6 +221,7 @@ func (t *jobTable) Event(e core.Event) {
 	case core.PeersDown:
 		for _, j := range t.all() {
 			j.follower.Checkpoints.Down(e.Peers)
+			j.readiness.down(e)
 			for _, p := range e.Peers {
 				j.outputs.Lost(p.ID)
 			}

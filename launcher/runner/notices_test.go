@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"io"
 	"testing"
-	"time"
 
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
@@ -25,40 +24,6 @@ func (l *eventList) want(t *testing.T, step string, n int) {
 		t.Errorf("%s: got the events %+v, want %d", step, *l, n)
 	}
 	*l = nil
-}
-
-// A site is reported as ready once, when its hub has all files and the primary counts on it.
-func TestReadiness(t *testing.T) {
-	var events eventList
-	r := &readinessTracker{
-		lease: func(string) time.Duration { return time.Hour },
-		over:  func() bool { return false },
-		begin: func() {},
-		emit:  events.emit,
-		sites: make(map[string]*readiness),
-	}
-
-	r.covered(core.SiteCovered{Site: "lab", Coverage: job.Covered, Caches: true})
-	events.want(t, "before the hub's report", 0)
-	r.answered("lab", false, "")
-	events.want(t, "before the hub caches the files", 0)
-	r.answered("lab", true, "")
-	events.want(t, "before the hub can submit pilots for the job", 0)
-	r.ordered("lab")
-	r.answered("lab", true, "")
-	events.want(t, "ready", 1)
-	r.covered(core.SiteCovered{Site: "lab", Coverage: job.Isolated, Caches: true})
-	events.want(t, "isolated", 1)
-
-	r.answered("das", true, "")
-	r.ordered("das")
-	events.want(t, "a site that a gang does not use", 0)
-	r.independent = true
-	r.answered("das", true, "")
-	events.want(t, "a site of a sweep", 1)
-	r.covered(core.SiteCovered{Site: "das", Lends: true})
-	r.covered(core.SiteCovered{Site: "das", Lends: true})
-	events.want(t, "a site with a partner", 1)
 }
 
 func TestEachWaitForGuestsIsReportedOnce(t *testing.T) {

@@ -182,7 +182,7 @@ func (r *Runner) serveManagerFiles(ctx context.Context, from transport.Peer, q *
 	var answer hub.Answer
 	err := errors.New("this node is not a manager of the job")
 	if r.mayRead(ctx, q.Job, from.ID) {
-		r.jobs.with(ctx, q.Job, func(ctx context.Context, j *jobRun) { answer, err = j.answerHub(ctx, from.Site, q) })
+		r.jobs.with(ctx, q.Job, func(ctx context.Context, j *jobRun) { answer, err = j.answerHub(ctx, from, q) })
 	}
 
 	if err != nil {
@@ -206,16 +206,18 @@ func (r *Runner) awaitHubOrder(ctx context.Context, id wire.JobID, name string) 
 		site.AwaitHubOrder(ctx)
 		if ctx.Err() == nil {
 			j.readiness.ordered(name)
+			j.readiness.report(time.Now())
 		}
 	})
 }
 
-func (j *jobRun) answerHub(ctx context.Context, site string, q *hub.Query) (a hub.Answer, err error) {
+func (j *jobRun) answerHub(ctx context.Context, from transport.Peer, q *hub.Query) (a hub.Answer, err error) {
+	site := from.Site
 	switch {
 	case q.IsReport():
 		j.run.AwaitSaved(ctx) // the user may switch the machine off as soon as the site is reported as ready
 		j.follower.Checkpoints.AwaitDepot(ctx, site)
-		j.readiness.answered(site, q.Cached, wire.Text(q.Trouble))
+		j.readiness.answered(site, from.ID, q.Cached, wire.Text(q.Trouble))
 
 	case len(q.Tasks) > 0:
 		ranges := make([]wire.Range, len(q.Tasks))

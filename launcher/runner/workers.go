@@ -30,6 +30,7 @@ type workerTracker struct {
 	meter     *session.Meter
 	gateway   *gateway
 	network   *networkNotices
+	readiness *readinessTracker
 	follower  *follow.Follower
 	out       *record.Out
 	outputs   *results.Outputs
@@ -65,6 +66,7 @@ func (t *workerTracker) changed(e core.WorkerChanged) {
 		return
 	}
 
+	t.readiness.workerChanged(e)
 	t.follower.WorkerChanged(e)
 	t.prepareOutputs(e)
 	t.kind.Event(e)

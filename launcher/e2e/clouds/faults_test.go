@@ -89,7 +89,7 @@ func TestAttachLeavesInstancesToGC(t *testing.T) {
 	u.sites(fmt.Sprintf("after = \"1s\"\n[site.tulip]\nurl = %q", e2e.QueueURL(cluster)))
 
 	run := u.start("run --max-cost 5 --array 1-2", gated+"; echo {}")
-	run.await(1, "site tulip: the site can now continue")
+	run.await(1, "tulip.* can now continue")
 	run.await(1, "site sky: 1 of 1 pilot up")
 	instance := u.running(1)[0].Host
 	u.await("a task on the instance", func() bool {

@@ -49,7 +49,7 @@ type Launch struct {
 	interrupt chan struct{}
 	abort     chan struct{}
 
-	ready     map[string]bool // the sites that are said to be able to continue without the launcher
+	ready     []string // the sites that are said to be able to continue without the launcher
 	events    []record.Event
 	warnings  []record.Warned
 	stoppedAt time.Time // when the user last stopped the run, or discarded its results
@@ -81,7 +81,7 @@ func (j Job) String() string {
 }
 
 func (w *World) newLaunch(job Job) *Launch {
-	l := &Launch{w: w, job: job, ready: make(map[string]bool)}
+	l := &Launch{w: w, job: job}
 	w.update(func() {
 		l.index = len(w.runs)
 		w.runs = append(w.runs, l)
@@ -212,8 +212,8 @@ func (l *Launch) observe(p *Process, e record.Event) {
 	case record.Warned:
 		l.w.update(func() { l.warnings = append(l.warnings, d) })
 	case record.Noted:
-		if d.Code == record.NoteSiteContinues || d.Code == record.NoteSiteIsolated {
-			l.w.update(func() { l.ready[d.Site] = d.Code == record.NoteSiteContinues })
+		if d.Code.IsReadiness() {
+			l.w.update(func() { l.ready = d.Sites })
 		}
 	}
 }
@@ -249,7 +249,7 @@ func (l *Launch) Launcher() (p *Process) {
 // AwaitReady waits until the user has been told that each of the sites can continue without the launcher.
 func (l *Launch) AwaitReady(list ...*Site) {
 	for _, s := range list {
-		l.w.expect(s.Name+" to be ready", time.Hour, func() bool { return l.ready[s.Name] })
+		l.w.expect(s.Name+" to be ready", time.Hour, func() bool { return slices.Contains(l.ready, s.Name) })
 	}
 }
 

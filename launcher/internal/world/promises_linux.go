@@ -473,7 +473,7 @@ func (l *Launch) isStalled() bool {
 	}
 
 	for _, s := range l.w.sites {
-		if !l.ready[s.Name] || s.isDisturbed() {
+		if !slices.Contains(l.ready, s.Name) || s.isDisturbed() {
 			return false
 		}
 	}

@@ -187,11 +187,8 @@ func (s *Server) ForHub(ctx context.Context, site string, q *hub.Query) ([]hub.P
 	for _, layer := range s.cfg.Job.Packages.UsedAt(site).ToInstall() {
 		guesses = append(guesses, wire.PackagesWanted{Layer: layer.Name, Platform: q.Platform})
 	}
-	// A hub does not run the setup commands, which may provide the items that its host lacks.
-	hasSetup := slices.ContainsFunc(s.cfg.Sites, func(s *sites.Site) bool { return s.Name == site && len(s.Setup) > 0 })
-	if !hasSetup {
-		guesses = append(guesses, q.Fallbacks...)
-	}
+	// The setup commands may provide these items, but that is not known until a pilot runs.
+	guesses = append(guesses, q.Fallbacks...)
 
 	for _, want := range guesses {
 		if slices.ContainsFunc(list, func(p hub.Packages) bool { return p.Wanted.Layer == want.Layer }) {

@@ -28,6 +28,7 @@ function outcomeNotices(o) {
     o.failures && notice(o.state === "interrupted" ? "warn" : "bad", o.failures.map(message), failures),
     o.state === "dead" && notice("bad", h("strong", "The launcher was killed. "), (o.can_attach || o.leftovers > 0) && next),
     o.state !== "dead" && o.leftovers > 0 && notice("warn", `${plural(o.leftovers, "resource")} may remain at the sites. `, next),
+    o.readiness && (o.state === "running" || o.can_attach) && notice("busy", h("strong", "Going offline: "), withFlags(o.readiness), "."),
     o.advice?.filter((a) => a.wasteful).map((a) => notice("warn", h("strong", "Efficiency: "), withFlags(a.text), ". ", h("a", { href: link("efficiency") }, "Details"))),
   ];
 }

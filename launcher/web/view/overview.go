@@ -27,7 +27,8 @@ type Overview struct {
 	LaterRun   string  `json:"later_run,omitempty"`   // a rerun, which may have replaced the output of this run's unfinished tasks
 	MaxCost    float64 `json:"max_usd,omitempty"`
 
-	Failures hint.Failures `json:"failures,omitempty"` // the parts of Error
+	Failures  hint.Failures `json:"failures,omitempty"`  // the parts of Error
+	Readiness string        `json:"readiness,omitempty"` // what happens while this machine is offline
 
 	CanCancel bool `json:"can_cancel"`
 	CanRerun  bool `json:"can_rerun"`
@@ -74,6 +75,7 @@ func (r *Run) Overview(limit int) Overview {
 		Exit:      status.Exit,
 		Error:     format.Shortened(status.Error, maxMessage),
 		Failures:  format.ShortenedFailures(status.Failures, maxMessage),
+		Readiness: format.Shortened(status.Readiness, maxMessage),
 		Dir:       r.info.Dir,
 		MaxCost:   r.started.MaxCost,
 		LaterRun:  r.laterRun,

@@ -14,7 +14,7 @@ join_as_guest() {
 # start_sweep SITE starts a sweep in the background, and waits until the site can continue it alone.
 start_sweep() {
 	zorilla run --site "$1" --array 1-2 sleep 75 2>../sweep.log &
-	await "grep -q 'the site can now continue' ../sweep.log"
+	await "grep -q 'can now continue' ../sweep.log"
 }
 
 # kill_launcher kills the launcher of start_sweep.
