@@ -55,6 +55,27 @@ func (f *nodeFiles) add(p wire.Peer) error {
 	return nil
 }
 
+// addUnseen records those of a hub's dead pilots that joined while no launcher was connected.
+func (f *nodeFiles) addUnseen(dead []wire.Peer) error {
+	if len(dead) == 0 {
+		return nil
+	}
+	seen := make(map[string]bool)
+	for _, m := range f.ledger.All() {
+		seen[m.Details.ID] = true
+	}
+
+	for _, p := range dead {
+		if seen[p.ID.String()] {
+			continue
+		}
+		if err := f.add(p); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // left records that pilots have said goodbye, which they do after their cleanup. It ignores unknown nodes.
 func (f *nodeFiles) left(pilots []wire.NodeID) error {
 	f.mu.Lock()

@@ -213,10 +213,17 @@ func (h *headNode) askHub(ctx context.Context, hub wire.NodeID, o *wire.GrowOrde
 	ctx, cancel := context.WithTimeout(ctx, growTimeout)
 	defer cancel()
 	report, err := h.site.deps.Hubs.Grow(ctx, hub, o)
-	if err == nil && report.Error != "" {
+	if err != nil {
+		return nil, err
+	}
+
+	if report.Error != "" {
 		h.site.log.Info("a scheduler command failed at the hub", "error", report.Error)
 	}
-	return report, err
+	if err := h.site.nodeFiles.addUnseen(report.Died); err != nil {
+		h.site.log.Warn("cannot record the files of a node", "error", err)
+	}
+	return report, nil
 }
 
 // askUsage asks the hub for its report, with the pilots' usage during the period that ends now.

@@ -199,7 +199,8 @@ func (d *queueDriver) countLastHours(ctx context.Context) (hubHours float64) {
 
 	var uncounted bool
 	d.call(func(l *queueLoop) { _, uncounted = l.queue.Meter.Uncounted() })
-	if uncounted {
+	wasAway := !d.login.lastHubLoss().IsZero() // the report then also names the pilots that have died meanwhile
+	if uncounted || wasAway {
 		if _, err := d.countSleep(ctx); err != nil {
 			d.log.Info("cannot get the core hours of a sleep from the hub", "error", err)
 		}
