@@ -244,7 +244,13 @@ func (p *Process) saveFiles(hit reach) (restore func()) {
 
 	if p.role == wire.RoleLauncher {
 		check(exec.Command("cp", "-a", dir+"/.", saved).Run())
-		return func() { check(errors.Join(disk.Remove(dir), os.Rename(saved, dir))) }
+		outputs, _ := filepath.Glob(filepath.Join(p.w.projectDir(), "zorilla-runs", "*"))
+		return func() {
+			check(errors.Join(disk.Remove(dir), os.Rename(saved, dir)))
+			for _, out := range outputs { // a launcher that ends removes its output directory if that is empty
+				check(os.MkdirAll(out, 0o700))
+			}
+		}
 	}
 
 	// Other nodes may work in the same directory, so only put back what is missing.

@@ -38,14 +38,18 @@ func TestFewSeeds(t *testing.T) {
 	}
 }
 
-// TestSeeds plays the scenarios of many seeds. ZORILLA_WORLD_SEEDS=FIRST-LAST chooses others.
-func TestSeeds(t *testing.T) {
-	skipUnlessLong(t)
-	var first, last uint64
+// seeds returns the range of seeds for a long test. ZORILLA_WORLD_SEEDS=FIRST-LAST chooses it.
+func seeds(t *testing.T) (first, last uint64) {
 	if _, err := fmt.Sscanf(cmp.Or(os.Getenv("ZORILLA_WORLD_SEEDS"), "1-500"), "%d-%d", &first, &last); err != nil {
 		t.Fatalf("ZORILLA_WORLD_SEEDS: %v", err)
 	}
+	return first, last
+}
 
+// TestSeeds plays the scenarios of many seeds.
+func TestSeeds(t *testing.T) {
+	skipUnlessLong(t)
+	first, last := seeds(t)
 	for name, kinds := range map[string][]world.FaultKind{"delays": world.Delays, "losses": world.Losses, "all": world.AllFaults} {
 		t.Run(name, func(t *testing.T) {
 			for seed := first; seed <= last; seed++ {
