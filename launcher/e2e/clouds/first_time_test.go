@@ -5,6 +5,7 @@ import (
 	"os"
 	"os/exec"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -22,9 +23,15 @@ func besideFullCluster(t *testing.T) *user {
 	return u
 }
 
-// buildJar writes app.jar, which prints one line with the name of its host.
+// buildJar writes app.jar, which prints one line with the name of its host. If it has an argument, it first
+// waits for [user.open].
 func (u *user) buildJar() {
-	u.write(u.dir+"/App.java", `class App { public static void main(String[] a) { System.out.println("java works at " + System.getenv("ZORILLA_HOSTNAME")); } }`)
+	u.write(u.dir+"/App.java", `class App {
+		public static void main(String[] a) throws Exception {
+			while (a.length > 0 && !new java.io.File("/run/gate").exists()) Thread.sleep(200);
+			System.out.println("java works at " + System.getenv("ZORILLA_HOSTNAME"));
+		}
+	}`)
 	compile := exec.Command("sh", "-ec", "javac App.java; jar cfe app.jar App App.class; rm App.*")
 	compile.Dir = u.dir
 	if out, err := compile.CombinedOutput(); err != nil {
@@ -32,8 +39,11 @@ func (u *user) buildJar() {
 	}
 }
 
-// TestREADME runs the README's jar with its sites file. The workstations and the cluster have 5 of the 7 slots.
-func TestREADME(t *testing.T) {
+// forTestbed has the flags that adapt the README's sites file to the testbed.
+const forTestbed = "--set lab.use=all --set lab.slots=1 --set cloud.allow=10.0.0.0/8 --set cloud.after=30s --max-cost 20"
+
+// readmeUser returns a user with the README's sites file and a jar. The grid's clusters are the sites lab and das.
+func readmeUser(t *testing.T) *user {
 	u := newUser(t, ec2test.Faults{},
 		testbed.Spec{Name: "ws", System: testbed.Slurm, Nodes: 3}, // used without its scheduler
 		testbed.Spec{Name: "das", System: testbed.Slurm, Nodes: 1, Shared: "/shared"})
@@ -48,8 +58,12 @@ func TestREADME(t *testing.T) {
 		"me@das.example.org", "alice@"+u.grid.Clusters[1].Head.Addr,
 	).Replace(sites))
 	u.buildJar()
+	return u
+}
 
-	const forTestbed = "--set lab.use=all --set lab.slots=1 --set cloud.allow=10.0.0.0/8 --set cloud.after=30s --max-cost 20"
+// TestREADME runs the README's jar with its sites file. The workstations and the cluster have 5 of the 7 slots.
+func TestREADME(t *testing.T) {
+	u := readmeUser(t)
 	u.start("run --sites sites.toml "+forTestbed+" -n 7 app.jar").end(0, "works at ws", "works at das1")
 	if len(u.running(0)) == 0 {
 		t.Error("no instance was rented")
@@ -57,6 +71,38 @@ func TestREADME(t *testing.T) {
 	for _, c := range u.grid.Clusters {
 		c.NoLeftovers(t)
 	}
+}
+
+// The README's sites run a sweep while the cluster is busy. The launcher is killed before any task has ended, and
+// attach collects the results of all three sites.
+func TestREADMEOvernight(t *testing.T) {
+	u := readmeUser(t)
+	lab, das := u.grid.Clusters[0], u.grid.Clusters[1]
+	free := das.Fill(t, time.Hour)
+
+	run := u.start("run --sites sites.toml " + forTestbed + " --set cloud.cores=2 --set cloud.pilots=1 --array 1-12 app.jar {}")
+	run.await(1, `sites \w+, \w+, \w+ can now continue.* be back before`)
+	u.start("ps").end(0, "can now continue")
+	run.kill()
+
+	free()
+	das.Nodes[0].Await(t, 3*time.Minute, "pgrep -x java")
+	u.open(slices.Concat(lab.Nodes, das.Nodes)...)
+	u.await("the cluster's nodes to be released", func() bool {
+		jobs, err := das.Jobs(t.Context())
+		return err == nil && len(jobs) == 0
+	})
+
+	u.start("attach").end(0, "12 of 12 tasks done")
+	table, err := os.ReadFile(u.dir + "/zorilla-last/tasks.csv")
+	for _, site := range []string{",lab,", ",das,", ",cloud,"} {
+		if !strings.Contains(string(table), site) {
+			t.Errorf("no task has run at %s (error %v):\n%s", site, err, table)
+		}
+	}
+	u.clean(1)
+	lab.NoLeftovers(t)
+	das.NoLeftovers(t)
 }
 
 func TestJarOnInstancesWithoutJava(t *testing.T) {
