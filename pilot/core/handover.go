@@ -114,13 +114,7 @@ func (n *Node) Hold(now time.Duration, pilot wire.NodeID, m *wire.Handover) (wir
 	if err := n.MayHold(pilot, m); err != nil {
 		return wire.BundleID{}, err
 	}
-	c := n.jobs.hosting.job(m.Job)
-	if c == nil {
-		m.Primary = cmp.Or(n.jobs.primaryOf(m.Job), m.Primary)
-		c = &hostedJob{Pilot: job.NewHolder(now, m), id: m.Job}
-		n.jobs.hosting.jobs = append(n.jobs.hosting.jobs, c)
-	}
-
+	c := n.holderFor(now, m, cmp.Or(n.jobs.primaryOf(m.Job), m.Primary))
 	m.Bundle.Host = n.overlay.Describe(pilot).Name
 	id, err := c.Hold(now, pilot, m, n.jobs.out.jobEffects())
 	if ad := n.overlay.Board.Advert(m.Job); ad != nil && ad.Mandate != nil {
@@ -130,4 +124,39 @@ func (n *Node) Hold(now time.Duration, pilot wire.NodeID, m *wire.Handover) (wir
 	n.jobs.hosting.absorb(now)
 	n.settle(now)
 	return id, err
+}
+
+// holderFor returns the job in which this hub tracks the bundle of m. If the job is new, it follows primary.
+func (n *Node) holderFor(now time.Duration, m *wire.Handover, primary wire.NodeID) *hostedJob {
+	c := n.jobs.hosting.job(m.Job)
+	if c == nil {
+		m.Primary = primary
+		c = &hostedJob{Pilot: job.NewHolder(now, m), id: m.Job}
+		n.jobs.hosting.jobs = append(n.jobs.hosting.jobs, c)
+	}
+	return c
+}
+
+// MayInherit reports whether a job is running, and its primary accepts results that it has not asked for.
+func (n *Node) MayInherit(id wire.JobID) bool {
+	ad := n.overlay.Board.Advert(id)
+	return ad != nil && ad.Beat > 0
+}
+
+// Inherit is like [Node.Hold], for a bundle that a pilot gave to an earlier hub. Call [Node.ReportInherited] after the
+// last one.
+func (n *Node) Inherit(now time.Duration, pilot wire.NodeID, m *wire.Handover) (wire.BundleID, error) {
+	if !n.MayInherit(m.Job) {
+		return wire.BundleID{}, job.ErrNotPrimary
+	}
+	// The pilot stands for the job's former primary, so that the next advert counts as a change of primary.
+	return n.holderFor(now, m, pilot).Hold(now, pilot, m, n.jobs.out.jobEffects())
+}
+
+// ReportInherited reports the inherited bundles of a job to its primary, as work that was done for another primary.
+func (n *Node) ReportInherited(now time.Duration, id wire.JobID) {
+	if ad := n.overlay.Board.Advert(id); ad != nil {
+		n.jobs.applyAdvert(now, ad)
+	}
+	n.settle(now)
 }

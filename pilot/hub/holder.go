@@ -29,10 +29,12 @@ const (
 )
 
 // A holder stores the results of pilots that must exit before the launcher has fetched them. The
-// results are in the hub's session directory, and so are removed when the hub exits.
+// results are in the hub's session directory, and so are removed when the hub exits, unless it is killed; see
+// holder_journal.go.
 type holder struct {
 	agent    *agent.Agent
 	ctx      context.Context // ends when the hub closes
+	site     string
 	storage  *storage
 	outDirs  *outDirs
 	link     func(wire.Key) string // returns the path of the link to a finished worker's files; see [sessiondir.Dir.Finished]
@@ -53,6 +55,7 @@ type heldJob struct {
 	id         wire.JobID
 	lease      *lease
 	store      *staging.Store
+	index      blobIndex
 	delivering *semaphore.Weighted // see maxDelivering
 
 	// The following fields are guarded by holder.mu.
@@ -64,6 +67,7 @@ func newHolder(ctx context.Context, cfg Config, st *storage, outDirs *outDirs) *
 	return &holder{
 		agent:    cfg.Agent,
 		ctx:      ctx,
+		site:     cfg.Boot.Site,
 		storage:  st,
 		outDirs:  outDirs,
 		link:     cfg.Dir.Finished,
@@ -91,7 +95,10 @@ func (ho *holder) receive(ctx context.Context, s *transport.Stream, h *wire.Hand
 	h.Bundle = *h.Bundle.Shifted(now-h.Now, now) // convert the times before any wait
 	pilot := s.Peer().ID
 	refusal := errors.New("the hub is shutting down")
-	if err := ho.agent.Call(ctx, func(_ time.Duration, n *core.Node) { refusal = n.MayHold(pilot, h) }); err != nil || refusal != nil {
+	ask := func(_ time.Duration, n *core.Node) {
+		refusal, h.Bundle.Host = n.MayHold(pilot, h), n.Describe(pilot).Name
+	}
+	if err := ho.agent.Call(ctx, ask); err != nil || refusal != nil {
 		return errors.Join(err, refusal)
 	}
 
@@ -131,6 +138,10 @@ func (ho *holder) receive(ctx context.Context, s *transport.Stream, h *wire.Hand
 		output.drop()
 		return err
 	}
+
+	if output.record, err = ho.save(j, output, pilot, h); err != nil {
+		ho.log.Warn("cannot record results for a later hub", "error", err)
+	}
 	return ho.hold(j, output, pilot, h)
 }
 
@@ -159,6 +170,7 @@ func (ho *holder) hold(j *heldJob, output *heldOutput, pilot wire.NodeID, h *wir
 		added = refusal == nil && ho.add(j, id, output, h)
 	})
 	if !added {
+		os.Remove(output.record)
 		output.drop()
 	}
 	return errors.Join(err, refusal)
@@ -173,7 +185,10 @@ func (ho *holder) add(j *heldJob, id wire.BundleID, output *heldOutput, h *wire.
 		return false
 	}
 	ctx, cancel := context.WithCancel(ho.ctx)
-	j.bundles[id] = cancel
+	j.bundles[id] = func() {
+		cancel()
+		os.Remove(output.record)
+	}
 	if !id.IsWorker() {
 		return true
 	}
@@ -192,6 +207,9 @@ func (ho *holder) add(j *heldJob, id wire.BundleID, output *heldOutput, h *wire.
 	ho.start(j, func() {
 		informed := launcher()
 		output.deliver(ctx, j.delivering, open, ho.log)
+		if ho.ctx.Err() != nil {
+			return // a later hub may deliver the output
+		}
 		output.drop()
 
 		// The launcher may be killed before it has collected the worker. Its successor waits for the output too.
@@ -340,6 +358,7 @@ func (ho *holder) enter(id wire.JobID) (*heldJob, error) {
 			delivering: semaphore.NewWeighted(maxDelivering),
 			bundles:    make(map[wire.BundleID]context.CancelFunc),
 		}
+		files.Added = j.index.add
 		ho.jobs[id] = j
 	}
 	j.users++

@@ -27,6 +27,7 @@ type heldOutput struct {
 	lease  *lease
 	bytes  int64 // reserved in lease
 	spools []*spool.Spool
+	record string // the path of the bundle's [bundleRecord]
 }
 
 // read stores the output of worker w, which follows a [wire.Handover] on its stream.

@@ -54,6 +54,7 @@ type Config struct {
 
 // A Hub is the set of services that only a hub provides.
 type Hub struct {
+	dir     *sessiondir.Dir
 	agent   *agent.Agent
 	stop    context.CancelFunc // ends the background work of all services
 	started chan struct{}      // closed when Start has restored the state of an earlier hub
@@ -86,6 +87,7 @@ func New(ctx context.Context, cfg Config) *Hub {
 
 	return &Hub{
 		agent:     cfg.Agent,
+		dir:       cfg.Dir,
 		stop:      stop,
 		started:   make(chan struct{}),
 		listeners: newListeners(ctx, cfg),
@@ -158,13 +160,14 @@ func (h *Hub) serveTraffic(ctx context.Context, _ transport.Peer, _ *struct{}) *
 func (h *Hub) ServeProgram(conn net.Conn) error { return h.program.Serve(conn) }
 
 // Start is called when the node has been admitted, before the agent runs. If an earlier hub of the session
-// has crashed, Start takes over its addresses and its instructions for submitting pilots. The launcher is
-// already connected, so its requests may arrive first.
+// has crashed, Start takes over its addresses, its results and its instructions for submitting pilots. The
+// launcher is already connected, so its requests may arrive first.
 func (h *Hub) Start(identity *ca.Identity, signer *ca.Signer) {
 	h.tokens.signer = signer
 	h.tokens.now = identity.Now
 	h.listeners.resume()
 	h.grower.resume()
+	h.holder.resume(h.dir.Path)
 	close(h.started)
 }
 
@@ -180,7 +183,8 @@ func (h *Hub) Apply(ctx context.Context, fx core.Effects) {
 
 // Close stops the services and removes the results that the hub holds. The agent's loop must have
 // stopped. If the lease has expired, the launcher will not return. Close then also cancels the
-// session's batch jobs and removes its directories on shared file systems.
+// session's batch jobs and removes its directories on shared file systems. If a signal has ended the hub, the
+// results remain for its successor.
 //
 // Failures are logged, and the error is always nil.
 func (h *Hub) Close() error {
@@ -191,6 +195,10 @@ func (h *Hub) Close() error {
 	}
 	h.outDirs.close()
 	h.holder.close()
+	if h.agent.Left().Code == wire.ReasonSignal && len(h.holder.jobs) > 0 {
+		h.storage.abandon(contentResults)
+		h.dir.Keep()
+	}
 	h.storage.close()
 	h.exports.close()
 	return nil

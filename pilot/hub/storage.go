@@ -51,6 +51,9 @@ const (
 // are never evicted, because the hub may have their only copy.
 func (c content) evicts(other content) bool { return other < min(c, contentCheckpoints) }
 
+// leasePrefix begins the name of each lease's directory.
+const leasePrefix = "kept-"
+
 var errEvicted = errors.New("the files were removed from the hub to make room for more important ones")
 
 // newLease returns a lease without files. The caller must end it, and creates its directory if it needs one.
@@ -59,7 +62,7 @@ func (st *storage) newLease(c content) *lease {
 	defer st.mu.Unlock()
 
 	st.created++
-	l := &lease{storage: st, content: c, dir: st.path("kept-" + strconv.Itoa(st.created))}
+	l := &lease{storage: st, content: c, dir: st.path(leasePrefix + strconv.Itoa(st.created))}
 	l.ctx, l.cancel = context.WithCancelCause(context.Background())
 	st.leases = append(st.leases, l)
 	return l
@@ -139,6 +142,13 @@ func (st *storage) remove(l *lease, cause error) {
 			st.log.Warn("cannot remove a job's files", "error", err)
 		}
 	})
+}
+
+// abandon forgets the leases of one kind, so that close does not remove their files.
+func (st *storage) abandon(c content) {
+	st.mu.Lock()
+	defer st.mu.Unlock()
+	st.leases = slices.DeleteFunc(st.leases, func(l *lease) bool { return l.content == c })
 }
 
 // close ends all leases, and waits until their files are removed.

@@ -60,13 +60,8 @@ func TakeOver(r io.Reader, key wire.Output, size int64, dir string, reserve func
 	if err != nil {
 		return nil, disk.Error(err)
 	}
-	s := &Spool{
-		key: key, o: Options{MaxSpill: size + 1, Log: log}, // MaxSpill exceeds the size, so each byte's file offset equals its stream offset
-		data: make(chan struct{}, 1), space: make(chan struct{}, 1), done: make(chan struct{}), ended: make(chan struct{}),
-		ring: ring{start: size, end: size}, spill: f, isEnd: true,
-	}
-	close(s.ended)
 
+	s := spoolOfFile(f, key, size, log)
 	s.acked, err = takeBlocks(r, f, size, reserve)
 	if err := errors.Join(err, disk.Error(f.Close())); err != nil {
 		s.Drop()
@@ -76,6 +71,45 @@ func TakeOver(r io.Reader, key wire.Output, size int64, dir string, reserve func
 		s.Drop() // the launcher has everything
 	}
 	return s, nil
+}
+
+// spoolOfFile returns the spool of a complete output that is in f.
+func spoolOfFile(f *os.File, key wire.Output, size int64, log *slog.Logger) *Spool {
+	s := &Spool{
+		key: key, o: Options{MaxSpill: size + 1, Log: log}, // MaxSpill exceeds the size, so each byte's file offset equals its stream offset
+		data: make(chan struct{}, 1), space: make(chan struct{}, 1), done: make(chan struct{}), ended: make(chan struct{}),
+		ring: ring{start: size, end: size}, spill: f, isEnd: true,
+	}
+	close(s.ended)
+	return s
+}
+
+// Stored describes a spool of [TakeOver] for another process.
+type Stored struct {
+	Key        wire.Output
+	Path       string // empty if the launcher has the whole output
+	From, Size int64  // the file has the bytes between these offsets
+}
+
+// Sync writes the file of a spool of [TakeOver] to the disk. Call it before [Spool.Deliver].
+func (s *Spool) Sync() (Stored, error) {
+	stored := Stored{Key: s.key, From: s.acked, Size: s.ring.end}
+	if s.spill == nil {
+		return stored, nil
+	}
+	stored.Path = s.spill.Name()
+	return stored, disk.Sync(stored.Path)
+}
+
+// Open returns a spool like that of [TakeOver]. A file that is gone was removed after its delivery.
+func (stored Stored) Open(log *slog.Logger) *Spool {
+	s := spoolOfFile(nil, stored.Key, stored.Size, log)
+	s.acked = stored.Size
+	if f, err := os.Open(stored.Path); err == nil {
+		f.Close()
+		s.spill, s.acked = f, stored.From
+	}
+	return s
 }
 
 // takeBlocks copies blocks from r to f. It returns the offset from which the file has all bytes of the

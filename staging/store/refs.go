@@ -102,6 +102,9 @@ func (r *Refs) hold(d wire.Digest) bool {
 func (r *Refs) add(d wire.Digest, at extent) {
 	r.blobs[d] = at
 	r.use(at.segment)
+	if added := r.store.Added; added != nil {
+		added(Location{Digest: d, Path: at.segment.path, Offset: at.off, Size: at.size})
+	}
 }
 
 // use makes r refer to one of the store's files, so that the file is not removed.

@@ -53,6 +53,9 @@ type Store struct {
 	Common string
 	// Quota, if not nil, replaces the store's own size limit. Set it before the store is used.
 	Quota Quota
+	// Added, if not nil, is called for each blob that a job gets. It must not call the store. Set it before the
+	// store is used.
+	Added func(Location)
 
 	dir   string
 	limit func() int64 // bytes that the store may hold now
