@@ -13,6 +13,7 @@ import (
 	"github.com/zorilla-grid/zorilla/cmd/zorilla/internal/terminal"
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/launcher/control"
+	"github.com/zorilla-grid/zorilla/launcher/frontend"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 )
 
@@ -29,13 +30,17 @@ If the run's launcher was killed, attach replaces it. It downloads the finished 
 completes the job, and cleans up. It starts no cloud instances.
 For details, run "zorilla help laptop".
 
+If a run has ended and left results at a site, for example because your disk was full,
+attach downloads them.
+
 Examples:
    zorilla attach
    zorilla attach --json ab12cd34 | jq .
 
 Exit status: that of the run; 2 if there is no such run; 3 if its launcher was killed and
-the run cannot be taken over; 130 if interrupted.`,
+the run cannot be taken over, or if a download fails; 130 if interrupted.`,
 		Flags: []cli.Flag{
+			&cli.StringFlag{Name: "sites", Usage: "read the custom schedulers of an ended run from `FILE`"},
 			&cli.BoolFlag{Name: "json", DisableDefaultText: true, Usage: "print events as JSON lines on standard output"},
 			&cli.BoolFlag{Name: "ui", DisableDefaultText: true, Usage: "print the address of a web page that shows the run"},
 			&cli.BoolFlag{Name: "prefix", DisableDefaultText: true, Usage: "start each line of output with [RANK]"},
@@ -78,8 +83,27 @@ func attach(c *cli.Context, stdout, stderr *os.File) error {
 
 	taken := record.Resumable(info)
 	if taken {
-		if err := takeOverInTurn(c, state, info, stdout, stderr); !errors.Is(err, errTaken) {
+		err := takeOverInTurn(c, state, info, stdout, stderr)
+		if errors.Is(err, frontend.ErrNoSavedJob) {
+			_, collectErr := collect(c, state, info, stderr)
+			return errors.Join(collectErr, hint.Errorf(err, "when its workers have finished, attach again, and then run zorilla gc %s", info.Owner()))
+		}
+		if !errors.Is(err, errTaken) {
 			return err
+		}
+	} else if !info.Running {
+		found, err := collect(c, state, info, stderr)
+		if err != nil {
+			if c.Bool("json") {
+				printRecorded(stdout, state, info.Header.Run, false)
+			}
+			return err
+		}
+		if info, err = state.Run(info.Header.Run); err != nil {
+			return err
+		}
+		if found {
+			info.Status.Error = "" // it says that the results are missing
 		}
 	}
 

@@ -267,7 +267,7 @@ func stillNeeded(o record.Output, runs []record.RunInfo, now time.Time) string {
 				fmt.Sprintf("collect its results with zorilla attach %s, or discard them with zorilla gc %s", name, r.Owner()))
 		case slices.ContainsFunc(r.Leftovers, func(m record.Resource) bool { return m.Kind == record.KindResults }),
 			r.Session != "" && hasRetainedResults(o.Report, now):
-			return hint.Add("results of run "+name+" are still at a site", "download them with zorilla gc --fetch "+r.Owner())
+			return hint.Add("results of run "+name+" are still at a site", "download them with zorilla attach "+name)
 		}
 	}
 	return ""

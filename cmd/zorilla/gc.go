@@ -16,14 +16,11 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/x/bytesize"
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/launcher/format"
-	"github.com/zorilla-grid/zorilla/launcher/frontend"
 	"github.com/zorilla-grid/zorilla/launcher/provision"
 	"github.com/zorilla-grid/zorilla/launcher/provision/cleanup"
 	"github.com/zorilla-grid/zorilla/launcher/record"
-	"github.com/zorilla-grid/zorilla/launcher/results/inplace"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/software"
-	"github.com/zorilla-grid/zorilla/staging/tree"
 )
 
 func gcCommand(stdout, stderr *os.File) *cli.Command {
@@ -33,60 +30,72 @@ func gcCommand(stdout, stderr *os.File) *cli.Command {
 		UsageText: "[flags] [RUN...]",
 		Flags: []cli.Flag{
 			&cli.StringFlag{Name: "sites", Usage: "read clouds and custom schedulers from `FILE`"},
-			&cli.BoolFlag{Name: "fetch", DisableDefaultText: true, Usage: "download results that remain at a site, then remove them"},
 			&cli.BoolFlag{Name: "yes", Aliases: []string{"y"}, DisableDefaultText: true, Usage: "discard the remaining results of RUN without asking"},
 			&cli.BoolFlag{Name: "packages", DisableDefaultText: true, Usage: "also empty the caches of the sites and of this machine"},
 			&cli.BoolFlag{Name: "json", DisableDefaultText: true, Usage: "print what was removed and kept as one line of JSON"},
 		},
 		Description: `Logs in to the sites of runs that no longer have a launcher, stops their processes and
 batch jobs, and removes their files. It does not touch running runs. Without RUN, it cleans
-up all runs except those that continue at their sites, and also expired cloud instances. To
-stop a run that continues, name it. It lists the sites' caches, and --packages removes them.
+up all runs that have no results at their sites, and also expired cloud instances. It lists
+the sites' caches, and --packages removes them.
 
-Results that exist only at a site are listed and kept. They are discarded only if you name
-their run and confirm. For details, run "zorilla help runs".
+A run that may have results at a site is listed and kept; "zorilla attach" downloads them.
+It is removed only if you name it and confirm. For details, run "zorilla help runs".
 
 Examples:
    zorilla gc
-   zorilla gc --fetch ab12cd34
+   zorilla gc --yes ab12cd34
 
 Exit status: 0 if nothing is left; 2 if the results of a named run were kept; 3 if a site
-could not be reached.`,
+could not be reached, or the record of a run is damaged.`,
 		Action: func(c *cli.Context) error { return gc(c, stdout, stderr) },
 	}
 }
 
-func gc(c *cli.Context, stdout, stderr *os.File) error {
-	screen := terminal.NewScreen(stderr, stderr, false)
-	opts := cleanup.Options{Access: sites.Access{Backends: all.Registry()}, Caches: c.Bool("packages")}
-
-	var list []*sites.Site
+// recordedAccess returns the access to the sites in the records of runs, and the sites of the sites file. That file
+// provides the custom schedulers.
+func recordedAccess(c *cli.Context, screen *terminal.Screen, asker *terminal.Asker) (access sites.Access, list []*sites.Site, err error) {
+	access = sites.Access{Backends: all.Registry(), Ask: asker.Ask, Notify: func(text string) { screen.Printf("%s", text) }}
 	path, err := sites.Find("", c.String("sites"))
 	if err == nil && path != "" {
 		catalog := newCatalog()
 		var file *sites.File
 		if file, err = sites.Read(path, provision.RulesOf(catalog)); err == nil {
-			opts.Backends, list = catalog.Backends(), file.List
+			access.Backends, list = catalog.Backends(), file.List
 		}
 	}
 	switch {
 	case err != nil && c.IsSet("sites"):
-		return &usageError{err, ""}
+		return access, nil, &usageError{err, ""}
 	case err != nil:
 		screen.Printf("warning: %v", err)
 	}
+	return access, list, nil
+}
 
-	mayDiscard := c.Args().Present() && !c.Bool("fetch")
-	if c.Bool("yes") && !mayDiscard {
-		return usage(c.Command.HelpName, "--yes discards results, so it requires a RUN and cannot be combined with --fetch")
+func gc(c *cli.Context, stdout, stderr *os.File) error {
+	if c.Bool("yes") && !c.Args().Present() {
+		return usage(c.Command.HelpName, "--yes discards results, so it requires a RUN")
 	}
 
+	screen := terminal.NewScreen(stderr, stderr, false)
 	asker := terminal.NewAsker(screen)
 	defer asker.Close()
-	opts.Ask, opts.Notify = asker.Ask, func(text string) { screen.Printf("%s", text) }
-	opts.Decide = decideOnResults(c, asker)
+	access, list, err := recordedAccess(c, screen, asker)
+	if err != nil {
+		return err
+	}
+
 	ctx, stop := interruptible(c.Context, screen, asker, exitedWithoutCleanup("zorilla gc"))
 	defer stop()
+	opts := cleanup.Options{
+		Access: access,
+		Caches: c.Bool("packages"),
+		Discard: func(ctx context.Context, run string, places []string) bool {
+			return c.Bool("yes") || confirmDiscard(ctx, asker, run, places)
+		},
+		Ending: func(run record.RunInfo) { runMissedOnEnd(ctx, run, stderr) },
+	}
 
 	if c.Args().Present() {
 		state, err := openState()
@@ -102,30 +111,12 @@ func gc(c *cli.Context, stdout, stderr *os.File) error {
 				err := usage("", "run %s shares its sites with the other jobs of its session", info.Header.Run)
 				return hint.Errorf(err, "discard the results of all these jobs with zorilla gc %s", info.Session)
 			}
-			if err := confirmDiscardOfSweeps(ctx, c, asker, info); err != nil {
-				return err
-			}
 			opts.Runs = append(opts.Runs, info.Header.Run)
-		}
-	}
-
-	if state, err := openState(); err == nil { // if the state directory cannot be opened, cleanup.Run reports the error
-		all, _ := state.Runs()
-		for _, run := range all {
-			byDefault := len(opts.Runs) == 0 && !record.Continues(run)
-			if byDefault || slices.Contains(opts.Runs, run.Header.Run) {
-				runMissedOnEnd(ctx, run, stderr)
-			}
 		}
 	}
 
 	var result gcResult
 	result.Report, result.err = cleanup.Run(ctx, opts)
-	if state, err := openState(); err == nil {
-		for _, run := range result.Runs {
-			frontend.PlaceFetched(ctx, state, run, func(l inplace.Line) { screen.Printf("%s", inPlaceText(l)) })
-		}
-	}
 
 	if len(opts.Runs) == 0 {
 		clouds := slices.DeleteFunc(slices.Clone(list), func(s *sites.Site) bool { return !provision.TraitsOf(s).Paid })
@@ -202,6 +193,7 @@ func cleanPackageCache(empty bool) (cache packageCache, err error) {
 
 // remains reports whether some resource could not be removed, and whether results were kept at a site.
 func (r gcResult) remains() (left, kept bool) {
+	kept = len(r.Alone) > 0
 	for _, run := range r.Runs {
 		left = left || len(run.Left) > 0
 		for _, results := range run.Results {
@@ -237,8 +229,15 @@ func (r gcResult) print(screen *terminal.Screen) {
 	}
 
 	for _, run := range r.Alone {
-		for _, text := range waitingJobTexts(run) {
-			screen.Printf("skipped run %s: %s", run.Header.Run, text)
+		name := run.Header.Run
+		jobs := record.WaitingJobs(run)
+		if len(jobs) == 0 {
+			jobs = []string{name}
+		}
+		for _, job := range jobs {
+			text := "the job continues at its sites without a launcher, and may have results at " + strings.Join(run.RemoteSites(), ", ")
+			advice := fmt.Sprintf("download them with zorilla attach %s, or stop it and discard them with zorilla gc --yes %s", job, name)
+			screen.Printf("skipped run %s: %s", name, hint.Add(text, advice))
 		}
 	}
 	for _, run := range r.Elsewhere {
@@ -270,65 +269,18 @@ func (r gcResult) print(screen *terminal.Screen) {
 	}
 }
 
-// decideOnResults returns the function that chooses whether to fetch, discard or keep results that exist
-// only at a site.
-func decideOnResults(c *cli.Context, asker *terminal.Asker) func(context.Context, cleanup.Results) cleanup.Action {
-	return func(ctx context.Context, r cleanup.Results) cleanup.Action {
-		switch {
-		case c.Bool("fetch"):
-			return cleanup.Fetch
-		case c.Bool("yes"):
-			return cleanup.Discard
-		case !c.Args().Present():
-			return cleanup.Keep
-		}
-
-		question := fmt.Sprintf("%s has the only copy of results of run %s. Fetch, discard or keep them? [f/d/K]", r.Host, r.Run)
-		answer, _ := asker.Ask(ctx, "", question, false) // without an answer the results are kept
-		switch strings.ToLower(strings.TrimSpace(answer)) {
-		case "f", "fetch":
-			return cleanup.Fetch
-		case "d", "discard":
-			return cleanup.Discard
-		}
-		return cleanup.Keep
-	}
-}
-
-// confirmDiscardOfSweeps returns an error if the sites of a run may hold results that "zorilla attach"
-// could still download, unless the user agrees to discard them. The cleanup itself finds and keeps the results of
-// other jobs than sweeps.
-func confirmDiscardOfSweeps(ctx context.Context, c *cli.Context, asker *terminal.Asker, run record.RunInfo) error {
-	sweeps := record.WaitingJobs(run)
-	if !record.HasWaitingSweep(run) || !record.Continues(run) || c.Bool("yes") {
-		return nil
-	}
-
-	risk := fmt.Sprintf("the sites of run %s may have the only copy of results, which zorilla attach %s can download", run.Header.Run, sweeps[0])
-	if !c.Bool("fetch") {
-		answer, _ := asker.Ask(ctx, "", risk+". Discard them? [y/N]", false) // an error counts as "no"
-		answer = strings.ToLower(strings.TrimSpace(answer))
-		if answer == "y" || answer == "yes" {
-			return nil
-		}
-	}
-	return hint.Errorf(usage("", "%s", risk), "discard the results with zorilla gc --yes %s", run.Header.Run)
+// confirmDiscard asks whether to destroy the results that a run may have at the given sites or hosts.
+func confirmDiscard(ctx context.Context, asker *terminal.Asker, run string, places []string) bool {
+	question := fmt.Sprintf("%s may have the only copy of results, which zorilla attach %s downloads. Discard them? [y/N]", strings.Join(places, ", "), run)
+	answer, _ := asker.Ask(ctx, "", question, false) // an error counts as "no"
+	answer = strings.ToLower(strings.TrimSpace(answer))
+	return answer == "y" || answer == "yes"
 }
 
 // resultsText describes the action taken on results that existed only at a site.
 func resultsText(r cleanup.Results) string {
-	switch r.Action {
-	case cleanup.Discard:
+	if r.Action == cleanup.Discard {
 		return "discarded the results at " + r.Host
-	case cleanup.Fetch:
-		text := fmt.Sprintf("fetched the results from %s to %s", r.Host, terminal.ShortPath(r.Fetched))
-		if r.Skipped > 0 {
-			text += fmt.Sprintf("; skipped special files and links that lead outside the results: %d", r.Skipped)
-		}
-		if r.Substitutes > 0 {
-			text += fmt.Sprintf("; names and links that this file system cannot represent: %d, listed in the files %s", r.Substitutes, tree.ListName)
-		}
-		return text
 	}
 
 	until := ""
@@ -337,7 +289,7 @@ func resultsText(r cleanup.Results) string {
 	}
 	return hint.Add(
 		fmt.Sprintf("%s keeps the only copy of results in %s%s", r.Host, r.Path, until),
-		fmt.Sprintf("download them with zorilla gc --fetch %s, or discard them with zorilla gc --yes %[1]s", r.Run))
+		fmt.Sprintf("download them with zorilla attach %s, or discard them with zorilla gc --yes %[1]s", r.Run))
 }
 
 // leftoverText describes one resource that could not be removed from a site, and the reason. It does not

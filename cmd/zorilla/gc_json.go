@@ -42,9 +42,10 @@ type gcResource struct {
 	Name string      `json:"name"` // description for the user
 }
 
-// gcSkipped describes a run that gc did not touch. Either Sweeps or Elsewhere is set.
+// gcSkipped describes a run that gc did not touch. Either Sites or Elsewhere is set.
 type gcSkipped struct {
 	Run       string        `json:"run"`
+	Sites     []string      `json:"sites,omitempty"`  // the sites that may have results
 	Sweeps    []string      `json:"sweeps,omitempty"` // the jobs, sweeps or not, that continue at their sites without a launcher
 	Elsewhere *otherMachine `json:"elsewhere,omitempty"`
 }
@@ -96,7 +97,7 @@ func (r gcResult) json() gcJSON {
 	}
 
 	for _, run := range r.Alone {
-		j.Skipped = append(j.Skipped, gcSkipped{Run: run.Header.Run, Sweeps: record.WaitingJobs(run)})
+		j.Skipped = append(j.Skipped, gcSkipped{Run: run.Header.Run, Sites: run.RemoteSites(), Sweeps: record.WaitingJobs(run)})
 	}
 	for _, run := range r.Elsewhere {
 		j.Skipped = append(j.Skipped, gcSkipped{Run: run.Header.Run, Elsewhere: otherMachineOf(run)})

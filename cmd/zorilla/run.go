@@ -331,7 +331,7 @@ func suggestToolDirs(screen *terminal.Screen, dirs []string) {
 // reportLeftovers prints how to remove the resources that a session may have left at its sites.
 func reportLeftovers(screen *terminal.Screen, session string, leftovers []record.Leftover) {
 	if slices.ContainsFunc(leftovers, func(l record.Leftover) bool { return l.Kind == record.KindResults }) {
-		screen.Printf("%s", hint.Add("some results are still at a site", "to fetch them and clean up, run zorilla gc --fetch "+session))
+		screen.Printf("%s", hint.Add("some results are still at a site", "to fetch them, run zorilla attach "+session))
 	} else if len(leftovers) > 0 {
 		screen.Printf("%v", &frontend.LeftoverError{Session: session, Leftovers: leftovers})
 	}

@@ -136,10 +136,10 @@ func (r RealRun) gc(b *Bench) string {
 	_ = x.Wait(time.Minute) // the error reports the signal
 	r.wantJobs(b)
 	report, err := cleanup.Run(b.T.Context(), cleanup.Options{
-		Access: b.Access(),
-		Runs:   []string{x.Session},
-		State:  filepath.Join(b.Dir, "state"),
-		Decide: func(context.Context, cleanup.Results) cleanup.Action { return cleanup.Discard },
+		Access:  b.Access(),
+		Runs:    []string{x.Session},
+		State:   filepath.Join(b.Dir, "state"),
+		Discard: func(context.Context, string, []string) bool { return true },
 	})
 	if err != nil || len(report.Runs) != 1 || len(report.Runs[0].Removed) == 0 || len(report.Runs[0].Left) > 0 {
 		b.T.Errorf("gc returned %+v, error %v; want resources removed and none left", report, err)

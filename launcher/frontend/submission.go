@@ -8,7 +8,6 @@ import (
 	"os"
 	"slices"
 
-	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/provision"
 	"github.com/zorilla-grid/zorilla/launcher/provision/cleanup"
@@ -225,6 +224,9 @@ func ReadTakeOver(run record.RunInfo) (r workload.Request, err error) {
 	return r, nil
 }
 
+// ErrNoSavedJob means that a job cannot be taken over, because its saved state is unreadable. [Collect] still works.
+var ErrNoSavedJob = errors.New("cannot read the saved job")
+
 // resolveTakeOver restores a job whose launcher was killed, and the session that it ran in.
 func resolveTakeOver(cfg Config, spec workload.FullSpec, logins *provision.EarlyLogins) (job soleJob, err error) {
 	state, err := record.OpenState(cfg.StateDir)
@@ -251,8 +253,7 @@ func resolveTakeOver(cfg Config, spec workload.FullSpec, logins *provision.Early
 	target.Size = job.session.Request.Size
 	job.saved = runner.ReadSavedJob(run)
 	if job.saved == nil && spec.Earlier.Sweep == nil {
-		return job, hint.Errorf(fmt.Errorf("cannot read the saved job of run %s", run.Header.Run),
-			"download its finished results with zorilla gc --fetch %s", run.Owner())
+		return job, fmt.Errorf("run %s: %w", run.Header.Run, ErrNoSavedJob)
 	}
 
 	if job.saved == nil {
@@ -296,7 +297,8 @@ func FinishInPlace(run record.RunInfo, report func(inplace.Line)) (bool, error) 
 	return runner.FinishInPlace(run, report)
 }
 
-// PlaceFetched moves the results that "zorilla gc" has fetched to where their jobs would have put them.
-func PlaceFetched(ctx context.Context, state *record.State, gc cleanup.RunReport, report func(inplace.Line)) {
-	runner.PlaceFetched(ctx, state, gc, report)
+// Collect downloads the results that the hosts of a run or session store for jobs that no launcher can take over, and
+// adds them to their output directories. It may return both downloads and an error.
+func Collect(ctx context.Context, o cleanup.Options, owner record.RunInfo, report func(inplace.Line)) ([]cleanup.Download, error) {
+	return runner.Collect(ctx, o, owner, report)
 }

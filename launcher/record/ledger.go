@@ -2,6 +2,7 @@ package record
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -146,8 +147,11 @@ type entry struct {
 	Header   *Header   `json:"header,omitempty"`
 }
 
-// maxLedgerEntry is the longest line of a ledger, in bytes.
-const maxLedgerEntry = 1 << 20
+// The lengths of a ledger's lines, in bytes.
+const (
+	minLedgerEntry = 50 // of a line that declares a resource
+	maxLedgerEntry = 1 << 20
+)
 
 // Ledger is the append-only record of all resources that a run creates on any machine. Each entry is
 // written with a single write before its resource is created, so the list is complete no matter when the
@@ -158,7 +162,7 @@ type Ledger struct {
 	header    Header
 	resources []Resource         // indexed by Seq-1
 	byHost    map[siteHost][]int // indices in resources
-	unread    int                // unreadable lines that may have described a resource
+	unread    int                // how many resources the unreadable lines may have described
 
 	// newDirs are the newly created parent directories of the ledger's file. They are synced to disk
 	// together with its first synced entry.
@@ -168,14 +172,14 @@ type Ledger struct {
 type siteHost struct{ site, host string }
 
 // OpenLedger opens the ledger at path for appending. It creates the file with mode 0600 if it does not
-// exist. The caller must hold the run's lock.
+// exist, and skips damaged lines. The caller must hold the run's lock.
 func OpenLedger(path string) (*Ledger, error) {
 	l := new(Ledger)
 	file, got, err := openLines(path, maxLedgerEntry, l.take)
 	if err != nil {
 		return nil, fmt.Errorf("open ledger: %w", err)
 	}
-	if got.first != nil {
+	if _, ok := errors.AsType[*formatError](got.first); ok {
 		_ = file.close() // the error does not matter, because nothing was written
 		return nil, fmt.Errorf("read ledger %s: %w", path, got.first)
 	}
@@ -184,16 +188,13 @@ func OpenLedger(path string) (*Ledger, error) {
 }
 
 // ReadLedger reads a ledger, which another process may be writing. It ignores an incomplete last line. The
-// returned Ledger is read-only.
+// returned Ledger is read-only. After an error it has the entries that could be read.
 func ReadLedger(path string) (*Ledger, error) {
 	l, got, err := salvageLedger(path)
 	if err == nil && got.first != nil {
 		err = fmt.Errorf("read ledger %s: %w", path, got.first)
 	}
-	if err != nil {
-		return nil, err
-	}
-	return l, nil
+	return l, err
 }
 
 // salvageLedger reads the undamaged lines of a ledger into a read-only Ledger. A resource whose line is
@@ -215,7 +216,7 @@ func (l *Ledger) take(line []byte) error {
 		err = otherFormat(line)
 	}
 	if err != nil {
-		l.unread++
+		l.unread += 1 + len(line)/minLedgerEntry // the damage may have joined several lines
 		return err
 	}
 	if gap := e.Seq - len(l.resources) - 1; e.Op == opPlanned && gap <= l.unread {
@@ -375,9 +376,10 @@ func (l *Ledger) OpenOn(site, host string) (list []Resource) {
 }
 
 // Leftover reports whether the resource still has to be removed when its run ends. That is the case unless
-// it is gone, is retained on purpose, is only a login, or is on a compute node and so out of reach.
+// it is gone, is retained on purpose, is only a login, is on a compute node and so out of reach, or is unknown
+// because its line is damaged.
 func (r Resource) Leftover() bool {
-	return !r.Removed && !r.Details.Keep && r.Kind != KindLogin && r.Kind != KindNodeFiles
+	return !r.Removed && !r.Details.Keep && r.Kind != KindLogin && r.Kind != KindNodeFiles && r.Kind != ""
 }
 
 // UnconfirmedNodes returns the sorted names of a site's compute nodes on which a pilot has not confirmed its cleanup.

@@ -130,11 +130,47 @@ func WaitingJobs(run RunInfo) []string {
 		return nil
 	}
 	k, err := ReadKeys(filepath.Join(filepath.Dir(run.Path), run.Owner()))
-	lease := time.Duration(run.Lease * float64(time.Second))
-	if err != nil || time.Since(run.lastAlive()) >= lease+job.Retention(lease) {
+	if err != nil || run.expired() {
 		return nil
 	}
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(k.Jobs)), func(name string) bool { return run.Session != "" && name != run.Header.Run })
+}
+
+// expired reports whether the leases of a run without a launcher have ended, including those of its results.
+func (r RunInfo) expired() bool {
+	if r.Damaged && r.Lease == 0 {
+		return false // the lease is unknown
+	}
+	lease := time.Duration(r.Lease * float64(time.Second))
+	return time.Since(r.lastAlive()) >= lease+job.Retention(lease)
+}
+
+// MayHaveResults reports whether a run has no launcher, and its remote sites may have results or may still produce
+// some. It uses only the records, because no login shows what a compute node, a pod or a pilot's memory holds. The
+// list all must include the jobs of a session.
+func MayHaveResults(run RunInfo, all []RunInfo) bool {
+	if Continues(run) {
+		return true
+	}
+	if run.Running || run.Ended || run.expired() || len(run.RemoteSites()) == 0 {
+		return false
+	}
+
+	// No launcher can take the run over, but its workers continue.
+	return slices.ContainsFunc(all, func(r RunInfo) bool {
+		return r.Owner() == run.Header.Run && !r.Ended && r.Status.Starting+r.Status.Running > 0
+	})
+}
+
+// RemoteSites returns the sorted names of the sites at which the run has leftovers, except the local site.
+func (r RunInfo) RemoteSites() (names []string) {
+	for _, m := range r.Leftovers {
+		if !m.Local {
+			names = append(names, m.Site)
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
 }
 
 // HasWaitingSweep reports whether one of the [WaitingJobs] of a run is a sweep.

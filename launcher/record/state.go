@@ -305,6 +305,7 @@ type RunInfo struct {
 	// these are the resources in use.
 	Leftovers []Resource
 	Kept      []Resource // resources retained for later runs
+	Damaged   bool       // part of the ledger is unreadable, so the header and the lists may be incomplete
 	Err       error      // why part of the run's state directory could not be read
 }
 
@@ -407,8 +408,8 @@ func readRun(name, path string) RunInfo {
 	l, ledgerErr := ReadLedger(filepath.Join(path, ledgerName))
 	if e, ok := errors.AsType[*formatError](ledgerErr); ok {
 		info.Header = Header{Time: e.Header.Time, Dir: e.Header.Dir, Out: e.Header.Out, Version: e.Header.Version}
-	}
-	if ledgerErr == nil {
+	} else if !errors.Is(ledgerErr, os.ErrNotExist) {
+		info.Damaged = ledgerErr != nil
 		info.Header = l.Header()
 		for _, m := range l.All() {
 			if m.Leftover() {

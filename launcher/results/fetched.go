@@ -14,7 +14,7 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
-// A Placer stores the results that "zorilla gc" has fetched in their run's output directory. The files take the
+// A Placer stores the results that "zorilla attach" has fetched in their run's output directory. The files take the
 // path of a download, so the same rules apply to them. The caller syncs them, and then removes the originals.
 type Placer struct {
 	Out    *record.Out

@@ -24,21 +24,21 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
-// PlaceFetched moves the results that "zorilla gc" has fetched for a run or session to where their jobs would have
-// put them, and updates their field Fetched. Results that cannot be placed remain in the directory of their
-// download, with a warning.
-func PlaceFetched(ctx context.Context, state *record.State, gc cleanup.RunReport, report func(inplace.Line)) {
-	complete := len(gc.Left) == 0
-	byOut := make(map[string][]*cleanup.Results)
-	for i, r := range gc.Results {
-		complete = complete && r.Action != cleanup.Keep
-		if r.Action == cleanup.Fetch {
-			out := filepath.Dir(r.Fetched)
-			byOut[out] = append(byOut[out], &gc.Results[i])
-		}
+// Collect downloads the results that the hosts of a run or session store for jobs that no launcher can take over. It
+// moves them to where their jobs would have put them. Results that cannot be placed remain in the directory of their
+// download, with a warning. It may return both downloads and an error.
+func Collect(ctx context.Context, o cleanup.Options, owner record.RunInfo, report func(inplace.Line)) ([]cleanup.Download, error) {
+	state, err := record.OpenState(o.State)
+	if err != nil {
+		return nil, err
 	}
-	if len(byOut) == 0 {
-		return
+	downloads, err := cleanup.Collect(ctx, o, owner)
+	complete := err == nil
+
+	byOut := make(map[string][]*cleanup.Download)
+	for i, d := range downloads {
+		out := filepath.Dir(d.Dir)
+		byOut[out] = append(byOut[out], &downloads[i])
 	}
 
 	runs, _ := state.Runs()
@@ -48,11 +48,12 @@ func PlaceFetched(ctx context.Context, state *record.State, gc cleanup.RunReport
 		if list == nil {
 			continue
 		}
-		p := placement{state: state, run: run, producer: producer(runs, gc.Run, run.Header.Out), fetched: list, report: report}
+		p := placement{state: state, run: run, producer: producer(runs, owner.Header.Run, run.Header.Out), fetched: list, report: report}
 		if err := p.placeAll(ctx, complete); err != nil {
 			report(inplace.Line{Warning: true, Text: fmt.Sprintf("cannot add all fetched results to run %s: %v", run.Header.Run, err)})
 		}
 	}
+	return downloads, err
 }
 
 // producer returns the ID of the newest run that the session of the given run has executed for an output directory.
@@ -70,7 +71,7 @@ type placement struct {
 	state    *record.State
 	run      record.RunInfo // the newest run of the directory
 	producer string         // ID of the run that made the results
-	fetched  []*cleanup.Results
+	fetched  []*cleanup.Download
 	report   func(inplace.Line)
 }
 
@@ -119,8 +120,8 @@ func (p placement) placeAll(ctx context.Context, complete bool) error {
 		failed, complete, err = p.placeTasks(ctx, placer, spec.Earlier.Sweep)
 	}
 	for _, r := range p.fetched {
-		if sessiondir.RemoveEmptyFetched(r.Fetched) {
-			r.Fetched = out.Path
+		if sessiondir.RemoveEmptyFetched(r.Dir) {
+			r.Dir = out.Path
 		}
 	}
 	if err != nil || inPlace == nil || !complete {
@@ -142,7 +143,7 @@ func (p placement) placeWorkers(ctx context.Context, placer results.Placer) erro
 	}
 	dirs := make(map[wire.Attempt]string)
 	for _, r := range p.fetched {
-		for worker, dir := range sessiondir.FetchedWorkers(r.Fetched) {
+		for worker, dir := range sessiondir.FetchedWorkers(r.Dir) {
 			dirs[worker] = dir
 			newest[worker.Rank] = max(newest[worker.Rank], worker.Attempt) // the events may have been lost
 		}
@@ -182,7 +183,7 @@ func (p placement) placeTasks(ctx context.Context, placer results.Placer, list *
 	rows := make(map[int]tasks.Row)
 	indexOf := list.Indexer()
 	for _, r := range p.fetched {
-		for from, t := range sessiondir.FetchedTasks(r.Fetched) {
+		for from, t := range sessiondir.FetchedTasks(r.Dir) {
 			index, name := indexOf(int(t.Number)), tasks.Name(int(t.Number))
 			if _, twice := rows[index]; twice || index < 0 || !lacksResults(dir.Row(index)) {
 				continue
@@ -226,19 +227,7 @@ func lacksResults(row tasks.Row) bool {
 
 // fetchedRow returns the row of a task whose results were fetched from a host, and are now in dir.
 func fetchedRow(t wire.TaskNumber, run, host, dir string) tasks.Row {
-	row := tasks.Row{
-		State:   tasks.Done,
-		Exit:    int(t.Status),
-		Seconds: attempt.Seconds(t.Took),
-		Result:  tasks.LastLine(attempt.OutputEnd(filepath.Join(dir, "stdout"))),
-		CPU:     attempt.Seconds(t.CPU),
-		Memory:  t.Memory,
-		Run:     run,
-	}
-
-	row.Site, row.Host, _ = strings.Cut(host, "/")
-	if t.Status != 0 {
-		row.State = tasks.Failed
-	}
-	return row
+	end := record.TaskEnded{Exit: int(t.Status), Seconds: attempt.Seconds(t.Took), CPU: attempt.Seconds(t.CPU), Memory: t.Memory}
+	site, host, _ := strings.Cut(host, "/")
+	return sweep.RowOf(&end, run, site, host, tasks.LastLine(attempt.OutputEnd(filepath.Join(dir, "stdout"))))
 }

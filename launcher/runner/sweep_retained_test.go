@@ -127,8 +127,8 @@ func TestUndeliveredTaskResultsAreRetained(t *testing.T) {
 func collect(b *e2e.Bench, x *e2e.Live, q *fakeQueue, dir string) {
 	t := b.T
 	t.Helper()
-	discard := func(context.Context, cleanup.Results) cleanup.Action { return cleanup.Discard }
-	if _, err := cleanup.Run(t.Context(), cleanup.Options{Decide: discard, Runs: []string{x.Name}, State: filepath.Join(b.Dir, "state"), Access: sites.Access{Backends: []gat.Backend{local.Backend{}, q}}}); err != nil {
+	discard := func(context.Context, string, []string) bool { return true }
+	if _, err := cleanup.Run(t.Context(), cleanup.Options{Discard: discard, Runs: []string{x.Name}, State: filepath.Join(b.Dir, "state"), Access: sites.Access{Backends: []gat.Backend{local.Backend{}, q}}}); err != nil {
 		t.Error(err)
 	}
 	if _, err := os.Lstat(dir); !errors.Is(err, os.ErrNotExist) {

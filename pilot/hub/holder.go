@@ -25,7 +25,7 @@ import (
 const (
 	maxHeldWorkers = 1 << 16 // workers whose results are stored; each needs a goroutine until its output is delivered
 	maxIncoming    = 16      // result sets that may be arriving at a time
-	maxCopying     = 4       // result sets that are copied for "zorilla gc" at a time
+	maxCopying     = 4       // result sets that are copied for "zorilla attach" at a time
 )
 
 // A holder stores the results of pilots that must exit before the launcher has fetched them. The
@@ -226,7 +226,7 @@ func (ho *holder) add(j *heldJob, id wire.BundleID, output *heldOutput, h *wire.
 		ho.start(j, func() {
 			err := ho.expose(ctx, j, id.Key(), filesOf(&h.Bundle))
 			if err != nil && ctx.Err() == nil {
-				ho.log.Warn("cannot link a worker's results, so zorilla gc will not find them", "rank", id.Worker.Rank, "error", err)
+				ho.log.Warn("cannot link a worker's results, so zorilla attach will not find them", "rank", id.Worker.Rank, "error", err)
 			}
 		})
 	}
@@ -243,7 +243,7 @@ func (ho *holder) start(j *heldJob, f func()) {
 }
 
 // expose copies a worker's output files to a directory, and links to that directory until ctx ends, as a pilot
-// does. If the launcher is dead, "zorilla gc" finds and fetches the files by the link.
+// does. If the launcher is dead, "zorilla attach" finds and fetches the files by the link.
 func (ho *holder) expose(ctx context.Context, j *heldJob, key wire.Key, set staging.Name) error {
 	if err := ho.copying.Acquire(ctx, 1); err != nil {
 		return err

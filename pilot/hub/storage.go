@@ -41,7 +41,7 @@ type storage struct {
 type content int
 
 const (
-	contentCopies      content = iota // second copies of results, for "zorilla gc"
+	contentCopies      content = iota // second copies of results, for "zorilla attach"
 	contentInputs                     // cached inputs, which the launcher still has
 	contentCheckpoints                // checkpoints of running programs
 	contentResults                    // results of pilots that have left

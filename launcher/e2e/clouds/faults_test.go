@@ -32,7 +32,7 @@ func TestInstancesEndWithoutLauncher(t *testing.T) {
 		if in := u.running(0)[0]; in.Ended != by {
 			u.Errorf("the instance was ended by %s, want %s", in.Ended, by)
 		}
-		u.start("gc").end(0)
+		u.start("gc --yes zorilla-last").end(0)
 		u.clean(1)
 	}
 	t.Run("lifetime", func(t *testing.T) {
@@ -76,7 +76,7 @@ func TestIdleWithoutLauncher(t *testing.T) {
 	if agents, _ := all[0].Host.Exec(t.Context(), "pgrep", "-c", "-f", " agent "); all[1].Ended != "poweroff" || string(agents) != "2\n" {
 		t.Errorf("got the instances %+v, and %q agents on the first; want 2 agents, and the second powered off", all, agents)
 	}
-	u.start("gc").end(0)
+	u.start("gc --yes zorilla-last").end(0)
 	u.clean(2)
 }
 

@@ -208,7 +208,7 @@ exec "$real" "$@"`)
 	_ = x.Wait(time.Minute) // the error reports the signal
 	e2e.Eventually(t, "the job has ended", 3*time.Minute, func() bool { return len(queued(b, c)) == 0 })
 
-	// The hub still manages the job, so gc removes the run only if it is named.
+	// The hub still manages the job, so gc removes the run only if it is named and the user agrees.
 	o := cleanup.Options{Access: b.Access(), State: filepath.Join(b.Dir, "state")}
 	if report, err := cleanup.Run(t.Context(), o); err != nil || len(report.Alone) != 1 || len(report.Runs) > 0 {
 		t.Errorf("gc returned %+v, error %v; want the run skipped and reported", report, err)
@@ -216,6 +216,7 @@ exec "$real" "$@"`)
 
 	// The cleanup reaches only the frontend, so TestOAR then finds any files that the pilot has left on its node.
 	o.Runs = []string{x.Session}
+	o.Discard = func(context.Context, string, []string) bool { return true }
 	if report, err := cleanup.Run(t.Context(), o); err != nil || len(report.Runs) != 1 || len(report.Runs[0].Left) > 0 {
 		t.Errorf("gc %s returned %+v, error %v; want no leftovers", x.Session, report, err)
 	}

@@ -1,6 +1,7 @@
 package faults_test
 
 import (
+	"context"
 	"fmt"
 	"strings"
 	"testing"
@@ -100,12 +101,13 @@ func wantUnclean(b *e2e.Bench, x *e2e.Live, r runner.Result, site string) {
 	}
 }
 
-// gc cleans up after a run.
+// gc cleans up after a run, and discards its results.
 func gc(b *e2e.Bench, run string) cleanup.RunReport {
 	b.T.Helper()
 	o := b.Options("[site.none]\nurl = \"local:\"\n")
 	e2e.ShortTimeouts(0)(&o)
-	report, err := cleanup.Run(b.T.Context(), cleanup.Options{Runs: []string{run}, State: o.State, Access: o.Access})
+	yes := func(context.Context, string, []string) bool { return true }
+	report, err := cleanup.Run(b.T.Context(), cleanup.Options{Runs: []string{run}, Discard: yes, State: o.State, Access: o.Access})
 	if err != nil || len(report.Runs) != 1 {
 		b.T.Fatalf("gc: %+v, error %v", report, err)
 	}

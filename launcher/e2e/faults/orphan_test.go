@@ -1,7 +1,6 @@
 package faults_test
 
 import (
-	"context"
 	"fmt"
 	"path/filepath"
 	"testing"
@@ -70,7 +69,7 @@ func TestLauncherKilledThenGC(t *testing.T) {
 }
 
 // If a worker finishes after its launcher was killed, the host has the only copy of its output files. Gc
-// does not remove them until they are fetched.
+// keeps them, and they can be downloaded over the login.
 func TestGCKeepsFinishedWorker(t *testing.T) {
 	farm, b := ownFarm(t)
 	sites := fmt.Sprintf("[site.plain]\nurl = %q\nslots = 1\n", b.URL(farm.Plain))
@@ -79,16 +78,19 @@ func TestGCKeepsFinishedWorker(t *testing.T) {
 	e2e.Eventually(t, "the worker has finished", time.Minute, func() bool {
 		return e2e.OnHost(t, farm.Plain, "ls -d /tmp/zorilla-*/s-*/finished-* 2>/dev/null; true") != ""
 	})
-	if report := gc(b, session); len(report.Results) != 1 || report.Results[0].Action != cleanup.Keep || len(report.Removed)+len(report.Left) > 0 {
-		t.Fatalf("gc returned %+v, want it to retain the results", report)
+	cfg := b.Options(sites)
+	o := cleanup.Options{State: cfg.State, Access: cfg.Access, Runs: []string{session}}
+	report, err := cleanup.Run(t.Context(), o)
+	if err != nil || len(report.Alone) != 1 || len(report.Runs) > 0 {
+		t.Fatalf("gc returned %+v, error %v; want the run skipped", report, err)
 	}
-	o := b.Options(sites)
-	fetch := func(context.Context, cleanup.Results) cleanup.Action { return cleanup.Fetch }
-	report, err := cleanup.Run(t.Context(), cleanup.Options{State: o.State, Access: o.Access, Runs: []string{session}, Decide: fetch})
-	if err != nil || len(report.Runs) != 1 || len(report.Runs[0].Results) != 1 || len(report.Runs[0].Left) > 0 {
-		t.Fatalf("gc --fetch: %+v, error %v", report, err)
+
+	downloads, err := cleanup.Collect(t.Context(), o, report.Alone[0])
+	if err != nil || len(downloads) != 1 {
+		t.Fatalf("got the downloads %+v, error %v; want one", downloads, err)
 	}
-	dir := report.Runs[0].Results[0].Fetched
+	wantGCClean(b, session)
+	dir := downloads[0].Dir
 	if models, _ := filepath.Glob(filepath.Join(dir, "*", "model")); len(models) != 1 {
 		t.Errorf("%s has the models %q, want one", dir, models)
 	}

@@ -14,7 +14,6 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/frontend"
 	"github.com/zorilla-grid/zorilla/launcher/provision/cleanup"
 	"github.com/zorilla-grid/zorilla/launcher/record"
-	"github.com/zorilla-grid/zorilla/launcher/results/inplace"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
@@ -398,8 +397,8 @@ func (l *Launch) Discard() {
 	l.w.Logf("$ zorilla gc --yes RUN")
 	l.w.update(func() { l.stoppedAt = time.Now() })
 	l.w.gc(cleanup.Options{
-		Runs:   []string{l.record().Owner()},
-		Decide: func(context.Context, cleanup.Results) cleanup.Action { return cleanup.Discard },
+		Runs:    []string{l.record().Owner()},
+		Discard: func(context.Context, string, []string) bool { return true },
 	})
 }
 
@@ -411,7 +410,6 @@ func (w *World) gc(o cleanup.Options) (left []record.Leftover) {
 		var err error
 		report, err = cleanup.Run(p.ctx, o)
 		for _, run := range report.Runs {
-			frontend.PlaceFetched(p.ctx, w.state(), run, func(inplace.Line) {})
 			w.Logf("zorilla: run %s: removed %d resources, %d left, results at %d hosts", run.Run, len(run.Removed), len(run.Left), len(run.Results))
 		}
 

@@ -18,11 +18,7 @@ type knownFailure struct {
 }
 
 // knownFailures is the only list of broken promises that the tests accept. Remove an entry when its fault is fixed.
-var knownFailures = []knownFailure{
-	{"TestGCKeepsCloudResults", world.OnlyCopy, func(s world.Scenario) bool {
-		return slices.Contains(s.Sites, world.Cloud) && s.Has(world.LauncherKilled)
-	}},
-}
+var knownFailures []knownFailure
 
 // run runs a story. It must keep all promises, unless it is a known failure.
 func run(t *testing.T, story func(*world.World)) {

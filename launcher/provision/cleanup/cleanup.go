@@ -1,6 +1,9 @@
 // Package cleanup implements "zorilla gc". [Run] reads the ledgers of runs whose launcher has ended,
 // logs in to each site that still has resources, cancels jobs, ends processes and removes files.
-// It removes results of which a host has the only copy only if the caller asks for that.
+// It spares a run that may have results, unless the caller names it and [Options.Discard] agrees. Two checks find such
+// runs: [record.MayHaveResults] before any login, and a search of each host before its files are removed.
+//
+// [Collect] downloads the results that this search finds, for "zorilla attach".
 //
 // A running session uses [CancelQueued] to empty a queue at its end.
 package cleanup
@@ -37,21 +40,40 @@ const (
 	maxConcurrentRuns = 8                // number of runs cleaned concurrently
 )
 
-// Options configure [Run] and [Clouds].
+// Options configure [Run], [Collect] and [Clouds].
 type Options struct {
 	sites.Access
 
-	Runs  []string // names of runs; empty means all runs without a launcher, except those in [Report.Alone]
+	Runs  []string // names of runs; empty means all runs without a launcher
 	State string   // state directory; empty means the default
 
 	Caches bool // also remove the caches of the sites, unless Runs is set
 
-	// Decide chooses what happens to results of which a host has the only copy. It may be called
-	// concurrently. Nil keeps all of them.
-	Decide func(context.Context, Results) Action
+	// Discard reports whether the results that one of Runs may have at the given sites or hosts are to be destroyed.
+	// It may be called concurrently. Nil keeps all results.
+	Discard func(ctx context.Context, run string, places []string) bool
+
+	// Ending is called for each run that is not spared, before the cleanup. It may be nil.
+	Ending func(record.RunInfo)
 
 	polls  *record.PollStore
 	config gat.SiteConfig // configuration shared by all sites
+}
+
+// open opens the state directory, and completes the options.
+func (o *Options) open() (*record.State, error) {
+	state, err := record.OpenState(o.State)
+	if err != nil {
+		return nil, err
+	}
+	o.config = o.Config()
+	o.polls, err = state.Polls()
+	return state, err
+}
+
+// discards reports whether the user has named a run, and gives up its results at the given places.
+func (o Options) discards(ctx context.Context, run string, places ...string) bool {
+	return slices.Contains(o.Runs, run) && o.Discard != nil && o.Discard(ctx, run, places)
 }
 
 // Report describes the result of [Run].
@@ -59,7 +81,7 @@ type Report struct {
 	Runs      []RunReport
 	Failed    []FailedRun       // runs that could not be examined
 	Elsewhere []record.RunInfo  // skipped runs that may still be active on another machine
-	Alone     []record.RunInfo  // runs that were skipped because they can be resumed, and whose sites may hold results
+	Alone     []record.RunInfo  // runs that were skipped because their sites may hold results
 	Kept      []record.Resource // caches that sites retain for later runs, without duplicates
 	Emptied   []record.Resource // caches that were removed from the sites
 }
@@ -88,37 +110,51 @@ type RunReport struct {
 // Run cleans up after runs whose launcher has ended. It logs in to each site for which a run's ledger (its
 // list of created resources) has open entries, ends the jobs and processes there, and removes the files.
 // The report lists the resources that it could not remove. The error joins the errors of runs that could
-// not be examined.
+// not be examined, or whose ledger is damaged.
 func Run(ctx context.Context, o Options) (Report, error) {
 	var report Report
-	state, err := record.OpenState(o.State)
+	state, err := o.open()
 	if err != nil {
 		return report, err
 	}
-	if o.polls, err = state.Polls(); err != nil {
+	all, err := state.Runs()
+	if err != nil {
 		return report, err
 	}
-	o.config = o.Config()
 
-	names := o.Runs
-	if len(names) == 0 {
-		reports, err := state.Runs()
-		if err != nil {
-			return report, err
+	named := len(o.Runs) > 0
+	if !named {
+		report.Kept = keptCaches(all)
+	}
+
+	var names []string
+	var damage error
+	discarded := make(map[string]bool)
+	for _, r := range all {
+		name := r.Header.Run
+		if named && !slices.Contains(o.Runs, name) {
+			continue
 		}
-		report.Kept = keptCaches(reports)
-		for _, r := range reports {
-			switch {
-			case r.HasOtherFormat() && !r.Running:
-				names = append(names, r.Header.Run) // its leftovers are unknown, so it must be reported as failed
-			case len(r.Leftovers) == 0:
-			case record.Continues(r):
-				report.Alone = append(report.Alone, r)
-			case !r.Running:
-				names = append(names, r.Header.Run)
-			case r.Elsewhere():
-				report.Elsewhere = append(report.Elsewhere, r)
-			}
+		if r.Damaged && !r.Running {
+			damage = errors.Join(damage, damageError(r))
+		}
+
+		hasWork := named || len(r.Leftovers) > 0 || r.HasOtherFormat() // a run in another format is reported as failed
+		atRisk := record.MayHaveResults(r, all)
+		discarded[name] = atRisk && o.discards(ctx, name, r.RemoteSites()...)
+		spared := atRisk && !discarded[name]
+		if !spared && o.Ending != nil {
+			o.Ending(r)
+		}
+
+		switch {
+		case !hasWork:
+		case spared:
+			report.Alone = append(report.Alone, r)
+		case named || !r.Running:
+			names = append(names, name)
+		case r.Elsewhere():
+			report.Elsewhere = append(report.Elsewhere, r)
 		}
 	}
 
@@ -130,7 +166,7 @@ func Run(ctx context.Context, o Options) (Report, error) {
 		wg.Go(func() {
 			semaphore <- struct{}{}
 			defer func() { <-semaphore }()
-			reports[i], errs[i] = cleanRun(ctx, o, state, name)
+			reports[i], errs[i] = cleanRun(ctx, o, state, name, discarded[name])
 		})
 	}
 	wg.Wait()
@@ -154,7 +190,13 @@ func Run(ctx context.Context, o Options) (Report, error) {
 	if _, err := state.Prune(record.RunRetention); err != nil {
 		errs = append(errs, err)
 	}
-	return report, errors.Join(errs...)
+	return report, errors.Join(append(errs, damage)...)
+}
+
+// damageError returns the error for a run whose ledger is damaged.
+func damageError(r record.RunInfo) error {
+	err := fmt.Errorf("run %s may have resources that its damaged ledger does not list: %w", r.Header.Run, r.Err)
+	return hint.Errorf(err, "check the queues and hosts of its sites yourself; when you need nothing more of the run, delete %s", format.Shown(r.Path))
 }
 
 // keptCaches returns the caches that the runs have left at their sites, without duplicates. The compute nodes of a
@@ -184,7 +226,37 @@ type siteHost struct {
 	local      bool
 }
 
-func cleanRun(ctx context.Context, o Options, state *record.State, name string) (RunReport, error) {
+// An inventory lists the leftovers of a run by their hosts.
+type inventory struct {
+	logins map[string]record.Details // by site
+	hosts  map[string][]siteHost     // by site
+	made   map[siteHost][]record.Resource
+}
+
+func inventoryOf(ledger *record.Ledger) inventory {
+	v := inventory{
+		logins: make(map[string]record.Details),
+		hosts:  make(map[string][]siteHost),
+		made:   make(map[siteHost][]record.Resource),
+	}
+	for _, m := range ledger.All() {
+		if m.Kind == record.KindLogin {
+			v.logins[m.Site] = m.Details
+		}
+		if !m.Leftover() {
+			continue
+		}
+		p := siteHost{m.Site, m.Host, m.Local}
+		if v.made[p] == nil {
+			v.hosts[p.site] = append(v.hosts[p.site], p)
+		}
+		v.made[p] = append(v.made[p], m)
+	}
+	return v
+}
+
+// cleanRun cleans all sites of a run. If discarded is set, the user has already given up its results.
+func cleanRun(ctx context.Context, o Options, state *record.State, name string, discarded bool) (RunReport, error) {
 	report := RunReport{Run: name}
 	run, err := state.Adopt(name)
 	if err != nil {
@@ -192,22 +264,8 @@ func cleanRun(ctx context.Context, o Options, state *record.State, name string) 
 	}
 	defer run.Close()
 
-	logins := make(map[string]record.Details)
-	made := make(map[siteHost][]record.Resource)
-	hosts := make(map[string][]siteHost) // by site
-	for _, m := range run.Ledger.All() {
-		if m.Kind == record.KindLogin {
-			logins[m.Site] = m.Details
-		}
-		if !m.Leftover() {
-			continue
-		}
-		p := siteHost{m.Site, m.Host, m.Local}
-		if made[p] == nil {
-			hosts[p.site] = append(hosts[p.site], p)
-		}
-		made[p] = append(made[p], m)
-	}
+	v := inventoryOf(run.Ledger)
+	logins, made := v.logins, v.made
 
 	var mu sync.Mutex
 	var wg sync.WaitGroup
@@ -231,7 +289,7 @@ func cleanRun(ctx context.Context, o Options, state *record.State, name string) 
 		}
 	}
 
-	for name, hosts := range hosts {
+	for name, hosts := range v.hosts {
 		wg.Go(func() {
 			if rents(run, name) {
 				err := cleanCloud(ctx, o, run, name, logins[name])
@@ -250,7 +308,7 @@ func cleanRun(ctx context.Context, o Options, state *record.State, name string) 
 					continue
 				}
 				cleaned.Go(func() {
-					r := &rescue{Options: o, run: run, local: p.local, kept: make(map[int]bool)}
+					r := &guard{Options: o, run: run, local: p.local, discarded: discarded, kept: make(map[int]bool)}
 					err := cleanHost(ctx, r, site, p, logins[name], made[p])
 					mu.Lock()
 					report.Results = append(report.Results, r.done...)
@@ -314,6 +372,10 @@ func removeCheckpoints(run *record.Dir) error {
 
 // logIn logs in to a site.
 func logIn(ctx context.Context, o Options, run *record.Dir, name string, login record.Details) (*gat.Site, error) {
+	if len(login.URLs) == 0 {
+		return nil, fmt.Errorf("the run's ledger has no URL for site %s", name)
+	}
+
 	recorded := sites.Site{Name: name}
 	for _, text := range login.URLs {
 		u, err := url.Parse(text)
@@ -342,7 +404,7 @@ func logIn(ctx context.Context, o Options, run *record.Dir, name string, login r
 }
 
 // cleanHost cleans one host of a site.
-func cleanHost(ctx context.Context, r *rescue, site *gat.Site, p siteHost, login record.Details, made []record.Resource) error {
+func cleanHost(ctx context.Context, r *guard, site *gat.Site, p siteHost, login record.Details, made []record.Resource) error {
 	h := &host.Host{Name: p.site, Behind: p.host, Gat: site, Scratch: login.Path}
 	if site.Kind().Queue == "" {
 		return cleanFiles(ctx, r, site, h, p, made)
@@ -378,24 +440,37 @@ func cleanHost(ctx context.Context, r *rescue, site *gat.Site, p siteHost, login
 	return errors.Join(err, filesErr)
 }
 
-// cleanFiles ends the run's processes on a host and removes the run's files.
-func cleanFiles(ctx context.Context, r *rescue, site *gat.Site, h *host.Host, p siteHost, made []record.Resource) error {
-	run := r.run
+// reach prepares h for commands, by logging in to it if it is behind the site's login host. The caller must call leave.
+func reach(ctx context.Context, run *record.Dir, site *gat.Site, h *host.Host) (leave func(), err error) {
 	if begun := run.Ledger.Header(); site.Kind().Here && begun.MachineID != nil && !begun.MachineID.MayBeHere(run.Path) {
 		err := fmt.Errorf("the run's files are on another machine, %s", begun.MachineID.Name)
-		return hint.Errorf(err, "run zorilla gc %s on %s", run.Name, begun.MachineID.Name)
+		return nil, hint.Errorf(err, "repeat the command on %s", begun.MachineID.Name)
+	}
+	if h.Behind == "" {
+		return func() {}, nil
 	}
 
-	if p.host != "" {
-		login, cancel := context.WithTimeout(ctx, timeout)
-		defer cancel()
-		inner, err := innerHost(login, site, p.host)
-		if err != nil {
-			return err
-		}
-		defer inner.Close()
-		h.Name, h.Gat = inner.Name(), inner
+	login, cancel := context.WithTimeout(ctx, timeout)
+	inner, err := innerHost(login, site, h.Behind)
+	if err != nil {
+		cancel()
+		return nil, err
 	}
+	h.Name, h.Gat = inner.Name(), inner
+	return func() {
+		inner.Close()
+		cancel()
+	}, nil
+}
+
+// cleanFiles ends the run's processes on a host and removes the run's files.
+func cleanFiles(ctx context.Context, r *guard, site *gat.Site, h *host.Host, p siteHost, made []record.Resource) error {
+	run := r.run
+	leave, err := reach(ctx, run, site, h)
+	if err != nil {
+		return err
+	}
+	defer leave()
 
 	slow := time.AfterFunc(timeout, func() {
 		if r.Notify != nil {
@@ -408,7 +483,7 @@ func cleanFiles(ctx context.Context, r *rescue, site *gat.Site, h *host.Host, p 
 	if err := r.removeParked(ctx, h, made); err != nil {
 		return err
 	}
-	if err := r.saveFinished(ctx, h, dirs); err != nil {
+	if err := r.checkFinished(ctx, h, dirs); err != nil {
 		return err
 	}
 

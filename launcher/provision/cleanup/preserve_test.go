@@ -28,6 +28,64 @@ func (r *deadRun) another(header record.Header) *record.Dir {
 	return run
 }
 
+func agree(context.Context, string, []string) bool { return true }
+
+// collect simulates the death of the launcher, and downloads its results.
+func (r *deadRun) collect() ([]cleanup.Download, error) {
+	info := record.RunInfo{Header: r.run.Ledger.Header()}
+	r.run.Close()
+	r.run = nil
+	return cleanup.Collect(r.t.Context(), r.opts, info)
+}
+
+// A worker may finish where no login can see it, also in a run that cannot be taken over.
+func TestRunWithWorkersIsKept(t *testing.T) {
+	inBubble(t, func(t *testing.T, r *deadRun) {
+		h := r.site("noshell", "gram")
+		r.made(record.Resource{Site: "gram", Kind: record.KindJob, Details: record.Details{Jobs: []string{string(r.submit(h, "ours"))}}})
+		must(t, r.run.Journal.Write(record.Event{Data: record.RunStarted{Workers: 1}}))
+		must(t, r.run.Journal.Write(record.Event{Data: record.WorkerChanged{Site: "gram", Attempt: 1, State: record.WorkerRunning}}))
+
+		r.opts.Discard = agree
+		if report := r.gc(); len(report.Alone) != 1 || h.Calls(gat.OpCancel) > 0 {
+			t.Fatalf("got %+v, want the run to be skipped unless it is named", report)
+		}
+
+		r.opts.Runs = []string{string(session)}
+		r.wantGC(1, 0)
+	})
+}
+
+// A power cut can replace several lines with zeros.
+func TestDamagedLedger(t *testing.T) {
+	inBubble(t, func(t *testing.T, r *deadRun) {
+		path := filepath.Join(r.run.Path, "ledger.jsonl")
+		read := func() []byte {
+			data, err := os.ReadFile(path)
+			must(t, err)
+			return data
+		}
+
+		from := len(read())
+		r.dir("lost", "", r.site("mem", "lost"))
+		to := len(read())
+		h := r.site("mem", "lab")
+		r.dir("lab", "", h)
+		r.run.Close()
+
+		data := read()
+		clear(data[from : to-1])
+		must(t, os.WriteFile(path, data, 0o600))
+
+		for _, runs := range []int{1, 0} {
+			if report, err := cleanup.Run(t.Context(), r.opts); err == nil || len(report.Runs) != runs {
+				t.Errorf("got %+v, %v; want %d cleaned runs and an error", report, err, runs)
+			}
+			wantEmpty(t, h)
+		}
+	})
+}
+
 // The sites of such a sweep still run its tasks and hold their results.
 func TestResumableSweepIsCleanedOnlyByName(t *testing.T) {
 	inBubble(t, func(t *testing.T, r *deadRun) {
@@ -43,6 +101,11 @@ func TestResumableSweepIsCleanedOnlyByName(t *testing.T) {
 		}
 
 		r.opts.Runs = []string{string(session)}
+		if report := r.gc(); len(report.Alone) != 1 || len(h.Sessions()) != 1 {
+			t.Fatalf("got %+v and the directories %q, want no removal without consent", report, h.Sessions())
+		}
+
+		r.opts.Discard = agree
 		r.wantGC(1, 0)
 		wantEmpty(t, h)
 		if _, err := record.ReadKeys(dir); err == nil {
@@ -131,10 +194,11 @@ func TestResultsRemainAfterFailedFetch(t *testing.T) {
 						return c.listStatus
 					})
 					r.made(record.Resource{Site: "lab", Kind: kind, Details: record.Details{Path: "/scratch/results"}})
-					r.opts.Decide = func(context.Context, cleanup.Results) cleanup.Action { return cleanup.Fetch }
 					out := r.run.Ledger.Header().Out
 
-					r.wantGC(0, 1)
+					if downloads, err := r.collect(); err == nil || len(downloads) > 0 {
+						t.Errorf("got the downloads %+v, error %v; want only an error", downloads, err)
+					}
 					if entries, err := os.ReadDir(out); err != nil || len(entries) > 0 {
 						t.Errorf("the output directory has %v (%v), want no partial copy", entries, err)
 					}

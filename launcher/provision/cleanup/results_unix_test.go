@@ -3,7 +3,6 @@
 package cleanup_test
 
 import (
-	"context"
 	"os"
 	"path/filepath"
 	"testing"
@@ -22,8 +21,8 @@ import (
 // another test's run, which would then count as running.
 func TestResults(t *testing.T) {
 	for _, kind := range []record.Kind{record.KindResults, record.KindDir} {
-		for name, action := range map[string]cleanup.Action{"keep": cleanup.Keep, "fetch": cleanup.Fetch, "discard": cleanup.Discard} {
-			t.Run(string(kind)+" "+name, func(t *testing.T) {
+		for _, action := range []cleanup.Action{cleanup.Keep, cleanup.Discard, "collect"} {
+			t.Run(string(kind)+" "+string(action), func(t *testing.T) {
 				const worker = sessiondir.FinishedPrefix + "0"
 				dir := filepath.Join(t.TempDir(), "scratch", "base", sessiondir.Name(session))
 				result := filepath.Join(dir, worker, "result")
@@ -32,26 +31,30 @@ func TestResults(t *testing.T) {
 
 				r := newRun(t)
 				r.opts.Backends = []gat.Backend{local.Backend{}}
-				if action != cleanup.Keep { // keeping is the default
-					r.opts.Decide = func(context.Context, cleanup.Results) cleanup.Action { return action }
-				}
 				r.made(record.Resource{Site: "here", Kind: record.KindLogin, Details: record.Details{URLs: []string{"local:"}}})
 				r.made(record.Resource{Site: "here", Kind: kind, Local: true, Details: record.Details{Path: dir}})
-				removed := 1
-				if action == cleanup.Keep {
-					removed = 0
+
+				var results []cleanup.Results
+				switch action {
+				case cleanup.Keep:
+					results = r.wantGC(0, 0).Results
+				case cleanup.Discard:
+					r.opts.Runs, r.opts.Discard = []string{string(session)}, agree
+					results = r.wantGC(1, 0).Results
+				default:
+					downloads, err := r.collect()
+					must(t, err)
+					if data, err := os.ReadFile(filepath.Join(downloads[0].Dir, worker, "result")); string(data) != "42" {
+						t.Errorf("the copy has %q (%v), want 42", data, err)
+					}
 				}
-				results := r.wantGC(removed, 0).Results
-				if len(results) != 1 || results[0].Action != action || results[0].Path != dir {
-					t.Fatalf("got %+v, want action %d for %s", results, action, dir)
+
+				reported := len(results) == 1 && results[0].Action == action && results[0].Path == dir
+				if action != "collect" && !reported {
+					t.Errorf("got %+v, want action %s for %s", results, action, dir)
 				}
 				if _, err := os.Stat(result); (err == nil) != (action == cleanup.Keep) {
 					t.Errorf("stat of the result on the host: %v; want the file to exist only after Keep", err)
-				}
-				if action == cleanup.Fetch {
-					if data, err := os.ReadFile(filepath.Join(results[0].Fetched, worker, "result")); string(data) != "42" {
-						t.Errorf("the fetched copy has %q (%v), want 42", data, err)
-					}
 				}
 			})
 		}

@@ -222,7 +222,7 @@ func (r *run) MayHaveResultsAtSites() bool {
 
 // Placement counts the workers as local only if all of them ran here, because they can send each other files.
 func (r *run) Placement(localSites []string) (kind.Placement, bool) {
-	p := kind.Placement{Failed: r.env.Outputs.UndeliveredDirs()} // "zorilla gc" may add their results later
+	p := kind.Placement{Failed: r.env.Outputs.UndeliveredDirs()} // "zorilla attach" may add their results later
 	if r.job.Resume {                                            // the pilots of the earlier launcher are unknown
 		return p, true
 	}

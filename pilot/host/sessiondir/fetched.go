@@ -13,7 +13,7 @@ import (
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
-// This file reads a directory that "zorilla gc" has fetched from an untrusted host. It contains a copy of the
+// This file reads a directory that "zorilla attach" has fetched from an untrusted host. It contains a copy of the
 // directory that [Results.Park] returns, or copies of the directories that [Dir.Finished] links to.
 
 // endsName is the file in a directory of parked results that describes how their tasks ended. Each line is a

@@ -62,7 +62,7 @@ func (r *Results) Park(from Movable, m *wire.Retain) (place string, err error) {
 		}
 	}
 
-	appendEnds(place, m.Tasks) //nolint:errcheck // the results are safe; without the record, gc leaves them in a directory of their own
+	appendEnds(place, m.Tasks) //nolint:errcheck // the results are safe; without the record, attach leaves them in a directory of their own
 	return place, nil
 }
 

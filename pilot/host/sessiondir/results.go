@@ -24,7 +24,7 @@ const resultsPrefix = "results-"
 const FinishedPrefix = "finished-"
 
 // Finished returns the path for a symbolic link to the directory of a worker that has ended, and
-// whose output files the launcher has not stored yet. If the launcher dies, "zorilla gc" finds the
+// whose output files the launcher has not stored yet. If the launcher dies, "zorilla attach" finds the
 // only copy of these files by the link.
 func (d *Dir) Finished(key wire.Key) string {
 	return d.Own(FinishedPrefix + WorkerName(wire.Attempt{Rank: key.Rank, Attempt: key.Attempt}) + "-" + key.Job.Short())

@@ -1,0 +1,272 @@
+package cleanup
+
+import (
+	"archive/tar"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"os"
+	"path"
+	"slices"
+
+	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/launcher/provision/host"
+	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/host/sessiondir"
+	"github.com/zorilla-grid/zorilla/staging/disk"
+	"github.com/zorilla-grid/zorilla/staging/tree"
+)
+
+// A Download describes results that [Collect] has copied from a host.
+type Download struct {
+	Host    string // as in [Results]
+	Dir     string // the directory on this machine
+	Skipped int    // number of entries that were left out: special files, and links that point outside the results
+
+	// Substitutes is the number of changes of name or form that this machine's file system needed. The files
+	// [tree.ListName] list them.
+	Substitutes int
+}
+
+// Collect downloads the [Results] of a run or session over its logins, into new directories in their output
+// directories. It removes the originals once the copies are synced, and changes nothing else at the sites. It continues
+// after a host has failed, so it may return both downloads and an error.
+func Collect(ctx context.Context, o Options, info record.RunInfo) ([]Download, error) {
+	state, err := o.open()
+	if err != nil {
+		return nil, err
+	}
+	run, err := state.Adopt(info.Header.Run)
+	if err != nil {
+		return nil, err
+	}
+	defer run.Close()
+
+	c := &collector{run: run, inventory: inventoryOf(run.Ledger), onlyParked: info.Name != "" && record.Resumable(info)}
+	var errs []error
+	for _, name := range slices.Sorted(maps.Keys(c.hosts)) {
+		if err := c.site(ctx, o, name); err != nil {
+			errs = append(errs, gat.AtSite(name, err))
+		}
+	}
+	return c.done, errors.Join(errs...)
+}
+
+// A collector downloads the results of one run.
+type collector struct {
+	inventory
+	run        *record.Dir
+	onlyParked bool // the finished workers belong to jobs that a launcher will take over
+	done       []Download
+}
+
+// mayHold reports whether a resource is a directory that may contain results.
+func (c *collector) mayHold(m record.Resource) bool {
+	return isParked(m) || m.Kind == record.KindDir && m.Confirmed && !c.onlyParked
+}
+
+func (c *collector) site(ctx context.Context, o Options, name string) error {
+	hosts := slices.DeleteFunc(c.hosts[name], func(p siteHost) bool { return !slices.ContainsFunc(c.made[p], c.mayHold) })
+	if len(hosts) == 0 {
+		return nil
+	}
+	if rents(c.run, name) {
+		return errors.New("only a run that can be taken over has access to its instances")
+	}
+
+	site, err := logIn(ctx, o, c.run, name, c.logins[name])
+	if err != nil {
+		return err
+	}
+	defer site.Close()
+
+	for _, p := range hosts {
+		err = errors.Join(err, c.host(ctx, site, p))
+	}
+	return err
+}
+
+func (c *collector) host(ctx context.Context, site *gat.Site, p siteHost) error {
+	h := &host.Host{Name: p.site, Behind: p.host, Gat: site}
+	if site.Kind().Queue != "" {
+		h.Gat = site.Head()
+		defer h.Gat.Close()
+	}
+	leave, err := reach(ctx, c.run, site, h)
+	if err != nil {
+		return err
+	}
+	defer leave()
+
+	for _, m := range c.made[p] {
+		if c.mayHold(m) {
+			err = errors.Join(err, c.download(ctx, h, m))
+		}
+	}
+	return err
+}
+
+// download moves the results in one directory of a host to this machine.
+func (c *collector) download(ctx context.Context, h *host.Host, m record.Resource) error {
+	files := filesOf(h, m.Local)
+	dir, prefix := m.Details.Path, ""
+	if !isParked(m) {
+		dir, prefix = sessionDir(parentOf(dir, m.Local), c.run), sessiondir.FinishedPrefix
+	}
+	names, err := files.subdirs(ctx, dir, prefix)
+	if err != nil {
+		return err
+	}
+
+	if len(names) > 0 {
+		d := Download{Host: h.Name}
+		out := cmp.Or(m.Details.Out, c.run.Ledger.Header().Out, ".")
+		if err := fetch(ctx, files, &d, dir, names, out); err != nil {
+			return fmt.Errorf("cannot download the results in %s, so they remain on the host: %w", dir, err)
+		}
+		c.done = append(c.done, d)
+	}
+
+	if !isParked(m) {
+		for _, link := range names {
+			err = errors.Join(err, files.remove(ctx, path.Join(dir, link), 0))
+		}
+		return err
+	}
+	if len(names) == 0 {
+		return fmt.Errorf("the results in %s have expired or were removed", dir)
+	}
+	if err := files.remove(ctx, dir, parkedDepth); err != nil {
+		return err
+	}
+	return c.run.Ledger.Remove(m.Seq, "downloaded")
+}
+
+// fetch copies the named subdirectories of from, which may be links, to a new directory in out. If it
+// returns nil, the copy has been synced to disk.
+func fetch(ctx context.Context, files hostFiles, r *Download, from string, names []string, out string) (err error) {
+	if err := os.MkdirAll(out, 0o777); err != nil {
+		return err
+	}
+
+	dir, err := os.MkdirTemp(out, "fetched-")
+	if err != nil {
+		return err
+	}
+	defer func() {
+		if err != nil {
+			disk.Remove(dir) //nolint:errcheck // the host still has the results
+		}
+	}()
+
+	err = files.archive(ctx, from, names, func(archive io.Reader) error {
+		skipped, substitutes, err := extract(archive, dir)
+		r.Skipped, r.Substitutes = skipped, len(substitutes)
+		return err
+	})
+	if err != nil {
+		return err
+	}
+
+	r.Dir = dir
+	return disk.SyncTrees(dir)
+}
+
+// entryCost is the number of bytes that each entry of an archive is assumed to take besides its content.
+const entryCost = 4096
+
+// extract unpacks a tar archive from an untrusted host. It writes only below dir, and returns
+// [disk.ErrFull] if the archive exceeds the free disk space. It skips special files and links that point
+// outside dir, and returns their number.
+func extract(archive io.Reader, dir string) (skipped int, _ []tree.Substitute, err error) {
+	root, err := os.OpenRoot(dir)
+	if err != nil {
+		return 0, nil, err
+	}
+	defer root.Close()
+	w := &tree.Writer{Root: root, Policy: tree.ResultPolicy(disk.ProcessUmask()), Skipped: func(*wire.File) { skipped++ }}
+	defer w.Close()
+
+	free, err := disk.Free(dir)
+	if err != nil {
+		return 0, nil, err
+	}
+	reserve := func(size int64) error {
+		if size > free-entryCost {
+			return disk.ErrFull
+		}
+		free -= entryCost + max(size, 0)
+		return nil
+	}
+
+	regular := make(map[string]wire.File)
+	for entries := tar.NewReader(archive); ; {
+		h, err := entries.Next()
+		if errors.Is(err, io.EOF) {
+			break
+		}
+		if err != nil {
+			return skipped, nil, err
+		}
+		if err := reserve(h.Size); err != nil {
+			return skipped, nil, err
+		}
+
+		f, ok := fileOf(h, regular)
+		switch {
+		case !wire.ValidPath(f.Path):
+			return skipped, nil, fmt.Errorf("%w: the archive has an entry with the path %.200q", wire.ErrInvalid, h.Name)
+		case !ok:
+			skipped++
+			continue
+		}
+
+		e, err := w.Add(&f, h.ModTime.UnixNano())
+		if e != nil {
+			err = w.Write(e, func(out *os.File) error {
+				_, err := io.Copy(out, entries)
+				return err
+			})
+		}
+		if err != nil {
+			return skipped, nil, err
+		}
+	}
+
+	err = w.Flush(func(e *tree.Entry, original string) error {
+		if err := reserve(e.File.Size); err != nil {
+			return err
+		}
+		return w.Copy(e, original)
+	})
+	if err == nil {
+		err = w.Finish()
+	}
+	return skipped, w.Substitutes(), err
+}
+
+// fileOf converts an entry of an archive, and reports whether it can be created. It adds a regular file to the
+// map regular, in which later hard links find it.
+func fileOf(h *tar.Header, regular map[string]wire.File) (f wire.File, ok bool) {
+	f = wire.File{Path: path.Clean(h.Name), Mode: uint32(h.FileInfo().Mode().Perm())}
+	switch h.Typeflag {
+	case tar.TypeDir:
+		f.Mode |= wire.ModeDir
+	case tar.TypeSymlink:
+		f.Mode, f.Link = wire.ModeLink, h.Linkname
+	case tar.TypeReg:
+		f.Size, f.Inode = h.Size, uint32(len(regular)+1)
+		regular[f.Path] = f
+	case tar.TypeLink:
+		original, ok := regular[path.Clean(h.Linkname)]
+		f.Size, f.Inode = original.Size, original.Inode
+		return f, ok
+	default:
+		return f, false
+	}
+	return f, true
+}
