@@ -130,6 +130,15 @@ func (s *Site) Request() sites.PilotRequest { return s.request }
 // Paid reports whether the site's pilots cost money.
 func (s *Site) Paid() bool { return s.traits.Paid }
 
+// Deadline returns when the host of the site's hub ends, together with the results that it holds. It is zero if there
+// is no such time.
+func (s *Site) Deadline() time.Time {
+	if d, ok := s.driver.(interface{ deadline() time.Time }); ok {
+		return d.deadline()
+	}
+	return time.Time{}
+}
+
 // ReportTraffic emits the bytes that were sent to the site and received from it, if they have changed.
 func (s *Site) ReportTraffic() { s.status.emitTransferred() }
 
@@ -221,9 +230,6 @@ func (s *Site) run(ctx context.Context, detection error) {
 
 // deploy waits until the site is wanted, and then starts its driver.
 func (s *Site) deploy(ctx context.Context) error {
-	if s.deps.Earlier != nil && s.Paid() {
-		return gat.SiteErrorf(s.Name(), "no more instances are rented, because the spending cap applied only to the previous launcher")
-	}
 	if s.traits.Deferred && s.earlier == nil {
 		if err := awaitShortage(ctx, s.deps.Demand, s.Name(), s.request.After); err != nil {
 			return err

@@ -111,9 +111,11 @@ func (o *operations) Listen(site, host, address string) {
 }
 
 // listening returns the addresses that hubs of a site have listened on for its own pilots.
-func (o *operations) listening(site string) (list []string) {
+func (o *operations) listening(site, host string) (list []string) {
 	for _, c := range o.all() {
-		if at, err := netip.ParseAddrPort(c.Detail); err == nil && c.Site == site && c.Op == OpListen && !at.Addr().IsUnspecified() {
+		at, err := netip.ParseAddrPort(c.Detail)
+		listensThere := c.Op == OpListen && c.Site == site && c.Host == host
+		if listensThere && err == nil && !at.Addr().IsUnspecified() {
 			list = append(list, c.Detail)
 		}
 	}

@@ -18,9 +18,11 @@ const (
 // A SavedSite describes the resources that earlier launchers created at a site.
 type SavedSite struct {
 	HubTokens, PilotTokens []wire.Token
+	HubHost                string         // the host of the newest hub; the login host has the empty name
 	Addresses              []string       // addresses at which pilots connect to the hub
 	Pilots                 map[string]int // number of pilots started on each host; the login host has the empty name
 	Sweep                  bool           // the job that is taken over is a sweep
+	OtherJobs              bool           // the session has further jobs, which wait for other launchers
 
 	name  string
 	job   wire.JobID
@@ -38,13 +40,20 @@ func (k *Keys) Earlier(run *Dir, name string, a *agent.Agent, ended func() bool)
 		}
 		s := sites[m.Site]
 		if s == nil {
-			s = &SavedSite{name: m.Site, job: k.Jobs[name].Job, Sweep: k.Jobs[name].Sweep, agent: a, ended: ended, Pilots: make(map[string]int), Addresses: run.Operations.listening(m.Site),
+			s = &SavedSite{name: m.Site, job: k.Jobs[name].Job, Sweep: k.Jobs[name].Sweep, agent: a, ended: ended, Pilots: make(map[string]int), OtherJobs: len(k.Jobs) > 1,
 				HubTokens: slices.Clone(k.Tokens[tokensKey(m.Site, wire.RoleHub)]), PilotTokens: slices.Clone(k.Tokens[tokensKey(m.Site, wire.RolePilot)])}
 			sites[m.Site] = s
 		}
 		if m.Kind == KindPilot {
 			s.Pilots[m.Host]++
 		}
+		if m.Kind == KindHub {
+			s.HubHost = m.Host
+		}
+	}
+
+	for site, s := range sites {
+		s.Addresses = run.Operations.listening(site, s.HubHost)
 	}
 	return sites
 }

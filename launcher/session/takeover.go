@@ -2,6 +2,7 @@ package session
 
 import (
 	"slices"
+	"time"
 
 	"github.com/zorilla-grid/zorilla/launcher/provision"
 	"github.com/zorilla-grid/zorilla/launcher/record"
@@ -26,6 +27,7 @@ func (s *Session) Terms(name string, sweep *Demand) job.Terms {
 	pilots, submits := site.HubPilots()
 	terms := job.Terms{
 		Lease: s.cfg.Leases.At(request.Site),
+		Paid:  site.Paid(),
 		Queue: submits && site.Failure() == nil,
 	}
 	if hub && !sweep.alone() {
@@ -37,6 +39,15 @@ func (s *Session) Terms(name string, sweep *Demand) job.Terms {
 		terms.Pilots = pilots
 	}
 	return terms
+}
+
+// Deadline returns when the lifetime of the instance with the named site's hub ends. The results and checkpoints that
+// have not been downloaded are lost then. It returns zero if the site has no such instance. It does not block.
+func (s *Session) Deadline(site string) time.Time {
+	if found := s.Site(site); found != nil {
+		return found.Deadline()
+	}
+	return time.Time{}
 }
 
 // openAuthority creates the session's certificate authority, or reads that of the previous launcher.
@@ -66,7 +77,9 @@ func (s *Session) openAuthority() (authority *ca.Authority, err error) {
 func (s *Session) EarlierSites() []string {
 	return sites.NamesOf(s.Sites(), func(site *sites.Site) bool {
 		hadPilots := s.earlier[site.Name] != nil && !slices.Contains(s.cfg.Pilots.Needs.HubOnly, site.Name)
-		return hadPilots && provision.TraitsOf(site).Managed
+		traits := provision.TraitsOf(site)
+		allReleased := hadPilots && traits.Paid && s.earlier[site.Name].HubHost == ""
+		return hadPilots && traits.Managed && !allReleased
 	})
 }
 

@@ -65,6 +65,9 @@ type Record struct {
 	StopFile   string `json:"stop_file,omitempty"`
 	FinishFile string `json:"finish_file,omitempty"`
 
+	// Rented is set for a pilot whose host costs money for as long as the pilot runs.
+	Rented bool `json:"rented,omitempty"`
+
 	// Publish lists the files that a hub maintains for use as the pilots' HubsFile. The hub writes its
 	// listening addresses to each, with mode 0600, whenever they change.
 	Publish []string `json:"publish,omitempty"`

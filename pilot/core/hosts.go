@@ -39,6 +39,21 @@ func (h Hosts) Load(except []wire.JobID) (workers int, busy map[string]bool) {
 	return workers, busy
 }
 
+// HasHub reports whether the site has a hub that has not been given up.
+func (h Hosts) HasHub() bool {
+	return slices.ContainsFunc(h.peers, func(p wire.Peer) bool { return p.Role == wire.RoleHub })
+}
+
+// HasJobs reports whether the launcher manages any job.
+func (h Hosts) HasJobs() bool { return len(h.n.jobs.primaries) > 0 }
+
+// InContact reports false while the site's hub is silent, or a job waits for nodes to report what they did without the
+// launcher. The result of [Hosts.Load] is then incomplete.
+func (h Hosts) InContact() bool {
+	isSilentHub := func(p wire.Peer) bool { return p.Role == wire.RoleHub && !h.n.overlay.Answers(p.ID) }
+	return !slices.ContainsFunc(h.peers, isSilentHub) && !slices.ContainsFunc(h.n.jobs.primaries, (*primary).InRollCall)
+}
+
 // Spare stops assigning tasks to the pilots of a host, and recalls their tasks that have not started.
 func (h Hosts) Spare(now time.Duration, host string) {
 	for _, peer := range h.peers {

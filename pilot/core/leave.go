@@ -142,7 +142,7 @@ func (lv *leaving) drain(now time.Duration, reason wire.Reason, grace, collectTi
 //   - a manager may want replacement workers. A pilot in a batch job waits for that only briefly.
 func (lv *leaving) needed(now time.Duration) bool {
 	open := lv.jobs.countOpenJobs()
-	spare := lv.overlay.Config.Job == "" || now < lv.jobs.hosting.workedAt+spareTime
+	spare := !lv.jobs.hosting.billed() || now < lv.jobs.hosting.workedAt+spareTime
 	managed := open.wanting > 0 || open.running > 0 && spare
 	if managed || slices.ContainsFunc(lv.jobs.hosting.jobs, func(c *hostedJob) bool { return c.Needed() }) {
 		return true

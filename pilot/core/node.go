@@ -51,6 +51,9 @@ type Config struct {
 	// Borrow lets a job that cannot start in free slots run at the lowest priority in slots that other
 	// users occupy.
 	Borrow bool
+	// Rented is set if this pilot's host costs money. Like a pilot in a batch job, it hands its results to the hub and
+	// leaves when a manager has no more work for it.
+	Rented bool
 }
 
 // The effects that concern workers. See [Effects] for their handling.
@@ -158,6 +161,7 @@ func (n *Node) ExtendWalltime(d time.Duration) {
 func New(cfg Config, now time.Duration) *Node {
 	n := &Node{overlay: member.New(cfg.Config, now)}
 	n.jobs.init(now, n.overlay, &n.slots, cfg.TakeTurns)
+	n.jobs.hosting.rented = cfg.Rented
 	n.exit.overlay, n.exit.jobs = n.overlay, &n.jobs
 
 	n.slots.overlay, n.slots.jobs = n.overlay, &n.jobs

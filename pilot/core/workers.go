@@ -33,6 +33,7 @@ type hosting struct {
 
 	jobs       []*hostedJob  // in order of arrival
 	takesTurns bool          // see Config.TakeTurns
+	rented     bool          // see Config.Rented
 	turnAt     time.Duration // when takeTurns is due; 0 means never
 	hadJob     bool
 	workedAt   time.Duration // when this node last dropped a job, or had a worker removed by a manager
@@ -101,7 +102,7 @@ func (h *hosting) receive(now time.Duration, from wire.NodeID, m wire.Message) b
 		}
 	case *wire.Rejoined:
 		if c := h.job(m.Job); c != nil && c.Leadership.Primary() == from {
-			c.Rejoined(now, m, h.out.jobEffects())
+			c.Rejoined(now, m, h.rented, h.out.jobEffects())
 			h.absorb(now)
 		}
 	case *wire.Ack:
@@ -340,9 +341,12 @@ func (h *hosting) tick(now time.Duration) {
 	}
 }
 
-// releaseIfIdle lets a pilot in a batch job give up a job for which a manager has no more work.
+// billed reports whether the pilot occupies an allocation or a rented host.
+func (h *hosting) billed() bool { return h.overlay.Config.Job != "" || h.rented }
+
+// releaseIfIdle lets a pilot in a batch job or on a rented host give up a job for which a manager has no more work.
 func (h *hosting) releaseIfIdle(now time.Duration, c *hostedJob) {
-	if h.overlay.Config.Job != "" {
+	if h.billed() {
 		c.ReleaseIfIdle(now, h.mandates.resultsHub(), h.out.jobEffects())
 	}
 }

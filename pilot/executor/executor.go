@@ -291,7 +291,11 @@ func (e *Executor) applyToJobs(ctx context.Context, fx core.Effects) {
 	}
 
 	for _, k := range fx.Kills {
-		if t := e.attempts[k.Key]; t != nil {
+		switch t := e.attempts[k.Key]; {
+		case t == nil:
+		case k.AfterTask && t.tasks != nil:
+			t.tasks.dismiss(k.Key)
+		default:
 			t.kill(k.Grace, k.Save)
 		}
 	}

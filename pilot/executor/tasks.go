@@ -30,6 +30,7 @@ type tasks struct {
 	file    *os.File       // the file with the tasks' arguments; nil until a worker has the job's files
 	table   *sweep.Table
 	workers map[wire.Key]bool // workers that take tasks; true once the worker has had a task
+	surplus []wire.Key        // workers that must exit instead of starting another task
 	pace    taskPace
 	quota   int // limit on workers, or -1 for none; see [core.Quota]
 }
@@ -100,11 +101,20 @@ func (ts *tasks) setQuota(workers int) {
 	ts.wake()
 }
 
+// dismiss makes a worker exit after its current task.
+func (ts *tasks) dismiss(worker wire.Key) {
+	ts.mu.Lock()
+	defer ts.mu.Unlock()
+	ts.surplus = append(ts.surplus, worker)
+	ts.wake()
+}
+
 // leave notes that a worker takes no more tasks.
 func (ts *tasks) leave(worker wire.Key) {
 	ts.mu.Lock()
 	defer ts.mu.Unlock()
 	delete(ts.workers, worker)
+	ts.surplus = slices.DeleteFunc(ts.surplus, func(k wire.Key) bool { return k == worker })
 }
 
 // wake wakes the workers that wait for a task. ts.mu must be held.
@@ -154,7 +164,8 @@ func (ts *tasks) next(ctx context.Context, worker wire.Key) (task, error) {
 		worked := ts.workers[worker]
 		ts.workers[worker] = worked || len(ts.waiting) > 0
 		overQuota := ts.quota >= 0 && len(ts.workers) > ts.quota
-		if overQuota && (worked || len(ts.waiting) == 0) {
+		hadTurn := worked || len(ts.waiting) == 0
+		if overQuota && hadTurn || slices.Contains(ts.surplus, worker) {
 			delete(ts.workers, worker)
 			ts.mu.Unlock()
 			ts.results.idle()

@@ -73,19 +73,20 @@ func TestIdleWithoutLauncher(t *testing.T) {
 	run.kill()
 	u.open()
 	all := u.running(1)
-	if agents, _ := all[0].Host.Exec(t.Context(), "pgrep", "-c", "-f", " agent "); all[1].Ended != "poweroff" || string(agents) != "2\n" {
-		t.Errorf("got the instances %+v, and %q agents on the first; want 2 agents, and the second powered off", all, agents)
+	if all[1].Ended != "poweroff" {
+		t.Errorf("got the instances %+v, want the second powered off", all)
 	}
-	u.start("gc --yes zorilla-last").end(0)
+	u.start("gc").end(0)
+	u.running(1)
+	u.start("attach").end(0)
 	u.clean(2)
 }
 
-// A launcher that takes a run over rents nothing. The cluster repeats the instance's tasks, and the user is
-// told how to end the instance.
-func TestAttachLeavesInstancesToGC(t *testing.T) {
+// A launcher that takes a run over collects the instance's results and terminates it, while the cluster stays full.
+func TestAttachTakesInstancesOver(t *testing.T) {
 	u := newUser(t, ec2test.Faults{}, testbed.Spec{Name: "tulip", System: testbed.Slurm, Nodes: 1, Shared: "/shared"})
 	cluster := u.grid.Clusters[0]
-	free := cluster.Fill(t, time.Hour)
+	cluster.Fill(t, time.Hour)
 	u.sites(fmt.Sprintf("after = \"1s\"\n[site.tulip]\nurl = %q", e2e.QueueURL(cluster)))
 
 	run := u.start("run --max-cost 5 --array 1-2", gated+"; echo {}")
@@ -98,10 +99,8 @@ func TestAttachLeavesInstancesToGC(t *testing.T) {
 	})
 	run.kill()
 
-	u.open(cluster.Nodes...)
-	free()
-	u.start("attach").end(0, "no more instances are rented", "2 of 2 tasks done", "hint: run zorilla gc")
-	u.start("gc").end(0)
+	u.open()
+	u.start("attach").end(0, "2 of 2 tasks done")
 	u.clean(1)
 }
 

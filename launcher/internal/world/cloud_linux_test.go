@@ -3,6 +3,7 @@ package world_test
 import (
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/iaas"
 	"github.com/zorilla-grid/zorilla/launcher/internal/world"
@@ -70,6 +71,102 @@ func TestHubMovesWhenHeadIsLost(t *testing.T) {
 				job.Succeeds()
 				w.Require(job.Starts() == 3 && sky.Rented() == 3, "%d starts on %d instances, want 3 of each", job.Starts(), sky.Rented())
 				requireClean(w, job, sky)
+			})
+		})
+	}
+}
+
+// absences are the ways in which a launcher leaves for some time, and returns.
+var absences = map[string]func(*world.World, *world.Launch, time.Duration){
+	"asleep":  func(w *world.World, _ *world.Launch, d time.Duration) { w.CloseLaptop(d) },
+	"offline": func(w *world.World, _ *world.Launch, d time.Duration) { w.Laptop.Disconnect(d) },
+	"killed": func(w *world.World, l *world.Launch, d time.Duration) {
+		l.Launcher().Kill()
+		w.Sleep(d)
+		w.Require(l.Attach(), "the run cannot be taken over")
+	},
+}
+
+// Three instances finish a job without the launcher. Only that of the hub remains, with all results.
+func TestInstancesFinishAlone(t *testing.T) {
+	jobs := map[string]world.Job{
+		"sweep": {Tasks: 12, Takes: minute},
+		"gang":  {Workers: 3, Takes: 4 * minute, Checkpoint: true},
+	}
+	for kind, job := range jobs {
+		for name, leave := range absences {
+			t.Run(kind+"-"+name, func(t *testing.T) {
+				runLong(t, func(w *world.World) {
+					sky := w.Cloud("sky", 200*iaas.Dollar, "pilots = 3")
+					l, want := w.Start(job), job.Tasks+job.Workers
+					l.AwaitReady(sky)
+					w.Sleep(20 * second)
+
+					leave(w, l, 15*minute)
+					w.Require(l.Finishes() == want && len(sky.Machines()) == 1, "%d results, and %d instances remain", l.Finishes(), len(sky.Machines()))
+					l.Succeeds()
+					w.Require(l.Starts() == want && sky.Rented() == 3, "%d starts on %d instances", l.Starts(), sky.Rented())
+					requireClean(w, l, sky)
+				})
+			})
+		}
+	}
+}
+
+// Instances have all the workers that a sweep may use when the launcher leaves. The cluster works once it is free,
+// and later repeats the tasks whose results have ended with the instances' lifetime.
+func TestInstancesLeaveWorkToCluster(t *testing.T) {
+	for _, lifetime := range []string{"10m", "4h"} {
+		for name, leave := range absences {
+			t.Run(lifetime+"-"+name, func(t *testing.T) {
+				runLong(t, func(w *world.World) {
+					das, sky := w.Cluster("das", 2), w.Cloud("sky", 200*iaas.Dollar, "after = '5s'", "lifetime = '"+lifetime+"'")
+					go das.Occupy(5 * minute)
+					sweep := w.Start(world.Job{Tasks: 10, AtOnce: 2, Takes: 2 * minute})
+					sweep.AwaitReady(das, sky)
+					w.Sleep(20 * second)
+
+					leave(w, sweep, 20*minute)
+					w.Require(sweep.StartsAt(das) > 2 && sweep.StartsAt(sky) > 2, "%d tasks at the cluster, and %d on instances", sweep.StartsAt(das), sweep.StartsAt(sky))
+					sweep.Succeeds()
+					requireClean(w, sweep, das, sky)
+				})
+			})
+		}
+	}
+}
+
+// Running workers continue on their instances under a second and a third launcher.
+func TestInstancesAreTakenOverTwice(t *testing.T) {
+	runLong(t, func(w *world.World) {
+		sky := w.Cloud("sky", 200*iaas.Dollar)
+		job := w.Start(world.Job{Workers: 2, Takes: 5 * minute})
+		job.AwaitReady(sky)
+		job.AwaitStarts(2)
+
+		for range 2 {
+			w.Sleep(minute)
+			absences["killed"](w, job, minute)
+		}
+		job.Succeeds()
+		w.Require(job.Starts() == 2, "%d starts of two workers", job.Starts())
+		requireClean(w, job, sky)
+	})
+}
+
+// After the lifetime of its only instance, attach ends with an error and rents nothing.
+func TestAttachAfterLifetime(t *testing.T) {
+	for name, job := range map[string]world.Job{"sweep": {Tasks: 2, AtOnce: 1, Takes: minute}, "gang": {Takes: minute}} {
+		t.Run(name, func(t *testing.T) {
+			runLong(t, func(w *world.World) {
+				sky := w.Cloud("sky", 20*iaas.Dollar, "lifetime = '10m'")
+				l := w.Start(job)
+				l.AwaitReady(sky)
+
+				absences["killed"](w, l, 15*minute)
+				exit := l.Wait().Exit
+				w.Require(exit == record.ExitSites && w.Elapsed() < 20*minute && sky.Rented() == 1, "status %d, with %d instances", exit, sky.Rented())
+				l.Discard()
 			})
 		})
 	}

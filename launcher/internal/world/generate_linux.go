@@ -137,6 +137,12 @@ func between(r *rand.Rand, least, most time.Duration) time.Duration {
 
 // allows reports whether a further fault makes sense, and leaves the job enough machines.
 func (s Scenario) allows(f Fault) bool {
+	// A launcher that has taken over does not replace instances.
+	with := Scenario{Faults: append(slices.Clip(s.Faults), f)}
+	if slices.Equal(s.Sites, []SiteKind{Cloud}) && with.Has(LauncherKilled) && with.Has(PilotKilled, NodeFails) {
+		return false
+	}
+
 	hasQueue := f.Site == Cluster || f.Site == ShortQueue
 	switch f.Kind {
 	case JobsSuspended, QueueBusy, JobPreempted:

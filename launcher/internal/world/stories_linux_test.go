@@ -153,7 +153,7 @@ func TestCheckpointWhileAway(t *testing.T) {
 	})
 }
 
-// A plain gc keeps or fetches a result that exists only on an instance.
+// A plain gc keeps a result that exists only on an instance, and attach collects it.
 func TestGCKeepsCloudResults(t *testing.T) {
 	run(t, func(w *world.World) {
 		w.Cloud("sky", 20*iaas.Dollar)
@@ -165,5 +165,9 @@ func TestGCKeepsCloudResults(t *testing.T) {
 		job.AwaitFinishes(1)
 		w.Sleep(5 * second)
 		w.GC()
+
+		w.Require(job.Attach(), "the run cannot be taken over")
+		job.Succeeds()
+		w.Require(job.Starts() == 1, "the worker has started %d times", job.Starts())
 	})
 }

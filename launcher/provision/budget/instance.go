@@ -34,6 +34,7 @@ type Instance struct {
 	connectEmitted    bool       // the caller has been asked to log in to the instance (see Effects.Connect)
 	joined            time.Time
 	worked            bool // the instance was busy for at least a minute, so its workers did not just fail at startup
+	pilotFailed       bool // the instance remains only until its hub has delivered its results
 	terminateAccepted bool // the provider has accepted a terminate call
 }
 
@@ -71,7 +72,10 @@ func (planner *Planner) observe(now time.Time, t iaas.Resource) {
 	if in == nil {
 		o := planner.orders[t.Order-1]
 		in = &Instance{Order: o, Cost: o.Each, since: now}
-		overLimit := !o.waiting && planner.Count() >= planner.cfg.Instances
+		if planner.takenOver {
+			in.traffic = planner.cfg.trafficCost(o.Traffic)
+		}
+		overLimit := !o.waiting && !planner.takenOver && planner.Count() >= planner.cfg.Instances
 		if o.unseen() == 0 || o.closing || overLimit {
 			in.state = ending
 		}
@@ -86,6 +90,8 @@ func (planner *Planner) observe(now time.Time, t iaas.Resource) {
 	if t.State != iaas.Alive && in.state < ending {
 		switch {
 		case now.Sub(planner.listed) >= LoginTimeout: // the instance's timers terminated it while the launcher was disconnected
+		case in.state == serving && now.Sub(planner.listed) > max(planner.cfg.Idle, 2*slowListInterval): // it has finished its work meanwhile
+		case in.state < serving && planner.takenOver: // it was already idle at the take-over
 		case in.state < serving:
 			planner.diagnose(in)
 		case in.state == serving:
@@ -186,7 +192,7 @@ func (planner *Planner) Joined(now time.Time, id string) {
 // not charge for it in that case.
 func (planner *Planner) Left(now time.Time, id string, reclaimed bool) {
 	in := planner.byID[id]
-	if in == nil || in.state >= relaying {
+	if in == nil || in.state == booting || in.state >= relaying {
 		return
 	}
 	if in.worked {
@@ -201,6 +207,18 @@ func (planner *Planner) Left(now time.Time, id string, reclaimed bool) {
 
 // Failed records that an instance is unusable, and schedules its termination.
 func (planner *Planner) Failed(id, reason string) { planner.giveUp(id, reason, planner.failEarly) }
+
+// PilotFailed is like [Planner.Failed] for an instance whose hub may still work. The head is terminated only when it
+// has no undelivered results.
+func (planner *Planner) PilotFailed(id, reason string) {
+	switch in := planner.byID[id]; {
+	case in == nil || in != planner.head:
+		planner.Failed(id, reason)
+	case in.state != booting:
+		planner.failEarly(in.Order, fmt.Sprintf("gave up on instance %s: %s", id, reason))
+		in.state, in.pilotFailed, planner.blocked = relaying, true, nil
+	}
+}
 
 // Interrupted is like [Planner.Failed] for a temporary cause, such as a lost connection. The instance is
 // replaced even if no pilot of the site has joined yet.
@@ -288,12 +306,14 @@ func (planner *Planner) tickInstance(now time.Time, in *Instance, d Demand) {
 	case in.state == ending:
 	case !now.Before(in.Order.Expires):
 		planner.end(in)
+	case in.state == booting && planner.takenOver:
+		planner.tickAdopted(now, in)
 	case in.state == booting && (waited >= LoginTimeout || noAddress):
 		planner.diagnose(in)
 		planner.end(in)
-	case in.state == ready && waited >= JoinTimeout:
+	case in.state == ready && waited >= JoinTimeout && !d.Busy[in.ID]:
 		planner.Failed(in.ID, fmt.Sprintf("its pilot did not connect within %.0f minutes", JoinTimeout.Minutes()))
-	case in.state >= serving && d.Busy[in.ID]:
+	case in.state >= serving && (d.Busy[in.ID] || d.Unknown):
 		in.since, in.worked = now, now.Sub(in.joined) >= time.Minute || planner.cfg.Linger
 	case in.state == serving && d.Opened > 0 && planner.cfg.Linger:
 		// A short job may have come and gone between two ticks. If it did not need the instance, shrink releases it.
@@ -309,7 +329,7 @@ func (planner *Planner) tickInstance(now time.Time, in *Instance, d Demand) {
 	case in.state == finishing && waited >= max(planner.cfg.Idle, time.Minute):
 		// The pilot was asked to exit, but has not done so in time.
 		in.state = relaying
-	case in.state == relaying && !planner.needed(in, finishing):
+	case in.state == relaying && (in.pilotFailed || !planner.needed(in, finishing)):
 		planner.end(in)
 	}
 
@@ -357,7 +377,7 @@ func (planner *Planner) shrink(now time.Time, d Demand) {
 			mayFinish := pass == 2 || pass == 1 && !d.Busy[in.ID]
 			switch {
 			case workers > spare || planner.needed(in, serving):
-			case in.state < serving:
+			case in.state < serving && !planner.takenOver:
 				planner.end(in)
 				spare -= workers
 			case in.state == serving && workers <= spareNow && mayFinish:
@@ -385,6 +405,10 @@ func (planner *Planner) Removed(now time.Time) {
 	}
 	planner.live = nil
 	for _, o := range planner.orders {
-		o.unseenCost = min(o.unseenCost, o.rent(o.Hourly(), now))
+		most := o.rent(o.Hourly(), now)
+		if planner.takenOver { // an instance may have worked, and left the listings since
+			most += planner.cfg.trafficCost(o.Traffic)
+		}
+		o.unseenCost = min(o.unseenCost, most)
 	}
 }

@@ -74,6 +74,13 @@ func (planner *Planner) grow(now time.Time, d Demand) {
 		return
 	}
 
+	if planner.takenOver {
+		if !planner.expectsPilots() {
+			planner.blocked = ErrTakenOver
+		}
+		return
+	}
+
 	if planner.undiagnosed > 0 || planner.firstFailure != nil { // new instances would probably fail in the same way
 		planner.orderable = 0
 		return

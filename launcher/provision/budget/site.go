@@ -68,6 +68,10 @@ type Demand struct {
 	Sole      bool // no other cloud site may run the jobs that may run at this site
 
 	Busy map[string]bool // IDs of the instances that have workers or undelivered results
+
+	// Unknown is set while the site may have work or results that it has not reported, because it has continued without
+	// the launcher. All instances then count as busy, and none is ordered.
+	Unknown bool
 }
 
 // Effects are the actions that the caller of [Planner.Tick] must perform, in the order of the fields. The
@@ -97,6 +101,8 @@ type Planner struct {
 	live   []*Instance
 	byID   map[string]*Instance
 	head   *Instance
+
+	takenOver bool // an earlier launcher has placed the orders; see [Budget.TakeOver]
 
 	listed, listRequested time.Time // times of the last listing and of the last request for one
 	listingWanted         bool      // the provider's list of instances should be fetched soon
@@ -149,7 +155,9 @@ func (planner *Planner) Tick(now time.Time, d Demand) Effects {
 	planner.public = now.Sub(planner.hubNeededAt) < planner.cfg.Idle
 
 	planner.chooseHead()
-	planner.shrink(now, d)
+	if !d.Unknown {
+		planner.shrink(now, d)
+	}
 
 	for _, in := range planner.live {
 		planner.tickInstance(now, in, d)
@@ -163,7 +171,12 @@ func (planner *Planner) Tick(now time.Time, d Demand) Effects {
 	}
 
 	planner.quota.expire(now)
-	planner.grow(now, d)
+	delivers := planner.head != nil && planner.head.state == relaying && d.Busy[planner.head.ID]
+	if d.Unknown || delivers { // the missing workers may have done their work already
+		planner.blocked, planner.orderable = nil, 0
+	} else {
+		planner.grow(now, d)
+	}
 
 	if every := planner.listEvery(); every > 0 && now.Sub(planner.listRequested) >= every {
 		planner.listRequested, planner.fx.List = now, true

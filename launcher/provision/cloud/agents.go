@@ -24,6 +24,7 @@ func Configure(rec *boot.Record, site *sites.Site) {
 	}
 	if rec.Role == wire.RolePilot {
 		rec.HubsFile, rec.StopFile, rec.FinishFile = bootstrap.HubsFile, bootstrap.StopFile, bootstrap.FinishFile
+		rec.Rented = true
 		rec.StopBefore = cmp.Or(rec.StopBefore, boot.Duration(defaultStopBefore))
 	}
 }

@@ -194,12 +194,13 @@ func (i *instance) serve(ctx context.Context) error {
 			if pilotHub != "" {
 				s.note("instance %s takes over the hub", i.ID)
 			}
+			i.announceDeadline()
 			if hub, err = host.StartHub(i.Private.String()); err != nil {
 				return err
 			}
 			i.announce(hub)
 		case hub != "" && pilotHub == "":
-			if err := host.StartPilot(hub, max(s.remainingLifetime(i.order), time.Second)); err != nil {
+			if err := i.startPilot(ctx, hub); err != nil {
 				return err
 			}
 			pilotHub = hub
@@ -211,6 +212,21 @@ func (i *instance) serve(ctx context.Context) error {
 			host.Spare()
 			i.finish.Store(i.login.WriteLine(ctx, bootstrap.FinishFile, string(wire.ReasonNotNeeded)) != nil)
 		}
+	}
+	return nil
+}
+
+// startPilot starts or adopts the instance's pilot. It returns an error if the instance must be terminated at once.
+func (i *instance) startPilot(ctx context.Context, hub string) error {
+	s := i.s
+	life := max(s.remainingLifetime(i.order), time.Second)
+	if !s.takenOver {
+		return i.host.StartPilot(hub, life)
+	}
+
+	_ = i.login.WriteLine(ctx, bootstrap.HubsFile, hub) // a running pilot needs it only if the hub has moved
+	if err := i.host.StartPilot(hub, life); err != nil && ctx.Err() == nil {
+		s.update(func(time.Time) { s.plan.PilotFailed(i.ID, format.OneLine(err)) })
 	}
 	return nil
 }

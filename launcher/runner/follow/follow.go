@@ -172,11 +172,10 @@ func (f *Follower) trackCheckpoints(ctx context.Context, earlier *checkpoints.Ea
 }
 
 // depotLease returns how long the named site may store checkpoints without contact to the launcher; see
-// [checkpoints.Config.Lease]. It returns 0 for paid sites, so that no cloud instance keeps running only to
-// hold checkpoints. It also returns 0 for sites at which the job may not run, whose hubs could forge checkpoints.
+// [checkpoints.Config.Lease]. It returns 0 for sites at which the job may not run, whose hubs could forge checkpoints.
 func (f *Follower) depotLease(name string) time.Duration {
 	for _, site := range f.cfg.Sites() {
-		if site.Name == name && f.cfg.Job.AllowsSite(name) && !provision.TraitsOf(site).Paid {
+		if site.Name == name && f.cfg.Job.AllowsSite(name) {
 			return min(f.cfg.Leases.At(site), wire.MaxTime)
 		}
 	}

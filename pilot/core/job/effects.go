@@ -37,6 +37,9 @@ type Kill struct {
 	Grace  time.Duration // delay between the termination signal and the kill signal
 	Reason wire.Reason
 	Save   bool // save all changed files for the next attempt
+
+	// AfterTask lets a worker of a sweep finish its current task. It gets no signal, unless another Kill follows.
+	AfterTask bool
 }
 
 // Collect asks the primary's agent to download a bundle. A request for a worker's results is cancelled once the

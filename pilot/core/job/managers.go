@@ -14,6 +14,7 @@ type Terms struct {
 	Queue  bool          // the site's pilots come from a batch queue
 	Pilots int           // how many pilots the site's hub may submit while the launcher is away
 	Shared bool          // the site's pilots could run the job, but may be busy with other jobs of the session
+	Paid   bool          // the site's hosts are rented
 }
 
 // MayGetWorkers reports whether a site without workers of the job may get some while the launcher is away.

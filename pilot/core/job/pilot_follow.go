@@ -59,9 +59,11 @@ func (p *Pilot) offerWorkers(now time.Duration, fx *Effects) {
 	p.Tasks.queue.Follow(now, p.Leadership.Managed())
 	for _, w := range slices.Clone(p.Workers.all) {
 		w.Rank = noRank
-		if w.running() {
+		switch {
+		case w.surplus:
+		case w.running():
 			p.offered = append(p.offered, w)
-		} else {
+		default:
 			p.Workers.end(now, w, true, wire.ExitKilled, w.grace, wire.Reason{}, fx)
 		}
 	}
@@ -77,8 +79,8 @@ func (p *Pilot) rejoin(now time.Duration, fx *Effects) {
 }
 
 // Rejoined handles the answer of the sweep's new primary to a Rejoin message. The workers continue with the ranks
-// that the answer assigns.
-func (p *Pilot) Rejoined(now time.Duration, m *wire.Rejoined, fx *Effects) {
+// that the answer assigns. The others are killed, but on a rented host they first finish their tasks, which are paid for.
+func (p *Pilot) Rejoined(now time.Duration, m *wire.Rejoined, rented bool, fx *Effects) {
 	awaited := false
 	p.Tasks.withQueue(fx, func(sx *sweep.Effects) { awaited = p.Tasks.queue.Rejoined(now, m, sx) })
 	if !awaited {
@@ -92,6 +94,9 @@ func (p *Pilot) Rejoined(now time.Duration, m *wire.Rejoined, fx *Effects) {
 			p.Workers.touch(w)
 		case i < len(m.Workers):
 			fx.send(p.Leadership.primary, p.Workers.gone(m.Workers[i]))
+		case here && rented && w.started && w.running():
+			w.surplus, w.discard = true, true
+			fx.Kills = append(fx.Kills, Kill{Key: p.Workers.key(w), Reason: wire.Reason{Code: wire.ReasonEnoughWorkers}, AfterTask: true})
 		case here:
 			p.Workers.end(now, w, true, wire.ExitKilled, p.grace(), wire.Reason{Code: wire.ReasonEnoughWorkers}, fx)
 		}
@@ -102,8 +107,8 @@ func (p *Pilot) Rejoined(now time.Duration, m *wire.Rejoined, fx *Effects) {
 	p.Reports.report(now, fx)
 }
 
-// ReleaseIfIdle releases a pilot in a batch job when a manager has no more work for it. The pilot transfers its
-// results to the hub and then drops the job. Otherwise it would occupy its host until the launcher returns.
+// ReleaseIfIdle releases a pilot in a batch job or on a rented host when a manager has no more work for it. The pilot
+// transfers its results to the hub and then drops the job. Otherwise it would occupy its host until the launcher returns.
 func (p *Pilot) ReleaseIfIdle(now time.Duration, hub wire.NodeID, fx *Effects) {
 	switch {
 	case p.Workers.closing || !p.Leadership.Managed():

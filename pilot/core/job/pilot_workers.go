@@ -25,6 +25,7 @@ type worker struct {
 	why     wire.Reason     // the detailed reason for killing the worker
 	grace   time.Duration
 	discard bool // remove the worker as soon as it exits
+	surplus bool // the worker has no rank, and exits after its current task
 
 	ended  time.Duration // when the worker exited
 	kept   bool          // a manager has asked to discard the results, so only the next primary is told of them
@@ -182,7 +183,7 @@ func (s *WorkerSet) end(now time.Duration, w *worker, discard bool, why wire.Exi
 			w.killed, w.why = why, reason
 		}
 		w.grace = grace
-		fx.Kills = append(fx.Kills, Kill{s.key(w), grace, cmp.Or(reason, why.Why()), why == wire.ExitDrained && !w.discard})
+		fx.Kills = append(fx.Kills, Kill{Key: s.key(w), Grace: grace, Reason: cmp.Or(reason, why.Why()), Save: why == wire.ExitDrained && !w.discard})
 	}
 }
 

@@ -148,6 +148,9 @@ func (s *Sweep) meet(now time.Duration, id wire.NodeID, site string, life wire.L
 			about.Host, about.InBatchJob, about.Memory = site+" "+peer.Name, peer.Job != "", peer.Offer.Memory
 		}
 	}
+	if terms := s.p.spec.Managers; terms != nil {
+		about.Paid = terms(site).Paid
+	}
 	s.tasks.Meet(now, about)
 }
 

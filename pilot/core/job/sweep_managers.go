@@ -42,6 +42,9 @@ func (s *Sweep) Appointments(sites []ManagedSite, near []string) []wire.Appointm
 	workers := make([]int, len(sites))
 	spare := spec.Want
 	for _, m := range s.p.Pilots.sorted {
+		if s.tasks.Spared(m.id) {
+			continue // its host is being released, and runs no further tasks
+		}
 		if i := slices.Index(names, m.site); i >= 0 {
 			workers[i] += len(m.live)
 		}
@@ -56,6 +59,14 @@ func (s *Sweep) Appointments(sites []ManagedSite, near []string) []wire.Appointm
 		workers[i] += more
 		if workers[i] == 0 {
 			weights[i] = 0
+		}
+	}
+
+	if s.tasks.Unanswered() > spec.Want && yieldPaid(sites, workers) {
+		for i, site := range sites {
+			if site.Reached {
+				weights[i] = workers[i]
+			}
 		}
 	}
 
@@ -74,6 +85,32 @@ func (s *Sweep) Appointments(sites []ManagedSite, near []string) []wire.Appointm
 		list = append(list, a)
 	}
 	return list
+}
+
+// yieldPaid moves half of the workers of paid sites, rounded up, to the sites with a queue that would otherwise have none.
+// It reports whether it has moved any. Nobody knows whether those pilots will start, so neither side gets all.
+func yieldPaid(sites []ManagedSite, workers []int) bool {
+	waiting := make([]int, len(sites))
+	for i, s := range sites {
+		if s.Reached && s.Queue && workers[i] == 0 {
+			waiting[i] = 1
+		}
+	}
+	if !slices.Contains(waiting, 1) {
+		return false
+	}
+
+	moved := 0
+	for i, s := range sites {
+		if s.Reached && s.Paid {
+			moved += (workers[i] + 1) / 2
+			workers[i] /= 2
+		}
+	}
+	for i, more := range sweep.Divide(moved, waiting) {
+		workers[i] += more
+	}
+	return moved > 0
 }
 
 // weigh returns the weight of each site for dividing the tasks, which is its number of workers. A site

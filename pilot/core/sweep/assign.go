@@ -18,6 +18,7 @@ const (
 	firstRTT      = 200 * time.Millisecond // round-trip time assumed until it is measured
 	tickPause     = 50 * time.Millisecond  // longest delay between a change and the next Tick
 	trialTime     = time.Minute            // a host without failures for this long may prefetch tasks
+	paidPrefetch  = time.Minute            // a rented host prefetches only the work that bridges a change of the primary
 	maxRetryWait  = time.Minute            // see [Dispatcher.avoids]
 	maxCollecting = 64                     // limit on result bundles that are downloaded concurrently
 	maxGathers    = 64                     // a pilot with this many undelivered result bundles gets no more tasks
@@ -93,6 +94,9 @@ func (d *Dispatcher) prefetch(now time.Duration, p *pilot) (most, least int) {
 	most = n(d.horizon)
 	if p.life.limited() {
 		most = min(most, max(0, n(d.timing.lastStart(p)-now)))
+	}
+	if p.paid { // the other tasks remain available for the shares of sites that cost nothing
+		most = min(most, n(paidPrefetch))
 	}
 	if d.spec.Inputs {
 		most = min(most, 4*p.slots+n(p.refillTime()+maxBundleWait)) // prefetch less, as input files must be transferred

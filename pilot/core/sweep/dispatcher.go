@@ -74,6 +74,7 @@ type Pilot struct {
 	Lifetime   wire.Lifetime
 	Memory     int64 // in bytes; 0 if unknown
 	InBatchJob bool  // a scheduler can explain the pilot's end; see [Deaths.Explain]
+	Paid       bool  // the host is rented, and its site's manager assigns tasks while the launcher is away
 }
 
 // Meet records a pilot that offers workers. It must be called before the pilot gets any.
@@ -85,7 +86,7 @@ func (d *Dispatcher) Meet(now time.Duration, about Pilot) {
 	}
 
 	p.host.SetUntrusted(d.Guests.distrusts(p))
-	p.inBatchJob, p.memory = about.InBatchJob, about.Memory
+	p.inBatchJob, p.paid, p.memory = about.InBatchJob, about.Paid, about.Memory
 	if !p.guest {
 		d.timing.began = cmp.Or(d.timing.began, max(now, 1))
 		p.life.set(now, about.Lifetime, d.timing.began)
@@ -308,6 +309,9 @@ func (d *Dispatcher) Spare(id wire.NodeID) {
 		p.recount()
 	}
 }
+
+// Spared reports whether [Dispatcher.Spare] was called for a pilot.
+func (d *Dispatcher) Spared(id wire.NodeID) bool { return d.index[id] != nil && d.index[id].spared }
 
 // Up records that a pilot has become reachable.
 func (d *Dispatcher) Up(now time.Duration, id wire.NodeID) {

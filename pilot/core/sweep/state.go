@@ -101,9 +101,10 @@ type pilot struct {
 	index int32
 	host  *host
 
-	slots      int // number of workers that run tasks
-	mostSlots  int // the highest value of slots so far
-	usable     int // the part of slots that counts among the host's workers
+	slots      int  // number of workers that run tasks
+	mostSlots  int  // the highest value of slots so far
+	usable     int  // the part of slots that counts among the host's workers
+	paid       bool // see [Pilot]
 	inBatchJob bool
 	memory     int64
 

@@ -1,6 +1,7 @@
 package bootstrap
 
 import (
+	"bytes"
 	"context"
 	"crypto/ed25519"
 	"encoding/pem"
@@ -42,6 +43,19 @@ func NewKey() (Key, error) {
 	return Key{pem.EncodeToMemory(block), publicText(key)}, nil
 }
 
+// MarshalText returns the private key.
+func (k Key) MarshalText() ([]byte, error) { return k.private, nil }
+
+// UnmarshalText parses the result of [Key.MarshalText].
+func (k *Key) UnmarshalText(text []byte) error {
+	signer, err := ssh.ParsePrivateKey(text)
+	if err != nil {
+		return err
+	}
+	*k = Key{bytes.Clone(text), publicText(signer.PublicKey())}
+	return nil
+}
+
 func publicText(key ssh.PublicKey) string {
 	return strings.TrimSpace(string(ssh.MarshalAuthorizedKey(key)))
 }
@@ -51,19 +65,29 @@ const scriptTimeout = 20 * time.Second
 
 // A Login is the SSH access to one instance. It uses none of the user's keys or SSH settings.
 type Login struct {
-	Gat   *gat.Site
-	dir   string // .ssh directory that only this login uses
-	first Key
+	Gat     *gat.Site
+	dir     string // .ssh directory that only this login uses
+	first   Key
+	rekeyed bool // an earlier launcher has replaced the first host key
 }
 
-// NewLogin prepares a login and stores its keys in cfg.Home. It does not connect.
+// NewLogin prepares a login and stores its keys in cfg.Home. It retains the host keys that an earlier launcher has
+// stored there. It does not connect.
 func NewLogin(cfg gat.SiteConfig, address netip.Addr, b Boot) (l *Login, err error) {
 	l = &Login{dir: filepath.Join(cfg.Home, ".ssh"), first: b.Host}
 	const keyName = "made-for-this-run" // the name appears in receipts
 	const config = "HostKeyAlias instance\nStrictHostKeyChecking yes\nIdentityAgent none\nConnectTimeout 10\nIdentityFile ~/.ssh/" + keyName + "\n"
-	if err := errors.Join(os.MkdirAll(l.dir, 0o700), l.write("config", config), l.write(keyName, string(b.User.private)), l.trust(b.Host.public)); err != nil {
+	if err := errors.Join(os.MkdirAll(l.dir, 0o700), l.write("config", config), l.write(keyName, string(b.User.private))); err != nil {
 		return nil, err
 	}
+
+	known, _ := os.ReadFile(filepath.Join(l.dir, "known_hosts"))
+	if len(known) > 0 {
+		l.rekeyed = !bytes.Contains(known, []byte(b.Host.public))
+	} else if err := l.trust(b.Host.public); err != nil {
+		return nil, err
+	}
+
 	cfg.Ask, cfg.Retries = nil, -1
 	cfg.URLs = []*url.URL{{Scheme: "ssh", User: url.User("zorilla"), Host: netip.AddrPortFrom(address, 22).String()}}
 	l.Gat, err = gat.NewSite(cfg)
@@ -92,7 +116,7 @@ func (l *Login) askRoot(ctx context.Context, request string) ([]byte, error) {
 // Enter logs in, and replaces the SSH host key that was passed in the instance's user-data with one
 // generated on the instance. It may be called again after an error.
 func (l *Login) Enter(ctx context.Context) error {
-	if err := l.Gat.Login(ctx); err != nil {
+	if err := l.Gat.Login(ctx); err != nil || l.rekeyed {
 		return err
 	}
 	text, err := l.run(ctx, "cat /run/zorilla/key")

@@ -1,0 +1,86 @@
+package budget
+
+import (
+	"errors"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/gat/iaas"
+	"github.com/zorilla-grid/zorilla/gat/x/hint"
+)
+
+// ErrTakenOver explains why a launcher that has taken over a run orders no instances.
+var ErrTakenOver = hint.Errorf(errors.New("no more instances are rented, because the spending cap applied only to the previous launcher"),
+	"if work remains when the run has ended, use zorilla run or zorilla rerun with --max-cost DOLLARS")
+
+// Saved is the state of a [Planner] that the next launcher needs. It can be encoded as JSON.
+type Saved struct {
+	Config Config
+	Orders []SavedOrder
+}
+
+// A SavedOrder is an order together with the costs that were known when it was saved.
+type SavedOrder struct {
+	Order      Order
+	At         time.Time
+	UnseenCost iaas.Money
+	Gone       map[string]iaas.Money // the final cost of each terminated instance, by ID
+}
+
+// Save returns the state for [Budget.TakeOver]. The caller must store it before it sends an order.
+func (planner *Planner) Save() Saved {
+	saved := Saved{Config: planner.cfg}
+	saved.Config.Types, saved.Config.Linger = nil, false // the next launcher orders nothing, and accepts no jobs
+
+	for _, o := range planner.orders {
+		s := SavedOrder{
+			Order:      Order{Quote: o.Quote, Number: o.Number, Spot: o.Spot, Expires: o.Expires},
+			At:         o.at,
+			UnseenCost: o.unseenCost,
+			Gone:       make(map[string]iaas.Money),
+		}
+		for _, in := range o.instances {
+			if in.state == gone {
+				s.Gone[in.ID] = in.Cost
+			}
+		}
+		saved.Orders = append(saved.Orders, s)
+	}
+	return saved
+}
+
+// TakeOver adds a site whose instances an earlier launcher has ordered, and returns its planner and its orders. The
+// planner uses and releases the instances in the listing, but orders no others. The instance with the ID head has the hub.
+func (b *Budget) TakeOver(saved Saved, l iaas.Listing, head string) (*Planner, []*Order) {
+	planner := b.Add(saved.Config)
+	planner.takenOver, planner.proven = true, true
+
+	for _, s := range saved.Orders {
+		o := &s.Order
+		o.at, o.unseenCost = s.At, s.UnseenCost
+		o.settled = true // an instance that is no longer listed may have used all its money
+		o.waiting = l.Now.Sub(o.at) < fillTimeout && o.unseenCost > 0
+
+		for id, cost := range s.Gone {
+			planner.byID[id] = &Instance{Order: o, Cost: cost, state: gone}
+			o.instances = append(o.instances, planner.byID[id])
+		}
+		planner.orders = append(planner.orders, o)
+	}
+
+	planner.Listed(l)
+	if in := planner.byID[head]; in != nil && in.state < ending {
+		planner.head = in
+	}
+	return planner, planner.orders
+}
+
+// tickAdopted gives up an earlier launcher's instance that accepts no login. The instance may hold results, so its
+// timeout runs only while other instances prove that this machine can reach the site.
+func (planner *Planner) tickAdopted(now time.Time, in *Instance) {
+	if !planner.has(func(other *Instance) bool { return other.state > booting && other.state < ending }) {
+		in.since = now
+	}
+	if now.Sub(in.since) >= JoinTimeout {
+		planner.Failed(in.ID, "it accepts no login, although other instances do")
+	}
+}

@@ -1,0 +1,174 @@
+package cloud
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/gat/iaas"
+	"github.com/zorilla-grid/zorilla/gat/x/hint"
+	"github.com/zorilla-grid/zorilla/launcher/provision/budget"
+	"github.com/zorilla-grid/zorilla/launcher/provision/internal/bootstrap"
+	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/staging/disk"
+)
+
+// A savedRenter is the state with which the next launcher takes over a site's instances. It contains their SSH keys.
+type savedRenter struct {
+	Plan     budget.Saved
+	Limit    iaas.Money
+	Account  string
+	Network  string
+	Firewall iaas.Firewall
+	User     bootstrap.Key
+	Orders   map[int]savedOrder // by number
+}
+
+type savedOrder struct {
+	Entry int // see order.entry
+	Host  bootstrap.Key
+}
+
+func (renter *Renter) savedPath() string {
+	return filepath.Join(keysDir(renter.Run, renter.config.Name), "orders.json")
+}
+
+// save stores the state for [Renter.TakeOver].
+func (renter *Renter) save() error {
+	saved := savedRenter{
+		Account:  renter.client.account,
+		Network:  renter.offer.Network,
+		Firewall: renter.firewall,
+		User:     renter.user,
+		Orders:   make(map[int]savedOrder),
+	}
+	renter.locked(func(time.Time) { saved.Plan, saved.Limit = renter.plan.Save(), renter.limit })
+	for o, state := range renter.orders {
+		saved.Orders[o.Number] = savedOrder{state.entry, state.boot.Host}
+	}
+
+	data, err := json.Marshal(saved)
+	if err != nil {
+		return err
+	}
+	if err := os.MkdirAll(filepath.Dir(renter.savedPath()), 0o700); err != nil {
+		return err
+	}
+	return disk.WriteFile(renter.savedPath(), data, 0o600)
+}
+
+func (renter *Renter) load() (saved savedRenter, err error) {
+	data, err := os.ReadFile(renter.savedPath())
+	if errors.Is(err, fs.ErrNotExist) {
+		return saved, budget.ErrTakenOver
+	}
+	if err == nil {
+		err = json.Unmarshal(data, &saved)
+	}
+	if err != nil {
+		return saved, hint.Errorf(fmt.Errorf("read the run's list of instances: %w", err), "to terminate them, run zorilla gc %s", renter.Run.Name)
+	}
+	return saved, nil
+}
+
+// TakeOver replaces [Renter.Start] in a launcher that continues the run of another. The renter then uses and releases
+// the existing instances, but rents no others. The instance with the ID head has run the hub. TakeOver returns
+// [budget.ErrTakenOver] if nothing was rented. After any error, [Renter.Finish] leaves the instances running.
+func (renter *Renter) TakeOver(ctx context.Context, head string) error {
+	renter.running.Lock()
+	defer renter.running.Unlock()
+	defer renter.locked(func(time.Time) { renter.started = true })
+
+	saved, err := renter.load()
+	if err != nil {
+		return err
+	}
+	if renter.client, err = Open(ctx, renter.Gat, renter.config.Name, renter.config.URLs[0], renter.warn); err != nil {
+		return err
+	}
+	if renter.jump, err = logInToJump(ctx, renter.Gat, renter.config); err != nil {
+		return err
+	}
+
+	renter.client.account = saved.Account
+	l, err := callWithRetry(ctx, renter.client, iaas.Cloud.List, iaas.Filter{Run: renter.Run.Name, Site: renter.config.Name})
+	if err != nil {
+		return err
+	}
+
+	renter.takenOver = true
+	renter.user, renter.firewall, renter.offer.Network = saved.User, saved.Firewall, saved.Network
+	for _, m := range renter.Run.Ledger.All() {
+		if m.Site == renter.config.Name && m.Kind == record.KindRented {
+			renter.entries[m.Details.ID] = m.Seq
+		}
+	}
+
+	var orders []*budget.Order
+	var headEnded bool
+	renter.locked(func(time.Time) {
+		renter.plan, orders = renter.account.budget.TakeOver(saved.Plan, l, head)
+		renter.limit, headEnded = saved.Limit, renter.plan.Head() != head
+	})
+	for _, o := range orders {
+		if s, sent := saved.Orders[o.Number]; sent {
+			renter.orders[o] = &order{entry: s.Entry, boot: bootstrap.Boot{Host: s.Host, User: saved.User}}
+		}
+	}
+	renter.listed(l)
+
+	if headEnded {
+		text := fmt.Sprintf("instance %s, which ran the hub, has ended; any results and checkpoints that it held are lost", head)
+		renter.warn(hint.Add(text, renter.lifetimeHint()))
+	}
+	return nil
+}
+
+// Close ends the logins to the provider and the instances. Without a call of [Renter.Finish], the instances continue
+// for the next launcher. The context of [Renter.Loop] must have ended.
+func (renter *Renter) Close() {
+	renter.running.Lock()
+	defer renter.running.Unlock()
+
+	for _, x := range renter.instances {
+		x.cancel()
+	}
+	renter.wg.Wait()
+	renter.logOut()
+}
+
+// Deadline returns when the lifetime of the hub's instance ends, on this machine's clock. It is zero without a hub.
+func (renter *Renter) Deadline() (t time.Time) {
+	renter.locked(func(time.Time) {
+		if renter.plan != nil && renter.plan.Head() == renter.deadline.instance {
+			t = renter.deadline.time
+		}
+	})
+	return t
+}
+
+// A deadline is the end of an instance's lifetime.
+type deadline struct {
+	instance string
+	time     time.Time
+}
+
+// announceDeadline records that the instance is about to run the hub, and notifies the user of its deadline.
+func (i *instance) announceDeadline() {
+	s := i.s
+	end := time.Now().Add(s.remainingLifetime(i.order)).Round(0)
+	s.locked(func(time.Time) { s.deadline = deadline{i.ID, end} })
+
+	text := fmt.Sprintf("if this machine goes offline, be back before %s: the lifetime of instance %s ends then, and the results and checkpoints that it holds are lost",
+		end.Format("Mon 15:04"), i.ID)
+	s.note("%s", hint.Add(text, s.lifetimeHint()))
+}
+
+func (renter *Renter) lifetimeHint() string {
+	return fmt.Sprintf("for a longer absence, start runs with --set %s.lifetime=DURATION, and a --max-cost that pays for it", renter.config.Name)
+}
