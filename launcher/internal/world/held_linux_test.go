@@ -1,0 +1,47 @@
+package world_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/launcher/internal/world"
+)
+
+// A hub is killed after the pilots have handed their results to it and have left the cluster. Those results are
+// lost, so the run must compute them again.
+func TestHubWithResultsIsKilled(t *testing.T) {
+	jobs := map[string]world.Job{
+		"sweep":   {Tasks: 4, Takes: minute},
+		"workers": {Workers: 2, Takes: minute},
+	}
+	for name, job := range jobs {
+		t.Run(name+" asleep", func(t *testing.T) {
+			runLong(t, func(w *world.World) {
+				das := w.Cluster("das", 2)
+				run := w.Start(job)
+				run.AwaitReady(das)
+
+				time.AfterFunc(10*minute, das.AwaitHub().Kill)
+				w.CloseLaptop(12 * minute)
+				run.Succeeds()
+			})
+		})
+
+		t.Run(name+" attached", func(t *testing.T) {
+			runLong(t, func(w *world.World) {
+				das := w.Cluster("das", 2)
+				run := w.Start(job)
+				run.AwaitReady(das)
+
+				run.Launcher().Kill()
+				w.Sleep(10 * minute)
+				das.AwaitHub().Kill()
+				w.Sleep(2 * minute)
+				w.GC()
+
+				w.Require(run.Attach(), "the run cannot be taken over")
+				run.Succeeds()
+			})
+		})
+	}
+}
