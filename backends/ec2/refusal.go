@@ -37,7 +37,8 @@ var signs = []struct {
 	{iaas.Permission, []string{"unauthorizedoperation", "accessdenied", "not authorized to perform", "authfailure", "expiredtoken", "requestexpired",
 		"invalidclienttokenid", "signaturedoesnotmatch", "optinrequired"}},
 	{iaas.Capacity, []string{"insufficientinstancecapacity", "insufficientcapacity", "insufficient capacity", "unfulfillable", "do not have sufficient",
-		"no spot capacity", "not supported in your requested availability zone", "server.spotinstancetermination"}},
+		"no spot capacity", "not supported in your requested availability zone", "not supported in the requested availability zone",
+		"server.spotinstancetermination"}},
 }
 
 var (
@@ -143,7 +144,13 @@ func (a Address) FleetRefusal(history []Failure) (why iaas.Refusal) {
 			continue
 		}
 		r := a.Refusal(f)
-		if (f.Message != "" || r.Cause != iaas.Unknown) && rank(r.Cause) > rank(why.Cause) {
+		if r.Cause == iaas.Unknown && f.Message == "" {
+			continue
+		}
+		if r.Cause == iaas.Unknown && f.Code == "launchSpecUnusable" { // it concerns only one type in one zone
+			r.Cause = iaas.Capacity
+		}
+		if rank(r.Cause) > rank(why.Cause) {
 			why = r
 		}
 	}

@@ -44,12 +44,14 @@ func TestFleetRefusal(t *testing.T) {
 	var (
 		blacklisted = ec2.Failure{Code: "allLaunchSpecsTemporarilyBlacklisted", Message: "Several attempts to launch instances have failed."}
 		capacity    = ec2.Failure{Code: "launchSpecUnusable", Message: "There is no Spot capacity available that matches your request."}
+		zone        = ec2.Failure{Code: "spotFleetRequestConfigurationInvalid", Message: "requested instance type is not supported in the requested Availability Zone"}
+		unusable    = ec2.Failure{Code: "launchSpecUnusable", Message: "Something new."}
 		unknown     = ec2.Failure{Code: "spotFleetRequestConfigurationInvalid", Message: "Something new."}
 		free        = ec2.Failure{Code: "spotFleetRequestConfigurationInvalid", Message: "The type is not eligible for Free Tier."}
 	)
 	for want, history := range map[iaas.Cause][]ec2.Failure{
 		"":            {blacklisted, {Code: "launchSpecUnusable"}},
-		iaas.Capacity: {capacity, blacklisted},
+		iaas.Capacity: {zone, unusable, capacity, blacklisted},
 		iaas.Unknown:  {capacity, unknown, blacklisted},
 		iaas.FreePlan: {unknown, free, capacity, blacklisted},
 	} {

@@ -532,7 +532,7 @@ var keys = []Key{
 		Name:    "image",
 		Type:    Text,
 		Example: "ami-0123456789abcdef0",
-		Default: "the newest Debian image, or Amazon's Deep Learning Base image for GPUs; debian:stable-slim on Kubernetes",
+		Default: "the newest Debian 13 image, or Amazon's Deep Learning Base image for GPUs; debian:stable-slim on Kubernetes",
 		For:     ForCloud | ForKubernetes,
 		Doc:     "At a cloud, the machine image, which must be Linux with cloud-init and free of charge. On Kubernetes, the container image of the pilots.",
 		instead: map[Kinds]string{ForLocal | ForHost | forQueues: "to run a job in a container, use --image"},

@@ -157,7 +157,7 @@ func (c *Client) routes(ctx context.Context, q iaas.Query, cat *iaas.Catalogue) 
 	return nil
 }
 
-// images finds the user's image, or the newest default image for each architecture. That is Debian, or
+// images finds the user's image, or the newest default image for each architecture. That is Debian 13, or
 // Amazon's Deep Learning Base image for GPUs.
 func (c *Client) images(ctx context.Context, q iaas.Query, cat *iaas.Catalogue) error {
 	in := &api.DescribeImagesInput{ImageIds: []string{q.Image}}
@@ -168,8 +168,8 @@ func (c *Client) images(ctx context.Context, q iaas.Query, cat *iaas.Catalogue) 
 		name = "with GPU drivers"
 		in = &api.DescribeImagesInput{Owners: []string{"amazon"}, Filters: []types.Filter{filter("name", "Deep Learning "+gpuImage, "Deep Learning ARM64 "+gpuImage), available}}
 	default:
-		name = "of Debian"
-		in = &api.DescribeImagesInput{Owners: []string{debianAccount}, Filters: []types.Filter{filter("name", "debian-??-a??64-2*"), available}}
+		name = "of Debian 13"
+		in = &api.DescribeImagesInput{Owners: []string{debianAccount}, Filters: []types.Filter{filter("name", "debian-13-a??64-2*"), available}}
 	}
 
 	out, err := c.api.DescribeImages(ctx, in)

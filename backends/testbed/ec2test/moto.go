@@ -43,7 +43,8 @@ const images = `[
 {"ami_id": "ami-old", "name": "debian-12-amd64-20260901-2600", "owner_id": "136693071363", "architecture": "x86_64"},
 {"ami_id": "ami-amd64", "name": "debian-13-amd64-20260801-2500", "owner_id": "136693071363", "architecture": "x86_64"},
 {"ami_id": "ami-arm64", "name": "debian-13-arm64-20260801-2500", "owner_id": "136693071363", "architecture": "arm64"},
-{"ami_id": "ami-forged", "name": "debian-99-amd64-20260801-2500", "owner_id": "666666666666", "architecture": "x86_64"},
+{"ami_id": "ami-untested", "name": "debian-14-amd64-20270801-2900", "owner_id": "136693071363", "architecture": "x86_64"},
+{"ami_id": "ami-forged", "name": "debian-13-amd64-20990801-2500", "owner_id": "666666666666", "architecture": "x86_64"},
 {"ami_id": "ami-gpu", "name": "Deep Learning Base OSS Nvidia Driver GPU AMI (Ubuntu 24.04) 20260801", "owner_id": "898082745236", "owner_alias": "amazon", "architecture": "x86_64"},
 {"ami_id": "ami-fee", "name": "windows", "owner_id": "666666666666", "architecture": "x86_64", "platform": "windows"}]`
 
