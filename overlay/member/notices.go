@@ -183,6 +183,9 @@ func (n *Node) replayNotices(now time.Duration, l *Link) {
 // to the subject, over which it answers.
 //
 // The node that judges a pilot ignores all notices about it, because the launcher needs that node's own notice.
+//
+// A death is reported again when a hub or launcher confirms it. The first report may have come from a witness, and a
+// manager replaces workers only on the decision of their own site.
 func (n *Node) receiveNotice(now time.Duration, l *Link, m *wire.Notice) {
 	if l.Routed || !n.notices.accept(now, l, m) {
 		return
@@ -196,7 +199,13 @@ func (n *Node) receiveNotice(now time.Duration, l *Link, m *wire.Notice) {
 	isNews := false
 	for _, id := range m.Dead {
 		link, p := n.Link(id), n.peers.describe(id)
-		if id == n.Config.ID || p.Role == wire.RoleLauncher || n.peers.departed.has(id) {
+		if id == n.Config.ID || p.Role == wire.RoleLauncher {
+			continue
+		}
+		if n.peers.departed.has(id) {
+			if m.Author.Role != wire.RolePilot && n.Config.Role != wire.RoleLauncher {
+				dead = append(dead, id)
+			}
 			continue
 		}
 		isNews = isNews || !n.watch.detector.IsChallenged(id)

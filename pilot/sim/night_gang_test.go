@@ -424,6 +424,18 @@ func TestGangWithoutLauncher(t *testing.T) {
 				expect(t, "running workers", x.count(), 10)
 			}, 12,
 		},
+		"the manager sees a death before the pilot's own hub": {
+			gangNightConfig{sites: 2, spec: job.Spec{Want: 10}},
+			func(t *testing.T, x *gangNight) {
+				pass(x, time.Minute)
+				manager := x.managing()[0].spot.site
+				pilot := x.attempts[slices.IndexFunc(x.attempts, func(a *gangAttempt) bool { return a.pilot.spot.site != manager })].pilot
+				x.crash(pilot, false)
+				x.starve(x.spots[1+pilot.spot.site.index], 3*time.Second, x.k.Now()+8*time.Second)
+				pass(x, 30*time.Second)
+				expect(t, "running workers", x.count(), 10)
+			}, 11,
+		},
 		"a pilot dies after its site's hub": {
 			gangNightConfig{sites: 3, spec: job.Spec{Want: 14}, runs: 10 * time.Minute},
 			func(t *testing.T, x *gangNight) {
