@@ -46,6 +46,22 @@ func (s *Site) UpdateLimit() {
 	}
 }
 
+// Shortfall returns how many of the given workers would not fit in the site's queues even if those were empty. All are
+// missing until the scheduler has been asked. It returns 0 for a site without queues, or if their size is unknown.
+func (s *Site) Shortfall(workers, coresEach int) int {
+	limits := s.queues.Load()
+	sharesCores := s.config.Cores > 0 && s.config.Slots > s.config.Cores
+	switch {
+	case s.traits.Scheduler == "":
+		return 0
+	case limits == nil:
+		return workers
+	case limits.cores == 0 || sharesCores:
+		return 0
+	}
+	return max(0, workers-limits.cores/max(1, coresEach))
+}
+
 // sized returns the request for the site's next pilots. The caller must not change it.
 func (s *Site) sized() *sites.PilotRequest { return cmp.Or(s.fitted.Load(), &s.request) }
 

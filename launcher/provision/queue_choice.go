@@ -107,7 +107,23 @@ func (c *queueChoice) longest() gat.QueueState {
 
 // limits describes the queues for pilots of the given size.
 func (c *queueChoice) limits(size *sites.PilotRequest) *queueLimits {
-	return &queueLimits{info: c.info, pilot: c.fittedResources(size), longest: c.longest()}
+	return &queueLimits{info: c.info, pilot: c.fittedResources(size), longest: c.longest(), cores: c.totalCores()}
+}
+
+// totalCores returns an upper bound of the cores that pilots can get, or 0 if it is unknown.
+func (c *queueChoice) totalCores() (cores int) {
+	queues := append(slices.Clone(c.longer), c.chosen)
+	if c.chosen.Name == "" || strings.Contains(c.requestedQueues(), ",") {
+		queues = c.info.Queues
+	}
+
+	for _, q := range queues {
+		if q.Slots == 0 {
+			return 0
+		}
+		cores += q.Slots
+	}
+	return cores
 }
 
 // refusalHint names the queues that would accept a job whose wall time the scheduler has refused, or returns "".
@@ -161,11 +177,12 @@ func AutomaticQueue(info gat.QueueInfo, r gat.Resources) (gat.QueueState, bool) 
 	return queueFor(longerQueues(info, r), info.Queues[i].MaxWalltime, r.Walltime)
 }
 
-// queueLimits describes the queues of a site, for [Site.WalltimeLimit].
+// queueLimits describes the queues of a site, for [Site.WalltimeLimit] and [Site.Shortfall].
 type queueLimits struct {
 	info    gat.QueueInfo
 	pilot   gat.Resources  // the request for each pilot
 	longest gat.QueueState // the queue with the longest time limit that pilots may use
+	cores   int            // see [queueChoice.totalCores]
 }
 
 // WalltimeLimit explains to the user of a session which queue is too short for a worker that needs the

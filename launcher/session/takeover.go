@@ -38,6 +38,9 @@ func (s *Session) Terms(name string, sweep *Demand) job.Terms {
 	if terms.Queue {
 		terms.Pilots = pilots
 	}
+	if len(s.Requests()) > 1 { // the only site of a job may always try, because some schedulers run more workers than they have cores
+		terms.Shortfall = site.Shortfall(sweep.job.Workers, sweep.job.Cores)
+	}
 	return terms
 }
 

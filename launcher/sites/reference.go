@@ -376,7 +376,7 @@ var keys = []Key{
 		Default:  "false",
 		For:      ForHost | ForCluster | ForCloud,
 		PerSite:  true,
-		Doc:      "Let pilots of other sites connect to this site's hub at HOST:PORT. The hub listens on that port on all addresses of its host. For a cloud, write true: its hub listens at port 7420 of the first instance.",
+		Doc:      "Let pilots and hubs of other sites connect to this site's hub at HOST:PORT. The hub listens on that port on all addresses of its host. For a cloud, write true: its hub listens at port 7420 of the first instance.",
 		needsHub: true,
 		read:     (*siteField).public,
 	},

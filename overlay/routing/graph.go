@@ -209,11 +209,20 @@ func (g *Graph) startExchange(now time.Duration, n *neighbour) {
 	}
 	g.sendHeld(n)
 	at := now + gatherDelay
-	if v := g.vertices[n.ID]; v != nil && v.route != nil {
+	if v := g.vertices[n.ID]; v != nil && v.route != nil && !g.needsLauncher(v.route) {
 		at = now + redundantLinkDelay
 	}
 	g.declare(at)
 	g.dirty = true
+}
+
+// needsLauncher reports whether a launcher relays on a route. A link that avoids it is urgent news, because the
+// launcher lets only connected sites continue a job together, and may go offline at any time.
+func (g *Graph) needsLauncher(route []wire.NodeID) bool {
+	return slices.ContainsFunc(route[:len(route)-1], func(id wire.NodeID) bool {
+		v := g.vertices[id]
+		return v != nil && v.Role == wire.RoleLauncher
+	})
 }
 
 // LinkDown records that the link to a neighbour has closed. Routes over it are replaced at once.

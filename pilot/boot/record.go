@@ -52,6 +52,9 @@ type Record struct {
 	// connects to its Socket.
 	Hubs []string `json:"hubs,omitempty"`
 
+	// PublicHubs lists the public hubs of other sites, as "public:host:port". A hub stays connected to each.
+	PublicHubs []string `json:"public_hubs,omitempty"`
+
 	// HangUp means that the only hub is a process on this machine. If its socket refuses connections, the
 	// hub has exited permanently and the agent exits too.
 	HangUp bool `json:"hang_up,omitempty"`
@@ -289,7 +292,7 @@ func (r *Record) validate() error {
 	if slices.Contains(r.Publish, "") {
 		return errors.New("publish contains an empty path")
 	}
-	for _, h := range r.Hubs {
+	for _, h := range slices.Concat(r.Hubs, r.PublicHubs) {
 		if _, _, err := SplitAddress(h); err != nil {
 			return err
 		}

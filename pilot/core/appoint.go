@@ -184,6 +184,17 @@ func (a *appointer) changed(granted bool) {
 	a.next = min(a.next, a.last+pause)
 }
 
+// reappointGangs schedules new appointments after a change of the sites or of the links between them. The launcher may
+// go offline before the regular ones are due.
+func (js *jobs) reappointGangs() {
+	for _, p := range js.primaries {
+		if p.appointer != nil && p.Gang() != nil {
+			p.appointer.changed(false)
+			js.next = min(js.next, p.appointer.next)
+		}
+	}
+}
+
 // pausePerRank limits the time that a launcher spends on sending the ranks of a large gang.
 const pausePerRank = 100 * time.Microsecond
 

@@ -33,6 +33,7 @@ type jobs struct {
 	managerRoles []*managerRole
 	next         time.Duration  // when tickJobs is due
 	allotted     map[string]int // maximum workers of one job, by site; see [Node.Allot]
+	idle         *idlePilots    // nil except on a hub whose launcher is away
 }
 
 func (js *jobs) init(now time.Duration, overlay *member.Node, ss *slots, takeTurns bool) {
@@ -191,6 +192,7 @@ func (n *Node) Allot(site string, workers int) {
 		n.jobs.allotted = make(map[string]int)
 	}
 	n.jobs.allotted[site] = workers
+	n.jobs.reappointGangs()
 }
 
 // limitClaim reduces a pilot's claim m to fit the pilot's resources and its site's limit on workers (see
@@ -469,7 +471,7 @@ func (js *jobs) tickJobs(now time.Duration) {
 	}
 
 	js.primaries = slices.DeleteFunc(js.primaries, func(p *primary) bool { return p.Finished() })
-	js.next = next
+	js.next = min(next, js.releaseIdlePilots(now))
 	for _, p := range js.primaries {
 		js.next = min(js.next, p.Next())
 		if p.appointer != nil {

@@ -321,6 +321,11 @@ func (lv *leaving) retire(now time.Duration, from wire.NodeID, reason wire.Reaso
 		return
 	}
 
+	inUse := lv.jobs.hasWork() || now < lv.neededUntil || !lv.reason.IsZero()
+	if reason.Code == wire.ReasonNoWork && inUse {
+		return // see [jobs.releaseIdlePilots]
+	}
+
 	if lv.overlay.Config.Role == wire.RoleHub {
 		for _, l := range lv.overlay.Links() {
 			if l.Peer.ID != from && lv.isSameSite(l) {

@@ -282,6 +282,9 @@ func (n *Node) Receive(now time.Duration, from wire.NodeID, m wire.Message) {
 	taken := n.overlay.Receive(now, l, m)
 	n.jobs.absorbEvents(now)
 
+	if _, ok := m.(*wire.LinkStates); ok {
+		n.jobs.reappointGangs()
+	}
 	if r, ok := m.(*wire.Retire); ok {
 		n.exit.retire(now, from, r.Reason, r.Save)
 	} else if !taken {

@@ -81,6 +81,10 @@ func (js *jobs) absorbEvents(now time.Duration) {
 				continue
 			}
 
+			if _, ok := e.(PeerUp); ok {
+				js.reappointGangs()
+			}
+
 			down, ok := e.(PeersDown)
 			// A launcher also needs the goodbyes of pilots that only its predecessor has seen.
 			isGoodbye := js.overlay.Config.Role == wire.RoleLauncher && down.Reason.IsGoodbye()

@@ -152,6 +152,10 @@ func (ss *slots) answered(id wire.JobID, granted int) {
 
 // unused reports whether no job has slots, tasks or results on this pilot.
 func (js *jobs) unused() bool {
-	return js.slots.own != nil && len(js.slots.own.Claims()) == 0 && len(js.primaries) == 0 &&
-		!slices.ContainsFunc(js.hosting.jobs, func(c *hostedJob) bool { return !c.Empty() })
+	return js.slots.own != nil && len(js.slots.own.Claims()) == 0 && !js.hasWork()
+}
+
+// hasWork reports whether this pilot manages a job, or has workers, tasks or results of one.
+func (js *jobs) hasWork() bool {
+	return len(js.primaries) > 0 || slices.ContainsFunc(js.hosting.jobs, func(c *hostedJob) bool { return !c.Empty() })
 }

@@ -138,8 +138,9 @@ func (t *takeover) chooseHome(groups [][]ManagedSite, use map[string]siteUse) {
 		room, score, wasHome, reached := 0, 0, false, true
 		for _, site := range group {
 			names = append(names, site.Name)
-			room += int(site.limit(spec.Want).Workers)
-			score += 2 * (use[site.Name].held + use[site.Name].workers)
+			used := use[site.Name].held + use[site.Name].workers
+			room += int(site.limit(max(used, spec.Want-site.Shortfall)).Workers)
+			score += 2 * used
 			wasHome = wasHome || slices.Contains(t.home, site.Name)
 			reached = reached && site.Reached
 		}

@@ -15,6 +15,10 @@ type Terms struct {
 	Pilots int           // how many pilots the site's hub may submit while the launcher is away
 	Shared bool          // the site's pilots could run the job, but may be busy with other jobs of the session
 	Paid   bool          // the site's hosts are rented
+
+	// Shortfall is the number of a gang's workers for which the site is too small. It is an estimate, so it limits
+	// what the site is expected to start, but not how many workers it may get.
+	Shortfall int
 }
 
 // MayGetWorkers reports whether a site without workers of the job may get some while the launcher is away.

@@ -13,7 +13,7 @@ import (
 const (
 	MaxRetries       = 1000
 	DefaultLease     = 10 * time.Minute
-	defaultGangWait  = 10 * time.Minute
+	DefaultGangWait  = 10 * time.Minute
 	defaultKillGrace = 5 * time.Second
 )
 
@@ -76,7 +76,7 @@ type Spec struct {
 	// enough for that lease. 0 means that no pilot overrides Alone.
 	Shortest time.Duration
 	// GangWait is the maximum time for which slots stay reserved while they cover fewer than Min workers.
-	// After that the job releases them and starts to collect slots again. 0 means defaultGangWait.
+	// After that the job releases them and starts to collect slots again. 0 means DefaultGangWait.
 	GangWait time.Duration
 }
 
@@ -129,7 +129,7 @@ func (s Spec) Complete() (Spec, error) {
 		s.Beat = max(wire.MinBeat, min(maxBeat, s.Shortest/10))
 	}
 	if s.GangWait == 0 {
-		s.GangWait = defaultGangWait
+		s.GangWait = DefaultGangWait
 	}
 	if s.OnFailure == "" {
 		s.OnFailure = Replace
