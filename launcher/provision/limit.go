@@ -3,10 +3,12 @@ package provision
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strconv"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
+	"github.com/zorilla-grid/zorilla/launcher/provision/budget"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/overlay/flood"
@@ -65,6 +67,26 @@ func (s *Site) Shortfall(workers, coresEach int) int {
 // sized returns the request for the site's next pilots. The caller must not change it.
 func (s *Site) sized() *sites.PilotRequest { return cmp.Or(s.fitted.Load(), &s.request) }
 
+// Asked returns the number of workers that the site's scheduler is asked for, or 0 if it has none. It also reports
+// whether [MaxElasticCores] limits that number.
+func (s *Site) Asked() (workers int, limited bool) {
+	r := s.sized()
+	workers = r.Wanted() * r.WorkersEach
+	return workers, workers > 0 && r.UsefulPilots > 0
+}
+
+// InstanceScratch returns the bytes of scratch space on each instance of a paid site.
+func (s *Site) InstanceScratch() int64 { return s.deps.Cloud.Scratch(s.config) }
+
+// InstanceLimits returns the limits of the instance on which a node runs. It reports false if the node's host is not
+// rented. It does not block.
+func (s *Site) InstanceLimits(p wire.Peer) (budget.Limits, bool) {
+	if d, ok := s.driver.(*cloudDriver); ok {
+		return d.renter.Limits(p.Name)
+	}
+	return budget.Limits{}, false
+}
+
 // Tick notifies the user of each site at which [MaxElasticCores] slows a sweep down. One goroutine calls it
 // about once a second.
 func (p *Provisioner) Tick(now time.Time) {
@@ -72,7 +94,8 @@ func (p *Provisioner) Tick(now time.Time) {
 	for _, s := range p.Sites() {
 		r := s.sized()
 		if s.limitNotice.due(now, load.Unplaced > 0 && atDefaultLimit(r, s.status.get())) {
-			s.status.note(defaultLimitText(r))
+			besideCloud := !s.Paid() && slices.ContainsFunc(p.Sites(), (*Site).Paid)
+			s.status.note(defaultLimitText(r, besideCloud))
 		}
 	}
 }
@@ -83,12 +106,15 @@ func atDefaultLimit(r *sites.PilotRequest, status record.SiteChanged) bool {
 	return r.UsefulPilots > 0 && hasAll
 }
 
-func defaultLimitText(r *sites.PilotRequest) string {
+func defaultLimitText(r *sites.PilotRequest, besideCloud bool) string {
 	flags := sites.SetFlag(r.Site.Name, "pilots", strconv.Itoa(r.UsefulPilots))
 	if r.Cores > 0 && r.Site.Cores == 0 { // Zorilla chooses the cores only together with the number
 		flags += " " + sites.SetFlag(r.Site.Name, "cores", strconv.Itoa(r.Cores))
 	}
 	text := fmt.Sprintf("tasks are waiting, because a sweep uses at most %d cores of a site by default", MaxElasticCores)
+	if besideCloud {
+		text += "; no instances are rented to make up for this limit"
+	}
 	return hint.Add(text, "to use more, add "+flags)
 }
 

@@ -53,6 +53,10 @@ type Config struct {
 	// description of output that that launcher has acknowledged, but that is not in the file.
 	Missing func(a wire.Attempt, text string)
 
+	// Receiving is called when a download begins, with the size of all results that are being downloaded from the
+	// same node. It is called only if that is at least a megabyte, and may be nil.
+	Receiving func(ctx context.Context, holder wire.NodeID, bytes int64)
+
 	// SyncTrees writes results to the disk. Nil means [disk.SyncTrees].
 	SyncTrees func(paths ...string) error
 

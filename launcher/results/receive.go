@@ -34,6 +34,8 @@ type ResultSet struct {
 	Saved bool
 	// AtSite lists the files of tasks that [Outputs.Receive] has stored in a [SiteDir], by their paths in the set.
 	AtSite []string
+
+	size int64 // bytes to download; 0 until that is known
 }
 
 // NewResultSet returns the set that c requests, without its tasks.
@@ -88,6 +90,7 @@ func (o *Outputs) Receive(ctx context.Context, set *ResultSet, store func(contex
 		Progress: func(done, total int64) {
 			if missing < 0 && o.cfg.Site == nil {
 				o.countBytes(total)
+				o.reportSize(receiving, set, total)
 			}
 			missing = total - done
 			download.update(done, total)
@@ -181,6 +184,26 @@ func (o *Outputs) holder(set *ResultSet) wire.NodeID {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return set.Holder
+}
+
+// minReported is the smallest size in bytes for which [Config.Receiving] is called.
+const minReported = 1e6
+
+// reportSize records the size of a set whose download begins, and calls [Config.Receiving].
+func (o *Outputs) reportSize(ctx context.Context, set *ResultSet, size int64) {
+	o.mu.Lock()
+	set.size = size
+	holder, total := set.Holder, int64(0)
+	for other := range o.receiving {
+		if other.Holder == holder {
+			total += other.size
+		}
+	}
+	o.mu.Unlock()
+
+	if o.cfg.Receiving != nil && total >= minReported {
+		o.cfg.Receiving(ctx, holder, total)
+	}
 }
 
 // largeOutput is the total size in bytes of output files above which the user is warned.

@@ -31,6 +31,7 @@ type jobParts struct {
 
 	run      kind.Run        // all that differs between a gang and a sweep
 	demand   *session.Demand // gets pilots for the job
+	renting  *rentGuard      // stops renting if the job exceeds the limits of instances
 	primary  *primary        // ends the job
 	handover *handover       // lets another launcher take the job over
 
@@ -75,6 +76,15 @@ func (r *Runner) newParts(ctx context.Context, j *jobRun) jobParts {
 	p.primary = newPrimary(id, r.agent, r.session.Closing, p.demand.End)
 	p.handover.possible = r.keys != nil && j.managed() && !job.Unlisted
 
+	p.renting = &rentGuard{
+		startsOver: traits.Stateful && len(job.Checkpoint) == 0 && job.Channel == "",
+		session:    r.session,
+		agent:      r.agent,
+		demand:     p.demand,
+		emit:       emit,
+		proven:     make(map[string]bool),
+	}
+
 	p.packages = packages.NewServer(packages.Config{
 		Job:     job,
 		Sites:   j.cfg.Sites,
@@ -99,6 +109,7 @@ func (r *Runner) newParts(ctx context.Context, j *jobRun) jobParts {
 		Events:  j.events,
 		Log:     r.log,
 
+		Receiving: p.renting.receiving,
 		SyncTrees: r.agent.System().SyncTrees,
 	}
 	if job.HasSiteOut() {

@@ -240,16 +240,26 @@ func (t *jobTable) Event(e core.Event) {
 	case core.SiteCovered:
 		pass(e.Job, func(j *jobRun) { j.readiness.covered(e) })
 	case core.WorkerChanged:
-		pass(e.Key.Job, func(j *jobRun) { j.workers.changed(e) })
+		pass(e.Key.Job, func(j *jobRun) {
+			j.renting.workerChanged(e)
+			j.workers.changed(e)
+		})
 	case core.JobEnded:
 		pass(e.Job, func(j *jobRun) { j.primary.end(e) })
 
 	case core.TasksDone:
-		pass(e.Job, toKind)
+		pass(e.Job, func(j *jobRun) {
+			j.renting.tasksDone(e)
+			j.run.Event(e)
+		})
 	case core.TasksRequeued:
 		pass(e.Job, toKind)
 	case core.SweepNotice:
-		pass(e.Job, toKind)
+		if e.Reason.Code == wire.ReasonOutlastsPilots {
+			pass(e.Job, func(j *jobRun) { j.renting.outlasted(e.Peer, "a task") })
+		} else {
+			pass(e.Job, toKind)
+		}
 	case agent.TasksListed:
 		pass(e.Job, toKind)
 	}

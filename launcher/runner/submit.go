@@ -38,6 +38,7 @@ func (j *jobRun) submit(ctx context.Context) error {
 		return err
 	}
 
+	j.renting.checkInputs(set)
 	if err := j.siteOut.open(ctx); err != nil {
 		return err
 	}

@@ -29,7 +29,8 @@ type Demand struct {
 	needs wire.Requirements
 
 	excluded map[wire.NodeID]error // pilots that get no more workers of the job, with the reasons
-	unfit    []string              // the paid sites at which all pilots were excluded, so that no more are rented for the job
+	unfit    []string              // the paid sites at which the job would fail again, so that no more instances are rented for it
+	exceeded []error               // the reasons that were passed to [Demand.StopRenting]
 	opened   bool                  // the job was submitted
 	began    bool                  // the job was granted its first workers
 	over     bool                  // the job has ended
@@ -125,6 +126,20 @@ func (d *Demand) Exclude(p wire.Peer, text string) {
 			d.unfit = append(d.unfit, p.Site)
 		}
 	})
+}
+
+// StopRenting records that the job exceeds a limit which every instance of a paid site has. Running workers continue.
+// The text becomes a part of the job's error if no other site has room. StopRenting reports whether instances could
+// be rented for the job until now.
+func (d *Demand) StopRenting(site, text string) (stopped bool) {
+	d.u.update(func() {
+		stopped = d.mayUse(site)
+		if stopped {
+			d.unfit = append(d.unfit, site)
+			d.exceeded = append(d.exceeded, gat.AtSite(site, errors.New(text)))
+		}
+	})
+	return stopped
 }
 
 // mayUse reports whether new pilots may be started for the job at a site. The caller must hold the supply's mutex.
@@ -226,7 +241,7 @@ func (d *Demand) explain(room, need int) error {
 		text = hint.Add(text, sites.FewerWorkersHint(room, d.job.Whole))
 	}
 
-	errs := []error{errors.New(text)}
+	errs := append([]error{errors.New(text)}, d.exceeded...)
 	type shortfall struct{ site, text string }
 	reported := make(map[shortfall]bool)
 	pilots := slices.SortedFunc(maps.Values(d.u.peers), func(a, b wire.Peer) int { return a.ID.Compare(b.ID) })

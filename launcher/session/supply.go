@@ -39,7 +39,7 @@ type Supply struct {
 }
 
 // A source is a site that provides pilots. The supply holds its lock while it calls Name, MayGrow,
-// Paid, MaxWorkers, Failure and WalltimeLimit, so these must not wait or call the supply.
+// Paid, MaxWorkers, Asked, Failure and WalltimeLimit, so these must not wait or call the supply.
 type source interface {
 	Name() string
 	PilotUp(p wire.Peer)
@@ -51,6 +51,7 @@ type source interface {
 	Forgive()        // see [provision.Site.Forgive]
 	Nudge()          // makes the site check soon whether more pilots are needed
 
+	Asked() (workers int, limited bool)        // see [provision.Site.Asked]
 	WalltimeLimit(needed time.Duration) string // see [provision.Site.WalltimeLimit]
 }
 
@@ -194,7 +195,7 @@ func (sup *Supply) Short(site string) (bool, <-chan struct{}) {
 
 // Unpaid returns, for the jobs that may run at a cloud site, the room that the sites which cost nothing
 // have, whether those sites may provide more, and how many workers the jobs need to start. It also
-// returns the jobs that have failed to start at the site. They do not count as jobs that may run there.
+// returns the jobs that would fail on new instances. They do not count as jobs that may run there.
 func (sup *Supply) Unpaid(site string) (b budget.Demand, unfit []wire.JobID) {
 	sup.mu.Lock()
 	defer sup.mu.Unlock()
@@ -210,7 +211,7 @@ func (sup *Supply) Unpaid(site string) (b budget.Demand, unfit []wire.JobID) {
 		if d.over {
 			continue
 		}
-		room := d.unpaidRoom()
+		room, bySite := d.unpaidRoom()
 		b.Min = max(b.Min, 1)
 		b.More = b.More || d.allowsAny(func(r source) bool { return !r.Paid() && r.MayGrow() })
 		if slices.Contains(d.unfit, site) {
@@ -225,6 +226,9 @@ func (sup *Supply) Unpaid(site string) (b budget.Demand, unfit []wire.JobID) {
 			b.Min = max(b.Min, d.job.Min)
 		}
 		b.Others = max(b.Others, room)
+		if missing, limited := d.unsupplied(bySite); limited {
+			b.Asked = max(b.Asked, room+missing, b.Min)
+		}
 		if room > 0 {
 			unpaidWork += min(d.work(), d.job.Workers)
 		}
@@ -249,18 +253,37 @@ func (d *Demand) allowsAny(match func(source) bool) bool {
 
 // unpaidRoom returns the number of workers that fit on the pilots that cost nothing, without the slots that
 // other users occupy. The caller must hold the supply's mutex.
-func (d *Demand) unpaidRoom() (room int) {
+func (d *Demand) unpaidRoom() (room int, bySite map[string]int) {
 	if d.lacksOwnPilot() {
-		return 0
+		return 0, nil
 	}
+
+	bySite = make(map[string]int)
 	for id, p := range d.u.peers {
 		r := named(d.u.sites, p.Site)
 		unpaid := r != nil && !r.Paid() || wire.IsGuest(p.Site)
 		if unpaid && d.excluded[id] == nil && p.Offer.Slots > p.Offer.Busy {
-			room += d.fit(p) * int(p.Offer.Slots-p.Offer.Busy) / int(p.Offer.Slots)
+			free := d.fit(p) * int(p.Offer.Slots-p.Offer.Busy) / int(p.Offer.Slots)
+			room += free
+			bySite[p.Site] += free
 		}
 	}
-	return room
+	return room, bySite
+}
+
+// unsupplied returns the number of workers that the job's clusters were asked for and have not supplied, given the
+// room at each site. It also reports whether a default limit keeps the job from asking a working cluster for more. The
+// caller must hold the supply's mutex.
+func (d *Demand) unsupplied(room map[string]int) (workers int, limited bool) {
+	for _, r := range d.u.sites {
+		if !d.mayUse(r.Name()) {
+			continue
+		}
+		asked, atLimit := r.Asked()
+		workers += max(0, asked-room[r.Name()])
+		limited = limited || atLimit && r.Failure() == nil
+	}
+	return workers, limited
 }
 
 // minCores returns the number of cores that the smallest worker needs, where 0 means one slot. The

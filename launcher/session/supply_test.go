@@ -66,12 +66,15 @@ func (r *slowSource) PilotUp(wire.Peer) {
 // plainSource is a site that may always start more pilots.
 type plainSource struct {
 	source
-	name string
-	paid bool
+	name    string
+	paid    bool
+	asked   int
+	limited bool
 }
 
 func (r plainSource) Name() string                       { return r.name }
 func (r plainSource) Paid() bool                         { return r.paid }
+func (r plainSource) Asked() (int, bool)                 { return r.asked, r.limited }
 func (plainSource) MayGrow() bool                        { return true }
 func (plainSource) MaxWorkers() int                      { return 0 }
 func (plainSource) Nudge()                               {}
@@ -114,6 +117,33 @@ func TestRestrictedJobsAtCloud(t *testing.T) {
 		}
 		if short, _ := u.Short("cloud"); short != tt.short {
 			t.Errorf("%s: short is %v, want %v", tt.name, short, tt.short)
+		}
+	}
+}
+
+// A cluster was asked for 64 workers, and the site lab has room for 4.
+func TestDefaultLimitIsNoShortage(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		supplied uint32
+		limited  bool
+		asked    int
+	}{
+		{8, true, 68},
+		{64, true, 68},
+		{96, true, 100},
+		{64, false, 0},
+	} {
+		u := newSupply(Pilots{}, func(wire.JobID) {})
+		u.add(plainSource{name: "lab"})
+		u.add(plainSource{name: "das", asked: 64, limited: c.limited})
+		u.add(plainSource{name: "cloud", paid: true})
+		u.peerUp(wire.Peer{ID: wire.NodeID{1}, Role: wire.RolePilot, Site: "lab", Offer: wire.Offer{Slots: 4}})
+		u.peerUp(wire.Peer{ID: wire.NodeID{2}, Role: wire.RolePilot, Site: "das", Offer: wire.Offer{Slots: c.supplied}})
+		u.Demand(wire.JobID{1}, sites.Needs{Workers: 1000, Min: 1}, wire.Requirements{})
+
+		if got, _ := u.Unpaid("cloud"); got.Asked != c.asked {
+			t.Errorf("%+v: got %+v", c, got)
 		}
 	}
 }

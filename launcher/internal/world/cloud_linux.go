@@ -130,7 +130,7 @@ func (c *cloud) askRoot(m *Machine, request string, out io.Writer) {
 	in := c.instanceOf(m)
 	if request == "seal" {
 		time.AfterFunc(10*time.Second, func() { c.terminate(in, byZorilla, "the launcher has released it") })
-		fmt.Fprintln(out, "0 0")
+		fmt.Fprintln(out, "0 0 0")
 		return
 	}
 

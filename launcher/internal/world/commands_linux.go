@@ -28,6 +28,7 @@ type Job struct {
 
 	Takes      time.Duration // how long the program runs
 	Checkpoint bool          // the program saves its state after each tenth of its time
+	Bulk       int           // the size of a further output file, in bytes
 	OutAt      string        // the name of the site that gets the results; empty means the laptop
 
 	Lease time.Duration        // the value of --lease

@@ -172,6 +172,9 @@ func (p *Process) work(ctx context.Context, u unit, dir string, stdout io.Writer
 		}
 	}
 
+	if job.Bulk > 0 && os.WriteFile(filepath.Join(dir, "bulk"), []byte(strings.Repeat("x", job.Bulk)), 0o600) != nil {
+		return false
+	}
 	if ctx.Err() != nil || os.WriteFile(filepath.Join(dir, resultName), resultText(a), 0o600) != nil {
 		return false
 	}

@@ -123,6 +123,33 @@ func TestQuoteFitsCap(t *testing.T) {
 	}
 }
 
+func TestRentsOnlyWhatClustersWereAskedFor(t *testing.T) {
+	b := newBench(five(), config(), 80)
+	b.demand.Asked, b.demand.Others = 64, 64
+	b.pass(time.Minute)
+	b.want(t, "", 0)
+
+	b.demand.Others = 60
+	b.pass(time.Minute)
+	b.want(t, "2 cheap", 2)
+}
+
+func TestOnDemandQuotaDoesNotLimitSpot(t *testing.T) {
+	cfg := config()
+	cfg.Spot = true
+	cfg.Types = []budget.Type{{Name: "large", Cores: 8, Workers: 8, Hourly: iaas.Cent}, {Name: "small", Cores: 2, Workers: 2, Hourly: iaas.Cent}}
+	b := newBench(five(), cfg, 8)
+	b.limit = new(2)
+	b.refuse = func(o *budget.Order) iaas.Cause {
+		if !o.Spot && o.Count*o.Types[0].Cores > *b.limit {
+			return iaas.Quota
+		}
+		return ""
+	}
+	b.pass(time.Minute)
+	b.want(t, "1 large, 1 small, 3 small spot", 4)
+}
+
 func TestBurstAndRelease(t *testing.T) {
 	cfg := config()
 	cfg.After = 2 * time.Minute

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/iaas"
+	"github.com/zorilla-grid/zorilla/gat/x/hint"
 )
 
 type state int
@@ -312,7 +313,8 @@ func (planner *Planner) tickInstance(now time.Time, in *Instance, d Demand) {
 		planner.diagnose(in)
 		planner.end(in)
 	case in.state == ready && waited >= JoinTimeout && !d.Busy[in.ID]:
-		planner.Failed(in.ID, fmt.Sprintf("its pilot did not connect within %.0f minutes", JoinTimeout.Minutes()))
+		text := fmt.Sprintf("its pilot did not connect within %.0f minutes", JoinTimeout.Minutes())
+		planner.Failed(in.ID, hint.Add(text, "if the site's setup takes that long, choose an image that has the software with --set image=ami-ID"))
 	case in.state >= serving && (d.Busy[in.ID] || d.Unknown):
 		in.since, in.worked = now, now.Sub(in.joined) >= time.Minute || planner.cfg.Linger
 	case in.state == serving && d.Opened > 0 && planner.cfg.Linger:

@@ -48,6 +48,24 @@ func (q Quote) Names() (names []string) {
 	return names
 }
 
+// Limits are the limits with which an instance was ordered.
+type Limits struct {
+	Traffic  int64 // bytes
+	Lifetime time.Duration
+	Longest  bool // no instance of the site has had a longer lifetime
+}
+
+// Limits returns the limits of an instance, also after its end. It reports false for an unknown ID.
+func (planner *Planner) Limits(id string) (Limits, bool) {
+	in := planner.byID[id]
+	if in == nil {
+		return Limits{}, false
+	}
+
+	longer := func(o *Order) bool { return len(o.instances) > 0 && o.Lifetime > in.Order.Lifetime }
+	return Limits{Traffic: in.Order.Traffic, Lifetime: in.Order.Lifetime, Longest: !slices.ContainsFunc(planner.orders, longer)}, true
+}
+
 // grow orders instances while the job needs more workers, or while other sites need a public hub and none
 // exists.
 func (planner *Planner) grow(now time.Time, d Demand) {
@@ -158,12 +176,7 @@ var (
 // place reserves the money for a quote and orders its instances. It ensures that one instance, which can
 // run the hub, is an on-demand (not spot) instance and outlives the others.
 func (planner *Planner) place(now time.Time, q Quote) {
-	var headLeft time.Duration
-	for _, o := range planner.orders {
-		if !o.Spot && (o.awaited() || o.inUse()) {
-			headLeft = max(headLeft, o.Expires.Sub(now))
-		}
-	}
+	headLeft := planner.headLeft(now)
 	onDemand := 1
 	if headLeft >= max(planner.cfg.MinLifetime, q.Lifetime/2) {
 		onDemand, q.Lifetime = 0, min(q.Lifetime, headLeft)
@@ -185,6 +198,16 @@ func (planner *Planner) place(now time.Time, q Quote) {
 		}
 	}
 	planner.listRequested = time.Time{}
+}
+
+// headLeft returns the longest remaining lifetime of an on-demand instance.
+func (planner *Planner) headLeft(now time.Time) (left time.Duration) {
+	for _, o := range planner.orders {
+		if !o.Spot && (o.awaited() || o.inUse()) {
+			left = max(left, o.Expires.Sub(now))
+		}
+	}
+	return left
 }
 
 func (o *Order) inUse() bool {

@@ -41,12 +41,20 @@ func (planner *Planner) usedCores() (cores int) {
 	return cores
 }
 
-// freeCores returns the number of cores that the next order may have.
-func (planner *Planner) freeCores() int {
+// quotaAllows returns the number of instances of a type that the next order may have. Spot instances are not
+// limited, provided that an on-demand instance can run their hub.
+func (planner *Planner) quotaAllows(t Type) int {
 	if !planner.quota.known() {
 		return math.MaxInt
 	}
-	return max(0, planner.quota.cores-planner.usedCores())
+
+	onDemand := max(0, planner.quota.cores-planner.usedCores()) / t.Cores
+	hasSpot := planner.cfg.Spot && !planner.listed.Before(planner.noCapacityUntil[market{t.Name, true}])
+	hasHead := planner.headLeft(planner.listed) >= max(planner.cfg.MinLifetime, planner.cfg.Lifetime/2)
+	if hasSpot && (hasHead || onDemand > 0) {
+		return math.MaxInt
+	}
+	return onDemand
 }
 
 // lowerQuota updates the estimate after the provider has refused the remaining instances of an order.
@@ -75,7 +83,7 @@ func (planner *Planner) lowerQuota(now time.Time, o *Order, r iaas.Refusal) {
 // quotaRoom returns the largest number of workers for which the quota allows another order.
 func (planner *Planner) quotaRoom() (workers int) {
 	for _, t := range planner.cfg.Types {
-		workers = max(workers, min(planner.cfg.Instances, planner.freeCores()/t.Cores)*t.Workers)
+		workers = max(workers, min(planner.cfg.Instances, planner.quotaAllows(t))*t.Workers)
 	}
 	return workers
 }

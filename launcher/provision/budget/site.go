@@ -64,6 +64,10 @@ type Demand struct {
 	Others int  // workers that fit on pilots that cost nothing
 	More   bool // more pilots may still start at sites that cost nothing
 
+	// Asked is the number of workers that the sites which cost nothing have or were asked for, if a default limit
+	// keeps the run from asking for more. Otherwise it is 0. Workers beyond that number are not a shortage.
+	Asked int
+
 	Elsewhere bool // a job that may not run at this site has pilots that cost nothing, which may need a public hub
 	Sole      bool // no other cloud site may run the jobs that may run at this site
 
@@ -148,6 +152,10 @@ func (b *Budget) Add(cfg Config) *Planner {
 // Tick returns the actions to perform now. Call it about once a second, and after reporting the result of
 // an action.
 func (planner *Planner) Tick(now time.Time, d Demand) Effects {
+	if d.Asked > 0 {
+		d.Want = min(d.Want, d.Asked)
+	}
+
 	hasOthers := d.More || d.Others > 0 || d.Elsewhere
 	if planner.cfg.PublicHub && d.Min > 0 && hasOthers {
 		planner.hubNeededAt = now

@@ -101,8 +101,8 @@ func (renter *Renter) release(ids []string) {
 			if !x.loggedIn.Load() || x.broken() {
 				return
 			}
-			if out, inner, err := x.login.Seal(ctx); err == nil {
-				renter.locked(func(time.Time) { renter.plan.Sealed(id, out, inner) })
+			if sent, err := x.login.Seal(ctx); err == nil {
+				renter.sealed(x, sent)
 			}
 		})
 	}

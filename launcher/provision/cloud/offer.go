@@ -102,10 +102,9 @@ func (a *Account) offerOf(r *sites.PilotRequest, cat iaas.Catalogue) (offer, err
 	for _, image := range cat.Images {
 		o.gib = max(o.gib, image.GiB)
 	}
-	scratch := cmp.Or(site.Disk, max(defaultScratch, 2*job.Disk))
+	scratch := a.Scratch(site)
 	o.gib += int(scratch>>30) + 1
 	needs := job.PerWorker()
-	needs.Exclusive = false // types are compared by the resources that the job names
 	err = hint.Errorf(errors.New("no instance type with a known price fits the job"), "add --set %[1]s.type=TYPE --set %[1]s.price=DOLLARS_PER_HOUR, or choose another region", site.Name)
 	priceHint := "add --set " + site.Name + ".price=DOLLARS_PER_HOUR"
 	for _, t := range types {

@@ -9,6 +9,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat/iaas"
 	"github.com/zorilla-grid/zorilla/launcher/provision/budget"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
+	"github.com/zorilla-grid/zorilla/launcher/workload/jobscript"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/boot"
 )
@@ -45,6 +46,17 @@ func TestOfferedTypesAndPrices(t *testing.T) {
 		if diff := cmp.Diff(want, o.config.Types); diff != "" {
 			t.Errorf("types for %+v (-want +got):\n%s", c.settings, diff)
 		}
+	}
+}
+
+func TestExclusiveWorkerTakesAnInstance(t *testing.T) {
+	account := &Account{Job: sites.Needs{Script: new(jobscript.Script)}}
+	account.Job.Script.Exclusive = true
+	o, err := account.offerOf(&sites.PilotRequest{Site: new(sites.Site)}, iaas.Catalogue{Types: []iaas.Type{{Arch: "amd64", Cores: 8, Price: 1}}})
+	must(t, err)
+
+	if got := o.config.Types[0].Workers; got != 1 {
+		t.Errorf("%d workers fit on an instance, want 1", got)
 	}
 }
 

@@ -106,7 +106,7 @@ func (w *world) shell(_ context.Context, p *gatmem.Proc) int {
 	switch p.Args[len(p.Args)-1] {
 	case "seal":
 		w.sealed.Add(1)
-		fmt.Fprintln(p.Stdout, 1_000_000_000, 0)
+		fmt.Fprintln(p.Stdout, 1_000_000_000, 0, 0)
 	default:
 		fmt.Fprintln(p.Stdout, "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAI"+strings.Repeat("A", 43))
 	}

@@ -50,7 +50,8 @@ try() { command -v "$1" >/dev/null && "$@"; }
 
 # The instance metadata contains this script, so only root may read it, unless workers need it for the
 # credentials of a role. Traffic within the subnet is free, except for SSH, which a jump host passes on.
-# SSH, the public hub and the launcher may use the whole quota, other traffic only a quarter.
+# SSH, the public hub and the launcher may use the whole quota, other traffic only a quarter. Beyond that it is
+# rejected, so that a program gets an error instead of waiting on a paid instance.
 firewall() {
 	export DEBIAN_FRONTEND=noninteractive
 	for _ in 1 2 3 4 5; do # cloud-init may still be configuring the package repositories
@@ -65,6 +66,7 @@ firewall() {
 table inet zorilla {
 	quota out { over $out bytes }
 	quota inner { over $inner bytes }
+	quota other { over $((out / 4)) bytes }
 	chain sent {
 		type filter hook output priority 0
 		$metadata
@@ -75,9 +77,10 @@ table inet zorilla {
 		${subnets:+ip daddr $subnets goto nearby}
 		tcp sport $hub goto internet
 		${allow:+ip daddr $allow goto internet}
-		quota over $((out / 4)) bytes drop
+		quota name "other" goto refused
 		goto internet
 	}
+	chain refused { meta l4proto tcp reject with tcp reset; reject; }
 	chain nearby { quota name "inner" drop; }
 	chain internet { quota name "out" drop; }
 }
@@ -132,7 +135,8 @@ watch() {
 			end=$((up + join))
 		fi
 		if [ -e $ask/seal ]; then
-			nft insert rule inet zorilla sent quota over "$last" bytes drop && echo "$(used out) $(used inner)" >$reply/seal
+			nft insert rule inet zorilla sent quota over "$last" bytes drop &&
+				echo "$(used out) $(used inner) $(($(used other) >= out / 4))" >$reply/seal
 			sleep 10
 			off "the launcher has released the instance"
 		fi
@@ -159,6 +163,9 @@ AuthenticationMethods publickey
 Subsystem sftp internal-sftp
 EOF
 reload
+
+# Images and sandboxes need user namespaces, which Ubuntu restricts.
+sysctl kernel.apparmor_restrict_unprivileged_userns=0
 
 # fail powers off after a step of the setup has failed. It first copies the end of the log to the console.
 fail() {

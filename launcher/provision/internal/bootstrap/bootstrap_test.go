@@ -151,19 +151,20 @@ func TestTrafficQuota(t *testing.T) {
 	if flood("198.51.100.1", "1100") == nil {
 		t.Error("traffic to other addresses exceeded a quarter of the quota")
 	}
+	b.must(run("LC_ALL=C bash -c ': >/dev/tcp/198.51.100.1/443' 2>&1 | grep -q refused"))
 	b.must(flood("203.0.113.7", "2700")) // results can still reach the launcher
 	b.await("the stop file", func() bool {
 		text, _ := b.host.ReadFile(bootstrap.StopFile)
 		return strings.Contains(string(text), string(wire.ReasonTrafficUsed))
 	})
-	out, inner, err := l.Seal(t.Context())
-	if err != nil || out < 3.7e6 || out > 4e6 || inner < 5e6 || inner > 6e6 {
-		t.Errorf("Seal = %d, %d, %v; want 3.7 to 4 MB and 5 to 6 MB", out, inner, err)
+	sent, err := l.Seal(t.Context())
+	if err != nil || sent.Out < 3.7e6 || sent.Out > 4e6 || sent.Inner < 5e6 || sent.Inner > 6e6 || !sent.Rejected {
+		t.Errorf("Seal = %+v, %v; want 3.7 to 4 MB, 5 to 6 MB, and rejected packets", sent, err)
 	}
 	for _, rule := range []string{"the seal", "the quota"} {
 		if _, err := b.host.Exec(t.Context(), "bash", "-c", "dd if=/dev/zero bs=1000 count=150 >/dev/udp/203.0.113.7/9"); err == nil {
 			t.Errorf("%s does not stop traffic", rule)
 		}
-		b.root(`nft delete rule inet zorilla sent handle $(nft -a list chain inet zorilla sent | sed -n '/quota over/{s/.* //p;q}')`)
+		b.root(`nft delete rule inet zorilla sent handle $(nft -a list chain inet zorilla sent | sed -n '/quota /{s/.* //p;q}')`)
 	}
 }

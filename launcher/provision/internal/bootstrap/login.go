@@ -144,12 +144,19 @@ func (l *Login) WriteLine(ctx context.Context, file, line string) error {
 	return err
 }
 
-// Seal makes the instance stop sending and power off. It returns upper bounds on the total bytes that the
-// instance sends to the internet and to other subnets.
-func (l *Login) Seal(ctx context.Context) (out, inner int64, err error) {
+// Traffic describes the data that an instance has sent.
+type Traffic struct {
+	Out, Inner int64 // upper bounds on the bytes to the internet and to other subnets
+	Rejected   bool  // the share of the quota for hosts other than the launcher was used up
+}
+
+// Seal makes the instance stop sending and power off. It returns the instance's total traffic.
+func (l *Login) Seal(ctx context.Context) (sent Traffic, err error) {
 	text, err := l.askRoot(ctx, "seal")
 	if err == nil {
-		_, err = fmt.Sscan(string(text), &out, &inner)
+		_, err = fmt.Sscan(string(text), &sent.Out, &sent.Inner, &sent.Rejected)
 	}
-	return out + lastBytes, inner + lastBytes, err
+	sent.Out += lastBytes
+	sent.Inner += lastBytes
+	return sent, err
 }

@@ -1,0 +1,78 @@
+package world_test
+
+import (
+	"crypto/rand"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/zorilla-grid/zorilla/gat/iaas"
+	"github.com/zorilla-grid/zorilla/launcher/internal/world"
+	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
+)
+
+// A job that exceeds a limit of instances is paid for at most once. It then waits for a cluster, or fails with the key
+// to change.
+func TestRentingStops(t *testing.T) {
+	largeInput := func(spec *workload.Spec) {
+		path, data := filepath.Join(spec.Dir, "data"), make([]byte, 2e6)
+		rand.Read(data)
+		if err := os.WriteFile(path, data, 0o600); err != nil {
+			t.Error(err)
+		}
+		spec.Inputs = []workload.Input{{Src: path, Dst: "data"}}
+	}
+
+	for name, c := range map[string]struct {
+		key, value string
+		job        world.Job
+		rented     int
+	}{
+		"worker":  {"lifetime", "10m", world.Job{Takes: 12 * minute}, 1},
+		"task":    {"lifetime", "10m", world.Job{Tasks: 1, Takes: 12 * minute}, 1},
+		"results": {"traffic", "1MiB", world.Job{Tasks: 4, AtOnce: 1, Takes: minute, Bulk: 2e6}, 1},
+		"inputs":  {"disk", "1MiB", world.Job{Takes: minute, Edit: largeInput}, 0},
+	} {
+		setting, flag := fmt.Sprintf("%s = '%s'", c.key, c.value), "sky."+c.key+"="
+
+		t.Run(name+"-alone", func(t *testing.T) {
+			runLong(t, func(w *world.World) {
+				sky := w.Cloud("sky", 20*iaas.Dollar, setting)
+				result := w.Start(c.job).Wait()
+
+				w.Require(sky.Rented() == c.rented, "%d instances have started", sky.Rented())
+				w.Require(result.Exit == record.ExitSites && strings.Contains(fmt.Sprint(result.Err), flag), "status %d: %v", result.Exit, result.Err)
+			})
+		})
+
+		t.Run(name+"-beside-cluster", func(t *testing.T) {
+			runLong(t, func(w *world.World) {
+				das, sky := w.Cluster("das", 1), w.Cloud("sky", 20*iaas.Dollar, setting)
+				go das.Occupy(20 * minute)
+				w.Sleep(second)
+				job := w.Start(c.job)
+				job.Succeeds()
+
+				w.Require(sky.Rented() == c.rented, "%d instances have started", sky.Rented())
+				w.Require(strings.Contains(fmt.Sprint(job.Warnings()), flag), "warnings: %v", job.Warnings())
+			})
+		})
+	}
+}
+
+// Tasks that wait only because of the default limit of 64 cores are no reason to rent.
+func TestNoRentBesideFreeCluster(t *testing.T) {
+	runLong(t, func(w *world.World) {
+		w.Cluster("das", 70)
+		sky := w.Cloud("sky", 20*iaas.Dollar, "after = '15s'")
+		sweep := w.Start(world.Job{Tasks: 66, Takes: 25 * second})
+		sweep.Succeeds()
+
+		notes := fmt.Sprint(world.Events[record.Noted](sweep))
+		w.Require(sky.Rented() == 0, "%d instances have started", sky.Rented())
+		w.Require(strings.Contains(notes, "das.pilots=66"), "notes: %s", notes)
+	})
+}
