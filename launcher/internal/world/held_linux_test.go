@@ -7,13 +7,20 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/internal/world"
 )
 
-// A hub is killed after the pilots have handed their results to it and have left the cluster. Those results are
-// lost, so the run must compute them again.
+// A hub is killed after the pilots have handed their results to it and have left the cluster. The next hub
+// delivers them.
 func TestHubWithResultsIsKilled(t *testing.T) {
 	jobs := map[string]world.Job{
-		"sweep":   {Tasks: 4, Takes: minute},
-		"workers": {Workers: 2, Takes: minute},
+		"sweep":       {Tasks: 4, Takes: minute},
+		"workers":     {Workers: 2, Takes: minute},
+		"at the site": {Tasks: 2, Takes: minute, OutAt: "das"},
 	}
+	requireNoRepeat := func(w *world.World, run *world.Launch) {
+		before := run.Starts()
+		run.Succeeds()
+		w.Require(run.Starts() == before, "%d programs have run again", run.Starts()-before)
+	}
+
 	for name, job := range jobs {
 		t.Run(name+" asleep", func(t *testing.T) {
 			runLong(t, func(w *world.World) {
@@ -23,7 +30,7 @@ func TestHubWithResultsIsKilled(t *testing.T) {
 
 				time.AfterFunc(10*minute, das.AwaitHub().Kill)
 				w.CloseLaptop(12 * minute)
-				run.Succeeds()
+				requireNoRepeat(w, run)
 			})
 		})
 
@@ -35,12 +42,12 @@ func TestHubWithResultsIsKilled(t *testing.T) {
 
 				run.Launcher().Kill()
 				w.Sleep(10 * minute)
-				das.AwaitHub().Kill()
+				das.AwaitHub().Terminate()
 				w.Sleep(2 * minute)
 				w.GC()
 
 				w.Require(run.Attach(), "the run cannot be taken over")
-				run.Succeeds()
+				requireNoRepeat(w, run)
 			})
 		})
 	}
