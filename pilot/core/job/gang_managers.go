@@ -34,6 +34,12 @@ type SiteAppointment struct {
 // the launcher. The job was submitted age ago. The caller sets the order of succession, and signs the mandates.
 func (g *Gang) Appointments(groups [][]ManagedSite, age time.Duration) [][]SiteAppointment {
 	p, t := g.p, g.p.takeover
+	for _, site := range slices.Concat(groups...) {
+		if !t.mandated[site.Name] && !site.Queue {
+			t.usedAt[site.Name] = age // its pilots have just started, and may be about to get workers
+		}
+	}
+
 	use := g.useOfSites(age)
 	t.chooseHome(groups, use)
 
@@ -78,7 +84,7 @@ type siteUse struct {
 	workers int // live attempts
 	running int // attempts whose pilots have the job's files
 
-	usedAt time.Duration // the job's age when the site last had workers; 0 if it has had none
+	usedAt time.Duration // the job's age when the site last had workers, or its hosts joined; 0 if neither
 }
 
 func (g *Gang) useOfSites(age time.Duration) map[string]siteUse {
