@@ -68,7 +68,7 @@ type Record struct {
 	StopFile   string `json:"stop_file,omitempty"`
 	FinishFile string `json:"finish_file,omitempty"`
 
-	// Rented is set for a pilot whose host costs money for as long as the pilot runs.
+	// Rented is set at a site whose hosts cost money for as long as their pilots run.
 	Rented bool `json:"rented,omitempty"`
 
 	// Publish lists the files that a hub maintains for use as the pilots' HubsFile. The hub writes its

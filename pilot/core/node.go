@@ -51,7 +51,7 @@ type Config struct {
 	// Borrow lets a job that cannot start in free slots run at the lowest priority in slots that other
 	// users occupy.
 	Borrow bool
-	// Rented is set if this pilot's host costs money. Like a pilot in a batch job, it hands its results to the hub and
+	// Rented is set if the site's hosts cost money. As in a batch job, a pilot there hands its results to the hub and
 	// leaves when a manager has no more work for it.
 	Rented bool
 }

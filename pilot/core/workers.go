@@ -342,7 +342,9 @@ func (h *hosting) tick(now time.Duration) {
 }
 
 // billed reports whether the pilot occupies an allocation or a rented host.
-func (h *hosting) billed() bool { return h.overlay.Config.Job != "" || h.rented }
+func (h *hosting) billed() bool {
+	return h.overlay.Config.Job != "" || h.rented && h.overlay.Config.Role == wire.RolePilot
+}
 
 // releaseIfIdle lets a pilot in a batch job or on a rented host give up a job for which a manager has no more work.
 func (h *hosting) releaseIfIdle(now time.Duration, c *hostedJob) {

@@ -17,6 +17,7 @@ import (
 // the site's idle timeout. If the launcher is disconnected for that long, a hub or pilot without work or
 // results exits, and its instance then shuts down.
 func Configure(rec *boot.Record, site *sites.Site) {
+	rec.Rented = true
 	rec.Lease = min(rec.Lease, boot.Duration(cmp.Or(site.Cloud.Idle, defaultIdle)))
 	if rec.Idle > 0 {
 		// Disable the pilot's idle timeout, because idle instances are released separately.
@@ -24,7 +25,6 @@ func Configure(rec *boot.Record, site *sites.Site) {
 	}
 	if rec.Role == wire.RolePilot {
 		rec.HubsFile, rec.StopFile, rec.FinishFile = bootstrap.HubsFile, bootstrap.StopFile, bootstrap.FinishFile
-		rec.Rented = true
 		rec.StopBefore = cmp.Or(rec.StopBefore, boot.Duration(defaultStopBefore))
 	}
 }
