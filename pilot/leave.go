@@ -30,6 +30,10 @@ func (n *node) watchForEnd(stopJoin context.CancelCauseFunc) (stop func()) {
 		reason := wire.Reason{Code: wire.ReasonSignal, Name: signal}
 		n.preemption.Record(reason)
 		stopJoin(errors.New("received signal " + signal))
+		if n.hub != nil {
+			n.hub.KeepResults()
+		}
+
 		switch {
 		case n.owner != nil: // Ctrl-C reaches the pilot twice: from the terminal, and from the owner's process
 			n.leaveAsGuest(reason)

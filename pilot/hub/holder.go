@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"os"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/semaphore"
@@ -42,6 +43,7 @@ type holder struct {
 	log      *slog.Logger
 	incoming chan struct{} // a semaphore for arriving result sets
 	copying  *semaphore.Weighted
+	keep     atomic.Bool // see [Hub.KeepResults]
 
 	mu      sync.Mutex
 	jobs    map[wire.JobID]*heldJob
@@ -374,6 +376,10 @@ func (ho *holder) leave(j *heldJob) {
 
 // apply removes the results that the core no longer needs.
 func (ho *holder) apply(fx core.Effects) {
+	if ho.keep.Load() {
+		return
+	}
+
 	ho.mu.Lock()
 	defer ho.mu.Unlock()
 	for _, id := range fx.Discards {

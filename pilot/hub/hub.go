@@ -181,10 +181,13 @@ func (h *Hub) Apply(ctx context.Context, fx core.Effects) {
 	h.caches.apply(ctx, fx)
 }
 
+// KeepResults makes the hub leave the results that it holds on the disk, for its successor. It is for a hub that a signal
+// ends, and may be called at any time.
+func (h *Hub) KeepResults() { h.holder.keep.Store(true) }
+
 // Close stops the services and removes the results that the hub holds. The agent's loop must have
 // stopped. If the lease has expired, the launcher will not return. Close then also cancels the
-// session's batch jobs and removes its directories on shared file systems. If a signal has ended the hub, the
-// results remain for its successor.
+// session's batch jobs and removes its directories on shared file systems.
 //
 // Failures are logged, and the error is always nil.
 func (h *Hub) Close() error {
@@ -195,7 +198,7 @@ func (h *Hub) Close() error {
 	}
 	h.outDirs.close()
 	h.holder.close()
-	if h.agent.Left().Code == wire.ReasonSignal && len(h.holder.jobs) > 0 {
+	if h.holder.keep.Load() && len(h.holder.jobs) > 0 {
 		h.storage.abandon(contentResults)
 		h.dir.Keep()
 	}

@@ -42,8 +42,9 @@ func TestHubWithResultsIsKilled(t *testing.T) {
 
 				run.Launcher().Kill()
 				w.Sleep(10 * minute)
-				das.AwaitHub().Terminate()
-				w.Sleep(2 * minute)
+				das.AwaitHub().AskToExit()
+				w.Sleep(10 * minute)
+				w.Require(len(das.Hubs()) == 0, "the hub has ignored the signal")
 				w.GC()
 
 				w.Require(run.Attach(), "the run cannot be taken over")

@@ -62,6 +62,12 @@ func GenerateNight(seed uint64, length time.Duration) Night {
 			n.Faults = append(n.Faults, f)
 		}
 	}
+
+	// A launcher that has taken over does not replace instances.
+	losesInstance := length >= FullNight || n.Has(PilotKilled, NodeFails)
+	if slices.Equal(n.Sites, []SiteKind{Cloud}) && losesInstance {
+		n.Killed = false
+	}
 	return n
 }
 

@@ -163,6 +163,12 @@ func (p *Process) Terminate() {
 	p.terminate(byWorld, killWait)
 }
 
+// AskToExit sends only SIGTERM.
+func (p *Process) AskToExit() {
+	p.w.Logf("FAULT %s gets SIGTERM", p)
+	p.signal(syscall.SIGTERM, byWorld)
+}
+
 // A cause says who has ended a process or a program.
 type cause int
 
@@ -244,12 +250,11 @@ func (p *Process) saveFiles(hit reach) (restore func()) {
 
 	if p.role == wire.RoleLauncher {
 		check(exec.Command("cp", "-a", dir+"/.", saved).Run())
-		outputs, _ := filepath.Glob(filepath.Join(p.w.projectDir(), "zorilla-runs", "*"))
+		runs := filepath.Join(p.w.projectDir(), "zorilla-runs") // a launcher that ends removes an unused output directory
+		linkMissing(runs, saved+"-runs", func(string) bool { return true })
 		return func() {
+			linkMissing(saved+"-runs", runs, func(string) bool { return true })
 			check(errors.Join(disk.Remove(dir), os.Rename(saved, dir)))
-			for _, out := range outputs { // a launcher that ends removes its output directory if that is empty
-				check(os.MkdirAll(out, 0o700))
-			}
 		}
 	}
 
