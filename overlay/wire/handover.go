@@ -51,7 +51,7 @@ type Retain struct {
 }
 
 // TaskNumber gives the number by which the user knows a task, and how the task ended. A host retains it with the
-// results, so that "zorilla gc" can complete the task table.
+// results, so that "zorilla attach" can complete the task table.
 type TaskNumber struct {
 	Index  uint32 `cbor:"1,keyasint,omitempty"`
 	Number uint32 `cbor:"2,keyasint,omitempty"`
