@@ -79,7 +79,7 @@ func (r *reporter) get() record.SiteChanged {
 
 // State returns the site's state as the user sees it, or [record.SiteFailed] if the site gets no new pilots.
 func (s *Site) State() record.SiteState {
-	if s.Failure() != nil {
+	if s.Failure() != nil && !s.Paid() { // a cloud that has reached its cap still has its instances
 		return record.SiteFailed
 	}
 	return s.status.get().State

@@ -87,7 +87,7 @@ func TestReadinessOfSweep(t *testing.T) {
 
 	r.workerAtLab(job.Running)
 	r.wantStatement("ready", "das", "lab")
-	r.lab.deadline, r.das.Pilots = r.now.Add(4*time.Hour), 0
+	r.lab.deadline, r.das.Pilots = r.now.Add(90*time.Minute), 0
 	r.wantStatement("limits", "das", "lab")
 
 	var down core.PeersDown
