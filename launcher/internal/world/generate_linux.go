@@ -219,7 +219,7 @@ func (k SiteKind) add(w *World) *Site {
 	case ShortQueue:
 		return w.Cluster(name, 3, fmt.Sprintf("walltime = '%v'", shortWalltime))
 	}
-	return w.Cloud(name, 100*iaas.Dollar, "pilots = 2")
+	return w.Cloud(name, 500*iaas.Dollar, "pilots = 2")
 }
 
 // apply starts the fault. It reports false if the run cannot continue afterwards, and Zorilla has said so.

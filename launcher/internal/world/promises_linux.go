@@ -187,7 +187,9 @@ func (w *World) mayRepeat(a *attempt) bool {
 		return true
 	}
 
-	if !a.ended.IsZero() && !a.synced {
+	// An output directory at a site has the files, but only a pilot or a hub can report how the program has ended.
+	unreported := a.run.job.OutAt != "" && w.lostHubSince(p.machine.site, a.ended)
+	if !a.ended.IsZero() && (!a.synced || unreported) {
 		atWalltime := !p.deadline.IsZero() && p.deadline.Sub(a.ended) < walltimeMargin
 		if !p.doomed.IsZero() || atWalltime && !a.finished || a.finished && w.lostHubSince(p.machine.site, a.ended) {
 			return true
