@@ -30,6 +30,7 @@ type siteHost struct {
 	pilotHubs     []string      // the addresses at which pilots join; if empty, the launcher dials the pilots
 	pilotToken    wire.Token    // the token with which pilots join at pilotHubs
 	pilotWalltime time.Duration // the remaining lifetime of a rented host
+	maxHeld       int64         // see [boot.Record.MaxHeld]
 	bulk          bool          // pilots listen on sockets for bulk data that bypasses the hub
 
 	// The site's mutex guards the following fields.

@@ -321,5 +321,6 @@ func (j *jobRun) tick() {
 	j.run.ReportDemand()
 	j.remote.ReportTransfer(j.agent.Swarms().Progress(j.jobID), false)
 	j.guests.reportWait(j.demand.AwaitsGuests())
+	j.demand.NeedHubs(j.follower.SitesWithOnlyCopies())
 	j.readiness.report(time.Now())
 }

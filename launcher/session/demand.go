@@ -37,6 +37,7 @@ type Demand struct {
 	ranks    map[uint32]job.Change // state of the newest attempt of each rank
 	failed   error                 // why the job was ended for lack of pilots
 
+	hubsNeeded   []string  // see [Demand.NeedHubs]
 	needsHost    bool      // see [Demand.NeedAnotherHost]
 	needsOwn     bool      // see [Demand.NeedOwnSite]
 	awaitsGuests bool      // the job has no room, and only guests can provide some
@@ -53,6 +54,13 @@ func (sup *Supply) Demand(id wire.JobID, j sites.Needs, needs wire.Requirements)
 	defer sup.mu.Unlock()
 	sup.demands = append(sup.demands, d)
 	return d
+}
+
+// NeedHubs sets the sites whose hubs have the only copy of one of the job's checkpoints. Their instances are not released.
+func (d *Demand) NeedHubs(sites []string) {
+	d.u.mu.Lock()
+	defer d.u.mu.Unlock()
+	d.hubsNeeded = sites
 }
 
 // Open records that the job was submitted. From now on the [Supply] may end the job for lack of pilots.

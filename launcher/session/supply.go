@@ -213,6 +213,7 @@ func (sup *Supply) Unpaid(site string) (b budget.Demand, unfit []wire.JobID) {
 		}
 		room, bySite := d.unpaidRoom()
 		b.Min = max(b.Min, 1)
+		b.Unknown = b.Unknown || slices.Contains(d.hubsNeeded, site)
 		b.More = b.More || d.allowsAny(func(r source) bool { return !r.Paid() && r.MayGrow() })
 		if slices.Contains(d.unfit, site) {
 			unfit = append(unfit, d.id)

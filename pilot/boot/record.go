@@ -70,6 +70,9 @@ type Record struct {
 
 	// Rented is set at a site whose hosts cost money for as long as their pilots run.
 	Rented bool `json:"rented,omitempty"`
+	// MaxHeld limits the bytes of results that a hub accepts from pilots during its life, because its host may send
+	// only so much. 0 means no limit.
+	MaxHeld int64 `json:"max_held,omitempty"`
 
 	// Publish lists the files that a hub maintains for use as the pilots' HubsFile. The hub writes its
 	// listening addresses to each, with mode 0600, whenever they change.

@@ -36,6 +36,8 @@ type holder struct {
 	agent    *agent.Agent
 	ctx      context.Context // ends when the hub closes
 	site     string
+	maxHeld  int64        // see [boot.Record.MaxHeld]
+	accepted atomic.Int64 // the bytes that count against maxHeld
 	storage  *storage
 	outDirs  *outDirs
 	link     func(wire.Key) string // returns the path of the link to a finished worker's files; see [sessiondir.Dir.Finished]
@@ -70,6 +72,7 @@ func newHolder(ctx context.Context, cfg Config, st *storage, outDirs *outDirs) *
 		agent:    cfg.Agent,
 		ctx:      ctx,
 		site:     cfg.Boot.Site,
+		maxHeld:  cfg.Boot.MaxHeld,
 		storage:  st,
 		outDirs:  outDirs,
 		link:     cfg.Dir.Finished,
@@ -123,6 +126,9 @@ func (ho *holder) receive(ctx context.Context, s *transport.Stream, h *wire.Hand
 	if request.Only != nil {
 		h.Size = 0
 	}
+	if err := ho.checkTraffic(h.Size); err != nil {
+		return err
+	}
 	j, release, err := ho.reserve(h.Job, h.Size)
 	if err != nil {
 		return err
@@ -158,6 +164,16 @@ func (ho *holder) checkWorkers() error {
 	}
 	ho.storage.warn(wire.LimitReached{Limit: wire.LimitHeldWorkers, Max: maxHeldWorkers})
 	return fmt.Errorf("the hub already stores the results of %d workers, which is its limit", maxHeldWorkers)
+}
+
+// checkTraffic counts the size of arriving results, or returns an error if the hub's host could not send them on. The
+// pilot then keeps them.
+func (ho *holder) checkTraffic(size int64) error {
+	if ho.maxHeld == 0 || ho.accepted.Add(size) <= ho.maxHeld {
+		return nil
+	}
+	ho.accepted.Add(-size)
+	return errors.New("the results do not fit in the traffic quota of the hub's host")
 }
 
 // hold passes a complete bundle to the core, and adds it to j. It drops the output if the core refuses the bundle

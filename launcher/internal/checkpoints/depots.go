@@ -235,3 +235,17 @@ func (tr *Tracker) warnOfLostDepots(rank uint32) {
 		}
 	}
 }
+
+// SitesWithOnlyCopies returns the sites from whose hubs the newest checkpoint of a rank or task is still being copied.
+func (tr *Tracker) SitesWithOnlyCopies() (sites []string) {
+	tr.mu.Lock()
+	defer tr.mu.Unlock()
+	for _, u := range tr.units {
+		p := u.newest((*point).safe)
+		pending := p != nil && !p.atLauncher() && p.failures < maxTries
+		if pending && !slices.Contains(sites, p.hub.Site) {
+			sites = append(sites, p.hub.Site)
+		}
+	}
+	return sites
+}

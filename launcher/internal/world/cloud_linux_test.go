@@ -171,3 +171,16 @@ func TestAttachAfterLifetime(t *testing.T) {
 		})
 	}
 }
+
+// Results that exceed the traffic quota of the hub's instance stay on their own instance during the night.
+func TestInstanceKeepsResultsAboveHubQuota(t *testing.T) {
+	runLong(t, func(w *world.World) {
+		sky := w.Cloud("sky", 200*iaas.Dollar, "traffic = '10MB'")
+		job := w.Start(world.Job{Workers: 2, Takes: minute, Bulk: 6e6})
+		job.AwaitReady(sky)
+
+		w.CloseLaptop(15 * minute)
+		w.Require(len(sky.Machines()) == 2, "%d instances run in the morning", len(sky.Machines()))
+		job.Succeeds()
+	})
+}

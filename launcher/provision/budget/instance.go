@@ -312,6 +312,7 @@ func (planner *Planner) tickInstance(now time.Time, in *Instance, d Demand) {
 	case in.state == booting && (waited >= LoginTimeout || noAddress):
 		planner.diagnose(in)
 		planner.end(in)
+	case in.state == ready && planner.takenOver && in == planner.head: // its hub may hold results
 	case in.state == ready && waited >= JoinTimeout && !d.Busy[in.ID]:
 		text := fmt.Sprintf("its pilot did not connect within %.0f minutes", JoinTimeout.Minutes())
 		planner.Failed(in.ID, hint.Add(text, "if the site's setup takes that long, choose an image that has the software with --set image=ami-ID"))

@@ -74,7 +74,8 @@ type Demand struct {
 	Busy map[string]bool // IDs of the instances that have workers or undelivered results
 
 	// Unknown is set while the site may have work or results that it has not reported, because it has continued without
-	// the launcher. All instances then count as busy, and none is ordered.
+	// the launcher, or while its hub has the only copy of a checkpoint. All instances then count as busy, and none is
+	// ordered.
 	Unknown bool
 }
 

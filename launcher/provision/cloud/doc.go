@@ -9,7 +9,8 @@
 // produced them, and any instance can replace the head.
 //
 // While the launcher is away, the hub manages the site's part of the job. An instance without work hands its results
-// to the hub and terminates, and the head remains until its lifetime ends. See also [Renter.TakeOver].
+// to the hub and terminates, and the head remains until its lifetime ends. The hub accepts only as much as
+// half of its own traffic quota. See also [Renter.TakeOver].
 //
 // With public = true the head also accepts pilots of other sites. These cannot follow to the next head,
 // which has a different address, so their sites replace them.

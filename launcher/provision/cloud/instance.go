@@ -147,7 +147,13 @@ func (i *instance) serve(ctx context.Context) error {
 		return nil
 	}
 
-	host, err := s.Hosts.Equip(ctx, i.ID, i.login.Gat)
+	var host Host
+	err := i.retryIfAdopted(ctx, func() (err error) {
+		if host == nil { // otherwise only the check of the job's paths has failed, which the earlier launcher has made
+			host, err = s.Hosts.Equip(ctx, i.ID, i.login.Gat)
+		}
+		return err
+	})
 	if err != nil {
 		return err
 	}
@@ -195,7 +201,11 @@ func (i *instance) serve(ctx context.Context) error {
 				s.note("instance %s takes over the hub", i.ID)
 			}
 			i.announceDeadline()
-			if hub, err = host.StartHub(i.Private.String()); err != nil {
+			err := i.retryIfAdopted(ctx, func() (err error) {
+				hub, err = host.StartHub(i.Private.String())
+				return err
+			})
+			if err != nil {
 				return err
 			}
 			i.announce(hub)

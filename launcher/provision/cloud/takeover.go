@@ -11,7 +11,9 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/iaas"
+	"github.com/zorilla-grid/zorilla/gat/x/backoff"
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
+	"github.com/zorilla-grid/zorilla/launcher/format"
 	"github.com/zorilla-grid/zorilla/launcher/provision/budget"
 	"github.com/zorilla-grid/zorilla/launcher/provision/internal/bootstrap"
 	"github.com/zorilla-grid/zorilla/launcher/record"
@@ -127,6 +129,30 @@ func (renter *Renter) TakeOver(ctx context.Context, head string) error {
 		renter.warn(hint.Add(text, renter.lifetimeHint()))
 	}
 	return nil
+}
+
+// The retries of a step on an earlier launcher's instance.
+const (
+	maxAdoptTries   = 5
+	adoptRetryDelay = 5 * time.Second
+)
+
+// retryIfAdopted calls step, and repeats it after an error if an earlier launcher has rented the instance. The error
+// would terminate an instance that may hold results. Failures while the instance accepts no login are not counted.
+func (i *instance) retryIfAdopted(ctx context.Context, step func() error) error {
+	err := step()
+	if err == nil || !i.s.takenOver || ctx.Err() != nil {
+		return err
+	}
+
+	i.s.warn(fmt.Sprintf("cannot take over instance %s, retrying: %s", i.ID, format.OneLine(err)))
+	for tries := 1; err != nil && tries < maxAdoptTries && backoff.Sleep(ctx, adoptRetryDelay); {
+		if !i.broken() || i.login.Gat.Login(ctx) == nil {
+			err = step()
+			tries++
+		}
+	}
+	return err
 }
 
 // Close ends the logins to the provider and the instances. Without a call of [Renter.Finish], the instances continue

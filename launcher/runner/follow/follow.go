@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/launcher/format"
@@ -65,9 +66,10 @@ type Follower struct {
 	Live        *results.Mirrors     // local copies of the files of running programs; nil without --live and --checkpoint
 	Checkpoints *checkpoints.Tracker // nil without --checkpoint
 
-	cfg    Config
-	layout checkpoints.Layout
-	warned format.Once
+	cfg     Config
+	layout  checkpoints.Layout
+	warned  format.Once
+	started atomic.Bool // Start has set the fields above
 
 	// carried is the set of [wire.Attempt] values for which the previous attempt's files have been dealt
 	// with: they were either passed on complete or moved aside.
@@ -136,7 +138,16 @@ func (f *Follower) Start(ctx context.Context, earlier *checkpoints.Earlier) erro
 		f.Checkpoints, err = f.trackCheckpoints(ctx, earlier)
 	}
 	f.cfg.Outputs.Follow(f.Live, f.Checkpoints)
+	f.started.Store(true)
 	return err
+}
+
+// SitesWithOnlyCopies calls [checkpoints.Tracker.SitesWithOnlyCopies]. It may be called concurrently with Start.
+func (f *Follower) SitesWithOnlyCopies() []string {
+	if !f.started.Load() || f.Checkpoints == nil {
+		return nil
+	}
+	return f.Checkpoints.SitesWithOnlyCopies()
 }
 
 // trackCheckpoints starts the tracker of the job's checkpoints.
