@@ -86,6 +86,17 @@ func (s *Session) EarlierSites() []string {
 	})
 }
 
+// EarlierHubs returns those of [Session.EarlierSites] that have had a hub.
+func (s *Session) EarlierHubs() []string {
+	return slices.DeleteFunc(s.EarlierSites(), func(name string) bool { return len(s.earlier[name].HubTokens) == 0 })
+}
+
+// IsActive reports whether the launcher is connected to the named site, or is trying to connect.
+func (s *Session) IsActive(name string) bool {
+	site := s.Site(name)
+	return site != nil && !slices.Contains([]record.SiteState{record.SiteFailed, record.SiteStandby, record.SiteSkipped}, site.State())
+}
+
 // AgentsLeft reports whether hubs or pilots may still be running after the session's clean-up.
 func (s *Session) AgentsLeft() bool {
 	ledger := s.cfg.Record.Ledger

@@ -139,7 +139,7 @@ func (n *Node) takeDeposit(ctx context.Context, from transport.Peer, m *wire.Dep
 	n.mu.Lock()
 	d := n.depotFor(m.Job, from)
 	if d != nil {
-		d.missed[c.Of.Rank] = true // until the checkpoint has arrived
+		d.missed[c.Of.Rank] = true // until the checkpoint has arrived, or for good if it is being deleted
 	}
 	n.mu.Unlock()
 

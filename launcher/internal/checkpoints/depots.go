@@ -76,15 +76,43 @@ func (tr *Tracker) AwaitDepot(ctx context.Context, site string) {
 		return
 	}
 
-	isOpen := func(d *depot) bool { return d.hub.Site == site && !d.down && !d.known.IsZero() }
-	for {
-		tr.mu.Lock()
-		open := slices.ContainsFunc(slices.Collect(maps.Values(tr.depots)), isOpen)
-		tr.mu.Unlock()
-		if open || !backoff.Sleep(ctx, 5*roundPause) {
+	for !tr.hasListed(site) {
+		if !backoff.Sleep(ctx, 5*roundPause) {
 			return
 		}
 	}
+}
+
+// hasListed reports whether a hub of the site has listed its checkpoints.
+func (tr *Tracker) hasListed(site string) bool {
+	tr.mu.Lock()
+	defer tr.mu.Unlock()
+	for _, d := range tr.depots {
+		if d.hub.Site == site && !d.known.IsZero() {
+			return true
+		}
+	}
+	return false
+}
+
+// awaitsEarlierHub reports whether a starting task must wait, because this launcher has not yet reached a hub that has
+// worked for its predecessor. It warns of such hubs for which it no longer waits.
+func (tr *Tracker) awaitsEarlierHub(task uint32) bool {
+	if tr.Earlier == nil {
+		return false
+	}
+
+	for _, site := range tr.Earlier.Hubs {
+		switch {
+		case tr.Lease(site) == 0 || tr.hasListed(site):
+		case time.Since(tr.began) < copyTimeout && tr.Earlier.Expected(site):
+			tr.Warn(task, "waiting for the hub of site "+site+", which may have a checkpoint")
+			return true
+		default:
+			tr.WarnLost(task, "starting without any checkpoint that is at site "+site+", whose hub does not answer")
+		}
+	}
+	return false
 }
 
 // savedTasks returns the value of [wire.DepotOrder.Saved].
@@ -216,7 +244,7 @@ func (tr *Tracker) awaitDepots(ctx context.Context) {
 // awaitsSilentDepot reports whether a hub that probably has a checkpoint of a rank or task has not answered
 // [Tracker.awaitDepots]. The wait ends when the hub answers or is declared dead.
 func (tr *Tracker) awaitsSilentDepot(rank uint32) bool {
-	site := tr.runners[rank].site
+	site := tr.runners[rank].site // if it is unknown, a sweep's dispatcher withholds the tasks of silent sites
 	for _, d := range tr.depots {
 		silent := !d.down && !d.awaited.IsZero() && time.Since(d.awaited) > listTimeout
 		if silent && (d.hub.Site == site || site == "" && tr.Ranks > 0) {

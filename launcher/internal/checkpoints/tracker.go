@@ -68,12 +68,18 @@ type Earlier struct {
 	TakenOver bool                   // the earlier run is being taken over, so its pilots and hubs may still be running
 	Index     func(number int) int   // returns the index of a task by its number, or -1
 	Done      func(rank uint32) bool // reports whether the task's result has been delivered
+
+	// Hubs lists the sites whose hubs may have stored checkpoints for a run that is taken over. Expected reports
+	// whether the launcher still tries to reach one of them.
+	Hubs     []string
+	Expected func(site string) bool
 }
 
 // A Tracker manages the checkpoints of one job. It is safe for concurrent use. On a nil Tracker, Saving,
 // Saved, Done, Down, AwaitDepot, Release and Close do nothing, and Has returns false.
 type Tracker struct {
 	Config
+	began   time.Time
 	stop    context.CancelFunc
 	running sync.WaitGroup
 	wake    chan struct{} // wakes the goroutine that starts copies; has a buffer of one
@@ -100,6 +106,7 @@ func New(ctx context.Context, cfg Config) *Tracker {
 		unwanted: make(map[wire.NodeID][]wire.Ticket), dropping: make(map[wire.NodeID]bool), depots: make(map[wire.NodeID]*depot),
 		runners: make(map[uint32]runner), earlier: make(map[uint32]*earlierCheckpoint), exported: make(map[uint32]*point)}
 	k.catalog = catalog{ranks: cfg.Ranks, units: make(map[uint32]*unit), dropped: k.forget}
+	k.began = time.Now()
 	k.findEarlier()
 	ctx, k.stop = context.WithCancel(ctx)
 	k.running.Go(func() { k.run(ctx) })
@@ -227,6 +234,9 @@ func (tr *Tracker) Wanted(ctx context.Context, from wire.Peer, m *wire.Checkpoin
 		return reply, errors.New("the checkpoint is intact on the launcher, but the pilot cannot download it")
 	}
 	tr.awaitDepots(ctx)
+	if tr.awaitsEarlierHub(m.Of.Rank) {
+		return wire.VersionReply{Wait: true}, nil
+	}
 
 	defer tr.change()()
 	rank, u := m.Of.Rank, tr.units[m.Of.Rank]

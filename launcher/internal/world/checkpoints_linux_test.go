@@ -161,3 +161,22 @@ func TestCheckpointAtPausedHub(t *testing.T) {
 		job.Succeeds()
 	})
 }
+
+// The same holds for a task, and for a launcher that takes over and has never reached that hub.
+func TestAttachWaitsForCheckpoint(t *testing.T) {
+	runLong(t, func(w *world.World) {
+		east, west := w.Cluster("east", 1), w.Cluster("west", 1)
+		go west.Occupy(10 * second)
+		sweep := w.Start(world.Job{Tasks: 1, Takes: 200 * second, Checkpoint: true})
+		sweep.AwaitReady(east)
+		w.Sleep(15 * second)
+
+		go east.Occupy(time.Hour)
+		sweep.Launcher().Kill()
+		w.Sleep(70 * second)
+		sweep.Pilot(1).Kill()
+		go east.AwaitHub().Pause(4 * minute)
+		w.Require(sweep.Attach(), "the run cannot be taken over")
+		sweep.Succeeds()
+	})
+}

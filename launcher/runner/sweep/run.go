@@ -273,6 +273,9 @@ func (r *Run) Start() ([]core.WorkerChanged, error) {
 	var earlier *checkpoints.Earlier
 	if r.job.EarlierRun != "" {
 		earlier = &checkpoints.Earlier{TakenOver: r.job.Resume, Index: r.table.tasks.Index, Done: r.table.isDone}
+		if r.job.Resume && len(r.job.Checkpoint) > 0 {
+			earlier.Hubs, earlier.Expected = r.env.Session.EarlierHubs(), r.env.Session.IsActive
+		}
 	}
 	return nil, r.env.Follower.Start(r.work, earlier)
 }
