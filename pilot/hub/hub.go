@@ -198,7 +198,7 @@ func (h *Hub) Close() error {
 	}
 	h.outDirs.close()
 	h.holder.close()
-	if h.holder.keep.Load() && len(h.holder.jobs) > 0 {
+	if h.holder.keep.Load() && len(sessiondir.HeldRecords(h.dir.Path)) > 0 {
 		h.storage.abandon(contentResults)
 		h.dir.Keep()
 	}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/gat/x/bytesize"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/host/sessiondir"
 	"github.com/zorilla-grid/zorilla/staging"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 	"github.com/zorilla-grid/zorilla/staging/store"
@@ -51,9 +52,6 @@ const (
 // are never evicted, because the hub may have their only copy.
 func (c content) evicts(other content) bool { return other < min(c, contentCheckpoints) }
 
-// leasePrefix begins the name of each lease's directory.
-const leasePrefix = "kept-"
-
 var errEvicted = errors.New("the files were removed from the hub to make room for more important ones")
 
 // newLease returns a lease without files. The caller must end it, and creates its directory if it needs one.
@@ -62,7 +60,7 @@ func (st *storage) newLease(c content) *lease {
 	defer st.mu.Unlock()
 
 	st.created++
-	l := &lease{storage: st, content: c, dir: st.path(leasePrefix + strconv.Itoa(st.created))}
+	l := &lease{storage: st, content: c, dir: st.path(sessiondir.HeldPrefix + strconv.Itoa(st.created))}
 	l.ctx, l.cancel = context.WithCancelCause(context.Background())
 	st.leases = append(st.leases, l)
 	return l
