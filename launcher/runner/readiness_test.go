@@ -103,6 +103,11 @@ func TestReadinessOfSweep(t *testing.T) {
 	r.report(r.now)
 	r.report(r.now)
 	r.events.want(t, "a site with a partner", 1)
+
+	r.das.state, r.lab.state = record.SiteStandby, record.SiteStandby
+	r.wantSilence("the instances have just ended")
+	r.now = r.now.Add(retractionDelay)
+	r.wantStatement("no instances")
 }
 
 func TestReadinessOfParallelJob(t *testing.T) {
