@@ -53,3 +53,23 @@ func TestHubWithResultsIsKilled(t *testing.T) {
 		})
 	}
 }
+
+// The launcher and the hub are killed while a program runs. Its pilot finds the new hub only when it next redials.
+func TestAttachWaitsForPilotsOfKilledHub(t *testing.T) {
+	for name, job := range map[string]world.Job{"sweep": {Tasks: 6, Takes: 5 * minute}, "workers": {Workers: 6, Takes: 5 * minute}} {
+		t.Run(name, func(t *testing.T) {
+			runLong(t, func(w *world.World) {
+				das := w.Cluster("das", 8)
+				run := w.Start(job)
+				run.AwaitStarts(6)
+				w.Sleep(10 * second)
+
+				run.Launcher().Kill()
+				das.AwaitHub().Kill()
+				w.Sleep(2 * minute)
+				w.Require(run.Attach(), "the run cannot be taken over")
+				run.Succeeds()
+			})
+		})
+	}
+}

@@ -12,6 +12,10 @@ const (
 	rollMin   = time.Second     // duration of a roll call if all workers are accounted for
 	rollQuiet = 5 * time.Second // otherwise it ends after this long without news
 	rollMax   = time.Minute     // and at the latest after this long
+
+	// rollRedial is how long a launcher waits for a worker's pilot that its hub does not know. The hub may be new, and a
+	// pilot that has lost its hub redials about every ten seconds.
+	rollRedial = 30 * time.Second
 )
 
 // A takeover holds the state with which a gang changes its primary. The methods that the rest of the package calls
@@ -387,7 +391,7 @@ func (t *takeover) rollCallOver(now time.Duration) bool {
 		return true
 	}
 
-	var unknown, unclear, failure, silent bool
+	var unknown, unclear, failure, silent, missing bool
 	for i := range p.ranks.all {
 		r := &p.ranks.all[i]
 		if r.state > rankRunning {
@@ -399,6 +403,7 @@ func (t *takeover) rollCallOver(now time.Duration) bool {
 		unknown = unknown || assigned && r.node.IsZero()
 		failure = failure || r.postponed != nil || failed
 		silent = silent || assigned && t.isSilent(r)
+		missing = missing || assigned && r.inherited && r.postponed == nil && p.view.Describe(r.node).Site == ""
 		unclear = unclear || !assigned || r.inherited
 	}
 	unclear = unclear || unknown || failure
@@ -409,7 +414,8 @@ func (t *takeover) rollCallOver(now time.Duration) bool {
 	if unknown || failure && silent {
 		limit = t.began + p.spec.Lease
 	}
-	if now < limit && t.anySilent() {
+	mayRedial := missing && !p.IsManager() && now < t.began+rollRedial
+	if mayRedial || now < limit && t.anySilent() {
 		t.until = max(t.until, now+rollMin)
 		return false
 	}
