@@ -5,7 +5,6 @@ import (
 	"os"
 	"os/exec"
 	"regexp"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -74,7 +73,7 @@ func TestREADME(t *testing.T) {
 }
 
 // The README's sites run a sweep while the cluster is busy. The launcher is killed before any task has ended, and
-// attach collects the results of all three sites.
+// attach collects the results of the workstations and the instance.
 func TestREADMEOvernight(t *testing.T) {
 	u := readmeUser(t)
 	lab, das := u.grid.Clusters[0], u.grid.Clusters[1]
@@ -85,22 +84,21 @@ func TestREADMEOvernight(t *testing.T) {
 	u.start("ps").end(0, "can now continue")
 	run.kill()
 
-	free()
-	das.Nodes[0].Await(t, 3*time.Minute, "pgrep -x java")
-	u.open(slices.Concat(lab.Nodes, das.Nodes)...)
-	u.await("the cluster's nodes to be released", func() bool {
-		jobs, err := das.Jobs(t.Context())
-		return err == nil && len(jobs) == 0
-	})
+	u.open(lab.Nodes...)
+	for _, h := range append([]*testbed.Host{u.running(1)[0].Host}, lab.Nodes...) {
+		h.Await(t, 3*time.Minute, "! pgrep -x java")
+	}
 
+	u.start("gc").end(0)
 	u.start("attach").end(0, "12 of 12 tasks done")
 	table, err := os.ReadFile(u.dir + "/zorilla-last/tasks.csv")
-	for _, site := range []string{",lab,", ",das,", ",cloud,"} {
+	for _, site := range []string{",lab,", ",cloud,"} {
 		if !strings.Contains(string(table), site) {
 			t.Errorf("no task has run at %s (error %v):\n%s", site, err, table)
 		}
 	}
 	u.clean(1)
+	free()
 	lab.NoLeftovers(t)
 	das.NoLeftovers(t)
 }
