@@ -128,3 +128,15 @@ func TestReadinessOfParallelJob(t *testing.T) {
 	r.covered(core.SiteCovered{Site: "lab", Coverage: job.Isolated})
 	r.wantStatement("isolated")
 }
+
+func TestCloudIsNotReadyBeforeParallelJobStarts(t *testing.T) {
+	r := newReadinessTest(t, false)
+	r.lab.Paid = true
+	r.covered(core.SiteCovered{Site: "lab", Coverage: job.Covered, Caches: true})
+	r.hubReports("lab", true)
+	r.wantSilence("the first instance is up")
+
+	r.workerAtLab(job.Running)
+	r.report(r.now)
+	r.events.want(t, "the job runs", 1)
+}

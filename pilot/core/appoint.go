@@ -82,10 +82,11 @@ func (a *appointer) reached(p wire.Peer) bool {
 	return false
 }
 
-// down forgets the hubs that are known to be dead. A hub that is only unreachable may be managing the job.
+// down forgets the hubs that are known to be dead. A hub that is only unreachable may be managing the job. A
+// pilot in the place of a hub is forgotten too once it is given up, because the launcher then ends it.
 func (a *appointer) down(e PeersDown) {
 	for _, p := range e.Peers {
-		if a.hubs[p.Site] == p.ID && !job.IsTimeout(e.Reason) {
+		if a.hubs[p.Site] == p.ID && (p.Role == wire.RolePilot || !job.IsTimeout(e.Reason)) {
 			delete(a.hubs, p.Site)
 			a.hubDied[p.Site] = true
 		}
