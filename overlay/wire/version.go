@@ -129,7 +129,7 @@ func (d *Deposit) Validate() error {
 	return checkStep(d.Checkpoint.Step)
 }
 
-// Deposited is a hub's record of a checkpoint that it stores for a pilot; see [Deposit].
+// Deposited is a hub's record of a checkpoint that it stores for a pilot. Without a version, it records a [Deposit] with Done.
 type Deposited struct {
 	Seq        uint64     `cbor:"1,keyasint"`
 	From       NodeID     `cbor:"2,keyasint"`

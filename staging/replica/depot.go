@@ -84,7 +84,7 @@ func (d *depot) resume(pilot wire.NodeID, m *wire.CheckpointWanted) (_ wire.File
 	task := m.Of.Rank
 	var newest wire.Deposited
 	for i, x := range d.deposits {
-		if x.Checkpoint.Of.Rank == task {
+		if x.Checkpoint.Of.Rank == task && x.Checkpoint.Version != (wire.FileVersion{}) {
 			newest, d.deposits[i].From = x, pilot
 		}
 	}
@@ -148,6 +148,7 @@ func (n *Node) takeDeposit(ctx context.Context, from transport.Peer, m *wire.Dep
 		return reply, errNoDepot
 	case m.Done:
 		n.evict(d, from.ID, c.Of.Rank, 0)
+		n.recordWithdrawal(d, from.ID, c.Of)
 		return reply, nil
 	case c.Version.Root.IsZero():
 		return reply, nil
@@ -169,6 +170,17 @@ func (n *Node) takeDeposit(ctx context.Context, from transport.Peer, m *wire.Dep
 		return reply, err
 	}
 	return reply, n.addDeposit(from.ID, m, v)
+}
+
+// recordWithdrawal lists for the launcher that the checkpoints of a finished attempt were deleted. Its result may still
+// be lost with its pilot.
+func (n *Node) recordWithdrawal(d *depot, from wire.NodeID, of wire.Attempt) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if len(d.deposits) < maxDeposits/2 { // leave room for checkpoints
+		d.count++
+		d.deposits = append(d.deposits, wire.Deposited{Seq: d.count, From: from, Checkpoint: wire.Checkpoint{Of: of}})
+	}
 }
 
 // addDeposit takes ownership of v, the content of the checkpoint that m names, and serves it under the

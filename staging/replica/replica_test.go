@@ -64,10 +64,10 @@ func TestDepotEvictsAndListsDeposits(t *testing.T) {
 	addDeposits(pilot, 5)
 	addDeposits(other, 4) // a pilot cannot evict or withdraw the deposits of another pilot
 	n.HandleRequest(t.Context(), other, &wire.Deposit{Job: job, Done: true})
-	checkList(0, 3, 3, 4, 5)
+	checkList(0, 3, 3, 4, 5, 10) // the last entry records the withdrawal
 	addDeposits(pilot, 1)
-	checkList(0, 4, 3, 4, 5, 10) // listed deposits are not evicted, because the launcher may rely on them
-	checkList(5, 4, 10)
+	checkList(0, 4, 3, 4, 5, 10, 11) // listed deposits are not evicted, because the launcher may rely on them
+	checkList(10, 4, 11)
 	if n.manageDepot(&wire.DepotOrder{Job: job}); len(n.held) != 3 || lease != 0 {
 		t.Errorf("after closing the depot: %d versions held, lease %v; want 3 and 0", len(n.held), lease)
 	}

@@ -30,6 +30,8 @@ type depot struct {
 
 	down        bool // the hub has ended, or its timeout has passed
 	mayHaveLost bool // this hub or its predecessor has ended with checkpoints that it may not have reported
+
+	withdrawn map[uint32]bool // the ranks and tasks whose checkpoints the hub has deleted, because they had finished
 }
 
 // query makes watchDepot ask the hub at once.
@@ -62,7 +64,7 @@ func (tr *Tracker) recordRunner(pilot wire.Peer, of wire.Attempt) {
 func (tr *Tracker) openDepots(ctx context.Context) {
 	for _, hub := range tr.hubs {
 		if tr.depots[hub.ID] == nil {
-			d := &depot{hub: hub, wake: make(chan struct{}, 1)}
+			d := &depot{hub: hub, wake: make(chan struct{}, 1), withdrawn: make(map[uint32]bool)}
 			tr.depots[hub.ID] = d
 			tr.running.Go(func() { tr.watchDepot(ctx, d) })
 		}
@@ -176,7 +178,9 @@ func (tr *Tracker) takeListing(d *depot, reply *wire.VersionReply) {
 
 	for _, x := range reply.Deposits {
 		d.after = x.Seq
-		if !tr.acceptDeposit(d.hub, x) {
+		if c := x.Checkpoint; c.Version.Root.IsZero() && c.Of.Rank < wire.MaxTasks {
+			d.withdrawn[c.Of.Rank] = true
+		} else if !tr.acceptDeposit(d.hub, x) {
 			tr.dropAt(d.hub.ID, x.Checkpoint.Version.Ticket)
 		}
 	}
@@ -254,10 +258,13 @@ func (tr *Tracker) awaitsSilentDepot(rank uint32) bool {
 	return false
 }
 
-// warnOfLostDepots warns if the newest checkpoint of a starting rank or task may have been lost with a hub.
+// warnOfLostDepots warns if the newest checkpoint of a starting rank or task may have been lost at a hub.
 func (tr *Tracker) warnOfLostDepots(rank uint32) {
 	site := tr.runners[rank].site
 	for _, d := range tr.depots {
+		if d.withdrawn[rank] {
+			tr.WarnLost(rank, "its result and its newest checkpoint were lost at site "+d.hub.Site+" while this machine was away")
+		}
 		if d.mayHaveLost && (d.hub.Site == site || site == "") {
 			tr.WarnLost(rank, "a checkpoint may have been lost with the hub of site "+d.hub.Site+" while this machine was away")
 		}
