@@ -9,7 +9,6 @@ import (
 
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
-	"github.com/zorilla-grid/zorilla/pilot/core/sweep"
 	"github.com/zorilla-grid/zorilla/staging"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
@@ -21,40 +20,28 @@ type Placer struct {
 	Wanted []string // see [staging.ResultRequest]
 }
 
-// Task makes the files in from the results of a task. If from does not exist, the task has no output.
-func (p Placer) Task(ctx context.Context, d *Dir, index int, from string) error {
-	part := d.Part()
-	err := os.Mkdir(part, 0o700)
+// Task creates the directory to, with the files of a task in from. It does nothing if from does not exist, which means
+// that the task has no output.
+func (p Placer) Task(ctx context.Context, from, to string) error {
+	if _, err := os.Lstat(from); errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if err := p.Out.Umask.Mkdir(disk.Paths{}, to, 0o777); err != nil {
+		return err
+	}
+	into, err := os.OpenRoot(to)
 	if err != nil {
 		return err
 	}
-	dir := filepath.Join(part, "task")
-	if err := p.Out.Umask.Mkdir(disk.Paths{}, dir, 0o777); err != nil {
-		return err
-	}
-	into, err := os.OpenRoot(dir)
-	if err != nil {
-		return err
-	}
+	defer into.Close()
 
-	if _, err = os.Lstat(from); errors.Is(err, fs.ErrNotExist) {
-		err = nil
-	} else {
-		err = p.receive(ctx, from, func(r staging.ResultRequest) error {
-			if len(r.Wanted) > 0 {
-				r.Wanted = append([]string{"stdout", "stderr"}, r.Wanted...)
-			}
-			_, err := new(staging.Gathered).Fetch(ctx, r, into)
-			return err
-		})
-	}
-	if err := errors.Join(err, into.Close()); err != nil {
+	return p.receive(ctx, from, func(r staging.ResultRequest) error {
+		if len(r.Wanted) > 0 {
+			r.Wanted = append([]string{"stdout", "stderr"}, r.Wanted...)
+		}
+		_, err := new(staging.Gathered).Fetch(ctx, r, into)
 		return err
-	}
-	if err := WriteOutput(dir, sweep.Output{}, p.Out.Umask); err != nil {
-		return err
-	}
-	return d.Place(index, dir)
+	})
 }
 
 // Worker adds the files in from to the directory of a worker. They replace its live files, and the files of an

@@ -7,14 +7,12 @@ import (
 	"io/fs"
 	"path/filepath"
 	"slices"
-	"strings"
 
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/launcher/provision/cleanup"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/results"
 	"github.com/zorilla-grid/zorilla/launcher/results/inplace"
-	"github.com/zorilla-grid/zorilla/launcher/runner/attempt"
 	"github.com/zorilla-grid/zorilla/launcher/runner/sweep"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
@@ -170,64 +168,19 @@ func (p placement) placeWorkers(ctx context.Context, placer results.Placer) erro
 }
 
 // placeTasks places the results of the tasks that still lack theirs, and updates the task table. It returns the
-// values of [sweep.FailedTasks].
+// values of [sweep.Fetched.Close].
 func (p placement) placeTasks(ctx context.Context, placer results.Placer, list *tasks.Sweep) (failed map[string]bool, ended bool, err error) {
-	dir, err := results.Open(placer.Out.Path, list, placer.Out.Umask)
+	table, err := sweep.OpenFetched(p.producer, list, placer, func(e record.EventData) {
+		if w, ok := e.(record.Warned); ok {
+			p.report(inplace.Line{Warning: true, Text: w.Text})
+		}
+	})
 	if err != nil {
 		return nil, false, err
 	}
-	defer func() { err = errors.Join(err, dir.Close()) }()
 
-	var first error
-	var placed, originals []string
-	rows := make(map[int]tasks.Row)
-	indexOf := list.Indexer()
-	for _, r := range p.fetched {
-		for from, t := range sessiondir.FetchedTasks(r.Dir) {
-			index, name := indexOf(int(t.Number)), tasks.Name(int(t.Number))
-			if _, twice := rows[index]; twice || index < 0 || !lacksResults(dir.Row(index)) {
-				continue
-			}
-			if err := placer.Task(ctx, dir, index, from); err != nil {
-				if first == nil {
-					first = fmt.Errorf("%s: %w", name, err)
-				}
-				continue
-			}
-			to := filepath.Join(placer.Out.Path, name)
-			rows[index] = fetchedRow(t, p.producer, r.Host, to)
-			placed, originals = append(placed, to), append(originals, from)
-		}
+	for _, d := range p.fetched {
+		table.Add(ctx, d.Dir, d.Host)
 	}
-
-	// As in a running sweep, the files are synced before their rows are written, and the originals are removed last.
-	if err := disk.SyncTrees(placed...); err != nil {
-		return nil, false, err
-	}
-	if err := dir.ListFiles(rows, nil); err != nil {
-		return nil, false, err
-	}
-	if err := dir.Set(rows); err != nil {
-		return nil, false, err
-	}
-	for _, from := range originals {
-		if err := disk.Remove(from); err != nil {
-			return nil, false, err
-		}
-	}
-	failed, ended = sweep.FailedTasks(dir, list)
-	return failed, ended, first
-}
-
-// lacksResults reports whether a task has no results, or failed because they were incomplete or lost. Otherwise it
-// has run again, and the newer attempt counts.
-func lacksResults(row tasks.Row) bool {
-	return !row.State.Ended() || row.State == tasks.Failed && row.Exit == record.ExitSites
-}
-
-// fetchedRow returns the row of a task whose results were fetched from a host, and are now in dir.
-func fetchedRow(t wire.TaskNumber, run, host, dir string) tasks.Row {
-	end := record.TaskEnded{Exit: int(t.Status), Seconds: attempt.Seconds(t.Took), CPU: attempt.Seconds(t.CPU), Memory: t.Memory}
-	site, host, _ := strings.Cut(host, "/")
-	return sweep.RowOf(&end, run, site, host, tasks.LastLine(attempt.OutputEnd(filepath.Join(dir, "stdout"))))
+	return table.Close()
 }

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"io"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -16,6 +17,7 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	coresweep "github.com/zorilla-grid/zorilla/pilot/core/sweep"
 	"github.com/zorilla-grid/zorilla/staging"
+	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 // A bundle is the state of a bundle of task results from its download until its tasks' rows are written to the task
@@ -51,6 +53,15 @@ func (b *bundle) createPart() error {
 	err := os.Mkdir(b.part, 0o700)
 	b.hasPart = err == nil
 	return err
+}
+
+func (b *bundle) removePart(log *slog.Logger) {
+	if !b.hasPart {
+		return
+	}
+	if err := disk.Remove(b.part); err != nil {
+		log.Warn("cannot remove the temporary directory of a bundle", "error", err)
+	}
 }
 
 func (b *bundle) taskDir(index uint32) string {

@@ -6,8 +6,10 @@
 //
 //	receiver   downloads the bundle to a temporary directory, and the primary accepts some of its tasks
 //	queue      holds that decision, because the primary's loop must not wait for the disk
-//	receiver   moves the accepted results to their final paths
+//	placer     moves the accepted results to their final paths
 //	recorder   syncs them, writes their rows to the table, and only then lets the pilot delete the bundle
+//
+// After a run has ended, [Fetched] takes the place of the receiver and the queue.
 //
 // A [Run] connects these parts with the others: the snapshot of the inputs, the tasks' own files (ownInputs), the hosts and
 // guests on which the dispatcher waits (hosts), and the list of running tasks (watcher).

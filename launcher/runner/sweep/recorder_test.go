@@ -50,18 +50,18 @@ func TestCommitOrder(t *testing.T) {
 	var steps []string
 	var events []record.EventData
 	r := &recorder{
-		job:       job,
-		table:     o.table,
-		pass:      o.pass,
-		receiver:  &receiver{table: o.table},
-		follower:  follow.New(follow.Config{}),
-		explainer: failure.NewExplainer(failure.Job{}),
-		origin:    time.Now,
-		sync:      func(...string) error { steps = append(steps, "sync"); return nil },
-		setRows:   func(rows map[int]tasks.Row) { steps = append(steps, "rows"); must(t, o.table.dir.Set(rows)) },
-		do:        func(func(time.Duration, *core.Node)) { steps = append(steps, "release") },
-		emit:      func(e record.EventData) { steps, events = append(steps, "event"), append(events, e) },
-		failed:    make(map[int]bool),
+		job:      job,
+		table:    o.table,
+		pass:     o.pass,
+		take:     func(core.TasksDone) *bundle { return nil },
+		follower: follow.New(follow.Config{}),
+		diagnose: failure.NewExplainer(failure.Job{}).Explain,
+		origin:   time.Now,
+		sync:     func(...string) error { steps = append(steps, "sync"); return nil },
+		setRows:  func(rows map[int]tasks.Row) { steps = append(steps, "rows"); must(t, o.table.dir.Set(rows)) },
+		release:  func([]core.TasksDone) { steps = append(steps, "release") },
+		emit:     func(e record.EventData) { steps, events = append(steps, "event"), append(events, e) },
+		failed:   make(map[int]bool),
 	}
 
 	exited := wire.Exit{Reason: wire.ExitProgram}

@@ -59,30 +59,30 @@ func newRun(ctx context.Context, o *outcome, env kind.Env) *Run {
 	r.receiver = &receiver{
 		table:    o.table,
 		wanted:   job.OnlyOutputs(),
-		umask:    job.Umask,
 		outputs:  env.Outputs,
 		follower: env.Follower,
 		log:      env.Log,
 		bundles:  make(map[bundleKey]*bundle),
 	}
 	r.recorder = &recorder{
-		run:       o.name,
-		job:       job,
-		table:     o.table,
-		pass:      o.pass,
-		parked:    &o.series.parked,
-		receiver:  r.receiver,
-		printer:   printer{table: o.table, output: env.Events.Output},
-		follower:  env.Follower,
-		warnings:  env.Warnings,
-		explainer: env.Explainer,
-		origin:    func() time.Time { return clock.Origin(env.Agent.System().Now) },
-		sync:      env.Outputs.Sync,
-		setRows:   rowWriter(ctx, o.table.dir, env.Outputs, env.Log),
-		log:       env.Log,
-		do:        env.Agent.Do,
-		emit:      env.Events.Emit,
-		failed:    make(map[int]bool),
+		run:      o.name,
+		job:      job,
+		table:    o.table,
+		pass:     o.pass,
+		parked:   &o.series.parked,
+		placer:   &placer{table: o.table, umask: job.Umask, outputs: env.Outputs, follower: env.Follower, log: env.Log},
+		printer:  printer{table: o.table, output: env.Events.Output},
+		follower: env.Follower,
+		warnings: env.Warnings,
+		diagnose: env.Explainer.Explain,
+		take:     r.receiver.take,
+		origin:   func() time.Time { return clock.Origin(env.Agent.System().Now) },
+		sync:     env.Outputs.Sync,
+		setRows:  rowWriter(ctx, o.table.dir, env.Outputs, env.Log),
+		log:      env.Log,
+		release:  r.release,
+		emit:     env.Events.Emit,
+		failed:   make(map[int]bool),
 	}
 	r.hosts = &hosts{
 		job:      job,
@@ -130,6 +130,15 @@ func (r *Run) apply(events []core.Event) {
 		}
 	}
 	commit()
+}
+
+// release reports recorded bundles to the primary.
+func (r *Run) release(list []core.TasksDone) {
+	r.env.Agent.Do(func(now time.Duration, n *core.Node) {
+		for _, e := range list {
+			n.Recorded(now, e)
+		}
+	})
 }
 
 // tick does the periodic work of the queue's goroutine.
@@ -372,7 +381,7 @@ func (*Run) MayHaveResultsAtSites() bool { return true }
 // Placement implements [kind.Run]. The results are moved only after all tasks have ended.
 func (r *Run) Placement(localSites []string) (kind.Placement, bool) {
 	t := r.table
-	failed, ended := FailedTasks(t.dir, t.tasks)
+	failed, ended := t.failedDirs()
 	if !ended {
 		return kind.Placement{}, false
 	}

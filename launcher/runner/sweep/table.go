@@ -46,6 +46,18 @@ func (t *table) numbers(ended []wire.TaskEnd) []wire.TaskNumber {
 	return list
 }
 
+// endOf is the inverse of [table.numbers], for a task that now has the given index.
+func endOf(t wire.TaskNumber, index int) wire.TaskEnd {
+	return wire.TaskEnd{
+		Index:   uint32(index),
+		Attempt: 1,
+		Exit:    wire.Exit{Reason: wire.ExitProgram, Code: t.Status},
+		Took:    t.Took,
+		CPU:     t.CPU,
+		Memory:  t.Memory,
+	}
+}
+
 // describe names the tasks with the given indices, as in "tasks 3,7-9".
 func (t *table) describe(indices []uint32) string {
 	return describeTasks(t.tasks, indices)
@@ -97,16 +109,16 @@ func nothingToRun(list *tasks.Sweep, rows taskRows) error {
 	return err
 }
 
-// FailedTasks returns the names of the failed tasks' directories, if all tasks of a sweep have ended.
-func FailedTasks(dir *results.Dir, list *tasks.Sweep) (failed map[string]bool, ended bool) {
-	if dir.Count(tasks.Waiting) > 0 {
+// failedDirs returns the names of the failed tasks' directories, if all tasks of a sweep have ended.
+func (t *table) failedDirs() (failed map[string]bool, ended bool) {
+	if t.dir.Count(tasks.Waiting) > 0 {
 		return nil, false
 	}
 
 	failed = make(map[string]bool)
-	for i := range list.Count() {
-		if dir.Row(i).State == tasks.Failed {
-			failed[tasks.Name(list.Number(i))] = true
+	for i := range t.tasks.Count() {
+		if t.dir.Row(i).State == tasks.Failed {
+			failed[tasks.Name(t.tasks.Number(i))] = true
 		}
 	}
 	return failed, true
