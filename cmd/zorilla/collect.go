@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"slices"
@@ -13,6 +14,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/provision/cleanup"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/results/inplace"
+	"github.com/zorilla-grid/zorilla/launcher/workload"
 	"github.com/zorilla-grid/zorilla/staging/tree"
 )
 
@@ -23,10 +25,6 @@ func collect(c *cli.Context, state *record.State, info record.RunInfo, stderr *o
 	parked := slices.ContainsFunc(owner.Leftovers, func(m record.Resource) bool {
 		return m.Kind == record.KindResults && (info.Session == "" || m.Details.Out == info.Header.Out)
 	})
-	if parked && owner.Running {
-		err := fmt.Errorf("results of run %s are still at a site, and can be downloaded when its session has ended", name)
-		return false, hint.Errorf(err, "run zorilla down, and then zorilla attach %s", name)
-	}
 
 	succeeded := info.Ended && info.Status.Exit == 0 && info.Name == ""
 	mayHaveFinished := !succeeded && !owner.Running && len(owner.Leftovers) > 0
@@ -44,9 +42,16 @@ func collect(c *cli.Context, state *record.State, info record.RunInfo, stderr *o
 	ctx, stop := interruptible(c.Context, screen, asker, "the results remain at their sites")
 	defer stop()
 
-	downloads, err := frontend.Collect(ctx, cleanup.Options{Access: access}, owner, func(l inplace.Line) { screen.Printf("%s", inPlaceText(l)) })
+	downloads, err := frontend.Collect(ctx, cleanup.Options{Access: access}, info, func(l inplace.Line) { screen.Printf("%s", inPlaceText(l)) })
 	for _, d := range downloads {
 		screen.Printf("run %s: %s", name, downloadText(d))
+	}
+	if errors.Is(err, cleanup.ErrGone) {
+		advice := "repeat the command of the run"
+		if _, notSweep := workload.ReadSweep(info.Path); notSweep == nil {
+			advice = "run zorilla rerun " + name
+		}
+		err = hint.Errorf(err, "to compute them again, %s", advice)
 	}
 	switch {
 	case ctx.Err() != nil:

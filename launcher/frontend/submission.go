@@ -299,6 +299,6 @@ func FinishInPlace(run record.RunInfo, report func(inplace.Line)) (bool, error) 
 
 // Collect downloads the results that the hosts of a run or session store for jobs that no launcher can take over, and
 // adds them to their output directories. It may return both downloads and an error.
-func Collect(ctx context.Context, o cleanup.Options, owner record.RunInfo, report func(inplace.Line)) ([]cleanup.Download, error) {
-	return runner.Collect(ctx, o, owner, report)
+func Collect(ctx context.Context, o cleanup.Options, run record.RunInfo, report func(inplace.Line)) ([]cleanup.Download, error) {
+	return runner.Collect(ctx, o, run, report)
 }

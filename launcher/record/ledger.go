@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -196,6 +197,9 @@ func ReadLedger(path string) (*Ledger, error) {
 	}
 	return l, err
 }
+
+// ReadLedger reads the run's ledger, as the function [ReadLedger] does.
+func (r RunInfo) ReadLedger() (*Ledger, error) { return ReadLedger(filepath.Join(r.Path, ledgerName)) }
 
 // salvageLedger reads the undamaged lines of a ledger into a read-only Ledger. A resource whose line is
 // unreadable appears as an entry without a [Kind].

@@ -25,12 +25,12 @@ import (
 // Collect downloads the results that the hosts of a run or session store for jobs that no launcher can take over. It
 // moves them to where their jobs would have put them. Results that cannot be placed remain in the directory of their
 // download, with a warning. It may return both downloads and an error.
-func Collect(ctx context.Context, o cleanup.Options, owner record.RunInfo, report func(inplace.Line)) ([]cleanup.Download, error) {
+func Collect(ctx context.Context, o cleanup.Options, info record.RunInfo, report func(inplace.Line)) ([]cleanup.Download, error) {
 	state, err := record.OpenState(o.State)
 	if err != nil {
 		return nil, err
 	}
-	downloads, err := cleanup.Collect(ctx, o, owner)
+	downloads, err := cleanup.Collect(ctx, o, info)
 	complete := err == nil
 
 	byOut := make(map[string][]*cleanup.Download)
@@ -46,7 +46,7 @@ func Collect(ctx context.Context, o cleanup.Options, owner record.RunInfo, repor
 		if list == nil {
 			continue
 		}
-		p := placement{state: state, run: run, producer: producer(runs, owner.Header.Run, run.Header.Out), fetched: list, report: report}
+		p := placement{state: state, run: run, producer: producer(runs, info.Owner(), run.Header.Out), fetched: list, report: report}
 		if err := p.placeAll(ctx, complete); err != nil {
 			report(inplace.Line{Warning: true, Text: fmt.Sprintf("cannot add all fetched results to run %s: %v", run.Header.Run, err)})
 		}

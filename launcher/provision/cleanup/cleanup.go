@@ -291,7 +291,7 @@ func cleanRun(ctx context.Context, o Options, state *record.State, name string, 
 
 	for name, hosts := range v.hosts {
 		wg.Go(func() {
-			if rents(run, name) {
+			if rents(run.Ledger, name) {
 				err := cleanCloud(ctx, o, run, name, logins[name])
 				for _, p := range hosts {
 					done(p, err)

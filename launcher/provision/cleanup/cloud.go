@@ -18,8 +18,8 @@ import (
 )
 
 // rents reports whether a run has ordered cloud instances at a site.
-func rents(run *record.Dir, site string) bool {
-	return slices.ContainsFunc(run.Ledger.All(), func(m record.Resource) bool { return m.Site == site && m.Kind == record.KindOrder })
+func rents(ledger *record.Ledger, site string) bool {
+	return slices.ContainsFunc(ledger.All(), func(m record.Resource) bool { return m.Site == site && m.Kind == record.KindOrder })
 }
 
 // cleanCloud removes a run's resources at a cloud. Files and processes on the instances disappear with the

@@ -13,6 +13,7 @@ import (
 	"slices"
 
 	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/launcher/control"
 	"github.com/zorilla-grid/zorilla/launcher/provision/host"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -32,21 +33,99 @@ type Download struct {
 	Substitutes int
 }
 
-// Collect downloads the [Results] of a run or session over its logins, into new directories in their output
-// directories. It removes the originals once the copies are synced, and changes nothing else at the sites. It continues
-// after a host has failed, so it may return both downloads and an error.
+// ErrGone reports that a host no longer has the results that were parked there. [Collect] returns it only once for them.
+var ErrGone = errors.New("the results have expired or were removed")
+
+// Collect downloads the [Results] of a run over its logins, into new directories in their output directories. If the
+// run's session is no longer running, that includes the results of its other jobs. Collect removes the originals once the
+// copies are synced, and changes nothing else at the sites. It continues after a host has failed, so it may return both
+// downloads and an error.
 func Collect(ctx context.Context, o Options, info record.RunInfo) ([]Download, error) {
 	state, err := o.open()
 	if err != nil {
 		return nil, err
 	}
-	run, err := state.Adopt(info.Header.Run)
+	owner, err := state.Run(info.Owner())
+	if err != nil {
+		return nil, err
+	}
+	if owner.Running && info.Session != "" {
+		return collectInSession(ctx, o, state, owner, info)
+	}
+
+	run, err := state.Adopt(info.Owner())
 	if err != nil {
 		return nil, err
 	}
 	defer run.Close()
 
-	c := &collector{run: run, inventory: inventoryOf(run.Ledger), onlyParked: info.Name != "" && record.Resumable(info)}
+	onlyParked := owner.Name != "" && record.Resumable(owner) // the finished workers belong to jobs that a launcher will take over
+	c := &collector{
+		inventory: inventoryOf(run.Ledger),
+		ledger:    run.Ledger,
+		run:       run,
+		mayHold: func(m record.Resource) bool {
+			return isParked(m) || m.Kind == record.KindDir && m.Confirmed && !onlyParked
+		},
+		forget: run.Ledger.Remove,
+	}
+	return c.collect(ctx, o)
+}
+
+// collectInSession downloads the parked results of an ended job of a running session. Only the session may write to its
+// ledger.
+func collectInSession(ctx context.Context, o Options, state *record.State, session, job record.RunInfo) ([]Download, error) {
+	launcher, err := control.OpenRun(state, job.Session)
+	if err != nil {
+		return nil, err
+	}
+	if _, err := launcher.Status(ctx); err != nil {
+		return nil, err
+	}
+
+	run, err := state.Adopt(job.Header.Run)
+	if err != nil {
+		return nil, err
+	}
+	defer run.Close()
+
+	// The lock excludes a rerun, whose pilots could add results to a directory between its download and its removal.
+	if err := os.MkdirAll(job.Header.Out, 0o777); err != nil {
+		return nil, err
+	}
+	out, err := record.LockOut(job.Header.Out, disk.ProcessUmask())
+	if err != nil {
+		return nil, err
+	}
+	defer out.Close()
+
+	ledger, err := session.ReadLedger()
+	if err != nil {
+		return nil, err
+	}
+	c := &collector{
+		inventory: inventoryOf(ledger),
+		ledger:    ledger,
+		run:       run,
+		mayHold:   func(m record.Resource) bool { return isParked(m) && m.Details.Out == job.Header.Out },
+		forget:    func(seq int, how string) error { return launcher.ForgetResults(ctx, seq, how) },
+	}
+	return c.collect(ctx, o)
+}
+
+// A collector downloads the results of one run.
+type collector struct {
+	inventory
+	ledger *record.Ledger // lists the results
+	run    *record.Dir    // records the operations at the sites
+
+	mayHold func(record.Resource) bool      // selects the directories that may contain results
+	forget  func(seq int, how string) error // marks an entry of ledger as removed
+
+	done []Download
+}
+
+func (c *collector) collect(ctx context.Context, o Options) ([]Download, error) {
 	var errs []error
 	for _, name := range slices.Sorted(maps.Keys(c.hosts)) {
 		if err := c.site(ctx, o, name); err != nil {
@@ -56,25 +135,12 @@ func Collect(ctx context.Context, o Options, info record.RunInfo) ([]Download, e
 	return c.done, errors.Join(errs...)
 }
 
-// A collector downloads the results of one run.
-type collector struct {
-	inventory
-	run        *record.Dir
-	onlyParked bool // the finished workers belong to jobs that a launcher will take over
-	done       []Download
-}
-
-// mayHold reports whether a resource is a directory that may contain results.
-func (c *collector) mayHold(m record.Resource) bool {
-	return isParked(m) || m.Kind == record.KindDir && m.Confirmed && !c.onlyParked
-}
-
 func (c *collector) site(ctx context.Context, o Options, name string) error {
 	hosts := slices.DeleteFunc(c.hosts[name], func(p siteHost) bool { return !slices.ContainsFunc(c.made[p], c.mayHold) })
 	if len(hosts) == 0 {
 		return nil
 	}
-	if rents(c.run, name) {
+	if rents(c.ledger, name) {
 		return errors.New("only a run that can be taken over has access to its instances")
 	}
 
@@ -137,13 +203,13 @@ func (c *collector) download(ctx context.Context, h *host.Host, m record.Resourc
 		}
 		return err
 	}
-	if len(names) == 0 {
-		return fmt.Errorf("the results in %s have expired or were removed", dir)
-	}
 	if err := files.remove(ctx, dir, parkedDepth); err != nil {
 		return err
 	}
-	return c.run.Ledger.Remove(m.Seq, "downloaded")
+	if len(names) == 0 {
+		return errors.Join(fmt.Errorf("%s: %w", dir, ErrGone), c.forget(m.Seq, "expired or removed"))
+	}
+	return c.forget(m.Seq, "downloaded")
 }
 
 // fetch copies the named subdirectories of from, which may be links, to a new directory in out. If it

@@ -48,7 +48,7 @@ type remoteFiles struct{ host *host.Host }
 func (f remoteFiles) subdirs(ctx context.Context, dir, prefix string) ([]string, error) {
 	ctx, cancel := f.host.Gat.WithTimeout(ctx)
 	defer cancel()
-	const script = `cd "$1" 2>/dev/null || exit 0; for f in "$2"*; do [ -d "$f" ] && echo "$f"; done; exit 0`
+	const script = `[ -d "$1" ] || exit 0; cd "$1" || exit; for f in "$2"*; do [ -d "$f" ] && echo "$f"; done; exit 0`
 	text, err := f.host.Script(ctx, script, nil, dir, prefix)
 	return strings.Fields(string(text)), err
 }
