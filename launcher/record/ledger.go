@@ -34,7 +34,7 @@ const (
 	KindCache      Kind = "cache"       // a directory with the site's cache (Path), retained for later runs
 	KindNodeCaches Kind = "node-caches" // the caches of compute nodes (Hosts; Path of the preferred place; Queue, Account and Native of a job there)
 	KindNodeFiles  Kind = "node-files"  // the files of a pilot on a compute node, which only that pilot can remove (ID of the pilot)
-	KindOut        Kind = "out"         // the output directory of --out SITE:/PATH (Path); it is the user's, and is never removed
+	KindOut        Kind = "out"         // the output directory of --out SITE:/PATH (Path, Out); it is the user's, and is never removed
 	KindOrder      Kind = "order"       // a request to a cloud (Name, which is its token; Cost); its resources have the run's tags
 	KindRented     Kind = "rented"      // a cloud resource (Name of its kind, ID; Type and Cost of an instance)
 )
@@ -59,7 +59,7 @@ type Details struct {
 	Queue  string   `json:"queue,omitempty"`  // queue of a scheduler
 	Native []string `json:"native,omitempty"` // flags for a scheduler's submit command
 
-	Out   string    `json:"out,omitempty"`  // for undelivered results stored on a host: the output directory that they belong in
+	Out   string    `json:"out,omitempty"`  // for results on a host: their output directory on this machine
 	Until time.Time `json:"until,omitzero"` // for undelivered results stored on a host: when the host removes them
 
 	Account string  `json:"account,omitempty"` // account of a cloud or a scheduler

@@ -18,11 +18,15 @@ import (
 type Placer struct {
 	Out    *record.Out
 	Wanted []string // see [staging.ResultRequest]
+
+	// PutAtSite replaces an entry of the run's output directory at a site. It is nil if there is no such directory. Files
+	// maps paths in the entry to paths on this machine.
+	PutAtSite func(ctx context.Context, name string, files map[string]string) error
 }
 
 // Task creates the directory to, with the files of a task in from. It does nothing if from does not exist, which means
-// that the task has no output.
-func (p Placer) Task(ctx context.Context, from, to string) error {
+// that the task has no output. It calls listed with the relative path of each regular file.
+func (p Placer) Task(ctx context.Context, from, to string, listed func(string)) error {
 	if _, err := os.Lstat(from); errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
@@ -39,6 +43,7 @@ func (p Placer) Task(ctx context.Context, from, to string) error {
 		if len(r.Wanted) > 0 {
 			r.Wanted = append([]string{"stdout", "stderr"}, r.Wanted...)
 		}
+		r.Listed = listed
 		_, err := new(staging.Gathered).Fetch(ctx, r, into)
 		return err
 	})
@@ -51,6 +56,12 @@ func (p Placer) Worker(ctx context.Context, worker wire.Attempt, from string) er
 	if err != nil {
 		return err
 	}
+	if p.PutAtSite != nil {
+		if err := p.putWorker(ctx, record.WorkerName(int(worker.Rank)), from, entries); err != nil {
+			return err
+		}
+	}
+
 	removeOlder := func() (err error) {
 		for _, e := range entries {
 			name := filepath.Join(p.Out.Path, record.WorkerName(int(worker.Rank)), staging.ResultName(e.Name()))
@@ -66,6 +77,20 @@ func (p Placer) Worker(ctx context.Context, worker wire.Attempt, from string) er
 		_, err := sets.Fetch(ctx, r, worker.Rank, worker.Attempt)
 		return err
 	})
+}
+
+// putWorker makes the entries of from, and the logs on this machine, the directory of a worker at the site.
+func (p Placer) putWorker(ctx context.Context, name, from string, entries []fs.DirEntry) error {
+	files := make(map[string]string)
+	for _, e := range entries {
+		files[staging.ResultName(e.Name())] = filepath.Join(from, e.Name())
+	}
+	for _, stream := range []string{"stdout", "stderr"} {
+		if log := filepath.Join(p.Out.Path, name, stream); !isMissing(log) {
+			files[stream] = log
+		}
+	}
+	return p.PutAtSite(ctx, name, files)
 }
 
 // receive calls store with a request for the files in a directory of this machine.

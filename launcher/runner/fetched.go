@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"github.com/zorilla-grid/zorilla/gat/x/hint"
 	"github.com/zorilla-grid/zorilla/launcher/provision/cleanup"
@@ -46,7 +47,14 @@ func Collect(ctx context.Context, o cleanup.Options, info record.RunInfo, report
 		if list == nil {
 			continue
 		}
-		p := placement{state: state, run: run, producer: producer(runs, info.Owner(), run.Header.Out), fetched: list, report: report}
+		p := placement{
+			access:   o,
+			state:    state,
+			run:      run,
+			producer: producer(runs, info.Owner(), run.Header.Out),
+			fetched:  list,
+			report:   report,
+		}
 		if err := p.placeAll(ctx, complete); err != nil {
 			report(inplace.Line{Warning: true, Text: fmt.Sprintf("cannot add all fetched results to run %s: %v", run.Header.Run, err)})
 		}
@@ -66,6 +74,7 @@ func producer(runs []record.RunInfo, session, out string) string {
 
 // A placement adds fetched results to the output directory of one run.
 type placement struct {
+	access   cleanup.Options
 	state    *record.State
 	run      record.RunInfo // the newest run of the directory
 	producer string         // ID of the run that made the results
@@ -81,15 +90,6 @@ func (p placement) placeAll(ctx context.Context, complete bool) error {
 		return err
 	}
 	spec := request.Spec
-	if at, ok := sites.ParsePath(spec.Out); ok { // the task table must describe the directory at the site
-		text := fmt.Sprintf("the fetched results of run %s are on this machine, and not in %v", p.run.Header.Run, at)
-		advice := "copy them there with scp"
-		if spec.Earlier != nil {
-			advice = "to complete that directory and its table, run zorilla rerun " + p.run.Header.Run
-		}
-		p.report(inplace.Line{Warning: true, Text: hint.Add(text, advice)})
-		return nil
-	}
 	if spec.Earlier != nil {
 		spec.Umask = spec.Earlier.Umask
 	}
@@ -103,6 +103,12 @@ func (p placement) placeAll(ctx context.Context, complete bool) error {
 	defer out.Close()
 
 	placer := results.Placer{Out: out}
+	if at, ok := sites.ParsePath(spec.Out); ok {
+		err := p.placeAtSite(ctx, placer, spec.Earlier)
+		p.warnNotAtSite(at, spec.Earlier != nil)
+		return err
+	}
+
 	inPlace, err := inplace.Open(p.run.Path)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
@@ -111,21 +117,62 @@ func (p placement) placeAll(ctx context.Context, complete bool) error {
 		placer.Wanted = slices.Concat(inPlace.Outputs, spec.Live)
 	}
 
-	var failed map[string]bool
-	if spec.Earlier == nil {
-		err = p.placeWorkers(ctx, placer)
-	} else {
-		failed, complete, err = p.placeTasks(ctx, placer, spec.Earlier.Sweep)
-	}
-	for _, r := range p.fetched {
-		if sessiondir.RemoveEmptyFetched(r.Dir) {
-			r.Dir = out.Path
-		}
+	failed, ended, err := p.place(ctx, placer, spec.Earlier)
+	if spec.Earlier != nil {
+		complete = ended
 	}
 	if err != nil || inPlace == nil || !complete {
 		return err
 	}
 	return inPlace.Put(failed, p.report)
+}
+
+// place places the results of workers, or those of tasks if earlier is not nil. It then removes the empty downloads.
+func (p placement) place(ctx context.Context, placer results.Placer, earlier *workload.Earlier) (failed map[string]bool, ended bool, err error) {
+	if earlier == nil {
+		err = p.placeWorkers(ctx, placer)
+	} else {
+		failed, ended, err = p.placeTasks(ctx, placer, earlier.Sweep)
+	}
+
+	for _, d := range p.fetched {
+		if sessiondir.RemoveEmptyFetched(d.Dir) {
+			d.Dir = placer.Out.Path
+		}
+	}
+	return failed, ended, err
+}
+
+// placeAtSite is like place for a run with "--out SITE:/PATH". It skips the results of other sites, which may contain
+// code, and those that this machine's file system has altered.
+func (p placement) placeAtSite(ctx context.Context, placer results.Placer, earlier *workload.Earlier) error {
+	dir, err := cleanup.OpenSiteOut(ctx, p.access, p.run, placer.Out.Umask)
+	if err != nil {
+		return err
+	}
+	defer dir.Close()
+
+	p.fetched = slices.DeleteFunc(slices.Clone(p.fetched), func(d *cleanup.Download) bool {
+		site, _, _ := strings.Cut(d.Host, "/")
+		return site != dir.Path.Site || d.Substitutes > 0
+	})
+	placer.PutAtSite = dir.Put
+	_, _, err = p.place(ctx, placer, earlier)
+	return err
+}
+
+// warnNotAtSite warns of the downloads that still have results.
+func (p placement) warnNotAtSite(at sites.Path, isSweep bool) {
+	advice := "copy them there with scp"
+	if isSweep {
+		advice = "to complete that directory and its table, run zorilla rerun " + p.run.Header.Run
+	}
+	for _, d := range p.fetched {
+		if d.Dir != p.run.Header.Out {
+			text := fmt.Sprintf("the results in %s are on this machine, and not in %v", d.Dir, at)
+			p.report(inplace.Line{Warning: true, Text: hint.Add(text, advice)})
+		}
+	}
 }
 
 // placeWorkers places the results of each worker's newest attempt.
@@ -182,5 +229,5 @@ func (p placement) placeTasks(ctx context.Context, placer results.Placer, list *
 	for _, d := range p.fetched {
 		table.Add(ctx, d.Dir, d.Host)
 	}
-	return table.Close()
+	return table.Close(ctx)
 }

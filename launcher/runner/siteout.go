@@ -31,6 +31,7 @@ func wantedHere(job *workload.Job) []string {
 type siteOut struct {
 	dir    *results.SiteDir
 	path   sites.Path
+	local  string // the output directory on this machine
 	ledger *record.Ledger
 	isNew  bool   // no launcher has run the job yet
 	advice string // for a directory that the hub refuses
@@ -66,7 +67,7 @@ func (r *Runner) newSiteOut(j *jobRun, holders results.Holders) *siteOut {
 		Holders: holders,
 		Events:  j.events,
 	})
-	return &siteOut{dir: dir, path: at, ledger: r.dir.Ledger, isNew: !job.Resume && !j.laterPass, advice: advice}
+	return &siteOut{dir: dir, path: at, local: j.out.Path, ledger: r.dir.Ledger, isNew: !job.Resume && !j.laterPass, advice: advice}
 }
 
 // hubOf waits for the hub of a site. A site that has failed to provide pilots may still have one.
@@ -101,7 +102,8 @@ func (s *siteOut) open(ctx context.Context) error {
 	}
 
 	// The entry need not come first, because no cleanup uses it.
-	seq, err := s.ledger.Declare(record.Resource{Site: s.path.Site, Kind: record.KindOut, Details: record.Details{Path: s.path.Path, Keep: true}})
+	details := record.Details{Path: s.path.Path, Out: s.local, Keep: true}
+	seq, err := s.ledger.Declare(record.Resource{Site: s.path.Site, Kind: record.KindOut, Details: details})
 	if err != nil {
 		return err
 	}

@@ -74,7 +74,7 @@ func (f remoteFiles) archive(ctx context.Context, dir string, names []string, re
 	p.Stdin().Close()
 	go io.Copy(io.Discard, p.Stderr()) //nolint:errcheck // it ends with the process
 
-	archive := watchedReader{p.Stdout(), stalled, timeout}
+	archive := watchedReader{p.Stdout(), func() { stalled.Reset(timeout) }}
 	if err := read(archive); err != nil {
 		return cmp.Or(context.Cause(ctx), err)
 	}
@@ -95,16 +95,15 @@ func (f remoteFiles) remove(ctx context.Context, dir string, parents int) error 
 	return err
 }
 
-// A watchedReader resets a timer after each read.
+// A watchedReader calls a function after each read.
 type watchedReader struct {
 	io.Reader
-	timer   *time.Timer
-	timeout time.Duration
+	progress func()
 }
 
 func (r watchedReader) Read(p []byte) (int, error) {
 	n, err := r.Reader.Read(p)
-	r.timer.Reset(r.timeout)
+	r.progress()
 	return n, err
 }
 
@@ -126,17 +125,24 @@ func (localFiles) subdirs(_ context.Context, dir, prefix string) (names []string
 }
 
 func (localFiles) archive(ctx context.Context, dir string, names []string, read func(io.Reader) error) error {
+	write := func(archive *tar.Writer) (err error) {
+		for _, name := range names {
+			err = cmp.Or(err, addTree(archive, filepath.Join(dir, name), name))
+		}
+		return err
+	}
+	return pipeArchive(ctx, write, read)
+}
+
+// pipeArchive calls read with the archive that write produces meanwhile.
+func pipeArchive(ctx context.Context, write func(*tar.Writer) error, read func(io.Reader) error) error {
 	r, w := io.Pipe()
 	defer context.AfterFunc(ctx, func() { w.CloseWithError(context.Cause(ctx)) })()
 
 	written := make(chan error, 1)
 	go func() {
 		entries := tar.NewWriter(w)
-		var err error
-		for _, name := range names {
-			err = cmp.Or(err, addTree(entries, filepath.Join(dir, name), name))
-		}
-		err = cmp.Or(err, entries.Close())
+		err := cmp.Or(write(entries), entries.Close())
 		w.CloseWithError(err)
 		written <- err
 	}()

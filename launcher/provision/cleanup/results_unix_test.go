@@ -12,6 +12,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/provision/cleanup"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/pilot/host/sessiondir"
+	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
 // Results of which a host has the only copy are removed only after a fetch or on request. This
@@ -57,6 +58,45 @@ func TestResults(t *testing.T) {
 					t.Errorf("stat of the result on the host: %v; want the file to exist only after Keep", err)
 				}
 			})
+		}
+	}
+}
+
+// An entry of an output directory at a site is replaced completely or not at all. Like TestResults, this test must not
+// run in parallel.
+func TestSiteOut(t *testing.T) {
+	r, at, from := newRun(t), t.TempDir(), t.TempDir()
+	info := record.RunInfo{Header: r.run.Ledger.Header()}
+	r.opts.Backends = []gat.Backend{local.Backend{}}
+	r.made(record.Resource{Site: "here", Kind: record.KindLogin, Details: record.Details{URLs: []string{"local:"}}})
+	r.made(record.Resource{Site: "here", Kind: record.KindOut, Details: record.Details{Path: at, Out: info.Header.Out, Keep: true}})
+	r.run.Close()
+
+	out, err := cleanup.OpenSiteOut(t.Context(), r.opts, info, disk.ProcessUmask())
+	must(t, err)
+	defer out.Close()
+
+	result := filepath.Join(from, "result")
+	must(t, os.WriteFile(result, []byte("42"), 0o600))
+	must(t, out.Put(t.Context(), "task-1", map[string]string{"older": result}))
+	must(t, out.Put(t.Context(), "task-1", map[string]string{".": from}))
+	must(t, out.Put(t.Context(), "tasks.csv", map[string]string{".": result}))
+	if out.Put(t.Context(), "task-1", map[string]string{"other": result + ".missing"}) == nil {
+		t.Error("an incomplete upload has succeeded")
+	}
+	must(t, os.Remove(filepath.Join(at, "runs", info.Header.Run)))
+	if out.Put(t.Context(), "task-1", nil) == nil {
+		t.Error("an upload to the directory of another run has succeeded")
+	}
+
+	for name, want := range map[string]string{"task-1/result": "42", "task-1/stdout": "", "tasks.csv": "42"} {
+		if data, err := os.ReadFile(filepath.Join(at, name)); err != nil || string(data) != want {
+			t.Errorf("%s has %q (%v), want %q", name, data, err, want)
+		}
+	}
+	for _, name := range []string{"task-1/older", ".zorilla-part"} {
+		if _, err := os.Stat(filepath.Join(at, name)); err == nil {
+			t.Errorf("%s still exists", name)
 		}
 	}
 }

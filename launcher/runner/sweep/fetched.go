@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"path/filepath"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/launcher/record"
@@ -31,7 +32,9 @@ type Fetched struct {
 	recorder *recorder
 
 	staged []stagedTask // by the sequence number of the bundle
-	err    error        // the first failure
+
+	mu  sync.Mutex
+	err error // the first failure
 }
 
 // A stagedTask is a bundle with the results of one task.
@@ -52,12 +55,19 @@ func OpenFetched(run string, list *tasks.Sweep, files results.Placer, emit func(
 	f := &Fetched{table: &table{tasks: list, dir: dir, out: out.Path}, files: files}
 	follower, log := follow.New(follow.Config{}), slog.New(slog.DiscardHandler)
 	f.recorder = &recorder{
-		run:      run,
-		job:      &workload.Job{Sweep: list, HideTaskOutput: true},
-		table:    f.table,
-		pass:     newPass(),
-		parked:   new(parkedTasks),
-		placer:   &placer{table: f.table, umask: out.Umask, outputs: endedOutputs{fail: f.fail}, follower: follower, log: log},
+		run:    run,
+		job:    &workload.Job{Sweep: list, HideTaskOutput: true},
+		table:  f.table,
+		pass:   newPass(),
+		parked: new(parkedTasks),
+		placer: &placer{
+			table:      f.table,
+			umask:      out.Umask,
+			outputs:    endedOutputs{f},
+			follower:   follower,
+			log:        log,
+			hasSiteOut: files.PutAtSite != nil,
+		},
 		follower: follower,
 		warnings: attempt.NewWarnings(emit),
 		diagnose: func(wire.Exit, []byte) string { return "" }, // a diagnosis needs the resolved job
@@ -94,9 +104,10 @@ func (f *Fetched) Add(ctx context.Context, dir, holder string) {
 			f.fail(fmt.Errorf("%s: %w", f.table.dirName(end.Index), err))
 			continue
 		}
+		b.set.ID.Seq = uint64(len(f.staged))
 		list = append(list, core.TasksDone{
 			Peer:   wire.Peer{Site: site, Name: host},
-			Bundle: wire.Bundle{Seq: uint64(len(f.staged)), Ended: []wire.TaskEnd{end}},
+			Bundle: wire.Bundle{Seq: b.set.ID.Seq, Ended: []wire.TaskEnd{end}},
 		})
 		f.staged = append(f.staged, stagedTask{b, from})
 	}
@@ -116,13 +127,23 @@ func (f *Fetched) stage(ctx context.Context, end wire.TaskEnd, from string) (*bu
 	if err := b.createPart(); err != nil {
 		return nil, err
 	}
-	if err := f.files.Task(ctx, from, b.taskDir(end.Index)); err != nil {
+
+	listed := func(name string) {
+		if f.files.PutAtSite != nil {
+			b.set.AtSite = append(b.set.AtSite, fmt.Sprintf("%d/%s", end.Index, name))
+		}
+	}
+	if err := f.files.Task(ctx, from, b.taskDir(end.Index), listed); err != nil {
 		return nil, err
 	}
 	return b, b.readOutputs()
 }
 
-func (f *Fetched) fail(err error) { f.err = cmp.Or(f.err, err) }
+func (f *Fetched) fail(err error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.err = cmp.Or(f.err, err)
+}
 
 func (f *Fetched) sync(names ...string) error {
 	paths := make([]string, len(names))
@@ -148,22 +169,33 @@ func (f *Fetched) release([]core.TasksDone) {
 	}
 }
 
-// Close closes the task table. If all tasks have ended, it returns the names of the failed tasks' directories.
-func (f *Fetched) Close() (failed map[string]bool, ended bool, err error) {
+// Close closes the task table, and copies it to the output directory at a site. If all tasks have ended, it returns the
+// names of the failed tasks' directories.
+func (f *Fetched) Close(ctx context.Context) (failed map[string]bool, ended bool, err error) {
 	f.recorder.warnings.Summarize()
 	failed, ended = f.table.failedDirs()
-	return failed, ended, errors.Join(f.err, f.table.dir.Close())
+
+	err = f.table.dir.Close()
+	if err == nil && f.files.PutAtSite != nil {
+		err = f.files.PutAtSite(ctx, tasks.TableName, map[string]string{".": filepath.Join(f.table.out, tasks.TableName)})
+	}
+	return failed, ended, errors.Join(f.err, err)
 }
 
 // endedOutputs is the [destination] of an ended run. It has no hub, and does not wait for disk space.
-type endedOutputs struct{ fail func(error) }
+type endedOutputs struct{ *Fetched }
 
 func (endedOutputs) PlaceTask(d *results.Dir, index int, from string) error {
 	return d.Place(index, from)
 }
 
-func (endedOutputs) PlaceAtSite(context.Context, *results.ResultSet, []wire.TaskNumber) error {
-	return results.ErrRunEnded
+func (o endedOutputs) PlaceAtSite(ctx context.Context, set *results.ResultSet, list []wire.TaskNumber) error {
+	b, index := o.staged[set.ID.Seq], list[0].Index
+	files := make(map[string]string)
+	if b.outputs[index].hasDir {
+		files["."] = b.taskDir(index)
+	}
+	return o.files.PutAtSite(ctx, o.table.dirName(index), files)
 }
 
 func (endedOutputs) Retry(_ context.Context, write func() (int64, error)) error {

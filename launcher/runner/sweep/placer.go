@@ -24,6 +24,8 @@ type placer struct {
 	outputs  destination
 	follower *follow.Follower
 	log      *slog.Logger
+
+	hasSiteOut bool // the job also has an output directory at a site
 }
 
 // A destination stores results, and handles those that cannot be stored. See [results.Outputs] for the methods.
