@@ -21,7 +21,7 @@ func Reason(r wire.Reason) string {
 	}
 
 	switch r.Code {
-	case wire.ReasonError:
+	case wire.ReasonError, wire.ReasonNoSpace:
 		return r.Detail
 	case wire.ReasonExit:
 		return r.Name

@@ -67,12 +67,17 @@ func (s *Site) Shortfall(workers, coresEach int) int {
 // sized returns the request for the site's next pilots. The caller must not change it.
 func (s *Site) sized() *sites.PilotRequest { return cmp.Or(s.fitted.Load(), &s.request) }
 
-// Asked returns the number of workers that the site's scheduler is asked for, or 0 if it has none. It also reports
-// whether [MaxElasticCores] limits that number.
-func (s *Site) Asked() (workers int, limited bool) {
+// Asked returns the number of pilots that the site's scheduler is asked for, and how many workers of a job fit on each.
+// Both are 0 without a scheduler. It also reports whether a default limit or the session's size limits the pilots.
+func (s *Site) Asked(job sites.Needs) (pilots, workersEach int, limited bool) {
 	r := s.sized()
-	workers = r.Wanted() * r.WorkersEach
-	return workers, workers > 0 && r.UsefulPilots > 0
+	switch {
+	case !r.Scheduled || r.HubOnly:
+		return 0, 0, false
+	case s.cfg.Idle > 0: // the pilots of a session are not sized for this job
+		return r.Count(), shareOf(r, sizing{Needs: job}).workers(), r.RoomForMore
+	}
+	return r.Count(), r.WorkersEach, r.UsefulPilots > 0
 }
 
 // InstanceScratch returns the bytes of scratch space on each instance of a paid site.
@@ -108,10 +113,14 @@ func atDefaultLimit(r *sites.PilotRequest, status record.SiteChanged) bool {
 
 func defaultLimitText(r *sites.PilotRequest, besideCloud bool) string {
 	flags := sites.SetFlag(r.Site.Name, "pilots", strconv.Itoa(r.UsefulPilots))
-	if r.Cores > 0 && r.Site.Cores == 0 { // Zorilla chooses the cores only together with the number
+	limit := fmt.Sprint(MaxElasticCores, " cores")
+	if r.WholeNodes {
+		limit = fmt.Sprint(maxWholeNodes, " nodes")
+	} else if r.Cores > 0 && r.Site.Cores == 0 { // Zorilla chooses the cores only together with the number
 		flags += " " + sites.SetFlag(r.Site.Name, "cores", strconv.Itoa(r.Cores))
 	}
-	text := fmt.Sprintf("tasks are waiting, because a sweep uses at most %d cores of a site by default", MaxElasticCores)
+
+	text := fmt.Sprintf("tasks are waiting, because a sweep uses at most %s of a site by default", limit)
 	if besideCloud {
 		text += "; no instances are rented to make up for this limit"
 	}

@@ -7,6 +7,7 @@ import (
 	"github.com/zorilla-grid/zorilla/gat"
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
+	"github.com/zorilla-grid/zorilla/launcher/workload/jobscript"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 )
 
@@ -14,6 +15,9 @@ func TestPilotsFitTheQueue(t *testing.T) {
 	sweep := sites.Needs{Workers: 1000, Elastic: true}
 	withGPU, withMemory, short := sweep, sweep, sweep
 	withGPU.GPUs, withMemory.Memory, short.Workers = 1, 20<<30, 12
+	exclusive := sweep
+	exclusive.Script = &jobscript.Script{}
+	exclusive.Script.Exclusive = true
 	small := gat.QueueState{Nodes: 2, Slots: 4, NodeCores: 2}
 	large := gat.QueueState{Nodes: 5, Slots: 160, NodeCores: 32, NodeGPUs: 2, NodeMemory: 64 << 30}
 	for _, c := range []struct {
@@ -30,6 +34,9 @@ func TestPilotsFitTheQueue(t *testing.T) {
 		{"few GPUs", withGPU, 0, large, 10, 0},
 		{"little memory", withMemory, 0, large, 15, 0},
 		{"no room", withMemory, 0, gat.QueueState{Nodes: 9, NodeMemory: 1 << 30}, 1, 0},
+		{"whole nodes", exclusive, 0, large, 4, 5},
+		{"all whole nodes", exclusive, 0, small, 4, 0},
+		{"the user's whole nodes", exclusive, 2, large, 2, 0},
 		{"the user's number", sweep, 30, small, 30, 0},
 	} {
 		site := &sites.Site{Pilots: c.set}

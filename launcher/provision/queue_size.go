@@ -77,6 +77,7 @@ func (queueKind) size(r *sites.PilotRequest, job sizing) {
 		if useful > r.Pilots {
 			r.UsefulPilots = useful
 		}
+		r.RoomForMore = roomFor(r, job.queues) > r.Pilots
 	}
 
 	// A resumed sweep reuses its multi-node batch jobs, which have the original size.
@@ -107,6 +108,9 @@ func roomFor(r *sites.PilotRequest, queues []gat.QueueState) int {
 			if nodes > 0 && have > 0 && need > 0 {
 				room = min(room, min(int64(nodes), room)*min(have/need, room))
 			}
+		}
+		if r.WholeNodes {
+			limit(q.Nodes, 1, 1)
 		}
 		limit(1, int64(q.Slots), int64(max(1, r.RequestedCores())))
 		limit(q.Nodes, q.NodeMemory, r.Memory)
@@ -261,9 +265,13 @@ func sizeForScript(r *sites.PilotRequest, job sizing) {
 		r.MinCores = job.node.cores
 	}
 
-	r.Pilots = cmp.Or(site.Pilots, job.Workers)
+	r.Pilots, r.WholeNodes = cmp.Or(site.Pilots, job.Workers), true
 	if job.Elastic {
 		r.Pilots = cmp.Or(site.Pilots, min(job.Workers, maxWholeNodes))
+	}
+	useful := min(job.Workers, roomFor(r, job.queues))
+	if site.Pilots == 0 && useful > r.Pilots {
+		r.UsefulPilots = useful
 	}
 }
 

@@ -195,10 +195,18 @@ func (s *Site) Forgive() { s.productive.Store(true) }
 // logs in to.
 func (s *Site) Behind(p wire.Peer) string {
 	if p.Role == wire.RoleHub {
-		return ""
+		return s.HubInstance()
 	}
 	name, _ := s.driver.hostName(p)
 	return name
+}
+
+// HubInstance returns the ID of the instance that runs the site's hub, or "" if the site rents no hosts.
+func (s *Site) HubInstance() string {
+	if d, ok := s.driver.(*cloudDriver); ok {
+		return d.renter.Head()
+	}
+	return ""
 }
 
 // run starts the site's hub and pilots and reports the result. If detection, the error from checking for a

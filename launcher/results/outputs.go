@@ -88,6 +88,10 @@ type Location struct {
 	Dir    string        // the session's directory at the site "local:"; empty at any other site
 	Behind string        // the node's host; empty for the host that the launcher logs in to
 	Lease  time.Duration // lease of the workers at the site
+
+	// At a cloud, these are the ID of the instance that runs the hub, and the end of its lifetime.
+	HubInstance string
+	HubDeadline time.Time
 }
 
 // Outputs receives the stdout, stderr and files of a job's workers. It accepts them only from the

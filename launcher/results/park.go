@@ -99,7 +99,10 @@ func (o *Outputs) parkAt(ctx context.Context, holder wire.NodeID, set *ResultSet
 		return none, errors.New("the node returned a directory that is not a results directory")
 	}
 	if answer.AtHub {
-		where.Behind = ""
+		where.Behind = where.HubInstance
+	}
+	if end := where.HubDeadline; where.Behind == where.HubInstance && !end.IsZero() && end.Before(until) {
+		until = end.Truncate(time.Second)
 	}
 
 	p.mu.Lock()
@@ -125,6 +128,9 @@ func (o *Outputs) parkAt(ctx context.Context, holder wire.NodeID, set *ResultSet
 		away.Path += "/" + sessiondir.WorkerName(set.ID.Worker)
 	}
 	away.Fetch = fetchCommand(where, away.Path, cfg.Out.Path)
+	if where.HubInstance != "" { // the user's own keys do not work on an instance
+		away.Fetch = "zorilla attach " + string(cfg.Session)
+	}
 	return away, nil
 }
 

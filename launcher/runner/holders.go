@@ -49,6 +49,9 @@ func (h holders) Locate(ctx context.Context, node wire.NodeID) (results.Location
 		Dir:    site.LocalDir(),
 		Behind: site.Behind(peer),
 		Lease:  h.leases.At(config),
+
+		HubInstance: site.HubInstance(),
+		HubDeadline: site.Deadline(),
 	}, nil
 }
 

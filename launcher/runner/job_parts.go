@@ -82,7 +82,6 @@ func (r *Runner) newParts(ctx context.Context, j *jobRun) jobParts {
 		agent:      r.agent,
 		demand:     p.demand,
 		emit:       emit,
-		proven:     make(map[string]bool),
 	}
 
 	p.packages = packages.NewServer(packages.Config{

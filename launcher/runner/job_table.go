@@ -249,11 +249,14 @@ func (t *jobTable) Event(e core.Event) {
 
 	case core.TasksDone:
 		pass(e.Job, func(j *jobRun) {
-			j.renting.tasksDone(e)
+			j.renting.tasksEnded(e.Peer, e.Bundle.Ended)
 			j.run.Event(e)
 		})
 	case core.TasksRequeued:
-		pass(e.Job, toKind)
+		pass(e.Job, func(j *jobRun) {
+			j.renting.tasksEnded(e.Peer, e.Ended)
+			j.run.Event(e)
+		})
 	case core.SweepNotice:
 		if e.Reason.Code == wire.ReasonOutlastsPilots {
 			pass(e.Job, func(j *jobRun) { j.renting.outlasted(e.Peer, "a task") })

@@ -27,8 +27,6 @@ type rentGuard struct {
 	agent      *agent.Agent
 	demand     *session.Demand
 	emit       func(record.EventData)
-
-	proven map[string]bool // the sites at which a task has succeeded; only for the event loop of the launcher's node
 }
 
 // checkInputs compares the job's inputs with the disks of instances. It must be called before the job is submitted.
@@ -42,7 +40,26 @@ func (g *rentGuard) checkInputs(set *staging.Set) {
 		size, scratch := set.Stored(), site.InstanceScratch()
 		if size > scratch {
 			why := fmt.Sprintf("its inputs have %s, but an instance has %s of scratch space", bytesize.Format(size), bytesize.Format(scratch))
-			g.stop(config.Name, why, "request a larger disk with "+sites.SetFlag(config.Name, "disk", "SIZE"))
+			g.stop(config.Name, why, largerDisk(config.Name))
+		}
+	}
+}
+
+// checkSessionSize handles a job that wants more workers than its session asks the clusters for. That is no shortage.
+// It must be called before the job is submitted.
+func (g *rentGuard) checkSessionSize(job sites.Needs) {
+	asked, clouds := g.demand.RentLimit()
+	if g.session.Dedicated() || job.Workers <= asked {
+		return
+	}
+
+	why := fmt.Sprintf("the session asks its clusters for only %d of the job's %d workers", asked, job.Workers)
+	const advice = "start a larger session with zorilla up -n WORKERS"
+	for _, site := range clouds {
+		if job.Min > asked {
+			g.stop(site, why, advice)
+		} else {
+			g.emit(record.Noted{Site: site, Text: hint.Add(why+"; no instances are rented to make up for this limit", advice)})
 		}
 	}
 }
@@ -59,6 +76,9 @@ func (g *rentGuard) receiving(ctx context.Context, holder wire.NodeID, bytes int
 // workerChanged handles a worker that a limit of its instance has stopped before it saved anything.
 func (g *rentGuard) workerChanged(e core.WorkerChanged) {
 	exit := e.Result.Exit
+	if exit.Why.Code == wire.ReasonNoSpace {
+		g.outOfSpace(e.Peer)
+	}
 	if !g.startsOver || exit.Reason != wire.ExitDrained || !e.Result.Root.IsZero() {
 		return
 	}
@@ -71,17 +91,27 @@ func (g *rentGuard) workerChanged(e core.WorkerChanged) {
 	}
 }
 
-func (g *rentGuard) tasksDone(e core.TasksDone) {
-	if slices.ContainsFunc(e.Bundle.Ended, func(t wire.TaskEnd) bool { return t.Exit.OK() }) {
-		g.proven[e.Peer.Site] = true
+func (g *rentGuard) tasksEnded(p wire.Peer, ended []wire.TaskEnd) {
+	if slices.ContainsFunc(ended, func(t wire.TaskEnd) bool { return t.Exit.Why.Code == wire.ReasonNoSpace }) {
+		g.outOfSpace(p)
 	}
 }
 
-// outlasted handles a worker or task that has run for the whole time of a pilot in vain. If other tasks have succeeded
-// at the site, its instances are still useful for the rest of the sweep.
+// outOfSpace handles a pilot whose disk was too small for files of which checkInputs does not know the size.
+func (g *rentGuard) outOfSpace(p wire.Peer) {
+	if _, rented := g.limits(p); rented {
+		g.stop(p.Site, "its inputs and packages do not fit on an instance's disk", largerDisk(p.Site))
+	}
+}
+
+func largerDisk(site string) string {
+	return "request a larger disk with " + sites.SetFlag(site, "disk", "SIZE")
+}
+
+// outlasted handles a worker or task that has run for the whole time of a pilot in vain.
 func (g *rentGuard) outlasted(p wire.Peer, subject string) {
 	limits, rented := g.limits(p)
-	if !rented || !limits.Longest || g.proven[p.Site] {
+	if !rented || !limits.Longest {
 		return
 	}
 

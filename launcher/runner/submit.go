@@ -39,6 +39,7 @@ func (j *jobRun) submit(ctx context.Context) error {
 	}
 
 	j.renting.checkInputs(set)
+	j.renting.checkSessionSize(j.job.Needs())
 	if err := j.siteOut.open(ctx); err != nil {
 		return err
 	}

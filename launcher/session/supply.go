@@ -11,6 +11,7 @@ import (
 
 	"github.com/zorilla-grid/zorilla/launcher/provision"
 	"github.com/zorilla-grid/zorilla/launcher/provision/budget"
+	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core/job"
 )
@@ -51,8 +52,8 @@ type source interface {
 	Forgive()        // see [provision.Site.Forgive]
 	Nudge()          // makes the site check soon whether more pilots are needed
 
-	Asked() (workers int, limited bool)        // see [provision.Site.Asked]
-	WalltimeLimit(needed time.Duration) string // see [provision.Site.WalltimeLimit]
+	Asked(sites.Needs) (pilots, workersEach int, limited bool) // see [provision.Site.Asked]
+	WalltimeLimit(needed time.Duration) string                 // see [provision.Site.WalltimeLimit]
 }
 
 // newSupply returns an empty supply. It calls giveUp on a new goroutine to end a job that lacks pilots.
@@ -203,6 +204,7 @@ func (sup *Supply) Unpaid(site string) (b budget.Demand, unfit []wire.JobID) {
 	delete(sup.largestNew, site)
 	var (
 		unpaidWork int  // workers of the jobs that have room at sites which cost nothing
+		unlimited  int  // workers of the jobs that no default limit holds back
 		stranded   bool // a job is restricted to sites without such room
 		shared     bool // a job may also run at another cloud site
 	)
@@ -229,6 +231,8 @@ func (sup *Supply) Unpaid(site string) (b budget.Demand, unfit []wire.JobID) {
 		b.Others = max(b.Others, room)
 		if missing, limited := d.unsupplied(bySite); limited {
 			b.Asked = max(b.Asked, room+missing, b.Min)
+		} else {
+			unlimited += min(d.work(), d.job.Workers)
 		}
 		if room > 0 {
 			unpaidWork += min(d.work(), d.job.Workers)
@@ -240,6 +244,9 @@ func (sup *Supply) Unpaid(site string) (b budget.Demand, unfit []wire.JobID) {
 		b.Sole = !shared
 	}
 
+	if b.Asked > 0 {
+		b.Asked += unlimited
+	}
 	if stranded { // that job cannot use the room that the other jobs leave free
 		b.Others = min(b.Others, unpaidWork)
 	}
@@ -252,21 +259,25 @@ func (d *Demand) allowsAny(match func(source) bool) bool {
 	return slices.ContainsFunc(d.u.sites, func(r source) bool { return d.mayUse(r.Name()) && match(r) })
 }
 
+// A siteRoom counts the pilots of a site that a job can use, and the workers that fit on them.
+type siteRoom struct{ pilots, workers int }
+
 // unpaidRoom returns the number of workers that fit on the pilots that cost nothing, without the slots that
 // other users occupy. The caller must hold the supply's mutex.
-func (d *Demand) unpaidRoom() (room int, bySite map[string]int) {
+func (d *Demand) unpaidRoom() (room int, bySite map[string]siteRoom) {
 	if d.lacksOwnPilot() {
 		return 0, nil
 	}
 
-	bySite = make(map[string]int)
+	bySite = make(map[string]siteRoom)
 	for id, p := range d.u.peers {
 		r := named(d.u.sites, p.Site)
 		unpaid := r != nil && !r.Paid() || wire.IsGuest(p.Site)
 		if unpaid && d.excluded[id] == nil && p.Offer.Slots > p.Offer.Busy {
 			free := d.fit(p) * int(p.Offer.Slots-p.Offer.Busy) / int(p.Offer.Slots)
 			room += free
-			bySite[p.Site] += free
+			before := bySite[p.Site]
+			bySite[p.Site] = siteRoom{pilots: before.pilots + min(free, 1), workers: before.workers + free}
 		}
 	}
 	return room, bySite
@@ -275,16 +286,32 @@ func (d *Demand) unpaidRoom() (room int, bySite map[string]int) {
 // unsupplied returns the number of workers that the job's clusters were asked for and have not supplied, given the
 // room at each site. It also reports whether a default limit keeps the job from asking a working cluster for more. The
 // caller must hold the supply's mutex.
-func (d *Demand) unsupplied(room map[string]int) (workers int, limited bool) {
+func (d *Demand) unsupplied(supplied map[string]siteRoom) (workers int, limited bool) {
 	for _, r := range d.u.sites {
 		if !d.mayUse(r.Name()) {
 			continue
 		}
-		asked, atLimit := r.Asked()
-		workers += max(0, asked-room[r.Name()])
+		pilots, each, atLimit := r.Asked(d.job)
+		got := supplied[r.Name()]
+		workers += max(0, min(pilots*each-got.workers, (pilots-got.pilots)*each))
 		limited = limited || atLimit && r.Failure() == nil
 	}
 	return workers, limited
+}
+
+// RentLimit returns the number of workers that the job's clusters are asked for, and the paid sites whose instances
+// replace only those workers. It returns no sites unless a cluster could be asked for more.
+func (d *Demand) RentLimit() (workers int, paid []string) {
+	d.u.mu.Lock()
+	defer d.u.mu.Unlock()
+
+	workers, limited := d.unsupplied(nil)
+	for _, r := range d.u.sites {
+		if limited && r.Paid() && d.mayUse(r.Name()) {
+			paid = append(paid, r.Name())
+		}
+	}
+	return workers, paid
 }
 
 // minCores returns the number of cores that the smallest worker needs, where 0 means one slot. The

@@ -74,7 +74,7 @@ type plainSource struct {
 
 func (r plainSource) Name() string                       { return r.name }
 func (r plainSource) Paid() bool                         { return r.paid }
-func (r plainSource) Asked() (int, bool)                 { return r.asked, r.limited }
+func (r plainSource) Asked(sites.Needs) (int, int, bool) { return r.asked / 8, 8, r.limited }
 func (plainSource) MayGrow() bool                        { return true }
 func (plainSource) MaxWorkers() int                      { return 0 }
 func (plainSource) Nudge()                               {}
@@ -179,5 +179,20 @@ func TestSiteExplainsItsWalltimeLimit(t *testing.T) {
 	d := u.Demand(wire.JobID{1}, sites.Needs{Resources: sites.Resources{Walltime: 5 * time.Hour}}, wire.Requirements{Walltime: 5 * time.Hour})
 	if got := d.shortfall(p); !strings.Contains(got, "limit for 5h") {
 		t.Errorf("got %q, want the site's explanation", got)
+	}
+}
+
+// A cluster has supplied its only pilot, on which two large workers fit. A second job may run only at the cloud.
+func TestSessionLimitWithOtherJobs(t *testing.T) {
+	t.Parallel()
+	u := newSupply(Pilots{}, func(wire.JobID) {})
+	u.add(plainSource{name: "das", asked: 8, limited: true})
+	u.add(plainSource{name: "cloud", paid: true})
+	u.peerUp(wire.Peer{ID: wire.NodeID{1}, Role: wire.RolePilot, Site: "das", Offer: wire.Offer{Slots: 8, Cores: 8}})
+	u.Demand(wire.JobID{1}, sites.Needs{Workers: 1000, Min: 1}, wire.Requirements{Cores: 4})
+	u.Demand(wire.JobID{2}, sites.Needs{Workers: 3, Min: 1}, wire.Requirements{Sites: []string{"cloud"}})
+
+	if got, _ := u.Unpaid("cloud"); got.Asked != 5 || got.Others != 2 {
+		t.Errorf("got %+v, want a shortage of 3 workers", got)
 	}
 }

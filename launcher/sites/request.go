@@ -46,6 +46,8 @@ type PilotRequest struct {
 	// UsefulPilots is the number of pilots that the job could use if a default limit holds it to fewer. Otherwise it
 	// is 0.
 	UsefulPilots int
+	RoomForMore  bool // Zorilla has chosen the number of pilots, and the site's queues could run more
+	WholeNodes   bool // each worker of the job takes a whole node
 
 	// FromJob is true for the keys cores, memory and gpus if a pilot needs that resource for a single worker.
 	FromJob map[string]bool

@@ -125,8 +125,9 @@ const maxReasonCode = 24
 
 // General reasons.
 const (
-	ReasonError ReasonCode = "error" // an error that has no code of its own; Reason.Detail holds its text
-	ReasonExit  ReasonCode = "exit"  // only the [ExitReason] is known; Reason.Name holds it
+	ReasonError   ReasonCode = "error"    // an error that has no code of its own; Reason.Detail holds its text
+	ReasonNoSpace ReasonCode = "no-space" // inputs or packages do not fit on the pilot's disk; Reason.Detail holds the error's text
+	ReasonExit    ReasonCode = "exit"     // only the [ExitReason] is known; Reason.Name holds it
 )
 
 // Reasons why a pilot or hub (an agent) cannot start on a host.

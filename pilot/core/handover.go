@@ -66,8 +66,8 @@ func (n *Node) MayHold(pilot wire.NodeID, m *wire.Handover) error {
 }
 
 // MayRetain returns an error if the node from is not allowed to ask this node to store result files
-// permanently at the site. On a pilot in a batch job, it returns the hub that must store the files, and
-// permits that hub to fetch them.
+// permanently at the site. On a pilot in a batch job or on a rented host, it returns the hub that must store the
+// files, and permits that hub to fetch them.
 func (n *Node) MayRetain(from wire.NodeID, m *wire.Retain) (hub wire.NodeID, err error) {
 	if from != m.Primary {
 		return hub, n.MayHold(from, &wire.Handover{Job: m.Bundle.Job, Primary: m.Primary})
@@ -78,7 +78,7 @@ func (n *Node) MayRetain(from wire.NodeID, m *wire.Retain) (hub wire.NodeID, err
 		return hub, job.ErrNotPrimary
 	}
 
-	if n.overlay.Config.Job != "" {
+	if n.overlay.Config.Job != "" || n.jobs.hosting.rented {
 		hub = n.jobs.mandates.resultsHub()
 	}
 	if !hub.IsZero() {

@@ -129,7 +129,7 @@ func (a *attempt) startFailure(err error) wire.Result {
 	}
 
 	a.log.Warn("cannot start worker", "error", err)
-	result := wire.Result{Exit: wire.Exit{Reason: reason, Why: wire.ReasonOf(err)}}
+	result := wire.Result{Exit: wire.Exit{Reason: reason, Why: whyNotPrepared(err)}}
 	if u, ok := errors.AsType[unfitError](err); ok {
 		result.Unfit = u.where
 	} else if errors.Is(err, ErrNoAnswer) { // the next attempt would wait as long

@@ -158,7 +158,7 @@ func TestInstallTimeout(t *testing.T) {
 func TestPackagesFillDisk(t *testing.T) {
 	p := newPackagesTest(t, shell(`head -c 1000000 /dev/zero >"$1/file"; sleep 1000`))
 	p.x.installs.minFree = 1 << 60
-	if _, err := p.worker(0); !errors.Is(err, errDiskFull) {
+	if _, err := p.worker(0); !errors.Is(err, errDiskFull) || whyNotPrepared(err).Code != wire.ReasonNoSpace {
 		t.Errorf("got %v, want errDiskFull", err)
 	}
 	p.checkRemoved()

@@ -140,7 +140,17 @@ type taskFailure struct{ exit wire.Exit }
 func (f taskFailure) Error() string { return "task failed: " + f.exit.Reason.String() }
 
 func stagingFailure(err error) error {
-	return taskFailure{wire.Exit{Reason: wire.ExitStagingFailed, Why: wire.ReasonOf(err)}}
+	return taskFailure{wire.Exit{Reason: wire.ExitStagingFailed, Why: whyNotPrepared(err)}}
+}
+
+// whyNotPrepared returns the reason for an error in preparing a worker or task.
+func whyNotPrepared(err error) wire.Reason {
+	why := wire.ReasonOf(err)
+	full := errors.Is(disk.Error(err), disk.ErrFull) || errors.Is(err, errDiskFull)
+	if full && why.Code == wire.ReasonError {
+		why.Code = wire.ReasonNoSpace
+	}
+	return why
 }
 
 // runTask prepares and runs one task. An error means that the worker cannot run further tasks.

@@ -93,6 +93,9 @@ func (c *cloud) runTimers(in *instance, t timers) {
 		}
 	}
 
+	if _, err := os.Stat(in.localPaths("/run/zorilla/ask/retain")); err == nil {
+		w.await(ctx, func() bool { return !in.ended.IsZero() })
+	}
 	if ctx.Err() != nil {
 		c.terminate(in, byWorld, "its lifetime is over")
 	} else {

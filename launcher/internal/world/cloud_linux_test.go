@@ -184,3 +184,48 @@ func TestInstanceKeepsResultsAboveHubQuota(t *testing.T) {
 		job.Succeeds()
 	})
 }
+
+// A run ends on a full disk. Its results remain on their instances until the user collects or discards them, or the
+// lifetime ends.
+func TestInstancesRetainUndeliveredResults(t *testing.T) {
+	collect := func(w *world.World, l *world.Launch) {
+		n, err := l.Collect()
+		w.Require(n == 2 && err == nil, "attach has collected %d results: %v", n, err)
+	}
+	tooLate := func(w *world.World, l *world.Launch) {
+		w.Sleep(30 * minute)
+		_, err := l.Collect()
+		w.Require(err != nil, "attach has not reported the loss")
+	}
+
+	gang := world.Job{Workers: 2, Takes: minute}
+	for name, c := range map[string]struct {
+		job  world.Job
+		then func(*world.World, *world.Launch)
+	}{
+		"gang":    {gang, collect},
+		"sweep":   {world.Job{Tasks: 2, Takes: minute}, collect},
+		"discard": {gang, func(_ *world.World, l *world.Launch) { l.Discard() }},
+		"late":    {gang, tooLate},
+	} {
+		t.Run(name, func(t *testing.T) {
+			runLong(t, func(w *world.World) {
+				sky := w.Cloud("sky", 20*iaas.Dollar, "lifetime = '30m'")
+				l := w.Start(c.job)
+				l.AwaitStarts(2)
+				w.Laptop.SetDiskFull(true)
+				w.Sleep(2 * minute)
+				l.Interrupt()
+				w.Require(l.Wait().Exit != 0, "the run has succeeded")
+
+				w.Sleep(10 * minute)
+				w.Laptop.SetDiskFull(false)
+				w.GC()
+				w.Require(len(sky.Machines()) == 1, "%d instances remain", len(sky.Machines()))
+
+				c.then(w, l)
+				requireClean(w, l, sky)
+			})
+		})
+	}
+}

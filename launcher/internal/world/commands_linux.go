@@ -27,6 +27,7 @@ type Job struct {
 	Workers int // the workers of a parallel job; 0 means 1
 
 	Takes      time.Duration // how long the program runs
+	FirstTakes time.Duration // replaces Takes for the first task, unless it is 0
 	Checkpoint bool          // the program saves its state after each tenth of its time
 	Bulk       int           // the size of a further output file, in bytes
 	OutAt      string        // the name of the site that gets the results; empty means the laptop
@@ -370,6 +371,28 @@ func (l *Launch) Attach() bool {
 	return true
 }
 
+// Collect runs "zorilla attach" for a run that has ended, and returns the number of results that it has downloaded.
+func (l *Launch) Collect() (results int, err error) {
+	w, p := l.w, l.w.newLauncher()
+	w.Logf("$ zorilla attach")
+	w.spawn(p, func() int {
+		var downloads []cleanup.Download
+		downloads, err = cleanup.Collect(p.ctx, p.cleanupOptions(cleanup.Options{}), l.record())
+		for _, d := range downloads {
+			results += len(w.resultsIn(contents("", d.Dir)))
+		}
+		return 0
+	})
+	w.expect("attach to end", time.Hour, func() bool { return p.exited })
+	return results, err
+}
+
+// cleanupOptions completes o for a command that runs as p.
+func (p *Process) cleanupOptions(o cleanup.Options) cleanup.Options {
+	o.Access, o.State = sites.Access{Backends: p.backends(), System: p, Log: p.logger()}, p.w.stateDir()
+	return o
+}
+
 // Rerun runs "zorilla rerun" for a sweep that has ended, and returns at once.
 func (l *Launch) Rerun() {
 	l.w.Logf("$ zorilla rerun")
@@ -407,9 +430,8 @@ func (w *World) gc(o cleanup.Options) (left []record.Leftover) {
 	p := w.newLauncher()
 	var report cleanup.Report
 	w.spawn(p, func() int {
-		o.Access, o.State = sites.Access{Backends: p.backends(), System: p, Log: p.logger()}, w.stateDir()
 		var err error
-		report, err = cleanup.Run(p.ctx, o)
+		report, err = cleanup.Run(p.ctx, p.cleanupOptions(o))
 		for _, run := range report.Runs {
 			w.Logf("zorilla: run %s: removed %d resources, %d left, results at %d hosts", run.Run, len(run.Removed), len(run.Left), len(run.Results))
 		}

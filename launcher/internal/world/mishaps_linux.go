@@ -42,3 +42,9 @@ func (m *Machine) Terminate() {
 	m.w.Logf("FAULT %s is terminated", m.Name)
 	m.site.cloud.terminate(m.site.cloud.instanceOf(m), byWorld, "somebody else has terminated it")
 }
+
+// SetDiskFull makes the machine unable to sync results or to start programs, or ends that fault.
+func (m *Machine) SetDiskFull(full bool) {
+	m.w.Logf("FAULT the disk of %s is full: %v", m.Name, full)
+	m.diskFull.Store(full)
+}

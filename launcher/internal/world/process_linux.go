@@ -320,6 +320,9 @@ func (p *Process) Run(cmd *exec.Cmd) error {
 
 // SyncTrees implements [system.Disk].
 func (p *Process) SyncTrees(paths ...string) error {
+	if p.machine.diskFull.Load() {
+		return syscall.ENOSPC
+	}
 	if p.ctx.Err() == nil {
 		p.w.noteSynced(paths)
 	}

@@ -94,6 +94,9 @@ func (s *spawner) Launch(_ context.Context, proc *process.Process, _, dir string
 	if err != nil {
 		return err
 	}
+	if s.p.machine.diskFull.Load() {
+		return disk.ErrFull
+	}
 	if !w.await(s.p.ctx, func() bool { return s.p.paused == 0 }) || s.p.ctx.Err() != nil {
 		return s.p.ctx.Err()
 	}
@@ -154,6 +157,10 @@ func number(text string) int {
 // work is the user's program. It continues from its checkpoint, if it has one. It reports false if it was stopped.
 func (p *Process) work(ctx context.Context, u unit, dir string, stdout io.Writer) (finished bool) {
 	w, job := p.w, u.run.job
+	if job.FirstTakes > 0 && u.name == tasks.Name(1) {
+		job.Takes = job.FirstTakes
+	}
+
 	step, steps := 0, 1
 	if job.Checkpoint {
 		state, _ := os.ReadFile(filepath.Join(dir, checkpointName)) // a missing file means step 0

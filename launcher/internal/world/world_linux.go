@@ -11,6 +11,7 @@ import (
 	"runtime"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/launcher/record"
@@ -180,6 +181,8 @@ type Machine struct {
 	guarded   map[string]bool   // the session directories that have a guard
 	logins    int               // the number of logins so far
 	traps     traps
+
+	diskFull atomic.Bool
 }
 
 // newMachine adds a machine. Each site has a subnet of its own.

@@ -332,6 +332,7 @@ func (planner *Planner) tickInstance(now time.Time, in *Instance, d Demand) {
 	case in.state == finishing && waited >= max(planner.cfg.Idle, time.Minute):
 		// The pilot was asked to exit, but has not done so in time.
 		in.state = relaying
+	case d.Retained[in.ID]:
 	case in.state == relaying && (in.pilotFailed || !planner.needed(in, finishing)):
 		planner.end(in)
 	}

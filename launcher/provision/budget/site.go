@@ -73,6 +73,9 @@ type Demand struct {
 
 	Busy map[string]bool // IDs of the instances that have workers or undelivered results
 
+	// Retained has the IDs of the instances that store results for a later download. They run until their lifetime ends.
+	Retained map[string]bool
+
 	// Unknown is set while the site may have work or results that it has not reported, because it has continued without
 	// the launcher, or while its hub has the only copy of a checkpoint. All instances then count as busy, and none is
 	// ordered.

@@ -292,7 +292,11 @@ func cleanRun(ctx context.Context, o Options, state *record.State, name string, 
 	for name, hosts := range v.hosts {
 		wg.Go(func() {
 			if rents(run.Ledger, name) {
-				err := cleanCloud(ctx, o, run, name, logins[name])
+				g := &guard{Options: o, run: run, discarded: discarded}
+				err := g.cleanCloud(ctx, name, logins[name])
+				mu.Lock()
+				report.Results = append(report.Results, g.done...)
+				mu.Unlock()
 				for _, p := range hosts {
 					done(p, err)
 				}

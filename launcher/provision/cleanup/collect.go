@@ -38,8 +38,8 @@ var ErrGone = errors.New("the results have expired or were removed")
 
 // Collect downloads the [Results] of a run over its logins, into new directories in their output directories. If the
 // run's session is no longer running, that includes the results of its other jobs. Collect removes the originals once the
-// copies are synced, and changes nothing else at the sites. It continues after a host has failed, so it may return both
-// downloads and an error.
+// copies are synced, and terminates the instances that ran only for them. It continues after a host has failed, so it
+// may return both downloads and an error.
 func Collect(ctx context.Context, o Options, info record.RunInfo) ([]Download, error) {
 	state, err := o.open()
 	if err != nil {
@@ -141,7 +141,7 @@ func (c *collector) site(ctx context.Context, o Options, name string) error {
 		return nil
 	}
 	if rents(c.ledger, name) {
-		return errors.New("only a run that can be taken over has access to its instances")
+		return c.cloud(ctx, o, name)
 	}
 
 	site, err := logIn(ctx, o, c.run, name, c.logins[name])

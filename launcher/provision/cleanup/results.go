@@ -66,8 +66,12 @@ func (g *guard) check(ctx context.Context, h *host.Host, r Results, prefix strin
 	if err != nil || len(names) == 0 {
 		return err
 	}
+	return g.decide(ctx, h.Name, r)
+}
 
-	r.Run, r.Host, r.Action = g.run.Name, h.Name, Keep
+// decide records the action for results that exist on a host. It returns [errKept] if they must not be removed.
+func (g *guard) decide(ctx context.Context, hostName string, r Results) error {
+	r.Run, r.Host, r.Action = g.run.Name, hostName, Keep
 	if g.discarded || g.discards(ctx, r.Run, r.Host) {
 		r.Action = Discard
 	}

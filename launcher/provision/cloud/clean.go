@@ -141,13 +141,18 @@ func keysDir(run *record.Dir, site string) string { return filepath.Join(run.Pat
 
 // Clean removes all resources of a run at the client's site, and verifies that they are gone.
 func (c *Client) Clean(ctx context.Context, run *record.Dir) error {
+	c.expectAccountOf(run)
+	return c.clean(ctx, run, nil)
+}
+
+// expectAccountOf makes further calls fail unless the credentials belong to the account that the run has used.
+func (c *Client) expectAccountOf(run *record.Dir) {
 	c.Close() // force a new login, which checks the account
 	for _, m := range run.Ledger.All() {
 		if m.Site == c.target.Site {
 			c.account = cmp.Or(c.account, m.Details.Account)
 		}
 	}
-	return c.clean(ctx, run, nil)
 }
 
 func (c *Client) clean(ctx context.Context, run *record.Dir, onListing func(iaas.Listing) []iaas.Resource) error {

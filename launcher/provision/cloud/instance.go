@@ -37,6 +37,7 @@ type instance struct {
 	loginErr atomic.Pointer[error] // why the last attempt at the first login failed
 	loggedIn atomic.Bool
 	finish   atomic.Bool // the pilot must be asked to leave
+	retained bool        // the idle timer is stopped; Renter.running guards this field
 }
 
 // connect starts the goroutine that logs in to an instance and starts its hub and pilot.
@@ -56,12 +57,7 @@ func (renter *Renter) connect(ctx context.Context, in *budget.Instance) {
 		return
 	}
 
-	cfg := renter.Gat
-	cfg.Name, cfg.Home = renter.config.Name+"/"+id, filepath.Join(keysDir(renter.Run, renter.config.Name), id)
-	// Each instance has its own SSH server, and one that is still booting must not delay other logins.
-	cfg.Logins, cfg.PollEvery, cfg.Grace = nil, 30*time.Second, 1
-	cfg.Dial = renter.dial
-	login, err := bootstrap.NewLogin(cfg, renter.addressOf(in.Resource), state.boot)
+	login, err := renter.newLogin(in.Resource, state.boot)
 	if err != nil {
 		fail(err)
 		return
@@ -81,6 +77,15 @@ func (renter *Renter) connect(ctx context.Context, in *budget.Instance) {
 			x.host.Forget()
 		}
 	})
+}
+
+func (renter *Renter) newLogin(t iaas.Resource, boot bootstrap.Boot) (*bootstrap.Login, error) {
+	cfg := renter.Gat
+	cfg.Name, cfg.Home = renter.config.Name+"/"+t.ID, filepath.Join(keysDir(renter.Run, renter.config.Name), t.ID)
+	// Each instance has its own SSH server, and one that is still booting must not delay other logins.
+	cfg.Logins, cfg.PollEvery, cfg.Grace = nil, 30*time.Second, 1
+	cfg.Dial = renter.dial
+	return bootstrap.NewLogin(cfg, renter.addressOf(t), boot)
 }
 
 // release powers off the instances, which needs no cloud credentials, and records how many bytes each has

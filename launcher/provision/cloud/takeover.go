@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"time"
@@ -27,6 +28,8 @@ type savedRenter struct {
 	Account  string
 	Network  string
 	Firewall iaas.Firewall
+	Allow    []netip.Prefix // see [allowOf]
+	Jump     string         // the URL of the jump host, if there is one
 	User     bootstrap.Key
 	Orders   map[int]savedOrder // by number
 }
@@ -46,8 +49,12 @@ func (renter *Renter) save() error {
 		Account:  renter.client.account,
 		Network:  renter.offer.Network,
 		Firewall: renter.firewall,
+		Allow:    allowOf(renter.config),
 		User:     renter.user,
 		Orders:   make(map[int]savedOrder),
+	}
+	if jump := renter.config.Cloud.Jump; jump != nil {
+		saved.Jump = jump.String()
 	}
 	renter.locked(func(time.Time) { saved.Plan, saved.Limit = renter.plan.Save(), renter.limit })
 	for o, state := range renter.orders {

@@ -140,7 +140,7 @@ watch() {
 			sleep 10
 			off "the launcher has released the instance"
 		fi
-		if pgrep -u zorilla -f " agent $run"; then
+		if [ -e $ask/retain ] || pgrep -u zorilla -f " agent $run"; then
 			end=$((up + idle))
 			# The provider does not charge for the first hour of an instance that it reclaims.
 			[ ! -e $reply/stop ] || end=$((up + 150))

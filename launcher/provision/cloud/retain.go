@@ -1,0 +1,140 @@
+package cloud
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"net/url"
+	"slices"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/gat"
+	"github.com/zorilla-grid/zorilla/gat/iaas"
+	"github.com/zorilla-grid/zorilla/gat/x/hint"
+	"github.com/zorilla-grid/zorilla/launcher/provision/budget"
+	"github.com/zorilla-grid/zorilla/launcher/provision/internal/bootstrap"
+	"github.com/zorilla-grid/zorilla/launcher/record"
+	"github.com/zorilla-grid/zorilla/launcher/sites"
+)
+
+// errRetained is the reason why a site with undelivered results is not cleaned.
+var errRetained = errors.New("instances with undelivered results are still running")
+
+func isParked(m record.Resource) bool { return m.Kind == record.KindResults && m.Details.Path != "" }
+
+// retain returns the IDs of the instances that store undelivered results, and stops their idle timers. The two timers
+// for the lifetime continue, so the spending cap holds.
+func (renter *Renter) retain(ctx context.Context) map[string]bool {
+	ids := make(map[string]bool)
+	for _, x := range renter.instances {
+		if !slices.ContainsFunc(renter.Run.Ledger.OpenOn(renter.config.Name, x.ID), isParked) {
+			continue
+		}
+
+		ids[x.ID] = true
+		if !x.retained && x.loggedIn.Load() && !x.broken() {
+			x.retained = !renter.failed(x.login.WriteLine(ctx, bootstrap.RetainFile, "yes"))
+		}
+	}
+	return ids
+}
+
+// finishExcept is [Renter.Finish] for a site with retained instances. Their fleets, the firewall and the keys remain.
+func (renter *Renter) finishExcept(ctx context.Context, retained map[string]bool) error {
+	orders := make(map[int]bool)
+	for id := range retained {
+		orders[renter.instances[id].order.Number] = true
+	}
+	remains := func(t iaas.Resource) bool {
+		if t.Kind == iaas.KindInstance {
+			return retained[t.ID]
+		}
+		return t.Kind != iaas.KindFleet || orders[t.Order]
+	}
+
+	renter.release(slices.DeleteFunc(slices.Collect(maps.Keys(renter.instances)), func(id string) bool { return retained[id] }))
+	renter.failed(renter.client.removeAll(ctx, &removal{
+		filter: iaas.Filter{Run: renter.Run.Name, Site: renter.config.Name},
+		choose: func(l iaas.Listing) []iaas.Resource {
+			renter.listed(l)
+			return slices.DeleteFunc(l.Resources, remains)
+		},
+	}))
+
+	var fx budget.Effects
+	var most iaas.Money
+	renter.locked(func(time.Time) { fx, most, renter.costIsFinal = renter.plan.Flush(), renter.plan.Committed(), true })
+	renter.recordGone(fx.Gone)
+	for _, m := range renter.Run.Ledger.Open() {
+		if m.Site == renter.config.Name && m.Host != "" && !isParked(m) {
+			renter.failed(renter.Run.Ledger.Remove(m.Seq, "ends with its instance"))
+		}
+	}
+
+	for _, id := range slices.Sorted(maps.Keys(renter.instances)) {
+		order := renter.instances[id].order
+		text := fmt.Sprintf("instance %s keeps running for %v an hour, because it has results that were not downloaded; they are lost on %s, when its lifetime ends; the run costs at most %v at this site",
+			id, order.Hourly(), time.Now().Add(renter.remainingLifetime(order)).Format("Mon 15:04"), most)
+		renter.warn(hint.Add(text, fmt.Sprintf("zorilla attach %[1]s downloads them, and zorilla gc %[1]s deletes them; both terminate the instance", renter.Run.Name)))
+	}
+	return errRetained
+}
+
+// Head returns the ID of the instance that runs the site's hub, or "" if there is none.
+func (renter *Renter) Head() (id string) {
+	renter.locked(func(time.Time) { id = renter.hub.instance })
+	return id
+}
+
+// Instances returns the instances that a run still has at the client's site, by ID.
+func (c *Client) Instances(ctx context.Context, run *record.Dir) (map[string]iaas.Resource, error) {
+	c.expectAccountOf(run)
+	l, err := callWithRetry(ctx, c, iaas.Cloud.List, iaas.Filter{Run: run.Name, Site: c.target.Site})
+
+	running := make(map[string]iaas.Resource)
+	for _, t := range l.Resources {
+		if t.Kind == iaas.KindInstance && t.State != iaas.Ending && t.State != iaas.Gone {
+			running[t.ID] = t
+		}
+	}
+	return running, err
+}
+
+// Visit calls use with a login to an instance of a run that has no launcher.
+func (c *Client) Visit(ctx context.Context, cfg gat.SiteConfig, run *record.Dir, t iaas.Resource, use func(*gat.Site) error) error {
+	site := &sites.Site{Name: c.target.Site}
+	renter := &Renter{Options: Options{Gat: cfg, Run: run}, config: site}
+	defer renter.logOut()
+	saved, err := renter.load()
+	if err != nil {
+		return err
+	}
+
+	if want := saved.Firewall; want.ID != "" { // this machine's address may have changed
+		want.Allow = saved.Allow
+		if _, err := callWithRetry(ctx, c, iaas.Cloud.Admit, want); err != nil {
+			return err
+		}
+	}
+
+	site.Cloud.Rules.Private = saved.Plan.Config.Private
+	if saved.Jump != "" {
+		if site.Cloud.Jump, err = url.Parse(saved.Jump); err != nil {
+			return err
+		}
+	}
+	if renter.jump, err = logInToJump(ctx, cfg, site); err != nil {
+		return err
+	}
+
+	login, err := renter.newLogin(t, bootstrap.Boot{Host: saved.Orders[t.Order].Host, User: saved.User})
+	if err != nil {
+		return err
+	}
+	defer login.Gat.Close()
+	if err := login.Enter(ctx); err != nil {
+		return err
+	}
+	return use(login.Gat)
+}
