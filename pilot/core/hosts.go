@@ -47,7 +47,7 @@ func (h Hosts) HasHub() bool {
 // HasJobs reports whether the launcher manages any job.
 func (h Hosts) HasJobs() bool { return len(h.n.jobs.primaries) > 0 }
 
-// InContact reports false while the site's hub is silent, or a job waits for nodes to report what they did without the
+// InContact reports false while the site's hub is silent, or a job waits for nodes to report their work without the
 // launcher. The result of [Hosts.Load] is then incomplete.
 func (h Hosts) InContact() bool {
 	isSilentHub := func(p wire.Peer) bool { return p.Role == wire.RoleHub && !h.n.overlay.Answers(p.ID) }

@@ -7,7 +7,7 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/core/sweep"
 )
 
-// Terms define what the managers of a site may do. A manager is a node that is the primary of a job while the
+// Terms are the limits for the managers of a site. A manager is a node that is the primary of a job while the
 // launcher is away. A site with the zero Terms gets no managers.
 type Terms struct {
 	Lease  time.Duration // how long the managers continue without the launcher
@@ -17,7 +17,7 @@ type Terms struct {
 	Paid   bool          // the site's hosts are rented
 
 	// Shortfall is the number of a gang's workers for which the site is too small. It is an estimate, so it limits
-	// what the site is expected to start, but not how many workers it may get.
+	// the number of workers that the site is expected to start, but not the number that it may get.
 	Shortfall int
 }
 
