@@ -186,6 +186,8 @@ func (js *jobs) receiveAppointment(now time.Duration, from wire.NodeID, a *wire.
 		}
 		o = &managerRole{dead: make(map[wire.NodeID]death), workers: make(map[wire.NodeID]int)}
 		js.managerRoles = append(js.managerRoles, o)
+	} else {
+		js.sendSiteTasks(from, o, false)
 	}
 	js.resign(m.Job)
 	clear(o.workers)
@@ -213,6 +215,21 @@ func (js *jobs) receiveRanks(now time.Duration, from wire.NodeID, m *wire.Ranks)
 	}
 }
 
+// sendSiteTasks tells a launcher that has returned or attached which tasks of a sweep this hub's pilots have. Any of
+// them may be silent, also without the hub having noticed yet.
+func (js *jobs) sendSiteTasks(launcher wire.NodeID, o *managerRole, attached bool) {
+	if o.Gang != nil || js.overlay.Config.Role != wire.RoleHub {
+		return
+	}
+
+	id := o.Mandate.Job
+	if p := js.primary(id); p != nil {
+		js.overlay.Send(launcher, &wire.SiteTasks{Job: id, Tasks: wire.TaskSetOf(p.Sweep().Dispatcher().Shares.Given())})
+	} else if attached { // the previous launcher's assignments still hold
+		js.overlay.Send(launcher, &wire.SiteTasks{Job: id, Tasks: o.Assigned})
+	}
+}
+
 // resign stops managing a job in place of its launcher. The job's pilots continue, and switch to the next primary
 // that they hear.
 func (js *jobs) resign(id wire.JobID) {
@@ -225,8 +242,6 @@ func (js *jobs) resign(id wire.JobID) {
 		js.managerRole(id).setRanks(gang.Ranks(p.mandate))
 		fx := js.out.effects()
 		fx.Resignations = append(fx.Resignations, id)
-	} else if len(js.overlay.SilentPilots()) > 0 {
-		js.overlay.Send(p.mandate.By, &wire.SiteTasks{Job: id, Tasks: wire.TaskSetOf(p.Sweep().Dispatcher().Shares.Given())})
 	}
 	js.primaries = slices.DeleteFunc(js.primaries, func(other *primary) bool { return other == p })
 	js.overlay.Board.Withdraw(id, js.overlay.Config.ID)
@@ -361,12 +376,14 @@ func (js *jobs) heardLeader(now time.Duration, o *managerRole, l job.Leader, ad 
 	if !l.Before(self) {
 		return
 	}
+	attached := l.Place == 0 && o.latest.ReplacedBy(ad)
 	if l.Place == 0 && !o.latest.Advance(ad) {
 		return
 	}
 
 	if l.Place == 0 {
 		o.age += min(now-o.leaderSeenAt, o.Beat)
+		js.sendSiteTasks(l.Node, o, attached)
 	}
 
 	o.leader, o.leaderSeenAt = l.Node, now
@@ -389,7 +406,11 @@ func (js *jobs) receiveRejoin(now time.Duration, from wire.NodeID, site string, 
 // receiveSiteTasks withholds the tasks that the silent pilots of a hub may have.
 func (js *jobs) receiveSiteTasks(now time.Duration, from wire.NodeID, site string, m *wire.SiteTasks) {
 	p := js.primary(m.Job)
-	if p != nil && p.Sweep() != nil && p.appointer.appointed(js.overlay.Describe(from)) {
+	if p == nil || p.Sweep() == nil || p.IsManager() {
+		return
+	}
+
+	if js.overlay.RoleOf(from) == wire.RoleHub && p.AllowsSite(site) {
 		p.Sweep().WithholdGiven(now, site, m.Tasks.Ranges())
 	}
 }

@@ -252,19 +252,48 @@ func TestShortTimeoutWithoutHub(t *testing.T) {
 	})
 }
 
-// The launcher returns while the pilots are suspended, with tasks that the hub has given them.
+// The launcher returns while the pilots are suspended, with tasks that the hub has given them. The hub may not have
+// noticed their silence yet.
 func TestLauncherReturnsToSuspendedPilots(t *testing.T) {
-	runLong(t, func(w *world.World) {
-		das := w.Cluster("das", 3)
-		sweep := w.Start(world.Job{Tasks: 5, Takes: minute})
-		sweep.AwaitStarts(3)
-		w.Sleep(20 * second)
+	for _, silent := range []time.Duration{second, 7 * second, 30 * second} {
+		t.Run(silent.String(), func(t *testing.T) {
+			runLong(t, func(w *world.World) {
+				das := w.Cluster("das", 3)
+				sweep := w.Start(world.Job{Tasks: 5, Takes: minute})
+				sweep.AwaitStarts(3)
+				w.Sleep(20 * second)
 
-		time.AfterFunc(minute, func() { das.Suspend(20 * minute) })
-		w.CloseLaptop(90 * second)
-		sweep.Succeeds()
-		w.Require(sweep.Starts() == 5, "%d starts for five tasks", sweep.Starts())
-	})
+				time.AfterFunc(minute, func() { das.Suspend(20 * minute) })
+				w.CloseLaptop(minute + silent)
+				sweep.Succeeds()
+				w.Require(sweep.Starts() == 5, "%d starts for five tasks", sweep.Starts())
+			})
+		})
+	}
+}
+
+// A launcher that attaches does not give the tasks of a paused pilot to another one, whether or not the hub has taken
+// over the sweep.
+func TestAttachToPausedPilot(t *testing.T) {
+	for _, away := range []time.Duration{5 * second, minute} {
+		t.Run(away.String(), func(t *testing.T) {
+			runLong(t, func(w *world.World) {
+				das := w.Cluster("das", 2)
+				sweep := w.Start(world.Job{Tasks: 2, Takes: 2 * minute})
+				sweep.AwaitReady(das)
+				sweep.AwaitStarts(2)
+				w.Sleep(20 * second)
+
+				go sweep.Pilot(1).Pause(5 * minute)
+				sweep.Launcher().Kill()
+				w.Sleep(away)
+
+				w.Require(sweep.Attach(), "the run cannot be taken over")
+				sweep.Succeeds()
+				w.Require(sweep.Starts() == 2, "%d starts for two tasks", sweep.Starts())
+			})
+		})
+	}
 }
 
 // A download of results that a silence interrupts is repeated, and the program is not.

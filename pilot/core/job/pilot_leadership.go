@@ -47,6 +47,9 @@ type Latest struct {
 	seq   uint64
 }
 
+// ReplacedBy reports whether an advert comes from a launcher that has attached since the recorded advert.
+func (l *Latest) ReplacedBy(ad *wire.Advert) bool { return ad.Epoch > max(1, l.epoch) }
+
 // Advance reports whether a launcher's advert is newer than all earlier ones, and records it if so.
 func (l *Latest) Advance(ad *wire.Advert) bool {
 	if cmp.Or(cmp.Compare(ad.Epoch, l.epoch), cmp.Compare(ad.Seq, l.seq)) <= 0 {

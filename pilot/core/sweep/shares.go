@@ -18,8 +18,10 @@ type Shares struct {
 	heard    map[string]time.Duration // when the launcher has last heard from each site that has managers
 	alone    uint32                   // bit set of those sites that have ever been out of contact
 
-	withheldUntil map[uint16]time.Duration // by task.partition
-	awaited       map[wire.NodeID]bool     // the silent pilots for which tasks are withheld; nil until they are known
+	withheldUntil map[uint16]time.Duration // by the result of groupOf
+	forPilots     pending                  // among the withheld tasks, those that a silent pilot may have
+	awaited       map[wire.NodeID]bool     // the silent pilots for which tasks are withheld
+	awaitNewUntil time.Duration            // until then, a pilot that becomes silent is added to awaited
 }
 
 func newShares(s *state) *Shares {
@@ -30,6 +32,7 @@ func newShares(s *state) *Shares {
 		heard:    make(map[string]time.Duration),
 
 		withheldUntil: make(map[uint16]time.Duration),
+		forPilots:     newPending(len(s.tasks)),
 	}
 }
 
@@ -145,7 +148,7 @@ func (sh *Shares) Partitions(names []string, weights []int, near []string) [][]w
 		for ; n > 0 && next >= 0; next-- {
 			t := &sh.tasks[next]
 			isFree := t.state == taskWaiting || t.state == taskAssigned && sites[t.pilot] == stopsWithLauncher
-			if isFree && t.partition == 0 {
+			if isFree && t.partition == 0 && !sh.withheld.has(uint32(next)) {
 				t.partition = uint16(site + 1)
 				n--
 			}
@@ -165,11 +168,11 @@ func (sh *Shares) Partitions(names []string, weights []int, near []string) [][]w
 	return shares
 }
 
-// Assigned returns those tasks of a partition that pilots have.
+// Assigned returns those tasks of a partition that pilots have, or may have.
 func (sh *Shares) Assigned(partition []wire.Range) (list []wire.Range) {
 	for _, r := range partition {
 		sh.each(r, func(i uint32) {
-			if sh.tasks[i].state == taskAssigned {
+			if sh.tasks[i].state == taskAssigned || sh.withheld.has(i) && sh.forPilots.has(i) {
 				list = appendIndex(list, i)
 			}
 		})

@@ -90,3 +90,20 @@ func TestStartTimes(t *testing.T) {
 		t.Errorf("got start times %v, want %v", got, want)
 	}
 }
+
+// Tasks that are withheld for a site's pilots stay in its partition, and run when nobody has claimed them in time.
+func TestWithheldTasksSurviveNewPartitions(t *testing.T) {
+	d := partitioned(t, 0)
+	given := []wire.Range{{First: 8, Count: 2}}
+	d.Shares.WithholdGiven(time.Second, "a", given)
+
+	got := d.Shares.Partitions([]string{"a", "b"}, []int{0, 1}, nil)
+	if !slices.Equal(got[0], given) || !slices.Equal(d.Shares.Assigned(got[0]), given) {
+		t.Errorf("partitions %v, want only the assigned tasks %v for the first site", got, given)
+	}
+
+	d.Tick(time.Hour, new(sweep.Effects))
+	if got := d.Shares.Given(); len(got) > 0 {
+		t.Errorf("tasks %v are still withheld", got)
+	}
+}

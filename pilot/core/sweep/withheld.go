@@ -1,6 +1,7 @@
 package sweep
 
 import (
+	"slices"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/overlay/wire"
@@ -14,8 +15,16 @@ import (
 //   - A launcher that returns does the same with the tasks that a manager has assigned.
 //   - Both withhold the tasks of a pilot that returns from another primary, until it has reported their results.
 
-// noPartition is the partition of the tasks that are withheld for silent pilots, and not for a whole site.
+// noPartition is the group of the tasks that are withheld for silent pilots, and not for a whole site.
 const noPartition = 0
+
+// groupOf returns the group of a withheld task: its partition, or noPartition. A group's tasks are restored together.
+func (sh *Shares) groupOf(i uint32) uint16 {
+	if sh.forPilots.has(i) {
+		return noPartition
+	}
+	return sh.tasks[i].partition
+}
 
 // reportBeats is how long, in heartbeat intervals, tasks are still withheld after the end of a silence. Nodes report
 // their tasks when they hear the next heartbeat.
@@ -41,9 +50,9 @@ func (sh *Shares) SiteSilent(now time.Duration, index int) {
 // withholdBriefly withholds the listed tasks until a time, if they wait.
 func (sh *Shares) withholdBriefly(list []uint32, until time.Duration) {
 	for _, i := range list {
-		partition := sh.tasks[i].partition
 		sh.withhold(i)
-		sh.withheldUntil[partition] = max(sh.withheldUntil[partition], until)
+		group := sh.groupOf(i)
+		sh.withheldUntil[group] = max(sh.withheldUntil[group], until)
 	}
 }
 
@@ -65,12 +74,13 @@ func (sh *Shares) Given() (list []wire.Range) {
 }
 
 // WithholdGiven withholds the tasks that the manager of a site has listed with [Shares.Given], as far as that site
-// was allowed to run them.
+// was allowed to run them. A launcher that has attached cannot know that, and believes the sites of the earlier one.
 func (sh *Shares) WithholdGiven(now time.Duration, site string, tasks []wire.Range) {
+	inherited := slices.Contains(sh.spec.Earlier, site)
 	sources := sh.siteBit(site) | sh.partners[site]
 	for _, r := range tasks {
 		sh.each(r, func(i uint32) {
-			if sh.tasks[i].sites&sources != 0 {
+			if inherited || sh.tasks[i].sites&sources != 0 {
 				sh.withholdForPilots(now, i)
 			}
 		})
@@ -80,22 +90,25 @@ func (sh *Shares) WithholdGiven(now time.Duration, site string, tasks []wire.Ran
 func (sh *Shares) withholdForPilots(now time.Duration, i uint32) {
 	if sh.tasks[i].state == taskWaiting {
 		sh.withhold(i)
-		sh.tasks[i].partition, sh.awaited = noPartition, nil
-		sh.withheldUntil[noPartition] = now + (reportBeats+1)*sh.spec.Beat
+		sh.forPilots.add(i)
+		sh.awaitNewUntil = now + (reportBeats+1)*sh.spec.Beat
+		sh.withheldUntil[noPartition] = sh.awaitNewUntil
 	}
 }
 
-// CheckPilots keeps tasks withheld for as long as any pilot remains silent that was so at the start. The function
-// returns the silent pilots. The caller repeats the call at least once per heartbeat interval.
+// CheckPilots keeps tasks withheld for as long as any pilot remains silent that was so at the start. Since a silence
+// takes time to notice, the start lasts several heartbeat intervals. The function returns the silent pilots. The caller
+// repeats the call at least once per heartbeat interval.
 func (sh *Shares) CheckPilots(now time.Duration, silent func() []wire.NodeID) {
 	until, withholds := sh.withheldUntil[noPartition]
-	if !withholds || until >= now+reportBeats*sh.spec.Beat || sh.awaited != nil && len(sh.awaited) == 0 {
+	starting := now <= sh.awaitNewUntil
+	if !withholds || until >= now+reportBeats*sh.spec.Beat || !starting && len(sh.awaited) == 0 {
 		return
 	}
 
 	still := make(map[wire.NodeID]bool)
 	for _, id := range silent() {
-		if sh.awaited == nil || sh.awaited[id] {
+		if starting || sh.awaited[id] {
 			still[id] = true
 		}
 	}
@@ -106,7 +119,8 @@ func (sh *Shares) CheckPilots(now time.Duration, silent func() []wire.NodeID) {
 }
 
 func (sh *Shares) withhold(i uint32) {
-	if sh.tasks[i].state == taskWaiting {
+	if sh.tasks[i].state == taskWaiting && !sh.withheld.has(i) {
+		sh.forPilots.remove(i)
 		sh.queueOf(i).remove(i)
 		sh.withheld.add(i)
 	}
@@ -114,7 +128,7 @@ func (sh *Shares) withhold(i uint32) {
 
 // restore queues the withheld tasks that no node has claimed in time. It returns the time of the next call, or 0.
 func (sh *Shares) restore(now time.Duration) (next time.Duration) {
-	for partition, until := range sh.withheldUntil {
+	for group, until := range sh.withheldUntil {
 		if now < until {
 			if next == 0 || until < next {
 				next = until
@@ -122,9 +136,14 @@ func (sh *Shares) restore(now time.Duration) (next time.Duration) {
 			continue
 		}
 
-		delete(sh.withheldUntil, partition)
+		delete(sh.withheldUntil, group)
 		for i, ok := sh.withheld.next(0); ok; i, ok = sh.withheld.next(i + 1) {
-			if sh.tasks[i].partition == partition {
+			if sh.groupOf(i) != group {
+				continue
+			}
+
+			sh.forPilots.remove(i)
+			if _, siteIsSilent := sh.withheldUntil[sh.groupOf(i)]; !siteIsSilent {
 				sh.withheld.remove(i)
 				sh.queue(i)
 			}
