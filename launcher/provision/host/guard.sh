@@ -17,12 +17,15 @@ watch() {
 			continue
 		fi
 		now=$(ls -lnA "$dir" 2>/dev/null)
-		if [ "$now" != "$seen" ]; then # an upload is in progress
+		if [ "$now" != "$seen" ]; then # an upload is in progress, or a pilot without a hub still runs
 			seen=$now idle=0
 			continue
 		fi
 		idle=$((idle + tick))
 		[ $idle -ge "$lease" ] || continue
+		# Undelivered results wait for three days; see sessiondir.HeldRecords.
+		set -- "$dir"/kept-*/bundle-*
+		[ ! -f "$1" ] || [ $idle -ge 259200 ] || continue
 		gat_remove "$dir"
 		rmdir "${dir%/*}"
 		idle=0 tries=$((tries + 1))

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/x/procstat"
+	"github.com/zorilla-grid/zorilla/pilot/host/sessiondir"
 )
 
 // The guard removes a session's directory if no agent ever starts or all agents have died. It preserves
@@ -55,6 +56,16 @@ func TestGuard(t *testing.T) {
 			}
 			return ""
 		}, false},
+		"undelivered results": {func(t *testing.T, dir string) string {
+			held := filepath.Join(dir, sessiondir.HeldPrefix+"1")
+			if err := os.Mkdir(held, 0o700); err != nil {
+				t.Fatal(err)
+			}
+			if err := os.WriteFile(filepath.Join(held, sessiondir.RecordPrefix+"1"), nil, 0o600); err != nil {
+				t.Fatal(err)
+			}
+			return ""
+		}, true},
 		"agent running":            {func(t *testing.T, dir string) string { startAgent(t, dir, host); return "" }, true},
 		"agent on another host":    {func(t *testing.T, dir string) string { startAgent(t, dir, "another"); return "" }, true},
 		"linked directory exists":  {func(t *testing.T, dir string) string { return t.TempDir() }, true},
