@@ -107,3 +107,22 @@ func TestWithheldTasksSurviveNewPartitions(t *testing.T) {
 		t.Errorf("tasks %v are still withheld", got)
 	}
 }
+
+// A failure uses one retry, although both the pilot and its hub report it.
+func TestFailureReportedByHubToo(t *testing.T) {
+	d, fx := partitioned(t, 1), new(sweep.Effects)
+	pilot, hub := wire.NodeID{1}, wire.NodeID{2}
+	for _, id := range []wire.NodeID{pilot, hub} {
+		rejoin, b := &wire.Rejoin{Life: 1}, wire.Bundle{Seq: 1, Of: pilot, Ended: []wire.TaskEnd{exited(0, 1, 3)}}
+		if id == pilot {
+			rejoin.Held = []wire.HeldTasks{{Tasks: wire.Range{Count: 1}, Attempt: 1}}
+		}
+		d.Meet(time.Second, sweep.Pilot{ID: id, Site: "b", Host: "host"})
+		term, _ := d.Takeover.Rejoin(time.Second, id, rejoin)
+		d.Report(time.Second, id, &wire.TaskReport{Term: term, Life: 1, Bundles: []wire.Bundle{b}}, fx)
+	}
+
+	if got, want := d.Summary(), (sweep.Summary{Tasks: 10, Waiting: 10}); got != want {
+		t.Errorf("%+v, want %+v", got, want)
+	}
+}
