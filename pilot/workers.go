@@ -13,6 +13,7 @@ import (
 	"github.com/zorilla-grid/zorilla/pilot/executor/runtimes"
 	"github.com/zorilla-grid/zorilla/pilot/host/load"
 	"github.com/zorilla-grid/zorilla/pilot/host/sessiondir"
+	"github.com/zorilla-grid/zorilla/pilot/hub"
 	"github.com/zorilla-grid/zorilla/pilot/internal/quota"
 	"github.com/zorilla-grid/zorilla/pilot/isolation"
 	"github.com/zorilla-grid/zorilla/pilot/process"
@@ -67,6 +68,12 @@ func (n *node) newWorkers(ctx context.Context) (*workers, error) {
 
 		Sandbox:   n.boot.Sandbox,
 		Overlayfs: n.boot.Overlayfs,
+	}
+
+	if dir := hub.SharedDir(n.boot.Session, n.boot.HubsFile); dir != "" {
+		saver := hub.Saver{Agent: n.agent, Dir: dir, Log: n.log}
+		cfg.SaveResults = saver.Save
+		n.agent.Go(saver.KeepDir)
 	}
 
 	if g := n.boot.Guest; g != nil {

@@ -18,7 +18,7 @@ var ErrNotSitePilot = errors.New("the hub accepts results only from pilots of th
 func (lv *leaving) handOver(now time.Duration) {
 	lv.handOverAt = 0
 	hub := lv.jobs.mandates.resultsHub()
-	if hub.IsZero() || now >= lv.until {
+	if hub.IsZero() && !lv.canSave || now >= lv.until {
 		return
 	}
 
@@ -39,7 +39,25 @@ func (lv *leaving) handOver(now time.Duration) {
 	}
 }
 
-// Handed reports that the hub has stored a bundle after a [Handover].
+// handOverSiteOut calls [job.Pilot.HandOverSiteOut] for all jobs.
+func (h *hosting) handOverSiteOut() {
+	for _, c := range h.jobs {
+		c.HandOverSiteOut(h.overlay.Config.Site, h.mandates.resultsHub(), h.out.jobEffects())
+	}
+}
+
+// MustSave reports whether a [Handover] goes to the site's shared directory, because this pilot is leaving and has no hub.
+func (n *Node) MustSave() bool {
+	return n.exit.canSave && !n.exit.reason.IsZero() && n.SiteHub().IsZero()
+}
+
+// Self returns the identity, site and host name of this node.
+func (n *Node) Self() wire.Peer {
+	cfg := &n.overlay.Config
+	return wire.Peer{ID: cfg.ID, Site: cfg.Site, Name: cfg.Name}
+}
+
+// Handed reports that a bundle is at the hub or in the shared directory after a [Handover].
 func (n *Node) Handed(now time.Duration, id wire.BundleID) {
 	if c := n.jobs.hosting.job(id.Job); c != nil {
 		c.Handovers.Stored(id)
@@ -102,7 +120,7 @@ func (n *Node) AllowReader(from wire.NodeID, m *wire.AllowReader) bool {
 func (n *Node) AllowOwnHub(id wire.JobID) wire.NodeID {
 	hub := n.jobs.mandates.resultsHub()
 	if c := n.jobs.hosting.job(id); c != nil && !hub.IsZero() {
-		c.Handovers.AllowWriter(hub)
+		c.Handovers.AllowReader(hub)
 	}
 	return hub
 }

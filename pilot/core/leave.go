@@ -31,6 +31,7 @@ type leaving struct {
 	idleAt time.Duration // when an idle pilot leaves; 0 while it has work
 
 	neededUntil time.Duration // see [Node.NeededUntil]
+	canSave     bool          // see Config.CanSave
 
 	*departure // nil until the node starts to leave
 }
@@ -257,13 +258,15 @@ func (lv *leaving) orphaned(c *hostedJob) bool {
 }
 
 // stranded reports whether an orphaned job has nothing left that a reachable node would accept. Only the
-// site's hub accepts results, but any hub may accept the checkpoints of running workers.
+// site's hub and shared directory accept results, but any hub may accept the checkpoints of running workers.
 func (lv *leaving) stranded(c *hostedJob) bool {
 	switch {
 	case !lv.orphaned(c):
 		return false
 	case !lv.jobs.mandates.resultsHub().IsZero():
 		return c.Workers.Stopped() && c.Handovers.AllStored()
+	case lv.canSave && !c.Handovers.AllStored():
+		return false
 	}
 	return c.Workers.Stopped() || len(lv.overlay.Hubs()) == 0
 }

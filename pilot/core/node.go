@@ -54,6 +54,8 @@ type Config struct {
 	// Rented is set if the site's hosts cost money. As in a batch job, a pilot there hands its results to the hub and
 	// leaves when a manager has no more work for it.
 	Rented bool
+	// CanSave is set if this pilot can save results in a directory that a later hub of its site reads.
+	CanSave bool
 }
 
 // The effects that concern workers. See [Effects] for their handling.
@@ -166,6 +168,7 @@ func New(cfg Config, now time.Duration) *Node {
 
 	n.slots.overlay, n.slots.jobs = n.overlay, &n.jobs
 	n.slots.until, n.slots.runtimes, n.exit.idle = cfg.Until, cfg.Runtimes, cfg.Idle
+	n.exit.canSave = cfg.CanSave
 	n.slots.span = job.Span{Start: now, End: cmp.Or(cfg.StopAt, cfg.Until)}
 	n.slots.borrows = cfg.Borrow
 	n.slots.noNetwork = clip(cfg.NoNetwork)
@@ -240,6 +243,7 @@ func (n *Node) settle(now time.Duration) {
 		n.slots.checkSoon(now)
 	}
 
+	n.jobs.hosting.handOverSiteOut()
 	n.exit.checkLease(now)
 	if n.exit.done {
 		n.next = now + wire.MaxTime

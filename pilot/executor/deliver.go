@@ -19,6 +19,8 @@ import (
 // deliveryBackoff paces the attempts to deliver results to an output directory, which may be full for hours.
 var deliveryBackoff = backoff.Policy{First: time.Second, Max: time.Minute}
 
+var errNoHub = errors.New("the pilot has no connection to the hub of its site")
+
 // A delivery moves the results of successful programs to the job's output directory, if that is at this pilot's site.
 // They then need neither the launcher nor this host's disk. The set is reported as usual, and the launcher has the hub
 // download whatever was not delivered.
@@ -64,7 +66,7 @@ func (d delivery) try() error {
 	}
 	hub := <-hubs
 	if hub.IsZero() {
-		return errors.New("the pilot has no connection to the hub of its site")
+		return errNoHub
 	}
 
 	name := r.files.Set.Name()
@@ -84,6 +86,7 @@ func (d delivery) removeDelivered() {
 		return
 	}
 	isWanted := staging.LogsAnd(globs, ofTasks)
+	r.isWanted.Store(&isWanted)
 	delivered := make(map[string]bool, len(d.units))
 	for _, unit := range d.units {
 		delivered[strconv.FormatUint(uint64(unit.Index), 10)] = true

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"strings"
 	"sync"
@@ -66,6 +67,9 @@ type Config struct {
 	Policy isolation.Policy
 	// Observer, if not nil, is told which programs start.
 	Observer Observer
+	// SaveResults writes a bundle to the site's shared directory; see [core.Node.MustSave]. If only is not nil, it selects
+	// the files.
+	SaveResults func(ctx context.Context, m wire.Handover, outputs io.Reader, only func(string) bool) error
 
 	// Site, Queue and Account are passed to job scripts in environment variables. Queue and Account are
 	// those of the pilot's own batch job, if it has one.
@@ -308,7 +312,7 @@ func (e *Executor) applyToJobs(ctx context.Context, fx core.Effects) {
 	}
 	for _, h := range fx.Handovers {
 		if r := e.findResultSet(h.Msg.Bundle.ID(h.Msg.Job)); r != nil {
-			e.running.Go(func() { r.handOver(h) })
+			e.running.Go(func() { r.handOver(&h.Msg) })
 		}
 	}
 

@@ -2,6 +2,7 @@ package executor
 
 import (
 	"context"
+	"log/slog"
 	"sync"
 	"testing"
 	"time"
@@ -26,9 +27,9 @@ func TestHostileReplies(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	set := &resultSet{x: x, ctx: ctx}
+	set := &resultSet{x: x, ctx: ctx, log: slog.New(slog.DiscardHandler)}
 	handover := hostile.Message[*wire.Handover](t)
-	peer.Refuses(t, func() error { return set.tryHandOver(peer.ID, handover) }, wire.KindAccepted)
+	peer.Refuses(t, func() error { return set.sendTo(peer.ID, handover) }, wire.KindAccepted)
 
 	worker := &attempt{x: x}
 	worker.start.Primary = peer.ID

@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"os"
+	"sync/atomic"
 	"time"
 
 	"github.com/zorilla-grid/zorilla/gat/x/backoff"
@@ -38,6 +40,8 @@ type resultSet struct {
 	link    string             // leads a launcher on this host to dir; empty if there is none
 	outputs []*output          // a worker's stdout and stderr; those of tasks are among the files
 	tried   chan struct{}      // closed after the first try of a [delivery]; nil if there is none
+
+	isWanted atomic.Pointer[func(string) bool] // selects the files that remain after a [delivery]; nil before that
 }
 
 func (e *Executor) newResultSet(ctx context.Context, id wire.BundleID, log *slog.Logger, discard func()) *resultSet {
@@ -114,24 +118,22 @@ var handoverBackoff = backoff.Policy{First: time.Second, Max: 10 * time.Second}
 const maxHandovers = 16
 
 // handOver transfers the set to a hub, and reports that to the core. It retries until the set is withdrawn.
-func (r *resultSet) handOver(h core.Handover) {
+func (r *resultSet) handOver(m *wire.Handover) {
 	if r.tried != nil { // the hub needs no room for files that are in the output directory
 		<-r.tried
 	}
-	m := &h.Msg
 	m.Size = r.hubBytes()
 
 	// Each try waits for a new turn, so that sets which the hub refuses do not block the others. The turn
 	// includes the pause after a failure, which limits the rate of all retries.
 	for wait := handoverBackoff.First; r.x.handovers.Acquire(r.ctx, 1) == nil; wait = handoverBackoff.Next(wait) {
-		err := r.tryHandOver(h.Hub, m)
+		err := r.tryHandOver(m)
 		if err != nil {
 			r.log.Warn("cannot hand over results to the hub, retrying", "error", err)
 			backoff.Sleep(r.ctx, wait)
 		}
 		r.x.handovers.Release(1)
 		if err == nil {
-			r.log.Info("results handed over to the hub", "handed_to", h.Hub.Short(), "tasks", len(m.Bundle.Ended))
 			break
 		}
 	}
@@ -143,7 +145,45 @@ func (r *resultSet) handOver(h core.Handover) {
 	})
 }
 
-func (r *resultSet) tryHandOver(hub wire.NodeID, m *wire.Handover) error {
+// tryHandOver chooses the destination anew, because the hub may have died or been replaced since the last try.
+func (r *resultSet) tryHandOver(m *wire.Handover) error {
+	var hub wire.NodeID
+	var mustSave bool
+	err := r.x.Agent.Call(r.ctx, func(_ time.Duration, n *core.Node) { hub, mustSave = n.AllowOwnHub(m.Job), n.MustSave() })
+	switch {
+	case err != nil:
+		return err
+	case mustSave:
+		return r.save(m)
+	case hub.IsZero():
+		return errNoHub
+	}
+	return r.sendTo(hub, m)
+}
+
+// save writes the set to the site's shared directory.
+func (r *resultSet) save(m *wire.Handover) error {
+	outputs, w := io.Pipe()
+	defer outputs.Close()
+	r.x.running.Go(func() { w.CloseWithError(r.writeOutputs(w)) })
+
+	var only func(string) bool
+	if isWanted := r.isWanted.Load(); isWanted != nil {
+		only = *isWanted
+	}
+	return r.x.SaveResults(r.ctx, *m, outputs, only)
+}
+
+func (r *resultSet) writeOutputs(w io.Writer) error {
+	for _, o := range r.outputs {
+		if err := o.spool.HandOver(w); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (r *resultSet) sendTo(hub wire.NodeID, m *wire.Handover) error {
 	m.Now = r.x.Agent.System().Now()
 	s, err := transport.Send(r.ctx, r.x.Agent, hub, wire.StreamHandover, m)
 	if err != nil {
@@ -152,10 +192,8 @@ func (r *resultSet) tryHandOver(hub wire.NodeID, m *wire.Handover) error {
 	defer s.Close()
 	defer context.AfterFunc(r.ctx, func() { s.Close() })()
 
-	for _, o := range r.outputs {
-		if err := o.spool.HandOver(s); err != nil {
-			return err
-		}
+	if err := r.writeOutputs(s); err != nil {
+		return err
 	}
 
 	answer, err := transport.Receive[wire.Accepted](r.ctx, s, wire.StreamHandover)
@@ -165,6 +203,7 @@ func (r *resultSet) tryHandOver(hub wire.NodeID, m *wire.Handover) error {
 	if answer.Error != "" {
 		return errors.New("the hub rejected the results: " + answer.Error)
 	}
+	r.log.Info("results handed over to the hub", "handed_to", hub.Short(), "tasks", len(m.Bundle.Ended))
 	return nil
 }
 

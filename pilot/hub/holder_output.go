@@ -31,7 +31,7 @@ type heldOutput struct {
 }
 
 // read stores the output of worker w, which follows a [wire.Handover] on its stream.
-func (o *heldOutput) read(r io.Reader, job wire.JobID, w *wire.WorkerEnd, log *slog.Logger) error {
+func (o *heldOutput) read(r io.Reader, job wire.JobID, w *wire.WorkerEnd, log *slog.Logger) (err error) {
 	reserve := func(n int64) error {
 		err := o.lease.Reserve(n)
 		if err == nil {
@@ -40,15 +40,22 @@ func (o *heldOutput) read(r io.Reader, job wire.JobID, w *wire.WorkerEnd, log *s
 		return err
 	}
 
+	o.spools, err = readSpools(r, job, w, o.lease.dir, reserve, log)
+	return err
+}
+
+// readSpools stores the stdout and stderr of worker w in dir. After an error it returns the complete spools too.
+func readSpools(r io.Reader, job wire.JobID, w *wire.WorkerEnd, dir string, reserve func(int64) error, log *slog.Logger) ([]*spool.Spool, error) {
+	var spools []*spool.Spool
 	for i, size := range []int64{w.Result.Stdout, w.Result.Stderr} {
 		key := wire.Output{Job: job, Rank: w.Attempt.Rank, Attempt: w.Attempt.Attempt, FD: uint8(i + 1)}
-		s, err := spool.TakeOver(r, key, size, o.lease.dir, reserve, log)
+		s, err := spool.TakeOver(r, key, size, dir, reserve, log)
 		if err != nil {
-			return err
+			return spools, err
 		}
-		o.spools = append(o.spools, s)
+		spools = append(spools, s)
 	}
-	return nil
+	return spools, nil
 }
 
 // deliver sends the output until the launcher has it or no longer wants it, or until ctx ends.

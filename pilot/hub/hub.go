@@ -21,6 +21,7 @@ import (
 	"io"
 	"log/slog"
 	"net"
+	"slices"
 
 	"github.com/zorilla-grid/zorilla/overlay/ca"
 	"github.com/zorilla-grid/zorilla/overlay/transport"
@@ -168,6 +169,9 @@ func (h *Hub) Start(identity *ca.Identity, signer *ca.Signer) {
 	h.listeners.resume()
 	h.grower.resume()
 	h.holder.resume(h.dir.Path)
+	for _, dir := range h.listeners.sharedDirs() {
+		h.holder.watchSaved(dir)
+	}
 	close(h.started)
 }
 
@@ -198,7 +202,10 @@ func (h *Hub) Close() error {
 	}
 	h.outDirs.close()
 	h.holder.close()
-	if h.holder.keep.Load() && len(sessiondir.HeldRecords(h.dir.Path)) > 0 {
+
+	isShared := slices.Contains(h.listeners.sharedDirs(), h.dir.Path) // pilots may still save results there
+	mayHaveResults := isShared || len(sessiondir.HeldRecords(h.dir.Path)) > 0
+	if h.holder.keep.Load() && mayHaveResults {
 		h.storage.abandon(contentResults)
 		h.dir.Keep()
 	}

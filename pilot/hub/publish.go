@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/boot"
 	"github.com/zorilla-grid/zorilla/pilot/host/sessiondir"
 	"github.com/zorilla-grid/zorilla/staging/disk"
@@ -107,12 +108,30 @@ func (ls *listeners) resume() {
 	}
 }
 
+// SharedDir returns the session's directory on the site's shared file system, given the path of a file with the hub's
+// addresses. It returns "" if that file is elsewhere.
+func SharedDir(session wire.SessionID, addressFile string) string {
+	if dir := filepath.Dir(addressFile); filepath.Base(dir) == sessiondir.Name(session) {
+		return dir
+	}
+	return ""
+}
+
+// sharedDirs returns the session directories that contain the hub's address files.
+func (ls *listeners) sharedDirs() (dirs []string) {
+	for _, path := range ls.files {
+		if dir := SharedDir(ls.session, path); dir != "" {
+			dirs = append(dirs, dir)
+		}
+	}
+	return dirs
+}
+
 // removePublished removes the session directories that contain the hub's address files. Normally the
 // launcher removes them.
 func (ls *listeners) removePublished() {
-	for _, path := range ls.files {
-		dir := filepath.Dir(path)
-		if filepath.Base(dir) != sessiondir.Name(ls.session) || disk.CheckDir(dir) != nil {
+	for _, dir := range ls.sharedDirs() {
+		if disk.CheckDir(dir) != nil {
 			continue
 		}
 		if err := disk.Remove(dir); err != nil {

@@ -29,7 +29,7 @@ func TestHubWithResultsIsKilled(t *testing.T) {
 				run.AwaitReady(das)
 
 				time.AfterFunc(10*minute, das.AwaitHub().Kill)
-				w.CloseLaptop(12 * minute)
+				w.CloseLaptop(30 * minute)
 				requireNoRepeat(w, run)
 			})
 		})
@@ -71,5 +71,71 @@ func TestAttachWaitsForPilotsOfKilledHub(t *testing.T) {
 				run.Succeeds()
 			})
 		})
+	}
+}
+
+// A pilot is killed at night, after it has written results to the output directory at its site. They count.
+func TestPilotIsLostAfterWritingToSite(t *testing.T) {
+	jobs := map[string]world.Job{
+		"sweep":   {Tasks: 8, Takes: 2 * minute, OutAt: "lab"},
+		"workers": {Workers: 2, Takes: 2 * minute, OutAt: "lab"},
+	}
+	for name, job := range jobs {
+		for how, stayAway := range absences {
+			t.Run(name+" "+how, func(t *testing.T) {
+				runLong(t, func(w *world.World) {
+					lab := w.Hosts("lab", 2)
+					run := w.Start(job)
+					run.AwaitReady(lab)
+					w.Sleep(15 * second)
+
+					time.AfterFunc(5*minute, run.Pilot(1).Kill)
+					stayAway(w, run, 10*minute)
+					run.Succeeds()
+					w.Require(run.Finishes() == job.Tasks+job.Workers, "%d programs have finished", run.Finishes())
+				})
+			})
+		}
+	}
+}
+
+// The hub dies at night, and then the pilots end. They save their results in the shared directory for the next hub.
+func TestPilotsEndWithoutHub(t *testing.T) {
+	stories := map[string]struct {
+		job       world.Job
+		shared    string
+		endHub    func(*world.Process)
+		preempted bool
+	}{
+		"sweep":          {world.Job{Tasks: 2}, "/shared", (*world.Process).Kill, false},
+		"workers":        {world.Job{Workers: 2}, "/shared", (*world.Process).Kill, false},
+		"at the site":    {world.Job{Tasks: 2, OutAt: "das"}, "/shared", (*world.Process).Kill, false},
+		"preempted":      {world.Job{Tasks: 2}, "/shared", (*world.Process).Kill, true},
+		"shared scratch": {world.Job{Workers: 2}, "/scratch", (*world.Process).AskToExit, false},
+	}
+	for name, story := range stories {
+		for how, stayAway := range absences {
+			t.Run(name+" "+how, func(t *testing.T) {
+				runLong(t, func(w *world.World) {
+					das := w.Cluster("das", 2, "walltime = '15m'", "shared = '"+story.shared+"'")
+					job := story.job
+					job.Takes = 3 * minute
+					run := w.Start(job)
+					run.AwaitReady(das)
+					run.AwaitStarts(2)
+					w.Sleep(15 * second)
+
+					time.AfterFunc(minute, func() { story.endHub(das.AwaitHub()) })
+					if story.preempted {
+						time.AfterFunc(4*minute, run.Pilot(1).Preempt)
+						time.AfterFunc(4*minute, run.Pilot(2).Preempt)
+					}
+					stayAway(w, run, 45*minute)
+					run.Succeeds()
+					w.Require(run.Starts() == 2, "%d starts for 2 programs", run.Starts())
+					requireClean(w, run, das)
+				})
+			})
+		}
 	}
 }

@@ -46,7 +46,6 @@ type attempt struct {
 
 	ended      time.Time // zero while it runs
 	finished   bool      // it has written its result
-	unattended bool      // it has ended while the launcher was away
 	superseded bool      // its program has started again
 	synced     bool      // its result has been synced in the output directory
 }

@@ -188,7 +188,7 @@ func (w *World) mayRepeat(a *attempt) bool {
 	}
 
 	// An output directory at a site has the files, but only a pilot or a hub can report how the program has ended.
-	unreported := a.run.job.OutAt != "" && a.unattended
+	unreported := a.run.job.OutAt != "" && w.lostHubSince(p.machine.site, a.ended)
 	if !a.ended.IsZero() && (!a.synced || unreported) {
 		atWalltime := !p.deadline.IsZero() && p.deadline.Sub(a.ended) < walltimeMargin
 		if !p.doomed.IsZero() || atWalltime && !a.finished || a.finished && w.lostHubSince(p.machine.site, a.ended) {
@@ -212,7 +212,7 @@ func (w *World) lostHubSince(s *Site, t time.Time) bool {
 }
 
 func (w *World) noteEnd(a *attempt, finished bool) {
-	w.update(func() { a.ended, a.finished, a.unattended = time.Now(), finished, !w.history.away.IsZero() })
+	w.update(func() { a.ended, a.finished = time.Now(), finished })
 	if finished {
 		w.Logf("%s finishes", a)
 	} else {

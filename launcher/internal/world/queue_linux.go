@@ -146,10 +146,16 @@ func (q *queue) allocate(j *batchJob) bool {
 	return false
 }
 
-// bootRecordOf returns the startup settings that a job brings along.
+// bootRecordOf returns the startup settings that a job brings along, or finds in a shared directory.
 func bootRecordOf(spec gat.JobSpec) *boot.Record {
-	i := slices.IndexFunc(spec.Files, func(f gat.JobFile) bool { return f.Name == spec.Argv[len(spec.Argv)-1] })
-	rec, err := boot.Read(bytes.NewReader(spec.Files[i].Data))
+	name := spec.Argv[len(spec.Argv)-1]
+	data, err := os.ReadFile(name)
+	if i := slices.IndexFunc(spec.Files, func(f gat.JobFile) bool { return f.Name == name }); i >= 0 {
+		data, err = spec.Files[i].Data, nil
+	}
+	check(err)
+
+	rec, err := boot.Read(bytes.NewReader(data))
 	check(err)
 	return rec
 }

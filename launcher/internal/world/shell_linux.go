@@ -21,6 +21,7 @@ import (
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/boot"
 	"github.com/zorilla-grid/zorilla/pilot/host/sessiondir"
+	"github.com/zorilla-grid/zorilla/pilot/hub"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
@@ -187,13 +188,18 @@ func (m *Machine) localPaths(text string) string {
 	return strings.ReplaceAll(text, "/run/zorilla", filepath.Join(m.dir, "run"))
 }
 
-// probe imitates [host.ProbeScript].
+// probe imitates [host.ProbeScript]. Every directory but /shared stands for the machine's scratch space.
 func (m *Machine) probe(args []string, out io.Writer) {
+	base := m.base()
+	if args[1] == "/shared" {
+		base = filepath.Join(m.dir, "shared", filepath.Base(base))
+	}
+
 	if args[0] != host.InspectOnly {
-		m.makeSessionDir(filepath.Join(m.base(), sessiondir.Name(wire.SessionID(args[0]))), args[2])
+		m.makeSessionDir(filepath.Join(base, sessiondir.Name(wire.SessionID(args[0]))), args[2])
 	}
 	fmt.Fprintf(out, "platform %s\nhost %s\nhomedir %s\nfrom %s\n", platform, m.Name, m.dir, m.w.Laptop.host.Addr())
-	fmt.Fprintf(out, "cores 1\nfree 100000000\nfs ext4\nbase %s\n", m.base())
+	fmt.Fprintf(out, "cores 1\nfree 100000000\nfs ext4\nbase %s\n", base)
 }
 
 // upload imitates [host.UploadScript].
@@ -214,10 +220,7 @@ func (m *Machine) makeSessionDir(dir, leaseSeconds string) {
 	}
 
 	go func() {
-		inUse := func() bool { return len(m.agentsIn(dir)) > 0 }
-		for w.awaitFor(context.Background(), lease, inUse) {
-			w.await(context.Background(), func() bool { return !inUse() })
-		}
+		m.awaitUnused(dir, lease)
 
 		var down bool
 		w.locked(func() { down, m.guarded[dir] = m.down, false })
@@ -225,6 +228,24 @@ func (m *Machine) makeSessionDir(dir, leaseSeconds string) {
 			m.removeSessionDir(dir)
 		}
 	}()
+}
+
+// awaitUnused waits until the guard of a session's directory would remove it.
+func (m *Machine) awaitUnused(dir string, lease time.Duration) {
+	const heldRetention = 3 * 24 * time.Hour
+	inUse := func() bool { return len(m.agentsIn(dir)) > 0 }
+
+	var seen []byte
+	for idle := time.Duration(0); idle < lease || idle < heldRetention && len(sessiondir.HeldRecords(dir)) > 0; {
+		used := m.w.awaitFor(context.Background(), lease, inUse)
+		m.w.await(context.Background(), func() bool { return !inUse() })
+		idle += lease
+
+		heartbeat, _ := os.ReadFile(filepath.Join(dir, hub.HeartbeatName)) // most directories have none
+		if used || !bytes.Equal(heartbeat, seen) {
+			idle, seen = 0, heartbeat
+		}
+	}
 }
 
 // agentsIn returns the hubs and pilots that use a session's directory. The caller holds w.mu.

@@ -128,15 +128,10 @@ const (
 	releaseTimeout = time.Minute     // the manager does not know yet that the hub has the results, and would regard them as lost
 )
 
-// releaseWorkers transfers the results of a gang's workers to the hub, once the manager has seen that they ended
-// and has not restarted them.
+// releaseWorkers transfers the results of a gang's workers to the hub, and then drops the job.
 func (p *Pilot) releaseWorkers(now time.Duration, hub wire.NodeID, fx *Effects) {
-	for _, w := range p.Workers.all {
-		seen := w.changed <= p.Reports.acked
-		unhanded := p.Workers.hasResults(w) && !w.handed
-		if seen && unhanded && !hub.IsZero() {
-			p.Handovers.startWorker(w, hub, fx)
-		}
+	if !hub.IsZero() {
+		p.Handovers.startWorkers(p.Reports.acked, hub, fx)
 	}
 
 	if !p.Workers.Stopped() || !p.Handovers.AllStored() || p.Reports.Pending() {

@@ -20,7 +20,7 @@ var ErrNotPrimary = errors.New("the job has ended or has a different primary")
 
 // Handover asks a pilot to transfer a bundle to a hub. The transfer has no timeout.
 type Handover struct {
-	Hub wire.NodeID
+	Hub wire.NodeID   // the site's hub at the start of the transfer, if there is one
 	Msg wire.Handover // the sender sets Size and Now
 }
 
@@ -73,8 +73,24 @@ func (h *Handovers) Start(now, pause time.Duration, hub wire.NodeID, fx *Effects
 // startTasks transfers the undelivered bundles of tasks to the hub. [Pilot.TasksEnded] transfers later ones.
 func (h *Handovers) startTasks(hub wire.NodeID, fx *Effects) {
 	h.handed = true
+	h.startBundles(hub, fx)
+}
+
+// startBundles transfers the undelivered bundles of tasks whose transfer has not started.
+func (h *Handovers) startBundles(hub wire.NodeID, fx *Effects) {
 	for _, b := range h.tasks.queue.HandOver() {
 		h.start(b, wire.Origin{}, hub, fx)
+	}
+}
+
+// startWorkers transfers the results of a gang's workers, once the manager has acknowledged their end and has not
+// restarted them.
+func (h *Handovers) startWorkers(acked uint64, hub wire.NodeID, fx *Effects) {
+	for _, w := range h.workers.all {
+		unhanded := h.workers.hasResults(w) && !w.handed
+		if unhanded && w.changed <= acked {
+			h.startWorker(w, hub, fx)
+		}
 	}
 }
 
@@ -114,6 +130,21 @@ func (h *Handovers) AllowReader(hub wire.NodeID) { h.hub = hub }
 
 // AllowWriter permits the hub that writes the job's output directory to fetch the workers' results.
 func (h *Handovers) AllowWriter(hub wire.NodeID) { h.writer = hub }
+
+// HandOverSiteOut transfers results to the hub as soon as they exist, if a manager runs the job and its output directory
+// is at the pilot's site. The files are there already, but the work would run again if its exit status were lost with
+// the pilot.
+func (p *Pilot) HandOverSiteOut(site string, hub wire.NodeID, fx *Effects) {
+	out := p.program.SiteOut
+	switch {
+	case out == nil || out.Site != site:
+	case hub.IsZero(), p.Workers.closing, !p.Leadership.Managed():
+	case p.Tasks.queue == nil:
+		p.Handovers.startWorkers(p.Reports.acked, hub, fx)
+	default:
+		p.Handovers.startBundles(hub, fx)
+	}
+}
 
 // NewHolder returns the Pilot in which a hub tracks the results that leaving pilots have transferred to it
 // for one job.

@@ -1,0 +1,146 @@
+package hub
+
+import (
+	"context"
+	"errors"
+	"io"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/zorilla-grid/zorilla/gat/x/backoff"
+	"github.com/zorilla-grid/zorilla/overlay/wire"
+	"github.com/zorilla-grid/zorilla/pilot/agent"
+	"github.com/zorilla-grid/zorilla/pilot/core"
+	"github.com/zorilla-grid/zorilla/pilot/host/sessiondir"
+	"github.com/zorilla-grid/zorilla/staging"
+	"github.com/zorilla-grid/zorilla/staging/disk"
+	"github.com/zorilla-grid/zorilla/staging/spool"
+)
+
+// Each bundle of a [Saver] has a directory whose name starts with savedPrefix. Its record is written last.
+const (
+	savedPrefix = sessiondir.HeldPrefix + "saved-"
+	savedRecord = sessiondir.RecordPrefix + "saved"
+)
+
+// savedPoll is how often a hub looks for saved bundles. A pilot may leave before it has found a new hub.
+const savedPoll = 10 * time.Second
+
+// A Saver writes the results of a pilot that must leave without a hub to the site's shared directory. The next hub
+// delivers them like those of a killed hub.
+type Saver struct {
+	Agent *agent.Agent // the pilot
+	Dir   string       // see [SharedDir]
+	Log   *slog.Logger
+}
+
+// HeartbeatName is the name of the file that [Saver.KeepDir] writes.
+const HeartbeatName = "heartbeat"
+
+// KeepDir changes a file in the directory every minute while the pilot has no hub, until the agent stops. The guard on
+// the login node would otherwise remove the directory as unused.
+func (s Saver) KeepDir() {
+	ctx := s.Agent.Context()
+	for backoff.Sleep(ctx, time.Minute) {
+		var hub wire.NodeID
+		err := s.Agent.Call(ctx, func(_ time.Duration, n *core.Node) { hub = n.SiteHub() })
+		if err != nil || !hub.IsZero() {
+			continue
+		}
+		if err := disk.Replace(filepath.Join(s.Dir, HeartbeatName), []byte(time.Now().String())); err != nil {
+			s.Log.Info("cannot write to the shared directory", "error", err)
+		}
+	}
+}
+
+// Save writes a bundle, unless it needs more than half of the free space. It reads a worker's stdout and stderr from
+// outputs; see [spool.Spool.HandOver]. If only is not nil, it selects the files.
+func (s Saver) Save(ctx context.Context, h wire.Handover, outputs io.Reader, only func(string) bool) (err error) {
+	var pilot wire.Peer
+	if err := s.Agent.Call(ctx, func(_ time.Duration, n *core.Node) { pilot = n.Self() }); err != nil {
+		return err
+	}
+	h.Bundle.Host = pilot.Name
+
+	dir, err := os.MkdirTemp(s.Dir, savedPrefix)
+	if err != nil {
+		return err
+	}
+	defer func() {
+		if err != nil {
+			_ = disk.Remove(dir) // otherwise it is removed with the session's directory
+		}
+	}()
+
+	var spools []*spool.Spool
+	if w := h.Bundle.Worker; w != nil {
+		spools, err = readSpools(outputs, h.Job, w, dir, func(int64) error { return nil }, s.Log)
+	}
+	var index blobIndex
+	if err == nil && !h.Bundle.Root.IsZero() {
+		request := s.Agent.ResultsFrom(ctx, h.Job, pilot.ID, nil)
+		request.Set, request.Only = filesOf(&h.Bundle), only
+		err = saveFiles(ctx, request, dir, &index)
+	}
+	if err != nil {
+		return err
+	}
+
+	r := bundleRecord{Site: pilot.Site, Pilot: pilot.ID, Handover: h, Origin: clockOrigin(s.Agent)}
+	r.path = filepath.Join(dir, savedRecord)
+	return r.write(&index, spools)
+}
+
+// saveFiles fetches a file set into a new store in dir. It does not close the store, which would remove the files.
+func saveFiles(ctx context.Context, request staging.Request, dir string, index *blobIndex) error {
+	free, err := disk.Free(dir)
+	if err != nil {
+		return err
+	}
+	dir = filepath.Join(dir, "files")
+	files, err := staging.OpenStore(dir, max(free/2, 1))
+	if err != nil {
+		return err
+	}
+	files.Added = index.add
+	if err := files.Fetch(ctx, request); err != nil {
+		return err
+	}
+
+	// A network file system may not send the data of an open file to its server.
+	entries, err := os.ReadDir(dir)
+	for _, e := range entries {
+		err = errors.Join(err, disk.Sync(filepath.Join(dir, e.Name())))
+	}
+	return err
+}
+
+func isSavedRecord(path string) bool { return filepath.Base(path) == savedRecord }
+
+// watchSaved starts to deliver the bundles that pilots save in a shared directory, until the hub closes.
+func (ho *holder) watchSaved(dir string) {
+	seen := make(map[string]bool)
+	scan := func() {
+		entries, _ := os.ReadDir(dir) // the next scan tries again
+		var paths []string
+		for _, e := range entries {
+			r := bundleRecord{path: filepath.Join(dir, e.Name(), savedRecord)}
+			isNew := strings.HasPrefix(e.Name(), savedPrefix) && !seen[e.Name()]
+			if isNew && r.isUndelivered() {
+				seen[e.Name()] = true
+				paths = append(paths, r.path)
+			}
+		}
+		ho.inheritAll(paths)
+	}
+
+	scan()
+	ho.busy.Go(func() {
+		for backoff.Sleep(ho.ctx, savedPoll) {
+			scan()
+		}
+	})
+}
