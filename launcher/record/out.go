@@ -93,6 +93,9 @@ func CreateOut(dir, path, run string, umask disk.Umask) (*Out, error) {
 	return o, nil
 }
 
+// ReplacedDir is the subdirectory of an output directory for files that were replaced or removed, or no longer count.
+const ReplacedDir = "replaced"
+
 // OpenOut opens the existing output directory of a sweep, for a run that executes the remaining tasks.
 func OpenOut(path string, umask disk.Umask) (*Out, error) {
 	if _, err := os.Stat(filepath.Join(path, tasks.TableName)); err != nil {

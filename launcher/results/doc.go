@@ -42,6 +42,7 @@
 //	DIR/task-17/...        the files that it created or changed
 //	DIR/tasks.csv          the state of each task
 //	DIR/outputs            with --pack-logs, the short stdout and stderr of all tasks
+//	DIR/replaced/task-3    the results for a row that the sheet no longer has
 //	DIR/.tasks.files       the names of each task's files, by which a rerun notices that some were deleted
 //
 // The results of a task are replaced in one step, and only when the new ones are complete. If the launcher

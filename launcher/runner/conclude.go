@@ -173,5 +173,8 @@ func (j *jobRun) report(undelivered []record.Undelivered, leftovers []record.Lef
 
 // refuse returns the result of a job that failed before it started.
 func (j *jobRun) refuse(outcome record.Outcome, exit int, err error) Result {
+	if j.withdrawn != "" { // the job's remarks are not shown
+		err = errors.Join(err, errors.New(j.withdrawn))
+	}
 	return Result{Run: j.name, Session: j.sessionID, Outcome: outcome, Exit: exit, Err: err}
 }

@@ -12,8 +12,10 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/results"
 	"github.com/zorilla-grid/zorilla/launcher/runner/inputs"
+	"github.com/zorilla-grid/zorilla/launcher/sitefiles"
 	"github.com/zorilla-grid/zorilla/launcher/sites"
 	"github.com/zorilla-grid/zorilla/launcher/workload"
+	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/pilot/core"
 )
@@ -110,6 +112,25 @@ func (s *siteOut) open(ctx context.Context) error {
 	return s.ledger.Confirm(seq, nil)
 }
 
+// withdrawAtSite does the work of [jobRun.withdraw] in the job's output directory at a site, if it has one. That
+// directory must be open, which proves that it belongs to the sweep.
+func (j *jobRun) withdrawAtSite(ctx context.Context) error {
+	s := j.siteOut
+	if s == nil || !s.isNew || !j.job.Withdraws() {
+		return nil
+	}
+
+	var names []string
+	for _, index := range j.job.Withdrawn {
+		names = append(names, tasks.Name(j.job.Sweep.Number(index)))
+	}
+	files := sitefiles.Client(func(q sitefiles.Query) (sitefiles.Reply, error) { return j.session.AskFiles(ctx, q) })
+	if err := files.MoveInto(s.path, record.ReplacedDir, names); err != nil {
+		return hint.Errorf(fmt.Errorf("cannot move results to %v/%s: %w", s.path, record.ReplacedDir, err), "check that directory, then run zorilla rerun %s", j.name)
+	}
+	return nil
+}
+
 // endSiteOut completes the job's output directory at a site, if it has one. The job has ended, or was canceled, and the
 // hub is still running.
 func (j *jobRun) endSiteOut(ctx context.Context, stop Stopper) {
@@ -135,7 +156,7 @@ func (j *jobRun) endSiteOut(ctx context.Context, stop Stopper) {
 
 	var out *record.Out
 	var err error
-	if j.hasStarted() || j.job.Resume {
+	if j.hasStarted() || j.job.Resume || j.job.Withdraws() {
 		j.origin.wait()
 		j.lists.Wait()
 		out, err = j.out, j.run.Flush(ending)

@@ -43,6 +43,9 @@ func (j *jobRun) submit(ctx context.Context) error {
 	if err := j.siteOut.open(ctx); err != nil {
 		return err
 	}
+	if err := j.withdrawAtSite(ctx); err != nil {
+		return err
+	}
 	packages.LearnPlatforms(ctx, &j.job, j.cfg.Sites, j.session.Supply, j.agent)
 	if err := j.packages.Prepare(ctx); err != nil {
 		return &inputs.UsageError{Err: err}

@@ -236,6 +236,13 @@ func (c Client) Read(p sites.Path) ([]byte, error) {
 	return data, err
 }
 
+// MoveInto moves the named entries of a directory, if they exist, to its subdirectory sub. A name that is taken there gets
+// a number. The names must not contain white space.
+func (c Client) MoveInto(dir sites.Path, sub string, names []string) error {
+	_, _, err := c.output(Query{Site: dir.Site, Op: opMove, Args: []string{dir.Path, sub}, Input: []byte(strings.Join(names, "\n") + "\n")})
+	return err
+}
+
 // A DirState says whether a directory exists and has entries.
 type DirState string
 

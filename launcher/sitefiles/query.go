@@ -1,8 +1,8 @@
 // Package sitefiles examines the files of a site over its login, before a run creates anything there.
 //
 // A [Client] finds, describes and reads files. It sends each [Query] to the process that has the login, which may be a
-// background session, and that process calls [Answer]. A query runs one shell script. It writes nothing at the site, and
-// reads no content except that of a list or table which the user has named.
+// background session, and that process calls [Answer]. A query runs one shell script. It reads no content except that of
+// a list or table which the user has named. Only [Client.MoveInto] changes anything at the site.
 package sitefiles
 
 import (
@@ -53,6 +53,7 @@ const (
 	opLinked   Op = "linked"
 	opRead     Op = "read"
 	opWritable Op = "writable"
+	opMove     Op = "move"
 )
 
 // recordEnd ends each record in the output of a script. No clean path contains it.
@@ -119,6 +120,17 @@ while [ ! -e "$p" ] && [ ! -h "$p" ]; do p=${p%/*}; p=${p:-/}; done
 if [ "$p" != "$1" ]; then echo missing; elif [ -z "$(ls -A "$p" | head -n 1)" ]; then echo empty; else echo used; fi
 `
 
+// moveScript reads one name in the directory $1 from each line, and moves those that exist to the subdirectory $2.
+const moveScript = `# move files
+cd "$1" && mkdir -p "$2" || exit
+while read -r name; do
+	[ -e "$name" ] || continue
+	to=$2/$name n=1
+	while [ -e "$to" ] || [ -h "$to" ]; do n=$((n + 1)); to=$2/$name-$n; done
+	mv -- "$name" "$to" || exit
+done
+`
+
 var scripts = map[Op]string{
 	opStat:     statScript,
 	opContents: contentsScript,
@@ -127,6 +139,7 @@ var scripts = map[Op]string{
 	opLinked:   linkedScript,
 	opRead:     readScript,
 	opWritable: writableScript,
+	opMove:     moveScript,
 }
 
 // A SiteError reports that a site did not answer a query. All other errors of this package are mistakes of the user.

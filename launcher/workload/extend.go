@@ -110,7 +110,7 @@ func (r *resolver) extendSweep(wanted tasks.Flags) error {
 				"if it divides the work by that value, start another sweep with zorilla run"), name)
 		}
 	}
-	return nil
+	return r.findWithdrawn(named)
 }
 
 // arrayBound matches the variables of a job script that describe the whole array.

@@ -58,7 +58,7 @@ type Job struct {
 	// contain the placeholders for the values of a task.
 	Sweep *tasks.Sweep
 	// Lists holds the contents of the files from which the values of Sweep were read, by name. A rerun uses those that
-	// it cannot read again, such as standard input.
+	// it cannot read again, such as standard input, and compares a sheet with its earlier contents.
 	Lists map[string][]byte
 	// Lines is [tasks.Command.Lines].
 	Lines map[string]string
@@ -71,6 +71,9 @@ type Job struct {
 	Added int
 	// Unnamed has the indices of the tasks of EarlierRun that the flags no longer name, in order. They do not run.
 	Unnamed []int
+	// Withdrawn has those of Unnamed whose rows were corrected or removed in their sheet, and whose results may still be
+	// among the others. See [Job.Withdraws].
+	Withdrawn []int
 	// Same makes the tasks use the input files that were saved with the earlier run (see EarlierRun), instead
 	// of the current files.
 	Same bool

@@ -58,6 +58,8 @@ func (j *Job) SaveRequest(stateDir, run, out string) error {
 		Umask:    j.Umask,
 		HasOnEnd: j.HasOnEnd,
 		Image:    j.imageID(),
+
+		Withdrawn: j.Withdrawn,
 	}
 	return r.Save(stateDir)
 }

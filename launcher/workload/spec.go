@@ -171,6 +171,8 @@ type Earlier struct {
 	Image string `json:"image,omitempty"`
 	// Lists is [Job].Lists of that run.
 	Lists map[string][]byte `json:"lists,omitempty"`
+	// Withdrawn is [Job].Withdrawn of that run.
+	Withdrawn []int `json:"withdrawn,omitempty"`
 
 	// Given holds the flags that [FullSpec.Extend] has put in place of the earlier ones.
 	Given tasks.Flags `json:"given,omitzero"`

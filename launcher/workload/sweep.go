@@ -102,6 +102,7 @@ func (j *Job) continueSweep(spec *FullSpec) {
 	}
 	j.Sweep = &sweep
 	j.Lists = earlier.Lists
+	j.Withdrawn = earlier.Withdrawn
 	j.Same = earlier.Same
 	j.continueRun(earlier)
 }

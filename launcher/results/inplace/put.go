@@ -155,7 +155,7 @@ func (p *putter) prepare(failed map[string]bool) (list []*result, err error) {
 	shareModes(list)
 
 	if len(failed) > 0 {
-		p.notePlaced(list, failed)
+		p.notePlaced(list, failed, p.earlier)
 		if err := p.save(); err != nil {
 			return nil, err
 		}
@@ -529,7 +529,7 @@ func (p *putter) removeDir(f *result) error {
 		}
 		return err
 	}
-	_, err = p.replacedDir(f.name)
+	_, err = mkdirBelow(p.Out, filepath.Join(replacedName, f.name))
 	return err
 }
 
@@ -689,22 +689,27 @@ func (p *putter) replace(f *result, from, part string) error {
 
 // backUp moves the old version of a result to replaced/. The file has a name at every moment.
 func (p *putter) backUp(f *result, old string) error {
-	dir, err := p.replacedDir(filepath.Dir(filepath.FromSlash(f.name)))
+	return moveBelow(old, p.Out, replacedName+"/"+f.name)
+}
+
+// moveBelow moves a file to a slash-separated name in the directory top. If that name is taken, it gets a number.
+func moveBelow(file, top, name string) error {
+	name = filepath.FromSlash(name)
+	dir, err := mkdirBelow(top, filepath.Dir(name))
 	if err != nil {
 		return err
 	}
-	to, present := nameFor(old, filepath.Join(dir, filepath.Base(filepath.FromSlash(f.name))))
+	to, present := nameFor(file, filepath.Join(dir, filepath.Base(name)))
 	if present {
-		return os.Remove(old)
+		return os.Remove(file)
 	}
-	return move(old, to)
+	return move(file, to)
 }
 
-// replacedDir makes a directory below replaced/ and returns its path. If an earlier run of the sweep
+// mkdirBelow makes a directory below dir and returns its path. If an earlier run of the sweep
 // has put a file or link in the way, the directory gets a number.
-func (p *putter) replacedDir(name string) (string, error) {
-	dir := p.Out
-	for elem := range strings.SplitSeq(filepath.Join(replacedName, name), string(filepath.Separator)) {
+func mkdirBelow(dir, name string) (string, error) {
+	for elem := range strings.SplitSeq(name, string(filepath.Separator)) {
 		next := filepath.Join(dir, elem)
 		for n := 2; exists(next) && !isDir(next); n++ {
 			next = filepath.Join(dir, elem+"-"+strconv.Itoa(n))

@@ -180,8 +180,8 @@ func (r *Run) save() error {
 	return disk.WriteFile(filepath.Join(r.state, recordName), b.Bytes(), 0o600)
 }
 
-// notePlaced adds the files in list to r.Placed, for the later runs of the sweep.
-func (r *Run) notePlaced(list []*result, failed map[string]bool) {
+// notePlaced adds the files in list to r.Placed, for the later runs of the sweep. Earlier has the results of other runs.
+func (r *Run) notePlaced(list []*result, failed map[string]bool, earlier map[string]project.PlacedFile) {
 	if r.Placed == nil {
 		r.Placed = make(map[string]project.SweepFile)
 	}
@@ -189,7 +189,13 @@ func (r *Run) notePlaced(list []*result, failed map[string]bool) {
 		if !f.isFile() || f.edited || f.unsent {
 			continue
 		}
-		p := project.SweepFile{Done: r.Placed[f.path].Done, Size: f.info.Size(), Modified: f.info.ModTime()}
+
+		p, wasPlaced := r.Placed[f.path]
+		if !wasPlaced {
+			_, wasResult := earlier[f.path]
+			p.WasUsers = f.old != nil && !wasResult
+		}
+		p.Size, p.Modified, p.Edited = f.info.Size(), f.info.ModTime(), false
 		for _, c := range f.copies {
 			if p.Done == "" && !failed[c.dir] {
 				p.Done = c.dir
@@ -202,7 +208,7 @@ func (r *Run) notePlaced(list []*result, failed map[string]bool) {
 // edited reports whether a local file has been changed since the start of the run.
 func (r *Run) edited(path string, info fs.FileInfo) bool {
 	if p, ok := r.Placed[path]; ok && p.Describes(info) {
-		return false
+		return p.Edited
 	}
 	since, changed := r.Since, changeTime(info)
 	if !disk.IsInside(r.Layout.Root, path) && r.SinceHere.Before(since) {

@@ -14,7 +14,11 @@ func (r *Run) continueHistory() error {
 		return err
 	}
 
-	r.AllLocal = r.AllLocal && !h.Remote // the tasks' directories may hold code that was withheld
+	r.AllLocal = r.AllLocal && !h.Remote                                    // the tasks' directories may hold code that was withheld
+	maps.DeleteFunc(r.Placed, func(path string, _ project.SweepFile) bool { // see [TakeBack]
+		p, isPlaced := h.Placed[path]
+		return p.Edited || !isPlaced && h.Removed[path]
+	})
 	r.Placed = merged(h.Placed, r.Placed)
 	for path, p := range r.Placed {
 		if r.Unnamed[p.Done] {
@@ -32,6 +36,13 @@ func (p *putter) saveHistory(failed map[string]bool) error {
 	if err != nil {
 		return err
 	}
+
+	// A task that is no longer named loses a file that another task replaces, and is repeated if it is named again.
+	replaced := make(map[string]bool)
+	for _, f := range p.written {
+		replaced[f.path] = !f.equal
+	}
+	maps.DeleteFunc(h.Moved, func(name, path string) bool { return replaced[path] && p.Unnamed[taskOf(name)] })
 
 	for _, f := range p.applied {
 		if f.info.IsDir() {
@@ -54,7 +65,7 @@ func (p *putter) saveHistory(failed map[string]bool) error {
 		h.Removed[path] = true
 	}
 
-	p.notePlaced(p.applied, failed)
+	p.notePlaced(p.applied, failed, p.earlier)
 	maps.Copy(h.Placed, p.Placed)
 	h.Remote = !p.AllLocal
 	return h.Save(p.Out, p.mask&0o666)

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/zorilla-grid/zorilla/launcher/record"
 	"github.com/zorilla-grid/zorilla/launcher/results"
 	"github.com/zorilla-grid/zorilla/overlay/wire"
 	"github.com/zorilla-grid/zorilla/staging/glob"
@@ -16,10 +17,6 @@ import (
 // A program that continues from a checkpoint does not repeat the steps before it, so the logs and
 // results of those steps exist only in the files of the earlier start. A result comes from one
 // attempt, so these files are kept beside it, in replaced/NAME.start-N.
-
-// earlierDir is the subdirectory of the output directory that holds the files of earlier attempts of
-// programs that were restarted from a checkpoint.
-const earlierDir = "replaced"
 
 // Carried records that attempt a gets all files of the previous attempt, so that none need to be kept.
 func (f *Follower) Carried(a wire.Attempt) { f.carried.Store(a, true) }
@@ -56,7 +53,7 @@ func (f *Follower) KeepSavedFiles(rank uint32) {
 // a sweep restarts the attempt numbers, so the number in the path may be higher than attempt.
 func (f *Follower) earlierStartDir(rank, attempt uint32) string {
 	for n := max(attempt, 1); ; n++ {
-		dir := path.Join(earlierDir, fmt.Sprintf("%s.start-%d", f.cfg.Units.Name(rank), n))
+		dir := path.Join(record.ReplacedDir, fmt.Sprintf("%s.start-%d", f.cfg.Units.Name(rank), n))
 		if _, err := f.cfg.Out.Root.Lstat(dir); err != nil {
 			return dir
 		}
@@ -69,7 +66,7 @@ func (f *Follower) reportEarlierStart(rank uint32, dir string, err error) {
 	if err != nil {
 		f.warn(rank, "cannot save the files of the previous attempt: "+results.DiskReason(err))
 	} else if f.dropState(dir) {
-		f.warn(rank, "a restart from a checkpoint gets only the files that --checkpoint names; the logs and results of the previous attempt are in "+filepath.Join(f.cfg.Out.Path, earlierDir))
+		f.warn(rank, "a restart from a checkpoint gets only the files that --checkpoint names; the logs and results of the previous attempt are in "+filepath.Join(f.cfg.Out.Path, record.ReplacedDir))
 	}
 }
 
@@ -80,7 +77,7 @@ func (f *Follower) dropState(dir string) (left bool) {
 	state, _ := glob.ParseList(f.cfg.Job.Checkpoint) // ignore the errors: the checkpoint and output globs were validated earlier
 	outputs, _ := glob.ParseList(f.cfg.Job.Outputs)
 
-	dirs := []string{earlierDir}
+	dirs := []string{record.ReplacedDir}
 	fs.WalkDir(root.FS(), dir, func(at string, d fs.DirEntry, err error) error { //nolint:errcheck // files that cannot be listed are kept
 		name := strings.TrimPrefix(at, dir+"/")
 		switch {

@@ -116,10 +116,10 @@ func (p *Plan) Review(ctx context.Context, stateDir string) error {
 		if err := r.repeatOutdated(ctx, p.each, state.RunsDir()); err != nil {
 			return err
 		}
-		job.Remarks, p.explained = slices.Concat(job.Remarks, r.remarks), len(r.remarks) > 0
+		job.Remarks, p.explained = slices.Concat(job.Remarks, r.remarks), len(r.remarks) > 0 || job.Withdraws()
 	}
 
-	if r.remaining() == 0 && len(r.rows) == 0 && p.rows.WasClosed() { // leave the output directory untouched
+	if r.remaining() == 0 && len(r.rows) == 0 && p.rows.WasClosed() && !job.Withdraws() { // leave the output directory untouched
 		defer p.rows.Close()
 		return errors.Join(nothingToRun(job.Sweep, p.rows), r.doubt)
 	}
@@ -255,14 +255,15 @@ func (p *Plan) Open(name string, out *record.Out) (_ kind.Results, err error) {
 		if p.job.EarlierRun != "" && t.dir.Count(tasks.Skipped) == 0 {
 			follow.TidyFinished(out)
 		}
-		if !p.job.Resume {
+		if !p.job.Resume && !p.job.Withdraws() {
 			err := nothingToRun(t.tasks, t.dir)
 			if p.job.InPlace && hadWaiting {
 				err = hint.Errorf(err, "to put the results of the other tasks in place, run zorilla rerun %s", p.job.EarlierRun)
 			}
 			return nil, err
 		}
-		// The earlier launcher was killed after the last result. This one cleans the sites and ends the run.
+		// The earlier launcher was killed after the last result, or rows were only removed. The run still has to
+		// complete its records and its work at the sites.
 		t.run = []wire.Range{}
 	}
 	return newOutcome(p, name, t, newPass(), &series{}), nil

@@ -104,7 +104,7 @@ func nothingToRun(list *tasks.Sweep, rows taskRows) error {
 		err = errors.New("the task is done, so there is nothing to run again")
 	}
 	if skipped := rows.Count(tasks.Skipped); skipped > 0 {
-		err = fmt.Errorf("there is nothing to run again: the sweep no longer names its %d unfinished %s", skipped, format.Plural(skipped, "task"))
+		err = fmt.Errorf("all tasks are done, except %d that the sweep no longer names, so there is nothing to run again", skipped)
 	}
 	return err
 }

@@ -41,6 +41,9 @@ type SweepFile struct {
 	Done     string // directory of a task that wrote the file and will not run again; empty if none
 	Size     int64
 	Modified time.Time
+
+	WasUsers bool // a file of the user had this path before the sweep wrote it
+	Edited   bool // Size and Modified describe the user's edit of a result that no longer counts
 }
 
 // Describes reports whether the file has not changed.

@@ -3,6 +3,7 @@ package tasks
 import (
 	"fmt"
 	"math/big"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -190,4 +191,33 @@ func (s *Sweep) appendValues(wanted *Sweep, order, added []int) []Param {
 		}
 	}
 	return params
+}
+
+// InSheet reports, for each task of s, whether the sheet of another sweep has its row. That sweep must come from [Parse].
+// Of several tasks with the same values, only as many count as the sheet has copies of their row.
+func (s *Sweep) InSheet(other *Sweep) []bool {
+	key := func(values []string) string { return filepath.ToSlash(strings.Join(values, "\x00")) }
+	found := make([]bool, s.Count())
+
+	// The columns are the first parameters of a sweep.
+	ours, sheet := &Sweep{Params: s.Params[:len(s.Columns())]}, &Sweep{}
+	order, err := ours.positionsIn(&Sweep{Params: other.Params[:len(other.Columns())]})
+	if err != nil {
+		return found
+	}
+	for i, at := range order {
+		sheet.Params = append(sheet.Params, Param{Values: other.Params[at].Values, Joined: i > 0})
+	}
+
+	copies := make(map[string]int)
+	for row := range sheet.Count() {
+		copies[key(sheet.Values(row))]++
+	}
+	seen := make(map[string]int)
+	for index := range found {
+		values := s.Values(index)
+		seen[key(values)]++
+		found[index] = seen[key(values)] <= copies[key(values[:len(order)])]
+	}
+	return found
 }

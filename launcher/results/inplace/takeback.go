@@ -1,0 +1,100 @@
+package inplace
+
+import (
+	"errors"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+
+	"github.com/zorilla-grid/zorilla/launcher/workload/project"
+	"github.com/zorilla-grid/zorilla/staging/disk"
+)
+
+// TakeBack returns the files that some tasks of a sweep have put in place to the directories of those tasks, which are
+// the keys of dirs. It ignores a file that another task has written too. It leaves a file that the user has edited, or
+// that was the user's before a task changed it.
+//
+// TakeBack returns the local paths of the files that it has moved and left. After an error the call may be repeated.
+func TakeBack(out string, dirs map[string]bool) (moved, left []string, err error) {
+	h, err := project.ReadSweepHistory(out)
+	if err != nil || len(h.Moved) == 0 {
+		return nil, nil, err
+	}
+	outInfo, err := os.Stat(out)
+	if err != nil {
+		return nil, nil, err
+	}
+
+	names := releaseFiles(h, out, dirs)
+	for _, path := range slices.Sorted(maps.Keys(names)) {
+		placed, isPlaced := h.Placed[path]
+		info, err := os.Lstat(path)
+		switch {
+		case !isPlaced:
+			continue
+		case errors.Is(err, fs.ErrNotExist), errors.Is(err, syscall.ENOTDIR):
+		case err != nil:
+			return nil, nil, err
+		case isRelinked(path), !isAsPlaced(placed, info):
+			h.Placed[path] = project.SweepFile{Size: info.Size(), Modified: info.ModTime(), Edited: true}
+			left = append(left, path)
+			continue
+		case placed.WasUsers:
+			left = append(left, path)
+			continue
+		default:
+			if err := disk.RetryHeld(func() error { return moveBelow(path, out, names[path]) }); err != nil {
+				return nil, nil, err
+			}
+			moved = append(moved, path)
+		}
+		noteTaken(h, path)
+	}
+	return moved, left, h.Save(out, outInfo.Mode()&0o666)
+}
+
+// releaseFiles removes the results of some tasks from h.Moved. It returns the names of those that no other task has
+// put in place, by local path.
+func releaseFiles(h *project.SweepHistory, out string, dirs map[string]bool) map[string]string {
+	names := make(map[string]string)
+	for name, path := range h.Moved {
+		if dirs[taskOf(name)] {
+			names[path] = name
+			delete(h.Moved, name)
+		}
+	}
+	for name, path := range h.Moved {
+		if names[path] != "" && !exists(filepath.Join(out, filepath.FromSlash(name))) {
+			delete(names, path)
+		}
+	}
+	return names
+}
+
+// taskOf returns the task's directory for a key of [project.SweepHistory].Moved.
+func taskOf(name string) string {
+	dir, _, _ := strings.Cut(name, "/")
+	return dir
+}
+
+// isAsPlaced reports whether a file is still the result of a task. A link does not retain the time of that result.
+func isAsPlaced(placed project.SweepFile, info fs.FileInfo) bool {
+	isSame := placed.Describes(info) || isLink(info) && info.Size() == placed.Size
+	return isSame && !placed.Edited
+}
+
+// noteTaken records that a result is no longer in place, and removes the empty directories that were created for it.
+func noteTaken(h *project.SweepHistory, path string) {
+	delete(h.Placed, path)
+	delete(h.Edits, path)
+	h.Removed[path] = true
+
+	for dir := filepath.Dir(path); h.Dirs[dir] && syscall.Rmdir(dir) == nil; dir = filepath.Dir(dir) {
+		delete(h.Dirs, dir)
+		h.Removed[dir] = true
+	}
+}

@@ -1,0 +1,64 @@
+package workload
+
+import (
+	"fmt"
+	"maps"
+	"path"
+	"slices"
+
+	"github.com/zorilla-grid/zorilla/launcher/sites"
+	"github.com/zorilla-grid/zorilla/launcher/workload/project"
+	"github.com/zorilla-grid/zorilla/launcher/workload/tasks"
+)
+
+// Withdraws reports whether the job must move the results of the tasks in Withdrawn.
+func (j *Job) Withdraws() bool { return len(j.Withdrawn) > 0 && !j.Same && !j.Resume }
+
+// findWithdrawn sets the job's Withdrawn. Named has the tasks of the sheet as it is now.
+func (r *resolver) findWithdrawn(named *tasks.Sweep) error {
+	j, earlier := r.job, r.spec.Earlier
+	if r.spec.Table == "" {
+		return nil
+	}
+
+	lists := make(map[string][]byte) // includes other sheets, because a later run may return to one
+	wasInSheet := make([]bool, j.Sweep.Count())
+	for name, data := range earlier.Lists {
+		if !r.values.isSameFile(name, r.spec.Table) {
+			lists[name] = data
+			continue
+		}
+
+		before, err := tasks.Parse(tasks.Flags{Table: name}, tasks.Files{Read: func(string) ([]byte, error) { return data, nil }})
+		if err != nil {
+			return fmt.Errorf("the sheet of run %s: %w", earlier.Run, err)
+		}
+		r.windows.values(before, r.commandList(before))
+		r.windows.keepValues(before, j.Sweep)
+		wasInSheet = j.Sweep.InSheet(before)
+	}
+	maps.Copy(lists, j.Lists)
+	j.Lists = lists
+
+	isInSheet := j.Sweep.InSheet(named)
+	j.Withdrawn = nil
+	for _, index := range j.Unnamed {
+		// The earlier run may have ended before it reached the output directory at a site.
+		_, wasWithdrawn := slices.BinarySearch(earlier.Withdrawn, index)
+		_, isAtSite := slices.BinarySearch(j.SiteOutFiles, tasks.Name(j.Sweep.Number(index)))
+		if wasInSheet[index] && !isInSheet[index] || wasWithdrawn && isAtSite {
+			j.Withdrawn = append(j.Withdrawn, index)
+		}
+	}
+	return nil
+}
+
+// isSameFile reports whether two names of lists mean the same file. A pipe is a new list each time.
+func (v valueReader) isSameFile(a, b string) bool {
+	x, aIsAtSite := sites.ParsePath(a)
+	y, bIsAtSite := sites.ParsePath(b)
+	if aIsAtSite || bIsAtSite {
+		return x.Site == y.Site && path.Clean(x.Path) == path.Clean(y.Path)
+	}
+	return v.canReadAgain(b) && project.Resolved(v.path(a)) == project.Resolved(v.path(b))
+}
