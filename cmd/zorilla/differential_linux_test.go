@@ -24,7 +24,7 @@ import (
 	"github.com/zorilla-grid/zorilla/launcher/provision/binary"
 )
 
-// seedsVariable selects the seeds of TestDifferential: one, such as 17, or a range, such as 1-2000.
+// seedsVariable selects the seeds of generated tests: one, such as 17, or a range, such as 1-2000.
 const seedsVariable = "ZORILLA_SEEDS"
 
 const (
@@ -43,22 +43,20 @@ func TestDifferential(t *testing.T) {
 		newLab(t, labSetup{home: t.TempDir(), site: "url = 'local:'"}).test(t, first, last)
 	})
 	t.Run("ssh", func(t *testing.T) {
-		hosts := testbed.OddHosts(t, testbed.Oddity{Name: "lab"})
-		host := hosts.Host("lab")
-		site := fmt.Sprintf("url = 'ssh://%s@%s'\ncache = '20GB'\nuse = 'all'", host.User, host.Addr)
-		newLab(t, labSetup{home: t.TempDir(), site: site, net: hosts.Net, host: host}).test(t, first, last)
+		newLab(t, sshSetup(t)).test(t, first, last)
 	})
 }
 
 func seedRange(t *testing.T) (first, last uint64) {
-	text := os.Getenv(seedsVariable)
-	switch {
-	case text != "":
-	case testing.Short():
-		text = "1-2"
-	default:
-		text = "1-8"
+	if testing.Short() {
+		return seedsOr(t, "1-2")
 	}
+	return seedsOr(t, "1-8")
+}
+
+// seedsOr returns the seeds of [seedsVariable], or else the usual ones.
+func seedsOr(t *testing.T, usual string) (first, last uint64) {
+	text := cmp.Or(os.Getenv(seedsVariable), usual)
 	from, to, _ := strings.Cut(text, "-")
 	first, errFirst := strconv.ParseUint(from, 10, 32)
 	last, errLast := strconv.ParseUint(cmp.Or(to, from), 10, 32)
@@ -114,6 +112,14 @@ type labSetup struct {
 	prefix []string      // a command that starts each of the user's commands
 }
 
+// sshSetup starts a host for a lab.
+func sshSetup(t *testing.T) labSetup {
+	hosts := testbed.OddHosts(t, testbed.Oddity{Name: "lab"})
+	host := hosts.Host("lab")
+	site := fmt.Sprintf("url = 'ssh://%s@%s'\ncache = '20GB'\nuse = 'all'", host.User, host.Addr)
+	return labSetup{home: t.TempDir(), site: site, net: hosts.Net, host: host}
+}
+
 // A lab is a user with one site, and a session on that site for each of the [overlayfsSettings].
 type lab struct {
 	labSetup
@@ -127,7 +133,8 @@ type lab struct {
 	found    map[string]int // number of runs with each class of permitted difference
 }
 
-func newLab(t *testing.T, setup labSetup) *lab {
+// newBareLab returns a lab without sessions.
+func newBareLab(t *testing.T, setup labSetup) *lab {
 	home, err := filepath.EvalSymlinks(setup.home)
 	if err != nil {
 		t.Fatal(err)
@@ -154,17 +161,22 @@ func newLab(t *testing.T, setup labSetup) *lab {
 		}
 		l.env = append(l.env, "ZORILLA_PILOT="+pilot.Path)
 	}
-	zorilla := func(args ...string) {
-		out, err := l.execute(home, home, 0o022, append([]string{"zorilla"}, args...))
-		if err != nil || out.status != 0 {
-			t.Fatalf("zorilla %s: exit status %d, %v\n%s", args[0], out.status, err, out.stderr)
-		}
-	}
 	t.Cleanup(func() {
 		if left, _ := filepath.Glob(filepath.Join(tmp, "*", "*")); len(left) > 0 {
 			t.Errorf("files remain in the scratch directory: %q", left)
 		}
 	})
+	return l
+}
+
+func newLab(t *testing.T, setup labSetup) *lab {
+	l := newBareLab(t, setup)
+	zorilla := func(args ...string) {
+		out, err := l.execute(l.home, l.home, 0o022, append([]string{"zorilla"}, args...))
+		if err != nil || out.status != 0 {
+			t.Fatalf("zorilla %s: exit status %d, %v\n%s", args[0], out.status, err, out.stderr)
+		}
+	}
 	for _, overlayfs := range overlayfsSettings {
 		t.Cleanup(func() { zorilla("down", "-y", "--now", overlayfs) })
 		zorilla("up", "--name", overlayfs, "--sites", l.sites, "--set", "overlayfs="+overlayfs)

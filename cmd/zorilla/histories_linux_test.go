@@ -1,0 +1,365 @@
+package main_test
+
+import (
+	"encoding/csv"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// TestHistories changes the project of a sweep at random, and reruns the sweep. After each rerun, every row of the sheet
+// has exactly one result for each value of the grid. A result is marked as outdated if, and only if, it differs from
+// that of a direct run. After "rerun --outdated" none does.
+func TestHistories(t *testing.T) {
+	t.Parallel()
+	first, last := seedsOr(t, "1-3")
+	kinds := []outputKind{outputDirectory, outputInPlace, outputAtSite}
+	for i, kind := range kinds {
+		t.Run(string(kind), func(t *testing.T) {
+			setup := labSetup{home: t.TempDir(), site: "url = 'local:'"}
+			if kind == outputAtSite {
+				setup = sshSetup(t)
+			}
+			l := newBareLab(t, setup)
+
+			for seed := first; seed <= last; seed++ {
+				if int(seed)%len(kinds) == i {
+					t.Run(fmt.Sprint(seed), func(t *testing.T) {
+						t.Parallel()
+						newHistory(t, l, kind, seed).play()
+					})
+				}
+			}
+		})
+	}
+}
+
+// An outputKind is a form of --out.
+type outputKind string
+
+const (
+	outputDirectory outputKind = "directory"
+	outputInPlace   outputKind = "in-place"
+	outputAtSite    outputKind = "site"
+)
+
+// A history is the life of one sweep. Each task reads a shared script, a shared file, the file in a cell of its row,
+// and a file whose path is built from another cell.
+type history struct {
+	t    *testing.T
+	lab  *lab
+	seed uint64
+	rand *rand.Rand
+	log  strings.Builder
+
+	kind       outputKind
+	top        string // holds the project and Zorilla's state
+	project    string
+	out        string // the local output directory, relative to the project
+	siteDir    string // holds the results at the site, and the data if dataAtSite is set
+	dataAtSite bool   // the sheet, the files in its cells and the shared file are used at the site
+
+	rows    map[string]string // the sheet: the cell "file" by the cell "id"
+	width   int               // the grid is k=1-width
+	flags   []string          // for the next rerun
+	results []string          // the paths of the results after the latest run
+	edits   int               // makes the content of each edit unique
+}
+
+var (
+	sampleIDs   = []string{"s1", "s2", "s3"}
+	sampleFiles = []string{"a.txt", "b.txt", "c.txt"}
+)
+
+func newHistory(t *testing.T, l *lab, kind outputKind, seed uint64) *history {
+	top := filepath.Join(l.home, fmt.Sprint("seed-", seed))
+	h := &history{
+		t:          t,
+		lab:        l,
+		seed:       seed,
+		rand:       rand.New(rand.NewPCG(seed, 0)),
+		kind:       kind,
+		top:        top,
+		project:    filepath.Join(top, "project"),
+		out:        "zorilla-last",
+		siteDir:    fmt.Sprint("/var/tmp/history-", seed),
+		dataAtSite: kind == outputAtSite && seed%2 == 0,
+		rows:       map[string]string{"s1": "a.txt", "s2": "b.txt"},
+		width:      1,
+	}
+	if err := os.MkdirAll(filepath.Join(h.project, "data"), 0o755); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { os.RemoveAll(top) })
+	return h
+}
+
+func (h *history) play() {
+	const reruns = 4
+	changes := []func(){
+		h.editScript,
+		func() { h.writeData("ref", h.version()) },
+		func() { h.writeData(h.pick(sampleFiles), h.version()) },
+		func() { h.write("data/"+h.pick(sampleIDs)+".fq", h.version()) },
+		h.correctRow,
+		h.correctRow,
+		h.removeRow,
+		h.widenGrid,
+		h.deleteResult,
+		h.moveProject,
+		func() { h.shell("touch quant.sh data/* notes-" + h.version()) },
+	}
+
+	h.start()
+	for i := range reruns {
+		for range 1 + h.rand.IntN(3) {
+			changes[h.rand.IntN(len(changes))]()
+		}
+		h.rerun(i == reruns-1 || h.rand.IntN(5) == 0)
+	}
+}
+
+// start creates the project and runs the sweep.
+func (h *history) start() {
+	h.editScript()
+	h.writeSheet()
+	h.writeData("ref", h.version())
+	for i := range sampleIDs {
+		h.write("data/"+sampleIDs[i]+".fq", h.version())
+		h.writeData(sampleFiles[i], h.version())
+	}
+	if h.rand.IntN(2) == 0 {
+		h.write(".gitignore", "res/")
+	}
+
+	args := []string{"run", "--sites", h.lab.sites, "--grid", "k=1"}
+	switch {
+	case h.kind == outputInPlace:
+		args = append(args, "--out", ".")
+	case h.kind == outputAtSite:
+		args = append(args, "--out", "lab:"+h.siteDir+"/out")
+	case h.rand.IntN(2) == 0:
+		h.out = "counts"
+		args = append(args, "--out", h.out)
+	}
+	if h.rand.IntN(3) == 0 {
+		args = append(args, "--pack-logs")
+	}
+	ref := "ref"
+	if h.dataAtSite {
+		ref = "site-ref"
+		args = append(args, "--table", "lab:"+h.siteDir+"/samples.csv", "--input", "lab:"+h.siteDir+"/ref:"+ref)
+	} else {
+		args = append(args, "--table", "samples.csv")
+	}
+
+	if status := h.zorilla(append(args, "sh", "quant.sh", "res/{id}-{k}.n", "{file}", "data/{id}.fq", ref)); status != 0 {
+		h.fatalf("the first run has status %d", status)
+	}
+	h.check(false)
+}
+
+func (h *history) rerun(outdated bool) {
+	args := append([]string{"rerun"}, h.flags...)
+	if outdated {
+		args = append(args, "--outdated")
+	}
+	h.flags = nil
+
+	const nothingToRun = 2
+	if status := h.zorilla(args); status != 0 && status != nothingToRun {
+		h.fatalf("the rerun has status %d", status)
+	}
+	h.check(!outdated)
+}
+
+func (h *history) editScript() {
+	h.write("quant.sh", `mkdir -p res && echo "$1" $(cat "$2" "$3") shared $(cat "$4") `+h.version()+` | tee "$1"`)
+}
+
+// correctRow may also add a row, or undo an earlier correction.
+func (h *history) correctRow() {
+	h.rows[h.pick(sampleIDs)] = h.pick(sampleFiles)
+	h.writeSheet()
+}
+
+func (h *history) removeRow() {
+	if len(h.rows) > 1 {
+		delete(h.rows, h.pick(slices.Sorted(maps.Keys(h.rows))))
+		h.writeSheet()
+	}
+}
+
+func (h *history) widenGrid() {
+	h.width++
+	h.flags = []string{"--grid", fmt.Sprint("k=1-", h.width)}
+}
+
+func (h *history) deleteResult() { h.amongResults("rm -f " + h.pick(h.results)) }
+
+func (h *history) moveProject() {
+	to := filepath.Join(h.top, h.version())
+	h.shell(fmt.Sprintf("mv '%s' '%s'", h.project, to))
+	h.project = to
+}
+
+// check compares the results that a next stage would find with tasks.csv, and with those of a direct run.
+func (h *history) check(mayBeOutdated bool) {
+	pattern := "task-*/res/*"
+	if h.kind == outputInPlace {
+		pattern = "res/*"
+	}
+	found := linesByFile(h.amongResults("grep -H . " + pattern))
+	h.results = slices.Sorted(maps.Keys(found))
+
+	fresh, done := h.runDirectly(), h.doneTasks()
+	if len(found) != len(fresh) || len(done) != len(fresh) {
+		h.fatalf("%d results and %d finished tasks, want %d", len(found), len(done), len(fresh))
+	}
+	for _, row := range done {
+		name := fmt.Sprintf("res/%s-%s.n", row["id"], row["k"])
+		got, want := found[name], fresh[name]
+		if h.kind != outputInPlace {
+			got = found[path.Join("task-"+row["task"], name)]
+		}
+		delete(fresh, name)
+
+		own, _, _ := strings.Cut(want, "shared")
+		isMarked := row["outdated"] != ""
+		switch {
+		case want == "" || got != row["result"]:
+			h.fatalf("the row %v does not match the sheet, or its result %q", row, got)
+		case !strings.HasPrefix(got, own), got != want && !mayBeOutdated:
+			h.fatalf("task %s was not repeated: got %q, want %q", row["task"], got, want)
+		case isMarked != (got != want):
+			h.fatalf("task %s has outdated=%q and the result %q; a direct run gives %q", row["task"], row["outdated"], got, want)
+		}
+	}
+}
+
+// runDirectly runs all tasks without Zorilla, and returns their results by name.
+func (h *history) runDirectly() map[string]string {
+	line := `p=$PWD; rm -rf ../direct; mkdir ../direct; cd ../direct`
+	data := "$p"
+	if h.dataAtSite {
+		data = ".."
+	}
+	for _, id := range slices.Sorted(maps.Keys(h.rows)) {
+		for k := 1; k <= h.width; k++ {
+			line += fmt.Sprintf(`; sh "$p/quant.sh" res/%s-%d.n "%s/%s" "$p/data/%[1]s.fq" "%[3]s/ref" >/dev/null`, id, k, data, h.rows[id])
+		}
+	}
+	return linesByFile(h.shell(line + "; grep -H . res/*"))
+}
+
+// linesByFile parses the output of grep -H for files of one line.
+func linesByFile(text string) map[string]string {
+	files := make(map[string]string)
+	for line := range strings.Lines(text) {
+		name, content, _ := strings.Cut(strings.TrimSpace(line), ":")
+		files[name] = content
+	}
+	return files
+}
+
+// doneTasks returns the cells of the finished tasks in tasks.csv, by column.
+func (h *history) doneTasks() (done []map[string]string) {
+	table, err := csv.NewReader(strings.NewReader(h.shell("cat " + h.out + "/tasks.csv"))).ReadAll()
+	if err != nil {
+		h.fatalf("%v", err)
+	}
+	for _, cells := range table[1:] {
+		row := make(map[string]string)
+		for i, name := range table[0] {
+			row[name] = cells[i]
+		}
+		if row["state"] == "done" {
+			done = append(done, row)
+		}
+	}
+	return done
+}
+
+func (h *history) pick(list []string) string { return list[h.rand.IntN(len(list))] }
+
+func (h *history) version() string {
+	h.edits++
+	return fmt.Sprint("v", h.edits)
+}
+
+func (h *history) writeSheet() {
+	text := "id,file"
+	for _, id := range slices.Sorted(maps.Keys(h.rows)) {
+		text += "\n" + id + "," + h.rows[id]
+	}
+	h.writeData("samples.csv", text)
+}
+
+// writeData writes a file that may be at the site. The direct run then uses a copy beside the project.
+func (h *history) writeData(name, text string) {
+	if h.dataAtSite {
+		h.atSite(fmt.Sprintf("echo '%s' >%s", text, name))
+		name = "../" + name
+	}
+	h.write(name, text)
+}
+
+func (h *history) write(name, text string) {
+	fmt.Fprintf(&h.log, "$ echo '%s' >%s\n", text, name)
+	if err := os.WriteFile(filepath.Join(h.project, name), []byte(text+"\n"), 0o644); err != nil {
+		h.fatalf("%v", err)
+	}
+}
+
+// amongResults runs a shell command in the directory that has the results.
+func (h *history) amongResults(line string) string {
+	switch h.kind {
+	case outputAtSite:
+		return h.atSite("cd out; " + line)
+	case outputDirectory:
+		return h.shell("cd " + h.out + "; " + line)
+	}
+	return h.shell(line)
+}
+
+func (h *history) atSite(line string) string {
+	host := h.lab.host
+	out, err := host.ExecAs(h.t.Context(), host.User, "sh", "-ec", `mkdir -p "$0"; cd "$0"; `+line, h.siteDir)
+	fmt.Fprintf(&h.log, "lab$ %s\n%s", line, out)
+	if err != nil {
+		h.fatalf("%v", err)
+	}
+	return string(out)
+}
+
+func (h *history) shell(line string) string {
+	out := h.execute("sh", "-ec", line)
+	if out.status != 0 {
+		h.fatalf("the last command has status %d", out.status)
+	}
+	return out.stdout
+}
+
+func (h *history) zorilla(args []string) (status int) {
+	return h.execute(append([]string{"zorilla"}, args...)...).status
+}
+
+func (h *history) execute(argv ...string) outcome {
+	out, err := h.lab.execute(h.project, h.top, 0o022, argv)
+	fmt.Fprintf(&h.log, "$ %s\n%s%s", strings.Join(argv, " "), out.stdout, out.stderr)
+	if err != nil {
+		h.fatalf("%v", err)
+	}
+	return out
+}
+
+func (h *history) fatalf(format string, args ...any) {
+	h.t.Helper()
+	h.t.Fatalf("%s\n%sreplay: %s=%d go test ./cmd/zorilla -run TestHistories", fmt.Sprintf(format, args...), &h.log, seedsVariable, h.seed)
+}
