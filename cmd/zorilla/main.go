@@ -265,6 +265,11 @@ func findRun(c *cli.Context, s *record.State, arg string) (record.RunInfo, error
 	if err != nil {
 		return record.RunInfo{}, err
 	}
+	return findAmong(all, arg)
+}
+
+// findAmong is like findRun for the given runs, which are sorted oldest first.
+func findAmong(all []record.RunInfo, arg string) (record.RunInfo, error) {
 	named := slices.DeleteFunc(slices.Clone(all), func(r record.RunInfo) bool { return arg == "" || r.RunName != arg })
 	if users := runsUsing(arg, all); len(users) > 0 && !slices.ContainsFunc(named, currentProject().has) {
 		r, err := preferRunning(users, "use the directory "+quoted.Path(arg))
@@ -307,15 +312,17 @@ func runsUsing(dir string, all []record.RunInfo) []record.RunInfo {
 		return !sameDir(dir, r.Header.Out) && (!sameDir(dir, r.Dir) || !isInPlace(r))
 	})
 
-	// The user may have moved the results of other runs to this path.
-	mayBeThere := func(r record.RunInfo) bool {
-		records, _ := os.ReadDir(filepath.Join(r.Header.Out, record.RecordsDir)) // a run that failed early has none
-		return len(records) == 0 || slices.ContainsFunc(records, func(e os.DirEntry) bool { return e.Name() == r.Header.Run })
-	}
-	if !slices.ContainsFunc(runs, mayBeThere) {
+	if !slices.ContainsFunc(runs, mayHaveResults) {
 		return nil
 	}
 	return runs
+}
+
+// mayHaveResults reports whether the output directory of a run may still be its own. The user may have moved the
+// results of other runs to that path.
+func mayHaveResults(r record.RunInfo) bool {
+	records, _ := os.ReadDir(filepath.Join(r.Header.Out, record.RecordsDir)) // a run that failed early has none
+	return len(records) == 0 || record.HasRun(r.Header.Out, r.Header.Run)
 }
 
 // isInPlace reports whether a run was started with --out . or an equivalent path.

@@ -43,6 +43,7 @@ Exit status: as for "zorilla run"; 2 if there is no such sweep, or nothing to do
 		Flags: slices.Concat(
 			[]cli.Flag{
 				&cli.BoolFlag{Name: "same", DisableDefaultText: true, Usage: "use the files and tasks of the original run"},
+				&cli.BoolFlag{Name: "all", DisableDefaultText: true, Usage: "repeat every task, or a single command"},
 			},
 			rerunFlags(new(workload.Request), new(workload.Request)).definitions(detachFlag())),
 		Action: func(c *cli.Context) error {
@@ -69,14 +70,18 @@ func rerun(c *cli.Context, run runFunc, stdout, stderr *os.File) error {
 	if err != nil {
 		return err
 	}
-	info, err := chosenRun(c, state, canRerun)
+	scope, err := newRerunScope(state)
+	if err != nil {
+		return err
+	}
+	info, err := scope.choose(c, state, func(r record.RunInfo) bool { return canRerun(r) || c.Bool("all") && isJob(r) })
 	if err != nil {
 		return err
 	}
 
 	// A later run may have added tasks to the same output directory.
 	chosen := info
-	if info, err = latestRunOf(state, chosen); err != nil {
+	if info, err = latestRunOf(scope.own, chosen); err != nil {
 		return err
 	}
 
@@ -90,12 +95,17 @@ func rerun(c *cli.Context, run runFunc, stdout, stderr *os.File) error {
 		printLine(stderr, "warning: %v", err)
 	}
 
-	put, err := finishInPlace(c, info, stderr)
+	put, err := finishInPlace(c, info, scope.origin(info), stderr)
 	if err != nil || put && !slices.ContainsFunc(taskFlags, c.IsSet) {
 		return err
 	}
 
-	r, err := readContinuedSweep(chosen, info, c.Bool("same"))
+	var r workload.Request
+	if isSweep(info) {
+		r, err = scope.readContinuedSweep(chosen, info, c.Bool("same"))
+	} else {
+		r, err = scope.readSingle(c, info, stderr)
+	}
 	if err != nil {
 		return err
 	}
@@ -106,7 +116,9 @@ func rerun(c *cli.Context, run runFunc, stdout, stderr *os.File) error {
 		}
 	}
 
-	r.Spec.Earlier.Same = c.Bool("same")
+	if r.Spec.Earlier != nil {
+		r.Spec.Earlier.Same = c.Bool("same")
+	}
 	r.Machines.MaxCost = 0 // the spending limit applied only to the first run
 	r.Spec.View.UI = false // a rerun from the page must not start another server
 
@@ -139,21 +151,17 @@ func extraRerunArgument(c *cli.Context) error {
 	return usage(c.Command.HelpName, "unexpected argument %s: rerun always uses the sweep's original command", quoted.Path(extra))
 }
 
-// latestRunOf returns the newest run in the output directory of a sweep, which may be that sweep itself. It returns any
-// other run unchanged.
-func latestRunOf(state *record.State, sweep record.RunInfo) (record.RunInfo, error) {
+// latestRunOf returns the newest of the runs in the output directory of a sweep, which may be that sweep itself. It
+// returns any other run unchanged.
+func latestRunOf(runs []record.RunInfo, sweep record.RunInfo) (record.RunInfo, error) {
 	if !isSweep(sweep) {
 		return sweep, nil
 	}
-	all, err := state.Runs()
-	if err != nil {
-		return sweep, err
-	}
 
 	latest := sweep
-	at := slices.IndexFunc(all, func(r record.RunInfo) bool { return r.Header.Run == sweep.Header.Run })
-	for _, r := range all[at+1:] {
-		if r.Header.Out == sweep.Header.Out && (isSweep(r) || r.HasOtherFormat()) {
+	for _, r := range runs {
+		hasSameOut := r.Header.Out == sweep.Header.Out || sameDir(r.Header.Out, sweep.Header.Out)
+		if hasSameOut && (isSweep(r) || r.HasOtherFormat()) {
 			latest = r
 		}
 	}
@@ -162,17 +170,17 @@ func latestRunOf(state *record.State, sweep record.RunInfo) (record.RunInfo, err
 
 // readContinuedSweep returns the request of the chosen run, with the tasks of the latest run of the same sweep. If same
 // is set, the request refers to the files of the chosen run.
-func readContinuedSweep(chosen, latest record.RunInfo, same bool) (workload.Request, error) {
-	r, err := readSweep(chosen)
+func (s *rerunScope) readContinuedSweep(chosen, latest record.RunInfo, same bool) (workload.Request, error) {
+	r, err := s.readSweep(chosen)
 	if err != nil || latest.Header.Run == chosen.Header.Run {
 		return r, err
 	}
-	later, err := readSweep(latest)
+	later, err := s.readSweep(latest)
 	if err != nil {
 		return r, err
 	}
 
-	if later.Spec.Dir != r.Spec.Dir || !slices.Equal(later.Spec.Command, r.Spec.Command) {
+	if !sameDir(later.Spec.Dir, r.Spec.Dir) || !slices.Equal(later.Spec.Command, r.Spec.Command) {
 		err := usage("", "the results of run %s no longer exist: run %s has used %s for another command", chosen.Header.Run, latest.Header.Run, quoted.Path(latest.Header.Out))
 		return r, hint.Errorf(err, "start the sweep again with zorilla run")
 	}
@@ -203,8 +211,20 @@ func dropUnusedSettings(m *workload.Machines, given []string, stderr *os.File) {
 }
 
 // readSweep returns the saved request of a sweep.
-func readSweep(info record.RunInfo) (workload.Request, error) {
+func (s *rerunScope) readSweep(info record.RunInfo) (workload.Request, error) {
 	r, err := workload.ReadSweep(info.Path)
+	if err != nil {
+		return r, &usageError{err: err}
+	}
+
+	at, isAtSite := sites.ParsePath(r.Spec.Out)
+	lacksRecords := !isDirectory(info.Header.Out) && !info.Status.Discarded()
+	if isAtSite && lacksRecords {
+		err := usage("", "run %s cannot continue without its local records in %s; this does not affect its results in %v", info.Header.Run, quoted.Path(info.Header.Out), at)
+		return r, hint.Errorf(err, "for further tasks, use zorilla run with another --out")
+	}
+
+	err = s.relocate(&r, info)
 	return r, checkSweep(r, err)
 }
 
@@ -214,7 +234,8 @@ func checkSweep(r workload.Request, err error) error {
 		return &usageError{err: err}
 	}
 	if _, err := os.Stat(r.Spec.Dir); err != nil {
-		return usage("", "cannot use the directory in which the sweep was started: %w", err)
+		err = usage("", "cannot use the directory in which the sweep was started: %w", err)
+		return hint.Errorf(err, "if you have moved it, move it back to %s", quoted.Path(r.Spec.Dir))
 	}
 	return nil
 }
@@ -255,8 +276,15 @@ func canRerun(r record.RunInfo) bool {
 }
 
 // finishInPlace moves the remaining result files of a run with "--out ." into the project directory, if no
-// task has to run again. It reports whether it did so.
-func finishInPlace(c *cli.Context, info record.RunInfo, stderr *os.File) (bool, error) {
+// task has to run again. It reports whether it did so. Origin is the directory in which the run was started.
+func finishInPlace(c *cli.Context, info record.RunInfo, origin string, stderr *os.File) (bool, error) {
+	if c.Bool("all") && (!isSweep(info) || origin != info.Dir) {
+		return false, nil
+	}
+	if origin != info.Dir {
+		return false, checkNothingToPlace(info, origin)
+	}
+
 	put, err := frontend.FinishInPlace(info, func(l inplace.Line) {
 		if l.Warning || !c.Bool("quiet") {
 			fmt.Fprintf(stderr, "zorilla: %s\n", inPlaceText(l))
@@ -268,10 +296,22 @@ func finishInPlace(c *cli.Context, info record.RunInfo, stderr *os.File) (bool, 
 
 	runMissedOnEnd(c.Context, info, stderr)
 	if st := info.Status; st.Sweep == nil && st.Done < st.Workers {
-		err := usage("", "run %s has unfinished workers, but only a sweep can be rerun", info.Header.Run)
-		return true, hint.Errorf(err, "start the job again with zorilla run")
+		err := usage("", "run %s has unfinished workers", info.Header.Run)
+		return true, hint.Errorf(err, "to repeat its command, run zorilla rerun --all %s", info.Header.Run)
 	}
 	return true, nil
+}
+
+// checkNothingToPlace returns an error if a run of a moved or copied project has no tasks to run, but results that are
+// not in place. Its record describes only the files in origin.
+func checkNothingToPlace(info record.RunInfo, origin string) error {
+	_, err := inplace.Open(info.Path)
+	isPending := err == nil
+	if sweep := info.Status.Sweep; !isPending || sweep != nil && sweep.Done < sweep.Tasks {
+		return nil
+	}
+	err = usage("", "the remaining results of run %s can be put in place only in %s", info.Header.Run, quoted.Path(origin))
+	return hint.Errorf(err, "run zorilla rerun in %s, or add --all to compute them again here", quoted.Path(origin))
 }
 
 func inPlaceText(l inplace.Line) string {
@@ -297,22 +337,29 @@ func newestRun(s *record.State, match func(record.RunInfo) bool) (record.RunInfo
 		return record.RunInfo{}, err
 	}
 
-	// A run that cannot be read may be the one that the user means, so do not choose an older one instead.
-	mayMatch := func(r record.RunInfo) bool { return r.HasOtherFormat() || match(r) }
-
 	dir, _ := os.Getwd()
 	if last, err := os.Stat(record.LastTarget(dir)); err == nil {
 		for _, r := range slices.Backward(all) {
 			out, err := os.Stat(r.Header.Out)
 			isLast := err == nil && os.SameFile(out, last)
-			if mayMatch(r) && (r.Dir == dir || isLast) {
+			if mayMatch(r, match) && (r.Dir == dir || isLast) {
 				return readable(r)
 			}
 		}
 	}
 
-	for _, r := range slices.Backward(all) {
-		if mayMatch(r) {
+	return newestOf(all, match)
+}
+
+// mayMatch also accepts a run that cannot be read. It may be the one that the user means, so no older one is chosen.
+func mayMatch(r record.RunInfo, match func(record.RunInfo) bool) bool {
+	return r.HasOtherFormat() || match(r)
+}
+
+// newestOf returns the last of the runs for which match returns true.
+func newestOf(runs []record.RunInfo, match func(record.RunInfo) bool) (record.RunInfo, error) {
+	for _, r := range slices.Backward(runs) {
+		if mayMatch(r, match) {
 			return readable(r)
 		}
 	}

@@ -159,6 +159,18 @@ var reports = []string{"report.json", receiptName, "receipt.txt"}
 
 const receiptName = "receipt.json"
 
+// IsReport reports whether a file in an output directory is the report or the receipt of the newest run.
+func IsReport(name string) bool { return slices.Contains(reports, name) }
+
+// HasRun reports whether an output directory has the record or the report of a run.
+func HasRun(out, run string) bool {
+	if isPlainDir(filepath.Join(out, RecordsDir, run)) {
+		return true
+	}
+	report, err := ReadReport(filepath.Join(out, reports[0]))
+	return err == nil && report.Run == run
+}
+
 // checkEmpty returns an error if a directory cannot be used for output. If the directory holds only the
 // reports and the record of a run in which no worker ran, checkEmpty removes them.
 func checkEmpty(path string) error {

@@ -205,7 +205,7 @@ func hasRemoteSite(list []*sites.Site) bool {
 // which must set j.record and j.events.
 func (j *jobRun) open(writeRecord func() error) (err error) {
 	if j.job.EarlierRun == "" {
-		j.out, err = record.CreateOut(j.job.Dir, j.job.Path(j.job.Out), j.name, j.job.Umask)
+		j.out, err = j.createOut()
 	} else {
 		j.out, err = j.plan.ReopenOut(j.cfg.State)
 	}

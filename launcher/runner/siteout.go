@@ -44,6 +44,7 @@ type siteOut struct {
 func (r *Runner) newSiteOut(j *jobRun, holders results.Holders) *siteOut {
 	job, at := &j.job, j.job.SiteOut
 	runs, advice := []string{j.name}, "choose another directory with --out "+at.Site+":/PATH"
+	runs = append(runs, job.Request.Spec.Repeats...)
 	if job.EarlierRun != "" {
 		advice = "restore the directory with its folder runs, or move it away to repeat all tasks"
 		runs = append(runs, job.EarlierRun)

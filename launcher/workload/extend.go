@@ -22,13 +22,16 @@ import (
 func (s *Spec) NamesTasks() bool { return s.sweepFlags().Any() }
 
 // Extend replaces the fields that define the tasks of a saved sweep by those that are set in given. An element of
-// given.Grid replaces only the parameter of its name. Earlier must be set. Any error is a usage error.
+// given.Grid replaces only the parameter of its name. If given names tasks, Earlier must be set. Any error is a
+// usage error.
 func (s *FullSpec) Extend(given *Spec) error {
+	if !given.NamesTasks() {
+		return nil
+	}
+
 	sweep := s.Earlier.Sweep
 	isArray := len(sweep.Params) == 0
 	switch {
-	case !given.NamesTasks():
-		return nil
 	case s.Earlier.Same:
 		return hint.Errorf(fmt.Errorf("--same cannot add tasks, because run %s has not saved their files", s.Earlier.Run), "remove --same")
 	case len(given.Array) > 0 && !isArray:

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/zorilla-grid/zorilla/launcher/format"
+	"github.com/zorilla-grid/zorilla/launcher/workload/project"
 	"github.com/zorilla-grid/zorilla/staging/disk"
 )
 
@@ -17,6 +18,9 @@ import (
 type Request struct {
 	Spec     FullSpec `json:"spec,omitzero"`
 	Machines Machines `json:"machines,omitzero"`
+
+	// DirInode is the inode number of Spec.Dir, or 0 if it is unknown. [Job.SaveRequest] sets it.
+	DirInode uint64 `json:"dir_inode,omitempty"`
 }
 
 const (
@@ -41,12 +45,19 @@ func (r Request) Save(stateDir string) error {
 // SaveRequest saves the request of the job in the state directory of its run. Out is the absolute path of
 // the output directory.
 //
-// For a sweep, Spec.Earlier is set, so that the saved Spec reruns the unfinished tasks. Other jobs cannot
-// be run again, so the values of their environment variables are left out; a launcher that takes such a job over
+// For a sweep, Spec.Earlier is set, so that the saved Spec reruns the unfinished tasks. For other jobs,
+// the values of environment variables are left out; a launcher that takes such a job over
 // finds them with the run's keys. The OnEnd command is never saved here.
 func (j *Job) SaveRequest(stateDir, run, out string) error {
 	r := j.Request
+	r.DirInode = project.InodeOf(r.Spec.Dir)
+
 	if j.Sweep == nil {
+		for _, kv := range r.Spec.Env {
+			if name, _, hasValue := strings.Cut(kv, "="); hasValue {
+				r.Spec.UnsavedEnv = append(r.Spec.UnsavedEnv, name)
+			}
+		}
 		r.Spec.Env = variableNames(r.Spec.Env)
 		return r.Save(stateDir)
 	}

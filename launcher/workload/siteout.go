@@ -28,10 +28,11 @@ func (r *resolver) checkSiteOut() error {
 	}
 	r.job.Out, r.job.SiteOut = "", at
 
+	isFirst := r.spec.Earlier == nil && len(r.spec.Repeats) == 0
 	state, err := r.target.Data.Files.CheckWritable(at)
 	switch earlier := r.spec.Earlier; {
 	case err != nil:
-	case earlier == nil && state == sitefiles.DirUsed:
+	case isFirst && state == sitefiles.DirUsed:
 		err = hint.Errorf(errors.New("the directory is not empty"), "remove it, or choose another directory with --out %s:/PATH", typed.Site)
 	case earlier != nil && !earlier.Resume && !earlier.Same:
 		r.job.SiteOutFiles, err = listTaskFiles(r.target.Data.Files, at)

@@ -135,6 +135,13 @@ type FullSpec struct {
 	// on the job.
 	View View `json:"view,omitzero"`
 
+	// Repeats lists the earlier runs of a single command that this job repeats, newest first. The job may use their Out.
+	Repeats []string `json:"repeats,omitempty"`
+	// UnsavedEnv names the variables of Env whose values a saved request lacks.
+	UnsavedEnv []string `json:"unsaved_env,omitempty"`
+	// UnsavedStdin is set in a saved request if the job has read the standard input of its caller.
+	UnsavedStdin bool `json:"unsaved_stdin,omitempty"`
+
 	// Earlier is set if the job finishes the sweep of an earlier run, or takes a run over. See [ReadRequest].
 	Earlier *Earlier `json:"earlier,omitempty"`
 	// Batch is set by Zorilla's sbatch.

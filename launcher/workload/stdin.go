@@ -156,5 +156,6 @@ func (j *Job) OpenStdin(name string, own *os.File) (opened *os.File, err error) 
 		}
 		j.StdinFrom = opened
 	}
+	j.Request.Spec.UnsavedStdin = j.StdinFrom != nil
 	return opened, nil
 }

@@ -92,6 +92,8 @@ func Begin(r Run, state, earlier string) (*Run, error) {
 
 	if earlier != "" {
 		switch old, err := Open(earlier); {
+		case err == nil && old.Out != r.Out:
+			r.continueMoved(old)
 		case err == nil:
 			r.Since, r.SinceHere, r.Placed = old.Since, old.SinceHere, old.Placed
 			r.Sent, r.Loaded, r.AllLocal = old.Sent, old.Loaded, r.AllLocal && old.AllLocal
@@ -105,6 +107,17 @@ func Begin(r Run, state, earlier string) (*Run, error) {
 		}
 	}
 	return &r, r.save()
+}
+
+// continueMoved continues a run whose project was moved or copied since. The paths in its record no longer apply.
+func (r *Run) continueMoved(old *Run) {
+	r.AllLocal = r.AllLocal && old.AllLocal
+
+	// All files of a copy seem edited since the earlier run. That matters only if its results still wait.
+	_, err := os.Stat(old.Out)
+	if isCopy := err == nil; !isCopy || len(old.Placed) == 0 {
+		r.Since, r.SinceHere = old.Since, old.SinceHere
+	}
 }
 
 // merged returns the entries of two maps; those of b take precedence.

@@ -147,7 +147,7 @@ func (l PlacedList) Add(files map[string]PlacedFile) error {
 	}
 	var b bytes.Buffer
 	enc := gob.NewEncoder(&b)
-	if err := errors.Join(enc.Encode(dir), enc.Encode(inodeOf(dir)), enc.Encode(relative)); err != nil {
+	if err := errors.Join(enc.Encode(dir), enc.Encode(InodeOf(dir)), enc.Encode(relative)); err != nil {
 		return err
 	}
 
@@ -198,9 +198,9 @@ func ownFiles(list []placedRecord, dir string) map[string]PlacedFile {
 	}
 
 	files := make(map[string]PlacedFile)
-	inode := inodeOf(dir)
+	inode := InodeOf(dir)
 	for _, r := range list {
-		if inode != 0 && r.inode == inode && inodeOf(r.dir) != inode {
+		if inode != 0 && r.inode == inode && InodeOf(r.dir) != inode {
 			maps.Copy(files, r.files(dir))
 		}
 	}
@@ -213,7 +213,7 @@ func (r placedRecord) files(dir string) map[string]PlacedFile {
 	var relative map[string]PlacedFile
 	r.read(new(string), new(uint64), &relative) //nolint:errcheck // the files then count as ignored, and are reported as such
 
-	isSameProject := dir == r.dir && inodeOf(dir) == r.inode
+	isSameProject := dir == r.dir && InodeOf(dir) == r.inode
 	files := make(map[string]PlacedFile, len(relative))
 	for name, f := range relative {
 		path := filepath.Join(dir, filepath.FromSlash(name))
@@ -243,8 +243,8 @@ func (r placedRecord) removeIfExpired() {
 	}
 }
 
-// inodeOf returns the inode number of a directory, or 0 if it is unknown.
-func inodeOf(dir string) uint64 {
+// InodeOf returns the inode number of a directory, or 0 if it is unknown.
+func InodeOf(dir string) uint64 {
 	info, err := os.Stat(dir)
 	if err != nil {
 		return 0

@@ -34,6 +34,8 @@ type SweepHistory struct {
 	Edits map[string][]byte
 
 	Remote bool // some task may have run on another machine
+
+	Out string // the output directory at the time of [SweepHistory.Save]
 }
 
 // A SweepFile is a file that a run of a sweep has put in place.
@@ -72,11 +74,42 @@ func ReadSweepHistory(out string) (*SweepHistory, error) {
 	if err := gob.NewDecoder(f).Decode(h); err != nil {
 		return nil, fmt.Errorf("read %s: %w", f.Name(), err)
 	}
+	if out := Resolved(out); h.Out != "" && h.Out != out {
+		h.moveTo(out)
+	}
 	return h, nil
+}
+
+// moveTo adapts the paths to a project that was moved or copied together with its output directory.
+func (h *SweepHistory) moveTo(out string) {
+	move := func(path string) string {
+		rel, err := filepath.Rel(h.Out, path)
+		if err != nil { // another drive of Windows
+			return path
+		}
+		return filepath.Join(out, rel)
+	}
+
+	h.Placed, h.Edits = mapKeys(h.Placed, move), mapKeys(h.Edits, move)
+	h.Dirs, h.Removed = mapKeys(h.Dirs, move), mapKeys(h.Removed, move)
+	for name, path := range h.Moved {
+		h.Moved[name] = move(path)
+	}
+}
+
+// mapKeys returns a copy of m with f applied to each key.
+func mapKeys[V any](m map[string]V, f func(string) string) map[string]V {
+	mapped := make(map[string]V, len(m))
+	for key, v := range m {
+		mapped[f(key)] = v
+	}
+	return mapped
 }
 
 // Save writes the history to an output directory durably.
 func (h *SweepHistory) Save(out string, perm fs.FileMode) error {
+	h.Out = Resolved(out)
+
 	var b bytes.Buffer
 	if err := gob.NewEncoder(&b).Encode(h); err != nil {
 		return err
