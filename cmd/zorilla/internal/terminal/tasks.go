@@ -152,6 +152,9 @@ func (s *sweepPrinter) begin(d *record.SweepStarted) string {
 	if d.Resumed {
 		return fmt.Sprintf("taking over from a launcher that was killed; %d of %d results are already on this machine", d.Done, d.Tasks)
 	}
+	if d.EarlierRun != "" && d.Done == d.Tasks {
+		return "no task has to run again; updating the output directory"
+	}
 	if left := d.Tasks - d.Done; d.EarlierRun != "" {
 		return fmt.Sprintf("rerunning %d of %d tasks, starting with: %s", left, d.Tasks, d.First)
 	}
